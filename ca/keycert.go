@@ -10,6 +10,8 @@ import (
 	"sync"
 	"time"
 
+	"golang.org/x/sync/semaphore"
+
 	"chancery/audit"
 	"chancery/ca/certprofile"
 	"chancery/ca/san"
@@ -26,7 +28,7 @@ type keyCerts struct {
 // keyCert is one of them. Its lock is held while an HSM signs the renewal, so that there is one renewal and only callers that
 // need this certificate wait for it.
 type keyCert struct {
-	sync.Mutex
+	lock *semaphore.Weighted // not a mutex, so that waiting ends with the context
 	*Certificate
 	looked time.Time // start of the last check that found it unrevoked
 }
@@ -38,7 +40,7 @@ func (k *keyCerts) slotFor(id string) *keyCert {
 		k.cert = map[string]*keyCert{}
 	}
 	if k.cert[id] == nil {
-		k.cert[id] = &keyCert{}
+		k.cert[id] = &keyCert{lock: semaphore.NewWeighted(1)}
 	}
 	return k.cert[id]
 }
@@ -70,8 +72,10 @@ func (a *Authority) MayCertify(ctx context.Context, profile, algorithm string) e
 // certificateFor is CertificateFor by a certain issuer; "": the profile's, or the default.
 func (a *Authority) certificateFor(ctx context.Context, issuer, key, profile string) (*Certificate, error) {
 	present, came := a.keyCerts.slotFor(issuer+" "+key+" "+profile), time.Now()
-	present.Lock()
-	defer present.Unlock()
+	if err := present.lock.Acquire(ctx, 1); err != nil {
+		return nil, fmt.Errorf("waiting for the certificate of key %s: %w", key, err)
+	}
+	defer present.lock.Release(1)
 	now := a.cfg.Now()
 	if c := present.Certificate; c != nil && !due(c, now) {
 		if present.looked.After(came) { // one check serves everyone who waited for it

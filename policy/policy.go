@@ -19,9 +19,10 @@ import (
 	"maps"
 	"slices"
 	"strings"
-	"sync"
 	"sync/atomic"
 	"time"
+
+	"golang.org/x/sync/semaphore"
 
 	"chancery/admin"
 	"chancery/audit"
@@ -99,8 +100,8 @@ type Book struct {
 	st     Storage
 	kinds  map[string]Check
 
-	mu  sync.Mutex // one reload at a time
-	set atomic.Pointer[Set]
+	reloading *semaphore.Weighted // one reload at a time; not a mutex, so that waiting ends with the context
+	set       atomic.Pointer[Set]
 	// The set is stale while these differ. A flag cleared at the start of a reload would let others use the old set meanwhile.
 	changes atomic.Uint64 // by this node and others
 	loaded  atomic.Uint64 // how many of them the set has
@@ -143,7 +144,7 @@ func (s *Set) Kind(kind string) (out []Document) {
 
 // NewBook reads what is in force and checks it against the ledger. kinds are those that documents may have.
 func NewBook(ctx context.Context, ledger Ledger, st Storage, kinds map[string]Check) (*Book, error) {
-	b := &Book{ledger: ledger, st: st, kinds: kinds}
+	b := &Book{ledger: ledger, st: st, kinds: kinds, reloading: semaphore.NewWeighted(1)}
 	ledger.OnForeign(func(_ uint64, l audit.Leaf) {
 		if l.Op == audit.OpPolicy {
 			b.changes.Add(1)
@@ -164,8 +165,10 @@ func (b *Book) InForce(ctx context.Context) (*Set, error) {
 }
 
 func (b *Book) read(ctx context.Context) error {
-	b.mu.Lock()
-	defer b.mu.Unlock()
+	if err := b.reloading.Acquire(ctx, 1); err != nil {
+		return fmt.Errorf("waiting for the policies in force: %w", err)
+	}
+	defer b.reloading.Release(1)
 	changes := b.changes.Load()
 	if b.set.Load() != nil && changes == b.loaded.Load() {
 		return nil

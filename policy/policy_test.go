@@ -2,12 +2,14 @@ package policy_test
 
 import (
 	"context"
+	"errors"
 	"sync"
 	"testing"
 	"time"
 
 	"chancery/audit"
 	"chancery/policy"
+	"chancery/test/await"
 )
 
 // slowStorage has no policies, and takes a while to say so.
@@ -46,4 +48,41 @@ func TestInForceDuringReload(t *testing.T) {
 		})
 	}
 	callers.Wait()
+}
+
+// hangingStorage answers once, for the start. Later reads say that they have begun, and hang.
+type hangingStorage struct {
+	policy.Storage
+	started bool
+	reading chan struct{}
+}
+
+func (s *hangingStorage) ActivePolicies(ctx context.Context) ([]policy.Document, error) {
+	if !s.started {
+		s.started = true
+		return nil, nil
+	}
+	close(s.reading)
+	<-ctx.Done()
+	return nil, ctx.Err()
+}
+
+// A caller with a deadline does not wait beyond it for another caller's reload.
+func TestInForceWhileAReloadHangs(t *testing.T) {
+	var node otherNode
+	storage := &hangingStorage{reading: make(chan struct{})}
+	book, err := policy.NewBook(t.Context(), &node, storage, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	node.wrote(1, audit.Leaf{Op: audit.OpPolicy})
+	go func() { _, _ = book.InForce(t.Context()) }()
+	await.Receive(t, "the reload", storage.reading)
+	ctx, cancel := context.WithTimeout(t.Context(), time.Millisecond)
+	defer cancel()
+	failed := make(chan error, 1)
+	go func() { _, err := book.InForce(ctx); failed <- err }()
+	if err := await.Receive(t, "the second caller", failed); !errors.Is(err, context.DeadlineExceeded) {
+		t.Error(err)
+	}
 }
