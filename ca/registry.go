@@ -110,8 +110,8 @@ func (reg *Registry) addIssuer(r PutIssuer, adoption *Adoption) error {
 		outside:     outside,
 		issuerState: &issuerState{},
 	}
-	reg.setSettings(reg.inForce.Load(), i)
 	reg.mu.Lock()
+	reg.setSettings(reg.inForce.Load(), i)    // under the lock, or rules that come into force now would miss this issuer
 	if was := reg.issuers[name]; was != nil { // it is renewed
 		i.issuerState, i.cross = was.issuerState, was.cross
 	}

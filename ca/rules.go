@@ -100,19 +100,29 @@ type rules struct {
 	unread   map[string]error // profiles that this version of the program cannot read
 }
 
-// rules returns those in force now. A policy that another version of the program wrote and this one cannot read does not
-// affect the others.
+// rules returns those in force now, which the issuers' settings then match.
 func (reg *Registry) rules(ctx context.Context) (*rules, error) {
-	var set *policy.Set
-	if reg.cfg.Policies != nil {
-		var err error
-		if set, err = reg.cfg.Policies.InForce(ctx); err != nil {
-			return nil, err
+	for {
+		was := reg.inForce.Load() // first, so that set is not older than this
+		var set *policy.Set
+		if reg.cfg.Policies != nil {
+			var err error
+			if set, err = reg.cfg.Policies.InForce(ctx); err != nil {
+				return nil, err
+			}
+		}
+		if was != nil && was.set == set {
+			return was, nil
+		}
+		if r := reg.readRules(set); reg.replaceRules(was, r) {
+			return r, nil
 		}
 	}
-	if r := reg.inForce.Load(); r != nil && r.set == set {
-		return r, nil
-	}
+}
+
+// readRules parses a set of policies. One that another version of the program wrote and this one cannot read does not affect
+// the others.
+func (reg *Registry) readRules(set *policy.Set) *rules {
 	r := &rules{set: set, profiles: maps.Clone(certprofile.Builtin()), unread: map[string]error{}}
 	if set != nil {
 		for _, d := range set.Kind(ProfilePolicy) {
@@ -135,18 +145,21 @@ func (reg *Registry) rules(ctx context.Context) (*rules, error) {
 			r.issuer = s.Issuer
 		}
 	}
-	reg.inForce.Store(r)
-	reg.applySettings(r)
-	return r, nil
+	return r
 }
 
-// applySettings gives each issuer its settings.
-func (reg *Registry) applySettings(r *rules) {
-	reg.mu.RLock()
-	defer reg.mu.RUnlock()
+// replaceRules gives each issuer its settings and puts r into force, unless another caller has replaced was.
+func (reg *Registry) replaceRules(was, r *rules) bool {
+	reg.mu.Lock()
+	defer reg.mu.Unlock()
+	if reg.inForce.Load() != was {
+		return false
+	}
 	for _, i := range reg.issuers {
 		reg.setSettings(r, i)
 	}
+	reg.inForce.Store(r)
+	return true
 }
 
 func (reg *Registry) setSettings(r *rules, i *issuer) {
