@@ -2,20 +2,15 @@
 package repository
 
 import (
-	"bytes"
 	"context"
-	"crypto/sha256"
-	"encoding/pem"
 	"net/netip"
 	"strconv"
 	"strings"
-	"sync"
 	"time"
 
 	"chancery/ca"
 	"chancery/ca/responder"
 	"chancery/web"
-	"chancery/web/problem"
 )
 
 // Face holds what these routes need.
@@ -24,8 +19,8 @@ type Face struct {
 	Publisher Publisher
 	Responder Responder
 
-	site  web.Site
-	lists crlLists
+	site    web.Site
+	bundles bundles
 }
 
 // Routes implements [web.Face].
@@ -104,7 +99,10 @@ func (s *Face) serveCRL(c web.Context, issuer string, shard uint64, delta bool) 
 // allCRLs handles GET /crl/{issuer}/all.pem. Its ETag is over the hashes of the CRLs, so that what has not changed is neither
 // read nor written into PEM.
 func (s *Face) allCRLs(c web.Context, issuer string) error {
-	l, err := s.lists.list(c.Request().Context(), s.Publisher, issuer)
+	if _, err := s.Registry.IssuerCertificate(issuer); err != nil { // so that unknown names take no memory
+		return err
+	}
+	l, err := s.bundles.forIssuer(issuer).current(c.Request().Context(), s.Publisher, issuer)
 	if err != nil {
 		return err
 	}
@@ -122,55 +120,4 @@ func (s *Face) issuerCertificate(c web.Context) error {
 		return err
 	}
 	return web.ServeBytes(c, "application/pkix-cert", der, time.Time{}, web.IssuerAge)
-}
-
-// crlLists caches the last all.pem of each issuer. It can be large, and everybody may ask: all who do share its bytes.
-type crlLists struct {
-	mu   sync.Mutex
-	held map[string]crlList
-}
-
-func (k *crlLists) list(ctx context.Context, from Publisher, issuer string) (crlList, error) {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	l := crlList{age: web.CRLAge}
-	var all []*ca.Published
-	sum := sha256.New()
-	err := from.CRLs(ctx, issuer, func(p *ca.Published) error {
-		all = append(all, p)
-		sum.Write(p.Hash[:])
-		l.age = min(l.age, time.Until(p.NextUpdate))
-		if p.ThisUpdate.After(l.modified) {
-			l.modified = p.ThisUpdate
-		}
-		return nil
-	})
-	if err != nil {
-		return l, err
-	}
-	if len(all) == 0 {
-		return l, problem.New(problem.NotFound, "the issuer has no CRL yet")
-	}
-	l.sum = [32]byte(sum.Sum(nil))
-	if old := k.held[issuer]; old.sum == l.sum {
-		l.pem = old.pem
-		return l, nil
-	}
-	var body bytes.Buffer
-	for _, p := range all {
-		_ = pem.Encode(&body, &pem.Block{Type: "X509 CRL", Bytes: p.DER}) // writing to a bytes.Buffer cannot fail
-	}
-	l.pem = body.Bytes()
-	if k.held == nil {
-		k.held = map[string]crlList{}
-	}
-	k.held[issuer] = l
-	return l, nil
-}
-
-type crlList struct {
-	pem      []byte
-	sum      [32]byte // over the hashes of the CRLs
-	modified time.Time
-	age      time.Duration
 }
