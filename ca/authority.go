@@ -80,7 +80,7 @@ func New(ctx context.Context, cfg Config) (*Authority, error) {
 		return nil, err
 	}
 	a.Registry = reg
-	a.Publisher = &Publisher{cfg: a.cfg, registry: reg}
+	a.Publisher = newPublisher(a.cfg, reg)
 	a.Inventory = &Inventory{cfg: a.cfg, registry: reg}
 	a.Archive = &Archive{cfg: a.cfg, registry: reg}
 	a.Revoker = &Revoker{cfg: a.cfg, registry: reg, inventory: a.Inventory, publisher: a.Publisher, archive: a.Archive}

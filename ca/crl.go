@@ -18,6 +18,7 @@ import (
 
 	"chancery/audit"
 	"chancery/ca/certprofile"
+	"chancery/ca/crlcache"
 	"chancery/hsmstore"
 )
 
@@ -27,7 +28,7 @@ type Publisher struct {
 	registry *Registry
 
 	mu     sync.Mutex // one CRL at a time
-	cache  crlCache
+	cache  *crlcache.Cache
 	future aheadCRLs
 }
 
@@ -133,7 +134,7 @@ func (pub *Publisher) freshen(ctx context.Context, patient bool) (next time.Dura
 			failed(is, pub.openNext(ctx, is))
 		}
 		if patient {
-			failed(is, pub.keepCRLs(ctx, is))
+			failed(is, pub.cache.Refresh(ctx, is.spki))
 		}
 	}
 	return next, errors.Join(errs...)
@@ -423,16 +424,8 @@ func (pub *Publisher) issueCRL(ctx context.Context, is *issuer, l crlPlan) error
 	if err != nil {
 		return fmt.Errorf("recording CRL %d: %w", scope.Number, err)
 	}
-	if !pub.cache.full() { // so that it can be served if the database goes down
-		k := CRLKey{Issuer: is.spki, Shard: scope.Shard, Delta: scope.Base != nil}
-		pub.cache.put(k, &Published{
-			DER:        der,
-			Hash:       sha256.Sum256(der),
-			Number:     scope.Number,
-			ThisUpdate: scope.ThisUpdate,
-			NextUpdate: l.next,
-		})
-	}
+	pub.cache.Add(CRLKey{Issuer: is.spki, Shard: scope.Shard, Delta: scope.Base != nil},
+		&Published{DER: der, Number: scope.Number, ThisUpdate: scope.ThisUpdate, NextUpdate: l.next})
 	pub.cfg.Log.Info("CRL issued", "issuer", is.name, "shard", scope.Shard, "delta", scope.Base != nil, "number", scope.Number,
 		"entries", len(l.revoked), "next", l.next)
 	return nil

@@ -55,5 +55,5 @@
 // complete CRL (RFC 5280 §5.2.3). A revocation's row names the last entry that changed it, so verifiers can compare rows and
 // entries page by page.
 //
-// OCSP is in package responder, and the design of searches in package dbstore.
+// OCSP is in package responder, the CRLs in memory in package crlcache, and the design of searches in package dbstore.
 package ca

@@ -70,9 +70,6 @@ func (a *Authority) Set(issuer string, s IssuerSettings) {
 	is.set.Store(&s)
 }
 
-// ForgetCRLs empties the CRL cache, except for the numbers.
-func (a *Authority) ForgetCRLs() { a.Publisher.cache.held, a.Publisher.cache.size = nil, 0 }
-
 // CameFromElsewhere makes an issuer one that was adopted.
 func (a *Authority) CameFromElsewhere(issuer string) {
 	is, err := a.Registry.issuer(issuer)

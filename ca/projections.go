@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"chancery/audit"
+	"chancery/ca/crlcache"
 	"chancery/ca/san"
 )
 
@@ -110,13 +111,8 @@ type IssuerRecord struct {
 	Cross     []CrossCertificate
 }
 
-// CRLKey names a CRL. A shard is a part of an issuer's certificates that has a CRL of its
-// own, which their distribution point names: so no CRL grows without bound.
-type CRLKey struct {
-	Issuer [32]byte
-	Shard  uint64
-	Delta  bool // the delta CRL of the shard (RFC 5280 §5.2.4)
-}
+// CRLKey names a CRL.
+type CRLKey = crlcache.Key
 
 // CRLRecord is the newest CRL of a shard as storage keeps it.
 type CRLRecord struct {

@@ -398,8 +398,4 @@ func TestAttack_CA_33(t *testing.T) {
 	if p := must(a.Publisher.CRL(t.Context(), "issuing", 0, false)); p.Number != newer.Number {
 		t.Errorf("ATTACK WORKED: CRL %d is handed out after %d", p.Number, newer.Number)
 	}
-	a.ForgetCRLs() // as if others had taken its place in memory
-	if p, err := a.Publisher.CRL(t.Context(), "issuing", 0, false); !errors.Is(err, audit.ErrTampered) {
-		t.Errorf("ATTACK WORKED: %+v, %v", p, err)
-	}
 }

@@ -52,7 +52,7 @@ func (a *Authority) listOf(ctx context.Context, is *issuer, c *x509.Certificate)
 			shard = r.Shard
 		}
 	}
-	p, err := a.Publisher.CRL(ctx, is.name, shard, false)
+	p, err := a.Publisher.CurrentCRL(ctx, is.name, shard, false)
 	var denial *refusal.Error
 	if errors.As(err, &denial) {
 		return nil, nil

@@ -159,7 +159,7 @@ func (s *server) crlFiles(ctx context.Context, group string) (out []publish.File
 			continue
 		}
 		for _, delta := range []bool{false, true} {
-			c, err := s.authority.Publisher.CRL(ctx, i.Name, shard, delta) // which never returns an older one than before
+			c, err := s.authority.Publisher.CurrentCRL(ctx, i.Name, shard, delta) // no later job would replace an older one
 			if declined := (*refusal.Error)(nil); errors.As(err, &declined) && s.authority.Registry.HasIssuer(i.Name) {
 				continue // there is none
 			}

@@ -1,8 +1,8 @@
 package responder
 
 import (
-	"context"
 	"fmt"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -19,8 +19,16 @@ type ocspCache struct {
 	mu     sync.RWMutex
 	held   map[string]*keptAnswer
 	size   int
-	making map[string]chan struct{} // closed by the goroutine that builds the response
-	told   atomic.Int64             // ns since 1970: when a problem was last logged
+	making map[string]*turn
+	told   atomic.Int64 // ns since 1970: when a problem was last logged
+}
+
+func cacheKey(certs []certID) string {
+	var names strings.Builder
+	for _, c := range certs {
+		names.Write(c.raw)
+	}
+	return names.String()
 }
 
 // keptAnswer is a cached response with the statuses in it.
@@ -42,9 +50,12 @@ func (k *keptAnswer) isFresh(now time.Time) bool {
 	return since >= 0 && since < int64(recheckInterval) && now.Before(k.answer.NextUpdate)
 }
 
-// final reports whether the response stays true whatever happens: its certificates are revoked permanently. A status of good
-// can be served for at most [recheckInterval] without the database, as another node may have revoked it (P4).
-func (k *keptAnswer) final() bool {
+// staysTrue reports whether there is a valid response whose certificates are revoked permanently. A status of good can be served
+// for at most [recheckInterval] without the database, as another node may have revoked it (P4).
+func (k *keptAnswer) staysTrue(now time.Time) bool {
+	if k == nil || now.Before(k.answer.ThisUpdate) || !now.Before(k.answer.NextUpdate) {
+		return false
+	}
 	for _, s := range k.states {
 		if s.Revoked == nil || s.Revoked.Reason == ca.CertificateHold {
 			return false
@@ -95,30 +106,29 @@ func (c *ocspCache) remove(key string) {
 	}
 }
 
-// enter lets one caller at a time make the response for a key.
-func (c *ocspCache) enter(ctx context.Context, key string) (leave func(), err error) {
-	mine := make(chan struct{})
-	for {
-		c.mu.Lock()
-		if c.making == nil {
-			c.making = map[string]chan struct{}{}
-		}
-		other := c.making[key]
-		if other == nil {
-			c.making[key] = mine
-			c.mu.Unlock()
-			return func() {
-				c.mu.Lock()
-				delete(c.making, key)
-				c.mu.Unlock()
-				close(mine)
-			}, nil
-		}
-		c.mu.Unlock()
-		select {
-		case <-other:
-		case <-ctx.Done():
-			return nil, ctx.Err()
-		}
+// turn is one caller's right to make the response for a key.
+type turn struct {
+	done chan struct{}
+	err  error // set before done is closed
+}
+
+// takeTurn returns the caller's turn, which it must end, or the one in progress.
+func (c *ocspCache) takeTurn(key string) (t *turn, mine bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if other := c.making[key]; other != nil {
+		return other, false
 	}
+	if c.making == nil {
+		c.making = map[string]*turn{}
+	}
+	c.making[key] = &turn{done: make(chan struct{})}
+	return c.making[key], true
+}
+
+func (c *ocspCache) endTurn(key string, t *turn) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	delete(c.making, key)
+	close(t.done)
 }

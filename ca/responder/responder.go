@@ -11,7 +11,6 @@ import (
 	"fmt"
 	"log/slog"
 	"net/netip"
-	"strings"
 	"sync"
 	"time"
 
@@ -19,6 +18,7 @@ import (
 
 	"chancery/audit"
 	"chancery/ca"
+	"chancery/ca/crlcache"
 	"chancery/hsmstore"
 	"chancery/hsmstore/gather"
 )
@@ -94,10 +94,10 @@ func (r *Responder) OCSP(ctx context.Context, request []byte, from netip.Addr) *
 	if err != nil {
 		return ocspMalformed
 	}
-	look, cancel := context.WithTimeout(ctx, ca.LookupTimeout)
+	look, cancel := context.WithTimeout(ctx, crlcache.LookupTimeout)
 	known, err := r.cfg.CA.Registry.Refresh(look) // settings may have changed
 	cancel()
-	if err != nil && (!ca.DatabaseAway(err) || !known) {
+	if err != nil && (!crlcache.DatabaseAway(err) || !known) {
 		r.warn("OCSP requests cannot be answered", "err", err)
 		return ocspLater
 	}
@@ -105,20 +105,32 @@ func (r *Responder) OCSP(ctx context.Context, request []byte, from netip.Addr) *
 	if is == nil {
 		return ocspUnauthorized
 	}
+	answer, err := r.currentOCSP(ctx, is, q, from)
+	if err == nil {
+		return answer
+	}
+	if errors.Is(err, errNoDatabase) {
+		r.warn("the database does not answer; serving only cached OCSP responses for revoked certificates", "err", err)
+		if k := r.answers.get(cacheKey(q.certs)); k.staysTrue(r.cfg.Now()) {
+			return k.answer
+		}
+		return ocspLater
+	}
+	r.warn("OCSP requests cannot be answered", "issuer", is.Name, "err", err)
+	return ocspLater
+}
+
+// currentOCSP returns a response that agrees with the committed rows, with the request's nonce if the budget allows.
+func (r *Responder) currentOCSP(ctx context.Context, is *issuer, q ocspRequest, from netip.Addr) (*Answer, error) {
 	live := func() bool { return is.live.Take(from, r.cfg.Now(), is.Settings.Live) }
 	if q.nonce != nil && live() {
 		answer, err := r.liveOCSP(ctx, is, q)
-		if err == nil {
-			return answer
+		if err == nil || errors.Is(err, errNoDatabase) {
+			return answer, err
 		}
 		r.warn("OCSP responses with a nonce are unavailable; serving responses without one", "issuer", is.Name, "err", err)
 	}
-	answer, err := r.keptOCSP(ctx, is, q.certs, live)
-	if err != nil {
-		r.warn("OCSP requests cannot be answered", "issuer", is.Name, "err", err)
-		return ocspLater
-	}
-	return answer
+	return r.keptOCSP(ctx, is, q.certs, live)
 }
 
 // warn logs what keeps responses from being signed, once a minute: there are many requests.
@@ -135,13 +147,19 @@ func (c certID) rare() bool { return c.issuer.hash == crypto.SHA384 || c.issuer.
 // errNotOurs means that nothing authoritative can be said of a serial.
 var errNotOurs = errors.New("the serial predates this ledger, or was never issued")
 
+// errNoDatabase means that the status of a certificate could not be read in time.
+var errNoDatabase = errors.New("the database is away")
+
 // states reads what is committed about certificates.
 func (r *Responder) states(ctx context.Context, is *issuer, certs []certID) ([]ca.SerialState, error) {
 	out := make([]ca.SerialState, len(certs))
-	ctx, cancel := context.WithTimeout(ctx, ca.LookupTimeout) // a database that hangs is "try later"
+	ctx, cancel := context.WithTimeout(ctx, crlcache.LookupTimeout) // a database that hangs is "try later"
 	defer cancel()
 	for i, c := range certs {
 		s, err := r.cfg.Storage.SerialState(ctx, is.SPKI, c.serial)
+		if crlcache.DatabaseAway(err) {
+			err = fmt.Errorf("%w: %w", errNoDatabase, err)
+		}
 		if err != nil {
 			return nil, fmt.Errorf("looking for serial %x: %w", c.serial, err)
 		}
@@ -196,22 +214,36 @@ func (r *Responder) liveOCSP(ctx context.Context, is *issuer, q ocspRequest) (*A
 // keptOCSP returns the cached response, if committed rows still agree, or makes one. may reports whether something may be
 // signed for this request alone.
 func (r *Responder) keptOCSP(ctx context.Context, is *issuer, certs []certID, may func() bool) (*Answer, error) {
-	var names strings.Builder
-	for _, c := range certs {
-		names.Write(c.raw)
-	}
-	key := names.String()
+	key := cacheKey(certs)
 	if k := r.answers.get(key); k != nil && k.isFresh(r.cfg.Now()) {
 		return k.answer, nil
 	}
 	// Others may wait for the response too, so it is completed even if the first requester disconnects.
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), ocspTime)
 	defer cancel()
-	leave, err := r.answers.enter(ctx, key)
-	if err != nil {
-		return nil, err
+	t, mine := r.answers.takeTurn(key)
+	for ; !mine; t, mine = r.answers.takeTurn(key) {
+		if k := r.answers.get(key); k.staysTrue(r.cfg.Now()) {
+			return k.answer, nil
+		}
+		select {
+		case <-t.done:
+		case <-ctx.Done():
+			return nil, ctx.Err()
+		}
+		if errors.Is(t.err, errNoDatabase) { // or each request would wait for the database in turn
+			return nil, t.err
+		}
 	}
-	defer leave()
+	defer r.answers.endTurn(key, t)
+	answer, err := r.confirmOCSP(ctx, is, certs, may)
+	t.err = err
+	return answer, err
+}
+
+// confirmOCSP checks the cached response against the committed rows, and replaces it if needed. The caller has the turn.
+func (r *Responder) confirmOCSP(ctx context.Context, is *issuer, certs []certID, may func() bool) (*Answer, error) {
+	key := cacheKey(certs)
 	for range maxAttempts {
 		k := r.answers.get(key)
 		if k != nil && k.isFresh(r.cfg.Now()) {
@@ -221,9 +253,6 @@ func (r *Responder) keptOCSP(ctx context.Context, is *issuer, certs []certID, ma
 		states, err := r.states(ctx, is, certs)
 		if errors.Is(err, errNotOurs) {
 			return ocspUnauthorized, nil
-		}
-		if err != nil && k != nil && ca.DatabaseAway(err) && k.final() && looked.Before(k.answer.NextUpdate) {
-			return k.answer, nil
 		}
 		if err != nil {
 			return nil, err

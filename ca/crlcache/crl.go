@@ -1,0 +1,57 @@
+package crlcache
+
+import (
+	"encoding/asn1"
+	"time"
+
+	"golang.org/x/crypto/cryptobyte"
+	cbasn1 "golang.org/x/crypto/cryptobyte/asn1"
+)
+
+// Key names a CRL. A shard is a part of an issuer's certificates that has a CRL of its
+// own, which their distribution point names: so no CRL grows without bound.
+type Key struct {
+	Issuer [32]byte
+	Shard  uint64
+	Delta  bool // the delta CRL of the shard (RFC 5280 §5.2.4)
+}
+
+// CRL is a CRL as it is served. Its DER must not be changed.
+type CRL struct {
+	DER        []byte
+	Hash       [32]byte // SHA-256 of the DER; the cache sets it
+	Number     uint64
+	ThisUpdate time.Time
+	NextUpdate time.Time
+}
+
+var oidCRLNumber = asn1.ObjectIdentifier{2, 5, 29, 20}
+
+// crlNumber reads the number of a CRL (RFC 5280 §5.2.3), but none of its entries, of which there can be a million.
+func crlNumber(der []byte) (n uint64, ok bool) {
+	var list, tbs, all, extensions cryptobyte.String
+	in := cryptobyte.String(der)
+	if !in.ReadASN1(&list, cbasn1.SEQUENCE) || !list.ReadASN1(&tbs, cbasn1.SEQUENCE) {
+		return 0, false
+	}
+	for !tbs.PeekASN1Tag(cbasn1.Tag(0).ContextSpecific().Constructed()) {
+		if !tbs.ReadAnyASN1(&all, nil) {
+			return 0, false
+		}
+	}
+	if !tbs.ReadASN1(&all, cbasn1.Tag(0).ContextSpecific().Constructed()) || !all.ReadASN1(&extensions, cbasn1.SEQUENCE) {
+		return 0, false
+	}
+	for !extensions.Empty() {
+		var e, value cryptobyte.String
+		var id asn1.ObjectIdentifier
+		if !extensions.ReadASN1(&e, cbasn1.SEQUENCE) || !e.ReadASN1ObjectIdentifier(&id) || !e.SkipOptionalASN1(cbasn1.BOOLEAN) ||
+			!e.ReadASN1(&value, cbasn1.OCTET_STRING) {
+			return 0, false
+		}
+		if id.Equal(oidCRLNumber) {
+			return n, value.ReadASN1Integer(&n)
+		}
+	}
+	return 0, false
+}
