@@ -38,9 +38,10 @@ const crlTick = 5 * time.Second
 
 // Run keeps the CRLs of all issuers fresh until ctx is done.
 func (pub *Publisher) Run(ctx context.Context) error {
-	followed := make(chan struct{})
-	go func() { defer close(followed); pub.registry.followIssuers(ctx) }()
-	defer func() { <-followed }()
+	var following sync.WaitGroup
+	following.Go(func() { pub.registry.followIssuers(ctx) })
+	following.Go(func() { pub.followCRLs(ctx) })
+	defer following.Wait()
 	for {
 		next, err := pub.freshen(ctx, true)
 		if err != nil && ctx.Err() == nil {
@@ -132,9 +133,6 @@ func (pub *Publisher) freshen(ctx context.Context, patient bool) (next time.Dura
 	for _, is := range by {
 		if !is.keyOffline() {
 			failed(is, pub.openNext(ctx, is))
-		}
-		if patient {
-			failed(is, pub.cache.Refresh(ctx, is.spki))
 		}
 	}
 	return next, errors.Join(errs...)

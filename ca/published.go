@@ -69,18 +69,26 @@ func (pub *Publisher) CRLs(ctx context.Context, issuer string, fn func(*Publishe
 	return nil
 }
 
+// followCRLs loads the CRLs of other nodes until ctx is done. It runs apart from issuing, which must not wait for a large read.
+func (pub *Publisher) followCRLs(ctx context.Context) {
+	for more := true; more; more = sleep(ctx, crlTick) == nil {
+		for _, is := range pub.registry.all() {
+			if err := pub.cache.Refresh(ctx, is.spki); err != nil && ctx.Err() == nil && !crlcache.DatabaseAway(err) {
+				pub.cfg.Log.Error("CRLs cannot be read", "issuer", is.name, "err", err)
+			}
+		}
+	}
+}
+
 // storedCRLs implements [crlcache.Source]. It hides rows with number 0, whose first CRL is not signed yet.
 type storedCRLs struct{ rows CRLRows }
 
 func (s storedCRLs) Number(ctx context.Context, k CRLKey) (uint64, error) {
-	r, err := s.rows.CRL(ctx, k, false)
+	p, err := s.find(ctx, k, false)
 	if err != nil {
 		return 0, err
 	}
-	if r.Number == 0 {
-		return 0, audit.ErrNotFound
-	}
-	return r.Number, nil
+	return p.Number, nil
 }
 
 func (s storedCRLs) Numbers(ctx context.Context, issuer [32]byte) (map[uint64]uint64, error) {
@@ -95,9 +103,16 @@ func (s storedCRLs) Numbers(ctx context.Context, issuer [32]byte) (map[uint64]ui
 }
 
 func (s storedCRLs) Read(ctx context.Context, k CRLKey) (*Published, error) {
-	r, err := s.rows.CRL(ctx, k, true)
+	return s.find(ctx, k, true)
+}
+
+func (s storedCRLs) find(ctx context.Context, k CRLKey, der bool) (*Published, error) {
+	r, err := s.rows.CRL(ctx, k, der)
 	if err != nil {
 		return nil, err
+	}
+	if r.Number == 0 {
+		return nil, audit.ErrNotFound
 	}
 	return &Published{DER: r.DER, Number: r.Number, ThisUpdate: r.ThisUpdate, NextUpdate: r.NextUpdate}, nil
 }

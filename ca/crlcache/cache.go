@@ -3,13 +3,12 @@ package crlcache
 import (
 	"context"
 	"errors"
-	"fmt"
 	"log/slog"
-	"maps"
-	"slices"
+	"sync"
 	"sync/atomic"
 	"time"
 
+	"golang.org/x/sync/semaphore"
 	"golang.org/x/sync/singleflight"
 
 	"chancery/audit"
@@ -35,33 +34,36 @@ type Config struct {
 
 // Cache holds the CRLs of all issuers.
 type Cache struct {
-	cfg    Config
-	memory *memory
-	reads  singleflight.Group
+	cfg     Config
+	memory  *memory
+	reads   singleflight.Group
+	readers *semaphore.Weighted
 
-	hung, warned atomic.Pointer[time.Time] // see orFromMemory
+	failed sync.Map // of time.Time, by issuer: see [Cache.ServeAll]
+	warned atomic.Pointer[time.Time]
 }
 
 // New returns an empty cache.
-func New(cfg Config) *Cache { return &Cache{cfg: cfg, memory: newMemory(cfg.Bytes)} }
+func New(cfg Config) *Cache {
+	return &Cache{cfg: cfg, memory: newMemory(cfg.Bytes), readers: semaphore.NewWeighted(maxReads)}
+}
 
 // Add takes a CRL that this node has just committed.
-func (c *Cache) Add(k Key, crl *CRL) {
-	if c.memory.wants(k) {
-		c.memory.put(k, crl)
-	} else {
-		c.memory.note(k, crl.Number)
-	}
-}
+func (c *Cache) Add(k Key, crl *CRL) { c.memory.put(k, crl) }
 
 // Current returns the newest CRL, as confirmed by the database. Errors: those of the [Source], and audit.ErrTampered.
 func (c *Cache) Current(ctx context.Context, k Key) (*CRL, error) {
 	number, err := c.cfg.Source.Number(ctx, k)
-	if err != nil {
+	if err != nil && !isLost(k, c.memory.get(k).number, err) {
 		return nil, err
 	}
-	defer c.memory.noteRequest(k)
+	c.memory.noteRequest(k)
 	return c.atLeast(ctx, k, number)
+}
+
+// isLost reports whether a read has missed a CRL that once had a number. Only delta CRLs are ever deleted.
+func isLost(k Key, number uint64, err error) bool {
+	return errors.Is(err, audit.ErrNotFound) && !k.Delta && number > 0
 }
 
 // currentAll returns the complete CRLs of the issuers, as confirmed by the database.
@@ -71,14 +73,13 @@ func (c *Cache) currentAll(ctx context.Context, issuers [][32]byte) (all []*CRL,
 		if err != nil {
 			return nil, err
 		}
-		c.memory.noteShards(issuer, numbers)
-		for _, shard := range slices.Sorted(maps.Keys(numbers)) {
+		for _, shard := range c.memory.noteShards(issuer, numbers) {
 			k := Key{Issuer: issuer, Shard: shard}
+			c.memory.noteRequest(k)
 			crl, err := c.atLeast(ctx, k, numbers[shard])
 			if err != nil {
 				return nil, err
 			}
-			c.memory.noteRequest(k)
 			all = append(all, crl)
 		}
 	}
@@ -122,46 +123,4 @@ func (c *Cache) refreshShard(ctx context.Context, k Key, number uint64) error {
 		return nil
 	}
 	return err
-}
-
-// readTimeout ends a read on a connection that has died. The largest shards are about 40 MB.
-const readTimeout = 30 * time.Second
-
-// atLeast returns a CRL that is not older than a number which the database has reported, nor than any that this node has seen.
-// Callers that need the same one share one read, which continues when they give up.
-func (c *Cache) atLeast(ctx context.Context, k Key, number uint64) (*CRL, error) {
-	held, highest := c.memory.get(k)
-	if held != nil && held.Number >= number {
-		return held, nil
-	}
-	number = max(number, highest)
-	read := c.reads.DoChan(fmt.Sprint(k, number), func() (any, error) {
-		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), readTimeout)
-		defer cancel()
-		return c.read(ctx, k, number)
-	})
-	select {
-	case r := <-read:
-		return r.Val.(*CRL), r.Err
-	case <-ctx.Done():
-		return nil, fmt.Errorf("reading a CRL: %w", ctx.Err())
-	}
-}
-
-func (c *Cache) read(ctx context.Context, k Key, least uint64) (*CRL, error) {
-	if held, _ := c.memory.get(k); held != nil && held.Number >= least { // another read has just ended
-		return held, nil
-	}
-	crl, err := c.cfg.Source.Read(ctx, k)
-	if err != nil {
-		return nil, fmt.Errorf("reading a CRL: %w", err)
-	}
-	if n, ok := crlNumber(crl.DER); !ok || n != crl.Number { // an old CRL under a new number would bring revoked certificates back
-		return nil, fmt.Errorf("%w: the CRL stored as number %d has number %d", audit.ErrTampered, crl.Number, n)
-	}
-	if crl.Number < least {
-		return nil, fmt.Errorf("%w: the database has CRL %d, but it had number %d before", audit.ErrTampered, crl.Number, least)
-	}
-	c.memory.put(k, crl)
-	return crl, nil
 }

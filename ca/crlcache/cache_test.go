@@ -63,6 +63,7 @@ func onNode(t *testing.T, room int, test func(*testing.T, *node)) {
 
 func works(context.Context) error     { return nil }
 func away(context.Context) error      { return audit.ErrUnavailable }
+func failsLate(context.Context) error { time.Sleep(time.Second); return audit.ErrUnavailable }
 func hangs(ctx context.Context) error { <-ctx.Done(); return ctx.Err() }
 
 func until(c <-chan struct{}) func(context.Context) error {
@@ -164,7 +165,7 @@ func (n *node) servesAll(want ...uint64) {
 }
 
 func TestOutage(t *testing.T) {
-	for name, fault := range map[string]func(context.Context) error{"away": away, "hanging": hangs} {
+	for name, fault := range map[string]func(context.Context) error{"away": away, "failing late": failsLate, "hanging": hangs} {
 		t.Run(name, func(t *testing.T) {
 			onNode(t, 8, func(t *testing.T, n *node) {
 				n.store(shard(0), 1)
@@ -174,7 +175,6 @@ func TestOutage(t *testing.T) {
 				n.database(fault, fault)
 				began := time.Now()
 				for range 5 {
-					n.serves(shard(0), 1)
 					n.servesAll(1, 2)
 				}
 				if took := time.Since(began); took > crlcache.LookupTimeout {
@@ -186,7 +186,7 @@ func TestOutage(t *testing.T) {
 					t.Errorf("a mirror gets %+v, %v", crl, err)
 				}
 				n.serves(shard(0), 1)
-				if got := strings.Count(n.log.String(), "serving CRLs from memory"); got != map[string]int{"away": 1, "hanging": 2}[name] {
+				if got, want := strings.Count(n.log.String(), "CRLs from memory"), 1+int(time.Since(began)/time.Minute); got != want {
 					t.Errorf("want a warning per minute, got:\n%s", &n.log)
 				}
 				n.database(works, works)
@@ -201,28 +201,44 @@ func TestOutage(t *testing.T) {
 	}
 }
 
-// A read that hangs is shared, delays no other CRL, and does not keep its own from being served.
+// A read that hangs is shared, delays no other CRL, and is given up for a new one.
 func TestReadThatHangs(t *testing.T) {
 	onNode(t, 8, func(t *testing.T, n *node) {
-		n.store(shard(0), 1)
-		n.serves(shard(0), 1)
-		n.store(shard(0), 2)
-		n.store(shard(1), 3)
-		resume := make(chan struct{})
-		n.database(works, until(resume))
+		n.issue(shard(0), 1)
+		n.issue(shard(1), 2)
+		n.store(shard(0), 3)
+		n.store(shard(1), 4)
+		n.database(works, hangs)
 		var clients sync.WaitGroup
 		for range 8 {
 			clients.Go(func() { n.serves(shard(0), 1) })
 		}
-		synctest.Wait()
-		n.database(works, works)
-		n.serves(shard(1), 3)
 		clients.Wait()
-		close(resume)
-		synctest.Wait()
-		n.database(away, away)
-		if n.serves(shard(0), 2); n.reads != 3 {
-			t.Errorf("%d reads for three CRLs", n.reads)
+		n.database(works, works)
+		n.serves(shard(1), 4)
+		time.Sleep(4 * time.Second)
+		if n.serves(shard(0), 3); n.reads != 3 {
+			t.Errorf("%d reads, want the one that hangs and one for each CRL", n.reads)
+		}
+	})
+}
+
+// Clients that ask for many CRLs and hang up do not take all connections.
+func TestFewReadsAtATime(t *testing.T) {
+	onNode(t, 1, func(t *testing.T, n *node) {
+		n.database(works, hangs)
+		for s := range uint64(10) {
+			n.store(shard(s), 1+s)
+			ctx, cancel := context.WithTimeout(t.Context(), time.Millisecond)
+			if _, err := n.Serve(ctx, shard(s)); err == nil {
+				t.Error("served without a read")
+			}
+			cancel()
+		}
+		n.mu.Lock()
+		defer n.mu.Unlock()
+		if n.reads != 2 {
+			t.Errorf("%d reads in progress", n.reads)
 		}
 	})
 }
@@ -272,11 +288,13 @@ func TestSlowListing(t *testing.T) {
 		n.database(works, works)
 		n.store(shard(1), 2)
 		n.servesAll(1, 2)
-		n.issue(shard(2), 3)
+		n.store(shard(2), 3)
+		n.issue(shard(3), 4)
+		n.serves(shard(2), 3)
 		close(resume)
 		slow.Wait()
 		n.database(away, away)
-		n.servesAll(1, 2, 3)
+		n.servesAll(1, 2, 3, 4)
 	})
 }
 
@@ -303,6 +321,24 @@ func TestFullMemory(t *testing.T) {
 			n.serves(shard(uint64(s)), want)
 		}
 		n.servesAll()
+	})
+}
+
+// A CRL that nobody asks for does not evict one that is in use, and is not read again and again.
+func TestUnrequestedCRLEvictsNothing(t *testing.T) {
+	onNode(t, 1, func(t *testing.T, n *node) {
+		n.store(shard(0), 1)
+		n.store(shard(1), 2)
+		n.refresh()
+		for range 5 {
+			n.serves(shard(0), 1)
+			n.refresh()
+		}
+		n.issue(shard(1), 3)
+		n.database(away, away)
+		if n.serves(shard(0), 1); n.reads != 3 {
+			t.Errorf("%d reads, want one to learn each size and one for the request", n.reads)
+		}
 	})
 }
 
@@ -342,6 +378,29 @@ func TestAttack_CA_33_Evicted(t *testing.T) {
 			}
 		}
 	})
+}
+
+// CA-33: nor does it make a shard disappear.
+func TestAttack_CA_33_Shard(t *testing.T) {
+	for _, room := range []int{8, 1} {
+		onNode(t, room, func(t *testing.T, n *node) {
+			n.store(shard(0), 1)
+			n.store(shard(1), 2)
+			n.servesAll(1, 2)
+			n.serves(shard(0), 1)
+			n.store(shard(1), 0)
+			if room > 1 {
+				n.servesAll(1, 2)
+				n.serves(shard(1), 2)
+				return
+			}
+			_, one := n.Serve(t.Context(), shard(1))
+			_, all := n.ServeAll(t.Context(), [][32]byte{issuer})
+			if !errors.Is(one, audit.ErrTampered) || !errors.Is(all, audit.ErrTampered) {
+				t.Errorf("ATTACK WORKED: %v; %v", one, all)
+			}
+		})
+	}
 }
 
 // A row is served only if it has the number that crypto/x509 reads in its bytes.

@@ -13,40 +13,38 @@ type memory struct {
 	limit int
 
 	mu       sync.Mutex
-	held     map[Key]*entry
-	size     int                   // bytes of all DER
+	entries  map[Key]entry
+	size     int                   // bytes of all that are held
 	requests uint64                // counts them, to order entries by their last one
-	highest  map[Key]uint64        // number
 	shards   map[[32]byte][]uint64 // of each issuer that was listed: those that are still renewed, ascending
 }
 
+// entry describes the newest CRL that was seen under a key.
 type entry struct {
-	crl       *CRL
+	crl       *CRL // nil: it is not held
+	number    uint64
+	size      int
 	requested uint64 // 0: never
 }
 
 func newMemory(limit int) *memory {
-	return &memory{limit: limit, held: map[Key]*entry{}, highest: map[Key]uint64{}, shards: map[[32]byte][]uint64{}}
+	return &memory{limit: limit, entries: map[Key]entry{}, shards: map[[32]byte][]uint64{}}
 }
 
-// get returns the CRL that is held, or nil, and the highest number that this one has had.
-func (m *memory) get(k Key) (crl *CRL, highest uint64) {
+func (m *memory) get(k Key) entry {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if e := m.held[k]; e != nil {
-		crl = e.crl
-	}
-	return crl, m.highest[k]
+	return m.entries[k]
 }
 
-// noteRequest makes a CRL the last one to be evicted.
+// noteRequest makes a CRL the last one to be evicted. The CRL must exist.
 func (m *memory) noteRequest(k Key) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if e := m.held[k]; e != nil {
-		m.requests++
-		e.requested = m.requests
-	}
+	m.requests++
+	e := m.entries[k]
+	e.requested = m.requests
+	m.entries[k] = e
 }
 
 // wants reports whether to load a CRL that nobody is waiting for. One that is held must stay current, as it would be served in an
@@ -54,60 +52,59 @@ func (m *memory) noteRequest(k Key) {
 func (m *memory) wants(k Key) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return m.held[k] != nil || m.size <= m.limit/2
+	e := m.entries[k]
+	return e.crl != nil || m.size+e.size <= m.limit/2
 }
 
-// note records that a CRL exists. An older one is no longer held, and never will be.
-func (m *memory) note(k Key, number uint64) {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	m.raise(k, number)
-}
-
-func (m *memory) raise(k Key, number uint64) {
-	if number > m.highest[k] {
-		m.highest[k] = number
-		m.remove(k)
-	}
-	if shards, listed := m.shards[k.Issuer]; listed && (len(shards) == 0 || k.Shard > shards[len(shards)-1]) {
-		m.shards[k.Issuer] = append(shards, k.Shard)
-	}
-}
-
-// put holds a CRL unless a newer one is known, and evicts those that were not requested for longest.
+// put replaces a CRL, unless a newer one is known. If there is no room for it, the previous one is dropped all the same.
 func (m *memory) put(k Key, crl *CRL) {
 	crl.Hash = sha256.Sum256(crl.DER)
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if crl.Number < m.highest[k] {
+	if crl.Number < m.entries[k].number {
 		return
 	}
-	e := &entry{crl: crl}
-	if old := m.held[k]; old != nil {
-		e.requested = old.requested
+	m.drop(k)
+	e := entry{number: crl.Number, size: len(crl.DER), requested: m.entries[k].requested}
+	if m.makeRoom(e) {
+		e.crl, m.size = crl, m.size+e.size
 	}
-	m.remove(k)
-	m.raise(k, crl.Number)
-	for len(m.held) > 0 && m.size+len(crl.DER) > m.limit {
-		m.remove(m.leastRequested())
-	}
-	m.held[k], m.size = e, m.size+len(crl.DER)
-}
-
-func (m *memory) leastRequested() (least Key) {
-	var oldest *entry
-	for k, e := range m.held {
-		if oldest == nil || e.requested < oldest.requested {
-			least, oldest = k, e
+	m.entries[k] = e
+	if shards := m.shards[k.Issuer]; len(shards) > 0 {
+		for next := shards[len(shards)-1] + 1; next <= k.Shard; next++ { // opened since the last listing
+			m.shards[k.Issuer] = append(m.shards[k.Issuer], next)
 		}
 	}
-	return least
 }
 
-func (m *memory) remove(k Key) {
-	if e := m.held[k]; e != nil {
-		m.size -= len(e.crl.DER)
-		delete(m.held, k)
+// makeRoom evicts the CRLs that were not requested for longest, but none that was requested after e.
+func (m *memory) makeRoom(e entry) bool {
+	if e.requested == 0 {
+		return m.size+e.size <= m.limit/2
+	}
+	for m.size > 0 && m.size+e.size > m.limit {
+		least, found := m.leastRequested(e.requested)
+		if !found {
+			return false
+		}
+		m.drop(least)
+	}
+	return true
+}
+
+func (m *memory) leastRequested(before uint64) (least Key, found bool) {
+	for k, e := range m.entries {
+		if e.crl != nil && e.requested < before {
+			least, before, found = k, e.requested, true
+		}
+	}
+	return least, found
+}
+
+func (m *memory) drop(k Key) {
+	if e := m.entries[k]; e.crl != nil {
+		m.size, e.crl = m.size-e.size, nil
+		m.entries[k] = e
 	}
 }
 
@@ -115,12 +112,12 @@ func (m *memory) remove(k Key) {
 func (m *memory) forget(k Key) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.remove(k)
+	m.drop(k)
 }
 
-// noteShards records which shards an issuer has. Shards are opened in ascending order, so a known one above all of these was opened
-// after they were listed, and stays.
-func (m *memory) noteShards(issuer [32]byte, numbers map[uint64]uint64) {
+// noteShards records which shards an issuer has, and returns them. They are opened in ascending order and the last is never closed,
+// so a known one above all of these stays: it was opened after they were listed, or the database was rolled back.
+func (m *memory) noteShards(issuer [32]byte, numbers map[uint64]uint64) []uint64 {
 	shards := slices.Sorted(maps.Keys(numbers))
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -129,38 +126,34 @@ func (m *memory) noteShards(issuer [32]byte, numbers map[uint64]uint64) {
 			shards = append(shards, known)
 		}
 	}
-	m.shards[issuer] = shards
+	m.shards[issuer] = slices.Clone(shards)
+	return shards
 }
 
 // forgetClosed drops the CRLs of shards that are no longer listed, because nothing would keep them current.
 func (m *memory) forgetClosed(issuer [32]byte) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	for k := range m.held {
+	for k := range m.entries {
 		if _, listed := slices.BinarySearch(m.shards[issuer], k.Shard); k.Issuer == issuer && !listed {
-			m.remove(k)
+			m.drop(k)
 		}
 	}
 }
 
-// valid returns the CRL that is held, if it has not expired.
-func (m *memory) valid(k Key, now time.Time) (*CRL, bool) {
-	crl, _ := m.get(k)
-	return crl, crl != nil && now.Before(crl.NextUpdate)
-}
+func (e entry) isValid(now time.Time) bool { return e.crl != nil && now.Before(e.crl.NextUpdate) }
 
 // allValid returns the complete CRLs of the issuers, if all of them are held and none has expired.
 func (m *memory) allValid(issuers [][32]byte, now time.Time) (all []*CRL, ok bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for _, issuer := range issuers {
-		shards, listed := m.shards[issuer]
-		if !listed {
+		if len(m.shards[issuer]) == 0 {
 			return nil, false
 		}
-		for _, shard := range shards {
-			e := m.held[Key{Issuer: issuer, Shard: shard}]
-			if e == nil || !now.Before(e.crl.NextUpdate) {
+		for _, shard := range m.shards[issuer] {
+			e := m.entries[Key{Issuer: issuer, Shard: shard}]
+			if !e.isValid(now) {
 				return nil, false
 			}
 			all = append(all, e.crl)

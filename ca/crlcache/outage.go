@@ -18,47 +18,49 @@ func DatabaseAway(err error) bool {
 
 // Serve is [Cache.Current], but returns the CRL in memory if the database does not answer.
 func (c *Cache) Serve(ctx context.Context, k Key) (*CRL, error) {
-	return orFromMemory(ctx, c,
+	crl, _, err := orFromMemory(ctx, c,
 		func(ctx context.Context) (*CRL, error) { return c.Current(ctx, k) },
-		func() (*CRL, bool) { return c.memory.valid(k, c.cfg.Now()) })
+		func() (*CRL, bool) { e := c.memory.get(k); return e.crl, e.isValid(c.cfg.Now()) })
+	return crl, err
 }
 
-// ServeAll returns the complete CRLs of the issuers, in their order and then by shard. If the database does not answer it returns
-// those in memory, provided that none is missing.
-func (c *Cache) ServeAll(ctx context.Context, issuers [][32]byte) ([]*CRL, error) {
-	return orFromMemory(ctx, c,
-		func(ctx context.Context) ([]*CRL, error) { return c.currentAll(ctx, issuers) },
-		func() ([]*CRL, bool) { return c.memory.allValid(issuers, c.cfg.Now()) })
-}
-
-// orFromMemory waits for the database as long as ctx allows if there is no alternative, and otherwise for [LookupTimeout]. A database
-// that has just hung is not asked again for a moment, or requests that are served in turn would each wait for it.
-func orFromMemory[T any](ctx context.Context, c *Cache, current func(context.Context) (T, error), inMemory func() (T, bool)) (T, error) {
-	lookup := ctx
-	if held, ok := inMemory(); ok {
-		if isRecent(c.hung.Load(), LookupTimeout) {
-			return held, nil
+// ServeAll returns the complete CRLs of a chain of issuers, in their order and then by shard. If the database does not answer it
+// returns those in memory, provided that none is missing. It then does not ask again for a moment: requests for a chain take turns,
+// and each would wait for the database.
+func (c *Cache) ServeAll(ctx context.Context, chain [][32]byte) ([]*CRL, error) {
+	inMemory := func() ([]*CRL, bool) { return c.memory.allValid(chain, c.cfg.Now()) }
+	if at, ok := c.failed.Load(chain[0]); ok && time.Since(at.(time.Time)) < LookupTimeout {
+		if all, ok := inMemory(); ok {
+			return all, nil
 		}
+	}
+	all, fromMemory, err := orFromMemory(ctx, c, func(ctx context.Context) ([]*CRL, error) { return c.currentAll(ctx, chain) }, inMemory)
+	if fromMemory {
+		c.failed.Store(chain[0], time.Now())
+	}
+	return all, err
+}
+
+// orFromMemory waits for the database as long as ctx allows if there is no alternative, and otherwise for [LookupTimeout].
+func orFromMemory[T any](
+	ctx context.Context, c *Cache, current func(context.Context) (T, error), inMemory func() (T, bool),
+) (found T, fromMemory bool, err error) {
+	lookup := ctx
+	if _, ok := inMemory(); ok {
 		var cancel context.CancelFunc
 		lookup, cancel = context.WithTimeout(ctx, LookupTimeout)
 		defer cancel()
 	}
-	found, err := current(lookup)
+	found, err = current(lookup)
 	if !DatabaseAway(err) || ctx.Err() != nil {
-		return found, err
+		return found, false, err
 	}
 	held, ok := inMemory() // again: a newer one may have been served during the wait
 	if !ok {
-		return found, err
+		return found, false, err
 	}
-	now := new(time.Now())
-	if lookup.Err() != nil {
-		c.hung.Store(now)
-	}
-	if last := c.warned.Load(); !isRecent(last, time.Minute) && c.warned.CompareAndSwap(last, now) {
+	if last := c.warned.Load(); (last == nil || time.Since(*last) >= time.Minute) && c.warned.CompareAndSwap(last, new(time.Now())) {
 		c.cfg.Log.Warn("the database does not answer; serving CRLs from memory, which may lack the latest revocations", "err", err)
 	}
-	return held, nil
+	return held, true, nil
 }
-
-func isRecent(t *time.Time, within time.Duration) bool { return t != nil && time.Since(*t) < within }

@@ -44,8 +44,11 @@ func newKept(answer *Answer, states []ca.SerialState, key string) *keptAnswer {
 	return &keptAnswer{answer: answer, states: states, key: key, renew: answer.ThisUpdate.Add(answer.NextUpdate.Sub(answer.ThisUpdate) / 2)}
 }
 
-// isFresh reports whether the response can be served without checking the database.
+// isFresh reports whether there is a response that can be served without checking the database.
 func (k *keptAnswer) isFresh(now time.Time) bool {
+	if k == nil {
+		return false
+	}
 	since := now.UnixNano() - k.looked.Load()
 	return since >= 0 && since < int64(recheckInterval) && now.Before(k.answer.NextUpdate)
 }

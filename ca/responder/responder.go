@@ -111,7 +111,7 @@ func (r *Responder) OCSP(ctx context.Context, request []byte, from netip.Addr) *
 	}
 	if errors.Is(err, errNoDatabase) {
 		r.warn("the database does not answer; serving only cached OCSP responses for revoked certificates", "err", err)
-		if k := r.answers.get(cacheKey(q.certs)); k.staysTrue(r.cfg.Now()) {
+		if k, now := r.answers.get(cacheKey(q.certs)), r.cfg.Now(); k.isFresh(now) || k.staysTrue(now) {
 			return k.answer
 		}
 		return ocspLater
@@ -153,11 +153,11 @@ var errNoDatabase = errors.New("the database is away")
 // states reads what is committed about certificates.
 func (r *Responder) states(ctx context.Context, is *issuer, certs []certID) ([]ca.SerialState, error) {
 	out := make([]ca.SerialState, len(certs))
-	ctx, cancel := context.WithTimeout(ctx, crlcache.LookupTimeout) // a database that hangs is "try later"
+	lookup, cancel := context.WithTimeout(ctx, crlcache.LookupTimeout) // a database that hangs is "try later"
 	defer cancel()
 	for i, c := range certs {
-		s, err := r.cfg.Storage.SerialState(ctx, is.SPKI, c.serial)
-		if crlcache.DatabaseAway(err) {
+		s, err := r.cfg.Storage.SerialState(lookup, is.SPKI, c.serial)
+		if crlcache.DatabaseAway(err) && ctx.Err() == nil { // a slow HSM may have used up the time
 			err = fmt.Errorf("%w: %w", errNoDatabase, err)
 		}
 		if err != nil {
@@ -215,7 +215,7 @@ func (r *Responder) liveOCSP(ctx context.Context, is *issuer, q ocspRequest) (*A
 // signed for this request alone.
 func (r *Responder) keptOCSP(ctx context.Context, is *issuer, certs []certID, may func() bool) (*Answer, error) {
 	key := cacheKey(certs)
-	if k := r.answers.get(key); k != nil && k.isFresh(r.cfg.Now()) {
+	if k := r.answers.get(key); k.isFresh(r.cfg.Now()) {
 		return k.answer, nil
 	}
 	// Others may wait for the response too, so it is completed even if the first requester disconnects.
@@ -223,7 +223,7 @@ func (r *Responder) keptOCSP(ctx context.Context, is *issuer, certs []certID, ma
 	defer cancel()
 	t, mine := r.answers.takeTurn(key)
 	for ; !mine; t, mine = r.answers.takeTurn(key) {
-		if k := r.answers.get(key); k.staysTrue(r.cfg.Now()) {
+		if k := r.answers.get(key); k.staysTrue(r.cfg.Now()) && k.key == is.Settings.Key {
 			return k.answer, nil
 		}
 		select {
@@ -246,7 +246,7 @@ func (r *Responder) confirmOCSP(ctx context.Context, is *issuer, certs []certID,
 	key := cacheKey(certs)
 	for range maxAttempts {
 		k := r.answers.get(key)
-		if k != nil && k.isFresh(r.cfg.Now()) {
+		if k.isFresh(r.cfg.Now()) {
 			return k.answer, nil
 		}
 		looked := r.cfg.Now()

@@ -1,0 +1,64 @@
+package crlcache
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"chancery/audit"
+)
+
+// Limits of reads of whole CRLs. The largest shards are about 40 MB, and anyone may ask for them.
+const (
+	maxReads    = 2                // at a time, so that connections are left for other queries
+	readOverdue = 5 * time.Second  // later callers begin another read, as this one's connection may have died
+	readTimeout = 30 * time.Second // including the wait for its turn
+)
+
+// atLeast returns a CRL that is not older than a number which the database has reported, nor than any that this node has seen.
+// Callers that need the same one share one read, which continues when they give up.
+func (c *Cache) atLeast(ctx context.Context, k Key, number uint64) (*CRL, error) {
+	known := c.memory.get(k)
+	if known.crl != nil && known.number >= number {
+		return known.crl, nil
+	}
+	number = max(number, known.number)
+	name := fmt.Sprint(k, number)
+	read := c.reads.DoChan(name, func() (any, error) {
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), readTimeout)
+		defer cancel()
+		defer time.AfterFunc(readOverdue, func() { c.reads.Forget(name) }).Stop()
+		return c.read(ctx, k, number)
+	})
+	select {
+	case r := <-read:
+		return r.Val.(*CRL), r.Err
+	case <-ctx.Done():
+		return nil, fmt.Errorf("reading a CRL: %w", ctx.Err())
+	}
+}
+
+func (c *Cache) read(ctx context.Context, k Key, least uint64) (*CRL, error) {
+	if err := c.readers.Acquire(ctx, 1); err != nil {
+		return nil, fmt.Errorf("waiting to read a CRL: %w", err)
+	}
+	defer c.readers.Release(1)
+	if known := c.memory.get(k); known.crl != nil && known.number >= least { // another read has ended meanwhile
+		return known.crl, nil
+	}
+	crl, err := c.cfg.Source.Read(ctx, k)
+	if isLost(k, least, err) {
+		return nil, fmt.Errorf("%w: the database has lost CRL %d", audit.ErrTampered, least)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("reading a CRL: %w", err)
+	}
+	if n, ok := crlNumber(crl.DER); !ok || n != crl.Number { // an old CRL under a new number would bring revoked certificates back
+		return nil, fmt.Errorf("%w: the CRL stored as number %d has number %d", audit.ErrTampered, crl.Number, n)
+	}
+	if crl.Number < least {
+		return nil, fmt.Errorf("%w: the database has CRL %d, but it had number %d before", audit.ErrTampered, crl.Number, least)
+	}
+	c.memory.put(k, crl)
+	return crl, nil
+}
