@@ -12,6 +12,9 @@ type SealRequest struct {
 	AAD        []byte            `json:"associated_data,omitempty"`
 }
 
+// KeyName returns the key that the request names, or "".
+func (q SealRequest) KeyName() string { return q.Key }
+
 // DecryptRequest asks for an RSA decryption.
 type DecryptRequest struct {
 	Key        string `json:"key"`
@@ -21,6 +24,9 @@ type DecryptRequest struct {
 	MGFHash    string `json:"mgf_hash,omitempty"` // "": the same
 	Label      []byte `json:"label,omitempty"`
 }
+
+// KeyName returns the key that the request names, or "".
+func (q DecryptRequest) KeyName() string { return q.Key }
 
 // Sealed is a recorded use of a key that encrypts.
 type Sealed struct {

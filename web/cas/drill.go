@@ -53,12 +53,12 @@ func (s *Face) replacement(c web.Context) error {
 
 // drill handles POST /api/v1/issuers/{name}/reports: it signs nothing, and may take minutes.
 func (s *Face) drill(c web.Context) error {
-	var body api.DrillRequest
-	if err := web.ReadJSON(c, &body); err != nil {
-		return err
-	}
 	name, err := s.issuerNamed(c, admin.RevokeCertificates)
 	if err != nil {
+		return err
+	}
+	var body api.DrillRequest
+	if err := web.ReadJSON(c, &body); err != nil {
 		return err
 	}
 	ctx, cancel := web.UntilHangUp(c)

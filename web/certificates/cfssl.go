@@ -91,10 +91,6 @@ func (s *Issuance) cfsslSign(c web.Context) error {
 }
 
 func (s *Issuance) cfsslIssue(c web.Context, who admin.Principal, requester string, body cfsslSignRequest) error {
-	if m := body.decided(); m != "" {
-		return problem.New(problem.BadProfile, "%s is set by the profile here; leave it out, or have the profile changed", m).
-			At("/"+m, "")
-	}
 	profile := cmp.Or(body.Profile, cfsslProfile)
 	r := ca.Request{
 		Profile:   profile,
@@ -105,6 +101,10 @@ func (s *Issuance) cfsslIssue(c web.Context, who admin.Principal, requester stri
 	}
 	if on := (admin.Resource{Issuer: r.Issuer, Profile: r.Profile}); !who.May(admin.IssueCertificates, on) {
 		return web.Forbidden(who, admin.IssueCertificates)
+	}
+	if m := body.decided(); m != "" {
+		return problem.New(problem.BadProfile, "%s is set by the profile here; leave it out, or have the profile changed", m).
+			At("/"+m, "")
 	}
 	var err error
 	if r.CSR, err = web.ReadCSR(body.Request); err != nil {

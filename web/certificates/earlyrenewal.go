@@ -45,10 +45,6 @@ func (s *EarlyRenewal) renewEarly(c web.Context) error {
 	if given != 1 || len(body.Serials) > web.MaxSerials {
 		return problem.New(problem.BadParameter, "give one of serials, 1 to %d, query and issuer", web.MaxSerials).At("/serials", "")
 	}
-	if body.Waves != 0 && body.Issuer == "" {
-		return problem.New(problem.BadParameter, "waves apply to all certificates of an issuer; leave it out, or name the issuer").
-			At("/waves", "")
-	}
 	ctx, cancel := web.DetachSlow(c)
 	defer cancel()
 	var next func(context.Context) ([]string, error)
@@ -65,6 +61,10 @@ func (s *EarlyRenewal) renewEarly(c web.Context) error {
 	}
 	if err != nil {
 		return err
+	}
+	if body.Waves != 0 && body.Issuer == "" {
+		return problem.New(problem.BadParameter, "waves apply to all certificates of an issuer; leave it out, or name the issuer").
+			At("/waves", "")
 	}
 	n, err := s.Office.RenewEarly(ctx, acme.Window{Start: body.Start, End: body.End, Why: body.Explanation, Waves: body.Waves},
 		web.Requester(c), body.Issuer, next)

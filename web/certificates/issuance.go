@@ -56,12 +56,12 @@ func (s *Issuance) issue(c web.Context) error {
 	if body.Profile == "" {
 		return problem.New(problem.BadProfile, "profile is missing; e.g. tls-server; GET /api/v1/policies lists all").At("/profile", "")
 	}
-	csr, err := web.ReadCSR(body.CSR)
-	if err != nil {
-		return err
-	}
 	body.Issuer = s.Registry.IssuerFor(c.Request().Context(), body.Profile, body.Issuer) // the profile may have its own
 	if err := web.Require(c, admin.IssueCertificates, admin.Resource{Issuer: body.Issuer, Profile: body.Profile}); err != nil {
+		return err
+	}
+	csr, err := web.ReadCSR(body.CSR)
+	if err != nil {
 		return err
 	}
 	ctx, cancel := web.Detach(c)

@@ -47,6 +47,9 @@ func (s *Revocation) Routes(site web.Site) []web.Route {
 // revoke handles POST /api/v1/certificates/{serial}/revoke. A second revocation answers with the first one's date and reason,
 // so that a client may repeat a request whose response it lost.
 func (s *Revocation) revoke(c web.Context) error {
+	if err := s.refuseBySerial(c); err != nil {
+		return err
+	}
 	var body api.RevokeRequest
 	if err := web.ReadJSON(c, &body); err != nil {
 		return err
@@ -99,6 +102,19 @@ func (s *Revocation) revoke(c web.Context) error {
 		return fmt.Errorf("reading certificate after its revocation: %w", err)
 	}
 	return web.WriteJSON(c, http.StatusOK, api.RevokeResult{CertificateDetail: certificateOf(found), SameKey: others})
+}
+
+// refuseBySerial checks the permission before the body is read, if the path alone identifies the certificate. It does not
+// replace the check on the certificate that is finally found.
+func (s *Revocation) refuseBySerial(c web.Context) error {
+	if web.Principal(c).May(admin.RevokeCertificates, admin.Resource{}) {
+		return nil
+	}
+	found, err := findReadable(c.Request().Context(), c, s.Inventory, web.Param(c, "serial", ""))
+	if identified := err == nil && found.Unique() == nil && len(found.DER) > 0; !identified {
+		return nil
+	}
+	return web.Require(c, admin.RevokeCertificates, resourceOf(found))
 }
 
 // revocable finds what is to be revoked: by its serial, and if that does not suffice, by the certificate itself. After a
@@ -171,6 +187,9 @@ func (s *Revocation) sameKey(
 
 // release handles POST /api/v1/certificates/{serial}/release.
 func (s *Revocation) release(c web.Context) error {
+	if err := s.refuseBySerial(c); err != nil {
+		return err
+	}
 	var body struct{}
 	if err := web.ReadJSON(c, &body); err != nil {
 		return err
@@ -206,6 +225,11 @@ func (s *Revocation) revokeMany(c web.Context) error {
 	var body api.BulkRequest
 	if err := web.ReadJSON(c, &body); err != nil {
 		return err
+	}
+	if body.Key != "" { // it blocks the key for everything
+		if err := web.Require(c, admin.RevokeCertificates, admin.Resource{}); err != nil {
+			return err
+		}
 	}
 	reason, err := readReason(body.Reason)
 	if err != nil {
@@ -278,7 +302,7 @@ func (s *Revocation) revokeMany(c web.Context) error {
 				}
 			}
 		})
-	} else if err = web.Require(c, admin.RevokeCertificates, admin.Resource{}); err == nil { // it blocks the key for everything
+	} else {
 		var key [32]byte
 		if key, err = ca.KeyOf(body.Key); err == nil {
 			res, err = s.Revoker.RevokeKey(ctx, ask, key)

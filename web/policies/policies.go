@@ -127,14 +127,14 @@ func (s *Face) previewProfile(c web.Context) error {
 	if err := web.ReadJSON(c, &body); err != nil {
 		return err
 	}
-	csr, err := web.ReadCSR(body.CSR)
-	if err != nil {
-		return err
-	}
 	if body.Document != nil { // it may hold a template, which is a program: only policy authors may run one here
 		if err := web.Require(c, admin.WritePolicies, admin.Resource{}); err != nil {
 			return err
 		}
+	}
+	csr, err := web.ReadCSR(body.CSR)
+	if err != nil {
+		return err
 	}
 	p, err := s.Authority.Preview(c.Request().Context(), web.Param(c, "name", ""), body.Document,
 		ca.Request{CSR: csr, Issuer: body.Issuer, Requester: web.Principal(c).Requester()})

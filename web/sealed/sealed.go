@@ -40,11 +40,11 @@ type Face struct{ Service Service }
 // Routes implements [web.Face].
 func (s *Face) Routes(web.Site) []web.Route {
 	return []web.Route{
-		web.Post("/api/v1/sealing/seal", admin.SealData, using(s.seal)),
-		web.Post("/api/v1/sealing/data-key", admin.SealData, using(s.dataKey)),
-		web.Post("/api/v1/sealing/reseal", admin.SealData, using(s.reseal)),
-		web.Post("/api/v1/sealing/open", admin.OpenData, using(s.open)),
-		web.Post("/api/v1/sealing/decrypt", admin.OpenData, using(s.decrypt)),
+		web.Post("/api/v1/sealing/seal", admin.SealData, using(admin.SealData, s.seal)),
+		web.Post("/api/v1/sealing/data-key", admin.SealData, using(admin.SealData, s.dataKey)),
+		web.Post("/api/v1/sealing/reseal", admin.SealData, using(admin.SealData, s.reseal)),
+		web.Post("/api/v1/sealing/open", admin.OpenData, using(admin.OpenData, s.open)),
+		web.Post("/api/v1/sealing/decrypt", admin.OpenData, using(admin.OpenData, s.decrypt)),
 		web.Get("/api/v1/sealing/access-key", web.Authenticated, s.accessKey),
 		web.Get("/api/v1/sealing/keys", web.Authenticated, s.list),
 		web.Get("/api/v1/sealing/keys/{name}", admin.ReadKeys, s.show),
@@ -74,8 +74,12 @@ func answer(c web.Context, v any, err error) error {
 	return web.WriteJSON(c, http.StatusOK, v)
 }
 
-// using makes the handler of a route that uses a key.
-func using[Body any](do func(context.Context, sealing.Caller, Body) (sealing.Result, error)) web.Handler {
+// keyRequest is a body that may name a key.
+type keyRequest interface{ KeyName() string }
+
+// using makes the handler of a route that uses a key. A caller without the permission on the named key is refused, whatever
+// else is wrong with the request; the service's own refusals say more, so they are kept.
+func using[Body keyRequest](needs admin.Permission, do func(context.Context, sealing.Caller, Body) (sealing.Result, error)) web.Handler {
 	return func(c web.Context) error {
 		var body Body
 		if err := web.ReadJSON(c, &body); err != nil {
@@ -83,6 +87,9 @@ func using[Body any](do func(context.Context, sealing.Caller, Body) (sealing.Res
 		}
 		r, err := do(c.Request().Context(),
 			sealing.Caller{Principal: web.Principal(c), Note: audit.AddressNote(web.ClientAddress(c))}, body)
+		if why := sealing.ReasonOf(err); err != nil && why != sealing.NotFound && why != sealing.Denied && body.KeyName() != "" {
+			err = cmp.Or(web.Require(c, needs, admin.Resource{Key: body.KeyName()}), err)
+		}
 		return answer(c, api.Sealed{Plaintext: r.Plaintext, Ciphertext: r.Ciphertext, Key: r.Key, Version: r.Version, VersionEntry: r.Birth,
 			Entry: r.Done, Use: r.Position}, err)
 	}

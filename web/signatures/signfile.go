@@ -1,6 +1,7 @@
 package signatures
 
 import (
+	"cmp"
 	"encoding/json/v2"
 	"errors"
 	"fmt"
@@ -8,6 +9,7 @@ import (
 	"strconv"
 	"strings"
 
+	"chancery/admin"
 	"chancery/artefact/pdf"
 	"chancery/refusal"
 	"chancery/signing"
@@ -20,6 +22,9 @@ const maxFields = 32
 
 // signFile handles POST /api/v1/sign/file: the file is uploaded and returned signed.
 func (s *Signing) signFile(c web.Context) error {
+	if err := web.Require(c, admin.SignDocuments, admin.Resource{Key: cmp.Or(c.QueryParam("key"), defaultKey)}); err != nil {
+		return err
+	}
 	if err := wantFile(c.Request().Header); err != nil {
 		return err
 	}

@@ -113,18 +113,16 @@ func (s *Signing) signCMS(c web.Context) error {
 	if err := web.ReadJSON(c, &body); err != nil {
 		return err
 	}
+	o, err := s.order(c, signing.Order{Key: body.Key})
+	if err != nil {
+		return err
+	}
 	digest, err := hex.DecodeString(body.SHA256)
 	if err != nil || len(digest) != 32 {
 		return problem.New(problem.BadDigest, "sha256 must be the SHA-256 of the document: 64 hex digits, as sha256sum prints them").
 			At("/sha256", "")
 	}
-	o, err := s.order(c, signing.Order{
-		Key:       body.Key,
-		Statement: artefact.Statement{Format: "cms", Hash: "sha256", Digest: digest, Artefact: digest},
-	})
-	if err != nil {
-		return err
-	}
+	o.Statement = artefact.Statement{Format: "cms", Hash: "sha256", Digest: digest, Artefact: digest}
 	ctx, cancel := web.Detach(c)
 	defer cancel()
 	sig, err := s.Signer.Sign(ctx, o)
