@@ -16,6 +16,7 @@ import (
 
 	"chancery/admin"
 	"chancery/cli/command"
+	"chancery/exit"
 	"chancery/hierarchy"
 	"chancery/web/api"
 )
@@ -42,12 +43,25 @@ func ceremonyRehearseCommand() *cobra.Command {
 					return err
 				}
 				defer os.RemoveAll(dir)
+			} else if err := makeKeptFolder(dir); err != nil {
+				return err
 			}
 			return rehearseCeremony(c, dir, cer)
 		},
 	}
 	c.Flags().StringVar(&keep, "keep", "", "new folder for the scratch CA, which is kept; default: a temporary one")
 	return command.NeedsNone(c, "tries the ceremony on a CA of its own")
+}
+
+// makeKeptFolder creates the folder of --keep. It refuses that of a CA, on which the ceremony would be carried out for real.
+func makeKeptFolder(dir string) error {
+	if _, err := os.Stat(filepath.Join(dir, "chancery.yaml")); err == nil {
+		return exit.Errorf(exit.Usage, "--keep: %s already holds a CA; name a new folder", dir)
+	}
+	if err := os.MkdirAll(dir, 0o700); err != nil {
+		return fmt.Errorf("--keep: %w", err)
+	}
+	return nil
 }
 
 // rehearseCeremony runs a ceremony on a CA made for it.
@@ -93,30 +107,49 @@ func drained(failed chan error) error {
 	}
 }
 
-// scratchCA starts chancery dev in a folder, on ports of its own.
-func scratchCA(ctx context.Context, dir string) (stop func(), err error) {
-	var ports [2]string
-	for i := range ports {
-		l, err := net.Listen("tcp", "127.0.0.1:0")
-		if err != nil {
-			return nil, err
-		}
-		ports[i] = l.Addr().String()
-		l.Close()
+// openPort listens on a free port, and returns the socket for another process.
+func openPort() (socket *os.File, addr string, err error) {
+	l, err := net.ListenTCP("tcp", &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1)})
+	if err != nil {
+		return nil, "", err
 	}
+	defer l.Close()
+	socket, err = l.File()
+	return socket, l.Addr().String(), err
+}
+
+// startDev starts chancery dev on free ports. It inherits their sockets, so no other program can take them in between.
+func startDev(dir string, log *os.File) (*exec.Cmd, error) {
 	self, err := os.Executable()
 	if err != nil {
 		return nil, err
 	}
+	secure, secureAddr, err := openPort()
+	if err != nil {
+		return nil, err
+	}
+	defer secure.Close()
+	plain, plainAddr, err := openPort()
+	if err != nil {
+		return nil, err
+	}
+	defer plain.Close()
+	ca := exec.Command(self, "dev", "--dir", dir, "--https", secureAddr, "--http", plainAddr)
+	ca.Env, ca.ExtraFiles = append(os.Environ(), command.InheritedSockets+"=1"), []*os.File{secure, plain}
+	ca.Stdout, ca.Stderr = log, log
+	ca.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGTERM}
+	return ca, ca.Start()
+}
+
+// scratchCA runs chancery dev in a folder, and returns once it answers.
+func scratchCA(ctx context.Context, dir string) (stop func(), err error) {
 	log, err := os.Create(filepath.Join(dir, "rehearsal.log"))
 	if err != nil {
 		return nil, err
 	}
 	defer log.Close()
-	ca := exec.Command(self, "dev", "--dir", dir, "--https", ports[0], "--http", ports[1])
-	ca.Stdout, ca.Stderr = log, log
-	ca.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGTERM}
-	if err := ca.Start(); err != nil {
+	ca, err := startDev(dir, log)
+	if err != nil {
 		return nil, err
 	}
 	ended := make(chan error, 1)

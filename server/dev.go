@@ -50,6 +50,8 @@ type DevCA struct {
 	FlagGiven   func(flag string) bool // whether the user gave "https" or "http"; nil: neither
 	// Progress shows a long step until done is called; nil: nothing is shown.
 	Progress func(step string) (done func())
+	// HTTPSSocket and HTTPSocket already listen on HTTPS and HTTP, and Run takes them over; nil: it opens its own.
+	HTTPSSocket, HTTPSocket *os.File
 
 	before []byte // the configuration before this start; nil: there was none
 }
@@ -79,7 +81,7 @@ func (d *DevCA) Run(ctx context.Context, o Options) error {
 	if err := cfg.Check(); err != nil {
 		return err
 	}
-	l, err := listen(cfg)
+	l, err := listen(cfg, d.HTTPSSocket, d.HTTPSocket)
 	if err != nil { // the next start must not reuse an unavailable address
 		return errors.Join(err, d.restoreConfig())
 	}

@@ -3,6 +3,7 @@ package server
 import (
 	"fmt"
 	"net"
+	"os"
 
 	"chancery/config"
 	"chancery/exit"
@@ -19,11 +20,12 @@ func (l listeners) close() {
 	}
 }
 
-func listen(cfg *config.Config) (l listeners, err error) {
-	if l.https, err = listenOn("listen.https", cfg.Listen.HTTPS); err != nil {
+// listen opens the configured addresses. The sockets are those that already listen on listen.https and listen.http, or nil.
+func listen(cfg *config.Config, httpsSocket, httpSocket *os.File) (l listeners, err error) {
+	if l.https, err = listenOn("listen.https", cfg.Listen.HTTPS, httpsSocket); err != nil {
 		return l, err
 	}
-	if l.http, err = listenOn("listen.http", cfg.Listen.HTTP); err != nil {
+	if l.http, err = listenOn("listen.http", cfg.Listen.HTTP, httpSocket); err != nil {
 		l.https.Close()
 		return l, err
 	}
@@ -34,7 +36,7 @@ func listen(cfg *config.Config) (l listeners, err error) {
 		if more.addr == "" {
 			continue
 		}
-		if *more.into, err = listenOn(more.key, more.addr); err != nil {
+		if *more.into, err = listenOn(more.key, more.addr, nil); err != nil {
 			l.close()
 			return l, err
 		}
@@ -42,7 +44,15 @@ func listen(cfg *config.Config) (l listeners, err error) {
 	return l, nil
 }
 
-func listenOn(key, addr string) (net.Listener, error) {
+func listenOn(key, addr string, socket *os.File) (net.Listener, error) {
+	if socket != nil {
+		defer socket.Close() // unlike the listener's copy, it would pass to the workers
+		l, err := net.FileListener(socket)
+		if err != nil {
+			return nil, fmt.Errorf("%s: taking over the socket for %s: %w", key, addr, err)
+		}
+		return l, nil
+	}
 	l, err := net.Listen("tcp", addr)
 	if err != nil {
 		return nil, fmt.Errorf("%s: cannot listen on %s: %w; stop the program that uses the port or name another address",

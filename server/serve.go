@@ -32,7 +32,7 @@ func Serve(ctx context.Context, file string, o Options) error {
 	if err := cfg.CheckProduction(); err != nil {
 		return err
 	}
-	l, err := listen(cfg)
+	l, err := listen(cfg, nil, nil)
 	if err != nil {
 		return err
 	}

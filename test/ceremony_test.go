@@ -34,7 +34,8 @@ func TestCeremony(t *testing.T) {
 	if out := s.command(0, "ceremony", "plan", file); strings.Count(out, "to do") != 6 || !strings.Contains(out, "sign-root lab-root") {
 		t.Errorf("plan:\n%s", out)
 	}
-	if out := must(t, nil, chancery, "ceremony", "rehearse", file); !strings.Contains(out, "OK: 6 steps rehearsed") {
+	kept := filepath.Join(dir, "new", "rehearsal")
+	if out := must(t, nil, chancery, "ceremony", "rehearse", file, "--keep", kept); !strings.Contains(out, "OK: 6 steps rehearsed") {
 		t.Errorf("rehearsal:\n%s", out)
 	}
 	for i := range 6 {

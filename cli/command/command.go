@@ -17,6 +17,10 @@ import (
 	"chancery/plaintext"
 )
 
+// InheritedSockets is the environment variable by which a rehearsal tells chancery dev that file descriptors 3 and 4 already
+// listen on --https and --http.
+const InheritedSockets = "CHANCERY_INHERITED_SOCKETS"
+
 // NoArgs rejects positional arguments.
 func NoArgs(c *cobra.Command, args []string) error {
 	if len(args) > 0 {

@@ -1,6 +1,8 @@
 package local
 
 import (
+	"os"
+
 	"github.com/spf13/cobra"
 
 	"chancery/cli/command"
@@ -45,6 +47,9 @@ func devCommand() *cobra.Command {
 		Args: command.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			d.Out, d.FlagGiven = c.OutOrStdout(), c.Flags().Changed
+			if os.Getenv(command.InheritedSockets) != "" {
+				d.HTTPSSocket, d.HTTPSocket = os.NewFile(3, "https"), os.NewFile(4, "http")
+			}
 			log, err := command.NewLog(level)
 			if err != nil {
 				return err
