@@ -3,6 +3,7 @@ package cli
 import (
 	"fmt"
 	"net/url"
+	"os"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -81,6 +82,11 @@ func (b *backupRequest) run(c *cobra.Command, g *request, name string) error {
 	}
 	if b.remove {
 		return g.run(c, admin.RemoveRecipient, admin.RecipientParameters{Name: rec.Name, Serial: rec.Serial})
+	}
+	if dry, _ := c.Flags().GetBool("dry-run"); !dry {
+		if err := os.MkdirAll(b.out, 0o700); err != nil {
+			return fmt.Errorf("--out: %w", err)
+		}
 	}
 	if len(rec.Missing) > 0 {
 		fmt.Fprintf(c.ErrOrStderr(), "%s lacks %s\n", visible(name), visible(strings.Join(rec.Missing, ", ")))
