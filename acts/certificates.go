@@ -67,11 +67,16 @@ func (a Certificates) revokeCertificates(ctx context.Context, g *admin.Grant, pa
 		err = fmt.Errorf("%d of %d certificates were not revoked, the first is %s: %w",
 			len(res.Failed), p.Number, res.Failed[0].Serial, res.Failed[0].Err)
 	}
-	out := revokedOf(res)
-	if err != nil && out.SameKey > 0 { // a failed act keeps no result
-		err = fmt.Errorf("%w; %d others are still valid with a compromised key", err, out.SameKey)
+	return revokedOf(res), warnOfSameKey(err, res.SameKey)
+}
+
+// warnOfSameKey adds what stays valid to the error of an act, because a failed act keeps no result. The recorded reason is cut
+// at 500 bytes, so the warning is short and comes first.
+func warnOfSameKey(err error, others []*ca.Certificate) error {
+	if err == nil || len(others) == 0 {
+		return err
 	}
-	return out, err
+	return fmt.Errorf("%d others are still valid with a compromised key, including %s; %w", len(others), searchFirst(others, 3), err)
 }
 
 // Revoked is the result of [admin.RevokeMany].
@@ -84,16 +89,19 @@ type Revoked struct {
 }
 
 func revokedOf(res ca.BulkResult) Revoked {
-	const named = 20
-	out := Revoked{Already: res.Already, Revoked: res.Revoked, SameKey: len(res.SameKey)}
+	return Revoked{Already: res.Already, Revoked: res.Revoked, SameKey: len(res.SameKey), Search: searchFirst(res.SameKey, 20)}
+}
+
+// searchFirst returns a search for the first n certificates; "" if there are none.
+func searchFirst(all []*ca.Certificate, n int) string {
+	if len(all) == 0 {
+		return ""
+	}
 	var serials []string
-	for _, c := range res.SameKey[:min(named, out.SameKey)] {
+	for _, c := range all[:min(n, len(all))] {
 		serials = append(serials, c.Serial)
 	}
-	if serials != nil {
-		out.Search = "serial:0x" + strings.Join(serials, ",")
-	}
-	return out
+	return "serial:0x" + strings.Join(serials, ",")
 }
 
 // issueActs reads what [admin.IssueCertificate] is to issue.

@@ -2,8 +2,11 @@ package acts
 
 import (
 	"encoding/json/v2"
+	"errors"
+	"strings"
 	"testing"
 
+	"chancery/audit"
 	"chancery/ca"
 )
 
@@ -15,5 +18,17 @@ func TestRevocationNamesWhatStaysValid(t *testing.T) {
 		if got, err := json.Marshal(revokedOf(ca.BulkResult{Revoked: 7, SameKey: others})); err != nil || string(got) != want {
 			t.Errorf("got %s, want %s: %v", got, want, err)
 		}
+	}
+}
+
+func TestFailedRevocationNamesWhatStaysValid(t *testing.T) {
+	others := []*ca.Certificate{{Serial: "4a"}, {Serial: "4b"}}
+	cause := errors.New(strings.Repeat("a long message of the database ", 20))
+	err := warnOfSameKey(cause, others)
+	if recorded := audit.Text(err.Error(), 500); !errors.Is(err, cause) || !strings.Contains(recorded, "serial:0x4a,4b") {
+		t.Error(recorded)
+	}
+	if err := warnOfSameKey(nil, others); err != nil {
+		t.Error(err)
 	}
 }

@@ -1,6 +1,7 @@
 package ca
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -33,7 +34,7 @@ type BulkResult struct {
 	Already int // were already revoked; dates and reasons are unchanged
 	Failed  []BulkFailure
 	// SameKey are certificates that are still valid although their key was compromised: those that have the key of
-	// one that was revoked for that reason.
+	// one that was revoked for that reason. After an error it has those that could still be found.
 	SameKey []*Certificate
 }
 
@@ -249,8 +250,12 @@ func (rev *Revoker) revokeAll(ctx context.Context, r BulkRequest, all iter.Seq2[
 		})
 	}
 	under.Wait()
-	if len(b.keys) > 0 && b.stop == nil {
-		b.stop = rev.withOthers(ctx, &b, r)
+	if len(b.keys) > 0 {
+		if r.SameKey && b.stop == nil {
+			b.stop = rev.revokeOthers(ctx, &b, r)
+		}
+		others, err := rev.inventory.leftValid(ctx, b.keys)
+		b.res.SameKey, b.stop = others, cmp.Or(b.stop, err)
 	}
 	slices.SortFunc(b.res.Failed, func(x, y BulkFailure) int { return strings.Compare(x.Serial, y.Serial) })
 	return b.res, b.stop

@@ -131,6 +131,40 @@ func TestSameKey(t *testing.T) {
 	}
 }
 
+// A bulk revocation that stops still names what stays valid with the keys that it found compromised.
+func TestSameKeyAfterStop(t *testing.T) {
+	h := home(t)
+	for _, name := range []string{"the list breaks", "the time is up", "revoking the others fails"} {
+		t.Run(name, func(t *testing.T) {
+			csr := must(x509.CreateCertificateRequest(rand.Reader, &x509.CertificateRequest{DNSNames: []string{"stolen.lab.example"}},
+				must(ecdsa.GenerateKey(elliptic.P256(), rand.Reader))))
+			first, second := h.issue(t, h.authority, csr), h.issue(t, h.authority, csr)
+			h.revoke(t, first.Serial, ca.KeyCompromise)
+			ctx, cancel := context.WithCancel(t.Context())
+			defer cancel()
+			ask := ca.BulkRequest{Reason: ca.KeyCompromise, Requester: "test", SameKey: true, May: func(c *ca.Certificate) error {
+				if name == "the time is up" || c.Serial == second.Serial {
+					cancel()
+				}
+				return nil
+			}}
+			res, err := h.authority.Revoker.RevokeMany(ctx, ask, func(yield func(string, error) bool) {
+				for range 256 { // a whole page, so that it is handled before the list continues
+					if !yield("0x"+first.Serial, nil) {
+						return
+					}
+				}
+				if name == "the list breaks" {
+					yield("", errors.New(name))
+				}
+			})
+			if err == nil || len(res.SameKey) != 1 || res.SameKey[0].Serial != second.Serial {
+				t.Errorf("%d are named: %v", len(res.SameKey), err)
+			}
+		})
+	}
+}
+
 // An imported CRL changes nothing here that is newer, but the next ones have higher numbers.
 func TestImportCRL(t *testing.T) {
 	h := home(t)

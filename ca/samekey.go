@@ -9,6 +9,7 @@ import (
 	"maps"
 	"math"
 	"slices"
+	"time"
 
 	"chancery/certfile"
 	"chancery/refusal"
@@ -86,18 +87,19 @@ func (b *bulk) compromised(r BulkRequest, c *candidate, failed error) {
 	b.keys[key] = true
 }
 
-// othersOf finds the certificates that are valid or on hold with any of the given keys.
+// othersOf finds the certificates that are valid or on hold with any of the given keys. With an error it returns those found
+// so far.
 func (inv *Inventory) othersOf(ctx context.Context, keys map[[32]byte]bool) (out []*Certificate, err error) {
 	now := inv.cfg.Now()
 	for some := range slices.Chunk(slices.Collect(maps.Keys(keys)), bulkPage) {
 		used, err := inv.cfg.Storage.Keys.KeysInUse(ctx, some, now)
 		if err != nil {
-			return nil, fmt.Errorf("looking for certificates with compromised keys: %w", err)
+			return out, fmt.Errorf("looking for certificates with compromised keys: %w", err)
 		}
 		for _, key := range used {
 			found, err := inv.cfg.Storage.Keys.CertificatesWithKey(ctx, key, now, math.MinInt64, MaxSameKey-len(out))
 			if err != nil {
-				return nil, fmt.Errorf("looking for certificates with compromised keys: %w", err)
+				return out, fmt.Errorf("looking for certificates with compromised keys: %w", err)
 			}
 			for i := range found {
 				out = append(out, inv.registry.certificate(&found[i]))
@@ -110,30 +112,39 @@ func (inv *Inventory) othersOf(ctx context.Context, keys map[[32]byte]bool) (out
 	return out, nil
 }
 
-// withOthers revokes the other certificates with the compromised keys, if that was asked for, and reports which are still
-// valid.
-func (rev *Revoker) withOthers(ctx context.Context, b *bulk, r BulkRequest) error {
+// lastLookTime is how long the search for what stays valid may take once the operation's context has ended.
+const lastLookTime = 5 * time.Second
+
+// leftValid is othersOf for the end of a bulk revocation. The warning matters most if that was cut short, so the search outlasts
+// ctx.
+func (inv *Inventory) leftValid(ctx context.Context, keys map[[32]byte]bool) ([]*Certificate, error) {
+	others, err := inv.othersOf(ctx, keys)
+	if err == nil || ctx.Err() == nil {
+		return others, err
+	}
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), lastLookTime)
+	defer cancel()
+	again, err := inv.othersOf(ctx, keys)
+	if err != nil && len(again) < len(others) {
+		return others, err
+	}
+	return again, err
+}
+
+// revokeOthers revokes the other certificates with the compromised keys.
+func (rev *Revoker) revokeOthers(ctx context.Context, b *bulk, r BulkRequest) error {
 	others, err := rev.inventory.othersOf(ctx, b.keys)
 	if err != nil {
 		return err
 	}
-	if r.SameKey {
-		r.SameKey = false
-		more, err := rev.revokeAll(ctx, r, func(yield func(candidate, error) bool) {
-			for _, o := range others {
-				if !yield(candidate{serial: o.Serial, cert: o}, nil) {
-					return
-				}
+	r.SameKey = false
+	more, err := rev.revokeAll(ctx, r, func(yield func(candidate, error) bool) {
+		for _, o := range others {
+			if !yield(candidate{serial: o.Serial, cert: o}, nil) {
+				return
 			}
-		})
-		b.res.Revoked, b.res.Failed = b.res.Revoked+more.Revoked, append(b.res.Failed, more.Failed...)
-		if err != nil {
-			return err
 		}
-		if others, err = rev.inventory.othersOf(ctx, b.keys); err != nil {
-			return err
-		}
-	}
-	b.res.SameKey = others
-	return nil
+	})
+	b.res.Revoked, b.res.Failed = b.res.Revoked+more.Revoked, append(b.res.Failed, more.Failed...)
+	return err
 }

@@ -208,6 +208,10 @@ func (v *revoker) run(c *cobra.Command, args []string) error {
 		return perr
 	}
 	if err != nil {
+		if stopped, ok := errors.AsType[statusError](err); ok {
+			sum.add(revocationView{SameKey: stopped.sameKey})
+		}
+		printSameKey(c.ErrOrStderr(), sum.SameKey)
 		return fmt.Errorf("%w; completed revocations remain in effect, and the command may be repeated", err)
 	}
 	if err := v.offerSameKey(c, sum.SameKey); err != nil {
@@ -219,6 +223,18 @@ func (v *revoker) run(c *cobra.Command, args []string) error {
 	return nil
 }
 
+// printSameKey lists the certificates that are still valid although their key is compromised.
+func printSameKey(w io.Writer, list []api.Summary) {
+	if len(list) == 0 {
+		return
+	}
+	fmt.Fprintf(w, "%d other certificates have the same key and are still valid:\n", len(list))
+	for _, f := range list {
+		fmt.Fprintf(w, "  %s  %s  until %s  %s\n",
+			visible(f.Serial), visible(f.Issuer), f.NotAfter.UTC().Format(time.DateOnly), visible(joinNames(f.Names)))
+	}
+}
+
 // offerSameKey names the certificates that are still valid although their key is compromised. At a terminal it asks whether
 // they are to be revoked too.
 func (v *revoker) offerSameKey(c *cobra.Command, list []api.Summary) error {
@@ -226,11 +242,9 @@ func (v *revoker) offerSameKey(c *cobra.Command, list []api.Summary) error {
 		return nil
 	}
 	w := c.ErrOrStderr()
-	fmt.Fprintf(w, "%d other certificates have the same key and are still valid:\n", len(list))
+	printSameKey(w, list)
 	var serials []string
 	for _, f := range list {
-		fmt.Fprintf(w, "  %s  %s  until %s  %s\n",
-			visible(f.Serial), visible(f.Issuer), f.NotAfter.UTC().Format(time.DateOnly), visible(joinNames(f.Names)))
 		which, err := plainSerial("0x" + f.Serial)
 		if err != nil {
 			return err

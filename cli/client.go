@@ -24,6 +24,7 @@ import (
 	"chancery/config"
 	"chancery/exit"
 	"chancery/textfile"
+	"chancery/web/api"
 )
 
 // remote says how a command reaches the running server.
@@ -44,6 +45,13 @@ const (
 	maxAnswer     = 4 << 20
 	maxSlowAnswer = 256 << 20
 )
+
+func (r *remote) longestAnswer() int64 {
+	if r.slow {
+		return maxSlowAnswer
+	}
+	return maxAnswer
+}
 
 func (r *remote) flags(c *cobra.Command) {
 	c.Flags().StringVar(&r.dir, "dir", "./data", "chancery dev folder; supplies the server, token and roots")
@@ -128,10 +136,7 @@ func (r *remote) ask(ctx context.Context, method, path string, body []byte, into
 		return err
 	}
 	defer resp.Body.Close()
-	most := int64(maxAnswer)
-	if r.slow {
-		most = maxSlowAnswer
-	}
+	most := r.longestAnswer()
 	answer, err := io.ReadAll(io.LimitReader(resp.Body, most+1))
 	if err == nil && int64(len(answer)) > most {
 		err = fmt.Errorf("the response is longer than %d MiB", most>>20)
@@ -234,11 +239,14 @@ func (r *remote) send(ctx context.Context, method, path string, body []byte) (*h
 		return resp, nil
 	}
 	defer resp.Body.Close()
-	answer, err := io.ReadAll(io.LimitReader(resp.Body, maxAnswer))
+	answer, err := io.ReadAll(io.LimitReader(resp.Body, r.longestAnswer()))
 	if err != nil {
 		return nil, fmt.Errorf("asking %s: %w", r.server, err)
 	}
-	var p struct{ Type, Title, Detail, Field string }
+	var p struct {
+		Type, Title, Detail, Field string
+		SameKey                    []api.Summary `json:"same_key"`
+	}
 	if json.Unmarshal(answer, &p) != nil || p.Title == "" {
 		p.Title, p.Detail = resp.Status, "the response is not a problem document"
 	}
@@ -255,13 +263,14 @@ func (r *remote) send(ctx context.Context, method, path string, body []byte) (*h
 	if p.Field == "/parameters/algorithm" { // same as when the command itself detects the error
 		code = exit.Usage
 	}
-	return nil, exit.With(code, statusError{resp.StatusCode, p.Title + ": " + p.Detail})
+	return nil, exit.With(code, statusError{resp.StatusCode, p.Title + ": " + p.Detail, p.SameKey})
 }
 
 // statusError is an answer that is not a success.
 type statusError struct {
-	status int
-	text   string
+	status  int
+	text    string
+	sameKey []api.Summary // what a revocation that stopped leaves valid with a compromised key
 }
 
 func (e statusError) Error() string { return e.text }

@@ -92,8 +92,18 @@ func TestRenewNamedOnes(t *testing.T) {
 type breaking struct{ *fakeCA }
 
 func (breaking) RevokeFound(context.Context, ca.BulkRequest, ca.Query) (ca.BulkResult, error) {
-	return ca.BulkResult{Revoked: 1}, audit.ErrUnavailable
+	return ca.BulkResult{Revoked: 1, SameKey: twins}, audit.ErrUnavailable
 }
+
+func (b breaking) Revoke(ctx context.Context, r ca.RevokeRequest) error {
+	if r.Serial != "4f2a" {
+		return audit.ErrUnavailable
+	}
+	return b.fakeCA.Revoke(ctx, r)
+}
+
+// twins have the key of a certificate that is revoked.
+var twins = []*ca.Certificate{{Serial: "7777", Issuer: "issuing"}, {Serial: "8888", Issuer: "other"}}
 
 // The caller of a bulk revocation learns that it stopped.
 func TestRevocationThatStops(t *testing.T) {
@@ -102,6 +112,28 @@ func TestRevocationThatStops(t *testing.T) {
 		method: "POST", path: "/api/v1/revocations", body: `{"query": "serial:4f2a", "reason": "keyCompromise"}`,
 	}); w.Code != 503 {
 		t.Errorf("%d %s", w.Code, w.Body)
+	}
+}
+
+// A revocation that stops names what stays valid with the compromised key, as far as the caller may read it.
+func TestStoppedRevocationNamesSameKey(t *testing.T) {
+	f := newFixture(t, func(cfg *parts) { cfg.CA = breaking{cfg.CA.(*fakeCA)} })
+	for _, twin := range twins {
+		one := *must(f.ca.Certificate(t.Context(), "4f2a"))
+		one.Serial, one.Issuer = twin.Serial, twin.Issuer
+		f.ca.same = append(f.ca.same, &one)
+	}
+	for path, body := range map[string]string{
+		"/api/v1/revocations":  `{"query": "serial:4f2a", "reason": "keyCompromise"}`,
+		certs + "/4f2a/revoke": `{"reason": "keyCompromise", "same_key": true}`,
+	} {
+		for who, all := range map[string]bool{token: true, "role:registration-officer,issuer=issuing": false} {
+			w := f.do(call{method: "POST", path: path, body: body, header: map[string]string{"Authorization": "Bearer " + who}})
+			text := w.Body.String()
+			if w.Code != 503 || !strings.Contains(text, `"same_key":[{"serial":"7777"`) || strings.Contains(text, `"8888"`) != all {
+				t.Errorf("%s by %s: %d %s", path, who, w.Code, text)
+			}
+		}
 	}
 }
 

@@ -89,7 +89,7 @@ func (s *Revocation) revoke(c web.Context) error {
 	}
 	others, err := s.sameKey(ctx, c, found, reason, body.SameKey)
 	if err != nil {
-		return err
+		return withSameKey(err, others)
 	}
 	// A certificate from before a restore gets the same response when the request is repeated, although its serial is known
 	// by then.
@@ -99,7 +99,7 @@ func (s *Revocation) revoke(c web.Context) error {
 		}{others})
 	}
 	if found, err = s.Inventory.Certificate(ctx, found.Exactly()); err != nil {
-		return fmt.Errorf("reading certificate after its revocation: %w", err)
+		return withSameKey(fmt.Errorf("reading certificate after its revocation: %w", err), others)
 	}
 	return web.WriteJSON(c, http.StatusOK, api.RevokeResult{CertificateDetail: certificateOf(found), SameKey: others})
 }
@@ -148,10 +148,10 @@ func (s *Revocation) revocable(
 }
 
 // sameKey lists the certificates that are still valid although they have the key of one that was revoked for key compromise,
-// as far as the caller may read them; with all it revokes them first.
+// as far as the caller may read them; with all it revokes them first. If that stops, it returns the rest with the error.
 func (s *Revocation) sameKey(
 	ctx context.Context, c web.Context, of *ca.Certificate, reason ca.Reason, all bool,
-) (out []api.Summary, err error) {
+) (out []api.Summary, stop error) {
 	if reason != ca.KeyCompromise {
 		return nil, nil
 	}
@@ -164,7 +164,7 @@ func (s *Revocation) sameKey(
 		if !web.Principal(c).May(admin.ReadCertificates, resourceOf(o)) {
 			continue
 		}
-		if all && web.Principal(c).May(admin.RevokeCertificates, resourceOf(o)) && requireEndEntity(o) == nil {
+		if all && stop == nil && web.Principal(c).May(admin.RevokeCertificates, resourceOf(o)) && requireEndEntity(o) == nil {
 			err := s.Revoker.Revoke(ctx, ca.RevokeRequest{
 				Issuer:      o.Issuer,
 				Serial:      o.Serial,
@@ -177,12 +177,12 @@ func (s *Revocation) sameKey(
 				continue
 			}
 			if !errors.As(err, &declined) {
-				return nil, err
+				stop = err
 			}
 		}
 		out = append(out, summaryOf(o))
 	}
-	return out, nil
+	return out, stop
 }
 
 // release handles POST /api/v1/certificates/{serial}/release.
@@ -308,9 +308,6 @@ func (s *Revocation) revokeMany(c web.Context) error {
 			res, err = s.Revoker.RevokeKey(ctx, ask, key)
 		}
 	}
-	if err != nil {
-		return err
-	}
 	out := api.BulkResult{Revoked: res.Revoked, Already: res.Already, Failed: []api.BulkFailure{}}
 	for _, f := range res.Failed {
 		p := problem.For(f.Err)
@@ -321,6 +318,9 @@ func (s *Revocation) revokeMany(c web.Context) error {
 		if web.Principal(c).May(admin.ReadCertificates, resourceOf(f)) {
 			out.SameKey = append(out.SameKey, summaryOf(f))
 		}
+	}
+	if err != nil {
+		return withSameKey(err, out.SameKey)
 	}
 	return web.WriteJSON(c, http.StatusOK, out)
 }

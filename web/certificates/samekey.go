@@ -2,8 +2,10 @@ package certificates
 
 import (
 	"context"
+	"fmt"
 
 	"chancery/ca"
+	"chancery/web/api"
 	"chancery/web/problem"
 )
 
@@ -43,4 +45,14 @@ func (s *Revocation) findWithSameKey(may func(*ca.Certificate) error) func(conte
 		}
 		return out, nil
 	}
+}
+
+// withSameKey adds the certificates that stay valid with a compromised key to the problem of a revocation that stopped.
+func withSameKey(err error, others []api.Summary) error {
+	if len(others) == 0 {
+		return err
+	}
+	p := *problem.For(err)
+	p.SameKey = others
+	return fmt.Errorf("%w: %w", &p, err) // the log and the readiness check need the cause
 }

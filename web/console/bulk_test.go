@@ -58,6 +58,18 @@ func TestBulkRevocation(t *testing.T) {
 	has(t, f.as(t, "dan").get(path+"?q=mail"), 200, "no certificates that you can revoke")
 }
 
+// A revocation that stops says so, with what it has done and what stays valid with a compromised key.
+func TestBulkRevocationThatStops(t *testing.T) {
+	f := filled(t)
+	v := f.as(t, "ada")
+	const path = "/console/certificates/revoke"
+	twin := f.ca.certs[4]
+	f.ca.stopsWith = &ca.BulkResult{Revoked: 3, SameKey: []*ca.Certificate{twin}}
+	h := fields(has(t, v.get(path+"?q=ldap"), 200))
+	has(t, v.post(path, "form_token", h["form_token"], "q", "ldap", "shown", h["shown"], "reason", "keyCompromise"), 503,
+		`id="stopped"`, "temporarily unavailable", `data-revoked="3"`, "compromised key: 1", "/console/certificates/"+twin.Serial)
+}
+
 // Revoking many certificates needs the officers: the request names exactly those that were shown, and nothing is revoked
 // before.
 func TestBulkRevocationOfMany(t *testing.T) {

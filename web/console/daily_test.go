@@ -40,6 +40,9 @@ func (f *fakeCA) Evidence(_ context.Context, c *ca.Certificate) (audit.Evidence,
 }
 
 func (f *fakeCA) RevokeFound(ctx context.Context, r ca.BulkRequest, q ca.Query) (res ca.BulkResult, err error) {
+	if f.stopsWith != nil {
+		return *f.stopsWith, audit.ErrUnavailable
+	}
 	q.Limit = 100_000
 	found, err := f.Certificates(ctx, q)
 	for _, c := range found.Certificates {

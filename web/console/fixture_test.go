@@ -56,6 +56,8 @@ type fakeCA struct {
 	onRead   func()
 	lint     string          // a notice in the evidence; "": none was kept
 	lost     *ca.Certificate // that the database does not have any more
+
+	stopsWith *ca.BulkResult // of a bulk revocation during which the ledger fails
 }
 
 func (f *fakeCA) CertificateByDER(_ context.Context, der []byte) (*ca.Certificate, error) {

@@ -7,6 +7,8 @@ package problem
 import (
 	"errors"
 	"fmt"
+
+	"chancery/web/api"
 )
 
 // Problem is a problem document (RFC 9457). Its text is written for the requester: what was wrong, where, what is allowed,
@@ -20,6 +22,8 @@ type Problem struct {
 	Field     string `json:"field,omitempty"`     // JSON pointer into the request's body (RFC 6901)
 	Parameter string `json:"parameter,omitempty"` // name in the path, the query or the headers
 	Part      string `json:"part,omitempty"`      // of the server that is not ready
+
+	SameKey []api.Summary `json:"same_key,omitempty"` // what a revocation that stopped leaves valid with a compromised key
 
 	Slug Slug `json:"-"`
 }

@@ -52,6 +52,9 @@ type bulkDone struct {
 	Exposed          int    // valid certificates that share a compromised key
 	SameKey          []Row  // the first of them that the user may revoke
 	Search           string // finds those
+
+	Stopped   *kit.Failure // why it ended early, or nil
+	RequestID string       // under which the log has the cause
 }
 
 type bulkFailure struct {
@@ -167,10 +170,16 @@ func (pg *Pages) revokeFound(w http.ResponseWriter, r *kit.Request) error {
 	}, d.chosen.Query)
 	r.Site.Log.Info("certificates revoked at the console",
 		"id", r.ID, "search", d.Query, "revoked", res.Revoked, "failed", len(res.Failed), "remote", r.Addr(), "err", err)
-	if err != nil {
-		return err
-	}
 	d.Done = &bulkDone{Revoked: res.Revoked, Already: res.Already}
+	status := http.StatusOK
+	if err != nil {
+		if res.Revoked == 0 && len(res.SameKey) == 0 {
+			return err
+		}
+		why := kit.AsFailure(err)
+		r.Site.Log.Error("revocation at the console stopped", "id", r.ID, "status", why.Status, "err", err)
+		d.Done.Stopped, d.Done.RequestID, status = &why, r.ID, why.Status
+	}
 	var serials []string
 	for _, other := range res.SameKey {
 		if may(other) == nil && len(serials) < kit.PerPage {
@@ -186,7 +195,7 @@ func (pg *Pages) revokeFound(w http.ResponseWriter, r *kit.Request) error {
 		}
 		d.Done.Failed = append(d.Done.Failed, bulkFailure{kit.Sanitize(f.Serial, 64), text})
 	}
-	return again(http.StatusOK)
+	return again(status)
 }
 
 // askRevocation is POST /console/certificates/revoke/ask. Anyone who may revoke can submit this one kind of request without

@@ -1,0 +1,36 @@
+package cli
+
+import (
+	"bytes"
+	"fmt"
+	"net/http"
+	"strings"
+	"testing"
+)
+
+// A revocation that stops names what stays valid with a compromised key: from earlier responses, and from the error.
+func TestStoppedRevocationNamesSameKey(t *testing.T) {
+	requests := 0
+	flags := serveAPI(t, func(w http.ResponseWriter, _ *http.Request) {
+		if requests++; requests == 1 {
+			fmt.Fprint(w, `{"revoked": 1000, "same_key": [{"serial": "7a77"}]}`)
+			return
+		}
+		w.WriteHeader(http.StatusServiceUnavailable)
+		fmt.Fprint(w, `{"title": "Unavailable", "detail": "no ledger", "same_key": [{"serial": "8a88"}]}`)
+	})
+	var out bytes.Buffer
+	c := certRevoke()
+	c.SetOut(&out)
+	c.SetErr(&out)
+	c.SetIn(strings.NewReader(strings.Repeat("4f2a\n", certBatch+1)))
+	c.SetArgs(append(flags, "--reason", "keyCompromise", "--list", "-"))
+	if err := c.ExecuteContext(t.Context()); err == nil || !strings.Contains(err.Error(), "no ledger") {
+		t.Errorf("%v", err)
+	}
+	for _, want := range []string{"2 other certificates have the same key", "7a77", "8a88"} {
+		if !strings.Contains(out.String(), want) {
+			t.Errorf("%q is missing:\n%s", want, &out)
+		}
+	}
+}
