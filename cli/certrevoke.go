@@ -42,6 +42,26 @@ func (v *revocationView) add(more revocationView) {
 	}
 }
 
+// noteRevoked takes certificates that a later request has revoked off those that are still valid.
+func (v *revocationView) noteRevoked(serials []string, failed []api.BulkFailure) {
+	if len(v.SameKey) == 0 {
+		return
+	}
+	revoked := map[string]bool{}
+	set := func(text string, to bool) {
+		if n, err := serial.Parse(text); err == nil {
+			revoked[hex.EncodeToString(n.Octets)], revoked[hex.EncodeToString(n.Decimal)] = to, to
+		}
+	}
+	for _, text := range serials {
+		set(text, true)
+	}
+	for _, f := range failed {
+		set(f.Serial, false)
+	}
+	v.SameKey = slices.DeleteFunc(v.SameKey, func(c api.Summary) bool { return revoked[c.Serial] })
+}
+
 // certBatch is how many serials one request takes.
 const certBatch = 1000
 
@@ -142,6 +162,7 @@ func (v *revoker) revokeFile(c *cobra.Command, path string, sum *revocationView)
 	if err := v.r.post(c.Context(), "/api/v1/certificates/"+which+"/revoke", body, &out); err != nil {
 		return fmt.Errorf("%s: %w", path, err)
 	}
+	sum.noteRevoked([]string{which}, nil)
 	sum.add(revocationView{Revoked: 1, SameKey: out.SameKey})
 	return nil
 }
@@ -167,6 +188,8 @@ func (v *revoker) run(c *cobra.Command, args []string) error {
 		if err := v.r.post(c.Context(), "/api/v1/revocations", body, &one); err != nil {
 			return err
 		}
+		serials, _ := body["serials"].([]string)
+		sum.noteRevoked(serials, one.Failed)
 		if sum.add(one); len(sum.Failed) >= maxFailures {
 			return errors.New("too many certificates cannot be revoked; stopping")
 		}

@@ -34,3 +34,24 @@ func TestStoppedRevocationNamesSameKey(t *testing.T) {
 		}
 	}
 }
+
+// What a later batch revokes is no longer called valid, however its serial is spelt; what it fails to revoke still is.
+func TestLaterBatchRevokesSameKey(t *testing.T) {
+	responses := []string{
+		`{"revoked": 1000, "same_key": [{"serial": "7a77"}, {"serial": "8a88"}, {"serial": "0100"}, {"serial": "9a99"}]}`,
+		`{"revoked": 2, "failed": [{"serial": "8A88", "detail": "forbidden"}]}`,
+	}
+	flags := serveAPI(t, func(w http.ResponseWriter, _ *http.Request) {
+		fmt.Fprint(w, responses[0])
+		responses = responses[1:]
+	})
+	var out bytes.Buffer
+	c := certRevoke()
+	c.SetOut(&out)
+	c.SetErr(&out)
+	c.SetIn(strings.NewReader(strings.Repeat("4f2a\n", certBatch) + "7A:77\n8A88\n256\n"))
+	c.SetArgs(append(flags, "--reason", "keyCompromise", "--list", "-"))
+	if err := c.ExecuteContext(t.Context()); err == nil || !strings.Contains(out.String(), "keyCompromise 8a88 9a99\n") {
+		t.Errorf("%v:\n%s", err, &out)
+	}
+}
