@@ -24,6 +24,7 @@ func TestPermissionBeforeValidation(t *testing.T) {
 		{reader, "/certificates/4f2a/release", `{`},
 		{reader, "/renewals", `{"serials": ["4f2a"], "waves": 2}`},
 		{"role:auditor", "/profiles/web/preview", `{"document": {}, "csr": "x"}`},
+		{"role:auditor", "/profiles/web/shadow", `{"document": {}}`},
 		{signer, "/sign/cms", `{"sha256": "x"}`},
 		{signer, "/sign/batched", `{}`},
 		{signer, "/sign/file?timestamp=perhaps", `x`},

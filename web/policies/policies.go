@@ -127,10 +127,8 @@ func (s *Face) previewProfile(c web.Context) error {
 	if err := web.ReadJSON(c, &body); err != nil {
 		return err
 	}
-	if body.Document != nil { // it may hold a template, which is a program: only policy authors may run one here
-		if err := web.Require(c, admin.WritePolicies, admin.Resource{}); err != nil {
-			return err
-		}
+	if err := mayTry(c, body.Document); err != nil {
+		return err
 	}
 	csr, err := web.ReadCSR(body.CSR)
 	if err != nil {
@@ -161,11 +159,22 @@ func policyProblem(err error) error {
 	return p.At("", r.Field)
 }
 
+// mayTry refuses a profile that is not in force unless the caller is a policy author: it may hold a template, which is a program.
+func mayTry(c web.Context, document []byte) error {
+	if document == nil {
+		return nil
+	}
+	return web.Require(c, admin.WritePolicies, admin.Resource{})
+}
+
 // shadow handles POST /api/v1/profiles/{name}/shadow: what a profile would make of requests that another CA answered. Nothing
 // is signed or stored.
 func (s *Face) shadow(c web.Context) error {
 	var body api.ShadowRequest
 	if err := web.ReadJSON(c, &body); err != nil {
+		return err
+	}
+	if err := mayTry(c, body.Document); err != nil {
 		return err
 	}
 	if n := len(body.Certificates); n == 0 || n > maxShadows {
