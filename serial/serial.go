@@ -46,8 +46,9 @@ func (e *Error) Error() string { return fmt.Sprintf("%q is not a serial: %s", e.
 const maxText = 400
 
 var (
-	// what programs write before a serial: openssl x509 -serial and -text, certutil, browsers, spreadsheets
-	label = regexp.MustCompile(`^(?:certificate )?(?:serial ?(?:number|no|nr|#)?|s/?n)\.?(?: ?\(hex\))? ?[:=#] ?`)
+	// what programs write before a serial: openssl x509 -serial and -text, certutil, browsers, spreadsheets, JSON, Vault's tables
+	label = regexp.MustCompile(
+		`^(?:(?:certificate )?(?:serial[ _]?(?:number|no|nr|#)?|s/?n)\.?(?: ?\(hex\))?"? ?[:=#] ?|serial_number )`)
 	// openssl x509 -text writes serials that fit into a long like this: 12345 (0x3039)
 	twice = regexp.MustCompile(`^(-?[0-9]+) ?\((-?)0x([0-9a-f]+)\)$`)
 	// Excel shows and exports long numbers like this: 1,23457E+37

@@ -19,6 +19,8 @@ func TestParse(t *testing.T) {
 		"'569a2f00c1d2'", "\ufeff569A2F00C1D2", "569A2F00C1D2\r", "56\u00a09a\u00a02f\u202f00 c1 d2",
 		"569A2F00C1D2,", "569A2F00C1D2;", "=\"569A2F00C1D2\"", "“569A2F00C1D2”", "56-9A-2F-00-C1-D2", "\u200e569a2f00c1d2", "５６９Ａ２Ｆ００Ｃ１Ｄ２",
 		"0x56:0x9a:0x2f:0x00:0xc1:0xd2", "SN: 569A2F00C1D2", " serial:569a2f00c1d2 ",
+		`  "serial_number": "56:9a:2f:00:c1:d2",`, `"serial":"569a2f00c1d2"`, "serial_number       56:9a:2f:00:c1:d2",
+		"serial_number: 569a2f00c1d2", "SerialNumber : 569A2F00C1D2", "Serial Number (hex): 569a2f00c1d2",
 	} {
 		if n, err := serial.Parse(in); err != nil || n.String() != want || n.Decimal != nil {
 			t.Errorf("%q: %v %x, %v", in, n, n.Decimal, err)
