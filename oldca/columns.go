@@ -73,7 +73,7 @@ func isHeading(row []string) bool {
 	})
 }
 
-// standing is what a status says.
+// standing is what a status says. Of several, the highest counts: a hold is a kind of revocation, and says more.
 type standing int
 
 const (
@@ -132,18 +132,24 @@ var standings = map[string]standing{
 	"archived":         unsaid, // it may have been revoked before: its date and reason say that
 }
 
-// standing reads the status of a row.
+// standing reads the status of a row. It looks at every status column: "Issued" in one does not undo "Revoked" in another.
 func (r row) standing() (standing, error) {
-	text := r.first(statusColumns...)
-	if text == "" {
-		return unsaid, nil
+	found, seen := unsaid, false
+	for _, name := range statusColumns {
+		text := r.first(name)
+		if text == "" || name == "state" && seen { // beside a status, that is part of the subject's address
+			continue
+		}
+		seen = true
+		s, known := standings[table.Column(text)]
+		switch {
+		case text == "21" && strings.HasSuffix(name, "disposition"): // Microsoft's; EJBCA's 21 means something else
+			s = revokedNow
+		case !known && found < revokedNow:
+			return unsaid, fmt.Errorf(
+				"its status %.40q is not known; write good or revoked, or remove the column if it means something else", text)
+		}
+		found = max(found, s)
 	}
-	if text == "21" && r.first("requestdisposition", "disposition") == text { // Microsoft's; EJBCA's 21 means something else
-		return revokedNow, nil
-	}
-	if s, known := standings[table.Column(text)]; known {
-		return s, nil
-	}
-	return unsaid, fmt.Errorf("its status %.40q is not known; write good or revoked, or remove the column if it means something else",
-		text)
+	return found, nil
 }

@@ -165,6 +165,7 @@ func TestReadTables(t *testing.T) {
 		return fmt.Sprintf("%s to %s revoked %s for %d", serial, end, at, reason)
 	}
 	one := want("1002", "2031", "2026-12-01", 4)
+	undated := want("1002", "2031", time.Now().UTC().Add(-time.Hour).Format("2006-01-02"), 4)
 	wide := func(s string) string {
 		b := []byte{0xff, 0xfe}
 		for _, r := range s {
@@ -201,8 +202,14 @@ func TestReadTables(t *testing.T) {
 		"good": {"serial,not_after,status,revoked_at\n1002,2031-01-01,valid,EMPTY\n", "1002 to 2031"},
 		"JSON with true": {`{"Serial": "1002", "Revoked": true, "Revocation Date": "2026-12-01T00:00:00Z", ` +
 			`"Valid until": "2031-01-01", "reason": 4}`, one},
-		"whole, with a wrong date": {"pem,revoked at\n\"" + text + "\",2026-12-01\n", "1001 whole to 2031 revoked 2026-12-01 for 0"},
+		"whole, with a wrong date":     {"pem,revoked at\n\"" + text + "\",2026-12-01\n", "1001 whole to 2031 revoked 2026-12-01 for 0"},
+		"a second status says revoked": {"serial,not_after,status,is_revoked,reason\n1002,2031-01-01,Issued,true,4\n", undated},
+		"expired and revoked":          {"serial,not_after,status,revocation status,reason\n1002,2031-01-01,expired,revoked,4\n", undated},
+		"not revoked, but suspended": {"serial,not_after,revoked,status\n1002,2031-01-01,no,suspended\n",
+			strings.TrimSuffix(undated, "4") + "6"},
+		"the state of the subject": {"serial,not_after,status,state\n1002,2031-01-01,good,Bavaria\n", "1002 to 2031"},
 
+		"a second status that is unknown": {"serial,not_after,status,revocation status\n1002,2031-01-01,good,done\n", `status "done"`},
 		"an unknown column": {"serial,not_after,date of revocation event\n1002,2031-01-01,2026-12-01\n",
 			`column "date of revocation event"`},
 		"a reason without a date":           {"serial,not_after,reason\n1002,2031-01-01,superseded\n", "neither its date nor"},

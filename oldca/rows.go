@@ -252,11 +252,12 @@ func (r row) revocation(t *notation, c *Certificate) error {
 			return fmt.Errorf("revocation time: %w", err)
 		}
 	}
-	if status == unsaid {
-		var err error
-		if status, err = r.standing(); err != nil && t.kind != StepCA {
-			return err
-		}
+	stated, err := r.standing()
+	if err != nil && status == unsaid && t.kind != StepCA {
+		return err
+	}
+	if status < revokedNow {
+		status = max(status, stated)
 	}
 	why := r.first(reasonColumns...)
 	switch {
