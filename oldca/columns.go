@@ -36,27 +36,40 @@ var (
 	statusColumns = []string{
 		"status", "certstatus", "certificatestatus", "state", "isrevoked", "revocationstatus", "requestdisposition", "disposition",
 	}
+	revocationColumns = slices.Concat(revokedColumns, reasonColumns, statusColumns)
 )
 
 // harmless are columns about revocations that neither say that there is one nor when.
 var harmless = []string{
 	"by", "byuser", "user", "requester", "requestor", "comment", "note", "notes", "id", "profile", "url", "reference", "invalidity",
-	"invaliditydate", "country", "province",
+	"invaliditydate", "country", "province", "holder",
 }
 
 // telling are parts of names of columns that may say that a certificate is revoked.
-var telling = []string{"revo", "status", "disposition", "suspend", "hold", "widerruf", "sperr", "失効"}
+var telling = []string{
+	"revo", "révo", "status", "disposition", "suspend", "hold", "cancel", "withdraw", "invalidated", "blocked", "disabled", "deactivated",
+	"compromis", "widerruf", "sperr", "annul", "anula", "ingetrokken", "intrekking", "отзыв", "отозв", "失効", "取消", "吊销", "撤销",
+	"撤銷", "폐기",
+}
+
+// verdicts are whole names of columns whose "no" may mean revoked, or only expired.
+var verdicts = []string{"valid", "isvalid", "active", "isactive", "enabled"}
+
+// mayTellRevocation reports whether a name, as [table.Column] writes it, suggests that its column is about revocation.
+func mayTellRevocation(column string) bool {
+	return slices.Contains(verdicts, column) ||
+		slices.ContainsFunc(telling, func(part string) bool { return strings.Contains(column, part) })
+}
 
 // unknownRevocation finds an unrecognized column that may say which certificates are revoked: ignoring it would make them
 // valid again.
 func unknownRevocation(columns []string) error {
-	known := slices.Concat(certificateColumns, serialColumns, endColumns, revokedColumns, reasonColumns, statusColumns)
 	for _, name := range columns {
 		c := table.Column(name)
-		if slices.Contains(known, c) || !slices.ContainsFunc(telling, func(part string) bool { return strings.Contains(c, part) }) {
+		if !mayTellRevocation(c) || slices.Contains(revocationColumns, c) {
 			continue
 		}
-		if !slices.ContainsFunc(harmless, func(end string) bool { return strings.HasSuffix(c, end) }) {
+		if slices.Contains(verdicts, c) || !slices.ContainsFunc(harmless, func(end string) bool { return strings.HasSuffix(c, end) }) {
 			return fmt.Errorf(
 				"the column %.60q may say which certificates are revoked, but is not recognized; "+
 					"name it revoked_at, reason or status, or remove it", strings.TrimSpace(name))

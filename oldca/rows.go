@@ -8,6 +8,8 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -105,7 +107,7 @@ func readOnce(kind, name string, open func() (io.ReadCloser, error), take func(s
 		return readDump(name, b, []string{"certificatedata", "base64certdata"}, take)
 	}
 	if t := bytes.TrimLeft(head, " \t\r\n"); len(t) > 0 && (t[0] == '{' || t[0] == '[') {
-		return readJSON(name, b, t[0] == '[', take)
+		return readJSON(kind, name, b, t[0] == '[', take)
 	}
 	return readCSV(kind, name, b, take)
 }
@@ -145,7 +147,7 @@ func readCSV(kind, name string, r io.Reader, take func(string, row) error) error
 }
 
 // readJSON reads objects: all of an array, or one after the other.
-func readJSON(name string, r io.Reader, list bool, take func(string, row) error) error {
+func readJSON(kind, name string, r io.Reader, list bool, take func(string, row) error) error {
 	d := json.NewDecoder(r)
 	d.UseNumber()
 	if list {
@@ -159,10 +161,14 @@ func readJSON(name string, r io.Reader, list bool, take func(string, row) error)
 		if errors.Is(err, io.EOF) && !list {
 			return nil
 		}
+		one := flatten(o)
+		if err == nil && kind == CSV {
+			err = unknownRevocation(slices.Sorted(maps.Keys(one)))
+		}
 		if err != nil {
 			return fmt.Errorf("%s: record %d: %w", name, n, err)
 		}
-		if err := take(fmt.Sprintf("%s, record %d", name, n), flatten(o)); err != nil {
+		if err := take(fmt.Sprintf("%s, record %d", name, n), one); err != nil {
 			return err
 		}
 	}
@@ -188,11 +194,24 @@ func flatten(o map[string]any) row {
 				if deep < 2 {
 					add(v, deep+1)
 				}
+				if name := table.Column(k); mayTellRevocation(name) && len(v) > 0 && !hasRevocationColumn(v) {
+					out[name] = "{…}" // not a date or a status, so the record is refused
+				}
 			}
 		}
 	}
 	add(o, 0)
 	return out
+}
+
+// hasRevocationColumn reports whether a member of an object is a known revocation date, reason or status.
+func hasRevocationColumn(o map[string]any) bool {
+	for name := range o {
+		if slices.Contains(revocationColumns, table.Column(name)) {
+			return true
+		}
+	}
+	return false
 }
 
 // Row reads one row of a table by the names of its columns.
