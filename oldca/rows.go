@@ -283,7 +283,7 @@ func (r row) revocation(t *notation, c *Certificate) error {
 	// one that is active may have a date: it was released from a hold, for the delta CRL (removeFromCRL, 8)
 	case t.kind == EJBCA && status != revokedNow && (why == "-1" || why == "8"):
 		return nil
-	case t.kind == CFSSL && status != revokedNow, status == good && at.IsZero():
+	case status == good && (t.kind == CFSSL || at.IsZero()):
 		return nil
 	case status == good:
 		return fmt.Errorf("its status is good, but it was revoked on %s", at.Format(time.DateOnly))
