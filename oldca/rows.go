@@ -175,28 +175,32 @@ func readJSON(kind, name string, r io.Reader, list bool, take func(string, row) 
 	return nil
 }
 
-// flatten flattens an object's members, including nested ones, into columns.
+// flatten flattens an object's members, including nested ones, into columns. Of two with one name, the outer one counts.
 func flatten(o map[string]any) row {
 	out := row{}
 	var add func(o map[string]any, deep int)
 	add = func(o map[string]any, deep int) {
+		for _, k := range slices.Sorted(maps.Keys(o)) {
+			inner, ok := o[k].(map[string]any)
+			if ok && deep < 2 {
+				add(inner, deep+1)
+			}
+			if name := table.Column(k); mayTellRevocation(name) && len(inner) > 0 && !hasRevocationColumn(inner) {
+				out[name] = "{…}" // not a date or a status, so the record is refused
+			}
+		}
 		for k, v := range o {
 			switch v := v.(type) {
 			case string:
-				out[table.Column(k)] = v
+				if name := table.Column(k); v != "" || out[name] == "" {
+					out[name] = v
+				}
 			case json.Number:
 				out[table.Column(k)] = v.String()
 			case bool:
 				out[table.Column(k)] = strconv.FormatBool(v)
 			case int64:
 				out[table.Column(k)] = strconv.FormatInt(v, 10)
-			case map[string]any:
-				if deep < 2 {
-					add(v, deep+1)
-				}
-				if name := table.Column(k); mayTellRevocation(name) && len(v) > 0 && !hasRevocationColumn(v) {
-					out[name] = "{…}" // not a date or a status, so the record is refused
-				}
 			}
 		}
 	}
