@@ -2,6 +2,7 @@ package cli
 
 import (
 	"bufio"
+	"crypto/x509"
 	"encoding/base64"
 	"encoding/hex"
 	"encoding/pem"
@@ -145,13 +146,52 @@ func files(args []string) (serials, paths []string) {
 	return serials, paths
 }
 
-// revokeFile revokes the first certificate of a file. The server may have no entry for it, as after a restore: the
-// certificate itself proves that the CA has signed it.
+// certificatesToRevoke returns the end-entity certificates of a file: CA certificates beside them are only their chains. Of a
+// file with CA certificates alone, it returns the first.
+func certificatesToRevoke(path string) ([]*x509.Certificate, error) {
+	b, err := os.ReadFile(path)
+	if err != nil {
+		return nil, err
+	}
+	all, err := certfile.Certificates(b)
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", path, err)
+	}
+	var leaves, authorities []*x509.Certificate
+	for i, der := range all {
+		cert, err := certfile.Parse(der)
+		switch {
+		case err != nil:
+			return nil, fmt.Errorf("%s: certificate %d cannot be read: %w", path, i+1, err)
+		case cert.IsCA:
+			authorities = append(authorities, cert)
+		default:
+			leaves = append(leaves, cert)
+		}
+	}
+	if len(leaves) == 0 {
+		return authorities[:1], nil
+	}
+	return leaves, nil
+}
+
+// revokeFile revokes the certificates of a file.
 func (v *revoker) revokeFile(c *cobra.Command, path string, sum *revocationView) error {
-	cert, err := command.ReadCertificate(path)
+	certs, err := certificatesToRevoke(path)
 	if err != nil {
 		return err
 	}
+	for _, cert := range certs {
+		if err := v.revokeCertificate(c, cert, sum); err != nil {
+			return fmt.Errorf("%s: serial %x: %w", path, cert.SerialNumber, err)
+		}
+	}
+	return nil
+}
+
+// revokeCertificate sends the certificate itself. The server may have no entry for it, as after a restore: the certificate
+// proves that the CA has signed it.
+func (v *revoker) revokeCertificate(c *cobra.Command, cert *x509.Certificate, sum *revocationView) error {
 	text := pem.EncodeToMemory(&pem.Block{Type: certfile.Certificate, Bytes: cert.Raw})
 	var out api.RevokeResult
 	which := serial.Number{Octets: cert.SerialNumber.Bytes()}.Exact()
@@ -160,7 +200,7 @@ func (v *revoker) revokeFile(c *cobra.Command, path string, sum *revocationView)
 		body["same_key"] = true
 	}
 	if err := v.r.post(c.Context(), "/api/v1/certificates/"+which+"/revoke", body, &out); err != nil {
-		return fmt.Errorf("%s: %w", path, err)
+		return err
 	}
 	sum.noteRevoked([]string{which}, nil)
 	sum.add(revocationView{Revoked: 1, SameKey: out.SameKey})
@@ -341,7 +381,8 @@ func certRevoke() *cobra.Command {
 			"revocations are unchanged, but keyCompromise replaces another reason, and any reason replaces a hold.\n" +
 			"After keyCompromise the key is blocked, and other certificates that have it are listed.\n" +
 			"Serials are accepted as openssl, browsers and lists write them. Given a file, the certificate itself is sent: that\n" +
-			"also works for one that the database does not have, as after a restore.",
+			"also works for one that the database does not have, as after a restore. Every end-entity certificate in the\n" +
+			"file is revoked; the CA certificates of their chains are not.",
 		Example: "  chancery cert revoke 4F:2A:9C:07:D1:E3:5B:68 --reason superseded\n" +
 			"  chancery cert revoke server.pem --reason keyCompromise --same-key",
 		RunE: v.run,

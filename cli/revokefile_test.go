@@ -1,0 +1,68 @@
+package cli
+
+import (
+	"crypto/ecdsa"
+	"crypto/elliptic"
+	"crypto/rand"
+	"crypto/x509"
+	"errors"
+	"fmt"
+	"io"
+	"math/big"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"path"
+	"slices"
+	"testing"
+
+	"github.com/spf13/cobra"
+
+	"chancery/certfile"
+)
+
+// Of a file, every end-entity certificate is revoked, and no CA certificate that only comes with them.
+func TestRevokeFileOfSeveral(t *testing.T) {
+	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
+	if err != nil {
+		t.Fatal(err)
+	}
+	const leaf, other, issuer, root = 0xa1, 0xa2, 0xc1, 0xc2
+	for name, c := range map[string]struct {
+		file []int64
+		want []string
+	}{
+		"a chain":           {[]int64{leaf, issuer, root}, []string{"a1"}},
+		"the issuer first":  {[]int64{issuer, leaf}, []string{"a1"}},
+		"two chains":        {[]int64{leaf, issuer, other, issuer}, []string{"a1", "a2"}},
+		"the chain of a CA": {[]int64{issuer, root}, []string{"c1"}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			var text []byte
+			for _, n := range c.file {
+				tmpl := &x509.Certificate{SerialNumber: big.NewInt(n), IsCA: n >= issuer, BasicConstraintsValid: true}
+				der, err := x509.CreateCertificate(rand.Reader, tmpl, tmpl, key.Public(), key)
+				if err != nil {
+					t.Fatal(err)
+				}
+				text = append(text, certfile.PEM(der)...)
+			}
+			var got []string
+			s := httptest.NewTLSServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+				got = append(got, path.Base(path.Dir(r.URL.Path)))
+				fmt.Fprint(w, "{}")
+			}))
+			dir := t.TempDir()
+			v := revoker{reason: "superseded", r: remote{server: s.URL, tokenFile: dir + "/token", roots: dir + "/roots.pem"}}
+			cmd := &cobra.Command{}
+			cmd.SetContext(t.Context())
+			cmd.SetOut(io.Discard)
+			err := errors.Join(os.WriteFile(v.r.tokenFile, []byte("t"), 0o600), os.WriteFile(dir+"/all.pem", text, 0o600),
+				os.WriteFile(v.r.roots, certfile.PEM(s.Certificate().Raw), 0o600), v.run(cmd, []string{dir + "/all.pem"}))
+			s.Close()
+			if err != nil || !slices.Equal(got, c.want) {
+				t.Errorf("revoked %q, want %q; %v", got, c.want, err)
+			}
+		})
+	}
+}
