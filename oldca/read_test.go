@@ -182,6 +182,9 @@ func TestReadTables(t *testing.T) {
 		"Excel's days":         {"serial,not after,revoked on,reason\n1002,47849,46357.5,4\n", one},
 		"German Excel": {"Seriennummer;Gültig bis;Widerrufen am;Grund;Reason\r\n1002;31.01.2031;1.12.2026;x;superseded\r\n",
 			one},
+		"an offset":       {"serial,not_after,revoked_at,reason\n1002,2031-01-01,2026-12-02 08:00:00 +0900,4\n", one},
+		"Japanese Excel":  {"serial,not_after,revoked_at,reason\n1002,2031年1月1日,2026年12月1日 10:00,4\n", one},
+		"Java":            {"serial,not_after,revoked_at,reason\n1002,2031-01-01,\"Dec 1, 2026, 10:00:00 AM\",4\n", one},
 		"the month first": {"serial,not_after,revoked_at,reason\n1002,01/31/2031,12/01/2026 11:59 PM,4\n", one},
 		"the day first":   {"serial,not_after,revoked_at,reason\n1002,31/01/2031,01/12/2026,4\n", one},
 		"titles above": {"Certificates of the old CA,,,\n,,,\nSerial,Not after,Revoked,Reason,\n" +
