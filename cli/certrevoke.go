@@ -207,7 +207,23 @@ func (v *revoker) revokeCertificate(c *cobra.Command, cert *x509.Certificate, su
 	return nil
 }
 
+// minSplitBytes is the length of the shortest random serial, 64 bits.
+const minSplitBytes = 8
+
+// refuseSplitSerial refuses what looks like one serial that the shell has split at its spaces. An issuer that counts its
+// serials has a certificate for each of the pieces.
+func refuseSplitSerial(args []string) error {
+	if len(args) < minSplitBytes || slices.ContainsFunc(args, func(a string) bool { return len(serial.Clean(a)) != 2 }) {
+		return nil
+	}
+	return exit.Errorf(exit.Usage,
+		"these %d arguments look like one serial with spaces: put it in quotes, or write 0x before each if they are separate", len(args))
+}
+
 func (v *revoker) run(c *cobra.Command, args []string) error {
+	if err := refuseSplitSerial(args); err != nil {
+		return err
+	}
 	given := 0
 	for _, b := range []bool{len(args) > 0, v.list != "", v.key != "", v.found != ""} {
 		if b {
@@ -413,6 +429,9 @@ func certRelease() *cobra.Command {
 		RunE: func(c *cobra.Command, args []string) error {
 			if len(args) == 0 {
 				return exit.Errorf(exit.Usage, "give at least one SERIAL")
+			}
+			if err := refuseSplitSerial(args); err != nil {
+				return err
 			}
 			for _, text := range args {
 				which, err := plainSerial(text)
