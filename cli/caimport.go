@@ -430,24 +430,8 @@ func caImportCRLCommand() *cobra.Command {
 				return exit.Errorf(exit.Usage, "give ISSUER and the file of its last CRL; see chancery ca import-crl --help")
 			}
 			for _, path := range args[1:] {
-				crls, err := readCRLs(path)
-				if err != nil {
+				if err := importCRLs(c, &r, args[0], path, dry); err != nil {
 					return err
-				}
-				for _, der := range crls {
-					var res api.ImportedCRL
-					body := map[string]any{"crl": der, "dry_run": dry}
-					if err := r.post(c.Context(), "/api/v1/issuers/"+url.PathEscape(args[0])+"/crl", body, &res); err != nil {
-						return fmt.Errorf("%s: %w", path, err)
-					}
-					done := "%s: CRL %d has %d entries: %d are revoked now, %d were already\n"
-					if dry {
-						done = "%s: CRL %d has %d entries: %d are not revoked here, %d are; nothing was done\n"
-					}
-					if _, err := fmt.Fprintf(c.OutOrStdout(), done, visible(path), res.Number, res.Entries, res.Revoked,
-						res.Already); err != nil {
-						return err
-					}
 				}
 			}
 			return nil
@@ -456,6 +440,39 @@ func caImportCRLCommand() *cobra.Command {
 	r.flags(c)
 	c.Flags().BoolVar(&dry, "dry-run", false, "only check and count")
 	return command.Needs(c, admin.RevokeCertificates)
+}
+
+// importCRLs sends the CRLs of a file that have the same issuer as the first: all.pem continues with those of the CAs above.
+func importCRLs(c *cobra.Command, r *remote, issuer, path string, dry bool) error {
+	crls, err := readCRLs(path)
+	if err != nil {
+		return err
+	}
+	var own []byte
+	for _, der := range crls {
+		if l, err := x509.ParseRevocationList(der); err == nil { // otherwise the server says what is wrong
+			if own == nil {
+				own = l.RawIssuer
+			}
+			if !bytes.Equal(l.RawIssuer, own) {
+				fmt.Fprintf(c.ErrOrStderr(), "%s: skipped a CRL of %s\n", visible(path), visible(l.Issuer.String()))
+				continue
+			}
+		}
+		var res api.ImportedCRL
+		body := map[string]any{"crl": der, "dry_run": dry}
+		if err := r.post(c.Context(), "/api/v1/issuers/"+url.PathEscape(issuer)+"/crl", body, &res); err != nil {
+			return fmt.Errorf("%s: %w", path, err)
+		}
+		done := "%s: CRL %d has %d entries: %d are revoked now, %d were already\n"
+		if dry {
+			done = "%s: CRL %d has %d entries: %d are not revoked here, %d are; nothing was done\n"
+		}
+		if _, err := fmt.Fprintf(c.OutOrStdout(), done, visible(path), res.Number, res.Entries, res.Revoked, res.Already); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // readCRLs reads the CRLs of a file, PEM or DER.
