@@ -218,8 +218,8 @@ func caCertificatesCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use: "import-certificates ISSUER --from KIND PATH", Short: "Import an adopted CA's certificates and revocations",
 		Long: "All records are checked first; if any is invalid, nothing is imported. It is safe to repeat, also with newer records: " +
-			"existing\ndata is kept and new revocations are added. Imported certificates do not appear in searches; " +
-			"they can be revoked by serial\n(chancery cert revoke) if the record contains the full certificate.\n\n" + fromHelp,
+			"existing\ndata is kept and new revocations are added. If a record contains the full certificate, " +
+			"it can be searched for and\nrevoked by serial (chancery cert revoke).\n\n" + fromHelp,
 		Example: "  chancery ca import-certificates corp --from openssl /etc/pki/CA --dry-run",
 		RunE: func(c *cobra.Command, args []string) error {
 			if len(args) != 2 || from.kind == "" {
