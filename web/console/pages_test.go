@@ -611,6 +611,9 @@ func TestLanguage(t *testing.T) {
 	if w.Code != 303 || w.Header().Get("Location") != "/console/hsm" || v.cookies["__Host-chancery-lang"] != "ja" {
 		t.Errorf("%d %v", w.Code, w.Header())
 	}
+	if set := w.Header().Get("Set-Cookie"); !strings.Contains(set, "; Secure") || !strings.Contains(set, "SameSite=Strict") {
+		t.Errorf("cookie %s", set)
+	}
 	if w := v.get("/console/sign-in"); w.Header().Get("Content-Language") != "ja" {
 		t.Error("the choice is forgotten")
 	}
