@@ -3,6 +3,7 @@ package test
 import (
 	"debug/elf"
 	"fmt"
+	"path/filepath"
 	"strconv"
 	"strings"
 	"testing"
@@ -35,6 +36,25 @@ func TestPackageNeedsItsCLibrary(t *testing.T) {
 	if want := fmt.Sprintf("libc6 (>= 2.%d)", newest); newest == 0 || !strings.Contains(depends, want) {
 		t.Errorf("Depends: %s; the program needs %s", strings.TrimSpace(depends), want)
 	}
+}
+
+// What make install puts under a prefix works from any directory, and its unit points there.
+func TestInstallUnderPrefix(t *testing.T) {
+	if out, err := packaged(); err != nil {
+		t.Fatalf("make deb: %v\n%s", err, out)
+	}
+	prefix := t.TempDir()
+	must(t, nil, "make", "-s", "-C", "..", "-o", "build", "install", "PREFIX="+prefix) // other tests are running bin/chancery
+	for _, program := range []string{"chancery", "chancery-sign"} {
+		must(t, nil, "env", "-C", "/", filepath.Join(prefix, "bin", program), "--help")
+	}
+	for _, file := range []string{
+		"bin/chancery-verify", "share/man/man1/chancery.1.gz", "share/bash-completion/completions/chancery",
+		"share/doc/chancery/production.md",
+	} {
+		must(t, nil, "test", "-s", filepath.Join(prefix, file))
+	}
+	must(t, nil, "grep", "-qF", "ExecStart="+prefix+"/bin/chancery ", filepath.Join(prefix, "lib/systemd/system/chancery.service"))
 }
 
 // The version sorts by the commit's time, whatever its hash.
