@@ -104,7 +104,7 @@ type importer struct {
 }
 
 // imported counts.
-type imported struct{ read, kept, revoked, already, mistakes, undated, bare int }
+type imported struct{ read, kept, revoked, already, mistakes, undated, bare, mayBeDecimal int }
 
 // A request stays below the server's size limit.
 const (
@@ -172,6 +172,9 @@ func (im *importer) pass(c *cobra.Command, o oldRecords, source string, dry bool
 			item := im.item(f)
 			if n.read++; f.Undated {
 				n.undated++
+			}
+			if f.MayBeDecimal {
+				n.mayBeDecimal++
 			}
 			if f.DER == nil {
 				n.bare++
@@ -249,6 +252,10 @@ func caCertificatesCommand() *cobra.Command {
 			}
 			if n.undated > 0 {
 				fmt.Fprintf(c.ErrOrStderr(), "%d are revoked without a date: they count as revoked from now on\n", n.undated)
+			}
+			if n.mayBeDecimal > 0 {
+				fmt.Fprintf(c.ErrOrStderr(), "%d serials have only digits and are read as hexadecimal, as openssl counts; "+
+					"if they are decimal, import them with the column named serial_decimal\n", n.mayBeDecimal)
 			}
 			if n.bare > 0 {
 				fmt.Fprintf(c.ErrOrStderr(),

@@ -22,14 +22,15 @@ import (
 
 // Certificate is what a record says about a certificate. DER is the most complete; without it, Serial must be set.
 type Certificate struct {
-	Where     string // file and line, for people
-	DER       []byte
-	Serial    []byte    // big-endian, no leading zero
-	NotAfter  time.Time // zero: the record does not say
-	RevokedAt time.Time // zero: it is not revoked
-	Reason    int       // CRLReason (RFC 5280 §5.3.1)
-	Undated   bool      // it is revoked, but the record does not say since when: RevokedAt is an hour ago
-	CA        string    // SHA-1 of the certificate of the CA that issued it, hex; "": the record does not say
+	Where        string // file and line, for people
+	DER          []byte
+	Serial       []byte    // big-endian, no leading zero
+	NotAfter     time.Time // zero: the record does not say
+	RevokedAt    time.Time // zero: it is not revoked
+	Reason       int       // CRLReason (RFC 5280 §5.3.1)
+	Undated      bool      // it is revoked, but the record does not say since when: RevokedAt is an hour ago
+	MayBeDecimal bool      // Serial was read as hexadecimal, although nothing in the table shows that
+	CA           string    // SHA-1 of the certificate of the CA that issued it, hex; "": the record does not say
 }
 
 // Mistake is a record that cannot be read.

@@ -215,6 +215,7 @@ func TestReadTables(t *testing.T) {
 		"a second status that is unknown": {"serial,not_after,status,revocation status\n1002,2031-01-01,good,done\n", `status "done"`},
 		"an unknown column": {"serial,not_after,date of revocation event\n1002,2031-01-01,2026-12-01\n",
 			`column "date of revocation event"`},
+		"only who revoked it":               {"serial,not_after,revoked by\n1002,2031-01-01,admin\n", `"admin" revoked it`},
 		"a reason without a date":           {"serial,not_after,reason\n1002,2031-01-01,superseded\n", "neither its date nor"},
 		"good and revoked":                  {"serial,not_after,status,revoked_at\n1002,2031-01-01,good,2026-12-01\n", "status is good"},
 		"an unknown status":                 {"serial,not_after,status\n1002,2031-01-01,gone\n", `status "gone"`},
@@ -251,6 +252,31 @@ func TestReadTables(t *testing.T) {
 		}
 		if n > 1 || err == nil && got != c.want || err != nil && !strings.Contains(got, c.want) {
 			t.Errorf("%s: %d records, %s; want %s", what, n, got, c.want)
+		}
+	}
+}
+
+// A serial whose base is only assumed is marked, so that the command can say so.
+func TestSerialsThatMayBeDecimal(t *testing.T) {
+	for text, want := range map[string]int{
+		"serial\n4097\n4098\n": 2, "serial\n4097\n40a8\n": 0, "serial_hex\n4097\n": 0, "serial_decimal\n4097\n": 0,
+	} {
+		path := filepath.Join(t.TempDir(), "x")
+		if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		got := 0
+		err := oldca.Read(oldca.CSV, path, func(c *oldca.Certificate, m *oldca.Mistake) error {
+			if m != nil {
+				return m
+			}
+			if c.MayBeDecimal {
+				got++
+			}
+			return nil
+		})
+		if err != nil || got != want {
+			t.Errorf("%q: %d, %v; want %d", text, got, err, want)
 		}
 	}
 }

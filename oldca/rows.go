@@ -54,26 +54,28 @@ func (t *notation) observe(r row) {
 	}
 }
 
-// serial reads the serial of a row.
-func (t *notation) serial(r row) ([]byte, error) {
+// serial reads the serial of a row into c.
+func (t *notation) serial(r row, c *Certificate) (err error) {
 	text := r.first(serialColumns...)
 	base := serial.Decimal // as databases of Go and Java programs store it; one with a letter is hexadecimal nevertheless
 	switch {
 	case text == "":
-		return nil, nil
+		return errors.New("it has neither a certificate nor a serial")
 	case r.first("serialdecimal", "serialnumberdecimal", "decimalserial") == text:
 	case r.first("serialhex", "serialnumberhex", "hexserial") == text:
 		base = serial.Hexadecimal
 	case t.kind == CSV:
 		base = t.serials.Base()
+		c.MayBeDecimal = base == serial.Hexadecimal && !t.serials.Letters()
 	case t.kind == EJBCA && t.serials.Letters(): // as its web pages export it
 		base = serial.Hexadecimal
 	}
 	if base == serial.Unknown {
-		return nil, fmt.Errorf(
+		return fmt.Errorf(
 			"cannot determine whether the serial %.50s is decimal or hexadecimal; name the column serial_decimal or serial_hex", text)
 	}
-	return serial.ParseAs(base, text)
+	c.Serial, err = serial.ParseAs(base, text)
+	return err
 }
 
 // readRows reads CSV with a heading, or JSON: objects in an array or one after the other. It reads them twice: first
@@ -241,8 +243,8 @@ func (r row) certificate(t *notation) (c *Certificate, err error) {
 		if c.DER, err = derOf(text); err == nil {
 			err = c.complete()
 		}
-	} else if c.Serial, err = t.serial(r); err == nil && c.Serial == nil {
-		err = errors.New("it has neither a certificate nor a serial")
+	} else {
+		err = t.serial(r, c)
 	}
 	if err != nil {
 		return nil, err
@@ -294,6 +296,9 @@ func (r row) revocation(t *notation, c *Certificate) error {
 	case at.IsZero() && status == unsaid:
 		if t.kind == CSV && why != "" && why != "-1" {
 			return fmt.Errorf("it has the reason %.40q for a revocation, but neither its date nor the status revoked", why)
+		}
+		if by := r.first("revokedby", "revokedbyuser"); t.kind == CSV && by != "" {
+			return fmt.Errorf("it says that %.40q revoked it, but has neither a revocation date nor the status revoked", by)
 		}
 		return nil
 	case at.IsZero():
