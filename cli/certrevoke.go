@@ -211,9 +211,10 @@ func (v *revoker) revokeCertificate(c *cobra.Command, cert *x509.Certificate, su
 const minSplitBytes = 8
 
 // refuseSplitSerial refuses what looks like one serial that the shell has split at its spaces. An issuer that counts its
-// serials has a certificate for each of the pieces.
+// serials has a certificate for each of the pieces. In ascending order they are such a list, as random bytes hardly ever are.
 func refuseSplitSerial(args []string) error {
-	if len(args) < minSplitBytes || slices.ContainsFunc(args, func(a string) bool { return len(serial.Clean(a)) != 2 }) {
+	if len(args) < minSplitBytes || slices.IsSorted(args) ||
+		slices.ContainsFunc(args, func(a string) bool { return len(serial.Clean(a)) != 2 }) {
 		return nil
 	}
 	return exit.Errorf(exit.Usage,

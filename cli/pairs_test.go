@@ -14,7 +14,8 @@ func TestUnquotedSerial(t *testing.T) {
 		for args, refused := range map[string]bool{
 			"4f 2a 9c 07 d1 e3 5b 68":                 true,
 			"0x4f 0x2a 0x9c 0x07 0xd1 0xe3 0x5b 0x68": false,
-			"01 02 03": false,
+			"03 01 02":                false,
+			"01 02 03 05 08 09 0A 1F": false,
 		} {
 			c := command()
 			c.SetOut(io.Discard)
