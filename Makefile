@@ -135,7 +135,8 @@ install: deps-run build
 
 # The manual's way to a CA for production, in fresh machines with systemd. Needs root.
 test-machine: deb
-	@apt-get install -y -qq --no-install-recommends debootstrap systemd-container >/dev/null
+	@apt-get install -y -qq --no-install-recommends debootstrap systemd-container lintian >/dev/null
+	lintian --fail-on error bin/chancery.deb
 	test/machine/run.sh bookworm postgres
 	test/machine/run.sh trixie sqlite
 

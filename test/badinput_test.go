@@ -166,9 +166,25 @@ func TestHSMsAtTheStart(t *testing.T) {
 			}
 		}
 		move(tokens, tokens+".away")
-		back = append(back, func() { move(tokens+".away", tokens) })
+		back = append(back, func() {
+			if err := os.RemoveAll(tokens); err != nil {
+				t.Fatal(err)
+			}
+			move(tokens+".away", tokens)
+		})
 	}
 	s.fail(8, "HSM")
+
+	// Other tokens under the same labels and PINs stay wrong, however often the server is started.
+	for _, m := range []string{"alpha", "beta"} {
+		dir := filepath.Join(s.dir, "hsm", m)
+		if err := os.Mkdir(filepath.Join(dir, "tokens"), 0o700); err != nil {
+			t.Fatal(err)
+		}
+		must(t, []string{"SOFTHSM2_CONF=" + filepath.Join(dir, "softhsm2.conf")}, "softhsm2-util", "--init-token", "--free",
+			"--label", "chancery-dev-"+m, "--pin", strings.TrimSpace(s.read("hsm", m, "pin")), "--so-pin", "another-so-pin")
+	}
+	s.fail(6, "token")
 	for _, restore := range back {
 		restore()
 	}

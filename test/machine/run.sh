@@ -106,12 +106,19 @@ as_admin "sudo apt-get install -y --reinstall ./chancery.deb" >/dev/null 2>&1
 check "after an upgrade the new version serves" "$ready"
 in_machine systemctl kill -s KILL chancery
 check "after a crash it comes back" "$ready"
-if [ "$database" = postgres ]; then # a power cut after which the database is half a minute late
-	in_machine systemctl stop postgresql
+late() { # a power cut after which a part is a minute late: its name, and the commands that take it away and bring it back
+	as_admin "$2"
 	in_machine systemctl kill -s KILL chancery
-	sleep 30 # the time that is tested
-	in_machine systemctl start postgresql
-	check "the database back, it serves again" "$ready"
+	sleep 60 # the time that is tested
+	check "without $1 it is not ready" '! curl -fs -m 10 --cacert roots.pem https://ca.lab.internal/readyz'
+	as_admin "$3"
+	check "$1 a minute late, it serves again" "$ready"
+}
+if [ "$database" = postgres ]; then
+	late "the database" "sudo systemctl stop postgresql" "sudo systemctl start postgresql"
+else
+	late "the HSM" "sudo sh -c 'mkdir /root/away && mv /var/lib/softhsm/tokens/* /root/away'" \
+		"sudo sh -c 'mv /root/away/* /var/lib/softhsm/tokens'"
 fi
 as_admin "sudo apt-get remove -y chancery" >/dev/null 2>&1
 check "removed, it is stopped and disabled" '! pgrep -x chancery && ! systemctl is-enabled chancery'
