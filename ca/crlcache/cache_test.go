@@ -12,6 +12,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -46,7 +47,7 @@ type node struct {
 	mu           sync.Mutex
 	rows         map[crlcache.Key]*crlcache.CRL
 	lookup, read func(context.Context) error // called after the rows were read
-	reads        int
+	reads        atomic.Int32
 }
 
 // onNode runs a test on a fake clock, with memory for the given number of CRLs.
@@ -129,7 +130,7 @@ func (n *node) Numbers(ctx context.Context, of [32]byte) (map[uint64]uint64, err
 func (n *node) Read(ctx context.Context, k crlcache.Key) (*crlcache.CRL, error) {
 	n.mu.Lock()
 	row, fault := n.rows[k], n.read
-	if n.reads++; row != nil {
+	if n.reads.Add(1); row != nil {
 		row = new(*row)
 	}
 	n.mu.Unlock()
@@ -217,15 +218,16 @@ func TestReadThatHangs(t *testing.T) {
 		n.database(works, works)
 		n.serves(shard(1), 4)
 		time.Sleep(4 * time.Second)
-		if n.serves(shard(0), 3); n.reads != 3 {
-			t.Errorf("%d reads, want the one that hangs and one for each CRL", n.reads)
+		if n.serves(shard(0), 3); n.reads.Load() != 3 {
+			t.Errorf("%d reads, want the one that hangs and one for each CRL", n.reads.Load())
 		}
 	})
 }
 
-// Clients that ask for many CRLs and hang up do not take all connections.
+// Clients that ask for many CRLs and hang up neither take all connections nor keep a revocation from being served.
 func TestFewReadsAtATime(t *testing.T) {
-	onNode(t, 1, func(t *testing.T, n *node) {
+	onNode(t, 2, func(t *testing.T, n *node) {
+		n.issue(shard(10), 11)
 		n.database(works, hangs)
 		for s := range uint64(10) {
 			n.store(shard(s), 1+s)
@@ -235,11 +237,30 @@ func TestFewReadsAtATime(t *testing.T) {
 			}
 			cancel()
 		}
-		n.mu.Lock()
-		defer n.mu.Unlock()
-		if n.reads != 2 {
-			t.Errorf("%d reads in progress", n.reads)
+		n.database(works, works)
+		n.store(shard(10), 12)
+		if n.serves(shard(10), 12); n.reads.Load() != 3 {
+			t.Errorf("%d reads, want two that hang and one for the CRL in memory", n.reads.Load())
 		}
+	})
+}
+
+// An issuer that has no CRL yet does not keep those of its chain from being served.
+func TestIssuerWithoutCRL(t *testing.T) {
+	onNode(t, 8, func(t *testing.T, n *node) {
+		young := [32]byte{2}
+		serves := func(want int) {
+			t.Helper()
+			if all, err := n.ServeAll(t.Context(), [][32]byte{young, issuer}); err != nil || len(all) != want {
+				t.Errorf("%d CRLs, want %d; %v", len(all), want, err)
+			}
+		}
+		n.store(shard(0), 1)
+		serves(1)
+		n.database(away, away)
+		serves(1)
+		n.issue(crlcache.Key{Issuer: young}, 1)
+		serves(2)
 	})
 }
 
@@ -312,9 +333,9 @@ func TestFullMemory(t *testing.T) {
 		}
 		n.refresh()
 		n.issue(shard(4), 24)
-		reads := n.reads
-		if n.refresh(); n.reads != reads {
-			t.Errorf("%d reads, although nothing has changed", n.reads-reads)
+		reads := n.reads.Load()
+		if n.refresh(); n.reads.Load() != reads {
+			t.Errorf("%d reads, although nothing has changed", n.reads.Load()-reads)
 		}
 		n.database(away, away)
 		for s, want := range []uint64{20, 0, 22, 23, 24} {
@@ -336,8 +357,8 @@ func TestUnrequestedCRLEvictsNothing(t *testing.T) {
 		}
 		n.issue(shard(1), 3)
 		n.database(away, away)
-		if n.serves(shard(0), 1); n.reads != 3 {
-			t.Errorf("%d reads, want one to learn each size and one for the request", n.reads)
+		if n.serves(shard(0), 1); n.reads.Load() != 3 {
+			t.Errorf("%d reads, want one to learn each size and one for the request", n.reads.Load())
 		}
 	})
 }

@@ -70,8 +70,12 @@ func (m *memory) put(k Key, crl *CRL) {
 		e.crl, m.size = crl, m.size+e.size
 	}
 	m.entries[k] = e
-	if shards := m.shards[k.Issuer]; len(shards) > 0 {
-		for next := shards[len(shards)-1] + 1; next <= k.Shard; next++ { // opened since the last listing
+	if shards, listed := m.shards[k.Issuer]; listed {
+		var next uint64
+		if len(shards) > 0 {
+			next = shards[len(shards)-1] + 1
+		}
+		for ; next <= k.Shard; next++ { // opened since the last listing
 			m.shards[k.Issuer] = append(m.shards[k.Issuer], next)
 		}
 	}
@@ -148,7 +152,7 @@ func (m *memory) allValid(issuers [][32]byte, now time.Time) (all []*CRL, ok boo
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for _, issuer := range issuers {
-		if len(m.shards[issuer]) == 0 {
+		if _, listed := m.shards[issuer]; !listed {
 			return nil, false
 		}
 		for _, shard := range m.shards[issuer] {

@@ -10,7 +10,7 @@ import (
 
 // Limits of reads of whole CRLs. The largest shards are about 40 MB, and anyone may ask for them.
 const (
-	maxReads    = 2                // at a time, so that connections are left for other queries
+	maxReads    = 2                // at a time of those not in memory, so that connections are left for other queries
 	readOverdue = 5 * time.Second  // later callers begin another read, as this one's connection may have died
 	readTimeout = 30 * time.Second // including the wait for its turn
 )
@@ -39,10 +39,12 @@ func (c *Cache) atLeast(ctx context.Context, k Key, number uint64) (*CRL, error)
 }
 
 func (c *Cache) read(ctx context.Context, k Key, least uint64) (*CRL, error) {
-	if err := c.readers.Acquire(ctx, 1); err != nil {
-		return nil, fmt.Errorf("waiting to read a CRL: %w", err)
+	if c.memory.get(k).crl == nil { // a successor never queues, or its predecessor would be served meanwhile (P4)
+		if err := c.readers.Acquire(ctx, 1); err != nil {
+			return nil, fmt.Errorf("waiting to read a CRL: %w", err)
+		}
+		defer c.readers.Release(1)
 	}
-	defer c.readers.Release(1)
 	if known := c.memory.get(k); known.crl != nil && known.number >= least { // another read has ended meanwhile
 		return known.crl, nil
 	}
