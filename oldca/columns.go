@@ -2,6 +2,7 @@ package oldca
 
 import (
 	"chancery/table"
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -148,21 +149,26 @@ var standings = map[string]standing{
 // standing reads the status of a row. It looks at every status column: "Issued" in one does not undo "Revoked" in another.
 func (r row) standing() (standing, error) {
 	found, seen := unsaid, false
+	var unknown string
 	for _, name := range statusColumns {
 		text := r.first(name)
-		if text == "" || name == "state" && seen { // beside a status, that is part of the subject's address
-			continue
-		}
-		seen = true
 		s, known := standings[table.Column(text)]
-		switch {
-		case text == "21" && strings.HasSuffix(name, "disposition"): // Microsoft's; EJBCA's 21 means something else
+		if text == "21" && strings.HasSuffix(name, "disposition") { // Microsoft's; EJBCA's 21 means something else
 			s = revokedNow
-		case !known && found < revokedNow:
-			return unsaid, fmt.Errorf(
-				"its status %.40q is not known; write good or revoked, or remove the column if it means something else", text)
 		}
-		found = max(found, s)
+		switch {
+		case text == "" || seen && !known && isNothing(text):
+			continue
+		case name == "state" && seen && (!known || len(text) < len("hold")): // beside a status, that is part of the subject's address
+			continue
+		case !known:
+			unknown = cmp.Or(unknown, text)
+		}
+		found, seen = max(found, s), true
+	}
+	if unknown != "" && found < revokedNow {
+		return unsaid, fmt.Errorf(
+			"its status %.40q is not known; write good or revoked, or remove the column if it means something else", unknown)
 	}
 	return found, nil
 }

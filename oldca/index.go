@@ -104,8 +104,14 @@ var reasons = map[string]int{
 	"hold":                           6,
 }
 
-// certutilReason is how Microsoft's certutil writes a reason: 0x1 (1) -- Reason: Key Compromise, or 1 -- Key Compromise.
-var certutilReason = regexp.MustCompile(`^(?:0x[0-9a-fA-F]+ \()?([0-9]+)\)?(?: --.*)?$`)
+// certutilReason is how Microsoft's certutil writes a reason: 0x1 (1) -- Reason: Key Compromise, or with 0x1 or 1 alone.
+var certutilReason = regexp.MustCompile(`^(?:0x[0-9a-fA-F]+ \(|0x)?([0-9]+)\)?(?: --.*)?$`)
+
+// isPermanent reports whether a text names a specific reason for a revocation that cannot be undone.
+func isPermanent(text string) bool {
+	reason, err := readReason(text)
+	return err == nil && reason != 0 && reason != 6 && reason != 8 // unspecified, certificateHold, removeFromCRL
+}
 
 // readReason reads the name of a reason, or its number.
 func readReason(s string) (int, error) {

@@ -4,13 +4,9 @@ import (
 	"bufio"
 	"bytes"
 	"encoding/base64"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
-	"maps"
-	"slices"
-	"strconv"
 	"strings"
 	"time"
 
@@ -148,81 +144,9 @@ func readCSV(kind, name string, r io.Reader, take func(string, row) error) error
 	return err
 }
 
-// readJSON reads objects: all of an array, or one after the other.
-func readJSON(kind, name string, r io.Reader, list bool, take func(string, row) error) error {
-	d := json.NewDecoder(r)
-	d.UseNumber()
-	if list {
-		if _, err := d.Token(); err != nil {
-			return fmt.Errorf("%s: %w", name, err)
-		}
-	}
-	for n := 1; !list || d.More(); n++ {
-		var o map[string]any
-		err := d.Decode(&o)
-		if errors.Is(err, io.EOF) && !list {
-			return nil
-		}
-		one := flatten(o)
-		if err == nil && kind == CSV {
-			err = unknownRevocation(slices.Sorted(maps.Keys(one)))
-		}
-		if err != nil {
-			return fmt.Errorf("%s: record %d: %w", name, n, err)
-		}
-		if err := take(fmt.Sprintf("%s, record %d", name, n), one); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-// flatten flattens an object's members, including nested ones, into columns. Of two with one name, the outer one counts.
-func flatten(o map[string]any) row {
-	out := row{}
-	var add func(o map[string]any, deep int)
-	add = func(o map[string]any, deep int) {
-		for _, k := range slices.Sorted(maps.Keys(o)) {
-			inner, ok := o[k].(map[string]any)
-			if ok && deep < 2 {
-				add(inner, deep+1)
-			}
-			if name := table.Column(k); mayTellRevocation(name) && len(inner) > 0 && !hasRevocationColumn(inner) {
-				out[name] = "{…}" // not a date or a status, so the record is refused
-			}
-		}
-		for k, v := range o {
-			switch v := v.(type) {
-			case string:
-				if name := table.Column(k); v != "" || out[name] == "" {
-					out[name] = v
-				}
-			case json.Number:
-				out[table.Column(k)] = v.String()
-			case bool:
-				out[table.Column(k)] = strconv.FormatBool(v)
-			case int64:
-				out[table.Column(k)] = strconv.FormatInt(v, 10)
-			}
-		}
-	}
-	add(o, 0)
-	return out
-}
-
-// hasRevocationColumn reports whether a member of an object is a known revocation date, reason or status.
-func hasRevocationColumn(o map[string]any) bool {
-	for name := range o {
-		if slices.Contains(revocationColumns, table.Column(name)) {
-			return true
-		}
-	}
-	return false
-}
-
 // Row reads one row of a table by the names of its columns.
 func Row(kind, where string, columns map[string]any, yield Yield) error {
-	return flatten(columns).yield(&notation{kind: kind}, where, yield)
+	return flatten(kind, columns).yield(&notation{kind: kind}, where, yield)
 }
 
 func (r row) yield(t *notation, where string, yield Yield) error {
@@ -281,6 +205,9 @@ func (r row) revocation(t *notation, c *Certificate) error {
 	if err != nil && status == unsaid && t.kind != StepCA {
 		return err
 	}
+	if status == good && stated == revokedNow && t.kind == CSV {
+		return errors.New("its column revoked says no, but its status says revoked; remove the column that means something else")
+	}
 	if status < revokedNow {
 		status = max(status, stated)
 	}
@@ -289,6 +216,8 @@ func (r row) revocation(t *notation, c *Certificate) error {
 	// one that is active may have a date: it was released from a hold, for the delta CRL (removeFromCRL, 8)
 	case t.kind == EJBCA && status != revokedNow && (why == "-1" || why == "8"):
 		return nil
+	case status == good && t.kind == CSV && at.IsZero() && isPermanent(why):
+		return fmt.Errorf("its status is good, but it has the reason %.40q for a revocation", why)
 	case status == good && (t.kind == CFSSL || at.IsZero()):
 		return nil
 	case status == good:
@@ -297,7 +226,7 @@ func (r row) revocation(t *notation, c *Certificate) error {
 		if t.kind == CSV && why != "" && why != "-1" {
 			return fmt.Errorf("it has the reason %.40q for a revocation, but neither its date nor the status revoked", why)
 		}
-		if by := r.first("revokedby", "revokedbyuser"); t.kind == CSV && by != "" {
+		if by := r.first("revokedby", "revokedbyuser"); t.kind == CSV && !isNothing(by) {
 			return fmt.Errorf("it says that %.40q revoked it, but has neither a revocation date nor the status revoked", by)
 		}
 		return nil
@@ -310,7 +239,7 @@ func (r row) revocation(t *notation, c *Certificate) error {
 	if err != nil {
 		return err
 	}
-	if c.Reason = reason; status == heldNow {
+	if c.Reason = reason; status == heldNow && !isPermanent(why) { // a hold could be released
 		c.Reason = 6
 	}
 	return nil

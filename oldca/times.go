@@ -55,6 +55,8 @@ func tidy(text string) string {
 	return strings.Trim(strings.ReplaceAll(text, "\u00a0", " "), " \t\r\n\"'=")
 }
 
+func isNothing(text string) bool { return nothing[tidy(text)] }
+
 // layouts are how databases, openssl and people write times that cannot be mistaken.
 var layouts = []string{
 	time.RFC3339Nano, "2006-01-02 15:04:05.999999999Z07:00", "2006-01-02 15:04:05.999999999-07", "2006-01-02 15:04:05.999999999 -0700 MST",
