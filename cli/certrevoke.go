@@ -2,7 +2,6 @@ package cli
 
 import (
 	"bufio"
-	"crypto/x509"
 	"encoding/base64"
 	"encoding/hex"
 	"encoding/pem"
@@ -41,26 +40,6 @@ func (v *revocationView) add(more revocationView) {
 			v.SameKey = append(v.SameKey, c)
 		}
 	}
-}
-
-// noteRevoked takes certificates that a later request has revoked off those that are still valid.
-func (v *revocationView) noteRevoked(serials []string, failed []api.BulkFailure) {
-	if len(v.SameKey) == 0 {
-		return
-	}
-	revoked := map[string]bool{}
-	set := func(text string, to bool) {
-		if n, err := serial.Parse(text); err == nil {
-			revoked[hex.EncodeToString(n.Octets)], revoked[hex.EncodeToString(n.Decimal)] = to, to
-		}
-	}
-	for _, text := range serials {
-		set(text, true)
-	}
-	for _, f := range failed {
-		set(f.Serial, false)
-	}
-	v.SameKey = slices.DeleteFunc(v.SameKey, func(c api.Summary) bool { return revoked[c.Serial] })
 }
 
 // certBatch is how many serials one request takes.
@@ -131,80 +110,6 @@ func (v *revoker) serials(in io.Reader, args []string, fn func([]string) error) 
 		return nil
 	}
 	return fn(batch)
-}
-
-// files extracts file names from the arguments: certificates that are revoked by their own bytes.
-func files(args []string) (serials, paths []string) {
-	for _, a := range args {
-		_, err := serial.Parse(a)
-		if info, serr := os.Stat(a); err != nil && serr == nil && info.Mode().IsRegular() {
-			paths = append(paths, a)
-		} else {
-			serials = append(serials, a)
-		}
-	}
-	return serials, paths
-}
-
-// certificatesToRevoke returns the end-entity certificates of a file: CA certificates beside them are only their chains. Of a
-// file with CA certificates alone, it returns the first.
-func certificatesToRevoke(path string) ([]*x509.Certificate, error) {
-	b, err := os.ReadFile(path)
-	if err != nil {
-		return nil, err
-	}
-	all, err := certfile.Certificates(b)
-	if err != nil {
-		return nil, fmt.Errorf("%s: %w", path, err)
-	}
-	var leaves, authorities []*x509.Certificate
-	for i, der := range all {
-		cert, err := certfile.Parse(der)
-		switch {
-		case err != nil:
-			return nil, fmt.Errorf("%s: certificate %d cannot be read: %w", path, i+1, err)
-		case cert.IsCA:
-			authorities = append(authorities, cert)
-		default:
-			leaves = append(leaves, cert)
-		}
-	}
-	if len(leaves) == 0 {
-		return authorities[:1], nil
-	}
-	return leaves, nil
-}
-
-// revokeFile revokes the certificates of a file.
-func (v *revoker) revokeFile(c *cobra.Command, path string, sum *revocationView) error {
-	certs, err := certificatesToRevoke(path)
-	if err != nil {
-		return err
-	}
-	for _, cert := range certs {
-		if err := v.revokeCertificate(c, cert, sum); err != nil {
-			return fmt.Errorf("%s: serial %x: %w", path, cert.SerialNumber, err)
-		}
-	}
-	return nil
-}
-
-// revokeCertificate sends the certificate itself. The server may have no entry for it, as after a restore: the certificate
-// proves that the CA has signed it.
-func (v *revoker) revokeCertificate(c *cobra.Command, cert *x509.Certificate, sum *revocationView) error {
-	text := pem.EncodeToMemory(&pem.Block{Type: certfile.Certificate, Bytes: cert.Raw})
-	var out api.RevokeResult
-	which := serial.Number{Octets: cert.SerialNumber.Bytes()}.Exact()
-	body := map[string]any{"reason": v.reason, "certificate": string(text)}
-	if v.same {
-		body["same_key"] = true
-	}
-	if err := v.r.post(c.Context(), "/api/v1/certificates/"+which+"/revoke", body, &out); err != nil {
-		return err
-	}
-	sum.noteRevoked([]string{which}, nil)
-	sum.add(revocationView{Revoked: 1, SameKey: out.SameKey})
-	return nil
 }
 
 // minSplitBytes is the length of the shortest random serial, 64 bits.
@@ -301,66 +206,6 @@ func (v *revoker) run(c *cobra.Command, args []string) error {
 		return fmt.Errorf("%d certificates were not revoked", len(sum.Failed))
 	}
 	return nil
-}
-
-// printSameKey lists the certificates that are still valid although their key is compromised.
-func printSameKey(w io.Writer, list []api.Summary) {
-	if len(list) == 0 {
-		return
-	}
-	fmt.Fprintf(w, "%d other certificates have the same key and are still valid:\n", len(list))
-	for _, f := range list {
-		fmt.Fprintf(w, "  %s  %s  until %s  %s\n",
-			visible(f.Serial), visible(f.Issuer), f.NotAfter.UTC().Format(time.DateOnly), visible(joinNames(f.Names)))
-	}
-}
-
-// offerSameKey names the certificates that are still valid although their key is compromised. At a terminal it asks whether
-// they are to be revoked too.
-func (v *revoker) offerSameKey(c *cobra.Command, list []api.Summary) error {
-	if len(list) == 0 {
-		return nil
-	}
-	w := c.ErrOrStderr()
-	printSameKey(w, list)
-	var serials []string
-	for _, f := range list {
-		which, err := plainSerial("0x" + f.Serial)
-		if err != nil {
-			return err
-		}
-		serials = append(serials, which)
-	}
-	again := fmt.Sprintf("%s cert revoke --reason keyCompromise %s", command.Program(), strings.Join(serials[:min(len(serials), 5)], " "))
-	if len(serials) > 5 {
-		again = command.Program() + " cert revoke --reason keyCompromise --of-key CERTIFICATE.pem"
-	}
-	if v.same {
-		return fmt.Errorf("%d certificates with the same key were not revoked: you may not revoke them, or officers must", len(list))
-	}
-	if !atTerminal(c.InOrStdin()) {
-		_, err := fmt.Fprintf(w, "Revoke them too with --same-key, or: %s\n", again)
-		return err
-	}
-	fmt.Fprint(w, "Revoke them too? [y/N] ")
-	answer, err := bufio.NewReader(c.InOrStdin()).ReadString('\n')
-	if a := strings.ToLower(strings.TrimSpace(answer)); err != nil || a != "y" && a != "yes" {
-		_, err := fmt.Fprintf(w, "They stay valid. Later: %s\n", again)
-		return err
-	}
-	next := *v
-	next.list, next.found, next.key = "", "", ""
-	return next.run(c, serials)
-}
-
-// atTerminal reports whether someone can answer.
-func atTerminal(in io.Reader) bool {
-	f, ok := in.(*os.File)
-	if !ok {
-		return false
-	}
-	info, err := f.Stat()
-	return err == nil && info.Mode()&os.ModeCharDevice != 0 // /dev/null is one too, and answers nothing
 }
 
 // keyText returns a key as the API takes it: hex, or the PEM of a file.
