@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"crypto/sha256"
 	"encoding/json"
+	"errors"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -72,13 +73,17 @@ func TestAttack_CFG_13(t *testing.T) {
 		put("db/ID/GO-2026-9999.json",
 			[]byte(
 				`{"schema_version": "1.3.1", "id": "GO-2026-9999", "modified": "2026-01-01T00:00:00Z",
-				  "published": "2026-01-01T00:00:00Z", "summary": "made up",
+				  "published": "2026-01-01T00:00:00Z", "summary": "made up", "database_specific": {"url": "https://example.org/"},
 			"affected": [{"package": {"name": "stdlib", "ecosystem": "Go"}, "ranges": [{"type": "SEMVER", "events": [{"introduced": "0"}`+
 					fixed+`]}],
 			"ecosystem_specific": {"imports": [{"path": "crypto/sha256", "symbols": ["Sum256"]}]}}]}`))
 		out, err := inRepository(t, []string{"GOPROXY=off", "VULNDB=" + filepath.Join(dir, "db")}, "sh", "-c", `if [ -n "$VULNDB" ]`+line)
-		if failed := err != nil; failed != (want > 0) || strings.Contains(out, "GO-2026-9999") != failed {
-			t.Errorf("known vulnerability, fixed %q: %v\n%s", fixed, err, out)
+		code := 0
+		if exited, ok := errors.AsType[*exec.ExitError](err); ok {
+			code, err = exited.ExitCode(), nil
+		}
+		if err != nil || code != want || strings.Contains(out, "GO-2026-9999") != (want > 0) {
+			t.Errorf("known vulnerability, fixed %q: exit code %d, %v\n%s", fixed, code, err, out)
 		}
 	}
 }
