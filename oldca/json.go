@@ -48,6 +48,12 @@ func flatten(kind string, o map[string]any) row {
 		names := slices.Sorted(maps.Keys(o))
 		for _, k := range names {
 			inner, ok := o[k].(map[string]any)
+			if valid, isNullTime := inner["Valid"].(bool); isNullTime && inner["Time"] != nil { // as Go writes a sql.NullTime
+				if valid {
+					out.set(table.Column(k), fmt.Sprint(inner["Time"]))
+				}
+				continue
+			}
 			if ok && deep < 2 {
 				add(inner, deep+1)
 			}
@@ -66,19 +72,34 @@ func flatten(kind string, o map[string]any) row {
 	return out
 }
 
-// set replaces the value of a nested member of that name. If they are about revocation and disagree, neither may win: both are
-// kept, which nothing can read, so the record is refused.
+// disputed is the column that names a member whose values disagree about a revocation. No heading becomes this name.
+const disputed = "?"
+
+// set replaces the value of a nested member of that name. If only that one says revoked, the record is refused.
 func (r row) set(name, value string) {
-	was := r.first(name)
-	switch {
-	case was == "":
-		r[name] = value
-	case value == "":
-	case value != was && name != "state" && slices.Contains(revocationColumns, name):
-		r[name] = value + " and " + was
-	default:
-		r[name] = value
+	if value == "" {
+		r[name] = r.first(name) // so that an unknown column is noticed even if it is empty
+		return
 	}
+	if saysRevoked(name, r[name]) && !saysRevoked(name, value) {
+		r[disputed] = name
+	}
+	r[name] = value
+}
+
+// saysRevoked reports whether the value of a column is a sign of a revocation.
+func saysRevoked(column, value string) bool {
+	s, known := standings[table.Column(value)]
+	switch {
+	case slices.Contains(reasonColumns, column):
+		return isPermanent(value)
+	case slices.Contains(statusColumns, column), column == "revoked" && known:
+		return s >= revokedNow
+	case slices.Contains(revokedColumns, column):
+		at, err := new(dates).read(value)
+		return err != nil || !at.IsZero()
+	}
+	return false
 }
 
 // hasRevocationColumn reports whether a member of an object is a known revocation date, reason or status.

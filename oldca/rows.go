@@ -162,6 +162,9 @@ func (r row) certificate(t *notation) (c *Certificate, err error) {
 	if r == nil {
 		return nil, errors.New("it has a different number of fields from the header")
 	}
+	if name := r[disputed]; name != "" {
+		return nil, fmt.Errorf("it has two members %q that disagree about a revocation; remove the one that means something else", name)
+	}
 	c = &Certificate{}
 	if text := r.first(certificateColumns...); text != "" {
 		if c.DER, err = derOf(text); err == nil {
