@@ -161,12 +161,7 @@ func (v *revoker) run(c *cobra.Command, args []string) error {
 		return exit.Errorf(exit.Usage, "--same-key requires --reason keyCompromise")
 	}
 	args, paths := files(args)
-	var err error
-	for _, path := range paths {
-		if err = v.revokeFile(c, path, &sum); err != nil {
-			break
-		}
-	}
+	skipped, err := v.revokeFiles(c, paths, &sum)
 	if err != nil || len(paths) > 0 && len(args) == 0 {
 		// finished, or stopped
 	} else if v.key != "" {
@@ -192,7 +187,7 @@ func (v *revoker) run(c *cobra.Command, args []string) error {
 		sum.Revoked, sum.Already, len(sum.Failed)); perr != nil {
 		return perr
 	}
-	if err != nil {
+	if err = errors.Join(err, skipped); err != nil {
 		if stopped, ok := errors.AsType[statusError](err); ok {
 			sum.add(revocationView{SameKey: stopped.sameKey})
 		}

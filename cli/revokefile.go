@@ -6,6 +6,7 @@ import (
 	"encoding/pem"
 	"errors"
 	"fmt"
+	"net/http"
 	"os"
 	"slices"
 
@@ -59,16 +60,29 @@ func certificatesToRevoke(path string) (leaves []*x509.Certificate, unreadable e
 	return leaves, unreadable
 }
 
-// revokeFile revokes the certificates of a file.
-func (v *revoker) revokeFile(c *cobra.Command, path string, sum *revocationView) error {
-	certs, unreadable := certificatesToRevoke(path)
-	for _, cert := range certs {
-		if err := v.revokeCertificate(c, cert, sum); err != nil {
-			return fmt.Errorf("%s: serial %x: %w", path, cert.SerialNumber, err)
+// revokeFiles revokes the certificates of files. One that cannot be read or is refused must not keep the others valid, so its
+// error goes into skipped; stop is any other.
+func (v *revoker) revokeFiles(c *cobra.Command, paths []string, sum *revocationView) (skipped, stop error) {
+	for _, path := range paths {
+		certs, unreadable := certificatesToRevoke(path)
+		skipped = errors.Join(skipped, unreadable)
+		for _, cert := range certs {
+			err := v.revokeCertificate(c, cert, sum)
+			if err == nil {
+				continue
+			}
+			err = fmt.Errorf("%s: serial %x: %w", path, cert.SerialNumber, err)
+			if answer, ok := errors.AsType[statusError](err); !ok || !slices.Contains(refusalsOfOne, answer.status) {
+				return skipped, err
+			}
+			skipped = errors.Join(skipped, err)
 		}
 	}
-	return unreadable
+	return skipped, nil
 }
+
+// refusalsOfOne are the statuses that concern one certificate, and say nothing about the next.
+var refusalsOfOne = []int{http.StatusBadRequest, http.StatusForbidden, http.StatusNotFound, http.StatusConflict}
 
 // revokeCertificate sends the certificate itself. The server may have no entry for it, as after a restore: the certificate
 // proves that the CA has signed it.

@@ -27,7 +27,7 @@ func TestRevokeFileOfSeveral(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	const leaf, other, issuer, root = 0xa1, 0xa2, 0xc1, 0xc2
+	const leaf, other, foreign, issuer, root = 0xa1, 0xa2, 0xa3, 0xc1, 0xc2
 	for name, c := range map[string]struct {
 		file []int64
 		want []string
@@ -35,6 +35,7 @@ func TestRevokeFileOfSeveral(t *testing.T) {
 		"a chain":           {[]int64{leaf, issuer, root}, []string{"a1"}},
 		"the issuer first":  {[]int64{issuer, leaf}, []string{"a1"}},
 		"two chains":        {[]int64{leaf, issuer, other, issuer}, []string{"a1", "a2"}},
+		"one is refused":    {[]int64{foreign, leaf}, []string{"a3", "a1"}},
 		"the chain of a CA": {[]int64{issuer, root}, []string{"c1"}},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -50,6 +51,9 @@ func TestRevokeFileOfSeveral(t *testing.T) {
 			var got []string
 			s := httptest.NewTLSServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 				got = append(got, path.Base(path.Dir(r.URL.Path)))
+				if got[len(got)-1] == "a3" {
+					w.WriteHeader(http.StatusNotFound)
+				}
 				fmt.Fprint(w, "{}")
 			}))
 			dir := t.TempDir()
@@ -60,7 +64,7 @@ func TestRevokeFileOfSeveral(t *testing.T) {
 			err := errors.Join(os.WriteFile(v.r.tokenFile, []byte("t"), 0o600), os.WriteFile(dir+"/all.pem", text, 0o600),
 				os.WriteFile(v.r.roots, certfile.PEM(s.Certificate().Raw), 0o600), v.run(cmd, []string{dir + "/all.pem"}))
 			s.Close()
-			if err != nil || !slices.Equal(got, c.want) {
+			if (err != nil) != slices.Contains(c.file, foreign) || !slices.Equal(got, c.want) {
 				t.Errorf("revoked %q, want %q; %v", got, c.want, err)
 			}
 		})
