@@ -23,7 +23,7 @@ func (c *Cache) atLeast(ctx context.Context, k Key, number uint64) (*CRL, error)
 		return known.crl, nil
 	}
 	number = max(number, known.number)
-	name := fmt.Sprint(k, number)
+	name := fmt.Sprint(k, number, known.crl == nil) // a successor does not join a read that queues
 	read := c.reads.DoChan(name, func() (any, error) {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), readTimeout)
 		defer cancel()
