@@ -13,7 +13,6 @@ import (
 	"fmt"
 	"math/big"
 	"net/http"
-	"net/http/httptest"
 	"os"
 	"strings"
 	"testing"
@@ -36,22 +35,20 @@ func TestImportCRLsOfChain(t *testing.T) {
 		}
 		text = append(text, pem.EncodeToMemory(&pem.Block{Type: certfile.CRL, Bytes: der})...)
 	}
-	s := httptest.NewTLSServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+	flags := serveAPI(t, func(w http.ResponseWriter, r *http.Request) {
 		var body struct{ CRL []byte }
 		if err := json.NewDecoder(r.Body).Decode(&body); err != nil || !bytes.Contains(body.CRL, []byte("Issuing")) {
 			w.WriteHeader(http.StatusBadRequest)
 		}
 		fmt.Fprint(w, "{}")
-	}))
-	defer s.Close()
+	})
 	dir := t.TempDir()
 	var out strings.Builder
 	c := caImportCRLCommand()
 	c.SetOut(&out)
 	c.SetErr(&out)
-	c.SetArgs([]string{"issuing", dir + "/all.pem", "--server", s.URL, "--token-file", dir + "/token", "--roots", dir + "/roots.pem"})
-	err = errors.Join(os.WriteFile(dir+"/token", []byte("t"), 0o600), os.WriteFile(dir+"/all.pem", text, 0o600),
-		os.WriteFile(dir+"/roots.pem", certfile.PEM(s.Certificate().Raw), 0o600), c.ExecuteContext(t.Context()))
+	c.SetArgs(append(flags, "issuing", dir+"/all.pem"))
+	err = errors.Join(os.WriteFile(dir+"/all.pem", text, 0o600), c.ExecuteContext(t.Context()))
 	if err != nil || strings.Count(out.String(), "revoked now") != 2 || !strings.Contains(out.String(), "skipped a CRL of CN=Root") {
 		t.Errorf("%v: %s", err, &out)
 	}

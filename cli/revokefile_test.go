@@ -10,13 +10,10 @@ import (
 	"io"
 	"math/big"
 	"net/http"
-	"net/http/httptest"
 	"os"
 	"path"
 	"slices"
 	"testing"
-
-	"github.com/spf13/cobra"
 
 	"chancery/certfile"
 )
@@ -49,21 +46,19 @@ func TestRevokeFileOfSeveral(t *testing.T) {
 				text = append(text, certfile.PEM(der)...)
 			}
 			var got []string
-			s := httptest.NewTLSServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			flags := serveAPI(t, func(w http.ResponseWriter, r *http.Request) {
 				got = append(got, path.Base(path.Dir(r.URL.Path)))
 				if got[len(got)-1] == "a3" {
 					w.WriteHeader(http.StatusNotFound)
 				}
 				fmt.Fprint(w, "{}")
-			}))
-			dir := t.TempDir()
-			v := revoker{reason: "superseded", r: remote{server: s.URL, tokenFile: dir + "/token", roots: dir + "/roots.pem"}}
-			cmd := &cobra.Command{}
-			cmd.SetContext(t.Context())
+			})
+			file := t.TempDir() + "/all.pem"
+			cmd := certRevoke()
 			cmd.SetOut(io.Discard)
-			err := errors.Join(os.WriteFile(v.r.tokenFile, []byte("t"), 0o600), os.WriteFile(dir+"/all.pem", text, 0o600),
-				os.WriteFile(v.r.roots, certfile.PEM(s.Certificate().Raw), 0o600), v.run(cmd, []string{dir + "/all.pem"}))
-			s.Close()
+			cmd.SetErr(io.Discard)
+			cmd.SetArgs(append(flags, "--reason", "superseded", file))
+			err := errors.Join(os.WriteFile(file, text, 0o600), cmd.ExecuteContext(t.Context()))
 			if (err != nil) != slices.Contains(c.file, foreign) || !slices.Equal(got, c.want) {
 				t.Errorf("revoked %q, want %q; %v", got, c.want, err)
 			}
