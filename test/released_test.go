@@ -128,6 +128,7 @@ func (s *site) goesOn() (ledger string) {
 	file := s.file("contract.txt", "a contract")
 	s.command(0, "sign", file, "--key", "document")
 	s.command(0, "verify", file)
+	(&kmsSite{s}).decryptsOld(s.dir)
 	s.stop()
 	if now, same := verify(); now <= size || same != ledger {
 		s.t.Errorf("ledger %s had %d entries, and ledger %s has %d", ledger, size, same, now)
@@ -195,6 +196,7 @@ func (s *site) comesBack(ledger string) {
 	if n.read("root.pem") != s.read("root.pem") {
 		s.t.Error("the root is another one")
 	}
+	(&kmsSite{n}).decryptsOld(s.dir)
 }
 
 // backupToken returns the lines of a configuration for the token far in a folder.
@@ -308,6 +310,7 @@ func (s *site) live(cli commandLine) {
 	cli.run(0, "sign", s.file("contract.txt", "a contract"), "--key", "document")
 	cli.run(0, "machine", "new-token", "robot", "--role", "registration-officer", "--out", filepath.Join(s.dir, "robot.token"))
 	s.acmeClient("mailto:ops@example.com")
+	(&kmsSite{s}).encryptsInTwoVersions()
 }
 
 // exits are commands whose exit codes scripts rely on, with the server of the folder @DIR@ or without it.
