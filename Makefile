@@ -102,7 +102,7 @@ screenshots:
 hsmfault:
 	@mkdir -p bin
 	gcc -std=gnu11 -O2 -g -Wall -Wextra -Werror -fPIC -shared -fvisibility=hidden -Wl,-z,nodelete,-z,defs \
-		-I "$$(go list -m -f '{{.Dir}}' github.com/miekg/pkcs11)" -o bin/hsmfault.so test/hsmfault/module.c -ldl -lpthread
+		-I "$$(go list -m -f '{{.Dir}}' github.com/miekg/pkcs11)" -o bin/hsmfault.so test/fake/hsmfault/module.c -ldl -lpthread
 
 deps-go:
 	@sh deploy/deps.sh go

@@ -19,7 +19,7 @@ import (
 
 	"chancery/acme"
 	"chancery/audit"
-	"chancery/test/await"
+	"chancery/test/kit/await"
 )
 
 // from sends a request as if it came from an address.

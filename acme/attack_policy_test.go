@@ -10,7 +10,7 @@ import (
 	"testing"
 
 	"chancery/acme"
-	"chancery/test/await"
+	"chancery/test/kit/await"
 )
 
 // What a stranger's host sends back can always be stored: a result that cannot be would be fetched again forever.

@@ -15,7 +15,7 @@ import (
 	"time"
 
 	"chancery/acme"
-	"chancery/test/await"
+	"chancery/test/kit/await"
 )
 
 func prefixes(list ...string) (out []netip.Prefix) {

@@ -8,8 +8,8 @@ import (
 	"slices"
 	"time"
 
+	"chancery/acme/validation"
 	"chancery/audit"
-	"chancery/validation"
 )
 
 // authzObject is the object of RFC 8555 §7.1.4.

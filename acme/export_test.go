@@ -6,7 +6,7 @@ import (
 	"net/netip"
 	"time"
 
-	"chancery/egress"
+	"chancery/internal/egress"
 )
 
 // For the tests in package acme_test.

@@ -13,7 +13,7 @@ import (
 	"chancery/audit"
 	"chancery/ca"
 	"chancery/ca/san"
-	"chancery/certfile"
+	"chancery/internal/certfile"
 )
 
 // issueTime bounds one issuance. It continues if the client disconnects.

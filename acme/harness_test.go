@@ -30,12 +30,12 @@ import (
 	"github.com/go-jose/go-jose/v4"
 
 	"chancery/acme"
+	"chancery/acme/validation"
 	"chancery/audit"
 	"chancery/dbstore"
-	"chancery/test/await"
-	"chancery/test/nameserver"
-	"chancery/test/readydb"
-	"chancery/validation"
+	"chancery/test/fake/nameserver"
+	"chancery/test/kit/await"
+	"chancery/test/kit/readydb"
 )
 
 // fixture is an ACME server on a real database and ledger, with a software CA.

@@ -10,8 +10,8 @@ import (
 	"strings"
 	"time"
 
+	"chancery/acme/validation"
 	"chancery/audit"
-	"chancery/validation"
 )
 
 // Incident is a request that was refused, kept for the administrator who asks why. Its

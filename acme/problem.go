@@ -12,7 +12,7 @@ import (
 	"chancery/audit"
 	"chancery/ca/san"
 	"chancery/hsmstore"
-	"chancery/refusal"
+	"chancery/internal/refusal"
 )
 
 // ProblemType is an error type of RFC 8555 §6.7.

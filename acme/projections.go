@@ -3,7 +3,7 @@ package acme
 import (
 	"time"
 
-	"chancery/validation"
+	"chancery/acme/validation"
 )
 
 // The state changes. Each is a compare-and-swap: dbstore returns audit.ErrConflict, and changes nothing, if the state it

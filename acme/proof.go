@@ -10,8 +10,8 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"chancery/acme/validation"
 	"chancery/ca/san"
-	"chancery/validation"
 )
 
 // prover decides which names may be ordered, and whether an account controls them.

@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"chancery/acme"
-	"chancery/validation"
+	"chancery/acme/validation"
 )
 
 // with is a fixture whose default provisioner is this JSON.

@@ -7,10 +7,10 @@ import (
 	"regexp"
 	"slices"
 
+	"chancery/acme/validation"
 	"chancery/audit"
 	"chancery/ca/san"
-	"chancery/jsondoc"
-	"chancery/validation"
+	"chancery/internal/jsondoc"
 )
 
 // Provisioner defines what one ACME directory offers: certificates of a profile, from an issuer, for certain names.

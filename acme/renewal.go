@@ -17,8 +17,8 @@ import (
 	"chancery/audit"
 	"chancery/ca"
 	"chancery/ca/san"
-	"chancery/certfile"
-	"chancery/refusal"
+	"chancery/internal/certfile"
+	"chancery/internal/refusal"
 )
 
 // renewals tells clients when to renew, and checks what an order replaces (RFC 9773).

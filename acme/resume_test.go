@@ -12,7 +12,7 @@ import (
 
 	"chancery/acme"
 	"chancery/audit"
-	"chancery/refusal"
+	"chancery/internal/refusal"
 )
 
 func on[P audit.Projection](err error) func(audit.Projection) error {

@@ -13,8 +13,8 @@ import (
 
 	"chancery/audit"
 	"chancery/ca"
-	"chancery/certfile"
-	"chancery/refusal"
+	"chancery/internal/certfile"
+	"chancery/internal/refusal"
 )
 
 // revokeCert implements RFC 8555 §7.6. It may be requested by the account that ordered the certificate, by one that holds

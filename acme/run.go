@@ -12,9 +12,9 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"chancery/acme/validation"
 	"chancery/audit"
-	"chancery/refusal"
-	"chancery/validation"
+	"chancery/internal/refusal"
 )
 
 // The pauses between attempts to finish what was left in processing.

@@ -11,9 +11,9 @@ import (
 
 	lru "github.com/hashicorp/golang-lru/v2"
 
+	"chancery/acme/validation"
 	"chancery/audit"
 	"chancery/ca"
-	"chancery/validation"
 )
 
 // Config of a [Server].

@@ -5,10 +5,10 @@ import (
 	"crypto"
 	"time"
 
+	"chancery/acme/validation"
 	"chancery/audit"
 	"chancery/ca"
 	"chancery/ca/san"
-	"chancery/validation"
 )
 
 // Status of an account, order, authorization or challenge (RFC 8555 §7.1.6).

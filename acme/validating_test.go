@@ -4,7 +4,7 @@ import (
 	"net/http"
 	"testing"
 
-	"chancery/test/await"
+	"chancery/test/kit/await"
 )
 
 // A client that polls while a name is being validated learns when to ask again (RFC 8555 §7.5.1).

@@ -15,7 +15,7 @@ import (
 	"time"
 
 	"chancery/audit"
-	"chancery/refusal"
+	"chancery/internal/refusal"
 )
 
 // Executor carries out the acts of a grant, spending each as it does so. result becomes JSON of at most 4 KiB that everyone

@@ -22,9 +22,9 @@ import (
 	"chancery/audit"
 	"chancery/audit/verify"
 	"chancery/dbstore"
-	"chancery/refusal"
-	"chancery/test/await"
-	"chancery/test/pgcluster"
+	"chancery/internal/refusal"
+	"chancery/test/kit/await"
+	"chancery/test/kit/pgcluster"
 )
 
 // database is the setting "database" of a new database; the tests run with SQLite

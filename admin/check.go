@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"chancery/audit"
-	"chancery/refusal"
+	"chancery/internal/refusal"
 )
 
 // Check refuses a request that [Board.Propose] would refuse, before anyone signs it. a.Requester says who would ask.

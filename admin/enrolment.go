@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"chancery/audit"
-	"chancery/refusal"
+	"chancery/internal/refusal"
 )
 
 // Enrolment is an invitation to register passkeys for an officer through a single-use link. It changes nothing on its own:

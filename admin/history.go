@@ -8,7 +8,7 @@ import (
 	"fmt"
 
 	"chancery/audit"
-	"chancery/refusal"
+	"chancery/internal/refusal"
 )
 
 // RosterChange is a roster that followed another one, with the officers' decision. Anyone who knows the previous roster can

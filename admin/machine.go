@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"chancery/audit"
-	"chancery/refusal"
+	"chancery/internal/refusal"
 )
 
 // MachineKind is how a machine authenticates.

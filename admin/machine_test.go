@@ -12,7 +12,7 @@ import (
 
 	"chancery/admin"
 	"chancery/audit"
-	"chancery/refusal"
+	"chancery/internal/refusal"
 )
 
 // machines is where machines of a room get access. Its officers are ada and bob by their

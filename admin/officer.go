@@ -14,8 +14,8 @@ import (
 	"sort"
 
 	"chancery/audit"
-	"chancery/certfile"
-	"chancery/safefile"
+	"chancery/internal/certfile"
+	"chancery/internal/safefile"
 )
 
 // Officer is one person, as the roster knows them.

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"chancery/audit"
-	"chancery/refusal"
+	"chancery/internal/refusal"
 )
 
 // The actions that officers must approve, besides those of genesis. Each has its parameters below, as JSON; they contain

@@ -10,7 +10,7 @@ import (
 	"chancery/admin"
 	"chancery/audit"
 	"chancery/audit/verify"
-	"chancery/test/await"
+	"chancery/test/kit/await"
 )
 
 // Taking the newest roster out of the database, so that an officer who left could decide again, closes the ledger under a

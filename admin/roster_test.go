@@ -23,7 +23,7 @@ import (
 
 	"chancery/admin"
 	"chancery/audit"
-	"chancery/refusal"
+	"chancery/internal/refusal"
 )
 
 const (

@@ -17,7 +17,7 @@ import (
 	"chancery/audit"
 	"chancery/ca"
 	"chancery/dbstore"
-	"chancery/test/pgcluster"
+	"chancery/test/kit/pgcluster"
 )
 
 // faulty is the real store with faults before and after a commit.

@@ -31,7 +31,7 @@ import (
 	"chancery/audit/verify"
 	"chancery/ca"
 	"chancery/dbstore"
-	"chancery/test/pgcluster"
+	"chancery/test/kit/pgcluster"
 )
 
 // softSigner signs checkpoints with a software key.

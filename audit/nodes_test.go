@@ -12,7 +12,7 @@ import (
 
 	"chancery/audit"
 	"chancery/dbstore"
-	"chancery/test/await"
+	"chancery/test/kit/await"
 )
 
 // node is one of several processes on one PostgreSQL.

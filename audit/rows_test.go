@@ -17,13 +17,13 @@ import (
 	"time"
 
 	"chancery/admin"
+	"chancery/admin/policy"
 	"chancery/audit"
 	"chancery/audit/verify"
 	"chancery/ca"
 	"chancery/ca/san"
 	"chancery/hsmstore"
 	"chancery/hsmstore/record"
-	"chancery/policy"
 )
 
 // house is a ledger with a small CA on it whose key is in software: a root,

@@ -15,7 +15,7 @@ import (
 
 	"chancery/audit"
 	"chancery/audit/verify"
-	"chancery/test/await"
+	"chancery/test/kit/await"
 )
 
 // sweeping runs a sweeper in the ledger of b until the test ends.

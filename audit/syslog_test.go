@@ -13,7 +13,7 @@ import (
 	"testing"
 
 	"chancery/audit"
-	"chancery/test/ports"
+	"chancery/test/kit/ports"
 )
 
 var checkpointRecord = regexp.MustCompile(

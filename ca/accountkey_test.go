@@ -12,7 +12,7 @@ import (
 	"testing"
 
 	"chancery/ca"
-	"chancery/refusal"
+	"chancery/internal/refusal"
 )
 
 // The key of an ACME account gets no certificate, except to renew one that it has.

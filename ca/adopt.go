@@ -13,7 +13,7 @@ import (
 	"chancery/admin"
 	"chancery/audit"
 	"chancery/ca/certprofile"
-	"chancery/refusal"
+	"chancery/internal/refusal"
 )
 
 // Adoption is the extra data of an issuer that was adopted from another CA with its key, or whose certificate another CA

@@ -18,7 +18,7 @@ import (
 	"chancery/admin"
 	"chancery/ca"
 	"chancery/dbstore"
-	"chancery/refusal"
+	"chancery/internal/refusal"
 )
 
 // outer is an external CA that signs certificates for issuers of ours.

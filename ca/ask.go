@@ -13,7 +13,7 @@ import (
 	"chancery/audit"
 	"chancery/ca/certprofile"
 	"chancery/hsmstore"
-	"chancery/refusal"
+	"chancery/internal/refusal"
 )
 
 // foreignCertificates are the purposes of keys that other CAs certify too.

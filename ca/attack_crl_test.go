@@ -16,8 +16,8 @@ import (
 	"chancery/ca"
 	"chancery/ca/certprofile"
 	"chancery/dbstore"
-	"chancery/refusal"
-	"chancery/test/await"
+	"chancery/internal/refusal"
+	"chancery/test/kit/await"
 )
 
 // crl is the newest CRL of the issuing CA as its readers see it.

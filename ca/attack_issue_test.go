@@ -21,7 +21,7 @@ import (
 	"chancery/dbstore"
 	"chancery/hsmstore"
 	"chancery/hsmstore/journal"
-	"chancery/refusal"
+	"chancery/internal/refusal"
 )
 
 // parseTBS reads a TBSCertificate by wrapping it into a certificate with an empty signature.

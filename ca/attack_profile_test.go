@@ -20,7 +20,7 @@ import (
 	"chancery/ca/san"
 	"chancery/dbstore"
 	"chancery/hsmstore"
-	"chancery/refusal"
+	"chancery/internal/refusal"
 )
 
 // subjectCSR is a CSR with a subject.

@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"chancery/audit"
-	"chancery/certfile"
-	"chancery/refusal"
+	"chancery/internal/certfile"
+	"chancery/internal/refusal"
 )
 
 // ErrKeyBlocked means that the key was blocked before its certificate was recorded.

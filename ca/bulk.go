@@ -12,7 +12,7 @@ import (
 	"sync"
 
 	"chancery/audit"
-	"chancery/refusal"
+	"chancery/internal/refusal"
 )
 
 // BulkRequest holds the parameters shared by the revocations of a bulk operation.

@@ -9,9 +9,9 @@ import (
 
 	"chancery/audit"
 	"chancery/ca/san"
-	"chancery/certfile"
-	"chancery/refusal"
-	"chancery/serial"
+	"chancery/internal/certfile"
+	"chancery/internal/refusal"
+	"chancery/internal/serial"
 )
 
 // readSerial reads a serial in any notation. Invalid input is refused with the reason.

@@ -14,7 +14,7 @@ import (
 	"testing"
 
 	"chancery/ca"
-	"chancery/refusal"
+	"chancery/internal/refusal"
 )
 
 // A serial is a number: whatever openssl, a browser or a spreadsheet makes of it, it identifies the same certificate.

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"chancery/ca/san"
-	"chancery/refusal"
+	"chancery/internal/refusal"
 )
 
 // checkIssuer refuses what the issuer's own certificate and those above it do not

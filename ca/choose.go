@@ -14,8 +14,8 @@ import (
 
 	"chancery/admin"
 	"chancery/audit"
-	"chancery/certfile"
-	"chancery/refusal"
+	"chancery/internal/certfile"
+	"chancery/internal/refusal"
 )
 
 // Chosen are certificates that are to be revoked together: what a search finds and someone may revoke. Digest identifies the

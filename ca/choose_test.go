@@ -8,7 +8,7 @@ import (
 
 	"chancery/admin"
 	"chancery/ca"
-	"chancery/refusal"
+	"chancery/internal/refusal"
 )
 
 // choose is what someone asks officers to revoke.

@@ -11,7 +11,7 @@ import (
 	"chancery/admin"
 	"chancery/audit"
 	"chancery/ca/certprofile"
-	"chancery/refusal"
+	"chancery/internal/refusal"
 )
 
 // CrossCertificate is another certificate of an issuer's key, by another issuer (RFC 5280 §3.2): a client that trusts only

@@ -20,7 +20,7 @@ import (
 	"time"
 
 	"chancery/ca"
-	"chancery/refusal"
+	"chancery/internal/refusal"
 )
 
 // chance makes requests at random, from a seed that the test names when it fails.

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"chancery/ca/certprofile"
-	"chancery/refusal"
+	"chancery/internal/refusal"
 )
 
 // A fire drill asks what would become of the certificates of an issuer if its key were compromised now: each

@@ -13,7 +13,7 @@ import (
 	"chancery/audit"
 	"chancery/ca"
 	"chancery/ca/san"
-	"chancery/refusal"
+	"chancery/internal/refusal"
 )
 
 // A fire drill over 200 certificates reports which would renew automatically, who must reapply, and which rule refuses what;

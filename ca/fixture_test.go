@@ -25,7 +25,7 @@ import (
 	"chancery/hsmstore/journal"
 	"chancery/hsmstore/softhsm"
 	"chancery/hsmstore/worker"
-	"chancery/refusal"
+	"chancery/internal/refusal"
 )
 
 func TestMain(m *testing.M) {

@@ -12,9 +12,9 @@ import (
 
 	"chancery/audit"
 	"chancery/ca/san"
-	"chancery/certfile"
 	"chancery/hsmstore"
-	"chancery/refusal"
+	"chancery/internal/certfile"
+	"chancery/internal/refusal"
 )
 
 // ForeignCertificate is a certificate that an issuer signed before it was adopted.

@@ -10,7 +10,7 @@ import (
 	"chancery/ca"
 	"chancery/ca/certprofile"
 	"chancery/ca/san"
-	"chancery/refusal"
+	"chancery/internal/refusal"
 )
 
 // FuzzCSR: whatever the bytes, reading them ends in a refusal with a field, or in at

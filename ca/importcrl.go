@@ -12,8 +12,8 @@ import (
 	"time"
 
 	"chancery/audit"
-	"chancery/certfile"
-	"chancery/refusal"
+	"chancery/internal/certfile"
+	"chancery/internal/refusal"
 )
 
 // CRLRequest imports a CRL that an issuer published in a period that its database has lost.

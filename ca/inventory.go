@@ -13,8 +13,8 @@ import (
 	"chancery/admin"
 	"chancery/audit"
 	"chancery/ca/san"
-	"chancery/certfile"
-	"chancery/refusal"
+	"chancery/internal/certfile"
+	"chancery/internal/refusal"
 )
 
 // Inventory finds the certificates that were issued here or imported.

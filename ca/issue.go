@@ -10,7 +10,7 @@ import (
 
 	"chancery/audit"
 	"chancery/hsmstore"
-	"chancery/refusal"
+	"chancery/internal/refusal"
 )
 
 // ErrSpent means that a Prepared was already issued.

@@ -23,7 +23,7 @@ import (
 
 	"chancery/audit"
 	"chancery/ca"
-	"chancery/refusal"
+	"chancery/internal/refusal"
 )
 
 func pemOf(kind string, der []byte) []byte {

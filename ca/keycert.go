@@ -16,7 +16,7 @@ import (
 	"chancery/ca/certprofile"
 	"chancery/ca/san"
 	"chancery/hsmstore"
-	"chancery/refusal"
+	"chancery/internal/refusal"
 )
 
 // keyCerts caches the current certificates of keys of the cluster.

@@ -11,7 +11,7 @@ import (
 	"chancery/audit"
 	"chancery/ca/certprofile"
 	"chancery/hsmstore"
-	"chancery/refusal"
+	"chancery/internal/refusal"
 )
 
 // IssuerSpec describes an issuer to be created.

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"chancery/audit"
-	"chancery/refusal"
+	"chancery/internal/refusal"
 )
 
 // Once identifies an idempotent request: repeating it with the same key gets the same certificate, for a day.

@@ -8,8 +8,8 @@ import (
 	"testing"
 
 	"chancery/ca"
-	"chancery/certfile"
-	"chancery/refusal"
+	"chancery/internal/certfile"
+	"chancery/internal/refusal"
 )
 
 // What IIS Manager, certreq, OPNsense and old openssl.cnf files write into each request.

@@ -16,7 +16,7 @@ import (
 	"chancery/ca"
 	"chancery/ca/crlcache"
 	"chancery/dbstore"
-	"chancery/test/await"
+	"chancery/test/kit/await"
 )
 
 // outage is a database in which some reads fail or hang.

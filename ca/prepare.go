@@ -19,7 +19,7 @@ import (
 	"chancery/ca/certprofile"
 	"chancery/ca/san"
 	"chancery/hsmstore"
-	"chancery/refusal"
+	"chancery/internal/refusal"
 )
 
 // Prepared is the permission to issue exactly one certificate with exactly these

@@ -15,7 +15,7 @@ import (
 
 	"chancery/ca"
 	"chancery/ca/certprofile"
-	"chancery/refusal"
+	"chancery/internal/refusal"
 )
 
 // Each shipped profile can be read, and what it certifies passes its own lints with every kind of

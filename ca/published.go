@@ -6,7 +6,7 @@ import (
 
 	"chancery/audit"
 	"chancery/ca/crlcache"
-	"chancery/refusal"
+	"chancery/internal/refusal"
 )
 
 // Published is a CRL as it is served.

@@ -15,7 +15,7 @@ import (
 
 	"chancery/audit"
 	"chancery/ca/certprofile"
-	"chancery/refusal"
+	"chancery/internal/refusal"
 )
 
 // Registry knows the issuers of this CA and the profiles and settings in force. It follows what other nodes change.

@@ -9,7 +9,7 @@ import (
 
 	"chancery/admin"
 	"chancery/audit"
-	"chancery/refusal"
+	"chancery/internal/refusal"
 )
 
 // PutRenewedIssuer commits with the OpIssuerRenew entry: an issuer gets a new certificate, and the previous one joins its

@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"chancery/audit"
-	"chancery/refusal"
+	"chancery/internal/refusal"
 )
 
 // Archive keeps documents whose digest is in the ledger: drill reports, and lists of certificates to revoke.

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"chancery/audit"
-	"chancery/refusal"
+	"chancery/internal/refusal"
 )
 
 // Predecessor is the ledger whose issuers continue here.

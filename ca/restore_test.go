@@ -15,7 +15,7 @@ import (
 	"chancery/audit"
 	"chancery/ca"
 	"chancery/dbstore"
-	"chancery/refusal"
+	"chancery/internal/refusal"
 )
 
 // A second restore from one manifest reuses no CRL number of the first restore or of the predecessor.

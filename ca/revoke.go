@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"chancery/audit"
-	"chancery/certfile"
-	"chancery/refusal"
+	"chancery/internal/certfile"
+	"chancery/internal/refusal"
 )
 
 // Revoker revokes and releases certificates, blocks keys, and imports the records of other CAs.

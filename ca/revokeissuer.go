@@ -7,7 +7,7 @@ import (
 
 	"chancery/admin"
 	"chancery/audit"
-	"chancery/refusal"
+	"chancery/internal/refusal"
 )
 
 // revocableIssuer finds an issuer whose certificate can be revoked, and who signed it.

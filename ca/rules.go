@@ -9,12 +9,12 @@ import (
 	"slices"
 	"strings"
 
+	"chancery/admin/policy"
 	"chancery/audit"
 	"chancery/ca/certprofile"
 	"chancery/hsmstore"
-	"chancery/jsondoc"
-	"chancery/policy"
-	"chancery/refusal"
+	"chancery/internal/jsondoc"
+	"chancery/internal/refusal"
 )
 
 // Kinds of policies that this package reads.

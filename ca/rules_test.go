@@ -8,9 +8,9 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"chancery/admin/policy"
 	"chancery/ca"
-	"chancery/policy"
-	"chancery/test/await"
+	"chancery/test/kit/await"
 )
 
 // changing has policies that a test replaces. If pause is set, the next reader calls it before returning what it has read.

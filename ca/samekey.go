@@ -11,8 +11,8 @@ import (
 	"slices"
 	"time"
 
-	"chancery/certfile"
-	"chancery/refusal"
+	"chancery/internal/certfile"
+	"chancery/internal/refusal"
 )
 
 // MaxSameKey bounds the certificates that are listed for a compromised key. All are revoked, if that is asked for with

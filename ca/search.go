@@ -18,10 +18,10 @@ import (
 	"golang.org/x/net/idna"
 
 	"chancery/ca/san"
-	"chancery/certfile"
-	"chancery/plaintext"
-	"chancery/refusal"
-	"chancery/serial"
+	"chancery/internal/certfile"
+	"chancery/internal/plaintext"
+	"chancery/internal/refusal"
+	"chancery/internal/serial"
 )
 
 // Key is the field that a search term matches.

@@ -12,7 +12,7 @@ import (
 
 	"chancery/ca/certprofile"
 	"chancery/ca/san"
-	"chancery/refusal"
+	"chancery/internal/refusal"
 )
 
 // Shadow is what a profile would have made of a request that another CA answered with a

@@ -16,8 +16,8 @@ import (
 	"chancery/audit"
 	"chancery/ca"
 	"chancery/dbstore"
-	"chancery/refusal"
-	"chancery/test/await"
+	"chancery/internal/refusal"
+	"chancery/test/kit/await"
 )
 
 // parted is the issuer whose certificates are in several shards, with settings.

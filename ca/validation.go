@@ -9,7 +9,7 @@ import (
 	"slices"
 	"strings"
 
-	"chancery/refusal"
+	"chancery/internal/refusal"
 )
 
 // Validation returns the long-term validation data for certificates: the CAs above them, and the CRLs that cover them and

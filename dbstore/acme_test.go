@@ -14,11 +14,11 @@ import (
 	_ "github.com/mattn/go-sqlite3"
 
 	"chancery/acme"
+	"chancery/acme/validation"
 	"chancery/audit"
 	"chancery/ca/san"
 	"chancery/dbstore"
-	"chancery/test/pgcluster"
-	"chancery/validation"
+	"chancery/test/kit/pgcluster"
 )
 
 // ready and database are the setting "database" of a new database, with the schema and without;

@@ -8,8 +8,8 @@ import (
 	"gorm.io/gorm"
 
 	"chancery/acme"
+	"chancery/acme/validation"
 	"chancery/ca/san"
-	"chancery/validation"
 )
 
 type acmeIncidentRow struct {

@@ -10,9 +10,9 @@ import (
 	"time"
 
 	"chancery/acme"
+	"chancery/acme/validation"
 	"chancery/audit"
 	"chancery/ca/san"
-	"chancery/validation"
 )
 
 type acmeAccountRow struct {

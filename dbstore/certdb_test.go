@@ -9,8 +9,8 @@ import (
 	"strings"
 	"testing"
 
+	"chancery/ca/oldca"
 	"chancery/dbstore"
-	"chancery/oldca"
 )
 
 // certdbSchema is that of cfssl (certdb/sqlite/migrations there, both steps).

@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"chancery/dbstore"
-	"chancery/test/pgcluster"
+	"chancery/test/kit/pgcluster"
 )
 
 // A server that may lose commits is refused, unless its storage is said to keep them; then each start says so.

@@ -5,7 +5,7 @@ import (
 	"database/sql"
 	"time"
 
-	"chancery/inventory/endpoint"
+	"chancery/ca/endpoint"
 )
 
 func (w *caWriter) putEndpoints(p endpoint.Put) error {

@@ -21,9 +21,9 @@ import (
 
 	"chancery/audit"
 	"chancery/ca"
+	"chancery/ca/catalog"
 	"chancery/ca/san"
 	"chancery/dbstore"
-	"chancery/inventory"
 )
 
 // Whichever plan the SQL uses, it finds what the terms mean: random searches over random certificates, checked against

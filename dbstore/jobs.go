@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"chancery/audit"
-	"chancery/jobs"
+	"chancery/internal/ops/jobs"
 )
 
 var _ jobs.Storage = (*Store)(nil)

@@ -7,8 +7,8 @@ import (
 
 	"chancery/audit"
 	"chancery/ca"
+	"chancery/ca/catalog"
 	"chancery/dbstore"
-	"chancery/inventory"
 )
 
 // lineage is a database with certificates for the same names. Their serials count from 1.

@@ -8,8 +8,8 @@ import (
 
 	"chancery/audit"
 	"chancery/ca"
-	"chancery/inventory"
-	"chancery/inventory/endpoint"
+	"chancery/ca/catalog"
+	"chancery/ca/endpoint"
 )
 
 var _ inventory.Storage = (*InventoryReader)(nil)

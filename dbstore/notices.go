@@ -8,7 +8,7 @@ import (
 
 	"chancery/audit"
 	"chancery/ca"
-	"chancery/notices"
+	"chancery/internal/ops/notices"
 )
 
 var _ notices.Storage = (*Store)(nil)

@@ -5,9 +5,9 @@ import (
 	"database/sql"
 	"time"
 
+	"chancery/admin/policy"
 	"chancery/audit"
 	"chancery/audit/verify"
-	"chancery/policy"
 )
 
 var _ policy.Storage = (*AdminReader)(nil)

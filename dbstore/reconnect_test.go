@@ -6,7 +6,7 @@ import (
 
 	"chancery/audit"
 	"chancery/dbstore"
-	"chancery/test/pgcluster"
+	"chancery/test/kit/pgcluster"
 )
 
 // The first write after a restart of PostgreSQL succeeds, although the connection that it finds is dead.

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"time"
 
-	"chancery/sealing"
+	"chancery/kms"
 )
 
 // IntentsOf implements [sealing.Storage].

@@ -6,8 +6,8 @@ import (
 	"fmt"
 	"time"
 
+	"chancery/admin/sessions"
 	"chancery/audit"
-	"chancery/web/console/sessions"
 )
 
 func (t *tx) applySessions(p audit.Projection) (handled bool, err error) {

@@ -8,9 +8,9 @@ import (
 	"testing"
 	"time"
 
+	"chancery/admin/sessions"
 	"chancery/audit"
 	"chancery/dbstore"
-	"chancery/web/console/sessions"
 )
 
 // Sessions are found by their ID, rotate once, end permanently, and are never too many; a challenge is spent once, however

@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"chancery/dbstore"
-	"chancery/test/await"
+	"chancery/test/kit/await"
 )
 
 // A commit on SQLite is on the disk when it returns (P1), whatever the URL asks for; and what is refused leaves no file.

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"chancery/ca"
-	"chancery/inventory"
+	"chancery/ca/catalog"
 )
 
 // inList returns "(?, ?, …)" with values, of which there is at least one. The last is repeated up to a power of two, so that

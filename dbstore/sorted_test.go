@@ -9,9 +9,9 @@ import (
 
 	"chancery/audit"
 	"chancery/ca"
+	"chancery/ca/catalog"
+	"chancery/ca/endpoint"
 	"chancery/dbstore"
-	"chancery/inventory"
-	"chancery/inventory/endpoint"
 )
 
 // checkSorted expects the same results in another order, page by page, and their count.

@@ -15,7 +15,7 @@ import (
 	"chancery/admin"
 	"chancery/audit"
 	"chancery/hsmstore"
-	"chancery/test/await"
+	"chancery/test/kit/await"
 )
 
 // begin makes a cluster of its own with a genesis.

@@ -12,8 +12,8 @@ import (
 
 	"chancery/audit"
 	"chancery/hsmstore"
-	"chancery/test/await"
-	"chancery/test/hsmfault"
+	"chancery/test/fake/hsmfault"
+	"chancery/test/kit/await"
 )
 
 // Waiters get a slot by class, first come first served within one.

@@ -15,8 +15,8 @@ import (
 	"chancery/audit"
 	"chancery/hsmstore"
 	"chancery/hsmstore/softhsm"
-	"chancery/test/cloudhsm"
-	"chancery/test/hsmfault"
+	"chancery/test/fake/cloudhsm"
+	"chancery/test/fake/hsmfault"
 )
 
 // cloud returns a copy of the template whose only member is a module like AWS CloudHSM's, whose nodes learn late of new keys.

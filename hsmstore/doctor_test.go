@@ -17,8 +17,8 @@ import (
 	"chancery/hsmstore/doctor"
 	"chancery/hsmstore/hsmconfig"
 	"chancery/hsmstore/softhsm"
-	"chancery/test/await"
-	"chancery/test/hsmfault"
+	"chancery/test/fake/hsmfault"
+	"chancery/test/kit/await"
 )
 
 // examination is a member of the template cluster that the doctor inspects.

@@ -15,7 +15,7 @@ import (
 
 	"chancery/audit"
 	"chancery/hsmstore"
-	"chancery/test/await"
+	"chancery/test/kit/await"
 )
 
 // kill ends a member's worker and waits until another one is up.

@@ -26,7 +26,7 @@ import (
 	"chancery/hsmstore"
 	"chancery/hsmstore/protocol/keyalg"
 	"chancery/hsmstore/softhsm"
-	"chancery/test/hsmfault"
+	"chancery/test/fake/hsmfault"
 )
 
 // granting returns a grant as if of officers.

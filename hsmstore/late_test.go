@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"chancery/hsmstore"
-	"chancery/test/await"
-	"chancery/test/hsmfault"
+	"chancery/test/fake/hsmfault"
+	"chancery/test/kit/await"
 )
 
 // A member that hangs costs a request less than a second while another one can sign, however long it may take on its own. One

@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"chancery/hsmstore"
-	"chancery/test/hsmfault"
+	"chancery/test/fake/hsmfault"
 )
 
 // The largest cluster that AWS CloudHSM offers has 28 HSMs, each of which makes 1,100 RSA-2048 signatures a second. The

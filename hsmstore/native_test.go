@@ -12,8 +12,8 @@ import (
 
 	"chancery/audit"
 	"chancery/hsmstore"
-	"chancery/test/await"
-	"chancery/test/hsmfault"
+	"chancery/test/fake/hsmfault"
+	"chancery/test/kit/await"
 )
 
 // vendor returns a store whose only member is a vendor's cluster behind one module: keys are copied by the vendor, its nodes

@@ -6,7 +6,7 @@ import (
 	"log/slog"
 	"testing"
 
-	"chancery/test/await"
+	"chancery/test/kit/await"
 )
 
 // offline returns a store of one key and one member, with no HSM behind it; while it reads the rows of the database,

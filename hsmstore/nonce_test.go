@@ -22,8 +22,8 @@ import (
 	"chancery/hsmstore"
 	"chancery/hsmstore/record"
 	"chancery/hsmstore/softhsm"
-	"chancery/test/hsmfault"
-	"chancery/test/pgcluster"
+	"chancery/test/fake/hsmfault"
+	"chancery/test/kit/pgcluster"
 )
 
 // verifies checks an ECDSA signature with the key's own public half.

@@ -10,7 +10,7 @@ import (
 	"chancery/admin"
 	"chancery/audit"
 	"chancery/hsmstore"
-	"chancery/test/await"
+	"chancery/test/kit/await"
 )
 
 // An offline member signs while officers have activated it, even after its worker died, and no longer than they said. Keys

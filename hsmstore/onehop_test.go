@@ -6,11 +6,11 @@ import (
 
 	"chancery/audit"
 	"chancery/hsmstore"
-	"chancery/test/hsmfault"
+	"chancery/test/fake/hsmfault"
 )
 
 // Where both ends have RSA_AES_KEY_WRAP, keys are copied by one hop: at generation, and to a member that joins. Where one end
-// lacks it, the other way is taken. Debian's SoftHSM lacks it; the module of test/hsmfault puts it together from what SoftHSM
+// lacks it, the other way is taken. Debian's SoftHSM lacks it; the module of test/fake/hsmfault puts it together from what SoftHSM
 // has.
 func TestOneHop(t *testing.T) {
 	c := copyCluster(t)

@@ -16,7 +16,7 @@ import (
 	"time"
 
 	"chancery/hsmstore"
-	"chancery/test/await"
+	"chancery/test/kit/await"
 )
 
 // reportVariable names the file in which a process reports on SIGUSR1 what only it and root can see: a worker is not

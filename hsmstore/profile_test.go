@@ -17,9 +17,9 @@ import (
 	"chancery/hsmstore/device"
 	"chancery/hsmstore/doctor"
 	"chancery/hsmstore/protocol"
-	"chancery/test/await"
-	"chancery/test/hsmfault"
-	"chancery/test/lookalike"
+	"chancery/test/fake/hsmfault"
+	"chancery/test/fake/lookalike"
+	"chancery/test/kit/await"
 )
 
 // A profile that claims too much weakens no key, one that knows of a missing algorithm spares the officers a vote, and one of

@@ -16,8 +16,8 @@ import (
 	"chancery/hsmstore/hsmconfig"
 	"chancery/hsmstore/protocol"
 	"chancery/hsmstore/protocol/keyalg"
-	"chancery/test/await"
-	"chancery/test/hsmfault"
+	"chancery/test/fake/hsmfault"
+	"chancery/test/kit/await"
 )
 
 // quickAlgorithms are for tests that are not about algorithms: long RSA keys take seconds each.

@@ -14,7 +14,7 @@ import (
 	"chancery/hsmstore"
 	"chancery/hsmstore/doctor"
 	"chancery/hsmstore/hsmconfig"
-	"chancery/test/hsmfault"
+	"chancery/test/fake/hsmfault"
 )
 
 // quorumCards is the M of the device in these tests.

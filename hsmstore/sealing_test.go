@@ -18,7 +18,7 @@ import (
 	"chancery/hsmstore/journal"
 	"chancery/hsmstore/protocol/keyalg"
 	"chancery/hsmstore/protocol/keyuse"
-	"chancery/test/await"
+	"chancery/test/kit/await"
 )
 
 var sealMessage = keyuse.SealMessage(keyuse.DomainMessage, keyuse.SealNonce{1})

@@ -15,7 +15,7 @@ import (
 	"chancery/audit"
 	"chancery/hsmstore"
 	"chancery/hsmstore/record"
-	"chancery/test/await"
+	"chancery/test/kit/await"
 )
 
 // sharesOf reads share sets as a database would.

@@ -17,8 +17,8 @@ import (
 	"chancery/dbstore"
 	"chancery/hsmstore"
 	"chancery/hsmstore/softhsm"
-	"chancery/test/hsmfault"
-	"chancery/test/pgcluster"
+	"chancery/test/fake/hsmfault"
+	"chancery/test/kit/pgcluster"
 )
 
 // whole is a cluster of two SoftHSM members on a real database with its intent journal:

@@ -19,7 +19,7 @@ import (
 
 	"chancery/admin"
 	"chancery/ca"
-	"chancery/refusal"
+	"chancery/internal/refusal"
 	"chancery/signing"
 )
 

@@ -6,11 +6,11 @@ import (
 	"errors"
 	"fmt"
 
-	"chancery/artefact"
 	"chancery/audit"
 	"chancery/hsmstore/gather"
 	"chancery/hsmstore/protocol/keyuse"
-	"chancery/refusal"
+	"chancery/internal/refusal"
+	"chancery/signing/artefact"
 )
 
 // SignBatched signs a bare digest under an intent that it shares with concurrent callers, as TLS handshakes need. The policy

@@ -12,7 +12,7 @@ import (
 
 	"chancery/audit"
 	"chancery/hsmstore/protocol/keyuse"
-	"chancery/refusal"
+	"chancery/internal/refusal"
 	"chancery/signing"
 )
 

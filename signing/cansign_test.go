@@ -4,11 +4,11 @@ import (
 	"errors"
 	"testing"
 
-	"chancery/artefact"
 	"chancery/audit"
 	"chancery/hsmstore/protocol/keyalg"
-	"chancery/refusal"
+	"chancery/internal/refusal"
 	"chancery/signing"
+	"chancery/signing/artefact"
 )
 
 // For each purpose, what is refused beforehand is what package cms or openpgp could not sign with, and what is not

@@ -7,12 +7,12 @@ import (
 	"crypto/x509"
 	"fmt"
 
-	"chancery/artefact"
-	"chancery/artefact/cms"
-	"chancery/artefact/timestamp"
 	"chancery/audit"
 	"chancery/hsmstore/protocol/keyuse"
-	"chancery/refusal"
+	"chancery/internal/refusal"
+	"chancery/signing/artefact"
+	"chancery/signing/artefact/cms"
+	"chancery/signing/artefact/timestamp"
 )
 
 // draft is a signature that awaits its value.

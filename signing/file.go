@@ -10,11 +10,11 @@ import (
 	"slices"
 	"time"
 
-	"chancery/artefact"
-	"chancery/artefact/formats"
-	"chancery/artefact/pdf"
 	"chancery/audit"
-	"chancery/refusal"
+	"chancery/internal/refusal"
+	"chancery/signing/artefact"
+	"chancery/signing/artefact/formats"
+	"chancery/signing/artefact/pdf"
 )
 
 // FileOrder asks for a signature on an uploaded file, for clients that cannot hash it as its format requires. The order's

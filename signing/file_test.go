@@ -15,12 +15,12 @@ import (
 	"testing"
 	"time"
 
-	"chancery/artefact/pdf"
-	"chancery/artefact/timestamp"
-	"chancery/artefact/trust"
 	"chancery/audit"
-	"chancery/refusal"
+	"chancery/internal/refusal"
 	"chancery/signing"
+	"chancery/signing/artefact/pdf"
+	"chancery/signing/artefact/timestamp"
+	"chancery/signing/artefact/trust"
 )
 
 // Uploaded files come back signed, in each kind of format, and the ledger knows every signature as a verifier finds it.

@@ -17,7 +17,6 @@ import (
 	"time"
 
 	"chancery/admin"
-	"chancery/artefact"
 	"chancery/audit"
 	"chancery/ca"
 	"chancery/dbstore"
@@ -25,6 +24,7 @@ import (
 	"chancery/hsmstore/softhsm"
 	"chancery/hsmstore/worker"
 	"chancery/signing"
+	"chancery/signing/artefact"
 )
 
 func TestMain(m *testing.M) {

@@ -6,9 +6,9 @@ import (
 	"fmt"
 	"slices"
 
-	"chancery/artefact"
 	"chancery/audit"
 	"chancery/hsmstore"
+	"chancery/signing/artefact"
 )
 
 // KeyView is what a signer needs to know about a key.

@@ -10,10 +10,10 @@ import (
 	"os"
 	"slices"
 
-	"chancery/artefact"
-	"chancery/artefact/pdf"
-	"chancery/artefact/timestamp"
-	"chancery/refusal"
+	"chancery/internal/refusal"
+	"chancery/signing/artefact"
+	"chancery/signing/artefact/pdf"
+	"chancery/signing/artefact/timestamp"
 )
 
 // Signatures in documents outlive their certificates if the document contains validation data (ETSI EN 319 142-1 §6).

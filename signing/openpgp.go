@@ -8,11 +8,11 @@ import (
 	"fmt"
 	"time"
 
-	"chancery/artefact"
-	"chancery/artefact/openpgp"
 	"chancery/audit"
 	"chancery/hsmstore"
-	"chancery/refusal"
+	"chancery/internal/refusal"
+	"chancery/signing/artefact"
+	"chancery/signing/artefact/openpgp"
 )
 
 // pgpDraft becomes a signature packet.

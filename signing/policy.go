@@ -11,12 +11,12 @@ import (
 	"strings"
 	"time"
 
-	"chancery/artefact"
-	"chancery/artefact/formats"
 	"chancery/audit"
-	"chancery/certfile"
-	"chancery/jsondoc"
-	"chancery/refusal"
+	"chancery/internal/certfile"
+	"chancery/internal/jsondoc"
+	"chancery/internal/refusal"
+	"chancery/signing/artefact"
+	"chancery/signing/artefact/formats"
 )
 
 // PolicyKind is the kind of document that says what a signing key may do. Its name is the key's.

@@ -15,15 +15,15 @@ import (
 	"time"
 
 	"chancery/admin"
-	"chancery/artefact"
-	"chancery/artefact/formats"
-	"chancery/artefact/timestamp"
 	"chancery/audit"
 	"chancery/ca"
 	"chancery/hsmstore"
 	"chancery/hsmstore/gather"
 	"chancery/hsmstore/protocol/keyalg"
-	"chancery/refusal"
+	"chancery/internal/refusal"
+	"chancery/signing/artefact"
+	"chancery/signing/artefact/formats"
+	"chancery/signing/artefact/timestamp"
 )
 
 // ErrNoKey means that there is no key of that name that signs files.

@@ -17,12 +17,12 @@ import (
 	"testing"
 	"time"
 
-	"chancery/artefact"
-	"chancery/artefact/formats"
-	"chancery/artefact/trust"
 	"chancery/audit"
-	"chancery/refusal"
+	"chancery/internal/refusal"
 	"chancery/signing"
+	"chancery/signing/artefact"
+	"chancery/signing/artefact/formats"
+	"chancery/signing/artefact/trust"
 )
 
 // order prepares a file for a key, as a client does.

@@ -12,7 +12,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"chancery/audit"
-	"chancery/refusal"
+	"chancery/internal/refusal"
 )
 
 // Errors from spooling an upload.

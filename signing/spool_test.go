@@ -8,7 +8,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"chancery/refusal"
+	"chancery/internal/refusal"
 )
 
 // SIG-22, SIG-23: whatever comes in and however it ends, no file has a name, and the space is released.

@@ -11,7 +11,7 @@ import (
 	"net/http"
 	"time"
 
-	"chancery/artefact/timestamp"
+	"chancery/signing/artefact/timestamp"
 )
 
 // Stamping has signatures time-stamped here, or by the authority that a policy names.

@@ -12,12 +12,12 @@ import (
 	"sync/atomic"
 	"time"
 
-	"chancery/artefact"
-	"chancery/artefact/cms"
-	"chancery/artefact/timestamp"
 	"chancery/audit"
 	"chancery/hsmstore"
 	"chancery/hsmstore/gather"
+	"chancery/signing/artefact"
+	"chancery/signing/artefact/cms"
+	"chancery/signing/artefact/timestamp"
 )
 
 // Authority is a time-stamping authority (RFC 3161, RFC 5816).

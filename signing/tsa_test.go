@@ -11,8 +11,8 @@ import (
 	"testing"
 	"time"
 
-	"chancery/artefact/timestamp"
 	"chancery/signing"
+	"chancery/signing/artefact/timestamp"
 )
 
 // openssl accepts our time-stamps, with and without certificates in them.

@@ -15,7 +15,7 @@ import (
 	"testing"
 
 	"chancery/audit"
-	"chancery/test/await"
+	"chancery/test/kit/await"
 )
 
 // oldCA is a CA that openssl ca runs, with its key in a file.

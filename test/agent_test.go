@@ -16,7 +16,7 @@ import (
 	"testing"
 
 	"chancery/audit"
-	"chancery/test/await"
+	"chancery/test/kit/await"
 )
 
 // pkcs11Page is docs/signing/pkcs11.md, as it is done on this machine: without root all users are us.
@@ -241,7 +241,7 @@ func TestAgent(t *testing.T) {
 	t.Run("programs", func(t *testing.T) {
 		_, end := p.serve(agent+" --cert program=program.pem --cert web=web.pem", "Programs find it")
 		defer end()
-		msi, err := filepath.Abs("../artefact/authenticode/testdata/hello.msi")
+		msi, err := filepath.Abs("../signing/artefact/authenticode/testdata/hello.msi")
 		if err != nil {
 			t.Fatal(err)
 		}

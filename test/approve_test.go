@@ -12,7 +12,7 @@ import (
 	_ "github.com/mattn/go-sqlite3"
 
 	"chancery/audit"
-	"chancery/test/await"
+	"chancery/test/kit/await"
 )
 
 // TestApprove has two officers must approve a new key from the command line: it is generated when both have signed, never

@@ -14,8 +14,8 @@ import (
 	"strings"
 	"testing"
 
-	"chancery/test/await"
-	"chancery/test/manual"
+	"chancery/test/kit/await"
+	"chancery/test/kit/manual"
 )
 
 // startWithCopies starts a site that has a backup recipient, with three other sites for its manifests: a folder, a bucket, and

@@ -29,7 +29,7 @@ import (
 	"chancery/admin"
 	"chancery/audit"
 	"chancery/dbstore"
-	"chancery/test/await"
+	"chancery/test/kit/await"
 )
 
 const softHSMModule = "/usr/lib/softhsm/libsofthsm2.so"

@@ -15,9 +15,9 @@ import (
 
 	"golang.org/x/crypto/acme"
 
-	"chancery/test/meter"
-	"chancery/test/nameserver"
-	"chancery/test/pgcluster"
+	"chancery/test/fake/nameserver"
+	"chancery/test/kit/meter"
+	"chancery/test/kit/pgcluster"
 )
 
 var (

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"chancery/test/meter"
+	"chancery/test/kit/meter"
 )
 
 // BenchmarkGrowth compares a CA with a million certificates and orders and 100,000 accounts with a new one.

@@ -19,7 +19,7 @@ import (
 	"testing"
 	"time"
 
-	"chancery/test/await"
+	"chancery/test/kit/await"
 
 	"golang.org/x/crypto/ocsp"
 )

@@ -8,7 +8,7 @@ import (
 	"os"
 	"testing"
 
-	"chancery/test/meter"
+	"chancery/test/kit/meter"
 )
 
 // BenchmarkPeers compares Chancery with step-ca, each on its embedded database and each on PostgreSQL. CPU, writes and memory

@@ -17,7 +17,7 @@ import (
 	"testing"
 	"time"
 
-	"chancery/test/loopback"
+	"chancery/test/kit/loopback"
 )
 
 // BenchmarkSealing seals and opens over TLS with 32 callers: by the AWS API, and by Vault's in turns with Vault itself.

@@ -17,8 +17,8 @@ import (
 	"testing"
 	"time"
 
-	"chancery/artefact"
-	"chancery/artefact/timestamp"
+	"chancery/signing/artefact"
+	"chancery/signing/artefact/timestamp"
 )
 
 // BenchmarkSigning is what build systems ask of the API at 32 clients: a signature over a digest, a time-stamp. The

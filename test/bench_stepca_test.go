@@ -16,8 +16,8 @@ import (
 
 	"github.com/go-jose/go-jose/v4"
 
-	"chancery/test/await"
-	"chancery/test/pgcluster"
+	"chancery/test/kit/await"
+	"chancery/test/kit/pgcluster"
 )
 
 // stepCA starts the peer with a P-256 issuer in SoftHSM, on Badger (its default) or on PostgreSQL. It logs each request, as

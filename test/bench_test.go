@@ -26,8 +26,8 @@ import (
 
 	"golang.org/x/crypto/acme"
 
-	"chancery/test/await"
-	"chancery/test/pgcluster"
+	"chancery/test/kit/await"
+	"chancery/test/kit/pgcluster"
 )
 
 // BenchmarkLimits measures, in the same run as the rest, what the machine gives:

@@ -21,7 +21,7 @@ import (
 	"golang.org/x/mod/sumdb/tlog"
 
 	"chancery/hsmstore/softhsm"
-	"chancery/test/await"
+	"chancery/test/kit/await"
 )
 
 // TestCheckpointOfEveryMember inspects checkpoints and tiles from outside, with nothing but packages of others, while members

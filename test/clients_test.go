@@ -25,7 +25,7 @@ import (
 	"golang.org/x/crypto/acme"
 	"golang.org/x/crypto/acme/autocert"
 
-	"chancery/test/await"
+	"chancery/test/kit/await"
 )
 
 // TestClients has real clients do what docs/clients tells their users.

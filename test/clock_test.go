@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"chancery/test/await"
+	"chancery/test/kit/await"
 )
 
 // wrongClock is a library that is loaded before the C library. Go asks the vDSO for the time, not the C library; so the

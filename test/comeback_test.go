@@ -13,8 +13,8 @@ import (
 	"testing"
 	"time"
 
-	"chancery/test/await"
-	"chancery/test/pgcluster"
+	"chancery/test/kit/await"
+	"chancery/test/kit/pgcluster"
 )
 
 // answer returns the status of a request, and whether it says when to retry.

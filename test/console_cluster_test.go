@@ -11,8 +11,8 @@ import (
 
 	"github.com/chromedp/chromedp"
 
-	"chancery/test/await"
-	"chancery/test/browse"
+	"chancery/test/kit/await"
+	"chancery/test/kit/browse"
 )
 
 // script runs JavaScript in the page and waits for what it promises.

@@ -20,8 +20,8 @@ import (
 	"github.com/chromedp/cdproto/webauthn"
 	"github.com/chromedp/chromedp"
 
-	"chancery/test/await"
-	"chancery/test/browse"
+	"chancery/test/kit/await"
+	"chancery/test/kit/browse"
 	"chancery/test/released"
 )
 

@@ -21,8 +21,8 @@ import (
 
 	"chancery/audit"
 	"chancery/hsmstore/journal"
-	"chancery/test/await"
-	"chancery/test/pgcluster"
+	"chancery/test/kit/await"
+	"chancery/test/kit/pgcluster"
 )
 
 // kills returns how many kills a crash test makes, given its default: CHANCERY_KILLS is a percentage of that.

@@ -15,10 +15,10 @@ import (
 
 	"chancery/hsmstore"
 	hsmdevice "chancery/hsmstore/device"
-	"chancery/test/await"
-	"chancery/test/hsmfault"
-	"chancery/test/lookalike"
-	"chancery/web/api"
+	"chancery/internal/api"
+	"chancery/test/fake/hsmfault"
+	"chancery/test/fake/lookalike"
+	"chancery/test/kit/await"
 )
 
 // deviceSite is a production CA whose member "one" is a device.

@@ -10,11 +10,11 @@ import (
 	"syscall"
 	"testing"
 
-	"chancery/test/await"
-	"chancery/test/hsmfault"
-	"chancery/test/lookalike"
-	"chancery/test/ports"
-	"chancery/test/yubihsm"
+	"chancery/test/fake/hsmfault"
+	"chancery/test/fake/lookalike"
+	"chancery/test/fake/yubihsm"
+	"chancery/test/kit/await"
+	"chancery/test/kit/ports"
 )
 
 // device is an HSM that is not SoftHSM itself, as hsm.members names it.

@@ -16,8 +16,8 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"chancery/ca"
-	"chancery/test/await"
-	"chancery/test/browse"
+	"chancery/test/kit/await"
+	"chancery/test/kit/browse"
 )
 
 // TestFireDrill rehearses in a browser that the issuing key is compromised, on 200 names, and has the

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"chancery/test/pgcluster"
+	"chancery/test/kit/pgcluster"
 )
 
 // The manual's backup of PostgreSQL: a dump beside the running server, put back after the database is lost. The officers have

@@ -9,8 +9,8 @@ import (
 
 	"github.com/chromedp/cdproto/webauthn"
 
-	"chancery/sealing/blob"
-	"chancery/test/browse"
+	"chancery/kms/blob"
+	"chancery/test/kit/browse"
 )
 
 // tracesInConsole goes through the pages of encryption in Chromium, after the key orders was rotated.

@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"chancery/test/loopback"
+	"chancery/test/kit/loopback"
 )
 
 // TestEncryptionPrograms runs the scripts of testdata/encryption: real programs, unchanged, set up as the manual says.

@@ -29,11 +29,11 @@ import (
 	v4 "github.com/aws/aws-sdk-go-v2/aws/signer/v4"
 
 	"chancery/admin"
-	"chancery/sealing"
-	"chancery/sealing/blob"
-	"chancery/test/await"
-	"chancery/test/loopback"
-	"chancery/test/pgcluster"
+	"chancery/kms"
+	"chancery/kms/blob"
+	"chancery/test/kit/await"
+	"chancery/test/kit/loopback"
+	"chancery/test/kit/pgcluster"
 )
 
 type members = map[string]any

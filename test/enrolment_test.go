@@ -14,8 +14,8 @@ import (
 	"syscall"
 	"testing"
 
-	"chancery/test/await"
-	"chancery/test/nameserver"
+	"chancery/test/fake/nameserver"
+	"chancery/test/kit/await"
 )
 
 // enrolment is a CA that serves real ACME clients: with the lines of docs/clients, where a

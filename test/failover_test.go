@@ -8,8 +8,8 @@ import (
 	"testing"
 	"time"
 
-	"chancery/test/await"
-	"chancery/test/pgcluster"
+	"chancery/test/kit/await"
+	"chancery/test/kit/pgcluster"
 )
 
 // The primary of a synchronous pair dies under load and the standby is promoted: nothing that was acknowledged is lost, and

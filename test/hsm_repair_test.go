@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"chancery/test/await"
+	"chancery/test/kit/await"
 )
 
 // TestHSMRepair loses one copy of a key: verify finds it, the officers have it made

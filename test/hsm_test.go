@@ -18,7 +18,7 @@ import (
 
 	"chancery/audit"
 	"chancery/hsmstore/softhsm"
-	"chancery/test/await"
+	"chancery/test/kit/await"
 )
 
 // commandLine is chancery against one site.

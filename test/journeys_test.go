@@ -28,8 +28,8 @@ import (
 	"golang.org/x/crypto/acme"
 	"software.sslmate.com/src/go-pkcs12"
 
-	"chancery/test/await"
-	"chancery/test/browse"
+	"chancery/test/kit/await"
+	"chancery/test/kit/browse"
 )
 
 // desk is an administrator at the console of a real server.

@@ -11,8 +11,8 @@ import (
 	"strings"
 	"testing"
 
-	"chancery/test/await"
-	"chancery/test/pgcluster"
+	"chancery/test/kit/await"
+	"chancery/test/kit/pgcluster"
 )
 
 // forward connects everyone who comes to a TCP address with a Unix socket, until cut is called.

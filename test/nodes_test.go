@@ -9,8 +9,8 @@ import (
 	"strings"
 	"testing"
 
-	"chancery/test/await"
-	"chancery/test/pgcluster"
+	"chancery/test/kit/await"
+	"chancery/test/kit/pgcluster"
 )
 
 // another prepares a second node of the same CA: the same database and tokens, a folder,

@@ -27,8 +27,8 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"chancery/notices"
-	"chancery/test/await"
+	"chancery/internal/ops/notices"
+	"chancery/test/kit/await"
 )
 
 // hook is a receiver of webhooks that checks each signature.

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"chancery/test/await"
+	"chancery/test/kit/await"
 )
 
 // An issuer gets a responder: a key, settings with their price shown before, and answers that

@@ -11,7 +11,7 @@ import (
 	"github.com/chromedp/chromedp"
 	"golang.org/x/crypto/acme"
 
-	"chancery/test/browse"
+	"chancery/test/kit/browse"
 )
 
 // explained makes an order fail, since nobody answers its http-01 challenge, and expects to know why from the command line

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"chancery/test/await"
+	"chancery/test/kit/await"
 
 	_ "github.com/mattn/go-sqlite3"
 )

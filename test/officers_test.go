@@ -18,7 +18,7 @@ import (
 	"testing"
 	"time"
 
-	"chancery/test/await"
+	"chancery/test/kit/await"
 )
 
 // The roster of the officers changes by the officers alone: newcomers vote, leavers no longer do, pending requests are void,

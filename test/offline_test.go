@@ -20,7 +20,7 @@ import (
 	"chancery/audit"
 	"chancery/hsmstore"
 	"chancery/hsmstore/softhsm"
-	"chancery/test/await"
+	"chancery/test/kit/await"
 )
 
 const offlineCeremony = `ceremony: Hierarchy below an offline root

@@ -17,8 +17,8 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"chancery/test/await"
-	"chancery/test/loopback"
+	"chancery/test/kit/await"
+	"chancery/test/kit/loopback"
 )
 
 // relayed is the setting with which a program reaches the agent through a relay, as the manual has it.

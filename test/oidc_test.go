@@ -13,7 +13,7 @@ import (
 	"strings"
 	"testing"
 
-	"chancery/test/idp"
+	"chancery/test/fake/idp"
 )
 
 // Someone signs in with an OpenID provider and may do what a group of theirs gives, and nothing that is the officers'.

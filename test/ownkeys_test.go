@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"chancery/test/lookalike"
+	"chancery/test/fake/lookalike"
 )
 
 // A CA whose issuers sign with other hashes, on a SoftHSM beside a native member, handles keys as CloudHSM's users expect.

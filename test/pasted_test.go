@@ -13,8 +13,8 @@ import (
 
 	"github.com/chromedp/chromedp"
 
-	"chancery/certfile"
-	"chancery/test/await"
+	"chancery/internal/certfile"
+	"chancery/test/kit/await"
 	"chancery/web/console/kit"
 )
 

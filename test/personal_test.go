@@ -34,8 +34,8 @@ import (
 	"golang.org/x/crypto/acme"
 
 	"chancery/audit"
-	"chancery/test/await"
-	"chancery/test/pgcluster"
+	"chancery/test/kit/await"
+	"chancery/test/kit/pgcluster"
 )
 
 // asking returns a request for a name whose subject is a person.

@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"chancery/dbstore"
-	"chancery/test/pgcluster"
+	"chancery/test/kit/pgcluster"
 )
 
 // A PostgreSQL that may lose a commit, or a role that may change the ledger, ends the start.

@@ -18,8 +18,8 @@ import (
 	"testing"
 
 	"chancery/admin"
-	"chancery/test/await"
-	"chancery/test/pgcluster"
+	"chancery/test/kit/await"
+	"chancery/test/kit/pgcluster"
 )
 
 // production is a CA as a distribution package installs it: a scratch root, tokens

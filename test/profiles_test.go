@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"chancery/test/await"
+	"chancery/test/kit/await"
 )
 
 // command runs chancery against the site, with the exit code that is wanted.

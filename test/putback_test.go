@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"chancery/test/await"
+	"chancery/test/kit/await"
 )
 
 // The whole machine is rolled back to yesterday, so that database, journals and tokens agree and nobody can notice. What was

@@ -15,8 +15,8 @@ import (
 	"testing"
 	"time"
 
-	"chancery/test/await"
-	"chancery/test/ports"
+	"chancery/test/kit/await"
+	"chancery/test/kit/ports"
 )
 
 // TestReadme does what the README says, in a clean folder: the certbot line as

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"chancery/test/await"
+	"chancery/test/kit/await"
 )
 
 // Yesterday's database is put back. Nothing starts on it before the officers decided; then

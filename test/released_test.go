@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"chancery/dbstore"
-	"chancery/test/pgcluster"
+	"chancery/test/kit/pgcluster"
 	"chancery/test/released"
 )
 

@@ -9,8 +9,8 @@ import (
 	"testing"
 	"time"
 
-	"chancery/test/await"
-	"chancery/test/pgcluster"
+	"chancery/test/kit/await"
+	"chancery/test/kit/pgcluster"
 )
 
 // PostgreSQL is restarted while certificates are issued, once as by hand and once it stays away for longer than a commit is

@@ -30,9 +30,9 @@ import (
 	"chancery/audit"
 	"chancery/audit/verify"
 	"chancery/dbstore"
-	"chancery/test/await"
-	"chancery/test/loopback"
-	"chancery/test/ports"
+	"chancery/test/kit/await"
+	"chancery/test/kit/loopback"
+	"chancery/test/kit/ports"
 )
 
 var (

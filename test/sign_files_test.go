@@ -15,8 +15,8 @@ import (
 	"strings"
 	"testing"
 
-	"chancery/test/await"
-	"chancery/test/idp"
+	"chancery/test/fake/idp"
+	"chancery/test/kit/await"
 )
 
 // signStation is a build machine: it has chancery-sign, a token and the root, and nothing else of the CA.
@@ -252,7 +252,7 @@ func TestSignFiles(t *testing.T) {
 	})
 	t.Run("packages", func(t *testing.T) {
 		st := st.with(t)
-		rpm, archive := st.file("small.rpm", st.read("../artefact/openpgp/testdata/small.rpm")), st.file("source.tar", []byte("any file"))
+		rpm, archive := st.file("small.rpm", st.read("../signing/artefact/openpgp/testdata/small.rpm")), st.file("source.tar", []byte("any file"))
 		st.file("Release", []byte("Origin: Example\n"))
 		st.file("hello/DEBIAN/control",
 			[]byte("Package: hello\nVersion: 1\nArchitecture: all\nMaintainer: E <e@example.org>\nDescription: x\n"))

@@ -13,7 +13,7 @@ import (
 	"strings"
 	"testing"
 
-	"chancery/test/idp"
+	"chancery/test/fake/idp"
 )
 
 // smallPDF is one with an empty page.

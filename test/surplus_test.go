@@ -13,8 +13,8 @@ import (
 
 	"chancery/audit"
 	"chancery/hsmstore"
-	"chancery/test/await"
-	"chancery/test/hsmfault"
+	"chancery/test/fake/hsmfault"
+	"chancery/test/kit/await"
 )
 
 // counted is a CA whose tokens keep an account of their own.

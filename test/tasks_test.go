@@ -16,7 +16,7 @@ import (
 
 	"github.com/chromedp/chromedp"
 
-	"chancery/test/browse"
+	"chancery/test/kit/browse"
 )
 
 // task is what an administrator wants to get done, step by step: one click, or one field filled. The steps are bounded, as

@@ -10,9 +10,9 @@ import (
 	"strings"
 	"testing"
 
-	"chancery/artefact/timestamp"
-	"chancery/test/await"
-	"chancery/test/pgcluster"
+	"chancery/signing/artefact/timestamp"
+	"chancery/test/kit/await"
+	"chancery/test/kit/pgcluster"
 )
 
 // A node of a released version goes on issuing while this version migrates the database and works beside it.

@@ -13,7 +13,7 @@ import (
 	"chancery/audit"
 	"chancery/audit/verify"
 	"chancery/dbstore"
-	"chancery/test/readydb"
+	"chancery/test/kit/readydb"
 )
 
 // Both verifiers check the uses of a batch against its root and its done entry.

@@ -25,7 +25,7 @@ import (
 
 	"chancery/admin"
 	"chancery/ca"
-	"chancery/refusal"
+	"chancery/internal/refusal"
 )
 
 // fakeMachines knows tokens that are named like roles, "role:signer,key=release", with a

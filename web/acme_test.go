@@ -8,10 +8,10 @@ import (
 	"time"
 
 	"chancery/acme"
+	"chancery/acme/validation"
 	"chancery/audit"
 	"chancery/ca"
 	"chancery/ca/san"
-	"chancery/validation"
 )
 
 // fakeOffice has one account with one order that failed.

@@ -13,8 +13,8 @@ import (
 
 	"chancery/admin"
 	"chancery/ca/san"
-	"chancery/certfile"
-	"chancery/web/api"
+	"chancery/internal/api"
+	"chancery/internal/certfile"
 	"chancery/web/problem"
 )
 

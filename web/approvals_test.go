@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"chancery/admin"
-	"chancery/refusal"
+	"chancery/internal/refusal"
 )
 
 // approvalID is the proposal that the fake board knows.

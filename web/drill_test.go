@@ -9,8 +9,8 @@ import (
 	"chancery/acme"
 	"chancery/admin"
 	"chancery/ca"
-	"chancery/hierarchy"
-	"chancery/refusal"
+	"chancery/internal/ops/hierarchy"
+	"chancery/internal/refusal"
 )
 
 // fakeDrills has one report, at entry 7.

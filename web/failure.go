@@ -12,7 +12,7 @@ import (
 
 	"chancery/audit"
 	"chancery/hsmstore"
-	"chancery/refusal"
+	"chancery/internal/refusal"
 	"chancery/web/problem"
 )
 

@@ -30,8 +30,6 @@ import (
 	"golang.org/x/crypto/ocsp"
 
 	"chancery/admin"
-	"chancery/artefact/pdf"
-	"chancery/artefact/timestamp"
 	"chancery/audit"
 	"chancery/ca"
 	"chancery/ca/certprofile"
@@ -41,10 +39,12 @@ import (
 	"chancery/hsmstore/doctor"
 	"chancery/hsmstore/gather"
 	"chancery/hsmstore/protocol"
-	"chancery/refusal"
+	"chancery/internal/api"
+	"chancery/internal/refusal"
 	"chancery/signing"
+	"chancery/signing/artefact/pdf"
+	"chancery/signing/artefact/timestamp"
 	"chancery/web"
-	"chancery/web/api"
 	"chancery/web/landing"
 	"chancery/web/problem"
 )

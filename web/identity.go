@@ -12,8 +12,8 @@ import (
 
 	"chancery/admin"
 	"chancery/ca"
-	"chancery/refusal"
-	"chancery/web/api"
+	"chancery/internal/api"
+	"chancery/internal/refusal"
 	"chancery/web/problem"
 )
 

@@ -21,11 +21,11 @@ import (
 	"github.com/getkin/kin-openapi/routers"
 	"github.com/getkin/kin-openapi/routers/gorillamux"
 
-	"chancery/artefact/timestamp"
 	"chancery/audit"
 	"chancery/hsmstore"
-	"chancery/refusal"
+	"chancery/internal/refusal"
 	"chancery/signing"
+	"chancery/signing/artefact/timestamp"
 )
 
 var octets = map[string]string{"Content-Type": "application/octet-stream"}

@@ -9,8 +9,8 @@ import (
 	"strings"
 
 	"chancery/admin"
-	"chancery/certfile"
-	"chancery/web/api"
+	"chancery/internal/api"
+	"chancery/internal/certfile"
 	"chancery/web/problem"
 )
 

@@ -7,10 +7,10 @@ import (
 	"testing"
 	"time"
 
+	"chancery/admin/policy"
 	"chancery/ca"
 	"chancery/ca/certprofile"
-	"chancery/policy"
-	"chancery/refusal"
+	"chancery/internal/refusal"
 )
 
 // fakePolicies has one profile in force; it fails on command.

@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"chancery/audit"
-	"chancery/refusal"
+	"chancery/internal/refusal"
 )
 
 // What policy or authentication refuses is counted once, by what it was and where; nothing that was sent is among it. Faults

@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"chancery/admin"
-	"chancery/web/api"
+	"chancery/internal/api"
 	"chancery/web/problem"
 )
 

@@ -8,9 +8,9 @@ import (
 	"testing"
 
 	"chancery/admin"
+	"chancery/admin/oidc"
 	"chancery/signing"
-	"chancery/test/idp"
-	"chancery/web/console/oidc"
+	"chancery/test/fake/idp"
 )
 
 const grant = "urn:ietf:params:oauth:grant-type:token-exchange"

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"chancery/audit"
-	"chancery/table"
+	"chancery/internal/table"
 )
 
 // SignatureCount is what an HSM, or its log, reports for one key on one token.

@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"chancery/audit"
-	"chancery/test/await"
+	"chancery/test/kit/await"
 )
 
 // rowsOf are rows of checkpoints.

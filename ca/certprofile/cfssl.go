@@ -15,8 +15,8 @@ import (
 	"github.com/cloudflare/cfssl/config"
 
 	"chancery/ca/san"
-	"chancery/jsondoc"
-	"chancery/refusal"
+	"chancery/internal/jsondoc"
+	"chancery/internal/refusal"
 )
 
 // cfsslSigning is the signing part of a cfssl configuration (its doc/cmd/cfssl.txt). Its keys and remotes are ignored:

@@ -14,8 +14,8 @@ import (
 
 	"chancery/audit"
 	"chancery/ca/san"
-	"chancery/certfile"
-	"chancery/refusal"
+	"chancery/internal/certfile"
+	"chancery/internal/refusal"
 )
 
 // maxCSR bounds a certification request in bytes.

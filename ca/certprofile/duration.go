@@ -6,7 +6,7 @@ import (
 	"strings"
 	"time"
 
-	"chancery/refusal"
+	"chancery/internal/refusal"
 )
 
 // Duration is a span of whole seconds that people write as "90d", "12h" or "1y6h": years of

@@ -14,7 +14,7 @@ import (
 	"slices"
 	"strings"
 
-	"chancery/refusal"
+	"chancery/internal/refusal"
 )
 
 // KeyAlgorithm names a public key's kind and size, e.g. "P-256", "RSA-2048".

@@ -14,7 +14,7 @@ import (
 	"github.com/zmap/zlint/v3"
 	"github.com/zmap/zlint/v3/lint"
 
-	"chancery/refusal"
+	"chancery/internal/refusal"
 )
 
 // lints are the rules of RFC 5280 and related RFCs, and three of the CA/Browser Forum's that apply to a private PKI too.

@@ -9,7 +9,7 @@ import (
 	"strings"
 
 	"chancery/ca/san"
-	"chancery/refusal"
+	"chancery/internal/refusal"
 )
 
 // NameRule is a set of names, written "dns:lab.internal", "ip:10.0.0.0/8", "email:lab.internal" or

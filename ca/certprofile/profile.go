@@ -18,8 +18,8 @@ import (
 	"time"
 
 	"chancery/audit"
-	"chancery/jsondoc"
-	"chancery/refusal"
+	"chancery/internal/jsondoc"
+	"chancery/internal/refusal"
 	"chancery/templates"
 )
 

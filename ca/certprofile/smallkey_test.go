@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"chancery/ca/certprofile"
-	"chancery/refusal"
+	"chancery/internal/refusal"
 )
 
 // A private key that anyone can count up to is the requester's fault, and refused as such.

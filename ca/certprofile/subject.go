@@ -15,7 +15,7 @@ import (
 	"golang.org/x/text/unicode/norm"
 
 	"chancery/ca/san"
-	"chancery/refusal"
+	"chancery/internal/refusal"
 )
 
 // SubjectSpec says what appears in the subject (RFC 5280 §4.1.2.6). Attributes have their usual

@@ -15,8 +15,8 @@ import (
 
 	"chancery/audit"
 	"chancery/ca/san"
-	"chancery/jsondoc"
-	"chancery/refusal"
+	"chancery/internal/jsondoc"
+	"chancery/internal/refusal"
 )
 
 // A profile may have a template for what its other members cannot express: text in the language of step-ca's certificate

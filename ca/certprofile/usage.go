@@ -10,7 +10,7 @@ import (
 	"strconv"
 	"strings"
 
-	"chancery/refusal"
+	"chancery/internal/refusal"
 )
 
 // OID is an object identifier that is written with dots: "1.3.6.1.5.5.7.3.1".

@@ -19,7 +19,7 @@ import (
 
 	"chancery/ca/certprofile"
 	"chancery/ca/san"
-	"chancery/refusal"
+	"chancery/internal/refusal"
 )
 
 // Names reads names that are separated by spaces, commas or line breaks, and tells their kinds from their form.

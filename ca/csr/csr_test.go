@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"chancery/ca/csr"
-	"chancery/refusal"
+	"chancery/internal/refusal"
 )
 
 func TestInfoIsWhatTheKeyWouldSign(t *testing.T) {

@@ -6,9 +6,9 @@ import (
 	"slices"
 	"sync/atomic"
 
-	"chancery/budget"
 	"chancery/ca"
 	"chancery/ca/certprofile"
+	"chancery/internal/ratelimit"
 )
 
 // issuer is an issuer as one request or batch sees it.

@@ -6,7 +6,7 @@ import (
 	"strconv"
 	"strings"
 
-	"chancery/refusal"
+	"chancery/internal/refusal"
 )
 
 // MaxURI bounds a URI in bytes.

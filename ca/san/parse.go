@@ -7,7 +7,7 @@ import (
 
 	"golang.org/x/net/idna"
 
-	"chancery/refusal"
+	"chancery/internal/refusal"
 )
 
 // idnaStrict accepts what may be registered: IDNA2008 with STD3 and bidi rules

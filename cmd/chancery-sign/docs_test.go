@@ -3,7 +3,7 @@ package main
 import (
 	"testing"
 
-	"chancery/test/manual"
+	"chancery/test/kit/manual"
 )
 
 func TestDocsCommands(t *testing.T) { manual.CheckCommands(t, root()) }

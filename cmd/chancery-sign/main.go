@@ -12,8 +12,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"chancery/exit"
-	"chancery/signclient"
+	"chancery/internal/exit"
+	"chancery/signing/signclient"
 )
 
 // version is set by the Makefile.

@@ -16,9 +16,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"chancery/certfile"
-	"chancery/exit"
-	"chancery/textfile"
+	"chancery/internal/certfile"
+	"chancery/internal/exit"
+	"chancery/internal/textfile"
 )
 
 // server is how the program reaches a Chancery server, by flags or the environment.

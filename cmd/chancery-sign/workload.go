@@ -11,7 +11,7 @@ import (
 	"strings"
 	"time"
 
-	"chancery/exit"
+	"chancery/internal/exit"
 )
 
 // A build needs no secret: its CI system vouches for it with an ID token, which the server exchanges for a short-lived one of

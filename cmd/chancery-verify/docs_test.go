@@ -7,7 +7,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"chancery/test/manual"
+	"chancery/test/kit/manual"
 )
 
 // The verifier uses package flag, so its flags are taken from its usage text.

@@ -9,8 +9,8 @@ import (
 	"testing"
 
 	"chancery/audit"
-	"chancery/config"
-	"chancery/test/manual"
+	"chancery/cmd/internal/config"
+	"chancery/test/kit/manual"
 )
 
 func TestDocsCommands(t *testing.T) { manual.CheckCommands(t, root()) }

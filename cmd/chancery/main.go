@@ -1,5 +1,5 @@
 // Command chancery is the whole certificate authority in one binary; see docs/ARCHITECTURE.md. It runs the commands of
-// packages cli and cli/local, and turns their errors into exit codes. HSM workers are this binary, executed again.
+// packages cli and cmd/internal/cli/local, and turns their errors into exit codes. HSM workers are this binary, executed again.
 package main
 
 import (
@@ -16,11 +16,11 @@ import (
 	"golang.org/x/sys/unix"
 
 	"chancery/audit"
-	"chancery/cli"
-	"chancery/cli/local"
-	"chancery/exit"
+	"chancery/cmd/internal/cli"
+	"chancery/cmd/internal/cli/local"
 	"chancery/hsmstore"
 	"chancery/hsmstore/worker"
+	"chancery/internal/exit"
 )
 
 // version is set by the Makefile.

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"chancery/config"
+	"chancery/cmd/internal/config"
 	"chancery/test/released"
 )
 

@@ -9,8 +9,8 @@ import (
 	"testing"
 	"time"
 
-	"chancery/exit"
 	"chancery/hsmstore"
+	"chancery/internal/exit"
 )
 
 // unit reads the packaged unit. A key that appears several times has all its values.

@@ -16,8 +16,8 @@ import (
 	"time"
 
 	"chancery/hsmstore/protocol/keyalg"
-	"chancery/jsondoc"
-	"chancery/textfile"
+	"chancery/internal/jsondoc"
+	"chancery/internal/textfile"
 )
 
 // Version is that of the profiles that this program writes and reads.

@@ -13,7 +13,7 @@ import (
 	"chancery/hsmstore/hsmconfig"
 	"chancery/hsmstore/internal/process"
 	"chancery/hsmstore/protocol"
-	"chancery/safefile"
+	"chancery/internal/safefile"
 )
 
 // modulePaths are where distributions put SoftHSM's module.

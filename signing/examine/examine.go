@@ -11,12 +11,12 @@ import (
 	"os"
 	"time"
 
-	"chancery/artefact"
-	"chancery/artefact/trust"
 	"chancery/audit"
 	"chancery/ca"
-	"chancery/refusal"
+	"chancery/internal/refusal"
 	"chancery/signing"
+	"chancery/signing/artefact"
+	"chancery/signing/artefact/trust"
 )
 
 // Authority is what this package needs from the CA; *ca.Authority is one.

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"chancery/test/manual"
+	"chancery/test/kit/manual"
 )
 
 func exists(name string) bool {

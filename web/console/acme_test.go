@@ -7,9 +7,9 @@ import (
 	"time"
 
 	"chancery/acme"
+	"chancery/acme/validation"
 	"chancery/audit"
 	"chancery/ca/san"
-	"chancery/validation"
 )
 
 var acmeID = strings.Repeat("a", 21) + "A"

@@ -13,15 +13,15 @@ import (
 	"golang.org/x/net/html"
 
 	"chancery/admin"
+	"chancery/admin/policy"
+	"chancery/admin/sessions"
 	"chancery/audit"
 	"chancery/ca"
 	"chancery/ca/san"
 	"chancery/hsmstore"
-	"chancery/notices"
-	"chancery/policy"
+	"chancery/internal/ops/notices"
 	"chancery/web/console"
 	"chancery/web/console/kit"
-	"chancery/web/console/sessions"
 	"chancery/web/console/signin"
 )
 

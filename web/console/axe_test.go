@@ -13,7 +13,7 @@ import (
 	"github.com/chromedp/cdproto/emulation"
 	"github.com/chromedp/chromedp"
 
-	"chancery/test/browse"
+	"chancery/test/kit/browse"
 )
 
 // axe is axe-core (MPL-2.0), see VENDOR; only tests use it.

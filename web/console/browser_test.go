@@ -25,8 +25,8 @@ import (
 
 	"chancery/audit"
 	"chancery/ca"
-	"chancery/test/await"
-	"chancery/test/browse"
+	"chancery/test/kit/await"
+	"chancery/test/kit/browse"
 	"chancery/web/console/kit"
 )
 

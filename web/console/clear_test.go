@@ -17,13 +17,13 @@ import (
 	"testing"
 
 	"chancery/admin"
+	"chancery/admin/policy"
 	"chancery/audit"
+	"chancery/ca/catalog"
 	"chancery/ca/certprofile"
 	"chancery/ca/csr"
+	"chancery/ca/endpoint"
 	"chancery/hsmstore"
-	"chancery/inventory"
-	"chancery/inventory/endpoint"
-	"chancery/policy"
 	"chancery/web/console"
 )
 

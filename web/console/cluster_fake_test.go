@@ -12,12 +12,12 @@ import (
 	"chancery/admin"
 	"chancery/audit"
 	"chancery/ca"
-	"chancery/hierarchy"
 	"chancery/hsmstore"
 	"chancery/hsmstore/doctor"
 	"chancery/hsmstore/drift"
 	"chancery/hsmstore/protocol"
-	"chancery/refusal"
+	"chancery/internal/ops/hierarchy"
+	"chancery/internal/refusal"
 )
 
 // fakeCluster does what people ask of it to the members and keys of a fixture.

@@ -14,7 +14,7 @@ import (
 	"chancery/admin"
 	"chancery/audit"
 	"chancery/hsmstore"
-	"chancery/test/await"
+	"chancery/test/kit/await"
 	"chancery/web/console"
 	"chancery/web/console/kit"
 )

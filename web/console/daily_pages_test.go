@@ -18,10 +18,10 @@ import (
 	"time"
 
 	"chancery/admin"
+	"chancery/admin/policy"
 	"chancery/ca"
-	"chancery/certfile"
-	"chancery/notices"
-	"chancery/policy"
+	"chancery/internal/certfile"
+	"chancery/internal/ops/notices"
 )
 
 // has expects texts on a page.

@@ -16,17 +16,17 @@ import (
 	"time"
 
 	"chancery/admin"
-	"chancery/artefact/trust"
+	"chancery/admin/policy"
+	"chancery/admin/sessions"
 	"chancery/audit"
 	"chancery/ca"
 	"chancery/ca/certprofile"
-	"chancery/notices"
-	"chancery/policy"
-	"chancery/refusal"
+	"chancery/internal/api"
+	"chancery/internal/ops/notices"
+	"chancery/internal/refusal"
 	"chancery/signing"
+	"chancery/signing/artefact/trust"
 	"chancery/signing/examine"
-	"chancery/web/api"
-	"chancery/web/console/sessions"
 )
 
 // What the pages for daily work ask of the program.

@@ -11,8 +11,8 @@ import (
 	"chancery/acme"
 	"chancery/admin"
 	"chancery/ca"
-	"chancery/hierarchy"
-	"chancery/refusal"
+	"chancery/internal/ops/hierarchy"
+	"chancery/internal/refusal"
 )
 
 // fakeDrills has a report at entry 7 and notes what it is asked for.

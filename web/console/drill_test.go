@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"chancery/hierarchy"
+	"chancery/internal/ops/hierarchy"
 )
 
 // The page about a compromised issuer begins a rehearsal, asks the officers for the next step, and

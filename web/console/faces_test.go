@@ -12,7 +12,7 @@ import (
 
 	"chancery/audit"
 	"chancery/hsmstore"
-	"chancery/notices"
+	"chancery/internal/ops/notices"
 	"chancery/web/console"
 	"chancery/web/console/account"
 	"chancery/web/console/acme"

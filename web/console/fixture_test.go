@@ -30,16 +30,16 @@ import (
 
 	"golang.org/x/mod/sumdb/tlog"
 
+	"chancery/admin/sessions"
 	"chancery/audit"
 	"chancery/ca"
 	"chancery/ca/san"
 	"chancery/hsmstore"
-	"chancery/notices"
-	"chancery/refusal"
+	"chancery/internal/ops/notices"
+	"chancery/internal/refusal"
 	"chancery/web/console"
 	"chancery/web/console/kit"
 	"chancery/web/console/ledger"
-	"chancery/web/console/sessions"
 	"chancery/web/console/signin"
 )
 

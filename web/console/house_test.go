@@ -18,8 +18,8 @@ import (
 	"chancery/admin"
 	"chancery/audit"
 	"chancery/dbstore"
-	"chancery/test/await"
-	"chancery/test/readydb"
+	"chancery/test/kit/await"
+	"chancery/test/kit/readydb"
 )
 
 // house is a console on a real ledger, database and board, served as http://localhost.

@@ -14,9 +14,9 @@ import (
 	"chancery/admin"
 	"chancery/audit"
 	"chancery/ca"
+	"chancery/ca/catalog"
 	"chancery/ca/certprofile"
-	"chancery/inventory"
-	"chancery/inventory/endpoint"
+	"chancery/ca/endpoint"
 )
 
 // fakeCatalog sorts the fixture's certificates. The SQL behind the real one is tested in dbstore, and both together in ./test.

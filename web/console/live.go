@@ -11,8 +11,8 @@ import (
 	"sync"
 	"time"
 
+	"chancery/admin/sessions"
 	"chancery/web/console/kit"
-	"chancery/web/console/sessions"
 )
 
 const (

@@ -9,11 +9,11 @@ import (
 	"testing"
 	"time"
 
+	"chancery/admin/sessions"
 	"chancery/audit"
 	"chancery/ca"
-	"chancery/test/await"
+	"chancery/test/kit/await"
 	"chancery/web/console/kit"
-	"chancery/web/console/sessions"
 )
 
 // endless has more certificates to look at than anyone waits for, and none that fits.

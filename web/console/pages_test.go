@@ -23,7 +23,7 @@ import (
 	"chancery/audit"
 	"chancery/ca"
 	"chancery/hsmstore"
-	"chancery/test/fakesealing"
+	"chancery/test/fake/fakesealing"
 	"chancery/web/console"
 	"chancery/web/console/kit"
 	"chancery/web/console/urls"

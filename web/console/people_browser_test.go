@@ -9,7 +9,7 @@ import (
 	"github.com/chromedp/chromedp"
 
 	"chancery/admin"
-	"chancery/test/browse"
+	"chancery/test/kit/browse"
 	"chancery/web/console/kit"
 )
 

@@ -17,10 +17,10 @@ import (
 	"time"
 
 	"chancery/admin"
+	"chancery/admin/sessions"
 	"chancery/audit"
-	"chancery/refusal"
+	"chancery/internal/refusal"
 	"chancery/web/console/kit"
-	"chancery/web/console/sessions"
 )
 
 const (

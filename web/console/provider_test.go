@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"chancery/admin"
+	"chancery/admin/oidc"
 	"chancery/web/console/kit"
-	"chancery/web/console/oidc"
 	"chancery/web/console/signin"
 )
 

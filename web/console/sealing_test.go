@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"chancery/admin"
-	"chancery/sealing/blob"
-	"chancery/test/fakesealing"
+	"chancery/kms/blob"
+	"chancery/test/fake/fakesealing"
 	"chancery/web/console/sealing"
 )
 

@@ -4,7 +4,7 @@ import (
 	"strings"
 	"unicode/utf8"
 
-	"chancery/plaintext"
+	"chancery/internal/plaintext"
 )
 
 // Clip shortens untrusted text to 64 bytes.

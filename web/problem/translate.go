@@ -11,7 +11,7 @@ import (
 	"chancery/audit"
 	"chancery/ca"
 	"chancery/hsmstore"
-	"chancery/refusal"
+	"chancery/internal/refusal"
 	"chancery/signing"
 )
 

@@ -9,10 +9,10 @@ import (
 	"crypto"
 	"fmt"
 
-	"chancery/artefact/openpgp/trailer"
 	"chancery/audit"
 	"chancery/hsmstore/protocol"
 	"chancery/hsmstore/protocol/keyalg"
+	"chancery/internal/pgptrailer"
 )
 
 // Binding is what a key is bound to: its purpose and issuer name since its generation (CKA_LABEL, CKA_SUBJECT of an object

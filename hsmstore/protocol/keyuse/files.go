@@ -6,9 +6,9 @@ import (
 
 	cbasn1 "golang.org/x/crypto/cryptobyte/asn1"
 
-	"chancery/artefact"
-	"chancery/artefact/openpgp/trailer"
-	text "chancery/artefact/text/frame"
+	"chancery/internal/pgptrailer"
+	text "chancery/internal/signedtext"
+	"chancery/signing/artefact"
 )
 
 // parseCode accepts what code-signing formats sign: CMS signed attributes, or a text whose first bytes name its format.

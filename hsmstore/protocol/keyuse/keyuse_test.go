@@ -6,10 +6,10 @@ import (
 	"crypto/sha256"
 	"testing"
 
-	"chancery/artefact/openpgp/trailer"
-	text "chancery/artefact/text/frame"
 	"chancery/audit"
 	"chancery/hsmstore/protocol/keyalg"
+	"chancery/internal/pgptrailer"
+	text "chancery/internal/signedtext"
 )
 
 // What a key for files signs depends on its purpose, and no message is good for two of them.

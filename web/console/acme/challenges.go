@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"chancery/acme"
-	"chancery/validation"
+	"chancery/acme/validation"
 	"chancery/web/console/kit"
 )
 

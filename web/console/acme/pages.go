@@ -8,8 +8,8 @@ import (
 	"embed"
 
 	"chancery/acme"
+	"chancery/acme/validation"
 	"chancery/admin"
-	"chancery/validation"
 	"chancery/web/console/kit"
 	"chancery/web/console/urls"
 )

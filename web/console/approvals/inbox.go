@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"chancery/admin"
-	"chancery/refusal"
+	"chancery/internal/refusal"
 	"chancery/web/console/kit"
 	"chancery/web/console/urls"
 )

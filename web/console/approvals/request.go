@@ -11,8 +11,8 @@ import (
 	"slices"
 	"strings"
 
-	"chancery/acts"
 	"chancery/admin"
+	"chancery/internal/ops/acts"
 	"chancery/web/console/kit"
 	"chancery/web/console/urls"
 )

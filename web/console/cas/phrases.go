@@ -6,7 +6,7 @@ import (
 	"sync"
 
 	"chancery/ca"
-	"chancery/hierarchy"
+	"chancery/internal/ops/hierarchy"
 	"chancery/web/console/kit"
 )
 

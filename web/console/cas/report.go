@@ -9,8 +9,8 @@ import (
 
 	"chancery/admin"
 	"chancery/ca"
-	"chancery/hierarchy"
-	"chancery/refusal"
+	"chancery/internal/ops/hierarchy"
+	"chancery/internal/refusal"
 	"chancery/web/console/kit"
 	"chancery/web/console/urls"
 )

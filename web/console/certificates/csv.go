@@ -5,7 +5,7 @@ import (
 	"strings"
 
 	"chancery/ca"
-	"chancery/inventory"
+	"chancery/ca/catalog"
 	"chancery/web/console/kit"
 )
 

@@ -5,7 +5,7 @@ import (
 
 	"chancery/admin"
 	"chancery/ca"
-	"chancery/certfile"
+	"chancery/internal/certfile"
 	"chancery/web/console/kit"
 )
 

@@ -12,7 +12,7 @@ import (
 
 	"chancery/admin"
 	"chancery/ca"
-	"chancery/certfile"
+	"chancery/internal/certfile"
 	"chancery/web/console/kit"
 )
 

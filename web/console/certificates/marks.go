@@ -11,7 +11,7 @@ import (
 	"chancery/admin"
 	"chancery/audit"
 	"chancery/ca"
-	"chancery/inventory"
+	"chancery/ca/catalog"
 	"chancery/web/console/kit"
 	"chancery/web/console/urls"
 )

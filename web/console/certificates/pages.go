@@ -9,13 +9,13 @@ import (
 	"time"
 
 	"chancery/admin"
+	"chancery/admin/sessions"
 	"chancery/audit"
 	"chancery/ca"
-	"chancery/inventory"
+	"chancery/ca/catalog"
 	"chancery/web/console/approvals"
 	"chancery/web/console/kit"
 	"chancery/web/console/ledger"
-	"chancery/web/console/sessions"
 	"chancery/web/console/urls"
 )
 

@@ -10,7 +10,7 @@ import (
 	"strings"
 
 	"chancery/ca"
-	"chancery/inventory"
+	"chancery/ca/catalog"
 	"chancery/web/console/kit"
 	"chancery/web/console/urls"
 )

@@ -11,8 +11,8 @@ import (
 
 	"chancery/admin"
 	"chancery/ca"
-	"chancery/certfile"
-	"chancery/refusal"
+	"chancery/internal/certfile"
+	"chancery/internal/refusal"
 	"chancery/web/console/kit"
 	"chancery/web/console/urls"
 )

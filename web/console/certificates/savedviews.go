@@ -7,10 +7,10 @@ import (
 	"strings"
 	"unicode/utf8"
 
+	"chancery/admin/sessions"
 	"chancery/audit"
 	"chancery/ca"
 	"chancery/web/console/kit"
-	"chancery/web/console/sessions"
 	"chancery/web/console/urls"
 )
 

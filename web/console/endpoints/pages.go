@@ -15,8 +15,8 @@ import (
 	"chancery/admin"
 	"chancery/audit"
 	"chancery/ca"
-	"chancery/inventory/endpoint"
-	"chancery/refusal"
+	"chancery/ca/endpoint"
+	"chancery/internal/refusal"
 	"chancery/web/console/kit"
 	"chancery/web/console/urls"
 )

@@ -14,9 +14,9 @@ import (
 
 	"chancery/admin"
 	"chancery/ca"
+	"chancery/ca/catalog"
 	"chancery/ca/certprofile"
-	"chancery/certfile"
-	"chancery/inventory"
+	"chancery/internal/certfile"
 	"chancery/web/console/approvals"
 	"chancery/web/console/certificates"
 	"chancery/web/console/kit"

@@ -10,7 +10,7 @@ import (
 	"chancery/admin"
 	"chancery/audit"
 	"chancery/hsmstore"
-	"chancery/refusal"
+	"chancery/internal/refusal"
 )
 
 // Failures that many handlers return.

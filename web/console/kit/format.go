@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"chancery/audit"
-	"chancery/plaintext"
+	"chancery/internal/plaintext"
 )
 
 // Badge shows a state as an icon and a word, so that it does not depend on colour.

@@ -12,8 +12,8 @@ import (
 	"time"
 
 	"chancery/admin"
+	"chancery/admin/sessions"
 	"chancery/audit"
-	"chancery/web/console/sessions"
 )
 
 // SessionStore keeps the sessions of all nodes; dbstore.Sessions is one.

@@ -8,7 +8,7 @@ import (
 	"net/http"
 	"time"
 
-	"chancery/plaintext"
+	"chancery/internal/plaintext"
 	"chancery/web/console/urls"
 )
 

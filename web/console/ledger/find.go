@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"chancery/audit"
-	"chancery/serial"
+	"chancery/internal/serial"
 	"chancery/web/console/kit"
 	"chancery/web/console/urls"
 )

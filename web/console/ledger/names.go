@@ -12,7 +12,7 @@ import (
 
 	"chancery/admin"
 	"chancery/audit"
-	"chancery/refusal"
+	"chancery/internal/refusal"
 	"chancery/web/console/kit"
 	"chancery/web/console/urls"
 )

@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"chancery/admin"
-	"chancery/refusal"
+	"chancery/internal/refusal"
 	"chancery/web/console/kit"
 	"chancery/web/console/urls"
 )

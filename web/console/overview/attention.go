@@ -11,7 +11,7 @@ import (
 	"chancery/audit"
 	"chancery/ca"
 	"chancery/hsmstore"
-	"chancery/notices"
+	"chancery/internal/ops/notices"
 	"chancery/web/console/kit"
 	"chancery/web/console/urls"
 )

@@ -6,7 +6,7 @@ import (
 
 	"chancery/admin"
 	"chancery/ca"
-	"chancery/inventory"
+	"chancery/ca/catalog"
 	"chancery/web/console/certificates"
 	"chancery/web/console/kit"
 	"chancery/web/console/officers"

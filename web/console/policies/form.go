@@ -12,11 +12,11 @@ import (
 
 	"chancery/ca"
 	"chancery/ca/csr"
-	"chancery/jsondoc"
-	"chancery/refusal"
+	"chancery/internal/jsondoc"
+	"chancery/internal/refusal"
+	"chancery/internal/yamlfile"
 	"chancery/signing"
 	"chancery/web/console/kit"
-	"chancery/yamlfile"
 )
 
 // A form edits the common members of a policy in its JSON text. Members that it has no field for, and fields that the user did

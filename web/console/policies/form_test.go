@@ -6,9 +6,9 @@ import (
 	"strings"
 	"testing"
 
-	"chancery/acts"
 	"chancery/ca"
 	"chancery/ca/certprofile"
+	"chancery/internal/ops/acts"
 )
 
 // untouched is what a browser sends for a form that nobody changed.

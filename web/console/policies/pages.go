@@ -7,8 +7,8 @@ import (
 	"embed"
 
 	"chancery/admin"
+	"chancery/admin/policy"
 	"chancery/ca"
-	"chancery/policy"
 	"chancery/web/console/approvals"
 	"chancery/web/console/kit"
 	"chancery/web/console/urls"

@@ -11,11 +11,11 @@ import (
 	"strings"
 
 	"chancery/admin"
+	"chancery/admin/policy"
 	"chancery/audit"
 	"chancery/ca"
 	"chancery/ca/certprofile"
-	"chancery/policy"
-	"chancery/refusal"
+	"chancery/internal/refusal"
 	"chancery/web/console/kit"
 )
 

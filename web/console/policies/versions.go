@@ -8,10 +8,10 @@ import (
 	"slices"
 	"strconv"
 
+	"chancery/admin/policy"
 	"chancery/ca"
 	"chancery/ca/certprofile"
-	"chancery/policy"
-	"chancery/sealing"
+	"chancery/kms"
 	"chancery/signing"
 	"chancery/web/console/kit"
 	"chancery/web/console/urls"

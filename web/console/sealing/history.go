@@ -8,8 +8,8 @@ import (
 	"strconv"
 
 	"chancery/audit"
-	"chancery/sealing"
-	"chancery/sealing/blob"
+	"chancery/kms"
+	"chancery/kms/blob"
 	"chancery/web/console/kit"
 	"chancery/web/console/urls"
 )

@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"chancery/admin"
-	"chancery/sealing"
+	"chancery/kms"
 	"chancery/web/console/kit"
 )
 

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"chancery/admin"
-	"chancery/sealing"
+	"chancery/kms"
 	"chancery/web/console/kit"
 	"chancery/web/console/urls"
 )

@@ -7,8 +7,8 @@ import (
 	"embed"
 
 	"chancery/admin"
-	"chancery/notices"
-	"chancery/web/api"
+	"chancery/internal/api"
+	"chancery/internal/ops/notices"
 	"chancery/web/console/kit"
 	"chancery/web/console/urls"
 )

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"chancery/admin"
-	"chancery/notices"
+	"chancery/internal/ops/notices"
 	"chancery/web/console/kit"
 )
 

@@ -12,9 +12,9 @@ import (
 	"time"
 
 	"chancery/admin"
+	"chancery/admin/sessions"
 	"chancery/audit"
 	"chancery/web/console/passkey"
-	"chancery/web/console/sessions"
 )
 
 // ChallengeTime is how long a challenge can be answered.

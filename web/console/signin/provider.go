@@ -11,10 +11,10 @@ import (
 	"strings"
 	"time"
 
+	"chancery/admin/oidc"
+	"chancery/admin/sessions"
 	"chancery/audit"
 	"chancery/web/console/kit"
-	"chancery/web/console/oidc"
-	"chancery/web/console/sessions"
 	"chancery/web/console/urls"
 )
 

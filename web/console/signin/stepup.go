@@ -7,10 +7,10 @@ import (
 	"time"
 
 	"chancery/admin"
+	"chancery/admin/sessions"
 	"chancery/audit"
 	"chancery/web/console/kit"
 	"chancery/web/console/passkey"
-	"chancery/web/console/sessions"
 	"chancery/web/console/urls"
 )
 

@@ -8,7 +8,7 @@ import (
 	"slices"
 
 	"chancery/admin"
-	"chancery/artefact"
+	"chancery/signing/artefact"
 	"chancery/web/console/kit"
 )
 

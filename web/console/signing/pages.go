@@ -8,7 +8,7 @@ import (
 	"embed"
 
 	"chancery/admin"
-	"chancery/policy"
+	"chancery/admin/policy"
 	"chancery/signing"
 	"chancery/web/console/kit"
 	"chancery/web/console/urls"

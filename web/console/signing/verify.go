@@ -10,9 +10,9 @@ import (
 	"net/http"
 	"time"
 
-	"chancery/artefact"
-	"chancery/refusal"
+	"chancery/internal/refusal"
 	"chancery/signing"
+	"chancery/signing/artefact"
 	"chancery/signing/examine"
 	"chancery/web/console/kit"
 	"chancery/web/console/urls"

@@ -11,8 +11,8 @@ import (
 	"strings"
 	"time"
 
-	"chancery/sealing"
-	"chancery/web/kms"
+	"chancery/kms"
+	"chancery/web/kms/gateway"
 )
 
 const (

@@ -14,8 +14,8 @@ import (
 	"time"
 
 	"chancery/audit"
-	"chancery/sealing"
-	"chancery/sealing/blob"
+	"chancery/kms"
+	"chancery/kms/blob"
 )
 
 var oaepHashes = map[string]crypto.Hash{"RSAES_OAEP_SHA_1": crypto.SHA1, "RSAES_OAEP_SHA_256": crypto.SHA256}

@@ -11,9 +11,9 @@ import (
 
 	"chancery/audit"
 	"chancery/hsmstore/protocol/keyalg"
-	"chancery/sealing"
-	"chancery/sealing/blob"
-	"chancery/web/kms"
+	"chancery/kms"
+	"chancery/kms/blob"
+	"chancery/web/kms/gateway"
 )
 
 // account is in every ARN, because clients match ARNs against patterns.

@@ -12,9 +12,9 @@ import (
 
 	"chancery/audit"
 	"chancery/hsmstore/protocol/keyalg"
-	"chancery/sealing"
-	"chancery/sealing/blob"
-	"chancery/web/kms"
+	"chancery/kms"
+	"chancery/kms/blob"
+	"chancery/web/kms/gateway"
 )
 
 // scalar is a number or boolean as text. Vault's command line sends them as strings.

@@ -18,9 +18,9 @@ import (
 	"chancery/admin"
 	"chancery/audit"
 	"chancery/hsmstore/protocol/keyalg"
-	"chancery/sealing"
+	"chancery/kms"
 	"chancery/web"
-	"chancery/web/kms"
+	"chancery/web/kms/gateway"
 )
 
 // Prefix is where the protocol is served.

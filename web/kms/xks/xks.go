@@ -18,9 +18,9 @@ import (
 	"chancery/admin"
 	"chancery/audit"
 	"chancery/hsmstore"
-	"chancery/sealing"
-	"chancery/sealing/blob"
-	"chancery/web/kms"
+	"chancery/kms"
+	"chancery/kms/blob"
+	"chancery/web/kms/gateway"
 	"chancery/web/problem"
 )
 

@@ -1,0 +1,227 @@
+// Package validation proves that someone controls a name: http-01 and dns-01 (RFC 8555 §8), tls-alpn-01 (RFC 8737),
+// dns-account-01, including IP addresses where possible (RFC 8738), and checks who may issue for it (CAA, RFC 8659).
+//
+// It connects to hosts that an untrusted client names, from inside the operator's network. So it keeps no state and has no
+// access to a database or an HSM. It resolves names itself, checks every address with package egress before a packet is sent,
+// dials exactly what was checked, and limits bytes, time and redirects. The client learns nothing of what was read; an
+// administrator can see the [Step]s.
+package validation
+
+import (
+	"context"
+	"crypto/sha256"
+	"encoding/base64"
+	"fmt"
+	"net"
+	"net/netip"
+	"slices"
+	"time"
+
+	"chancery/internal/egress"
+)
+
+// Method is a type of challenge (RFC 8555 §9.7.8).
+type Method string
+
+// The methods.
+const (
+	HTTP01       Method = "http-01"
+	DNS01        Method = "dns-01"
+	TLSALPN01    Method = "tls-alpn-01"
+	DNSAccount01 Method = "dns-account-01" // draft-ietf-acme-dns-account-label
+)
+
+// Config says how a [Validator] finds and reaches hosts.
+type Config struct {
+	HTTPPort uint16 // of http-01; 0: 80. RFC 8555 §8.3 allows 80 only; others are for tests
+	TLSPort  uint16 // of tls-alpn-01; 0: 443, likewise
+	// Resolvers are recursive name servers, host:port; empty: those of /etc/resolv.conf.
+	Resolvers []string
+	// AllowNetworks may be reached though they are special: 127.0.0.0/8 in dev.
+	AllowNetworks []netip.Prefix
+	// DenyNetworks may not be reached: those of HSMs and databases.
+	DenyNetworks []netip.Prefix
+	// DenyAddrs are this server's own listeners, host:port; never reached.
+	DenyAddrs []string
+	// LocalhostToLoopback lets localhost and names below it be ordered, and
+	// resolves them to 127.0.0.1: dev only.
+	LocalhostToLoopback bool
+	Timeout             time.Duration // of one validation as a whole; 0: 10 s, which is also the maximum
+}
+
+// Task is one challenge whose response is in place.
+type Task struct {
+	Method           Method
+	Host             string // a domain without "*.", or an IP address
+	Token            string
+	KeyAuthorization string   // RFC 8555 §8.1
+	Accounts         []string // URLs of the account, the current one first, for dns-account-01
+}
+
+// Report says the outcome of a [Task].
+type Report struct {
+	Failure *Failure // nil: control of the name is proved
+	Steps   []Step
+}
+
+// Kind classifies failures. Its values are error types of RFC 8555 §6.7.
+type Kind string
+
+// The kinds.
+const (
+	Connection        Kind = "connection"
+	DNS               Kind = "dns"
+	TLS               Kind = "tls"
+	IncorrectResponse Kind = "incorrectResponse"
+	Unauthorized      Kind = "unauthorized"
+	CAA               Kind = "caa"
+)
+
+// Failure says why control of a name is not proved, worded for the requester.
+type Failure struct {
+	Kind   Kind
+	Detail string
+
+	passing bool // may be transient
+}
+
+func (f *Failure) Error() string { return f.Detail }
+
+func failure(kind Kind, format string, args ...any) *Failure {
+	return &Failure{Kind: kind, Detail: fmt.Sprintf(format, args...)}
+}
+
+// transientFailure returns a transient failure, which is retried.
+func transientFailure(kind Kind, format string, args ...any) *Failure {
+	f := failure(kind, format, args...)
+	f.passing = true
+	return f
+}
+
+// Validator proves control of names. It keeps no state between validations.
+type Validator struct {
+	egress.Policy
+	*resolver
+	networks          []netip.Prefix // of the zone
+	httpPort, tlsPort uint16
+	timeout           time.Duration
+	pauses            []time.Duration // before a transient failure is retried
+
+	// Dial opens connections; a test may watch and replace it.
+	Dial func(ctx context.Context, network, address string) (net.Conn, error)
+}
+
+const maxTime = 10 * time.Second
+
+// New checks a configuration.
+func New(c Config) (*Validator, error) {
+	r, err := newResolver(c.Resolvers, c.LocalhostToLoopback)
+	if err != nil {
+		return nil, err
+	}
+	v := &Validator{resolver: r, httpPort: c.HTTPPort, tlsPort: c.TLSPort, timeout: c.Timeout, Dial: new(net.Dialer).DialContext,
+		pauses: []time.Duration{300 * time.Millisecond, time.Second}, Policy: egress.Policy{Allow: c.AllowNetworks, Deny: c.DenyNetworks}}
+	if v.httpPort == 0 {
+		v.httpPort = 80
+	}
+	if v.tlsPort == 0 {
+		v.tlsPort = 443
+	}
+	if v.timeout <= 0 || v.timeout > maxTime {
+		v.timeout = maxTime
+	}
+	for _, s := range c.DenyAddrs {
+		l, err := egress.ParseListener(s)
+		if err != nil {
+			return nil, fmt.Errorf("validation: %w", err)
+		}
+		v.Listen = append(v.Listen, l)
+	}
+	return v, nil
+}
+
+// Unreachable says why no validation would reach an address, or "".
+func (v *Validator) Unreachable(a netip.Addr) string {
+	if v.outside(a) {
+		return "addresses outside the networks of the provisioner"
+	}
+	return v.Forbidden(netip.AddrPortFrom(a, v.httpPort))
+}
+
+// Validate checks one challenge, within the configured timeout. A transient failure (a connection refused, a name server that
+// does not answer) is retried.
+func (v *Validator) Validate(ctx context.Context, t Task) Report {
+	ctx, cancel := context.WithTimeout(ctx, v.timeout)
+	defer cancel()
+	a := &attempt{Validator: v, Task: t, began: time.Now()}
+	methods := map[Method]func(context.Context) *Failure{
+		HTTP01:       a.http01,
+		DNS01:        a.dns01,
+		TLSALPN01:    a.tlsALPN01,
+		DNSAccount01: a.dnsAccount01,
+	}
+	check, ok := methods[t.Method]
+	if !ok {
+		return Report{Failure: failure(Unauthorized, "this server does not know the challenge %s", quote(string(t.Method)))}
+	}
+	var last *Failure
+	for try := 0; ; try++ {
+		f := check(ctx)
+		switch {
+		case f == nil || ctx.Err() == nil:
+		case last != nil: // timed out during a retry
+			f = last
+		default:
+			f = failure(Connection, "%s did not answer completely within %s", t.Host, v.timeout)
+		}
+		last = f
+		if f == nil || !f.passing || try == len(v.pauses) {
+			return Report{Failure: f, Steps: a.steps}
+		}
+		a.addStep("again", "", "after "+v.pauses[try].String())
+		select {
+		case <-time.After(v.pauses[try]):
+		case <-ctx.Done():
+			return Report{Failure: f, Steps: a.steps}
+		}
+	}
+}
+
+// attempt is one Task being checked.
+type attempt struct {
+	*Validator
+	Task
+	began      time.Time
+	steps      []Step
+	redirected bool
+}
+
+// digest returns the hash of the key authorization that dns-01 and tls-alpn-01 expect.
+func (a *attempt) digest() [32]byte { return sha256.Sum256([]byte(a.KeyAuthorization)) }
+
+func base64url(b []byte) string { return base64.RawURLEncoding.EncodeToString(b) }
+
+// Zone is a part of the network with resolvers of its own.
+type Zone struct {
+	Resolvers []string `json:"resolvers,omitzero"` // host:port; none: those of the configuration
+	// Networks are where hosts must be; none: anywhere. They cannot allow what the configuration forbids.
+	Networks []netip.Prefix `json:"networks,omitzero"`
+}
+
+// Check validates a zone.
+func (z Zone) Check() error { return checkServers(z.Resolvers) }
+
+// In returns the validator for hosts in a zone.
+func (v *Validator) In(z Zone) *Validator {
+	w := *v
+	w.networks = z.Networks
+	if len(z.Resolvers) > 0 {
+		w.resolver = &resolver{servers: z.Resolvers, localhost: v.localhost}
+	}
+	return &w
+}
+
+// outside reports whether an address is not in the zone.
+func (v *Validator) outside(a netip.Addr) bool {
+	return len(v.networks) > 0 && !slices.ContainsFunc(v.networks, func(p netip.Prefix) bool { return p.Contains(a) })
+}

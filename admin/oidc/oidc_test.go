@@ -1,0 +1,315 @@
+package oidc_test
+
+import (
+	"crypto/hmac"
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"net/url"
+	"strings"
+	"testing"
+	"time"
+
+	"chancery/admin"
+	"chancery/admin/oidc"
+	"chancery/test/fake/idp"
+)
+
+var now = time.Now().Truncate(time.Second)
+
+func must[T any](v T, err error) T {
+	if err != nil {
+		panic(err)
+	}
+	return v
+}
+
+func config(i *idp.Issuer) oidc.Config {
+	return oidc.Config{
+		Issuer: i.URL, ClientID: idp.ClientID, ClientSecret: idp.Secret,
+		RedirectURL: "https://ca.example/console/oidc/callback", Loopback: true,
+		Roles: map[string][]admin.Assignment{"pki": {{Role: admin.RegistrationOfficer}}, "watch": {{Role: admin.Auditor}}},
+	}
+}
+
+// authorize is what a browser does at the provider.
+func authorize(t *testing.T, i *idp.Issuer, to string) {
+	t.Helper()
+	q := must(url.Parse(to)).Query()
+	if q.Get("code_challenge_method") != "S256" || q.Get("code_challenge") == "" || q.Get("state") == "" || q.Get("nonce") == "" ||
+		q.Get("response_type") != "code" || q.Get("client_id") != idp.ClientID {
+		t.Fatalf("no PKCE, state or nonce: %s", to)
+	}
+	i.Authorize(q)
+}
+
+func TestSignIn(t *testing.T) {
+	i := idp.New(t)
+	i.Now = now
+	p := must(oidc.New(config(i)))
+	to, flow, err := p.Start(t.Context(), now, false)
+	if err != nil {
+		t.Fatal(err)
+	}
+	authorize(t, i, to)
+	flow = must(oidc.DecodeFlow(flow.Encode()))
+	who, err := p.Finish(t.Context(), now, flow, url.Values{"state": {flow.State}, "code": {"good"}, "iss": {i.URL}})
+	if err != nil || who.Subject != "u-17" || len(who.Roles) != 1 || !who.At.Equal(now) {
+		t.Fatalf("%+v %v", who, err)
+	}
+	if pr := who.Principal(); pr.Requester() != "oidc:u-17" || !pr.May(admin.IssueCertificates, admin.Resource{}) ||
+		pr.May(admin.Vote, admin.Resource{}) {
+		t.Errorf("%+v", pr)
+	}
+	to, _, _ = p.Start(t.Context(), now, true)
+	if q := must(url.Parse(to)).Query(); q.Get("prompt") != "login" || q.Get("max_age") != "120" {
+		t.Errorf("a fresh sign-in asks for %v", q)
+	}
+}
+
+// finish signs in at a provider that was changed first.
+func finish(t *testing.T, change func(*idp.Issuer)) (oidc.Person, error) {
+	t.Helper()
+	i := idp.New(t)
+	i.Now = now
+	change(i)
+	p := must(oidc.New(config(i)))
+	to, flow, err := p.Start(t.Context(), now, true)
+	if err != nil {
+		t.Fatal(err)
+	}
+	authorize(t, i, to)
+	return p.Finish(t.Context(), now, flow, url.Values{"state": {flow.State}, "code": {"good"}})
+}
+
+// Entra ends the ID token with max_age after the authentication: the way back to us may take a moment longer.
+func TestTokenThatHasJustEnded(t *testing.T) {
+	for ago, good := range map[time.Duration]bool{0: true, 30 * time.Second: true, 2 * time.Minute: false} {
+		_, err := finish(t, func(i *idp.Issuer) { i.Claims = map[string]any{"exp": time.Now().Add(-ago).Unix()} })
+		if (err == nil) != good {
+			t.Errorf("ended %s ago: %v", ago, err)
+		}
+	}
+}
+
+// A subject may have 255 characters (OpenID Connect Core 1.0 §2).
+func TestLongSubject(t *testing.T) {
+	for n, good := range map[int]bool{255: true, 256: false} {
+		who, err := finish(t, func(i *idp.Issuer) { i.Claims = map[string]any{"sub": strings.Repeat("s", n)} })
+		if (err == nil) != good || good && len(who.Subject) != n {
+			t.Errorf("%d: %v", n, err)
+		}
+	}
+}
+
+// Okta and Authelia name groups at UserInfo alone; Entra names none for a user who is in too many.
+func TestGroupsElsewhere(t *testing.T) {
+	for name, c := range map[string]struct {
+		claims, info map[string]any
+		says         string // "": signed in
+	}{
+		"at UserInfo":  {map[string]any{"groups": nil}, map[string]any{"sub": "u-17", "groups": []string{"pki"}}, ""},
+		"one, as text": {map[string]any{"groups": nil}, map[string]any{"sub": "u-17", "groups": "pki"}, ""},
+		"of somebody else": {map[string]any{"groups": nil}, map[string]any{"sub": "u-18", "groups": []string{"pki"}},
+			"another person"},
+		"of two people": {map[string]any{"groups": nil}, map[string]any{"sub": "u-17", "SUB": "u-18", "groups": []string{"pki"}},
+			"another person"},
+		"of nobody":         {map[string]any{"groups": nil}, map[string]any{"groups": []string{"pki"}}, "another person"},
+		"none there either": {map[string]any{"groups": nil}, map[string]any{"sub": "u-17"}, "no group"},
+		"no UserInfo": {map[string]any{"groups": nil}, nil,
+			"no claim groups, and UserInfo gives none: the provider has no such endpoint"},
+		"the token has the word": {map[string]any{"groups": []string{}},
+			map[string]any{"sub": "u-17", "groups": []string{"pki"}}, "no group"},
+		"too many": {map[string]any{
+			"groups": nil, "_claim_names": map[string]any{"groups": "src1"},
+			"_claim_sources": map[string]any{"src1": map[string]any{"endpoint": "https://graph.example/x"}},
+		}, map[string]any{"sub": "u-17"}, "too many for its token"},
+	} {
+		who, err := finish(t, func(i *idp.Issuer) { i.Claims, i.Info = c.claims, c.info })
+		if c.says == "" && (err != nil || len(who.Roles) != 1) ||
+			c.says != "" && (!errors.Is(err, oidc.ErrRefused) || !strings.Contains(err.Error(), c.says)) {
+			t.Errorf("%s: %+v %v", name, who, err)
+		}
+	}
+}
+
+// WEB-21: whatever is wrong with what comes back, nobody is signed in.
+func TestAttack_WEB_21(t *testing.T) {
+	const evil = "http://127.0.0.1:9/evil"
+	for name, c := range map[string]struct {
+		spoil func(i *idp.Issuer)
+		query func(q url.Values)
+		flow  func(f *oidc.Flow)
+		says  string
+	}{
+		"alg none": {spoil: func(i *idp.Issuer) {
+			i.Header = map[string]any{"alg": "none"}
+			i.Sign = func(string) string { return "" }
+		}, says: "the ID token"},
+		"HMAC by the secret": {spoil: func(i *idp.Issuer) {
+			i.Header = map[string]any{"alg": "HS256"}
+			i.Sign = func(in string) string {
+				m := hmac.New(sha256.New, []byte(idp.Secret))
+				m.Write([]byte(in))
+				return idp.B64(m.Sum(nil))
+			}
+		}, says: "the ID token"},
+		"another key": {
+			spoil: func(i *idp.Issuer) { i.Sign = func(in string) string { return idp.Signature(i.Other, in) } }, says: "the ID token",
+		},
+		"a key of its own, jku": {spoil: func(i *idp.Issuer) {
+			i.Header = map[string]any{"jku": evil, "x5u": evil, "kid": "../../k1' OR 1=1 --"}
+			i.Sign = func(in string) string { return idp.Signature(i.Other, in) }
+		}, says: "the ID token"},
+		"a key of its own, jwk": {spoil: func(i *idp.Issuer) {
+			point := must(i.Other.PublicKey.Bytes())
+			i.Header = map[string]any{
+				"jwk": map[string]any{"kty": "EC", "crv": "P-256", "x": idp.B64(point[1:33]), "y": idp.B64(point[33:])},
+			}
+			i.Sign = func(in string) string { return idp.Signature(i.Other, in) }
+		}, says: "the ID token"},
+		"no signature":   {spoil: func(i *idp.Issuer) { i.Sign = func(string) string { return "" } }, says: "the ID token"},
+		"another client": {spoil: func(i *idp.Issuer) { i.Claims = map[string]any{"aud": "other"} }, says: "the ID token"},
+		"several, made for other": {
+			spoil: func(i *idp.Issuer) {
+				i.Claims = map[string]any{"aud": []string{"other", idp.ClientID}, "azp": "other"}
+			}, says: "issued for",
+		},
+		"several, made for nobody": {
+			spoil: func(i *idp.Issuer) { i.Claims = map[string]any{"aud": []string{"other", idp.ClientID}} }, says: "issued for",
+		},
+		"another issuer": {
+			spoil: func(i *idp.Issuer) { i.Claims = map[string]any{"iss": "https://evil.example"} }, says: "the ID token",
+		},
+		"expired": {
+			spoil: func(i *idp.Issuer) { i.Claims = map[string]any{"exp": now.Add(-time.Hour).Unix()} }, says: "the ID token",
+		},
+		"another sign-in": {spoil: func(i *idp.Issuer) { i.Claims = map[string]any{"nonce": "other"} }, says: "another sign-in"},
+		"no nonce":        {spoil: func(i *idp.Issuer) { i.Claims = map[string]any{"nonce": nil} }, says: "another sign-in"},
+		"no group of ours": {
+			spoil: func(i *idp.Issuer) { i.Claims = map[string]any{"groups": []string{"staff"}} }, says: "no group",
+		},
+		"groups as an object": {
+			spoil: func(i *idp.Issuer) { i.Claims = map[string]any{"groups": map[string]any{"pki": true}} }, says: "no group",
+		},
+		"an e-mail, unverified": {spoil: func(i *idp.Issuer) {
+			i.Claims = map[string]any{"groups": nil, "email": "pki", "email_verified": false, "roles": []string{"pki"}}
+		}, says: "no claim groups"},
+		"auditor and more": {
+			spoil: func(i *idp.Issuer) { i.Claims = map[string]any{"groups": []string{"pki", "watch"}} }, says: "auditor",
+		},
+		"a subject that lies": {spoil: func(i *idp.Issuer) { i.Claims = map[string]any{"sub": "admin\u202e\n"} }, says: "subject"},
+		"two subjects": {
+			spoil: func(i *idp.Issuer) { i.Claims = map[string]any{"\u017fub": "admin"} }, says: "another spelling",
+		},
+		"no subject":                 {spoil: func(i *idp.Issuer) { i.Claims = map[string]any{"sub": ""} }, says: "subject"},
+		"another state":              {query: func(q url.Values) { q.Set("state", "other") }, says: "another sign-in"},
+		"no state":                   {query: func(q url.Values) { q.Del("state") }, says: "another sign-in"},
+		"two states":                 {query: func(q url.Values) { q.Add("state", "x") }, says: "another sign-in"},
+		"another code":               {query: func(q url.Values) { q.Set("code", "stolen") }, says: "not accepted"},
+		"no code":                    {query: func(q url.Values) { q.Del("code") }, says: "no code"},
+		"mixed up":                   {query: func(q url.Values) { q.Set("iss", "https://evil.example") }, says: "another provider"},
+		"refused there":              {query: func(q url.Values) { q.Set("error", "access_denied") }, says: "access_denied"},
+		"code of another's verifier": {flow: func(f *oidc.Flow) { f.Verifier = strings.Repeat("x", 43) }, says: "not accepted"},
+		"old":                        {flow: func(f *oidc.Flow) { f.Begun = now.Add(-time.Hour).Unix() }, says: "too long"},
+		"from the future":            {flow: func(f *oidc.Flow) { f.Begun = now.Add(time.Hour).Unix() }, says: "too long"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			i := idp.New(t)
+			p := must(oidc.New(config(i)))
+			to, flow, err := p.Start(t.Context(), now, false)
+			if err != nil {
+				t.Fatal(err)
+			}
+			authorize(t, i, to)
+			q := url.Values{"state": {flow.State}, "code": {"good"}}
+			if c.spoil != nil {
+				c.spoil(i)
+			}
+			if c.query != nil {
+				c.query(q)
+			}
+			if c.flow != nil {
+				c.flow(&flow)
+			}
+			who, err := p.Finish(t.Context(), now, flow, q)
+			if !errors.Is(err, oidc.ErrRefused) || !strings.Contains(err.Error(), c.says) || who.Subject != "" {
+				t.Errorf("ATTACK WORKED: %+v %v; want %q", who, err, c.says)
+			}
+			for _, path := range i.Asked() {
+				if strings.Contains(path, "evil") {
+					t.Errorf("it asked %s", path)
+				}
+			}
+		})
+	}
+}
+
+func TestConfig(t *testing.T) {
+	i := idp.New(t)
+	for name, edit := range map[string]func(*oidc.Config){
+		"http":           func(c *oidc.Config) { c.Loopback = false },
+		"no issuer":      func(c *oidc.Config) { c.Issuer = "" },
+		"user in issuer": func(c *oidc.Config) { c.Issuer = "https://u@idp.example" },
+		"no secret":      func(c *oidc.Config) { c.ClientSecret = "" },
+		"no roles":       func(c *oidc.Config) { c.Roles = nil },
+		"empty role":     func(c *oidc.Config) { c.Roles = map[string][]admin.Assignment{"g": nil} },
+		"odd role":       func(c *oidc.Config) { c.Roles = map[string][]admin.Assignment{"g": {{Role: "god"}}} },
+	} {
+		c := config(i)
+		edit(&c)
+		if _, err := oidc.New(c); err == nil {
+			t.Errorf("%s: accepted", name)
+		}
+	}
+	// A provider that is down is not a refusal: it may come back.
+	away := idp.New(t)
+	c := config(away)
+	away.Close()
+	if _, _, err := must(oidc.New(c)).Start(t.Context(), now, false); err == nil || errors.Is(err, oidc.ErrRefused) {
+		t.Errorf("away: %v", err)
+	}
+}
+
+func FuzzDecodeFlow(f *testing.F) {
+	f.Add("a.b.c.1")
+	f.Add("....")
+	f.Fuzz(func(t *testing.T, text string) {
+		flow, err := oidc.DecodeFlow(text)
+		if err == nil && (flow.State == "" || flow.Nonce == "" || flow.Verifier == "") {
+			t.Errorf("%q: %+v", text, flow)
+		}
+	})
+}
+
+// WEB-21: every address that the provider names is https, that of its keys, too: someone who can change them in transit can
+// forge ID tokens.
+func TestAttack_WEB_21_PlainKeys(t *testing.T) {
+	for name, c := range map[string]struct {
+		auth, token, keys string
+		good              bool
+	}{
+		"all https":      {"https", "https", "https", true},
+		"sign-in page":   {"http", "https", "https", false},
+		"token endpoint": {"https", "http", "https", false},
+		"keys":           {"https", "https", "http", false},
+		"keys in a file": {"https", "https", "file", false},
+	} {
+		var srv *httptest.Server
+		srv = httptest.NewTLSServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+			w.Header().Set("Content-Type", "application/json")
+			fmt.Fprintf(w,
+				`{"issuer":%q,"authorization_endpoint":"%s://idp.example/a","token_endpoint":"%s://idp.example/t",`+
+					`"jwks_uri":"%s://idp.example/k"}`, srv.URL, c.auth, c.token, c.keys)
+		}))
+		defer srv.Close()
+		cfg := config(idp.New(t))
+		cfg.Issuer, cfg.Loopback, cfg.Client = srv.URL, false, srv.Client()
+		_, _, err := must(oidc.New(cfg)).Start(t.Context(), now, false)
+		if (err == nil) != c.good {
+			t.Errorf("%s: %v", name, err)
+		}
+	}
+}

@@ -1,0 +1,159 @@
+package oidc_test
+
+import (
+	"crypto/hmac"
+	"crypto/sha256"
+	"crypto/x509"
+	"encoding/json"
+	"encoding/pem"
+	"errors"
+	"strings"
+	"testing"
+
+	"chancery/admin"
+	"chancery/admin/oidc"
+	"chancery/test/fake/idp"
+)
+
+const audience = "https://ca.example"
+
+var release = []admin.Assignment{{Role: admin.Signer, Key: "release"}}
+
+// job makes the issuer's tokens those of a build.
+func job(i *idp.Issuer) {
+	i.Claims = map[string]any{
+		"aud": audience, "sub": "repo:example/app:ref:refs/tags/v1", "repository": "example/app", "ref": "refs/tags/v1", "run_attempt": 1,
+		"protected": true, "groups": nil, "nonce": nil,
+	}
+}
+
+func workloads(i *idp.Issuer, more ...oidc.Workload) *oidc.Workloads {
+	rules := append([]oidc.Workload{{Issuer: i.URL, Audience: audience, Roles: release,
+		Claims: map[string][]string{"repository": {"example/lib", "example/app"}, "ref": {"refs/tags/*"}}}}, more...)
+	return must(oidc.NewWorkloads(rules, admin.Passes{Secret: make([]byte, 32)}, nil, true))
+}
+
+func TestExchange(t *testing.T) {
+	i := idp.New(t)
+	job(i)
+	w := workloads(i, oidc.Workload{
+		Issuer: i.URL, Audience: audience, Claims: map[string][]string{"protected": {"true"}},
+		Roles: []admin.Assignment{{Role: admin.Signer, Key: "nightly"}},
+	},
+		oidc.Workload{
+			Issuer: i.URL, Audience: audience, Claims: map[string][]string{"repository": {"example/other"}},
+			Roles: []admin.Assignment{{Role: admin.Signer}},
+		})
+	who := must(w.Principal(must(w.Exchange(t.Context(), i.Token()))))
+	host := strings.TrimPrefix(i.URL, "http://")
+	if who.Requester() != "oidc:"+host+"/repo:example/app:ref:refs/tags/v1" || who.Claims["ref"] != "refs/tags/v1" ||
+		who.Claims["run_attempt"] != "1" || who.Claims["exp"] != "" {
+		t.Errorf("%+v", who)
+	}
+	for key, want := range map[string]bool{"release": true, "nightly": true, "document": false} {
+		if who.May(admin.SignDocuments, admin.Resource{Key: key}) != want {
+			t.Errorf("key %s: want %v", key, want)
+		}
+	}
+}
+
+// WEB-21, for builds: whatever is wrong with an ID token, there is no access for it.
+func TestAttack_WEB_21_Workloads(t *testing.T) {
+	for name, c := range map[string]struct {
+		spoil func(i *idp.Issuer)
+		claim string
+	}{
+		"alg none": {func(i *idp.Issuer) {
+			i.Header = map[string]any{"alg": "none"}
+			i.Sign = func(string) string { return "" }
+		}, ""},
+		"HMAC by the public key": {func(i *idp.Issuer) {
+			i.Header = map[string]any{"alg": "HS256"}
+			i.Sign = func(in string) string {
+				public := pem.EncodeToMemory(&pem.Block{Type: "PUBLIC KEY", Bytes: must(x509.MarshalPKIXPublicKey(i.Key.Public()))})
+				m := hmac.New(sha256.New, public)
+				m.Write([]byte(in))
+				return idp.B64(m.Sum(nil))
+			}
+		}, ""},
+		"another issuer's key": {func(i *idp.Issuer) { i.Sign = func(in string) string { return idp.Signature(i.Other, in) } }, ""},
+		"another issuer":       {func(i *idp.Issuer) { i.Claims["iss"] = "https://evil.example" }, "iss"},
+		"another audience":     {func(i *idp.Issuer) { i.Claims["aud"] = "https://registry.example" }, "aud"},
+		"several audiences":    {func(i *idp.Issuer) { i.Claims["aud"] = []string{audience, "https://registry.example"} }, "aud"},
+		"no audience":          {func(i *idp.Issuer) { i.Claims["aud"] = nil }, "aud"},
+		"expired":              {func(i *idp.Issuer) { i.Claims["exp"] = now.Unix() - 1 }, "exp"},
+		"never expires":        {func(i *idp.Issuer) { i.Claims["exp"] = nil }, "exp"},
+		"another repository":   {func(i *idp.Issuer) { i.Claims["repository"] = "example/app2" }, "repository"},
+		"a branch":             {func(i *idp.Issuer) { i.Claims["ref"] = "refs/heads/refs/tags/v1" }, "ref"},
+		"no repository":        {func(i *idp.Issuer) { i.Claims["repository"] = nil }, "repository"},
+		"a list":               {func(i *idp.Issuer) { i.Claims["repository"] = []string{"example/app"} }, "repository"},
+		"a subject that lies":  {func(i *idp.Issuer) { i.Claims["sub"] = "admin\n" }, "sub"},
+		"two subjects":         {func(i *idp.Issuer) { i.Claims["\u017fub"] = "repo:example/other" }, "sub"},
+		"a long subject":       {func(i *idp.Issuer) { i.Claims["sub"] = strings.Repeat("x", 256) }, "sub"},
+		"a long token":         {func(i *idp.Issuer) { i.Claims["more"] = strings.Repeat("x", 16<<10) }, ""},
+	} {
+		t.Run(name, func(t *testing.T) {
+			i := idp.New(t)
+			job(i)
+			c.spoil(i)
+			pass, err := workloads(i).Exchange(t.Context(), i.Token())
+			var spoiled *oidc.TokenError
+			if !errors.As(err, &spoiled) || spoiled.Claim != c.claim || pass != "" {
+				t.Errorf("ATTACK WORKED: %q %v; want the claim %q", pass, err, c.claim)
+			}
+		})
+	}
+}
+
+// Two issuers on one host are two: a workload of one is never taken for one of the other.
+func TestAttack_WEB_21_IssuersOfOneHost(t *testing.T) {
+	seen := map[string]string{}
+	for _, x := range [][2]string{
+		{"https://ci.example", "a/b"}, {"https://ci.example/a", "b"}, {"https://ci.example/org/1", "x"}, {"https://ci.example/org/2", "x"},
+		{"https://ci.example/org", "1/x"}, {"https://ci.example/", "a/b"},
+	} {
+		name := must(oidc.IssuerName(x[0])) + "/" + x[1]
+		if other, taken := seen[name]; taken {
+			t.Errorf("ATTACK WORKED: %s of %s is called as one of %s: %s", x[1], x[0], other, name)
+		}
+		seen[name] = x[0]
+	}
+	// Neither is a number taken for the next one.
+	i := idp.New(t)
+	job(i)
+	i.Claims["project"] = json.RawMessage("9007199254740993")
+	w := workloads(i, oidc.Workload{
+		Issuer: i.URL, Audience: audience, Claims: map[string][]string{"project": {"9007199254740992"}},
+		Roles: []admin.Assignment{{Role: admin.Signer, Key: "nightly"}},
+	})
+	if who := must(w.Principal(must(w.Exchange(t.Context(), i.Token())))); who.May(admin.SignDocuments, admin.Resource{Key: "nightly"}) {
+		t.Error("ATTACK WORKED: project …993 is taken for …992")
+	}
+}
+
+func TestWorkloadRules(t *testing.T) {
+	i := idp.New(t)
+	claims := map[string][]string{"repository": {"example/app"}}
+	for name, w := range map[string]oidc.Workload{
+		"no issuer":       {Audience: audience, Claims: claims, Roles: release},
+		"plain http":      {Issuer: "http://ci.example", Audience: audience, Claims: claims, Roles: release},
+		"no audience":     {Issuer: i.URL, Claims: claims, Roles: release},
+		"everybody":       {Issuer: i.URL, Audience: audience, Roles: release},
+		"everybody, by *": {Issuer: i.URL, Audience: audience, Claims: map[string][]string{"repository": {"*"}}, Roles: release},
+		"no role":         {Issuer: i.URL, Audience: audience, Claims: claims},
+		"more than sign": {
+			Issuer: i.URL, Audience: audience, Claims: claims, Roles: []admin.Assignment{{Role: admin.RegistrationOfficer}},
+		},
+	} {
+		if _, err := oidc.NewWorkloads([]oidc.Workload{w}, admin.Passes{}, nil, true); err == nil {
+			t.Errorf("%s: accepted", name)
+		}
+	}
+	away := must(oidc.NewWorkloads([]oidc.Workload{{Issuer: "http://127.0.0.1:1", Audience: audience, Claims: claims, Roles: release}},
+		admin.Passes{}, nil, true))
+	job(i)
+	i.Claims["iss"] = "http://127.0.0.1:1"
+	if _, err := away.Exchange(t.Context(), i.Token()); !errors.Is(err, oidc.ErrAway) {
+		t.Errorf("away: %v", err)
+	}
+}

@@ -1,0 +1,348 @@
+// Package policy keeps what officers put into force besides keys and people: certificate
+// profiles, settings of issuers, ACME provisioners.
+//
+// Each is a [Document]: JSON of a kind and a name, in versions that never change. Writing a draft puts nothing into force;
+// that is a sensitive act ([Activate]) whose text names the digest of the exact JSON, so that officers sign what they have
+// read. The entry of the ledger that puts a version into force names the same digest, and a document that differs from its
+// entry is refused: the database alone cannot change a policy.
+//
+// The [Book] knows versions, digests and drafts, but not what a document means. Each kind brings its own [Check]: profiles
+// and issuer settings from package ca, provisioners from package acme.
+package policy
+
+import (
+	"cmp"
+	"context"
+	"encoding/json/jsontext"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"golang.org/x/sync/semaphore"
+
+	"chancery/admin"
+	"chancery/audit"
+	"chancery/internal/refusal"
+)
+
+// State of a version.
+type State string
+
+// The states. At most one version per kind and name is active.
+const (
+	Draft    State = "draft"
+	Active   State = "active"
+	Replaced State = "replaced" // by a later activation
+	Retired  State = "retired"  // taken out of force without a successor
+)
+
+// Document is one version of a policy.
+type Document struct {
+	Kind    string // e.g. "profile"
+	Name    string
+	Version uint64 // from 1 on, by kind and name
+	State   State
+	JSON    []byte // canonical (RFC 8785)
+	Author  string // requester who wrote the draft
+	Made    time.Time
+	Leaf    uint64 // entry that put it into force; 0: none did
+}
+
+// Digest is H("policy", kind ‖ 0 ‖ name ‖ 0 ‖ JSON): what officers sign.
+func (d Document) Digest() [32]byte { return Digest(d.Kind, d.Name, d.JSON) }
+
+// Digest computes the same value as [Document.Digest]; json is canonical.
+func Digest(kind, name string, json []byte) [32]byte {
+	return audit.Digest("policy", slices.Concat([]byte(kind), []byte{0}, []byte(name), []byte{0}, json))
+}
+
+// Put writes a draft; its version is the next one. Errors: audit.ErrExists if someone else wrote that version concurrently.
+type Put struct{ Document }
+
+// Enforce commits with the OpPolicy entry that puts a version into force, or, with version 0, deactivates the current one.
+// audit.ErrConflict if the version does not exist.
+type Enforce struct {
+	Kind, Name string
+	Version    uint64
+}
+
+// Projection marks the types as audit.Projection; dbstore applies them.
+func (Put) Projection()     {}
+func (Enforce) Projection() {}
+
+// Storage reads what the projections have written.
+type Storage interface {
+	// ActivePolicies returns the documents in force.
+	ActivePolicies(ctx context.Context) ([]Document, error)
+	// PolicyVersions lists the versions of one document, newest first, or, with name "", the
+	// newest version of each document of the kind and the one in force.
+	PolicyVersions(ctx context.Context, kind, name string) ([]Document, error)
+}
+
+// Ledger is what the book needs of *audit.Ledger.
+type Ledger interface {
+	Leaf(ctx context.Context, index uint64) (audit.Leaf, error)
+	Append(ctx context.Context, e audit.Entry, p ...audit.Projection) (audit.Appended, error)
+	Write(ctx context.Context, p ...audit.Projection) error
+	OnForeign(fn func(index uint64, leaf audit.Leaf))
+}
+
+// Check reads a document of a kind and refuses what could not be used; its error is meant for the author.
+type Check func(name string, json []byte) error
+
+// Book is where documents are written, put into force and found.
+type Book struct {
+	ledger Ledger
+	st     Storage
+	kinds  map[string]Check
+
+	reloading *semaphore.Weighted // one reload at a time; not a mutex, so that waiting ends with the context
+	set       atomic.Pointer[Set]
+	// The set is stale while these differ. A flag cleared at the start of a reload would let others use the old set meanwhile.
+	changes atomic.Uint64 // by this node and others
+	loaded  atomic.Uint64 // how many of them the set has
+}
+
+// Set is everything that is in force at one time. It never changes.
+type Set struct{ documents map[[2]string]Document }
+
+// NewSet makes a set of documents.
+func NewSet(docs ...Document) *Set {
+	s := &Set{documents: map[[2]string]Document{}}
+	for _, d := range docs {
+		s.documents[[2]string{d.Kind, d.Name}] = d
+	}
+	return s
+}
+
+// Find returns the document of a kind and name that is in force.
+func (s *Set) Find(kind, name string) (Document, bool) {
+	d, ok := s.documents[[2]string{kind, name}]
+	return d, ok
+}
+
+// All lists every document, by kind and name.
+func (s *Set) All() []Document {
+	return slices.SortedFunc(maps.Values(s.documents), func(a, b Document) int {
+		return cmp.Or(strings.Compare(a.Kind, b.Kind), strings.Compare(a.Name, b.Name))
+	})
+}
+
+// Kind lists the documents of a kind, by name.
+func (s *Set) Kind(kind string) (out []Document) {
+	for _, d := range s.All() {
+		if d.Kind == kind {
+			out = append(out, d)
+		}
+	}
+	return out
+}
+
+// NewBook reads what is in force and checks it against the ledger. kinds are those that documents may have.
+func NewBook(ctx context.Context, ledger Ledger, st Storage, kinds map[string]Check) (*Book, error) {
+	b := &Book{ledger: ledger, st: st, kinds: kinds, reloading: semaphore.NewWeighted(1)}
+	ledger.OnForeign(func(_ uint64, l audit.Leaf) {
+		if l.Op == audit.OpPolicy {
+			b.changes.Add(1)
+		}
+	})
+	return b, b.read(ctx)
+}
+
+// InForce returns what is in force now, including other nodes' changes. Errors: those of the storage, and audit.ErrTampered
+// for a document that no entry put into force.
+func (b *Book) InForce(ctx context.Context) (*Set, error) {
+	if b.changes.Load() != b.loaded.Load() {
+		if err := b.read(ctx); err != nil {
+			return nil, err
+		}
+	}
+	return b.set.Load(), nil
+}
+
+func (b *Book) read(ctx context.Context) error {
+	if err := b.reloading.Acquire(ctx, 1); err != nil {
+		return fmt.Errorf("waiting for the policies in force: %w", err)
+	}
+	defer b.reloading.Release(1)
+	changes := b.changes.Load()
+	if b.set.Load() != nil && changes == b.loaded.Load() {
+		return nil
+	}
+	set, err := b.load(ctx)
+	if err != nil {
+		return err
+	}
+	b.set.Store(set)
+	b.loaded.Store(changes)
+	return nil
+}
+
+func (b *Book) load(ctx context.Context) (*Set, error) {
+	docs, err := b.st.ActivePolicies(ctx)
+	if err != nil {
+		return nil, fmt.Errorf("reading the policies in force: %w", err)
+	}
+	for _, d := range docs {
+		leaf, err := b.ledger.Leaf(ctx, d.Leaf)
+		if err != nil {
+			return nil, fmt.Errorf("reading the entry of %s %s: %w", d.Kind, d.Name, err)
+		}
+		if digest, _ := leaf.Hash(audit.TagSubject); leaf.Op != audit.OpPolicy || digest != d.Digest() {
+			return nil, fmt.Errorf("%w: %s %s in the database is not what entry %d put into force",
+				audit.ErrTampered, d.Kind, d.Name, d.Leaf)
+		}
+	}
+	return NewSet(docs...), nil
+}
+
+// Versions is [Storage.PolicyVersions].
+func (b *Book) Versions(ctx context.Context, kind, name string) ([]Document, error) {
+	if _, ok := b.kinds[kind]; !ok {
+		return nil, b.unknown(kind)
+	}
+	return b.st.PolicyVersions(ctx, kind, name)
+}
+
+func (b *Book) unknown(kind string) error {
+	var all []string
+	for k := range b.kinds {
+		all = append(all, k)
+	}
+	slices.Sort(all)
+	return &refusal.Error{
+		Code:   refusal.BadDocument,
+		Field:  "kind",
+		Detail: fmt.Sprintf("%q is not a kind of policy; allowed: %s", audit.Text(kind, 64), strings.Join(all, ", ")),
+	}
+}
+
+// maxDocument bounds the JSON of a document in bytes: several go into the parameters of one act.
+const maxDocument = 16 << 10
+
+// Canonical checks a document and returns its canonical JSON. Errors: *refusal.Error.
+func (b *Book) Canonical(kind, name string, json []byte) ([]byte, error) {
+	check, ok := b.kinds[kind]
+	if !ok {
+		return nil, b.unknown(kind)
+	}
+	return canonical(check, name, json)
+}
+
+func canonical(check Check, name string, json []byte) ([]byte, error) {
+	if !goodName(name) {
+		return nil, &refusal.Error{
+			Code:   refusal.BadDocument,
+			Field:  "name",
+			Detail: "it must have 1 to 64 letters, digits, hyphens, underscores and dots, beginning with a letter or digit",
+		}
+	}
+	if len(json) > maxDocument {
+		return nil, &refusal.Error{
+			Code:   refusal.BadDocument,
+			Field:  "document",
+			Detail: fmt.Sprintf("it has %d bytes, at most %d are allowed", len(json), maxDocument),
+		}
+	}
+	v := jsontext.Value(slices.Clone(json))
+	if err := v.Canonicalize(); err != nil {
+		return nil, &refusal.Error{
+			Code:   refusal.BadDocument,
+			Field:  "document",
+			Detail: "it is not valid JSON (RFC 8259), or names a member twice: " + plain(err),
+		}
+	}
+	if err := check(name, v); err != nil {
+		return nil, &refusal.Error{Code: refusal.BadDocument, Field: "document", Detail: plain(err)}
+	}
+	return v, nil
+}
+
+// plain returns the text of an error in one line of bounded length.
+func plain(err error) string { return audit.Text(err.Error(), 1024) }
+
+func goodName(s string) bool {
+	for i := range len(s) {
+		c := s[i]
+		alnum := 'a' <= c && c <= 'z' || 'A' <= c && c <= 'Z' || '0' <= c && c <= '9'
+		if !alnum && (i == 0 || c != '-' && c != '_' && c != '.') {
+			return false
+		}
+	}
+	return 0 < len(s) && len(s) <= 64
+}
+
+// Write stores a draft and returns it with its version. If it equals the newest version, that version is returned.
+func (b *Book) Write(ctx context.Context, kind, name string, json []byte, author string) (Document, error) {
+	text, err := b.Canonical(kind, name, json)
+	if err != nil {
+		return Document{}, err
+	}
+	for try := 0; ; try++ {
+		have, err := b.st.PolicyVersions(ctx, kind, name)
+		if err != nil {
+			return Document{}, fmt.Errorf("reading the versions of %s %s: %w", kind, name, err)
+		}
+		d := Document{
+			Kind:    kind,
+			Name:    name,
+			Version: 1,
+			State:   Draft,
+			JSON:    text,
+			Author:  author,
+			Made:    time.Now().UTC().Truncate(time.Second),
+		}
+		if len(have) > 0 {
+			if last := have[0]; string(last.JSON) == string(text) && last.State != Retired {
+				return last, nil
+			}
+			d.Version = have[0].Version + 1
+		}
+		if err = b.ledger.Write(ctx, Put{d}); err == nil || !errors.Is(err, audit.ErrExists) || try == 3 {
+			return d, err
+		}
+	}
+}
+
+// Activate puts what a change names into force, each with its entry. What is already in force is unchanged, so that an
+// interrupted act can be requested again.
+func (b *Book) Activate(ctx context.Context, g *admin.Grant, changes []Change, author string) error {
+	for _, c := range changes {
+		set, err := b.InForce(ctx)
+		if err != nil {
+			return err
+		}
+		now, active := set.Find(c.Kind, c.Name)
+		if c.Document == nil && !active || active && c.Document != nil && string(now.JSON) == string(c.Document) {
+			continue
+		}
+		var version uint64
+		if c.Document != nil {
+			d, err := b.Write(ctx, c.Kind, c.Name, c.Document, author)
+			if err != nil {
+				return err
+			}
+			version = d.Version
+		}
+		if err := g.Spend(c.Act()); err != nil {
+			return fmt.Errorf("%s %s: %w", c.Kind, c.Name, err)
+		}
+		digest, state := c.digest()
+		var f audit.Fields
+		f.Hash(audit.TagSubject, digest)
+		f.Hash(audit.TagGrant, g.Hash())
+		f.Text(audit.TagState, state)
+		f.Text(audit.TagPolicyKind, c.Kind)
+		f.Text(audit.TagPolicyName, c.Name)
+		if _, err := b.ledger.Append(ctx, audit.Event(audit.OpPolicy, f),
+			Enforce{Kind: c.Kind, Name: c.Name, Version: version}); err != nil {
+			return fmt.Errorf("activating %s %s: %w", c.Kind, c.Name, err)
+		}
+		b.changes.Add(1)
+	}
+	return nil
+}

@@ -1,0 +1,165 @@
+package endpoint
+
+import (
+	"context"
+	"crypto/tls"
+	"crypto/x509"
+	"fmt"
+	"net"
+	"slices"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"chancery/audit"
+	"chancery/ca"
+	"chancery/ca/san"
+	"chancery/internal/certfile"
+)
+
+// Result is what an endpoint presented.
+type Result struct {
+	Endpoint
+	At      time.Time
+	DER     []byte // its own certificate; nil: see Problem
+	Problem string
+}
+
+// Put stores results. With NewList they replace the list; otherwise those that are no longer listed are ignored.
+type Put struct {
+	Results []Result
+	NewList bool
+}
+
+// Projection marks the type as audit.Projection; dbstore applies it.
+func (Put) Projection() {}
+
+// Dial opens a connection, as net.Dialer.DialContext does.
+type Dial func(ctx context.Context, network, address string) (net.Conn, error)
+
+// How long one endpoint may take, and how many are asked at once.
+const (
+	patience = 10 * time.Second
+	parallel = 32
+)
+
+// Check asks each endpoint for its certificate, with one connection each.
+func Check(ctx context.Context, dial Dial, list []Endpoint) []Result {
+	out := make([]Result, len(list))
+	var g errgroup.Group
+	g.SetLimit(parallel)
+	for i, e := range list {
+		g.Go(func() error {
+			der, err := presented(ctx, dial, e)
+			out[i] = Result{Endpoint: e, At: time.Now(), DER: der}
+			if der == nil {
+				out[i].Problem = audit.Text(fmt.Sprint(err), 250)
+			}
+			return nil
+		})
+	}
+	_ = g.Wait() // failures are in the results
+	return out
+}
+
+// presented returns the certificate even if the handshake then fails, as it does where a client certificate is required.
+func presented(ctx context.Context, dial Dial, e Endpoint) (der []byte, err error) {
+	ctx, cancel := context.WithTimeout(ctx, patience)
+	defer cancel()
+	conn, err := dial(ctx, "tcp", e.Address)
+	if err != nil {
+		return nil, err
+	}
+	// Nothing is entrusted to this connection, and old devices with bad certificates are what it is meant to find.
+	cfg := &tls.Config{ServerName: e.ServerName(), InsecureSkipVerify: true, MinVersion: tls.VersionTLS10}
+	for _, suite := range slices.Concat(tls.CipherSuites(), tls.InsecureCipherSuites()) {
+		cfg.CipherSuites = append(cfg.CipherSuites, suite.ID)
+	}
+	cfg.VerifyConnection = func(state tls.ConnectionState) error {
+		der = state.PeerCertificates[0].Raw
+		return nil
+	}
+	client := tls.Client(conn, cfg)
+	defer client.Close()
+	err = client.HandshakeContext(ctx)
+	return der, err
+}
+
+// Status is the most urgent thing to say about an endpoint.
+type Status string
+
+// The statuses, most urgent first.
+const (
+	Unreachable Status = "unreachable"
+	Revoked     Status = "revoked"
+	Expired     Status = "expired"
+	NotYetValid Status = "not-yet-valid"
+	WrongName   Status = "wrong-name"
+	Outdated    Status = "outdated" // a renewal exists but has not been installed
+	Expiring    Status = "expiring"
+	Good        Status = "good"
+)
+
+// Statuses lists them all.
+var Statuses = []Status{Unreachable, Revoked, Expired, NotYetValid, WrongName, Outdated, Expiring, Good}
+
+// Broken reports whether clients fail now.
+func (s Status) Broken() bool { return s != Outdated && s != Expiring && s != Good }
+
+// Record is what the CA knows of a certificate, compared byte for byte.
+type Record struct{ Ours, Revoked, Renewed bool }
+
+// Finding is a result with what it means.
+type Finding struct {
+	Result
+	Record
+	Status      Status
+	Certificate *x509.Certificate // empty if unreachable
+}
+
+// Assess judges results, and sorts them: unreachable endpoints first, then by expiry.
+func Assess(results []Result, now time.Time, find func(*x509.Certificate) (Record, error)) ([]Finding, error) {
+	out := make([]Finding, len(results))
+	for i, r := range results {
+		f := Finding{Result: r, Status: Unreachable, Certificate: &x509.Certificate{}}
+		if x, err := certfile.Parse(r.DER); err == nil {
+			if f.Record, err = find(x); err != nil {
+				return nil, err
+			}
+			f.Certificate = x
+			f.Status = f.status(now)
+		}
+		out[i] = f
+	}
+	slices.SortStableFunc(out, func(a, b Finding) int { return a.Certificate.NotAfter.Compare(b.Certificate.NotAfter) })
+	return out, nil
+}
+
+func (f Finding) status(now time.Time) Status {
+	switch x := f.Certificate; {
+	case f.Revoked:
+		return Revoked
+	case now.After(x.NotAfter):
+		return Expired
+	case now.Before(x.NotBefore):
+		return NotYetValid
+	case x.VerifyHostname(f.ServerName()) != nil:
+		return WrongName
+	case f.Renewed:
+		return Outdated
+	case (&ca.Certificate{NotBefore: x.NotBefore, NotAfter: x.NotAfter}).Is(ca.Expiring, now):
+		return Expiring
+	}
+	return Good
+}
+
+// Names lists the certificate's alternative names, or else its subject.
+func (f Finding) Names() (out []string) {
+	for _, n := range san.Of(f.Certificate) {
+		out = append(out, n.Value)
+	}
+	if out == nil && f.Status != Unreachable {
+		out = []string{f.Certificate.Subject.String()}
+	}
+	return out
+}

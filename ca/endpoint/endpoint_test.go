@@ -1,0 +1,91 @@
+package endpoint_test
+
+import (
+	"bytes"
+	"context"
+	"crypto/tls"
+	"crypto/x509"
+	"fmt"
+	"net"
+	"net/http/httptest"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"chancery/ca/endpoint"
+	"chancery/internal/egress"
+)
+
+func TestParse(t *testing.T) {
+	list, err := endpoint.Parse(
+		[]byte("\ufeff# shops\r\nWWW.example.test:443\r\n\r\n[fd00::1]:8443  shop.test # one\nwww.example.test:443"))
+	if got := fmt.Sprint(list); err != nil || got != "[www.example.test:443 [fd00::1]:8443 shop.test]" {
+		t.Errorf("%s, %v", got, err)
+	}
+	for _, bad := range []string{
+		"a.test", "a.test:0", "a.test:1-9", ":443", "10.0.0.0/8:443", "*.test:443", "https://a.test", "a.test:1 b c",
+	} {
+		if _, err := endpoint.Parse([]byte("\n" + bad)); err == nil || !strings.HasPrefix(err.Error(), "line 2: ") {
+			t.Errorf("%q: %v", bad, err)
+		}
+	}
+}
+
+func FuzzParse(f *testing.F) {
+	f.Add([]byte("a.test:443 b.test\n[::1]:1 # c"))
+	f.Fuzz(func(t *testing.T, text []byte) {
+		list, _ := endpoint.Parse(text)
+		for _, e := range list {
+			if again, err := endpoint.Parse([]byte(e.String())); err != nil || again[0] != e {
+				t.Errorf("%q is read back as %v, %v", e, again, err)
+			}
+		}
+	})
+}
+
+func TestCheck(t *testing.T) {
+	mutual, plain := httptest.NewUnstartedServer(nil), httptest.NewServer(nil)
+	defer plain.Close()
+	mutual.TLS = &tls.Config{ClientAuth: tls.RequireAnyClientCert, MaxVersion: tls.VersionTLS12}
+	mutual.StartTLS()
+	defer mutual.Close()
+	list := []endpoint.Endpoint{{Address: mutual.Listener.Addr().String()}, {Address: plain.Listener.Addr().String()}}
+	var dialled atomic.Int32
+	dial := func(ctx context.Context, network, address string) (net.Conn, error) {
+		dialled.Add(1)
+		return new(net.Dialer).DialContext(ctx, network, address)
+	}
+	x, got := mutual.Certificate(), endpoint.Check(t.Context(), dial, list)
+	if !bytes.Equal(got[0].DER, x.Raw) || got[1].DER != nil || got[1].Problem == "" || dialled.Load() != 2 {
+		t.Fatalf("%d connections: %+v", dialled.Load(), got)
+	}
+	guard := &egress.Guard{Dial: dial} // allows no loopback
+	if refused := endpoint.Check(t.Context(), guard.DialContext, list); !strings.Contains(refused[0].Problem, "not allowed") ||
+		dialled.Load() != 2 {
+		t.Errorf("through the guard: %+v", refused)
+	}
+
+	misnamed, during := got[0], x.NotBefore.Add(time.Hour)
+	misnamed.Name = "other.test"
+	for want, c := range map[endpoint.Status]struct {
+		result endpoint.Result
+		now    time.Time
+		record endpoint.Record
+	}{
+		endpoint.Good:        {result: got[0], now: during},
+		endpoint.Unreachable: {result: got[1], now: during},
+		endpoint.WrongName:   {result: misnamed, now: during},
+		endpoint.Expired:     {result: got[0], now: x.NotAfter.Add(time.Hour)},
+		endpoint.Expiring:    {result: got[0], now: x.NotAfter.Add(-time.Hour)},
+		endpoint.NotYetValid: {result: got[0], now: x.NotBefore.Add(-time.Hour)},
+		endpoint.Revoked:     {got[0], during, endpoint.Record{Revoked: true, Renewed: true}},
+		endpoint.Outdated:    {got[0], during, endpoint.Record{Renewed: true}},
+	} {
+		found, err := endpoint.Assess([]endpoint.Result{c.result}, c.now,
+			func(*x509.Certificate) (endpoint.Record, error) { return c.record, nil })
+		if err != nil || found[0].Status != want {
+			t.Errorf("want %s: %v, %v", want, found, err)
+		}
+	}
+}

@@ -1,0 +1,102 @@
+// Package endpoint finds out which certificates are in use: it reads a list of TLS endpoints that an administrator keeps, and
+// asks each for its certificate. It connects to nothing else. It accepts no ranges, follows no URL in a certificate, and sends
+// no data after the handshake.
+package endpoint
+
+import (
+	"cmp"
+	"fmt"
+	"net"
+	"net/netip"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"chancery/audit"
+	"chancery/ca/san"
+	"chancery/internal/refusal"
+	"chancery/internal/textfile"
+)
+
+// Endpoint is one line of the list.
+type Endpoint struct {
+	Address string // HOST:PORT
+	Name    string // server name to ask for (RFC 6066 §3); "": the host
+}
+
+func (e Endpoint) String() string { return strings.TrimSpace(e.Address + " " + e.Name) }
+
+// ServerName is the name that the certificate should cover.
+func (e Endpoint) ServerName() string {
+	host, _, _ := net.SplitHostPort(e.Address) // Parse has checked it
+	return cmp.Or(e.Name, host)
+}
+
+// MaxListed bounds the list.
+const MaxListed = 1000
+
+// Parse reads a list: HOST:PORT on each line, optionally followed by a server name. # begins a comment. Repeated lines count
+// once.
+func Parse(text []byte) (out []Endpoint, err error) {
+	number := 0
+	for line := range strings.Lines(string(textfile.Text(text))) {
+		number++
+		line, _, _ = strings.Cut(line, "#")
+		words := strings.Fields(line)
+		if len(words) == 0 {
+			continue
+		}
+		e, ok := parseLine(words)
+		if !ok {
+			return nil, fmt.Errorf(
+				"line %d: %q is not HOST:PORT; write e.g. www.example.internal:443, or [fd00::1]:443 www.example.internal",
+				number, refusal.Clip(strings.TrimSpace(line)))
+		}
+		if !slices.Contains(out, e) {
+			out = append(out, e)
+		}
+		if len(out) > MaxListed {
+			return nil, fmt.Errorf("line %d: a list can have at most %d endpoints", number, MaxListed)
+		}
+	}
+	return out, nil
+}
+
+func parseLine(words []string) (e Endpoint, ok bool) {
+	host, digits, err := net.SplitHostPort(words[0])
+	port, portErr := strconv.ParseUint(digits, 10, 16)
+	if err != nil || portErr != nil || port == 0 || len(words) > 2 {
+		return e, false
+	}
+	if addr, err := netip.ParseAddr(host); err == nil && addr.Zone() == "" {
+		host = addr.String()
+	} else if host, ok = hostName(host); !ok {
+		return e, false
+	}
+	e.Address, ok = net.JoinHostPort(host, strconv.FormatUint(port, 10)), true
+	if len(words) == 2 {
+		e.Name, ok = hostName(words[1])
+	}
+	return e, ok
+}
+
+func hostName(s string) (string, bool) {
+	n, err := san.Parse(san.DNS, s)
+	return n.Value, err == nil && !n.Wildcard()
+}
+
+// Replace returns the ledger entry and the projection with which someone replaces the list. Like the names in a certificate
+// request, the list is only committed to.
+func Replace(list []Endpoint, by string, now time.Time) (audit.Entry, Put) {
+	put, lines := Put{NewList: true}, make([]string, len(list))
+	for i, e := range list {
+		put.Results, lines[i] = append(put.Results, Result{Endpoint: e, At: now, Problem: "not checked yet"}), e.String()
+	}
+	var f audit.Fields
+	f.Text(audit.TagRequester, by)
+	f.Uint64(audit.TagCount, uint64(len(list)))
+	entry := audit.Event(audit.OpEndpoints, f)
+	entry.Private = []audit.Private{{Tag: audit.TagAsked, Value: strings.Join(lines, "\n")}}
+	return entry, put
+}

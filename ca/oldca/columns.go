@@ -1,0 +1,174 @@
+package oldca
+
+import (
+	"chancery/internal/table"
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+)
+
+// The columns that are read, each with the names that databases, exports and spreadsheets give it, as [table.Column] writes
+// them. The first non-empty one is used.
+var (
+	certificateColumns = []string{
+		"pem", "certificate", "base64cert", "raw", "crt", "cert", "binarycertificate", "rawcertificate", "pemcertificate", "certificatepem",
+		"usercertificate", "usercertificatebinary", "der",
+	}
+	serialColumns = []string{
+		"serial", "serialnumber", "serialno", "serialnr", "serialhex", "serialnumberhex", "hexserial", "serialdecimal",
+		"serialnumberdecimal", "decimalserial", "certserial", "certserialnumber", "certificateserial", "certificateserialnumber", "certid",
+		"sn", "seriennummer", "シリアル番号",
+	}
+	endColumns = []string{
+		"notafter", "expiry", "expiredate", "expiresat", "expires", "expireson", "expirydate", "expirationdate", "expiration",
+		"expirationtime", "expiretime", "certificateexpirationdate", "validto", "validuntil", "notvalidafter", "enddate",
+		"validitynotafter", "gültigbis", "有効期限",
+	}
+	revokedColumns = []string{
+		"revokedat", "effectiverevocationdate", "revocationeffectivedate", "revocationdate", "revocationtimerfc3339", "revocationtime",
+		"revoked", "revokedon", "revokeddate", "revokedtime", "revokedate", "revoketime", "daterevoked", "certificaterevocationdate",
+		"revokedsince", "gesperrtam", "widerrufenam", "失効日", "失効日時",
+	}
+	reasonColumns = []string{
+		"reasoncode", "revocationreason", "revocationreasoncode", "crlreason", "reason", "revokereason", "revokedreason", "revocationstate",
+		"sperrgrund", "失効理由",
+	}
+	statusColumns = []string{
+		"status", "certstatus", "certificatestatus", "state", "isrevoked", "revocationstatus", "requestdisposition", "disposition",
+	}
+	revocationColumns = slices.Concat(revokedColumns, reasonColumns, statusColumns)
+)
+
+// harmless are columns about revocations that neither say that there is one nor when.
+var harmless = []string{
+	"by", "byuser", "user", "requester", "requestor", "comment", "note", "notes", "id", "profile", "url", "reference", "invalidity",
+	"invaliditydate", "country", "province", "holder",
+}
+
+// telling are parts of names of columns that may say that a certificate is revoked.
+var telling = []string{
+	"revo", "révo", "status", "disposition", "suspend", "hold", "cancel", "withdraw", "invalidated", "blocked", "disabled", "deactivated",
+	"compromis", "widerruf", "sperr", "annul", "anula", "ingetrokken", "intrekking", "отзыв", "отозв", "失効", "取消", "吊销", "撤销",
+	"撤銷", "폐기",
+}
+
+// verdicts are whole names of columns whose "no" may mean revoked, or only expired.
+var verdicts = []string{"valid", "isvalid", "active", "isactive", "enabled"}
+
+// mayTellRevocation reports whether a name, as [table.Column] writes it, suggests that its column is about revocation.
+func mayTellRevocation(column string) bool {
+	return slices.Contains(verdicts, column) ||
+		slices.ContainsFunc(telling, func(part string) bool { return strings.Contains(column, part) })
+}
+
+// unknownRevocation finds an unrecognized column that may say which certificates are revoked: ignoring it would make them
+// valid again.
+func unknownRevocation(columns []string) error {
+	for _, name := range columns {
+		c := table.Column(name)
+		if !mayTellRevocation(c) || slices.Contains(revocationColumns, c) {
+			continue
+		}
+		if slices.Contains(verdicts, c) || !slices.ContainsFunc(harmless, func(end string) bool { return strings.HasSuffix(c, end) }) {
+			return fmt.Errorf(
+				"the column %.60q may say which certificates are revoked, but is not recognized; "+
+					"name it revoked_at, reason or status, or remove it", strings.TrimSpace(name))
+		}
+	}
+	return nil
+}
+
+// isHeading reports whether a row names the columns.
+func isHeading(row []string) bool {
+	return slices.ContainsFunc(row, func(name string) bool {
+		c := table.Column(name)
+		return slices.Contains(serialColumns, c) || slices.Contains(certificateColumns, c)
+	})
+}
+
+// standing is what a status says. Of several, the highest counts: a hold is a kind of revocation, and says more.
+type standing int
+
+const (
+	unsaid standing = iota
+	good
+	revokedNow
+	heldNow
+)
+
+// The words and numbers for states. 20 to 60 are those of EJBCA's CertificateData, the ones with -- those of
+// Microsoft's Request.Disposition as certutil writes them.
+var standings = map[string]standing{
+	"good":             good,
+	"valid":            good,
+	"v":                good,
+	"active":           good,
+	"issued":           good,
+	"ok":               good,
+	"unrevoked":        good,
+	"notrevoked":       good,
+	"renewed":          good,
+	"false":            good,
+	"no":               good,
+	"n":                good,
+	"0":                good,
+	"20":               good,
+	"21":               good,
+	"20issued":         good,
+	"certactive":       good,
+	"gültig":           good,
+	"有効":               good,
+	"revoked":          revokedNow,
+	"r":                revokedNow,
+	"revokedexpired":   revokedNow,
+	"expiredrevoked":   revokedNow,
+	"true":             revokedNow,
+	"yes":              revokedNow,
+	"y":                revokedNow,
+	"x":                revokedNow,
+	"1":                revokedNow,
+	"40":               revokedNow,
+	"21revoked":        revokedNow,
+	"certrevoked":      revokedNow,
+	"gesperrt":         revokedNow,
+	"widerrufen":       revokedNow,
+	"失効":               revokedNow,
+	"失効済み":             revokedNow,
+	"hold":             heldNow,
+	"onhold":           heldNow,
+	"suspended":        heldNow,
+	"certificatehold":  heldNow,
+	"temporaryrevoked": heldNow,
+	"expired":          unsaid,
+	"e":                unsaid,
+	"60":               unsaid,
+	"archived":         unsaid, // it may have been revoked before: its date and reason say that
+}
+
+// standing reads the status of a row. It looks at every status column: "Issued" in one does not undo "Revoked" in another.
+func (r row) standing() (standing, error) {
+	found, seen := unsaid, false
+	var unknown string
+	for _, name := range statusColumns {
+		text := r.first(name)
+		s, known := standings[table.Column(text)]
+		if text == "21" && strings.HasSuffix(name, "disposition") { // Microsoft's; EJBCA's 21 means something else
+			s = revokedNow
+		}
+		switch {
+		case text == "" || seen && !known && isNothing(text):
+			continue
+		case name == "state" && seen && (!known || len(text) < len("hold")): // beside a status, that is part of the subject's address
+			continue
+		case !known:
+			unknown = cmp.Or(unknown, text)
+		}
+		found, seen = max(found, s), true
+	}
+	if unknown != "" && found < revokedNow {
+		return unsaid, fmt.Errorf(
+			"its status %.40q is not known; write good or revoked, or remove the column if it means something else", unknown)
+	}
+	return found, nil
+}

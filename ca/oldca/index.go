@@ -1,0 +1,130 @@
+package oldca
+
+import (
+	"bytes"
+	"fmt"
+	"io"
+	"regexp"
+	"strconv"
+	"strings"
+	"time"
+
+	"chancery/internal/certfile"
+	"chancery/internal/serial"
+	"chancery/internal/table"
+)
+
+// readIndex reads the database of openssl ca: a line per certificate, with the fields status, expiry, revocation, serial,
+// file and subject separated by tabs. file gives the certificate of a serial as openssl writes it, or nil.
+func readIndex(name string, r io.Reader, file func(serial string) ([]byte, error), yield Yield) error {
+	return lines(r, func(n int, line []byte) error {
+		where := fmt.Sprintf("%s:%d", name, n)
+		c, number, err := indexLine(string(line))
+		if err != nil {
+			return yield(nil, &Mistake{where, err.Error()})
+		}
+		c.Where = where
+		b, err := file(number)
+		if err != nil {
+			return err
+		}
+		if all, err := certfile.Certificates(b); err == nil {
+			whole := Certificate{DER: all[0]}
+			if whole.complete() == nil && bytes.Equal(whole.Serial, c.Serial) {
+				c.DER = whole.DER
+			}
+		}
+		return yield(c, nil)
+	})
+}
+
+func indexLine(line string) (c *Certificate, number string, err error) {
+	f := strings.Split(line, "\t")
+	if len(f) != 6 {
+		return nil, "", fmt.Errorf("it has %d tab-separated fields, openssl writes 6", len(f))
+	}
+	c, number = &Certificate{}, f[3]
+	if c.Serial, err = serial.ParseAs(serial.Hexadecimal, number); err != nil {
+		return nil, "", err
+	}
+	if c.NotAfter, err = indexTime(f[1]); err != nil {
+		return nil, "", fmt.Errorf("expiry: %w", err)
+	}
+	switch f[0] {
+	case "V", "E":
+		return c, number, nil
+	case "R":
+	default:
+		return nil, "", fmt.Errorf("status %.8q is not one of V, R, E", f[0])
+	}
+	at, reason, _ := strings.Cut(f[2], ",")
+	if c.RevokedAt, err = indexTime(at); err != nil {
+		return nil, "", fmt.Errorf("revocation: %w", err)
+	}
+	reason, _, _ = strings.Cut(reason, ",") // what follows is an instruction or a time
+	c.Reason, err = readReason(reason)
+	return c, number, err
+}
+
+// indexTime reads a UTCTime or GeneralizedTime (RFC 5280 §4.1.2.5).
+func indexTime(s string) (time.Time, error) {
+	layout := "060102150405Z"
+	if len(s) == len("20060102150405Z") {
+		layout = "20060102150405Z"
+	}
+	t, err := time.Parse(layout, s)
+	if err != nil {
+		return t, fmt.Errorf("%.20q is not a time like 270131120000Z", s)
+	}
+	if layout[0] == '0' && t.Year() >= 2050 {
+		t = t.AddDate(-100, 0, 0)
+	}
+	return t, nil
+}
+
+// reasons are the names of CRLReason (RFC 5280 §5.3.1), in lower case, and those of openssl.
+var reasons = map[string]int{
+	"":                               0,
+	"unspecified":                    0,
+	"keycompromise":                  1,
+	"cacompromise":                   2,
+	"affiliationchanged":             3,
+	"superseded":                     4,
+	"cessationofoperation":           5,
+	"certificatehold":                6,
+	"holdinstruction":                6,
+	"removefromcrl":                  8,
+	"privilegewithdrawn":             9,
+	"aacompromise":                   10,
+	"keytime":                        1,
+	"cakeytime":                      2,
+	"changeofaffiliation":            3,
+	"ceaseofoperation":               5,
+	"certificateauthoritycompromise": 2,
+	"hold":                           6,
+}
+
+// certutilReason is how Microsoft's certutil writes a reason: 0x1 (1) -- Reason: Key Compromise, or with 0x1 or 1 alone.
+var certutilReason = regexp.MustCompile(`^(?:0x[0-9a-fA-F]+ \(|0x)?([0-9]+)\)?(?: --.*)?$`)
+
+// isPermanent reports whether a text names a specific reason for a revocation that cannot be undone.
+func isPermanent(text string) bool {
+	reason, err := readReason(text)
+	return err == nil && reason != 0 && reason != 6 && reason != 8 // unspecified, certificateHold, removeFromCRL
+}
+
+// readReason reads the name of a reason, or its number.
+func readReason(s string) (int, error) {
+	s = tidy(s)
+	if m := certutilReason.FindStringSubmatch(s); m != nil {
+		s = m[1]
+	}
+	if r, ok := reasons[table.Column(s)]; ok {
+		return r, nil
+	}
+	n, err := strconv.Atoi(s)
+	if err != nil || n < -1 || n > 10 {
+		return 0, fmt.Errorf("%.40q is not a reason from RFC 5280 §5.3.1, by name or number", s)
+	}
+	return max(n, 0), nil
+}

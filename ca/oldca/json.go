@@ -1,0 +1,113 @@
+package oldca
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"slices"
+
+	"chancery/internal/table"
+)
+
+// readJSON reads objects: all of an array, or one after the other.
+func readJSON(kind, name string, r io.Reader, list bool, take func(string, row) error) error {
+	d := json.NewDecoder(r)
+	d.UseNumber()
+	if list {
+		if _, err := d.Token(); err != nil {
+			return fmt.Errorf("%s: %w", name, err)
+		}
+	}
+	for n := 1; !list || d.More(); n++ {
+		var o map[string]any
+		err := d.Decode(&o)
+		if errors.Is(err, io.EOF) && !list {
+			return nil
+		}
+		one := flatten(kind, o)
+		if err == nil && kind == CSV {
+			err = unknownRevocation(slices.Sorted(maps.Keys(one)))
+		}
+		if err != nil {
+			return fmt.Errorf("%s: record %d: %w", name, n, err)
+		}
+		if err := take(fmt.Sprintf("%s, record %d", name, n), one); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// flatten flattens an object's members, including nested ones, into columns.
+func flatten(kind string, o map[string]any) row {
+	out := row{}
+	var add func(o map[string]any, deep int)
+	add = func(o map[string]any, deep int) {
+		names := slices.Sorted(maps.Keys(o))
+		for _, k := range names {
+			inner, ok := o[k].(map[string]any)
+			if valid, isNullTime := inner["Valid"].(bool); isNullTime && inner["Time"] != nil { // as Go writes a sql.NullTime
+				if valid {
+					out.set(table.Column(k), fmt.Sprint(inner["Time"]))
+				}
+				continue
+			}
+			if ok && deep < 2 {
+				add(inner, deep+1)
+			}
+			if name := table.Column(k); kind == CSV && mayTellRevocation(name) && len(inner) > 0 && !hasRevocationColumn(inner) {
+				out.set(name, "{…}") // not a date or a status, so the record is refused
+			}
+		}
+		for _, k := range names {
+			switch v := o[k].(type) {
+			case string, json.Number, bool, int64:
+				out.set(table.Column(k), fmt.Sprint(v))
+			}
+		}
+	}
+	add(o, 0)
+	return out
+}
+
+// disputed is the column that names a member whose values disagree about a revocation. No heading becomes this name.
+const disputed = "?"
+
+// set replaces the value of a nested member of that name. If only that one says revoked, the record is refused.
+func (r row) set(name, value string) {
+	if value == "" {
+		r[name] = r.first(name) // so that an unknown column is noticed even if it is empty
+		return
+	}
+	if saysRevoked(name, r[name]) && !saysRevoked(name, value) {
+		r[disputed] = name
+	}
+	r[name] = value
+}
+
+// saysRevoked reports whether the value of a column is a sign of a revocation.
+func saysRevoked(column, value string) bool {
+	s, known := standings[table.Column(value)]
+	switch {
+	case slices.Contains(reasonColumns, column):
+		return isPermanent(value)
+	case slices.Contains(statusColumns, column), column == "revoked" && known:
+		return s >= revokedNow
+	case slices.Contains(revokedColumns, column):
+		at, err := new(dates).read(value)
+		return err != nil || !at.IsZero()
+	}
+	return false
+}
+
+// hasRevocationColumn reports whether a member of an object is a known revocation date, reason or status.
+func hasRevocationColumn(o map[string]any) bool {
+	for name := range o {
+		if slices.Contains(revocationColumns, table.Column(name)) {
+			return true
+		}
+	}
+	return false
+}

@@ -1,0 +1,46 @@
+package command
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+
+	"github.com/spf13/cobra"
+
+	"chancery/internal/plaintext"
+)
+
+// errDryRun ends a command in a dry run.
+var errDryRun = errors.New("dry run: nothing was changed")
+
+type dryKey struct{}
+
+// addDryRun gives c the flag --dry-run: everything is read and checked as usual, and the first request that would change
+// something is shown instead of sent.
+func addDryRun(c *cobra.Command) {
+	var dry bool
+	c.Flags().BoolVar(&dry, "dry-run", false, "show the request that would change something, and do not send it")
+	run := c.RunE
+	c.RunE = func(c *cobra.Command, args []string) error {
+		if !dry {
+			return run(c, args)
+		}
+		c.SetContext(context.WithValue(c.Context(), dryKey{}, c))
+		err := run(c, args)
+		if errors.Is(err, errDryRun) {
+			return nil
+		}
+		return err
+	}
+}
+
+// Intercept shows a request that a dry run does not send.
+func Intercept(ctx context.Context, method, path string, body []byte) error {
+	c, ok := ctx.Value(dryKey{}).(*cobra.Command)
+	if !ok || method == http.MethodGet {
+		return nil
+	}
+	fmt.Fprintf(c.OutOrStdout(), "Would send %s %s\n%s\nNothing was changed.\n", method, path, plaintext.Visible(string(body)))
+	return errDryRun
+}

@@ -1,0 +1,117 @@
+package command
+
+import (
+	"fmt"
+	"io"
+	"os"
+	"sync"
+	"time"
+
+	"github.com/spf13/cobra"
+	"golang.org/x/sys/unix"
+
+	"chancery/internal/plaintext"
+)
+
+// Progress is the status line at the bottom of a terminal that shows what a long command is doing and for how long. It is
+// redrawn in place and is gone when the command ends. Where standard error is not a terminal it is silent; standard output is
+// never touched.
+type Progress struct {
+	mu    sync.Mutex
+	w     io.Writer
+	Live  bool // w is a terminal
+	width int  // its columns; 0: not known
+	step  string
+	began time.Time     // of the step
+	quit  chan struct{} // nil: nothing is shown
+}
+
+// Stderr is the line of this process; all other output to standard error goes through it.
+var Stderr = newProgress(os.Stderr)
+
+func newProgress(f *os.File) *Progress {
+	p := &Progress{w: f}
+	if size, err := unix.IoctlGetWinsize(int(f.Fd()), unix.TIOCGWINSZ); err == nil {
+		p.Live, p.width = os.Getenv("TERM") != "dumb", int(size.Col)
+	}
+	return p
+}
+
+// ProgressOf returns the line of a command: silent if the command's standard error is a different writer.
+func ProgressOf(c *cobra.Command) *Progress {
+	if c.ErrOrStderr() == io.Writer(os.Stderr) {
+		return Stderr
+	}
+	return &Progress{w: c.ErrOrStderr()}
+}
+
+// redrawEvery is how often the time on the line is updated.
+const redrawEvery = 500 * time.Millisecond
+
+// Show sets the current step. Repeating the same step keeps its timer running.
+func (p *Progress) Show(format string, args ...any) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	step := plaintext.Visible(fmt.Sprintf(format, args...))
+	if !p.Live || p.quit != nil && step == p.step {
+		return
+	}
+	p.step, p.began = step, time.Now()
+	if p.quit == nil {
+		p.quit = make(chan struct{})
+		go p.run(p.quit)
+	}
+	p.draw()
+}
+
+// End removes the line. It may be called twice.
+func (p *Progress) End() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.quit != nil {
+		close(p.quit)
+		p.quit = nil
+		p.clear()
+	}
+}
+
+func (p *Progress) run(quit chan struct{}) {
+	t := time.NewTicker(redrawEvery)
+	defer t.Stop()
+	for {
+		select {
+		case <-quit:
+			return
+		case <-t.C:
+		}
+		p.mu.Lock()
+		if p.quit == quit {
+			p.draw()
+		}
+		p.mu.Unlock()
+	}
+}
+
+// Write puts lines, such as log output, above the progress.
+func (p *Progress) Write(b []byte) (int, error) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.quit == nil {
+		return p.w.Write(b)
+	}
+	p.clear()
+	n, err := p.w.Write(b)
+	p.draw()
+	return n, err
+}
+
+func (p *Progress) clear() { fmt.Fprint(p.w, "\r\x1b[K") } // EL, ECMA-48 §8.3.41
+
+func (p *Progress) draw() {
+	took := fmt.Sprintf(" … %s", time.Since(p.began).Truncate(time.Second))
+	step := p.step
+	if room := p.width - len(took); p.width > 0 && len(step) > room { // visible: one byte, one column
+		step = step[:max(0, room)]
+	}
+	fmt.Fprintf(p.w, "\r\x1b[K%s%s", step, took)
+}

@@ -1,0 +1,111 @@
+package local
+
+import (
+	"fmt"
+	"io"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"chancery/audit/verify"
+	"chancery/cmd/internal/cli/command"
+	"chancery/cmd/internal/server"
+	"chancery/dbstore"
+	"chancery/internal/exit"
+)
+
+func auditSurplusCommand() *cobra.Command {
+	var at snapshotFlags
+	var files, others []string
+	var skew time.Duration
+	c := &cobra.Command{
+		Use:   "surplus --counts FILE.csv [--counts LATER.csv] [--dir DIR | --config FILE]",
+		Short: "Compare the HSMs' own counts of signatures with the ledger",
+		Long: `Checks what an HSM, or its vendor's audit log, says about the use of keys against what the ledger
+records. More signatures than the ledger accounts for mean that the server was bypassed: exit code 7, and the
+key is named. Fewer only produce a note: the counter began later or was reset.
+
+FILE.csv has a header and one line for each key on each token:
+
+  token_serial,key_spki_sha256,count,from,to
+  bb93e6a1a6d2a91f,4c1d…64 hex digits,1024,,2026-07-01T12:00:00Z
+
+from and to are times (RFC 3339) between which the HSM made count signatures; an empty from means since
+the key was put on the token. With two files, an earlier and a later reading of the same counters, what was
+counted between the two is compared. Signatures in flight when a counter was read are allowed for.`,
+		Args: command.NoArgs,
+		RunE: func(c *cobra.Command, _ []string) error {
+			if len(files) == 0 || len(files) > 2 {
+				return exit.Errorf(exit.Usage, "name one file of counts with --counts, or two: an earlier and a later one")
+			}
+			cfg, err := at.config(c)
+			if err != nil {
+				return err
+			}
+			var read [][]verify.SignatureCount
+			for _, f := range files {
+				counts, err := server.ReadCounts(f)
+				if err != nil {
+					return err
+				}
+				read = append(read, counts)
+			}
+			counts := read[len(read)-1]
+			if len(read) == 2 {
+				var reset []verify.SignatureCount
+				counts, reset = verify.CountsBetween(read[0], read[1])
+				for _, r := range reset {
+					fmt.Fprintf(c.OutOrStdout(), "note: %s line %d: the counter was reset since %s, or is not the same; not compared\n",
+						files[1], r.Line, files[0])
+				}
+			}
+			st, err := dbstore.OpenSnapshot(c.Context(), cfg.Database)
+			if err != nil {
+				return err
+			}
+			defer st.Close()
+			head, err := st.Head(c.Context())
+			if err != nil {
+				return err
+			}
+			tally, err := verify.ReadTally(c.Context(), st, head.Size)
+			if err != nil {
+				return err
+			}
+			witness := server.NewJournals(cfg, others...)
+			if err := witness.Read(tally.Lost()); err != nil {
+				return err
+			}
+			return showSurplus(c.OutOrStdout(), tally, counts, witness, skew)
+		},
+	}
+	at.flags(c)
+	c.Flags().StringArrayVar(&files, "counts", nil, "file of counts; give it twice for an earlier and a later one")
+	c.Flags().StringArrayVar(&others, "journal", nil, "journal of a worker of another node (hsm-MEMBER.journal); repeatable")
+	c.Flags().DurationVar(&skew, "skew", 5*time.Second, "how far the HSM's clock may be off")
+	return command.NeedsNone(c, "reads an HSM's log and the database")
+}
+
+func showSurplus(out io.Writer, tally *verify.Tally, counts []verify.SignatureCount, witness verify.Witness, skew time.Duration) error {
+	surplus := 0
+	for _, count := range counts {
+		found := tally.Compare(count, witness, skew)
+		word := "ok"
+		switch {
+		case found.Surplus:
+			surplus++
+			word = "ALARM"
+		case found.Note != "":
+			word = "note"
+		}
+		fmt.Fprintf(out, "%s: %s\n", word, found)
+	}
+	for _, missing := range tally.Uncounted(counts) {
+		fmt.Fprintf(out, "note: key %s (%x) on token %s has no count; the ledger shows that it was used\n",
+			missing.Name, missing.Key, missing.Token)
+	}
+	if surplus > 0 {
+		return exit.Errorf(exit.Verify, "%d of %d counts show signatures that bypassed the ledger", surplus, len(counts))
+	}
+	return nil
+}

@@ -1,0 +1,124 @@
+package local
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+
+	"github.com/spf13/cobra"
+
+	"chancery/audit/verify"
+	"chancery/cmd/internal/cli/command"
+	"chancery/dbstore"
+)
+
+func auditVerifyCommand() *cobra.Command {
+	var at snapshotFlags
+	var asJSON bool
+	c := &cobra.Command{
+		Use: "verify [--dir DIR | --config FILE]", Short: "Recompute the ledger's tree and check it against everything signed",
+		Long: "Reads a snapshot of the database, even while the server is running, and recomputes the Merkle tree\n" +
+			"from its entries; checks tiles, head and every checkpoint's signature; that each intent is closed\n" +
+			"once; that certificates and done entries match one to one; and that officers signed what they\n" +
+			"decided. Exit code 7 and the first bad entry if a promise is broken.",
+		Args: command.NoArgs,
+		RunE: func(c *cobra.Command, _ []string) error {
+			cfg, err := at.config(c)
+			if err != nil {
+				return err
+			}
+			if err := cfg.BecomeServiceUser(); err != nil {
+				return err
+			}
+			// The witnesses outside the database, if present. Their length is fixed before the database snapshot is taken,
+			// because a running server keeps writing.
+			var journal io.Reader
+			if f, err := openWitness(cfg.Ledger.Journal); err != nil {
+				return err
+			} else if f != nil {
+				defer f.Close()
+				journal = f
+			}
+			var anchors []io.Reader
+			anchor, _, err := cfg.Anchors() // a log system's checkpoints are for chancery-verify --trusted-checkpoint
+			if err != nil {
+				return err
+			}
+			if f, err := openWitness(anchor); err != nil {
+				return err
+			} else if f != nil {
+				defer f.Close()
+				anchors = append(anchors, f)
+			}
+			st, err := dbstore.OpenSnapshot(c.Context(), cfg.Database)
+			if err != nil {
+				return err
+			}
+			defer st.Close()
+			rep, err := verify.Ledger(c.Context(), st.VerifySource(), journal, anchors...)
+			if err != nil {
+				return fmt.Errorf("ledger of %s: %w", at.name(c), err)
+			}
+			if asJSON {
+				return json.NewEncoder(c.OutOrStdout()).Encode(rep)
+			}
+			fmt.Fprintf(c.OutOrStdout(), `ledger       %s
+id           %s
+entries      %d, root %s
+intents      %d: %d done, %d failed, %d orphaned, %d in flight
+certificates %d, each with its own done entry; %d revocations, each with its entry
+grants       %d by officers, each with their signatures
+personal     %d values open their commitments, %d were erased
+checkpoints  %d, the newest covers %d entries
+witnesses    %d entries of the intent journal and %d anchored checkpoints agree
+OK
+`, rep.Origin, rep.Ledger, rep.Size, rep.Root, rep.Intents, rep.Done, rep.Failed, rep.Orphans, rep.Open, rep.Certificates, rep.Revocations,
+				rep.Grants, rep.Opened, rep.Erased, rep.Checkpoints, rep.Signed, rep.Journaled, rep.Anchored)
+			if rep.Uses > 0 {
+				fmt.Fprintf(c.OutOrStdout(), "batched      %d uses of keys, each under the root of its intent\n", rep.Uses)
+			}
+			if rep.Succeeds != "" {
+				fmt.Fprintf(c.OutOrStdout(), "succeeds     ledger %s: compare with what you know of it\n", rep.Succeeds)
+			}
+			if rep.Recovered > 0 {
+				fmt.Fprintf(c.OutOrStdout(), "recovered    %d times the officers let the ledger continue from an older database\n",
+					rep.Recovered)
+			}
+			if rep.Backward > 0 {
+				fmt.Fprintf(c.OutOrStdout(), "note: the clock went back %d times; the order of entries is their index\n", rep.Backward)
+			}
+			return nil
+		},
+	}
+	at.flags(c)
+	c.Flags().BoolVar(&asJSON, "json", false, "print the report as JSON")
+	return command.NeedsNone(c, "reads the database beside the server")
+}
+
+// file is a file limited to the length it had when opened.
+type file struct {
+	*io.SectionReader
+	io.Closer
+}
+
+// openWitness opens a file outside the database, or returns nil if it does not exist.
+func openWitness(path string) (*file, error) {
+	if path == "" {
+		return nil, nil
+	}
+	f, err := os.Open(path)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, nil
+	}
+	if err != nil {
+		return nil, err
+	}
+	st, err := f.Stat()
+	if err != nil {
+		return nil, errors.Join(err, f.Close())
+	}
+	return &file{io.NewSectionReader(f, 0, st.Size()), f}, nil
+}

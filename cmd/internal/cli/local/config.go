@@ -1,0 +1,74 @@
+package local
+
+import (
+	"encoding/json"
+	"fmt"
+	"text/tabwriter"
+
+	"github.com/spf13/cobra"
+
+	"chancery/cmd/internal/cli/command"
+	"chancery/cmd/internal/config"
+)
+
+func configCommand() *cobra.Command {
+	c := &cobra.Command{Use: "config", Short: "Show and check the configuration"}
+	c.AddCommand(configShow(), configCheck())
+	return c
+}
+
+func configShow() *cobra.Command {
+	var file string
+	var asJSON bool
+	c := &cobra.Command{
+		Use: "show", Short: "Show each effective value and its source: file and line, or default",
+		Long: "Reads the file as chancery serve does. Secrets are named, never shown. For the values that a running server started " +
+			"with:\nGET /api/v1/settings, or Settings in the console.",
+		Example: "  chancery config show --config /etc/chancery/chancery.yaml", Args: command.NoArgs,
+		RunE: func(c *cobra.Command, _ []string) error {
+			cfg, err := config.LoadChecked(file)
+			if err != nil {
+				return err
+			}
+			values, err := config.Effective(cfg, file)
+			if err != nil {
+				return err
+			}
+			if asJSON {
+				b, err := json.Marshal(values)
+				if err != nil {
+					return err
+				}
+				return command.PrintJSON(c.OutOrStdout(), b)
+			}
+			w := tabwriter.NewWriter(c.OutOrStdout(), 0, 8, 2, ' ', 0)
+			for _, v := range values {
+				fmt.Fprintf(w, "%s\t%s\t%s\n", visible(v.Key), visible(v.Value), visible(v.Source))
+			}
+			return w.Flush()
+		},
+	}
+	c.Flags().StringVar(&file, "config", "/etc/chancery/chancery.yaml", "configuration file")
+	c.Flags().BoolVar(&asJSON, "json", false, "print JSON")
+	return command.NeedsNone(c, "reads the configuration of this machine")
+}
+
+func configCheck() *cobra.Command {
+	var file string
+	c := &cobra.Command{
+		Use: "check", Short: "Check whether a server would start with a file; exit code 3 if not",
+		Example: "  chancery config check --config new.yaml && cp new.yaml /etc/chancery/chancery.yaml", Args: command.NoArgs,
+		RunE: func(c *cobra.Command, _ []string) error {
+			cfg, err := config.LoadChecked(file)
+			if err == nil {
+				_, err = cfg.Members()
+			}
+			if err == nil {
+				_, err = fmt.Fprintf(c.OutOrStdout(), "%s is good\n", file)
+			}
+			return err
+		},
+	}
+	c.Flags().StringVar(&file, "config", "/etc/chancery/chancery.yaml", "configuration file")
+	return command.NeedsNone(c, "reads the configuration of this machine")
+}

@@ -1,0 +1,191 @@
+package local
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"chancery/cmd/internal/cli/command"
+	"chancery/cmd/internal/config"
+	"chancery/cmd/internal/server"
+	"chancery/dbstore"
+	"chancery/hsmstore"
+	"chancery/hsmstore/doctor"
+	"chancery/hsmstore/protocol"
+	"chancery/internal/exit"
+)
+
+func doctorCommand() *cobra.Command {
+	var d doctorFlags
+	c := &cobra.Command{
+		Use: "doctor [--config FILE | --dir DIR]", Short: "Diagnose HSM problems, call by call",
+		Long: "Checks each configured HSM member: its module file, slots, token, PIN, mechanisms, the\nenrolled keys and one signature. " +
+			"It works with or without a running server, and writes\nnothing. A PIN is tried once; " +
+			"if the token says that one more wrong PIN locks it, only with\n--force-login. Each failure comes with the PKCS#11 function, " +
+			"its return code in words, the likely\ncause and the next command. Run it as the server's user. " +
+			"Exit code 6 if an HSM has a problem.",
+		Args: command.NoArgs,
+		RunE: func(c *cobra.Command, _ []string) error { return d.run(c) },
+	}
+	c.Flags().StringVar(&d.dir, "dir", "./data", "chancery dev folder")
+	c.Flags().StringVar(&d.file, "config", "",
+		"configuration file of a production server; with --dir, it overrides DIR/chancery.yaml")
+	c.Flags().StringVar(&d.member, "member", "", "this member only")
+	c.Flags().BoolVar(&d.options.NoLogin, "no-login", false, "do not use the PIN")
+	c.Flags().BoolVar(&d.options.ForceLogin, "force-login", false, "try the PIN even if one more wrong one locks the token")
+	c.Flags().DurationVar(&d.options.Timeout, "timeout", 10*time.Second, "how long one call may take")
+	c.Flags().BoolVar(&d.json, "json", false, "print the result as JSON")
+	command.CompleteFlag(c, "member", configuredMembers)
+	return command.NeedsNone(c, "inspects the configuration and tokens of this machine")
+}
+
+type doctorFlags struct {
+	dir, file, member string
+	options           doctor.Options
+	json              bool
+}
+
+// diagnoses is the command's findings.
+type diagnoses struct {
+	OK      bool               `json:"ok"`
+	Notes   []string           `json:"notes,omitempty"`
+	Members []doctor.Diagnosis `json:"members"`
+}
+
+func (d *doctorFlags) run(c *cobra.Command) error {
+	if d.options.Timeout <= 0 {
+		return exit.Errorf(exit.Usage, "--timeout %s must be positive", d.options.Timeout)
+	}
+	file, overlay := d.file, ""
+	if file == "" || c.Flags().Changed("dir") {
+		file, overlay = filepath.Join(d.dir, "chancery.yaml"), file
+	}
+	cfg, err := config.Load(file, overlay)
+	if err != nil {
+		return err
+	}
+	if err := cfg.BecomeServiceUser(config.UserPIN); err != nil {
+		return err
+	}
+	members, err := cfg.Members()
+	if err != nil {
+		return err
+	}
+	out := diagnoses{OK: true}
+	keys, enrolled, err := enrolment(c.Context(), cfg)
+	if err != nil {
+		out.Notes = append(out.Notes,
+			fmt.Sprintf("the database cannot be read, so enrolled keys and serial numbers are not compared: %v", err))
+	}
+	if d.member != "" && !slices.ContainsFunc(members, func(m hsmstore.MemberConfig) bool { return m.Name == d.member }) {
+		return exit.Errorf(exit.Usage, "--member %q: hsm.members of %s names no such member", d.member, file)
+	}
+	p := command.ProgressOf(c)
+	defer p.End()
+	for _, m := range members {
+		if d.member != "" && m.Name != d.member {
+			continue
+		}
+		if c.Context().Err() != nil {
+			return c.Context().Err()
+		}
+		o := d.options
+		o.Keys = keys
+		o.Progress = func(what string) { p.Show("HSM member %s: %s", m.Name, what) }
+		diagnosis := server.Diagnose(c.Context(), m, o, enrolled)
+		out.OK = out.OK && diagnosis.OK
+		out.Members = append(out.Members, diagnosis)
+	}
+	p.End()
+	if !d.json {
+		printDiagnoses(c.OutOrStdout(), out)
+	} else if err := printValue(c.OutOrStdout(), out); err != nil {
+		return err
+	}
+	return out.err()
+}
+
+// err returns the first problem as the command's error.
+func (d diagnoses) err() error {
+	for _, m := range d.Members {
+		if s, bad := m.Trouble(); bad {
+			return exit.Errorf(exit.HSM, "HSM member %s: %s", m.Member, strings.Join(strings.Fields(s.Name+": "+s.Call+" "+s.Code), " "))
+		}
+	}
+	return nil
+}
+
+// enrolment reads what the database knows of keys and members, beside a running server.
+func enrolment(ctx context.Context, cfg *config.Config) ([]hsmstore.KeyRecord, []hsmstore.MemberRecord, error) {
+	if cfg.Database == "" {
+		return nil, nil, errors.New("the configuration names none")
+	}
+	db, err := dbstore.OpenSnapshot(ctx, cfg.Database)
+	if err != nil {
+		return nil, nil, err
+	}
+	defer db.Close()
+	keys, err := db.Cluster().Keys(ctx)
+	if err != nil {
+		return nil, nil, err
+	}
+	members, err := db.Cluster().Members(ctx)
+	if err != nil {
+		return nil, nil, err
+	}
+	return append([]hsmstore.KeyRecord{}, keys...), members, nil
+}
+
+// printDiagnoses writes a result in human-readable form.
+func printDiagnoses(w io.Writer, d diagnoses) {
+	for _, n := range d.Notes {
+		fmt.Fprintf(w, "note: %s\n", visible(n))
+	}
+	for _, m := range d.Members {
+		fmt.Fprintf(w, "HSM member %s\n", m.Member)
+		printSteps(w, m.Steps)
+		if m.OK { // a running server may have fenced it before the cause was fixed
+			fmt.Fprintf(w, "  if chancery hsm list still shows it as fenced: chancery hsm admit %s\n", visible(m.Member))
+		}
+	}
+}
+
+func printSteps(w io.Writer, steps []protocol.Step) {
+	for _, s := range steps {
+		if s.OK && s.Detail == "" {
+			s.Detail = s.Call
+		}
+		switch {
+		case s.Skipped:
+			fmt.Fprintf(w, "  - %-16s skipped: %s\n", visible(s.Name), visible(s.Detail))
+		case s.OK:
+			fmt.Fprintf(w, "  ✓ %-16s %s\n", visible(s.Name), visible(s.Detail))
+		default:
+			fmt.Fprintf(w, "  ✗ %-16s %s\n", visible(s.Name), visible(strings.Join(strings.Fields(s.Call+" "+s.Code), ": ")+": "+s.Detail))
+			fmt.Fprintf(w, "      cause:         %s\n      next:          %s\n", visible(s.Cause), visible(s.Next))
+		}
+	}
+}
+
+// printValue prints a result of our own as JSON.
+func printValue(w io.Writer, v any) error {
+	e := json.NewEncoder(w)
+	e.SetIndent("", "  ")
+	return e.Encode(v)
+}
+
+// configuredMembers returns the members that the configuration of this machine names.
+func configuredMembers(_ context.Context, c *cobra.Command) (out []string) {
+	for _, m := range command.LocalConfig(c).HSM.Members {
+		out = append(out, command.Described(m.Name, "member"))
+	}
+	return out
+}

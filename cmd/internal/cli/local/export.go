@@ -1,0 +1,111 @@
+package local
+
+import (
+	"errors"
+	"fmt"
+
+	"github.com/spf13/cobra"
+
+	"chancery/cmd/internal/cli/command"
+	"chancery/cmd/internal/export"
+	"chancery/internal/exit"
+)
+
+func auditExportCommand() *cobra.Command {
+	var at snapshotFlags
+	var out, format string
+	var from uint64
+	var openings bool
+	c := &cobra.Command{
+		Use: "export [--dir DIR | --config FILE] --out FOLDER", Short: "Write the ledger for chancery-verify, or as lines for a SIEM",
+		Long: "Reads a snapshot of the database, even while the server is running, and writes the entries up to the newest\n" +
+			"signed checkpoint to FOLDER in the layout of C2SP tlog-tiles, with certificates, CRLs and officers' public\n" +
+			"keys, so that chancery-verify can check them elsewhere. An export that was interrupted, or an older one, is\n" +
+			"resumed in the same folder. With --format jsonl or syslog (RFC 5424) one line per entry goes to standard\n" +
+			"output or the file --out instead.\n\nPersonal values (client addresses, requested names) appear in the entries as " +
+			"commitments and\nare not exported; --with-openings writes them to chancery/openings.bin. Treat such a folder accordingly.",
+		Args: command.NoArgs,
+		RunE: func(c *cobra.Command, _ []string) error {
+			usage := func(text string) error { return exit.With(exit.Usage, errors.New(text)) }
+			switch {
+			case format != export.FormatTiles && format != export.FormatJSONL && format != export.FormatSyslog:
+				return usage("--format must be tiles, jsonl or syslog")
+			case format == export.FormatTiles && out == "":
+				return usage("--out FOLDER is needed; see chancery audit export --help")
+			case format != export.FormatTiles && openings:
+				return usage("--with-openings requires --format tiles")
+			case format == export.FormatTiles && c.Flags().Changed("from"):
+				return usage("--from requires --format jsonl or syslog; a folder is always complete")
+			}
+			p := command.ProgressOf(c)
+			defer p.End()
+			e, err := at.export(c, p)
+			if err != nil {
+				return err
+			}
+			defer e.Close()
+			e.WithOpenings = openings
+			if format != export.FormatTiles {
+				if out == "" {
+					p.End()
+				}
+				return e.WriteLines(c.Context(), c.OutOrStdout(), format, out, from)
+			}
+			if err := e.WriteLedger(c.Context(), out); err != nil {
+				return fmt.Errorf("exporting to %s: %w", out, err)
+			}
+			p.End()
+			for _, left := range e.LeftOut {
+				fmt.Fprintf(c.ErrOrStderr(), "left out, as it is newer than the checkpoint: %s\n", left)
+			}
+			_, err = fmt.Fprintf(c.OutOrStdout(), "%s: %d entries of %s, %d certificates\n", out, e.Size, e.Origin, e.Certificates)
+			return err
+		},
+	}
+	at.flags(c)
+	c.Flags().StringVar(&out, "out", "", "folder to write to; with --format jsonl or syslog: file, default standard output")
+	c.Flags().StringVar(&format, "format", export.FormatTiles, "tiles: a folder for chancery-verify; jsonl or syslog: a line per entry")
+	c.Flags().BoolVar(&openings, "with-openings", false, "export personal values too")
+	c.Flags().Uint64Var(&from, "from", 0, "first entry, with --format jsonl or syslog")
+	command.CompleteFlag(c, "format", command.FixedWords(export.FormatTiles, export.FormatJSONL, export.FormatSyslog))
+	return command.NeedsNone(c, "reads the database beside the server")
+}
+
+func exportCommand() *cobra.Command {
+	var at snapshotFlags
+	var out string
+	var all bool
+	c := &cobra.Command{
+		Use: "export --all --out FOLDER", Short: "Export everything needed to migrate to another CA",
+		Long: "Reads a snapshot of the database, even while the server is running: certificates, CRLs, issuers with the files that " +
+			"openssl ca needs,\nprofiles, ACME accounts, and the ledger with its proofs. " +
+			"README.txt in the folder describes the contents. Keys stay in the HSMs.\nAn export that was interrupted, or an older one, " +
+			"is resumed in the same folder.",
+		Args: command.NoArgs,
+		RunE: func(c *cobra.Command, _ []string) error {
+			if !all || out == "" {
+				return exit.Errorf(exit.Usage,
+					"give --all and --out FOLDER; for certificates only: chancery cert export, for the ledger only: chancery audit export")
+			}
+			p := command.ProgressOf(c)
+			defer p.End()
+			e, err := at.export(c, p)
+			if err != nil {
+				return err
+			}
+			defer e.Close()
+			n, err := e.WriteAll(c.Context(), out)
+			if err != nil {
+				return err
+			}
+			p.End()
+			_, err = fmt.Fprintf(c.OutOrStdout(), "%s: %d certificates of %d issuers, %d from elsewhere; begin with README.txt\n",
+				out, n.Certificates, n.Issuers, n.Foreign)
+			return err
+		},
+	}
+	at.flags(c)
+	c.Flags().BoolVar(&all, "all", false, "everything")
+	c.Flags().StringVar(&out, "out", "", "folder to write to")
+	return command.NeedsNone(c, "reads the database beside the server")
+}

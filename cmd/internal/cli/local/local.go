@@ -1,0 +1,67 @@
+package local
+
+import (
+	"fmt"
+	"path/filepath"
+
+	"github.com/spf13/cobra"
+
+	"chancery/cmd/internal/cli/command"
+	"chancery/cmd/internal/config"
+	"chancery/cmd/internal/export"
+	"chancery/internal/plaintext"
+)
+
+// AddCommands adds the commands of this package to a root command that already has the groups "hsm" and "audit".
+func AddCommands(root *cobra.Command) {
+	root.AddCommand(devCommand(), initCommand(), serveCommand(), configCommand(), doctorCommand(), exportCommand())
+	for _, group := range root.Commands() {
+		switch group.Name() {
+		case "hsm":
+			group.AddCommand(hsmQualifyCommand(), hsmRehearseCommand(), hsmRestoreCommand())
+		case "audit":
+			group.AddCommand(auditVerifyCommand(), auditExportCommand(), auditWhyCommand(), auditOpenCommand(), auditKeysCommand(),
+				auditSurplusCommand(), auditRecoverCommand())
+		}
+	}
+}
+
+// snapshotFlags says which database a command examines.
+type snapshotFlags struct{ dir, file string }
+
+func (s *snapshotFlags) flags(c *cobra.Command) {
+	c.Flags().StringVar(&s.dir, "dir", "./data", "chancery dev folder")
+	c.Flags().StringVar(&s.file, "config", "",
+		"configuration file of a production server; with --dir, it overrides DIR/chancery.yaml")
+}
+
+// files returns the configuration and its overlay, or "".
+func (s *snapshotFlags) files(c *cobra.Command) (file, overlay string) {
+	if s.file == "" || c.Flags().Changed("dir") {
+		return filepath.Join(s.dir, "chancery.yaml"), s.file
+	}
+	return s.file, ""
+}
+
+func (s *snapshotFlags) config(c *cobra.Command) (*config.Config, error) {
+	return config.Load(s.files(c))
+}
+
+// name says whose ledger it is, for a message.
+func (s *snapshotFlags) name(c *cobra.Command) string { file, _ := s.files(c); return file }
+
+// export opens the database for an export.
+func (s *snapshotFlags) export(c *cobra.Command, p *command.Progress) (*export.Snapshot, error) {
+	cfg, err := s.config(c)
+	if err != nil {
+		return nil, err
+	}
+	e, err := export.Open(c.Context(), cfg.Database, p.Show)
+	if err != nil {
+		return nil, fmt.Errorf("database of %s: %w", s.name(c), err)
+	}
+	return e, nil
+}
+
+// visible escapes untrusted text before it reaches a terminal.
+func visible(s string) string { return plaintext.Visible(s) }

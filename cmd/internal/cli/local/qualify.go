@@ -1,0 +1,202 @@
+package local
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+	"golang.org/x/sys/unix"
+
+	"chancery/cmd/internal/cli/command"
+	"chancery/cmd/internal/config"
+	"chancery/hsmstore"
+	"chancery/hsmstore/doctor"
+	"chancery/hsmstore/protocol/keyalg"
+	"chancery/internal/exit"
+	"chancery/internal/safefile"
+)
+
+func hsmQualifyCommand() *cobra.Command {
+	var q qualify
+	c := &cobra.Command{
+		Use:   "qualify (--member NAME | --module PATH --token LABEL --pin file:PATH)",
+		Short: "Find out what an unknown HSM can do, and write a report",
+		Long: "Tests everything from loading the module to signing with every algorithm, probes key protections as an\n" +
+			"attacker with the PIN would, and measures sessions and speed. With --so-pin, it also copies\n" +
+			"throwaway keys by wrapping, end to end. Every object that it creates is destroyed afterwards. The server\n" +
+			"is neither needed nor contacted. Exit code 6 if the HSM is not usable.\n\n" +
+			"--profile also asks the device what it refuses, shows late and limits. Name that file in profile: of the member.",
+		Args: command.NoArgs,
+		RunE: func(c *cobra.Command, _ []string) error { return q.run(c) },
+	}
+	f := c.Flags()
+	f.StringVar(&q.m.Module, "module", "", "path of the vendor's PKCS#11 library")
+	f.StringVar(&q.m.TokenLabel, "token", "", "label of the token")
+	f.StringVar(&q.pin, "pin", "", "user PIN: file:PATH, env:NAME or credential:NAME")
+	f.StringVar(&q.soPIN, "so-pin", "",
+		"SO PIN, to test copying by wrapping: file:PATH, env:NAME or credential:NAME; device: the vendor's quorum opens the SO role, twice")
+	f.StringArrayVar(&q.m.Env, "env", nil, "KEY=VALUE for the module, e.g. SOFTHSM2_CONF=…; may be repeated")
+	f.StringVar(&q.m.Reserved, "reserved", "", "pReserved of C_Initialize (NSS)")
+	f.StringVar(&q.out, "out", "", "file for the report in Markdown; it must not exist")
+	f.DurationVar(&q.timeout, "timeout", 10*time.Second, "how long one call may take; key generation gets twelve times as long")
+	f.BoolVar(&q.json, "json", false, "print all facts as JSON")
+	f.StringVar(&q.member, "member", "", "take module, token and PINs from this entry of hsm.members")
+	f.StringVar(&q.config, "config", "/etc/chancery/chancery.yaml", "configuration file, with --member")
+	f.StringVar(&q.profile, "profile", "", "file for the device's profile; an earlier one is replaced")
+	f.StringSliceVar(&q.algorithms, "algorithms", nil, "try only these and P-256, for a device where keys are slow or cost money")
+	command.CompleteFlag(c, "member", configuredMembers)
+	command.CompleteFlag(c, "algorithms", command.FixedWords(keyalg.Names()...))
+	command.CompleteFlag(c, "pin", command.FixedWords("file:", "env:", "credential:"))
+	command.CompleteFlag(c, "so-pin", command.FixedWords("file:", "env:", "credential:", config.DevicePIN))
+	return command.NeedsNone(c, "tries a token that is in no cluster")
+}
+
+type qualify struct {
+	m               hsmstore.MemberConfig
+	pin, soPIN, out string
+	timeout         time.Duration
+	json            bool
+
+	member, config, profile string
+	algorithms              []string
+}
+
+func usage(err error) error { return exit.With(exit.Usage, err) }
+
+// fromConfig takes the token from hsm.members. It becomes the service's user, who must own what the module writes.
+func (q *qualify) fromConfig() error {
+	cfg, err := config.Load(q.config, "")
+	if err != nil {
+		return err
+	}
+	cfg.HSM.Members = slices.DeleteFunc(cfg.HSM.Members, func(m config.MemberConfig) bool { return m.Name != q.member })
+	if len(cfg.HSM.Members) == 0 {
+		return usage(fmt.Errorf("--member %q: hsm.members of %s names no such member", q.member, q.config))
+	}
+	cfg.HSM.Members[0].Profile = "" // it may be yet to be written
+	if err := cfg.BecomeServiceUser(config.UserPIN, config.SOPIN); err != nil {
+		return err
+	}
+	members, err := cfg.Members()
+	if err != nil {
+		return err
+	}
+	if q.m = members[0]; q.m.SOPIN != nil {
+		if _, err := q.m.SOPIN(); err != nil { // it is there only during ceremonies
+			q.m.SOPIN = nil
+		}
+	}
+	return nil
+}
+
+// fromFlags takes the token from the command line.
+func (q *qualify) fromFlags() (err error) {
+	for _, kv := range q.m.Env {
+		if !strings.Contains(kv, "=") {
+			return usage(fmt.Errorf("--env %q: write KEY=VALUE", kv))
+		}
+	}
+	q.m.Name = "candidate"
+	if q.m.PIN, err = config.Secret(q.pin); err != nil {
+		return usage(fmt.Errorf("--pin: %w", err))
+	}
+	if q.m.DeviceSO = q.soPIN == config.DevicePIN; q.soPIN != "" && !q.m.DeviceSO {
+		if q.m.SOPIN, err = config.Secret(q.soPIN); err != nil {
+			return usage(fmt.Errorf("--so-pin: %w", err))
+		}
+	}
+	return nil
+}
+
+func (q *qualify) checkFlags() error {
+	switch {
+	case q.member != "" && (q.m.Module+q.m.TokenLabel+q.m.Reserved+q.pin+q.soPIN != "" || len(q.m.Env) > 0):
+		return usage(errors.New("--member takes module, token and PINs from the configuration; leave their flags out"))
+	case q.member == "" && (q.m.Module == "" || q.m.TokenLabel == "") || q.timeout <= 0:
+		return usage(errors.New("--module PATH, --token LABEL and a --timeout are needed, or --member; see chancery hsm qualify --help"))
+	case q.out == "" && q.profile == "" && !q.json:
+		return usage(errors.New("--out FILE names where the report goes; or give --json or --profile FILE"))
+	}
+	for _, name := range q.algorithms {
+		if _, err := keyalg.ByName(name); err != nil {
+			return usage(fmt.Errorf("--algorithms: %w", err))
+		}
+	}
+	if q.member == "" {
+		return q.fromFlags()
+	}
+	return nil
+}
+
+// writeProfile replaces the profile's file, if a profile was asked for and the device answered.
+func (q *qualify) writeProfile(r doctor.Qualification) error {
+	if r.NoProfile != "" {
+		return exit.Errorf(exit.HSM, "no profile was written: %s", visible(r.NoProfile))
+	}
+	if r.Profile == nil {
+		return nil
+	}
+	text, err := r.Profile.Text()
+	if err != nil {
+		return err
+	}
+	return safefile.Write(q.profile, text, 0o644)
+}
+
+func (q *qualify) run(c *cobra.Command) (err error) {
+	if err := q.checkFlags(); err != nil {
+		return err
+	}
+	var report *os.File
+	if q.out != "" { // before minutes of work
+		if report, err = os.OpenFile(q.out, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o644); err != nil {
+			return usage(fmt.Errorf("--out: %w", err))
+		}
+		defer func() { err = errors.Join(err, report.Close()) }()
+	}
+	if q.member != "" {
+		if err := q.fromConfig(); err != nil {
+			return err
+		}
+	}
+	if err := unix.Access(filepath.Dir(q.profile), unix.W_OK); q.profile != "" && err != nil {
+		return usage(fmt.Errorf("--profile: %s: %w; choose a folder that the server's user can write", filepath.Dir(q.profile), err))
+	}
+	p := command.ProgressOf(c)
+	r := doctor.Qualify(c.Context(), q.m, doctor.Options{
+		Timeout: q.timeout, Algorithms: q.algorithms, Survey: q.profile != "", Progress: func(what string) { p.Show("%s", what) },
+	})
+	p.End()
+	if report != nil {
+		if _, err := report.WriteString(r.Markdown()); err != nil {
+			return fmt.Errorf("writing the report: %w", err)
+		}
+	}
+	if q.json {
+		if err := printValue(c.OutOrStdout(), r); err != nil {
+			return err
+		}
+	} else {
+		printSteps(c.OutOrStdout(), r.Diagnosis.Steps)
+		summary := fmt.Sprintf("%s; %d weaknesses", r.Verdict, len(r.Weaknesses))
+		if q.out != "" {
+			summary += "; report in " + q.out
+		}
+		if r.Profile != nil {
+			summary += "; profile in " + q.profile
+		}
+		fmt.Fprintln(c.OutOrStdout(), summary)
+	}
+	if err := q.writeProfile(r); err != nil {
+		return err
+	}
+	if r.Verdict == doctor.VerdictNone {
+		return exit.Errorf(exit.HSM, "the HSM is not usable: %s", visible(strings.Join(r.Why, "; ")))
+	}
+	return nil
+}

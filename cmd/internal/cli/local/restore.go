@@ -1,0 +1,204 @@
+package local
+
+import (
+	"context"
+	"crypto/sha256"
+	"encoding/hex"
+	"encoding/json"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"chancery/admin"
+	"chancery/audit"
+	"chancery/cmd/internal/cli/command"
+	"chancery/cmd/internal/config"
+	"chancery/cmd/internal/server"
+	"chancery/internal/exit"
+	"chancery/internal/ops/acts"
+	"chancery/internal/ops/backup"
+	"chancery/internal/plaintext"
+)
+
+func hsmRestoreCommand() *cobra.Command {
+	var r restore
+	c := &cobra.Command{
+		Use:   "restore --manifest FILE --ledger ID (--request FILE | --config NEW.yaml --warrant FILE)",
+		Short: "Restore the keys of a backup into a new ledger",
+		Long: "First --request FILE writes the request for the old CA's officers; a quorum of them signs it without a\n" +
+			"server: chancery approve sign --file FILE --officer NAME --key FILE. Then --warrant FILE restores: the\n" +
+			"configuration names an empty database and, as the only member, the recipient's token. A new ledger begins whose\n" +
+			"entry 0 names the last checkpoint of the old one; the keys are unwrapped and verified; the CAs\nkeep their certificates; " +
+			"their CRLs continue in a new number range and list everything on the old CRLs.\n" +
+			"Retire the old cluster first if it still runs: chancery hsm retire. If interrupted, start again with an empty\n" +
+			"database and journal.",
+		Args: command.NoArgs,
+		RunE: func(c *cobra.Command, _ []string) error {
+			r.out, r.build = c.OutOrStdout(), c.Root().Version
+			if r.manifest == "" || (r.request == "") == (r.warrant == "") || r.warrant != "" && r.file == "" {
+				return exit.Errorf(exit.Usage, "give --manifest FILE and either --request FILE, or --config FILE and --warrant FILE")
+			}
+			m, err := backup.Read(r.manifest)
+			if err != nil {
+				return err
+			}
+			if err := m.CheckLedger(r.ledger); err != nil {
+				return err
+			}
+			if err := r.checkAge(m, time.Now()); err != nil {
+				return err
+			}
+			if r.request != "" {
+				return r.writeRequest(m)
+			}
+			return r.run(c.Context(), m)
+		},
+	}
+	c.Flags().StringVar(&r.manifest, "manifest", "", "the manifest; its proof must be in the same folder")
+	c.Flags().StringVar(&r.ledger, "ledger", "", ledgerUsage)
+	c.Flags().BoolVar(&r.oldOK, "old-manifest-ok", false, "accept a manifest that is older than two days")
+	c.Flags().StringVar(&r.request, "request", "", "write the request for the officers to sign to this file")
+	c.Flags().DurationVar(&r.lifetime, "lifetime", admin.DefaultLifetime, "how long the request may be signed and used, at most 168h")
+	c.Flags().StringVar(&r.file, "config", "", "configuration of the new CA")
+	c.Flags().StringVar(&r.warrant, "warrant", "", "the request with the officers' signatures")
+	c.Flags().StringVar(&r.tokenFile, "admin-token", "admin.token", "file for the new admin token (0600); created if it does not exist")
+	c.Flags().StringVar(&r.level, "log", "warn", "log level for standard error: debug, info, warn, error")
+	command.CompleteFlag(c, "log", command.LogLevels)
+	return command.NeedsNone(c, "begins a ledger, with the officers' warrant")
+}
+
+// oldManifest is how old a manifest may be without explicit confirmation.
+const oldManifest = 48 * time.Hour
+
+// checkAge refuses an old manifest unless the user has confirmed it.
+func (r *restore) checkAge(m *backup.Manifest, now time.Time) error {
+	if age := now.Sub(m.Made); age > oldManifest && !r.oldOK {
+		return exit.Errorf(exit.Usage,
+			"the manifest is %s old: it lacks later revocations. Use a newer one, or pass --old-manifest-ok", age.Round(time.Hour))
+	}
+	return nil
+}
+
+type restore struct {
+	manifest, ledger, request, file, warrant, tokenFile, level string
+
+	oldOK bool
+
+	lifetime time.Duration
+	out      io.Writer
+	build    string
+}
+
+// restoreParameters returns what the officers decide on.
+func restoreParameters(m *backup.Manifest) (parameters []byte, list []string, err error) {
+	j, err := json.Marshal(admin.RestoreParameters{
+		Manifest:    hex.EncodeToString(m.Hash[:]),
+		Ledger:      m.Ledger,
+		Made:        m.Made.UTC().Format(time.RFC3339),
+		Size:        m.Size,
+		Recipient:   m.Recipient.Name,
+		Serial:      m.Recipient.Serial,
+		Keys:        len(m.WrappedKeys),
+		Issuers:     len(m.RestoredIssuers),
+		Revocations: m.Revoked,
+	})
+	if err != nil {
+		return nil, nil, err
+	}
+	if parameters, err = admin.CanonicalParameters(j); err != nil {
+		return nil, nil, err
+	}
+	list, err = acts.Derive(admin.Restore, parameters)
+	return parameters, list, err
+}
+
+// writeRequest writes the request.
+func (r *restore) writeRequest(m *backup.Manifest) error {
+	if r.lifetime < time.Second || r.lifetime > admin.MaxLifetime {
+		return exit.Errorf(exit.Usage, "--lifetime %s must be 1s to %s", r.lifetime, admin.MaxLifetime)
+	}
+	parameters, list, err := restoreParameters(m)
+	if err != nil {
+		return err
+	}
+	roster := m.Rosters.Current()
+	t := admin.Terms{Ledger: m.LedgerID, Roster: roster, RosterDigest: roster.Digest(), PolicyDigest: roster.PolicyDigest()}
+	proposal, err := t.Draft(admin.Restore, list, parameters, admin.AdminToken, time.Now(), r.lifetime).Encode()
+	if err != nil {
+		return err
+	}
+	w := acts.WarrantFile{Parameters: parameters, Warrant: admin.Warrant{Proposal: proposal, Votes: []admin.VoteRecord{}, Roster: roster}}
+	if err := w.Save(r.request); err != nil {
+		return err
+	}
+	_, err = fmt.Fprintf(r.out,
+		"request %s waits for %d officers. Each of them:\n\n  %s approve sign --file %s --officer NAME --key FILE\n",
+		r.request, roster.Quorum, command.Program(), plaintext.ShellQuote(r.request))
+	return err
+}
+
+// run restores.
+func (r *restore) run(ctx context.Context, m *backup.Manifest) error {
+	log, err := command.NewLog(r.level)
+	if err != nil {
+		return err
+	}
+	w, err := acts.ReadWarrantFile(r.warrant)
+	if err != nil {
+		return err
+	}
+	parameters, want, err := restoreParameters(m)
+	if err != nil {
+		return err
+	}
+	list, _, err := w.Warrant.Check(m.LedgerID, m.Rosters.Current().Digest(), time.Now())
+	if err == nil {
+		var p admin.Proposal
+		if p, err = admin.DecodeProposal(w.Warrant.Proposal); err == nil &&
+			(!slices.Equal(list, want) || p.Action != admin.Restore || p.Parameters != admin.ParametersDigest(parameters)) {
+			err = fmt.Errorf("%w: the officers signed %s %s, this restore is %s",
+				admin.ErrNotGranted, audit.Text(p.Action, 64), audit.Text(string(w.Parameters), 1000), parameters)
+		}
+	}
+	if err != nil {
+		return exit.Errorf(exit.Auth, "warrant %s: %w", r.warrant, err)
+	}
+	if lacking := m.MissingIssuerKeys(); len(lacking) > 0 {
+		return exit.Errorf(exit.Verify, "manifest %s: keys %v of its issuers are not in the backup; nothing was restored",
+			r.manifest, lacking)
+	}
+	cfg, err := config.Load(r.file, "")
+	if err != nil {
+		return err
+	}
+	if err := cfg.Check(); err != nil {
+		return err
+	}
+	if strings.Contains(m.Recipient.Label, config.DevTokenLabel) && !m.Dev() {
+		return exit.Errorf(exit.Config,
+			"the recipient's token was made by chancery dev, which stores the PINs next to it; a production CA cannot be restored onto it")
+	}
+	token, err := server.LoadAdminToken(r.tokenFile)
+	if err != nil {
+		return err
+	}
+	if err := cfg.BecomeServiceUser(config.UserPIN, config.SOPIN); err != nil {
+		return err
+	}
+	command.Stderr.Show("restoring and verifying the keys in the backup")
+	made, err := server.Restore(ctx, cfg, server.Options{Build: r.build, Log: log}, m, &w.Warrant, sha256.Sum256([]byte(token)))
+	command.Stderr.End()
+	if err != nil {
+		return err
+	}
+	_, err = fmt.Fprintf(r.out,
+		"The CA has been restored.\n\n  Ledger        %s\n  Predecessor   %s\n  Keys          %d\n  Root SHA-256  %s\n"+
+			"  Admin token   %s\n\nNow start it. Retire the old cluster if it can still run, and designate a new backup recipient.\n",
+		made.Origin, m.Origin,
+		len(m.WrappedKeys), server.Fingerprint(made.Root), r.tokenFile)
+	return err
+}

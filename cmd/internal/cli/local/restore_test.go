@@ -1,0 +1,109 @@
+package local
+
+import (
+	"bytes"
+	"encoding/hex"
+	"encoding/json"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"chancery/admin"
+	"chancery/audit"
+	"chancery/cmd/internal/cli"
+	"chancery/internal/exit"
+	"chancery/internal/ops/acts"
+	"chancery/internal/ops/backup"
+)
+
+func TestOldManifest(t *testing.T) {
+	m := &backup.Manifest{}
+	m.Made = time.Now().Add(-49 * time.Hour)
+	if err := (&restore{}).checkAge(m, time.Now()); exit.Code(err) != exit.Usage || !strings.Contains(err.Error(), "49h0m0s old") {
+		t.Error(err)
+	}
+	if err := (&restore{oldOK: true}).checkAge(m, time.Now()); err != nil {
+		t.Error(err)
+	}
+	m.Made = time.Now().Add(-47 * time.Hour)
+	if err := (&restore{}).checkAge(m, time.Now()); err != nil {
+		t.Error(err)
+	}
+}
+
+// Officers sign a restore from a file, after they have seen what it restores; nothing else.
+func TestSignFile(t *testing.T) {
+	dir := t.TempDir()
+	roster := admin.Roster{Quorum: 2}
+	for _, name := range []string{"ada", "bob"} {
+		k := must(admin.NewOfficerKey(name))
+		if err := k.Save(filepath.Join(dir, name)); err != nil {
+			t.Fatal(err)
+		}
+		roster.Officers = append(roster.Officers, must(k.Officer()))
+	}
+	m := &backup.Manifest{Hash: [32]byte{5}, LedgerID: audit.LedgerID{0xab, 0xcd}, Size: 4711, Revoked: 17}
+	m.Ledger, m.Rosters.Base, m.Made = hex.EncodeToString(m.LedgerID[:]), roster, time.Date(2026, 11, 25, 9, 0, 0, 0, time.UTC)
+	m.Recipient = backup.ManifestRecipient{Name: "far", Serial: "5e71a1"}
+	file := filepath.Join(dir, "request.json")
+	var out bytes.Buffer
+	sign := func(officer string) error {
+		out.Reset()
+		c := &cobra.Command{}
+		c.SetOut(&out)
+		c.SetErr(&out)
+		cli.AddCommands(c)
+		c.SetArgs([]string{"approve", "sign", "--file", file, "--officer", officer, "--key", filepath.Join(dir, officer), "--yes"})
+		return c.Execute()
+	}
+	if err := (&restore{request: file, lifetime: time.Hour, out: &out}).writeRequest(m); err != nil {
+		t.Fatal(err)
+	}
+	if err := sign("ada"); err != nil {
+		t.Fatal(err)
+	}
+	for _, shown := range []string{
+		"action     restore", hex.EncodeToString(m.LedgerID[:]), hex.EncodeToString(m.Hash[:]), "2026-11-25T09:00:00Z", "4711",
+		"far", "5e71a1", "17",
+	} {
+		if !strings.Contains(out.String(), shown) {
+			t.Errorf("officers do not see %s:\n%s", shown, out.String())
+		}
+	}
+	if w := must(acts.ReadWarrantFile(file)); len(w.Warrant.Votes) != 1 {
+		t.Errorf("%d votes", len(w.Warrant.Votes))
+	}
+	// What the file says beside the proposal is not trusted.
+	whole := must(os.ReadFile(file))
+	if err := os.WriteFile(file, bytes.Replace(whole, []byte(`"revocations": 17`), []byte(`"revocations": 18`), 1), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	if err := sign("bob"); exit.Code(err) != exit.Verify {
+		t.Errorf("signed other parameters: %v", err)
+	}
+	// Another action, perfect in its form.
+	parameters := must(admin.CanonicalParameters([]byte(`{"algorithm":"P-256","name":"k1","purpose":"document"}`)))
+	terms := admin.Terms{Ledger: m.LedgerID, Roster: roster, RosterDigest: roster.Digest(), PolicyDigest: roster.PolicyDigest()}
+	proposal := must(terms.Draft(admin.GenerateKey, must(acts.Derive(admin.GenerateKey, parameters)), parameters, admin.AdminToken,
+		time.Now(), time.Hour).Encode())
+	w := acts.WarrantFile{
+		Parameters: json.RawMessage(parameters), Warrant: admin.Warrant{Proposal: proposal, Votes: []admin.VoteRecord{}, Roster: roster},
+	}
+	if err := w.Save(file); err != nil {
+		t.Fatal(err)
+	}
+	if err := sign("ada"); exit.Code(err) != exit.Verify || !strings.Contains(err.Error(), "only a restore") {
+		t.Errorf("signed a %s: %v", admin.GenerateKey, err)
+	}
+}
+
+func must[T any](v T, err error) T {
+	if err != nil {
+		panic(err)
+	}
+	return v
+}

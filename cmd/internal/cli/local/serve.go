@@ -1,0 +1,73 @@
+package local
+
+import (
+	"os"
+
+	"github.com/spf13/cobra"
+
+	"chancery/cmd/internal/cli/command"
+	"chancery/cmd/internal/server"
+)
+
+func serveCommand() *cobra.Command {
+	var file, level string
+	var clockRight bool
+	c := &cobra.Command{
+		Use: "serve --config FILE", Short: "Run the CA that chancery init created",
+		Long: "Serves ACME, the API, CRLs and issuer certificates. It refuses a database without a ledger, a ledger or\n" +
+			"token that chancery dev made, and any SO PIN that it could read: outside a ceremony nobody holds both PINs.",
+		Args: command.NoArgs,
+		RunE: func(c *cobra.Command, _ []string) error {
+			log, err := command.NewLog(level)
+			if err != nil {
+				return err
+			}
+			return server.Serve(c.Context(), file, server.Options{Build: c.Root().Version, Log: log, ClockIsRight: clockRight})
+		},
+	}
+	c.Flags().StringVar(&file, "config", "/etc/chancery/chancery.yaml", "configuration file")
+	clockFlag(c, &clockRight)
+	c.Flags().StringVar(&level, "log", "info", "log level for standard error: debug, info, warn, error")
+	command.CompleteFlag(c, "log", command.LogLevels)
+	return command.NeedsNone(c, "is the server")
+}
+
+func devCommand() *cobra.Command {
+	var level string
+	var clockRight bool
+	d := server.DevCA{Program: command.Program(), Progress: func(step string) func() {
+		command.Stderr.Show("%s", step)
+		return command.Stderr.End
+	}}
+	c := &cobra.Command{
+		Use: "dev --dir DIR", Short: "Create a complete CA on SoftHSM and SQLite in one folder, and run it",
+		Long: "On the first start everything is created under DIR: two SoftHSM members, keys, root and issuing CA,\n" +
+			"ledger, database. Later starts reuse it. For evaluation and tests only: PINs are stored in DIR and\n" +
+			"ACME validation may reach this machine.",
+		Args: command.NoArgs,
+		RunE: func(c *cobra.Command, _ []string) error {
+			d.Out, d.FlagGiven = c.OutOrStdout(), c.Flags().Changed
+			if os.Getenv(command.InheritedSockets) != "" {
+				d.HTTPSSocket, d.HTTPSocket = os.NewFile(3, "https"), os.NewFile(4, "http")
+			}
+			log, err := command.NewLog(level)
+			if err != nil {
+				return err
+			}
+			return d.Run(c.Context(), server.Options{Build: c.Root().Version, Log: log, ClockIsRight: clockRight})
+		},
+	}
+	c.Flags().StringVar(&d.Dir, "dir", "./data", "folder that holds everything")
+	c.Flags().StringVar(&d.HTTPS, "https", "127.0.0.1:8443", "address of ACME and API; later starts keep it unless they name another one")
+	c.Flags().StringVar(&d.HTTP, "http", "127.0.0.1:8080", "address of CRLs and issuer certificates; likewise")
+	c.Flags().StringVar(&d.Overlay, "config", "", "YAML file that overrides DIR/chancery.yaml")
+	c.Flags().StringVar(&d.CPUProfile, "cpuprofile", "", "write a CPU profile of the running server to this file (make bench)")
+	clockFlag(c, &clockRight)
+	c.Flags().StringVar(&level, "log", "warn", "log level for standard error: debug, info, warn, error")
+	command.CompleteFlag(c, "log", command.LogLevels)
+	return command.NeedsNone(c, "is the server")
+}
+
+func clockFlag(c *cobra.Command, right *bool) {
+	c.Flags().BoolVar(right, "clock-is-right", false, "start even if the clock is inconsistent with the newest entry of the ledger")
+}

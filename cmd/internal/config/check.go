@@ -1,0 +1,119 @@
+package config
+
+import (
+	"fmt"
+	"net"
+	"net/url"
+	"slices"
+	"strings"
+
+	"chancery/dbstore"
+	"chancery/internal/exit"
+)
+
+// Check validates what the file's structure alone does not enforce.
+func (c *Config) Check() error {
+	bad := func(format string, args ...any) error {
+		return exit.Errorf(exit.Config, "config: "+format, args...)
+	}
+	for name, v := range map[string]string{
+		"listen.https":   c.Listen.HTTPS,
+		"listen.http":    c.Listen.HTTP,
+		"listen.metrics": c.Listen.Metrics,
+		"listen.admin":   c.Listen.Admin,
+	} {
+		if (name == "listen.metrics" || name == "listen.admin") && v == "" {
+			continue
+		}
+		if _, _, err := net.SplitHostPort(v); err != nil {
+			return bad("%s: %q is not an address; write host:port, e.g. 127.0.0.1:8443", name, v)
+		}
+	}
+	urls := map[string]string{"public_url": c.PublicURL, "public_http_url": c.PublicHTTPURL}
+	for i, v := range c.EarlierURLs {
+		urls[fmt.Sprintf("earlier_urls[%d]", i)] = v
+	}
+	for name, v := range urls {
+		u, err := url.Parse(v)
+		want := "https"
+		if name == "public_http_url" {
+			want = "http"
+		}
+		if err != nil || u.Scheme != want || u.Host == "" || strings.Trim(u.Path, "/") != "" || u.RawQuery != "" {
+			return bad("%s: %q must be %s://host[:port] without a path", name, v, want)
+		}
+	}
+	switch kind, rest, _ := strings.Cut(c.Database, ":"); {
+	case kind != "sqlite" && kind != "postgres" && kind != "postgresql":
+		return bad("database: kind %q is unknown; allowed: sqlite:/path/to/file.db, postgres://user@host/database", kind)
+	case rest == "":
+		return bad("database: the location after %q is missing", kind+":")
+	}
+	if err := dbstore.Check(c.Database, c.DatabaseWithout...); err != nil {
+		return bad("database: %w", err)
+	}
+	if c.NodeID == "" || len(c.NodeID) > 64 {
+		return bad("node_id is missing or longer than 64 characters; give each server a short, unique name")
+	}
+	if c.Ledger.Journal == "" {
+		return bad("ledger.journal is missing; name a file on a different disk from the database")
+	}
+	if p := c.ACME.Validation.HTTPPort; p < 1 || p > 65535 {
+		return bad("acme.validation.http_port: %d is not a port; the RFC's is 80", p)
+	}
+	if p := c.ACME.Validation.TLSPort; p < 0 || p > 65535 {
+		return bad("acme.validation.tls_port: %d is not a port; the RFC's is 443, which is the default", p)
+	}
+	for key, list := range map[string][]string{
+		"allow_networks": c.ACME.Validation.AllowNetworks,
+		"deny_networks":  c.ACME.Validation.DenyNetworks,
+	} {
+		if _, err := ValidationNetworks(key, list); err != nil {
+			return err
+		}
+	}
+	if _, err := c.Backups(); err != nil {
+		return err
+	}
+	if c.SweepInterval() == 0 {
+		return bad("ledger.sweep: %q is not a duration between 100ms and 1m; use e.g. 10s", c.Ledger.Sweep)
+	}
+	if _, _, err := c.Anchors(); err != nil {
+		return bad("%v", err)
+	}
+	if _, err := c.Ledger.Retention(); err != nil {
+		return bad("%v", err)
+	}
+	if err := c.Sealing.check(); err != nil {
+		return err
+	}
+	if err := c.Signing.check(); err != nil {
+		return bad("%v", err)
+	}
+	if err := c.checkNotices(); err != nil {
+		return bad("%v", err)
+	}
+	return nil
+}
+
+// CheckProduction refuses what only dev may have (P5).
+func (c *Config) CheckProduction() error {
+	for i, m := range slices.Concat(c.HSM.Members, c.HSM.Backups) {
+		at := fmt.Sprintf("config: hsm.members[%d] (%s)", i, m.Name)
+		if n := i - len(c.HSM.Members); n >= 0 {
+			at = fmt.Sprintf("config: hsm.backups[%d] (%s)", n, m.Name)
+		}
+		if readable(m.SOPIN) {
+			return exit.Errorf(exit.Config, "%s: the SO PIN %s can be read by the server; remove it: it is for ceremonies only",
+				at, m.SOPIN)
+		}
+		if strings.Contains(m.Token, DevTokenLabel) || strings.Contains(m.URI, DevTokenLabel) {
+			return exit.Errorf(exit.Config,
+				"%s: the token was made by chancery dev, which stores the PINs next to it; create one for production", at)
+		}
+	}
+	return nil
+}
+
+// DevTokenLabel is the label prefix of every token that chancery dev makes; serve refuses them.
+const DevTokenLabel = "chancery-dev-"

@@ -1,0 +1,215 @@
+package config
+
+import (
+	"fmt"
+	"net/url"
+	"slices"
+	"strings"
+
+	"chancery/internal/egress"
+	"chancery/internal/ops/notices"
+)
+
+// NoticesConfig says who is notified of what.
+type NoticesConfig struct {
+	AllowNetworks []string       `yaml:"allow_networks,omitempty"` // special-purpose CIDRs allowed for receivers: loopback, link-local
+	Targets       []TargetConfig `yaml:"targets"`
+}
+
+// TargetConfig is a receiver: a webhook (url, secret) or email (smtp).
+type TargetConfig struct {
+	Name string `yaml:"name"`
+	// default: all but certificate.issued and signing.decided; for an owner's target: only that owner's
+	Events []string    `yaml:"events,omitempty"`
+	URL    string      `yaml:"url,omitempty"`
+	Secret string      `yaml:"secret,omitempty"` // file:PATH, env:NAME, credential:NAME
+	Format string      `yaml:"format,omitempty"` // of a webhook: standard (default), slack, teams; a chat has no secret
+	SMTP   *SMTPConfig `yaml:"smtp,omitempty"`
+}
+
+// SMTPConfig is a mail server and its recipients.
+type SMTPConfig struct {
+	Address  string   `yaml:"address"`            // host:port
+	Security string   `yaml:"security,omitempty"` // starttls (default), tls, none
+	Username string   `yaml:"username,omitempty"`
+	Password string   `yaml:"password,omitempty"` // file:PATH, env:NAME, credential:NAME
+	From     string   `yaml:"from"`
+	To       []string `yaml:"to"`
+}
+
+// OwnerConfig is the owner of some names.
+type OwnerConfig struct {
+	Names  []string `yaml:"names"` // domains with their subdomains, CIDRs, email domains as "@example.com"
+	Target string   `yaml:"target"`
+}
+
+// devNetworks are those that chancery dev may always send to.
+var devNetworks = []string{"127.0.0.0/8", "::1/128"}
+
+// Guard returns what outgoing connections to configured hosts go through.
+func (c *Config) Guard(key string, allow []string, dev bool, own []string) (*egress.Guard, error) {
+	if dev {
+		allow = append(slices.Clone(allow), devNetworks...)
+	}
+	g := &egress.Guard{Cure: "; if that is intended, list its network in " + key}
+	var err error
+	if g.Allow, err = networksAt(key, allow); err != nil {
+		return nil, err
+	}
+	for _, s := range own {
+		l, err := egress.ParseListener(s)
+		if err != nil {
+			return nil, err
+		}
+		g.Listen = append(g.Listen, l)
+	}
+	return g, nil
+}
+
+// NoticeTargets returns the typed form of targets and owners.
+func (c *Config) NoticeTargets(g *egress.Guard) (targets []notices.Target, owners []notices.Owner, err error) {
+	for i, o := range c.Owners {
+		if len(o.Names) == 0 {
+			return nil, nil, fmt.Errorf("owners[%d].names is empty; list domains, networks or email domains", i)
+		}
+		owners = append(owners, notices.Owner{Names: o.Names, Target: o.Target})
+	}
+	seen := map[string]bool{}
+	for i, t := range c.Notices.Targets {
+		at := fmt.Sprintf("notices.targets[%d] (%s)", i, t.Name)
+		if !shortName(t.Name) || seen[t.Name] {
+			return nil, nil, fmt.Errorf("%s: name must be a short, unique word", at)
+		}
+		seen[t.Name] = true
+		n := notices.Target{Name: t.Name}
+		if n.Events, err = c.events(t); err != nil {
+			return nil, nil, fmt.Errorf("%s: %w", at, err)
+		}
+		if n.Sender, err = t.sender(g); err != nil {
+			return nil, nil, fmt.Errorf("%s: %w", at, err)
+		}
+		targets = append(targets, n)
+	}
+	return targets, owners, nil
+}
+
+func (c *Config) events(t TargetConfig) (out []notices.Event, err error) {
+	for _, text := range t.Events {
+		if !slices.Contains(notices.Events, notices.Event(text)) {
+			return nil, fmt.Errorf("events: %q is unknown; allowed: %s", text, joined(notices.Events))
+		}
+		out = append(out, notices.Event(text))
+	}
+	if len(out) > 0 || slices.ContainsFunc(c.Owners, func(o OwnerConfig) bool { return o.Target == t.Name }) {
+		return out, nil
+	}
+	return slices.DeleteFunc(slices.Clone(notices.Events), func(e notices.Event) bool { return slices.Contains(notices.OnDemand, e) }), nil
+}
+
+// shortName reports whether a target name is valid: it appears in keys and on command lines.
+func shortName(s string) bool {
+	return s != "" && len(s) <= 64 && !strings.ContainsFunc(s, func(r rune) bool {
+		return !(r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z' || r >= '0' && r <= '9' || r == '-' || r == '_' || r == '.')
+	})
+}
+
+func joined[T ~string](list []T) string {
+	var out []string
+	for _, x := range list {
+		out = append(out, string(x))
+	}
+	return strings.Join(out, ", ")
+}
+
+func (t TargetConfig) sender(g *egress.Guard) (notices.Sender, error) {
+	if (t.URL == "") == (t.SMTP == nil) {
+		return nil, fmt.Errorf("give either url and secret, or smtp")
+	}
+	if s := t.SMTP; s != nil {
+		if t.Secret+t.Format != "" {
+			return nil, fmt.Errorf("secret and format are for webhooks; a mail server has username and password")
+		}
+		m := notices.MailConfig{Address: s.Address, Security: notices.Security(s.Security), Username: s.Username, From: s.From, To: s.To}
+		if s.Password != "" {
+			password, err := Secret(s.Password)
+			if err != nil {
+				return nil, fmt.Errorf("smtp.password: %w", err)
+			}
+			m.Password = password
+		}
+		out, err := notices.NewMail(m, g)
+		if err != nil {
+			return nil, fmt.Errorf("smtp.%w", err)
+		}
+		return out, nil
+	}
+	return t.webhook(g)
+}
+
+func (t TargetConfig) webhook(g *egress.Guard) (notices.Sender, error) {
+	switch f := notices.Format(t.Format); f {
+	case "", notices.Standard:
+	case notices.Slack, notices.Teams:
+		if t.Secret != "" {
+			return nil, fmt.Errorf("secret: %s does not check signatures; its URL is the secret", f)
+		}
+		out, err := notices.NewChat(t.URL, f, g)
+		if err != nil {
+			return nil, fmt.Errorf("url: %w", err)
+		}
+		return out, nil
+	default:
+		return nil, fmt.Errorf("format: %q is unknown; allowed: %s, %s, %s", t.Format, notices.Standard, notices.Slack, notices.Teams)
+	}
+	key, err := Secret(t.Secret)
+	if err != nil {
+		return nil, fmt.Errorf("secret: %w", err)
+	}
+	out, err := notices.NewWebhook(t.URL, key, g)
+	if err != nil {
+		return nil, fmt.Errorf("url: %w", err)
+	}
+	return out, nil
+}
+
+// checkNotices refuses settings with which notices could not be sent later.
+func (c *Config) checkNotices() error {
+	g, err := c.Guard("notices.allow_networks", c.Notices.AllowNetworks, false, nil)
+	if err != nil {
+		return err
+	}
+	targets, owners, err := c.NoticeTargets(g)
+	if err != nil {
+		return err
+	}
+	if _, err = notices.New(notices.Config{Targets: targets, Owners: owners}); err != nil {
+		return err
+	}
+	if g, err = c.Guard("publish.allow_networks", c.Publish.AllowNetworks, false, nil); err == nil {
+		_, err = c.PublishTargets(g)
+	}
+	if err == nil {
+		_, err = c.BackupSites(g)
+	}
+	return err
+}
+
+// NoticeSummaries describes the targets without their secrets.
+func (c *Config) NoticeSummaries() (out []notices.TargetSummary) {
+	for _, t := range c.Notices.Targets {
+		s := notices.TargetSummary{Name: t.Name, Mail: t.SMTP != nil}
+		s.Events, _ = c.events(t) // checked when the server started
+		if s.Mail {
+			s.To = strings.Join(t.SMTP.To, ", ")
+		} else if u, err := url.Parse(t.URL); err == nil {
+			s.To = u.Host
+		}
+		for _, o := range c.Owners {
+			if o.Target == t.Name {
+				s.Names = append(s.Names, o.Names...)
+			}
+		}
+		out = append(out, s)
+	}
+	return out
+}

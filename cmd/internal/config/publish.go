@@ -1,0 +1,136 @@
+package config
+
+import (
+	"encoding/base64"
+	"errors"
+	"fmt"
+	"path/filepath"
+
+	"chancery/internal/egress"
+	"chancery/internal/ops/publish"
+)
+
+// PublishConfig says where CRLs are served besides here.
+type PublishConfig struct {
+	AllowNetworks []string              `yaml:"allow_networks,omitempty"` // special-purpose CIDRs allowed for targets: loopback, link-local
+	Targets       []PublishTargetConfig `yaml:"targets"`
+}
+
+// PublishTargetConfig is one such place: url, s3 or folder.
+type PublishTargetConfig struct {
+	Name     string    `yaml:"name"`
+	URL      string    `yaml:"url,omitempty"`      // PUT URL/issuing.crl
+	Bearer   string    `yaml:"bearer,omitempty"`   // file:PATH, env:NAME, credential:NAME
+	Username string    `yaml:"username,omitempty"` // or these two
+	Password string    `yaml:"password,omitempty"`
+	S3       *S3Config `yaml:"s3,omitempty"`
+	Folder   string    `yaml:"folder,omitempty"`
+}
+
+// S3Config is a bucket of an object store.
+type S3Config struct {
+	Endpoint  string `yaml:"endpoint"`
+	Region    string `yaml:"region"`
+	Bucket    string `yaml:"bucket"`
+	Prefix    string `yaml:"prefix,omitempty"`
+	AccessKey string `yaml:"access_key"`
+	SecretKey string `yaml:"secret_key"` // file:PATH, env:NAME, credential:NAME
+}
+
+// PublishTargets returns the typed form of publish.targets.
+func (c *Config) PublishTargets(g *egress.Guard) (map[string]publish.Target, error) {
+	return publishTargets("publish.targets", c.Publish.Targets, g)
+}
+
+// BackupSites returns the typed form of hsm.backup_copies.
+func (c *Config) BackupSites(g *egress.Guard) (map[string]publish.Target, error) {
+	if len(c.HSM.BackupCopies) > 0 && c.HSM.BackupDir == "" {
+		return nil, errors.New("hsm.backup_copies: set hsm.backup_dir too; the manifests that are copied are written there")
+	}
+	return publishTargets("hsm.backup_copies", c.HSM.BackupCopies, g)
+}
+
+func publishTargets(key string, list []PublishTargetConfig, g *egress.Guard) (map[string]publish.Target, error) {
+	out := map[string]publish.Target{}
+	for i, t := range list {
+		at := fmt.Sprintf("%s[%d] (%s)", key, i, t.Name)
+		if !shortName(t.Name) || out[t.Name] != nil {
+			return nil, fmt.Errorf("%s: name must be a short, unique word", at)
+		}
+		target, err := t.target(g)
+		if err != nil {
+			return nil, fmt.Errorf("%s: %w", at, err)
+		}
+		out[t.Name] = target
+	}
+	return out, nil
+}
+
+func (t PublishTargetConfig) target(g *egress.Guard) (publish.Target, error) {
+	ways := 0
+	for _, is := range []bool{t.URL != "", t.S3 != nil, t.Folder != ""} {
+		if is {
+			ways++
+		}
+	}
+	switch {
+	case ways != 1:
+		return nil, errors.New("give one of url, s3 and folder")
+	case t.URL == "" && t.Bearer+t.Username+t.Password != "":
+		return nil, errors.New("bearer, username and password apply only to url")
+	case t.Folder != "" && !filepath.IsAbs(t.Folder):
+		return nil, fmt.Errorf("folder: %q must begin with /", t.Folder)
+	case t.Folder != "":
+		return publish.Folder(t.Folder), nil
+	case t.S3 != nil:
+		key, err := Secret(t.S3.SecretKey)
+		if err != nil {
+			return nil, fmt.Errorf("s3.secret_key: %w", err)
+		}
+		out, err := publish.NewS3(publish.Bucket{
+			Endpoint:  t.S3.Endpoint,
+			Region:    t.S3.Region,
+			Name:      t.S3.Bucket,
+			Prefix:    t.S3.Prefix,
+			AccessKey: t.S3.AccessKey,
+			SecretKey: key,
+		}, g)
+		if err != nil {
+			return nil, fmt.Errorf("s3.%w", err)
+		}
+		return out, nil
+	}
+	authorize, err := t.authorization()
+	if err != nil {
+		return nil, err
+	}
+	out, err := publish.NewHTTP(t.URL, authorize, g)
+	if err != nil {
+		return nil, fmt.Errorf("url: %w", err)
+	}
+	return out, nil
+}
+
+// authorization makes the header of RFC 6750 §2.1 or RFC 7617.
+func (t PublishTargetConfig) authorization() (func() (string, error), error) {
+	switch {
+	case t.Bearer != "" && t.Username+t.Password != "":
+		return nil, errors.New("give either bearer, or username and password")
+	case t.Bearer != "":
+		read, err := Secret(t.Bearer)
+		if err != nil {
+			return nil, fmt.Errorf("bearer: %w", err)
+		}
+		return func() (string, error) { token, err := read(); return "Bearer " + token, err }, nil
+	case t.Username != "" || t.Password != "":
+		read, err := Secret(t.Password)
+		if err != nil || t.Username == "" {
+			return nil, errors.Join(errors.New("username and password must be set together"), err)
+		}
+		return func() (string, error) {
+			password, err := read()
+			return "Basic " + base64.StdEncoding.EncodeToString([]byte(t.Username+":"+password)), err
+		}, nil
+	}
+	return nil, nil
+}

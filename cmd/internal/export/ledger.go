@@ -1,0 +1,533 @@
+package export
+
+import (
+	"bytes"
+	"context"
+	"crypto/sha256"
+	"encoding/binary"
+	"encoding/hex"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"golang.org/x/mod/sumdb/tlog"
+
+	"chancery/admin"
+	"chancery/audit"
+	"chancery/audit/verify"
+	"chancery/ca"
+	"chancery/dbstore"
+	"chancery/hsmstore"
+	"chancery/internal/safefile"
+)
+
+// The formats of an export.
+const (
+	FormatTiles  = "tiles"
+	FormatJSONL  = "jsonl"
+	FormatSyslog = "syslog"
+)
+
+// Snapshot is one export being written.
+type Snapshot struct {
+	st       *dbstore.Store
+	progress func(format string, args ...any) // reports the current step
+	id       audit.LedgerID
+	Origin   string
+	note     string // the newest signed checkpoint
+	Size     uint64 // that it covers
+	head     uint64 // entries in the database
+	older    []string
+
+	WithOpenings bool // personal values too
+
+	crls         map[[32]byte]bool // artefact hashes of CRLs' done entries
+	withCRL      map[string]bool   // their names, see [nameOfCRL]
+	issuers      map[[32]byte]bool // issuers' certificates; true once an entry records it
+	intents      map[uint64]string // open intents of CRLs: their names
+	Certificates uint64
+	LeftOut      []string
+}
+
+// settle is how long the export waits for a checkpoint that covers all entries.
+const settle = 3 * time.Second
+
+// Open opens a snapshot of the database, if possible one that its newest checkpoint covers: a running server signs one within
+// a second or two.
+func Open(ctx context.Context, database string, progress func(format string, args ...any)) (*Snapshot, error) {
+	for end := time.Now().Add(settle); ; {
+		st, err := dbstore.OpenSnapshot(ctx, database)
+		if err != nil {
+			return nil, err
+		}
+		e := &Snapshot{st: st, progress: progress}
+		if err := e.begin(ctx); err != nil {
+			return nil, errors.Join(err, st.Close())
+		}
+		over := time.Now().After(end)
+		if e.Size == 0 && over {
+			return nil, errors.Join(errors.New("the ledger has no signed checkpoint yet; start the server once"), st.Close())
+		}
+		if e.Size == e.head || over {
+			return e, nil
+		}
+		progress("waiting for a checkpoint of all %d entries", e.head)
+		if err := st.Close(); err != nil {
+			return nil, err
+		}
+		select {
+		case <-ctx.Done():
+			return nil, ctx.Err()
+		case <-time.After(300 * time.Millisecond):
+		}
+	}
+}
+
+// Close releases the snapshot of the database.
+func (e *Snapshot) Close() error { return e.st.Close() }
+
+// begin reads the ledger's identity, and its signed checkpoints.
+func (e *Snapshot) begin(ctx context.Context) error {
+	head, err := e.st.Head(ctx)
+	if err != nil {
+		return err
+	}
+	if e.head = head.Size; e.head == 0 {
+		return errors.New("the ledger is empty")
+	}
+	var keys [][]byte
+	if e.id, e.Origin, keys, err = CheckpointKeys(ctx, e.st); err != nil {
+		return err
+	}
+	err = e.st.Checkpoints(ctx, func(size uint64, _, note string) error {
+		if note == "" || size > head.Size {
+			return nil
+		}
+		if e.note != "" {
+			e.older = append(e.older, e.note)
+		}
+		e.note, e.Size = note, size
+		return nil
+	})
+	if err != nil || e.note == "" {
+		return err
+	}
+	if _, err := audit.OpenCheckpoint(e.note, e.Origin, keys); err != nil {
+		return fmt.Errorf("%w: the newest checkpoint: %w", audit.ErrTampered, err)
+	}
+	return nil
+}
+
+// exportInfo is chancery/export.json.
+type exportInfo struct {
+	Version  int      `json:"version"`
+	Origin   string   `json:"origin"`
+	Ledger   string   `json:"ledger"`
+	Size     uint64   `json:"size"`
+	Made     string   `json:"made"`
+	Complete bool     `json:"complete"` // false while files are being written
+	LeftOut  []string `json:"left_out"` // what is newer than the checkpoint
+}
+
+// WriteLedger writes the export. Order matters: export.json says that the folder is unfinished before anything else changes,
+// and that it is complete after everything has. A crash in between leaves a folder that chancery-verify refuses and the next
+// export finishes.
+func (e *Snapshot) WriteLedger(ctx context.Context, dir string) error {
+	state := exportInfo{Version: 1, Origin: e.Origin, Ledger: hex.EncodeToString(e.id[:]), Size: e.Size, LeftOut: []string{}}
+	if err := e.checkFolder(ctx, dir, state.Ledger); err != nil {
+		return err
+	}
+	x := tree{dir}
+	if err := x.json("chancery/export.json", state); err != nil {
+		return err
+	}
+	if err := x.sync(); err != nil {
+		return err
+	}
+	for _, step := range []func(context.Context, tree) error{
+		e.wantIssuers, e.bundles, e.tiles, e.writeCertificates, e.writeOrphans, e.writeEvidence, e.writeOpenings, e.writeIssuers,
+		e.writeRoster, e.writeCheckpoints,
+	} {
+		if err := step(ctx, x); err != nil {
+			return err
+		}
+	}
+	if err := x.sync(); err != nil { // all of it is on disk before it is called complete
+		return err
+	}
+	state.Complete, state.Made, state.LeftOut = true, time.Now().UTC().Format(time.RFC3339), append(state.LeftOut, e.LeftOut...)
+	if err := x.json("chancery/export.json", state); err != nil {
+		return err
+	}
+	x.dropPartial(e.Size)
+	return x.sync()
+}
+
+// checkFolder refuses a folder that holds something else, or more entries: it may be the only evidence of them.
+func (e *Snapshot) checkFolder(ctx context.Context, dir, ledger string) error {
+	b, err := os.ReadFile(filepath.Join(dir, "chancery", "export.json"))
+	if errors.Is(err, os.ErrNotExist) {
+		entries, err := os.ReadDir(dir)
+		if err != nil && !errors.Is(err, os.ErrNotExist) {
+			return err
+		}
+		if len(entries) > 0 {
+			return errors.New("the folder is not empty and holds no export; name another")
+		}
+		return nil
+	}
+	var was exportInfo
+	switch {
+	case err != nil:
+		return err
+	case json.Unmarshal(b, &was) != nil:
+		return errors.New("its chancery/export.json cannot be read; name another folder")
+	case was.Ledger != ledger:
+		return fmt.Errorf("the folder holds an export of another ledger, %s; name another", audit.Text(was.Ledger, 64))
+	case was.Size > e.Size:
+		return fmt.Errorf("%w: the folder holds %d entries, the ledger's newest checkpoint %d: it was rolled back",
+			audit.ErrTampered, was.Size, e.Size)
+	}
+	note, err := os.ReadFile(filepath.Join(dir, "checkpoint"))
+	if errors.Is(err, os.ErrNotExist) { // the first export was interrupted
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	same, err := audit.Continues(ctx, e.st, e.head, e.Origin, string(note))
+	if err != nil {
+		return fmt.Errorf("comparing with the existing export: %w", err)
+	}
+	if !same {
+		return fmt.Errorf(
+			"%w: the folder holds an export of other entries under the same ledger id: keep it, find out which one is right, "+
+				"and name another folder", audit.ErrTampered)
+	}
+	return nil
+}
+
+// wantIssuers records whose certificates are looked for among the entries.
+func (e *Snapshot) wantIssuers(ctx context.Context, _ tree) error {
+	e.crls, e.withCRL, e.issuers, e.intents = map[[32]byte]bool{}, map[string]bool{}, map[[32]byte]bool{}, map[uint64]string{}
+	issuers, err := e.st.CA().Issuers(ctx)
+	for _, i := range issuers {
+		e.issuers[sha256.Sum256(i.DER)] = false
+	}
+	return err
+}
+
+// bundles writes the entries and the hash tiles of level 0.
+func (e *Snapshot) bundles(ctx context.Context, x tree) error {
+	for n := uint64(0); n*exportWidth < e.Size; n++ {
+		w := min(exportWidth, e.Size-n*exportWidth)
+		e.progress("entries: %d of %d (%d %%)", n*exportWidth, e.Size, n*exportWidth*100/e.Size)
+		b, hashes, err := e.bundle(ctx, x, n, w)
+		if err != nil {
+			return err
+		}
+		if err := e.scanBundle(b, n*exportWidth); err != nil {
+			return err
+		}
+		if err := x.put(tilePath("entries", n, w), b); err != nil {
+			return err
+		}
+		if err := x.put(tilePath("0", n, w), hashes); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// bundle returns the n-th bundle with its hashes: the one that is in the folder, if it is full and hashes to the tile in the
+// database, otherwise one built from the database.
+func (e *Snapshot) bundle(ctx context.Context, x tree, n, w uint64) (b, hashes []byte, err error) {
+	var tile []byte
+	if w == exportWidth {
+		if tile, err = e.st.Tile(ctx, 0, n); err != nil {
+			return nil, nil, fmt.Errorf("%w: hash tile 0/%d: %w", audit.ErrTampered, n, err)
+		}
+		if old, err := os.ReadFile(x.path(tilePath("entries", n, w))); err == nil && bytes.Equal(bundleHashes(old), tile) {
+			return old, tile, nil
+		}
+	}
+	first := n * exportWidth
+	err = e.st.Leaves(ctx, first, first+w, func(_ uint64, leaf []byte) error {
+		b = append(binary.BigEndian.AppendUint16(b, uint16(len(leaf))), leaf...)
+		return nil
+	})
+	if err != nil {
+		return nil, nil, err
+	}
+	hashes = bundleHashes(b)
+	if tile != nil && !bytes.Equal(tile, hashes) {
+		return nil, nil, fmt.Errorf("%w: entries %d to %d do not hash to their tile; see chancery audit verify",
+			audit.ErrTampered, first, first+w-1)
+	}
+	return b, hashes, nil
+}
+
+// bundleHashes returns the leaf hashes of a bundle, nil if it is not one.
+func bundleHashes(b []byte) (out []byte) {
+	for len(b) > 0 {
+		if len(b) < 2 || len(b)-2 < int(binary.BigEndian.Uint16(b)) {
+			return nil
+		}
+		n := 2 + int(binary.BigEndian.Uint16(b))
+		h := audit.LeafHash(b[2:n])
+		out, b = append(out, h[:]...), b[n:]
+	}
+	return out
+}
+
+// scanBundle finds in a bundle what decides which issuers and CRLs are exported.
+func (e *Snapshot) scanBundle(b []byte, index uint64) error {
+	for ; len(b) > 0; index++ {
+		n := 2 + int(binary.BigEndian.Uint16(b))
+		l, err := audit.DecodeLeaf(b[2:n])
+		if err != nil {
+			return fmt.Errorf("%w: entry %d: %w", audit.ErrTampered, index, err)
+		}
+		b = b[n:]
+		artefact, recorded := l.Hash(audit.TagArtefact)
+		if _, issuer := e.issuers[artefact]; issuer && recorded {
+			e.issuers[artefact] = true
+		}
+		if l.Op != audit.OpCRL {
+			continue
+		}
+		if l.Kind == audit.KindIntent {
+			issuer, _ := l.Hash(audit.TagIssuer)
+			shard, _ := l.Uint(audit.TagShard)
+			_, delta := l.Uint(audit.TagBaseNumber)
+			e.intents[index] = nameOfCRL(issuer, shard, delta)
+			continue
+		}
+		if l.Kind == audit.KindDone {
+			e.crls[artefact], e.withCRL[e.intents[l.Closes]] = true, true
+		}
+		delete(e.intents, l.Closes)
+	}
+	return nil
+}
+
+// tiles writes the hash tiles above level 0.
+func (e *Snapshot) tiles(ctx context.Context, x tree) error {
+	for level := 1; e.Size>>(8*level) > 0; level++ {
+		count := e.Size >> (8 * level)
+		for n := uint64(0); n*exportWidth < count; n++ {
+			w := min(exportWidth, count-n*exportWidth)
+			data, err := e.tile(ctx, level, n, w)
+			if err != nil {
+				return fmt.Errorf("%w: hash tile %d/%d: %w", audit.ErrTampered, level, n, err)
+			}
+			if err := x.put(tilePath(fmt.Sprint(level), n, w), data); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// tile returns a tile of the database, or made of the full ones below it.
+func (e *Snapshot) tile(ctx context.Context, level int, n, w uint64) (data []byte, err error) {
+	if w == exportWidth {
+		return e.st.Tile(ctx, level, n)
+	}
+	for i := range w {
+		below, err := e.st.Tile(ctx, level-1, n*exportWidth+i)
+		if err != nil {
+			return nil, err
+		}
+		h := rootOfTile(below)
+		data = append(data, h[:]...)
+	}
+	return data, nil
+}
+
+// rootOfTile returns the hash over a full tile (RFC 6962 §2.1).
+func rootOfTile(b []byte) tlog.Hash {
+	var hs []tlog.Hash
+	for ; len(b) >= tlog.HashSize; b = b[tlog.HashSize:] {
+		hs = append(hs, tlog.Hash(b[:tlog.HashSize]))
+	}
+	for len(hs) > 1 {
+		for i := range len(hs) / 2 {
+			hs[i] = tlog.NodeHash(hs[2*i], hs[2*i+1])
+		}
+		hs = hs[:len(hs)/2]
+	}
+	return hs[0]
+}
+
+func (e *Snapshot) writeCertificates(ctx context.Context, x tree) error {
+	return x.stream("chancery/certificates.bin", func(w io.Writer) error {
+		return e.st.Export().ExportCertificates(ctx, e.Size, func(done uint64, der []byte) error {
+			if e.Certificates++; e.Certificates%1024 == 0 {
+				e.progress("certificates: up to entry %d of %d (%d %%)", done, e.Size, done*100/e.Size)
+			}
+			return record(w, &done, der)
+		})
+	})
+}
+
+// writeOrphans writes the expiry of certificates that may exist though nobody was given them: the ledger does not say, and a
+// CRL may drop their serials after that.
+func (e *Snapshot) writeOrphans(ctx context.Context, x tree) error {
+	return x.stream("chancery/orphans.bin", func(w io.Writer) error {
+		return e.st.Export().ExportOrphans(ctx, e.Size, func(intent uint64, notAfter int64) error {
+			return record(w, &intent, binary.BigEndian.AppendUint64(nil, uint64(notAfter)))
+		})
+	})
+}
+
+// writeEvidence writes the evidence of the intents to sign certificates.
+func (e *Snapshot) writeEvidence(ctx context.Context, x tree) error {
+	return x.stream("chancery/evidence.bin", func(w io.Writer) error {
+		return e.st.Export().ExportEvidence(ctx, e.Size, func(intent uint64, b []byte) error { return record(w, &intent, b) })
+	})
+}
+
+// writeOpenings writes personal values if they are asked for. Otherwise it deletes those of an older export: some may have
+// been erased since.
+func (e *Snapshot) writeOpenings(ctx context.Context, x tree) error {
+	const name = "chancery/openings.bin"
+	if !e.WithOpenings {
+		if err := os.Remove(x.path(name)); err != nil && !errors.Is(err, os.ErrNotExist) {
+			return err
+		}
+		return nil
+	}
+	return safefile.StreamUnsynced(x.path(name), 0o600, func(w io.Writer) error {
+		return e.st.Openings(ctx, audit.OpeningQuery{To: e.Size}, func(s audit.StoredOpenings) error {
+			return record(w, &s.Index, audit.EncodeOpenings(s.Openings))
+		})
+	})
+}
+
+// record writes u64 index, if it has one, u32 length, value.
+func record(w io.Writer, index *uint64, value []byte) error {
+	var b []byte
+	if index != nil {
+		b = binary.BigEndian.AppendUint64(b, *index)
+	}
+	b = binary.BigEndian.AppendUint32(b, uint32(len(value)))
+	_, err := w.Write(append(b, value...))
+	return err
+}
+
+// writeIssuers writes the issuers that the entries record, and the newest CRLs of each. A
+// CRL that is newer than the checkpoint cannot be checked and is left out.
+func (e *Snapshot) writeIssuers(ctx context.Context, x tree) error {
+	issuers, err := e.st.CA().Issuers(ctx)
+	if err != nil {
+		return err
+	}
+	var certs bytes.Buffer
+	for _, i := range issuers {
+		if e.issuers[sha256.Sum256(i.DER)] {
+			if err := record(&certs, nil, i.DER); err != nil {
+				return err
+			}
+		}
+	}
+	if err := x.put("chancery/issuers.bin", certs.Bytes()); err != nil {
+		return err
+	}
+	var all []verify.CRLRow
+	if err := e.st.CA().CRLRows(ctx, func(r verify.CRLRow) error { all = append(all, r); return nil }); err != nil {
+		return err
+	}
+	place := func(r verify.CRLRow) int { // the issuers' order, which does not depend on their keys
+		return slices.IndexFunc(issuers, func(i ca.IssuerRecord) bool { return i.SPKI == r.Issuer })
+	}
+	slices.SortStableFunc(all, func(a, b verify.CRLRow) int { return place(a) - place(b) })
+	return x.stream("chancery/crls.bin", func(w io.Writer) error {
+		for _, r := range all {
+			der, err := e.st.CA().CRLBytes(ctx, r.Issuer, r.Shard, r.Delta)
+			if err != nil {
+				return err
+			}
+			if der != nil && e.crls[sha256.Sum256(der)] {
+				if err := record(w, nil, der); err != nil {
+					return err
+				}
+			} else if name := nameOfCRL(r.Issuer, r.Shard, r.Delta); e.withCRL[name] {
+				e.LeftOut = append(e.LeftOut, name)
+			}
+		}
+		return nil
+	})
+}
+
+// nameOfCRL returns how export.json names a CRL that was left out.
+func nameOfCRL(issuer [32]byte, shard uint64, delta bool) string {
+	name := "crl " + hex.EncodeToString(issuer[:])
+	if shard > 0 {
+		name += fmt.Sprintf(" %d", shard)
+	}
+	if delta {
+		name = "delta " + name
+	}
+	return name
+}
+
+// writeRoster writes all rosters that were ever in force: the first one, and each that
+// followed with the signatures that decided it.
+func (e *Snapshot) writeRoster(ctx context.Context, x tree) error {
+	h, err := e.st.Admin().Rosters(ctx)
+	if err != nil {
+		return err
+	}
+	type warrant struct {
+		Proposal []byte             `json:"proposal"`
+		Votes    []admin.VoteRecord `json:"votes"`
+	}
+	type change struct {
+		Roster  admin.Roster `json:"roster"`
+		Warrant warrant      `json:"warrant"`
+		Leaf    uint64       `json:"leaf"`
+	}
+	out := struct {
+		Quorum   int             `json:"quorum"`
+		Officers []admin.Officer `json:"officers"`
+		Changes  []change        `json:"changes,omitempty"`
+	}{Quorum: h.Base.Quorum, Officers: append([]admin.Officer{}, h.Base.Officers...)}
+	for _, c := range h.Changes {
+		if c.Leaf >= e.Size { // it decided nothing before the checkpoint
+			e.LeftOut = append(e.LeftOut, fmt.Sprintf("roster %d", c.Roster.Version))
+			break
+		}
+		out.Changes = append(out.Changes, change{c.Roster, warrant{c.Warrant.Proposal, c.Warrant.Votes}, c.Leaf})
+	}
+	return x.json("chancery/roster.json", out)
+}
+
+func (e *Snapshot) writeCheckpoints(_ context.Context, x tree) error {
+	err := x.stream("chancery/checkpoints", func(w io.Writer) error {
+		for _, note := range e.older {
+			if _, err := io.WriteString(w, note+"--\n"); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+	if err != nil {
+		return err
+	}
+	return x.put("checkpoint", []byte(e.note))
+}
+
+// CheckpointKeys returns the keys that sign checkpoints, according to entry 0 and the key generation entries in a database.
+func CheckpointKeys(ctx context.Context, st *dbstore.Store) (audit.LedgerID, string, [][]byte, error) {
+	keys, err := st.Cluster().Keys(ctx)
+	if err != nil {
+		return audit.LedgerID{}, "", nil, err
+	}
+	return audit.CheckpointKeys(ctx, st, hsmstore.CheckpointBirths(keys))
+}

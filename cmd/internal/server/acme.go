@@ -1,0 +1,105 @@
+package server
+
+import (
+	"context"
+	"errors"
+	"sync"
+
+	"chancery/acme"
+	"chancery/acme/validation"
+	"chancery/admin/policy"
+	"chancery/cmd/internal/config"
+	"chancery/hsmstore"
+	"chancery/internal/exit"
+	"chancery/internal/ops/acts"
+)
+
+func (s *server) newACME(ctx context.Context, l listeners) (*acme.Server, error) {
+	nonceKey, err := s.nonceKey(ctx)
+	if err != nil {
+		return nil, err
+	}
+	v := s.cfg.ACME.Validation
+	allow, err := config.ValidationNetworks("allow_networks", v.AllowNetworks)
+	if err != nil {
+		return nil, err
+	}
+	deny, err := config.ValidationNetworks("deny_networks", v.DenyNetworks)
+	if err != nil {
+		return nil, err
+	}
+	earlier, err := s.earlierURLs(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return acme.New(acme.Config{
+		PublicURL:   s.cfg.PublicURL,
+		EarlierURLs: earlier,
+		Authority:   acme.FromCA(s.authority),
+		Ledger:      s.ledger,
+		Storage:     s.db.ACMEStorage(),
+		NonceKey:    nonceKey,
+		Log:         s.log,
+		Provisioner: s.provisioners(),
+		Names:       acme.Names{Permit: s.cfg.ACME.Names.Permit, Deny: s.cfg.ACME.Names.Deny},
+		Validation: validation.Config{
+			HTTPPort:            uint16(v.HTTPPort),
+			TLSPort:             uint16(v.TLSPort),
+			Resolvers:           v.Resolvers,
+			AllowNetworks:       allow,
+			DenyNetworks:        deny,
+			DenyAddrs:           ownAddresses(l),
+			LocalhostToLoopback: s.dev,
+		},
+	})
+}
+
+// nonceKey returns the key of ACME nonces, the same on all nodes: from the HSMs where the configuration says so, otherwise
+// from the database. A node whose HSMs are unavailable uses the latter: nonces given out before are then refused once, and
+// clients retry (RFC 8555 §6.5).
+func (s *server) nonceKey(ctx context.Context) ([]byte, error) {
+	if name := s.cfg.ACME.NonceSecret; name != "" {
+		k, err := s.hsm.Key(name)
+		if err != nil {
+			return nil, exit.Errorf(exit.Config,
+				"acme.nonce_secret: %w; ask for it: chancery key generate %s --purpose secret --algorithm AES-256", err, name)
+		}
+		secret, err := k.Secret(ctx, "acme/nonces", "node:"+s.cfg.NodeID)
+		switch {
+		case err == nil:
+			return secret[:], nil
+		case errors.Is(err, hsmstore.ErrRefused):
+			return nil, exit.Errorf(exit.Config, "acme.nonce_secret: %w", err)
+		}
+		s.log.Warn("using the ACME nonce key from the database until the next start", "key", name, "err", err)
+	}
+	return s.setting(ctx, "nonce-key", func() ([]byte, error) { return random(32), nil })
+}
+
+// provisioners returns a function that finds the provisioner that officers have put into force under a name, or nil. Each
+// version is parsed once.
+func (s *server) provisioners() func(context.Context, string) (*acme.Provisioner, error) {
+	type parsed struct {
+		in *policy.Set
+		*acme.Provisioner
+	}
+	var known sync.Map // parsed, by name
+	return func(ctx context.Context, name string) (*acme.Provisioner, error) {
+		set, err := s.policies.InForce(ctx)
+		if err != nil {
+			return nil, err
+		}
+		d, ok := set.Find(acts.ProvisionerPolicy, name)
+		if !ok {
+			return nil, nil
+		}
+		if p, ok := known.Load(name); ok && p.(parsed).in == set {
+			return p.(parsed).Provisioner, nil
+		}
+		p, err := acme.ReadProvisioner(d.Name, d.JSON)
+		if err == nil {
+			known.Store(d.Name, parsed{set, p})
+		}
+		return p, err
+	}
+}

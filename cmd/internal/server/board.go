@@ -1,0 +1,142 @@
+package server
+
+import (
+	"context"
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"net/url"
+
+	"chancery/admin"
+	"chancery/audit"
+	"chancery/internal/ops/acts"
+	"chancery/internal/ops/notices"
+)
+
+// newBoard makes the board on which officers decide, with all that it can carry out.
+func (s *server) newBoard(ctx context.Context) (*admin.Board, error) {
+	rosters, err := s.rosters(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if err := s.announceRosters(ctx, rosters); err != nil {
+		return nil, err
+	}
+	hasIssuer := func(name string) bool { return s.authority.Registry.HasIssuer(name) } // init has a board before it has a CA
+	actions := acts.Table(
+		acts.Keys{HSM: s.hsm, Authority: s.authority, InUse: s.keyInUse},
+		acts.Members{HSM: s.hsm, Tokens: s.tokens(), Rosters: s.db.Admin().Rosters, DeviceSO: s.cfg.DeviceSO, Log: s.log},
+		acts.Backups{HSM: s.hsm, Tokens: s.tokens(), Ledger: s.ledger, Checkpoints: s.checkpoint},
+		acts.Issuers{HSM: s.hsm, Authority: s.authority, Log: s.log},
+		acts.Certificates{Authority: s.authority, PublicURL: s.cfg.PublicURL},
+		acts.Policies{Book: s.policies, HasIssuer: hasIssuer},
+		acts.Signatures{Signer: s.files},
+	)
+
+	return admin.NewBoard(admin.Config{
+		Ledger:        s.ledger,
+		Storage:       s.db.Admin(),
+		Rosters:       rosters,
+		RosterChanged: s.hsm.Membership.RosterChanged,
+		Ended:         s.proposalEnded,
+		Log:           s.log,
+		Actions:       actions,
+	})
+}
+
+// announceRosters updates the HSM members that were unavailable when the officers changed. Members that know of later
+// officers than the database mean that someone deleted rows; after a recovery the officers gave up what was lost, and only
+// ceremonies are refused.
+func (s *server) announceRosters(ctx context.Context, rosters admin.History) error {
+	err := s.hsm.Membership.RosterChanged(ctx, rosters)
+	if errors.Is(err, audit.ErrTampered) {
+		recovered, rerr := s.db.Recoveries(ctx)
+		if rerr != nil {
+			return fmt.Errorf("reading recoveries: %w", rerr)
+		}
+		if len(recovered) == 0 {
+			return err
+		}
+	}
+	if err != nil {
+		s.log.Error("some HSM members could not be sent the roster; they will refuse ceremonies, or receive it at the next one",
+			"err", err)
+	}
+	return nil
+}
+
+// enrolments is where officers get their passkeys.
+func (s *server) enrolments(board *admin.Board) *admin.Enrolments {
+	e := &admin.Enrolments{Ledger: s.ledger, Storage: s.db.Admin(), Board: board, Origins: []string{s.cfg.PublicURL}}
+	if u, err := url.Parse(s.cfg.PublicURL); err == nil {
+		e.RPID = u.Hostname()
+	}
+	if s.dev { // in dev the console is on the HTTP listener too
+		e.Origins = append(e.Origins, s.cfg.PublicHTTPURL)
+	}
+	return e
+}
+
+// machines is where programs get access.
+func (s *server) machines(board *admin.Board) *admin.Machines {
+	return &admin.Machines{Ledger: s.ledger, Storage: s.db.Admin(), Board: board, TokenOver: s.tokenOver(board)}
+}
+
+// tokenOver reports whether the admin token is refused: in production, once an administrator has a passkey. Before that
+// nobody else could let the officers in, and nothing could be decided. If that cannot be determined, the token is refused.
+func (s *server) tokenOver(board *admin.Board) func(context.Context) (bool, error) {
+	return func(ctx context.Context) (bool, error) {
+		if s.dev {
+			return false, nil
+		}
+		rosters, err := board.Rosters(ctx)
+		if err != nil { // unknown, so refuse the token
+			return true, err
+		}
+		return rosters.Current().Administered(), nil
+	}
+}
+
+// rosters reads the officers and checks them against the ledger.
+func (s *server) rosters(ctx context.Context) (admin.History, error) {
+	h, err := s.db.Admin().Rosters(ctx)
+	if err != nil {
+		return h, fmt.Errorf("reading the officers: %w", err)
+	}
+	return h, h.Check(ctx, s.ledger.Leaf)
+}
+
+// invite opens an enrolment without a server, for init and dev, and returns its link.
+func (s *server) invite(ctx context.Context, name string, roles []admin.Assignment, base string) (string, error) {
+	board, err := s.newBoard(ctx)
+	if err != nil {
+		return "", err
+	}
+	secret, _, err := s.enrolments(board).Open(ctx, name, roles, admin.AdminToken, 0)
+	if err != nil {
+		return "", err
+	}
+	return base + "/console/enrol#" + secret, nil
+}
+
+// proposalEnded tells anyone waiting for a signature that the officers have decided.
+func (s *server) proposalEnded(rec admin.Record, to admin.State, reason string) []audit.Projection {
+	p, err := admin.DecodeProposal(rec.Proposal)
+	if err != nil || p.Action != admin.SignFile {
+		return nil
+	}
+	o, err := acts.SigningOrder(rec.Parameters)
+	if err != nil { // an older version may have accepted what this one does not; nobody waits for that any more
+		return nil
+	}
+	id := admin.ProposalID(rec.Hash)
+	return s.outside.notices.SigningDecided(notices.Request{
+		ID:        id,
+		State:     string(to),
+		URL:       s.cfg.PublicURL + "/api/v1/sign/requests/" + url.PathEscape(id),
+		Key:       o.Key,
+		Format:    o.Statement.Format,
+		Artefact:  hex.EncodeToString(o.Statement.Artefact),
+		Requester: o.Requester,
+	}, reason)
+}

@@ -1,0 +1,142 @@
+package server
+
+import (
+	"context"
+	"os"
+	"path/filepath"
+	"time"
+
+	"chancery/ca/catalog"
+	"chancery/dbstore"
+	"chancery/internal/exit"
+	"chancery/internal/ops/acts"
+	"chancery/signing"
+	"chancery/signing/examine"
+	"chancery/web/console"
+	"chancery/web/console/account"
+	"chancery/web/console/acme"
+	"chancery/web/console/approvals"
+	"chancery/web/console/backups"
+	"chancery/web/console/cas"
+	"chancery/web/console/certificates"
+	"chancery/web/console/endpoints"
+	"chancery/web/console/issue"
+	"chancery/web/console/keys"
+	"chancery/web/console/kit"
+	"chancery/web/console/ledger"
+	"chancery/web/console/machines"
+	"chancery/web/console/members"
+	"chancery/web/console/officers"
+	"chancery/web/console/overview"
+	"chancery/web/console/policies"
+	sealingpages "chancery/web/console/sealing"
+	"chancery/web/console/settings"
+	"chancery/web/console/signin"
+	signingpages "chancery/web/console/signing"
+	"chancery/web/landing"
+)
+
+func (s *server) newConsole(ctx context.Context, f *services) (*console.Console, error) {
+	consoleSecret, err := s.setting(ctx, "console-secret", func() ([]byte, error) { return random(32), nil })
+	if err != nil {
+		return nil, err
+	}
+	provider, err := s.cfg.OIDCProvider(s.dev)
+	if err != nil {
+		return nil, exit.Errorf(exit.Config, "config: %w", err)
+	}
+	store := dbstore.Sessions{Store: s.db, Ledger: s.ledger}
+	sessions := &kit.Sessions{Store: store, Rosters: f.board.Rosters}
+	entrance := &signin.Pages{
+		Sessions: sessions, Board: f.board, Enrolments: f.enrolments, Secret: consoleSecret,
+		Record: s.ledger.Session, Refused: s.ledger.Refused, Now: time.Now,
+	}
+	if provider != nil { // a nil pointer in an interface would count as a provider
+		sessions.Provider, entrance.Provider = provider, provider
+	}
+	cfg := console.Config{Sessions: sessions, PublicURL: s.cfg.PublicURL, Shell: s.shell(f.landing), Dev: s.dev, Log: s.log}
+	return console.New(cfg, append(s.consoleFaces(f, store), entrance)...)
+}
+
+// shell says where the lines that pages offer for pasting find programs and files.
+func (s *server) shell(page landing.Page) kit.Shell {
+	shell := kit.Shell{
+		URL: s.cfg.PublicURL, HTTPURL: s.cfg.PublicHTTPURL, RootSHA256: page.RootFingerprint,
+		CertbotLine: page.CertbotLine, HTTP01Port: s.cfg.ACME.Validation.HTTPPort,
+	}
+	if s.dev {
+		shell.DevDir = filepath.Dir(s.settings[0])
+		if program, err := os.Executable(); err == nil { // else the PATH is the best guess
+			shell.BinDir = filepath.Dir(program)
+		}
+	}
+	return shell
+}
+
+// consoleFaces lists the parts of the console in the order of its menu.
+func (s *server) consoleFaces(f *services, views certificates.SavedViews) []console.Face {
+	drafts := &approvals.Drafts{Board: f.board, Acts: acts.Derive}
+	catalog := &inventory.Catalog{Storage: s.db.Inventory(), Describe: s.authority.Inventory.Describe, Write: s.ledger.Write}
+	activity := &members.Activity{}
+	entries := &ledger.Reader{
+		Head: s.ledger.Head, Entries: s.db.Leaves, Checkpoint: s.checkpoint.Latest, Proof: s.checkpoint.ProofText,
+		Find: s.ledgerView().findQuickly, Keys: s.hsm.Keys,
+		Rosters: f.board.Rosters, Request: f.board.Show, RequestOfGrant: s.db.Admin().ProposalOfGrant, Enrolments: f.enrolments.List,
+	}
+	return []console.Face{
+		&overview.Pages{
+			Cluster: s.hsm, Activity: activity, Certificates: s.authority.Inventory, Board: f.board, Ledger: entries,
+			Orders: s.db.ACME().ACMESearchOrders, Troubles: s.health.troubles, Catalog: catalog, Enrolments: f.enrolments.List,
+			ACMEDirectory: s.cfg.PublicURL + "/acme/directory",
+		},
+		&certificates.Pages{
+			Inventory: s.authority.Inventory, Revoker: s.authority.Revoker, Report: s.authority.Archive.Report, SavedViews: views,
+			Ledger: entries, Drafts: drafts, Catalog: catalog, RevokeAlone: s.cfg.RevokeAloneLimit(),
+		},
+		&issue.Pages{
+			Registry: s.authority.Registry, Authority: s.authority, Certificate: s.authority.Inventory.Certificate,
+			Revoke: s.authority.Revoker.Revoke, Request: f.board.Show, Catalog: catalog, Drafts: drafts,
+		},
+		&endpoints.Pages{
+			Results: s.db.Inventory().Endpoints, Certificate: s.authority.Inventory.CertificateByDER, Write: s.ledger.Write,
+			Append: s.ledger.Append, Dial: s.outside.endpoints.DialContext,
+		},
+		&acme.Pages{Records: s.db.ACME(), Office: f.acmeServer.Office},
+		&members.Pages{
+			Cluster: s.hsm, Membership: s.hsm.Membership, Custody: s.hsm.Custody, Drift: s.hsm.Drift, Tokens: s.tokens(),
+			Activity: activity, Ledger: entries, Drafts: drafts,
+		},
+		&keys.Pages{
+			Cluster: s.hsm, Lifecycle: s.hsm.Lifecycle, Issuers: s.authority.Registry.Issuers, Ledger: entries, Drafts: drafts,
+			Purposes: acts.KeyPurposes, Algorithms: acts.KeyAlgorithms,
+		},
+		&cas.Pages{
+			Issuers: s.authority.Registry.Issuers, CRL: s.authority.Publisher.CRL, Rotation: f.planner.Rotation,
+			Drills: f.drills, Report: s.authority.Archive.Report, Renewals: f.acmeServer.Office,
+			Profiles: s.authority.Registry.Profiles, Keys: s.hsm.Keys, Ledger: entries, Drafts: drafts,
+		},
+		&backups.Pages{Backups: s.hsm.Backups, Ledger: entries, Drafts: drafts},
+		&signingpages.Pages{Signer: s.files, Examine: s.examineUpload(), Policies: s.policies.InForce, Requests: f.board.List},
+		&sealingpages.Pages{Service: s.sealer, Proof: s.ledgerView().freshUseBundle, NewToken: f.machines.NewToken},
+		&policies.Pages{Policies: s.policies, Preview: s.authority.Preview, Drafts: drafts},
+		&ledger.Pages{Ledger: entries, Members: s.hsm.Members},
+		&approvals.Pages{Board: f.board, Expiring: s.db.Admin().ProposalsExpiring, Drafts: drafts, Ledger: entries},
+		&officers.Pages{Ledger: entries, Rosters: f.board.Rosters, Enrolments: f.enrolments, Drafts: drafts},
+		&machines.Pages{Machines: f.machines},
+		&settings.Pages{Service: s.service(), Targets: s.cfg.NoticeSummaries()},
+		&account.Pages{Board: f.board, Enrolments: f.enrolments, Drafts: drafts},
+	}
+}
+
+// examineUpload spools an uploaded file to disk and reports on its signatures.
+func (s *server) examineUpload() signingpages.Examine {
+	examiner := s.examiner()
+	return func(ctx context.Context, requester string, u signing.Upload, detached []byte) (*examine.Report, error) {
+		file, err := s.files.Keep(u)
+		if err != nil {
+			return nil, err
+		}
+		defer file.Close()
+		return examiner.File(ctx, requester, file.File, "", detached)
+	}
+}

@@ -1,0 +1,467 @@
+package server
+
+import (
+	"context"
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"net"
+	"net/url"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"runtime/pprof"
+	"strings"
+	"syscall"
+	"time"
+
+	"github.com/goccy/go-yaml"
+
+	"chancery/admin"
+	"chancery/audit"
+	"chancery/cmd/internal/config"
+	"chancery/hsmstore/softhsm"
+	"chancery/internal/certfile"
+	"chancery/internal/exit"
+	"chancery/internal/plaintext"
+	"chancery/internal/safefile"
+	"chancery/web/landing"
+)
+
+// softHSM is where Debian and Ubuntu install the module.
+const softHSM = "/usr/lib/softhsm/libsofthsm2.so"
+
+// devMembers are the HSM members that chancery dev makes, on SoftHSM.
+var devMembers = []string{"alpha", "beta"}
+
+// devQuorum is M of the two officers that chancery dev makes.
+const devQuorum = 2
+
+// DevCA is a complete CA on SoftHSM and SQLite in one folder, for evaluation and for tests.
+type DevCA struct {
+	Dir         string
+	HTTPS, HTTP string                 // addresses to listen on
+	Overlay     string                 // configuration file that overrides the folder's own, or ""
+	CPUProfile  string                 // file for a CPU profile, or ""
+	Program     string                 // how the banner spells this program in commands
+	Out         io.Writer              // for the banner
+	FlagGiven   func(flag string) bool // whether the user gave "https" or "http"; nil: neither
+	// Progress shows a long step until done is called; nil: nothing is shown.
+	Progress func(step string) (done func())
+	// HTTPSSocket and HTTPSocket already listen on HTTPS and HTTP, and Run takes them over; nil: it opens its own.
+	HTTPSSocket, HTTPSocket *os.File
+
+	before []byte // the configuration before this start; nil: there was none
+}
+
+// Run makes the CA on the first start, and serves it until ctx is done.
+func (d *DevCA) Run(ctx context.Context, o Options) error {
+	dir, err := filepath.Abs(d.Dir)
+	if err != nil {
+		return err
+	}
+	d.Dir = dir
+	if err := os.MkdirAll(dir, 0o700); err != nil {
+		return fmt.Errorf("cannot create folder %s: %w; name one that this user may write to with --dir", dir, exit.RootCause(err))
+	}
+	unlock, err := LockFolder(dir)
+	if err != nil {
+		return err
+	}
+	defer unlock()
+	if err := d.writeConfig(); err != nil {
+		return err
+	}
+	cfg, err := config.Load(d.path("chancery.yaml"), d.Overlay)
+	if err != nil {
+		return err
+	}
+	if err := cfg.Check(); err != nil {
+		return err
+	}
+	l, err := listen(cfg, d.HTTPSSocket, d.HTTPSocket)
+	if err != nil { // the next start must not reuse an unavailable address
+		return errors.Join(err, d.restoreConfig())
+	}
+	defer l.close()
+	s := newServer(cfg, o)
+	s.dev, s.settings = true, []string{d.path("chancery.yaml"), d.Overlay}
+	s.reload = func() (*config.Config, error) { return config.Load(d.path("chancery.yaml"), d.Overlay) }
+	if err := s.startWithRetry(ctx, func(ctx context.Context) error { return d.start(ctx, s) }); err != nil {
+		return errors.Join(err, s.close())
+	}
+	page := landing.Page{
+		RootFingerprint: Fingerprint(s.authority.Registry.Roots()[0]),
+		CertbotLine:     d.certbot(cfg),
+		Issuers:         []string{config.RootName, config.IssuingName},
+	}
+	if d.CPUProfile != "" {
+		f, err := os.Create(d.CPUProfile)
+		if err != nil {
+			return errors.Join(err, s.close())
+		}
+		defer f.Close()
+		if err := pprof.StartCPUProfile(f); err != nil {
+			return errors.Join(err, s.close())
+		}
+		defer pprof.StopCPUProfile()
+	}
+	link, err := s.firstLink(ctx)
+	if err != nil {
+		return errors.Join(err, s.close())
+	}
+	err = s.serve(ctx, l, page, func() { d.banner(cfg, page, link) })
+	return errors.Join(err, s.close())
+}
+
+func (d *DevCA) path(elem ...string) string {
+	return filepath.Join(append([]string{d.Dir}, elem...)...)
+}
+
+// LockFolder lets one server at a time use a folder.
+func LockFolder(dir string) (unlock func(), err error) {
+	f, err := os.OpenFile(filepath.Join(dir, "lock"), os.O_RDWR|os.O_CREATE, 0o600)
+	if err != nil {
+		return nil, fmt.Errorf("folder %s is not writable: %w; make it writable for this user or name another with --dir",
+			dir, exit.RootCause(err))
+	}
+	if err := syscall.Flock(int(f.Fd()), syscall.LOCK_EX|syscall.LOCK_NB); err != nil {
+		f.Close()
+		return nil, fmt.Errorf("another chancery is using %s; stop it first or name another folder with --dir", dir)
+	}
+	return func() { f.Close() }, nil
+}
+
+// writeConfig writes DIR/chancery.yaml on the first start. Later it changes the addresses there that the caller names.
+func (d *DevCA) writeConfig() (err error) {
+	d.before, err = os.ReadFile(d.path("chancery.yaml"))
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	for name, addr := range map[string]string{"--https": d.HTTPS, "--http": d.HTTP} {
+		if _, port, err := net.SplitHostPort(addr); err != nil || port == "0" {
+			return exit.Errorf(exit.Usage, "%s %q is not an address; write host:port, e.g. 127.0.0.1:8443", name, addr)
+		}
+	}
+	if d.before != nil {
+		return d.readdress()
+	}
+	var c config.Config
+	c.Listen.HTTPS, c.Listen.HTTP = d.HTTPS, d.HTTP
+	c.PublicURL = "https://" + devHost(d.HTTPS)
+	c.PublicHTTPURL = "http://" + devHost(d.HTTP)
+	c.NodeID = "dev"
+	c.Database = "sqlite:" + d.path("chancery.db")
+	c.Ledger.Journal = d.path("journal", "intents")
+	c.Ledger.Anchors = []string{"file:" + d.path("journal", "checkpoints")}
+	for _, name := range devMembers {
+		base := d.path("hsm", name)
+		c.HSM.Members = append(c.HSM.Members,
+			config.MemberConfig{
+				Name:   name,
+				Module: softHSM,
+				Token:  config.DevTokenLabel + name,
+				PIN:    "file:" + filepath.Join(base, "pin"),
+				SOPIN:  "file:" + filepath.Join(base, "so-pin"),
+				Env:    map[string]string{"SOFTHSM2_CONF": filepath.Join(base, "softhsm2.conf")},
+			})
+	}
+	c.ACME.Validation = config.ValidationConfig{HTTPPort: 5002, TLSPort: 5001, AllowNetworks: []string{"127.0.0.0/8", "::1/128"}}
+	b, err := yaml.Marshal(c)
+	if err != nil {
+		return err
+	}
+	head := "# Written once by chancery dev; edit as you like. Keys: docs/configuration.md.\n"
+	return safefile.Write(d.path("chancery.yaml"), append([]byte(head), b...), 0o600)
+}
+
+// readdress changes addresses in the configuration, and the URLs that follow from them. Other edits are preserved.
+func (d *DevCA) readdress() error {
+	c, err := config.Load(d.path("chancery.yaml"), "")
+	if err != nil || d.FlagGiven == nil {
+		return err
+	}
+	var pairs []string
+	for _, one := range []struct{ flag, scheme, was, now string }{
+		{"https", "https://", c.Listen.HTTPS, d.HTTPS}, {"http", "http://", c.Listen.HTTP, d.HTTP},
+	} {
+		if d.FlagGiven(one.flag) {
+			pairs = append(pairs, one.scheme+devHost(one.was), one.scheme+devHost(one.now), one.was, one.now)
+		}
+	}
+	text := strings.NewReplacer(pairs...).Replace(string(d.before)) // in one pass, as addresses can be swapped
+	if text == string(d.before) {
+		return nil
+	}
+	return safefile.Write(d.path("chancery.yaml"), []byte(text), 0o600)
+}
+
+// restoreConfig puts the configuration back as it was before this start; nil: there was none.
+func (d *DevCA) restoreConfig() error {
+	if d.before == nil {
+		return os.Remove(d.path("chancery.yaml"))
+	}
+	now, err := os.ReadFile(d.path("chancery.yaml"))
+	if err != nil || string(now) == string(d.before) {
+		return err
+	}
+	return safefile.Write(d.path("chancery.yaml"), d.before, 0o600)
+}
+
+// devHost returns how a browser on this machine names an address: passkeys and certificates need a name, not 127.0.0.1.
+func devHost(addr string) string {
+	host, port, _ := net.SplitHostPort(addr)
+	if host == "127.0.0.1" || host == "" || host == "0.0.0.0" {
+		host = "localhost"
+	}
+	return net.JoinHostPort(host, port)
+}
+
+// start brings everything up to the point where the listeners may answer.
+func (d *DevCA) start(ctx context.Context, s *server) error {
+	if err := os.MkdirAll(filepath.Dir(s.cfg.Ledger.Journal), 0o700); err != nil {
+		return err
+	}
+	if _, err := os.Stat(softHSM); err != nil {
+		for _, m := range s.cfg.HSM.Members {
+			if m.Module == softHSM {
+				return exit.Errorf(exit.HSM, "the SoftHSM module %s is missing; install it: apt-get install softhsm2", softHSM)
+			}
+		}
+	}
+	token, err := LoadAdminToken(d.path("admin.token"))
+	if err != nil {
+		return err
+	}
+	if err := d.tokens(ctx, s); err != nil {
+		return err
+	}
+	if err := s.openAndReconcile(ctx); err != nil {
+		return err
+	}
+	whole, err := s.genesisFinished(ctx)
+	if err != nil {
+		return err
+	}
+	if whole {
+		if err := s.buildCA(ctx); err != nil {
+			return err
+		}
+	} else if err := d.genesis(ctx, s, sha256.Sum256([]byte(token))); err != nil {
+		return err
+	}
+	if err := s.authority.Publisher.FreshCRLs(ctx); err != nil {
+		s.log.Warn("CRL not renewed at start", "err", err)
+	}
+	return safefile.Write(d.path("root.pem"), certfile.PEM(s.authority.Registry.Roots()...), 0o644)
+}
+
+// genesis generates the officers' keys and then creates the CA. Later starts do not need the keys: officers may take them
+// away.
+func (d *DevCA) genesis(ctx context.Context, s *server, tokenHash [32]byte) error {
+	roster, err := d.officers()
+	if err != nil {
+		return err
+	}
+	if d.Progress != nil {
+		done := d.Progress("generating keys, copying them to every member and verifying them")
+		defer done()
+	}
+	return s.genesis(ctx, roster, tokenHash)
+}
+
+// tokens creates the SoftHSM tokens. While the ledger is empty nothing in them is of use: what a crash during the very first
+// start left is recreated. The intent journal and the ledger are checked first, so that a lost database is not mistaken for
+// an empty one.
+func (d *DevCA) tokens(ctx context.Context, s *server) error {
+	empty, err := ledgerIsEmpty(ctx, s.cfg)
+	if err != nil || !empty {
+		return err
+	}
+	j, err := audit.OpenJournal(s.cfg.Ledger.Journal)
+	if err != nil {
+		return err
+	}
+	if err := j.Close(); err != nil {
+		return err
+	}
+	if j.Base() > 0 {
+		return fmt.Errorf(
+			"the database %s is empty, but the intent journal records %d entries: the database was lost. Restore it; "+
+				"or, to begin a new CA, name another folder with --dir", s.cfg.Database, j.Base())
+	}
+	members, err := s.cfg.Members()
+	if err != nil {
+		return err
+	}
+	for i, m := range s.cfg.HSM.Members {
+		if m.Env["SOFTHSM2_CONF"] != d.path("hsm", m.Name, "softhsm2.conf") {
+			continue // a token of the user's own
+		}
+		if err := removeAll(ctx, d.path("hsm", m.Name)); err != nil {
+			return fmt.Errorf("member %s: %w", m.Name, err)
+		}
+		if _, err := softhsm.WriteConfig(d.Dir, m.Name); err != nil {
+			return fmt.Errorf("member %s: %w", m.Name, err)
+		}
+		if err := os.Remove(members[i].JournalPath); err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return err
+		}
+		if err := softhsm.InitToken(ctx, members[i], m.Token); err != nil {
+			return fmt.Errorf("member %s: %w", m.Name, err)
+		}
+	}
+	return nil
+}
+
+// removeAll removes a token's folder. A ceremony of a killed start may still write
+// into it until its call into the module returns and it sees that its server is gone.
+func removeAll(ctx context.Context, dir string) error {
+	for end := time.Now().Add(15 * time.Second); ; {
+		err := os.RemoveAll(dir)
+		if !errors.Is(err, syscall.ENOTEMPTY) || time.Now().After(end) {
+			return err
+		}
+		select {
+		case <-ctx.Done():
+			return ctx.Err()
+		case <-time.After(20 * time.Millisecond):
+		}
+	}
+}
+
+// officers generates the two officers' keys on the first start and returns the roster. They vote on later sensitive acts.
+func (d *DevCA) officers() (roster admin.Roster, err error) {
+	roster.Quorum = devQuorum
+	for _, name := range []string{"officer-1", "officer-2"} {
+		path := d.path("officers", name+".pem")
+		k, err := admin.LoadOfficerKey(name, path)
+		if errors.Is(err, fs.ErrNotExist) {
+			if k, err = admin.NewOfficerKey(name); err != nil {
+				return roster, err
+			}
+			err = k.Save(path)
+		}
+		if err != nil {
+			return roster, err
+		}
+		o, err := k.Officer()
+		if err != nil {
+			return roster, err
+		}
+		roster.Officers = append(roster.Officers, o)
+	}
+	return roster, nil
+}
+
+// certbot returns a ready-to-run command that gets a certificate, without root.
+func (d *DevCA) certbot(c *config.Config) string {
+	at := func(elem ...string) string { return plaintext.ShellQuote(d.path(elem...)) }
+	return "REQUESTS_CA_BUNDLE=" + at("root.pem") + pastProxy(c.PublicURL) +
+		" certbot certonly --non-interactive --agree-tos --register-unsafely-without-email --standalone" +
+		fmt.Sprintf(" --http-01-port %d --server %s/acme/directory", c.ACME.Validation.HTTPPort, c.PublicURL) +
+		" --config-dir " + at("certbot", "config") + " --work-dir " + at("certbot", "work") + " --logs-dir " + at("certbot", "logs") +
+		" -d demo.localhost"
+}
+
+// pastProxy has certbot connect directly where the environment names a proxy, which could not reach it. Python's requests
+// uses the proxy for localhost too, and honours the upper-case variable only if the lower-case one is unset
+// (requests.utils.should_bypass_proxies).
+func pastProxy(server string) string {
+	u, err := url.Parse(server)
+	if err != nil {
+		return ""
+	}
+	for _, name := range []string{"https_proxy", "HTTPS_PROXY", "all_proxy", "ALL_PROXY"} {
+		if os.Getenv(name) != "" {
+			return " NO_PROXY=" + plaintext.ShellQuote(u.Hostname()) + " no_proxy=" + plaintext.ShellQuote(u.Hostname())
+		}
+	}
+	return ""
+}
+
+func (d *DevCA) banner(c *config.Config, l landing.Page, link string) {
+	install := ""
+	if _, err := exec.LookPath("certbot"); err != nil {
+		install = "   (certbot is not installed yet)"
+	}
+	fmt.Fprintf(d.Out, `Chancery is ready.
+
+  ACME directory    %s/acme/directory
+  Root certificate  %s
+  Root SHA-256      %s
+  Start page        %s/
+  Console           %s/console/
+  Admin token       %s
+  Data              %s
+
+The first certificate, as this user:%s
+
+  sudo apt-get install -y certbot
+  %s
+%s
+Check the ledger at any time:
+
+  %s audit verify --dir %s
+`, c.PublicURL, d.path("root.pem"), l.RootFingerprint, c.PublicHTTPURL, c.PublicHTTPURL, d.path("admin.token"), d.Dir, install,
+		l.CertbotLine, d.invitation(link), d.Program, plaintext.ShellQuote(d.Dir))
+}
+
+// invitation tells the first user how to sign in to the console.
+func (d *DevCA) invitation(link string) string {
+	if link == "" {
+		return ""
+	}
+	at := func(name string) string { return plaintext.ShellQuote(d.path("officers", name+".pem")) }
+	return fmt.Sprintf(`
+You sign in to the console with a passkey. Create the first one with this link, which works once, within a day:
+
+  %s
+
+Then both officers put it on the roster; here you act as both:
+
+  %s approve sign ID --dir %s --officer officer-1 --key %s
+  %s approve sign ID --dir %s --officer officer-2 --key %s
+`, link, d.Program, plaintext.ShellQuote(d.Dir), at("officer-1"), d.Program, plaintext.ShellQuote(d.Dir), at("officer-2"))
+}
+
+// firstLink returns a link for the first person at the console, while nobody has a passkey; "" when someone has. The secret
+// from an earlier start is no longer known, so that link is withdrawn.
+func (s *server) firstLink(ctx context.Context) (string, error) {
+	board, err := s.newBoard(ctx)
+	if err != nil {
+		return "", err
+	}
+	rosters, err := board.Rosters(ctx)
+	if err != nil || rosters.Current().Enrolled() {
+		return "", err
+	}
+	e := s.enrolments(board)
+	before, err := e.List(ctx)
+	if err != nil {
+		return "", err
+	}
+	for _, old := range before {
+		if old.Name == firstPerson && old.State == admin.EnrolmentOpen {
+			if err := e.Withdraw(ctx, old.ID, admin.AdminToken); err != nil {
+				return "", err
+			}
+		}
+	}
+	var roles []admin.Assignment
+	for _, r := range admin.Roles {
+		if r != admin.Auditor { // auditors change nothing
+			roles = append(roles, admin.Assignment{Role: r})
+		}
+	}
+	secret, _, err := e.Open(ctx, firstPerson, roles, admin.AdminToken, 0)
+	if err != nil {
+		return "", err
+	}
+	return s.cfg.PublicHTTPURL + "/console/enrol#" + secret, nil
+}
+
+// firstPerson is the name of the first console user in dev.
+const firstPerson = "admin"

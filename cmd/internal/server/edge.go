@@ -1,0 +1,100 @@
+package server
+
+import (
+	"context"
+	"crypto/sha256"
+	"crypto/subtle"
+	"fmt"
+	"net/http"
+
+	"chancery/web"
+	"chancery/web/kms/aws"
+	"chancery/web/kms/gateway"
+	"chancery/web/kms/vault"
+	"chancery/web/kms/xks"
+	"chancery/web/landing"
+	"chancery/web/repository"
+	"chancery/web/rest/acme"
+	"chancery/web/rest/approvals"
+	"chancery/web/rest/backups"
+	"chancery/web/rest/cas"
+	"chancery/web/rest/certificates"
+	"chancery/web/rest/keys"
+	"chancery/web/rest/ledger"
+	"chancery/web/rest/machines"
+	"chancery/web/rest/members"
+	"chancery/web/rest/officers"
+	"chancery/web/rest/policies"
+	"chancery/web/rest/sealing"
+	"chancery/web/rest/settings"
+	"chancery/web/rest/signing"
+)
+
+// newEdge builds the HTTP edge from the list of its faces.
+func (s *server) newEdge(ctx context.Context, f *services, pages http.Handler) (*web.Server, error) {
+	tokenHash, err := s.db.Setting(ctx, adminTokenSetting)
+	if err != nil {
+		return nil, fmt.Errorf("reading the hash of the admin token: %w", err)
+	}
+	tokenOK := func(token string) bool {
+		sum := sha256.Sum256([]byte(token))
+		return subtle.ConstantTimeCompare(sum[:], tokenHash) == 1
+	}
+	workloads, err := s.workloads(ctx)
+	if err != nil {
+		return nil, err
+	}
+	cfg := web.Config{
+		Registry: s.authority.Registry, Inventory: s.authority.Inventory, Board: f.board, Machines: f.machines, Workloads: workloads,
+		AdminToken: tokenOK, TokenOver: s.tokenOver(f.board), Ready: s.health.ready, Alarms: s.health.alarms, Refused: s.ledger.Refused,
+		PublicURL: s.cfg.PublicURL, PublicHTTPURL: s.cfg.PublicHTTPURL, Dev: s.dev, Log: s.log, GetCertificate: f.own.get,
+	}
+	tokens, view := s.tokens(), s.ledgerView()
+	backend := &kms.Backend{Sealing: s.sealer, Signer: s.files, Machines: f.machines, Refused: s.ledger.Refused,
+		Timeout: s.cfg.Sealing.RequestTime(), Log: s.log}
+	return web.New(cfg,
+		&web.Mount{Prefix: "/acme/", Handler: f.acmeServer.Handler()},
+		&web.Mount{Prefix: "/console/", Handler: pages, Pages: true},
+		&certificates.Issuance{
+			Registry: s.authority.Registry, Inventory: s.authority.Inventory, Authority: s.authority,
+			Board: f.board, Machines: f.machines, CfsslAuth: s.cfg.CfsslAuth,
+		},
+		&certificates.Search{Inventory: s.authority.Inventory},
+		&certificates.Revocation{
+			Inventory: s.authority.Inventory, Revoker: s.authority.Revoker, Selections: s.authority.Revoker,
+			Board: f.board, RevokeAlone: s.cfg.RevokeAloneLimit(),
+		},
+		&certificates.BlockedKeys{Blocklist: s.authority.Revoker},
+		&certificates.EarlyRenewal{Registry: s.authority.Registry, Inventory: s.authority.Inventory, Office: f.acmeServer.Office},
+		&acmeadmin.Face{Records: s.db.ACME(), Office: f.acmeServer.Office},
+		&members.Face{
+			Membership: s.hsm.Membership, Custody: s.hsm.Custody, Drift: s.hsm.Drift,
+			Cluster: s.hsm, Tokens: tokens, Candidate: tokens.Candidate,
+		},
+		&keys.Face{Authority: s.authority, Lifecycle: s.hsm.Lifecycle, Imports: s.hsm.Imports, Cluster: s.hsm},
+		&cas.Face{
+			Registry: s.authority.Registry, Importer: s.authority.Revoker, Archive: s.authority.Archive,
+			Drills: f.drills,
+		},
+		&backups.Face{Backups: s.backups(), BackupCandidate: tokens.recipientParameters},
+		&signatures.Signing{Board: f.board, Keys: s.files, Signer: s.files, Refused: s.ledger.Refused},
+		&signatures.Verification{Spool: s.files, Examiner: s.examiner()},
+		&signatures.Timestamps{TSA: f.tsa, TSARate: s.cfg.Signing.StampsPerSecond()},
+		&sealed.Face{Service: s.sealer},
+		&kms.Root{Handler: aws.Handler(backend)},
+		&web.Mount{Prefix: vault.Prefix, Handler: vault.Handler(backend)},
+		&web.Mount{Prefix: xks.Prefix, Handler: xks.Handler(backend, s.hsm.Members)},
+		&policies.Face{Authority: s.authority, Book: s.policies},
+		&ledger.Face{
+			Checkpoint: s.checkpoint.Latest, Proof: view.proof, LeafProof: view.leafProof,
+			Tile: s.checkpoint.PublishedTile, Entries: s.checkpoint.PublishedEntries, Find: view.find,
+			Bundle: view.bundle, UseBundle: view.useBundle, Erase: s.ledger.Erase,
+		},
+		&approvals.Face{Board: f.board},
+		&officers.Face{Board: f.board, Enrolments: f.enrolments},
+		&machines.Face{Inventory: s.authority.Inventory, Machines: f.machines, Workloads: workloads},
+		&settings.Face{TestNotice: s.outside.notices.Try, Settings: s.service().Settings},
+		&repository.Face{Registry: s.authority.Registry, Publisher: s.authority.Publisher, Responder: f.ocsp},
+		&landing.Face{Landing: f.landing},
+	)
+}

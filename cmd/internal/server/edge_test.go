@@ -1,0 +1,41 @@
+package server
+
+import (
+	"net/http"
+	"testing"
+
+	"github.com/getkin/kin-openapi/openapi3"
+
+	"chancery/web/landing"
+)
+
+// The tests of package web wire their own list of faces. The server's list has the same routes: those of openapi.yaml.
+func TestEdgeHasEveryRoute(t *testing.T) {
+	s := startDev(t)
+	f, err := s.newServices(t.Context(), listeners{}, landing.Page{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	edge, err := s.newEdge(t.Context(), f, http.NotFoundHandler())
+	if err != nil {
+		t.Fatal(err)
+	}
+	spec, err := openapi3.NewLoader().LoadFromFile("../../../web/openapi.yaml")
+	if err != nil {
+		t.Fatal(err)
+	}
+	served := map[string]bool{}
+	for _, r := range edge.Routes() {
+		served[r.Method+" "+r.Path] = true
+		if spec.Paths.Value(r.Path) == nil {
+			t.Errorf("openapi.yaml lacks %s", r.Path)
+		}
+	}
+	for path, item := range spec.Paths.Map() {
+		for method := range item.Operations() {
+			if !served[method+" "+path] && !served["* "+path] {
+				t.Errorf("no face serves %s %s", method, path)
+			}
+		}
+	}
+}

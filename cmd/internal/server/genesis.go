@@ -1,0 +1,308 @@
+package server
+
+import (
+	"cmp"
+	"context"
+	"crypto/x509/pkix"
+	"encoding/asn1"
+	"encoding/base64"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"slices"
+	"strings"
+
+	"chancery/admin"
+	"chancery/audit"
+	"chancery/ca"
+	"chancery/cmd/internal/config"
+	"chancery/hsmstore"
+	"chancery/internal/exit"
+	"chancery/internal/ops/acts"
+	"chancery/internal/safefile"
+)
+
+// adminTokenSetting holds the SHA-256 of the admin token.
+const adminTokenSetting = "admin-token"
+
+// genesisSetting exists once genesis is finished: the keys and members that it made may come and go afterwards.
+const genesisSetting = "genesis-done"
+
+// genesisPlan is what genesis makes: it appears in entry 0 as the list of acts, and a start after a crash continues where the
+// ledger ends. Members with their probe and checkpoint keys are added by the store.
+type genesisPlan struct {
+	keys    []hsmstore.KeySpec
+	issuers []ca.IssuerSpec
+}
+
+func (s *server) genesisPlan() (*genesisPlan, error) {
+	organization := "Chancery at " + s.cfg.Domain()
+	subject := func(cn string) pkix.Name { return pkix.Name{Organization: []string{organization}, CommonName: cn} }
+	p := &genesisPlan{
+		issuers: []ca.IssuerSpec{
+			{
+				Name:    config.RootName,
+				Profile: "root",
+				KeyName: config.RootName,
+				Parent:  config.RootName,
+				Subject: subject("Chancery Root CA"),
+			},
+			{
+				Name:    config.IssuingName,
+				Profile: "issuing",
+				KeyName: config.IssuingName,
+				Parent:  config.RootName,
+				Subject: subject("Chancery Issuing CA"),
+			},
+		},
+	}
+	holders := s.genesisHolders()
+	root := "P-384"
+	if slices.ContainsFunc(holders, func(m hsmstore.MemberStatus) bool { return !m.Profile.Has(root) }) {
+		root = "P-256"
+	}
+	for i, alg := range []string{cmp.Or(s.algorithms.Root, root), cmp.Or(s.algorithms.Issuing, "P-256")} {
+		der, err := asn1.Marshal(p.issuers[i].Subject.ToRDNSequence())
+		if err != nil {
+			return nil, fmt.Errorf("encoding the name of issuer %s: %w", p.issuers[i].Name, err)
+		}
+		p.keys = append(p.keys, hsmstore.KeySpec{Name: p.issuers[i].KeyName, Purpose: audit.PurposeIssuer, Algorithm: alg, Subject: der})
+	}
+	p.keys = append(p.keys, hsmstore.KeySpec{Name: config.DocumentName, Purpose: audit.PurposeDocument, Algorithm: "P-256"})
+	for i := range p.keys {
+		if holders[0].Replication != hsmstore.ReplicateNative {
+			p.keys[i].SkipNative = true
+		} else if len(s.generalMembers()) > 1 {
+			p.keys[i].Members = []string{holders[0].Name}
+		}
+	}
+	return p, nil
+}
+
+// generalMembers returns the members without a role, in the order of the configuration.
+func (s *server) generalMembers() []hsmstore.MemberStatus {
+	all := slices.DeleteFunc(s.hsm.Members(), func(m hsmstore.MemberStatus) bool { return m.Role != hsmstore.RoleAll })
+	place := func(m hsmstore.MemberStatus) int {
+		return slices.IndexFunc(s.cfg.HSM.Members, func(c config.MemberConfig) bool { return c.Name == m.Name })
+	}
+	slices.SortStableFunc(all, func(a, b hsmstore.MemberStatus) int { return place(a) - place(b) })
+	return all
+}
+
+// genesisHolders returns the members that get the CA's keys: the first one, and all that it can copy them to.
+func (s *server) genesisHolders() []hsmstore.MemberStatus {
+	all := s.generalMembers()
+	if all[0].Replication == hsmstore.ReplicateNative {
+		return all[:1]
+	}
+	return slices.DeleteFunc(all, func(m hsmstore.MemberStatus) bool { return m.Replication == hsmstore.ReplicateNative })
+}
+
+// Algorithms are those of a new CA's keys. "": P-384 for the root, unless a device lacks it, and otherwise P-256.
+type Algorithms struct{ Root, Issuing string }
+
+// checkResumed refuses to finish a genesis with other keys than entry 0 lists.
+func (p *genesisPlan) checkResumed(leaf0 audit.Leaf) error {
+	list, _ := leaf0.Get(audit.TagActs)
+	begun, err := audit.ParseList(list)
+	for _, k := range p.keys {
+		for _, act := range begun {
+			if words := strings.Fields(string(act)); len(words) > 3 && words[0] == admin.GenerateKey && words[1] == k.Name &&
+				words[3] != k.Algorithm {
+				return exit.Errorf(exit.Config, "the ledger was started with %s for key %s; continue with --%s-algorithm %s",
+					words[3], k.Name, k.Name, words[3])
+			}
+		}
+	}
+	return err
+}
+
+func (s *server) genesisActs(p *genesisPlan) []string {
+	list := s.hsm.Bootstrap.GenesisActs(p.keys...)
+	for _, i := range p.issuers {
+		list = append(list, acts.IssuerAct(i))
+	}
+	return list
+}
+
+// genesis makes, on an empty ledger, everything that the plan lists, and finishes
+// what a crash interrupted. Afterwards every sensitive act needs the officers.
+func (s *server) genesis(ctx context.Context, roster admin.Roster, tokenHash [32]byte) error {
+	p, err := s.genesisPlan()
+	if err != nil {
+		return err
+	}
+	var g *admin.Grant
+	if s.ledger.Head().Size == 0 {
+		if g, err = admin.Genesis(s.ledger.Head(), s.genesisActs(p)); err != nil {
+			return err
+		}
+		leaf := audit.Genesis{
+			Random: [32]byte(random(32)),
+			Dev:    s.dev,
+			Domain: s.cfg.Domain(),
+			Roster: roster.Digest(),
+			Acts:   s.genesisActs(p),
+		}
+		if err := s.hsm.Bootstrap.Genesis(ctx, g, leaf, p.keys...); err != nil {
+			return fmt.Errorf("genesis: %w", err)
+		}
+	} else {
+		leaf0, err := s.ledger.Leaf(ctx, 0)
+		if err != nil {
+			return err
+		}
+		if err := cmp.Or(notRestored(leaf0), p.checkResumed(leaf0)); err != nil {
+			return err
+		}
+		done, err := s.actsDone(ctx, p)
+		if err != nil {
+			return err
+		}
+		if was, _ := leaf0.Hash(audit.TagRoster); was != roster.Digest() {
+			return exit.Errorf(exit.Config, "the ledger was started with other officers or another quorum; continue with those")
+		}
+		if g, err = admin.ResumeGenesis(leaf0, done); err != nil {
+			return err
+		}
+		if err := s.hsm.Bootstrap.ResumeGenesis(ctx, g); err != nil {
+			return fmt.Errorf("resuming genesis: %w", err)
+		}
+	}
+	err = s.ledger.Write(ctx, ca.PutSetting{Name: adminTokenSetting, Value: tokenHash[:]})
+	if err != nil && !errors.Is(err, audit.ErrExists) {
+		return fmt.Errorf("storing the hash of the admin token: %w", err)
+	}
+	if err := s.ledger.Write(ctx, admin.PutRoster{History: admin.History{Base: roster}}); err != nil && !errors.Is(err, audit.ErrExists) {
+		return fmt.Errorf("storing the officers: %w", err)
+	}
+	var missing []hsmstore.KeySpec
+	for _, k := range p.keys {
+		if !s.hsm.Bootstrap.ActDone(k.Act()) {
+			missing = append(missing, k)
+		}
+	}
+	if len(missing) > 0 {
+		if _, err := s.hsm.Lifecycle.GenerateKeys(ctx, g, missing...); err != nil {
+			return fmt.Errorf("genesis: %w", err)
+		}
+	}
+	if err := s.buildCA(ctx); err != nil {
+		return err
+	}
+	for _, i := range p.issuers {
+		if s.authority.Registry.HasIssuer(i.Name) {
+			continue
+		}
+		prep, err := s.authority.PrepareIssuer(ctx, g, i)
+		if err != nil {
+			return fmt.Errorf("genesis: issuer %s: %w", i.Name, err)
+		}
+		if _, err := s.authority.Issue(ctx, prep, ca.Projections{}); err != nil {
+			return fmt.Errorf("genesis: issuer %s: %w", i.Name, err)
+		}
+	}
+	if err := s.ledger.Write(ctx, ca.PutSetting{Name: genesisSetting, Value: []byte{1}}); err != nil {
+		return fmt.Errorf("recording the end of genesis: %w", err)
+	}
+	return nil
+}
+
+// actsDone reports which acts the database shows as carried out.
+func (s *server) actsDone(ctx context.Context, p *genesisPlan) (func(act string) bool, error) {
+	done := map[string]bool{}
+	members, err := s.db.Cluster().Members(ctx)
+	if err != nil {
+		return nil, err
+	}
+	for _, m := range members {
+		done[admin.AddMemberAct(m.Name, m.Serial, string(m.Role))] = true
+	}
+	issuers, err := s.db.CA().Issuers(ctx)
+	if err != nil {
+		return nil, err
+	}
+	for _, i := range issuers {
+		for _, spec := range p.issuers {
+			if spec.Name == i.Name {
+				done[acts.IssuerAct(spec)] = true
+			}
+		}
+	}
+	return func(act string) bool { return done[act] || s.hsm.Bootstrap.ActDone(act) }, nil
+}
+
+// notRestored refuses to finish what a restore began: revocations would be missing.
+func notRestored(leaf0 audit.Leaf) error {
+	if _, successor := leaf0.Get(audit.TagPrevious); !successor {
+		return nil
+	}
+	return exit.Errorf(exit.Config,
+		"a restore into this database was interrupted and cannot be finished: begin again with an empty database and an empty journal: "+
+			"chancery hsm restore")
+}
+
+// genesisFinished reports whether genesis ran to completion.
+func (s *server) genesisFinished(ctx context.Context) (bool, error) {
+	_, err := s.db.Setting(ctx, genesisSetting)
+	if errors.Is(err, audit.ErrNotFound) {
+		return false, nil
+	}
+	return err == nil, err
+}
+
+// Created describes a CA that [Init] or [Restore] has made.
+type Created struct {
+	Origin string             // of its ledger
+	Root   []byte             // DER
+	Links  []string           // enrolment links of the administrators, in their order
+	Keys   []hsmstore.KeyInfo // of its issuers
+}
+
+// Init carries out the genesis of a production CA, or finishes one that was interrupted. tokenHash is the SHA-256 of the admin token.
+func Init(
+	ctx context.Context, cfg *config.Config, o Options, roster admin.Roster, tokenHash [32]byte, administrators []string,
+) (made Created, err error) {
+	s := newServer(cfg, o)
+	defer func() { err = errors.Join(err, s.close()) }()
+	if err := s.openAndReconcile(ctx); err != nil {
+		return made, err
+	}
+	whole, err := s.genesisFinished(ctx)
+	if err != nil {
+		return made, err
+	}
+	if whole {
+		return made, exit.Errorf(exit.Config, "the database holds a finished CA; run chancery serve, or name another database")
+	}
+	if err := s.genesis(ctx, roster, tokenHash); err != nil {
+		return made, err
+	}
+	made.Origin, made.Root = s.ledger.Origin(), s.authority.Registry.Roots()[0]
+	made.Keys = slices.DeleteFunc(s.hsm.Keys(), func(k hsmstore.KeyInfo) bool { return k.Purpose != audit.PurposeIssuer })
+	for _, name := range administrators {
+		link, err := s.invite(ctx, name, []admin.Assignment{{Role: admin.Administrator}}, s.cfg.PublicURL)
+		if err != nil {
+			return made, err
+		}
+		made.Links = append(made.Links, link)
+	}
+	return made, s.authority.Publisher.FreshCRLs(ctx)
+}
+
+// LoadAdminToken reads the token, or creates it.
+func LoadAdminToken(path string) (string, error) {
+	b, err := os.ReadFile(path)
+	if errors.Is(err, fs.ErrNotExist) {
+		token := base64.RawURLEncoding.EncodeToString(random(32))
+		if err := safefile.Write(path, []byte(token+"\n"), 0o600); err != nil {
+			return "", fmt.Errorf("admin token: %w", err)
+		}
+		return token, nil
+	}
+	if err != nil {
+		return "", fmt.Errorf("admin token: %w", err)
+	}
+	return strings.TrimSpace(string(b)), nil
+}

@@ -1,0 +1,214 @@
+package server
+
+import (
+	"context"
+	"io"
+	"log/slog"
+	"net"
+	"net/http"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+	"github.com/prometheus/common/expfmt"
+	"github.com/prometheus/common/model"
+
+	"chancery/audit"
+	"chancery/audit/verify"
+	"chancery/hsmstore"
+	"chancery/internal/ops/jobs"
+	"chancery/test/released"
+)
+
+// sampleStats has one member of everything.
+func sampleStats() hsmstore.Stats {
+	m := hsmstore.MemberSnapshot{
+		MemberStatus: hsmstore.MemberStatus{Name: "alpha", State: hsmstore.Up, Sessions: 8, Outstanding: 3, Starts: 2},
+	}
+	m.Signatures = map[hsmstore.Use]uint64{
+		{Purpose: audit.PurposeIssuer, Mechanism: "CKM_ECDSA"}: 5, {Purpose: audit.PurposeOCSP, Mechanism: "CKM_ECDSA"}: 2,
+	}
+	m.Latency[0], m.Latency[3], m.Latency[len(hsmstore.Buckets)] = 4, 2, 1
+	m.Sum, m.Failures, m.Deadlines = 7*time.Second, 3, 1
+	return hsmstore.Stats{
+		Members: []hsmstore.MemberSnapshot{m}, Failovers: 2, Waiting: map[hsmstore.Class]int{hsmstore.ClassOCSP: 6},
+		Running: 3, Findings: 1,
+	}
+}
+
+// A pedantic registry checks every metric against its description and against the others.
+func TestMetricsAreConsistent(t *testing.T) {
+	r := prometheus.NewPedanticRegistry()
+	if err := r.Register(hsmMetrics{sampleStats}); err != nil {
+		t.Fatal(err)
+	}
+	families, err := r.Gather()
+	if err != nil {
+		t.Fatal(err)
+	}
+	ledger := prometheus.NewPedanticRegistry()
+	ledger.MustRegister(ledgerMetrics{func() verify.Sweep {
+		return verify.Sweep{
+			Swept: 7, At: time.Now(), Alarms: []verify.Alarm{{Promise: "P4"}, {Promise: "P9", Closed: true}, {Promise: "P9"}},
+		}
+	}})
+	found, err := ledger.Gather()
+	if err != nil {
+		t.Fatal(err)
+	}
+	got := map[string]float64{}
+	for _, f := range found {
+		for _, m := range f.Metric {
+			label := ""
+			for _, l := range m.Label {
+				label = l.GetValue()
+			}
+			got[f.GetName()+label] = m.GetGauge().GetValue()
+		}
+	}
+	for name, want := range map[string]float64{
+		"chancery_ledger_violationsP9": 2, "chancery_ledger_violationsP4": 1, "chancery_ledger_violationsP1": 0,
+		"chancery_ledger_closed": 1,
+		"chancery_ledger_swept":  7, "chancery_ledger_reread_age_seconds": -1,
+	} {
+		if v, ok := got[name]; !ok || v != want {
+			t.Errorf("%s is %v, want %v", name, v, want)
+		}
+	}
+	if len(families) != len(allMetrics) {
+		t.Errorf("%d families of %d descriptions", len(families), len(allMetrics))
+	}
+	for _, f := range families {
+		if f.GetName() != "chancery_hsm_sign_seconds" {
+			continue
+		}
+		h := f.Metric[0].GetHistogram()
+		if h.GetSampleCount() != 7 || h.GetSampleSum() != 7 || h.Bucket[0].GetCumulativeCount() != 4 ||
+			h.Bucket[len(h.Bucket)-1].GetCumulativeCount() != 6 {
+			t.Errorf("histogram: %v", h)
+		}
+	}
+}
+
+// WEB-22: outsiders cannot create series: labels are names of the configuration and words of the program. All that is counted
+// is turned into metrics when someone asks, so that no request can add one.
+func TestAttack_WEB_22(t *testing.T) {
+	r := prometheus.NewPedanticRegistry()
+	r.MustRegister(hsmMetrics{sampleStats}, ledgerMetrics{func() verify.Sweep {
+		return verify.Sweep{Alarms: []verify.Alarm{{Promise: "<img src=x>"}, {Promise: "/path/of/a/request"}}}
+	}}, jobMetrics{func(context.Context) ([]jobs.Count, error) { return nil, nil }})
+	families, err := r.Gather()
+	if err != nil {
+		t.Fatal(err)
+	}
+	known := []string{"member", "state", "purpose", "mechanism", "class", "promise", "kind"}
+	series := 0
+	for _, f := range families {
+		for _, m := range f.Metric {
+			series++
+			for _, l := range m.Label {
+				if !slices.Contains(known, l.GetName()) || strings.ContainsAny(l.GetValue(), "</") {
+					t.Errorf("ATTACK WORKED: %s has the label %s=%q", f.GetName(), l.GetName(), l.GetValue())
+				}
+			}
+		}
+	}
+	if series < 20 || series > 200 {
+		t.Errorf("%d series", series)
+	}
+	files, err := filepath.Glob("*.go")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, f := range files {
+		b, err := os.ReadFile(f)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if made := regexp.MustCompile(`prometheus\.New(Counter|Gauge|Histogram|Summary)(Vec|Func)?\(|promauto`).Find(b); made != nil &&
+			!strings.HasSuffix(f, "_test.go") {
+			t.Errorf("%s counts in a metric of its own (%s): a label of it may come from a request", f, made)
+		}
+	}
+}
+
+// The listener answers /metrics to GET alone, and ends with its context.
+func TestServeMetrics(t *testing.T) {
+	l, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	ctx, cancel := context.WithCancel(t.Context())
+	ended := make(chan error, 1)
+	go func() {
+		ended <- serveMetrics(ctx, l, sampleStats, func() verify.Sweep { return verify.Sweep{} },
+			func(context.Context) ([]jobs.Count, error) {
+				return []jobs.Count{{Kind: "notice", Active: true, N: 2}}, nil
+			}, slog.New(slog.DiscardHandler))
+	}()
+	base := "http://" + l.Addr().String()
+	for path, want := range map[string]int{"/metrics": 200, "/": 404, "/debug/pprof/": 404} {
+		resp, err := http.Get(base + path)
+		if err != nil {
+			t.Fatal(err)
+		}
+		b, _ := io.ReadAll(resp.Body)
+		resp.Body.Close()
+		if resp.StatusCode != want || want == 200 && !strings.Contains(string(b), `chancery_hsm_queue_waiting{class="ocsp"} 6`) {
+			t.Errorf("GET %s: %d\n%s", path, resp.StatusCode, b)
+		}
+	}
+	if resp, err := http.Post(base+"/metrics", "text/plain", http.NoBody); err != nil || resp.StatusCode != http.StatusMethodNotAllowed {
+		t.Errorf("POST /metrics: %v %v", resp, err)
+	}
+	cancel()
+	if err := <-ended; err != nil {
+		t.Error(err)
+	}
+}
+
+// Dashboards and alerts of every release find their metrics.
+func TestReleasedMetrics(t *testing.T) {
+	l, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	ctx, cancel := context.WithCancel(t.Context())
+	ended := make(chan error, 1)
+	go func() {
+		counts := func(context.Context) ([]jobs.Count, error) { return nil, nil }
+		ended <- serveMetrics(ctx, l, sampleStats, func() verify.Sweep { return verify.Sweep{} }, counts, slog.New(slog.DiscardHandler))
+	}()
+	defer func() {
+		cancel()
+		if err := <-ended; err != nil {
+			t.Error(err)
+		}
+	}()
+	resp, err := http.Get("http://" + l.Addr().String() + "/metrics")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer resp.Body.Close()
+	parser := expfmt.NewTextParser(model.LegacyValidation)
+	families, err := parser.TextToMetricFamilies(resp.Body)
+	if err != nil {
+		t.Fatal(err)
+	}
+	now := map[string][]string{}
+	for name, f := range families {
+		if !strings.HasPrefix(name, "chancery_") { // those of Go and of the process are the library's
+			continue
+		}
+		now[name] = []string{"type=" + strings.ToLower(f.GetType().String())}
+		for _, label := range f.Metric[0].Label {
+			now[name] = append(now[name], label.GetName())
+		}
+	}
+	released.List{File: "metrics.txt", Thing: "the metric %s", Part: "%s of the metric %s"}.Check(t, now)
+}

@@ -1,0 +1,196 @@
+package server
+
+import (
+	"context"
+	"crypto/x509"
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"net/netip"
+	"strconv"
+	"strings"
+
+	"chancery/audit"
+	"chancery/ca"
+	"chancery/dbstore"
+	"chancery/internal/egress"
+	"chancery/internal/ops/backup"
+	"chancery/internal/ops/jobs"
+	"chancery/internal/ops/notices"
+	"chancery/internal/ops/publish"
+	"chancery/internal/refusal"
+)
+
+// outside is the server's outbound side: notices and publishing.
+type outside struct {
+	jobs    *jobs.Runner
+	notices *notices.Service
+	publish *publish.Publisher
+	copies  *backup.Copies
+	stamps  *egress.Guard // for external time-stamping authorities
+
+	endpoints *egress.Guard // for the TLS endpoints that administrators list
+
+	guards []*egress.Guard
+	roots  *x509.CertPool // the system's and ours: a receiver may have a certificate of this CA
+}
+
+// buildOutside comes before the CA, whose rows enqueue jobs.
+func (s *server) buildOutside() error {
+	o := &outside{}
+	var err error
+	if o.roots, err = x509.SystemCertPool(); err != nil {
+		o.roots = x509.NewCertPool()
+	}
+	guard := func(key string, allow []string) (*egress.Guard, error) {
+		g, err := s.cfg.Guard(key, allow, s.dev, nil)
+		if err == nil {
+			g.Roots = o.roots
+			o.guards = append(o.guards, g)
+		}
+		return g, err
+	}
+	o.jobs = jobs.New(jobs.Config{Ledger: s.ledger, Storage: s.db, Node: s.cfg.NodeID, Log: s.log,
+		GaveUp: func(j jobs.Job, why string) []audit.Projection { return o.notices.GaveUp(j, why) }})
+	g, err := guard("notices.allow_networks", s.cfg.Notices.AllowNetworks)
+	if err != nil {
+		return err
+	}
+	o.endpoints = g
+	targets, owners, err := s.cfg.NoticeTargets(g)
+	if err != nil {
+		return err
+	}
+	o.notices, err = notices.New(notices.Config{
+		Targets:  targets,
+		Owners:   owners,
+		Ledger:   s.ledger,
+		Jobs:     o.jobs,
+		Storage:  s.db,
+		Node:     s.cfg.NodeID,
+		Log:      s.log,
+		Troubles: func(ctx context.Context) ([]notices.Trouble, error) { return s.health.troubles(ctx) },
+		Certificate: func(ctx context.Context, serial string) (*ca.Certificate, error) {
+			return s.authority.Inventory.Certificate(ctx, serial)
+		},
+	})
+	if err != nil {
+		return err
+	}
+	if o.stamps, err = guard("signing.allow_networks", s.cfg.Signing.AllowNetworks); err != nil {
+		return err
+	}
+	if g, err = guard("publish.allow_networks", s.cfg.Publish.AllowNetworks); err != nil {
+		return err
+	}
+	places, err := s.cfg.PublishTargets(g)
+	if err != nil {
+		return err
+	}
+	sites, err := s.cfg.BackupSites(g)
+	if err != nil {
+		return err
+	}
+	o.copies = backup.NewCopies(sites)
+	o.publish = publish.New(publish.Config{
+		Targets: places,
+		Jobs:    o.jobs,
+		Ledger:  s.ledger,
+		Files:   s.crlFiles,
+		Groups:  s.crlGroups,
+		Log:     s.log,
+	})
+	s.outside = o
+	return nil
+}
+
+// jobsForRow returns what commits with a row of the CA.
+func (s *server) jobsForRow(row audit.Projection) []audit.Projection {
+	switch row := row.(type) {
+	case ca.PutCertificate:
+		return s.outside.notices.Issued(row)
+	case ca.PutCRL:
+		return s.outside.publish.Changed(crlGroup(row.Issuer, row.Shard))
+	}
+	return nil
+}
+
+// trust records what is known when the server is about to serve: its roots, and its own listeners, which must not be reached
+// through it.
+func (o *outside) trust(roots [][]byte, l listeners) error {
+	for _, der := range roots {
+		c, err := x509.ParseCertificate(der)
+		if err != nil {
+			return fmt.Errorf("reading a root: %w", err)
+		}
+		o.roots.AddCert(c)
+	}
+	var listen []netip.AddrPort
+	for _, text := range ownAddresses(l) {
+		ap, err := egress.ParseListener(text)
+		if err != nil {
+			return err
+		}
+		listen = append(listen, ap)
+	}
+	for _, g := range o.guards {
+		g.Listen = listen
+	}
+	return nil
+}
+
+// crlGroup names a shard of an issuer: its CRL and its delta CRL.
+func crlGroup(issuer [32]byte, shard uint64) string { return fmt.Sprintf("%x/%d", issuer, shard) }
+
+// crlFiles returns the files of a shard, by their paths below /crl/.
+func (s *server) crlFiles(ctx context.Context, group string) (out []publish.File, err error) {
+	text, number, _ := strings.Cut(group, "/")
+	spki, err := hex.DecodeString(text)
+	shard, nerr := strconv.ParseUint(number, 10, 63)
+	if err != nil || nerr != nil || len(spki) != 32 {
+		return nil, fmt.Errorf("%q is not a shard of an issuer", group)
+	}
+	all, err := s.db.CA().Issuers(ctx)
+	if err != nil {
+		return nil, err
+	}
+	for _, i := range all {
+		if i.SPKI != [32]byte(spki) {
+			continue
+		}
+		for _, delta := range []bool{false, true} {
+			c, err := s.authority.Publisher.CurrentCRL(ctx, i.Name, shard, delta) // no later job would replace an older one
+			if declined := (*refusal.Error)(nil); errors.As(err, &declined) && s.authority.Registry.HasIssuer(i.Name) {
+				continue // there is none
+			}
+			if err != nil {
+				return nil, err
+			}
+			out = append(out, publish.File{Name: ca.CRLPath(i.Name, shard, delta), Bytes: c.DER})
+		}
+	}
+	return out, nil
+}
+
+// crlGroups returns all shards that still have CRLs.
+func (s *server) crlGroups(ctx context.Context) (out []string, err error) {
+	err = eachCRL(ctx, s.db, func(_ ca.IssuerRecord, c ca.CRLRecord) { out = append(out, crlGroup(c.Issuer, c.Shard)) })
+	return out, err
+}
+
+func eachCRL(ctx context.Context, db *dbstore.Store, fn func(ca.IssuerRecord, ca.CRLRecord)) error {
+	issuers, err := db.CA().Issuers(ctx)
+	if err != nil {
+		return err
+	}
+	for _, i := range issuers {
+		crls, err := db.CA().CRLs(ctx, i.SPKI)
+		if err != nil {
+			return err
+		}
+		for _, c := range crls {
+			fn(i, c)
+		}
+	}
+	return nil
+}

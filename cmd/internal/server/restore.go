@@ -1,0 +1,91 @@
+package server
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"chancery/admin"
+	"chancery/audit"
+	"chancery/ca"
+	"chancery/cmd/internal/config"
+	"chancery/hsmstore"
+	"chancery/internal/exit"
+	"chancery/internal/ops/backup"
+)
+
+// Restore makes a CA from a backup, on an empty database. tokenHash is the SHA-256 of the new admin token.
+func Restore(
+	ctx context.Context, cfg *config.Config, o Options, m *backup.Manifest, w *admin.Warrant, tokenHash [32]byte,
+) (made Created, err error) {
+	s := newServer(cfg, o)
+	s.dev = m.Dev()
+	switch err = s.restore(ctx, m, w, tokenHash); {
+	case err == nil:
+		made = Created{Origin: s.ledger.Origin(), Root: s.authority.Registry.Roots()[0]}
+	case errors.Is(err, admin.ErrNotGranted):
+		err = exit.With(exit.Auth, err)
+	}
+	return made, errors.Join(err, s.close())
+}
+
+// restore begins a ledger with what a manifest and the recipient's token hold.
+func (s *server) restore(ctx context.Context, m *backup.Manifest, w *admin.Warrant, tokenHash [32]byte) error {
+	if empty, err := ledgerIsEmpty(ctx, s.cfg); err != nil {
+		return err
+	} else if !empty {
+		return exit.Errorf(exit.Config, "the database %s is not empty; a restore needs an empty one, and an empty journal", s.cfg.Database)
+	}
+	if err := s.openAndReconcile(ctx); err != nil {
+		return err
+	}
+	acts := s.hsm.Bootstrap.RestoreActs(m.Hash)
+	g, err := admin.Genesis(s.ledger.Head(), acts)
+	if err != nil {
+		return err
+	}
+	// 1. Entry 0 and the keys.
+	leaf := audit.Genesis{
+		Random:   [32]byte(random(32)),
+		Dev:      s.dev,
+		Domain:   s.cfg.Domain(),
+		Previous: m.LastCheckpoint,
+		Roster:   m.Rosters.Current().Digest(),
+		Acts:     acts,
+	}
+	err = s.hsm.Bootstrap.Restore(ctx, g, leaf, hsmstore.Restoration{
+		Manifest:  m.Hash,
+		Ledger:    m.LedgerID,
+		Origin:    m.Origin,
+		Genesis:   m.Genesis,
+		Rosters:   m.Rosters,
+		Recipient: m.RecipientRecord(),
+		Keys:      m.WrappedKeys,
+		Warrant:   w,
+	})
+	if err != nil {
+		return err
+	}
+	// 2. Who may decide and ask.
+	if err := s.ledger.Write(ctx, ca.PutSetting{Name: adminTokenSetting, Value: tokenHash[:]},
+		admin.PutRoster{History: m.Rosters}); err != nil {
+		return fmt.Errorf("storing officers and admin token: %w", err)
+	}
+	// 3. The issuers, what they revoked, and their CRLs.
+	from := ca.Predecessor{Origin: m.Origin, Manifest: m.Hash, Grant: g.Hash()}
+	carried, err := ca.RestoreIssuers(ctx, s.ledger, from, m.RestoredIssuers)
+	if err != nil {
+		return err
+	}
+	if err := ca.CarryBlocked(ctx, s.ledger, from, m.BlockedKeys); err != nil {
+		return err
+	}
+	if err := s.buildCA(ctx); err != nil {
+		return err
+	}
+	if err := s.authority.Publisher.FreshCRLs(ctx); err != nil {
+		return err
+	}
+	// 4. Only now can the CA be started.
+	return s.hsm.Bootstrap.FinishRestore(ctx, carried, ca.PutSetting{Name: genesisSetting, Value: []byte{1}})
+}

@@ -1,0 +1,229 @@
+package server
+
+import (
+	"context"
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"strings"
+
+	"golang.org/x/sync/errgroup"
+
+	"chancery/acme"
+	"chancery/admin"
+	"chancery/audit"
+	"chancery/ca/responder"
+	"chancery/cmd/internal/config"
+	"chancery/internal/exit"
+	"chancery/internal/ops/backup"
+	"chancery/internal/ops/hierarchy"
+	"chancery/signing"
+	"chancery/web"
+	"chancery/web/console/kit"
+	"chancery/web/landing"
+)
+
+// Serve runs the production CA that a configuration file describes, until ctx is done.
+func Serve(ctx context.Context, file string, o Options) error {
+	cfg, err := config.LoadChecked(file)
+	if err != nil {
+		return err
+	}
+	if err := cfg.CheckProduction(); err != nil {
+		return err
+	}
+	l, err := listen(cfg, nil, nil)
+	if err != nil {
+		return err
+	}
+	defer l.close()
+	s := newServer(cfg, o)
+	s.settings, s.reload = []string{file}, func() (*config.Config, error) { return config.LoadChecked(file) }
+	if err := s.startWithRetry(ctx, s.startServing); err != nil {
+		return errors.Join(err, s.close())
+	}
+	page := landing.Page{
+		RootFingerprint: Fingerprint(s.authority.Registry.Roots()[0]),
+		CertbotLine: "REQUESTS_CA_BUNDLE=" + kit.Shell{}.ClientRoot() + " certbot certonly --standalone --server " + cfg.PublicURL +
+			`/acme/directory -d "$(hostname -f)"`,
+		Issuers: []string{config.RootName, config.IssuingName},
+	}
+	err = s.serve(ctx, l, page, func() {
+		s.log.Info("serving", "acme", cfg.PublicURL+"/acme/directory", "root_sha256", page.RootFingerprint)
+		notifyReady()
+	})
+	return errors.Join(err, s.close())
+}
+
+// startServing brings everything up to the point where the listeners may answer.
+func (s *server) startServing(ctx context.Context) error {
+	empty, err := ledgerIsEmpty(ctx, s.cfg)
+	if err != nil {
+		return err
+	}
+	if empty {
+		return exit.Errorf(exit.Config, "the database holds no ledger yet; create the CA first: chancery init --config FILE")
+	}
+	if err := s.openAndReconcile(ctx); err != nil {
+		return err
+	}
+	leaf, err := s.ledger.Leaf(ctx, 0)
+	if err != nil {
+		return err
+	}
+	if mode, _ := leaf.Uint(audit.TagMode); mode != 2 {
+		return exit.Errorf(exit.Config, "the ledger was started by chancery dev and is permanently marked as such; use another database")
+	}
+	whole, err := s.genesisFinished(ctx)
+	if err != nil {
+		return err
+	}
+	if !whole {
+		if err := notRestored(leaf); err != nil {
+			return err
+		}
+		return exit.Errorf(exit.Config,
+			"chancery init was interrupted, or an older version made this CA; run chancery init once more with the same configuration, "+
+				"officers and quorum")
+	}
+	return s.buildCA(ctx)
+}
+
+// serve runs the CA until ctx is done, then finishes what is in flight.
+func (s *server) serve(ctx context.Context, l listeners, page landing.Page, ready func()) error {
+	shell := s.shell(page)
+	if page.Program = shell.Program("chancery"); !s.dev {
+		page.TrustLine = string(shell.Bootstrap(shell.ClientRoot()))
+	}
+	f, err := s.newServices(ctx, l, page)
+	if err != nil {
+		return err
+	}
+	pages, err := s.newConsole(ctx, f)
+	if err != nil {
+		return err
+	}
+	edge, err := s.newEdge(ctx, f, pages.Handler())
+	if err != nil {
+		return err
+	}
+
+	// The edge drains first; the loops behind it end when it has, so that a request
+	// in flight still finds everything it needs.
+	back, stopBack := context.WithCancel(context.WithoutCancel(ctx))
+	defer stopBack()
+	g, back := errgroup.WithContext(back)
+	for _, loop := range []func(context.Context) error{
+		s.authority.Publisher.Run,
+		f.ocsp.Run,
+		s.authority.Inventory.RunInventory,
+		f.drills.Run,
+		f.acmeServer.Run,
+		f.board.Run,
+		s.checkpoint.Run,
+		s.ledger.RunRefusals,
+		s.ledger.RunRetention,
+		s.sweeper.Run,
+		s.outside.jobs.Run,
+		s.outside.notices.Run,
+		f.own.run,
+		s.runBackups,
+	} {
+		g.Go(func() error { return loop(back) })
+	}
+	if l.metrics != nil {
+		g.Go(func() error {
+			return serveMetrics(back, l.metrics, s.hsm.Stats, s.sweeper.State, s.outside.jobs.Counts, s.log,
+				copyMetrics{s.outside.copies.States})
+		})
+	}
+	g.Go(func() error { // if the ledger stops, so does the server
+		select {
+		case err := <-s.ledgerDone:
+			s.ledgerDone <- err // for close
+			return err
+		case <-back.Done():
+			return nil
+		}
+	})
+	front, stopFront := context.WithCancel(ctx)
+	defer stopFront()
+	context.AfterFunc(back, stopFront) // a loop that failed ends the server
+	g.Go(func() error { return pages.Run(front) })
+	g.Go(func() error {
+		defer stopBack()
+		return edge.Run(front, web.Listeners{HTTPS: l.https, HTTP: l.http, Admin: l.admin})
+	})
+	widenHeap()
+	ready()
+	return g.Wait()
+}
+
+// services are what only a serving CA has. The API and the console share them.
+type services struct {
+	landing    landing.Page
+	acmeServer *acme.Server
+	ocsp       *responder.Responder
+	own        *ownCert
+	tsa        *signing.Authority
+	board      *admin.Board
+	enrolments *admin.Enrolments
+	machines   *admin.Machines
+	planner    hierarchy.Planner
+	drills     *hierarchy.Drills
+}
+
+func (s *server) newServices(ctx context.Context, l listeners, page landing.Page) (*services, error) {
+	acmeServer, err := s.newACME(ctx, l)
+	if err != nil {
+		return nil, err
+	}
+	if err := s.outside.trust(s.authority.Registry.Roots(), l); err != nil {
+		return nil, err
+	}
+	if err := s.outside.publish.Start(ctx); err != nil {
+		s.log.Warn("published files could not be queued for resending at this start", "err", err)
+	}
+	own, err := s.ownCertificate(ctx)
+	if err != nil {
+		return nil, err
+	}
+	tsa, stamps, err := s.stamping()
+	if err != nil {
+		return nil, err
+	}
+	spool := signing.NewSpool(s.cfg.Signing.Spool, s.cfg.Signing.MaxFileBytes(), filesAtOnce)
+	s.files = signing.New(signing.Config{Keys: s.hsm, CA: s.authority, Ledger: s.ledger, Storage: s.db, Policy: s.signingPolicy,
+		Stamps: stamps, Spool: spool, API: s.cfg.PublicURL})
+	board, err := s.newBoard(ctx)
+	if err != nil {
+		return nil, err
+	}
+	planner := hierarchy.Planner{Authority: s.authority, HSM: s.hsm, Policies: s.policies}
+	records := hierarchy.Records{Head: s.ledger.Head, Search: s.db.Searched(), Leaves: s.db.Leaves, Window: s.db.ACME().ACMEWindow}
+	return &services{
+		ocsp:    responder.New(responder.Config{CA: s.authority, Keys: s.hsm, Ledger: s.ledger, Storage: s.db.CA(), Log: s.log}),
+		landing: page, acmeServer: acmeServer, own: own, tsa: tsa,
+		board: board, enrolments: s.enrolments(board), machines: s.machines(board),
+		planner: planner, drills: hierarchy.NewDrills(planner, records, s.log),
+	}, nil
+}
+
+func (s *server) backups() *backup.Service {
+	return &backup.Service{HSM: s.hsm, Authority: s.authority, Ledger: s.ledger, Checkpoints: s.checkpoint,
+		Storage: s.db.CA(), Leaves: s.db.Leaves, Rosters: s.db.Admin().Rosters}
+}
+
+func (s *server) runBackups(ctx context.Context) error {
+	return s.backups().RunDaily(ctx, s.cfg.HSM.BackupDir, s.outside.copies, s.tokens().backupToken, s.log)
+}
+
+// Fingerprint returns the SHA-256 of a certificate, in hex pairs with colons.
+func Fingerprint(der []byte) string {
+	sum := sha256.Sum256(der)
+	parts := make([]string, len(sum))
+	for i, b := range sum {
+		parts[i] = fmt.Sprintf("%02X", b)
+	}
+	return strings.Join(parts, ":")
+}

@@ -1,0 +1,115 @@
+package server
+
+import (
+	"context"
+	"crypto/x509"
+	"errors"
+	"fmt"
+	"math/big"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"chancery/admin"
+	"chancery/admin/oidc"
+	"chancery/ca"
+	"chancery/internal/exit"
+	"chancery/signing"
+	"chancery/signing/examine"
+)
+
+// filesAtOnce bounds the files held while they are signed or examined.
+const filesAtOnce = 64
+
+// stamping returns the source of time-stamps for signatures, ours or external.
+func (s *server) stamping() (*signing.Authority, signing.Stamping, error) {
+	policy, err := s.stampPolicy()
+	if err != nil {
+		return nil, signing.Stamping{}, err
+	}
+	cfg := signing.AuthorityConfig{Keys: s.hsm, CA: s.authority, Ledger: s.ledger, Policy: policy, Synchronized: synchronized}
+	if s.dev { // whose machine often has no time service
+		cfg.Synchronized = nil
+	}
+	own := signing.NewAuthority(cfg)
+	return own, signing.Stamping{Own: own, Client: s.outside.stamps.Client(20 * time.Second)}, nil
+}
+
+// workloads returns the builds that get tokens.
+func (s *server) workloads(ctx context.Context) (*oidc.Workloads, error) {
+	secret, err := s.setting(ctx, "workload-secret", func() ([]byte, error) { return random(32), nil })
+	if err != nil {
+		return nil, err
+	}
+	var rules, earlier []oidc.Workload
+	for i, w := range s.cfg.Signing.Workloads {
+		one := oidc.Workload{Issuer: w.Issuer, Claims: w.Claims}
+		for _, text := range w.Roles {
+			a, err := admin.ParseAssignment(text)
+			if err != nil {
+				return nil, exit.Errorf(exit.Config, "config: signing.workloads[%d].roles: %w", i, err)
+			}
+			one.Roles = append(one.Roles, a)
+		}
+		audiences := s.cfg.Audiences(w)
+		one.Audience = audiences[0]
+		rules = append(rules, one)
+		for _, old := range audiences[1:] {
+			one.Audience = old
+			earlier = append(earlier, one)
+		}
+	}
+	rules = append(rules, earlier...) // after all others, so that errors name the position in the configuration
+	out, err := oidc.NewWorkloads(rules, admin.Passes{Secret: secret}, s.outside.stamps.Client(10*time.Second), s.dev)
+	if err != nil {
+		return nil, exit.Errorf(exit.Config, "config: signing.%w", err)
+	}
+	return out, nil
+}
+
+// stampPolicy returns the configured policy, or a UUID of the ledger below 2.25, which needs no registration (ITU-T X.667
+// §7).
+func (s *server) stampPolicy() (x509.OID, error) {
+	if text := s.cfg.Signing.TSAPolicy; text != "" {
+		return x509.ParseOID(text)
+	}
+	id := s.ledger.ID()
+	uuid := id[:16]
+	uuid[6], uuid[8] = uuid[6]&0x0f|0x80, uuid[8]&0x3f|0x80 // version 8, RFC 9562 §5.8
+	return x509.ParseOID("2.25." + new(big.Int).SetBytes(uuid).String())
+}
+
+// synchronized asks the kernel whether a time service is synchronizing the clock (adjtimex(2)).
+func synchronized() error {
+	var t unix.Timex
+	state, err := unix.Adjtimex(&t)
+	if err != nil {
+		return fmt.Errorf("asking the kernel for the state of the clock: %w", err)
+	}
+	const unsynchronized = 0x40 // STA_UNSYNC
+	if state == 5 || t.Status&unsynchronized != 0 {
+		return errors.New("no time service is synchronizing it: see chronyc tracking or timedatectl")
+	}
+	return nil
+}
+
+// signingPolicy returns the one that officers have put into force for a key, or nil.
+func (s *server) signingPolicy(ctx context.Context, key string) (*signing.Policy, error) {
+	set, err := s.policies.InForce(ctx)
+	if err != nil {
+		return nil, err
+	}
+	d, ok := set.Find(signing.PolicyKind, key)
+	if !ok {
+		return nil, nil
+	}
+	return signing.ReadPolicy(d.JSON)
+}
+
+func (s *server) examiner() *examine.Examiner {
+	authority := struct {
+		*ca.Registry
+		*ca.Inventory
+	}{s.authority.Registry, s.authority.Inventory}
+	return &examine.Examiner{CA: authority, Signatures: s.files, Log: s.log}
+}

@@ -1,0 +1,63 @@
+package server
+
+import (
+	"log/slog"
+	"os"
+	"strings"
+	"testing"
+	"time"
+
+	"chancery/audit"
+	"chancery/cmd/internal/config"
+	"chancery/internal/exit"
+)
+
+// The server does not start with a clock that the ledger shows to be wrong, unless someone says that it is right.
+func TestAttack_CFG_11(t *testing.T) {
+	last := time.Date(2027, 3, 1, 12, 0, 0, 0, time.UTC)
+	for _, x := range []struct {
+		now, newest time.Time
+		good        bool
+	}{
+		{last, last, true}, {last.Add(-30 * time.Second), last, true}, {last.AddDate(1, 0, 0), last, true}, {last, time.Time{}, true},
+		{time.Unix(0, 0), last, false}, {time.Unix(0, 0), time.Time{}, false}, {last.Add(-time.Hour), last, false},
+		{last.AddDate(73, 0, 0), last, false},
+	} {
+		if err := checkClock(x.now, x.newest); (err == nil) != x.good {
+			t.Errorf("%s after an entry of %s: %v", x.now, x.newest, err)
+		}
+	}
+}
+
+// init and serve do not finish an interrupted restore: revocations would be missing.
+func TestNotRestored(t *testing.T) {
+	var f audit.Fields
+	if err := notRestored(audit.Leaf{Fields: f}); err != nil {
+		t.Error(err)
+	}
+	f.Bytes(audit.TagPrevious, []byte("old.example/ledger/00\n1\n\n"))
+	if err := notRestored(audit.Leaf{Fields: f}); exit.Code(err) != exit.Config || !strings.Contains(err.Error(), "hsm restore") {
+		t.Error(err)
+	}
+}
+
+// startDev makes a CA in a temporary folder and opens it, without serving.
+func startDev(t *testing.T) *server {
+	t.Helper()
+	log := slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: slog.LevelError}))
+	d := &DevCA{Dir: t.TempDir(), HTTPS: "127.0.0.1:8443", HTTP: "127.0.0.1:8080"} // nothing listens in this test
+	if err := d.writeConfig(); err != nil {
+		t.Fatal(err)
+	}
+	cfg, err := config.Load(d.path("chancery.yaml"), "")
+	if err != nil {
+		t.Fatal(err)
+	}
+	s := newServer(cfg, Options{Build: "test", Log: log})
+	s.dev = true
+	t.Cleanup(func() { _ = s.close() })
+	if err := d.start(t.Context(), s); err != nil {
+		t.Fatal(err)
+	}
+	return s
+}

@@ -1,0 +1,281 @@
+package server
+
+import (
+	"bytes"
+	"context"
+	"crypto/ecdsa"
+	"crypto/elliptic"
+	"crypto/rand"
+	"crypto/tls"
+	"crypto/x509"
+	"encoding/pem"
+	"errors"
+	"fmt"
+	"io/fs"
+	"log/slog"
+	"net"
+	"os"
+	"path/filepath"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"chancery/audit"
+	"chancery/ca"
+	"chancery/ca/san"
+	"chancery/cmd/internal/config"
+	"chancery/internal/certfile"
+	"chancery/internal/refusal"
+	"chancery/internal/safefile"
+)
+
+// ownCert is the server's own HTTPS certificate: issued by the issuing CA for a software key (mode 0600, outside P1), renewed
+// when two thirds of its lifetime have passed.
+type ownCert struct {
+	authority *ca.Authority
+	names     []san.Name
+	node      string
+	log       *slog.Logger
+
+	key  *ecdsa.PrivateKey
+	path string // of the chain, PEM
+	cur  atomic.Pointer[tls.Certificate]
+}
+
+func (o *ownCert) get(*tls.ClientHelloInfo) (*tls.Certificate, error) { return o.cur.Load(), nil }
+
+// ownCertificate loads the certificate stored beside the intent journal, which is this node's own like the key, or has one
+// issued.
+func (s *server) ownCertificate(ctx context.Context) (*ownCert, error) {
+	dir := filepath.Join(filepath.Dir(s.cfg.Ledger.Journal), "tls")
+	if err := os.MkdirAll(dir, 0o700); err != nil {
+		return nil, fmt.Errorf("HTTPS key: %w", err)
+	}
+	o := &ownCert{authority: s.authority, names: s.ownNames(), node: s.cfg.NodeID, log: s.log, path: filepath.Join(dir, "cert.pem")}
+	var err error
+	if o.key, err = softwareKey(filepath.Join(dir, "key.pem")); err != nil {
+		return nil, fmt.Errorf("HTTPS key: %w", err)
+	}
+	if err := o.load(ctx); err == nil {
+		return o, nil
+	}
+	return o, o.renew(ctx)
+}
+
+func softwareKey(path string) (*ecdsa.PrivateKey, error) {
+	b, err := os.ReadFile(path)
+	if errors.Is(err, fs.ErrNotExist) {
+		k, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
+		if err != nil {
+			return nil, err
+		}
+		der, err := x509.MarshalPKCS8PrivateKey(k)
+		if err != nil {
+			return nil, err
+		}
+		return k, safefile.Write(path, pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: der}), 0o600)
+	}
+	if err != nil {
+		return nil, err
+	}
+	block, _ := pem.Decode(b)
+	if block == nil {
+		return nil, fmt.Errorf("%s holds no PEM key; remove it to have a new one generated", path)
+	}
+	k, err := x509.ParsePKCS8PrivateKey(block.Bytes)
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", path, err)
+	}
+	ec, ok := k.(*ecdsa.PrivateKey)
+	if !ok {
+		return nil, fmt.Errorf("%s holds no ECDSA key", path)
+	}
+	return ec, nil
+}
+
+// load uses the stored chain if it is for our key, our names and our issuer, and not due for renewal.
+func (o *ownCert) load(ctx context.Context) error {
+	b, err := os.ReadFile(o.path)
+	if err != nil {
+		return err
+	}
+	var c tls.Certificate
+	for block, rest := pem.Decode(b); block != nil; block, rest = pem.Decode(rest) {
+		c.Certificate = append(c.Certificate, block.Bytes)
+	}
+	if len(c.Certificate) == 0 {
+		return errors.New("no certificate")
+	}
+	if c.Leaf, err = x509.ParseCertificate(c.Certificate[0]); err != nil {
+		return err
+	}
+	for _, n := range o.names {
+		if err := c.Leaf.VerifyHostname(n.Value); err != nil {
+			return err
+		}
+	}
+	if !o.key.PublicKey.Equal(c.Leaf.PublicKey) || o.due(ctx, c.Leaf) {
+		return errors.New("another key, or due for renewal")
+	}
+	c.PrivateKey = o.key
+	o.cur.Store(&c)
+	return nil
+}
+
+const ownProfile = "tls-server"
+
+// due reports whether the server's own certificate should be renewed, on schedule or because clients should see a different
+// issuer. It switches immediately to a successor of the current issuer, which may be about to be revoked. It switches to an
+// issuer under another root only on schedule, so that clients have time to trust that root.
+func (o *ownCert) due(ctx context.Context, leaf *x509.Certificate) bool {
+	if now := time.Now(); !now.Before(renewAt(leaf)) || now.Before(leaf.NotBefore) { // the latter by a clock that had run ahead
+		return true
+	}
+	present, err := o.authority.Inventory.CertificateByDER(ctx, leaf.Raw)
+	var unknown *refusal.Error
+	if err != nil {
+		return errors.As(err, &unknown)
+	}
+	next := o.authority.Registry.IssuerFor(ctx, ownProfile, "")
+	switch {
+	case present.Revoked != nil || present.Predecessor: // it should be recorded in this ledger
+		return true
+	case next == present.Issuer:
+		return false
+	case present.Cut:
+		return true
+	}
+	above := o.parentKey(next)
+	return len(above) > 0 && bytes.Equal(above, o.parentKey(present.Issuer))
+}
+
+// parentKey returns the id of the key that signed an issuer's certificate.
+func (o *ownCert) parentKey(issuer string) []byte {
+	der, err := o.authority.Registry.IssuerCertificate(issuer)
+	if err != nil {
+		return nil
+	}
+	c, err := x509.ParseCertificate(der)
+	if err != nil {
+		return nil
+	}
+	return c.AuthorityKeyId
+}
+
+func renewAt(c *x509.Certificate) time.Time {
+	return c.NotBefore.Add(c.NotAfter.Sub(c.NotBefore) * 2 / 3)
+}
+
+// ownNames returns the names under which clients reach the server.
+func (s *server) ownNames() []san.Name {
+	hosts := []string{s.cfg.Host()}
+	for _, u := range s.cfg.EarlierURLs {
+		hosts = append(hosts, config.HostOfURL(u))
+	}
+	if s.dev {
+		hosts = append(hosts, "localhost", "127.0.0.1")
+	}
+	if h, _, err := net.SplitHostPort(s.cfg.Listen.HTTPS); err == nil && s.dev {
+		hosts = append(hosts, h)
+	}
+	var out []san.Name
+	for _, h := range hosts {
+		n, err := san.Parse(san.DNS, h)
+		if err != nil {
+			if n, err = san.Parse(san.IP, h); err != nil {
+				continue
+			}
+		}
+		if !slices.Contains(out, n) {
+			out = append(out, n)
+		}
+	}
+	return out
+}
+
+func (o *ownCert) renew(ctx context.Context) error {
+	err := o.request(ctx)
+	if !refusal.Is(err, refusal.BadPublicKey) {
+		return err
+	}
+	// The key is blocked, e.g. since its certificate was revoked for keyCompromise.
+	file := filepath.Join(filepath.Dir(o.path), "key.pem")
+	if err := os.Remove(file); err != nil {
+		return fmt.Errorf("HTTPS key: %w", err)
+	}
+	if o.key, err = softwareKey(file); err != nil {
+		return fmt.Errorf("HTTPS key: %w", err)
+	}
+	return o.request(ctx)
+}
+
+// request has a certificate issued for the current key.
+func (o *ownCert) request(ctx context.Context) error {
+	names := o.names
+	var tmpl x509.CertificateRequest
+	for _, n := range names {
+		if n.Kind == san.IP {
+			tmpl.IPAddresses = append(tmpl.IPAddresses, n.Addr().AsSlice())
+		} else {
+			tmpl.DNSNames = append(tmpl.DNSNames, n.Value)
+		}
+	}
+	csr, err := x509.CreateCertificateRequest(rand.Reader, &tmpl, o.key)
+	if err != nil {
+		return fmt.Errorf("HTTPS certificate: %w", err)
+	}
+	p, err := o.authority.Prepare(ctx, ca.Request{Profile: ownProfile, CSR: csr, Names: names, Requester: "server:" + o.node,
+		Evidence: audit.Evidence{{Name: "request", Value: "the server's own TLS certificate"}}})
+	if err != nil {
+		return fmt.Errorf("HTTPS certificate: %w", err)
+	}
+	c, err := o.authority.Issue(ctx, p, ca.Projections{})
+	if err != nil {
+		return fmt.Errorf("HTTPS certificate: %w", err)
+	}
+	chain := append([][]byte{c.DER}, c.Chain...)
+	if err := safefile.Write(o.path, certfile.PEM(chain...), 0o644); err != nil {
+		return fmt.Errorf("HTTPS certificate: %w", err)
+	}
+	leaf, err := x509.ParseCertificate(c.DER)
+	if err != nil {
+		return err
+	}
+	o.cur.Store(&tls.Certificate{Certificate: chain, PrivateKey: o.key, Leaf: leaf})
+	o.log.Info("HTTPS certificate issued", "serial", c.Serial, "until", c.NotAfter)
+	return nil
+}
+
+// renewalCheckInterval is how often to check whether the certificate is due.
+const renewalCheckInterval = 10 * time.Minute
+
+// clockCheckInterval is how soon a certificate is replaced that is not valid yet, as the clock had run ahead.
+const clockCheckInterval = 5 * time.Second
+
+// run renews the certificate in time. A failed renewal is retried each hour; a third of the validity is left for that.
+func (o *ownCert) run(ctx context.Context) error {
+	for looked := time.Now(); ; {
+		leaf := o.cur.Load().Leaf
+		wait := min(max(time.Until(renewAt(leaf)), 0), renewalCheckInterval-time.Since(looked), clockCheckInterval)
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-time.After(wait):
+		}
+		if now := time.Now(); now.Sub(looked) < renewalCheckInterval && now.Before(renewAt(leaf)) && !now.Before(leaf.NotBefore) {
+			continue
+		}
+		looked = time.Now()
+		if !o.due(ctx, leaf) {
+			continue
+		}
+		if err := o.renew(ctx); err != nil {
+			o.log.Error("HTTPS certificate not renewed", "err", err)
+			select {
+			case <-ctx.Done():
+				return nil
+			case <-time.After(time.Hour):
+			}
+		}
+	}
+}

@@ -1,0 +1,240 @@
+package server
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"chancery/admin"
+	"chancery/audit"
+	"chancery/cmd/internal/config"
+	"chancery/hsmstore"
+	"chancery/hsmstore/doctor"
+)
+
+// hsmTokens are the HSM tokens that the configuration names, which is read again each time: that is
+// how a running server learns of a new HSM.
+type hsmTokens struct {
+	reload func() (*config.Config, error)
+	dev    bool // tokens that chancery dev made are accepted
+	hsm    *hsmstore.Store
+	rows   func(context.Context) ([]hsmstore.KeyRecord, []hsmstore.MemberRecord, error)
+}
+
+func (s *server) tokens() hsmTokens {
+	return hsmTokens{reload: s.reload, dev: s.dev, hsm: s.hsm, rows: s.hsmRecords}
+}
+
+func (t hsmTokens) configured() ([]hsmstore.MemberConfig, error) {
+	cfg, err := t.reload()
+	if err != nil {
+		return nil, fmt.Errorf("%w: %w", hsmstore.ErrStanding, err)
+	}
+	members, err := cfg.Members()
+	if err != nil {
+		return nil, fmt.Errorf("%w: %w", hsmstore.ErrStanding, err)
+	}
+	return members, nil
+}
+
+// member returns one member as the configuration has it now.
+func (t hsmTokens) member(name string) (m hsmstore.MemberConfig, err error) {
+	members, err := t.configured()
+	if err != nil {
+		return m, err
+	}
+	at := slices.IndexFunc(members, func(m hsmstore.MemberConfig) bool { return m.Name == name })
+	if at < 0 {
+		return m, fmt.Errorf("%w: hsm.members of the server's configuration has no %q", hsmstore.ErrNoMember, audit.Text(name, 64))
+	}
+	return members[at], nil
+}
+
+// Candidates returns the members that are configured and not in the cluster.
+func (t hsmTokens) Candidates(context.Context) ([]string, error) {
+	members, err := t.configured()
+	if err != nil {
+		return nil, err
+	}
+	out := []string{}
+	for _, m := range members {
+		if !slices.ContainsFunc(t.hsm.Members(), func(has hsmstore.MemberStatus) bool { return has.Name == m.Name }) {
+			out = append(out, m.Name)
+		}
+	}
+	return out, nil
+}
+
+// inspection is held while a token is examined from outside its worker. Each inspection tries the PIN once, unless one more
+// wrong PIN locks the token; many at once would all find that it does not, and lock it.
+var inspection = make(chan struct{}, 1)
+
+// beginInspection waits until no other token is examined.
+func beginInspection(ctx context.Context) (done func(), err error) {
+	select {
+	case inspection <- struct{}{}:
+		return func() { <-inspection }, nil
+	case <-ctx.Done():
+		return nil, fmt.Errorf("%w: another token is being inspected", hsmstore.ErrBusy)
+	}
+}
+
+// Doctor does what chancery doctor --member does, beside the running worker.
+func (t hsmTokens) Doctor(ctx context.Context, name string) (d doctor.Diagnosis, err error) {
+	done, err := beginInspection(ctx)
+	if err != nil {
+		return d, err
+	}
+	defer done()
+	m, err := t.member(name)
+	if err != nil {
+		return d, err
+	}
+	keys, enrolled, err := t.rows(ctx)
+	if err != nil {
+		return d, err
+	}
+	return Diagnose(ctx, m,
+		doctor.Options{Keys: append([]hsmstore.KeyRecord{}, keys...), Timeout: 10 * time.Second}, enrolled), nil
+}
+
+// Diagnose diagnoses one member, with what the database knows of it and of the others.
+func Diagnose(ctx context.Context, m hsmstore.MemberConfig, o doctor.Options, enrolled []hsmstore.MemberRecord) doctor.Diagnosis {
+	for _, e := range enrolled {
+		switch {
+		case e.Standing == hsmstore.StandingRemoved:
+		case e.Name == m.Name:
+			m.TokenSerial = e.Serial
+		default:
+			o.Others = append(o.Others, e.Serial)
+		}
+	}
+	return doctor.Diagnose(ctx, m, o)
+}
+
+// Candidate examines the token of a member that the configuration names and the cluster does not have. The file is read
+// again: that is how a running server learns of a new HSM.
+func (t hsmTokens) Candidate(ctx context.Context, name string) (admin.MemberParameters, error) {
+	cfg, cand, err := t.Inspect(ctx, name)
+	if err != nil {
+		return admin.MemberParameters{}, err
+	}
+	for _, m := range t.hsm.Members() {
+		if m.Name == cfg.Name && m.State != hsmstore.Out {
+			return admin.MemberParameters{}, fmt.Errorf("%w: member %s is already in the cluster and is %s",
+				hsmstore.ErrStanding, name, m.State)
+		}
+	}
+	if err := t.hsm.Backups.NotRecipient(ctx, cand.Serial); err != nil {
+		return admin.MemberParameters{}, err
+	}
+	if cfg.Role != hsmstore.RoleCheckpoint && cfg.SOPIN == nil && !cfg.SplitSO && !cfg.DeviceSO && !cfg.WeakUnwrap &&
+		cfg.Replication != hsmstore.ReplicateNative {
+		return admin.MemberParameters{}, fmt.Errorf(
+			"%w: hsm.members of %s has no so_pin, which joining needs: give file:PATH, env:NAME, credential:NAME, or device, "+
+				"for the duration of the ceremony", hsmstore.ErrStanding, name)
+	}
+	p := admin.MemberParameters{
+		Name:         name,
+		Serial:       cand.Serial,
+		Label:        cand.Label,
+		Manufacturer: cand.Manufacturer,
+		Model:        cand.Model,
+		Firmware:     cand.Firmware,
+		Module:       cfg.Module,
+		Replication:  string(cfg.Replication),
+		Role:         string(cand.Role),
+		WeakUnwrap:   cfg.WeakUnwrap,
+	}
+	for _, k := range cand.Own {
+		if k.Purpose == audit.PurposeProbe {
+			p.ProbeKey = k.Name
+		} else {
+			p.CheckpointKey, p.CheckpointAlgorithm = k.Name, k.Algorithm
+		}
+	}
+	return p, nil
+}
+
+// Inspect returns the configuration of a member and what its token says about itself.
+func (t hsmTokens) Inspect(ctx context.Context, name string) (hsmstore.MemberConfig, hsmstore.Candidate, error) {
+	done, err := beginInspection(ctx)
+	if err != nil {
+		return hsmstore.MemberConfig{}, hsmstore.Candidate{}, err
+	}
+	defer done()
+	members, err := t.configured()
+	if err != nil {
+		return hsmstore.MemberConfig{}, hsmstore.Candidate{}, err
+	}
+	for _, m := range members {
+		if m.Name == name {
+			cand, err := t.hsm.Membership.Inspect(ctx, m)
+			if err == nil && !t.dev && strings.Contains(cand.Label, config.DevTokenLabel) {
+				err = fmt.Errorf(
+					"%w: the token of member %s was made by chancery dev, which stores the PINs next to it; create one for production",
+					hsmstore.ErrToken, name)
+			}
+			return m, cand, err
+		}
+	}
+	return hsmstore.MemberConfig{}, hsmstore.Candidate{}, fmt.Errorf(
+		"%w: hsm.members of the server's configuration has no %q; add it there (name, module, token, pin, and so_pin for the duration of "+
+			"the ceremony), no restart is needed", hsmstore.ErrNoMember, audit.Text(name, 64))
+}
+
+// backupToken returns where the token of a recipient is now: the configuration is read again, so that a running server finds
+// it.
+func (t hsmTokens) backupToken(name string) (hsmstore.MemberConfig, error) {
+	cfg, err := t.reload()
+	if err != nil {
+		return hsmstore.MemberConfig{}, fmt.Errorf("%w: %w", hsmstore.ErrStanding, err)
+	}
+	list, err := cfg.Backups()
+	if err != nil {
+		return hsmstore.MemberConfig{}, fmt.Errorf("%w: %w", hsmstore.ErrStanding, err)
+	}
+	for _, m := range list {
+		if m.Name == name {
+			return m, nil
+		}
+	}
+	return hsmstore.MemberConfig{}, fmt.Errorf(
+		"%w: hsm.backups of the server's configuration has no %q; add it there (name, module, token, pin, so_pin), no restart is needed",
+		hsmstore.ErrNoRecipient, audit.Text(name, 64))
+}
+
+// RecipientCandidate examines the token that hsm.backups names.
+func (t hsmTokens) RecipientCandidate(
+	ctx context.Context, name string,
+) (cfg hsmstore.MemberConfig, p admin.RecipientParameters, err error) {
+	if cfg, err = t.backupToken(name); err != nil {
+		return cfg, p, err
+	}
+	cand, err := t.hsm.Backups.InspectRecipient(ctx, cfg)
+	if err == nil && !t.dev && strings.Contains(cand.Label, config.DevTokenLabel) {
+		err = fmt.Errorf(
+			"%w: the token of backup recipient %s was made by chancery dev, which stores the PINs next to it; create one for production",
+			hsmstore.ErrToken, name)
+	}
+	return cfg, admin.RecipientParameters{Name: name, Serial: cand.Serial}, err
+}
+
+func (t hsmTokens) recipientParameters(ctx context.Context, name string) (admin.RecipientParameters, error) {
+	_, p, err := t.RecipientCandidate(ctx, name)
+	return p, err
+}
+
+// backupHolders names the recipients that have a key in a backup.
+func (s *server) backupHolders(key hsmstore.KeyID) []string {
+	ctx, cancel := context.WithTimeout(context.Background(), 20*time.Second)
+	defer cancel()
+	names, err := s.db.Cluster().BackupHolders(ctx, key)
+	if err != nil {
+		s.log.Error("backups of a key could not be read", "err", err)
+		return []string{"unknown: " + audit.Text(err.Error(), 100)}
+	}
+	return names
+}

@@ -1,0 +1,69 @@
+package api
+
+import (
+	"encoding/json/jsontext"
+	"time"
+
+	"chancery/admin/policy"
+)
+
+// Policy is a version of a policy as the API shows it.
+type Policy struct {
+	Kind     string         `json:"kind"`
+	Name     string         `json:"name"`
+	Version  uint64         `json:"version"` // 0: built in
+	State    policy.State   `json:"state"`
+	Author   string         `json:"author,omitempty"`
+	Made     *time.Time     `json:"made,omitempty"`
+	Leaf     uint64         `json:"leaf,omitempty"` // entry that put it into force
+	Document jsontext.Value `json:"document"`
+}
+
+// PolicyList holds the policies in force, or the versions of one.
+type PolicyList struct {
+	Policies []Policy `json:"policies"`
+}
+
+// DraftRequest is the body of POST /api/v1/policies/{kind}/{name}.
+type DraftRequest struct {
+	Document jsontext.Value `json:"document"`
+}
+
+// PreviewRequest is the body of POST /api/v1/profiles/{name}/preview.
+type PreviewRequest struct {
+	CSR      string         `json:"csr"`      // PEM
+	Issuer   string         `json:"issuer"`   // "": as for an issuance
+	Document jsontext.Value `json:"document"` // of a profile that is not in force; absent: the one that is
+}
+
+// Preview is the response to a [PreviewRequest].
+type Preview struct {
+	Certificate string   `json:"certificate"` // PEM, under a signature that never verifies
+	Issuer      string   `json:"issuer"`
+	Notices     []string `json:"notices"` // of the lints
+}
+
+// ShadowRequest is the body of POST /api/v1/profiles/{name}/shadow.
+type ShadowRequest struct {
+	Certificates [][]byte       `json:"certificates"` // DER
+	Issuer       string         `json:"issuer"`       // "": as for an issuance
+	Document     jsontext.Value `json:"document"`     // of a profile that is not in force; absent: the one that is
+}
+
+// ShadowResults is the response to POST /api/v1/profiles/{name}/shadow.
+type ShadowResults struct {
+	Results []ShadowResult `json:"results"` // in the order of the request
+}
+
+// ShadowResult is what a profile would have made of one certificate.
+type ShadowResult struct {
+	Refused string             `json:"refused,omitempty"` // the rule that refuses it
+	Differs []ShadowDifference `json:"differs"`
+}
+
+// ShadowDifference is a field in which this CA's certificate would differ.
+type ShadowDifference struct {
+	Member string `json:"member"`
+	Was    string `json:"was"`
+	Would  string `json:"would"`
+}

@@ -1,0 +1,51 @@
+package acts
+
+import (
+	"context"
+
+	"chancery/acme"
+	"chancery/admin"
+	"chancery/admin/policy"
+	"chancery/ca"
+	"chancery/kms"
+	"chancery/signing"
+)
+
+// Policies puts policy documents into force.
+type Policies struct {
+	Book      *policy.Book
+	HasIssuer func(name string) bool
+}
+
+// Actions implements [Group].
+func (a Policies) Actions() map[string]admin.Action {
+	return map[string]admin.Action{
+		admin.ChangePolicy: {Acts: a.checkChange, Execute: a.changePolicy},
+	}
+}
+
+func (a Policies) changePolicy(ctx context.Context, g *admin.Grant, parameters []byte) (any, error) {
+	p, err := policy.ReadParameters(parameters)
+	if err != nil {
+		return nil, err
+	}
+	done := []string{}
+	for _, c := range p.Changes {
+		done = append(done, c.Kind+" "+c.Name)
+	}
+	return map[string]any{"changed": done}, a.Book.Activate(ctx, g, p.Changes, "officers")
+}
+
+// PolicyKinds are what officers can put into force, and how each is read.
+var PolicyKinds = map[string]policy.Check{
+	ca.ProfilePolicy:   ca.CheckProfile,
+	ca.IssuerPolicy:    ca.CheckSettings,
+	ca.ServerPolicy:    ca.CheckServer,
+	signing.PolicyKind: func(_ string, json []byte) error { _, err := signing.ReadPolicy(json); return err },
+	sealing.PolicyKind: func(_ string, json []byte) error { _, err := sealing.ReadPolicy(json); return err },
+	sealing.StoreKind:  func(name string, json []byte) error { _, err := sealing.ReadStore(name, json); return err },
+	ProvisionerPolicy:  func(name string, json []byte) error { _, err := acme.ReadProvisioner(name, json); return err },
+}
+
+// ProvisionerPolicy is the kind of policy that says what ACME clients get.
+const ProvisionerPolicy = "provisioner"

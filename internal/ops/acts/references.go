@@ -1,0 +1,89 @@
+package acts
+
+import (
+	"context"
+	"encoding/json/v2"
+	"fmt"
+	"maps"
+	"slices"
+
+	"chancery/admin/policy"
+	"chancery/ca"
+	"chancery/ca/certprofile"
+	"chancery/internal/refusal"
+)
+
+// references are the members by which policies name other things.
+type references struct {
+	Issuer   string            `json:"issuer"`
+	Profile  string            `json:"profile"`
+	Profiles map[string]string `json:"profiles"`
+}
+
+func (r references) profiles() []string {
+	return append(slices.Sorted(maps.Keys(r.Profiles)), r.Profile)
+}
+
+// checkChange refuses, before any officer is asked, policies that would name an issuer or profile that does not exist. A
+// policy may still be named after a future key or issuer, and a profile list a future issuer, so that it applies from the start.
+func (a Policies) checkChange(parameters []byte) ([]string, error) {
+	acts, err := a.Book.Check(parameters)
+	if err != nil {
+		return nil, err
+	}
+	p, err := policy.ReadParameters(parameters)
+	if err != nil {
+		return nil, err
+	}
+	set, err := a.Book.InForce(context.Background())
+	if err != nil {
+		return nil, err
+	}
+	return acts, a.checkReferences(set, p.Changes)
+}
+
+func (a Policies) checkReferences(set *policy.Set, changes []policy.Change) error {
+	changed := map[[2]string]policy.Change{}
+	for _, c := range changes {
+		changed[[2]string{c.Kind, c.Name}] = c
+	}
+	shipped := certprofile.ShippedProfiles()
+	missing := func(profile string) bool {
+		_, exists := set.Find(ca.ProfilePolicy, profile)
+		if c, ok := changed[[2]string{ca.ProfilePolicy, profile}]; ok {
+			exists = c.Document != nil
+		}
+		return profile != "" && !exists && shipped[profile] == nil
+	}
+	for _, c := range changes {
+		var refs references
+		if c.Document != nil && json.Unmarshal(c.Document, &refs) == nil {
+			if err := a.checkExist(refs, missing); err != nil {
+				return fmt.Errorf("%s %s: %w", c.Kind, c.Name, err)
+			}
+		}
+		if c.Kind != ca.ProfilePolicy || !missing(c.Name) {
+			continue
+		}
+		for _, d := range set.Kind(ProvisionerPolicy) {
+			var uses references
+			if _, too := changed[[2]string{d.Kind, d.Name}]; !too && json.Unmarshal(d.JSON, &uses) == nil &&
+				slices.Contains(uses.profiles(), c.Name) {
+				return fmt.Errorf("profile %s is used by provisioner %s; change that first", c.Name, d.Name)
+			}
+		}
+	}
+	return nil
+}
+
+func (a Policies) checkExist(refs references, missingProfile func(string) bool) error {
+	if refs.Issuer != "" && !a.HasIssuer(refs.Issuer) {
+		return fmt.Errorf("there is no issuer %q; create it first", refusal.Clip(refs.Issuer))
+	}
+	for _, name := range refs.profiles() {
+		if missingProfile(name) {
+			return fmt.Errorf("there is no profile %q; activate it first, or in the same request", refusal.Clip(name))
+		}
+	}
+	return nil
+}

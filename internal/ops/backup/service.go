@@ -1,0 +1,223 @@
+package backup
+
+import (
+	"bytes"
+	"context"
+	"crypto/sha256"
+	"encoding/hex"
+	"encoding/json/jsontext"
+	"encoding/json/v2"
+	"errors"
+	"fmt"
+	"time"
+
+	"golang.org/x/mod/sumdb/note"
+
+	"chancery/admin"
+	"chancery/audit"
+	"chancery/ca"
+	"chancery/hsmstore"
+	"chancery/hsmstore/protocol"
+	"chancery/internal/api"
+)
+
+// Service is the running server's side of backups: it lists recipients, makes manifests and verifies keys.
+type Service struct {
+	HSM         *hsmstore.Store
+	Authority   *ca.Authority
+	Ledger      *audit.Ledger
+	Checkpoints *audit.Checkpointer
+	Storage     Storage
+	Leaves      func(ctx context.Context, from, to uint64, fn func(index uint64, leaf []byte) error) error
+	Rosters     func(context.Context) (admin.History, error)
+}
+
+// Recipients lists the recipients with the keys that each has and lacks.
+func (s *Service) Recipients(ctx context.Context) ([]api.BackupRecipient, error) {
+	all, err := s.HSM.Backups.RecipientStatuses(ctx)
+	if err != nil {
+		return nil, err
+	}
+	out := []api.BackupRecipient{}
+	for _, r := range all {
+		out = append(out, api.BackupRecipient{
+			Name:    r.Name,
+			Serial:  r.Serial,
+			Label:   r.Label,
+			Removed: r.Removed,
+			Keys:    r.Keys,
+			Missing: append([]string{}, r.Missing...),
+			LeftOut: s.HSM.Backups.LeftOut(),
+		})
+	}
+	return out, nil
+}
+
+// Verify has a recipient unwrap each of its keys and sign a challenge with it.
+func (s *Service) Verify(ctx context.Context, name string) ([]hsmstore.BackupCheck, error) {
+	return s.HSM.Backups.VerifyBackup(ctx, name)
+}
+
+// Storage reads the rows of the CA that a manifest carries.
+type Storage interface {
+	Issuers(ctx context.Context) ([]ca.IssuerRecord, error)
+	CRLs(ctx context.Context, issuer [32]byte) ([]ca.CRLRecord, error)
+	// CRLBytes returns nil if there is no such CRL yet.
+	CRLBytes(ctx context.Context, issuer [32]byte, shard uint64, delta bool) ([]byte, error)
+	BlockedKeys(ctx context.Context, before uint64, limit int) ([]ca.BlockedKey, error)
+}
+
+// Manifest writes a manifest's hash into the ledger and returns the manifest with its proof.
+func (s *Service) Manifest(ctx context.Context, name string) (out api.BackupManifest, err error) {
+	if err := s.Authority.Publisher.FreshCRLs(ctx); err != nil { // so that the CRLs list every revocation so far
+		return out, fmt.Errorf("renewing CRLs for the manifest: %w", err)
+	}
+	m := Document{
+		Version: manifestVersion,
+		Made:    time.Now().UTC().Truncate(time.Second),
+		Origin:  s.Ledger.Origin(),
+		LeftOut: s.HSM.Backups.LeftOut(),
+	}
+	id := s.Ledger.ID()
+	m.Ledger = hex.EncodeToString(id[:])
+	if err := s.Leaves(ctx, 0, 1, func(_ uint64, b []byte) error { m.Genesis = bytes.Clone(b); return nil }); err != nil {
+		return out, err
+	}
+	if err := s.Checkpoints.Sign(ctx); err != nil {
+		return out, err
+	}
+	if m.Checkpoint, err = s.Checkpoints.Latest(ctx); err != nil {
+		return out, err
+	}
+	if m.Rosters, err = s.Rosters(ctx); err != nil {
+		return out, err
+	}
+	all, err := s.HSM.Backups.Recipients(ctx)
+	if err != nil {
+		return out, err
+	}
+	keys, err := s.HSM.Backups.BackupKeys(ctx, name)
+	if err != nil {
+		return out, err
+	}
+	for _, r := range all {
+		if r.Name == name {
+			m.Recipient = ManifestRecipient{r.Name, r.Serial, r.Label}
+		}
+	}
+	for _, k := range keys {
+		m.Keys = append(m.Keys, manifestKey{
+			ID:          hex.EncodeToString(k.ID[:]),
+			Name:        k.Name,
+			Purpose:     k.Purpose.String(),
+			Algorithm:   k.Algorithm,
+			SPKI:        k.SPKI,
+			Subject:     k.Subject,
+			State:       k.State,
+			Birth:       k.Birth,
+			Description: k.Description,
+			Way:         k.Way,
+			Mechanism:   protocol.WayName(k.Way),
+			KEK:         k.KEK,
+			Blob:        k.Blob,
+		})
+	}
+	if m.Issuers, err = s.manifestIssuers(ctx); err != nil {
+		return out, err
+	}
+	for before, more := uint64(0), true; more; {
+		page, err := s.Storage.BlockedKeys(ctx, before, blockedPage)
+		if err != nil {
+			return out, err
+		}
+		for _, k := range page {
+			before = k.Leaf
+			m.Blocked = append(m.Blocked, manifestBlocked{hex.EncodeToString(k.SPKI[:]), k.Reason, k.At})
+		}
+		more = len(page) == blockedPage
+	}
+	if out.Manifest, err = json.Marshal(m, json.Deterministic(true), jsontext.WithIndent("  ")); err != nil {
+		return out, err
+	}
+	sum := sha256.Sum256(out.Manifest)
+	var f audit.Fields
+	f.Hash(audit.TagManifest, sum)
+	f.Text(audit.TagRecipient, name)
+	leaf, err := s.Ledger.Append(ctx, audit.Event(audit.OpBackup, f))
+	if err != nil {
+		return out, fmt.Errorf("recording the manifest: %w", err)
+	}
+	if err := s.Checkpoints.Sign(ctx); err != nil {
+		return out, err
+	}
+	if out.Proof, err = s.Checkpoints.ProofText(ctx, leaf.Index); err != nil {
+		return out, fmt.Errorf("proving the manifest: %w", err)
+	}
+	out.Name = fmt.Sprintf("%s-%s-%x", name, m.Made.Format("20060102T150405Z"), sum[:4])
+	// What is written today must be readable on the day when it is needed.
+	var unsigned *note.UnverifiedNoteError
+	if _, err := Open(out.Manifest, out.Proof); errors.As(err, &unsigned) {
+		return out, fmt.Errorf(
+			"%w: a manifest needs a checkpoint signed by a key from entry 0, and no member with one is up (chancery audit keys)",
+			hsmstore.ErrUnavailable)
+	} else if err != nil {
+		return out, fmt.Errorf("reading the manifest back: %w", err)
+	}
+	return out, nil
+}
+
+func (s *Service) manifestIssuers(ctx context.Context) ([]manifestIssuer, error) {
+	recs, err := s.Storage.Issuers(ctx)
+	if err != nil {
+		return nil, err
+	}
+	var out []manifestIssuer
+	listed := map[string]bool{}
+	for len(out) < len(recs) {
+		n := len(out)
+		for _, r := range recs {
+			if !listed[r.Name] && (r.Parent == r.Name || listed[r.Parent]) {
+				listed[r.Name] = true
+				i := manifestIssuer{Name: r.Name, Key: r.KeyName, Parent: r.Parent, Certificate: r.DER, CRLNumber: r.CRLNumber}
+				if d := r.Adoption; d != nil {
+					i.Adopted, i.Above, i.Points = true, d.Above, d.Points
+				}
+				if err := s.manifestCRLs(ctx, r.SPKI, &i); err != nil {
+					return nil, err
+				}
+				out = append(out, i)
+			}
+		}
+		if len(out) == n {
+			return nil, fmt.Errorf("%w: an issuer's parent is missing", audit.ErrTampered)
+		}
+	}
+	return out, nil
+}
+
+// manifestCRLs puts the newest CRLs of an issuer's shards into a manifest.
+func (s *Service) manifestCRLs(ctx context.Context, issuer [32]byte, into *manifestIssuer) error {
+	list, err := s.Storage.CRLs(ctx, issuer)
+	if err != nil {
+		return err
+	}
+	for _, r := range list {
+		der, err := s.Storage.CRLBytes(ctx, issuer, r.Shard, false)
+		switch {
+		case err != nil:
+			return err
+		case der == nil:
+		case r.Shard == 0:
+			into.CRL = der
+		default:
+			if into.Shards == nil {
+				into.Shards = map[uint64][]byte{}
+			}
+			into.Shards[r.Shard] = der
+		}
+	}
+	return nil
+}
+
+// blockedPage is how many blocked keys are read at once.
+const blockedPage = 1000

@@ -1,0 +1,118 @@
+package hierarchy
+
+import (
+	"context"
+	"encoding/json"
+
+	"chancery/admin/policy"
+	"chancery/ca"
+	"chancery/ca/certprofile"
+	"chancery/hsmstore"
+	"chancery/internal/api"
+	"chancery/internal/certfile"
+	"chancery/internal/refusal"
+)
+
+// Planner plans rotations inside the server, from the same facts that the command line reads through the API.
+type Planner struct {
+	Authority *ca.Authority
+	HSM       *hsmstore.Store
+	Policies  *policy.Book
+}
+
+// Rotation returns what chancery ca rotate ISSUER --plan shows.
+func (c Planner) Rotation(ctx context.Context, issuer string) (out []RotationStep, err error) {
+	h, err := c.snapshot(ctx)
+	if err != nil {
+		return nil, err
+	}
+	now, err := c.policies(ctx)
+	if err != nil {
+		return nil, err
+	}
+	r, err := PlanRotation(h, now, issuer, "", "", nil)
+	if err != nil {
+		return nil, asRefusal(err)
+	}
+	return r.publicSteps(h), nil
+}
+
+// policies returns all policies in force, including built-in ones.
+func (c Planner) policies(ctx context.Context) (now []api.Policy, err error) {
+	set, err := c.Policies.InForce(ctx)
+	if err != nil {
+		return nil, err
+	}
+	for _, d := range set.All() {
+		now = append(now, api.Policy{Kind: d.Kind, Name: d.Name, Document: json.RawMessage(d.JSON)})
+	}
+	for _, p := range certprofile.Shipped() {
+		if _, replaced := set.Find(ca.ProfilePolicy, p.Name); !replaced {
+			now = append(now, api.Policy{Kind: ca.ProfilePolicy, Name: p.Name, State: policy.Active, Document: json.RawMessage(p.JSON)})
+		}
+	}
+	return now, nil
+}
+
+// snapshot returns the current issuers, keys and members.
+func (c Planner) snapshot(ctx context.Context) (*Snapshot, error) {
+	issuers, err := c.Authority.Registry.Issuers(ctx)
+	if err != nil {
+		return nil, err
+	}
+	h := &Snapshot{}
+	for _, i := range issuers {
+		one := api.Issuer{
+			Name:        i.Name,
+			Parent:      i.Parent,
+			Key:         i.Key,
+			Entry:       i.Entry,
+			Default:     i.Default,
+			Revoked:     i.Revoked,
+			Halted:      i.Halted,
+			Closed:      i.Closed,
+			LastEnds:    i.LastEnds,
+			OCSPKey:     i.OCSP,
+			Certificate: string(certfile.PEM(i.DER)),
+		}
+		for _, x := range i.Cross {
+			one.Cross = append(one.Cross, api.CrossCertificate{By: x.By, Certificate: string(certfile.PEM(x.DER))})
+		}
+		h.Issuers = append(h.Issuers, one)
+	}
+	for _, k := range c.HSM.Keys() {
+		h.Keys = append(h.Keys,
+			api.Key{Name: k.Name, Purpose: k.Purpose.String(), Algorithm: k.Algorithm, State: k.State, Members: k.Members})
+	}
+	for _, m := range c.HSM.Members() {
+		h.Members = append(h.Members, api.Member{Name: m.Name, State: m.State, Role: m.Role})
+	}
+	return h, nil
+}
+
+// publicSteps returns the steps as the console shows them.
+func (r *Rotation) publicSteps(h *Snapshot) (out []RotationStep) {
+	for _, step := range r.Steps {
+		one := RotationStep{
+			What:       step.What,
+			State:      step.State,
+			Waves:      step.Waves,
+			Action:     step.Act.Action,
+			Parameters: step.Act.ParametersFor(h),
+		}
+		if step.When != nil {
+			one.When = *step.When
+		}
+		out = append(out, one)
+	}
+	return out
+}
+
+// asRefusal turns an error of PlanRotation into a refusal. Planning only reads existing state, so the error describes what is
+// wrong with that.
+func asRefusal(err error) error {
+	if err == nil {
+		return nil
+	}
+	return &refusal.Error{Code: refusal.BadProfile, Field: "issuer", Detail: err.Error()}
+}

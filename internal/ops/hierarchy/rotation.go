@@ -1,0 +1,308 @@
+package hierarchy
+
+import (
+	"cmp"
+	"crypto/x509"
+	"encoding/json"
+	"encoding/json/jsontext"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"text/tabwriter"
+	"time"
+
+	"chancery/acme"
+	"chancery/admin"
+	"chancery/admin/policy"
+	"chancery/ca"
+	"chancery/ca/certprofile"
+	"chancery/hsmstore"
+	"chancery/internal/api"
+	"chancery/internal/exit"
+	"chancery/internal/ops/acts"
+	"chancery/internal/plaintext"
+)
+
+// Rotation is the path from an issuer to its successor. It keeps no state: progress is evident from the hierarchy and the
+// policies in force.
+type Rotation struct {
+	Old   string        `json:"old"`
+	New   string        `json:"new"`
+	Steps []PlannedStep `json:"steps"`
+}
+
+// PlannedStep is one step of a [Rotation].
+type PlannedStep struct {
+	What  string     `json:"what"`
+	State string     `json:"state"`          // done, next, later
+	When  *time.Time `json:"when,omitempty"` // earliest time it can be done
+
+	Waves bool `json:"waves,omitempty"` // clients are to be told to renew
+
+	Act Step `json:"-"` // that officers decide on; no Action: a waiting step
+}
+
+// Compromise is how far the clients of a compromised issuer have migrated.
+type Compromise struct {
+	Left     int // certificates in use that it has signed
+	Replaced int // … and its successor
+	Window   acme.Window
+}
+
+// Print writes the steps as a table.
+func (r *Rotation) Print(w io.Writer) error {
+	t := tabwriter.NewWriter(w, 0, 8, 2, ' ', 0)
+	for i, s := range r.Steps {
+		when := ""
+		if s.When != nil {
+			when = "not before " + s.When.Format(time.RFC3339)
+		}
+		fmt.Fprintf(t, "%d\t%s\t%s\t%s\n", i+1, s.State, plaintext.Visible(s.What), when)
+	}
+	return t.Flush()
+}
+
+// PlanRotation finds out where the rotation of an issuer stands. With now, its key is compromised.
+func PlanRotation(h *Snapshot, policies []api.Policy, name, to, commonName string, now *Compromise) (*Rotation, error) {
+	old, ok := h.Issuer(name)
+	if !ok {
+		return nil, fmt.Errorf("there is no CA %s; chancery ca list shows all", plaintext.Visible(name))
+	}
+	if old.Parent == old.Name {
+		return nil, exit.Errorf(exit.Usage,
+			"%s is a root: create the new one in a ceremony and have the old one cross-sign it (docs/ca.md)",
+			plaintext.Visible(name))
+	}
+	if to == "" {
+		next, cn, err := successorName(h, old)
+		if err != nil {
+			return nil, err
+		}
+		to, commonName = next, cmp.Or(commonName, cn)
+	}
+	r := &Rotation{Old: name, New: to}
+	make, err := successorStep(h, old, to, commonName)
+	if err != nil {
+		return nil, err
+	}
+	_, made := h.Issuer(to)
+	r.add(fmt.Sprintf(StepIssuer, to, old.Parent), made, make, nil)
+
+	if now != nil {
+		r.addCrossSteps(h, old)
+	}
+	changes, err := handOver(policies, old, to)
+	if err != nil {
+		return nil, err
+	}
+	r.add(fmt.Sprintf(StepHandOver, to, name), old.Closed && len(changes) == 0,
+		Step{Action: admin.ChangePolicy, Parameters: policy.Parameters{Changes: changes}}, nil)
+
+	if now != nil {
+		r.addReplacementSteps(old, now)
+		return r, nil
+	}
+	var ends *time.Time
+	if old.Closed {
+		ends = &old.LastEnds
+	}
+	over := ends != nil && time.Now().After(*ends)
+	if over {
+		ends = nil
+	}
+	r.add(fmt.Sprintf(StepLast, name), over || old.Revoked, Step{}, ends)
+	r.add(fmt.Sprintf(StepRevoked, name), old.Revoked,
+		Step{Action: admin.RevokeIssuer, Parameters: admin.RevokeIssuerParameters{Name: name, Cause: ca.CessationOfOperation.String()}},
+		nil)
+	return r, nil
+}
+
+// add records a step; the first that is not done is next.
+func (r *Rotation) add(what string, done bool, act Step, when *time.Time) {
+	s := PlannedStep{What: what, State: "next", When: when, Act: act}
+	if done {
+		s.State = "done"
+	} else if slices.ContainsFunc(r.Steps, func(s PlannedStep) bool { return s.State == "next" }) {
+		s.State = "later"
+	}
+	r.Steps = append(r.Steps, s)
+}
+
+var lastNumber = regexp.MustCompile(`^(.*?)[- ]?([0-9]{1,9})$`)
+
+// numbered returns a name with the next number: issuing, issuing-2, issuing-3.
+func numbered(name, between string) string {
+	n := 1
+	if m := lastNumber.FindStringSubmatch(name); m != nil {
+		name = m[1]
+		n, _ = strconv.Atoi(m[2])
+	}
+	return name + between + strconv.Itoa(n+1)
+}
+
+// successorName names an issuer's successor: the next number that is free or still issues.
+func successorName(h *Snapshot, old api.Issuer) (name, commonName string, err error) {
+	cert, err := ParseCertificate(old.Certificate)
+	if err != nil {
+		return "", "", err
+	}
+	name, commonName = old.Name, cert.Subject.CommonName
+	for {
+		name, commonName = numbered(name, "-"), numbered(commonName, " ")
+		if next, there := h.Issuer(name); !there || !next.Revoked && !next.Closed {
+			return name, commonName, nil
+		}
+	}
+}
+
+// successorStep returns an issuer like another one, with a name and a key of its own.
+func successorStep(h *Snapshot, old api.Issuer, to, commonName string) (s Step, err error) {
+	cert, err := ParseCertificate(old.Certificate)
+	if err != nil {
+		return s, err
+	}
+	subject, err := certprofile.SubjectOf(cert)
+	if err != nil {
+		return s, err
+	}
+	if subject["CN"] = commonName; commonName == "" {
+		subject["CN"] = numbered(cert.Subject.CommonName, " ")
+	}
+	p := caStep{Name: to, Issuer: old.Parent, Subject: subject, Permit: PermittedNames(cert), Deny: ExcludedNames(cert)}
+	if !cert.MaxPathLenZero {
+		p.Profile = "intermediate"
+	}
+	for _, k := range h.Keys {
+		if k.Name != old.Key {
+			continue
+		}
+		p.Algorithm = k.Algorithm
+		for _, m := range h.Members {
+			if m.Role == hsmstore.RoleOffline && slices.Contains(k.Members, m.Name) {
+				p.Members = []string{m.Name}
+			}
+		}
+	}
+	s.Kind = "intermediate"
+	s.setIssuer(p, p.Issuer, "issuing", "P-256")
+	return s, nil
+}
+
+// ruleTexts writes the name constraints of a certificate in ceremony syntax.
+func ruleTexts(dns []string, nets []*net.IPNet, mail, uris []string) (out []string) {
+	for _, d := range dns {
+		out = append(out, "dns:"+strings.TrimPrefix(d, ".")) // a leading dot adds nothing for hosts
+	}
+	for _, n := range nets {
+		out = append(out, "ip:"+n.String())
+	}
+	for _, m := range mail {
+		out = append(out, "email:"+m)
+	}
+	for _, u := range uris {
+		out = append(out, "uri:"+u)
+	}
+	return out
+}
+
+// PermittedNames returns the permitted subtrees of a certificate, written as in a ceremony.
+func PermittedNames(c *x509.Certificate) []string {
+	return ruleTexts(c.PermittedDNSDomains, c.PermittedIPRanges, c.PermittedEmailAddresses, c.PermittedURIDomains)
+}
+
+// ExcludedNames returns the excluded subtrees of a certificate, written as in a ceremony.
+func ExcludedNames(c *x509.Certificate) []string {
+	return ruleTexts(c.ExcludedDNSDomains, c.ExcludedIPRanges, c.ExcludedEmailAddresses, c.ExcludedURIDomains)
+}
+
+// handOver returns the policies that name an issuer, with its successor in its place, and the old one closed. Its settings
+// carry over too.
+func handOver(policies []api.Policy, old api.Issuer, to string) (changes []policy.Change, err error) {
+	docs := map[[2]string]map[string]any{}
+	for _, p := range policies {
+		var doc map[string]any
+		if err := json.Unmarshal(p.Document, &doc); err != nil {
+			return nil, fmt.Errorf("reading %s %s: %w", p.Kind, plaintext.Visible(p.Name), err)
+		}
+		docs[[2]string{p.Kind, p.Name}] = doc
+	}
+	put := func(kind, name string, doc map[string]any) {
+		b, jerr := json.Marshal(doc)
+		v := jsontext.Value(b)
+		err = errors.Join(err, jerr, v.Canonicalize())
+		changes = append(changes, policy.Change{Kind: kind, Name: name, Document: v})
+	}
+	for _, p := range policies {
+		doc := docs[[2]string{p.Kind, p.Name}]
+		list, _ := doc["issuers"].([]any)
+		at := slices.Index(list, any(old.Name))
+		switch {
+		case p.Kind == ca.ProfilePolicy && at >= 0:
+			if list[at] = to; slices.Index(list, any(to)) != at {
+				list = slices.Delete(list, at, at+1)
+			}
+			doc["issuers"] = list
+		case p.Kind == acts.ProvisionerPolicy && doc["issuer"] == old.Name:
+			doc["issuer"] = to
+		default:
+			continue
+		}
+		put(p.Kind, p.Name, doc)
+	}
+	if old.Default {
+		put(ca.ServerPolicy, ca.ServerPolicy, map[string]any{"issuer": to})
+	}
+	if !old.Closed {
+		settings := docs[[2]string{ca.IssuerPolicy, old.Name}]
+		if _, has := docs[[2]string{ca.IssuerPolicy, to}]; settings != nil && !has {
+			put(ca.IssuerPolicy, to, settings)
+		}
+		if settings == nil {
+			settings = map[string]any{}
+		}
+		settings["closed"] = true
+		put(ca.IssuerPolicy, old.Name, settings)
+	}
+	return changes, err
+}
+
+// addCrossSteps adds the steps in which the successor gets the cross-certificates that the old issuer had.
+func (r *Rotation) addCrossSteps(h *Snapshot, old api.Issuer) {
+	next, made := h.Issuer(r.New)
+	needed := false
+	for _, x := range old.Cross {
+		by, ok := h.Issuer(x.By)
+		if !ok || by.Revoked || by.Name == old.Parent { // of an external CA, or its own previous certificate
+			continue
+		}
+		needed = true
+		done := false
+		for _, has := range next.Cross {
+			done = done || has.By == x.By
+		}
+		profile := "intermediate"
+		if cert, err := ParseCertificate(old.Certificate); err == nil && cert.MaxPathLenZero {
+			profile = "issuing"
+		}
+		r.add(fmt.Sprintf(StepCross, r.New, x.By, old.Name), made && done,
+			Step{Action: admin.CrossSign, Parameters: admin.CrossParameters{By: x.By, Of: r.New, Profile: profile}}, nil)
+	}
+	if !needed {
+		r.add(fmt.Sprintf(StepNoCross, old.Parent, r.New), made, Step{}, nil)
+	}
+}
+
+// addReplacementSteps adds the steps in which the certificates of a compromised issuer are replaced.
+func (r *Rotation) addReplacementSteps(old api.Issuer, now *Compromise) {
+	gone := old.Closed && now.Left == 0
+	r.add(StepWaves, gone || old.Revoked || !now.Window.End.IsZero(), Step{}, nil)
+	r.Steps[len(r.Steps)-1].Waves = true
+	r.add(fmt.Sprintf(StepReplaced, now.Replaced, now.Replaced+now.Left), gone || old.Revoked, Step{}, nil)
+	r.add(fmt.Sprintf(StepRevoked, old.Name), old.Revoked,
+		Step{Action: admin.RevokeIssuer, Parameters: admin.RevokeIssuerParameters{Name: old.Name, Cause: ca.CACompromise.String()}}, nil)
+}

@@ -1,0 +1,81 @@
+package trailer_test
+
+import (
+	"bytes"
+	"crypto"
+	"slices"
+	"testing"
+
+	"chancery/internal/pgptrailer"
+)
+
+func message(t testing.TB, data string, tr trailer.Trailer) []byte {
+	t.Helper()
+	h := tr.Hash.New()
+	h.Write([]byte(data))
+	state, err := trailer.Save(h)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return append(state, tr.Bytes()...)
+}
+
+func TestDigest(t *testing.T) {
+	data := string(bytes.Repeat([]byte("x"), 200))
+	for _, h := range []crypto.Hash{crypto.SHA256, crypto.SHA384, crypto.SHA512} {
+		for _, kind := range []byte{trailer.Binary, trailer.Text, trailer.Certification} {
+			tr := trailer.Trailer{Type: kind, Algorithm: trailer.RSA, Hash: h, Time: 1}
+			whole := h.New()
+			whole.Write([]byte(data))
+			whole.Write(tr.Bytes())
+			digest, of, err := trailer.Digest(message(t, data, tr))
+			if err != nil || of != h || !bytes.Equal(digest, whole.Sum(nil)) {
+				t.Errorf("%v, type %d: %x %v %v", h, kind, digest, of, err)
+			}
+		}
+	}
+}
+
+// Anything that is not a file signature, or says more than a trailer may, is not signed.
+func TestAttack_SIG_13_MessageOfAnotherKind(t *testing.T) {
+	good := message(t, "data", trailer.Trailer{Algorithm: trailer.ECDSA, Hash: crypto.SHA256})
+	const state = 108
+	for name, change := range map[string]func(b []byte) []byte{
+		"empty":            func(b []byte) []byte { return nil },
+		"state alone":      func(b []byte) []byte { return b[:state] },
+		"trailer alone":    func(b []byte) []byte { return b[state:] },
+		"one octet more":   func(b []byte) []byte { return append(b, 0) },
+		"one octet less":   func(b []byte) []byte { return b[:len(b)-1] },
+		"SHA-1":            func(b []byte) []byte { b[state+3] = 2; return b },
+		"another hash":     func(b []byte) []byte { b[state+3] = 10; return b },
+		"standalone":       func(b []byte) []byte { b[state+1] = 2; return b },
+		"binds a subkey":   func(b []byte) []byte { b[state+1] = 0x18; return b },
+		"version 3":        func(b []byte) []byte { b[state] = 3; return b },
+		"other subpacket":  func(b []byte) []byte { b[state+7] = 3; return b },
+		"wrong length":     func(b []byte) []byte { b[len(b)-1]++; return b },
+		"data in the gap":  func(b []byte) []byte { b[state-9] = 1; return b },
+		"2^63 octets":      func(b []byte) []byte { b[state-8] = 0x80; return b },
+		"magic":            func(b []byte) []byte { b[3] = 2; return b },
+		"a certificate":    func(b []byte) []byte { return []byte{0x30, 0x82, 1, 0, 0xa0, 3, 2, 1, 2} },
+		"flags for a file": func(b []byte) []byte { return slices.Insert(b, len(b)-6, 2, 27, 2) },
+	} {
+		if _, _, err := trailer.Digest(change(bytes.Clone(good))); err == nil {
+			t.Errorf("%s: is signed", name)
+		}
+	}
+}
+
+func FuzzDigest(f *testing.F) {
+	for _, h := range []crypto.Hash{crypto.SHA256, crypto.SHA384} {
+		f.Add(message(f, "data", trailer.Trailer{Algorithm: trailer.ECDSA, Hash: h}))
+	}
+	f.Fuzz(func(t *testing.T, b []byte) {
+		if _, _, err := trailer.Digest(b); err != nil {
+			return
+		}
+		state, tr, err := trailer.Split(b)
+		if err != nil || !bytes.Equal(append(bytes.Clone(state), tr.Bytes()...), b) {
+			t.Errorf("a message has two forms: %x", b)
+		}
+	})
+}

@@ -1,0 +1,145 @@
+package yamlfile_test
+
+import (
+	"encoding/binary"
+	"encoding/json"
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+	"unicode/utf16"
+
+	"chancery/internal/yamlfile"
+	"chancery/test/kit/await"
+)
+
+func wide(s string) string {
+	b := []byte{0xff, 0xfe}
+	for _, u := range utf16.Encode([]rune(s)) {
+		b = binary.LittleEndian.AppendUint16(b, u)
+	}
+	return string(b)
+}
+
+func TestReadsWhatEditorsSave(t *testing.T) {
+	const text = "name: Zürich\nkeys: [a, b]\n"
+	for what, file := range map[string]string{
+		"plain": text, "byte order mark": "\ufeff" + text, "CRLF": strings.ReplaceAll(text, "\n", "\r\n"),
+		"UTF-16": wide(text), "no end of line": strings.TrimSpace(text), "aliases": "name: &n Zürich\nkeys: [a, b]\n",
+	} {
+		t.Run(what, func(t *testing.T) {
+			var in struct {
+				Name string
+				Keys []string
+			}
+			if err := yamlfile.Decode([]byte(file), &in); err != nil || in.Name != "Zürich" || len(in.Keys) != 2 || in.Keys[1] != "b" {
+				t.Errorf("%+v %v", in, err)
+			}
+			b, err := yamlfile.JSON([]byte(file))
+			var out map[string]any
+			if err != nil || json.Unmarshal(b, &out) != nil || out["name"] != "Zürich" {
+				t.Errorf("%s %v", b, err)
+			}
+		})
+	}
+}
+
+func TestEmptyChangesNothing(t *testing.T) {
+	for _, text := range []string{"", "\n \n", "\ufeff"} {
+		in := map[string]any{"a": 1}
+		if err := yamlfile.Decode([]byte(text), &in); err != nil || len(in) != 1 {
+			t.Errorf("%q: %v %v", text, in, err)
+		}
+	}
+}
+
+func TestMistakesHaveAPlace(t *testing.T) {
+	for file, want := range map[string]string{
+		"name: a\nnmae: b\n":     "line 2, column 1",
+		"name: a\nname: b\n":     "line 2, column 1",
+		"name: a\n\x01":          "line 2, column 1: there is the control character 0x01",
+		"name: [a\n":             "line 1",
+		"name: \"a secret\nx: y": "line ",
+	} {
+		var in struct{ Name string }
+		err := yamlfile.Decode([]byte(file), &in)
+		if err == nil || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), "secret") ||
+			strings.Contains(err.Error(), "\n") {
+			t.Errorf("%q: %v", file, err)
+		}
+	}
+}
+
+// bomb returns a text of some 500 bytes that stands for 9 to the power of levels values.
+func bomb(levels int) string {
+	s := "a0: &a0 [x, x, x, x, x, x, x, x, x]\n"
+	for i := range levels {
+		s += fmt.Sprintf("a%d: &a%d [%s*a%d]\n", i+1, i+1, strings.Repeat(fmt.Sprintf("*a%d, ", i), 8), i)
+	}
+	return s
+}
+
+func TestSmallFilesTakeNoMemory(t *testing.T) {
+	for what, c := range map[string]struct{ file, want string }{
+		"aliases of aliases":   {bomb(9), "aliases expand to more than"},
+		"brackets":             {strings.Repeat("[", 500_000), "are nested more than"},
+		"maps":                 {strings.Repeat("{a: ", 200_000), "are nested more than"},
+		"dashes":               {strings.Repeat("- ", 500_000) + "x", "are nested more than"},
+		"dashes, second line":  {"a:\n  " + strings.Repeat("- ", 400_000) + "x", "are nested more than"},
+		"indentation":          {deep(400), "are nested more than"},
+		"more than is allowed": {"a: " + strings.Repeat("x", yamlfile.MaxSize), "bytes"},
+	} {
+		t.Run(what, func(t *testing.T) {
+			at := time.Now()
+			_, err := yamlfile.JSON([]byte(c.file))
+			if err == nil || !strings.Contains(err.Error(), c.want) {
+				t.Errorf("%v", err)
+			}
+			await.Within(t, "refusing it", time.Since(at), 5*time.Second)
+		})
+	}
+	if _, err := yamlfile.JSON([]byte(bomb(2) + "quoted: '[[[['\nlist: [" + strings.Repeat("[a], ", 1000) + "b]\n")); err != nil {
+		t.Error(err)
+	}
+}
+
+func deep(n int) string {
+	var b strings.Builder
+	for i := range n {
+		b.WriteString(strings.Repeat(" ", i) + "a:\n")
+	}
+	return b.String()
+}
+
+func FuzzJSON(f *testing.F) {
+	f.Add([]byte("a: [1, {b: *c}]\nc: &c x\n"))
+	f.Add([]byte(bomb(3)))
+	f.Add([]byte("? a\n: !!str 1\n--- \n- |\n  text\n"))
+	f.Fuzz(func(t *testing.T, b []byte) {
+		defer func(at time.Time) {
+			await.Within(t, fmt.Sprintf("reading %q", b), time.Since(at), 5*time.Second)
+		}(time.Now())
+		out, err := yamlfile.JSON(b)
+		if err == nil && !json.Valid(out) {
+			t.Errorf("%q became %q", b, out)
+		}
+	})
+}
+
+func TestDocumentsLinesAndLongStrings(t *testing.T) {
+	long, aliases := strings.Repeat("x", 20_000), "\nb: ["+strings.Repeat("*a, ", 1000)+"0]\n"
+	for file, want := range map[string]string{
+		"---\na: 1\n":                    "",
+		"# comment\n---\na: 1\n...\n":    "",
+		"a: 1\n---\n# comment\n":         "",
+		"a: |\nb: >\n  text\n":           "",
+		"a: 1\n---\nb: 2\n":              "line 3: a second document",
+		"# a\r\n# b\r\na: 1\r\na: 2\r\n": "line 4, column 1",
+		"a: &a " + long + aliases:        "aliases expand",
+		"a: &a |\n  " + long + aliases:   "aliases expand",
+	} {
+		if _, err := yamlfile.JSON([]byte(file)); (err == nil) != (want == "") || err != nil && !strings.Contains(err.Error(), want) {
+			t.Errorf("%.40q: %v, want %q", file, err, want)
+		}
+	}
+}

@@ -1,0 +1,75 @@
+package blob_test
+
+import (
+	"bytes"
+	"cmp"
+	"crypto/hmac"
+	"crypto/sha256"
+	"encoding/base64"
+	"encoding/json"
+	"os"
+	"slices"
+	"strings"
+	"testing"
+
+	"chancery/kms/blob"
+)
+
+// The vectors were computed from docs/encodings-of-uses.md with Python's cryptography package. They must never change.
+func TestVectors(t *testing.T) {
+	var vectors []struct {
+		Secret, Nonce, Plaintext, Blob, KeyNamed1 []byte
+		Name, ID                                  string
+		Version                                   uint16
+		blob.Binding
+	}
+	text, err := os.ReadFile("testdata/vectors.json")
+	if err = cmp.Or(err, json.Unmarshal(text, &vectors)); err != nil || len(vectors) == 0 {
+		t.Fatal(err)
+	}
+	for _, v := range vectors {
+		derive := func(message []byte) []byte {
+			mac := hmac.New(sha256.New, v.Secret)
+			mac.Write(message)
+			return mac.Sum(nil)
+		}
+		h := blob.Header{Key: blob.IDOf(v.Name), Version: v.Version, Nonce: [20]byte(v.Nonce)}
+		key := derive(h.Message())
+		sealed, err := blob.Seal(key, h, v.Binding, v.Plaintext)
+		if err != nil || !bytes.Equal(sealed, v.Blob) || h.ID() != v.ID ||
+			!bytes.Equal(derive(blob.NamedMessage(h.Key, "1")), v.KeyNamed1) {
+			t.Errorf("%s: %x, %v", h.ID(), sealed, err)
+		}
+		if got, err := blob.Open(key, v.Blob, v.Binding); err != nil || !bytes.Equal(got, v.Plaintext) {
+			t.Errorf("%q, %v", got, err)
+		}
+		for i := range sealed {
+			changed := bytes.Clone(sealed)
+			changed[i] ^= 1
+			if _, err := blob.Open(key, changed, v.Binding); err == nil {
+				t.Errorf("byte %d is not authenticated", i)
+			}
+		}
+		nested := `{"meta": "` + base64.StdEncoding.EncodeToString([]byte(blob.VaultText(sealed))) + `"}`
+		nested = base64.StdEncoding.EncodeToString([]byte(nested))
+		for _, container := range []string{"head" + string(sealed), blob.VaultText(sealed), nested, strings.ToUpper(v.ID) + "\n"} {
+			if got := blob.Find([]byte(container)); !slices.Equal(got, []string{v.ID}) {
+				t.Errorf("found %v in %q", got, container)
+			}
+		}
+	}
+}
+
+func FuzzParse(f *testing.F) {
+	f.Add(blob.Header{Version: 1}.Bytes())
+	f.Add([]byte(blob.VaultText(blob.Header{}.Bytes())))
+	f.Fuzz(func(t *testing.T, b []byte) {
+		found := blob.Find(b)
+		if h, ok := blob.Parse(b); ok && (!bytes.HasPrefix(b, h.Bytes()) || found[0] != h.ID()) {
+			t.Errorf("%x is read as %+v", b, h)
+		}
+		if sealed, ok := blob.FromText(string(b)); ok && len(sealed) < blob.HeaderSize {
+			t.Errorf("%q is read as a blob", b)
+		}
+	})
+}

@@ -1,0 +1,92 @@
+// Package envelope encrypts a file of any size under a data key that is used for nothing else. Only the data key goes to the
+// server. After a line that names the format and a line of JSON come chunks of AES-256-GCM. The IV of each holds its number and
+// whether it is the last, so chunks cannot be reordered or cut off (the STREAM construction of Hoang et al., 2015).
+package envelope
+
+import (
+	"bufio"
+	"crypto/cipher"
+	"encoding/binary"
+	"encoding/json/v2"
+	"errors"
+	"fmt"
+	"io"
+
+	"chancery/kms/blob"
+)
+
+const (
+	firstLine = "chancery-sealed/v1\n"
+	chunkSize = 64 << 10
+)
+
+// Errors for input that cannot be opened.
+var (
+	ErrFormat  = errors.New("it is not a file that chancery seal wrote")
+	ErrDamaged = errors.New("the file was changed or is incomplete")
+)
+
+// Header is what the server needs to give the data key back. The sealed key authenticates the context.
+type Header struct {
+	Key     []byte            `json:"key"`
+	Context map[string]string `json:"context,omitempty"`
+}
+
+// Seal writes the header and the encrypted content.
+func Seal(to io.Writer, from io.Reader, h Header, dataKey []byte) error {
+	text, err := json.Marshal(h, json.Deterministic(true))
+	if err != nil {
+		return err
+	}
+	if _, err := fmt.Fprintf(to, "%s%s\n", firstLine, text); err != nil {
+		return err
+	}
+	return eachChunk(to, from, dataKey, chunkSize, func(gcm cipher.AEAD, iv, chunk []byte) ([]byte, error) {
+		return gcm.Seal(chunk[:0], iv, chunk, nil), nil
+	})
+}
+
+// Open writes the content of a sealed file. What it wrote before an error is authentic, but not all.
+func Open(to io.Writer, from io.Reader, unseal func(Header) (dataKey []byte, err error)) error {
+	in := bufio.NewReaderSize(from, chunkSize)
+	if line, err := in.ReadSlice('\n'); err != nil || string(line) != firstLine {
+		return ErrFormat
+	}
+	var h Header
+	if line, err := in.ReadSlice('\n'); err != nil || json.Unmarshal(line, &h) != nil {
+		return ErrDamaged
+	}
+	dataKey, err := unseal(h)
+	if err != nil {
+		return err
+	}
+	return eachChunk(to, in, dataKey, chunkSize+blob.TagSize, func(gcm cipher.AEAD, iv, chunk []byte) ([]byte, error) {
+		return gcm.Open(chunk[:0], iv, chunk, nil)
+	})
+}
+
+// eachChunk transforms a stream. The last chunk is the first one that is not full; it may have no content.
+func eachChunk(to io.Writer, from io.Reader, key []byte, size int, transform func(cipher.AEAD, []byte, []byte) ([]byte, error)) error {
+	gcm, err := blob.GCM(key)
+	if err != nil {
+		return ErrDamaged
+	}
+	buffer, iv := make([]byte, size, size+blob.TagSize), make([]byte, 12)
+	for number := uint64(0); iv[11] == 0; number++ {
+		n, err := io.ReadFull(from, buffer)
+		if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
+			iv[11] = 1
+		} else if err != nil {
+			return err
+		}
+		binary.BigEndian.PutUint64(iv[3:], number)
+		out, err := transform(gcm, iv, buffer[:n])
+		if err != nil {
+			return ErrDamaged
+		}
+		if _, err := to.Write(out); err != nil {
+			return err
+		}
+	}
+	return nil
+}

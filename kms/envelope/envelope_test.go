@@ -1,0 +1,65 @@
+package envelope_test
+
+import (
+	"bytes"
+	"encoding/hex"
+	"errors"
+	"slices"
+	"testing"
+
+	"chancery/kms/envelope"
+)
+
+var key = make([]byte, 32)
+
+func seal(t testing.TB, content []byte) []byte {
+	var out bytes.Buffer
+	if err := envelope.Seal(&out, bytes.NewReader(content), envelope.Header{Key: []byte("k")}, key); err != nil {
+		t.Fatal(err)
+	}
+	return out.Bytes()
+}
+
+func open(sealed []byte) ([]byte, error) {
+	var out bytes.Buffer
+	err := envelope.Open(&out, bytes.NewReader(sealed), func(envelope.Header) ([]byte, error) { return key, nil })
+	return out.Bytes(), err
+}
+
+const head = "chancery-sealed/v1\n{\"key\":\"aw==\"}\n"
+
+func TestFormat(t *testing.T) {
+	if body, _ := bytes.CutPrefix(seal(t, []byte("hi")), []byte(head)); hex.EncodeToString(body) != "41a8ba26d870f474585a07999fa7ded4b4c2" {
+		t.Errorf("%x", body)
+	}
+}
+
+func TestChunks(t *testing.T) {
+	const chunk, first, second = 64 << 10, len(head) + 64<<10 + 16, len(head) + 128<<10 + 32
+	var sealed []byte
+	for _, size := range []int{0, chunk - 1, chunk, chunk + 1, 2 * chunk} {
+		content := bytes.Repeat([]byte{7}, size)
+		sealed = seal(t, content)
+		if got, err := open(sealed); err != nil || !bytes.Equal(got, content) {
+			t.Errorf("%d bytes: %v", size, err)
+		}
+	}
+	for name, changed := range map[string][]byte{
+		"cut after a chunk": sealed[:second],
+		"extended":          slices.Concat(sealed, []byte{0}),
+		"reordered":         slices.Concat([]byte(head), sealed[first:second], sealed[len(head):first], sealed[second:]),
+	} {
+		if _, err := open(changed); !errors.Is(err, envelope.ErrDamaged) {
+			t.Errorf("%s: %v", name, err)
+		}
+	}
+}
+
+func FuzzOpen(f *testing.F) {
+	f.Add(seal(f, []byte("hi")))
+	f.Fuzz(func(t *testing.T, sealed []byte) {
+		if got, err := open(sealed); err == nil && string(got) != "hi" {
+			t.Errorf("it opens as %q", got)
+		}
+	})
+}

@@ -1,0 +1,247 @@
+package sealing
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"encoding/hex"
+	"errors"
+	"slices"
+	"strings"
+	"time"
+
+	"chancery/admin"
+	"chancery/audit"
+	"chancery/kms/blob"
+)
+
+// Storage reads the index of uses. It only points into the ledger; what a history says comes from the entries.
+type Storage interface {
+	// IntentsOf returns the intents below an index that may list a subject, newest first.
+	IntentsOf(ctx context.Context, subject int64, below uint64, limit int) ([]uint64, error)
+	// Closing returns the entry that closes an intent. Errors: audit.ErrNotFound.
+	Closing(ctx context.Context, intent uint64) (uint64, error)
+	// Usage sums the uses of a key by action and requester, most recent first.
+	Usage(ctx context.Context, key [32]byte, limit int) ([]Usage, error)
+	// LastCreating returns the newest entry below an index in which a key may have performed one of [CreatingActions]. Errors:
+	// audit.ErrNotFound.
+	LastCreating(ctx context.Context, key [32]byte, below uint64) (last uint64, err error)
+	// KeyUsable reports whether the database has a usable key of that name.
+	KeyUsable(ctx context.Context, name string) (bool, error)
+}
+
+// CreatingActions are those after which data depends on a version.
+var CreatingActions = []string{ActionSeal, ActionDataKey, ActionWrappedKey, ActionResealTo, ActionKeyExport}
+
+// noteRelated names the other ciphertext of a reseal.
+const noteRelated = "related"
+
+// Event is one use of a key on a ciphertext.
+type Event struct {
+	Ciphertext string    `json:"ciphertext"` // its ID
+	ClusterKey string    `json:"cluster_key"`
+	Action     string    `json:"action"`
+	Requester  string    `json:"requester"`
+	Time       time.Time `json:"time"`
+	Outcome    string    `json:"outcome"` // done; refused: it did not open; failed; pending
+	Note       []string  `json:"note"`    // name=value
+	Erased     bool      `json:"erased,omitzero"`
+	Related    string    `json:"related,omitempty"` // ID of a ciphertext with the same content
+	Intent     uint64    `json:"intent"`
+	Done       uint64    `json:"entry,omitzero"` // with Position, what a proof is requested by
+	Position   int       `json:"use"`
+}
+
+// Page is a part of a list of events, newest first.
+type Page struct {
+	Events []Event `json:"events"`
+	Before uint64  `json:"before,omitzero"` // where the next page begins; 0: there is none
+}
+
+const pageSize = 200
+
+// events returns the selected uses of an intent, last first.
+func (s *Service) events(ctx context.Context, index uint64, intent audit.Leaf, selected func(audit.Use) bool) (out []Event, err error) {
+	if listed, err := intent.Uses(); err != nil || !slices.ContainsFunc(listed.List, selected) {
+		return nil, err
+	}
+	uses, err := s.cfg.Ledger.Uses(ctx, index, intent)
+	if err != nil {
+		return nil, err
+	}
+	var closing audit.Leaf
+	done, err := s.cfg.Storage.Closing(ctx, index)
+	if err == nil {
+		closing, err = s.cfg.Ledger.Leaf(ctx, done)
+	}
+	if err != nil && !errors.Is(err, audit.ErrNotFound) {
+		return nil, err
+	}
+	var name string
+	for _, k := range s.cfg.Cluster.AllKeys() {
+		if k.SPKIHash() == uses.Key {
+			name = k.Name()
+		}
+	}
+	for i, u := range slices.Backward(uses.List) {
+		if !selected(u) {
+			continue
+		}
+		e := Event{Ciphertext: hex.EncodeToString(u.Subject), ClusterKey: name, Action: u.Action, Requester: u.Requester, Time: intent.Time,
+			Note: strings.FieldsFunc(string(u.Note), func(r rune) bool { return r == '\n' }), Erased: !uses.HasNote(i),
+			Related: u.Note.Get(noteRelated), Intent: index, Position: i, Outcome: "done", Done: done}
+		switch {
+		case done == 0:
+			e.Outcome = "pending"
+		case closing.Kind != audit.KindDone:
+			e.Outcome, e.Done = "failed", 0
+		case closing.Withheld(i):
+			e.Outcome = "refused"
+		}
+		out = append(out, e)
+	}
+	return out, nil
+}
+
+// History lists the uses of a ciphertext below an entry (0: all). The caller checks the permission to read the ledger.
+func (s *Service) History(ctx context.Context, id string, before uint64) (page Page, err error) {
+	subject, err := hex.DecodeString(id)
+	if err != nil || !blob.IsID(id) {
+		return page, Refuse(Invalid, "the ID of a ciphertext has 32 hex digits, or 64 for RSA; chancery sealing trace FILE finds it")
+	}
+	if page, err = s.indexedUnder(ctx, audit.SubjectNumber(subject), subject, before); err != nil || page.Before > 0 {
+		return page, err
+	}
+	// The oldest use made the ciphertext, and may be indexed only by its second.
+	for !slices.ContainsFunc(page.Events, func(e Event) bool { return audit.MakesCiphertext(e.Action) }) {
+		more, err := s.indexedUnder(ctx, audit.SecondNumber(subject), subject, before)
+		for _, e := range more.Events {
+			if audit.MakesCiphertext(e.Action) {
+				page.Events = append(page.Events, e)
+			}
+		}
+		if before = more.Before; err != nil || before == 0 {
+			return page, err
+		}
+	}
+	return page, nil
+}
+
+// indexedUnder lists the uses of a subject in the intents that the index has under a number.
+func (s *Service) indexedUnder(ctx context.Context, number int64, subject []byte, before uint64) (page Page, err error) {
+	intents, err := s.cfg.Storage.IntentsOf(ctx, number, cmp.Or(before, audit.AllEntries), pageSize)
+	if len(intents) == pageSize {
+		page.Before = intents[pageSize-1]
+	}
+	for _, index := range intents {
+		intent, err := s.cfg.Ledger.Leaf(ctx, index)
+		if err != nil {
+			return page, err
+		}
+		found, err := s.events(ctx, index, intent, func(u audit.Use) bool { return bytes.Equal(u.Subject, subject) })
+		if err != nil {
+			return page, err
+		}
+		page.Events = append(page.Events, found...)
+	}
+	return page, err
+}
+
+// Copies returns the IDs of the other ciphertexts that hold the same content through reseals, starting from a page of history.
+// If the content is a data key that has leaked, all of them are affected. It follows at most 50, by the first page of each.
+func (s *Service) Copies(ctx context.Context, id string, history Page) ([]string, error) {
+	seen, copies := []string{id}, []string{}
+	for next := 1; ; next++ {
+		for _, e := range history.Events {
+			if e.Related != "" && e.Outcome == "done" && len(seen) <= 50 && !slices.Contains(seen, e.Related) {
+				seen = append(seen, e.Related)
+			}
+		}
+		if next == len(seen) {
+			return copies, nil
+		}
+		var err error
+		if history, err = s.History(ctx, seen[next], 0); err != nil {
+			return nil, err
+		}
+		if slices.ContainsFunc(history.Events, func(e Event) bool { return e.Outcome == "done" }) {
+			copies = append(copies, seen[next])
+		}
+	}
+}
+
+// Pending lists what a version has sealed or derived below an entry (0: all), except what was resealed since. A page can be
+// empty and still have a next one. The caller checks the permission to read the ledger.
+func (s *Service) Pending(ctx context.Context, p admin.Principal, key string, version int, before uint64) (page Page, err error) {
+	k, err := s.Key(ctx, p, key)
+	if err != nil {
+		return page, err
+	}
+	v, ok := k.Version(version)
+	if !ok {
+		return page, Refuse(NotFound, "key %s has no version %d", key, version)
+	}
+	page.Before = cmp.Or(before, audit.AllEntries)
+	for end := time.Now().Add(2 * time.Second); page.Before > 0; {
+		last, err := s.cfg.Storage.LastCreating(ctx, v.SPKIHash(), page.Before)
+		if errors.Is(err, audit.ErrNotFound) {
+			return Page{Events: page.Events}, nil
+		}
+		var leaves [][]byte
+		first := last - min(last, 255)
+		if err == nil {
+			err = s.cfg.Entries.Leaves(ctx, first, last+1, func(_ uint64, b []byte) error {
+				leaves = append(leaves, bytes.Clone(b))
+				return nil
+			})
+		}
+		if err != nil {
+			return page, err
+		}
+		for i, raw := range slices.Backward(leaves) {
+			page.Before = first + uint64(i)
+			if err := s.addPending(ctx, &page, v, raw); err != nil || len(page.Events) >= pageSize || time.Now().After(end) {
+				return page, err
+			}
+		}
+	}
+	return page, nil
+}
+
+// addPending adds what the entry at page.Before has created with a version.
+func (s *Service) addPending(ctx context.Context, page *Page, v Version, raw []byte) error {
+	l, err := audit.DecodeLeaf(raw)
+	if key, _ := l.Hash(audit.TagKey); err != nil || l.Kind != audit.KindIntent || l.Op != audit.OpSeal || key != v.SPKIHash() {
+		return err
+	}
+	created, err := s.events(ctx, page.Before, l, func(u audit.Use) bool { return slices.Contains(CreatingActions, u.Action) })
+	for _, e := range created {
+		if e.Outcome != "done" || slices.ContainsFunc(page.Events, func(o Event) bool { return o.Ciphertext == e.Ciphertext }) {
+			continue
+		}
+		if moved, err := s.resealed(ctx, e); err != nil {
+			return err
+		} else if !moved {
+			page.Events = append(page.Events, e)
+		}
+	}
+	return err
+}
+
+// resealed reports whether a ciphertext is known to have a successor.
+func (s *Service) resealed(ctx context.Context, created Event) (bool, error) {
+	subject, err := hex.DecodeString(created.Ciphertext)
+	if err != nil {
+		return false, err
+	}
+	history, err := s.indexedUnder(ctx, audit.SubjectNumber(subject), subject, 0)
+	for _, e := range history.Events {
+		if e.Action == ActionResealFrom && e.Outcome == "done" && e.Related != "" {
+			successor, err := s.History(ctx, e.Related, 0)
+			if err != nil || slices.ContainsFunc(successor.Events, func(e Event) bool { return e.Outcome == "done" }) {
+				return err == nil, err
+			}
+		}
+	}
+	return false, err
+}

@@ -1,0 +1,201 @@
+package sealing
+
+import (
+	"context"
+	"maps"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"chancery/admin"
+	"chancery/admin/policy"
+	"chancery/audit"
+	"chancery/hsmstore"
+	"chancery/kms/blob"
+)
+
+// Key is a sealing key with its versions, or a decryption or digest key, which has one.
+type Key struct {
+	Name     string
+	ID       blob.KeyID
+	Purpose  audit.Purpose
+	Policy   Policy
+	versions []Version // ascending; some may still be being generated
+	governed uint64    // entry that put the policy into force
+	broken   error     // the policy cannot be read, so nothing is allowed
+	dev      bool
+}
+
+// Version is one key of the cluster.
+type Version struct {
+	Number int
+	*hsmstore.Key
+}
+
+var versionSuffix = regexp.MustCompile(`^(.+)\.v([2-9]|[1-9][0-9]{1,3})$`)
+
+// VersionName returns the name in the cluster of a version of a sealing key.
+func VersionName(key string, version int) string {
+	if version == 1 {
+		return key
+	}
+	return key + ".v" + strconv.Itoa(version)
+}
+
+func splitName(name string) (key string, version int) {
+	if m := versionSuffix.FindStringSubmatch(name); m != nil {
+		version, _ = strconv.Atoi(m[2]) // at most four digits
+		return m[1], version
+	}
+	return name, 1
+}
+
+// Versions returns the versions that were ever usable, oldest first.
+func (k *Key) Versions() []Version {
+	return slices.DeleteFunc(slices.Clone(k.versions), func(v Version) bool { return v.State() == hsmstore.KeyBorn })
+}
+
+// Newest returns the newest version that was ever usable.
+func (k *Key) Newest() Version {
+	for _, v := range slices.Backward(k.versions) {
+		if v.State() != hsmstore.KeyBorn {
+			return v
+		}
+	}
+	return k.versions[0]
+}
+
+// Version finds a version by its number.
+func (k *Key) Version(number int) (Version, bool) {
+	for _, v := range k.versions {
+		if v.Number == number && v.State() != hsmstore.KeyBorn {
+			return v, true
+		}
+	}
+	return Version{}, false
+}
+
+func (k *Key) retired(v Version) bool { return v.Number < k.Policy.OldestVersion }
+
+// Enabled reports whether the key works. Disabling any version that is not retired stops all of them, so that one command is
+// enough in an emergency.
+func (k *Key) Enabled() bool {
+	usable := false
+	for _, v := range k.versions {
+		if state := v.State(); !k.retired(v) {
+			if state == hsmstore.KeyDisabled {
+				return false
+			}
+			usable = usable || state == hsmstore.KeyUsable
+		}
+	}
+	return usable
+}
+
+// Allows reports whether a principal has a permission on the key.
+func (k *Key) Allows(p admin.Principal, permission admin.Permission) bool {
+	return p.May(permission, admin.Resource{Key: k.Name})
+}
+
+func (k *Key) visibleTo(p admin.Principal) bool {
+	uses := k.Allows(p, admin.SealData) || k.Allows(p, admin.OpenData)
+	if k.Purpose == audit.PurposeDigest {
+		uses = k.Allows(p, admin.SignDocuments)
+	}
+	return (uses || k.Allows(p, admin.ReadKeys)) && k.Newest().State() != hsmstore.KeyBorn
+}
+
+// catalogue is the keys and key stores for one set of cluster keys and policies. It never changes.
+type catalogue struct {
+	keysVersion uint64
+	policies    *policy.Set
+	keys        map[blob.KeyID]*Key
+	all         []*Key // also those that a sealing key hides
+	stores      []*Store
+	pepper      *hsmstore.Key // may be nil
+	dev         bool
+}
+
+func (s *Service) catalogue(ctx context.Context) (*catalogue, error) {
+	policies, err := s.cfg.Policies(ctx)
+	if err != nil {
+		return nil, err
+	}
+	version := s.cfg.Cluster.KeysVersion()
+	if c := s.current.Load(); c != nil && c.keysVersion == version && c.policies == policies {
+		return c, nil
+	}
+	c := &catalogue{keysVersion: version, policies: policies, keys: map[blob.KeyID]*Key{}, dev: s.cfg.Dev}
+	for _, k := range s.cfg.Cluster.AllKeys() {
+		switch k.Purpose() {
+		case audit.PurposeSealing:
+			name, number := splitName(k.Name())
+			c.add(name, Version{number, k})
+		case audit.PurposeDecrypt, audit.PurposeDigest:
+			c.add(k.Name(), Version{1, k})
+		case audit.PurposeSecret:
+			if k.Name() == pepperKey {
+				c.pepper = k
+			}
+		}
+	}
+	for _, d := range policies.Kind(StoreKind) {
+		if store, err := ReadStore(d.Name, d.JSON); err == nil { // one from a newer version serves nothing here
+			c.stores = append(c.stores, store)
+		}
+	}
+	s.current.Store(c)
+	return c, nil
+}
+
+// add is called in the order of names. If a key of another purpose has the name of a sealing key, the sealing key wins: hiding
+// it would lock data away.
+func (c *catalogue) add(name string, v Version) {
+	id := blob.IDOf(name)
+	k := c.keys[id]
+	if k == nil || k.Purpose != v.Purpose() {
+		k = &Key{Name: name, ID: id, Purpose: v.Purpose(), dev: c.dev}
+		if d, ok := c.policies.Find(PolicyKind, name); ok {
+			k.governed = d.Leaf
+			k.Policy, k.broken = ReadPolicy(d.JSON)
+		}
+		c.keys[id], c.all = k, append(c.all, k)
+	}
+	k.versions = append(k.versions, v)
+	slices.SortFunc(k.versions, func(a, b Version) int { return a.Number - b.Number })
+}
+
+// Keys lists the keys that a principal may use or read, by name.
+func (s *Service) Keys(ctx context.Context, p admin.Principal) ([]*Key, error) {
+	c, err := s.catalogue(ctx)
+	if err != nil {
+		return nil, err
+	}
+	all := slices.SortedFunc(maps.Values(c.keys), func(a, b *Key) int { return strings.Compare(a.Name, b.Name) })
+	return slices.DeleteFunc(all, func(k *Key) bool { return !k.visibleTo(p) }), nil
+}
+
+// Key finds a key by its name.
+func (s *Service) Key(ctx context.Context, p admin.Principal, name string) (*Key, error) {
+	return s.KeyByID(ctx, p, blob.IDOf(name))
+}
+
+// KeyByID finds a key. The error does not tell a missing key from one that is not the principal's.
+func (s *Service) KeyByID(ctx context.Context, p admin.Principal, id blob.KeyID) (*Key, error) {
+	c, err := s.catalogue(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if k := c.keys[id]; k != nil && k.visibleTo(p) {
+		return k, nil
+	}
+	return nil, Refuse(NotFound, "there is no such key, or you have no role for it; chancery sealing list shows yours")
+}
+
+// Created returns when a version came into this ledger.
+func (s *Service) Created(ctx context.Context, v Version) (time.Time, error) {
+	l, err := s.cfg.Ledger.Leaf(ctx, v.Birth())
+	return l.Time, err
+}

@@ -1,0 +1,134 @@
+package sealing
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"strings"
+
+	"chancery/admin"
+	"chancery/audit"
+	"chancery/hsmstore/hsmconfig"
+	"chancery/internal/jsondoc"
+)
+
+// The kinds of policy documents. One of PolicyKind has the name of its key.
+const (
+	PolicyKind = "sealing"
+	StoreKind  = "xks"
+)
+
+// Patterns match a value exactly, or by prefix if they end in "*". An empty list matches everything.
+type Patterns []string
+
+// Match reports whether a value is allowed.
+func (ps Patterns) Match(value string) bool {
+	return len(ps) == 0 || slices.ContainsFunc(ps, func(p string) bool {
+		prefix, open := strings.CutSuffix(p, "*")
+		return p == value || open && strings.HasPrefix(value, prefix)
+	})
+}
+
+// Policy narrows what the roles allow with a key. Outside development, machines open only if it names them.
+type Policy struct {
+	Sealers       Patterns            `json:"sealers,omitzero"` // requesters, as the ledger names them
+	Openers       Patterns            `json:"openers,omitzero"`
+	Context       map[string]Patterns `json:"context,omitzero"`  // each must be present and match
+	PerHour       uint64              `json:"per_hour,omitzero"` // uses of all versions on all nodes
+	OldestVersion int                 `json:"oldest_version,omitzero"`
+	WaitDays      int                 `json:"wait_days,omitzero"`     // before destruction; 0: 30
+	VendorBackup  bool                `json:"vendor_backup,omitzero"` // the officers vouch for a backup outside Chancery
+	PKCS1         bool                `json:"pkcs1,omitzero"`         // a decryption key also accepts PKCS #1 v1.5 padding
+}
+
+// ReadPolicy reads the JSON of a policy, strictly.
+func ReadPolicy(text []byte) (p Policy, err error) {
+	switch err := jsondoc.Decode(text, &p); {
+	case err != nil:
+		return Policy{}, err
+	case p.OldestVersion < 0:
+		return Policy{}, errors.New("oldest_version must be the number of a version")
+	case p.WaitDays != 0 && (p.WaitDays < 7 || p.WaitDays > 3650):
+		return Policy{}, errors.New("wait_days must be 7 to 3650")
+	case p.Sealers != nil && len(p.Sealers) == 0, p.Openers != nil && len(p.Openers) == 0:
+		return Policy{}, errors.New(`sealers and openers cannot be empty; name requesters, or write ["nobody"]`)
+	}
+	return p, nil
+}
+
+// maxContext bounds a context, in bytes: it is stored with each use.
+const maxContext = 8 << 10
+
+// permits checks purpose, permission and policy.
+func (k *Key) permits(c Caller, purpose audit.Purpose, permission admin.Permission, context map[string]string) error {
+	role, allowed := admin.Sealer, k.Policy.Sealers
+	if permission == admin.OpenData {
+		role, allowed = admin.Opener, k.Policy.Openers
+	}
+	size := 0
+	for name, value := range context {
+		size += len(name) + len(value) + 16
+	}
+	switch {
+	case k.Purpose != purpose:
+		return Refuse(WrongUsage, "key %s has the purpose %s; this needs one for %s", k.Name, k.Purpose, purpose)
+	case !k.Allows(c.Principal, permission):
+		return Refuse(Denied, "%s lacks the permission %s; the role %s,key=%s has it", c.Requester(), permission, role, k.Name)
+	case k.broken != nil:
+		return Refuse(Denied, "this node cannot read the policy of key %s: %v", k.Name, k.broken)
+	case !allowed.Match(c.Requester()):
+		return Refuse(Denied, "the policy of key %s does not list %s among its %ss", k.Name, c.Requester(), role)
+	// An administrator creates machines alone, and unlike a signature a disclosure cannot be revoked.
+	case permission == admin.OpenData && allowed == nil && c.Kind == admin.ByMachine && !k.dev && !c.InStore:
+		return Refuse(Denied, "a machine opens only after a vote: list %s under openers in sealing/%s.json, and run chancery apply",
+			c.Requester(), k.Name)
+	case size > maxContext:
+		return Refuse(Invalid, "the context is larger than %d bytes", maxContext)
+	}
+	for name, values := range k.Policy.Context {
+		if value, there := context[name]; !there || !values.Match(value) {
+			return Refuse(Denied, "the policy of key %s requires a context with an allowed value for %q", k.Name, name)
+		}
+	}
+	return nil
+}
+
+// Store is an external key store of AWS KMS.
+type Store struct {
+	Name       string   `json:"-"`
+	Keys       []string `json:"keys"`
+	Machines   []string `json:"machines"`            // names; two, so that a credential can be replaced without a gap
+	Principals Patterns `json:"principals,omitzero"` // ARNs of the AWS callers
+	KeyARNs    Patterns `json:"key_arns,omitzero"`
+	Services   Patterns `json:"via_services,omitzero"`
+}
+
+// StorePath returns the XksProxyUriPath of a store.
+func StorePath(name string) string { return "/xks/" + name + "/kms/xks/v1" }
+
+// ReadStore reads the JSON of a key store, strictly.
+func ReadStore(name string, text []byte) (*Store, error) {
+	s := &Store{Name: name}
+	switch err := jsondoc.Decode(text, s); {
+	case err != nil:
+		return nil, err
+	case strings.Contains(name, ".") || hsmconfig.CheckName("key store", name) != nil:
+		return nil, errors.New("the name of a key store is part of its path; use a-z, 0-9, '_' and '-'")
+	case slices.ContainsFunc(slices.Concat(s.Keys, s.Machines), func(n string) bool { return hsmconfig.CheckName("", n) != nil }):
+		return nil, errors.New("keys and machines must be lists of names")
+	case len(s.Keys) == 0:
+		return nil, errors.New("keys must name at least one sealing key")
+	case len(s.Machines) == 0 || len(s.Machines) > 2:
+		return nil, errors.New("machines must name one or two machines, whose tokens are the credentials")
+	}
+	return s, nil
+}
+
+// Stores lists the key stores in force, by name.
+func (s *Service) Stores(ctx context.Context) ([]*Store, error) {
+	c, err := s.catalogue(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return c.stores, nil
+}

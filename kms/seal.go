@@ -1,0 +1,341 @@
+package sealing
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"crypto/rand"
+	"crypto/rsa"
+	"errors"
+	"fmt"
+	"maps"
+	"math/big"
+	"slices"
+
+	"chancery/admin"
+	"chancery/audit"
+	"chancery/hsmstore"
+	"chancery/hsmstore/gather"
+	"chancery/hsmstore/protocol/keyuse"
+	"chancery/kms/blob"
+	"chancery/kms/rsapad"
+)
+
+// The actions that the ledger records.
+const (
+	ActionSeal       = "seal"
+	ActionOpen       = "open"
+	ActionDataKey    = "data-key"    // the caller got a new key, and its ciphertext
+	ActionWrappedKey = "wrapped-key" // the caller got only the ciphertext of a new key
+	ActionResealFrom = "reseal-from" // opened inside the server, to be sealed again
+	ActionResealTo   = "reseal-to"
+	ActionKeyExport  = "key-export" // the caller got a derived key; what it does with that is not recorded
+	ActionDecrypt    = "decrypt"
+)
+
+// MaxPlaintext bounds a message, in bytes. Anything larger is encrypted by the caller under a data key.
+const MaxPlaintext = 32 << 10
+
+// Result is a recorded use of a key.
+type Result struct {
+	Plaintext  []byte
+	Ciphertext []byte
+	Key        string
+	Version    int
+	Material   [32]byte // SHA-256 of the version's SPKI, its name in the ledger
+	Birth      uint64   // entry of the version's generation
+	Done       uint64   // entry and position of the use
+	Position   int
+}
+
+// use is one use of a version that permissions and policy allow.
+type use struct {
+	key     *Key
+	version Version
+	caller  Caller
+	binding blob.Binding
+	header  blob.Header
+}
+
+func (u *use) checkState() error {
+	switch k, v := u.key, u.version; {
+	case v.State() == hsmstore.KeyDestroyed:
+		return Refuse(WrongState, "version %d of key %s was destroyed", v.Number, k.Name)
+	case k.retired(v):
+		return Refuse(WrongState, "version %d of key %s is retired by oldest_version in its policy", v.Number, k.Name)
+	case !k.Enabled():
+		return Refuse(Disabled, "key %s is disabled; chancery sealing show %[1]s says which version to enable", k.Name)
+	}
+	return nil
+}
+
+// run takes a use through the door.
+func (s *Service) run(
+	ctx context.Context, u *use, action string, message []byte, finish func([]byte) ([]byte, error),
+) (Result, []byte, error) {
+	if u.caller.DryRun {
+		return Result{}, nil, ErrDryRun
+	}
+	note := u.caller.Note
+	for _, name := range slices.Sorted(maps.Keys(u.binding.Context)) {
+		note = note.With("context."+name, u.binding.Context[name])
+	}
+	lane := gather.Lane{Key: u.version.Key, Op: audit.OpSeal}
+	if action == ActionDecrypt {
+		lane.Op = audit.OpDecrypt
+	}
+	if limit := u.key.Policy.PerHour; limit > 0 {
+		lane.Quota = gather.Quota{Counter: audit.Digest("sealing-quota", u.key.ID[:]), PerHour: limit}
+	}
+	done, err := s.batches.Do(ctx, lane, gather.Use{Message: message, Action: action, Requester: u.caller.Requester(), Note: note,
+		Finish: func(secret []byte) ([]byte, error) {
+			defer clear(secret)
+			return finish(secret)
+		}})
+	switch {
+	case errors.Is(err, gather.ErrQuota):
+		err = Refuse(QuotaSpent, "the policy of key %s allows %d uses an hour; try again in the next one", u.key.Name, lane.Quota.PerHour)
+	case errors.Is(err, hsmstore.ErrNoKey): // since the check
+		err = cmp.Or(u.checkState(), err)
+	case errors.Is(err, blob.ErrInvalid), errors.Is(err, hsmstore.ErrRefused):
+		err = Refuse(BadCiphertext, "%v; chancery sealing trace %x shows its uses with their contexts",
+			blob.ErrInvalid, keyuse.Subject(lane.Op, message))
+	}
+	if err != nil {
+		return Result{}, nil, err
+	}
+	v := u.version
+	return Result{Key: u.key.Name, Version: v.Number, Material: v.SPKIHash(), Birth: v.Birth(), Done: done.Done, Position: done.Position},
+		done.Value, nil
+}
+
+// derivedSize is the length of the derived key in the HSM's answer. The check value follows it.
+const derivedSize = 32
+
+func (s *Service) prepareSeal(ctx context.Context, c Caller, key string, b blob.Binding) (*use, error) {
+	k, err := s.Key(ctx, c.Principal, key)
+	if err != nil {
+		return nil, err
+	}
+	if err := k.permits(c, audit.PurposeSealing, admin.SealData, b.Context); err != nil {
+		return nil, err
+	}
+	v, err := s.Current(ctx, k)
+	if err != nil {
+		return nil, err
+	}
+	u := &use{k, v, c, b, blob.Header{Key: k.ID, Version: uint16(v.Number), Nonce: blob.NewNonce(s.cfg.Now())}}
+	return u, u.checkState()
+}
+
+func (s *Service) seal(ctx context.Context, u *use, action string, plaintext []byte) (Result, error) {
+	r, sealed, err := s.run(ctx, u, action, u.header.Message(), func(derived []byte) ([]byte, error) {
+		sealed, err := blob.Seal(derived[:derivedSize], u.header, u.binding, plaintext)
+		if err != nil {
+			return nil, err
+		}
+		if back, err := blob.Open(derived[:derivedSize], sealed, u.binding); err != nil || !bytes.Equal(back, plaintext) { // P2
+			return nil, errors.New("a new ciphertext does not open")
+		}
+		return sealed, nil
+	})
+	r.Ciphertext = sealed
+	return r, err
+}
+
+// Seal encrypts a message with the current version of a key.
+func (s *Service) Seal(ctx context.Context, c Caller, key string, plaintext []byte, b blob.Binding) (Result, error) {
+	if len(plaintext) > MaxPlaintext {
+		return Result{}, Refuse(Invalid, "the plaintext is larger than %d bytes; encrypt it under a data key", MaxPlaintext)
+	}
+	u, err := s.prepareSeal(ctx, c, key, b)
+	if err != nil {
+		return Result{}, err
+	}
+	return s.seal(ctx, u, ActionSeal, plaintext)
+}
+
+// Generator makes a data key.
+type Generator func() ([]byte, error)
+
+// RandomKey generates 1 to 1,024 random bytes.
+func RandomKey(size int) Generator {
+	return func() ([]byte, error) {
+		if size < 1 || size > 1024 {
+			return nil, Refuse(Invalid, "the number of bytes must be 1 to 1024")
+		}
+		key := make([]byte, size)
+		rand.Read(key)
+		return key, nil
+	}
+}
+
+// DataKey generates a key and seals it. With reveal, the result also has the key itself.
+func (s *Service) DataKey(ctx context.Context, c Caller, key string, generate Generator, reveal bool, b blob.Binding) (Result, error) {
+	u, err := s.prepareSeal(ctx, c, key, b)
+	if err != nil {
+		return Result{}, err
+	}
+	dataKey, err := generate()
+	if err != nil {
+		return Result{}, err
+	}
+	if !reveal {
+		return s.seal(ctx, u, ActionWrappedKey, dataKey)
+	}
+	r, err := s.seal(ctx, u, ActionDataKey, dataKey)
+	if err == nil {
+		r.Plaintext = dataKey
+	}
+	return r, err
+}
+
+// Sealed is a ciphertext to be opened.
+type Sealed struct {
+	Key  string // that it must belong to; "": whichever it names
+	Blob []byte
+	blob.Binding
+}
+
+func (s *Service) prepareOpen(ctx context.Context, c Caller, in Sealed, permission admin.Permission) (*use, error) {
+	if in.Key != "" {
+		if _, err := s.Key(ctx, c.Principal, in.Key); err != nil {
+			return nil, err
+		}
+	}
+	h, ok := blob.Parse(in.Blob)
+	if !ok || len(in.Blob) < blob.HeaderSize+blob.TagSize {
+		return nil, Refuse(BadCiphertext, "this is not a ciphertext of Chancery; chancery reseal converts those of AWS KMS and Vault")
+	}
+	if in.Key != "" && blob.IDOf(in.Key) != h.Key {
+		return nil, Refuse(WrongKey, "the ciphertext was not sealed with key %s", in.Key)
+	}
+	k, err := s.KeyByID(ctx, c.Principal, h.Key)
+	if ReasonOf(err) == NotFound {
+		err = Refuse(Denied, "the ciphertext names a key that does not exist, or for which you have no role")
+	}
+	if err != nil {
+		return nil, err
+	}
+	if err := k.permits(c, audit.PurposeSealing, permission, in.Context); err != nil {
+		return nil, err
+	}
+	v, ok := k.Version(int(h.Version))
+	if !ok {
+		return nil, s.missingVersion(ctx, k, int(h.Version))
+	}
+	u := &use{k, v, c, in.Binding, h}
+	return u, u.checkState()
+}
+
+// missingVersion tells a damaged ciphertext from one that another node sealed with a version that this one has yet to load.
+func (s *Service) missingVersion(ctx context.Context, k *Key, number int) error {
+	exists, err := s.cfg.Storage.KeyUsable(ctx, VersionName(k.Name, number))
+	if exists {
+		err = fmt.Errorf("%w: version %d of key %s is not loaded on this node yet", hsmstore.ErrUnavailable, number, k.Name)
+	}
+	return cmp.Or(err, Refuse(BadCiphertext, "the ciphertext names version %d, which key %s does not have", number, k.Name))
+}
+
+func (s *Service) open(ctx context.Context, u *use, action string, sealed []byte) (Result, error) {
+	r, plaintext, err := s.run(ctx, u, action, u.header.Message(), func(derived []byte) ([]byte, error) {
+		return blob.Open(derived[:derivedSize], sealed, u.binding)
+	})
+	r.Plaintext = plaintext
+	return r, err
+}
+
+// Open decrypts. An attempt with a changed ciphertext or another context is recorded too, as one that released nothing.
+func (s *Service) Open(ctx context.Context, c Caller, in Sealed) (Result, error) {
+	u, err := s.prepareOpen(ctx, c, in, admin.OpenData)
+	if err != nil {
+		return Result{}, err
+	}
+	return s.open(ctx, u, ActionOpen, in.Blob)
+}
+
+// Reseal seals the content of a ciphertext again without revealing it. The permission to seal is enough to move it to the
+// current version of its key. Another key or binding changes who can read it, and needs the permission to open.
+func (s *Service) Reseal(ctx context.Context, c Caller, in Sealed, key string, b blob.Binding) (Result, error) {
+	to, err := s.prepareSeal(ctx, c, key, b)
+	if err != nil {
+		return Result{}, err
+	}
+	needs := admin.OpenData
+	if h, _ := blob.Parse(in.Blob); h.Key == to.key.ID && maps.Equal(in.Context, b.Context) && bytes.Equal(in.AAD, b.AAD) {
+		needs = admin.SealData
+	}
+	from, err := s.prepareOpen(ctx, c, in, needs)
+	if err != nil {
+		return Result{}, err
+	}
+	from.caller.Note, to.caller.Note = c.Note.With(noteRelated, to.header.ID()), c.Note.With(noteRelated, from.header.ID())
+	opened, err := s.open(ctx, from, ActionResealFrom, in.Blob)
+	if err != nil {
+		return Result{}, err
+	}
+	return s.seal(ctx, to, ActionResealTo, opened.Plaintext)
+}
+
+// Named derives 32 bytes from a version (0: the current one) and a name, and gives them to the caller, who needs both
+// permissions. No table holds them, and they open no blob. Policies see the name as the context "name".
+func (s *Service) Named(ctx context.Context, c Caller, key string, version int, name string) (Result, error) {
+	k, err := s.Key(ctx, c.Principal, key)
+	if err != nil {
+		return Result{}, err
+	}
+	u := &use{key: k, caller: c, binding: blob.Binding{Context: map[string]string{"name": name}}}
+	for _, permission := range []admin.Permission{admin.SealData, admin.OpenData} {
+		if err := k.permits(c, audit.PurposeSealing, permission, u.binding.Context); err != nil {
+			return Result{}, err
+		}
+	}
+	current, err := s.Current(ctx, k)
+	if err != nil {
+		return Result{}, err
+	}
+	var ok bool
+	if u.version, ok = k.Version(cmp.Or(version, current.Number)); !ok || version > current.Number {
+		return Result{}, Refuse(NotFound, "key %s has no version %d that is backed up", key, version)
+	}
+	if err := u.checkState(); err != nil {
+		return Result{}, err
+	}
+	r, derived, err := s.run(ctx, u, ActionKeyExport, blob.NamedMessage(u.key.ID, name), func(derived []byte) ([]byte, error) {
+		return bytes.Clone(derived[:derivedSize]), nil
+	})
+	r.Plaintext = derived
+	return r, err
+}
+
+// Decrypt decrypts with an RSA key: by OAEP, or if oaep is nil by PKCS #1 v1.5, which the key's policy must allow.
+func (s *Service) Decrypt(ctx context.Context, c Caller, key string, ciphertext []byte, oaep *rsa.OAEPOptions) (Result, error) {
+	k, err := s.Key(ctx, c.Principal, key)
+	if err != nil {
+		return Result{}, err
+	}
+	u := &use{key: k, version: k.Newest(), caller: c}
+	if err := cmp.Or(k.permits(c, audit.PurposeDecrypt, admin.OpenData, nil), u.checkState()); err != nil {
+		return Result{}, err
+	}
+	if oaep == nil && !k.Policy.PKCS1 {
+		return Result{}, Refuse(Denied, "key %s decrypts only OAEP; for PKCS #1 v1.5 its sealing policy needs pkcs1: true", k.Name)
+	}
+	number := new(big.Int).SetBytes(ciphertext) // OpenPGP drops leading zeros
+	public, ok := u.version.Public().(*rsa.PublicKey)
+	if !ok || number.Cmp(public.N) >= 0 || number.BitLen() < public.N.BitLen()/2 || new(big.Int).Sub(public.N, number).BitLen() < 64 {
+		return Result{}, Refuse(BadCiphertext, "this is not a ciphertext for key %s", k.Name) // and a module might fail on it
+	}
+	message := keyuse.DecryptMessage(number.FillBytes(make([]byte, public.Size())))
+	r, plaintext, err := s.run(ctx, u, ActionDecrypt, message, func(block []byte) ([]byte, error) {
+		if oaep == nil {
+			return rsapad.PKCS1(block), nil
+		}
+		if plaintext, ok := rsapad.OAEP(block, oaep.Hash, cmp.Or(oaep.MGFHash, oaep.Hash), oaep.Label); ok {
+			return plaintext, nil
+		}
+		return nil, blob.ErrInvalid
+	})
+	r.Plaintext = plaintext
+	return r, err
+}

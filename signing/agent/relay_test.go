@@ -1,0 +1,81 @@
+package agent_test
+
+import (
+	"bytes"
+	"crypto/ecdsa"
+	"io"
+	"math/big"
+	"net"
+	"os"
+	"testing"
+	"time"
+
+	"chancery/signing/agent"
+)
+
+// mortal is a connection to an agent that dies after it has been sent some messages.
+type mortal struct {
+	net.Conn
+	left int
+}
+
+func (m *mortal) Write(b []byte) (int, error) {
+	if m.left--; m.left < 0 {
+		return 0, io.ErrClosedPipe
+	}
+	return m.Conn.Write(b)
+}
+
+func dialer(t *testing.T, a *agent.Agent, lives ...int) func() (io.ReadWriteCloser, error) {
+	return func() (io.ReadWriteCloser, error) {
+		if len(lives) == 0 {
+			return nil, os.ErrNotExist
+		}
+		life := lives[0]
+		lives = lives[1:]
+		return &mortal{a.Pipe(t.Context(), 1000), life}, nil
+	}
+}
+
+// Wherever the agent dies, the program gets one signature over all its parts.
+func TestRelay(t *testing.T) {
+	part := func(b byte) []byte { return frame(44, "uay", u64(2), []byte{1}, u32(16), bytes.Repeat([]byte{b}, 16)) }
+	digest := join(bytes.Repeat([]byte{1}, 16), bytes.Repeat([]byte{2}, 16))
+	sent := join(hello, session, session, frame(11, "u", u64(1)), // so the next agent gives the session another handle
+		frame(42, "uMu", u64(2), u32(mechanismECDSA), handle(1)), part(1), part(2), frame(45, "ufy", u64(2), u32(64)))
+	for life := range 9 {
+		a, s := newAgent(t, "1000=ec")
+		var got bytes.Buffer
+		relay := agent.Relay{Dial: dialer(t, a, life, 1, 100), Patience: time.Hour}
+		if err := relay.Run(bytes.NewReader(sent), &got); err != nil {
+			t.Fatal(err)
+		}
+		sig := got.Bytes()[got.Len()-64:]
+		public := a.Keys[0].Public.(*ecdsa.PublicKey)
+		if s.calls != 1 || !ecdsa.Verify(public, digest, new(big.Int).SetBytes(sig[:32]), new(big.Int).SetBytes(sig[32:])) {
+			t.Errorf("agent died after %d messages: %d signatures, answers %x", life, s.calls, got.Bytes())
+		}
+	}
+}
+
+func TestRelayWithoutAgent(t *testing.T) {
+	var got bytes.Buffer
+	relay := agent.Relay{Dial: dialer(t, nil)}
+	err := relay.Run(bytes.NewReader(join(hello, session)), &got)
+	if _, code := answer(got.Bytes()); err != nil || code != 0x30 {
+		t.Errorf("code %#x, %v; want CKR_DEVICE_ERROR", code, err)
+	}
+}
+
+func FuzzRelay(f *testing.F) {
+	f.Add(join(hello, session, signInit(1, mechanismECDSA), sign(make([]byte, 32), 64)))
+	f.Add(join(hello, session, frame(43, "u", u32(1))))
+	f.Fuzz(func(t *testing.T, sent []byte) {
+		a, _ := newAgent(t, "1000=ec")
+		var got bytes.Buffer
+		relay := agent.Relay{Dial: dialer(t, a, 3, 100)}
+		if err := relay.Run(bytes.NewReader(sent), &got); len(sent) > 0 && got.Len() == 0 {
+			t.Errorf("no greeting: %v", err)
+		}
+	})
+}

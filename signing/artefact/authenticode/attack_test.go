@@ -1,0 +1,148 @@
+package authenticode_test
+
+import (
+	"bytes"
+	"errors"
+	"slices"
+	"strings"
+	"testing"
+
+	"chancery/signing/artefact"
+	"chancery/signing/artefact/authenticode"
+	"chancery/test/fake/softsigner"
+)
+
+// Programs that other readers would see in two ways are refused; what is outside the digest is
+// exactly checksum, directory entry and certificate table.
+func TestAttack_SIG_06(t *testing.T) {
+	s := softsigner.New(t, "P-256")
+	plain := program{}.build()
+	for name, change := range map[string]func(b []byte) []byte{
+		"header outside the file":    func(b []byte) []byte { le.PutUint32(b[0x3c:], 1<<31); return b },
+		"header over that of DOS":    func(b []byte) []byte { copy(b[4:], b[peAt:headers]); le.PutUint32(b[0x3c:], 4); return b },
+		"table outside the file":     func(b []byte) []byte { le.PutUint32(b[entry:], 0x10000); le.PutUint32(b[entry+4:], 8); return b },
+		"table over a section":       func(b []byte) []byte { le.PutUint32(b[entry:], 0x400); le.PutUint32(b[entry+4:], 0x200); return b },
+		"table over the headers":     func(b []byte) []byte { le.PutUint32(b[entry:], 0x80); le.PutUint32(b[entry+4:], 0x580); return b },
+		"section outside the file":   func(b []byte) []byte { le.PutUint32(b[optional+240+16:], 1<<30); return b },
+		"65535 sections":             func(b []byte) []byte { le.PutUint16(b[peAt+6:], 0xffff); return b },
+		"optional header of 2":       func(b []byte) []byte { le.PutUint16(b[peAt+20:], 2); return b },
+		"cut off":                    func(b []byte) []byte { return b[:peAt+30] },
+		"certificate table, no size": func(b []byte) []byte { le.PutUint32(b[entry:], uint32(len(b))); return b },
+	} {
+		if err := prepare(t, authenticode.PE, "a.exe", change(bytes.Clone(plain))); !errors.Is(err, artefact.ErrMalformed) {
+			t.Errorf("%s: %v", name, err)
+		}
+	}
+	// Oddities that are not attacks: both are signed in full.
+	for name, p := range map[string]program{"gap behind the headers": {gap: 0x200}, "last section not padded": {last: 0x33}} {
+		path := signed(t, s, sample{"a.exe", authenticode.PE, p.build()}, artefact.Options{}, false)
+		if out, err := osslsigncode(t, s, path); err != nil {
+			t.Errorf("%s: %v\n%s", name, err, out)
+		}
+		data := read(t, path)
+		data[headers] ^= 1 // in the gap, if there is one
+		if _, err := signatures(t, authenticode.PE, write(t, "a.exe", data)); !errors.Is(err, artefact.ErrTampered) {
+			t.Errorf("%s, changed there: %v", name, err)
+		}
+	}
+	good := read(t, signed(t, s, sample{"a.exe", authenticode.PE, plain}, artefact.Options{}, false))
+	table := int(le.Uint32(good[entry:]))
+	for i := range good[:table] { // no byte that is hashed may change
+		if i%7 != 0 && i < headers || i%97 != 0 && i >= headers {
+			continue // some are enough
+		}
+		bad := bytes.Clone(good)
+		bad[i] ^= 0x10
+		checksum := i >= optional+64 && i < optional+68
+		if _, err := signatures(t, authenticode.PE, write(t, "a.exe", bad)); (err == nil) != checksum {
+			t.Errorf("octet %#x changed: %v", i, err)
+		}
+	}
+	for name, change := range map[string]func(b []byte) []byte{
+		"appended": func(b []byte) []byte { return append(b, "payload!"...) },
+		"appended, in size": func(b []byte) []byte {
+			le.PutUint32(b[entry+4:], le.Uint32(b[entry+4:])+8)
+			return append(b, "payload!"...)
+		},
+		"appended to the entry (CVE-2013-3900)": func(b []byte) []byte {
+			le.PutUint32(b[entry+4:], le.Uint32(b[entry+4:])+8)
+			le.PutUint32(b[table:], le.Uint32(b[table:])+8)
+			return append(b, "payload!"...)
+		},
+		"entry longer than the table": func(b []byte) []byte { le.PutUint32(b[table:], 1<<31); return b },
+		"entry of another type":       func(b []byte) []byte { b[table+6] = 1; return b },
+		"100 entries": func(b []byte) []byte {
+			b = slices.Concat(b[:table], bytes.Repeat(b[table:], 100))
+			le.PutUint32(b[entry+4:], uint32(len(b)-table))
+			return b
+		},
+	} {
+		bad := write(t, "a.exe", change(bytes.Clone(good)))
+		if signers, err := signatures(t, authenticode.PE, bad); !errors.Is(err, artefact.ErrMalformed) {
+			t.Errorf("%s: %+v, %v", name, signers, err)
+		}
+	}
+}
+
+// Directories of packages and sizes in cabinets that lie are refused, without a loop.
+func TestAttack_SIG_08(t *testing.T) {
+	msi, cab := read(t, "testdata/hello.msi"), read(t, "testdata/hello.cab")
+	directory := 512 * (int(le.Uint32(msi[48:])) + 1)
+	fat := 512 * (int(le.Uint32(msi[76:])) + 1)
+	for name, change := range map[string]func(b []byte) []byte{
+		"directory entry is its own child":   func(b []byte) []byte { le.PutUint32(b[directory+76:], 0); return b },
+		"directory entry is its own sibling": func(b []byte) []byte { le.PutUint32(b[directory+128+68:], 1); return b },
+		"entry outside the directory":        func(b []byte) []byte { le.PutUint32(b[directory+76:], 1<<30); return b },
+		"directory loops":                    func(b []byte) []byte { n := le.Uint32(b[48:]); le.PutUint32(b[fat+4*int(n):], n); return b },
+		"table of tables loops":              func(b []byte) []byte { le.PutUint32(b[68:], le.Uint32(b[76:])); return b },
+		"stream larger than the file":        func(b []byte) []byte { le.PutUint32(b[directory+128+120:], 1<<30); return b },
+		"sectors of 2^20":                    func(b []byte) []byte { b[30] = 20; return b },
+		"cut off":                            func(b []byte) []byte { return b[:1024] },
+	} {
+		if err := prepare(t, authenticode.MSI, "a.msi", change(bytes.Clone(msi))); !errors.Is(err, artefact.ErrMalformed) {
+			t.Errorf("MSI, %s: %v", name, err)
+		}
+	}
+	for name, change := range map[string]func(b []byte) []byte{
+		"appended":               func(b []byte) []byte { return append(b, 0) },
+		"cut off":                func(b []byte) []byte { return b[:len(b)-1] },
+		"size below the header":  func(b []byte) []byte { le.PutUint32(b[8:], 4); return b },
+		"files before the start": func(b []byte) []byte { le.PutUint32(b[16:], 4); return b },
+		"65535 folders":          func(b []byte) []byte { le.PutUint16(b[26:], 0xffff); return b },
+	} {
+		if err := prepare(t, authenticode.CAB, "a.cab", change(bytes.Clone(cab))); !errors.Is(err, artefact.ErrMalformed) {
+			t.Errorf("CAB, %s: %v", name, err)
+		}
+	}
+}
+
+// A signature block that is not the end of a script, or a text that has two readings, is refused.
+func TestAttack_SIG_21(t *testing.T) {
+	s := softsigner.New(t, "P-256")
+	script := "Write-Output 'hello'\r\n"
+	good := string(read(t, signed(t, s, sample{"a.ps1", authenticode.PowerShell, []byte(script)}, artefact.Options{}, false)))
+	block := strings.TrimPrefix(good, script)
+	for name, text := range map[string]string{
+		"code behind the block":        good + "Remove-Item *\r\n",
+		"block within a comment":       "<#" + block + "#>\r\n" + script,
+		"two blocks":                   good + block,
+		"code within the block":        strings.Replace(good, "# SIG # End", "Remove-Item *\r\n# SIG # End", 1),
+		"lines without CR":             strings.ReplaceAll(good, "\r\n", "\n"),
+		"no end":                       strings.Replace(good, "# SIG # End", "# SIG # Finish", 1),
+		"another case":                 strings.ReplaceAll(good, "SIG # Begin", "sig # begin"),
+		"UTF-8 without mark":           "# grüße\r\n" + script,
+		"UTF-16 without mark":          string(utf16le(script)),
+		"UTF-16BE":                     "\xfe\xff\x00a",
+		"UTF-16 with half a character": "\xff\xfea",
+		"UTF-16 with a lone surrogate": "\xff\xfe\x00\xd8",
+		"mark of UTF-8, Latin-1 text":  "\xef\xbb\xbf\xfc",
+	} {
+		path := write(t, "a.ps1", []byte(text))
+		if err := prepare(t, authenticode.PowerShell, "a.ps1", []byte(text)); !errors.Is(err, artefact.ErrMalformed) {
+			t.Errorf("%s: %v", name, err)
+		}
+		if signers, err := signatures(t, authenticode.PowerShell, path); !errors.Is(err, artefact.ErrMalformed) {
+			t.Errorf("%s: signed by %+v, %v", name, signers, err)
+		}
+	}
+}

@@ -1,0 +1,58 @@
+package authenticode_test
+
+import (
+	"io"
+	"os"
+	"path/filepath"
+	"testing"
+
+	"chancery/signing/artefact"
+	"chancery/signing/artefact/authenticode"
+	"chancery/test/fake/softsigner"
+)
+
+// FuzzFormats gives any bytes to each format. What it signs, it finds signed.
+func FuzzFormats(f *testing.F) {
+	s := softsigner.New(f, "P-256")
+	formats := []artefact.Format{authenticode.PE, authenticode.CAB, authenticode.PowerShell, authenticode.MSI}
+	for _, sample := range samples(f) {
+		if len(sample.data) < 20000 { // small ones are changed faster
+			f.Add(sample.data)
+			f.Add(read(f, signed(f, s, sample, artefact.Options{}, false)))
+		}
+	}
+	signature := []byte{0x30, 0}
+	path := filepath.Join(f.TempDir(), "file")
+	f.Fuzz(func(t *testing.T, b []byte) {
+		if err := os.WriteFile(path, b, 0o600); err != nil {
+			t.Fatal(err)
+		}
+		in, err := os.Open(path)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer in.Close()
+		for _, format := range formats {
+			_, _ = format.Signatures(in, nil)
+			prepared, err := format.Prepare(in, artefact.Options{})
+			if err != nil {
+				continue
+			}
+			out, err := os.Create(path + ".signed")
+			if err != nil {
+				t.Fatal(err)
+			}
+			if err := prepared.Embed(out, signature); err != nil {
+				t.Fatalf("%s: %v", format.Name(), err)
+			}
+			again, err := format.Prepare(out, artefact.Options{})
+			if err != nil || string(again.Statement().Digest) != string(prepared.Statement().Digest) {
+				t.Errorf("%s: signed file has another digest: %v", format.Name(), err)
+			}
+			if err := again.Embed(io.Discard, signature); err != nil {
+				t.Error(err)
+			}
+			out.Close()
+		}
+	})
+}

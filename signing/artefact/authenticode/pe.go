@@ -1,0 +1,222 @@
+package authenticode
+
+import (
+	"bytes"
+	"crypto"
+	"encoding/binary"
+	"fmt"
+	"io"
+	"os"
+	"slices"
+
+	"chancery/signing/artefact"
+)
+
+var le = binary.LittleEndian
+
+// image is a program. Its digest leaves out three things: the checksum, the directory's entry for the certificate table, and
+// that table, which must end the file [Authenticode_PE, "Calculating the PE Image Hash"]. Everything else is hashed as it is,
+// gaps between sections included, so that nothing can hide there.
+type image struct {
+	f             *os.File
+	checksumAt    int64
+	certificateAt int64 // the directory entry
+	end           int64 // of what is hashed; the certificate table begins here
+	size          int64
+}
+
+func isPE(head []byte, _ string) bool {
+	if len(head) < dosHeader || !bytes.HasPrefix(head, []byte("MZ")) {
+		return false
+	}
+	at := int64(le.Uint32(head[0x3c:]))
+	return at+4 > int64(len(head)) || bytes.HasPrefix(head[at:], []byte("PE\x00\x00"))
+}
+
+const (
+	dosHeader   = 64
+	coffHeader  = 24 // with the signature "PE\0\0"
+	sectionSize = 40 // of a section's header
+	maxImage    = 1<<32 - 1
+)
+
+func openPE(f *os.File, size int64) (subject, error) {
+	var dos [dosHeader]byte
+	if _, err := f.ReadAt(dos[:], 0); err != nil || !bytes.HasPrefix(dos[:], []byte("MZ")) {
+		return nil, malformed("PE: it does not begin with a DOS header")
+	}
+	at := int64(le.Uint32(dos[0x3c:]))
+	var coff [coffHeader]byte
+	if _, err := f.ReadAt(coff[:], at); err != nil || !bytes.HasPrefix(coff[:], []byte("PE\x00\x00")) {
+		return nil, malformed("PE: e_lfanew says that the header is at byte %d, but there is none", at)
+	}
+	if at < dosHeader || size > maxImage {
+		return nil, malformed("PE: the header must follow the DOS header, and the file be at most 4 GiB")
+	}
+	tables := make([]byte, int(le.Uint16(coff[20:]))+int(le.Uint16(coff[6:]))*sectionSize)
+	if _, err := f.ReadAt(tables, at+coffHeader); err != nil {
+		return nil, malformed("PE: headers extend past the end of the file")
+	}
+	optional, sections := tables[:le.Uint16(coff[20:])], tables[le.Uint16(coff[20:]):]
+	p := &image{f: f, end: size, size: size, checksumAt: at + coffHeader + 64}
+	directory, err := certificateEntry(optional)
+	if err != nil {
+		return nil, err
+	}
+	p.certificateAt = at + coffHeader + int64(directory)
+	start, length := int64(le.Uint32(optional[directory:])), int64(le.Uint32(optional[directory+4:]))
+	if start != 0 || length != 0 {
+		if start%8 != 0 || length < 8 || start+length != size {
+			return nil, malformed(
+				"PE: the certificate table has %d bytes at %d; it must begin at a multiple of 8 and end with the file, "+
+					"which has %d bytes: something was appended or cut off", length, start, size)
+		}
+		p.end = start
+	}
+	if headers := at + coffHeader + int64(len(tables)); headers > p.end {
+		return nil, malformed("PE: the certificate table overlaps the headers")
+	}
+	return p, checkSections(sections, p.end, le.Uint32(optional[60:]), le.Uint16(optional[68:]))
+}
+
+// certificateEntry returns the place of the fifth data directory within the optional header.
+func certificateEntry(optional []byte) (int, error) {
+	place := 0
+	if len(optional) >= 2 {
+		place = map[uint16]int{0x10b: 128, 0x20b: 144}[le.Uint16(optional)] // PE32, PE32+
+	}
+	if place == 0 || len(optional) < place+8 {
+		return 0, malformed("PE: the optional header is neither PE32 nor PE32+, or too short")
+	}
+	if n := le.Uint32(optional[place-36:]); n < 5 {
+		return 0, fmt.Errorf("%w: PE: there are %d data directories, and the signature needs the fifth; link with the usual 16",
+			artefact.ErrUnsupported, n)
+	}
+	return place, nil
+}
+
+// checkSections ensures that all that is loaded is also hashed.
+func checkSections(headers []byte, end int64, sizeOfHeaders uint32, subsystem uint16) error {
+	type section struct{ start, end int64 }
+	var all []section
+	for h := range slices.Chunk(headers, sectionSize) {
+		s := section{start: int64(le.Uint32(h[20:]))}
+		if s.end = s.start + int64(le.Uint32(h[16:])); s.end == s.start {
+			continue
+		}
+		if s.start > 0 && s.end > end { // offset 0 means no data in the file, whatever the size
+			return malformed("PE: section %.8q extends to byte %d, past the end of the signed data at %d", h[:8], s.end, end)
+		}
+		all = append(all, s)
+	}
+	if subsystem < 10 || subsystem > 13 { // not for UEFI
+		return nil
+	}
+	// UEFI firmware hashes the headers and each section, but no gap (UEFI §32.5.1, step 9 ff.).
+	slices.SortFunc(all, func(a, b section) int { return int(a.start - b.start) })
+	last := int64(sizeOfHeaders)
+	for _, s := range all {
+		if s.start != last {
+			return fmt.Errorf(
+				"%w: PE for UEFI: bytes %d to %d belong to no section or to two, so that firmware would not accept the signature; "+
+					"rewrite the file with objcopy", artefact.ErrUnsupported, min(last, s.start), max(last, s.start))
+		}
+		last = s.end
+	}
+	return nil
+}
+
+func (p *image) section(from, to int64) io.Reader { return io.NewSectionReader(p.f, from, to-from) }
+
+// padding brings what is hashed to a multiple of 8, where the certificate table may begin.
+func (p *image) padding() io.Reader { return bytes.NewReader(make([]byte, -p.end&7)) }
+
+func (p *image) digest(hash crypto.Hash) ([]byte, error) {
+	h := hash.New()
+	_, err := io.Copy(h, io.MultiReader(p.section(0, p.checksumAt), p.section(p.checksumAt+4, p.certificateAt),
+		p.section(p.certificateAt+8, p.end), p.padding()))
+	return h.Sum(nil), err
+}
+
+// signatures reads the certificate table, which may have several entries (PE format, "The Attribute
+// Certificate Table").
+func (p *image) signatures() ([][]byte, error) {
+	if p.size-p.end > maxSignature*maxSignatures {
+		return nil, malformed("PE: the certificate table has %d bytes", p.size-p.end)
+	}
+	table := make([]byte, p.size-p.end)
+	if _, err := io.ReadFull(p.section(p.end, p.size), table); err != nil {
+		return nil, err
+	}
+	var all [][]byte
+	for len(table) > 0 {
+		if len(table) < 8 {
+			return nil, malformed("PE: the certificate table ends within an entry")
+		}
+		length, revision, kind := int64(le.Uint32(table)), le.Uint16(table[4:]), le.Uint16(table[6:])
+		padded := (length + 7) &^ 7
+		if length < 8 || padded > int64(len(table)) || revision != certificateRevision || kind != certificatePKCS7 {
+			return nil, malformed(
+				"PE: the certificate table has an entry of type %d, revision %#x and %d bytes; type 2 and revision 0x200 are allowed",
+				kind, revision, length)
+		}
+		all = append(all, table[8:padded])
+		table = table[padded:]
+	}
+	return all, nil
+}
+
+const (
+	certificateRevision = 0x200 // WIN_CERT_REVISION_2_0
+	certificatePKCS7    = 2     // WIN_CERT_TYPE_PKCS_SIGNED_DATA
+	// maxSignature is the maximum size of a signature, in bytes. Large ones are about 20 KiB.
+	maxSignature = 1 << 20
+)
+
+func (p *image) embed(w io.Writer, signature []byte) error {
+	start := (p.end + 7) &^ 7
+	table := make([]byte, (8+len(signature)+7)&^7)
+	le.PutUint32(table, uint32(len(table)))
+	le.PutUint16(table[4:], certificateRevision)
+	le.PutUint16(table[6:], certificatePKCS7)
+	copy(table[8:], signature)
+	if start+int64(len(table)) > maxImage {
+		return fmt.Errorf("%w: PE: the signed file would be larger than 4 GiB", artefact.ErrUnsupported)
+	}
+	entry := le.AppendUint32(le.AppendUint32(nil, uint32(start)), uint32(len(table)))
+	file := func(checksum uint32) io.Reader {
+		return io.MultiReader(p.section(0, p.checksumAt), bytes.NewReader(le.AppendUint32(nil, checksum)),
+			p.section(p.checksumAt+4, p.certificateAt), bytes.NewReader(entry),
+			p.section(p.certificateAt+8, p.end), p.padding(), bytes.NewReader(table))
+	}
+	checksum, err := checksumPE(file(0))
+	if err != nil {
+		return err
+	}
+	_, err = io.Copy(w, file(checksum))
+	return err
+}
+
+// checksumPE computes the optional header's checksum, which Windows requires of drivers: the file's words added with
+// end-around carry, and its length. The field itself counts as zero.
+func checksumPE(r io.Reader) (uint32, error) {
+	var sum, size uint64
+	buffer := make([]byte, 1<<16)
+	for {
+		n, err := io.ReadFull(r, buffer)
+		for i := 0; i < n; i += 2 { // signed files have an even length
+			sum += uint64(le.Uint16(buffer[i:]))
+		}
+		size += uint64(n)
+		if err == io.EOF || err == io.ErrUnexpectedEOF {
+			break
+		}
+		if err != nil {
+			return 0, err
+		}
+	}
+	for sum > 0xffff {
+		sum = sum&0xffff + sum>>16
+	}
+	return uint32(sum + size), nil
+}

@@ -1,0 +1,185 @@
+package cms_test
+
+import (
+	"bytes"
+	"crypto"
+	"encoding/asn1"
+	"errors"
+	"os"
+	"path/filepath"
+	"testing"
+	"time"
+
+	"chancery/signing/artefact"
+	"chancery/signing/artefact/cms"
+	"chancery/test/fake/softsigner"
+)
+
+var content = []byte("a document\n")
+
+func frame(t testing.TB, hash crypto.Hash, attached bool) *artefact.CMS {
+	t.Helper()
+	h := hash.New()
+	h.Write(content)
+	f := &artefact.CMS{ContentType: cms.OIDData, Digest: h.Sum(nil)}
+	if attached {
+		var err error
+		if f.Content, err = asn1.Marshal(content); err != nil {
+			t.Fatal(err)
+		}
+	}
+	return f
+}
+
+func write(t testing.TB, name string, b []byte) string {
+	t.Helper()
+	path := filepath.Join(t.TempDir(), name)
+	if err := os.WriteFile(path, b, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	return path
+}
+
+// OpenSSL reads what is written here, CAdES included, and what it does not accept is not accepted here.
+func TestOpenSSLVerifies(t *testing.T) {
+	doc := write(t, "doc", content)
+	other := write(t, "other", []byte("another document\n"))
+	for _, algorithm := range softsigner.Algorithms {
+		s := softsigner.New(t, algorithm)
+		for name, hash := range artefact.Hashes {
+			for _, attached := range []bool{false, true} {
+				f := frame(t, hash, attached)
+				der := s.CMS(t, f, hash, name == "sha256")
+				args := []string{
+					"cms", "-verify", "-cades", "-binary", "-inform", "DER", "-in", write(t, "sig", der), "-CAfile", s.RootFile(t),
+					"-out", os.DevNull,
+				}
+				if !attached {
+					args = append(args, "-content", doc)
+				}
+				softsigner.Must(t, "", "openssl", args...)
+				if !attached {
+					if out, err := softsigner.Run(t, "", "openssl", append(args, "-content", other)...); err == nil {
+						t.Errorf("openssl accepts another document: %s", out)
+					}
+				}
+				signed, err := cms.Parse(der)
+				if err != nil {
+					t.Fatal(err)
+				}
+				signer, err := signed.Verify(f)
+				if err != nil || !signer.Bound || time.Since(signer.Time) > time.Minute || !signer.Certificate.Equal(s.Chain[0]) ||
+					len(signed.Chain) != 2 || (len(signer.Stamps) == 1) != (name == "sha256") {
+					t.Errorf("%s, %s: %+v, %v", algorithm, name, signer, err)
+				}
+				f.Digest = make([]byte, hash.Size())
+				if _, err := signed.Verify(f); !errors.Is(err, artefact.ErrTampered) {
+					t.Errorf("another digest: %v", err)
+				}
+			}
+		}
+	}
+}
+
+// Signatures of others come in BER, without certificate hash, without attributes, or with PSS.
+func TestReadsOpenSSL(t *testing.T) {
+	s, second := softsigner.New(t, "RSA-2048"), softsigner.New(t, "P-256")
+	doc := write(t, "doc", content)
+	for name, args := range map[string][]string{
+		"plain":      {},
+		"BER":        {"-stream", "-nodetach"},
+		"key id":     {"-keyid"},
+		"PSS":        {"-keyopt", "rsa_padding_mode:pss"},
+		"PSS 384":    {"-keyopt", "rsa_padding_mode:pss", "-md", "sha384"},
+		"bare":       {"-noattr"},
+		"SHA-1":      {"-md", "sha1"},
+		"no signer":  {"-nocerts"},
+		"two signer": {"-signer", second.CertificateFile(t), "-inkey", second.KeyFile(t)},
+	} {
+		sig := filepath.Join(t.TempDir(), "sig")
+		softsigner.Must(t, "", "openssl", append([]string{"cms", "-sign", "-binary", "-in", doc, "-outform", "DER", "-out", sig,
+			"-signer", s.CertificateFile(t), "-inkey", s.KeyFile(t)}, args...)...)
+		der, err := os.ReadFile(sig)
+		if err != nil {
+			t.Fatal(err)
+		}
+		signed, err := cms.Parse(append(der, 0, 0, 0)) // padded as in a PDF
+		if want := map[string]error{
+			"SHA-1": artefact.ErrUnsupported, "no signer": artefact.ErrMalformed, "two signer": artefact.ErrUnsupported,
+		}[name]; want != nil {
+			if !errors.Is(err, want) {
+				t.Errorf("%s: %v, want %v", name, err, want)
+			}
+			continue
+		}
+		if err != nil {
+			t.Errorf("%s: %v", name, err)
+			continue
+		}
+		f := frame(t, signed.Hash, false)
+		if _, err := signed.Verify(f); (err != nil) != (name == "bare") {
+			t.Errorf("%s: %v", name, err)
+		}
+		f.Bare = true
+		if signer, err := signed.Verify(f); err != nil || signer.Bound {
+			t.Errorf("%s: %+v, %v", name, signer, err)
+		}
+	}
+}
+
+// No byte of a signature can change so that it is valid and says something else.
+func TestTamperedSignature(t *testing.T) {
+	s := softsigner.New(t, "P-256")
+	f := frame(t, crypto.SHA256, true)
+	der := s.CMS(t, f, crypto.SHA256, false)
+	for i := range der {
+		bad := bytes.Clone(der)
+		bad[i] ^= 1
+		signed, err := cms.Parse(bad)
+		if err != nil {
+			continue
+		}
+		if signer, err := signed.Verify(f); err == nil && !signer.Certificate.Equal(s.Chain[0]) {
+			t.Errorf("octet %d may change, and the signer is another one", i)
+		}
+	}
+	if _, err := cms.Parse(append(der, 1)); !errors.Is(err, artefact.ErrMalformed) {
+		t.Errorf("data behind the signature: %v", err)
+	}
+}
+
+func TestDraftRefuses(t *testing.T) {
+	s := softsigner.New(t, "P-256")
+	f := frame(t, crypto.SHA256, false)
+	if _, err := cms.New(f, crypto.SHA384, s.Chain, time.Time{}); !errors.Is(err, artefact.ErrStatement) {
+		t.Errorf("digest of another hash: %v", err)
+	}
+	d, err := cms.New(f, crypto.SHA256, s.Chain, time.Time{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if _, err := d.Finish([]byte("no signature")); !errors.Is(err, artefact.ErrTampered) {
+		t.Errorf("wrong signature: %v", err)
+	}
+	f.Attributes = []artefact.Attribute{{Type: asn1.ObjectIdentifier{1, 2, 840, 113549, 1, 9, 4}, Value: asn1.NullRawValue}}
+	if _, err := cms.New(f, crypto.SHA256, s.Chain, time.Time{}); !errors.Is(err, artefact.ErrStatement) {
+		t.Errorf("a second digest: %v", err)
+	}
+}
+
+func FuzzParse(f *testing.F) {
+	s := softsigner.New(f, "P-256")
+	fr := frame(f, crypto.SHA256, true)
+	fr.Bare = true
+	f.Add(s.CMS(f, fr, crypto.SHA256, true))
+	f.Add([]byte{0x30, 0x80, 0x24, 0x80, 0x04, 0x01, 0x00, 0x00, 0x00, 0x00, 0x00})
+	f.Fuzz(func(t *testing.T, b []byte) {
+		signed, err := cms.Parse(b)
+		if err != nil {
+			return
+		}
+		if signer, err := signed.Verify(fr); err == nil && signer.Certificate == nil {
+			t.Error("valid without a signer")
+		}
+	})
+}

@@ -1,0 +1,82 @@
+// Package formats lists the formats that files can be signed in.
+package formats
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+
+	"chancery/signing/artefact"
+	"chancery/signing/artefact/authenticode"
+	"chancery/signing/artefact/cms"
+	"chancery/signing/artefact/jar"
+	"chancery/signing/artefact/kmod"
+	"chancery/signing/artefact/openpgp"
+	"chancery/signing/artefact/pdf"
+	"chancery/signing/artefact/text"
+)
+
+// all lists the formats in detection order.
+var all = []artefact.Format{
+	pdf.Format{},
+	authenticode.PE, authenticode.MSI, authenticode.CAB, authenticode.PowerShell, jar.JAR,
+	kmod.Format{}, openpgp.RPM{}, openpgp.Deb{}, openpgp.InRelease{},
+	text.DSSE{}, text.Sigstore{}, text.JWS{}, text.COSE{}, text.XML{},
+	openpgp.Detached{}, text.SSH{}, cms.Document{}, cms.Attached{}, // any file
+}
+
+// Names lists the formats.
+func Names() []string {
+	out := make([]string, len(all))
+	for i, f := range all {
+		out[i] = f.Name()
+	}
+	return out
+}
+
+// ByName finds a format; nil if there is none.
+func ByName(name string) artefact.Format {
+	for _, f := range all {
+		if f.Name() == name {
+			return f
+		}
+	}
+	return nil
+}
+
+// Detect finds the format of a file by its first bytes and its name. Every file can have a
+// detached CMS signature, so one is always found.
+func Detect(f *os.File) (artefact.Format, error) {
+	head, err := readHead(f)
+	if err != nil {
+		return nil, err
+	}
+	for _, one := range all {
+		if one.Detect(head, filepath.Base(f.Name())) {
+			return one, nil
+		}
+	}
+	if kmod.IsSigned(f) {
+		return kmod.Format{}, nil
+	}
+	return cms.Document{}, nil
+}
+
+// Textual are the formats that sign texts, for which the key decides the hash function.
+var Textual = []string{"dsse", "sigstore", "jws", "cose", "ssh", "xml"}
+
+// beginnings are the prefixes of detached signature files.
+var beginnings = []struct{ begins, format string }{
+	{"-----BEGIN PGP SIGNATURE", "openpgp"}, {"-----BEGIN SSH SIGNATURE", "ssh"}, {"<ds:Signature ", "xml"}, {"\x30", "cms"},
+	{"\x88", "openpgp"}, {"\x89", "openpgp"}, {"\xc2", "openpgp"},
+}
+
+// OfSignature detects the format of a detached signature; nil if it is not recognized.
+func OfSignature(signature []byte) artefact.Format {
+	for _, b := range beginnings {
+		if strings.HasPrefix(string(signature), b.begins) {
+			return ByName(b.format)
+		}
+	}
+	return nil
+}

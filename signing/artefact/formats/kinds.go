@@ -1,0 +1,141 @@
+package formats
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"chancery/signing/artefact"
+	"chancery/signing/artefact/authenticode"
+	"chancery/signing/artefact/cms"
+	"chancery/signing/artefact/jar"
+	"chancery/signing/artefact/openpgp"
+	"chancery/signing/artefact/text"
+)
+
+// embeddedByExtension maps the extensions of files that are expected to embed their signatures to their formats; "": not supported here. A
+// detached signature is not what such a name implies.
+var embeddedByExtension = map[string]string{
+	".pdf":        "pdf",
+	".exe":        "pe",
+	".dll":        "pe",
+	".sys":        "pe",
+	".efi":        "pe",
+	".ocx":        "pe",
+	".msi":        "msi",
+	".msp":        "msi",
+	".msm":        "msi",
+	".mst":        "msi",
+	".cab":        "cab",
+	".ps1":        "powershell",
+	".psm1":       "powershell",
+	".psd1":       "powershell",
+	".ps1xml":     "powershell",
+	".psc1":       "powershell",
+	".cdxml":      "powershell",
+	".mof":        "powershell",
+	".jar":        "jar",
+	".war":        "jar",
+	".ear":        "jar",
+	".ko":         "kmod",
+	".ko.xz":      "kmod",
+	".ko.zst":     "kmod",
+	".ko.gz":      "kmod",
+	".rpm":        "rpm",
+	".deb":        "deb",
+	".docx":       "",
+	".xlsx":       "",
+	".pptx":       "",
+	".odt":        "",
+	".ods":        "",
+	".odp":        "",
+	".msix":       "",
+	".appx":       "",
+	".msixbundle": "",
+	".appxbundle": "",
+	".apk":        "",
+	".aab":        "",
+	".cat":        "",
+	".nupkg":      "",
+	".vsix":       "",
+	".dmg":        "",
+	".pkg":        "",
+}
+
+// extension returns a name's extension as a key of embeddedByExtension.
+func extension(name string) string {
+	name = strings.ToLower(filepath.Base(name))
+	last := filepath.Ext(name)
+	if before := strings.TrimSuffix(name, last); strings.HasSuffix(before, ".ko") {
+		return ".ko" + last
+	}
+	return last
+}
+
+// ImpliesEmbedded reports whether a file name implies an embedded signature.
+func ImpliesEmbedded(name string) bool { _, ok := embeddedByExtension[extension(name)]; return ok }
+
+// ToSign picks the default format for signing a file. The name takes precedence: a PDF without a PDF header is damaged, and
+// its format reports how, whereas a detached signature could be mistaken for a signed PDF. XML documents get a detached
+// signature, because their readers must be prepared for an embedded one.
+func ToSign(f *os.File) (artefact.Format, error) {
+	of, err := Detect(f)
+	if err != nil {
+		return nil, err
+	}
+	if said := ByName(embeddedByExtension[extension(f.Name())]); said != nil {
+		return said, nil
+	}
+	if of.Name() == (text.XML{}).Name() {
+		of = cms.Document{}
+	}
+	return of, nil
+}
+
+// ErrNameless means that the format cannot be determined without the file's name.
+var ErrNameless = errors.New("the file came without its name, and its content does not identify its format")
+
+// Nameless is [ToSign] for a file whose name is not known. signs are the formats that can be chosen from. Errors: ErrNameless.
+func Nameless(f *os.File, signs []string) (artefact.Format, error) {
+	head, err := readHead(f)
+	if err != nil {
+		return nil, err
+	}
+	of, err := Detect(f)
+	if err != nil {
+		return nil, err
+	}
+	can := func(format string) bool { return slices.Contains(signs, format) }
+	isXML := of.Name() == (text.XML{}).Name()
+	if of.Name() != (cms.Document{}).Name() && !isXML {
+		return of, nil
+	}
+	switch {
+	case bytes.HasPrefix(head, []byte("PK\x03\x04")) && jar.HasManifest(f):
+		return jar.JAR, nil
+	case authenticode.IsInstaller(f):
+		return authenticode.MSI, nil
+	case can("kmod") && bytes.HasPrefix(head, []byte("\x7fELF")):
+		return ByName("kmod"), nil
+	case can("inrelease") && openpgp.IsRelease(head):
+		return openpgp.InRelease{}, nil
+	case can("powershell") && authenticode.LooksLikeScript(head):
+		return nil, fmt.Errorf("%w: it looks like a PowerShell script", ErrNameless)
+	}
+	return cms.Document{}, nil
+}
+
+// readHead reads the first bytes of a file, for format detection.
+func readHead(f *os.File) ([]byte, error) {
+	head := make([]byte, 4096)
+	n, err := f.ReadAt(head, 0)
+	if err != nil && !errors.Is(err, io.EOF) {
+		return nil, fmt.Errorf("reading the beginning of %s: %w", filepath.Base(f.Name()), err)
+	}
+	return head[:n], nil
+}

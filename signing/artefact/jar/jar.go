@@ -1,0 +1,157 @@
+package jar
+
+import (
+	"bytes"
+	"crypto"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+
+	"chancery/signing/artefact"
+	"chancery/signing/artefact/cms"
+)
+
+// JAR is the format "jar".
+var JAR artefact.Format = format{}
+
+type format struct{}
+
+const name = "jar"
+
+func (format) Name() string { return name }
+
+// Detect checks the name too: many other files are ZIP archives.
+func (format) Detect(head []byte, name string) bool {
+	return bytes.HasPrefix(head, []byte("PK\x03\x04")) &&
+		slices.Contains([]string{".jar", ".war", ".ear"}, strings.ToLower(filepath.Ext(name)))
+}
+
+type prepared struct {
+	content   *content
+	signer    string // stem of its files
+	file      []byte // the signature file
+	statement artefact.Statement
+}
+
+// signerName matches valid base names of signature files.
+var signerName = regexp.MustCompile(`^[A-Z0-9_-]{1,8}$`)
+
+// Prepare hashes all files of an archive. Fields: "name" of the signature's files.
+func (format) Prepare(f *os.File, o artefact.Options) (artefact.Prepared, error) {
+	if o.Hash == 0 {
+		o.Hash = crypto.SHA256
+	}
+	signer := "SIGNER"
+	for field, value := range o.Fields {
+		if signer = value; field != "name" || !signerName.MatchString(value) || strings.HasPrefix(value, "SIG-") {
+			return nil, fmt.Errorf("%w: jar has only the field name, of up to 8 characters A-Z 0-9 _ -, not %.32q=%.32q",
+				artefact.ErrUnsupported, field, value)
+		}
+	}
+	if hashNames[o.Hash] == "" || o.Detached || o.Reserve != 0 {
+		return nil, fmt.Errorf("%w: jar is signed with SHA-256, SHA-384 or SHA-512, within the file and without reserved space",
+			artefact.ErrUnsupported)
+	}
+	c, err := contentOf(f)
+	if err != nil {
+		return nil, err
+	}
+	// Compute both hashes concurrently, so a large file takes only as long as one.
+	p := &prepared{content: c, signer: signer, statement: artefact.Statement{Format: name, Hash: artefact.HashName(o.Hash)}}
+	identified := make(chan error, 1)
+	go func() {
+		var err error
+		p.statement.Artefact, p.statement.Size, err = artefact.Identify(f)
+		identified <- err
+	}()
+	err = c.complete(signer, o.Hash)
+	if err := errors.Join(err, <-identified); err != nil {
+		return nil, err
+	}
+	p.file = c.manifest.signatureFile(o.Hash)
+	h := o.Hash.New()
+	h.Write(p.file)
+	p.statement.Digest = h.Sum(nil)
+	return p, nil
+}
+
+// complete adds missing digests to the manifest. Adding any would invalidate existing signatures.
+func (c *content) complete(signer string, h crypto.Hash) error {
+	if c.manifest == nil {
+		first := &section{attributes: map[string]string{}}
+		first.set("Manifest-Version", "1.0")
+		c.manifest = &manifest{sections: []*section{first}, byName: map[string]*section{"": first}}
+	}
+	before := c.manifest.text()
+	for _, e := range c.entries {
+		if signed(e) {
+			if err := c.checkDigests(e, c.manifest.section(e.name), h); err != nil {
+				return err
+			}
+		}
+	}
+	for _, s := range c.manifest.sections {
+		if s.surplus = ""; s.end == "" {
+			s.end = "\r\n"
+		}
+	}
+	for _, s := range c.signers {
+		if stem, _, _ := signatureFile(s.file.name); stem != signer && !bytes.Equal(before, c.manifest.text()) {
+			return fmt.Errorf(
+				"%w: signing would break the signature %s, because the manifest has no %s digests or the archive was changed; "+
+					"use that signature's hash, or remove it first", artefact.ErrUnsupported, s.file.name, hashNames[h])
+		}
+	}
+	return nil
+}
+
+func (p *prepared) Statement() artefact.Statement { return p.statement }
+
+func (p *prepared) Detached() (string, bool) { return "", false }
+
+// Embed writes the signed archive.
+func (p *prepared) Embed(w io.Writer, signature []byte) error {
+	parsed, err := cms.Parse(signature)
+	if err != nil {
+		return err
+	}
+	kind := map[bool]string{true: ".RSA", false: ".EC"}[parsed.IsRSA()]
+	return p.content.write(w, p.signer, []file{
+		{manifestName, p.content.manifest.text()},
+		{metaInf + p.signer + ".SF", p.file},
+		{metaInf + p.signer + kind, signature},
+	})
+}
+
+// Frame builds the data to sign for the signature file.
+func (format) Frame(s artefact.Statement) (artefact.Frame, error) {
+	if _, err := s.Check(name); err != nil {
+		return nil, err
+	}
+	return frame(s.Digest), nil
+}
+
+func frame(digest []byte) *artefact.CMS {
+	// A signature file begins with "Signature-Version", a SET with another byte.
+	return &artefact.CMS{ContentType: cms.OIDData, Digest: digest, Bare: true}
+}
+
+// signatureFile has a digest of each section of the manifest, and of the whole.
+func (m *manifest) signatureFile(h crypto.Hash) []byte {
+	by := hashNames[h] + "-Digest"
+	b := appendAttribute(nil, "Signature-Version", "1.0")
+	b = appendAttribute(b, by+"-Manifest", digest(h, m.text()))
+	b = appendAttribute(b, by+"-Manifest-Main-Attributes", digest(h, m.sections[0].text()))
+	b = append(b, "\r\n"...)
+	for _, s := range m.sections[1:] {
+		b = appendAttribute(b, "Name", s.name)
+		b = appendAttribute(b, by, digest(h, s.text()))
+		b = append(b, "\r\n"...)
+	}
+	return b
+}

@@ -1,0 +1,98 @@
+package pdf_test
+
+import (
+	"bytes"
+	"errors"
+	"os"
+	"strings"
+	"testing"
+
+	"chancery/signing/artefact"
+	"chancery/signing/artefact/pdf"
+	"chancery/test/fake/softsigner"
+)
+
+// Documents that open without a password are signed as they are, however they are encrypted; others read the signatures
+// and all texts.
+func TestEncrypted(t *testing.T) {
+	s := softsigner.New(t, "P-256")
+	for name, how := range map[string][]string{
+		"RC4, 40 bits":        {"--allow-weak-crypto", "--encrypt", "", "owner", "40", "--"},
+		"RC4, 128 bits":       {"--allow-weak-crypto", "--encrypt", "", "owner", "128", "--use-aes=n", "--"},
+		"AES-128":             {"--allow-weak-crypto", "--encrypt", "", "owner", "128", "--use-aes=y", "--"},
+		"AES-128, plain XMP":  {"--allow-weak-crypto", "--encrypt", "", "owner", "128", "--use-aes=y", "--cleartext-metadata", "--"},
+		"AES-256":             {"--encrypt", "", "owner", "256", "--"},
+		"AES-256, revision 5": {"--allow-weak-crypto", "--encrypt", "", "owner", "256", "--force-R5", "--"},
+		"read only":           {"--encrypt", "", "owner", "256", "--modify=none", "--extract=n", "--"},
+	} {
+		for _, streams := range []string{"--object-streams=disable", "--object-streams=generate"} {
+			t.Run(name+" "+streams, func(t *testing.T) {
+				locked := qpdf(t, contract(), append([]string{streams}, how...)...)
+				one := sign(t, s, locked, "field", "party.seller", "text", "seen by the seller")
+				two := sign(t, s, one, "reason", "Geprüft", "rect", "50,50,250,100")
+				if notes := valid(t, two, 2); !strings.Contains(notes, "further signature") {
+					t.Error(notes)
+				}
+				if !bytes.HasPrefix(two, locked) || bytes.Contains(two, []byte("seen by the seller")) {
+					t.Error("the old bytes changed, or new ones are not encrypted")
+				}
+				if out := pdfsig(t, two, s); strings.Count(out, "Signature is Valid.") != 2 || !strings.Contains(out, "party.seller") {
+					t.Error(out)
+				}
+				if out := softsigner.Must(t, "", "qpdf", "--check", write(t, two)); strings.Contains(out, "WARNING") {
+					t.Error(out)
+				}
+				opened := qpdf(t, two, "--decrypt", "--stream-data=uncompress", "--object-streams=disable")
+				if !bytes.Contains(opened, []byte("seen by the seller")) || !bytes.Contains(opened,
+					[]byte("\xfe\xff\x00G\x00e\x00p\x00r\x00\xfc\x00f\x00t")) && !bytes.Contains(opened, []byte("Gepr\xfcft")) {
+					t.Error("what the signatures say cannot be read")
+				}
+				bad := bytes.Clone(two)
+				bad[len(locked)/2] ^= 1
+				if all, err := signatures(t, bad); err == nil && all[0].Err == nil {
+					t.Error("a changed octet is not noticed")
+				}
+			})
+		}
+	}
+}
+
+// A document that needs a password is refused with advice that leads to a good signature.
+func TestNeedsPassword(t *testing.T) {
+	locked := qpdf(t, contract(), "--encrypt", "secret", "owner", "256", "--")
+	err := prepare(t, locked)
+	if !errors.Is(err, artefact.ErrUnsupported) || !strings.Contains(err.Error(), "qpdf --decrypt") ||
+		strings.Contains(err.Error(), "before it is encrypted") {
+		t.Errorf("%v", err)
+	}
+	if _, err := signatures(t, locked); !errors.Is(err, artefact.ErrUnsupported) ||
+		strings.Contains(err.Error(), "sign an unencrypted copy") ||
+		!strings.Contains(err.Error(), "readers that ask for the password") {
+		t.Errorf("who only wants to check reads: %v", err)
+	}
+	s := softsigner.New(t, "P-256")
+	valid(t, sign(t, s, qpdf(t, locked, "--decrypt", "--password=secret"), "field", "party.seller"), 1)
+}
+
+// Validation data is added to encrypted documents too.
+func TestEncryptedLasting(t *testing.T) {
+	s := softsigner.New(t, "P-256")
+	signed := sign(t, s, qpdf(t, contract(), "--encrypt", "", "owner", "256", "--"), "field", "party.seller")
+	var out bytes.Buffer
+	if err := pdf.AddDSS(&out, open(t, signed), pdf.Validation{Certificates: s.Chain}); err != nil {
+		t.Fatal(err)
+	}
+	if notes := valid(t, out.Bytes(), 1); strings.Contains(notes, "modifiedAfterSigning") {
+		t.Error(notes)
+	}
+	again := out.Len()
+	f, err := os.Open(write(t, out.Bytes()))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer f.Close()
+	out.Reset()
+	if err := pdf.AddDSS(&out, f, pdf.Validation{Certificates: s.Chain}); err != nil || out.Len() != again {
+		t.Errorf("what is there already was added again: %d bytes, before %d, %v", out.Len(), again, err)
+	}
+}

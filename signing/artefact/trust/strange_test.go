@@ -1,0 +1,54 @@
+package trust_test
+
+import (
+	"crypto"
+	"crypto/x509"
+	"encoding/asn1"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"chancery/signing/artefact"
+	"chancery/signing/artefact/authenticode"
+	"chancery/signing/artefact/trust"
+	"chancery/test/fake/softsigner"
+)
+
+// Unsigned data added to a program's signature leaves it valid, and is reported.
+func TestStrangeData(t *testing.T) {
+	s := softsigner.New(t, "P-256")
+	goroot := strings.TrimSpace(softsigner.Must(t, "", "go", "env", "GOROOT"))
+	f, err := os.Open(filepath.Join(goroot, "src/debug/pe/testdata/gcc-amd64-mingw-exec"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer f.Close()
+	p, err := authenticode.PE.Prepare(f, artefact.Options{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	frame, err := authenticode.PE.Frame(p.Statement())
+	if err != nil {
+		t.Fatal(err)
+	}
+	frame.(*artefact.CMS).Stamp = asn1.ObjectIdentifier{1, 3, 6, 1, 4, 1, 99999, 1} // some bytes under a type that nobody knows
+	signed, err := os.Create(filepath.Join(t.TempDir(), "setup.exe"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer signed.Close()
+	if err := p.Embed(signed, s.CMS(t, frame, crypto.SHA256, true)); err != nil {
+		t.Fatal(err)
+	}
+	roots := x509.NewCertPool()
+	roots.AddCert(s.Root)
+	r, err := trust.File(signed, "", nil, trust.Anchors{Roots: roots})
+	if err != nil || !r.Valid || len(r.Signatures) != 1 {
+		t.Fatalf("%+v, %v", r, err)
+	}
+	if notes := strings.Join(r.Signatures[0].Notes, "\n"); !strings.Contains(notes, "warning") ||
+		!strings.Contains(notes, "1.3.6.1.4.1.99999.1") {
+		t.Errorf("notes: %q", notes)
+	}
+}

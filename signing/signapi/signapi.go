@@ -1,0 +1,140 @@
+// Package signapi holds the request and response types of /api/v1/sign/. It is separate from package api so that
+// chancery-sign stays a static binary that links nothing of the server.
+package signapi
+
+import (
+	"time"
+
+	"chancery/signing/artefact"
+)
+
+// Key is a key as a signing client needs it. P is the type of its policy, so that clients need not link the signer.
+type Key[P any] struct {
+	Name      string   `json:"name"`
+	Purpose   string   `json:"purpose"`
+	Algorithm string   `json:"algorithm"`
+	PublicKey string   `json:"public_key"` // PEM, SubjectPublicKeyInfo
+	Hash      string   `json:"hash"`       // by which files are hashed for it
+	Formats   []string `json:"formats"`
+	Policy    P        `json:"policy"`
+	Chain     string   `json:"chain,omitempty"`   // PEM, its certificate first
+	OpenPGP   string   `json:"openpgp,omitempty"` // public key, armored
+}
+
+// KeyList is the response to GET /api/v1/sign/keys.
+type KeyList[P any] struct {
+	Keys []Key[P] `json:"keys"`
+}
+
+// Request is the body of POST /api/v1/sign/attributes. The file stays where it is.
+type Request struct {
+	Key       string             `json:"key"` // name; "": document
+	Statement artefact.Statement `json:"statement"`
+	Timestamp bool               `json:"timestamp,omitempty"`
+	Reason    string             `json:"reason,omitempty"` // for the officers, if they decide
+	DryRun    bool               `json:"dry_run,omitempty"`
+}
+
+// Verdict is what a dry run returns.
+type Verdict struct {
+	Approval bool `json:"approval"` // officers would have to approve it
+}
+
+// Signature is a signature with its ledger receipt.
+type Signature struct {
+	ID          string    `json:"id"`        // of the request
+	Signature   []byte    `json:"signature"` // as the format needs it: CMS in DER, an OpenPGP packet, or the plain signature
+	SignedAt    time.Time `json:"signed_at"`
+	Timestamped bool      `json:"timestamped"`
+	Chain       string    `json:"chain,omitempty"` // PEM, the signer's certificate first
+	Receipt     Receipt   `json:"receipt"`
+}
+
+// Receipt is an audit.Receipt as the API writes it.
+type Receipt struct {
+	Origin   string `json:"origin"`
+	Index    uint64 `json:"index"`
+	Leaf     []byte `json:"leaf,omitempty"` // only in the response to the issuance
+	ProofURL string `json:"proof_url"`
+}
+
+// Pending is a request for a signature that officers decide on.
+type Pending struct {
+	ID        string     `json:"id"`
+	State     string     `json:"state"` // an admin.State
+	Expires   time.Time  `json:"expires"`
+	Reason    string     `json:"reason,omitempty"`    // why there is none
+	Signature *Signature `json:"signature,omitempty"` // once available
+}
+
+// DigestRequest is the body of POST /api/v1/sign/digest and POST /api/v1/sign/timestamp.
+type DigestRequest struct {
+	Key    string `json:"key"`
+	Hash   string `json:"hash"`   // "sha256", "sha384" or "sha512"
+	Digest []byte `json:"digest"` // base64
+}
+
+// CMSRequest is the body of POST /api/v1/sign/cms.
+type CMSRequest struct {
+	SHA256 string `json:"sha256"` // of the document, hex
+	Key    string `json:"key"`
+}
+
+// CMS is the response to POST /api/v1/sign/cms.
+type CMS struct {
+	CMS      []byte    `json:"cms"`       // DER of a detached SignedData
+	SignedAt time.Time `json:"signed_at"` // as in the signed attributes
+	Receipt  Receipt   `json:"receipt"`
+}
+
+// ValidationRequest is the body of POST /api/v1/sign/validation.
+type ValidationRequest struct {
+	Key          string   `json:"key"`
+	Certificates [][]byte `json:"certificates"` // DER, base64
+}
+
+// Validation is the response to POST /api/v1/sign/validation.
+type Validation struct {
+	Certificates [][]byte `json:"certificates"`
+	CRLs         [][]byte `json:"crls"`
+}
+
+// Timestamp is the response to POST /api/v1/sign/timestamp.
+type Timestamp struct {
+	Token []byte `json:"token"`
+}
+
+// Summary is a signature in a list.
+type Summary struct {
+	Entry       uint64    `json:"entry"` // of the ledger
+	Key         string    `json:"key"`
+	Format      string    `json:"format"`
+	SHA256      string    `json:"sha256"` // of the file
+	SignedAt    time.Time `json:"signed_at"`
+	Timestamped bool      `json:"timestamped"`
+}
+
+// Page is one page of signatures.
+type Page struct {
+	Signatures []Summary `json:"signatures"`
+	Next       string    `json:"next,omitempty"` // URL of the next page
+}
+
+// BatchRequest is the body of POST /api/v1/sign/batched.
+type BatchRequest struct {
+	Key     string   `json:"key"`
+	Hash    string   `json:"hash"`
+	Digests [][]byte `json:"digests"`
+}
+
+// Batch answers a [BatchRequest], in the order of its digests. It is shorter if the key's quota ran out among them.
+type Batch struct {
+	Signatures []Batched `json:"signatures"`
+}
+
+// Batched is a signature that was recorded as one use of a batch.
+type Batched struct {
+	Signature []byte `json:"signature"`
+	Entry     uint64 `json:"entry"` // the done entry
+	Use       int    `json:"use"`   // position in its batch
+}

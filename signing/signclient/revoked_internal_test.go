@@ -1,0 +1,38 @@
+package signclient
+
+import (
+	"crypto/rand"
+	"crypto/x509"
+	"crypto/x509/pkix"
+	"math/big"
+	"net/http"
+	"net/http/httptest"
+	"testing"
+	"time"
+
+	"chancery/test/fake/softsigner"
+)
+
+// CRLs travel without TLS: an on-path attacker can send another one of the same CA, on which the certificate would not
+// appear, such as a delta CRL.
+func TestAttack_OtherList(t *testing.T) {
+	s := softsigner.New(t, "P-256")
+	delta := pkix.Extension{Id: []int{2, 5, 29, 27}, Critical: true, Value: []byte{2, 1, 1}}
+	for name, more := range map[string][]pkix.Extension{"the whole list": nil, "a delta CRL": {delta}} {
+		l := &x509.RevocationList{
+			Number: big.NewInt(2), ThisUpdate: time.Now(), NextUpdate: time.Now().Add(time.Hour), ExtraExtensions: more,
+		}
+		der, err := x509.CreateRevocationList(rand.Reader, l, s.Issuer(), s.IssuerKey)
+		if err != nil {
+			t.Fatal(err)
+		}
+		way := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.Write(der) }))
+		c := *s.Chain[0]
+		c.CRLDistributionPoints = []string{way.URL + "/issuing.crl"}
+		_, _, err = (&crlCache{ctx: t.Context()}).revoked(&c, s.Issuer())
+		way.Close()
+		if (err == nil) != (more == nil) {
+			t.Errorf("ATTACK WORKED, or a good list is refused: %s: %v", name, err)
+		}
+	}
+}

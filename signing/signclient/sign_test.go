@@ -1,0 +1,195 @@
+package signclient_test
+
+import (
+	"bytes"
+	"context"
+	"crypto"
+	"encoding/json"
+	"encoding/pem"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/spf13/cobra"
+
+	"chancery/internal/exit"
+	"chancery/signing/artefact"
+	"chancery/signing/artefact/formats"
+	"chancery/signing/signclient"
+	"chancery/test/fake/softsigner"
+)
+
+// server answers as a Chancery server, with software keys.
+type server struct {
+	t      *testing.T
+	shown  *softsigner.Signer // whose certificate the key has
+	signs  *softsigner.Signer // who signs
+	change func(*artefact.Statement)
+	state  string // of requests: officers decide
+}
+
+func (s *server) Send(_ context.Context, method, path, id string, body []byte) (*http.Response, error) {
+	status, answer := http.StatusOK, any(nil)
+	switch {
+	case strings.HasPrefix(path, "/api/v1/sign/keys/"):
+		chain := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: s.shown.Chain[0].Raw})
+		answer = map[string]any{
+			"name": "release", "hash": "sha256", "formats": []string{"powershell", "msi", "cab", "cms"}, "chain": string(chain),
+		}
+	case strings.HasPrefix(path, "/api/v1/sign/requests/"):
+		answer = map[string]any{"id": "r1", "state": s.state, "reason": "not today"}
+	case method == http.MethodPost && id == "":
+		return nil, errors.New("a request without a name would be signed twice")
+	case s.state != "":
+		status, answer = http.StatusAccepted, map[string]any{"id": "r1", "state": "pending"}
+	default:
+		var order struct{ Statement artefact.Statement }
+		if err := json.Unmarshal(body, &order); err != nil {
+			return nil, err
+		}
+		if s.change != nil {
+			s.change(&order.Statement)
+		}
+		frame, err := formats.ByName(order.Statement.Format).Frame(order.Statement)
+		if err != nil {
+			return nil, err
+		}
+		status, answer = http.StatusCreated, map[string]any{"signature": s.signs.CMS(s.t, frame, crypto.SHA256, false), "timestamped": true}
+	}
+	text, err := json.Marshal(answer)
+	return &http.Response{StatusCode: status, Body: io.NopCloser(bytes.NewReader(text))}, err
+}
+
+// command runs sign and gives its exit code.
+func command(t *testing.T, c *cobra.Command, args ...string) (code int, said string) {
+	t.Helper()
+	var out bytes.Buffer
+	c.SetOut(&out)
+	c.SetErr(&out)
+	c.SetArgs(args)
+	c.SilenceErrors, c.SilenceUsage = true, true
+	err := c.ExecuteContext(t.Context())
+	if err == nil {
+		return 0, out.String()
+	}
+	var e *exit.Error
+	if code = 1; errors.As(err, &e) {
+		code = e.Code
+	}
+	return code, fmt.Sprint(out.String(), err)
+}
+
+// What a server sends is only kept if it is a signature of this file by this key; else nothing is changed
+// and nothing is left behind.
+func TestServerIsChecked(t *testing.T) {
+	own, other := softsigner.New(t, "P-256"), softsigner.New(t, "P-256")
+	const script = "Write-Output 'hello'\r\n"
+	for name, c := range map[string]struct {
+		server server
+		flags  []string
+		code   int
+	}{
+		"good":             {server: server{signs: own}},
+		"good, beside":     {server: server{signs: own}, flags: []string{"--detached"}},
+		"another key":      {server{signs: other}, nil, 7},
+		"another file":     {server{signs: own, change: func(s *artefact.Statement) { s.Digest[0]++ }}, nil, 7},
+		"no time-stamp":    {server{signs: own}, []string{"--timestamp"}, 7}, // although the server says so
+		"officers decide":  {server{signs: own, state: "pending"}, nil, 5},
+		"officers refused": {server{signs: own, state: "rejected"}, []string{"--wait-approval"}, 1},
+		"unknown format":   {server{signs: own}, []string{"--format", "tar"}, 2},
+		"no option of it":  {server{signs: own}, []string{"--field", "colour=red"}, 1},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			dir := t.TempDir()
+			path := filepath.Join(dir, "hello.ps1")
+			if err := os.WriteFile(path, []byte(script), 0o750); err != nil {
+				t.Fatal(err)
+			}
+			s := c.server
+			s.t, s.shown = t, own
+			code, said := command(t, signclient.SignCommand(&s, "release"), append([]string{path}, c.flags...)...)
+			if code != c.code {
+				t.Errorf("exit code %d, want %d: %s", code, c.code, said)
+			}
+			left, err := os.ReadDir(dir)
+			if err != nil {
+				t.Fatal(err)
+			}
+			now, err := os.ReadFile(path)
+			if err != nil {
+				t.Fatal(err)
+			}
+			if code != 0 {
+				if len(left) != 1 || string(now) != script {
+					t.Errorf("%d files are left, and the script is %q", len(left), now)
+				}
+				return
+			}
+			if info, err := os.Stat(path); err != nil || info.Mode().Perm() != 0o750 {
+				t.Errorf("mode %v, %v", info.Mode(), err)
+			}
+			root := own.RootFile(t)
+			verify := func() *cobra.Command { return signclient.VerifyCommand(func() string { return root }) }
+			if code, said := command(t, verify(), path, "--offline"); code != 0 || !strings.Contains(said, "Test Signer") {
+				t.Errorf("verify: %d %s", code, said)
+			}
+			if code, said := command(t, verify(), path, "--offline", "--trust", other.RootFile(t)); code != 7 {
+				t.Errorf("verify with another root: %d %s", code, said)
+			}
+		})
+	}
+}
+
+// SIG-20: a file that changes while officers or the server take their time gets no signature, neither in it nor beside it.
+func TestAttack_SIG_20(t *testing.T) {
+	own := softsigner.New(t, "P-256")
+	for _, flags := range [][]string{nil, {"--detached"}} {
+		path := filepath.Join(t.TempDir(), "hello.ps1")
+		if err := os.WriteFile(path, []byte("Write-Output 1\r\n"), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		s := &server{t: t, shown: own, signs: own, change: func(*artefact.Statement) {
+			if err := os.WriteFile(path, []byte("Remove-Item *\r\n"), 0o600); err != nil {
+				t.Error(err)
+			}
+		}}
+		if code, said := command(t, signclient.SignCommand(s, "release"), append([]string{path}, flags...)...); code != 1 ||
+			!strings.Contains(said, "changed while") {
+			t.Errorf("ATTACK WORKED: %d %s", code, said)
+		}
+		if left, err := os.ReadDir(filepath.Dir(path)); err != nil || len(left) != 1 {
+			t.Errorf("%d files are left, %v", len(left), err)
+		}
+	}
+}
+
+// Installers are signed in place, too.
+func TestInstallers(t *testing.T) {
+	own := softsigner.New(t, "RSA-2048")
+	root := own.RootFile(t)
+	for _, name := range []string{"hello.msi", "hello.cab"} {
+		data, err := os.ReadFile("../artefact/authenticode/testdata/" + name)
+		if err != nil {
+			t.Fatal(err)
+		}
+		path := filepath.Join(t.TempDir(), name)
+		if err := os.WriteFile(path, data, 0o600); err != nil {
+			t.Fatal(err)
+		}
+		for range 2 { // the second signature takes the place of the first
+			if code, said := command(t, signclient.SignCommand(&server{t: t, shown: own, signs: own}, "release"), path); code != 0 {
+				t.Errorf("%s: %d %s", name, code, said)
+			}
+		}
+		if code, said := command(t, signclient.VerifyCommand(func() string { return root }), path, "--offline"); code != 0 ||
+			strings.Count(said, "OK") != 1 {
+			t.Errorf("%s: verify: %d %s", name, code, said)
+		}
+	}
+}

@@ -1,0 +1,226 @@
+package signclient
+
+import (
+	"bytes"
+	"crypto/x509"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"chancery/internal/certfile"
+	"chancery/internal/exit"
+	"chancery/signing/artefact"
+	"chancery/signing/artefact/trust"
+)
+
+// checks are the flags of the verify command.
+type checks struct {
+	path, format, sig, trust, keyring, signer string
+	offline, asJSON                           bool
+}
+
+// VerifyCommand is `verify FILE`, which needs no server. roots names the file of trusted roots that is used without --trust;
+// "": those of the system.
+func VerifyCommand(roots func() string) *cobra.Command {
+	var v checks
+	c := &cobra.Command{
+		Use: "verify FILE", Short: "Check the signatures of a file, without the server",
+		Long: "Every signature in FILE, or its detached signature (FILE.p7s, FILE.asc, FILE.sig …), must be valid and chain to a trusted " +
+			"root.\nRevocation is checked against the CRL that the signer's certificate names; an unreachable CRL is reported but is not " +
+			"an\nerror. Exit code 7: a signature is invalid, or there is none.",
+		Example: "  verify setup.exe --trust root.pem\n  verify notes.txt --sig notes.txt.p7s --trust root.pem --offline\n" +
+			"  verify app.deb --keyring packages.asc",
+		RunE: func(c *cobra.Command, args []string) error {
+			if len(args) != 1 {
+				return usage("give one FILE; see %s --help", c.CommandPath())
+			}
+			if v.path = args[0]; v.trust == "" {
+				v.trust = roots()
+			}
+			return v.run(c)
+		},
+	}
+	f := c.Flags()
+	f.StringVar(&v.sig, "sig", "", "signature file, if the signature is not embedded in FILE")
+	f.StringVar(&v.format, "format", "", "format of the signature; default: detect from FILE or the signature")
+	f.StringVar(&v.trust, "trust", "", "PEM file of the trusted roots")
+	f.StringVar(&v.keyring, "keyring", "", "file of trusted OpenPGP keys, as gpg --export writes it")
+	f.StringVar(&v.signer, "signer", "",
+		"PEM file of the expected signer's certificate and chain, for signatures that carry none (ssh, dsse)")
+	f.BoolVar(&v.offline, "offline", false, "do not check whether certificates are revoked")
+	f.BoolVar(&v.asJSON, "json", false, "print the report as JSON")
+	return c
+}
+
+func (v *checks) run(c *cobra.Command) error {
+	anchors, err := v.anchors(c)
+	if err != nil {
+		return err
+	}
+	f, err := open(v.path)
+	if err != nil {
+		return err
+	}
+	defer f.Close()
+	done := showProgress(c, "reading "+v.path)
+	r, err := v.examine(f, anchors)
+	done()
+	if err != nil {
+		return exit.Errorf(exit.Verify, "%s: %w", v.path, err)
+	}
+	if v.asJSON {
+		if err := printJSON(c, r); err != nil {
+			return err
+		}
+	}
+	for _, s := range r.Signatures {
+		if !s.Valid {
+			return exit.Errorf(exit.Verify, "%s: %s", v.path, visible(s.Problem))
+		}
+		if v.asJSON {
+			continue
+		}
+		at := " at " + s.Time.Format(time.RFC3339)
+		if s.Time.IsZero() {
+			at = ""
+		}
+		if s.StampedBy != "" {
+			at += ", as " + visible(s.StampedBy) + " says"
+		}
+		fmt.Fprintf(c.OutOrStdout(), "OK: %s signed by %s%s\n", v.path, visible(s.Signer), at)
+		for _, note := range s.Notes {
+			fmt.Fprintf(c.OutOrStdout(), "    %s\n", visible(note))
+		}
+	}
+	return nil
+}
+
+// endings are the extensions of detached signatures, with the format where the signature itself does not show it.
+var endings = []struct{ ending, format string }{
+	{".p7s", ""}, {".asc", ""}, {".sig", ""}, {".sigstore.json", "sigstore"}, {".dsse.json", "dsse"}, {".jws", "jws"}, {".cose", "cose"},
+	{".xmlsig", "xml"},
+}
+
+// examine looks for signatures in the file, and then beside it.
+func (v *checks) examine(f *os.File, a trust.Anchors) (*trust.Report, error) {
+	if v.sig != "" {
+		signature, err := readFile(v.sig, maxDetached)
+		if err != nil {
+			return nil, err
+		}
+		return trust.File(f, v.format, signature, a)
+	}
+	r, err := trust.File(f, v.format, nil, a)
+	if err == nil || !errors.Is(err, artefact.ErrUnsigned) && !errors.Is(err, artefact.ErrMalformed) &&
+		!errors.Is(err, artefact.ErrUnsupported) {
+		return r, err
+	}
+	for _, e := range endings {
+		signature, missing := readFile(v.path+e.ending, maxDetached)
+		if missing != nil {
+			continue
+		}
+		format := v.format
+		if format == "" {
+			format = e.format
+		}
+		return trust.File(f, format, signature, a)
+	}
+	return nil, err
+}
+
+func (v *checks) anchors(c *cobra.Command) (a trust.Anchors, err error) {
+	if v.trust != "" {
+		a.Roots, err = rootsIn(v.trust)
+	} else {
+		a.Roots, err = x509.SystemCertPool()
+	}
+	if err != nil {
+		return a, fmt.Errorf("trusted roots: %w", err)
+	}
+	if v.keyring != "" {
+		if a.Keyring, err = readFile(v.keyring, maxDetached); err != nil {
+			return a, fmt.Errorf("keyring: %w", err)
+		}
+	}
+	if v.signer != "" {
+		if a.Signer, err = certificates(v.signer); err != nil {
+			return a, fmt.Errorf("signer: %w", err)
+		}
+	}
+	if !v.offline {
+		a.Revoked = (&crlCache{ctx: c.Context()}).revoked
+	}
+	return a, nil
+}
+
+func rootsIn(path string) (*x509.CertPool, error) {
+	chain, err := certificates(path)
+	if err != nil {
+		return nil, err
+	}
+	pool := x509.NewCertPool()
+	for _, c := range chain {
+		pool.AddCert(c)
+	}
+	return pool, nil
+}
+
+// certificates reads a PEM file.
+func certificates(path string) (out []*x509.Certificate, err error) {
+	text, err := readFile(path, 16<<20)
+	if err != nil {
+		return nil, err
+	}
+	if out, err = certificatesIn(text); err != nil {
+		return nil, fmt.Errorf("%s: %w", path, err)
+	}
+	if len(out) == 0 {
+		return nil, fmt.Errorf("%s contains no PEM certificate", path)
+	}
+	return out, nil
+}
+
+func certificatesIn(text []byte) (out []*x509.Certificate, err error) {
+	if len(bytes.TrimSpace(text)) == 0 {
+		return nil, nil
+	}
+	all, err := certfile.Certificates(text)
+	if err != nil {
+		return nil, err
+	}
+	var unread error
+	for _, der := range all { // system bundles have roots that Go cannot read; nobody needs all of them
+		c, err := x509.ParseCertificate(der)
+		if err != nil {
+			unread = fmt.Errorf("certificate with %s: %w", certfile.Named(der), err)
+			continue
+		}
+		out = append(out, c)
+	}
+	if len(out) == 0 {
+		return nil, unread
+	}
+	return out, nil
+}
+
+// maxDetached bounds a signature that accompanies its file, in bytes: some contain a copy of the file.
+const maxDetached = 128 << 20
+
+// readFile reads a file of a bounded size.
+func readFile(path string, most int64) ([]byte, error) {
+	f, err := os.Open(path)
+	if err != nil {
+		return nil, err
+	}
+	defer f.Close()
+	b, err := io.ReadAll(io.LimitReader(f, most+1))
+	if err == nil && int64(len(b)) > most {
+		err = fmt.Errorf("%s is longer than %d MiB", path, most>>20)
+	}
+	return b, err
+}

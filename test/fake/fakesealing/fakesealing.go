@@ -1,0 +1,117 @@
+// Package fakesealing gives fixed answers in place of the sealing service, to the tests that go through every route and page
+// without an HSM.
+package fakesealing
+
+import (
+	"context"
+	"crypto/rsa"
+	"time"
+
+	"chancery/admin"
+	"chancery/kms"
+	"chancery/kms/blob"
+)
+
+// Service knows every key and ciphertext. Text appears wherever callers could have put something.
+type Service struct{ Text string }
+
+var (
+	result = sealing.Result{Plaintext: []byte("a"), Ciphertext: []byte("b"), Key: "orders", Version: 2, Done: 7}
+	when   = time.Date(2026, 10, 1, 12, 0, 0, 0, time.UTC)
+)
+
+// ID is that of a ciphertext.
+const ID = "6b2e0c1d445566778899aabbccddeeff"
+
+// Seal succeeds.
+func (Service) Seal(context.Context, sealing.Caller, string, []byte, blob.Binding) (sealing.Result, error) {
+	return result, nil
+}
+
+// DataKey succeeds.
+func (Service) DataKey(context.Context, sealing.Caller, string, sealing.Generator, bool, blob.Binding) (sealing.Result, error) {
+	return result, nil
+}
+
+// Open refuses an empty ciphertext.
+func (Service) Open(_ context.Context, _ sealing.Caller, in sealing.Sealed) (sealing.Result, error) {
+	if len(in.Blob) == 0 {
+		return sealing.Result{}, sealing.Refuse(sealing.BadCiphertext, "this is not a ciphertext")
+	}
+	return result, nil
+}
+
+// Reseal succeeds.
+func (Service) Reseal(context.Context, sealing.Caller, sealing.Sealed, string, blob.Binding) (sealing.Result, error) {
+	return result, nil
+}
+
+// Decrypt succeeds.
+func (Service) Decrypt(context.Context, sealing.Caller, string, []byte, *rsa.OAEPOptions) (sealing.Result, error) {
+	return result, nil
+}
+
+// List has one key.
+func (s Service) List(ctx context.Context, p admin.Principal) (out []sealing.Description, _ error) {
+	if d, err := s.Show(ctx, p, "orders"); err == nil {
+		out = append(out, d)
+	}
+	return out, nil
+}
+
+// Show describes a key with two versions.
+func (s Service) Show(_ context.Context, p admin.Principal, name string) (sealing.Description, error) {
+	if !p.May(admin.ReadKeys, admin.Resource{Key: name}) {
+		return sealing.Description{}, sealing.Refuse(sealing.NotFound, "there is no such key")
+	}
+	return sealing.Description{Name: "orders", ID: blob.IDOf("orders").String(), Purpose: "sealing", Algorithm: "HMAC-256", Enabled: true,
+		Current: 2, Versions: []sealing.VersionDescription{
+			{Number: 1, ClusterKey: "orders", State: "retired", Created: when, Destroyable: when.AddDate(0, 2, 0),
+				Usage: []sealing.Usage{{Action: sealing.ActionOpen, Requester: "machine:app" + s.Text, Count: 4711, Last: when}}},
+			{Number: 2, ClusterKey: "orders.v2", State: "usable", Created: when},
+		}}, nil
+}
+
+// History has a use of each outcome.
+func (s Service) History(context.Context, string, uint64) (sealing.Page, error) {
+	page := sealing.Page{Before: 3}
+	for i, outcome := range []string{"pending", "failed", "refused", "done"} {
+		page.Events = append(page.Events,
+			sealing.Event{
+				Ciphertext: ID,
+				ClusterKey: "orders",
+				Action:     sealing.ActionOpen,
+				Time:       when,
+				Intent:     1,
+				Requester:  "machine:app" + s.Text,
+				Outcome:    outcome,
+				Note:       []string{"context.customer=42" + s.Text},
+				Erased:     i == 0,
+				Done:       uint64(i / 2),
+			})
+	}
+	return page, nil
+}
+
+// Copies finds one.
+func (Service) Copies(context.Context, string, sealing.Page) ([]string, error) {
+	return []string{ID[:30] + "00"}, nil
+}
+
+// Pending is History.
+func (s Service) Pending(ctx context.Context, _ admin.Principal, _ string, _ int, _ uint64) (sealing.Page, error) {
+	return s.History(ctx, ID, 0)
+}
+
+// Stores has one key store.
+func (Service) Stores(context.Context) ([]*sealing.Store, error) {
+	return []*sealing.Store{{Name: "aws", Keys: []string{"orders"}, Machines: []string{"aws-1", "aws-2"}}}, nil
+}
+
+// Pepper succeeds.
+func (Service) Pepper(context.Context) ([]byte, error) { return []byte("pepper"), nil }
+
+// AccessKey is the same for every token.
+func (Service) AccessKey(context.Context, string) (sealing.AccessKey, error) {
+	return sealing.AccessKey{ID: "CHANCERYAAAAAAAAAAAAA", Secret: "secret"}, nil
+}

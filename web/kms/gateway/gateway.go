@@ -1,0 +1,223 @@
+// Package kms has what the faces that speak other products' protocols share: AWS KMS, Vault and XKS. Each of them authenticates
+// by itself and reports errors in its own form, so the edge only mounts them.
+package kms
+
+import (
+	"cmp"
+	"context"
+	"encoding/json/v2"
+	"errors"
+	"io"
+	"log/slog"
+	"net"
+	"net/http"
+	"time"
+
+	"chancery/admin"
+	"chancery/audit"
+	"chancery/hsmstore/gather"
+	"chancery/hsmstore/protocol/keyalg"
+	"chancery/internal/refusal"
+	"chancery/kms"
+	"chancery/signing"
+	"chancery/signing/artefact"
+	"chancery/web"
+	"chancery/web/kms/sigv4"
+	"chancery/web/problem"
+)
+
+// Machines authenticates programs. Errors: admin.ErrUnknownMachine, or those of the storage.
+type Machines interface {
+	ByToken(ctx context.Context, token string) (admin.Principal, error)
+	ByAccessKey(ctx context.Context, id string, pepper []byte, signed func(secret string) bool) (admin.Principal, error)
+}
+
+// Backend is what the faces work with.
+type Backend struct {
+	Sealing  *sealing.Service
+	Signer   *signing.Signer
+	Machines Machines
+	Refused  func(audit.Refusal)
+	Timeout  time.Duration // clients retry by themselves, so an early error serves them better than a late answer
+	Log      *slog.Logger
+}
+
+// Reasons that arise outside package sealing.
+const (
+	Unauthenticated sealing.Reason = "unauthenticated"
+	Unsupported     sealing.Reason = "unsupported"
+	Unavailable     sealing.Reason = "unavailable"
+	Internal        sealing.Reason = "internal"
+)
+
+// Failure is how a protocol reports a reason.
+type Failure struct {
+	Status int
+	Name   string
+}
+
+// Protocol describes a face.
+type Protocol struct {
+	Name        string
+	ContentType string
+	IDHeader    string // that repeats the ID of the request, if any
+	Answer      func(r *http.Request, body []byte) (any, error)
+	Failures    map[sealing.Reason]Failure // a missing reason is reported as sealing.Invalid
+	ErrorBody   func(name, message string) any
+}
+
+// Handler serves a protocol.
+func (b *Backend) Handler(p Protocol) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		var answer any
+		body, err := io.ReadAll(http.MaxBytesReader(w, r.Body, web.BodyBytes))
+		if err != nil {
+			err = sealing.Refuse(sealing.Invalid, "the body is incomplete, or longer than %d bytes", web.BodyBytes)
+		} else {
+			ctx, cancel := context.WithTimeout(r.Context(), b.Timeout)
+			defer cancel()
+			answer, err = p.Answer(r.WithContext(ctx), body)
+		}
+		h, status := w.Header(), http.StatusOK
+		if err != nil {
+			e := b.explain(r, p.Name, h.Get("X-Request-Id"), err)
+			f := cmp.Or(p.Failures[e.Reason], p.Failures[sealing.Invalid])
+			status, answer = f.Status, p.ErrorBody(f.Name, problem.Printable(e))
+		}
+		if p.IDHeader != "" {
+			h.Set(p.IDHeader, h.Get("X-Request-Id"))
+		}
+		h.Set("Content-Type", p.ContentType)
+		h.Set("Cache-Control", "no-store")
+		w.WriteHeader(status)
+		if err := json.MarshalWrite(w, answer); err != nil {
+			b.Log.Debug("response not sent", "err", err)
+		}
+	})
+}
+
+// explain returns what the client is told, and tells log and ledger.
+func (b *Backend) explain(r *http.Request, face, id string, err error) *sealing.Error {
+	if e, ok := errors.AsType[*sealing.Error](err); ok {
+		if e.Reason != sealing.WouldSucceed && e.Reason != Unsupported {
+			b.Refused(audit.Refusal{Kind: "kms:" + string(e.Reason), Detail: face, Client: address(r)})
+		}
+		if e.Reason == sealing.BadCiphertext { // many clients show only the name of the error
+			b.Log.Info("not opened", "id", id, "why", e.Detail)
+		}
+		return e
+	}
+	b.Log.Warn("request failed", "id", id, "err", err)
+	if problem.KindOf(problem.For(err).Slug).Status == http.StatusServiceUnavailable {
+		return &sealing.Error{
+			Reason: Unavailable,
+			Detail: "the database or the HSMs are unavailable, and no result was released; try again",
+		}
+	}
+	return &sealing.Error{Reason: Internal, Detail: "the server failed; its log has the cause under the ID " + id}
+}
+
+func address(r *http.Request) string {
+	host, _, _ := net.SplitHostPort(r.RemoteAddr) // without one, no address is recorded
+	return host
+}
+
+// Caller returns the caller of an authenticated request.
+func Caller(r *http.Request, p admin.Principal) sealing.Caller {
+	return sealing.Caller{Principal: p, Note: audit.AddressNote(address(r))}
+}
+
+// ErrCredentials is the one answer to an unknown, expired or revoked access key and to a wrong signature.
+var ErrCredentials = sealing.Refuse(Unauthenticated,
+	"the signature does not match a valid access key; chancery machine aws-key prints ID and secret")
+
+// BySignature authenticates a request by AWS Signature Version 4, and returns the region that it was signed for.
+func (b *Backend) BySignature(
+	r *http.Request, body []byte, service string, skew time.Duration,
+) (c sealing.Caller, region string, err error) {
+	sig, err := sigv4.Parse(r, body, service, time.Now(), skew)
+	if err != nil {
+		return c, "", sealing.Refuse(Unauthenticated, "%v", err)
+	}
+	pepper, err := b.Sealing.Pepper(r.Context())
+	if err != nil {
+		return c, "", err
+	}
+	p, err := b.Machines.ByAccessKey(r.Context(), sig.KeyID, pepper, sig.MadeWith)
+	if errors.Is(err, admin.ErrUnknownMachine) {
+		err = ErrCredentials
+	}
+	return Caller(r, p), sig.Region, err
+}
+
+// Decode reads a JSON object and ignores unknown members, which newer clients add. Its error quotes no value.
+func Decode(body []byte, into any) error {
+	if len(body) == 0 {
+		return nil
+	}
+	err := json.Unmarshal(body, into)
+	if semantic, ok := errors.AsType[*json.SemanticError](err); ok {
+		for member := range semantic.JSONPointer.Tokens() {
+			return sealing.Refuse(sealing.Invalid, "%s has the wrong type, or is not valid base64", problem.Quote(member))
+		}
+	}
+	if err != nil {
+		return sealing.Refuse(sealing.Invalid, "the body is not a JSON object in UTF-8, or repeats a member")
+	}
+	return nil
+}
+
+// Digest returns the algorithm of a digest key, and what it signs for an input.
+func Digest(k *sealing.Key, input []byte, hashed bool) (*keyalg.Algorithm, []byte, error) {
+	alg, err := keyalg.ByName(k.Newest().Algorithm())
+	switch {
+	case err != nil:
+		return nil, nil, err
+	case k.Purpose != audit.PurposeDigest || alg.Hash == 0:
+		return nil, nil, sealing.Refuse(sealing.WrongUsage, "key %s does not sign digests", k.Name)
+	case !k.Enabled():
+		return nil, nil, sealing.Refuse(sealing.Disabled, "key %s is %s", k.Name, k.Newest().State())
+	case !hashed:
+		return alg, alg.Digest(input), nil
+	case len(input) != alg.Hash.Size():
+		return nil, nil, sealing.Refuse(sealing.Invalid, "the digest has %d bytes; key %s signs with %v", len(input), k.Name, alg.Hash)
+	}
+	return alg, input, nil
+}
+
+// Sign signs a digest under the key's signing policy.
+func (b *Backend) Sign(ctx context.Context, c sealing.Caller, k *sealing.Key, digest []byte) ([]byte, error) {
+	if !k.Allows(c.Principal, admin.SignDocuments) {
+		return nil, sealing.Refuse(sealing.Denied, "%s needs the role signer,key=%s", c.Requester(), k.Name)
+	}
+	order := signing.Order{Key: k.Name, Statement: signing.DigestStatement(artefact.HashName(k.Newest().Hash()), digest),
+		Requester: c.Requester(), Client: c.Note.Get("address")}
+	var result gather.Result
+	var err error
+	if c.DryRun {
+		_, err = b.Signer.Check(ctx, order)
+		err = cmp.Or(err, sealing.ErrDryRun)
+	} else {
+		result, err = b.Signer.SignBatched(ctx, order)
+	}
+	switch {
+	case refusal.Is(err, refusal.QuotaSpent):
+		err = sealing.Refuse(sealing.QuotaSpent, "%v", err)
+	case refusal.As(err) != nil:
+		err = sealing.Refuse(sealing.Denied, "%v", err)
+	case errors.Is(err, signing.ErrNoKey):
+		err = sealing.Refuse(sealing.Disabled, "key %s is disabled", k.Name)
+	}
+	return result.Value, err
+}
+
+// Root is the face that serves POST /, because some AWS clients take a host but no path.
+type Root struct{ Handler http.Handler }
+
+// Routes implements [web.Face].
+func (f *Root) Routes(web.Site) []web.Route {
+	return []web.Route{web.Post("/", web.Public, func(c web.Context) error {
+		f.Handler.ServeHTTP(c.Response(), c.Request())
+		return nil
+	})}
+}

@@ -1,0 +1,186 @@
+// Package approvals serves the routes by which acts are proposed and officers vote.
+package approvals
+
+import (
+	"context"
+	"encoding/hex"
+	"encoding/json/v2"
+	"fmt"
+	"net/http"
+	"net/url"
+	"time"
+
+	"chancery/admin"
+	"chancery/internal/api"
+	"chancery/web"
+	"chancery/web/problem"
+)
+
+// Face holds what these routes need.
+type Face struct {
+	Board Board
+
+	site web.Site
+}
+
+// Routes implements [web.Face].
+func (s *Face) Routes(site web.Site) []web.Route {
+	s.site = site
+	return []web.Route{
+		web.Post("/api/v1/keys", admin.Propose, s.proposeKey),
+		web.Get("/api/v1/approvals", admin.ReadApprovals, s.approvals),
+		web.Post("/api/v1/approvals", admin.Propose, s.proposeAction),
+		web.Get("/api/v1/approvals/{id}", admin.ReadApprovals, s.approval),
+		web.Post("/api/v1/approvals/{id}/votes", admin.Vote, s.vote),
+		web.Post("/api/v1/approvals/{id}/cancel", admin.CancelApprovals, s.cancelApproval),
+	}
+}
+
+// Board is where officers decide. Access to a route decides nothing: only their signatures count.
+type Board interface {
+	Terms(ctx context.Context) (admin.Terms, error)
+	// Propose returns once the proposal is durable and in the ledger.
+	Propose(ctx context.Context, a admin.Ask) (*admin.Approval, error)
+	// Vote returns once the vote is durable and in the ledger; the last one that was needed starts the act, which continues
+	// after the response.
+	Vote(ctx context.Context, id string, v admin.Ballot) (*admin.Approval, error)
+	Cancel(ctx context.Context, id string) (*admin.Approval, error)
+	Show(ctx context.Context, id string) (*admin.Approval, error)
+	// List returns the newest proposals in a state, or in all ("").
+	List(ctx context.Context, state admin.State) ([]*admin.Approval, error)
+}
+
+// proposeKey handles POST /api/v1/keys: a key is generated when officers have approved.
+func (s *Face) proposeKey(c web.Context) error {
+	var body api.KeyRequest
+	if err := web.ReadJSON(c, &body); err != nil {
+		return err
+	}
+	return s.propose(c, admin.GenerateKey,
+		admin.KeyParameters{Name: body.Name, Purpose: body.Purpose, Algorithm: body.Algorithm, Members: body.Members}, body.AskedBy)
+}
+
+// propose has an act decided by the officers: every route for a sensitive act ends here. The response is 202 with the
+// proposal and how to approve it.
+func (s *Face) propose(c web.Context, action string, parameters any, by api.AskedBy) error {
+	if most := int64(admin.MaxLifetime / time.Second); by.Lifetime < 0 || by.Lifetime > most {
+		return problem.New(problem.BadProposal, "lifetime must be a number of seconds from 1 to %d", most).At("/lifetime", "")
+	}
+	j, err := json.Marshal(parameters)
+	if err != nil {
+		return fmt.Errorf("encoding the parameters of %s: %w", action, err)
+	}
+	ctx, cancel := web.Detach(c)
+	defer cancel()
+	a, err := s.Board.Propose(ctx, admin.Ask{Action: action, Parameters: j, Lifetime: time.Duration(by.Lifetime) * time.Second,
+		Officer: by.Officer, Proposal: by.Proposal, Signature: by.Signature, Requester: web.Principal(c).Requester()})
+	if err != nil {
+		return err
+	}
+	c.Response().Header().Set("Location", s.site.Base+"/api/v1/approvals/"+url.PathEscape(a.ID))
+	return web.WriteJSON(c, http.StatusAccepted, approvalOf(a))
+}
+
+func approvalOf(a *admin.Approval) api.Approval {
+	out := api.Approval{
+		ID:         a.ID,
+		State:      a.State,
+		Action:     a.Asked.Action,
+		Acts:       a.Asked.Acts,
+		Requester:  a.Asked.Requester,
+		Parameters: a.Parameters,
+		Proposal:   a.Proposal,
+		NotBefore:  a.Asked.NotBefore,
+		Expires:    a.Asked.Expires,
+		Quorum:     a.Quorum,
+		Votes:      []api.Vote{},
+		Leaf:       a.Leaf,
+		Result:     a.Result,
+		Reason:     a.Reason,
+		Approve:    "chancery approve sign " + a.ID + " --officer NAME --key FILE",
+	}
+	for _, v := range a.Votes {
+		out.Votes = append(out.Votes, api.Vote{Officer: v.Officer, Decision: v.Decision.String(), Signature: v.Signature, Leaf: v.Leaf})
+	}
+	if a.Grant != ([32]byte{}) {
+		out.Grant = hex.EncodeToString(a.Grant[:])
+	}
+	return out
+}
+
+// approvals handles GET /api/v1/approvals.
+func (s *Face) approvals(c web.Context) error {
+	values, err := url.ParseQuery(c.Request().URL.RawQuery)
+	if err != nil {
+		return problem.New(problem.BadParameter, "the query cannot be read; write ?state=pending")
+	}
+	for key, vs := range values {
+		if key != "state" || len(vs) != 1 {
+			return problem.New(problem.BadParameter, "%s is unknown or appears twice; allowed: state, once",
+				problem.Quote(key)).
+				At("", problem.Clip(key))
+		}
+	}
+	found, err := s.Board.List(c.Request().Context(), admin.State(values.Get("state")))
+	if err != nil {
+		return err
+	}
+	t, err := s.Board.Terms(c.Request().Context())
+	if err != nil {
+		return err
+	}
+	out := api.ApprovalList{Approvals: []api.Approval{}, Terms: api.Terms{Ledger: hex.EncodeToString(t.Ledger[:]), Roster: t.Roster,
+		RosterDigest: hex.EncodeToString(t.RosterDigest[:]), PolicyDigest: hex.EncodeToString(t.PolicyDigest[:])}}
+	for _, a := range found {
+		out.Approvals = append(out.Approvals, approvalOf(a))
+	}
+	return web.WriteJSON(c, http.StatusOK, out)
+}
+
+// approval handles GET /api/v1/approvals/{id}.
+func (s *Face) approval(c web.Context) error {
+	a, err := s.Board.Show(c.Request().Context(), web.Param(c, "id", ""))
+	if err != nil {
+		return err
+	}
+	return web.WriteJSON(c, http.StatusOK, approvalOf(a))
+}
+
+// vote handles POST /api/v1/approvals/{id}/votes.
+func (s *Face) vote(c web.Context) error {
+	var body api.VoteRequest
+	if err := web.ReadJSON(c, &body); err != nil {
+		return err
+	}
+	d, err := admin.ParseVote(body.Decision)
+	if err != nil {
+		return problem.New(problem.BadProposal, "%v", err).At("/decision", "")
+	}
+	ctx, cancel := web.Detach(c)
+	defer cancel()
+	a, err := s.Board.Vote(ctx, web.Param(c, "id", ""), admin.Ballot{Officer: body.Officer, Decision: d, Signature: body.Signature})
+	if err != nil {
+		return err
+	}
+	return web.WriteJSON(c, http.StatusOK, approvalOf(a))
+}
+
+// cancelApproval handles POST /api/v1/approvals/{id}/cancel.
+func (s *Face) cancelApproval(c web.Context) error {
+	ctx, cancel := web.Detach(c)
+	defer cancel()
+	a, err := s.Board.Cancel(ctx, web.Param(c, "id", ""))
+	if err != nil {
+		return err
+	}
+	return web.WriteJSON(c, http.StatusOK, approvalOf(a))
+}
+
+// proposeAction handles POST /api/v1/approvals: any act that officers decide on.
+func (s *Face) proposeAction(c web.Context) error {
+	var body api.ProposalRequest
+	if err := web.ReadJSON(c, &body); err != nil {
+		return err
+	}
+	return s.propose(c, body.Action, body.Parameters, body.AskedBy)
+}

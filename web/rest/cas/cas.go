@@ -1,0 +1,201 @@
+// Package cas serves the routes of issuers: their list, fire drills, and imports of what they issued elsewhere.
+package cas
+
+import (
+	"context"
+	"crypto/sha256"
+	"crypto/x509"
+	"encoding/hex"
+	"fmt"
+	"net/http"
+	"time"
+
+	"chancery/admin"
+	"chancery/ca"
+	"chancery/internal/api"
+	"chancery/internal/ops/hierarchy"
+	"chancery/internal/serial"
+	"chancery/web"
+	"chancery/web/problem"
+)
+
+// Face holds what these routes need.
+type Face struct {
+	Registry Registry
+	Importer Importer
+	Archive  Archive
+	Drills   Drills
+
+	site web.Site
+}
+
+// Routes implements [web.Face].
+func (s *Face) Routes(site web.Site) []web.Route {
+	s.site = site
+	return []web.Route{
+		web.Get("/api/v1/issuers", admin.ReadCertificates, s.issuers),
+		web.Get("/api/v1/issuers/{name}/replacement", admin.ReadCertificates, s.replacement),
+		web.Post("/api/v1/issuers/{name}/reports", admin.RevokeCertificates, s.drill),
+		web.Get("/api/v1/reports/{entry}", admin.ReadCertificates, s.report),
+		web.Post("/api/v1/issuers/{name}/foreign-certificates", admin.RevokeCertificates, s.importCertificates),
+		web.Post("/api/v1/issuers/{name}/crl", admin.RevokeCertificates, s.importCRL),
+	}
+}
+
+// Registry knows the issuers and profiles in force.
+type Registry interface {
+	// IssuerCertificate returns the certificate of an issuer, DER.
+	IssuerCertificate(name string) ([]byte, error)
+	// Issuers lists all issuers by name.
+	Issuers(ctx context.Context) ([]ca.IssuerInfo, error)
+}
+
+// Drills plans and rehearses the replacement of a compromised issuer.
+type Drills interface {
+	Replacement(ctx context.Context, issuer string) (*hierarchy.Replacement, error)
+	// Drill signs nothing, records its report, and may take minutes.
+	Drill(ctx context.Context, r hierarchy.DrillRequest) (*ca.ReportRecord, error)
+}
+
+// Archive keeps reports whose hashes are in the ledger.
+type Archive interface {
+	// Report finds a report by its ledger entry.
+	Report(ctx context.Context, entry uint64) (*ca.ReportRecord, error)
+}
+
+// Importer records what an issuer issued and revoked elsewhere.
+type Importer interface {
+	// Foreign imports certificates that another CA issued with an issuer's key. It is safe to repeat.
+	Foreign(ctx context.Context, r ca.ForeignRequest) (ca.ForeignResult, error)
+	// ImportCRL revokes what a CRL of an issuer lists and is not revoked here. It is safe to repeat.
+	ImportCRL(ctx context.Context, r ca.CRLRequest) (ca.CRLResult, error)
+}
+
+// issuers handles GET /api/v1/issuers.
+func (s *Face) issuers(c web.Context) error {
+	found, err := s.Registry.Issuers(c.Request().Context())
+	if err != nil {
+		return err
+	}
+	out := api.IssuerList{Issuers: []api.Issuer{}}
+	who := web.Principal(c)
+	for _, i := range found {
+		if !who.May(admin.ReadCertificates, admin.Resource{Issuer: i.Name}) {
+			continue
+		}
+		cert, err := x509.ParseCertificate(i.DER)
+		if err != nil {
+			return fmt.Errorf("reading the certificate of issuer %s: %w", i.Name, err)
+		}
+		sum := sha256.Sum256(i.DER)
+		one := api.Issuer{
+			Name:        i.Name,
+			Parent:      i.Parent,
+			Key:         i.Key,
+			Subject:     cert.Subject.String(),
+			Serial:      hex.EncodeToString(cert.SerialNumber.Bytes()),
+			SHA256:      hex.EncodeToString(sum[:]),
+			NotBefore:   cert.NotBefore.UTC(),
+			NotAfter:    cert.NotAfter.UTC(),
+			Entry:       i.Entry,
+			Default:     i.Default,
+			Revoked:     i.Revoked,
+			Halted:      i.Halted,
+			Closed:      i.Closed,
+			LastEnds:    i.LastEnds,
+			OCSPKey:     i.OCSP,
+			Certificate: web.PEMText(i.DER),
+			Cross:       []api.CrossCertificate{},
+		}
+		for _, x := range i.Cross {
+			by := x.By
+			if by == "" { // an external CA
+				cert, err := x509.ParseCertificate(x.DER)
+				if err != nil {
+					return fmt.Errorf("reading a certificate of issuer %s: %w", i.Name, err)
+				}
+				by = cert.Issuer.String()
+			}
+			one.Cross = append(one.Cross, api.CrossCertificate{By: by, Certificate: web.PEMText(x.DER)})
+		}
+		out.Issuers = append(out.Issuers, one)
+	}
+	return web.WriteJSON(c, http.StatusOK, out)
+}
+
+// importCertificates handles POST /api/v1/issuers/{name}/foreign-certificates. It is safe to repeat.
+func (s *Face) importCertificates(c web.Context) error {
+	name := web.Param(c, "name", "")
+	if err := web.Require(c, admin.RevokeCertificates, admin.Resource{Issuer: name}); err != nil {
+		return err
+	}
+	var body api.ForeignRequest
+	if err := web.ReadJSON(c, &body); err != nil {
+		return err
+	}
+	source, err := hex.DecodeString(body.Source)
+	if err != nil || len(source) != 32 {
+		return problem.New(problem.BadParameter,
+			"source_sha256 must be the SHA-256 of the file that lists the certificates, 64 hex digits").
+			At("/source_sha256", "")
+	}
+	if n := len(body.Certificates); n == 0 || n > web.MaxSerials {
+		return problem.New(problem.BadParameter, "give 1 to %d certificates", web.MaxSerials).At("/certificates", "")
+	}
+	r := ca.ForeignRequest{
+		Issuer:    name,
+		Evidence:  [32]byte(source),
+		DryRun:    body.DryRun,
+		Requester: web.Requester(c),
+		Client:    web.ClientAddress(c),
+	}
+	for i, f := range body.Certificates {
+		one := ca.ForeignCertificate{DER: f.Certificate}
+		if n, err := serial.Parse(f.Serial); err == nil {
+			one.Serial = n.Octets
+		} else if f.Serial != "" || len(f.Certificate) == 0 {
+			return problem.New(problem.BadParameter, "%s", err).At(fmt.Sprintf("/certificates/%d/serial", i), "")
+		}
+		if f.NotAfter != nil {
+			one.NotAfter = f.NotAfter.UTC().Truncate(time.Second)
+		}
+		if f.RevokedAt != nil {
+			one.Revoked = &ca.Revocation{Reason: ca.Reason(f.Reason), At: f.RevokedAt.UTC().Truncate(time.Second)}
+		}
+		r.Certificates = append(r.Certificates, one)
+	}
+	ctx, cancel := web.DetachSlow(c)
+	defer cancel()
+	res, err := s.Importer.Foreign(ctx, r)
+	if err != nil {
+		return err
+	}
+	out := api.ForeignResult{Kept: res.Kept, Revoked: res.Revoked, Already: res.Already, Refused: []api.ForeignRefusal{}}
+	for _, f := range res.Refused {
+		out.Refused = append(out.Refused, api.ForeignRefusal{Place: f.Place, Detail: problem.For(f.Why).Detail})
+	}
+	return web.WriteJSON(c, http.StatusOK, out)
+}
+
+// importCRL handles POST /api/v1/issuers/{name}/crl. It is safe to repeat.
+func (s *Face) importCRL(c web.Context) error {
+	name := web.Param(c, "name", "")
+	if err := web.Require(c, admin.RevokeCertificates, admin.Resource{Issuer: name}); err != nil {
+		return err
+	}
+	var body api.CRLRequest
+	if err := web.ReadLongJSON(c, &body, crlBytes); err != nil {
+		return err
+	}
+	ctx, cancel := web.DetachSlow(c)
+	defer cancel()
+	res, err := s.Importer.ImportCRL(ctx,
+		ca.CRLRequest{Issuer: name, DER: body.CRL, DryRun: body.DryRun, Requester: web.Requester(c), Client: web.ClientAddress(c)})
+	if err != nil {
+		return err
+	}
+	return web.WriteJSON(c, http.StatusOK, api.ImportedCRL(res))
+}
+
+// crlBytes bounds the body with a CRL: an entry is about 40 bytes, in base64 a third more.
+const crlBytes = 96 << 20

@@ -1,0 +1,146 @@
+package certificates
+
+import (
+	"context"
+	"crypto/sha256"
+	"encoding/json/v2"
+	"fmt"
+	"net/http"
+	"net/url"
+
+	"chancery/admin"
+	"chancery/audit"
+	"chancery/ca"
+	"chancery/ca/certprofile"
+	"chancery/internal/api"
+	"chancery/internal/refusal"
+	"chancery/web"
+	"chancery/web/problem"
+)
+
+// Issuance issues certificates: by the REST API, by the API of cfssl, and to a client that renews its own.
+type Issuance struct {
+	Registry  Registry
+	Inventory Inventory
+	Authority Authority
+	Board     Board
+	Machines  Machines
+	CfsslAuth bool // clients of cfssl may authenticate with a key derived from their token
+
+	site web.Site
+}
+
+// Routes implements [web.Face].
+func (s *Issuance) Routes(site web.Site) []web.Route {
+	s.site = site
+	return []web.Route{
+		web.Post("/api/v1/certificates", admin.IssueCertificates, s.issue),
+		web.Post("/api/v1/renew", web.Public, s.renew).At(web.DoorAdmin),
+		web.Post("/api/v1/cfssl/info", web.Public, s.cfsslInfo),
+		web.Post("/api/v1/cfssl/sign", admin.IssueCertificates, s.cfsslSign),
+		web.Post("/api/v1/cfssl/authsign", web.Public, s.cfsslAuthSign),
+		web.Get("/api/v1/certificate-requests/{id}", admin.IssueCertificates, s.certificateRequest),
+	}
+}
+
+func (s *Issuance) certificateURL(serial string) string {
+	return s.site.Base + "/api/v1/certificates/" + url.PathEscape(serial)
+}
+
+// issue handles POST /api/v1/certificates.
+func (s *Issuance) issue(c web.Context) error {
+	var body api.IssueRequest
+	if err := web.ReadJSON(c, &body); err != nil {
+		return err
+	}
+	if body.Profile == "" {
+		return problem.New(problem.BadProfile, "profile is missing; e.g. tls-server; GET /api/v1/policies lists all").At("/profile", "")
+	}
+	body.Issuer = s.Registry.IssuerFor(c.Request().Context(), body.Profile, body.Issuer) // the profile may have its own
+	if err := web.Require(c, admin.IssueCertificates, admin.Resource{Issuer: body.Issuer, Profile: body.Profile}); err != nil {
+		return err
+	}
+	csr, err := web.ReadCSR(body.CSR)
+	if err != nil {
+		return err
+	}
+	ctx, cancel := web.Detach(c)
+	defer cancel()
+	req := ca.Request{
+		Profile:   body.Profile,
+		Issuer:    body.Issuer,
+		CSR:       csr,
+		Requester: web.Requester(c),
+		Client:    web.ClientAddress(c),
+		NotBefore: body.NotBefore,
+		NotAfter:  body.NotAfter,
+		Evidence:  audit.Evidence{{Name: "request", Value: "POST /api/v1/certificates by " + web.Requester(c)}},
+	}
+	issued, err := s.issueFor(ctx, c, req)
+	if refusal.Is(err, refusal.NeedsApproval) {
+		return s.askOfficers(ctx, c, req, body.Reason)
+	}
+	if err != nil {
+		return err
+	}
+	c.Response().Header().Set("Location", s.certificateURL(issued.Serial))
+	return web.WriteJSON(c, http.StatusCreated, certificateOf(issued))
+}
+
+// issueFor issues a certificate, the same one if the request is repeated with its Idempotency-Key.
+func (s *Issuance) issueFor(ctx context.Context, c web.Context, r ca.Request) (*ca.Certificate, error) {
+	key, err := web.IdempotencyKey(c)
+	if err != nil {
+		return nil, err
+	}
+	if key == "" {
+		prepared, err := s.Authority.Prepare(ctx, r)
+		if err != nil {
+			return nil, err
+		}
+		return s.Authority.Issue(ctx, prepared, ca.Projections{})
+	}
+	body := fmt.Sprintf("%s\n%s\n%d\n%d\n%v\n%s", r.Profile, r.Issuer, r.NotBefore.Unix(), r.NotAfter.Unix(), r.Names, r.CSR)
+	return s.Authority.IssueOnce(ctx, r, ca.Once{Key: sha256.Sum256([]byte(r.Requester + "\n" + key)), Body: sha256.Sum256([]byte(body))})
+}
+
+// askOfficers has the officers decide on a certificate, once it is sure that nothing but their approval is missing. The
+// response is 202 with where to ask what became of it.
+func (s *Issuance) askOfficers(ctx context.Context, c web.Context, r ca.Request, reason string) error {
+	if !r.NotBefore.IsZero() || !r.NotAfter.IsZero() {
+		return problem.New(problem.BadValidity,
+			"officers must approve certificates of profile %s, which may take days; leave not_before and not_after out",
+			problem.Quote(r.Profile)).At("/not_after", "")
+	}
+	p, err := s.Authority.Preview(ctx, r.Profile, nil, r)
+	if err != nil {
+		return err
+	}
+	ask := admin.IssueParameters{Why: admin.Why{Reason: reason}, Profile: r.Profile, Issuer: p.Issuer, CSR: r.CSR, Requester: r.Requester}
+	if ask.Asked, err = certprofile.RequestedNames(r.CSR); err != nil {
+		return err
+	}
+	j, err := json.Marshal(ask)
+	if err != nil {
+		return fmt.Errorf("encoding the request for the officers: %w", err)
+	}
+	a, err := s.Board.Propose(ctx,
+		admin.Ask{Action: admin.IssueCertificate, Parameters: j, Requester: web.Principal(c).Requester(), Vouched: true})
+	if err != nil {
+		return err
+	}
+	c.Response().Header().Set("Location", s.site.Base+"/api/v1/certificate-requests/"+url.PathEscape(a.ID))
+	return web.WriteJSON(c, http.StatusAccepted, requestOf(a))
+}
+
+// certificateRequest handles GET /api/v1/certificate-requests/{id}, for the requester.
+func (s *Issuance) certificateRequest(c web.Context) error {
+	a, err := s.Board.Show(c.Request().Context(), web.Param(c, "id", ""))
+	if err != nil {
+		return err
+	}
+	if a.Asked.Action != admin.IssueCertificate && a.Asked.Action != admin.RevokeMany || a.Asked.Requester != web.Principal(c).Requester() {
+		return problem.New(problem.NotFound, "you have no request %s", problem.Quote(a.ID)).At("", "id")
+	}
+	return web.WriteJSON(c, http.StatusOK, requestOf(a))
+}

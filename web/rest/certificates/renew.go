@@ -1,0 +1,56 @@
+package certificates
+
+import (
+	"errors"
+	"net/http"
+	"time"
+
+	"chancery/audit"
+	"chancery/ca"
+	"chancery/internal/api"
+	"chancery/internal/refusal"
+	"chancery/web"
+	"chancery/web/problem"
+)
+
+// renew handles POST /api/v1/renew, on the admin listener: a client that presents a currently valid certificate from this CA
+// gets another one under the same profile: for the same names, the same subject and at most the same lifetime.
+func (s *Issuance) renew(c web.Context) error {
+	var body api.RenewRequest
+	if err := web.ReadJSON(c, &body); err != nil {
+		return err
+	}
+	csr, err := web.ReadCSR(body.CSR)
+	if err != nil {
+		return err
+	}
+	ctx, cancel := web.Detach(c)
+	defer cancel()
+	none := problem.New(problem.Unauthorized,
+		"renewal needs the certificate itself as client certificate: it must be from this CA and currently valid, and neither it nor its "+
+			"issuer may be revoked")
+	t := c.Request().TLS
+	if t == nil || len(t.VerifiedChains) == 0 {
+		return none
+	}
+	cert := t.VerifiedChains[0][0]
+	old, err := s.Inventory.CertificateByDER(ctx, cert.Raw)
+	var declined *refusal.Error
+	if now := time.Now(); errors.As(err, &declined) || err == nil &&
+		(old.Revoked != nil || old.Cut || old.Predecessor || cert.IsCA || now.Before(cert.NotBefore) || now.After(cert.NotAfter)) {
+		return none
+	}
+	if err != nil {
+		return err
+	}
+	requester := "renewal:" + old.Serial
+	issued, err := s.issueFor(ctx, c,
+		ca.Request{Profile: old.Profile, Issuer: old.Issuer, CSR: csr, Renews: cert, Requester: requester, Client: web.ClientAddress(c),
+			Evidence: audit.Evidence{{Name: "request", Value: "POST /api/v1/renew with the certificate " + old.Serial},
+				{Name: "first-requester", Value: audit.Text(old.Requester, 200)}}})
+	if err != nil {
+		return err
+	}
+	c.Response().Header().Set("Location", s.certificateURL(issued.Serial))
+	return web.WriteJSON(c, http.StatusCreated, certificateOf(issued))
+}

@@ -1,0 +1,301 @@
+package certificates
+
+import (
+	"context"
+	"encoding/json/v2"
+	"errors"
+	"fmt"
+	"net/http"
+	"net/url"
+	"strconv"
+	"strings"
+	"time"
+
+	"chancery/admin"
+	"chancery/ca"
+	"chancery/ca/catalog"
+	"chancery/internal/api"
+	"chancery/internal/refusal"
+	"chancery/web"
+	"chancery/web/problem"
+)
+
+// Search finds, shows and exports certificates.
+type Search struct {
+	Inventory Inventory
+
+	site web.Site
+}
+
+// Routes implements [web.Face].
+func (s *Search) Routes(site web.Site) []web.Route {
+	s.site = site
+	return []web.Route{
+		web.Get("/api/v1/certificates", admin.ReadCertificates, s.list),
+		web.Get("/api/v1/certificates/{serial}", admin.ReadCertificates, s.show),
+		web.Get("/api/v1/certificates/{serial}/evidence", admin.ReadCertificates, s.evidence),
+		web.Get("/api/v1/certificates.csv", admin.ReadCertificates, s.exportCSV),
+		web.Get("/api/v1/certificates.jsonl", admin.ReadCertificates, s.exportJSONL),
+		web.Get("/api/v1/certificates/expiry", admin.ReadCertificates, s.expiry),
+		web.Get("/api/v1/certificates/{serial}/certificate.pem", admin.ReadCertificates,
+			s.download("application/pem-certificate-chain", ".pem", asPEM)),
+		web.Get("/api/v1/certificates/{serial}/certificate.der", admin.ReadCertificates,
+			s.download("application/pkix-cert", ".cer", asDER)),
+		web.Get("/api/v1/certificates/{serial}/certificate.p7c", admin.ReadCertificates,
+			s.download("application/pkcs7-mime; smime-type=certs-only", ".p7c", asPKCS7)),
+	}
+}
+
+// show handles GET /api/v1/certificates/{serial}.
+func (s *Search) show(c web.Context) error {
+	found, err := findReadable(c.Request().Context(), c, s.Inventory, web.Param(c, "serial", ""))
+	if err != nil {
+		return err
+	}
+	out := certificateOf(found)
+	if out.Renewal, err = s.renewal(c.Request().Context(), c, found); err != nil {
+		return err
+	}
+	return web.WriteJSON(c, http.StatusOK, out)
+}
+
+// evidence handles GET /api/v1/certificates/{serial}/evidence: what the decision to issue is based on.
+func (s *Search) evidence(c web.Context) error {
+	ctx := c.Request().Context()
+	found, err := findReadable(ctx, c, s.Inventory, web.Param(c, "serial", ""))
+	if err != nil {
+		return err
+	}
+	facts, err := s.Inventory.Evidence(ctx, found)
+	if err != nil {
+		return err
+	}
+	out := api.Evidence{Facts: []api.Fact{}}
+	for _, f := range facts {
+		out.Facts = append(out.Facts, api.Fact{Name: f.Name, Value: f.Value})
+	}
+	return web.WriteJSON(c, http.StatusOK, out)
+}
+
+// list handles GET /api/v1/certificates: keyset pages, newest first (RFC 8288 for the link).
+func (s *Search) list(c web.Context) error {
+	q, search, err := readQuery(c, "limit", "before", "name", "q")
+	if err != nil {
+		return err
+	}
+	found, err := s.Inventory.Certificates(c.Request().Context(), q)
+	if err != nil {
+		return err
+	}
+	p := api.CertificatePage{Certificates: []api.Summary{}}
+	for _, f := range found.Certificates {
+		p.Certificates = append(p.Certificates, summaryOf(f))
+	}
+	if found.Next != 0 {
+		search.Set("limit", strconv.Itoa(q.Limit))
+		search.Set("before", strconv.FormatInt(found.Next, 10))
+		p.Next = s.site.Base + "/api/v1/certificates?" + search.Encode()
+		c.Response().Header().Set("Link", "<"+p.Next+`>; rel="next"`)
+	}
+	return web.WriteJSON(c, http.StatusOK, p)
+}
+
+// readQuery parses the search, scoped to what the caller may read. search is its text, for the link to the next page.
+func readQuery(c web.Context, allowed ...string) (q ca.Query, search url.Values, err error) {
+	q = ca.Query{Limit: web.DefaultLimit, At: time.Now(), Within: ca.Readable(web.Principal(c))}
+	search = url.Values{}
+	values, err := web.ReadQuery(c, allowed...)
+	if err != nil {
+		return q, nil, err
+	}
+	for key, vs := range values {
+		v := vs[0]
+		switch key {
+		case "limit":
+			if q.Limit, err = web.ReadLimit(values); err != nil {
+				return q, nil, err
+			}
+		case "before":
+			if q.Before, err = ca.ParseNext(v); err != nil {
+				return q, nil, problem.New(problem.BadParameter, "before must be taken from the link to the next page").At("", key)
+			}
+		case "name":
+			if v == "" || len(v) > web.MaxNamePart || strings.ContainsFunc(v, func(r rune) bool { return r <= ' ' || r > '~' }) {
+				return q, nil, problem.New(problem.BadParameter,
+					"name must be a part of a DNS name or IP address, 1 to %d printable ASCII characters", web.MaxNamePart).At("", key)
+			}
+			v = strings.ToLower(v)
+			search.Set(key, v)
+			q.Terms = append(q.Terms, ca.Term{Key: ca.BySAN, Text: v, ASCII: v})
+		case "q":
+			search.Set(key, v)
+			terms, err := ca.ParseSearch(v, q.At)
+			if err != nil {
+				return q, nil, err
+			}
+			q.Terms = append(q.Terms, terms...)
+		}
+	}
+	return q, search, nil
+}
+
+// forEach calls fn for all certificates of a query, page by page: however many there are, few are in memory. The response has
+// begun; when it cannot continue, the connection is cut, so that nobody mistakes a part for the whole.
+func (s *Search) forEach(c web.Context, q ca.Query, fn func(*ca.Certificate) error) error {
+	ctx, cancel := web.UntilHangUp(c)
+	defer cancel()
+	q.Limit = web.MaxLimit
+	for {
+		found, err := s.Inventory.Certificates(ctx, q)
+		for _, f := range found.Certificates {
+			if err == nil {
+				err = fn(f)
+			}
+		}
+		if err != nil && c.Response().Committed {
+			s.site.Log.Warn("export ends early", "id", web.RequestID(c), "err", err)
+			panic(http.ErrAbortHandler)
+		}
+		if err != nil || found.Next == 0 {
+			return err
+		}
+		q.Before = found.Next
+	}
+}
+
+func (s *Search) export(c web.Context, kind, file string) (ca.Query, error) {
+	q, _, err := readQuery(c, "q")
+	if err != nil {
+		return q, err
+	}
+	h := c.Response().Header()
+	h.Set("Content-Type", kind)
+	h.Set("Content-Disposition", `attachment; filename="`+file+`"`)
+	h.Set("Cache-Control", "no-store")
+	return q, nil
+}
+
+// exportJSONL handles GET /api/v1/certificates.jsonl.
+func (s *Search) exportJSONL(c web.Context) error {
+	q, err := s.export(c, "application/jsonl", "certificates.jsonl")
+	if err != nil || c.Request().Method == http.MethodHead {
+		return err
+	}
+	return s.forEach(c, q, func(f *ca.Certificate) error {
+		b, err := json.Marshal(summaryOf(f))
+		if err == nil {
+			_, err = c.Response().Write(append(b, '\n'))
+		}
+		return err
+	})
+}
+
+// exportCSV handles GET /api/v1/certificates.csv (RFC 4180).
+func (s *Search) exportCSV(c web.Context) error {
+	q, err := s.export(c, "text/csv; charset=utf-8; header=present", "certificates.csv")
+	if err != nil || c.Request().Method == http.MethodHead {
+		return err
+	}
+	t := inventory.NewCSV(c.Response())
+	if err := s.forEach(c, q, t.Add); err != nil {
+		return err
+	}
+	return t.End()
+}
+
+// maxDays bounds the days that are counted in one response.
+const maxDays = 400
+
+// expiry handles GET /api/v1/certificates/expiry.
+func (s *Search) expiry(c web.Context) error {
+	days, by := 90, "week"
+	for key, vs := range c.QueryParams() {
+		var err error
+		switch {
+		case key == "days" && len(vs) == 1:
+			if days, err = strconv.Atoi(vs[0]); err != nil || days < 1 || days > maxDays {
+				return problem.New(problem.BadParameter, "days must be a number from 1 to %d", maxDays).At("", key)
+			}
+		case key == "by" && len(vs) == 1 && (vs[0] == "day" || vs[0] == "week"):
+			by = vs[0]
+		default:
+			return problem.New(problem.BadParameter, "%s cannot be read; allowed, each once: days=1 to %d, by=day or by=week",
+				problem.Quote(key), maxDays).At("", problem.Clip(key))
+		}
+	}
+	from := time.Now().UTC().Truncate(24 * time.Hour)
+	counts, err := s.Inventory.Expiry(c.Request().Context(), from, from.AddDate(0, 0, days), ca.Readable(web.Principal(c)))
+	if err != nil {
+		return err
+	}
+	out := api.Expiry{By: by, Expiry: []api.ExpiryRow{}}
+	at := map[api.ExpiryRow]int{}
+	for _, n := range counts {
+		if by == "week" { // seven-day periods starting today
+			n.Day = from.AddDate(0, 0, int(n.Day.Sub(from)/(24*time.Hour))/7*7)
+		}
+		key := api.ExpiryRow{From: n.Day.Format(time.DateOnly), Issuer: n.Issuer, Profile: n.Profile}
+		i, ok := at[key]
+		if !ok {
+			i, at[key] = len(out.Expiry), len(out.Expiry)
+			out.Expiry = append(out.Expiry, key)
+		}
+		out.Expiry[i].Certificates += n.Certificates
+		out.Expiry[i].Renewed += n.Renewed
+	}
+	return web.WriteJSON(c, http.StatusOK, out)
+}
+
+// download sends a certificate as a file in the given format.
+func (s *Search) download(kind, suffix string, make func(*ca.Certificate) ([]byte, error)) web.Handler {
+	return func(c web.Context) error {
+		found, err := findReadable(c.Request().Context(), c, s.Inventory, web.Param(c, "serial", ""))
+		if err != nil {
+			return err
+		}
+		if len(found.DER) == 0 {
+			return problem.New(problem.NotFound, "certificate %s was issued by another CA and only the serial is known", found.Serial).
+				At("", "serial")
+		}
+		b, err := make(found)
+		if err != nil {
+			return fmt.Errorf("certificate %s: %w", found.Serial, err)
+		}
+		h := c.Response().Header()
+		h.Set("Content-Disposition", `attachment; filename="`+found.Serial+suffix+`"`)
+		h.Set("Cache-Control", "no-store")
+		return c.Blob(http.StatusOK, kind, b)
+	}
+}
+
+func asPEM(c *ca.Certificate) ([]byte, error) {
+	return []byte(web.PEMText(append([][]byte{c.DER}, c.Chain...)...)), nil
+}
+func asDER(c *ca.Certificate) ([]byte, error) { return c.DER, nil }
+func asPKCS7(c *ca.Certificate) ([]byte, error) {
+	return ca.CertsOnly(append([][]byte{c.DER}, c.Chain...)...)
+}
+
+// renewal finds the neighbours of a certificate, of those that the caller may read.
+func (s *Search) renewal(ctx context.Context, c web.Context, f *ca.Certificate) (out api.Renewal, err error) {
+	r, err := s.Inventory.Renewal(ctx, f)
+	if err != nil {
+		return out, err
+	}
+	for _, n := range []struct {
+		serial string
+		into   **string
+	}{{r.Renews, &out.Renews}, {r.RenewedBy, &out.RenewedBy}} {
+		if n.serial == "" {
+			continue
+		}
+		var declined *refusal.Error
+		switch _, err := findReadable(ctx, c, s.Inventory, n.serial); {
+		case err == nil:
+			*n.into = &n.serial
+		case !errors.As(err, &declined):
+			return out, err
+		}
+	}
+	return out, nil
+}

@@ -1,0 +1,236 @@
+// Package keys serves the routes of keys in the HSM cluster, as far as they need no officers.
+package keys
+
+import (
+	"context"
+	"crypto/sha256"
+	"encoding/hex"
+	"errors"
+	"net/http"
+	"slices"
+
+	"chancery/admin"
+	"chancery/hsmstore"
+	"chancery/internal/api"
+	"chancery/web"
+	"chancery/web/problem"
+)
+
+// Face holds what these routes need.
+type Face struct {
+	Authority Authority
+	Lifecycle Lifecycle
+	Imports   Imports
+	Cluster   Cluster
+}
+
+// Routes implements [web.Face].
+func (s *Face) Routes(web.Site) []web.Route {
+	return []web.Route{
+		web.Get("/api/v1/keys", admin.ReadKeys, s.listKeys),
+		web.Post("/api/v1/keys/inspect", admin.ManageHSM, s.inspectKey),
+		web.Post("/api/v1/keys/import-sessions", admin.ManageHSM, s.openImport),
+		web.Post("/api/v1/keys/import-sessions/close", admin.ManageHSM, s.closeImport),
+		web.Get("/api/v1/keys/{name}", admin.ReadKeys, s.showKey),
+		web.Post("/api/v1/keys/{name}/disable", admin.ManageKeys,
+			s.onKey(web.WithReason(func(ctx context.Context, name, reason string) error {
+				return s.Lifecycle.Disable(ctx, name, reason)
+			}))),
+		web.Post("/api/v1/keys/{name}/enable", admin.ManageKeys,
+			s.onKey(web.WithReason(func(ctx context.Context, name, reason string) error { return s.Lifecycle.Enable(ctx, name, reason) }))),
+		web.Post("/api/v1/keys/{name}/describe", admin.ManageKeys, s.onKey(s.describeKey)),
+		web.Post("/api/v1/keys/{name}/certificate-request", admin.ManageKeys, s.certificateRequest),
+	}
+}
+
+// Cluster reports the current state of the HSM cluster.
+type Cluster interface {
+	Members() []hsmstore.MemberStatus
+	Keys() []hsmstore.KeyInfo
+}
+
+// Lifecycle is what can be done to a key without the officers.
+type Lifecycle interface {
+	Attributes(ctx context.Context, name string) ([]hsmstore.MemberAttributes, error)
+	Disable(ctx context.Context, name, reason string) error
+	Enable(ctx context.Context, name, reason string) error
+	Describe(ctx context.Context, name, text string) error
+	InspectKey(ctx context.Context, member string, ckaID []byte, label string) (hsmstore.AdoptReport, error)
+}
+
+// Imports opens and closes the session in which a wrapped key is imported.
+type Imports interface {
+	OpenImport(ctx context.Context, member string) (hsmstore.ImportTerms, error)
+	CloseImport() error
+}
+
+// Authority is the part of the CA that these routes use.
+type Authority interface {
+	// AskFor creates the DER CSR with which an issuer's key asks another CA for a certificate.
+	AskFor(ctx context.Context, key string, subject map[string]string, requester string) ([]byte, error)
+}
+
+// listKeys handles GET /api/v1/keys.
+func (s *Face) listKeys(c web.Context) error {
+	out := api.KeyList{Keys: []api.Key{}}
+	who := web.Principal(c)
+	for _, k := range s.Cluster.Keys() {
+		if who.May(admin.ReadKeys, admin.Resource{Key: k.Name}) {
+			out.Keys = append(out.Keys, keyOf(k))
+		}
+	}
+	return web.WriteJSON(c, http.StatusOK, out)
+}
+
+// showKey handles GET /api/v1/keys/{name}.
+func (s *Face) showKey(c web.Context) error {
+	k, err := s.key(c, web.Param(c, "name", ""))
+	if err != nil {
+		return err
+	}
+	out := keyOf(k)
+	out.PublicKey = k.SPKI
+	if out.Attributes, err = s.Lifecycle.Attributes(c.Request().Context(), k.Name); err != nil {
+		return problem.ForHSM(err)
+	}
+	return web.WriteJSON(c, http.StatusOK, out)
+}
+
+// describeKey handles POST /api/v1/keys/{name}/describe. The text is a human-readable note and is not recorded in the ledger.
+func (s *Face) describeKey(c web.Context) error {
+	var body api.ReasonRequest
+	if err := web.ReadJSON(c, &body); err != nil {
+		return err
+	}
+	ctx, cancel := web.Detach(c)
+	defer cancel()
+	return web.Done(c, s.Lifecycle.Describe(ctx, web.Param(c, "name", ""), body.Reason))
+}
+
+// onKey wraps an act on a key that must exist.
+func (s *Face) onKey(act web.Handler) web.Handler {
+	return func(c web.Context) error {
+		name := web.Param(c, "name", "")
+		if _, err := s.key(c, name); err != nil {
+			return err
+		}
+		if err := web.Require(c, admin.ManageKeys, admin.Resource{Key: name}); err != nil {
+			return err
+		}
+		return act(c)
+	}
+}
+
+// inspectKey handles POST /api/v1/keys/inspect: a key generated elsewhere, before it is adopted.
+func (s *Face) inspectKey(c web.Context) error {
+	var body api.InspectRequest
+	if err := web.ReadJSON(c, &body); err != nil {
+		return err
+	}
+	id, err := hex.DecodeString(body.CKAID)
+	if err != nil {
+		return problem.New(problem.BadProposal, "cka_id must be hex digits").At("/cka_id", "")
+	}
+	if len(id) == 0 && body.Label == "" {
+		return problem.New(problem.BadProposal, "cka_id and label are both missing; give one of them, or both").At("/cka_id", "")
+	}
+	if err := s.requireMember(body.Member); err != nil {
+		return err
+	}
+	r, err := s.Lifecycle.InspectKey(c.Request().Context(), body.Member, id, body.Label)
+	if errors.Is(err, hsmstore.ErrNoKey) {
+		return problem.New(problem.NotFound, "%s", problem.ClipTo(err.Error(), 500))
+	}
+	if err != nil {
+		return problem.ForHSM(err)
+	}
+	return web.WriteJSON(c, http.StatusOK, r)
+}
+
+// openImport handles POST /api/v1/keys/import-sessions: a one-time key to wrap a private key to. The officers decide on the
+// import itself.
+func (s *Face) openImport(c web.Context) error {
+	var body api.ImportRequest
+	if err := web.ReadJSON(c, &body); err != nil {
+		return err
+	}
+	if err := s.requireMember(body.Member); err != nil {
+		return err
+	}
+	terms, err := s.Imports.OpenImport(c.Request().Context(), body.Member)
+	if err != nil {
+		return problem.ForHSM(err)
+	}
+	return web.WriteJSON(c, http.StatusOK, terms)
+}
+
+// closeImport handles POST /api/v1/keys/import-sessions/close: its one-time key is destroyed.
+func (s *Face) closeImport(c web.Context) error {
+	if err := s.Imports.CloseImport(); err != nil {
+		return problem.ForHSM(err)
+	}
+	return web.WriteJSON(c, http.StatusOK, struct{}{})
+}
+
+// certificateRequest handles POST /api/v1/keys/{name}/certificate-request.
+func (s *Face) certificateRequest(c web.Context) error {
+	name := web.Param(c, "name", "")
+	if _, err := s.key(c, name); err != nil {
+		return err
+	}
+	if err := web.Require(c, admin.ManageKeys, admin.Resource{Key: name}); err != nil {
+		return err
+	}
+	var body api.CSRRequest
+	if err := web.ReadJSON(c, &body); err != nil {
+		return err
+	}
+	ctx, cancel := web.Detach(c)
+	defer cancel()
+	der, err := s.Authority.AskFor(ctx, name, body.Subject, web.Requester(c))
+	if err != nil {
+		return err
+	}
+	return web.WriteJSON(c, http.StatusOK, api.CSR{CSR: der})
+}
+
+// requireMember returns a problem if a body names no member of the cluster, or nil.
+func (s *Face) requireMember(member string) error {
+	if slices.ContainsFunc(s.Cluster.Members(), func(m hsmstore.MemberStatus) bool { return m.Name == member }) {
+		return nil
+	}
+	return problem.New(problem.BadProposal, "member: there is no HSM member %s; GET /api/v1/hsm/members lists them", problem.Quote(member)).
+		At("/member", "")
+}
+
+// key returns the key of that name, or a not-found problem, also for a caller who may not see it.
+func (s *Face) key(c web.Context, name string) (hsmstore.KeyInfo, error) {
+	who := web.Principal(c)
+	for _, k := range s.Cluster.Keys() {
+		if k.Name == name && (who.May(admin.ReadKeys, admin.Resource{Key: name}) || who.May(admin.ManageKeys, admin.Resource{Key: name})) {
+			return k, nil
+		}
+	}
+	return hsmstore.KeyInfo{}, problem.New(problem.NotFound, "there is no key %s; GET /api/v1/keys lists them", problem.Quote(name)).
+		At("", "name")
+}
+
+func keyOf(k hsmstore.KeyInfo) api.Key {
+	hash := sha256.Sum256(k.SPKI)
+	return api.Key{
+		Name:        k.Name,
+		ID:          hex.EncodeToString(k.ID[:]),
+		Purpose:     k.Purpose.String(),
+		Algorithm:   k.Algorithm,
+		State:       k.State,
+		SPKI:        hex.EncodeToString(hash[:]),
+		Origin:      k.Origin,
+		Members:     append([]string{}, k.Members...),
+		Ready:       append([]string{}, k.Ready...),
+		Birth:       k.Birth,
+		Adopted:     k.Adopted != nil,
+		Description: k.Description,
+		Uses:        k.Uses,
+		LastUse:     k.LastUse,
+	}
+}

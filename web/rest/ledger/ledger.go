@@ -1,0 +1,233 @@
+// Package ledger serves the routes of the ledger: search, checkpoint, tiles, proofs, and the erasure of personal values.
+package ledger
+
+import (
+	"context"
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"math"
+	"net/http"
+	"strconv"
+	"time"
+
+	"chancery/admin"
+	"chancery/audit"
+	"chancery/internal/api"
+	"chancery/internal/serial"
+	"chancery/web"
+	"chancery/web/problem"
+)
+
+// Face holds what these routes need.
+type Face struct {
+	// Checkpoint is the newest signed checkpoint (C2SP tlog-checkpoint);
+	// audit.ErrNotFound before the first.
+	Checkpoint func(ctx context.Context) (string, error)
+	// Proof is the inclusion proof of a certificate's done entry (C2SP tlog-proof), or ErrProofPending while no checkpoint
+	// covers it, or a *refusal.Error.
+	Proof func(ctx context.Context, serial string) ([]byte, error)
+	// LeafProof is the inclusion proof of any entry: as Proof; audit.ErrNotFound beyond the end.
+	LeafProof func(ctx context.Context, index uint64) ([]byte, error)
+	// Tile is w hashes of a tile of the tree of the newest checkpoint, Entries w entries of
+	// it, both from n·256 on (C2SP tlog-tiles); audit.ErrNotFound for what it does not have.
+	Tile    func(ctx context.Context, level int, n, w uint64) ([]byte, error)
+	Entries func(ctx context.Context, n, w uint64) ([]byte, error)
+	// Find looks for operations in the ledger below an index, newest first, as long as a request
+	// may take. Bundle is the proof of an entry for chancery-verify; its errors are those of LeafProof.
+	Find   func(ctx context.Context, below uint64, f audit.Filter, limit int) (audit.FoundPage, error)
+	Bundle func(ctx context.Context, index uint64) ([]byte, error)
+	// UseBundle is Bundle for one use of the batch that a done entry closes.
+	UseBundle func(ctx context.Context, done uint64, position int) ([]byte, error)
+	// Erase erases the personal values of one entry, or of all entries that hold a value.
+	Erase func(ctx context.Context, which audit.Selection, reason, requester, client string) (erased int, err error)
+
+	site web.Site
+}
+
+// Routes implements [web.Face].
+func (s *Face) Routes(site web.Site) []web.Route {
+	s.site = site
+	return []web.Route{
+		web.Get("/api/v1/certificates/{serial}/proof", web.Public, s.proof),
+		web.Get("/api/v1/ledger/entries", admin.ReadLedger, s.findEntries),
+		web.Post("/api/v1/ledger/erase", admin.EraseLedger, s.erase),
+		web.Get("/ledger/checkpoint", web.Public, s.checkpoint),
+		web.Get("/ledger/tile/{path}", admin.ReadLedger, s.tile),
+		web.Get("/ledger/proof/{index}", admin.ReadLedger, s.leafProof),
+		web.Get("/ledger/bundle/{index}", admin.ReadLedger, s.proofBundle),
+		web.Get("/ledger/bundle/{index}/{use}", admin.ReadLedger, s.useBundle),
+	}
+}
+
+// findEntries handles GET /api/v1/ledger/entries: it returns a full page, or as much as was found within the request's time
+// limit.
+func (s *Face) findEntries(c web.Context) error {
+	asked, err := web.ReadQuery(c, "op", "outcome", "key", "member", "serial", "requester", "since", "until", "before", "limit")
+	if err != nil {
+		return err
+	}
+	limit, err := web.ReadLimit(asked)
+	if err != nil {
+		return err
+	}
+	f := audit.Filter{Member: asked.Get("member"), Actor: asked.Get("requester")}
+	bad := func(name, format string, args ...any) error {
+		return problem.New(problem.BadParameter, name+" "+format, args...).At("", name)
+	}
+	if op := asked.Get("op"); op != "" {
+		if f.Op = audit.ParseOp(op); f.Op == 0 {
+			return bad("op", "%s is not a ledger operation; each entry names its operation", problem.Quote(op))
+		}
+	}
+	switch asked.Get("outcome") {
+	case "":
+	case audit.KindDone.String():
+		f.Outcome = audit.KindDone
+	case audit.KindFailed.String():
+		f.Outcome = audit.KindFailed
+	case audit.KindOrphan.String():
+		f.Outcome = audit.KindOrphan
+	default:
+		return bad("outcome", "must be done, failed or orphan")
+	}
+	if key := asked.Get("key"); key != "" {
+		b, err := hex.DecodeString(key)
+		if err != nil || len(b) != len(f.Key) {
+			return bad("key", "must be the SHA-256 of the key's SPKI, 64 hex digits")
+		}
+		f.Key = [32]byte(b)
+	}
+	if text := asked.Get("serial"); text != "" {
+		n, err := serial.Parse(text)
+		if err != nil {
+			return problem.New(problem.BadParameter, "%s", err).At("", "serial")
+		}
+		f.Serial = n.Octets
+	}
+	for name, into := range map[string]*time.Time{"since": &f.Since, "until": &f.Until} {
+		if text := asked.Get(name); text != "" {
+			if *into, err = time.Parse(time.RFC3339, text); err != nil {
+				return bad(name, "must be a time like 2027-01-31T00:00:00Z")
+			}
+		}
+	}
+	below := uint64(math.MaxUint64)
+	if text := asked.Get("before"); text != "" {
+		if below, err = strconv.ParseUint(text, 10, 63); err != nil {
+			return bad("before", "must be the index of an entry")
+		}
+	}
+	page, err := s.Find(c.Request().Context(), below, f, limit)
+	if err != nil {
+		return err
+	}
+	out := api.EntryList{Entries: []api.Entry{}, Looked: page.Looked}
+	for _, one := range page.Found {
+		out.Entries = append(out.Entries, entryOf(one))
+	}
+	if page.Next > 0 {
+		asked.Set("before", strconv.FormatUint(page.Next, 10))
+		out.Next = s.site.Base + c.Request().URL.Path + "?" + asked.Encode()
+		c.Response().Header().Set("Link", "<"+out.Next+`>; rel="next"`)
+	}
+	return web.WriteJSON(c, http.StatusOK, out)
+}
+
+func entryOf(f audit.Found) api.Entry {
+	hash := audit.LeafHash(f.Raw)
+	e := api.Entry{
+		Index:    f.Index,
+		Time:     f.Leaf.Time,
+		Kind:     f.Leaf.Kind.String(),
+		Op:       f.Leaf.Op.String(),
+		LeafHash: hex.EncodeToString(hash[:]),
+		Fields:   map[string]any{},
+	}
+	if f.Leaf.Op == 0 {
+		e.Kind = "unreadable"
+	}
+	for _, field := range f.Leaf.Fields {
+		e.Fields[field.Tag.String()] = field.Show()
+	}
+	if f.End != audit.NoIndex {
+		e.End = &api.EntryEnd{Index: f.End, Kind: f.Ended.String()}
+	}
+	return e
+}
+
+// proofBundle handles GET /ledger/bundle/{index}: the proof of an entry with what chancery-verify needs.
+func (s *Face) proofBundle(c web.Context) error {
+	index, err := indexOf(c)
+	if err != nil {
+		return err
+	}
+	b, err := s.Bundle(c.Request().Context(), index)
+	if err != nil {
+		return err
+	}
+	c.Response().Header().Set("Content-Disposition", fmt.Sprintf(`attachment; filename="entry-%d.proof.json"`, index))
+	return web.ServeBytes(c, "application/json", b, time.Time{}, 0)
+}
+
+// indexOf reads the index in the path.
+func indexOf(c web.Context) (uint64, error) {
+	text := web.Param(c, "index", "")
+	index, err := strconv.ParseUint(text, 10, 63)
+	if err != nil || strconv.FormatUint(index, 10) != text {
+		return 0, problem.New(problem.NotFound, "%s is not an index; write the decimal number of an entry", problem.Quote(text)).
+			At("", "index")
+	}
+	return index, nil
+}
+
+// checkpoint handles GET /ledger/checkpoint (C2SP tlog-checkpoint).
+func (s *Face) checkpoint(c web.Context) error {
+	note, err := s.Checkpoint(c.Request().Context())
+	if err != nil {
+		return err
+	}
+	return web.ServeBytes(c, "text/plain; charset=utf-8", []byte(note), time.Time{}, 0)
+}
+
+// proof handles GET /api/v1/certificates/{serial}/proof (C2SP tlog-proof). It is public: only those who have the certificate
+// know its serial, and they may check it.
+func (s *Face) proof(c web.Context) error {
+	text, err := s.Proof(c.Request().Context(), web.Param(c, "serial", ""))
+	if err != nil {
+		return err
+	}
+	return web.ServeBytes(c, "text/plain; charset=utf-8", text, time.Time{}, 0)
+}
+
+// leafProof handles GET /ledger/proof/{index}: the proof of any entry, for callers who may see the ledger.
+func (s *Face) leafProof(c web.Context) error {
+	index, err := indexOf(c)
+	if err != nil {
+		return err
+	}
+	proof, err := s.LeafProof(c.Request().Context(), index)
+	if err != nil {
+		return err
+	}
+	return web.ServeBytes(c, "text/plain; charset=utf-8", proof, time.Time{}, 0)
+}
+
+// useBundle handles GET /ledger/bundle/{index}/{use}.
+func (s *Face) useBundle(c web.Context) error {
+	missing := problem.New(problem.NotFound, "there is no such use; give the index of a batch's done entry and a position in it, from 0")
+	index, badIndex := strconv.ParseUint(web.Param(c, "index", ""), 10, 63)
+	position, badPosition := strconv.ParseUint(web.Param(c, "use", ""), 10, 8)
+	if badIndex != nil || badPosition != nil {
+		return missing
+	}
+	bundle, err := s.UseBundle(c.Request().Context(), index, int(position))
+	if errors.Is(err, audit.ErrNotFound) {
+		return missing
+	}
+	if err != nil {
+		return err
+	}
+	c.Response().Header().Set("Cache-Control", "no-store")
+	return c.Blob(http.StatusOK, "application/json", bundle)
+}

@@ -1,0 +1,210 @@
+// Package policies serves the routes that read, draft and try out policies.
+package policies
+
+import (
+	"context"
+	"errors"
+	"net/http"
+
+	"chancery/admin"
+	"chancery/admin/policy"
+	"chancery/ca"
+	"chancery/ca/certprofile"
+	"chancery/internal/api"
+	"chancery/internal/refusal"
+	"chancery/web"
+	"chancery/web/problem"
+)
+
+// Face holds what these routes need.
+type Face struct {
+	Authority Authority
+	Book      Book
+}
+
+// Routes implements [web.Face].
+func (s *Face) Routes(web.Site) []web.Route {
+	return []web.Route{
+		web.Get("/api/v1/policies", admin.ReadPolicies, s.policies),
+		web.Get("/api/v1/policies/{kind}/{name}", admin.ReadPolicies, s.policyVersions),
+		web.Post("/api/v1/policies/{kind}/{name}", admin.WritePolicies, s.draftPolicy),
+		web.Post("/api/v1/profiles/{name}/preview", admin.ReadPolicies, s.previewProfile),
+		web.Post("/api/v1/profiles/{name}/shadow", admin.ReadPolicies, s.shadow),
+	}
+}
+
+// Book keeps policy documents and their drafts. Only the officers put one into force.
+type Book interface {
+	InForce(ctx context.Context) (*policy.Set, error)
+	// Versions lists those of one document, newest first; with name "", the newest of each.
+	Versions(ctx context.Context, kind, name string) ([]policy.Document, error)
+	// Write stores a draft. Errors: *refusal.Error.
+	Write(ctx context.Context, kind, name string, json []byte, author string) (policy.Document, error)
+}
+
+// Authority is the part of the CA that these routes use.
+type Authority interface {
+	// Preview decides as Prepare does, even under a profile that is not in force, and stores nothing.
+	Preview(ctx context.Context, profile string, json []byte, r ca.Request) (*ca.Preview, error)
+	// Shadow reports what a profile would make of a request for a certificate of another CA.
+	Shadow(ctx context.Context, profile string, json []byte, issuer string, der []byte) (ca.Shadow, error)
+}
+
+func documentOf(d policy.Document) api.Policy {
+	return api.Policy{
+		Kind:     d.Kind,
+		Name:     d.Name,
+		Version:  d.Version,
+		State:    d.State,
+		Author:   d.Author,
+		Made:     &d.Made,
+		Leaf:     d.Leaf,
+		Document: d.JSON,
+	}
+}
+
+// policies handles GET /api/v1/policies: all policies in force, including built-in ones.
+func (s *Face) policies(c web.Context) error {
+	set, err := s.Book.InForce(c.Request().Context())
+	if err != nil {
+		return err
+	}
+	out := api.PolicyList{Policies: []api.Policy{}}
+	for _, d := range set.All() {
+		out.Policies = append(out.Policies, documentOf(d))
+	}
+	for _, p := range certprofile.Shipped() {
+		if _, replaced := set.Find(ca.ProfilePolicy, p.Name); !replaced {
+			out.Policies = append(out.Policies, api.Policy{Kind: ca.ProfilePolicy, Name: p.Name, State: policy.Active, Document: p.JSON})
+		}
+	}
+	return web.WriteJSON(c, http.StatusOK, out)
+}
+
+// policyVersions handles GET /api/v1/policies/{kind}/{name}.
+func (s *Face) policyVersions(c web.Context) error {
+	kind, name := web.Param(c, "kind", ""), web.Param(c, "name", "")
+	found, err := s.Book.Versions(c.Request().Context(), kind, name)
+	if err != nil {
+		return policyProblem(err)
+	}
+	out := api.PolicyList{Policies: []api.Policy{}}
+	for _, d := range found {
+		out.Policies = append(out.Policies, documentOf(d))
+	}
+	for _, p := range certprofile.Shipped() {
+		if kind == ca.ProfilePolicy && p.Name == name {
+			out.Policies = append(out.Policies, api.Policy{Kind: kind, Name: name, State: policy.Active, Document: p.JSON})
+			if len(found) > 0 && found[0].State != policy.Retired {
+				out.Policies[len(found)].State = policy.Replaced
+			}
+		}
+	}
+	if len(out.Policies) == 0 {
+		return problem.New(problem.NotFound, "there is no %s %s; GET /api/v1/policies lists them", problem.Quote(kind), problem.Quote(name))
+	}
+	return web.WriteJSON(c, http.StatusOK, out)
+}
+
+// draftPolicy handles POST /api/v1/policies/{kind}/{name}: it puts nothing into force.
+func (s *Face) draftPolicy(c web.Context) error {
+	var body api.DraftRequest
+	if err := web.ReadJSON(c, &body); err != nil {
+		return err
+	}
+	ctx, cancel := web.Detach(c)
+	defer cancel()
+	d, err := s.Book.Write(ctx, web.Param(c, "kind", ""), web.Param(c, "name", ""), body.Document, web.Principal(c).Requester())
+	if err != nil {
+		return policyProblem(err)
+	}
+	return web.WriteJSON(c, http.StatusCreated, documentOf(d))
+}
+
+// previewProfile handles POST /api/v1/profiles/{name}/preview: nothing is signed or stored.
+func (s *Face) previewProfile(c web.Context) error {
+	var body api.PreviewRequest
+	if err := web.ReadJSON(c, &body); err != nil {
+		return err
+	}
+	if err := mayTry(c, body.Document); err != nil {
+		return err
+	}
+	csr, err := web.ReadCSR(body.CSR)
+	if err != nil {
+		return err
+	}
+	p, err := s.Authority.Preview(c.Request().Context(), web.Param(c, "name", ""), body.Document,
+		ca.Request{CSR: csr, Issuer: body.Issuer, Requester: web.Principal(c).Requester()})
+	if err != nil {
+		return err
+	}
+	out := api.Preview{Certificate: web.PEMText(p.DER), Issuer: p.Issuer, Notices: p.Notices}
+	if out.Notices == nil {
+		out.Notices = []string{}
+	}
+	return web.WriteJSON(c, http.StatusOK, out)
+}
+
+// policyProblem translates what the book of policies refuses.
+func policyProblem(err error) error {
+	var r *refusal.Error
+	if !errors.As(err, &r) {
+		return err
+	}
+	p := problem.New(problem.BadPolicy, "%s", problem.ClipTo(r.Error(), 1200))
+	if r.Field == "document" {
+		return p.At("/document", "")
+	}
+	return p.At("", r.Field)
+}
+
+// mayTry refuses a profile that is not in force unless the caller is a policy author: it may hold a template, which is a program.
+func mayTry(c web.Context, document []byte) error {
+	if document == nil {
+		return nil
+	}
+	return web.Require(c, admin.WritePolicies, admin.Resource{})
+}
+
+// shadow handles POST /api/v1/profiles/{name}/shadow: what a profile would make of requests that another CA answered. Nothing
+// is signed or stored.
+func (s *Face) shadow(c web.Context) error {
+	var body api.ShadowRequest
+	if err := web.ReadJSON(c, &body); err != nil {
+		return err
+	}
+	if err := mayTry(c, body.Document); err != nil {
+		return err
+	}
+	if n := len(body.Certificates); n == 0 || n > maxShadows {
+		return problem.New(problem.BadParameter, "give 1 to %d certificates", maxShadows).At("/certificates", "")
+	}
+	out := api.ShadowResults{Results: []api.ShadowResult{}}
+	for _, der := range body.Certificates {
+		one, err := s.shadowOf(c.Request().Context(), web.Param(c, "name", ""), body, der)
+		if err != nil {
+			return err
+		}
+		out.Results = append(out.Results, one)
+	}
+	return web.WriteJSON(c, http.StatusOK, out)
+}
+
+func (s *Face) shadowOf(ctx context.Context, profile string, body api.ShadowRequest, der []byte) (api.ShadowResult, error) {
+	found, err := s.Authority.Shadow(ctx, profile, body.Document, body.Issuer, der)
+	if err != nil {
+		return api.ShadowResult{}, err
+	}
+	out := api.ShadowResult{Differs: []api.ShadowDifference{}}
+	if found.Refused != nil {
+		out.Refused = problem.For(found.Refused).Detail
+	}
+	for _, d := range found.Differs {
+		out.Differs = append(out.Differs, api.ShadowDifference{Member: d.Member, Was: d.Was, Would: d.Would})
+	}
+	return out, nil
+}
+
+// maxShadows bounds the certificates of one request: each is linted.
+const maxShadows = 50

@@ -1,0 +1,183 @@
+// Package sealed serves Chancery's own routes for encryption: keys, their uses, and the histories of ciphertexts.
+package sealed
+
+import (
+	"cmp"
+	"context"
+	"crypto"
+	"crypto/rsa"
+	"net/http"
+	"strconv"
+	"strings"
+
+	"chancery/admin"
+	"chancery/audit"
+	"chancery/internal/api"
+	"chancery/internal/refusal"
+	"chancery/kms"
+	"chancery/kms/blob"
+	"chancery/web"
+	"chancery/web/problem"
+)
+
+// Service is what the routes need of *sealing.Service, which checks the permissions on each key.
+type Service interface {
+	Seal(ctx context.Context, c sealing.Caller, key string, plaintext []byte, b blob.Binding) (sealing.Result, error)
+	DataKey(ctx context.Context, c sealing.Caller, key string, g sealing.Generator, reveal bool, b blob.Binding) (sealing.Result, error)
+	Open(ctx context.Context, c sealing.Caller, in sealing.Sealed) (sealing.Result, error)
+	Reseal(ctx context.Context, c sealing.Caller, in sealing.Sealed, key string, b blob.Binding) (sealing.Result, error)
+	Decrypt(ctx context.Context, c sealing.Caller, key string, ciphertext []byte, oaep *rsa.OAEPOptions) (sealing.Result, error)
+	AccessKey(ctx context.Context, token string) (sealing.AccessKey, error)
+	List(ctx context.Context, p admin.Principal) ([]sealing.Description, error)
+	Show(ctx context.Context, p admin.Principal, name string) (sealing.Description, error)
+	History(ctx context.Context, id string, before uint64) (sealing.Page, error)
+	Pending(ctx context.Context, p admin.Principal, key string, version int, before uint64) (sealing.Page, error)
+}
+
+// Face holds what these routes need.
+type Face struct{ Service Service }
+
+// Routes implements [web.Face].
+func (s *Face) Routes(web.Site) []web.Route {
+	return []web.Route{
+		web.Post("/api/v1/sealing/seal", admin.SealData, using(admin.SealData, s.seal)),
+		web.Post("/api/v1/sealing/data-key", admin.SealData, using(admin.SealData, s.dataKey)),
+		web.Post("/api/v1/sealing/reseal", admin.SealData, using(admin.SealData, s.reseal)),
+		web.Post("/api/v1/sealing/open", admin.OpenData, using(admin.OpenData, s.open)),
+		web.Post("/api/v1/sealing/decrypt", admin.OpenData, using(admin.OpenData, s.decrypt)),
+		web.Get("/api/v1/sealing/access-key", web.Authenticated, s.accessKey),
+		web.Get("/api/v1/sealing/keys", web.Authenticated, s.list),
+		web.Get("/api/v1/sealing/keys/{name}", admin.ReadKeys, s.show),
+		web.Get("/api/v1/sealing/keys/{name}/pending", admin.ReadLedger, s.pending),
+		web.Get("/api/v1/sealing/ciphertexts/{id}", admin.ReadLedger, s.history),
+	}
+}
+
+var slugs = map[sealing.Reason]problem.Slug{
+	sealing.NotFound:      problem.NotFound,
+	sealing.Denied:        problem.Forbidden,
+	sealing.BadCiphertext: problem.BadCiphertext,
+	sealing.WrongKey:      problem.BadCiphertext,
+	sealing.Disabled:      problem.HSMConflict,
+	sealing.WrongState:    problem.HSMConflict,
+}
+
+func answer(c web.Context, v any, err error) error {
+	switch reason := sealing.ReasonOf(err); {
+	case reason == sealing.QuotaSpent:
+		return refusal.New(refusal.QuotaSpent, "", "%v", err)
+	case reason != "":
+		return problem.New(cmp.Or(slugs[reason], problem.BadParameter), "%v", err)
+	case err != nil:
+		return err
+	}
+	return web.WriteJSON(c, http.StatusOK, v)
+}
+
+// keyRequest is a body that may name a key.
+type keyRequest interface{ KeyName() string }
+
+// using makes the handler of a route that uses a key. A caller without the permission on the named key is refused, whatever
+// else is wrong with the request; the service's own refusals say more, so they are kept.
+func using[Body keyRequest](needs admin.Permission, do func(context.Context, sealing.Caller, Body) (sealing.Result, error)) web.Handler {
+	return func(c web.Context) error {
+		var body Body
+		if err := web.ReadJSON(c, &body); err != nil {
+			return err
+		}
+		r, err := do(c.Request().Context(),
+			sealing.Caller{Principal: web.Principal(c), Note: audit.AddressNote(web.ClientAddress(c))}, body)
+		if why := sealing.ReasonOf(err); err != nil && why != sealing.NotFound && why != sealing.Denied && body.KeyName() != "" {
+			err = cmp.Or(web.Require(c, needs, admin.Resource{Key: body.KeyName()}), err)
+		}
+		return answer(c, api.Sealed{Plaintext: r.Plaintext, Ciphertext: r.Ciphertext, Key: r.Key, Version: r.Version, VersionEntry: r.Birth,
+			Entry: r.Done, Use: r.Position}, err)
+	}
+}
+
+func binding(q api.SealRequest) blob.Binding { return blob.Binding{Context: q.Context, AAD: q.AAD} }
+
+func (s *Face) seal(ctx context.Context, c sealing.Caller, q api.SealRequest) (sealing.Result, error) {
+	if q.Plaintext == nil {
+		return sealing.Result{}, problem.New(problem.BadParameter, "plaintext is missing; send it in base64").At("/plaintext", "")
+	}
+	return s.Service.Seal(ctx, c, q.Key, q.Plaintext, binding(q))
+}
+
+func (s *Face) dataKey(ctx context.Context, c sealing.Caller, q api.SealRequest) (sealing.Result, error) {
+	return s.Service.DataKey(ctx, c, q.Key, sealing.RandomKey(cmp.Or(q.Bytes, 32)), true, binding(q))
+}
+
+func (s *Face) open(ctx context.Context, c sealing.Caller, q api.SealRequest) (sealing.Result, error) {
+	return s.Service.Open(ctx, c, sealing.Sealed{Key: q.Key, Blob: q.Ciphertext, Binding: binding(q)})
+}
+
+func (s *Face) reseal(ctx context.Context, c sealing.Caller, q api.SealRequest) (sealing.Result, error) {
+	return s.Service.Reseal(ctx, c, sealing.Sealed{Blob: q.Ciphertext, Binding: binding(q)}, q.Key, binding(q))
+}
+
+var hashes = map[string]crypto.Hash{
+	"SHA-1": crypto.SHA1, "SHA-224": crypto.SHA224, "SHA-256": crypto.SHA256, "SHA-384": crypto.SHA384, "SHA-512": crypto.SHA512,
+}
+
+func (s *Face) decrypt(ctx context.Context, c sealing.Caller, q api.DecryptRequest) (sealing.Result, error) {
+	oaep := &rsa.OAEPOptions{Hash: hashes[q.Hash], MGFHash: hashes[cmp.Or(q.MGFHash, q.Hash)], Label: q.Label}
+	if q.Padding == "pkcs1" {
+		oaep = nil
+	} else if q.Padding != "oaep" || oaep.Hash == 0 || oaep.MGFHash == 0 {
+		return sealing.Result{}, problem.New(problem.BadParameter, "padding must be pkcs1, or oaep with a hash such as SHA-256").
+			At("/padding", "")
+	}
+	return s.Service.Decrypt(ctx, c, q.Key, q.Ciphertext, oaep)
+}
+
+func (s *Face) accessKey(c web.Context) error {
+	_, token, _ := strings.Cut(c.Request().Header.Get("Authorization"), " ")
+	key, err := s.Service.AccessKey(c.Request().Context(), strings.TrimSpace(token))
+	c.Response().Header().Set("Cache-Control", "no-store")
+	return answer(c, key, err)
+}
+
+func (s *Face) list(c web.Context) error {
+	keys, err := s.Service.List(c.Request().Context(), web.Principal(c))
+	return answer(c, api.SealingKeys{Keys: keys}, err)
+}
+
+func (s *Face) show(c web.Context) error {
+	name := web.Param(c, "name", "")
+	if err := web.Require(c, admin.ReadKeys, admin.Resource{Key: name}); err != nil {
+		return err
+	}
+	key, err := s.Service.Show(c.Request().Context(), web.Principal(c), name)
+	return answer(c, key, err)
+}
+
+// numbers reads a query of numbers; a missing one is 0.
+func numbers(c web.Context, names ...string) ([]uint64, error) {
+	query, err := web.ReadQuery(c, names...)
+	out := make([]uint64, len(names))
+	for i := 0; i < len(names) && err == nil; i++ {
+		if out[i], err = strconv.ParseUint(cmp.Or(query.Get(names[i]), "0"), 10, 63); err != nil {
+			err = problem.New(problem.BadParameter, "%s must be a number", names[i]).At("", names[i])
+		}
+	}
+	return out, err
+}
+
+func (s *Face) history(c web.Context) error {
+	n, err := numbers(c, "before")
+	if err != nil {
+		return err
+	}
+	page, err := s.Service.History(c.Request().Context(), web.Param(c, "id", ""), n[0])
+	return answer(c, page, err)
+}
+
+func (s *Face) pending(c web.Context) error {
+	n, err := numbers(c, "version", "before")
+	if err != nil {
+		return err
+	}
+	page, err := s.Service.Pending(c.Request().Context(), web.Principal(c), web.Param(c, "name", ""), int(max(1, n[0])), n[1])
+	return answer(c, page, err)
+}

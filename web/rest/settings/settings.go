@@ -1,0 +1,32 @@
+// Package settings serves the routes that show the configuration in force and send test notices.
+package settings
+
+import (
+	"context"
+	"net/http"
+
+	"chancery/admin"
+	"chancery/internal/api"
+	"chancery/web"
+)
+
+// Face holds what these routes need.
+type Face struct {
+	// TestNotice sends a test notice to a target of the configuration, if it is known there.
+	TestNotice func(ctx context.Context, target string) (known bool, err error)
+	// Settings are what the server runs with, without secrets.
+	Settings func() api.Settings
+}
+
+// Routes implements [web.Face].
+func (s *Face) Routes(web.Site) []web.Route {
+	return []web.Route{
+		web.Get("/api/v1/settings", admin.ReadSettings, s.settings),
+		web.Post("/api/v1/notices/{target}/test", admin.TestNotices, s.testNotice),
+	}
+}
+
+// settings handles GET /api/v1/settings.
+func (s *Face) settings(c web.Context) error {
+	return web.WriteJSON(c, http.StatusOK, s.Settings())
+}

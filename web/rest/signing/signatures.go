@@ -1,0 +1,61 @@
+// Package signatures serves the routes that sign files, verify signatures and issue time-stamps.
+//
+// The permission to sign can be limited to keys, so every signing handler checks it again with the key.
+package signatures
+
+import (
+	"context"
+	"crypto/x509"
+
+	"chancery/admin"
+	"chancery/hsmstore/gather"
+	"chancery/signing"
+	"chancery/signing/artefact/pdf"
+	"chancery/signing/artefact/timestamp"
+)
+
+// TSA is the time-stamping authority.
+type TSA interface {
+	Stamp(ctx context.Context, r timestamp.Request, requester, client string) ([]byte, error)
+	Policy() x509.OID
+}
+
+// Spool holds uploads while they are examined.
+type Spool interface {
+	// Keep receives a file for examination. Errors: *refusal.Error, signing.ErrCrowded, ErrDiskFull, ErrCutOff.
+	Keep(u signing.Upload) (*signing.Spooled, error)
+}
+
+// Keys describes the signing keys.
+type Keys interface {
+	List(ctx context.Context) ([]signing.KeyView, error)
+	Show(ctx context.Context, name string) (*signing.KeyView, error)
+	OpenPGPKey(ctx context.Context, name, requester string) ([]byte, error)
+}
+
+// Board is where officers decide. Access to a route decides nothing: only their signatures count.
+type Board interface {
+	// Propose returns once the proposal is durable and in the ledger.
+	Propose(ctx context.Context, a admin.Ask) (*admin.Approval, error)
+	Show(ctx context.Context, id string) (*admin.Approval, error)
+}
+
+// Signer signs files and remembers the signatures.
+type Signer interface {
+	// Sign returns a signature only once it is durable and in the ledger. Errors: signing.ErrNoKey, signing.ErrUnderWay,
+	// *refusal.Error, and the sentinels of audit and hsmstore.
+	Sign(ctx context.Context, o signing.Order) (*signing.Signature, error)
+	// SignTogether is Sign for bare digests whose signatures are not stored.
+	SignTogether(ctx context.Context, o signing.Order, more [][]byte) ([]gather.Result, error)
+	// Check reports whether Sign would do it, and whether officers must approve it first.
+	Check(ctx context.Context, o signing.Order) (approval bool, err error)
+	// File signs an uploaded file. Errors: as for Sign, and signing.ErrCrowded, ErrDiskFull, ErrCutOff.
+	File(ctx context.Context, o signing.FileOrder, u signing.Upload) (*signing.SignedFile, error)
+	// Validation returns long-term validation data: CAs and CRLs, as far as they belong to this CA.
+	Validation(ctx context.Context, of []*x509.Certificate) (*pdf.Validation, error)
+	// StampDocument returns a time-stamp over a document with signatures of a key. Errors: as for Sign.
+	StampDocument(ctx context.Context, o signing.Order, over timestamp.Imprint) ([]byte, error)
+	Find(ctx context.Context, id [32]byte) (*signing.Signature, error)
+	// Newest lists signatures below an entry, newest first; next is where to continue, 0 at the end.
+	Newest(ctx context.Context, before uint64, limit int, may func(key string) bool) (out []signing.Made, next uint64, err error)
+}

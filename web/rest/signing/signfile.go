@@ -1,0 +1,117 @@
+package signatures
+
+import (
+	"cmp"
+	"encoding/json/v2"
+	"errors"
+	"fmt"
+	"net/http"
+	"strconv"
+	"strings"
+
+	"chancery/admin"
+	"chancery/internal/refusal"
+	"chancery/signing"
+	"chancery/signing/artefact/pdf"
+	"chancery/web"
+	"chancery/web/problem"
+)
+
+// maxFields bounds the field parameters in a query.
+const maxFields = 32
+
+// signFile handles POST /api/v1/sign/file: the file is uploaded and returned signed.
+func (s *Signing) signFile(c web.Context) error {
+	if err := web.Require(c, admin.SignDocuments, admin.Resource{Key: cmp.Or(c.QueryParam("key"), defaultKey)}); err != nil {
+		return err
+	}
+	if err := wantFile(c.Request().Header); err != nil {
+		return err
+	}
+	o, name, err := readFileOrder(c)
+	if err != nil {
+		return err
+	}
+	if o.Order, err = s.order(c, o.Order); err != nil {
+		return err
+	}
+	ctx, cancel := web.DetachSlow(c)
+	defer cancel()
+	file, err := s.Signer.File(ctx, o, web.Upload(c, name))
+	if err != nil {
+		return inQuery(s.refusedToSign(c, o.Order, err))
+	}
+	defer func() { _ = file.Close() }()
+	out := signatureOf(file.Signature)
+	text, err := json.Marshal(out.Receipt)
+	if err != nil {
+		return fmt.Errorf("encoding the receipt: %w", err)
+	}
+	h := c.Response().Header()
+	h.Set("Chancery-Format", file.Format)
+	h.Set("Chancery-Receipt", string(text))
+	h.Set("Location", s.site.Base+"/api/v1/sign/requests/"+out.ID)
+	h.Set("Content-Disposition", `attachment; filename="signed`+file.Ending+`"`)
+	h.Set("Cache-Control", "no-store")
+	return web.Stream(c, http.StatusCreated, file.Write)
+}
+
+// wantFile refuses a body that wraps the file: the wrapping would be signed with it.
+func wantFile(h http.Header) error {
+	if e := h.Get("Content-Encoding"); e != "" && !strings.EqualFold(e, "identity") {
+		return problem.New(problem.UnsupportedMediaType, "Content-Encoding is not supported; send the file unencoded").
+			At("", "Content-Encoding")
+	}
+	if strings.HasPrefix(strings.ToLower(h.Get("Content-Type")), "multipart/") {
+		return problem.New(problem.UnsupportedMediaType, "the body must be the file itself, not a form, e.g. curl -T FILE -X POST").
+			At("", "Content-Type")
+	}
+	return nil
+}
+
+// readFileOrder reads the query: a file leaves no room for a body in JSON.
+func readFileOrder(c web.Context) (o signing.FileOrder, name string, err error) {
+	o.Fields = map[string]string{}
+	for key, values := range c.QueryParams() {
+		field, isField := strings.CutPrefix(key, "field.")
+		switch {
+		case len(values) != 1:
+			err = problem.New(problem.BadParameter, "%s appears %d times; send it once", problem.Quote(key), len(values))
+		case isField && len(o.Fields) < maxFields:
+			o.Fields[field] = values[0]
+		case key == "key":
+			o.Key = values[0]
+		case key == "format":
+			o.Format = values[0]
+		case key == "level":
+			if o.Level, err = pdf.ParseLevel(values[0]); err != nil {
+				err = problem.New(problem.BadParameter, "%v", err).At("", key)
+			}
+		case key == "name" && len(values[0]) <= 255:
+			name = values[0]
+		case key == "timestamp":
+			if o.Stamp, err = strconv.ParseBool(values[0]); err != nil {
+				err = problem.New(problem.BadParameter, "timestamp must be true or false").At("", key)
+			}
+		default:
+			err = problem.New(problem.BadParameter,
+				"%s cannot be read; allowed: key, format, timestamp, level, name (at most 255 bytes) and field.NAME",
+				problem.Quote(key))
+		}
+		if err != nil {
+			return o, "", err
+		}
+	}
+	return o, name, nil
+}
+
+// inQuery names the parameter where a refusal names a member of a JSON body.
+func inQuery(err error) error {
+	var r *refusal.Error
+	if !errors.As(err, &r) || r.Code.Source() != refusal.Signing {
+		return err
+	}
+	in := *r
+	in.Field = strings.TrimPrefix(strings.TrimPrefix(r.Field, "/statement"), "/")
+	return &in
+}

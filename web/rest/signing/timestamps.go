@@ -1,0 +1,75 @@
+package signatures
+
+import (
+	"errors"
+	"io"
+	"net/http"
+	"net/netip"
+	"time"
+
+	"chancery/internal/ratelimit"
+	"chancery/signing/artefact/timestamp"
+	"chancery/web"
+	"chancery/web/problem"
+)
+
+// Timestamps is the RFC 3161 endpoint.
+type Timestamps struct {
+	TSA     TSA
+	TSARate int // time-stamps per second, for all anonymous clients together
+
+	stamps budget.Budget
+}
+
+// Routes implements [web.Face].
+func (s *Timestamps) Routes(web.Site) []web.Route {
+	return []web.Route{
+		web.Post("/tsa", web.Public, s.stamp).At(web.DoorHTTPS | web.DoorHTTP),
+	}
+}
+
+// maxQuery bounds a request for a time-stamp, in bytes; the parser refuses longer ones.
+const maxQuery = 8 << 10
+
+// stamp handles POST /tsa (RFC 3161 §3.4). Anyone who can reach it gets time-stamps: they say nothing but that a digest
+// existed.
+func (s *Timestamps) stamp(c web.Context) error {
+	r := c.Request()
+	if r.Header.Get("Content-Type") != "application/timestamp-query" {
+		return problem.New(problem.UnsupportedMediaType,
+			"the body must be a TimeStampReq, with Content-Type: application/timestamp-query; "+
+				"openssl ts -query -data FILE -sha256 -cert makes one").At("", "Content-Type")
+	}
+	body, err := io.ReadAll(io.LimitReader(r.Body, maxQuery))
+	if err != nil {
+		return problem.New(problem.MalformedRequest, "the body could not be read completely; send it again, with the right Content-Length")
+	}
+	ask, err := timestamp.ReadRequest(body, s.TSA.Policy())
+	var refusal *timestamp.Refusal
+	if errors.As(err, &refusal) {
+		answer, err := refusal.Response()
+		if err != nil {
+			return err
+		}
+		return c.Blob(http.StatusOK, "application/timestamp-reply", answer)
+	}
+	if err != nil {
+		return err
+	}
+	from, _ := netip.ParseAddr(web.ClientAddress(c)) // those without an address share one budget
+	if !s.stamps.Take(from, time.Now(), s.TSARate) {
+		return problem.New(problem.Busy, "too many anonymous time-stamp requests; try again later")
+	}
+	ctx, cancel := web.Detach(c)
+	defer cancel()
+	token, err := s.TSA.Stamp(ctx, ask, "tsa", web.ClientAddress(c))
+	if err != nil {
+		return err
+	}
+	answer, err := timestamp.Granted(token)
+	if err != nil {
+		return err
+	}
+	c.Response().Header().Set("Cache-Control", "no-store")
+	return c.Blob(http.StatusOK, "application/timestamp-reply", answer)
+}
