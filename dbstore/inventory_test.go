@@ -89,7 +89,7 @@ func TestSearchFindsWhatItMeans(t *testing.T) {
 			t.Fatalf("%q within %v: found %d, not %d\n%v\n%v", text, q.Within, len(got), len(want), got, want)
 		}
 		if n%4 == 0 {
-			checkSorted(t, s, q, inventory.Orders[n%3], want)
+			checkSorted(t, s, q, catalog.Orders[n%3], want)
 		}
 	}
 	checkNotes(t, s, model)

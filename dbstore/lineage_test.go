@@ -94,14 +94,14 @@ func TestOwnersByIssuer(t *testing.T) {
 	for issuer := range byte(3) {
 		l.issue(issuer)
 	}
-	of := func(issuer string) inventory.NoteKey { return inventory.NoteKey{Issuer: issuer} }
-	l.apply(inventory.PutNote{NoteKey: of("a"), Note: inventory.Note{Owner: "Web", Text: "rack 7"}, AnyIssuer: true})
-	l.apply(inventory.PutNote{NoteKey: of("b"), Note: inventory.Note{Owner: "Lab"}, KeepText: true})
+	of := func(issuer string) catalog.NoteKey { return catalog.NoteKey{Issuer: issuer} }
+	l.apply(catalog.PutNote{NoteKey: of("a"), Note: catalog.Note{Owner: "Web", Text: "rack 7"}, AnyIssuer: true})
+	l.apply(catalog.PutNote{NoteKey: of("b"), Note: catalog.Note{Owner: "Lab"}, KeepText: true})
 	l.finds(ca.Term{Key: ca.ByOwner, Text: "web"}, nil, 1, 3)
 	l.finds(ca.Term{Key: ca.ByOwner, Text: "web"}, []ca.Scope{{Issuer: "a"}, {Issuer: "c"}}, 1)
 	l.finds(ca.Term{Key: ca.ByOwner, Text: "web", Not: true}, []ca.Scope{{Issuer: "c"}}, 3)
 	l.finds(ca.Term{Key: ca.ByOwner, Text: "lab"}, nil, 2)
-	l.apply(inventory.PutNote{NoteKey: of("c"), Note: inventory.Note{Owner: "Pay"}, KeepText: true, AnyIssuer: true})
+	l.apply(catalog.PutNote{NoteKey: of("c"), Note: catalog.Note{Owner: "Pay"}, KeepText: true, AnyIssuer: true})
 	notes, err := l.s.Inventory().Notes(t.Context(), [][16]byte{{}})
 	if err != nil || notes[of("b")].Text != "" || notes[of("c")].Text != "rack 7" {
 		t.Errorf("%v, %v", notes, err)

@@ -12,15 +12,15 @@ import (
 	"chancery/ca/endpoint"
 )
 
-var _ inventory.Storage = (*InventoryReader)(nil)
+var _ catalog.Storage = (*InventoryReader)(nil)
 
 func (w *caWriter) applyNotes(p audit.Projection) (handled bool, err error) {
 	switch p := p.(type) {
-	case inventory.PutNote:
+	case catalog.PutNote:
 		if err = w.putNote(p, p.Issuer); err == nil && p.AnyIssuer {
 			err = w.putNote(p, "")
 		}
-	case inventory.Dismiss:
+	case catalog.Dismiss:
 		if p.By == "" {
 			_, err = w.tx.exec("UPDATE inventory SET dismissed_by = NULL, dismissed_at = NULL WHERE done = ?", int64(p.Done))
 			break
@@ -28,9 +28,9 @@ func (w *caWriter) applyNotes(p audit.Projection) (handled bool, err error) {
 		_, err = w.tx.exec(
 			"UPDATE inventory SET dismissed_by = ?, dismissed_at = ? WHERE done = ? AND not_after <= ? AND dismissed_at IS NULL",
 			p.By, p.At.Unix(), int64(p.Done), p.At.Unix())
-	case inventory.PutBrowserKey:
+	case catalog.PutBrowserKey:
 		_, err = w.tx.exec("DELETE FROM browser_key WHERE requester = ? AND spki_hash = ? OR at < ?",
-			p.By, p.SPKI[:], p.At.Add(-inventory.BrowserKeyLife).Unix())
+			p.By, p.SPKI[:], p.At.Add(-catalog.BrowserKeyLife).Unix())
 		if err == nil && !p.Settled {
 			_, err = w.tx.exec("INSERT INTO browser_key (requester, spki_hash, at) VALUES (?, ?, ?)", p.By, p.SPKI[:], p.At.Unix())
 		}
@@ -42,7 +42,7 @@ func (w *caWriter) applyNotes(p audit.Projection) (handled bool, err error) {
 	return true, err
 }
 
-func (w *caWriter) putNote(p inventory.PutNote, issuer string) error {
+func (w *caWriter) putNote(p catalog.PutNote, issuer string) error {
 	text := "excluded.notes"
 	if p.KeepText {
 		text = "lineage_note.notes"
@@ -56,7 +56,7 @@ func (w *caWriter) putNote(p inventory.PutNote, issuer string) error {
 	return err
 }
 
-// ownedBy finds the certificates for which [inventory.Catalog.Notes] shows an owner.
+// ownedBy finds the certificates for which [catalog.Catalog.Notes] shows an owner.
 func ownedBy(owner string, within []ca.Scope) (c, list condition) {
 	const noted = "chain IN (SELECT chain FROM lineage_note WHERE owner_key = ?)"
 	key := strings.ToLower(owner)
@@ -64,19 +64,19 @@ func ownedBy(owner string, within []ca.Scope) (c, list condition) {
 		sql: noted + ` AND coalesce((SELECT n.owner_key FROM lineage_note n WHERE n.chain = i.chain
 			AND (n.issuer = (SELECT name FROM issuer WHERE spki_hash = i.issuer) OR n.issuer = '' AND ?)
 			ORDER BY n.issuer DESC LIMIT 1), '') = ?`,
-		args: []any{key, inventory.AnyIssuer(within), key},
+		args: []any{key, catalog.AnyIssuer(within), key},
 	}, where(noted, key)
 }
 
-// Notes implements [inventory.Storage].
-func (s *InventoryReader) Notes(ctx context.Context, lineages [][16]byte) (map[inventory.NoteKey]inventory.Note, error) {
+// Notes implements [catalog.Storage].
+func (s *InventoryReader) Notes(ctx context.Context, lineages [][16]byte) (map[catalog.NoteKey]catalog.Note, error) {
 	keys := make([][]byte, len(lineages))
 	for i := range lineages {
 		keys[i] = lineages[i][:]
 	}
-	in, out := inList(keys), map[inventory.NoteKey]inventory.Note{}
+	in, out := inList(keys), map[catalog.NoteKey]catalog.Note{}
 	return out, s.each(ctx, func(r *sql.Rows) error {
-		var n inventory.Note
+		var n catalog.Note
 		var key []byte
 		var issuer string
 		var at int64
@@ -84,13 +84,13 @@ func (s *InventoryReader) Notes(ctx context.Context, lineages [][16]byte) (map[i
 			return err
 		}
 		n.At = time.Unix(at, 0).UTC()
-		out[inventory.NoteKey{Lineage: [16]byte(key), Issuer: issuer}] = n
+		out[catalog.NoteKey{Lineage: [16]byte(key), Issuer: issuer}] = n
 		return nil
 	}, "SELECT chain, issuer, owner, notes, author, at FROM lineage_note WHERE chain IN "+in.sql, in.args...)
 }
 
-// Dismissal implements [inventory.Storage].
-func (s *InventoryReader) Dismissal(ctx context.Context, done uint64) (a inventory.Author, err error) {
+// Dismissal implements [catalog.Storage].
+func (s *InventoryReader) Dismissal(ctx context.Context, done uint64) (a catalog.Author, err error) {
 	err = s.each(ctx, func(r *sql.Rows) error {
 		var at int64
 		err := r.Scan(&a.By, &at)
@@ -100,7 +100,7 @@ func (s *InventoryReader) Dismissal(ctx context.Context, done uint64) (a invento
 	return a, err
 }
 
-// UnsavedKeys implements [inventory.Storage].
+// UnsavedKeys implements [catalog.Storage].
 func (s *InventoryReader) UnsavedKeys(ctx context.Context, requester string, now time.Time) ([]ca.StoredCertificate, error) {
 	places, err := s.numbers(ctx, `SELECT c.done FROM browser_key k CROSS JOIN certificate c
 		WHERE k.requester = ? AND c.spki_hash = k.spki_hash AND c.requester = k.requester AND +c.not_after >= ?

@@ -9,7 +9,7 @@ import (
 	"chancery/kms"
 )
 
-// IntentsOf implements [sealing.Storage].
+// IntentsOf implements [kms.Storage].
 func (r UseReader) IntentsOf(ctx context.Context, subject int64, below uint64, limit int) (out []uint64, err error) {
 	err = r.s.each(ctx, func(rows *sql.Rows) error {
 		out = append(out, 0)
@@ -18,17 +18,17 @@ func (r UseReader) IntentsOf(ctx context.Context, subject int64, below uint64, l
 	return out, err
 }
 
-// Closing implements [sealing.Storage].
+// Closing implements [kms.Storage].
 func (r UseReader) Closing(ctx context.Context, intent uint64) (index uint64, err error) {
 	err = r.s.rodb.QueryRowContext(ctx, "SELECT idx FROM ledger_leaf WHERE idx > ? AND closes = ? ORDER BY idx LIMIT 1",
 		int64(intent), int64(intent)).Scan(&index)
 	return index, mapError(err)
 }
 
-// Usage implements [sealing.Storage].
-func (r UseReader) Usage(ctx context.Context, key [32]byte, limit int) (out []sealing.Usage, err error) {
+// Usage implements [kms.Storage].
+func (r UseReader) Usage(ctx context.Context, key [32]byte, limit int) (out []kms.Usage, err error) {
 	err = r.s.each(ctx, func(rows *sql.Rows) error {
-		var u sealing.Usage
+		var u kms.Usage
 		var last int64
 		err := rows.Scan(&u.Action, &u.Requester, &u.Count, &last)
 		u.Last = time.Unix(last, 0).UTC()
@@ -39,18 +39,18 @@ func (r UseReader) Usage(ctx context.Context, key [32]byte, limit int) (out []se
 	return out, err
 }
 
-// LastCreating implements [sealing.Storage].
+// LastCreating implements [kms.Storage].
 func (r UseReader) LastCreating(ctx context.Context, key [32]byte, below uint64) (last uint64, err error) {
 	args := []any{key[:], int64(below)}
-	for _, action := range sealing.CreatingActions {
+	for _, action := range kms.CreatingActions {
 		args = append(args, action)
 	}
 	err = r.s.rodb.QueryRowContext(ctx, "SELECT last_intent FROM key_use_hour WHERE key_spki = ? AND first_intent < ? AND action IN (?"+
-		strings.Repeat(", ?", len(sealing.CreatingActions)-1)+") ORDER BY last_intent DESC LIMIT 1", args...).Scan(&last)
+		strings.Repeat(", ?", len(kms.CreatingActions)-1)+") ORDER BY last_intent DESC LIMIT 1", args...).Scan(&last)
 	return min(last, below-1), mapError(err)
 }
 
-// KeyUsable implements [sealing.Storage].
+// KeyUsable implements [kms.Storage].
 func (r UseReader) KeyUsable(ctx context.Context, name string) (bool, error) {
 	var n int
 	err := r.s.rodb.QueryRowContext(ctx, "SELECT count(*) FROM hsm_key WHERE name = ? AND state = 'usable'", name).Scan(&n)

@@ -24,8 +24,8 @@ func inList[T any](values []T) condition {
 	return condition{sql: "(?" + strings.Repeat(", ?", len(args)-1) + ")", args: args}
 }
 
-// Count implements [inventory.Storage].
-func (s *InventoryReader) Count(ctx context.Context, q ca.Query) (n inventory.Count, err error) {
+// Count implements [catalog.Storage].
+func (s *InventoryReader) Count(ctx context.Context, q ca.Query) (n catalog.Count, err error) {
 	leave, err := toSearch(ctx)
 	if err != nil {
 		return n, err
@@ -42,17 +42,17 @@ func (s *InventoryReader) Count(ctx context.Context, q ca.Query) (n inventory.Co
 	}
 	over := time.Now().Add(searchTime)
 	if p.unrenewed && len(q.Terms) == 1 { // their index is shorter than any other list
-		found, next, err := s.walkExpiry(ctx, p, inventory.EndsFirst, 0, inventory.MaxSorted)
-		if err != nil || next == 0 || len(found) == inventory.MaxSorted {
-			return inventory.Count{Number: len(found), More: next != 0}, err
+		found, next, err := s.walkExpiry(ctx, p, catalog.EndsFirst, 0, catalog.MaxSorted)
+		if err != nil || next == 0 || len(found) == catalog.MaxSorted {
+			return catalog.Count{Number: len(found), More: next != 0}, err
 		}
 	}
-	found, below, err := s.places(ctx, p, 0, inventory.MaxSorted, over)
-	return inventory.Count{Number: len(found), More: below != 0}, err
+	found, below, err := s.places(ctx, p, 0, catalog.MaxSorted, over)
+	return catalog.Count{Number: len(found), More: below != 0}, err
 }
 
-// Sorted implements [inventory.Storage].
-func (s *InventoryReader) Sorted(ctx context.Context, q ca.Query, o inventory.Order) ([]ca.StoredCertificate, int64, error) {
+// Sorted implements [catalog.Storage].
+func (s *InventoryReader) Sorted(ctx context.Context, q ca.Query, o catalog.Order) ([]ca.StoredCertificate, int64, error) {
 	leave, err := toSearch(ctx)
 	if err != nil {
 		return nil, 0, err
@@ -74,24 +74,24 @@ func (s *InventoryReader) Sorted(ctx context.Context, q ca.Query, o inventory.Or
 // sortedPlaces follows the index of expiry times, which fills a page if results are common. If they are few, it finds them all
 // and sorts them. If they are neither, it follows the index until the time is up.
 func (s *InventoryReader) sortedPlaces(
-	ctx context.Context, p *plan, o inventory.Order, after int64, limit int,
+	ctx context.Context, p *plan, o catalog.Order, after int64, limit int,
 ) (hits []int64, next int64, err error) {
 	over := time.Now().Add(searchTime)
-	if o != inventory.ByName {
+	if o != catalog.ByName {
 		if hits, next, err = s.walkExpiry(ctx, p, o, after, limit); err != nil || next == 0 || len(hits) == limit {
 			return hits, next, err
 		}
 	} else {
 		over = over.Add(10 * searchTime) // it cannot continue on the next page, and must not fail because the server is busy
 	}
-	all, below, err := s.places(ctx, p, 0, inventory.MaxSorted+1, over)
+	all, below, err := s.places(ctx, p, 0, catalog.MaxSorted+1, over)
 	switch {
 	case err != nil || below == 0 && len(all) == 0:
 		return nil, 0, err
 	case below == 0:
 		return s.sortFew(ctx, all, o, after, limit)
-	case o == inventory.ByName:
-		return nil, 0, inventory.ErrTooMany
+	case o == catalog.ByName:
+		return nil, 0, catalog.ErrTooMany
 	}
 	for err == nil && next != 0 && len(hits) < limit && time.Now().Before(over) {
 		var found []int64
@@ -102,12 +102,12 @@ func (s *InventoryReader) sortedPlaces(
 }
 
 // ordering returns the ORDER BY clause of an order, and the condition for the rows that follow a position in it.
-func ordering(o inventory.Order, after int64) (orderBy string, follows condition) {
+func ordering(o catalog.Order, after int64) (orderBy string, follows condition) {
 	key, direction, comparison := "not_after", "", ">"
 	switch o {
-	case inventory.EndsLast:
+	case catalog.EndsLast:
 		direction, comparison = " DESC", "<"
-	case inventory.ByName:
+	case catalog.ByName:
 		key = "names || ' ' || cn"
 	}
 	follows.sql = "1 = 1"
@@ -120,7 +120,7 @@ func ordering(o inventory.Order, after int64) (orderBy string, follows condition
 	return " ORDER BY " + key + direction + ", done" + direction, follows
 }
 
-func (s *InventoryReader) sortFew(ctx context.Context, all []int64, o inventory.Order, after int64, limit int) ([]int64, int64, error) {
+func (s *InventoryReader) sortFew(ctx context.Context, all []int64, o catalog.Order, after int64, limit int) ([]int64, int64, error) {
 	orderBy, follows := ordering(o, after)
 	in := inList(all)
 	hits, err := s.numbers(ctx, "SELECT done FROM inventory WHERE done IN "+in.sql+" AND "+follows.sql+orderBy+" LIMIT ?",
@@ -133,7 +133,7 @@ func (s *InventoryReader) sortFew(ctx context.Context, all []int64, o inventory.
 
 // walkExpiry examines a bounded number of rows in the order of expiry. next is where to continue, 0 at the end.
 func (s *InventoryReader) walkExpiry(
-	ctx context.Context, p *plan, o inventory.Order, after int64, limit int,
+	ctx context.Context, p *plan, o catalog.Order, after int64, limit int,
 ) (hits []int64, next int64, err error) {
 	from, until := p.from, p.until
 	if after != 0 { // so that the index is entered at the position
@@ -141,7 +141,7 @@ func (s *InventoryReader) walkExpiry(
 		if err != nil || len(end) == 0 {
 			return nil, 0, err
 		}
-		if o == inventory.EndsLast {
+		if o == catalog.EndsLast {
 			until = min(until, end[0]+1)
 		} else {
 			from = max(from, end[0])

@@ -15,7 +15,7 @@ import (
 )
 
 // checkSorted expects the same results in another order, page by page, and their count.
-func checkSorted(t *testing.T, s *dbstore.Store, q ca.Query, order inventory.Order, want []string) {
+func checkSorted(t *testing.T, s *dbstore.Store, q ca.Query, order catalog.Order, want []string) {
 	t.Helper()
 	if n, err := s.Inventory().Count(t.Context(), q); err != nil || n.Number > len(want) || !n.More && n.Number != len(want) {
 		t.Errorf("%+v: counted %+v of %d, %v", q.Terms, n, len(want), err)
@@ -24,7 +24,7 @@ func checkSorted(t *testing.T, s *dbstore.Store, q ca.Query, order inventory.Ord
 	var ends []time.Time
 	for q.Limit += 20; ; {
 		found, next, err := s.Inventory().Sorted(t.Context(), q, order)
-		if order == inventory.ByName && errors.Is(err, inventory.ErrTooMany) { // a busy machine ran out of time
+		if order == catalog.ByName && errors.Is(err, catalog.ErrTooMany) { // a busy machine ran out of time
 			return
 		}
 		if err != nil || len(got) > len(want) {
@@ -37,26 +37,26 @@ func checkSorted(t *testing.T, s *dbstore.Store, q ca.Query, order inventory.Ord
 			break
 		}
 	}
-	if order == inventory.EndsLast {
+	if order == catalog.EndsLast {
 		slices.Reverse(ends)
 	}
 	slices.Sort(got)
 	if !slices.Equal(got, slices.Sorted(slices.Values(want))) ||
-		order != inventory.ByName && !slices.IsSortedFunc(ends, time.Time.Compare) {
+		order != catalog.ByName && !slices.IsSortedFunc(ends, time.Time.Compare) {
 		t.Errorf("%+v by %s: %d results, want %d; they end at %v", q.Terms, order, len(got), len(want), ends)
 	}
 }
 
 // checkNotes writes and reads what people add to the inventory.
 func checkNotes(t *testing.T, s *dbstore.Store, model []*ca.Certificate) {
-	ctx, inv, ada := t.Context(), s.Inventory(), inventory.Author{By: "officer:ada", At: benchNow}
+	ctx, inv, ada := t.Context(), s.Inventory(), catalog.Author{By: "officer:ada", At: benchNow}
 	apply := func(p audit.Projection) {
 		t.Helper()
 		if err := s.Update(ctx, func(tx audit.Tx) error { return tx.Apply(p, nil) }); err != nil {
 			t.Fatal(err)
 		}
 	}
-	if n, err := inv.Count(ctx, ca.Query{}); err != nil || n != (inventory.Count{Number: len(model)}) {
+	if n, err := inv.Count(ctx, ca.Query{}); err != nil || n != (catalog.Count{Number: len(model)}) {
 		t.Errorf("counted %+v of all %d, %v", n, len(model), err)
 	}
 	var lapsed []string
@@ -69,27 +69,27 @@ func checkNotes(t *testing.T, s *dbstore.Store, model []*ca.Certificate) {
 		}
 	}
 	q := ca.Query{At: benchNow, Terms: []ca.Term{{Key: ca.ByState, Text: string(ca.Lapsed)}}}
-	for c, want := range map[*ca.Certificate]inventory.Author{last: ada, good: {}} {
-		apply(inventory.Dismiss{Done: c.Done, Author: ada})
+	for c, want := range map[*ca.Certificate]catalog.Author{last: ada, good: {}} {
+		apply(catalog.Dismiss{Done: c.Done, Author: ada})
 		if by, err := inv.Dismissal(ctx, c.Done); err != nil || by.By != want.By {
 			t.Errorf("dismissed by %v, want %v: %v", by, want, err)
 		}
 	}
-	checkSorted(t, s, q, inventory.EndsLast, lapsed[:len(lapsed)-1])
-	apply(inventory.Dismiss{Done: last.Done})
-	checkSorted(t, s, q, inventory.EndsLast, lapsed)
+	checkSorted(t, s, q, catalog.EndsLast, lapsed[:len(lapsed)-1])
+	apply(catalog.Dismiss{Done: last.Done})
+	checkSorted(t, s, q, catalog.EndsLast, lapsed)
 
-	apply(inventory.PutNote{Note: inventory.Note{Owner: "Web", Text: "rack 7", Author: ada}})
-	apply(inventory.PutNote{Note: inventory.Note{Owner: "Pay", Author: ada}, KeepText: true})
+	apply(catalog.PutNote{Note: catalog.Note{Owner: "Web", Text: "rack 7", Author: ada}})
+	apply(catalog.PutNote{Note: catalog.Note{Owner: "Pay", Author: ada}, KeepText: true})
 	if notes, err := inv.Notes(ctx, [][16]byte{{}, {1}, {2}}); err != nil || len(notes) != 1 ||
-		notes[inventory.NoteKey{}].Owner+notes[inventory.NoteKey{}].Text != "Payrack 7" {
+		notes[catalog.NoteKey{}].Owner+notes[catalog.NoteKey{}].Text != "Payrack 7" {
 		t.Errorf("%v, %v", notes, err)
 	}
-	checkSorted(t, s, ca.Query{Terms: []ca.Term{{Key: ca.ByOwner, Text: "web"}}}, inventory.EndsFirst, nil)
+	checkSorted(t, s, ca.Query{Terms: []ca.Term{{Key: ca.ByOwner, Text: "web"}}}, catalog.EndsFirst, nil)
 
 	hash, _ := hex.DecodeString(keyOf(good))
 	for _, settled := range []bool{false, true} {
-		apply(inventory.PutBrowserKey{SPKI: [32]byte(hash), Author: inventory.Author{By: good.Requester, At: benchNow}, Settled: settled})
+		apply(catalog.PutBrowserKey{SPKI: [32]byte(hash), Author: catalog.Author{By: good.Requester, At: benchNow}, Settled: settled})
 		if found, err := inv.UnsavedKeys(ctx, good.Requester, benchNow); err != nil || (len(found) == 0) != settled {
 			t.Errorf("settled %t: %d unsaved keys, %v", settled, len(found), err)
 		}

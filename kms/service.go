@@ -1,4 +1,4 @@
-// Package sealing encrypts and decrypts with keys of the cluster. It decides everything that its faces (the API, AWS KMS, Vault
+// Package kms encrypts and decrypts with keys of the cluster. It decides everything that its faces (the API, AWS KMS, Vault
 // and XKS) have in common: permissions, policies, versions, and what the ledger says.
 //
 // One HMAC in the HSM derives a key for each message, and AES-GCM runs here, where the plaintext is anyway. So every use needs the
@@ -10,7 +10,7 @@
 // versions.
 //
 // Errors are *[Error] for the caller's mistakes, else those of the door. None contains a plaintext or a context.
-package sealing
+package kms
 
 import (
 	"context"

@@ -1,4 +1,4 @@
-package sealing_test
+package kms_test
 
 import (
 	"bytes"
@@ -45,7 +45,7 @@ func check(err error) {
 
 // fixture is a production service on a SoftHSM token, with a clock and policies that the test sets.
 type fixture struct {
-	*sealing.Service
+	*kms.Service
 	hsm      *hsmstore.Store
 	ahead    time.Duration
 	policies *policy.Set
@@ -73,36 +73,36 @@ func newFixture(t *testing.T) *fixture {
 	acts := f.hsm.Bootstrap.GenesisActs(keys...)
 	check(f.hsm.Bootstrap.Genesis(ctx, must(admin.Genesis(ledger.Head(), acts)),
 		audit.Genesis{Random: [32]byte{1}, Domain: "ca.example", Acts: acts}, keys...))
-	f.Service = sealing.New(sealing.Config{Cluster: f.hsm, Ledger: ledger, Entries: db.Searched(), Storage: db.Uses(),
+	f.Service = kms.New(kms.Config{Cluster: f.hsm, Ledger: ledger, Entries: db.Searched(), Storage: db.Uses(),
 		Policies: func(context.Context) (*policy.Set, error) { return f.policies, nil },
 		Now:      func() time.Time { return time.Now().Add(f.ahead) }})
 	return f
 }
 
 func (f *fixture) policy(key, text string) {
-	f.policies = policy.NewSet(policy.Document{Kind: sealing.PolicyKind, Name: key, JSON: []byte(text)})
+	f.policies = policy.NewSet(policy.Document{Kind: kms.PolicyKind, Name: key, JSON: []byte(text)})
 }
 
 func TestService(t *testing.T) {
 	f, ctx, none := newFixture(t), t.Context(), blob.Binding{}
-	c := sealing.Caller{Principal: admin.Principal{Kind: admin.ByAdminToken}}
-	want := func(what string, reason sealing.Reason, err error) {
+	c := kms.Caller{Principal: admin.Principal{Kind: admin.ByAdminToken}}
+	want := func(what string, reason kms.Reason, err error) {
 		t.Helper()
-		if sealing.ReasonOf(err) != reason || reason == "" && err != nil {
+		if kms.ReasonOf(err) != reason || reason == "" && err != nil {
 			t.Errorf("%s: %v; want %q", what, err, reason)
 		}
 	}
 	_, err := f.Seal(ctx, c, "orders", nil, none)
-	want("without a backup", sealing.WrongState, err)
+	want("without a backup", kms.WrongState, err)
 	f.policy("orders", `{"vendor_backup": true, "from_a_newer_version": 1}`)
 	_, err = f.Seal(ctx, c, "orders", nil, none)
-	want("under an unreadable policy", sealing.Denied, err)
+	want("under an unreadable policy", kms.Denied, err)
 
 	f.policy("orders", `{"vendor_backup": true, "wait_days": 7}`)
 	sealed := must(f.Seal(ctx, c, "orders", nil, none)).Ciphertext
 	ids := blob.Find(sealed)
 	for range 2 {
-		sealed = must(f.Reseal(ctx, c, sealing.Sealed{Blob: sealed}, "orders", none)).Ciphertext
+		sealed = must(f.Reseal(ctx, c, kms.Sealed{Blob: sealed}, "orders", none)).Ciphertext
 		ids = append(ids, blob.Find(sealed)...)
 	}
 	if copies := must(f.Copies(ctx, ids[0], must(f.History(ctx, ids[0], 0)))); !slices.Equal(copies, ids[1:]) {
@@ -110,15 +110,15 @@ func TestService(t *testing.T) {
 	}
 
 	_, err = f.Pepper(ctx)
-	want("access keys without their key", sealing.Denied, err)
-	machine := sealing.Caller{Principal: admin.Principal{Kind: admin.ByMachine, Name: "app", Owner: "officer:eve",
+	want("access keys without their key", kms.Denied, err)
+	machine := kms.Caller{Principal: admin.Principal{Kind: admin.ByMachine, Name: "app", Owner: "officer:eve",
 		Assignments: []admin.Assignment{{Role: admin.Opener}}}}
-	open := func() error { _, err := f.Open(ctx, machine, sealing.Sealed{Blob: sealed}); return err }
-	want("a machine that nobody voted for", sealing.Denied, open())
+	open := func() error { _, err := f.Open(ctx, machine, kms.Sealed{Blob: sealed}); return err }
+	want("a machine that nobody voted for", kms.Denied, open())
 	machine.InStore = true
 	want("the machine of a key store", "", open())
 	f.policy("orders", `{"vendor_backup": true, "wait_days": 7, "openers": ["machine:app/officer:ada"]}`)
-	want("a machine of that name by another administrator", sealing.Denied, open())
+	want("a machine of that name by another administrator", kms.Denied, open())
 	machine.InStore, machine.Owner = false, "officer:ada"
 	want("the machine that was voted for", "", open())
 
@@ -133,12 +133,12 @@ func TestService(t *testing.T) {
 
 	const day = 24 * time.Hour
 	f.ahead = 8 * day
-	want("destroying a key in use", sealing.WrongState, f.CheckDestroy(ctx, "orders"))
-	want("destroying a key whose name a sealing key took", sealing.WrongState, f.CheckDestroy(ctx, "hidden"))
+	want("destroying a key in use", kms.WrongState, f.CheckDestroy(ctx, "orders"))
+	want("destroying a key whose name a sealing key took", kms.WrongState, f.CheckDestroy(ctx, "hidden"))
 	check(f.hsm.Lifecycle.Disable(ctx, "orders", "test"))
 	want("destroying after the wait", "", f.CheckDestroy(ctx, "orders"))
 	f.ahead = 6 * day
-	want("destroying too early", sealing.WrongState, f.CheckDestroy(ctx, "orders"))
+	want("destroying too early", kms.WrongState, f.CheckDestroy(ctx, "orders"))
 
 	public, oaep := must(f.hsm.Key("inbox")).Public().(*rsa.PublicKey), &rsa.OAEPOptions{Hash: crypto.SHA512}
 	ciphertext := must(rsa.EncryptOAEP(sha512.New(), rand.Reader, public, []byte("hi"), nil))
@@ -147,10 +147,10 @@ func TestService(t *testing.T) {
 	}
 	for _, bad := range [][]byte{nil, public.N.Bytes(), bytes.Repeat([]byte{1}, 256)} {
 		_, err = f.Decrypt(ctx, c, "inbox", bad, oaep)
-		want("a bad RSA ciphertext", sealing.BadCiphertext, err)
+		want("a bad RSA ciphertext", kms.BadCiphertext, err)
 	}
 	_, err = f.Decrypt(ctx, c, "inbox", ciphertext, nil)
-	want("v1.5 without a policy", sealing.Denied, err)
+	want("v1.5 without a policy", kms.Denied, err)
 	f.policy("inbox", `{"pkcs1": true}`)
 	_, err = f.Decrypt(ctx, c, "inbox", ciphertext, nil)
 	want("invalid v1.5 padding", "", err)
@@ -161,10 +161,10 @@ func FuzzPolicies(f *testing.F) {
 		f.Add([]byte(seed))
 	}
 	f.Fuzz(func(t *testing.T, text []byte) {
-		if p, err := sealing.ReadPolicy(text); err == nil && (cmp.Or(p.WaitDays, 7) < 7 || p.Openers != nil && len(p.Openers) == 0) {
+		if p, err := kms.ReadPolicy(text); err == nil && (cmp.Or(p.WaitDays, 7) < 7 || p.Openers != nil && len(p.Openers) == 0) {
 			t.Errorf("accepted: %+v", p)
 		}
-		if s, err := sealing.ReadStore("aws", text); err == nil && (len(s.Machines) > 2 || len(s.Keys) == 0) {
+		if s, err := kms.ReadStore("aws", text); err == nil && (len(s.Machines) > 2 || len(s.Keys) == 0) {
 			t.Errorf("accepted: %+v", s)
 		}
 	})

@@ -77,7 +77,7 @@ func (s *kmsSite) machine(name string, roles ...string) kmsClient {
 	var made struct{ Token string }
 	_, err := s.api(s.client(), s.token(), "POST", "/api/v1/machines", members{"name": name, "roles": roles, "lifetime": 86400}, &made)
 	s.check(err)
-	var key sealing.AccessKey
+	var key kms.AccessKey
 	_, err = s.api(s.client(), made.Token, "GET", "/api/v1/sealing/access-key", nil, &key)
 	s.check(err)
 	return kmsClient{s.t, s.client(), s.url(""), made.Token, aws.Credentials{AccessKeyID: key.ID, SecretAccessKey: key.Secret}, 0}
@@ -180,8 +180,8 @@ func (c kmsClient) seals(version uint16) []byte {
 	return sealed
 }
 
-func (s *kmsSite) history(sealed []byte) []sealing.Event {
-	var page sealing.Page
+func (s *kmsSite) history(sealed []byte) []kms.Event {
+	var page kms.Page
 	_, err := s.api(s.client(), s.token(), "GET", "/api/v1/sealing/ciphertexts/"+blob.Find(sealed)[0], nil, &page)
 	s.check(err)
 	return page.Events
@@ -361,7 +361,7 @@ func (s *kmsSite) provesWhoOpened(app, backup kmsClient) {
 }
 
 // prove gives the proof of a use to the independent verifier, after replacing texts in it.
-func (s *kmsSite) prove(e sealing.Event, code int, says string, replace ...string) {
+func (s *kmsSite) prove(e kms.Event, code int, says string, replace ...string) {
 	s.t.Helper()
 	bin, err := verifier()
 	s.check(err)
@@ -401,7 +401,7 @@ func (s *kmsSite) sharesBatch(app kmsClient) (shared [][]byte) {
 // erasesSingleNotes erases two customers in turn. The others in their batch stay readable and provable.
 func (s *kmsSite) erasesSingleNotes(app kmsClient) {
 	shared := s.sharesBatch(app)
-	event := func(i int) sealing.Event { return s.history(shared[i])[0] }
+	event := func(i int) kms.Event { return s.history(shared[i])[0] }
 	customer := func(i int) string { return strings.TrimPrefix(event(i).Note[1], "context.vault=") }
 	kept, intent := customer(2), fmt.Sprint(event(2).Intent)
 	for i := range 2 {

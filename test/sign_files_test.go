@@ -252,7 +252,8 @@ func TestSignFiles(t *testing.T) {
 	})
 	t.Run("packages", func(t *testing.T) {
 		st := st.with(t)
-		rpm, archive := st.file("small.rpm", st.read("../signing/artefact/openpgp/testdata/small.rpm")), st.file("source.tar", []byte("any file"))
+		rpm := st.file("small.rpm", st.read("../signing/artefact/openpgp/testdata/small.rpm"))
+		archive := st.file("source.tar", []byte("any file"))
 		st.file("Release", []byte("Origin: Example\n"))
 		st.file("hello/DEBIAN/control",
 			[]byte("Package: hello\nVersion: 1\nArchitecture: all\nMaintainer: E <e@example.org>\nDescription: x\n"))

@@ -15,7 +15,7 @@ import (
 	"chancery/web/kms/gateway"
 	"chancery/web/landing"
 	"chancery/web/repository"
-	"chancery/web/rest/acme"
+	acmerest "chancery/web/rest/acme"
 	"chancery/web/rest/approvals"
 	"chancery/web/rest/backups"
 	"chancery/web/rest/cas"
@@ -26,9 +26,9 @@ import (
 	"chancery/web/rest/members"
 	"chancery/web/rest/officers"
 	"chancery/web/rest/policies"
-	"chancery/web/rest/sealing"
+	sealingrest "chancery/web/rest/sealing"
 	"chancery/web/rest/settings"
-	"chancery/web/rest/signing"
+	signingrest "chancery/web/rest/signing"
 )
 
 // parts are the fakes behind the edge and all its faces. A test replaces one before the edge is built.
@@ -43,7 +43,7 @@ type parts struct {
 	Tile            func(ctx context.Context, level int, n, w uint64) ([]byte, error)
 	Entries         func(ctx context.Context, n, w uint64) ([]byte, error)
 	Files           Files
-	TSA             signatures.TSA
+	TSA             signingrest.TSA
 	TSARate         int
 	Approvals       Approvals
 	Drills          Drills
@@ -97,7 +97,7 @@ type (
 	}
 	Approvals interface {
 		certificates.Board
-		signatures.Board
+		signingrest.Board
 		approvals.Board
 		officers.Board
 		web.Board
@@ -114,8 +114,8 @@ type (
 	}
 	Office interface {
 		certificates.Office
-		acmeadmin.Records
-		acmeadmin.Office
+		acmerest.Records
+		acmerest.Office
 	}
 	HSM interface {
 		members.Cluster
@@ -127,9 +127,9 @@ type (
 		keys.Imports
 	}
 	Files interface {
-		signatures.Signer
-		signatures.Keys
-		signatures.Spool
+		signingrest.Signer
+		signingrest.Keys
+		signingrest.Spool
 		examine.Signatures
 	}
 	Workloads interface {
@@ -158,7 +158,7 @@ func (p parts) edge() (*web.Server, error) {
 		},
 		&certificates.BlockedKeys{Blocklist: p.CA},
 		&certificates.EarlyRenewal{Registry: p.CA, Inventory: p.CA, Office: p.Office},
-		&acmeadmin.Face{Records: p.Office, Office: p.Office},
+		&acmerest.Face{Records: p.Office, Office: p.Office},
 		&members.Face{
 			Membership: p.HSM, Custody: p.HSM, Drift: p.HSM,
 			Cluster: p.HSM, Tokens: p.Tokens, Candidate: p.Candidate,
@@ -166,11 +166,11 @@ func (p parts) edge() (*web.Server, error) {
 		&keys.Face{Authority: p.CA, Lifecycle: p.HSM, Imports: p.HSM, Cluster: p.HSM},
 		&cas.Face{Registry: p.CA, Importer: p.CA, Archive: p.Drills, Drills: p.Drills},
 		&backups.Face{Backups: p.Backup, BackupCandidate: p.BackupCandidate},
-		&signatures.Signing{Board: p.Approvals, Keys: p.Files, Signer: p.Files, Refused: p.Refused},
-		&signatures.Verification{Spool: p.Files, Examiner: &examine.Examiner{CA: p.CA, Signatures: p.Files, Log: p.Log}},
-		&signatures.Timestamps{TSA: p.TSA, TSARate: p.TSARate},
-		&sealed.Face{Service: fakesealing.Service{}},
-		&kms.Root{Handler: p.ACME}, &web.Mount{Prefix: "/v1/", Handler: p.ACME}, &web.Mount{Prefix: "/xks/", Handler: p.ACME},
+		&signingrest.Signing{Board: p.Approvals, Keys: p.Files, Signer: p.Files, Refused: p.Refused},
+		&signingrest.Verification{Spool: p.Files, Examiner: &examine.Examiner{CA: p.CA, Signatures: p.Files, Log: p.Log}},
+		&signingrest.Timestamps{TSA: p.TSA, TSARate: p.TSARate},
+		&sealingrest.Face{Service: fakesealing.Service{}},
+		&gateway.Root{Handler: p.ACME}, &web.Mount{Prefix: "/v1/", Handler: p.ACME}, &web.Mount{Prefix: "/xks/", Handler: p.ACME},
 		&policies.Face{Authority: p.CA, Book: p.Policies},
 		&ledger.Face{
 			Checkpoint: p.Checkpoint, Proof: p.Proof, LeafProof: p.LeafProof,

@@ -1,7 +1,7 @@
-// Package inventory is what administrators do with the certificates that package ca has recorded: sort and count the results
+// Package catalog is what administrators do with the certificates that package ca has recorded: sort and count the results
 // of a search, note who owns them, dismiss expired ones, and export them. None of it affects whether a certificate is valid, so
 // none of it is in the ledger; each row names its author.
-package inventory
+package catalog
 
 import (
 	"context"

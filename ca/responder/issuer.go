@@ -20,7 +20,7 @@ type issuer struct {
 // issuerState outlives requests, and renewals of the issuer's certificate, which keep its name and key.
 type issuerState struct {
 	hashed    [4]hashedIssuer // how requests name it
-	live      budget.Budget
+	live      ratelimit.Budget
 	presigned atomic.Uint64                    // done entry up to which this node knows that certificates have responses
 	responder atomic.Pointer[x509.Certificate] // see checkResponder
 	proven    atomic.Pointer[x509.Certificate] // see checkAssembled

@@ -32,7 +32,7 @@ import (
 	"chancery/web"
 	"chancery/web/landing"
 	"chancery/web/repository"
-	"chancery/web/rest/acme"
+	acmerest "chancery/web/rest/acme"
 	"chancery/web/rest/approvals"
 	"chancery/web/rest/backups"
 	"chancery/web/rest/cas"
@@ -43,9 +43,9 @@ import (
 	"chancery/web/rest/members"
 	"chancery/web/rest/officers"
 	"chancery/web/rest/policies"
-	"chancery/web/rest/sealing"
+	sealingrest "chancery/web/rest/sealing"
 	"chancery/web/rest/settings"
-	"chancery/web/rest/signing"
+	signingrest "chancery/web/rest/signing"
 )
 
 // arguments let each command get as far as its requests; given alternatives, it is run once for each.
@@ -300,11 +300,11 @@ func TestEveryCommandNamesItsPermission(t *testing.T) {
 
 var routes = web.Routes(
 	&certificates.Issuance{}, &certificates.Search{}, &certificates.Revocation{}, &certificates.BlockedKeys{},
-	&certificates.EarlyRenewal{}, &acmeadmin.Face{}, &members.Face{}, &keys.Face{},
-	&cas.Face{}, &backups.Face{}, &signatures.Signing{}, &signatures.Verification{},
-	&signatures.Timestamps{}, &policies.Face{}, &ledger.Face{}, &approvals.Face{},
+	&certificates.EarlyRenewal{}, &acmerest.Face{}, &members.Face{}, &keys.Face{},
+	&cas.Face{}, &backups.Face{}, &signingrest.Signing{}, &signingrest.Verification{},
+	&signingrest.Timestamps{}, &policies.Face{}, &ledger.Face{}, &approvals.Face{},
 	&officers.Face{}, &machines.Face{}, &settings.Face{}, &repository.Face{},
-	&landing.Face{}, &sealed.Face{},
+	&landing.Face{}, &sealingrest.Face{},
 )
 
 func permissionOf(asked string) (admin.Permission, bool) {

@@ -41,5 +41,5 @@ type Sealed struct {
 
 // SealingKeys lists keys that encrypt.
 type SealingKeys struct {
-	Keys []sealing.Description `json:"keys"`
+	Keys []kms.Description `json:"keys"`
 }

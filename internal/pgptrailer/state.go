@@ -1,4 +1,4 @@
-package trailer
+package pgptrailer
 
 import (
 	"bytes"

@@ -1,4 +1,4 @@
-package frame
+package signedtext
 
 import (
 	"bytes"

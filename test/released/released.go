@@ -14,6 +14,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"chancery/test/kit/repo"
 )
 
 // Recording returns the release that is being added: then tests write what they would compare. Empty: none.
@@ -22,29 +24,13 @@ func Recording() string { return os.Getenv("CHANCERY_RELEASE") }
 // Dir returns the folder of a release.
 func Dir(t testing.TB, release string) string {
 	t.Helper()
-	return filepath.Join(folder(t), release)
-}
-
-// folder is that of this package, seen from the tests of any other one.
-func folder(t testing.TB) string {
-	t.Helper()
-	dir, err := os.Getwd()
-	if err != nil {
-		t.Fatal(err)
-	}
-	for ; dir != filepath.Dir(dir); dir = filepath.Dir(dir) {
-		if _, err := os.Stat(filepath.Join(dir, "go.mod")); err == nil {
-			return filepath.Join(dir, "test", "released")
-		}
-	}
-	t.Fatal("this test runs outside the repository")
-	return ""
+	return repo.Path("test", "released", release)
 }
 
 // All returns the releases.
 func All(t testing.TB) (names []string) {
 	t.Helper()
-	entries, err := os.ReadDir(folder(t))
+	entries, err := os.ReadDir(repo.Path("test", "released"))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -2,31 +2,52 @@
 package structure_test
 
 import (
+	"io/fs"
 	"os/exec"
 	"path"
 	"slices"
 	"strings"
 	"testing"
+
+	"chancery/test/kit/manual"
 )
 
 // floors lists the rooms from the ground up. A room is a folder with everything below it that is not listed itself.
 // It imports only from lower floors, so no arrow points up and no circle can form.
 var floors = [][]string{
-	{"budget", "exit", "jsondoc", "migrations", "plaintext", "refusal", "safefile", "serial", "templates", "textfile"},
-	{"certfile", "table", "yamlfile"},
-	{"agent", "artefact", "audit", "egress", "kmsplugin", "oldca"},
-	{"admin", "audit/verify", "jobs", "validation", "web/api/signapi", "web/console/sessions"},
-	{"hsmstore", "policy", "publish", "signclient", "web/console/oidc"},
+	{"internal", "migrations", "templates"},
+	{"audit"},
+	{"admin"},
+	{"hsmstore"},
 	{"ca"},
-	{"acme", "ca/responder", "inventory", "notices", "sealing", "signing"},
-	{"acts", "signing/examine", "web/api"},
-	{"backup", "hierarchy"},
-	{"dbstore", "web", "web/console"},
-	{"config", "export"},
-	{"cli", "server"},
-	{"cli/local"},
+	{"acme", "kms", "signing"},
+	{"internal/api"},
+	{"internal/ops"},
+	{"dbstore", "web"},
 	{"cmd"},
 }
+
+// folders are those at the top of the repository. Each is a reason to look there, and a new one needs its reason too.
+var folders = map[string]string{
+	"acme":       "enrolment by ACME",
+	"admin":      "people, roles, policies and sessions",
+	"audit":      "the ledger",
+	"ca":         "certificates, CRLs and OCSP",
+	"cmd":        "the three programs and their wiring",
+	"dbstore":    "all SQL",
+	"deploy":     "packages and installation",
+	"docs":       "the manual",
+	"hsmstore":   "the only way to a key",
+	"internal":   "what runs on approval or in the background, and small utilities",
+	"kms":        "encryption",
+	"migrations": "the schema",
+	"signing":    "signatures of files",
+	"templates":  "certificate profiles and the public pages",
+	"test":       "tests of the assembled programs, and what all tests share",
+	"web":        "the REST API, the console and the protocols of other products",
+}
+
+const maxFolders = 17
 
 // only names the folders that may import a package or anything below it, and why.
 var only = []struct{ imported, by, why string }{
@@ -41,9 +62,9 @@ var only = []struct{ imported, by, why string }{
 	{"gorm.io", "dbstore", "all SQL is in one room"},
 	{"github.com/mattn/go-sqlite3", "dbstore", "all SQL is in one room"},
 	{"database/sql", "dbstore", "all SQL is in one room"},
-	{"github.com/prometheus/client_golang", "server", "rooms count in plain values; the server decides how to show them"},
+	{"github.com/prometheus/client_golang", "cmd/internal/server", "rooms count in plain values; the server decides how to show them"},
 	{"github.com/go-webauthn/webauthn/webauthn", "web/console/passkey", "passkey ceremonies are in one room"},
-	{"github.com/coreos/go-oidc", "web/console/oidc", "one room decides who signs in"},
+	{"github.com/coreos/go-oidc", "admin/oidc", "one room decides who signs in"},
 	{"github.com/labstack/echo", "web", "the HTTP framework can be replaced in one room"},
 }
 
@@ -52,6 +73,13 @@ var walls = []struct{ folder, pkg, why string }{
 	{"hsmstore/worker/internal", "hsmstore", "no code of the server runs beside the PIN"},
 	{"hsmstore/worker/internal/signer", "hsmstore/worker/internal/keyops", "a signing worker cannot wrap, unwrap or create keys (P5)"},
 	{"ca/certprofile", "hsmstore", "what a certificate may contain is decided without keys"},
+	{"ca/oldca", "hsmstore", "the files of other CAs are parsed without keys"},
+	{"acme/validation", "hsmstore", "what connects to strangers has no keys"},
+	{"signing/artefact", "hsmstore", "file formats are parsed without keys"},
+	{"signing/signclient", "hsmstore", "the client runs on build machines, without cgo"},
+	{"signing/agent", "hsmstore", "the agent is a client"},
+	{"kms/kmsplugin", "hsmstore", "the plugin is a client"},
+	{"cmd/internal/server", "cmd/internal/cli", "the server is wired without the command line"},
 }
 
 const module = "chancery/"
@@ -89,6 +117,22 @@ func TestFloors(t *testing.T) {
 			if within(pkg, w.folder) && slices.Contains(deps, module+w.pkg) {
 				t.Errorf("%s depends on %s: %s", pkg, w.pkg, w.why)
 			}
+		}
+	}
+}
+
+func TestTopLevelFolders(t *testing.T) {
+	if len(folders) > maxFolders {
+		t.Errorf("there are %d top-level folders, at most %d are allowed", len(folders), maxFolders)
+	}
+	entries, err := fs.ReadDir(manual.Repository, ".")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, e := range entries {
+		generated := e.Name() == "bin" || e.Name() == "data"
+		if e.IsDir() && !generated && !strings.HasPrefix(e.Name(), ".") && folders[e.Name()] == "" {
+			t.Errorf("%s is a new top-level folder: move it below one that exists, or give its reason here", e.Name())
 		}
 	}
 }

@@ -168,7 +168,7 @@ func TestListsSortAndCount(t *testing.T) {
 			status)
 	}
 	has(t, dan.post("/console/certificates/"+other.Serial+"/note", "form_token", form["form_token"]), 403)
-	if notes := written[inventory.PutNote](f); len(notes) != 1 || notes[0].Lineage != inventory.Lineage(own) ||
+	if notes := written[catalog.PutNote](f); len(notes) != 1 || notes[0].Lineage != catalog.Lineage(own) ||
 		notes[0].By != "officer:dan" {
 		t.Errorf("%+v", notes)
 	}
@@ -192,7 +192,7 @@ func TestIssueForm(t *testing.T) {
 	has(t, post("certificates/new", "profile", "mtls", "issuer", "root", "csr", request), 403)
 	has(t, post("certificates/new", "profile", "mtls", "csr", request, "revoke", "yes"), 400)
 	has(t, post("certificates/new", "profile", "mtls", "csr", request), 303)
-	if keys := written[inventory.PutBrowserKey](f); len(keys) != 0 {
+	if keys := written[catalog.PutBrowserKey](f); len(keys) != 0 {
 		t.Errorf("a pasted request counts as a key of the browser: %v", keys)
 	}
 

@@ -22,8 +22,8 @@ import (
 // fakeCatalog sorts the fixture's certificates. The SQL behind the real one is tested in dbstore, and both together in ./test.
 type fakeCatalog struct{ f *fixture }
 
-func (f *fixture) catalog() *inventory.Catalog {
-	return &inventory.Catalog{
+func (f *fixture) catalog() *catalog.Catalog {
+	return &catalog.Catalog{
 		Storage: fakeCatalog{f},
 		Describe: func(rows []ca.StoredCertificate) (out []*ca.Certificate) {
 			for _, row := range rows {
@@ -57,13 +57,13 @@ func (c fakeCatalog) matching(q ca.Query) []*ca.Certificate {
 	return slices.DeleteFunc(slices.Clone(c.f.ca.certs), func(one *ca.Certificate) bool { return !q.Matches(one) })
 }
 
-func (c fakeCatalog) Sorted(_ context.Context, q ca.Query, o inventory.Order) (out []ca.StoredCertificate, next int64, err error) {
-	if o == inventory.ByName {
-		return nil, 0, inventory.ErrTooMany
+func (c fakeCatalog) Sorted(_ context.Context, q ca.Query, o catalog.Order) (out []ca.StoredCertificate, next int64, err error) {
+	if o == catalog.ByName {
+		return nil, 0, catalog.ErrTooMany
 	}
 	all := c.matching(q)
 	slices.SortFunc(all, func(a, b *ca.Certificate) int { return a.NotAfter.Compare(b.NotAfter) })
-	if o == inventory.EndsLast {
+	if o == catalog.EndsLast {
 		slices.Reverse(all)
 	}
 	if len(all) > q.Limit {
@@ -75,22 +75,22 @@ func (c fakeCatalog) Sorted(_ context.Context, q ca.Query, o inventory.Order) (o
 	return out, next, nil
 }
 
-func (c fakeCatalog) Count(_ context.Context, q ca.Query) (inventory.Count, error) {
-	return inventory.Count{Number: len(c.matching(q))}, nil
+func (c fakeCatalog) Count(_ context.Context, q ca.Query) (catalog.Count, error) {
+	return catalog.Count{Number: len(c.matching(q))}, nil
 }
 
-func (c fakeCatalog) Notes(context.Context, [][16]byte) (map[inventory.NoteKey]inventory.Note, error) {
-	out := map[inventory.NoteKey]inventory.Note{}
-	for _, p := range written[inventory.PutNote](c.f) {
+func (c fakeCatalog) Notes(context.Context, [][16]byte) (map[catalog.NoteKey]catalog.Note, error) {
+	out := map[catalog.NoteKey]catalog.Note{}
+	for _, p := range written[catalog.PutNote](c.f) {
 		if out[p.NoteKey] = p.Note; p.AnyIssuer {
-			out[inventory.NoteKey{Lineage: p.Lineage}] = p.Note
+			out[catalog.NoteKey{Lineage: p.Lineage}] = p.Note
 		}
 	}
 	return out, nil
 }
 
-func (fakeCatalog) Dismissal(context.Context, uint64) (inventory.Author, error) {
-	return inventory.Author{}, nil
+func (fakeCatalog) Dismissal(context.Context, uint64) (catalog.Author, error) {
+	return catalog.Author{}, nil
 }
 
 func (fakeCatalog) UnsavedKeys(context.Context, string, time.Time) ([]ca.StoredCertificate, error) {

@@ -86,8 +86,8 @@ var policyFolders = map[string]string{
 	"issuers":      "issuer",
 	"provisioners": "provisioner",
 	"signing":      signing.PolicyKind,
-	"sealing":      sealing.PolicyKind,
-	"xks":          sealing.StoreKind,
+	"sealing":      kms.PolicyKind,
+	"xks":          kms.StoreKind,
 	"server":       ca.ServerPolicy,
 }
 

@@ -36,7 +36,7 @@ func sealingCommand() *cobra.Command {
 
 var sealingNames = keyNames(func(k api.Key) bool { return k.Purpose == "sealing" && !strings.Contains(k.Name, ".v") })
 
-func findSealingKey(ctx context.Context, r *remote, name string) (sealing.Description, error) {
+func findSealingKey(ctx context.Context, r *remote, name string) (kms.Description, error) {
 	var list api.SealingKeys
 	err := r.get(ctx, "/api/v1/sealing/keys", &list)
 	for _, k := range list.Keys {
@@ -44,7 +44,7 @@ func findSealingKey(ctx context.Context, r *remote, name string) (sealing.Descri
 			return k, nil
 		}
 	}
-	return sealing.Description{}, cmp.Or(err, fmt.Errorf("there is no sealing key %s that you have a role for", visible(name)))
+	return kms.Description{}, cmp.Or(err, fmt.Errorf("there is no sealing key %s that you have a role for", visible(name)))
 }
 
 func sealingListCommand() *cobra.Command {
@@ -77,7 +77,7 @@ func sealingShowCommand() *cobra.Command {
 		if err != nil {
 			return err
 		}
-		var k sealing.Description
+		var k kms.Description
 		return v.show(c, "/api/v1/sealing/keys/"+url.PathEscape(name), &k, func(w *tabwriter.Writer) {
 			for _, one := range slices.Backward(k.Versions) {
 				fmt.Fprintf(w, "version %d: key %s, %s, since %s\n", one.Number, visible(one.ClusterKey), visible(one.State),
@@ -114,7 +114,7 @@ func sealingRotateCommand() *cobra.Command {
 		if err != nil {
 			return err
 		}
-		p.Name = sealing.VersionName(name, k.Versions[len(k.Versions)-1].Number+1)
+		p.Name = kms.VersionName(name, k.Versions[len(k.Versions)-1].Number+1)
 		return g.run(c, admin.GenerateKey, p)
 	}
 	g.flags(c)
@@ -127,7 +127,7 @@ func sealingRotateCommand() *cobra.Command {
 // printEvents prints all pages of a list; path ends where a parameter can follow.
 func printEvents(c *cobra.Command, v *view, path string) (n int, err error) {
 	for before := uint64(0); ; {
-		var page sealing.Page
+		var page kms.Page
 		if err := v.r.get(c.Context(), fmt.Sprint(path, "before=", before), &page); err != nil {
 			return n, err
 		}
@@ -203,7 +203,7 @@ func machineAWSKey() *cobra.Command {
 		Use: "aws-key --token-file FILE", Short: "Print the AWS access key for an API token", Args: command.NoArgs,
 		Long: "The server derives it from the token and its key aws-access. It has the roles of the machine, and ends with it.",
 		RunE: func(c *cobra.Command, _ []string) error {
-			var key sealing.AccessKey
+			var key kms.AccessKey
 			if err := r.get(c.Context(), "/api/v1/sealing/access-key", &key); err != nil {
 				return err
 			}

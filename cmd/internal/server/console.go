@@ -76,7 +76,7 @@ func (s *server) shell(page landing.Page) kit.Shell {
 // consoleFaces lists the parts of the console in the order of its menu.
 func (s *server) consoleFaces(f *services, views certificates.SavedViews) []console.Face {
 	drafts := &approvals.Drafts{Board: f.board, Acts: acts.Derive}
-	catalog := &inventory.Catalog{Storage: s.db.Inventory(), Describe: s.authority.Inventory.Describe, Write: s.ledger.Write}
+	catalog := &catalog.Catalog{Storage: s.db.Inventory(), Describe: s.authority.Inventory.Describe, Write: s.ledger.Write}
 	activity := &members.Activity{}
 	entries := &ledger.Reader{
 		Head: s.ledger.Head, Entries: s.db.Leaves, Checkpoint: s.checkpoint.Latest, Proof: s.checkpoint.ProofText,

@@ -14,7 +14,7 @@ import (
 	"chancery/web/kms/xks"
 	"chancery/web/landing"
 	"chancery/web/repository"
-	"chancery/web/rest/acme"
+	acmerest "chancery/web/rest/acme"
 	"chancery/web/rest/approvals"
 	"chancery/web/rest/backups"
 	"chancery/web/rest/cas"
@@ -25,9 +25,9 @@ import (
 	"chancery/web/rest/members"
 	"chancery/web/rest/officers"
 	"chancery/web/rest/policies"
-	"chancery/web/rest/sealing"
+	sealingrest "chancery/web/rest/sealing"
 	"chancery/web/rest/settings"
-	"chancery/web/rest/signing"
+	signingrest "chancery/web/rest/signing"
 )
 
 // newEdge builds the HTTP edge from the list of its faces.
@@ -50,7 +50,7 @@ func (s *server) newEdge(ctx context.Context, f *services, pages http.Handler) (
 		PublicURL: s.cfg.PublicURL, PublicHTTPURL: s.cfg.PublicHTTPURL, Dev: s.dev, Log: s.log, GetCertificate: f.own.get,
 	}
 	tokens, view := s.tokens(), s.ledgerView()
-	backend := &kms.Backend{Sealing: s.sealer, Signer: s.files, Machines: f.machines, Refused: s.ledger.Refused,
+	backend := &gateway.Backend{Sealing: s.sealer, Signer: s.files, Machines: f.machines, Refused: s.ledger.Refused,
 		Timeout: s.cfg.Sealing.RequestTime(), Log: s.log}
 	return web.New(cfg,
 		&web.Mount{Prefix: "/acme/", Handler: f.acmeServer.Handler()},
@@ -66,7 +66,7 @@ func (s *server) newEdge(ctx context.Context, f *services, pages http.Handler) (
 		},
 		&certificates.BlockedKeys{Blocklist: s.authority.Revoker},
 		&certificates.EarlyRenewal{Registry: s.authority.Registry, Inventory: s.authority.Inventory, Office: f.acmeServer.Office},
-		&acmeadmin.Face{Records: s.db.ACME(), Office: f.acmeServer.Office},
+		&acmerest.Face{Records: s.db.ACME(), Office: f.acmeServer.Office},
 		&members.Face{
 			Membership: s.hsm.Membership, Custody: s.hsm.Custody, Drift: s.hsm.Drift,
 			Cluster: s.hsm, Tokens: tokens, Candidate: tokens.Candidate,
@@ -77,11 +77,11 @@ func (s *server) newEdge(ctx context.Context, f *services, pages http.Handler) (
 			Drills: f.drills,
 		},
 		&backups.Face{Backups: s.backups(), BackupCandidate: tokens.recipientParameters},
-		&signatures.Signing{Board: f.board, Keys: s.files, Signer: s.files, Refused: s.ledger.Refused},
-		&signatures.Verification{Spool: s.files, Examiner: s.examiner()},
-		&signatures.Timestamps{TSA: f.tsa, TSARate: s.cfg.Signing.StampsPerSecond()},
-		&sealed.Face{Service: s.sealer},
-		&kms.Root{Handler: aws.Handler(backend)},
+		&signingrest.Signing{Board: f.board, Keys: s.files, Signer: s.files, Refused: s.ledger.Refused},
+		&signingrest.Verification{Spool: s.files, Examiner: s.examiner()},
+		&signingrest.Timestamps{TSA: f.tsa, TSARate: s.cfg.Signing.StampsPerSecond()},
+		&sealingrest.Face{Service: s.sealer},
+		&gateway.Root{Handler: aws.Handler(backend)},
 		&web.Mount{Prefix: vault.Prefix, Handler: vault.Handler(backend)},
 		&web.Mount{Prefix: xks.Prefix, Handler: xks.Handler(backend, s.hsm.Members)},
 		&policies.Face{Authority: s.authority, Book: s.policies},

@@ -11,8 +11,8 @@ import (
 	"chancery/kms"
 )
 
-func (s *server) newSealing() *sealing.Service {
-	return sealing.New(sealing.Config{Cluster: s.hsm, Ledger: s.ledger, Entries: s.db.Searched(), Storage: s.db.Uses(),
+func (s *server) newSealing() *kms.Service {
+	return kms.New(kms.Config{Cluster: s.hsm, Ledger: s.ledger, Entries: s.db.Searched(), Storage: s.db.Uses(),
 		Policies: s.policies.InForce, Recipients: s.hsm.Backups.Recipients, Dev: s.dev, Now: time.Now})
 }
 

@@ -66,7 +66,7 @@ type server struct {
 	hsm        *hsmstore.Store
 	policies   *policy.Book
 	files      *signing.Signer
-	sealer     *sealing.Service
+	sealer     *kms.Service
 	authority  *ca.Authority
 	checkpoint *audit.Checkpointer
 	sweeper    *verify.Sweeper

@@ -126,7 +126,7 @@ func DigestToSign(a *keyalg.Algorithm, purpose audit.Purpose, message []byte, su
 	proof := bytes.HasPrefix(message, []byte(proofMagic))
 	switch {
 	case purpose == audit.PurposeOpenPGP && !proof:
-		digest, _, err := trailer.Digest(message)
+		digest, _, err := pgptrailer.Digest(message)
 		if err != nil {
 			return nil // no key signs an empty digest; Parse has already refused the message
 		}

@@ -7,8 +7,7 @@ import (
 	cbasn1 "golang.org/x/crypto/cryptobyte/asn1"
 
 	"chancery/internal/pgptrailer"
-	text "chancery/internal/signedtext"
-	"chancery/signing/artefact"
+	"chancery/internal/signedtext"
 )
 
 // parseCode accepts what code-signing formats sign: CMS signed attributes, or a text whose first bytes name its format.
@@ -17,8 +16,8 @@ func parseCode(_ *Binding, message []byte) (Parsed, error) {
 	if bytes.HasPrefix(message, []byte{0x31}) {
 		return parseAttributes(message, oidData, oidIndirectData)
 	}
-	for _, kind := range []artefact.TextKind{artefact.DSSE, artefact.SSH, artefact.JWS, artefact.COSE, artefact.XML} {
-		if text.Check(string(kind), message) == nil {
+	for _, kind := range []string{signedtext.KindDSSE, signedtext.KindSSH, signedtext.KindJWS, signedtext.KindCOSE, signedtext.KindXML} {
+		if signedtext.Check(kind, message) == nil {
 			return Parsed{Kind: KindText}, nil
 		}
 	}
@@ -27,7 +26,7 @@ func parseCode(_ *Binding, message []byte) (Parsed, error) {
 
 // parseDocument accepts what document formats sign: CMS signed attributes, or the SignedInfo of an XML signature.
 func parseDocument(_ *Binding, message []byte) (Parsed, error) {
-	if text.Check(string(artefact.XML), message) == nil {
+	if signedtext.Check(signedtext.KindXML, message) == nil {
 		return Parsed{Kind: KindText}, nil
 	}
 	return parseAttributes(message, oidData)
@@ -47,7 +46,7 @@ func orRequest(parse func(*Binding, []byte) (Parsed, error)) func(*Binding, []by
 // parseOpenPGP accepts the state of a hash function and a trailer (RFC 9580 §5.2.4). What was hashed before is not seen here,
 // so keys for OpenPGP do nothing else: under another key the trailer could end a message with a different meaning.
 func parseOpenPGP(b *Binding, message []byte) (Parsed, error) {
-	_, t, err := trailer.Split(message)
+	_, t, err := pgptrailer.Split(message)
 	if err != nil {
 		return Parsed{}, err
 	}

@@ -9,23 +9,23 @@ import (
 	"chancery/audit"
 	"chancery/hsmstore/protocol/keyalg"
 	"chancery/internal/pgptrailer"
-	text "chancery/internal/signedtext"
+	"chancery/internal/signedtext"
 )
 
 // What a key for files signs depends on its purpose, and no message is good for two of them.
 func TestFilePurposes(t *testing.T) {
 	h := sha256.New()
 	h.Write([]byte("a package"))
-	state, err := trailer.Save(h)
+	state, err := pgptrailer.Save(h)
 	if err != nil {
 		t.Fatal(err)
 	}
-	pgp := append(state, trailer.Trailer{Type: trailer.Binary, Algorithm: trailer.ECDSA, Hash: crypto.SHA256, Time: 1}.Bytes()...)
-	statement, err := text.DSSE("application/vnd.in-toto+json", []byte("{}"))
+	pgp := append(state, pgptrailer.Trailer{Type: pgptrailer.Binary, Algorithm: pgptrailer.ECDSA, Hash: crypto.SHA256, Time: 1}.Bytes()...)
+	statement, err := signedtext.DSSE("application/vnd.in-toto+json", []byte("{}"))
 	if err != nil {
 		t.Fatal(err)
 	}
-	info, err := text.XML(text.SignedInfo{Algorithm: "ecdsa-sha256", Hash: "sha256", Digest: make([]byte, 32)})
+	info, err := signedtext.XML(signedtext.SignedInfo{Algorithm: "ecdsa-sha256", Hash: "sha256", Digest: make([]byte, 32)})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -42,8 +42,8 @@ var PolicyKinds = map[string]policy.Check{
 	ca.IssuerPolicy:    ca.CheckSettings,
 	ca.ServerPolicy:    ca.CheckServer,
 	signing.PolicyKind: func(_ string, json []byte) error { _, err := signing.ReadPolicy(json); return err },
-	sealing.PolicyKind: func(_ string, json []byte) error { _, err := sealing.ReadPolicy(json); return err },
-	sealing.StoreKind:  func(name string, json []byte) error { _, err := sealing.ReadStore(name, json); return err },
+	kms.PolicyKind:     func(_ string, json []byte) error { _, err := kms.ReadPolicy(json); return err },
+	kms.StoreKind:      func(name string, json []byte) error { _, err := kms.ReadStore(name, json); return err },
 	ProvisionerPolicy:  func(name string, json []byte) error { _, err := acme.ReadProvisioner(name, json); return err },
 }
 

@@ -52,7 +52,7 @@ func TestAttack_SIG_13_DigestOfAnotherKind(t *testing.T) {
 func TestAttack_SIG_13_FileAsCertification(t *testing.T) {
 	h := crypto.SHA256.New()
 	h.Write([]byte("\x99\x00\x04 key \xb4\x00\x00\x00\x00"))
-	state, err := trailer.Save(h)
+	state, err := pgptrailer.Save(h)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -171,11 +171,11 @@ func TestFingerprintIsStable(t *testing.T) {
 
 // A short hash function would make a strong curve weak, and gpg refuses it.
 func TestHashFitsCurve(t *testing.T) {
-	state, err := trailer.Save(crypto.SHA256.New())
+	state, err := pgptrailer.Save(crypto.SHA256.New())
 	if err != nil {
 		t.Fatal(err)
 	}
-	f := &artefact.OpenPGP{Type: trailer.Binary, State: state}
+	f := &artefact.OpenPGP{Type: pgptrailer.Binary, State: state}
 	for name, s := range signers() {
 		_, err := s.key.Message(f, time.Now())
 		if short := name == "P-384"; short != errors.Is(err, artefact.ErrStatement) {

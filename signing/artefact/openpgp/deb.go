@@ -70,12 +70,12 @@ func (d Deb) Prepare(f *os.File, o artefact.Options) (artefact.Prepared, error) 
 		return nil, err
 	}
 	s, err := h.statement(d.Name(), size)
-	return &preparedDeb{prepared{f, s, trailer.Binary}, parts, role, o.Now}, err
+	return &preparedDeb{prepared{f, s, pgptrailer.Binary}, parts, role, o.Now}, err
 }
 
 // Frame returns a signature over bytes.
 func (d Deb) Frame(s artefact.Statement) (artefact.Frame, error) {
-	return frame(s, d.Name(), trailer.Binary)
+	return frame(s, d.Name(), pgptrailer.Binary)
 }
 
 // Embed puts the new member last. An earlier signature of the same role is removed; others are kept.
@@ -143,7 +143,7 @@ func (Deb) Signatures(f *os.File, detached []byte) ([]artefact.Signature, error)
 	if len(found) == 0 {
 		return nil, fmt.Errorf("%w: the package has no member _gpgorigin, _gpgmaint or _gpgarchive", artefact.ErrUnsigned)
 	}
-	all, err := checkSignatures(found, trailer.Binary, func(w io.Writer) error { return writeMembers(w, f, parts[:3]) })
+	all, err := checkSignatures(found, pgptrailer.Binary, func(w io.Writer) error { return writeMembers(w, f, parts[:3]) })
 	for i := range all {
 		all[i].Notes = []string{notes[i]}
 	}

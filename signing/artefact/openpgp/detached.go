@@ -44,12 +44,12 @@ func (d Detached) Prepare(f *os.File, o artefact.Options) (artefact.Prepared, er
 		return nil, err
 	}
 	s, err := h.statement(d.Name(), size)
-	return &preparedDetached{prepared{f, s, trailer.Binary}, armor != "no"}, err
+	return &preparedDetached{prepared{f, s, pgptrailer.Binary}, armor != "no"}, err
 }
 
 // Frame requires that what is signed is the artefact itself, where both digests are SHA-256.
 func (d Detached) Frame(s artefact.Statement) (artefact.Frame, error) {
-	f, err := frame(s, d.Name(), trailer.Binary)
+	f, err := frame(s, d.Name(), pgptrailer.Binary)
 	if err != nil {
 		return nil, err
 	}
@@ -90,7 +90,7 @@ func (Detached) Signatures(f *os.File, detached []byte) ([]artefact.Signature, e
 	if err != nil {
 		return nil, err
 	}
-	return checkSignatures(found, trailer.Binary, func(w io.Writer) error {
+	return checkSignatures(found, pgptrailer.Binary, func(w io.Writer) error {
 		_, err := io.Copy(w, section(f, 0, size))
 		return err
 	})

@@ -119,12 +119,12 @@ func (i InRelease) Prepare(f *os.File, o artefact.Options) (artefact.Prepared, e
 		return nil, err
 	}
 	s, err := h.statement(i.Name(), size)
-	return &preparedInRelease{prepared{f, s, trailer.Text}}, err
+	return &preparedInRelease{prepared{f, s, pgptrailer.Text}}, err
 }
 
 // Frame returns a signature over text.
 func (i InRelease) Frame(s artefact.Statement) (artefact.Frame, error) {
-	return frame(s, i.Name(), trailer.Text)
+	return frame(s, i.Name(), pgptrailer.Text)
 }
 
 func (p *preparedInRelease) Embed(w io.Writer, signature []byte) error {
@@ -168,7 +168,7 @@ func (InRelease) Signatures(f *os.File, detached []byte) ([]artefact.Signature, 
 	if err != nil {
 		return nil, err
 	}
-	return checkSignatures(found, trailer.Text, func(w io.Writer) error {
+	return checkSignatures(found, pgptrailer.Text, func(w io.Writer) error {
 		return readCleartext(section(f, 0, size), w, io.Discard)
 	})
 }

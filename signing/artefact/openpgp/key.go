@@ -48,7 +48,7 @@ func NewKey(public crypto.PublicKey, created time.Time) (*Key, error) {
 		if n := p.N.BitLen(); n < 2048 {
 			return nil, fmt.Errorf("OpenPGP key: RSA of %d bits; at least 2048 are needed", n)
 		}
-		k.algorithm = trailer.RSA
+		k.algorithm = pgptrailer.RSA
 		material = appendMPI(appendMPI(nil, p.N), big.NewInt(int64(p.E)))
 	case *ecdsa.PublicKey:
 		oid, ok := curves[p.Curve]
@@ -56,7 +56,7 @@ func NewKey(public crypto.PublicKey, created time.Time) (*Key, error) {
 		if !ok || err != nil {
 			return nil, errors.New("OpenPGP key: ECDSA must use P-256 or P-384")
 		}
-		k.algorithm = trailer.ECDSA
+		k.algorithm = pgptrailer.ECDSA
 		material = appendMPI(append(material, oid...), new(big.Int).SetBytes(point))
 	default:
 		return nil, fmt.Errorf("OpenPGP key: %T is neither RSA nor ECDSA", public)
@@ -76,16 +76,16 @@ func (k *Key) hashed() []byte {
 func (k *Key) Fingerprint() [20]byte { return k.fingerprint }
 
 // Message returns what the key must sign about a file, at a time: the state of the hash function and the trailer.
-// [trailer.Digest] finishes it where the key is.
+// [pgptrailer.Digest] finishes it where the key is.
 func (k *Key) Message(f *artefact.OpenPGP, at time.Time) ([]byte, error) {
-	if f.Type != trailer.Binary && f.Type != trailer.Text {
+	if f.Type != pgptrailer.Binary && f.Type != pgptrailer.Text {
 		return nil, fmt.Errorf("%w: OpenPGP signature type 0x%02x is not for files", artefact.ErrStatement, f.Type)
 	}
 	return k.message(f.Type, f.State, at)
 }
 
 func (k *Key) message(kind byte, state []byte, at time.Time) ([]byte, error) {
-	h, err := trailer.CheckState(state)
+	h, err := pgptrailer.CheckState(state)
 	if err != nil {
 		return nil, fmt.Errorf("%w: %v", artefact.ErrStatement, err)
 	}
@@ -97,7 +97,7 @@ func (k *Key) message(kind byte, state []byte, at time.Time) ([]byte, error) {
 	if seconds < int64(k.created) || seconds > 1<<32-1 {
 		return nil, fmt.Errorf("OpenPGP signature at %v: its key was created at %v", at, time.Unix(int64(k.created), 0))
 	}
-	t := trailer.Trailer{Type: kind, Algorithm: k.algorithm, Hash: h, Time: uint32(seconds), Fingerprint: k.fingerprint}
+	t := pgptrailer.Trailer{Type: kind, Algorithm: k.algorithm, Hash: h, Time: uint32(seconds), Fingerprint: k.fingerprint}
 	return append(append([]byte(nil), state...), t.Bytes()...), nil
 }
 
@@ -113,11 +113,11 @@ func HashFor(public crypto.PublicKey) crypto.Hash {
 // Packet returns the signature packet (RFC 9580 §5.2.3) that [artefact.Prepared.Embed] takes, built from a [Key.Message] and
 // the key's plain signature over its digest: PKCS #1 v1.5, or ASN.1 for ECDSA. A signature that is not the key's is refused.
 func (k *Key) Packet(message, signature []byte) ([]byte, error) {
-	_, t, err := trailer.Split(message)
+	_, t, err := pgptrailer.Split(message)
 	if err != nil {
 		return nil, err
 	}
-	digest, h, err := trailer.Digest(message)
+	digest, h, err := pgptrailer.Digest(message)
 	if err != nil {
 		return nil, err
 	}
@@ -138,7 +138,7 @@ func (k *Key) Packet(message, signature []byte) ([]byte, error) {
 		return nil, errors.New("OpenPGP signature: it does not match this key and message")
 	}
 	body := t.Bytes()
-	body = body[:len(body)-len(trailer.End(0))]
+	body = body[:len(body)-len(pgptrailer.End(0))]
 	body = append(body, 0, 10, 9, issuerKeyID) // unhashed: how programs before 2017 find the key
 	body = append(body, k.fingerprint[12:]...)
 	body = append(body, digest[:2]...)
@@ -156,11 +156,11 @@ func (k *Key) Certificate(userID string, sign func(message []byte) ([]byte, erro
 	h.Write(k.hashed())
 	h.Write(binary.BigEndian.AppendUint32([]byte{0xb4}, uint32(len(userID))))
 	h.Write([]byte(userID))
-	state, err := trailer.Save(h)
+	state, err := pgptrailer.Save(h)
 	if err != nil {
 		return nil, err
 	}
-	message, err := k.message(trailer.Certification, state, time.Unix(int64(k.created), 0))
+	message, err := k.message(pgptrailer.Certification, state, time.Unix(int64(k.created), 0))
 	if err != nil {
 		return nil, err
 	}

@@ -32,7 +32,7 @@ type signer struct {
 }
 
 func (s *signer) sign(message []byte) ([]byte, error) {
-	digest, h, err := trailer.Digest(message)
+	digest, h, err := pgptrailer.Digest(message)
 	if err != nil {
 		return nil, err
 	}

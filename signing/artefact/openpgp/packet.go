@@ -152,8 +152,8 @@ func readSignature(b []byte) (signature, error) {
 	}
 	return signature{
 		kind:   b[1],
-		hash:   trailer.HashOf(b[3]),
-		hashed: append(bytes.Clone(b[:end]), trailer.End(end)...),
+		hash:   pgptrailer.HashOf(b[3]),
+		hashed: append(bytes.Clone(b[:end]), pgptrailer.End(end)...),
 		left:   b[left : left+2],
 	}, nil
 }

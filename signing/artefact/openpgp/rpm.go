@@ -89,7 +89,7 @@ func readRPM(f *os.File, size int64) (*rpmFile, error) {
 	text, _, _ := bytes.Cut(digest, []byte{0}) // the first of the strings
 	switch {
 	case len(algorithm) == 4:
-		r.payloadHash = trailer.HashOf(algorithm[3])
+		r.payloadHash = pgptrailer.HashOf(algorithm[3])
 	case algorithm == nil && r.format >= 6:
 		r.payloadHash = crypto.SHA256
 	}
@@ -153,12 +153,12 @@ func (r RPM) Prepare(f *os.File, o artefact.Options) (artefact.Prepared, error) 
 		return nil, err
 	}
 	s, err := h.statement(r.Name(), size)
-	return &preparedRPM{prepared{f, s, trailer.Binary}, file}, err
+	return &preparedRPM{prepared{f, s, pgptrailer.Binary}, file}, err
 }
 
 // Frame returns a signature over bytes.
 func (r RPM) Frame(s artefact.Statement) (artefact.Frame, error) {
-	return frame(s, r.Name(), trailer.Binary)
+	return frame(s, r.Name(), pgptrailer.Binary)
 }
 
 func (p *preparedRPM) Embed(w io.Writer, signature []byte) error {
@@ -246,7 +246,7 @@ func (RPM) Signatures(f *os.File, detached []byte) ([]artefact.Signature, error)
 	if len(found) == 0 {
 		return nil, fmt.Errorf("%w: the package has no signature over its header", artefact.ErrUnsigned)
 	}
-	all, err := checkSignatures(found, trailer.Binary, func(w io.Writer) error {
+	all, err := checkSignatures(found, pgptrailer.Binary, func(w io.Writer) error {
 		_, err := io.Copy(w, section(f, file.main.from, file.main.to))
 		return err
 	})

@@ -138,7 +138,7 @@ func (h rpmHeader) withSignature(f *os.File, signature []byte, latest bool) ([]b
 	tag := uint32(tagDSAHeader)
 	if found, err := readSignatures(signature); err != nil {
 		return nil, err
-	} else if found[0].hashed[2] == trailer.RSA {
+	} else if found[0].hashed[2] == pgptrailer.RSA {
 		tag = tagRSAHeader
 	}
 	keep = append(keep, entry{rpmEntry{tag: tag, kind: kindBinary, count: uint32(len(signature))}, signature})

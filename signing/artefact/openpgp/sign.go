@@ -54,7 +54,7 @@ type hashing struct {
 func newHashing(of crypto.Hash) hashing { return hashing{of, of.New(), sha256.New()} }
 
 func (h hashing) statement(format string, size int64) (artefact.Statement, error) {
-	state, err := trailer.Save(h.signed)
+	state, err := pgptrailer.Save(h.signed)
 	return artefact.Statement{
 		Format: format, Hash: artefact.HashName(h.of), Digest: h.signed.Sum(nil),
 		Fields:   map[string]string{fieldState: base64.StdEncoding.EncodeToString(state)},
@@ -72,11 +72,11 @@ func frame(s artefact.Statement, format string, kind byte) (*artefact.OpenPGP, e
 	if err != nil {
 		return nil, fmt.Errorf("%w: field state: %v", artefact.ErrStatement, err)
 	}
-	h, err := trailer.Resume(state)
+	h, err := pgptrailer.Resume(state)
 	if err != nil {
 		return nil, fmt.Errorf("%w: field state: %v", artefact.ErrStatement, err)
 	}
-	if saved, _ := trailer.CheckState(state); saved != of || !bytes.Equal(h.Sum(nil), s.Digest) {
+	if saved, _ := pgptrailer.CheckState(state); saved != of || !bytes.Equal(h.Sum(nil), s.Digest) {
 		return nil, fmt.Errorf("%w: field state does not match the digest", artefact.ErrStatement)
 	}
 	return &artefact.OpenPGP{Type: kind, State: state}, nil
@@ -112,7 +112,7 @@ func (s signature) fits(f *artefact.OpenPGP) error {
 	if s.kind != f.Type {
 		return fmt.Errorf("%w: OpenPGP signature type 0x%02x; type 0x%02x is expected here", artefact.ErrUnsupported, s.kind, f.Type)
 	}
-	h, err := trailer.Resume(f.State)
+	h, err := pgptrailer.Resume(f.State)
 	if err != nil {
 		return err
 	}
@@ -146,7 +146,7 @@ func checkSignatures(found []signature, kind byte, data func(io.Writer) error) (
 					"others can be forged or are not widely supported", artefact.ErrUnsupported)
 		} else {
 			var err error
-			if f.State, err = trailer.Save(hashes[s.hash]); err != nil {
+			if f.State, err = pgptrailer.Save(hashes[s.hash]); err != nil {
 				return nil, err
 			}
 			one.Err = s.fits(f)

@@ -54,7 +54,7 @@ func Verify(f *artefact.OpenPGP, value, keyring []byte) (*Signer, error) {
 		return nil, err
 	}
 	for _, k := range keys.KeysByIdUsage(*s.IssuerKeyId, packet.KeyFlagSign) {
-		h, err := trailer.Resume(f.State)
+		h, err := pgptrailer.Resume(f.State)
 		if err != nil {
 			return nil, err
 		}

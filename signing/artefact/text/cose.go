@@ -71,7 +71,7 @@ func (c COSE) Prepare(f *os.File, o artefact.Options) (artefact.Prepared, error)
 	if contentType == "" {
 		contentType = "application/octet-stream"
 	}
-	protected, err := frame.COSEProtected(a.cose, contentType)
+	protected, err := signedtext.COSEProtected(a.cose, contentType)
 	if err != nil {
 		return nil, fmt.Errorf("%w: %v", artefact.ErrUnsupported, err)
 	}
@@ -101,7 +101,7 @@ func (c COSE) Prepare(f *os.File, o artefact.Options) (artefact.Prepared, error)
 }
 
 // coseAlgorithms maps the names in statements to COSE numbers.
-var coseAlgorithms = map[string]int{"RS256": frame.COSERS256, "ES256": frame.COSEES256, "ES384": frame.COSEES384}
+var coseAlgorithms = map[string]int{"RS256": signedtext.COSERS256, "ES256": signedtext.COSEES256, "ES384": signedtext.COSEES384}
 
 // Frame returns the Sig_structure.
 func (c COSE) Frame(s artefact.Statement) (artefact.Frame, error) { return c.text(s) }
@@ -111,11 +111,11 @@ func (c COSE) text(s artefact.Statement) (*artefact.Text, error) {
 	if err != nil {
 		return nil, err
 	}
-	protected, err := frame.COSEProtected(coseAlgorithms[s.Fields[fieldAlgorithm]], s.Fields[fieldContentType])
+	protected, err := signedtext.COSEProtected(coseAlgorithms[s.Fields[fieldAlgorithm]], s.Fields[fieldContentType])
 	if err != nil {
 		return nil, fmt.Errorf("%w: %v", artefact.ErrStatement, err)
 	}
-	return &artefact.Text{Kind: artefact.COSE, Message: frame.COSE(protected, payload)}, nil
+	return &artefact.Text{Kind: artefact.COSE, Message: signedtext.COSE(protected, payload)}, nil
 }
 
 // Signatures reads a signed file, or a signature and the file beside it.
@@ -147,7 +147,7 @@ func (c COSE) Signatures(f *os.File, detached []byte) ([]artefact.Signature, err
 	if a, err := algorithmOf(key); key != nil && (err != nil || a.cose != algorithm) {
 		return nil, fmt.Errorf("%w: COSE algorithm %d is not that of the signer's key", artefact.ErrMalformed, algorithm)
 	}
-	value, err := fromFixedSize(s.Signature, algorithm != frame.COSERS256)
+	value, err := fromFixedSize(s.Signature, algorithm != signedtext.COSERS256)
 	if err != nil {
 		return nil, err
 	}
@@ -158,7 +158,7 @@ func (c COSE) Signatures(f *os.File, detached []byte) ([]artefact.Signature, err
 		}
 		over = payload
 	}
-	one := checkedSignature(&artefact.Text{Kind: artefact.COSE, Message: frame.COSE(s.Protected, over)}, value, key, chain...)
+	one := checkedSignature(&artefact.Text{Kind: artefact.COSE, Message: signedtext.COSE(s.Protected, over)}, value, key, chain...)
 	if one.Err == nil {
 		one.Err = checkSameContent(payload, over)
 	}

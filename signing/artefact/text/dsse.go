@@ -125,7 +125,7 @@ func frameDSSE(s artefact.Statement, format string) (artefact.Frame, error) {
 }
 
 func textDSSE(payloadType string, payload []byte) (*artefact.Text, error) {
-	message, err := frame.DSSE(payloadType, payload)
+	message, err := signedtext.DSSE(payloadType, payload)
 	if err != nil {
 		return nil, fmt.Errorf("%w: %v", artefact.ErrStatement, err)
 	}
@@ -174,7 +174,7 @@ func (e envelope) signatures(f *os.File, beside bool, certificates ...[]byte) ([
 		return nil, fmt.Errorf("%w: the envelope has %d signatures; at most %d are read",
 			artefact.ErrMalformed, len(e.Signatures), maxSignatures)
 	}
-	message, err := frame.DSSE(e.PayloadType, e.Payload)
+	message, err := signedtext.DSSE(e.PayloadType, e.Payload)
 	if err != nil {
 		return nil, fmt.Errorf("%w: %v", artefact.ErrMalformed, err)
 	}

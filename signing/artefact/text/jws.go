@@ -34,7 +34,7 @@ func (j JWS) Prepare(f *os.File, o artefact.Options) (artefact.Prepared, error) 
 	if err != nil {
 		return nil, err
 	}
-	h := frame.Header{Algorithm: a.jws, Type: o.Fields["typ"], KeyID: o.Fields["kid"]}
+	h := signedtext.Header{Algorithm: a.jws, Type: o.Fields["typ"], KeyID: o.Fields["kid"]}
 	if h.Type == "" {
 		h.Type = "JOSE"
 	}
@@ -77,11 +77,11 @@ func (j JWS) text(s artefact.Statement) (*artefact.Text, error) {
 	if err != nil {
 		return nil, err
 	}
-	var h frame.Header
+	var h signedtext.Header
 	if err := json.Unmarshal([]byte(s.Fields[fieldHeader]), &h, json.RejectUnknownMembers(true)); err != nil {
 		return nil, fmt.Errorf("%w: field header: %v", artefact.ErrStatement, err)
 	}
-	message, err := frame.JWS(h, payload)
+	message, err := signedtext.JWS(h, payload)
 	if err != nil {
 		return nil, fmt.Errorf("%w: field header: %v", artefact.ErrStatement, err)
 	}
@@ -102,7 +102,7 @@ func (j JWS) Signatures(f *os.File, detached []byte) ([]artefact.Signature, erro
 	if err != nil {
 		return nil, fmt.Errorf("%w: JWS header: %v", artefact.ErrMalformed, err)
 	}
-	var h frame.Header // other headers are ignored (RFC 7515 §4)
+	var h signedtext.Header // other headers are ignored (RFC 7515 §4)
 	if err := json.Unmarshal(text, &h); err != nil {
 		return nil, fmt.Errorf("%w: JWS header: %v", artefact.ErrMalformed, err)
 	}

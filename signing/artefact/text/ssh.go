@@ -78,7 +78,7 @@ func (s SSH) text(statement artefact.Statement) (*artefact.Text, error) {
 	if statement.Hash == "sha256" && !bytes.Equal(statement.Digest, statement.Artefact) {
 		return nil, fmt.Errorf("%w: digest and artefact must both be the SHA-256 of the whole file, but they differ", artefact.ErrStatement)
 	}
-	message, err := frame.SSH(statement.Fields[fieldNamespace], statement.Hash, statement.Digest)
+	message, err := signedtext.SSH(statement.Fields[fieldNamespace], statement.Hash, statement.Digest)
 	if err != nil {
 		return nil, fmt.Errorf("%w: %v", artefact.ErrStatement, err)
 	}
@@ -133,7 +133,7 @@ func (s SSH) Signatures(f *os.File, detached []byte) ([]artefact.Signature, erro
 	if _, err := io.Copy(h, io.NewSectionReader(f, 0, 1<<62)); err != nil {
 		return nil, err
 	}
-	message, err := frame.SSH(blob.Namespace, blob.Hash, h.Sum(nil))
+	message, err := signedtext.SSH(blob.Namespace, blob.Hash, h.Sum(nil))
 	if err != nil {
 		return nil, fmt.Errorf("%w: %v", artefact.ErrMalformed, err)
 	}

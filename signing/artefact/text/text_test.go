@@ -90,7 +90,7 @@ func sign(t *testing.T, s *signer, format artefact.Format, path string, o artefa
 		t.Fatal(err)
 	}
 	signed := f.(*artefact.Text)
-	if err := frame.Check(string(signed.Kind), signed.Message); err != nil {
+	if err := signedtext.Check(string(signed.Kind), signed.Message); err != nil {
 		t.Fatalf("the process that has the keys would refuse: %v", err)
 	}
 	h := s.hash.New()

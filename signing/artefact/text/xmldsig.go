@@ -36,7 +36,7 @@ func (XML) Detect(head []byte, name string) bool {
 const fieldFile = "file"
 
 // signatureElement is what is left out of a document when it is signed.
-var signatureElement = c14n.Name{Space: frame.XMLNamespace, Local: "Signature"}
+var signatureElement = c14n.Name{Space: signedtext.XMLNamespace, Local: "Signature"}
 
 // Prepare hashes the canonical form of a document, or the bytes of a file.
 func (x XML) Prepare(f *os.File, o artefact.Options) (artefact.Prepared, error) {
@@ -112,7 +112,7 @@ func (x XML) text(s artefact.Statement) (*artefact.Text, error) {
 			"%w: a detached signature needs the name of the file, and its digest, which is also that of the artefact "+
 				"where both are SHA-256", artefact.ErrStatement)
 	}
-	message, err := frame.XML(frame.SignedInfo{
+	message, err := signedtext.XML(signedtext.SignedInfo{
 		Algorithm: s.Fields[fieldAlgorithm],
 		Hash:      s.Hash,
 		Digest:    s.Digest,
@@ -168,7 +168,7 @@ func (p *xmlPrepared) Embed(w io.Writer, signature []byte) error {
 
 // The parts of a signature around its SignedInfo (XML Signature 1.1 §4.2).
 const (
-	xmlOpen        = `<ds:Signature xmlns:ds="` + frame.XMLNamespace + `">`
+	xmlOpen        = `<ds:Signature xmlns:ds="` + signedtext.XMLNamespace + `">`
 	xmlInfo        = `<ds:SignedInfo>` // as it is canonicalized there
 	xmlValue       = `<ds:SignatureValue>`
 	xmlKey         = `</ds:SignatureValue><ds:KeyInfo><ds:X509Data>`
@@ -200,7 +200,7 @@ func readXMLSignature(b []byte) (message, value []byte, certificates [][]byte, e
 		return nil, nil, nil, other
 	}
 	if inner, short := bytes.CutPrefix(info, []byte(xmlInfo)); short {
-		info = append([]byte(strings.TrimSuffix(xmlInfo, ">")+` xmlns:ds="`+frame.XMLNamespace+`">`), inner...)
+		info = append([]byte(strings.TrimSuffix(xmlInfo, ">")+` xmlns:ds="`+signedtext.XMLNamespace+`">`), inner...)
 	}
 	if value, err = base64.StdEncoding.Strict().DecodeString(string(text)); err != nil {
 		return nil, nil, nil, other
@@ -244,7 +244,7 @@ func (x XML) Signatures(f *os.File, detached []byte) ([]artefact.Signature, erro
 	if err != nil {
 		return nil, err
 	}
-	info, err := frame.ReadXML(message)
+	info, err := signedtext.ReadXML(message)
 	if err != nil {
 		return nil, fmt.Errorf("%w: XML signature: %v", artefact.ErrUnsupported, err)
 	}

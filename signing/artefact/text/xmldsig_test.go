@@ -160,7 +160,7 @@ func TestAttack_SIG_11(t *testing.T) {
 		t.Errorf("ATTACK WORKED: a signature for the document around it stands beside it: %+v", all)
 	}
 	for _, file := range []string{"../x", "http://x", "a/b", "x\"", "..", "#x", "..%2Fx", "%2e%2e", "a%5Cb", "%00", "%zz"} {
-		if _, err := frame.XML(frame.SignedInfo{
+		if _, err := signedtext.XML(signedtext.SignedInfo{
 			Algorithm: "rsa-sha256", Hash: "sha256", Digest: make([]byte, 32), File: file,
 		}); err == nil {
 			t.Errorf("ATTACK WORKED: a signature refers to %q", file)

@@ -16,7 +16,7 @@ import (
 type Service struct{ Text string }
 
 var (
-	result = sealing.Result{Plaintext: []byte("a"), Ciphertext: []byte("b"), Key: "orders", Version: 2, Done: 7}
+	result = kms.Result{Plaintext: []byte("a"), Ciphertext: []byte("b"), Key: "orders", Version: 2, Done: 7}
 	when   = time.Date(2026, 10, 1, 12, 0, 0, 0, time.UTC)
 )
 
@@ -24,35 +24,35 @@ var (
 const ID = "6b2e0c1d445566778899aabbccddeeff"
 
 // Seal succeeds.
-func (Service) Seal(context.Context, sealing.Caller, string, []byte, blob.Binding) (sealing.Result, error) {
+func (Service) Seal(context.Context, kms.Caller, string, []byte, blob.Binding) (kms.Result, error) {
 	return result, nil
 }
 
 // DataKey succeeds.
-func (Service) DataKey(context.Context, sealing.Caller, string, sealing.Generator, bool, blob.Binding) (sealing.Result, error) {
+func (Service) DataKey(context.Context, kms.Caller, string, kms.Generator, bool, blob.Binding) (kms.Result, error) {
 	return result, nil
 }
 
 // Open refuses an empty ciphertext.
-func (Service) Open(_ context.Context, _ sealing.Caller, in sealing.Sealed) (sealing.Result, error) {
+func (Service) Open(_ context.Context, _ kms.Caller, in kms.Sealed) (kms.Result, error) {
 	if len(in.Blob) == 0 {
-		return sealing.Result{}, sealing.Refuse(sealing.BadCiphertext, "this is not a ciphertext")
+		return kms.Result{}, kms.Refuse(kms.BadCiphertext, "this is not a ciphertext")
 	}
 	return result, nil
 }
 
 // Reseal succeeds.
-func (Service) Reseal(context.Context, sealing.Caller, sealing.Sealed, string, blob.Binding) (sealing.Result, error) {
+func (Service) Reseal(context.Context, kms.Caller, kms.Sealed, string, blob.Binding) (kms.Result, error) {
 	return result, nil
 }
 
 // Decrypt succeeds.
-func (Service) Decrypt(context.Context, sealing.Caller, string, []byte, *rsa.OAEPOptions) (sealing.Result, error) {
+func (Service) Decrypt(context.Context, kms.Caller, string, []byte, *rsa.OAEPOptions) (kms.Result, error) {
 	return result, nil
 }
 
 // List has one key.
-func (s Service) List(ctx context.Context, p admin.Principal) (out []sealing.Description, _ error) {
+func (s Service) List(ctx context.Context, p admin.Principal) (out []kms.Description, _ error) {
 	if d, err := s.Show(ctx, p, "orders"); err == nil {
 		out = append(out, d)
 	}
@@ -60,27 +60,27 @@ func (s Service) List(ctx context.Context, p admin.Principal) (out []sealing.Des
 }
 
 // Show describes a key with two versions.
-func (s Service) Show(_ context.Context, p admin.Principal, name string) (sealing.Description, error) {
+func (s Service) Show(_ context.Context, p admin.Principal, name string) (kms.Description, error) {
 	if !p.May(admin.ReadKeys, admin.Resource{Key: name}) {
-		return sealing.Description{}, sealing.Refuse(sealing.NotFound, "there is no such key")
+		return kms.Description{}, kms.Refuse(kms.NotFound, "there is no such key")
 	}
-	return sealing.Description{Name: "orders", ID: blob.IDOf("orders").String(), Purpose: "sealing", Algorithm: "HMAC-256", Enabled: true,
-		Current: 2, Versions: []sealing.VersionDescription{
+	return kms.Description{Name: "orders", ID: blob.IDOf("orders").String(), Purpose: "sealing", Algorithm: "HMAC-256", Enabled: true,
+		Current: 2, Versions: []kms.VersionDescription{
 			{Number: 1, ClusterKey: "orders", State: "retired", Created: when, Destroyable: when.AddDate(0, 2, 0),
-				Usage: []sealing.Usage{{Action: sealing.ActionOpen, Requester: "machine:app" + s.Text, Count: 4711, Last: when}}},
+				Usage: []kms.Usage{{Action: kms.ActionOpen, Requester: "machine:app" + s.Text, Count: 4711, Last: when}}},
 			{Number: 2, ClusterKey: "orders.v2", State: "usable", Created: when},
 		}}, nil
 }
 
 // History has a use of each outcome.
-func (s Service) History(context.Context, string, uint64) (sealing.Page, error) {
-	page := sealing.Page{Before: 3}
+func (s Service) History(context.Context, string, uint64) (kms.Page, error) {
+	page := kms.Page{Before: 3}
 	for i, outcome := range []string{"pending", "failed", "refused", "done"} {
 		page.Events = append(page.Events,
-			sealing.Event{
+			kms.Event{
 				Ciphertext: ID,
 				ClusterKey: "orders",
-				Action:     sealing.ActionOpen,
+				Action:     kms.ActionOpen,
 				Time:       when,
 				Intent:     1,
 				Requester:  "machine:app" + s.Text,
@@ -94,24 +94,24 @@ func (s Service) History(context.Context, string, uint64) (sealing.Page, error) 
 }
 
 // Copies finds one.
-func (Service) Copies(context.Context, string, sealing.Page) ([]string, error) {
+func (Service) Copies(context.Context, string, kms.Page) ([]string, error) {
 	return []string{ID[:30] + "00"}, nil
 }
 
 // Pending is History.
-func (s Service) Pending(ctx context.Context, _ admin.Principal, _ string, _ int, _ uint64) (sealing.Page, error) {
+func (s Service) Pending(ctx context.Context, _ admin.Principal, _ string, _ int, _ uint64) (kms.Page, error) {
 	return s.History(ctx, ID, 0)
 }
 
 // Stores has one key store.
-func (Service) Stores(context.Context) ([]*sealing.Store, error) {
-	return []*sealing.Store{{Name: "aws", Keys: []string{"orders"}, Machines: []string{"aws-1", "aws-2"}}}, nil
+func (Service) Stores(context.Context) ([]*kms.Store, error) {
+	return []*kms.Store{{Name: "aws", Keys: []string{"orders"}, Machines: []string{"aws-1", "aws-2"}}}, nil
 }
 
 // Pepper succeeds.
 func (Service) Pepper(context.Context) ([]byte, error) { return []byte("pepper"), nil }
 
 // AccessKey is the same for every token.
-func (Service) AccessKey(context.Context, string) (sealing.AccessKey, error) {
-	return sealing.AccessKey{ID: "CHANCERYAAAAAAAAAAAAA", Secret: "secret"}, nil
+func (Service) AccessKey(context.Context, string) (kms.AccessKey, error) {
+	return kms.AccessKey{ID: "CHANCERYAAAAAAAAAAAAA", Secret: "secret"}, nil
 }

@@ -1,5 +1,4 @@
 // Package manual reads the documentation for the tests that check it against the code.
-// Those tests must run two directories below the root of the repository.
 package manual
 
 import (
@@ -9,10 +8,12 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"chancery/test/kit/repo"
 )
 
 // Repository holds the files of the checkout.
-var Repository = os.DirFS("../..")
+var Repository = os.DirFS(repo.Path())
 
 // Read returns the text of a file, given its path in the repository.
 func Read(t *testing.T, name string) string {

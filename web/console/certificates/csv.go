@@ -23,7 +23,7 @@ func (pg *Pages) certificatesCSV(w http.ResponseWriter, r *kit.Request) error {
 	}
 	ctx, cancel := r.UntilDisconnect(w)
 	defer cancel()
-	var t *inventory.CSV
+	var t *catalog.CSV
 	for q := (ca.Query{Limit: 500, Terms: terms, At: now, Within: ca.Readable(r.Session.Principal)}); t == nil || q.Before != 0; {
 		page, err := pg.Inventory.Certificates(ctx, q)
 		if err != nil && t == nil {
@@ -31,7 +31,7 @@ func (pg *Pages) certificatesCSV(w http.ResponseWriter, r *kit.Request) error {
 		}
 		if t == nil {
 			w.Header().Set("Content-Disposition", `attachment; filename="certificates.csv"`)
-			t = inventory.NewCSV(w)
+			t = catalog.NewCSV(w)
 		}
 		for _, f := range page.Certificates {
 			if err == nil {

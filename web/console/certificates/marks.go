@@ -42,13 +42,13 @@ func (m mark) query(v *kit.View, text string) (ca.Query, error) {
 
 var errBadNote = kit.Failure{Status: http.StatusUnprocessableEntity, Text: "error.note"}
 
-func author(r *kit.Request) inventory.Author {
-	return inventory.Author{By: r.Session.Principal.Requester(), At: r.Site.Now()}
+func author(r *kit.Request) catalog.Author {
+	return catalog.Author{By: r.Session.Principal.Requester(), At: r.Site.Now()}
 }
 
-func putNote(r *kit.Request, c *ca.Certificate, note inventory.Note) inventory.PutNote {
-	return inventory.PutNote{
-		NoteKey:   inventory.NoteKey{Lineage: inventory.Lineage(c), Issuer: c.Issuer},
+func putNote(r *kit.Request, c *ca.Certificate, note catalog.Note) catalog.PutNote {
+	return catalog.PutNote{
+		NoteKey:   catalog.NoteKey{Lineage: catalog.Lineage(c), Issuer: c.Issuer},
 		Note:      note,
 		AnyIssuer: r.Session.Principal.May(ownership.permission, admin.Resource{Profile: c.Profile}),
 	}
@@ -94,7 +94,7 @@ func (pg *Pages) applyMark(m mark) kit.Handler {
 			return kit.ErrBadForm
 		}
 		v.Now = time.UnixMilli(min(at, v.Now.UnixMilli()))
-		note := inventory.Note{Owner: strings.TrimSpace(r.Fields.Get("owner")), Author: author(r)}
+		note := catalog.Note{Owner: strings.TrimSpace(r.Fields.Get("owner")), Author: author(r)}
 		if !note.Valid() {
 			return errBadNote
 		}
@@ -107,7 +107,7 @@ func (pg *Pages) applyMark(m mark) kit.Handler {
 			switch {
 			case !m.allows(v, c):
 			case m == dismissal:
-				batch = append(batch, inventory.Dismiss{Done: c.Done, Author: note.Author})
+				batch = append(batch, catalog.Dismiss{Done: c.Done, Author: note.Author})
 			default:
 				put := putNote(r, c, note)
 				put.KeepText = true
@@ -138,7 +138,7 @@ func (pg *Pages) saveNote(w http.ResponseWriter, r *kit.Request) error {
 		return err
 	}
 	text := strings.TrimSpace(strings.ReplaceAll(r.Fields.Get("notes"), "\r\n", "\n"))
-	note := inventory.Note{Owner: strings.TrimSpace(r.Fields.Get("owner")), Text: text, Author: author(r)}
+	note := catalog.Note{Owner: strings.TrimSpace(r.Fields.Get("owner")), Text: text, Author: author(r)}
 	if !note.Valid() {
 		return errBadNote
 	}
@@ -154,7 +154,7 @@ func (pg *Pages) dismissOne(w http.ResponseWriter, r *kit.Request) error {
 	if err != nil {
 		return err
 	}
-	change := inventory.Dismiss{Done: c.Done}
+	change := catalog.Dismiss{Done: c.Done}
 	if r.Fields.Get("undo") == "" {
 		change.Author = author(r)
 	}
@@ -166,7 +166,7 @@ func (pg *Pages) dismissOne(w http.ResponseWriter, r *kit.Request) error {
 
 // careData is what the page of a certificate says about looking after it.
 type careData struct {
-	Note                 inventory.Note
+	Note                 catalog.Note
 	Notes                kit.Snippet
 	NotedBy, DismissedBy kit.Untrusted
 	NotedAt, DismissedAt kit.Timestamp

@@ -69,7 +69,7 @@ type SavedViews interface {
 // Pages is this face of the console.
 type Pages struct {
 	Inventory Inventory
-	Catalog   *inventory.Catalog
+	Catalog   *catalog.Catalog
 	Revoker   Revoker
 	// Report finds the report of a ledger entry.
 	Report      func(ctx context.Context, entry uint64) (*ca.ReportRecord, error)

@@ -20,20 +20,20 @@ const newestFirst = "newest"
 
 // findSorted finds a page in the order that the URL asks for, or else in the one that suits the search.
 func (pg *Pages) findSorted(r *kit.Request, v *kit.View, d *certificatesData, q ca.Query) (page ca.Page, err error) {
-	order := inventory.Order(r.URL.Query().Get("sort"))
+	order := catalog.Order(r.URL.Query().Get("sort"))
 	if order == "" && q.Before == 0 { // a link to a later page names its order, unless that is newest first
-		order = inventory.NaturalOrder(q.Terms)
+		order = catalog.NaturalOrder(q.Terms)
 	}
-	if slices.Contains(inventory.Orders, order) {
+	if slices.Contains(catalog.Orders, order) {
 		page, err = pg.Catalog.Sorted(r.Context(), q, order)
-		d.Sort, d.Unsorted = string(order), errors.Is(err, inventory.ErrTooMany)
+		d.Sort, d.Unsorted = string(order), errors.Is(err, catalog.ErrTooMany)
 	}
 	// An empty result is checked the usual way too, which names an unknown issuer and sees certificates of the last second.
 	if d.Sort == "" || d.Unsorted || err == nil && len(page.Certificates) == 0 && page.Next == 0 && q.Before == 0 {
 		d.Sort = ""
 		page, err = pg.Inventory.Certificates(r.Context(), q)
 	}
-	for _, o := range append([]inventory.Order{newestFirst}, inventory.Orders...) {
+	for _, o := range append([]catalog.Order{newestFirst}, catalog.Orders...) {
 		name := string(o)
 		d.Orders = append(d.Orders, kit.Choice{Value: name, Text: v.Lang.Text("sort." + name), Chosen: name == cmp.Or(d.Sort, newestFirst)})
 	}
@@ -56,7 +56,7 @@ func (pg *Pages) chooseColumns(ctx context.Context, v *kit.View, d *certificates
 	}
 	c := columns{
 		Revocation: asks(ca.ByState, ca.Revoked, ca.Held), Renewed: asks(ca.ByExpiry) || asks(ca.ByState, ca.Expiring, ca.Expired),
-		Profile: !asks(ca.ByProfile), Requester: !asks(ca.ByAccount), Serial: inventory.NaturalOrder(terms) == "",
+		Profile: !asks(ca.ByProfile), Requester: !asks(ca.ByAccount), Serial: catalog.NaturalOrder(terms) == "",
 	}
 	for i, one := range found {
 		d.Rows[i].Owner = kit.Untrusted(notes[i].Owner)
@@ -114,7 +114,7 @@ func (pg *Pages) count(w http.ResponseWriter, r *kit.Request) error {
 }
 
 // CountText writes a count, with a plus sign if counting stopped early.
-func CountText(n inventory.Count) string {
+func CountText(n catalog.Count) string {
 	if n.More {
 		return kit.Thousands(uint64(n.Number)) + "+"
 	}

@@ -160,8 +160,8 @@ func keyOfRequest(der []byte) [32]byte {
 }
 
 func (pg *Pages) noteKey(ctx context.Context, r *kit.Request, key [32]byte, settled bool) error {
-	by := inventory.Author{By: r.Session.Principal.Requester(), At: r.Site.Now()}
-	return pg.Catalog.Write(ctx, inventory.PutBrowserKey{SPKI: key, Author: by, Settled: settled})
+	by := catalog.Author{By: r.Session.Principal.Requester(), At: r.Site.Now()}
+	return pg.Catalog.Write(ctx, catalog.PutBrowserKey{SPKI: key, Author: by, Settled: settled})
 }
 
 func (pg *Pages) drafts() *approvals.Drafts {

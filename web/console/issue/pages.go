@@ -50,7 +50,7 @@ type Pages struct {
 	Certificate func(ctx context.Context, serial string) (*ca.Certificate, error)
 	Revoke      func(ctx context.Context, r ca.RevokeRequest) error
 	Request     func(ctx context.Context, id string) (*admin.Approval, error)
-	Catalog     *inventory.Catalog
+	Catalog     *catalog.Catalog
 	Drafts      *approvals.Drafts
 }
 

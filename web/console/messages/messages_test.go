@@ -117,7 +117,8 @@ func TestCatalogueFollowsTheSource(t *testing.T) {
 		})
 		return nil
 	}
-	const sources = "acme acts admin ca hierarchy hsmstore inventory jsondoc policy server signing validation web/console yamlfile"
+	const sources = "acme admin ca cmd/internal/server hsmstore internal/jsondoc internal/ops/acts internal/ops/hierarchy " +
+		"internal/yamlfile signing web/console"
 	for dir := range strings.FieldsSeq(sources) {
 		if err := filepath.WalkDir("../../../"+dir, read); err != nil {
 			t.Fatal(err)

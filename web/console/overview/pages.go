@@ -50,7 +50,7 @@ type Pages struct {
 	Cluster      Cluster
 	Activity     *members.Activity
 	Certificates Inventory
-	Catalog      *inventory.Catalog
+	Catalog      *catalog.Catalog
 	Enrolments   func(ctx context.Context) ([]admin.Enrolment, error)
 	Board        Board
 	Ledger       *ledger.Reader

@@ -27,7 +27,7 @@ func (pg *Pages) lapsedNotices(ctx context.Context, v *kit.View) (out []notice, 
 		At:     v.Now,
 		Within: ca.Readable(v.Session.Principal),
 	}
-	page, err := pg.Catalog.Sorted(ctx, q, inventory.EndsLast)
+	page, err := pg.Catalog.Sorted(ctx, q, catalog.EndsLast)
 	for _, row := range certificates.Rows(v, page.Certificates) {
 		name := cmp.Or(row.Name, kit.Untrusted(row.Short))
 		out = append(out, notice{State: v.Badge("bad", "notice.lapsed", name, row.NotAfter.Ago), To: urls.Certificates.Show(row.Serial)})

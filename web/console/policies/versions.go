@@ -26,8 +26,8 @@ var policyKinds = []struct{ kind, example string }{
 		`"key_usage": ["digitalSignature"], "ext_key_usage": ["serverAuth"]}`},
 	{provisionerPolicy, `{"profile": "tls-server", "names": {"permit": ["example.internal"]}}`},
 	{signing.PolicyKind, `{"formats": ["cms"], "requesters": ["machine:*"], "approval": true}`},
-	{sealing.PolicyKind, `{"openers": ["machine:*"], "context": {"app": ["orders"]}, "per_hour": 100000}`},
-	{sealing.StoreKind, `{"keys": ["orders"], "machines": ["aws-1", "aws-2"]}`},
+	{kms.PolicyKind, `{"openers": ["machine:*"], "context": {"app": ["orders"]}, "per_hour": 100000}`},
+	{kms.StoreKind, `{"keys": ["orders"], "machines": ["aws-1", "aws-2"]}`},
 	{ca.IssuerPolicy, `{"crl": {"validity": "1d"}}`},
 	{ca.ServerPolicy, `{"issuer": "issuing"}`},
 }

@@ -15,7 +15,7 @@ import (
 )
 
 type eventRow struct {
-	sealing.Event
+	kms.Event
 	State kit.Badge
 	Who   kit.Untrusted
 	Lines []kit.Untrusted
@@ -30,7 +30,7 @@ type eventsData struct {
 	Next    urls.Path
 }
 
-func (d *eventsData) fill(v *kit.View, page sealing.Page, next urls.Path) {
+func (d *eventsData) fill(v *kit.View, page kms.Page, next urls.Path) {
 	for _, e := range page.Events {
 		row := eventRow{Event: e, State: badge(v, e.Outcome), Who: kit.Untrusted(e.Requester)}
 		for _, line := range e.Note {

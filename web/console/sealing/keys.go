@@ -11,13 +11,13 @@ import (
 )
 
 type keyRow struct {
-	sealing.Description
+	kms.Description
 	State kit.Badge
 	Rows  []versionRow
 }
 
 type versionRow struct {
-	sealing.VersionDescription
+	kms.VersionDescription
 	Badge kit.Badge
 	Uses  []usageRow
 }
@@ -34,7 +34,7 @@ func badge(v *kit.View, state string) kit.Badge {
 	return v.Badge(cmp.Or(tones[state], "idle"), "sealing.state."+state)
 }
 
-func newKeyRow(v *kit.View, d sealing.Description) keyRow {
+func newKeyRow(v *kit.View, d kms.Description) keyRow {
 	row := keyRow{Description: d, State: badge(v, "usable")}
 	if !d.Enabled {
 		row.State = badge(v, "disabled")
@@ -56,7 +56,7 @@ func newKeyRow(v *kit.View, d sealing.Description) keyRow {
 func (pg *Pages) list(w http.ResponseWriter, r *kit.Request) error {
 	var d struct {
 		Keys   []keyRow
-		Stores []*sealing.Store
+		Stores []*kms.Store
 	}
 	v := r.View("sealing", "nav.sealing", &d)
 	keys, err := pg.Service.List(r.Context(), r.Session.Principal)
@@ -79,7 +79,7 @@ func (pg *Pages) key(w http.ResponseWriter, r *kit.Request) error {
 	return show(w, "sealingkey", v, err)
 }
 
-func (pg *Pages) findStore(r *kit.Request) (*sealing.Store, error) {
+func (pg *Pages) findStore(r *kit.Request) (*kms.Store, error) {
 	stores, err := pg.Service.Stores(r.Context())
 	for _, s := range stores {
 		if s.Name == r.PathValue("name") {
@@ -90,7 +90,7 @@ func (pg *Pages) findStore(r *kit.Request) (*sealing.Store, error) {
 }
 
 type storeData struct {
-	*sealing.Store
+	*kms.Store
 	NoPepper bool
 }
 
@@ -106,7 +106,7 @@ func (pg *Pages) credential(w http.ResponseWriter, r *kit.Request) error {
 	if err != nil || !slices.Contains(store.Machines, r.Fields.Get("machine")) {
 		return cmp.Or[error](err, kit.ErrBadForm)
 	}
-	if _, err := pg.Service.Pepper(r.Context()); sealing.ReasonOf(err) != "" { // before there is a machine whose secret nobody has
+	if _, err := pg.Service.Pepper(r.Context()); kms.ReasonOf(err) != "" { // before there is a machine whose secret nobody has
 		return bundle.Show(w, http.StatusConflict, "keystore", r.View("sealing", "keystore.title", storeData{store, true}))
 	} else if err != nil {
 		return err

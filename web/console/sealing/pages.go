@@ -19,16 +19,16 @@ var files embed.FS
 
 var bundle = kit.NewBundle(files)
 
-// Service is what the pages need of *sealing.Service.
+// Service is what the pages need of *kms.Service.
 type Service interface {
-	List(ctx context.Context, p admin.Principal) ([]sealing.Description, error)
-	Show(ctx context.Context, p admin.Principal, name string) (sealing.Description, error)
-	History(ctx context.Context, id string, before uint64) (sealing.Page, error)
-	Copies(ctx context.Context, id string, history sealing.Page) ([]string, error)
-	Pending(ctx context.Context, p admin.Principal, key string, version int, before uint64) (sealing.Page, error)
+	List(ctx context.Context, p admin.Principal) ([]kms.Description, error)
+	Show(ctx context.Context, p admin.Principal, name string) (kms.Description, error)
+	History(ctx context.Context, id string, before uint64) (kms.Page, error)
+	Copies(ctx context.Context, id string, history kms.Page) ([]string, error)
+	Pending(ctx context.Context, p admin.Principal, key string, version int, before uint64) (kms.Page, error)
 	Pepper(ctx context.Context) ([]byte, error)
-	AccessKey(ctx context.Context, token string) (sealing.AccessKey, error)
-	Stores(ctx context.Context) ([]*sealing.Store, error)
+	AccessKey(ctx context.Context, token string) (kms.AccessKey, error)
+	Stores(ctx context.Context) ([]*kms.Store, error)
 }
 
 // Pages is this face of the console.
@@ -66,7 +66,7 @@ func (pg *Pages) Table() kit.Table {
 
 // show renders a page, unless reading its data failed.
 func show(w http.ResponseWriter, page string, v *kit.View, err error) error {
-	if sealing.ReasonOf(err) != "" {
+	if kms.ReasonOf(err) != "" {
 		return kit.ErrNotFound
 	}
 	if err != nil {

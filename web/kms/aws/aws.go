@@ -19,25 +19,25 @@ const (
 	maxMessage = 4096
 	symmetric  = "SYMMETRIC_DEFAULT"
 
-	badSignature sealing.Reason = "bad-signature"
+	badSignature kms.Reason = "bad-signature"
 )
 
-var failures = map[sealing.Reason]kms.Failure{
-	sealing.Invalid:       {Status: 400, Name: "ValidationException"},
-	sealing.NotFound:      {Status: 400, Name: "NotFoundException"},
-	sealing.Denied:        {Status: 400, Name: "AccessDeniedException"},
-	sealing.WrongUsage:    {Status: 400, Name: "InvalidKeyUsageException"},
-	sealing.WrongKey:      {Status: 400, Name: "IncorrectKeyException"},
-	sealing.BadCiphertext: {Status: 400, Name: "InvalidCiphertextException"},
-	sealing.Disabled:      {Status: 400, Name: "DisabledException"},
-	sealing.WrongState:    {Status: 400, Name: "KMSInvalidStateException"},
-	sealing.QuotaSpent:    {Status: 400, Name: "ThrottlingException"},
-	sealing.WouldSucceed:  {Status: 400, Name: "DryRunOperationException"},
-	badSignature:          {Status: 400, Name: "KMSInvalidSignatureException"},
-	kms.Unauthenticated:   {Status: 400, Name: "InvalidSignatureException"},
-	kms.Unsupported:       {Status: 400, Name: "UnsupportedOperationException"},
-	kms.Internal:          {Status: 500, Name: "KMSInternalException"},
-	kms.Unavailable:       {Status: 503, Name: "DependencyTimeoutException"},
+var failures = map[kms.Reason]gateway.Failure{
+	kms.Invalid:             {Status: 400, Name: "ValidationException"},
+	kms.NotFound:            {Status: 400, Name: "NotFoundException"},
+	kms.Denied:              {Status: 400, Name: "AccessDeniedException"},
+	kms.WrongUsage:          {Status: 400, Name: "InvalidKeyUsageException"},
+	kms.WrongKey:            {Status: 400, Name: "IncorrectKeyException"},
+	kms.BadCiphertext:       {Status: 400, Name: "InvalidCiphertextException"},
+	kms.Disabled:            {Status: 400, Name: "DisabledException"},
+	kms.WrongState:          {Status: 400, Name: "KMSInvalidStateException"},
+	kms.QuotaSpent:          {Status: 400, Name: "ThrottlingException"},
+	kms.WouldSucceed:        {Status: 400, Name: "DryRunOperationException"},
+	badSignature:            {Status: 400, Name: "KMSInvalidSignatureException"},
+	gateway.Unauthenticated: {Status: 400, Name: "InvalidSignatureException"},
+	gateway.Unsupported:     {Status: 400, Name: "UnsupportedOperationException"},
+	gateway.Internal:        {Status: 500, Name: "KMSInternalException"},
+	gateway.Unavailable:     {Status: 503, Name: "DependencyTimeoutException"},
 }
 
 // input has the members of all operations.
@@ -59,10 +59,10 @@ type output = map[string]any
 
 // call is one authenticated request.
 type call struct {
-	*kms.Backend
+	*gateway.Backend
 	input
 	operation string
-	caller    sealing.Caller
+	caller    kms.Caller
 	region    string
 }
 
@@ -86,8 +86,8 @@ var operations = map[string]func(*call, context.Context) (output, error){
 var administrative = regexp.MustCompile(`^(Create|Delete|Update|Put|Schedule|Cancel|Enable|Disable|Import|Rotate|Replicate)`)
 
 // Handler serves the protocol.
-func Handler(b *kms.Backend) http.Handler {
-	return b.Handler(kms.Protocol{
+func Handler(b *gateway.Backend) http.Handler {
+	return b.Handler(gateway.Protocol{
 		Name: "aws", ContentType: "application/x-amz-json-1.1", IDHeader: "X-Amzn-Requestid", Failures: failures,
 		ErrorBody: func(name, message string) any { return output{"__type": name, "message": message} },
 		Answer: func(r *http.Request, body []byte) (any, error) {
@@ -96,7 +96,7 @@ func Handler(b *kms.Backend) http.Handler {
 	})
 }
 
-func answer(b *kms.Backend, r *http.Request, body []byte) (_ output, err error) {
+func answer(b *gateway.Backend, r *http.Request, body []byte) (_ output, err error) {
 	c := &call{Backend: b, operation: strings.TrimPrefix(r.Header.Get("X-Amz-Target"), "TrentService.")}
 	if c.caller, c.region, err = b.BySignature(r, body, "kms", 15*time.Minute); err != nil {
 		return nil, err
@@ -104,15 +104,15 @@ func answer(b *kms.Backend, r *http.Request, body []byte) (_ output, err error) 
 	do := operations[c.operation]
 	switch {
 	case administrative.MatchString(c.operation):
-		return nil, sealing.Refuse(sealing.Denied, "officers manage keys and policies here: chancery key generate NAME --purpose sealing")
+		return nil, kms.Refuse(kms.Denied, "officers manage keys and policies here: chancery key generate NAME --purpose sealing")
 	case do == nil:
-		return nil, sealing.Refuse(kms.Unsupported, "X-Amz-Target must name one of %v", slices.Sorted(maps.Keys(operations)))
+		return nil, kms.Refuse(gateway.Unsupported, "X-Amz-Target must name one of %v", slices.Sorted(maps.Keys(operations)))
 	}
-	if err := kms.Decode(body, &c.input); err != nil {
+	if err := gateway.Decode(body, &c.input); err != nil {
 		return nil, err
 	}
 	if c.Recipient != nil { // ignoring it would send in the clear what was meant for an enclave
-		return nil, sealing.Refuse(sealing.Invalid, "Recipient is not supported")
+		return nil, kms.Refuse(kms.Invalid, "Recipient is not supported")
 	}
 	c.caller.DryRun = c.DryRun
 	return do(c, r.Context())
@@ -120,7 +120,7 @@ func answer(b *kms.Backend, r *http.Request, body []byte) (_ output, err error) 
 
 func checkLength(member string, value []byte, most int) error {
 	if len(value) == 0 || len(value) > most {
-		return sealing.Refuse(sealing.Invalid, "%s must have 1 to %d bytes", member, most)
+		return kms.Refuse(kms.Invalid, "%s must have 1 to %d bytes", member, most)
 	}
 	return nil
 }

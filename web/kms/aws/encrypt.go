@@ -22,7 +22,7 @@ var oaepHashes = map[string]crypto.Hash{"RSAES_OAEP_SHA_1": crypto.SHA1, "RSAES_
 
 func checkSymmetric(algorithm string) error {
 	if algorithm != "" && algorithm != symmetric {
-		return sealing.Refuse(sealing.WrongUsage, "the encryption algorithm of sealing keys is %s", symmetric)
+		return kms.Refuse(kms.WrongUsage, "the encryption algorithm of sealing keys is %s", symmetric)
 	}
 	return nil
 }
@@ -30,7 +30,7 @@ func checkSymmetric(algorithm string) error {
 func (c *call) binding() blob.Binding { return blob.Binding{Context: c.EncryptionContext} }
 
 // result starts the answer about a use of a key.
-func (c *call) result(r sealing.Result) output {
+func (c *call) result(r kms.Result) output {
 	return output{"KeyId": c.arn(c.Key, blob.IDOf(r.Key)), "KeyMaterialId": hex.EncodeToString(r.Material[:])}
 }
 
@@ -47,8 +47,8 @@ func (c *call) encrypt(ctx context.Context) (output, error) {
 }
 
 // sealed returns the request's ciphertext. Naming its key is optional.
-func (c *call) sealed(ctx context.Context, key, algorithm string, context map[string]string) (sealing.Sealed, error) {
-	in := sealing.Sealed{Blob: c.CiphertextBlob, Binding: blob.Binding{Context: context}}
+func (c *call) sealed(ctx context.Context, key, algorithm string, context map[string]string) (kms.Sealed, error) {
+	in := kms.Sealed{Blob: c.CiphertextBlob, Binding: blob.Binding{Context: context}}
 	if key != "" {
 		k, err := c.key(ctx, key)
 		if err != nil {
@@ -82,17 +82,17 @@ func (c *call) oaep(ctx context.Context, hash crypto.Hash) (output, error) {
 	out := output{"KeyId": c.arn(c.Key, k.ID), "EncryptionAlgorithm": c.EncryptionAlgorithm}
 	switch public, isRSA := k.Newest().Public().(*rsa.PublicKey); {
 	case !isRSA || k.Purpose != audit.PurposeDecrypt:
-		err = sealing.Refuse(sealing.WrongUsage, "key %s is not an RSA decryption key", k.Name)
+		err = kms.Refuse(kms.WrongUsage, "key %s is not an RSA decryption key", k.Name)
 	case len(c.EncryptionContext) > 0:
-		err = sealing.Refuse(sealing.Invalid, "RSA cannot bind an EncryptionContext")
+		err = kms.Refuse(kms.Invalid, "RSA cannot bind an EncryptionContext")
 	case c.operation == "Decrypt":
-		var r sealing.Result
+		var r kms.Result
 		r, err = c.Sealing.Decrypt(ctx, c.caller, k.Name, c.CiphertextBlob, &rsa.OAEPOptions{Hash: hash})
 		out["Plaintext"] = r.Plaintext
 	case !k.Enabled():
-		err = sealing.Refuse(sealing.Disabled, "key %s is disabled", k.Name)
+		err = kms.Refuse(kms.Disabled, "key %s is disabled", k.Name)
 	case c.DryRun:
-		err = sealing.ErrDryRun
+		err = kms.ErrDryRun
 	default:
 		if err = checkLength("Plaintext", c.Plaintext, public.Size()-2*hash.Size()-2); err == nil {
 			out["CiphertextBlob"], err = rsa.EncryptOAEP(hash.New(), rand.Reader, public, c.Plaintext, nil)
@@ -114,7 +114,7 @@ func (c *call) reEncrypt(ctx context.Context) (output, error) {
 }
 
 // generate answers with a new sealed key, in members whose names have a prefix.
-func (c *call) generate(ctx context.Context, prefix string, generator sealing.Generator) (output, error) {
+func (c *call) generate(ctx context.Context, prefix string, generator kms.Generator) (output, error) {
 	k, err := c.key(ctx, c.Key)
 	if err != nil {
 		return nil, err
@@ -131,9 +131,9 @@ func (c *call) generate(ctx context.Context, prefix string, generator sealing.Ge
 func (c *call) dataKey(ctx context.Context) (output, error) {
 	size := map[string]int{"AES_128": 16, "AES_256": 32, "": c.NumberOfBytes}[c.KeySpec]
 	if size == 0 || c.KeySpec != "" && c.NumberOfBytes != 0 {
-		return nil, sealing.Refuse(sealing.Invalid, "give either NumberOfBytes, or a KeySpec of AES_128 or AES_256")
+		return nil, kms.Refuse(kms.Invalid, "give either NumberOfBytes, or a KeySpec of AES_128 or AES_256")
 	}
-	return c.generate(ctx, "", sealing.RandomKey(size))
+	return c.generate(ctx, "", kms.RandomKey(size))
 }
 
 func (c *call) dataKeyPair(ctx context.Context) (output, error) {
@@ -150,7 +150,7 @@ func (c *call) dataKeyPair(ctx context.Context) (output, error) {
 		case bits[spec] != 0:
 			pair, err = rsa.GenerateKey(rand.Reader, bits[spec])
 		default:
-			err = sealing.Refuse(sealing.Invalid, "KeyPairSpec must be ECC_NIST_P256, _P384 or _P521, or RSA_2048, _3072 or _4096")
+			err = kms.Refuse(kms.Invalid, "KeyPairSpec must be ECC_NIST_P256, _P384 or _P521, or RSA_2048, _3072 or _4096")
 		}
 		if err == nil {
 			public, err = x509.MarshalPKIXPublicKey(pair.Public())
@@ -167,6 +167,6 @@ func (c *call) dataKeyPair(ctx context.Context) (output, error) {
 }
 
 func (c *call) random(context.Context) (output, error) {
-	random, err := sealing.RandomKey(c.NumberOfBytes)()
+	random, err := kms.RandomKey(c.NumberOfBytes)()
 	return output{"Plaintext": random}, err
 }

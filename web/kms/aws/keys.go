@@ -20,9 +20,9 @@ import (
 const account = "000000000000"
 
 // key finds a key by its ID, alias or the ARN of either. A key's alias is its name. Region and account do not matter.
-func (c *call) key(ctx context.Context, reference string) (*sealing.Key, error) {
+func (c *call) key(ctx context.Context, reference string) (*kms.Key, error) {
 	if reference == "" {
-		return nil, sealing.Refuse(sealing.Invalid, "the key is missing; give alias/NAME, a key ID or an ARN")
+		return nil, kms.Refuse(kms.Invalid, "the key is missing; give alias/NAME, a key ID or an ARN")
 	}
 	resource := reference[strings.LastIndexByte(reference, ':')+1:]
 	if id, err := uuid.Parse(strings.TrimPrefix(resource, "key/")); err == nil {
@@ -45,7 +45,7 @@ func signingAlgorithm(a *keyalg.Algorithm) string {
 }
 
 // capabilities returns the members that DescribeKey and GetPublicKey share.
-func capabilities(k *sealing.Key) (output, error) {
+func capabilities(k *kms.Key) (output, error) {
 	a, err := keyalg.ByName(k.Newest().Algorithm())
 	if err != nil {
 		return nil, err
@@ -92,7 +92,7 @@ func (c *call) publicKey(ctx context.Context) (output, error) {
 		return nil, err
 	}
 	if k.Purpose == audit.PurposeSealing {
-		return nil, sealing.Refuse(kms.Unsupported, "key %s is symmetric", k.Name)
+		return nil, kms.Refuse(gateway.Unsupported, "key %s is symmetric", k.Name)
 	}
 	out, err := capabilities(k)
 	if err == nil {
@@ -104,16 +104,16 @@ func (c *call) publicKey(ctx context.Context) (output, error) {
 func (c *call) list(ctx context.Context) (output, error) {
 	keys, err := c.Sealing.Keys(ctx, c.caller.Principal)
 	if c.Key != "" && err == nil {
-		keys = make([]*sealing.Key, 1)
+		keys = make([]*kms.Key, 1)
 		keys[0], err = c.key(ctx, c.Key)
 	}
 	if err != nil {
 		return nil, err
 	}
 	if c.Limit < 0 || c.Limit > 1000 {
-		return nil, sealing.Refuse(sealing.Invalid, "Limit must be 1 to 1000")
+		return nil, kms.Refuse(kms.Invalid, "Limit must be 1 to 1000")
 	}
-	keys = slices.DeleteFunc(keys, func(k *sealing.Key) bool { return k.Name < c.Marker })
+	keys = slices.DeleteFunc(keys, func(k *kms.Key) bool { return k.Name < c.Marker })
 	out, items := output{"Truncated": false}, []output{}
 	if limit := cmp.Or(c.Limit, 100); len(keys) > limit {
 		out["Truncated"], out["NextMarker"], keys = true, keys[limit].Name, keys[:limit]
@@ -138,22 +138,22 @@ func (c *call) signOrVerify(ctx context.Context) (output, error) {
 	if err = cmp.Or(err, checkLength("Message", c.Message, maxMessage)); err != nil {
 		return nil, err
 	}
-	alg, digest, err := kms.Digest(k, c.Message, c.MessageType == "DIGEST")
+	alg, digest, err := gateway.Digest(k, c.Message, c.MessageType == "DIGEST")
 	out := output{"KeyId": c.arn(c.Key, k.ID), "SigningAlgorithm": c.SigningAlgorithm}
 	switch {
 	case err != nil:
 	case !slices.Contains([]string{"", "RAW", "DIGEST"}, c.MessageType):
-		err = sealing.Refuse(sealing.Invalid, "MessageType must be RAW or DIGEST")
+		err = kms.Refuse(kms.Invalid, "MessageType must be RAW or DIGEST")
 	case c.SigningAlgorithm != signingAlgorithm(alg):
-		err = sealing.Refuse(sealing.WrongUsage, "the SigningAlgorithm of key %s is %s", k.Name, signingAlgorithm(alg))
+		err = kms.Refuse(kms.WrongUsage, "the SigningAlgorithm of key %s is %s", k.Name, signingAlgorithm(alg))
 	case c.operation == "Sign":
 		out["Signature"], err = c.Sign(ctx, c.caller, k, digest)
 	case c.DryRun:
-		err = sealing.ErrDryRun
+		err = kms.ErrDryRun
 	case alg.Verify(k.Newest().Public(), digest, c.Signature):
 		out["SignatureValid"] = true
 	default:
-		err = sealing.Refuse(badSignature, "the signature is not valid for this message and key")
+		err = kms.Refuse(badSignature, "the signature is not valid for this message and key")
 	}
 	return out, err
 }

@@ -1,6 +1,6 @@
-// Package kms has what the faces that speak other products' protocols share: AWS KMS, Vault and XKS. Each of them authenticates
+// Package gateway has what the faces that speak other products' protocols share: AWS KMS, Vault and XKS. Each of them authenticates
 // by itself and reports errors in its own form, so the edge only mounts them.
-package kms
+package gateway
 
 import (
 	"cmp"
@@ -34,7 +34,7 @@ type Machines interface {
 
 // Backend is what the faces work with.
 type Backend struct {
-	Sealing  *sealing.Service
+	Sealing  *kms.Service
 	Signer   *signing.Signer
 	Machines Machines
 	Refused  func(audit.Refusal)
@@ -44,10 +44,10 @@ type Backend struct {
 
 // Reasons that arise outside package sealing.
 const (
-	Unauthenticated sealing.Reason = "unauthenticated"
-	Unsupported     sealing.Reason = "unsupported"
-	Unavailable     sealing.Reason = "unavailable"
-	Internal        sealing.Reason = "internal"
+	Unauthenticated kms.Reason = "unauthenticated"
+	Unsupported     kms.Reason = "unsupported"
+	Unavailable     kms.Reason = "unavailable"
+	Internal        kms.Reason = "internal"
 )
 
 // Failure is how a protocol reports a reason.
@@ -62,7 +62,7 @@ type Protocol struct {
 	ContentType string
 	IDHeader    string // that repeats the ID of the request, if any
 	Answer      func(r *http.Request, body []byte) (any, error)
-	Failures    map[sealing.Reason]Failure // a missing reason is reported as sealing.Invalid
+	Failures    map[kms.Reason]Failure // a missing reason is reported as kms.Invalid
 	ErrorBody   func(name, message string) any
 }
 
@@ -72,7 +72,7 @@ func (b *Backend) Handler(p Protocol) http.Handler {
 		var answer any
 		body, err := io.ReadAll(http.MaxBytesReader(w, r.Body, web.BodyBytes))
 		if err != nil {
-			err = sealing.Refuse(sealing.Invalid, "the body is incomplete, or longer than %d bytes", web.BodyBytes)
+			err = kms.Refuse(kms.Invalid, "the body is incomplete, or longer than %d bytes", web.BodyBytes)
 		} else {
 			ctx, cancel := context.WithTimeout(r.Context(), b.Timeout)
 			defer cancel()
@@ -81,7 +81,7 @@ func (b *Backend) Handler(p Protocol) http.Handler {
 		h, status := w.Header(), http.StatusOK
 		if err != nil {
 			e := b.explain(r, p.Name, h.Get("X-Request-Id"), err)
-			f := cmp.Or(p.Failures[e.Reason], p.Failures[sealing.Invalid])
+			f := cmp.Or(p.Failures[e.Reason], p.Failures[kms.Invalid])
 			status, answer = f.Status, p.ErrorBody(f.Name, problem.Printable(e))
 		}
 		if p.IDHeader != "" {
@@ -97,24 +97,24 @@ func (b *Backend) Handler(p Protocol) http.Handler {
 }
 
 // explain returns what the client is told, and tells log and ledger.
-func (b *Backend) explain(r *http.Request, face, id string, err error) *sealing.Error {
-	if e, ok := errors.AsType[*sealing.Error](err); ok {
-		if e.Reason != sealing.WouldSucceed && e.Reason != Unsupported {
+func (b *Backend) explain(r *http.Request, face, id string, err error) *kms.Error {
+	if e, ok := errors.AsType[*kms.Error](err); ok {
+		if e.Reason != kms.WouldSucceed && e.Reason != Unsupported {
 			b.Refused(audit.Refusal{Kind: "kms:" + string(e.Reason), Detail: face, Client: address(r)})
 		}
-		if e.Reason == sealing.BadCiphertext { // many clients show only the name of the error
+		if e.Reason == kms.BadCiphertext { // many clients show only the name of the error
 			b.Log.Info("not opened", "id", id, "why", e.Detail)
 		}
 		return e
 	}
 	b.Log.Warn("request failed", "id", id, "err", err)
 	if problem.KindOf(problem.For(err).Slug).Status == http.StatusServiceUnavailable {
-		return &sealing.Error{
+		return &kms.Error{
 			Reason: Unavailable,
 			Detail: "the database or the HSMs are unavailable, and no result was released; try again",
 		}
 	}
-	return &sealing.Error{Reason: Internal, Detail: "the server failed; its log has the cause under the ID " + id}
+	return &kms.Error{Reason: Internal, Detail: "the server failed; its log has the cause under the ID " + id}
 }
 
 func address(r *http.Request) string {
@@ -123,21 +123,21 @@ func address(r *http.Request) string {
 }
 
 // Caller returns the caller of an authenticated request.
-func Caller(r *http.Request, p admin.Principal) sealing.Caller {
-	return sealing.Caller{Principal: p, Note: audit.AddressNote(address(r))}
+func Caller(r *http.Request, p admin.Principal) kms.Caller {
+	return kms.Caller{Principal: p, Note: audit.AddressNote(address(r))}
 }
 
 // ErrCredentials is the one answer to an unknown, expired or revoked access key and to a wrong signature.
-var ErrCredentials = sealing.Refuse(Unauthenticated,
+var ErrCredentials = kms.Refuse(Unauthenticated,
 	"the signature does not match a valid access key; chancery machine aws-key prints ID and secret")
 
 // BySignature authenticates a request by AWS Signature Version 4, and returns the region that it was signed for.
 func (b *Backend) BySignature(
 	r *http.Request, body []byte, service string, skew time.Duration,
-) (c sealing.Caller, region string, err error) {
+) (c kms.Caller, region string, err error) {
 	sig, err := sigv4.Parse(r, body, service, time.Now(), skew)
 	if err != nil {
-		return c, "", sealing.Refuse(Unauthenticated, "%v", err)
+		return c, "", kms.Refuse(Unauthenticated, "%v", err)
 	}
 	pepper, err := b.Sealing.Pepper(r.Context())
 	if err != nil {
@@ -158,37 +158,37 @@ func Decode(body []byte, into any) error {
 	err := json.Unmarshal(body, into)
 	if semantic, ok := errors.AsType[*json.SemanticError](err); ok {
 		for member := range semantic.JSONPointer.Tokens() {
-			return sealing.Refuse(sealing.Invalid, "%s has the wrong type, or is not valid base64", problem.Quote(member))
+			return kms.Refuse(kms.Invalid, "%s has the wrong type, or is not valid base64", problem.Quote(member))
 		}
 	}
 	if err != nil {
-		return sealing.Refuse(sealing.Invalid, "the body is not a JSON object in UTF-8, or repeats a member")
+		return kms.Refuse(kms.Invalid, "the body is not a JSON object in UTF-8, or repeats a member")
 	}
 	return nil
 }
 
 // Digest returns the algorithm of a digest key, and what it signs for an input.
-func Digest(k *sealing.Key, input []byte, hashed bool) (*keyalg.Algorithm, []byte, error) {
+func Digest(k *kms.Key, input []byte, hashed bool) (*keyalg.Algorithm, []byte, error) {
 	alg, err := keyalg.ByName(k.Newest().Algorithm())
 	switch {
 	case err != nil:
 		return nil, nil, err
 	case k.Purpose != audit.PurposeDigest || alg.Hash == 0:
-		return nil, nil, sealing.Refuse(sealing.WrongUsage, "key %s does not sign digests", k.Name)
+		return nil, nil, kms.Refuse(kms.WrongUsage, "key %s does not sign digests", k.Name)
 	case !k.Enabled():
-		return nil, nil, sealing.Refuse(sealing.Disabled, "key %s is %s", k.Name, k.Newest().State())
+		return nil, nil, kms.Refuse(kms.Disabled, "key %s is %s", k.Name, k.Newest().State())
 	case !hashed:
 		return alg, alg.Digest(input), nil
 	case len(input) != alg.Hash.Size():
-		return nil, nil, sealing.Refuse(sealing.Invalid, "the digest has %d bytes; key %s signs with %v", len(input), k.Name, alg.Hash)
+		return nil, nil, kms.Refuse(kms.Invalid, "the digest has %d bytes; key %s signs with %v", len(input), k.Name, alg.Hash)
 	}
 	return alg, input, nil
 }
 
 // Sign signs a digest under the key's signing policy.
-func (b *Backend) Sign(ctx context.Context, c sealing.Caller, k *sealing.Key, digest []byte) ([]byte, error) {
+func (b *Backend) Sign(ctx context.Context, c kms.Caller, k *kms.Key, digest []byte) ([]byte, error) {
 	if !k.Allows(c.Principal, admin.SignDocuments) {
-		return nil, sealing.Refuse(sealing.Denied, "%s needs the role signer,key=%s", c.Requester(), k.Name)
+		return nil, kms.Refuse(kms.Denied, "%s needs the role signer,key=%s", c.Requester(), k.Name)
 	}
 	order := signing.Order{Key: k.Name, Statement: signing.DigestStatement(artefact.HashName(k.Newest().Hash()), digest),
 		Requester: c.Requester(), Client: c.Note.Get("address")}
@@ -196,17 +196,17 @@ func (b *Backend) Sign(ctx context.Context, c sealing.Caller, k *sealing.Key, di
 	var err error
 	if c.DryRun {
 		_, err = b.Signer.Check(ctx, order)
-		err = cmp.Or(err, sealing.ErrDryRun)
+		err = cmp.Or(err, kms.ErrDryRun)
 	} else {
 		result, err = b.Signer.SignBatched(ctx, order)
 	}
 	switch {
 	case refusal.Is(err, refusal.QuotaSpent):
-		err = sealing.Refuse(sealing.QuotaSpent, "%v", err)
+		err = kms.Refuse(kms.QuotaSpent, "%v", err)
 	case refusal.As(err) != nil:
-		err = sealing.Refuse(sealing.Denied, "%v", err)
+		err = kms.Refuse(kms.Denied, "%v", err)
 	case errors.Is(err, signing.ErrNoKey):
-		err = sealing.Refuse(sealing.Disabled, "key %s is disabled", k.Name)
+		err = kms.Refuse(kms.Disabled, "key %s is disabled", k.Name)
 	}
 	return result.Value, err
 }

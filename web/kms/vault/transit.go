@@ -51,14 +51,14 @@ func (in *input) binding() blob.Binding { return blob.VaultBinding(in.Context, i
 // each does an operation for a request, or for each item of its batch. A batch succeeds or fails as a whole.
 func each(ctx context.Context, body []byte, do func(context.Context, *input) (object, error)) (object, error) {
 	var in input
-	if err := kms.Decode(body, &in); err != nil {
+	if err := gateway.Decode(body, &in); err != nil {
 		return nil, err
 	}
 	if in.Batch == nil {
 		return do(ctx, &in)
 	}
 	if len(in.Batch) > 1000 {
-		return nil, sealing.Refuse(sealing.Invalid, "batch_input has more than 1000 items")
+		return nil, kms.Refuse(kms.Invalid, "batch_input has more than 1000 items")
 	}
 	results := make([]object, len(in.Batch))
 	var g errgroup.Group
@@ -67,8 +67,8 @@ func each(ctx context.Context, body []byte, do func(context.Context, *input) (ob
 		g.Go(func() (err error) {
 			if results[i], err = do(ctx, &in.Batch[i]); err == nil {
 				results[i]["reference"] = in.Batch[i].Reference
-			} else if reason := sealing.ReasonOf(err); reason != "" {
-				err = sealing.Refuse(reason, "batch_input[%d]: %v", i, err)
+			} else if reason := kms.ReasonOf(err); reason != "" {
+				err = kms.Refuse(reason, "batch_input[%d]: %v", i, err)
 			}
 			return err
 		})
@@ -77,26 +77,26 @@ func each(ctx context.Context, body []byte, do func(context.Context, *input) (ob
 }
 
 // sealed answers with a new ciphertext.
-func (in *input) sealed(r sealing.Result, err error) (object, error) {
+func (in *input) sealed(r kms.Result, err error) (object, error) {
 	if err == nil && in.Version != "" && in.Version != "0" && string(in.Version) != strconv.Itoa(r.Version) {
-		err = sealing.Refuse(sealing.Invalid, "key_version: only the current version, %d, encrypts", r.Version)
+		err = kms.Refuse(kms.Invalid, "key_version: only the current version, %d, encrypts", r.Version)
 	}
 	return object{"ciphertext": blob.VaultText(r.Ciphertext), "key_version": r.Version}, err
 }
 
 func (c *call) encrypt(ctx context.Context, in *input) (object, error) {
 	if in.Plaintext == nil || in.Nonce != "" {
-		return nil, sealing.Refuse(sealing.Invalid, "give plaintext in base64, and no nonce")
+		return nil, kms.Refuse(kms.Invalid, "give plaintext in base64, and no nonce")
 	}
 	return in.sealed(c.Sealing.Seal(ctx, c.caller, c.key, in.Plaintext, in.binding()))
 }
 
-func (c *call) toOpen(in *input) sealing.Sealed {
+func (c *call) toOpen(in *input) kms.Sealed {
 	sealed, ok := blob.FromText(in.Ciphertext)
 	if !ok {
 		sealed = nil // package sealing words the refusal
 	}
-	return sealing.Sealed{Key: c.key, Blob: sealed, Binding: in.binding()}
+	return kms.Sealed{Key: c.key, Blob: sealed, Binding: in.binding()}
 }
 
 func (c *call) decrypt(ctx context.Context, in *input) (object, error) {
@@ -111,9 +111,9 @@ func (c *call) rewrap(ctx context.Context, in *input) (object, error) {
 func (c *call) dataKey(ctx context.Context, in *input, reveal bool) (object, error) {
 	size, ok := map[scalar]int{"": 32, "128": 16, "256": 32, "512": 64}[in.Bits]
 	if !ok {
-		return nil, sealing.Refuse(sealing.Invalid, "bits must be 128, 256 or 512")
+		return nil, kms.Refuse(kms.Invalid, "bits must be 128, 256 or 512")
 	}
-	r, err := c.Sealing.DataKey(ctx, c.caller, c.key, sealing.RandomKey(size), reveal, in.binding())
+	r, err := c.Sealing.DataKey(ctx, c.caller, c.key, kms.RandomKey(size), reveal, in.binding())
 	out, err := in.sealed(r, err)
 	if reveal {
 		out["plaintext"] = r.Plaintext
@@ -125,10 +125,10 @@ func (c *call) signOrVerify(ctx context.Context, body []byte, sign bool, hash st
 	const prefix = "vault:v1:"
 	var in input
 	k, err := c.Sealing.Key(ctx, c.caller.Principal, c.key)
-	if err = cmp.Or(err, kms.Decode(body, &in)); err != nil {
+	if err = cmp.Or(err, gateway.Decode(body, &in)); err != nil {
 		return nil, err
 	}
-	alg, digest, err := kms.Digest(k, in.Input, in.Prehashed == "true")
+	alg, digest, err := gateway.Digest(k, in.Input, in.Prehashed == "true")
 	if err != nil {
 		return nil, err
 	}
@@ -136,11 +136,11 @@ func (c *call) signOrVerify(ctx context.Context, body []byte, sign bool, hash st
 	padding := map[keyalg.Scheme]string{keyalg.SchemePKCS1: "pkcs1v15", keyalg.SchemePSS: "pss"}[alg.Scheme]
 	switch {
 	case in.Input == nil || cmp.Or(in.Marshaling, "asn1") != "asn1":
-		return nil, sealing.Refuse(sealing.Invalid, "give one input in base64; the only marshaling_algorithm is asn1")
+		return nil, kms.Refuse(kms.Invalid, "give one input in base64; the only marshaling_algorithm is asn1")
 	case cmp.Or(hash, in.Hash, "sha2-256") != own:
-		return nil, sealing.Refuse(sealing.Invalid, "the hash_algorithm of key %s is %s", k.Name, own)
+		return nil, kms.Refuse(kms.Invalid, "the hash_algorithm of key %s is %s", k.Name, own)
 	case padding != "" && cmp.Or(in.Padding, "pss") != padding:
-		return nil, sealing.Refuse(sealing.Invalid, "the signature_algorithm of key %s is %s", k.Name, padding)
+		return nil, kms.Refuse(kms.Invalid, "the signature_algorithm of key %s is %s", k.Name, padding)
 	case sign:
 		sig, err := c.Sign(ctx, c.caller, k, digest)
 		return object{"signature": prefix + base64.StdEncoding.EncodeToString(sig), "key_version": 1}, err

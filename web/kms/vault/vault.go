@@ -26,41 +26,41 @@ import (
 // Prefix is where the protocol is served.
 const Prefix = "/v1/"
 
-var failures = map[sealing.Reason]kms.Failure{
-	sealing.Invalid:     {Status: 400},
-	sealing.Denied:      {Status: 403},
-	kms.Unauthenticated: {Status: 403},
-	sealing.NotFound:    {Status: 404},
-	kms.Unsupported:     {Status: 404},
-	sealing.QuotaSpent:  {Status: 429},
-	kms.Internal:        {Status: 500},
-	kms.Unavailable:     {Status: 503},
+var failures = map[kms.Reason]gateway.Failure{
+	kms.Invalid:             {Status: 400},
+	kms.Denied:              {Status: 403},
+	gateway.Unauthenticated: {Status: 403},
+	kms.NotFound:            {Status: 404},
+	gateway.Unsupported:     {Status: 404},
+	kms.QuotaSpent:          {Status: 429},
+	gateway.Internal:        {Status: 500},
+	gateway.Unavailable:     {Status: 503},
 }
 
 type object = map[string]any
 
 // call is one authenticated request.
 type call struct {
-	*kms.Backend
-	caller sealing.Caller
+	*gateway.Backend
+	caller kms.Caller
 	key    string
 }
 
 // Handler serves the protocol.
-func Handler(b *kms.Backend) http.Handler {
-	return b.Handler(kms.Protocol{
+func Handler(b *gateway.Backend) http.Handler {
+	return b.Handler(gateway.Protocol{
 		Name: "vault", ContentType: "application/json", Failures: failures,
 		ErrorBody: func(_, message string) any { return object{"errors": []string{message}} },
 		Answer: func(r *http.Request, body []byte) (any, error) {
 			token := cmp.Or(r.Header.Get("X-Vault-Token"), strings.TrimPrefix(r.Header.Get("Authorization"), "Bearer "))
 			p, err := b.Machines.ByToken(r.Context(), token)
 			if errors.Is(err, admin.ErrUnknownMachine) {
-				err = sealing.Refuse(kms.Unauthenticated, "permission denied")
+				err = kms.Refuse(gateway.Unauthenticated, "permission denied")
 			}
 			if err != nil {
 				return nil, err
 			}
-			c := &call{Backend: b, caller: kms.Caller(r, p)}
+			c := &call{Backend: b, caller: gateway.Caller(r, p)}
 			return c.route(r, strings.Split(strings.Trim(strings.TrimPrefix(r.URL.Path, Prefix), "/"), "/"), body)
 		},
 	})
@@ -96,7 +96,7 @@ func (c *call) route(r *http.Request, path []string, body []byte) (_ object, err
 	case read && is("transit", "keys", "NAME"):
 		data, err = c.describe(ctx)
 	case len(path) > 2 && path[0] == "transit" && path[1] == "keys":
-		err = sealing.Refuse(sealing.Denied, "officers manage keys here: chancery key generate, chancery sealing rotate")
+		err = kms.Refuse(kms.Denied, "officers manage keys here: chancery key generate, chancery sealing rotate")
 	case read && is("auth", "token", "lookup-self"):
 		data = object{"display_name": c.caller.Name, "renewable": false, "ttl": 0, "policies": web.RoleTexts(c.caller.Assignments)}
 	case read && is("sys", "mounts", "NAME", "tune"): // MariaDB reads the top level, where Vault repeats the data
@@ -105,7 +105,7 @@ func (c *call) route(r *http.Request, path []string, body []byte) (_ object, err
 	case read && is("NAME", "data", "*"):
 		data, err = c.derived(ctx, path[2], r.URL.Query().Get("version"))
 	default:
-		err = sealing.Refuse(kms.Unsupported, "unsupported path; docs/encryption.md lists what Chancery serves")
+		err = kms.Refuse(gateway.Unsupported, "unsupported path; docs/encryption.md lists what Chancery serves")
 	}
 	return object{"data": data}, err
 }
@@ -114,7 +114,7 @@ func (c *call) route(r *http.Request, path []string, body []byte) (_ object, err
 func (c *call) derived(ctx context.Context, name, version string) (object, error) {
 	number, err := strconv.ParseUint(cmp.Or(version, "0"), 10, 31)
 	if err != nil {
-		return nil, sealing.Refuse(sealing.Invalid, "version must be a number")
+		return nil, kms.Refuse(kms.Invalid, "version must be a number")
 	}
 	r, err := c.Sealing.Named(ctx, c.caller, c.key, int(number), name)
 	return object{"data": object{"data": hex.EncodeToString(r.Plaintext)}, "metadata": object{"version": r.Version}}, err

@@ -28,28 +28,28 @@ import (
 const Prefix = "/xks/"
 
 const (
-	badPath   sealing.Reason = "bad-path"
-	badMethod sealing.Reason = "bad-method"
+	badPath   kms.Reason = "bad-path"
+	badMethod kms.Reason = "bad-method"
 
 	format       = 1 // the first byte of ciphertextMetadata
 	metadataSize = 1 + 2 + 8
 	ivSize       = 12
 )
 
-var failures = map[sealing.Reason]kms.Failure{
-	sealing.Invalid:       {Status: 400, Name: "ValidationException"},
-	sealing.Disabled:      {Status: 400, Name: "InvalidStateException"},
-	sealing.WrongState:    {Status: 400, Name: "InvalidStateException"},
-	sealing.BadCiphertext: {Status: 400, Name: "InvalidCiphertextException"},
-	sealing.WrongUsage:    {Status: 400, Name: "InvalidKeyUsageException"},
-	kms.Unauthenticated:   {Status: 401, Name: "AuthenticationFailedException"},
-	sealing.Denied:        {Status: 403, Name: "AccessDeniedException"},
-	sealing.NotFound:      {Status: 404, Name: "KeyNotFoundException"},
-	badPath:               {Status: 404, Name: "InvalidUriPathException"},
-	badMethod:             {Status: 405, Name: "UnsupportedOperationException"},
-	sealing.QuotaSpent:    {Status: 429, Name: "ThrottlingException"},
-	kms.Internal:          {Status: 500, Name: "InternalException"},
-	kms.Unavailable:       {Status: 503, Name: "DependencyTimeoutException"},
+var failures = map[kms.Reason]gateway.Failure{
+	kms.Invalid:             {Status: 400, Name: "ValidationException"},
+	kms.Disabled:            {Status: 400, Name: "InvalidStateException"},
+	kms.WrongState:          {Status: 400, Name: "InvalidStateException"},
+	kms.BadCiphertext:       {Status: 400, Name: "InvalidCiphertextException"},
+	kms.WrongUsage:          {Status: 400, Name: "InvalidKeyUsageException"},
+	gateway.Unauthenticated: {Status: 401, Name: "AuthenticationFailedException"},
+	kms.Denied:              {Status: 403, Name: "AccessDeniedException"},
+	kms.NotFound:            {Status: 404, Name: "KeyNotFoundException"},
+	badPath:                 {Status: 404, Name: "InvalidUriPathException"},
+	badMethod:               {Status: 405, Name: "UnsupportedOperationException"},
+	kms.QuotaSpent:          {Status: 429, Name: "ThrottlingException"},
+	gateway.Internal:        {Status: 500, Name: "InternalException"},
+	gateway.Unavailable:     {Status: 503, Name: "DependencyTimeoutException"},
 }
 
 type input struct {
@@ -73,13 +73,13 @@ type input struct {
 type output = map[string]any
 
 type proxy struct {
-	*kms.Backend
+	*gateway.Backend
 	members func() []hsmstore.MemberStatus
 }
 
 // Handler serves all key stores.
-func Handler(b *kms.Backend, members func() []hsmstore.MemberStatus) http.Handler {
-	return b.Handler(kms.Protocol{
+func Handler(b *gateway.Backend, members func() []hsmstore.MemberStatus) http.Handler {
+	return b.Handler(gateway.Protocol{
 		Name: "xks", ContentType: "application/json", Failures: failures, Answer: proxy{b, members}.answer,
 		ErrorBody: func(name, message string) any {
 			return output{"errorName": name, "errorMessage": message[:min(len(message), 511)]}
@@ -90,7 +90,7 @@ func Handler(b *kms.Backend, members func() []hsmstore.MemberStatus) http.Handle
 var route = regexp.MustCompile(`^/xks/([\w-]+)/kms/xks/v1/(?:health|keys/([\w.-]{1,128})/(metadata|encrypt|decrypt))$`)
 
 // authenticate comes before anything that could show which stores exist.
-func (p proxy) authenticate(r *http.Request, body []byte, name string) (sealing.Caller, *sealing.Store, error) {
+func (p proxy) authenticate(r *http.Request, body []byte, name string) (kms.Caller, *kms.Store, error) {
 	caller, _, err := p.BySignature(r, body, "kms-xks-proxy", 5*time.Minute)
 	if err != nil {
 		return caller, nil, err
@@ -99,7 +99,7 @@ func (p proxy) authenticate(r *http.Request, body []byte, name string) (sealing.
 	if err != nil {
 		return caller, nil, err
 	}
-	err = kms.ErrCredentials
+	err = gateway.ErrCredentials
 	for _, s := range stores {
 		if !slices.Contains(s.Machines, caller.Name) {
 			continue
@@ -107,7 +107,7 @@ func (p proxy) authenticate(r *http.Request, body []byte, name string) (sealing.
 		if s.Name == name {
 			return caller, s, nil
 		}
-		err = sealing.Refuse(badPath, "the path of this credential's key store is %s", sealing.StorePath(s.Name))
+		err = kms.Refuse(badPath, "the path of this credential's key store is %s", kms.StorePath(s.Name))
 	}
 	return caller, nil, err
 }
@@ -115,10 +115,10 @@ func (p proxy) authenticate(r *http.Request, body []byte, name string) (sealing.
 func (p proxy) answer(r *http.Request, body []byte) (any, error) {
 	path := route.FindStringSubmatch(r.URL.Path)
 	if path == nil {
-		return nil, sealing.Refuse(badPath, "the path must be %s, followed by /health or /keys/NAME/OPERATION", sealing.StorePath("STORE"))
+		return nil, kms.Refuse(badPath, "the path must be %s, followed by /health or /keys/NAME/OPERATION", kms.StorePath("STORE"))
 	}
 	if r.Method != http.MethodPost {
-		return nil, sealing.Refuse(badMethod, "use POST; load balancers can GET /readyz")
+		return nil, kms.Refuse(badMethod, "use POST; load balancers can GET /readyz")
 	}
 	ctx, key, operation := r.Context(), path[2], path[3]
 	caller, store, err := p.authenticate(r, body, path[1])
@@ -126,15 +126,15 @@ func (p proxy) answer(r *http.Request, body []byte) (any, error) {
 		return nil, err
 	}
 	var in input
-	if err := cmp.Or(kms.Decode(body, &in), in.check(store, operation)); err != nil {
+	if err := cmp.Or(gateway.Decode(body, &in), in.check(store, operation)); err != nil {
 		return nil, err
 	}
 	if operation == "" {
 		return p.health(), nil
 	}
 	k, err := p.Sealing.Key(ctx, caller.Principal, key)
-	if sealing.ReasonOf(err) != "" || err == nil && (!slices.Contains(store.Keys, key) || k.Purpose != audit.PurposeSealing) {
-		err = sealing.Refuse(sealing.NotFound, "the key store has no such key, or its machine has no role for it")
+	if kms.ReasonOf(err) != "" || err == nil && (!slices.Contains(store.Keys, key) || k.Purpose != audit.PurposeSealing) {
+		err = kms.Refuse(kms.NotFound, "the key store has no such key, or its machine has no role for it")
 	}
 	if err != nil {
 		return nil, err
@@ -152,14 +152,14 @@ func (p proxy) answer(r *http.Request, body []byte) (any, error) {
 			"keyStatus": map[bool]string{true: "ENABLED", false: "DISABLED"}[k.Enabled()],
 		}, nil
 	case !slices.Contains(usage, strings.ToUpper(operation)):
-		return nil, sealing.Refuse(sealing.WrongUsage, "the machine of this key store has no role to %s with key %s", operation, key)
+		return nil, kms.Refuse(kms.WrongUsage, "the machine of this key store has no role to %s with key %s", operation, key)
 	case operation == "encrypt":
 		return p.encrypt(ctx, caller, k, &in)
 	}
 	return p.decrypt(ctx, caller, k, &in)
 }
 
-func usageOf(k *sealing.Key, c sealing.Caller) (usage []string) {
+func usageOf(k *kms.Key, c kms.Caller) (usage []string) {
 	if k.Allows(c.Principal, admin.SealData) {
 		usage = append(usage, "ENCRYPT")
 	}
@@ -170,17 +170,17 @@ func usageOf(k *sealing.Key, c sealing.Caller) (usage []string) {
 }
 
 // check checks the form of a request, and what AWS says about its caller against the store's policy.
-func (in *input) check(store *sealing.Store, operation string) error {
+func (in *input) check(store *kms.Store, operation string) error {
 	switch m, usesKey := in.Request, operation != "metadata"; {
 	case m.ID == "" || m.Operation == "":
-		return sealing.Refuse(sealing.Invalid, "requestMetadata needs kmsRequestId and kmsOperation")
+		return kms.Refuse(kms.Invalid, "requestMetadata needs kmsRequestId and kmsOperation")
 	case operation == "":
 	case m.Principal == "" || usesKey && m.Key == "" || max(len(m.Principal), len(m.Key), len(m.Service)) > 2048:
-		return sealing.Refuse(sealing.Invalid, "requestMetadata needs awsPrincipalArn and kmsKeyArn, of at most 2048 characters")
+		return kms.Refuse(kms.Invalid, "requestMetadata needs awsPrincipalArn and kmsKeyArn, of at most 2048 characters")
 	case usesKey && in.Algorithm != "AES_GCM":
-		return sealing.Refuse(sealing.Invalid, "encryptionAlgorithm must be AES_GCM")
+		return kms.Refuse(kms.Invalid, "encryptionAlgorithm must be AES_GCM")
 	case !store.Principals.Match(m.Principal), usesKey && (!store.KeyARNs.Match(m.Key) || !store.Services.Match(m.Service)):
-		return sealing.Refuse(sealing.Denied, "the policy of the key store does not allow this principal, KMS key or service")
+		return kms.Refuse(kms.Denied, "the policy of the key store does not allow this principal, KMS key or service")
 	}
 	return nil
 }
@@ -190,9 +190,9 @@ func (p proxy) logUse(in *input, h blob.Header) {
 	p.Log.Info("xks", "kmsRequestId", problem.Clip(in.Request.ID), "kmsOperation", problem.Clip(in.Request.Operation), "ciphertext", h.ID())
 }
 
-func (p proxy) encrypt(ctx context.Context, c sealing.Caller, k *sealing.Key, in *input) (output, error) {
+func (p proxy) encrypt(ctx context.Context, c kms.Caller, k *kms.Key, in *input) (output, error) {
 	if in.Plaintext == nil || cmp.Or(in.Integrity, "SHA_256") != "SHA_256" {
-		return nil, sealing.Refuse(sealing.Invalid, "plaintext is required, and the only ciphertextDataIntegrityValueAlgorithm is SHA_256")
+		return nil, kms.Refuse(kms.Invalid, "plaintext is required, and the only ciphertextDataIntegrityValueAlgorithm is SHA_256")
 	}
 	r, err := p.Sealing.Seal(ctx, c, k.Name, in.Plaintext, blob.Binding{AAD: in.AAD}) // which also opens it once
 	if err != nil {
@@ -209,17 +209,17 @@ func (p proxy) encrypt(ctx context.Context, c sealing.Caller, k *sealing.Key, in
 	return out, nil
 }
 
-func (p proxy) decrypt(ctx context.Context, c sealing.Caller, k *sealing.Key, in *input) (output, error) {
+func (p proxy) decrypt(ctx context.Context, c kms.Caller, k *kms.Key, in *input) (output, error) {
 	if in.Ciphertext == nil || in.IV == nil || in.Tag == nil {
-		return nil, sealing.Refuse(sealing.Invalid, "ciphertext, initializationVector and authenticationTag are required")
+		return nil, kms.Refuse(kms.Invalid, "ciphertext, initializationVector and authenticationTag are required")
 	}
 	if len(in.Metadata) != metadataSize || in.Metadata[0] != format || len(in.IV) != ivSize || len(in.Tag) != blob.TagSize {
-		return nil, sealing.Refuse(sealing.BadCiphertext, "ciphertextMetadata, initializationVector or authenticationTag is not from here")
+		return nil, kms.Refuse(kms.BadCiphertext, "ciphertextMetadata, initializationVector or authenticationTag is not from here")
 	}
 	h := blob.Header{Key: k.ID, Version: binary.BigEndian.Uint16(in.Metadata[1:]), Nonce: [20]byte(slices.Concat(in.Metadata[3:], in.IV))}
 	p.logUse(in, h)
 	r, err := p.Sealing.Open(ctx, c,
-		sealing.Sealed{Blob: slices.Concat(h.Bytes(), in.Ciphertext, in.Tag), Binding: blob.Binding{AAD: in.AAD}})
+		kms.Sealed{Blob: slices.Concat(h.Bytes(), in.Ciphertext, in.Tag), Binding: blob.Binding{AAD: in.AAD}})
 	return output{"plaintext": r.Plaintext}, err
 }
 

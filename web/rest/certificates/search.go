@@ -196,7 +196,7 @@ func (s *Search) exportCSV(c web.Context) error {
 	if err != nil || c.Request().Method == http.MethodHead {
 		return err
 	}
-	t := inventory.NewCSV(c.Response())
+	t := catalog.NewCSV(c.Response())
 	if err := s.forEach(c, q, t.Add); err != nil {
 		return err
 	}

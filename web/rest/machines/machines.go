@@ -26,7 +26,7 @@ type Face struct {
 	Workloads Workloads
 
 	site      web.Site
-	exchanges budget.Budget
+	exchanges ratelimit.Budget
 }
 
 // Routes implements [web.Face].

@@ -1,7 +1,7 @@
-// Package signatures serves the routes that sign files, verify signatures and issue time-stamps.
+// Package signing serves the routes that sign files, verify signatures and issue time-stamps.
 //
 // The permission to sign can be limited to keys, so every signing handler checks it again with the key.
-package signatures
+package signing
 
 import (
 	"context"

@@ -1,4 +1,4 @@
-package signatures
+package signing
 
 import (
 	"context"

@@ -1,4 +1,4 @@
-package signatures
+package signing
 
 import (
 	"errors"
@@ -18,7 +18,7 @@ type Timestamps struct {
 	TSA     TSA
 	TSARate int // time-stamps per second, for all anonymous clients together
 
-	stamps budget.Budget
+	stamps ratelimit.Budget
 }
 
 // Routes implements [web.Face].

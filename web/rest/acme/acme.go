@@ -1,5 +1,5 @@
-// Package acmeadmin serves the routes with which administrators look after ACME orders, accounts and external account keys.
-package acmeadmin
+// Package acme serves the routes with which administrators look after ACME orders, accounts and external account keys.
+package acme
 
 import (
 	"context"

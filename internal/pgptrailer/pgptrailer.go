@@ -1,4 +1,4 @@
-// Package trailer defines what an OpenPGP key signs, from the key holder's side.
+// Package pgptrailer defines what an OpenPGP key signs, from the key holder's side.
 //
 // A signature of version 4 is over the data and a trailer after it (RFC 9580 §5.2.4). The data stays where it is: the key's
 // side gets the state of the hash function after the data, and hashes the trailer itself. So a message is
@@ -7,7 +7,7 @@
 //
 // and its [Digest] is what the key signs. There is exactly one way to write each message, and all others are refused. The
 // package uses only the standard library, since it also runs in the process that reaches the keys.
-package trailer
+package pgptrailer
 
 import (
 	"bytes"

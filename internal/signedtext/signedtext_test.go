@@ -1,4 +1,4 @@
-package frame_test
+package signedtext_test
 
 import (
 	"bytes"
@@ -19,12 +19,13 @@ func texts(t testing.TB) map[string][]byte {
 	}
 	detached := false
 	return map[string][]byte{
-		"dsse":   must(frame.DSSE("application/vnd.in-toto+json", []byte("{} {}"))),
-		"sshsig": must(frame.SSH("git", "sha512", make([]byte, 64))),
-		"jws": must(frame.JWS(frame.Header{Algorithm: "ES256", Type: "JOSE", KeyID: "k", Plain: &detached, Critical: []string{"b64"}},
+		"dsse":   must(signedtext.DSSE("application/vnd.in-toto+json", []byte("{} {}"))),
+		"sshsig": must(signedtext.SSH("git", "sha512", make([]byte, 64))),
+		"jws": must(signedtext.JWS(signedtext.Header{Algorithm: "ES256", Type: "JOSE", KeyID: "k",
+			Plain: &detached, Critical: []string{"b64"}},
 			[]byte("a.b"))),
-		"cose": frame.COSE(must(frame.COSEProtected(frame.COSERS256, "text/plain")), bytes.Repeat([]byte("x"), 300)),
-		"xml":  must(frame.XML(frame.SignedInfo{Algorithm: "ecdsa-sha256", Hash: "sha256", Digest: make([]byte, 32)})),
+		"cose": signedtext.COSE(must(signedtext.COSEProtected(signedtext.COSERS256, "text/plain")), bytes.Repeat([]byte("x"), 300)),
+		"xml":  must(signedtext.XML(signedtext.SignedInfo{Algorithm: "ecdsa-sha256", Hash: "sha256", Digest: make([]byte, 32)})),
 	}
 }
 
@@ -38,12 +39,12 @@ func TestAttack_SIG_13_TextOfAnotherKind(t *testing.T) {
 	others["SSH login"] = []byte("\x00\x00\x00\x20 session id and a request\x32\x00\x00\x00\x04root")
 	for kind := range texts(t) {
 		for name, message := range others {
-			if err := frame.Check(kind, message); (err == nil) != (kind == name) {
+			if err := signedtext.Check(kind, message); (err == nil) != (kind == name) {
 				t.Errorf("%s as %s: %v", name, kind, err)
 			}
 		}
 	}
-	if frame.Check("pgp", []byte("x")) == nil {
+	if signedtext.Check("pgp", []byte("x")) == nil {
 		t.Error("an unknown kind is taken")
 	}
 }
@@ -53,16 +54,16 @@ func TestAttack_SIG_13_Token(t *testing.T) {
 	for _, typ := range []string{
 		"", "JWT", "jwt", "at+jwt", "application/at+JWT", "dpop+jwt", "a b", "vc+sd-jwt", strings.Repeat("x", 200),
 	} {
-		if _, err := frame.JWS(frame.Header{Algorithm: "ES256", Type: typ}, []byte("{}")); err == nil {
+		if _, err := signedtext.JWS(signedtext.Header{Algorithm: "ES256", Type: typ}, []byte("{}")); err == nil {
 			t.Errorf("typ %q is signed", typ)
 		}
 	}
 	for _, algorithm := range []string{"", "none", "HS256", "RS1"} {
-		if _, err := frame.JWS(frame.Header{Algorithm: algorithm, Type: "JOSE"}, []byte("{}")); err == nil {
+		if _, err := signedtext.JWS(signedtext.Header{Algorithm: algorithm, Type: "JOSE"}, []byte("{}")); err == nil {
 			t.Errorf("alg %q is signed", algorithm)
 		}
 	}
-	if _, err := frame.COSEProtected(frame.COSEES256, "application/cwt"); err == nil {
+	if _, err := signedtext.COSEProtected(signedtext.COSEES256, "application/cwt"); err == nil {
 		t.Error("a CWT is signed")
 	}
 }
@@ -72,7 +73,7 @@ func TestCheckRefusesOtherWaysToWrite(t *testing.T) {
 		for i := range min(len(message), 30) {
 			changed := bytes.Clone(message)
 			changed[i] ^= 0x80
-			if frame.Check(kind, changed) == nil && kind != "sshsig" { // there the digest may be any
+			if signedtext.Check(kind, changed) == nil && kind != "sshsig" { // there the digest may be any
 				t.Errorf("%s: octet %d is changed", kind, i)
 			}
 		}
@@ -83,7 +84,7 @@ func TestCheckRefusesOtherWaysToWrite(t *testing.T) {
 		"sshsig": "SSHSIG\x00\x00\x00\x03git\x00\x00\x00\x01x\x00\x00\x00\x06sha256\x00\x00\x00\x20" + strings.Repeat("x", 32),
 		"cose":   "\x84\x6aSignature1\x44\xa1\x01\x26\x00\x40\x40",
 	} {
-		if frame.Check(kind, []byte(message)) == nil {
+		if signedtext.Check(kind, []byte(message)) == nil {
 			t.Errorf("%s: %q is taken", kind, message)
 		}
 	}
@@ -94,11 +95,11 @@ func FuzzCheck(f *testing.F) {
 		f.Add(kind, message)
 	}
 	f.Fuzz(func(t *testing.T, kind string, message []byte) {
-		if frame.Check(kind, message) != nil {
+		if signedtext.Check(kind, message) != nil {
 			return
 		}
 		for other := range texts(t) {
-			if other != kind && frame.Check(other, message) == nil {
+			if other != kind && signedtext.Check(other, message) == nil {
 				t.Errorf("both %s and %s: %q", kind, other, message)
 			}
 		}

@@ -1,4 +1,4 @@
-package trailer_test
+package pgptrailer_test
 
 import (
 	"bytes"
@@ -9,11 +9,11 @@ import (
 	"chancery/internal/pgptrailer"
 )
 
-func message(t testing.TB, data string, tr trailer.Trailer) []byte {
+func message(t testing.TB, data string, tr pgptrailer.Trailer) []byte {
 	t.Helper()
 	h := tr.Hash.New()
 	h.Write([]byte(data))
-	state, err := trailer.Save(h)
+	state, err := pgptrailer.Save(h)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -23,12 +23,12 @@ func message(t testing.TB, data string, tr trailer.Trailer) []byte {
 func TestDigest(t *testing.T) {
 	data := string(bytes.Repeat([]byte("x"), 200))
 	for _, h := range []crypto.Hash{crypto.SHA256, crypto.SHA384, crypto.SHA512} {
-		for _, kind := range []byte{trailer.Binary, trailer.Text, trailer.Certification} {
-			tr := trailer.Trailer{Type: kind, Algorithm: trailer.RSA, Hash: h, Time: 1}
+		for _, kind := range []byte{pgptrailer.Binary, pgptrailer.Text, pgptrailer.Certification} {
+			tr := pgptrailer.Trailer{Type: kind, Algorithm: pgptrailer.RSA, Hash: h, Time: 1}
 			whole := h.New()
 			whole.Write([]byte(data))
 			whole.Write(tr.Bytes())
-			digest, of, err := trailer.Digest(message(t, data, tr))
+			digest, of, err := pgptrailer.Digest(message(t, data, tr))
 			if err != nil || of != h || !bytes.Equal(digest, whole.Sum(nil)) {
 				t.Errorf("%v, type %d: %x %v %v", h, kind, digest, of, err)
 			}
@@ -38,7 +38,7 @@ func TestDigest(t *testing.T) {
 
 // Anything that is not a file signature, or says more than a trailer may, is not signed.
 func TestAttack_SIG_13_MessageOfAnotherKind(t *testing.T) {
-	good := message(t, "data", trailer.Trailer{Algorithm: trailer.ECDSA, Hash: crypto.SHA256})
+	good := message(t, "data", pgptrailer.Trailer{Algorithm: pgptrailer.ECDSA, Hash: crypto.SHA256})
 	const state = 108
 	for name, change := range map[string]func(b []byte) []byte{
 		"empty":            func(b []byte) []byte { return nil },
@@ -59,7 +59,7 @@ func TestAttack_SIG_13_MessageOfAnotherKind(t *testing.T) {
 		"a certificate":    func(b []byte) []byte { return []byte{0x30, 0x82, 1, 0, 0xa0, 3, 2, 1, 2} },
 		"flags for a file": func(b []byte) []byte { return slices.Insert(b, len(b)-6, 2, 27, 2) },
 	} {
-		if _, _, err := trailer.Digest(change(bytes.Clone(good))); err == nil {
+		if _, _, err := pgptrailer.Digest(change(bytes.Clone(good))); err == nil {
 			t.Errorf("%s: is signed", name)
 		}
 	}
@@ -67,13 +67,13 @@ func TestAttack_SIG_13_MessageOfAnotherKind(t *testing.T) {
 
 func FuzzDigest(f *testing.F) {
 	for _, h := range []crypto.Hash{crypto.SHA256, crypto.SHA384} {
-		f.Add(message(f, "data", trailer.Trailer{Algorithm: trailer.ECDSA, Hash: h}))
+		f.Add(message(f, "data", pgptrailer.Trailer{Algorithm: pgptrailer.ECDSA, Hash: h}))
 	}
 	f.Fuzz(func(t *testing.T, b []byte) {
-		if _, _, err := trailer.Digest(b); err != nil {
+		if _, _, err := pgptrailer.Digest(b); err != nil {
 			return
 		}
-		state, tr, err := trailer.Split(b)
+		state, tr, err := pgptrailer.Split(b)
 		if err != nil || !bytes.Equal(append(bytes.Clone(state), tr.Bytes()...), b) {
 			t.Errorf("a message has two forms: %x", b)
 		}

@@ -1,5 +1,5 @@
-// Package sealed serves Chancery's own routes for encryption: keys, their uses, and the histories of ciphertexts.
-package sealed
+// Package sealing serves Chancery's own routes for encryption: keys, their uses, and the histories of ciphertexts.
+package sealing
 
 import (
 	"cmp"
@@ -20,18 +20,18 @@ import (
 	"chancery/web/problem"
 )
 
-// Service is what the routes need of *sealing.Service, which checks the permissions on each key.
+// Service is what the routes need of *kms.Service, which checks the permissions on each key.
 type Service interface {
-	Seal(ctx context.Context, c sealing.Caller, key string, plaintext []byte, b blob.Binding) (sealing.Result, error)
-	DataKey(ctx context.Context, c sealing.Caller, key string, g sealing.Generator, reveal bool, b blob.Binding) (sealing.Result, error)
-	Open(ctx context.Context, c sealing.Caller, in sealing.Sealed) (sealing.Result, error)
-	Reseal(ctx context.Context, c sealing.Caller, in sealing.Sealed, key string, b blob.Binding) (sealing.Result, error)
-	Decrypt(ctx context.Context, c sealing.Caller, key string, ciphertext []byte, oaep *rsa.OAEPOptions) (sealing.Result, error)
-	AccessKey(ctx context.Context, token string) (sealing.AccessKey, error)
-	List(ctx context.Context, p admin.Principal) ([]sealing.Description, error)
-	Show(ctx context.Context, p admin.Principal, name string) (sealing.Description, error)
-	History(ctx context.Context, id string, before uint64) (sealing.Page, error)
-	Pending(ctx context.Context, p admin.Principal, key string, version int, before uint64) (sealing.Page, error)
+	Seal(ctx context.Context, c kms.Caller, key string, plaintext []byte, b blob.Binding) (kms.Result, error)
+	DataKey(ctx context.Context, c kms.Caller, key string, g kms.Generator, reveal bool, b blob.Binding) (kms.Result, error)
+	Open(ctx context.Context, c kms.Caller, in kms.Sealed) (kms.Result, error)
+	Reseal(ctx context.Context, c kms.Caller, in kms.Sealed, key string, b blob.Binding) (kms.Result, error)
+	Decrypt(ctx context.Context, c kms.Caller, key string, ciphertext []byte, oaep *rsa.OAEPOptions) (kms.Result, error)
+	AccessKey(ctx context.Context, token string) (kms.AccessKey, error)
+	List(ctx context.Context, p admin.Principal) ([]kms.Description, error)
+	Show(ctx context.Context, p admin.Principal, name string) (kms.Description, error)
+	History(ctx context.Context, id string, before uint64) (kms.Page, error)
+	Pending(ctx context.Context, p admin.Principal, key string, version int, before uint64) (kms.Page, error)
 }
 
 // Face holds what these routes need.
@@ -53,18 +53,18 @@ func (s *Face) Routes(web.Site) []web.Route {
 	}
 }
 
-var slugs = map[sealing.Reason]problem.Slug{
-	sealing.NotFound:      problem.NotFound,
-	sealing.Denied:        problem.Forbidden,
-	sealing.BadCiphertext: problem.BadCiphertext,
-	sealing.WrongKey:      problem.BadCiphertext,
-	sealing.Disabled:      problem.HSMConflict,
-	sealing.WrongState:    problem.HSMConflict,
+var slugs = map[kms.Reason]problem.Slug{
+	kms.NotFound:      problem.NotFound,
+	kms.Denied:        problem.Forbidden,
+	kms.BadCiphertext: problem.BadCiphertext,
+	kms.WrongKey:      problem.BadCiphertext,
+	kms.Disabled:      problem.HSMConflict,
+	kms.WrongState:    problem.HSMConflict,
 }
 
 func answer(c web.Context, v any, err error) error {
-	switch reason := sealing.ReasonOf(err); {
-	case reason == sealing.QuotaSpent:
+	switch reason := kms.ReasonOf(err); {
+	case reason == kms.QuotaSpent:
 		return refusal.New(refusal.QuotaSpent, "", "%v", err)
 	case reason != "":
 		return problem.New(cmp.Or(slugs[reason], problem.BadParameter), "%v", err)
@@ -79,15 +79,15 @@ type keyRequest interface{ KeyName() string }
 
 // using makes the handler of a route that uses a key. A caller without the permission on the named key is refused, whatever
 // else is wrong with the request; the service's own refusals say more, so they are kept.
-func using[Body keyRequest](needs admin.Permission, do func(context.Context, sealing.Caller, Body) (sealing.Result, error)) web.Handler {
+func using[Body keyRequest](needs admin.Permission, do func(context.Context, kms.Caller, Body) (kms.Result, error)) web.Handler {
 	return func(c web.Context) error {
 		var body Body
 		if err := web.ReadJSON(c, &body); err != nil {
 			return err
 		}
 		r, err := do(c.Request().Context(),
-			sealing.Caller{Principal: web.Principal(c), Note: audit.AddressNote(web.ClientAddress(c))}, body)
-		if why := sealing.ReasonOf(err); err != nil && why != sealing.NotFound && why != sealing.Denied && body.KeyName() != "" {
+			kms.Caller{Principal: web.Principal(c), Note: audit.AddressNote(web.ClientAddress(c))}, body)
+		if why := kms.ReasonOf(err); err != nil && why != kms.NotFound && why != kms.Denied && body.KeyName() != "" {
 			err = cmp.Or(web.Require(c, needs, admin.Resource{Key: body.KeyName()}), err)
 		}
 		return answer(c, api.Sealed{Plaintext: r.Plaintext, Ciphertext: r.Ciphertext, Key: r.Key, Version: r.Version, VersionEntry: r.Birth,
@@ -97,35 +97,35 @@ func using[Body keyRequest](needs admin.Permission, do func(context.Context, sea
 
 func binding(q api.SealRequest) blob.Binding { return blob.Binding{Context: q.Context, AAD: q.AAD} }
 
-func (s *Face) seal(ctx context.Context, c sealing.Caller, q api.SealRequest) (sealing.Result, error) {
+func (s *Face) seal(ctx context.Context, c kms.Caller, q api.SealRequest) (kms.Result, error) {
 	if q.Plaintext == nil {
-		return sealing.Result{}, problem.New(problem.BadParameter, "plaintext is missing; send it in base64").At("/plaintext", "")
+		return kms.Result{}, problem.New(problem.BadParameter, "plaintext is missing; send it in base64").At("/plaintext", "")
 	}
 	return s.Service.Seal(ctx, c, q.Key, q.Plaintext, binding(q))
 }
 
-func (s *Face) dataKey(ctx context.Context, c sealing.Caller, q api.SealRequest) (sealing.Result, error) {
-	return s.Service.DataKey(ctx, c, q.Key, sealing.RandomKey(cmp.Or(q.Bytes, 32)), true, binding(q))
+func (s *Face) dataKey(ctx context.Context, c kms.Caller, q api.SealRequest) (kms.Result, error) {
+	return s.Service.DataKey(ctx, c, q.Key, kms.RandomKey(cmp.Or(q.Bytes, 32)), true, binding(q))
 }
 
-func (s *Face) open(ctx context.Context, c sealing.Caller, q api.SealRequest) (sealing.Result, error) {
-	return s.Service.Open(ctx, c, sealing.Sealed{Key: q.Key, Blob: q.Ciphertext, Binding: binding(q)})
+func (s *Face) open(ctx context.Context, c kms.Caller, q api.SealRequest) (kms.Result, error) {
+	return s.Service.Open(ctx, c, kms.Sealed{Key: q.Key, Blob: q.Ciphertext, Binding: binding(q)})
 }
 
-func (s *Face) reseal(ctx context.Context, c sealing.Caller, q api.SealRequest) (sealing.Result, error) {
-	return s.Service.Reseal(ctx, c, sealing.Sealed{Blob: q.Ciphertext, Binding: binding(q)}, q.Key, binding(q))
+func (s *Face) reseal(ctx context.Context, c kms.Caller, q api.SealRequest) (kms.Result, error) {
+	return s.Service.Reseal(ctx, c, kms.Sealed{Blob: q.Ciphertext, Binding: binding(q)}, q.Key, binding(q))
 }
 
 var hashes = map[string]crypto.Hash{
 	"SHA-1": crypto.SHA1, "SHA-224": crypto.SHA224, "SHA-256": crypto.SHA256, "SHA-384": crypto.SHA384, "SHA-512": crypto.SHA512,
 }
 
-func (s *Face) decrypt(ctx context.Context, c sealing.Caller, q api.DecryptRequest) (sealing.Result, error) {
+func (s *Face) decrypt(ctx context.Context, c kms.Caller, q api.DecryptRequest) (kms.Result, error) {
 	oaep := &rsa.OAEPOptions{Hash: hashes[q.Hash], MGFHash: hashes[cmp.Or(q.MGFHash, q.Hash)], Label: q.Label}
 	if q.Padding == "pkcs1" {
 		oaep = nil
 	} else if q.Padding != "oaep" || oaep.Hash == 0 || oaep.MGFHash == 0 {
-		return sealing.Result{}, problem.New(problem.BadParameter, "padding must be pkcs1, or oaep with a hash such as SHA-256").
+		return kms.Result{}, problem.New(problem.BadParameter, "padding must be pkcs1, or oaep with a hash such as SHA-256").
 			At("/padding", "")
 	}
 	return s.Service.Decrypt(ctx, c, q.Key, q.Ciphertext, oaep)

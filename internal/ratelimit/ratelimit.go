@@ -1,5 +1,5 @@
-// Package budget rate-limits the signatures that anonymous requests can cause.
-package budget
+// Package ratelimit rate-limits the signatures that anonymous requests can cause.
+package ratelimit
 
 import (
 	"net/netip"

@@ -1,10 +1,10 @@
-// Package frame builds the texts that keys sign as they are, and reports whether a message is exactly
+// Package signedtext builds the texts that keys sign as they are, and reports whether a message is exactly
 // one of them.
 //
 // Each text begins with a prefix that identifies its format, so the signature cannot be mistaken for anything else. There is
 // one way to write each, and [Check] refuses all others. The package uses only the standard library, since it also runs in
 // the process that reaches the keys.
-package frame
+package signedtext
 
 import (
 	"bytes"
@@ -16,21 +16,21 @@ import (
 
 // Kinds of texts, as artefact.TextKind has them.
 const (
-	kindDSSE = "dsse"
-	kindSSH  = "sshsig"
-	kindJWS  = "jws"
-	kindCOSE = "cose"
-	kindXML  = "xml"
+	KindDSSE = "dsse"
+	KindSSH  = "sshsig"
+	KindJWS  = "jws"
+	KindCOSE = "cose"
+	KindXML  = "xml"
 )
 
 // Check checks that a message is a text of a kind, and nothing else.
 func Check(kind string, message []byte) error {
 	checks := map[string]func([]byte) error{
-		kindDSSE: checkDSSE,
-		kindSSH:  checkSSH,
-		kindJWS:  checkJWS,
-		kindCOSE: checkCOSE,
-		kindXML:  checkXML,
+		KindDSSE: checkDSSE,
+		KindSSH:  checkSSH,
+		KindJWS:  checkJWS,
+		KindCOSE: checkCOSE,
+		KindXML:  checkXML,
 	}
 	check, ok := checks[kind]
 	if !ok {
