@@ -9,6 +9,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"chancery/test/kit/tier"
 )
 
 //go:embed module.c
@@ -33,6 +35,7 @@ func Build(t testing.TB) string {
 // Compile is Build for another module of one file.
 func Compile(t testing.TB, name string, source []byte) string {
 	t.Helper()
+	tier.Real(t)
 	gcc, err := exec.LookPath("gcc")
 	if err != nil {
 		t.Skip("gcc is missing, which compiles PKCS#11 modules for tests; apt install gcc libc6-dev")

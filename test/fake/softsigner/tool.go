@@ -3,6 +3,8 @@ package softsigner
 import (
 	"os/exec"
 	"testing"
+
+	"chancery/test/kit/tier"
 )
 
 // packages lists the Debian packages of the third-party programs that formats are tested with.
@@ -16,6 +18,7 @@ var packages = map[string]string{
 // a format that nobody else has read proves nothing.
 func Run(t testing.TB, dir, program string, args ...string) (string, error) {
 	t.Helper()
+	tier.Real(t)
 	path, err := exec.LookPath(program)
 	if err != nil {
 		t.Fatalf("%s is missing; apt install %s", program, packages[program])

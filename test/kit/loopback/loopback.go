@@ -23,6 +23,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"chancery/test/kit/await"
+	"chancery/test/kit/tier"
 )
 
 const scriptVariable = "CHANCERY_TEST_LOOPBACK"
@@ -70,6 +71,7 @@ func Run(t testing.TB, s Script) string {
 // credentials or proxy of the user.
 func Start(t testing.TB, s Script) *Box {
 	t.Helper()
+	tier.Real(t)
 	check := func(err error) {
 		t.Helper()
 		if err != nil {

@@ -21,6 +21,7 @@ import (
 	"chancery/dbstore"
 	"chancery/test/kit/await"
 	"chancery/test/kit/readydb"
+	"chancery/test/kit/tier"
 )
 
 // tb is the part of testing.TB that a cluster needs.
@@ -44,7 +45,7 @@ func (outside) Errorf(format string, args ...any) { panic(fmt.Sprintf(format, ar
 func RunTwice(m *testing.M, use func(ready, empty func(t testing.TB) string)) (code int) {
 	file := func(t testing.TB) string { return filepath.Join(t.TempDir(), "x.db") }
 	use(func(t testing.TB) string { return readydb.SQLite(t, file(t)) }, func(t testing.TB) string { return "sqlite:" + file(t) })
-	if code = m.Run(); code != 0 || testing.Short() {
+	if code = m.Run(); code != 0 || !tier.Includes(tier.Full) {
 		return code
 	}
 	c := open(outside{})
@@ -70,6 +71,7 @@ type Cluster struct {
 // New creates and starts a cluster that ends with the test. opts are settings such as "synchronous_commit=off".
 func New(t testing.TB, opts ...string) *Cluster {
 	t.Helper()
+	tier.Real(t)
 	c := open(t, opts...)
 	t.Cleanup(c.remove)
 	return c

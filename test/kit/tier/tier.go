@@ -1,0 +1,101 @@
+// Package tier decides when a test runs. Every test belongs to one of four tiers:
+//
+//   - quick, unless it says otherwise: it needs nothing but Go;
+//   - journey ([Journey]): a main path on SoftHSM, PostgreSQL, certbot, OpenSSL or Chromium, run by make test;
+//   - full ([Real], [Slow]): any other test on real parts, run by make test-all;
+//   - alone ([Alone]): it asserts a duration, so make test-all runs it last, with nothing beside it.
+//
+// A test that is met in an earlier tier skips itself with a message that names its own, and test/tiers runs it there.
+// Fixtures call [Real], so most tests say nothing. A plain go test runs all tiers at once, and go test -short the quick one.
+package tier
+
+import (
+	"os"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+)
+
+// Name names a tier.
+type Name string
+
+// The tiers.
+const (
+	Quick    Name = "quick"
+	Journeys Name = "journey"
+	Full     Name = "full"
+	Solitary Name = "alone"
+)
+
+var order = []Name{Quick, Journeys, Full, Solitary}
+
+// Variable is the environment variable that names the last tier to run.
+const Variable = "CHANCERY_TIER"
+
+// Deferred begins the message of a test that skips itself for a later tier. The name of that tier follows.
+const Deferred = "deferred to the tier "
+
+// Includes reports whether the tests of a tier run now.
+func Includes(tier Name) bool {
+	last := Name(os.Getenv(Variable))
+	if testing.Short() {
+		last = Quick
+	}
+	if last == "" {
+		return true
+	}
+	if !slices.Contains(order, last) {
+		panic(Variable + " names no tier: " + last)
+	}
+	return slices.Index(order, tier) <= slices.Index(order, last)
+}
+
+// declared has the tier of each top-level test that has named one.
+var declared sync.Map
+
+func topLevel(t testing.TB) string {
+	name, _, _ := strings.Cut(t.Name(), "/")
+	return name
+}
+
+func enter(t testing.TB, tier Name) {
+	t.Helper()
+	if _, benchmark := t.(*testing.B); !benchmark && !Includes(tier) {
+		t.Skip(Deferred + string(tier))
+	}
+}
+
+// Journey is the first statement of a test that make test runs on real parts. It may use only what make test installs.
+func Journey(t testing.TB) {
+	t.Helper()
+	declared.Store(topLevel(t), Journeys)
+	enter(t, Journeys)
+}
+
+// Alone is the first statement of a test that asserts a duration. Such a test does not call t.Parallel.
+func Alone(t testing.TB) {
+	t.Helper()
+	declared.Store(topLevel(t), Solitary)
+	enter(t, Solitary)
+}
+
+// IsAlone reports whether the test, or the one that it is part of, has called [Alone].
+func IsAlone(t testing.TB) bool {
+	tier, _ := declared.Load(topLevel(t))
+	return tier == Solitary
+}
+
+// Real is called by whatever starts an HSM process, PostgreSQL, a browser or a program of others.
+func Real(t testing.TB) {
+	t.Helper()
+	if _, named := declared.Load(topLevel(t)); !named {
+		enter(t, Full)
+	}
+}
+
+// Slow is the first statement of a test that needs no real part, but several seconds.
+func Slow(t testing.TB) {
+	t.Helper()
+	enter(t, Full)
+}
