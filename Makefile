@@ -38,13 +38,13 @@ test test-foreign check: export GOFLAGS += -gcflags=all=-dwarf=false
 test test-foreign: export GOGC = 300
 TEST := GORACE=atexit_sleep_ms=0 go test -race -vet=off -ldflags=-w -count=1 -timeout 80m -tags=sqlite_fts5,failpoint
 test: deps-test bin/node $(GOVULNCHECK)
-	$(TEST) -p $$(($$(nproc) + 1)) ./test ./hsmstore ./web/console ./audit/... $(PKGS)
+	$(TEST) -p $$(($$(nproc) + 1)) ./test/e2e ./test/interop ./hsmstore ./web/console ./audit/... $(PKGS)
 
 # The tests with programs that Debian lacks. They come from conda-forge, through micromamba; without
 # it these tests run only where the programs are in PATH.
 test-foreign: deps-test bin/foreign bin/foreign-kms
-	PATH="$$PATH:$(CURDIR)/bin/foreign/bin" $(TEST) -run 'TestCosign|TestSignFiles/cosign|TestClients/clients/traefik|TestJourneys/pasted_web|TestAgentClients|TestDevices/nss' ./test ./signing ./artefact/text
-	PATH="$$PATH:$(CURDIR)/bin/foreign/bin:$(CURDIR)/bin/foreign-kms/bin" $(TEST) -run 'TestEncryptionPrograms/foreign' ./test
+	PATH="$$PATH:$(CURDIR)/bin/foreign/bin" $(TEST) -run 'TestCosign|TestSignFiles/cosign|TestClients/clients/traefik|TestJourneys/pasted_web|TestAgentClients|TestDevices/nss' ./test/interop ./signing/...
+	PATH="$$PATH:$(CURDIR)/bin/foreign/bin:$(CURDIR)/bin/foreign-kms/bin" $(TEST) -run 'TestEncryptionPrograms/foreign' ./test/interop
 
 # go run of a tool ignores the toolchain in go.mod, and a linter built with an older Go refuses our code.
 TOOL = GOTOOLCHAIN=$$(go env GOVERSION) go run
@@ -69,18 +69,18 @@ released: deps-test
 bench: export PATH := $(PATH):$(CURDIR)/bin/foreign-kms/bin
 bench: bench-peers bin/foreign-kms
 	@mkdir -p bin
-	go test -run '^$$' -bench . -skip 'Pages|Peers|Growth|Nodes' -benchtime 2s -timeout 30m ./hsmstore ./ca ./audit ./test | tee bin/bench.txt
-	go test -run '^$$' -bench Pages -benchtime 1x -timeout 60m ./test | tee -a bin/bench.txt
+	go test -run '^$$' -bench . -skip 'Pages|Peers|Growth|Nodes' -benchtime 2s -timeout 30m ./hsmstore ./ca ./audit ./test/bench | tee bin/bench.txt
+	go test -run '^$$' -bench Pages -benchtime 1x -timeout 60m ./test/bench | tee -a bin/bench.txt
 	go test -short -run '^$$' -bench Search -benchtime 1s -timeout 30m ./dbstore | tee -a bin/bench.txt
 	go run ./test/ratios bin/bench.txt
 
 # One load against Chancery and step-ca, in turns. ARGS='-rounds 5 -turn 10s' measures for longer.
 bench-peers: deps-test bin/peers/step-ca
-	CHANCERY_STEP_CA=$(CURDIR)/bin/peers/step-ca go test ./test -v -run '^$$' -bench Peers -benchtime 1x -timeout 60m $(ARGS)
+	CHANCERY_STEP_CA=$(CURDIR)/bin/peers/step-ca go test ./test/bench -v -run '^$$' -bench Peers -benchtime 1x -timeout 60m $(ARGS)
 
 # The same load beside a million certificates, and on one, two and four nodes.
 bench-growth: deps-test
-	go test ./test -v -run '^$$' -bench 'Growth|Nodes' -benchtime 1x -timeout 90m $(ARGS)
+	go test ./test/bench -v -run '^$$' -bench 'Growth|Nodes' -benchtime 1x -timeout 90m $(ARGS)
 
 bin/peers/step-ca:
 	@sh deploy/deps.sh peers
@@ -89,8 +89,8 @@ bin/peers/step-ca:
 soak:
 	CHANCERY_ALL=1 go test -count=1 -timeout 30m -v -run VerifiersAgree ./ca
 	CHANCERY_ALL=1 go test -count=1 -timeout 60m -v -run ACMEStateMachine ./dbstore
-	CHANCERY_ALL=1 go test -count=1 -timeout 30m -v -run LargeFiles ./test
-	CHANCERY_KILLS=2500 CHANCERY_RACE=1 go test -count=1 -timeout 80m -v -run 'Crash' ./test
+	CHANCERY_ALL=1 go test -count=1 -timeout 30m -v -run LargeFiles ./test/e2e
+	CHANCERY_KILLS=2500 CHANCERY_RACE=1 go test -count=1 -timeout 80m -v -run 'Crash' ./test/e2e
 
 # Every page of the console, in both themes, both languages, wide and narrow.
 screenshots:
@@ -125,7 +125,7 @@ bin/foreign-kms:
 
 bin/node: | deps-test
 	@if command -v npm >/dev/null && node -e 'process.exit(+(parseInt(process.versions.node) < 20))'; then \
-		mkdir -p $@ && cp test/testdata/encryption/package*.json $@ && (cd $@ && npm ci --silent --ignore-scripts --no-audit) || { rm -rf $@; exit 1; }; \
+		mkdir -p $@ && cp test/interop/testdata/encryption/package*.json $@ && (cd $@ && npm ci --silent --ignore-scripts --no-audit) || { rm -rf $@; exit 1; }; \
 	else echo "no npm with Node 20: the test with the AWS Encryption SDK is skipped"; fi
 
 # Installs programs, manual pages, completions and the systemd unit: make install PREFIX=~/.local

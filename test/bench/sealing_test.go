@@ -1,0 +1,143 @@
+package bench
+
+import (
+	"context"
+	"crypto/tls"
+	"crypto/x509"
+	"fmt"
+	"io/fs"
+	"math/rand/v2"
+	"net"
+	"net/http"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"chancery/test/kit/loopback"
+	"chancery/test/kit/site"
+)
+
+// BenchmarkSealing seals and opens over TLS with 32 callers: by the AWS API, and by Vault's in turns with Vault itself.
+func BenchmarkSealing(b *testing.B) {
+	s := site.NewKMS(b, "", "")
+	s.Generate("orders", "sealing", "HMAC-256")
+	app := s.Machine("app", "sealer", "opener")
+	b.Run("seal", func(b *testing.B) {
+		measure(s.Site, b, 32, func(int) error { return caller(app, "Encrypt", site.ToEncrypt)() })
+	})
+	open := caller(app, "Decrypt", site.ToDecrypt(app.Seals(1)))
+	b.Run("open", func(b *testing.B) { measure(s.Site, b, 32, func(int) error { return open() }) })
+	if _, err := exec.LookPath("vault"); err != nil {
+		b.Log("there is no vault to compare with; make bench installs it")
+		return
+	}
+	vault, plain := auditedVault(b), members{"plaintext": site.Plaintext}
+	for _, operation := range []string{"encrypt", "decrypt"} {
+		var rivals []func() error
+		for _, c := range []site.KMSClient{app, vault} {
+			in := plain
+			if sealed := c.Do("transit/encrypt/orders", plain); operation == "decrypt" {
+				in = members{"ciphertext": sealed.Data["ciphertext"]}
+			}
+			rivals = append(rivals, caller(c, "transit/"+operation+"/orders", in))
+		}
+		b.Run(operation, func(b *testing.B) {
+			r := inTurns(b, 32, rivals...)
+			for unit, value := range map[string]float64{
+				"op/s": r[0].rate, "p99-ms": r[0].p99, "vault/s": r[1].rate, "vault-p99-ms": r[1].p99, "÷vault": r[0].rate / r[1].rate,
+			} {
+				b.ReportMetric(value, unit)
+			}
+		})
+	}
+}
+
+func caller(c site.KMSClient, operation string, in members) func() error {
+	return func() error { _, err := c.Send(operation, in); return err }
+}
+
+// auditedVault starts a Vault with TLS, keys in memory and an audit log in a file, which it does not sync.
+func auditedVault(b *testing.B) site.KMSClient {
+	dir := b.TempDir()
+	box := loopback.Start(b, loopback.Script{Dir: dir, Text: `export VAULT_CACERT=$PWD/vault-ca.pem VAULT_TOKEN=root
+		export VAULT_ADDR=https://127.0.0.1:8200
+		vault server -dev-tls -dev-tls-cert-dir . -dev-root-token-id root &
+		until vault secrets enable transit; do sleep 1; done
+		vault audit enable file file_path=$PWD/audit.log
+		touch ready; wait`})
+	box.Until("Vault is set up", func() bool { _, err := os.Stat(dir + "/ready"); return err == nil })
+	roots := x509.NewCertPool()
+	if text, err := os.ReadFile(dir + "/vault-ca.pem"); err != nil || !roots.AppendCertsFromPEM(text) {
+		b.Fatal("Vault's root certificate: ", err)
+	}
+	return site.KMSClient{T: b, Base: "https://127.0.0.1:8200", Token: "root", HTTP: &http.Client{Transport: &http.Transport{
+		TLSClientConfig: &tls.Config{RootCAs: roots}, MaxIdleConnsPerHost: 64,
+		DialContext: func(_ context.Context, _, addr string) (net.Conn, error) { return box.Dial(addr) },
+	}}}
+}
+
+// BenchmarkUseSize reports how the database and the journals grow when requests come at a steady rate, which decides how many
+// share a batch. The busy cases send ten uses in a request, so that a small machine reaches the rate. It ignores b.N.
+func BenchmarkUseSize(b *testing.B) {
+	s := site.NewKMS(b, "", "")
+	s.Generate("orders", "sealing", "HMAC-256")
+	app := s.Machine("app", "sealer", "opener")
+	sizes := func() map[string]int64 {
+		s.Stop() // which empties SQLite's log
+		app.HTTP.CloseIdleConnections()
+		defer s.Start()
+		sum := map[string]int64{}
+		s.Check(filepath.Walk(s.Dir, func(path string, f fs.FileInfo, err error) error {
+			if err == nil && strings.HasPrefix(f.Name(), "chancery.db") {
+				sum["database"] += f.Size()
+			} else if err == nil && strings.Contains(path, "journal") {
+				sum["journals"] += f.Size()
+			}
+			return err
+		}))
+		return sum
+	}
+	const busy, seconds = 1800, 6
+	sealed, order := make([]any, seconds*busy), rand.Perm(seconds*busy)
+	own := func(int) members { return members{"plaintext": "", "context": fmt.Append(nil, rand.IntN(1e9))} }
+	same := func(int) members { return members{"plaintext": "", "context": "c2hvcA=="} }
+	for _, c := range []struct {
+		name, operation string
+		rate, together  int
+		item            func(i int) members
+	}{
+		{"contexts", "encrypt", busy, 10, own},
+		{"seal", "encrypt", busy, 10, same},
+		// of the previous
+		{"open", "decrypt", busy, 10, func(i int) members { return site.ButWith(same(i), "ciphertext", sealed[order[i]]) }},
+		{"alone", "encrypt", 20, 1, same},
+	} {
+		b.Run(c.name, func(b *testing.B) {
+			var sent atomic.Int64
+			before, began, n := sizes(), time.Now(), seconds*c.rate
+			_, err := site.Concurrently(32, n/c.together, func() error {
+				first, items := int(sent.Add(1)-1)*c.together, make([]members, c.together)
+				for i := range items {
+					items[i] = c.item(first + i)
+				}
+				time.Sleep(time.Until(began.Add(time.Duration(first) * time.Second / time.Duration(c.rate))))
+				got, err := app.Send("transit/"+c.operation+"/orders", members{"batch_input": items})
+				if err == nil && c.operation == "encrypt" {
+					for i, r := range got.Data["batch_results"].([]any) {
+						sealed[first+i] = r.(members)["ciphertext"]
+					}
+				}
+				return err
+			})
+			s.Check(err)
+			b.ReportMetric(float64(n)/time.Since(began).Seconds(), "op/s")
+			for name, size := range sizes() {
+				b.ReportMetric(float64(size-before[name])/float64(n), name+"-B/use")
+			}
+		})
+	}
+}

@@ -1,0 +1,100 @@
+package e2e
+
+import (
+	"context"
+	"encoding/base64"
+	"encoding/json"
+	"path"
+	"strings"
+	"testing"
+
+	"github.com/chromedp/chromedp"
+	"golang.org/x/crypto/acme"
+
+	"chancery/test/kit/browse"
+	"chancery/test/kit/site"
+)
+
+// explained makes an order fail, since nobody answers its http-01 challenge, and expects to know why from the command line
+// and from the console, which can test it again; then a binding made at the command line lets a client in.
+func explained(t *testing.T, s *site.Site, b *site.Browser) {
+	ctx := context.Background()
+	c := s.AcmeClient("mailto:web@lab.example")
+	o, err := c.AuthorizeOrder(ctx, acme.DomainIDs("why.localhost"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	z, err := c.GetAuthorization(ctx, o.AuthzURLs[0])
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, ch := range z.Challenges {
+		if ch.Type == "http-01" {
+			if _, err := c.Accept(ctx, ch); err != nil {
+				t.Fatal(err)
+			}
+		}
+	}
+	if _, err := c.WaitAuthorization(ctx, o.AuthzURLs[0]); err == nil {
+		t.Fatal("a name is proved that nobody answers for")
+	}
+	line := site.CommandLine{T: t, S: s}
+	if out := line.Run(0, "acme", "order", "list", "--status", "invalid"); !strings.Contains(out, path.Base(o.URI)) ||
+		!strings.Contains(out, "why.localhost") {
+		t.Errorf("%s", out)
+	}
+	want := []string{"why.localhost", "web@lab.example", "http-01", "connection refused", "127.0.0.1:", "Open port 80"}
+	shown := map[string]string{
+		"order show": line.Run(0, "acme", "order", "show", o.URI), "order test": line.Run(1, "acme", "order", "test", o.URI),
+	}
+	base := site.ConsoleURL(s) + "acme/"
+	b.Do(chromedp.Navigate(base+"orders"), browse.Shown(`#orders[data-rows="1"]`), browse.Click("#orders tbody a"),
+		browse.Shown("#remedy"))
+	shown["the order's page"] = b.Text("#main")
+	b.Do(browse.Click("button.test"), browse.Shown("#tested"))
+	shown["the test's page"] = b.Text("#main")
+	for where, text := range shown {
+		for i, w := range want {
+			if strings.Contains(where, "test") && i < 3 { // it says what was done, not for whom
+				continue
+			}
+			if !strings.Contains(text, w) {
+				t.Errorf("%s does not say %q:\\n%s", where, w, text)
+			}
+		}
+	}
+
+	// What the client was told leads to the same order.
+	_, _, err = c.CreateOrderCert(ctx, o.FinalizeURL, []byte("x"), true)
+	instance, ok := err.(*acme.Error)
+	if !ok || instance.Instance == "" {
+		t.Fatalf("no instance in %v", err)
+	}
+	if out := line.Run(0, "acme", "order", "show", instance.Instance); !strings.Contains(out, path.Base(o.URI)) {
+		t.Errorf("%s", out)
+	}
+
+	var made struct {
+		KID string
+		Key string `json:"hmac_key"`
+	}
+	if err := json.Unmarshal([]byte(line.Run(0, "acme", "eab", "create", "web-team", "--json")), &made); err != nil {
+		t.Fatal(err)
+	}
+	key, err := base64.RawURLEncoding.DecodeString(made.Key)
+	if err != nil {
+		t.Fatal(err)
+	}
+	bound := &acme.Client{Key: newECDSA(t), DirectoryURL: s.URL("/acme/directory"), HTTPClient: s.Client()}
+	if _, err := bound.Register(ctx, &acme.Account{ExternalAccountBinding: &acme.ExternalAccountBinding{KID: made.KID, Key: key}},
+		acme.AcceptTOS); err != nil {
+		t.Errorf("the binding lets nobody in: %v", err)
+	}
+	if out := line.Run(0, "acme", "eab", "list"); !strings.Contains(out, "used") || strings.Contains(out, made.Key) {
+		t.Errorf("%s", out)
+	}
+	if out := line.Run(0, "acme", "renew-early", "--search", "state:good", "--within", "1h"); !strings.Contains(out,
+		" certificates: to be renewed") {
+		t.Errorf("%s", out)
+	}
+}

@@ -1,0 +1,183 @@
+package e2e
+
+import (
+	"encoding/json"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"chancery/hsmstore/doctor"
+	"chancery/hsmstore/protocol/keyalg"
+	"chancery/hsmstore/softhsm"
+	"chancery/test/kit/program"
+	"chancery/test/kit/site"
+)
+
+// TestDoctor inspects the HSMs of a dev folder: beside the running server, without it, and with one thing after another
+// broken.
+func TestDoctor(t *testing.T) {
+	t.Parallel()
+	s := site.New(t)
+	s.Start()
+	pins := map[string]string{}
+	all, err := filepath.Glob(filepath.Join(s.Dir, "hsm", "*", "*pin"))
+	if err != nil || len(all) < 4 {
+		t.Fatalf("%d PIN files, %v", len(all), err)
+	}
+	for _, p := range all {
+		b, err := os.ReadFile(p)
+		if err != nil {
+			t.Fatal(err)
+		}
+		pins[p] = strings.TrimSpace(string(b))
+	}
+	const wrong = "4711-wrong"
+	runDoctor := func(want int, args ...string) string {
+		t.Helper()
+		out, code := program.Run(t, nil, program.Chancery, append([]string{"doctor", "--timeout", "2m"}, args...)...)
+		if code != want {
+			t.Errorf("chancery doctor %v: exit code %d, %d expected\n%s", args, code, want, out)
+		}
+		for p, pin := range pins {
+			if strings.Contains(out, pin) {
+				t.Errorf("the PIN of %s is in the output", p)
+			}
+		}
+		if strings.Contains(out, wrong) {
+			t.Error("the wrong PIN is in the output")
+		}
+		return out
+	}
+	if out := runDoctor(0, "--dir", s.Dir); !strings.Contains(out, "✓ key root") || !strings.Contains(out, "HSM member beta") ||
+		strings.Contains(out, "✗") {
+		t.Errorf("beside the server:\n%s", out)
+	}
+	s.Stop()
+
+	var got struct {
+		OK      bool               `json:"ok"`
+		Members []doctor.Diagnosis `json:"members"`
+	}
+	if err := json.Unmarshal([]byte(runDoctor(0, "--dir", s.Dir, "--json", "--member", "beta")), &got); err != nil || !got.OK ||
+		len(got.Members) != 1 || got.Members[0].Member != "beta" || len(got.Members[0].Steps) < 15 {
+		t.Errorf("%v: %+v", err, got)
+	}
+	if out := runDoctor(0, "--dir", s.Dir, "--no-login"); !strings.Contains(out, "--no-login") {
+		t.Errorf("without login:\n%s", out)
+	}
+
+	alpha := filepath.Join(s.Dir, "hsm", "alpha", "pin")
+	if err := os.WriteFile(alpha, []byte(wrong+"\n"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	out := runDoctor(6, "--dir", s.Dir)
+	for _, want := range []string{
+		"✗ login", "C_Login: CKR_PIN_INCORRECT", "used one try", "cause:", "next:", "HSM member beta", "✓ signature",
+	} {
+		if !strings.Contains(out, want) {
+			t.Errorf("%q is missing:\n%s", want, out)
+		}
+	}
+	t.Logf("%s", out)
+	if err := os.WriteFile(alpha, []byte(pins[alpha]+"\n"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	if err := os.Chmod(alpha, 0o644); err != nil {
+		t.Fatal(err)
+	}
+	if out := runDoctor(6, "--dir", s.Dir, "--member", "alpha"); !strings.Contains(out, "0600") {
+		t.Errorf("PIN file for all to read:\n%s", out)
+	}
+	if err := os.Chmod(alpha, 0o600); err != nil {
+		t.Fatal(err)
+	}
+
+	// Its tokens are gone.
+	tokens := filepath.Join(s.Dir, "hsm", "alpha", "tokens")
+	if err := os.Rename(tokens, tokens+".away"); err != nil {
+		t.Fatal(err)
+	}
+	if out := runDoctor(6, "--dir", s.Dir, "--member", "alpha"); !strings.Contains(out, "token folder") {
+		t.Errorf("token folder gone:\n%s", out)
+	}
+	if err := os.Rename(tokens+".away", tokens); err != nil {
+		t.Fatal(err)
+	}
+
+	runDoctor(2, "--dir", s.Dir, "--member", "gamma")
+	runDoctor(2, "--dir", s.Dir, "--timeout", "0s")
+	runDoctor(2, "--unknown")
+	runDoctor(3, "--dir", filepath.Join(s.Dir, "nothing"))
+	bad := filepath.Join(t.TempDir(), "bad.yaml")
+	if err := os.WriteFile(bad, []byte("hsm: {members: [{name: x, colour: red}]}\n"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	runDoctor(3, "--config", bad)
+	// No database yet: what has our labels is listed.
+	if err := os.Rename(filepath.Join(s.Dir, "chancery.db"), filepath.Join(s.Dir, "away.db")); err != nil {
+		t.Fatal(err)
+	}
+	if out := runDoctor(0, "--dir", s.Dir, "--member", "alpha"); !strings.Contains(out, "the database cannot be read") ||
+		!strings.Contains(out, "chancery:issuer:root") {
+		t.Errorf("without the database:\n%s", out)
+	}
+	if _, err := os.Stat(filepath.Join(s.Dir, "chancery.db")); err == nil {
+		t.Error("the doctor made a database")
+	}
+}
+
+// TestQualify finds out about a token of a dev folder as if nobody knew it.
+func TestQualify(t *testing.T) {
+	t.Parallel()
+	s := site.New(t)
+	s.Start()
+	s.Stop()
+	home := filepath.Join(s.Dir, "hsm", "alpha")
+	m, err := softhsm.WriteConfig(s.Dir, "alpha")
+	if err != nil {
+		t.Fatal(err)
+	}
+	report := filepath.Join(t.TempDir(), "report.md")
+	args := []string{
+		"hsm", "qualify", "--module", m.Module, "--token", m.TokenLabel, "--pin", "file:" + filepath.Join(home, "pin"), "--env", m.Env[0],
+		"--timeout", "2m",
+	}
+	out := program.Must(t, nil, program.Chancery, append(args, "--so-pin", "file:"+filepath.Join(home, "so-pin"), "--out", report,
+		"--json")...)
+	var q doctor.Qualification
+	if err := json.Unmarshal([]byte(out), &q); err != nil || q.Verdict != doctor.VerdictWrap ||
+		len(q.Facts.Algorithms) != len(keyalg.Names()) {
+		t.Errorf("%v: %s", err, out)
+	}
+	b, err := os.ReadFile(report)
+	if err != nil || !strings.Contains(string(b), "**"+string(doctor.VerdictWrap)+"**") || !strings.Contains(string(b), "| RSA-4096 |") {
+		t.Errorf("%v: %s", err, b)
+	}
+	t.Logf("%s", b)
+	for _, name := range []string{"pin", "so-pin"} {
+		pin, err := m.PIN()
+		if name == "so-pin" {
+			pin, err = m.SOPIN()
+		}
+		if err != nil || strings.Contains(out+string(b), pin) {
+			t.Errorf("%s is in the output (%v)", name, err)
+		}
+	}
+	for _, tc := range []struct {
+		args []string
+		want int
+		says string
+	}{
+		{append(args, "--out", report), 2, "exists"}, // a report is never lost
+		{args, 2, "--out"},
+		{append(args, "--json", "--env", "nothing"), 2, "KEY=VALUE"},
+		{[]string{"hsm", "qualify", "--module", m.Module, "--token", m.TokenLabel, "--pin", "4711", "--json"}, 2, "file:PATH"},
+		{append(args, "--json", "--token", "nobody"), 6, "nobody"},
+		{append(args, "--json", "--module", "/nowhere.so"), 6, "ENOENT"},
+	} {
+		if out, code := program.Run(t, nil, program.Chancery, tc.args...); code != tc.want || !strings.Contains(out, tc.says) {
+			t.Errorf("%v: exit code %d, %d expected:\n%s", tc.args, code, tc.want, out)
+		}
+	}
+}

@@ -1,0 +1,160 @@
+package e2e
+
+import (
+	"database/sql"
+	"encoding/json"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"chancery/test/kit/await"
+	"chancery/test/kit/program"
+	"chancery/test/kit/site"
+)
+
+// newOfficer makes a CLI key beside those of the officers of dev.
+func newOfficer(s *site.Site, name string) (public string) {
+	s.T.Helper()
+	file := filepath.Join(s.Dir, "officers", name+".pem")
+	if out, code := program.Run(s.T, nil, program.Chancery, "officer", "new", name, "--out", file); code != 0 {
+		s.T.Fatalf("officer new: %d\n%s", code, out)
+	}
+	return file + ".pub"
+}
+
+// rosters returns the lines "roster …" of the account of each HSM member.
+func rosters(s *site.Site) (out []string) {
+	s.T.Helper()
+	files, err := filepath.Glob(filepath.Join(s.Dir, "journal", "*.mandates"))
+	if err != nil || len(files) == 0 {
+		s.T.Fatalf("no accounts of ceremonies: %v", err)
+	}
+	for _, f := range files {
+		b, err := os.ReadFile(f)
+		if err != nil {
+			s.T.Fatal(err)
+		}
+		known := ""
+		for line := range strings.Lines(string(b)) {
+			if r, ok := strings.CutPrefix(line, "roster "); ok {
+				known += r
+			}
+		}
+		out = append(out, known)
+	}
+	return out
+}
+
+// TestHSM11OfficersChange has an officer join and another leave. Every HSM member knows it at once, the one who left decides
+// nothing any more, and no older database brings him back: neither one from which the change was taken, nor an old backup.
+func TestHSM11OfficersChange(t *testing.T) {
+	t.Parallel()
+	s := site.New(t)
+	s.Start()
+	c := site.CommandLine{T: t, S: s}
+	ask := func(args ...string) (id string) {
+		t.Helper()
+		var asked struct{ ID string }
+		if err := json.Unmarshal([]byte(site.LastObject(c.Run(5, append(args, "--json")...))), &asked); err != nil || asked.ID == "" {
+			t.Fatalf("%s: no proposal: %v", strings.Join(args, " "), err)
+		}
+		return asked.ID
+	}
+	sign := func(want int, id, officer string) string {
+		t.Helper()
+		return c.Run(want, append([]string{"approve", "sign", id}, c.Officer(officer)...)...)
+	}
+	becomes := func(id, want string) (reason string) {
+		t.Helper()
+		var shown struct{ State, Reason string }
+		await.Until(t, "the proposal is in the state that was asked for", func() bool {
+			if _, err := s.API(s.Client(), s.Token(), "GET", "/api/v1/approvals/"+id, nil, &shown); err != nil {
+				t.Fatal(err)
+			}
+			return shown.State == want || shown.State == "failed"
+		})
+		if shown.State != want {
+			t.Fatalf("%s: %s", shown.State, shown.Reason)
+		}
+		return shown.Reason
+	}
+	decided := func(id string, officers ...string) {
+		t.Helper()
+		for _, o := range officers {
+			sign(0, id, o)
+		}
+		becomes(id, "done")
+	}
+	count := func(want int) {
+		t.Helper()
+		for _, known := range rosters(s) {
+			if n := strings.Count(known, "\n"); n != want {
+				t.Errorf("a member knows %d rosters, want %d", n, want)
+			}
+		}
+	}
+	count(1)
+	decided(ask("officer", "add", "officer-3", "--public", newOfficer(s, "officer-3"), "--role", "crypto-officer"), "officer-1",
+		"officer-2")
+	count(2)
+	old := filepath.Join(t.TempDir(), "old.db")
+	s.Stop()
+	site.CopyFile(t, filepath.Join(s.Dir, "chancery.db"), old)
+	s.Start()
+
+	// officer-2 leaves; what he signed before is worth nothing after.
+	waits := ask("key", "generate", "one", "--purpose", "document", "--algorithm", "P-256")
+	sign(0, waits, "officer-2")
+	decided(ask("officer", "remove", "officer-2"), "officer-1", "officer-3")
+	count(3)
+	becomes(waits, "cancelled")
+	next := ask("key", "generate", "two", "--purpose", "document", "--algorithm", "P-256")
+	if out, code := program.Run(t, nil, program.Chancery,
+		append([]string{"approve", "sign", next, "--dir", s.Dir}, c.Officer("officer-2")...)...); code == 0 {
+		t.Errorf("ATTACK WORKED: who left approves: %s", out)
+	}
+	decided(next, "officer-3", "officer-1")
+	s.AuditVerify()
+	s.ExportVerify()
+	s.Stop()
+	s.AuditVerify()
+
+	// The newest change is taken from the database: the tokens know better.
+	exec := func(statements ...string) {
+		t.Helper()
+		db, err := sql.Open("sqlite3", filepath.Join(s.Dir, "chancery.db"))
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer db.Close()
+		db.SetMaxOpenConns(1)
+		for _, q := range statements {
+			if _, err := db.Exec(q); err != nil {
+				t.Fatal(err)
+			}
+		}
+	}
+	exec("CREATE TABLE kept AS SELECT * FROM roster_change WHERE version = 2", "DELETE FROM roster_change WHERE version = 2")
+	fail(s, 7, "older than those that this token knows")
+	c.Run(7, "audit", "verify")
+	exec("INSERT INTO roster_change SELECT * FROM kept", "DROP TABLE kept", "PRAGMA wal_checkpoint(TRUNCATE)")
+	good := filepath.Join(t.TempDir(), "good.db")
+	site.CopyFile(t, filepath.Join(s.Dir, "chancery.db"), good)
+
+	// Nor do the earlier officers let the ledger continue from a database without any change.
+	site.CopyFile(t, old, filepath.Join(s.Dir, "chancery.db"))
+	request := filepath.Join(t.TempDir(), "request.json")
+	if out := c.Run(7, "audit", "recover", "--request", request, "--reason", "an old backup"); !strings.Contains(out,
+		"the officers changed in the lost entries") {
+		t.Errorf("a recovery that loses a change of the officers does not say so:\n%s", out)
+	}
+	fail(s, 7, "it was rolled back")
+
+	// The whole database is put back.
+	site.CopyFile(t, good, filepath.Join(s.Dir, "chancery.db"))
+	s.Start()
+	decided(ask("key", "generate", "three", "--purpose", "document", "--algorithm", "P-256"), "officer-1", "officer-3")
+	count(3)
+	s.AuditVerify()
+}

@@ -1,0 +1,183 @@
+package e2e
+
+import (
+	"bytes"
+	"encoding/json"
+	"fmt"
+	"io"
+	"mime/multipart"
+	"net/http"
+	"net/url"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"chancery/test/fake/idp"
+	"chancery/test/kit/program"
+	"chancery/test/kit/site"
+)
+
+// smallPDF is one with an empty page.
+func smallPDF() []byte {
+	var b bytes.Buffer
+	b.WriteString("%PDF-1.7\n")
+	var at []int
+	for i, o := range []string{
+		"<</Type/Catalog/Pages 2 0 R>>", "<</Type/Pages/Kids[3 0 R]/Count 1>>", "<</Type/Page/Parent 2 0 R/MediaBox[0 0 200 200]>>",
+	} {
+		at = append(at, b.Len())
+		fmt.Fprintf(&b, "%d 0 obj\n%s\nendobj\n", i+1, o)
+	}
+	xref := b.Len()
+	b.WriteString("xref\n0 4\n0000000000 65535 f \n")
+	for _, o := range at {
+		fmt.Fprintf(&b, "%010d 00000 n \n", o)
+	}
+	fmt.Fprintf(&b, "trailer\n<</Size 4/Root 1 0 R>>\nstartxref\n%d\n%%%%EOF\n", xref)
+	return b.Bytes()
+}
+
+// A build without a secret of ours exchanges the token of its CI system, sends files and gets them back signed.
+func TestBuildSignsFiles(t *testing.T) {
+	t.Parallel()
+	ci := idp.New(t)
+	s := site.New(t)
+	s.Overlay(fmt.Sprintf(
+		"signing:\n  workloads:\n    - issuer: %s\n      audience: chancery\n      claims: {repository: [example/app], ref: "+
+			"[\"refs/tags/*\"]}\n      roles: [\"signer,key=document\", \"signer,key=release\"]\n", ci.URL))
+	s.Start()
+	s.Decided("key", "generate", "release", "--purpose", "code", "--algorithm", "RSA-3072")
+	ci.Claims = map[string]any{
+		"aud": "chancery", "sub": "repo:example/app:ref:refs/tags/v1", "repository": "example/app", "ref": "refs/tags/v1",
+	}
+
+	c := s.Client()
+	resp, err := c.PostForm(s.URL("/api/v1/token"), url.Values{
+		"grant_type": {"urn:ietf:params:oauth:grant-type:token-exchange"}, "subject_token": {ci.Token()},
+		"subject_token_type": {"urn:ietf:params:oauth:token-type:jwt"},
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	var pass struct {
+		Token string `json:"access_token"`
+	}
+	err = json.NewDecoder(resp.Body).Decode(&pass)
+	resp.Body.Close()
+	if err != nil || pass.Token == "" {
+		t.Fatal(resp.Status, err)
+	}
+	send := func(path, kind, again string, body []byte) (int, http.Header, []byte) {
+		t.Helper()
+		r, err := http.NewRequest("POST", s.URL(path), bytes.NewReader(body))
+		if err != nil {
+			t.Fatal(err)
+		}
+		r.Header.Set("Authorization", "Bearer "+pass.Token)
+		r.Header.Set("Content-Type", kind)
+		if again != "" {
+			r.Header.Set("Idempotency-Key", again)
+		}
+		resp, err := c.Do(r)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer resp.Body.Close()
+		b, err := io.ReadAll(resp.Body)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return resp.StatusCode, resp.Header, b
+	}
+	const octets = "application/octet-stream"
+	root := filepath.Join(s.Dir, "root.pem")
+
+	// A PDF comes back with the signature in it; asked again, the same bytes.
+	code, _, signed := send("/api/v1/sign/file?field.reason=Release", octets, "pdf-1", smallPDF())
+	if code != 201 || !bytes.HasPrefix(signed, smallPDF()) {
+		t.Fatalf("%d %.300s", code, signed)
+	}
+	if _, _, again := send("/api/v1/sign/file?field.reason=Release", octets, "pdf-1", smallPDF()); !bytes.Equal(again, signed) {
+		t.Errorf("the same request signs again: %.300s", again)
+	}
+	if code, _, b := send("/api/v1/sign/file?field.reason=Other", octets, "pdf-1", smallPDF()); code != 409 {
+		t.Errorf("SIG-19: another request by the same key: %d %s", code, b)
+	}
+	// Any file has its signature beside it.
+	text := filepath.Join(t.TempDir(), "notes.txt")
+	if err := os.WriteFile(text, []byte("what is new\n"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	code, h, sig := send("/api/v1/sign/file?key=release&timestamp=false", octets, "", []byte("what is new\n"))
+	if code != 201 || !strings.Contains(h.Get("Chancery-Receipt"), `"proof_url"`) || h.Get("Chancery-Format") != "cms" {
+		t.Fatalf("%d %v %.300s", code, h, sig)
+	}
+	if err := os.WriteFile(text+".p7s", sig, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	program.Must(t, nil, "openssl", "cms", "-verify", "-binary", "-cades", "-inform", "DER", "-in", text+".p7s", "-content", text,
+		"-CAfile", root,
+		"-purpose", "any", "-out", "/dev/null")
+	if code, h, b := send("/api/v1/sign/file?key=release&name=setup.ps1", octets, "", []byte("Write-Output 1\r\n")); code != 201 ||
+		h.Get("Chancery-Format") != "powershell" || !bytes.Contains(b, []byte("# SIG # Begin")) {
+		t.Errorf("%d %v %.300s", code, h, b)
+	}
+	if code, _, b := send("/api/v1/sign/file?format=pdf", octets, "", []byte("no PDF")); code != 400 ||
+		strings.Contains(string(b), os.TempDir()) {
+		t.Errorf("%d %s", code, b)
+	}
+
+	// The same server verifies files, its own or not.
+	type report struct {
+		Format, Problem string
+		Valid           bool
+		Signatures      []struct {
+			Valid                               bool
+			Problem, Signer, Revocation, Serial string
+			Ledger                              struct{ Index int }
+		}
+	}
+	examine := func(query, kind string, body []byte) (r report) {
+		t.Helper()
+		code, _, b := send("/api/v1/verify"+query, kind, "", body)
+		if err := json.Unmarshal(b, &r); err != nil || code != 200 {
+			t.Fatalf("%d %s", code, b)
+		}
+		return r
+	}
+	r := examine("", octets, signed)
+	if !r.Valid || r.Format != "pdf" || r.Signatures[0].Revocation != "good" || r.Signatures[0].Ledger.Index == 0 {
+		t.Errorf("a PDF signed here: %+v", r)
+	}
+	changed := bytes.Replace(signed, []byte("200 200"), []byte("200 100"), 1)
+	if r := examine("", octets, changed); r.Valid || r.Signatures[0].Problem == "" {
+		t.Errorf("a PDF changed afterwards: %+v", r)
+	}
+	var form bytes.Buffer
+	w := multipart.NewWriter(&form)
+	for name, content := range map[string][]byte{"file": []byte("what is new\n"), "signature": sig} {
+		part, err := w.CreateFormFile(name, name)
+		if err != nil {
+			t.Fatal(err)
+		}
+		_, _ = part.Write(content)
+	}
+	w.Close()
+	if r := examine("", w.FormDataContentType(), form.Bytes()); !r.Valid || r.Signatures[0].Ledger.Index == 0 {
+		t.Errorf("a file with its signature beside it: %+v", r)
+	}
+	_, _, attached := send("/api/v1/sign/file?format=cms-attached", octets, "", []byte("inside"))
+	if r := examine("?format=cms-attached", octets, attached); !r.Valid || r.Format != "cms-attached" || r.Signatures[0].Ledger.Index == 0 {
+		t.Errorf("a file in its signature: %+v", r)
+	}
+	if r := examine("", octets, smallPDF()); r.Valid || r.Problem == "" {
+		t.Errorf("an unsigned PDF: %+v", r)
+	}
+	// Revoked afterwards, the signature has no time-stamp that would show it to be older.
+	s.Command(0, "cert", "revoke", r.Signatures[0].Serial, "--reason", "keyCompromise")
+	if r := examine("", octets, signed); r.Valid || !strings.Contains(r.Signatures[0].Problem, "revoked") {
+		t.Errorf("a PDF whose signer is revoked: %+v", r)
+	}
+	s.AuditVerify()
+}

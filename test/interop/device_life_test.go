@@ -1,0 +1,173 @@
+package interop
+
+import (
+	"encoding/hex"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/miekg/pkcs11"
+
+	"chancery/hsmstore"
+	hsmdevice "chancery/hsmstore/device"
+	"chancery/internal/api"
+	"chancery/test/fake/hsmfault"
+	"chancery/test/fake/lookalike"
+	"chancery/test/kit/await"
+	"chancery/test/kit/program"
+	"chancery/test/kit/site"
+)
+
+// once waits until member one is in a state.
+func once(p *site.OnDevices, state hsmstore.State) (m api.Member) {
+	p.T.Helper()
+	await.Until(p.T, "the member is "+string(state), func() bool {
+		m = api.Member{}
+		p.Get("hsm/members/one", &m)
+		return m.State == state
+	})
+	return m
+}
+
+// qualify has the program judge the device and write its profile, which the member uses from then on.
+func qualify(p *site.OnDevices, verdict string, lines []string) {
+	t := p.T
+	t.Helper()
+	report, path := filepath.Join(p.Dir, "report.md"), filepath.Join(p.Dir, "profile.json")
+	out, code := program.Run(t, nil, p.Bin, "hsm", "qualify", "--config", p.Config, "--member", "one", "--out", report, "--profile", path,
+		"--algorithms", "P-384,P-521,Ed25519,RSA-2048,AES-256", "--timeout", "2m")
+	if b, err := os.ReadFile(report); err != nil || !strings.Contains(string(b), verdict) {
+		t.Errorf("hsm qualify: %d %v\n%s\n%s", code, err, out, b)
+	}
+	text, _ := os.ReadFile(path)
+	profile, err := hsmdevice.Parse(text)
+	if err != nil {
+		t.Fatalf("the profile: %v\n%s", err, out)
+	}
+	t.Log(profile.Lines())
+	for _, line := range lines {
+		if name, value, _ := strings.Cut(line, ": "); !slices.Contains(profile.Lines(), hsmdevice.Line{Name: name, Value: value}) {
+			t.Errorf("the profile lacks %q", line)
+		}
+	}
+	p.Hsm.More += "      profile: " + path + "\n"
+	p.Reconfigure()
+	if out := program.Must(t, nil, p.Bin, "doctor", "--config", p.Config, "--timeout", "2m"); !strings.Contains(out,
+		" 0 private and secret keys") {
+		t.Errorf("the qualification left keys behind:\n%s", out)
+	}
+}
+
+// newAndLostKeys has the running worker notice a key's generation and destruction. Then another tool deletes a key, and the
+// server restarts with the device behind the fault module.
+func newAndLostKeys(p *site.OnDevices) {
+	t, d := p.T, &p.Hsm
+	p.Act("key", "generate", "papers.v1", "--purpose", "document", "--algorithm", "P-256")
+	p.Act("key", "destroy", "papers.v1")
+	p.Run(0, "hsm", "verify")
+	id := p.Key("document").ID
+	which := []string{"--id", id}
+	if raw, _ := hex.DecodeString(id); hsmdevice.HabitsOf(d.Module, "", "").Catalogue != nil {
+		which = []string{"--label", hsmdevice.PackLabel("document", "document", raw)}
+	}
+	p.S.Stop()
+	pin, err := os.ReadFile(d.Pin)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if d.Reserved != "" { // pkcs11-tool cannot open NSS
+		program.Must(t, nil, "certutil", "-F", "-d", "sql:"+filepath.Dir(d.Pin), "-f", d.Pin, "-k", id)
+	} else {
+		program.Must(t, d.Env, d.Program(t, "pkcs11-tool"), append(which, "--module", d.Module, "--token-label", d.Token, "--login",
+			"--pin", strings.TrimSpace(string(pin)), "--delete-object", "--type", "privkey")...)
+	}
+	if d.Ctl == nil {
+		d.Ctl = hsmfault.New(t, filepath.Join(p.Dir, "control"))
+		d.Ctl.Delegate(d.Module)
+		d.Module, d.Env = lookalike.Named(t, d.Module), append(d.Env, d.Ctl.Env()...)
+	}
+	p.Start()
+	p.Says(7, "document on one", "hsm", "verify")
+	p.Act("key", "destroy", "document")
+	p.Certificate("lost-key")
+}
+
+// badDays throttles the device and takes it away. A native member also gets a key late, and returns as other hardware.
+func badDays(p *site.OnDevices) {
+	ctl := p.Hsm.Ctl
+	native := once(p, hsmstore.Up).Replication == hsmstore.ReplicateNative
+	if native {
+		ctl.SetInvisible(300 * time.Millisecond)
+		p.Act("key", "generate", "late", "--purpose", "document")
+		ctl.SetInvisible(0)
+		ctl.FailSign(pkcs11.CKR_FUNCTION_FAILED, 5)
+		p.Certificate("throttled")
+	}
+	ctl.SetAbsent(true)
+	if m := once(p, hsmstore.Down); m.Why == "" || !strings.Contains(m.Cure, "chancery doctor --member one") {
+		p.T.Errorf("without its token: %+v", m)
+	}
+	p.Says(6, "not up", "hsm", "verify")
+	replacement := ""
+	if native {
+		replacement = "SPARE-1"
+		ctl.SetSerial(replacement)
+		p.Hsm.More += "      replacement_serial: " + replacement + "\n"
+		p.Reconfigure()
+	}
+	ctl.SetAbsent(false)
+	if m := once(p, hsmstore.Up); m.Replacement != replacement {
+		p.T.Errorf("replaced by %q, want %q", m.Replacement, replacement)
+	}
+	p.Certificate("back")
+}
+
+// secondKind lets a SoftHSM join, which signs with its own keys.
+func secondKind(p *site.OnDevices) {
+	two := site.PlainHSM(p.T, filepath.Join(p.Dir, "two"))
+	if p.Hsm.Enter != "" { // in a user namespace, root's files look like a stranger's
+		two.Module = filepath.Join(p.Dir, "libsofthsm2.so")
+		program.Must(p.T, nil, "install", site.SoftHSMModule, two.Module)
+	}
+	if p.Others = two.Member("two") + site.NativeYAML; once(p, hsmstore.Up).Replication == hsmstore.ReplicateNative {
+		p.Others = two.Member("two") + two.Ceremony
+	}
+	p.Reconfigure()
+	p.Act("hsm", "add", "two")
+	if k := p.Key("checkpoint-two"); !slices.Equal(k.Ready, []string{"two"}) {
+		p.T.Errorf("the new member's key: %+v", k)
+	}
+	p.Certificate("joined")
+}
+
+// Two devices with the same serial number and without P-384 begin a CA. They have no profile files.
+func TestInitOnSmallTwins(t *testing.T) {
+	t.Parallel()
+	p := site.NewOnDevices(t)
+	twin := func(label string) site.Device {
+		d := site.Played(lookalike.Small, "")(t, filepath.Join(p.Dir, label))
+		d.Ctl.SetSerial("0000000000000000")
+		d.Ctl.SetLabel(label)
+		d.Token, d.More = label, site.NativeYAML
+		return d
+	}
+	p.Hsm, p.Others = twin("left"), twin("right").Member("another")
+	p.Reconfigure()
+	if out := p.Init(); !regexp.MustCompile(`Key root +P-256 on one\n`).MatchString(out) {
+		t.Errorf("init:\n%s", out)
+	}
+	p.Start()
+	p.Says(0, "0000000000000000/right", "hsm", "info", "another")
+	if got := p.Key("root").Attributes[0].GivenUp; !slices.Equal(got, []string{"MODIFIABLE"}) {
+		t.Errorf("given up: %q", got)
+	}
+	p.Says(1, "the device has no P-384 keys", "key", "generate", "large", "--algorithm", "P-384", "--members", "one")
+	p.Others += twin("third").Member("third")
+	p.Reconfigure()
+	p.Act("hsm", "add", "third")
+	p.VerifyAll()
+}

@@ -1,0 +1,45 @@
+package interop
+
+import (
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+
+	"chancery/test/kit/await"
+	"chancery/test/kit/site"
+)
+
+// must1 is for what only fails when the test is wrong.
+func must1[T any](v T, err error) T {
+	if err != nil {
+		panic(err)
+	}
+	return v
+}
+
+type members = map[string]any
+
+var tested = regexp.MustCompile("(?ms)^```[a-z]+ ([a-z0-9-]+)\n(.*?)^```$")
+
+func write(t testing.TB, dir, name string, b []byte) {
+	t.Helper()
+	path := filepath.Join(dir, filepath.FromSlash(name))
+	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
+		t.Fatal(err)
+	}
+	if err := os.WriteFile(path, b, 0o644); err != nil {
+		t.Fatal(err)
+	}
+}
+
+func port(addr string) string { _, p, _ := strings.Cut(addr, ":"); return ":" + p }
+
+// next waits for what comes.
+func next[T any](t *testing.T, from <-chan T) T {
+	t.Helper()
+	return await.Receive(t, "a notice", from)
+}
+
+func TestMain(m *testing.M) { site.Main(m) }

@@ -1,0 +1,358 @@
+package interop
+
+import (
+	"bytes"
+	"crypto/x509"
+	"encoding/json"
+	"encoding/pem"
+	"fmt"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+	"time"
+
+	"chancery/dbstore"
+	"chancery/test/kit/pgcluster"
+	"chancery/test/kit/program"
+	"chancery/test/kit/site"
+	"chancery/test/released"
+)
+
+// What a release leaves behind: folders of chancery dev, packed with @DIR@ where their own path was.
+const (
+	oldFolder   = "data.tar.gz"     // on SQLite
+	oldExport   = "export.tar.gz"   // of its ledger
+	oldPostgres = "postgres.tar.gz" // on PostgreSQL: the file dump is its database, in far is a backup token, in backups its manifest
+)
+
+// TestReleasedFolder has today's program continue with the folder and the export of each release.
+func TestReleasedFolder(t *testing.T) {
+	if released.Recording() != "" {
+		t.Skip("there is nothing to compare yet")
+	}
+	for _, release := range released.All(t) {
+		t.Run(release, func(t *testing.T) {
+			t.Parallel()
+			s := site.New(t)
+			unpackOld(t, release, oldFolder, s.Dir)
+			export := filepath.Join(t.TempDir(), "export")
+			unpackOld(t, release, oldExport, export)
+			state, trusted := filepath.Join(t.TempDir(), "state"), filepath.Join(t.TempDir(), "checkpoint")
+			site.CopyFile(t, filepath.Join(export, "checkpoint"), trusted)
+			was := program.VerifyExport(t, 0, "--state", state, export)
+
+			if goesOn(s); isOver(s) {
+				return
+			}
+			program.Must(t, nil, program.Chancery, "audit", "export", "--dir", s.Dir, "--config", s.OverlayFile, "--out", export)
+			if is := program.VerifyExport(t, 0, "--state", state, "--trusted-checkpoint", trusted, export); is.Ledger != was.Ledger ||
+				is.From != was.Size || is.Size <= was.Size {
+				t.Errorf("the export was %+v and is %+v", was, is)
+			}
+		})
+	}
+}
+
+// TestReleasedDatabase puts the PostgreSQL dump of each release back, and today's program continues with it; then its keys
+// come back from the backup that the release made.
+func TestReleasedDatabase(t *testing.T) {
+	t.Parallel()
+	if released.Recording() != "" {
+		t.Skip("there is nothing to compare yet")
+	}
+	for _, release := range released.All(t) {
+		t.Run(release, func(t *testing.T) {
+			c := pgcluster.New(t) // one each: a dump names its owner, who is the first role of a cluster
+			s := site.NewOn(t, c.Database())
+			unpackOld(t, release, oldPostgres, s.Dir)
+			c.Restore(s.DatabaseURL, filepath.Join(s.Dir, "dump"))
+			ledger := goesOn(s)
+			comesBack(s, ledger)
+		})
+	}
+}
+
+// goesOn starts a server on what another version left, and uses and checks it. It returns the ledger's id.
+func goesOn(s *site.Site) (ledger string) {
+	s.T.Helper()
+	verify := func() (size uint64, ledger string) {
+		var rep struct {
+			Size   uint64
+			Ledger string
+		}
+		if err := json.Unmarshal([]byte(program.Must(s.T, nil, program.Chancery, "audit", "verify", "--json", "--dir", s.Dir, "--config",
+			s.OverlayFile)),
+			&rep); err != nil {
+			s.T.Fatal(err)
+		}
+		return rep.Size, rep.Ledger
+	}
+	if isOver(s) {
+		db, err := dbstore.Open(s.T.Context(), s.DatabaseURL) // migrates
+		if err == nil {
+			err = db.Close()
+		}
+		if err != nil {
+			s.T.Fatal(err)
+		}
+		_, ledger = verify()
+		return ledger
+	}
+	s.Args = append(s.Args, "--clock-is-right") // years may have passed
+	s.Start()
+	size, ledger := verify()
+	client, token := s.Client(), s.Token()
+	var old struct {
+		Certificates []struct {
+			Serial, Issuer string
+			Revoked        any
+			NotAfter       time.Time `json:"not_after"`
+		}
+	}
+	if _, err := s.API(client, token, "GET", "/api/v1/certificates", nil, &old); err != nil || len(old.Certificates) == 0 {
+		s.T.Fatalf("the previous certificates: %+v, %v", old, err)
+	}
+	for _, c := range old.Certificates {
+		if c.Revoked != nil && c.Issuer == "issuing" && time.Now().Before(c.NotAfter) && !s.OnCRL("issuing", c.Serial) {
+			s.T.Errorf("certificate %s was revoked and is not on the CRL", c.Serial)
+		}
+	}
+	fresh, err := s.Issue(client, token, "fresh.example")
+	if err != nil {
+		s.T.Fatal(err)
+	}
+	if _, err := s.API(client, token, "POST", "/api/v1/certificates/"+fresh.Serial+"/revoke", map[string]any{"reason": "superseded"},
+		nil); err != nil {
+		s.T.Fatal(err)
+	}
+	s.AwaitRevoked(fresh.Serial)
+	file := s.TempFile("contract.txt", "a contract")
+	s.Command(0, "sign", file, "--key", "document")
+	s.Command(0, "verify", file)
+	decryptsOld((&site.KMS{Site: s}), s.Dir)
+	s.Stop()
+	if now, same := verify(); now <= size || same != ledger {
+		s.T.Errorf("ledger %s had %d entries, and ledger %s has %d", ledger, size, same, now)
+	}
+	return ledger
+}
+
+// isOver reports whether the issuing CA has no time left for a new certificate: then its ledger is verified, and nothing issued.
+func isOver(s *site.Site) bool {
+	s.T.Helper()
+	var last *pem.Block
+	for rest := []byte(s.Read("journal", "tls", "cert.pem")); ; {
+		block, more := pem.Decode(rest)
+		if block == nil {
+			break
+		}
+		last, rest = block, more
+	}
+	if last == nil {
+		s.T.Fatal("the server had no certificate")
+	}
+	issuing, err := x509.ParseCertificate(last.Bytes)
+	if err != nil || !issuing.IsCA {
+		s.T.Fatalf("the server's chain has no CA: %v", err)
+	}
+	return time.Until(issuing.NotAfter) < 100*24*time.Hour
+}
+
+// comesBack rehearses the backup in the site's folder, and restores the CA from it into another one.
+func comesBack(s *site.Site, ledger string) {
+	s.T.Helper()
+	found, err := filepath.Glob(filepath.Join(s.Dir, "backups", "far-*.manifest.json"))
+	if err != nil || len(found) != 1 {
+		s.T.Fatalf("manifests: %v, %v", found, err)
+	}
+	n := site.New(s.T)
+	if err := os.MkdirAll(n.Dir, 0o700); err != nil {
+		s.T.Fatal(err)
+	}
+	config := filepath.Join(n.Dir, "chancery.yaml")
+	if err := os.WriteFile(config, fmt.Appendf(nil,
+		"listen: {https: '%s', http: '%s'}\npublic_url: %s\npublic_http_url: http://%s\nnode_id: second\n"+
+			"database: sqlite:%s/chancery.db\nledger: {journal: %[5]s/journal/intents}\nhsm:\n  members:\n%s",
+		n.HTTPS, n.HTTP, n.URL(""), n.HTTP, n.Dir, backupToken(filepath.Join(s.Dir, "far"))), 0o600); err != nil {
+		s.T.Fatal(err)
+	}
+	of := []string{"--manifest", found[0], "--ledger", ledger}
+	program.Must(s.T, nil, program.Chancery, append([]string{"hsm", "rehearse", "--config", config}, of...)...)
+	if isOver(s) {
+		return
+	}
+	request := filepath.Join(s.T.TempDir(), "request.json")
+	program.Must(s.T, nil, program.Chancery, append([]string{"hsm", "restore", "--request", request}, of...)...)
+	for _, officer := range []string{"officer-1", "officer-2"} {
+		program.Must(s.T, nil, program.Chancery, "approve", "sign", "--file", request, "--officer", officer,
+			"--key", filepath.Join(s.Dir, "officers", officer+".pem"))
+	}
+	program.Must(s.T, nil, program.Chancery, append([]string{
+		"hsm", "restore", "--config", config, "--warrant", request, "--admin-token", filepath.Join(n.Dir, "admin.token"),
+	}, of...)...)
+	n.Start()
+	if _, err := n.Issue(n.Client(), n.Token(), "restored.example"); err != nil {
+		s.T.Error(err)
+	}
+	if n.Read("root.pem") != s.Read("root.pem") {
+		s.T.Error("the root is another one")
+	}
+	decryptsOld((&site.KMS{Site: n}), s.Dir)
+}
+
+// backupToken returns the lines of a configuration for the token far in a folder.
+func backupToken(dir string) string {
+	return fmt.Sprintf(
+		"    - {name: far, module: %s, token: far, pin: 'file:%s/pin', so_pin: 'file:%[2]s/so-pin', env: {SOFTHSM2_CONF: "+
+			"%[2]s/softhsm2.conf}}\n", site.SoftHSMModule, dir)
+}
+
+// unpackOld puts an archive of a release into a folder that is not there yet.
+func unpackOld(t *testing.T, release, archive, dir string) {
+	t.Helper()
+	if err := os.MkdirAll(dir, 0o700); err != nil {
+		t.Fatal(err)
+	}
+	program.Must(t, nil, "tar", "-xzf", filepath.Join(released.Dir(t, release), archive), "--strip-components=1", "--no-same-owner", "-C",
+		dir)
+	placed(t, dir, "@DIR@", dir)
+}
+
+// placed replaces a path in the files of settings of a folder.
+func placed(t *testing.T, dir, from, to string) {
+	t.Helper()
+	for _, pattern := range []string{"chancery.yaml", "hsm/*/softhsm2.conf", "far/softhsm2.conf"} {
+		files, err := filepath.Glob(filepath.Join(dir, pattern))
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, file := range files {
+			text, err := os.ReadFile(file)
+			if err == nil {
+				err = os.WriteFile(file, bytes.ReplaceAll(text, []byte(from), []byte(to)), 0o600)
+			}
+			if err != nil {
+				t.Fatal(err)
+			}
+		}
+	}
+}
+
+// TestRecordRelease makes the archives of this version, for the tests of all later ones: make released.
+func TestRecordRelease(t *testing.T) {
+	release := released.Recording()
+	if release == "" {
+		t.Skip("only make released records")
+	}
+	if err := os.MkdirAll(released.Dir(t, release), 0o755); err != nil {
+		t.Fatal(err)
+	}
+	pack := func(t *testing.T, archive, dir string) {
+		t.Helper()
+		placed(t, dir, dir, "@DIR@")
+		program.Must(t, nil, "tar", "--owner=0", "--group=0", "--exclude=lock", "-czf", filepath.Join(released.Dir(t, release), archive),
+			"-C", filepath.Dir(dir), filepath.Base(dir))
+	}
+	t.Run("folder", func(t *testing.T) {
+		s := site.New(t)
+		s.Start()
+		live(s, site.CommandLine{T: t, S: s})
+		s.Stop()
+		export := filepath.Join(t.TempDir(), "export")
+		program.Must(t, nil, program.Chancery, "audit", "export", "--dir", s.Dir, "--config", s.OverlayFile, "--out", export)
+		pack(t, oldExport, export)
+		pack(t, oldFolder, s.Dir)
+	})
+	t.Run("database", func(t *testing.T) {
+		c := pgcluster.New(t)
+		s := site.NewOn(t, c.Database())
+		far := filepath.Join(s.Dir, "far")
+		at := regexp.MustCompile(`file:(\S+)/pin\b`).FindStringSubmatch(site.NewBackupToken(t, "far"))[1]
+		program.Must(t, nil, "mkdir", "-p", filepath.Join(s.Dir, "backups"))
+		program.Must(t, nil, "cp", "-a", at, far)
+		if err := os.WriteFile(filepath.Join(far, "softhsm2.conf"),
+			[]byte(strings.ReplaceAll(string(must1(os.ReadFile(filepath.Join(far, "softhsm2.conf")))), at, far)), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		more := must1(os.ReadFile(s.OverlayFile))
+		if err := os.WriteFile(s.OverlayFile, append(more, "hsm:\n  backups:\n"+backupToken(far)...), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		s.Start()
+		cli := site.CommandLine{T: t, S: s}
+		live(s, cli)
+		cli.Approve(nil, "hsm", "backup", "far", "--designate")
+		cli.Approve(nil, "hsm", "backup", "far")
+		cli.Run(0, "hsm", "backup", "far", "--out", filepath.Join(s.Dir, "backups"))
+		s.Stop()
+		c.Dump(s.DatabaseURL, filepath.Join(s.Dir, "dump"))
+		pack(t, oldPostgres, s.Dir)
+	})
+}
+
+// live does a little of what a CA does all day.
+func live(s *site.Site, cli site.CommandLine) {
+	s.T.Helper()
+	client, token := s.Client(), s.Token()
+	for i, reason := range []string{"", "superseded", "certificateHold"} {
+		one, err := s.Issue(client, token, fmt.Sprintf("host%d.example", i))
+		if err != nil {
+			s.T.Fatal(err)
+		}
+		if reason == "" {
+			continue
+		}
+		if _, err := s.API(client, token, "POST", "/api/v1/certificates/"+one.Serial+"/revoke", map[string]any{"reason": reason},
+			nil); err != nil {
+			s.T.Fatal(err)
+		}
+		s.AwaitRevoked(one.Serial)
+	}
+	cli.Approve(nil, "key", "generate", "builds", "--purpose", "code", "--algorithm", "P-256")
+	cli.Run(0, "sign", s.TempFile("contract.txt", "a contract"), "--key", "document")
+	cli.Run(0, "machine", "new-token", "robot", "--role", "registration-officer", "--out", filepath.Join(s.Dir, "robot.token"))
+	s.AcmeClient("mailto:ops@example.com")
+	encryptsInTwoVersions((&site.KMS{Site: s}))
+}
+
+// exits are commands whose exit codes scripts rely on, with the server of the folder @DIR@ or without it.
+var exits = map[bool][]string{
+	false: {"--version", "nonsense", "cert nonsense", "cert list --nonsense", "cert show", "sign", "hsm rehearse",
+		"config check --config @DIR@/chancery.yaml", "config check --config @DIR@/none.yaml", "config check --config @DIR@/hsm/alpha/pin",
+		"config show --config @DIR@/none.yaml",
+		"serve --config @DIR@/none.yaml", "serve --config @DIR@/hsm/alpha/pin", "dev --dir @DIR@ --log loud",
+		"audit verify --dir @DIR@", "audit verify --dir @DIR@/none", "audit why @DIR@/root.pem --dir @DIR@",
+		"audit why @DIR@/chancery.yaml --dir @DIR@", "audit open --entry 99999 --dir @DIR@",
+		"cert list --dir @DIR@", "doctor --config @DIR@/none.yaml", "approve sign --file @DIR@/none"},
+	true: {"cert list --dir @DIR@", "cert list --dir @DIR@ --token-file @DIR@/hsm/alpha/pin",
+		"cert list --dir @DIR@ --token-file @DIR@/none", "cert show 00 --dir @DIR@", "cert revoke 00 --dir @DIR@",
+		"key generate more --purpose document --algorithm P-256 --dir @DIR@",
+		"key generate more --purpose nonsense --algorithm P-256 --dir @DIR@", "key disable none --reason x --dir @DIR@",
+		"dev --dir @DIR@", "sign @DIR@/root.pem --key none --dir @DIR@",
+		"sign @DIR@/chancery.yaml --key document --out @DIR@/signature.p7s --dir @DIR@",
+		"verify @DIR@/chancery.yaml --sig @DIR@/signature.p7s --offline --dir @DIR@",
+		"verify @DIR@/root.pem --sig @DIR@/signature.p7s --offline --dir @DIR@", "verify @DIR@/root.pem --offline --dir @DIR@",
+		"hsm verify --dir @DIR@", "audit verify --dir @DIR@", "profile list --dir @DIR@", "approve show 00 --dir @DIR@"},
+}
+
+// Scripts can rely on the exit codes of every release.
+func TestReleasedExitCodes(t *testing.T) {
+	t.Parallel()
+	s := site.New(t)
+	s.Start()
+	now := map[string][]string{}
+	for _, running := range []bool{true, false} {
+		when := "with the server"
+		if !running {
+			s.Stop()
+			when = "without the server"
+		}
+		for _, line := range exits[running] {
+			_, code := program.Run(t, nil, program.Chancery, strings.Fields(strings.ReplaceAll(line, "@DIR@", s.Dir))...)
+			now["chancery "+line+", "+when] = []string{fmt.Sprintf("code=%d", code)}
+		}
+	}
+	released.List{File: "exits.txt", Thing: "the test of `%s`", Part: "the exit %s of `%s`"}.Check(t, now)
+}

@@ -1,0 +1,89 @@
+// Package program builds our programs for tests, and runs them and those of others.
+package program
+
+import (
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"sync"
+	"testing"
+
+	"golang.org/x/sys/unix"
+
+	"chancery/test/kit/repo"
+)
+
+// Chancery is the path of the program under test. [BuildChancery] puts it there.
+var Chancery = path("chancery")
+
+// tags give SQLite its index, and let tests end the process at an audit.Failpoint.
+const tags = "-tags=sqlite_fts5,failpoint"
+
+// BuildChancery builds [Chancery]; with the race detector if CHANCERY_RACE is set.
+func BuildChancery() error {
+	if os.Getenv("CHANCERY_RACE") != "" {
+		Chancery = path("chancery-race")
+		return racing()
+	}
+	return build("chancery", nil, tags, "./cmd/chancery")
+}
+
+var (
+	noCgo    = []string{"CGO_ENABLED=0"}
+	racing   = once("chancery-race", nil, tags, "-race", "./cmd/chancery")
+	verifier = once("chancery-verify", noCgo, "./cmd/chancery-verify")
+	signer   = once("chancery-sign", noCgo, "./cmd/chancery-sign")
+	lego     = once("lego", nil, "-C", "test/lego", "-tags=lego_dnslight,lego_dns_dnsupdate", "github.com/go-acme/lego/v5")
+)
+
+// Racing returns the path of chancery with the race detector.
+func Racing(t testing.TB) string { return built(t, "chancery-race", racing) }
+
+// Verifier returns the path of chancery-verify.
+func Verifier(t testing.TB) string { return built(t, "chancery-verify", verifier) }
+
+// Signer returns the path of chancery-sign.
+func Signer(t testing.TB) string { return built(t, "chancery-sign", signer) }
+
+// Lego returns the path of the ACME client lego.
+func Lego(t testing.TB) string { return built(t, "lego", lego) }
+
+func path(name string) string { return repo.Path("bin", "test", name) }
+
+func once(name string, env []string, args ...string) func() error {
+	return sync.OnceValue(func() error { return build(name, env, args...) })
+}
+
+func built(t testing.TB, name string, build func() error) string {
+	t.Helper()
+	if err := build(); err != nil {
+		t.Fatal(err)
+	}
+	return path(name)
+}
+
+// build runs go build, which leaves a program alone that is up to date. So all test processes share one build, and a lock
+// keeps them from making it at the same time. The last argument is the package.
+func build(name string, env []string, args ...string) error {
+	if err := os.MkdirAll(filepath.Dir(path(name)), 0o755); err != nil {
+		return err
+	}
+	lock, err := os.Create(path(name) + ".lock")
+	if err != nil {
+		return err
+	}
+	defer lock.Close()
+	if err := unix.Flock(int(lock.Fd()), unix.LOCK_EX); err != nil {
+		return fmt.Errorf("locking %s: %w", lock.Name(), err)
+	}
+	args = slices.Insert(slices.Clone(args), len(args)-1, "-buildvcs=false", "-ldflags=-w", "-o", path(name))
+	cmd := exec.Command("go", append([]string{"build"}, args...)...)
+	cmd.Dir = repo.Path()
+	cmd.Env = append(os.Environ(), env...)
+	if out, err := cmd.CombinedOutput(); err != nil {
+		return fmt.Errorf("building %s: %w\n%s", name, err, out)
+	}
+	return nil
+}

@@ -1,0 +1,37 @@
+package program
+
+import (
+	"encoding/json"
+	"strings"
+	"testing"
+)
+
+// Verdict is the report of chancery-verify --json.
+type Verdict struct {
+	OK        bool
+	Error     string
+	Violation *struct {
+		Index      uint64
+		What, File string
+	}
+	Origin, Ledger, Root, Succeeds                             string
+	Size, From, Intents, Done, Certificates, CRLs, Revocations uint64
+	Grants, Checkpoints, Evidence, Openings                    uint64
+	Files                                                      []struct{ Index uint64 }
+	Notes                                                      []string
+	Recoveries                                                 []struct{ Entry, Known uint64 }
+}
+
+// VerifyExport runs chancery-verify and expects an exit code.
+func VerifyExport(t testing.TB, want int, args ...string) (v Verdict) {
+	t.Helper()
+	bin := Verifier(t)
+	out, code := Run(t, []string{"PATH=/nonexistent"}, bin, append([]string{"--json"}, args...)...)
+	if err := json.Unmarshal([]byte(out), &v); err != nil {
+		t.Fatalf("chancery-verify: exit code %d, %v\n%s", code, err, out)
+	}
+	if code != want || v.OK != (want == 0) || (v.Violation != nil) != (want == 7) {
+		t.Errorf("chancery-verify %s: exit code %d, want %d\n%s", strings.Join(args, " "), code, want, out)
+	}
+	return v
+}

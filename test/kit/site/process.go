@@ -1,0 +1,142 @@
+package site
+
+import (
+	"bufio"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"strconv"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"chancery/test/kit/await"
+	"chancery/test/kit/program"
+)
+
+// Launch starts the server without waiting for it to be ready.
+func (s *Site) Launch() (ready <-chan struct{}) {
+	s.T.Helper()
+	s.Cmd = exec.Command(program.Chancery,
+		append([]string{"dev", "--dir", s.Dir, "--https", s.HTTPS, "--http", s.HTTP, "--log", "info"}, s.Args...)...)
+	out, err := s.Cmd.StdoutPipe()
+	if err != nil {
+		s.T.Fatal(err)
+	}
+	if s.Log == nil {
+		s.Log = &program.Output{}
+	}
+	s.Cmd.Stderr, s.launched = s.Log.File(), time.Now()
+	s.Cmd.Env = append(os.Environ(), s.Env...)
+	if err := s.Cmd.Start(); err != nil {
+		s.T.Fatal(err)
+	}
+	is := make(chan struct{})
+	s.Exited = make(chan error, 1)
+	go func(cmd *exec.Cmd, exited chan<- error) {
+		sc := bufio.NewScanner(out)
+		var text strings.Builder
+		for sc.Scan() {
+			text.WriteString(sc.Text() + "\n")
+			if strings.Contains(sc.Text(), "audit verify") { // the last line of the banner
+				s.Banner = text.String()
+				close(is)
+			}
+		}
+		exited <- cmd.Wait()
+	}(s.Cmd, s.Exited)
+	return is
+}
+
+// Start starts the server and waits until it is ready.
+func (s *Site) Start() {
+	s.T.Helper()
+	ready := s.Launch()
+	await.Until(s.T, "the server is ready", func() bool {
+		select {
+		case <-ready:
+			return true
+		case err := <-s.Exited:
+			s.Cmd = nil
+			s.T.Fatalf("server ended before it was ready: %v\n%s", err, s.Log)
+		default:
+		}
+		return false
+	})
+}
+
+// Stop asks the server to end and returns how long that took.
+func (s *Site) Stop() time.Duration {
+	s.T.Helper()
+	begin := time.Now()
+	if err := s.Cmd.Process.Signal(syscall.SIGTERM); err != nil {
+		s.T.Error(err)
+	}
+	s.Wait(0)
+	return time.Since(begin)
+}
+
+// Kill ends the server as a power cut would, as far as a process can.
+func (s *Site) Kill() {
+	s.T.Helper()
+	if err := s.Cmd.Process.Kill(); err != nil {
+		s.T.Error(err)
+	}
+	s.Ended()
+}
+
+func (s *Site) Wait(want int) {
+	s.T.Helper()
+	if got := s.Ended(); got != want {
+		s.T.Errorf("server ended with code %d, want %d\n%s", got, want, program.Tail(s.Log.String(), 3000))
+	}
+}
+
+// Ended waits until the server has ended and returns its exit code.
+func (s *Site) Ended() int {
+	s.T.Helper()
+	cmd := s.Cmd
+	s.Cmd = nil
+	defer func() { _ = cmd.Process.Kill() }() // if it does not end
+	_ = await.Receive(s.T, "the end of the server", s.Exited)
+	return cmd.ProcessState.ExitCode()
+}
+
+// Memory returns a figure of the server's memory in bytes (proc(5), status).
+func (s *Site) Memory(b testing.TB, figure string) int {
+	text, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", s.Cmd.Process.Pid))
+	if err != nil {
+		b.Fatal(err)
+	}
+	m := regexp.MustCompile(figure + `:\s+(\d+) kB`).FindSubmatch(text)
+	kB, err := strconv.Atoi(string(m[1]))
+	if err != nil {
+		b.Fatal(err)
+	}
+	return kB << 10
+}
+
+// Workers returns the pids of the server's HSM workers: its children, which are listed by the thread that started them
+// (proc(5)).
+func (s *Site) Workers() (pids []int) {
+	s.T.Helper()
+	tasks, err := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/children", s.Cmd.Process.Pid))
+	if err != nil {
+		s.T.Fatal(err)
+	}
+	all := ""
+	for _, task := range tasks {
+		if c, err := os.ReadFile(task); err == nil {
+			all += " " + string(c)
+		}
+	}
+	for _, f := range strings.Fields(all) {
+		if pid, err := strconv.Atoi(f); err == nil {
+			pids = append(pids, pid)
+		}
+	}
+	return pids
+}

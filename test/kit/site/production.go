@@ -1,0 +1,102 @@
+package site
+
+import (
+	"fmt"
+	"net"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"chancery/test/kit/await"
+	"chancery/test/kit/program"
+)
+
+// Production is a CA as a distribution package installs it: a scratch root, tokens
+// that the operator made, init, serve.
+type Production struct {
+	T         testing.TB
+	Root      string // where the package was unpacked
+	Dir       string // state of this CA
+	Config    string
+	Bin       string
+	Database  string
+	HTTPS     string
+	HTTP      string
+	Challenge int
+}
+
+func (p *Production) Write(name, text string) string {
+	p.T.Helper()
+	path := filepath.Join(p.Dir, name)
+	if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
+		p.T.Fatal(err)
+	}
+	if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
+		p.T.Fatal(err)
+	}
+	return path
+}
+
+// ConfigureMembers writes the configuration with these entries of hsm.members.
+func (p *Production) ConfigureMembers(members string) {
+	_, port, _ := net.SplitHostPort(p.HTTPS)
+	_, hport, _ := net.SplitHostPort(p.HTTP)
+	text := fmt.Sprintf(
+		"listen:\n  https: %s\n  http: %s\npublic_url: https://localhost:%s\npublic_http_url: http://localhost:%s\nnode_id: ca-1\n"+
+			"database: %s\nledger:\n  journal: %s\n  anchors: [file:%s]\nhsm:\n  members:\n%sacme:\n  validation:\n    http_port: %d\n"+
+			"    allow_networks: [127.0.0.0/8]\n",
+		p.HTTPS, p.HTTP, port, hport, p.Database, filepath.Join(p.Dir, "journal", "intents"),
+		filepath.Join(p.Dir, "journal", "checkpoints"), members, p.Challenge)
+	p.Config = p.Write("chancery.yaml", text)
+}
+
+func (p *Production) Init(more ...string) string {
+	p.T.Helper()
+	args := []string{"init", "--config", p.Config, "--admin-token", filepath.Join(p.Dir, "admin.token")}
+	for _, o := range []string{"alice", "bob"} {
+		key := filepath.Join(p.Dir, o+".pem")
+		if _, err := os.Stat(key); err != nil {
+			program.Must(p.T, nil, p.Bin, "officer", "new", o, "--out", key)
+		}
+		args = append(args, "--officer", o+"="+key+".pub")
+	}
+	return program.Must(p.T, nil, p.Bin, append(args, more...)...)
+}
+
+// Serve starts the server as systemd would, waits for its readiness message and
+// gives it the shape of a site.
+func (p *Production) Serve() *Site {
+	p.T.Helper()
+	s := &Site{T: p.T, Dir: p.Dir, HTTPS: p.HTTPS, HTTP: p.HTTP, Challenge: p.Challenge, Log: &program.Output{}}
+	socket := filepath.Join(p.T.TempDir(), "notify")
+	l, err := net.ListenUnixgram("unixgram", &net.UnixAddr{Name: socket, Net: "unixgram"})
+	if err != nil {
+		p.T.Fatal(err)
+	}
+	defer l.Close()
+	s.Cmd = exec.Command(p.Bin, "serve", "--config", p.Config)
+	s.Cmd.Env = append(os.Environ(), "NOTIFY_SOCKET="+socket)
+	s.Cmd.Stderr = s.Log.File()
+	if err := s.Cmd.Start(); err != nil {
+		p.T.Fatal(err)
+	}
+	s.Exited = make(chan error, 1)
+	go func(cmd *exec.Cmd, exited chan error) { exited <- cmd.Wait() }(s.Cmd, s.Exited)
+	p.T.Cleanup(func() {
+		if s.Cmd != nil {
+			s.Stop()
+		}
+		if p.T.Failed() {
+			p.T.Logf("server log:\n%s", program.Tail(s.Log.String(), 6000))
+		}
+	})
+	_ = l.SetReadDeadline(await.Deadline(p.T))
+	buf := make([]byte, 64)
+	n, err := l.Read(buf)
+	if err != nil || !strings.HasPrefix(string(buf[:n]), "READY=1\n") {
+		p.T.Fatalf("the server did not say that it is ready: %v\n%s", err, s.Log)
+	}
+	return s
+}
