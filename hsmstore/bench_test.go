@@ -14,10 +14,10 @@ import (
 	"testing"
 	"time"
 
+	"github.com/miekg/pkcs11"
+
 	"chancery/audit"
 	"chancery/hsmstore"
-
-	"github.com/miekg/pkcs11"
 )
 
 // rawSigner is the process of BenchmarkRawSign: miekg/pkcs11 and nothing else.
@@ -174,7 +174,7 @@ func BenchmarkShare(b *testing.B) {
 					n, cpu := rawSign(c.members, k.label, seconds)
 					raw, rawCPU = raw+n, rawCPU+cpu
 					self, workers := cpuTime(c)
-					store += c.signFor(b, k.name, 24, time.Duration(seconds*float64(time.Second)), c.store.SignUnverified)
+					store += c.signFor(b, k.name, 24, time.Duration(seconds*float64(time.Second)), c.store.AskWorker)
 					self2, workers2 := cpuTime(c)
 					storeCPU += self2 - self + workers2 - workers
 				}
@@ -197,7 +197,7 @@ func BenchmarkOneCaller(b *testing.B) {
 		for range rounds {
 			n, _ := rawSign(c.members[:1], "issuer:issuing", seconds)
 			raw += n
-			store += c.signFor(b, "issuing", 1, time.Duration(seconds*float64(time.Second)), c.store.SignUnverified)
+			store += c.signFor(b, "issuing", 1, time.Duration(seconds*float64(time.Second)), c.store.AskWorker)
 		}
 		r, s := rounds*seconds*1e6/float64(raw), rounds*seconds*1e6/float64(store)
 		b.ReportMetric(r, "raw-µs")

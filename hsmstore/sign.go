@@ -18,15 +18,14 @@ import (
 // signature is one request to the cluster: the same bytes under the same intent,
 // whichever members it takes.
 type signature struct {
-	key        *Key
-	intent     uint64 // audit.NoIndex for checkpoints and probes
-	message    []byte
-	digest     []byte   // of message, by the key's hash
-	several    [][]byte // instead of message and digest: a part of a batch, sent as one request
-	pinned     *member  // nil: any member that holds the key
-	attempts   uint8
-	exempt     keyuse.Kind // keyuse.KindCheckpoint, keyuse.KindProbe, or 0
-	unverified bool        // set only by benchmarks of the path to the HSM
+	key      *Key
+	intent   uint64 // audit.NoIndex for checkpoints and probes
+	message  []byte
+	digest   []byte   // of message, by the key's hash
+	several  [][]byte // instead of message and digest: a part of a batch, sent as one request
+	pinned   *member  // nil: any member that holds the key
+	attempts uint8
+	exempt   keyuse.Kind // keyuse.KindCheckpoint, keyuse.KindProbe, or 0
 
 	tries []audit.Attempt // what was tried so far, by member
 	sent  bool            // an HSM may have signed
@@ -63,7 +62,7 @@ func (r *signature) frame(id uint64) []byte {
 func (r *signature) accept(answer []byte) bool {
 	if r.several == nil {
 		r.results = [][]byte{answer}
-		return r.unverified || r.key.alg.Verify(r.key.pub, r.digest, answer)
+		return r.key.alg.Verify(r.key.pub, r.digest, answer)
 	}
 	r.fastest, r.results = protocol.ParseSeveralAnswer(answer)
 	return slices.EqualFunc(r.several, r.results, func(m, sig []byte) bool { return r.key.alg.Verify(r.key.pub, r.key.digest(m), sig) })

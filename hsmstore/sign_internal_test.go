@@ -1,0 +1,39 @@
+package hsmstore
+
+import (
+	"crypto/ecdsa"
+	"crypto/elliptic"
+	"crypto/rand"
+	"reflect"
+	"testing"
+
+	"chancery/hsmstore/protocol/keyalg"
+)
+
+// No flag of a request makes the store accept a signature that does not verify.
+func TestNoFlagSkipsVerification(t *testing.T) {
+	alg, err := keyalg.ByName("P-256")
+	if err != nil {
+		t.Fatal(err)
+	}
+	private, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
+	if err != nil {
+		t.Fatal(err)
+	}
+	r := &signature{key: &Key{alg: alg, pub: private.Public()}, digest: alg.Digest([]byte("message"))}
+	fields := reflect.ValueOf(r).Elem()
+	for i := range fields.NumField() {
+		if f := fields.Field(i); f.Kind() == reflect.Bool {
+			*(*bool)(f.Addr().UnsafePointer()) = true
+		}
+	}
+	for message, want := range map[string]bool{"message": true, "another message": false} {
+		sig, err := ecdsa.SignASN1(rand.Reader, private, alg.Digest([]byte(message)))
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := r.accept(sig); got != want {
+			t.Errorf("a signature of %q: accepted %t, want %t", message, got, want)
+		}
+	}
+}
