@@ -49,7 +49,10 @@ func (p Passes) Issue(who Principal) (string, error) {
 	if len(p.Secret) < minSecret {
 		return "", errors.New("issuing a pass: there is no secret for it")
 	}
-	if err := CheckWorkload(who.Assignments); err != nil || who.Kind != ByWorkload {
+	if who.Kind != ByWorkload {
+		return "", fmt.Errorf("issuing a pass for %s: only workloads get one", who.Requester())
+	}
+	if err := CheckWorkload(who.Assignments); err != nil {
 		return "", fmt.Errorf("issuing a pass for %s: only workloads get one: %w", who.Requester(), err)
 	}
 	one := pass{Name: who.Name, Claims: who.Claims, Expires: p.now().Add(PassLife).Unix()}

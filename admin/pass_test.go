@@ -78,3 +78,11 @@ func TestPass(t *testing.T) {
 		}
 	}
 }
+
+func TestPassIsRefusedToOthersThanWorkloads(t *testing.T) {
+	p := admin.Passes{Secret: []byte(strings.Repeat("s", 32))}
+	token, err := p.Issue(admin.Principal{Name: "ada", Assignments: []admin.Assignment{{Role: admin.Signer}}})
+	if token != "" || err == nil || !strings.HasSuffix(err.Error(), ": only workloads get one") {
+		t.Errorf("got the token %q and the error %q", token, err)
+	}
+}

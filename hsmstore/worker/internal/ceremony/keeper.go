@@ -40,12 +40,18 @@ func (c *ceremony) lendPIN() error {
 		return err
 	}
 	messages, err := syscall.ParseSocketControlMessage(rights[:n])
-	if err != nil || len(messages) != 1 {
+	if err != nil {
 		return protocol.Faultf(protocol.ExitProtocol, "no descriptor was received: %v", err)
 	}
+	if len(messages) != 1 {
+		return protocol.Faultf(protocol.ExitProtocol, "no descriptor was received: %d control messages instead of one", len(messages))
+	}
 	fds, err := syscall.ParseUnixRights(&messages[0])
-	if err != nil || len(fds) != 1 {
+	if err != nil {
 		return protocol.Faultf(protocol.ExitProtocol, "no descriptor was received: %v", err)
+	}
+	if len(fds) != 1 {
+		return protocol.Faultf(protocol.ExitProtocol, "no descriptor was received: %d descriptors instead of one", len(fds))
 	}
 	pipe := os.NewFile(uintptr(fds[0]), "secrets")
 	defer pipe.Close()

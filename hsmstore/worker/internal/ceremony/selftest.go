@@ -3,6 +3,7 @@ package ceremony
 import (
 	"crypto/rand"
 	"crypto/x509"
+	"errors"
 	"fmt"
 
 	"github.com/miekg/pkcs11"
@@ -132,7 +133,10 @@ func (wr *wrapper) unwrapTest(q protocol.TestKey) (v protocol.TestVerdict, err e
 			sig, err = alg.EncodeSignature(sig)
 		}
 		_ = t.Module.DestroyObject(t.Session, h)
-		if err != nil || !alg.Verify(pub, alg.Digest(text), sig) {
+		if err == nil && !alg.Verify(pub, alg.Digest(text), sig) {
+			err = errors.New("its signature does not verify")
+		}
+		if err != nil {
 			v.Why = fmt.Sprintf("%s: the key was copied but does not sign: %v", w.Name, err)
 			continue
 		}

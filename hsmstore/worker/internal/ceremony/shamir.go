@@ -19,8 +19,11 @@ const scalarSize = 32
 // encodeShare is id u8 ‖ value 32.
 func encodeShare(id int, v group.Scalar) ([]byte, error) {
 	b, err := v.MarshalBinary()
-	if err != nil || len(b) != scalarSize {
+	if err != nil {
 		return nil, fmt.Errorf("encoding a share: %w", err)
+	}
+	if len(b) != scalarSize {
+		return nil, fmt.Errorf("encoding a share: it has %d bytes instead of %d", len(b), scalarSize)
 	}
 	return append([]byte{byte(id)}, b...), nil
 }
