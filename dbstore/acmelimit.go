@@ -46,7 +46,7 @@ func affordable(c acme.Charge, full int64) error {
 // ACMEAfford implements [acme.AccountRows].
 func (s *ACMEReader) ACMEAfford(ctx context.Context, charges []acme.Charge) error {
 	for _, c := range charges {
-		full, err := s.kept.buckets.Get(c.Bucket, func() (full int64, err error) {
+		full, err := s.cache.buckets.Get(c.Bucket, func() (full int64, err error) {
 			if err = s.one(ctx, []any{&full}, bucketFull, c.Bucket); errors.Is(err, audit.ErrNotFound) {
 				err = nil
 			}

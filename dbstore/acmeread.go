@@ -142,7 +142,7 @@ func (r acmeChallengeRow) challenge() acme.Challenge {
 
 // ACMEAccount implements [acme.AccountRows].
 func (s *ACMEReader) ACMEAccount(ctx context.Context, id string) (acme.Account, error) {
-	return s.kept.accounts.Get(id, func() (acme.Account, error) { return s.acmeAccount(ctx, "id = ?", id) })
+	return s.cache.accounts.Get(id, func() (acme.Account, error) { return s.acmeAccount(ctx, "id = ?", id) })
 }
 
 // ACMEAccountByKey implements [acme.AccountRows].
@@ -166,7 +166,7 @@ func (s *ACMEReader) acmeAccount(ctx context.Context, where string, args ...any)
 
 // ACMEOrder implements [acme.OrderRows].
 func (s *ACMEReader) ACMEOrder(ctx context.Context, id string) (acme.Order, error) {
-	if o, ok := s.kept.orders.ByID(id); ok {
+	if o, ok := s.cache.orders.ByID(id); ok {
 		return o, nil
 	}
 	r := acmeOrderRow{ID: id}
@@ -239,7 +239,7 @@ func (s *ACMEReader) ACMEAuthzs(ctx context.Context, ids ...string) ([]acme.Auth
 	var missing []any
 	for i, id := range ids {
 		var ok bool
-		if out[i], ok = s.kept.orders.Authz(id); !ok {
+		if out[i], ok = s.cache.orders.Authz(id); !ok {
 			missing = append(missing, id)
 		}
 	}
@@ -291,7 +291,7 @@ func (s *ACMEReader) authzs(ctx context.Context, where string, args ...any) (map
 
 // ACMEAuthzByChallenge implements [acme.OrderRows].
 func (s *ACMEReader) ACMEAuthzByChallenge(ctx context.Context, challenge string) (acme.Authz, error) {
-	if a, ok := s.kept.orders.AuthzOf(challenge); ok {
+	if a, ok := s.cache.orders.AuthzOf(challenge); ok {
 		return a, nil
 	}
 	read, err := s.authzs(ctx, "a.id = (SELECT authz FROM acme_challenge WHERE id = ?)", challenge)

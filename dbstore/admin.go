@@ -261,7 +261,7 @@ func (s *AdminReader) VoteRows(ctx context.Context, fn func(verify.VoteRow) erro
 
 // RosterVersion implements [admin.Storage].
 func (s *AdminReader) RosterVersion(ctx context.Context) (uint64, error) {
-	return s.kept.roster.Get("", func() (version uint64, err error) {
+	return s.cache.roster.Get("", func() (version uint64, err error) {
 		err = s.one(ctx, []any{&version}, "SELECT coalesce(max(version), 0) FROM roster_change")
 		return version, err
 	})

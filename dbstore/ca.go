@@ -317,7 +317,7 @@ func (s *CAReader) Certificate(ctx context.Context, issuer [32]byte, serial []by
 
 // Unrevoked implements [ca.KeyRows].
 func (s *CAReader) Unrevoked(ctx context.Context, issuer [32]byte, serial []byte) (bool, error) {
-	_, err := s.kept.unrevoked.Get(serialKey(issuer, serial), func() (one int, err error) {
+	_, err := s.cache.unrevoked.Get(serialKey(issuer, serial), func() (one int, err error) {
 		err = s.one(ctx, []any{&one}, `SELECT 1 FROM certificate c WHERE c.issuer = ? AND c.serial = ?
 			AND NOT EXISTS (SELECT 1 FROM revocation r WHERE r.issuer = c.issuer AND r.serial = c.serial)`, issuer[:], serial)
 		return one, err

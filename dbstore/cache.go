@@ -3,13 +3,24 @@ package dbstore
 import (
 	"chancery/acme"
 	"chancery/admin"
+	"chancery/admin/policy"
+	"chancery/admin/sessions"
 	"chancery/audit"
+	"chancery/ca"
+	"chancery/ca/catalog"
+	"chancery/ca/endpoint"
+	"chancery/ca/responder"
 	"chancery/dbstore/live"
+	"chancery/hsmstore/gather"
+	"chancery/hsmstore/record"
+	"chancery/internal/ops/jobs"
+	"chancery/internal/ops/notices"
+	"chancery/signing"
 )
 
-// kept is what a SQLite store has in memory. On PostgreSQL it is the zero value, which keeps nothing: what one node changes
+// cache is what a SQLite store has in memory. On PostgreSQL it is the zero value, which keeps nothing: what one node changes
 // must hold on all others at once.
-type kept struct {
+type cache struct {
 	orders    *live.Orders
 	accounts  *live.Rows[acme.Account]
 	buckets   *live.Rows[int64]
@@ -20,15 +31,21 @@ type kept struct {
 
 func serialKey(issuer [32]byte, serial []byte) string { return string(issuer[:]) + string(serial) }
 
-// keptRows is how many rows of each kind are kept; all together take about 10 MB.
-const keptRows = 2048
+// cachedRows is how many rows of each kind are kept; all together take about 10 MB.
+const cachedRows = 2048
 
-func newKept() kept {
-	return kept{live.NewOrders(keptRows), live.NewRows[acme.Account](keptRows), live.NewRows[int64](keptRows),
-		live.NewRows[admin.Machine](keptRows), live.NewRows[uint64](1), live.NewRows[int](keptRows)}
+func newCache() cache {
+	return cache{
+		orders:    live.NewOrders(cachedRows),
+		accounts:  live.NewRows[acme.Account](cachedRows),
+		buckets:   live.NewRows[int64](cachedRows),
+		machines:  live.NewRows[admin.Machine](cachedRows),
+		roster:    live.NewRows[uint64](1),
+		unrevoked: live.NewRows[int](cachedRows),
+	}
 }
 
-// changes are what a transaction has done that [kept] must learn of.
+// changes are what a transaction has done that [cache] must learn of.
 type changes struct {
 	applied []audit.Projection
 	charged []string // buckets
@@ -36,7 +53,7 @@ type changes struct {
 }
 
 // follow is called after COMMIT, with its result.
-func (k kept) follow(c changes, commit error) {
+func (k cache) follow(c changes, commit error) {
 	if commit == nil {
 		k.orders.Follow(c.applied)
 	} else {
@@ -49,19 +66,62 @@ func (k kept) follow(c changes, commit error) {
 		k.unrevoked.Forget(serial)
 	}
 	for _, p := range c.applied {
-		switch p := p.(type) {
-		case acme.UpdateContact:
-			k.accounts.Forget(p.ID)
-		case acme.DeactivateAccount:
-			k.accounts.Forget(p.ID)
-		case acme.ChangeAccountKey:
-			k.accounts.Forget(p.ID)
-		case admin.RevokeMachine:
-			k.machines.Forget(p.ID)
-		case admin.TouchMachine:
-			k.machines.Forget(p.ID)
-		case admin.PutRoster, admin.PutRosterChange:
-			k.roster.Forget("")
-		}
+		k.forget(p)
 	}
+}
+
+// forget drops the rows that a projection has changed. One that is not listed drops all, so a new projection can cost speed
+// until it is listed here, but cannot leave a stale row.
+func (k cache) forget(p audit.Projection) {
+	switch p := p.(type) {
+	case acme.UpdateContact:
+		k.accounts.Forget(p.ID)
+	case acme.DeactivateAccount:
+		k.accounts.Forget(p.ID)
+	case acme.ChangeAccountKey:
+		k.accounts.Forget(p.ID)
+	case admin.RevokeMachine:
+		k.machines.Forget(p.ID)
+	case admin.TouchMachine:
+		k.machines.Forget(p.ID)
+	case admin.PutRoster, admin.PutRosterChange:
+		k.roster.Forget("")
+	case acme.CreateOrder, acme.ChallengeProcessing, acme.ChallengeValid, acme.ChallengeInvalid, acme.DeactivateAuthz,
+		acme.OrderProcessing, acme.OrderValid, acme.OrderInvalid, acme.PurgeOrders:
+		// [live.Orders] follows these.
+	case acme.PutBinding, acme.RevokeBinding, acme.PutIncident, acme.Spend, acme.CreateAuthz, acme.CreateAccount,
+		acme.SetWindow,
+		admin.PutEnrolment, admin.AddPasskey, admin.CloseEnrolment, admin.PutMachine, admin.PutProposal, admin.PutVote,
+		admin.SpendProposal, admin.EndProposal,
+		audit.KeepNotes, audit.PutOpenings, audit.EraseOpenings, audit.PutRecovery, audit.Probe, audit.IndexUses,
+		ca.BlockKey, ca.UnblockKey, ca.PutCrossCertificate, ca.PutForeign, ca.PutInventory, ca.PutOnce,
+		ca.PutPendingIssuer, ca.ReserveSerial, ca.PutCertificate, ca.PutIssuer, ca.RevokeSerial, ca.ReleaseSerial,
+		ca.BeginCRL, ca.PutCRL, ca.PutSetting, ca.RaiseCRLs, ca.LoseSerial, ca.PutRenewedIssuer, ca.PutReport,
+		ca.PutRestoredIssuer, ca.CarryRevocation,
+		catalog.PutNote, catalog.Dismiss, catalog.PutBrowserKey,
+		endpoint.Put,
+		gather.Spend,
+		jobs.Put, jobs.Claim, jobs.Renew, jobs.Finish, jobs.Retry, jobs.GiveUp, jobs.Sweep,
+		notices.Stand, notices.Rest, notices.Seen, notices.Look,
+		policy.Put, policy.Enforce,
+		record.PutRecipient, record.RecipientRemoved, record.PutBackup, record.PutKey, record.KeyCopied, record.KeyGone,
+		record.SetKeyState, record.SetStanding, record.KeyDescribed, record.SeenNonce, record.PutMember,
+		record.Orphaned, record.PutShares,
+		responder.BeginBatch, responder.Drop, responder.PutBatch,
+		sessions.Put, sessions.Rotate, sessions.Touch, sessions.Close, sessions.Spend, sessions.PutView,
+		sessions.DropView,
+		signing.Begin, signing.PutSignature:
+		// These change no cached row, or only those that their statements note in [changes].
+	default:
+		k.clear()
+	}
+}
+
+func (k cache) clear() {
+	k.orders.Clear()
+	k.accounts.Clear()
+	k.buckets.Clear()
+	k.machines.Clear()
+	k.roster.Clear()
+	k.unrevoked.Clear()
 }

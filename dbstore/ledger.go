@@ -48,7 +48,7 @@ func (s *Store) Update(ctx context.Context, fn func(audit.Tx) error) error {
 		return err
 	}
 	_, err = t.exec("COMMIT")
-	s.kept.follow(t.changes, err)
+	s.cache.follow(t.changes, err)
 	if err != nil {
 		return t.commitFailed(err)
 	}

@@ -83,7 +83,7 @@ func (s *AdminReader) machine(ctx context.Context, query string, args ...any) (a
 
 // Machine implements [admin.MachineStorage].
 func (s *AdminReader) Machine(ctx context.Context, id string) (admin.Machine, error) {
-	return s.kept.machines.Get(id, func() (admin.Machine, error) { return s.machine(ctx, machineColumns+"WHERE id = ?", id) })
+	return s.cache.machines.Get(id, func() (admin.Machine, error) { return s.machine(ctx, machineColumns+"WHERE id = ?", id) })
 }
 
 // MachineByCertificate implements [admin.MachineStorage].

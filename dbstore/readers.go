@@ -18,7 +18,7 @@ type pools struct {
 	rodb  reads
 	rwdb  *sql.DB
 	parts bool // there is an index of substrings of names
-	kept  kept
+	cache cache
 	usual atomic.Pointer[counted]
 }
 

@@ -106,7 +106,7 @@ func openSQLite(ctx context.Context, path string) (*Store, error) {
 		return nil, fmt.Errorf("database: %w", err)
 	}
 	rwdb.SetMaxOpenConns(1)
-	s := &Store{pools: pools{dialect: sqliteDialect(), rwdb: rwdb, kept: newKept()}, stmts: map[string]*sql.Stmt{}}
+	s := &Store{pools: pools{dialect: sqliteDialect(), rwdb: rwdb, cache: newCache()}, stmts: map[string]*sql.Stmt{}}
 	files, err := fs.Sub(migrations.SQLite, "sqlite")
 	if err == nil {
 		s.schema, err = migrate(ctx, rwdb, goose.DialectSQLite3, files)

@@ -61,3 +61,14 @@ func (r *Rows[V]) Forget(key string) {
 	r.kept.Remove(key)
 	delete(r.reading, key)
 }
+
+// Clear forgets all rows.
+func (r *Rows[V]) Clear() {
+	if r == nil {
+		return
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.kept.Purge()
+	clear(r.reading)
+}

@@ -1,0 +1,53 @@
+package dbstore
+
+import (
+	"reflect"
+	"testing"
+
+	"chancery/acme"
+	"chancery/audit"
+	"chancery/dbstore/live"
+)
+
+type unlisted struct{}
+
+func (unlisted) Projection() {}
+
+// isCached reads a row and reports whether the cache had it.
+func isCached[V any](rows *live.Rows[V]) bool {
+	cached := true
+	_, _ = rows.Get("id", func() (row V, _ error) {
+		cached = false
+		return row, nil
+	})
+	return cached
+}
+
+// checkCacheAfter fills a cache, commits a projection, and checks that each kind of row is still there, or none.
+func checkCacheAfter(t *testing.T, p audit.Projection, want bool) {
+	t.Helper()
+	c := newCache()
+	read := func() map[string]bool {
+		_, order := c.orders.ByID("id")
+		return map[string]bool{
+			"orders": order, "accounts": isCached(c.accounts), "buckets": isCached(c.buckets),
+			"machines": isCached(c.machines), "roster": isCached(c.roster), "unrevoked": isCached(c.unrevoked),
+		}
+	}
+	c.follow(changes{applied: []audit.Projection{acme.CreateOrder{Order: acme.Order{ID: "id"}}}}, nil)
+	if checked, all := len(read()), reflect.TypeFor[cache]().NumField(); checked != all {
+		t.Fatalf("the cache has %d kinds of rows, and this test reads %d", all, checked)
+	}
+	c.follow(changes{applied: []audit.Projection{p}}, nil)
+	for kind, got := range read() {
+		if got != want {
+			t.Errorf("%s after %T: cached %t, want %t", kind, p, got, want)
+		}
+	}
+}
+
+func TestUnlistedProjectionEmptiesTheCache(t *testing.T) { checkCacheAfter(t, unlisted{}, false) }
+
+func TestUnrelatedProjectionKeepsTheCache(t *testing.T) {
+	checkCacheAfter(t, acme.CreateAccount{}, true)
+}
