@@ -44,11 +44,11 @@ type CheckpointSigner interface {
 
 // CheckpointLine is one checkpoint key's result for a body.
 type CheckpointLine struct {
-	Key       string // its name
-	SPKI      []byte // DER
-	Birth     uint64 // index of the leaf that names it: 0, or its generation entry
-	Signature []byte // nil: Err says why
-	Err       error
+	Key           string // its name
+	SPKI          []byte // DER
+	CreationEntry uint64 // index of the leaf that names it: 0, or its generation entry
+	Signature     []byte // nil: Err says why
+	Err           error
 }
 
 // Body returns the text of a checkpoint: origin, size, root (C2SP tlog-checkpoint).
@@ -380,7 +380,7 @@ func (c *Checkpointer) vouched(ctx context.Context, size uint64, lines []Checkpo
 	eldest := uint64(NoIndex)
 	for _, l := range lines {
 		if l.Err == nil {
-			eldest = min(eldest, l.Birth)
+			eldest = min(eldest, l.CreationEntry)
 		}
 	}
 	if eldest == 0 || eldest == NoIndex { // a note with no lines is reported elsewhere

@@ -19,12 +19,12 @@ func (l *Ledger) checkpointKeys() [][]byte {
 func (l *Ledger) lineKey(ctx context.Context, line *CheckpointLine) (*noteVerifier, error) {
 	known := func(k []byte) bool { return bytes.Equal(k, line.SPKI) }
 	if !slices.ContainsFunc(l.checkpointKeys(), known) {
-		spki, err := l.addCheckpointKey(ctx, line.Birth)
+		spki, err := l.addCheckpointKey(ctx, line.CreationEntry)
 		if err != nil {
 			return nil, err
 		}
 		if !known(spki) {
-			return nil, fmt.Errorf("%w: leaf %d records the generation of another checkpoint key", ErrTampered, line.Birth)
+			return nil, fmt.Errorf("%w: leaf %d records the generation of another checkpoint key", ErrTampered, line.CreationEntry)
 		}
 	}
 	return newNoteVerifier(l.Origin(), line.SPKI)

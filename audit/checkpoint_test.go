@@ -75,7 +75,7 @@ func TestCheckpointLines(t *testing.T) {
 		return func(body []byte) audit.CheckpointLine {
 			l := line
 			sum := sha256.Sum256(append(body, message...))
-			l.Birth = at
+			l.CreationEntry = at
 			l.Signature, l.Err = ecdsa.SignASN1(rand.Reader, other, sum[:])
 			return l
 		}
@@ -155,7 +155,7 @@ func TestCheckpointOfNewKeyWaits(t *testing.T) {
 		t.Fatal(err)
 	}
 	alone := func(body []byte) audit.CheckpointLine {
-		return audit.CheckpointLine{Key: "checkpoint-gamma", SPKI: spki, Birth: born.Index, Signature: ed25519.Sign(key, body)}
+		return audit.CheckpointLine{Key: "checkpoint-gamma", SPKI: spki, CreationEntry: born.Index, Signature: ed25519.Sign(key, body)}
 	}
 	signer := &lineSigner{b.signer, alone}
 	latest := func(c *audit.Checkpointer, byNew bool) string {

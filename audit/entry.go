@@ -14,8 +14,8 @@ type Entry struct {
 	Closes uint64 // NoIndex if none; see [Event]
 	Fields Fields
 
-	still   func() error // see Intent.Still
-	Private []Private    // the ledger adds their commitments to Fields
+	precondition func() error // see Intent.Precondition
+	Private      []Private    // the ledger adds their commitments to Fields
 
 	retainUntil time.Time // of Private; zero: as configured
 }
@@ -56,9 +56,9 @@ type Intent struct {
 	Member      string    // for OpKeyProof: token serial number
 	Private     []Private
 
-	// Still is called at commit time, when all earlier entries are known, including those of other nodes; an error keeps the
+	// Precondition is called at commit time, when all earlier entries are known, including those of other nodes; an error keeps the
 	// intent out of the ledger. It must not block, and may be nil.
-	Still func() error
+	Precondition func() error
 }
 
 // CRLScope is what a CRL's intent promises (RFC 5280 §5.1.2.4, §5.2.3).
@@ -116,7 +116,7 @@ func (in Intent) entry(node, build string) Entry {
 	}
 	f.Text(TagSerialNumber, in.Member)
 	f = append(f, in.Uses...)
-	return Entry{Kind: KindIntent, Op: in.Op, Closes: NoIndex, Fields: f, Private: in.Private, still: in.Still}
+	return Entry{Kind: KindIntent, Op: in.Op, Closes: NoIndex, Fields: f, Private: in.Private, precondition: in.Precondition}
 }
 
 // Attempt counts the tries of one member for one signature.

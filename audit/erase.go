@@ -122,13 +122,13 @@ func (p *toErase) add(s StoredOpenings, o Opening, value *string) {
 
 // firstPageToErase finds the first page of what is to be erased.
 func (l *Ledger) firstPageToErase(ctx context.Context, which Selection) (page toErase, err error) {
-	const mostPartly = 32 // each is an entry of its own, and they are written at once
+	const maxPartly = 32 // each is an entry of its own, and they are written at once
 	full := errors.New("page is full")
 	err = l.st.Openings(ctx, which.query, func(s StoredOpenings) error {
 		for _, o := range s.Openings {
 			page.add(s, o, which.value)
 		}
-		if len(page.whole) >= erasePage || len(page.partly) >= mostPartly {
+		if len(page.whole) >= erasePage || len(page.partly) >= maxPartly {
 			return full
 		}
 		return nil

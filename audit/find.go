@@ -98,8 +98,8 @@ const findChunk = 512
 // Find looks for operations below an index of a ledger of that size, newest first, until it has found limit, or the time is
 // up, or no older one can match. The ledger has no index but its order: finding a rare, old entry takes several calls, each
 // from the last one's Next.
-func Find(ctx context.Context, st FindStorage, size, below uint64, f Filter, limit int, patience time.Duration) (FoundPage, error) {
-	s := search{st: st, size: size, filter: f, limit: limit, end: time.Now().Add(patience), closed: map[uint64]Found{}}
+func Find(ctx context.Context, st FindStorage, size, below uint64, f Filter, limit int, timeout time.Duration) (FoundPage, error) {
+	s := search{st: st, size: size, filter: f, limit: limit, end: time.Now().Add(timeout), closed: map[uint64]Found{}}
 	below = min(below, size)
 	if !f.Until.IsZero() {
 		at, err := s.position(ctx, f.Until, below)

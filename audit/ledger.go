@@ -15,16 +15,16 @@ type Options struct {
 	Build   string // version of the program, in every intent
 	Journal *Journal
 	Anchor  string // file of anchored checkpoints (see [NewCheckpointer]): Open checks the ledger against the newest; "" for none
-	// Births are the leaves in which checkpoint keys of members that joined later were generated, as the database has them:
+	// CheckpointKeyEntries are the leaves in which checkpoint keys of members that joined later were generated, as the database has them:
 	// an anchored checkpoint may be signed by such a key alone.
-	Births  []uint64
-	Log     *slog.Logger
-	Now     func() time.Time // nil: time.Now
-	Queue   int              // entries that may wait; 0: 4,096
-	Batch   int              // maximum entries per transaction; 0: 1,024
-	Shared  bool             // other nodes write to the same database
-	Recover bool             // entries are lost, and the officers have decided to continue: journal and anchor are not compared
-	Retain  time.Duration    // how long personal values are kept; 0: DefaultRetain
+	CheckpointKeyEntries []uint64
+	Log                  *slog.Logger
+	Now                  func() time.Time // nil: time.Now
+	Queue                int              // entries that may wait; 0: 4,096
+	Batch                int              // maximum entries per transaction; 0: 1,024
+	Shared               bool             // other nodes write to the same database
+	Recover              bool             // entries are lost, and the officers have decided to continue: journal and anchor are not compared
+	Retain               time.Duration    // how long personal values are kept; 0: DefaultRetain
 }
 
 // Ledger is the only writer of the process: see the package comment.
@@ -91,7 +91,7 @@ func Open(ctx context.Context, st Storage, opt Options) (*Ledger, error) {
 		if err := l.readGenesis(ctx); err != nil {
 			return nil, err
 		}
-		for _, index := range opt.Births {
+		for _, index := range opt.CheckpointKeyEntries {
 			if index == 0 {
 				continue
 			}
@@ -164,7 +164,7 @@ func (l *Ledger) Append(ctx context.Context, e Entry, p ...Projection) (Appended
 	if leaf.Kind == KindIntent {
 		sl.Node = l.opt.Node
 	}
-	if err := l.submit(ctx, &item{leaf: sl, content: leaf, proj: p, still: e.still}); err != nil {
+	if err := l.submit(ctx, &item{leaf: sl, content: leaf, proj: p, precondition: e.precondition}); err != nil {
 		return Appended{}, err
 	}
 	return Appended{Index: sl.Index, Bytes: b, Leaf: leaf}, nil

@@ -180,7 +180,7 @@ func TestStillAsked(t *testing.T) {
 		}
 	})
 	in := intent(1)
-	in.Still = func() error {
+	in.Precondition = func() error {
 		if disabled.Load() {
 			return errors.New("the key is disabled")
 		}

@@ -137,10 +137,10 @@ var errNotes = errors.New("the notes cannot be read")
 
 // ReadNotes reads the opening of a TagNotes.
 func ReadNotes(opening []byte) (Notes, error) {
-	const most, textAt = 2 * MaxNotes, 1 + 64
-	text, err := io.ReadAll(io.LimitReader(flate.NewReader(bytes.NewReader(opening)), most+1))
+	const maxText, textAt = 2 * MaxNotes, 1 + 64
+	text, err := io.ReadAll(io.LimitReader(flate.NewReader(bytes.NewReader(opening)), maxText+1))
 	seed, rest, found := strings.Cut(string(text), "\x00")
-	if err != nil || !found || len(text) > most || strings.Count(rest, "\x00") >= MaxUses {
+	if err != nil || !found || len(text) > maxText || strings.Count(rest, "\x00") >= MaxUses {
 		return nil, errNotes
 	}
 	var notes Notes

@@ -14,13 +14,13 @@ import (
 
 // item is a queued write: a leaf with its projections, or projections alone.
 type item struct {
-	leaf     *StoredLeaf // nil: only projections
-	content  Leaf        // of leaf
-	proj     []Projection
-	still    func() error // see Intent.Still
-	err      error
-	finished chan struct{}
-	taken    atomic.Bool // by the sequencer, or withdrawn by the caller
+	leaf         *StoredLeaf // nil: only projections
+	content      Leaf        // of leaf
+	proj         []Projection
+	precondition func() error // see Intent.Precondition
+	err          error
+	finished     chan struct{}
+	taken        atomic.Bool // by the sequencer, or withdrawn by the caller
 }
 
 // claim takes exclusive ownership of an item, for the sequencer or the caller.
@@ -214,8 +214,8 @@ func (l *Ledger) apply(tx Tx, next *Edge, batch []*item) (tiles []Tile, recs []j
 		if it.leaf != nil {
 			it.leaf.Index = next.Size()
 		}
-		if it.err = nil; it.still != nil {
-			it.err = it.still()
+		if it.err = nil; it.precondition != nil {
+			it.err = it.precondition()
 		}
 		if it.err != nil {
 			continue

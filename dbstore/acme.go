@@ -102,17 +102,17 @@ const openOrders = "FROM acme_order WHERE account = ? AND status IN ('pending', 
 
 // checkOpenOrders refuses an account that has too many open orders, or too many names in them. It reads the index alone, and at most as
 // many entries of it as are allowed. An id has 22 characters, and ids are comma-separated.
-func (w *acmeWriter) checkOpenOrders(o acme.Order, most int) error {
+func (w *acmeWriter) checkOpenOrders(o acme.Order, limit int) error {
 	var n, names int
 	var first int64
 	return w.tx.require([]any{&n, &names, &first}, func(bool) error {
-		if n > 0 && (n >= most || names+len(o.Names) > most*acme.NamesPerOpen) {
+		if n > 0 && (n >= limit || names+len(o.Names) > limit*acme.NamesPerOpen) {
 			return &acme.TooManyOrders{Until: fromMicros(first)}
 		}
 		return nil
 	}, "SELECT count(*), CAST(coalesce(sum(len + 1), 0) / 23 AS BIGINT), coalesce(min(expires), 0) FROM "+
 		// SQLite would plan the statement again for each value bound to LIMIT.
-		"(SELECT expires, length(authzs) AS len "+openOrders+" ORDER BY expires LIMIT "+strconv.Itoa(most)+") AS open",
+		"(SELECT expires, length(authzs) AS len "+openOrders+" ORDER BY expires LIMIT "+strconv.Itoa(limit)+") AS open",
 		o.Account, micros(o.Created))
 }
 

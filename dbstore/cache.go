@@ -102,7 +102,7 @@ func (k cache) forget(p audit.Projection) {
 		endpoint.Put,
 		gather.Spend,
 		jobs.Put, jobs.Claim, jobs.Renew, jobs.Finish, jobs.Retry, jobs.GiveUp, jobs.Sweep,
-		notices.Stand, notices.Rest, notices.Seen, notices.Look,
+		notices.PutTrouble, notices.EndTrouble, notices.TouchTrouble, notices.PutReminderScan,
 		policy.Put, policy.Enforce,
 		record.PutRecipient, record.RecipientRemoved, record.PutBackup, record.PutKey, record.KeyCopied, record.KeyGone,
 		record.SetKeyState, record.SetStanding, record.KeyDescribed, record.SeenNonce, record.PutMember,

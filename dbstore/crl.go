@@ -138,14 +138,14 @@ func (s *CAReader) CRL(ctx context.Context, k ca.CRLKey, der bool) (*ca.CRLRecor
 }
 
 // OpenShard implements [ca.CRLRows].
-func (s *CAReader) OpenShard(ctx context.Context, issuer [32]byte, most int) (shard uint64, n int, err error) {
+func (s *CAReader) OpenShard(ctx context.Context, issuer [32]byte, limit int) (shard uint64, n int, err error) {
 	err = s.rodb.QueryRowContext(ctx,
 		"SELECT COALESCE(max(shard), 0) FROM crl WHERE issuer = ? AND delta = 0 AND (number > 0 OR shard = 0)", issuer[:]).Scan(&shard)
 	if err != nil {
 		return 0, 0, mapError(err)
 	}
 	err = s.rodb.QueryRowContext(ctx, "SELECT count(*) FROM (SELECT 1 FROM serial WHERE issuer = ? AND shard = ? LIMIT ?) s",
-		issuer[:], int64(shard), most).Scan(&n)
+		issuer[:], int64(shard), limit).Scan(&n)
 	return shard, n, mapError(err)
 }
 

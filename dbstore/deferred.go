@@ -10,10 +10,10 @@ import (
 	"chancery/hsmstore/record"
 )
 
-// together is the state of a transaction whose items succeed or fail as one, which saves a savepoint for each. On PostgreSQL
+// deferred is the state of a transaction whose items succeed or fail as one, which saves a savepoint for each. On PostgreSQL
 // it also collects rows from all items and stores them at the end in one go. If one cannot be stored, the error is
 // audit.ErrTogether and the batch is retried item by item.
-type together struct {
+type deferred struct {
 	queued   pgx.Batch
 	failed   error // of a queued statement
 	fast     bool

@@ -98,7 +98,7 @@ func TestForeignRows(t *testing.T) {
 		t.Errorf("renewed: %+v %v", all, err)
 	}
 	found := 0
-	if err := r.store.Export().Elsewhere(ctx, func(of [32]byte, c ca.ForeignCertificate) error {
+	if err := r.store.Export().SerialsWithoutCertificate(ctx, func(of [32]byte, c ca.ForeignCertificate) error {
 		if found++; of != issuer || (c.Revoked != nil) != (c.Serial[0] == 1) {
 			t.Errorf("%+v", c)
 		}

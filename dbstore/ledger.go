@@ -62,7 +62,7 @@ func (s *Store) beginTx(ctx context.Context) (*tx, error) {
 			return nil, unavailable(err)
 		}
 	}
-	t := &tx{ctx: context.WithoutCancel(ctx), s: s, together: together{fast: true}}
+	t := &tx{ctx: context.WithoutCancel(ctx), s: s, deferred: deferred{fast: true}}
 	if _, err := t.exec(s.begin); err != nil {
 		s.dropConnection()
 		return nil, fmt.Errorf("%w: beginning: %v", audit.ErrUnavailable, err)
@@ -96,7 +96,7 @@ func (t *tx) commitFailed(err error) error {
 }
 
 func (t *tx) rollback() error {
-	t.together = together{}
+	t.deferred = deferred{}
 	if _, err := t.exec("ROLLBACK"); err != nil {
 		if t.s.name == "postgres" {
 			t.s.disconnect() // the end of its session rolls back the transaction

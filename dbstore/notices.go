@@ -15,17 +15,17 @@ var _ notices.Storage = (*Store)(nil)
 
 func (t *tx) applyNotices(p audit.Projection) (handled bool, err error) {
 	switch p := p.(type) {
-	case notices.Stand:
+	case notices.PutTrouble:
 		return true, t.onlyIf(p.Then,
 			"INSERT INTO notice_standing (event, subject, text, node, since, seen) VALUES (?, ?, ?, ?, ?, "+
 				"?) ON CONFLICT (event, subject) DO NOTHING",
 			string(p.Event), p.Subject, p.Text, p.Node, p.At.UnixMicro(), p.At.UnixMicro())
-	case notices.Rest:
+	case notices.EndTrouble:
 		return true, t.onlyIf(p.Then, "DELETE FROM notice_standing WHERE event = ? AND subject = ?", string(p.Event), p.Subject)
-	case notices.Seen:
+	case notices.TouchTrouble:
 		_, err = t.exec("UPDATE notice_standing SET node = ?, seen = ? WHERE event = ? AND subject = ?",
 			p.Node, p.At.UnixMicro(), string(p.Event), p.Subject)
-	case notices.Look:
+	case notices.PutReminderScan:
 		_, err = t.exec(
 			"INSERT INTO notice_look (reminder, at) VALUES (?, ?) ON CONFLICT (reminder) DO UPDATE SET at = excluded.at WHERE "+
 				"notice_look.at < excluded.at", p.Reminder, p.At.Unix())
@@ -50,9 +50,9 @@ func (t *tx) onlyIf(then []audit.Projection, query string, args ...any) error {
 }
 
 // Standing implements [notices.Storage].
-func (s *Store) Standing(ctx context.Context) (out []notices.Standing, err error) {
+func (s *Store) Standing(ctx context.Context) (out []notices.StoredTrouble, err error) {
 	err = s.each(ctx, func(rows *sql.Rows) error {
-		var n notices.Standing
+		var n notices.StoredTrouble
 		var since, seen int64
 		if err := rows.Scan(&n.Event, &n.Subject, &n.Text, &n.Node, &since, &seen); err != nil {
 			return err
@@ -76,8 +76,8 @@ func (s *Store) LastLook(ctx context.Context, reminder string) (time.Time, error
 
 // Ending implements [notices.Storage]. The index on not_after bounds what is read; the
 // successor is looked for only where the time has come.
-func (s *Store) Ending(ctx context.Context, q notices.Ending, fn func(ca.StoredCertificate) error) error {
-	most, from, to := int64(q.Most/time.Second), q.From.Unix(), q.To.Unix()
+func (s *Store) Ending(ctx context.Context, q notices.ReminderQuery, fn func(ca.StoredCertificate) error) error {
+	maxLead, from, to := int64(q.MaxLead/time.Second), q.From.Unix(), q.To.Unix()
 	requester := "%"
 	if q.ACME {
 		requester = "acme:%"
@@ -100,5 +100,5 @@ func (s *Store) Ending(ctx context.Context, q notices.Ending, fn func(ca.StoredC
 		AND NOT EXISTS (SELECT 1 FROM revocation r WHERE r.issuer = c.issuer AND r.serial = c.serial)
 		AND NOT EXISTS (SELECT 1 FROM certificate n LEFT JOIN revocation r ON r.issuer = n.issuer AND r.serial = n.serial
 			WHERE n.names = c.names AND n.profile = c.profile AND n.not_after > c.not_after AND r.serial IS NULL)`,
-		q.Share.Num, q.Share.Den, most, q.Share.Num, q.Share.Den, most, from, to+most, int64(q.Shortest/time.Second), requester, from, to)
+		q.Share.Num, q.Share.Den, maxLead, q.Share.Num, q.Share.Den, maxLead, from, to+maxLead, int64(q.Shortest/time.Second), requester, from, to)
 }

@@ -56,15 +56,15 @@ func (t *tx) putSession(p sessions.Put) error {
 		args  []any
 	}{
 		{"DELETE FROM console_session WHERE id = ? OR seen <= ? OR created <= ?",
-			[]any{p.Instead[:], p.Created.Add(-sessions.Idle).UnixMicro(), p.Created.Add(-sessions.Whole).UnixMicro()}},
+			[]any{p.Replaces[:], p.Created.Add(-sessions.IdleTimeout).UnixMicro(), p.Created.Add(-sessions.MaxAge).UnixMicro()}},
 		{"DELETE FROM console_session WHERE id IN (SELECT id FROM console_session WHERE kind = ? AND subject = ? ORDER BY seen DESC, " +
-			"id LIMIT 1000000 OFFSET ?)", []any{p.Kind, p.Subject, sessions.Each - 1}},
+			"id LIMIT 1000000 OFFSET ?)", []any{p.Kind, p.Subject, sessions.MaxPerPerson - 1}},
 		{"DELETE FROM console_session WHERE id IN (SELECT id FROM console_session ORDER BY seen DESC, id LIMIT 1000000 OFFSET ?)",
 			[]any{sessions.Max - 1}},
 		{"INSERT INTO console_session (id, kind, subject, credential, entry, created, seen, stepped, form, roles, op) VALUES (?, ?, ?, " +
 			"?, ?, ?, ?, ?, ?, ?, ?)",
 			[]any{
-				p.ID[:], p.Kind, p.Subject, p.Credential, p.Entry[:], p.Created.UnixMicro(), p.Seen.UnixMicro(), p.Stepped.UnixMicro(),
+				p.ID[:], p.Kind, p.Subject, p.Credential, p.Entry[:], p.Created.UnixMicro(), p.Seen.UnixMicro(), p.Authenticated.UnixMicro(),
 				p.Form, p.Roles, p.Op[:],
 			}},
 	} {
@@ -99,7 +99,7 @@ func (s Sessions) Session(ctx context.Context, id sessions.ID) (out sessions.Ses
 			return fmt.Errorf("%w: the row of a session cannot be read", audit.ErrTampered)
 		}
 		out.Entry = hash32(entry)
-		out.Created, out.Seen, out.Stepped = time.UnixMicro(created).UTC(), time.UnixMicro(seen).UTC(), time.UnixMicro(stepped).UTC()
+		out.Created, out.Seen, out.Authenticated = time.UnixMicro(created).UTC(), time.UnixMicro(seen).UTC(), time.UnixMicro(stepped).UTC()
 		return nil
 	}, "SELECT kind, subject, credential, entry, created, seen, stepped, form, roles, op FROM console_session WHERE id = ?", id[:])
 	if err == nil {

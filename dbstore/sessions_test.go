@@ -26,7 +26,7 @@ func TestSessions(t *testing.T) {
 		}
 	}
 	one := sessions.Session{
-		Kind: sessions.Officer, Subject: "ada", Credential: []byte{1, 2}, Entry: [32]byte{3}, Created: now, Seen: now, Stepped: now,
+		Kind: sessions.Officer, Subject: "ada", Credential: []byte{1, 2}, Entry: [32]byte{3}, Created: now, Seen: now, Authenticated: now,
 		Form: "form", Op: audit.NewOpID(),
 	}
 	a, b, c := sessions.IDOf("a"), sessions.IDOf("b"), sessions.IDOf("c")
@@ -34,7 +34,7 @@ func TestSessions(t *testing.T) {
 	write(audit.ErrExists, sessions.Put{ID: a, Session: one})
 	got, err := s.Session(ctx, a)
 	if err != nil || got.Subject != "ada" || got.Kind != sessions.Officer || got.Entry != one.Entry || got.Op != one.Op ||
-		got.Form != "form" || !got.Created.Equal(now) || !got.Seen.Equal(now) || !got.Stepped.Equal(now) ||
+		got.Form != "form" || !got.Created.Equal(now) || !got.Seen.Equal(now) || !got.Authenticated.Equal(now) ||
 		string(got.Credential) != "\x01\x02" {
 		t.Fatalf("%+v %v", got, err)
 	}
@@ -49,11 +49,11 @@ func TestSessions(t *testing.T) {
 	if _, err := s.Session(ctx, a); !errors.Is(err, audit.ErrNotFound) {
 		t.Errorf("the old ID is alive: %v", err)
 	}
-	if got, err := s.Session(ctx, b); err != nil || got.Form != "other" || !got.Stepped.Equal(later) || !got.Created.Equal(now) {
+	if got, err := s.Session(ctx, b); err != nil || got.Form != "other" || !got.Authenticated.Equal(later) || !got.Created.Equal(now) {
 		t.Errorf("%+v %v", got, err)
 	}
 	// A sign-in ends the session that the browser had.
-	write(nil, sessions.Put{ID: c, Instead: b, Session: one})
+	write(nil, sessions.Put{ID: c, Replaces: b, Session: one})
 	if _, err := s.Session(ctx, b); !errors.Is(err, audit.ErrNotFound) {
 		t.Errorf("signing in again keeps the old session: %v", err)
 	}
@@ -63,7 +63,7 @@ func TestSessions(t *testing.T) {
 	}
 	// Not too many: the longest idle session goes first, as do expired ones.
 	for i := range sessions.Max + 10 {
-		one.Subject, one.Created, one.Seen = fmt.Sprint("ada", i/sessions.Each), now.Add(time.Duration(i)*time.Second),
+		one.Subject, one.Created, one.Seen = fmt.Sprint("ada", i/sessions.MaxPerPerson), now.Add(time.Duration(i)*time.Second),
 			now.Add(time.Duration(i)*time.Second)
 		write(nil, sessions.Put{ID: sessions.ID{byte(i), byte(i >> 8), 1}, Session: one})
 	}
@@ -116,7 +116,7 @@ func TestAttack_WEB_03_ManySessions(t *testing.T) {
 	put := func(id sessions.ID, kind, subject string, at time.Time) {
 		t.Helper()
 		one := sessions.Session{
-			Kind: kind, Subject: subject, Credential: []byte{}, Created: at, Seen: at, Stepped: at, Form: "form", Op: audit.NewOpID(),
+			Kind: kind, Subject: subject, Credential: []byte{}, Created: at, Seen: at, Authenticated: at, Form: "form", Op: audit.NewOpID(),
 		}
 		if err := s.Write(ctx, sessions.Put{ID: id, Session: one}); err != nil {
 			t.Fatal(err)
@@ -139,7 +139,7 @@ func TestAttack_WEB_03_ManySessions(t *testing.T) {
 			t.Errorf("ATTACK WORKED: %s is signed out: %v", name, err)
 		}
 	}
-	if open != sessions.Each {
+	if open != sessions.MaxPerPerson {
 		t.Errorf("one person has %d sessions", open)
 	}
 }

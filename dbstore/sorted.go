@@ -149,7 +149,7 @@ func (s *InventoryReader) walkExpiry(
 	}
 	orderBy, follows := ordering(o, after)
 	matches, args := p.clause()
-	seen, most, full := 0, 2*searchSteps.first, errors.New("the page is full")
+	seen, maxSeen, full := 0, 2*searchSteps.first, errors.New("the page is full")
 	err = s.each(ctx, func(r *sql.Rows) error {
 		var place, hit int64
 		if err := r.Scan(&place, &hit); err != nil {
@@ -164,11 +164,11 @@ func (s *InventoryReader) walkExpiry(
 		return nil
 	}, "SELECT done, CASE WHEN "+matches+" THEN 1 ELSE 0 END FROM inventory i WHERE "+p.expiryIndex()+
 		"not_after >= ? AND not_after < ? AND "+follows.sql+orderBy+" LIMIT ?",
-		slices.Concat(args, []any{from, until}, follows.args, []any{most})...)
+		slices.Concat(args, []any{from, until}, follows.args, []any{maxSeen})...)
 	if errors.Is(err, full) {
 		return hits, next, nil
 	}
-	if seen < most {
+	if seen < maxSeen {
 		next = 0
 	}
 	return hits, next, err

@@ -13,9 +13,9 @@ import (
 	"github.com/mattn/go-sqlite3"
 )
 
-// Away reports whether an error of [Open] will clear once the database is up, or its disk has room: a server that starts
+// IsTransient reports whether an error of [Open] will clear once the database is up, or its disk has room: a server that starts
 // before its database waits. Configuration errors (a name, a password, a privilege) do not clear.
-func Away(err error) bool {
+func IsTransient(err error) bool {
 	var pe *pgconn.PgError
 	var dns *net.DNSError
 	var op *net.OpError

@@ -12,7 +12,7 @@ import (
 type tx struct {
 	ctx context.Context
 	s   *Store
-	together
+	deferred
 	changes
 }
 

@@ -58,7 +58,7 @@ func spend(t *tx, p gather.Spend) error {
 	if p.PerHour > 0 && p.Uses > p.PerHour || p.Total > 0 && p.Uses > p.Total {
 		return audit.ErrConflict
 	}
-	most := func(limit uint64) int64 {
+	bound := func(limit uint64) int64 {
 		if limit == 0 {
 			return math.MaxInt64
 		}
@@ -67,7 +67,7 @@ func spend(t *tx, p gather.Spend) error {
 	hour, n := p.At.Unix()/3600, int64(p.Uses)
 	// Nearly always both rows exist and have room.
 	changed, err := t.exec(`UPDATE signing_count SET n = n + ? WHERE key_spki = ? AND (hour = ? AND n <= ? OR hour = -1 AND n <= ?)`,
-		n, p.Counter[:], hour, most(p.PerHour)-n, most(p.Total)-n)
+		n, p.Counter[:], hour, bound(p.PerHour)-n, bound(p.Total)-n)
 	if err != nil || changed == 2 {
 		return err
 	}

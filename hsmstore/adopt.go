@@ -89,14 +89,14 @@ func (lc *Lifecycle) Adopt(ctx context.Context, grant *admin.Grant, spec AdoptSp
 	}
 	m := lc.cluster.member(spec.Member)
 	rec := KeyRecord{Name: spec.Name, Purpose: spec.Purpose, Algorithm: spec.Algorithm, SPKI: report.Object.SPKI, Subject: spec.Subject,
-		Origin: spec.Member, Members: []string{spec.Member}, Confined: true, State: KeyBorn}
+		Origin: spec.Member, Members: []string{spec.Member}, Confined: true, State: KeyUnproved}
 	rec.Adopted = report.Locator(len(spec.CKAID) > 0 && spec.Label != "")
 	rec.Adopted.Weak = report.Weak
 	if k, err := lc.keys.named(spec.Name); err == nil {
 		rec = k.record() // an adoption that was interrupted before the proof
 	} else {
 		rand.Read(rec.ID[:])
-		if rec.Birth, err = lc.recordAdoption(ctx, grant, m, rec, report, spec.Attestation); err != nil {
+		if rec.CreationEntry, err = lc.recordAdoption(ctx, grant, m, rec, report, spec.Attestation); err != nil {
 			return report, err
 		}
 	}
@@ -142,7 +142,7 @@ func (lc *Lifecycle) checkAdoption(spec AdoptSpec, report *AdoptReport) error {
 	hash := sha256.Sum256(report.Object.SPKI)
 	report.Act = admin.AdoptKeyAct(spec.Name, spec.Purpose.String(), spec.Algorithm, spec.Subject, hash, report.Weak...)
 	for _, k := range lc.keys.all() {
-		unfinished := k.adopted != nil && k.State() == KeyBorn && k.name == spec.Name && k.spkiHash == hash && k.purpose == spec.Purpose &&
+		unfinished := k.adopted != nil && k.State() == KeyUnproved && k.name == spec.Name && k.spkiHash == hash && k.purpose == spec.Purpose &&
 			k.alg.Name == spec.Algorithm && string(k.subject) == string(spec.Subject)
 		if (k.name == spec.Name || k.spkiHash == hash && k.State() != KeyDestroyed) && !unfinished {
 			return fmt.Errorf("key %q with SPKI %x is already in the cluster: %w", k.name, k.spkiHash[:8], audit.ErrExists)

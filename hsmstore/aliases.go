@@ -44,7 +44,7 @@ const (
 	PINOfUser       = protocol.PINOfUser
 	ImportRSAAES    = protocol.ImportRSAAES
 	ImportRSAOAEP   = protocol.ImportRSAOAEP
-	KeyBorn         = record.KeyBorn
+	KeyUnproved     = record.KeyUnproved
 	KeyUsable       = record.KeyUsable
 	KeyDisabled     = record.KeyDisabled
 	KeyQuarantined  = record.KeyQuarantined

@@ -172,11 +172,11 @@ func (bk *Backups) whyLeftOut(k *Key) string {
 // toBackUp returns the live keys that a recipient should have, by age.
 func (bk *Backups) toBackUp() (out []*Key) {
 	for _, k := range bk.keys.all() {
-		if st := k.State(); bk.whyLeftOut(k) == "" && st != KeyDestroyed && st != KeyBorn {
+		if st := k.State(); bk.whyLeftOut(k) == "" && st != KeyDestroyed && st != KeyUnproved {
 			out = append(out, k)
 		}
 	}
-	slices.SortFunc(out, func(a, b *Key) int { return int(a.birth) - int(b.birth) })
+	slices.SortFunc(out, func(a, b *Key) int { return int(a.creationEntry) - int(b.creationEntry) })
 	return out
 }
 

@@ -32,7 +32,7 @@ func (k *Key) notePace(m *member, pace time.Duration) {
 
 // partSize divides n messages evenly into parts that suit the slowest member that may get one.
 func (k *Key) partSize(n int) int {
-	most, budget := n, partTime
+	maxSize, budget := n, partTime
 	if k.alg.Symmetric() {
 		budget = macPartTime
 	}
@@ -44,9 +44,9 @@ func (k *Key) partSize(n int) int {
 		if !known {
 			return 1
 		}
-		most = max(1, min(most, int(budget/pace.(time.Duration))))
+		maxSize = max(1, min(maxSize, int(budget/pace.(time.Duration))))
 	}
-	parts := (n + most - 1) / most
+	parts := (n + maxSize - 1) / maxSize
 	return (n + parts - 1) / parts
 }
 

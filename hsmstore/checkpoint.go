@@ -32,7 +32,7 @@ func (cl *cluster) getsCheckpointKey(r Role) bool {
 // first: one that leaf 0 names.
 func (ms *Membership) checkpointKeyElsewhere(m *member, now, first bool) bool {
 	return slices.ContainsFunc(ms.keys.checkpointKeys(), func(k *Key) bool {
-		return (!first || k.birth == 0) &&
+		return (!first || k.creationEntry == 0) &&
 			slices.ContainsFunc(ms.cluster.list(), func(o *member) bool { return o != m && k.isOn(o) && (!now || o.linkFor(k.id) != nil) })
 	})
 }
@@ -60,7 +60,7 @@ func (c checkpointSigner) SignCheckpoint(ctx context.Context, body []byte) ([]au
 	lines := make([]audit.CheckpointLine, len(keys))
 	var wg sync.WaitGroup
 	for i, k := range keys {
-		lines[i] = audit.CheckpointLine{Key: k.name, SPKI: k.SPKI(), Birth: k.birth}
+		lines[i] = audit.CheckpointLine{Key: k.name, SPKI: k.SPKI(), CreationEntry: k.creationEntry}
 		if len(up) > 0 && !up[k] {
 			lines[i].Err = fmt.Errorf("%w: member %s is not up", ErrUnavailable, strings.Join(k.Members(), ", "))
 			continue
@@ -129,11 +129,11 @@ func (dr *door) signCheckpoint(ctx context.Context, k *Key, body []byte, attempt
 	return sig, nil
 }
 
-// CheckpointBirths returns the leaves in which checkpoint keys were generated.
-func CheckpointBirths(keys []KeyRecord) (out []uint64) {
+// CheckpointKeyEntries returns the leaves in which checkpoint keys were generated.
+func CheckpointKeyEntries(keys []KeyRecord) (out []uint64) {
 	for _, k := range keys {
 		if k.Purpose == audit.PurposeCheckpoint {
-			out = append(out, k.Birth)
+			out = append(out, k.CreationEntry)
 		}
 	}
 	return out

@@ -41,8 +41,8 @@ func lockTimeout(grant *admin.Grant) time.Duration {
 
 // lock waits for its turn: one act on keys or members at a time. One before it may
 // wait for officers' shares, so the wait is bounded: ErrBusy.
-func (co *coordinator) lock(ctx context.Context, patience time.Duration) (unlock func(), err error) {
-	end := time.Now().Add(patience)
+func (co *coordinator) lock(ctx context.Context, timeout time.Duration) (unlock func(), err error) {
+	end := time.Now().Add(timeout)
 	release := func() {}
 	if co.nodes != nil { // first: other nodes' changes in the meantime are applied under co.acting
 		waits, cancel := context.WithDeadline(ctx, end)

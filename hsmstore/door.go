@@ -126,7 +126,7 @@ func (k *Key) begin(ctx context.Context, req SignRequest, pinned *member) (*Oper
 	if req.Op == audit.OpSeal { // at worst each message has a check value of its own
 		in.MaxAttempts *= 2
 	}
-	in.Still = func() error {
+	in.Precondition = func() error {
 		if dr.cluster.retired.Load() {
 			return protocol.ErrRetired
 		}

@@ -117,16 +117,16 @@ func (dc *DriftChecker) verifyOrigins(ctx context.Context, d *Drift) (recorded m
 			recorded[k.id] = true
 			continue
 		}
-		d.Findings = append(d.Findings, Finding{Kind: drift.NoBirth, Key: k.name, Detail: why})
+		d.Findings = append(d.Findings, Finding{Kind: drift.NoOrigin, Key: k.name, Detail: why})
 	}
 	return recorded, nil
 }
 
 // missingOrigin reports why the ledger does not show where a key comes from, or "".
 func (dc *DriftChecker) missingOrigin(ctx context.Context, k *Key) (string, error) {
-	l, err := dc.ledger.Leaf(ctx, k.birth)
+	l, err := dc.ledger.Leaf(ctx, k.creationEntry)
 	if errors.Is(err, audit.ErrNotFound) {
-		return fmt.Sprintf("the ledger has no leaf %d", k.birth), nil
+		return fmt.Sprintf("the ledger has no leaf %d", k.creationEntry), nil
 	}
 	if err != nil {
 		return "", fmt.Errorf("reading the leaf of key %q: %w", k.name, err)
@@ -145,7 +145,7 @@ func (dc *DriftChecker) missingOrigin(ctx context.Context, k *Key) (string, erro
 			return "", nil
 		}
 	}
-	return fmt.Sprintf("leaf %d (%s) is not the birth of this key with this purpose", k.birth, l.Op), nil
+	return fmt.Sprintf("leaf %d (%s) is not the birth of this key with this purpose", k.creationEntry, l.Op), nil
 }
 
 // verifyMember checks one member.
@@ -166,7 +166,7 @@ func (dc *DriftChecker) verifyMember(ctx context.Context, m *member, l *process.
 	}
 	bad := m.status().Bad
 	for _, k := range dc.keys.all() {
-		if !k.isOn(m) || k.State() == KeyDestroyed || k.State() == KeyBorn {
+		if !k.isOn(m) || k.State() == KeyDestroyed || k.State() == KeyUnproved {
 			continue
 		}
 		f := Finding{Key: k.name, Member: m.cfg.Name}

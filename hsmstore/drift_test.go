@@ -184,7 +184,7 @@ func TestDriftFindsStrangers(t *testing.T) {
 	c := copyCluster(t)
 	m := c.members[0]
 	planted := plant(t, m, "chancery:ocsp:planted", hsmstore.KeyRecord{
-		ID: [16]byte{9}, Name: "planted", Purpose: audit.PurposeOCSP, Birth: 2,
+		ID: [16]byte{9}, Name: "planted", Purpose: audit.PurposeOCSP, CreationEntry: 2,
 	}, nil)
 	plant(t, m, "chancery:issuer:ghost", hsmstore.KeyRecord{ID: [16]byte{8}}, nil)
 	var document hsmstore.KeyRecord
@@ -224,7 +224,7 @@ func TestCallersWhoGoAway(t *testing.T) {
 	c := newCluster(t, func(cfg *hsmstore.Config) {
 		for i := range cfg.Keys {
 			if cfg.Keys[i].Name == "issuing" {
-				cfg.Keys[i].Birth = 1
+				cfg.Keys[i].CreationEntry = 1
 			}
 		}
 	})

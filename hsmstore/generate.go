@@ -134,7 +134,7 @@ func (lc *Lifecycle) generate(ctx context.Context, grant *admin.Grant, auth prot
 			continue
 		}
 		rec := b.rec
-		if b.rec.Birth, err = lc.recordGeneration(ctx, grant, b, record.PutKey{KeyRecord: rec}); err != nil {
+		if b.rec.CreationEntry, err = lc.recordGeneration(ctx, grant, b, record.PutKey{KeyRecord: rec}); err != nil {
 			return nil, err
 		}
 	}
@@ -161,7 +161,7 @@ func (lc *Lifecycle) prepare(grant *admin.Grant, specs []KeySpec) ([]*pendingKey
 		b := &pendingKey{spec: spec, fresh: true}
 		old := lc.keys.lookup(spec.Name)
 		if old != nil {
-			if old.State() != KeyBorn || old.purpose != spec.Purpose || old.alg.Name != spec.Algorithm ||
+			if old.State() != KeyUnproved || old.purpose != spec.Purpose || old.alg.Name != spec.Algorithm ||
 				string(old.subject) != string(spec.Subject) {
 				return nil, nil, fmt.Errorf("key %q: %w", spec.Name, audit.ErrExists)
 			}
@@ -303,7 +303,7 @@ func (lc *Lifecycle) generateAtOrigins(ctx context.Context, auth protocol.Mandat
 				Origin:    m.cfg.Name,
 				Members:   []string{m.cfg.Name},
 				Confined:  b.spec.Members != nil,
-				State:     KeyBorn,
+				State:     KeyUnproved,
 			}
 		}
 	}

@@ -138,7 +138,7 @@ func (bs *Bootstrap) startLedger(
 			return err
 		}
 		if !named {
-			b.rec.Birth = index
+			b.rec.CreationEntry = index
 		}
 		if err := recorded(b); err != nil {
 			return err
@@ -157,7 +157,7 @@ func (bs *Bootstrap) ResumeGenesis(ctx context.Context, grant *admin.Grant) erro
 			continue
 		}
 		known = true
-		if k.State() == KeyBorn {
+		if k.State() == KeyUnproved {
 			spec := KeySpec{Name: k.name, Purpose: k.purpose, Algorithm: k.alg.Name}
 			if k.confined { // an older genesis had one for all members
 				spec.Members = k.Members()

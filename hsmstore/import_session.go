@@ -195,8 +195,8 @@ func (i *ImportSession) Finish(ctx context.Context, grant *admin.Grant, spec Imp
 	// 2. Record it in the ledger.
 	b := &pendingKey{spec: KeySpec{Name: spec.Name}, members: members, origin: i.member, object: o, created: got.Created,
 		rec: KeyRecord{ID: o.ID, Name: spec.Name, Purpose: spec.Purpose, Algorithm: spec.Algorithm, SPKI: spec.SPKI, Subject: spec.Subject,
-			Origin: i.member.cfg.Name, Members: []string{i.member.cfg.Name}, Confined: spec.Members != nil, State: KeyBorn}}
-	if b.rec.Birth, err = im.recordImport(ctx, grant, b, fmt.Sprintf("%s, OAEP %s, %s", spec.Mechanism, i.pair.Hash, got.How)); err != nil {
+			Origin: i.member.cfg.Name, Members: []string{i.member.cfg.Name}, Confined: spec.Members != nil, State: KeyUnproved}}
+	if b.rec.CreationEntry, err = im.recordImport(ctx, grant, b, fmt.Sprintf("%s, OAEP %s, %s", spec.Mechanism, i.pair.Hash, got.How)); err != nil {
 		return nil, errors.Join(err, i.undo(ctx))
 	}
 	// 3. Prove that it is the expected key before copying it anywhere.
@@ -328,7 +328,7 @@ func (i *ImportSession) proveImport(ctx context.Context, grant *admin.Grant, b *
 	}
 	_, err = im.ledger.Append(context.WithoutCancel(ctx),
 		audit.Event(audit.OpKeyState, k.stateFields(KeyDestroyed, "the imported key did not prove itself against its public half")),
-		record.SetKeyState{ID: k.id, From: []KeyState{KeyBorn}, To: KeyDestroyed}, record.KeyGone{ID: k.id, Member: i.member.cfg.Name})
+		record.SetKeyState{ID: k.id, From: []KeyState{KeyUnproved}, To: KeyDestroyed}, record.KeyGone{ID: k.id, Member: i.member.cfg.Name})
 	if err != nil {
 		return fmt.Errorf("recording that key %q is gone: %w", k.name, err)
 	}

@@ -18,25 +18,25 @@ import (
 // Key is a key of the cluster. It cannot sign: only an [Operation] can, and [Key.Begin] makes one after the intent is in the
 // ledger.
 type Key struct {
-	door     *door
-	id       KeyID
-	name     string
-	purpose  audit.Purpose
-	alg      *keyalg.Algorithm
-	spki     []byte
-	spkiHash [32]byte
-	pub      crypto.PublicKey
-	subject  []byte
-	origin   string
-	birth    uint64
-	adopted  *Adopted
-	confined bool
-	members  atomic.Pointer[[]string] // changed by the current ceremony only
-	state    atomic.Pointer[KeyState]
-	nonces   nonces
-	uses     atomic.Uint64 // signatures by this node since its start
-	lastUse  atomic.Int64  // unix nanoseconds of the last of them; 0: none
-	paces    sync.Map      // *member -> time.Duration of one signature in its module
+	door          *door
+	id            KeyID
+	name          string
+	purpose       audit.Purpose
+	alg           *keyalg.Algorithm
+	spki          []byte
+	spkiHash      [32]byte
+	pub           crypto.PublicKey
+	subject       []byte
+	origin        string
+	creationEntry uint64
+	adopted       *Adopted
+	confined      bool
+	members       atomic.Pointer[[]string] // changed by the current ceremony only
+	state         atomic.Pointer[KeyState]
+	nonces        nonces
+	uses          atomic.Uint64 // signatures by this node since its start
+	lastUse       atomic.Int64  // unix nanoseconds of the last of them; 0: none
+	paces         sync.Map      // *member -> time.Duration of one signature in its module
 
 	description atomic.Pointer[string]
 }
@@ -50,7 +50,7 @@ func newKey(dr *door, r KeyRecord) (*Key, error) {
 		return nil, fmt.Errorf("keys of %s sign nothing", r.Purpose)
 	}
 	k := &Key{door: dr, id: r.ID, name: r.Name, purpose: r.Purpose, alg: alg, spki: r.SPKI, spkiHash: sha256.Sum256(r.SPKI),
-		pub: pub, subject: r.Subject, origin: r.Origin, birth: r.Birth, adopted: r.Adopted, confined: r.Confined}
+		pub: pub, subject: r.Subject, origin: r.Origin, creationEntry: r.CreationEntry, adopted: r.Adopted, confined: r.Confined}
 	k.setMembers(r.Members)
 	k.setState(r.State)
 	k.description.Store(&r.Description)
@@ -83,8 +83,8 @@ func (k *Key) Name() string { return k.name }
 // Purpose returns what the key is for.
 func (k *Key) Purpose() audit.Purpose { return k.purpose }
 
-// Birth returns the index of the entry of its generation or adoption.
-func (k *Key) Birth() uint64 { return k.birth }
+// CreationEntry returns the index of the entry of its generation or adoption.
+func (k *Key) CreationEntry() uint64 { return k.creationEntry }
 
 // Algorithm returns the kind of key: "P-256", "RSA-3072" …
 func (k *Key) Algorithm() string { return k.alg.Name }
@@ -109,19 +109,19 @@ func (k *Key) Subject() []byte { return bytes.Clone(k.subject) }
 
 func (k *Key) record() KeyRecord {
 	return KeyRecord{
-		ID:          k.id,
-		Name:        k.name,
-		Purpose:     k.purpose,
-		Algorithm:   k.alg.Name,
-		SPKI:        bytes.Clone(k.spki),
-		Subject:     bytes.Clone(k.subject),
-		Origin:      k.origin,
-		Members:     k.Members(),
-		Birth:       k.birth,
-		State:       k.State(),
-		Adopted:     k.adopted,
-		Confined:    k.confined,
-		Description: k.Description(),
+		ID:            k.id,
+		Name:          k.name,
+		Purpose:       k.purpose,
+		Algorithm:     k.alg.Name,
+		SPKI:          bytes.Clone(k.spki),
+		Subject:       bytes.Clone(k.subject),
+		Origin:        k.origin,
+		Members:       k.Members(),
+		CreationEntry: k.creationEntry,
+		State:         k.State(),
+		Adopted:       k.adopted,
+		Confined:      k.confined,
+		Description:   k.Description(),
 	}
 }
 

@@ -27,7 +27,7 @@ func (lc *Lifecycle) Attributes(ctx context.Context, name string) ([]MemberAttri
 	for _, member := range k.Members() {
 		a := MemberAttributes{Member: member}
 		if member == k.origin {
-			if l, err := lc.ledger.Leaf(ctx, k.birth); err == nil { // a missing entry is a finding of Verify
+			if l, err := lc.ledger.Leaf(ctx, k.creationEntry); err == nil { // a missing entry is a finding of Verify
 				a.GivenUp = protocol.GivenUp(l)
 			}
 		}

@@ -142,7 +142,7 @@ func (lc *Lifecycle) recordDestroyed(ctx context.Context, grant *admin.Grant, k 
 	if len(r.Left) > 0 {
 		op, state, reason = audit.OpKeyState, k.State(), "destroyed, but not on "+strings.Join(r.Left, ", ")
 	} else {
-		gone = append(gone, record.SetKeyState{ID: k.id, From: []KeyState{KeyBorn, KeyDisabled, KeyQuarantined}, To: KeyDestroyed})
+		gone = append(gone, record.SetKeyState{ID: k.id, From: []KeyState{KeyUnproved, KeyDisabled, KeyQuarantined}, To: KeyDestroyed})
 	}
 	f := k.stateFields(state, reason)
 	f.Hash(audit.TagGrant, grant.Hash())

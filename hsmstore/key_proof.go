@@ -39,7 +39,7 @@ func (lc *Lifecycle) prove(ctx context.Context, grant *admin.Grant, pending []*p
 		for j, m := range b.members {
 			var last []audit.Projection
 			if j == len(b.members)-1 {
-				last = append(last, record.SetKeyState{ID: b.rec.ID, From: []KeyState{KeyBorn}, To: b.becomes})
+				last = append(last, record.SetKeyState{ID: b.rec.ID, From: []KeyState{KeyUnproved}, To: b.becomes})
 			}
 			proof := lc.door.proveOn
 			if m.native() {

@@ -53,7 +53,7 @@ func (kr *keyring) checkpointKeys() (out []*Key) {
 			out = append(out, k)
 		}
 	}
-	slices.SortStableFunc(out, func(a, b *Key) int { return int(a.birth) - int(b.birth) })
+	slices.SortStableFunc(out, func(a, b *Key) int { return int(a.creationEntry) - int(b.creationEntry) })
 	return out
 }
 
@@ -120,7 +120,7 @@ func (kr *keyring) stillToGenerate(specs []KeySpec) (out []KeySpec) {
 	kr.mu.RLock()
 	defer kr.mu.RUnlock()
 	for _, p := range specs {
-		if k := kr.byName[p.Name]; k == nil || k.State() == KeyBorn {
+		if k := kr.byName[p.Name]; k == nil || k.State() == KeyUnproved {
 			out = append(out, p)
 		}
 	}
@@ -167,7 +167,7 @@ func (kr *keyring) unproved() map[KeyID]bool {
 	defer kr.mu.RUnlock()
 	out := map[KeyID]bool{}
 	for _, k := range kr.byName {
-		if k.State() == KeyBorn {
+		if k.State() == KeyUnproved {
 			out[k.id] = true
 		}
 	}

@@ -233,7 +233,7 @@ func (m *member) start(ctx context.Context) (*process.Link, error) {
 	load.Weak, load.DeviceSettings = m.cfg.WeakUnwrap, m.cfg.Current().DeviceSettings
 	load.Role = m.cfg.Role
 	load.Others = m.cluster.otherSerials(m)
-	load.Patience = int(m.cluster.signTimeout.Milliseconds() * 8 / 10)
+	load.RetryMillis = int(m.cluster.signTimeout.Milliseconds() * 8 / 10)
 	ctx, cancel := context.WithTimeout(ctx, process.StartTimeout)
 	defer cancel()
 	err = m.load(ctx, l, load)

@@ -220,7 +220,7 @@ func (ms *Membership) joiningMember(cfg MemberConfig, cand Candidate) (*member, 
 func (ms *Membership) hasAllKeys(m *member) bool {
 	p := ms.keys.probeKey(m.cfg.Name)
 	return p != nil && p.usable() && len(ms.missingOn(m)) == 0 &&
-		!slices.ContainsFunc(ms.keys.all(), func(k *Key) bool { return k.isOn(m) && k.State() == KeyBorn })
+		!slices.ContainsFunc(ms.keys.all(), func(k *Key) bool { return k.isOn(m) && k.State() == KeyUnproved })
 }
 
 // missingOn returns the keys that a member should hold and does not.
@@ -234,7 +234,7 @@ func (ms *Membership) missingOn(m *member) (out []*Key) {
 			out = append(out, k)
 		}
 	}
-	slices.SortFunc(out, func(a, b *Key) int { return int(a.birth) - int(b.birth) })
+	slices.SortFunc(out, func(a, b *Key) int { return int(a.creationEntry) - int(b.creationEntry) })
 	return out
 }
 

@@ -201,7 +201,7 @@ func (ms *Membership) RemoveMember(ctx context.Context, grant *admin.Grant, name
 		if k.purpose == audit.PurposeProbe {
 			rows = append(rows, record.SetKeyState{
 				ID:   k.id,
-				From: []KeyState{KeyBorn, KeyUsable, KeyDisabled, KeyQuarantined},
+				From: []KeyState{KeyUnproved, KeyUsable, KeyDisabled, KeyQuarantined},
 				To:   KeyDestroyed,
 			})
 		}
@@ -228,7 +228,7 @@ func (ms *Membership) RemoveMember(ctx context.Context, grant *admin.Grant, name
 func (ms *Membership) endCheckpointKey(ctx context.Context, grant *admin.Grant, k *Key) error {
 	f := k.stateFields(KeyDestroyed, "its member leaves")
 	f.Hash(audit.TagGrant, grant.Hash())
-	to := record.SetKeyState{ID: k.id, From: []KeyState{KeyBorn, KeyUsable, KeyDisabled, KeyQuarantined}, To: KeyDestroyed}
+	to := record.SetKeyState{ID: k.id, From: []KeyState{KeyUnproved, KeyUsable, KeyDisabled, KeyQuarantined}, To: KeyDestroyed}
 	was := k.State()
 	k.setState(KeyDestroyed) // first: no checkpoint that covers the entry may rely on this key alone
 	if _, err := ms.ledger.Append(ctx, audit.Event(audit.OpKeyState, f), to); err != nil {

@@ -166,7 +166,7 @@ func (note) Projection() {}
 
 func (t *memoryTx) Apply(p audit.Projection, at *audit.StoredLeaf) error {
 	if k, ok := p.(record.PutKey); ok {
-		k.Birth = at.Index
+		k.CreationEntry = at.Index
 		p = k
 	}
 	if r, ok := p.(record.PutRecipient); ok {

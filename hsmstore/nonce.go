@@ -89,7 +89,7 @@ func (dr *door) quarantine(ctx context.Context, k *Key) {
 	f.Text(audit.TagState, string(KeyQuarantined))
 	f.Text(audit.TagReason, "an ECDSA nonce served two messages")
 	_, err := dr.ledger.Append(context.WithoutCancel(ctx), audit.Event(audit.OpKeyState, f),
-		record.SetKeyState{ID: k.id, From: []KeyState{KeyBorn, KeyUsable, KeyDisabled}, To: KeyQuarantined})
+		record.SetKeyState{ID: k.id, From: []KeyState{KeyUnproved, KeyUsable, KeyDisabled}, To: KeyQuarantined})
 	if err != nil && !errors.Is(err, audit.ErrConflict) {
 		dr.log.Error("quarantine could not be recorded; it still applies in this process", "key", k.name, "err", err)
 	}

@@ -92,7 +92,7 @@ func (bs *Bootstrap) Restore(ctx context.Context, grant *admin.Grant, g audit.Ge
 		return err
 	}
 	for _, b := range restored {
-		if b.rec.Birth, err = bs.recordRestored(ctx, grant, b, r); err != nil {
+		if b.rec.CreationEntry, err = bs.recordRestored(ctx, grant, b, r); err != nil {
 			return err
 		}
 	}
@@ -218,7 +218,7 @@ func (bs *Bootstrap) unwrapRestored(ctx context.Context, m *member, auth protoco
 			return nil, fmt.Errorf("a key other than %q was restored", k.Name)
 		}
 		rec := k.KeyRecord
-		rec.Origin, rec.Members, rec.State, rec.Birth, rec.Adopted, rec.Confined = m.cfg.Name, []string{m.cfg.Name}, KeyBorn, 0, nil, false
+		rec.Origin, rec.Members, rec.State, rec.CreationEntry, rec.Adopted, rec.Confined = m.cfg.Name, []string{m.cfg.Name}, KeyUnproved, 0, nil, false
 		out[i] = &pendingKey{
 			spec:    KeySpec{Name: k.Name},
 			becomes: k.State,

@@ -52,8 +52,8 @@ func (dr *door) resume(ctx context.Context, o audit.Opened, message []byte) (*Op
 	if err != nil {
 		return nil, err
 	}
-	most, _ := o.Leaf.Uint(audit.TagMaxAttempts)
-	if sum >= most {
+	maxAttempts, _ := o.Leaf.Uint(audit.TagMaxAttempts)
+	if sum >= maxAttempts {
 		return nil, fmt.Errorf("%w: it was already tried %d times", ErrRefused, sum)
 	}
 	digest := keyuse.DigestToSign(k.alg, k.purpose, req.Message, hash)
@@ -64,7 +64,7 @@ func (dr *door) resume(ctx context.Context, o audit.Opened, message []byte) (*Op
 			intent:   o.Index,
 			message:  req.Message,
 			digest:   digest,
-			attempts: uint8(most - sum),
+			attempts: uint8(maxAttempts - sum),
 			tries:    tries,
 			sent:     true,
 		}}, nil

@@ -101,11 +101,11 @@ func (dr *door) sign(ctx context.Context, r *signature) ([]byte, error) {
 		}
 		last = m
 		var sig []byte
-		patience := dr.attemptTimeout(r, m)
+		timeout := dr.attemptTimeout(r, m)
 		if i == r.attempts-1 { // no other member is asked after this one, so a late answer is better than none
-			patience = dr.cluster.signTimeout
+			timeout = dr.cluster.signTimeout
 		}
-		if sig, err = dr.cluster.try(m, l, r, patience); err == nil {
+		if sig, err = dr.cluster.try(m, l, r, timeout); err == nil {
 			return sig, nil
 		}
 		if errors.Is(err, ErrRefused) {
@@ -136,19 +136,19 @@ func (dr *door) attemptTimeout(r *signature, m *member) time.Duration {
 	return dr.cluster.signTimeout
 }
 
-// ask has a member answer one request within patience. A member that does not, but has
+// ask has a member answer one request within the timeout. A member that does not, but has
 // a SignTimeout, keeps the rest of it: others come before it until it answers, and if it
 // never does its worker is killed.
-func (cl *cluster) ask(m *member, l *process.Link, request func(id uint64) []byte, patience time.Duration) (protocol.Frame, error) {
+func (cl *cluster) ask(m *member, l *process.Link, request func(id uint64) []byte, timeout time.Duration) (protocol.Frame, error) {
 	m.outstanding.Add(1)
-	deadline := time.NewTimer(patience)
+	deadline := time.NewTimer(timeout)
 	defer deadline.Stop()
 	ch, err := l.Send(request, deadline.C)
 	var f protocol.Frame
 	if err == nil {
 		f, err = l.Await(ch, deadline.C)
 	}
-	if !errors.Is(err, process.ErrDeadline) || patience >= cl.signTimeout {
+	if !errors.Is(err, process.ErrDeadline) || timeout >= cl.signTimeout {
 		m.outstanding.Add(-1)
 		if errors.Is(err, process.ErrDeadline) {
 			m.suspect(l, err)
@@ -159,23 +159,23 @@ func (cl *cluster) ask(m *member, l *process.Link, request func(id uint64) []byt
 	cl.background(func(ctx context.Context) {
 		defer m.outstanding.Add(-1)
 		defer m.late.Add(-1)
-		rest := time.NewTimer(cl.signTimeout - patience)
+		rest := time.NewTimer(cl.signTimeout - timeout)
 		defer rest.Stop()
 		// A request that was not even sent (ch is nil) waits for the same deadline.
 		if _, err := l.Await(ch, rest.C); errors.Is(err, process.ErrDeadline) && ctx.Err() == nil {
 			m.suspect(l, err)
 		}
 	})
-	return protocol.Frame{}, fmt.Errorf("%w within %v", errLate, patience)
+	return protocol.Frame{}, fmt.Errorf("%w within %v", errLate, timeout)
 }
 
 // try asks one member once.
-func (cl *cluster) try(m *member, l *process.Link, r *signature, patience time.Duration) ([]byte, error) {
+func (cl *cluster) try(m *member, l *process.Link, r *signature, timeout time.Duration) ([]byte, error) {
 	m.calls.Add(1)
 	m.count.add(r.exempt)
 	r.count(m.cfg.Name)
 	began := time.Now()
-	f, err := cl.ask(m, l, r.frame, patience)
+	f, err := cl.ask(m, l, r.frame, timeout)
 	n := len(r.messages())
 	if err != nil {
 		r.sent = true
@@ -197,7 +197,7 @@ func (cl *cluster) try(m *member, l *process.Link, r *signature, patience time.D
 	}
 	r.sent = true
 	if !r.accept(f.Payload) {
-		if r.key.State() != KeyBorn { // a key being proved for the first time may not be the key it was claimed to be
+		if r.key.State() != KeyUnproved { // a key being proved for the first time may not be the key it was claimed to be
 			m.wrongSignature(l)
 		}
 		return nil, fmt.Errorf("member %s: %w", m.cfg.Name, errBadSig)

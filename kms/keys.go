@@ -54,13 +54,13 @@ func splitName(name string) (key string, version int) {
 
 // Versions returns the versions that were ever usable, oldest first.
 func (k *Key) Versions() []Version {
-	return slices.DeleteFunc(slices.Clone(k.versions), func(v Version) bool { return v.State() == hsmstore.KeyBorn })
+	return slices.DeleteFunc(slices.Clone(k.versions), func(v Version) bool { return v.State() == hsmstore.KeyUnproved })
 }
 
 // Newest returns the newest version that was ever usable.
 func (k *Key) Newest() Version {
 	for _, v := range slices.Backward(k.versions) {
-		if v.State() != hsmstore.KeyBorn {
+		if v.State() != hsmstore.KeyUnproved {
 			return v
 		}
 	}
@@ -70,7 +70,7 @@ func (k *Key) Newest() Version {
 // Version finds a version by its number.
 func (k *Key) Version(number int) (Version, bool) {
 	for _, v := range k.versions {
-		if v.Number == number && v.State() != hsmstore.KeyBorn {
+		if v.Number == number && v.State() != hsmstore.KeyUnproved {
 			return v, true
 		}
 	}
@@ -104,7 +104,7 @@ func (k *Key) visibleTo(p admin.Principal) bool {
 	if k.Purpose == audit.PurposeDigest {
 		uses = k.Allows(p, admin.SignDocuments)
 	}
-	return (uses || k.Allows(p, admin.ReadKeys)) && k.Newest().State() != hsmstore.KeyBorn
+	return (uses || k.Allows(p, admin.ReadKeys)) && k.Newest().State() != hsmstore.KeyUnproved
 }
 
 // catalogue is the keys and key stores for one set of cluster keys and policies. It never changes.
@@ -196,6 +196,6 @@ func (s *Service) KeyByID(ctx context.Context, p admin.Principal, id blob.KeyID)
 
 // Created returns when a version came into this ledger.
 func (s *Service) Created(ctx context.Context, v Version) (time.Time, error) {
-	l, err := s.cfg.Ledger.Leaf(ctx, v.Birth())
+	l, err := s.cfg.Ledger.Leaf(ctx, v.CreationEntry())
 	return l.Time, err
 }

@@ -19,7 +19,7 @@ import (
 // Current returns the version that seals: the newest one that is backed up. A rotation therefore causes no outage.
 func (s *Service) Current(ctx context.Context, k *Key) (Version, error) {
 	for _, v := range slices.Backward(k.versions) {
-		if v.State() == hsmstore.KeyBorn {
+		if v.State() == hsmstore.KeyUnproved {
 			continue
 		}
 		if ok, err := s.backedUp(ctx, k, v); ok || err != nil || v.State() == hsmstore.KeyDestroyed {
@@ -80,7 +80,7 @@ func (s *Service) findBackup(ctx context.Context, v Version) (found bool, err er
 
 // eachEvent visits the events from the newest back to a version's generation, while visit returns true.
 func (s *Service) eachEvent(ctx context.Context, v Version, visit func(l audit.Leaf, aboutKey bool) bool) error {
-	for below := uint64(audit.AllEntries); below > v.Birth(); {
+	for below := uint64(audit.AllEntries); below > v.CreationEntry(); {
 		page, err := s.cfg.Entries.Events(ctx, below, 512)
 		if err != nil || len(page) == 0 {
 			return err

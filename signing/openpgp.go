@@ -48,7 +48,7 @@ func (s *Signer) draftPGP(ctx context.Context, p *plan, f *artefact.OpenPGP) (dr
 // pgpKey returns a key of the cluster as OpenPGP sees it. Its creation time comes from the ledger, so its fingerprint never
 // changes.
 func (s *Signer) pgpKey(ctx context.Context, key *hsmstore.Key) (*openpgp.Key, error) {
-	birth, err := s.cfg.Ledger.Leaf(ctx, key.Birth())
+	birth, err := s.cfg.Ledger.Leaf(ctx, key.CreationEntry())
 	if err != nil {
 		return nil, fmt.Errorf("reading the generation entry of key %s: %w", key.Name(), err)
 	}

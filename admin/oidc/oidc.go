@@ -44,12 +44,12 @@ type Config struct {
 
 // Limits on a provider's responses and timing.
 const (
-	patience   = 10 * time.Second
-	maxAnswer  = 1 << 20
-	maxSubject = 255 // OpenID Connect Core 1.0 §2, sub
-	flowTime   = 10 * time.Minute
-	leeway     = time.Minute // between the provider's clock and ours
-	loginAge   = 120         // seconds: recent enough for dangerous acts
+	requestTimeout = 10 * time.Second
+	maxAnswer      = 1 << 20
+	maxSubject     = 255 // OpenID Connect Core 1.0 §2, sub
+	flowTime       = 10 * time.Minute
+	leeway         = time.Minute // between the provider's clock and ours
+	loginAge       = 120         // seconds: recent enough for dangerous acts
 )
 
 // ErrRefused is wrapped by every refusal of a callback. The rest of the message is for the log, not for the user.
@@ -225,7 +225,7 @@ func (p *Provider) Finish(ctx context.Context, now time.Time, f Flow, query url.
 	if err != nil {
 		return Person{}, err
 	}
-	ctx, cancel := context.WithTimeout(oidc.ClientContext(ctx, p.cfg.Client), 2*patience)
+	ctx, cancel := context.WithTimeout(oidc.ClientContext(ctx, p.cfg.Client), 2*requestTimeout)
 	defer cancel()
 	token, err := e.oauth.Exchange(ctx, query.Get("code"), oauth2.VerifierOption(f.Verifier))
 	if err != nil {

@@ -38,7 +38,7 @@ func ReadParameters(parameters []byte) (Parameters, error) {
 	seen := map[[2]string]bool{}
 	for _, c := range p.Changes {
 		key := [2]string{c.Kind, c.Name}
-		if seen[key] || !goodName(c.Name) || !goodName(c.Kind) {
+		if seen[key] || !validName(c.Name) || !validName(c.Kind) {
 			return p, fmt.Errorf("changes: %q %q appears twice or is not a valid name", clip(c.Kind), clip(c.Name))
 		}
 		seen[key] = true

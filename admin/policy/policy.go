@@ -234,7 +234,7 @@ func (b *Book) Canonical(kind, name string, json []byte) ([]byte, error) {
 }
 
 func canonical(check Check, name string, json []byte) ([]byte, error) {
-	if !goodName(name) {
+	if !validName(name) {
 		return nil, &refusal.Error{
 			Code:   refusal.BadDocument,
 			Field:  "name",
@@ -253,19 +253,19 @@ func canonical(check Check, name string, json []byte) ([]byte, error) {
 		return nil, &refusal.Error{
 			Code:   refusal.BadDocument,
 			Field:  "document",
-			Detail: "it is not valid JSON (RFC 8259), or names a member twice: " + plain(err),
+			Detail: "it is not valid JSON (RFC 8259), or names a member twice: " + oneLine(err),
 		}
 	}
 	if err := check(name, v); err != nil {
-		return nil, &refusal.Error{Code: refusal.BadDocument, Field: "document", Detail: plain(err)}
+		return nil, &refusal.Error{Code: refusal.BadDocument, Field: "document", Detail: oneLine(err)}
 	}
 	return v, nil
 }
 
-// plain returns the text of an error in one line of bounded length.
-func plain(err error) string { return audit.Text(err.Error(), 1024) }
+// oneLine returns the text of an error in one line of bounded length.
+func oneLine(err error) string { return audit.Text(err.Error(), 1024) }
 
-func goodName(s string) bool {
+func validName(s string) bool {
 	for i := range len(s) {
 		c := s[i]
 		alnum := 'a' <= c && c <= 'z' || 'A' <= c && c <= 'Z' || '0' <= c && c <= '9'

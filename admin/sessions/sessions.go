@@ -11,10 +11,10 @@ import (
 
 // The limits of a session, and how many there are at a time: in all, and of one person.
 const (
-	Idle  = 15 * time.Minute
-	Whole = 8 * time.Hour
-	Max   = 256
-	Each  = 16
+	IdleTimeout  = 15 * time.Minute
+	MaxAge       = 8 * time.Hour
+	Max          = 256
+	MaxPerPerson = 16
 )
 
 // The kinds of sessions: how the user signed in. These values are stored in the database.
@@ -31,28 +31,28 @@ func IDOf(secret string) ID { return sha256.Sum256([]byte(secret)) }
 
 // Session is a browser that signed in.
 type Session struct {
-	Kind       string
-	Subject    string   // name of the officer, or subject of the provider
-	Credential []byte   // ID of the passkey that signed in
-	Entry      [32]byte // digest of the officer's entry on the roster, or of the provider's settings: a change ends the session
-	Roles      string   // of an OIDC user, as JSON; "" for officers, whose roles are on the roster
-	Created    time.Time
-	Seen       time.Time  // to the minute
-	Stepped    time.Time  // last authentication
-	Form       string     // token of its forms
-	Op         audit.OpID // of its entries in the ledger
+	Kind          string
+	Subject       string   // name of the officer, or subject of the provider
+	Credential    []byte   // ID of the passkey that signed in
+	Entry         [32]byte // digest of the officer's entry on the roster, or of the provider's settings: a change ends the session
+	Roles         string   // of an OIDC user, as JSON; "" for officers, whose roles are on the roster
+	Created       time.Time
+	Seen          time.Time  // to the minute
+	Authenticated time.Time  // last authentication
+	Form          string     // token of its forms
+	Op            audit.OpID // of its entries in the ledger
 }
 
 // Ended reports whether the session has expired.
 func (s Session) Ended(now time.Time) bool {
-	return now.Sub(s.Seen) >= Idle || now.Sub(s.Created) >= Whole
+	return now.Sub(s.Seen) >= IdleTimeout || now.Sub(s.Created) >= MaxAge
 }
 
 // Put stores a session in place of the browser's previous one (zero: none). Ended sessions are removed. If there are too many,
 // for this user or in total, the one idle longest is dropped.
 type Put struct {
-	ID      ID
-	Instead ID
+	ID       ID
+	Replaces ID
 	Session
 }
 

@@ -419,8 +419,8 @@ func newSurplusWatch() *surplusWatch {
 
 // How many counters and surpluses are kept: anyone who writes the file of counts can invent any number.
 const (
-	mostCounters = 10_000
-	mostSurplus  = 1_000
+	maxCounters = 10_000
+	maxSurplus  = 1_000
 )
 
 // watchSkew is how far the clocks of HSM and server may be apart in a running server.
@@ -455,13 +455,13 @@ func (w *surplusWatch) alarms(t *Tally, r CountsReading) []Alarm {
 		}
 		found := t.compare(span, e, r.Witness, watchSkew)
 		if was, ok := w.worst[u]; found.Surplus && (!ok || found.Count-found.Most > was.Count-was.Most) {
-			if ok || len(w.worst) < mostSurplus {
+			if ok || len(w.worst) < maxSurplus {
 				w.worst[u] = found
 			}
 		}
 	}
 	for u := range w.at { // when there are very many, drop those that are no longer counted
-		if len(w.at) > mostCounters && !given[u] {
+		if len(w.at) > maxCounters && !given[u] {
 			delete(w.at, u)
 			delete(w.bases, u)
 		}

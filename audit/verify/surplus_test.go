@@ -60,7 +60,7 @@ func TestSurplusInvented(t *testing.T) {
 	w := newSurplusWatch()
 	for i := range 4 {
 		var all []SignatureCount
-		for n := range mostCounters {
+		for n := range maxCounters {
 			all = append(all, SignatureCount{Token: fmt.Sprint(i, n), Key: key, Count: 1, To: begin})
 		}
 		var unknown [32]byte
@@ -68,7 +68,7 @@ func TestSurplusInvented(t *testing.T) {
 		all = append(all, SignatureCount{Token: "T1", Key: unknown, Count: 1, To: begin})
 		w.alarms(tally, CountsReading{Counts: all, Witness: noWitness{}})
 	}
-	if len(w.at) > 2*mostCounters || len(w.worst) > mostSurplus {
+	if len(w.at) > 2*maxCounters || len(w.worst) > maxSurplus {
 		t.Errorf("%d counters and %d surpluses are kept", len(w.at), len(w.worst))
 	}
 }

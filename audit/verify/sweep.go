@@ -511,11 +511,11 @@ func (s *Sweeper) checkOpenIntents() {
 	var bad []Alarm
 	for i, in := range s.front.open {
 		node, _ := in.leaf.Get(audit.TagNode)
-		patience := openFor
+		grace := openFor
 		if string(node) != audit.Text(s.ledger.Node(), 1024) {
-			patience = openOther
+			grace = openOther
 		}
-		if now.Sub(in.leaf.Time) < patience {
+		if now.Sub(in.leaf.Time) < grace {
 			continue
 		}
 		if _, noticed := s.old[i]; !noticed {

@@ -21,7 +21,7 @@ type Orders struct {
 	authzs     map[string]*authz
 	challenges map[string]*authz
 	names      int // in all orders
-	most       int
+	limit      int
 }
 
 // order has the authorizations that were created with it. Its others were valid already.
@@ -37,7 +37,7 @@ type authz struct {
 
 // NewOrders keeps the newest orders, with at most that many names in all.
 func NewOrders(names int) *Orders {
-	l := &Orders{authzs: map[string]*authz{}, challenges: map[string]*authz{}, most: names}
+	l := &Orders{authzs: map[string]*authz{}, challenges: map[string]*authz{}, limit: names}
 	l.orders, _ = simplelru.NewLRU(math.MaxInt, func(_ string, o *order) { // it refuses only sizes below 1
 		l.names -= len(o.Names)
 		for _, a := range o.own {
@@ -165,7 +165,7 @@ func (l *Orders) add(p acme.CreateOrder) {
 		}
 	}
 	l.orders.Add(o.ID, o)
-	for l.names += len(o.Names); l.names > l.most; {
+	for l.names += len(o.Names); l.names > l.limit; {
 		l.orders.RemoveOldest()
 	}
 }

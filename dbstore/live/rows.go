@@ -19,8 +19,8 @@ type Rows[V any] struct {
 }
 
 // NewRows keeps at most that many.
-func NewRows[V any](most int) *Rows[V] {
-	kept, _ := simplelru.NewLRU[string, V](max(most, 1), nil) // it refuses only sizes below 1
+func NewRows[V any](limit int) *Rows[V] {
+	kept, _ := simplelru.NewLRU[string, V](max(limit, 1), nil) // it refuses only sizes below 1
 	return &Rows[V]{kept: kept, reading: map[string]*int{}}
 }
 

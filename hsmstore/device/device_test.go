@@ -35,7 +35,7 @@ func TestParse(t *testing.T) {
 }
 
 // The module that each device's page names is recognized as a kind of its own.
-func TestDocsModulesHaveHabits(t *testing.T) {
+func TestDocsModulesHaveVendors(t *testing.T) {
 	pages, _ := filepath.Glob("../../docs/devices/*.md")
 	kinds := map[string]string{}
 	for _, page := range pages {
@@ -44,7 +44,7 @@ func TestDocsModulesHaveHabits(t *testing.T) {
 			t.Fatal(err)
 		}
 		if m := regexp.MustCompile(`module: (/\S+)`).FindSubmatch(text); m != nil {
-			kind := device.HabitsOf(string(m[1]), "", "").Hints.Kind
+			kind := device.VendorOf(string(m[1]), "", "").Hints.Kind
 			if kind == "" || kinds[kind] != "" {
 				t.Errorf("%s is of the kind %q, like %q", page, kind, kinds[kind])
 			}

@@ -1,5 +1,5 @@
 // Package device describes how one kind of HSM differs from the standard. A [Profile] is what the device answered when it was
-// asked; [Habits] are what its vendor documents and no question reveals. habits.go is the only place that tells vendors apart.
+// asked; [Vendor] is what its vendor documents and no question reveals. vendors.go is the only place that tells vendors apart.
 //
 // A profile is advice, never permission. Keys are still requested with the strict template first and read back afterwards, so
 // a wrong or forged profile cannot weaken one (P5, P8).
@@ -27,7 +27,7 @@ const Version = 1
 type Profile struct {
 	Version      int       `json:"version"`
 	Qualified    time.Time `json:"qualified,omitzero"` // zero: only what the token and its vendor's documents say
-	Kind         string    `json:"kind,omitempty"`     // name of its [Habits]
+	Kind         string    `json:"kind,omitempty"`     // name of its [Vendor]
 	Manufacturer string    `json:"manufacturer"`
 	Model        string    `json:"model"`
 	Firmware     string    `json:"firmware"`

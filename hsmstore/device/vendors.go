@@ -8,8 +8,8 @@ import (
 	"chancery/hsmstore/protocol/keyalg"
 )
 
-// Habits are what a vendor documents about its devices. The sources are on each device's page in docs/devices.
-type Habits struct {
+// Vendor is what a vendor documents about its devices. The sources are on each device's page in docs/devices.
+type Vendor struct {
 	Hints   Profile // where a qualification finds something else, it wins
 	Service string  // the daemon without which the module does not start
 	NoRSA   string  // what to do if RSA keys cannot be generated
@@ -29,7 +29,7 @@ type Catalogue struct {
 	Algorithms map[string]uint // the attribute's values
 }
 
-var known = []Habits{
+var known = []Vendor{
 	{
 		words: []string{"azcloudhsm"}, Service: "azure-cloud-hsm",
 		Hints: Profile{Kind: "Azure Cloud HSM", Login: "USER:PASSWORD"},
@@ -81,8 +81,8 @@ var known = []Habits{
 	{words: []string{"softhsm"}, Hints: Profile{Kind: "SoftHSM"}},
 }
 
-// HabitsOf returns what is documented about a device; nothing for an unknown one. Manufacturer and model may be empty.
-func HabitsOf(module, manufacturer, model string) Habits {
+// VendorOf returns what is documented about a device; nothing for an unknown one. Manufacturer and model may be empty.
+func VendorOf(module, manufacturer, model string) Vendor {
 	text := strings.ToLower(filepath.Base(module) + "\n" + manufacturer + "\n" + model)
 	for _, h := range known {
 		if slices.ContainsFunc(h.words, func(w string) bool { return strings.Contains(text, w) }) {
@@ -90,5 +90,5 @@ func HabitsOf(module, manufacturer, model string) Habits {
 			return h
 		}
 	}
-	return Habits{}
+	return Vendor{}
 }

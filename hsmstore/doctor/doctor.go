@@ -154,11 +154,11 @@ type examination struct {
 func (e *examination) follow(ctx context.Context, req protocol.ExamineRequest) *protocol.Step {
 	err := protocol.WriteJSON(e.proc.Conn, 1, protocol.OpExamine, req)
 	for err == nil {
-		patience := e.timeout
+		timeout := e.timeout
 		if e.now.Slow {
-			patience *= slowFactor
+			timeout *= slowFactor
 		}
-		_ = e.proc.Conn.SetReadDeadline(time.Now().Add(patience))
+		_ = e.proc.Conn.SetReadDeadline(time.Now().Add(timeout))
 		var f protocol.Frame
 		if f, err = protocol.ReadFrame(e.proc.Reader); err != nil {
 			break

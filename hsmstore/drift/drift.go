@@ -42,7 +42,7 @@ const (
 	Absent    Kind = "absent"    // the token does not hold the key
 	Changed   Kind = "changed"   // attributes, public half or binding are not what they should be
 	Unproved  Kind = "unproved"  // the copy did not sign its challenge
-	NoBirth   Kind = "no-birth"  // the ledger has no leaf for its generation, adoption or import
+	NoOrigin  Kind = "no-birth"  // the ledger has no leaf for its generation, adoption or import
 	Returned  Kind = "returned"  // a destroyed key is on the token again
 	Misplaced Kind = "misplaced" // a copy on a member that should have none
 	Unknown   Kind = "unknown"   // an object with a label of ours that no key explains
@@ -55,7 +55,7 @@ var Cures = map[Kind]string{
 	Absent:   "repair the key on this member",
 	Changed:  "find out who changed it, then repair the key on this member",
 	Unproved: "repair the key on this member; if that does not help remove the member",
-	NoBirth:  "someone wrote to the database, or the ledger does not belong to this database: restore the database, destroy the key",
+	NoOrigin: "someone wrote to the database, or the ledger does not belong to this database: restore the database, destroy the key",
 	Returned: "a backup of the token was restored: destroy the object with the vendor's tool, and revoke what the key signed if " +
 		"anyone could have used it",
 	Misplaced: "an interrupted ceremony left it: repeat that ceremony, or destroy the object with the vendor's tool",

@@ -17,15 +17,15 @@ type LoadRequest struct {
 	Others   []string `json:"others,omitempty"` // serials of the other members, which one module may show too
 	Sessions int      `json:"sessions,omitempty"`
 	// a vendor's cluster is behind the module: throttling and nodes that lag are not faults
-	Native   bool        `json:"native,omitempty"`
-	Patience int         `json:"patience,omitempty"` // milliseconds for which such refusals are retried
-	Weak     bool        `json:"weak,omitempty"`     // [hsmconfig.Member].WeakUnwrap: attributes are as the module has them
-	Role     Role        `json:"role,omitempty"`     // pinned by the first load
-	Journal  string      `json:"journal,omitempty"`
-	Ledger   string      `json:"ledger,omitempty"` // hex; pinned by the first load that has it
-	Origin   string      `json:"origin,omitempty"`
-	Keys     []PinnedKey `json:"keys,omitempty"`
-	Probe    KeyID       `json:"probe,omitempty"` // the member's probe key: a token without it is another token
+	Native      bool        `json:"native,omitempty"`
+	RetryMillis int         `json:"patience,omitempty"` // milliseconds for which such refusals are retried
+	Weak        bool        `json:"weak,omitempty"`     // [hsmconfig.Member].WeakUnwrap: attributes are as the module has them
+	Role        Role        `json:"role,omitempty"`     // pinned by the first load
+	Journal     string      `json:"journal,omitempty"`
+	Ledger      string      `json:"ledger,omitempty"` // hex; pinned by the first load that has it
+	Origin      string      `json:"origin,omitempty"`
+	Keys        []PinnedKey `json:"keys,omitempty"`
+	Probe       KeyID       `json:"probe,omitempty"` // the member's probe key: a token without it is another token
 }
 
 // LoadReply answers with the keys that cannot be used, by hex id.

@@ -16,7 +16,7 @@ type KeyState string
 
 // The states. Only a usable key signs.
 const (
-	KeyBorn        KeyState = "born"        // not yet proved on every member
+	KeyUnproved    KeyState = "born"        // not yet proved on every member
 	KeyUsable      KeyState = "usable"      //
 	KeyDisabled    KeyState = "disabled"    // by an administrator; may be enabled again
 	KeyQuarantined KeyState = "quarantined" // one ECDSA nonce served two messages: the private key may be known
@@ -25,18 +25,18 @@ const (
 
 // KeyRecord is what the server's database knows about a key.
 type KeyRecord struct {
-	ID        protocol.KeyID
-	Name      string // unique in the cluster, even after the key is destroyed
-	Purpose   audit.Purpose
-	Algorithm string   // one of keyalg.Names
-	SPKI      []byte   // DER; the pinned public key
-	Subject   []byte   // Name DER that an issuer key is bound to, else nil
-	Origin    string   // member where it was generated
-	Members   []string // members that hold it
-	Confined  bool     // its members were named at generation: members that join later do not get it
-	Birth     uint64   // index of the leaf of its generation or adoption; as a projection: 0, meaning the leaf it commits with
-	State     KeyState
-	Adopted   *protocol.Adopted // nil: generated here
+	ID            protocol.KeyID
+	Name          string // unique in the cluster, even after the key is destroyed
+	Purpose       audit.Purpose
+	Algorithm     string   // one of keyalg.Names
+	SPKI          []byte   // DER; the pinned public key
+	Subject       []byte   // Name DER that an issuer key is bound to, else nil
+	Origin        string   // member where it was generated
+	Members       []string // members that hold it
+	Confined      bool     // its members were named at generation: members that join later do not get it
+	CreationEntry uint64   // index of the leaf of its generation or adoption; as a projection: 0, meaning the leaf it commits with
+	State         KeyState
+	Adopted       *protocol.Adopted // nil: generated here
 
 	Description string // free text for people
 }
@@ -64,7 +64,7 @@ const (
 )
 
 // PutKey stores a new key with the leaf of its generation (checkpoint keys of genesis: with leaf 0), whose index becomes
-// Birth. A key of that name or ID that is already there is audit.ErrExists.
+// CreationEntry. A key of that name or ID that is already there is audit.ErrExists.
 type PutKey struct{ KeyRecord }
 
 // KeyCopied adds a member to KeyRecord.Members, with the leaf of the copy.

@@ -71,7 +71,7 @@ func newAndLostKeys(p *site.OnDevices) {
 	p.Run(0, "hsm", "verify")
 	id := p.Key("document").ID
 	which := []string{"--id", id}
-	if raw, _ := hex.DecodeString(id); hsmdevice.HabitsOf(d.Module, "", "").Catalogue != nil {
+	if raw, _ := hex.DecodeString(id); hsmdevice.VendorOf(d.Module, "", "").Catalogue != nil {
 		which = []string{"--label", hsmdevice.PackLabel("document", "document", raw)}
 	}
 	p.S.Stop()

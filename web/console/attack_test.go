@@ -314,9 +314,9 @@ func TestSessionTimes(t *testing.T) {
 	f := filled(t)
 	v := f.signedIn(t)
 	for range 40 { // 10 h of use, 15 min at a time less a second
-		f.pass(sessions.Idle - time.Second)
+		f.pass(sessions.IdleTimeout - time.Second)
 		if w := v.get("/console/keys"); w.Code != 200 {
-			if used := f.clock().Sub(start); used < sessions.Whole {
+			if used := f.clock().Sub(start); used < sessions.MaxAge {
 				t.Fatalf("ended after %v", used)
 			}
 			break
@@ -326,14 +326,14 @@ func TestSessionTimes(t *testing.T) {
 		t.Error("a session has no end")
 	}
 	v = f.signedIn(t)
-	f.pass(sessions.Idle)
+	f.pass(sessions.IdleTimeout)
 	if w := v.get("/console/keys"); w.Code != 303 || w.Header().Get("Location") != "/console/sign-in?to=keys" {
 		t.Errorf("idle: %d %s", w.Code, w.Header().Get("Location"))
 	}
 	// What the page fetches on its own does not keep the session alive.
 	v = f.signedIn(t)
 	for range 3 {
-		f.pass(sessions.Idle / 2)
+		f.pass(sessions.IdleTimeout / 2)
 		if w := v.get("/console/live", header("HX-Request", "true")); w.Code == 204 {
 			if !strings.HasPrefix(w.Header().Get("HX-Redirect"), "/console/sign-in") {
 				t.Errorf("HX-Redirect %q", w.Header().Get("HX-Redirect"))

@@ -151,7 +151,7 @@ func (f *fixture) keepFresh() {
 	f.open.mu.Lock()
 	defer f.open.mu.Unlock()
 	for id, s := range f.open.rows {
-		s.Stepped = time.Now().Add(24 * time.Hour)
+		s.Authenticated = time.Now().Add(24 * time.Hour)
 		f.open.rows[id] = s
 	}
 }

@@ -531,7 +531,7 @@ func (f *fixture) fill() {
 		f.keys = append(f.keys, hsmstore.KeyInfo{
 			KeyRecord: hsmstore.KeyRecord{
 				ID: hsmstore.KeyID{byte(i)}, Name: k.name, Purpose: k.purpose, Algorithm: k.alg, SPKI: spki, Origin: k.members[0],
-				Members: k.members, Birth: birth, State: hsmstore.KeyUsable,
+				Members: k.members, CreationEntry: birth, State: hsmstore.KeyUsable,
 			}, Ready: k.ready,
 		})
 	}
@@ -639,7 +639,7 @@ func (f *fixture) session(t testing.TB, board signin.Board, into kit.SessionStor
 	err = into.Write(t.Context(), sessions.Put{
 		ID: sessions.IDOf(secretOf(f.drawn.Add(1))),
 		Session: sessions.Session{Kind: sessions.Officer, Subject: officer, Credential: []byte("x"), Entry: entry,
-			Created: now, Seen: now, Stepped: now, Form: secretOf(f.drawn.Add(1)), Op: audit.NewOpID()},
+			Created: now, Seen: now, Authenticated: now, Form: secretOf(f.drawn.Add(1)), Op: audit.NewOpID()},
 	})
 	if err != nil {
 		t.Fatal(err)

@@ -67,11 +67,11 @@ func TestAttack_SearchKeepsSession(t *testing.T) {
 	f := filled(t)
 	v := f.as(t, "ada")
 	for range 3 {
-		f.pass(sessions.Idle / 2)
+		f.pass(sessions.IdleTimeout / 2)
 		v.get("/console/ledger/find?before=90&actor=nobody", header("HX-Request", "true"), header("HX-Request-Type", "partial"))
 	}
 	if w := v.get("/console/keys"); w.Code != 303 {
-		t.Errorf("ATTACK WORKED: %d after %v without a person", w.Code, sessions.Idle*3/2)
+		t.Errorf("ATTACK WORKED: %d after %v without a person", w.Code, sessions.IdleTimeout*3/2)
 	}
 }
 

@@ -378,7 +378,7 @@ func (s *fakeSessions) Write(_ context.Context, ps ...audit.Projection) error {
 		s.writes++
 		switch p := p.(type) {
 		case sessions.Put:
-			delete(s.rows, p.Instead)
+			delete(s.rows, p.Replaces)
 			s.rows[p.ID] = p.Session
 		case sessions.Rotate:
 			one, ok := s.rows[p.From]
@@ -386,7 +386,7 @@ func (s *fakeSessions) Write(_ context.Context, ps ...audit.Projection) error {
 				return audit.ErrConflict
 			}
 			delete(s.rows, p.From)
-			one.Form, one.Stepped, one.Seen = p.Form, p.At, p.At
+			one.Form, one.Authenticated, one.Seen = p.Form, p.At, p.At
 			s.rows[p.To] = one
 		case sessions.Touch:
 			if one, ok := s.rows[p.ID]; ok {

@@ -221,7 +221,7 @@ func (l *fullExport) certificates(ctx context.Context) error {
 func (l *fullExport) foreignCertificates(ctx context.Context) error {
 	return l.x.stream("certificates/elsewhere.jsonl", func(w io.Writer) error {
 		enc := json.NewEncoder(w)
-		return l.st.Export().Elsewhere(ctx, func(issuer [32]byte, c ca.ForeignCertificate) error {
+		return l.st.Export().SerialsWithoutCertificate(ctx, func(issuer [32]byte, c ca.ForeignCertificate) error {
 			if err := l.line(issuer, c); err != nil || c.DER == nil {
 				return err
 			}

@@ -529,5 +529,5 @@ func CheckpointKeys(ctx context.Context, st *dbstore.Store) (audit.LedgerID, str
 	if err != nil {
 		return audit.LedgerID{}, "", nil, err
 	}
-	return audit.CheckpointKeys(ctx, st, hsmstore.CheckpointBirths(keys))
+	return audit.CheckpointKeys(ctx, st, hsmstore.CheckpointKeyEntries(keys))
 }

@@ -22,7 +22,7 @@ func (s *server) startWithRetry(ctx context.Context, start func(context.Context)
 	var told time.Time
 	for {
 		err := start(ctx)
-		if err == nil || !dbstore.Away(err) || ctx.Err() != nil {
+		if err == nil || !dbstore.IsTransient(err) || ctx.Err() != nil {
 			return err
 		}
 		if cerr := s.close(); cerr != nil {

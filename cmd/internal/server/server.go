@@ -113,14 +113,14 @@ func (s *server) open(ctx context.Context) (err error) {
 		return err
 	}
 	s.ledger, err = audit.Open(ctx, s.db, audit.Options{
-		Births:  hsmstore.CheckpointBirths(keys),
-		Node:    s.cfg.NodeID,
-		Build:   s.build,
-		Journal: s.journal,
-		Anchor:  anchor,
-		Log:     s.log,
-		Shared:  s.db.Shared(),
-		Retain:  retain,
+		CheckpointKeyEntries: hsmstore.CheckpointKeyEntries(keys),
+		Node:                 s.cfg.NodeID,
+		Build:                s.build,
+		Journal:              s.journal,
+		Anchor:               anchor,
+		Log:                  s.log,
+		Shared:               s.db.Shared(),
+		Retain:               retain,
 	})
 	if err != nil {
 		return err

@@ -210,7 +210,7 @@ func CertificateProfile(purpose string) string {
 // mayGenerate refuses a key that the cluster could not generate.
 func mayGenerate(hsm *hsmstore.Store, spec hsmstore.KeySpec) error {
 	for _, k := range hsm.Keys() {
-		if k.Name == spec.Name && k.State != hsmstore.KeyBorn { // one that a crash left unverified is resumed
+		if k.Name == spec.Name && k.State != hsmstore.KeyUnproved { // one that a crash left unverified is resumed
 			return fmt.Errorf("name: key %q already exists; choose another name", spec.Name)
 		}
 	}

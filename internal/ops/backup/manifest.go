@@ -49,19 +49,19 @@ type ManifestRecipient struct {
 }
 
 type manifestKey struct {
-	ID          string             `json:"id"` // hex, CKA_ID
-	Name        string             `json:"name"`
-	Purpose     string             `json:"purpose"`
-	Algorithm   string             `json:"algorithm"`
-	SPKI        []byte             `json:"spki"` // DER
-	Subject     []byte             `json:"subject,omitempty"`
-	State       hsmstore.KeyState  `json:"state"`
-	Birth       uint64             `json:"birth"` // ledger entry
-	Description string             `json:"description,omitempty"`
-	Way         int                `json:"way"`
-	Mechanism   string             `json:"mechanism"` // wrapping mechanism, human-readable
-	KEK         hsmstore.BackupKEK `json:"kek"`       // on the token
-	Blob        []byte             `json:"blob"`
+	ID            string             `json:"id"` // hex, CKA_ID
+	Name          string             `json:"name"`
+	Purpose       string             `json:"purpose"`
+	Algorithm     string             `json:"algorithm"`
+	SPKI          []byte             `json:"spki"` // DER
+	Subject       []byte             `json:"subject,omitempty"`
+	State         hsmstore.KeyState  `json:"state"`
+	CreationEntry uint64             `json:"birth"` // ledger entry
+	Description   string             `json:"description,omitempty"`
+	Way           int                `json:"way"`
+	Mechanism     string             `json:"mechanism"` // wrapping mechanism, human-readable
+	KEK           hsmstore.BackupKEK `json:"kek"`       // on the token
+	Blob          []byte             `json:"blob"`
 }
 
 type manifestIssuer struct {
@@ -164,15 +164,15 @@ func (m *Manifest) decodeContents() error {
 		seen[k.ID], spkis[k.Name] = true, k.SPKI
 		b := hsmstore.BackupKey{
 			KeyRecord: hsmstore.KeyRecord{
-				ID:          hsmstore.KeyID(id),
-				Name:        k.Name,
-				Purpose:     purpose,
-				Algorithm:   k.Algorithm,
-				SPKI:        k.SPKI,
-				Subject:     k.Subject,
-				State:       k.State,
-				Birth:       k.Birth,
-				Description: k.Description,
+				ID:            hsmstore.KeyID(id),
+				Name:          k.Name,
+				Purpose:       purpose,
+				Algorithm:     k.Algorithm,
+				SPKI:          k.SPKI,
+				Subject:       k.Subject,
+				State:         k.State,
+				CreationEntry: k.CreationEntry,
+				Description:   k.Description,
 			},
 			Way:  k.Way,
 			KEK:  k.KEK,

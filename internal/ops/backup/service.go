@@ -107,19 +107,19 @@ func (s *Service) Manifest(ctx context.Context, name string) (out api.BackupMani
 	}
 	for _, k := range keys {
 		m.Keys = append(m.Keys, manifestKey{
-			ID:          hex.EncodeToString(k.ID[:]),
-			Name:        k.Name,
-			Purpose:     k.Purpose.String(),
-			Algorithm:   k.Algorithm,
-			SPKI:        k.SPKI,
-			Subject:     k.Subject,
-			State:       k.State,
-			Birth:       k.Birth,
-			Description: k.Description,
-			Way:         k.Way,
-			Mechanism:   protocol.WayName(k.Way),
-			KEK:         k.KEK,
-			Blob:        k.Blob,
+			ID:            hex.EncodeToString(k.ID[:]),
+			Name:          k.Name,
+			Purpose:       k.Purpose.String(),
+			Algorithm:     k.Algorithm,
+			SPKI:          k.SPKI,
+			Subject:       k.Subject,
+			State:         k.State,
+			CreationEntry: k.CreationEntry,
+			Description:   k.Description,
+			Way:           k.Way,
+			Mechanism:     protocol.WayName(k.Way),
+			KEK:           k.KEK,
+			Blob:          k.Blob,
 		})
 	}
 	if m.Issuers, err = s.manifestIssuers(ctx); err != nil {

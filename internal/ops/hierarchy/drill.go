@@ -232,7 +232,7 @@ func (d *Drills) rate(key string) (perSecond float64) {
 
 // Limits in the ledger search for a report.
 const (
-	mostEntries = 200
+	maxEntries  = 200
 	entriesTime = 5 * time.Second
 )
 
@@ -269,13 +269,13 @@ func (d *Drills) entries(ctx context.Context, h *Snapshot, old api.Issuer, to st
 		out = append(out, e)
 	}
 	f := audit.Filter{Events: true, Since: cert.NotBefore.Add(-time.Hour)}
-	for below, end := d.records.Head().Size, time.Now().Add(entriesTime); below > 0 && len(out) < mostEntries && time.Now().Before(end); {
+	for below, end := d.records.Head().Size, time.Now().Add(entriesTime); below > 0 && len(out) < maxEntries && time.Now().Before(end); {
 		page, err := audit.Find(ctx, d.records.Search, d.records.Head().Size, below, f, 200, time.Second)
 		if err != nil {
 			return nil, fmt.Errorf("reading the ledger: %w", err)
 		}
 		for _, found := range page.Found {
-			if about(&found.Leaf) && len(out) < mostEntries {
+			if about(&found.Leaf) && len(out) < maxEntries {
 				add(found)
 			}
 		}

@@ -200,7 +200,7 @@ func TestGiveUp(t *testing.T) {
 	})
 	var attempts []int
 	r.Handle("fails", jobs.Handler{
-		Most: 3, Wait: func(int) time.Duration { return time.Millisecond }, Do: func(_ context.Context, j jobs.Job) error {
+		MaxAttempts: 3, Wait: func(int) time.Duration { return time.Millisecond }, Do: func(_ context.Context, j jobs.Job) error {
 			attempts = append(attempts, j.Attempts)
 			if j.Attempts == 2 {
 				panic("must not end the server")

@@ -19,11 +19,11 @@ import (
 type Handler struct {
 	// Do runs a job. It must tolerate being called again for one that was done, and return soon after ctx is done: then
 	// another node may have the job. After an error the job is retried.
-	Do       func(ctx context.Context, j Job) error
-	Most     int                             // attempts; 0: 16, about two days
-	Lease    time.Duration                   // 0: one minute
-	Wait     func(attempt int) time.Duration // before the next attempt; nil: [Backoff]
-	Parallel int                             // at the same time on this node; 0: 8
+	Do          func(ctx context.Context, j Job) error
+	MaxAttempts int                             // 0: 16, about two days
+	Lease       time.Duration                   // 0: one minute
+	Wait        func(attempt int) time.Duration // before the next attempt; nil: [Backoff]
+	Parallel    int                             // at the same time on this node; 0: 8
 }
 
 // Config of a [Runner].
@@ -77,8 +77,8 @@ func New(cfg Config) *Runner {
 
 // Handle registers the handler for a kind of job. It is called before Run.
 func (r *Runner) Handle(kind string, h Handler) {
-	if h.Most == 0 {
-		h.Most = 16
+	if h.MaxAttempts == 0 {
+		h.MaxAttempts = 16
 	}
 	if h.Lease == 0 {
 		h.Lease = time.Minute
@@ -185,7 +185,7 @@ func (r *Runner) claimDue(ctx context.Context, kind string) error {
 // runJob runs one job and records its outcome. If that cannot be recorded, the job runs again when the lease expires.
 func (r *Runner) runJob(ctx context.Context, h Handler, j Job) {
 	err := errors.New("every node that began it ended before it was done")
-	if j.Attempts <= h.Most {
+	if j.Attempts <= h.MaxAttempts {
 		err = r.attempt(ctx, h, j)
 	}
 	now := r.cfg.Now()
@@ -195,7 +195,7 @@ func (r *Runner) runJob(ctx context.Context, h Handler, j Job) {
 		result = []audit.Projection{Finish{Job: j, At: now}}
 	case ctx.Err() != nil:
 		result = []audit.Projection{Retry{Job: j, RunAt: now, Error: text(err), Free: true}}
-	case j.Attempts >= h.Most:
+	case j.Attempts >= h.MaxAttempts:
 		r.cfg.Log.Error("ALARM: a job failed permanently", "kind", j.Kind, "job", j.Key, "attempts", j.Attempts, "err", err)
 		result = []audit.Projection{GiveUp{Job: j, At: now, Error: text(err)}}
 		if r.cfg.GaveUp != nil {

@@ -15,8 +15,8 @@ func Sign(secret, id, stamp string, body []byte) (string, error) {
 	return sign(key, id, stamp, body), err
 }
 
-// Look runs one check of Run.
-func (s *Service) Look(ctx context.Context) error { return s.checkOnce(ctx) }
+// PutReminderScan runs one check of Run.
+func (s *Service) PutReminderScan(ctx context.Context) error { return s.checkOnce(ctx) }
 
 func OwnersOf(list []Owner, names []san.Name) ([]string, error) {
 	o, err := newOwners(list)

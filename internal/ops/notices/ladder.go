@@ -11,11 +11,11 @@ import (
 
 // Reminder is one rung of the ladder: how long before a certificate expires a notice is sent.
 type Reminder struct {
-	Name  string
-	Event Event
-	Most  time.Duration // before expiry, and no more than
-	Share Share         // of the certificate's lifetime
-	ACME  bool          // only what an ACME client ordered, which should renew automatically
+	Name    string
+	Event   Event
+	MaxLead time.Duration // before expiry, and no more than
+	Share   Share         // of the certificate's lifetime
+	ACME    bool          // only what an ACME client ordered, which should renew automatically
 	// Next is the reminder after this one: when its time has come too, this one is skipped.
 	Next *Reminder
 }
@@ -33,27 +33,27 @@ const (
 // ladder reminds 30, 14, 7 and 1 days before a certificate valid for a year or longer expires, and proportionally for shorter
 // ones. For 90 days that is: 7, 3 ½, 2 and ¼ days.
 var ladder = func() []*Reminder {
-	last := &Reminder{Name: "1", Event: Expiring, Most: day, Share: Share{1, 365}}
-	week := &Reminder{Name: "7", Event: Expiring, Most: 7 * day, Share: Share{7, 365}, Next: last}
-	two := &Reminder{Name: "14", Event: Expiring, Most: 14 * day, Share: Share{14, 365}, Next: week}
-	month := &Reminder{Name: "30", Event: Expiring, Most: 30 * day, Share: Share{30, 365}, Next: two}
+	last := &Reminder{Name: "1", Event: Expiring, MaxLead: day, Share: Share{1, 365}}
+	week := &Reminder{Name: "7", Event: Expiring, MaxLead: 7 * day, Share: Share{7, 365}, Next: last}
+	two := &Reminder{Name: "14", Event: Expiring, MaxLead: 14 * day, Share: Share{14, 365}, Next: week}
+	month := &Reminder{Name: "30", Event: Expiring, MaxLead: 30 * day, Share: Share{30, 365}, Next: two}
 	// ACME clients renew with a third of the time left; a quarter is late.
-	overdue := &Reminder{Name: "overdue", Event: Overdue, Most: 30 * day, Share: Share{1, 4}, ACME: true}
+	overdue := &Reminder{Name: "overdue", Event: Overdue, MaxLead: 30 * day, Share: Share{1, 4}, ACME: true}
 	expired := &Reminder{Name: "expired", Event: Expired, Share: Share{0, 1}}
 	return []*Reminder{overdue, month, two, week, last, expired}
 }()
 
 // Lead returns how long before expiry a certificate with that lifetime gets the reminder.
 func (r *Reminder) Lead(life time.Duration) time.Duration {
-	return min(r.Most, life/time.Second*time.Duration(r.Share.Num)/time.Duration(r.Share.Den)*time.Second)
+	return min(r.MaxLead, life/time.Second*time.Duration(r.Share.Num)/time.Duration(r.Share.Den)*time.Second)
 }
 
 // every returns how often certificates are examined for the reminder: it is on time to within a few thousandths.
-func (r *Reminder) every() time.Duration { return max(time.Minute, r.Most/720) }
+func (r *Reminder) every() time.Duration { return max(time.Minute, r.MaxLead/720) }
 
-// Ending asks for certificates whose time for a reminder came in (From, To].
-type Ending struct {
-	Most     time.Duration
+// ReminderQuery asks for certificates whose time for a reminder came in (From, To].
+type ReminderQuery struct {
+	MaxLead  time.Duration
 	Share    Share // see Reminder
 	Shortest time.Duration
 	ACME     bool
@@ -69,10 +69,10 @@ func (s *Service) remind(ctx context.Context, r *Reminder) error {
 		return err
 	}
 	if last.IsZero() {
-		last = now.Add(-r.Most) // include certificates already within the period
+		last = now.Add(-r.MaxLead) // include certificates already within the period
 	}
 	var found []ca.StoredCertificate
-	err = s.cfg.Storage.Ending(ctx, Ending{Most: r.Most, Share: r.Share, Shortest: shortest, ACME: r.ACME, From: last, To: now},
+	err = s.cfg.Storage.Ending(ctx, ReminderQuery{MaxLead: r.MaxLead, Share: r.Share, Shortest: shortest, ACME: r.ACME, From: last, To: now},
 		func(c ca.StoredCertificate) error {
 			left := c.NotAfter.Sub(now)
 			if left <= 0 && r.Event != Expired || r.Next != nil && left <= r.Next.Lead(c.NotAfter.Sub(c.NotBefore)) {
@@ -95,7 +95,7 @@ func (s *Service) remind(ctx context.Context, r *Reminder) error {
 			write = nil
 		}
 	}
-	return s.cfg.Ledger.Write(ctx, append(write, Look{Reminder: r.Name, At: now})...)
+	return s.cfg.Ledger.Write(ctx, append(write, PutReminderScan{Reminder: r.Name, At: now})...)
 }
 
 // expiryNotice returns a certificate's reminder, for all who should have it.
@@ -117,7 +117,7 @@ func (s *Service) expiryNotice(c ca.StoredCertificate, r *Reminder, now time.Tim
 		n.Data.Cure = "Check the client's log on that host (certbot: certbot renew --dry-run); its timer may be off, " +
 			"or validation may be failing."
 	}
-	return s.toCertificate(s.concerned(r.Event, c.PutCertificate), n, c.PutCertificate, "ending/"+r.Name)
+	return s.toCertificate(s.targetsOf(r.Event, c.PutCertificate), n, c.PutCertificate, "ending/"+r.Name)
 }
 
 // roughDuration formats an approximate duration.

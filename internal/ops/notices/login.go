@@ -12,16 +12,16 @@ import (
 // servers accept LOGIN but not PLAIN.
 func signIn(c *smtp.Client, username, password, host string) (smtp.Auth, error) {
 	_, list := c.Extension("AUTH")
-	offered := strings.Fields(strings.ToUpper(list))
+	recipientReplies := strings.Fields(strings.ToUpper(list))
 	switch {
-	case slices.Contains(offered, "PLAIN") || len(offered) == 0: // with none the server's own refusal is clearest
+	case slices.Contains(recipientReplies, "PLAIN") || len(recipientReplies) == 0: // with none the server's own refusal is clearest
 		return smtp.PlainAuth("", username, password, host), nil
-	case slices.Contains(offered, "LOGIN"):
+	case slices.Contains(recipientReplies, "LOGIN"):
 		return &loginAuth{username, password}, nil
 	}
 	return nil, fmt.Errorf(
 		"the server supports no usable password mechanism: it offers %s, and this CA speaks PLAIN and LOGIN; "+
-			"use a relay that accepts one of these, or that trusts this host by its address", strings.Join(offered, ", "))
+			"use a relay that accepts one of these, or that trusts this host by its address", strings.Join(recipientReplies, ", "))
 }
 
 // loginAuth is the mechanism LOGIN (draft-murchison-sasl-login): the server asks for the name,

@@ -104,7 +104,7 @@ func (m *Mail) Send(ctx context.Context, id string, n Notice) error {
 	}
 	defer conn.Close()
 	defer context.AfterFunc(ctx, func() { _ = conn.SetDeadline(time.Unix(1, 0)) })()
-	if err := m.talk(conn, id, m.message(id, n)); err != nil {
+	if err := m.transact(conn, id, m.message(id, n)); err != nil {
 		if ctx.Err() != nil {
 			return fmt.Errorf("%s did not accept the mail within %s", m.cfg.Address, sendTime)
 		}
@@ -113,7 +113,7 @@ func (m *Mail) Send(ctx context.Context, id string, n Notice) error {
 	return nil
 }
 
-func (m *Mail) talk(conn net.Conn, id string, message []byte) error {
+func (m *Mail) transact(conn net.Conn, id string, message []byte) error {
 	if m.cfg.Security == TLS {
 		conn = tls.Client(conn, m.guard.TLS(m.host))
 	}
@@ -121,7 +121,7 @@ func (m *Mail) talk(conn net.Conn, id string, message []byte) error {
 	if err != nil {
 		return fmt.Errorf("%s does not speak SMTP: %w", m.cfg.Address, err)
 	}
-	if err := c.Hello(greeting(m.from.Address)); err != nil {
+	if err := c.Hello(helloName(m.from.Address)); err != nil {
 		return fmt.Errorf("greeting: %w", err)
 	}
 	if m.cfg.Security == STARTTLS {
@@ -149,7 +149,7 @@ func (m *Mail) talk(conn net.Conn, id string, message []byte) error {
 		return fmt.Errorf("the sender %s was refused: %w", m.from.Address, err)
 	}
 	missing := m.got.missing(id, m.to)
-	answers, err := offer(c, missing)
+	answers, err := offerRecipients(c, missing)
 	if err != nil {
 		return err
 	}
@@ -177,9 +177,9 @@ func data(c *smtp.Client, message []byte) error {
 	return nil
 }
 
-// greeting returns the host's own name (RFC 5321 §4.1.1.1): servers refuse outside clients that greet with the server's own
+// helloName returns the host's own name (RFC 5321 §4.1.1.1): servers refuse outside clients that greet with the server's own
 // domain. Without a full name it is the domain of the sender, as a server may refuse a short one.
-func greeting(from string) string {
+func helloName(from string) string {
 	if name, err := hostname(); err == nil && fullName.MatchString(name) {
 		return name
 	}

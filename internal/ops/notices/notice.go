@@ -94,8 +94,8 @@ type Trouble struct {
 	Fatal bool
 }
 
-// Stand records a trouble. If no node has recorded it before, Then commits with it.
-type Stand struct {
+// PutTrouble records a trouble. If no node has recorded it before, Then commits with it.
+type PutTrouble struct {
 	Event   Event
 	Subject string
 	Text    string
@@ -104,34 +104,34 @@ type Stand struct {
 	Then    []audit.Projection
 }
 
-// Rest forgets a trouble that is over; Then commits with it if it was recorded.
-type Rest struct {
+// EndTrouble forgets a trouble that is over; Then commits with it if it was recorded.
+type EndTrouble struct {
 	Event   Event
 	Subject string
 	Then    []audit.Projection
 }
 
-// Seen says that a trouble persists.
-type Seen struct {
+// TouchTrouble says that a trouble persists.
+type TouchTrouble struct {
 	Event   Event
 	Subject string
 	Node    string
 	At      time.Time
 }
 
-// Look records how far certificates were examined for one reminder.
-type Look struct {
+// PutReminderScan records how far certificates were examined for one reminder.
+type PutReminderScan struct {
 	Reminder string
 	At       time.Time
 }
 
-func (Stand) Projection() {}
-func (Rest) Projection()  {}
-func (Seen) Projection()  {}
-func (Look) Projection()  {}
+func (PutTrouble) Projection()      {}
+func (EndTrouble) Projection()      {}
+func (TouchTrouble) Projection()    {}
+func (PutReminderScan) Projection() {}
 
-// Standing is a stored trouble.
-type Standing struct {
+// StoredTrouble is a stored trouble.
+type StoredTrouble struct {
 	Event       Event
 	Subject     string
 	Text        string

@@ -190,7 +190,7 @@ func (r *fixture) look(after time.Duration, want ...string) {
 	r.t.Helper()
 	r.now = r.now.Add(after)
 	for _, n := range r.nodes {
-		if err := n.Look(r.t.Context()); err != nil && !*r.ledger.away {
+		if err := n.PutReminderScan(r.t.Context()); err != nil && !*r.ledger.away {
 			r.t.Fatal(err)
 		}
 	}
@@ -284,7 +284,7 @@ func TestTroubles(t *testing.T) {
 		t.Error("there is a target nobody")
 	}
 	for range 2 {
-		if err := r.nodes[0].Look(t.Context()); !errors.Is(err, audit.ErrUnavailable) && err != nil {
+		if err := r.nodes[0].PutReminderScan(t.Context()); !errors.Is(err, audit.ErrUnavailable) && err != nil {
 			t.Fatal(err)
 		}
 	}

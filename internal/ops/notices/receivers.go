@@ -49,14 +49,14 @@ func (r *receivers) sent(id string, to []string, done bool) {
 	r.taken[id] = append(r.taken[id], to...)
 }
 
-// offered is what a server said about each receiver (RFC 5321 §3.3: each is answered individually).
-type offered struct {
+// recipientReplies is what a server said about each receiver (RFC 5321 §3.3: each is answered individually).
+type recipientReplies struct {
 	accepted []string
 	later    []string // temporary refusals (4yz)
 	never    []string
 }
 
-func offer(c *smtp.Client, to []*mail.Address) (o offered, err error) {
+func offerRecipients(c *smtp.Client, to []*mail.Address) (o recipientReplies, err error) {
 	for _, a := range to {
 		err := c.Rcpt(a.Address)
 		var code *textproto.Error
@@ -75,7 +75,7 @@ func offer(c *smtp.Client, to []*mail.Address) (o offered, err error) {
 }
 
 // result returns the remaining error once the accepted recipients have the mail. before means that others got it earlier.
-func (o offered) result(before bool) error {
+func (o recipientReplies) result(before bool) error {
 	switch {
 	case len(o.later) > 0, len(o.accepted) == 0 && !before:
 		return errors.New(strings.Join(append(o.later, o.never...), "; "))

@@ -35,12 +35,12 @@ type Target struct {
 
 // Storage reads what the projections of this package, and those of ca, have committed.
 type Storage interface {
-	Standing(ctx context.Context) ([]Standing, error)
-	// LastLook returns the time of the last [Look] for a reminder; zero: none.
+	Standing(ctx context.Context) ([]StoredTrouble, error)
+	// LastLook returns the time of the last [PutReminderScan] for a reminder; zero: none.
 	LastLook(ctx context.Context, reminder string) (time.Time, error)
 	// Ending calls fn for certificates, without DER, that are not revoked and have no
 	// later one with the same names and profile.
-	Ending(ctx context.Context, q Ending, fn func(ca.StoredCertificate) error) error
+	Ending(ctx context.Context, q ReminderQuery, fn func(ca.StoredCertificate) error) error
 }
 
 // Config of a [Service].
@@ -64,8 +64,8 @@ type Service struct {
 	cfg    Config
 	owners *owners
 
-	first  map[string]time.Time // troubles that this node sees and has not reported yet; used only by Run
-	direct map[string]Stand     // sent directly, bypassing the database; used only by Run
+	first  map[string]time.Time  // troubles that this node sees and has not reported yet; used only by Run
+	direct map[string]PutTrouble // sent directly, bypassing the database; used only by Run
 	wait   sync.WaitGroup
 }
 
@@ -80,7 +80,7 @@ func New(cfg Config) (*Service, error) {
 	if cfg.Log == nil {
 		cfg.Log = slog.Default()
 	}
-	s := &Service{cfg: cfg, first: map[string]time.Time{}, direct: map[string]Stand{}}
+	s := &Service{cfg: cfg, first: map[string]time.Time{}, direct: map[string]PutTrouble{}}
 	for i, o := range cfg.Owners {
 		if _, err := s.target(o.Target); err != nil {
 			return nil, fmt.Errorf("owners[%d].target: %w", i, err)
@@ -105,8 +105,8 @@ func (s *Service) target(name string) (Target, error) {
 	return Target{}, fmt.Errorf("notices.targets names no %q", name)
 }
 
-// parcel is the payload of a job.
-type parcel struct {
+// delivery is the payload of a job.
+type delivery struct {
 	Target string
 	Notice Notice
 	Serial string `json:",omitempty"` // of the certificate that is put in when it is sent
@@ -115,7 +115,7 @@ type parcel struct {
 // jobsFor makes the jobs that deliver a notice to each of the targets.
 func (s *Service) jobsFor(targets []string, n Notice, serial, key string) (out []audit.Projection) {
 	for _, t := range targets {
-		b, err := json.Marshal(parcel{Target: t, Notice: n, Serial: serial})
+		b, err := json.Marshal(delivery{Target: t, Notice: n, Serial: serial})
 		if err != nil {
 			s.cfg.Log.Error("a notice cannot be queued", "event", n.Type, "err", err)
 			continue
@@ -137,7 +137,7 @@ func (s *Service) subscribed(e Event) (out []string) {
 
 // Issued returns what commits with a certificate: notices for the owners of its names. One that nobody owns costs nothing.
 func (s *Service) Issued(c ca.PutCertificate) []audit.Projection {
-	targets := s.concerned(Issued, c)
+	targets := s.targetsOf(Issued, c)
 	if len(targets) == 0 {
 		return nil
 	}
@@ -158,8 +158,8 @@ func (s *Service) SigningDecided(r Request, reason string) []audit.Projection {
 	return s.jobsFor(s.subscribed(Decided), n, "", r.ID)
 }
 
-// concerned returns the targets that want the event for all certificates, and the owners of the names.
-func (s *Service) concerned(e Event, c ca.PutCertificate) []string {
+// targetsOf returns the targets that want the event for all certificates, and the owners of the names.
+func (s *Service) targetsOf(e Event, c ca.PutCertificate) []string {
 	targets := append(s.subscribed(e), s.owners.targetsFor(c.Names)...)
 	slices.Sort(targets)
 	return slices.Compact(targets)
@@ -181,7 +181,7 @@ func nameOf(names []san.Name, serial string) string {
 
 // GaveUp returns what commits when a job of any kind fails permanently. A failure to report a failure is not itself reported.
 func (s *Service) GaveUp(j jobs.Job, why string) []audit.Projection {
-	var p parcel
+	var p delivery
 	if j.Kind == JobKind && json.Unmarshal(j.Payload, &p) == nil && p.Notice.Type == JobFailed {
 		return nil
 	}
@@ -197,7 +197,7 @@ func (s *Service) GaveUp(j jobs.Job, why string) []audit.Projection {
 
 // deliver sends what a job carries.
 func (s *Service) deliver(ctx context.Context, j jobs.Job) error {
-	var p parcel
+	var p delivery
 	if err := json.Unmarshal(j.Payload, &p); err != nil {
 		return fmt.Errorf("reading the notice: %w", err)
 	}

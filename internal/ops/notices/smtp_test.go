@@ -65,15 +65,15 @@ func newRelay(t *testing.T, auth string) *relay {
 			if err != nil {
 				return
 			}
-			r.talk(conn)
+			r.transact(conn)
 		}
 	}()
 	t.Cleanup(func() { l.Close(); <-ended })
 	return r
 }
 
-// talk speaks as much of RFC 5321 and RFC 4954 as net/smtp wants to hear.
-func (r *relay) talk(conn net.Conn) {
+// transact speaks as much of RFC 5321 and RFC 4954 as net/smtp wants to hear.
+func (r *relay) transact(conn net.Conn) {
 	r.talking.Lock()
 	defer r.talking.Unlock()
 	defer conn.Close()

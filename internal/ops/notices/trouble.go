@@ -11,8 +11,8 @@ import (
 )
 
 const (
-	// patience is how long trouble that may clear up on its own must last before it is reported.
-	patience = time.Minute
+	// reportAfter is how long trouble that may clear up on its own must last before it is reported.
+	reportAfter = time.Minute
 	// touch is how often a node says that it still sees a trouble; after forgotten without
 	// that, another node that does not see it may say that it is over.
 	touch, forgotten = 5 * time.Minute, 15 * time.Minute
@@ -28,7 +28,7 @@ func (s *Service) troubles(ctx context.Context) error {
 	wrong, err := s.cfg.Troubles(ctx)
 	list, serr := s.cfg.Storage.Standing(ctx)
 	err = errors.Join(err, serr)
-	noted := map[string]Standing{}
+	noted := map[string]StoredTrouble{}
 	for _, st := range list {
 		noted[string(st.Event)+"/"+st.Subject] = st
 	}
@@ -40,11 +40,11 @@ func (s *Service) troubles(ctx context.Context) error {
 		}
 		if st, ok := noted[t.key()]; ok {
 			if now.Sub(st.Seen) >= touch {
-				err = errors.Join(err, s.cfg.Ledger.Write(ctx, Seen{Event: t.Event, Subject: t.Subject, Node: s.cfg.Node, At: now}))
+				err = errors.Join(err, s.cfg.Ledger.Write(ctx, TouchTrouble{Event: t.Event, Subject: t.Subject, Node: s.cfg.Node, At: now}))
 			}
 			continue
 		}
-		if t.Fatal || now.Sub(s.first[t.key()]) >= patience {
+		if t.Fatal || now.Sub(s.first[t.key()]) >= reportAfter {
 			err = errors.Join(err, s.reportTrouble(ctx, t, now))
 		}
 	}
@@ -69,7 +69,7 @@ func (s *Service) troubles(ctx context.Context) error {
 			continue
 		}
 		n := resolvedNotice(st.Event, st.Subject, st.Text, st.Since, now)
-		err = errors.Join(err, s.cfg.Ledger.Write(ctx, Rest{
+		err = errors.Join(err, s.cfg.Ledger.Write(ctx, EndTrouble{
 			Event:   st.Event,
 			Subject: st.Subject,
 			Then:    s.jobsFor(s.subscribed(st.Event), n, "", fmt.Sprintf("%s/over/%d", st.Subject, st.Since.UnixMicro())),
@@ -97,12 +97,12 @@ func (s *Service) reportTrouble(ctx context.Context, t Trouble, now time.Time) e
 		return nil
 	}
 	n := t.notice(now)
-	err := s.cfg.Ledger.Write(ctx, Stand{Event: t.Event, Subject: t.Subject, Text: t.Text, Node: s.cfg.Node, At: now,
+	err := s.cfg.Ledger.Write(ctx, PutTrouble{Event: t.Event, Subject: t.Subject, Text: t.Text, Node: s.cfg.Node, At: now,
 		Then: s.jobsFor(s.subscribed(t.Event), n, "", fmt.Sprintf("%s/%d", t.Subject, now.UnixMicro()))})
 	if t.Event != LedgerAlarm || !errors.Is(err, audit.ErrUnavailable) {
 		return err
 	}
-	s.direct[t.key()] = Stand{Event: t.Event, Subject: t.Subject, Text: t.Text, At: now}
+	s.direct[t.key()] = PutTrouble{Event: t.Event, Subject: t.Subject, Text: t.Text, At: now}
 	s.sendDirect(ctx, n, t.key())
 	return nil
 }

@@ -89,7 +89,7 @@ func (w *Webhook) Send(ctx context.Context, id string, n Notice) error {
 	}
 	resp, err := w.client.Do(r)
 	if err != nil {
-		return explain(err)
+		return withoutURL(err)
 	}
 	defer resp.Body.Close()
 	_, _ = io.Copy(io.Discard, io.LimitReader(resp.Body, 64<<10)) // so that the connection can be reused
@@ -126,8 +126,8 @@ func sign(key []byte, id, stamp string, body []byte) string {
 	return "v1," + base64.StdEncoding.EncodeToString(mac.Sum(nil))
 }
 
-// explain leaves out the URL, which may hold a secret in its path.
-func explain(err error) error {
+// withoutURL leaves out the URL, which may hold a secret in its path.
+func withoutURL(err error) error {
 	var u *url.Error
 	if errors.As(err, &u) {
 		if u.Timeout() {

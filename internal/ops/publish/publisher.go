@@ -67,10 +67,10 @@ func New(cfg Config) *Publisher {
 	}
 	p := &Publisher{cfg: cfg, sent: map[string][32]byte{}}
 	cfg.Jobs.Handle(JobKind, jobs.Handler{
-		Do:    p.run,
-		Most:  60,
-		Lease: 2 * time.Minute,
-		Wait:  func(n int) time.Duration { return min(jobs.Backoff(n), jobs.Jitter(maxWait)) },
+		Do:          p.run,
+		MaxAttempts: 60,
+		Lease:       2 * time.Minute,
+		Wait:        func(n int) time.Duration { return min(jobs.Backoff(n), jobs.Jitter(maxWait)) },
 	})
 	return p
 }

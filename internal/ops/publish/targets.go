@@ -161,7 +161,7 @@ func (h *HTTP) do(ctx context.Context, method string, at *url.URL, body []byte) 
 // Put implements [Target].
 func (h *HTTP) Put(ctx context.Context, f File) error {
 	at := h.at(f.Name)
-	err := h.ask(ctx, http.MethodPut, at, f.Bytes)
+	err := h.expectSuccess(ctx, http.MethodPut, at, f.Bytes)
 	if !missingFolder(err) || !strings.Contains(f.Name, "/") {
 		return err
 	}
@@ -170,13 +170,13 @@ func (h *HTTP) Put(ctx context.Context, f File) error {
 			"%w; its folder does not exist and could not be created: %w; create it, or allow MKCOL (nginx: dav_methods PUT MKCOL)",
 			err, made)
 	}
-	return h.ask(ctx, http.MethodPut, at, f.Bytes)
+	return h.expectSuccess(ctx, http.MethodPut, at, f.Bytes)
 }
 
 func (h *HTTP) at(name string) *url.URL { return h.base.JoinPath(path.Clean(name)) }
 
-// ask sends a request for which only the status matters.
-func (h *HTTP) ask(ctx context.Context, method string, at *url.URL, body []byte) error {
+// expectSuccess sends a request for which only the status matters.
+func (h *HTTP) expectSuccess(ctx context.Context, method string, at *url.URL, body []byte) error {
 	resp, err := h.do(ctx, method, at, body)
 	if err != nil {
 		return err
@@ -184,25 +184,25 @@ func (h *HTTP) ask(ctx context.Context, method string, at *url.URL, body []byte)
 	defer resp.Body.Close()
 	text, _ := io.ReadAll(io.LimitReader(resp.Body, 64<<10)) // to the end, so that the connection can be reused
 	if resp.StatusCode/100 != 2 {
-		return &statusError{method, resp.StatusCode, reason(text)}
+		return &statusError{method, resp.StatusCode, s3ErrorCode(text)}
 	}
 	return nil
 }
 
 // statusError is an unsuccessful status.
 type statusError struct {
-	method string
-	status int
-	reason string // of an object store
+	method      string
+	status      int
+	s3ErrorCode string // of an object store
 }
 
 func (a *statusError) Error() string {
-	return fmt.Sprintf("it answered %s with status %d (%s)%s", a.method, a.status, http.StatusText(a.status), a.reason)
+	return fmt.Sprintf("it answered %s with status %d (%s)%s", a.method, a.status, http.StatusText(a.status), a.s3ErrorCode)
 }
 
-// reason returns what an object store says in the body of an error: its code tells a wrong key from a wrong clock, region or
+// s3ErrorCode returns what an object store says in the body of an error: its code tells a wrong key from a wrong clock, region or
 // form of the URL (Amazon S3, "Error responses").
-func reason(body []byte) string {
+func s3ErrorCode(body []byte) string {
 	var e struct {
 		XMLName xml.Name `xml:"Error"`
 		Code    string
@@ -223,7 +223,7 @@ func missingFolder(err error) bool {
 
 // makeFolder makes a collection (RFC 4918 §9.3), and first the one above it if that is missing too.
 func (h *HTTP) makeFolder(ctx context.Context, at *url.URL) error {
-	err := h.ask(ctx, "MKCOL", at, nil)
+	err := h.expectSuccess(ctx, "MKCOL", at, nil)
 	var a *statusError
 	if errors.As(err, &a) && a.status == http.StatusMethodNotAllowed { // it exists, or PUT will show that it does not
 		return nil
@@ -235,7 +235,7 @@ func (h *HTTP) makeFolder(ctx context.Context, at *url.URL) error {
 	if err := h.makeFolder(ctx, above); err != nil {
 		return err
 	}
-	return h.ask(ctx, "MKCOL", at, nil)
+	return h.expectSuccess(ctx, "MKCOL", at, nil)
 }
 
 // unreadable are the statuses of a GET that say that no file is there, or that this target never lets

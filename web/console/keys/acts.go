@@ -18,7 +18,7 @@ import (
 var keyActs = map[string][]hsmstore.KeyState{
 	"disable": {hsmstore.KeyUsable},
 	"enable":  {hsmstore.KeyDisabled},
-	"destroy": {hsmstore.KeyUsable, hsmstore.KeyDisabled, hsmstore.KeyQuarantined, hsmstore.KeyBorn},
+	"destroy": {hsmstore.KeyUsable, hsmstore.KeyDisabled, hsmstore.KeyQuarantined, hsmstore.KeyUnproved},
 }
 
 // keyActPage is GET /console/keys/{name}/{act}.

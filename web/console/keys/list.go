@@ -44,7 +44,7 @@ func newKeyRow(v *kit.View, k hsmstore.KeyInfo) keyRow {
 		SPKI:           hex.EncodeToString(sum[:]),
 		State:          StateBadge(v, k),
 		Origin:         kit.Untrusted(k.KeyRecord.Origin),
-		GeneratedEntry: k.Birth,
+		GeneratedEntry: k.CreationEntry,
 		To:             urls.Keys.Show(k.Name),
 		LastUse:        v.Timestamp(k.LastUse),
 	}
@@ -61,7 +61,7 @@ func newKeyRow(v *kit.View, k hsmstore.KeyInfo) keyRow {
 // StateBadge is the current state of a key.
 func StateBadge(v *kit.View, k hsmstore.KeyInfo) kit.Badge {
 	switch {
-	case k.State == hsmstore.KeyBorn:
+	case k.State == hsmstore.KeyUnproved:
 		return v.Badge("warn", "key.unproved")
 	case k.State != hsmstore.KeyUsable:
 		return v.Badge("bad", "key."+string(k.State))

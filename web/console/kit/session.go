@@ -129,7 +129,7 @@ func (m *Sessions) identify(ctx context.Context, s *Session) (bool, error) {
 }
 
 // IsFresh reports whether the user authenticated within [FreshTime].
-func (s *Session) IsFresh(now time.Time) bool { return now.Sub(s.Stepped) < FreshTime }
+func (s *Session) IsFresh(now time.Time) bool { return now.Sub(s.Authenticated) < FreshTime }
 
 // OpenForOfficer makes a session for an officer who signed in with a passkey, in place of the one
 // that the browser had.
@@ -145,14 +145,14 @@ func (m *Sessions) OpenForOfficer(
 		had = sessions.IDOf(old)
 	}
 	return m.Open(ctx, w, r, had,
-		sessions.Session{Kind: sessions.Officer, Subject: o.Name, Credential: credential, Entry: entry, Stepped: r.Site.Now(), Op: op})
+		sessions.Session{Kind: sessions.Officer, Subject: o.Name, Credential: credential, Entry: entry, Authenticated: r.Site.Now(), Op: op})
 }
 
 // Open stores a new session in place of the one that the browser had (zero: none).
 func (m *Sessions) Open(ctx context.Context, w http.ResponseWriter, r *Request, had sessions.ID, s sessions.Session) error {
 	id, now := randomHex(), r.Site.Now()
 	s.Created, s.Seen, s.Form = now, now, randomHex()
-	put := sessions.Put{ID: sessions.IDOf(id), Instead: had, Session: s}
+	put := sessions.Put{ID: sessions.IDOf(id), Replaces: had, Session: s}
 	if err := m.Store.Write(ctx, put); err != nil {
 		return fmt.Errorf("opening a session: %w", err)
 	}

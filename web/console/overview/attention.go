@@ -193,7 +193,7 @@ func clusterNotices(v *kit.View, members []hsmstore.MemberStatus, keys []hsmstor
 	}
 	for _, k := range keys {
 		switch {
-		case k.State == hsmstore.KeyBorn:
+		case k.State == hsmstore.KeyUnproved:
 			add("warn", "notice.unproved", urls.Keys.List(), kit.Untrusted(k.Name))
 		case k.State == hsmstore.KeyDestroyed || k.State == hsmstore.KeyDisabled: // intentional
 		case k.State == hsmstore.KeyQuarantined:

@@ -107,13 +107,13 @@ func (pg *Pages) providerCallback(w http.ResponseWriter, r *kit.Request) error {
 		who.At = now
 	}
 	err = pg.Sessions.Open(ctx, w, r, instead, sessions.Session{
-		Kind:       sessions.OIDC,
-		Subject:    who.Subject,
-		Credential: []byte{},
-		Roles:      string(roles),
-		Entry:      pg.Provider.Fingerprint(),
-		Stepped:    who.At,
-		Op:         op,
+		Kind:          sessions.OIDC,
+		Subject:       who.Subject,
+		Credential:    []byte{},
+		Roles:         string(roles),
+		Entry:         pg.Provider.Fingerprint(),
+		Authenticated: who.At,
+		Op:            op,
 	})
 	if err != nil {
 		return err

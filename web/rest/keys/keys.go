@@ -227,7 +227,7 @@ func keyOf(k hsmstore.KeyInfo) api.Key {
 		Origin:      k.Origin,
 		Members:     append([]string{}, k.Members...),
 		Ready:       append([]string{}, k.Ready...),
-		Birth:       k.Birth,
+		Birth:       k.CreationEntry,
 		Adopted:     k.Adopted != nil,
 		Description: k.Description,
 		Uses:        k.Uses,

@@ -81,7 +81,7 @@ func checkpointKeyList(ctx context.Context, st *dbstore.Store) ([]checkpointKey,
 		k := checkpointKey{Verifier: v, State: "not in the database"}
 		for _, r := range records {
 			if string(r.SPKI) == string(spki) {
-				k.Name, k.State, k.Entry = r.Name, string(r.State), r.Birth
+				k.Name, k.State, k.Entry = r.Name, string(r.State), r.CreationEntry
 			}
 		}
 		out = append(out, k)

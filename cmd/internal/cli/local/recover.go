@@ -162,7 +162,7 @@ func (r *recovery) loss(ctx context.Context, at uint64) (audit.Loss, error) {
 	if err != nil {
 		return audit.Loss{}, fmt.Errorf("reading keys: %w", err)
 	}
-	return audit.FindLoss(ctx, r.db, r.journal, r.anchor, at, hsmstore.CheckpointBirths(keys))
+	return audit.FindLoss(ctx, r.db, r.journal, r.anchor, at, hsmstore.CheckpointKeyEntries(keys))
 }
 
 // writeRequest writes the request.

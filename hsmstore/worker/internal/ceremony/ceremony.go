@@ -42,7 +42,7 @@ func (c *ceremony) describeToken() (out protocol.TokenInfo, err error) {
 		if err := c.address().CheckProfile(info); err != nil {
 			return err
 		}
-		c.refusesCrypto11 = c.open.Native || t.Habits.Catalogue != nil
+		c.refusesCrypto11 = c.open.Native || t.Vendor.Catalogue != nil
 		list, err := t.Module.GetMechanismList(t.Slot)
 		if err != nil {
 			return token.Classify("C_GetMechanismList", err)

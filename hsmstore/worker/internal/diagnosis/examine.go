@@ -122,7 +122,7 @@ func (e *examiner) check(err error) bool {
 }
 
 // service names the daemon that the module is known to need, or "".
-func (e *examiner) service() string { return device.HabitsOf(e.req.Module, "", "").Service }
+func (e *examiner) service() string { return device.VendorOf(e.req.Module, "", "").Service }
 
 // examine goes from the module file to a signature. Steps that depend on a failed one are skipped.
 func (e *examiner) examine() {
@@ -477,7 +477,7 @@ func (e *examiner) mechanisms() {
 	if len(e.tok.Profile.Lacks) > 0 {
 		lacks = append(lacks, "by the device's profile, keys of "+strings.Join(e.tok.Profile.Lacks, ", "))
 	}
-	if cure := e.tok.Habits.NoRSA; cure != "" && !slices.Contains(e.mechs, pkcs11.CKM_RSA_PKCS_KEY_PAIR_GEN) {
+	if cure := e.tok.Vendor.NoRSA; cure != "" && !slices.Contains(e.mechs, pkcs11.CKM_RSA_PKCS_KEY_PAIR_GEN) {
 		lacks = append(lacks, "for RSA "+cure)
 	}
 	what := fmt.Sprintf("%d; all required ones are present", len(list))

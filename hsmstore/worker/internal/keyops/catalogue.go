@@ -20,7 +20,7 @@ const throwAwayPrefix = "throw-away-"
 func (t *Token) newPair(alg *keyalg.Algorithm, params []*pkcs11.Attribute, k Templates) (p *Pair, err error) {
 	mech, _ := generationMechanism(alg)
 	k.Public = slices.Concat(params, k.Public)
-	if c := t.Habits.Catalogue; c != nil {
+	if c := t.Vendor.Catalogue; c != nil {
 		if k, err = fromCatalogue(c, alg, k); err != nil {
 			return nil, err
 		}
@@ -62,7 +62,7 @@ func (t *Token) NotKept(snapshot []string) (out []string) {
 	if slices.Contains(snapshot, protocol.Modifiable) {
 		out = append(out, "MODIFIABLE")
 	}
-	if t.Habits.Catalogue != nil && slices.Contains(snapshot, "PRIVATE=false") {
+	if t.Vendor.Catalogue != nil && slices.Contains(snapshot, "PRIVATE=false") {
 		out = append(out, "PRIVATE")
 	}
 	return out

@@ -48,7 +48,7 @@ func generationMechanism(a *keyalg.Algorithm) (mech uint, params [][]*pkcs11.Att
 // GeneratePair generates a key pair of any algorithm. weak: in a module whose attributes an operator has accepted as they
 // are. patiently retries what a lagging node refuses.
 func (t *Token) GeneratePair(
-	o protocol.KeyObject, alg *keyalg.Algorithm, weak bool, patiently func(func() error) error,
+	o protocol.KeyObject, alg *keyalg.Algorithm, weak bool, withRetries func(func() error) error,
 ) (protocol.CreatedKey, error) {
 	var pair *Pair
 	var without []string
@@ -76,7 +76,7 @@ func (t *Token) GeneratePair(
 	case errors.Is(err, pkcs11.Error(pkcs11.CKR_MECHANISM_INVALID)):
 		cure := "use P-256, or another member"
 		if alg.Bits > 0 {
-			cure = cmp.Or(t.Habits.NoRSA, cure)
+			cure = cmp.Or(t.Vendor.NoRSA, cure)
 		}
 		return protocol.CreatedKey{}, fmt.Errorf("the module cannot generate keys of algorithm %s (mechanism %#x); %s",
 			alg.Name, mech, cure)
@@ -88,7 +88,7 @@ func (t *Token) GeneratePair(
 		return protocol.CreatedKey{}, token.Classify("generating the "+alg.Name+" key pair", err)
 	}
 	var created protocol.CreatedKey
-	if err := patiently(func() (err error) {
+	if err := withRetries(func() (err error) {
 		created, err = t.readBack(pair, o, weak, without)
 		return err
 	}); err != nil {

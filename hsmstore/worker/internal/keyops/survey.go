@@ -25,7 +25,7 @@ type Surveyor struct {
 func NewSurveyor(t *Token) *Surveyor { return &Surveyor{t: t} }
 
 // Survey completes the token's profile by asking the device; the user is logged in. patiently retries what a lagging node refuses.
-func (s *Surveyor) Survey(patiently func(func() error) error) (device.Profile, error) {
+func (s *Surveyor) Survey(withRetries func(func() error) error) (device.Profile, error) {
 	p := s.t.Profile
 	if !s.t.Forms().probeForms() {
 		return p, errors.New("the device generates a P-256 key from none of our templates")
@@ -45,7 +45,7 @@ func (s *Surveyor) Survey(patiently func(func() error) error) (device.Profile, e
 	defer pair.Destroy(s.t)
 	var snapshot []string
 	var v map[uint][]byte
-	if err := patiently(func() (err error) {
+	if err := withRetries(func() (err error) {
 		if snapshot, err = s.t.Snapshot(pair.Private); err == nil {
 			v, err = s.t.Attributes(pair.Private, pkcs11.CKA_ID, pkcs11.CKA_SUBJECT)
 		}
@@ -57,7 +57,7 @@ func (s *Surveyor) Survey(patiently func(func() error) error) (device.Profile, e
 		p.Ignores = append(p.Ignores, "SUBJECT")
 	}
 	p.Ignores = slices.DeleteFunc(p.Ignores, func(name string) bool { return slices.Contains(p.RefusesPrivate, name) })
-	if s.t.Habits.Catalogue == nil && !bytes.Equal(v[pkcs11.CKA_ID], o.ID[:]) {
+	if s.t.Vendor.Catalogue == nil && !bytes.Equal(v[pkcs11.CKA_ID], o.ID[:]) {
 		p.IDBytes = len(v[pkcs11.CKA_ID])
 	}
 	p.IVs = cmp.Or(s.whoMakesIVs(), p.IVs)

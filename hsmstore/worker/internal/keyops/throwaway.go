@@ -104,7 +104,7 @@ func (t *Token) SignsWith(h pkcs11.ObjectHandle, alg *keyalg.Algorithm, pub any,
 func (t *Token) MayRestart(pin string) { t.restartPIN = pin }
 
 func (t *Token) makeRoom() error {
-	if t.pairs++; t.restartPIN == "" || t.Habits.PairsPerProcess == 0 || t.pairs <= t.Habits.PairsPerProcess {
+	if t.pairs++; t.restartPIN == "" || t.Vendor.PairsPerProcess == 0 || t.pairs <= t.Vendor.PairsPerProcess {
 		return nil
 	}
 	return t.restart()
@@ -124,7 +124,7 @@ func (t *Token) restart() (err error) {
 // DestroyRefused is [Pair.Destroy] for a key that was refused a signature and has this CKA_ID. A module that keeps keys loaded
 // counts it as in use until it is initialized again.
 func (p *Pair) DestroyRefused(t *Token, id protocol.KeyID) {
-	if t.restartPIN == "" || t.Habits.PairsPerProcess == 0 {
+	if t.restartPIN == "" || t.Vendor.PairsPerProcess == 0 {
 		p.Destroy(t)
 		return
 	}

@@ -155,10 +155,10 @@ func (w *worker) grow() {
 
 // retryThrottled retries a call into a vendor's cluster that answers "try later": throttled, out of sessions, or on a node
 // that does not know a fresh key yet. Other modules get one try: there these codes are faults, and a new process is the
-// remedy. Patience counts from the arrival of the request: the store's deadline does too.
+// remedy. RetryMillis counts from the arrival of the request: the store's deadline does too.
 func (w *worker) retryThrottled(came time.Time, call func() error, more func(pkcs11.Error) bool) error {
 	pause := time.Millisecond
-	for end := came.Add(w.patience); ; {
+	for end := came.Add(w.retryFor); ; {
 		err := call()
 		rv, is := err.(pkcs11.Error)
 		if !is || !w.native || !more(rv) || time.Now().Add(pause).After(end) {

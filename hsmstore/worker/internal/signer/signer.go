@@ -34,7 +34,7 @@ type worker struct {
 	weak     bool
 	role     protocol.Role
 	edwards  bool
-	patience time.Duration
+	retryFor time.Duration
 	out      chan []byte          // frames to the store
 	jobs     chan job             // signing requests
 	failed   chan *protocol.Fault // the first fault ends the process
@@ -77,7 +77,7 @@ func Main(c *child.Process) error {
 		child:    c,
 		native:   load.Native,
 		weak:     load.Weak,
-		patience: time.Duration(load.Patience) * time.Millisecond,
+		retryFor: time.Duration(load.RetryMillis) * time.Millisecond,
 		out:      make(chan []byte, 256),
 		jobs:     make(chan job, 1024),
 		failed:   make(chan *protocol.Fault, 1),

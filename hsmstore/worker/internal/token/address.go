@@ -58,7 +58,7 @@ func (a Address) Find(m *pkcs11.Ctx) (*Token, pkcs11.TokenInfo, error) {
 		return nil, info, err
 	}
 	t.Slot, t.Serial = slot, cmp.Or(a.Serial, SerialOf(info))
-	t.Habits = device.HabitsOf(a.Module, info.ManufacturerID, info.Model)
+	t.Vendor = device.VendorOf(a.Module, info.ManufacturerID, info.Model)
 	if a.Profile != nil && a.CheckProfile(info) == nil {
 		t.Profile = *a.Profile
 	} else {
@@ -82,7 +82,7 @@ func printable(s string) string { return strings.ToValidUTF8(TrimPadding(s), "?"
 
 // statedProfile returns the vendor's hints with what the token says about itself without a login.
 func (t *Token) statedProfile(info pkcs11.TokenInfo) device.Profile {
-	p := t.Habits.Hints
+	p := t.Vendor.Hints
 	p.Version, p.Manufacturer, p.Model = device.Version, printable(info.ManufacturerID), printable(info.Model)
 	p.Firmware = fmt.Sprintf("%d.%d", info.FirmwareVersion.Major, info.FirmwareVersion.Minor)
 	switch TrimPadding(info.SerialNumber) {
@@ -100,7 +100,7 @@ func (t *Token) statedProfile(info pkcs11.TokenInfo) device.Profile {
 	ec, err := t.Module.GetMechanismInfo(t.Slot, Mechanism(pkcs11.CKM_EC_KEY_PAIR_GEN, nil))
 	for _, a := range keyalg.All {
 		tooLarge := err == nil && a.Curve != nil && ec.MaxKeySize >= 256 && ec.MaxKeySize < uint(a.Curve.Params().BitSize&^63)
-		if c := t.Habits.Catalogue; tooLarge || c != nil && c.Algorithms[a.Name] == 0 {
+		if c := t.Vendor.Catalogue; tooLarge || c != nil && c.Algorithms[a.Name] == 0 {
 			p.Lacks = append(p.Lacks, a.Name)
 		}
 	}

@@ -14,17 +14,17 @@ import (
 	"chancery/hsmstore/protocol"
 )
 
-// readPatience is how long a vendor's cluster may refuse a read. Its limits are per second.
-const readPatience = 2500 * time.Millisecond
+// readRetryFor is how long a vendor's cluster may refuse a read. Its limits are per second.
+const readRetryFor = 2500 * time.Millisecond
 
-// patiently repeats a read that a vendor's cluster refuses for now. CloudHSM throttles reads with CKR_DEVICE_ERROR (User
+// withRetries repeats a read that a vendor's cluster refuses for now. CloudHSM throttles reads with CKR_DEVICE_ERROR (User
 // Guide, "Certificate storage limits"), and a new process would only read more.
-func (t *Token) patiently(read func() error) error {
+func (t *Token) withRetries(read func() error) error {
 	pause := 5 * time.Millisecond
 	for waited := time.Duration(0); ; waited, pause = waited+pause, min(2*pause, 200*time.Millisecond) {
 		err := read()
 		rv, _ := ReturnCode(err)
-		if !t.Native || rv != pkcs11.CKR_DEVICE_ERROR && rv != pkcs11.CKR_FUNCTION_FAILED || waited >= readPatience {
+		if !t.Native || rv != pkcs11.CKR_DEVICE_ERROR && rv != pkcs11.CKR_FUNCTION_FAILED || waited >= readRetryFor {
 			return err
 		}
 		time.Sleep(pause)
@@ -37,7 +37,7 @@ func (t *Token) read(h pkcs11.ObjectHandle, types ...uint) (as []*pkcs11.Attribu
 	for i, a := range types {
 		template[i] = Attr(a, nil)
 	}
-	err = t.patiently(func() (err error) {
+	err = t.withRetries(func() (err error) {
 		as, err = t.Module.GetAttributeValue(t.Session, h, template)
 		return err
 	})
@@ -77,7 +77,7 @@ func (t *Token) Attributes(h pkcs11.ObjectHandle, types ...uint) (map[uint][]byt
 	for _, a := range all {
 		out[a.Type] = a.Value
 	}
-	if t.Habits.Catalogue != nil && slices.ContainsFunc(types, isName) {
+	if t.Vendor.Catalogue != nil && slices.ContainsFunc(types, isName) {
 		return out, t.unpackNames(h, out)
 	}
 	return out, nil
@@ -105,7 +105,7 @@ func (t *Token) FindAll(template []*pkcs11.Attribute) ([]pkcs11.ObjectHandle, er
 
 // findUpTo finds at most limit objects; 0: all.
 func (t *Token) findUpTo(template []*pkcs11.Attribute, limit int) (out []pkcs11.ObjectHandle, err error) {
-	if t.Habits.Catalogue == nil {
+	if t.Vendor.Catalogue == nil {
 		return t.search(template, limit)
 	}
 	// The module cannot search within packed labels. It has its objects in memory, so reading them all is cheap.
@@ -124,12 +124,12 @@ func (t *Token) findUpTo(template []*pkcs11.Attribute, limit int) (out []pkcs11.
 }
 
 func (t *Token) search(template []*pkcs11.Attribute, limit int) (out []pkcs11.ObjectHandle, err error) {
-	if err := t.patiently(func() error { return t.Module.FindObjectsInit(t.Session, template) }); err != nil {
+	if err := t.withRetries(func() error { return t.Module.FindObjectsInit(t.Session, template) }); err != nil {
 		return nil, Classify("C_FindObjectsInit", err)
 	}
 	for more := true; more; {
 		var hs []pkcs11.ObjectHandle
-		err = t.patiently(func() (err error) {
+		err = t.withRetries(func() (err error) {
 			hs, _, err = t.Module.FindObjects(t.Session, cmp.Or(limit, 1000))
 			return err
 		})

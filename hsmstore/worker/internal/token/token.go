@@ -32,7 +32,7 @@ type Token struct {
 	Serial      string // as enrolled, or as it would be
 	Replacement string // the serial number that it shows, if it replaces the enrolled token
 	Native      bool   // a vendor's cluster may be behind the module
-	Habits      device.Habits
+	Vendor      device.Vendor
 	Profile     device.Profile
 
 	missing sync.Map // types of attributes that some object did not show
