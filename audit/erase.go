@@ -110,7 +110,8 @@ func (p *toErase) add(s StoredOpenings, o Opening, value *string) {
 	if value != nil && !o.Is(*value) {
 		return
 	}
-	if p.next = s.Index + 1; value != nil && o.Tag == TagNotes {
+	p.next = s.Index + 1
+	if value != nil && o.Tag == TagNotes {
 		notes, _ := ReadNotes(o.Value) // Is has read them
 		if rest, left := notes.without(*value); left {
 			p.partly = append(p.partly, remainingNotes{s.Index, rest, s.RetainUntil})

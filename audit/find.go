@@ -208,7 +208,8 @@ func (s *search) scanAll(ctx context.Context, below uint64) error {
 				return nil
 			}
 		}
-		if to = from; time.Now().After(s.end) {
+		to = from
+		if time.Now().After(s.end) {
 			return nil
 		}
 	}

@@ -121,7 +121,8 @@ var deflaters = sync.Pool{New: func() any {
 }}
 
 func deflate(text []byte) string {
-	if n := byte(len(text)); len(text) < 128 { // not worth compressing: one stored block (RFC 1951 §3.2.4)
+	if len(text) < 128 { // not worth compressing: one stored block (RFC 1951 §3.2.4)
+		n := byte(len(text))
 		return string(append([]byte{1, n, 0, ^n, 0xff}, text...))
 	}
 	var out strings.Builder

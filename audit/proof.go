@@ -111,7 +111,8 @@ func (p *ProofParts) Path(size uint64) ([]PathStep, error) {
 	node := LeafHash(p.Raw)
 	for i := range steps {
 		s := &steps[i]
-		if s.Beside = p.Hashes[i]; s.Left {
+		s.Beside = p.Hashes[i]
+		if s.Left {
 			node = tlog.NodeHash(s.Beside, node)
 		} else {
 			node = tlog.NodeHash(node, s.Beside)

@@ -214,7 +214,8 @@ func (l *Ledger) apply(tx Tx, next *Edge, batch []*item) (tiles []Tile, recs []j
 		if it.leaf != nil {
 			it.leaf.Index = next.Size()
 		}
-		if it.err = nil; it.precondition != nil {
+		it.err = nil
+		if it.precondition != nil {
 			it.err = it.precondition()
 		}
 		if it.err != nil {

@@ -33,7 +33,8 @@ func NewSyslog(where string) (*Syslog, error) {
 	bad := fmt.Errorf("%q is not a syslog address; allowed: unix:/dev/log, udp:HOST:PORT, tcp:HOST:PORT", where)
 	switch network {
 	case "unix":
-		if network = "unixgram"; !strings.HasPrefix(addr, "/") {
+		network = "unixgram"
+		if !strings.HasPrefix(addr, "/") {
 			return nil, bad
 		}
 	case "udp", "tcp":

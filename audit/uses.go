@@ -268,7 +268,8 @@ func (u Uses) IndexNumbers() []int64 {
 	const large = 8
 	out := make([]int64, len(u.List))
 	for i, use := range u.List {
-		if out[i] = SubjectNumber(use.Subject); len(out) >= large && MakesCiphertext(use.Action) {
+		out[i] = SubjectNumber(use.Subject)
+		if len(out) >= large && MakesCiphertext(use.Action) {
 			out[i] = SecondNumber(use.Subject)
 		}
 	}

@@ -278,7 +278,8 @@ func (s *ACMEReader) authzs(ctx context.Context, where string, args ...any) (map
 			return err
 		}
 		a := r.authz()
-		if c.Authz = a.ID; c.ID != "" {
+		c.Authz = a.ID
+		if c.ID != "" {
 			a.Challenges = append(out[a.ID].Challenges, c.challenge())
 			slices.SortFunc(a.Challenges, func(x, y acme.Challenge) int { return strings.Compare(x.Type, y.Type) })
 		}

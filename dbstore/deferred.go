@@ -43,8 +43,10 @@ func (t *tx) store() error {
 func (t *tx) storeNonces() {
 	var key, cut, r, message [][]byte
 	for _, n := range t.nonces {
-		key, cut, r, message = append(key, n.Key[:]), append(cut, n.Key[:nonceBytes]), append(r, n.R[:nonceBytes]), append(message,
-			n.Message[:nonceBytes])
+		key = append(key, n.Key[:])
+		cut = append(cut, n.Key[:nonceBytes])
+		r = append(r, n.R[:nonceBytes])
+		message = append(message, n.Message[:nonceBytes])
 	}
 	t.expect(len(t.nonces), `INSERT INTO hsm_nonce (spki_hash, r, message) SELECT x.cut, x.r, x.message
 		FROM unnest(?::bytea[], ?::bytea[], ?::bytea[], ?::bytea[]) AS x (key, cut, r, message)
@@ -62,7 +64,9 @@ func (t *tx) storeLeaves() error {
 	var leaf [][]byte
 	var openNode []string
 	for _, l := range t.leaves {
-		index, kind, leaf = append(index, int64(l.Index)), append(kind, int16(l.Kind)), append(leaf, l.Bytes)
+		index = append(index, int64(l.Index))
+		kind = append(kind, int16(l.Kind))
+		leaf = append(leaf, l.Bytes)
 		var c *int64
 		if l.Closes != audit.NoIndex {
 			v := int64(l.Closes)
@@ -70,7 +74,8 @@ func (t *tx) storeLeaves() error {
 		}
 		closes = append(closes, c)
 		if l.Kind == audit.KindIntent {
-			openIndex, openNode = append(openIndex, int64(l.Index)), append(openNode, l.Node)
+			openIndex = append(openIndex, int64(l.Index))
+			openNode = append(openNode, l.Node)
 		}
 	}
 	t.leaves = nil

@@ -101,10 +101,18 @@ func (w *caWriter) insertInventory(rows []ca.InventoryRow) error {
 	var issuer, serial, chain, spki [][]byte
 	var profile, requester, cn, names []string
 	for _, r := range rows {
-		done, notAfter, due, spans = append(done, int64(r.Done)), append(notAfter, r.NotAfter.Unix()), append(due, r.Due.Unix()),
-			append(spans, int16(span(r)))
-		issuer, serial, chain, spki = append(issuer, r.Issuer[:]), append(serial, r.Serial), append(chain, r.Chain[:]), append(spki, r.SPKI)
-		profile, requester, cn, names = append(profile, r.Profile), append(requester, r.Requester), append(cn, r.CN), append(names, r.Names)
+		done = append(done, int64(r.Done))
+		notAfter = append(notAfter, r.NotAfter.Unix())
+		due = append(due, r.Due.Unix())
+		spans = append(spans, int16(span(r)))
+		issuer = append(issuer, r.Issuer[:])
+		serial = append(serial, r.Serial)
+		chain = append(chain, r.Chain[:])
+		spki = append(spki, r.SPKI)
+		profile = append(profile, r.Profile)
+		requester = append(requester, r.Requester)
+		cn = append(cn, r.CN)
+		names = append(names, r.Names)
 	}
 	_, err := w.tx.exec(inventoryColumns+`SELECT x.*, r.reason FROM unnest(?::bigint[], ?::bytea[], ?::bytea[], ?::text[], ?::text[],
 		?::text[], ?::text[], ?::bigint[], ?::bigint[], ?::smallint[], ?::bytea[], ?::bytea[])

@@ -52,7 +52,9 @@ func (t *tx) storeOpenings() error {
 	var index, until []int64
 	var data [][]byte
 	for _, r := range t.openings {
-		index, until, data = append(index, r.index), append(until, r.until), append(data, r.data)
+		index = append(index, r.index)
+		until = append(until, r.until)
+		data = append(data, r.data)
 	}
 	t.openings = nil
 	return t.put("INSERT INTO opening (idx, retain_until, data) SELECT * FROM unnest(?::bigint[], ?::bigint[], ?::bytea[])",
@@ -82,7 +84,8 @@ func (t *tx) eraseOpenings(p audit.EraseOpenings) error {
 		} else if rest := unerased(blank); len(rest) == 0 {
 			gone = append(gone, index)
 		} else {
-			changed, left = append(changed, index), append(left, audit.EncodeOpenings(rest))
+			changed = append(changed, index)
+			left = append(left, audit.EncodeOpenings(rest))
 		}
 		if err != nil {
 			return err

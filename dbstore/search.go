@@ -56,7 +56,8 @@ type plan struct {
 func (p *plan) clause() (string, []any) {
 	text, args := []string{"1 = 1"}, []any(nil)
 	for _, c := range p.where {
-		text, args = append(text, "("+c.sql+")"), append(args, c.args...)
+		text = append(text, "("+c.sql+")")
+		args = append(args, c.args...)
 	}
 	return strings.Join(text, " AND "), args
 }
@@ -326,7 +327,8 @@ func (s *InventoryReader) plan(ctx context.Context, q *ca.Query) (*plan, error) 
 			}
 			c.sql += ")"
 		}
-		p.where, p.lists = append(p.where, c), append(p.lists, where(c.sql, c.args...))
+		p.where = append(p.where, c)
+		p.lists = append(p.lists, where(c.sql, c.args...))
 	}
 	p.never = p.never || p.from >= p.until
 	return p, nil
@@ -435,7 +437,8 @@ func (s *InventoryReader) term(ctx context.Context, t *ca.Term, now int64, withi
 		from, until, _ := expiryRange(t, now)
 		c = condition{sql: "+i.not_after >= ? AND +i.not_after < ?", args: []any{from, until}}
 	case ca.ByState:
-		if c, list = state(ca.State(t.Text), now); t.Text == string(ca.Overdue) {
+		c, list = state(ca.State(t.Text), now)
+		if t.Text == string(ca.Overdue) {
 			list, err = s.overdue(ctx, now)
 		}
 	}
@@ -478,9 +481,8 @@ func (s *InventoryReader) overdue(ctx context.Context, now int64) (list conditio
 		") v WHERE EXISTS (SELECT 1 FROM inventory WHERE successor IS NULL AND revoked IS NULL AND span = v.column1)")
 	parts := []string{"SELECT done FROM inventory WHERE 1 = 0"}
 	for _, bits := range spans {
-		parts, list.args = append(parts,
-			"SELECT done FROM inventory WHERE successor IS NULL AND revoked IS NULL AND span = ? AND due > ? AND due <= ? AND done > 0"),
-			append(list.args, bits, now-int64(1)<<bits, now)
+		parts = append(parts, "SELECT done FROM inventory WHERE successor IS NULL AND revoked IS NULL AND span = ? AND due > ? AND due <= ? AND done > 0")
+		list.args = append(list.args, bits, now-int64(1)<<bits, now)
 	}
 	list.sql = strings.Join(parts, " UNION ALL ")
 	return list, err

@@ -158,7 +158,9 @@ func (s *InventoryReader) walkExpiry(
 		if hit == 1 && len(hits) == limit {
 			return full
 		}
-		if seen, next = seen+1, place; hit == 1 {
+		seen++
+		next = place
+		if hit == 1 {
 			hits = append(hits, place)
 		}
 		return nil

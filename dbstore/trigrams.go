@@ -227,7 +227,8 @@ next:
 			for len(l) >= 2 && binary.BigEndian.Uint16(l) < n {
 				l = l[2:]
 			}
-			if lists[1+i] = l; len(l) < 2 || binary.BigEndian.Uint16(l) != n {
+			lists[1+i] = l
+			if len(l) < 2 || binary.BigEndian.Uint16(l) != n {
 				continue next
 			}
 		}
@@ -270,7 +271,9 @@ func (p postings) put() (query string, args []any) {
 	var low [][]byte
 	for n, all := range p {
 		for _, name := range slices.Sorted(maps.Keys(all)) {
-			part, segment, low = append(part, name), append(segment, n), append(low, all[name].low)
+			part = append(part, name)
+			segment = append(segment, n)
+			low = append(low, all[name].low)
 		}
 	}
 	return `INSERT INTO inventory_part (part, segment, places) SELECT * FROM unnest(?::text[], ?::bigint[], ?::bytea[])

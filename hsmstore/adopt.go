@@ -43,7 +43,8 @@ func (lc *Lifecycle) InspectKey(ctx context.Context, member string, ckaID []byte
 		return report, errors.New("give the CKA_ID or the label of the key on the token")
 	}
 	objects, err := lc.cluster.objectsOn(ctx, member, q)
-	if q.Secret = true; err == nil && len(objects) == 0 {
+	if err == nil && len(objects) == 0 {
+		q.Secret = true
 		objects, err = lc.cluster.objectsOn(ctx, member, q)
 	}
 	if err != nil {

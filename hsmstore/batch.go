@@ -154,7 +154,8 @@ func (op *Operation) SignAll() ([][]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	if op.signed = true; op.req.Op.Confidential() { // not even a hash of secrets is recorded
+	op.signed = true
+	if op.req.Op.Confidential() { // not even a hash of secrets is recorded
 		op.record, _ = op.opened.Leaf.Hash(audit.TagTBSHash)
 	} else {
 		op.record = audit.BatchRoot(out)

@@ -93,7 +93,8 @@ func (cl *cluster) memberFromRecord(r MemberRecord) (*member, error) {
 	switch {
 	case r.Standing == StandingRetired:
 		cl.retired.Store(true)
-		if state = Fenced; !ok {
+		state = Fenced
+		if !ok {
 			state, c.Name = Absent, r.Name
 		}
 	case !ok:
@@ -227,7 +228,7 @@ func (cl *cluster) bringUp(ctx context.Context, m *member) error {
 	}
 	if st := m.status(); st.State != Up {
 		m.halt()
-		return fmt.Errorf("member %s failed to start: %w", m.cfg.Name, st.Err)
+		return fmt.Errorf("member %s failed to start: %w", m.cfg.Name, st.whyNotUp())
 	}
 	return nil
 }

@@ -30,7 +30,8 @@ func (k *Key) Secret(ctx context.Context, label, requester string) (secret [32]b
 		if err == nil {
 			_, err = op.Commit(ctx, audit.Done{Artefact: sha256.Sum256(text)}) // nothing of the secret itself
 		}
-		if cerr := op.Close(); err == nil {
+		cerr := op.Close()
+		if err == nil {
 			err = cerr
 		}
 		if err != nil {

@@ -61,6 +61,14 @@ type MemberStatus struct {
 	Replacement string         `json:"replacement,omitempty"` // serial number of the device that stands in for the enrolled one
 }
 
+// whyNotUp is never nil.
+func (m *MemberStatus) whyNotUp() error {
+	if m.Err == nil {
+		return fmt.Errorf("it is %s", m.State)
+	}
+	return m.Err
+}
+
 // member is one HSM and the worker process that serves it now.
 type member struct {
 	cfg     process.Launcher

@@ -137,10 +137,7 @@ func Open(ctx context.Context, cfg Config) (*Store, error) {
 	}
 	err = fmt.Errorf("%w: no member came up", ErrUnavailable)
 	for _, st := range s.Members() {
-		if st.Err == nil {
-			st.Err = fmt.Errorf("it is %s", st.State)
-		}
-		err = fmt.Errorf("%w; member %s: %w", err, st.Name, st.Err)
+		err = fmt.Errorf("%w; member %s: %w", err, st.Name, st.whyNotUp())
 	}
 	s.Close()
 	return nil, fmt.Errorf("opening the HSM store: %w", err)

@@ -137,7 +137,8 @@ func (c *cluster) role(index uint64, l audit.Leaf) error {
 		role = c.roles[serial]
 		generated := (l.Op == audit.OpKeyGenerate || l.Op == audit.OpKeyAdopt) && role == "offline" &&
 			audit.Purpose(n) == audit.PurposeIssuer
-		if c.others[serial] = true; role != "" && !generated {
+		c.others[serial] = true
+		if role != "" && !generated {
 			return violate(index, "token %q has the role %s and gets another key", serial, role)
 		}
 		if from := text(audit.TagSource); l.Op == audit.OpKeyReplicate && c.roles[c.joined[from]] == "offline" {

@@ -188,7 +188,8 @@ func (s *Sweeper) Run(ctx context.Context) error {
 		case !s.reached: // a share of the time until all entries are read once
 			before := s.state.Swept
 			s.advanceFront(ctx)
-			if pause = (firstShare - 1) * time.Since(now); s.state.Swept == before {
+			pause = (firstShare - 1) * time.Since(now)
+			if s.state.Swept == before {
 				pause = s.opt.Every
 			}
 		case !now.Before(look):

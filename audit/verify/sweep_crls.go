@@ -104,7 +104,8 @@ func (s *Sweeper) checkCRL(ctx context.Context, src Source, row CRLRow, turn boo
 	}
 	if soon != "" { // the authority is about to make the next one
 		id := k.String() + soon
-		if noticed[id] = now; !s.unlisted[id].IsZero() {
+		noticed[id] = now
+		if !s.unlisted[id].IsZero() {
 			noticed[id] = s.unlisted[id]
 		}
 		if now.Sub(noticed[id]) >= revokedFor {

@@ -82,7 +82,8 @@ func visibility(ctx context.Context, writer, reader *process.Ceremony) (v device
 func (q *Qualification) completeProfile(p *device.Profile) {
 	p.Qualified = q.At
 	for _, a := range q.Facts.Algorithms {
-		if p.Lacks = slices.DeleteFunc(p.Lacks, func(name string) bool { return name == a.Name }); !a.OK {
+		p.Lacks = slices.DeleteFunc(p.Lacks, func(name string) bool { return name == a.Name })
+		if !a.OK {
 			p.Lacks = append(p.Lacks, a.Name)
 		}
 	}

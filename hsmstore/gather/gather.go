@@ -206,7 +206,8 @@ func (g *Gatherer) linger(q *queue, expected int, timer *time.Timer) {
 func (g *Gatherer) nextBatch(lane Lane, q *queue) (batch []*call) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if q.expected = 0; len(q.complete) > 0 {
+	q.expected = 0
+	if len(q.complete) > 0 {
 		<-q.complete
 	}
 	taken, size, notes := 0, 0, 0
@@ -221,7 +222,8 @@ func (g *Gatherer) nextBatch(lane Lane, q *queue) (batch []*call) {
 			batch, size = append(batch, c), size+len(c.Action)+len(c.Requester)
 		}
 	}
-	if q.waiting = slices.Delete(q.waiting, 0, taken); len(batch) == 0 {
+	q.waiting = slices.Delete(q.waiting, 0, taken)
+	if len(batch) == 0 {
 		delete(g.queues, lane)
 	}
 	return batch

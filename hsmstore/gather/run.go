@@ -58,7 +58,8 @@ func run(lane Lane, batch []*call) error {
 	}
 	var done audit.Done
 	for i, c := range batch {
-		if c.finish(answers[i]); c.err != nil {
+		c.finish(answers[i])
+		if c.err != nil {
 			done.Withheld = append(done.Withheld, byte(i))
 		}
 		if !lane.Op.Confidential() {
@@ -85,7 +86,8 @@ func runAlone(ctx context.Context, key *hsmstore.Key, c *call) error {
 	if err != nil {
 		return err
 	}
-	if c.finish(answer); c.err != nil {
+	c.finish(answer)
+	if c.err != nil {
 		return c.err
 	}
 	entry, err := op.Commit(ctx, audit.Done{Artefact: sha256.Sum256(c.result.Value)})

@@ -107,7 +107,8 @@ func Read(path string) ([]Record, error) {
 		if r.Seq != uint64(i) || r.Chain != chainHash(prev, raw[:88]) {
 			return nil, fmt.Errorf("%w: %s breaks at record %d", ErrDamaged, path, i)
 		}
-		if prev = r.Chain; i > 0 {
+		prev = r.Chain
+		if i > 0 {
 			out = append(out, r)
 		}
 	}

@@ -113,7 +113,8 @@ func Read(path string) (*Account, error) {
 			a.Recoveries[f[3]] = true
 		case (len(f) == 2 || len(f) == 3 && f[1] == string(protocol.PINOfUser)) && (f[0] == "drawn" || f[0] == "split"):
 			of, hash := protocol.PINOf(strings.Join(f[1:len(f)-1], "")), f[len(f)-1]
-			if made := a.Split[of]; f[0] == "drawn" {
+			if f[0] == "drawn" {
+				made := a.Split[of]
 				a.Split[of] = ShareSets{made.Current, append(made.Drawn, hash)}
 			} else {
 				a.Split[of] = ShareSets{Current: hash}

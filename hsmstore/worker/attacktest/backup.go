@@ -217,7 +217,8 @@ func weakPrivate(typ uint, change ...*pkcs11.Attribute) []*pkcs11.Attribute {
 	for _, c := range change {
 		for i := range base {
 			if base[i].Type == c.Type {
-				if base[i] = c; c.Value == nil {
+				base[i] = c
+				if c.Value == nil {
 					base = append(base[:i], base[i+1:]...)
 				}
 				break

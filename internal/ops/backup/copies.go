@@ -71,7 +71,9 @@ func (c *Copies) send(ctx context.Context, dir string, recipients []hsmstore.Rec
 		}
 		for name, site := range c.sites {
 			st := before[[2]string{r.Name, name}]
-			if st.Recipient, st.Site, st.Err = r.Name, name, missing; missing == nil && st.hash != m.Hash {
+			st.Recipient, st.Site = r.Name, name
+			st.Err = missing
+			if missing == nil && st.hash != m.Hash {
 				st.Err = copyTo(ctx, site, path, m)
 			}
 			if st.Err == nil {

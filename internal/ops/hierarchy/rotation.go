@@ -170,7 +170,8 @@ func successorStep(h *Snapshot, old api.Issuer, to, commonName string) (s Step, 
 	if err != nil {
 		return s, err
 	}
-	if subject["CN"] = commonName; commonName == "" {
+	subject["CN"] = commonName
+	if commonName == "" {
 		subject["CN"] = numbered(cert.Subject.CommonName, " ")
 	}
 	p := caStep{Name: to, Issuer: old.Parent, Subject: subject, Permit: PermittedNames(cert), Deny: ExcludedNames(cert)}
@@ -243,7 +244,8 @@ func handOver(policies []api.Policy, old api.Issuer, to string) (changes []polic
 		at := slices.Index(list, any(old.Name))
 		switch {
 		case p.Kind == ca.ProfilePolicy && at >= 0:
-			if list[at] = to; slices.Index(list, any(to)) != at {
+			list[at] = to
+			if slices.Index(list, any(to)) != at {
 				list = slices.Delete(list, at, at+1)
 			}
 			doc["issuers"] = list

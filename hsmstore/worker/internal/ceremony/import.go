@@ -208,7 +208,8 @@ func (im *importState) unwrap(
 		return 0, "", err
 	}
 	h, err = t.Module.UnwrapKey(t.Session, token.Mechanism(im.kwp, nil), aes, q.Blob[im.modulus:], template)
-	if derr := t.Module.DestroyObject(t.Session, aes); err == nil {
+	derr := t.Module.DestroyObject(t.Session, aes)
+	if err == nil {
 		err = derr
 	}
 	return h, "in two steps", err

@@ -60,7 +60,8 @@ func Main(c *child.Process) error {
 		_, _ = io.Copy(io.Discard, c.Reader)
 		os.Exit(protocol.ExitOK)
 	}()
-	if e.examine(); e.tok != nil {
+	e.examine()
+	if e.tok != nil {
 		e.tok.Release()
 	}
 	e.send(protocol.OpEnd, struct{}{})

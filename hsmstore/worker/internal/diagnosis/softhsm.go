@@ -40,7 +40,8 @@ func (e *examiner) hint() (cause, next string) {
 	}
 	for line := range strings.Lines(string(b)) {
 		k, dir, ok := strings.Cut(line, "=")
-		if dir = strings.TrimSpace(dir); !ok || strings.TrimSpace(k) != "directories.tokendir" {
+		dir = strings.TrimSpace(dir)
+		if !ok || strings.TrimSpace(k) != "directories.tokendir" {
 			continue
 		}
 		if _, err := os.ReadDir(dir); err != nil {

@@ -201,7 +201,8 @@ func (fs *Forms) probeForms() bool {
 			fs.hasForm = fs.acceptsForm(f)
 		}
 		if fs.hasForm {
-			if fs.form = i; i > 0 && fs.acceptsForm(forms[0]) {
+			fs.form = i
+			if i > 0 && fs.acceptsForm(forms[0]) {
 				fs.form = 0
 			}
 			break

@@ -53,7 +53,8 @@ func (s *Surveyor) Survey(withRetries func(func() error) error) (device.Profile,
 	}); err != nil {
 		return p, err
 	}
-	if p.Ignores = s.t.NotKept(snapshot); !bytes.Equal(v[pkcs11.CKA_SUBJECT], o.Subject) {
+	p.Ignores = s.t.NotKept(snapshot)
+	if !bytes.Equal(v[pkcs11.CKA_SUBJECT], o.Subject) {
 		p.Ignores = append(p.Ignores, "SUBJECT")
 	}
 	p.Ignores = slices.DeleteFunc(p.Ignores, func(name string) bool { return slices.Contains(p.RefusesPrivate, name) })

@@ -108,7 +108,8 @@ func (w *worker) startSessions(want int, info pkcs11.TokenInfo) error {
 	for w.pool.n < min(protocol.FirstSessions, w.pool.max) {
 		w.pool.n++
 		if err := w.addSession(); err != nil {
-			if w.pool.unreserve(); w.pool.size() == 0 {
+			w.pool.unreserve()
+			if w.pool.size() == 0 {
 				return err
 			}
 			break

@@ -298,7 +298,8 @@ func (w *worker) bindRole(a *account.Account, role protocol.Role) error {
 			"%w: token %s was bound to role %s, but is now configured with %s; correct hsm.members",
 			protocol.ErrForeign, w.serial, a.Role, protocol.RoleText(role))
 	}
-	if w.role = role; role == protocol.RoleAll {
+	w.role = role
+	if role == protocol.RoleAll {
 		return nil
 	}
 	for _, class := range []uint{pkcs11.CKO_PRIVATE_KEY, pkcs11.CKO_SECRET_KEY} {
