@@ -12,37 +12,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"sync"
 	"time"
 
 	"chancery/audit"
 	"chancery/hsmstore"
-)
-
-// patience is how long the uses of a lane wait for each other.
-type patience struct {
-	enough    int // a larger batch saves little more, so nobody waits for one
-	maxLinger time.Duration
-	// A batch that takes this long, as on a distant or hanging member, no longer holds up the next.
-	overtakeAfter time.Duration
-}
-
-// patienceOf gives sealing larger batches: its uses are so small that the two entries are much of what they cost.
-func patienceOf(op audit.Op) patience {
-	if op == audit.OpSeal {
-		return patience{128, 50 * time.Millisecond, 60 * time.Millisecond}
-	}
-	return patience{64, 30 * time.Millisecond, 25 * time.Millisecond}
-}
-
-const (
-	lingerPerUse = 750 * time.Microsecond // batches keep growing if uses arrive more often than this
-	maxRunning   = 16
-
-	maxWaiting     = 4096
-	maxCallerBytes = 32 << 10 // of the requesters of one batch, which must fit into its entry
-	batchTimeout   = 30 * time.Second
 )
 
 // ErrQuota means that the key has been used as often as its [Quota] allows. No intent was written.
@@ -99,14 +73,7 @@ type Gatherer struct {
 	queues map[Lane]*queue
 }
 
-// queue is the state of a lane, guarded by the gatherer's lock.
-type queue struct {
-	patience
-	waiting  []*call
-	expected int           // the next batch starts when this many wait
-	complete chan struct{} // signals that they do
-}
-
+// call is a use with its outcome.
 type call struct {
 	Use
 	abandoned <-chan struct{}
@@ -133,98 +100,12 @@ func (g *Gatherer) Do(ctx context.Context, lane Lane, use Use) (Result, error) {
 	}
 }
 
-func (g *Gatherer) enqueue(lane Lane, c *call) error {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	q := g.queues[lane]
-	if q == nil {
-		if g.queues == nil {
-			g.queues = map[Lane]*queue{}
-		}
-		q = &queue{patience: patienceOf(lane.Op), complete: make(chan struct{}, 1)}
-		g.queues[lane] = q
-		go g.dispatch(lane, q)
-	}
-	if len(q.waiting) >= maxWaiting {
-		return fmt.Errorf("%w: %d uses of key %s are waiting; try again later", hsmstore.ErrBusy, maxWaiting, lane.Key.Name())
-	}
-	if q.waiting = append(q.waiting, c); len(q.waiting) == q.expected {
-		q.expected = 0
-		q.complete <- struct{}{}
-	}
-	return nil
-}
-
-// dispatch starts the batches of a lane until nobody waits.
-func (g *Gatherer) dispatch(lane Lane, q *queue) {
-	running := make(chan struct{}, maxRunning)
-	timer := time.NewTimer(q.overtakeAfter)
-	defer timer.Stop()
-	for {
-		running <- struct{}{}
-		batch := g.nextBatch(lane, q)
-		if len(batch) == 0 {
-			return
-		}
-		inProgress := make(chan int, 1)
-		go func() {
-			runWithinQuota(lane, batch)
-			<-running
-			g.mu.Lock()
-			inProgress <- len(batch) + len(q.waiting) // counted before the callers can come back
-			g.mu.Unlock()
-			for _, c := range batch {
-				close(c.finished)
-			}
-		}()
-		timer.Reset(q.overtakeAfter)
-		select {
-		case n := <-inProgress:
-			g.linger(q, min(n, q.enough), timer)
-		case <-timer.C:
-		}
-	}
-}
-
-// linger waits a short time for the expected number of uses.
-func (g *Gatherer) linger(q *queue, expected int, timer *time.Timer) {
-	g.mu.Lock()
-	if len(q.waiting) >= expected {
-		g.mu.Unlock()
-		return
-	}
-	q.expected = expected
-	g.mu.Unlock()
-	timer.Reset(min(q.maxLinger, time.Duration(expected-1)*lingerPerUse))
+// isAbandoned reports whether the caller has given up.
+func (c *call) isAbandoned() bool {
 	select {
-	case <-q.complete:
-	case <-timer.C:
+	case <-c.abandoned:
+		return true
+	default:
+		return false
 	}
-}
-
-// nextBatch takes the uses whose callers still wait. If there are none it closes the lane.
-func (g *Gatherer) nextBatch(lane Lane, q *queue) (batch []*call) {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	q.expected = 0
-	if len(q.complete) > 0 {
-		<-q.complete
-	}
-	taken, size, notes := 0, 0, 0
-	for ; taken < len(q.waiting) && len(batch) < audit.MaxUses && size < maxCallerBytes; taken++ {
-		c := q.waiting[taken]
-		if notes += len(c.Note); notes > audit.MaxNotes && len(batch) > 0 {
-			break
-		}
-		select {
-		case <-c.abandoned:
-		default:
-			batch, size = append(batch, c), size+len(c.Action)+len(c.Requester)
-		}
-	}
-	q.waiting = slices.Delete(q.waiting, 0, taken)
-	if len(batch) == 0 {
-		delete(g.queues, lane)
-	}
-	return batch
 }

@@ -11,43 +11,44 @@ import (
 	"chancery/hsmstore"
 )
 
+const batchTimeout = 30 * time.Second
+
 // runWithinQuota gives each call its outcome. A batch that exceeds the quota is halved, so that the quota is used up exactly.
 func runWithinQuota(lane Lane, batch []*call) {
 	err := run(lane, batch)
-	if half := len(batch) / 2; half > 0 && errors.Is(err, ErrQuota) {
-		runWithinQuota(lane, batch[:half])
-		if !errors.Is(batch[half-1].err, ErrQuota) {
-			runWithinQuota(lane, batch[half:])
-			return
-		}
-		batch = batch[half:]
+	if err == nil {
+		return
 	}
-	if err != nil {
-		for _, c := range batch {
-			c.result, c.err = Result{}, err
-		}
+	if len(batch) == 1 || !errors.Is(err, ErrQuota) {
+		fail(batch, err)
+		return
+	}
+	half := len(batch) / 2
+	runWithinQuota(lane, batch[:half])
+	if errors.Is(batch[half-1].err, ErrQuota) {
+		fail(batch[half:], err)
+		return
+	}
+	runWithinQuota(lane, batch[half:])
+}
+
+// fail gives each call the error instead of any result.
+func fail(batch []*call, err error) {
+	for _, c := range batch {
+		c.result = Result{}
+		c.err = err
 	}
 }
 
-// run takes one batch through the door. It belongs to no caller, so none can cancel it.
+// run takes one batch through the door. It belongs to no caller, so none can cancel it. After an error no result may be
+// released.
 func run(lane Lane, batch []*call) error {
 	ctx, cancel := context.WithTimeout(context.Background(), batchTimeout)
 	defer cancel()
 	if len(batch) == 1 && batch[0].Alone != nil {
 		return runAlone(ctx, lane.Key, batch[0])
 	}
-	req := hsmstore.SignRequest{Op: lane.Op, Issuer: lane.Issuer, Class: lane.Class}
-	if lane.Quota.Counter != ([32]byte{}) {
-		req.Projections = []audit.Projection{Spend{Quota: lane.Quota, Uses: uint64(len(batch)), At: time.Now()}}
-	}
-	messages, uses := make([][]byte, len(batch)), make([]audit.Use, len(batch))
-	for i, c := range batch {
-		messages[i], uses[i] = c.Message, audit.Use{Action: c.Action, Requester: c.Requester, Note: c.Note}
-	}
-	op, err := lane.Key.BeginUses(ctx, req, messages, uses)
-	if errors.Is(err, audit.ErrConflict) {
-		return ErrQuota
-	}
+	op, err := begin(ctx, lane, batch)
 	if err != nil {
 		return err
 	}
@@ -58,7 +59,7 @@ func run(lane Lane, batch []*call) error {
 	}
 	var done audit.Done
 	for i, c := range batch {
-		c.finish(answers[i])
+		c.result.Value, c.err = c.finish(answers[i])
 		if c.err != nil {
 			done.Withheld = append(done.Withheld, byte(i))
 		}
@@ -68,12 +69,36 @@ func run(lane Lane, batch []*call) error {
 		}
 	}
 	entry, err := op.Commit(ctx, done)
-	for i, c := range batch {
-		c.result.Done, c.result.Position = entry.Index, i
+	if err != nil {
+		return err
 	}
-	return err
+	for i, c := range batch {
+		c.result.Done = entry.Index
+		c.result.Position = i
+	}
+	return nil
 }
 
+// begin commits the intent of a batch, and with it what the batch spends of the quota.
+func begin(ctx context.Context, lane Lane, batch []*call) (*hsmstore.Operation, error) {
+	req := hsmstore.SignRequest{Op: lane.Op, Issuer: lane.Issuer, Class: lane.Class}
+	if lane.Quota.Counter != ([32]byte{}) {
+		req.Projections = []audit.Projection{Spend{Quota: lane.Quota, Uses: uint64(len(batch)), At: time.Now()}}
+	}
+	messages := make([][]byte, len(batch))
+	uses := make([]audit.Use, len(batch))
+	for i, c := range batch {
+		messages[i] = c.Message
+		uses[i] = audit.Use{Action: c.Action, Requester: c.Requester, Note: c.Note}
+	}
+	op, err := lane.Key.BeginUses(ctx, req, messages, uses)
+	if errors.Is(err, audit.ErrConflict) {
+		return nil, ErrQuota
+	}
+	return op, err
+}
+
+// runAlone takes a use through the door under its own intent, [Use.Alone].
 func runAlone(ctx context.Context, key *hsmstore.Key, c *call) error {
 	req := *c.Alone
 	req.Message = c.Message
@@ -86,26 +111,31 @@ func runAlone(ctx context.Context, key *hsmstore.Key, c *call) error {
 	if err != nil {
 		return err
 	}
-	c.finish(answer)
-	if c.err != nil {
-		return c.err
+	value, err := c.finish(answer)
+	if err != nil {
+		return err
 	}
-	entry, err := op.Commit(ctx, audit.Done{Artefact: sha256.Sum256(c.result.Value)})
-	c.result.Done = entry.Index
-	return err
+	entry, err := op.Commit(ctx, audit.Done{Artefact: sha256.Sum256(value)})
+	if err != nil {
+		return err
+	}
+	c.result = Result{Value: value, Done: entry.Index}
+	return nil
 }
 
-// finish makes the result of a call. A panic fails that call only, as it would on the caller's own goroutine.
-func (c *call) finish(answer []byte) {
+// finish turns the HSM's answer into the result. A panic fails this use only, as it would on the caller's own goroutine.
+func (u Use) finish(answer []byte) (value []byte, err error) {
+	if u.Finish == nil {
+		return answer, nil
+	}
 	defer func() {
 		if r := recover(); r != nil {
-			c.err = fmt.Errorf("finishing a use panicked: %v", r)
+			err = fmt.Errorf("finishing a use panicked: %v", r)
 		}
 	}()
-	if c.Finish != nil {
-		answer, c.err = c.Finish(answer)
+	value, err = u.Finish(answer)
+	if err != nil {
+		return nil, err
 	}
-	if c.err == nil {
-		c.result.Value = answer
-	}
+	return value, nil
 }
