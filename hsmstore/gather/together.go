@@ -2,6 +2,7 @@ package gather
 
 import (
 	"context"
+	"errors"
 	"fmt"
 )
 
@@ -9,8 +10,9 @@ import (
 const MaxTogether = 32
 
 // DoTogether is Do for a caller who has gathered uses itself. They form a batch of their own, which waits for nobody. If the
-// quota runs out among them, it returns the results of the first ones and no error.
-func (g *Gatherer) DoTogether(ctx context.Context, lane Lane, uses []Use) (results []Result, err error) {
+// quota runs out among them, it returns the results of the first ones and no error. Any other failure, of whichever use, is
+// returned without results.
+func (g *Gatherer) DoTogether(ctx context.Context, lane Lane, uses []Use) ([]Result, error) {
 	if len(uses) == 0 || len(uses) > MaxTogether {
 		return nil, fmt.Errorf("%d uses at once; must be 1 to %d", len(uses), MaxTogether)
 	}
@@ -29,11 +31,15 @@ func (g *Gatherer) DoTogether(ctx context.Context, lane Lane, uses []Use) (resul
 		batch[i] = &call{Use: use}
 	}
 	runWithinQuota(lane, batch)
+	var results []Result
 	for _, c := range batch {
-		if c.err != nil {
+		if errors.Is(c.err, ErrQuota) && len(results) > 0 {
 			break
+		}
+		if c.err != nil {
+			return nil, c.err
 		}
 		results = append(results, c.result)
 	}
-	return results, batch[0].err
+	return results, nil
 }
