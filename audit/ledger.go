@@ -15,16 +15,17 @@ type Options struct {
 	Build   string // version of the program, in every intent
 	Journal *Journal
 	Anchor  string // file of anchored checkpoints (see [NewCheckpointer]): Open checks the ledger against the newest; "" for none
-	// CheckpointKeyEntries are the leaves in which checkpoint keys of members that joined later were generated, as the database has them:
-	// an anchored checkpoint may be signed by such a key alone.
+	// CheckpointKeyEntries are those in which checkpoint keys of members that joined later were generated, as the database has
+	// them: an anchored checkpoint may be signed by such a key alone.
 	CheckpointKeyEntries []uint64
-	Log                  *slog.Logger
-	Now                  func() time.Time // nil: time.Now
-	Queue                int              // entries that may wait; 0: 4,096
-	Batch                int              // maximum entries per transaction; 0: 1,024
-	Shared               bool             // other nodes write to the same database
-	Recover              bool             // entries are lost, and the officers have decided to continue: journal and anchor are not compared
-	Retain               time.Duration    // how long personal values are kept; 0: DefaultRetain
+
+	Log     *slog.Logger
+	Now     func() time.Time // nil: time.Now
+	Queue   int              // entries that may wait; 0: 4,096
+	Batch   int              // maximum entries per transaction; 0: 1,024
+	Shared  bool             // other nodes write to the same database
+	Recover bool             // entries are lost, and the officers have decided to continue: journal and anchor are not compared
+	Retain  time.Duration    // how long personal values are kept; 0: DefaultRetain
 }
 
 // Ledger is the only writer of the process: see the package comment.

@@ -16,7 +16,8 @@ func (s *ExportReader) CertificatesAfter(ctx context.Context, after uint64, limi
 	return s.CA().stored(s.CA().certificates(ctx).Where("certificate.done > ?", int64(after)).Order("certificate.done").Limit(limit))
 }
 
-// SerialsWithoutCertificate calls fn for each serial of an issuer that has no certificate row here: those of other CAs, of a predecessor, and
+// SerialsWithoutCertificate calls fn for each serial of an issuer that has no certificate row here: those of other CAs, of
+// a predecessor, and
 // of what a crash left behind. fn must not query the store.
 func (s *ExportReader) SerialsWithoutCertificate(ctx context.Context, fn func(issuer [32]byte, c ca.ForeignCertificate) error) error {
 	return s.each(ctx, func(r *sql.Rows) error {

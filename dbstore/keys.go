@@ -148,7 +148,8 @@ func (s *ClusterReader) Keys(ctx context.Context) ([]hsmstore.KeyRecord, error) 
 		var k hsmstore.KeyRecord
 		var id []byte
 		var members, adopted string
-		if err := rows.Scan(&id, &k.Name, &k.Purpose, &k.Algorithm, &k.SPKI, &k.Subject, &k.Origin, &members, &k.CreationEntry, &k.State, &adopted,
+		if err := rows.Scan(&id, &k.Name, &k.Purpose, &k.Algorithm, &k.SPKI, &k.Subject, &k.Origin, &members, &k.CreationEntry, &k.State,
+			&adopted,
 			&k.Description, &k.Confined); err != nil {
 			return nil, mapError(err)
 		}

@@ -100,5 +100,6 @@ func (s *Store) Ending(ctx context.Context, q notices.ReminderQuery, fn func(ca.
 		AND NOT EXISTS (SELECT 1 FROM revocation r WHERE r.issuer = c.issuer AND r.serial = c.serial)
 		AND NOT EXISTS (SELECT 1 FROM certificate n LEFT JOIN revocation r ON r.issuer = n.issuer AND r.serial = n.serial
 			WHERE n.names = c.names AND n.profile = c.profile AND n.not_after > c.not_after AND r.serial IS NULL)`,
-		q.Share.Num, q.Share.Den, maxLead, q.Share.Num, q.Share.Den, maxLead, from, to+maxLead, int64(q.Shortest/time.Second), requester, from, to)
+		q.Share.Num, q.Share.Den, maxLead, q.Share.Num, q.Share.Den, maxLead, from, to+maxLead, int64(q.Shortest/time.Second), requester,
+		from, to)
 }

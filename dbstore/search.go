@@ -481,7 +481,8 @@ func (s *InventoryReader) overdue(ctx context.Context, now int64) (list conditio
 		") v WHERE EXISTS (SELECT 1 FROM inventory WHERE successor IS NULL AND revoked IS NULL AND span = v.column1)")
 	parts := []string{"SELECT done FROM inventory WHERE 1 = 0"}
 	for _, bits := range spans {
-		parts = append(parts, "SELECT done FROM inventory WHERE successor IS NULL AND revoked IS NULL AND span = ? AND due > ? AND due <= ? AND done > 0")
+		parts = append(parts,
+			"SELECT done FROM inventory WHERE successor IS NULL AND revoked IS NULL AND span = ? AND due > ? AND due <= ? AND done > 0")
 		list.args = append(list.args, bits, now-int64(1)<<bits, now)
 	}
 	list.sql = strings.Join(parts, " UNION ALL ")

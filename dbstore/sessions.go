@@ -64,7 +64,8 @@ func (t *tx) putSession(p sessions.Put) error {
 		{"INSERT INTO console_session (id, kind, subject, credential, entry, created, seen, stepped, form, roles, op) VALUES (?, ?, ?, " +
 			"?, ?, ?, ?, ?, ?, ?, ?)",
 			[]any{
-				p.ID[:], p.Kind, p.Subject, p.Credential, p.Entry[:], p.Created.UnixMicro(), p.Seen.UnixMicro(), p.Authenticated.UnixMicro(),
+				p.ID[:], p.Kind, p.Subject, p.Credential, p.Entry[:], p.Created.UnixMicro(), p.Seen.UnixMicro(),
+				p.Authenticated.UnixMicro(),
 				p.Form, p.Roles, p.Op[:],
 			}},
 	} {

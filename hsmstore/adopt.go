@@ -143,7 +143,8 @@ func (lc *Lifecycle) checkAdoption(spec AdoptSpec, report *AdoptReport) error {
 	hash := sha256.Sum256(report.Object.SPKI)
 	report.Act = admin.AdoptKeyAct(spec.Name, spec.Purpose.String(), spec.Algorithm, spec.Subject, hash, report.Weak...)
 	for _, k := range lc.keys.all() {
-		unfinished := k.adopted != nil && k.State() == KeyUnproved && k.name == spec.Name && k.spkiHash == hash && k.purpose == spec.Purpose &&
+		unfinished := k.adopted != nil && k.State() == KeyUnproved && k.name == spec.Name && k.spkiHash == hash &&
+			k.purpose == spec.Purpose &&
 			k.alg.Name == spec.Algorithm && string(k.subject) == string(spec.Subject)
 		if (k.name == spec.Name || k.spkiHash == hash && k.State() != KeyDestroyed) && !unfinished {
 			return fmt.Errorf("key %q with SPKI %x is already in the cluster: %w", k.name, k.spkiHash[:8], audit.ErrExists)

@@ -196,7 +196,8 @@ func (i *ImportSession) Finish(ctx context.Context, grant *admin.Grant, spec Imp
 	b := &pendingKey{spec: KeySpec{Name: spec.Name}, members: members, origin: i.member, object: o, created: got.Created,
 		rec: KeyRecord{ID: o.ID, Name: spec.Name, Purpose: spec.Purpose, Algorithm: spec.Algorithm, SPKI: spec.SPKI, Subject: spec.Subject,
 			Origin: i.member.cfg.Name, Members: []string{i.member.cfg.Name}, Confined: spec.Members != nil, State: KeyUnproved}}
-	if b.rec.CreationEntry, err = im.recordImport(ctx, grant, b, fmt.Sprintf("%s, OAEP %s, %s", spec.Mechanism, i.pair.Hash, got.How)); err != nil {
+	if b.rec.CreationEntry, err = im.recordImport(ctx, grant, b,
+		fmt.Sprintf("%s, OAEP %s, %s", spec.Mechanism, i.pair.Hash, got.How)); err != nil {
 		return nil, errors.Join(err, i.undo(ctx))
 	}
 	// 3. Prove that it is the expected key before copying it anywhere.

@@ -218,7 +218,8 @@ func (bs *Bootstrap) unwrapRestored(ctx context.Context, m *member, auth protoco
 			return nil, fmt.Errorf("a key other than %q was restored", k.Name)
 		}
 		rec := k.KeyRecord
-		rec.Origin, rec.Members, rec.State, rec.CreationEntry, rec.Adopted, rec.Confined = m.cfg.Name, []string{m.cfg.Name}, KeyUnproved, 0, nil, false
+		rec.Origin, rec.Members, rec.State, rec.CreationEntry, rec.Adopted, rec.Confined = m.cfg.Name, []string{m.cfg.Name}, KeyUnproved,
+			0, nil, false
 		out[i] = &pendingKey{
 			spec:    KeySpec{Name: k.Name},
 			becomes: k.State,

@@ -76,7 +76,8 @@ func (s *Service) describe(ctx context.Context, k *Key) (Description, error) {
 		} else if state == hsmstore.KeyUsable && v.Number > current.Number {
 			state = "needs-backup"
 		}
-		d.Versions = append(d.Versions, VersionDescription{Number: v.Number, ClusterKey: v.Name(), State: string(state), Birth: v.CreationEntry()})
+		d.Versions = append(d.Versions,
+			VersionDescription{Number: v.Number, ClusterKey: v.Name(), State: string(state), Birth: v.CreationEntry()})
 	}
 	return d, nil
 }

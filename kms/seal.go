@@ -105,7 +105,8 @@ func (s *Service) run(
 		return Result{}, nil, err
 	}
 	v := u.version
-	return Result{Key: u.key.Name, Version: v.Number, Material: v.SPKIHash(), Birth: v.CreationEntry(), Done: done.Done, Position: done.Position},
+	return Result{Key: u.key.Name, Version: v.Number, Material: v.SPKIHash(), Birth: v.CreationEntry(), Done: done.Done,
+			Position: done.Position},
 		done.Value, nil
 }
 

@@ -53,7 +53,8 @@ func requireHTTPS(endpoint string, loopback bool) error {
 // limitedClient returns a client with limits on time and response size; given nil, one that follows no redirects.
 func limitedClient(c *http.Client) *http.Client {
 	if c == nil {
-		c = &http.Client{Timeout: requestTimeout, CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }}
+		c = &http.Client{Timeout: requestTimeout,
+			CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }}
 	}
 	c.Transport = limitedTransport{c.Transport}
 	return c

@@ -72,7 +72,8 @@ func (s *Service) remind(ctx context.Context, r *Reminder) error {
 		last = now.Add(-r.MaxLead) // include certificates already within the period
 	}
 	var found []ca.StoredCertificate
-	err = s.cfg.Storage.Ending(ctx, ReminderQuery{MaxLead: r.MaxLead, Share: r.Share, Shortest: shortest, ACME: r.ACME, From: last, To: now},
+	err = s.cfg.Storage.Ending(ctx,
+		ReminderQuery{MaxLead: r.MaxLead, Share: r.Share, Shortest: shortest, ACME: r.ACME, From: last, To: now},
 		func(c ca.StoredCertificate) error {
 			left := c.NotAfter.Sub(now)
 			if left <= 0 && r.Event != Expired || r.Next != nil && left <= r.Next.Lead(c.NotAfter.Sub(c.NotBefore)) {

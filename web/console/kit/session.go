@@ -145,7 +145,8 @@ func (m *Sessions) OpenForOfficer(
 		had = sessions.IDOf(old)
 	}
 	return m.Open(ctx, w, r, had,
-		sessions.Session{Kind: sessions.Officer, Subject: o.Name, Credential: credential, Entry: entry, Authenticated: r.Site.Now(), Op: op})
+		sessions.Session{Kind: sessions.Officer, Subject: o.Name, Credential: credential, Entry: entry, Authenticated: r.Site.Now(),
+			Op: op})
 }
 
 // Open stores a new session in place of the one that the browser had (zero: none).
