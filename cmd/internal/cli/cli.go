@@ -3,48 +3,34 @@ package cli
 import (
 	"github.com/spf13/cobra"
 
+	"chancery/cmd/internal/cli/acme"
+	"chancery/cmd/internal/cli/approve"
+	"chancery/cmd/internal/cli/audit"
+	"chancery/cmd/internal/cli/bootstrap"
+	"chancery/cmd/internal/cli/ca"
+	"chancery/cmd/internal/cli/ceremony"
+	"chancery/cmd/internal/cli/cert"
 	"chancery/cmd/internal/cli/command"
-	"chancery/internal/exit"
-	"chancery/internal/plaintext"
+	"chancery/cmd/internal/cli/hsm"
+	"chancery/cmd/internal/cli/key"
+	"chancery/cmd/internal/cli/machine"
+	"chancery/cmd/internal/cli/notices"
+	"chancery/cmd/internal/cli/officer"
+	"chancery/cmd/internal/cli/profile"
+	"chancery/cmd/internal/cli/sealing"
+	"chancery/cmd/internal/cli/signing"
 	"chancery/signing/signclient"
 )
 
 // AddCommands adds the commands of this package to the root command.
 func AddCommands(root *cobra.Command) {
-	ledger := &cobra.Command{Use: "audit", Short: "Check, export and explain the ledger"}
-	ledger.AddCommand(auditEraseCommand())
 	root.AddCommand(
-		officerCommand(), machineCommand(), whoamiCommand(), approveCommand(),
-		hsmCommand(), keyCommand(), certCommand(), acmeCommand(),
-		profileCommand(), applyCommand(), ceremonyCommand(), caCommand(), bootstrapCommand(),
-		noticesCommand(), ledger,
-		signCommand(), verifyCommand(), policyCommand(), agentCommand(), agentRelayCommand(),
-		sealCommand(), openCommand(), resealCommand(), sealingCommand(), kmsPluginCommand(),
+		officer.Command(), machine.Command(), machine.WhoamiCommand(), approve.Command(),
+		hsm.Command(), key.Command(), cert.Command(), acme.Command(),
+		profile.Command(), profile.ApplyCommand(), ceremony.Command(), ca.Command(), bootstrap.Command(),
+		notices.Command(), audit.Command(),
+		signing.SignCommand(), signing.VerifyCommand(), signing.PolicyCommand(), signing.AgentCommand(), signing.AgentRelayCommand(),
+		sealing.SealCommand(), sealing.OpenCommand(), sealing.ResealCommand(), sealing.Command(), sealing.KMSPluginCommand(),
 		command.NeedsNone(signclient.ManualCommand(), "writes files of this program"),
 	)
 }
-
-// oneName requires exactly one NAME.
-func oneName(c *cobra.Command, args []string) (string, error) {
-	if len(args) != 1 || args[0] == "" {
-		return "", exit.Errorf(exit.Usage, "give one NAME; see %s --help", c.CommandPath())
-	}
-	return args[0], nil
-}
-
-func oneID(c *cobra.Command, args []string) (string, error) {
-	if len(args) != 1 {
-		return "", exit.Errorf(exit.Usage, "give one ID; chancery approve list shows them; see %s --help", c.CommandPath())
-	}
-	return args[0], nil
-}
-
-func oneFile(c *cobra.Command, args []string) (string, error) {
-	if len(args) != 1 {
-		return "", exit.Errorf(exit.Usage, "give one FILE; see %s --help", c.CommandPath())
-	}
-	return args[0], nil
-}
-
-// visible escapes untrusted text before it reaches a terminal.
-func visible(s string) string { return plaintext.Visible(s) }

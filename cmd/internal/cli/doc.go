@@ -1,9 +1,9 @@
-// Package cli holds the commands of chancery that are clients of a server, in files named after their noun.
+// Package cli assembles the commands of chancery. Each noun has a package below this one, and package local has the commands
+// that work without a server.
 //
-// They use the types of package api and nothing of package server. A command builds on one of three helpers: remote sends
-// requests, view prints a response as a table or as JSON, and request proposes an act to the officers. Each command declares
-// its permissions and completions through package command.
+// The others use the types of package api and nothing of package server. A command builds on one of three helpers:
+// client.Remote sends requests, client.View prints a response as a table or as JSON, and approve.Request proposes an act to
+// the officers. Each command declares its permissions and completions through package command.
 //
-// The server is not trusted with what officers sign: a proposal is recomputed from its bytes before it is shown, and text
-// from the server is escaped before it reaches the terminal.
+// Text from the server passes through plaintext.Visible before it reaches the terminal.
 package cli

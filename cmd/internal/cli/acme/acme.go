@@ -1,0 +1,515 @@
+// Package acme is chancery acme: orders, accounts and external account keys.
+package acme
+
+import (
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"net/url"
+	"strings"
+	"text/tabwriter"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"chancery/acme"
+	"chancery/acme/validation"
+	"chancery/admin"
+	"chancery/cmd/internal/cli/client"
+	"chancery/cmd/internal/cli/command"
+	"chancery/internal/api"
+	"chancery/internal/exit"
+	"chancery/internal/plaintext"
+)
+
+// Command returns chancery acme.
+func Command() *cobra.Command {
+	c := &cobra.Command{Use: "acme", Short: "Manage ACME orders, accounts, external account keys and early renewal"}
+	order := &cobra.Command{Use: "order", Short: "Find orders, see why one failed, and retest it"}
+	order.AddCommand(orderList(), orderShow(), orderTest())
+	account := &cobra.Command{Use: "account", Short: "Manage ACME accounts"}
+	account.AddCommand(accountList(), accountShow(), accountDeactivate())
+	eab := &cobra.Command{Use: "eab", Short: "Manage external account keys, which clients use to register (RFC 8555 §7.3.4)"}
+	eab.AddCommand(eabCreate(), eabList(), eabRevoke())
+	c.AddCommand(order, account, eab, renewEarly())
+	return c
+}
+
+func problemText(p *acme.Problem) string {
+	if p == nil {
+		return ""
+	}
+	text := string(p.Type[strings.LastIndex(string(p.Type), ":")+1:]) + ": " + p.Detail
+	for _, s := range p.Subproblems {
+		text += "; " + cmp.Or(s.Identifier, &acme.Identifier{}).Value + ": " + s.Detail
+	}
+	return text
+}
+
+// stepView is a [validation.Step] with the member names that acme order test --json prints.
+type stepView struct {
+	After                int64 `json:"after_us"`
+	What, Target, Result string
+}
+
+func orderList() *cobra.Command {
+	var v client.View
+	limit := 50
+	ask := map[string]*string{"status": new(string), "account": new(string), "name": new(string)}
+	c := &cobra.Command{
+		Use: "list", Short: "Find orders, newest first", Args: command.NoArgs,
+		Example: "  chancery acme order list --status invalid\n  chancery acme order list --name www.lab.example",
+		RunE: func(c *cobra.Command, _ []string) error {
+			q := url.Values{}
+			for name, value := range ask {
+				if *value != "" {
+					q.Set(name, *value)
+				}
+			}
+			var list api.ACMEOrderList
+			return v.List(c, "/api/v1/acme/orders", q, "orders", limit, &list, func(w *tabwriter.Writer) {
+				fmt.Fprintln(w, "ORDER\tSTATUS\tMADE\tNAMES\tPROBLEM")
+				for _, o := range list.Orders {
+					problem := ""
+					if o.Problem != nil {
+						problem = problemText(o.Problem)
+					}
+					fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\n", plaintext.Visible(o.ID), o.Status, o.Created.UTC().Format(time.RFC3339),
+						plaintext.Visible(client.JoinNames(o.Names)), plaintext.Visible(problem))
+				}
+			})
+		},
+	}
+	v.Flags(c)
+	c.Flags().StringVar(ask["status"], "status", "", "pending, ready, processing, valid or invalid: failed or expired")
+	c.Flags().StringVar(ask["account"], "account", "", "id of an account")
+	c.Flags().StringVar(ask["name"], "name", "", "a name, whole")
+	c.Flags().IntVar(&limit, "limit", limit, "maximum number of results")
+	return command.Needs(c, admin.ReadCertificates)
+}
+
+func orderShow() *cobra.Command {
+	var v client.View
+	c := &cobra.Command{
+		Use: "show ORDER", Short: "Show an order's outcome and how to fix it",
+		Long: "Shows what this CA did to validate each name (DNS answers, addresses, redirects, status, TLS), the requests that it " +
+			"refused,\nand a remedy. ORDER is the id at the end of the order's URL, or the URL; a problem's URL (its instance) works too.",
+		Example: "  chancery acme order show 4bX0yJ1mQ2uF8sT7wZk3dA\n" +
+			"  chancery acme order show https://ca.example/console/acme/problems/4bX0yJ1mQ2uF8sT7wZk3dA",
+		RunE: func(c *cobra.Command, args []string) error {
+			id, err := command.OneName(c, args)
+			if err != nil {
+				return err
+			}
+			if _, problem, ok := strings.Cut(id, "/acme/problems/"); ok {
+				return showRefused(c, &v, problem)
+			}
+			return showOrder(c, &v, id[strings.LastIndex(id, "/")+1:])
+		},
+	}
+	v.Flags(c)
+	return command.Needs(c, admin.ReadCertificates)
+}
+
+func showOrder(c *cobra.Command, v *client.View, id string) error {
+	var t api.ACMETimeline
+	return v.Show(c, "/api/v1/acme/orders/"+url.PathEscape(id), &t, func(w *tabwriter.Writer) { printTimeline(w, &t) })
+}
+
+// showRefused shows the order of a request that was refused or, if it had none, the request.
+func showRefused(c *cobra.Command, v *client.View, id string) error {
+	var raw json.RawMessage
+	if err := v.API.Get(c.Context(), "/api/v1/acme/problems/"+url.PathEscape(id), &raw); err != nil {
+		return fmt.Errorf("%w; problems that clients recover from automatically, like badNonce, are not kept", err)
+	}
+	var r api.ACMEIncident
+	if err := json.Unmarshal(raw, &r); err != nil {
+		return fmt.Errorf("reading the server's response: %w", err)
+	}
+	if r.Order != "" {
+		return showOrder(c, v, r.Order)
+	}
+	return v.Print(c, raw, &r, func(w *tabwriter.Writer) {
+		printIncident(w, &r)
+		fmt.Fprintf(w, "what to do\t%s\n", plaintext.Visible(r.Remedy))
+	})
+}
+
+func printIncident(w *tabwriter.Writer, r *api.ACMEIncident) {
+	fmt.Fprintf(w, "refused\t%s: %s from %s (%s)\n\t%s\n",
+		r.At.UTC().Format(time.RFC3339), plaintext.Visible(r.Path), plaintext.Visible(r.Client), plaintext.Visible(r.Agent),
+		plaintext.Visible(problemText(r.Problem)))
+}
+
+func printTimeline(w *tabwriter.Writer, t *api.ACMETimeline) {
+	lines := [][2]string{
+		{"order", t.Order.ID}, {"status", string(t.Order.Status)}, {"names", client.JoinNames(t.Order.Names)},
+		{"made", t.Order.Created.UTC().Format(time.RFC3339)}, {"expires", t.Order.Expires.UTC().Format(time.RFC3339)},
+		{"certificate", t.Order.Serial}, {"account", strings.TrimSpace(t.Account.ID + " " + strings.Join(t.Account.Contact, " "))},
+		{"provisioner", t.Order.Provisioner}, {"group", t.Account.Group},
+	}
+	if t.Order.Problem != nil {
+		lines = append(lines, [2]string{"problem", problemText(t.Order.Problem)})
+	}
+	lines = append(lines, [2]string{"what to do", t.Remedy})
+	for _, l := range lines {
+		if l[1] != "" {
+			fmt.Fprintf(w, "%s\t%s\n", l[0], plaintext.Visible(l[1]))
+		}
+	}
+	for _, a := range t.Authzs {
+		how := ""
+		if a.Approved {
+			how = ", pre-approved"
+		}
+		fmt.Fprintf(w, "\n%s\t%s%s\n", plaintext.Visible(a.Name.Value), a.Status, how)
+		for _, ch := range a.Challenges {
+			fmt.Fprintf(w, "  %s\t%s  (%s)\n", plaintext.Visible(ch.Type), ch.Status, plaintext.Visible(ch.ID))
+			if ch.Problem != nil {
+				fmt.Fprintf(w, "\t%s\n", plaintext.Visible(problemText(ch.Problem)))
+			}
+			printTrace(w, ch.Steps)
+		}
+	}
+	if len(t.Refused) > 0 {
+		fmt.Fprintln(w)
+	}
+	for _, r := range t.Refused {
+		printIncident(w, &r)
+	}
+}
+
+func printTrace[S validation.Step | stepView](w *tabwriter.Writer, steps []S) {
+	for _, step := range steps {
+		s := validation.Step(step)
+		fmt.Fprintf(w, "    %s\t%s %s: %s\n",
+			(time.Duration(s.After) * time.Microsecond).Round(100*time.Microsecond), plaintext.Visible(s.What),
+			plaintext.Visible(s.Target), plaintext.Visible(s.Result))
+	}
+}
+
+func orderTest() *cobra.Command {
+	var v client.View
+	c := &cobra.Command{
+		Use: "test ORDER", Short: "Try the challenges of an order again",
+		Long: "Reports whether the names could be validated now. Nothing changes: a failed order stays failed, " +
+			"and the client must create a\nnew one. Retries the challenges already attempted, or all if none was. " +
+			"The client's responses must be in place.",
+		Example: "  chancery acme order test 4bX0yJ1mQ2uF8sT7wZk3dA",
+		RunE: func(c *cobra.Command, args []string) error {
+			id, err := command.OneName(c, args)
+			if err != nil {
+				return err
+			}
+			v.API.Slow = true
+			return testOrder(c, &v, id[strings.LastIndex(id, "/")+1:])
+		},
+	}
+	v.Flags(c)
+	return command.Needs(c, admin.ReadCertificates, admin.IssueCertificates)
+}
+
+// attempt is the outcome of a challenge that was retried.
+type attempt struct {
+	Name      string     `json:"name"`
+	Challenge string     `json:"challenge"`
+	Proved    bool       `json:"proved"`
+	Problem   string     `json:"problem,omitempty"`
+	Remedy    string     `json:"remedy,omitempty"`
+	Steps     []stepView `json:"steps"`
+}
+
+func testOrder(c *cobra.Command, v *client.View, id string) error {
+	var t api.ACMETimeline
+	if err := v.API.Get(c.Context(), "/api/v1/acme/orders/"+url.PathEscape(id), &t); err != nil {
+		return err
+	}
+	all := []attempt{}
+	for _, a := range t.Authzs {
+		for _, ch := range toTest(a.Challenges) {
+			one := attempt{Name: a.Name.Value, Challenge: ch.Type}
+			if err := v.API.Post(c.Context(), "/api/v1/acme/challenges/"+url.PathEscape(ch.ID)+"/test", struct{}{}, &one); err != nil {
+				return err
+			}
+			all = append(all, one)
+		}
+	}
+	raw, err := json.Marshal(all)
+	if err != nil {
+		return err
+	}
+	bad := 0
+	err = v.Print(c, raw, &all, func(w *tabwriter.Writer) {
+		for _, one := range all {
+			result := "proved"
+			if !one.Proved {
+				bad++
+				result = one.Problem
+			}
+			fmt.Fprintf(w, "%s %s\t%s\n", plaintext.Visible(one.Name), plaintext.Visible(one.Challenge), plaintext.Visible(result))
+			if one.Remedy != "" {
+				fmt.Fprintf(w, "  what to do\t%s\n", plaintext.Visible(one.Remedy))
+			}
+			printTrace(w, one.Steps)
+		}
+	})
+	if err == nil && bad > 0 {
+		return fmt.Errorf("%d of %d challenges would fail now", bad, len(all))
+	}
+	return err
+}
+
+// toTest returns the challenges that the client chose or, if it chose none, all.
+func toTest(all []api.ACMEChallenge) []api.ACMEChallenge {
+	var tried []api.ACMEChallenge
+	for _, ch := range all {
+		if len(ch.Steps) > 0 || ch.Problem != nil {
+			tried = append(tried, ch)
+		}
+	}
+	if tried != nil {
+		return tried
+	}
+	return all
+}
+
+func accountList() *cobra.Command {
+	var v client.View
+	limit := 50
+	c := &cobra.Command{
+		Use: "list", Short: "List accounts, newest first", Args: command.NoArgs, Example: "  chancery acme account list --limit 500",
+		RunE: func(c *cobra.Command, _ []string) error {
+			var list api.ACMEAccountList
+			return v.List(c, "/api/v1/acme/accounts", url.Values{}, "accounts", limit, &list, func(w *tabwriter.Writer) {
+				fmt.Fprintln(w, "ACCOUNT\tSTATUS\tMADE\tPROVISIONER\tGROUP\tCONTACT")
+				for _, a := range list.Accounts {
+					fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%s\n", plaintext.Visible(a.ID), a.Status, a.Created.UTC().Format(time.RFC3339),
+						plaintext.Visible(a.Provisioner), plaintext.Visible(a.Group), plaintext.Visible(strings.Join(a.Contact, " ")))
+				}
+			})
+		},
+	}
+	v.Flags(c)
+	c.Flags().IntVar(&limit, "limit", limit, "maximum number of results")
+	return command.Needs(c, admin.ReadCertificates)
+}
+
+func accountShow() *cobra.Command {
+	var v client.View
+	c := &cobra.Command{
+		Use:     "show ACCOUNT",
+		Short:   "Show an account and its refused requests",
+		Example: "  chancery acme account show 4bX0yJ1mQ2uF8sT7wZk3dA",
+		RunE: func(c *cobra.Command, args []string) error {
+			id, err := command.OneName(c, args)
+			if err != nil {
+				return err
+			}
+			var a api.ACMEAccountDetail
+			return v.Show(c, "/api/v1/acme/accounts/"+url.PathEscape(id), &a, func(w *tabwriter.Writer) {
+				for _, l := range [][2]string{
+					{"account", a.Account.ID}, {"status", string(a.Account.Status)}, {"contact", strings.Join(a.Account.Contact, " ")},
+					{"made", a.Account.Created.UTC().Format(time.RFC3339)},
+					{"provisioner", a.Account.Provisioner}, {"group", a.Account.Group}, {"binding", a.Account.Binding},
+					{"key", a.Account.Thumbprint},
+				} {
+					if l[1] != "" {
+						fmt.Fprintf(w, "%s\t%s\n", l[0], plaintext.Visible(l[1]))
+					}
+				}
+				for _, r := range a.Refused {
+					printIncident(w, &r)
+				}
+			})
+		},
+	}
+	v.Flags(c)
+	return command.Needs(c, admin.ReadCertificates)
+}
+
+func accountDeactivate() *cobra.Command {
+	c := acmeEnd("deactivate ACCOUNT", "Deactivate an account permanently",
+		"Its key can no longer place orders. Its certificates stay valid; revoke them with chancery cert revoke --search acct:ACCOUNT.",
+		"/api/v1/acme/accounts/", "deactivate", "deactivated")
+	return command.Needs(c, admin.RevokeCertificates)
+}
+
+// acmeEnd builds a command that permanently deactivates or revokes one object.
+func acmeEnd(use, short, long, path, act, done string) *cobra.Command {
+	var r client.Remote
+	c := &cobra.Command{
+		Use:     use,
+		Short:   short,
+		Long:    long,
+		Example: "  chancery acme " + strings.Trim(path[len("/api/v1/acme/"):], "s/") + " " + act + " 4bX0yJ1mQ2uF8sT7wZk3dA",
+		RunE: func(c *cobra.Command, args []string) error {
+			id, err := command.OneName(c, args)
+			if err != nil {
+				return err
+			}
+			if err := r.Post(c.Context(), path+url.PathEscape(id)+"/"+act, struct{}{}, &json.RawMessage{}); err != nil {
+				return err
+			}
+			_, err = fmt.Fprintf(c.OutOrStdout(), "%s: %s\n", plaintext.Visible(id), done)
+			return err
+		},
+	}
+	r.Flags(c)
+	return c
+}
+
+func bindingState(b *api.Binding) string {
+	switch {
+	case b.Revoked != nil:
+		return "revoked"
+	case time.Now().After(b.Expires):
+		return "expired"
+	case b.Accounts > 0 && !b.Reusable:
+		return "used"
+	}
+	return "valid"
+}
+
+func eabCreate() *cobra.Command {
+	var v client.View
+	var provisioner, group string
+	var reusable bool
+	lifetime := 7 * 24 * time.Hour
+	c := &cobra.Command{
+		Use: "create LABEL", Short: "Create an external account key",
+		Long: "The key is shown once, with command lines for certbot and lego. Its accounts inherit the group's permitted names, " +
+			"and names that need\nno challenge (docs/acme.md). LABEL says whom it is for.",
+		Example: "  chancery acme eab create web-team\n  chancery acme eab create ansible --provisioner internal --group servers " +
+			"--reusable --lifetime 720h",
+		RunE: func(c *cobra.Command, args []string) error {
+			label, err := command.OneName(c, args)
+			if err != nil {
+				return err
+			}
+			var raw json.RawMessage
+			if err := v.API.Post(c.Context(), "/api/v1/acme/eab", map[string]any{
+				"label":       label,
+				"provisioner": provisioner,
+				"group":       group,
+				"reusable":    reusable,
+				"lifetime":    int64(lifetime / time.Second),
+			}, &raw); err != nil {
+				return err
+			}
+			var b api.Binding
+			return v.Print(c, raw, &b, func(w *tabwriter.Writer) {
+				fmt.Fprintf(w, "kid\t%s\nkey\t%s\nuntil\t%s\n",
+					plaintext.Visible(b.KID), plaintext.Visible(b.Key), b.Expires.UTC().Format(time.RFC3339))
+				for _, line := range acme.ClientLines(b.Directory, b.KID, b.Key) {
+					fmt.Fprintf(w, "\n%s\n", plaintext.Visible(line))
+				}
+			})
+		},
+	}
+	v.Flags(c)
+	c.Flags().StringVar(&provisioner, "provisioner", "", "provisioner that it is for; default: default, /acme/directory")
+	c.Flags().StringVar(&group, "group", "", "group of the provisioner that the accounts belong to")
+	c.Flags().BoolVar(&reusable, "reusable", false, "allow any number of accounts instead of one")
+	c.Flags().DurationVar(&lifetime, "lifetime", lifetime,
+		"how long the key can be used to create accounts, at most 8784h; the accounts do not expire")
+	return command.Needs(c, admin.IssueCertificates)
+}
+
+func eabList() *cobra.Command {
+	var v client.View
+	limit := 50
+	c := &cobra.Command{
+		Use: "list", Short: "List external account keys, newest first", Args: command.NoArgs, Example: "  chancery acme eab list",
+		RunE: func(c *cobra.Command, _ []string) error {
+			var list api.BindingList
+			return v.List(c, "/api/v1/acme/eab", url.Values{}, "bindings", limit, &list, func(w *tabwriter.Writer) {
+				fmt.Fprintln(w, "KID\tSTATE\tEXPIRES\tPROVISIONER\tGROUP\tACCOUNTS\tLABEL")
+				for _, b := range list.Bindings {
+					fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%d\t%s\n",
+						plaintext.Visible(b.KID), bindingState(&b), b.Expires.UTC().Format(time.RFC3339),
+						plaintext.Visible(b.Provisioner), plaintext.Visible(b.Group), b.Accounts, plaintext.Visible(b.Label))
+				}
+			})
+		},
+	}
+	v.Flags(c)
+	c.Flags().IntVar(&limit, "limit", limit, "maximum number of results")
+	return command.Needs(c, admin.ReadCertificates)
+}
+
+func eabRevoke() *cobra.Command {
+	c := acmeEnd("revoke KID", "Revoke an external account key",
+		"The key can no longer create accounts. Existing accounts are unaffected: use chancery acme account deactivate for those.",
+		"/api/v1/acme/eab/", "revoke", "revoked")
+	return command.Needs(c, admin.IssueCertificates)
+}
+
+func renewEarly() *cobra.Command {
+	var v client.View
+	var search, issuer, why string
+	var after, within time.Duration
+	var waves int
+	c := &cobra.Command{
+		Use: "renew-early [SERIAL…]", Short: "Ask ACME clients to renew early",
+		Long: "Clients that support RFC 9773 (ARI) poll for their renewal window every few hours, and renew at a random moment between " +
+			"--after and\n--within from now. For a mass revocation, tell them first, and revoke when they have renewed: " +
+			"chancery cert list state:good.\nCertificates that are issued later are not affected. The command is safe to repeat.",
+		Example: "  chancery acme renew-early --issuer issuing --within 48h --why https://status.example/2026-12\n" +
+			"  chancery acme renew-early --search 'profile:tls-server state:good'\n" +
+			"  chancery acme renew-early 4f2a9c07d1e35b68 --within 1h",
+		RunE: func(c *cobra.Command, args []string) error {
+			given := 0
+			for _, b := range []bool{len(args) > 0, search != "", issuer != ""} {
+				if b {
+					given++
+				}
+			}
+			if given != 1 {
+				return exit.Errorf(exit.Usage, "give serials, or --search SEARCH, or --issuer NAME; see chancery acme renew-early --help")
+			}
+			v.API.Slow = true
+			now := time.Now().UTC().Truncate(time.Second)
+			body := map[string]any{"start": now.Add(after), "end": now.Add(within), "explanation": why}
+			switch {
+			case issuer != "":
+				body["issuer"] = issuer
+				if waves > 1 {
+					body["waves"] = waves
+				}
+			case search != "":
+				body["query"] = search
+			default:
+				var serials []string
+				for _, s := range args {
+					one, err := client.PlainSerial(s)
+					if err != nil {
+						return err
+					}
+					serials = append(serials, one)
+				}
+				body["serials"] = serials
+			}
+			var raw json.RawMessage
+			if err := v.API.Post(c.Context(), "/api/v1/renewals", body, &raw); err != nil {
+				return err
+			}
+			var out api.RenewalsResult
+			return v.Print(c, raw, &out, func(w *tabwriter.Writer) {
+				which := "all certificates of " + issuer
+				if out.Certificates != nil {
+					which = fmt.Sprint(*out.Certificates, " certificates")
+				}
+				fmt.Fprintf(w, "%s: to be renewed from %s to %s\n",
+					plaintext.Visible(which), now.Add(after).Format(time.RFC3339), now.Add(within).Format(time.RFC3339))
+			})
+		},
+	}
+	v.Flags(c)
+	c.Flags().StringVar(&search, "search", "", "all certificates that match a search; preview it with chancery cert list")
+	c.Flags().StringVar(&issuer, "issuer", "", "all certificates of a CA")
+	c.Flags().IntVar(&waves, "waves", 1, "with --issuer: split the window into this many waves; each certificate is assigned to one")
+	c.Flags().StringVar(&why, "why", "", "URL of a page that explains why")
+	c.Flags().DurationVar(&after, "after", 0, "start of the renewal window, relative to now")
+	c.Flags().DurationVar(&within, "within", 24*time.Hour, "end of the renewal window, relative to now")
+	return command.Needs(c, admin.RevokeCertificates)
+}

@@ -1,0 +1,473 @@
+// Package approve is chancery approve, with which officers vote, and [Request], with which other commands ask them.
+//
+// The server is not trusted with what officers sign: a proposal is recomputed from its bytes before it is shown.
+package approve
+
+import (
+	"bytes"
+	"context"
+	"crypto/x509"
+	"encoding/hex"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"net/url"
+	"os"
+	"slices"
+	"strconv"
+	"strings"
+	"text/tabwriter"
+	"time"
+
+	"github.com/spf13/cobra"
+	"golang.org/x/sys/unix"
+
+	"chancery/admin"
+	"chancery/audit"
+	"chancery/cmd/internal/cli/client"
+	"chancery/cmd/internal/cli/command"
+	"chancery/internal/api"
+	"chancery/internal/exit"
+	"chancery/internal/ops/acts"
+	"chancery/internal/ops/hierarchy"
+	"chancery/internal/plaintext"
+)
+
+// Proposal is a proposal as the server presents it, which an officer checks before signing.
+type Proposal struct {
+	api.Approval
+	inForce *admin.Roster // as reported by the server; nil: not fetched
+}
+
+// Command returns chancery approve.
+func Command() *cobra.Command {
+	c := &cobra.Command{
+		Use: "approve", Short: "Review and vote on requests for sensitive acts",
+		Long: "A new key, a new HSM member, a backup and the like wait until enough officers have signed exactly what will be\n" +
+			"done. Each signs on their own machine with the key from chancery officer new.",
+	}
+	c.AddCommand(approveList(), approveShow(), approveVote("sign", admin.Approve), approveVote("reject", admin.Reject), approveCancel())
+	return c
+}
+
+func approveList() *cobra.Command {
+	var r client.Remote
+	var state string
+	var asJSON bool
+	c := &cobra.Command{
+		Use: "list", Short: "List requests awaiting approval", Args: command.NoArgs,
+		RunE: func(c *cobra.Command, _ []string) error {
+			path := "/api/v1/approvals"
+			if state != "all" {
+				path += "?state=" + url.QueryEscape(state)
+			}
+			var answer json.RawMessage
+			if err := r.Get(c.Context(), path, &answer); err != nil {
+				return err
+			}
+			if asJSON {
+				return command.PrintJSON(c.OutOrStdout(), answer)
+			}
+			var list api.ApprovalList
+			if err := json.Unmarshal(answer, &list); err != nil {
+				return fmt.Errorf("reading the server's response: %w", err)
+			}
+			w := tabwriter.NewWriter(c.OutOrStdout(), 0, 8, 2, ' ', 0)
+			fmt.Fprintln(w, "ID\tSTATE\tAPPROVALS\tEXPIRES\tASKED BY\tACTS")
+			for _, a := range list.Approvals {
+				fmt.Fprintf(w, "%s\t%s\t%d of %d\t%s\t%s\t%s\n",
+					plaintext.Visible(a.ID), plaintext.Visible(string(a.State)), approvalCount(a.Votes), a.Quorum,
+					a.Expires.UTC().Format(time.RFC3339), plaintext.Visible(a.Requester), plaintext.Visible(strings.Join(a.Acts, "; ")))
+			}
+			return w.Flush()
+		},
+	}
+	r.Flags(c)
+	c.Flags().StringVar(&state, "state", string(admin.Pending), "pending, approved, done, failed, rejected, expired, cancelled or all")
+	c.Flags().BoolVar(&asJSON, "json", false, "print the server's response")
+	command.CompleteFlag(c, "state", command.FixedWords(string(admin.Pending), string(admin.Approved), string(admin.Done),
+		string(admin.Failed), string(admin.Rejected), string(admin.Expired), string(admin.Cancelled), "all"))
+	return command.Needs(c, admin.ReadApprovals)
+}
+
+func approvalCount(votes []api.Vote) (n int) {
+	for _, v := range votes {
+		if v.Decision == admin.Approve.String() {
+			n++
+		}
+	}
+	return n
+}
+
+func approveShow() *cobra.Command {
+	var r client.Remote
+	var asJSON bool
+	c := &cobra.Command{
+		Use: "show ID", Short: "Show one request, recomputed from its bytes",
+		RunE: func(c *cobra.Command, args []string) error {
+			id, err := oneID(c, args)
+			if err != nil {
+				return err
+			}
+			a, raw, err := fetchApproval(c.Context(), &r, id)
+			if err != nil {
+				return err
+			}
+			p, err := a.check(id)
+			if err != nil {
+				return err
+			}
+			if asJSON {
+				return command.PrintJSON(c.OutOrStdout(), raw)
+			}
+			return a.print(c.OutOrStdout(), p)
+		},
+	}
+	r.Flags(c)
+	c.Flags().BoolVar(&asJSON, "json", false, "print the server's response")
+	command.CompleteArg(c, requestIDs("all"))
+	return command.Needs(c, admin.ReadApprovals, admin.ReadOfficers)
+}
+
+func approveVote(use string, d admin.Decision) *cobra.Command {
+	var r client.Remote
+	var officer, key string
+	var yes, asJSON bool
+	var file string
+	c := &cobra.Command{
+		Use:   use + " ID --officer NAME --key FILE",
+		Short: map[admin.Decision]string{admin.Approve: "Approve a request", admin.Reject: "Reject a request"}[d],
+		Long: "Shows what the request would do, recomputed from its bytes, asks for confirmation on a terminal, " +
+			"and signs with the officer's\nkey. The private key stays on this machine. A vote is final.",
+		RunE: func(c *cobra.Command, args []string) error {
+			if file != "" && d == admin.Approve {
+				return signWarrantFile(c, args, file, officer, key, yes)
+			}
+			id, err := oneID(c, args)
+			if err != nil {
+				return err
+			}
+			if officer == "" || key == "" {
+				return exit.Errorf(exit.Usage, "--officer NAME and --key FILE are needed: who votes, with which key")
+			}
+			k, err := admin.LoadOfficerKey(officer, key)
+			if err != nil {
+				return exit.With(exit.Auth, err)
+			}
+			a, _, err := fetchApproval(c.Context(), &r, id)
+			if err != nil {
+				return err
+			}
+			p, err := a.check(id)
+			if err != nil {
+				return err
+			}
+			if err := a.print(c.ErrOrStderr(), p); err != nil {
+				return err
+			}
+			if !yes && !confirmed(c, d) {
+				return errors.New("nothing was signed")
+			}
+			sig, err := k.SignVote(d, a.Proposal)
+			if err != nil {
+				return err
+			}
+			var answer json.RawMessage
+			body := map[string]any{"officer": officer, "decision": d.String(), "signature": sig}
+			if err := r.Post(c.Context(), "/api/v1/approvals/"+url.PathEscape(id)+"/votes", body, &answer); err != nil {
+				return err
+			}
+			if asJSON {
+				return command.PrintJSON(c.OutOrStdout(), answer)
+			}
+			var after Proposal
+			if err := json.Unmarshal(answer, &after); err != nil {
+				return fmt.Errorf("reading the server's response: %w", err)
+			}
+			_, err = fmt.Fprintf(c.OutOrStdout(), "%s: %s, %d of %d approvals\n",
+				id, plaintext.Visible(string(after.State)), approvalCount(after.Votes), after.Quorum)
+			return err
+		},
+	}
+	r.Flags(c)
+	OfficerFlags(c, &officer, &key)
+	r.Officer, r.OfficerKey = &officer, &key
+	c.Flags().BoolVar(&yes, "yes", false, "do not ask for confirmation")
+	if d == admin.Approve {
+		c.Flags().StringVar(&file, "file", "",
+			"instead of ID: a request for a restore (hsm restore --request), which is signed without a server")
+	}
+	c.Flags().BoolVar(&asJSON, "json", false, "print the server's response")
+	command.CompleteArg(c, requestIDs(string(admin.Pending)))
+	return command.Needs(c, admin.ReadApprovals, admin.ReadOfficers, admin.Vote)
+}
+
+func approveCancel() *cobra.Command {
+	var r client.Remote
+	c := &cobra.Command{
+		Use: "cancel ID", Short: "Withdraw a pending request",
+		RunE: func(c *cobra.Command, args []string) error {
+			id, err := oneID(c, args)
+			if err != nil {
+				return err
+			}
+			var after Proposal
+			if err := r.Post(c.Context(), "/api/v1/approvals/"+url.PathEscape(id)+"/cancel", struct{}{}, &after); err != nil {
+				return err
+			}
+			_, err = fmt.Fprintf(c.OutOrStdout(), "%s: %s\n", id, plaintext.Visible(string(after.State)))
+			return err
+		},
+	}
+	r.Flags(c)
+	command.CompleteArg(c, requestIDs(string(admin.Pending)))
+	return command.Needs(c, admin.CancelApprovals)
+}
+
+// OfficerFlags adds --officer and --key.
+func OfficerFlags(c *cobra.Command, officer, key *string) {
+	c.Flags().StringVar(officer, "officer", "", "name of the officer, as on the roster")
+	c.Flags().StringVar(key, "key", "", "file containing the officer's private key (0600)")
+	command.CompleteFlag(c, "officer", officerNames)
+}
+
+// fetchApproval fetches one proposal.
+func fetchApproval(ctx context.Context, r *client.Remote, id string) (a *Proposal, raw json.RawMessage, err error) {
+	if err := r.Get(ctx, "/api/v1/approvals/"+url.PathEscape(id), &raw); err != nil {
+		return nil, nil, err
+	}
+	a = new(Proposal)
+	if err := json.Unmarshal(raw, a); err != nil {
+		return nil, nil, fmt.Errorf("reading the server's response: %w", err)
+	}
+	if a.Action == admin.ChangeRoster {
+		var v api.OfficerList
+		if err := r.Get(ctx, "/api/v1/officers", &v); err != nil {
+			return nil, nil, err
+		}
+		a.inForce = &v.Roster // its digest is compared with what the proposal says
+	}
+	return a, raw, nil
+}
+
+// check recomputes everything that the server says about a proposal from the bytes that would be signed: an officer need not
+// trust the server.
+func (a *Proposal) check(id string) (admin.Proposal, error) {
+	p, err := admin.DecodeProposal(a.Proposal)
+	if err != nil {
+		return p, exit.With(exit.Verify, err)
+	}
+	parameters, err := admin.CanonicalParameters(a.Parameters)
+	if err != nil {
+		return p, exit.With(exit.Verify, err)
+	}
+	list, err := acts.Derive(p.Action, parameters)
+	switch {
+	case admin.ProposalID(admin.ProposalHash(a.Proposal)) != id:
+		err = errors.New("the server sent a different request")
+	case admin.ParametersDigest(parameters) != p.Parameters:
+		err = errors.New("the parameters do not match the request")
+	case err != nil:
+	case !slices.Equal(list, p.Acts):
+		err = fmt.Errorf("the request would allow %q, but its parameters mean %q", p.Acts, list)
+	case a.Action != p.Action || a.Requester != p.Requester || !slices.Equal(a.Acts, p.Acts):
+		err = errors.New("the server's description of the request does not match its content")
+	}
+	if err != nil {
+		return p, exit.Errorf(exit.Verify, "request %s: %w; do not sign it, and tell the other officers", id, err)
+	}
+	return p, nil
+}
+
+// print shows a checked proposal to a person.
+func (a *Proposal) print(w io.Writer, p admin.Proposal) error {
+	var b bytes.Buffer
+	fmt.Fprintf(&b, "proposal   %s, %s\naction     %s\nasked by   %s\nvalid      %s to %s\nledger     %x\n",
+		a.ID, plaintext.Visible(string(a.State)), plaintext.Visible(p.Action), plaintext.Visible(p.Requester),
+		p.NotBefore.Format(time.RFC3339), p.Expires.Format(time.RFC3339), p.Ledger)
+	for _, act := range p.Acts {
+		fmt.Fprintf(&b, "would      %s\n", plaintext.Visible(act))
+	}
+	var parameters map[string]any
+	if p.Action == admin.ChangeRoster {
+		if err := a.printRoster(&b); err != nil {
+			return err
+		}
+	} else if json.Unmarshal(a.Parameters, &parameters) == nil {
+		for _, k := range slices.Sorted(maps.Keys(parameters)) {
+			fmt.Fprintf(&b, "  %-10s %s\n", plaintext.Visible(k), plaintext.Visible(fmt.Sprint(parameters[k])))
+		}
+	}
+	if p.Action == admin.AdoptIssuer {
+		if err := a.printIssuer(&b); err != nil {
+			return err
+		}
+	}
+	for _, v := range a.Votes {
+		fmt.Fprintf(&b, "vote       %s by %s, ledger entry %d\n", plaintext.Visible(v.Decision), plaintext.Visible(v.Officer), v.Leaf)
+	}
+	fmt.Fprintf(&b, "approvals  %d of %d\n", approvalCount(a.Votes), a.Quorum)
+	if a.Grant != "" {
+		fmt.Fprintf(&b, "grant      %s\n", plaintext.Visible(a.Grant))
+	}
+	if len(a.Result) > 0 {
+		fmt.Fprintf(&b, "result     %s\n", plaintext.Visible(string(a.Result)))
+	}
+	if a.Reason != "" {
+		fmt.Fprintf(&b, "reason     %s\n", plaintext.Visible(a.Reason))
+	}
+	fmt.Fprintf(&b, "fingerprint %s\n", admin.Fingerprint(a.Proposal))
+	_, err := w.Write(b.Bytes())
+	return err
+}
+
+// printIssuer shows what the certificate of an adopted or renewed issuer allows, since nobody can tell from its bytes.
+func (a *Proposal) printIssuer(b *bytes.Buffer) error {
+	p, err := acts.DecodeParameters[admin.AdoptIssuerParameters](a.Parameters)
+	if err != nil {
+		return exit.With(exit.Verify, err)
+	}
+	cert, err := x509.ParseCertificate(p.Certificate)
+	if err != nil {
+		return exit.Errorf(exit.Verify, "its certificate cannot be read: %w; do not sign, and tell the other officers", err)
+	}
+	below := "any number"
+	if cert.MaxPathLen >= 0 {
+		below = strconv.Itoa(cert.MaxPathLen)
+	}
+	list := func(rules []string) string { return orNone(strings.Join(rules, ", ")) }
+	fmt.Fprintf(b,
+		"the certificate of the issuer\n  subject    %s\n  signed by  %s\n  valid      %s to %s\n  CAs below  %s\n"+
+			"  only names %s\n  no names   %s\n", plaintext.Visible(cert.Subject.String()), plaintext.Visible(cert.Issuer.String()),
+		cert.NotBefore.Format(time.RFC3339), cert.NotAfter.Format(time.RFC3339), below, list(hierarchy.PermittedNames(cert)),
+		list(hierarchy.ExcludedNames(cert)))
+	return nil
+}
+
+// printRoster shows how a roster differs from the one in force, whose digest it names.
+func (a *Proposal) printRoster(b *bytes.Buffer) error {
+	next, err := acts.DecodeParameters[admin.RosterParameters](a.Parameters)
+	if err != nil {
+		return exit.With(exit.Verify, err)
+	}
+	if next.Reason != "" {
+		fmt.Fprintf(b, "  reason     %s\n", plaintext.Visible(next.Reason))
+	}
+	if a.inForce == nil {
+		fmt.Fprintf(b, "  the whole roster: %s\n", plaintext.Visible(string(a.Parameters)))
+		return nil
+	}
+	if err := a.inForce.Check(); err != nil { // its digest does not cover everything that the server could add
+		return exit.Errorf(exit.Verify, "the roster in force, as the server says: %w; do not sign, and tell the other officers", err)
+	}
+	digest := a.inForce.Digest()
+	if hex.EncodeToString(digest[:]) != next.Before {
+		// the server may lie about the one in force
+		fmt.Fprintf(b,
+			"  it is based on a roster other than the one in force: it is obsolete, or was already carried out\n  the whole roster: %s\n",
+			plaintext.Visible(string(a.Parameters)))
+		return nil
+	}
+	for _, d := range a.inForce.Differences(next.Roster) {
+		fmt.Fprintf(b, "  %s: %s → %s\n", plaintext.Visible(d.What), orNone(d.Before), orNone(d.After))
+	}
+	return nil
+}
+
+func orNone(s string) string {
+	if s == "" {
+		return "none"
+	}
+	return plaintext.Visible(s)
+}
+
+// confirmed asks on a terminal; without one, running the command counts as confirmation.
+func confirmed(c *cobra.Command, d admin.Decision) bool {
+	in, ok := c.InOrStdin().(*os.File)
+	if !ok {
+		return true
+	}
+	if _, err := unix.IoctlGetTermios(int(in.Fd()), unix.TCGETS); err != nil {
+		return true
+	}
+	fmt.Fprintf(c.ErrOrStderr(), "Sign to %s this? Type yes: ", d)
+	var answer string
+	_, err := fmt.Fscanln(in, &answer)
+	return err == nil && answer == "yes"
+}
+
+// signWarrantFile adds an officer's vote to a request from hsm restore or audit recover. There is no ledger that would count
+// the votes: their position in the file stands for the entry index.
+func signWarrantFile(c *cobra.Command, args []string, file, officer, key string, yes bool) error {
+	if len(args) > 0 || officer == "" || key == "" {
+		return exit.Errorf(exit.Usage, "with --file give --officer NAME and --key FILE, and no ID")
+	}
+	k, err := admin.LoadOfficerKey(officer, key)
+	if err != nil {
+		return exit.With(exit.Auth, err)
+	}
+	w, err := acts.ReadWarrantFile(file)
+	if err != nil {
+		return err
+	}
+	p, err := admin.DecodeProposal(w.Warrant.Proposal)
+	if err != nil {
+		return exit.With(exit.Verify, err)
+	}
+	if p.Action != admin.Restore && p.Action != admin.RecoverLedger {
+		return exit.Errorf(exit.Verify, "%s asks for %q; only a restore or a recovery is signed from a file",
+			file, audit.Text(p.Action, 64))
+	}
+	a := Proposal{
+		ID:         admin.ProposalID(admin.ProposalHash(w.Warrant.Proposal)),
+		State:      admin.Pending,
+		Action:     p.Action,
+		Acts:       p.Acts,
+		Requester:  p.Requester,
+		Parameters: w.Parameters,
+		Proposal:   w.Warrant.Proposal,
+		Expires:    p.Expires,
+		Quorum:     w.Warrant.Roster.Quorum,
+	}
+	if _, err := a.check(a.ID); err != nil {
+		return err
+	}
+	roster := w.Warrant.Roster
+	o, err := k.Officer()
+	if err != nil {
+		return err
+	}
+	on, known := roster.Officer(officer)
+	switch {
+	case !known || !bytes.Equal(on.SPKI, o.SPKI) || roster.Digest() != p.Roster:
+		return exit.Errorf(exit.Auth, "officer %s with this key is not on the roster of the CA", plaintext.Visible(officer))
+	case slices.ContainsFunc(w.Warrant.Votes, func(v admin.VoteRecord) bool { return v.Officer == officer }):
+		return exit.Errorf(exit.Auth, "officer %s has already signed", plaintext.Visible(officer))
+	}
+	if err := a.print(c.ErrOrStderr(), p); err != nil {
+		return err
+	}
+	if !yes && !confirmed(c, admin.Approve) {
+		return errors.New("nothing was signed")
+	}
+	sig, err := k.SignVote(admin.Approve, w.Warrant.Proposal)
+	if err != nil {
+		return err
+	}
+	w.Warrant.Votes = append(w.Warrant.Votes,
+		admin.VoteRecord{Officer: officer, SPKI: o.SPKI, Decision: admin.Approve, Signature: sig, Leaf: uint64(len(w.Warrant.Votes))})
+	if err := w.Save(file); err != nil {
+		return err
+	}
+	_, err = fmt.Fprintf(c.OutOrStdout(), "%s: %d of %d approvals\n", file, len(w.Warrant.Votes), w.Warrant.Roster.Quorum)
+	return err
+}
+
+func oneID(c *cobra.Command, args []string) (string, error) {
+	if len(args) != 1 {
+		return "", exit.Errorf(exit.Usage, "give one ID; chancery approve list shows them; see %s --help", c.CommandPath())
+	}
+	return args[0], nil
+}

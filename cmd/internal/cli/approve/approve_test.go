@@ -1,0 +1,142 @@
+package approve
+
+import (
+	"bytes"
+	"crypto/ecdsa"
+	"crypto/elliptic"
+	"crypto/rand"
+	"crypto/x509"
+	"crypto/x509/pkix"
+	"encoding/json"
+	"math/big"
+	"strings"
+	"testing"
+	"time"
+
+	"chancery/admin"
+	"chancery/internal/exit"
+)
+
+// A server that lies about a proposal is found out before anything is signed.
+func TestApprovalCheckDoesNotBelieveTheServer(t *testing.T) {
+	params := []byte(`{"algorithm":"P-256","name":"k1","purpose":"document"}`)
+	make1 := func(acts []string, parameters []byte) *Proposal {
+		p := admin.Terms{}.Draft(admin.GenerateKey, acts, parameters, admin.AdminToken, time.Now(), 0)
+		raw, err := p.Encode()
+		if err != nil {
+			t.Fatal(err)
+		}
+		return &Proposal{
+			ID: admin.ProposalID(admin.ProposalHash(raw)), State: admin.Pending, Action: p.Action, Acts: p.Acts, Requester: p.Requester,
+			Parameters: parameters, Proposal: raw, Quorum: 2,
+		}
+	}
+	honest := []string{"generate-key k1 document P-256"}
+	a := make1(honest, params)
+	p, err := a.check(a.ID)
+	if err != nil {
+		t.Fatal(err)
+	}
+	var out strings.Builder
+	if err := a.print(&out, p); err != nil || !strings.Contains(out.String(), "would      generate-key k1 document P-256\n") {
+		t.Errorf("%s %v", out.String(), err)
+	}
+	for name, c := range map[string]struct {
+		view *Proposal
+		edit func(*Proposal)
+	}{
+		"other bytes": {make1(honest, params), func(a *Proposal) { a.Proposal = make1(honest, params).Proposal }},
+		"cut bytes":   {make1(honest, params), func(a *Proposal) { a.Proposal = a.Proposal[1:] }},
+		"other parameters": {make1(honest, params), func(a *Proposal) {
+			a.Parameters = json.RawMessage(strings.Replace(string(params), "k1", "k2", 1))
+		}},
+		"no parameters":          {make1(honest, params), func(a *Proposal) { a.Parameters = nil }},
+		"kinder acts shown":      {make1(honest, params), func(a *Proposal) { a.Acts = []string{"nothing much"} }},
+		"other action shown":     {make1(honest, params), func(a *Proposal) { a.Action = "rest" }},
+		"other requester":        {make1(honest, params), func(a *Proposal) { a.Requester = "officer:ada" }},
+		"acts beyond parameters": {make1(append(honest, admin.SignRootAct("evil")), params), func(*Proposal) {}},
+		"acts of another key":    {make1([]string{"generate-key k2 document P-256"}, params), func(*Proposal) {}},
+		"refused parameters":     {make1(honest, []byte(`{"algorithm":"P-256","name":"k1","purpose":"issuer"}`)), func(*Proposal) {}},
+	} {
+		id := c.view.ID
+		c.edit(c.view)
+		if _, err := c.view.check(id); exit.Code(err) != exit.Verify {
+			t.Errorf("%s: %v", name, err)
+		}
+	}
+}
+
+// A server that says that what a change adds was there before: the digest of the first
+// roster has no passkeys, so that it would still be the one that the proposal names.
+func TestAttack_HSM_11_HiddenChange(t *testing.T) {
+	var now admin.Roster
+	now.Quorum = 2
+	for _, name := range []string{"ada", "bob"} {
+		k, err := admin.NewOfficerKey(name)
+		if err != nil {
+			t.Fatal(err)
+		}
+		o, err := k.Officer()
+		if err != nil {
+			t.Fatal(err)
+		}
+		now.Officers = append(now.Officers, o)
+	}
+	next := now.Successor()
+	next.RPID, next.Origins = "ca.example", []string{"https://ca.example"}
+	evil, err := admin.NewOfficerKey("evil")
+	if err != nil {
+		t.Fatal(err)
+	}
+	o, err := evil.Officer()
+	if err != nil {
+		t.Fatal(err)
+	}
+	next.Officers[0].Passkeys = []admin.Passkey{{ID: []byte{1}, SPKI: o.SPKI}}
+	parameters, err := admin.ChangeParameters(now, next)
+	if err != nil {
+		t.Fatal(err)
+	}
+	lie := next
+	lie.Version = 0
+	if lie.Digest() != now.Digest() {
+		t.Fatal("the digests differ")
+	}
+	for name, said := range map[string]admin.Roster{"the truth": now, "a lie": lie, "another one": next} {
+		a := Proposal{Action: admin.ChangeRoster, Parameters: parameters, inForce: &said}
+		var out bytes.Buffer
+		err := a.printRoster(&out)
+		if shown := strings.Contains(out.String(), "passkey of officer ada") ||
+			strings.Contains(out.String(), "the whole roster"); name == "a lie" && (err == nil || exit.Code(err) != exit.Verify) ||
+			name != "a lie" && (err != nil || !shown) {
+			t.Errorf("%s: %v\n%s", name, err, out.String())
+		}
+	}
+}
+
+// Officers see what the certificate they decide on allows, not its bytes alone.
+func TestPrintIssuer(t *testing.T) {
+	key := must(ecdsa.GenerateKey(elliptic.P256(), rand.Reader))
+	c := &x509.Certificate{
+		SerialNumber: big.NewInt(1), Subject: pkix.Name{CommonName: "Inner"}, NotAfter: time.Date(2031, 1, 2, 3, 4, 5, 0, time.UTC),
+		IsCA: true, BasicConstraintsValid: true, MaxPathLen: -1, PermittedDNSDomains: []string{"lab.internal"},
+	}
+	for _, want := range []string{"2031-01-02T03:04:05Z", "CAs below  any number", "only names dns:lab.internal", "no names   none"} {
+		a := Proposal{
+			Parameters: must(json.Marshal(admin.AdoptIssuerParameters{
+				Name: "inner", Certificate: must(x509.CreateCertificate(rand.Reader, c, c, key.Public(), key)),
+			})),
+		}
+		var b bytes.Buffer
+		if err := a.printIssuer(&b); err != nil || !strings.Contains(b.String(), want) {
+			t.Errorf("%q is not shown: %v\n%s", want, err, b.String())
+		}
+	}
+}
+
+func must[T any](v T, err error) T {
+	if err != nil {
+		panic(err)
+	}
+	return v
+}

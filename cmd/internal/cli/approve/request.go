@@ -1,0 +1,221 @@
+package approve
+
+import (
+	"context"
+	"encoding/hex"
+	"encoding/json"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"chancery/admin"
+	"chancery/audit"
+	"chancery/cmd/internal/cli/client"
+	"chancery/cmd/internal/cli/command"
+	"chancery/internal/api"
+	"chancery/internal/exit"
+	"chancery/internal/ops/acts"
+	"chancery/internal/plaintext"
+)
+
+// Request has the officers decide on an act.
+type Request struct {
+	API          client.Remote
+	officer, key string
+	Lifetime     time.Duration
+	Wait, JSON   bool
+	Reason       string // what it is for
+
+	Ledger audit.LedgerID        // of the proposal that run has made
+	Done   func(*Proposal) error // takes the result in place of printing it; may be nil
+}
+
+// Flags adds the flags of a command that asks the officers.
+func (g *Request) Flags(c *cobra.Command) {
+	g.API.Flags(c)
+	OfficerFlags(c, &g.officer, &g.key)
+	g.API.Officer, g.API.OfficerKey = &g.officer, &g.key
+	c.Flags().DurationVar(&g.Lifetime, "lifetime", admin.DefaultLifetime, "how long the request may wait, at most 168h")
+	c.Flags().StringVar(&g.Reason, "reason", "", "the reason; the officers read and sign it")
+	c.Flags().BoolVar(&g.Wait, "wait", false, "wait until the request is approved and carried out")
+	c.Flags().BoolVar(&g.JSON, "json", false, "print the server's response")
+}
+
+// Run sends the request and reports what became of it.
+func (g *Request) Run(c *cobra.Command, action string, parameters any) error {
+	j, err := json.Marshal(parameters)
+	if err != nil {
+		return err
+	}
+	canonical, err := admin.WithReason(j, g.Reason)
+	if err != nil {
+		return exit.With(exit.Usage, err)
+	}
+	list, err := acts.Derive(action, canonical)
+	if err != nil {
+		return exit.With(exit.Usage, err)
+	}
+	if g.Lifetime < time.Second || g.Lifetime > admin.MaxLifetime {
+		return exit.Errorf(exit.Usage, "--lifetime %s must be 1s to %s", g.Lifetime, admin.MaxLifetime)
+	}
+	body := map[string]any{"action": action, "parameters": json.RawMessage(canonical)}
+	if g.officer != "" || g.key != "" {
+		proposal, sig, err := g.sign(c.Context(), action, list, canonical)
+		if err != nil {
+			return err
+		}
+		body["officer"], body["proposal"], body["signature"] = g.officer, proposal, sig
+	} else {
+		body["lifetime"] = int64(g.Lifetime / time.Second)
+	}
+	var raw json.RawMessage
+	if err := g.API.Post(c.Context(), "/api/v1/approvals", body, &raw); err != nil {
+		return err
+	}
+	var a Proposal
+	if err := json.Unmarshal(raw, &a); err != nil {
+		return fmt.Errorf("reading the server's response: %w", err)
+	}
+	p, err := a.check(a.ID)
+	if err != nil {
+		return err
+	}
+	if !slices.Equal(p.Acts, list) || p.Parameters != admin.ParametersDigest(canonical) {
+		return exit.Errorf(exit.Verify, "the server created request %s for something else; cancel it", plaintext.Visible(a.ID))
+	}
+	g.Ledger = p.Ledger
+	hint := fmt.Sprintf("%s waits for %d officers, until %s. Each of them:\n\n  %s approve sign %s --officer NAME --key FILE\n\n",
+		a.ID, a.Quorum, a.Expires.UTC().Format(time.RFC3339), command.Program(), a.ID)
+	switch {
+	case g.Wait:
+		fmt.Fprint(c.ErrOrStderr(), hint)
+		return g.Await(c, &a)
+	case g.JSON:
+		if err := command.PrintJSON(c.OutOrStdout(), raw); err != nil {
+			return err
+		}
+	default:
+		fmt.Fprint(c.OutOrStdout(), hint)
+	}
+	return exit.Errorf(exit.Pending, "%s waits for approval", a.ID)
+}
+
+// sign makes the proposal of an officer who asks.
+func (g *Request) sign(ctx context.Context, action string, acts []string, canonical []byte) (proposal, sig []byte, err error) {
+	if g.officer == "" || g.key == "" {
+		return nil, nil, exit.Errorf(exit.Usage, "--officer NAME and --key FILE must be used together")
+	}
+	k, err := admin.LoadOfficerKey(g.officer, g.key)
+	if err != nil {
+		return nil, nil, exit.With(exit.Auth, err)
+	}
+	var list api.ApprovalList
+	if err := g.API.Get(ctx, "/api/v1/approvals?state=pending", &list); err != nil {
+		return nil, nil, err
+	}
+	ledger, err := hex.DecodeString(list.Terms.Ledger)
+	roster := list.Terms.Roster
+	if err != nil || len(ledger) != len(audit.LedgerID{}) {
+		return nil, nil, exit.Errorf(exit.Verify, "the server sent no ledger id")
+	}
+	t := admin.Terms{Ledger: audit.LedgerID(ledger), Roster: roster, RosterDigest: roster.Digest(), PolicyDigest: roster.PolicyDigest()}
+	if proposal, err = t.Draft(action, acts, canonical, admin.OfficerRequester(g.officer), time.Now(), g.Lifetime).Encode(); err != nil {
+		return nil, nil, err
+	}
+	sig, err = k.SignVote(admin.Request, proposal)
+	return proposal, sig, err
+}
+
+// Await follows a proposal to its end.
+func (g *Request) Await(c *cobra.Command, a *Proposal) error {
+	id := a.ID
+	var raw json.RawMessage
+	var err error
+	p := command.ProgressOf(c)
+	defer p.End()
+	for a.State == admin.Pending || a.State == admin.Approved {
+		if p.Live {
+			p.Show("%s %s", id, g.stage(c.Context(), a))
+		}
+		select {
+		case <-c.Context().Done():
+			return exit.Errorf(exit.Pending, "%s waits for approval", id)
+		case <-time.After(PollEvery):
+		}
+		if a, raw, err = fetchApproval(c.Context(), &g.API, id); err != nil {
+			return err
+		}
+	}
+	p.End()
+	if g.JSON {
+		if err := command.PrintJSON(c.OutOrStdout(), raw); err != nil {
+			return err
+		}
+	}
+	if a.State != admin.Done {
+		return fmt.Errorf("%s is %s: %s", id, plaintext.Visible(string(a.State)), plaintext.Visible(a.Reason))
+	}
+	if g.Done != nil {
+		return g.Done(a)
+	}
+	if !g.JSON {
+		fmt.Fprintf(c.OutOrStdout(), "%s: done, %s\n", id, plaintext.Visible(string(a.Result)))
+	}
+	return nil
+}
+
+// stage says what a proposal waits for, as far as the server reports.
+func (g *Request) stage(ctx context.Context, a *Proposal) string {
+	if a.State == admin.Pending {
+		return fmt.Sprintf("waits for %d more approvals", max(0, a.Quorum-approvalCount(a.Votes)))
+	}
+	var list api.Ceremonies
+	if err := g.API.Get(ctx, "/api/v1/hsm/ceremonies", &list); err == nil && len(list.Ceremonies) > 0 {
+		return "member " + list.Ceremonies[0].Member + " waits for " + client.WaitsFor(list.Ceremonies[0])
+	}
+	return "runs"
+}
+
+// PollEvery is how often a waiting command polls.
+const PollEvery = 500 * time.Millisecond
+
+// Resume continues with the proposal that an earlier call made. It compares the content, because anyone can attach the same
+// reason to a different request.
+func (g *Request) Resume(cmd *cobra.Command, action string, parameters any) (asked bool, err error) {
+	j, err := json.Marshal(parameters)
+	if err != nil {
+		return false, err
+	}
+	ours, err := admin.WithReason(j, g.Reason)
+	if err != nil {
+		return false, exit.With(exit.Usage, err)
+	}
+	var list api.ApprovalList
+	if err := g.API.Get(cmd.Context(), "/api/v1/approvals?state=pending", &list); err != nil {
+		return false, err
+	}
+	for _, pending := range list.Approvals {
+		a := Proposal{Approval: pending}
+		var why admin.Why
+		if json.Unmarshal(a.Parameters, &why) != nil || why.Reason != g.Reason {
+			continue
+		}
+		p, err := a.check(a.ID)
+		if err != nil {
+			return true, err
+		}
+		if p.Action != action || p.Parameters != admin.ParametersDigest(ours) {
+			fmt.Fprintf(cmd.ErrOrStderr(), "%s has the same reason and asks for something else; it is left alone\n",
+				plaintext.Visible(a.ID))
+			continue
+		}
+		fmt.Fprintf(cmd.ErrOrStderr(), "%s is already waiting for the officers\n", plaintext.Visible(a.ID))
+		if !g.Wait {
+			return true, exit.Errorf(exit.Pending, "%s waits for approval", plaintext.Visible(a.ID))
+		}
+		return true, g.Await(cmd, &a)
+	}
+	return false, nil
+}

@@ -1,0 +1,64 @@
+// Package audit has the commands of chancery audit that go through the server.
+package audit
+
+import (
+	"fmt"
+	"io"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"chancery/admin"
+	"chancery/cmd/internal/cli/client"
+	"chancery/cmd/internal/cli/command"
+	"chancery/internal/api"
+	"chancery/internal/exit"
+)
+
+// Command returns chancery audit. Package local adds the commands that read the database.
+func Command() *cobra.Command {
+	c := &cobra.Command{Use: "audit", Short: "Check, export and explain the ledger"}
+	c.AddCommand(auditEraseCommand())
+	return c
+}
+
+func auditEraseCommand() *cobra.Command {
+	var r client.Remote
+	var entry uint64
+	var value, reason string
+	c := &cobra.Command{
+		Use: "erase (--entry N | --value TEXT) --reason TEXT", Short: "Erase personal data permanently",
+		Long: "Has the running server erase the personal values behind the commitments of an entry, or of every entry that holds a " +
+			"value:\na client's address, a name, or an attribute of a subject, matched in full, ignoring case. Entries, proofs and\n" +
+			"certificates stay as they are. The erasure is an entry of its own, with the reason: do not repeat the value there.",
+		Args: command.NoArgs,
+		RunE: func(c *cobra.Command, _ []string) error {
+			if c.Flags().Changed("entry") == (value != "") || reason == "" {
+				return exit.Errorf(exit.Usage, "give either --entry N or --value TEXT, and --reason; see chancery audit erase --help")
+			}
+			if value == "-" {
+				b, err := io.ReadAll(io.LimitReader(c.InOrStdin(), 4096))
+				if err != nil {
+					return err
+				}
+				value = strings.TrimRight(string(b), "\r\n")
+			}
+			body := map[string]any{"reason": reason, "value": value}
+			if c.Flags().Changed("entry") {
+				body = map[string]any{"reason": reason, "entry": entry}
+			}
+			r.Slow = true
+			var out api.Erased
+			if err := r.Post(c.Context(), "/api/v1/ledger/erase", body, &out); err != nil {
+				return err
+			}
+			_, err := fmt.Fprintf(c.OutOrStdout(), "%d personal values erased\n", out.Erased)
+			return err
+		},
+	}
+	r.Flags(c)
+	c.Flags().Uint64Var(&entry, "entry", 0, "index of the entry")
+	c.Flags().StringVar(&value, "value", "", "value to erase wherever it occurs; - reads it from standard input")
+	c.Flags().StringVar(&reason, "reason", "", "why; it is recorded in the ledger permanently")
+	return command.Needs(c, admin.EraseLedger)
+}

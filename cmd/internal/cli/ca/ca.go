@@ -1,0 +1,337 @@
+// Package ca is chancery ca: issuers, their adoption from other CAs, and their replacement.
+package ca
+
+import (
+	"bytes"
+	"crypto/sha256"
+	"crypto/x509"
+	"encoding/hex"
+	"encoding/json"
+	"encoding/pem"
+	"fmt"
+	"net/url"
+	"os"
+	"slices"
+	"strings"
+	"text/tabwriter"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"chancery/admin"
+	"chancery/audit"
+	"chancery/ca/oldca"
+	"chancery/cmd/internal/cli/approve"
+	"chancery/cmd/internal/cli/client"
+	"chancery/cmd/internal/cli/command"
+	"chancery/internal/api"
+	"chancery/internal/certfile"
+	"chancery/internal/exit"
+	"chancery/internal/ops/hierarchy"
+	"chancery/internal/plaintext"
+	"chancery/internal/safefile"
+)
+
+// Command returns chancery ca.
+func Command() *cobra.Command {
+	c := &cobra.Command{
+		Use: "ca", Short: "Manage this server's CAs, adopt an existing CA, or have another CA sign ours",
+		Long: "To migrate an existing CA: adopt or import its key (chancery key adopt, key import), then its certificate with\n" +
+			"the last CRL (ca adopt), then what it has issued (ca import-certificates). Before that, ca shadow shows what a profile\n" +
+			"would have made of the same requests. For an issuer under an external root: key generate --purpose issuer, ca csr, ca import.",
+		Example: "  chancery ca shadow --profile tls-server --from openssl /etc/pki/CA\n" +
+			"  chancery ca adopt corp --cert ca.pem --crl crl.pem\n  chancery ca import-certificates corp --from openssl /etc/pki/CA",
+	}
+	c.AddCommand(caListCommand(), caShowCommand(), caRequestCommand(), caAdoptCommand(), caImportCommand(), caCertificatesCommand(),
+		caImportCRLCommand(), caShadowCommand(), caRotateCommand(), caDrillCommand(), caRevokeCommand())
+	return c
+}
+
+func caRequestCommand() *cobra.Command {
+	var r client.Remote
+	var out string
+	var subject map[string]string
+	c := &cobra.Command{
+		Use:   "csr KEY [--out FILE]",
+		Short: "Create a CSR for another CA to sign",
+		Example: "  chancery ca csr inner --out inner.csr\n" +
+			"  chancery ca csr release --subject \"O=Corp,CN=Corp Releases\" --out release.csr",
+		RunE: func(c *cobra.Command, args []string) error {
+			name, err := command.OneName(c, args)
+			if err != nil {
+				return err
+			}
+			var answer api.CSR
+			if err := r.Post(c.Context(), "/api/v1/keys/"+url.PathEscape(name)+"/certificate-request", map[string]any{"subject": subject},
+				&answer); err != nil {
+				return err
+			}
+			text := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE REQUEST", Bytes: answer.CSR})
+			if out == "" {
+				_, err = c.OutOrStdout().Write(text)
+				return err
+			}
+			return safefile.Write(out, text, 0o644)
+		},
+	}
+	r.Flags(c)
+	c.Flags().StringVar(&out, "out", "", "file for the request, PEM; default standard output")
+	c.Flags().StringToStringVar(&subject, "subject", nil,
+		"subject for a key that signs code, documents or time-stamps; an issuer's key has its own")
+	command.CompleteArg(c, client.KeyNames(func(k api.Key) bool { return k.Purpose == audit.PurposeIssuer.String() }))
+	return command.Needs(c, admin.ManageKeys)
+}
+
+// adoption is what ca adopt and ca import have in common.
+type adoption struct {
+	g                approve.Request
+	p                admin.AdoptIssuerParameters
+	cert, chain, crl string
+}
+
+func (a *adoption) flags(c *cobra.Command) {
+	a.g.Flags(c)
+	c.Flags().StringVar(&a.p.Key, "issuer-key", "", "name of its key in the cluster; default NAME")
+	c.Flags().StringVar(&a.cert, "cert", "", "PEM file of its certificate")
+	c.Flags().StringVar(&a.chain, "chain", "", "PEM file of the certificates above it, nearest first, with the root; none for a root")
+}
+
+func caAdoptCommand() *cobra.Command {
+	var a adoption
+	c := &cobra.Command{
+		Use:   "adopt NAME --cert FILE --crl FILE [--chain FILE]",
+		Short: "Ask the officers to adopt an existing CA with its certificate and CRL",
+		Long: "Its key must be in the cluster (chancery key adopt or key import). First all entries of its last CRL are imported;\n" +
+			"then the officers decide. Its CRLs continue above that number, with those entries. Stop the old CA first: what it revokes\n" +
+			"or issues later must be imported with ca import-certificates.",
+		RunE: func(c *cobra.Command, args []string) error {
+			if a.crl == "" {
+				return exit.Errorf(exit.Usage,
+					"--crl FILE is needed: the last CRL of the old CA; for a key that has signed none use chancery ca import")
+			}
+			return a.run(c, args)
+		},
+	}
+	a.flags(c)
+	c.Flags().StringVar(&a.crl, "crl", "", "file of its last CRL, PEM or DER")
+	c.Flags().Uint64Var(&a.p.CRLNumber, "crl-number", 0, "the last CRL number that it used, if higher than that of --crl")
+	c.Flags().StringSliceVar(&a.p.CRLURLs, "crl-url", nil, "URL of the CRL as given in its certificates; publish ours there")
+	command.CompleteFlag(c, "issuer-key", client.KeyNames(func(k api.Key) bool { return k.Purpose == audit.PurposeIssuer.String() }))
+	return command.Needs(c, admin.RevokeCertificates, admin.ReadApprovals, admin.Propose)
+}
+
+func caImportCommand() *cobra.Command {
+	var a adoption
+	c := &cobra.Command{
+		Use:   "import NAME --cert FILE --chain FILE",
+		Short: "Ask the officers for an issuer whose certificate another CA has signed, or for its next certificate",
+		Long: "The certificate is the answer to chancery ca csr. If the key has signed nothing yet, there is no CRL to continue from. " +
+			"If NAME\nis already an issuer, its certificate is renewed: key, name and CRLs stay, and the previous chain is " +
+			"published until it expires.",
+		Example: "  chancery ca csr inner --out inner.csr\n  chancery ca import inner --cert inner.pem --chain root.pem",
+		RunE: func(c *cobra.Command, args []string) error {
+			if len(args) == 1 {
+				var h hierarchy.Snapshot
+				if err := a.g.API.Get(c.Context(), "/api/v1/issuers", &h); err != nil {
+					return err
+				}
+				if i, there := h.Issuer(args[0]); there {
+					if a.p.Renews = true; a.p.Key == "" {
+						a.p.Key = i.Key
+					}
+				}
+			}
+			return a.run(c, args)
+		},
+	}
+	a.flags(c)
+	return command.Needs(c, admin.ReadCertificates, admin.ReadApprovals, admin.Propose)
+}
+
+func (a *adoption) run(c *cobra.Command, args []string) error {
+	name, err := command.OneName(c, args)
+	if err != nil {
+		return err
+	}
+	if a.p.Name = name; a.p.Key == "" {
+		a.p.Key = name
+	}
+	certs, err := readCertificates("--cert", a.cert)
+	if err != nil {
+		return err
+	}
+	if a.chain != "" {
+		above, err := readCertificates("--chain", a.chain)
+		if err != nil {
+			return err
+		}
+		certs = append(certs, above...)
+	}
+	a.p.Certificate = certs[0].Raw
+	for _, up := range certs[1:] {
+		if !bytes.Equal(up.Raw, certs[0].Raw) { // chains often begin with the issuer itself
+			a.p.Chain = append(a.p.Chain, up.Raw)
+		}
+	}
+	if a.crl != "" {
+		if err := a.bringCRL(c, certs[0]); err != nil {
+			return err
+		}
+	}
+	return a.g.Run(c, admin.AdoptIssuer, a.p)
+}
+
+// bringCRL reads the last CRL of the old CA and has its entries recorded.
+func (a *adoption) bringCRL(c *cobra.Command, issuer *x509.Certificate) error {
+	crls, err := readCRLs(a.crl)
+	if err != nil {
+		return fmt.Errorf("--crl: %w", err)
+	}
+	b := crls[0]
+	l, err := x509.ParseRevocationList(b)
+	if err == nil {
+		err = l.CheckSignatureFrom(issuer)
+	}
+	if err != nil {
+		return exit.Errorf(exit.Verify, "--crl %s: it is not a CRL from this issuer: %w", a.crl, err)
+	}
+	if l.Number != nil { // openssl ca without crlnumber writes none
+		if !l.Number.IsUint64() {
+			return exit.Errorf(exit.Usage, "--crl %s: its number %v is too high to continue from", a.crl, l.Number)
+		}
+		a.p.CRLNumber = max(a.p.CRLNumber, l.Number.Uint64())
+	}
+	sum := sha256.Sum256(b)
+	a.p.CRLTime, a.p.CRL, a.p.Revoked = l.ThisUpdate.UTC(), hex.EncodeToString(sum[:]), len(l.RevokedCertificateEntries)
+	im := importer{r: &a.g.API, issuer: a.p.Key, kind: oldca.PEM, path: a.crl, of: issuer}
+	n, err := im.run(c, false, false)
+	if err != nil {
+		return err
+	}
+	fmt.Fprintf(c.ErrOrStderr(), "CRL %d: %d entries, %d of them are new here\n", a.p.CRLNumber, a.p.Revoked, n.revoked)
+	return nil
+}
+
+// readCertificates reads the certificates of a PEM file.
+func readCertificates(flag, path string) (out []*x509.Certificate, err error) {
+	b, err := os.ReadFile(path)
+	if err != nil {
+		return nil, exit.Errorf(exit.Usage, "%s: %w", flag, err)
+	}
+	all, err := certfile.Certificates(b)
+	if err != nil {
+		return nil, exit.Errorf(exit.Usage, "%s %s: %w", flag, path, err)
+	}
+	for _, der := range all {
+		cert, err := x509.ParseCertificate(der)
+		if err != nil {
+			return nil, exit.Errorf(exit.Usage, "%s %s: %w", flag, path, err)
+		}
+		out = append(out, cert)
+	}
+	return out, nil
+}
+
+func issuerState(i *api.Issuer) string {
+	switch {
+	case i.Revoked:
+		return "revoked"
+	case i.Halted:
+		return "halted: its CRL is wrong"
+	case i.Closed:
+		return "closed"
+	case i.Default:
+		return "default"
+	}
+	return "good"
+}
+
+func caListCommand() *cobra.Command {
+	var v client.View
+	c := &cobra.Command{
+		Use:   "list",
+		Short: "List the CAs that this server signs with",
+		Args:  command.NoArgs,
+		RunE: func(c *cobra.Command, _ []string) error {
+			var h hierarchy.Snapshot
+			return v.Show(c, "/api/v1/issuers", &h, func(w *tabwriter.Writer) {
+				fmt.Fprintln(w, "NAME\tSIGNED BY\tSTATE\tEXPIRES\tSUBJECT")
+				for _, i := range h.Issuers {
+					fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\n", plaintext.Visible(i.Name), plaintext.Visible(i.Parent), issuerState(&i),
+						plaintext.Visible(i.NotAfter.Format(time.RFC3339)), plaintext.Visible(i.Subject))
+				}
+			})
+		},
+	}
+	v.Flags(c)
+	return command.Needs(c, admin.ReadCertificates)
+}
+
+func caShowCommand() *cobra.Command {
+	var v client.View
+	c := &cobra.Command{
+		Use:     "show NAME",
+		Short:   "Show a CA and its certificate",
+		Example: "  chancery ca show issuing\n  chancery ca show issuing --json",
+		RunE: func(c *cobra.Command, args []string) error {
+			name, err := command.OneName(c, args)
+			if err != nil {
+				return err
+			}
+			var all struct{ Issuers []json.RawMessage }
+			if err := v.API.Get(c.Context(), "/api/v1/issuers", &all); err != nil {
+				return err
+			}
+			var i api.Issuer
+			at := slices.IndexFunc(all.Issuers, func(raw json.RawMessage) bool {
+				i = api.Issuer{}
+				return json.Unmarshal(raw, &i) == nil && i.Name == name
+			})
+			if at < 0 {
+				return exit.Errorf(exit.Failure, "there is no CA %s; chancery ca list shows all", plaintext.Visible(name))
+			}
+			return v.Print(c, all.Issuers[at], &i, func(w *tabwriter.Writer) {
+				for _, line := range [][2]string{
+					{"name", i.Name}, {"state", issuerState(&i)}, {"signed by", i.Parent}, {"subject", i.Subject}, {"serial", i.Serial},
+					{"SHA-256", i.SHA256}, {"key", i.Key}, {"valid until", i.NotAfter.Format(time.RFC3339)}, {"OCSP key", i.OCSPKey},
+				} {
+					if line[1] != "" {
+						fmt.Fprintf(w, "%s\t%s\n", line[0], plaintext.Visible(line[1]))
+					}
+				}
+				for _, x := range i.Cross {
+					fmt.Fprintf(w, "cross-certificate by\t%s\n", plaintext.Visible(x.By))
+				}
+				for line := range strings.Lines(i.Certificate) {
+					fmt.Fprintln(w, plaintext.Visible(strings.TrimSpace(line)))
+				}
+			})
+		},
+	}
+	v.Flags(c)
+	return command.Needs(c, admin.ReadCertificates)
+}
+
+func caRevokeCommand() *cobra.Command {
+	var g approve.Request
+	var cause string
+	c := &cobra.Command{
+		Use: "revoke ISSUER --cause REASON", Short: "Ask the officers to revoke the certificate of an issuer",
+		Long: "From then on it signs nothing but its CRLs, and nobody trusts what it has issued. " +
+			"The CA that signed its certificate has to sign a\nCRL: if that key is on an offline HSM member, officers activate it for " +
+			"that (chancery hsm activate).",
+		Example: "  chancery ca revoke issuing --cause cACompromise --reason \"key found in a backup\"",
+		RunE: func(c *cobra.Command, args []string) error {
+			name, err := command.OneName(c, args)
+			if err != nil {
+				return err
+			}
+			return g.Run(c, admin.RevokeIssuer, admin.RevokeIssuerParameters{Name: name, Cause: cause})
+		},
+	}
+	g.Flags(c)
+	c.Flags().StringVar(&cause, "cause", "",
+		"reason code for the CRL: keyCompromise, cACompromise, affiliationChanged, superseded, cessationOfOperation, "+
+			"privilegeWithdrawn, unspecified")
+	return command.Needs(c, admin.ReadApprovals, admin.Propose)
+}

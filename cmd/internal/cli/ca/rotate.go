@@ -1,0 +1,211 @@
+package ca
+
+import (
+	"encoding/json"
+	"fmt"
+	"io"
+	"net/url"
+	"text/tabwriter"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"chancery/acme"
+	"chancery/admin"
+	"chancery/ca"
+	"chancery/cmd/internal/cli/approve"
+	"chancery/cmd/internal/cli/ceremony"
+	"chancery/cmd/internal/cli/client"
+	"chancery/cmd/internal/cli/command"
+	"chancery/internal/api"
+	"chancery/internal/ops/hierarchy"
+	"chancery/internal/plaintext"
+	"chancery/internal/safefile"
+)
+
+func caRotateCommand() *cobra.Command {
+	var g approve.Request
+	var to, commonName string
+	var plan, compromised bool
+	w := waves{number: 1, every: 24 * time.Hour}
+	c := &cobra.Command{
+		Use: "rotate ISSUER", Short: "Replace an issuer with a new one, step by step",
+		Long: "Checks the current state, shows all steps, and asks the officers for the next one: a new issuer like the old one, " +
+			"under the\nsame parent; then profiles, provisioners and the default switch to it, and the old one issues no more " +
+			"certificates. Its\nCRLs and OCSP responses continue until its last certificate has expired; then it can be revoked. " +
+			"Call it again after each step.\nWith --compromised nobody waits for that: ACME clients are told to renew now, in waves, " +
+			"and then the old one is revoked.\nRehearse it first: chancery ca drill.",
+		Example: "  chancery ca rotate issuing --plan\n  chancery ca rotate issuing\n" +
+			"  chancery ca rotate issuing --to issuing-2027 --common-name \"Lab Issuing 2027\"\n" +
+			"  chancery ca rotate issuing --compromised --waves 6 --every 1h",
+		RunE: func(c *cobra.Command, args []string) error {
+			name, err := command.OneName(c, args)
+			if err != nil {
+				return err
+			}
+			h, err := ceremony.FetchHierarchy(c.Context(), &g.API)
+			if err != nil {
+				return err
+			}
+			var now api.PolicyList
+			if err := g.API.Get(c.Context(), "/api/v1/policies", &now); err != nil {
+				return err
+			}
+			var followed *hierarchy.Compromise
+			if compromised {
+				var state api.Replacement
+				if err := g.API.Get(c.Context(), "/api/v1/issuers/"+url.PathEscape(name)+"/replacement", &state); err != nil {
+					return err
+				}
+				followed = &hierarchy.Compromise{Left: state.Left, Replaced: state.Replaced}
+				if w := state.Window; w != nil {
+					followed.Window = acme.Window{Start: w.Start, End: w.End, Why: w.Explanation, Waves: w.Waves}
+				}
+			}
+			r, err := hierarchy.PlanRotation(h, now.Policies, name, to, commonName, followed)
+			if err != nil {
+				return err
+			}
+			if plan && g.JSON {
+				b, err := json.Marshal(r)
+				if err != nil {
+					return err
+				}
+				return command.PrintJSON(c.OutOrStdout(), b)
+			}
+			out := c.OutOrStdout()
+			if g.JSON {
+				out = c.ErrOrStderr()
+			}
+			if err := r.Print(out); err != nil || plan {
+				return err
+			}
+			return requestNextStep(c, &g, h, w, r)
+		},
+	}
+	g.Flags(c)
+	c.Flags().StringVar(&to, "to", "", "name of the new issuer; default: the old one's with the next number")
+	c.Flags().StringVar(&commonName, "common-name", "", "CN of the new issuer; default: the old one's with the next number")
+	c.Flags().BoolVar(&plan, "plan", false, "show the steps, and do nothing")
+	c.Flags().BoolVar(&compromised, "compromised", false, "its key is compromised: replace its certificates, and revoke it")
+	c.Flags().IntVar(&w.number, "waves", w.number, "with --compromised: number of waves in which ACME clients renew")
+	c.Flags().DurationVar(&w.every, "every", w.every, "with --compromised: length of each wave")
+	c.MarkFlagsMutuallyExclusive("to", "compromised") // the server counts what the issuer with the next number has signed
+	return command.Needs(c, admin.ReadCertificates, admin.RevokeCertificates, admin.ReadHSM, admin.ReadKeys, admin.ReadPolicies,
+		admin.ReadApprovals, admin.Propose, admin.ManageHSM)
+}
+
+// requestNextStep asks the officers for the next step.
+func requestNextStep(c *cobra.Command, g *approve.Request, h *hierarchy.Snapshot, w waves, r *hierarchy.Rotation) error {
+	for i, s := range r.Steps {
+		if s.State != "next" {
+			continue
+		}
+		if s.Waves {
+			return w.begin(c, g, r.Old)
+		}
+		if s.Act.Action == "" && s.When == nil {
+			_, err := fmt.Fprintf(c.ErrOrStderr(),
+				"Clients are renewing. Certificates that are not renewed become invalid when the issuer is revoked: "+
+					"chancery ca revoke %s --cause %s\n",
+				plaintext.Visible(r.Old), ca.CACompromise)
+			return err
+		}
+		if s.Act.Action == "" {
+			_, err := fmt.Fprintln(c.ErrOrStderr(), "Nothing to do until then.")
+			return err
+		}
+		g.Reason = fmt.Sprintf("Rotation of issuer %s, step %d of %d: %s", r.Old, i+1, len(r.Steps), s.What)
+		if err := ceremony.ActivateMembers(c, g, h, &s.Act); err != nil {
+			return err
+		}
+		if asked, err := g.Resume(c, s.Act.Action, s.Act.ParametersFor(h)); asked || err != nil {
+			return err
+		}
+		return g.Run(c, s.Act.Action, s.Act.ParametersFor(h))
+	}
+	_, err := fmt.Fprintf(c.ErrOrStderr(), "The rotation of %s is done.\n", plaintext.Visible(r.Old))
+	return err
+}
+
+// waves are how clients are told to renew.
+type waves struct {
+	number int
+	every  time.Duration
+}
+
+// body returns what POST /api/v1/renewals takes.
+func (w waves) body(issuer string, now time.Time) map[string]any {
+	now = now.UTC().Truncate(time.Second)
+	return map[string]any{"issuer": issuer, "start": now, "end": now.Add(time.Duration(max(1, w.number)) * w.every), "waves": w.number}
+}
+
+func (w waves) begin(c *cobra.Command, g *approve.Request, issuer string) error {
+	var done json.RawMessage
+	if err := g.API.Post(c.Context(), "/api/v1/renewals", w.body(issuer, time.Now()), &done); err != nil {
+		return err
+	}
+	_, err := fmt.Fprintf(c.ErrOrStderr(), "ACME clients of %s are told to renew (waves: %d, each of %s). They poll every few hours.\n",
+		plaintext.Visible(issuer), w.number, w.every)
+	return err
+}
+
+func caDrillCommand() *cobra.Command {
+	var v client.View
+	var out, reason string
+	c := &cobra.Command{
+		Use: "drill ISSUER [--out FILE]", Short: "Rehearse an issuer key compromise and report the result",
+		Long: "Prepares the successor of each certificate that the issuer has signed, for the same names and key, with all checks, " +
+			"and signs\nnone of them. The report says how many would renew automatically, who must reapply, what would be refused and by " +
+			"which rule,\nand how long it takes. Its hash is recorded in the ledger: chancery-verify PROOF.json FILE verifies it. " +
+			"During a real replacement\n(chancery ca rotate --compromised) it is the evidence of what was done.",
+		Example: "  chancery ca drill issuing --out drill.json\n  chancery ca drill issuing --reason \"yearly exercise\" --json",
+		RunE: func(c *cobra.Command, args []string) error {
+			name, err := command.OneName(c, args)
+			if err != nil {
+				return err
+			}
+			v.API.Slow = true
+			var made api.DrillResult
+			if err := v.API.Post(c.Context(), "/api/v1/issuers/"+url.PathEscape(name)+"/reports", map[string]string{"reason": reason},
+				&made); err != nil {
+				return err
+			}
+			body, err := v.API.GetText(c.Context(), fmt.Sprintf("/api/v1/reports/%d", made.Entry))
+			if err != nil {
+				return err
+			}
+			if out != "" {
+				if err := safefile.Write(out, []byte(body), 0o644); err != nil {
+					return err
+				}
+			}
+			var d ca.DrillReport
+			return v.Print(c, json.RawMessage(body), &d, func(w *tabwriter.Writer) { printDrill(w, &d, made.Entry) })
+		},
+	}
+	v.Flags(c)
+	c.Flags().StringVar(&out, "out", "", "file for the report, JSON")
+	c.Flags().StringVar(&reason, "reason", "", "the reason, recorded in the ledger and in the report")
+	return command.Needs(c, admin.RevokeCertificates, admin.ReadCertificates)
+}
+
+func printDrill(w io.Writer, d *ca.DrillReport, entry uint64) {
+	t := d.Toll
+	fmt.Fprintf(w, "issuer\t%s, to be replaced by %s\n", plaintext.Visible(d.Issuer), plaintext.Visible(d.Successor))
+	fmt.Fprintf(w, "certificates in use\t%d\n", t.Certificates)
+	fmt.Fprintf(w, "renew automatically\t%d\n", t.Renewing)
+	fmt.Fprintf(w, "need somebody\t%d\n", t.Waiting)
+	for _, p := range t.People[:min(len(t.People), 10)] {
+		fmt.Fprintf(w, "\t%d\t%s\n", p.Certificates, plaintext.Visible(p.What))
+	}
+	fmt.Fprintf(w, "would be refused\t%d\n", t.Refused)
+	for _, r := range t.Rules[:min(len(t.Rules), 10)] {
+		fmt.Fprintf(w, "\t%d\t%s: %s\n", r.Certificates, plaintext.Visible(r.What), plaintext.Visible(r.Example))
+	}
+	if d.Pace.PerSecond > 0 {
+		fmt.Fprintf(w, "time\t%s to sign at %.1f a second; waves: %d, each of %s\n",
+			time.Duration(d.Pace.Signing)*time.Second, d.Pace.PerSecond, d.Pace.Waves, time.Duration(d.Pace.Every)*time.Second)
+	}
+	fmt.Fprintf(w, "ledger entry\t%d\n", entry)
+}

@@ -1,0 +1,228 @@
+// Package ceremony is chancery ceremony, which plans, rehearses, runs and verifies a file of CA steps.
+package ceremony
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"fmt"
+	"os"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"chancery/admin"
+	"chancery/cmd/internal/cli/approve"
+	"chancery/cmd/internal/cli/client"
+	"chancery/cmd/internal/cli/command"
+	"chancery/cmd/internal/cli/hsm"
+	"chancery/hsmstore"
+	"chancery/internal/exit"
+	"chancery/internal/ops/hierarchy"
+	"chancery/internal/plaintext"
+)
+
+// Command returns chancery ceremony.
+func Command() *cobra.Command {
+	c := &cobra.Command{
+		Use: "ceremony", Short: "Create or change a CA hierarchy from one reviewed file",
+		Long: "A ceremony is a YAML file of steps: roots, intermediates, cross-certificates, the default issuer. Review it as you\n" +
+			"review code; rehearse it on scratch tokens; run it with the officers, who sign each step; keep its transcript.\n" +
+			"A run that was interrupted resumes with the same command: completed steps are skipped.",
+		Example: "  chancery ceremony plan lab.yaml\n  chancery ceremony rehearse lab.yaml\n" +
+			"  chancery ceremony run lab.yaml --transcript lab.json\n  chancery ceremony verify lab.json --ledger ID",
+	}
+	c.AddCommand(ceremonyPlanCommand(), ceremonyRehearseCommand(), ceremonyRunCommand(), ceremonyVerifyCommand())
+	return c
+}
+
+// FetchHierarchy reads the hierarchy of a server.
+func FetchHierarchy(ctx context.Context, r *client.Remote) (*hierarchy.Snapshot, error) {
+	var h hierarchy.Snapshot
+	if err := r.Get(ctx, "/api/v1/issuers", &h); err != nil {
+		return nil, err
+	}
+	if err := r.Get(ctx, "/api/v1/hsm/members", &h); err != nil {
+		return nil, err
+	}
+	return &h, r.Get(ctx, "/api/v1/keys", &h)
+}
+
+func ceremonyPlanCommand() *cobra.Command {
+	var r client.Remote
+	c := &cobra.Command{
+		Use:   "plan FILE",
+		Short: "Show what each step would do, and what is already done",
+		RunE: func(c *cobra.Command, args []string) error {
+			file, err := command.OneFile(c, args)
+			if err != nil {
+				return err
+			}
+			cer, err := hierarchy.ReadCeremony(file)
+			if err != nil {
+				return err
+			}
+			h, err := FetchHierarchy(c.Context(), &r)
+			if err != nil {
+				return err
+			}
+			return cer.WritePlan(c.OutOrStdout(), h)
+		},
+	}
+	r.Flags(c)
+	return command.Needs(c, admin.ReadCertificates, admin.ReadKeys, admin.ReadHSM)
+}
+
+func ceremonyRunCommand() *cobra.Command {
+	var g approve.Request
+	var out string
+	var leave bool
+	c := &cobra.Command{
+		Use: "run FILE", Short: "Carry out a ceremony with the officers, step by step",
+		Long: "Each step waits until enough officers have signed it (chancery approve sign ID). After the last one the transcript\n" +
+			"is written: what was done, who signed it, and the proofs that it is in the ledger. A step whose key is on an offline\n" +
+			"HSM member first waits until officers have given their shares (chancery hsm share NAME); at the end the member is\n" +
+			"inactive again.",
+		RunE: func(c *cobra.Command, args []string) error {
+			file, err := command.OneFile(c, args)
+			if err != nil {
+				return err
+			}
+			cer, err := hierarchy.ReadCeremony(file)
+			if err != nil {
+				return err
+			}
+			if g.Reason != "" {
+				return exit.Errorf(exit.Usage, "--reason does not apply to ceremonies: the reason of each step is the file")
+			}
+			if out == "" {
+				out = strings.TrimSuffix(strings.TrimSuffix(file, ".yaml"), ".yml") + ".transcript.json"
+			}
+			g.Wait = !leave
+			if err := runCeremony(c, &g, cer); err != nil {
+				return err
+			}
+			t, err := fetchTranscript(c.Context(), &g.API, cer)
+			if err != nil {
+				return fmt.Errorf("the ceremony is done; its transcript: %w; run the command again to get it", err)
+			}
+			b, err := json.MarshalIndent(t, "", "  ")
+			if err != nil {
+				return err
+			}
+			// Not safefile: out may be a pipe or /dev/stdout, and running the command again rewrites it.
+			if err := os.WriteFile(out, append(b, '\n'), 0o644); err != nil {
+				return err
+			}
+			fmt.Fprintf(c.ErrOrStderr(), "transcript: %s; check and print it with %s ceremony verify %s\n", out, command.Program(), out)
+			return nil
+		},
+	}
+	g.Flags(c)
+	c.Flags().BoolVar(&leave, "no-wait", false, "exit with code 5 at each step that waits for the officers; the next run resumes")
+	c.Flags().StringVar(&out, "transcript", "", "file for the transcript; default: next to FILE")
+	return command.Needs(c, admin.ReadCertificates, admin.ReadKeys, admin.ReadHSM, admin.ManageHSM, admin.ReadApprovals, admin.Propose,
+		admin.ReadLedger, admin.ReadOfficers)
+}
+
+// runCeremony carries out what is left of a ceremony. A step that is already pending is not requested again.
+func runCeremony(cmd *cobra.Command, g *approve.Request, c *hierarchy.Ceremony) error {
+	for i, s := range c.Steps {
+		h, err := FetchHierarchy(cmd.Context(), &g.API)
+		if err != nil {
+			return err
+		}
+		result, done, err := s.Done(h)
+		if err != nil {
+			return fmt.Errorf("step %d: %w", i+1, err)
+		}
+		if done {
+			fmt.Fprintf(cmd.OutOrStdout(), "step %d of %d, %s: already done %s\n",
+				i+1, len(c.Steps), plaintext.Visible(s.What), plaintext.Visible(result))
+			continue
+		}
+		fmt.Fprintf(cmd.ErrOrStderr(), "step %d of %d, %s\n", i+1, len(c.Steps), plaintext.Visible(s.What))
+		g.Reason = c.Reason(i)
+		if err := ActivateMembers(cmd, g, h, &s); err != nil {
+			return err
+		}
+		if asked, err := g.Resume(cmd, s.Action, s.ParametersFor(h)); asked || err != nil {
+			if err != nil {
+				return fmt.Errorf("step %d, %s: %w", i+1, s.What, err)
+			}
+			continue
+		}
+		if err := g.Run(cmd, s.Action, s.ParametersFor(h)); err != nil {
+			return fmt.Errorf("step %d, %s: %w", i+1, s.What, err)
+		}
+	}
+	return deactivateMembers(cmd, g, c)
+}
+
+// ActivateMembers lets officers activate the offline members that a step needs.
+func ActivateMembers(cmd *cobra.Command, g *approve.Request, h *hierarchy.Snapshot, s *hierarchy.Step) error {
+	for _, m := range h.OfflineMembers(s) {
+		if m.State != hsmstore.Inactive {
+			continue
+		}
+		if _, err := hsm.Activate(cmd, &g.API, m.Name, g.Reason, hsm.DefaultActivation, g.Wait); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// deactivateMembers leaves the offline members of a ceremony inactive.
+func deactivateMembers(cmd *cobra.Command, g *approve.Request, c *hierarchy.Ceremony) error {
+	h, err := FetchHierarchy(cmd.Context(), &g.API)
+	if err != nil {
+		return err
+	}
+	over := map[string]bool{}
+	for _, s := range c.Steps {
+		for _, m := range h.OfflineMembers(&s) {
+			if m.State != hsmstore.Up || over[m.Name] {
+				continue
+			}
+			over[m.Name] = true
+			if err := g.API.Post(cmd.Context(), hsm.MemberPath(m.Name)+"/deactivate",
+				map[string]any{"reason": "the ceremony " + c.Title + " is over"}, &struct{}{}); err != nil {
+				return err
+			}
+			fmt.Fprintf(cmd.ErrOrStderr(), "offline member %s is inactive again\n", plaintext.Visible(m.Name))
+		}
+	}
+	return nil
+}
+
+func ceremonyVerifyCommand() *cobra.Command {
+	var ledger string
+	c := &cobra.Command{
+		Use: "verify TRANSCRIPT", Short: "Check a ceremony's transcript without the server, and print it",
+		Long: "Checks the officers' signatures, that each step is in the ledger, and that its certificate is the one recorded\n" +
+			"there. Give the id of the ledger, from an independent source, with --ledger; without it the transcript only\n" +
+			"proves that it is consistent.",
+		RunE: func(c *cobra.Command, args []string) error {
+			file, err := command.OneFile(c, args)
+			if err != nil {
+				return err
+			}
+			b, err := os.ReadFile(file)
+			if err != nil {
+				return err
+			}
+			var t hierarchy.Transcript
+			if err := json.Unmarshal(b, &t); err != nil {
+				return exit.Errorf(exit.Verify, "%s is not a transcript: %w", file, err)
+			}
+			var text bytes.Buffer
+			if err := t.Verify(&text, ledger); err != nil {
+				return exit.Errorf(exit.Verify, "%s: %w", file, err)
+			}
+			_, err = text.WriteTo(c.OutOrStdout())
+			return err
+		},
+	}
+	c.Flags().StringVar(&ledger, "ledger", "", "id of the ledger, 64 hex digits, from a source other than the transcript")
+	return command.NeedsNone(c, "verifies a file")
+}

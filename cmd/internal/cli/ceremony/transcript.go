@@ -1,0 +1,135 @@
+package ceremony
+
+import (
+	"context"
+	"encoding/hex"
+	"encoding/json"
+	"fmt"
+	"time"
+
+	"chancery/admin"
+	"chancery/cmd/internal/cli/approve"
+	"chancery/cmd/internal/cli/client"
+	"chancery/internal/api"
+	"chancery/internal/ops/hierarchy"
+)
+
+// fetchTranscript collects the server's records of a completed ceremony.
+func fetchTranscript(ctx context.Context, r *client.Remote, c *hierarchy.Ceremony) (*hierarchy.Transcript, error) {
+	t := &hierarchy.Transcript{Title: c.Title, File: string(c.Text), SHA256: c.Digest()}
+	var err error
+	if t.Genesis, err = fetchProof(ctx, r, 0); err != nil {
+		return nil, err
+	}
+	var officers api.OfficerList
+	if err := r.Get(ctx, "/api/v1/officers", &officers); err != nil {
+		return nil, err
+	}
+	t.Officers = officers.Roster
+	if officers.Entry > 0 {
+		if t.Since, err = fetchProof(ctx, r, officers.Entry); err != nil {
+			return nil, err
+		}
+	}
+	var list api.ApprovalList
+	if err := r.Get(ctx, "/api/v1/approvals?state=done", &list); err != nil {
+		return nil, err
+	}
+	h, err := FetchHierarchy(ctx, r)
+	if err != nil {
+		return nil, err
+	}
+	for i, s := range c.Steps {
+		step := hierarchy.TranscriptStep{What: s.What}
+		for _, a := range list.Approvals {
+			var why admin.Why
+			if json.Unmarshal(a.Parameters, &why) != nil || why.Reason != c.Reason(i) {
+				continue
+			}
+			step.ID, step.Parameters, step.Warrant = a.ID, a.Parameters, warrantOf(&a, officers.Roster)
+			if step.Asked, err = fetchProof(ctx, r, a.Leaf); err != nil {
+				return nil, err
+			}
+			break
+		}
+		if step.Warrant == nil {
+			step.What += " (existed before this ceremony)"
+		}
+		if err := addCertificate(ctx, r, s, h, &step); err != nil {
+			return nil, err
+		}
+		t.Steps = append(t.Steps, step)
+	}
+	return t, nil
+}
+
+// addCertificate adds what a step made, with its entry.
+func addCertificate(
+	ctx context.Context, r *client.Remote, s hierarchy.Step, h *hierarchy.Snapshot, t *hierarchy.TranscriptStep,
+) (err error) {
+	var entry uint64
+	switch p := s.Parameters.(type) {
+	case admin.IssuerParameters:
+		i, _ := h.Issuer(p.Name)
+		t.Certificate, entry = i.Certificate, i.Entry
+	case admin.CrossParameters:
+		i, _ := h.Issuer(p.Of)
+		for _, x := range i.Cross {
+			if x.By == p.By {
+				t.Certificate = x.Certificate
+			}
+		}
+		cert, err := hierarchy.ParseCertificate(t.Certificate)
+		if err != nil {
+			return err
+		}
+		var c struct{ Receipt struct{ Index uint64 } }
+		if err := r.Get(ctx, "/api/v1/certificates/"+hex.EncodeToString(cert.SerialNumber.Bytes()), &c); err != nil {
+			return err
+		}
+		entry = c.Receipt.Index
+	}
+	if entry > 0 {
+		t.Issued, err = fetchProof(ctx, r, entry)
+	}
+	return err
+}
+
+// warrantOf joins a proposal with the signatures that approved it.
+func warrantOf(a *api.Approval, roster admin.Roster) *admin.Warrant {
+	w := &admin.Warrant{Proposal: a.Proposal, Roster: roster}
+	for _, v := range a.Votes {
+		o, ok := roster.Officer(v.Officer)
+		if v.Decision != admin.Approve.String() || !ok {
+			continue
+		}
+		for _, spki := range o.Keys() { // the vote does not say which key signed it
+			if roster.VerifyVote(o, spki, admin.Approve, a.Proposal, v.Signature) == nil {
+				w.Votes = append(w.Votes,
+					admin.VoteRecord{Officer: v.Officer, SPKI: spki, Decision: admin.Approve, Signature: v.Signature, Leaf: v.Leaf})
+				break
+			}
+		}
+	}
+	return w
+}
+
+// proofTime bounds the wait for a checkpoint that covers the last step.
+const proofTime = 10 * time.Second
+
+// fetchProof asks for the proof of an entry, which is available within seconds.
+func fetchProof(ctx context.Context, r *client.Remote, index uint64) (string, error) {
+	ctx, cancel := context.WithTimeout(ctx, proofTime)
+	defer cancel()
+	for {
+		text, err := r.GetText(ctx, fmt.Sprintf("/ledger/proof/%d", index))
+		if err == nil || ctx.Err() != nil {
+			return text, err
+		}
+		select {
+		case <-ctx.Done():
+			return "", err
+		case <-time.After(approve.PollEvery):
+		}
+	}
+}

@@ -1,0 +1,217 @@
+// Package cert is chancery cert: issuing, finding, exporting and revoking certificates.
+package cert
+
+import (
+	"bytes"
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"io"
+	"net/http"
+	"net/url"
+	"slices"
+	"strings"
+	"text/tabwriter"
+	"time"
+
+	"github.com/cloudflare/cfssl/certinfo"
+	"github.com/spf13/cobra"
+
+	"chancery/admin"
+	"chancery/cmd/internal/cli/client"
+	"chancery/cmd/internal/cli/command"
+	"chancery/internal/api"
+	"chancery/internal/exit"
+	"chancery/internal/plaintext"
+	"chancery/internal/safefile"
+	"chancery/signing/signapi"
+)
+
+// Command returns chancery cert.
+func Command() *cobra.Command {
+	c := &cobra.Command{Use: "cert", Short: "Issue, find, show, export, revoke, hold and release certificates; block keys"}
+	c.AddCommand(certListCommand(), certShowCommand(), certExportCommand(), certRevoke(), certHold(), certRelease(), certBlockKey(),
+		certUnblockKey(), certBlockedKeys(), certIssue(), certLook())
+	return c
+}
+
+// searchHelp explains what can be searched for.
+const searchHelp = "Words match parts of names; all must match. cn: san: serial: issuer: state: expires: acct: profile: key: owner: " +
+	"search other fields; a\nleading minus means \"not\" (write -- before it). States: good, revoked, held, expired, expiring, " +
+	"overdue (should have\nbeen renewed and has not), lapsed (expired without a successor)."
+
+func certificateState(c *api.CertificateDetail) string {
+	switch {
+	case c.Revoked != nil:
+		return "revoked: " + c.Revoked.Reason
+	case time.Now().After(c.NotAfter):
+		return "expired"
+	case c.Renewed || c.RenewedBy != nil:
+		return "good, renewed"
+	}
+	return "good"
+}
+
+func certListCommand() *cobra.Command {
+	var v client.View
+	limit := 50
+	c := &cobra.Command{
+		Use: "list [SEARCH…]", Short: "Find certificates, newest first", Long: searchHelp,
+		Example: "  chancery cert list vpn.corp\n  chancery cert list state:overdue profile:tls-server\n" +
+			"  chancery cert list 'expires:<30d' -- -test.example\n  chancery cert list -- \"$(cat server.pem)\"",
+		RunE: func(c *cobra.Command, args []string) error {
+			raw, more, err := v.Pages(c, "/api/v1/certificates", url.Values{"q": {strings.Join(args, " ")}}, "certificates", limit)
+			if err != nil {
+				return err
+			}
+			var list api.CertificatePage
+			if err := v.Print(c, raw, &list, func(w *tabwriter.Writer) {
+				fmt.Fprintln(w, "SERIAL\tSTATE\tEXPIRES\tPROFILE\tNAMES")
+				for _, f := range list.Certificates {
+					fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\n",
+						plaintext.Visible(f.Serial), plaintext.Visible(certificateState(&api.CertificateDetail{Summary: f})),
+						f.NotAfter.UTC().Format(time.RFC3339), plaintext.Visible(f.Profile), plaintext.Visible(client.JoinNames(f.Names)))
+				}
+			}); err != nil || !more || v.JSON {
+				return err
+			}
+			_, err = fmt.Fprintf(c.ErrOrStderr(), "there are more: --limit, or %s cert export for all\n", command.Program())
+			return err
+		},
+	}
+	v.Flags(c)
+	c.Flags().IntVar(&limit, "limit", limit, "maximum number of results")
+	command.CompleteArg(c, searchWords)
+	return command.Needs(c, admin.ReadCertificates)
+}
+
+func certShowCommand() *cobra.Command {
+	var v client.View
+	c := &cobra.Command{
+		Use:     "show SERIAL",
+		Short:   "One certificate",
+		Long:    "With --json, certinfo matches the output of cfssl certinfo.",
+		Example: "  chancery cert show 4f2a9c07d1e35b68\n  chancery cert show 4F:2A:9C:07:D1:E3:5B:68 --json",
+		RunE: func(c *cobra.Command, args []string) error {
+			which, err := command.OneName(c, args)
+			if err == nil {
+				which, err = client.PlainSerial(which)
+			}
+			if err != nil {
+				return err
+			}
+			var raw json.RawMessage
+			if err := v.API.Get(c.Context(), "/api/v1/certificates/"+url.PathEscape(which), &raw); err != nil {
+				return err
+			}
+			if v.JSON {
+				raw = withCertinfo(raw)
+			}
+			var f api.CertificateDetail
+			return v.Print(c, raw, &f, func(w *tabwriter.Writer) {
+				receipt, none := cmp.Or(f.Receipt, &signapi.Receipt{}), new(string)
+				ledger := fmt.Sprintf("entry %d, proof: %s", receipt.Index, receipt.ProofURL)
+				if f.Foreign {
+					ledger = "no entry: another CA issued it before its issuer was adopted"
+				}
+				from := ""
+				if !f.NotBefore.IsZero() {
+					from = f.NotBefore.UTC().Format(time.RFC3339)
+				}
+				for _, line := range [][2]string{
+					{"serial", f.Serial}, {"state", certificateState(&f)}, {"names", client.JoinNames(f.Names)}, {"issuer", f.Issuer},
+					{"profile", f.Profile}, {"requester", f.Requester},
+					{"valid from", from}, {"valid until", f.NotAfter.UTC().Format(time.RFC3339)}, {"renews", *cmp.Or(f.Renews, none)},
+					{"renewed by", *cmp.Or(f.RenewedBy, none)},
+					{"ledger", ledger},
+				} {
+					if line[1] != "" {
+						fmt.Fprintf(w, "%s\t%s\n", line[0], plaintext.Visible(line[1]))
+					}
+				}
+				for line := range strings.Lines(f.Certificate) {
+					fmt.Fprintln(w, plaintext.Visible(strings.TrimSpace(line)))
+				}
+			})
+		},
+	}
+	v.Flags(c)
+	command.CompleteArg(c, newestSerials)
+	return command.Needs(c, admin.ReadCertificates)
+}
+
+// The formats of an export: of many certificates, and of one.
+var manyFormats, oneFormats = []string{"csv", "jsonl"}, []string{"pem", "der", "p7c"}
+
+func certExportCommand() *cobra.Command {
+	r := client.Remote{Slow: true}
+	var format, out string
+	c := &cobra.Command{
+		Use:   "export [SEARCH…] --format csv|jsonl | export SERIAL --format pem|der|p7c",
+		Short: "Export search results as a list, or one certificate as a file",
+		Long:  searchHelp + "\n\nThe file appears only once it is complete. pem and p7c (PKCS#7) include the chain, without the root.",
+		Example: "  chancery cert export state:good --out certificates.csv\n  chancery cert export --format jsonl | jq -r .serial\n" +
+			"  chancery cert export 4f2a9c07d1e35b68 --format p7c --out chain.p7c",
+		RunE: func(c *cobra.Command, args []string) error {
+			var path string
+			switch {
+			case slices.Contains(manyFormats, format):
+				path = "/api/v1/certificates." + format + "?" + url.Values{"q": {strings.Join(args, " ")}}.Encode()
+			case slices.Contains(oneFormats, format):
+				which, err := command.OneName(c, args)
+				if err == nil {
+					which, err = client.PlainSerial(which)
+				}
+				if err != nil {
+					return err
+				}
+				path = "/api/v1/certificates/" + url.PathEscape(which) + "/certificate." + format
+			default:
+				return exit.Errorf(exit.Usage, "--format %q is unknown; allowed: %s for a list, %s for one certificate",
+					format, strings.Join(manyFormats, ", "), strings.Join(oneFormats, ", "))
+			}
+			resp, err := r.Send(c.Context(), http.MethodGet, path, nil)
+			if err != nil {
+				return err
+			}
+			defer resp.Body.Close()
+			if out == "" {
+				_, err = io.Copy(c.OutOrStdout(), resp.Body)
+			} else {
+				err = safefile.Stream(out, 0o644, func(w io.Writer) error {
+					_, err := io.Copy(w, resp.Body)
+					return err
+				})
+			}
+			if err != nil {
+				return fmt.Errorf("the export is incomplete: %w", err)
+			}
+			return nil
+		},
+	}
+	r.Flags(c)
+	c.Flags().StringVar(&format, "format", "csv", strings.Join(slices.Concat(manyFormats, oneFormats), ", "))
+	c.Flags().StringVar(&out, "out", "", "file; default: standard output")
+	command.CompleteArg(c, searchWords)
+	command.CompleteFlag(c, "format", command.FixedWords(slices.Concat(manyFormats, oneFormats)...))
+	return command.Needs(c, admin.ReadCertificates)
+}
+
+// withCertinfo adds to a certificate of the API, as its last member, what the certificate itself says: certinfo, as cfssl
+// shows it. One that is known by its serial number alone is unchanged.
+func withCertinfo(answer json.RawMessage) json.RawMessage {
+	var f api.CertificateDetail
+	if json.Unmarshal(answer, &f) != nil || f.Certificate == "" {
+		return answer
+	}
+	info, err := certinfo.ParseCertificatePEM([]byte(f.Certificate))
+	if err != nil {
+		return answer
+	}
+	text, err := json.Marshal(info)
+	object, ok := bytes.CutSuffix(bytes.TrimSpace(answer), []byte("}"))
+	if err != nil || !ok {
+		return answer
+	}
+	return append(append(append(bytes.Clone(object), `,"certinfo":`...), text...), '}')
+}

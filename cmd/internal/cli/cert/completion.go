@@ -1,0 +1,37 @@
+package cert
+
+import (
+	"context"
+
+	"github.com/spf13/cobra"
+
+	"chancery/ca"
+	"chancery/cmd/internal/cli/client"
+	"chancery/cmd/internal/cli/command"
+	"chancery/internal/api"
+)
+
+// searchWords returns what a search for certificates can begin with.
+func searchWords(context.Context, *cobra.Command) (out []string) {
+	for _, s := range ca.States {
+		out = append(out, "state:"+string(s))
+	}
+	for _, k := range ca.SearchKeys {
+		if k != ca.ByState {
+			out = append(out, string(k)+":")
+		}
+	}
+	return out
+}
+
+// newestSerials returns those of the newest certificates.
+func newestSerials(ctx context.Context, c *cobra.Command) (out []string) {
+	var list api.CertificatePage
+	if !client.FetchForCompletion(ctx, c, "/api/v1/certificates?limit=20", &list) {
+		return nil
+	}
+	for _, f := range list.Certificates {
+		out = append(out, command.Described(f.Serial, client.JoinNames(f.Names)))
+	}
+	return out
+}

@@ -1,0 +1,132 @@
+package cert
+
+import (
+	"crypto/x509"
+	"encoding/hex"
+	"encoding/json"
+	"fmt"
+	"net"
+	"net/url"
+	"os"
+	"strings"
+	"text/tabwriter"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"chancery/admin"
+	"chancery/ca/endpoint"
+	"chancery/cmd/internal/cli/client"
+	"chancery/cmd/internal/cli/command"
+	"chancery/internal/api"
+	"chancery/internal/certfile"
+	"chancery/internal/exit"
+	"chancery/internal/plaintext"
+	"chancery/internal/serial"
+)
+
+// endpointReport is one endpoint in the output of cert look.
+type endpointReport struct {
+	Endpoint string          `json:"endpoint"`
+	Status   endpoint.Status `json:"status"`
+	Ours     bool            `json:"ours"`
+	Serial   string          `json:"serial,omitempty"`
+	Issuer   string          `json:"issuer,omitempty"`
+	Names    []string        `json:"names,omitempty"`
+	NotAfter time.Time       `json:"not_after,omitzero"`
+	Problem  string          `json:"problem,omitempty"`
+}
+
+func certLook() *cobra.Command {
+	var v client.View
+	c := &cobra.Command{
+		Use: "look FILE", Short: "Show which certificates the listed TLS endpoints present",
+		Long: "FILE has HOST:PORT on each line, optionally followed by a server name; # begins a comment. " +
+			"This machine connects to those\n" +
+			"endpoints and to the CA, and to nothing else. The exit code is 1 if clients of any endpoint would fail.",
+		Example: "  chancery cert look endpoints.txt",
+		RunE: func(c *cobra.Command, args []string) error {
+			file, err := command.OneName(c, args)
+			if err != nil {
+				return err
+			}
+			text, err := os.ReadFile(file)
+			if err != nil {
+				return err
+			}
+			list, err := endpoint.Parse(text)
+			if err != nil {
+				return exit.Errorf(exit.Usage, "%s: %w", file, err)
+			}
+			if err := v.API.KeepConnections(); err != nil {
+				return err
+			}
+			found, err := endpoint.Assess(endpoint.Check(c.Context(), new(net.Dialer).DialContext, list), time.Now(),
+				func(x *x509.Certificate) (endpoint.Record, error) { return findRecord(c, &v, x) })
+			if err != nil {
+				return err
+			}
+			return printFindings(c, &v, found)
+		},
+	}
+	v.Flags(c)
+	return command.Needs(c, admin.ReadCertificates)
+}
+
+// findRecord asks the CA about a certificate. Anyone can copy a serial and a key, so the bytes are compared.
+func findRecord(c *cobra.Command, v *client.View, x *x509.Certificate) (r endpoint.Record, err error) {
+	if x.SerialNumber.Sign() <= 0 || len(x.SerialNumber.Bytes()) > serial.MaxOctets {
+		return r, nil
+	}
+	number := fmt.Sprintf("0x%x", x.SerialNumber.Bytes())
+	raw, _, err := v.Pages(c, "/api/v1/certificates", url.Values{"q": {"serial:" + number}}, "certificates", 1)
+	if err != nil {
+		return r, err
+	}
+	var page api.CertificatePage
+	if err := json.Unmarshal(raw, &page); err != nil || len(page.Certificates) == 0 {
+		return r, err
+	}
+	var known api.CertificateDetail
+	if err := v.API.Get(c.Context(), "/api/v1/certificates/"+number, &known); err != nil {
+		return r, err
+	}
+	if known.Certificate == string(certfile.PEM(x.Raw)) {
+		r = endpoint.Record{Ours: true, Revoked: known.Revoked != nil, Renewed: known.RenewedBy != nil}
+	}
+	return r, nil
+}
+
+func printFindings(c *cobra.Command, v *client.View, found []endpoint.Finding) error {
+	reports, broken := []endpointReport{}, 0
+	for _, f := range found {
+		r := endpointReport{Endpoint: f.String(), Status: f.Status, Ours: f.Ours, Names: f.Names(), Problem: f.Problem}
+		if x := f.Certificate; f.Status != endpoint.Unreachable {
+			r.Serial, r.Issuer, r.NotAfter = hex.EncodeToString(x.SerialNumber.Bytes()), x.Issuer.String(), x.NotAfter
+		}
+		if reports = append(reports, r); f.Status.Broken() {
+			broken++
+		}
+	}
+	raw, err := json.Marshal(map[string]any{"endpoints": reports})
+	if err != nil {
+		return err
+	}
+	err = v.Print(c, raw, &struct{}{}, func(w *tabwriter.Writer) {
+		fmt.Fprintln(w, "ENDPOINT\tSTATUS\tOURS\tEXPIRES\tPRESENTS")
+		for _, r := range reports {
+			ours, ends, what := "no", r.NotAfter.Format(time.RFC3339), strings.Join(r.Names, " ")+" from "+r.Issuer
+			if r.Ours {
+				ours = "yes"
+			}
+			if r.Status == endpoint.Unreachable {
+				ours, ends, what = "-", "-", r.Problem
+			}
+			fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\n", r.Endpoint, r.Status, ours, ends, plaintext.Visible(what))
+		}
+	})
+	if err == nil && broken > 0 {
+		err = fmt.Errorf("clients of %d of %d endpoints would fail", broken, len(found))
+	}
+	return err
+}

@@ -1,0 +1,274 @@
+package cert
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"crypto"
+	"crypto/rand"
+	"crypto/x509"
+	"encoding/json"
+	"encoding/pem"
+	"errors"
+	"fmt"
+	"io/fs"
+	"net/http/httptrace"
+	"net/url"
+	"os"
+	"path"
+	"strings"
+	"sync/atomic"
+	"text/tabwriter"
+	"time"
+
+	"github.com/spf13/cobra"
+	"go.step.sm/crypto/pemutil"
+	"software.sslmate.com/src/go-pkcs12"
+
+	"chancery/admin"
+	"chancery/ca/csr"
+	"chancery/cmd/internal/cli/client"
+	"chancery/cmd/internal/cli/command"
+	"chancery/internal/api"
+	"chancery/internal/certfile"
+	"chancery/internal/exit"
+	"chancery/internal/plaintext"
+	"chancery/internal/safefile"
+	"chancery/internal/textfile"
+)
+
+// issuance is the command cert issue.
+type issuance struct {
+	client.View
+	ask                       api.IssueRequest
+	subject                   map[string]string
+	keyType, keyFile, csrFile string
+	out, request              string
+	passwordFile, encryption  string
+}
+
+// pkcs12Encoders are the values of --p12-encryption.
+var pkcs12Encoders = map[string]*pkcs12.Encoder{"compatible": pkcs12.LegacyDES.WithIterations(2048), "modern": pkcs12.Modern2023}
+
+func certIssue() *cobra.Command {
+	var is issuance
+	c := &cobra.Command{
+		Use: "issue [NAME…] --out PREFIX", Short: "Issue a certificate for a key that stays on this machine", RunE: is.run,
+		Long: "Writes a new key to PREFIX.key, the certificate with its chain to PREFIX.pem, and with --p12-password-file both to\n" +
+			"PREFIX.p12. A key is never overwritten: to renew, name it with --key. If the profile needs approval, the exit code is 5;\n" +
+			"collect the certificate later with --request.",
+		Example: "  chancery cert issue www.example.internal 10.0.0.5 --out www\n" +
+			"  chancery cert issue jane@example.com --profile smime --subject 'CN=Jane Doe' --out jane --p12-password-file password.txt\n" +
+			"  chancery cert issue --csr printer.csr --out printer",
+	}
+	is.Flags(c)
+	f := c.Flags()
+	f.StringVar(&is.ask.Profile, "profile", "tls-server", "certificate profile")
+	f.StringVar(&is.ask.Issuer, "issuer", "", "issuing CA; default: the profile's")
+	f.StringVar(&is.ask.Reason, "reason", "", "justification for the officers, if the profile needs approval")
+	f.StringToStringVar(&is.subject, "subject", nil, "subject attributes, e.g. O=Corp,CN=Jane; the profile says which are used")
+	f.StringVar(&is.keyType, "key-type", "P-256", "type of the new key: "+strings.Join(csr.KeyTypes, ", "))
+	f.StringVar(&is.keyFile, "key", "", "use this private key (PEM) instead of a new one")
+	f.StringVar(&is.csrFile, "csr", "", "use this certificate request instead of names and a key")
+	f.StringVar(&is.out, "out", "", "path of the files to write, without extension")
+	f.StringVar(&is.request, "request", "", "collect the certificate of this approved request")
+	f.StringVar(&is.passwordFile, "p12-password-file", "", "also write PKCS#12, with the password in this file")
+	f.StringVar(&is.encryption, "p12-encryption", "compatible", "compatible (3DES) or modern (AES-256)")
+	command.CompleteFlag(c, "key-type", command.FixedWords(csr.KeyTypes...))
+	command.CompleteFlag(c, "p12-encryption", command.FixedWords("compatible", "modern"))
+	return command.Needs(c, admin.IssueCertificates, admin.ReadCertificates)
+}
+
+func (is *issuance) run(c *cobra.Command, names []string) error {
+	if err := is.checkFlags(names); err != nil {
+		return exit.With(exit.Usage, err)
+	}
+	password, err := is.password()
+	if err != nil {
+		return err
+	}
+	key, fresh, err := is.privateKey()
+	if err != nil {
+		return err
+	}
+	var raw json.RawMessage
+	if is.request != "" {
+		err = is.API.Get(c.Context(), "/api/v1/certificate-requests/"+url.PathEscape(is.request), &raw)
+	} else {
+		raw, err = is.submit(c.Context(), names, key, fresh)
+	}
+	if err != nil {
+		return err
+	}
+	serial, err := is.issuedSerial(c, raw)
+	if err != nil {
+		return err
+	}
+	if err := is.save(c.Context(), serial, key, password); err != nil {
+		return fmt.Errorf("certificate %s was issued but not saved: %w", plaintext.Visible(serial), err)
+	}
+	var issued api.CertificateDetail
+	return is.Show(c, "/api/v1/certificates/"+url.PathEscape(serial), &issued, func(w *tabwriter.Writer) {
+		fmt.Fprintf(w, "serial\t%s\nnames\t%s\nvalid until\t%s\ncertificate\t%s.pem\n",
+			plaintext.Visible(issued.Serial), plaintext.Visible(client.JoinNames(issued.Names)),
+			issued.NotAfter.UTC().Format(time.RFC3339), is.out)
+		if fresh {
+			fmt.Fprintf(w, "private key\t%s.key\n", is.out)
+		}
+		if password != "" {
+			fmt.Fprintf(w, "PKCS#12\t%s.p12\n", is.out)
+		}
+	})
+}
+
+func (is *issuance) checkFlags(names []string) error {
+	named := len(names)+len(is.subject) > 0
+	switch {
+	case is.out == "":
+		return errors.New("--out is missing; --out www writes www.key and www.pem")
+	case pkcs12Encoders[is.encryption] == nil:
+		return errors.New("--p12-encryption must be compatible or modern")
+	case is.csrFile != "" && (named || is.keyFile != "" || is.passwordFile != ""):
+		return errors.New("--csr has its own names and key; leave out names, --subject, --key and --p12-password-file")
+	case is.csrFile == "" && is.request == "" && !named:
+		return errors.New("give names, --subject or --csr")
+	}
+	if key, err := os.Stat(is.keyFile); err == nil {
+		if out, err := os.Stat(is.out + ".pem"); err == nil && os.SameFile(key, out) {
+			return errors.New("the certificate would overwrite --key; choose another --out")
+		}
+	}
+	return nil
+}
+
+func (is *issuance) password() (string, error) {
+	if is.passwordFile == "" {
+		return "", nil
+	}
+	b, err := os.ReadFile(is.passwordFile)
+	password := strings.TrimRight(string(textfile.Text(b)), "\r\n")
+	if err == nil && password == "" {
+		err = exit.Errorf(exit.Usage, "--p12-password-file %s is empty", is.passwordFile)
+	}
+	return password, err
+}
+
+// privateKey reads or generates the key; nil if none is needed.
+func (is *issuance) privateKey() (key crypto.Signer, fresh bool, err error) {
+	switch {
+	case is.csrFile != "" || is.request != "" && is.passwordFile == "":
+		return nil, false, nil
+	case is.keyFile == "" && is.request == "":
+		if key, err = csr.GenerateKey(is.keyType); err != nil {
+			return nil, false, exit.With(exit.Usage, err)
+		}
+		return key, true, nil
+	}
+	file := cmp.Or(is.keyFile, is.out+".key")
+	b, err := os.ReadFile(file)
+	if err != nil {
+		return nil, false, err
+	}
+	blocks, _ := certfile.Blocks(b) // the message below covers a file that is not PEM
+	for _, block := range blocks {
+		parsed, _ := pemutil.ParseDER(block.Bytes) // other blocks may come first
+		if key, ok := parsed.(crypto.Signer); ok {
+			return key, false, nil
+		}
+	}
+	return nil, false, fmt.Errorf("%s holds no unencrypted private key in PEM", file)
+}
+
+func (is *issuance) certificateRequest(names []string, key crypto.Signer) ([]byte, error) {
+	if is.csrFile != "" {
+		b, err := os.ReadFile(is.csrFile)
+		if err != nil {
+			return nil, err
+		}
+		return certfile.Request(b)
+	}
+	t, err := csr.Template(strings.Join(names, " "), is.subject)
+	if err != nil {
+		return nil, exit.With(exit.Usage, err)
+	}
+	return x509.CreateCertificateRequest(rand.Reader, t, key)
+}
+
+// submit sends the request. A fresh key is saved first, so that a full disk costs no certificate, and removed only if it is
+// certain that none was issued.
+func (is *issuance) submit(ctx context.Context, names []string, key crypto.Signer, fresh bool) (raw json.RawMessage, err error) {
+	der, err := is.certificateRequest(names, key)
+	if err != nil {
+		return nil, err
+	}
+	is.ask.CSR = string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE REQUEST", Bytes: der}))
+	file := is.out + ".key"
+	if fresh {
+		if der, err = x509.MarshalPKCS8PrivateKey(key); err != nil {
+			return nil, err
+		}
+		err := safefile.WriteNew(file, pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: der}), 0o600)
+		if errors.Is(err, fs.ErrExist) {
+			return nil, exit.Errorf(exit.Usage, "%s exists; reuse it with --key %s, or choose another --out", file, file)
+		}
+		if err != nil {
+			return nil, err
+		}
+	}
+	var connected atomic.Bool
+	ctx = httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{GotConn: func(httptrace.GotConnInfo) { connected.Store(true) }})
+	if err = is.API.Post(ctx, "/api/v1/certificates", is.ask, &raw); err == nil || !fresh {
+		return raw, err
+	}
+	if answer, _ := errors.AsType[client.StatusError](err); connected.Load() && answer.Status/100 != 4 {
+		return nil, fmt.Errorf("%w (the certificate may exist, so its key stays in %s)", err, file)
+	}
+	return nil, errors.Join(err, os.Remove(file))
+}
+
+// issuedSerial reads the server's answer, which is a certificate or a request to the officers.
+func (is *issuance) issuedSerial(c *cobra.Command, raw json.RawMessage) (string, error) {
+	var answer struct {
+		api.CertificateRequest
+		Serial string `json:"serial"`
+	}
+	if err := json.Unmarshal(raw, &answer); err != nil || answer.Serial != "" {
+		return answer.Serial, err
+	}
+	id := plaintext.Visible(answer.ID)
+	switch answer.State {
+	case admin.Done:
+		return path.Base(answer.Certificate), nil
+	case admin.Pending, admin.Approved:
+		if err := is.Print(c, raw, &answer, func(w *tabwriter.Writer) { fmt.Fprintln(w, id, answer.State) }); err != nil {
+			return "", err
+		}
+		return "", exit.Errorf(exit.Pending, "the officers must approve it; then repeat this command with --request %s", id)
+	}
+	return "", fmt.Errorf("request %s is %s, so nothing was issued. %s",
+		id, plaintext.Visible(string(answer.State)), plaintext.Visible(answer.Reason))
+}
+
+func (is *issuance) save(ctx context.Context, serial string, key crypto.Signer, password string) error {
+	text, err := is.API.GetText(ctx, "/api/v1/certificates/"+url.PathEscape(serial)+"/certificate.pem")
+	if err != nil {
+		return err
+	}
+	chain, err := pemutil.ParseCertificateBundle([]byte(text))
+	if err != nil {
+		return err
+	}
+	if key != nil {
+		if spki, err := x509.MarshalPKIXPublicKey(key.Public()); err != nil || !bytes.Equal(spki, chain[0].RawSubjectPublicKeyInfo) {
+			return errors.New("it is for a different key; name the right one with --key")
+		}
+	}
+	if err := safefile.Write(is.out+".pem", []byte(text), 0o644); err != nil || password == "" {
+		return err
+	}
+	archive, err := pkcs12Encoders[is.encryption].Encode(key, chain[0], chain[1:], password)
+	if err != nil {
+		return err
+	}
+	return safefile.Write(is.out+".p12", archive, 0o600)
+}

@@ -1,0 +1,54 @@
+package cert
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"strings"
+	"testing"
+
+	"chancery/ca/csr"
+	"chancery/cmd/internal/cli/client"
+	"chancery/internal/certfile"
+)
+
+// A new key stays whenever the server may have issued a certificate for it.
+func TestIssueKeepsKeyOfLostAnswer(t *testing.T) {
+	for name, c := range map[string]struct {
+		answer func(http.ResponseWriter) // nil: the server is not trusted
+		kept   bool
+	}{
+		"connection cut":  {func(http.ResponseWriter) { panic(http.ErrAbortHandler) }, true},
+		"half an answer":  {func(w http.ResponseWriter) { w.Header().Set("Content-Length", "99"); fmt.Fprint(w, "{") }, true},
+		"proxy timed out": {func(w http.ResponseWriter) { w.WriteHeader(http.StatusGatewayTimeout) }, true},
+		"refused":         {func(w http.ResponseWriter) { w.WriteHeader(http.StatusUnprocessableEntity) }, false},
+		"never sent":      {nil, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := httptest.NewTLSServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+				_, _ = io.Copy(io.Discard, r.Body)
+				c.answer(w)
+			}))
+			defer s.Close()
+			dir := t.TempDir()
+			is := issuance{out: dir + "/www"}
+			is.API = client.Remote{Server: s.URL, TokenFile: dir + "/token", Roots: dir + "/roots.pem"}
+			if c.answer == nil {
+				is.API.Server = strings.Replace(s.URL, "127.0.0.1", "localhost", 1) // not a name in its certificate
+			}
+			key, err := csr.GenerateKey("P-256")
+			if err := errors.Join(err, os.WriteFile(is.API.TokenFile, []byte("t"), 0o600),
+				os.WriteFile(is.API.Roots, certfile.PEM(s.Certificate().Raw), 0o600)); err != nil {
+				t.Fatal(err)
+			}
+			_, err = is.submit(t.Context(), []string{"www.example.lab"}, key, true)
+			_, missing := os.Stat(is.out + ".key")
+			if err == nil || (missing == nil) != c.kept || strings.Contains(err.Error(), "its key stays in") != c.kept {
+				t.Errorf("%v; the key: %v", err, missing)
+			}
+		})
+	}
+}

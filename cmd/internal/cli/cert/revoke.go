@@ -1,0 +1,381 @@
+package cert
+
+import (
+	"bufio"
+	"encoding/base64"
+	"encoding/hex"
+	"encoding/pem"
+	"errors"
+	"fmt"
+	"io"
+	"net/url"
+	"os"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"chancery/admin"
+	"chancery/ca"
+	"chancery/cmd/internal/cli/client"
+	"chancery/cmd/internal/cli/command"
+	"chancery/internal/api"
+	"chancery/internal/certfile"
+	"chancery/internal/exit"
+	"chancery/internal/plaintext"
+	"chancery/internal/serial"
+	"chancery/internal/textfile"
+)
+
+// revocationView sums up the responses to one or more revocation requests.
+type revocationView struct {
+	api.BulkResult
+	ID string `json:"id"` // of the proposal, if the officers must decide
+}
+
+func (v *revocationView) add(more revocationView) {
+	v.ID = more.ID
+	v.Revoked, v.Already, v.Failed = v.Revoked+more.Revoked, v.Already+more.Already, append(v.Failed, more.Failed...)
+	for _, c := range more.SameKey {
+		if !slices.ContainsFunc(v.SameKey, func(o api.Summary) bool { return o.Serial == c.Serial && o.Issuer == c.Issuer }) {
+			v.SameKey = append(v.SameKey, c)
+		}
+	}
+}
+
+// certBatch is how many serials one request takes.
+const certBatch = 1000
+
+// maxFailures stops a run in which everything fails.
+const maxFailures = 1000
+
+// revoker revokes serials as they come.
+type revoker struct {
+	r      client.Remote
+	reason string
+	list   string
+	key    string
+	found  string
+	same   bool // with keyCompromise: also revoke all with the same keys
+}
+
+func (v *revoker) flags(c *cobra.Command) {
+	v.r.Flags(c)
+	c.Flags().StringVar(&v.list, "list", "", "file with one serial per line; - is standard input")
+	c.Flags().StringVar(&v.found, "search", "", "all certificates that match a search; preview it with chancery cert list")
+	c.Flags().StringVar(&v.key, "of-key", "",
+		"all certificates with this key, which is then blocked: its SHA-256 in hex, or a PEM file of the key, a certificate or a request")
+}
+
+// serials calls fn for each batch of serials of the arguments, or of the list.
+func (v *revoker) serials(in io.Reader, args []string, fn func([]string) error) error {
+	if v.list == "" {
+		for len(args) > certBatch {
+			if err := fn(args[:certBatch]); err != nil {
+				return err
+			}
+			args = args[certBatch:]
+		}
+		return fn(args)
+	}
+	if v.list != "-" {
+		f, err := os.Open(v.list)
+		if err != nil {
+			return fmt.Errorf("--list: %w", err)
+		}
+		defer f.Close()
+		in = f
+	}
+	var batch []string
+	given := false
+	sc := bufio.NewScanner(textfile.Lines(in))
+	for sc.Scan() {
+		one := strings.TrimSpace(sc.Text())
+		if serial.Clean(one) == "" {
+			continue
+		}
+		given = true
+		if batch = append(batch, one); len(batch) == certBatch {
+			if err := fn(batch); err != nil {
+				return err
+			}
+			batch = batch[:0]
+		}
+	}
+	switch {
+	case sc.Err() != nil:
+		return fmt.Errorf("--list: %w", sc.Err())
+	case !given:
+		return exit.Errorf(exit.Usage, "--list: the list is empty, so nothing was revoked; give one serial per line")
+	case len(batch) == 0:
+		return nil
+	}
+	return fn(batch)
+}
+
+// minSplitBytes is the length of the shortest random serial, 64 bits.
+const minSplitBytes = 8
+
+// refuseSplitSerial refuses what looks like one serial that the shell has split at its spaces. An issuer that counts its
+// serials has a certificate for each of the pieces. In ascending order they are such a list, as random bytes hardly ever are.
+func refuseSplitSerial(args []string) error {
+	if len(args) < minSplitBytes || slices.IsSorted(args) ||
+		slices.ContainsFunc(args, func(a string) bool { return len(serial.Clean(a)) != 2 }) {
+		return nil
+	}
+	return exit.Errorf(exit.Usage,
+		"these %d arguments look like one serial with spaces: put it in quotes, or write 0x before each if they are separate", len(args))
+}
+
+func (v *revoker) run(c *cobra.Command, args []string) error {
+	if err := refuseSplitSerial(args); err != nil {
+		return err
+	}
+	given := 0
+	for _, b := range []bool{len(args) > 0, v.list != "", v.key != "", v.found != ""} {
+		if b {
+			given++
+		}
+	}
+	if given != 1 {
+		return exit.Errorf(exit.Usage, "give serials, or --list FILE, or --search SEARCH, or --of-key KEY; see %s --help", c.CommandPath())
+	}
+	v.r.Slow = true
+	var sum revocationView
+	ask := func(body map[string]any) error {
+		var one revocationView
+		body["reason"] = v.reason
+		if v.same {
+			body["same_key"] = true
+		}
+		if err := v.r.Post(c.Context(), "/api/v1/revocations", body, &one); err != nil {
+			return err
+		}
+		serials, _ := body["serials"].([]string)
+		sum.noteRevoked(serials, one.Failed)
+		if sum.add(one); len(sum.Failed) >= maxFailures {
+			return errors.New("too many certificates cannot be revoked; stopping")
+		}
+		return nil
+	}
+	if v.same && v.reason != ca.KeyCompromise.String() {
+		return exit.Errorf(exit.Usage, "--same-key requires --reason keyCompromise")
+	}
+	args, paths := files(args)
+	skipped, err := v.revokeFiles(c, paths, &sum)
+	if err != nil || len(paths) > 0 && len(args) == 0 {
+		// finished, or stopped
+	} else if v.key != "" {
+		var key string
+		if key, err = keyText(v.key); err == nil {
+			err = ask(map[string]any{"key": key})
+		}
+	} else if v.found != "" {
+		err = ask(map[string]any{"query": v.found})
+	} else {
+		err = v.serials(c.InOrStdin(), args, func(batch []string) error { return ask(map[string]any{"serials": batch}) })
+	}
+	if err == nil && sum.ID != "" {
+		_, err := fmt.Fprintf(c.OutOrStdout(),
+			"%s\nRevoking this many needs the officers' approval. View the request with: chancery approve show %[1]s\n",
+			plaintext.Visible(sum.ID))
+		return errors.Join(err, exit.Errorf(exit.Pending, "%s waits for approval", plaintext.Visible(sum.ID)))
+	}
+	for _, f := range sum.Failed {
+		fmt.Fprintf(c.ErrOrStderr(), "%s: %s\n", plaintext.Visible(f.Serial), plaintext.Visible(f.Detail))
+	}
+	if _, perr := fmt.Fprintf(c.OutOrStdout(), "%d revoked, %d were already, %d could not be\n",
+		sum.Revoked, sum.Already, len(sum.Failed)); perr != nil {
+		return perr
+	}
+	if err = errors.Join(err, skipped); err != nil {
+		if stopped, ok := errors.AsType[client.StatusError](err); ok {
+			sum.add(revocationView{SameKey: stopped.SameKey})
+		}
+		printSameKey(c.ErrOrStderr(), sum.SameKey)
+		return fmt.Errorf("%w; completed revocations remain in effect, and the command may be repeated", err)
+	}
+	if err := v.offerSameKey(c, sum.SameKey); err != nil {
+		return err
+	}
+	if len(sum.Failed) > 0 {
+		return fmt.Errorf("%d certificates were not revoked", len(sum.Failed))
+	}
+	return nil
+}
+
+// keyText returns a key as the API takes it: hex, or the PEM of a file.
+func keyText(s string) (string, error) {
+	if len(s) == 64 && strings.Trim(strings.ToLower(s), "0123456789abcdef") == "" {
+		return strings.ToLower(s), nil
+	}
+	b, err := os.ReadFile(s)
+	var all []certfile.DER
+	if err == nil {
+		all, err = certfile.Objects(b)
+	}
+	for _, one := range all {
+		if strings.HasSuffix(one.Kind, "PRIVATE KEY") {
+			err = errors.New(
+				"it contains a private key, which is never sent; give the certificate, or the public key (openssl pkey -pubout)")
+		}
+	}
+	if err != nil {
+		return "", fmt.Errorf("key %s: %w", s, err)
+	}
+	first := all[0] // fullchain.pem has the issuers after it
+	if first.Kind == "" {
+		return base64.StdEncoding.EncodeToString(first.Bytes), nil
+	}
+	return string(pem.EncodeToMemory(&pem.Block{Type: first.Kind, Bytes: first.Bytes})), nil
+}
+
+func certRevoke() *cobra.Command {
+	var v revoker
+	c := &cobra.Command{
+		Use: "revoke SERIAL|FILE.pem...", Short: "Revoke certificates",
+		Long: "Revocation is permanent, unless the reason is certificateHold. When the command exits, all revocations are in the ledger; " +
+			"the\nCRLs have them within seconds. Any number of serials can be given with --list. It is safe to repeat: existing\n" +
+			"revocations are unchanged, but keyCompromise replaces another reason, and any reason replaces a hold.\n" +
+			"After keyCompromise the key is blocked, and other certificates that have it are listed.\n" +
+			"Serials are accepted as openssl, browsers and lists write them. Given a file, the certificate itself is sent: that\n" +
+			"also works for one that the database does not have, as after a restore. Every end-entity certificate in the\n" +
+			"file is revoked; the CA certificates of their chains are not.",
+		Example: "  chancery cert revoke 4F:2A:9C:07:D1:E3:5B:68 --reason superseded\n" +
+			"  chancery cert revoke server.pem --reason keyCompromise --same-key",
+		RunE: v.run,
+	}
+	v.flags(c)
+	c.Flags().BoolVar(&v.same, "same-key", false, "with keyCompromise: also revoke all other certificates that have the same keys")
+	c.Flags().StringVar(&v.reason, "reason", "unspecified",
+		"unspecified, keyCompromise, affiliationChanged, superseded, cessationOfOperation, "+
+			"certificateHold or privilegeWithdrawn (RFC 5280 §5.3.1)")
+	return command.Needs(c, admin.RevokeCertificates)
+}
+
+func certHold() *cobra.Command {
+	v := revoker{reason: "certificateHold"}
+	c := &cobra.Command{
+		Use: "hold SERIAL...", Short: "Put certificates on hold", RunE: v.run,
+		Long: "They count as revoked until chancery cert release, or are revoked permanently with chancery cert revoke.",
+	}
+	v.r.Flags(c)
+	c.Flags().StringVar(&v.list, "list", "", "file with one serial per line; - is standard input")
+	return command.Needs(c, admin.RevokeCertificates)
+}
+
+func certRelease() *cobra.Command {
+	var r client.Remote
+	c := &cobra.Command{
+		Use: "release SERIAL...", Short: "Release certificates from hold",
+		RunE: func(c *cobra.Command, args []string) error {
+			if len(args) == 0 {
+				return exit.Errorf(exit.Usage, "give at least one SERIAL")
+			}
+			if err := refuseSplitSerial(args); err != nil {
+				return err
+			}
+			for _, text := range args {
+				which, err := client.PlainSerial(text)
+				if err != nil {
+					return err
+				}
+				var one api.Summary
+				if err := r.Post(c.Context(), "/api/v1/certificates/"+url.PathEscape(which)+"/release", struct{}{}, &one); err != nil {
+					return fmt.Errorf("%s: %w", plaintext.Visible(text), err)
+				}
+				if _, err := fmt.Fprintf(c.OutOrStdout(), "%s is good again\n", plaintext.Visible(one.Serial)); err != nil {
+					return err
+				}
+			}
+			return nil
+		},
+	}
+	r.Flags(c)
+	return command.Needs(c, admin.RevokeCertificates)
+}
+
+// keyChanger is what blocking and unblocking a key have in common.
+func keyChanger(c *cobra.Command, ask func(r *client.Remote, c *cobra.Command, key, reason string) error) *cobra.Command {
+	var r client.Remote
+	var reason string
+	c.RunE = func(c *cobra.Command, args []string) error {
+		if len(args) != 1 || reason == "" {
+			return exit.Errorf(exit.Usage, "give one KEY and --reason TEXT")
+		}
+		key, err := keyText(args[0])
+		if err != nil {
+			return err
+		}
+		return ask(&r, c, key, reason)
+	}
+	r.Flags(c)
+	c.Flags().StringVar(&reason, "reason", "", "the reason, recorded in the ledger")
+	return c
+}
+
+func certBlockKey() *cobra.Command {
+	c := keyChanger(&cobra.Command{
+		Use: "block-key KEY --reason TEXT", Short: "Block a public key from being certified",
+		Long: "KEY is the SHA-256 of its SubjectPublicKeyInfo in hex, or a PEM file of the public key, of a certificate or of a\n" +
+			"request. Its existing certificates stay valid; chancery cert revoke --of-key revokes those too.",
+	}, func(r *client.Remote, c *cobra.Command, key, reason string) error {
+		var out api.ChangedKey
+		if err := r.Post(c.Context(), "/api/v1/blocked-keys", map[string]string{"key": key, "reason": reason}, &out); err != nil {
+			return err
+		}
+		_, err := fmt.Fprintf(c.OutOrStdout(), "%s is blocked\n", plaintext.Visible(out.Key))
+		return err
+	})
+	return command.Needs(c, admin.RevokeCertificates)
+}
+
+func certUnblockKey() *cobra.Command {
+	c := keyChanger(&cobra.Command{
+		Use: "unblock-key KEY --reason TEXT", Short: "Unblock a public key",
+		Long: "KEY is its SHA-256 as chancery cert blocked-keys shows it, or a PEM file.",
+	}, func(r *client.Remote, c *cobra.Command, key, reason string) error {
+		hash, err := ca.KeyOf(key)
+		if err != nil {
+			return err
+		}
+		var out api.ChangedKey
+		if err := r.Post(c.Context(), "/api/v1/blocked-keys/"+hex.EncodeToString(hash[:])+"/unblock", map[string]string{"reason": reason},
+			&out); err != nil {
+			return err
+		}
+		_, err = fmt.Fprintf(c.OutOrStdout(), "%s may have certificates again\n", plaintext.Visible(out.Key))
+		return err
+	})
+	return command.Needs(c, admin.RevokeCertificates)
+}
+
+func certBlockedKeys() *cobra.Command {
+	var r client.Remote
+	c := &cobra.Command{
+		Use: "blocked-keys", Short: "List blocked public keys", Args: command.NoArgs,
+		RunE: func(c *cobra.Command, _ []string) error {
+			for path := "/api/v1/blocked-keys"; path != ""; {
+				var page api.BlockedPage
+				if err := r.Get(c.Context(), path, &page); err != nil {
+					return err
+				}
+				for _, k := range page.Keys {
+					if _, err := fmt.Fprintf(c.OutOrStdout(), "%s  %s  %s\n",
+						plaintext.Visible(k.Key), k.At.UTC().Format(time.RFC3339), plaintext.Visible(k.Reason)); err != nil {
+						return err
+					}
+				}
+				if _, query, more := strings.Cut(page.Next, "?"); more {
+					path = "/api/v1/blocked-keys?" + query
+				} else {
+					path = ""
+				}
+			}
+			return nil
+		},
+	}
+	r.Flags(c)
+	return command.Needs(c, admin.ReadCertificates)
+}

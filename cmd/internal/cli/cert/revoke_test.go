@@ -1,0 +1,59 @@
+package cert
+
+import (
+	"bytes"
+	"fmt"
+	"net/http"
+	"strings"
+	"testing"
+
+	"chancery/cmd/internal/cli/internal/clitest"
+)
+
+// A revocation that stops names what stays valid with a compromised key: from earlier responses, and from the error.
+func TestStoppedRevocationNamesSameKey(t *testing.T) {
+	requests := 0
+	flags := clitest.ServeAPI(t, func(w http.ResponseWriter, _ *http.Request) {
+		if requests++; requests == 1 {
+			fmt.Fprint(w, `{"revoked": 1000, "same_key": [{"serial": "7a77"}]}`)
+			return
+		}
+		w.WriteHeader(http.StatusServiceUnavailable)
+		fmt.Fprint(w, `{"title": "Unavailable", "detail": "no ledger", "same_key": [{"serial": "8a88"}]}`)
+	})
+	var out bytes.Buffer
+	c := certRevoke()
+	c.SetOut(&out)
+	c.SetErr(&out)
+	c.SetIn(strings.NewReader(strings.Repeat("4f2a\n", certBatch+1)))
+	c.SetArgs(append(flags, "--reason", "keyCompromise", "--list", "-"))
+	if err := c.ExecuteContext(t.Context()); err == nil || !strings.Contains(err.Error(), "no ledger") {
+		t.Errorf("%v", err)
+	}
+	for _, want := range []string{"2 other certificates have the same key", "7a77", "8a88"} {
+		if !strings.Contains(out.String(), want) {
+			t.Errorf("%q is missing:\n%s", want, &out)
+		}
+	}
+}
+
+// What a later batch revokes is no longer called valid, however its serial is spelt; what it fails to revoke still is.
+func TestLaterBatchRevokesSameKey(t *testing.T) {
+	responses := []string{
+		`{"revoked": 1000, "same_key": [{"serial": "7a77"}, {"serial": "8a88"}, {"serial": "0100"}, {"serial": "9a99"}]}`,
+		`{"revoked": 2, "failed": [{"serial": "8A88", "detail": "forbidden"}]}`,
+	}
+	flags := clitest.ServeAPI(t, func(w http.ResponseWriter, _ *http.Request) {
+		fmt.Fprint(w, responses[0])
+		responses = responses[1:]
+	})
+	var out bytes.Buffer
+	c := certRevoke()
+	c.SetOut(&out)
+	c.SetErr(&out)
+	c.SetIn(strings.NewReader(strings.Repeat("4f2a\n", certBatch) + "7A:77\n8A88\n256\n"))
+	c.SetArgs(append(flags, "--reason", "keyCompromise", "--list", "-"))
+	if err := c.ExecuteContext(t.Context()); err == nil || !strings.Contains(out.String(), "keyCompromise 8a88 9a99\n") {
+		t.Errorf("%v:\n%s", err, &out)
+	}
+}

@@ -1,0 +1,104 @@
+package cert
+
+import (
+	"bytes"
+	"crypto/x509"
+	"encoding/pem"
+	"errors"
+	"fmt"
+	"net/http"
+	"os"
+	"slices"
+
+	"github.com/spf13/cobra"
+
+	"chancery/cmd/internal/cli/client"
+	"chancery/internal/api"
+	"chancery/internal/certfile"
+	"chancery/internal/serial"
+)
+
+// files extracts file names from the arguments: certificates that are revoked by their own bytes.
+func files(args []string) (serials, paths []string) {
+	for _, a := range args {
+		_, err := serial.Parse(a)
+		if info, serr := os.Stat(a); err != nil && serr == nil && info.Mode().IsRegular() {
+			paths = append(paths, a)
+		} else {
+			serials = append(serials, a)
+		}
+	}
+	return serials, paths
+}
+
+// certificatesToRevoke returns the end-entity certificates of a file: CA certificates beside them are only their chains. Of a
+// file with CA certificates alone, it returns the first. A certificate that cannot be read is an error, but the others are still
+// returned.
+func certificatesToRevoke(path string) (leaves []*x509.Certificate, unreadable error) {
+	b, err := os.ReadFile(path)
+	if err != nil {
+		return nil, err
+	}
+	all, err := certfile.Certificates(b)
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", path, err)
+	}
+	var authorities []*x509.Certificate
+	for i, der := range all {
+		cert, err := certfile.Parse(der)
+		switch {
+		case err != nil:
+			unreadable = errors.Join(unreadable, fmt.Errorf("%s: certificate %d cannot be read: %w", path, i+1, err))
+		case cert.IsCA, cert.Version == 1 && bytes.Equal(cert.RawSubject, cert.RawIssuer): // such a root has no extensions
+			authorities = append(authorities, cert)
+		default:
+			leaves = append(leaves, cert)
+		}
+	}
+	if len(leaves) == 0 && unreadable == nil {
+		return authorities[:1], nil
+	}
+	return leaves, unreadable
+}
+
+// revokeFiles revokes the certificates of files. One that cannot be read or is refused must not keep the others valid, so its
+// error goes into skipped; stop is any other.
+func (v *revoker) revokeFiles(c *cobra.Command, paths []string, sum *revocationView) (skipped, stop error) {
+	for _, path := range paths {
+		certs, unreadable := certificatesToRevoke(path)
+		skipped = errors.Join(skipped, unreadable)
+		for _, cert := range certs {
+			err := v.revokeCertificate(c, cert, sum)
+			if err == nil {
+				continue
+			}
+			err = fmt.Errorf("%s: serial %x: %w", path, cert.SerialNumber, err)
+			if answer, ok := errors.AsType[client.StatusError](err); !ok || !slices.Contains(refusalsOfOne, answer.Status) {
+				return skipped, err
+			}
+			skipped = errors.Join(skipped, err)
+		}
+	}
+	return skipped, nil
+}
+
+// refusalsOfOne are the statuses that concern one certificate, and say nothing about the next.
+var refusalsOfOne = []int{http.StatusBadRequest, http.StatusForbidden, http.StatusNotFound, http.StatusConflict}
+
+// revokeCertificate sends the certificate itself. The server may have no entry for it, as after a restore: the certificate
+// proves that the CA has signed it.
+func (v *revoker) revokeCertificate(c *cobra.Command, cert *x509.Certificate, sum *revocationView) error {
+	text := pem.EncodeToMemory(&pem.Block{Type: certfile.Certificate, Bytes: cert.Raw})
+	var out api.RevokeResult
+	which := serial.Number{Octets: cert.SerialNumber.Bytes()}.Exact()
+	body := map[string]any{"reason": v.reason, "certificate": string(text)}
+	if v.same {
+		body["same_key"] = true
+	}
+	if err := v.r.Post(c.Context(), "/api/v1/certificates/"+which+"/revoke", body, &out); err != nil {
+		return err
+	}
+	sum.SameKey = slices.DeleteFunc(sum.SameKey, func(o api.Summary) bool { return o.Serial == out.Serial && o.Issuer == out.Issuer })
+	sum.add(revocationView{Revoked: 1, SameKey: out.SameKey})
+	return nil
+}

@@ -1,0 +1,102 @@
+package cert
+
+import (
+	"bufio"
+	"encoding/hex"
+	"fmt"
+	"io"
+	"os"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"chancery/cmd/internal/cli/client"
+	"chancery/cmd/internal/cli/command"
+	"chancery/internal/api"
+	"chancery/internal/plaintext"
+	"chancery/internal/serial"
+)
+
+// noteRevoked takes certificates that a later request has revoked off those that are still valid. The server refuses a serial
+// that matches two certificates.
+func (v *revocationView) noteRevoked(serials []string, failed []api.BulkFailure) {
+	if len(v.SameKey) == 0 {
+		return
+	}
+	revoked := map[string]bool{}
+	set := func(text string, to bool) {
+		if n, err := serial.Parse(text); err == nil {
+			revoked[hex.EncodeToString(n.Octets)], revoked[hex.EncodeToString(n.Decimal)] = to, to
+		}
+	}
+	for _, text := range serials {
+		set(text, true)
+	}
+	for _, f := range failed {
+		set(f.Serial, false)
+	}
+	v.SameKey = slices.DeleteFunc(v.SameKey, func(c api.Summary) bool { return revoked[c.Serial] })
+}
+
+// printSameKey lists the certificates that are still valid although their key is compromised.
+func printSameKey(w io.Writer, list []api.Summary) {
+	if len(list) == 0 {
+		return
+	}
+	fmt.Fprintf(w, "%d other certificates have the same key and are still valid:\n", len(list))
+	for _, f := range list {
+		fmt.Fprintf(w, "  %s  %s  until %s  %s\n",
+			plaintext.Visible(f.Serial), plaintext.Visible(f.Issuer), f.NotAfter.UTC().Format(time.DateOnly),
+			plaintext.Visible(client.JoinNames(f.Names)))
+	}
+}
+
+// offerSameKey names the certificates that are still valid although their key is compromised. At a terminal it asks whether
+// they are to be revoked too.
+func (v *revoker) offerSameKey(c *cobra.Command, list []api.Summary) error {
+	if len(list) == 0 {
+		return nil
+	}
+	w := c.ErrOrStderr()
+	printSameKey(w, list)
+	var serials []string
+	for _, f := range list {
+		which, err := client.PlainSerial("0x" + f.Serial)
+		if err != nil {
+			return err
+		}
+		serials = append(serials, which)
+	}
+	again := fmt.Sprintf("%s cert revoke --reason keyCompromise %s", command.Program(), strings.Join(serials[:min(len(serials), 5)], " "))
+	if len(serials) > 5 {
+		again = command.Program() + " cert revoke --reason keyCompromise --of-key CERTIFICATE.pem"
+	}
+	if v.same {
+		return fmt.Errorf("%d certificates with the same key were not revoked: you may not revoke them, or officers must", len(list))
+	}
+	if !atTerminal(c.InOrStdin()) {
+		_, err := fmt.Fprintf(w, "Revoke them too with --same-key, or: %s\n", again)
+		return err
+	}
+	fmt.Fprint(w, "Revoke them too? [y/N] ")
+	answer, err := bufio.NewReader(c.InOrStdin()).ReadString('\n')
+	if a := strings.ToLower(strings.TrimSpace(answer)); err != nil || a != "y" && a != "yes" {
+		_, err := fmt.Fprintf(w, "They stay valid. Later: %s\n", again)
+		return err
+	}
+	next := *v
+	next.list, next.found, next.key = "", "", ""
+	return next.run(c, serials)
+}
+
+// atTerminal reports whether someone can answer.
+func atTerminal(in io.Reader) bool {
+	f, ok := in.(*os.File)
+	if !ok {
+		return false
+	}
+	info, err := f.Stat()
+	return err == nil && info.Mode()&os.ModeCharDevice != 0 // /dev/null is one too, and answers nothing
+}

@@ -1,0 +1,316 @@
+// Package client is how commands reach a running server: [Remote] sends requests, and [View] prints a response as a table or
+// as JSON. It also has the completions that several nouns share.
+package client
+
+import (
+	"bytes"
+	"context"
+	"crypto/rand"
+	"crypto/tls"
+	"crypto/x509"
+	"encoding/base64"
+	"encoding/json"
+	"fmt"
+	"io"
+	"net/http"
+	"os"
+	"path/filepath"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"chancery/admin"
+	"chancery/cmd/internal/cli/command"
+	"chancery/cmd/internal/config"
+	"chancery/internal/api"
+	"chancery/internal/certfile"
+	"chancery/internal/exit"
+	"chancery/internal/textfile"
+)
+
+// Remote says how a command reaches the running server.
+type Remote struct {
+	Dir, Server, TokenFile, Roots string
+	ClientCert, ClientKey         string  // instead of a token, on the admin listener
+	as, asKey                     string  // an officer and CLI key, instead of a token
+	Officer, OfficerKey           *string // the officer who votes or asks; also authenticates if there is no token
+
+	Slow           bool            // the response may take minutes, and be long
+	keptTransport  *http.Transport // for a command that keeps sending requests, from several goroutines; nil: a new one each time
+	IdempotencyKey string          // the Idempotency-Key, or ""
+}
+
+// How long a response may be, in bytes. A manifest holds the CRLs in base64 and is sent in base64 once more: a CRL of a
+// million entries, 40 MB, becomes 71 MB.
+const (
+	maxAnswer     = 4 << 20
+	maxSlowAnswer = 256 << 20
+)
+
+func (r *Remote) longestAnswer() int64 {
+	if r.Slow {
+		return maxSlowAnswer
+	}
+	return maxAnswer
+}
+
+// Flags adds the flags that name the server and the credentials.
+func (r *Remote) Flags(c *cobra.Command) {
+	c.Flags().StringVar(&r.Dir, "dir", "./data", "chancery dev folder; supplies the server, token and roots")
+	c.Flags().StringVar(&r.Server, "server", "", "base URL of the server, e.g. https://ca.example; instead of --dir")
+	c.Flags().StringVar(&r.TokenFile, "token-file", "", "file that holds the API token; with --server")
+	c.Flags().StringVar(&r.ClientCert, "client-cert", "",
+		"PEM file of a client certificate with its chain, for listen.admin; with --server and --client-key, instead of a token")
+	c.Flags().StringVar(&r.ClientKey, "client-key", "", "PEM file of its private key")
+	c.Flags().StringVar(&r.as, "as", "", "authenticate as this officer, with --as-key, instead of a token")
+	c.Flags().StringVar(&r.asKey, "as-key", "", "file containing that officer's private key (0600)")
+	c.Flags().StringVar(&r.Roots, "roots", "", "PEM file of the trusted roots; with --server")
+}
+
+// resolve fills in values from the chancery dev folder.
+func (r *Remote) resolve() error {
+	if r.Server == "" {
+		cfg, err := config.Load(filepath.Join(r.Dir, "chancery.yaml"), "")
+		if err != nil {
+			return err
+		}
+		r.Server = cfg.PublicURL
+		if r.TokenFile == "" {
+			r.TokenFile = filepath.Join(r.Dir, "admin.token")
+		}
+		if r.Roots == "" {
+			r.Roots = filepath.Join(r.Dir, "root.pem")
+		}
+	}
+	if (r.ClientCert == "") != (r.ClientKey == "") {
+		return exit.Errorf(exit.Usage, "--client-cert and --client-key must be used together")
+	}
+	if (r.as == "") != (r.asKey == "") {
+		return exit.Errorf(exit.Usage, "--as and --as-key must be used together")
+	}
+	if name, _ := r.signer(); r.Roots == "" || r.TokenFile == "" && r.ClientCert == "" && name == "" {
+		return exit.Errorf(exit.Usage,
+			"--server needs --roots, and one of --token-file, --client-cert with --client-key, --as with --as-key")
+	}
+	return nil
+}
+
+func (r *Remote) pool() (*x509.CertPool, error) { return rootPool(r.Roots) }
+
+func rootPool(path string) (*x509.CertPool, error) {
+	b, err := os.ReadFile(path)
+	if err != nil {
+		return nil, fmt.Errorf("trusted roots: %w", err)
+	}
+	pool := certfile.Pool(b)
+	if pool == nil {
+		return nil, fmt.Errorf("trusted roots: %s holds no PEM certificate", path)
+	}
+	return pool, nil
+}
+
+// Post sends JSON to the API and decodes the response. A problem document (RFC 9457) becomes one line.
+func (r *Remote) Post(ctx context.Context, path string, body, into any) error {
+	b, err := json.Marshal(body)
+	if err != nil {
+		return err
+	}
+	return r.call(ctx, http.MethodPost, path, b, into)
+}
+
+// Get queries the API and decodes the response, as post does.
+func (r *Remote) Get(ctx context.Context, path string, into any) error {
+	return r.call(ctx, http.MethodGet, path, nil, into)
+}
+
+// plain is a response that is not JSON.
+type plain string
+
+// GetText queries the API for a response that is not JSON.
+func (r *Remote) GetText(ctx context.Context, path string) (string, error) {
+	var text plain
+	err := r.call(ctx, http.MethodGet, path, nil, &text)
+	return string(text), err
+}
+
+func (r *Remote) call(ctx context.Context, method, path string, body []byte, into any) error {
+	resp, err := r.Send(ctx, method, path, body)
+	if err != nil {
+		return err
+	}
+	defer resp.Body.Close()
+	limit := r.longestAnswer()
+	answer, err := io.ReadAll(io.LimitReader(resp.Body, limit+1))
+	if err == nil && int64(len(answer)) > limit {
+		err = fmt.Errorf("the response is longer than %d MiB", limit>>20)
+	}
+	if err != nil {
+		return fmt.Errorf("asking %s: %w", r.Server, err)
+	}
+	if text, ok := into.(*plain); ok {
+		*text = plain(answer)
+		return nil
+	}
+	return json.Unmarshal(answer, into)
+}
+
+// KeepConnections keeps connections for the requests that follow.
+func (r *Remote) KeepConnections() error {
+	err := r.resolve()
+	if err == nil {
+		r.keptTransport, err = r.transport()
+	}
+	return err
+}
+
+// CloseIdleConnections makes the next request connect again. It is for use after [Remote.KeepConnections].
+func (r *Remote) CloseIdleConnections() { r.keptTransport.CloseIdleConnections() }
+
+// transport trusts the given roots, and presents the client certificate if there is one.
+func (r *Remote) transport() (*http.Transport, error) {
+	if r.keptTransport != nil {
+		return r.keptTransport, nil
+	}
+	pool, err := r.pool()
+	if err != nil {
+		return nil, err
+	}
+	t := &http.Transport{TLSClientConfig: &tls.Config{RootCAs: pool}, MaxIdleConnsPerHost: 64, IdleConnTimeout: time.Minute}
+	if r.ClientCert == "" {
+		return t, nil
+	}
+	load := func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { // reloaded for each connection, as it may be renewed
+		pair, err := certfile.LoadKeyPair(r.ClientCert, r.ClientKey)
+		return &pair, err
+	}
+	if _, err := load(nil); err != nil {
+		return nil, exit.Errorf(exit.Auth, "client certificate: %w", err)
+	}
+	t.TLSClientConfig.GetClientCertificate = load
+	return t, nil
+}
+
+// Send sends a request to the API. It returns only successful responses; the caller closes the body.
+func (r *Remote) Send(ctx context.Context, method, path string, body []byte) (*http.Response, error) {
+	if err := r.resolve(); err != nil {
+		return nil, err
+	}
+	if err := command.Intercept(ctx, method, path, body); err != nil {
+		return nil, err
+	}
+	transport, err := r.transport()
+	if err != nil {
+		return nil, err
+	}
+	authorization := ""
+	if name, _ := r.signer(); r.ClientCert == "" && name == "" {
+		token, err := os.ReadFile(r.TokenFile)
+		if err != nil {
+			return nil, exit.Errorf(exit.Auth, "API token: %w", err)
+		}
+		authorization = "Bearer " + strings.TrimSpace(string(textfile.Text(token)))
+	}
+	req, err := http.NewRequestWithContext(ctx, method, strings.TrimSuffix(r.Server, "/")+path, bytes.NewReader(body))
+	if err != nil {
+		return nil, exit.Errorf(exit.Usage, "--server %q is not a URL", r.Server)
+	}
+	if method == http.MethodPost {
+		req.Header.Set("Content-Type", "application/json")
+		if r.keptTransport != nil { // the connection may have closed: the request is resent, and still executed only once
+			req.Header.Set("Idempotency-Key", rand.Text())
+		}
+	}
+	if r.IdempotencyKey != "" {
+		req.Header.Set("Idempotency-Key", r.IdempotencyKey)
+	}
+	if name, file := r.signer(); name != "" {
+		if err := r.sign(req, body, name, file); err != nil {
+			return nil, err
+		}
+	}
+	if authorization != "" {
+		req.Header.Set("Authorization", authorization)
+	}
+	timeout := time.Minute
+	if r.Slow {
+		timeout = 15 * time.Minute
+	}
+	c := &http.Client{Timeout: timeout, Transport: transport,
+		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }} // a redirect could leak the token
+	resp, err := c.Do(req)
+	if err != nil {
+		return nil, fmt.Errorf("contacting %s: %w; is the server running?", r.Server, exit.RootCause(err))
+	}
+	if resp.StatusCode/100 == 2 {
+		return resp, nil
+	}
+	defer resp.Body.Close()
+	answer, err := io.ReadAll(io.LimitReader(resp.Body, r.longestAnswer()))
+	if err != nil {
+		return nil, fmt.Errorf("asking %s: %w", r.Server, err)
+	}
+	var p struct {
+		Type, Title, Detail, Field string
+		SameKey                    []api.Summary `json:"same_key"`
+	}
+	if json.Unmarshal(answer, &p) != nil || p.Title == "" {
+		p.Title, p.Detail = resp.Status, "the response is not a problem document"
+	}
+	code := exit.Failure
+	if resp.StatusCode == http.StatusUnauthorized || resp.StatusCode == http.StatusForbidden {
+		code = exit.Auth
+	}
+	if strings.HasSuffix(p.Type, "/bad-ciphertext") {
+		code = exit.Verify
+	}
+	if strings.HasSuffix(p.Type, "/hsm-fault") {
+		code = exit.HSM
+	}
+	if p.Field == "/parameters/algorithm" { // same as when the command itself detects the error
+		code = exit.Usage
+	}
+	return nil, exit.With(code, StatusError{resp.StatusCode, p.Title + ": " + p.Detail, p.SameKey})
+}
+
+// StatusError is an answer that is not a success.
+type StatusError struct {
+	Status  int
+	text    string
+	SameKey []api.Summary // what a revocation that stopped leaves valid with a compromised key
+}
+
+func (e StatusError) Error() string { return e.text }
+
+// signer returns the officer as whom a command authenticates, if it has no token: named by --as and --as-key, or by the flags
+// with which the officer votes or asks.
+func (r *Remote) signer() (name, file string) {
+	if r.as != "" || r.asKey != "" {
+		return r.as, r.asKey
+	}
+	if r.TokenFile == "" && r.ClientCert == "" && r.Officer != nil && r.OfficerKey != nil {
+		return *r.Officer, *r.OfficerKey
+	}
+	return "", ""
+}
+
+// sign authenticates a request with an officer's CLI key.
+func (r *Remote) sign(req *http.Request, body []byte, name, file string) error {
+	k, err := admin.LoadOfficerKey(name, file)
+	if err != nil {
+		return exit.With(exit.Auth, err)
+	}
+	var nonce [16]byte
+	rand.Read(nonce[:])
+	now := time.Now()
+	sig, err := k.SignRequest(admin.RequestText(strings.ToLower(req.URL.Host), req.Method, req.URL.RequestURI(), now, nonce, body))
+	if err != nil {
+		return err
+	}
+	text, err := json.Marshal(map[string]any{"officer": name, "time": now.Unix(), "nonce": nonce[:], "signature": sig})
+	if err != nil {
+		return err
+	}
+	req.Header.Set("Authorization", "Officer "+base64.RawURLEncoding.EncodeToString(text))
+	return nil
+}

@@ -1,0 +1,72 @@
+package client
+
+import (
+	"context"
+	"slices"
+
+	"github.com/spf13/cobra"
+
+	"chancery/ca"
+	"chancery/cmd/internal/cli/command"
+	"chancery/hsmstore"
+	"chancery/internal/api"
+)
+
+// FetchForCompletion queries the server with a command's flags. On failure the result is empty.
+func FetchForCompletion(ctx context.Context, c *cobra.Command, path string, into any) bool {
+	flag := func(name string) string {
+		if f := c.Flags().Lookup(name); f != nil {
+			return f.Value.String()
+		}
+		return ""
+	}
+	r := Remote{Dir: flag("dir"), Server: flag("server"), TokenFile: flag("token-file"), Roots: flag("roots")}
+	return r.Get(ctx, path, into) == nil
+}
+
+// MemberNames returns the members in any of the given states, or all if none is given.
+func MemberNames(states ...hsmstore.State) command.Words {
+	return func(ctx context.Context, c *cobra.Command) (out []string) {
+		var list api.MemberList
+		if !FetchForCompletion(ctx, c, "/api/v1/hsm/members", &list) {
+			return nil
+		}
+		for _, m := range list.Members {
+			if len(states) == 0 || slices.Contains(states, m.State) {
+				out = append(out, command.Described(m.Name, string(m.State), m.Label))
+			}
+		}
+		return out
+	}
+}
+
+// KeyNames are the keys that match a condition; nil: all.
+func KeyNames(which func(api.Key) bool) command.Words {
+	return func(ctx context.Context, c *cobra.Command) (out []string) {
+		var list api.KeyList
+		if !FetchForCompletion(ctx, c, "/api/v1/keys", &list) {
+			return nil
+		}
+		for _, k := range list.Keys {
+			if which == nil || which(k) {
+				out = append(out, command.Described(k.Name, k.Purpose, k.Algorithm, string(k.State)))
+			}
+		}
+		return out
+	}
+}
+
+// ProfileNames returns the profiles in force.
+func ProfileNames(ctx context.Context, c *cobra.Command) []string {
+	var list api.PolicyList
+	if !FetchForCompletion(ctx, c, "/api/v1/policies", &list) {
+		return nil
+	}
+	var out []string
+	for _, p := range list.Policies {
+		if p.Kind == ca.ProfilePolicy {
+			out = append(out, command.Described(p.Name, string(p.State)))
+		}
+	}
+	return out
+}

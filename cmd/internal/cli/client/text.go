@@ -1,0 +1,44 @@
+package client
+
+import (
+	"fmt"
+	"strings"
+
+	"chancery/hsmstore"
+	"chancery/internal/api"
+	"chancery/internal/serial"
+)
+
+// JoinNames lists the names of a certificate on one line.
+func JoinNames(names []api.Name) string {
+	var out []string
+	for _, n := range names {
+		out = append(out, n.Value)
+	}
+	return strings.Join(out, " ")
+}
+
+// PlainSerial reads a serial in any notation and returns it in the API's form.
+func PlainSerial(s string) (string, error) {
+	n, err := serial.Parse(s)
+	if err != nil {
+		return "", err
+	}
+	return n.Exact(), nil
+}
+
+// WaitsFor says whom a ceremony waits for.
+func WaitsFor(one hsmstore.Collection) string {
+	if one.Device {
+		return "the vendor's quorum at the device, token " + one.Token
+	}
+	needed, of := 0, hsmstore.PINOfSO
+	for _, set := range one.Sets {
+		needed, of = max(needed, set.Threshold), set.Of
+	}
+	what := fmt.Sprintf("shares of the %s, %d of %d received: chancery hsm share %s", of, len(one.Have), needed, one.Member)
+	if one.Lasts() > 0 {
+		what += fmt.Sprintf("; they activate it for %v, reason: %q", one.Lasts(), one.Reason)
+	}
+	return what
+}

@@ -1,0 +1,56 @@
+package key
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"chancery/ca"
+	"chancery/ca/certprofile"
+	"chancery/cmd/internal/cli/client"
+	"chancery/hsmstore"
+	"chancery/hsmstore/protocol/keyalg"
+	"chancery/internal/api"
+	"chancery/internal/ops/acts"
+	"chancery/internal/plaintext"
+	"chancery/internal/refusal"
+)
+
+// checkKeyCanWork compares a new key with the server's profiles and members, as far as the caller may read them. It stands
+// in for the server's own check in a dry run, which sends nothing.
+func checkKeyCanWork(ctx context.Context, r *client.Remote, purpose, algorithm string, members []string) error {
+	if !slices.Contains(acts.KeyAlgorithms, algorithm) {
+		return nil
+	}
+	var policies api.PolicyList
+	if name := acts.CertificateProfile(purpose); name != "" && r.Get(ctx, "/api/v1/policies", &policies) == nil {
+		for _, p := range policies.Policies {
+			var spec certprofile.Spec
+			if p.Kind != ca.ProfilePolicy || p.Name != name || json.Unmarshal(p.Document, &spec) != nil {
+				continue
+			}
+			if err := spec.CheckAlgorithm(name, algorithm); err != nil {
+				return errors.New(refusal.As(err).Detail)
+			}
+		}
+	}
+	var cluster api.MemberList
+	if algorithm != keyalg.Ed25519 || len(members) == 1 || r.Get(ctx, "/api/v1/hsm/members", &cluster) != nil {
+		return nil
+	}
+	var holders []string
+	for _, m := range cluster.Members {
+		if m.Role == "" && m.State == hsmstore.Up {
+			holders = append(holders, plaintext.Visible(m.Name))
+		}
+	}
+	if len(holders) > 1 {
+		return fmt.Errorf(
+			"an Ed25519 key cannot be copied between HSMs; with --members name the one member that is to hold the key, "+
+				"one of %s, or use P-256", strings.Join(holders, ", "))
+	}
+	return nil
+}

@@ -1,0 +1,91 @@
+package key
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net/url"
+
+	"github.com/spf13/cobra"
+
+	"chancery/admin"
+	"chancery/cmd/internal/cli/approve"
+	"chancery/cmd/internal/cli/client"
+	"chancery/cmd/internal/cli/command"
+	"chancery/hsmstore"
+	"chancery/hsmstore/protocol"
+	"chancery/internal/api"
+	"chancery/internal/exit"
+	"chancery/internal/plaintext"
+	"chancery/internal/safefile"
+)
+
+func keyExportCommand() *cobra.Command {
+	var g approve.Request
+	var p admin.ExportParameters
+	var to, id, out string
+	c := &cobra.Command{
+		Use:   "export NAME (--to FILE.pem [--wait --out FILE] | --request ID --out FILE)",
+		Short: "Ask the officers to wrap one of your keys to an RSA public key",
+		Long: "The holder of that RSA key can then use the key without the ledger knowing, so keys of issuers, OCSP responders,\n" +
+			"time-stamps and checkpoints are never exported. The ceremony needs a member's SO PIN. With --wait the wrapped key is\n" +
+			"written to --out; otherwise fetch it with --request once the officers have approved.",
+		RunE: func(c *cobra.Command, args []string) (err error) {
+			if p.Name, err = command.OneName(c, args); err != nil {
+				return err
+			}
+			if (to == "") == (id == "") || (out != "") != (g.Wait || id != "") {
+				return exit.Errorf(exit.Usage, "give --to FILE.pem, alone or with --wait --out FILE; or --request ID --out FILE")
+			}
+			g.Done = func(a *approve.Proposal) error { return saveExport(c, a, p.Name, out) }
+			if id != "" {
+				a := new(approve.Proposal)
+				if err := g.API.Get(c.Context(), "/api/v1/approvals/"+url.PathEscape(id), a); err != nil {
+					return err
+				}
+				if a.State == admin.Pending && !g.Wait {
+					return exit.Errorf(exit.Pending, "%s waits for approval", plaintext.Visible(id))
+				}
+				g.JSON = false // the result is the file
+				return g.Await(c, a)
+			}
+			if p.WrappingKey, err = publicKeyIn("--to", to); err != nil {
+				return err
+			}
+			var k api.Key
+			if err := g.API.Get(c.Context(), "/api/v1/keys/"+url.PathEscape(p.Name), &k); err != nil {
+				return err
+			}
+			p.SPKI = k.SPKI
+			return g.Run(c, admin.ExportKey, p)
+		},
+	}
+	g.Flags(c)
+	f := c.Flags()
+	f.StringVar(&to, "to", "", "file with the RSA public key or certificate to wrap to")
+	f.StringVar(&p.Mechanism, "mechanism", hsmstore.ImportRSAAES, hsmstore.ImportRSAAES+", or for AES keys also "+hsmstore.ImportRSAOAEP)
+	f.StringVar(&p.Hash, "hash", "", "hash of OAEP and MGF1, SHA-256 or SHA-1; default the best that the HSM has")
+	f.StringVar(&id, "request", "", "fetch the result of this request")
+	f.StringVar(&out, "out", "", "file for the wrapped key")
+	command.CompleteArg(c, client.KeyNames(func(k api.Key) bool { return k.State == hsmstore.KeyUsable }))
+	command.CompleteFlag(c, "mechanism", command.FixedWords(hsmstore.ImportRSAAES, hsmstore.ImportRSAOAEP))
+	command.CompleteFlag(c, "hash", command.FixedWords("SHA-256", "SHA-1"))
+	command.CompleteFlag(c, "request", command.NoWords)
+	return command.Needs(c, admin.ReadKeys, admin.ReadApprovals, admin.Propose)
+}
+
+// saveExport writes the wrapped key of a finished request.
+func saveExport(c *cobra.Command, a *approve.Proposal, name, path string) error {
+	var asked admin.ExportParameters
+	var got protocol.Exported
+	err := errors.Join(json.Unmarshal(a.Parameters, &asked), json.Unmarshal(a.Result, &got))
+	if err != nil || a.Action != admin.ExportKey || asked.Name != name || len(got.Blob) == 0 {
+		return exit.Errorf(exit.Usage, "request %s holds no export of key %s", plaintext.Visible(a.ID), plaintext.Visible(name))
+	}
+	if err := safefile.Write(path, got.Blob, 0o600); err != nil {
+		return err
+	}
+	_, err = fmt.Fprintf(c.ErrOrStderr(), "%s: %s, OAEP and MGF1 with %s, empty label\n",
+		path, plaintext.Visible(asked.Mechanism), plaintext.Visible(got.Hash))
+	return err
+}

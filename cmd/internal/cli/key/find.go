@@ -1,0 +1,159 @@
+package key
+
+import (
+	"cmp"
+	"crypto/sha256"
+	"crypto/x509/pkix"
+	"encoding/asn1"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net/url"
+	"os"
+	"slices"
+	"strings"
+	"text/tabwriter"
+
+	"github.com/spf13/cobra"
+
+	"chancery/admin"
+	"chancery/audit"
+	"chancery/cmd/internal/cli/client"
+	"chancery/cmd/internal/cli/command"
+	"chancery/hsmstore"
+	"chancery/hsmstore/protocol/keyalg"
+	"chancery/internal/api"
+	"chancery/internal/certfile"
+	"chancery/internal/exit"
+	"chancery/internal/plaintext"
+)
+
+// keyFilter is what key find looks for. An empty field matches every key.
+type keyFilter struct{ text, purpose, algorithm, state, member, spki string }
+
+func (f keyFilter) matches(k api.Key) bool {
+	is := func(want, got string) bool { return want == "" || strings.EqualFold(want, got) }
+	text := strings.ToLower(f.text)
+	digits := strings.ReplaceAll(strings.TrimPrefix(text, "0x"), ":", "")
+	named := strings.Contains(k.Name, text) || strings.Contains(strings.ToLower(k.Description), text) ||
+		text == "chancery:"+k.Purpose+":"+k.Name ||
+		len(digits) >= 4 && (strings.HasPrefix(k.SPKI, digits) || strings.HasPrefix(k.ID, digits))
+	return named && is(f.purpose, k.Purpose) && is(f.state, string(k.State)) && is(f.spki, k.SPKI) &&
+		strings.HasPrefix(strings.ToLower(k.Algorithm), strings.ToLower(f.algorithm)) &&
+		(f.member == "" || slices.Contains(k.Members, f.member))
+}
+
+func keyFindCommand() *cobra.Command {
+	var v client.View
+	var f keyFilter
+	var public string
+	c := &cobra.Command{
+		Use: "find [TEXT]", Short: "Find keys by name, identifier, public key or kind",
+		Long: "TEXT is part of a name or description, a CKA_LABEL, or at least four hex digits from the start of a CKA_ID or\n" +
+			"of the SHA-256 of a public key. A key must match every flag too. Exit code 1 if none does.",
+		RunE: func(c *cobra.Command, args []string) error {
+			f.text = strings.Join(args, " ")
+			if public != "" {
+				spki, err := publicKeyIn("--public-key", public)
+				if err != nil {
+					return err
+				}
+				f.spki = fmt.Sprintf("%x", sha256.Sum256(spki))
+			}
+			var list api.KeyList
+			if err := v.API.Get(c.Context(), "/api/v1/keys", &list); err != nil {
+				return err
+			}
+			list.Keys = slices.DeleteFunc(list.Keys, func(k api.Key) bool { return !f.matches(k) })
+			raw, err := json.Marshal(list)
+			if err == nil {
+				err = v.Print(c, raw, &list, func(w *tabwriter.Writer) { printKeys(w, list) })
+			}
+			if err == nil && len(list.Keys) == 0 {
+				err = errors.New("no key matches; chancery key list shows them all")
+			}
+			return err
+		},
+	}
+	v.Flags(c)
+	c.Flags().StringVar(&f.purpose, "purpose", "", "keys with this purpose")
+	c.Flags().StringVar(&f.algorithm, "algorithm", "", "keys whose algorithm begins like this, such as RSA or P-256")
+	c.Flags().StringVar(&f.state, "state", "", "keys in this state")
+	c.Flags().StringVar(&f.member, "member", "", "keys that this member holds")
+	c.Flags().StringVar(&public, "public-key", "", "the key of this public key or certificate file")
+	command.CompleteArg(c, client.KeyNames(nil))
+	command.CompleteFlag(c, "purpose", command.FixedWords(append(purposeNames(), audit.PurposeIssuer.String())...))
+	command.CompleteFlag(c, "algorithm", command.FixedWords(keyalg.Names()...))
+	command.CompleteFlag(c, "state", command.FixedWords("usable", "disabled", "quarantined", "destroyed"))
+	command.CompleteFlag(c, "member", client.MemberNames())
+	return command.Needs(c, admin.ReadKeys)
+}
+
+// publicKeyIn returns the SPKI DER in a file that holds a public key or a certificate.
+func publicKeyIn(flag, path string) ([]byte, error) {
+	b, err := os.ReadFile(path)
+	if err != nil {
+		return nil, exit.Errorf(exit.Usage, "%s: %w", flag, err)
+	}
+	if all, err := certfile.Certificates(b); err == nil {
+		if cert, err := certfile.Parse(all[0]); err == nil {
+			return cert.RawSubjectPublicKeyInfo, nil
+		}
+	}
+	der, err := certfile.One(b, "PUBLIC KEY")
+	if err != nil {
+		return nil, exit.Errorf(exit.Usage, "%s: %s: %w", flag, path, err)
+	}
+	return der, nil
+}
+
+func keyAttributesCommand() *cobra.Command {
+	var v client.View
+	c := &cobra.Command{
+		Use: "attributes NAME", Short: "Show a key's PKCS#11 attributes as each token has them now",
+		RunE: func(c *cobra.Command, args []string) error {
+			name, err := command.OneName(c, args)
+			if err != nil {
+				return err
+			}
+			var k api.Key
+			return v.Show(c, "/api/v1/keys/"+url.PathEscape(name), &k, func(w *tabwriter.Writer) {
+				fmt.Fprintln(w, "MEMBER\tATTRIBUTE\tVALUE")
+				for _, on := range k.Attributes {
+					for _, row := range attributeRows(on) {
+						fmt.Fprintf(w, "%s\t%s\t%s\n", plaintext.Visible(on.Member), plaintext.Visible(row[0]), plaintext.Visible(row[1]))
+					}
+				}
+			})
+		},
+	}
+	v.Flags(c)
+	command.CompleteArg(c, client.KeyNames(nil))
+	return command.Needs(c, admin.ReadKeys)
+}
+
+func attributeRows(on hsmstore.MemberAttributes) (rows [][2]string) {
+	if len(on.Objects) == 0 {
+		return [][2]string{{"-", cmp.Or(on.Err, "the token does not hold the key")}}
+	}
+	for _, o := range on.Objects {
+		rows = append(rows, [][2]string{
+			{"CKA_CLASS", o.Class}, {"CKA_KEY_TYPE", o.KeyType}, {"CKA_LABEL", o.Label}, {"CKA_ID", o.CKAID},
+		}...)
+		for _, a := range o.Attributes {
+			name, value, _ := strings.Cut(a, "=")
+			rows = append(rows, [2]string{"CKA_" + name, value})
+		}
+		if len(o.Mechanisms) > 0 {
+			rows = append(rows, [2]string{"CKA_ALLOWED_MECHANISMS", strings.Trim(fmt.Sprintf("%#x", o.Mechanisms), "[]")})
+		}
+		var subject pkix.RDNSequence
+		if _, err := asn1.Unmarshal(o.Subject, &subject); err == nil {
+			rows = append(rows, [2]string{"CKA_SUBJECT", subject.String()})
+		}
+	}
+	if len(on.GivenUp) > 0 {
+		rows = append(rows, [2]string{"given up", strings.Join(on.GivenUp, ", ")})
+	}
+	return rows
+}

@@ -1,0 +1,399 @@
+// Package key is chancery key: the keys in the HSMs.
+package key
+
+import (
+	"cmp"
+	"crypto/sha256"
+	"encoding/base64"
+	"encoding/hex"
+	"encoding/json"
+	"encoding/pem"
+	"fmt"
+	"net/url"
+	"os"
+	"strings"
+	"text/tabwriter"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"chancery/admin"
+	"chancery/audit"
+	"chancery/cmd/internal/cli/approve"
+	"chancery/cmd/internal/cli/client"
+	"chancery/cmd/internal/cli/command"
+	"chancery/hsmstore"
+	"chancery/hsmstore/protocol/keyalg"
+	"chancery/internal/api"
+	"chancery/internal/certfile"
+	"chancery/internal/exit"
+	"chancery/internal/ops/acts"
+	"chancery/internal/plaintext"
+	"chancery/internal/safefile"
+)
+
+// Command returns chancery key.
+func Command() *cobra.Command {
+	c := &cobra.Command{Use: "key", Short: "Manage keys in the HSM cluster"}
+	c.AddCommand(keyListCommand(), keyShowCommand(), keyGenerateCommand(), keyAdoptCommand(), keyImportSessionCommand(), keyImportCommand(),
+		keyDestroyCommand(), keyRepairCommand(), keyFindCommand(), keyAttributesCommand(), keyExportCommand(), keyVerifyCommand(),
+		keyAction("disable NAME", "Disable a key; it can be enabled again",
+			client.KeyNames(func(k api.Key) bool { return k.State == hsmstore.KeyUsable })),
+		keyAction("enable NAME", "Re-enable a disabled key",
+			client.KeyNames(func(k api.Key) bool { return k.State == hsmstore.KeyDisabled })),
+		keyAction("describe NAME --reason TEXT", "Set a key's description", client.KeyNames(nil)))
+	return c
+}
+
+func keyAction(use, short string, names command.Words) *cobra.Command {
+	return command.Needs(client.ActCommand(use, short, "key", "/api/v1/keys/", names), admin.ManageKeys)
+}
+
+func keyGenerateCommand() *cobra.Command {
+	var g approve.Request
+	var p admin.KeyParameters
+	c := &cobra.Command{
+		Use: "generate NAME --purpose P --algorithm A", Short: "Ask the officers for a new key",
+		Long: "The key is generated when enough officers have approved (chancery approve); until then the command exits with\n" +
+			"code 5. With --officer and --key the requester is that officer, who then cannot approve; otherwise it is the admin token.\n" +
+			"\nDocuments, programs and time-stamps are signed with P-256, P-384, RSA-3072 or RSA-4096, unless their profiles say " +
+			"otherwise; OpenPGP\nhas no P-521, and RSA-PSS is only for digest and ocsp keys. " +
+			"A key that could never sign is refused immediately.",
+		RunE: func(c *cobra.Command, args []string) error {
+			if len(args) != 1 {
+				return exit.Errorf(exit.Usage, "give one NAME; see chancery key generate --help")
+			}
+			p.Name = args[0]
+			if own := map[string]string{"sealing": keyalg.HMAC256, "decrypt": "RSA-OAEP-3072"}; !c.Flags().Changed("algorithm") {
+				p.Algorithm = cmp.Or(own[p.Purpose], p.Algorithm)
+			}
+			if dry, _ := c.Flags().GetBool("dry-run"); dry {
+				if err := checkKeyCanWork(c.Context(), &g.API, p.Purpose, p.Algorithm, p.Members); err != nil {
+					return exit.With(exit.Usage, err)
+				}
+			}
+			return g.Run(c, admin.GenerateKey, p)
+		},
+	}
+	g.Flags(c)
+	c.Flags().StringVar(&p.Purpose, "purpose", "document",
+		"permanent purpose: document, code, openpgp, digest, timestamp, ocsp, secret, sealing, decrypt; issuer with --subject")
+	c.Flags().StringToStringVar(&p.Subject, "subject", nil,
+		"subject of an issuer whose certificate another CA signs (chancery ca csr): O=Lab,CN=Lab CA")
+	c.Flags().StringVar(&p.Algorithm, "algorithm", "P-256", keyalg.Choices())
+	c.Flags().StringSliceVar(&p.Members, "members", nil, "HSM members that should hold it; default all")
+	command.CompleteArg(c, command.NoWords)
+	command.CompleteFlag(c, "purpose", command.FixedWords(purposeNames()...))
+	command.CompleteFlag(c, "algorithm", command.FixedWords(acts.KeyAlgorithms...))
+	command.CompleteFlag(c, "members", client.MemberNames())
+	return command.Needs(c, admin.ReadApprovals, admin.Propose)
+}
+
+func keyListCommand() *cobra.Command {
+	var v client.View
+	c := &cobra.Command{
+		Use:   "list",
+		Short: "List the keys of the cluster",
+		Args:  command.NoArgs,
+		RunE: func(c *cobra.Command, _ []string) error {
+			var list api.KeyList
+			return v.Show(c, "/api/v1/keys", &list, func(w *tabwriter.Writer) { printKeys(w, list) })
+		},
+	}
+	v.Flags(c)
+	return command.Needs(c, admin.ReadKeys)
+}
+
+func printKeys(w *tabwriter.Writer, list api.KeyList) {
+	fmt.Fprintln(w, "NAME\tPURPOSE\tALGORITHM\tSTATE\tREADY\tMEMBERS\tSPKI SHA-256")
+	for _, k := range list.Keys {
+		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%d of %d\t%s\t%.16s\n",
+			plaintext.Visible(k.Name), plaintext.Visible(k.Purpose), plaintext.Visible(k.Algorithm),
+			plaintext.Visible(string(k.State)), len(k.Ready), len(k.Members), plaintext.Visible(strings.Join(k.Members, ",")),
+			plaintext.Visible(k.SPKI))
+	}
+}
+
+func keyShowCommand() *cobra.Command {
+	var v client.View
+	c := &cobra.Command{
+		Use:     "show NAME",
+		Aliases: []string{"info"},
+		Short:   "Show a key and its current attributes on each token",
+		RunE: func(c *cobra.Command, args []string) error {
+			name, err := command.OneName(c, args)
+			if err != nil {
+				return err
+			}
+			var k api.Key
+			return v.Show(c, "/api/v1/keys/"+url.PathEscape(name), &k, func(w *tabwriter.Writer) {
+				for _, line := range [][2]string{
+					{"name", k.Name}, {"purpose", k.Purpose}, {"algorithm", k.Algorithm}, {"state", string(k.State)},
+					{"SPKI SHA-256", k.SPKI}, {"CKA_ID", k.ID}, {"born on", k.Origin},
+					{"birth", fmt.Sprintf("ledger entry %d", k.Birth)}, {"adopted", fmt.Sprint(k.Adopted)}, {"description", k.Description},
+				} {
+					fmt.Fprintf(w, "%s\t%s\n", line[0], plaintext.Visible(line[1]))
+				}
+				for _, a := range k.Attributes {
+					for _, o := range a.Objects {
+						fmt.Fprintf(w, "on %s\t%s: %s\n",
+							plaintext.Visible(a.Member), plaintext.Visible(o.Label), plaintext.Visible(strings.Join(o.Attributes, " ")))
+					}
+					if len(a.GivenUp) > 0 {
+						fmt.Fprintf(w, "given up\t%s\n", plaintext.Visible(strings.Join(a.GivenUp, ", ")))
+					}
+					if a.Err != "" {
+						fmt.Fprintf(w, "on %s\t%s\n", plaintext.Visible(a.Member), plaintext.Visible(a.Err))
+					}
+				}
+				fmt.Fprintf(w, "public key\t%s\n", base64.StdEncoding.EncodeToString(k.PublicKey))
+			})
+		},
+	}
+	v.Flags(c)
+	command.CompleteArg(c, client.KeyNames(nil))
+	return command.Needs(c, admin.ReadKeys)
+}
+
+func keyDestroyCommand() *cobra.Command {
+	var g approve.Request
+	c := &cobra.Command{
+		Use:   "destroy NAME",
+		Short: "Ask the officers to destroy every copy of a key",
+		RunE: func(c *cobra.Command, args []string) error {
+			name, err := command.OneName(c, args)
+			if err != nil {
+				return err
+			}
+			var k api.Key
+			if err := g.API.Get(c.Context(), "/api/v1/keys/"+url.PathEscape(name), &k); err != nil {
+				return err
+			}
+			return g.Run(c, admin.DestroyKey, admin.DestroyParameters{Name: name, SPKI: k.SPKI})
+		},
+	}
+	g.Flags(c)
+	command.CompleteArg(c, client.KeyNames(func(k api.Key) bool { return k.State != hsmstore.KeyDestroyed }))
+	return command.Needs(c, admin.ReadKeys, admin.ReadApprovals, admin.Propose)
+}
+
+func keyRepairCommand() *cobra.Command {
+	var g approve.Request
+	var member string
+	c := &cobra.Command{
+		Use:   "repair NAME --member MEMBER",
+		Short: "Ask the officers to copy a key again to a member that lost it",
+		RunE: func(c *cobra.Command, args []string) error {
+			name, err := command.OneName(c, args)
+			if err != nil {
+				return err
+			}
+			return g.Run(c, admin.RepairKey, admin.RepairParameters{Name: name, Member: member})
+		},
+	}
+	g.Flags(c)
+	c.Flags().StringVar(&member, "member", "", "member whose copy should be replaced")
+	command.CompleteArg(c, client.KeyNames(func(k api.Key) bool { return k.State != hsmstore.KeyDestroyed }))
+	command.CompleteFlag(c, "member", client.MemberNames())
+	return command.Needs(c, admin.ReadApprovals, admin.Propose)
+}
+
+func keyAdoptCommand() *cobra.Command {
+	var g approve.Request
+	var p admin.AdoptParameters
+	var subject, attestation string
+	var dry bool
+	c := &cobra.Command{
+		Use:   "adopt NAME --member M (--cka-id HEX | --label TEXT) --purpose P --algorithm A",
+		Short: "Ask the officers to adopt an existing key in place",
+		Long: "Start with --dry-run, which shows the key and where it is weaker than a key generated here. " +
+			"Each weakness must be accepted\nby name (--accept DECRYPT=true) and is part of what the officers sign. " +
+			"Attributes that would expose the key are\nnever accepted.",
+		RunE: func(c *cobra.Command, args []string) error {
+			name, err := command.OneName(c, args)
+			if err != nil {
+				return err
+			}
+			var raw json.RawMessage
+			if err := g.API.Post(c.Context(),
+				"/api/v1/keys/inspect", map[string]string{"member": p.Member, "cka_id": p.CKAID, "label": p.Label}, &raw); err != nil {
+				return err
+			}
+			if dry {
+				return command.PrintJSON(c.OutOrStdout(), raw)
+			}
+			var report struct {
+				Object struct{ SPKI []byte }
+				Weak   []string
+			}
+			if err := json.Unmarshal(raw, &report); err != nil {
+				return fmt.Errorf("reading the server's response: %w", err)
+			}
+			if p.Subject, err = subjectOf(subject); err != nil {
+				return err
+			}
+			if attestation != "" {
+				if p.Attestation, err = os.ReadFile(attestation); err != nil {
+					return exit.Errorf(exit.Usage, "--attestation: %w", err)
+				}
+			}
+			hash := sha256.Sum256(report.Object.SPKI)
+			p.Name, p.SPKI = name, hex.EncodeToString(hash[:])
+			return g.Run(c, admin.AdoptKey, p)
+		},
+	}
+	g.Flags(c)
+	f := c.Flags()
+	f.StringVar(&p.Member, "member", "", "member whose token holds the key")
+	f.StringVar(&p.CKAID, "cka-id", "", "CKA_ID of the key, hex")
+	f.StringVar(&p.Label, "label", "", "CKA_LABEL of the key")
+	f.StringVar(&p.Purpose, "purpose", "document", "permanent purpose: issuer, document, code, ocsp, timestamp")
+	f.StringVar(&p.Algorithm, "algorithm", "P-256", keyalg.Choices())
+	f.StringSliceVar(&p.AcceptWeak, "accept", nil, "weak attributes that are accepted, e.g. MODIFIABLE=true")
+	f.StringVar(&subject, "certificate", "", "PEM file of the CA's certificate, whose subject an issuer key is bound to")
+	f.StringVar(&attestation, "attestation", "", "file with the vendor's evidence for the key; it is kept in the ledger")
+	f.BoolVar(&dry, "dry-run", false, "only look")
+	command.CompleteArg(c, command.NoWords)
+	command.CompleteFlag(c, "member", client.MemberNames())
+	command.CompleteFlag(c, "purpose", command.FixedWords(append(purposeNames(), audit.PurposeIssuer.String())...))
+	command.CompleteFlag(c, "algorithm", command.FixedWords(acts.KeyAlgorithms...))
+	command.CompleteFlag(c, "accept", command.FixedWords("MODIFIABLE=true", "DECRYPT=true", "UNWRAP=true", "DERIVE=true"))
+	return command.Needs(c, admin.ManageHSM, admin.ReadApprovals, admin.Propose)
+}
+
+// subjectOf returns the subject Name, DER, of a certificate in a PEM file; none for "".
+func subjectOf(path string) ([]byte, error) {
+	if path == "" {
+		return nil, nil
+	}
+	b, err := os.ReadFile(path)
+	if err != nil {
+		return nil, exit.Errorf(exit.Usage, "--certificate: %w", err)
+	}
+	all, err := certfile.Certificates(b)
+	if err != nil {
+		return nil, exit.Errorf(exit.Usage, "--certificate: %s: %w", path, err)
+	}
+	cert, err := certfile.Parse(all[0])
+	if err != nil {
+		return nil, exit.Errorf(exit.Usage, "--certificate: %s: %w", path, err)
+	}
+	return cert.RawSubject, nil
+}
+
+func keyImportSessionCommand() *cobra.Command {
+	var r client.Remote
+	var member, out string
+	var end bool
+	c := &cobra.Command{
+		Use:   "import-session (--member M --out FILE.pem | --close)",
+		Short: "Begin an import: get the one-time key to wrap a private key to",
+		Long: "The private key, as PKCS #8 DER, is wrapped at its source: RSA-AES is RSA_AES_KEY_WRAP of PKCS#11 (an AES-256 key\n" +
+			"under RSA-OAEP, followed by the private key under that AES key by RFC 5649). The session expires after 15 minutes, " +
+			"or ends with --close; only one can be open at a time.",
+		Args: command.NoArgs,
+		RunE: func(c *cobra.Command, _ []string) error {
+			if end {
+				return r.Post(c.Context(), "/api/v1/keys/import-sessions/close", struct{}{}, &struct{}{})
+			}
+			if out == "" {
+				return exit.Errorf(exit.Usage, "give --out FILE.pem for the wrapping key")
+			}
+			var t hsmstore.ImportTerms
+			if err := r.Post(c.Context(), "/api/v1/keys/import-sessions", map[string]string{"member": member}, &t); err != nil {
+				return err
+			}
+			if err := safefile.Write(out, pem.EncodeToMemory(&pem.Block{Type: "PUBLIC KEY", Bytes: t.WrappingKey}), 0o644); err != nil {
+				return err
+			}
+			_, err := fmt.Fprintf(c.OutOrStdout(),
+				"session %s until %s\nwrap to %s with %s, OAEP and MGF1 with %s, empty label; then:\n\n"+
+					"  %s key import NAME --session %s --blob FILE --public-key FILE.pem …\n",
+				plaintext.Visible(t.Session), t.Expires.Format(time.RFC3339), out, plaintext.Visible(strings.Join(t.Mechanisms, " or ")),
+				plaintext.Visible(t.Hash),
+				command.Program(), plaintext.Visible(t.Session))
+			return err
+		},
+	}
+	r.Flags(c)
+	c.Flags().StringVar(&member, "member", "", "member whose token unwraps the key")
+	c.Flags().StringVar(&out, "out", "", "file for the wrapping key, PEM")
+	c.Flags().BoolVar(&end, "close", false, "close the open session so that another can start")
+	command.CompleteFlag(c, "member", client.MemberNames())
+	return command.Needs(c, admin.ManageHSM)
+}
+
+// publicHalf reads the public key of a PEM file, or the check value of an AES key.
+func publicHalf(algorithm, path, check string) ([]byte, error) {
+	if check != "" {
+		v, err := hex.DecodeString(check)
+		if err != nil || len(v) != 16 || path != "" {
+			return nil, exit.Errorf(exit.Usage, "--check-value: must be 32 hex digits and cannot be combined with --public-key")
+		}
+		if algorithm == keyalg.HMAC256 {
+			return keyalg.MarshalPublic(keyalg.HMACCheck(v))
+		}
+		return keyalg.CheckInfo([16]byte(v)), nil
+	}
+	b, err := os.ReadFile(path)
+	if err != nil {
+		return nil, exit.Errorf(exit.Usage, "--public-key: %w", err)
+	}
+	der, err := certfile.One(b, "PUBLIC KEY")
+	if err != nil {
+		return nil, exit.Errorf(exit.Usage, "--public-key: %s: %w", path, err)
+	}
+	return der, nil
+}
+
+func keyImportCommand() *cobra.Command {
+	var g approve.Request
+	var p admin.ImportParameters
+	var blob, public, check, certificate string
+	c := &cobra.Command{
+		Use:   "import NAME --session ID --blob FILE --public-key FILE.pem",
+		Short: "Ask the officers to import a key that was wrapped for an import session",
+		RunE: func(c *cobra.Command, args []string) error {
+			name, err := command.OneName(c, args)
+			if err != nil {
+				return err
+			}
+			if p.Blob, err = os.ReadFile(blob); err != nil {
+				return exit.Errorf(exit.Usage, "--blob: %w", err)
+			}
+			if p.SPKI, err = publicHalf(p.Algorithm, public, check); err != nil {
+				return err
+			}
+			if p.Subject, err = subjectOf(certificate); err != nil {
+				return err
+			}
+			p.Name = name
+			return g.Run(c, admin.ImportKey, p)
+		},
+	}
+	g.Flags(c)
+	f := c.Flags()
+	f.StringVar(&p.Session, "session", "", "import session")
+	f.StringVar(&blob, "blob", "", "file containing the wrapped private key")
+	f.StringVar(&public, "public-key", "", "PEM file of the public key")
+	f.StringVar(&check, "check-value", "", "for a secret key instead: the first 32 hex digits of its MAC over \"chancery/key-check/v1\\n\"")
+	f.StringVar(&p.Mechanism, "mechanism", hsmstore.ImportRSAAES, hsmstore.ImportRSAAES+" or "+hsmstore.ImportRSAOAEP)
+	f.StringVar(&p.Purpose, "purpose", "document", "permanent purpose: issuer, document, code, ocsp, timestamp")
+	f.StringVar(&p.Algorithm, "algorithm", "P-256", keyalg.Choices())
+	f.StringSliceVar(&p.Members, "members", nil, "HSM members that should hold it; default all")
+	f.StringVar(&certificate, "certificate", "", "PEM file of the CA's certificate, whose subject an issuer key is bound to")
+	command.CompleteArg(c, command.NoWords)
+	command.CompleteFlag(c, "session", command.NoWords)
+	command.CompleteFlag(c, "mechanism", command.FixedWords(hsmstore.ImportRSAAES, hsmstore.ImportRSAOAEP))
+	command.CompleteFlag(c, "purpose", command.FixedWords(append(purposeNames(), audit.PurposeIssuer.String())...))
+	command.CompleteFlag(c, "algorithm", command.FixedWords(acts.KeyAlgorithms...))
+	command.CompleteFlag(c, "members", client.MemberNames())
+	return command.Needs(c, admin.ReadApprovals, admin.Propose)
+}
+
+func purposeNames() (out []string) {
+	for _, p := range acts.KeyPurposes {
+		out = append(out, p.String())
+	}
+	return out
+}

@@ -1,0 +1,96 @@
+package key
+
+import (
+	"crypto"
+	_ "crypto/sha1" // for signatures that a key made before it came here
+	"fmt"
+	"io"
+	"net/url"
+	"os"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"chancery/admin"
+	"chancery/cmd/internal/cli/client"
+	"chancery/cmd/internal/cli/command"
+	"chancery/hsmstore/protocol/keyalg"
+	"chancery/internal/api"
+	"chancery/internal/exit"
+	"chancery/internal/plaintext"
+)
+
+// for signatures that a key made before it came here
+
+// verifyHashes are the hashes that a signature may have been made with. The first two never sign here.
+var verifyHashes = []crypto.Hash{crypto.SHA1, crypto.SHA224, crypto.SHA256, crypto.SHA384, crypto.SHA512}
+
+func keyVerifyCommand() *cobra.Command {
+	var r client.Remote
+	var signature, hash string
+	c := &cobra.Command{
+		Use: "verify NAME FILE --signature FILE", Short: "Check a bare RSA or ECDSA signature with a key's public half",
+		Long: "FILE is hashed on this machine, and no HSM signs. --hash also takes SHA-1 and SHA-224, for signatures that an imported\n" +
+			"or adopted key made earlier. Exit code 7 if the signature is not valid.",
+		RunE: func(c *cobra.Command, args []string) error {
+			if len(args) != 2 || signature == "" {
+				return exit.Errorf(exit.Usage, "give NAME, FILE and --signature FILE; see chancery key verify --help")
+			}
+			sig, err := os.ReadFile(signature)
+			if err != nil {
+				return exit.Errorf(exit.Usage, "--signature: %w", err)
+			}
+			signed, err := os.Open(args[1])
+			if err != nil {
+				return exit.With(exit.Usage, err)
+			}
+			defer signed.Close()
+			var k api.Key
+			if err := r.Get(c.Context(), "/api/v1/keys/"+url.PathEscape(args[0]), &k); err != nil {
+				return err
+			}
+			used, err := verifyBare(k, hash, signed, sig)
+			if err == nil {
+				_, err = fmt.Fprintf(c.OutOrStdout(), "valid: key %s (%s), %v\n",
+					plaintext.Visible(k.Name), plaintext.Visible(string(k.State)), used)
+			}
+			return err
+		},
+	}
+	r.Flags(c)
+	c.Flags().StringVar(&signature, "signature", "", "file with the signature, as openssl dgst or PKCS#11 writes it")
+	c.Flags().StringVar(&hash, "hash", "", "SHA-1, SHA-224, SHA-256, SHA-384 or SHA-512; default the key's own")
+	command.CompleteArg(c, client.KeyNames(nil))
+	command.CompleteFlag(c, "hash", command.FixedWords("SHA-1", "SHA-224", "SHA-256", "SHA-384", "SHA-512"))
+	return command.Needs(c, admin.ReadKeys)
+}
+
+// verifyBare checks a signature by the key's scheme with the named hash, and returns that hash.
+func verifyBare(k api.Key, hash string, signed io.Reader, sig []byte) (crypto.Hash, error) {
+	pub, own, err := keyalg.ParseSPKI(k.PublicKey, k.Algorithm)
+	if err != nil {
+		return 0, fmt.Errorf("reading the server's response: %w", err)
+	}
+	alg := *own
+	if alg.Scheme != keyalg.SchemeECDSA && alg.Scheme != keyalg.SchemePKCS1 && alg.Scheme != keyalg.SchemePSS {
+		return 0, exit.Errorf(exit.Usage, "key %s is %s; only RSA and ECDSA signatures are checked", plaintext.Visible(k.Name), alg.Name)
+	}
+	if hash != "" {
+		plain := strings.NewReplacer("-", "").Replace
+		i := slices.IndexFunc(verifyHashes, func(h crypto.Hash) bool { return strings.EqualFold(plain(h.String()), plain(hash)) })
+		if i < 0 {
+			return 0, exit.Errorf(exit.Usage, "--hash %q is unknown; allowed: %v", hash, verifyHashes)
+		}
+		alg.Hash = verifyHashes[i]
+	}
+	h := alg.Hash.New()
+	if _, err := io.Copy(h, signed); err != nil {
+		return 0, exit.With(exit.Usage, err)
+	}
+	digest := h.Sum(nil)
+	if der, err := alg.EncodeSignature(sig); alg.Verify(pub, digest, sig) || err == nil && alg.Verify(pub, digest, der) {
+		return alg.Hash, nil
+	}
+	return 0, exit.Errorf(exit.Verify, "this is not a signature of key %s over that file with %v", plaintext.Visible(k.Name), alg.Hash)
+}

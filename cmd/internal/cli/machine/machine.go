@@ -1,0 +1,293 @@
+// Package machine is chancery machine and chancery whoami: the access of programs to the API.
+package machine
+
+import (
+	"encoding/json"
+	"fmt"
+	"net/url"
+	"os"
+	"strings"
+	"text/tabwriter"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"chancery/admin"
+	"chancery/cmd/internal/cli/client"
+	"chancery/cmd/internal/cli/command"
+	"chancery/cmd/internal/cli/officer"
+	"chancery/internal/api"
+	"chancery/internal/exit"
+	"chancery/internal/plaintext"
+	"chancery/internal/safefile"
+	"chancery/internal/textfile"
+	"chancery/kms"
+)
+
+// Command returns chancery machine.
+func Command() *cobra.Command {
+	c := &cobra.Command{
+		Use: "machine", Short: "Manage machine access: API tokens and client certificates",
+		Long: "Each machine has roles, an expiry and an owner (its creator). It can do no more than its owner may grant, and its owner\n" +
+			"cannot approve its requests. Machines cannot create machines.",
+	}
+	c.AddCommand(machineNewToken(), machineAddCertificate(), machineList(), machineRevoke(), machineCfsslKey(), machineAWSKey())
+	return c
+}
+
+// machineMaker is what both ways of granting machine access have in common.
+type machineMaker struct {
+	r        client.Remote
+	roles    []string
+	lifetime time.Duration
+	json     bool
+}
+
+func (m *machineMaker) flags(c *cobra.Command) {
+	m.r.Flags(c)
+	officer.RoleFlags(c, &m.roles)
+	c.Flags().DurationVar(&m.lifetime, "lifetime", 90*24*time.Hour, "how long it is valid, at most 8784h")
+	c.Flags().BoolVar(&m.json, "json", false, "print the server's response")
+}
+
+func (m *machineMaker) make(c *cobra.Command, name, certificate string) (one api.Machine, raw json.RawMessage, err error) {
+	if _, err := officer.ParseRoles(m.roles); err != nil {
+		return one, nil, err
+	}
+	if len(m.roles) == 0 {
+		return one, nil, exit.Errorf(exit.Usage, "give at least one --role")
+	}
+	body := map[string]any{"name": name, "roles": m.roles, "lifetime": int64(m.lifetime / time.Second)}
+	if certificate != "" {
+		body["certificate"] = certificate
+	}
+	if err := m.r.Post(c.Context(), "/api/v1/machines", body, &raw); err != nil {
+		return one, nil, err
+	}
+	if err := json.Unmarshal(raw, &one); err != nil {
+		return one, nil, fmt.Errorf("reading the server's response: %w", err)
+	}
+	return one, raw, nil
+}
+
+func machineNewToken() *cobra.Command {
+	var m machineMaker
+	var out string
+	c := &cobra.Command{
+		Use: "new-token NAME --role ROLE", Short: "Create an API token",
+		Long: "The token is shown once, or written to a file (0600) with --out. Commands read it with --token-file.",
+		RunE: func(c *cobra.Command, args []string) error {
+			if len(args) != 1 {
+				return exit.Errorf(exit.Usage, "give one NAME; see chancery machine new-token --help")
+			}
+			if out != "" { // before the token exists
+				f, err := os.OpenFile(out, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
+				if err != nil {
+					return fmt.Errorf("--out: %w", err)
+				}
+				f.Close()
+			}
+			one, raw, err := m.make(c, args[0], "")
+			if err != nil {
+				if out != "" {
+					os.Remove(out)
+				}
+				return err
+			}
+			if out != "" {
+				if err := safefile.Write(out, []byte(one.Token+"\n"), 0o600); err != nil {
+					return fmt.Errorf("the token was created, but cannot be written; revoke it (chancery machine revoke %s): %w",
+						plaintext.Visible(one.ID), err)
+				}
+				_, err = fmt.Fprintf(c.OutOrStdout(), "%s: token of %s in %s, until %s\n",
+					plaintext.Visible(one.ID), plaintext.Visible(one.Name), out, one.Expires.UTC().Format(time.RFC3339))
+				return err
+			}
+			if m.json {
+				return command.PrintJSON(c.OutOrStdout(), raw)
+			}
+			_, err = fmt.Fprintf(c.OutOrStdout(), "%s\n", plaintext.Visible(one.Token))
+			if err == nil {
+				_, err = fmt.Fprintf(c.ErrOrStderr(), "%s: token of %s, shown only now, until %s\n",
+					plaintext.Visible(one.ID), plaintext.Visible(one.Name), one.Expires.UTC().Format(time.RFC3339))
+			}
+			return err
+		},
+	}
+	m.flags(c)
+	c.Flags().StringVar(&out, "out", "", "new file for the token")
+	return command.Needs(c, admin.ManageMachines)
+}
+
+func machineAddCertificate() *cobra.Command {
+	var m machineMaker
+	var file string
+	c := &cobra.Command{
+		Use: "add-certificate NAME --cert FILE --role ROLE", Short: "Grant access to a client certificate issued by this CA",
+		Long: "The certificate, of profile tls-client, is presented to the admin listener (listen.admin) with --client-cert and " +
+			"--client-key.\nIt is identified by its key and its issuer; a renewed certificate with the same key is accepted too.",
+		RunE: func(c *cobra.Command, args []string) error {
+			if len(args) != 1 || file == "" {
+				return exit.Errorf(exit.Usage, "give one NAME and --cert FILE")
+			}
+			b, err := os.ReadFile(file)
+			if err != nil {
+				return fmt.Errorf("--cert: %w", err)
+			}
+			one, raw, err := m.make(c, args[0], string(textfile.Text(b)))
+			if err != nil {
+				return err
+			}
+			if m.json {
+				return command.PrintJSON(c.OutOrStdout(), raw)
+			}
+			_, err = fmt.Fprintf(c.OutOrStdout(), "%s: certificate of %s, until %s\n",
+				plaintext.Visible(one.ID), plaintext.Visible(one.Name), one.Expires.UTC().Format(time.RFC3339))
+			return err
+		},
+	}
+	m.flags(c)
+	c.Flags().StringVar(&file, "cert", "", "the client certificate, PEM")
+	return command.Needs(c, admin.ManageMachines)
+}
+
+func machineList() *cobra.Command {
+	var r client.Remote
+	var asJSON bool
+	c := &cobra.Command{
+		Use: "list", Short: "List API tokens and client certificates", Args: command.NoArgs,
+		RunE: func(c *cobra.Command, _ []string) error {
+			var raw json.RawMessage
+			if err := r.Get(c.Context(), "/api/v1/machines", &raw); err != nil {
+				return err
+			}
+			if asJSON {
+				return command.PrintJSON(c.OutOrStdout(), raw)
+			}
+			var list api.MachineList
+			if err := json.Unmarshal(raw, &list); err != nil {
+				return fmt.Errorf("reading the server's response: %w", err)
+			}
+			w := tabwriter.NewWriter(c.OutOrStdout(), 0, 8, 2, ' ', 0)
+			fmt.Fprintln(w, "ID\tNAME\tKIND\tSTATE\tEXPIRES\tLAST USED\tOWNER\tROLES")
+			for _, m := range list.Machines {
+				state, used := "good", "never"
+				if !m.Expires.After(time.Now()) {
+					state = "expired"
+				}
+				if m.Revoked != nil {
+					state = "revoked"
+				}
+				if m.LastUsed != nil {
+					used = m.LastUsed.UTC().Format(time.RFC3339)
+				}
+				fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\n",
+					plaintext.Visible(m.ID), plaintext.Visible(m.Name), plaintext.Visible(string(m.Kind)), state,
+					m.Expires.UTC().Format(time.RFC3339), used, plaintext.Visible(m.Owner), plaintext.Visible(strings.Join(m.Roles, " ")))
+			}
+			return w.Flush()
+		},
+	}
+	r.Flags(c)
+	c.Flags().BoolVar(&asJSON, "json", false, "print the server's response")
+	return command.Needs(c, admin.ReadMachines)
+}
+
+func machineCfsslKey() *cobra.Command {
+	var file string
+	c := &cobra.Command{
+		Use: "cfssl-key --token-file FILE", Short: "Print the cfssl auth key for an API token", Args: command.NoArgs,
+		Long: "Write it into auth_keys of cfssl's configuration (type standard). The server accepts it if its configuration has\n" +
+			"cfssl_auth: true. Unlike the token, the key could be derived by anyone who can read the server's database.",
+		RunE: func(c *cobra.Command, _ []string) error {
+			b, err := os.ReadFile(file)
+			if err != nil {
+				return exit.Errorf(exit.Usage, "--token-file: %w", err)
+			}
+			key, err := admin.MACKey(strings.TrimSpace(string(textfile.Text(b))))
+			if err != nil {
+				return exit.With(exit.Usage, err)
+			}
+			_, err = fmt.Fprintf(c.OutOrStdout(), "%x\n", key)
+			return err
+		},
+	}
+	c.Flags().StringVar(&file, "token-file", "", "file with the token, as chancery machine new-token --out writes it")
+	return command.NeedsNone(c, "derives a key from a token")
+}
+
+func machineRevoke() *cobra.Command {
+	var r client.Remote
+	var reason string
+	c := &cobra.Command{
+		Use: "revoke ID --reason TEXT", Short: "Revoke a machine's access immediately",
+		RunE: func(c *cobra.Command, args []string) error {
+			if len(args) != 1 || reason == "" {
+				return exit.Errorf(exit.Usage, "give one ID, as chancery machine list shows it, and --reason")
+			}
+			if err := r.Post(c.Context(), "/api/v1/machines/"+url.PathEscape(args[0])+"/revoke", map[string]string{"reason": reason},
+				&json.RawMessage{}); err != nil {
+				return err
+			}
+			_, err := fmt.Fprintf(c.OutOrStdout(), "%s: revoked\n", plaintext.Visible(args[0]))
+			return err
+		},
+	}
+	r.Flags(c)
+	c.Flags().StringVar(&reason, "reason", "", "the reason, recorded in the ledger")
+	return command.Needs(c, admin.ManageMachines)
+}
+
+// WhoamiCommand returns chancery whoami.
+func WhoamiCommand() *cobra.Command {
+	var r client.Remote
+	var asJSON bool
+	c := &cobra.Command{
+		Use: "whoami", Short: "Show your identity and permissions on the server", Args: command.NoArgs,
+		RunE: func(c *cobra.Command, _ []string) error {
+			var raw json.RawMessage
+			if err := r.Get(c.Context(), "/api/v1/whoami", &raw); err != nil {
+				return err
+			}
+			if asJSON {
+				return command.PrintJSON(c.OutOrStdout(), raw)
+			}
+			var who api.Whoami
+			if err := json.Unmarshal(raw, &who); err != nil {
+				return fmt.Errorf("reading the server's response: %w", err)
+			}
+			_, err := fmt.Fprintf(c.OutOrStdout(), "%s\nroles        %s\npermissions  %s\n",
+				plaintext.Visible(who.Requester), plaintext.Visible(strings.Join(who.Roles, " ")),
+				plaintext.Visible(command.JoinPermissions(who.Permissions, " ")))
+			return err
+		},
+	}
+	r.Flags(c)
+	c.Flags().BoolVar(&asJSON, "json", false, "print the server's response")
+	return command.NeedsNone(c, "asks the server for the caller's identity; open to any authenticated caller")
+}
+
+func machineAWSKey() *cobra.Command {
+	var r client.Remote
+	var store string
+	c := &cobra.Command{
+		Use: "aws-key --token-file FILE", Short: "Print the AWS access key for an API token", Args: command.NoArgs,
+		Long: "The server derives it from the token and its key aws-access. It has the roles of the machine, and ends with it.",
+		RunE: func(c *cobra.Command, _ []string) error {
+			var key kms.AccessKey
+			if err := r.Get(c.Context(), "/api/v1/sealing/access-key", &key); err != nil {
+				return err
+			}
+			text := fmt.Appendf(nil, "AWS_ACCESS_KEY_ID=%s\nAWS_SECRET_ACCESS_KEY=%s\n",
+				plaintext.Visible(key.ID), plaintext.Visible(key.Secret))
+			if store != "" {
+				text = key.StoreFile(store)
+			}
+			_, err := c.OutOrStdout().Write(text)
+			return err
+		},
+	}
+	r.Flags(c)
+	c.Flags().StringVar(&store, "xks", "", "print the file that the AWS console reads, for this external key store")
+	return command.NeedsNone(c, "a machine asks for its own key")
+}

@@ -1,0 +1,47 @@
+// Package notices is chancery notices.
+package notices
+
+import (
+	"fmt"
+	"net/url"
+
+	"github.com/spf13/cobra"
+
+	"chancery/admin"
+	"chancery/cmd/internal/cli/client"
+	"chancery/cmd/internal/cli/command"
+	"chancery/internal/api"
+	"chancery/internal/exit"
+)
+
+// Command returns chancery notices.
+func Command() *cobra.Command {
+	c := &cobra.Command{Use: "notices", Short: "Test webhook and email notices about problems and certificates"}
+	c.AddCommand(noticesTest())
+	return c
+}
+
+func noticesTest() *cobra.Command {
+	var r client.Remote
+	c := &cobra.Command{
+		Use: "test TARGET", Short: "Have the server send a test notice",
+		Long: "TARGET is the name of one of notices.targets. The running server sends the notice, with its own settings and\n" +
+			"secrets, once, and reports any error. Exit code 1 if it did not arrive.",
+		RunE: func(c *cobra.Command, args []string) error {
+			if len(args) != 1 {
+				return exit.Errorf(exit.Usage, "give one TARGET; see chancery notices test --help")
+			}
+			var out api.Delivery
+			if err := r.Post(c.Context(), "/api/v1/notices/"+url.PathEscape(args[0])+"/test", struct{}{}, &out); err != nil {
+				return err
+			}
+			if !out.Delivered {
+				return fmt.Errorf("%s did not get the notice: %s", args[0], out.Problem)
+			}
+			_, err := fmt.Fprintf(c.OutOrStdout(), "%s accepted the test notice\n", args[0])
+			return err
+		},
+	}
+	r.Flags(c)
+	return command.Needs(c, admin.TestNotices)
+}

@@ -1,0 +1,457 @@
+// Package officer is chancery officer: people, their roles and the quorum.
+package officer
+
+import (
+	"bytes"
+	"encoding/json"
+	"encoding/pem"
+	"fmt"
+	"io"
+	"net/url"
+	"os"
+	"slices"
+	"strings"
+	"text/tabwriter"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"chancery/admin"
+	"chancery/cmd/internal/cli/approve"
+	"chancery/cmd/internal/cli/client"
+	"chancery/cmd/internal/cli/command"
+	"chancery/internal/api"
+	"chancery/internal/exit"
+	"chancery/internal/plaintext"
+	"chancery/internal/safefile"
+	"chancery/internal/textfile"
+)
+
+// Command returns chancery officer.
+func Command() *cobra.Command {
+	c := &cobra.Command{
+		Use: "officer", Short: "Manage officers, their roles and the quorum",
+		Long: "The roster lists the officers, their keys and roles, and the quorum. Only the officers on the current roster can\n" +
+			"change it: each command that does so submits a request (chancery approve).",
+	}
+	c.AddCommand(officerNew(), officerList(), officerInvite(), officerWithdraw(), officerAccept(), officerAdd(), officerRemove(),
+		officerRoles(), officerQuorum(), officerChange())
+	return c
+}
+
+func officerList() *cobra.Command {
+	var r client.Remote
+	var asJSON bool
+	c := &cobra.Command{
+		Use: "list", Short: "Show the current roster and open enrolment links", Args: command.NoArgs,
+		RunE: func(c *cobra.Command, _ []string) error {
+			var raw json.RawMessage
+			if err := r.Get(c.Context(), "/api/v1/officers", &raw); err != nil {
+				return err
+			}
+			if asJSON {
+				return command.PrintJSON(c.OutOrStdout(), raw)
+			}
+			var v api.OfficerList
+			if err := json.Unmarshal(raw, &v); err != nil {
+				return fmt.Errorf("reading the server's response: %w", err)
+			}
+			return printOfficers(c.OutOrStdout(), &v)
+		},
+	}
+	r.Flags(c)
+	c.Flags().BoolVar(&asJSON, "json", false, "print the server's response")
+	return command.Needs(c, admin.ReadOfficers)
+}
+
+func printOfficers(out io.Writer, v *api.OfficerList) error {
+	var b bytes.Buffer
+	fmt.Fprintf(&b, "roster version %d, ledger entry %d, quorum %d\n", v.Version, v.Entry, v.Roster.Quorum)
+	if v.Roster.CLI > 0 {
+		fmt.Fprintf(&b, "by CLI keys  %d of the approvals\n", v.Roster.CLI)
+	}
+	for _, g := range v.Roster.Groups {
+		fmt.Fprintf(&b, "group        %s: %d of %s\n",
+			plaintext.Visible(g.Name), g.Quorum, plaintext.Visible(strings.Join(g.Members, ", ")))
+	}
+	w := tabwriter.NewWriter(&b, 0, 8, 2, ' ', 0)
+	fmt.Fprintln(w, "NAME\tVOTES\tCLI KEY\tPASSKEYS\tROLES")
+	for _, o := range v.Roster.Officers {
+		roles := []string{}
+		for _, a := range o.Roles {
+			roles = append(roles, a.String())
+		}
+		fmt.Fprintf(w, "%s\t%s\t%s\t%d\t%s\n", plaintext.Visible(o.Name), yesNo(v.Roster.Votes(o)), yesNo(o.SPKI != nil), len(o.Passkeys),
+			plaintext.Visible(strings.Join(roles, " ")))
+	}
+	w.Flush()
+	for _, e := range v.Enrolments {
+		if e.State == admin.EnrolmentOpen && e.Expires.After(time.Now()) {
+			fmt.Fprintf(&b, "enrolment    %s for %s, open until %s\n",
+				plaintext.Visible(e.ID), plaintext.Visible(e.Name), e.Expires.UTC().Format(time.RFC3339))
+		}
+	}
+	_, err := out.Write(b.Bytes())
+	return err
+}
+
+func yesNo(b bool) string {
+	if b {
+		return "yes"
+	}
+	return "no"
+}
+
+func officerInvite() *cobra.Command {
+	var r client.Remote
+	var roles []string
+	var lifetime time.Duration
+	var asJSON bool
+	c := &cobra.Command{
+		Use: "invite NAME --role ROLE", Short: "Create a link for an officer to enrol passkeys",
+		Long: "The link works once. The passkeys take effect with a roster that the officers approve. NAME may already be on\n" +
+			"the roster: to add another passkey, or when all were lost; then no role is needed.",
+		RunE: func(c *cobra.Command, args []string) error {
+			if len(args) != 1 {
+				return exit.Errorf(exit.Usage, "give one NAME; see chancery officer invite --help")
+			}
+			if _, err := ParseRoles(roles); err != nil {
+				return err
+			}
+			var raw json.RawMessage
+			if err := r.Post(c.Context(), "/api/v1/enrolments", map[string]any{
+				"name":     args[0],
+				"roles":    roles,
+				"lifetime": int64(lifetime / time.Second),
+			}, &raw); err != nil {
+				return err
+			}
+			if asJSON {
+				return command.PrintJSON(c.OutOrStdout(), raw)
+			}
+			var e api.Enrolment
+			if err := json.Unmarshal(raw, &e); err != nil {
+				return fmt.Errorf("reading the server's response: %w", err)
+			}
+			_, err := fmt.Fprintf(c.OutOrStdout(),
+				"Give this link to %s; it works once, until %s:\n\n  %s\n\nWithdraw it with: %s officer withdraw %s\n",
+				plaintext.Visible(e.Name), e.Expires.UTC().Format(time.RFC3339), plaintext.Visible(e.Link), command.Program(),
+				plaintext.Visible(e.ID))
+			return err
+		},
+	}
+	r.Flags(c)
+	RoleFlags(c, &roles)
+	c.Flags().DurationVar(&lifetime, "lifetime", admin.DefaultEnrolment, "how long the link works, at most 168h")
+	c.Flags().BoolVar(&asJSON, "json", false, "print the server's response")
+	return command.Needs(c, admin.ManageOfficers)
+}
+
+// RoleFlags adds --role.
+func RoleFlags(c *cobra.Command, roles *[]string) {
+	c.Flags().StringArrayVar(roles, "role", nil,
+		"role (repeatable): administrator, crypto-officer, registration-officer, signer, auditor; can be scoped, as in signer,key=release")
+}
+
+// ParseRoles reads the values of --role.
+func ParseRoles(texts []string) (out []admin.Assignment, err error) {
+	for _, t := range texts {
+		a, err := admin.ParseAssignment(t)
+		if err != nil {
+			return nil, exit.Errorf(exit.Usage, "--role: %w", err)
+		}
+		out = append(out, a)
+	}
+	return out, nil
+}
+
+func officerWithdraw() *cobra.Command {
+	var r client.Remote
+	c := &cobra.Command{
+		Use: "withdraw ID", Short: "Withdraw an unused enrolment link",
+		RunE: func(c *cobra.Command, args []string) error {
+			if len(args) != 1 {
+				return exit.Errorf(exit.Usage, "give one ID; chancery officer list shows them")
+			}
+			var e api.Enrolment
+			if err := r.Post(c.Context(), "/api/v1/enrolments/"+url.PathEscape(args[0])+"/withdraw", struct{}{}, &e); err != nil {
+				return err
+			}
+			_, err := fmt.Fprintf(c.OutOrStdout(), "%s: %s\n", plaintext.Visible(e.ID), plaintext.Visible(e.State))
+			return err
+		},
+	}
+	r.Flags(c)
+	return command.Needs(c, admin.ManageOfficers)
+}
+
+func officerAccept() *cobra.Command {
+	var g approve.Request
+	c := &cobra.Command{
+		Use: "accept ID", Short: "Ask the officers to add an enrolment's passkeys to the roster",
+		RunE: func(c *cobra.Command, args []string) error {
+			if len(args) != 1 {
+				return exit.Errorf(exit.Usage, "give one ID; chancery officer list --json shows them")
+			}
+			var e api.Enrolment
+			if err := g.API.Get(c.Context(), "/api/v1/enrolments/"+url.PathEscape(args[0]), &e); err != nil {
+				return err
+			}
+			if e.State != admin.EnrolmentDone {
+				return fmt.Errorf("enrolment %s is %s: its passkeys have not been created yet",
+					plaintext.Visible(args[0]), plaintext.Visible(e.State))
+			}
+			if len(e.Parameters) == 0 {
+				return fmt.Errorf("enrolment %s has been used: its passkeys are on the roster, or were removed from it; create a new link",
+					plaintext.Visible(args[0]))
+			}
+			return g.Run(c, admin.ChangeRoster, e.Parameters)
+		},
+	}
+	g.Flags(c)
+	return command.Needs(c, admin.ReadOfficers, admin.ReadApprovals, admin.Propose)
+}
+
+// changeRoster asks the officers to approve the current roster as modified by edit.
+func changeRoster(c *cobra.Command, g *approve.Request, edit func(next *admin.Roster) error) error {
+	var v api.OfficerList
+	if err := g.API.Get(c.Context(), "/api/v1/officers", &v); err != nil {
+		return err
+	}
+	next := v.Roster.Successor()
+	if err := edit(&next); err != nil {
+		return err
+	}
+	parameters, err := admin.ChangeParameters(v.Roster, next)
+	if err != nil {
+		return err
+	}
+	return g.Run(c, admin.ChangeRoster, json.RawMessage(parameters))
+}
+
+// officerIn finds an officer by name.
+func officerIn(r *admin.Roster, name string) (int, error) {
+	i := slices.IndexFunc(r.Officers, func(o admin.Officer) bool { return o.Name == name })
+	if i < 0 {
+		return i, exit.Errorf(exit.Usage, "%s is not on the roster; chancery officer list shows who is", plaintext.Visible(name))
+	}
+	return i, nil
+}
+
+func officerAdd() *cobra.Command {
+	var g approve.Request
+	var public string
+	var roles []string
+	c := &cobra.Command{
+		Use:   "add NAME --public FILE --role ROLE",
+		Short: "Ask the officers to add an officer with a CLI key, or another CLI key for an officer",
+		RunE: func(c *cobra.Command, args []string) error {
+			if len(args) != 1 || public == "" {
+				return exit.Errorf(exit.Usage, "give one NAME and --public FILE, the .pub file of chancery officer new")
+			}
+			spki, err := command.ReadPublicKey(public)
+			if err != nil {
+				return err
+			}
+			as, err := ParseRoles(roles)
+			if err != nil {
+				return err
+			}
+			return changeRoster(c, &g, func(next *admin.Roster) error {
+				i, err := officerIn(next, args[0])
+				if err != nil {
+					if len(as) == 0 {
+						return exit.Errorf(exit.Usage, "%s is not on the roster: give at least one --role", plaintext.Visible(args[0]))
+					}
+					i, next.Officers = len(next.Officers), append(next.Officers, admin.Officer{Name: args[0]})
+				}
+				next.Officers[i].SPKI = spki
+				if len(as) > 0 {
+					next.Officers[i].Roles = as
+				}
+				return nil
+			})
+		},
+	}
+	g.Flags(c)
+	c.Flags().StringVar(&public, "public", "", "PEM file of the public key (FILE.pub of chancery officer new)")
+	RoleFlags(c, &roles)
+	return command.Needs(c, admin.ReadOfficers, admin.ReadApprovals, admin.Propose)
+}
+
+func officerRemove() *cobra.Command {
+	var g approve.Request
+	c := &cobra.Command{
+		Use: "remove NAME", Short: "Ask the officers to remove someone from the roster",
+		Long: "The officer's sessions, machines and pending votes become invalid as soon as the new roster takes effect.",
+		RunE: func(c *cobra.Command, args []string) error {
+			if len(args) != 1 {
+				return exit.Errorf(exit.Usage, "give one NAME")
+			}
+			return changeRoster(c, &g, func(next *admin.Roster) error {
+				i, err := officerIn(next, args[0])
+				if err != nil {
+					return err
+				}
+				next.Officers = slices.Delete(next.Officers, i, i+1)
+				for i := range next.Groups {
+					g := &next.Groups[i]
+					g.Members = slices.DeleteFunc(g.Members, func(m string) bool { return m == args[0] })
+				}
+				return nil
+			})
+		},
+	}
+	g.Flags(c)
+	return command.Needs(c, admin.ReadOfficers, admin.ReadApprovals, admin.Propose)
+}
+
+func officerRoles() *cobra.Command {
+	var g approve.Request
+	var roles []string
+	c := &cobra.Command{
+		Use: "roles NAME --role ROLE", Short: "Ask the officers to replace someone's roles",
+		RunE: func(c *cobra.Command, args []string) error {
+			if len(args) != 1 || len(roles) == 0 {
+				return exit.Errorf(exit.Usage, "give one NAME and at least one --role")
+			}
+			as, err := ParseRoles(roles)
+			if err != nil {
+				return err
+			}
+			return changeRoster(c, &g, func(next *admin.Roster) error {
+				i, err := officerIn(next, args[0])
+				if err == nil {
+					next.Officers[i].Roles = as
+				}
+				return err
+			})
+		},
+	}
+	g.Flags(c)
+	RoleFlags(c, &roles)
+	return command.Needs(c, admin.ReadOfficers, admin.ReadApprovals, admin.Propose)
+}
+
+func officerQuorum() *cobra.Command {
+	var g approve.Request
+	var m, cli int
+	var groups []string
+	c := &cobra.Command{
+		Use: "quorum --approvals M", Short: "Ask the officers to change the quorum and the groups that must all agree",
+		Long: "M of all voting officers must approve, and so must the required number from each group. The given groups replace\n" +
+			"the existing ones; --group none removes them.",
+		Args: command.NoArgs,
+		RunE: func(c *cobra.Command, _ []string) error {
+			changed := c.Flags().Changed
+			if !changed("approvals") && !changed("group") && !changed("cli-votes") {
+				return exit.Errorf(exit.Usage, "give --approvals, --group or --cli-votes")
+			}
+			var made []admin.Group
+			for _, text := range groups {
+				if text == "none" && len(groups) == 1 {
+					break
+				}
+				g, err := parseGroup(text)
+				if err != nil {
+					return err
+				}
+				made = append(made, g)
+			}
+			return changeRoster(c, &g, func(next *admin.Roster) error {
+				if changed("approvals") {
+					next.Quorum = m
+				}
+				if changed("cli-votes") {
+					next.CLI = cli
+				}
+				if changed("group") {
+					next.Groups = made
+				}
+				return nil
+			})
+		},
+	}
+	g.Flags(c)
+	c.Flags().IntVar(&m, "approvals", 0, "how many officers must approve, 2 to 20")
+	c.Flags().IntVar(&cli, "cli-votes", 0, "how many of the approvals must be signed with a CLI key")
+	c.Flags().StringArrayVar(&groups, "group", nil, "NAME=M:OFFICER,OFFICER…; repeat for each group")
+	return command.Needs(c, admin.ReadOfficers, admin.ReadApprovals, admin.Propose)
+}
+
+// parseGroup reads NAME=M:OFFICER,OFFICER….
+func parseGroup(text string) (g admin.Group, err error) {
+	name, rest, _ := strings.Cut(text, "=")
+	m, members, ok := strings.Cut(rest, ":")
+	g.Name, g.Members = name, strings.Split(members, ",")
+	if _, err := fmt.Sscanf(m, "%d", &g.Quorum); err != nil || !ok || name == "" {
+		return g, exit.Errorf(exit.Usage, "--group %q must be NAME=M:OFFICER,OFFICER", text)
+	}
+	return g, nil
+}
+
+func officerChange() *cobra.Command {
+	var g approve.Request
+	var file string
+	c := &cobra.Command{
+		Use: "change --file ROSTER.json", Short: "Ask the officers to approve a manually edited roster",
+		Long: "The file holds the roster as chancery officer list --json shows it under \"roster\", with your changes; " +
+			"its version is set by\nthis command.",
+		Args: command.NoArgs,
+		RunE: func(c *cobra.Command, _ []string) error {
+			if file == "" {
+				return exit.Errorf(exit.Usage, "--file ROSTER.json is needed")
+			}
+			b, err := os.ReadFile(file)
+			if err != nil {
+				return fmt.Errorf("the roster: %w", err)
+			}
+			d := json.NewDecoder(textfile.Reader(bytes.NewReader(b)))
+			d.DisallowUnknownFields()
+			var wanted admin.Roster
+			if err := d.Decode(&wanted); err != nil {
+				return exit.Errorf(exit.Usage, "%s is not a roster: %w", file, err)
+			}
+			return changeRoster(c, &g, func(next *admin.Roster) error {
+				wanted.Version = next.Version
+				*next = wanted
+				return nil
+			})
+		},
+	}
+	g.Flags(c)
+	c.Flags().StringVar(&file, "file", "", "JSON file of the roster")
+	return command.Needs(c, admin.ReadOfficers, admin.ReadApprovals, admin.Propose)
+}
+
+func officerNew() *cobra.Command {
+	var out string
+	n := &cobra.Command{
+		Use: "new NAME --out FILE", Short: "Generate an officer's key on the officer's own machine",
+		Long: "Writes the private key to FILE (0600) and the public key, which chancery init needs, to FILE.pub.",
+		RunE: func(c *cobra.Command, args []string) error {
+			if len(args) != 1 || out == "" {
+				return exit.Errorf(exit.Usage, "give one name and --out FILE")
+			}
+			k, err := admin.NewOfficerKey(args[0])
+			if err != nil {
+				return exit.With(exit.Usage, err)
+			}
+			o, err := k.Officer()
+			if err != nil {
+				return err
+			}
+			if err := k.Save(out); err != nil {
+				return err
+			}
+			if err := safefile.Write(out+".pub", pem.EncodeToMemory(&pem.Block{Type: "PUBLIC KEY", Bytes: o.SPKI}), 0o644); err != nil {
+				return err
+			}
+			_, err = fmt.Fprintf(c.OutOrStdout(), "private key %s (keep it), public key %s.pub\n", out, out)
+			return err
+		},
+	}
+	n.Flags().StringVar(&out, "out", "", "file for the private key")
+	command.CompleteArg(n, command.NoWords)
+	return command.NeedsNone(n, "generates a key on the officer's own machine")
+}

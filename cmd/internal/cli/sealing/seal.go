@@ -1,0 +1,120 @@
+package sealing
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"chancery/admin"
+	"chancery/cmd/internal/cli/client"
+	"chancery/cmd/internal/cli/command"
+	"chancery/internal/api"
+	"chancery/internal/exit"
+	"chancery/internal/safefile"
+	"chancery/kms/envelope"
+)
+
+const sealedEnding = ".sealed"
+
+func requireKey(key string) error {
+	if key == "" {
+		return exit.Errorf(exit.Usage, "give --key NAME; chancery sealing list shows the keys")
+	}
+	return nil
+}
+
+// openInput opens a file, or standard input for "-".
+func openInput(c *cobra.Command, file string) (io.ReadCloser, error) {
+	if file == "-" {
+		return io.NopCloser(c.InOrStdin()), nil
+	}
+	return os.Open(file)
+}
+
+// convertFile writes a new file, or standard output, from another. A file appears only if all went well.
+func convertFile(c *cobra.Command, file, out string, convert func(io.Writer, io.Reader) error) error {
+	in, err := openInput(c, file)
+	if err != nil {
+		return err
+	}
+	defer in.Close()
+	if out == "-" {
+		return convert(c.OutOrStdout(), in)
+	}
+	if _, err := os.Lstat(out); err == nil {
+		return exit.Errorf(exit.Usage, "%s exists; remove it, or name another file with --out", out)
+	}
+	if err := safefile.Stream(out, 0o600, func(w io.Writer) error { return convert(w, in) }); err != nil {
+		return err
+	}
+	_, err = fmt.Fprintln(c.OutOrStdout(), "wrote", out)
+	return err
+}
+
+// SealCommand returns chancery seal.
+func SealCommand() *cobra.Command {
+	var r client.Remote
+	var q api.SealRequest
+	var out string
+	c := &cobra.Command{
+		Use: "seal FILE --key NAME", Short: "Encrypt a file under a sealing key",
+		Long: "The file stays on this machine: the server gives a data key for it. FILE may be - for standard input.",
+		RunE: func(c *cobra.Command, args []string) error {
+			file, err := command.OneFile(c, args)
+			if err = cmp.Or(err, requireKey(q.Key)); err != nil {
+				return err
+			}
+			if out == "" && file != "-" {
+				out = file + sealedEnding
+			}
+			return convertFile(c, file, cmp.Or(out, "-"), func(to io.Writer, from io.Reader) error {
+				var key api.Sealed
+				if err := r.Post(c.Context(), "/api/v1/sealing/data-key", q, &key); err != nil {
+					return err
+				}
+				return envelope.Seal(to, from, envelope.Header{Key: key.Ciphertext, Context: q.Context}, key.Plaintext)
+			})
+		},
+	}
+	r.Flags(c)
+	c.Flags().StringVar(&q.Key, "key", "", "the sealing key")
+	c.Flags().StringToStringVar(&q.Context, "context", nil, "NAME=VALUE,…: recorded with each use, and readable in the sealed file")
+	c.Flags().StringVar(&out, "out", "", "new file, or - for standard output; default FILE"+sealedEnding)
+	command.CompleteFlag(c, "key", sealingNames)
+	return command.Needs(c, admin.SealData)
+}
+
+// OpenCommand returns chancery open.
+func OpenCommand() *cobra.Command {
+	var r client.Remote
+	var out string
+	c := &cobra.Command{
+		Use: "open FILE", Short: "Decrypt a file that chancery seal wrote",
+		Long: "FILE may be - for standard input. Exit code 7 if it was changed; standard output may have got its beginning by then.",
+		RunE: func(c *cobra.Command, args []string) error {
+			file, err := command.OneFile(c, args)
+			if err != nil {
+				return err
+			}
+			err = convertFile(c, file, cmp.Or(out, strings.TrimSuffix(file, sealedEnding)), func(to io.Writer, from io.Reader) error {
+				return envelope.Open(to, from, func(h envelope.Header) ([]byte, error) {
+					var key api.Sealed
+					err := r.Post(c.Context(), "/api/v1/sealing/open", api.SealRequest{Ciphertext: h.Key, Context: h.Context}, &key)
+					return key.Plaintext, err
+				})
+			})
+			if errors.Is(err, envelope.ErrDamaged) {
+				return exit.With(exit.Verify, err)
+			}
+			return err
+		},
+	}
+	r.Flags(c)
+	c.Flags().StringVar(&out, "out", "", "new file, or - for standard output; default FILE without "+sealedEnding)
+	return command.Needs(c, admin.OpenData)
+}

@@ -1,0 +1,202 @@
+// Package sealing has the commands of encryption: chancery sealing, seal, open, reseal and kms-plugin.
+package sealing
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"encoding/pem"
+	"fmt"
+	"io"
+	"net/url"
+	"slices"
+	"strconv"
+	"strings"
+	"text/tabwriter"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"chancery/admin"
+	"chancery/cmd/internal/cli/approve"
+	"chancery/cmd/internal/cli/client"
+	"chancery/cmd/internal/cli/command"
+	"chancery/hsmstore/protocol/keyalg"
+	"chancery/internal/api"
+	"chancery/internal/plaintext"
+	"chancery/kms"
+	"chancery/kms/blob"
+)
+
+// Command returns chancery sealing.
+func Command() *cobra.Command {
+	c := &cobra.Command{Use: "sealing", Short: "Inspect and rotate keys that encrypt, and trace ciphertexts"}
+	c.AddCommand(sealingListCommand(), sealingShowCommand(), sealingRotateCommand(), sealingTraceCommand(), sealingPendingCommand())
+	return c
+}
+
+var sealingNames = client.KeyNames(func(k api.Key) bool { return k.Purpose == "sealing" && !strings.Contains(k.Name, ".v") })
+
+func findSealingKey(ctx context.Context, r *client.Remote, name string) (kms.Description, error) {
+	var list api.SealingKeys
+	err := r.Get(ctx, "/api/v1/sealing/keys", &list)
+	for _, k := range list.Keys {
+		if k.Name == name && k.Purpose == "sealing" && len(k.Versions) > 0 {
+			return k, nil
+		}
+	}
+	return kms.Description{}, cmp.Or(err, fmt.Errorf("there is no sealing key %s that you have a role for", plaintext.Visible(name)))
+}
+
+func sealingListCommand() *cobra.Command {
+	var v client.View
+	c := &cobra.Command{
+		Use: "list", Short: "List the sealing and decryption keys that you may use or read", Args: command.NoArgs,
+		RunE: func(c *cobra.Command, _ []string) error {
+			var list api.SealingKeys
+			return v.Show(c, "/api/v1/sealing/keys", &list, func(w *tabwriter.Writer) {
+				fmt.Fprintln(w, "NAME\tALGORITHM\tENABLED\tVERSION\tID")
+				for _, k := range list.Keys {
+					version := strconv.Itoa(k.Current)
+					if k.Current == 0 {
+						version = "needs a backup"
+					}
+					fmt.Fprintf(w, "%s\t%s\t%v\t%s\t%s\n",
+						plaintext.Visible(k.Name), plaintext.Visible(k.Algorithm), k.Enabled, version, plaintext.Visible(k.ID))
+				}
+			})
+		},
+	}
+	v.Flags(c)
+	return command.NeedsNone(c, "lists the caller's own keys; open to any authenticated caller")
+}
+
+func sealingShowCommand() *cobra.Command {
+	var v client.View
+	c := &cobra.Command{Use: "show NAME", Short: "Show the versions of a key and who uses them"}
+	c.RunE = func(c *cobra.Command, args []string) error {
+		name, err := command.OneName(c, args)
+		if err != nil {
+			return err
+		}
+		var k kms.Description
+		return v.Show(c, "/api/v1/sealing/keys/"+url.PathEscape(name), &k, func(w *tabwriter.Writer) {
+			for _, one := range slices.Backward(k.Versions) {
+				fmt.Fprintf(w, "version %d: key %s, %s, since %s\n",
+					one.Number, plaintext.Visible(one.ClusterKey), plaintext.Visible(one.State),
+					one.Created.Format(time.DateOnly))
+				if !one.Destroyable.IsZero() {
+					fmt.Fprintf(w, "  can be destroyed from %s\n", one.Destroyable.Format(time.RFC3339))
+				}
+				for _, u := range one.Usage {
+					fmt.Fprintf(w, "  %s\t%d\t%s\tlast at %s\n",
+						plaintext.Visible(u.Action), u.Count, plaintext.Visible(u.Requester), u.Last.Format(time.RFC3339))
+				}
+			}
+			if k.PublicKey != nil {
+				fmt.Fprintf(w, "%s", pem.EncodeToMemory(&pem.Block{Type: "PUBLIC KEY", Bytes: k.PublicKey}))
+			}
+		})
+	}
+	v.Flags(c)
+	command.CompleteArg(c, sealingNames)
+	return command.Needs(c, admin.ReadKeys)
+}
+
+func sealingRotateCommand() *cobra.Command {
+	var g approve.Request
+	p := admin.KeyParameters{Purpose: "sealing", Algorithm: keyalg.HMAC256}
+	c := &cobra.Command{Use: "rotate NAME", Short: "Ask the officers for the next version of a sealing key",
+		Long: "The new version seals as soon as a backup manifest has it. Earlier versions keep opening what they sealed."}
+	c.RunE = func(c *cobra.Command, args []string) error {
+		name, err := command.OneName(c, args)
+		if err != nil {
+			return err
+		}
+		k, err := findSealingKey(c.Context(), &g.API, name)
+		if err != nil {
+			return err
+		}
+		p.Name = kms.VersionName(name, k.Versions[len(k.Versions)-1].Number+1)
+		return g.Run(c, admin.GenerateKey, p)
+	}
+	g.Flags(c)
+	c.Flags().StringSliceVar(&p.Members, "members", nil, "HSM members that should hold it; default all")
+	command.CompleteArg(c, sealingNames)
+	command.CompleteFlag(c, "members", client.MemberNames())
+	return command.Needs(c, admin.ReadApprovals, admin.Propose)
+}
+
+// printEvents prints all pages of a list; path ends where a parameter can follow.
+func printEvents(c *cobra.Command, v *client.View, path string) (n int, err error) {
+	for before := uint64(0); ; {
+		var page kms.Page
+		if err := v.API.Get(c.Context(), fmt.Sprint(path, "before=", before), &page); err != nil {
+			return n, err
+		}
+		w := tabwriter.NewWriter(c.OutOrStdout(), 0, 8, 2, ' ', 0)
+		for _, e := range page.Events {
+			if n++; v.JSON {
+				err = cmp.Or(err, json.NewEncoder(w).Encode(e))
+				continue
+			}
+			fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\tproof %d/%d\t%s\t%s\n",
+				e.Time.Format(time.RFC3339), plaintext.Visible(e.Action), plaintext.Visible(e.Outcome),
+				plaintext.Visible(e.Requester), plaintext.Visible(e.ClusterKey), e.Done, e.Position, plaintext.Visible(e.Ciphertext),
+				plaintext.Visible(strings.Join(e.Note, " ")))
+		}
+		if before, err = page.Before, cmp.Or(err, w.Flush()); before == 0 || err != nil {
+			return n, err
+		}
+	}
+}
+
+func sealingTraceCommand() *cobra.Command {
+	var v client.View
+	c := &cobra.Command{Use: "trace FILE|CIPHERTEXT|ID", Short: "List everybody who sealed or opened a ciphertext",
+		Long: "Only the IDs of the ciphertexts are sent. GET /ledger/bundle/ENTRY/USE gives the proof of a line."}
+	c.RunE = func(c *cobra.Command, args []string) error {
+		file, err := command.OneFile(c, args)
+		if err != nil {
+			return err
+		}
+		ids := blob.Find([]byte(file))
+		if len(ids) == 0 {
+			err = convertFile(c, file, "-", func(_ io.Writer, in io.Reader) error {
+				head, err := io.ReadAll(io.LimitReader(in, blob.SearchLimit))
+				ids = blob.Find(head)
+				return err
+			})
+		}
+		if err != nil || len(ids) == 0 {
+			return cmp.Or(err, fmt.Errorf("%s has no ciphertext of Chancery in its first MiB", file))
+		}
+		for _, id := range ids {
+			if n, err := printEvents(c, &v, "/api/v1/sealing/ciphertexts/"+id+"?"); err != nil {
+				return err
+			} else if n == 0 {
+				fmt.Fprintf(c.ErrOrStderr(), "this ledger has no use of ciphertext %s\n", id)
+			}
+		}
+		return nil
+	}
+	v.Flags(c)
+	return command.Needs(c, admin.ReadLedger)
+}
+
+func sealingPendingCommand() *cobra.Command {
+	var v client.View
+	var version int
+	c := &cobra.Command{Use: "pending NAME --version N", Short: "List what a version sealed that has not been resealed"}
+	c.RunE = func(c *cobra.Command, args []string) error {
+		name, err := command.OneName(c, args)
+		if err == nil {
+			_, err = printEvents(c, &v, "/api/v1/sealing/keys/"+url.PathEscape(name)+"/pending"+fmt.Sprintf("?version=%d&", version))
+		}
+		return err
+	}
+	v.Flags(c)
+	c.Flags().IntVar(&version, "version", 1, "the version")
+	command.CompleteArg(c, sealingNames)
+	return command.Needs(c, admin.ReadLedger)
+}

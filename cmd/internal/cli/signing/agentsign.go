@@ -1,0 +1,67 @@
+package signing
+
+import (
+	"context"
+	"crypto"
+	"fmt"
+	"slices"
+	"time"
+
+	"chancery/cmd/internal/cli/client"
+	"chancery/internal/exit"
+	"chancery/signing/agent"
+	"chancery/signing/artefact"
+	"chancery/signing/signapi"
+)
+
+// agentTimeout is how long a program waits for a signature: a worker of a web server does nothing else meanwhile.
+const agentTimeout = 10 * time.Second
+
+// digests has the server sign for the agent.
+type digests struct {
+	server  *client.Remote
+	batched map[string]*agent.Groups // by key
+}
+
+func newDigests(server *client.Remote, keys []agent.Key, batched []string) *digests {
+	d := &digests{server, map[string]*agent.Groups{}}
+	for _, k := range keys {
+		if slices.Contains(batched, k.Name) {
+			d.batched[k.Name] = &agent.Groups{Send: func(ctx context.Context, group [][]byte) ([][]byte, error) {
+				return d.signGroup(ctx, signapi.BatchRequest{Key: k.Name, Hash: artefact.HashName(k.Hash), Digests: group})
+			}}
+		}
+	}
+	return d
+}
+
+func (d *digests) Sign(ctx context.Context, key string, hash crypto.Hash, digest []byte) ([]byte, error) {
+	if groups := d.batched[key]; groups != nil {
+		return groups.Sign(ctx, digest)
+	}
+	var answer struct{ Signature []byte }
+	err := d.post(ctx, "/api/v1/sign/digest", signapi.DigestRequest{Key: key, Hash: artefact.HashName(hash), Digest: digest}, &answer)
+	if err == nil && len(answer.Signature) == 0 { // 202
+		err = fmt.Errorf("%w: officers must approve each signature of key %s, and programs cannot wait for that", agent.ErrRefused, key)
+	}
+	return answer.Signature, err
+}
+
+func (d *digests) signGroup(ctx context.Context, request signapi.BatchRequest) (signatures [][]byte, err error) {
+	var answer signapi.Batch
+	err = d.post(ctx, "/api/v1/sign/batched", request, &answer)
+	for _, s := range answer.Signatures {
+		signatures = append(signatures, s.Signature)
+	}
+	return signatures, err
+}
+
+func (d *digests) post(ctx context.Context, path string, body, answer any) error {
+	ctx, cancel := context.WithTimeout(ctx, agentTimeout)
+	defer cancel()
+	err := d.server.Post(ctx, path, body, answer)
+	if exit.Code(err) == exit.Auth {
+		return fmt.Errorf("%w: %w", agent.ErrRefused, err)
+	}
+	return err
+}
