@@ -12,6 +12,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"chancery/cmd/internal/cmdline"
 	"chancery/internal/exit"
 	"chancery/signing/signclient"
 )
@@ -22,16 +23,12 @@ var version = "unknown"
 func main() {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
-	err := root().ExecuteContext(ctx)
+	err := cmdline.Execute(ctx, root(), os.Args[1:])
 	if err == nil {
 		return
 	}
 	fmt.Fprintln(os.Stderr, "chancery-sign: "+strings.ReplaceAll(err.Error(), "\n", "; "))
-	code := exit.Code(err)
-	if strings.HasPrefix(err.Error(), "unknown command") {
-		code = exit.Usage
-	}
-	os.Exit(code)
+	os.Exit(exit.Code(err))
 }
 
 func root() *cobra.Command {

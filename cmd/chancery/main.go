@@ -1,5 +1,5 @@
 // Command chancery is the whole certificate authority in one binary; see docs/ARCHITECTURE.md. It runs the commands of
-// packages cli and cmd/internal/cli/local, and turns their errors into exit codes. HSM workers are this binary, executed again.
+// package cli, and turns their errors into exit codes. HSM workers are this binary, executed again.
 package main
 
 import (
@@ -17,7 +17,7 @@ import (
 
 	"chancery/audit"
 	"chancery/cmd/internal/cli"
-	"chancery/cmd/internal/cli/local"
+	"chancery/cmd/internal/cmdline"
 	"chancery/hsmstore"
 	"chancery/hsmstore/worker"
 	"chancery/internal/exit"
@@ -33,7 +33,7 @@ func main() {
 	_ = unix.Prctl(unix.PR_SET_DUMPABLE, 0, 0, 0, 0)              // nor can another process of this user read them
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGINT, syscall.SIGTERM)
 	defer stop()
-	if err := root().ExecuteContext(ctx); err != nil {
+	if err := cmdline.Execute(ctx, root(), os.Args[1:]); err != nil {
 		fmt.Fprintln(os.Stderr, "chancery: "+strings.ReplaceAll(err.Error(), "\n", "; "))
 		os.Exit(exitCode(err))
 	}
@@ -48,7 +48,6 @@ func root() *cobra.Command {
 		return exit.Errorf(exit.Usage, "%w; see chancery %s --help", err, c.Name())
 	})
 	cli.AddCommands(c)
-	local.AddCommands(c)
 	return c
 }
 
@@ -64,8 +63,6 @@ func exitCode(err error) int {
 		return exit.HSM
 	case errors.Is(err, hsmstore.ErrToken), errors.Is(err, hsmstore.ErrUnavailable):
 		return exit.Unavailable
-	case strings.HasPrefix(err.Error(), "unknown command"):
-		return exit.Usage
 	}
 	return exit.Failure
 }

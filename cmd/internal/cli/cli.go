@@ -13,6 +13,7 @@ import (
 	"chancery/cmd/internal/cli/command"
 	"chancery/cmd/internal/cli/hsm"
 	"chancery/cmd/internal/cli/key"
+	"chancery/cmd/internal/cli/local"
 	"chancery/cmd/internal/cli/machine"
 	"chancery/cmd/internal/cli/notices"
 	"chancery/cmd/internal/cli/officer"
@@ -22,15 +23,21 @@ import (
 	"chancery/signing/signclient"
 )
 
-// AddCommands adds the commands of this package to the root command.
+// AddCommands adds all commands to the root command.
 func AddCommands(root *cobra.Command) {
+	hsmGroup := hsm.Command()
+	hsmGroup.AddCommand(local.HSMCommands()...)
+	auditGroup := audit.Command()
+	auditGroup.AddCommand(local.AuditCommands()...)
+	root.AddCommand(local.Commands()...)
 	root.AddCommand(
 		officer.Command(), machine.Command(), machine.WhoamiCommand(), approve.Command(),
-		hsm.Command(), key.Command(), cert.Command(), acme.Command(),
+		hsmGroup, key.Command(), cert.Command(), acme.Command(),
 		profile.Command(), profile.ApplyCommand(), ceremony.Command(), ca.Command(), bootstrap.Command(),
-		notices.Command(), audit.Command(),
+		notices.Command(), auditGroup,
 		signing.SignCommand(), signing.VerifyCommand(), signing.PolicyCommand(), signing.AgentCommand(), signing.AgentRelayCommand(),
 		sealing.SealCommand(), sealing.OpenCommand(), sealing.ResealCommand(), sealing.Command(), sealing.KMSPluginCommand(),
 		command.NeedsNone(signclient.ManualCommand(), "writes files of this program"),
 	)
+	root.Commands() // sorts them, and with them the suggestions for a misspelt command
 }

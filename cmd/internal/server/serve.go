@@ -71,7 +71,7 @@ func (s *server) startServing(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if mode, _ := leaf.Uint(audit.TagMode); mode != 2 {
+	if !forProduction(leaf) {
 		return exit.Errorf(exit.Config, "the ledger was started by chancery dev and is permanently marked as such; use another database")
 	}
 	whole, err := s.genesisFinished(ctx)
@@ -226,4 +226,13 @@ func Fingerprint(der []byte) string {
 		parts[i] = fmt.Sprintf("%02X", b)
 	}
 	return strings.Join(parts, ":")
+}
+
+// productionMode is the [audit.TagMode] of a ledger that chancery init started.
+const productionMode = 2
+
+// forProduction reports whether entry 0 marks its ledger as one for production.
+func forProduction(genesis audit.Leaf) bool {
+	mode, _ := genesis.Uint(audit.TagMode)
+	return mode == productionMode
 }

@@ -229,14 +229,17 @@ func (s *server) membersMissing(ctx context.Context, enrolled []hsmstore.MemberR
 		return false, err
 	}
 	// Rows of members stay when the members leave, so their number never decreases.
-	joining := strings.Fields(admin.AddMemberAct("x", "x", ""))[0] + " "
-	n := 0
-	for _, a := range acts {
-		if strings.HasPrefix(string(a), joining) {
+	return countAddedMembers(acts) > len(enrolled), nil
+}
+
+// countAddedMembers counts the acts that let a member join. An act begins with the name of its action.
+func countAddedMembers(acts [][]byte) (n int) {
+	for _, act := range acts {
+		if action, _, _ := strings.Cut(string(act), " "); action == admin.AddMember {
 			n++
 		}
 	}
-	return n > len(enrolled), nil
+	return n
 }
 
 // openAndReconcile opens the lower layers and closes what a crash left open.

@@ -14,6 +14,7 @@ import (
 	"io"
 	"net/http"
 	"os"
+	"path"
 	"path/filepath"
 	"strings"
 	"time"
@@ -27,6 +28,7 @@ import (
 	"chancery/internal/certfile"
 	"chancery/internal/exit"
 	"chancery/internal/textfile"
+	"chancery/web/problem"
 )
 
 // Remote says how a command reaches the running server.
@@ -250,27 +252,34 @@ func (r *Remote) Send(ctx context.Context, method, path string, body []byte) (*h
 	if err != nil {
 		return nil, fmt.Errorf("asking %s: %w", r.Server, err)
 	}
+	return nil, errorOf(resp, answer)
+}
+
+// algorithmField is where a problem document points if a key's algorithm is refused.
+const algorithmField = "/parameters/algorithm"
+
+// errorOf turns a response that is not a success into a [StatusError] with an exit code.
+func errorOf(resp *http.Response, body []byte) error {
 	var p struct {
 		Type, Title, Detail, Field string
 		SameKey                    []api.Summary `json:"same_key"`
 	}
-	if json.Unmarshal(answer, &p) != nil || p.Title == "" {
-		p.Title, p.Detail = resp.Status, "the response is not a problem document"
+	if json.Unmarshal(body, &p) != nil || p.Title == "" {
+		p.Title = resp.Status
+		p.Detail = "the response is not a problem document"
 	}
 	code := exit.Failure
-	if resp.StatusCode == http.StatusUnauthorized || resp.StatusCode == http.StatusForbidden {
+	switch kind := problem.Slug(path.Base(p.Type)); {
+	case p.Field == algorithmField: // same as when the command itself detects the error
+		code = exit.Usage
+	case kind == problem.HSMFault:
+		code = exit.HSM
+	case kind == problem.BadCiphertext:
+		code = exit.Verify
+	case resp.StatusCode == http.StatusUnauthorized, resp.StatusCode == http.StatusForbidden:
 		code = exit.Auth
 	}
-	if strings.HasSuffix(p.Type, "/bad-ciphertext") {
-		code = exit.Verify
-	}
-	if strings.HasSuffix(p.Type, "/hsm-fault") {
-		code = exit.HSM
-	}
-	if p.Field == "/parameters/algorithm" { // same as when the command itself detects the error
-		code = exit.Usage
-	}
-	return nil, exit.With(code, StatusError{resp.StatusCode, p.Title + ": " + p.Detail, p.SameKey})
+	return exit.With(code, StatusError{resp.StatusCode, p.Title + ": " + p.Detail, p.SameKey})
 }
 
 // StatusError is an answer that is not a success.

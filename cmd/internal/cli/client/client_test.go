@@ -9,6 +9,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"chancery/internal/exit"
 )
 
 // A manifest with big CRLs comes through; a response that is too long is reported as such.
@@ -32,5 +34,25 @@ func TestLongAnswers(t *testing.T) {
 	r.Slow = true
 	if err := r.Post(t.Context(), "/", nil, &answer); err != nil || len(answer) != maxAnswer {
 		t.Errorf("%d octets: %v", len(answer), err)
+	}
+}
+
+func TestExitCodesOfProblems(t *testing.T) {
+	for name, c := range map[string]struct {
+		status int
+		body   string
+		want   int
+	}{
+		"no problem document":   {502, `<html>`, exit.Failure},
+		"no credential":         {401, `{"type": "https://ca.example/help/unauthorized", "title": "t"}`, exit.Auth},
+		"forbidden by a proxy":  {403, `<html>`, exit.Auth},
+		"a bad ciphertext":      {400, `{"type": "https://ca.example/help/bad-ciphertext", "title": "t"}`, exit.Verify},
+		"a fault of an HSM":     {409, `{"type": "https://ca.example/help/hsm-fault", "title": "t"}`, exit.HSM},
+		"a wrong algorithm":     {400, `{"title": "t", "field": "/parameters/algorithm"}`, exit.Usage},
+		"a type in the details": {400, `{"type": "https://ca.example/help/conflict", "title": "t", "detail": "/hsm-fault"}`, exit.Failure},
+	} {
+		if got := exit.Code(errorOf(&http.Response{StatusCode: c.status}, []byte(c.body))); got != c.want {
+			t.Errorf("%s: exit code %d, want %d", name, got, c.want)
+		}
 	}
 }

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"net/url"
 	"strconv"
-	"strings"
 	"text/tabwriter"
 
 	"github.com/spf13/cobra"
@@ -96,12 +95,11 @@ func (v *View) List(c *cobra.Command, path string, q url.Values, member string, 
 }
 
 // ActCommand builds the command for an act that needs no officers: the admin token does it, the ledger records it with its
-// reason.
-func ActCommand(use, short, what, base string, names command.Words) *cobra.Command {
-	act, _, _ := strings.Cut(use, " ")
+// reason. act names both the command and the last part of its route.
+func ActCommand(act, arguments, short, what, base string, names command.Words) *cobra.Command {
 	var r Remote
 	var reason string
-	c := &cobra.Command{Use: use, Short: short, RunE: func(c *cobra.Command, args []string) error {
+	c := &cobra.Command{Use: act + " " + arguments, Short: short, RunE: func(c *cobra.Command, args []string) error {
 		name, err := command.OneName(c, args)
 		if err != nil {
 			return err

@@ -26,22 +26,22 @@ import (
 // Command returns chancery hsm.
 func Command() *cobra.Command {
 	c := &cobra.Command{Use: "hsm", Short: "Manage the HSM members of the cluster"}
-	drain := memberAction("drain NAME", "Drain a member for maintenance; operations in progress finish first",
+	drain := memberAction("drain", "Drain a member for maintenance; operations in progress finish first",
 		client.MemberNames(hsmstore.Starting, hsmstore.Up, hsmstore.Suspect, hsmstore.Down, hsmstore.Inactive))
 	drain.Flags().Bool("force", false, "even if it is the last member that can sign with some key")
 	c.AddCommand(hsmListCommand(), hsmInfoCommand(), hsmAddCommand(), drain, hsmRemoveCommand(), hsmActivateCommand(),
-		memberAction("deactivate NAME", "Deactivate an offline member now", client.MemberNames(hsmstore.Up)),
-		memberAction("fence NAME", "Fence an untrusted member immediately",
+		memberAction("deactivate", "Deactivate an offline member now", client.MemberNames(hsmstore.Up)),
+		memberAction("fence", "Fence an untrusted member immediately",
 			client.MemberNames(hsmstore.Starting, hsmstore.Up, hsmstore.Suspect, hsmstore.Down, hsmstore.Out, hsmstore.Inactive)),
-		memberAction("admit NAME", "Return a drained or fenced member to service after verifying each of its keys",
+		memberAction("admit", "Return a drained or fenced member to service after verifying each of its keys",
 			client.MemberNames(hsmstore.Out, hsmstore.Fenced)),
 		hsmVerifyCommand(), hsmSplitCommand(), hsmShareCommand(), hsmCeremoniesCommand())
 	c.AddCommand(hsmBackupCommand(), hsmRetireCommand())
 	return c
 }
 
-func memberAction(use, short string, names command.Words) *cobra.Command {
-	return command.Needs(client.ActCommand(use, short, "member", "/api/v1/hsm/members/", names), admin.ManageHSM)
+func memberAction(act, short string, names command.Words) *cobra.Command {
+	return command.Needs(client.ActCommand(act, "NAME", short, "member", "/api/v1/hsm/members/", names), admin.ManageHSM)
 }
 
 // activationEnd returns when an offline member becomes inactive again.

@@ -37,16 +37,16 @@ func Command() *cobra.Command {
 	c := &cobra.Command{Use: "key", Short: "Manage keys in the HSM cluster"}
 	c.AddCommand(keyListCommand(), keyShowCommand(), keyGenerateCommand(), keyAdoptCommand(), keyImportSessionCommand(), keyImportCommand(),
 		keyDestroyCommand(), keyRepairCommand(), keyFindCommand(), keyAttributesCommand(), keyExportCommand(), keyVerifyCommand(),
-		keyAction("disable NAME", "Disable a key; it can be enabled again",
+		keyAction("disable", "NAME", "Disable a key; it can be enabled again",
 			client.KeyNames(func(k api.Key) bool { return k.State == hsmstore.KeyUsable })),
-		keyAction("enable NAME", "Re-enable a disabled key",
+		keyAction("enable", "NAME", "Re-enable a disabled key",
 			client.KeyNames(func(k api.Key) bool { return k.State == hsmstore.KeyDisabled })),
-		keyAction("describe NAME --reason TEXT", "Set a key's description", client.KeyNames(nil)))
+		keyAction("describe", "NAME --reason TEXT", "Set a key's description", client.KeyNames(nil)))
 	return c
 }
 
-func keyAction(use, short string, names command.Words) *cobra.Command {
-	return command.Needs(client.ActCommand(use, short, "key", "/api/v1/keys/", names), admin.ManageKeys)
+func keyAction(act, arguments, short string, names command.Words) *cobra.Command {
+	return command.Needs(client.ActCommand(act, arguments, short, "key", "/api/v1/keys/", names), admin.ManageKeys)
 }
 
 func keyGenerateCommand() *cobra.Command {

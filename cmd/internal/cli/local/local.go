@@ -12,17 +12,21 @@ import (
 	"chancery/internal/plaintext"
 )
 
-// AddCommands adds the commands of this package to a root command that already has the groups "hsm" and "audit".
-func AddCommands(root *cobra.Command) {
-	root.AddCommand(devCommand(), initCommand(), serveCommand(), configCommand(), doctorCommand(), exportCommand())
-	for _, group := range root.Commands() {
-		switch group.Name() {
-		case "hsm":
-			group.AddCommand(hsmQualifyCommand(), hsmRehearseCommand(), hsmRestoreCommand())
-		case "audit":
-			group.AddCommand(auditVerifyCommand(), auditExportCommand(), auditWhyCommand(), auditOpenCommand(), auditKeysCommand(),
-				auditSurplusCommand(), auditRecoverCommand())
-		}
+// Commands returns those at the top of the tree.
+func Commands() []*cobra.Command {
+	return []*cobra.Command{devCommand(), initCommand(), serveCommand(), configCommand(), doctorCommand(), exportCommand()}
+}
+
+// HSMCommands returns those that belong below chancery hsm.
+func HSMCommands() []*cobra.Command {
+	return []*cobra.Command{hsmQualifyCommand(), hsmRehearseCommand(), hsmRestoreCommand()}
+}
+
+// AuditCommands returns those that belong below chancery audit.
+func AuditCommands() []*cobra.Command {
+	return []*cobra.Command{
+		auditVerifyCommand(), auditExportCommand(), auditWhyCommand(), auditOpenCommand(), auditKeysCommand(), auditSurplusCommand(),
+		auditRecoverCommand(),
 	}
 }
 

@@ -14,7 +14,7 @@ import (
 
 	"chancery/admin"
 	"chancery/audit"
-	"chancery/cmd/internal/cli"
+	"chancery/cmd/internal/cli/approve"
 	"chancery/internal/exit"
 	"chancery/internal/ops/acts"
 	"chancery/internal/ops/backup"
@@ -56,7 +56,7 @@ func TestSignFile(t *testing.T) {
 		c := &cobra.Command{}
 		c.SetOut(&out)
 		c.SetErr(&out)
-		cli.AddCommands(c)
+		c.AddCommand(approve.Command())
 		c.SetArgs([]string{"approve", "sign", "--file", file, "--officer", officer, "--key", filepath.Join(dir, officer), "--yes"})
 		return c.Execute()
 	}

@@ -1,0 +1,32 @@
+package server
+
+import (
+	"testing"
+	"time"
+
+	"chancery/admin"
+	"chancery/audit"
+)
+
+func TestOnlyAProductionLedgerIsServed(t *testing.T) {
+	for _, dev := range []bool{false, true} {
+		leaf, err := audit.Genesis{Dev: dev, Domain: "ca.example"}.Leaf(time.Now())
+		if err != nil {
+			t.Fatal(err)
+		}
+		if forProduction(leaf) == dev {
+			t.Errorf("started by chancery dev: %v, and for production: %v", dev, forProduction(leaf))
+		}
+	}
+}
+
+func TestMembersOfGenesisAreCounted(t *testing.T) {
+	acts := [][]byte{
+		[]byte(admin.AddMemberAct("m1", "5e71a1", "")),
+		[]byte(admin.AddMemberAct("with a blank", "", "offline")),
+		[]byte(admin.SignRootAct(admin.AddMember)),
+	}
+	if n := countAddedMembers(acts); n != 2 {
+		t.Errorf("%d members, want 2", n)
+	}
+}
