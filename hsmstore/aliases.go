@@ -5,6 +5,7 @@ import (
 	"chancery/hsmstore/drift"
 	"chancery/hsmstore/hsmconfig"
 	"chancery/hsmstore/internal/queue"
+	"chancery/hsmstore/internal/stats"
 	"chancery/hsmstore/internal/transfer"
 	"chancery/hsmstore/protocol"
 	"chancery/hsmstore/record"
@@ -33,6 +34,8 @@ type (
 	Finding         = drift.Finding
 	AdoptReport     = adoption.Report
 	BackupCheck     = transfer.BackupCheck
+	MemberStats     = stats.Member
+	Use             = stats.Use
 )
 
 // Values of those types, and the import mechanisms.

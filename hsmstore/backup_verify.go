@@ -6,6 +6,7 @@ import (
 	"fmt"
 
 	"chancery/audit"
+	"chancery/hsmstore/internal/nonce"
 	"chancery/hsmstore/internal/process"
 	"chancery/hsmstore/internal/transfer"
 	"chancery/hsmstore/protocol"
@@ -60,11 +61,13 @@ func (bk *Backups) proveBackups(ctx context.Context, r *transfer.Recipient, keys
 			}
 		}
 	}()
+	algs := make([]*keyalg.Algorithm, len(keys))
 	for i, w := range keys {
 		alg, err := keyalg.ByName(w.Key.Algorithm)
 		if err != nil {
 			return nil, err
 		}
+		algs[i] = alg
 		text := transfer.ProofText(ask, i, serial)
 		o, err := bk.ledger.Begin(ctx, audit.Intent{
 			Op:          audit.OpKeyProof,
@@ -100,7 +103,7 @@ func (bk *Backups) proveBackups(ctx context.Context, r *transfer.Recipient, keys
 			Attempts:  []audit.Attempt{{Member: "backup:" + r.Name, Count: 1}},
 		}
 		var p []audit.Projection
-		if n, ok := pendingNonce(keys[i].Key, sigs[i], sha256.Sum256(text)); ok {
+		if n, ok := nonce.Of(algs[i], keys[i].Key.Purpose, sha256.Sum256(keys[i].Key.SPKI), sigs[i], sha256.Sum256(text)); ok {
 			p = append(p, n)
 		}
 		if _, err := bk.ledger.Done(context.WithoutCancel(ctx), o, done, p...); err != nil {

@@ -116,7 +116,7 @@ func (dr *door) signCheckpoint(ctx context.Context, k *Key, body []byte, attempt
 		return nil, err
 	}
 	if n, ok := k.nonce(sig, sha256.Sum256(body)); ok {
-		if err = k.nonces.check(n.R, n.Message); err == nil {
+		if err = k.nonces.Check(n.R, n.Message); err == nil {
 			err = dr.ledger.Write(ctx, n)
 		}
 		if errors.Is(err, ErrNonceReused) {

@@ -292,7 +292,7 @@ func (op *Operation) signAndCheckNonces(r *signature) error {
 	}
 	for i, message := range r.messages() {
 		if n, ok := op.key.nonce(r.results[i], sha256.Sum256(message)); ok {
-			if err := op.key.nonces.check(n.R, n.Message); err != nil {
+			if err := op.key.nonces.Check(n.R, n.Message); err != nil {
 				dr.quarantine(op.ctx, op.key)
 				return nonceError(op.key, op.opened.Index)
 			}

@@ -3,6 +3,7 @@ package hsmstore
 import (
 	"errors"
 
+	"chancery/hsmstore/internal/nonce"
 	"chancery/hsmstore/protocol"
 )
 
@@ -13,7 +14,7 @@ var (
 	// ErrNoKey means that there is no key of that name, or it is not proved yet.
 	ErrNoKey = errors.New("no such key")
 	// ErrNonceReused is returned by the database for a [record.SeenNonce] that it has seen with another message.
-	ErrNonceReused = errors.New("ECDSA nonce was reused for another message")
+	ErrNonceReused = nonce.ErrReused
 	// ErrNoMember means that there is no member of that name.
 	ErrNoMember = errors.New("no such HSM member")
 	// ErrClosed means that the store was closed.

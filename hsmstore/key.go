@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 
 	"chancery/audit"
+	"chancery/hsmstore/internal/nonce"
 	"chancery/hsmstore/protocol"
 	"chancery/hsmstore/protocol/keyalg"
 	"chancery/hsmstore/protocol/keyuse"
@@ -33,7 +34,7 @@ type Key struct {
 	confined      bool
 	members       atomic.Pointer[[]string] // changed by the current ceremony only
 	state         atomic.Pointer[KeyState]
-	nonces        nonces
+	nonces        nonce.Recent
 	uses          atomic.Uint64 // signatures by this node since its start
 	lastUse       atomic.Int64  // unix nanoseconds of the last of them; 0: none
 	paces         sync.Map      // *member -> time.Duration of one signature in its module

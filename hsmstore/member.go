@@ -15,6 +15,7 @@ import (
 	"chancery/audit"
 	"chancery/hsmstore/device"
 	"chancery/hsmstore/internal/process"
+	"chancery/hsmstore/internal/stats"
 	"chancery/hsmstore/protocol"
 )
 
@@ -87,7 +88,7 @@ type member struct {
 	opening     atomic.Bool // officers are activating it
 	closing     sync.Mutex  // held while an activation ends
 	count       counts
-	stats       stats
+	stats       stats.Counter
 
 	mu         sync.Mutex
 	state      State

@@ -179,7 +179,7 @@ func (cl *cluster) try(m *member, l *process.Link, r *signature, timeout time.Du
 	n := len(r.messages())
 	if err != nil {
 		r.sent = true
-		m.stats.failed(err)
+		m.stats.Failed(err)
 		return nil, fmt.Errorf("member %s: %w", m.cfg.Name, err)
 	}
 	switch f.Op {
@@ -204,7 +204,7 @@ func (cl *cluster) try(m *member, l *process.Link, r *signature, timeout time.Du
 	}
 	now := time.Now()
 	for range n {
-		m.stats.signed(r.key, now.Sub(began))
+		m.stats.Signed(Use{Purpose: r.key.purpose, Mechanism: r.key.alg.MechanismName()}, now.Sub(began))
 	}
 	if r.several != nil {
 		r.key.notePace(m, r.fastest)

@@ -1,0 +1,63 @@
+// Package nonce finds ECDSA signatures that repeat a nonce.
+//
+// An ECDSA key that uses one nonce for two messages is exposed to anyone who sees both signatures (SEC 1 §4.1.3). Which nonce
+// was used shows in r. Every r is therefore compared with those before it: here with the last ones of this process, before a
+// signature goes anywhere, and in the database with those of all nodes and all times, in the transaction of the done leaf.
+package nonce
+
+import (
+	"crypto/sha256"
+	"errors"
+	"sync"
+
+	"chancery/audit"
+	"chancery/hsmstore/protocol/keyalg"
+	"chancery/hsmstore/record"
+)
+
+// ErrReused means that one nonce served two messages.
+var ErrReused = errors.New("ECDSA nonce was reused for another message")
+
+// maxRecent is how many are kept here per key.
+const maxRecent = 4096
+
+// Recent has the last r of one key, with their messages. The zero value is ready.
+type Recent struct {
+	mu   sync.Mutex
+	seen map[[32]byte][32]byte // hash of r -> SHA-256 of the message
+	ring [][32]byte
+	next int
+}
+
+// Check notes an r. It returns ErrReused if the r was used for another message.
+func (n *Recent) Check(r, message [32]byte) error {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if old, ok := n.seen[r]; ok {
+		if old != message {
+			return ErrReused
+		}
+		return nil
+	}
+	if n.seen == nil {
+		n.seen = make(map[[32]byte][32]byte)
+	}
+	if len(n.ring) < maxRecent {
+		n.ring = append(n.ring, r)
+	} else {
+		delete(n.seen, n.ring[n.next])
+		n.ring[n.next] = r
+		n.next = (n.next + 1) % maxRecent
+	}
+	n.seen[r] = message
+	return nil
+}
+
+// Of returns what must be recorded for a signature of a message with that SHA-256; false if it has no nonce.
+func Of(alg *keyalg.Algorithm, purpose audit.Purpose, spkiHash [32]byte, sig []byte, message [32]byte) (record.SeenNonce, bool) {
+	r, ok := alg.SignatureR(sig)
+	if !ok || purpose == audit.PurposeProbe { // a probe signs one text again and again, and its key is worth nothing
+		return record.SeenNonce{}, false
+	}
+	return record.SeenNonce{Key: spkiHash, R: sha256.Sum256(r), Message: message}, true
+}
