@@ -11,6 +11,7 @@ import (
 
 	"chancery/admin"
 	"chancery/audit"
+	"chancery/hsmstore/internal/mandate"
 	"chancery/hsmstore/internal/process"
 	"chancery/hsmstore/internal/transfer"
 	"chancery/hsmstore/protocol"
@@ -24,7 +25,7 @@ type Backups struct {
 	log         *slog.Logger
 	keys        *keyring
 	cluster     *cluster
-	mandates    *mandates
+	mandates    *mandate.Source
 	door        *door
 	coordinator *coordinator
 	shares      *shareCollector
@@ -218,7 +219,7 @@ func (bk *Backups) Designate(ctx context.Context, grant *admin.Grant, cfg Member
 	if err := grant.Spend(act); err != nil {
 		return RecipientRecord{}, fmt.Errorf("backup recipient %s: %w", cfg.Name, err)
 	}
-	auth := bk.mandates.forGrant(ctx, grant)
+	auth := bk.mandates.ForGrant(ctx, grant)
 	rec := RecipientRecord{Name: cfg.Name, Serial: cand.Serial, Label: cand.Label}
 	if err := bk.tryRecipient(ctx, cfg, rec, auth.For(act)); err != nil {
 		return rec, err
@@ -350,7 +351,7 @@ func (bk *Backups) Backup(ctx context.Context, grant *admin.Grant, name string) 
 	if err := grant.Spend(act); err != nil {
 		return nil, fmt.Errorf("backup to %s: %w", name, err)
 	}
-	auth := bk.mandates.forGrant(ctx, grant)
+	auth := bk.mandates.ForGrant(ctx, grant)
 	r, err := bk.openRecipient(ctx, rec, auth.For(act), true)
 	if err != nil {
 		return nil, fmt.Errorf("backup recipient %s: %w", name, err)

@@ -13,6 +13,7 @@ import (
 
 	"chancery/admin"
 	"chancery/audit"
+	"chancery/hsmstore/internal/mandate"
 	"chancery/hsmstore/internal/process"
 	"chancery/hsmstore/internal/queue"
 	"chancery/hsmstore/protocol"
@@ -24,7 +25,7 @@ type cluster struct {
 	ledger   *audit.Ledger
 	log      *slog.Logger
 	keys     *keyring
-	mandates *mandates
+	mandates *mandate.Source
 	shares   *shareCollector
 
 	configured  []MemberConfig

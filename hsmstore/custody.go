@@ -8,6 +8,7 @@ import (
 
 	"chancery/admin"
 	"chancery/audit"
+	"chancery/hsmstore/internal/mandate"
 	"chancery/hsmstore/internal/process"
 	"chancery/hsmstore/protocol"
 )
@@ -15,7 +16,7 @@ import (
 // Custody manages the PINs that officers hold in shares: split SO PINs, and the user PINs that activate offline members.
 type Custody struct {
 	cluster     *cluster
-	mandates    *mandates
+	mandates    *mandate.Source
 	coordinator *coordinator
 	shares      *shareCollector
 }
@@ -84,7 +85,7 @@ func (cu *Custody) SplitSOPIN(ctx context.Context, grant *admin.Grant, name stri
 	if m.cfg.DeviceSO {
 		return protocol.DeviceSOError(name)
 	}
-	if cu.shares.stored == nil || cu.mandates.history == nil {
+	if cu.shares.stored == nil || cu.mandates.History == nil {
 		return fmt.Errorf("%w: there are no officers to split the SO PIN of member %s among", ErrStanding, name)
 	}
 	act := admin.RotateSOPINAct(name, threshold)
@@ -95,7 +96,7 @@ func (cu *Custody) SplitSOPIN(ctx context.Context, grant *admin.Grant, name stri
 	if m.errIfInactive() != nil { // the SO does not need the user PIN, which nobody has now
 		cfg.LendPIN = nil
 	}
-	p, err := process.StartCeremony(ctx, cfg, m.status().Serial, cu.mandates.forGrant(ctx, grant).For(act), true)
+	p, err := process.StartCeremony(ctx, cfg, m.status().Serial, cu.mandates.ForGrant(ctx, grant).For(act), true)
 	if err != nil {
 		return err
 	}

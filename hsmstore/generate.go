@@ -99,7 +99,7 @@ func (lc *Lifecycle) GenerateKeys(ctx context.Context, grant *admin.Grant, specs
 		return nil, err
 	}
 	defer unlock()
-	return lc.generate(ctx, grant, lc.mandates.forGrant(ctx, grant), specs)
+	return lc.generate(ctx, grant, lc.mandates.ForGrant(ctx, grant), specs)
 }
 
 // generate is GenerateKeys, with the coordinator's lock held.

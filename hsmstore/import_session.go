@@ -159,7 +159,7 @@ func (i *ImportSession) Finish(ctx context.Context, grant *admin.Grant, spec Imp
 	if err != nil {
 		return nil, err
 	}
-	auth := im.mandates.forGrant(ctx, grant).For(spec.Act())
+	auth := im.mandates.ForGrant(ctx, grant).For(spec.Act())
 	recipients, err := im.backups.recipientsFor(ctx, auth,
 		KeySpec{Purpose: spec.Purpose, Algorithm: spec.Algorithm, Members: spec.Members}.backedUp())
 	if err != nil {

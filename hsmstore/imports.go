@@ -11,6 +11,7 @@ import (
 
 	"chancery/admin"
 	"chancery/audit"
+	"chancery/hsmstore/internal/mandate"
 )
 
 // Imports brings in keys that were generated elsewhere, one session at a time.
@@ -19,7 +20,7 @@ type Imports struct {
 	log         *slog.Logger
 	keys        *keyring
 	cluster     *cluster
-	mandates    *mandates
+	mandates    *mandate.Source
 	door        *door
 	coordinator *coordinator
 	backups     *Backups

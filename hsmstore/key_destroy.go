@@ -46,7 +46,7 @@ func (lc *Lifecycle) Destroy(ctx context.Context, grant *admin.Grant, name strin
 	if err := grant.Spend(act); err != nil {
 		return report, fmt.Errorf("key %q: %w", name, err)
 	}
-	auth := lc.mandates.forGrant(ctx, grant)
+	auth := lc.mandates.ForGrant(ctx, grant)
 	// 1. No new operation starts; those in progress fail or finish.
 	if k.State() == KeyUsable {
 		if err := lc.changeState(ctx, k, KeyUsable, KeyDisabled, "to be destroyed"); err != nil {

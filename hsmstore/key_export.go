@@ -52,7 +52,7 @@ func (lc *Lifecycle) Export(ctx context.Context, grant *admin.Grant, p admin.Exp
 	if err := grant.Spend(q.Act()); err != nil {
 		return nil, fmt.Errorf("key %q: %w", p.Name, err)
 	}
-	c, err := process.StartCeremony(ctx, from.cfg, from.status().Serial, lc.mandates.forGrant(ctx, grant).For(q.Act()), true)
+	c, err := process.StartCeremony(ctx, from.cfg, from.status().Serial, lc.mandates.ForGrant(ctx, grant).For(q.Act()), true)
 	if err != nil {
 		return nil, err
 	}

@@ -32,7 +32,7 @@ func (lc *Lifecycle) Repair(ctx context.Context, grant *admin.Grant, name, membe
 	if err := grant.Spend(act); err != nil {
 		return fmt.Errorf("key %q: %w", name, err)
 	}
-	auth := lc.mandates.forGrant(ctx, grant)
+	auth := lc.mandates.ForGrant(ctx, grant)
 	// 1. It is not used here until it is proved.
 	m.markDrift(k, "it is being repaired")
 	src, err := from.openSource(ctx, auth.For(act))

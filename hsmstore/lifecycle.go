@@ -6,6 +6,7 @@ import (
 	"log/slog"
 
 	"chancery/audit"
+	"chancery/hsmstore/internal/mandate"
 	"chancery/hsmstore/internal/transfer"
 	"chancery/hsmstore/record"
 )
@@ -16,7 +17,7 @@ type Lifecycle struct {
 	log         *slog.Logger
 	keys        *keyring
 	cluster     *cluster
-	mandates    *mandates
+	mandates    *mandate.Source
 	door        *door
 	coordinator *coordinator
 	backups     *Backups

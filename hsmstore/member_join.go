@@ -111,7 +111,7 @@ func (ms *Membership) AddMember(ctx context.Context, grant *admin.Grant, cfg Mem
 		return err
 	}
 	defer unlock()
-	auth := ms.mandates.forGrant(ctx, grant)
+	auth := ms.mandates.ForGrant(ctx, grant)
 	cand, err := ms.cluster.inspect(ctx, auth, cfg)
 	if err != nil {
 		return err

@@ -8,6 +8,7 @@ import (
 
 	"chancery/admin"
 	"chancery/audit"
+	"chancery/hsmstore/internal/mandate"
 	"chancery/hsmstore/protocol"
 	"chancery/hsmstore/record"
 )
@@ -17,7 +18,7 @@ type Membership struct {
 	ledger      *audit.Ledger
 	keys        *keyring
 	cluster     *cluster
-	mandates    *mandates
+	mandates    *mandate.Source
 	door        *door
 	coordinator *coordinator
 	custody     *Custody

@@ -88,7 +88,7 @@ func (cu *Custody) Activate(ctx context.Context, name, reason string, lasts time
 		return Collection{}, fmt.Errorf("%w: member %s is not offline; only members of role offline are activated", ErrStanding, name)
 	case lasts < 0 || lasts > MaxActivation:
 		return Collection{}, fmt.Errorf("%w: an activation lasts at most %v", ErrStanding, MaxActivation)
-	case cu.shares.stored == nil || cu.mandates.history == nil:
+	case cu.shares.stored == nil || cu.mandates.History == nil:
 		return Collection{}, fmt.Errorf("%w: there are no officers who hold the PIN of member %s", ErrStanding, name)
 	}
 	if _, err := cu.cluster.memberInState(name, Inactive); err != nil {
@@ -136,7 +136,7 @@ func (cu *Custody) Activate(ctx context.Context, name, reason string, lasts time
 
 // activate waits for the officers and brings the member up.
 func (cu *Custody) activate(ctx context.Context, m *member, w *activationRequest) error {
-	chain, err := cu.mandates.rosterChain(ctx)
+	chain, err := cu.mandates.RosterChain(ctx)
 	if err != nil {
 		return err
 	}
@@ -296,10 +296,10 @@ func (cu *Custody) recordCrashedActivations(ctx context.Context) {
 // drawPIN gives the token of an offline member that joins a user PIN, which its officers hold from then on. It needs the SO
 // PIN.
 func (cu *Custody) drawPIN(ctx context.Context, auth protocol.Mandate, m *member, cand Candidate) error {
-	if cu.shares.stored == nil || cu.mandates.history == nil {
+	if cu.shares.stored == nil || cu.mandates.History == nil {
 		return fmt.Errorf("%w: there are no officers to split the PIN of member %s among", ErrStanding, m.cfg.Name)
 	}
-	rosters, err := cu.mandates.history(ctx)
+	rosters, err := cu.mandates.History(ctx)
 	if err != nil {
 		return fmt.Errorf("reading the officers: %w", err)
 	}

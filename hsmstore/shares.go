@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"chancery/audit"
+	"chancery/hsmstore/internal/mandate"
 	"chancery/hsmstore/internal/process"
 	"chancery/hsmstore/protocol"
 	"chancery/hsmstore/record"
@@ -21,7 +22,7 @@ import (
 type shareCollector struct {
 	ledger   *audit.Ledger
 	log      *slog.Logger
-	mandates *mandates
+	mandates *mandate.Source
 
 	stored      ShareStore // nil: no PIN is split
 	collections collections
@@ -155,7 +156,7 @@ func (sc *shareCollector) collect(ctx context.Context, cfg MemberConfig, p *proc
 // durable before the PIN changes: a crash in between leaves both, and the next ceremony
 // tries both.
 func (sc *shareCollector) rotatePIN(ctx context.Context, member string, p *process.Ceremony, of PINOf, threshold int) error {
-	rosters, err := sc.mandates.history(ctx)
+	rosters, err := sc.mandates.History(ctx)
 	if err != nil {
 		return fmt.Errorf("reading the officers who hold shares: %w", err)
 	}

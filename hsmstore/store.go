@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"chancery/audit"
+	"chancery/hsmstore/internal/mandate"
 	"chancery/hsmstore/internal/transfer"
 	"chancery/hsmstore/protocol"
 )
@@ -42,7 +43,7 @@ type Store struct {
 func newStore(ctx context.Context, cfg Config) *Store {
 	s := &Store{ledger: cfg.Ledger, log: cfg.Log}
 	s.keys = &keyring{byName: map[string]*Key{}}
-	mandates := &mandates{ledger: s.ledger, history: cfg.Rosters}
+	mandates := &mandate.Source{Ledger: s.ledger, History: cfg.Rosters}
 	shares := &shareCollector{ledger: s.ledger, log: s.log, mandates: mandates, stored: cfg.Shares}
 	s.cluster = &cluster{
 		ledger: s.ledger, log: s.log, keys: s.keys, mandates: mandates, shares: shares,

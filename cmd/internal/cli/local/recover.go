@@ -22,6 +22,7 @@ import (
 	"chancery/cmd/internal/server"
 	"chancery/dbstore"
 	"chancery/hsmstore"
+	"chancery/hsmstore/rollback"
 	"chancery/internal/exit"
 	"chancery/internal/ops/acts"
 	"chancery/internal/plaintext"
@@ -267,8 +268,8 @@ func (r *recovery) recover(ctx context.Context) error {
 			return err
 		}
 		command.Stderr.Show("telling the HSM members to resume checkpoints")
-		err = hsmstore.RecoverMembers(ctx, members,
-			hsmstore.Recovery{Ledger: loss.Ledger, First: first, Rosters: r.rosters, Size: loss.Size, Act: act, Warrant: &w.Warrant})
+		err = rollback.Record(ctx, members,
+			rollback.Decision{Ledger: loss.Ledger, First: first, Rosters: r.rosters, Size: loss.Size, Act: act, Warrant: &w.Warrant})
 		command.Stderr.End()
 		if err != nil { // not fatal: the ledger will grow
 			r.log.Warn(
@@ -324,7 +325,7 @@ func (r *recovery) officersInForce(ctx context.Context, loss audit.Loss) error {
 		return err
 	}
 	first, _ := loss.Genesis.Hash(audit.TagRoster)
-	err = hsmstore.CheckRosters(members, loss.Ledger, first, r.rosters)
+	err = rollback.CheckRosters(members, loss.Ledger, first, r.rosters)
 	if errors.Is(err, admin.ErrNotGranted) {
 		return exit.Errorf(exit.Verify,
 			"the officers changed in the lost entries, and the HSM members follow only the later ones: %w. Nothing was changed. "+

@@ -2,7 +2,6 @@ package hsmstore
 
 import (
 	"context"
-	"crypto/rand"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -13,49 +12,6 @@ import (
 	"chancery/hsmstore/protocol"
 	"chancery/hsmstore/protocol/account"
 )
-
-// mandates turns grants into the evidence that a ceremony process checks for itself.
-type mandates struct {
-	ledger *audit.Ledger
-
-	history func(context.Context) (admin.History, error) // nil: the officers never change
-}
-
-// forGrant returns the mandate for one use of a grant. All ceremonies of an act must share it,
-// because a ceremony process refuses a warrant that it has seen in another session.
-func (md *mandates) forGrant(ctx context.Context, grant *admin.Grant) protocol.Mandate {
-	var m protocol.Mandate
-	if w, ok := grant.Warrant(); ok {
-		m = protocol.Mandate{Warrant: w, Session: rand.Text()}
-	}
-	m.RosterChain, m.Err = md.rosterChain(ctx)
-	return m
-}
-
-// rosterChain returns the rosters from leaf 0 to the one in force, as the database has them. Before genesis there are none.
-func (md *mandates) rosterChain(ctx context.Context) (protocol.RosterChain, error) {
-	if md.ledger.Head().Size == 0 {
-		return protocol.RosterChain{}, nil
-	}
-	leaf, err := md.ledger.Leaf(ctx, 0)
-	if err != nil {
-		return protocol.RosterChain{}, fmt.Errorf("reading leaf 0: %w", err)
-	}
-	first, _ := leaf.Hash(audit.TagRoster)
-	var changes []admin.RosterChange
-	if md.history != nil {
-		h, err := md.history(ctx)
-		if err != nil {
-			return protocol.RosterChain{}, fmt.Errorf("reading the officers: %w", err)
-		}
-		if len(h.Changes) > 0 {
-			if changes, err = h.CheckChain(first); err != nil {
-				return protocol.RosterChain{}, err
-			}
-		}
-	}
-	return protocol.NewRosterChain(md.ledger.ID(), first, changes), nil
-}
 
 // RosterChanged sends all running workers the roster that came into force: from then on a ceremony of theirs accepts no
 // warrant of an older one, whatever the database says. The error names the members that could not be told; they learn it at
@@ -76,7 +32,7 @@ func (ms *Membership) RosterChanged(ctx context.Context, h admin.History) error 
 
 // broadcastCurrentRosters is [Membership.RosterChanged] with what another node has put into force.
 func (cl *cluster) broadcastCurrentRosters(ctx context.Context) error {
-	chain, err := cl.mandates.rosterChain(ctx)
+	chain, err := cl.mandates.RosterChain(ctx)
 	if err != nil || len(chain.Changes) == 0 {
 		return err
 	}
@@ -94,29 +50,10 @@ func (cl *cluster) broadcastRosters(ctx context.Context, chain protocol.RosterCh
 	return errors.Join(errs...)
 }
 
-// CheckRosters checks the rosters of a database that no server uses against what the members of this node know of them. An
-// error that wraps admin.ErrNotGranted means that a member knows later officers, who alone have authority over its token.
-func CheckRosters(members []MemberConfig, ledger audit.LedgerID, first [32]byte, h admin.History) error {
-	changes, err := h.CheckChain(first)
-	if err != nil {
-		return err
-	}
-	for _, m := range members {
-		a, err := account.Read(m.JournalPath + protocol.AccountSuffix)
-		if err == nil {
-			_, err = a.NewRosters(protocol.NewRosterChain(ledger, first, changes))
-		}
-		if err != nil {
-			return fmt.Errorf("member %s: %w", m.Name, err)
-		}
-	}
-	return nil
-}
-
 // sendRostersAtStart sends the rosters to a starting worker. A member that was down when they changed learns of them before
 // it signs again.
 func (cl *cluster) sendRostersAtStart(ctx context.Context, m *member, l *process.Link) error {
-	chain, err := cl.mandates.rosterChain(ctx)
+	chain, err := cl.mandates.RosterChain(ctx)
 	if err != nil || chain.Roster == "" {
 		return err
 	}

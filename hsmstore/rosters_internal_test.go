@@ -12,6 +12,7 @@ import (
 	"chancery/hsmstore/internal/process"
 	"chancery/hsmstore/protocol"
 	"chancery/hsmstore/protocol/account"
+	"chancery/hsmstore/rollback"
 )
 
 // A member that cannot be told is named, unless it knows already, or its cluster is retired.
@@ -49,7 +50,7 @@ func TestHSM11MemberThatIsAway(t *testing.T) {
 			t.Errorf("%s: %v, want %v", what, err, c.want)
 		}
 		history := admin.History{Base: a.Roster, Changes: c.chain.Changes}
-		err = CheckRosters([]MemberConfig{m.cfg.Member}, a.Ledger, first, history)
+		err = rollback.CheckRosters([]MemberConfig{m.cfg.Member}, a.Ledger, first, history)
 		if refused := errors.Is(err, admin.ErrNotGranted); refused != (c.want == audit.ErrTampered) {
 			t.Errorf("%s: a recovery: %v", what, err)
 		}

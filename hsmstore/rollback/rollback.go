@@ -1,4 +1,5 @@
-package hsmstore
+// Package rollback prepares the members for a ledger that continues from an older database. No server runs meanwhile.
+package rollback
 
 import (
 	"context"
@@ -9,12 +10,14 @@ import (
 
 	"chancery/admin"
 	"chancery/audit"
+	"chancery/hsmstore/hsmconfig"
 	"chancery/hsmstore/internal/process"
 	"chancery/hsmstore/protocol"
+	"chancery/hsmstore/protocol/account"
 )
 
-// Recovery is a decision of the officers that a ledger continues from an older database.
-type Recovery struct {
+// Decision says, in the name of the officers, that a ledger continues from an older database.
+type Decision struct {
 	Ledger  audit.LedgerID
 	First   [32]byte // digest of the roster in leaf 0
 	Rosters admin.History
@@ -23,12 +26,12 @@ type Recovery struct {
 	Warrant *admin.Warrant
 }
 
-// RecoverMembers writes a recovery into the account of each member: a worker refuses
+// Record writes a recovery into the account of each member: a worker refuses
 // checkpoints of a size that it has signed before, unless its own account says that the
 // officers gave those entries up. No worker may run. It may be called again within two
 // hours. A member that cannot be reached signs no checkpoint before the ledger has grown
 // past what was lost; the error names it.
-func RecoverMembers(ctx context.Context, members []MemberConfig, r Recovery) error {
+func Record(ctx context.Context, members []hsmconfig.Member, r Decision) error {
 	p, err := admin.DecodeProposal(r.Warrant.Proposal)
 	if err != nil {
 		return err
@@ -55,4 +58,23 @@ func RecoverMembers(ctx context.Context, members []MemberConfig, r Recovery) err
 		}
 	}
 	return errors.Join(errs...)
+}
+
+// CheckRosters checks the rosters of a database that no server uses against what the members of this node know of them. An
+// error that wraps admin.ErrNotGranted means that a member knows later officers, who alone have authority over its token.
+func CheckRosters(members []hsmconfig.Member, ledger audit.LedgerID, first [32]byte, h admin.History) error {
+	changes, err := h.CheckChain(first)
+	if err != nil {
+		return err
+	}
+	for _, m := range members {
+		a, err := account.Read(m.JournalPath + protocol.AccountSuffix)
+		if err == nil {
+			_, err = a.NewRosters(protocol.NewRosterChain(ledger, first, changes))
+		}
+		if err != nil {
+			return fmt.Errorf("member %s: %w", m.Name, err)
+		}
+	}
+	return nil
 }

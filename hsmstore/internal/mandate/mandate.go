@@ -1,0 +1,54 @@
+// Package mandate turns grants into the evidence that a ceremony process checks for itself.
+package mandate
+
+import (
+	"context"
+	"crypto/rand"
+	"fmt"
+
+	"chancery/admin"
+	"chancery/audit"
+	"chancery/hsmstore/protocol"
+)
+
+// Source reads what mandates are made of.
+type Source struct {
+	Ledger  *audit.Ledger
+	History func(context.Context) (admin.History, error) // nil: the officers never change
+}
+
+// ForGrant returns the mandate for one use of a grant. All ceremonies of an act must share it,
+// because a ceremony process refuses a warrant that it has seen in another session.
+func (s *Source) ForGrant(ctx context.Context, grant *admin.Grant) protocol.Mandate {
+	var m protocol.Mandate
+	if w, ok := grant.Warrant(); ok {
+		m = protocol.Mandate{Warrant: w, Session: rand.Text()}
+	}
+	m.RosterChain, m.Err = s.RosterChain(ctx)
+	return m
+}
+
+// RosterChain returns the rosters from leaf 0 to the one in force, as the database has them. Before genesis there are none.
+func (s *Source) RosterChain(ctx context.Context) (protocol.RosterChain, error) {
+	if s.Ledger.Head().Size == 0 {
+		return protocol.RosterChain{}, nil
+	}
+	leaf, err := s.Ledger.Leaf(ctx, 0)
+	if err != nil {
+		return protocol.RosterChain{}, fmt.Errorf("reading leaf 0: %w", err)
+	}
+	first, _ := leaf.Hash(audit.TagRoster)
+	var changes []admin.RosterChange
+	if s.History != nil {
+		h, err := s.History(ctx)
+		if err != nil {
+			return protocol.RosterChain{}, fmt.Errorf("reading the officers: %w", err)
+		}
+		if len(h.Changes) > 0 {
+			if changes, err = h.CheckChain(first); err != nil {
+				return protocol.RosterChain{}, err
+			}
+		}
+	}
+	return protocol.NewRosterChain(s.Ledger.ID(), first, changes), nil
+}
