@@ -5,6 +5,7 @@ import (
 	"chancery/hsmstore/drift"
 	"chancery/hsmstore/hsmconfig"
 	"chancery/hsmstore/internal/queue"
+	"chancery/hsmstore/internal/shares"
 	"chancery/hsmstore/internal/stats"
 	"chancery/hsmstore/internal/transfer"
 	"chancery/hsmstore/protocol"
@@ -34,6 +35,8 @@ type (
 	Finding         = drift.Finding
 	AdoptReport     = adoption.Report
 	BackupCheck     = transfer.BackupCheck
+	Collection      = shares.Collection
+	ShareStore      = shares.Store
 	MemberStats     = stats.Member
 	Use             = stats.Use
 )

@@ -13,6 +13,7 @@ import (
 	"chancery/audit"
 	"chancery/hsmstore/internal/mandate"
 	"chancery/hsmstore/internal/process"
+	"chancery/hsmstore/internal/shares"
 	"chancery/hsmstore/internal/transfer"
 	"chancery/hsmstore/protocol"
 	"chancery/hsmstore/protocol/keyalg"
@@ -28,7 +29,7 @@ type Backups struct {
 	mandates    *mandate.Source
 	door        *door
 	coordinator *coordinator
-	shares      *shareCollector
+	shares      *shares.Collector
 
 	stored      BackupStore // nil: there are no recipients
 	tokenConfig func(name string) (MemberConfig, error)
@@ -100,7 +101,7 @@ func (bk *Backups) openRecipient(ctx context.Context, rec RecipientRecord, auth 
 		return nil, fmt.Errorf("%w: token %s is designated, the configuration names %s", ErrToken, rec.Serial, cfg.TokenSerial)
 	}
 	r := &transfer.Recipient{Name: rec.Name, Serial: rec.Serial, Has: map[KeyID]bool{}}
-	if r.Proc, err = process.StartCeremony(ctx, process.Launcher{Member: cfg, AtDevice: bk.shares.waitAtDevice}, rec.Serial,
+	if r.Proc, err = process.StartCeremony(ctx, process.Launcher{Member: cfg, AtDevice: bk.shares.WaitAtDevice}, rec.Serial,
 		auth, so); err != nil {
 		return nil, err
 	}
@@ -244,7 +245,7 @@ func (bk *Backups) tryRecipient(ctx context.Context, cfg MemberConfig, rec Recip
 	if from == nil {
 		return fmt.Errorf("%w: no member that can wrap keys is up", ErrUnavailable)
 	}
-	proc, err := process.StartCeremony(ctx, process.Launcher{Member: cfg, AtDevice: bk.shares.waitAtDevice}, rec.Serial, auth, true)
+	proc, err := process.StartCeremony(ctx, process.Launcher{Member: cfg, AtDevice: bk.shares.WaitAtDevice}, rec.Serial, auth, true)
 	if err != nil {
 		return fmt.Errorf("backup recipient %s: %w", rec.Name, err)
 	}

@@ -16,6 +16,7 @@ import (
 	"chancery/hsmstore/internal/mandate"
 	"chancery/hsmstore/internal/process"
 	"chancery/hsmstore/internal/queue"
+	"chancery/hsmstore/internal/shares"
 	"chancery/hsmstore/protocol"
 	"chancery/hsmstore/record"
 )
@@ -26,7 +27,7 @@ type cluster struct {
 	log      *slog.Logger
 	keys     *keyring
 	mandates *mandate.Source
-	shares   *shareCollector
+	shares   *shares.Collector
 
 	configured  []MemberConfig
 	reread      func(name string) (MemberConfig, error)
@@ -125,12 +126,12 @@ func (cl *cluster) memberFromRecord(r MemberRecord) (*member, error) {
 
 func (cl *cluster) newMember(cfg MemberConfig, state State) *member {
 	c := process.Launcher{Member: cfg, Reread: cl.reread}
-	if cl.shares.stored != nil {
+	if cl.shares.HasStore() {
 		c.CollectShares = func(ctx context.Context, c MemberConfig, p *process.Ceremony) error {
-			return cl.shares.collect(ctx, c, p, nil)
+			return cl.shares.Collect(ctx, c, p, nil)
 		}
 	}
-	c.AtDevice = cl.shares.waitAtDevice
+	c.AtDevice = cl.shares.WaitAtDevice
 	m := &member{
 		cfg:     c,
 		cluster: cl,

@@ -4,19 +4,21 @@ import (
 	"errors"
 
 	"chancery/hsmstore/internal/nonce"
+	"chancery/hsmstore/internal/queue"
 	"chancery/hsmstore/protocol"
+	"chancery/hsmstore/record"
 )
 
 // Sentinels to branch on; the errors of this package wrap them with what happened, where, and the remedy.
 var (
 	// ErrBusy means that too many operations are waiting for the HSMs. No intent was written; try later.
-	ErrBusy = errors.New("HSM queue is full")
+	ErrBusy = queue.ErrBusy
 	// ErrNoKey means that there is no key of that name, or it is not proved yet.
 	ErrNoKey = errors.New("no such key")
 	// ErrNonceReused is returned by the database for a [record.SeenNonce] that it has seen with another message.
 	ErrNonceReused = nonce.ErrReused
 	// ErrNoMember means that there is no member of that name.
-	ErrNoMember = errors.New("no such HSM member")
+	ErrNoMember = record.ErrNoMember
 	// ErrClosed means that the store was closed.
 	ErrClosed = errors.New("HSM store is closed")
 )

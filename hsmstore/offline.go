@@ -10,12 +10,13 @@ import (
 
 	"chancery/audit"
 	"chancery/hsmstore/internal/process"
+	"chancery/hsmstore/internal/shares"
 	"chancery/hsmstore/protocol"
 	"chancery/hsmstore/protocol/account"
 )
 
 // A member of role offline signs only while M officers want it to. Its user PIN was generated in the ceremony in which it
-// joined, is stored nowhere, and is split among them like an SO PIN (shares.go). To activate the member, each gives a share
+// joined, is stored nowhere, and is split among them like an SO PIN (package shares). To activate the member, each gives a share
 // to a ceremony process, which combines them, changes the PIN, and from then on keeps the new one: the worker, and anything
 // else that opens the token, get it from there through their own pipes, bypassing the server. The PIN disappears when that
 // process exits. Keys are generated on the member, are non-extractable, and stay there.
@@ -27,15 +28,6 @@ const (
 
 	endInterval = time.Second // how often to check whether an activation has expired
 )
-
-// activationRequest is what officers give their shares for.
-type activationRequest struct {
-	reason  string
-	lasts   time.Duration
-	waiting func(Collection) // is called when shares can be given
-}
-
-func (w *activationRequest) minutes() int { return int((w.lasts + time.Minute - 1) / time.Minute) }
 
 // activation is the time in which an offline member can sign.
 type activation struct {
@@ -88,7 +80,7 @@ func (cu *Custody) Activate(ctx context.Context, name, reason string, lasts time
 		return Collection{}, fmt.Errorf("%w: member %s is not offline; only members of role offline are activated", ErrStanding, name)
 	case lasts < 0 || lasts > MaxActivation:
 		return Collection{}, fmt.Errorf("%w: an activation lasts at most %v", ErrStanding, MaxActivation)
-	case cu.shares.stored == nil || cu.mandates.History == nil:
+	case !cu.shares.HasStore() || cu.mandates.History == nil:
 		return Collection{}, fmt.Errorf("%w: there are no officers who hold the PIN of member %s", ErrStanding, name)
 	}
 	if _, err := cu.cluster.memberInState(name, Inactive); err != nil {
@@ -98,11 +90,11 @@ func (cu *Custody) Activate(ctx context.Context, name, reason string, lasts time
 		lasts = DefaultActivation
 	}
 	waiting, failed := make(chan Collection, 1), make(chan error, 1)
-	w := &activationRequest{reason, lasts, func(c Collection) { waiting <- c }}
+	w := &shares.Activation{Reason: reason, Lasts: lasts, Waiting: func(c Collection) { waiting <- c }}
 	for _, one := range cu.Collecting() {
 		switch {
 		case one.Member != name || one.Lasts() == 0:
-		case one.Minutes != w.minutes(): // officers agree to one of them
+		case one.Minutes != w.Minutes(): // officers agree to one of them
 			return Collection{}, fmt.Errorf(
 				"%w: member %s is waiting for the shares of an activation of %d minutes, until %s; "+
 					"request the same duration, or try again later", ErrStanding, name, one.Minutes, one.Expires.UTC().Format(time.RFC3339))
@@ -135,7 +127,7 @@ func (cu *Custody) Activate(ctx context.Context, name, reason string, lasts time
 }
 
 // activate waits for the officers and brings the member up.
-func (cu *Custody) activate(ctx context.Context, m *member, w *activationRequest) error {
+func (cu *Custody) activate(ctx context.Context, m *member, w *shares.Activation) error {
 	chain, err := cu.mandates.RosterChain(ctx)
 	if err != nil {
 		return err
@@ -146,7 +138,7 @@ func (cu *Custody) activate(ctx context.Context, m *member, w *activationRequest
 	if err != nil {
 		return err
 	}
-	if err := cu.shares.collect(ctx, cfg.Member, p, w); err != nil {
+	if err := cu.shares.Collect(ctx, cfg.Member, p, w); err != nil {
 		p.End()
 		return err
 	}
@@ -164,12 +156,12 @@ func (cu *Custody) activate(ctx context.Context, m *member, w *activationRequest
 		p.End()
 		return err
 	}
-	until := time.Now().Add(w.lasts)
+	until := time.Now().Add(w.Lasts)
 	if err := m.setKeeper(ctx, p, until); err != nil {
 		return err
 	}
 	// Record it in the ledger before any key can be used.
-	if err = cu.cluster.recordActivation(ctx, m, audit.OpActivate, w.reason, until); err == nil {
+	if err = cu.cluster.recordActivation(ctx, m, audit.OpActivate, w.Reason, until); err == nil {
 		err = cu.cluster.bringUp(ctx, m)
 	}
 	if err != nil {
@@ -296,7 +288,7 @@ func (cu *Custody) recordCrashedActivations(ctx context.Context) {
 // drawPIN gives the token of an offline member that joins a user PIN, which its officers hold from then on. It needs the SO
 // PIN.
 func (cu *Custody) drawPIN(ctx context.Context, auth protocol.Mandate, m *member, cand Candidate) error {
-	if cu.shares.stored == nil || cu.mandates.History == nil {
+	if !cu.shares.HasStore() || cu.mandates.History == nil {
 		return fmt.Errorf("%w: there are no officers to split the PIN of member %s among", ErrStanding, m.cfg.Name)
 	}
 	rosters, err := cu.mandates.History(ctx)
@@ -315,7 +307,7 @@ func (cu *Custody) drawPIN(ctx context.Context, auth protocol.Mandate, m *member
 	if err != nil {
 		return err
 	}
-	if err := cu.shares.rotatePIN(ctx, cfg.Name, p, PINOfUser, roster.Quorum); err != nil {
+	if err := cu.shares.RotatePIN(ctx, cfg.Name, p, PINOfUser, roster.Quorum); err != nil {
 		p.End()
 		return err
 	}

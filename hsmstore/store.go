@@ -13,6 +13,7 @@ import (
 
 	"chancery/audit"
 	"chancery/hsmstore/internal/mandate"
+	"chancery/hsmstore/internal/shares"
 	"chancery/hsmstore/internal/transfer"
 	"chancery/hsmstore/protocol"
 )
@@ -44,9 +45,9 @@ func newStore(ctx context.Context, cfg Config) *Store {
 	s := &Store{ledger: cfg.Ledger, log: cfg.Log}
 	s.keys = &keyring{byName: map[string]*Key{}}
 	mandates := &mandate.Source{Ledger: s.ledger, History: cfg.Rosters}
-	shares := &shareCollector{ledger: s.ledger, log: s.log, mandates: mandates, stored: cfg.Shares}
+	collector := shares.NewCollector(s.ledger, s.log, mandates, cfg.Shares)
 	s.cluster = &cluster{
-		ledger: s.ledger, log: s.log, keys: s.keys, mandates: mandates, shares: shares,
+		ledger: s.ledger, log: s.log, keys: s.keys, mandates: mandates, shares: collector,
 		configured: cfg.Members, signTimeout: cfg.SignTimeout, settle: cfg.Settle, concurrency: cfg.Concurrency,
 		up: make(chan struct{}), changed: make(chan struct{}, 1), reread: cfg.Reread,
 	}
@@ -57,13 +58,13 @@ func newStore(ctx context.Context, cfg Config) *Store {
 		maxBegun: cfg.Queue, ceremonyOnly: cfg.CeremonyOnly,
 	}
 	s.coordinator = &coordinator{log: s.log, keys: s.keys, cluster: s.cluster, door: s.door, nodes: cfg.Nodes}
-	s.Custody = &Custody{cluster: s.cluster, mandates: mandates, coordinator: s.coordinator, shares: shares}
+	s.Custody = &Custody{cluster: s.cluster, mandates: mandates, coordinator: s.coordinator, shares: collector}
 	s.Drift = &DriftChecker{
 		ledger: s.ledger, log: s.log, keys: s.keys, cluster: s.cluster, door: s.door, coordinator: s.coordinator,
 	}
 	s.Backups = &Backups{
 		ledger: s.ledger, log: s.log, keys: s.keys, cluster: s.cluster, mandates: mandates, door: s.door,
-		coordinator: s.coordinator, shares: shares,
+		coordinator: s.coordinator, shares: collector,
 		stored: cfg.Backup, tokenConfig: cfg.BackupToken,
 	}
 	s.Lifecycle = &Lifecycle{

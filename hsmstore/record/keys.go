@@ -4,6 +4,7 @@
 package record
 
 import (
+	"errors"
 	"time"
 
 	"chancery/audit"
@@ -129,3 +130,6 @@ func (KeyDescribed) Projection() {}
 func (SeenNonce) Projection()    {}
 func (PutMember) Projection()    {}
 func (Orphaned) Projection()     {}
+
+// ErrNoMember means that there is no member of that name.
+var ErrNoMember = errors.New("no such HSM member")

@@ -3,9 +3,13 @@ package queue
 
 import (
 	"context"
+	"errors"
 	"sync"
 	"time"
 )
+
+// ErrBusy means that too many operations are waiting for the HSMs.
+var ErrBusy = errors.New("HSM queue is full")
 
 // Class orders operations that wait for the HSMs.
 type Class uint8

@@ -1,6 +1,8 @@
-package hsmstore
+// Package shares relays officers' sealed shares of a PIN to ceremony processes, and stores the new ones. It can open none of them.
+package shares
 
 import (
+	"bytes"
 	"context"
 	"crypto/rand"
 	"crypto/sha256"
@@ -12,43 +14,62 @@ import (
 	"time"
 
 	"chancery/audit"
+	"chancery/hsmstore/hsmconfig"
 	"chancery/hsmstore/internal/mandate"
 	"chancery/hsmstore/internal/process"
 	"chancery/hsmstore/protocol"
 	"chancery/hsmstore/record"
 )
 
-// shareCollector relays officers' sealed shares to ceremony processes and stores the new ones. It can open none of them.
-type shareCollector struct {
+// Collector has the ceremonies that wait for people.
+type Collector struct {
 	ledger   *audit.Ledger
 	log      *slog.Logger
 	mandates *mandate.Source
 
-	stored      ShareStore // nil: no PIN is split
+	stored      Store // nil: no PIN is split
 	collections collections
 }
 
-// ShareStore reads the sets of a member. next is one whose PIN may have come into force just before a crash. Both may be nil.
-type ShareStore interface {
-	Shares(ctx context.Context, member string, of PINOf) (current, next *ShareSet, err error)
+// NewCollector returns a collector. stored is nil if no PIN is split.
+func NewCollector(ledger *audit.Ledger, log *slog.Logger, mandates *mandate.Source, stored Store) *Collector {
+	return &Collector{ledger: ledger, log: log, mandates: mandates, stored: stored}
+}
+
+// HasStore reports whether shares can be stored.
+func (sc *Collector) HasStore() bool { return sc.stored != nil }
+
+// Store reads the sets of a member. next is one whose PIN may have come into force just before a crash. Both may be nil.
+type Store interface {
+	Shares(ctx context.Context, member string, of protocol.PINOf) (current, next *protocol.ShareSet, err error)
 }
 
 // Collection is a ceremony that waits for people: for shares, or for the vendor's quorum at the device.
 type Collection struct {
-	ID      string     `json:"id"`
-	Member  string     `json:"member"`
-	Key     []byte     `json:"key"` // SPKI of the ceremony process
-	Sets    []ShareSet `json:"sets"`
-	Have    []string   `json:"have"` // officers whose shares have arrived
-	Expires time.Time  `json:"expires"`
-	Device  bool       `json:"device,omitempty"` // it waits at the device, not for shares
-	Token   string     `json:"token,omitempty"`  // which device: label and serial number
-	Minutes int        `json:"minutes,omitzero"` // of an activation: how long the member can be used
-	Reason  string     `json:"reason,omitempty"` // … and why
+	ID      string              `json:"id"`
+	Member  string              `json:"member"`
+	Key     []byte              `json:"key"` // SPKI of the ceremony process
+	Sets    []protocol.ShareSet `json:"sets"`
+	Have    []string            `json:"have"` // officers whose shares have arrived
+	Expires time.Time           `json:"expires"`
+	Device  bool                `json:"device,omitempty"` // it waits at the device, not for shares
+	Token   string              `json:"token,omitempty"`  // which device: label and serial number
+	Minutes int                 `json:"minutes,omitzero"` // of an activation: how long the member can be used
+	Reason  string              `json:"reason,omitempty"` // … and why
 }
 
 // Lasts returns how long the shares let an offline member sign; 0: they are for something else.
 func (c Collection) Lasts() time.Duration { return time.Duration(c.Minutes) * time.Minute }
+
+// Activation is what officers give the shares of a user PIN for.
+type Activation struct {
+	Reason  string
+	Lasts   time.Duration
+	Waiting func(Collection) // is called when shares can be given
+}
+
+// Minutes is Lasts, rounded up.
+func (w *Activation) Minutes() int { return int((w.Lasts + time.Minute - 1) / time.Minute) }
 
 // shareTimeout is how long a ceremony waits for its officers.
 const shareTimeout = 15 * time.Minute
@@ -70,30 +91,30 @@ type collection struct {
 	over bool       // the ceremony has its shares; mu
 }
 
-// collect has a ceremony process recover a PIN from officers' shares, log in and change the PIN at once. It is the SO PIN, or
+// Collect has a ceremony process recover a PIN from officers' shares, log in and change the PIN at once. It is the SO PIN, or
 // the user PIN for an activation.
-func (sc *shareCollector) collect(ctx context.Context, cfg MemberConfig, p *process.Ceremony, w *activationRequest) error {
-	of := PINOfSO
+func (sc *Collector) Collect(ctx context.Context, cfg hsmconfig.Member, p *process.Ceremony, w *Activation) error {
+	of := protocol.PINOfSO
 	if w != nil {
-		of = PINOfUser
+		of = protocol.PINOfUser
 	}
 	current, next, err := sc.stored.Shares(ctx, cfg.Name, of)
 	if err != nil {
 		return err
 	}
-	var sets []ShareSet
-	for _, set := range []*ShareSet{current, next} {
+	var sets []protocol.ShareSet
+	for _, set := range []*protocol.ShareSet{current, next} {
 		if set != nil {
 			sets = append(sets, *set)
 		}
 	}
-	if len(sets) == 0 && of == PINOfUser {
-		return fmt.Errorf("%w: member %s: its user PIN was never split; remove the member and add it again", ErrPIN, cfg.Name)
+	if len(sets) == 0 && of == protocol.PINOfUser {
+		return fmt.Errorf("%w: member %s: its user PIN was never split; remove the member and add it again", protocol.ErrPIN, cfg.Name)
 	}
 	if len(sets) == 0 {
 		return fmt.Errorf(
 			"%w: member %s: so_pin says shares, but its SO PIN was never split; give it as a file once and split it: "+
-				"chancery hsm split-so-pin", ErrPIN, cfg.Name)
+				"chancery hsm split-so-pin", protocol.ErrPIN, cfg.Name)
 	}
 	c := &collection{
 		Collection: Collection{ID: rand.Text(), Member: cfg.Name, Sets: sets, Have: []string{}, Expires: time.Now().Add(shareTimeout)},
@@ -102,29 +123,29 @@ func (sc *shareCollector) collect(ctx context.Context, cfg MemberConfig, p *proc
 		dead:       make(chan struct{}),
 	}
 	if w != nil {
-		c.Minutes, c.Reason = w.minutes(), audit.Text(w.reason, 500)
+		c.Minutes, c.Reason = w.Minutes(), audit.Text(w.Reason, 500)
 	}
 	var takes protocol.OpenedForShares
 	if err := p.Do(ctx, protocol.CmdShareKey, sets, &takes); err != nil {
 		return err
 	}
 	c.Key = takes.Key
-	c.Sets = slices.DeleteFunc(c.Sets, func(set ShareSet) bool { return !slices.Contains(takes.Sets, set.ID) })
+	c.Sets = slices.DeleteFunc(c.Sets, func(set protocol.ShareSet) bool { return !slices.Contains(takes.Sets, set.ID) })
 	sc.collections.add(c)
 	sc.log.Warn("a ceremony is waiting for the officers' shares: chancery hsm share",
 		"member", cfg.Name, "pin", of.String(), "of", sets[0].Threshold)
 	defer sc.collections.remove(c)
 	if w != nil {
-		w.waiting(c.Collection)
+		w.Waiting(c.Collection)
 	}
 	select {
 	case <-c.full:
 	case <-c.dead:
 		return fmt.Errorf("%w: the ceremony process of member %s exited while officers were submitting their shares",
-			ErrUnavailable, cfg.Name)
+			protocol.ErrUnavailable, cfg.Name)
 	case <-time.After(shareTimeout):
 		return fmt.Errorf("%w: member %s: fewer than %d officers gave their shares within %v",
-			ErrPIN, cfg.Name, sets[0].Threshold, shareTimeout)
+			protocol.ErrPIN, cfg.Name, sets[0].Threshold, shareTimeout)
 	case <-ctx.Done():
 		return ctx.Err()
 	}
@@ -149,22 +170,22 @@ func (sc *shareCollector) collect(ctx context.Context, cfg MemberConfig, p *proc
 			threshold = set.Threshold
 		}
 	}
-	return sc.rotatePIN(context.WithoutCancel(ctx), cfg.Name, p, of, threshold)
+	return sc.RotatePIN(context.WithoutCancel(ctx), cfg.Name, p, of, threshold)
 }
 
-// rotatePIN gives the member a new PIN, split again among the officers in force. The new set is
+// RotatePIN gives the member a new PIN, split again among the officers in force. The new set is
 // durable before the PIN changes: a crash in between leaves both, and the next ceremony
 // tries both.
-func (sc *shareCollector) rotatePIN(ctx context.Context, member string, p *process.Ceremony, of PINOf, threshold int) error {
+func (sc *Collector) RotatePIN(ctx context.Context, member string, p *process.Ceremony, of protocol.PINOf, threshold int) error {
 	rosters, err := sc.mandates.History(ctx)
 	if err != nil {
 		return fmt.Errorf("reading the officers who hold shares: %w", err)
 	}
 	roster := rosters.Current()
-	if of == PINOfUser { // the quorum may have risen since the last split
+	if of == protocol.PINOfUser { // the quorum may have risen since the last split
 		threshold = max(threshold, protocol.MinShares(roster))
 	}
-	var set ShareSet
+	var set protocol.ShareSet
 	if err := p.Do(ctx, protocol.CmdNewShares, protocol.NewShares{
 		Of:        of,
 		Member:    member,
@@ -184,7 +205,7 @@ func (sc *shareCollector) rotatePIN(ctx context.Context, member string, p *proce
 }
 
 // recordShares records which set of shares is in force.
-func (sc *shareCollector) recordShares(ctx context.Context, member string, set ShareSet) error {
+func (sc *Collector) recordShares(ctx context.Context, member string, set protocol.ShareSet) error {
 	var f audit.Fields
 	f.Text(audit.TagReason, set.Of.String()+" changed and split")
 	f.Text(audit.TagMember, member)
@@ -220,9 +241,9 @@ func (c *collections) remove(one *collection) {
 // §3.2, CK_TOKEN_INFO). A member with so_pin: device has its SO logged in that way, in ceremonies only; the ceremony process
 // tells the store when it starts and stops waiting.
 
-// waitAtDevice puts a ceremony that waits for the vendor's quorum on the list of [Custody.Collecting] and notifies people.
+// WaitAtDevice puts a ceremony that waits for the vendor's quorum on the list of [Collector.Collecting] and notifies people.
 // done takes it off again.
-func (sc *shareCollector) waitAtDevice(member, token string) (done func()) {
+func (sc *Collector) WaitAtDevice(member, token string) (done func()) {
 	sc.log.Warn("member "+member+" waits for the vendor's quorum at the device (token "+token+")", "member", member,
 		"at_most", process.DeviceTimeout)
 	one := &collection{
@@ -232,11 +253,60 @@ func (sc *shareCollector) waitAtDevice(member, token string) (done func()) {
 			Device:  true,
 			Token:   token,
 			Key:     []byte{},
-			Sets:    []ShareSet{},
+			Sets:    []protocol.ShareSet{},
 			Have:    []string{},
 			Expires: time.Now().Add(process.DeviceTimeout),
 		},
 	}
 	sc.collections.add(one)
 	return func() { sc.collections.remove(one) }
+}
+
+// Collecting lists the ceremonies that are waiting for people.
+func (sc *Collector) Collecting() []Collection {
+	sc.collections.mu.Lock()
+	defer sc.collections.mu.Unlock()
+	out := []Collection{}
+	for _, c := range sc.collections.open {
+		one := c.Collection
+		one.Have = slices.Clone(c.Have)
+		out = append(out, one)
+	}
+	slices.SortFunc(out, func(a, b Collection) int { return bytes.Compare([]byte(a.ID), []byte(b.ID)) })
+	return out
+}
+
+// Give hands an officer's share, sealed by [protocol.ShareSet.OpenFor], to the ceremony that waits for it. A share that does not
+// match its commitment is refused and costs no PIN attempt. A caller who disconnects does not end the ceremony for the
+// others.
+func (sc *Collector) Give(ctx context.Context, id, officer, set string, box []byte) error {
+	sc.collections.mu.Lock()
+	c := sc.collections.open[id]
+	sc.collections.mu.Unlock()
+	if c == nil || c.Device {
+		return fmt.Errorf("%w: no ceremony %q is waiting for shares; list them: chancery hsm share", record.ErrNoMember, audit.Text(id, 64))
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.over {
+		return fmt.Errorf("%w: ceremony %q already has its shares", record.ErrNoMember, audit.Text(id, 64))
+	}
+	var v protocol.ShareVerdict
+	if err := c.proc.Do(context.WithoutCancel(ctx), protocol.CmdShare, protocol.GivenShare{Set: set, Box: box}, &v); err != nil {
+		c.gone.Do(func() { close(c.dead) })
+		return err
+	}
+	if v.Why != "" {
+		return fmt.Errorf("%w: officer %s: %s", protocol.ErrRefused, audit.Text(officer, 64), v.Why)
+	}
+	sc.collections.mu.Lock()
+	holds := slices.ContainsFunc(c.Sets, func(set protocol.ShareSet) bool { return set.Boxes[officer] != nil })
+	if holds && !slices.Contains(c.Have, officer) {
+		c.Have = append(c.Have, officer)
+	}
+	sc.collections.mu.Unlock()
+	if v.Enough {
+		c.once.Do(func() { close(c.full) })
+	}
+	return nil
 }
