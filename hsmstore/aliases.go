@@ -4,6 +4,7 @@ import (
 	"chancery/hsmstore/adoption"
 	"chancery/hsmstore/drift"
 	"chancery/hsmstore/hsmconfig"
+	"chancery/hsmstore/internal/keybackup"
 	"chancery/hsmstore/internal/queue"
 	"chancery/hsmstore/internal/shares"
 	"chancery/hsmstore/internal/stats"
@@ -35,6 +36,10 @@ type (
 	Finding         = drift.Finding
 	AdoptReport     = adoption.Report
 	BackupCheck     = transfer.BackupCheck
+	BackupKey       = keybackup.Key
+	BackupStore     = keybackup.Store
+	RecipientStatus = keybackup.RecipientStatus
+	Restoration     = keybackup.Restoration
 	Collection      = shares.Collection
 	ShareStore      = shares.Store
 	MemberStats     = stats.Member

@@ -108,17 +108,17 @@ func (lc *Lifecycle) generate(ctx context.Context, grant *admin.Grant, auth prot
 	for _, p := range specs {
 		wanted = append(wanted, p.Act())
 	}
-	recipients, err := lc.backups.recipientsFor(ctx, auth.For(wanted...), slices.ContainsFunc(specs, KeySpec.backedUp))
+	recipients, err := lc.backups.hooks.Open(ctx, auth.For(wanted...), slices.ContainsFunc(specs, KeySpec.backedUp))
 	if err != nil {
 		return nil, err
 	}
-	defer recipients.end()
+	defer recipients.End()
 	pending, acts, err := lc.prepare(grant, specs)
 	if err != nil {
 		return nil, err
 	}
 	for _, b := range pending {
-		b.backup = len(recipients) > 0 && b.spec.backedUp() && !b.origin.native() && !b.origin.cfg.WeakUnwrap
+		b.backup = recipients.Any() && b.spec.backedUp() && !b.origin.native() && !b.origin.cfg.WeakUnwrap
 	}
 	auth = auth.For(acts...)
 	sources, err := openSources(ctx, auth, pending)
@@ -144,7 +144,7 @@ func (lc *Lifecycle) generate(ctx context.Context, grant *admin.Grant, auth prot
 	if err != nil {
 		return nil, err
 	}
-	if err := lc.backups.backUpNewKeys(ctx, grant, recipients, sources, pending); err != nil {
+	if err := backUpNewKeys(ctx, grant, recipients, sources, pending); err != nil {
 		return nil, err
 	}
 	return lc.prove(ctx, grant, pending)

@@ -12,6 +12,7 @@ import (
 
 	"chancery/admin"
 	"chancery/audit"
+	"chancery/hsmstore/internal/keybackup"
 	"chancery/hsmstore/protocol"
 	"chancery/hsmstore/protocol/account"
 	"chancery/hsmstore/record"
@@ -26,7 +27,7 @@ type Bootstrap struct {
 	coordinator *coordinator
 	lifecycle   *Lifecycle
 
-	finishRestore func(ctx context.Context, carried uint64, done []audit.Projection) error // set by Restore
+	restore *keybackup.Restore // set by Restore
 }
 
 // GenesisActs lists the acts of [Bootstrap.Genesis] and those that generate further keys, to which the caller adds its own

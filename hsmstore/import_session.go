@@ -16,6 +16,7 @@ import (
 
 	"chancery/admin"
 	"chancery/audit"
+	"chancery/hsmstore/internal/keybackup"
 	"chancery/hsmstore/internal/process"
 	"chancery/hsmstore/protocol"
 	"chancery/hsmstore/protocol/keyalg"
@@ -160,12 +161,12 @@ func (i *ImportSession) Finish(ctx context.Context, grant *admin.Grant, spec Imp
 		return nil, err
 	}
 	auth := im.mandates.ForGrant(ctx, grant).For(spec.Act())
-	recipients, err := im.backups.recipientsFor(ctx, auth,
+	recipients, err := im.backups.hooks.Open(ctx, auth,
 		KeySpec{Purpose: spec.Purpose, Algorithm: spec.Algorithm, Members: spec.Members}.backedUp())
 	if err != nil {
 		return nil, err
 	}
-	defer recipients.end()
+	defer recipients.End()
 	if err := grant.Spend(spec.Act()); err != nil {
 		return nil, fmt.Errorf("key %q: %w", spec.Name, err)
 	}
@@ -205,7 +206,7 @@ func (i *ImportSession) Finish(ctx context.Context, grant *admin.Grant, spec Imp
 		return nil, err
 	}
 	// 4. The copies.
-	if b.backup = len(recipients) > 0 && !i.member.native(); b.backup || len(b.targets()) > 0 {
+	if b.backup = recipients.Any() && !i.member.native(); b.backup || len(b.targets()) > 0 {
 		if err := im.copyAndBackUp(ctx, grant, b, auth, recipients); err != nil {
 			return nil, err
 		}
@@ -344,7 +345,9 @@ func (i *ImportSession) undo(ctx context.Context) error {
 }
 
 // copyAndBackUp copies an imported key to its other members and to backup recipients.
-func (im *Imports) copyAndBackUp(ctx context.Context, grant *admin.Grant, b *pendingKey, auth protocol.Mandate, to recipients) error {
+func (im *Imports) copyAndBackUp(
+	ctx context.Context, grant *admin.Grant, b *pendingKey, auth protocol.Mandate, to keybackup.OpenRecipients,
+) error {
 	from, err := openSources(ctx, auth, []*pendingKey{b})
 	defer from.end()
 	if err != nil {
@@ -356,5 +359,5 @@ func (im *Imports) copyAndBackUp(ctx context.Context, grant *admin.Grant, b *pen
 	if err != nil {
 		return err
 	}
-	return im.backups.backUpNewKeys(ctx, grant, to, from, []*pendingKey{b})
+	return backUpNewKeys(ctx, grant, to, from, []*pendingKey{b})
 }

@@ -144,16 +144,3 @@ func (k *Key) binding() keyuse.Binding {
 		Ledger:     k.door.ledger.ID(),
 	}
 }
-
-// object returns the key as tokens hold it.
-func (k *Key) object() protocol.KeyObject {
-	return protocol.KeyObject{
-		ID:         k.id,
-		Name:       k.name,
-		Purpose:    k.purpose,
-		Algorithm:  k.alg.Name,
-		Subject:    k.Subject(),
-		SPKI:       k.SPKI(),
-		Replicable: true,
-	}
-}

@@ -22,7 +22,7 @@ func (lc *Lifecycle) planExport(p admin.ExportParameters) (q protocol.Export, fr
 	if err != nil {
 		return q, nil, err
 	}
-	q = protocol.Export{Key: k.object(), WrappingKey: p.WrappingKey, Mechanism: p.Mechanism, Hash: p.Hash}
+	q = protocol.Export{Key: k.record().Object(), WrappingKey: p.WrappingKey, Mechanism: p.Mechanism, Hash: p.Hash}
 	if _, err := q.Check(); err != nil {
 		return q, nil, err
 	}

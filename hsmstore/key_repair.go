@@ -47,7 +47,7 @@ func (lc *Lifecycle) Repair(ctx context.Context, grant *admin.Grant, name, membe
 	// 3. Make a new copy and record it.
 	rec := k.record()
 	rec.Origin = from.cfg.Name
-	err = lc.replicate(ctx, from, src, auth.For(act), map[*member][]protocol.KeyObject{m: {k.object()}}, func(c copied) error {
+	err = lc.replicate(ctx, from, src, auth.For(act), map[*member][]protocol.KeyObject{m: {k.record().Object()}}, func(c copied) error {
 		return lc.recordCopy(ctx, grant, c, &pendingKey{rec: rec})
 	})
 	if err != nil {

@@ -179,3 +179,11 @@ func (s *Store) AllKeys() []*Key { return s.keys.all() }
 
 // KeysVersion changes whenever the result of [Store.AllKeys] does.
 func (s *Store) KeysVersion() uint64 { return s.keys.puts.Load() }
+
+// records is all, as the database has them.
+func (kr *keyring) records() (out []KeyRecord) {
+	for _, k := range kr.all() {
+		out = append(out, k.record())
+	}
+	return out
+}

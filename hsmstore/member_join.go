@@ -269,7 +269,7 @@ func (ms *Membership) openSourcesFor(
 			}
 			out[from] = src
 		}
-		keys[from] = append(keys[from], k.object())
+		keys[from] = append(keys[from], k.record().Object())
 	}
 	return out, keys, nil
 }

@@ -46,7 +46,7 @@ func (s *Store) Retire(ctx context.Context, grant *admin.Grant, reason string, l
 		return err
 	}
 	s.cluster.retired.Store(true)
-	s.Backups.verifying.Lock() // never released
+	s.Backups.hooks.EndVerification()
 	s.door.awaitIdle(ctx)
 	for _, m := range s.cluster.list() {
 		var f audit.Fields

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"chancery/audit"
+	"chancery/hsmstore/internal/keybackup"
 	"chancery/hsmstore/internal/mandate"
 	"chancery/hsmstore/internal/shares"
 	"chancery/hsmstore/internal/transfer"
@@ -62,11 +63,11 @@ func newStore(ctx context.Context, cfg Config) *Store {
 	s.Drift = &DriftChecker{
 		ledger: s.ledger, log: s.log, keys: s.keys, cluster: s.cluster, door: s.door, coordinator: s.coordinator,
 	}
-	s.Backups = &Backups{
-		ledger: s.ledger, log: s.log, keys: s.keys, cluster: s.cluster, mandates: mandates, door: s.door,
-		coordinator: s.coordinator, shares: collector,
-		stored: cfg.Backup, tokenConfig: cfg.BackupToken,
-	}
+	service, hooks := keybackup.New(keybackup.Config{
+		Ledger: s.ledger, Log: s.log, Cluster: backupView{s}, Mandates: mandates,
+		Stored: cfg.Backup, Token: cfg.BackupToken, AtDevice: collector.WaitAtDevice,
+	})
+	s.Backups = &Backups{Service: service, cluster: s.cluster, hooks: hooks}
 	s.Lifecycle = &Lifecycle{
 		ledger: s.ledger, log: s.log, keys: s.keys, cluster: s.cluster, mandates: mandates, door: s.door,
 		coordinator: s.coordinator, backups: s.Backups,

@@ -133,3 +133,16 @@ func (Orphaned) Projection()     {}
 
 // ErrNoMember means that there is no member of that name.
 var ErrNoMember = errors.New("no such HSM member")
+
+// Object returns the key as tokens hold it, for a copy or a backup.
+func (k KeyRecord) Object() protocol.KeyObject {
+	return protocol.KeyObject{
+		ID:         k.ID,
+		Name:       k.Name,
+		Purpose:    k.Purpose,
+		Algorithm:  k.Algorithm,
+		Subject:    k.Subject,
+		SPKI:       k.SPKI,
+		Replicable: true,
+	}
+}

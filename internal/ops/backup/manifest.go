@@ -178,7 +178,7 @@ func (m *Manifest) decodeContents() error {
 			KEK:  k.KEK,
 			Blob: k.Blob,
 		}
-		if err := hsmstore.CheckBackupKey(b); err != nil {
+		if err := b.Check(); err != nil {
 			return err
 		}
 		m.WrappedKeys = append(m.WrappedKeys, b)

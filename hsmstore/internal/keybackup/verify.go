@@ -1,4 +1,4 @@
-package hsmstore
+package keybackup
 
 import (
 	"context"
@@ -6,46 +6,49 @@ import (
 	"fmt"
 
 	"chancery/audit"
+	"chancery/hsmstore/hsmconfig"
 	"chancery/hsmstore/internal/nonce"
 	"chancery/hsmstore/internal/process"
+	"chancery/hsmstore/internal/queue"
 	"chancery/hsmstore/internal/transfer"
 	"chancery/hsmstore/protocol"
 	"chancery/hsmstore/protocol/keyalg"
+	"chancery/hsmstore/record"
 )
 
 // VerifyBackup runs a key proof on the recipient for every key that it has: unwrapped as a session object, it signs a
 // challenge and is destroyed again. Each proof is recorded in the ledger. Errors mean that the check could not be made; they
 // wrap ErrNoRecipient, ErrModule, ErrToken, ErrPIN.
-func (bk *Backups) VerifyBackup(ctx context.Context, name string) ([]BackupCheck, error) {
-	if bk.cluster.retired.Load() {
+func (s *Service) VerifyBackup(ctx context.Context, name string) ([]transfer.BackupCheck, error) {
+	if s.cfg.Cluster.Retired() {
 		return nil, protocol.ErrRetired
 	}
 	// Not under the ceremonies' lock: they must not wait for a proof of many keys.
-	if !bk.verifying.TryLock() {
-		return nil, fmt.Errorf("%w: a backup is already being verified", ErrBusy)
+	if !s.verifying.TryLock() {
+		return nil, fmt.Errorf("%w: a backup is already being verified", queue.ErrBusy)
 	}
-	defer bk.verifying.Unlock()
-	rec, err := bk.recipient(ctx, name)
+	defer s.verifying.Unlock()
+	rec, err := s.recipient(ctx, name)
 	if err != nil {
 		return nil, err
 	}
-	keys, err := bk.BackupKeys(ctx, name)
+	keys, err := s.BackupKeys(ctx, name)
 	if err != nil {
 		return nil, err
 	}
-	r, err := bk.openRecipient(ctx, rec, protocol.Mandate{}, false)
+	r, err := s.openRecipient(ctx, rec, protocol.Mandate{}, false)
 	if err != nil {
 		return nil, fmt.Errorf("backup recipient %s: %w", name, err)
 	}
 	defer r.Proc.End()
-	return bk.proveBackups(ctx, r, wrappedKeys(rec, keys))
+	return s.proveBackups(ctx, r, wrappedKeys(rec, keys))
 }
 
 // proveBackups runs key proofs for blobs on a recipient. That is a use of the keys, so each needs its intent first.
-func (bk *Backups) proveBackups(ctx context.Context, r *transfer.Recipient, keys []protocol.WrappedKey) ([]BackupCheck, error) {
+func (s *Service) proveBackups(ctx context.Context, r *transfer.Recipient, keys []protocol.WrappedKey) ([]transfer.BackupCheck, error) {
 	serial := r.Proc.Token.Serial
-	ask := transfer.NewProof(bk.ledger.ID(), keys)
-	var keks []BackupKEK
+	ask := transfer.NewProof(s.cfg.Ledger.ID(), keys)
+	var keks []protocol.BackupKEK
 	for _, w := range keys {
 		keks = append(keks, *w.KEK)
 	}
@@ -57,7 +60,7 @@ func (bk *Backups) proveBackups(ctx context.Context, r *transfer.Recipient, keys
 	defer func() {
 		for _, o := range opened { // close whatever an early return left open
 			if !finished[o.Index] {
-				bk.closeProof(ctx, o, "the proof of a backup was cut short; a signature may exist")
+				s.closeProof(ctx, o, "the proof of a backup was cut short; a signature may exist")
 			}
 		}
 	}()
@@ -69,7 +72,7 @@ func (bk *Backups) proveBackups(ctx context.Context, r *transfer.Recipient, keys
 		}
 		algs[i] = alg
 		text := transfer.ProofText(ask, i, serial)
-		o, err := bk.ledger.Begin(ctx, audit.Intent{
+		o, err := s.cfg.Ledger.Begin(ctx, audit.Intent{
 			Op:          audit.OpKeyProof,
 			Key:         sha256.Sum256(w.Key.SPKI),
 			Purpose:     w.Key.Purpose,
@@ -83,7 +86,7 @@ func (bk *Backups) proveBackups(ctx context.Context, r *transfer.Recipient, keys
 		if err != nil {
 			return nil, fmt.Errorf("committing the intent to prove the backup of key %s: %w", w.Key.Name, err)
 		}
-		bk.door.ownIntents.Store(o.Index, struct{}{})
+		s.cfg.Cluster.KeepIntent(o.Index)
 		opened = append(opened, o)
 	}
 	checks, sigs, err := transfer.RunProof(ctx, r.Proc, ask)
@@ -93,7 +96,7 @@ func (bk *Backups) proveBackups(ctx context.Context, r *transfer.Recipient, keys
 	for i, o := range opened {
 		finished[o.Index] = true
 		if sigs[i] == nil {
-			bk.closeProof(ctx, o, "the backup did not prove itself: "+checks[i].Why)
+			s.closeProof(ctx, o, "the backup did not prove itself: "+checks[i].Why)
 			continue
 		}
 		text := transfer.ProofText(ask, i, serial)
@@ -106,26 +109,28 @@ func (bk *Backups) proveBackups(ctx context.Context, r *transfer.Recipient, keys
 		if n, ok := nonce.Of(algs[i], keys[i].Key.Purpose, sha256.Sum256(keys[i].Key.SPKI), sigs[i], sha256.Sum256(text)); ok {
 			p = append(p, n)
 		}
-		if _, err := bk.ledger.Done(context.WithoutCancel(ctx), o, done, p...); err != nil {
+		if _, err := s.cfg.Ledger.Done(context.WithoutCancel(ctx), o, done, p...); err != nil {
 			return nil, fmt.Errorf("recording the proof of key %s: %w", keys[i].Key.Name, err)
 		}
-		bk.door.ownIntents.Delete(o.Index)
+		s.cfg.Cluster.ReleaseIntent(o.Index)
 	}
 	return checks, nil
 }
 
 // closeProof closes the intent of a proof that failed.
-func (bk *Backups) closeProof(ctx context.Context, o audit.Opened, why string) {
-	if _, err := bk.ledger.Orphan(context.WithoutCancel(ctx), o, audit.Text(why, 500), nil); err != nil {
-		bk.log.Error("intent stays open for now", "intent", o.Index, "err", err)
+func (s *Service) closeProof(ctx context.Context, o audit.Opened, why string) {
+	if _, err := s.cfg.Ledger.Orphan(context.WithoutCancel(ctx), o, audit.Text(why, 500), nil); err != nil {
+		s.cfg.Log.Error("intent stays open for now", "intent", o.Index, "err", err)
 	}
-	bk.door.ownIntents.Delete(o.Index)
+	s.cfg.Cluster.ReleaseIntent(o.Index)
 }
 
 // Rehearse proves the keys of a backup on their recipient without a server, a database or a ledger: nothing is signed but the
 // challenges, which name the ledger that the backup comes from, and nothing stays on the token. Errors mean that it could not
 // be tried.
-func Rehearse(ctx context.Context, cfg MemberConfig, rec RecipientRecord, ledger audit.LedgerID, keys []BackupKey) ([]BackupCheck, error) {
+func Rehearse(
+	ctx context.Context, cfg hsmconfig.Member, rec record.RecipientRecord, ledger audit.LedgerID, keys []Key,
+) ([]transfer.BackupCheck, error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, err
 	}

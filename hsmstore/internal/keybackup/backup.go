@@ -1,0 +1,256 @@
+package keybackup
+
+import (
+	"cmp"
+	"context"
+	"crypto/sha256"
+	"fmt"
+	"slices"
+
+	"chancery/admin"
+	"chancery/audit"
+	"chancery/hsmstore/hsmconfig"
+	"chancery/hsmstore/internal/transfer"
+	"chancery/hsmstore/protocol"
+	"chancery/hsmstore/protocol/keyalg"
+	"chancery/hsmstore/protocol/keyuse"
+	"chancery/hsmstore/record"
+)
+
+// MissingBackups names the keys that a recipient should have and does not.
+func (s *Service) MissingBackups(ctx context.Context, name string) ([]string, error) {
+	if _, err := s.recipient(ctx, name); err != nil {
+		return nil, err
+	}
+	blobs, err := s.cfg.Stored.Backups(ctx, name)
+	if err != nil {
+		return nil, fmt.Errorf("reading the backups of %s: %w", name, err)
+	}
+	var out []string
+	for _, k := range s.toBackUp() {
+		if !slices.ContainsFunc(blobs, func(b record.BackupRecord) bool { return b.Key == k.ID }) {
+			out = append(out, k.Name)
+		}
+	}
+	return out, nil
+}
+
+// Backup wraps every key that a recipient should have and does not, and returns their names. Each blob passes a key proof on
+// the recipient before it counts. The act is admin.BackupAct; members that hold the keys and the recipient must be up, with
+// the SO PINs of both. Errors wrap ErrNoRecipient, admin.ErrNotGranted, ErrUnavailable, ErrPIN.
+func (s *Service) Backup(ctx context.Context, grant *admin.Grant, name string) ([]string, error) {
+	unlock, err := s.cfg.Cluster.Lock(ctx, grant)
+	if err != nil {
+		return nil, err
+	}
+	defer unlock()
+	rec, err := s.recipient(ctx, name)
+	if err != nil {
+		return nil, err
+	}
+	act := admin.BackupAct(name, rec.Serial)
+	if err := grant.Spend(act); err != nil {
+		return nil, fmt.Errorf("backup to %s: %w", name, err)
+	}
+	auth := s.cfg.Mandates.ForGrant(ctx, grant)
+	r, err := s.openRecipient(ctx, rec, auth.For(act), true)
+	if err != nil {
+		return nil, fmt.Errorf("backup recipient %s: %w", name, err)
+	}
+	defer r.Proc.End()
+	sources := map[string]Member{}
+	keys := map[string][]protocol.KeyObject{} // by source
+	names := []string{}
+	for _, k := range s.toBackUp() {
+		if r.Has[k.ID] {
+			continue
+		}
+		from, ok := s.cfg.Cluster.WrappingSource(k.Name)
+		if !ok {
+			return nil, fmt.Errorf("%w: no member that can wrap key %s is up", protocol.ErrUnavailable, k.Name)
+		}
+		sources[from.Name] = from
+		keys[from.Name] = append(keys[from.Name], k.Object())
+		names = append(names, k.Name)
+	}
+	for from, objects := range keys {
+		src, err := sources[from].openSource(ctx, auth.For(act))
+		if err != nil {
+			return nil, err
+		}
+		err = s.wrapTo(ctx, grant, src, r, objects)
+		src.End()
+		if err != nil {
+			return nil, fmt.Errorf("backup of member %s to %s: %w", from, name, err)
+		}
+	}
+	return names, nil
+}
+
+// wrapTo wraps keys to a recipient, proves each blob there, and records it.
+func (s *Service) wrapTo(
+	ctx context.Context, grant *admin.Grant, src *transfer.Source, r *transfer.Recipient, keys []protocol.KeyObject,
+) (err error) {
+	wrap, err := r.Wrap(ctx, src, keys, s.cfg.Log)
+	if err != nil {
+		return err
+	}
+	recorded := false
+	defer func() {
+		if err != nil && !recorded {
+			r.DestroyKEKs(s.cfg.Log)
+		}
+	}()
+	checks, err := s.proveBackups(ctx, r, wrap)
+	if err != nil {
+		return err
+	}
+	for _, c := range checks {
+		if !c.OK {
+			return fmt.Errorf("%w: key %s cannot be restored from its backup: %s", protocol.ErrModule, c.Key, c.Why)
+		}
+	}
+	for _, w := range wrap {
+		var f audit.Fields
+		f.Hash(audit.TagKey, sha256.Sum256(w.Key.SPKI))
+		f.Text(audit.TagKeyName, w.Key.Name)
+		f.Text(audit.TagRecipient, r.Name)
+		f.Text(audit.TagSerialNumber, r.Serial)
+		f.Text(audit.TagMechanism, protocol.Ways[w.Way].Name)
+		f.Hash(audit.TagSubject, sha256.Sum256(w.Blob))
+		f.Hash(audit.TagGrant, grant.Hash())
+		if _, err := s.cfg.Ledger.Append(ctx, audit.Event(audit.OpBackup, f), record.PutBackup{
+			BackupRecord: record.BackupRecord{Key: w.Key.ID, Recipient: r.Name, Way: w.Way, KEK: *w.KEK, Blob: w.Blob},
+		}); err != nil {
+			return fmt.Errorf("recording the backup of key %s: %w", w.Key.Name, err)
+		}
+		recorded = true
+		r.Has[w.Key.ID] = true
+	}
+	return nil
+}
+
+// Key is a key as a backup holds it.
+type Key struct {
+	record.KeyRecord
+	Way  int
+	KEK  protocol.BackupKEK
+	Blob []byte
+}
+
+// BackupKeys returns the live keys that a recipient has, by age, as a manifest lists them.
+func (s *Service) BackupKeys(ctx context.Context, name string) (out []Key, err error) {
+	if _, err := s.recipient(ctx, name); err != nil {
+		return nil, err
+	}
+	blobs, err := s.cfg.Stored.Backups(ctx, name)
+	if err != nil {
+		return nil, fmt.Errorf("reading the backups of %s: %w", name, err)
+	}
+	for _, k := range s.toBackUp() {
+		for _, b := range blobs {
+			if b.Key == k.ID {
+				out = append(out, Key{KeyRecord: k, Way: b.Way, KEK: b.KEK, Blob: b.Blob})
+			}
+		}
+	}
+	return out, nil
+}
+
+// RecipientStatus is a recipient with the state of its backups.
+type RecipientStatus struct {
+	record.RecipientRecord
+	Keys    int      // that it has
+	Missing []string // keys that it should have and lacks
+}
+
+// RecipientStatuses lists all recipients; for a removed one, only its identity.
+func (s *Service) RecipientStatuses(ctx context.Context) ([]RecipientStatus, error) {
+	all, err := s.Recipients(ctx)
+	if err != nil {
+		return nil, err
+	}
+	out := []RecipientStatus{}
+	for _, r := range all {
+		one := RecipientStatus{RecipientRecord: r}
+		if !r.Removed {
+			keys, err := s.BackupKeys(ctx, r.Name)
+			if err != nil {
+				return nil, err
+			}
+			if one.Missing, err = s.MissingBackups(ctx, r.Name); err != nil {
+				return nil, err
+			}
+			one.Keys = len(keys)
+		}
+		out = append(out, one)
+	}
+	return out, nil
+}
+
+func wrappedKeys(rec record.RecipientRecord, keys []Key) []protocol.WrappedKey {
+	out := make([]protocol.WrappedKey, len(keys))
+	for i, k := range keys {
+		out[i] = protocol.WrappedKey{Way: k.Way, KEK: &keys[i].KEK, Target: rec.Name, Serial: rec.Serial, Blob: k.Blob,
+			Key: k.Object()}
+	}
+	return out
+}
+
+// whyLeftOut reports why a key has no backup and gets none, or "".
+func whyLeftOut(k record.KeyRecord, members []Member) string {
+	switch {
+	case k.Purpose == audit.PurposeProbe || k.Purpose == audit.PurposeCheckpoint:
+		return "it belongs to this ledger; a new one gets its own"
+	case k.Adopted != nil:
+		return "it was adopted: its maker has it"
+	case k.Confined:
+		return "its members were named at its birth: it lives there alone"
+	case k.Algorithm == keyalg.Ed25519:
+		return "modules do not wrap Ed25519 keys"
+	case !slices.ContainsFunc(members, func(m Member) bool { return m.Wraps && slices.Contains(k.Members, m.Name) }):
+		return "its members cannot give it wrapped: use their vendor's backup"
+	}
+	return ""
+}
+
+// toBackUp returns the live keys that a recipient should have, by age.
+func (s *Service) toBackUp() (out []record.KeyRecord) {
+	members := s.cfg.Cluster.Members()
+	for _, k := range s.cfg.Cluster.Keys() {
+		if whyLeftOut(k, members) == "" && k.State != record.KeyDestroyed && k.State != record.KeyUnproved {
+			out = append(out, k)
+		}
+	}
+	slices.SortFunc(out, func(a, b record.KeyRecord) int { return cmp.Compare(a.CreationEntry, b.CreationEntry) })
+	return out
+}
+
+// LeftOut reports by name which live keys no backup holds, and why.
+func (s *Service) LeftOut() map[string]string {
+	members := s.cfg.Cluster.Members()
+	out := map[string]string{}
+	for _, k := range s.cfg.Cluster.Keys() {
+		if why := whyLeftOut(k, members); why != "" && k.State != record.KeyDestroyed {
+			out[k.Name] = why
+		}
+	}
+	return out
+}
+
+// Check checks a manifest's key for consistency.
+func (k Key) Check() error {
+	if err := hsmconfig.CheckName("key", k.Name); err != nil {
+		return err
+	}
+	if !keyuse.SignsAnything(k.Purpose) || k.Purpose == audit.PurposeProbe || k.Purpose == audit.PurposeCheckpoint {
+		return fmt.Errorf("key %s: keys of %s are not restored", k.Name, k.Purpose)
+	}
+	if _, _, err := keyalg.ParseSPKI(k.SPKI, k.Algorithm); err != nil {
+		return fmt.Errorf("key %s: %w", k.Name, err)
+	}
+	if k.Way < 0 || k.Way >= len(protocol.Ways) || protocol.Ways[k.Way].Hop != nil || len(k.Blob) == 0 || len(k.KEK.CKAID) == 0 {
+		return fmt.Errorf("key %s: its blob is wrapped with a method (%d) that no backup uses", k.Name, k.Way)
+	}
+	return nil
+}

@@ -1,0 +1,153 @@
+package keybackup
+
+import (
+	"context"
+	"crypto/rand"
+	"encoding/hex"
+	"fmt"
+	"log/slog"
+	"slices"
+	"time"
+
+	"chancery/admin"
+	"chancery/audit"
+	"chancery/hsmstore/internal/process"
+	"chancery/hsmstore/protocol"
+	"chancery/hsmstore/record"
+)
+
+// Restoration is what a new ledger takes over from a predecessor. Its caller has
+// verified the manifest.
+type Restoration struct {
+	Manifest  [32]byte       // its SHA-256
+	Ledger    audit.LedgerID // of the predecessor
+	Origin    string         // of the predecessor
+	Genesis   []byte         // its leaf 0
+	Rosters   admin.History  // of the predecessor, up to the one that the new ledger begins with
+	Recipient record.RecipientRecord
+	Keys      []Key
+	Warrant   *admin.Warrant // of the predecessor's officers, for admin.RestoreAct
+}
+
+// Restore is a restore that the predecessor's officers have approved. The store takes its steps between those of a genesis.
+type Restore struct {
+	ledger *audit.Ledger
+	log    *slog.Logger
+	grant  *admin.Grant
+	member Member
+	from   Restoration
+	auth   protocol.Mandate
+}
+
+// NewRestore checks that the keys can be restored, and that the officers of the roster with which the new ledger begins have
+// signed for it. m is the recipient, now the only member. Errors wrap admin.ErrNotGranted.
+func NewRestore(ledger *audit.Ledger, log *slog.Logger, grant *admin.Grant, m Member, roster [32]byte, r Restoration) (*Restore, error) {
+	for _, k := range r.Keys {
+		if k.State != record.KeyUsable && k.State != record.KeyDisabled && k.State != record.KeyQuarantined {
+			return nil, fmt.Errorf("key %q of the manifest is %q, which cannot be restored", k.Name, k.State)
+		}
+	}
+	rosters, err := rosterChain(r, roster)
+	if err != nil {
+		return nil, fmt.Errorf("restore: %w", err)
+	}
+	signed, _, err := r.Warrant.Check(r.Ledger, roster, time.Now())
+	if err != nil {
+		return nil, fmt.Errorf("restore: %w", err)
+	}
+	act := admin.RestoreAct(r.Manifest)
+	if !slices.Contains(signed, act) {
+		return nil, fmt.Errorf("restore: %w: the officers did not sign %q", admin.ErrNotGranted, act)
+	}
+	auth := protocol.Mandate{Acts: []string{act}, Warrant: r.Warrant, Session: rand.Text(), RosterChain: rosters}
+	return &Restore{ledger: ledger, log: log, grant: grant, member: m, from: r, auth: auth}, nil
+}
+
+// rosterChain returns the rosters of the predecessor, from its leaf 0 to the one with which this ledger
+// begins: the recipient's token may know an earlier one.
+func rosterChain(r Restoration, now [32]byte) (protocol.RosterChain, error) {
+	leaf, _, _, err := audit.OpenGenesis(r.Genesis)
+	if err != nil {
+		return protocol.RosterChain{}, fmt.Errorf("leaf 0 of the predecessor: %w", err)
+	}
+	first, _ := leaf.Hash(audit.TagRoster)
+	changes, err := r.Rosters.CheckChain(first)
+	if err != nil {
+		return protocol.RosterChain{}, err
+	}
+	if r.Rosters.Current().Digest() != now {
+		return protocol.RosterChain{}, fmt.Errorf("%w: the new ledger begins with officers other than those the predecessor ended with",
+			admin.ErrNotGranted)
+	}
+	return protocol.NewRosterChain(r.Ledger, first, changes), nil
+}
+
+// Rosters returns the rosters of the predecessor.
+func (rs *Restore) Rosters() protocol.RosterChain { return rs.auth.RosterChain }
+
+// Unwrap spends the act and unwraps the keys into the token. It returns them in the order of the restoration.
+func (rs *Restore) Unwrap(ctx context.Context) ([]protocol.CreatedKey, error) {
+	if err := rs.grant.Spend(admin.RestoreAct(rs.from.Manifest)); err != nil {
+		return nil, err
+	}
+	c, err := process.StartCeremony(ctx, rs.member.Launcher, rs.member.Serial, rs.auth, false)
+	if err != nil {
+		return nil, err
+	}
+	defer c.End()
+	keys := rs.from.Keys
+	ask := protocol.RestoreKeys{Manifest: hex.EncodeToString(rs.from.Manifest[:]), Keys: wrappedKeys(rs.from.Recipient, keys)}
+	var created []protocol.CreatedKey
+	if err := c.Do(ctx, protocol.CmdRestore, ask, &created); err != nil {
+		return nil, err
+	}
+	if len(created) != len(keys) {
+		return nil, fmt.Errorf("%d keys should have been restored, but %d were", len(keys), len(created))
+	}
+	for i, k := range keys {
+		if created[i].ID != k.ID {
+			return nil, fmt.Errorf("a key other than %q was restored", k.Name)
+		}
+	}
+	return created, nil
+}
+
+// RecordWarrant records that the predecessor's officers decided this.
+func (rs *Restore) RecordWarrant(ctx context.Context) error {
+	var f audit.Fields
+	f.Hash(audit.TagManifest, rs.from.Manifest)
+	f.Text(audit.TagSource, rs.from.Origin)
+	f.Hash(audit.TagGrant, rs.grant.Hash())
+	f.List(audit.TagWarrant, rs.from.Warrant.Evidence()...)
+	f.Bytes(audit.TagPredecessor, rs.from.Genesis)
+	if _, err := rs.ledger.Append(ctx, audit.Event(audit.OpRestore, f)); err != nil {
+		return fmt.Errorf("recording the officers' warrant: %w", err)
+	}
+	return nil
+}
+
+// Complete has the token record that the warrant was used, and then the ledger that the restore is complete. carried is the
+// number of revocations; done commits with the entry.
+func (rs *Restore) Complete(ctx context.Context, carried uint64, done []audit.Projection) error {
+	id := rs.ledger.ID()
+	c, err := process.StartCeremony(ctx, rs.member.Launcher, rs.member.Serial, rs.auth, false)
+	if err != nil {
+		return err
+	}
+	defer c.End()
+	if err := c.Do(ctx, protocol.CmdRestoreMark,
+		protocol.RestoreMark{Manifest: hex.EncodeToString(rs.from.Manifest[:]), Ledger: hex.EncodeToString(id[:])},
+		&struct{}{}); err != nil {
+		rs.log.Warn("the token could not record that the warrant was used: make sure that nobody else uses it", "err", err)
+	}
+	var f audit.Fields
+	f.Hash(audit.TagManifest, rs.from.Manifest)
+	f.Text(audit.TagSource, rs.from.Origin)
+	f.Hash(audit.TagGrant, rs.grant.Hash())
+	f.Text(audit.TagState, "complete")
+	f.Uint64(audit.TagCount, carried)
+	if _, err := rs.ledger.Append(ctx, audit.Event(audit.OpRestore, f), done...); err != nil {
+		return fmt.Errorf("recording the end of the restore: %w", err)
+	}
+	return nil
+}

@@ -1,0 +1,79 @@
+// Package keybackup wraps keys to recipients, which are tokens outside the cluster, proves them there, and unwraps them for a
+// restore. It sees the store through [Cluster] only, which cannot sign.
+//
+// Package hsmstore hands out the [Service]. [Hooks] and [Restore] take mandates and ceremony processes, and stay inside it.
+package keybackup
+
+import (
+	"context"
+	"log/slog"
+	"sync"
+
+	"chancery/admin"
+	"chancery/audit"
+	"chancery/hsmstore/hsmconfig"
+	"chancery/hsmstore/internal/mandate"
+	"chancery/hsmstore/internal/process"
+	"chancery/hsmstore/internal/transfer"
+	"chancery/hsmstore/protocol"
+	"chancery/hsmstore/record"
+)
+
+// Cluster is what backups need of the store.
+type Cluster interface {
+	// Lock waits until no other act on keys or members runs, on any node.
+	Lock(ctx context.Context, grant *admin.Grant) (unlock func(), err error)
+	Retired() bool
+	Keys() []record.KeyRecord
+	Members() []Member
+	// WrappingSource returns a member that is up and can wrap the key.
+	WrappingSource(key string) (Member, bool)
+	// Identify looks at a token without its PIN.
+	Identify(ctx context.Context, cfg hsmconfig.Member) (serial, label string, err error)
+	// KeepIntent keeps the store from closing an open intent as abandoned, until ReleaseIntent.
+	KeepIntent(index uint64)
+	ReleaseIntent(index uint64)
+}
+
+// Member is a member of the cluster at one moment.
+type Member struct {
+	process.Launcher
+	Serial  string
+	Running bool // it has a worker
+	Wraps   bool // keys can leave it wrapped
+}
+
+func (m Member) openSource(ctx context.Context, auth protocol.Mandate) (*transfer.Source, error) {
+	return transfer.OpenSource(ctx, m.Launcher, m.Serial, auth)
+}
+
+// Store reads what these projections have committed.
+type Store interface {
+	// Recipients returns all recipients by name, including those that were removed.
+	Recipients(ctx context.Context) ([]record.RecipientRecord, error)
+	// Backups returns the keys that a recipient has, in no order.
+	Backups(ctx context.Context, recipient string) ([]record.BackupRecord, error)
+}
+
+// Config configures a [Service].
+type Config struct {
+	Ledger   *audit.Ledger
+	Log      *slog.Logger
+	Cluster  Cluster
+	Mandates *mandate.Source
+	Stored   Store                                       // nil: there are no recipients
+	Token    func(name string) (hsmconfig.Member, error) // where a recipient's token is now
+	AtDevice func(member, token string) (done func())    // see [process.Launcher]
+}
+
+// Service designates recipients, wraps keys to them, and verifies that the keys can be restored there.
+type Service struct {
+	cfg       Config
+	verifying sync.Mutex // one verification of a whole backup at a time
+}
+
+// New returns the service, and the hooks into it for the store's own acts.
+func New(cfg Config) (*Service, Hooks) {
+	s := &Service{cfg: cfg}
+	return s, Hooks{s}
+}
