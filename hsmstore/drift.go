@@ -2,14 +2,12 @@ package hsmstore
 
 import (
 	"context"
-	"encoding/hex"
 	"errors"
 	"fmt"
 	"log/slog"
 	"maps"
 	"slices"
 	"strings"
-	"sync"
 	"time"
 
 	"chancery/audit"
@@ -27,32 +25,16 @@ type DriftChecker struct {
 	door        *door
 	coordinator *coordinator
 
-	latest drifts
+	latest drift.Latest
 }
 
 const (
 	driftFirst    = time.Second
 	driftInterval = time.Hour
-	// maxFindings is how many findings one leaf lists; the rest are only counted.
-	maxFindings = 100
 )
 
-// drifts is the last result.
-type drifts struct {
-	mu       sync.Mutex
-	last     *Drift
-	recorded string // the findings as the ledger has them
-}
-
 // LastDrift returns the result of the last [DriftChecker.Verify]; ok is false before the first.
-func (dc *DriftChecker) LastDrift() (d Drift, ok bool) {
-	dc.latest.mu.Lock()
-	defer dc.latest.mu.Unlock()
-	if dc.latest.last == nil {
-		return Drift{}, false
-	}
-	return *dc.latest.last, true
-}
+func (dc *DriftChecker) LastDrift() (d Drift, ok bool) { return dc.latest.Get() }
 
 // Verify checks every enrolled key against the tokens and the ledger: presence, pinned public half, attributes and binding as
 // the worker finds them; its origin in the ledger; a challenge through the door, except for ceremony-only keys; and it lists
@@ -99,7 +81,7 @@ func (dc *DriftChecker) Verify(ctx context.Context) (Drift, error) {
 		d.Findings[i].Cure = drift.Cures[f.Kind]
 	}
 	slices.SortFunc(d.Findings, func(a, b Finding) int { return strings.Compare(a.String(), b.String()) })
-	return d, dc.recordDrift(ctx, d)
+	return d, dc.latest.Record(ctx, dc.ledger, dc.log, d)
 }
 
 // verifyOrigins looks for the leaf of each key's origin and returns the keys that have one.
@@ -109,7 +91,7 @@ func (dc *DriftChecker) verifyOrigins(ctx context.Context, d *Drift) (recorded m
 		if k.State() == KeyDestroyed {
 			continue
 		}
-		why, err := dc.missingOrigin(ctx, k)
+		why, err := drift.MissingOrigin(ctx, dc.ledger, k.record())
 		if err != nil {
 			return nil, err
 		}
@@ -120,32 +102,6 @@ func (dc *DriftChecker) verifyOrigins(ctx context.Context, d *Drift) (recorded m
 		d.Findings = append(d.Findings, Finding{Kind: drift.NoOrigin, Key: k.name, Detail: why})
 	}
 	return recorded, nil
-}
-
-// missingOrigin reports why the ledger does not show where a key comes from, or "".
-func (dc *DriftChecker) missingOrigin(ctx context.Context, k *Key) (string, error) {
-	l, err := dc.ledger.Leaf(ctx, k.creationEntry)
-	if errors.Is(err, audit.ErrNotFound) {
-		return fmt.Sprintf("the ledger has no leaf %d", k.creationEntry), nil
-	}
-	if err != nil {
-		return "", fmt.Errorf("reading the leaf of key %q: %w", k.name, err)
-	}
-	switch l.Op {
-	case audit.OpGenesis:
-		list, _ := l.Get(audit.TagCheckpointKeys)
-		if items, err := audit.ParseList(list); err == nil &&
-			slices.ContainsFunc(items, func(b []byte) bool { return string(b) == string(k.spki) }) {
-			return "", nil
-		}
-	case audit.OpKeyGenerate, audit.OpKeyAdopt, audit.OpKeyImport, audit.OpRestore:
-		key, _ := l.Hash(audit.TagKey)
-		purpose, ok := l.Uint(audit.TagPurpose)
-		if key == k.spkiHash && (!ok || audit.Purpose(purpose) == k.purpose) {
-			return "", nil
-		}
-	}
-	return fmt.Sprintf("leaf %d (%s) is not the birth of this key with this purpose", k.creationEntry, l.Op), nil
 }
 
 // verifyMember checks one member.
@@ -200,77 +156,7 @@ func (dc *DriftChecker) verifyMember(ctx context.Context, m *member, l *process.
 	if err != nil {
 		return err
 	}
-	d.Findings = append(d.Findings, dc.unexplained(m, objects)...)
-	return nil
-}
-
-// unexplained returns the findings among all objects of a token.
-func (dc *DriftChecker) unexplained(m *member, objects []TokenObject) (out []Finding) {
-	byID := map[string]*Key{}
-	for _, k := range dc.keys.all() {
-		byID[hex.EncodeToString(k.objectsRequest().CKAID)] = k
-	}
-	private := map[string]int{}
-	for _, o := range objects { // private keys come first
-		if o.Class == "public-key" && private[o.CKAID] > 0 && !o.Trusted {
-			continue // goes with its private key
-		}
-		f := Finding{Member: m.cfg.Name, Detail: fmt.Sprintf("%s with CKA_ID %s, label %q", o.Class, o.CKAID, audit.Text(o.Label, 100))}
-		k := byID[o.CKAID]
-		if k != nil && o.CKAID != "" {
-			f.Key = k.name
-		}
-		ours := k != nil && k.adopted == nil && o.Label == protocol.KeyLabel(k.purpose, k.name)
-		switch {
-		case o.Trusted, o.Class == "secret-key" && o.Wrap && o.Decrypt:
-			f.Kind = drift.Wrapping
-		case ours && k.State() == KeyDestroyed:
-			f.Kind = drift.Returned
-		case ours && !k.isOn(m):
-			f.Kind = drift.Misplaced
-		case strings.HasPrefix(o.Label, protocol.BackupLabel) && o.Class == "secret-key" && !o.Wrap && !o.Decrypt:
-			// the token received backups before it became a member
-		case !ours && strings.HasPrefix(o.Label, "chancery:"):
-			f.Kind = drift.Unknown
-		}
-		if (o.Class == "private-key" || o.Class == "secret-key") && o.CKAID != "" {
-			if private[o.CKAID]++; private[o.CKAID] == 2 && f.Kind == "" && k != nil {
-				f.Kind = drift.Duplicate
-			}
-		}
-		if f.Kind != "" {
-			out = append(out, f)
-		}
-	}
-	return out
-}
-
-// recordDrift logs the findings and, if they have changed, writes the leaf.
-func (dc *DriftChecker) recordDrift(ctx context.Context, d Drift) error {
-	dc.latest.mu.Lock()
-	defer dc.latest.mu.Unlock()
-	dc.latest.last = &d
-	var lines []string
-	for _, f := range d.Findings {
-		lines = append(lines, audit.Text(f.String(), 300))
-		dc.log.Error("key drift", "kind", f.Kind, "key", f.Key, "member", f.Member, "detail", f.Detail, "cure", f.Cure)
-	}
-	told := strings.Join(lines, "\n")
-	if told == dc.latest.recorded {
-		return nil
-	}
-	var f audit.Fields
-	if len(lines) == 0 {
-		f.Text(audit.TagState, "clean")
-	} else {
-		f.Text(audit.TagState, "drift")
-		f.Text(audit.TagReason, fmt.Sprintf("%d findings", len(lines)))
-		f.List(audit.TagFindings, texts(lines[:min(len(lines), maxFindings)])...)
-	}
-	if _, err := dc.ledger.Append(ctx, audit.Event(audit.OpKeyDrift, f)); err != nil {
-		return fmt.Errorf("recording key drift: %w", err)
-	}
-	dc.latest.recorded = told
+	d.Findings = append(d.Findings, drift.Unexplained(m.cfg.Name, objects, dc.keys.records())...)
 	return nil
 }
 

@@ -1,4 +1,4 @@
-// Package drift names the differences that a check of the tokens can find, each with its remedy.
+// Package drift judges the objects of a token and the origin of a key, and names each difference with its remedy.
 package drift
 
 import "time"
