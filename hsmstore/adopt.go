@@ -12,7 +12,6 @@ import (
 	"chancery/admin"
 	"chancery/audit"
 	"chancery/hsmstore/protocol"
-	"chancery/hsmstore/protocol/keyalg"
 	"chancery/hsmstore/record"
 )
 
@@ -164,14 +163,10 @@ func listOr(items []string, none string) string {
 func (lc *Lifecycle) recordAdoption(
 	ctx context.Context, grant *admin.Grant, m *member, rec KeyRecord, report AdoptReport, attestation []byte,
 ) (uint64, error) {
-	alg, err := keyalg.ByName(rec.Algorithm)
+	f, err := creationFields(grant, &pendingKey{rec: rec}, m, report.Object.Attributes)
 	if err != nil {
 		return 0, err
 	}
-	f := keyFields(grant, &pendingKey{rec: rec}, m, report.Object.Attributes)
-	f.Bytes(audit.TagSPKI, rec.SPKI)
-	f.Uint8(audit.TagPurpose, uint8(rec.Purpose))
-	f.Bytes(audit.TagAlgorithm, alg.Identifier)
 	if len(report.Weak) > 0 {
 		f.List(audit.TagWeak, texts(report.Weak)...)
 	}

@@ -9,6 +9,7 @@
 //
 //	hsmstore, internal/…, record     the server
 //	hsmconfig, doctor, softhsm       the server and the command line
+//	rollback                         the command line
 //	protocol/…, journal              both sides
 //	worker/…                         the child processes, next to the PIN
 //

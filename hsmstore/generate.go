@@ -312,19 +312,28 @@ func (lc *Lifecycle) generateAtOrigins(ctx context.Context, auth protocol.Mandat
 
 // recordGeneration writes the leaf of a key's generation and returns its index.
 func (lc *Lifecycle) recordGeneration(ctx context.Context, grant *admin.Grant, b *pendingKey, p ...audit.Projection) (uint64, error) {
-	alg, err := keyalg.ByName(b.rec.Algorithm)
+	f, err := creationFields(grant, b, lc.cluster.member(b.rec.Origin), b.created.Attributes)
 	if err != nil {
 		return 0, err
 	}
-	f := keyFields(grant, b, lc.cluster.member(b.rec.Origin), b.created.Attributes)
-	f.Bytes(audit.TagSPKI, b.rec.SPKI)
-	f.Uint8(audit.TagPurpose, uint8(b.rec.Purpose))
-	f.Bytes(audit.TagAlgorithm, alg.Identifier)
 	a, err := lc.ledger.Append(ctx, audit.Event(audit.OpKeyGenerate, f), p...)
 	if err != nil {
 		return 0, fmt.Errorf("recording the generation of key %q: %w", b.rec.Name, err)
 	}
 	return a.Index, nil
+}
+
+// creationFields returns the fields common to the leaves that bring a key into the cluster.
+func creationFields(grant *admin.Grant, b *pendingKey, m *member, attributes []string) (audit.Fields, error) {
+	alg, err := keyalg.ByName(b.rec.Algorithm)
+	if err != nil {
+		return nil, err
+	}
+	f := keyFields(grant, b, m, attributes)
+	f.Bytes(audit.TagSPKI, b.rec.SPKI)
+	f.Uint8(audit.TagPurpose, uint8(b.rec.Purpose))
+	f.Bytes(audit.TagAlgorithm, alg.Identifier)
+	return f, nil
 }
 
 // keyFields returns the fields common to all leaves about a key on a member.
@@ -335,11 +344,7 @@ func keyFields(grant *admin.Grant, b *pendingKey, m *member, attributes []string
 	f.Text(audit.TagMember, m.cfg.Name)
 	f.Text(audit.TagSerialNumber, m.status().Serial)
 	f.Hash(audit.TagGrant, grant.Hash())
-	items := make([][]byte, len(attributes))
-	for i, a := range attributes {
-		items[i] = []byte(a)
-	}
-	f.List(audit.TagAttributes, items...)
+	f.List(audit.TagAttributes, texts(attributes)...)
 	return f
 }
 

@@ -3,14 +3,11 @@ package hsmstore
 import (
 	"context"
 	"crypto/rand"
-	"crypto/rsa"
 	"crypto/sha256"
-	"crypto/x509"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
@@ -18,6 +15,7 @@ import (
 	"chancery/audit"
 	"chancery/hsmstore/internal/keybackup"
 	"chancery/hsmstore/internal/process"
+	"chancery/hsmstore/internal/transfer"
 	"chancery/hsmstore/protocol"
 	"chancery/hsmstore/protocol/keyalg"
 	"chancery/hsmstore/record"
@@ -59,8 +57,7 @@ type ImportSession struct {
 	imports *Imports
 	member  *member
 	proc    *process.Ceremony
-	pair    protocol.ImportPair
-	modulus int // bytes
+	pair    transfer.ImportPair
 	expires time.Time
 	timer   *time.Timer
 
@@ -97,19 +94,8 @@ func (i *ImportSession) start(ctx context.Context) (err error) {
 	if i.proc, err = process.StartCeremony(ctx, i.member.cfg, i.member.status().Serial, protocol.Mandate{}, false); err != nil {
 		return err
 	}
-	if err := i.proc.Do(ctx, protocol.CmdImportPair, struct{}{}, &i.pair); err != nil {
-		return err
-	}
-	pub, err := x509.ParsePKIXPublicKey(i.pair.SPKI)
-	if err != nil {
-		return fmt.Errorf("wrapping key of member %s: %w", i.member.cfg.Name, err)
-	}
-	key, ok := pub.(*rsa.PublicKey)
-	if !ok || key.N.BitLen() < protocol.ImportBits {
-		return fmt.Errorf("wrapping key of member %s is not an RSA key of %d bits", i.member.cfg.Name, protocol.ImportBits)
-	}
-	i.modulus = key.Size()
-	return nil
+	i.pair, err = transfer.NewImportPair(ctx, i.proc, i.member.cfg.Name)
+	return err
 }
 
 // WrappingKey returns the public key to wrap to, SPKI DER.
@@ -245,26 +231,8 @@ func (i *ImportSession) mayImport(spec ImportSpec) ([]*member, error) {
 	if alg.Scheme == keyalg.SchemeEdDSA {
 		return nil, fmt.Errorf("key %q: Ed25519 keys are not imported: modules do not unwrap them; generate a new one", spec.Name)
 	}
-	if !slices.Contains(i.pair.Mechanisms, spec.Mechanism) {
-		return nil, fmt.Errorf("key %q: mechanism %q cannot be unwrapped on member %s; allowed: %s",
-			spec.Name, spec.Mechanism, i.member.cfg.Name, strings.Join(i.pair.Mechanisms, ", "))
-	}
-	_, isRSA := pub.(*rsa.PublicKey)
-	isAES := spec.Algorithm == keyalg.AES256 || spec.Algorithm == keyalg.HMAC256 // both are 32 bare bytes
-	switch n := len(spec.Blob); {
-	case spec.Mechanism == ImportRSAOAEP && isRSA:
-		return nil, fmt.Errorf("key %q: an RSA private key does not fit into RSA-OAEP (at most %d bytes); wrap it with %s",
-			spec.Name, i.modulus-2-2*i.pair.HashSize(), ImportRSAAES)
-	case spec.Mechanism == ImportRSAOAEP && isAES: // AES-128 would pass: modules do not tell how long what they unwrapped is
-		return nil, fmt.Errorf("key %q: RSA-OAEP does not show how long an AES key is; wrap it with %s", spec.Name, ImportRSAAES)
-	case spec.Mechanism == ImportRSAAES && isAES && n != i.modulus+40:
-		return nil, fmt.Errorf("key %q: an AES-256 key wrapped with RSA-AES is %d bytes of RSA-OAEP and 40 of RFC 5649; this has %d",
-			spec.Name, i.modulus, n)
-	case spec.Mechanism == ImportRSAOAEP && n != i.modulus:
-		return nil, fmt.Errorf("key %q: an RSA-OAEP blob has %d bytes, this has %d", spec.Name, i.modulus, n)
-	case spec.Mechanism == ImportRSAAES && (n < i.modulus+24 || (n-i.modulus)%8 != 0):
-		return nil, fmt.Errorf("key %q: an RSA-AES blob is %d bytes of RSA-OAEP, then RFC 5649 output, a multiple of 8 bytes; this has %d",
-			spec.Name, i.modulus, n)
+	if err := i.pair.CheckBlob(spec.Name, spec.Algorithm, pub, spec.Mechanism, spec.Blob); err != nil {
+		return nil, err
 	}
 	var members []*member
 	for _, m := range im.cluster.list() {
@@ -290,14 +258,10 @@ func (i *ImportSession) mayImport(spec ImportSpec) ([]*member, error) {
 
 // recordImport writes the leaf of an import and returns its index.
 func (im *Imports) recordImport(ctx context.Context, grant *admin.Grant, b *pendingKey, mechanism string) (uint64, error) {
-	alg, err := keyalg.ByName(b.rec.Algorithm)
+	f, err := creationFields(grant, b, b.origin, b.created.Attributes)
 	if err != nil {
 		return 0, err
 	}
-	f := keyFields(grant, b, b.origin, b.created.Attributes)
-	f.Bytes(audit.TagSPKI, b.rec.SPKI)
-	f.Uint8(audit.TagPurpose, uint8(b.rec.Purpose))
-	f.Bytes(audit.TagAlgorithm, alg.Identifier)
 	f.Text(audit.TagMechanism, mechanism)
 	a, err := im.ledger.Append(ctx, audit.Event(audit.OpKeyImport, f), record.PutKey{KeyRecord: b.rec})
 	if err != nil {

@@ -10,7 +10,6 @@ import (
 	"chancery/audit"
 	"chancery/hsmstore/internal/keybackup"
 	"chancery/hsmstore/protocol"
-	"chancery/hsmstore/protocol/keyalg"
 	"chancery/hsmstore/record"
 )
 
@@ -136,14 +135,10 @@ func restoredKey(m *member, was KeyRecord, created protocol.CreatedKey) *pending
 
 // recordRestored writes the leaf of a restored key and returns its index.
 func (bs *Bootstrap) recordRestored(ctx context.Context, grant *admin.Grant, b *pendingKey, r Restoration) (uint64, error) {
-	alg, err := keyalg.ByName(b.rec.Algorithm)
+	f, err := creationFields(grant, b, b.origin, b.created.Attributes)
 	if err != nil {
 		return 0, err
 	}
-	f := keyFields(grant, b, b.origin, b.created.Attributes)
-	f.Bytes(audit.TagSPKI, b.rec.SPKI)
-	f.Uint8(audit.TagPurpose, uint8(b.rec.Purpose))
-	f.Bytes(audit.TagAlgorithm, alg.Identifier)
 	f.Hash(audit.TagManifest, r.Manifest)
 	f.Text(audit.TagSource, r.Origin)
 	f.Text(audit.TagState, string(b.becomes))

@@ -1,0 +1,65 @@
+package transfer
+
+import (
+	"context"
+	"crypto"
+	"crypto/rsa"
+	"crypto/x509"
+	"fmt"
+	"slices"
+	"strings"
+
+	"chancery/hsmstore/internal/process"
+	"chancery/hsmstore/protocol"
+	"chancery/hsmstore/protocol/keyalg"
+)
+
+// ImportPair is the public side of the one-time wrapping key of an import.
+type ImportPair struct {
+	protocol.ImportPair
+	member  string
+	modulus int // bytes
+}
+
+// NewImportPair has the ceremony process of a member generate the wrapping key.
+func NewImportPair(ctx context.Context, proc *process.Ceremony, member string) (ImportPair, error) {
+	var pair protocol.ImportPair
+	if err := proc.Do(ctx, protocol.CmdImportPair, struct{}{}, &pair); err != nil {
+		return ImportPair{}, err
+	}
+	pub, err := x509.ParsePKIXPublicKey(pair.SPKI)
+	if err != nil {
+		return ImportPair{}, fmt.Errorf("wrapping key of member %s: %w", member, err)
+	}
+	key, ok := pub.(*rsa.PublicKey)
+	if !ok || key.N.BitLen() < protocol.ImportBits {
+		return ImportPair{}, fmt.Errorf("wrapping key of member %s is not an RSA key of %d bits", member, protocol.ImportBits)
+	}
+	return ImportPair{ImportPair: pair, member: member, modulus: key.Size()}, nil
+}
+
+// CheckBlob refuses a mechanism that the member lacks or that does not suit the key, and a blob of the wrong length.
+func (p ImportPair) CheckBlob(key, algorithm string, pub crypto.PublicKey, mechanism string, blob []byte) error {
+	if !slices.Contains(p.Mechanisms, mechanism) {
+		return fmt.Errorf("key %q: mechanism %q cannot be unwrapped on member %s; allowed: %s",
+			key, mechanism, p.member, strings.Join(p.Mechanisms, ", "))
+	}
+	_, isRSA := pub.(*rsa.PublicKey)
+	isAES := algorithm == keyalg.AES256 || algorithm == keyalg.HMAC256 // both are 32 bare bytes
+	switch n := len(blob); {
+	case mechanism == protocol.ImportRSAOAEP && isRSA:
+		return fmt.Errorf("key %q: an RSA private key does not fit into RSA-OAEP (at most %d bytes); wrap it with %s",
+			key, p.modulus-2-2*p.HashSize(), protocol.ImportRSAAES)
+	case mechanism == protocol.ImportRSAOAEP && isAES: // AES-128 would pass: modules do not tell how long what they unwrapped is
+		return fmt.Errorf("key %q: RSA-OAEP does not show how long an AES key is; wrap it with %s", key, protocol.ImportRSAAES)
+	case mechanism == protocol.ImportRSAAES && isAES && n != p.modulus+40:
+		return fmt.Errorf("key %q: an AES-256 key wrapped with RSA-AES is %d bytes of RSA-OAEP and 40 of RFC 5649; this has %d",
+			key, p.modulus, n)
+	case mechanism == protocol.ImportRSAOAEP && n != p.modulus:
+		return fmt.Errorf("key %q: an RSA-OAEP blob has %d bytes, this has %d", key, p.modulus, n)
+	case mechanism == protocol.ImportRSAAES && (n < p.modulus+24 || (n-p.modulus)%8 != 0):
+		return fmt.Errorf("key %q: an RSA-AES blob is %d bytes of RSA-OAEP, then RFC 5649 output, a multiple of 8 bytes; this has %d",
+			key, p.modulus, n)
+	}
+	return nil
+}
