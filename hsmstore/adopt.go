@@ -6,32 +6,14 @@ import (
 	"crypto/sha256"
 	"errors"
 	"fmt"
-	"slices"
 	"strings"
 
 	"chancery/admin"
 	"chancery/audit"
+	"chancery/hsmstore/adoption"
 	"chancery/hsmstore/protocol"
 	"chancery/hsmstore/record"
 )
-
-// AdoptSpec says which key of a token is adopted into the cluster as it is, and for what. A key is found by CKA_ID, by label,
-// or by both.
-type AdoptSpec struct {
-	Name        string
-	Purpose     audit.Purpose
-	Algorithm   string   // one of keyalg.Names; for an RSA key it determines the padding
-	Subject     []byte   // issuer keys: the subject Name DER of the CA's certificate
-	Member      string   // the only member that holds the key
-	CKAID       []byte   // PKCS#11 CKA_ID
-	Label       string   // PKCS#11 CKA_LABEL
-	AcceptWeak  []string // must match AdoptReport.Weak exactly
-	Attestation []byte   // the vendor's evidence for the key, as it is, at most 32 KiB; kept in the ledger
-	DryRun      bool     // only check
-}
-
-// maxAttestation bounds the evidence that goes into a leaf, in bytes.
-const maxAttestation = 32 << 10
 
 // InspectKey reports the attributes of one private key that is not ours yet, and what is weak about it. It only reads. The
 // key is found by CKA_ID, by label, or by both; an error says so if none or more than one is found.
@@ -104,16 +86,14 @@ func (lc *Lifecycle) Adopt(ctx context.Context, grant *admin.Grant, spec AdoptSp
 	return report, err
 }
 
-// ErrWeak is wrapped by the refusal of a key whose attributes are weaker than the
-// officers have accepted.
-var ErrWeak = errors.New("attributes of the key are too weak")
+// ErrWeak is wrapped by the refusal of a key whose attributes are weaker than the officers have accepted.
+var ErrWeak = adoption.ErrWeak
 
 // checkAdoption checks a spec against what was found, and fills in the act.
 func (lc *Lifecycle) checkAdoption(spec AdoptSpec, report *AdoptReport) error {
 	if err := (KeySpec{Name: spec.Name, Purpose: spec.Purpose, Algorithm: spec.Algorithm, Subject: spec.Subject}).validate(); err != nil {
 		return err
 	}
-	anyHash, _, _ := strings.Cut(spec.Algorithm, "-SHA")
 	switch {
 	case spec.Purpose == audit.PurposeProbe || spec.Purpose == audit.PurposeCheckpoint || spec.Purpose == audit.PurposeSecret:
 		return fmt.Errorf("key %q: keys of %s must be generated here (those of secret may be imported) and cannot be adopted",
@@ -121,23 +101,9 @@ func (lc *Lifecycle) checkAdoption(spec AdoptSpec, report *AdoptReport) error {
 	case lc.cluster.member(spec.Member) != nil && !lc.cluster.member(spec.Member).mayHold(spec.Purpose):
 		return fmt.Errorf("key %q: member %s has the role %s and holds no keys for %s",
 			spec.Name, spec.Member, lc.cluster.member(spec.Member).cfg.Role, spec.Purpose)
-	case len(spec.Attestation) > maxAttestation:
-		return fmt.Errorf(
-			"key %q: attestation evidence of %d bytes; at most %d fit into the ledger, so give the essential part or a digest",
-			spec.Name, len(spec.Attestation), maxAttestation)
-	case len(report.Never) > 0:
-		return fmt.Errorf("%w: key %q on member %s can never be adopted: %s; generate a new key instead",
-			ErrWeak, spec.Name, spec.Member, strings.Join(report.Never, "; "))
-	case !slices.Contains(report.Algorithms, anyHash):
-		return fmt.Errorf("key %q: the key on member %s is not for %s; it fits %s",
-			spec.Name, spec.Member, spec.Algorithm, strings.Join(report.Algorithms, ", "))
 	}
-	accept := slices.Sorted(slices.Values(spec.AcceptWeak))
-	if !slices.Equal(slices.Compact(accept), report.Weak) {
-		return fmt.Errorf(
-			"%w: key %q on member %s has %s; officers must accept exactly that, but they accepted %s. "+
-				"Or change the attributes with the vendor's tool", ErrWeak, spec.Name, spec.Member,
-			listOr(report.Weak, "no weak attribute"), listOr(accept, "nothing"))
+	if err := report.Check(spec); err != nil {
+		return err
 	}
 	hash := sha256.Sum256(report.Object.SPKI)
 	report.Act = admin.AdoptKeyAct(spec.Name, spec.Purpose.String(), spec.Algorithm, spec.Subject, hash, report.Weak...)
@@ -150,13 +116,6 @@ func (lc *Lifecycle) checkAdoption(spec AdoptSpec, report *AdoptReport) error {
 		}
 	}
 	return nil
-}
-
-func listOr(items []string, none string) string {
-	if len(items) == 0 {
-		return none
-	}
-	return strings.Join(items, ", ")
 }
 
 // recordAdoption writes the leaf of an adoption and returns its index.

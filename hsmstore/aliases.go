@@ -35,6 +35,7 @@ type (
 	Drift           = drift.Report
 	Finding         = drift.Finding
 	AdoptReport     = adoption.Report
+	AdoptSpec       = adoption.Spec
 	BackupCheck     = transfer.BackupCheck
 	BackupKey       = keybackup.Key
 	BackupStore     = keybackup.Store

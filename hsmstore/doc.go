@@ -56,12 +56,7 @@
 // [Lifecycle.GenerateKey] spends an act of an admin.Grant. The key is generated on one member, copied wrapped to
 // the others and to the backup recipients, and becomes usable once every copy has signed a challenge through the
 // door. Each step is a ledger entry. The grant reaches the ceremony process as a mandate, which that process
-// checks for itself (package account). One such act runs at a time across all nodes.
-//
-// A backup counts only after its key has signed a challenge on the recipient, under an intent. A database row
-// alone designates no recipient: the ledger entry is checked each time. A rehearsal at another site ([Rehearse])
-// has no ledger for an intent, so the ceremony process signs only key proofs, which it composes itself apart from
-// the nonce, and the report records them.
+// checks for itself (package account). One such act runs at a time across all nodes. Backups are in internal/keybackup.
 //
 // # Offline members
 //

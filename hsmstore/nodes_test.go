@@ -98,3 +98,10 @@ func TestAdmittedElsewhereAndNotReachable(t *testing.T) {
 	case <-r.settled:
 	}
 }
+
+func check(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}

@@ -2,15 +2,14 @@ package hsmstore
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 
 	"chancery/admin"
 	"chancery/audit"
+	"chancery/hsmstore/internal/mandate"
 	"chancery/hsmstore/internal/process"
 	"chancery/hsmstore/protocol"
-	"chancery/hsmstore/protocol/account"
 )
 
 // RosterChanged sends all running workers the roster that came into force: from then on a ceremony of theirs accepts no
@@ -42,8 +41,11 @@ func (cl *cluster) broadcastCurrentRosters(ctx context.Context) error {
 func (cl *cluster) broadcastRosters(ctx context.Context, chain protocol.RosterChain) error {
 	var errs []error
 	for _, m := range cl.list() {
-		// it learns when it is activated
-		if err := m.updateRosters(ctx, chain); err != nil && !(errors.Is(err, errNotTold) && m.errIfInactive() != nil) {
+		err := mandate.SendRosters(ctx, m.cfg.Member, m.worker(), chain)
+		if errors.Is(err, mandate.ErrNotTold) && m.errIfInactive() != nil {
+			continue // it learns when it is activated
+		}
+		if err != nil {
 			errs = append(errs, fmt.Errorf("sending the roster to member %s: %w", m.cfg.Name, err))
 		}
 	}
@@ -57,28 +59,5 @@ func (cl *cluster) sendRostersAtStart(ctx context.Context, m *member, l *process
 	if err != nil || chain.Roster == "" {
 		return err
 	}
-	return m.sendRosters(ctx, l, chain)
-}
-
-var errNotTold = errors.New("its worker is not running; it gets the roster at its next ceremony")
-
-func (m *member) updateRosters(ctx context.Context, c protocol.RosterChain) error {
-	l := m.worker()
-	return m.sendRosters(ctx, l, c)
-}
-
-// sendRosters tells a worker what its account does not know yet; l is nil if none runs.
-func (m *member) sendRosters(ctx context.Context, l *process.Link, c protocol.RosterChain) error {
-	a, err := account.Read(m.cfg.JournalPath + protocol.AccountSuffix)
-	if err != nil || a.Retired || a.Roster == c.Current() || a.Roster == "" && len(c.Changes) == 0 {
-		return err
-	}
-	if _, err := a.NewRosters(c); err != nil {
-		return fmt.Errorf("%w: %w", audit.ErrTampered, err)
-	}
-	if l == nil {
-		return errNotTold
-	}
-	var ok json.RawMessage
-	return l.Control(ctx, protocol.OpRosters, c, &ok)
+	return mandate.SendRosters(ctx, m.cfg.Member, l, chain)
 }

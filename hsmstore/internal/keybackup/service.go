@@ -1,6 +1,11 @@
 // Package keybackup wraps keys to recipients, which are tokens outside the cluster, proves them there, and unwraps them for a
 // restore. It sees the store through [Cluster] only, which cannot sign.
 //
+// A backup counts only after its key has signed a challenge on the recipient, under an intent. A database row
+// alone designates no recipient: the ledger entry is checked each time. A rehearsal at another site ([Rehearse])
+// has no ledger for an intent, so the ceremony process signs only key proofs, which it composes itself apart from
+// the nonce, and the report records them.
+//
 // Package hsmstore hands out the [Service]. [Hooks] and [Restore] take mandates and ceremony processes, and stay inside it.
 package keybackup
 

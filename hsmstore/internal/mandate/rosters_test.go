@@ -1,4 +1,4 @@
-package hsmstore
+package mandate_test
 
 import (
 	"encoding/hex"
@@ -8,8 +8,9 @@ import (
 
 	"chancery/admin"
 	"chancery/audit"
+	"chancery/hsmstore/hsmconfig"
+	"chancery/hsmstore/internal/mandate"
 	"chancery/hsmstore/internal/officertest"
-	"chancery/hsmstore/internal/process"
 	"chancery/hsmstore/protocol"
 	"chancery/hsmstore/protocol/account"
 	"chancery/hsmstore/rollback"
@@ -27,8 +28,8 @@ func TestHSM11MemberThatIsAway(t *testing.T) {
 		chain   protocol.RosterChain
 		want    error
 	}{
-		"it does not know":        {[][32]byte{first}, false, now, errNotTold},
-		"it never had a ceremony": {nil, false, now, errNotTold},
+		"it does not know":        {[][32]byte{first}, false, now, mandate.ErrNotTold},
+		"it never had a ceremony": {nil, false, now, mandate.ErrNotTold},
 		"it knows":                {[][32]byte{first, b.Roster.Digest()}, false, now, nil},
 		"nothing changed":         {nil, false, protocol.NewRosterChain(a.Ledger, first, nil), nil},
 		"it is retired":           {[][32]byte{first}, true, now, nil},
@@ -45,12 +46,12 @@ func TestHSM11MemberThatIsAway(t *testing.T) {
 		if c.retired {
 			check(t, acct.Append("retired"))
 		}
-		m := &member{cfg: process.Launcher{Member: MemberConfig{Name: "m1", JournalPath: journal}}}
-		if err := m.sendRosters(t.Context(), nil, c.chain); !errors.Is(err, c.want) || c.want == nil && err != nil {
+		m := hsmconfig.Member{Name: "m1", JournalPath: journal}
+		if err := mandate.SendRosters(t.Context(), m, nil, c.chain); !errors.Is(err, c.want) || c.want == nil && err != nil {
 			t.Errorf("%s: %v, want %v", what, err, c.want)
 		}
 		history := admin.History{Base: a.Roster, Changes: c.chain.Changes}
-		err = rollback.CheckRosters([]MemberConfig{m.cfg.Member}, a.Ledger, first, history)
+		err = rollback.CheckRosters([]hsmconfig.Member{m}, a.Ledger, first, history)
 		if refused := errors.Is(err, admin.ErrNotGranted); refused != (c.want == audit.ErrTampered) {
 			t.Errorf("%s: a recovery: %v", what, err)
 		}

@@ -1,0 +1,64 @@
+package adoption
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"chancery/audit"
+)
+
+// Spec says which key of a token is adopted into the cluster as it is, and for what. A key is found by CKA_ID, by label,
+// or by both.
+type Spec struct {
+	Name        string
+	Purpose     audit.Purpose
+	Algorithm   string   // one of keyalg.Names; for an RSA key it determines the padding
+	Subject     []byte   // issuer keys: the subject Name DER of the CA's certificate
+	Member      string   // the only member that holds the key
+	CKAID       []byte   // PKCS#11 CKA_ID
+	Label       string   // PKCS#11 CKA_LABEL
+	AcceptWeak  []string // must match Report.Weak exactly
+	Attestation []byte   // the vendor's evidence for the key, as it is, at most 32 KiB; kept in the ledger
+	DryRun      bool     // only check
+}
+
+// maxAttestation bounds the evidence that goes into a leaf, in bytes.
+const maxAttestation = 32 << 10
+
+// ErrWeak is wrapped by the refusal of a key whose attributes are weaker than the
+// officers have accepted.
+var ErrWeak = errors.New("attributes of the key are too weak")
+
+func listOr(items []string, none string) string {
+	if len(items) == 0 {
+		return none
+	}
+	return strings.Join(items, ", ")
+}
+
+// Check refuses a spec that does not fit the key, or that does not accept exactly its weaknesses.
+func (r *Report) Check(spec Spec) error {
+	anyHash, _, _ := strings.Cut(spec.Algorithm, "-SHA")
+	switch {
+	case len(spec.Attestation) > maxAttestation:
+		return fmt.Errorf(
+			"key %q: attestation evidence of %d bytes; at most %d fit into the ledger, so give the essential part or a digest",
+			spec.Name, len(spec.Attestation), maxAttestation)
+	case len(r.Never) > 0:
+		return fmt.Errorf("%w: key %q on member %s can never be adopted: %s; generate a new key instead",
+			ErrWeak, spec.Name, spec.Member, strings.Join(r.Never, "; "))
+	case !slices.Contains(r.Algorithms, anyHash):
+		return fmt.Errorf("key %q: the key on member %s is not for %s; it fits %s",
+			spec.Name, spec.Member, spec.Algorithm, strings.Join(r.Algorithms, ", "))
+	}
+	accept := slices.Sorted(slices.Values(spec.AcceptWeak))
+	if !slices.Equal(slices.Compact(accept), r.Weak) {
+		return fmt.Errorf(
+			"%w: key %q on member %s has %s; officers must accept exactly that, but they accepted %s. "+
+				"Or change the attributes with the vendor's tool", ErrWeak, spec.Name, spec.Member,
+			listOr(r.Weak, "no weak attribute"), listOr(accept, "nothing"))
+	}
+	return nil
+}
