@@ -6,6 +6,7 @@ import (
 
 	"chancery/admin"
 	"chancery/hsmstore"
+	"chancery/internal/refusal"
 )
 
 // To check an AWS signature the server needs the caller's secret itself. If that followed from the database alone, a stolen dump
@@ -23,7 +24,7 @@ func (s *Service) Pepper(ctx context.Context) ([]byte, error) {
 	case c.pepper == nil && s.cfg.Dev:
 		return []byte("development"), nil
 	case c.pepper == nil || c.pepper.State() != hsmstore.KeyUsable:
-		return nil, Refuse(Denied,
+		return nil, Refuse(refusal.Denied,
 			"AWS access keys need the usable key %s: chancery key generate %[1]s --purpose secret --algorithm AES-256",
 			pepperKey)
 	}
@@ -32,21 +33,29 @@ func (s *Service) Pepper(ctx context.Context) ([]byte, error) {
 	}
 	// Callers are not authenticated yet: however many come or hang up, the key is used once.
 	derived := s.deriving.DoChan(pepperKey, func() (any, error) {
-		if known, ok := s.peppers.Load(c.pepper); ok { // another caller has just finished
-			return known, nil
-		}
-		pepper, err := c.pepper.Secret(context.WithoutCancel(ctx), "aws/access-keys", "node:"+s.cfg.Ledger.Options().Node)
-		if err == nil {
-			s.peppers.Store(c.pepper, pepper[:])
-		}
-		return pepper[:], err
+		return s.derivePepper(context.WithoutCancel(ctx), c.pepper)
 	})
 	select {
 	case r := <-derived:
-		return r.Val.([]byte), r.Err
+		if r.Err != nil {
+			return nil, r.Err
+		}
+		return r.Val.([]byte), nil
 	case <-ctx.Done():
 		return nil, fmt.Errorf("%w: waiting for key %s: %w", hsmstore.ErrUnavailable, pepperKey, ctx.Err())
 	}
+}
+
+func (s *Service) derivePepper(ctx context.Context, key *hsmstore.Key) ([]byte, error) {
+	if known, ok := s.peppers.Load(key); ok { // another caller has just finished
+		return known.([]byte), nil
+	}
+	pepper, err := key.Secret(ctx, "aws/access-keys", "node:"+s.cfg.Ledger.Options().Node)
+	if err != nil {
+		return nil, err
+	}
+	s.peppers.Store(key, pepper[:])
+	return pepper[:], nil
 }
 
 // AccessKey is a credential for AWS Signature Version 4.
@@ -56,15 +65,16 @@ type AccessKey struct {
 }
 
 // AccessKey returns the access key that stands for a machine's token.
-func (s *Service) AccessKey(ctx context.Context, token string) (k AccessKey, err error) {
+func (s *Service) AccessKey(ctx context.Context, token string) (AccessKey, error) {
 	pepper, err := s.Pepper(ctx)
 	if err != nil {
-		return k, err
+		return AccessKey{}, err
 	}
-	if k.ID, k.Secret, err = admin.AccessKey(token, pepper); err != nil {
-		return k, Refuse(Invalid, "the credential of this request has no access key: %v", err)
+	id, secret, err := admin.AccessKey(token, pepper)
+	if err != nil {
+		return AccessKey{}, Refuse(refusal.Invalid, "the credential of this request has no access key: %v", err)
 	}
-	return k, nil
+	return AccessKey{ID: id, Secret: secret}, nil
 }
 
 // StoreFile returns the proxy configuration file that the AWS console reads.

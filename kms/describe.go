@@ -1,14 +1,13 @@
 package kms
 
 import (
-	"cmp"
 	"context"
-	"errors"
 	"time"
 
 	"chancery/admin"
 	"chancery/audit"
 	"chancery/hsmstore"
+	"chancery/internal/refusal"
 )
 
 // Description is a key as the API and the console show it.
@@ -29,7 +28,7 @@ type VersionDescription struct {
 	Number      int       `json:"version"`
 	ClusterKey  string    `json:"cluster_key"`
 	State       string    `json:"state"` // that of the cluster key, or "retired" or "needs-backup"
-	Birth       uint64    `json:"entry"`
+	Entry       uint64    `json:"entry"` // of its generation
 	Created     time.Time `json:"created,omitzero"`
 	Destroyable time.Time `json:"destroyable_from,omitzero"`
 	Usage       []Usage   `json:"uses,omitempty"`
@@ -46,26 +45,30 @@ type Usage struct {
 // List describes the sealing and decryption keys that a principal may use or read.
 func (s *Service) List(ctx context.Context, p admin.Principal) ([]Description, error) {
 	keys, err := s.Keys(ctx, p)
+	if err != nil {
+		return nil, err
+	}
 	var out []Description
 	for _, k := range keys {
-		if k.Purpose != audit.PurposeDigest {
-			d, err := s.describe(ctx, k)
-			if err != nil {
-				return nil, err
-			}
-			out = append(out, d)
+		if k.Purpose == audit.PurposeDigest {
+			continue
 		}
+		d, err := s.describe(ctx, k)
+		if err != nil {
+			return nil, err
+		}
+		out = append(out, d)
 	}
-	return out, err
+	return out, nil
 }
 
 func (s *Service) describe(ctx context.Context, k *Key) (Description, error) {
 	current, err := s.Current(ctx, k)
-	if err != nil && ReasonOf(err) == "" {
+	if err != nil && !refusal.Is(err, refusal.WrongState) { // without a backup the current version is 0
 		return Description{}, err
 	}
 	d := Description{Name: k.Name, ID: k.ID.String(), Purpose: k.Purpose.String(), Algorithm: k.Newest().Algorithm(), Enabled: k.Enabled(),
-		Current: current.Number, Governed: k.governed != 0}
+		Current: current.Number, Governed: k.policyEntry != 0}
 	if k.Purpose == audit.PurposeDecrypt {
 		d.PublicKey = k.Newest().SPKI()
 	}
@@ -77,7 +80,7 @@ func (s *Service) describe(ctx context.Context, k *Key) (Description, error) {
 			state = "needs-backup"
 		}
 		d.Versions = append(d.Versions,
-			VersionDescription{Number: v.Number, ClusterKey: v.Name(), State: string(state), Birth: v.CreationEntry()})
+			VersionDescription{Number: v.Number, ClusterKey: v.Name(), State: string(state), Entry: v.CreationEntry()})
 	}
 	return d, nil
 }
@@ -85,18 +88,32 @@ func (s *Service) describe(ctx context.Context, k *Key) (Description, error) {
 // Show describes one key with the last uses of each version. It needs the permission to read the key.
 func (s *Service) Show(ctx context.Context, p admin.Principal, name string) (Description, error) {
 	k, err := s.Key(ctx, p, name)
-	if err != nil || k.Purpose == audit.PurposeDigest || !k.Allows(p, admin.ReadKeys) {
-		return Description{}, cmp.Or(err, Refuse(NotFound, "there is no such sealing key that you may read"))
+	if err != nil {
+		return Description{}, err
+	}
+	if k.Purpose == audit.PurposeDigest || !k.Allows(p, admin.ReadKeys) {
+		return Description{}, Refuse(refusal.NoSuchItem, "there is no such sealing key that you may read")
 	}
 	d, err := s.describe(ctx, k)
-	for i := 0; err == nil && i < len(d.Versions); i++ {
-		one := &d.Versions[i]
-		v, _ := k.Version(one.Number)
-		var errs [3]error
-		one.Created, errs[0] = s.Created(ctx, v)
-		one.Destroyable, errs[1] = s.destroyableFrom(ctx, k, v)
-		one.Usage, errs[2] = s.cfg.Storage.Usage(ctx, v.SPKIHash(), 50)
-		err = errors.Join(errs[:]...)
+	if err != nil {
+		return Description{}, err
 	}
-	return d, err
+	for i := range d.Versions {
+		if err := s.addTimesAndUses(ctx, k, &d.Versions[i]); err != nil {
+			return Description{}, err
+		}
+	}
+	return d, nil
+}
+
+func (s *Service) addTimesAndUses(ctx context.Context, k *Key, d *VersionDescription) (err error) {
+	v, _ := k.Version(d.Number) // d was made from it
+	if d.Created, err = s.Created(ctx, v); err != nil {
+		return err
+	}
+	if d.Destroyable, err = s.destroyableFrom(ctx, k, v); err != nil {
+		return err
+	}
+	d.Usage, err = s.cfg.Storage.Usage(ctx, v.SPKIHash(), 50)
+	return err
 }

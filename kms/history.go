@@ -12,6 +12,7 @@ import (
 
 	"chancery/admin"
 	"chancery/audit"
+	"chancery/internal/refusal"
 	"chancery/kms/blob"
 )
 
@@ -60,10 +61,18 @@ type Page struct {
 
 const pageSize = 200
 
+func (e Event) succeeded() bool { return e.Outcome == "done" }
+
+func (e Event) madeCiphertext() bool { return audit.MakesCiphertext(e.Action) }
+
 // events returns the selected uses of an intent, last first.
-func (s *Service) events(ctx context.Context, index uint64, intent audit.Leaf, selected func(audit.Use) bool) (out []Event, err error) {
-	if listed, err := intent.Uses(); err != nil || !slices.ContainsFunc(listed.List, selected) {
+func (s *Service) events(ctx context.Context, index uint64, intent audit.Leaf, selected func(audit.Use) bool) ([]Event, error) {
+	listed, err := intent.Uses()
+	if err != nil {
 		return nil, err
+	}
+	if !slices.ContainsFunc(listed.List, selected) {
+		return nil, nil
 	}
 	uses, err := s.cfg.Ledger.Uses(ctx, index, intent)
 	if err != nil {
@@ -83,6 +92,7 @@ func (s *Service) events(ctx context.Context, index uint64, intent audit.Leaf, s
 			name = k.Name()
 		}
 	}
+	var out []Event
 	for i, u := range slices.Backward(uses.List) {
 		if !selected(u) {
 			continue
@@ -94,7 +104,8 @@ func (s *Service) events(ctx context.Context, index uint64, intent audit.Leaf, s
 		case done == 0:
 			e.Outcome = "pending"
 		case closing.Kind != audit.KindDone:
-			e.Outcome, e.Done = "failed", 0
+			e.Outcome = "failed"
+			e.Done = 0
 		case closing.Withheld(i):
 			e.Outcome = "refused"
 		}
@@ -104,56 +115,73 @@ func (s *Service) events(ctx context.Context, index uint64, intent audit.Leaf, s
 }
 
 // History lists the uses of a ciphertext below an entry (0: all). The caller checks the permission to read the ledger.
-func (s *Service) History(ctx context.Context, id string, before uint64) (page Page, err error) {
+func (s *Service) History(ctx context.Context, id string, before uint64) (Page, error) {
+	if !blob.IsID(id) {
+		return Page{}, Refuse(refusal.Invalid,
+			"the ID of a ciphertext has 32 hex digits, or 64 for RSA; chancery sealing trace FILE finds it")
+	}
 	subject, err := hex.DecodeString(id)
-	if err != nil || !blob.IsID(id) {
-		return page, Refuse(Invalid, "the ID of a ciphertext has 32 hex digits, or 64 for RSA; chancery sealing trace FILE finds it")
+	if err != nil {
+		return Page{}, err
 	}
-	if page, err = s.indexedUnder(ctx, audit.SubjectNumber(subject), subject, before); err != nil || page.Before > 0 {
-		return page, err
+	page, err := s.indexedUnder(ctx, audit.SubjectNumber(subject), subject, before)
+	if err != nil {
+		return Page{}, err
 	}
-	// The oldest use made the ciphertext, and may be indexed only by its second.
-	for !slices.ContainsFunc(page.Events, func(e Event) bool { return audit.MakesCiphertext(e.Action) }) {
+	if page.Before > 0 {
+		return page, nil
+	}
+	// The oldest use made the ciphertext, and may be indexed only by the second in which that happened.
+	for !slices.ContainsFunc(page.Events, Event.madeCiphertext) {
 		more, err := s.indexedUnder(ctx, audit.SecondNumber(subject), subject, before)
+		if err != nil {
+			return Page{}, err
+		}
 		for _, e := range more.Events {
-			if audit.MakesCiphertext(e.Action) {
+			if e.madeCiphertext() {
 				page.Events = append(page.Events, e)
 			}
 		}
-		if before = more.Before; err != nil || before == 0 {
-			return page, err
+		if more.Before == 0 {
+			break
 		}
+		before = more.Before
 	}
 	return page, nil
 }
 
 // indexedUnder lists the uses of a subject in the intents that the index has under a number.
-func (s *Service) indexedUnder(ctx context.Context, number int64, subject []byte, before uint64) (page Page, err error) {
+func (s *Service) indexedUnder(ctx context.Context, number int64, subject []byte, before uint64) (Page, error) {
 	intents, err := s.cfg.Storage.IntentsOf(ctx, number, cmp.Or(before, audit.AllEntries), pageSize)
+	if err != nil {
+		return Page{}, err
+	}
+	var page Page
 	if len(intents) == pageSize {
 		page.Before = intents[pageSize-1]
 	}
 	for _, index := range intents {
 		intent, err := s.cfg.Ledger.Leaf(ctx, index)
 		if err != nil {
-			return page, err
+			return Page{}, err
 		}
 		found, err := s.events(ctx, index, intent, func(u audit.Use) bool { return bytes.Equal(u.Subject, subject) })
 		if err != nil {
-			return page, err
+			return Page{}, err
 		}
 		page.Events = append(page.Events, found...)
 	}
-	return page, err
+	return page, nil
 }
 
 // Copies returns the IDs of the other ciphertexts that hold the same content through reseals, starting from a page of history.
 // If the content is a data key that has leaked, all of them are affected. It follows at most 50, by the first page of each.
 func (s *Service) Copies(ctx context.Context, id string, history Page) ([]string, error) {
-	seen, copies := []string{id}, []string{}
+	seen := []string{id}
+	copies := []string{}
 	for next := 1; ; next++ {
 		for _, e := range history.Events {
-			if e.Related != "" && e.Outcome == "done" && len(seen) <= 50 && !slices.Contains(seen, e.Related) {
+			if e.Related != "" && e.succeeded() && len(seen) <= 50 && !slices.Contains(seen, e.Related) {
 				seen = append(seen, e.Related)
 			}
 		}
@@ -164,7 +192,7 @@ func (s *Service) Copies(ctx context.Context, id string, history Page) ([]string
 		if history, err = s.History(ctx, seen[next], 0); err != nil {
 			return nil, err
 		}
-		if slices.ContainsFunc(history.Events, func(e Event) bool { return e.Outcome == "done" }) {
+		if slices.ContainsFunc(history.Events, Event.succeeded) {
 			copies = append(copies, seen[next])
 		}
 	}
@@ -172,36 +200,41 @@ func (s *Service) Copies(ctx context.Context, id string, history Page) ([]string
 
 // Pending lists what a version has sealed or derived below an entry (0: all), except what was resealed since. A page can be
 // empty and still have a next one. The caller checks the permission to read the ledger.
-func (s *Service) Pending(ctx context.Context, p admin.Principal, key string, version int, before uint64) (page Page, err error) {
+func (s *Service) Pending(ctx context.Context, p admin.Principal, key string, version int, before uint64) (Page, error) {
 	k, err := s.Key(ctx, p, key)
 	if err != nil {
-		return page, err
+		return Page{}, err
 	}
 	v, ok := k.Version(version)
 	if !ok {
-		return page, Refuse(NotFound, "key %s has no version %d", key, version)
+		return Page{}, Refuse(refusal.NoSuchItem, "key %s has no version %d", key, version)
 	}
-	page.Before = cmp.Or(before, audit.AllEntries)
-	for end := time.Now().Add(2 * time.Second); page.Before > 0; {
+	page := Page{Before: cmp.Or(before, audit.AllEntries)}
+	deadline := time.Now().Add(2 * time.Second)
+	for page.Before > 0 {
 		last, err := s.cfg.Storage.LastCreating(ctx, v.SPKIHash(), page.Before)
 		if errors.Is(err, audit.ErrNotFound) {
 			return Page{Events: page.Events}, nil
 		}
-		var leaves [][]byte
-		first := last - min(last, 255)
-		if err == nil {
-			err = s.cfg.Entries.Leaves(ctx, first, last+1, func(_ uint64, b []byte) error {
-				leaves = append(leaves, bytes.Clone(b))
-				return nil
-			})
-		}
 		if err != nil {
-			return page, err
+			return Page{}, err
 		}
-		for i, raw := range slices.Backward(leaves) {
+		first := last - min(last, 255)
+		var entries [][]byte
+		err = s.cfg.Entries.Leaves(ctx, first, last+1, func(_ uint64, b []byte) error {
+			entries = append(entries, bytes.Clone(b))
+			return nil
+		})
+		if err != nil {
+			return Page{}, err
+		}
+		for i, raw := range slices.Backward(entries) {
 			page.Before = first + uint64(i)
-			if err := s.addPending(ctx, &page, v, raw); err != nil || len(page.Events) >= pageSize || time.Now().After(end) {
-				return page, err
+			if err := s.addPending(ctx, &page, v, raw); err != nil {
+				return Page{}, err
+			}
+			if len(page.Events) >= pageSize || time.Now().After(deadline) {
+				return page, nil
 			}
 		}
 	}
@@ -211,21 +244,29 @@ func (s *Service) Pending(ctx context.Context, p admin.Principal, key string, ve
 // addPending adds what the entry at page.Before has created with a version.
 func (s *Service) addPending(ctx context.Context, page *Page, v Version, raw []byte) error {
 	l, err := audit.DecodeLeaf(raw)
-	if key, _ := l.Hash(audit.TagKey); err != nil || l.Kind != audit.KindIntent || l.Op != audit.OpSeal || key != v.SPKIHash() {
+	if err != nil {
 		return err
 	}
+	if l.Kind != audit.KindIntent || l.Op != audit.OpSeal || !v.isKeyOf(l) {
+		return nil
+	}
 	created, err := s.events(ctx, page.Before, l, func(u audit.Use) bool { return slices.Contains(CreatingActions, u.Action) })
+	if err != nil {
+		return err
+	}
 	for _, e := range created {
-		if e.Outcome != "done" || slices.ContainsFunc(page.Events, func(o Event) bool { return o.Ciphertext == e.Ciphertext }) {
+		if !e.succeeded() || slices.ContainsFunc(page.Events, func(o Event) bool { return o.Ciphertext == e.Ciphertext }) {
 			continue
 		}
-		if moved, err := s.resealed(ctx, e); err != nil {
+		resealed, err := s.resealed(ctx, e)
+		if err != nil {
 			return err
-		} else if !moved {
+		}
+		if !resealed {
 			page.Events = append(page.Events, e)
 		}
 	}
-	return err
+	return nil
 }
 
 // resealed reports whether a ciphertext is known to have a successor.
@@ -235,13 +276,20 @@ func (s *Service) resealed(ctx context.Context, created Event) (bool, error) {
 		return false, err
 	}
 	history, err := s.indexedUnder(ctx, audit.SubjectNumber(subject), subject, 0)
+	if err != nil {
+		return false, err
+	}
 	for _, e := range history.Events {
-		if e.Action == ActionResealFrom && e.Outcome == "done" && e.Related != "" {
-			successor, err := s.History(ctx, e.Related, 0)
-			if err != nil || slices.ContainsFunc(successor.Events, func(e Event) bool { return e.Outcome == "done" }) {
-				return err == nil, err
-			}
+		if e.Action != ActionResealFrom || !e.succeeded() || e.Related == "" {
+			continue
+		}
+		successor, err := s.History(ctx, e.Related, 0)
+		if err != nil {
+			return false, err
+		}
+		if slices.ContainsFunc(successor.Events, Event.succeeded) {
+			return true, nil
 		}
 	}
-	return false, err
+	return false, nil
 }

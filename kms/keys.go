@@ -13,25 +13,32 @@ import (
 	"chancery/admin/policy"
 	"chancery/audit"
 	"chancery/hsmstore"
+	"chancery/internal/refusal"
 	"chancery/kms/blob"
 )
 
 // Key is a sealing key with its versions, or a decryption or digest key, which has one.
 type Key struct {
-	Name     string
-	ID       blob.KeyID
-	Purpose  audit.Purpose
-	Policy   Policy
-	versions []Version // ascending; some may still be being generated
-	governed uint64    // entry that put the policy into force
-	broken   error     // the policy cannot be read, so nothing is allowed
-	dev      bool
+	Name        string
+	ID          blob.KeyID
+	Purpose     audit.Purpose
+	Policy      Policy
+	versions    []Version // ascending; some may still be being generated
+	policyEntry uint64    // entry that put the policy into force
+	policyErr   error     // the policy cannot be read, so nothing is allowed
+	dev         bool
 }
 
 // Version is one key of the cluster.
 type Version struct {
 	Number int
 	*hsmstore.Key
+}
+
+// isKeyOf reports whether an entry of the ledger is about the version.
+func (v Version) isKeyOf(l audit.Leaf) bool {
+	key, _ := l.Hash(audit.TagKey) // zero if it names none
+	return key == v.SPKIHash()
 }
 
 var versionSuffix = regexp.MustCompile(`^(.+)\.v([2-9]|[1-9][0-9]{1,3})$`)
@@ -84,11 +91,14 @@ func (k *Key) retired(v Version) bool { return v.Number < k.Policy.OldestVersion
 func (k *Key) Enabled() bool {
 	usable := false
 	for _, v := range k.versions {
-		if state := v.State(); !k.retired(v) {
-			if state == hsmstore.KeyDisabled {
-				return false
-			}
-			usable = usable || state == hsmstore.KeyUsable
+		if k.retired(v) {
+			continue
+		}
+		switch v.State() {
+		case hsmstore.KeyDisabled:
+			return false
+		case hsmstore.KeyUsable:
+			usable = true
 		}
 	}
 	return usable
@@ -158,10 +168,11 @@ func (c *catalogue) add(name string, v Version) {
 	if k == nil || k.Purpose != v.Purpose() {
 		k = &Key{Name: name, ID: id, Purpose: v.Purpose(), dev: c.dev}
 		if d, ok := c.policies.Find(PolicyKind, name); ok {
-			k.governed = d.Leaf
-			k.Policy, k.broken = ReadPolicy(d.JSON)
+			k.policyEntry = d.Leaf
+			k.Policy, k.policyErr = ReadPolicy(d.JSON)
 		}
-		c.keys[id], c.all = k, append(c.all, k)
+		c.keys[id] = k
+		c.all = append(c.all, k)
 	}
 	k.versions = append(k.versions, v)
 	slices.SortFunc(k.versions, func(a, b Version) int { return a.Number - b.Number })
@@ -191,11 +202,14 @@ func (s *Service) KeyByID(ctx context.Context, p admin.Principal, id blob.KeyID)
 	if k := c.keys[id]; k != nil && k.visibleTo(p) {
 		return k, nil
 	}
-	return nil, Refuse(NotFound, "there is no such key, or you have no role for it; chancery sealing list shows yours")
+	return nil, Refuse(refusal.NoSuchItem, "there is no such key, or you have no role for it; chancery sealing list shows yours")
 }
 
 // Created returns when a version came into this ledger.
 func (s *Service) Created(ctx context.Context, v Version) (time.Time, error) {
 	l, err := s.cfg.Ledger.Leaf(ctx, v.CreationEntry())
-	return l.Time, err
+	if err != nil {
+		return time.Time{}, err
+	}
+	return l.Time, nil
 }

@@ -10,6 +10,7 @@ import (
 	"chancery/audit"
 	"chancery/hsmstore/hsmconfig"
 	"chancery/internal/jsondoc"
+	"chancery/internal/refusal"
 )
 
 // The kinds of policy documents. One of PolicyKind has the name of its key.
@@ -42,10 +43,12 @@ type Policy struct {
 }
 
 // ReadPolicy reads the JSON of a policy, strictly.
-func ReadPolicy(text []byte) (p Policy, err error) {
-	switch err := jsondoc.Decode(text, &p); {
-	case err != nil:
+func ReadPolicy(text []byte) (Policy, error) {
+	var p Policy
+	if err := jsondoc.Decode(text, &p); err != nil {
 		return Policy{}, err
+	}
+	switch {
 	case p.OldestVersion < 0:
 		return Policy{}, errors.New("oldest_version must be the number of a version")
 	case p.WaitDays != 0 && (p.WaitDays < 7 || p.WaitDays > 3650):
@@ -59,11 +62,13 @@ func ReadPolicy(text []byte) (p Policy, err error) {
 // maxContext bounds a context, in bytes: it is stored with each use.
 const maxContext = 8 << 10
 
-// permits checks purpose, permission and policy.
-func (k *Key) permits(c Caller, purpose audit.Purpose, permission admin.Permission, context map[string]string) error {
-	role, allowed := admin.Sealer, k.Policy.Sealers
+// checkAccess checks purpose, permission and policy.
+func (k *Key) checkAccess(c Caller, purpose audit.Purpose, permission admin.Permission, context map[string]string) error {
+	role := admin.Sealer
+	allowed := k.Policy.Sealers
 	if permission == admin.OpenData {
-		role, allowed = admin.Opener, k.Policy.Openers
+		role = admin.Opener
+		allowed = k.Policy.Openers
 	}
 	size := 0
 	for name, value := range context {
@@ -71,23 +76,24 @@ func (k *Key) permits(c Caller, purpose audit.Purpose, permission admin.Permissi
 	}
 	switch {
 	case k.Purpose != purpose:
-		return Refuse(WrongUsage, "key %s has the purpose %s; this needs one for %s", k.Name, k.Purpose, purpose)
+		return Refuse(refusal.WrongUsage, "key %s has the purpose %s; this needs one for %s", k.Name, k.Purpose, purpose)
 	case !k.Allows(c.Principal, permission):
-		return Refuse(Denied, "%s lacks the permission %s; the role %s,key=%s has it", c.Requester(), permission, role, k.Name)
-	case k.broken != nil:
-		return Refuse(Denied, "this node cannot read the policy of key %s: %v", k.Name, k.broken)
+		return Refuse(refusal.Denied, "%s lacks the permission %s; the role %s,key=%s has it", c.Requester(), permission, role, k.Name)
+	case k.policyErr != nil:
+		return Refuse(refusal.Denied, "this node cannot read the policy of key %s: %v", k.Name, k.policyErr)
 	case !allowed.Match(c.Requester()):
-		return Refuse(Denied, "the policy of key %s does not list %s among its %ss", k.Name, c.Requester(), role)
+		return Refuse(refusal.Denied, "the policy of key %s does not list %s among its %ss", k.Name, c.Requester(), role)
 	// An administrator creates machines alone, and unlike a signature a disclosure cannot be revoked.
 	case permission == admin.OpenData && allowed == nil && c.Kind == admin.ByMachine && !k.dev && !c.InStore:
-		return Refuse(Denied, "a machine opens only after a vote: list %s under openers in sealing/%s.json, and run chancery apply",
+		return Refuse(refusal.Denied,
+			"a machine opens only after a vote: list %s under openers in sealing/%s.json, and run chancery apply",
 			c.Requester(), k.Name)
 	case size > maxContext:
-		return Refuse(Invalid, "the context is larger than %d bytes", maxContext)
+		return Refuse(refusal.Invalid, "the context is larger than %d bytes", maxContext)
 	}
 	for name, values := range k.Policy.Context {
 		if value, there := context[name]; !there || !values.Match(value) {
-			return Refuse(Denied, "the policy of key %s requires a context with an allowed value for %q", k.Name, name)
+			return Refuse(refusal.Denied, "the policy of key %s requires a context with an allowed value for %q", k.Name, name)
 		}
 	}
 	return nil
@@ -109,9 +115,10 @@ func StorePath(name string) string { return "/xks/" + name + "/kms/xks/v1" }
 // ReadStore reads the JSON of a key store, strictly.
 func ReadStore(name string, text []byte) (*Store, error) {
 	s := &Store{Name: name}
-	switch err := jsondoc.Decode(text, s); {
-	case err != nil:
+	if err := jsondoc.Decode(text, s); err != nil {
 		return nil, err
+	}
+	switch {
 	case strings.Contains(name, ".") || hsmconfig.CheckName("key store", name) != nil:
 		return nil, errors.New("the name of a key store is part of its path; use a-z, 0-9, '_' and '-'")
 	case slices.ContainsFunc(slices.Concat(s.Keys, s.Machines), func(n string) bool { return hsmconfig.CheckName("", n) != nil }):

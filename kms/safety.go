@@ -11,6 +11,7 @@ import (
 
 	"chancery/audit"
 	"chancery/hsmstore"
+	"chancery/internal/refusal"
 )
 
 // A lost signing key is replaced; a lost sealing key takes data with it. So a version seals only once it is backed up, and is
@@ -22,101 +23,124 @@ func (s *Service) Current(ctx context.Context, k *Key) (Version, error) {
 		if v.State() == hsmstore.KeyUnproved {
 			continue
 		}
-		if ok, err := s.backedUp(ctx, k, v); ok || err != nil || v.State() == hsmstore.KeyDestroyed {
-			return v, err
+		backedUp, err := s.backedUp(ctx, k, v)
+		if err != nil {
+			return Version{}, err
+		}
+		if backedUp || v.State() == hsmstore.KeyDestroyed {
+			return v, nil
 		}
 	}
-	return Version{}, Refuse(WrongState,
+	return Version{}, Refuse(refusal.WrongState,
 		"key %s seals nothing until a backup manifest has it: chancery hsm backup TOKEN --out DIR. If the HSM's vendor backs it up, "+
 			"its sealing policy needs vendor_backup: true", k.Name)
 }
 
-// backupState is what was found out about a version. A backup stays one; its absence holds until there are new events.
+// backupState caches the search for a version's backup. Once one is found, the ledger is not searched again. If none was found,
+// the search is repeated only after the ledger has gained an event.
 type backupState struct {
 	found     bool
-	lastEvent uint64
+	lastEvent uint64 // the newest event at the time of the search
 }
 
 func (s *Service) backedUp(ctx context.Context, k *Key, v Version) (bool, error) {
-	kept, _ := s.backups.Load(v.Key)
-	state, _ := kept.(backupState)
+	cached, _ := s.backups.Load(v.Key)
+	state, _ := cached.(backupState)
 	if state.found || k.Policy.VendorBackup {
 		return true, nil
 	}
 	newest, err := s.cfg.Entries.Events(ctx, audit.AllEntries, 1)
-	if err != nil || len(newest) == 0 || newest[0].Index == state.lastEvent {
+	if err != nil {
 		return false, err
 	}
-	found, err := s.findBackup(ctx, v)
-	if err == nil {
-		s.backups.Store(v.Key, backupState{found, newest[0].Index})
+	if len(newest) == 0 || newest[0].Index == state.lastEvent {
+		return false, nil
 	}
-	return found, err
+	found, err := s.findBackup(ctx, v)
+	if err != nil {
+		return false, err
+	}
+	s.backups.Store(v.Key, backupState{found: found, lastEvent: newest[0].Index})
+	return found, nil
 }
 
 // findBackup looks for a manifest that was written after the key was wrapped for its token. Until then the wrapped key is only
 // in the database. A restored key has come out of a backup.
-func (s *Service) findBackup(ctx context.Context, v Version) (found bool, err error) {
+func (s *Service) findBackup(ctx context.Context, v Version) (bool, error) {
 	if s.cfg.Dev {
-		if tokens, err := s.cfg.Recipients(ctx); err != nil || len(tokens) == 0 {
-			return err == nil, err
+		tokens, err := s.cfg.Recipients(ctx)
+		if err != nil {
+			return false, err
+		}
+		if len(tokens) == 0 {
+			return true, nil
 		}
 	}
 	// A version that has sealed was backed up then. This spares a search through years of events after each start.
-	if _, err := s.cfg.Storage.LastCreating(ctx, v.SPKIHash(), audit.AllEntries); !errors.Is(err, audit.ErrNotFound) {
-		return err == nil, err
+	_, err := s.cfg.Storage.LastCreating(ctx, v.SPKIHash(), audit.AllEntries)
+	if err == nil {
+		return true, nil
+	}
+	if !errors.Is(err, audit.ErrNotFound) {
+		return false, err
 	}
 	manifests := map[string]bool{}
-	err = s.eachEvent(ctx, v, func(l audit.Leaf, aboutKey bool) bool {
+	_, found, err := s.findEvent(ctx, v, func(l audit.Leaf) bool {
 		token, _ := l.Get(audit.TagRecipient)
 		if _, ok := l.Get(audit.TagManifest); ok && l.Op == audit.OpBackup {
 			manifests[string(token)] = true
 		}
-		found = aboutKey && (l.Op == audit.OpRestore || l.Op == audit.OpBackup && manifests[string(token)])
-		return !found
+		return v.isKeyOf(l) && (l.Op == audit.OpRestore || l.Op == audit.OpBackup && manifests[string(token)])
 	})
 	return found, err
 }
 
-// eachEvent visits the events from the newest back to a version's generation, while visit returns true.
-func (s *Service) eachEvent(ctx context.Context, v Version, visit func(l audit.Leaf, aboutKey bool) bool) error {
+// findEvent returns the first event that matches, going from the newest back to a version's generation.
+func (s *Service) findEvent(ctx context.Context, v Version, matches func(audit.Leaf) bool) (audit.Leaf, bool, error) {
 	for below := uint64(audit.AllEntries); below > v.CreationEntry(); {
 		page, err := s.cfg.Entries.Events(ctx, below, 512)
-		if err != nil || len(page) == 0 {
-			return err
+		if err != nil {
+			return audit.Leaf{}, false, err
+		}
+		if len(page) == 0 {
+			break
 		}
 		for _, e := range page {
 			l, err := audit.DecodeLeaf(e.Bytes)
-			if key, _ := l.Hash(audit.TagKey); err != nil || !visit(l, key == v.SPKIHash()) {
-				return err
+			if err != nil {
+				return audit.Leaf{}, false, err
+			}
+			if matches(l) {
+				return l, true, nil
 			}
 			below = e.Index
 		}
 	}
-	return nil
+	return audit.Leaf{}, false, nil
 }
 
 // destroyableFrom returns when the waiting time of a version ends; zero if it has not begun.
-func (s *Service) destroyableFrom(ctx context.Context, k *Key, v Version) (since time.Time, err error) {
+func (s *Service) destroyableFrom(ctx context.Context, k *Key, v Version) (time.Time, error) {
+	var start audit.Leaf // the entry that took the version out of use
+	var err error
 	switch {
 	case v.State() == hsmstore.KeyDestroyed:
+		return time.Time{}, nil
 	case k.retired(v):
-		var l audit.Leaf
-		l, err = s.cfg.Ledger.Leaf(ctx, k.governed)
-		since = l.Time
+		start, err = s.cfg.Ledger.Leaf(ctx, k.policyEntry)
 	case v.State() == hsmstore.KeyDisabled:
-		err = s.eachEvent(ctx, v, func(l audit.Leaf, aboutKey bool) bool {
+		start, _, err = s.findEvent(ctx, v, func(l audit.Leaf) bool {
 			_, partlyDestroyed := l.Get(audit.TagGrant)
-			if aboutKey && (l.Op == audit.OpKeyState && !partlyDestroyed || l.Op == audit.OpRestore) {
-				since = l.Time
-			}
-			return since.IsZero()
+			return v.isKeyOf(l) && (l.Op == audit.OpKeyState && !partlyDestroyed || l.Op == audit.OpRestore)
 		})
 	}
-	if err != nil || since.IsZero() {
+	if err != nil {
 		return time.Time{}, err
 	}
-	return since.AddDate(0, 0, cmp.Or(k.Policy.WaitDays, 30)), nil
+	if start.Time.IsZero() {
+		return time.Time{}, nil
+	}
+	return start.Time.AddDate(0, 0, cmp.Or(k.Policy.WaitDays, 30)), nil
 }
 
 // CheckDestroy refuses to destroy a key of the cluster on which data may still depend, and says who used it last.
@@ -137,8 +161,14 @@ func (s *Service) CheckDestroy(ctx context.Context, clusterKey string) error {
 
 func (s *Service) checkWaited(ctx context.Context, k *Key, v Version) error {
 	from, err := s.destroyableFrom(ctx, k, v)
-	if err != nil || k.broken != nil || !from.IsZero() && !s.cfg.Now().Before(from) {
-		return cmp.Or(err, k.broken)
+	if err != nil {
+		return err
+	}
+	if k.policyErr != nil {
+		return k.policyErr
+	}
+	if !from.IsZero() && !s.cfg.Now().Before(from) {
+		return nil
 	}
 	usage, err := s.cfg.Storage.Usage(ctx, v.SPKIHash(), 3)
 	if err != nil {
@@ -152,5 +182,6 @@ func (s *Service) checkWaited(ctx context.Context, k *Key, v Version) error {
 	if from.IsZero() {
 		wait = "a waiting time begins when it is disabled, or retired by oldest_version in its policy"
 	}
-	return Refuse(WrongState, "what it encrypted would be lost, so %s (last uses: %s)", wait, cmp.Or(strings.Join(last, "; "), "none"))
+	return Refuse(refusal.WrongState,
+		"what it encrypted would be lost, so %s (last uses: %s)", wait, cmp.Or(strings.Join(last, "; "), "none"))
 }

@@ -17,6 +17,7 @@ import (
 	"chancery/hsmstore"
 	"chancery/hsmstore/gather"
 	"chancery/hsmstore/protocol/keyuse"
+	"chancery/internal/refusal"
 	"chancery/kms/blob"
 	"chancery/kms/rsapad"
 )
@@ -43,7 +44,7 @@ type Result struct {
 	Key        string
 	Version    int
 	Material   [32]byte // SHA-256 of the version's SPKI, its name in the ledger
-	Birth      uint64   // entry of the version's generation
+	Generated  uint64   // entry of the version's generation
 	Done       uint64   // entry and position of the use
 	Position   int
 }
@@ -58,23 +59,24 @@ type use struct {
 }
 
 func (u *use) checkState() error {
-	switch k, v := u.key, u.version; {
+	k, v := u.key, u.version
+	switch {
 	case v.State() == hsmstore.KeyDestroyed:
-		return Refuse(WrongState, "version %d of key %s was destroyed", v.Number, k.Name)
+		return Refuse(refusal.WrongState, "version %d of key %s was destroyed", v.Number, k.Name)
 	case k.retired(v):
-		return Refuse(WrongState, "version %d of key %s is retired by oldest_version in its policy", v.Number, k.Name)
+		return Refuse(refusal.WrongState, "version %d of key %s is retired by oldest_version in its policy", v.Number, k.Name)
 	case !k.Enabled():
-		return Refuse(Disabled, "key %s is disabled; chancery sealing show %[1]s says which version to enable", k.Name)
+		return Refuse(refusal.KeyDisabled, "key %s is disabled; chancery sealing show %[1]s says which version to enable", k.Name)
 	}
 	return nil
 }
 
-// run takes a use through the door.
+// run takes a use through the door. finish turns the HSM's answer into the value that is returned.
 func (s *Service) run(
 	ctx context.Context, u *use, action string, message []byte, finish func([]byte) ([]byte, error),
-) (Result, []byte, error) {
+) (gather.Result, error) {
 	if u.caller.DryRun {
-		return Result{}, nil, ErrDryRun
+		return gather.Result{}, ErrDryRun
 	}
 	note := u.caller.Note
 	for _, name := range slices.Sorted(maps.Keys(u.binding.Context)) {
@@ -94,20 +96,26 @@ func (s *Service) run(
 		}})
 	switch {
 	case errors.Is(err, gather.ErrQuota):
-		err = Refuse(QuotaSpent, "the policy of key %s allows %d uses an hour; try again in the next one", u.key.Name, lane.Quota.PerHour)
+		err = Refuse(refusal.QuotaSpent,
+			"the policy of key %s allows %d uses an hour; try again in the next one", u.key.Name, lane.Quota.PerHour)
 	case errors.Is(err, hsmstore.ErrNoKey): // since the check
 		err = cmp.Or(u.checkState(), err)
 	case errors.Is(err, blob.ErrInvalid), errors.Is(err, hsmstore.ErrRefused):
-		err = Refuse(BadCiphertext, "%v; chancery sealing trace %x shows its uses with their contexts",
+		err = Refuse(refusal.BadCiphertext, "%v; chancery sealing trace %x shows its uses with their contexts",
 			blob.ErrInvalid, keyuse.Subject(lane.Op, message))
 	}
 	if err != nil {
-		return Result{}, nil, err
+		return gather.Result{}, err
 	}
-	v := u.version
-	return Result{Key: u.key.Name, Version: v.Number, Material: v.SPKIHash(), Birth: v.CreationEntry(), Done: done.Done,
-			Position: done.Position},
-		done.Value, nil
+	return done, nil
+}
+
+// result describes a use that is done.
+func (u *use) result(done gather.Result, plaintext, ciphertext []byte) Result {
+	return Result{
+		Plaintext: plaintext, Ciphertext: ciphertext, Key: u.key.Name, Version: u.version.Number, Material: u.version.SPKIHash(),
+		Generated: u.version.CreationEntry(), Done: done.Done, Position: done.Position,
+	}
 }
 
 // derivedSize is the length of the derived key in the HSM's answer. The check value follows it.
@@ -118,36 +126,54 @@ func (s *Service) prepareSeal(ctx context.Context, c Caller, key string, b blob.
 	if err != nil {
 		return nil, err
 	}
-	if err := k.permits(c, audit.PurposeSealing, admin.SealData, b.Context); err != nil {
+	if err := k.checkAccess(c, audit.PurposeSealing, admin.SealData, b.Context); err != nil {
 		return nil, err
 	}
 	v, err := s.Current(ctx, k)
 	if err != nil {
 		return nil, err
 	}
-	u := &use{k, v, c, b, blob.Header{Key: k.ID, Version: uint16(v.Number), Nonce: blob.NewNonce(s.cfg.Now())}}
-	return u, u.checkState()
+	header := blob.Header{Key: k.ID, Version: uint16(v.Number), Nonce: blob.NewNonce(s.cfg.Now())}
+	u := &use{key: k, version: v, caller: c, binding: b, header: header}
+	if err := u.checkState(); err != nil {
+		return nil, err
+	}
+	if c.CheckVersion != nil {
+		if err := c.CheckVersion(v.Number); err != nil {
+			return nil, err
+		}
+	}
+	return u, nil
 }
 
+// errDoesNotOpen is a fault of the server, so it must not wrap blob.ErrInvalid.
+var errDoesNotOpen = errors.New("a new ciphertext does not open")
+
 func (s *Service) seal(ctx context.Context, u *use, action string, plaintext []byte) (Result, error) {
-	r, sealed, err := s.run(ctx, u, action, u.header.Message(), func(derived []byte) ([]byte, error) {
+	done, err := s.run(ctx, u, action, u.header.Message(), func(derived []byte) ([]byte, error) {
 		sealed, err := blob.Seal(derived[:derivedSize], u.header, u.binding, plaintext)
 		if err != nil {
 			return nil, err
 		}
-		if back, err := blob.Open(derived[:derivedSize], sealed, u.binding); err != nil || !bytes.Equal(back, plaintext) { // P2
-			return nil, errors.New("a new ciphertext does not open")
+		back, err := blob.Open(derived[:derivedSize], sealed, u.binding) // P2
+		if err != nil {
+			return nil, errDoesNotOpen
+		}
+		if !bytes.Equal(back, plaintext) {
+			return nil, errDoesNotOpen
 		}
 		return sealed, nil
 	})
-	r.Ciphertext = sealed
-	return r, err
+	if err != nil {
+		return Result{}, err
+	}
+	return u.result(done, nil, done.Value), nil
 }
 
 // Seal encrypts a message with the current version of a key.
 func (s *Service) Seal(ctx context.Context, c Caller, key string, plaintext []byte, b blob.Binding) (Result, error) {
 	if len(plaintext) > MaxPlaintext {
-		return Result{}, Refuse(Invalid, "the plaintext is larger than %d bytes; encrypt it under a data key", MaxPlaintext)
+		return Result{}, Refuse(refusal.Invalid, "the plaintext is larger than %d bytes; encrypt it under a data key", MaxPlaintext)
 	}
 	u, err := s.prepareSeal(ctx, c, key, b)
 	if err != nil {
@@ -163,7 +189,7 @@ type Generator func() ([]byte, error)
 func RandomKey(size int) Generator {
 	return func() ([]byte, error) {
 		if size < 1 || size > 1024 {
-			return nil, Refuse(Invalid, "the number of bytes must be 1 to 1024")
+			return nil, Refuse(refusal.Invalid, "the number of bytes must be 1 to 1024")
 		}
 		key := make([]byte, size)
 		rand.Read(key)
@@ -185,10 +211,11 @@ func (s *Service) DataKey(ctx context.Context, c Caller, key string, generate Ge
 		return s.seal(ctx, u, ActionWrappedKey, dataKey)
 	}
 	r, err := s.seal(ctx, u, ActionDataKey, dataKey)
-	if err == nil {
-		r.Plaintext = dataKey
+	if err != nil {
+		return Result{}, err
 	}
-	return r, err
+	r.Plaintext = dataKey
+	return r, nil
 }
 
 // Sealed is a ciphertext to be opened.
@@ -206,44 +233,53 @@ func (s *Service) prepareOpen(ctx context.Context, c Caller, in Sealed, permissi
 	}
 	h, ok := blob.Parse(in.Blob)
 	if !ok || len(in.Blob) < blob.HeaderSize+blob.TagSize {
-		return nil, Refuse(BadCiphertext, "this is not a ciphertext of Chancery; chancery reseal converts those of AWS KMS and Vault")
+		return nil, Refuse(refusal.BadCiphertext,
+			"this is not a ciphertext of Chancery; chancery reseal converts those of AWS KMS and Vault")
 	}
 	if in.Key != "" && blob.IDOf(in.Key) != h.Key {
-		return nil, Refuse(WrongKey, "the ciphertext was not sealed with key %s", in.Key)
+		return nil, Refuse(refusal.WrongKey, "the ciphertext was not sealed with key %s", in.Key)
 	}
 	k, err := s.KeyByID(ctx, c.Principal, h.Key)
-	if ReasonOf(err) == NotFound {
-		err = Refuse(Denied, "the ciphertext names a key that does not exist, or for which you have no role")
+	if refusal.Is(err, refusal.NoSuchItem) {
+		return nil, Refuse(refusal.Denied, "the ciphertext names a key that does not exist, or for which you have no role")
 	}
 	if err != nil {
 		return nil, err
 	}
-	if err := k.permits(c, audit.PurposeSealing, permission, in.Context); err != nil {
+	if err := k.checkAccess(c, audit.PurposeSealing, permission, in.Context); err != nil {
 		return nil, err
 	}
 	v, ok := k.Version(int(h.Version))
 	if !ok {
 		return nil, s.missingVersion(ctx, k, int(h.Version))
 	}
-	u := &use{k, v, c, in.Binding, h}
-	return u, u.checkState()
+	u := &use{key: k, version: v, caller: c, binding: in.Binding, header: h}
+	if err := u.checkState(); err != nil {
+		return nil, err
+	}
+	return u, nil
 }
 
 // missingVersion tells a damaged ciphertext from one that another node sealed with a version that this one has yet to load.
 func (s *Service) missingVersion(ctx context.Context, k *Key, number int) error {
 	exists, err := s.cfg.Storage.KeyUsable(ctx, VersionName(k.Name, number))
-	if exists {
-		err = fmt.Errorf("%w: version %d of key %s is not loaded on this node yet", hsmstore.ErrUnavailable, number, k.Name)
+	if err != nil {
+		return err
 	}
-	return cmp.Or(err, Refuse(BadCiphertext, "the ciphertext names version %d, which key %s does not have", number, k.Name))
+	if exists {
+		return fmt.Errorf("%w: version %d of key %s is not loaded on this node yet", hsmstore.ErrUnavailable, number, k.Name)
+	}
+	return Refuse(refusal.BadCiphertext, "the ciphertext names version %d, which key %s does not have", number, k.Name)
 }
 
 func (s *Service) open(ctx context.Context, u *use, action string, sealed []byte) (Result, error) {
-	r, plaintext, err := s.run(ctx, u, action, u.header.Message(), func(derived []byte) ([]byte, error) {
+	done, err := s.run(ctx, u, action, u.header.Message(), func(derived []byte) ([]byte, error) {
 		return blob.Open(derived[:derivedSize], sealed, u.binding)
 	})
-	r.Plaintext = plaintext
-	return r, err
+	if err != nil {
+		return Result{}, err
+	}
+	return u.result(done, done.Value, nil), nil
 }
 
 // Open decrypts. An attempt with a changed ciphertext or another context is recorded too, as one that released nothing.
@@ -270,7 +306,8 @@ func (s *Service) Reseal(ctx context.Context, c Caller, in Sealed, key string, b
 	if err != nil {
 		return Result{}, err
 	}
-	from.caller.Note, to.caller.Note = c.Note.With(noteRelated, to.header.ID()), c.Note.With(noteRelated, from.header.ID())
+	from.caller.Note = c.Note.With(noteRelated, to.header.ID())
+	to.caller.Note = c.Note.With(noteRelated, from.header.ID())
 	opened, err := s.open(ctx, from, ActionResealFrom, in.Blob)
 	if err != nil {
 		return Result{}, err
@@ -278,16 +315,16 @@ func (s *Service) Reseal(ctx context.Context, c Caller, in Sealed, key string, b
 	return s.seal(ctx, to, ActionResealTo, opened.Plaintext)
 }
 
-// Named derives 32 bytes from a version (0: the current one) and a name, and gives them to the caller, who needs both
+// DeriveKey derives 32 bytes from a version (0: the current one) and a name, and gives them to the caller, who needs both
 // permissions. No table holds them, and they open no blob. Policies see the name as the context "name".
-func (s *Service) Named(ctx context.Context, c Caller, key string, version int, name string) (Result, error) {
+func (s *Service) DeriveKey(ctx context.Context, c Caller, key string, version int, name string) (Result, error) {
 	k, err := s.Key(ctx, c.Principal, key)
 	if err != nil {
 		return Result{}, err
 	}
 	u := &use{key: k, caller: c, binding: blob.Binding{Context: map[string]string{"name": name}}}
 	for _, permission := range []admin.Permission{admin.SealData, admin.OpenData} {
-		if err := k.permits(c, audit.PurposeSealing, permission, u.binding.Context); err != nil {
+		if err := k.checkAccess(c, audit.PurposeSealing, permission, u.binding.Context); err != nil {
 			return Result{}, err
 		}
 	}
@@ -295,18 +332,21 @@ func (s *Service) Named(ctx context.Context, c Caller, key string, version int, 
 	if err != nil {
 		return Result{}, err
 	}
-	var ok bool
-	if u.version, ok = k.Version(cmp.Or(version, current.Number)); !ok || version > current.Number {
-		return Result{}, Refuse(NotFound, "key %s has no version %d that is backed up", key, version)
+	v, ok := k.Version(cmp.Or(version, current.Number))
+	if !ok || version > current.Number {
+		return Result{}, Refuse(refusal.NoSuchItem, "key %s has no version %d that is backed up", key, version)
 	}
+	u.version = v
 	if err := u.checkState(); err != nil {
 		return Result{}, err
 	}
-	r, derived, err := s.run(ctx, u, ActionKeyExport, blob.NamedMessage(u.key.ID, name), func(derived []byte) ([]byte, error) {
+	done, err := s.run(ctx, u, ActionKeyExport, blob.NamedMessage(u.key.ID, name), func(derived []byte) ([]byte, error) {
 		return bytes.Clone(derived[:derivedSize]), nil
 	})
-	r.Plaintext = derived
-	return r, err
+	if err != nil {
+		return Result{}, err
+	}
+	return u.result(done, done.Value, nil), nil
 }
 
 // Decrypt decrypts with an RSA key: by OAEP, or if oaep is nil by PKCS #1 v1.5, which the key's policy must allow.
@@ -316,19 +356,23 @@ func (s *Service) Decrypt(ctx context.Context, c Caller, key string, ciphertext 
 		return Result{}, err
 	}
 	u := &use{key: k, version: k.Newest(), caller: c}
-	if err := cmp.Or(k.permits(c, audit.PurposeDecrypt, admin.OpenData, nil), u.checkState()); err != nil {
+	if err := k.checkAccess(c, audit.PurposeDecrypt, admin.OpenData, nil); err != nil {
+		return Result{}, err
+	}
+	if err := u.checkState(); err != nil {
 		return Result{}, err
 	}
 	if oaep == nil && !k.Policy.PKCS1 {
-		return Result{}, Refuse(Denied, "key %s decrypts only OAEP; for PKCS #1 v1.5 its sealing policy needs pkcs1: true", k.Name)
+		return Result{}, Refuse(refusal.Denied,
+			"key %s decrypts only OAEP; for PKCS #1 v1.5 its sealing policy needs pkcs1: true", k.Name)
 	}
 	number := new(big.Int).SetBytes(ciphertext) // OpenPGP drops leading zeros
 	public, ok := u.version.Public().(*rsa.PublicKey)
-	if !ok || number.Cmp(public.N) >= 0 || number.BitLen() < public.N.BitLen()/2 || new(big.Int).Sub(public.N, number).BitLen() < 64 {
-		return Result{}, Refuse(BadCiphertext, "this is not a ciphertext for key %s", k.Name) // and a module might fail on it
+	if !ok || !couldBeCiphertext(number, public) {
+		return Result{}, Refuse(refusal.BadCiphertext, "this is not a ciphertext for key %s", k.Name) // and a module might fail on it
 	}
 	message := keyuse.DecryptMessage(number.FillBytes(make([]byte, public.Size())))
-	r, plaintext, err := s.run(ctx, u, ActionDecrypt, message, func(block []byte) ([]byte, error) {
+	done, err := s.run(ctx, u, ActionDecrypt, message, func(block []byte) ([]byte, error) {
 		if oaep == nil {
 			return rsapad.PKCS1(block), nil
 		}
@@ -337,6 +381,14 @@ func (s *Service) Decrypt(ctx context.Context, c Caller, key string, ciphertext 
 		}
 		return nil, blob.ErrInvalid
 	})
-	r.Plaintext = plaintext
-	return r, err
+	if err != nil {
+		return Result{}, err
+	}
+	return u.result(done, done.Value, nil), nil
+}
+
+// couldBeCiphertext reports whether a number is below the modulus, and not so close to zero or to the modulus that no padding gives it.
+func couldBeCiphertext(number *big.Int, public *rsa.PublicKey) bool {
+	distance := new(big.Int).Sub(public.N, number)
+	return distance.Sign() > 0 && distance.BitLen() >= 64 && number.BitLen() >= public.N.BitLen()/2
 }

@@ -4,18 +4,16 @@
 // One HMAC in the HSM derives a key for each message, and AES-GCM runs here, where the plaintext is anyway. So every use needs the
 // HSM and an intent, nothing is cached, no vendor's handling of IVs matters, and a bad ciphertext is no error of the module. The
 // derivation is the same for sealing and opening, which is why the ledger can name everybody who opened a ciphertext. It also
-// means that the worker cannot tell the two apart: the recorded action is the server's word.
+// means that the worker cannot tell the two apart: only the server vouches for the action that the ledger records.
 //
 // Each version of a key is a key of the cluster: NAME, NAME.v2, NAME.v3. So copies, backups and restores need to know nothing of
 // versions.
 //
-// Errors are *[Error] for the caller's mistakes, else those of the door. None contains a plaintext or a context.
+// Errors are *[refusal.Error] for the caller's mistakes, else those of the door. None contains a plaintext or a context.
 package kms
 
 import (
 	"context"
-	"errors"
-	"fmt"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -27,6 +25,7 @@ import (
 	"chancery/audit"
 	"chancery/hsmstore"
 	"chancery/hsmstore/gather"
+	"chancery/internal/refusal"
 )
 
 // Cluster has the keys.
@@ -66,47 +65,16 @@ func New(cfg Config) *Service { return &Service{cfg: cfg} }
 type Caller struct {
 	admin.Principal
 	Note    audit.Note // recorded with each use: the address, and what else the face knows
-	DryRun  bool       // check everything that needs no key, then fail with [WouldSucceed]
+	DryRun  bool       // check everything that needs no key, then fail with [ErrDryRun]
 	InStore bool       // it comes through a key store whose policy names the machine and the key
+	// CheckVersion, if set, may refuse the version that would seal, before any key is used or anything is recorded.
+	CheckVersion func(number int) error
 }
 
-// Reason classifies an [Error]. Each face has its own names for them.
-type Reason string
-
-// The reasons.
-const (
-	Invalid       Reason = "invalid"
-	NotFound      Reason = "not-found" // also for a key on which the caller has no permission at all
-	Denied        Reason = "denied"
-	WrongUsage    Reason = "wrong-usage" // the key has another purpose
-	WrongKey      Reason = "wrong-key"   // the ciphertext is of another key than the one named
-	BadCiphertext Reason = "bad-ciphertext"
-	Disabled      Reason = "disabled"
-	WrongState    Reason = "wrong-state" // retired, destroyed, or not backed up
-	QuotaSpent    Reason = "quota"
-	WouldSucceed  Reason = "dry-run"
-)
-
-// Error is a refusal that may be shown to the caller.
-type Error struct {
-	Reason Reason
-	Detail string
-}
-
-func (e *Error) Error() string { return e.Detail }
-
-// Refuse formats an *[Error].
-func Refuse(r Reason, format string, args ...any) error {
-	return &Error{r, fmt.Sprintf(format, args...)}
-}
-
-// ReasonOf returns the reason of an *[Error], or "".
-func ReasonOf(err error) Reason {
-	if e, ok := errors.AsType[*Error](err); ok {
-		return e.Reason
-	}
-	return ""
+// Refuse formats a refusal that names no field, because each face has its own names for them.
+func Refuse(code refusal.Code, format string, args ...any) error {
+	return refusal.New(code, "", format, args...)
 }
 
 // ErrDryRun ends a dry run that found nothing wrong.
-var ErrDryRun = Refuse(WouldSucceed, "the request is allowed, but it was a dry run")
+var ErrDryRun = Refuse(refusal.DryRun, "the request is allowed, but it was a dry run")

@@ -42,6 +42,18 @@ const (
 	TooLarge         Code = "size"     // the file is above the limit
 )
 
+// Refusals of requests to encrypt and decrypt, which also use [NoSuchItem] and [QuotaSpent].
+const (
+	Invalid       Code = "invalid"
+	Denied        Code = "denied"
+	WrongUsage    Code = "wrong-usage" // the key has another purpose
+	WrongKey      Code = "wrong-key"   // the ciphertext is of another key than the one named
+	BadCiphertext Code = "bad-ciphertext"
+	KeyDisabled   Code = "disabled"
+	WrongState    Code = "wrong-state" // the version is retired, destroyed, or not backed up
+	DryRun        Code = "dry-run"     // nothing was wrong
+)
+
 // Source is the part of the CA that refused.
 type Source int
 
@@ -51,6 +63,7 @@ const (
 	Officers
 	Policies
 	Signing
+	Encryption
 )
 
 // Source returns the part of the CA that uses the code.
@@ -62,6 +75,8 @@ func (c Code) Source() Source {
 		return Policies
 	case BadStatement, AgainstPolicy, QuotaSpent, SigningKeyReused, NeedsVotes, TooLarge:
 		return Signing
+	case Invalid, Denied, WrongUsage, WrongKey, BadCiphertext, KeyDisabled, WrongState, DryRun:
+		return Encryption
 	}
 	return CA
 }

@@ -29,7 +29,7 @@ func (e *Error) Error() string {
 		return string(e.Code) + ": " + e.Detail
 	case Policies:
 		return e.Field + ": " + e.Detail
-	case Signing:
+	case Signing, Encryption:
 		return e.Detail
 	}
 	return string(e.Code) + ": " + e.Field + ": " + e.Detail

@@ -40,7 +40,8 @@ type KeyID [16]byte
 // IDOf returns the ID of a key, a UUID of version 8 (RFC 9562 §5.8).
 func IDOf(name string) KeyID {
 	sum := audit.Digest("key-id", []byte(name))
-	sum[6], sum[8] = sum[6]&0x0f|0x80, sum[8]&0x3f|0x80
+	sum[6] = sum[6]&0x0f | 0x80 // version
+	sum[8] = sum[8]&0x3f | 0x80 // variant
 	return KeyID(sum[:16])
 }
 
@@ -119,8 +120,11 @@ func Seal(derived []byte, h Header, b Binding, plaintext []byte) ([]byte, error)
 
 // Open decrypts with the key that was derived from the blob's header. Errors: ErrInvalid.
 func Open(derived, blob []byte, b Binding) ([]byte, error) {
+	if len(blob) < HeaderSize {
+		return nil, ErrInvalid
+	}
 	gcm, err := GCM(derived)
-	if err != nil || len(blob) < HeaderSize {
+	if err != nil {
 		return nil, ErrInvalid
 	}
 	plaintext, err := gcm.Open([]byte{}, zeroIV[:], blob[HeaderSize:], associatedData(blob[:HeaderSize], b))

@@ -71,8 +71,11 @@ func VaultText(blob []byte) string {
 func FromText(text string) (blob []byte, ok bool) {
 	at := strings.LastIndexByte(text, ':') + 1
 	blob, err := base64.StdEncoding.DecodeString(text[at:])
+	if err != nil {
+		return nil, false
+	}
 	_, ok = Parse(blob)
-	return blob, ok && err == nil && (at == 0 || VaultText(blob) == text)
+	return blob, ok && (at == 0 || VaultText(blob) == text)
 }
 
 // VaultBinding returns the binding for the two members of a transit request.

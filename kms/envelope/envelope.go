@@ -49,11 +49,19 @@ func Seal(to io.Writer, from io.Reader, h Header, dataKey []byte) error {
 // Open writes the content of a sealed file. What it wrote before an error is authentic, but not all.
 func Open(to io.Writer, from io.Reader, unseal func(Header) (dataKey []byte, err error)) error {
 	in := bufio.NewReaderSize(from, chunkSize)
-	if line, err := in.ReadSlice('\n'); err != nil || string(line) != firstLine {
+	line, err := in.ReadSlice('\n')
+	if err != nil {
 		return ErrFormat
 	}
+	if string(line) != firstLine {
+		return ErrFormat
+	}
+	line, err = in.ReadSlice('\n')
+	if err != nil {
+		return ErrDamaged
+	}
 	var h Header
-	if line, err := in.ReadSlice('\n'); err != nil || json.Unmarshal(line, &h) != nil {
+	if err := json.Unmarshal(line, &h); err != nil {
 		return ErrDamaged
 	}
 	dataKey, err := unseal(h)
@@ -71,7 +79,8 @@ func eachChunk(to io.Writer, from io.Reader, key []byte, size int, transform fun
 	if err != nil {
 		return ErrDamaged
 	}
-	buffer, iv := make([]byte, size, size+blob.TagSize), make([]byte, 12)
+	buffer := make([]byte, size, size+blob.TagSize)
+	iv := make([]byte, 12) // three zeros, the number of the chunk, and 1 for the last chunk
 	for number := uint64(0); iv[11] == 0; number++ {
 		n, err := io.ReadFull(from, buffer)
 		if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {

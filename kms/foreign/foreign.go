@@ -48,8 +48,12 @@ func newEndpoint(address, roots string, credentials ...string) (endpoint, error)
 	config := &tls.Config{}
 	if file := os.Getenv(roots); file != "" {
 		text, err := os.ReadFile(file)
-		if config.RootCAs = certfile.Pool(text); err != nil || config.RootCAs == nil {
-			return endpoint{}, fmt.Errorf("%s: %w", roots, cmp.Or(err, errors.New("the file holds no PEM certificate")))
+		if err != nil {
+			return endpoint{}, fmt.Errorf("%s: %w", roots, err)
+		}
+		config.RootCAs = certfile.Pool(text)
+		if config.RootCAs == nil {
+			return endpoint{}, fmt.Errorf("%s: the file holds no PEM certificate", roots)
 		}
 	}
 	return endpoint{strings.TrimSuffix(os.Getenv(address), "/"), &http.Client{
@@ -65,10 +69,10 @@ func (e endpoint) post(ctx context.Context, path string, in, out any, authorize 
 		return err
 	}
 	r, err := http.NewRequestWithContext(ctx, http.MethodPost, e.base+path, bytes.NewReader(body))
-	if err == nil {
-		err = authorize(r, body)
-	}
 	if err != nil {
+		return err
+	}
+	if err := authorize(r, body); err != nil {
 		return err
 	}
 	resp, err := e.client.Do(r)
@@ -93,7 +97,10 @@ type awsKey struct {
 // AWS returns a key of AWS KMS. For decryption key may be "".
 func AWS(key string) (Service, error) {
 	e, err := newEndpoint("AWS_ENDPOINT_URL_KMS", "AWS_CA_BUNDLE", "AWS_REGION", "AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY")
-	return awsKey{e, key}, err
+	if err != nil {
+		return nil, err
+	}
+	return awsKey{e, key}, nil
 }
 
 type awsMessage struct {
@@ -107,7 +114,8 @@ func (k awsKey) call(ctx context.Context, operation string, in awsMessage, b blo
 	if len(b.AAD) > 0 {
 		return out, errors.New("AWS KMS cannot bind associated_data")
 	}
-	in.Key, in.Context = k.key, b.Context
+	in.Key = k.key
+	in.Context = b.Context
 	err = k.post(ctx, "/", in, &out, func(r *http.Request, body []byte) error {
 		r.Header.Set("Content-Type", "application/x-amz-json-1.1")
 		r.Header.Set("X-Amz-Target", "TrentService."+operation)
@@ -137,8 +145,11 @@ type vaultKey struct {
 // Vault returns a transit key, named as KEY or MOUNT/KEY.
 func Vault(key string) (Service, error) {
 	e, err := newEndpoint("VAULT_ADDR", "VAULT_CACERT", "VAULT_TOKEN")
+	if err != nil {
+		return nil, err
+	}
 	mount, key := path.Split(key)
-	return vaultKey{e, cmp.Or(mount, "transit/"), key}, err
+	return vaultKey{e, cmp.Or(mount, "transit/"), key}, nil
 }
 
 type vaultMessage struct {
@@ -152,7 +163,8 @@ func (k vaultKey) call(ctx context.Context, operation string, in vaultMessage, b
 	var out struct {
 		Data vaultMessage `json:"data"`
 	}
-	in.AAD, in.Context = b.AAD, cmp.Or(b.Context["vault-base64"], base64.StdEncoding.EncodeToString([]byte(b.Context["vault"])))
+	in.AAD = b.AAD
+	in.Context = cmp.Or(b.Context["vault-base64"], base64.StdEncoding.EncodeToString([]byte(b.Context["vault"])))
 	if len(b.Context) > 1 || len(b.Context) == 1 && in.Context == "" {
 		return out.Data, errors.New("a context for Vault must be one string in base64")
 	}

@@ -43,10 +43,11 @@ func (p *Plugin) Serve(ctx context.Context, l net.Listener) error {
 	server := &http.Server{Handler: p, Protocols: new(http.Protocols), ReadHeaderTimeout: time.Minute}
 	server.Protocols.SetUnencryptedHTTP2(true)
 	defer context.AfterFunc(ctx, func() { _ = server.Close() })()
-	if err := server.Serve(l); ctx.Err() == nil {
-		return err
+	err := server.Serve(l)
+	if ctx.Err() != nil {
+		return nil
 	}
-	return nil
+	return err
 }
 
 func (p *Plugin) ServeHTTP(w http.ResponseWriter, r *http.Request) {
@@ -73,30 +74,42 @@ func (p *Plugin) call(r *http.Request) (fields [][]byte, code string, err error)
 	if err != nil {
 		return nil, codeInvalidArgument, err
 	}
-	var id string
 	switch strings.TrimPrefix(r.URL.Path, "/v2.KeyManagementService/") {
 	case "Status":
-		id, err = p.Keys.Status(r.Context())
-		fields = [][]byte{[]byte("v2"), []byte("ok"), []byte(id)}
+		id, err := p.Keys.Status(r.Context())
+		if err != nil {
+			return nil, codeUnavailable, err
+		}
+		return [][]byte{[]byte("v2"), []byte("ok"), []byte(id)}, codeOK, nil
 	case "Encrypt":
 		p.Log.Info("encrypting", "uid", uid)
-		data, id, err = p.Keys.Encrypt(r.Context(), data)
-		fields = [][]byte{data, []byte(id)}
+		ciphertext, id, err := p.Keys.Encrypt(r.Context(), data)
+		if err != nil {
+			return nil, codeUnavailable, err
+		}
+		return [][]byte{ciphertext, []byte(id)}, codeOK, nil
 	case "Decrypt":
 		p.Log.Info("decrypting", "uid", uid)
-		data, err = p.Keys.Decrypt(r.Context(), data)
-		fields = [][]byte{data}
+		plaintext, err := p.Keys.Decrypt(r.Context(), data)
+		if err != nil {
+			return nil, codeUnavailable, err
+		}
+		return [][]byte{plaintext}, codeOK, nil
 	default:
 		return nil, codeUnimplemented, errors.New("this plugin serves KMS v2; set apiVersion: v2 for its provider")
 	}
-	return fields, codeUnavailable, err
 }
+
+var errFrame = errors.New("one uncompressed message of at most 64 KiB is expected")
 
 // readRequest returns fields 1 and 2 of the one message of a call.
 func readRequest(body io.Reader) (data []byte, uid string, err error) {
 	b, err := io.ReadAll(io.LimitReader(body, 64<<10))
-	if err != nil || len(b) < 5 || b[0] != 0 || int(binary.BigEndian.Uint32(b[1:])) != len(b)-5 {
-		return nil, "", errors.New("one uncompressed message of at most 64 KiB is expected")
+	if err != nil {
+		return nil, "", errFrame
+	}
+	if len(b) < 5 || b[0] != 0 || int(binary.BigEndian.Uint32(b[1:])) != len(b)-5 {
+		return nil, "", errFrame
 	}
 	for b = b[5:]; len(b) > 0; {
 		number, kind, size := protowire.ConsumeField(b)

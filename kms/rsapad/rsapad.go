@@ -24,7 +24,8 @@ func OAEP(block []byte, hash, mgf crypto.Hash, label []byte) (message []byte, ok
 	start, first := 0, 0 // what follows the first byte that is not zero, and that byte
 	for i := len(data) - 1; i >= h.Size(); i-- {
 		zero := subtle.ConstantTimeByteEq(data[i], 0)
-		start, first = subtle.ConstantTimeSelect(zero, start, i+1), subtle.ConstantTimeSelect(zero, first, int(data[i]))
+		start = subtle.ConstantTimeSelect(zero, start, i+1)
+		first = subtle.ConstantTimeSelect(zero, first, int(data[i]))
 	}
 	if valid&subtle.ConstantTimeByteEq(byte(first), 1) == 0 {
 		return nil, false
@@ -48,7 +49,8 @@ func unmask(out []byte, hash crypto.Hash, seed []byte) {
 func PKCS1(block []byte) []byte {
 	const shortest = 11 // 0, 2, eight bytes of padding, 0
 	random := sha3.SumSHAKE256(append([]byte("chancery/implicit-rejection/v1"), block...), 4+len(block))
-	out, otherStart := random[4:], shortest+int(uint64(binary.BigEndian.Uint32(random))*uint64(len(block)-shortest+1)>>32)
+	out := random[4:]
+	otherStart := shortest + int(uint64(binary.BigEndian.Uint32(random))*uint64(len(block)-shortest+1)>>32)
 	start := 0
 	for i := len(block) - 1; i >= 2; i-- {
 		start = subtle.ConstantTimeSelect(subtle.ConstantTimeByteEq(block[i], 0), i+1, start)

@@ -29,11 +29,14 @@ func Quote(s string) string { return markup.Replace(plaintext.Quote(Clip(s))) }
 var markup = strings.NewReplacer("<", `\x3c`, ">", `\x3e`, "&", `\x26`)
 
 // Printable returns the text of an error that may repeat what a client sent.
-func Printable(err error) string {
+func Printable(err error) string { return PrintableText(err.Error()) }
+
+// PrintableText reduces a text to printable ASCII without markup.
+func PrintableText(s string) string {
 	return markup.Replace(strings.Map(func(r rune) rune {
 		if r < ' ' || r > '~' {
 			return '?'
 		}
 		return r
-	}, err.Error()))
+	}, s))
 }

@@ -41,6 +41,13 @@ var refusals = map[refusal.Code]Slug{
 	refusal.SigningKeyReused:  Conflict,
 	refusal.NeedsVotes:        NeedsOfficers,
 	refusal.TooLarge:          TooLarge,
+	refusal.Invalid:           BadParameter,
+	refusal.Denied:            Forbidden,
+	refusal.WrongUsage:        BadParameter,
+	refusal.WrongKey:          BadCiphertext,
+	refusal.BadCiphertext:     BadCiphertext,
+	refusal.KeyDisabled:       HSMConflict,
+	refusal.WrongState:        HSMConflict,
 }
 
 // sentinels translates errors that lower layers wrap, in this order.
@@ -124,7 +131,7 @@ func refused(r *refusal.Error) *Problem {
 	case refusal.Officers:
 		at := officersFields[r.Field]
 		return New(slug, "%s", r.Detail).At(at.pointer, at.parameter)
-	case refusal.Signing:
+	case refusal.Signing, refusal.Encryption:
 		if strings.HasPrefix(r.Field, "/") {
 			return New(slug, "%s", r.Detail).At(r.Field, "")
 		}

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"chancery/admin"
+	"chancery/internal/refusal"
 	"chancery/kms"
 	"chancery/kms/blob"
 )
@@ -36,7 +37,7 @@ func (Service) DataKey(context.Context, kms.Caller, string, kms.Generator, bool,
 // Open refuses an empty ciphertext.
 func (Service) Open(_ context.Context, _ kms.Caller, in kms.Sealed) (kms.Result, error) {
 	if len(in.Blob) == 0 {
-		return kms.Result{}, kms.Refuse(kms.BadCiphertext, "this is not a ciphertext")
+		return kms.Result{}, kms.Refuse(refusal.BadCiphertext, "this is not a ciphertext")
 	}
 	return result, nil
 }
@@ -62,7 +63,7 @@ func (s Service) List(ctx context.Context, p admin.Principal) (out []kms.Descrip
 // Show describes a key with two versions.
 func (s Service) Show(_ context.Context, p admin.Principal, name string) (kms.Description, error) {
 	if !p.May(admin.ReadKeys, admin.Resource{Key: name}) {
-		return kms.Description{}, kms.Refuse(kms.NotFound, "there is no such key")
+		return kms.Description{}, kms.Refuse(refusal.NoSuchItem, "there is no such key")
 	}
 	return kms.Description{Name: "orders", ID: blob.IDOf("orders").String(), Purpose: "sealing", Algorithm: "HMAC-256", Enabled: true,
 		Current: 2, Versions: []kms.VersionDescription{

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"chancery/admin"
+	"chancery/internal/refusal"
 	"chancery/kms"
 	"chancery/web/console/kit"
 )
@@ -103,10 +104,13 @@ func (pg *Pages) storePage(w http.ResponseWriter, r *kit.Request) error {
 // credential is POST /console/key-stores/{name}. It creates one of the store's machines, whose secret is only in this response.
 func (pg *Pages) credential(w http.ResponseWriter, r *kit.Request) error {
 	store, err := pg.findStore(r)
-	if err != nil || !slices.Contains(store.Machines, r.Fields.Get("machine")) {
-		return cmp.Or[error](err, kit.ErrBadForm)
+	if err != nil {
+		return err
 	}
-	if _, err := pg.Service.Pepper(r.Context()); kms.ReasonOf(err) != "" { // before there is a machine whose secret nobody has
+	if !slices.Contains(store.Machines, r.Fields.Get("machine")) {
+		return kit.ErrBadForm
+	}
+	if _, err := pg.Service.Pepper(r.Context()); refusal.As(err) != nil { // before there is a machine whose secret nobody has
 		return bundle.Show(w, http.StatusConflict, "keystore", r.View("sealing", "keystore.title", storeData{store, true}))
 	} else if err != nil {
 		return err

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"chancery/admin"
+	"chancery/internal/refusal"
 	"chancery/kms"
 	"chancery/web/console/kit"
 	"chancery/web/console/urls"
@@ -66,7 +67,7 @@ func (pg *Pages) Table() kit.Table {
 
 // show renders a page, unless reading its data failed.
 func show(w http.ResponseWriter, page string, v *kit.View, err error) error {
-	if kms.ReasonOf(err) != "" {
+	if refusal.As(err) != nil {
 		return kit.ErrNotFound
 	}
 	if err != nil {

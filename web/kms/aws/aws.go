@@ -11,28 +11,30 @@ import (
 	"strings"
 	"time"
 
+	"chancery/internal/refusal"
 	"chancery/kms"
 	"chancery/web/kms/gateway"
 )
 
 const (
-	maxMessage = 4096
-	symmetric  = "SYMMETRIC_DEFAULT"
+	maxMessage    = 4096
+	maxCiphertext = 6144
+	symmetric     = "SYMMETRIC_DEFAULT"
 
-	badSignature kms.Reason = "bad-signature"
+	badSignature refusal.Code = "bad-signature"
 )
 
-var failures = map[kms.Reason]gateway.Failure{
-	kms.Invalid:             {Status: 400, Name: "ValidationException"},
-	kms.NotFound:            {Status: 400, Name: "NotFoundException"},
-	kms.Denied:              {Status: 400, Name: "AccessDeniedException"},
-	kms.WrongUsage:          {Status: 400, Name: "InvalidKeyUsageException"},
-	kms.WrongKey:            {Status: 400, Name: "IncorrectKeyException"},
-	kms.BadCiphertext:       {Status: 400, Name: "InvalidCiphertextException"},
-	kms.Disabled:            {Status: 400, Name: "DisabledException"},
-	kms.WrongState:          {Status: 400, Name: "KMSInvalidStateException"},
-	kms.QuotaSpent:          {Status: 400, Name: "ThrottlingException"},
-	kms.WouldSucceed:        {Status: 400, Name: "DryRunOperationException"},
+var failures = map[refusal.Code]gateway.Failure{
+	refusal.Invalid:         {Status: 400, Name: "ValidationException"},
+	refusal.NoSuchItem:      {Status: 400, Name: "NotFoundException"},
+	refusal.Denied:          {Status: 400, Name: "AccessDeniedException"},
+	refusal.WrongUsage:      {Status: 400, Name: "InvalidKeyUsageException"},
+	refusal.WrongKey:        {Status: 400, Name: "IncorrectKeyException"},
+	refusal.BadCiphertext:   {Status: 400, Name: "InvalidCiphertextException"},
+	refusal.KeyDisabled:     {Status: 400, Name: "DisabledException"},
+	refusal.WrongState:      {Status: 400, Name: "KMSInvalidStateException"},
+	refusal.QuotaSpent:      {Status: 400, Name: "ThrottlingException"},
+	refusal.DryRun:          {Status: 400, Name: "DryRunOperationException"},
 	badSignature:            {Status: 400, Name: "KMSInvalidSignatureException"},
 	gateway.Unauthenticated: {Status: 400, Name: "InvalidSignatureException"},
 	gateway.Unsupported:     {Status: 400, Name: "UnsupportedOperationException"},
@@ -40,47 +42,61 @@ var failures = map[kms.Reason]gateway.Failure{
 	gateway.Unavailable:     {Status: 503, Name: "DependencyTimeoutException"},
 }
 
-// input has the members of all operations.
-type input struct {
-	Key            string `json:"KeyId"`
-	SourceKey      string `json:"SourceKeyId"`
-	DestinationKey string `json:"DestinationKeyId"`
-
-	Plaintext, CiphertextBlob, Message, Signature                                  []byte
-	EncryptionContext, SourceEncryptionContext, DestinationEncryptionContext       map[string]string
-	EncryptionAlgorithm, SourceEncryptionAlgorithm, DestinationEncryptionAlgorithm string
-	KeySpec, KeyPairSpec, MessageType, SigningAlgorithm, Marker                    string
-	NumberOfBytes, Limit                                                           int
-	DryRun                                                                         bool
-	Recipient                                                                      *jsontext.Value
+type errorAnswer struct {
+	Type    string `json:"__type"`
+	Message string `json:"message"`
 }
-
-type output = map[string]any
 
 // call is one authenticated request.
 type call struct {
 	*gateway.Backend
-	input
-	operation string
-	caller    kms.Caller
-	region    string
+	caller kms.Caller
+	region string
 }
 
-var operations = map[string]func(*call, context.Context) (output, error){
-	"Encrypt":                             (*call).encrypt,
-	"Decrypt":                             (*call).decrypt,
-	"ReEncrypt":                           (*call).reEncrypt,
-	"GenerateDataKey":                     (*call).dataKey,
-	"GenerateDataKeyWithoutPlaintext":     (*call).dataKey,
-	"GenerateDataKeyPair":                 (*call).dataKeyPair,
-	"GenerateDataKeyPairWithoutPlaintext": (*call).dataKeyPair,
-	"GenerateRandom":                      (*call).random,
-	"DescribeKey":                         (*call).describeKey,
-	"ListKeys":                            (*call).list,
-	"ListAliases":                         (*call).list,
-	"GetPublicKey":                        (*call).publicKey,
-	"Sign":                                (*call).signOrVerify,
-	"Verify":                              (*call).signOrVerify,
+// common is part of every request, so that no operation can overlook these members.
+type common struct {
+	DryRun    bool
+	Recipient *jsontext.Value
+}
+
+func (c common) commonMembers() common { return c }
+
+type request interface{ commonMembers() common }
+
+// operation answers the body of a request.
+type operation func(ctx context.Context, c *call, body []byte) (any, error)
+
+// typed makes an operation of a method that takes its own request.
+func typed[Request request, Answer any](do func(*call, context.Context, Request) (*Answer, error)) operation {
+	return func(ctx context.Context, c *call, body []byte) (any, error) {
+		var in Request
+		if err := gateway.Decode(body, &in); err != nil {
+			return nil, err
+		}
+		if in.commonMembers().Recipient != nil { // ignoring it would send in the clear what was meant for an enclave
+			return nil, kms.Refuse(refusal.Invalid, "Recipient is not supported")
+		}
+		c.caller.DryRun = in.commonMembers().DryRun
+		return do(c, ctx, in)
+	}
+}
+
+var operations = map[string]operation{
+	"Encrypt":                             typed((*call).encrypt),
+	"Decrypt":                             typed((*call).decrypt),
+	"ReEncrypt":                           typed((*call).reEncrypt),
+	"GenerateDataKey":                     typed((*call).dataKey),
+	"GenerateDataKeyWithoutPlaintext":     typed((*call).dataKeyWithoutPlaintext),
+	"GenerateDataKeyPair":                 typed((*call).dataKeyPair),
+	"GenerateDataKeyPairWithoutPlaintext": typed((*call).dataKeyPairWithoutPlaintext),
+	"GenerateRandom":                      typed((*call).random),
+	"DescribeKey":                         typed((*call).describeKey),
+	"ListKeys":                            typed((*call).listKeys),
+	"ListAliases":                         typed((*call).listAliases),
+	"GetPublicKey":                        typed((*call).publicKey),
+	"Sign":                                typed((*call).sign),
+	"Verify":                              typed((*call).verify),
 }
 
 var administrative = regexp.MustCompile(`^(Create|Delete|Update|Put|Schedule|Cancel|Enable|Disable|Import|Rotate|Replicate)`)
@@ -89,38 +105,32 @@ var administrative = regexp.MustCompile(`^(Create|Delete|Update|Put|Schedule|Can
 func Handler(b *gateway.Backend) http.Handler {
 	return b.Handler(gateway.Protocol{
 		Name: "aws", ContentType: "application/x-amz-json-1.1", IDHeader: "X-Amzn-Requestid", Failures: failures,
-		ErrorBody: func(name, message string) any { return output{"__type": name, "message": message} },
+		ErrorBody: func(name, message string) any { return errorAnswer{Type: name, Message: message} },
 		Answer: func(r *http.Request, body []byte) (any, error) {
 			return answer(b, r, body)
 		},
 	})
 }
 
-func answer(b *gateway.Backend, r *http.Request, body []byte) (_ output, err error) {
-	c := &call{Backend: b, operation: strings.TrimPrefix(r.Header.Get("X-Amz-Target"), "TrentService.")}
-	if c.caller, c.region, err = b.BySignature(r, body, "kms", 15*time.Minute); err != nil {
+func answer(b *gateway.Backend, r *http.Request, body []byte) (any, error) {
+	caller, region, err := b.BySignature(r, body, "kms", 15*time.Minute)
+	if err != nil {
 		return nil, err
 	}
-	do := operations[c.operation]
-	switch {
-	case administrative.MatchString(c.operation):
-		return nil, kms.Refuse(kms.Denied, "officers manage keys and policies here: chancery key generate NAME --purpose sealing")
-	case do == nil:
+	name := strings.TrimPrefix(r.Header.Get("X-Amz-Target"), "TrentService.")
+	if administrative.MatchString(name) {
+		return nil, kms.Refuse(refusal.Denied, "officers manage keys and policies here: chancery key generate NAME --purpose sealing")
+	}
+	do, ok := operations[name]
+	if !ok {
 		return nil, kms.Refuse(gateway.Unsupported, "X-Amz-Target must name one of %v", slices.Sorted(maps.Keys(operations)))
 	}
-	if err := gateway.Decode(body, &c.input); err != nil {
-		return nil, err
-	}
-	if c.Recipient != nil { // ignoring it would send in the clear what was meant for an enclave
-		return nil, kms.Refuse(kms.Invalid, "Recipient is not supported")
-	}
-	c.caller.DryRun = c.DryRun
-	return do(c, r.Context())
+	return do(r.Context(), &call{Backend: b, caller: caller, region: region}, body)
 }
 
-func checkLength(member string, value []byte, most int) error {
-	if len(value) == 0 || len(value) > most {
-		return kms.Refuse(kms.Invalid, "%s must have 1 to %d bytes", member, most)
+func checkLength(member string, value []byte, limit int) error {
+	if len(value) == 0 || len(value) > limit {
+		return kms.Refuse(refusal.Invalid, "%s must have 1 to %d bytes", member, limit)
 	}
 	return nil
 }

@@ -1,19 +1,14 @@
 package aws
 
 import (
-	"cmp"
 	"context"
 	"crypto"
-	"crypto/ecdsa"
-	"crypto/elliptic"
 	"crypto/rand"
 	"crypto/rsa"
-	"crypto/x509"
 	"encoding/hex"
-	"strings"
-	"time"
 
 	"chancery/audit"
+	"chancery/internal/refusal"
 	"chancery/kms"
 	"chancery/kms/blob"
 )
@@ -22,151 +17,190 @@ var oaepHashes = map[string]crypto.Hash{"RSAES_OAEP_SHA_1": crypto.SHA1, "RSAES_
 
 func checkSymmetric(algorithm string) error {
 	if algorithm != "" && algorithm != symmetric {
-		return kms.Refuse(kms.WrongUsage, "the encryption algorithm of sealing keys is %s", symmetric)
+		return kms.Refuse(refusal.WrongUsage, "the encryption algorithm of sealing keys is %s", symmetric)
 	}
 	return nil
 }
 
-func (c *call) binding() blob.Binding { return blob.Binding{Context: c.EncryptionContext} }
+// materialID names the version of a key that was used.
+func materialID(r kms.Result) string { return hex.EncodeToString(r.Material[:]) }
 
-// result starts the answer about a use of a key.
-func (c *call) result(r kms.Result) output {
-	return output{"KeyId": c.arn(c.Key, blob.IDOf(r.Key)), "KeyMaterialId": hex.EncodeToString(r.Material[:])}
+type encryptRequest struct {
+	common
+	Key       string            `json:"KeyId"`
+	Plaintext []byte            `json:"Plaintext"`
+	Context   map[string]string `json:"EncryptionContext"`
+	Algorithm string            `json:"EncryptionAlgorithm"`
 }
 
-func (c *call) encrypt(ctx context.Context) (output, error) {
-	if hash, ok := oaepHashes[c.EncryptionAlgorithm]; ok {
-		return c.oaep(ctx, hash)
+type encryptAnswer struct {
+	Key        string `json:"KeyId"`
+	Ciphertext []byte `json:"CiphertextBlob"`
+	Algorithm  string `json:"EncryptionAlgorithm"`
+}
+
+func (c *call) encrypt(ctx context.Context, in encryptRequest) (*encryptAnswer, error) {
+	if hash, ok := oaepHashes[in.Algorithm]; ok {
+		return c.encryptRSA(ctx, in, hash)
 	}
-	k, err := c.key(ctx, c.Key)
-	if err = cmp.Or(err, checkLength("Plaintext", c.Plaintext, maxMessage), checkSymmetric(c.EncryptionAlgorithm)); err != nil {
+	k, err := c.key(ctx, in.Key)
+	if err != nil {
 		return nil, err
 	}
-	r, err := c.Sealing.Seal(ctx, c.caller, k.Name, c.Plaintext, c.binding())
-	return output{"KeyId": c.arn(c.Key, k.ID), "CiphertextBlob": r.Ciphertext, "EncryptionAlgorithm": symmetric}, err
+	if err := checkLength("Plaintext", in.Plaintext, maxMessage); err != nil {
+		return nil, err
+	}
+	if err := checkSymmetric(in.Algorithm); err != nil {
+		return nil, err
+	}
+	r, err := c.Sealing.Seal(ctx, c.caller, k.Name, in.Plaintext, blob.Binding{Context: in.Context})
+	if err != nil {
+		return nil, err
+	}
+	return &encryptAnswer{Key: c.arn(in.Key, k.ID), Ciphertext: r.Ciphertext, Algorithm: symmetric}, nil
 }
 
-// sealed returns the request's ciphertext. Naming its key is optional.
-func (c *call) sealed(ctx context.Context, key, algorithm string, context map[string]string) (kms.Sealed, error) {
-	in := kms.Sealed{Blob: c.CiphertextBlob, Binding: blob.Binding{Context: context}}
-	if key != "" {
-		k, err := c.key(ctx, key)
+// encryptRSA uses only the public key, and is not recorded.
+func (c *call) encryptRSA(ctx context.Context, in encryptRequest, hash crypto.Hash) (*encryptAnswer, error) {
+	k, public, err := c.rsaKey(ctx, in.Key, in.Context)
+	if err != nil {
+		return nil, err
+	}
+	if !k.Enabled() {
+		return nil, kms.Refuse(refusal.KeyDisabled, "key %s is disabled", k.Name)
+	}
+	if in.DryRun {
+		return nil, kms.ErrDryRun
+	}
+	if err := checkLength("Plaintext", in.Plaintext, public.Size()-2*hash.Size()-2); err != nil {
+		return nil, err
+	}
+	ciphertext, err := rsa.EncryptOAEP(hash.New(), rand.Reader, public, in.Plaintext, nil)
+	if err != nil {
+		return nil, err
+	}
+	return &encryptAnswer{Key: c.arn(in.Key, k.ID), Ciphertext: ciphertext, Algorithm: in.Algorithm}, nil
+}
+
+// rsaKey finds the key of a request that names an RSA algorithm.
+func (c *call) rsaKey(ctx context.Context, reference string, context map[string]string) (*kms.Key, *rsa.PublicKey, error) {
+	k, err := c.key(ctx, reference)
+	if err != nil {
+		return nil, nil, err
+	}
+	public, isRSA := k.Newest().Public().(*rsa.PublicKey)
+	if !isRSA || k.Purpose != audit.PurposeDecrypt {
+		return nil, nil, kms.Refuse(refusal.WrongUsage, "key %s is not an RSA decryption key", k.Name)
+	}
+	if len(context) > 0 {
+		return nil, nil, kms.Refuse(refusal.Invalid, "RSA cannot bind an EncryptionContext")
+	}
+	return k, public, nil
+}
+
+type decryptRequest struct {
+	common
+	Key        string            `json:"KeyId"` // optional for a sealing key
+	Ciphertext []byte            `json:"CiphertextBlob"`
+	Context    map[string]string `json:"EncryptionContext"`
+	Algorithm  string            `json:"EncryptionAlgorithm"`
+}
+
+type decryptAnswer struct {
+	Key       string `json:"KeyId"`
+	Material  string `json:"KeyMaterialId,omitzero"` // of a sealing key
+	Plaintext []byte `json:"Plaintext"`
+	Algorithm string `json:"EncryptionAlgorithm"`
+}
+
+func (c *call) decrypt(ctx context.Context, in decryptRequest) (*decryptAnswer, error) {
+	if hash, ok := oaepHashes[in.Algorithm]; ok {
+		return c.decryptRSA(ctx, in, hash)
+	}
+	sealed, err := c.toOpen(ctx, in)
+	if err != nil {
+		return nil, err
+	}
+	r, err := c.Sealing.Open(ctx, c.caller, sealed)
+	if err != nil {
+		return nil, err
+	}
+	return &decryptAnswer{Key: c.arn(in.Key, blob.IDOf(r.Key)), Material: materialID(r), Plaintext: r.Plaintext, Algorithm: symmetric}, nil
+}
+
+func (c *call) decryptRSA(ctx context.Context, in decryptRequest, hash crypto.Hash) (*decryptAnswer, error) {
+	k, _, err := c.rsaKey(ctx, in.Key, in.Context)
+	if err != nil {
+		return nil, err
+	}
+	r, err := c.Sealing.Decrypt(ctx, c.caller, k.Name, in.Ciphertext, &rsa.OAEPOptions{Hash: hash})
+	if err != nil {
+		return nil, err
+	}
+	return &decryptAnswer{Key: c.arn(in.Key, k.ID), Plaintext: r.Plaintext, Algorithm: in.Algorithm}, nil
+}
+
+// toOpen checks the ciphertext of a sealing key, and finds that key if the request names it.
+func (c *call) toOpen(ctx context.Context, in decryptRequest) (kms.Sealed, error) {
+	sealed := kms.Sealed{Blob: in.Ciphertext, Binding: blob.Binding{Context: in.Context}}
+	if in.Key != "" {
+		k, err := c.key(ctx, in.Key)
 		if err != nil {
-			return in, err
+			return kms.Sealed{}, err
 		}
-		in.Key = k.Name
+		sealed.Key = k.Name
 	}
-	return in, cmp.Or(checkLength("CiphertextBlob", in.Blob, 6144), checkSymmetric(algorithm))
+	if err := checkLength("CiphertextBlob", in.Ciphertext, maxCiphertext); err != nil {
+		return kms.Sealed{}, err
+	}
+	if err := checkSymmetric(in.Algorithm); err != nil {
+		return kms.Sealed{}, err
+	}
+	return sealed, nil
 }
 
-func (c *call) decrypt(ctx context.Context) (output, error) {
-	if hash, ok := oaepHashes[c.EncryptionAlgorithm]; ok {
-		return c.oaep(ctx, hash)
-	}
-	in, err := c.sealed(ctx, c.Key, c.EncryptionAlgorithm, c.EncryptionContext)
+type reEncryptRequest struct {
+	common
+	Ciphertext           []byte            `json:"CiphertextBlob"`
+	SourceKey            string            `json:"SourceKeyId"`
+	SourceContext        map[string]string `json:"SourceEncryptionContext"`
+	SourceAlgorithm      string            `json:"SourceEncryptionAlgorithm"`
+	DestinationKey       string            `json:"DestinationKeyId"`
+	DestinationContext   map[string]string `json:"DestinationEncryptionContext"`
+	DestinationAlgorithm string            `json:"DestinationEncryptionAlgorithm"`
+}
+
+type reEncryptAnswer struct {
+	Ciphertext           []byte `json:"CiphertextBlob"`
+	SourceKey            string `json:"SourceKeyId"`
+	SourceAlgorithm      string `json:"SourceEncryptionAlgorithm"`
+	DestinationKey       string `json:"KeyId"`
+	DestinationAlgorithm string `json:"DestinationEncryptionAlgorithm"`
+}
+
+func (c *call) reEncrypt(ctx context.Context, in reEncryptRequest) (*reEncryptAnswer, error) {
+	source := decryptRequest{Key: in.SourceKey, Ciphertext: in.Ciphertext, Context: in.SourceContext, Algorithm: in.SourceAlgorithm}
+	sealed, err := c.toOpen(ctx, source)
 	if err != nil {
 		return nil, err
 	}
-	r, err := c.Sealing.Open(ctx, c.caller, in)
-	out := c.result(r)
-	out["Plaintext"], out["EncryptionAlgorithm"] = r.Plaintext, symmetric
-	return out, err
-}
-
-// oaep is Encrypt and Decrypt with an RSA key. Encryption uses only the public key, and is not recorded.
-func (c *call) oaep(ctx context.Context, hash crypto.Hash) (output, error) {
-	k, err := c.key(ctx, c.Key)
+	to, err := c.key(ctx, in.DestinationKey)
 	if err != nil {
 		return nil, err
 	}
-	out := output{"KeyId": c.arn(c.Key, k.ID), "EncryptionAlgorithm": c.EncryptionAlgorithm}
-	switch public, isRSA := k.Newest().Public().(*rsa.PublicKey); {
-	case !isRSA || k.Purpose != audit.PurposeDecrypt:
-		err = kms.Refuse(kms.WrongUsage, "key %s is not an RSA decryption key", k.Name)
-	case len(c.EncryptionContext) > 0:
-		err = kms.Refuse(kms.Invalid, "RSA cannot bind an EncryptionContext")
-	case c.operation == "Decrypt":
-		var r kms.Result
-		r, err = c.Sealing.Decrypt(ctx, c.caller, k.Name, c.CiphertextBlob, &rsa.OAEPOptions{Hash: hash})
-		out["Plaintext"] = r.Plaintext
-	case !k.Enabled():
-		err = kms.Refuse(kms.Disabled, "key %s is disabled", k.Name)
-	case c.DryRun:
-		err = kms.ErrDryRun
-	default:
-		if err = checkLength("Plaintext", c.Plaintext, public.Size()-2*hash.Size()-2); err == nil {
-			out["CiphertextBlob"], err = rsa.EncryptOAEP(hash.New(), rand.Reader, public, c.Plaintext, nil)
-		}
-	}
-	return out, err
-}
-
-func (c *call) reEncrypt(ctx context.Context) (output, error) {
-	in, badSource := c.sealed(ctx, c.SourceKey, c.SourceEncryptionAlgorithm, c.SourceEncryptionContext)
-	to, err := c.key(ctx, c.DestinationKey)
-	if err = cmp.Or(badSource, err, checkSymmetric(c.DestinationEncryptionAlgorithm)); err != nil {
+	if err := checkSymmetric(in.DestinationAlgorithm); err != nil {
 		return nil, err
 	}
-	r, err := c.Sealing.Reseal(ctx, c.caller, in, to.Name, blob.Binding{Context: c.DestinationEncryptionContext})
-	from, _ := blob.Parse(in.Blob)
-	return output{"CiphertextBlob": r.Ciphertext, "KeyId": c.arn(c.DestinationKey, to.ID), "SourceKeyId": c.arn(c.SourceKey, from.Key),
-		"SourceEncryptionAlgorithm": symmetric, "DestinationEncryptionAlgorithm": symmetric}, err
-}
-
-// generate answers with a new sealed key, in members whose names have a prefix.
-func (c *call) generate(ctx context.Context, prefix string, generator kms.Generator) (output, error) {
-	k, err := c.key(ctx, c.Key)
+	r, err := c.Sealing.Reseal(ctx, c.caller, sealed, to.Name, blob.Binding{Context: in.DestinationContext})
 	if err != nil {
 		return nil, err
 	}
-	reveal := !strings.HasSuffix(c.operation, "WithoutPlaintext")
-	r, err := c.Sealing.DataKey(ctx, c.caller, k.Name, generator, reveal, c.binding())
-	out := c.result(r)
-	if out[prefix+"CiphertextBlob"] = r.Ciphertext; reveal {
-		out[prefix+"Plaintext"] = r.Plaintext
-	}
-	return out, err
-}
-
-func (c *call) dataKey(ctx context.Context) (output, error) {
-	size := map[string]int{"AES_128": 16, "AES_256": 32, "": c.NumberOfBytes}[c.KeySpec]
-	if size == 0 || c.KeySpec != "" && c.NumberOfBytes != 0 {
-		return nil, kms.Refuse(kms.Invalid, "give either NumberOfBytes, or a KeySpec of AES_128 or AES_256")
-	}
-	return c.generate(ctx, "", kms.RandomKey(size))
-}
-
-func (c *call) dataKeyPair(ctx context.Context) (output, error) {
-	curve := map[string]elliptic.Curve{"ECC_NIST_P256": elliptic.P256(), "ECC_NIST_P384": elliptic.P384(), "ECC_NIST_P521": elliptic.P521()}
-	bits := map[string]int{"RSA_2048": 2048, "RSA_3072": 3072, "RSA_4096": 4096}
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 30*time.Second) // finding primes can take seconds
-	defer cancel()
-	var public []byte
-	out, err := c.generate(ctx, "PrivateKey", func() (_ []byte, err error) {
-		var pair crypto.Signer
-		switch spec := c.KeyPairSpec; {
-		case curve[spec] != nil:
-			pair, err = ecdsa.GenerateKey(curve[spec], rand.Reader)
-		case bits[spec] != 0:
-			pair, err = rsa.GenerateKey(rand.Reader, bits[spec])
-		default:
-			err = kms.Refuse(kms.Invalid, "KeyPairSpec must be ECC_NIST_P256, _P384 or _P521, or RSA_2048, _3072 or _4096")
-		}
-		if err == nil {
-			public, err = x509.MarshalPKIXPublicKey(pair.Public())
-		}
-		if err != nil {
-			return nil, err
-		}
-		return x509.MarshalPKCS8PrivateKey(pair)
-	})
-	if err == nil {
-		out["PublicKey"], out["KeyPairSpec"] = public, c.KeyPairSpec
-	}
-	return out, err
-}
-
-func (c *call) random(context.Context) (output, error) {
-	random, err := kms.RandomKey(c.NumberOfBytes)()
-	return output{"Plaintext": random}, err
+	from, _ := blob.Parse(in.Ciphertext) // it has just been opened
+	return &reEncryptAnswer{
+		Ciphertext:           r.Ciphertext,
+		SourceKey:            c.arn(in.SourceKey, from.Key),
+		SourceAlgorithm:      symmetric,
+		DestinationKey:       c.arn(in.DestinationKey, to.ID),
+		DestinationAlgorithm: symmetric,
+	}, nil
 }

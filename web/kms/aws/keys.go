@@ -11,6 +11,7 @@ import (
 
 	"chancery/audit"
 	"chancery/hsmstore/protocol/keyalg"
+	"chancery/internal/refusal"
 	"chancery/kms"
 	"chancery/kms/blob"
 	"chancery/web/kms/gateway"
@@ -22,7 +23,7 @@ const account = "000000000000"
 // key finds a key by its ID, alias or the ARN of either. A key's alias is its name. Region and account do not matter.
 func (c *call) key(ctx context.Context, reference string) (*kms.Key, error) {
 	if reference == "" {
-		return nil, kms.Refuse(kms.Invalid, "the key is missing; give alias/NAME, a key ID or an ARN")
+		return nil, kms.Refuse(refusal.Invalid, "the key is missing; give alias/NAME, a key ID or an ARN")
 	}
 	resource := reference[strings.LastIndexByte(reference, ':')+1:]
 	if id, err := uuid.Parse(strings.TrimPrefix(resource, "key/")); err == nil {
@@ -36,124 +37,200 @@ func (c *call) arn(reference string, id blob.KeyID) string {
 	if strings.HasPrefix(reference, "arn:") {
 		return reference[:strings.LastIndexByte(reference, ':')] + ":key/" + id.String()
 	}
-	return "arn:aws:kms:" + c.region + ":" + account + ":key/" + id.String()
+	return c.ownARN("key/" + id.String())
 }
 
-func signingAlgorithm(a *keyalg.Algorithm) string {
-	scheme := map[keyalg.Scheme]string{keyalg.SchemeECDSA: "ECDSA", keyalg.SchemePKCS1: "RSASSA_PKCS1_V1_5", keyalg.SchemePSS: "RSASSA_PSS"}
-	return scheme[a.Scheme] + "_" + strings.ReplaceAll(a.Hash.String(), "-", "_")
+func (c *call) ownARN(resource string) string {
+	return "arn:aws:kms:" + c.region + ":" + account + ":" + resource
 }
 
-// capabilities returns the members that DescribeKey and GetPublicKey share.
-func capabilities(k *kms.Key) (output, error) {
-	a, err := keyalg.ByName(k.Newest().Algorithm())
-	if err != nil {
-		return nil, err
-	}
-	spec, algorithms := symmetric, []string{symmetric}
+// capabilities are the members that the answers of DescribeKey and GetPublicKey share.
+type capabilities struct {
+	Spec                 string   `json:"KeySpec"`
+	DeprecatedSpec       string   `json:"CustomerMasterKeySpec"`
+	Usage                string   `json:"KeyUsage"`
+	SigningAlgorithms    []string `json:"SigningAlgorithms,omitzero"`
+	EncryptionAlgorithms []string `json:"EncryptionAlgorithms,omitzero"`
+}
+
+func keySpec(a *keyalg.Algorithm) string {
 	switch {
 	case a.Name == keyalg.Secp256k1:
-		spec = "ECC_SECG_P256K1"
+		return "ECC_SECG_P256K1"
 	case a.Curve != nil:
-		spec = "ECC_NIST_P" + strconv.Itoa(a.Curve.Params().BitSize)
+		return "ECC_NIST_P" + strconv.Itoa(a.Curve.Params().BitSize)
 	case a.Bits > 0:
-		spec, algorithms = "RSA_"+strconv.Itoa(a.Bits), slices.Sorted(maps.Keys(oaepHashes))
+		return "RSA_" + strconv.Itoa(a.Bits)
 	}
-	out := output{"KeySpec": spec, "CustomerMasterKeySpec": spec}
-	if k.Purpose == audit.PurposeDigest {
-		out["KeyUsage"], out["SigningAlgorithms"] = "SIGN_VERIFY", []string{signingAlgorithm(a)}
-	} else {
-		out["KeyUsage"], out["EncryptionAlgorithms"] = "ENCRYPT_DECRYPT", algorithms
+	return symmetric
+}
+
+func capabilitiesOf(k *kms.Key) (capabilities, error) {
+	a, err := keyalg.ByName(k.Newest().Algorithm())
+	if err != nil {
+		return capabilities{}, err
+	}
+	out := capabilities{Spec: keySpec(a), DeprecatedSpec: keySpec(a), Usage: "ENCRYPT_DECRYPT"}
+	switch {
+	case k.Purpose == audit.PurposeDigest:
+		out.Usage = "SIGN_VERIFY"
+		out.SigningAlgorithms = []string{signingAlgorithm(a)}
+	case strings.HasPrefix(out.Spec, "RSA_"):
+		out.EncryptionAlgorithms = slices.Sorted(maps.Keys(oaepHashes))
+	default:
+		out.EncryptionAlgorithms = []string{symmetric}
 	}
 	return out, nil
 }
 
-func (c *call) describeKey(ctx context.Context) (output, error) {
-	k, err := c.key(ctx, c.Key)
-	if err != nil {
-		return nil, err
-	}
-	out, err := capabilities(k)
-	if err != nil {
-		return nil, err
-	}
-	created, err := c.Sealing.Created(ctx, k.Versions()[0])
-	maps.Copy(out, output{
-		"KeyId": k.ID.String(), "Arn": c.arn(c.Key, k.ID), "AWSAccountId": account, "CreationDate": created.Unix(),
-		"Enabled": k.Enabled(), "KeyState": map[bool]string{true: "Enabled", false: "Disabled"}[k.Enabled()],
-		"Description": k.Versions()[0].Description(), "Origin": "AWS_KMS", "KeyManager": "CUSTOMER", "MultiRegion": false,
-	})
-	return output{"KeyMetadata": out}, err
+// keyRequest is that of DescribeKey and GetPublicKey.
+type keyRequest struct {
+	common
+	Key string `json:"KeyId"`
 }
 
-func (c *call) publicKey(ctx context.Context) (output, error) {
-	k, err := c.key(ctx, c.Key)
+type describeKeyAnswer struct {
+	Metadata keyMetadata `json:"KeyMetadata"`
+}
+
+type keyMetadata struct {
+	capabilities
+	ID          string `json:"KeyId"`
+	ARN         string `json:"Arn"`
+	Account     string `json:"AWSAccountId"`
+	Created     int64  `json:"CreationDate"`
+	Enabled     bool   `json:"Enabled"`
+	State       string `json:"KeyState"`
+	Description string `json:"Description"`
+	Origin      string `json:"Origin"`
+	Manager     string `json:"KeyManager"`
+	MultiRegion bool   `json:"MultiRegion"`
+}
+
+func (c *call) describeKey(ctx context.Context, in keyRequest) (*describeKeyAnswer, error) {
+	k, err := c.key(ctx, in.Key)
+	if err != nil {
+		return nil, err
+	}
+	can, err := capabilitiesOf(k)
+	if err != nil {
+		return nil, err
+	}
+	first := k.Versions()[0]
+	created, err := c.Sealing.Created(ctx, first)
+	if err != nil {
+		return nil, err
+	}
+	metadata := keyMetadata{
+		capabilities: can, ID: k.ID.String(), ARN: c.arn(in.Key, k.ID), Account: account, Created: created.Unix(),
+		Enabled: k.Enabled(), State: "Disabled", Description: first.Description(), Origin: "AWS_KMS", Manager: "CUSTOMER",
+	}
+	if metadata.Enabled {
+		metadata.State = "Enabled"
+	}
+	return &describeKeyAnswer{Metadata: metadata}, nil
+}
+
+type publicKeyAnswer struct {
+	capabilities
+	Key    string `json:"KeyId"`
+	Public []byte `json:"PublicKey"`
+}
+
+func (c *call) publicKey(ctx context.Context, in keyRequest) (*publicKeyAnswer, error) {
+	k, err := c.key(ctx, in.Key)
 	if err != nil {
 		return nil, err
 	}
 	if k.Purpose == audit.PurposeSealing {
 		return nil, kms.Refuse(gateway.Unsupported, "key %s is symmetric", k.Name)
 	}
-	out, err := capabilities(k)
-	if err == nil {
-		out["KeyId"], out["PublicKey"] = c.arn(c.Key, k.ID), k.Newest().SPKI()
-	}
-	return out, err
-}
-
-func (c *call) list(ctx context.Context) (output, error) {
-	keys, err := c.Sealing.Keys(ctx, c.caller.Principal)
-	if c.Key != "" && err == nil {
-		keys = make([]*kms.Key, 1)
-		keys[0], err = c.key(ctx, c.Key)
-	}
+	can, err := capabilitiesOf(k)
 	if err != nil {
 		return nil, err
 	}
-	if c.Limit < 0 || c.Limit > 1000 {
-		return nil, kms.Refuse(kms.Invalid, "Limit must be 1 to 1000")
+	return &publicKeyAnswer{capabilities: can, Key: c.arn(in.Key, k.ID), Public: k.Newest().SPKI()}, nil
+}
+
+// listRequest is that of ListKeys and ListAliases.
+type listRequest struct {
+	common
+	Key    string `json:"KeyId"` // if set, only this one
+	Limit  int    `json:"Limit"`
+	Marker string `json:"Marker"`
+}
+
+// continuation says whether a list has a next page, and where that begins.
+type continuation struct {
+	Truncated  bool   `json:"Truncated"`
+	NextMarker string `json:"NextMarker,omitzero"`
+}
+
+// page returns the keys that a request to list asks for.
+func (c *call) page(ctx context.Context, in listRequest) ([]*kms.Key, continuation, error) {
+	keys, err := c.Sealing.Keys(ctx, c.caller.Principal)
+	if err != nil {
+		return nil, continuation{}, err
 	}
-	keys = slices.DeleteFunc(keys, func(k *kms.Key) bool { return k.Name < c.Marker })
-	out, items := output{"Truncated": false}, []output{}
-	if limit := cmp.Or(c.Limit, 100); len(keys) > limit {
-		out["Truncated"], out["NextMarker"], keys = true, keys[limit].Name, keys[:limit]
-	}
-	for _, k := range keys {
-		item := output{"KeyId": k.ID.String(), "KeyArn": c.arn("", k.ID)}
-		if alias := "alias/" + k.Name; c.operation == "ListAliases" {
-			item = output{
-				"AliasName":   alias,
-				"AliasArn":    "arn:aws:kms:" + c.region + ":" + account + ":" + alias,
-				"TargetKeyId": k.ID.String(),
-			}
+	if in.Key != "" {
+		k, err := c.key(ctx, in.Key)
+		if err != nil {
+			return nil, continuation{}, err
 		}
-		items = append(items, item)
+		keys = []*kms.Key{k}
 	}
-	out[strings.TrimPrefix(c.operation, "List")] = items
+	if in.Limit < 0 || in.Limit > 1000 {
+		return nil, continuation{}, kms.Refuse(refusal.Invalid, "Limit must be 1 to 1000")
+	}
+	keys = slices.DeleteFunc(keys, func(k *kms.Key) bool { return k.Name < in.Marker })
+	if limit := cmp.Or(in.Limit, 100); len(keys) > limit {
+		return keys[:limit], continuation{Truncated: true, NextMarker: keys[limit].Name}, nil
+	}
+	return keys, continuation{}, nil
+}
+
+type listKeysAnswer struct {
+	continuation
+	Keys []listedKey `json:"Keys"`
+}
+
+type listedKey struct {
+	ID  string `json:"KeyId"`
+	ARN string `json:"KeyArn"`
+}
+
+func (c *call) listKeys(ctx context.Context, in listRequest) (*listKeysAnswer, error) {
+	keys, next, err := c.page(ctx, in)
+	if err != nil {
+		return nil, err
+	}
+	out := &listKeysAnswer{continuation: next}
+	for _, k := range keys {
+		out.Keys = append(out.Keys, listedKey{ID: k.ID.String(), ARN: c.arn("", k.ID)})
+	}
 	return out, nil
 }
 
-func (c *call) signOrVerify(ctx context.Context) (output, error) {
-	k, err := c.key(ctx, c.Key)
-	if err = cmp.Or(err, checkLength("Message", c.Message, maxMessage)); err != nil {
+type listAliasesAnswer struct {
+	continuation
+	Aliases []listedAlias `json:"Aliases"`
+}
+
+type listedAlias struct {
+	Name   string `json:"AliasName"`
+	ARN    string `json:"AliasArn"`
+	Target string `json:"TargetKeyId"`
+}
+
+func (c *call) listAliases(ctx context.Context, in listRequest) (*listAliasesAnswer, error) {
+	keys, next, err := c.page(ctx, in)
+	if err != nil {
 		return nil, err
 	}
-	alg, digest, err := gateway.Digest(k, c.Message, c.MessageType == "DIGEST")
-	out := output{"KeyId": c.arn(c.Key, k.ID), "SigningAlgorithm": c.SigningAlgorithm}
-	switch {
-	case err != nil:
-	case !slices.Contains([]string{"", "RAW", "DIGEST"}, c.MessageType):
-		err = kms.Refuse(kms.Invalid, "MessageType must be RAW or DIGEST")
-	case c.SigningAlgorithm != signingAlgorithm(alg):
-		err = kms.Refuse(kms.WrongUsage, "the SigningAlgorithm of key %s is %s", k.Name, signingAlgorithm(alg))
-	case c.operation == "Sign":
-		out["Signature"], err = c.Sign(ctx, c.caller, k, digest)
-	case c.DryRun:
-		err = kms.ErrDryRun
-	case alg.Verify(k.Newest().Public(), digest, c.Signature):
-		out["SignatureValid"] = true
-	default:
-		err = kms.Refuse(badSignature, "the signature is not valid for this message and key")
+	out := &listAliasesAnswer{continuation: next}
+	for _, k := range keys {
+		alias := "alias/" + k.Name
+		out.Aliases = append(out.Aliases, listedAlias{Name: alias, ARN: c.ownARN(alias), Target: k.ID.String()})
 	}
-	return out, err
+	return out, nil
 }

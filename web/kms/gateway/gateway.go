@@ -15,7 +15,6 @@ import (
 
 	"chancery/admin"
 	"chancery/audit"
-	"chancery/hsmstore/gather"
 	"chancery/hsmstore/protocol/keyalg"
 	"chancery/internal/refusal"
 	"chancery/kms"
@@ -42,15 +41,15 @@ type Backend struct {
 	Log      *slog.Logger
 }
 
-// Reasons that arise outside package sealing.
+// Codes that only these faces use.
 const (
-	Unauthenticated kms.Reason = "unauthenticated"
-	Unsupported     kms.Reason = "unsupported"
-	Unavailable     kms.Reason = "unavailable"
-	Internal        kms.Reason = "internal"
+	Unauthenticated refusal.Code = "unauthenticated"
+	Unsupported     refusal.Code = "unsupported"
+	Unavailable     refusal.Code = "unavailable"
+	Internal        refusal.Code = "internal"
 )
 
-// Failure is how a protocol reports a reason.
+// Failure is how a protocol reports a code.
 type Failure struct {
 	Status int
 	Name   string
@@ -62,27 +61,21 @@ type Protocol struct {
 	ContentType string
 	IDHeader    string // that repeats the ID of the request, if any
 	Answer      func(r *http.Request, body []byte) (any, error)
-	Failures    map[kms.Reason]Failure // a missing reason is reported as kms.Invalid
+	Failures    map[refusal.Code]Failure // a missing code is reported as refusal.Invalid
 	ErrorBody   func(name, message string) any
 }
 
 // Handler serves a protocol.
 func (b *Backend) Handler(p Protocol) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		var answer any
-		body, err := io.ReadAll(http.MaxBytesReader(w, r.Body, web.BodyBytes))
+		h := w.Header()
+		status := http.StatusOK
+		answer, err := b.answer(w, r, p)
 		if err != nil {
-			err = kms.Refuse(kms.Invalid, "the body is incomplete, or longer than %d bytes", web.BodyBytes)
-		} else {
-			ctx, cancel := context.WithTimeout(r.Context(), b.Timeout)
-			defer cancel()
-			answer, err = p.Answer(r.WithContext(ctx), body)
-		}
-		h, status := w.Header(), http.StatusOK
-		if err != nil {
-			e := b.explain(r, p.Name, h.Get("X-Request-Id"), err)
-			f := cmp.Or(p.Failures[e.Reason], p.Failures[kms.Invalid])
-			status, answer = f.Status, p.ErrorBody(f.Name, problem.Printable(e))
+			code, message := b.explain(r, p.Name, h.Get("X-Request-Id"), err)
+			failure := cmp.Or(p.Failures[code], p.Failures[refusal.Invalid])
+			status = failure.Status
+			answer = p.ErrorBody(failure.Name, problem.PrintableText(message))
 		}
 		if p.IDHeader != "" {
 			h.Set(p.IDHeader, h.Get("X-Request-Id"))
@@ -96,25 +89,37 @@ func (b *Backend) Handler(p Protocol) http.Handler {
 	})
 }
 
+func (b *Backend) answer(w http.ResponseWriter, r *http.Request, p Protocol) (any, error) {
+	body, err := io.ReadAll(http.MaxBytesReader(w, r.Body, web.BodyBytes))
+	if err != nil {
+		return nil, kms.Refuse(refusal.Invalid, "the body is incomplete, or longer than %d bytes", web.BodyBytes)
+	}
+	ctx, cancel := context.WithTimeout(r.Context(), b.Timeout)
+	defer cancel()
+	return p.Answer(r.WithContext(ctx), body)
+}
+
 // explain returns what the client is told, and tells log and ledger.
-func (b *Backend) explain(r *http.Request, face, id string, err error) *kms.Error {
-	if e, ok := errors.AsType[*kms.Error](err); ok {
-		if e.Reason != kms.WouldSucceed && e.Reason != Unsupported {
-			b.Refused(audit.Refusal{Kind: "kms:" + string(e.Reason), Detail: face, Client: address(r)})
+func (b *Backend) explain(r *http.Request, face, id string, err error) (code refusal.Code, message string) {
+	refused := refusal.As(err)
+	if refused == nil {
+		b.Log.Warn("request failed", "id", id, "err", err)
+		if problem.KindOf(problem.For(err).Slug).Status == http.StatusServiceUnavailable {
+			return Unavailable, "the database or the HSMs are unavailable, and no result was released; try again"
 		}
-		if e.Reason == kms.BadCiphertext { // many clients show only the name of the error
-			b.Log.Info("not opened", "id", id, "why", e.Detail)
-		}
-		return e
+		return Internal, "the server failed; its log has the cause under the ID " + id
 	}
-	b.Log.Warn("request failed", "id", id, "err", err)
-	if problem.KindOf(problem.For(err).Slug).Status == http.StatusServiceUnavailable {
-		return &kms.Error{
-			Reason: Unavailable,
-			Detail: "the database or the HSMs are unavailable, and no result was released; try again",
-		}
+	code = refused.Code
+	if code.Source() == refusal.Signing && code != refusal.QuotaSpent { // these protocols have one error for all of a key's policy
+		code = refusal.Denied
 	}
-	return &kms.Error{Reason: Internal, Detail: "the server failed; its log has the cause under the ID " + id}
+	if code != refusal.DryRun && code != Unsupported {
+		b.Refused(audit.Refusal{Kind: "kms:" + string(code), Detail: face, Client: address(r)})
+	}
+	if code == refusal.BadCiphertext { // many clients show only the name of the error
+		b.Log.Info("not opened", "id", id, "why", refused.Detail)
+	}
+	return code, refused.Detail
 }
 
 func address(r *http.Request) string {
@@ -145,9 +150,12 @@ func (b *Backend) BySignature(
 	}
 	p, err := b.Machines.ByAccessKey(r.Context(), sig.KeyID, pepper, sig.MadeWith)
 	if errors.Is(err, admin.ErrUnknownMachine) {
-		err = ErrCredentials
+		return c, "", ErrCredentials
 	}
-	return Caller(r, p), sig.Region, err
+	if err != nil {
+		return c, "", err
+	}
+	return Caller(r, p), sig.Region, nil
 }
 
 // Decode reads a JSON object and ignores unknown members, which newer clients add. Its error quotes no value.
@@ -158,11 +166,11 @@ func Decode(body []byte, into any) error {
 	err := json.Unmarshal(body, into)
 	if semantic, ok := errors.AsType[*json.SemanticError](err); ok {
 		for member := range semantic.JSONPointer.Tokens() {
-			return kms.Refuse(kms.Invalid, "%s has the wrong type, or is not valid base64", problem.Quote(member))
+			return kms.Refuse(refusal.Invalid, "%s has the wrong type, or is not valid base64", problem.Quote(member))
 		}
 	}
 	if err != nil {
-		return kms.Refuse(kms.Invalid, "the body is not a JSON object in UTF-8, or repeats a member")
+		return kms.Refuse(refusal.Invalid, "the body is not a JSON object in UTF-8, or repeats a member")
 	}
 	return nil
 }
@@ -174,13 +182,13 @@ func Digest(k *kms.Key, input []byte, hashed bool) (*keyalg.Algorithm, []byte, e
 	case err != nil:
 		return nil, nil, err
 	case k.Purpose != audit.PurposeDigest || alg.Hash == 0:
-		return nil, nil, kms.Refuse(kms.WrongUsage, "key %s does not sign digests", k.Name)
+		return nil, nil, kms.Refuse(refusal.WrongUsage, "key %s does not sign digests", k.Name)
 	case !k.Enabled():
-		return nil, nil, kms.Refuse(kms.Disabled, "key %s is %s", k.Name, k.Newest().State())
+		return nil, nil, kms.Refuse(refusal.KeyDisabled, "key %s is %s", k.Name, k.Newest().State())
 	case !hashed:
 		return alg, alg.Digest(input), nil
 	case len(input) != alg.Hash.Size():
-		return nil, nil, kms.Refuse(kms.Invalid, "the digest has %d bytes; key %s signs with %v", len(input), k.Name, alg.Hash)
+		return nil, nil, kms.Refuse(refusal.Invalid, "the digest has %d bytes; key %s signs with %v", len(input), k.Name, alg.Hash)
 	}
 	return alg, input, nil
 }
@@ -188,27 +196,29 @@ func Digest(k *kms.Key, input []byte, hashed bool) (*keyalg.Algorithm, []byte, e
 // Sign signs a digest under the key's signing policy.
 func (b *Backend) Sign(ctx context.Context, c kms.Caller, k *kms.Key, digest []byte) ([]byte, error) {
 	if !k.Allows(c.Principal, admin.SignDocuments) {
-		return nil, kms.Refuse(kms.Denied, "%s needs the role signer,key=%s", c.Requester(), k.Name)
+		return nil, kms.Refuse(refusal.Denied, "%s needs the role signer,key=%s", c.Requester(), k.Name)
 	}
 	order := signing.Order{Key: k.Name, Statement: signing.DigestStatement(artefact.HashName(k.Newest().Hash()), digest),
 		Requester: c.Requester(), Client: c.Note.Get("address")}
-	var result gather.Result
-	var err error
 	if c.DryRun {
-		_, err = b.Signer.Check(ctx, order)
-		err = cmp.Or(err, kms.ErrDryRun)
-	} else {
-		result, err = b.Signer.SignBatched(ctx, order)
+		if _, err := b.Signer.Check(ctx, order); err != nil {
+			return nil, signingError(k, err)
+		}
+		return nil, kms.ErrDryRun
 	}
-	switch {
-	case refusal.Is(err, refusal.QuotaSpent):
-		err = kms.Refuse(kms.QuotaSpent, "%v", err)
-	case refusal.As(err) != nil:
-		err = kms.Refuse(kms.Denied, "%v", err)
-	case errors.Is(err, signing.ErrNoKey):
-		err = kms.Refuse(kms.Disabled, "key %s is disabled", k.Name)
+	result, err := b.Signer.SignBatched(ctx, order)
+	if err != nil {
+		return nil, signingError(k, err)
 	}
-	return result.Value, err
+	return result.Value, nil
+}
+
+// signingError explains why the signer does not find a key that was usable a moment ago. Other errors stay as they are.
+func signingError(k *kms.Key, err error) error {
+	if errors.Is(err, signing.ErrNoKey) {
+		return kms.Refuse(refusal.KeyDisabled, "key %s is disabled", k.Name)
+	}
+	return err
 }
 
 // Root is the face that serves POST /, because some AWS clients take a host but no path.

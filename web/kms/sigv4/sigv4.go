@@ -42,7 +42,8 @@ func Parse(r *http.Request, body []byte, service string, now time.Time, skew tim
 		name, value, _ := strings.Cut(strings.TrimSpace(field), "=")
 		fields[name] = value
 	}
-	credential, signed := strings.Split(fields["Credential"], "/"), strings.Split(fields["SignedHeaders"], ";")
+	credential := strings.Split(fields["Credential"], "/")
+	signed := strings.Split(fields["SignedHeaders"], ";")
 	date := r.Header.Get("X-Amz-Date")
 	at, badDate := time.Parse(timeLayout, date)
 	value, badValue := hex.DecodeString(fields["Signature"])
@@ -62,8 +63,9 @@ func Parse(r *http.Request, body []byte, service string, now time.Time, skew tim
 	for _, name := range signed {
 		canonical = append(canonical, name+":"+headerValue(r, name)+"\n"...)
 	}
-	sum := sha256.Sum256(body)
-	sum = sha256.Sum256(hex.AppendEncode(append(canonical, "\n"+fields["SignedHeaders"]+"\n"...), sum[:]))
+	canonical = append(canonical, "\n"+fields["SignedHeaders"]+"\n"...)
+	bodySum := sha256.Sum256(body)
+	sum := sha256.Sum256(hex.AppendEncode(canonical, bodySum[:]))
 	return &Signature{KeyID: credential[0], Region: credential[2], scope: credential[1:], value: value,
 		toSign: algorithm + "\n" + date + "\n" + strings.Join(credential[1:], "/") + "\n" + hex.EncodeToString(sum[:])}, nil
 }

@@ -2,19 +2,12 @@ package vault
 
 import (
 	"bytes"
-	"cmp"
 	"context"
-	"encoding/base64"
 	"strconv"
-	"strings"
 
-	"golang.org/x/sync/errgroup"
-
-	"chancery/audit"
-	"chancery/hsmstore/protocol/keyalg"
+	"chancery/internal/refusal"
 	"chancery/kms"
 	"chancery/kms/blob"
-	"chancery/web/kms/gateway"
 )
 
 // scalar is a number or boolean as text. Vault's command line sends them as strings.
@@ -27,124 +20,126 @@ func (s *scalar) UnmarshalJSON(b []byte) error {
 	return nil
 }
 
-// input has the members of all requests to the transit engine.
-type input struct {
-	Plaintext      []byte  `json:"plaintext"`
-	Ciphertext     string  `json:"ciphertext"`
-	Context        []byte  `json:"context"`
-	AssociatedData []byte  `json:"associated_data"`
-	Nonce          string  `json:"nonce"`
-	Version        scalar  `json:"key_version"`
-	Bits           scalar  `json:"bits"`
-	Reference      string  `json:"reference"`
-	Batch          []input `json:"batch_input"`
-	Input          []byte  `json:"input"`
-	Prehashed      scalar  `json:"prehashed"`
-	Hash           string  `json:"hash_algorithm"`
-	Padding        string  `json:"signature_algorithm"`
-	Marshaling     string  `json:"marshaling_algorithm"`
-	Signature      string  `json:"signature"`
+// bindingMembers are what a ciphertext is bound to.
+type bindingMembers struct {
+	Context        []byte `json:"context"`
+	AssociatedData []byte `json:"associated_data"`
 }
 
-func (in *input) binding() blob.Binding { return blob.VaultBinding(in.Context, in.AssociatedData) }
+func (m bindingMembers) binding() blob.Binding { return blob.VaultBinding(m.Context, m.AssociatedData) }
 
-// each does an operation for a request, or for each item of its batch. A batch succeeds or fails as a whole.
-func each(ctx context.Context, body []byte, do func(context.Context, *input) (object, error)) (object, error) {
-	var in input
-	if err := gateway.Decode(body, &in); err != nil {
-		return nil, err
+// withVersion returns the caller of a request that encrypts. Its key_version may name only the current version.
+func (c *call) withVersion(version scalar) kms.Caller {
+	caller := c.caller
+	caller.CheckVersion = func(current int) error {
+		if version != "" && version != "0" && string(version) != strconv.Itoa(current) {
+			return kms.Refuse(refusal.Invalid, "key_version: only the current version, %d, encrypts", current)
+		}
+		return nil
 	}
-	if in.Batch == nil {
-		return do(ctx, &in)
-	}
-	if len(in.Batch) > 1000 {
-		return nil, kms.Refuse(kms.Invalid, "batch_input has more than 1000 items")
-	}
-	results := make([]object, len(in.Batch))
-	var g errgroup.Group
-	g.SetLimit(audit.MaxUses)
-	for i := range in.Batch {
-		g.Go(func() (err error) {
-			if results[i], err = do(ctx, &in.Batch[i]); err == nil {
-				results[i]["reference"] = in.Batch[i].Reference
-			} else if reason := kms.ReasonOf(err); reason != "" {
-				err = kms.Refuse(reason, "batch_input[%d]: %v", i, err)
-			}
-			return err
-		})
-	}
-	return object{"batch_results": results}, g.Wait()
+	return caller
 }
 
-// sealed answers with a new ciphertext.
-func (in *input) sealed(r kms.Result, err error) (object, error) {
-	if err == nil && in.Version != "" && in.Version != "0" && string(in.Version) != strconv.Itoa(r.Version) {
-		err = kms.Refuse(kms.Invalid, "key_version: only the current version, %d, encrypts", r.Version)
-	}
-	return object{"ciphertext": blob.VaultText(r.Ciphertext), "key_version": r.Version}, err
+type encryptRequest struct {
+	bindingMembers
+	Plaintext []byte `json:"plaintext"`
+	Nonce     string `json:"nonce"`
+	Version   scalar `json:"key_version"`
 }
 
-func (c *call) encrypt(ctx context.Context, in *input) (object, error) {
+// ciphertextAnswer is that of encrypt, rewrap and datakey/wrapped.
+type ciphertextAnswer struct {
+	Ciphertext string `json:"ciphertext"`
+	Version    int    `json:"key_version"`
+}
+
+func newCiphertextAnswer(r kms.Result) *ciphertextAnswer {
+	return &ciphertextAnswer{Ciphertext: blob.VaultText(r.Ciphertext), Version: r.Version}
+}
+
+func (c *call) encrypt(ctx context.Context, key string, in encryptRequest) (*ciphertextAnswer, error) {
 	if in.Plaintext == nil || in.Nonce != "" {
-		return nil, kms.Refuse(kms.Invalid, "give plaintext in base64, and no nonce")
+		return nil, kms.Refuse(refusal.Invalid, "give plaintext in base64, and no nonce")
 	}
-	return in.sealed(c.Sealing.Seal(ctx, c.caller, c.key, in.Plaintext, in.binding()))
-}
-
-func (c *call) toOpen(in *input) kms.Sealed {
-	sealed, ok := blob.FromText(in.Ciphertext)
-	if !ok {
-		sealed = nil // package sealing words the refusal
-	}
-	return kms.Sealed{Key: c.key, Blob: sealed, Binding: in.binding()}
-}
-
-func (c *call) decrypt(ctx context.Context, in *input) (object, error) {
-	r, err := c.Sealing.Open(ctx, c.caller, c.toOpen(in))
-	return object{"plaintext": r.Plaintext}, err
-}
-
-func (c *call) rewrap(ctx context.Context, in *input) (object, error) {
-	return in.sealed(c.Sealing.Reseal(ctx, c.caller, c.toOpen(in), c.key, in.binding()))
-}
-
-func (c *call) dataKey(ctx context.Context, in *input, reveal bool) (object, error) {
-	size, ok := map[scalar]int{"": 32, "128": 16, "256": 32, "512": 64}[in.Bits]
-	if !ok {
-		return nil, kms.Refuse(kms.Invalid, "bits must be 128, 256 or 512")
-	}
-	r, err := c.Sealing.DataKey(ctx, c.caller, c.key, kms.RandomKey(size), reveal, in.binding())
-	out, err := in.sealed(r, err)
-	if reveal {
-		out["plaintext"] = r.Plaintext
-	}
-	return out, err
-}
-
-func (c *call) signOrVerify(ctx context.Context, body []byte, sign bool, hash string) (object, error) {
-	const prefix = "vault:v1:"
-	var in input
-	k, err := c.Sealing.Key(ctx, c.caller.Principal, c.key)
-	if err = cmp.Or(err, gateway.Decode(body, &in)); err != nil {
-		return nil, err
-	}
-	alg, digest, err := gateway.Digest(k, in.Input, in.Prehashed == "true")
+	r, err := c.Sealing.Seal(ctx, c.withVersion(in.Version), key, in.Plaintext, in.binding())
 	if err != nil {
 		return nil, err
 	}
-	own := "sha2-" + strconv.Itoa(8*alg.Hash.Size())
-	padding := map[keyalg.Scheme]string{keyalg.SchemePKCS1: "pkcs1v15", keyalg.SchemePSS: "pss"}[alg.Scheme]
-	switch {
-	case in.Input == nil || cmp.Or(in.Marshaling, "asn1") != "asn1":
-		return nil, kms.Refuse(kms.Invalid, "give one input in base64; the only marshaling_algorithm is asn1")
-	case cmp.Or(hash, in.Hash, "sha2-256") != own:
-		return nil, kms.Refuse(kms.Invalid, "the hash_algorithm of key %s is %s", k.Name, own)
-	case padding != "" && cmp.Or(in.Padding, "pss") != padding:
-		return nil, kms.Refuse(kms.Invalid, "the signature_algorithm of key %s is %s", k.Name, padding)
-	case sign:
-		sig, err := c.Sign(ctx, c.caller, k, digest)
-		return object{"signature": prefix + base64.StdEncoding.EncodeToString(sig), "key_version": 1}, err
+	return newCiphertextAnswer(r), nil
+}
+
+type decryptRequest struct {
+	bindingMembers
+	Ciphertext string `json:"ciphertext"`
+}
+
+type decryptAnswer struct {
+	Plaintext []byte `json:"plaintext"`
+}
+
+func (in decryptRequest) toOpen(key string) kms.Sealed {
+	sealed, ok := blob.FromText(in.Ciphertext)
+	if !ok {
+		sealed = nil // package kms words the refusal
 	}
-	sig, err := base64.StdEncoding.DecodeString(strings.TrimPrefix(in.Signature, prefix))
-	return object{"valid": err == nil && alg.Verify(k.Newest().Public(), digest, sig)}, nil
+	return kms.Sealed{Key: key, Blob: sealed, Binding: in.binding()}
+}
+
+func (c *call) decrypt(ctx context.Context, key string, in decryptRequest) (*decryptAnswer, error) {
+	r, err := c.Sealing.Open(ctx, c.caller, in.toOpen(key))
+	if err != nil {
+		return nil, err
+	}
+	return &decryptAnswer{Plaintext: r.Plaintext}, nil
+}
+
+type rewrapRequest struct {
+	decryptRequest
+	Version scalar `json:"key_version"`
+}
+
+func (c *call) rewrap(ctx context.Context, key string, in rewrapRequest) (*ciphertextAnswer, error) {
+	r, err := c.Sealing.Reseal(ctx, c.withVersion(in.Version), in.toOpen(key), key, in.binding())
+	if err != nil {
+		return nil, err
+	}
+	return newCiphertextAnswer(r), nil
+}
+
+type dataKeyRequest struct {
+	bindingMembers
+	Bits    scalar `json:"bits"`
+	Version scalar `json:"key_version"`
+}
+
+type dataKeyAnswer struct {
+	ciphertextAnswer
+	Plaintext []byte `json:"plaintext"`
+}
+
+// dataKeySizes are in bytes, by the bits of a request.
+var dataKeySizes = map[scalar]int{"": 32, "128": 16, "256": 32, "512": 64}
+
+func (c *call) dataKey(ctx context.Context, key string, in dataKeyRequest, reveal bool) (kms.Result, error) {
+	size, ok := dataKeySizes[in.Bits]
+	if !ok {
+		return kms.Result{}, kms.Refuse(refusal.Invalid, "bits must be 128, 256 or 512")
+	}
+	return c.Sealing.DataKey(ctx, c.withVersion(in.Version), key, kms.RandomKey(size), reveal, in.binding())
+}
+
+func (c *call) plaintextDataKey(ctx context.Context, key string, in dataKeyRequest) (*dataKeyAnswer, error) {
+	r, err := c.dataKey(ctx, key, in, true)
+	if err != nil {
+		return nil, err
+	}
+	return &dataKeyAnswer{ciphertextAnswer: *newCiphertextAnswer(r), Plaintext: r.Plaintext}, nil
+}
+
+func (c *call) wrappedDataKey(ctx context.Context, key string, in dataKeyRequest) (*ciphertextAnswer, error) {
+	r, err := c.dataKey(ctx, key, in, false)
+	if err != nil {
+		return nil, err
+	}
+	return newCiphertextAnswer(r), nil
 }

@@ -4,20 +4,13 @@ package vault
 
 import (
 	"cmp"
-	"context"
-	"crypto/ecdsa"
-	"crypto/rsa"
-	"encoding/hex"
-	"encoding/pem"
 	"errors"
 	"net/http"
 	"slices"
-	"strconv"
 	"strings"
 
 	"chancery/admin"
-	"chancery/audit"
-	"chancery/hsmstore/protocol/keyalg"
+	"chancery/internal/refusal"
 	"chancery/kms"
 	"chancery/web"
 	"chancery/web/kms/gateway"
@@ -26,139 +19,113 @@ import (
 // Prefix is where the protocol is served.
 const Prefix = "/v1/"
 
-var failures = map[kms.Reason]gateway.Failure{
-	kms.Invalid:             {Status: 400},
-	kms.Denied:              {Status: 403},
+var failures = map[refusal.Code]gateway.Failure{
+	refusal.Invalid:         {Status: 400},
+	refusal.Denied:          {Status: 403},
 	gateway.Unauthenticated: {Status: 403},
-	kms.NotFound:            {Status: 404},
+	refusal.NoSuchItem:      {Status: 404},
 	gateway.Unsupported:     {Status: 404},
-	kms.QuotaSpent:          {Status: 429},
+	refusal.QuotaSpent:      {Status: 429},
 	gateway.Internal:        {Status: 500},
 	gateway.Unavailable:     {Status: 503},
 }
 
-type object = map[string]any
+type errorAnswer struct {
+	Errors []string `json:"errors"`
+}
+
+// dataAnswer is the envelope of Vault's answers.
+type dataAnswer struct {
+	Data any `json:"data"`
+}
 
 // call is one authenticated request.
 type call struct {
 	*gateway.Backend
 	caller kms.Caller
-	key    string
 }
 
 // Handler serves the protocol.
 func Handler(b *gateway.Backend) http.Handler {
 	return b.Handler(gateway.Protocol{
 		Name: "vault", ContentType: "application/json", Failures: failures,
-		ErrorBody: func(_, message string) any { return object{"errors": []string{message}} },
+		ErrorBody: func(_, message string) any { return errorAnswer{Errors: []string{message}} },
 		Answer: func(r *http.Request, body []byte) (any, error) {
-			token := cmp.Or(r.Header.Get("X-Vault-Token"), strings.TrimPrefix(r.Header.Get("Authorization"), "Bearer "))
-			p, err := b.Machines.ByToken(r.Context(), token)
-			if errors.Is(err, admin.ErrUnknownMachine) {
-				err = kms.Refuse(gateway.Unauthenticated, "permission denied")
-			}
-			if err != nil {
-				return nil, err
-			}
-			c := &call{Backend: b, caller: gateway.Caller(r, p)}
-			return c.route(r, strings.Split(strings.Trim(strings.TrimPrefix(r.URL.Path, Prefix), "/"), "/"), body)
+			return answer(b, r, body)
 		},
 	})
 }
 
-func (c *call) route(r *http.Request, path []string, body []byte) (_ object, err error) {
-	ctx, read, write := r.Context(), r.Method == http.MethodGet, r.Method == http.MethodPost || r.Method == http.MethodPut
-	// is reports whether the path matches a pattern, in which NAME is the key and * is anything.
-	is := func(pattern ...string) bool {
-		return slices.EqualFunc(path, pattern, func(got, want string) bool {
-			if want == "NAME" {
-				c.key = got
-			}
-			return want == "NAME" || want == "*" || got == want
-		})
+func answer(b *gateway.Backend, r *http.Request, body []byte) (any, error) {
+	token := cmp.Or(r.Header.Get("X-Vault-Token"), strings.TrimPrefix(r.Header.Get("Authorization"), "Bearer "))
+	p, err := b.Machines.ByToken(r.Context(), token)
+	if errors.Is(err, admin.ErrUnknownMachine) {
+		return nil, kms.Refuse(gateway.Unauthenticated, "permission denied")
 	}
-	var data object
-	switch {
-	case write && is("transit", "encrypt", "NAME"):
-		data, err = each(ctx, body, c.encrypt)
-	case write && is("transit", "decrypt", "NAME"):
-		data, err = each(ctx, body, c.decrypt)
-	case write && is("transit", "rewrap", "NAME"):
-		data, err = each(ctx, body, c.rewrap)
-	case write && (is("transit", "datakey", "plaintext", "NAME") || is("transit", "datakey", "wrapped", "NAME")):
-		data, err = each(ctx, body, func(ctx context.Context, in *input) (object, error) {
-			return c.dataKey(ctx, in, path[2] == "plaintext")
-		})
-	case write && (is("transit", "*", "NAME") || is("transit", "*", "NAME", "*")) && (path[1] == "sign" || path[1] == "verify"):
-		data, err = c.signOrVerify(ctx, body, path[1] == "sign", strings.Join(path[3:], ""))
-	case read && is("transit", "keys"):
-		data, err = c.list(ctx)
-	case read && is("transit", "keys", "NAME"):
-		data, err = c.describe(ctx)
-	case len(path) > 2 && path[0] == "transit" && path[1] == "keys":
-		err = kms.Refuse(kms.Denied, "officers manage keys here: chancery key generate, chancery sealing rotate")
-	case read && is("auth", "token", "lookup-self"):
-		data = object{"display_name": c.caller.Name, "renewable": false, "ttl": 0, "policies": web.RoleTexts(c.caller.Assignments)}
-	case read && is("sys", "mounts", "NAME", "tune"): // MariaDB reads the top level, where Vault repeats the data
-		_, err = c.Sealing.Key(ctx, c.caller.Principal, c.key)
-		return object{"options": object{"version": "2"}, "data": object{"options": object{"version": "2"}}}, err
-	case read && is("NAME", "data", "*"):
-		data, err = c.derived(ctx, path[2], r.URL.Query().Get("version"))
-	default:
-		err = kms.Refuse(gateway.Unsupported, "unsupported path; docs/encryption.md lists what Chancery serves")
-	}
-	return object{"data": data}, err
-}
-
-// derived answers as MariaDB's hashicorp_key_management plugin expects: with the key itself, in hex.
-func (c *call) derived(ctx context.Context, name, version string) (object, error) {
-	number, err := strconv.ParseUint(cmp.Or(version, "0"), 10, 31)
-	if err != nil {
-		return nil, kms.Refuse(kms.Invalid, "version must be a number")
-	}
-	r, err := c.Sealing.Named(ctx, c.caller, c.key, int(number), name)
-	return object{"data": object{"data": hex.EncodeToString(r.Plaintext)}, "metadata": object{"version": r.Version}}, err
-}
-
-func (c *call) list(ctx context.Context) (object, error) {
-	keys, err := c.Sealing.Keys(ctx, c.caller.Principal)
-	var names []string
-	for _, k := range keys {
-		names = append(names, k.Name)
-	}
-	return object{"keys": names}, err
-}
-
-func (c *call) describe(ctx context.Context) (object, error) {
-	k, err := c.Sealing.Key(ctx, c.caller.Principal, c.key)
 	if err != nil {
 		return nil, err
 	}
-	kind, name := "aes256-gcm96", k.Newest().Algorithm()
-	switch public := k.Newest().Public().(type) {
-	case *ecdsa.PublicKey:
-		kind, name = "ecdsa-p"+strconv.Itoa(public.Params().BitSize), public.Params().Name
-	case *rsa.PublicKey:
-		kind = "rsa-" + strconv.Itoa(8*public.Size())
-		name = kind
-	case keyalg.KoblitzKey:
-		kind = "ecdsa-secp256k1"
+	c := &call{Backend: b, caller: gateway.Caller(r, p)}
+	path := segments(strings.Split(strings.Trim(strings.TrimPrefix(r.URL.Path, Prefix), "/"), "/"))
+	if r.Method == http.MethodGet && path.match("sys", "mounts", "*", "tune") { // this answer has members beside its data
+		return c.tune(r.Context(), path[2])
 	}
-	versions, seals := object{}, k.Purpose == audit.PurposeSealing
-	for _, v := range k.Versions() {
-		created, err := c.Sealing.Created(ctx, v)
-		if err != nil {
-			return nil, err
-		}
-		if versions[strconv.Itoa(v.Number)] = created.Unix(); !seals {
-			versions["1"] = object{"name": name, "creation_time": created,
-				"public_key": string(pem.EncodeToMemory(&pem.Block{Type: "PUBLIC KEY", Bytes: v.SPKI()}))}
-		}
+	data, err := c.route(r, path, body)
+	if err != nil {
+		return nil, err
 	}
-	return object{
-		"name": k.Name, "type": kind, "keys": versions, "latest_version": k.Newest().Number,
-		"min_decryption_version": max(1, k.Policy.OldestVersion), "min_encryption_version": 0,
-		"supports_encryption": seals, "supports_decryption": seals, "supports_signing": k.Purpose == audit.PurposeDigest,
-		"derived": false, "exportable": false, "deletion_allowed": false,
-	}, nil
+	return dataAnswer{Data: data}, nil
+}
+
+// segments are the parts of a path below [Prefix].
+type segments []string
+
+// match reports whether the path fits a pattern, in which * is any one segment.
+func (s segments) match(pattern ...string) bool {
+	return slices.EqualFunc(s, pattern, func(got, want string) bool { return want == "*" || got == want })
+}
+
+// route returns the data of the answer.
+func (c *call) route(r *http.Request, path segments, body []byte) (any, error) {
+	ctx := r.Context()
+	read := r.Method == http.MethodGet
+	write := r.Method == http.MethodPost || r.Method == http.MethodPut
+	switch {
+	case write && path.match("transit", "encrypt", "*"):
+		return each(ctx, path[2], body, c.encrypt)
+	case write && path.match("transit", "decrypt", "*"):
+		return each(ctx, path[2], body, c.decrypt)
+	case write && path.match("transit", "rewrap", "*"):
+		return each(ctx, path[2], body, c.rewrap)
+	case write && path.match("transit", "datakey", "plaintext", "*"):
+		return each(ctx, path[3], body, c.plaintextDataKey)
+	case write && path.match("transit", "datakey", "wrapped", "*"):
+		return each(ctx, path[3], body, c.wrappedDataKey)
+	case write && path.match("transit", "sign", "*"):
+		return c.sign(ctx, path[2], "", body)
+	case write && path.match("transit", "sign", "*", "*"):
+		return c.sign(ctx, path[2], path[3], body)
+	case write && path.match("transit", "verify", "*"):
+		return c.verify(ctx, path[2], "", body)
+	case write && path.match("transit", "verify", "*", "*"):
+		return c.verify(ctx, path[2], path[3], body)
+	case read && path.match("transit", "keys"):
+		return c.list(ctx)
+	case read && path.match("transit", "keys", "*"):
+		return c.describe(ctx, path[2])
+	case len(path) > 2 && path[:2].match("transit", "keys"):
+		return nil, kms.Refuse(refusal.Denied, "officers manage keys here: chancery key generate, chancery sealing rotate")
+	case read && path.match("auth", "token", "lookup-self"):
+		return tokenAnswer{Name: c.caller.Name, Policies: web.RoleTexts(c.caller.Assignments)}, nil
+	case read && path.match("*", "data", "*"):
+		return c.derivedKey(ctx, path[0], path[2], r.URL.Query().Get("version"))
+	}
+	return nil, kms.Refuse(gateway.Unsupported, "unsupported path; docs/encryption.md lists what Chancery serves")
+}
+
+type tokenAnswer struct {
+	Name      string   `json:"display_name"`
+	Renewable bool     `json:"renewable"`
+	TTL       int      `json:"ttl"`
+	Policies  []string `json:"policies"`
 }

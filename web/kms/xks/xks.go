@@ -18,6 +18,7 @@ import (
 	"chancery/admin"
 	"chancery/audit"
 	"chancery/hsmstore"
+	"chancery/internal/refusal"
 	"chancery/kms"
 	"chancery/kms/blob"
 	"chancery/web/kms/gateway"
@@ -28,31 +29,32 @@ import (
 const Prefix = "/xks/"
 
 const (
-	badPath   kms.Reason = "bad-path"
-	badMethod kms.Reason = "bad-method"
+	badPath   refusal.Code = "bad-path"
+	badMethod refusal.Code = "bad-method"
 
 	format       = 1 // the first byte of ciphertextMetadata
 	metadataSize = 1 + 2 + 8
 	ivSize       = 12
 )
 
-var failures = map[kms.Reason]gateway.Failure{
-	kms.Invalid:             {Status: 400, Name: "ValidationException"},
-	kms.Disabled:            {Status: 400, Name: "InvalidStateException"},
-	kms.WrongState:          {Status: 400, Name: "InvalidStateException"},
-	kms.BadCiphertext:       {Status: 400, Name: "InvalidCiphertextException"},
-	kms.WrongUsage:          {Status: 400, Name: "InvalidKeyUsageException"},
+var failures = map[refusal.Code]gateway.Failure{
+	refusal.Invalid:         {Status: 400, Name: "ValidationException"},
+	refusal.KeyDisabled:     {Status: 400, Name: "InvalidStateException"},
+	refusal.WrongState:      {Status: 400, Name: "InvalidStateException"},
+	refusal.BadCiphertext:   {Status: 400, Name: "InvalidCiphertextException"},
+	refusal.WrongUsage:      {Status: 400, Name: "InvalidKeyUsageException"},
 	gateway.Unauthenticated: {Status: 401, Name: "AuthenticationFailedException"},
-	kms.Denied:              {Status: 403, Name: "AccessDeniedException"},
-	kms.NotFound:            {Status: 404, Name: "KeyNotFoundException"},
+	refusal.Denied:          {Status: 403, Name: "AccessDeniedException"},
+	refusal.NoSuchItem:      {Status: 404, Name: "KeyNotFoundException"},
 	badPath:                 {Status: 404, Name: "InvalidUriPathException"},
 	badMethod:               {Status: 405, Name: "UnsupportedOperationException"},
-	kms.QuotaSpent:          {Status: 429, Name: "ThrottlingException"},
+	refusal.QuotaSpent:      {Status: 429, Name: "ThrottlingException"},
 	gateway.Internal:        {Status: 500, Name: "InternalException"},
 	gateway.Unavailable:     {Status: 503, Name: "DependencyTimeoutException"},
 }
 
-type input struct {
+// request has the members of the four operations, which share most of them.
+type request struct {
 	Request struct {
 		ID        string `json:"kmsRequestId"`
 		Operation string `json:"kmsOperation"`
@@ -70,7 +72,10 @@ type input struct {
 	Metadata   []byte `json:"ciphertextMetadata"`
 }
 
-type output = map[string]any
+type errorAnswer struct {
+	Name    string `json:"errorName"`
+	Message string `json:"errorMessage"`
+}
 
 type proxy struct {
 	*gateway.Backend
@@ -82,7 +87,7 @@ func Handler(b *gateway.Backend, members func() []hsmstore.MemberStatus) http.Ha
 	return b.Handler(gateway.Protocol{
 		Name: "xks", ContentType: "application/json", Failures: failures, Answer: proxy{b, members}.answer,
 		ErrorBody: func(name, message string) any {
-			return output{"errorName": name, "errorMessage": message[:min(len(message), 511)]}
+			return errorAnswer{Name: name, Message: message[:min(len(message), 511)]} // it is ASCII
 		},
 	})
 }
@@ -120,22 +125,23 @@ func (p proxy) answer(r *http.Request, body []byte) (any, error) {
 	if r.Method != http.MethodPost {
 		return nil, kms.Refuse(badMethod, "use POST; load balancers can GET /readyz")
 	}
-	ctx, key, operation := r.Context(), path[2], path[3]
-	caller, store, err := p.authenticate(r, body, path[1])
+	ctx := r.Context()
+	storeName, key, operation := path[1], path[2], path[3]
+	caller, store, err := p.authenticate(r, body, storeName)
 	if err != nil {
 		return nil, err
 	}
-	var in input
-	if err := cmp.Or(gateway.Decode(body, &in), in.check(store, operation)); err != nil {
+	var in request
+	if err := gateway.Decode(body, &in); err != nil {
+		return nil, err
+	}
+	if err := in.check(store, operation); err != nil {
 		return nil, err
 	}
 	if operation == "" {
 		return p.health(), nil
 	}
-	k, err := p.Sealing.Key(ctx, caller.Principal, key)
-	if kms.ReasonOf(err) != "" || err == nil && (!slices.Contains(store.Keys, key) || k.Purpose != audit.PurposeSealing) {
-		err = kms.Refuse(kms.NotFound, "the key store has no such key, or its machine has no role for it")
-	}
+	k, err := p.storeKey(ctx, caller, store, key)
 	if err != nil {
 		return nil, err
 	}
@@ -144,19 +150,47 @@ func (p proxy) answer(r *http.Request, body []byte) (any, error) {
 	if in.Request.Service != "" {
 		caller.Note = caller.Note.With("aws.service", in.Request.Service)
 	}
-	switch usage := usageOf(k, caller); {
+	usage := usageOf(k, caller)
+	switch {
 	case operation == "metadata":
-		return output{
-			"keySpec":   "AES_256",
-			"keyUsage":  usage,
-			"keyStatus": map[bool]string{true: "ENABLED", false: "DISABLED"}[k.Enabled()],
-		}, nil
+		return describe(k, usage), nil
 	case !slices.Contains(usage, strings.ToUpper(operation)):
-		return nil, kms.Refuse(kms.WrongUsage, "the machine of this key store has no role to %s with key %s", operation, key)
+		return nil, kms.Refuse(refusal.WrongUsage, "the machine of this key store has no role to %s with key %s", operation, key)
 	case operation == "encrypt":
 		return p.encrypt(ctx, caller, k, &in)
 	}
 	return p.decrypt(ctx, caller, k, &in)
+}
+
+var errNoKey = kms.Refuse(refusal.NoSuchItem, "the key store has no such key, or its machine has no role for it")
+
+// storeKey finds a sealing key of a store.
+func (p proxy) storeKey(ctx context.Context, c kms.Caller, store *kms.Store, name string) (*kms.Key, error) {
+	k, err := p.Sealing.Key(ctx, c.Principal, name)
+	if refusal.Is(err, refusal.NoSuchItem) {
+		return nil, errNoKey
+	}
+	if err != nil {
+		return nil, err
+	}
+	if !slices.Contains(store.Keys, name) || k.Purpose != audit.PurposeSealing {
+		return nil, errNoKey
+	}
+	return k, nil
+}
+
+type metadataAnswer struct {
+	Spec   string   `json:"keySpec"`
+	Usage  []string `json:"keyUsage"`
+	Status string   `json:"keyStatus"`
+}
+
+func describe(k *kms.Key, usage []string) metadataAnswer {
+	status := "DISABLED"
+	if k.Enabled() {
+		status = "ENABLED"
+	}
+	return metadataAnswer{Spec: "AES_256", Usage: usage, Status: status}
 }
 
 func usageOf(k *kms.Key, c kms.Caller) (usage []string) {
@@ -170,29 +204,40 @@ func usageOf(k *kms.Key, c kms.Caller) (usage []string) {
 }
 
 // check checks the form of a request, and what AWS says about its caller against the store's policy.
-func (in *input) check(store *kms.Store, operation string) error {
-	switch m, usesKey := in.Request, operation != "metadata"; {
+func (in *request) check(store *kms.Store, operation string) error {
+	m := in.Request
+	usesKey := operation != "metadata"
+	switch {
 	case m.ID == "" || m.Operation == "":
-		return kms.Refuse(kms.Invalid, "requestMetadata needs kmsRequestId and kmsOperation")
-	case operation == "":
+		return kms.Refuse(refusal.Invalid, "requestMetadata needs kmsRequestId and kmsOperation")
+	case operation == "": // a health check has no caller
+		return nil
 	case m.Principal == "" || usesKey && m.Key == "" || max(len(m.Principal), len(m.Key), len(m.Service)) > 2048:
-		return kms.Refuse(kms.Invalid, "requestMetadata needs awsPrincipalArn and kmsKeyArn, of at most 2048 characters")
+		return kms.Refuse(refusal.Invalid, "requestMetadata needs awsPrincipalArn and kmsKeyArn, of at most 2048 characters")
 	case usesKey && in.Algorithm != "AES_GCM":
-		return kms.Refuse(kms.Invalid, "encryptionAlgorithm must be AES_GCM")
+		return kms.Refuse(refusal.Invalid, "encryptionAlgorithm must be AES_GCM")
 	case !store.Principals.Match(m.Principal), usesKey && (!store.KeyARNs.Match(m.Key) || !store.Services.Match(m.Service)):
-		return kms.Refuse(kms.Denied, "the policy of the key store does not allow this principal, KMS key or service")
+		return kms.Refuse(refusal.Denied, "the policy of the key store does not allow this principal, KMS key or service")
 	}
 	return nil
 }
 
 // logUse links a request in CloudTrail to a ciphertext in the ledger.
-func (p proxy) logUse(in *input, h blob.Header) {
+func (p proxy) logUse(in *request, h blob.Header) {
 	p.Log.Info("xks", "kmsRequestId", problem.Clip(in.Request.ID), "kmsOperation", problem.Clip(in.Request.Operation), "ciphertext", h.ID())
 }
 
-func (p proxy) encrypt(ctx context.Context, c kms.Caller, k *kms.Key, in *input) (output, error) {
+type encryptAnswer struct {
+	Ciphertext []byte `json:"ciphertext"`
+	Tag        []byte `json:"authenticationTag"`
+	IV         []byte `json:"initializationVector"`
+	Metadata   []byte `json:"ciphertextMetadata"`
+	Integrity  []byte `json:"ciphertextDataIntegrityValue,omitzero"`
+}
+
+func (p proxy) encrypt(ctx context.Context, c kms.Caller, k *kms.Key, in *request) (*encryptAnswer, error) {
 	if in.Plaintext == nil || cmp.Or(in.Integrity, "SHA_256") != "SHA_256" {
-		return nil, kms.Refuse(kms.Invalid, "plaintext is required, and the only ciphertextDataIntegrityValueAlgorithm is SHA_256")
+		return nil, kms.Refuse(refusal.Invalid, "plaintext is required, and the only ciphertextDataIntegrityValueAlgorithm is SHA_256")
 	}
 	r, err := p.Sealing.Seal(ctx, c, k.Name, in.Plaintext, blob.Binding{AAD: in.AAD}) // which also opens it once
 	if err != nil {
@@ -200,38 +245,67 @@ func (p proxy) encrypt(ctx context.Context, c kms.Caller, k *kms.Key, in *input)
 	}
 	h, _ := blob.Parse(r.Ciphertext)
 	p.logUse(in, h)
-	metadata, iv := append(binary.BigEndian.AppendUint16([]byte{format}, h.Version), h.Nonce[:8]...), h.Nonce[8:]
-	sealed, n := r.Ciphertext[blob.HeaderSize:], len(in.Plaintext)
-	out := output{"ciphertext": sealed[:n], "authenticationTag": sealed[n:], "initializationVector": iv, "ciphertextMetadata": metadata}
+	sealed := r.Ciphertext[blob.HeaderSize:]
+	out := &encryptAnswer{
+		Ciphertext: sealed[:len(in.Plaintext)],
+		Tag:        sealed[len(in.Plaintext):],
+		IV:         h.Nonce[8:],
+		Metadata:   append(binary.BigEndian.AppendUint16([]byte{format}, h.Version), h.Nonce[:8]...),
+	}
 	if in.Integrity != "" {
-		out["ciphertextDataIntegrityValue"] = sha256.Sum256(slices.Concat(in.AAD, metadata, iv, sealed))
+		sum := sha256.Sum256(slices.Concat(in.AAD, out.Metadata, out.IV, sealed))
+		out.Integrity = sum[:]
 	}
 	return out, nil
 }
 
-func (p proxy) decrypt(ctx context.Context, c kms.Caller, k *kms.Key, in *input) (output, error) {
+type decryptAnswer struct {
+	Plaintext []byte `json:"plaintext"`
+}
+
+func (p proxy) decrypt(ctx context.Context, c kms.Caller, k *kms.Key, in *request) (*decryptAnswer, error) {
 	if in.Ciphertext == nil || in.IV == nil || in.Tag == nil {
-		return nil, kms.Refuse(kms.Invalid, "ciphertext, initializationVector and authenticationTag are required")
+		return nil, kms.Refuse(refusal.Invalid, "ciphertext, initializationVector and authenticationTag are required")
 	}
 	if len(in.Metadata) != metadataSize || in.Metadata[0] != format || len(in.IV) != ivSize || len(in.Tag) != blob.TagSize {
-		return nil, kms.Refuse(kms.BadCiphertext, "ciphertextMetadata, initializationVector or authenticationTag is not from here")
+		return nil, kms.Refuse(refusal.BadCiphertext, "ciphertextMetadata, initializationVector or authenticationTag is not from here")
 	}
 	h := blob.Header{Key: k.ID, Version: binary.BigEndian.Uint16(in.Metadata[1:]), Nonce: [20]byte(slices.Concat(in.Metadata[3:], in.IV))}
 	p.logUse(in, h)
 	r, err := p.Sealing.Open(ctx, c,
 		kms.Sealed{Blob: slices.Concat(h.Bytes(), in.Ciphertext, in.Tag), Binding: blob.Binding{AAD: in.AAD}})
-	return output{"plaintext": r.Plaintext}, err
+	if err != nil {
+		return nil, err
+	}
+	return &decryptAnswer{Plaintext: r.Plaintext}, nil
+}
+
+type healthAnswer struct {
+	FleetSize int            `json:"xksProxyFleetSize"`
+	Vendor    string         `json:"xksProxyVendor"`
+	Model     string         `json:"xksProxyModel"`
+	EKMVendor string         `json:"ekmVendor"`
+	Members   []memberHealth `json:"ekmFleetDetails"`
+}
+
+type memberHealth struct {
+	ID     string `json:"id"`
+	Model  string `json:"model"`
+	Status string `json:"healthStatus"`
 }
 
 // health reports the members' states, which rest on their probe keys. It uses no key of a customer.
-func (p proxy) health() output {
-	var fleet []output
+func (p proxy) health() healthAnswer {
+	var members []memberHealth
 	for _, m := range p.members() {
-		if m.Role == hsmstore.RoleAll && len(fleet) < 10 {
-			fleet = append(fleet, output{"id": m.Name, "model": cmp.Or(m.Model, "PKCS #11"),
-				"healthStatus": map[bool]string{true: "ACTIVE", false: "UNAVAILABLE"}[m.State == hsmstore.Up]})
+		if m.Role != hsmstore.RoleAll || len(members) == 10 {
+			continue
 		}
+		status := "UNAVAILABLE"
+		if m.State == hsmstore.Up {
+			status = "ACTIVE"
+		}
+		members = append(members, memberHealth{ID: m.Name, Model: cmp.Or(m.Model, "PKCS #11"), Status: status})
 	}
-	return output{"xksProxyFleetSize": 1, "xksProxyVendor": "Chancery", "xksProxyModel": "Chancery XKS 1.0.3", "ekmVendor": "Chancery",
-		"ekmFleetDetails": fleet}
+	return healthAnswer{FleetSize: 1, Vendor: "Chancery", Model: "Chancery XKS 1.0.3", EKMVendor: "Chancery", Members: members}
 }

@@ -53,27 +53,6 @@ func (s *Face) Routes(web.Site) []web.Route {
 	}
 }
 
-var slugs = map[kms.Reason]problem.Slug{
-	kms.NotFound:      problem.NotFound,
-	kms.Denied:        problem.Forbidden,
-	kms.BadCiphertext: problem.BadCiphertext,
-	kms.WrongKey:      problem.BadCiphertext,
-	kms.Disabled:      problem.HSMConflict,
-	kms.WrongState:    problem.HSMConflict,
-}
-
-func answer(c web.Context, v any, err error) error {
-	switch reason := kms.ReasonOf(err); {
-	case reason == kms.QuotaSpent:
-		return refusal.New(refusal.QuotaSpent, "", "%v", err)
-	case reason != "":
-		return problem.New(cmp.Or(slugs[reason], problem.BadParameter), "%v", err)
-	case err != nil:
-		return err
-	}
-	return web.WriteJSON(c, http.StatusOK, v)
-}
-
 // keyRequest is a body that may name a key.
 type keyRequest interface{ KeyName() string }
 
@@ -87,11 +66,16 @@ func using[Body keyRequest](needs admin.Permission, do func(context.Context, kms
 		}
 		r, err := do(c.Request().Context(),
 			kms.Caller{Principal: web.Principal(c), Note: audit.AddressNote(web.ClientAddress(c))}, body)
-		if why := kms.ReasonOf(err); err != nil && why != kms.NotFound && why != kms.Denied && body.KeyName() != "" {
-			err = cmp.Or(web.Require(c, needs, admin.Resource{Key: body.KeyName()}), err)
+		if err != nil {
+			if body.KeyName() == "" || refusal.Is(err, refusal.NoSuchItem, refusal.Denied) {
+				return err
+			}
+			return cmp.Or(web.Require(c, needs, admin.Resource{Key: body.KeyName()}), err)
 		}
-		return answer(c, api.Sealed{Plaintext: r.Plaintext, Ciphertext: r.Ciphertext, Key: r.Key, Version: r.Version, VersionEntry: r.Birth,
-			Entry: r.Done, Use: r.Position}, err)
+		return web.WriteJSON(c, http.StatusOK, api.Sealed{
+			Plaintext: r.Plaintext, Ciphertext: r.Ciphertext, Key: r.Key, Version: r.Version, VersionEntry: r.Generated,
+			Entry: r.Done, Use: r.Position,
+		})
 	}
 }
 
@@ -134,13 +118,19 @@ func (s *Face) decrypt(ctx context.Context, c kms.Caller, q api.DecryptRequest) 
 func (s *Face) accessKey(c web.Context) error {
 	_, token, _ := strings.Cut(c.Request().Header.Get("Authorization"), " ")
 	key, err := s.Service.AccessKey(c.Request().Context(), strings.TrimSpace(token))
+	if err != nil {
+		return err
+	}
 	c.Response().Header().Set("Cache-Control", "no-store")
-	return answer(c, key, err)
+	return web.WriteJSON(c, http.StatusOK, key)
 }
 
 func (s *Face) list(c web.Context) error {
 	keys, err := s.Service.List(c.Request().Context(), web.Principal(c))
-	return answer(c, api.SealingKeys{Keys: keys}, err)
+	if err != nil {
+		return err
+	}
+	return web.WriteJSON(c, http.StatusOK, api.SealingKeys{Keys: keys})
 }
 
 func (s *Face) show(c web.Context) error {
@@ -149,19 +139,25 @@ func (s *Face) show(c web.Context) error {
 		return err
 	}
 	key, err := s.Service.Show(c.Request().Context(), web.Principal(c), name)
-	return answer(c, key, err)
+	if err != nil {
+		return err
+	}
+	return web.WriteJSON(c, http.StatusOK, key)
 }
 
 // numbers reads a query of numbers; a missing one is 0.
 func numbers(c web.Context, names ...string) ([]uint64, error) {
 	query, err := web.ReadQuery(c, names...)
+	if err != nil {
+		return nil, err
+	}
 	out := make([]uint64, len(names))
-	for i := 0; i < len(names) && err == nil; i++ {
-		if out[i], err = strconv.ParseUint(cmp.Or(query.Get(names[i]), "0"), 10, 63); err != nil {
-			err = problem.New(problem.BadParameter, "%s must be a number", names[i]).At("", names[i])
+	for i, name := range names {
+		if out[i], err = strconv.ParseUint(cmp.Or(query.Get(name), "0"), 10, 63); err != nil {
+			return nil, problem.New(problem.BadParameter, "%s must be a number", name).At("", name)
 		}
 	}
-	return out, err
+	return out, nil
 }
 
 func (s *Face) history(c web.Context) error {
@@ -170,7 +166,10 @@ func (s *Face) history(c web.Context) error {
 		return err
 	}
 	page, err := s.Service.History(c.Request().Context(), web.Param(c, "id", ""), n[0])
-	return answer(c, page, err)
+	if err != nil {
+		return err
+	}
+	return web.WriteJSON(c, http.StatusOK, page)
 }
 
 func (s *Face) pending(c web.Context) error {
@@ -179,5 +178,8 @@ func (s *Face) pending(c web.Context) error {
 		return err
 	}
 	page, err := s.Service.Pending(c.Request().Context(), web.Principal(c), web.Param(c, "name", ""), int(max(1, n[0])), n[1])
-	return answer(c, page, err)
+	if err != nil {
+		return err
+	}
+	return web.WriteJSON(c, http.StatusOK, page)
 }

@@ -88,7 +88,7 @@ func (k *clusterSealer) Status(ctx context.Context) (string, error) {
 	key, err := findSealingKey(ctx, &k.server, k.key)
 	for _, v := range key.Versions {
 		if key.Enabled && v.Number == key.Current && v.State == "usable" {
-			return kubernetesKeyID(key.Name, v.Number, v.Birth), k.checkOpens(ctx)
+			return kubernetesKeyID(key.Name, v.Number, v.Entry), k.checkOpens(ctx)
 		}
 	}
 	return "", cmp.Or(err, fmt.Errorf("key %s is disabled or not backed up; see chancery sealing show %[1]s", k.key))

@@ -1,0 +1,22 @@
+package kms_test
+
+import (
+	"cmp"
+	"testing"
+
+	"chancery/kms"
+)
+
+func FuzzPolicies(f *testing.F) {
+	for _, seed := range []string{`{"wait_days": 1}`, `{"openers": []}`, `{"keys": ["a"], "machines": ["a", "b", "c"]}`, `{}`} {
+		f.Add([]byte(seed))
+	}
+	f.Fuzz(func(t *testing.T, text []byte) {
+		if p, err := kms.ReadPolicy(text); err == nil && (cmp.Or(p.WaitDays, 7) < 7 || p.Openers != nil && len(p.Openers) == 0) {
+			t.Errorf("accepted: %+v", p)
+		}
+		if s, err := kms.ReadStore("aws", text); err == nil && (len(s.Machines) > 2 || len(s.Keys) == 0) {
+			t.Errorf("accepted: %+v", s)
+		}
+	})
+}

@@ -1,0 +1,166 @@
+package kmstest
+
+import (
+	"context"
+	"crypto/sha256"
+	"encoding/base64"
+	"encoding/json/v2"
+	"fmt"
+	"maps"
+	"net/http"
+	"net/http/httptest"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/aws/aws-sdk-go-v2/aws"
+	v4 "github.com/aws/aws-sdk-go-v2/aws/signer/v4"
+
+	"chancery/admin"
+	"chancery/admin/policy"
+	"chancery/audit"
+	"chancery/hsmstore"
+	"chancery/signing"
+	"chancery/test/kit/await"
+	"chancery/web/kms/gateway"
+)
+
+// Gateway is what a protocol of another product is served from. It knows two machines, whose names are also their tokens and
+// access key IDs: "app" seals, opens and signs, and "writer" only seals.
+type Gateway struct {
+	*Fixture
+	Backend       *gateway.Backend
+	SigningPolicy string   // of every digest key, in JSON; "": none
+	Refusals      []string // the kinds that were counted for the ledger
+}
+
+// OpenPolicy lets a sealing key seal without a backup, and every machine open.
+const OpenPolicy = `{"vendor_backup": true, "openers": ["machine:*"]}`
+
+// NewGateway starts a service with these keys, each under [OpenPolicy].
+func NewGateway(t testing.TB, keys ...hsmstore.KeySpec) *Gateway {
+	t.Helper()
+	pepper := hsmstore.KeySpec{Name: "aws-access", Purpose: audit.PurposeSecret, Algorithm: "AES-256"}
+	g := &Gateway{Fixture: New(t, append(keys, pepper)...)}
+	var policies []policy.Document
+	for _, k := range keys {
+		policies = append(policies, Policy(k.Name, OpenPolicy))
+	}
+	g.SetPolicies(policies...)
+	g.Backend = &gateway.Backend{
+		Sealing:  g.Service,
+		Signer:   signing.New(signing.Config{Keys: g.HSM, Ledger: g.ledger, Storage: g.db, Policy: g.signingPolicy}),
+		Machines: machines{},
+		Refused:  func(r audit.Refusal) { g.Refusals = append(g.Refusals, r.Kind) },
+		Timeout:  await.Patience,
+		Log:      discard,
+	}
+	return g
+}
+
+func (g *Gateway) signingPolicy(context.Context, string) (*signing.Policy, error) {
+	if g.SigningPolicy == "" {
+		return nil, nil
+	}
+	return signing.ReadPolicy([]byte(g.SigningPolicy))
+}
+
+const secret = "secret"
+
+type machines struct{}
+
+func (machines) ByToken(_ context.Context, name string) (admin.Principal, error) {
+	p := admin.Principal{Kind: admin.ByMachine, Name: name, Assignments: []admin.Assignment{{Role: admin.Sealer}}}
+	switch name {
+	case "writer":
+		return p, nil
+	case "app":
+		p.Assignments = append(p.Assignments, admin.Assignment{Role: admin.Opener}, admin.Assignment{Role: admin.Signer})
+		return p, nil
+	}
+	return admin.Principal{}, admin.ErrUnknownMachine
+}
+
+func (m machines) ByAccessKey(ctx context.Context, id string, _ []byte, signed func(string) bool) (admin.Principal, error) {
+	if !signed(secret) {
+		return admin.Principal{}, admin.ErrUnknownMachine
+	}
+	return m.ByToken(ctx, id)
+}
+
+// SignV4 signs a request as a machine, for the region eu-west-1.
+func SignV4(t testing.TB, r *http.Request, body, machine, service string) {
+	t.Helper()
+	credentials := aws.Credentials{AccessKeyID: machine, SecretAccessKey: secret}
+	sum := fmt.Sprintf("%x", sha256.Sum256([]byte(body)))
+	check(t, v4.NewSigner().SignHTTP(t.Context(), credentials, r, sum, service, "eu-west-1", time.Now()))
+}
+
+// Answer is a response in JSON.
+type Answer struct {
+	t      testing.TB
+	status int
+	body   any
+}
+
+// Serve has a handler answer a request.
+func Serve(t testing.TB, h http.Handler, r *http.Request) Answer {
+	t.Helper()
+	w := httptest.NewRecorder()
+	h.ServeHTTP(w, r)
+	a := Answer{t: t, status: w.Code}
+	check(t, json.Unmarshal(w.Body.Bytes(), &a.body))
+	return a
+}
+
+// Is ends the test unless the answer has this status and exactly these members. The value "*" stands for any but null and "".
+func (a Answer) Is(status int, format string, args ...any) Answer {
+	a.t.Helper()
+	text := fmt.Sprintf(format, args...)
+	var want any
+	check(a.t, json.Unmarshal([]byte(text), &want))
+	if a.status != status || !matches(a.body, want) {
+		got, _ := json.Marshal(a.body, json.Deterministic(true)) // it came from JSON
+		a.t.Fatalf("got  %d %s\nwant %d %s", a.status, got, status, text)
+	}
+	return a
+}
+
+func matches(got, want any) bool {
+	switch want := want.(type) {
+	case map[string]any:
+		object, ok := got.(map[string]any)
+		return ok && maps.EqualFunc(object, want, matches)
+	case []any:
+		list, ok := got.([]any)
+		return ok && slices.EqualFunc(list, want, matches)
+	}
+	if want == "*" {
+		return got != nil && got != ""
+	}
+	return got == want
+}
+
+// Text returns the string at a path such as "data.ciphertext".
+func (a Answer) Text(path string) string {
+	a.t.Helper()
+	value := a.body
+	for member := range strings.SplitSeq(path, ".") {
+		object, _ := value.(map[string]any)
+		value = object[member]
+	}
+	text, ok := value.(string)
+	if !ok {
+		a.t.Fatalf("no string at %s in %d %v", path, a.status, a.body)
+	}
+	return text
+}
+
+// Bytes returns what the string at a path encodes in base64.
+func (a Answer) Bytes(path string) []byte {
+	a.t.Helper()
+	b, err := base64.StdEncoding.DecodeString(a.Text(path))
+	check(a.t, err)
+	return b
+}

@@ -1,0 +1,123 @@
+// Package kmstest sets up the encryption service on a SoftHSM token, for its own tests and those of the protocols in front of it.
+// TestMain must call worker.RunIfWorker.
+package kmstest
+
+import (
+	"context"
+	"log/slog"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"chancery/admin"
+	"chancery/admin/policy"
+	"chancery/audit"
+	"chancery/dbstore"
+	"chancery/hsmstore"
+	"chancery/hsmstore/softhsm"
+	"chancery/kms"
+	"chancery/test/kit/await"
+	"chancery/test/kit/tier"
+)
+
+// Fixture is a production service with a clock and policies that the test sets.
+type Fixture struct {
+	*kms.Service
+	HSM   *hsmstore.Store
+	Ahead time.Duration // of the service's clock
+
+	db       *dbstore.Store
+	ledger   *audit.Ledger
+	policies atomic.Pointer[policy.Set]
+}
+
+// SealingKey describes a key that encrypts.
+func SealingKey(name string) hsmstore.KeySpec {
+	return hsmstore.KeySpec{Name: name, Purpose: audit.PurposeSealing, Algorithm: "HMAC-256"}
+}
+
+// DecryptionKey describes an RSA key that decrypts.
+func DecryptionKey(name string) hsmstore.KeySpec {
+	return hsmstore.KeySpec{Name: name, Purpose: audit.PurposeDecrypt, Algorithm: "RSA-OAEP-2048"}
+}
+
+// DigestKey describes a P-256 key that signs digests.
+func DigestKey(name string) hsmstore.KeySpec {
+	return hsmstore.KeySpec{Name: name, Purpose: audit.PurposeDigest, Algorithm: "P-256"}
+}
+
+var discard = slog.New(slog.DiscardHandler)
+
+func check(t testing.TB, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+// New starts a service with these keys, and no policy or backup.
+func New(t testing.TB, keys ...hsmstore.KeySpec) *Fixture {
+	t.Helper()
+	tier.Real(t)
+	ctx, dir := t.Context(), t.TempDir()
+	member, err := softhsm.WriteConfig(dir, "m1")
+	check(t, err)
+	check(t, softhsm.InitToken(ctx, member, member.TokenLabel))
+
+	f := &Fixture{}
+	f.SetPolicies()
+	f.db, err = dbstore.Open(ctx, "sqlite:"+dir+"/db")
+	check(t, err)
+	t.Cleanup(func() { check(t, f.db.Close()) })
+	f.ledger, err = audit.Open(ctx, f.db, audit.Options{Node: "n1", Log: discard})
+	check(t, err)
+	var running sync.WaitGroup
+	running.Go(func() {
+		if err := f.ledger.Run(ctx); err != nil {
+			t.Error(err)
+		}
+	})
+	f.HSM, err = hsmstore.Open(ctx,
+		hsmstore.Config{Members: []hsmstore.MemberConfig{member}, Ledger: f.ledger, Log: discard, SignTimeout: await.Patience})
+	check(t, err)
+	running.Go(func() { _ = f.HSM.Run(ctx) }) // it ends with the test
+	t.Cleanup(func() {
+		running.Wait()
+		check(t, f.HSM.Close())
+	})
+
+	acts := f.HSM.Bootstrap.GenesisActs(keys...)
+	grant, err := admin.Genesis(f.ledger.Head(), acts)
+	check(t, err)
+	check(t, f.HSM.Bootstrap.Genesis(ctx, grant, audit.Genesis{Random: [32]byte{1}, Domain: "ca.example", Acts: acts}, keys...))
+	f.Service = kms.New(kms.Config{
+		Cluster: f.HSM, Ledger: f.ledger, Entries: f.db.Searched(), Storage: f.db.Uses(),
+		Policies: func(context.Context) (*policy.Set, error) { return f.policies.Load(), nil },
+		Now:      func() time.Time { return time.Now().Add(f.Ahead) },
+	})
+	return f
+}
+
+// Policy is the policy of a key.
+func Policy(key, json string) policy.Document {
+	return policy.Document{Kind: kms.PolicyKind, Name: key, JSON: []byte(json)}
+}
+
+// SetPolicies replaces all policies in force.
+func (f *Fixture) SetPolicies(documents ...policy.Document) {
+	f.policies.Store(policy.NewSet(documents...))
+}
+
+// SealIntents counts the intents to use a sealing key in the ledger.
+func (f *Fixture) SealIntents(t testing.TB) (n int) {
+	t.Helper()
+	for i := range f.ledger.Head().Size {
+		entry, err := f.ledger.Leaf(t.Context(), i)
+		check(t, err)
+		if entry.Kind == audit.KindIntent && entry.Op == audit.OpSeal {
+			n++
+		}
+	}
+	return n
+}

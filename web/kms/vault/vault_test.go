@@ -1,0 +1,168 @@
+package vault_test
+
+import (
+	"fmt"
+	"net/http/httptest"
+	"os"
+	"strings"
+	"testing"
+
+	"chancery/hsmstore"
+	"chancery/hsmstore/worker"
+	"chancery/test/kit/kmstest"
+	"chancery/test/kit/tier"
+	"chancery/web/kms/vault"
+)
+
+func TestMain(m *testing.M) {
+	worker.RunIfWorker()
+	os.Exit(m.Run())
+}
+
+type client struct {
+	*kmstest.Gateway
+	t     *testing.T
+	token string
+}
+
+func newClient(t *testing.T, keys ...hsmstore.KeySpec) *client {
+	t.Parallel()
+	return &client{kmstest.NewGateway(t, keys...), t, "app"}
+}
+
+func (c *client) send(method, path, body string) kmstest.Answer {
+	c.t.Helper()
+	r := httptest.NewRequest(method, vault.Prefix+path, strings.NewReader(body))
+	r.Header.Set("X-Vault-Token", c.token)
+	return kmstest.Serve(c.t, vault.Handler(c.Backend), r)
+}
+
+func (c *client) read(path string) kmstest.Answer { return c.send("GET", path, "") }
+
+func (c *client) write(path, format string, args ...any) kmstest.Answer {
+	return c.send("PUT", "transit/"+path, fmt.Sprintf(format, args...))
+}
+
+const (
+	failure    = `{"errors": ["*"]}`
+	ciphertext = `{"data": {"ciphertext": "*", "key_version": 1}}`
+)
+
+func TestEncryptDecryptAndRewrap(t *testing.T) {
+	tier.Journey(t)
+	c := newClient(t, kmstest.SealingKey("orders"))
+	const binding = `"context": "YQ==", "associated_data": "Yg=="`
+	for _, plaintext := range []string{"aGk=", ""} {
+		sealed := c.write("encrypt/orders", `{"plaintext": %q, `+binding+`}`, plaintext).Is(200, ciphertext).Text("data.ciphertext")
+		sealed = c.write("rewrap/orders", `{"ciphertext": %q, `+binding+`}`, sealed).Is(200, ciphertext).Text("data.ciphertext")
+		c.write("decrypt/orders", `{"ciphertext": %q, `+binding+`}`, sealed).Is(200, `{"data": {"plaintext": %q}}`, plaintext)
+		c.write("decrypt/orders", `{"ciphertext": %q, "context": "YQ=="}`, sealed).Is(400, failure)
+	}
+}
+
+func TestDataKeysHaveAPlaintextOnlyOnRequest(t *testing.T) {
+	c := newClient(t, kmstest.SealingKey("orders"))
+	c.write("datakey/wrapped/orders", "").Is(200, ciphertext)
+	key := c.write("datakey/plaintext/orders", `{"bits": "512"}`).
+		Is(200, `{"data": {"ciphertext": "*", "key_version": 1, "plaintext": "*"}}`)
+	c.write("decrypt/orders", `{"ciphertext": %q}`, key.Text("data.ciphertext")).
+		Is(200, `{"data": {"plaintext": %q}}`, key.Text("data.plaintext"))
+	if size := len(key.Bytes("data.plaintext")); size != 64 {
+		t.Errorf("512 bits give %d bytes", size)
+	}
+}
+
+func TestBatches(t *testing.T) {
+	c := newClient(t, kmstest.SealingKey("orders"))
+	c.write("encrypt/orders", `{"batch_input": [{"plaintext": "aGk=", "reference": "first"}, {"plaintext": ""}]}`).
+		Is(200, `{"data": {"batch_results": [{"ciphertext": "*", "key_version": 1, "reference": "first"},
+			{"ciphertext": "*", "key_version": 1, "reference": ""}]}}`)
+	c.write("encrypt/orders", `{"batch_input": []}`).Is(200, `{"data": {"batch_results": []}}`)
+	c.write("encrypt/orders", `{"batch_input": [{"plaintext": "aGk="}, {}]}`).
+		Is(400, `{"errors": ["batch_input[1]: give plaintext in base64, and no nonce"]}`)
+	c.write("encrypt/missing", `{"batch_input": [{"plaintext": "aGk="}]}`).
+		Is(404, `{"errors": ["batch_input[0]: there is no such key, or you have no role for it; chancery sealing list shows yours"]}`)
+	c.write("encrypt/orders", `{"batch_input": [%s{}]}`, strings.Repeat("{},", 1000)).
+		Is(400, `{"errors": ["batch_input has more than 1000 items"]}`)
+}
+
+func TestAWrongKeyVersionUsesNeitherKeyNorQuota(t *testing.T) {
+	c := newClient(t, kmstest.SealingKey("orders"))
+	c.SetPolicies(kmstest.Policy("orders", `{"vendor_backup": true, "per_hour": 2}`))
+	sealed := c.write("encrypt/orders", `{"plaintext": "aGk=", "key_version": 0}`).Is(200, ciphertext).Text("data.ciphertext")
+	for _, path := range []string{"encrypt", "rewrap", "datakey/plaintext", "datakey/wrapped"} {
+		for _, version := range []string{`2`, `"2"`, `"one"`} {
+			c.write(path+"/orders", `{"plaintext": "aGk=", "ciphertext": %q, "key_version": %s}`, sealed, version).
+				Is(400, `{"errors": ["key_version: only the current version, 1, encrypts"]}`)
+		}
+	}
+	if n := c.SealIntents(t); n != 1 {
+		t.Errorf("the ledger has %d intents, want 1", n)
+	}
+	c.write("encrypt/orders", `{"plaintext": "aGk=", "key_version": "1"}`).Is(200, ciphertext)
+}
+
+func TestSignAndVerify(t *testing.T) {
+	c := newClient(t, kmstest.DigestKey("tokens"))
+	signature := c.write("sign/tokens", `{"input": "aGk="}`).
+		Is(200, `{"data": {"signature": "*", "key_version": 1}}`).Text("data.signature")
+	c.write("verify/tokens/sha2-256", `{"input": "aGk=", "signature": %q}`, signature).Is(200, `{"data": {"valid": true}}`)
+	c.write("verify/tokens", `{"input": "aG8=", "signature": %q}`, signature).Is(200, `{"data": {"valid": false}}`)
+	c.write("verify/tokens", `{"input": "aGk=", "signature": "?"}`).Is(200, `{"data": {"valid": false}}`)
+	c.write("sign/tokens/sha2-384", `{"input": "aGk="}`).Is(400, failure)
+	c.write("sign/tokens", `{"input": "aGk=", "marshaling_algorithm": "jws"}`).Is(400, failure)
+	c.write("sign/tokens", `{"input": "aGk=", "prehashed": true}`).Is(400, failure)
+	c.write("sign/missing", `{"input": 1}`).Is(404, failure)
+}
+
+func TestDescribeAndList(t *testing.T) {
+	c := newClient(t, kmstest.SealingKey("orders"), kmstest.DigestKey("tokens"))
+	const same = `"latest_version": 1, "min_decryption_version": 1, "min_encryption_version": 0, "derived": false, "exportable": false,
+		"deletion_allowed": false`
+	c.read("transit/keys").Is(200, `{"data": {"keys": ["orders", "tokens"]}}`)
+	c.read("transit/keys/orders").Is(200, `{"data": {"name": "orders", "type": "aes256-gcm96", "keys": {"1": "*"},
+		"supports_encryption": true, "supports_decryption": true, "supports_signing": false, `+same+`}}`)
+	c.read("transit/keys/tokens").Is(200, `{"data": {"name": "tokens", "type": "ecdsa-p256",
+		"keys": {"1": {"name": "P-256", "creation_time": "*", "public_key": "*"}},
+		"supports_encryption": false, "supports_decryption": false, "supports_signing": true, `+same+`}}`)
+	c.token = "writer"
+	c.read("auth/token/lookup-self").Is(200, `{"data": {"display_name": "writer", "renewable": false, "ttl": 0, "policies": ["sealer"]}}`)
+}
+
+func TestDerivedKeys(t *testing.T) {
+	c := newClient(t, kmstest.SealingKey("orders"))
+	c.read("sys/mounts/orders/tune").Is(200, `{"options": {"version": "2"}, "data": {"options": {"version": "2"}}}`)
+	const secret = `{"data": {"data": {"data": %q}, "metadata": {"version": 1}}}`
+	first := c.read("orders/data/1").Is(200, secret, "*").Text("data.data.data")
+	c.read("orders/data/1?version=1").Is(200, secret, first)
+	if second := c.read("orders/data/2").Text("data.data.data"); second == first || len(second) != 64 {
+		t.Errorf("the keys 1 and 2 are %s and %s", first, second)
+	}
+	c.read("orders/data/1?version=2").Is(404, failure)
+	c.read("orders/data/1?version=x").Is(400, failure)
+}
+
+func TestRefusals(t *testing.T) {
+	c := newClient(t, kmstest.SealingKey("orders"))
+	for _, row := range []struct {
+		token, method, path, body string
+		status                    int
+	}{
+		{"stranger", "GET", "transit/keys", "", 403},
+		{"writer", "GET", "orders/data/1", "", 403},
+		{"app", "POST", "transit/keys/orders/rotate", "", 403},
+		{"app", "DELETE", "transit/keys/orders", "", 403},
+		{"app", "GET", "transit/encrypt/orders", "", 404},
+		{"app", "POST", "transit/datakey/other/orders", "", 404},
+		{"app", "GET", "sys/mounts/missing/tune", "", 404},
+		{"app", "POST", "transit/encrypt/orders", `{"plaintext": "aGk=", "nonce": "aGk="}`, 400},
+		{"app", "POST", "transit/encrypt/orders", `{"plaintext": "?"}`, 400},
+		{"app", "POST", "transit/decrypt/orders", `{"ciphertext": "vault:v1:aGk="}`, 400},
+		{"app", "POST", "transit/datakey/wrapped/orders", `{"bits": 100}`, 400},
+		{"app", "POST", "transit/sign/orders", `{"input": "aGk="}`, 400},
+	} {
+		t.Run(row.method+" "+row.path, func(t *testing.T) {
+			(&client{c.Gateway, t, row.token}).send(row.method, row.path, row.body).Is(row.status, failure)
+		})
+	}
+}
