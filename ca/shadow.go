@@ -12,6 +12,7 @@ import (
 
 	"chancery/ca/certprofile"
 	"chancery/ca/san"
+	"chancery/internal/plaintext"
 	"chancery/internal/refusal"
 )
 
@@ -122,7 +123,7 @@ func (p *Prepared) differences(was *x509.Certificate) (s Shadow, err error) {
 	}
 	add := func(member, a, b string) {
 		if a != b {
-			s.Differs = append(s.Differs, Difference{member, clipLong(a), clipLong(b)})
+			s.Differs = append(s.Differs, Difference{member, plaintext.Clip(a, 300), plaintext.Clip(b, 300)})
 		}
 	}
 	add("subject", was.Subject.String(), would.Subject.String())
@@ -132,14 +133,6 @@ func (p *Prepared) differences(was *x509.Certificate) (s Shadow, err error) {
 	add("ext_key_usage", extendedOf(was), extendedOf(would))
 	add("extensions", extensionsOf(was), extensionsOf(would))
 	return s, nil
-}
-
-// clipLong keeps a difference readable.
-func clipLong(s string) string {
-	if len(s) > 300 {
-		return strings.ToValidUTF8(s[:300], "") + "…"
-	}
-	return s
 }
 
 func sortedNames(c *x509.Certificate) string {

@@ -14,6 +14,8 @@ import (
 
 	"github.com/labstack/echo/v4"
 
+	"chancery/internal/plaintext"
+	"chancery/internal/refusal"
 	"chancery/web/problem"
 )
 
@@ -101,7 +103,7 @@ func (s *Server) logged(d Door) echo.MiddlewareFunc {
 				return nil
 			}
 			s.site.Log.LogAttrs(r.Context(), level, "request", slog.String("id", RequestID(c)), slog.String("door", d.String()),
-				slog.String("method", problem.Clip(r.Method)), slog.String("path", problem.ClipTo(r.URL.EscapedPath(), 256)),
+				slog.String("method", refusal.Clip(r.Method)), slog.String("path", plaintext.Clip(r.URL.EscapedPath(), 256)),
 				slog.Int("status", res.Status), slog.Int64("bytes", res.Size),
 				slog.Duration("took", time.Since(start)), slog.String("remote", c.RealIP()))
 			return nil

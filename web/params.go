@@ -11,6 +11,7 @@ import (
 	"chancery/admin"
 	"chancery/internal/api"
 	"chancery/internal/certfile"
+	"chancery/internal/refusal"
 	"chancery/web/problem"
 )
 
@@ -39,11 +40,11 @@ func ReadQuery(c Context, allowed ...string) (url.Values, error) {
 	for key, vs := range values {
 		if !slices.Contains(allowed, key) {
 			return nil, problem.New(problem.BadParameter, "%s is unknown; allowed: %s",
-				problem.Quote(key), strings.Join(allowed, ", ")).At("", problem.Clip(key))
+				problem.Quote(key), strings.Join(allowed, ", ")).At("", refusal.Clip(key))
 		}
 		if len(vs) != 1 {
 			return nil, problem.New(problem.BadParameter, "%s appears %d times; send it once", problem.Quote(key), len(vs)).
-				At("", problem.Clip(key))
+				At("", refusal.Clip(key))
 		}
 	}
 	return values, nil

@@ -7,6 +7,7 @@ import (
 	"fmt"
 
 	"chancery/admin"
+	"chancery/internal/refusal"
 )
 
 // Change is one thing that officers are asked to put into force.
@@ -39,7 +40,7 @@ func ReadParameters(parameters []byte) (Parameters, error) {
 	for _, c := range p.Changes {
 		key := [2]string{c.Kind, c.Name}
 		if seen[key] || !validName(c.Name) || !validName(c.Kind) {
-			return p, fmt.Errorf("changes: %q %q appears twice or is not a valid name", clip(c.Kind), clip(c.Name))
+			return p, fmt.Errorf("changes: %q %q appears twice or is not a valid name", refusal.Clip(c.Kind), refusal.Clip(c.Name))
 		}
 		seen[key] = true
 	}
@@ -91,11 +92,4 @@ func (c Change) digest() (digest [32]byte, state string) {
 		return Digest(c.Kind, c.Name, nil), string(Retired)
 	}
 	return Digest(c.Kind, c.Name, c.Document), string(Active)
-}
-
-func clip(s string) string {
-	if len(s) > 64 {
-		return s[:61] + "..."
-	}
-	return s
 }

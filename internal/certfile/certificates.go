@@ -11,6 +11,7 @@ import (
 	"golang.org/x/crypto/cryptobyte"
 	cbasn1 "golang.org/x/crypto/cryptobyte/asn1"
 
+	"chancery/internal/plaintext"
 	"chancery/internal/textfile"
 )
 
@@ -95,7 +96,7 @@ func Certificates(b []byte) (out [][]byte, err error) {
 			}
 			out = append(out, one.Bytes)
 		default:
-			kinds += ", " + short(one.Kind)
+			kinds += ", " + plaintext.Clip(one.Kind, 60)
 		}
 	}
 	if len(out) == 0 && kinds == "" {

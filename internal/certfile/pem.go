@@ -2,13 +2,15 @@ package certfile
 
 import (
 	"bytes"
-	"chancery/internal/textfile"
 	"encoding/base64"
 	"encoding/pem"
 	"errors"
 	"fmt"
 	"regexp"
 	"strings"
+
+	"chancery/internal/plaintext"
+	"chancery/internal/textfile"
 )
 
 // Block is a PEM block and where it begins.
@@ -42,11 +44,11 @@ func Blocks(b []byte) (out []Block, err error) {
 		end := ends + kind + dashes
 		body, after, closed := strings.Cut(rest, end)
 		if !closed || strings.Contains(body, begins) {
-			return nil, fmt.Errorf("line %d: the PEM block %s has no line %q", line, short(kind), short(end))
+			return nil, fmt.Errorf("line %d: the PEM block %s has no line %q", line, plaintext.Clip(kind, 60), plaintext.Clip(end, 60))
 		}
 		block, err := decode(kind, body)
 		if err != nil {
-			return nil, fmt.Errorf("line %d: the PEM block %s: %w", line, short(kind), err)
+			return nil, fmt.Errorf("line %d: the PEM block %s: %w", line, plaintext.Clip(kind, 60), err)
 		}
 		out = append(out, Block{*block, line})
 		line, text = line+strings.Count(body, "\n"), after
@@ -86,13 +88,6 @@ func decodeBareBase64(text []byte) []byte {
 	return der
 }
 
-func short(s string) string {
-	if len(s) > 60 {
-		return s[:60] + "…"
-	}
-	return s
-}
-
 // One returns the content of the only block of a kind; other blocks and text around it do not matter.
 func One(b []byte, kind string) (der []byte, err error) {
 	all, err := Blocks(b)
@@ -103,7 +98,7 @@ func One(b []byte, kind string) (der []byte, err error) {
 	for _, block := range all {
 		switch {
 		case block.Type != kind:
-			others += ", " + short(block.Type)
+			others += ", " + plaintext.Clip(block.Type, 60)
 		case der != nil:
 			return nil, fmt.Errorf("it contains more than one PEM block %s", kind)
 		default:

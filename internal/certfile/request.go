@@ -2,7 +2,6 @@ package certfile
 
 import (
 	"bytes"
-	"chancery/internal/textfile"
 	"crypto/x509"
 	"encoding/asn1"
 	"errors"
@@ -10,6 +9,9 @@ import (
 
 	"golang.org/x/crypto/cryptobyte"
 	cbasn1 "golang.org/x/crypto/cryptobyte/asn1"
+
+	"chancery/internal/plaintext"
+	"chancery/internal/textfile"
 )
 
 var (
@@ -126,7 +128,7 @@ func Request(b []byte) (der []byte, err error) {
 		}
 	}
 	if der == nil {
-		return nil, fmt.Errorf("it contains no request, but a PEM block %q", short(other))
+		return nil, fmt.Errorf("it contains no request, but a PEM block %q", plaintext.Clip(other, 60))
 	}
 	return der, nil
 }

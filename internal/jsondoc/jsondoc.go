@@ -11,6 +11,8 @@ import (
 	"reflect"
 	"slices"
 	"strings"
+
+	"chancery/internal/plaintext"
 )
 
 // Decode reads a document into a struct.
@@ -48,23 +50,15 @@ func path(p jsontext.Pointer) string {
 		case token != "" && strings.Trim(token, "0123456789") == "":
 			out += "[" + token + "]"
 		case out == "":
-			out = short(token)
+			out = plaintext.Clip(token, 40)
 		default:
-			out += "." + short(token)
+			out += "." + plaintext.Clip(token, 40)
 		}
 	}
 	if out == "" {
 		return "the document"
 	}
 	return out
-}
-
-func short(s string) string {
-	s = strings.ToValidUTF8(s, "?")
-	if r := []rune(s); len(r) > 40 {
-		return string(r[:40]) + "…"
-	}
-	return s
 }
 
 // unknown names the valid members, the likely one first.

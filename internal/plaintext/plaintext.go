@@ -10,6 +10,19 @@ import (
 	"unicode/utf8"
 )
 
+// Clip shortens a text for a message: to at most limit bytes of whole characters, followed by an ellipsis. Bytes that are not
+// UTF-8 become a question mark.
+func Clip(s string, limit int) string {
+	s = strings.ToValidUTF8(s, "?")
+	if len(s) <= limit {
+		return s
+	}
+	for !utf8.RuneStart(s[limit]) {
+		limit--
+	}
+	return s[:limit] + "…"
+}
+
 // Visible returns a text as it is, or quoted if something in it must be escaped.
 func Visible(s string) string {
 	if utf8.ValidString(s) && !strings.ContainsFunc(s, hidden) && !mixesScripts(s) {

@@ -47,3 +47,18 @@ func FuzzQuote(f *testing.F) {
 		}
 	})
 }
+
+func TestClipKeepsWholeCharacters(t *testing.T) {
+	for _, c := range []struct {
+		text  string
+		limit int
+		want  string
+	}{
+		{"abcd", 4, "abcd"}, {"abcde", 4, "abcd…"}, {"鍵鍵", 6, "鍵鍵"}, {"鍵鍵", 5, "鍵…"}, {"鍵鍵", 3, "鍵…"}, {"鍵", 2, "…"},
+		{"a\x80\x80b", 4, "a?b"},
+	} {
+		if got := plaintext.Clip(c.text, c.limit); got != c.want {
+			t.Errorf("Clip(%q, %d) = %q, want %q", c.text, c.limit, got, c.want)
+		}
+	}
+}

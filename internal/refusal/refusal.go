@@ -7,6 +7,8 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+
+	"chancery/internal/plaintext"
 )
 
 // Error says what was wrong with a request, where, and how to fix it. It contains no secret and no raw input.
@@ -47,10 +49,5 @@ func Is(err error, codes ...Code) bool {
 	return r != nil && slices.Contains(codes, r.Code)
 }
 
-// Clip shortens a requester's text for quoting in a refusal.
-func Clip(s string) string {
-	if len(s) > 64 {
-		return s[:61] + "..."
-	}
-	return s
-}
+// Clip is [plaintext.Clip] at the length to which refusals quote a requester's text.
+func Clip(s string) string { return plaintext.Clip(s, 64) }

@@ -10,6 +10,8 @@ import (
 	"regexp"
 	"strings"
 	"unicode"
+
+	"chancery/internal/plaintext"
 )
 
 // MaxOctets is how long a serial may be (RFC 5280 §4.1.2.2).
@@ -86,7 +88,7 @@ func Unlabel(text string) (s string, labelled bool) {
 // decimal, also with what openssl writes before and after it. The error is an [*Error].
 func Parse(text string) (Number, error) {
 	bad := func(format string, args ...any) (Number, error) {
-		return Number{}, &Error{clip(text), fmt.Sprintf(format, args...)}
+		return Number{}, &Error{plaintext.Clip(text, 64), fmt.Sprintf(format, args...)}
 	}
 	if len(text) > maxText {
 		return bad("it is too long; a serial has at most %d bytes, which are %d hexadecimal digits", MaxOctets, 2*MaxOctets)
@@ -149,12 +151,4 @@ func unhex(digits string) []byte {
 	}
 	b, _ := hex.DecodeString(digits) // already validated
 	return b
-}
-
-// clip shortens input that an error message repeats.
-func clip(s string) string {
-	if r := []rune(s); len(r) > 64 {
-		return string(r[:64]) + "…"
-	}
-	return s
 }

@@ -2,29 +2,13 @@ package problem
 
 import (
 	"strings"
-	"unicode/utf8"
 
 	"chancery/internal/plaintext"
+	"chancery/internal/refusal"
 )
 
-// Clip shortens untrusted text to 64 bytes.
-func Clip(s string) string { return ClipTo(s, 64) }
-
-// ClipTo shortens untrusted text to limit bytes of valid UTF-8, plus an ellipsis.
-func ClipTo(s string, limit int) string {
-	s = strings.ToValidUTF8(s, "?")
-	if len(s) <= limit {
-		return s
-	}
-	cut := limit
-	for cut > 0 && !utf8.RuneStart(s[cut]) {
-		cut--
-	}
-	return s[:cut] + "…"
-}
-
 // Quote makes untrusted text safe to display: short, quoted, no invisible characters, no markup.
-func Quote(s string) string { return markup.Replace(plaintext.Quote(Clip(s))) }
+func Quote(s string) string { return markup.Replace(plaintext.Quote(refusal.Clip(s))) }
 
 var markup = strings.NewReplacer("<", `\x3c`, ">", `\x3e`, "&", `\x26`)
 

@@ -11,6 +11,7 @@ import (
 	"chancery/audit"
 	"chancery/ca"
 	"chancery/hsmstore"
+	"chancery/internal/plaintext"
 	"chancery/internal/refusal"
 	"chancery/signing"
 )
@@ -177,11 +178,11 @@ func ForHSM(err error) error {
 		{hsmstore.ErrImportOpen, HSMConflict},
 	} {
 		if errors.Is(err, t.is) {
-			return New(t.slug, "%s", ClipTo(err.Error(), 500))
+			return New(t.slug, "%s", plaintext.Clip(err.Error(), 500))
 		}
 	}
 	if p := For(err); p.Slug != Internal && !errors.Is(err, hsmstore.ErrUnavailable) {
 		return err
 	}
-	return New(HSMConflict, "%s", ClipTo(err.Error(), 500))
+	return New(HSMConflict, "%s", plaintext.Clip(err.Error(), 500))
 }

@@ -22,7 +22,6 @@ import (
 	"chancery/kms"
 	"chancery/kms/blob"
 	"chancery/web/kms/gateway"
-	"chancery/web/problem"
 )
 
 // Prefix is where the key stores are served.
@@ -224,7 +223,7 @@ func (in *request) check(store *kms.Store, operation string) error {
 
 // logUse links a request in CloudTrail to a ciphertext in the ledger.
 func (p proxy) logUse(in *request, h blob.Header) {
-	p.Log.Info("xks", "kmsRequestId", problem.Clip(in.Request.ID), "kmsOperation", problem.Clip(in.Request.Operation), "ciphertext", h.ID())
+	p.Log.Info("xks", "kmsRequestId", refusal.Clip(in.Request.ID), "kmsOperation", refusal.Clip(in.Request.Operation), "ciphertext", h.ID())
 }
 
 type encryptAnswer struct {

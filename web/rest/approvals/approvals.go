@@ -12,6 +12,7 @@ import (
 
 	"chancery/admin"
 	"chancery/internal/api"
+	"chancery/internal/refusal"
 	"chancery/web"
 	"chancery/web/problem"
 )
@@ -118,7 +119,7 @@ func (s *Face) approvals(c web.Context) error {
 		if key != "state" || len(vs) != 1 {
 			return problem.New(problem.BadParameter, "%s is unknown or appears twice; allowed: state, once",
 				problem.Quote(key)).
-				At("", problem.Clip(key))
+				At("", refusal.Clip(key))
 		}
 	}
 	found, err := s.Board.List(c.Request().Context(), admin.State(values.Get("state")))

@@ -312,7 +312,7 @@ func (s *Revocation) revokeMany(c web.Context) error {
 	for _, f := range res.Failed {
 		p := problem.For(f.Err)
 		out.Failed = append(out.Failed,
-			api.BulkFailure{Serial: problem.Clip(f.Serial), Type: problem.URL(s.site.Base, p.Slug), Detail: p.Detail})
+			api.BulkFailure{Serial: refusal.Clip(f.Serial), Type: problem.URL(s.site.Base, p.Slug), Detail: p.Detail})
 	}
 	for _, f := range res.SameKey {
 		if web.Principal(c).May(admin.ReadCertificates, resourceOf(f)) {

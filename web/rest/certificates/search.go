@@ -220,7 +220,7 @@ func (s *Search) expiry(c web.Context) error {
 			by = vs[0]
 		default:
 			return problem.New(problem.BadParameter, "%s cannot be read; allowed, each once: days=1 to %d, by=day or by=week",
-				problem.Quote(key), maxDays).At("", problem.Clip(key))
+				problem.Quote(key), maxDays).At("", refusal.Clip(key))
 		}
 	}
 	from := time.Now().UTC().Truncate(24 * time.Hour)

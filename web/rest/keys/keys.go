@@ -12,6 +12,7 @@ import (
 	"chancery/admin"
 	"chancery/hsmstore"
 	"chancery/internal/api"
+	"chancery/internal/plaintext"
 	"chancery/web"
 	"chancery/web/problem"
 )
@@ -139,7 +140,7 @@ func (s *Face) inspectKey(c web.Context) error {
 	}
 	r, err := s.Lifecycle.InspectKey(c.Request().Context(), body.Member, id, body.Label)
 	if errors.Is(err, hsmstore.ErrNoKey) {
-		return problem.New(problem.NotFound, "%s", problem.ClipTo(err.Error(), 500))
+		return problem.New(problem.NotFound, "%s", plaintext.Clip(err.Error(), 500))
 	}
 	if err != nil {
 		return problem.ForHSM(err)

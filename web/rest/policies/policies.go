@@ -11,6 +11,7 @@ import (
 	"chancery/ca"
 	"chancery/ca/certprofile"
 	"chancery/internal/api"
+	"chancery/internal/plaintext"
 	"chancery/internal/refusal"
 	"chancery/web"
 	"chancery/web/problem"
@@ -152,7 +153,7 @@ func policyProblem(err error) error {
 	if !errors.As(err, &r) {
 		return err
 	}
-	p := problem.New(problem.BadPolicy, "%s", problem.ClipTo(r.Error(), 1200))
+	p := problem.New(problem.BadPolicy, "%s", plaintext.Clip(r.Error(), 1200))
 	if r.Field == "document" {
 		return p.At("/document", "")
 	}

@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"slices"
 
+	"chancery/internal/refusal"
 	"chancery/signing"
 	"chancery/signing/artefact"
 	"chancery/signing/examine"
@@ -92,7 +93,7 @@ func (s *Verification) receiveSigned(c web.Context, name string) (file *signing.
 		if slices.Contains(seen, field) || field != "file" && field != "signature" {
 			return file, nil, problem.New(problem.MalformedRequest,
 				"part %s is not known, or appears twice; send file, and signature if that is a separate file", problem.Quote(field)).
-				At("", problem.Clip(field))
+				At("", refusal.Clip(field))
 		}
 		seen = append(seen, field)
 		if field == "signature" {
