@@ -48,6 +48,7 @@ func root() *cobra.Command {
 		return exit.Errorf(exit.Usage, "%w; see chancery %s --help", err, c.Name())
 	})
 	cli.AddCommands(c)
+	c.AddCommand(versionCommand())
 	return c
 }
 
