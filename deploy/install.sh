@@ -30,7 +30,7 @@ sed "s|/usr/bin/|$prefix/bin/|; s|/usr/share/|$prefix/share/|" deploy/chancery.s
 
 # The pages of docs/ are installed next to the README, so links into and out of that directory are adjusted.
 manual="$root/share/doc/chancery"
-for file in README.md CHANGELOG.md CONTRIBUTING.md test/released/README.md docs/*.md docs/clients/* docs/devices/* docs/signing/* \
+for file in README.md CHANGELOG.md CONTRIBUTING.md SECURITY.md test/released/README.md docs/*.md docs/clients/* docs/devices/* docs/signing/* \
 	$(grep -o 'docs/screenshots/[^)]*' README.md); do
 	install -D -m 644 "$file" "$manual/${file#docs/}"
 done
