@@ -4,14 +4,17 @@ export GOTOOLCHAIN ?= auto
 export GOFLAGS ?= -trimpath -tags=sqlite_fts5
 export PATH := /usr/lib/go-1.24/bin:/usr/lib/go-1.23/bin:/usr/local/go/bin:$(PATH)
 
-VERSION := $(shell git describe --always --dirty 2>/dev/null || echo unknown)
+VERSION := $(shell sh deploy/version.sh)
 LDFLAGS := -buildid= -X main.version=$(VERSION)
 PKGS    := ./...
-GOLANGCI := github.com/golangci/golangci-lint/v2/cmd/golangci-lint@v2.15.0
+GOLANGCI := bin/golangci-lint-v2.15.0/golangci-lint
 STEPCA := github.com/smallstep/certificates/cmd/step-ca@v0.30.2
 GOVULNCHECK := bin/govulncheck-v1.9.0/govulncheck
+ACTIONLINT := bin/actionlint-v1.7.12/actionlint
+SBOM := bin/cyclonedx-gomod-v1.10.0/cyclonedx-gomod
 
-.PHONY: govulncheck run build clients test test-foreign released check bench bench-peers bench-growth soak screenshots hsmfault deps-go deps-run deps-test install deb test-machine
+.PHONY: run build clients quick test test-all test-rest test-machine check vulncheck released soak screenshots hsmfault
+.PHONY: bench bench-peers bench-growth deps-go deps-run deps-test deps-all install deb dist
 
 run: deps-run build
 	bin/chancery dev --dir ./data $(ARGS)
@@ -28,39 +31,46 @@ clients: deps-go
 	@set -e; for t in $(CLIENTS); do case $$t in windows-*) end=.exe;; *) end=;; esac; echo bin/chancery-sign-$$t$$end; \
 		CGO_ENABLED=0 GOOS=$${t%-*} GOARCH=$${t#*-} go build -ldflags '$(LDFLAGS) -s -w' -o bin/chancery-sign-$$t$$end ./cmd/chancery-sign; done
 
-# All unit tests, and the end-to-end tests in test/. The slowest packages start first, and one more runs
-# than there are cores, because tests also wait. Compiling is the largest part of a first run, so C is
-# optimized less, there is no debugging data, and the garbage collector runs less often.
-# GORACE removes the second that each of thousands of processes would sleep at exit.
-# The failpoint tag lets tests kill a process between two steps, and shortens transport keys.
-test test-foreign check: export CGO_CFLAGS = -O1
-test test-foreign check: export GOFLAGS += -gcflags=all=-dwarf=false
-test test-foreign: export GOGC = 300
-TEST := GORACE=atexit_sleep_ms=0 go test -race -vet=off -ldflags=-w -count=1 -timeout 80m -tags=sqlite_fts5,failpoint
-test: deps-test bin/node $(GOVULNCHECK)
-	$(TEST) -p $$(($$(nproc) + 1)) ./test/e2e ./test/interop ./hsmstore ./web/console ./audit/... $(PKGS)
+# Three tiers of tests, each including the one before: test/tiers and test/kit/tier.
+# Compiling is the largest part of a first run, so C is optimized less, there is no debugging data, and the garbage collector runs
+# less often. The failpoint tag lets tests kill a process between two steps, and shortens transport keys.
+TESTING := quick test test-rest check released
+$(TESTING): export CGO_CFLAGS = -O1
+$(TESTING): export GOFLAGS = -trimpath -tags=sqlite_fts5,failpoint -gcflags=all=-dwarf=false
+$(TESTING): export GOGC = 300
 
-# The tests with programs that Debian lacks. They come from conda-forge, through micromamba; without
-# it these tests run only where the programs are in PATH.
-test-foreign: deps-test bin/foreign bin/foreign-kms
-	PATH="$$PATH:$(CURDIR)/bin/foreign/bin" $(TEST) -run 'TestCosign|TestSignFiles/cosign|TestClients/clients/traefik|TestJourneys/pasted_web|TestAgentClients|TestDevices/nss' ./test/interop ./signing/...
-	PATH="$$PATH:$(CURDIR)/bin/foreign/bin:$(CURDIR)/bin/foreign-kms/bin" $(TEST) -run 'TestEncryptionPrograms/foreign' ./test/interop
+quick: deps-run
+	@go run ./test/tiers quick
 
-# go run of a tool ignores the toolchain in go.mod, and a linter built with an older Go refuses our code.
-TOOL = GOTOOLCHAIN=$$(go env GOVERSION) go run
-check: deps-run $(GOVULNCHECK)
+test: deps-test
+	@go run ./test/tiers test
+
+test-all: test
+	@$(MAKE) --no-print-directory test-rest
+
+# What test-all adds to a make test that has just passed. Programs that Debian lacks come from conda-forge, through micromamba;
+# without it their tests run only where the programs are in PATH.
+test-rest: deps-all bin/node bin/foreign bin/foreign-kms
+	@PATH="$$PATH:$(CURDIR)/bin/foreign/bin:$(CURDIR)/bin/foreign-kms/bin" go run ./test/tiers rest
+
+check: deps-run $(GOLANGCI) $(ACTIONLINT) vulncheck
 	go mod verify
-	$(TOOL) $(GOLANGCI) run $(PKGS)
-	go test -count=1 ./test/structure
-	go test -count=1 -run TestSecondImplementation ./cmd/chancery-verify/...
-	@if [ -n "$$VULNDB" ]; then $(GOVULNCHECK) -db "file://$$VULNDB" $(PKGS); \
-	else $(GOVULNCHECK) $(PKGS) || { s=$$?; [ $$s -eq 3 ] && exit 3; echo "govulncheck: skipped, no vulnerability database can be reached (set VULNDB to a folder)"; }; fi
+	$(GOLANGCI) run $(PKGS)
+	$(ACTIONLINT) .github/workflows/*.yml
 
-govulncheck: $(GOVULNCHECK)
+vulncheck: $(GOVULNCHECK)
+	sh deploy/vulncheck.sh $(GOVULNCHECK) $(PKGS)
 
-# Installed once, because go run asks the module proxy each time and a test runs this tool.
+# go install ignores the toolchain in go.mod, and a tool built with an older Go refuses our code.
+INSTALL = GOTOOLCHAIN=$$(go env GOVERSION) GOBIN=$(CURDIR)/$(@D) go install
+bin/golangci-lint-%/golangci-lint: go.mod | deps-go
+	$(INSTALL) github.com/golangci/golangci-lint/v2/cmd/golangci-lint@$*
 bin/govulncheck-%/govulncheck: go.mod | deps-go
-	GOTOOLCHAIN=$$(go env GOVERSION) GOBIN=$(CURDIR)/$(@D) go install golang.org/x/vuln/cmd/govulncheck@$*
+	$(INSTALL) golang.org/x/vuln/cmd/govulncheck@$*
+bin/actionlint-%/actionlint: | deps-go
+	$(INSTALL) github.com/rhysd/actionlint/cmd/actionlint@$*
+bin/cyclonedx-gomod-%/cyclonedx-gomod: go.mod | deps-go
+	$(INSTALL) github.com/CycloneDX/cyclonedx-gomod/cmd/cyclonedx-gomod@$*
 
 # What this version has and leaves behind, for the tests of all later ones: test/released/README.md.
 released: deps-test
@@ -75,7 +85,7 @@ bench: bench-peers bin/foreign-kms
 	go run ./test/ratios bin/bench.txt
 
 # One load against Chancery and step-ca, in turns. ARGS='-rounds 5 -turn 10s' measures for longer.
-bench-peers: deps-test bin/peers/step-ca
+bench-peers: deps-all bin/peers/step-ca
 	CHANCERY_STEP_CA=$(CURDIR)/bin/peers/step-ca go test ./test/bench -v -run '^$$' -bench Peers -benchtime 1x -timeout 60m $(ARGS)
 
 # The same load beside a million certificates, and on one, two and four nodes.
@@ -84,9 +94,11 @@ bench-growth: deps-test
 
 bin/peers/step-ca:
 	@sh deploy/deps.sh peers
-	GOTOOLCHAIN=$$(go env GOVERSION) GOBIN=$(CURDIR)/bin/peers go install $(STEPCA)
+	$(INSTALL) $(STEPCA)
 
-soak:
+# Other tests have fixed seeds; each soak draws a new one, which failures print.
+soak: export CHANCERY_SEED ?= $(shell date +%s)
+soak: deps-all
 	CHANCERY_ALL=1 go test -count=1 -timeout 30m -v -run VerifiersAgree ./ca
 	CHANCERY_ALL=1 go test -count=1 -timeout 60m -v -run ACMEStateMachine ./dbstore
 	CHANCERY_ALL=1 go test -count=1 -timeout 30m -v -run LargeFiles ./test/e2e
@@ -113,6 +125,9 @@ deps-run:
 deps-test:
 	@sh deploy/deps.sh test
 
+deps-all:
+	@sh deploy/deps.sh all
+
 bin/foreign:
 	@if command -v micromamba >/dev/null; then micromamba create -y -q -p $(CURDIR)/$@ -c conda-forge cosign=3.0.4 traefik=3.7.1 p11-kit=0.26.4 nss=3.118 >/dev/null || { rm -rf $@; exit 1; }; \
 	else echo "no micromamba: the tests with cosign, Traefik, and newer p11-kit and NSS run only where these are in PATH"; fi
@@ -123,7 +138,7 @@ bin/foreign-kms:
 	@if command -v micromamba >/dev/null; then micromamba create -y -q -p $(CURDIR)/$@ -c conda-forge $(KMS_PROGRAMS) >/dev/null || { rm -rf $@; exit 1; }; \
 	else echo "no micromamba: the tests with $(KMS_PROGRAMS) run only where these are in PATH"; fi
 
-bin/node: | deps-test
+bin/node: | deps-all
 	@if command -v npm >/dev/null && node -e 'process.exit(+(parseInt(process.versions.node) < 20))'; then \
 		mkdir -p $@ && cp test/interop/testdata/encryption/package*.json $@ && (cd $@ && npm ci --silent --ignore-scripts --no-audit) || { rm -rf $@; exit 1; }; \
 	else echo "no npm with Node 20: the test with the AWS Encryption SDK is skipped"; fi
@@ -140,7 +155,11 @@ test-machine: deb
 	test/machine/run.sh bookworm postgres
 	test/machine/run.sh trixie sqlite
 
-# A later commit has a higher version.
-DEBVERSION := 0.1.0~git$(shell TZ=UTC git log -1 --format=%cd --date=format-local:%Y%m%d%H%M%S 2>/dev/null).$(shell git rev-parse --short HEAD 2>/dev/null || echo unknown)
+deb dist: export SOURCE_DATE_EPOCH ?= $(shell git log -1 --format=%ct 2>/dev/null || date +%s)
 deb: deps-run build
-	@sh deploy/deb.sh $(DEBVERSION) bin/chancery.deb
+	@sh deploy/deb.sh "$$(sh deploy/version.sh deb)" bin/chancery.deb
+
+# Archives, the package, bills of materials and checksums, in dist/.
+dist: deb clients $(SBOM)
+	@sh deploy/deps.sh dist
+	@sh deploy/dist.sh $(VERSION) $(SBOM) $(CLIENTS)

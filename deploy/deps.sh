@@ -1,7 +1,7 @@
 #!/bin/sh
-# Installs what is missing on Debian or Ubuntu: sh deploy/deps.sh go|run|test|peers|screenshots
-# go: a Go that can fetch the right one; run: also a C compiler and SoftHSM; test: also the
-# third-party programs that the tests compare with.
+# Installs what is missing on Debian or Ubuntu: sh deploy/deps.sh go|run|test|all|dist|peers|screenshots
+# go: a Go that can fetch the right one; run: also a C compiler and SoftHSM; test: also what make test starts;
+# all: also the other programs that make test-all compares with.
 set -eu
 PATH=$PATH:/usr/sbin:/sbin # nginx is there, outside ordinary users' PATH
 what=${1:-run}
@@ -33,23 +33,28 @@ if [ "$what" != go ]; then
 	[ -e /usr/include/stdlib.h ] || need="$need libc6-dev"
 	[ -e /usr/lib/softhsm/libsofthsm2.so ] || need="$need softhsm2"
 fi
-if [ "$what" = test ]; then
+if [ "$what" = test ] || [ "$what" = all ]; then
 	have certbot certbot
+	have openssl openssl
+	ls /usr/lib/postgresql/*/bin/postgres >/dev/null 2>&1 || need="$need postgresql"
+	have chromium chromium
+fi
+if [ "$what" = dist ] || [ "$what" = all ]; then
+	have zip zip
+fi
+if [ "$what" = all ]; then
 	have nsupdate bind9-dnsutils
 	have dehydrated dehydrated
 	have hexdump bsdextrautils # dehydrated calls it
 	have acme-tiny acme-tiny
 	[ -e /usr/lib/apache2/modules/mod_md.so ] || need="$need apache2-bin" # the program without the service
 	have caddy caddy
-	have openssl openssl
 	have pkcs11-tool opensc
 	ls /usr/lib/*/libsoftokn3.so >/dev/null 2>&1 || need="$need libnss3" # the second vendor of HSM modules
 	have certtool gnutls-bin
 	have softhsm2-util softhsm2
 	have dpkg dpkg
-	ls /usr/lib/postgresql/*/bin/postgres >/dev/null 2>&1 || need="$need postgresql"
 	[ -x /usr/sbin/pgbouncer ] || need="$need pgbouncer"
-	have chromium chromium
 	have curl curl
 	have cfssl golang-cfssl
 	[ -x /usr/share/easy-rsa/easyrsa ] || need="$need easy-rsa"
@@ -71,7 +76,6 @@ if [ "$what" = test ]; then
 	ls /usr/lib/*/pkcs11/p11-kit-client.so >/dev/null 2>&1 || need="$need p11-kit-modules"
 	ls /usr/lib/*/engines-3/pkcs11.so >/dev/null 2>&1 || need="$need libengine-pkcs11-openssl"
 	have nginx nginx-light
-	ls /usr/lib/*/ossl-modules/pkcs11.so >/dev/null 2>&1 || wish="$wish pkcs11-provider"
 	have jq jq # what follows uses the server as a KMS
 	[ -e /usr/lib/mysql/plugin/hashicorp_key_management.so ] || wish="$wish mariadb-plugin-hashicorp-key-management"
 	wished mariadb mariadb-client-core # in Debian 13 the plugin brings only the server
@@ -89,7 +93,8 @@ if [ "$what" = test ]; then
 	ls /usr/lib/*/libtpm2_pkcs11.so.1 >/dev/null 2>&1 || ls /usr/lib/*/pkcs11/libtpm2_pkcs11.so.1 >/dev/null 2>&1 ||
 		wish="$wish libtpm2-pkcs11-1"
 	ls /usr/lib/*/libtss2-tcti-tabrmd.so.0 >/dev/null 2>&1 || wish="$wish libtss2-tcti-tabrmd0"
-	if [ "${VERSION_CODENAME:-}" != bookworm ]; then # its openCryptoki has no elliptic curves, and it lacks Yubico's module
+	if [ "${VERSION_CODENAME:-}" != bookworm ]; then # its openCryptoki has no elliptic curves, and it lacks the other two
+		ls /usr/lib/*/ossl-modules/pkcs11.so >/dev/null 2>&1 || wish="$wish pkcs11-provider"
 		wished pkcsslotd opencryptoki
 		ls /usr/lib/*/pkcs11/yubihsm_pkcs11.so >/dev/null 2>&1 || wish="$wish yubihsm-pkcs11"
 	fi

@@ -1,23 +1,26 @@
 package interop
 
 import (
+	"debug/buildinfo"
 	"debug/elf"
+	"encoding/json"
 	"fmt"
+	"os"
 	"path/filepath"
-	"strconv"
+	"regexp"
+	"runtime/debug"
+	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"chancery/test/kit/program"
+	"chancery/test/kit/repo"
 )
 
 // The package asks for a C library that has all that the program was linked with: on an older release dpkg
 // refuses it, and it does not first fail when it is started.
 func TestPackageNeedsItsCLibrary(t *testing.T) {
-	if out, err := packaged(); err != nil {
-		t.Fatalf("make deb: %v\n%s", err, out)
-	}
+	packaged(t)
 	f, err := elf.Open("../../bin/chancery")
 	if err != nil {
 		t.Fatal(err)
@@ -42,9 +45,7 @@ func TestPackageNeedsItsCLibrary(t *testing.T) {
 
 // What make install puts under a prefix works from any directory, and its unit points there.
 func TestInstallUnderPrefix(t *testing.T) {
-	if out, err := packaged(); err != nil {
-		t.Fatalf("make deb: %v\n%s", err, out)
-	}
+	packaged(t)
 	prefix := t.TempDir()
 	program.Must(t, nil, "make", "-s", "-C", "../..", "-o", "build", "install", "PREFIX="+prefix) // other tests are running bin/chancery
 	for _, name := range []string{"chancery", "chancery-sign"} {
@@ -59,23 +60,104 @@ func TestInstallUnderPrefix(t *testing.T) {
 	program.Must(t, nil, "grep", "-qF", "ExecStart="+prefix+"/bin/chancery ", filepath.Join(prefix, "lib/systemd/system/chancery.service"))
 }
 
-// The version sorts by the commit's time, whatever its hash.
+// The package sorts after those of both releases, and the programs say the version of the checkout.
 func TestPackageVersionRises(t *testing.T) {
-	if out, err := packaged(); err != nil {
-		t.Fatalf("make deb: %v\n%s", err, out)
+	packaged(t)
+	version := strings.TrimSpace(program.Must(t, nil, "dpkg-deb", "-f", repo.Path("bin/chancery.deb"), "Version"))
+	for _, earlier := range []string{"0.1.0~f5f3348", "0.1.0~git20261225235959.ce5275cc", "0.2.0"} {
+		program.Must(t, nil, "dpkg", "--compare-versions", version, "gt", earlier)
 	}
-	out, _ := program.Run(t, nil, "git", "log", "-1", "--format=%ct")
-	committed, err := strconv.ParseInt(strings.TrimSpace(out), 10, 64)
-	if err != nil {
-		t.Skipf("no git checkout: %s", out)
+	want := "version " + versionIn(t, repo.Path())
+	for _, command := range [][]string{{"chancery", "version"}, {"chancery", "--version"}, {"chancery-sign", "--version"}} {
+		out := program.Must(t, nil, repo.Path("bin", command[0]), command[1])
+		if first, _, _ := strings.Cut(out, "\n"); first != command[0]+" "+want {
+			t.Errorf("%v prints %q, want %q", command, out, want)
+		}
 	}
-	at := func(unix int64, hash string) string {
-		return "0.1.0~git" + time.Unix(unix, 0).UTC().Format("20060102150405") + "." + hash
+}
+
+// versionIn returns the version of the sources in a folder.
+func versionIn(t *testing.T, dir string, args ...string) string {
+	t.Helper()
+	out := program.Must(t, nil, "env", append([]string{"-C", dir, "sh", repo.Path("deploy/version.sh")}, args...)...)
+	return strings.TrimSpace(out)
+}
+
+// Packages sort by the commit's time, whatever its hash, and a tagged commit is the release.
+func TestVersionsOfCommits(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	git := func(date string, args ...string) {
+		env := []string{"GIT_COMMITTER_DATE=" + date, "GIT_CONFIG_GLOBAL=/dev/null"}
+		program.Must(t, env, "git", append([]string{"-C", dir, "-c", "user.name=Test", "-c", "user.email=test@example.org"}, args...)...)
 	}
-	version := strings.TrimSpace(program.Must(t, nil, "dpkg-deb", "-f", "../../bin/chancery.deb", "Version"))
-	for other, relation := range map[string]string{
-		"0.1.0~f5f3348": "gt", at(committed-1, "fffffff"): "gt", at(committed+1, "0000000"): "lt",
-	} {
-		program.Must(t, nil, "dpkg", "--compare-versions", version, relation, other)
+	var packages []string
+	expect := func(pattern string) {
+		t.Helper()
+		if got := versionIn(t, dir); !regexp.MustCompile("^" + pattern + "$").MatchString(got) {
+			t.Errorf("the version is %q, want %s", got, pattern)
+		}
+		packages = append(packages, versionIn(t, dir, "deb"))
 	}
+	write(t, dir, "VERSION", []byte("0.9.0\n"))
+	expect(`0\.9\.0-dev`)
+	git("", "init", "-q")
+	git("", "add", "VERSION")
+	for _, date := range []string{"2027-01-01T09:00:00+09:00", "2027-01-01T00:00:01Z", "2027-01-01T00:00:02Z"} {
+		git(date, "commit", "-q", "--allow-empty", "-m", date)
+		expect(`0\.9\.0-dev\+[0-9a-f]{8}`)
+	}
+	git("", "tag", "v0.9.0")
+	expect(`0\.9\.0`)
+	write(t, dir, "VERSION", []byte("0.10.0\n"))
+	expect(`0\.10\.0-dev\+[0-9a-f]{8}\.dirty`)
+	for i, version := range packages[1:] {
+		program.Must(t, nil, "dpkg", "--compare-versions", version, "gt", packages[i])
+	}
+}
+
+func TestDist(t *testing.T) {
+	packaged(t)
+	version := versionIn(t, repo.Path())
+	server := "chancery_" + version + "_" + platform
+	client := "chancery-sign_" + version + "_" + platform
+	t.Run("every file has its checksum", func(t *testing.T) {
+		checked := program.Must(t, nil, "env", "-C", repo.Path("dist"), "LC_ALL=C", "sha256sum", "--strict", "-c", "SHA256SUMS")
+		for _, file := range must1(os.ReadDir(repo.Path("dist"))) {
+			if file.Name() != "SHA256SUMS" && !strings.Contains(checked, file.Name()+": OK") {
+				t.Errorf("%s has no checksum", file.Name())
+			}
+		}
+		if !strings.Contains(checked, "chancery_"+versionIn(t, repo.Path(), "deb")+"_") {
+			t.Errorf("the package is missing:\n%s", checked)
+		}
+	})
+	t.Run("the archives hold this version", func(t *testing.T) {
+		dir := t.TempDir()
+		source := "chancery_" + version + "_source"
+		for _, name := range []string{server, client, source} {
+			program.Must(t, nil, "tar", "-C", dir, "-xzf", repo.Path("dist", name+".tar.gz"))
+		}
+		for _, file := range []string{server + "/bin/chancery", server + "/bin/chancery-verify", client + "/chancery-sign"} {
+			if out := program.Must(t, nil, filepath.Join(dir, file), "--version"); !strings.Contains(out, " "+version) {
+				t.Errorf("%s says %q", file, out)
+			}
+		}
+		if got := versionIn(t, filepath.Join(dir, source)); got != version {
+			t.Errorf("the sources are of version %s", got)
+		}
+	})
+	t.Run("the SBOM lists every module", func(t *testing.T) {
+		type component struct{ Name, Version string }
+		var sbom struct{ Components []component }
+		if err := json.Unmarshal(must1(os.ReadFile(repo.Path("dist", server+".cdx.json"))), &sbom); err != nil {
+			t.Fatal(err)
+		}
+		built := must1(buildinfo.ReadFile(repo.Path("bin/chancery")))
+		for _, m := range append(built.Deps, &debug.Module{Path: "std", Version: built.GoVersion}) {
+			if !slices.Contains(sbom.Components, component{m.Path, m.Version}) {
+				t.Errorf("%s %s is missing", m.Path, m.Version)
+			}
+		}
+	})
 }

@@ -10,6 +10,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"runtime"
 	"slices"
 	"strings"
 	"sync"
@@ -21,21 +22,30 @@ import (
 	"chancery/test/kit/pgcluster"
 	"chancery/test/kit/ports"
 	"chancery/test/kit/program"
+	"chancery/test/kit/repo"
 	"chancery/test/kit/site"
+	"chancery/test/kit/tier"
 )
 
-// packaged builds the package, once for all tests.
-var packaged = sync.OnceValues(func() (string, error) {
-	out, err := exec.Command("make", "-s", "-C", "../..", "deb").CombinedOutput()
-	return string(out), err
+// packaged builds the release, once for all tests: bin/chancery.deb, and dist/ with the client for this machine only.
+func packaged(t testing.TB) {
+	t.Helper()
+	tier.Real(t)
+	if out, err := makeDist(); err != nil {
+		t.Fatalf("make dist: %v\n%s", err, out)
+	}
+}
+
+const platform = runtime.GOOS + "-" + runtime.GOARCH
+
+var makeDist = sync.OnceValues(func() ([]byte, error) {
+	return exec.Command("make", "-s", "-C", repo.Path(), "dist", "CLIENTS="+platform).CombinedOutput()
 })
 
 // unpack has the package built, has dpkg install it into a scratch root and makes two tokens.
 func unpack(t testing.TB, database func(dir string) string) *site.Production {
 	t.Helper()
-	if out, err := packaged(); err != nil {
-		t.Fatalf("make deb: %v\n%s", err, out)
-	}
+	packaged(t)
 	p := &site.Production{T: t, Root: t.TempDir(), Dir: t.TempDir(), HTTPS: ports.Addr(t), HTTP: ports.Addr(t), Challenge: ports.Free(t)}
 	for _, d := range []string{"var/lib/dpkg/info", "var/lib/dpkg/updates"} {
 		if err := os.MkdirAll(filepath.Join(p.Root, d), 0o755); err != nil {

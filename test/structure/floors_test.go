@@ -130,7 +130,7 @@ func TestTopLevelFolders(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, e := range entries {
-		generated := e.Name() == "bin" || e.Name() == "data"
+		generated := slices.Contains([]string{"bin", "data", "dist"}, e.Name())
 		if e.IsDir() && !generated && !strings.HasPrefix(e.Name(), ".") && folders[e.Name()] == "" {
 			t.Errorf("%s is a new top-level folder: move it below one that exists, or give its reason here", e.Name())
 		}

@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"chancery/test/kit/tier"
 )
 
 // Patience is how long an event may take. It only ends a test in which something is wrong, so it
@@ -66,9 +68,12 @@ func Receive[T any](t testing.TB, what string, from <-chan T) T {
 }
 
 // Within fails the test if something took longer than was promised for a machine that has nothing
-// else to do. One that is late is forgiven as far as the machine is slow.
+// else to do. So the test must have called [tier.Alone]. One that is late is forgiven as far as the machine is slow.
 func Within(t testing.TB, what string, took, promised time.Duration) {
 	t.Helper()
+	if !tier.IsAlone(t) {
+		t.Error("a test that asserts a duration must begin with tier.Alone")
+	}
 	if took <= promised {
 		return
 	}

@@ -1,4 +1,4 @@
-package main
+package interop
 
 import (
 	"bytes"
@@ -8,13 +8,19 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
+
+	"chancery/test/kit/program"
+	"chancery/test/kit/repo"
+	"chancery/test/kit/tier"
 )
 
 // inRepository runs a command of the toolchain in the root of the repository.
 func inRepository(t *testing.T, env []string, name string, args ...string) (string, error) {
 	t.Helper()
+	tier.Real(t)
 	cmd := exec.Command(name, args...)
 	cmd.Dir, cmd.Env = "../..", append(os.Environ(), env...)
 	out, err := cmd.CombinedOutput()
@@ -58,15 +64,13 @@ func TestAttack_CFG_13(t *testing.T) {
 		t.Errorf("ATTACK WORKED: another go.sum: %v\n%.500s", err, out)
 	}
 
-	// The line of make check, on a database that knows something of a function that each package here uses.
-	if out, err := inRepository(t, nil, "make", "-o", "deps-go", "govulncheck"); err != nil { // make test has done that
-		t.Fatalf("%v\n%s", err, out)
-	}
-	recipe, err := inRepository(t, nil, "make", "--no-print-directory", "-n", "check", "PKGS=./policy")
-	_, line, found := strings.Cut(recipe, `if [ -n "$VULNDB" ]`)
-	if err != nil || !found {
+	// What make check runs, on a database that knows something of a function that each package here uses.
+	recipe, err := inRepository(t, nil, "make", "--no-print-directory", "-n", "check", "PKGS=./admin/policy")
+	line := regexp.MustCompile(`(?m)^sh deploy/vulncheck.sh (\S+) .*`).FindStringSubmatch(recipe)
+	if err != nil || line == nil {
 		t.Fatalf("make check looks for no vulnerabilities: %v\n%s", err, recipe)
 	}
+	program.Must(t, nil, "make", "-C", repo.Path(), "-o", "deps-go", line[1])
 	for fixed, want := range map[string]int{"": 3, `, {"fixed": "1.0.0"}`: 0} {
 		put("db/index/db.json", []byte(`{"modified": "2026-01-01T00:00:00Z"}`))
 		put("db/index/modules.json", []byte(`[{"path": "stdlib", "vulns": [{"id": "GO-2026-9999", "modified": "2026-01-01T00:00:00Z"}]}]`))
@@ -77,7 +81,7 @@ func TestAttack_CFG_13(t *testing.T) {
 			"affected": [{"package": {"name": "stdlib", "ecosystem": "Go"}, "ranges": [{"type": "SEMVER", "events": [{"introduced": "0"}`+
 					fixed+`]}],
 			"ecosystem_specific": {"imports": [{"path": "crypto/sha256", "symbols": ["Sum256"]}]}}]}`))
-		out, err := inRepository(t, []string{"GOPROXY=off", "VULNDB=" + filepath.Join(dir, "db")}, "sh", "-c", `if [ -n "$VULNDB" ]`+line)
+		out, err := inRepository(t, []string{"GOPROXY=off", "VULNDB=" + filepath.Join(dir, "db")}, "sh", "-c", line[0])
 		code := 0
 		if exited, ok := errors.AsType[*exec.ExitError](err); ok {
 			code, err = exited.ExitCode(), nil
@@ -88,11 +92,36 @@ func TestAttack_CFG_13(t *testing.T) {
 	}
 }
 
+// A govulncheck that crashes or cannot load the code fails make check. Only a database out of reach is forgiven, and not in CI.
+func TestFailureOfGovulncheckFailsTheCheck(t *testing.T) {
+	t.Parallel()
+	const offline = `echo 'govulncheck: Get "https://vuln.go.dev/index/db.json.gz": no such host' >&2; exit 1`
+	for _, c := range []struct {
+		name, tool, ci, database string
+		want                     int
+	}{
+		{"nothing found", "exit 0", "true", "", 0},
+		{"a finding", "exit 3", "", "", 3},
+		{"a crash", "echo 'panic: nil map' >&2; exit 2", "", "", 2},
+		{"a crash with a copy of the database", "exit 2", "", "/vulndb", 2},
+		{"code that does not load", "echo 'loading packages' >&2; exit 1", "", "", 1},
+		{"no network", offline, "", "", 0},
+		{"no network in CI", offline, "true", "", 1},
+	} {
+		dir := t.TempDir()
+		write(t, dir, "text", []byte("#!/bin/sh\n"+c.tool))
+		program.Must(t, nil, "install", dir+"/text", dir+"/tool") // a file that this process wrote may still be open in a child
+		out, code := program.Run(t, []string{"CI=" + c.ci, "VULNDB=" + c.database}, "sh", repo.Path("deploy/vulncheck.sh"), dir+"/tool")
+		if code != c.want {
+			t.Errorf("%s: exit code %d, want %d\n%s", c.name, code, c.want, out)
+		}
+	}
+}
+
 // The same source gives the same program in any folder, and the program itself lists all modules in it with their sums (go
 // version -m).
 func TestAttack_CFG_14(t *testing.T) {
-	files, err := inRepository(t, nil, "git", "ls-files", "-co", "--exclude-standard", "*.go", "go.mod", "go.sum", "Makefile", "cmd",
-		"audit", "migrations", "templates", "web")
+	files, err := inRepository(t, nil, "git", "ls-files", "-co", "--exclude-standard")
 	if err != nil {
 		t.Skipf("no git checkout: %s", files)
 	}

@@ -1,0 +1,92 @@
+package main
+
+import (
+	"cmp"
+	"fmt"
+	"io/fs"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+)
+
+const module = "chancery/"
+
+// pkg is a package that has tests.
+type pkg struct {
+	path        string
+	sharesState bool // so its tests run with the race detector
+}
+
+// startsPrograms reports whether all tests of the package start the assembled server.
+func (p pkg) startsPrograms() bool {
+	return slices.Contains([]string{"test/e2e", "test/interop", "test/bench"}, strings.TrimPrefix(p.path, module))
+}
+
+// slowest are started first, so that no core idles at the end.
+var slowest = []string{"test/e2e", "test/interop", "hsmstore", "web/console", "dbstore", "audit", "ca", "admin"}
+
+func listPackages() ([]pkg, error) {
+	cmd := exec.Command("go", "list", "-f", "{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}} {{.Name}}{{end}}", "./...")
+	cmd.Stderr = os.Stderr
+	out, err := cmd.Output()
+	if err != nil {
+		return nil, fmt.Errorf("listing the packages: %w", err)
+	}
+	var packages []pkg
+	for line := range strings.Lines(string(out)) {
+		path, name, _ := strings.Cut(strings.TrimSpace(line), " ")
+		p := pkg{path: path}
+		dir := strings.TrimPrefix(path, module)
+		// Programs meet the detector when they are assembled: TestMixedLoadHasNoDataRace.
+		if name != "main" && !strings.HasPrefix(dir, "test/") {
+			p.sharesState, err = sharesState(os.DirFS(dir))
+			if err != nil {
+				return nil, err
+			}
+		}
+		packages = append(packages, p)
+	}
+	rank := func(p pkg) uint { return uint(slices.Index(slowest, strings.TrimPrefix(p.path, module))) } // -1 is last
+	slices.SortStableFunc(packages, func(a, b pkg) int { return cmp.Compare(rank(a), rank(b)) })
+	return packages, nil
+}
+
+var (
+	concurrentCode = regexp.MustCompile(`(?m)"sync(/atomic)?"$|/x/sync/|^\t+go [\w(]`)
+	// A package whose tests do more in the full tier must run whole in it, as those with the race detector do.
+	concurrentTest = regexp.MustCompile(`(?m)^\t+go [\w(]|\.Go\(func|pgcluster\.RunTwice|tier\.Includes`)
+)
+
+// sharesState reports whether the code in or below a folder uses goroutines or locks, or the folder's own tests start goroutines.
+func sharesState(dir fs.FS) (found bool, err error) {
+	err = fs.WalkDir(dir, ".", func(name string, _ fs.DirEntry, err error) error {
+		if err != nil {
+			return err
+		}
+		isTest := strings.HasSuffix(name, "_test.go")
+		if filepath.Ext(name) != ".go" || isTest && strings.Contains(name, "/") {
+			return nil
+		}
+		text, err := fs.ReadFile(dir, name)
+		if err != nil {
+			return err
+		}
+		pattern := concurrentCode
+		if isTest {
+			pattern = concurrentTest
+		}
+		found = found || pattern.Match(text)
+		return nil
+	})
+	return found, err
+}
+
+func paths(packages []pkg) (out []string) {
+	for _, p := range packages {
+		out = append(out, p.path)
+	}
+	return out
+}

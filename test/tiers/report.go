@@ -1,0 +1,116 @@
+package main
+
+import (
+	"cmp"
+	_ "embed"
+	"errors"
+	"fmt"
+	"io"
+	"regexp"
+	"slices"
+	"strings"
+
+	"chancery/test/kit/tier"
+)
+
+// result is what has become of a top-level test in all its runs so far.
+type result struct {
+	Package, Test string
+	Seconds       float64   // of its longest run, or subtest
+	Deferred      tier.Name // the tier that its last run, or a subtest, asked for
+	Passed        bool
+	Failed        bool
+	Skips         []string // unexpected ones, each with its message
+}
+
+type report struct {
+	out     io.Writer
+	results []*result
+}
+
+func (r *report) resultOf(e event) *result {
+	name, _, _ := strings.Cut(e.Test, "/")
+	i := slices.IndexFunc(r.results, func(res *result) bool { return res.Test == name && res.Package == e.Package })
+	if i < 0 {
+		i = len(r.results)
+		r.results = append(r.results, &result{Package: e.Package, Test: name})
+	}
+	return r.results[i]
+}
+
+func (r *report) begin(e event) {
+	if !strings.Contains(e.Test, "/") {
+		r.resultOf(e).Deferred = ""
+	}
+}
+
+var deferral = regexp.MustCompile(tier.Deferred + `(\w+)`)
+
+func (r *report) end(e event, output string) {
+	res := r.resultOf(e)
+	res.Seconds = max(res.Seconds, e.Elapsed)
+	switch e.Action {
+	case "pass":
+		res.Passed = res.Passed || e.Test == res.Test
+	case "fail":
+		res.Failed = true
+		fmt.Fprint(r.out, output)
+	case "skip":
+		asked := deferral.FindStringSubmatch(output)
+		switch {
+		case asked == nil && !expected(output):
+			res.Skips = append(res.Skips, output)
+		case asked != nil && res.Deferred != tier.Full: // the full tier comes first, and the test then asks again
+			res.Deferred = tier.Name(asked[1])
+		}
+	}
+}
+
+//go:embed skips.txt
+var expectedSkips string
+
+func expected(output string) bool {
+	for line := range strings.Lines(expectedSkips) {
+		line = strings.TrimSpace(line)
+		if line != "" && !strings.HasPrefix(line, "#") && strings.Contains(output, line) {
+			return true
+		}
+	}
+	return false
+}
+
+func (r *report) printSlowest(n int) {
+	sorted := slices.SortedFunc(slices.Values(r.results), func(a, b *result) int { return cmp.Compare(b.Seconds, a.Seconds) })
+	fmt.Fprintf(r.out, "== the %d slowest tests\n", n)
+	for _, res := range sorted[:min(n, len(sorted))] {
+		fmt.Fprintf(r.out, "%6.1f s  %s %s\n", res.Seconds, strings.TrimPrefix(res.Package, module), res.Test)
+	}
+}
+
+// summarize prints the unexpected skips, which are an error if strict, and counts the top-level tests.
+func (r *report) summarize(strict bool) (err error) {
+	var passed, failed, skipped, later int
+	for _, res := range r.results {
+		switch {
+		case res.Failed:
+			failed++
+		case res.Deferred != "":
+			later++
+		case res.Passed:
+			passed++
+		default:
+			skipped++
+		}
+		for _, output := range slices.Compact(slices.Sorted(slices.Values(res.Skips))) {
+			fmt.Fprintf(r.out, "== unexpected skip in %s\n%s", res.Package, output)
+			if strict {
+				err = errors.New("a test was skipped: install what it needs, or add its message to test/tiers/skips.txt")
+			}
+		}
+	}
+	if later > 0 {
+		fmt.Fprintf(r.out, "%d more tests are left to make test-all\n", later)
+	}
+	fmt.Fprintf(r.out, "%d passed, %d failed, %d skipped\n", passed, failed, skipped)
+	return err
+}
