@@ -12,9 +12,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/chromedp/cdproto/network"
-	"github.com/chromedp/cdproto/webauthn"
-	"github.com/chromedp/chromedp"
 	"golang.org/x/sys/unix"
 
 	"chancery/test/kit/site"
@@ -141,7 +138,7 @@ func manySite(b *testing.B) (*site.Site, string) {
 		if _, err := s.Issue(s.Client(), s.Token(), firstHost+".eu.corp.example"); err != nil {
 			b.Fatal(err)
 		}
-		value := signedInCookie(s)
+		value := s.SignedInCookie()
 		s.Stop()
 		fillMany(s, b)
 		s.SQL(manyOrders)
@@ -156,24 +153,4 @@ func manySite(b *testing.B) (*site.Site, string) {
 	now := time.Now()
 	s.SQL("UPDATE console_session SET created = ?, seen = ?, stepped = ?", now.UnixMicro(), now.UnixMicro(), now.Add(time.Hour).UnixMicro())
 	return s, s.Read("cookie")
-}
-
-// signedInCookie lets someone in by a browser, and returns what the browser has then.
-func signedInCookie(s *site.Site) string {
-	s.T.Helper()
-	b := site.NewBrowser(s.T)
-	b.Authenticator(webauthn.AuthenticatorTransportInternal)
-	b.Admitted(site.CommandLine{T: s.T, S: s}, site.LinkIn(s.T, s.Banner))
-	b.SignIn(site.ConsoleURL(s))
-	got, err := chromedp.Call(b.Ctx, network.GetCookies, network.GetCookiesParams{URLs: []string{site.ConsoleURL(s)}})
-	if err != nil {
-		s.T.Fatal(err)
-	}
-	for _, c := range got.Cookies {
-		if strings.HasPrefix(c.Name, "__Host-") {
-			return c.Name + "=" + c.Value
-		}
-	}
-	s.T.Fatal("nobody is signed in")
-	return ""
 }

@@ -17,11 +17,12 @@ import (
 	"chancery/test/kit/await"
 	"chancery/test/kit/program"
 	"chancery/test/kit/site"
+	"chancery/test/kit/story"
 )
 
 // oldCA is a CA that openssl ca runs, with its key in a file.
 type oldCA struct {
-	t   *testing.T
+	t   testing.TB
 	dir string
 }
 
@@ -67,7 +68,7 @@ crlDistributionPoints = URI:http://old.example/pki/corp.crl
 authorityKeyIdentifier = keyid
 `
 
-func newOldCA(t *testing.T, name string) *oldCA {
+func newOldCA(t testing.TB, name string) *oldCA {
 	t.Helper()
 	o := &oldCA{t, t.TempDir()}
 	for file, text := range map[string]string{
@@ -103,7 +104,7 @@ func (o *oldCA) issue(name string) (file string) {
 	return o.in(name + ".pem")
 }
 
-func serialIn(t *testing.T, file string) string {
+func serialIn(t testing.TB, file string) string {
 	t.Helper()
 	b, err := os.ReadFile(file)
 	if err != nil {
@@ -180,8 +181,9 @@ func (o *oldCA) found(cli site.CommandLine, s *site.Site, good, gone, late strin
 // A CA that openssl ran continues here with its key in place: old certificates verify against the CRL
 // all along, those that were revoked there and those that are revoked here are on it, and its number
 // continues. The other way round, a root elsewhere signs an issuer of ours.
-func TestAdoptCA(t *testing.T) {
-	t.Parallel()
+func TestAdoptCA(whole *testing.T) {
+	whole.Parallel()
+	t := story.Of(whole)
 	old := newOldCA(t, "Corp CA")
 	good, gone, late := old.issue("good.corp.example"), old.issue("gone.corp.example"), old.issue("late.corp.example")
 	old.ca("-revoke", gone, "-crl_reason", "superseded")
@@ -190,41 +192,44 @@ func TestAdoptCA(t *testing.T) {
 	s := site.New(t)
 	s.Start()
 	cli := site.CommandLine{T: t, S: s}
-	program.Must(t, nil, "openssl", "pkcs8", "-topk8", "-nocrypt", "-in", old.in("ca.key"), "-out", old.in("ca.p8"))
-	bring := exec.Command("softhsm2-util", "--import", old.in("ca.p8"),
-		"--token", "chancery-dev-alpha", "--label", "corp", "--id", "c0ffee", "--pin", strings.TrimSpace(s.Read("hsm", "alpha", "pin")))
-	bring.Env = append(os.Environ(), "SOFTHSM2_CONF="+filepath.Join(s.Dir, "hsm", "alpha", "softhsm2.conf"))
-	if out, err := bring.CombinedOutput(); err != nil {
-		t.Fatalf("%v\n%s", err, out)
-	}
-	key := []string{
-		"key", "adopt", "corp", "--member", "alpha", "--cka-id", "c0ffee", "--purpose", "issuer", "--algorithm", "P-256",
-		"--certificate", old.in("ca.pem"),
-	}
-	var report struct{ Weak []string }
-	if err := json.Unmarshal([]byte(cli.Run(0, append(key, "--dry-run")...)), &report); err != nil {
-		t.Fatal(err)
-	}
-	cli.Approve(nil, append(key, "--accept", strings.Join(report.Weak, ","))...)
 
-	// Side by side: what the profile would have made of the same requests.
-	if out := cli.Run(0, "ca", "shadow", "--profile", "tls-server", "--from", "openssl", old.dir); !strings.Contains(out,
-		`validity "90d", was "300d"`) || !strings.Contains(out, "0 would be the same, 3 would differ, 0 would be refused") {
-		t.Errorf("shadow:\n%s", out)
-	}
+	t.Step("the key is adopted", func() {
+		program.Must(t, nil, "openssl", "pkcs8", "-topk8", "-nocrypt", "-in", old.in("ca.key"), "-out", old.in("ca.p8"))
+		bring := exec.Command("softhsm2-util", "--import", old.in("ca.p8"),
+			"--token", "chancery-dev-alpha", "--label", "corp", "--id", "c0ffee", "--pin", strings.TrimSpace(s.Read("hsm", "alpha", "pin")))
+		bring.Env = append(os.Environ(), "SOFTHSM2_CONF="+filepath.Join(s.Dir, "hsm", "alpha", "softhsm2.conf"))
+		if out, err := bring.CombinedOutput(); err != nil {
+			t.Fatalf("%v\n%s", err, out)
+		}
+		key := []string{
+			"key", "adopt", "corp", "--member", "alpha", "--cka-id", "c0ffee", "--purpose", "issuer", "--algorithm", "P-256",
+			"--certificate", old.in("ca.pem"),
+		}
+		var report struct{ Weak []string }
+		if err := json.Unmarshal([]byte(cli.Run(0, append(key, "--dry-run")...)), &report); err != nil {
+			t.Fatal(err)
+		}
+		cli.Approve(nil, append(key, "--accept", strings.Join(report.Weak, ","))...)
+	})
 
-	// The records may come before the issuer does; they are about nobody yet.
-	if out := cli.Run(0, "ca", "import-certificates", "corp", "--from", "openssl", old.in("index.txt")); !strings.Contains(out,
-		"3 records imported: 1 revocations are new") {
-		t.Errorf("import before the adoption: %s", out)
-	}
-	s.AuditVerify()
+	t.Step("a shadow run compares the profile with the old certificates", func() {
+		// Side by side: what the profile would have made of the same requests.
+		if out := cli.Run(0, "ca", "shadow", "--profile", "tls-server", "--from", "openssl", old.dir); !strings.Contains(out,
+			`validity "90d", was "300d"`) || !strings.Contains(out, "0 would be the same, 3 would differ, 0 would be refused") {
+			t.Errorf("shadow:\n%s", out)
+		}
+	})
 
-	adopt := []string{
-		"ca", "adopt", "corp", "--cert", old.in("ca.pem"), "--crl", old.in("crl.pem"), "--crl-url", "http://old.example/pki/corp.crl",
-	}
-	cli.Approve(nil, adopt...)
-	cli.Run(2, "ca", "adopt", "corp", "--cert", old.in("ca.pem")) // without its CRL
+	t.Step("records may come before their issuer", func() {
+		// The records may come before the issuer does; they are about nobody yet.
+		if out := cli.Run(0, "ca", "import-certificates", "corp", "--from", "openssl", old.in("index.txt")); !strings.Contains(out,
+			"3 records imported: 1 revocations are new") {
+			t.Errorf("import before the adoption: %s", out)
+		}
+		s.AuditVerify()
+	})
+
+	var first *x509.RevocationList
 	crl := func() *x509.RevocationList {
 		t.Helper()
 		der := s.Published("/crl/corp.crl")
@@ -242,158 +247,181 @@ func TestAdoptCA(t *testing.T) {
 			t.Errorf("%s: %s", filepath.Base(file), out)
 		}
 	}
-	await.Until(t, "the adopted issuer has a CRL", func() bool {
-		resp, err := http.Get("http://" + s.HTTP + "/crl/corp.crl")
-		return err == nil && resp.StatusCode == 200
-	})
-	first := crl()
-	if first.Number.Uint64() != 0x2b || !site.Revokes(first, serialIn(t, gone)) || len(first.RevokedCertificateEntries) != 1 ||
-		first.RevokedCertificateEntries[0].ReasonCode != 4 {
-		t.Errorf("the first CRL is number %v with %+v", first.Number, first.RevokedCertificateEntries)
-	}
-	verifies(good, true)
-	verifies(gone, false)
-	verifies(late, true)
-
-	// What was issued comes in, twice without harm, and is revoked by its serial.
-	bringAll := []string{"ca", "import-certificates", "corp", "--from", "openssl", old.dir}
-	if out := cli.Run(0, append(bringAll, "--dry-run")...); !strings.Contains(out, "3 records can be imported, 0 cannot") {
-		t.Errorf("dry run: %s", out)
-	}
-	for range 2 {
-		if out := cli.Run(0, bringAll...); !strings.Contains(out, "3 records imported: 0 revocations are new, 1 were known") {
-			t.Errorf("import: %s", out)
+	t.Step("the adopted issuer continues its CRL", func() {
+		adopt := []string{
+			"ca", "adopt", "corp", "--cert", old.in("ca.pem"), "--crl", old.in("crl.pem"), "--crl-url", "http://old.example/pki/corp.crl",
 		}
-	}
-	cli.Run(0, "cert", "revoke", serialIn(t, late), "--reason", "keyCompromise")
-	await.Until(t, "the late certificate is on the CRL", func() bool { return site.Revokes(crl(), serialIn(t, late)) })
-	verifies(good, true)
-	verifies(late, false)
-	if last := crl(); last.Number.Cmp(first.Number) <= 0 {
-		t.Errorf("CRL %v follows %v", last.Number, first.Number)
-	}
+		cli.Approve(nil, adopt...)
+		cli.Run(2, "ca", "adopt", "corp", "--cert", old.in("ca.pem")) // without its CRL
+		await.Until(t, "the adopted issuer has a CRL", func() bool {
+			resp, err := http.Get("http://" + s.HTTP + "/crl/corp.crl")
+			return err == nil && resp.StatusCode == 200
+		})
+		first = crl()
+		if first.Number.Uint64() != 0x2b || !site.Revokes(first, serialIn(t, gone)) || len(first.RevokedCertificateEntries) != 1 ||
+			first.RevokedCertificateEntries[0].ReasonCode != 4 {
+			t.Errorf("the first CRL is number %v with %+v", first.Number, first.RevokedCertificateEntries)
+		}
+		verifies(good, true)
+		verifies(gone, false)
+		verifies(late, true)
+	})
 
-	old.found(cli, s, good, gone, late)
+	t.Step("old certificates are imported and revoked", func() {
+		// What was issued comes in, twice without harm, and is revoked by its serial.
+		bringAll := []string{"ca", "import-certificates", "corp", "--from", "openssl", old.dir}
+		if out := cli.Run(0, append(bringAll, "--dry-run")...); !strings.Contains(out, "3 records can be imported, 0 cannot") {
+			t.Errorf("dry run: %s", out)
+		}
+		for range 2 {
+			if out := cli.Run(0, bringAll...); !strings.Contains(out, "3 records imported: 0 revocations are new, 1 were known") {
+				t.Errorf("import: %s", out)
+			}
+		}
+		cli.Run(0, "cert", "revoke", serialIn(t, late), "--reason", "keyCompromise")
+		await.Until(t, "the late certificate is on the CRL", func() bool { return site.Revokes(crl(), serialIn(t, late)) })
+		verifies(good, true)
+		verifies(late, false)
+		if last := crl(); last.Number.Cmp(first.Number) <= 0 {
+			t.Errorf("CRL %v follows %v", last.Number, first.Number)
+		}
 
-	// It issues as any other.
-	csr, err := site.NewCSR("new.corp.example")
-	if err != nil {
-		t.Fatal(err)
-	}
+		old.found(cli, s, good, gone, late)
+	})
+
+	var csr string
 	var fresh site.Issued
-	if _, err := s.API(s.Client(), s.Token(),
-		"POST", "/api/v1/certificates", map[string]string{"csr": csr, "profile": "tls-server", "issuer": "corp"}, &fresh); err != nil {
-		t.Fatal(err)
-	}
-	write(t, old.dir, "new.pem", []byte(fresh.Certificate))
-	verifies(old.in("new.pem"), true)
-
-	// When its certificates are split among CRLs, the one for the earlier ones still counts for the URL that they name.
-	policies := t.TempDir()
-	write(t, policies, "issuers/corp.yaml", []byte("crl: {shard_size: 1}\n"))
-	s.Decided("apply", "-f", policies)
-	await.Until(t, "the second shard has a CRL", func() bool {
-		resp, err := http.Get("http://" + s.HTTP + "/crl/corp/1.crl")
-		return err == nil && resp.StatusCode == 200
+	t.Step("it issues as any other", func() {
+		var err error
+		csr, err = site.NewCSR("new.corp.example")
+		if err != nil {
+			t.Fatal(err)
+		}
+		if _, err := s.API(s.Client(), s.Token(),
+			"POST", "/api/v1/certificates", map[string]string{"csr": csr, "profile": "tls-server", "issuer": "corp"}, &fresh); err != nil {
+			t.Fatal(err)
+		}
+		write(t, old.dir, "new.pem", []byte(fresh.Certificate))
+		verifies(old.in("new.pem"), true)
 	})
-	await.Until(t, "the first shard's CRL says what it is for", func() bool { _, named := audit.ShardOfCRL(crl()); return named })
-	verifies(good, true)
-	verifies(late, false)
-	verifies(old.in("new.pem"), true)
 
-	// An issuer below a root that is elsewhere.
-	root := newOldCA(t, "Outer Root")
-	cli.Approve(nil, "key", "generate", "inner", "--purpose", "issuer", "--subject", "O=Corp,CN=Inner CA")
-	cli.Run(0, "ca", "csr", "inner", "--out", root.in("inner.csr"))
-	root.ca("-in", root.in("inner.csr"), "-extensions", "below", "-notext", "-out", root.in("inner.pem"))
-	if out := cli.Run(1, "ca", "import", "inner", "--cert", root.in("inner.pem")); !strings.Contains(out, "does not end with a root") {
-		t.Errorf("without its chain: %s", out)
-	}
-	cli.Approve(nil, "ca", "import", "inner", "--cert", root.in("inner.pem"), "--chain", root.in("ca.pem"))
-	if _, err := s.API(s.Client(), s.Token(),
-		"POST", "/api/v1/certificates", map[string]string{"csr": csr, "profile": "tls-server", "issuer": "inner"}, &fresh); err != nil {
-		t.Fatal(err)
-	}
-	write(t, root.dir, "leaf.pem", []byte(fresh.Certificate))
-	write(t, root.dir, "between.pem", []byte(fresh.Chain))
-	write(t, root.dir, "roots.pem", s.Published("/roots.pem"))
-	program.Must(t, nil, "openssl", "verify", "-x509_strict", "-CAfile", root.in("roots.pem"), "-untrusted", root.in("between.pem"),
-		root.in("leaf.pem"))
+	t.Step("the first shard serves the old URL", func() {
+		// When its certificates are split among CRLs, the one for the earlier ones still counts for the URL that they name.
+		policies := t.TempDir()
+		write(t, policies, "issuers/corp.yaml", []byte("crl: {shard_size: 1}\n"))
+		s.Decided("apply", "-f", policies)
+		await.Until(t, "the second shard has a CRL", func() bool {
+			resp, err := http.Get("http://" + s.HTTP + "/crl/corp/1.crl")
+			return err == nil && resp.StatusCode == 200
+		})
+		await.Until(t, "the first shard's CRL says what it is for", func() bool { _, named := audit.ShardOfCRL(crl()); return named })
+		verifies(good, true)
+		verifies(late, false)
+		verifies(old.in("new.pem"), true)
+	})
 
-	// Its next certificate is by another root. Someone who trusts either finds a chain, for old leaves and new ones.
-	newRoot := newOldCA(t, "Next Root")
-	cli.Run(0, "ca", "csr", "inner", "--out", newRoot.in("inner.csr"))
-	newRoot.ca("-in", newRoot.in("inner.csr"), "-extensions", "below", "-notext", "-out", newRoot.in("inner.pem"))
-	cli.Approve(nil, "ca", "import", "inner", "--cert", newRoot.in("inner.pem"), "--chain", newRoot.in("ca.pem"))
-	if out := cli.Run(1, "ca", "import", "inner", "--cert", newRoot.in("inner.pem"),
-		"--chain", newRoot.in("ca.pem")); !strings.Contains(out, "already has it") {
-		t.Errorf("the same certificate again: %s", out)
-	}
-	program.Must(t, nil, "openssl", "verify", "-x509_strict", "-CAfile", newRoot.in("ca.pem"), "-untrusted", newRoot.in("inner.pem"),
-		root.in("leaf.pem"))
-
-	s.Stop() // what is adopted is there after a start
-	s.Start()
-	if _, err := s.API(s.Client(), s.Token(),
-		"POST", "/api/v1/certificates", map[string]string{"csr": csr, "profile": "tls-server", "issuer": "inner"}, &fresh); err != nil {
-		t.Fatal(err)
-	}
-	write(t, newRoot.dir, "leaf.pem", []byte(fresh.Certificate))
-	write(t, newRoot.dir, "between.pem", []byte(fresh.Chain))
-	program.Must(t, nil, "openssl", "verify", "-x509_strict", "-CAfile", newRoot.in("ca.pem"), "-untrusted", newRoot.in("between.pem"),
-		newRoot.in("leaf.pem"))
-	program.Must(t, nil, "openssl", "verify", "-x509_strict", "-CAfile", root.in("ca.pem"), "-untrusted", root.in("inner.pem"),
-		newRoot.in("leaf.pem"))
-	if n := strings.Count(string(s.Published("/roots.pem")), "BEGIN CERTIFICATE"); n != 4 {
-		t.Errorf("%d roots, want ours, the adopted one and the two elsewhere", n)
-	}
-	s.AuditVerify()
-
-	// And out again: openssl ca continues from what is exported, with the key in its file. An export
-	// may be repeated into its folder.
-	cli.Run(0, "cert", "hold", serialIn(t, good))
-	await.Until(t, "the good certificate is on the CRL", func() bool { return site.Revokes(crl(), serialIn(t, good)) })
-	last := crl()
-	s.AwaitCheckpoint()
-	out := filepath.Join(t.TempDir(), "left")
-	for range 2 {
-		program.Must(t, nil, program.Chancery, "export", "--all", "--dir", s.Dir, "--config", s.OverlayFile, "--out", out)
-	}
-	next := filepath.Join(out, "issuers", "corp")
-	site.CopyFile(t, old.in("ca.key"), filepath.Join(next, "ca.key"))
-	ca := func(args ...string) {
-		t.Helper()
-		cmd := exec.Command("openssl", append([]string{"ca", "-batch", "-config", "openssl.cnf"}, args...)...)
-		cmd.Dir = next
-		if out, err := cmd.CombinedOutput(); err != nil {
-			t.Fatalf("openssl ca %v: %v\n%s", args, err, out)
+	var root *oldCA
+	t.Step("an issuer is imported below an outside root", func() {
+		root = newOldCA(t, "Outer Root")
+		cli.Approve(nil, "key", "generate", "inner", "--purpose", "issuer", "--subject", "O=Corp,CN=Inner CA")
+		cli.Run(0, "ca", "csr", "inner", "--out", root.in("inner.csr"))
+		root.ca("-in", root.in("inner.csr"), "-extensions", "below", "-notext", "-out", root.in("inner.pem"))
+		if out := cli.Run(1, "ca", "import", "inner", "--cert", root.in("inner.pem")); !strings.Contains(out, "does not end with a root") {
+			t.Errorf("without its chain: %s", out)
 		}
-	}
-	ca("-revoke", old.in("new.pem"), "-crl_reason", "superseded")
-	ca("-gencrl", "-out", old.in("now.pem"))
-	b, err := os.ReadFile(old.in("now.pem"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	block, _ := pem.Decode(b)
-	theirs, err := x509.ParseRevocationList(block.Bytes)
-	if err != nil || theirs.Number.Cmp(last.Number) <= 0 || len(theirs.RevokedCertificateEntries) != 5 {
-		t.Errorf("the CRL of the next CA: %v %+v", err, theirs)
-	}
-	for _, e := range last.RevokedCertificateEntries {
-		if reason := reasonOf(theirs, fmt.Sprintf("%x", e.SerialNumber)); reason != e.ReasonCode {
-			t.Errorf("%x has reason %d at the next CA, had %d", e.SerialNumber, reason, e.ReasonCode)
+		cli.Approve(nil, "ca", "import", "inner", "--cert", root.in("inner.pem"), "--chain", root.in("ca.pem"))
+		if _, err := s.API(s.Client(), s.Token(),
+			"POST", "/api/v1/certificates", map[string]string{"csr": csr, "profile": "tls-server", "issuer": "inner"}, &fresh); err != nil {
+			t.Fatal(err)
 		}
-	}
-	program.VerifyExport(t, 0, "--signatures", filepath.Join(out, "ledger"))
-	for _, name := range []string{
-		"README.txt", "acme-accounts.jsonl", "policies/profile/tls-server.json", "issuers/inner/chain.pem", "certificates/newest.jsonl",
-		"certificates/elsewhere.jsonl",
-	} {
-		if info, err := os.Stat(filepath.Join(out, name)); err != nil || info.Size() == 0 && name != "acme-accounts.jsonl" {
-			t.Errorf("%s: %v", name, err)
+		write(t, root.dir, "leaf.pem", []byte(fresh.Certificate))
+		write(t, root.dir, "between.pem", []byte(fresh.Chain))
+		write(t, root.dir, "roots.pem", s.Published("/roots.pem"))
+		program.Must(t, nil, "openssl", "verify", "-x509_strict", "-CAfile", root.in("roots.pem"), "-untrusted", root.in("between.pem"),
+			root.in("leaf.pem"))
+	})
+
+	var newRoot *oldCA
+	t.Step("its next certificate comes from another root", func() {
+		// Its next certificate is by another root. Someone who trusts either finds a chain, for old leaves and new ones.
+		newRoot = newOldCA(t, "Next Root")
+		cli.Run(0, "ca", "csr", "inner", "--out", newRoot.in("inner.csr"))
+		newRoot.ca("-in", newRoot.in("inner.csr"), "-extensions", "below", "-notext", "-out", newRoot.in("inner.pem"))
+		cli.Approve(nil, "ca", "import", "inner", "--cert", newRoot.in("inner.pem"), "--chain", newRoot.in("ca.pem"))
+		if out := cli.Run(1, "ca", "import", "inner", "--cert", newRoot.in("inner.pem"),
+			"--chain", newRoot.in("ca.pem")); !strings.Contains(out, "already has it") {
+			t.Errorf("the same certificate again: %s", out)
 		}
-	}
+		program.Must(t, nil, "openssl", "verify", "-x509_strict", "-CAfile", newRoot.in("ca.pem"), "-untrusted", newRoot.in("inner.pem"),
+			root.in("leaf.pem"))
+	})
+
+	t.Step("a restart keeps what was adopted", func() {
+		s.Stop() // what is adopted is there after a start
+		s.Start()
+		if _, err := s.API(s.Client(), s.Token(),
+			"POST", "/api/v1/certificates", map[string]string{"csr": csr, "profile": "tls-server", "issuer": "inner"}, &fresh); err != nil {
+			t.Fatal(err)
+		}
+		write(t, newRoot.dir, "leaf.pem", []byte(fresh.Certificate))
+		write(t, newRoot.dir, "between.pem", []byte(fresh.Chain))
+		program.Must(t, nil, "openssl", "verify", "-x509_strict", "-CAfile", newRoot.in("ca.pem"), "-untrusted", newRoot.in("between.pem"),
+			newRoot.in("leaf.pem"))
+		program.Must(t, nil, "openssl", "verify", "-x509_strict", "-CAfile", root.in("ca.pem"), "-untrusted", root.in("inner.pem"),
+			newRoot.in("leaf.pem"))
+		if n := strings.Count(string(s.Published("/roots.pem")), "BEGIN CERTIFICATE"); n != 4 {
+			t.Errorf("%d roots, want ours, the adopted one and the two elsewhere", n)
+		}
+		s.AuditVerify()
+	})
+
+	t.Step("openssl continues from an export", func() {
+		// And out again: openssl ca continues from what is exported, with the key in its file. An export
+		// may be repeated into its folder.
+		cli.Run(0, "cert", "hold", serialIn(t, good))
+		await.Until(t, "the good certificate is on the CRL", func() bool { return site.Revokes(crl(), serialIn(t, good)) })
+		last := crl()
+		s.AwaitCheckpoint()
+		out := filepath.Join(t.TempDir(), "left")
+		for range 2 {
+			program.Must(t, nil, program.Chancery, "export", "--all", "--dir", s.Dir, "--config", s.OverlayFile, "--out", out)
+		}
+		next := filepath.Join(out, "issuers", "corp")
+		site.CopyFile(t, old.in("ca.key"), filepath.Join(next, "ca.key"))
+		ca := func(args ...string) {
+			t.Helper()
+			cmd := exec.Command("openssl", append([]string{"ca", "-batch", "-config", "openssl.cnf"}, args...)...)
+			cmd.Dir = next
+			if out, err := cmd.CombinedOutput(); err != nil {
+				t.Fatalf("openssl ca %v: %v\n%s", args, err, out)
+			}
+		}
+		ca("-revoke", old.in("new.pem"), "-crl_reason", "superseded")
+		ca("-gencrl", "-out", old.in("now.pem"))
+		b, err := os.ReadFile(old.in("now.pem"))
+		if err != nil {
+			t.Fatal(err)
+		}
+		block, _ := pem.Decode(b)
+		theirs, err := x509.ParseRevocationList(block.Bytes)
+		if err != nil || theirs.Number.Cmp(last.Number) <= 0 || len(theirs.RevokedCertificateEntries) != 5 {
+			t.Errorf("the CRL of the next CA: %v %+v", err, theirs)
+		}
+		for _, e := range last.RevokedCertificateEntries {
+			if reason := reasonOf(theirs, fmt.Sprintf("%x", e.SerialNumber)); reason != e.ReasonCode {
+				t.Errorf("%x has reason %d at the next CA, had %d", e.SerialNumber, reason, e.ReasonCode)
+			}
+		}
+		program.VerifyExport(t, 0, "--signatures", filepath.Join(out, "ledger"))
+		for _, name := range []string{
+			"README.txt", "acme-accounts.jsonl", "policies/profile/tls-server.json", "issuers/inner/chain.pem", "certificates/newest.jsonl",
+			"certificates/elsewhere.jsonl",
+		} {
+			if info, err := os.Stat(filepath.Join(out, name)); err != nil || info.Size() == 0 && name != "acme-accounts.jsonl" {
+				t.Errorf("%s: %v", name, err)
+			}
+		}
+	})
 }
 
 // A client accepts the root whose fingerprint it knows over an unprotected connection, and no other.

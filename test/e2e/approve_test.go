@@ -12,12 +12,16 @@ import (
 	"chancery/test/kit/await"
 	"chancery/test/kit/program"
 	"chancery/test/kit/site"
+	"chancery/test/kit/story"
+	"chancery/test/kit/tier"
 )
 
 // TestApprove has two officers must approve a new key from the command line: it is generated when both have signed, never
 // before, and everything is in the ledger.
-func TestApprove(t *testing.T) {
-	t.Parallel()
+func TestApprove(whole *testing.T) {
+	tier.Journey(whole)
+	whole.Parallel()
+	t := story.Of(whole)
 	s := site.New(t)
 	s.Start()
 	at := []string{"--dir", s.Dir}
@@ -50,120 +54,137 @@ func TestApprove(t *testing.T) {
 		return out
 	}
 
-	id := propose("contracts")
-	if out := cli(0, "approve", "list"); !strings.Contains(out, id) || !strings.Contains(out, "generate-key contracts document P-256") ||
-		!strings.Contains(out, "0 of 2") {
-		t.Errorf("list:\n%s", out)
-	}
-	if out := cli(0, "approve", "show", id); !strings.Contains(out, "would      generate-key contracts document P-256") ||
-		!strings.Contains(out, "asked by   admin-token") {
-		t.Errorf("show:\n%s", out)
-	}
-	cli(0, append([]string{"approve", "sign", id}, key("officer-1")...)...)
-	cli(4, append([]string{"approve", "sign", id}, key("officer-1")...)...) // the same person
-	second := filepath.Join(s.Dir, "officers", "officer-1.pem")
-	cli(4, "approve", "sign", id, "--officer", "officer-2", "--key", second) // under a second name
-	if usable("contracts") {
-		t.Fatal("one officer sufficed")
-	}
-	cli(0, append([]string{"approve", "sign", id}, key("officer-2")...)...)
-	var shown struct {
-		State, Reason string
-		Result        struct{ Key string }
-	}
-	c, token := s.Client(), s.Token()
-	await.Until(t, "the proposal has ended", func() bool {
-		if _, err := s.API(c, token, "GET", "/api/v1/approvals/"+id, nil, &shown); err != nil {
+	var id string
+	t.Step("two different officers approve a key", func() {
+		id = propose("contracts")
+		if out := cli(0, "approve", "list"); !strings.Contains(out, id) ||
+			!strings.Contains(out, "generate-key contracts document P-256") ||
+			!strings.Contains(out, "0 of 2") {
+			t.Errorf("list:\n%s", out)
+		}
+		if out := cli(0, "approve", "show", id); !strings.Contains(out, "would      generate-key contracts document P-256") ||
+			!strings.Contains(out, "asked by   admin-token") {
+			t.Errorf("show:\n%s", out)
+		}
+		cli(0, append([]string{"approve", "sign", id}, key("officer-1")...)...)
+		cli(4, append([]string{"approve", "sign", id}, key("officer-1")...)...) // the same person
+		second := filepath.Join(s.Dir, "officers", "officer-1.pem")
+		cli(4, "approve", "sign", id, "--officer", "officer-2", "--key", second) // under a second name
+		if usable("contracts") {
+			t.Fatal("one officer sufficed")
+		}
+		cli(0, append([]string{"approve", "sign", id}, key("officer-2")...)...)
+		var shown struct {
+			State, Reason string
+			Result        struct{ Key string }
+		}
+		c, token := s.Client(), s.Token()
+		await.Until(t, "the proposal has ended", func() bool {
+			if _, err := s.API(c, token, "GET", "/api/v1/approvals/"+id, nil, &shown); err != nil {
+				t.Fatal(err)
+			}
+			return shown.State == "done" || shown.State == "failed"
+		})
+		if shown.State != "done" || shown.Result.Key != "contracts" || !usable("contracts") {
+			t.Fatalf("%+v", shown)
+		}
+	})
+
+	t.Step("the new key signs", func() {
+		doc := filepath.Join(t.TempDir(), "contract.txt")
+		if err := os.WriteFile(doc, []byte("a contract"), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		return shown.State == "done" || shown.State == "failed"
+		cli(0, "sign", doc, "--key", "contracts")
 	})
-	if shown.State != "done" || shown.Result.Key != "contracts" || !usable("contracts") {
-		t.Fatalf("%+v", shown)
-	}
-	// The new key signs.
-	doc := filepath.Join(t.TempDir(), "contract.txt")
-	if err := os.WriteFile(doc, []byte("a contract"), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	cli(0, "sign", doc, "--key", "contracts")
 
-	// What was spent cannot be used again; the name is taken; a rejection by one of two ends it.
-	cli(1, append([]string{"approve", "sign", id}, key("officer-2")...)...)
-	cli(1, "key", "generate", "contracts")
-	other := propose("other")
-	cli(0, append([]string{"approve", "reject", other}, key("officer-2")...)...)
-	if out := cli(0, "approve", "show", other); !strings.Contains(out, ", rejected") {
-		t.Errorf("after a rejection:\n%s", out)
-	}
-	third := propose("third")
-	cli(0, "approve", "cancel", third)
-	cli(1, append([]string{"approve", "sign", third}, key("officer-1")...)...)
-	// An officer who asks cannot approve, and without that vote two are not possible here.
-	if out := cli(4, append([]string{"key", "generate", "own"}, key("officer-1")...)...); !strings.Contains(out, "not possible") {
-		t.Errorf("an officer asks:\n%s", out)
-	}
-	cli(2, "key", "generate", "x", "--purpose", "issuer")
-	cli(2, "approve", "sign", third)
-	cli(1, "approve", "show", "0000000000000000")
-
-	// The next start knows it all, and nothing is made twice.
-	waits := propose("later")
-	cli(0, append([]string{"approve", "sign", waits}, key("officer-1")...)...)
-	s.Kill()
-	s.Start()
-	cli(0, append([]string{"approve", "sign", waits}, key("officer-2")...)...)
-	await.Until(t, "the key is usable", func() bool { return usable("later") })
-	list := struct{ Approvals []struct{ State string } }{}
-	if err := json.Unmarshal([]byte(cli(0, "approve", "list", "--state", "all", "--json")), &list); err != nil || len(list.Approvals) != 4 {
-		t.Errorf("list: %+v %v", list, err)
-	}
-	s.AuditVerify()
-	grants := 0
-	db := s.Database()
-	head, err := db.Head(t.Context())
-	if err != nil {
-		t.Fatal(err)
-	}
-	err = db.Leaves(t.Context(), 0, head.Size, func(_ uint64, b []byte) error {
-		l, err := audit.DecodeLeaf(b)
-		if err == nil && l.Op == audit.OpGrant {
-			grants++
+	var third string
+	t.Step("spent, rejected and cancelled requests are over", func() {
+		// What was spent cannot be used again; the name is taken; a rejection by one of two ends it.
+		cli(1, append([]string{"approve", "sign", id}, key("officer-2")...)...)
+		cli(1, "key", "generate", "contracts")
+		other := propose("other")
+		cli(0, append([]string{"approve", "reject", other}, key("officer-2")...)...)
+		if out := cli(0, "approve", "show", other); !strings.Contains(out, ", rejected") {
+			t.Errorf("after a rejection:\n%s", out)
 		}
-		return err
+		third = propose("third")
+		cli(0, "approve", "cancel", third)
+		cli(1, append([]string{"approve", "sign", third}, key("officer-1")...)...)
 	})
-	if err != nil || grants != 2 {
-		t.Errorf("%d grants on the ledger: %v", grants, err)
-	}
 
-	// A command that waits learns what became of its request.
-	waiting := make(chan string)
-	go func() {
-		out, _ := exec.Command(program.Chancery, append([]string{"key", "generate", "awaited", "--wait"}, at...)...).Output()
-		waiting <- string(out)
-	}()
-	var awaited string
-	await.Until(t, "the request of the waiting command is there", func() bool {
-		var list struct{ Approvals []struct{ ID string } }
-		if err := json.Unmarshal([]byte(cli(0, "approve", "list", "--json")), &list); err != nil {
+	t.Step("requests that cannot succeed are refused", func() {
+		// An officer who asks cannot approve, and without that vote two are not possible here.
+		if out := cli(4, append([]string{"key", "generate", "own"}, key("officer-1")...)...); !strings.Contains(out, "not possible") {
+			t.Errorf("an officer asks:\n%s", out)
+		}
+		cli(2, "key", "generate", "x", "--purpose", "issuer")
+		cli(2, "approve", "sign", third)
+		cli(1, "approve", "show", "0000000000000000")
+	})
+
+	t.Step("votes survive a crash", func() {
+		waits := propose("later")
+		cli(0, append([]string{"approve", "sign", waits}, key("officer-1")...)...)
+		s.Kill()
+		s.Start()
+		cli(0, append([]string{"approve", "sign", waits}, key("officer-2")...)...)
+		await.Until(t, "the key is usable", func() bool { return usable("later") })
+		list := struct{ Approvals []struct{ State string } }{}
+		if err := json.Unmarshal([]byte(cli(0, "approve", "list", "--state", "all", "--json")), &list); err != nil ||
+			len(list.Approvals) != 4 {
+			t.Errorf("list: %+v %v", list, err)
+		}
+		s.AuditVerify()
+		grants := 0
+		db := s.Database()
+		head, err := db.Head(t.Context())
+		if err != nil {
 			t.Fatal(err)
 		}
-		if len(list.Approvals) == 1 {
-			awaited = list.Approvals[0].ID
+		err = db.Leaves(t.Context(), 0, head.Size, func(_ uint64, b []byte) error {
+			l, err := audit.DecodeLeaf(b)
+			if err == nil && l.Op == audit.OpGrant {
+				grants++
+			}
+			return err
+		})
+		if err != nil || grants != 2 {
+			t.Errorf("%d grants on the ledger: %v", grants, err)
 		}
-		return awaited != ""
 	})
-	cli(0, append([]string{"approve", "sign", awaited}, key("officer-2")...)...)
-	cli(0, append([]string{"approve", "sign", awaited}, key("officer-1")...)...)
-	if out := <-waiting; !strings.Contains(out, awaited+": done") {
-		t.Errorf("--wait printed %q", out)
-	}
 
-	// A quorum that one person lowered in the database ends the next start.
-	s.Stop()
-	s.SQL("UPDATE roster SET quorum = 1")
-	out, code := program.Run(t, nil, program.Chancery, append([]string{"dev", "--dir", s.Dir}, s.Args...)...)
-	if code != 7 || !strings.Contains(out, "leaf 0") {
-		t.Errorf("start with a lowered quorum: exit code %d\n%s", code, out)
-	}
+	t.Step("a waiting command learns the result", func() {
+		waiting := make(chan string)
+		go func() {
+			out, _ := exec.Command(program.Chancery, append([]string{"key", "generate", "awaited", "--wait"}, at...)...).Output()
+			waiting <- string(out)
+		}()
+		var awaited string
+		await.Until(t, "the request of the waiting command is there", func() bool {
+			var list struct{ Approvals []struct{ ID string } }
+			if err := json.Unmarshal([]byte(cli(0, "approve", "list", "--json")), &list); err != nil {
+				t.Fatal(err)
+			}
+			if len(list.Approvals) == 1 {
+				awaited = list.Approvals[0].ID
+			}
+			return awaited != ""
+		})
+		cli(0, append([]string{"approve", "sign", awaited}, key("officer-2")...)...)
+		cli(0, append([]string{"approve", "sign", awaited}, key("officer-1")...)...)
+		if out := <-waiting; !strings.Contains(out, awaited+": done") {
+			t.Errorf("--wait printed %q", out)
+		}
+	})
+
+	t.Step("a quorum lowered in the database stops the start", func() {
+		// A quorum that one person lowered in the database ends the next start.
+		s.Stop()
+		s.SQL("UPDATE roster SET quorum = 1")
+		out, code := program.Run(t, nil, program.Chancery, append([]string{"dev", "--dir", s.Dir}, s.Args...)...)
+		if code != 7 || !strings.Contains(out, "leaf 0") {
+			t.Errorf("start with a lowered quorum: exit code %d\n%s", code, out)
+		}
+	})
 }

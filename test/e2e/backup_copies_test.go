@@ -23,7 +23,7 @@ import (
 
 // startWithCopies starts a site that has a backup recipient, with three other sites for its manifests: a folder, a bucket, and
 // a server that damages what it is given. What arrives unattended is then rehearsed.
-func startWithCopies(t *testing.T, s *site.Site, rehearse []string) {
+func startWithCopies(t testing.TB, s *site.Site, rehearse []string) {
 	t.Helper()
 	folder, bucket, monitor := t.TempDir(), t.TempDir(), ports.Addr(t)
 	store := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -79,7 +79,7 @@ func startWithCopies(t *testing.T, s *site.Site, rehearse []string) {
 }
 
 // checkCloudWatchPage checks that each metric which the manual gives to CloudWatch's agent is served, with exactly those dimensions.
-func checkCloudWatchPage(t *testing.T, metrics string) {
+func checkCloudWatchPage(t testing.TB, metrics string) {
 	t.Helper()
 	page, err := os.ReadFile("../../docs/cloudwatch.md")
 	if err != nil {

@@ -28,17 +28,22 @@ import (
 
 	"chancery/admin"
 	"chancery/audit"
+	"chancery/audit/verify"
 	"chancery/dbstore"
 	"chancery/test/kit/await"
 	"chancery/test/kit/program"
 	"chancery/test/kit/site"
+	"chancery/test/kit/story"
+	"chancery/test/kit/tier"
 )
 
 // TestBackupAndRestore loses a whole CA and continues elsewhere from a backup token, the
 // manifest and two officers: the same CAs, a new ledger, CRLs in a range of their own
 // with all that was revoked. The old CA, found again, is retired.
-func TestBackupAndRestore(t *testing.T) {
-	t.Parallel()
+func TestBackupAndRestore(whole *testing.T) {
+	tier.Journey(whole)
+	whole.Parallel()
+	t := story.Of(whole)
 	token := site.NewBackupToken(t, "far")
 	s := site.New(t)
 	backupDir := filepath.Join(t.TempDir(), "backups")
@@ -55,58 +60,71 @@ func TestBackupAndRestore(t *testing.T) {
 	client, adminToken := s.Client(), s.Token()
 	out := t.TempDir()
 
-	// Designate, wrap, and get the manifest.
-	cli.Run(1, "hsm", "backup", "nowhere", "--designate")
-	cli.Run(1, "hsm", "backup", "far", "--out", out)
-	designated := cli.Run(5, "hsm", "backup", "far", "--designate", "--lifetime", "1h")
-	cli.Run(0, "approve", "cancel", regexp.MustCompile(`(?m)^(\S+) waits for `).FindStringSubmatch(designated)[1])
-	cli.Approve(nil, "hsm", "backup", "far", "--designate")
-	if result := cli.Approve(nil, "hsm", "backup", "far"); !strings.Contains(result, "issuing") || !strings.Contains(result, "document") {
-		t.Fatalf("backup: %s", result)
-	}
-	cli.Approve(nil, "key", "generate", "late", "--purpose", "document", "--algorithm", "RSA-3072") // wrapped at generation
-	cli.Run(0, "key", "disable", "late", "--reason", "not now")
-	// A third officer joins: the new ledger begins with a roster that followed leaf 0's.
-	cli.Approve(nil, "officer", "add", "officer-3", "--public", newOfficer(s, "officer-3"), "--role", "crypto-officer")
-	kept, err := s.Issue(client, adminToken, "kept.example")
-	if err != nil {
-		t.Fatal(err)
-	}
-	revoked, err := s.Issue(client, adminToken, "revoked.example")
-	if err != nil {
-		t.Fatal(err)
-	}
-	if _, err := s.API(client, adminToken, "POST", "/api/v1/certificates/"+revoked.Serial+"/revoke", map[string]any{"reason": "superseded"},
-		nil); err != nil {
-		t.Fatal(err)
-	}
-	printed := cli.Run(0, "hsm", "backup", "far", "--out", out, "--verify")
-	files, err := filepath.Glob(filepath.Join(out, "far-*.manifest.json"))
-	if err != nil || len(files) != 1 {
-		t.Fatalf("manifests %v %v\n%s", files, err, printed)
-	}
-	manifest := files[0]
-	old := s.CRL("issuing")
-	if !site.Revokes(old, revoked.Serial) {
-		t.Fatal("the old CRL lacks the revocation")
-	}
-	oldRoot := filepath.Join(out, "root.pem")
-	if err := os.WriteFile(oldRoot, []byte(s.Read("root.pem")), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	s.Stop()
-	before := s.AuditVerify()
-	for what, text := range map[string]string{"the designation": designated, "the manifest": printed} {
-		if !strings.Contains(text, "ledger   "+before.Ledger+"\n") {
-			t.Errorf("%s does not show the ledger's id:\n%s", what, text)
+	var (
+		kept     site.Issued
+		revoked  site.Issued
+		manifest string
+		old      *x509.RevocationList
+		oldRoot  string
+		before   verify.Report
+		lost     string
+		officers string
+	)
+	t.Step("a manifest is made and the site is lost", func() {
+		cli.Run(1, "hsm", "backup", "nowhere", "--designate")
+		cli.Run(1, "hsm", "backup", "far", "--out", out)
+		designated := cli.Run(5, "hsm", "backup", "far", "--designate", "--lifetime", "1h")
+		cli.Run(0, "approve", "cancel", regexp.MustCompile(`(?m)^(\S+) waits for `).FindStringSubmatch(designated)[1])
+		cli.Approve(nil, "hsm", "backup", "far", "--designate")
+		if result := cli.Approve(nil, "hsm", "backup", "far"); !strings.Contains(result, "issuing") ||
+			!strings.Contains(result, "document") {
+			t.Fatalf("backup: %s", result)
 		}
-	}
-	lost := s.Dir + "-lost"
-	if err := os.Rename(s.Dir, lost); err != nil {
-		t.Fatal(err)
-	}
+		cli.Approve(nil, "key", "generate", "late", "--purpose", "document", "--algorithm", "RSA-3072") // wrapped at generation
+		cli.Run(0, "key", "disable", "late", "--reason", "not now")
+		// A third officer joins: the new ledger begins with a roster that followed leaf 0's.
+		cli.Approve(nil, "officer", "add", "officer-3", "--public", newOfficer(s, "officer-3"), "--role", "crypto-officer")
+		kept, err = s.Issue(client, adminToken, "kept.example")
+		if err != nil {
+			t.Fatal(err)
+		}
+		revoked, err = s.Issue(client, adminToken, "revoked.example")
+		if err != nil {
+			t.Fatal(err)
+		}
+		if _, err := s.API(client, adminToken, "POST", "/api/v1/certificates/"+revoked.Serial+"/revoke",
+			map[string]any{"reason": "superseded"},
+			nil); err != nil {
+			t.Fatal(err)
+		}
+		printed := cli.Run(0, "hsm", "backup", "far", "--out", out, "--verify")
+		files, err := filepath.Glob(filepath.Join(out, "far-*.manifest.json"))
+		if err != nil || len(files) != 1 {
+			t.Fatalf("manifests %v %v\n%s", files, err, printed)
+		}
+		manifest = files[0]
+		old = s.CRL("issuing")
+		if !site.Revokes(old, revoked.Serial) {
+			t.Fatal("the old CRL lacks the revocation")
+		}
+		oldRoot = filepath.Join(out, "root.pem")
+		if err := os.WriteFile(oldRoot, []byte(s.Read("root.pem")), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		s.Stop()
+		before = s.AuditVerify()
+		for what, text := range map[string]string{"the designation": designated, "the manifest": printed} {
+			if !strings.Contains(text, "ledger   "+before.Ledger+"\n") {
+				t.Errorf("%s does not show the ledger's id:\n%s", what, text)
+			}
+		}
+		lost = s.Dir + "-lost"
+		if err := os.Rename(s.Dir, lost); err != nil {
+			t.Fatal(err)
+		}
 
-	officers := filepath.Join(lost, "officers") // they have their keys with them
+		officers = filepath.Join(lost, "officers") // they have their keys with them
+	})
 
 	// The other site: a configuration whose one member is the backup token.
 	n := site.New(t)
@@ -132,276 +150,303 @@ func TestBackupAndRestore(t *testing.T) {
 		return out
 	}
 
-	// Rehearse, also with what was tampered with.
-	report := filepath.Join(out, "report.json")
-	id := []string{"--ledger", before.Ledger}
-	bare(2, "hsm", "rehearse", "--manifest", manifest, "--config", config)
-	bare(0, append([]string{"hsm", "rehearse", "--manifest", manifest, "--config", config, "--out", report}, id...)...)
-	var r struct {
-		OK   bool
-		Keys []struct {
-			Key string
-			OK  bool
-		}
-	}
-	b, err := os.ReadFile(report)
-	if err != nil || json.Unmarshal(b, &r) != nil || !r.OK || len(r.Keys) != 4 {
-		t.Errorf("report: %v\n%s", err, b)
-	}
-	if text := bare(0, append([]string{"hsm", "rehearse", "--manifest", manifest, "--config", config}, id...)...); !strings.Contains(text,
-		"can be fully restored") {
-		t.Errorf("report:\n%s", text)
-	}
-	original, err := os.ReadFile(manifest)
-	if err != nil {
-		t.Fatal(err)
-	}
-	bad := filepath.Join(out, "bad.manifest.json")
-	proof, err := os.ReadFile(strings.TrimSuffix(manifest, ".manifest.json") + ".proof")
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := os.WriteFile(filepath.Join(out, "bad.proof"), proof, 0o600); err != nil {
-		t.Fatal(err)
-	}
-	for what, change := range map[string]string{
-		"a number": strings.Replace(string(original), `"crl_number": `, `"crl_number": 1`, 1), "a field": strings.Replace(string(original),
-			`"version"`, `"extra": 1, "version"`, 1), "the end": string(original[:len(original)-40]),
-	} {
-		if err := os.WriteFile(bad, []byte(change), 0o600); err != nil {
-			t.Fatal(err)
-		}
-		for _, args := range [][]string{
-			append([]string{"rehearse", "--config", config}, id...),
-			append([]string{"restore", "--request", filepath.Join(out, "no")}, id...),
-		} {
-			if text := bare(7, append([]string{"hsm", args[0], "--manifest", bad}, args[1:]...)...); !strings.Contains(text, "manifest") {
-				t.Errorf("%s: %s", what, text)
+	var id []string
+	t.Step("a rehearsal reports, and refuses changed manifests", func() {
+		report := filepath.Join(out, "report.json")
+		id = []string{"--ledger", before.Ledger}
+		bare(2, "hsm", "rehearse", "--manifest", manifest, "--config", config)
+		bare(0, append([]string{"hsm", "rehearse", "--manifest", manifest, "--config", config, "--out", report}, id...)...)
+		var r struct {
+			OK   bool
+			Keys []struct {
+				Key string
+				OK  bool
 			}
 		}
-	}
-
-	forgedManifest(t, manifest, config, before.Ledger, false)
-	forgedManifest(t, manifest, config, before.Ledger, true)
-
-	// The officers decide without a server.
-	request := filepath.Join(out, "request.json")
-	adminFile := filepath.Join(n.Dir, "admin.token")
-	bare(0, append([]string{"hsm", "restore", "--manifest", manifest, "--request", request}, id...)...)
-	restore := append([]string{
-		"hsm", "restore", "--manifest", manifest, "--config", config, "--warrant", request, "--admin-token", adminFile,
-	}, id...)
-	bare(4, restore...)
-	sign := func(want int, name string) {
-		t.Helper()
-		bare(want, "approve", "sign", "--file", request, "--officer", name, "--key", filepath.Join(officers, name+".pem"))
-	}
-	sign(0, "officer-1")
-	sign(4, "officer-1")
-	if text := bare(4, restore...); !strings.Contains(text, "1 approvals, 2 needed") {
-		t.Errorf("restored by one officer: %s", text)
-	}
-	sign(0, "officer-2")
-	// Killed between an issuer and its revocations: nobody finishes that, it begins again.
-	killed := exec.Command(program.Chancery, restore...)
-	killed.Env = append(os.Environ(), "CHANCERY_FAILPOINT=restored-issuer:2")
-	if text, err := killed.CombinedOutput(); err == nil || killed.ProcessState.Exited() {
-		t.Fatalf("the restore was not killed: %s", text)
-	}
-	fail(n, 3, "restore", "empty")
-	if out, code := program.Run(t, nil, program.Chancery, "audit", "verify", "--dir", n.Dir); code != 7 ||
-		!strings.Contains(out, "never finished") {
-		t.Errorf("audit verify accepts half a restore: %s", out)
-	}
-	for _, gone := range []string{"chancery.db", "chancery.db-wal", "chancery.db-shm", "journal", "officers"} {
-		if err := os.RemoveAll(filepath.Join(n.Dir, gone)); err != nil {
-			t.Fatal(err)
+		b, err := os.ReadFile(report)
+		if err != nil || json.Unmarshal(b, &r) != nil || !r.OK || len(r.Keys) != 4 {
+			t.Errorf("report: %v\n%s", err, b)
 		}
-	}
-	if text := bare(0, restore...); !strings.Contains(text, before.Origin) {
-		t.Errorf("restore: %s", text)
-	}
-	bare(3, restore...) // the database is not empty any more
-	// Nor does the warrant restore another ledger from this token.
-	elsewhere := filepath.Join(t.TempDir(), "chancery.yaml")
-	again := strings.ReplaceAll(n.Read("chancery.yaml"), n.Dir, filepath.Dir(elsewhere))
-	again = strings.ReplaceAll(again, filepath.Join(filepath.Dir(elsewhere), "journal"), filepath.Join(filepath.Dir(elsewhere), "j"))
-	if err := os.WriteFile(elsewhere, []byte(again), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	twice := slices.Clone(restore)
-	twice[slices.Index(twice, config)] = elsewhere
-	if text := bare(4, twice...); !strings.Contains(text, "has already restored ledger") {
-		t.Errorf("ATTACK WORKED: a warrant restored twice: %s", text)
-	}
-
-	// The CA continues.
-	n.Start()
-	if n.Read("root.pem") != string(must1(os.ReadFile(oldRoot))) {
-		t.Error("another root")
-	}
-	client, adminToken = n.Client(), n.Token()
-	fresh, err := n.Issue(client, adminToken, "fresh.example")
-	if err != nil {
-		t.Fatal(err)
-	}
-	for name, c := range map[string]site.Issued{"fresh": fresh, "kept": kept} {
-		cert, chain := filepath.Join(out, name+".pem"), filepath.Join(out, name+"-chain.pem")
-		if err := os.WriteFile(cert, []byte(c.Certificate), 0o600); err != nil {
-			t.Fatal(err)
+		if text := bare(0, append([]string{"hsm", "rehearse", "--manifest", manifest, "--config", config},
+			id...)...); !strings.Contains(text,
+			"can be fully restored") {
+			t.Errorf("report:\n%s", text)
 		}
-		if err := os.WriteFile(chain, []byte(c.Chain), 0o600); err != nil {
-			t.Fatal(err)
-		}
-		program.Must(t, nil, "openssl", "verify", "-CAfile", oldRoot, "-untrusted", chain, cert)
-	}
-	l := n.CRL("issuing")
-	if !site.Revokes(l, revoked.Serial) || site.Revokes(l, kept.Serial) {
-		t.Error("the new CRL does not hold what the old one did")
-	}
-	if l.Number.Uint64() < uint64(l.ThisUpdate.Add(-time.Hour).Unix())<<24 || old.Number.Uint64() >= 1<<40 ||
-		!l.ThisUpdate.After(old.ThisUpdate) {
-		t.Errorf("CRL numbers %v and %v are not disjoint, or %v is not after %v", old.Number, l.Number, l.ThisUpdate, old.ThisUpdate)
-	}
-	// What the old ledger issued can be revoked here.
-	revoke := func(serial, reason, certificate string) int {
-		t.Helper()
-		code, _ := n.API(client, adminToken, "POST", "/api/v1/certificates/"+serial+"/revoke",
-			map[string]any{"reason": reason, "certificate": certificate}, nil)
-		return code
-	}
-	for what, code := range map[string]int{
-		"by its serial alone": revoke(kept.Serial, "superseded", ""),
-		"an invented serial":  revoke("1234567890abcdef", "superseded", kept.Certificate),
-		"the issuing CA":      revoke(serialOf(t, kept.Chain), "superseded", kept.Chain),
-		"a certificate of somebody else": revoke(serialOf(t, foreignCertificate(t, kept.Serial)),
-			"superseded", foreignCertificate(t, kept.Serial)),
-	} {
-		if code < 400 || code >= 500 {
-			t.Errorf("%s: status %d", what, code)
-		}
-	}
-	if _, err := n.API(client, adminToken, "POST", "/api/v1/certificates/"+kept.Serial+"/revoke", map[string]any{"reason": "superseded"},
-		nil); err == nil || !strings.Contains(err.Error(), "sending the certificate itself") {
-		t.Errorf("by its serial alone: %v", err)
-	}
-	der, _ := pem.Decode([]byte(kept.Certificate))
-	for _, c := range []struct{ serial, reason, certificate string }{
-		{revoked.Serial, "keyCompromise", revoked.Certificate}, // the worse reason replaces the other, also of what was carried over
-		{kept.Serial, "superseded", kept.Certificate},
-		{kept.Serial, "keyCompromise", base64.StdEncoding.EncodeToString(der.Bytes)},
-	} {
-		if code := revoke(c.serial, c.reason, c.certificate); code != 202 {
-			t.Fatalf("revoking what the old ledger issued: status %d", code)
-		}
-	}
-	await.Until(t, "both certificates of the old ledger are on the new CRL", func() bool {
-		c := n.CRL("issuing")
-		return reasonOf(c, kept.Serial) == 1 && reasonOf(c, revoked.Serial) == 1
-	})
-	if c := n.CRL("issuing"); len(c.RevokedCertificateEntries) != 2 {
-		t.Errorf("%d entries on the CRL", len(c.RevokedCertificateEntries))
-	}
-	ncli := site.CommandLine{T: t, S: n}
-	leftovers(t, ncli.Run(7, "hsm", "verify"))
-	doc := filepath.Join(out, "contract.txt")
-	if err := os.WriteFile(doc, []byte("a contract"), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	// A key that was disabled never became usable here.
-	ncli.Run(1, "sign", doc, "--key", "late", "--out", doc+".no")
-	if changed := leavesOf(t, n, audit.OpKeyState); changed != 0 {
-		t.Errorf("%d leaves change the state of a key", changed)
-	}
-	ncli.Run(0, "key", "enable", "late", "--reason", "now")
-	for _, key := range []string{"document", "late"} {
-		ncli.Run(0, "sign", doc, "--key", key, "--out", doc+"."+key)
-	}
-	// The cluster grows again: the restored keys are copied like any others.
-	if err := os.WriteFile(config, []byte(strings.Replace(n.Read("chancery.yaml"), token, token+site.NewBackupToken(t, "near"), 1)),
-		0o600); err != nil {
-		t.Fatal(err)
-	}
-	if err := os.Symlink(officers, filepath.Join(n.Dir, "officers")); err != nil {
-		t.Fatal(err)
-	}
-	ncli.Approve(nil, "hsm", "add", "near")
-	leftovers(t, ncli.Run(7, "hsm", "verify"))
-	if rep := n.AuditVerify(); rep.Origin == before.Origin || rep.Revocations != 2 || rep.Succeeds != before.Ledger {
-		t.Errorf("audit of the new ledger: %+v", rep)
-	}
-	var previous string
-	db, err := dbstore.OpenSnapshot(t.Context(), "sqlite:"+filepath.Join(n.Dir, "chancery.db"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer db.Close()
-	if err := db.Leaves(t.Context(), 0, 1, func(_ uint64, b []byte) error { previous = string(b); return nil }); err != nil ||
-		!strings.Contains(previous, before.Origin+"\n") {
-		t.Errorf("leaf 0 does not name the predecessor: %v", err)
-	}
-	n.Stop()
-	n.Start() // and once more
-	n.Stop()
-	n.AuditVerify()
-	// What was carried over cannot be changed afterwards.
-	for what, change := range map[string]string{
-		"a carried revocation is gone": "DELETE FROM revocation WHERE leaf = (SELECT min(leaf) FROM revocation)",
-		"a carried revocation ends early": "UPDATE revocation SET not_after = not_after - 1 WHERE leaf = (SELECT " +
-			"min(leaf) FROM revocation)",
-		"another reason":      "UPDATE revocation SET reason = 0 WHERE leaf = (SELECT min(leaf) FROM revocation)",
-		"CRL numbers go back": "UPDATE issuer SET crl_number = 3 WHERE name = 'issuing'",
-		"a root whose CRL was never renewed": "UPDATE crl SET begun = begun + 1 WHERE issuer = (SELECT spki_hash FROM issuer " +
-			"WHERE name = 'root')",
-		"a restored key is another": "UPDATE hsm_key SET name = 'other' WHERE name = 'late'",
-		"one officer is enough":     "UPDATE roster SET quorum = 1",
-	} {
-		copied := filepath.Join(t.TempDir(), "chancery.db")
-		program.Must(t, nil, "cp", filepath.Join(n.Dir, "chancery.db"), copied)
-		db, err := sql.Open("sqlite3", copied)
+		original, err := os.ReadFile(manifest)
 		if err != nil {
 			t.Fatal(err)
 		}
-		if res, err := db.Exec(change); err != nil {
-			t.Fatal(err)
-		} else if rows, _ := res.RowsAffected(); rows != 1 {
-			t.Fatalf("%s: %d rows changed", what, rows)
-		}
-		db.Close()
-		overlay := filepath.Join(t.TempDir(), "copied.yaml")
-		if err := os.WriteFile(overlay, []byte("database: sqlite:"+copied+"\n"), 0o600); err != nil {
+		bad := filepath.Join(out, "bad.manifest.json")
+		proof, err := os.ReadFile(strings.TrimSuffix(manifest, ".manifest.json") + ".proof")
+		if err != nil {
 			t.Fatal(err)
 		}
-		if out, code := program.Run(t, nil, program.Chancery, "audit", "verify", "--dir", n.Dir, "--config", overlay); code != 7 {
-			t.Errorf("%s: audit verify ends with %d\n%s", what, code, out)
+		if err := os.WriteFile(filepath.Join(out, "bad.proof"), proof, 0o600); err != nil {
+			t.Fatal(err)
 		}
-	}
+		for what, change := range map[string]string{
+			"a number": strings.Replace(string(original), `"crl_number": `, `"crl_number": 1`, 1),
+			"a field": strings.Replace(string(original),
+				`"version"`, `"extra": 1, "version"`, 1), "the end": string(original[:len(original)-40]),
+		} {
+			if err := os.WriteFile(bad, []byte(change), 0o600); err != nil {
+				t.Fatal(err)
+			}
+			for _, args := range [][]string{
+				append([]string{"rehearse", "--config", config}, id...),
+				append([]string{"restore", "--request", filepath.Join(out, "no")}, id...),
+			} {
+				if text := bare(7, append([]string{"hsm", args[0], "--manifest", bad}, args[1:]...)...); !strings.Contains(text,
+					"manifest") {
+					t.Errorf("%s: %s", what, text)
+				}
+			}
+		}
 
-	// The old one comes back, and is retired.
-	if err := os.Rename(lost, s.Dir); err != nil {
-		t.Fatal(err)
-	}
-	startWithCopies(t, s, append([]string{"hsm", "rehearse", "--config", config}, id...))
-	client, adminToken = s.Client(), s.Token()
-	cli.Approve(nil, "hsm", "retire", "--reason", "restored elsewhere")
-	if _, err := s.Issue(client, adminToken, "late.example"); err == nil || !strings.Contains(err.Error(), "503") {
-		t.Errorf("a retired cluster signs: %v", err)
-	}
-	await.Until(t, "/readyz of a retired cluster is 503", func() bool {
-		code, _ := s.API(client, adminToken, "GET", "/readyz", nil, nil)
-		return code == 503
+		forgedManifest(t, manifest, config, before.Ledger, false)
+		forgedManifest(t, manifest, config, before.Ledger, true)
 	})
-	cli.Run(1, "hsm", "admit", "alpha", "--reason", "no")
-	s.Stop()
-	s.AuditVerify()
-	fail(s, 6, "retired")
-	if daily, _ := filepath.Glob(filepath.Join(backupDir, "far-*.manifest.json")); len(daily) == 0 {
-		t.Error("no daily manifest was written")
-	}
+
+	var restore []string
+	t.Step("a restore needs both officers", func() {
+		request := filepath.Join(out, "request.json")
+		adminFile := filepath.Join(n.Dir, "admin.token")
+		bare(0, append([]string{"hsm", "restore", "--manifest", manifest, "--request", request}, id...)...)
+		restore = append([]string{
+			"hsm", "restore", "--manifest", manifest, "--config", config, "--warrant", request, "--admin-token", adminFile,
+		}, id...)
+		bare(4, restore...)
+		sign := func(want int, name string) {
+			t.Helper()
+			bare(want, "approve", "sign", "--file", request, "--officer", name, "--key", filepath.Join(officers, name+".pem"))
+		}
+		sign(0, "officer-1")
+		sign(4, "officer-1")
+		if text := bare(4, restore...); !strings.Contains(text, "1 approvals, 2 needed") {
+			t.Errorf("restored by one officer: %s", text)
+		}
+		sign(0, "officer-2")
+	})
+
+	t.Step("a killed restore begins again", func() {
+		// Killed between an issuer and its revocations: nobody finishes that, it begins again.
+		killed := exec.Command(program.Chancery, restore...)
+		killed.Env = append(os.Environ(), "CHANCERY_FAILPOINT=restored-issuer:2")
+		if text, err := killed.CombinedOutput(); err == nil || killed.ProcessState.Exited() {
+			t.Fatalf("the restore was not killed: %s", text)
+		}
+		fail(n, 3, "restore", "empty")
+		if out, code := program.Run(t, nil, program.Chancery, "audit", "verify", "--dir", n.Dir); code != 7 ||
+			!strings.Contains(out, "never finished") {
+			t.Errorf("audit verify accepts half a restore: %s", out)
+		}
+		for _, gone := range []string{"chancery.db", "chancery.db-wal", "chancery.db-shm", "journal", "officers"} {
+			if err := os.RemoveAll(filepath.Join(n.Dir, gone)); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if text := bare(0, restore...); !strings.Contains(text, before.Origin) {
+			t.Errorf("restore: %s", text)
+		}
+	})
+
+	t.Step("a warrant restores once", func() {
+		bare(3, restore...) // the database is not empty any more
+		// Nor does the warrant restore another ledger from this token.
+		elsewhere := filepath.Join(t.TempDir(), "chancery.yaml")
+		again := strings.ReplaceAll(n.Read("chancery.yaml"), n.Dir, filepath.Dir(elsewhere))
+		again = strings.ReplaceAll(again, filepath.Join(filepath.Dir(elsewhere), "journal"), filepath.Join(filepath.Dir(elsewhere), "j"))
+		if err := os.WriteFile(elsewhere, []byte(again), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		twice := slices.Clone(restore)
+		twice[slices.Index(twice, config)] = elsewhere
+		if text := bare(4, twice...); !strings.Contains(text, "has already restored ledger") {
+			t.Errorf("ATTACK WORKED: a warrant restored twice: %s", text)
+		}
+	})
+
+	t.Step("the CA continues at the other site", func() {
+		n.Start()
+		if n.Read("root.pem") != string(must1(os.ReadFile(oldRoot))) {
+			t.Error("another root")
+		}
+		client, adminToken = n.Client(), n.Token()
+		fresh, err := n.Issue(client, adminToken, "fresh.example")
+		if err != nil {
+			t.Fatal(err)
+		}
+		for name, c := range map[string]site.Issued{"fresh": fresh, "kept": kept} {
+			cert, chain := filepath.Join(out, name+".pem"), filepath.Join(out, name+"-chain.pem")
+			if err := os.WriteFile(cert, []byte(c.Certificate), 0o600); err != nil {
+				t.Fatal(err)
+			}
+			if err := os.WriteFile(chain, []byte(c.Chain), 0o600); err != nil {
+				t.Fatal(err)
+			}
+			program.Must(t, nil, "openssl", "verify", "-CAfile", oldRoot, "-untrusted", chain, cert)
+		}
+		l := n.CRL("issuing")
+		if !site.Revokes(l, revoked.Serial) || site.Revokes(l, kept.Serial) {
+			t.Error("the new CRL does not hold what the old one did")
+		}
+		if l.Number.Uint64() < uint64(l.ThisUpdate.Add(-time.Hour).Unix())<<24 || old.Number.Uint64() >= 1<<40 ||
+			!l.ThisUpdate.After(old.ThisUpdate) {
+			t.Errorf("CRL numbers %v and %v are not disjoint, or %v is not after %v", old.Number, l.Number, l.ThisUpdate, old.ThisUpdate)
+		}
+	})
+
+	t.Step("certificates of the old ledger can be revoked", func() {
+		revoke := func(serial, reason, certificate string) int {
+			t.Helper()
+			code, _ := n.API(client, adminToken, "POST", "/api/v1/certificates/"+serial+"/revoke",
+				map[string]any{"reason": reason, "certificate": certificate}, nil)
+			return code
+		}
+		for what, code := range map[string]int{
+			"by its serial alone": revoke(kept.Serial, "superseded", ""),
+			"an invented serial":  revoke("1234567890abcdef", "superseded", kept.Certificate),
+			"the issuing CA":      revoke(serialOf(t, kept.Chain), "superseded", kept.Chain),
+			"a certificate of somebody else": revoke(serialOf(t, foreignCertificate(t, kept.Serial)),
+				"superseded", foreignCertificate(t, kept.Serial)),
+		} {
+			if code < 400 || code >= 500 {
+				t.Errorf("%s: status %d", what, code)
+			}
+		}
+		if _, err := n.API(client, adminToken, "POST", "/api/v1/certificates/"+kept.Serial+"/revoke",
+			map[string]any{"reason": "superseded"},
+			nil); err == nil || !strings.Contains(err.Error(), "sending the certificate itself") {
+			t.Errorf("by its serial alone: %v", err)
+		}
+		der, _ := pem.Decode([]byte(kept.Certificate))
+		for _, c := range []struct{ serial, reason, certificate string }{
+			{revoked.Serial, "keyCompromise", revoked.Certificate}, // the worse reason replaces the other, also of what was carried over
+			{kept.Serial, "superseded", kept.Certificate},
+			{kept.Serial, "keyCompromise", base64.StdEncoding.EncodeToString(der.Bytes)},
+		} {
+			if code := revoke(c.serial, c.reason, c.certificate); code != 202 {
+				t.Fatalf("revoking what the old ledger issued: status %d", code)
+			}
+		}
+		await.Until(t, "both certificates of the old ledger are on the new CRL", func() bool {
+			c := n.CRL("issuing")
+			return reasonOf(c, kept.Serial) == 1 && reasonOf(c, revoked.Serial) == 1
+		})
+		if c := n.CRL("issuing"); len(c.RevokedCertificateEntries) != 2 {
+			t.Errorf("%d entries on the CRL", len(c.RevokedCertificateEntries))
+		}
+	})
+
+	var ncli site.CommandLine
+	t.Step("restored keys sign, and a disabled one stays disabled", func() {
+		ncli = site.CommandLine{T: t, S: n}
+		leftovers(t, ncli.Run(7, "hsm", "verify"))
+		doc := filepath.Join(out, "contract.txt")
+		if err := os.WriteFile(doc, []byte("a contract"), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		// A key that was disabled never became usable here.
+		ncli.Run(1, "sign", doc, "--key", "late", "--out", doc+".no")
+		if changed := leavesOf(t, n, audit.OpKeyState); changed != 0 {
+			t.Errorf("%d leaves change the state of a key", changed)
+		}
+		ncli.Run(0, "key", "enable", "late", "--reason", "now")
+		for _, key := range []string{"document", "late"} {
+			ncli.Run(0, "sign", doc, "--key", key, "--out", doc+"."+key)
+		}
+	})
+
+	t.Step("restored keys are copied to a new HSM", func() {
+		// The cluster grows again: the restored keys are copied like any others.
+		if err := os.WriteFile(config, []byte(strings.Replace(n.Read("chancery.yaml"), token, token+site.NewBackupToken(t, "near"), 1)),
+			0o600); err != nil {
+			t.Fatal(err)
+		}
+		if err := os.Symlink(officers, filepath.Join(n.Dir, "officers")); err != nil {
+			t.Fatal(err)
+		}
+		ncli.Approve(nil, "hsm", "add", "near")
+		leftovers(t, ncli.Run(7, "hsm", "verify"))
+		if rep := n.AuditVerify(); rep.Origin == before.Origin || rep.Revocations != 2 || rep.Succeeds != before.Ledger {
+			t.Errorf("audit of the new ledger: %+v", rep)
+		}
+		var previous string
+		db, err := dbstore.OpenSnapshot(t.Context(), "sqlite:"+filepath.Join(n.Dir, "chancery.db"))
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer db.Close()
+		if err := db.Leaves(t.Context(), 0, 1, func(_ uint64, b []byte) error { previous = string(b); return nil }); err != nil ||
+			!strings.Contains(previous, before.Origin+"\n") {
+			t.Errorf("leaf 0 does not name the predecessor: %v", err)
+		}
+		n.Stop()
+		n.Start() // and once more
+		n.Stop()
+		n.AuditVerify()
+	})
+
+	t.Step("what was carried over cannot be changed", func() {
+		for what, change := range map[string]string{
+			"a carried revocation is gone": "DELETE FROM revocation WHERE leaf = (SELECT min(leaf) FROM revocation)",
+			"a carried revocation ends early": "UPDATE revocation SET not_after = not_after - 1 WHERE leaf = (SELECT " +
+				"min(leaf) FROM revocation)",
+			"another reason":      "UPDATE revocation SET reason = 0 WHERE leaf = (SELECT min(leaf) FROM revocation)",
+			"CRL numbers go back": "UPDATE issuer SET crl_number = 3 WHERE name = 'issuing'",
+			"a root whose CRL was never renewed": "UPDATE crl SET begun = begun + 1 WHERE issuer = (SELECT spki_hash FROM issuer " +
+				"WHERE name = 'root')",
+			"a restored key is another": "UPDATE hsm_key SET name = 'other' WHERE name = 'late'",
+			"one officer is enough":     "UPDATE roster SET quorum = 1",
+		} {
+			copied := filepath.Join(t.TempDir(), "chancery.db")
+			program.Must(t, nil, "cp", filepath.Join(n.Dir, "chancery.db"), copied)
+			db, err := sql.Open("sqlite3", copied)
+			if err != nil {
+				t.Fatal(err)
+			}
+			if res, err := db.Exec(change); err != nil {
+				t.Fatal(err)
+			} else if rows, _ := res.RowsAffected(); rows != 1 {
+				t.Fatalf("%s: %d rows changed", what, rows)
+			}
+			db.Close()
+			overlay := filepath.Join(t.TempDir(), "copied.yaml")
+			if err := os.WriteFile(overlay, []byte("database: sqlite:"+copied+"\n"), 0o600); err != nil {
+				t.Fatal(err)
+			}
+			if out, code := program.Run(t, nil, program.Chancery, "audit", "verify", "--dir", n.Dir, "--config", overlay); code != 7 {
+				t.Errorf("%s: audit verify ends with %d\n%s", what, code, out)
+			}
+		}
+	})
+
+	t.Step("the old site is retired", func() {
+		if err := os.Rename(lost, s.Dir); err != nil {
+			t.Fatal(err)
+		}
+		startWithCopies(t, s, append([]string{"hsm", "rehearse", "--config", config}, id...))
+		client, adminToken = s.Client(), s.Token()
+		cli.Approve(nil, "hsm", "retire", "--reason", "restored elsewhere")
+		if _, err := s.Issue(client, adminToken, "late.example"); err == nil || !strings.Contains(err.Error(), "503") {
+			t.Errorf("a retired cluster signs: %v", err)
+		}
+		await.Until(t, "/readyz of a retired cluster is 503", func() bool {
+			code, _ := s.API(client, adminToken, "GET", "/readyz", nil, nil)
+			return code == 503
+		})
+		cli.Run(1, "hsm", "admit", "alpha", "--reason", "no")
+		s.Stop()
+		s.AuditVerify()
+		fail(s, 6, "retired")
+		if daily, _ := filepath.Glob(filepath.Join(backupDir, "far-*.manifest.json")); len(daily) == 0 {
+			t.Error("no daily manifest was written")
+		}
+	})
 }
 
 // leavesOf counts the leaves of an operation.
-func leavesOf(t *testing.T, s *site.Site, op audit.Op) (count int) {
+func leavesOf(t testing.TB, s *site.Site, op audit.Op) (count int) {
 	t.Helper()
 	db, err := dbstore.OpenSnapshot(t.Context(), "sqlite:"+filepath.Join(s.Dir, "chancery.db"))
 	if err != nil {
@@ -425,7 +470,7 @@ func leavesOf(t *testing.T, s *site.Site, op audit.Op) (count int) {
 	return count
 }
 
-func serialOf(t *testing.T, text string) string {
+func serialOf(t testing.TB, text string) string {
 	t.Helper()
 	block, _ := pem.Decode([]byte(text))
 	c, err := x509.ParseCertificate(block.Bytes)
@@ -436,7 +481,7 @@ func serialOf(t *testing.T, text string) string {
 }
 
 // foreignCertificate has the issuing CA's name and one of its serials, and another's signature.
-func foreignCertificate(t *testing.T, serial string) string {
+func foreignCertificate(t testing.TB, serial string) string {
 	t.Helper()
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
@@ -464,7 +509,7 @@ func reasonOf(l *x509.RevocationList, serial string) int {
 
 // leftovers expects no findings but the keys that interrupted restores made for their own ledgers: the token has them until
 // someone destroys them.
-func leftovers(t *testing.T, out string) {
+func leftovers(t testing.TB, out string) {
 	t.Helper()
 	n := 0
 	for line := range strings.Lines(out) {
@@ -493,7 +538,7 @@ func (k softKey) SignCheckpoint(_ context.Context, body []byte) ([]audit.Checkpo
 
 // forgedManifest is what someone with the files of a backup could forge: a ledger with officers of their own around the keys
 // of another. It is perfect but for the ledger's id. With older it has the form from before rosters could change.
-func forgedManifest(t *testing.T, manifest, config, ledgerID string, older bool) {
+func forgedManifest(t testing.TB, manifest, config, ledgerID string, older bool) {
 	t.Helper()
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()

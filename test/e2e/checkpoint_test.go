@@ -24,12 +24,14 @@ import (
 	"chancery/test/kit/await"
 	"chancery/test/kit/program"
 	"chancery/test/kit/site"
+	"chancery/test/kit/story"
 )
 
 // TestCheckpointOfEveryMember inspects checkpoints and tiles from outside, with nothing but packages of others, while members
 // come, go and are down: one valid line is enough, and a member that joins brings a line of its own.
-func TestCheckpointOfEveryMember(t *testing.T) {
-	t.Parallel()
+func TestCheckpointOfEveryMember(whole *testing.T) {
+	whole.Parallel()
+	t := story.Of(whole)
 	s := site.New(t)
 	s.Start()
 	cli := site.CommandLine{T: t, S: s}
@@ -42,128 +44,146 @@ func TestCheckpointOfEveryMember(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	issue()
-	w := &outsider{t: t, s: s, cli: cli}
-	first := w.checkpoint("checkpoint-alpha", "checkpoint-beta")
-	w.entries(first)
-	if out := strings.Split(cli.Run(0, "audit", "keys"), "\n"); len(out) != 3 || !strings.HasPrefix(out[0], first.origin+"+") ||
-		!strings.HasSuffix(out[1], "  checkpoint-beta, usable, entry 0") {
-		t.Errorf("audit keys:\n%s", strings.Join(out, "\n"))
-	}
-	folder, state := filepath.Join(t.TempDir(), "export"), filepath.Join(t.TempDir(), "state")
+
+	var (
+		w      *outsider
+		first  seen
+		folder string
+		state  string
+	)
 	goOn := func() { // an auditor who continues from the last time
 		t.Helper()
 		program.Must(t, nil, program.Chancery, "audit", "export", "--dir", s.Dir, "--config", s.OverlayFile, "--out", folder)
 		program.VerifyExport(t, 0, "--state", state, folder)
 	}
-	goOn()
-
-	// One is down: its line is missing, and the CA continues.
-	cli.Run(0, "hsm", "drain", "beta")
-	issue()
-	second := w.checkpoint("checkpoint-alpha")
-	w.consistent(first, second)
-	if out := cli.Run(1, "hsm", "drain", "alpha"); !strings.Contains(out, "only one") {
-		t.Errorf("draining the last:\n%s", out)
-	}
-	cli.Run(0, "hsm", "admit", "beta")
-	issue()
-	w.checkpoint("checkpoint-alpha", "checkpoint-beta")
-
-	// A token of its own for checkpoints: no SO PIN, no keys of the CA.
-	configure(s, "gamma", "    role: checkpoint\n")
-	if out := cli.Approve(issue, "hsm", "add", "gamma"); !strings.Contains(out, "passed its key proof") {
-		t.Errorf("adding gamma: %s", out)
-	}
-	issue()
-	w.checkpoint("checkpoint-alpha", "checkpoint-beta", "checkpoint-gamma")
-	var keys struct {
-		Keys []struct {
-			Name    string
-			Members []string
+	t.Step("both members sign checkpoints", func() {
+		issue()
+		w = &outsider{t: t, s: s, cli: cli}
+		first = w.checkpoint("checkpoint-alpha", "checkpoint-beta")
+		w.entries(first)
+		if out := strings.Split(cli.Run(0, "audit", "keys"), "\n"); len(out) != 3 || !strings.HasPrefix(out[0], first.origin+"+") ||
+			!strings.HasSuffix(out[1], "  checkpoint-beta, usable, entry 0") {
+			t.Errorf("audit keys:\n%s", strings.Join(out, "\n"))
 		}
-	}
-	if _, err := s.API(client, token, "GET", "/api/v1/keys", nil, &keys); err != nil {
-		t.Fatal(err)
-	}
-	for _, k := range keys.Keys {
-		if own := strings.HasSuffix(k.Name, "-gamma"); slices.Contains(k.Members, "gamma") != own {
-			t.Errorf("key %s is on %v", k.Name, k.Members)
-		}
-	}
-	cli.Approve(nil, "key", "generate", "contracts", "--purpose", "document", "--algorithm", "P-256")
-	goOn()
+		folder, state = filepath.Join(t.TempDir(), "export"), filepath.Join(t.TempDir(), "state")
+		goOn()
+	})
 
-	// Only the late key signs for a while: a verifier that knows that its generation is covered by checkpoints of the first
-	// keys accepts that, here and at the next start.
-	pocket := func(from, to string) {
-		t.Helper()
-		for _, m := range []string{"alpha", "beta"} {
-			if err := os.Rename(filepath.Join(s.Dir, "hsm", m, from), filepath.Join(s.Dir, "hsm", m, to)); err != nil {
-				t.Fatal(err)
+	t.Step("the CA continues without one", func() {
+		cli.Run(0, "hsm", "drain", "beta")
+		issue()
+		second := w.checkpoint("checkpoint-alpha")
+		w.consistent(first, second)
+		if out := cli.Run(1, "hsm", "drain", "alpha"); !strings.Contains(out, "only one") {
+			t.Errorf("draining the last:\n%s", out)
+		}
+		cli.Run(0, "hsm", "admit", "beta")
+		issue()
+		w.checkpoint("checkpoint-alpha", "checkpoint-beta")
+	})
+
+	t.Step("a token for checkpoints only joins", func() {
+		// A token of its own for checkpoints: no SO PIN, no keys of the CA.
+		configure(s, "gamma", "    role: checkpoint\n")
+		if out := cli.Approve(issue, "hsm", "add", "gamma"); !strings.Contains(out, "passed its key proof") {
+			t.Errorf("adding gamma: %s", out)
+		}
+		issue()
+		w.checkpoint("checkpoint-alpha", "checkpoint-beta", "checkpoint-gamma")
+		var keys struct {
+			Keys []struct {
+				Name    string
+				Members []string
 			}
 		}
-	}
-	up := func(want int) {
-		t.Helper()
-		await.Until(t, "as many members are up as there should be", func() bool {
-			var list struct{ Members []struct{ State string } }
-			if _, err := s.API(client, token, "GET", "/api/v1/hsm/members", nil, &list); err != nil {
-				t.Fatal(err)
+		if _, err := s.API(client, token, "GET", "/api/v1/keys", nil, &keys); err != nil {
+			t.Fatal(err)
+		}
+		for _, k := range keys.Keys {
+			if own := strings.HasSuffix(k.Name, "-gamma"); slices.Contains(k.Members, "gamma") != own {
+				t.Errorf("key %s is on %v", k.Name, k.Members)
 			}
-			n := 0
-			for _, m := range list.Members {
-				if m.State == "up" {
-					n++
+		}
+		cli.Approve(nil, "key", "generate", "contracts", "--purpose", "document", "--algorithm", "P-256")
+		goOn()
+	})
+
+	t.Step("a later key signs alone", func() {
+		// Only the late key signs for a while: a verifier that knows that its generation is covered by checkpoints of the first
+		// keys accepts that, here and at the next start.
+		pocket := func(from, to string) {
+			t.Helper()
+			for _, m := range []string{"alpha", "beta"} {
+				if err := os.Rename(filepath.Join(s.Dir, "hsm", m, from), filepath.Join(s.Dir, "hsm", m, to)); err != nil {
+					t.Fatal(err)
 				}
 			}
-			return n == want
+		}
+		up := func(want int) {
+			t.Helper()
+			await.Until(t, "as many members are up as there should be", func() bool {
+				var list struct{ Members []struct{ State string } }
+				if _, err := s.API(client, token, "GET", "/api/v1/hsm/members", nil, &list); err != nil {
+					t.Fatal(err)
+				}
+				n := 0
+				for _, m := range list.Members {
+					if m.State == "up" {
+						n++
+					}
+				}
+				return n == want
+			})
+		}
+		pocket("tokens", "pocket")
+		csr, err := site.NewCSR("away.example.org")
+		if err != nil {
+			t.Fatal(err)
+		}
+		await.Until(t, "requests are refused with 503", func() bool { // the next signature finds out
+			resp := rawRequest(s, client, token, "/api/v1/certificates", map[string]string{"csr": csr, "profile": "tls-server"})
+			resp.Body.Close()
+			return resp.StatusCode == http.StatusServiceUnavailable
 		})
-	}
-	pocket("tokens", "pocket")
-	csr, err := site.NewCSR("away.example.org")
-	if err != nil {
-		t.Fatal(err)
-	}
-	await.Until(t, "requests are refused with 503", func() bool { // the next signature finds out
-		resp := rawRequest(s, client, token, "/api/v1/certificates", map[string]string{"csr": csr, "profile": "tls-server"})
-		resp.Body.Close()
-		return resp.StatusCode == http.StatusServiceUnavailable
+		up(1)
+		cli.Run(0, "hsm", "fence", "beta", "--reason", "its token is gone") // an entry
+		w.checkpoint("checkpoint-gamma")
+		goOn()
+		s.ExportVerify()
+		pocket("pocket", "tokens")
+		up(2)
+		cli.Run(0, "hsm", "admit", "beta", "--reason", "it is back")
+		s.Stop()
+		s.Start()
+		client = s.Client()
+		issue()
+		w.checkpoint("checkpoint-alpha", "checkpoint-beta", "checkpoint-gamma")
+		s.AuditVerify()
+		s.ExportVerify()
 	})
-	up(1)
-	cli.Run(0, "hsm", "fence", "beta", "--reason", "its token is gone") // an entry
-	w.checkpoint("checkpoint-gamma")
-	goOn()
-	s.ExportVerify()
-	pocket("pocket", "tokens")
-	up(2)
-	cli.Run(0, "hsm", "admit", "beta", "--reason", "it is back")
-	s.Stop()
-	s.Start()
-	client = s.Client()
-	issue()
-	w.checkpoint("checkpoint-alpha", "checkpoint-beta", "checkpoint-gamma")
-	s.AuditVerify()
-	s.ExportVerify()
 
-	// A member that leaves takes its key out of the checkpoints.
-	cli.Run(0, "hsm", "drain", "gamma")
-	cli.Approve(issue, "hsm", "remove", "gamma")
-	issue()
-	last := w.checkpoint("checkpoint-alpha", "checkpoint-beta")
-	w.consistent(first, last)
+	t.Step("a member that leaves signs no more", func() {
+		// A member that leaves takes its key out of the checkpoints.
+		cli.Run(0, "hsm", "drain", "gamma")
+		cli.Approve(issue, "hsm", "remove", "gamma")
+		issue()
+		last := w.checkpoint("checkpoint-alpha", "checkpoint-beta")
+		w.consistent(first, last)
+	})
 
-	// The officers may generate one more, on one member and on no other.
-	more := []string{"key", "generate", "notary", "--purpose", "checkpoint", "--algorithm", "Ed25519"}
-	if out := cli.Run(2, more...); !strings.Contains(out, "never leaves its member") {
-		t.Errorf("a checkpoint key for all members:\n%s", out)
-	}
-	cli.Approve(nil, append(more, "--members", "alpha")...)
-	issue()
-	w.checkpoint("checkpoint-alpha", "checkpoint-beta", "notary")
-	s.AuditVerify()
-	goOn()
-	s.ExportVerify()
+	t.Step("officers add a checkpoint key", func() {
+		// The officers may generate one more, on one member and on no other.
+		more := []string{"key", "generate", "notary", "--purpose", "checkpoint", "--algorithm", "Ed25519"}
+		if out := cli.Run(2, more...); !strings.Contains(out, "never leaves its member") {
+			t.Errorf("a checkpoint key for all members:\n%s", out)
+		}
+		cli.Approve(nil, append(more, "--members", "alpha")...)
+		issue()
+		w.checkpoint("checkpoint-alpha", "checkpoint-beta", "notary")
+		s.AuditVerify()
+		goOn()
+		s.ExportVerify()
+	})
 }
 
 // configure makes a token and names it in the configuration as a member.
@@ -191,7 +211,7 @@ func configure(s *site.Site, name, more string) {
 
 // outsider reads a ledger over HTTP with golang.org/x/mod and transparency-dev's packages.
 type outsider struct {
-	t   *testing.T
+	t   testing.TB
 	s   *site.Site
 	cli site.CommandLine
 }

@@ -17,6 +17,7 @@ import (
 	"chancery/test/kit/await"
 	"chancery/test/kit/browse"
 	"chancery/test/kit/site"
+	"chancery/test/kit/tier"
 	"chancery/test/released"
 )
 
@@ -24,6 +25,8 @@ import (
 // Chromium, finds a certificate, revokes it there, and looks for it on the CRL. An error in
 // the browser's console fails it.
 func TestConsole(t *testing.T) {
+	tier.Journey(t)
+	t.Parallel()
 	s := site.New(t)
 	revokeAlone(t, s)
 	s.Start()
@@ -79,6 +82,8 @@ func TestConsole(t *testing.T) {
 // approves in a second browser; the third votes at the command line. What they signed verifies offline. An officer who left
 // the roster is signed out, and their votes are void.
 func TestQuorumInBrowsers(t *testing.T) {
+	tier.Journey(t)
+	t.Parallel()
 	s := site.New(t)
 	s.Start()
 	line := site.CommandLine{T: t, S: s}

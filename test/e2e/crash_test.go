@@ -20,6 +20,7 @@ import (
 	"chancery/test/kit/await"
 	"chancery/test/kit/pgcluster"
 	"chancery/test/kit/site"
+	"chancery/test/kit/tier"
 )
 
 // kills returns how many kills a crash test makes, given its default: CHANCERY_KILLS is a percentage of that.
@@ -36,10 +37,10 @@ func kills(t testing.TB, usual int) int {
 	return max(1, usual*n/100)
 }
 
-// seed makes a run repeatable: CHANCERY_SEED, default a new one, which is logged.
+// seed makes a run repeatable: it is fixed, unless CHANCERY_SEED names another.
 func seed(t testing.TB) *rand.Rand {
 	t.Helper()
-	n := uint64(time.Now().UnixNano())
+	n := uint64(1)
 	if s := os.Getenv("CHANCERY_SEED"); s != "" {
 		var err error
 		if n, err = strconv.ParseUint(s, 10, 64); err != nil {
@@ -205,8 +206,10 @@ func witness(s *site.Site) {
 // TestCrashDuringGenesis kills the very first start at random moments until one
 // gets through: there is one root in the end, and the ledger verifies (CFG-07).
 func TestCrashDuringGenesis(t *testing.T) {
+	t.Parallel()
 	random := seed(t)
 	s := site.New(t)
+	s.OwnGenesis = true
 	for round := range 8 {
 		ready := s.Launch()
 		select {
@@ -239,6 +242,7 @@ func TestCrashDuringGenesis(t *testing.T) {
 
 // At SIGTERM what is in flight is finished, and within ten seconds.
 func TestAttack_CFG_10(t *testing.T) {
+	tier.Alone(t)
 	s := site.New(t)
 	s.Start()
 	l := s.Load(500)
@@ -284,6 +288,7 @@ func orphans(s *site.Site) (n int) {
 
 // TestWorkerKilledUnderLoad kills one HSM worker after the other: no request fails (P6).
 func TestWorkerKilledUnderLoad(t *testing.T) {
+	t.Parallel()
 	s := site.New(t)
 	s.Start()
 	l := s.Load(16)

@@ -12,12 +12,14 @@ import (
 	"chancery/hsmstore/softhsm"
 	"chancery/test/kit/program"
 	"chancery/test/kit/site"
+	"chancery/test/kit/story"
 )
 
 // TestDoctor inspects the HSMs of a dev folder: beside the running server, without it, and with one thing after another
 // broken.
-func TestDoctor(t *testing.T) {
-	t.Parallel()
+func TestDoctor(whole *testing.T) {
+	whole.Parallel()
+	t := story.Of(whole)
 	s := site.New(t)
 	s.Start()
 	pins := map[string]string{}
@@ -49,82 +51,94 @@ func TestDoctor(t *testing.T) {
 		}
 		return out
 	}
-	if out := runDoctor(0, "--dir", s.Dir); !strings.Contains(out, "✓ key root") || !strings.Contains(out, "HSM member beta") ||
-		strings.Contains(out, "✗") {
-		t.Errorf("beside the server:\n%s", out)
-	}
-	s.Stop()
 
-	var got struct {
-		OK      bool               `json:"ok"`
-		Members []doctor.Diagnosis `json:"members"`
-	}
-	if err := json.Unmarshal([]byte(runDoctor(0, "--dir", s.Dir, "--json", "--member", "beta")), &got); err != nil || !got.OK ||
-		len(got.Members) != 1 || got.Members[0].Member != "beta" || len(got.Members[0].Steps) < 15 {
-		t.Errorf("%v: %+v", err, got)
-	}
-	if out := runDoctor(0, "--dir", s.Dir, "--no-login"); !strings.Contains(out, "--no-login") {
-		t.Errorf("without login:\n%s", out)
-	}
-
-	alpha := filepath.Join(s.Dir, "hsm", "alpha", "pin")
-	if err := os.WriteFile(alpha, []byte(wrong+"\n"), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	out := runDoctor(6, "--dir", s.Dir)
-	for _, want := range []string{
-		"✗ login", "C_Login: CKR_PIN_INCORRECT", "used one try", "cause:", "next:", "HSM member beta", "✓ signature",
-	} {
-		if !strings.Contains(out, want) {
-			t.Errorf("%q is missing:\n%s", want, out)
+	t.Step("a running CA is healthy", func() {
+		if out := runDoctor(0, "--dir", s.Dir); !strings.Contains(out, "✓ key root") || !strings.Contains(out, "HSM member beta") ||
+			strings.Contains(out, "✗") {
+			t.Errorf("beside the server:\n%s", out)
 		}
-	}
-	t.Logf("%s", out)
-	if err := os.WriteFile(alpha, []byte(pins[alpha]+"\n"), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	if err := os.Chmod(alpha, 0o644); err != nil {
-		t.Fatal(err)
-	}
-	if out := runDoctor(6, "--dir", s.Dir, "--member", "alpha"); !strings.Contains(out, "0600") {
-		t.Errorf("PIN file for all to read:\n%s", out)
-	}
-	if err := os.Chmod(alpha, 0o600); err != nil {
-		t.Fatal(err)
-	}
+		s.Stop()
+	})
 
-	// Its tokens are gone.
-	tokens := filepath.Join(s.Dir, "hsm", "alpha", "tokens")
-	if err := os.Rename(tokens, tokens+".away"); err != nil {
-		t.Fatal(err)
-	}
-	if out := runDoctor(6, "--dir", s.Dir, "--member", "alpha"); !strings.Contains(out, "token folder") {
-		t.Errorf("token folder gone:\n%s", out)
-	}
-	if err := os.Rename(tokens+".away", tokens); err != nil {
-		t.Fatal(err)
-	}
+	t.Step("a stopped CA is healthy", func() {
+		var got struct {
+			OK      bool               `json:"ok"`
+			Members []doctor.Diagnosis `json:"members"`
+		}
+		if err := json.Unmarshal([]byte(runDoctor(0, "--dir", s.Dir, "--json", "--member", "beta")), &got); err != nil || !got.OK ||
+			len(got.Members) != 1 || got.Members[0].Member != "beta" || len(got.Members[0].Steps) < 15 {
+			t.Errorf("%v: %+v", err, got)
+		}
+		if out := runDoctor(0, "--dir", s.Dir, "--no-login"); !strings.Contains(out, "--no-login") {
+			t.Errorf("without login:\n%s", out)
+		}
+	})
 
-	runDoctor(2, "--dir", s.Dir, "--member", "gamma")
-	runDoctor(2, "--dir", s.Dir, "--timeout", "0s")
-	runDoctor(2, "--unknown")
-	runDoctor(3, "--dir", filepath.Join(s.Dir, "nothing"))
-	bad := filepath.Join(t.TempDir(), "bad.yaml")
-	if err := os.WriteFile(bad, []byte("hsm: {members: [{name: x, colour: red}]}\n"), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	runDoctor(3, "--config", bad)
-	// No database yet: what has our labels is listed.
-	if err := os.Rename(filepath.Join(s.Dir, "chancery.db"), filepath.Join(s.Dir, "away.db")); err != nil {
-		t.Fatal(err)
-	}
-	if out := runDoctor(0, "--dir", s.Dir, "--member", "alpha"); !strings.Contains(out, "the database cannot be read") ||
-		!strings.Contains(out, "chancery:issuer:root") {
-		t.Errorf("without the database:\n%s", out)
-	}
-	if _, err := os.Stat(filepath.Join(s.Dir, "chancery.db")); err == nil {
-		t.Error("the doctor made a database")
-	}
+	t.Step("a wrong PIN is named", func() {
+		alpha := filepath.Join(s.Dir, "hsm", "alpha", "pin")
+		if err := os.WriteFile(alpha, []byte(wrong+"\n"), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		out := runDoctor(6, "--dir", s.Dir)
+		for _, want := range []string{
+			"✗ login", "C_Login: CKR_PIN_INCORRECT", "used one try", "cause:", "next:", "HSM member beta", "✓ signature",
+		} {
+			if !strings.Contains(out, want) {
+				t.Errorf("%q is missing:\n%s", want, out)
+			}
+		}
+		t.Logf("%s", out)
+		if err := os.WriteFile(alpha, []byte(pins[alpha]+"\n"), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		if err := os.Chmod(alpha, 0o644); err != nil {
+			t.Fatal(err)
+		}
+		if out := runDoctor(6, "--dir", s.Dir, "--member", "alpha"); !strings.Contains(out, "0600") {
+			t.Errorf("PIN file for all to read:\n%s", out)
+		}
+		if err := os.Chmod(alpha, 0o600); err != nil {
+			t.Fatal(err)
+		}
+	})
+
+	t.Step("a missing token is named", func() {
+		tokens := filepath.Join(s.Dir, "hsm", "alpha", "tokens")
+		if err := os.Rename(tokens, tokens+".away"); err != nil {
+			t.Fatal(err)
+		}
+		if out := runDoctor(6, "--dir", s.Dir, "--member", "alpha"); !strings.Contains(out, "token folder") {
+			t.Errorf("token folder gone:\n%s", out)
+		}
+		if err := os.Rename(tokens+".away", tokens); err != nil {
+			t.Fatal(err)
+		}
+	})
+
+	t.Step("wrong flags and settings are refused", func() {
+		runDoctor(2, "--dir", s.Dir, "--member", "gamma")
+		runDoctor(2, "--dir", s.Dir, "--timeout", "0s")
+		runDoctor(2, "--unknown")
+		runDoctor(3, "--dir", filepath.Join(s.Dir, "nothing"))
+		bad := filepath.Join(t.TempDir(), "bad.yaml")
+		if err := os.WriteFile(bad, []byte("hsm: {members: [{name: x, colour: red}]}\n"), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		runDoctor(3, "--config", bad)
+	})
+
+	t.Step("without a database it lists the keys", func() {
+		if err := os.Rename(filepath.Join(s.Dir, "chancery.db"), filepath.Join(s.Dir, "away.db")); err != nil {
+			t.Fatal(err)
+		}
+		if out := runDoctor(0, "--dir", s.Dir, "--member", "alpha"); !strings.Contains(out, "the database cannot be read") ||
+			!strings.Contains(out, "chancery:issuer:root") {
+			t.Errorf("without the database:\n%s", out)
+		}
+		if _, err := os.Stat(filepath.Join(s.Dir, "chancery.db")); err == nil {
+			t.Error("the doctor made a database")
+		}
+	})
 }
 
 // TestQualify finds out about a token of a dev folder as if nobody knew it.

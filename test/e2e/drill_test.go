@@ -19,11 +19,14 @@ import (
 	"chancery/test/kit/browse"
 	"chancery/test/kit/program"
 	"chancery/test/kit/site"
+	"chancery/test/kit/story"
 )
 
 // TestFireDrill rehearses in a browser that the issuing key is compromised, on 200 names, and has the
 // downloaded report verified offline. Then it happens: successor, waves, revocation, and the report again.
-func TestFireDrill(t *testing.T) {
+func TestFireDrill(whole *testing.T) {
+	whole.Parallel()
+	t := story.Of(whole)
 	s := site.New(t)
 	s.Start()
 	client, token := s.Client(), s.Token()
@@ -64,25 +67,11 @@ func TestFireDrill(t *testing.T) {
 		}
 	}
 
-	// The rehearsal.
-	base, dir := site.ConsoleURL(s), t.TempDir()
-	b := site.NewBrowser(t)
-	b.Authenticator(webauthn.AuthenticatorTransportInternal)
-	b.Admitted(site.CommandLine{T: t, S: s}, site.LinkIn(t, s.Banner))
-	b.SignIn(base)
-	b.DownloadTo(dir)
-	b.Do(chromedp.Navigate(base+"cas"), browse.Shown(`[data-ca="issuing"]`), browse.Click(`a[href="/console/cas/issuing/drill"]`),
-		browse.Shown("#begin"),
-		chromedp.SendKeys("#reason", "yearly exercise"), browse.Click("#begin"), browse.Shown("#kept a"),
-		browse.Click("#kept a"), browse.Shown("#file"))
-	own := 1 // the server's own certificate
-	for field, want := range map[string]int{
-		"certificates": clients*each + asked + own, "renewing": clients*each + own, "waiting": asked - 1, "refused": 1,
-	} {
-		if got := b.Text("#" + field); got != fmt.Sprint(want) {
-			t.Errorf("%s: %s, want %d", field, got, want)
-		}
-	}
+	var (
+		dir string
+		b   *site.Browser
+		own int
+	)
 	downloaded := func(id, pattern string) (file string) {
 		t.Helper()
 		b.Do(chromedp.Click(id)) // browse.Click would expect another page
@@ -97,21 +86,33 @@ func TestFireDrill(t *testing.T) {
 		})
 		return file
 	}
-	file := downloaded("#file", "report-*.json")
-	entry := site.MustUint(t, strings.TrimSuffix(strings.TrimPrefix(filepath.Base(file), "report-"), ".json"))
-	await.Until(s.T, "the report has a proof", func() bool { // a checkpoint comes within a second
-		var proof json.RawMessage
-		code, _ := s.API(client, token, "GET", fmt.Sprint("/ledger/bundle/", entry), nil, &proof)
-		return code == 200
+	t.Step("a rehearsal in the console counts the damage", func() {
+		var base string
+		base, dir = site.ConsoleURL(s), t.TempDir()
+		b = site.NewBrowser(t)
+		b.Authenticator(webauthn.AuthenticatorTransportInternal)
+		b.Admitted(site.CommandLine{T: t, S: s}, site.LinkIn(t, s.Banner))
+		b.SignIn(base)
+		b.DownloadTo(dir)
+		b.Do(chromedp.Navigate(base+"cas"), browse.Shown(`[data-ca="issuing"]`), browse.Click(`a[href="/console/cas/issuing/drill"]`),
+			browse.Shown("#begin"),
+			chromedp.SendKeys("#reason", "yearly exercise"), browse.Click("#begin"), browse.Shown("#kept a"),
+			browse.Click("#kept a"), browse.Shown("#file"))
+		own = 1 // the server's own certificate
+		for field, want := range map[string]int{
+			"certificates": clients*each + asked + own, "renewing": clients*each + own, "waiting": asked - 1, "refused": 1,
+		} {
+			if got := b.Text("#" + field); got != fmt.Sprint(want) {
+				t.Errorf("%s: %s, want %d", field, got, want)
+			}
+		}
 	})
-	proof := downloaded("#proof", "*proof*.json")
-	if v := program.VerifyExport(t, 0, proof, file); len(v.Files) != 1 {
-		t.Errorf("%+v", v)
-	}
-	text, err := os.ReadFile(file)
-	if err != nil {
-		t.Fatal(err)
-	}
+
+	var (
+		text []byte
+		err  error
+		d    ca.DrillReport
+	)
 	report := func(text string) (d ca.DrillReport) {
 		t.Helper()
 		if err := json.Unmarshal([]byte(text), &d); err != nil {
@@ -119,59 +120,84 @@ func TestFireDrill(t *testing.T) {
 		}
 		return d
 	}
-	d := report(string(text))
-	if !d.Rehearsal || d.Reason != "yearly exercise" || len(d.Toll.Cases) != asked || d.Pace.PerSecond <= 0 || d.Steps[0].State != "next" {
-		t.Errorf("%.2000s", text)
-	}
-	broken(t, entry, "does not record it", proof, s.TempFile("other.json", strings.Replace(string(text), "found in a", "found in no", 1)))
-	b.Clean()
-
-	// The real thing: each step inspects what is there.
-	rotate := []string{"ca", "rotate", "issuing", "--compromised"}
-	s.Decided(rotate...) // the successor
-	s.Decided(rotate...) // which takes over
-	if out := s.Command(0, append(rotate, "--waves", "4", "--every", "2h")...); !strings.Contains(out, "waves: 4, each of 2h") {
-		t.Errorf("%s", out)
-	}
-	enrol(accounts[:quick])
-	var now struct {
-		Left, Replaced int
-		Window         struct{ Waves int }
-	}
-	await.Until(s.T, "the quick clients have new certificates", func() bool {
-		if _, err := s.API(client, token, "GET", "/api/v1/issuers/issuing/replacement", nil, &now); err != nil {
+	t.Step("its report is provable", func() {
+		file := downloaded("#file", "report-*.json")
+		entry := site.MustUint(t, strings.TrimSuffix(strings.TrimPrefix(filepath.Base(file), "report-"), ".json"))
+		await.Until(s.T, "the report has a proof", func() bool { // a checkpoint comes within a second
+			var proof json.RawMessage
+			code, _ := s.API(client, token, "GET", fmt.Sprint("/ledger/bundle/", entry), nil, &proof)
+			return code == 200
+		})
+		proof := downloaded("#proof", "*proof*.json")
+		if v := program.VerifyExport(t, 0, proof, file); len(v.Files) != 1 {
+			t.Errorf("%+v", v)
+		}
+		text, err = os.ReadFile(file)
+		if err != nil {
 			t.Fatal(err)
 		}
-		return now.Replaced == quick*each
+		d = report(string(text))
+		if !d.Rehearsal || d.Reason != "yearly exercise" || len(d.Toll.Cases) != asked || d.Pace.PerSecond <= 0 ||
+			d.Steps[0].State != "next" {
+			t.Errorf("%.2000s", text)
+		}
+		broken(t, entry, "does not record it", proof,
+			s.TempFile("other.json", strings.Replace(string(text), "found in a", "found in no", 1)))
+		b.Clean()
 	})
-	all := clients*each + asked + own
-	if now.Left != all-quick*each || now.Window.Waves != 4 {
-		t.Errorf("%+v", now)
-	}
-	if out := s.Command(0, rotate...); !strings.Contains(out, fmt.Sprintf("certificates in use are replaced: %d of %d", quick*each, all)) ||
-		!strings.Contains(out, "chancery ca revoke issuing --cause cACompromise") {
-		t.Errorf("%s", out)
-	}
-	s.Decided("ca", "revoke", "issuing", "--cause", "cACompromise")
-	final := filepath.Join(dir, "final.json")
-	out := s.Command(0, "ca", "drill", "issuing", "--reason", "key found in a backup", "--out", final)
-	if text, err = os.ReadFile(final); err != nil {
-		t.Fatal(err)
-	}
-	d = report(string(text))
-	if d.Rehearsal || d.Toll.Certificates != all-quick*each || d.Steps[len(d.Steps)-1].State != "done" || len(d.Entries) < 6 {
-		t.Errorf("%.3000s", text)
-	}
-	s.AuditVerify()
-	last := regexp.MustCompile(`ledger entry +(\d+)`).FindStringSubmatch(out)
-	await.Until(s.T, "the last entry has a proof", func() bool {
-		var proof json.RawMessage
-		code, _ := s.API(client, token, "GET", "/ledger/bundle/"+last[1], nil, &proof)
-		return code == 200
+
+	var all int
+	t.Step("clients move to the successor", func() {
+		rotate := []string{"ca", "rotate", "issuing", "--compromised"}
+		s.Decided(rotate...) // the successor
+		s.Decided(rotate...) // which takes over
+		if out := s.Command(0, append(rotate, "--waves", "4", "--every", "2h")...); !strings.Contains(out, "waves: 4, each of 2h") {
+			t.Errorf("%s", out)
+		}
+		enrol(accounts[:quick])
+		var now struct {
+			Left, Replaced int
+			Window         struct{ Waves int }
+		}
+		await.Until(s.T, "the quick clients have new certificates", func() bool {
+			if _, err := s.API(client, token, "GET", "/api/v1/issuers/issuing/replacement", nil, &now); err != nil {
+				t.Fatal(err)
+			}
+			return now.Replaced == quick*each
+		})
+		all = clients*each + asked + own
+		if now.Left != all-quick*each || now.Window.Waves != 4 {
+			t.Errorf("%+v", now)
+		}
+		if out := s.Command(0, rotate...); !strings.Contains(out,
+			fmt.Sprintf("certificates in use are replaced: %d of %d", quick*each, all)) ||
+			!strings.Contains(out, "chancery ca revoke issuing --cause cACompromise") {
+			t.Errorf("%s", out)
+		}
 	})
-	folder := filepath.Join(dir, "export")
-	s.Command(0, "audit", "export", "--config", s.OverlayFile, "--out", folder)
-	if v := program.VerifyExport(t, 0, folder, final); len(v.Files) != 1 || fmt.Sprint(v.Files[0].Index) != last[1] {
-		t.Errorf("%+v", v.Files)
-	}
+
+	t.Step("the issuer is revoked, with a provable report", func() {
+		s.Decided("ca", "revoke", "issuing", "--cause", "cACompromise")
+		final := filepath.Join(dir, "final.json")
+		out := s.Command(0, "ca", "drill", "issuing", "--reason", "key found in a backup", "--out", final)
+		if text, err = os.ReadFile(final); err != nil {
+			t.Fatal(err)
+		}
+		d = report(string(text))
+		if d.Rehearsal || d.Toll.Certificates != all-quick*each || d.Steps[len(d.Steps)-1].State != "done" || len(d.Entries) < 6 {
+			t.Errorf("%.3000s", text)
+		}
+		s.AuditVerify()
+		last := regexp.MustCompile(`ledger entry +(\d+)`).FindStringSubmatch(out)
+		await.Until(s.T, "the last entry has a proof", func() bool {
+			var proof json.RawMessage
+			code, _ := s.API(client, token, "GET", "/ledger/bundle/"+last[1], nil, &proof)
+			return code == 200
+		})
+		folder := filepath.Join(dir, "export")
+		s.Command(0, "audit", "export", "--config", s.OverlayFile, "--out", folder)
+		if v := program.VerifyExport(t, 0, folder, final); len(v.Files) != 1 || fmt.Sprint(v.Files[0].Index) != last[1] {
+			t.Errorf("%+v", v.Files)
+		}
+	})
 }

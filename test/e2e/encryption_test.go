@@ -28,6 +28,7 @@ import (
 	"chancery/test/kit/pgcluster"
 	"chancery/test/kit/program"
 	"chancery/test/kit/site"
+	"chancery/test/kit/tier"
 )
 
 func history(s *site.KMS, sealed []byte) []kms.Event {
@@ -38,6 +39,7 @@ func history(s *site.KMS, sealed []byte) []kms.Event {
 }
 
 func TestEncryption(t *testing.T) {
+	tier.Journey(t)
 	t.Parallel()
 	s := site.NewKMS(t, "", "")
 	s.Generate("orders", "sealing", "HMAC-256")

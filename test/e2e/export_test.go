@@ -24,12 +24,14 @@ import (
 	"chancery/audit"
 	"chancery/test/kit/program"
 	"chancery/test/kit/site"
+	"chancery/test/kit/story"
 )
 
 // TestExport makes a CA, has officers approve a key, issues, signs and revokes, exports
 // the ledger, has chancery-verify check it, and changes the export in many ways.
-func TestExport(t *testing.T) {
-	t.Parallel()
+func TestExport(whole *testing.T) {
+	whole.Parallel()
+	t := story.Of(whole)
 	s := site.New(t)
 	s.Start()
 	at := []string{"--dir", s.Dir}
@@ -74,115 +76,127 @@ func TestExport(t *testing.T) {
 	}
 	program.Must(t, nil, program.Chancery, append([]string{"sign", doc, "--key", "contracts"}, at...)...)
 
-	export()
-	first := program.VerifyExport(t, 0, append([]string{out, doc + ".p7s"}, certs...)...)
-	if first.Grants != 1 || first.Certificates < 5 || first.Revocations != 1 || first.CRLs != 2 || len(first.Files) != 4 ||
-		first.Files[0].Index == 0 || len(first.Notes) > 0 {
-		t.Errorf("%+v", first)
-	}
-	if rep := s.AuditVerify(); rep.Ledger != first.Ledger || rep.Origin != first.Origin || rep.Certificates != first.Certificates {
-		t.Errorf("audit verify says %+v, chancery-verify %+v", rep, first)
-	}
-	program.VerifyExport(t, 0, "--ledger", first.Ledger, out)
-	broken(t, 0, "not the expected one", "--ledger", strings.Repeat("0", 64), out)
-	foreignTiles(t, out)
-
-	// Why a certificate exists.
-	why := program.Must(t, nil, program.Chancery, append([]string{"audit", "why", certs[2]}, at...)...)
-	for _, want := range []string{revoked.Serial, "api:admin-token", "superseded", "key", "checked", "digest"} {
-		if !strings.Contains(why, want) {
-			t.Errorf("audit why lacks %q:\n%s", want, why)
+	var first program.Verdict
+	t.Step("an export verifies", func() {
+		export()
+		first = program.VerifyExport(t, 0, append([]string{out, doc + ".p7s"}, certs...)...)
+		if first.Grants != 1 || first.Certificates < 5 || first.Revocations != 1 || first.CRLs != 2 || len(first.Files) != 4 ||
+			first.Files[0].Index == 0 || len(first.Notes) > 0 {
+			t.Errorf("%+v", first)
 		}
-	}
-
-	stranger := filepath.Join(t.TempDir(), "stranger.pem")
-	if err := os.WriteFile(stranger, []byte(foreignCertificate(t, revoked.Serial)), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	if out, code := program.Run(t, nil, program.Chancery, append([]string{"audit", "why", stranger}, at...)...); code != 1 ||
-		!strings.Contains(out, "no issuer of this ledger signed it") {
-		t.Errorf("audit why of a foreign certificate: %d %s", code, out)
-	}
-	program.VerifyExport(t, 7, out, stranger)
-
-	// A later export into the same folder, and a verification that continues.
-	state := filepath.Join(t.TempDir(), "state")
-	program.VerifyExport(t, 0, "--state", state, out)
-	trusted := filepath.Join(t.TempDir(), "checkpoint")
-	site.CopyFile(t, filepath.Join(out, "checkpoint"), trusted)
-	old := filepath.Join(t.TempDir(), "old")
-	copyTree(t, out, old)
-	issue(150) // beyond a bundle of 256 entries
-	export()
-	second := program.VerifyExport(t, 0, "--state", state, "--trusted-checkpoint", trusted, out)
-	whole := program.VerifyExport(t, 0, "--trusted-checkpoint", trusted, out)
-	if second.From != first.Size || second.Size <= 256 || whole.Size != second.Size || whole.Root != second.Root ||
-		whole.Certificates != second.Certificates || whole.Revocations != second.Revocations {
-		t.Errorf("incremental %+v\nwhole       %+v", second, whole)
-	}
-	if v := program.VerifyExport(t, 0, "--state", state, "--trusted-checkpoint", trusted, out); v.From != second.Size { // nothing new
-		t.Errorf("%+v", v)
-	}
-	if _, err := os.Stat(filepath.Join(out, "tile", "entries", fmt.Sprintf("000.p/%d", first.Size))); err == nil {
-		t.Error("the partial bundle of the older export is still there")
-	}
-	newer := filepath.Join(t.TempDir(), "newer")
-	site.CopyFile(t, filepath.Join(out, "checkpoint"), newer)
-	broken(t, first.Size, "cut off", "--trusted-checkpoint", newer, old)
-	broken(t, first.Size, "cut off", "--state", state, old)
-	broken(t, first.Size, "cut off", "--state", state, old, certs[0]) // all is read, and checked against the earlier run too
-
-	tamperExport(t, out, second.Size, c2spEntry(t, out))
-	exportLines(t, s, second.Size)
-
-	// An export that was interrupted is refused, and finished by the next one.
-	broke := filepath.Join(t.TempDir(), "broke")
-	copyTree(t, out, broke)
-	edit(t, broke, "chancery/export.json", func(b []byte) []byte {
-		return bytes.Replace(b, []byte(`"complete": true`), []byte(`"complete": false`), 1)
+		if rep := s.AuditVerify(); rep.Ledger != first.Ledger || rep.Origin != first.Origin || rep.Certificates != first.Certificates {
+			t.Errorf("audit verify says %+v, chancery-verify %+v", rep, first)
+		}
+		program.VerifyExport(t, 0, "--ledger", first.Ledger, out)
+		broken(t, 0, "not the expected one", "--ledger", strings.Repeat("0", 64), out)
+		foreignTiles(t, out)
 	})
-	edit(t, broke, "tile/entries/000", func(b []byte) []byte { b[100] ^= 1; return b })
-	program.VerifyExport(t, 1, broke)
-	out = broke
-	export()
-	program.VerifyExport(t, 0, broke)
-	if out, code := program.Run(t, nil, program.Chancery, "audit", "export", "--dir", s.Dir, "--out", s.Dir); code != 1 ||
-		!strings.Contains(out, "not empty") {
-		t.Errorf("export into another folder: %d %s", code, out)
-	}
 
-	// What shows another history, or another ledger, is never replaced.
-	for _, witness := range []struct {
-		file string
-		edit func([]byte) []byte
-		code int
-		says string
-	}{
-		{"checkpoint", func(b []byte) []byte { // with another root
-			lines := strings.SplitAfterN(string(b), "\n", 4)
-			lines[2] = strings.Repeat("A", 43) + "=\n"
-			return []byte(strings.Join(lines, ""))
-		}, 7, "other entries under the same ledger id"},
-		{"chancery/export.json", func(b []byte) []byte {
-			return bytes.Replace(b, []byte(second.Ledger), []byte(strings.Repeat("0", 64)), 1)
-		}, 1, "another ledger"},
-	} {
-		kept := filepath.Join(t.TempDir(), "kept")
-		copyTree(t, broke, kept)
-		edit(t, kept, witness.file, witness.edit)
-		before := program.Must(t, nil, "sh", "-c", "cd "+kept+" && find . -type f -exec sha256sum {} + | sort")
-		if out, code := program.Run(t, nil, program.Chancery, "audit", "export", "--dir", s.Dir, "--out", kept); code != witness.code ||
-			!strings.Contains(out, witness.says) {
-			t.Errorf("export over another %s: %d %s", witness.file, code, out)
+	t.Step("audit why explains a certificate", func() {
+		why := program.Must(t, nil, program.Chancery, append([]string{"audit", "why", certs[2]}, at...)...)
+		for _, want := range []string{revoked.Serial, "api:admin-token", "superseded", "key", "checked", "digest"} {
+			if !strings.Contains(why, want) {
+				t.Errorf("audit why lacks %q:\n%s", want, why)
+			}
 		}
-		if after := program.Must(t, nil, "sh", "-c", "cd "+kept+" && find . -type f -exec sha256sum {} + | sort"); after != before {
-			t.Errorf("the export with another %s was changed", witness.file)
+
+		stranger := filepath.Join(t.TempDir(), "stranger.pem")
+		if err := os.WriteFile(stranger, []byte(foreignCertificate(t, revoked.Serial)), 0o600); err != nil {
+			t.Fatal(err)
 		}
-	}
+		if out, code := program.Run(t, nil, program.Chancery, append([]string{"audit", "why", stranger}, at...)...); code != 1 ||
+			!strings.Contains(out, "no issuer of this ledger signed it") {
+			t.Errorf("audit why of a foreign certificate: %d %s", code, out)
+		}
+		program.VerifyExport(t, 7, out, stranger)
+	})
+
+	var second program.Verdict
+	t.Step("a verification continues from the last one", func() {
+		// A later export into the same folder, and a verification that continues.
+		state := filepath.Join(t.TempDir(), "state")
+		program.VerifyExport(t, 0, "--state", state, out)
+		trusted := filepath.Join(t.TempDir(), "checkpoint")
+		site.CopyFile(t, filepath.Join(out, "checkpoint"), trusted)
+		old := filepath.Join(t.TempDir(), "old")
+		copyTree(t, out, old)
+		issue(150) // beyond a bundle of 256 entries
+		export()
+		second = program.VerifyExport(t, 0, "--state", state, "--trusted-checkpoint", trusted, out)
+		full := program.VerifyExport(t, 0, "--trusted-checkpoint", trusted, out)
+		if second.From != first.Size || second.Size <= 256 || full.Size != second.Size || full.Root != second.Root ||
+			full.Certificates != second.Certificates || full.Revocations != second.Revocations {
+			t.Errorf("incremental %+v\nwhole       %+v", second, full)
+		}
+		if v := program.VerifyExport(t, 0, "--state", state, "--trusted-checkpoint", trusted, out); v.From != second.Size { // nothing new
+			t.Errorf("%+v", v)
+		}
+		if _, err := os.Stat(filepath.Join(out, "tile", "entries", fmt.Sprintf("000.p/%d", first.Size))); err == nil {
+			t.Error("the partial bundle of the older export is still there")
+		}
+		newer := filepath.Join(t.TempDir(), "newer")
+		site.CopyFile(t, filepath.Join(out, "checkpoint"), newer)
+		broken(t, first.Size, "cut off", "--trusted-checkpoint", newer, old)
+		broken(t, first.Size, "cut off", "--state", state, old)
+		broken(t, first.Size, "cut off", "--state", state, old, certs[0]) // all is read, and checked against the earlier run too
+	})
+
+	whole.Run("a changed export is noticed", func(t *testing.T) { tamperExport(t, out, second.Size, c2spEntry(t, out)) })
+	t.Step("entries are exported as lines", func() { exportLines(t, s, second.Size) })
+
+	var broke string
+	t.Step("an interrupted export is refused, then finished", func() {
+		// An export that was interrupted is refused, and finished by the next one.
+		broke = filepath.Join(t.TempDir(), "broke")
+		copyTree(t, out, broke)
+		edit(t, broke, "chancery/export.json", func(b []byte) []byte {
+			return bytes.Replace(b, []byte(`"complete": true`), []byte(`"complete": false`), 1)
+		})
+		edit(t, broke, "tile/entries/000", func(b []byte) []byte { b[100] ^= 1; return b })
+		program.VerifyExport(t, 1, broke)
+		out = broke
+		export()
+		program.VerifyExport(t, 0, broke)
+		if out, code := program.Run(t, nil, program.Chancery, "audit", "export", "--dir", s.Dir, "--out", s.Dir); code != 1 ||
+			!strings.Contains(out, "not empty") {
+			t.Errorf("export into another folder: %d %s", code, out)
+		}
+	})
+
+	t.Step("another history is never replaced", func() {
+		// What shows another history, or another ledger, is never replaced.
+		for _, witness := range []struct {
+			file string
+			edit func([]byte) []byte
+			code int
+			says string
+		}{
+			{"checkpoint", func(b []byte) []byte { // with another root
+				lines := strings.SplitAfterN(string(b), "\n", 4)
+				lines[2] = strings.Repeat("A", 43) + "=\n"
+				return []byte(strings.Join(lines, ""))
+			}, 7, "other entries under the same ledger id"},
+			{"chancery/export.json", func(b []byte) []byte {
+				return bytes.Replace(b, []byte(second.Ledger), []byte(strings.Repeat("0", 64)), 1)
+			}, 1, "another ledger"},
+		} {
+			kept := filepath.Join(t.TempDir(), "kept")
+			copyTree(t, broke, kept)
+			edit(t, kept, witness.file, witness.edit)
+			before := program.Must(t, nil, "sh", "-c", "cd "+kept+" && find . -type f -exec sha256sum {} + | sort")
+			if out, code := program.Run(t, nil, program.Chancery, "audit", "export", "--dir", s.Dir, "--out", kept); code != witness.code ||
+				!strings.Contains(out, witness.says) {
+				t.Errorf("export over another %s: %d %s", witness.file, code, out)
+			}
+			if after := program.Must(t, nil, "sh", "-c", "cd "+kept+" && find . -type f -exec sha256sum {} + | sort"); after != before {
+				t.Errorf("the export with another %s was changed", witness.file)
+			}
+		}
+	})
 }
 
 // foreignTiles reads an export with package tlog alone, as any reader of tlog-tiles may.
-func foreignTiles(t *testing.T, dir string) {
+func foreignTiles(t testing.TB, dir string) {
 	t.Helper()
 	entry := c2spEntry(t, dir)
 	_, origin, keys, err := audit.OpenGenesis(entry(0))
@@ -238,7 +252,7 @@ func (d foreignReader) ReadTiles(want []tlog.Tile) (out [][]byte, err error) {
 }
 
 // c2spEntry reads single entries of an export.
-func c2spEntry(t *testing.T, dir string) func(uint64) []byte {
+func c2spEntry(t testing.TB, dir string) func(uint64) []byte {
 	return func(i uint64) []byte {
 		t.Helper()
 		b, _ := bundleOf(t, dir, i)
@@ -250,7 +264,7 @@ func c2spEntry(t *testing.T, dir string) func(uint64) []byte {
 }
 
 // bundleOf returns the bundle of an entry and its name in the folder.
-func bundleOf(t *testing.T, dir string, i uint64) (b []byte, name string) {
+func bundleOf(t testing.TB, dir string, i uint64) (b []byte, name string) {
 	t.Helper()
 	name = fmt.Sprintf("tile/entries/%03d", i/256)
 	b, err := os.ReadFile(filepath.Join(dir, name))
@@ -440,7 +454,7 @@ func lastCRL(b []byte) []byte {
 }
 
 // exportLines checks the exports for log systems.
-func exportLines(t *testing.T, s *site.Site, size uint64) {
+func exportLines(t testing.TB, s *site.Site, size uint64) {
 	t.Helper()
 	args := []string{"audit", "export", "--dir", s.Dir, "--config", s.OverlayFile, "--format"}
 	stdout := func(args ...string) []byte {
@@ -499,7 +513,7 @@ func exportLines(t *testing.T, s *site.Site, size uint64) {
 	}
 }
 
-func c2spEntryOf(s *site.Site, t *testing.T) func(uint64) []byte {
+func c2spEntryOf(s *site.Site, t testing.TB) func(uint64) []byte {
 	db := s.Database()
 	head, err := db.Head(t.Context())
 	if err != nil {

@@ -12,12 +12,13 @@ import (
 	"chancery/test/kit/pgcluster"
 	"chancery/test/kit/program"
 	"chancery/test/kit/site"
+	"chancery/test/kit/tier"
 )
 
 // The primary of a synchronous pair dies under load and the standby is promoted: nothing that was acknowledged is lost, and
 // the server signs again on its own.
 func TestFailover(t *testing.T) {
-	t.Parallel()
+	tier.Alone(t)
 	primary := pgcluster.New(t)
 	url := primary.Database()
 	standby := primary.Standby(t, true)

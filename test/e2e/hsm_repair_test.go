@@ -14,6 +14,7 @@ import (
 	"chancery/test/kit/await"
 	"chancery/test/kit/program"
 	"chancery/test/kit/site"
+	"chancery/test/kit/tier"
 )
 
 // TestHSMRepair loses one copy of a key: verify finds it, the officers have it made
@@ -169,7 +170,13 @@ func TestCompletionOfNames(t *testing.T) {
 	if got := completedInTime(t, "hsm", "add", "--dir", s.Dir, ""); !slices.Equal(got, []string{"gamma"}) {
 		t.Errorf("hsm add offers %q", got)
 	}
-	// Nobody answers: nothing is offered, at once or after two seconds.
+}
+
+// When no server answers, nothing is offered, at once or after two seconds.
+func TestCompletionGivesUp(t *testing.T) {
+	tier.Alone(t)
+	s := site.New(t)
+	s.Start() // for its token and roots
 	stuck, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
@@ -187,6 +194,7 @@ func TestCompletionOfNames(t *testing.T) {
 
 // TestCompletion has cobra write its scripts; no server is needed.
 func TestCompletion(t *testing.T) {
+	t.Parallel()
 	for shell, says := range map[string]string{"bash": "__start_chancery", "zsh": "#compdef chancery", "fish": "complete -c chancery"} {
 		if out, code := program.Run(t, nil, program.Chancery, "completion", shell); code != 0 || !strings.Contains(out, says) {
 			t.Errorf("completion %s: exit code %d", shell, code)

@@ -68,7 +68,7 @@ func tilePath(kind string, n, w uint64) string {
 func port(addr string) string { _, p, _ := strings.Cut(addr, ":"); return ":" + p }
 
 // next waits for what comes.
-func next[T any](t *testing.T, from <-chan T) T {
+func next[T any](t testing.TB, from <-chan T) T {
 	t.Helper()
 	return await.Receive(t, "a notice", from)
 }

@@ -10,12 +10,14 @@ import (
 	"chancery/test/kit/await"
 	"chancery/test/kit/pgcluster"
 	"chancery/test/kit/site"
+	"chancery/test/kit/tier"
 )
 
 // Two nodes on one PostgreSQL and the same tokens are one CA: both issue at once; what one
 // decides about keys and members holds on the other at once; when one dies the other closes
 // what it left open and revokes it.
 func TestNodes(t *testing.T) {
+	tier.Journey(t)
 	t.Parallel()
 	a := site.NewOn(t, pgcluster.New(t).Database())
 	a.Start()

@@ -24,17 +24,18 @@ import (
 	"chancery/internal/ops/notices"
 	"chancery/test/kit/await"
 	"chancery/test/kit/site"
+	"chancery/test/kit/story"
 )
 
 // mailServer takes mails by SMTP with STARTTLS and a password.
 type mailServer struct {
-	t    *testing.T
+	t    testing.TB
 	l    net.Listener
 	cert atomic.Pointer[tls.Certificate]
 	got  chan *mail.Message
 }
 
-func newMailServer(t *testing.T) *mailServer {
+func newMailServer(t testing.TB) *mailServer {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
@@ -108,8 +109,9 @@ func (m *mailServer) serve(conn net.Conn) {
 
 // The owner of a name is told of a certificate on it, by webhook and mail, although the receiver is down and the server is
 // killed meanwhile; CRLs are where the configuration wants them; a test notice says what is wrong.
-func TestNotices(t *testing.T) {
-	t.Parallel()
+func TestNotices(whole *testing.T) {
+	whole.Parallel()
+	t := story.Of(whole)
 	ops, pay, post := site.NewWebhook(t), site.NewWebhook(t), newMailServer(t)
 	s := site.New(t)
 	secrets, served := t.TempDir(), filepath.Join(t.TempDir(), "crl")
@@ -167,65 +169,76 @@ publish:
 	}
 	post.cert.Store(&chain)
 
-	cert, err := s.Issue(client, token, "till-1.pay.example.lab")
-	if err != nil {
-		t.Fatal(err)
-	}
-	letter := next(t, post.got)
-	text, err := io.ReadAll(quotedprintable.NewReader(letter.Body))
-	if err != nil || letter.Header.Get("Subject") != "[chancery] certificate.issued: till-1.pay.example.lab" ||
-		letter.Header.Get("To") != "<pay@example.lab>" ||
-		!strings.Contains(string(text), cert.Serial) || !strings.Contains(string(text), "Proof:") {
-		t.Errorf("%v %v\n%s", err, letter.Header, text)
-	}
-	await.Until(s.T, "the log names the receiver's answer", func() bool { return strings.Contains(s.Log.String(), "status 503") })
-	db := must1(sql.Open("sqlite3", filepath.Join(s.Dir, "chancery.db")))
-	await.Until(t, "the server has recorded that the mail is sent", func() bool { // or it rightly sends it again
-		var running int
-		return db.QueryRow("SELECT count(*) FROM jobs WHERE state = 0 AND node <> ''").Scan(&running) == nil && running == 0
-	})
-	db.Close()
-	s.Kill()
-	pay.Down.Store(false)
-	s.Start()
-	n := next(t, pay.Got)
-	c := n.Data.Certificate
-	if n.Type != notices.Issued || n.Data.Subject != "till-1.pay.example.lab" || c == nil || c.Serial != cert.Serial ||
-		c.PEM != cert.Certificate || c.Receipt.Index == 0 || !strings.HasSuffix(c.Receipt.ProofURL, cert.Serial+"/proof") {
-		t.Errorf("%+v %+v", n, c)
-	}
-
-	// CRLs are published where another server serves them, and the new one replaces the old.
-	cmd := site.CommandLine{T: t, S: s}
-	number := func() int64 {
-		b, err := os.ReadFile(filepath.Join(served, "issuing.crl"))
-		if err != nil {
-			return 0
-		}
-		l, err := x509.ParseRevocationList(b)
+	var cert site.Issued
+	t.Step("an issued certificate is mailed", func() {
+		cert, err = s.Issue(client, token, "till-1.pay.example.lab")
 		if err != nil {
 			t.Fatal(err)
 		}
-		return l.Number.Int64()
-	}
-	await.Until(s.T, "a CRL is published", func() bool { return number() > 0 })
-	before := number()
-	if _, err := s.API(client, token, "POST", "/api/v1/certificates/"+cert.Serial+"/revoke", map[string]string{"reason": "superseded"},
-		nil); err != nil {
-		t.Fatal(err)
-	}
-	await.Until(s.T, "the next CRL is published", func() bool { return number() > before })
+		letter := next(t, post.got)
+		text, err := io.ReadAll(quotedprintable.NewReader(letter.Body))
+		if err != nil || letter.Header.Get("Subject") != "[chancery] certificate.issued: till-1.pay.example.lab" ||
+			letter.Header.Get("To") != "<pay@example.lab>" ||
+			!strings.Contains(string(text), cert.Serial) || !strings.Contains(string(text), "Proof:") {
+			t.Errorf("%v %v\n%s", err, letter.Header, text)
+		}
+	})
 
-	cmd.Run(0, "notices", "test", "ops")
-	if n := next(t, ops.Got); n.Type != notices.Test {
-		t.Errorf("%+v", n)
-	}
-	ops.Down.Store(true)
-	if out := cmd.Run(1, "notices", "test", "ops"); !strings.Contains(out, "status 503") {
-		t.Errorf("%s", out)
-	}
-	cmd.Run(1, "notices", "test", "nobody")
-	if len(pay.Got)+len(post.got) > 0 {
-		t.Error("something was told twice")
-	}
+	t.Step("a webhook is delivered after a crash, and the mail not again", func() {
+		await.Until(s.T, "the log names the receiver's answer", func() bool { return strings.Contains(s.Log.String(), "status 503") })
+		db := must1(sql.Open("sqlite3", filepath.Join(s.Dir, "chancery.db")))
+		await.Until(t, "the server has recorded that the mail is sent", func() bool { // or it rightly sends it again
+			var running int
+			return db.QueryRow("SELECT count(*) FROM jobs WHERE state = 0 AND node <> ''").Scan(&running) == nil && running == 0
+		})
+		db.Close()
+		s.Kill()
+		pay.Down.Store(false)
+		s.Start()
+		n := next(t, pay.Got)
+		c := n.Data.Certificate
+		if n.Type != notices.Issued || n.Data.Subject != "till-1.pay.example.lab" || c == nil || c.Serial != cert.Serial ||
+			c.PEM != cert.Certificate || c.Receipt.Index == 0 || !strings.HasSuffix(c.Receipt.ProofURL, cert.Serial+"/proof") {
+			t.Errorf("%+v %+v", n, c)
+		}
+	})
+
+	var cmd site.CommandLine
+	t.Step("CRLs are published", func() {
+		// CRLs are published where another server serves them, and the new one replaces the old.
+		cmd = site.CommandLine{T: t, S: s}
+		number := func() int64 {
+			b, err := os.ReadFile(filepath.Join(served, "issuing.crl"))
+			if err != nil {
+				return 0
+			}
+			l, err := x509.ParseRevocationList(b)
+			if err != nil {
+				t.Fatal(err)
+			}
+			return l.Number.Int64()
+		}
+		await.Until(s.T, "a CRL is published", func() bool { return number() > 0 })
+		before := number()
+		if _, err := s.API(client, token, "POST", "/api/v1/certificates/"+cert.Serial+"/revoke", map[string]string{"reason": "superseded"},
+			nil); err != nil {
+			t.Fatal(err)
+		}
+		await.Until(s.T, "the next CRL is published", func() bool { return number() > before })
+	})
+
+	t.Step("a channel can be tested", func() {
+		cmd.Run(0, "notices", "test", "ops")
+		if n := next(t, ops.Got); n.Type != notices.Test {
+			t.Errorf("%+v", n)
+		}
+		ops.Down.Store(true)
+		if out := cmd.Run(1, "notices", "test", "ops"); !strings.Contains(out, "status 503") {
+			t.Errorf("%s", out)
+		}
+		cmd.Run(1, "notices", "test", "nobody")
+		if len(pay.Got)+len(post.got) > 0 {
+			t.Error("something was told twice")
+		}
+	})
 }

@@ -9,11 +9,13 @@ import (
 	"chancery/test/kit/await"
 	"chancery/test/kit/program"
 	"chancery/test/kit/site"
+	"chancery/test/kit/tier"
 )
 
 // An issuer gets a responder: a key, settings with their price shown before, and answers that
 // openssl verifies, in advance and on demand, and both verifiers of the ledger know the batches.
 func TestOCSP(t *testing.T) {
+	tier.Journey(t)
 	t.Parallel()
 	s := site.New(t)
 	s.Start()

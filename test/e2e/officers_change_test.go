@@ -11,6 +11,7 @@ import (
 	"chancery/test/kit/await"
 	"chancery/test/kit/program"
 	"chancery/test/kit/site"
+	"chancery/test/kit/story"
 )
 
 // newOfficer makes a CLI key beside those of the officers of dev.
@@ -48,8 +49,9 @@ func rosters(s *site.Site) (out []string) {
 
 // TestHSM11OfficersChange has an officer join and another leave. Every HSM member knows it at once, the one who left decides
 // nothing any more, and no older database brings him back: neither one from which the change was taken, nor an old backup.
-func TestHSM11OfficersChange(t *testing.T) {
-	t.Parallel()
+func TestHSM11OfficersChange(whole *testing.T) {
+	whole.Parallel()
+	t := story.Of(whole)
 	s := site.New(t)
 	s.Start()
 	c := site.CommandLine{T: t, S: s}
@@ -94,67 +96,79 @@ func TestHSM11OfficersChange(t *testing.T) {
 			}
 		}
 	}
-	count(1)
-	decided(ask("officer", "add", "officer-3", "--public", newOfficer(s, "officer-3"), "--role", "crypto-officer"), "officer-1",
-		"officer-2")
-	count(2)
-	old := filepath.Join(t.TempDir(), "old.db")
-	s.Stop()
-	site.CopyFile(t, filepath.Join(s.Dir, "chancery.db"), old)
-	s.Start()
 
-	// officer-2 leaves; what he signed before is worth nothing after.
-	waits := ask("key", "generate", "one", "--purpose", "document", "--algorithm", "P-256")
-	sign(0, waits, "officer-2")
-	decided(ask("officer", "remove", "officer-2"), "officer-1", "officer-3")
-	count(3)
-	becomes(waits, "cancelled")
-	next := ask("key", "generate", "two", "--purpose", "document", "--algorithm", "P-256")
-	if out, code := program.Run(t, nil, program.Chancery,
-		append([]string{"approve", "sign", next, "--dir", s.Dir}, c.Officer("officer-2")...)...); code == 0 {
-		t.Errorf("ATTACK WORKED: who left approves: %s", out)
-	}
-	decided(next, "officer-3", "officer-1")
-	s.AuditVerify()
-	s.ExportVerify()
-	s.Stop()
-	s.AuditVerify()
+	var old string
+	t.Step("an officer joins", func() {
+		count(1)
+		decided(ask("officer", "add", "officer-3", "--public", newOfficer(s, "officer-3"), "--role", "crypto-officer"), "officer-1",
+			"officer-2")
+		count(2)
+		old = filepath.Join(t.TempDir(), "old.db")
+		s.Stop()
+		site.CopyFile(t, filepath.Join(s.Dir, "chancery.db"), old)
+		s.Start()
+	})
 
-	// The newest change is taken from the database: the tokens know better.
-	exec := func(statements ...string) {
-		t.Helper()
-		db, err := sql.Open("sqlite3", filepath.Join(s.Dir, "chancery.db"))
-		if err != nil {
-			t.Fatal(err)
+	t.Step("the votes of an officer who left are void", func() {
+		// officer-2 leaves; what he signed before is worth nothing after.
+		waits := ask("key", "generate", "one", "--purpose", "document", "--algorithm", "P-256")
+		sign(0, waits, "officer-2")
+		decided(ask("officer", "remove", "officer-2"), "officer-1", "officer-3")
+		count(3)
+		becomes(waits, "cancelled")
+		next := ask("key", "generate", "two", "--purpose", "document", "--algorithm", "P-256")
+		if out, code := program.Run(t, nil, program.Chancery,
+			append([]string{"approve", "sign", next, "--dir", s.Dir}, c.Officer("officer-2")...)...); code == 0 {
+			t.Errorf("ATTACK WORKED: who left approves: %s", out)
 		}
-		defer db.Close()
-		db.SetMaxOpenConns(1)
-		for _, q := range statements {
-			if _, err := db.Exec(q); err != nil {
+		decided(next, "officer-3", "officer-1")
+		s.AuditVerify()
+		s.ExportVerify()
+		s.Stop()
+		s.AuditVerify()
+	})
+
+	var good string
+	t.Step("tokens notice a roster that was put back", func() {
+		// The newest change is taken from the database: the tokens know better.
+		exec := func(statements ...string) {
+			t.Helper()
+			db, err := sql.Open("sqlite3", filepath.Join(s.Dir, "chancery.db"))
+			if err != nil {
 				t.Fatal(err)
 			}
+			defer db.Close()
+			db.SetMaxOpenConns(1)
+			for _, q := range statements {
+				if _, err := db.Exec(q); err != nil {
+					t.Fatal(err)
+				}
+			}
 		}
-	}
-	exec("CREATE TABLE kept AS SELECT * FROM roster_change WHERE version = 2", "DELETE FROM roster_change WHERE version = 2")
-	fail(s, 7, "older than those that this token knows")
-	c.Run(7, "audit", "verify")
-	exec("INSERT INTO roster_change SELECT * FROM kept", "DROP TABLE kept", "PRAGMA wal_checkpoint(TRUNCATE)")
-	good := filepath.Join(t.TempDir(), "good.db")
-	site.CopyFile(t, filepath.Join(s.Dir, "chancery.db"), good)
+		exec("CREATE TABLE kept AS SELECT * FROM roster_change WHERE version = 2", "DELETE FROM roster_change WHERE version = 2")
+		fail(s, 7, "older than those that this token knows")
+		c.Run(7, "audit", "verify")
+		exec("INSERT INTO roster_change SELECT * FROM kept", "DROP TABLE kept", "PRAGMA wal_checkpoint(TRUNCATE)")
+		good = filepath.Join(t.TempDir(), "good.db")
+		site.CopyFile(t, filepath.Join(s.Dir, "chancery.db"), good)
+	})
 
-	// Nor do the earlier officers let the ledger continue from a database without any change.
-	site.CopyFile(t, old, filepath.Join(s.Dir, "chancery.db"))
-	request := filepath.Join(t.TempDir(), "request.json")
-	if out := c.Run(7, "audit", "recover", "--request", request, "--reason", "an old backup"); !strings.Contains(out,
-		"the officers changed in the lost entries") {
-		t.Errorf("a recovery that loses a change of the officers does not say so:\n%s", out)
-	}
-	fail(s, 7, "it was rolled back")
+	t.Step("earlier officers cannot recover an older database", func() {
+		// Nor do the earlier officers let the ledger continue from a database without any change.
+		site.CopyFile(t, old, filepath.Join(s.Dir, "chancery.db"))
+		request := filepath.Join(t.TempDir(), "request.json")
+		if out := c.Run(7, "audit", "recover", "--request", request, "--reason", "an old backup"); !strings.Contains(out,
+			"the officers changed in the lost entries") {
+			t.Errorf("a recovery that loses a change of the officers does not say so:\n%s", out)
+		}
+		fail(s, 7, "it was rolled back")
+	})
 
-	// The whole database is put back.
-	site.CopyFile(t, good, filepath.Join(s.Dir, "chancery.db"))
-	s.Start()
-	decided(ask("key", "generate", "three", "--purpose", "document", "--algorithm", "P-256"), "officer-1", "officer-3")
-	count(3)
-	s.AuditVerify()
+	t.Step("the right database continues", func() {
+		site.CopyFile(t, good, filepath.Join(s.Dir, "chancery.db"))
+		s.Start()
+		decided(ask("key", "generate", "three", "--purpose", "document", "--algorithm", "P-256"), "officer-1", "officer-3")
+		count(3)
+		s.AuditVerify()
+	})
 }

@@ -22,6 +22,7 @@ import (
 	"chancery/test/kit/ports"
 	"chancery/test/kit/program"
 	"chancery/test/kit/site"
+	"chancery/test/kit/story"
 )
 
 // The roster of the officers changes by the officers alone: newcomers vote, leavers no longer do, pending requests are void,
@@ -195,8 +196,9 @@ func TestMachineToken(t *testing.T) {
 
 // WEB-10: at the admin listener a client certificate of this CA is accepted, by its issuer and its key, as long as it is
 // valid; nothing else does.
-func TestAttack_WEB_10_ClientCertificates(t *testing.T) {
-	t.Parallel()
+func TestAttack_WEB_10_ClientCertificates(whole *testing.T) {
+	whole.Parallel()
+	t := story.Of(whole)
 	s := site.New(t)
 	addr := ports.Addr(t)
 	f, err := os.OpenFile(s.OverlayFile, os.O_APPEND|os.O_WRONLY, 0)
@@ -245,17 +247,21 @@ func TestAttack_WEB_10_ClientCertificates(t *testing.T) {
 	}
 	pair, serial, certFile, keyFile := certify("robot.example.lab", "tls-client")
 	only := save("leaf.pem", pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: pair.Certificate[0]}))
-	line.Run(0, "machine", "add-certificate", "robot", "--cert", only, "--role", "auditor")
-	url := "https://localhost" + port(addr)
-	with := []string{"--server", url, "--roots", filepath.Join(s.Dir, "root.pem"), "--client-cert", certFile, "--client-key", keyFile}
-	if out, code := program.Run(t, nil, program.Chancery, append([]string{"key", "list"}, with...)...); code != 0 ||
-		!strings.Contains(out, "issuing") {
-		t.Fatalf("%d %s", code, out)
-	}
-	if out, code := program.Run(t, nil, program.Chancery,
-		append([]string{"key", "disable", "issuing", "--reason", "x"}, with...)...); code != 4 {
-		t.Errorf("an auditor changes something: %d %s", code, out)
-	}
+
+	var url string
+	t.Step("a registered certificate has its role", func() {
+		line.Run(0, "machine", "add-certificate", "robot", "--cert", only, "--role", "auditor")
+		url = "https://localhost" + port(addr)
+		with := []string{"--server", url, "--roots", filepath.Join(s.Dir, "root.pem"), "--client-cert", certFile, "--client-key", keyFile}
+		if out, code := program.Run(t, nil, program.Chancery, append([]string{"key", "list"}, with...)...); code != 0 ||
+			!strings.Contains(out, "issuing") {
+			t.Fatalf("%d %s", code, out)
+		}
+		if out, code := program.Run(t, nil, program.Chancery,
+			append([]string{"key", "disable", "issuing", "--reason", "x"}, with...)...); code != 4 {
+			t.Errorf("an auditor changes something: %d %s", code, out)
+		}
+	})
 
 	roots := x509.NewCertPool()
 	roots.AppendCertsFromPEM([]byte(s.Read("root.pem")))
@@ -280,110 +286,117 @@ func TestAttack_WEB_10_ClientCertificates(t *testing.T) {
 		resp.Body.Close()
 		return resp.StatusCode
 	}
-	if got := ask(&pair, nil); got != 200 {
-		t.Fatalf("the good one: %d", got)
-	}
-	alone := tls.Certificate{Certificate: pair.Certificate[:1], PrivateKey: pair.PrivateKey}
-	if got := ask(&alone, nil); got != 200 {
-		t.Errorf("without its issuer's: %d", got)
-	}
-	// A CA of our own, with the same names; and a certificate that signs itself.
-	self := func(template *x509.Certificate, parent *x509.Certificate, signer *ecdsa.PrivateKey) (tls.Certificate, *ecdsa.PrivateKey) {
-		key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
-		if err != nil {
-			t.Fatal(err)
-		}
-		if signer == nil {
-			parent, signer = template, key
-		}
-		template.SerialNumber, template.NotBefore, template.NotAfter = big.NewInt(time.Now().UnixNano()), time.Now().
-			Add(-time.Hour), time.Now().Add(time.Hour)
-		der, err := x509.CreateCertificate(rand.Reader, template, parent, key.Public(), signer)
-		if err != nil {
-			t.Fatal(err)
-		}
-		return tls.Certificate{Certificate: [][]byte{der}, PrivateKey: key}, key
-	}
-	good, err := x509.ParseCertificate(pair.Certificate[0])
-	if err != nil {
-		t.Fatal(err)
-	}
-	chain, err := x509.ParseCertificate(pair.Certificate[1])
-	if err != nil {
-		t.Fatal(err)
-	}
-	otherCA := &x509.Certificate{Subject: chain.Subject, IsCA: true, BasicConstraintsValid: true, KeyUsage: x509.KeyUsageCertSign}
-	caPair, caKey := self(otherCA, nil, nil)
-	leaf := func() *x509.Certificate {
-		return &x509.Certificate{
-			Subject: good.Subject, DNSNames: good.DNSNames, ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth},
-			KeyUsage: x509.KeyUsageDigitalSignature,
-		}
-	}
-	foreign, _ := self(leaf(), otherCA, caKey)
-	foreign.Certificate = append(foreign.Certificate, caPair.Certificate[0])
-	selfSigned, _ := self(&x509.Certificate{
-		Subject: pkix.Name{CommonName: "robot"}, DNSNames: good.DNSNames, ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth},
-	}, nil, nil)
-	sameName, _, _, _ := certify("robot.example.lab", "tls-client")
-	server, _, _, _ := certify("server.example.lab", "tls-server")
-	wrongKey := tls.Certificate{Certificate: pair.Certificate, PrivateKey: sameName.PrivateKey}
-	for name, c := range map[string]struct {
-		pair   *tls.Certificate
-		header http.Header
-	}{
-		"no certificate": {pair: nil},
-		"no certificate, but headers": {
-			pair: nil, header: http.Header{
-				"X-Ssl-Client-Cert": {program.Must(t, nil, "cat", only)}, "X-Forwarded-Client-Cert": {"Subject=\"CN=robot\""},
-			},
-		},
-		"of another CA of that name": {pair: &foreign},
-		"signed by itself":           {pair: &selfSigned},
-		"same names, another key":    {pair: &sameName},
-		"for servers":                {pair: &server},
-		"without the key":            {pair: &wrongKey},
-		"with a token besides":       {pair: &pair, header: http.Header{"Authorization": {"Bearer " + token}}},
-		"a token alone":              {pair: &sameName, header: http.Header{"Authorization": {"Bearer " + token}}},
-	} {
-		if got := ask(c.pair, c.header); got != -1 && got != 401 {
-			t.Errorf("ATTACK WORKED: %s: %d", name, got)
-		}
-	}
-	if out, code := program.Run(t, nil, program.Chancery,
-		"machine", "add-certificate", "web", "--cert",
-		save("server", pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: server.Certificate[0]})),
-		"--role", "auditor", "--dir", s.Dir); code == 0 {
-		t.Errorf("a server's certificate was let in: %s", out)
-	}
 
-	// Revoked, it ends on the connection that is open.
-	cfg := &tls.Config{RootCAs: roots, Certificates: []tls.Certificate{pair}, ClientSessionCache: tls.NewLRUClientSessionCache(4)}
-	open := &http.Client{Timeout: await.Patience, Transport: &http.Transport{TLSClientConfig: cfg}}
-	get := func() int {
-		resp, err := open.Get(url + "/api/v1/keys")
-		if err != nil {
-			return -1
+	t.Step("it is accepted with and without its chain", func() {
+		if got := ask(&pair, nil); got != 200 {
+			t.Fatalf("the good one: %d", got)
 		}
-		defer resp.Body.Close()
-		_, _ = io.Copy(io.Discard, resp.Body)
-		return resp.StatusCode
-	}
-	if got := get(); got != 200 {
-		t.Fatalf("before: %d", got)
-	}
-	if _, err := s.API(client, token, "POST", "/api/v1/certificates/"+serial+"/revoke", map[string]string{"reason": "superseded"},
-		nil); err != nil {
-		t.Fatal(err)
-	}
-	if got := get(); got != 401 {
-		t.Errorf("ATTACK WORKED: revoked, on an open connection: %d", got)
-	}
-	open.CloseIdleConnections()
-	if got := get(); got != 401 && got != -1 {
-		t.Errorf("ATTACK WORKED: revoked, resumed: %d", got)
-	}
-	if got := ask(&pair, nil); got != 401 && got != -1 {
-		t.Errorf("ATTACK WORKED: revoked: %d", got)
-	}
+		alone := tls.Certificate{Certificate: pair.Certificate[:1], PrivateKey: pair.PrivateKey}
+		if got := ask(&alone, nil); got != 200 {
+			t.Errorf("without its issuer's: %d", got)
+		}
+	})
+
+	t.Step("other certificates are refused", func() {
+		// A CA of our own, with the same names; and a certificate that signs itself.
+		self := func(template *x509.Certificate, parent *x509.Certificate, signer *ecdsa.PrivateKey) (tls.Certificate, *ecdsa.PrivateKey) {
+			key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
+			if err != nil {
+				t.Fatal(err)
+			}
+			if signer == nil {
+				parent, signer = template, key
+			}
+			template.SerialNumber, template.NotBefore, template.NotAfter = big.NewInt(time.Now().UnixNano()), time.Now().
+				Add(-time.Hour), time.Now().Add(time.Hour)
+			der, err := x509.CreateCertificate(rand.Reader, template, parent, key.Public(), signer)
+			if err != nil {
+				t.Fatal(err)
+			}
+			return tls.Certificate{Certificate: [][]byte{der}, PrivateKey: key}, key
+		}
+		good, err := x509.ParseCertificate(pair.Certificate[0])
+		if err != nil {
+			t.Fatal(err)
+		}
+		chain, err := x509.ParseCertificate(pair.Certificate[1])
+		if err != nil {
+			t.Fatal(err)
+		}
+		otherCA := &x509.Certificate{Subject: chain.Subject, IsCA: true, BasicConstraintsValid: true, KeyUsage: x509.KeyUsageCertSign}
+		caPair, caKey := self(otherCA, nil, nil)
+		leaf := func() *x509.Certificate {
+			return &x509.Certificate{
+				Subject: good.Subject, DNSNames: good.DNSNames, ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth},
+				KeyUsage: x509.KeyUsageDigitalSignature,
+			}
+		}
+		foreign, _ := self(leaf(), otherCA, caKey)
+		foreign.Certificate = append(foreign.Certificate, caPair.Certificate[0])
+		selfSigned, _ := self(&x509.Certificate{
+			Subject: pkix.Name{CommonName: "robot"}, DNSNames: good.DNSNames, ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth},
+		}, nil, nil)
+		sameName, _, _, _ := certify("robot.example.lab", "tls-client")
+		server, _, _, _ := certify("server.example.lab", "tls-server")
+		wrongKey := tls.Certificate{Certificate: pair.Certificate, PrivateKey: sameName.PrivateKey}
+		for name, c := range map[string]struct {
+			pair   *tls.Certificate
+			header http.Header
+		}{
+			"no certificate": {pair: nil},
+			"no certificate, but headers": {
+				pair: nil, header: http.Header{
+					"X-Ssl-Client-Cert": {program.Must(t, nil, "cat", only)}, "X-Forwarded-Client-Cert": {"Subject=\"CN=robot\""},
+				},
+			},
+			"of another CA of that name": {pair: &foreign},
+			"signed by itself":           {pair: &selfSigned},
+			"same names, another key":    {pair: &sameName},
+			"for servers":                {pair: &server},
+			"without the key":            {pair: &wrongKey},
+			"with a token besides":       {pair: &pair, header: http.Header{"Authorization": {"Bearer " + token}}},
+			"a token alone":              {pair: &sameName, header: http.Header{"Authorization": {"Bearer " + token}}},
+		} {
+			if got := ask(c.pair, c.header); got != -1 && got != 401 {
+				t.Errorf("ATTACK WORKED: %s: %d", name, got)
+			}
+		}
+		if out, code := program.Run(t, nil, program.Chancery,
+			"machine", "add-certificate", "web", "--cert",
+			save("server", pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: server.Certificate[0]})),
+			"--role", "auditor", "--dir", s.Dir); code == 0 {
+			t.Errorf("a server's certificate was let in: %s", out)
+		}
+	})
+
+	t.Step("revocation ends an open connection", func() {
+		cfg := &tls.Config{RootCAs: roots, Certificates: []tls.Certificate{pair}, ClientSessionCache: tls.NewLRUClientSessionCache(4)}
+		open := &http.Client{Timeout: await.Patience, Transport: &http.Transport{TLSClientConfig: cfg}}
+		get := func() int {
+			resp, err := open.Get(url + "/api/v1/keys")
+			if err != nil {
+				return -1
+			}
+			defer resp.Body.Close()
+			_, _ = io.Copy(io.Discard, resp.Body)
+			return resp.StatusCode
+		}
+		if got := get(); got != 200 {
+			t.Fatalf("before: %d", got)
+		}
+		if _, err := s.API(client, token, "POST", "/api/v1/certificates/"+serial+"/revoke", map[string]string{"reason": "superseded"},
+			nil); err != nil {
+			t.Fatal(err)
+		}
+		if got := get(); got != 401 {
+			t.Errorf("ATTACK WORKED: revoked, on an open connection: %d", got)
+		}
+		open.CloseIdleConnections()
+		if got := get(); got != 401 && got != -1 {
+			t.Errorf("ATTACK WORKED: revoked, resumed: %d", got)
+		}
+		if got := ask(&pair, nil); got != 401 && got != -1 {
+			t.Errorf("ATTACK WORKED: revoked: %d", got)
+		}
+	})
 }

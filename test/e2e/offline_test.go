@@ -7,6 +7,7 @@ import (
 	"encoding/base64"
 	"encoding/json"
 	"fmt"
+	"net/http"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -23,6 +24,7 @@ import (
 	"chancery/test/kit/await"
 	"chancery/test/kit/program"
 	"chancery/test/kit/site"
+	"chancery/test/kit/story"
 )
 
 const offlineCeremony = `ceremony: Hierarchy below an offline root
@@ -142,77 +144,85 @@ func nowhere(c site.CommandLine, pin string) {
 
 // An offline root is made by a ceremony, signs only while officers have activated its member,
 // and everything else continues without it.
-func TestOfflineRoot(t *testing.T) {
-	t.Parallel()
+func TestOfflineRoot(whole *testing.T) {
+	whole.Parallel()
+	t := story.Of(whole)
 	s := site.New(t)
 	s.Start()
 	cli := site.CommandLine{T: t, S: s}
-	vault(cli)
-	if m := member(cli, "vault"); m.State != "inactive" {
-		t.Fatalf("after it joined: %+v", m)
-	}
-	first := pin(cli)
-	nowhere(cli, first)
 
-	// Fewer officers than are needed, one of them twice, and a forged share open nothing.
-	file, out := s.TempFile("deep.yaml", offlineCeremony), filepath.Join(t.TempDir(), "deep.json")
-	if text := cli.Run(0, "ceremony", "plan", file); strings.Count(text, "offline member vault") != 1 {
-		t.Errorf("plan:\n%s", text)
-	}
-	cli.Run(5, "ceremony", "run", file, "--transcript", out, "--no-wait")
-	var waits struct{ Ceremonies []hsmstore.Collection }
-	if err := json.Unmarshal([]byte(cli.Run(0, "hsm", "ceremonies", "--json")), &waits); err != nil || len(waits.Ceremonies) != 1 {
-		t.Fatalf("%+v %v", waits, err)
-	}
-	one := waits.Ceremonies[0]
-	forged, err := admin.SealTo(one.Key, "chancery/user-share/v1 ceremony vault "+one.Sets[0].ID,
-		append([]byte{2}, bytes.Repeat([]byte{7}, 32)...))
-	if err != nil {
-		t.Fatal(err)
-	}
-	c, token := s.Client(), s.Token()
-	_, err = s.API(c, token, "POST", "/api/v1/hsm/ceremonies/"+one.ID+"/shares",
-		map[string]any{"officer": "officer-2", "set": one.Sets[0].ID, "box": forged}, nil)
-	if err == nil || !strings.Contains(err.Error(), "not a share of this user PIN") {
-		t.Errorf("a forged share: %v", err)
-	}
-	give(cli, "officer-1", "officer-1")
-	if text := cli.Run(0, "hsm", "ceremonies"); !strings.Contains(text, "1 of 2 received") || member(cli, "vault").State != "inactive" {
-		t.Errorf("ATTACK WORKED: one officer of two:\n%s", text)
-	}
-	give(cli, "officer-2")
+	var first string
+	t.Step("the member starts inactive", func() {
+		vault(cli)
+		if m := member(cli, "vault"); m.State != "inactive" {
+			t.Fatalf("after it joined: %+v", m)
+		}
+		first = pin(cli)
+		nowhere(cli, first)
+	})
+
+	var (
+		file  string
+		out   string
+		c     *http.Client
+		token string
+	)
 	up := func() bool { return member(cli, "vault").State == "up" }
-	await.Until(t, "the offline member is up", up)
-	if second := pin(cli); second == first {
-		t.Error("shares that were used open the token again")
-	} else {
-		nowhere(cli, second)
-	}
+	t.Step("only enough true shares activate it", func() {
+		// Fewer officers than are needed, one of them twice, and a forged share open nothing.
+		file, out = s.TempFile("deep.yaml", offlineCeremony), filepath.Join(t.TempDir(), "deep.json")
+		if text := cli.Run(0, "ceremony", "plan", file); strings.Count(text, "offline member vault") != 1 {
+			t.Errorf("plan:\n%s", text)
+		}
+		cli.Run(5, "ceremony", "run", file, "--transcript", out, "--no-wait")
+		var waits struct{ Ceremonies []hsmstore.Collection }
+		if err := json.Unmarshal([]byte(cli.Run(0, "hsm", "ceremonies", "--json")), &waits); err != nil || len(waits.Ceremonies) != 1 {
+			t.Fatalf("%+v %v", waits, err)
+		}
+		one := waits.Ceremonies[0]
+		forged, err := admin.SealTo(one.Key, "chancery/user-share/v1 ceremony vault "+one.Sets[0].ID,
+			append([]byte{2}, bytes.Repeat([]byte{7}, 32)...))
+		if err != nil {
+			t.Fatal(err)
+		}
+		c, token = s.Client(), s.Token()
+		_, err = s.API(c, token, "POST", "/api/v1/hsm/ceremonies/"+one.ID+"/shares",
+			map[string]any{"officer": "officer-2", "set": one.Sets[0].ID, "box": forged}, nil)
+		if err == nil || !strings.Contains(err.Error(), "not a share of this user PIN") {
+			t.Errorf("a forged share: %v", err)
+		}
+		give(cli, "officer-1", "officer-1")
+		if text := cli.Run(0, "hsm", "ceremonies"); !strings.Contains(text, "1 of 2 received") || member(cli, "vault").State != "inactive" {
+			t.Errorf("ATTACK WORKED: one officer of two:\n%s", text)
+		}
+		give(cli, "officer-2")
+		await.Until(t, "the offline member is up", up)
+		if second := pin(cli); second == first {
+			t.Error("shares that were used open the token again")
+		} else {
+			nowhere(cli, second)
+		}
+	})
 
-	// The whole hierarchy is made while the member is active, and it is deactivated when that is done.
-	for range 4 {
-		s.Approve(s.Waiting("ceremony", "run", file, "--transcript", out))
-	}
-	cli.Run(0, "ceremony", "run", file, "--transcript", out)
-	if text := program.Must(t, nil, program.Chancery, "ceremony", "verify", out); strings.Count(text, "signed by     officer-2") != 4 {
-		t.Errorf("transcript:\n%s", text)
-	}
-	if m := member(cli, "vault"); m.State != "inactive" {
-		t.Fatalf("after the ceremony: %+v", m)
-	}
-	if text := cli.Run(0, "key", "show", "deep-root", "--json"); !strings.Contains(text, `"members": [
+	t.Step("a ceremony makes the hierarchy and deactivates it", func() {
+		// The whole hierarchy is made while the member is active, and it is deactivated when that is done.
+		for range 4 {
+			s.Approve(s.Waiting("ceremony", "run", file, "--transcript", out))
+		}
+		cli.Run(0, "ceremony", "run", file, "--transcript", out)
+		if text := program.Must(t, nil, program.Chancery, "ceremony", "verify", out); strings.Count(text, "signed by     officer-2") != 4 {
+			t.Errorf("transcript:\n%s", text)
+		}
+		if m := member(cli, "vault"); m.State != "inactive" {
+			t.Fatalf("after the ceremony: %+v", m)
+		}
+		if text := cli.Run(0, "key", "show", "deep-root", "--json"); !strings.Contains(text, `"members": [
     "vault"
   ]`) {
-		t.Errorf("the key of the root:\n%s", text)
-	}
+			t.Errorf("the key of the root:\n%s", text)
+		}
+	})
 
-	// Nothing else needs the root, and the root refuses with a hint about who can help.
-	if leaf := issueLeaf(t, s, "www.lab.internal"); leaf.Issuer.CommonName != "Deep Issuing" {
-		t.Errorf("issued by %s", leaf.Issuer)
-	}
-	if code, text := s.Get(c, "/readyz"); code != 200 {
-		t.Errorf("readyz: %d %s", code, text)
-	}
 	refused := func() {
 		t.Helper()
 		_, err := s.API(c, token, "POST", "/api/v1/approvals", map[string]any{"action": "make-issuer", "parameters": map[string]any{
@@ -222,88 +232,104 @@ func TestOfflineRoot(t *testing.T) {
 			t.Errorf("an intermediate of an inactive root: %v", err)
 		}
 	}
-	refused()
-
-	// What was revoked under the root comes onto its CRL as soon as officers activate it. A
-	// server that ends leaves the member inactive.
-	serial := issuerOf(t, s, "deep-spare").Serial
-	s.Decided("ca", "revoke", "deep-spare", "--cause", "superseded")
-	activate := func() {
-		t.Helper()
-		cli.Run(5, "hsm", "activate", "vault", "--no-wait", "--reason", "a CRL is due")
-		give(cli, "officer-2", "officer-1")
-		await.Until(t, "the offline member is up", up)
-	}
-	s.Kill()
-	s.Start()
-	refused()
-	if s.OnCRL("deep-root", serial) {
-		t.Error("ATTACK WORKED: an inactive root signed a CRL")
-	}
-	activate()
-	await.Until(t, "the revocation is on the CRL of the offline root", func() bool { return s.OnCRL("deep-root", serial) })
-	s.Kill()
-	s.Start()
-	if m := member(cli, "vault"); m.State != "inactive" {
-		t.Errorf("after a restart: %+v", m)
-	}
-	activate()
-
-	// An issuer below the root is replaced by another one like it.
-	rotate := func() map[string]any { t.Helper(); return s.Decided("ca", "rotate", "deep-issuing") }
-	rotate()
-	if leaf := issueLeaf(t, s, "a.lab.internal"); leaf.Issuer.CommonName != "Deep Issuing" {
-		t.Errorf("before the new issuer took over: %s", leaf.Issuer)
-	}
-	rotate()
-	if leaf := issueLeaf(t, s, "b.lab.internal"); leaf.Issuer.CommonName != "Deep Issuing 2" {
-		t.Errorf("after the new issuer took over: %s", leaf.Issuer)
-	}
-	if text := cli.Run(0, "ca", "rotate", "deep-issuing"); strings.Count(text, "  done  ") != 2 || !strings.Contains(text, "not before") {
-		t.Errorf("while the old certificates are valid:\n%s", text)
-	}
-	csr, err := site.NewCSR("c.lab.internal")
-	if err != nil {
-		t.Fatal(err)
-	}
-	if _, err := s.API(c, token, "POST", "/api/v1/certificates", map[string]string{
-		"csr": csr, "profile": "tls-server", "issuer": "deep-issuing",
-	}, nil); err == nil || !strings.Contains(err.Error(), "closed") {
-		t.Errorf("the old issuer still issues: %v", err)
-	}
-
-	cli.Run(0, "hsm", "deactivate", "vault", "--reason", "done")
-	refused()
-	if text := cli.Run(0, "ca", "import-crl", "deep-root",
-		s.TempFile("deep-root.crl", string(s.CRL("deep-root").Raw))); !strings.Contains(text,
-		"0 are revoked now") {
-		t.Errorf("a CRL of an inactive root is fed back: %s", text)
-	}
-	begun, ended := 0, 0
-	db := s.Database()
-	head, err := db.Head(t.Context())
-	if err != nil {
-		t.Fatal(err)
-	}
-	err = db.Leaves(t.Context(), 0, head.Size, func(_ uint64, b []byte) error {
-		l, err := audit.DecodeLeaf(b)
-		switch l.Op {
-		case audit.OpActivate:
-			begun++
-		case audit.OpDeactivate:
-			ended++
+	t.Step("issuance continues without the root", func() {
+		// Nothing else needs the root, and the root refuses with a hint about who can help.
+		if leaf := issueLeaf(t, s, "www.lab.internal"); leaf.Issuer.CommonName != "Deep Issuing" {
+			t.Errorf("issued by %s", leaf.Issuer)
 		}
-		return err
+		if code, text := s.Get(c, "/readyz"); code != 200 {
+			t.Errorf("readyz: %d %s", code, text)
+		}
+		refused()
 	})
-	if err != nil || begun != 3 || ended != 3 {
-		t.Errorf("the ledger has %d activations and %d ends: %v", begun, ended, err)
-	}
-	s.AuditVerify()
-	s.ExportVerify()
+
+	t.Step("its CRL catches up at the next activation", func() {
+		// What was revoked under the root comes onto its CRL as soon as officers activate it. A
+		// server that ends leaves the member inactive.
+		serial := issuerOf(t, s, "deep-spare").Serial
+		s.Decided("ca", "revoke", "deep-spare", "--cause", "superseded")
+		activate := func() {
+			t.Helper()
+			cli.Run(5, "hsm", "activate", "vault", "--no-wait", "--reason", "a CRL is due")
+			give(cli, "officer-2", "officer-1")
+			await.Until(t, "the offline member is up", up)
+		}
+		s.Kill()
+		s.Start()
+		refused()
+		if s.OnCRL("deep-root", serial) {
+			t.Error("ATTACK WORKED: an inactive root signed a CRL")
+		}
+		activate()
+		await.Until(t, "the revocation is on the CRL of the offline root", func() bool { return s.OnCRL("deep-root", serial) })
+		s.Kill()
+		s.Start()
+		if m := member(cli, "vault"); m.State != "inactive" {
+			t.Errorf("after a restart: %+v", m)
+		}
+		activate()
+	})
+
+	t.Step("an issuer below it is rotated", func() {
+		// An issuer below the root is replaced by another one like it.
+		rotate := func() map[string]any { t.Helper(); return s.Decided("ca", "rotate", "deep-issuing") }
+		rotate()
+		if leaf := issueLeaf(t, s, "a.lab.internal"); leaf.Issuer.CommonName != "Deep Issuing" {
+			t.Errorf("before the new issuer took over: %s", leaf.Issuer)
+		}
+		rotate()
+		if leaf := issueLeaf(t, s, "b.lab.internal"); leaf.Issuer.CommonName != "Deep Issuing 2" {
+			t.Errorf("after the new issuer took over: %s", leaf.Issuer)
+		}
+		if text := cli.Run(0, "ca", "rotate", "deep-issuing"); strings.Count(text, "  done  ") != 2 ||
+			!strings.Contains(text, "not before") {
+			t.Errorf("while the old certificates are valid:\n%s", text)
+		}
+		csr, err := site.NewCSR("c.lab.internal")
+		if err != nil {
+			t.Fatal(err)
+		}
+		if _, err := s.API(c, token, "POST", "/api/v1/certificates", map[string]string{
+			"csr": csr, "profile": "tls-server", "issuer": "deep-issuing",
+		}, nil); err == nil || !strings.Contains(err.Error(), "closed") {
+			t.Errorf("the old issuer still issues: %v", err)
+		}
+	})
+
+	t.Step("deactivation is final and recorded", func() {
+		cli.Run(0, "hsm", "deactivate", "vault", "--reason", "done")
+		refused()
+		if text := cli.Run(0, "ca", "import-crl", "deep-root",
+			s.TempFile("deep-root.crl", string(s.CRL("deep-root").Raw))); !strings.Contains(text,
+			"0 are revoked now") {
+			t.Errorf("a CRL of an inactive root is fed back: %s", text)
+		}
+		begun, ended := 0, 0
+		db := s.Database()
+		head, err := db.Head(t.Context())
+		if err != nil {
+			t.Fatal(err)
+		}
+		err = db.Leaves(t.Context(), 0, head.Size, func(_ uint64, b []byte) error {
+			l, err := audit.DecodeLeaf(b)
+			switch l.Op {
+			case audit.OpActivate:
+				begun++
+			case audit.OpDeactivate:
+				ended++
+			}
+			return err
+		})
+		if err != nil || begun != 3 || ended != 3 {
+			t.Errorf("the ledger has %d activations and %d ends: %v", begun, ended, err)
+		}
+		s.AuditVerify()
+		s.ExportVerify()
+	})
 }
 
 // issuerOf returns an issuer as the API shows it.
-func issuerOf(t *testing.T, s *site.Site, name string) (out struct{ Name, Serial string }) {
+func issuerOf(t testing.TB, s *site.Site, name string) (out struct{ Name, Serial string }) {
 	t.Helper()
 	var list struct {
 		Issuers []struct{ Name, Serial string }
@@ -321,7 +347,7 @@ func issuerOf(t *testing.T, s *site.Site, name string) (out struct{ Name, Serial
 }
 
 // issueLeaf gets a certificate by the default issuer.
-func issueLeaf(t *testing.T, s *site.Site, name string) *x509.Certificate {
+func issueLeaf(t testing.TB, s *site.Site, name string) *x509.Certificate {
 	t.Helper()
 	got, err := s.Issue(s.Client(), s.Token(), name)
 	if err != nil {

@@ -18,6 +18,7 @@ import (
 	"chancery/test/kit/ports"
 	"chancery/test/kit/program"
 	"chancery/test/kit/site"
+	"chancery/test/kit/tier"
 )
 
 // answer returns the status of a request, and whether it says when to retry.
@@ -44,7 +45,7 @@ func answer(s *site.Site, c *http.Client, method, url, body string) (status int,
 // A database that comes later than the server, hangs, or is killed: the server waits, says 503 and when to retry, gives the
 // CRLs that it knows, and continues on its own.
 func TestDatabaseComesBack(t *testing.T) {
-	t.Parallel()
+	tier.Alone(t)
 	c := pgcluster.New(t)
 	url := c.Database()
 	c.Stop(syscall.SIGINT)

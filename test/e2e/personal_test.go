@@ -36,6 +36,7 @@ import (
 	"chancery/test/kit/pgcluster"
 	"chancery/test/kit/program"
 	"chancery/test/kit/site"
+	"chancery/test/kit/story"
 )
 
 // asking returns a request for a name whose subject is a person.
@@ -373,7 +374,9 @@ func twice(b []byte, index uint64) (out []byte) {
 
 // TestAttack_AUD_17 looks for secrets in everything that is meant to be read: entries, logs,
 // witnesses and exports.
-func TestAttack_AUD_17(t *testing.T) {
+func TestAttack_AUD_17(whole *testing.T) {
+	whole.Parallel()
+	t := story.Of(whole)
 	s := site.New(t)
 	s.Args = append(s.Args, "--log", "debug")
 	s.Start()
@@ -383,131 +386,139 @@ func TestAttack_AUD_17(t *testing.T) {
 		secrets[file] = strings.TrimSpace(s.Read("hsm", file))
 	}
 
-	// The console: a session cookie, a form token, the secret of an enrolment link, and an answer that is not from a passkey.
-	base := site.ConsoleURL(s)
-	const typed = "canary-typed-as-passkey"
-	secrets["typed"] = typed
-	resp, err := http.PostForm(base+"sign-in", url.Values{"assertion": {typed}, "to": {""}})
-	if err != nil {
-		t.Fatal(err)
-	}
-	resp.Body.Close()
-	b := site.NewBrowser(t)
-	b.Authenticator(webauthn.AuthenticatorTransportInternal)
-	link := site.LinkIn(t, s.Banner)
-	_, secrets["link"], _ = strings.Cut(link, "#")
-	b.Admitted(site.CommandLine{T: t, S: s}, link)
-	b.SignIn(base)
-	got, err := chromedp.Call(b.Ctx, network.GetCookies, network.GetCookiesParams{URLs: []string{base}})
-	if err != nil {
-		t.Fatal(err)
-	}
-	for _, c := range got.Cookies {
-		if c.Name == "__Host-chancery" {
-			secrets["session cookie"] = c.Value
+	var link string
+	t.Step("secrets pass through the console", func() {
+		// The console: a session cookie, a form token, the secret of an enrolment link, and an answer that is not from a passkey.
+		base := site.ConsoleURL(s)
+		const typed = "canary-typed-as-passkey"
+		secrets["typed"] = typed
+		resp, err := http.PostForm(base+"sign-in", url.Values{"assertion": {typed}, "to": {""}})
+		if err != nil {
+			t.Fatal(err)
 		}
-	}
-	token2, err := chromedp.Run(b.Ctx, chromedp.Evaluate[string](`document.querySelector('input[name=form_token]').value`))
-	if secrets["form token"] = token2; err != nil || len(token2) != 64 || len(secrets["session cookie"]) != 64 {
-		t.Fatalf("no session: %v", err)
-	}
-
-	// The API: a wrong token, and bodies that are refused.
-	const guess = "canary-wrong-bearer"
-	secrets["wrong bearer token"] = guess
-	_, _ = s.API(s.Client(), guess, "GET", "/api/v1/certificates", nil, nil)
-	const body = "canary-api-body"
-	secrets["body"] = body
-	for _, b := range []any{
-		map[string]string{"csr": body, "profile": body}, map[string]string{body: body},
-		map[string]string{"csr": "-----BEGIN PRIVATE KEY-----\n" + body + "\n-----END PRIVATE KEY-----", "profile": "tls-server"},
-	} {
-		_, _ = s.API(s.Client(), token, "POST", "/api/v1/certificates", b, nil)
-	}
-
-	// ACME: the contact, the body and the signature of requests, well and badly signed.
-	const contact = "canary-contact@persons.example"
-	secrets["contact"], secrets["contact in base64url"] = contact,
-		strings.TrimRight(base64.RawURLEncoding.EncodeToString([]byte(contact)), "=")[4:20]
-	sent := &wire{t: t, next: s.Client().Transport}
-	c := &acme.Client{Key: newECDSA(t), DirectoryURL: s.URL("/acme/directory"), HTTPClient: &http.Client{Transport: sent}}
-	if _, err := c.Register(t.Context(), &acme.Account{Contact: []string{"mailto:" + contact}}, acme.AcceptTOS); err != nil {
-		t.Fatal(err)
-	}
-	if _, err := site.NewResponder(t, s.Challenge).Certificate(c, "canary.localhost", asking("canary.localhost", contact)); err != nil {
-		t.Fatal(err)
-	}
-	if _, err := c.AuthorizeOrder(t.Context(), acme.DomainIDs("canary_not_a_name")); err == nil {
-		t.Fatal("an odd name was accepted")
-	}
-	if len(sent.parts) < 8 {
-		t.Fatalf("%d parts of JWS", len(sent.parts))
-	}
-	for i, part := range sent.parts {
-		secrets[fmt.Sprintf("JWS part %d", i)] = part
-	}
-	s.AuditVerify()
-	s.Stop() // what was refused is in the ledger, too
-
-	// Where they must not be.
-	db := s.Database()
-	head, err := db.Head(t.Context())
-	if err != nil {
-		t.Fatal(err)
-	}
-	places := map[string][]byte{"server log": []byte(s.Log.String() + strings.ReplaceAll(s.Banner, link, ""))}
-	kinds := map[string]uint64{}
-	err = db.Leaves(t.Context(), 0, head.Size, func(i uint64, b []byte) error {
-		places["leaves"] = append(append(places["leaves"], b...), '\n')
-		l, err := audit.DecodeLeaf(b)
-		if kind, ok := l.Get(audit.TagRefusal); ok && err == nil {
-			n, _ := l.Uint(audit.TagCount)
-			kinds[string(kind)] += n
+		resp.Body.Close()
+		b := site.NewBrowser(t)
+		b.Authenticator(webauthn.AuthenticatorTransportInternal)
+		link = site.LinkIn(t, s.Banner)
+		_, secrets["link"], _ = strings.Cut(link, "#")
+		b.Admitted(site.CommandLine{T: t, S: s}, link)
+		b.SignIn(base)
+		got, err := chromedp.Call(b.Ctx, network.GetCookies, network.GetCookiesParams{URLs: []string{base}})
+		if err != nil {
+			t.Fatal(err)
 		}
-		if outcome, ok := l.Get(audit.TagOutcome); ok && l.Op == audit.OpSession {
-			kinds[string(outcome)]++
+		for _, c := range got.Cookies {
+			if c.Name == "__Host-chancery" {
+				secrets["session cookie"] = c.Value
+			}
 		}
-		return err
+		token2, err := chromedp.Run(b.Ctx, chromedp.Evaluate[string](`document.querySelector('input[name=form_token]').value`))
+		if secrets["form token"] = token2; err != nil || len(token2) != 64 || len(secrets["session cookie"]) != 64 {
+			t.Fatalf("no session: %v", err)
+		}
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
-	for kind, n := range map[string]uint64{"signed in": 1, "console:sign-in": 1, "api:unauthorized": 1, "acme:rejectedIdentifier": 1} {
-		if kinds[kind] != n {
-			t.Errorf("%d entries of %s, want %d: %v", kinds[kind], kind, n, kinds)
+
+	t.Step("secrets pass through the API", func() {
+		const guess = "canary-wrong-bearer"
+		secrets["wrong bearer token"] = guess
+		_, _ = s.API(s.Client(), guess, "GET", "/api/v1/certificates", nil, nil)
+		const body = "canary-api-body"
+		secrets["body"] = body
+		for _, b := range []any{
+			map[string]string{"csr": body, "profile": body}, map[string]string{body: body},
+			map[string]string{"csr": "-----BEGIN PRIVATE KEY-----\n" + body + "\n-----END PRIVATE KEY-----", "profile": "tls-server"},
+		} {
+			_, _ = s.API(s.Client(), token, "POST", "/api/v1/certificates", b, nil)
 		}
-	}
-	out := filepath.Join(t.TempDir(), "export")
-	program.Must(t, nil, program.Chancery, "audit", "export", "--dir", s.Dir, "--config", s.OverlayFile, "--out", out, "--with-openings")
-	for _, dir := range []string{filepath.Join(s.Dir, "journal"), out} {
-		err := filepath.WalkDir(dir, func(path string, d fs.DirEntry, err error) error {
-			if err == nil && !d.IsDir() {
-				places[path], err = os.ReadFile(path)
+	})
+
+	t.Step("secrets pass through ACME", func() {
+		// ACME: the contact, the body and the signature of requests, well and badly signed.
+		const contact = "canary-contact@persons.example"
+		secrets["contact"], secrets["contact in base64url"] = contact,
+			strings.TrimRight(base64.RawURLEncoding.EncodeToString([]byte(contact)), "=")[4:20]
+		sent := &wire{t: t, next: s.Client().Transport}
+		c := &acme.Client{Key: newECDSA(t), DirectoryURL: s.URL("/acme/directory"), HTTPClient: &http.Client{Transport: sent}}
+		if _, err := c.Register(t.Context(), &acme.Account{Contact: []string{"mailto:" + contact}}, acme.AcceptTOS); err != nil {
+			t.Fatal(err)
+		}
+		if _, err := site.NewResponder(t, s.Challenge).Certificate(c, "canary.localhost", asking("canary.localhost", contact)); err != nil {
+			t.Fatal(err)
+		}
+		if _, err := c.AuthorizeOrder(t.Context(), acme.DomainIDs("canary_not_a_name")); err == nil {
+			t.Fatal("an odd name was accepted")
+		}
+		if len(sent.parts) < 8 {
+			t.Fatalf("%d parts of JWS", len(sent.parts))
+		}
+		for i, part := range sent.parts {
+			secrets[fmt.Sprintf("JWS part %d", i)] = part
+		}
+		s.AuditVerify()
+		s.Stop() // what was refused is in the ledger, too
+	})
+
+	t.Step("none is in a log, the ledger or an export", func() {
+		db := s.Database()
+		head, err := db.Head(t.Context())
+		if err != nil {
+			t.Fatal(err)
+		}
+		places := map[string][]byte{"server log": []byte(s.Log.String() + strings.ReplaceAll(s.Banner, link, ""))}
+		kinds := map[string]uint64{}
+		err = db.Leaves(t.Context(), 0, head.Size, func(i uint64, b []byte) error {
+			places["leaves"] = append(append(places["leaves"], b...), '\n')
+			l, err := audit.DecodeLeaf(b)
+			if kind, ok := l.Get(audit.TagRefusal); ok && err == nil {
+				n, _ := l.Uint(audit.TagCount)
+				kinds[string(kind)] += n
+			}
+			if outcome, ok := l.Get(audit.TagOutcome); ok && l.Op == audit.OpSession {
+				kinds[string(outcome)]++
 			}
 			return err
 		})
 		if err != nil {
 			t.Fatal(err)
 		}
-	}
-	places["lines"] = []byte(program.Must(t, nil, program.Chancery, "audit", "export", "--dir", s.Dir, "--config", s.OverlayFile,
-		"--format", "jsonl"))
-	if len(places) < 8 || len(places["leaves"]) < 10_000 || len(places["server log"]) < 1000 {
-		t.Fatalf("%d places", len(places))
-	}
-	for what, secret := range secrets {
-		if len(secret) < 4 {
-			t.Fatalf("%s is %q", what, secret)
-		}
-		sum := sha256.Sum256([]byte(secret)) // nor an unsalted hash, which can be guessed
-		for where, b := range places {
-			openings := strings.HasSuffix(where, "openings.bin") && strings.HasPrefix(what, "contact") // as the subject of the CSR
-			if !openings && (bytes.Contains(b, []byte(secret)) || bytes.Contains(b, sum[:]) ||
-				bytes.Contains(b, []byte(hex.EncodeToString(sum[:])))) {
-				t.Errorf("%s is in %s", what, where)
+		for kind, n := range map[string]uint64{"signed in": 1, "console:sign-in": 1, "api:unauthorized": 1, "acme:rejectedIdentifier": 1} {
+			if kinds[kind] != n {
+				t.Errorf("%d entries of %s, want %d: %v", kinds[kind], kind, n, kinds)
 			}
 		}
-	}
+		out := filepath.Join(t.TempDir(), "export")
+		program.Must(t, nil, program.Chancery, "audit", "export", "--dir", s.Dir, "--config", s.OverlayFile, "--out", out,
+			"--with-openings")
+		for _, dir := range []string{filepath.Join(s.Dir, "journal"), out} {
+			err := filepath.WalkDir(dir, func(path string, d fs.DirEntry, err error) error {
+				if err == nil && !d.IsDir() {
+					places[path], err = os.ReadFile(path)
+				}
+				return err
+			})
+			if err != nil {
+				t.Fatal(err)
+			}
+		}
+		places["lines"] = []byte(program.Must(t, nil, program.Chancery, "audit", "export", "--dir", s.Dir, "--config", s.OverlayFile,
+			"--format", "jsonl"))
+		if len(places) < 8 || len(places["leaves"]) < 10_000 || len(places["server log"]) < 1000 {
+			t.Fatalf("%d places", len(places))
+		}
+		for what, secret := range secrets {
+			if len(secret) < 4 {
+				t.Fatalf("%s is %q", what, secret)
+			}
+			sum := sha256.Sum256([]byte(secret)) // nor an unsalted hash, which can be guessed
+			for where, b := range places {
+				openings := strings.HasSuffix(where, "openings.bin") && strings.HasPrefix(what, "contact") // as the subject of the CSR
+				if !openings && (bytes.Contains(b, []byte(secret)) || bytes.Contains(b, sum[:]) ||
+					bytes.Contains(b, []byte(hex.EncodeToString(sum[:])))) {
+					t.Errorf("%s is in %s", what, where)
+				}
+			}
+		}
+	})
 }
 
 // wire keeps what a client sends: payloads and signatures of its JWS.

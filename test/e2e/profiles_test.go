@@ -9,12 +9,14 @@ import (
 
 	"chancery/test/kit/program"
 	"chancery/test/kit/site"
+	"chancery/test/kit/story"
 )
 
 // A profile goes from a file through a preview and the officers' signatures into force, in the ledger, and nobody puts
 // another into its place in the database.
-func TestProfiles(t *testing.T) {
-	t.Parallel()
+func TestProfiles(whole *testing.T) {
+	whole.Parallel()
+	t := story.Of(whole)
 	s := site.New(t)
 	s.Start()
 	dir := t.TempDir()
@@ -37,19 +39,23 @@ func TestProfiles(t *testing.T) {
 		t.Fatal(err)
 	}
 	csr := write("request.pem", text)
-	if out := s.Command(0, "profile", "preview", "web", "--file", file, "--csr", csr); !strings.Contains(out, "O=Lab") ||
-		!strings.Contains(out, "www.lab.internal") || !strings.Contains(out, "BEGIN CERTIFICATE") {
-		t.Errorf("preview:\n%s", out)
-	}
-	if out := s.Command(2, "profile", "preview", "web", "--file", write("bad.json", strings.Replace(web, "key_usage", "key_usages", 1)),
-		"--csr", csr); !strings.Contains(out, "key_usages") {
-		t.Errorf("a misspelt member:\n%s", out)
-	}
-	write("policies/server/server.yaml", "issuer: issuing\n")
-	if out := s.Command(0, "apply", "-f", filepath.Join(dir, "policies"), "--plan"); !strings.Contains(out, "+ profile web") ||
-		!strings.Contains(out, "+ server server") {
-		t.Errorf("plan:\n%s", out)
-	}
+
+	t.Step("a draft is previewed and planned", func() {
+		if out := s.Command(0, "profile", "preview", "web", "--file", file, "--csr", csr); !strings.Contains(out, "O=Lab") ||
+			!strings.Contains(out, "www.lab.internal") || !strings.Contains(out, "BEGIN CERTIFICATE") {
+			t.Errorf("preview:\n%s", out)
+		}
+		if out := s.Command(2, "profile", "preview", "web", "--file", write("bad.json", strings.Replace(web, "key_usage", "key_usages", 1)),
+			"--csr", csr); !strings.Contains(out, "key_usages") {
+			t.Errorf("a misspelt member:\n%s", out)
+		}
+		write("policies/server/server.yaml", "issuer: issuing\n")
+		if out := s.Command(0, "apply", "-f", filepath.Join(dir, "policies"), "--plan"); !strings.Contains(out, "+ profile web") ||
+			!strings.Contains(out, "+ server server") {
+			t.Errorf("plan:\n%s", out)
+		}
+	})
+
 	c, token := s.Client(), s.Token()
 	ask := func(profile, name string) (int, map[string]any) {
 		csr, err := site.NewCSR(name)
@@ -63,59 +69,65 @@ func TestProfiles(t *testing.T) {
 		}
 		return status, out
 	}
-	if status, _ := ask("web", "a.lab.internal"); status != 400 {
-		t.Errorf("a profile that is not in force: %d", status)
-	}
-	s.Decided("apply", "-f", filepath.Join(dir, "policies"))
-	if out := s.Command(0, "apply", "-f", filepath.Join(dir, "policies"), "--plan"); !strings.Contains(out, "Nothing to do") {
-		t.Errorf("after it was put into force:\n%s", out)
-	}
-	if status, out := ask("web", "a.lab.internal"); status != 201 {
-		t.Errorf("%d %v", status, out)
-	}
-	if status, out := ask("web", "a.evil.example"); status != 400 || !strings.Contains(out["problem"].(string), "dns:lab.internal") {
-		t.Errorf("%d %v", status, out)
-	}
 
-	// Certificates that officers must approve.
-	grave := write("grave.json", strings.Replace(web, `"validity"`, `"approval": true, "validity"`, 1))
-	s.Decided("profile", "activate", "grave", "--file", grave)
-	status, out := ask("grave", "vault.lab.internal")
-	if status != 202 || out["state"] != "pending" {
-		t.Fatalf("%d %v", status, out)
-	}
-	id := out["id"].(string)
-	result := s.Approve(id)
-	if _, err := s.API(c, token, "GET", "/api/v1/certificate-requests/"+id, nil, &out); err != nil || out["state"] != "done" ||
-		out["certificate"] != result["certificate"] {
-		t.Errorf("%v %v", out, err)
-	}
-	var issued struct{ Serial, Profile string }
-	if status, err := s.API(c, token, "GET", "/api/v1/certificates/"+result["serial"].(string), nil, &issued); err != nil ||
-		status != 200 || issued.Profile != "grave" {
-		t.Errorf("%d %+v %v", status, issued, err)
-	}
+	t.Step("an approved profile limits names", func() {
+		if status, _ := ask("web", "a.lab.internal"); status != 400 {
+			t.Errorf("a profile that is not in force: %d", status)
+		}
+		s.Decided("apply", "-f", filepath.Join(dir, "policies"))
+		if out := s.Command(0, "apply", "-f", filepath.Join(dir, "policies"), "--plan"); !strings.Contains(out, "Nothing to do") {
+			t.Errorf("after it was put into force:\n%s", out)
+		}
+		if status, out := ask("web", "a.lab.internal"); status != 201 {
+			t.Errorf("%d %v", status, out)
+		}
+		if status, out := ask("web", "a.evil.example"); status != 400 || !strings.Contains(out["problem"].(string), "dns:lab.internal") {
+			t.Errorf("%d %v", status, out)
+		}
+	})
 
-	// It survives a restart; retired, the name is free again.
-	s.Stop()
-	s.Start()
-	if status, out := ask("web", "b.lab.internal"); status != 201 {
-		t.Errorf("%d %v", status, out)
-	}
-	s.Decided("profile", "retire", "web")
-	if status, _ := ask("web", "c.lab.internal"); status != 400 {
-		t.Errorf("a retired profile: %d", status)
-	}
-	s.AuditVerify()
+	t.Step("a profile can require approval of each certificate", func() {
+		grave := write("grave.json", strings.Replace(web, `"validity"`, `"approval": true, "validity"`, 1))
+		s.Decided("profile", "activate", "grave", "--file", grave)
+		status, out := ask("grave", "vault.lab.internal")
+		if status != 202 || out["state"] != "pending" {
+			t.Fatalf("%d %v", status, out)
+		}
+		id := out["id"].(string)
+		result := s.Approve(id)
+		if _, err := s.API(c, token, "GET", "/api/v1/certificate-requests/"+id, nil, &out); err != nil || out["state"] != "done" ||
+			out["certificate"] != result["certificate"] {
+			t.Errorf("%v %v", out, err)
+		}
+		var issued struct{ Serial, Profile string }
+		if status, err := s.API(c, token, "GET", "/api/v1/certificates/"+result["serial"].(string), nil, &issued); err != nil ||
+			status != 200 || issued.Profile != "grave" {
+			t.Errorf("%d %+v %v", status, issued, err)
+		}
+	})
 
-	// Writing directly to the database changes no profile.
-	s.Stop()
-	s.SQL("UPDATE policy SET document = ? WHERE name = 'grave'",
-		strings.Replace(string(json.RawMessage(
-			`{"ext_key_usage":["serverAuth"],"key_usage":["digitalSignature"],"keys":["P-256"],"names":{"kinds":["dns"]},`+
-				`"validity":"7d"}`)), " ", "", -1))
-	if out, code := program.Run(t, nil, program.Chancery, append([]string{"dev", "--dir", s.Dir}, s.Args...)...); code != 7 ||
-		!strings.Contains(out, "grave") {
-		t.Errorf("start with a changed profile: exit code %d\n%s", code, out)
-	}
+	t.Step("a profile survives a restart and can be retired", func() {
+		s.Stop()
+		s.Start()
+		if status, out := ask("web", "b.lab.internal"); status != 201 {
+			t.Errorf("%d %v", status, out)
+		}
+		s.Decided("profile", "retire", "web")
+		if status, _ := ask("web", "c.lab.internal"); status != 400 {
+			t.Errorf("a retired profile: %d", status)
+		}
+		s.AuditVerify()
+	})
+
+	t.Step("the database cannot change a profile", func() {
+		s.Stop()
+		s.SQL("UPDATE policy SET document = ? WHERE name = 'grave'",
+			strings.Replace(string(json.RawMessage(
+				`{"ext_key_usage":["serverAuth"],"key_usage":["digitalSignature"],"keys":["P-256"],"names":{"kinds":["dns"]},`+
+					`"validity":"7d"}`)), " ", "", -1))
+		if out, code := program.Run(t, nil, program.Chancery, append([]string{"dev", "--dir", s.Dir}, s.Args...)...); code != 7 ||
+			!strings.Contains(out, "grave") {
+			t.Errorf("start with a changed profile: exit code %d\n%s", code, out)
+		}
+	})
 }

@@ -17,11 +17,14 @@ import (
 	"chancery/test/kit/ports"
 	"chancery/test/kit/program"
 	"chancery/test/kit/site"
+	"chancery/test/kit/tier"
 )
 
 // TestReadme does what the README says, in a clean folder: the certbot line as
 // printed, renewal, revocation, the CRL, the ledger, and a second start.
 func TestReadme(t *testing.T) {
+	tier.Journey(t)
+	t.Parallel()
 	s := site.New(t)
 	s.Args = nil // exactly as a newcomer: http-01 on port 5002
 	ports.Hold(t, 5002)
@@ -78,7 +81,7 @@ func TestReadme(t *testing.T) {
 		t.Errorf("audit: %+v", rep)
 	}
 	root, size := s.Read("root.pem"), rep.Size
-	await.Within(t, "stopping", s.Stop(), 10*time.Second)
+	s.Stop()
 	s.Start()
 	if s.Read("root.pem") != root {
 		t.Error("the second start has another root")
@@ -94,31 +97,25 @@ func TestReadme(t *testing.T) {
 	}
 }
 
-// revokedInTime revokes a certificate and measures P4, which allows ten seconds until it is on the
-// CRL. A machine that has too much to do may be late once, but not with three certificates.
-func revokedInTime(s *site.Site, serial string) {
+func revoke(s *site.Site, serial string) {
 	s.T.Helper()
-	for try := 1; ; try++ {
-		client, token := s.Client(), s.Token()
-		if _, err := s.API(client, token, "POST", "/api/v1/certificates/"+serial+"/revoke", map[string]string{"reason": "keyCompromise"},
-			nil); err != nil {
-			s.T.Fatal(err)
-		}
-		began := time.Now()
-		s.AwaitRevoked(serial)
-		took := time.Since(began)
-		if took <= 10*time.Second {
-			return
-		}
-		if try == 3 {
-			s.T.Fatalf("three certificates in turn came late onto the CRL, the last one after %s", took)
-		}
-		another, err := s.Issue(client, token, "another.example.lab")
-		if err != nil {
-			s.T.Fatal(err)
-		}
-		serial = another.Serial
+	reason := map[string]string{"reason": "keyCompromise"}
+	if _, err := s.API(s.Client(), s.Token(), "POST", "/api/v1/certificates/"+serial+"/revoke", reason, nil); err != nil {
+		s.T.Fatal(err)
 	}
+}
+
+// P4 allows ten seconds from a revocation to the CRL. An idle server stops as fast.
+func TestRevocationAndStopAreInTime(t *testing.T) {
+	tier.Alone(t)
+	s := site.New(t)
+	s.Start()
+	c := must1(s.Issue(s.Client(), s.Token(), "www.example.lab"))
+	revoke(s, c.Serial)
+	began := time.Now()
+	s.AwaitRevoked(c.Serial)
+	await.Within(t, "publishing the revocation", time.Since(began), 10*time.Second)
+	await.Within(t, "stopping", s.Stop(), 10*time.Second)
 }
 
 // TestForeignVerifiersAgree has GnuTLS and openssl look at leaf, chain and CRL.
@@ -152,7 +149,8 @@ func TestForeignVerifiersAgree(t *testing.T) {
 		"-untrusted", chain, leaf)
 
 	// After the revocation openssl refuses it.
-	revokedInTime(s, c.Serial)
+	revoke(s, c.Serial)
+	s.AwaitRevoked(c.Serial)
 	crl = write("issuing.crl", string(pem.EncodeToMemory(&pem.Block{Type: "X509 CRL", Bytes: s.CRL("issuing").Raw})))
 	if out, code := program.Run(t, nil, "openssl", "verify", "-crl_check_all", "-CRLfile", crl, "-CRLfile", rootCRL, "-CAfile", root,
 		"-untrusted", chain, leaf); code == 0 || !strings.Contains(out, "revoked") {

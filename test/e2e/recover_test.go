@@ -1,6 +1,7 @@
 package e2e
 
 import (
+	"math/big"
 	"os"
 	"path/filepath"
 	"strings"
@@ -9,13 +10,15 @@ import (
 	"chancery/test/kit/await"
 	"chancery/test/kit/program"
 	"chancery/test/kit/site"
+	"chancery/test/kit/story"
 )
 
 // Yesterday's database is put back. Nothing starts on it before the officers decided; then
 // the CA continues, what was issued and revoked meanwhile is on its CRL, and everyone who
 // verifies sees what happened (AUD-04).
-func TestAttack_AUD_04_recovery(t *testing.T) {
-	t.Parallel()
+func TestAttack_AUD_04_recovery(whole *testing.T) {
+	whole.Parallel()
+	t := story.Of(whole)
 	s := site.New(t)
 	s.Start()
 	c := site.CommandLine{T: t, S: s}
@@ -44,19 +47,13 @@ func TestAttack_AUD_04_recovery(t *testing.T) {
 	site.CopyFile(t, filepath.Join(s.Dir, "chancery.db"), old)
 	c.Run(1, "audit", "recover", "--request", filepath.Join(t.TempDir(), "nothing.json"), "--reason", "nothing is lost")
 
-	s.Start()
-	lost, gone := issue("lost.example.lab"), issue("gone.example.lab")
-	whole, err := s.Issue(client, token, "stolen.example.lab")
-	if err != nil {
-		t.Fatal(err)
-	}
-	stolen := filepath.Join(t.TempDir(), "stolen.pem")
-	write(t, filepath.Dir(stolen), "stolen.pem", []byte(whole.Certificate))
-	revoke(compromised)
-	revoke(gone)
-	number := s.CRL("issuing").Number
-	note := s.SignedHead()
-	s.Stop()
+	var (
+		lost   string
+		gone   string
+		stolen string
+		number *big.Int
+		note   string
+	)
 	back := func() {
 		t.Helper()
 		for _, f := range []string{"chancery.db-wal", "chancery.db-shm"} {
@@ -66,77 +63,99 @@ func TestAttack_AUD_04_recovery(t *testing.T) {
 		}
 		site.CopyFile(t, old, filepath.Join(s.Dir, "chancery.db"))
 	}
-	back()
-	fail(s, 7, "it was rolled back", "chancery audit recover")
-
-	// The officers decide.
-	request := filepath.Join(t.TempDir(), "request.json")
-	c.Run(2, "audit", "recover")
-	c.Run(0, "audit", "recover", "--request", request, "--reason", "the disk died; the backup is of yesterday")
-	c.Run(4, "audit", "recover", "--warrant", request) // nobody has signed
-	officer := func(name string) {
-		t.Helper()
-		if out, code := program.Run(t, nil, program.Chancery,
-			append([]string{"approve", "sign", "--file", request}, c.Officer(name)...)...); code != 0 {
-			t.Fatalf("%d: %s", code, out)
+	t.Step("a database that was put back stops the start", func() {
+		s.Start()
+		lost, gone = issue("lost.example.lab"), issue("gone.example.lab")
+		victim, err := s.Issue(client, token, "stolen.example.lab")
+		if err != nil {
+			t.Fatal(err)
 		}
-	}
-	officer("officer-1")
-	c.Run(4, "audit", "recover", "--warrant", request) // one is not enough
-	officer("officer-3")
-	forged := filepath.Join(t.TempDir(), "forged.json")
-	b, err := os.ReadFile(request)
-	if err != nil {
-		t.Fatal(err)
-	}
-	write(t, filepath.Dir(forged), "forged.json", []byte(strings.Replace(string(b), "of yesterday", "of tomorrow", 1)))
-	c.Run(4, "audit", "recover", "--warrant", forged)
-	for _, point := range []string{"recovery-begun:1", "recovery-recorded:1"} { // killed in between, it is called again
-		if out, code := program.Run(t, []string{"CHANCERY_FAILPOINT=" + point}, program.Chancery, "audit", "recover", "--warrant", request,
-			"--dir", s.Dir); code == 0 {
-			t.Fatalf("%s was not reached:\n%s", point, out)
+		stolen = filepath.Join(t.TempDir(), "stolen.pem")
+		write(t, filepath.Dir(stolen), "stolen.pem", []byte(victim.Certificate))
+		revoke(compromised)
+		revoke(gone)
+		number = s.CRL("issuing").Number
+		note = s.SignedHead()
+		s.Stop()
+		back()
+		fail(s, 7, "it was rolled back", "chancery audit recover")
+	})
+
+	var request string
+	t.Step("recovery needs the officers and survives crashes", func() {
+		request = filepath.Join(t.TempDir(), "request.json")
+		c.Run(2, "audit", "recover")
+		c.Run(0, "audit", "recover", "--request", request, "--reason", "the disk died; the backup is of yesterday")
+		c.Run(4, "audit", "recover", "--warrant", request) // nobody has signed
+		officer := func(name string) {
+			t.Helper()
+			if out, code := program.Run(t, nil, program.Chancery,
+				append([]string{"approve", "sign", "--file", request}, c.Officer(name)...)...); code != 0 {
+				t.Fatalf("%d: %s", code, out)
+			}
 		}
-		fail(s, 7, "recovery was started and not finished")
-	}
-	t.Log(c.Run(0, "audit", "recover", "--warrant", request))
+		officer("officer-1")
+		c.Run(4, "audit", "recover", "--warrant", request) // one is not enough
+		officer("officer-3")
+		forged := filepath.Join(t.TempDir(), "forged.json")
+		b, err := os.ReadFile(request)
+		if err != nil {
+			t.Fatal(err)
+		}
+		write(t, filepath.Dir(forged), "forged.json", []byte(strings.Replace(string(b), "of yesterday", "of tomorrow", 1)))
+		c.Run(4, "audit", "recover", "--warrant", forged)
+		for _, point := range []string{"recovery-begun:1", "recovery-recorded:1"} { // killed in between, it is called again
+			if out, code := program.Run(t, []string{"CHANCERY_FAILPOINT=" + point}, program.Chancery, "audit", "recover", "--warrant",
+				request,
+				"--dir", s.Dir); code == 0 {
+				t.Fatalf("%s was not reached:\n%s", point, out)
+			}
+			fail(s, 7, "recovery was started and not finished")
+		}
+		t.Log(c.Run(0, "audit", "recover", "--warrant", request))
+	})
 
-	s.Start()
-	client = s.Client()
-	for _, serial := range []string{lost, gone, compromised} {
-		s.AwaitRevoked(serial)
-	}
-	if s.OnCRL("issuing", kept) {
-		t.Error("a certificate that was not lost is revoked")
-	}
-	if now := s.CRL("issuing").Number; now.Cmp(number) <= 0 {
-		t.Errorf("CRL number %v follows %v, which the lost entries had given", now, number)
-	}
-	issue("after.example.lab")
-	// Its key is known to be stolen later: the certificate itself says what the database has lost.
-	c.Run(0, "cert", "revoke", stolen, "--reason", "keyCompromise")
-	s.CheckReconciled()
-	if rep := s.Settled(); rep.Recovered != 1 {
-		t.Errorf("%+v", rep)
-	}
-	// the workers sign smaller trees again
-	await.Until(s.T, "the workers sign a new checkpoint", func() bool { return s.SignedHead() != note })
+	t.Step("what was lost is revoked", func() {
+		s.Start()
+		client = s.Client()
+		for _, serial := range []string{lost, gone, compromised} {
+			s.AwaitRevoked(serial)
+		}
+		if s.OnCRL("issuing", kept) {
+			t.Error("a certificate that was not lost is revoked")
+		}
+		if now := s.CRL("issuing").Number; now.Cmp(number) <= 0 {
+			t.Errorf("CRL number %v follows %v, which the lost entries had given", now, number)
+		}
+		issue("after.example.lab")
+		// Its key is known to be stolen later: the certificate itself says what the database has lost.
+		c.Run(0, "cert", "revoke", stolen, "--reason", "keyCompromise")
+		s.CheckReconciled()
+		if rep := s.Settled(); rep.Recovered != 1 {
+			t.Errorf("%+v", rep)
+		}
+		// the workers sign smaller trees again
+		await.Until(s.T, "the workers sign a new checkpoint", func() bool { return s.SignedHead() != note })
+	})
 
-	// Every later start checks journal and anchor against it.
-	s.Stop()
-	s.Start()
-	out := filepath.Join(t.TempDir(), "export")
-	c.Run(0, "audit", "export", "--out", out)
-	kp := filepath.Join(t.TempDir(), "kept.txt")
-	write(t, filepath.Dir(kp), "kept.txt", []byte(note))
-	v := program.VerifyExport(t, 0, "--trusted-checkpoint", kp, out)
-	if len(v.Recoveries) != 1 {
-		t.Errorf("chancery-verify: %+v", v)
-	}
+	t.Step("the recovered ledger verifies", func() {
+		s.Stop()
+		s.Start()
+		out := filepath.Join(t.TempDir(), "export")
+		c.Run(0, "audit", "export", "--out", out)
+		kp := filepath.Join(t.TempDir(), "kept.txt")
+		write(t, filepath.Dir(kp), "kept.txt", []byte(note))
+		v := program.VerifyExport(t, 0, "--trusted-checkpoint", kp, out)
+		if len(v.Recoveries) != 1 {
+			t.Errorf("chancery-verify: %+v", v)
+		}
+	})
 
-	// The warrant is for that loss alone.
-	s.Stop()
-	c.Run(0, "audit", "recover", "--warrant", request)
-	back()
-	c.Run(4, "audit", "recover", "--warrant", request)
-	fail(s, 7, "it was rolled back")
+	t.Step("the warrant is for that loss alone", func() {
+		s.Stop()
+		c.Run(0, "audit", "recover", "--warrant", request)
+		back()
+		c.Run(4, "audit", "recover", "--warrant", request)
+		fail(s, 7, "it was rolled back")
+	})
 }

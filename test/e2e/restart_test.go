@@ -18,6 +18,7 @@ import (
 // waited for: requests fail while it is down, each with a problem that says when to retry, and afterwards all continues on
 // its own. Nothing is there twice.
 func TestPostgresRestart(t *testing.T) {
+	t.Parallel()
 	c := pgcluster.New(t)
 	s := site.NewOn(t, c.Database())
 	s.Start()

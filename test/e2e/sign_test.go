@@ -8,11 +8,13 @@ import (
 
 	"chancery/test/kit/program"
 	"chancery/test/kit/site"
+	"chancery/test/kit/tier"
 )
 
 // TestSignDocument signs a file with the document key of the cluster, has openssl
 // and our own verifier check it, and changes a byte.
 func TestSignDocument(t *testing.T) {
+	tier.Journey(t)
 	t.Parallel()
 	s := site.New(t)
 	s.Start()

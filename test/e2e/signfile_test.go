@@ -16,6 +16,7 @@ import (
 	"chancery/test/fake/idp"
 	"chancery/test/kit/program"
 	"chancery/test/kit/site"
+	"chancery/test/kit/story"
 )
 
 // smallPDF is one with an empty page.
@@ -39,8 +40,9 @@ func smallPDF() []byte {
 }
 
 // A build without a secret of ours exchanges the token of its CI system, sends files and gets them back signed.
-func TestBuildSignsFiles(t *testing.T) {
-	t.Parallel()
+func TestBuildSignsFiles(whole *testing.T) {
+	whole.Parallel()
+	t := story.Of(whole)
 	ci := idp.New(t)
 	s := site.New(t)
 	s.Overlay(fmt.Sprintf(
@@ -93,42 +95,50 @@ func TestBuildSignsFiles(t *testing.T) {
 	const octets = "application/octet-stream"
 	root := filepath.Join(s.Dir, "root.pem")
 
-	// A PDF comes back with the signature in it; asked again, the same bytes.
-	code, _, signed := send("/api/v1/sign/file?field.reason=Release", octets, "pdf-1", smallPDF())
-	if code != 201 || !bytes.HasPrefix(signed, smallPDF()) {
-		t.Fatalf("%d %.300s", code, signed)
-	}
-	if _, _, again := send("/api/v1/sign/file?field.reason=Release", octets, "pdf-1", smallPDF()); !bytes.Equal(again, signed) {
-		t.Errorf("the same request signs again: %.300s", again)
-	}
-	if code, _, b := send("/api/v1/sign/file?field.reason=Other", octets, "pdf-1", smallPDF()); code != 409 {
-		t.Errorf("SIG-19: another request by the same key: %d %s", code, b)
-	}
-	// Any file has its signature beside it.
-	text := filepath.Join(t.TempDir(), "notes.txt")
-	if err := os.WriteFile(text, []byte("what is new\n"), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	code, h, sig := send("/api/v1/sign/file?key=release&timestamp=false", octets, "", []byte("what is new\n"))
-	if code != 201 || !strings.Contains(h.Get("Chancery-Receipt"), `"proof_url"`) || h.Get("Chancery-Format") != "cms" {
-		t.Fatalf("%d %v %.300s", code, h, sig)
-	}
-	if err := os.WriteFile(text+".p7s", sig, 0o600); err != nil {
-		t.Fatal(err)
-	}
-	program.Must(t, nil, "openssl", "cms", "-verify", "-binary", "-cades", "-inform", "DER", "-in", text+".p7s", "-content", text,
-		"-CAfile", root,
-		"-purpose", "any", "-out", "/dev/null")
-	if code, h, b := send("/api/v1/sign/file?key=release&name=setup.ps1", octets, "", []byte("Write-Output 1\r\n")); code != 201 ||
-		h.Get("Chancery-Format") != "powershell" || !bytes.Contains(b, []byte("# SIG # Begin")) {
-		t.Errorf("%d %v %.300s", code, h, b)
-	}
-	if code, _, b := send("/api/v1/sign/file?format=pdf", octets, "", []byte("no PDF")); code != 400 ||
-		strings.Contains(string(b), os.TempDir()) {
-		t.Errorf("%d %s", code, b)
-	}
+	var signed []byte
+	t.Step("a PDF is signed once for a key", func() {
+		// A PDF comes back with the signature in it; asked again, the same bytes.
+		var code int
+		code, _, signed = send("/api/v1/sign/file?field.reason=Release", octets, "pdf-1", smallPDF())
+		if code != 201 || !bytes.HasPrefix(signed, smallPDF()) {
+			t.Fatalf("%d %.300s", code, signed)
+		}
+		if _, _, again := send("/api/v1/sign/file?field.reason=Release", octets, "pdf-1", smallPDF()); !bytes.Equal(again, signed) {
+			t.Errorf("the same request signs again: %.300s", again)
+		}
+		if code, _, b := send("/api/v1/sign/file?field.reason=Other", octets, "pdf-1", smallPDF()); code != 409 {
+			t.Errorf("SIG-19: another request by the same key: %d %s", code, b)
+		}
+	})
 
-	// The same server verifies files, its own or not.
+	var sig []byte
+	t.Step("other files get a detached signature", func() {
+		text := filepath.Join(t.TempDir(), "notes.txt")
+		if err := os.WriteFile(text, []byte("what is new\n"), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		var code int
+		var h http.Header
+		code, h, sig = send("/api/v1/sign/file?key=release&timestamp=false", octets, "", []byte("what is new\n"))
+		if code != 201 || !strings.Contains(h.Get("Chancery-Receipt"), `"proof_url"`) || h.Get("Chancery-Format") != "cms" {
+			t.Fatalf("%d %v %.300s", code, h, sig)
+		}
+		if err := os.WriteFile(text+".p7s", sig, 0o600); err != nil {
+			t.Fatal(err)
+		}
+		program.Must(t, nil, "openssl", "cms", "-verify", "-binary", "-cades", "-inform", "DER", "-in", text+".p7s", "-content", text,
+			"-CAfile", root,
+			"-purpose", "any", "-out", "/dev/null")
+		if code, h, b := send("/api/v1/sign/file?key=release&name=setup.ps1", octets, "", []byte("Write-Output 1\r\n")); code != 201 ||
+			h.Get("Chancery-Format") != "powershell" || !bytes.Contains(b, []byte("# SIG # Begin")) {
+			t.Errorf("%d %v %.300s", code, h, b)
+		}
+		if code, _, b := send("/api/v1/sign/file?format=pdf", octets, "", []byte("no PDF")); code != 400 ||
+			strings.Contains(string(b), os.TempDir()) {
+			t.Errorf("%d %s", code, b)
+		}
+	})
+
 	type report struct {
 		Format, Problem string
 		Valid           bool
@@ -146,38 +156,45 @@ func TestBuildSignsFiles(t *testing.T) {
 		}
 		return r
 	}
-	r := examine("", octets, signed)
-	if !r.Valid || r.Format != "pdf" || r.Signatures[0].Revocation != "good" || r.Signatures[0].Ledger.Index == 0 {
-		t.Errorf("a PDF signed here: %+v", r)
-	}
-	changed := bytes.Replace(signed, []byte("200 200"), []byte("200 100"), 1)
-	if r := examine("", octets, changed); r.Valid || r.Signatures[0].Problem == "" {
-		t.Errorf("a PDF changed afterwards: %+v", r)
-	}
-	var form bytes.Buffer
-	w := multipart.NewWriter(&form)
-	for name, content := range map[string][]byte{"file": []byte("what is new\n"), "signature": sig} {
-		part, err := w.CreateFormFile(name, name)
-		if err != nil {
-			t.Fatal(err)
+	var r report
+	t.Step("the server verifies files", func() {
+		r = examine("", octets, signed)
+		if !r.Valid || r.Format != "pdf" || r.Signatures[0].Revocation != "good" || r.Signatures[0].Ledger.Index == 0 {
+			t.Errorf("a PDF signed here: %+v", r)
 		}
-		_, _ = part.Write(content)
-	}
-	w.Close()
-	if r := examine("", w.FormDataContentType(), form.Bytes()); !r.Valid || r.Signatures[0].Ledger.Index == 0 {
-		t.Errorf("a file with its signature beside it: %+v", r)
-	}
-	_, _, attached := send("/api/v1/sign/file?format=cms-attached", octets, "", []byte("inside"))
-	if r := examine("?format=cms-attached", octets, attached); !r.Valid || r.Format != "cms-attached" || r.Signatures[0].Ledger.Index == 0 {
-		t.Errorf("a file in its signature: %+v", r)
-	}
-	if r := examine("", octets, smallPDF()); r.Valid || r.Problem == "" {
-		t.Errorf("an unsigned PDF: %+v", r)
-	}
-	// Revoked afterwards, the signature has no time-stamp that would show it to be older.
-	s.Command(0, "cert", "revoke", r.Signatures[0].Serial, "--reason", "keyCompromise")
-	if r := examine("", octets, signed); r.Valid || !strings.Contains(r.Signatures[0].Problem, "revoked") {
-		t.Errorf("a PDF whose signer is revoked: %+v", r)
-	}
-	s.AuditVerify()
+		changed := bytes.Replace(signed, []byte("200 200"), []byte("200 100"), 1)
+		if r := examine("", octets, changed); r.Valid || r.Signatures[0].Problem == "" {
+			t.Errorf("a PDF changed afterwards: %+v", r)
+		}
+		var form bytes.Buffer
+		w := multipart.NewWriter(&form)
+		for name, content := range map[string][]byte{"file": []byte("what is new\n"), "signature": sig} {
+			part, err := w.CreateFormFile(name, name)
+			if err != nil {
+				t.Fatal(err)
+			}
+			_, _ = part.Write(content)
+		}
+		w.Close()
+		if r := examine("", w.FormDataContentType(), form.Bytes()); !r.Valid || r.Signatures[0].Ledger.Index == 0 {
+			t.Errorf("a file with its signature beside it: %+v", r)
+		}
+		_, _, attached := send("/api/v1/sign/file?format=cms-attached", octets, "", []byte("inside"))
+		if r := examine("?format=cms-attached", octets, attached); !r.Valid || r.Format != "cms-attached" ||
+			r.Signatures[0].Ledger.Index == 0 {
+			t.Errorf("a file in its signature: %+v", r)
+		}
+		if r := examine("", octets, smallPDF()); r.Valid || r.Problem == "" {
+			t.Errorf("an unsigned PDF: %+v", r)
+		}
+	})
+
+	t.Step("a later revocation makes a signature invalid", func() {
+		// Revoked afterwards, the signature has no time-stamp that would show it to be older.
+		s.Command(0, "cert", "revoke", r.Signatures[0].Serial, "--reason", "keyCompromise")
+		if r := examine("", octets, signed); r.Valid || !strings.Contains(r.Signatures[0].Problem, "revoked") {
+			t.Errorf("a PDF whose signer is revoked: %+v", r)
+		}
+		s.AuditVerify()
+	})
 }

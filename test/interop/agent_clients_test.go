@@ -12,7 +12,7 @@ import (
 	"chancery/test/kit/site"
 )
 
-// clientModules returns the client modules of p11-kit on this machine: Debian's, and a newer one (make test-foreign).
+// clientModules returns the client modules of p11-kit on this machine: Debian's, and a newer one (make test-all).
 func clientModules(t testing.TB) map[string]string {
 	t.Helper()
 	out := map[string]string{"debian": library(t, "/usr/lib/*/pkcs11/p11-kit-client.so", "p11-kit-modules")}

@@ -39,7 +39,7 @@ func TestClients(t *testing.T) {
 		"autocert": auto, "README": trust,
 	}
 	missing := map[string]bool{"traefik.md": true}
-	if _, err := exec.LookPath("traefik"); err == nil { // make test-foreign gets it where micromamba is
+	if _, err := exec.LookPath("traefik"); err == nil { // make test-all gets it where micromamba is
 		clients["traefik"] = traefik
 		missing = nil
 	}

@@ -55,7 +55,7 @@ func TestEncryptionPrograms(t *testing.T) {
 			for need := range strings.FieldsSeq(c.needs) {
 				_, notInPath := exec.LookPath(need)
 				if _, missing := os.Stat(need); notInPath != nil && missing != nil {
-					t.Skipf("there is no %s; make test and make test-foreign install what they can", need)
+					t.Skipf("there is no %s; make test-all installs what it can", need)
 				}
 			}
 			dir, err := os.MkdirTemp("", "kms-") // the path of a socket is short

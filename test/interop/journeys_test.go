@@ -35,6 +35,7 @@ import (
 
 // TestJourneys goes through an administrator's and an auditor's day. The journeys share one server and browser, in this order.
 func TestJourneys(t *testing.T) {
+	t.Parallel()
 	s := site.New(t)
 	write(t, filepath.Dir(s.OverlayFile), filepath.Base(s.OverlayFile),
 		fmt.Appendf(must1(os.ReadFile(s.OverlayFile)), "hsm:\n  backup_dir: %s\n  backups:\n%s", t.TempDir(),

@@ -153,7 +153,7 @@ func pastedWebServers(d *site.Desk) {
 	serves(address, map[string]string{"Caddyfile": strings.Replace(snippet(d, page, "https_port 8444"), "https_port 8444", confined, 1)},
 		"caddy", "run")
 	if _, err := exec.LookPath("traefik"); err != nil {
-		d.T.Log("Traefik is left to make test-foreign")
+		d.T.Log("Traefik is left to make test-all")
 		return
 	}
 	static := strings.NewReplacer(`":8444`, `"`+address, `":`, `"127.0.0.1:`).Replace(snippet(d, page, "caServer"))

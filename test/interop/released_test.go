@@ -1,7 +1,6 @@
 package interop
 
 import (
-	"bytes"
 	"crypto/x509"
 	"encoding/json"
 	"encoding/pem"
@@ -217,27 +216,7 @@ func unpackOld(t *testing.T, release, archive, dir string) {
 	}
 	program.Must(t, nil, "tar", "-xzf", filepath.Join(released.Dir(t, release), archive), "--strip-components=1", "--no-same-owner", "-C",
 		dir)
-	placed(t, dir, "@DIR@", dir)
-}
-
-// placed replaces a path in the files of settings of a folder.
-func placed(t *testing.T, dir, from, to string) {
-	t.Helper()
-	for _, pattern := range []string{"chancery.yaml", "hsm/*/softhsm2.conf", "far/softhsm2.conf"} {
-		files, err := filepath.Glob(filepath.Join(dir, pattern))
-		if err != nil {
-			t.Fatal(err)
-		}
-		for _, file := range files {
-			text, err := os.ReadFile(file)
-			if err == nil {
-				err = os.WriteFile(file, bytes.ReplaceAll(text, []byte(from), []byte(to)), 0o600)
-			}
-			if err != nil {
-				t.Fatal(err)
-			}
-		}
-	}
+	site.ReplacePath(t, dir, "@DIR@", dir)
 }
 
 // TestRecordRelease makes the archives of this version, for the tests of all later ones: make released.
@@ -251,7 +230,7 @@ func TestRecordRelease(t *testing.T) {
 	}
 	pack := func(t *testing.T, archive, dir string) {
 		t.Helper()
-		placed(t, dir, dir, "@DIR@")
+		site.ReplacePath(t, dir, dir, "@DIR@")
 		program.Must(t, nil, "tar", "--owner=0", "--group=0", "--exclude=lock", "-czf", filepath.Join(released.Dir(t, release), archive),
 			"-C", filepath.Dir(dir), filepath.Base(dir))
 	}

@@ -234,7 +234,7 @@ func TestSignFiles(t *testing.T) {
 		st.do("cosign", "ours")
 		if _, err := exec.LookPath("cosign"); err != nil {
 			st.used["cosign trust"], st.used["cosign verify"] = true, true
-			t.Skip("cosign isn't in PATH: make test-foreign gets it where micromamba is")
+			t.Skip("cosign isn't in PATH: make test-all gets it where micromamba is")
 		}
 		st.do("cosign", "trust")
 		st.says("cosign", "verify", "Verified OK")

@@ -12,6 +12,7 @@ import (
 	"github.com/chromedp/cdproto/browser"
 	"github.com/chromedp/cdproto/cdp"
 	cdplog "github.com/chromedp/cdproto/log"
+	"github.com/chromedp/cdproto/network"
 	"github.com/chromedp/cdproto/runtime"
 	"github.com/chromedp/cdproto/webauthn"
 	"github.com/chromedp/chromedp"
@@ -204,4 +205,24 @@ func (b *Browser) DownloadTo(dir string) {
 		DownloadPath:     dir,
 		BrowserContextID: chromedp.FromContext(b.Ctx).BrowserContextID,
 	}))
+}
+
+// SignedInCookie lets someone in by a browser, and returns what the browser has then.
+func (s *Site) SignedInCookie() string {
+	s.T.Helper()
+	b := NewBrowser(s.T)
+	b.Authenticator(webauthn.AuthenticatorTransportInternal)
+	b.Admitted(CommandLine{T: s.T, S: s}, LinkIn(s.T, s.Banner))
+	b.SignIn(ConsoleURL(s))
+	got, err := chromedp.Call(b.Ctx, network.GetCookies, network.GetCookiesParams{URLs: []string{ConsoleURL(s)}})
+	if err != nil {
+		s.T.Fatal(err)
+	}
+	for _, c := range got.Cookies {
+		if strings.HasPrefix(c.Name, "__Host-") {
+			return c.Name + "=" + c.Value
+		}
+	}
+	s.T.Fatal("nobody is signed in")
+	return ""
 }

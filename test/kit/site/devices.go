@@ -63,7 +63,7 @@ func (d Device) Member(name string) string {
 const SoftHSMModule = "/usr/lib/softhsm/libsofthsm2.so"
 
 // NewBackupToken makes a SoftHSM token outside any site and returns its lines of a configuration.
-func NewBackupToken(t *testing.T, name string) (yaml string) {
+func NewBackupToken(t testing.TB, name string) (yaml string) {
 	t.Helper()
 	dir := t.TempDir()
 	if err := os.Mkdir(filepath.Join(dir, "tokens"), 0o700); err != nil {

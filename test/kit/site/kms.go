@@ -89,7 +89,8 @@ func (c KMSClient) Send(operation string, in members) (out KMSAnswer, err error)
 	}
 	if strings.Contains(operation, "/") {
 		r.URL.Path, r.URL.RawQuery, _ = strings.Cut("/v1/"+operation, "?")
-		if r.Header.Set("X-Vault-Token", c.Token); in == nil {
+		r.Header.Set("X-Vault-Token", c.Token)
+		if in == nil {
 			r.Method = "GET"
 		}
 	} else {

@@ -2,6 +2,7 @@ package site
 
 import (
 	"bufio"
+	"cmp"
 	"fmt"
 	"os"
 	"os/exec"
@@ -20,7 +21,10 @@ import (
 // Launch starts the server without waiting for it to be ready.
 func (s *Site) Launch() (ready <-chan struct{}) {
 	s.T.Helper()
-	s.Cmd = exec.Command(program.Chancery,
+	if s.likeTemplate() {
+		s.copyTemplate()
+	}
+	s.Cmd = exec.Command(cmp.Or(s.Program, program.Chancery),
 		append([]string{"dev", "--dir", s.Dir, "--https", s.HTTPS, "--http", s.HTTP, "--log", "info"}, s.Args...)...)
 	out, err := s.Cmd.StdoutPipe()
 	if err != nil {

@@ -26,6 +26,8 @@ type Site struct {
 	Args        []string
 	Env         []string // of the server, besides ours
 	OverlayFile string   // laid over DIR/chancery.yaml
+	Program     string   // the server; "": [program.Chancery]
+	OwnGenesis  bool     // the first start creates the CA, and does not copy the template
 	Alarms      bool     // the sweeper is to find something
 
 	Cmd      *exec.Cmd

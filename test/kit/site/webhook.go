@@ -23,7 +23,7 @@ type Webhook struct {
 	Got  chan notices.Notice
 }
 
-func NewWebhook(t *testing.T) *Webhook {
+func NewWebhook(t testing.TB) *Webhook {
 	h := &Webhook{Key: bytes.Repeat([]byte{7}, 32), Got: make(chan notices.Notice, 100)}
 	h.Server = httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if h.Down.Load() {

@@ -24,6 +24,7 @@ func Main(m *testing.M) {
 			os.Exit(1)
 		}
 	}
-	defer browse.Close()
 	m.Run()
+	browse.Close()
+	os.RemoveAll(template.dir)
 }
