@@ -173,16 +173,16 @@ func (s *Server) issue(ctx context.Context, o Order, csr []byte, client string) 
 	var c *ca.Certificate
 	for try := 0; ; try++ {
 		p, err = s.cfg.Authority.Prepare(ctx, ca.Request{
-			Profile:   by.profile(o.Profile),
-			Issuer:    by.Issuer,
-			NotBefore: o.NotBefore,
-			NotAfter:  o.NotAfter,
-			CSR:       csr,
-			Names:     o.Names,
-			Requester: requester(o.Account),
-			Client:    client,
-			Compared:  true,
-			Evidence:  evidence,
+			Profile:            by.profile(o.Profile),
+			Issuer:             by.Issuer,
+			NotBefore:          o.NotBefore,
+			NotAfter:           o.NotAfter,
+			CSR:                csr,
+			Names:              o.Names,
+			Requester:          requester(o.Account),
+			Client:             client,
+			AccountKeysChecked: true,
+			Evidence:           evidence,
 		})
 		if err != nil {
 			return "", fmt.Errorf("preparing certificate: %w", err)

@@ -19,6 +19,7 @@ import (
 	"chancery/admin"
 	"chancery/audit"
 	"chancery/ca"
+	"chancery/ca/adopt"
 	"chancery/hsmstore/record"
 )
 
@@ -182,8 +183,9 @@ func (s *successor) issuer() {
 	}
 	crl := must(x509.CreateRevocationList(rand.Reader, list, root, key))
 	s.spki = sha256.Sum256(root.RawSubjectPublicKeyInfo)
-	must(ca.RestoreIssuers(context.Background(), s.ledger, ca.Predecessor{Origin: s.origin(), Manifest: s.manifest, Grant: genesisGrant()},
-		[]ca.RestoredIssuer{{Name: "root", KeyName: "root", Parent: "root", DER: root.Raw, CRL: crl, CRLNumber: 4}}))
+	must(adopt.RestoreIssuers(context.Background(), s.ledger,
+		adopt.Predecessor{Origin: s.origin(), Manifest: s.manifest, Grant: genesisGrant()},
+		[]adopt.RestoredIssuer{{Name: "root", KeyName: "root", Parent: "root", DER: root.Raw, CRL: crl, CRLNumber: 4}}))
 }
 
 // change returns a roster without cyd, decided by ada and bob in a ledger.

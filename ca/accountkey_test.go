@@ -12,18 +12,19 @@ import (
 	"testing"
 
 	"chancery/ca"
+	"chancery/ca/internal/csrtest"
 	"chancery/internal/refusal"
 )
 
 // The key of an ACME account gets no certificate, except to renew one that it has.
 func TestKeyOfAccountIsRefused(t *testing.T) {
 	h := home(t)
-	csr := goodOf("account.lab.internal")
-	old := h.issue(t, h.authority, csr)
+	csr := csrtest.GoodWithNewKey("account.lab.internal")
+	old := h.Issue(t, h.Authority, csr)
 	a, err := ca.New(t.Context(), ca.Config{
-		Keys: h.hsm, Ledger: h.ledger, Storage: h.db.CAStorage(), URL: "http://ca.example:8080/", API: "https://ca.example",
+		Keys: h.HSM, Ledger: h.Ledger, Storage: h.DB.CAStorage(), URL: "http://ca.example:8080/", API: "https://ca.example",
 		Issuer: "issuing",
-		Log:    slog.New(slog.DiscardHandler), Now: h.now,
+		Log:    slog.New(slog.DiscardHandler), Now: h.Now,
 		HasAccount: func(context.Context, crypto.PublicKey) (bool, error) { return true, nil },
 	})
 	if err != nil {
@@ -33,11 +34,11 @@ func TestKeyOfAccountIsRefused(t *testing.T) {
 		r.Profile, r.CSR, r.Requester = "tls-server", csr, "test"
 		return func() error { _, err := a.Prepare(t.Context(), r); return err }
 	}
-	if r := h.refuses(t, "the key of an account", ask(ca.Request{}), refusal.BadPublicKey); !strings.Contains(r.Detail, "ACME account") {
+	if r := h.Refuses(t, "the key of an account", ask(ca.Request{}), refusal.BadPublicKey); !strings.Contains(r.Detail, "ACME account") {
 		t.Error(r)
 	}
 	for what, r := range map[string]ca.Request{
-		"renewal": {Renews: must(x509.ParseCertificate(old.DER))}, "ACME, which has compared it": {Compared: true},
+		"renewal": {Renews: must(x509.ParseCertificate(old.DER))}, "ACME, which has compared it": {AccountKeysChecked: true},
 	} {
 		if err := ask(r)(); err != nil {
 			t.Errorf("%s: %v", what, err)
@@ -45,6 +46,6 @@ func TestKeyOfAccountIsRefused(t *testing.T) {
 	}
 	another := must(ecdsa.GenerateKey(elliptic.P256(), rand.Reader))
 	csr = must(x509.CreateCertificateRequest(rand.Reader, &x509.CertificateRequest{DNSNames: []string{"account.lab.internal"}}, another))
-	h.refuses(t, "a renewal with the key of an account",
+	h.Refuses(t, "a renewal with the key of an account",
 		ask(ca.Request{Renews: must(x509.ParseCertificate(old.DER))}), refusal.BadPublicKey)
 }

@@ -15,22 +15,24 @@ import (
 	"chancery/audit"
 	"chancery/ca"
 	"chancery/ca/certprofile"
+	"chancery/ca/internal/csrtest"
 	"chancery/dbstore"
 	"chancery/internal/refusal"
 	"chancery/test/kit/await"
+	"chancery/test/kit/catest"
 )
 
 // crl is the newest CRL of the issuing CA as its readers see it.
 func (h *fixture) crl(t testing.TB) (l *x509.RevocationList, entries map[string]int) {
 	t.Helper()
-	p, err := h.authority.Publisher.CRL(t.Context(), "issuing", 0, false)
+	p, err := h.Authority.Publisher.CRL(t.Context(), "issuing", 0, false)
 	if err != nil {
 		t.Fatal(err)
 	}
 	if l, err = x509.ParseRevocationList(p.DER); err != nil {
 		t.Fatal(err)
 	}
-	issuing := must(x509.ParseCertificate(must(h.authority.Registry.IssuerCertificate("issuing"))))
+	issuing := must(x509.ParseCertificate(must(h.Authority.Registry.IssuerCertificate("issuing"))))
 	if err := l.CheckSignatureFrom(issuing); err != nil {
 		t.Fatal(err)
 	}
@@ -50,7 +52,7 @@ func (h *fixture) crl(t testing.TB) (l *x509.RevocationList, entries map[string]
 // fresh makes the CRLs that are due, in a new second.
 func (h *fixture) fresh(t testing.TB) {
 	t.Helper()
-	h.freshBy(t, h.authority)
+	h.FreshCRLs(t, h.Authority)
 }
 
 // Revocations, CRLs of one node and CRLs of another, all at once.
@@ -59,10 +61,10 @@ func TestAttack_CA_29(t *testing.T) {
 	h.fresh(t)
 	var certs []*ca.Certificate
 	for range 12 {
-		certs = append(certs, h.issue(t, h.authority, good()))
+		certs = append(certs, h.Issue(t, h.Authority, csrtest.Good()))
 	}
 	start, _ := h.crl(t)
-	other := h.another(t, "issuing", h.now, h.db.CA())
+	other := h.Another(t, "issuing", h.Now, h.DB.CA())
 
 	type revoked struct {
 		serial string
@@ -75,21 +77,21 @@ func TestAttack_CA_29(t *testing.T) {
 		var wg sync.WaitGroup
 		for _, c := range some {
 			wg.Go(func() {
-				if err := h.authority.Revoker.Revoke(context.Background(),
+				if err := h.Authority.Revoker.Revoke(context.Background(),
 					ca.RevokeRequest{Serial: c.Serial, Reason: ca.Superseded}); err != nil {
 					t.Error(err)
 				}
 				mu.Lock()
-				revocations = append(revocations, revoked{c.Serial, h.now()})
+				revocations = append(revocations, revoked{c.Serial, h.Now()})
 				mu.Unlock()
-				h.pass(time.Second)
+				h.Advance(time.Second)
 			})
 		}
 		for range 2 {
-			for _, a := range []*ca.Authority{h.authority, other} {
+			for _, a := range []*ca.Authority{h.Authority, other} {
 				wg.Go(func() {
 					for range 4 {
-						h.pass(time.Second)
+						h.Advance(time.Second)
 						// the other node was faster
 						if err := a.Publisher.FreshCRLs(context.Background()); err != nil && !errors.Is(err, audit.ErrConflict) {
 							t.Error(err)
@@ -137,31 +139,31 @@ func TestAttack_CA_29(t *testing.T) {
 	if len(lists) < 2 {
 		t.Errorf("only %d CRLs were seen", len(lists))
 	}
-	h.verify(t)
+	h.Verify(t)
 }
 
 // A revocation that commits while a CRL waits for its second is in that CRL.
 func TestCRLHoldsWhatCameWhileItWaited(t *testing.T) {
 	h := home(t)
 	h.fresh(t)
-	first, second := h.issue(t, h.authority, good()), h.issue(t, h.authority, good())
-	h.revoke(t, first.Serial, ca.Superseded)
+	first, second := h.Issue(t, h.Authority, csrtest.Good()), h.Issue(t, h.Authority, csrtest.Good())
+	h.Revoke(t, first.Serial, ca.Superseded)
 	h.fresh(t)
 	l, _ := h.crl(t)
-	third := h.issue(t, h.authority, good())
-	h.revoke(t, third.Serial, ca.Superseded)
+	third := h.Issue(t, h.Authority, csrtest.Good())
+	h.Revoke(t, third.Serial, ca.Superseded)
 	// The clock of this node is at the last CRL's second, so it waits; while it asks for the time a second time, another
 	// revocation commits.
 	asked := 0
-	waiting := h.another(t, "issuing", func() time.Time {
+	waiting := h.Another(t, "issuing", func() time.Time {
 		if asked++; asked <= 3 {
 			return l.ThisUpdate.Add(990 * time.Millisecond)
 		}
 		if asked == 4 {
-			h.revoke(t, second.Serial, ca.Superseded)
+			h.Revoke(t, second.Serial, ca.Superseded)
 		}
 		return l.ThisUpdate.Add(2 * time.Second)
-	}, onlyIssuer{h.db.CA(), "issuing"})
+	}, onlyIssuer{h.DB.CA(), "issuing"})
 	if err := waiting.Publisher.FreshCRLs(t.Context()); err != nil {
 		t.Fatal(err)
 	}
@@ -195,25 +197,25 @@ func (o onlyIssuer) Issuers(ctx context.Context) (out []ca.IssuerRecord, err err
 // does not count (RFC 5280 §3.3).
 func TestAttack_CA_29_expiry(t *testing.T) {
 	h := home(t)
-	c := h.issue(t, h.authority, good())
-	h.revoke(t, c.Serial, ca.Superseded)
+	c := h.Issue(t, h.Authority, csrtest.Good())
+	h.Revoke(t, c.Serial, ca.Superseded)
 	listed := func() bool { _, entries := h.crl(t); _, ok := entries[c.Serial]; return ok }
 	h.fresh(t)
 	if !listed() {
 		t.Fatal("not listed")
 	}
-	h.pass(c.NotAfter.Add(-time.Hour).Sub(h.now()))
+	h.Advance(c.NotAfter.Add(-time.Hour).Sub(h.Now()))
 	h.fresh(t)
 	if !listed() {
 		t.Fatal("vanished before its end")
 	}
-	h.pass(24 * time.Hour)
-	repair := breakOn[ca.PutCRL](t, h, audit.ErrConflict)
-	if err := h.authority.Publisher.FreshCRLs(t.Context()); !errors.Is(err, audit.ErrConflict) {
+	h.Advance(24 * time.Hour)
+	repair := catest.BreakOn[ca.PutCRL](t, h.CA, audit.ErrConflict)
+	if err := h.Authority.Publisher.FreshCRLs(t.Context()); !errors.Is(err, audit.ErrConflict) {
 		t.Fatal(err)
 	}
 	repair()
-	h.pass(24 * time.Hour)
+	h.Advance(24 * time.Hour)
 	h.fresh(t)
 	l, _ := h.crl(t)
 	if !l.ThisUpdate.After(c.NotAfter) {
@@ -222,7 +224,7 @@ func TestAttack_CA_29_expiry(t *testing.T) {
 	if !listed() {
 		t.Error("the first CRL published after the end lacks the entry")
 	}
-	h.pass(24 * time.Hour)
+	h.Advance(24 * time.Hour)
 	h.fresh(t)
 	if listed() {
 		t.Error("listed forever")
@@ -233,8 +235,8 @@ func TestAttack_CA_29_expiry(t *testing.T) {
 // an hour later.
 func TestRevokedAhead(t *testing.T) {
 	h := home(t)
-	c := h.issue(t, h.authority, good())
-	ahead := h.another(t, "issuing", func() time.Time { return h.now().Add(time.Hour) }, h.db.CA())
+	c := h.Issue(t, h.Authority, csrtest.Good())
+	ahead := h.Another(t, "issuing", func() time.Time { return h.Now().Add(time.Hour) }, h.DB.CA())
 	if err := ahead.Revoker.Revoke(t.Context(), ca.RevokeRequest{Serial: c.Serial, Reason: ca.Superseded, Requester: "test"}); err != nil {
 		t.Fatal(err)
 	}
@@ -250,21 +252,21 @@ func TestAttack_CA_30(t *testing.T) {
 	// A node whose clock is slow continues after the last CRL: what it revokes shows at once, and clients keep the CRL with
 	// the later thisUpdate.
 	for what, back := range map[string]time.Duration{"a year": 365 * 24 * time.Hour, "a minute": time.Minute} {
-		late := h.another(t, "issuing", func() time.Time { return h.now().Add(-back) }, h.db.CA())
+		late := h.Another(t, "issuing", func() time.Time { return h.Now().Add(-back) }, h.DB.CA())
 		was, _ := h.crl(t)
-		c := h.issue(t, h.authority, goodOf("late.lab.example"))
-		h.revoke(t, c.Serial, ca.Superseded)
+		c := h.Issue(t, h.Authority, csrtest.GoodWithNewKey("late.lab.example"))
+		h.Revoke(t, c.Serial, ca.Superseded)
 		if err := late.Publisher.FreshCRLs(t.Context()); err != nil {
 			t.Fatalf("%s: %v", what, err)
 		}
 		l, entries := h.crl(t)
-		if _, ok := entries[c.Serial]; !ok || !l.ThisUpdate.After(was.ThisUpdate) || l.ThisUpdate.After(h.now()) ||
-			!l.NextUpdate.After(h.now()) {
+		if _, ok := entries[c.Serial]; !ok || !l.ThisUpdate.After(was.ThisUpdate) || l.ThisUpdate.After(h.Now()) ||
+			!l.NextUpdate.After(h.Now()) {
 			t.Errorf("%s: CRL of %v to %v after one of %v, listed: %t", what, l.ThisUpdate, l.NextUpdate, was.ThisUpdate, ok)
 		}
 	}
-	c := h.issue(t, h.authority, goodOf("lost.lab.example"))
-	h.revoke(t, c.Serial, ca.KeyCompromise) // a CRL is due
+	c := h.Issue(t, h.Authority, csrtest.GoodWithNewKey("lost.lab.example"))
+	h.Revoke(t, c.Serial, ca.KeyCompromise) // a CRL is due
 	// Storage itself refuses a number or a time that does not increase.
 	before, _ := h.crl(t)
 	issuing := h.spki(t, "issuing")
@@ -273,12 +275,12 @@ func TestAttack_CA_30(t *testing.T) {
 		"same time":   {Number: before.Number.Uint64() + 9, ThisUpdate: before.ThisUpdate},
 		"older":       {Number: before.Number.Uint64() - 1, ThisUpdate: before.ThisUpdate.Add(-time.Hour)},
 	} {
-		if _, err := h.ledger.Append(t.Context(), audit.Event(audit.OpConfig, nil),
+		if _, err := h.Ledger.Append(t.Context(), audit.Event(audit.OpConfig, nil),
 			ca.BeginCRL{Issuer: issuing, Scope: scope}); !errors.Is(err, audit.ErrConflict) {
 			t.Errorf("%s: %v", what, err)
 		}
 	}
-	if err := h.ledger.Write(t.Context(),
+	if err := h.Ledger.Write(t.Context(),
 		ca.PutCRL{Issuer: issuing, Number: before.Number.Uint64() - 1, DER: []byte("old")}); !errors.Is(err, audit.ErrConflict) {
 		t.Errorf("an older CRL over a newer one: %v", err)
 	}
@@ -289,30 +291,30 @@ func TestAttack_CA_30(t *testing.T) {
 		t.Errorf("CRL %v after %v, entry %v", after.Number, before.Number, entries[c.Serial])
 	}
 	// Nothing changed: nothing is signed.
-	h.untouched(t, func() { h.fresh(t) })
+	h.Untouched(t, func() { h.fresh(t) })
 }
 
 // A host whose clock is up to five minutes slow accepts each CRL, complete or delta, of a root too; what was revoked since
 // thisUpdate is listed with its true date.
 func TestCRLsAreDatedBack(t *testing.T) {
 	h := home(t)
-	c := h.issue(t, h.authority, good())
-	h.pass(10 * time.Second)
-	asked := h.now().Truncate(time.Second)
-	h.revoke(t, c.Serial, ca.Superseded)
-	at := h.now().Truncate(time.Second)
-	h.authority.Set("issuing", ca.IssuerSettings{CRL: ca.CRLSettings{Delta: true}})
-	defer h.authority.Set("issuing", ca.IssuerSettings{})
+	c := h.Issue(t, h.Authority, csrtest.Good())
+	h.Advance(10 * time.Second)
+	asked := h.Now().Truncate(time.Second)
+	h.Revoke(t, c.Serial, ca.Superseded)
+	at := h.Now().Truncate(time.Second)
+	h.Authority.Set("issuing", ca.IssuerSettings{CRL: ca.CRLSettings{Delta: true}})
+	defer h.Authority.Set("issuing", ca.IssuerSettings{})
 	h.fresh(t)
 	for _, k := range []struct {
 		issuer string
 		delta  bool
 	}{{"root", false}, {"issuing", false}, {"issuing", true}} {
-		p, err := h.authority.Publisher.CRL(t.Context(), k.issuer, 0, k.delta)
+		p, err := h.Authority.Publisher.CRL(t.Context(), k.issuer, 0, k.delta)
 		if err != nil {
 			t.Fatal(err)
 		}
-		if back := h.now().Sub(p.ThisUpdate); back < 5*time.Minute {
+		if back := h.Now().Sub(p.ThisUpdate); back < 5*time.Minute {
 			t.Errorf("%+v is dated %v back", k, back)
 		}
 		if k.issuer == "root" || k.delta { // which has no more than the complete one
@@ -328,14 +330,14 @@ func TestCRLsAreDatedBack(t *testing.T) {
 		}
 	}
 	// A short validity keeps most of its time.
-	h.authority.Set("issuing", ca.IssuerSettings{CRL: ca.CRLSettings{Validity: certprofile.Duration(5 * time.Minute)}})
-	h.pass(24 * time.Hour)
+	h.Authority.Set("issuing", ca.IssuerSettings{CRL: ca.CRLSettings{Validity: certprofile.Duration(5 * time.Minute)}})
+	h.Advance(24 * time.Hour)
 	h.fresh(t)
 	l, _ := h.crl(t)
-	if left := l.NextUpdate.Sub(h.now()); left < 3*time.Minute || h.now().Sub(l.ThisUpdate) < time.Minute {
+	if left := l.NextUpdate.Sub(h.Now()); left < 3*time.Minute || h.Now().Sub(l.ThisUpdate) < time.Minute {
 		t.Errorf("a CRL for five minutes is of %v and has %v left", l.ThisUpdate, left)
 	}
-	h.untouched(t, func() { h.fresh(t) })
+	h.Untouched(t, func() { h.fresh(t) })
 }
 
 // A clock that had run ahead leaves CRLs from the future, which hosts refuse. They are replaced at once, with what was
@@ -344,57 +346,57 @@ func TestCRLFromTheFutureIsReplaced(t *testing.T) {
 	for what, off := range map[string]time.Duration{"an hour": time.Hour, "a year": 365 * 24 * time.Hour} {
 		t.Run(what, func(t *testing.T) {
 			h := home(t)
-			early, late := h.issue(t, h.authority, good()), h.issue(t, h.authority, good())
-			h.revoke(t, early.Serial, ca.Superseded)
+			early, late := h.Issue(t, h.Authority, csrtest.Good()), h.Issue(t, h.Authority, csrtest.Good())
+			h.Revoke(t, early.Serial, ca.Superseded)
 			h.fresh(t)
-			h.pass(off)
+			h.Advance(off)
 			for range 2 { // the second leaves out what had expired at the first
-				h.revoke(t, h.issue(t, h.authority, good()).Serial, ca.Superseded)
+				h.Revoke(t, h.Issue(t, h.Authority, csrtest.Good()).Serial, ca.Superseded)
 				h.fresh(t)
 			}
 			wrong, _ := h.crl(t)
-			h.pass(-off)
-			if wrong.ThisUpdate.Before(h.now()) {
-				t.Fatalf("a CRL of %v at %v", wrong.ThisUpdate, h.now())
+			h.Advance(-off)
+			if wrong.ThisUpdate.Before(h.Now()) {
+				t.Fatalf("a CRL of %v at %v", wrong.ThisUpdate, h.Now())
 			}
-			h.revoke(t, late.Serial, ca.Superseded)
-			repair := breakOn[ca.PutCRL](t, h, audit.ErrUnavailable)
-			if err := h.authority.Publisher.FreshCRLs(t.Context()); err == nil {
+			h.Revoke(t, late.Serial, ca.Superseded)
+			repair := catest.BreakOn[ca.PutCRL](t, h.CA, audit.ErrUnavailable)
+			if err := h.Authority.Publisher.FreshCRLs(t.Context()); err == nil {
 				t.Error("a CRL that could not be recorded")
 			}
-			if _, err := h.authority.Publisher.FromFuture(); err == nil {
+			if _, err := h.Authority.Publisher.FromFuture(); err == nil {
 				t.Error("it could not be replaced, and nobody is told")
 			}
 			repair()
 			h.fresh(t)
 			l, entries := h.crl(t)
-			if l.Number.Cmp(wrong.Number) <= 0 || l.ThisUpdate.After(h.now()) || l.NextUpdate.Before(h.now()) {
-				t.Errorf("CRL %v of %v after %v of %v, at %v", l.Number, l.ThisUpdate, wrong.Number, wrong.ThisUpdate, h.now())
+			if l.Number.Cmp(wrong.Number) <= 0 || l.ThisUpdate.After(h.Now()) || l.NextUpdate.Before(h.Now()) {
+				t.Errorf("CRL %v of %v after %v of %v, at %v", l.Number, l.ThisUpdate, wrong.Number, wrong.ThisUpdate, h.Now())
 			}
 			for _, c := range []*ca.Certificate{early, late} {
 				if _, ok := entries[c.Serial]; !ok {
 					t.Errorf("the CRL lacks %s", c.Serial)
 				}
 			}
-			if notes, err := h.authority.Publisher.FromFuture(); err != nil || len(notes) == 0 {
+			if notes, err := h.Authority.Publisher.FromFuture(); err != nil || len(notes) == 0 {
 				t.Errorf("alarms %q, %v", notes, err)
 			}
-			h.untouched(t, func() { h.fresh(t) })
-			h.verify(t)
+			h.Untouched(t, func() { h.fresh(t) })
+			h.Verify(t)
 		})
 	}
 }
 
 func TestKeyCompromiseReplacesReasonOnCRL(t *testing.T) {
 	h := home(t)
-	c := h.issue(t, h.authority, goodOf("lost.lab.example"))
-	h.revoke(t, c.Serial, ca.Unspecified)
+	c := h.Issue(t, h.Authority, csrtest.GoodWithNewKey("lost.lab.example"))
+	h.Revoke(t, c.Serial, ca.Unspecified)
 	h.fresh(t)
 	before, entries := h.crl(t)
 	if r, ok := entries[c.Serial]; !ok || r != 0 {
 		t.Fatalf("reason %d, %v", r, ok)
 	}
-	h.revoke(t, c.Serial, ca.KeyCompromise)
+	h.Revoke(t, c.Serial, ca.KeyCompromise)
 	h.fresh(t)
 	after, entries := h.crl(t)
 	if entries[c.Serial] != int(ca.KeyCompromise) {
@@ -418,40 +420,40 @@ func TestKeyCompromiseReplacesReasonOnCRL(t *testing.T) {
 func TestAttack_CA_32(t *testing.T) {
 	h := home(t)
 	h.fresh(t)
-	from := h.ledger.Head().Size
+	from := h.Ledger.Head().Size
 	prepare := func() *ca.Prepared {
-		p, err := h.authority.Prepare(t.Context(), ca.Request{Profile: "tls-server", CSR: good()})
+		p, err := h.Authority.Prepare(t.Context(), ca.Request{Profile: "tls-server", CSR: csrtest.Good()})
 		if err != nil {
 			t.Fatal(err)
 		}
 		return p
 	}
 	orphan := prepare()
-	repair := breakOn[ca.PutCertificate](t, h, audit.ErrConflict)
+	repair := catest.BreakOn[ca.PutCertificate](t, h.CA, audit.ErrConflict)
 	mine := ca.PutSetting{Name: "done-" + orphan.Serial(), Value: []byte{1}}
-	if c, err := h.authority.Issue(t.Context(), orphan, ca.Projections{Done: []audit.Projection{mine}}); err == nil || c != nil {
+	if c, err := h.Authority.Issue(t.Context(), orphan, ca.Projections{Done: []audit.Projection{mine}}); err == nil || c != nil {
 		t.Fatalf("issued %v although its row cannot be written: %v", c, err)
 	}
 	repair()
-	if _, err := h.db.Setting(t.Context(), mine.Name); !errors.Is(err, audit.ErrNotFound) {
+	if _, err := h.DB.Setting(t.Context(), mine.Name); !errors.Is(err, audit.ErrNotFound) {
 		t.Errorf("the caller's row is there: %v", err)
 	}
-	if _, err := h.authority.Issue(t.Context(), orphan, ca.Projections{}); !errors.Is(err, ca.ErrSpent) {
+	if _, err := h.Authority.Issue(t.Context(), orphan, ca.Projections{}); !errors.Is(err, ca.ErrSpent) {
 		t.Errorf("issued again: %v", err)
 	}
 	// An intent that never reached an HSM: its serial is burned, not revoked.
 	gone, cancel := context.WithCancel(t.Context())
 	unsigned := prepare()
-	repair = breakOn[ca.ReserveSerial](t, h, audit.ErrUnavailable)
-	h.untouched(t, func() {
-		if _, err := h.authority.Issue(gone, unsigned, ca.Projections{}); !errors.Is(err, audit.ErrUnavailable) {
+	repair = catest.BreakOn[ca.ReserveSerial](t, h.CA, audit.ErrUnavailable)
+	h.Untouched(t, func() {
+		if _, err := h.Authority.Issue(gone, unsigned, ca.Projections{}); !errors.Is(err, audit.ErrUnavailable) {
 			t.Errorf("issued although the intent cannot be written: %v", err)
 		}
 	})
 	repair()
 	cancel()
-	h.untouched(t, func() {
-		if _, err := h.authority.Issue(gone, prepare(), ca.Projections{}); !errors.Is(err, context.Canceled) {
+	h.Untouched(t, func() {
+		if _, err := h.Authority.Issue(gone, prepare(), ca.Projections{}); !errors.Is(err, context.Canceled) {
 			t.Errorf("a client that is gone: %v", err)
 		}
 	})
@@ -463,22 +465,22 @@ func TestAttack_CA_32(t *testing.T) {
 	if _, ok := entries[unsigned.Serial()]; ok {
 		t.Error("a serial that nobody signed is on the CRL")
 	}
-	if _, err := h.authority.Inventory.Certificate(t.Context(), orphan.Serial()); !refusal.Is(err, refusal.NotFound) {
+	if _, err := h.Authority.Inventory.Certificate(t.Context(), orphan.Serial()); !refusal.Is(err, refusal.NotFound) {
 		t.Errorf("the orphan is a certificate: %v", err)
 	}
-	if n := h.leaves(t, from); n["certificate orphan"] != 1 || n["certificate intent"] != 1 || n["certificate done"] != 0 ||
+	if n := h.Leaves(t, from); n["certificate orphan"] != 1 || n["certificate intent"] != 1 || n["certificate done"] != 0 ||
 		n["certificate failed"] != 0 {
 		t.Errorf("leaves %v", n)
 	}
-	h.verify(t)
+	h.Verify(t)
 }
 
 // Run makes the CRL of a revocation at once, and of an orphan too.
 func TestRunMakesCRLs(t *testing.T) {
 	h := home(t)
 	h.fresh(t)
-	c := h.issue(t, h.authority, good())
-	p, err := h.authority.Prepare(t.Context(), ca.Request{Profile: "tls-server", CSR: good()})
+	c := h.Issue(t, h.Authority, csrtest.Good())
+	p, err := h.Authority.Prepare(t.Context(), ca.Request{Profile: "tls-server", CSR: csrtest.Good()})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -492,21 +494,21 @@ func TestRunMakesCRLs(t *testing.T) {
 		}
 		return nil
 	}
-	h.db.fail.Store(&watch)
-	stop := background(h.authority.Publisher.Run)
+	h.DB.Fail.Store(&watch)
+	stop := catest.Background(h.Authority.Publisher.Run)
 	defer stop()
 	listed := func(serial string) {
 		t.Helper()
 		for {
 			await.Receive(t, "a CRL with "+serial, made)
-			_ = h.ledger.Write(t.Context()) // after the commit
+			_ = h.Ledger.Write(t.Context()) // after the commit
 			if _, entries := h.crl(t); func() bool { _, ok := entries[serial]; return ok }() {
 				return
 			}
 		}
 	}
-	h.pass(2 * time.Second)
-	h.revoke(t, c.Serial, ca.Superseded)
+	h.Advance(2 * time.Second)
+	h.Revoke(t, c.Serial, ca.Superseded)
 	listed(c.Serial)
 	lose := func(pr audit.Projection) error {
 		if _, ok := pr.(ca.PutCertificate); ok {
@@ -514,10 +516,10 @@ func TestRunMakesCRLs(t *testing.T) {
 		}
 		return watch(pr)
 	}
-	h.pass(2 * time.Second)
-	h.db.fail.Store(&lose)
-	defer h.db.fail.Store(nil)
-	if _, err := h.authority.Issue(t.Context(), p, ca.Projections{}); err == nil {
+	h.Advance(2 * time.Second)
+	h.DB.Fail.Store(&lose)
+	defer h.DB.Fail.Store(nil)
+	if _, err := h.Authority.Issue(t.Context(), p, ca.Projections{}); err == nil {
 		t.Fatal("issued")
 	}
 	listed(p.Serial())
@@ -528,8 +530,8 @@ func TestRunMakesCRLs(t *testing.T) {
 func TestHaltedIssuer(t *testing.T) {
 	h := home(t)
 	h.fresh(t)
-	a := h.authority
-	prepared, err := a.Prepare(t.Context(), ca.Request{Profile: "tls-server", CSR: good()})
+	a := h.Authority
+	prepared, err := a.Prepare(t.Context(), ca.Request{Profile: "tls-server", CSR: csrtest.Good()})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -537,8 +539,8 @@ func TestHaltedIssuer(t *testing.T) {
 	before, _ := h.crl(t)
 	a.Publisher.Halt(spki, 0, "its CRL is wrong")
 	defer a.Publisher.Halt(spki, 0, "")
-	h.refuses(t, "halted", func() error { return h.prepare(good()) }, refusal.IssuerUnavailable)
-	h.refuses(t, "prepared before", func() error {
+	h.Refuses(t, "halted", func() error { return h.Prepare(csrtest.Good()) }, refusal.IssuerUnavailable)
+	h.Refuses(t, "prepared before", func() error {
 		_, err := a.Issue(context.Background(), prepared, ca.Projections{})
 		return err
 	}, refusal.IssuerUnavailable)
@@ -547,5 +549,5 @@ func TestHaltedIssuer(t *testing.T) {
 		t.Errorf("CRL %v after %v: no new one", after.Number, before.Number)
 	}
 	a.Publisher.Halt(spki, 0, "")
-	h.issue(t, a, good())
+	h.Issue(t, a, csrtest.Good())
 }

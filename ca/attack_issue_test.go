@@ -18,18 +18,20 @@ import (
 	"chancery/audit"
 	"chancery/ca"
 	"chancery/ca/certprofile"
+	"chancery/ca/internal/csrtest"
 	"chancery/dbstore"
 	"chancery/hsmstore"
 	"chancery/hsmstore/journal"
 	"chancery/internal/refusal"
+	"chancery/test/kit/catest"
 )
 
 // parseTBS reads a TBSCertificate by wrapping it into a certificate with an empty signature.
 func parseTBS(t testing.TB, tbs []byte) *x509.Certificate {
 	t.Helper()
-	alg := unhex(t, "300a06082a8648ce3d040302") // ecdsa-with-SHA256
-	var out builder
-	seq(&out, func(b *builder) { b.AddBytes(tbs); b.AddBytes(alg); b.AddASN1BitString([]byte{0}) })
+	alg := csrtest.Unhex(t, "300a06082a8648ce3d040302") // ecdsa-with-SHA256
+	var out csrtest.Builder
+	csrtest.Seq(&out, func(b *csrtest.Builder) { b.AddBytes(tbs); b.AddBytes(alg); b.AddASN1BitString([]byte{0}) })
 	c, err := x509.ParseCertificate(out.BytesOrPanic())
 	if err != nil {
 		t.Fatal(err)
@@ -40,10 +42,10 @@ func parseTBS(t testing.TB, tbs []byte) *x509.Certificate {
 func TestAttack_CA_14(t *testing.T) {
 	h := home(t)
 	issuer := func(g *admin.Grant, spec ca.IssuerSpec) func() error {
-		return func() error { _, err := h.authority.PrepareIssuer(context.Background(), g, spec); return err }
+		return func() error { _, err := h.Authority.PrepareIssuer(context.Background(), g, spec); return err }
 	}
-	change := func(f func(*ca.IssuerSpec)) ca.IssuerSpec { s := spareSpec; f(&s); return s }
-	if r := h.refuses(t, "below pathLen 0", issuer(h.grant, change(func(s *ca.IssuerSpec) { s.Parent = "issuing" })),
+	change := func(f func(*ca.IssuerSpec)) ca.IssuerSpec { s := catest.SpareSpec; f(&s); return s }
+	if r := h.Refuses(t, "below pathLen 0", issuer(h.Grant, change(func(s *ca.IssuerSpec) { s.Parent = "issuing" })),
 		refusal.IssuerUnavailable); !strings.Contains(r.Detail, "pathLen") {
 		t.Error(r)
 	}
@@ -55,59 +57,60 @@ func TestAttack_CA_14(t *testing.T) {
 		"name with a path":          change(func(s *ca.IssuerSpec) { s.Name = "../x" }),
 		"no name":                   change(func(s *ca.IssuerSpec) { s.Name = "" }),
 		"long name":                 change(func(s *ca.IssuerSpec) { s.Name = strings.Repeat("x", 65) }),
-		"key of another issuer":     change(func(s *ca.IssuerSpec) { s.KeyName, s.Subject = "issuing", issuingSubject }),
+		"key of another issuer":     change(func(s *ca.IssuerSpec) { s.KeyName, s.Subject = "issuing", catest.IssuingSubject }),
 		"key of another purpose":    change(func(s *ca.IssuerSpec) { s.KeyName = "checkpoint-m1" }),
-		"subject of another key":    change(func(s *ca.IssuerSpec) { s.Subject = rootSubject }),
+		"subject of another key":    change(func(s *ca.IssuerSpec) { s.Subject = catest.RootSubject }),
 	} {
-		h.refuses(t, what, issuer(h.grant, s), refusal.BadProfile)
+		h.Refuses(t, what, issuer(h.Grant, s), refusal.BadProfile)
 	}
-	h.refuses(t, "no such parent", issuer(h.grant, change(func(s *ca.IssuerSpec) { s.Parent = "nobody" })), refusal.NotFound)
-	h.untouched(t, func() {
-		for what, g := range map[string]*admin.Grant{"no grant": nil, "empty grant": {}, "other acts": h.grant} {
-			if err := issuer(g, spareSpec)(); !errors.Is(err, admin.ErrNotGranted) {
+	h.Refuses(t, "no such parent", issuer(h.Grant, change(func(s *ca.IssuerSpec) { s.Parent = "nobody" })), refusal.NotFound)
+	h.Untouched(t, func() {
+		for what, g := range map[string]*admin.Grant{"no grant": nil, "empty grant": {}, "other acts": h.Grant} {
+			if err := issuer(g, catest.SpareSpec)(); !errors.Is(err, admin.ErrNotGranted) {
 				t.Errorf("%s: %v", what, err)
 			}
 		}
-		if err := issuer(h.grant, change(func(s *ca.IssuerSpec) { s.KeyName = "nothing" }))(); !errors.Is(err, hsmstore.ErrNoKey) {
+		if err := issuer(h.Grant, change(func(s *ca.IssuerSpec) { s.KeyName = "nothing" }))(); !errors.Is(err, hsmstore.ErrNoKey) {
 			t.Error(err)
 		}
 	})
 	// After 16 years of 20 the root no longer covers an issuing CA of 5.
-	late := h.another(t, "issuing", func() time.Time { return h.now().AddDate(16, 0, 0) }, h.db.CA())
-	h.refuses(t, "outlives its issuer", func() error {
-		_, err := late.PrepareIssuer(context.Background(), h.grant, spareSpec)
+	late := h.Another(t, "issuing", func() time.Time { return h.Now().AddDate(16, 0, 0) }, h.DB.CA())
+	h.Refuses(t, "outlives its issuer", func() error {
+		_, err := late.PrepareIssuer(context.Background(), h.Grant, catest.SpareSpec)
 		return err
 	}, refusal.IssuerUnavailable)
 }
 
 func TestAttack_CA_15(t *testing.T) {
 	h := home(t)
-	issuing := must(x509.ParseCertificate(must(h.authority.Registry.IssuerCertificate("issuing"))))
+	issuing := must(x509.ParseCertificate(must(h.Authority.Registry.IssuerCertificate("issuing"))))
 	for what, now := range map[string]time.Time{
 		"leaf would outlive it": issuing.NotAfter.Add(-90*24*time.Hour + 6*time.Minute), "ended": issuing.NotAfter.Add(time.Second),
 		"not begun":  issuing.NotBefore.Add(-time.Second),
 		"long ended": time.Date(9999, 12, 31, 23, 59, 59, 0, time.UTC), "long before": time.Date(1950, 1, 1, 0, 0, 0, 0, time.UTC),
 	} {
-		a := h.another(t, "issuing", func() time.Time { return now }, h.db.CA())
-		h.refuses(t, what, func() error {
-			_, err := a.Prepare(context.Background(), ca.Request{Profile: "tls-server", CSR: good()})
+		a := h.Another(t, "issuing", func() time.Time { return now }, h.DB.CA())
+		h.Refuses(t, what, func() error {
+			_, err := a.Prepare(context.Background(), ca.Request{Profile: "tls-server", CSR: csrtest.Good()})
 			return err
 		}, refusal.IssuerUnavailable)
 	}
 	at := issuing.NotAfter.Add(-90*24*time.Hour + 4*time.Minute)
-	a := h.another(t, "issuing", func() time.Time { return at }, h.db.CA())
-	if _, err := a.Prepare(t.Context(), ca.Request{Profile: "tls-server", CSR: good()}); err != nil {
+	a := h.Another(t, "issuing", func() time.Time { return at }, h.DB.CA())
+	if _, err := a.Prepare(t.Context(), ca.Request{Profile: "tls-server", CSR: csrtest.Good()}); err != nil {
 		t.Error("the last one that fits:", err)
 	}
-	h.refuses(t, "no such issuer", func() error {
-		_, err := h.another(t, "nobody", h.now, h.db.CA()).Prepare(context.Background(), ca.Request{Profile: "tls-server", CSR: good()})
+	h.Refuses(t, "no such issuer", func() error {
+		_, err := h.Another(t, "nobody",
+			h.Now, h.DB.CA()).Prepare(context.Background(), ca.Request{Profile: "tls-server", CSR: csrtest.Good()})
 		return err
 	}, refusal.NotFound)
 
 	// An issuer that is revoked issues nothing any more: not what was prepared before,
 	// not on a node that learns of it later, not after a restart.
-	odd, other := h.odd(t), h.odd(t)
-	prepared, err := odd.Prepare(t.Context(), ca.Request{Profile: "tls-server", CSR: good()})
+	odd, other := h.Ensure(t, catest.OddSpec), h.Ensure(t, catest.OddSpec)
+	prepared, err := odd.Prepare(t.Context(), ca.Request{Profile: "tls-server", CSR: csrtest.Good()})
 	if err != nil {
 		if already := new(refusal.Error); errors.As(err, &already) && strings.Contains(already.Detail, "revoked") {
 			t.Skip("revoked by an earlier run of this test in the same fixture")
@@ -119,7 +122,7 @@ func TestAttack_CA_15(t *testing.T) {
 		ca.RevokeRequest{Issuer: "root", Serial: serial, Reason: ca.CessationOfOperation}); err != nil {
 		t.Fatal(err)
 	}
-	h.refuses(t, "prepared before", func() error {
+	h.Refuses(t, "prepared before", func() error {
 		_, err := odd.Issue(context.Background(), prepared, ca.Projections{})
 		return err
 	}, refusal.IssuerUnavailable)
@@ -127,10 +130,10 @@ func TestAttack_CA_15(t *testing.T) {
 		t.Fatal(err)
 	}
 	for what, a := range map[string]*ca.Authority{
-		"same node": odd, "another node": other, "after a restart": h.another(t, "odd", h.now, h.db.CA()),
+		"same node": odd, "another node": other, "after a restart": h.Another(t, "odd", h.Now, h.DB.CA()),
 	} {
-		h.refuses(t, what, func() error {
-			_, err := a.Prepare(context.Background(), ca.Request{Profile: "tls-server", CSR: good()})
+		h.Refuses(t, what, func() error {
+			_, err := a.Prepare(context.Background(), ca.Request{Profile: "tls-server", CSR: csrtest.Good()})
 			return err
 		}, refusal.IssuerUnavailable)
 	}
@@ -154,9 +157,9 @@ func (b border) Issuers(ctx context.Context) ([]ca.IssuerRecord, error) {
 }
 
 // lasting is storage in which the issuing CA is valid from 2040 to 2070.
-func (h *fixture) lasting(t testing.TB) rows {
+func (h *fixture) lasting(t testing.TB) catest.Rows {
 	t.Helper()
-	k, err := h.hsm.Key("issuing")
+	k, err := h.HSM.Key("issuing")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -166,7 +169,7 @@ func (h *fixture) lasting(t testing.TB) rows {
 		IsCA:     true, BasicConstraintsValid: true, KeyUsage: x509.KeyUsageCertSign | x509.KeyUsageCRLSign, SubjectKeyId: []byte{1, 2, 3},
 	}
 	parent := &x509.Certificate{Subject: pkix.Name{CommonName: "somebody"}}
-	return border{h.db.CA(), "issuing", must(x509.CreateCertificate(nil, tmpl, parent, k.Public(), ecKey()))}
+	return border{h.DB.CA(), "issuing", must(x509.CreateCertificate(nil, tmpl, parent, k.Public(), csrtest.ECKey()))}
 }
 
 func TestAttack_CA_16(t *testing.T) {
@@ -186,8 +189,8 @@ func TestAttack_CA_16(t *testing.T) {
 		{time.Date(2048, 2, 29, 0, 0, 0, 0, time.UTC), utc, utc},
 		{time.Date(2045, 6, 30, 23, 59, 60, 0, time.UTC), utc, utc}, // a leap second
 	} {
-		a := h.another(t, "issuing", func() time.Time { return tc.now }, st)
-		p, err := a.Prepare(t.Context(), ca.Request{Profile: "tls-server", CSR: good()})
+		a := h.Another(t, "issuing", func() time.Time { return tc.now }, st)
+		p, err := a.Prepare(t.Context(), ca.Request{Profile: "tls-server", CSR: csrtest.Good()})
 		if err != nil {
 			t.Errorf("%v: %v", tc.now, err)
 			continue
@@ -222,9 +225,9 @@ func TestAttack_CA_17(t *testing.T) {
 		{}, time.Unix(0, 0), time.Unix(-1<<40, 0), time.Date(10000, 1, 1, 0, 0, 0, 0, time.UTC),
 		time.Date(2069, 12, 31, 23, 59, 59, 0, time.UTC),
 	} {
-		a := h.another(t, "issuing", func() time.Time { return now }, st)
-		h.refuses(t, now.String(), func() error {
-			_, err := a.Prepare(context.Background(), ca.Request{Profile: "tls-server", CSR: good()})
+		a := h.Another(t, "issuing", func() time.Time { return now }, st)
+		h.Refuses(t, now.String(), func() error {
+			_, err := a.Prepare(context.Background(), ca.Request{Profile: "tls-server", CSR: csrtest.Good()})
 			return err
 		}, refusal.IssuerUnavailable)
 	}
@@ -237,8 +240,8 @@ func TestAttack_CA_17(t *testing.T) {
 		"10 years back": func(c *x509.Certificate) { c.NotBefore = c.NotBefore.AddDate(-10, 0, 0) },
 		"fraction":      func(c *x509.Certificate) { c.NotBefore = c.NotBefore.Add(500 * time.Millisecond) },
 	} {
-		h.untouched(t, func() {
-			p, err := h.authority.Prepare(t.Context(), ca.Request{Profile: "tls-server", CSR: good()})
+		h.Untouched(t, func() {
+			p, err := h.Authority.Prepare(t.Context(), ca.Request{Profile: "tls-server", CSR: csrtest.Good()})
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -280,13 +283,13 @@ func (h *fixture) take(ctx context.Context, serial string, issuer [32]byte) erro
 	if err != nil {
 		return err
 	}
-	_, err = h.ledger.Append(ctx, audit.Event(audit.OpConfig, nil), ca.ReserveSerial{Issuer: issuer, Serial: b, NotAfter: h.now()})
+	_, err = h.Ledger.Append(ctx, audit.Event(audit.OpConfig, nil), ca.ReserveSerial{Issuer: issuer, Serial: b, NotAfter: h.Now()})
 	return err
 }
 
 func (h *fixture) spki(t testing.TB, name string) [32]byte {
 	t.Helper()
-	k, err := h.hsm.Key(name)
+	k, err := h.HSM.Key(name)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -297,7 +300,7 @@ func TestAttack_CA_23(t *testing.T) {
 	h := home(t)
 	issuing := h.spki(t, "issuing")
 	prepare := func() *ca.Prepared {
-		p, err := h.authority.Prepare(t.Context(), ca.Request{Profile: "tls-server", CSR: good()})
+		p, err := h.Authority.Prepare(t.Context(), ca.Request{Profile: "tls-server", CSR: csrtest.Good()})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -309,35 +312,35 @@ func TestAttack_CA_23(t *testing.T) {
 	if err := h.take(t.Context(), first, issuing); err != nil {
 		t.Fatal(err)
 	}
-	signed := h.signatures(t)
-	c, err := h.authority.Issue(t.Context(), p, ca.Projections{})
+	signed := h.Signatures(t)
+	c, err := h.Authority.Issue(t.Context(), p, ca.Projections{})
 	if err != nil {
 		t.Fatal(err)
 	}
 	cert := must(x509.ParseCertificate(c.DER))
 	if c.Serial == first || c.Serial != p.Serial() || hex.EncodeToString(cert.SerialNumber.Bytes()) != c.Serial ||
-		h.signatures(t) != signed+1 {
-		t.Errorf("serial %s after %s, %d signatures", c.Serial, first, h.signatures(t)-signed)
+		h.Signatures(t) != signed+1 {
+		t.Errorf("serial %s after %s, %d signatures", c.Serial, first, h.Signatures(t)-signed)
 	}
 	// Projections of the caller may name the serial: they are never committed with another.
 	p = prepare()
 	if err := h.take(t.Context(), p.Serial(), issuing); err != nil {
 		t.Fatal(err)
 	}
-	h.untouched(t, func() {
+	h.Untouched(t, func() {
 		mine := ca.PutSetting{Name: "order-" + p.Serial(), Value: []byte(p.Serial())}
-		if _, err := h.authority.Issue(t.Context(), p, ca.Projections{Intent: []audit.Projection{mine}}); !errors.Is(err,
+		if _, err := h.Authority.Issue(t.Context(), p, ca.Projections{Intent: []audit.Projection{mine}}); !errors.Is(err,
 			ca.ErrSerialTaken) {
 			t.Errorf("issued beside projections that name another serial: %v", err)
 		}
-		if _, err := h.db.Setting(t.Context(), mine.Name); !errors.Is(err, audit.ErrNotFound) {
+		if _, err := h.DB.Setting(t.Context(), mine.Name); !errors.Is(err, audit.ErrNotFound) {
 			t.Error("the caller's projection was committed")
 		}
 	})
 	// A random source that only repeats itself ends in an error.
-	repair := breakOn[ca.ReserveSerial](t, h, ca.ErrSerialTaken)
-	h.untouched(t, func() {
-		if _, err := h.authority.Issue(t.Context(), prepare(), ca.Projections{}); !errors.Is(err, ca.ErrSerialTaken) {
+	repair := catest.BreakOn[ca.ReserveSerial](t, h.CA, ca.ErrSerialTaken)
+	h.Untouched(t, func() {
+		if _, err := h.Authority.Issue(t.Context(), prepare(), ca.Projections{}); !errors.Is(err, ca.ErrSerialTaken) {
 			t.Error(err)
 		}
 	})
@@ -370,16 +373,16 @@ func TestAttack_CA_23(t *testing.T) {
 
 func TestAttack_CA_24(t *testing.T) {
 	h := home(t)
-	p, err := h.authority.Prepare(t.Context(), ca.Request{Profile: "tls-server", CSR: good()})
+	p, err := h.Authority.Prepare(t.Context(), ca.Request{Profile: "tls-server", CSR: csrtest.Good()})
 	if err != nil {
 		t.Fatal(err)
 	}
 	tbs := bytes.Clone(p.TBS())
 	// A reload in the middle makes another profile of the same name.
-	restore := h.authority.SwapProfile("tls-server", func(p *certprofile.Spec) {
+	restore := h.Authority.SwapProfile("tls-server", func(p *certprofile.Spec) {
 		p.Validity, p.KeyUsage = certprofile.Duration(400*24*time.Hour), []string{"keyEncipherment", "contentCommitment"}
 	})
-	c, err := h.authority.Issue(t.Context(), p, ca.Projections{})
+	c, err := h.Authority.Issue(t.Context(), p, ca.Projections{})
 	restore()
 	if err != nil {
 		t.Fatal(err)
@@ -388,11 +391,11 @@ func TestAttack_CA_24(t *testing.T) {
 	if !bytes.Equal(cert.RawTBSCertificate, tbs) {
 		t.Error("signed were other bytes than linted")
 	}
-	stored, err := h.db.CA().Certificate(t.Context(), h.spki(t, "issuing"), cert.SerialNumber.Bytes())
+	stored, err := h.DB.CA().Certificate(t.Context(), h.spki(t, "issuing"), cert.SerialNumber.Bytes())
 	if err != nil {
 		t.Fatal(err)
 	}
-	intent, err := h.ledger.Leaf(t.Context(), stored.Intent)
+	intent, err := h.Ledger.Leaf(t.Context(), stored.Intent)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -400,7 +403,7 @@ func TestAttack_CA_24(t *testing.T) {
 		t.Error("the intent names other bytes")
 	}
 	found := 0
-	for _, m := range h.members {
+	for _, m := range h.Members {
 		recs, err := journal.Read(m.JournalPath)
 		if err != nil {
 			t.Fatal(err)
@@ -422,39 +425,39 @@ func TestAttack_CA_24(t *testing.T) {
 // Text from a requester is data, never structure.
 func TestAttack_CA_27(t *testing.T) {
 	h := home(t)
-	h.odd(t)
-	k, err := h.hsm.Key("odd")
+	h.Ensure(t, catest.OddSpec)
+	k, err := h.HSM.Key("odd")
 	if err != nil {
 		t.Fatal(err)
 	}
-	cert := must(x509.ParseCertificate(must(h.authority.Registry.IssuerCertificate("odd"))))
-	if !bytes.Equal(cert.RawSubject, k.Subject()) || cert.Subject.CommonName != oddName || len(cert.DNSNames) != 0 ||
+	cert := must(x509.ParseCertificate(must(h.Authority.Registry.IssuerCertificate("odd"))))
+	if !bytes.Equal(cert.RawSubject, k.Subject()) || cert.Subject.CommonName != catest.OddName || len(cert.DNSNames) != 0 ||
 		cert.MaxPathLen != 0 || !cert.MaxPathLenZero {
 		t.Errorf("subject %v, names %v", cert.Subject, cert.DNSNames)
 	}
-	huge := spareSpec
+	huge := catest.SpareSpec
 	huge.Subject.CommonName = strings.Repeat("x", 10<<20)
-	h.refuses(t, "10 MB", func() error {
-		_, err := h.authority.PrepareIssuer(context.Background(), h.grant, huge)
+	h.Refuses(t, "10 MB", func() error {
+		_, err := h.Authority.PrepareIssuer(context.Background(), h.Grant, huge)
 		return err
 	}, refusal.BadProfile)
-	requester := oddName + "\x00\n"
-	p, err := h.authority.Prepare(t.Context(), ca.Request{Profile: "tls-server", CSR: good(), Requester: requester})
+	requester := catest.OddName + "\x00\n"
+	p, err := h.Authority.Prepare(t.Context(), ca.Request{Profile: "tls-server", CSR: csrtest.Good(), Requester: requester})
 	if err != nil {
 		t.Fatal(err)
 	}
 	if tbs := parseTBS(t, p.TBS()); len(tbs.DNSNames) != 1 || len(tbs.Subject.Names) != 0 {
 		t.Errorf("names %v", tbs.DNSNames)
 	}
-	if _, err := h.authority.Issue(t.Context(), p, ca.Projections{}); err != nil {
+	if _, err := h.Authority.Issue(t.Context(), p, ca.Projections{}); err != nil {
 		t.Errorf("a requester of odd characters: %v", err)
 	}
 }
 
 func TestAttack_CA_28(t *testing.T) {
 	h := home(t)
-	a := h.authority
-	c := h.issue(t, a, goodOf("lost.lab.example"))
+	a := h.Authority
+	c := h.Issue(t, a, csrtest.GoodWithNewKey("lost.lab.example"))
 	revoke := func(r ca.RevokeRequest) func() error {
 		return func() error { return a.Revoker.Revoke(context.Background(), r) }
 	}
@@ -479,18 +482,18 @@ func TestAttack_CA_28(t *testing.T) {
 		"cACompromise":     {ca.RevokeRequest{Serial: c.Serial, Reason: ca.CACompromise}, refusal.BadReason},
 		"reason 2^40":      {ca.RevokeRequest{Serial: c.Serial, Reason: 1 << 40}, refusal.BadReason},
 	} {
-		h.refuses(t, what, revoke(tc.req), tc.code)
+		h.Refuses(t, what, revoke(tc.req), tc.code)
 	}
-	h.revoke(t, c.Serial, ca.Superseded)
+	h.Revoke(t, c.Serial, ca.Superseded)
 	first, err := a.Inventory.Certificate(t.Context(), c.Serial)
 	if err != nil || first.Revoked == nil || first.Revoked.Reason != ca.Superseded {
 		t.Fatalf("%+v, %v", first, err)
 	}
-	h.pass(time.Hour)
-	h.refuses(t, "a second time", revoke(ca.RevokeRequest{Serial: c.Serial, Reason: ca.AffiliationChanged}), refusal.AlreadyRevoked)
-	h.revoke(t, c.Serial, ca.KeyCompromise)
-	h.refuses(t, "after a compromise", revoke(ca.RevokeRequest{Serial: c.Serial, Reason: ca.Superseded}), refusal.AlreadyRevoked)
-	h.refuses(t, "the compromise again", revoke(ca.RevokeRequest{Serial: c.Serial, Reason: ca.KeyCompromise}), refusal.AlreadyRevoked)
+	h.Advance(time.Hour)
+	h.Refuses(t, "a second time", revoke(ca.RevokeRequest{Serial: c.Serial, Reason: ca.AffiliationChanged}), refusal.AlreadyRevoked)
+	h.Revoke(t, c.Serial, ca.KeyCompromise)
+	h.Refuses(t, "after a compromise", revoke(ca.RevokeRequest{Serial: c.Serial, Reason: ca.Superseded}), refusal.AlreadyRevoked)
+	h.Refuses(t, "the compromise again", revoke(ca.RevokeRequest{Serial: c.Serial, Reason: ca.KeyCompromise}), refusal.AlreadyRevoked)
 	last, err := a.Inventory.Certificate(t.Context(), c.Serial)
 	if err != nil || last.Revoked.Reason != ca.KeyCompromise || !last.Revoked.At.Equal(first.Revoked.At) {
 		t.Errorf("%+v, %v", last.Revoked, err)
@@ -501,52 +504,53 @@ func TestAttack_CA_28(t *testing.T) {
 // chain that all verifiers accept.
 func TestAttack_CA_13(t *testing.T) {
 	h := home(t)
-	ask := func(profile string, r request) func() error {
+	ask := func(profile string, r csrtest.Request) func() error {
 		return func() error {
-			_, err := h.authority.Prepare(context.Background(),
-				ca.Request{Profile: profile, Issuer: "limited", CSR: r.der(), Requester: "test"})
+			_, err := h.Authority.Prepare(context.Background(),
+				ca.Request{Profile: profile, Issuer: "limited", CSR: r.DER(), Requester: "test"})
 			return err
 		}
 	}
-	in := dns("a.lab.internal")
-	for what, r := range map[string]request{
-		"ends alike":           asking(dns("evillab.internal")),
-		"begins alike":         asking(dns("lab.internal.evil.com")),
-		"dot in front":         asking(dns(".lab.internal")),
-		"one of two":           asking(append(in, dns("evil.example")...)),
-		"wildcard above":       asking(dns("*.internal")),
-		"denied":               asking(dns("secret.lab.internal")),
-		"below a denied one":   asking(dns("a.SECRET.lab.internal")),
-		"wildcard over denied": asking(dns("*.lab.internal")),
-		"address":              asking(append(in, ip("10.21.0.1")...)),
-		"denied address":       asking(append(in, ip("10.20.30.1")...)),
-		"IPv6":                 asking(append(in, ip("::ffff:10.20.0.1")...)),
-		"UPN":                  asking(append(in, general{0, "\x06\x03\x2a\x03\x04\xa0\x03\x0c\x01a"})),
-		"CN only":              {subject: subject("evil.example")},
-		"CN besides":           {subject: subject("evil.example"), attrs: asking(in).attrs},
+	in := csrtest.DNS("a.lab.internal")
+	for what, r := range map[string]csrtest.Request{
+		"ends alike":           csrtest.Asking(csrtest.DNS("evillab.internal")),
+		"begins alike":         csrtest.Asking(csrtest.DNS("lab.internal.evil.com")),
+		"dot in front":         csrtest.Asking(csrtest.DNS(".lab.internal")),
+		"one of two":           csrtest.Asking(append(in, csrtest.DNS("evil.example")...)),
+		"wildcard above":       csrtest.Asking(csrtest.DNS("*.internal")),
+		"denied":               csrtest.Asking(csrtest.DNS("secret.lab.internal")),
+		"below a denied one":   csrtest.Asking(csrtest.DNS("a.SECRET.lab.internal")),
+		"wildcard over denied": csrtest.Asking(csrtest.DNS("*.lab.internal")),
+		"address":              csrtest.Asking(append(in, csrtest.IP("10.21.0.1")...)),
+		"denied address":       csrtest.Asking(append(in, csrtest.IP("10.20.30.1")...)),
+		"IPv6":                 csrtest.Asking(append(in, csrtest.IP("::ffff:10.20.0.1")...)),
+		"UPN":                  csrtest.Asking(append(in, csrtest.GeneralName{Tag: 0, Value: "\x06\x03\x2a\x03\x04\xa0\x03\x0c\x01a"})),
+		"CN only":              {Subject: csrtest.Subject("evil.example")},
+		"CN besides":           {Subject: csrtest.Subject("evil.example"), Attrs: csrtest.Asking(in).Attrs},
 	} {
-		h.refuses(t, what, ask("tls-server", r), refusal.BadName, refusal.BadCSR)
+		h.Refuses(t, what, ask("tls-server", r), refusal.BadName, refusal.BadCSR)
 	}
-	mail := func(address string) request {
-		return request{subject: subject("A"), attrs: asking([]general{{1, address}}).attrs}
+	mail := func(address string) csrtest.Request {
+		return csrtest.Request{Subject: csrtest.Subject("A"), Attrs: csrtest.Asking([]csrtest.GeneralName{{Tag: 1, Value: address}}).Attrs}
 	}
-	h.refuses(t, "mailbox", ask("smime", mail("a@lab.example")), refusal.BadName)
-	h.refuses(t, "mailbox at the domain itself", ask("smime", mail("a@lab.internal")), refusal.BadName)
+	h.Refuses(t, "mailbox", ask("smime", mail("a@lab.example")), refusal.BadName)
+	h.Refuses(t, "mailbox at the domain itself", ask("smime", mail("a@lab.internal")), refusal.BadName)
 	if err := ask("smime", mail("a@b.lab.internal"))(); err != nil {
 		t.Error(err)
 	}
 	host := mail("a@b.lab.internal")
-	host.subject = subject("evil.example")
-	h.refuses(t, "host as the common name of a person", ask("smime", host), refusal.BadName)
-	host.subject = subject("b.lab.internal")
+	host.Subject = csrtest.Subject("evil.example")
+	h.Refuses(t, "host as the common name of a person", ask("smime", host), refusal.BadName)
+	host.Subject = csrtest.Subject("b.lab.internal")
 	if err := ask("smime", host)(); err != nil {
 		t.Error(err)
 	}
-	h.refuses(t, "URI", ask("mtls", asking([]general{{6, "spiffe://evil.example/a"}})), refusal.BadName, refusal.BadCSR)
+	h.Refuses(t, "URI", ask("mtls", csrtest.Asking([]csrtest.GeneralName{{Tag: 6, Value: "spiffe://evil.example/a"}})), refusal.BadName,
+		refusal.BadCSR)
 
-	now := h.another(t, "issuing", time.Now, h.db.CA())
+	now := h.Another(t, "issuing", time.Now, h.DB.CA())
 	p, err := now.Prepare(t.Context(),
-		ca.Request{Profile: "tls-server", Issuer: "limited", CSR: asking(dns("A.LAB.INTERNAL")).der(), Requester: "test"})
+		ca.Request{Profile: "tls-server", Issuer: "limited", CSR: csrtest.Asking(csrtest.DNS("A.LAB.INTERNAL")).DER(), Requester: "test"})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -555,11 +559,11 @@ func TestAttack_CA_13(t *testing.T) {
 		t.Fatal(err)
 	}
 	root, limited := must(now.Registry.IssuerCertificate("root")), must(now.Registry.IssuerCertificate("limited"))
-	rootFile, between := writePEM(t, "root.pem", "CERTIFICATE", root), writePEM(t, "limited.pem", "CERTIFICATE", limited)
-	tool(t, true, "openssl", "verify", "-x509_strict", "-CAfile", rootFile, "-untrusted", between,
-		writePEM(t, "leaf.pem", "CERTIFICATE", c.DER))
-	tool(t, true, "certtool", "--verify", "--load-ca-certificate", rootFile,
-		"--infile", writePEM(t, "chain.pem", "CERTIFICATE", c.DER, limited))
+	rootFile, between := catest.WritePEM(t, "root.pem", "CERTIFICATE", root), catest.WritePEM(t, "limited.pem", "CERTIFICATE", limited)
+	catest.RunTool(t, true, "openssl", "verify", "-x509_strict", "-CAfile", rootFile, "-untrusted", between,
+		catest.WritePEM(t, "leaf.pem", "CERTIFICATE", c.DER))
+	catest.RunTool(t, true, "certtool", "--verify", "--load-ca-certificate", rootFile,
+		"--infile", catest.WritePEM(t, "chain.pem", "CERTIFICATE", c.DER, limited))
 	roots, issuers := x509.NewCertPool(), x509.NewCertPool()
 	roots.AddCert(must(x509.ParseCertificate(root)))
 	issuers.AddCert(must(x509.ParseCertificate(limited)))

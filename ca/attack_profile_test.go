@@ -17,29 +17,25 @@ import (
 	"chancery/audit"
 	"chancery/ca"
 	"chancery/ca/certprofile"
+	"chancery/ca/internal/csrtest"
 	"chancery/ca/san"
 	"chancery/dbstore"
 	"chancery/hsmstore"
 	"chancery/internal/refusal"
+	"chancery/test/kit/catest"
 )
-
-// subjectCSR is a CSR with a subject.
-func subjectCSR(subject pkix.Name, r x509.CertificateRequest) []byte {
-	r.Subject = subject
-	return must(x509.CreateCertificateRequest(rand.Reader, &r, ecKey()))
-}
 
 func (h *fixture) asks(r ca.Request) func() error {
 	r.Requester = "test"
-	return func() error { _, err := h.authority.Prepare(context.Background(), r); return err }
+	return func() error { _, err := h.Authority.Prepare(context.Background(), r); return err }
 }
 
 // One person with a role that issues must not be able to have a root sign (P7).
 func TestRootSignsNoRequests(t *testing.T) {
 	h := home(t)
-	ask := h.asks(ca.Request{Profile: "tls-server", Issuer: "root", CSR: good("a.lab")})
-	h.refuses(t, "a root asked for by name", ask, refusal.BadProfile)
-	defer h.authority.SwapProfile("tls-server", func(p *certprofile.Spec) { p.Issuers = []string{"root"} })()
+	ask := h.asks(ca.Request{Profile: "tls-server", Issuer: "root", CSR: csrtest.Good("a.lab")})
+	h.Refuses(t, "a root asked for by name", ask, refusal.BadProfile)
+	defer h.Authority.SwapProfile("tls-server", func(p *certprofile.Spec) { p.Issuers = []string{"root"} })()
 	if err := ask(); err != nil {
 		t.Errorf("a root that officers chose: %v", err)
 	}
@@ -48,16 +44,17 @@ func TestRootSignsNoRequests(t *testing.T) {
 // Names that replace the CSR's each appear once, and the CN is one of them.
 func TestNamesInstead(t *testing.T) {
 	h := home(t)
-	defer h.authority.SwapProfile("tls-client", func(p *certprofile.Spec) { p.Subject.Take = []string{"CN"} })()
+	defer h.Authority.SwapProfile("tls-client", func(p *certprofile.Spec) { p.Subject.Take = []string{"CN"} })()
 	name := san.Name{Kind: san.DNS, Value: "b.lab"}
-	r := ca.Request{Profile: "tls-client", CSR: good("a.lab"), Names: []san.Name{name, name}, Instead: true, Requester: "test"}
-	if c := parseTBS(t, must(h.authority.Prepare(t.Context(), r)).TBS()); len(c.DNSNames) != 1 || c.DNSNames[0] != "b.lab" {
+	r := ca.Request{Profile: "tls-client",
+		CSR: csrtest.Good("a.lab"), Names: []san.Name{name, name}, OverrideNames: true, Requester: "test"}
+	if c := parseTBS(t, must(h.Authority.Prepare(t.Context(), r)).TBS()); len(c.DNSNames) != 1 || c.DNSNames[0] != "b.lab" {
 		t.Errorf("names %v", c.DNSNames)
 	}
-	r.CSR = subjectCSR(pkix.Name{CommonName: "admin.lab"}, x509.CertificateRequest{DNSNames: []string{"admin.lab"}})
-	h.refuses(t, "a CN that is no name of it", h.asks(r), refusal.BadCSR)
-	r.CSR = subjectCSR(pkix.Name{CommonName: "B.lab"}, x509.CertificateRequest{DNSNames: []string{"b.lab"}})
-	if c := parseTBS(t, must(h.authority.Prepare(t.Context(), r)).TBS()); c.Subject.CommonName != "b.lab" {
+	r.CSR = csrtest.WithSubject(pkix.Name{CommonName: "admin.lab"}, x509.CertificateRequest{DNSNames: []string{"admin.lab"}})
+	h.Refuses(t, "a CN that is no name of it", h.asks(r), refusal.BadCSR)
+	r.CSR = csrtest.WithSubject(pkix.Name{CommonName: "B.lab"}, x509.CertificateRequest{DNSNames: []string{"b.lab"}})
+	if c := parseTBS(t, must(h.Authority.Prepare(t.Context(), r)).TBS()); c.Subject.CommonName != "b.lab" {
 		t.Errorf("CN %q", c.Subject.CommonName)
 	}
 }
@@ -65,7 +62,7 @@ func TestNamesInstead(t *testing.T) {
 // What a rule denies is denied however it is written.
 func TestDeniedNamesWrittenOtherwise(t *testing.T) {
 	h := home(t)
-	defer h.authority.SwapProfile("tls-client", func(p *certprofile.Spec) {
+	defer h.Authority.SwapProfile("tls-client", func(p *certprofile.Spec) {
 		p.Names.Deny = []certprofile.NameRule{
 			must(certprofile.ParseNameRule("uri:https://lab.internal/admin")), must(certprofile.ParseNameRule("email:root@lab.internal")),
 		}
@@ -74,11 +71,14 @@ func TestDeniedNamesWrittenOtherwise(t *testing.T) {
 		"https://lab.internal/admin", "https://lab.internal/%61dmin", "https://lab.internal/admin?x", "https://lab.internal//admin",
 		"https://lab.internal:443/admin", "https://lab.internal:/admin", "https://lab.internal/x%2fy",
 	} {
-		h.refuses(t, u, h.asks(ca.Request{Profile: "tls-client", CSR: asking([]general{{6, u}}).der()}), refusal.BadName, refusal.BadCSR)
+		h.Refuses(t, u, h.asks(ca.Request{Profile: "tls-client", CSR: csrtest.Asking([]csrtest.GeneralName{{Tag: 6, Value: u}}).DER()}),
+			refusal.BadName, refusal.BadCSR)
 	}
-	h.refuses(t, "mail", h.asks(ca.Request{Profile: "tls-client", CSR: asking([]general{{1, "Root@lab.internal"}}).der()}), refusal.BadName)
+	h.Refuses(t, "mail", h.asks(ca.Request{Profile: "tls-client",
+		CSR: csrtest.Asking([]csrtest.GeneralName{{Tag: 1, Value: "Root@lab.internal"}}).DER()}), refusal.BadName)
 	for _, u := range []string{"https://lab.internal/administration", "https://lab.internal:8443/a%2Fb?c=%20"} {
-		if err := h.asks(ca.Request{Profile: "tls-client", CSR: asking([]general{{6, u}}).der()})(); err != nil {
+		if err := h.asks(ca.Request{Profile: "tls-client",
+			CSR: csrtest.Asking([]csrtest.GeneralName{{Tag: 6, Value: u}}).DER()})(); err != nil {
 			t.Errorf("%s: %v", u, err)
 		}
 	}
@@ -87,24 +87,15 @@ func TestDeniedNamesWrittenOtherwise(t *testing.T) {
 // What a template cannot handle is the requester's mistake, not the server's.
 func TestTemplateRefuses(t *testing.T) {
 	h := home(t)
-	defer h.authority.SwapProfile("smime", func(p *certprofile.Spec) {
+	defer h.Authority.SwapProfile("smime", func(p *certprofile.Spec) {
 		p.Template = `{{ if eq .Subject.CommonName "root" }}{{ fail "no root" }}{{ end }}{"subject": {"commonName": "{{ ` +
 			`.Subject.CommonName }}"}, "extKeyUsage": ["emailProtection"]}`
 	})()
 	for _, cn := range []string{"a\nb", "root", strings.Repeat("x", 20_000)} {
-		h.refuses(t, "a CN that the template does not take", h.asks(ca.Request{
-			Profile: "smime", CSR: subjectCSR(pkix.Name{CommonName: cn},
+		h.Refuses(t, "a CN that the template does not take", h.asks(ca.Request{
+			Profile: "smime", CSR: csrtest.WithSubject(pkix.Name{CommonName: cn},
 				x509.CertificateRequest{EmailAddresses: []string{"a@lab.internal"}}),
 		}), refusal.BadCSR)
-	}
-}
-
-// Officers see all of a subject, or nobody asks them.
-func TestAskedIsWhole(t *testing.T) {
-	hidden := subjectCSR(pkix.Name{CommonName: "Mallory", OrganizationalUnit: []string{strings.Repeat("x", 1100)}},
-		x509.CertificateRequest{})
-	if asked, err := certprofile.RequestedNames(hidden); err == nil {
-		t.Errorf("%.40q", asked)
 	}
 }
 
@@ -112,20 +103,20 @@ func TestAskedIsWhole(t *testing.T) {
 func TestRenewalSaysNothingNew(t *testing.T) {
 	h := home(t)
 	id := asn1.ObjectIdentifier{1, 3, 6, 1, 4, 1, 99999, 9}
-	defer h.authority.SwapProfile("tls-client", func(p *certprofile.Spec) {
+	defer h.Authority.SwapProfile("tls-client", func(p *certprofile.Spec) {
 		p.Subject.Take, p.Names.Kinds, p.Names.Min, p.CSRExtensions = []string{"CN"}, []san.Kind{san.Email}, new(int), []string{id.String()}
 	})()
 	with := func(cn, value string, mail ...string) []byte {
-		return subjectCSR(pkix.Name{CommonName: cn}, x509.CertificateRequest{
+		return csrtest.WithSubject(pkix.Name{CommonName: cn}, x509.CertificateRequest{
 			EmailAddresses: mail, ExtraExtensions: []pkix.Extension{{Id: id, Value: append([]byte{12, byte(len(value))}, value...)}},
 		})
 	}
-	end := h.now().Add(24 * time.Hour).Truncate(time.Second)
-	first := must(h.authority.Prepare(t.Context(),
+	end := h.Now().Add(24 * time.Hour).Truncate(time.Second)
+	first := must(h.Authority.Prepare(t.Context(),
 		ca.Request{Profile: "tls-client", CSR: with("alice", "one"), Requester: "test", NotAfter: end}))
-	old := must(x509.ParseCertificate(must(h.authority.Issue(t.Context(), first, ca.Projections{})).DER))
+	old := must(x509.ParseCertificate(must(h.Authority.Issue(t.Context(), first, ca.Projections{})).DER))
 	r := ca.Request{Profile: "tls-client", CSR: with("admin", "two"), Renews: old}
-	got := parseTBS(t, must(h.authority.Prepare(t.Context(), r)).TBS())
+	got := parseTBS(t, must(h.Authority.Prepare(t.Context(), r)).TBS())
 	if got.Subject.CommonName != "alice" || got.NotAfter.Sub(got.NotBefore) > old.NotAfter.Sub(old.NotBefore) {
 		t.Errorf("renewed: %s, %s long", got.Subject, got.NotAfter.Sub(got.NotBefore))
 	}
@@ -135,18 +126,18 @@ func TestRenewalSaysNothingNew(t *testing.T) {
 		}
 	}
 	r.CSR = with("alice", "one", "admin@lab.internal")
-	h.refuses(t, "a name where there was none", h.asks(r), refusal.BadCSR)
+	h.Refuses(t, "a name where there was none", h.asks(r), refusal.BadCSR)
 }
 
 // Someone who can write to the database cannot get a CA of their own by faking a certificate left pending by a crash (P7).
 func TestForgedPendingIssuer(t *testing.T) {
 	h := home(t)
-	root, spare := must(h.hsm.Key("root")), must(h.hsm.Key("spare"))
+	root, spare := must(h.HSM.Key("root")), must(h.HSM.Key("spare"))
 	own := must(ecdsa.GenerateKey(elliptic.P384(), rand.Reader))
 	serial := ca.NewSerial()
-	above := must(x509.ParseCertificate(must(h.authority.Registry.IssuerCertificate("root"))))
+	above := must(x509.ParseCertificate(must(h.Authority.Registry.IssuerCertificate("root"))))
 	tmpl := &x509.Certificate{
-		SerialNumber: new(big.Int).SetBytes(serial), RawSubject: spare.Subject(), NotBefore: h.now(), NotAfter: h.now().Add(time.Hour),
+		SerialNumber: new(big.Int).SetBytes(serial), RawSubject: spare.Subject(), NotBefore: h.Now(), NotAfter: h.Now().Add(time.Hour),
 		IsCA: true, BasicConstraintsValid: true, KeyUsage: x509.KeyUsageCertSign | x509.KeyUsageCRLSign,
 	}
 	forged := must(x509.ParseCertificate(must(x509.CreateCertificate(rand.Reader, tmpl,
@@ -157,14 +148,14 @@ func TestForgedPendingIssuer(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	signed := h.signatures(t)
-	h.authority.FinishIssuers(t.Context(), []ca.PendingIssuer{
+	signed := h.Signatures(t)
+	h.Authority.FinishIssuers(t.Context(), []ca.PendingIssuer{
 		{Intent: op.Index(), Name: "evil", KeyName: "spare", Parent: "root", Profile: "issuing", Requester: "ceremony", TBS: forged},
 	})
-	if n := h.signatures(t) - signed; n != 0 {
+	if n := h.Signatures(t) - signed; n != 0 {
 		t.Errorf("%d signatures for a key of somebody else", n)
 	}
-	for _, o := range must(h.ledger.OpenIntents(t.Context())) {
+	for _, o := range must(h.Ledger.OpenIntents(t.Context())) {
 		if o.Index == op.Index() {
 			t.Error("its intent stays open")
 		}
@@ -184,21 +175,21 @@ func TestPathLengthOfIssuerAbove(t *testing.T) {
 	h := home(t)
 	own := must(ecdsa.GenerateKey(elliptic.P256(), rand.Reader))
 	certificate := func(name string, pathLen int) ca.IssuerRecord {
-		key := must(h.hsm.Key(name))
+		key := must(h.HSM.Key(name))
 		tmpl := &x509.Certificate{
-			SerialNumber: big.NewInt(7), RawSubject: key.Subject(), NotBefore: h.now().Add(-time.Hour),
-			NotAfter: h.now().Add(100_000 * time.Hour), IsCA: true, BasicConstraintsValid: true, MaxPathLen: pathLen,
+			SerialNumber: big.NewInt(7), RawSubject: key.Subject(), NotBefore: h.Now().Add(-time.Hour),
+			NotAfter: h.Now().Add(100_000 * time.Hour), IsCA: true, BasicConstraintsValid: true, MaxPathLen: pathLen,
 		}
 		return ca.IssuerRecord{
 			Name: name, KeyName: name, Parent: "root", SPKI: sha256.Sum256(key.SPKI()),
 			DER: must(x509.CreateCertificate(rand.Reader, tmpl, tmpl, key.Public(), own)),
 		}
 	}
-	a := h.another(t, "issuing", h.now, parted{h.db.CA(), []ca.IssuerRecord{certificate("root", 1), certificate("issuing", -1)}})
-	below := spareSpec
+	a := h.Another(t, "issuing", h.Now, parted{h.DB.CA(), []ca.IssuerRecord{certificate("root", 1), certificate("issuing", -1)}})
+	below := catest.SpareSpec
 	below.Parent = "issuing"
-	if r := h.refuses(t, "a CA too deep", func() error {
-		_, err := a.PrepareIssuer(context.Background(), h.grant, below)
+	if r := h.Refuses(t, "a CA too deep", func() error {
+		_, err := a.PrepareIssuer(context.Background(), h.Grant, below)
 		return err
 	}, refusal.IssuerUnavailable); !strings.Contains(r.Detail, "pathLen") {
 		t.Error(r)

@@ -40,17 +40,17 @@ type Config struct {
 	// key is.
 	HasAccount func(ctx context.Context, key crypto.PublicKey) (bool, error)
 
-	// Also returns the projections that must commit with a row of this package (PutCertificate, PutCRL), so that no crash
+	// CommitWith returns the projections that must commit with a row of this package (PutCertificate, PutCRL), so that no crash
 	// comes between the two. It runs on the request path; nil: nothing.
-	Also func(row audit.Projection) []audit.Projection
+	CommitWith func(row audit.Projection) []audit.Projection
 }
 
-// withAlso returns row and the projections that must commit with it.
-func (c *Config) withAlso(row audit.Projection) []audit.Projection {
-	if c.Also == nil {
+// withCompanions returns row and the projections that must commit with it.
+func (c *Config) withCompanions(row audit.Projection) []audit.Projection {
+	if c.CommitWith == nil {
 		return []audit.Projection{row}
 	}
-	return append([]audit.Projection{row}, c.Also(row)...)
+	return append([]audit.Projection{row}, c.CommitWith(row)...)
 }
 
 // Authority issues certificates. Its fields are the other parts of the CA.

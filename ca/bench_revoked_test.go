@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"chancery/ca"
+	"chancery/ca/internal/csrtest"
 	"chancery/dbstore"
 )
 
@@ -22,10 +23,10 @@ const (
 // order. Their certificates are short.
 func revokeMillion(b *testing.B, h *fixture, issuer [32]byte) {
 	b.Helper()
-	db := must(sql.Open("sqlite3", filepath.Join(h.dir, "chancery.db")+"?_busy_timeout=60000&_txlock=immediate"))
+	db := must(sql.Open("sqlite3", filepath.Join(h.Dir, "chancery.db")+"?_busy_timeout=60000&_txlock=immediate"))
 	defer db.Close()
 	db.SetMaxOpenConns(1)
-	ends, size := h.now().Add(60*24*time.Hour).Unix(), h.ledger.Head().Size
+	ends, size := h.Now().Add(60*24*time.Hour).Unix(), h.Ledger.Head().Size
 	// In the order of their random serials, and with indexes and triggers made afterwards: ten times faster.
 	must(db.Exec(`CREATE TEMP TABLE n AS WITH RECURSIVE c(i) AS (SELECT 0 UNION ALL SELECT i + 1 FROM c WHERE i + 1 < ?)
 		SELECT i / ? AS shard, unhex(printf('4f%014x%016x', i * 2654435761 % 4294967296, i)) AS serial FROM c ORDER BY serial`,
@@ -59,7 +60,7 @@ func revokeMillion(b *testing.B, h *fixture, issuer [32]byte) {
 	}
 	must(tx.Exec("DELETE FROM crl WHERE issuer = ?", issuer[:]))
 	must(tx.Exec("INSERT INTO crl SELECT ?1, shard, 0, ?2, 1, ?2, ?2 + 86400, ?3, ?2 + 43200, 0, 0, 0, x'00' FROM n GROUP BY shard",
-		issuer[:], h.now().Unix()-60, int64(size)))
+		issuer[:], h.Now().Unix()-60, int64(size)))
 	if err := tx.Commit(); err != nil {
 		b.Fatal(err)
 	}
@@ -75,13 +76,13 @@ func BenchmarkRevoked(b *testing.B) {
 	began := time.Now()
 	revokeMillion(b, h, issuer)
 	b.Logf("%d rows in %s", million, time.Since(began).Round(time.Second))
-	a := h.another(b, "parted", h.now, h.db.CA())
-	h.freshBy(b, a) // the next shard opens
+	a := h.Another(b, "parted", h.Now, h.DB.CA())
+	h.FreshCRLs(b, a) // the next shard opens
 
 	b.Run("revoke", func(b *testing.B) {
 		var serials []string
 		for range b.N {
-			serials = append(serials, h.issue(b, a, good()).Serial)
+			serials = append(serials, h.Issue(b, a, csrtest.Good()).Serial)
 		}
 		b.ResetTimer()
 		for _, s := range serials {
@@ -94,7 +95,7 @@ func BenchmarkRevoked(b *testing.B) {
 	b.Run("revoke-many", func(b *testing.B) {
 		var serials []string
 		for range b.N {
-			serials = append(serials, h.issue(b, a, good()).Serial)
+			serials = append(serials, h.Issue(b, a, csrtest.Good()).Serial)
 		}
 		b.ResetTimer()
 		res, err := a.Revoker.RevokeMany(b.Context(), ca.BulkRequest{Reason: ca.Superseded, Requester: "bench"},
@@ -109,12 +110,12 @@ func BenchmarkRevoked(b *testing.B) {
 			b.Fatalf("%+v, %v", res, err)
 		}
 	})
-	h.freshBy(b, a)
+	h.FreshCRLs(b, a)
 	renew := func(b *testing.B, shards ...uint64) (octets int) {
 		for _, n := range shards {
 			a.Publisher.Halt(issuer, n, "bench")
 		}
-		h.pass(2 * time.Second)
+		h.Advance(2 * time.Second)
 		if err := a.Publisher.FreshCRLs(b.Context()); err != nil {
 			b.Fatal(err)
 		}
@@ -149,11 +150,11 @@ func BenchmarkRevoked(b *testing.B) {
 	})
 	b.Run("start", func(b *testing.B) {
 		for b.Loop() {
-			st, err := dbstore.Open(b.Context(), "sqlite:"+filepath.Join(h.dir, "chancery.db"))
+			st, err := dbstore.Open(b.Context(), "sqlite:"+filepath.Join(h.Dir, "chancery.db"))
 			if err != nil {
 				b.Fatal(err)
 			}
-			h.another(b, "parted", h.now, st.CA())
+			h.Another(b, "parted", h.Now, st.CA())
 			if err := st.Close(); err != nil {
 				b.Fatal(err)
 			}

@@ -7,21 +7,24 @@ import (
 	"time"
 
 	"chancery/ca"
+	"chancery/ca/internal/csrtest"
+	"chancery/test/kit/catest"
 )
 
 // BenchmarkPrepare measures everything before the intent: CSR, names, key, TBS, lint.
 func BenchmarkPrepare(b *testing.B) {
 	h := home(b)
-	of := map[string]request{
-		"P-256": asking(dns("www.lab.example")), "RSA-2048": {signer: rsaKey(), attrs: asking(dns("www.lab.example")).attrs},
+	of := map[string]csrtest.Request{
+		"P-256": csrtest.Asking(csrtest.DNS("www.lab.example")), "RSA-2048": {Signer: csrtest.RSAKey(),
+			Attrs: csrtest.Asking(csrtest.DNS("www.lab.example")).Attrs},
 	}
 	for _, name := range []string{"P-256", "RSA-2048"} {
-		csr := of[name].der()
+		csr := of[name].DER()
 		b.Run(name, func(b *testing.B) {
 			b.ReportAllocs()
 			used := cpuTime()
 			for b.Loop() {
-				if err := h.prepare(csr); err != nil {
+				if err := h.Prepare(csr); err != nil {
 					b.Fatal(err)
 				}
 			}
@@ -40,23 +43,23 @@ func cpuTime() time.Duration {
 // and SQLite with full durability; alone, and while the inventory follows, as it does in service.
 func BenchmarkIssue(b *testing.B) {
 	h := home(b)
-	csr := good()
+	csr := csrtest.Good()
 	for _, followed := range []bool{false, true} {
 		b.Run(map[bool]string{false: "alone", true: "followed"}[followed], func(b *testing.B) {
 			if followed {
-				defer background(h.authority.Inventory.RunInventory)()
+				defer catest.Background(h.Authority.Inventory.RunInventory)()
 			}
 			used := cpuTime()
 			b.SetParallelism(16)
 			b.RunParallel(func(pb *testing.PB) {
 				for pb.Next() {
-					p, err := h.authority.Prepare(context.Background(),
+					p, err := h.Authority.Prepare(context.Background(),
 						ca.Request{Profile: "tls-server", CSR: csr, Requester: "bench", Client: "192.0.2.1"})
 					if err != nil {
 						b.Error(err)
 						return
 					}
-					if _, err := h.authority.Issue(context.Background(), p, ca.Projections{}); err != nil {
+					if _, err := h.Authority.Issue(context.Background(), p, ca.Projections{}); err != nil {
 						b.Error(err)
 						return
 					}

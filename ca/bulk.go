@@ -315,7 +315,7 @@ func (rev *Revoker) revokeListed(ctx context.Context, r BulkRequest, c *candidat
 		return already
 	}
 	if err == nil {
-		rev.registry.requestCRL()
+		rev.registry.RequestCRL()
 	}
 	return err
 }

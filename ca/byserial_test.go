@@ -14,7 +14,10 @@ import (
 	"testing"
 
 	"chancery/ca"
+	"chancery/ca/adopt"
+	"chancery/ca/internal/csrtest"
 	"chancery/internal/refusal"
+	"chancery/test/kit/catest"
 )
 
 // A serial is a number: whatever openssl, a browser or a spreadsheet makes of it, it identifies the same certificate.
@@ -37,15 +40,15 @@ func TestRevokeBySpelling(t *testing.T) {
 		func(c *ca.Certificate) string { return "0x00" + c.Serial },
 		func(c *ca.Certificate) string { return of(c).String() }, // decimal
 	} {
-		c := h.issue(t, h.authority, good())
+		c := h.Issue(t, h.Authority, csrtest.Good())
 		text := spell(c)
-		if found, err := h.authority.Inventory.Certificate(t.Context(), text); err != nil || found.Serial != c.Serial {
+		if found, err := h.Authority.Inventory.Certificate(t.Context(), text); err != nil || found.Serial != c.Serial {
 			t.Errorf("%q: %+v %v", text, found, err)
 		}
 		list = append(list, text)
 	}
 	list = append(list, "12O4")
-	res, err := h.authority.Revoker.RevokeMany(t.Context(), ca.BulkRequest{Reason: ca.Superseded, Requester: "test"},
+	res, err := h.Authority.Revoker.RevokeMany(t.Context(), ca.BulkRequest{Reason: ca.Superseded, Requester: "test"},
 		func(yield func(string, error) bool) {
 			for _, s := range list {
 				if !yield(s, nil) {
@@ -62,16 +65,16 @@ func TestRevokeBySpelling(t *testing.T) {
 // Where the same digits, or the same serial of two issuers, mean two certificates, nobody guesses.
 func TestSerialOfTwo(t *testing.T) {
 	h := home(t)
-	h.odd(t)
-	a := h.another(t, "odd", h.now, h.db.CA())
-	end := h.now().AddDate(0, 6, 0)
+	h.Ensure(t, catest.OddSpec)
+	a := h.Another(t, "odd", h.Now, h.DB.CA())
+	end := h.Now().AddDate(0, 6, 0)
 	bring := func(issuer string, serials ...int64) {
 		t.Helper()
-		r := ca.ForeignRequest{Issuer: issuer, Requester: "test", Evidence: [32]byte{1}}
+		r := adopt.ImportRequest{Issuer: issuer, Requester: "test", Evidence: [32]byte{1}}
 		for _, s := range serials {
 			r.Certificates = append(r.Certificates, ca.ForeignCertificate{Serial: big.NewInt(s).Bytes(), NotAfter: end})
 		}
-		if res, err := a.Revoker.Foreign(t.Context(), r); err != nil || res.Kept != len(serials) {
+		if res, err := h.Adoptions.ImportCertificates(t.Context(), r); err != nil || res.Kept != len(serials) {
 			t.Fatalf("%+v %v", res, err)
 		}
 	}
@@ -80,7 +83,7 @@ func TestSerialOfTwo(t *testing.T) {
 	find := func(text string) func() error {
 		return func() error { _, err := a.Inventory.Certificate(context.Background(), text); return err }
 	}
-	if r := h.refuses(t, "a serial with two readings", find("7654321"), refusal.BadSerial); !strings.Contains(r.Detail, "0x07654321") ||
+	if r := h.Refuses(t, "a serial with two readings", find("7654321"), refusal.BadSerial); !strings.Contains(r.Detail, "0x07654321") ||
 		!strings.Contains(r.Detail, fmt.Sprintf("0x%x", 7654321)) {
 		t.Error(r)
 	}
@@ -93,7 +96,7 @@ func TestSerialOfTwo(t *testing.T) {
 	if err != nil || len(c.Namesakes) != 1 {
 		t.Fatalf("%+v %v", c, err)
 	}
-	h.refuses(t, "a serial of two issuers", c.Unique, refusal.BadSerial)
+	h.Refuses(t, "a serial of two issuers", c.Unique, refusal.BadSerial)
 }
 
 // Anyone who has stolen a key can use all its certificates: they are named, and revoked together if that is asked for.
@@ -102,11 +105,11 @@ func TestSameKey(t *testing.T) {
 	// it will be blocked
 	csr := must(x509.CreateCertificateRequest(rand.Reader, &x509.CertificateRequest{DNSNames: []string{"stolen.lab.example"}},
 		must(ecdsa.GenerateKey(elliptic.P256(), rand.Reader))))
-	first, second, third := h.issue(t, h.authority, csr), h.issue(t, h.authority, csr), h.issue(t, h.authority, csr)
+	first, second, third := h.Issue(t, h.Authority, csr), h.Issue(t, h.Authority, csr), h.Issue(t, h.Authority, csr)
 	revoke := func(r ca.BulkRequest, serial string) ca.BulkResult {
 		t.Helper()
 		r.Requester = "test"
-		res, err := h.authority.Revoker.RevokeMany(t.Context(), r, func(yield func(string, error) bool) { yield(serial, nil) })
+		res, err := h.Authority.Revoker.RevokeMany(t.Context(), r, func(yield func(string, error) bool) { yield(serial, nil) })
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -122,11 +125,11 @@ func TestSameKey(t *testing.T) {
 	if res = revoke(ca.BulkRequest{Reason: ca.KeyCompromise, SameKey: true}, second.Serial); res.Revoked != 2 || len(res.SameKey) != 0 {
 		t.Errorf("with the others: %+v", res)
 	}
-	if c, err := h.authority.Inventory.Certificate(t.Context(), third.Serial); err != nil || c.Revoked == nil ||
+	if c, err := h.Authority.Inventory.Certificate(t.Context(), third.Serial); err != nil || c.Revoked == nil ||
 		c.Revoked.Reason != ca.KeyCompromise {
 		t.Errorf("%+v %v", c, err)
 	}
-	if others, err := h.authority.Inventory.SameKey(t.Context(), first); err != nil || len(others) != 0 {
+	if others, err := h.Authority.Inventory.SameKey(t.Context(), first); err != nil || len(others) != 0 {
 		t.Errorf("%d others, %v", len(others), err)
 	}
 }
@@ -138,8 +141,8 @@ func TestSameKeyAfterStop(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			csr := must(x509.CreateCertificateRequest(rand.Reader, &x509.CertificateRequest{DNSNames: []string{"stolen.lab.example"}},
 				must(ecdsa.GenerateKey(elliptic.P256(), rand.Reader))))
-			first, second := h.issue(t, h.authority, csr), h.issue(t, h.authority, csr)
-			h.revoke(t, first.Serial, ca.KeyCompromise)
+			first, second := h.Issue(t, h.Authority, csr), h.Issue(t, h.Authority, csr)
+			h.Revoke(t, first.Serial, ca.KeyCompromise)
 			ctx, cancel := context.WithCancel(t.Context())
 			defer cancel()
 			ask := ca.BulkRequest{Reason: ca.KeyCompromise, Requester: "test", SameKey: true, May: func(c *ca.Certificate) error {
@@ -148,7 +151,7 @@ func TestSameKeyAfterStop(t *testing.T) {
 				}
 				return nil
 			}}
-			res, err := h.authority.Revoker.RevokeMany(ctx, ask, func(yield func(string, error) bool) {
+			res, err := h.Authority.Revoker.RevokeMany(ctx, ask, func(yield func(string, error) bool) {
 				for range 256 { // a whole page, so that it is handled before the list continues
 					if !yield("0x"+first.Serial, nil) {
 						return
@@ -163,35 +166,4 @@ func TestSameKeyAfterStop(t *testing.T) {
 			}
 		})
 	}
-}
-
-// An imported CRL changes nothing here that is newer, but the next ones have higher numbers.
-func TestImportCRL(t *testing.T) {
-	h := home(t)
-	c := h.issue(t, h.authority, good())
-	h.revoke(t, c.Serial, ca.Superseded)
-	h.fresh(t)
-	published, err := h.authority.Publisher.CRL(t.Context(), "issuing", 0, false)
-	if err != nil {
-		t.Fatal(err)
-	}
-	ask := ca.CRLRequest{Issuer: "issuing", DER: published.DER, Requester: "test"}
-	res, err := h.authority.Revoker.ImportCRL(t.Context(), ask)
-	if err != nil || res.Entries == 0 || res.Already != res.Entries || res.Revoked != 0 {
-		t.Errorf("%+v %v", res, err)
-	}
-	next, err := h.authority.Publisher.CRL(t.Context(), "issuing", 0, false)
-	if err != nil || next.Number <= res.Number {
-		t.Errorf("the next CRL is not above %d: %v", res.Number, err)
-	}
-	for what, r := range map[string]ca.CRLRequest{
-		"another's": {Issuer: "root", DER: published.DER}, "no CRL": {Issuer: "issuing", DER: c.DER},
-	} {
-		h.refuses(t, what, func() error { _, err := h.authority.Revoker.ImportCRL(context.Background(), r); return err }, refusal.BadCSR)
-	}
-	var denial *refusal.Error
-	if _, err := h.authority.Revoker.ImportCRL(t.Context(), ca.CRLRequest{Issuer: "nobody"}); !errors.As(err, &denial) {
-		t.Error(err)
-	}
-	h.verify(t)
 }

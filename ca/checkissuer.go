@@ -43,7 +43,7 @@ func (reg *Registry) checkIssuer(is *issuer, tmpl *x509.Certificate, names []san
 			return refusal.New(refusal.IssuerUnavailable, "issuer", "the certificate of issuer %s is revoked", is.name)
 		}
 		if is.root() {
-			for _, up := range is.outside {
+			for _, up := range is.externalChain {
 				between++
 				if err := up.covers(tmpl, names, between); err != nil {
 					return err

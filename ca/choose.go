@@ -14,6 +14,7 @@ import (
 
 	"chancery/admin"
 	"chancery/audit"
+	"chancery/ca/certsearch"
 	"chancery/internal/certfile"
 	"chancery/internal/refusal"
 )
@@ -49,15 +50,18 @@ func Choose(
 	ctx context.Context, find func(context.Context, Query) (Page, error), search string, q Query, most int, may func(*Certificate) error,
 ) (Chosen, error) {
 	out := Chosen{these: map[string]bool{}}
-	terms, err := ParseSearch(search, q.At)
+	terms, err := certsearch.Parse(search, q.At)
 	if err != nil {
 		return out, err
 	}
-	if slices.ContainsFunc(terms, func(t Term) bool { return t.Key == ByState && !t.Not && t.Text == string(Expired) }) {
+	if slices.ContainsFunc(terms, func(t certsearch.Term) bool {
+		return t.Key == certsearch.ByState && !t.Not && t.Text == string(certsearch.Expired)
+	}) {
 		terms = nil // none of them could be chosen, and there may be millions
 	}
 	if len(terms) > 0 { // expired certificates are not on CRLs
-		q.Terms = append(terms, Term{Not: true, Key: ByState, Text: string(Expired)}, Term{Not: true, Key: ByState, Text: string(Revoked)})
+		q.Terms = append(terms, certsearch.Term{Not: true, Key: certsearch.ByState, Text: string(certsearch.Expired)},
+			certsearch.Term{Not: true, Key: certsearch.ByState, Text: string(certsearch.Revoked)})
 	}
 	q.Limit = 500
 	out.Query = q

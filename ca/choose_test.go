@@ -8,6 +8,7 @@ import (
 
 	"chancery/admin"
 	"chancery/ca"
+	"chancery/ca/internal/csrtest"
 	"chancery/internal/refusal"
 )
 
@@ -15,7 +16,7 @@ import (
 func (h *fixture) choose(t *testing.T, search, cause string, want int) admin.RevokeManyParameters {
 	t.Helper()
 	find := func(most int) ca.Chosen {
-		return must(ca.Choose(t.Context(), h.authority.Inventory.Certificates, search, ca.Query{At: h.now()}, most,
+		return must(ca.Choose(t.Context(), h.Authority.Inventory.Certificates, search, ca.Query{At: h.Now()}, most,
 			(*ca.Certificate).EndEntity))
 	}
 	found := find(100)
@@ -26,7 +27,7 @@ func (h *fixture) choose(t *testing.T, search, cause string, want int) admin.Rev
 		t.Errorf("one less: %+v", c)
 	}
 	p := admin.RevokeManyParameters{Search: search, Cause: cause}
-	if err := h.authority.Revoker.KeepChosen(t.Context(), &found, &p, "test", ""); err != nil {
+	if err := h.Authority.Revoker.KeepChosen(t.Context(), &found, &p, "test", ""); err != nil {
 		t.Fatal(err)
 	}
 	return p
@@ -35,14 +36,14 @@ func (h *fixture) choose(t *testing.T, search, cause string, want int) admin.Rev
 // Officers decide on exactly the certificates that a search found, by the list that the ledger has the hash of.
 func TestRevokeChosen(t *testing.T) {
 	h := home(t)
-	a := h.authority
+	a := h.Authority
 	var all []*ca.Certificate
 	for range 4 {
-		all = append(all, h.issue(t, a, good("fleet.lab.example")))
+		all = append(all, h.Issue(t, a, csrtest.Good("fleet.lab.example")))
 	}
-	h.revoke(t, all[3].Serial, ca.Superseded)
+	h.Revoke(t, all[3].Serial, ca.Superseded)
 	p := h.choose(t, "fleet.lab", "keyCompromise", 3)
-	if c := must(ca.Choose(t.Context(), a.Inventory.Certificates, "", ca.Query{At: h.now()}, 10,
+	if c := must(ca.Choose(t.Context(), a.Inventory.Certificates, "", ca.Query{At: h.Now()}, 10,
 		(*ca.Certificate).EndEntity)); c.Number != 0 {
 		t.Errorf("no word finds %d", c.Number)
 	}
@@ -73,14 +74,14 @@ func TestRevokeChosen(t *testing.T) {
 // A certificate of a CA is recognized by its bytes, even if another extension looks like the one that says so.
 func TestOfCA(t *testing.T) {
 	h := home(t)
-	leaf := h.issue(t, h.authority, good())
+	leaf := h.Issue(t, h.Authority, csrtest.Good())
 	if of, err := leaf.OfCA(); of || err != nil {
 		t.Error(of, err)
 	}
 	if of, err := (&ca.Certificate{DER: leaf.Chain[0]}).OfCA(); !of || err != nil {
 		t.Error(of, err)
 	}
-	if of, err := (&ca.Certificate{DER: h.authority.Registry.Roots()[0]}).OfCA(); !of || err != nil {
+	if of, err := (&ca.Certificate{DER: h.Authority.Registry.Roots()[0]}).OfCA(); !of || err != nil {
 		t.Error(of, err)
 	}
 }
@@ -91,15 +92,15 @@ func TestNobodyStopsRevocation(t *testing.T) {
 	h := home(t)
 	for _, state := range []string{"", " state:good", " -state:overdue"} {
 		name := strings.ToLower(rand.Text()) + ".example"
-		old, own, held := h.issue(t, h.authority, good(name)), h.issue(t, h.authority, good("a."+name)), h.issue(t,
-			h.authority, good("b."+name))
-		h.revoke(t, old.Serial, ca.Superseded) // in the same second
+		old, own, held := h.Issue(t, h.Authority, csrtest.Good(name)), h.Issue(t, h.Authority, csrtest.Good("a."+name)), h.Issue(t,
+			h.Authority, csrtest.Good("b."+name))
+		h.Revoke(t, old.Serial, ca.Superseded) // in the same second
 		p := h.choose(t, name+state, "cessationOfOperation", 2)
-		h.revoke(t, own.Serial, ca.Superseded)
-		h.revoke(t, held.Serial, ca.CertificateHold)
-		h.issue(t, h.authority, good("b."+name))
+		h.Revoke(t, own.Serial, ca.Superseded)
+		h.Revoke(t, held.Serial, ca.CertificateHold)
+		h.Issue(t, h.Authority, csrtest.Good("b."+name))
 		// only the grant is missing
-		if _, err := h.authority.Revoker.RevokeChosen(t.Context(), nil, p); !errors.Is(err, admin.ErrNotGranted) {
+		if _, err := h.Authority.Revoker.RevokeChosen(t.Context(), nil, p); !errors.Is(err, admin.ErrNotGranted) {
 			t.Errorf("%q: ATTACK WORKED: %v", state, err)
 		}
 	}

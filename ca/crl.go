@@ -418,7 +418,7 @@ func (pub *Publisher) issueCRL(ctx context.Context, is *issuer, l crlPlan) error
 	}
 	row := PutCRL{Issuer: is.spki, Shard: scope.Shard, Base: scope.Base, Delta: l.delta, Number: scope.Number, Covers: scope.Covers,
 		ThisUpdate: scope.ThisUpdate, NextUpdate: l.next, Renew: l.renew, DER: der}
-	_, err = op.Commit(ctx, audit.Done{Artefact: sha256.Sum256(der)}, pub.cfg.withAlso(row)...)
+	_, err = op.Commit(ctx, audit.Done{Artefact: sha256.Sum256(der)}, pub.cfg.withCompanions(row)...)
 	if err != nil {
 		return fmt.Errorf("recording CRL %d: %w", scope.Number, err)
 	}

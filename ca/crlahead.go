@@ -27,7 +27,7 @@ const aheadFor = time.Hour
 // futureCRLs returns the CRLs that must be replaced because of their time, besides those that are due.
 func (pub *Publisher) futureCRLs(ctx context.Context, due []CRLRecord) (out []CRLRecord, err error) {
 	now := pub.cfg.Now()
-	list, err := pub.cfg.Storage.CRLs.CRLsAhead(ctx, now.Add(maxEarly))
+	list, err := pub.cfg.Storage.CRLs.CRLsAhead(ctx, now.Add(MaxClockSkew))
 	if err != nil {
 		return nil, fmt.Errorf("looking for CRLs from the future: %w", err)
 	}

@@ -5,6 +5,7 @@ import (
 	"runtime"
 	"slices"
 	"sync"
+	"time"
 )
 
 // crlNumbers assigns numbers to concurrently issued CRLs of one issuer. The number is part of the signed data, so it is
@@ -33,7 +34,7 @@ func (n *crlNumbers) raiseFloor(number uint64) {
 
 // atStart returns the floor for numbers after a server start. The database may have been rolled back undetectably, and its
 // next numbers already published (RFC 5280 §5.2.3). So the floor is the time multiplied by 100, or lies in the range that
-// [numbersBegin] chose after a restore. It would take more than a hundred CRLs per second for a later start to begin too low.
+// [NumbersBegin] chose after a restore. It would take more than a hundred CRLs per second for a later start to begin too low.
 // Because it is only a floor, a clock that goes back lowers nothing.
 func (n *crlNumbers) atStart(last uint64) uint64 {
 	if last>>numberRange > 0 {
@@ -133,4 +134,14 @@ func (s *parallel) wait(tell func(*issuer, error)) {
 	for _, e := range s.ended {
 		e(tell)
 	}
+}
+
+// numberRange is how many bits of a CRL number count within one ledger. A successor begins the next range, so that its CRLs
+// are newer than any that the predecessor may still have issued (RFC 5280 §5.2.3).
+const numberRange = 40
+
+// NumbersBegin returns where the CRL numbers of a successor begin: the next range, or one derived from the clock, so that a
+// second restore from one backup is above the first.
+func NumbersBegin(last uint64, now time.Time) uint64 {
+	return max((last>>numberRange+1)<<numberRange, uint64(now.Unix())<<24)
 }

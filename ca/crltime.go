@@ -17,8 +17,8 @@ func Backdated(now time.Time, validity time.Duration) time.Time {
 	return now.UTC().Truncate(time.Second).Add(-min(backdate, validity/4).Truncate(time.Second))
 }
 
-// maxEarly is how far another node's time may be ahead of the clock: clocks differ slightly.
-const maxEarly = 2 * time.Second
+// MaxClockSkew is how far another node's time may be ahead of the clock: clocks differ slightly.
+const MaxClockSkew = 2 * time.Second
 
 // gathering records when the batching of revocations for the next CRL began.
 type gathering struct {
@@ -58,18 +58,18 @@ func (pub *Publisher) thisUpdate(ctx context.Context, r CRLRecord, validity time
 		if this.After(last) {
 			return this, nil
 		}
-		if last.After(now.Add(maxEarly)) {
+		if last.After(now.Add(MaxClockSkew)) {
 			ahead, err := pub.ranAhead(ctx, r, now)
 			if err != nil || ahead {
 				return this, err
 			}
 			return next, nil // the clock is slow now; its earlier time was right
 		}
-		if next.Sub(this) > maxEarly && !next.After(now) { // by a node whose clock is ahead, or that did not backdate
+		if next.Sub(this) > MaxClockSkew && !next.After(now) { // by a node whose clock is ahead, or that did not backdate
 			return next, nil
 		}
 		wait := next.Sub(this) - now.Sub(now.Truncate(time.Second)) // one per second, so that a burst does not use up the backdating
-		if next.Sub(this) > maxEarly {
+		if next.Sub(this) > MaxClockSkew {
 			wait = next.Sub(now)
 		}
 		if err := sleep(ctx, wait); err != nil {

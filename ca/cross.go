@@ -86,7 +86,7 @@ func (a *Authority) PrepareCross(ctx context.Context, g *admin.Grant, by, of, pr
 			return nil, err
 		}
 	}
-	if err := p.seal(); err != nil {
+	if err := p.encode(); err != nil {
 		return nil, err
 	}
 	if err := g.Spend(admin.CrossSignAct(by, of)); err != nil {

@@ -20,7 +20,9 @@ import (
 	"time"
 
 	"chancery/ca"
+	"chancery/ca/internal/csrtest"
 	"chancery/internal/refusal"
+	"chancery/test/kit/catest"
 )
 
 // chance makes requests at random, from a seed that the test names when it fails.
@@ -127,20 +129,22 @@ func (c chance) hostile() []byte {
 		"a@b", "a@b@c", "\"a b\"@c.lab", "https://u@a.lab/", "https://a.lab#f", "https://[::1%25x]/", "spiffe://a", "\x7f\x00\x00\x01",
 		"\x00\x00", strings.Repeat("a", 64) + ".lab", strings.Repeat("a.", 130) + "lab", octets(40),
 	}
-	var sans []general
+	var sans []csrtest.GeneralName
 	for range 1 + c.IntN(3) {
-		sans = append(sans, general{[]int{1, 2, 2, 2, 6, 7, 8, c.IntN(31)}[c.IntN(8)], names[c.IntN(len(names))]})
+		sans = append(sans, csrtest.GeneralName{Tag: []int{1, 2, 2, 2, 6, 7, 8, c.IntN(31)}[c.IntN(8)], Value: names[c.IntN(len(names))]})
 	}
-	r := asking(sans)
+	r := csrtest.Asking(sans)
 	if c.IntN(2) == 0 {
-		r = request{
-			subject: subject(names[c.IntN(len(names))]), attrs: [][]byte{extensions(ext(oidSAN, sanValue(dns("www.lab.example")...)),
-				ext([...][]int{oidBasic, oidKeyUsage, oidEKU, oidSAN, {2, 5, 29, 30}, {1, 2, 3, 4}}[c.IntN(6)], []byte(octets(20))))},
+		r = csrtest.Request{
+			Subject: csrtest.Subject(names[c.IntN(len(names))]), Attrs: [][]byte{csrtest.Extensions(csrtest.Ext(csrtest.OIDSAN,
+				csrtest.SANValue(csrtest.DNS("www.lab.example")...)),
+				csrtest.Ext([...][]int{csrtest.OIDBasic, csrtest.OIDKeyUsage, csrtest.OIDEKU, csrtest.OIDSAN, {2, 5, 29, 30},
+					{1, 2, 3, 4}}[c.IntN(6)], []byte(octets(20))))},
 		}
 	}
-	der := r.der()
+	der := r.DER()
 	if c.IntN(3) == 0 {
-		der = good()
+		der = csrtest.Good()
 		for range 1 + c.IntN(4) {
 			der[c.IntN(len(der))] ^= byte(1 << c.IntN(8))
 		}
@@ -157,7 +161,7 @@ func TestVerifiersAgree(t *testing.T) {
 		requests, bad = 2000, 2000
 	}
 	h := home(t)
-	authority := h.another(t, "issuing", time.Now, h.db.CA()) // certtool can only verify at the current time
+	authority := h.Another(t, "issuing", time.Now, h.DB.CA()) // certtool can only verify at the current time
 	root := must(authority.Registry.IssuerCertificate("root"))
 	issuers := map[string][]byte{
 		"issuing": must(authority.Registry.IssuerCertificate("issuing")), "limited": must(authority.Registry.IssuerCertificate("limited")),
@@ -169,15 +173,16 @@ func TestVerifiersAgree(t *testing.T) {
 		between.AddCert(must(x509.ParseCertificate(der)))
 		chain = append(chain, der)
 	}
-	rootFile, chainFile, dir := writePEM(t, "root.pem", "CERTIFICATE", root), writePEM(t, "chain.pem", "CERTIFICATE", chain...), t.TempDir()
+	rootFile, chainFile, dir := catest.WritePEM(t, "root.pem", "CERTIFICATE", root), catest.WritePEM(t, "chain.pem", "CERTIFICATE",
+		chain...), t.TempDir()
 	nss := filepath.Join(dir, "nss")
 	if err := os.Mkdir(nss, 0o700); err != nil {
 		t.Fatal(err)
 	}
-	tool(t, true, "certutil", "-N", "-d", nss, "--empty-password")
-	tool(t, true, "certutil", "-A", "-d", nss, "-n", "root", "-t", "CT,C,C", "-i", rootFile)
+	catest.RunTool(t, true, "certutil", "-N", "-d", nss, "--empty-password")
+	catest.RunTool(t, true, "certutil", "-A", "-d", nss, "-n", "root", "-t", "CT,C,C", "-i", rootFile)
 
-	keys := []*ecdsa.PrivateKey{ecKey()}
+	keys := []*ecdsa.PrivateKey{csrtest.ECKey()}
 	for _, c := range []elliptic.Curve{elliptic.P256(), elliptic.P384()} {
 		keys = append(keys, must(ecdsa.GenerateKey(c, rand.Reader)))
 	}
@@ -197,7 +202,7 @@ func TestVerifiersAgree(t *testing.T) {
 			t.Errorf("Go refuses %s %d: %v", what, i, err)
 		}
 		file := filepath.Join(dir, fmt.Sprintf("%s-%d.pem", what, i))
-		pair := append(pemOf("CERTIFICATE", c.DER), pemOf("CERTIFICATE", issuers[issuer])...)
+		pair := append(catest.PEM("CERTIFICATE", c.DER), catest.PEM("CERTIFICATE", issuers[issuer])...)
 		if err := os.WriteFile(file, pair, 0o600); err != nil {
 			t.Error(err)
 		}
@@ -207,7 +212,7 @@ func TestVerifiersAgree(t *testing.T) {
 		if i%10 != 0 && os.Getenv("CHANCERY_ALL") == "" {
 			return
 		}
-		tool(t, true, "certtool", "--verify", "--load-ca-certificate", rootFile, "--infile", file)
+		catest.RunTool(t, true, "certtool", "--verify", "--load-ca-certificate", rootFile, "--infile", file)
 		leafFile, between := file+".leaf", file+".issuer"
 		for name, der := range map[string][]byte{leafFile: c.DER, between: issuers[issuer]} {
 			if err := os.WriteFile(name, der, 0o600); err != nil {
@@ -219,7 +224,7 @@ func TestVerifiersAgree(t *testing.T) {
 		}
 		// NSS does not know document signing, and accepts code signing only from CAs made for it
 		if len(leaf.ExtKeyUsage) > 0 && usage[leaf.ExtKeyUsage[0]] != "" {
-			tool(t, true, "vfychain", "-d", nss, "-u", usage[leaf.ExtKeyUsage[0]], leafFile, between)
+			catest.RunTool(t, true, "vfychain", "-d", nss, "-u", usage[leaf.ExtKeyUsage[0]], leafFile, between)
 		}
 	}
 	ask := func(i int, what string, r ca.Request) error {
@@ -275,7 +280,7 @@ func TestVerifiersAgree(t *testing.T) {
 	t.Logf("%d certificates, %d hostile requests refused", len(files), refused)
 	for len(files) > 0 {
 		n := min(500, len(files))
-		out := tool(t, true, "openssl",
+		out := catest.RunTool(t, true, "openssl",
 			append([]string{"verify", "-x509_strict", "-CAfile", rootFile, "-untrusted", chainFile}, files[:n]...)...)
 		if got := strings.Count(out, ": OK"); got != n {
 			t.Errorf("openssl takes %d of %d", got, n)

@@ -33,15 +33,6 @@
 // A cross-certificate is an additional certificate of an issuer and gives an alternate chain. The server renews the root's
 // CRL itself: the genesis act sign-root covers the root's certificate, not its CRLs.
 //
-// An adopted issuer brings certificates that have no entry here. The act adopt-issuer names its key, certificate and last CRL
-// number, and verifiers treat the issuer-adopt entry as its creation. Its revocations are recorded first, each with an entry
-// that names its source, so a crash can leave entries about a missing issuer but never an issuer with an incomplete CRL. The
-// certificates above it have no key here and are not issuers; they are stored with it, and their digest is in the entry. Its
-// old certificates belong to shard 0, whose CRL also names their old URLs. Renewal under an external root is a separate act
-// (entry issuer-renew) that keeps shards, CRL numbers and settings; the previous certificate and its chain become a
-// cross-certificate. After a restore, issuers keep their certificates and CRL numbers start from the clock; earlier
-// certificates have no rows, so their own signed bytes stand in when they are revoked.
-//
 // A drill prepares each certificate's successor as Prepare would, under a stand-in issuer, and signs nothing. Renewal waves
 // are one row: the serial determines the wave, so the cost is independent of the number of certificates and nothing has to
 // keep running until the last wave.
@@ -55,5 +46,6 @@
 // complete CRL (RFC 5280 §5.2.3). A revocation's row names the last entry that changed it, so verifiers can compare rows and
 // entries page by page.
 //
-// OCSP is in package responder, the CRLs in memory in package crlcache, and the design of searches in package dbstore.
+// OCSP is in package responder, the CRLs in memory in package crlcache, taking over from another CA or ledger in package
+// adopt, the language of searches in package certsearch, and their design in package dbstore.
 package ca

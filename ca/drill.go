@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"chancery/ca/certprofile"
+	"chancery/ca/certsearch"
 	"chancery/internal/refusal"
 )
 
@@ -80,7 +81,8 @@ func (a *Authority) Drill(ctx context.Context, issuer, successor string, looked 
 	if looked == nil {
 		looked = func(int) {}
 	}
-	for q := (Query{At: d.now, Limit: drillPage, Terms: []Term{{Key: ByIssuer, Text: issuer}, {Key: ByState, Text: string(Good)}}}); ; {
+	for q := (Query{At: d.now, Limit: drillPage,
+		Terms: []certsearch.Term{{Key: certsearch.ByIssuer, Text: issuer}, {Key: certsearch.ByState, Text: string(certsearch.Good)}}}); ; {
 		begin := time.Now()
 		page, err := a.Inventory.Certificates(ctx, q)
 		if err != nil {
@@ -151,15 +153,15 @@ func (a *Authority) successorOf(ctx context.Context, name, successor string) (*i
 		cert = like.cert
 	}
 	is := &issuer{
-		name:        cmp.Or(successor, name),
-		parent:      like.parent,
-		key:         like.key,
-		spki:        like.spki,
-		cert:        cert,
-		adoption:    like.adoption,
-		outside:     like.outside,
-		constraints: like.constraints,
-		issuerState: &issuerState{},
+		name:          cmp.Or(successor, name),
+		parent:        like.parent,
+		key:           like.key,
+		spki:          like.spki,
+		cert:          cert,
+		adoption:      like.adoption,
+		externalChain: like.externalChain,
+		constraints:   like.constraints,
+		issuerState:   &issuerState{},
 	}
 	if like.root() {
 		is.parent = is.name
@@ -246,7 +248,7 @@ func (d *drill) prepareSuccessor(ctx context.Context, c *Certificate) (waits str
 	}
 	prof := *inForce
 	prof.FreshKey = false // clients generate a new key; here there is only the old one
-	req, err := asIfAsked(cert, &prof)
+	req, err := certprofile.RequestFor(cert, &prof)
 	if err != nil {
 		return "", err
 	}
@@ -259,7 +261,7 @@ func (d *drill) prepareSuccessor(ctx context.Context, c *Certificate) (waits str
 	case strings.HasPrefix(c.Requester, "server:"): // the server's own renews itself when another issuer takes over
 	case !strings.HasPrefix(c.Requester, "acme:"):
 		return WaitsPerson, nil
-	case c.Is(Overdue, d.now):
+	case c.Is(certsearch.Overdue, d.now):
 		return WaitsClient, nil
 	}
 	return "", nil

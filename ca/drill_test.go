@@ -12,8 +12,11 @@ import (
 
 	"chancery/audit"
 	"chancery/ca"
+	"chancery/ca/certsearch"
+	"chancery/ca/internal/csrtest"
 	"chancery/ca/san"
 	"chancery/internal/refusal"
+	"chancery/test/kit/catest"
 )
 
 // A fire drill over 200 certificates reports which would renew automatically, who must reapply, and which rule refuses what;
@@ -23,12 +26,12 @@ func TestDrill(t *testing.T) {
 	zone := strings.ToLower(rand.Text()) + ".lab.internal"
 	by := func(requester string, names ...string) *ca.Certificate {
 		t.Helper()
-		p, err := h.authority.Prepare(t.Context(),
-			ca.Request{Profile: "tls-server", Issuer: "limited", CSR: goodOf(names...), Requester: requester})
+		p, err := h.Authority.Prepare(t.Context(),
+			ca.Request{Profile: "tls-server", Issuer: "limited", CSR: csrtest.GoodWithNewKey(names...), Requester: requester})
 		if err != nil {
 			t.Fatal(err)
 		}
-		c, err := h.authority.Issue(t.Context(), p, ca.Projections{})
+		c, err := h.Authority.Issue(t.Context(), p, ca.Projections{})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -40,32 +43,32 @@ func TestDrill(t *testing.T) {
 		case 7:
 			blocked = c
 		case 8:
-			if err := h.authority.Revoker.Revoke(t.Context(),
+			if err := h.Authority.Revoker.Revoke(t.Context(),
 				ca.RevokeRequest{Issuer: "limited", Serial: c.Serial, Reason: ca.Superseded, Requester: "test"}); err != nil {
 				t.Fatal(err)
 			}
 		}
 	}
 	by("acme:a1", "h009."+zone) // renews one
-	if err := h.authority.Follow(t.Context()); err != nil {
+	if err := h.Authority.Follow(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	key, err := ca.KeyOf(string(pemOf("CERTIFICATE", blocked.DER)))
+	key, err := certsearch.KeyOf(string(catest.PEM("CERTIFICATE", blocked.DER)))
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := h.authority.Revoker.BlockKey(t.Context(),
+	if err := h.Authority.Revoker.BlockKey(t.Context(),
 		ca.KeyChange{Key: key, Reason: "found in a repository", Requester: "test"}); err != nil {
 		t.Fatal(err)
 	}
-	before := h.ledger.Head().Size
+	before := h.Ledger.Head().Size
 	begin := time.Now()
-	toll, err := h.authority.Drill(t.Context(), "limited", "limited-2", nil)
+	toll, err := h.Authority.Drill(t.Context(), "limited", "limited-2", nil)
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Logf("%d certificates in %s", toll.Certificates, time.Since(begin))
-	if got := h.ledger.Head().Size; got != before {
+	if got := h.Ledger.Head().Size; got != before {
 		t.Errorf("a rehearsal wrote %d entries", got-before)
 	}
 	if toll.Waiting < 20 || toll.Refused < 1 || toll.Certificates != toll.Renewing+toll.Waiting+toll.Refused || toll.Certificates < 199 ||
@@ -81,17 +84,17 @@ func TestDrill(t *testing.T) {
 		t.Errorf("people: %+v", toll.People)
 	}
 
-	r, err := h.authority.Archive.KeepReport(t.Context(), &ca.DrillReport{
+	r, err := h.Authority.Archive.KeepReport(t.Context(), &ca.DrillReport{
 		Issuer: "limited", Successor: "limited-2", Rehearsal: true, By: "officer:ada", Toll: *toll, Pace: ca.PaceOf(toll.Certificates, 50),
 	}, "")
 	if err != nil {
 		t.Fatal(err)
 	}
-	kept, err := h.authority.Archive.Report(t.Context(), r.Entry)
+	kept, err := h.Authority.Archive.Report(t.Context(), r.Entry)
 	if err != nil {
 		t.Fatal(err)
 	}
-	leaf, err := h.ledger.Leaf(t.Context(), r.Entry)
+	leaf, err := h.Ledger.Leaf(t.Context(), r.Entry)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -101,10 +104,10 @@ func TestDrill(t *testing.T) {
 	if d, err := kept.Report(); err != nil || d.Toll.Certificates != toll.Certificates || d.Pace.Signing < 3 {
 		t.Errorf("%+v %v", d, err)
 	}
-	if list, err := h.authority.Archive.Reports(t.Context(), "limited", 5); err != nil || len(list) != 1 || list[0] != r.Entry {
+	if list, err := h.Authority.Archive.Reports(t.Context(), "limited", 5); err != nil || len(list) != 1 || list[0] != r.Entry {
 		t.Errorf("reports: %v %v", list, err)
 	}
-	h.refuses(t, "no report", func() error { _, err := h.authority.Archive.Report(t.Context(), 0); return err }, refusal.NotFound)
+	h.Refuses(t, "no report", func() error { _, err := h.Authority.Archive.Report(t.Context(), 0); return err }, refusal.NotFound)
 }
 
 func TestPace(t *testing.T) {

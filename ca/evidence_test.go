@@ -1,12 +1,7 @@
 package ca_test
 
 import (
-	"crypto/ecdsa"
-	"crypto/elliptic"
-	"crypto/rand"
 	"crypto/sha256"
-	"crypto/x509"
-	"crypto/x509/pkix"
 	"fmt"
 	"slices"
 	"strings"
@@ -14,35 +9,36 @@ import (
 
 	"chancery/audit"
 	"chancery/ca"
+	"chancery/ca/internal/csrtest"
 )
 
 // Each certificate has its evidence stored with the intent, which holds its digest; what was asked for, and by which address,
 // is committed to and can be opened.
 func TestEvidence(t *testing.T) {
 	h := home(t)
-	e := goodOf("one.lab", "two.lab")
+	e := csrtest.GoodWithNewKey("one.lab", "two.lab")
 	r := ca.Request{
 		Profile: "tls-server", CSR: e, Requester: "test", Client: "192.0.2.9",
 		Evidence: audit.Evidence{{Name: "request", Value: "a test"}, {Name: "order", Value: "x"}},
 	}
-	p, err := h.authority.Prepare(t.Context(), r)
+	p, err := h.Authority.Prepare(t.Context(), r)
 	if err != nil {
 		t.Fatal(err)
 	}
-	c, err := h.authority.Issue(t.Context(), p, ca.Projections{})
+	c, err := h.Authority.Issue(t.Context(), p, ca.Projections{})
 	if err != nil {
 		t.Fatal(err)
 	}
-	done, err := h.ledger.Leaf(t.Context(), c.Done)
+	done, err := h.Ledger.Leaf(t.Context(), c.Done)
 	if err != nil {
 		t.Fatal(err)
 	}
-	intent, err := h.ledger.Leaf(t.Context(), done.Closes)
+	intent, err := h.Ledger.Leaf(t.Context(), done.Closes)
 	if err != nil {
 		t.Fatal(err)
 	}
 	issuer, _ := intent.Hash(audit.TagIssuer)
-	record, err := h.db.CA().Evidence(t.Context(), issuer, unhex(t, c.Serial))
+	record, err := h.DB.CA().Evidence(t.Context(), issuer, csrtest.Unhex(t, c.Serial))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -53,7 +49,7 @@ func TestEvidence(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if read, err := h.authority.Inventory.Evidence(t.Context(), c); err != nil || !slices.Equal(read, facts) {
+	if read, err := h.Authority.Inventory.Evidence(t.Context(), c); err != nil || !slices.Equal(read, facts) {
 		t.Errorf("the authority reads %v, %v", read, err)
 	}
 	profile, _ := intent.Hash(audit.TagProfile)
@@ -82,7 +78,7 @@ func TestEvidence(t *testing.T) {
 		t.Errorf("something personal is in the evidence:\n%s", record)
 	}
 	opened := map[audit.Tag]string{}
-	err = h.db.Openings(t.Context(), audit.OpeningQuery{From: done.Closes, To: done.Closes + 1}, func(s audit.StoredOpenings) error {
+	err = h.DB.Openings(t.Context(), audit.OpeningQuery{From: done.Closes, To: done.Closes + 1}, func(s audit.StoredOpenings) error {
 		for _, o := range s.Openings {
 			if !o.Opens(intent) {
 				t.Errorf("%s does not open", o.Tag)
@@ -96,14 +92,14 @@ func TestEvidence(t *testing.T) {
 	}
 
 	// A revocation says who asked for it in the same way.
-	before := h.ledger.Head().Size
-	if err := h.authority.Revoker.Revoke(t.Context(),
+	before := h.Ledger.Head().Size
+	if err := h.Authority.Revoker.Revoke(t.Context(),
 		ca.RevokeRequest{Serial: c.Serial, Reason: ca.Superseded, Requester: "test", Client: "192.0.2.10"}); err != nil {
 		t.Fatal(err)
 	}
 	found := false
-	err = h.db.Openings(t.Context(), audit.OpeningQuery{From: before, To: before + 10}, func(s audit.StoredOpenings) error {
-		l, err := h.ledger.Leaf(t.Context(), s.Index)
+	err = h.DB.Openings(t.Context(), audit.OpeningQuery{From: before, To: before + 10}, func(s audit.StoredOpenings) error {
+		l, err := h.Ledger.Leaf(t.Context(), s.Index)
 		if err == nil && l.Op == audit.OpRevoke && len(s.Openings) == 1 && s.Openings[0].Opens(l) &&
 			string(s.Openings[0].Value) == "192.0.2.10" {
 			found = true
@@ -113,19 +109,5 @@ func TestEvidence(t *testing.T) {
 	if err != nil || !found {
 		t.Errorf("the revocation commits to no address: %v", err)
 	}
-	h.verify(t)
-}
-
-// goodOf is a good request with a subject.
-func goodOf(names ...string) []byte {
-	k, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
-	if err != nil {
-		panic(err)
-	}
-	der, err := x509.CreateCertificateRequest(rand.Reader,
-		&x509.CertificateRequest{Subject: pkix.Name{Organization: []string{"Roe Farms"}}, DNSNames: names}, k)
-	if err != nil {
-		panic(err)
-	}
-	return der
+	h.Verify(t)
 }

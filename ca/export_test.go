@@ -6,15 +6,9 @@ import (
 	"maps"
 
 	"chancery/ca/certprofile"
-	"chancery/ca/san"
 )
 
-var (
-	NewSerial = newSerial
-	StrictDER = certprofile.StrictDER
-
-	NumbersBegin = numbersBegin
-)
+var NewSerial = newSerial
 
 // Follow brings the inventory up to the newest certificate.
 func (a *Authority) Follow(ctx context.Context) error {
@@ -31,7 +25,7 @@ func (p *Prepared) TBS() []byte { return p.tbs }
 // Reseal seals once more after a change that no check of Prepare would have let through.
 func (p *Prepared) Reseal(change func(*x509.Certificate)) error {
 	change(p.tmpl)
-	return p.seal()
+	return p.encode()
 }
 
 // SwapProfile replaces a profile by a changed copy, as officers could.
@@ -52,15 +46,6 @@ func (a *Authority) SwapProfile(name string, change func(*certprofile.Spec)) (re
 	return func() { a.Registry.inForce.Store(old) }
 }
 
-// CSRNames reads a request by profile tls-server.
-func CSRNames(der []byte) ([]san.Name, error) {
-	c, err := certprofile.ParseCSR(der, certprofile.Builtin()["tls-server"])
-	if err != nil {
-		return nil, err
-	}
-	return c.Names, nil
-}
-
 // Set puts settings of an issuer into force.
 func (a *Authority) Set(issuer string, s IssuerSettings) {
 	is, err := a.Registry.issuer(issuer)
@@ -68,15 +53,6 @@ func (a *Authority) Set(issuer string, s IssuerSettings) {
 		panic(err)
 	}
 	is.set.Store(&s)
-}
-
-// CameFromElsewhere makes an issuer one that was adopted.
-func (a *Authority) CameFromElsewhere(issuer string) {
-	is, err := a.Registry.issuer(issuer)
-	if err != nil {
-		panic(err)
-	}
-	is.adoption = &Adoption{}
 }
 
 // Listed says what a drill lists of certificates that are all like c.

@@ -1,6 +1,7 @@
 package ca
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"crypto/x509"
@@ -52,7 +53,7 @@ func (rev *Revoker) ImportCRL(ctx context.Context, r CRLRequest) (res CRLResult,
 	}
 	res.Entries = len(l.RevokedCertificateEntries)
 	shard, _ := audit.ShardOfCRL(l)
-	by := shown{issuer: is.spki, shard: shard, evidence: sha256.Sum256(r.DER), requester: r.Requester, client: r.Client, here: true}
+	by := ForeignSource{Issuer: is.spki, Evidence: sha256.Sum256(r.DER), Requester: r.Requester, Client: r.Client, shard: shard, here: true}
 	var mu sync.Mutex
 	var under sync.WaitGroup
 	places := make(chan struct{}, bulkAtOnce)
@@ -64,7 +65,7 @@ func (rev *Revoker) ImportCRL(ctx context.Context, r CRLRequest) (res CRLResult,
 			defer mu.Unlock()
 			switch {
 			case eerr != nil:
-				err = cmpErr(err, eerr)
+				err = cmp.Or(err, eerr)
 			case missing:
 				res.Revoked++
 			default:
@@ -78,16 +79,9 @@ func (rev *Revoker) ImportCRL(ctx context.Context, r CRLRequest) (res CRLResult,
 		return res, err
 	}
 	if res.Revoked > 0 {
-		rev.registry.requestCRL()
+		rev.registry.RequestCRL()
 	}
 	return res, rev.publisher.raiseCRLs(ctx, is, res.Number)
-}
-
-func cmpErr(first, next error) error {
-	if first != nil {
-		return first
-	}
-	return next
 }
 
 // checkImported reads a complete CRL that an issuer's key has signed.
@@ -107,7 +101,7 @@ func (rev *Revoker) checkImported(is *issuer, der []byte) (*x509.RevocationList,
 			return bad("it is a delta CRL, which has only what changed; give the complete one")
 		}
 	}
-	if l.ThisUpdate.After(rev.cfg.Now().Add(maxEarly)) {
+	if l.ThisUpdate.After(rev.cfg.Now().Add(MaxClockSkew)) {
 		return bad("it is dated %s, which is in the future: correct the clock", l.ThisUpdate.Format(time.RFC3339))
 	}
 	if l.Number != nil && (!l.Number.IsUint64() || l.Number.Uint64() >= 1<<62) {
@@ -117,9 +111,11 @@ func (rev *Revoker) checkImported(is *issuer, der []byte) (*x509.RevocationList,
 }
 
 // importEntry revokes the certificate of one entry; missing reports that it was not yet revoked here.
-func (rev *Revoker) importEntry(ctx context.Context, is *issuer, by shown, e x509.RevocationListEntry, dry bool) (missing bool, err error) {
+func (rev *Revoker) importEntry(
+	ctx context.Context, is *issuer, by ForeignSource, e x509.RevocationListEntry, dry bool,
+) (missing bool, err error) {
 	octets, why := e.SerialNumber.Bytes(), Revocation{Reason: Reason(e.ReasonCode), At: e.RevocationTime.UTC()}
-	if _, known := reasonNames[why.Reason]; !known {
+	if !why.Reason.Known() {
 		why.Reason = Unspecified
 	}
 	state, err := rev.cfg.Storage.Certificates.SerialState(ctx, is.spki, octets)
@@ -144,17 +140,17 @@ func (rev *Revoker) importEntry(ctx context.Context, is *issuer, by shown, e x50
 }
 
 // importStored revokes a certificate that is in the database.
-func (rev *Revoker) importStored(ctx context.Context, is *issuer, by shown, octets []byte, why Revocation) error {
+func (rev *Revoker) importStored(ctx context.Context, is *issuer, by ForeignSource, octets []byte, why Revocation) error {
 	c, err := rev.cfg.Storage.Certificates.Certificate(ctx, is.spki, octets)
 	if err != nil {
 		return fmt.Errorf("looking up certificate %x: %w", octets, err)
 	}
 	return rev.writeRevocation(ctx,
-		revocation{is: is, serial: octets, reason: why.Reason, requester: by.requester, client: by.client}, c, why.At)
+		revocation{is: is, serial: octets, reason: why.Reason, requester: by.Requester, client: by.Client}, c, why.At)
 }
 
 // importLost revokes a serial of which nothing else may be known: its revocation stays until the issuer expires.
-func (rev *Revoker) importLost(ctx context.Context, is *issuer, by shown, octets []byte, why Revocation) error {
+func (rev *Revoker) importLost(ctx context.Context, is *issuer, by ForeignSource, octets []byte, why Revocation) error {
 	c := ForeignCertificate{Serial: octets, NotAfter: is.cert.NotAfter, Revoked: &why}
 	known, err := rev.cfg.Storage.Certificates.Foreign(ctx, is.spki, octets)
 	switch {
@@ -166,11 +162,7 @@ func (rev *Revoker) importLost(ctx context.Context, is *issuer, by shown, octets
 	case err != nil && !errors.Is(err, audit.ErrNotFound):
 		return fmt.Errorf("looking up certificate %x: %w", octets, err)
 	}
-	row, err := c.inventoryRow(is.spki)
-	if err != nil {
-		return err
-	}
-	return rev.carryForeign(ctx, by, c, PutForeign{Issuer: is.spki, Certificates: []ForeignCertificate{c}, Rows: []InventoryRow{row}})
+	return rev.storeRevoked(ctx, by, c)
 }
 
 // raiseCRLs makes the CRLs of an issuer continue above a number that was published: clients that have seen it reject a lower

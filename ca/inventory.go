@@ -12,6 +12,7 @@ import (
 
 	"chancery/admin"
 	"chancery/audit"
+	"chancery/ca/certsearch"
 	"chancery/ca/san"
 	"chancery/internal/certfile"
 	"chancery/internal/refusal"
@@ -213,8 +214,8 @@ func (inv *Inventory) Certificates(ctx context.Context, q Query) (Page, error) {
 		q.At = inv.cfg.Now()
 	}
 	for _, t := range q.Terms {
-		if t.Key == ByIssuer && !inv.registry.HasIssuer(t.Text) {
-			return Page{}, &SearchError{
+		if t.Key == certsearch.ByIssuer && !inv.registry.HasIssuer(t.Text) {
+			return Page{}, &certsearch.Error{
 				Fault:   "issuer",
 				Word:    refusal.Clip(t.Text),
 				Allowed: strings.Join(inv.registry.issuerNames(), ", "),

@@ -44,7 +44,7 @@ func (a *Authority) finish(ctx context.Context, op *hsmstore.Operation, p *Prepa
 	defer func() {
 		op.Close() // without Commit: failed, or orphan with the serial revoked
 		if !committed {
-			a.Registry.requestCRL()
+			a.Registry.RequestCRL()
 		}
 	}()
 	// 9. The cluster signs; the signature is verified with the pinned key.
@@ -85,7 +85,7 @@ func (a *Authority) finish(ctx context.Context, op *hsmstore.Operation, p *Prepa
 		SPKI:      sha256.Sum256(cert.RawSubjectPublicKeyInfo),
 		DER:       der,
 	}
-	projections := append(a.cfg.withAlso(row), with...)
+	projections := append(a.cfg.withCompanions(row), with...)
 	if b := p.becomes; b != nil {
 		projections = append(projections, PutIssuer{Name: b.Name, SPKI: row.SPKI, KeyName: b.KeyName, Parent: b.Parent, DER: der})
 	}
@@ -105,7 +105,7 @@ func (a *Authority) finish(ctx context.Context, op *hsmstore.Operation, p *Prepa
 		if err := a.Registry.addIssuer(PutIssuer{Name: b.Name, KeyName: b.KeyName, Parent: b.Parent, DER: der}, nil); err != nil {
 			return nil, err
 		}
-		a.Registry.requestCRL()
+		a.Registry.RequestCRL()
 	}
 	if p.crosses != "" {
 		a.Registry.addCross(row.SPKI, CrossCertificate{By: p.issuer.name, DER: der})
@@ -156,7 +156,7 @@ func (a *Authority) begin(ctx context.Context, p *Prepared, with Projections) (*
 		case try == maxDraws:
 			return nil, fmt.Errorf("%w: %d times in a row; the random source is broken", err, try)
 		}
-		if err := p.seal(); err != nil {
+		if err := p.encode(); err != nil {
 			return nil, err
 		}
 	}

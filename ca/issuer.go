@@ -10,15 +10,15 @@ import (
 
 // issuer is an issuer whose certificate exists. A new certificate gives a new value.
 type issuer struct {
-	name, parent string
-	key          *hsmstore.Key
-	spki         [32]byte
-	cert         *x509.Certificate
-	cross        []CrossCertificate
-	adoption     *Adoption                // nil: it was created here
-	outside      []*issuer                // certificates above it that have no key here, nearest first
-	constraints  *certprofile.Constraints // names that its certificate allows
-	revoked      atomic.Bool              // its certificate is revoked: it signs only CRLs
+	name, parent  string
+	key           *hsmstore.Key
+	spki          [32]byte
+	cert          *x509.Certificate
+	cross         []CrossCertificate
+	adoption      *Adoption                // nil: it was created here
+	externalChain []*issuer                // certificates above it that have no key here, nearest first
+	constraints   *certprofile.Constraints // names that its certificate allows
+	revoked       atomic.Bool              // its certificate is revoked: it signs only CRLs
 	*issuerState
 }
 

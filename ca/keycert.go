@@ -225,7 +225,7 @@ func (a *Authority) prepareKey(ctx context.Context, issuer, name, profile string
 	if err != nil {
 		return nil, err
 	}
-	if err := p.seal(); err != nil {
+	if err := p.encode(); err != nil {
 		return nil, err
 	}
 	return p, nil

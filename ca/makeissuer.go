@@ -56,7 +56,7 @@ func (a *Authority) PrepareIssuer(ctx context.Context, g *admin.Grant, spec Issu
 	} else if err := a.Registry.checkIssuer(p.issuer, p.tmpl, nil); err != nil {
 		return nil, err
 	}
-	if err := p.seal(); err != nil {
+	if err := p.encode(); err != nil {
 		return nil, err
 	}
 	if err := g.Spend(act); err != nil {

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"chancery/ca"
+	"chancery/ca/internal/csrtest"
 	"chancery/internal/certfile"
 	"chancery/internal/refusal"
 )
@@ -15,20 +16,21 @@ import (
 // What IIS Manager, certreq, OPNsense and old openssl.cnf files write into each request.
 func TestRequestsOfWindowsAndAppliances(t *testing.T) {
 	h := home(t)
-	two := dns("a.lab.example", "b.lab.example")
-	with := func(id ...int) request { return asking(two, ext(id, []byte{5, 0})) }
-	old := asking(two)
-	old.old = true
-	for what, r := range map[string]request{
+	two := csrtest.DNS("a.lab.example", "b.lab.example")
+	with := func(id ...int) csrtest.Request { return csrtest.Asking(two, csrtest.Ext(id, []byte{5, 0})) }
+	old := csrtest.Asking(two)
+	old.SHA1 = true
+	for what, r := range map[string]csrtest.Request{
 		"S/MIME capabilities": with(1, 2, 840, 113549, 1, 9, 15), "name of a template": with(1, 3, 6, 1, 4, 1, 311, 20, 2),
 		"template":             with(1, 3, 6, 1, 4, 1, 311, 21, 7),
 		"application policies": with(1, 3, 6, 1, 4, 1, 311, 21, 10), "nsComment": with(2, 16, 840, 1, 113730, 1, 13),
 		"nsCertType": with(2, 16, 840, 1, 113730, 1, 1), "SHA-1": old,
 		"names in the old attribute": {
-			attrs: [][]byte{attribute(certfile.OldExtensionRequest, must(asn1.Marshal([]pkix.Extension{ext(oidSAN, sanValue(two...))})))},
+			Attrs: [][]byte{csrtest.Attribute(certfile.OldExtensionRequest,
+				must(asn1.Marshal([]pkix.Extension{csrtest.Ext(csrtest.OIDSAN, csrtest.SANValue(two...))})))},
 		},
 	} {
-		p, err := h.authority.Prepare(t.Context(), ca.Request{Profile: "tls-server", CSR: r.der()})
+		p, err := h.Authority.Prepare(t.Context(), ca.Request{Profile: "tls-server", CSR: r.DER()})
 		if err != nil {
 			t.Errorf("%s: %v", what, err)
 			continue
@@ -48,8 +50,9 @@ func TestRequestsOfWindowsAndAppliances(t *testing.T) {
 // Each cause has a message of its own, with its remedy.
 func TestUnreadableRequests(t *testing.T) {
 	h := home(t)
-	for says, names := range map[string][]general{"xn--": {{2, "b\xfccher.lab"}}, "bytes": {{7, "\x01\x02\x03"}}} {
-		if r := h.refuses(t, says, func() error { return h.prepare(asking(names).der()) },
+	for says, names := range map[string][]csrtest.GeneralName{"xn--": {{Tag: 2, Value: "b\xfccher.lab"}},
+		"bytes": {{Tag: 7, Value: "\x01\x02\x03"}}} {
+		if r := h.Refuses(t, says, func() error { return h.Prepare(csrtest.Asking(names).DER()) },
 			refusal.BadCSR); !strings.Contains(r.Detail, says) {
 			t.Error(r)
 		}

@@ -124,7 +124,7 @@ func (a *Authority) decideOn(
 	if r.Renews != nil {
 		r.Names = append([]san.Name{}, san.Of(r.Renews)...) // an empty list allows no names
 	}
-	if r.Instead {
+	if r.OverrideNames {
 		if err := req.Rename(r.Names, prof); err != nil {
 			return nil, err
 		}
@@ -168,7 +168,7 @@ func (a *Authority) decideOn(
 		return nil, err
 	}
 	// 6. to 8. Serial, TBS bytes, lint.
-	return p, p.seal()
+	return p, p.encode()
 }
 
 // checkKeyUse refuses keys that are used for something else. A key of the cluster that signs caller-supplied data is the

@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"chancery/audit"
+	"chancery/ca/certsearch"
 	"chancery/ca/crlcache"
 	"chancery/ca/san"
 )
@@ -90,14 +91,21 @@ type PutSetting struct {
 	Value []byte
 }
 
-func (ReserveSerial) Projection()  {}
+func (ReserveSerial) Projection() {}
+
 func (PutCertificate) Projection() {}
-func (PutIssuer) Projection()      {}
-func (RevokeSerial) Projection()   {}
-func (ReleaseSerial) Projection()  {}
-func (BeginCRL) Projection()       {}
-func (PutCRL) Projection()         {}
-func (PutSetting) Projection()     {}
+
+func (PutIssuer) Projection() {}
+
+func (RevokeSerial) Projection() {}
+
+func (ReleaseSerial) Projection() {}
+
+func (BeginCRL) Projection() {}
+
+func (PutCRL) Projection() {}
+
+func (PutSetting) Projection() {}
 
 // IssuerRecord is an issuer as storage keeps it.
 type IssuerRecord struct {
@@ -147,11 +155,11 @@ type RevokedSerial struct {
 
 // Query selects certificates, newest first.
 type Query struct {
-	Before int64     // position to start below, the Next of a [Page]; 0: from the newest
-	Limit  int       // 1..500
-	Terms  []Term    // all must be true; [ParseSearch] reads them
-	At     time.Time // time at which states are evaluated; zero: now
-	Within []Scope   // what the caller may see; nil: everything
+	Before int64             // position to start below, the Next of a [Page]; 0: from the newest
+	Limit  int               // 1..500
+	Terms  []certsearch.Term // all must be true; [certsearch.Parse] reads them
+	At     time.Time         // time at which states are evaluated; zero: now
+	Within []Scope           // what the caller may see; nil: everything
 }
 
 // Scope is an issuer, a profile, or their intersection; "" matches any.

@@ -29,7 +29,7 @@ func Recover(
 			return 0, 0, fmt.Errorf("issuer %s: %w", i.Name, err)
 		}
 		ends[i.SPKI] = cert.NotAfter
-		row := RaiseCRLs{Issuer: i.SPKI, Number: numbersBegin(i.CRLNumber, now), This: now}
+		row := RaiseCRLs{Issuer: i.SPKI, Number: NumbersBegin(i.CRLNumber, now), This: now}
 		var f audit.Fields
 		f.Hash(audit.TagIssuer, i.SPKI)
 		f.Uint64(audit.TagCRLNumber, row.Number)

@@ -95,20 +95,20 @@ func (reg *Registry) addIssuer(r PutIssuer, adoption *Adoption) error {
 	if err != nil {
 		return fmt.Errorf("issuer %s: %w", name, err)
 	}
-	outside, err := adoption.externalChain()
+	outside, err := adoption.parseChain()
 	if err != nil {
 		return fmt.Errorf("issuer %s: %w", name, err)
 	}
 	i := &issuer{
-		name:        name,
-		parent:      r.Parent,
-		key:         key,
-		spki:        spki,
-		cert:        cert,
-		constraints: limits,
-		adoption:    adoption,
-		outside:     outside,
-		issuerState: &issuerState{},
+		name:          name,
+		parent:        r.Parent,
+		key:           key,
+		spki:          spki,
+		cert:          cert,
+		constraints:   limits,
+		adoption:      adoption,
+		externalChain: outside,
+		issuerState:   &issuerState{},
 	}
 	reg.mu.Lock()
 	reg.setSettings(reg.inForce.Load(), i)    // under the lock, or rules that come into force now would miss this issuer
@@ -190,9 +190,9 @@ func (reg *Registry) chain(i *issuer) [][]byte {
 		}
 		i = up
 	}
-	if n := len(i.outside); n > 0 {
+	if n := len(i.externalChain); n > 0 {
 		out = append(out, i.cert.Raw)
-		for _, up := range i.outside[:n-1] {
+		for _, up := range i.externalChain[:n-1] {
 			out = append(out, up.cert.Raw)
 		}
 	}
@@ -291,8 +291,8 @@ func (reg *Registry) markRevoked(by *issuer, serial []byte) {
 	}
 }
 
-// requestCRL wakes the CRL loop.
-func (reg *Registry) requestCRL() {
+// RequestCRL wakes the CRL loop, which issues the CRLs that are due by what storage has.
+func (reg *Registry) RequestCRL() {
 	select {
 	case reg.crlWanted <- struct{}{}:
 	default:

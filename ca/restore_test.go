@@ -14,8 +14,9 @@ import (
 
 	"chancery/audit"
 	"chancery/ca"
-	"chancery/dbstore"
+	"chancery/ca/internal/csrtest"
 	"chancery/internal/refusal"
+	"chancery/test/kit/catest"
 )
 
 // A second restore from one manifest reuses no CRL number of the first restore or of the predecessor.
@@ -36,39 +37,15 @@ func TestNumbersBegin(t *testing.T) {
 	}
 }
 
-// An issuer that was adopted comes back with the certificates above it, and not without them.
-func TestCheckRestoredAdoption(t *testing.T) {
-	root, other := newOuter(time.Now()), newOuter(time.Now())
-	request := must(x509.ParseCertificateRequest(must(x509.CreateCertificateRequest(rand.Reader, &x509.CertificateRequest{}, ecKey()))))
-	r := ca.RestoredIssuer{Name: "inner", Parent: "inner", DER: root.sign(request, func(*x509.Certificate) {})}
-	self := must(x509.ParseCertificate(r.DER))
-	for what, above := range map[string][][]byte{"none": nil, "another root": {other.cert.Raw}} {
-		r.Adoption = &ca.Adoption{Above: above}
-		if _, err := r.Check(self); err == nil {
-			t.Errorf("restored with %s above it", what)
-		}
-	}
-	r.Adoption = &ca.Adoption{Above: [][]byte{root.cert.Raw}}
-	if _, err := r.Check(self); err != nil {
-		t.Error(err)
-	}
-}
-
-// forgetful is the database of a CA that was restored: earlier certificates are missing.
-type forgetful struct{ *dbstore.CAReader }
-
-func (forgetful) Certificate(context.Context, [32]byte, []byte) (*ca.StoredCertificate, error) {
-	return nil, audit.ErrNotFound
-}
-
 // What the predecessor ledger issued is revoked by the certificate itself, under the issuer that signed it and until it
 // expires; nothing else is.
 func TestRevokePredecessors(t *testing.T) {
 	h := home(t)
-	c := h.issue(t, h.authority, good())
+	c := h.Issue(t, h.Authority, csrtest.Good())
 	at := func(now func() time.Time, origin string) *ca.Authority {
 		a, err := ca.New(t.Context(), ca.Config{
-			Keys: h.hsm, Ledger: h.ledger, Storage: h.storage(forgetful{h.db.CA()}), Issuer: "root", Now: now, Predecessor: origin,
+			Keys: h.HSM, Ledger: h.Ledger, Storage: h.Storage(catest.Forgetful{CAReader: h.DB.CA()}), Issuer: "root", Now: now,
+			Predecessor: origin,
 		})
 		if err != nil {
 			t.Fatal(err)
@@ -76,8 +53,8 @@ func TestRevokePredecessors(t *testing.T) {
 		return a
 	}
 	const origin = "old.example/ledger/00"
-	a := at(h.now, origin)
-	issuing, err := h.authority.Registry.IssuerCertificate("issuing")
+	a := at(h.Now, origin)
+	issuing, err := h.Authority.Registry.IssuerCertificate("issuing")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -110,8 +87,8 @@ func TestRevokePredecessors(t *testing.T) {
 		}
 		return nil
 	}
-	h.db.fail.Store(&fail)
-	t.Cleanup(func() { h.db.fail.Store(nil) })
+	h.DB.Fail.Store(&fail)
+	t.Cleanup(func() { h.DB.Fail.Store(nil) })
 	ask := func(a *ca.Authority, change func(*ca.RevokeRequest)) func() error {
 		r := ca.RevokeRequest{Issuer: "issuing", Serial: c.Serial, Reason: ca.Superseded, Requester: "test", Certificate: c.DER}
 		change(&r)
@@ -131,7 +108,7 @@ func TestRevokePredecessors(t *testing.T) {
 			r.Issuer, r.Serial, r.Certificate = "root", hex.EncodeToString(sub.SerialNumber.Bytes()), issuing
 		}),
 	} {
-		h.refuses(t, what, f, refusal.NotFound)
+		h.Refuses(t, what, f, refusal.NotFound)
 	}
 	for what, der := range map[string][]byte{"a CA": issuing, "a stranger": foreign, "nothing": nil} {
 		if found, err := a.Inventory.CertificateByDER(t.Context(), der); err == nil {
@@ -145,13 +122,13 @@ func TestRevokePredecessors(t *testing.T) {
 	spki := sha256.Sum256(must(x509.ParseCertificate(issuing)).RawSubjectPublicKeyInfo)
 	for _, predecessor := range []string{origin, ""} { // "": an older database was rolled back
 		carried = ca.CarryRevocation{}
-		h.untouched(t, func() {
-			if err := ask(at(h.now, predecessor), as)(); !errors.Is(err, stop) || carried.Issuer != spki ||
+		h.Untouched(t, func() {
+			if err := ask(at(h.Now, predecessor), as)(); !errors.Is(err, stop) || carried.Issuer != spki ||
 				!carried.NotAfter.Equal(cert.NotAfter) || carried.Reason != ca.Superseded {
 				t.Errorf("predecessor %q: %+v %v", predecessor, carried, err)
 			}
 		})
-		if found, err := at(h.now, predecessor).Inventory.CertificateByDER(t.Context(), c.DER); err != nil ||
+		if found, err := at(h.Now, predecessor).Inventory.CertificateByDER(t.Context(), c.DER); err != nil ||
 			found.Unrecorded != (predecessor == "") {
 			t.Errorf("predecessor %q: %+v %v", predecessor, found, err)
 		}

@@ -15,7 +15,7 @@ import (
 	"chancery/internal/refusal"
 )
 
-// Revoker revokes and releases certificates, blocks keys, and imports the records of other CAs.
+// Revoker revokes and releases certificates, blocks keys, and imports CRLs that a database has lost.
 type Revoker struct {
 	cfg       *Config
 	registry  *Registry
@@ -92,7 +92,7 @@ func (rev *Revoker) Revoke(ctx context.Context, r RevokeRequest) error {
 	case err != nil:
 		return err
 	}
-	rev.registry.requestCRL()
+	rev.registry.RequestCRL()
 	return nil
 }
 
@@ -170,12 +170,11 @@ func (rev *Revoker) revokeShown(ctx context.Context, r revocation, der []byte) e
 		return rev.revokeUnrecorded(ctx, r, cert)
 	}
 	at := rev.cfg.wholeSecond()
-	kept := ForeignCertificate{Serial: r.serial, NotAfter: cert.NotAfter, DER: der}
-	row, err := kept.inventoryRow(r.is.spki)
+	put, err := NewPutForeign(r.is.spki, ForeignCertificate{Serial: r.serial, NotAfter: cert.NotAfter, DER: der})
 	if err != nil {
 		return err
 	}
-	rows := []audit.Projection{PutForeign{Issuer: r.is.spki, Certificates: []ForeignCertificate{kept}, Rows: []InventoryRow{row}},
+	rows := []audit.Projection{put,
 		CarryRevocation{Issuer: r.is.spki, Serial: r.serial, Shard: r.shard, Reason: r.reason, At: at, NotAfter: cert.NotAfter}}
 	spki := hashOfSPKI(cert)
 	if r.reason == KeyCompromise {
@@ -250,6 +249,6 @@ func (rev *Revoker) Release(ctx context.Context, r ReleaseRequest) error {
 	if err != nil {
 		return err
 	}
-	rev.registry.requestCRL()
+	rev.registry.RequestCRL()
 	return nil
 }

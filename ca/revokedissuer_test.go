@@ -9,6 +9,7 @@ import (
 
 	"chancery/ca"
 	"chancery/ca/certprofile"
+	"chancery/ca/internal/csrtest"
 	"chancery/dbstore"
 )
 
@@ -29,9 +30,9 @@ func (s cutOff) Certificate(ctx context.Context, issuer [32]byte, serial []byte)
 // When an issuer is revoked, nobody trusts what it has signed: keys of the cluster get certificates from its successor.
 func TestRevokedIssuerVouchesForNobody(t *testing.T) {
 	h := home(t)
-	old := must(h.authority.CertificateFor(t.Context(), "ocsp", "ocsp"))
-	a := h.another(t, "limited", h.now,
-		cutOff{h.db.CA(), must(x509.ParseCertificate(must(h.authority.Registry.IssuerCertificate("issuing")))).SerialNumber.Bytes()})
+	old := must(h.Authority.CertificateFor(t.Context(), "ocsp", "ocsp"))
+	a := h.Another(t, "limited", h.Now,
+		cutOff{h.DB.CA(), must(x509.ParseCertificate(must(h.Authority.Registry.IssuerCertificate("issuing")))).SerialNumber.Bytes()})
 	if c, err := a.CertificateFor(t.Context(), "ocsp", "ocsp"); err != nil || c.Issuer != "limited" {
 		t.Errorf("the certificate %s of a revoked issuer is still used: %v %v", old.Serial, c, err)
 	}
@@ -41,10 +42,10 @@ func TestRevokedIssuerVouchesForNobody(t *testing.T) {
 // names issuers.
 func TestRenewalAfterHandOver(t *testing.T) {
 	h := home(t)
-	old := must(x509.ParseCertificate(h.issue(t, h.authority, goodOf("old.lab.internal")).DER))
-	defer h.authority.SwapProfile("tls-server", func(p *certprofile.Spec) { p.Issuers = []string{"limited"} })()
-	if _, err := h.authority.Prepare(t.Context(),
-		ca.Request{Profile: "tls-server", Issuer: "issuing", CSR: goodOf("old.lab.internal"), Renews: old}); err != nil {
+	old := must(x509.ParseCertificate(h.Issue(t, h.Authority, csrtest.GoodWithNewKey("old.lab.internal")).DER))
+	defer h.Authority.SwapProfile("tls-server", func(p *certprofile.Spec) { p.Issuers = []string{"limited"} })()
+	if _, err := h.Authority.Prepare(t.Context(),
+		ca.Request{Profile: "tls-server", Issuer: "issuing", CSR: csrtest.GoodWithNewKey("old.lab.internal"), Renews: old}); err != nil {
 		t.Error(err)
 	}
 }
@@ -52,8 +53,8 @@ func TestRenewalAfterHandOver(t *testing.T) {
 // Two reports are never the same, because verifiers reject a file that two entries record.
 func TestReportsDiffer(t *testing.T) {
 	h := home(t)
-	now := h.now()
-	a := h.another(t, "limited", func() time.Time { return now }, h.db.CA())
+	now := h.Now()
+	a := h.Another(t, "limited", func() time.Time { return now }, h.DB.CA())
 	keep := func() *ca.ReportRecord {
 		return must(a.Archive.KeepReport(t.Context(),
 			&ca.DrillReport{Issuer: "issuing", Successor: "issuing-2", Rehearsal: true, By: "officer:ada"}, ""))

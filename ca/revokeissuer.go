@@ -30,7 +30,7 @@ func (rev *Revoker) revocableIssuer(name, cause string) (is, by *issuer, reason 
 			"%s is a root, which nobody can revoke (RFC 5280 §6.1); remove it from the trust stores", is.name)
 	case is.revoked.Load():
 		return nil, nil, 0, refusal.New(refusal.AlreadyRevoked, "name", "issuer %s is already revoked", is.name)
-	case len(is.outside) > 0:
+	case len(is.externalChain) > 0:
 		return nil, nil, 0, refusal.New(refusal.NotFound, "name", "the certificate of %s was signed by an external CA; ask that CA",
 			is.name)
 	}
@@ -64,6 +64,6 @@ func (rev *Revoker) RevokeIssuer(ctx context.Context, g *admin.Grant, name, caus
 	if errors.Is(err, audit.ErrExists) {
 		return refusal.New(refusal.AlreadyRevoked, "name", "issuer %s is already revoked", name)
 	}
-	rev.registry.requestCRL()
+	rev.registry.RequestCRL()
 	return err
 }

@@ -32,7 +32,7 @@ func TestSettingsNeverGoBack(t *testing.T) {
 	h := home(t)
 	var book changing
 	a := must(ca.New(t.Context(), ca.Config{
-		Keys: h.hsm, Ledger: h.ledger, Storage: h.storage(h.db.CA()), Policies: &book, Log: slog.New(slog.DiscardHandler),
+		Keys: h.HSM, Ledger: h.Ledger, Storage: h.Storage(h.DB.CA()), Policies: &book, Log: slog.New(slog.DiscardHandler),
 	}))
 	refresh := func() {
 		if _, err := a.Registry.Refresh(t.Context()); err != nil {

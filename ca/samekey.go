@@ -54,7 +54,7 @@ func (inv *Inventory) Certified(ctx context.Context, key crypto.PublicKey) (bool
 // checkNoAccount refuses the keys of ACME accounts. A certificate that already has such a key is still renewed with it,
 // because renewal is unattended.
 func (a *Authority) checkNoAccount(ctx context.Context, key crypto.PublicKey, r Request) error {
-	if a.cfg.HasAccount == nil || r.Compared {
+	if a.cfg.HasAccount == nil || r.AccountKeysChecked {
 		return nil
 	}
 	if same, ok := key.(interface{ Equal(crypto.PublicKey) bool }); ok && r.Renews != nil && same.Equal(r.Renews.PublicKey) {

@@ -21,7 +21,7 @@ type openShard struct {
 // first CRL: until that exists, this one stays in use.
 func (reg *Registry) nextShard(i *issuer) uint64 {
 	if i.shard.room.Add(-1) == 0 {
-		reg.requestCRL()
+		reg.RequestCRL()
 	}
 	return i.shard.number.Load()
 }

@@ -15,35 +15,21 @@ import (
 
 	"chancery/audit"
 	"chancery/ca"
+	"chancery/ca/certsearch"
+	"chancery/ca/internal/csrtest"
 	"chancery/dbstore"
 	"chancery/internal/refusal"
-	"chancery/test/kit/await"
+	"chancery/test/kit/catest"
+	"chancery/test/kit/tier"
 )
 
 // parted is the issuer whose certificates are in several shards, with settings.
 func (h *fixture) parted(t testing.TB, crl ca.CRLSettings) *ca.Authority {
 	t.Helper()
-	h.partedOnce.Do(func() { h.partedErr = h.makeIssuer(context.Background(), partedSpec) })
-	if h.partedErr != nil {
-		t.Fatal(h.partedErr)
-	}
-	a := h.another(t, "parted", h.now, h.db.CA())
+	a := h.Ensure(t, catest.PartedSpec)
 	a.Set("parted", ca.IssuerSettings{CRL: crl})
-	h.freshBy(t, a)
+	h.FreshCRLs(t, a)
 	return a
-}
-
-// freshBy makes the CRLs that are due by an authority, in a new second.
-func (h *fixture) freshBy(t testing.TB, a *ca.Authority) {
-	t.Helper()
-	await.Until(t, "all CRLs are fresh", func() bool {
-		h.pass(2 * time.Second)
-		err := a.Publisher.FreshCRLs(t.Context())
-		if err != nil && !errors.Is(err, audit.ErrConflict) { // that one is not fatal for a server's loop either: it retries
-			t.Fatal(err)
-		}
-		return err == nil
-	})
 }
 
 // list is a CRL of the issuer parted; ok is false if there is none.
@@ -79,11 +65,11 @@ func (h *fixture) checks(t *testing.T, ok bool, c *ca.Certificate, crls [][]byte
 		return path
 	}
 	args := append([]string{
-		"verify", "-x509_strict", "-crl_check", "-attime", strconv.FormatInt(h.now().Unix(), 10), "-CAfile",
-		write("root.pem", "CERTIFICATE", h.authority.Registry.Roots()[0]),
+		"verify", "-x509_strict", "-crl_check", "-attime", strconv.FormatInt(h.Now().Unix(), 10), "-CAfile",
+		write("root.pem", "CERTIFICATE", h.Authority.Registry.Roots()[0]),
 		"-untrusted", write("chain.pem", "CERTIFICATE", c.Chain...), "-CRLfile", write("crls.pem", "X509 CRL", crls...),
 	}, more...)
-	return tool(t, ok, "openssl", append(args, write("leaf.pem", "CERTIFICATE", c.DER))...)
+	return catest.RunTool(t, ok, "openssl", append(args, write("leaf.pem", "CERTIFICATE", c.DER))...)
 }
 
 // An issuer's certificates are split among CRLs of bounded size. While there is one shard its CRL is complete as every client
@@ -91,7 +77,7 @@ func (h *fixture) checks(t *testing.T, ok bool, c *ca.Certificate, crls [][]byte
 func TestShards(t *testing.T) {
 	h := home(t)
 	a := h.parted(t, ca.CRLSettings{ShardSize: 3})
-	first := h.issue(t, a, good())
+	first := h.Issue(t, a, csrtest.Good())
 	alone, _ := list(t, a, 0, false)
 	if _, named := audit.ShardOfCRL(alone); named || shardOf(first) != 0 {
 		t.Fatalf("shard %d; the only CRL names its scope: %v", shardOf(first), named)
@@ -102,10 +88,10 @@ func TestShards(t *testing.T) {
 		if n > 20 {
 			t.Fatal("no shard is ever full")
 		}
-		last = h.issue(t, a, good())
-		h.freshBy(t, a)
+		last = h.Issue(t, a, csrtest.Good())
+		h.FreshCRLs(t, a)
 	}
-	second := h.issue(t, a, good())
+	second := h.Issue(t, a, csrtest.Good())
 	if shardOf(second) != shardOf(last) {
 		t.Fatalf("shards %d and %d", shardOf(last), shardOf(second))
 	}
@@ -114,7 +100,7 @@ func TestShards(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	h.freshBy(t, a)
+	h.FreshCRLs(t, a)
 	var all [][]byte
 	if err := a.Publisher.CRLs(t.Context(), "parted", func(p *ca.Published) error { all = append(all, p.DER); return nil }); err != nil {
 		t.Fatal(err)
@@ -146,25 +132,26 @@ func TestShards(t *testing.T) {
 		t.Errorf("with another shard's CRL: %s", out)
 	}
 	// A shard whose certificates have all expired gets no CRLs any more; the open one does.
-	h.pass(second.NotAfter.Sub(h.now()) + 48*time.Hour)
-	h.freshBy(t, a)
-	h.pass(48 * time.Hour)
-	h.freshBy(t, a)
+	h.Advance(second.NotAfter.Sub(h.Now()) + 48*time.Hour)
+	h.FreshCRLs(t, a)
+	h.Advance(48 * time.Hour)
+	h.FreshCRLs(t, a)
 	ended, _ := list(t, a, 0, false)
 	open, _ := list(t, a, 2, false)
-	if h.now().Before(ended.NextUpdate) || h.now().After(open.NextUpdate) {
-		t.Errorf("at %v the CRL of an ended shard lasts to %v, that of the open one to %v", h.now(), ended.NextUpdate, open.NextUpdate)
+	if h.Now().Before(ended.NextUpdate) || h.Now().After(open.NextUpdate) {
+		t.Errorf("at %v the CRL of an ended shard lasts to %v, that of the open one to %v", h.Now(), ended.NextUpdate, open.NextUpdate)
 	}
-	h.verify(t)
+	h.Verify(t)
 }
 
 // A hold is on the CRL until it is released, or gives way to another reason.
 func TestHoldAndRelease(t *testing.T) {
+	tier.Journey(t)
 	h := home(t)
 	a := h.parted(t, ca.CRLSettings{Delta: true})
-	held, kept := h.issue(t, a, good()), h.issue(t, a, good())
+	held, kept := h.Issue(t, a, csrtest.Good()), h.Issue(t, a, csrtest.Good())
 	shard := shardOf(held)
-	h.freshBy(t, a)
+	h.FreshCRLs(t, a)
 	hold := func(c *ca.Certificate) {
 		t.Helper()
 		if err := a.Revoker.Revoke(t.Context(), ca.RevokeRequest{Serial: c.Serial, Reason: ca.CertificateHold}); err != nil {
@@ -174,14 +161,14 @@ func TestHoldAndRelease(t *testing.T) {
 	release := func(serial string) func() error {
 		return func() error { return a.Revoker.Release(context.Background(), ca.ReleaseRequest{Serial: serial}) }
 	}
-	h.refuses(t, "release of what is good", release(held.Serial), refusal.NotHeld)
-	h.refuses(t, "release of nothing", release("4f2a"), refusal.NotFound)
+	h.Refuses(t, "release of what is good", release(held.Serial), refusal.NotHeld)
+	h.Refuses(t, "release of nothing", release("4f2a"), refusal.NotFound)
 	hold(held)
 	hold(kept)
-	h.refuses(t, "a second hold", func() error {
+	h.Refuses(t, "a second hold", func() error {
 		return a.Revoker.Revoke(context.Background(), ca.RevokeRequest{Serial: held.Serial, Reason: ca.CertificateHold})
 	}, refusal.AlreadyRevoked)
-	h.freshBy(t, a)
+	h.FreshCRLs(t, a)
 	before, entries := list(t, a, shard, false)
 	if entries[held.Serial] != 6 || entries[kept.Serial] != 6 {
 		t.Fatalf("entries %v", entries)
@@ -191,7 +178,7 @@ func TestHoldAndRelease(t *testing.T) {
 	if err := release(held.Serial)(); err != nil {
 		t.Fatal(err)
 	}
-	h.pass(time.Hour)
+	h.Advance(time.Hour)
 	if err := a.Revoker.Revoke(t.Context(), ca.RevokeRequest{Serial: kept.Serial, Reason: ca.PrivilegeWithdrawn}); err != nil {
 		t.Fatal(err)
 	}
@@ -199,8 +186,8 @@ func TestHoldAndRelease(t *testing.T) {
 		!c.Revoked.At.After(since) {
 		t.Errorf("after the hold: %+v, on hold since %v", c.Revoked, since)
 	}
-	h.refuses(t, "release of what is revoked for good", release(kept.Serial), refusal.NotHeld)
-	h.freshBy(t, a)
+	h.Refuses(t, "release of what is revoked for good", release(kept.Serial), refusal.NotHeld)
+	h.FreshCRLs(t, a)
 	after, entries := list(t, a, shard, false)
 	if _, on := entries[held.Serial]; on || entries[kept.Serial] != int(ca.PrivilegeWithdrawn) {
 		t.Errorf("entries %v", entries)
@@ -218,26 +205,26 @@ func TestHoldAndRelease(t *testing.T) {
 	both := [][]byte{before.Raw, delta.Raw}
 	h.checks(t, true, held, both, "-use_deltas", "-extended_crl")
 	h.checks(t, false, kept, both, "-use_deltas", "-extended_crl")
-	h.verify(t)
+	h.Verify(t)
 	// On hold once more, and released once more: the ledger and its rows agree all the time.
 	hold(held)
-	h.verify(t)
+	h.Verify(t)
 	if err := release(held.Serial)(); err != nil {
 		t.Fatal(err)
 	}
-	h.verify(t)
+	h.Verify(t)
 }
 
 // Many serials are revoked at once, each with its entry; what cannot be does not hold the
 // others up, and a second run changes nothing.
 func TestRevokeMany(t *testing.T) {
 	h := home(t)
-	a := h.authority
+	a := h.Authority
 	var serials []string
 	for range 30 {
-		serials = append(serials, h.issue(t, a, good()).Serial)
+		serials = append(serials, h.Issue(t, a, csrtest.Good()).Serial)
 	}
-	h.revoke(t, serials[0], ca.Superseded)
+	h.Revoke(t, serials[0], ca.Superseded)
 	forbidden := errors.New("not yours")
 	ask := ca.BulkRequest{Reason: ca.CessationOfOperation, Requester: "test", May: func(c *ca.Certificate) error {
 		if c.Serial == serials[1] {
@@ -245,7 +232,7 @@ func TestRevokeMany(t *testing.T) {
 		}
 		return nil
 	}}
-	from := h.ledger.Head().Size
+	from := h.Ledger.Head().Size
 	given := func(yield func(string, error) bool) {
 		for _, s := range append([]string{"4f2a", "no serial"}, serials...) {
 			if !yield(s, nil) {
@@ -257,7 +244,7 @@ func TestRevokeMany(t *testing.T) {
 	if err != nil || res.Revoked != 28 || res.Already != 1 || len(res.Failed) != 3 {
 		t.Fatalf("%+v, %v", res, err)
 	}
-	if n := h.leaves(t, from)["revoke event"]; n != 28 {
+	if n := h.Leaves(t, from)["revoke event"]; n != 28 {
 		t.Errorf("%d entries", n)
 	}
 	if res, err := a.Revoker.RevokeMany(t.Context(), ask, given); err != nil || res.Revoked != 0 || res.Already != 29 {
@@ -266,9 +253,9 @@ func TestRevokeMany(t *testing.T) {
 	// What a search finds, page by page.
 	var hosts []*ca.Certificate
 	for range 3 {
-		hosts = append(hosts, h.issue(t, a, good("gone.lab.example")))
+		hosts = append(hosts, h.Issue(t, a, csrtest.Good("gone.lab.example")))
 	}
-	terms := must(ca.ParseSearch("gone.lab.example state:good", h.now()))
+	terms := must(certsearch.Parse("gone.lab.example state:good", h.Now()))
 	if res, err := a.Revoker.RevokeFound(t.Context(), ca.BulkRequest{Reason: ca.CessationOfOperation},
 		ca.Query{Terms: terms}); err != nil || res.Revoked != 3 {
 		t.Errorf("by a search: %+v, %v", res, err)
@@ -297,15 +284,15 @@ func TestRevokeMany(t *testing.T) {
 // for keyCompromise.
 func TestBlockedKeys(t *testing.T) {
 	h := home(t)
-	a := h.authority
-	csr := goodOf("www.lab.example")
-	one, two := h.issue(t, a, csr), h.issue(t, a, csr)
+	a := h.Authority
+	csr := csrtest.GoodWithNewKey("www.lab.example")
+	one, two := h.Issue(t, a, csr), h.Issue(t, a, csr)
 	cert := must(x509.ParseCertificate(one.DER))
-	key := must(ca.KeyOf(string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: one.DER}))))
-	if again := must(ca.KeyOf(hex.EncodeToString(key[:]))); again != key {
+	key := must(certsearch.KeyOf(string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: one.DER}))))
+	if again := must(certsearch.KeyOf(hex.EncodeToString(key[:]))); again != key {
 		t.Fatalf("key %x and %x", key, again)
 	}
-	if public := must(ca.KeyOf(
+	if public := must(certsearch.KeyOf(
 		string(pem.EncodeToMemory(&pem.Block{Type: "PUBLIC KEY", Bytes: cert.RawSubjectPublicKeyInfo})))); public != key {
 		t.Fatalf("key %x and %x", key, public)
 	}
@@ -322,8 +309,8 @@ func TestBlockedKeys(t *testing.T) {
 			t.Errorf("%s is not revoked", c.Serial)
 		}
 	}
-	if r := h.refuses(t, "a blocked key",
-		func() error { return h.prepare(csr) }, refusal.BadPublicKey); !strings.Contains(r.Detail, "superseded") {
+	if r := h.Refuses(t, "a blocked key",
+		func() error { return h.Prepare(csr) }, refusal.BadPublicKey); !strings.Contains(r.Detail, "superseded") {
 		t.Errorf("it does not say why: %v", r)
 	}
 	// What was prepared before is signed, and then withheld and revoked.
@@ -339,26 +326,26 @@ func TestBlockedKeys(t *testing.T) {
 	if err := a.Revoker.UnblockKey(t.Context(), free); err != nil {
 		t.Fatal(err)
 	}
-	h.refuses(t, "unblocked twice", func() error { return a.Revoker.UnblockKey(context.Background(), free) }, refusal.NotFound)
-	three := h.issue(t, a, csr)
-	h.revoke(t, three.Serial, ca.KeyCompromise)
-	h.refuses(t, "a compromised key", func() error { return h.prepare(csr) }, refusal.BadPublicKey)
+	h.Refuses(t, "unblocked twice", func() error { return a.Revoker.UnblockKey(context.Background(), free) }, refusal.NotFound)
+	three := h.Issue(t, a, csr)
+	h.Revoke(t, three.Serial, ca.KeyCompromise)
+	h.Refuses(t, "a compromised key", func() error { return h.Prepare(csr) }, refusal.BadPublicKey)
 	blocked, err := a.Revoker.BlockedKeys(t.Context(), 0, 1)
 	if err != nil || len(blocked) != 1 || blocked[0].SPKI != key || blocked[0].Reason != "keyCompromise" {
 		t.Errorf("%+v, %v", blocked, err)
 	}
 	issuing := h.spki(t, "issuing")
-	h.refuses(t, "an issuer's key", func() error {
+	h.Refuses(t, "an issuer's key", func() error {
 		return a.Revoker.BlockKey(context.Background(), ca.KeyChange{Key: issuing, Reason: "x"})
 	}, refusal.BadPublicKey)
 	for _, bad := range []string{
 		"", "abcd", "-----BEGIN CERTIFICATE-----\nMAA=\n-----END CERTIFICATE-----\n", "-----BEGIN X-----\nMAA=\n-----END X-----\n",
 	} {
-		if _, err := ca.KeyOf(bad); !errors.As(err, &denial) {
+		if _, err := certsearch.KeyOf(bad); !errors.As(err, &denial) {
 			t.Errorf("%q: %v", bad, err)
 		}
 	}
-	h.verify(t)
+	h.Verify(t)
 }
 
 // putBack is a database that was rolled back to older CRLs.
@@ -378,11 +365,11 @@ func (p putBack) CRL(ctx context.Context, k ca.CRLKey, der bool) (*ca.CRLRecord,
 func TestAttack_CA_33(t *testing.T) {
 	h := home(t)
 	h.fresh(t)
-	st := putBack{h.db.CA(), map[ca.CRLKey]*ca.CRLRecord{}}
-	a := h.another(t, "issuing", h.now, st)
+	st := putBack{h.DB.CA(), map[ca.CRLKey]*ca.CRLRecord{}}
+	a := h.Another(t, "issuing", h.Now, st)
 	k := ca.CRLKey{Issuer: h.spki(t, "issuing")}
 	old := must(st.CRL(t.Context(), k, true))
-	h.revoke(t, h.issue(t, h.authority, good()).Serial, ca.Superseded)
+	h.Revoke(t, h.Issue(t, h.Authority, csrtest.Good()).Serial, ca.Superseded)
 	h.fresh(t)
 	newer := must(a.Publisher.CRL(t.Context(), "issuing", 0, false))
 	if newer.Number <= old.Number {

@@ -13,15 +13,15 @@ import (
 
 // Request is what is asked of the CA.
 type Request struct {
-	Profile   string            // name of a profile, e.g. "tls-server"
-	Issuer    string            // name of the signing issuer; "": the profile's first, or the default
-	CSR       []byte            // PKCS#10 DER (RFC 2986); only the public key and the names are used
-	Names     []san.Name        // what the requester is entitled to; nil: the CSR's own names. The CSR must ask for exactly these
-	Instead   bool              // Names appear in the certificate whatever the CSR asks for: a registration officer says so
-	Renews    *x509.Certificate // certificate of this CA that its holder renews: names, subject and lifetime are kept; nil: none
-	Requester string            // pseudonym, recorded in the ledger: "acme:<account>", "api:admin-token", "machine:<name>/<owner>"
-	Client    string            // address of the requester, or ""; the ledger commits to it
-	Compared  bool              // the key was compared with those of ACME accounts by the caller
+	Profile            string            // name of a profile, e.g. "tls-server"
+	Issuer             string            // name of the signing issuer; "": the profile's first, or the default
+	CSR                []byte            // PKCS#10 DER (RFC 2986); only the public key and the names are used
+	Names              []san.Name        // what the requester is entitled to; nil: the CSR's own names. The CSR must ask for exactly these
+	OverrideNames      bool              // Names appear in the certificate whatever the CSR asks for: a registration officer says so
+	Renews             *x509.Certificate // certificate of this CA that its holder renews: names, subject and lifetime are kept; nil: none
+	Requester          string            // pseudonym, recorded in the ledger: "acme:<account>", "api:admin-token", "machine:<name>/<owner>"
+	Client             string            // address of the requester, or ""; the ledger commits to it
+	AccountKeysChecked bool              // the key was compared with those of ACME accounts by the caller
 
 	NotBefore, NotAfter time.Time    // whole seconds; zero: the profile's
 	Grant               *admin.Grant // for profiles whose certificates officers decide on
@@ -93,6 +93,12 @@ const (
 var reasonNames = map[Reason]string{Unspecified: "unspecified", KeyCompromise: "keyCompromise", CACompromise: "cACompromise",
 	AffiliationChanged: "affiliationChanged", Superseded: "superseded", CessationOfOperation: "cessationOfOperation",
 	CertificateHold: "certificateHold", PrivilegeWithdrawn: "privilegeWithdrawn"}
+
+// Known reports whether r is one of the reasons that may be asked for.
+func (r Reason) Known() bool {
+	_, known := reasonNames[r]
+	return known
+}
 
 func (r Reason) String() string {
 	if s, ok := reasonNames[r]; ok {

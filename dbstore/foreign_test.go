@@ -10,6 +10,7 @@ import (
 
 	"chancery/audit"
 	"chancery/ca"
+	"chancery/ca/certsearch"
 	"chancery/dbstore"
 )
 
@@ -45,7 +46,7 @@ func TestForeignRows(t *testing.T) {
 	// For the second only the serial is known; both are found.
 	for serial, ders := range map[byte]int{1: 1, 2: 0} {
 		got, _, err := r.store.Inventory().
-			Certificates(ctx, ca.Query{Limit: 5, At: end, Terms: []ca.Term{{Key: ca.BySerial, Octets: []byte{serial}}}})
+			Certificates(ctx, ca.Query{Limit: 5, At: end, Terms: []certsearch.Term{{Key: certsearch.BySerial, Octets: []byte{serial}}}})
 		if err != nil || len(got) != 1 || got[0].Issuer != issuer || len(got[0].DER) != ders || got[0].Done != 0 ||
 			!got[0].NotAfter.Equal(end) {
 			t.Errorf("searching for serial %d: %+v %v", serial, got, err)

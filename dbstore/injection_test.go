@@ -13,6 +13,7 @@ import (
 	"chancery/acme"
 	"chancery/audit"
 	"chancery/ca"
+	"chancery/ca/certsearch"
 	"chancery/dbstore"
 )
 
@@ -45,8 +46,8 @@ func TestAttack_WEB_08(t *testing.T) {
 		if err := errors.Join(err, err2, err3); err != nil || len(orders)+len(policies)+len(views) != 0 {
 			t.Errorf("ATTACK WORKED: lists with %q: %d %d %d, %v", evil, len(orders), len(policies), len(views), err)
 		}
-		for _, key := range ca.SearchKeys {
-			q := ca.Query{Limit: 10, At: r.now, Terms: []ca.Term{{Key: key, Text: evil, ASCII: evil, Octets: []byte(evil)}}}
+		for _, key := range certsearch.Keys {
+			q := ca.Query{Limit: 10, At: r.now, Terms: []certsearch.Term{{Key: key, Text: evil, ASCII: evil, Octets: []byte(evil)}}}
 			if found, _, err := r.store.Inventory().Certificates(ctx, q); err != nil || len(found) != 0 {
 				t.Errorf("ATTACK WORKED: a search with %s %q: %d, %v", key, evil, len(found), err)
 			}

@@ -14,6 +14,7 @@ import (
 
 	"chancery/audit"
 	"chancery/ca"
+	"chancery/ca/certsearch"
 	"chancery/ca/san"
 	"chancery/dbstore"
 )
@@ -229,7 +230,7 @@ func benchmarkSearch(b *testing.B) {
 	defer s.Close()
 	middle := int64(many)
 	all, _, err := s.Inventory().Certificates(b.Context(),
-		ca.Query{Limit: 1, At: benchNow, Before: middle, Terms: []ca.Term{{Key: ca.ByProfile, Text: "tls-server"}}})
+		ca.Query{Limit: 1, At: benchNow, Before: middle, Terms: []certsearch.Term{{Key: certsearch.ByProfile, Text: "tls-server"}}})
 	if err != nil || len(all) == 0 {
 		b.Fatal(err, len(all))
 	}
@@ -253,7 +254,7 @@ func benchmarkSearch(b *testing.B) {
 		{"clash-word", "eu.corp state:expired profile:document-signing", 0}, {"never", "profile:tls-server state:expired expires:>20d", 0},
 	} {
 		b.Run(c.name, func(b *testing.B) {
-			terms, err := ca.ParseSearch(c.search, benchNow)
+			terms, err := certsearch.Parse(c.search, benchNow)
 			if err != nil {
 				b.Fatal(err)
 			}

@@ -22,6 +22,7 @@ import (
 	"chancery/audit"
 	"chancery/ca"
 	"chancery/ca/catalog"
+	"chancery/ca/certsearch"
 	"chancery/ca/san"
 	"chancery/dbstore"
 )
@@ -47,7 +48,8 @@ func TestSearchFindsWhatItMeans(t *testing.T) {
 			words[r.IntN(len(words)-3)], "san:" + words[r.IntN(len(words))], `cn:"` + words[r.IntN(len(words))] + `"`, "serial:" + c.Serial,
 			"serial:" + c.Serial[:2] + "*", "issuer:" + c.Issuer, "profile:" + cmp.Or(c.Profile, "tls-server"),
 			"acct:" + cmp.Or(strings.TrimPrefix(c.Requester, "acme:"), "1"), "acct:nobody",
-			"state:" + string(ca.States[r.IntN(len(ca.States))]), "state:" + string(ca.States[r.IntN(len(ca.States))]),
+			"state:" + string(certsearch.States[r.IntN(len(certsearch.States))]),
+			"state:" + string(certsearch.States[r.IntN(len(certsearch.States))]),
 			fmt.Sprintf("expires:<%dd", r.IntN(100)), fmt.Sprintf("expires:>%dd", r.IntN(100)), "expires:2026-12",
 			"expires:2026-10-05..2026-11-20", "expires:<2026-11", "key:" + keyOf(c), "serial:" + c.Serial + "," + model[0].Serial,
 		}[r.IntN(18)]
@@ -58,7 +60,7 @@ func TestSearchFindsWhatItMeans(t *testing.T) {
 		for range r.IntN(4) {
 			text += " " + term()
 		}
-		terms, err := ca.ParseSearch(text, now)
+		terms, err := certsearch.Parse(text, now)
 		if err != nil {
 			t.Fatalf("%q: %v", text, err)
 		}

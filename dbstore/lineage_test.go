@@ -8,6 +8,7 @@ import (
 	"chancery/audit"
 	"chancery/ca"
 	"chancery/ca/catalog"
+	"chancery/ca/certsearch"
 	"chancery/dbstore"
 )
 
@@ -52,10 +53,10 @@ func (l *lineage) issue(issuer byte, meanwhile ...audit.Projection) {
 	l.known = row.Done
 }
 
-func (l *lineage) finds(term ca.Term, within []ca.Scope, want ...byte) {
+func (l *lineage) finds(term certsearch.Term, within []ca.Scope, want ...byte) {
 	l.Helper()
 	found, _, err := l.s.Inventory().Certificates(l.Context(),
-		ca.Query{Limit: 10, At: benchNow.Add(time.Hour), Terms: []ca.Term{term}, Within: within})
+		ca.Query{Limit: 10, At: benchNow.Add(time.Hour), Terms: []certsearch.Term{term}, Within: within})
 	var got []byte
 	for _, c := range slices.Backward(found) {
 		got = append(got, c.Serial...)
@@ -66,7 +67,7 @@ func (l *lineage) finds(term ca.Term, within []ca.Scope, want ...byte) {
 }
 
 func TestRevokedSuccessor(t *testing.T) {
-	l, lapsed := newLineage(t), ca.Term{Key: ca.ByState, Text: string(ca.Lapsed)}
+	l, lapsed := newLineage(t), certsearch.Term{Key: certsearch.ByState, Text: string(certsearch.Lapsed)}
 	hold := func(serial byte, afterTheEnd time.Duration) audit.Projection {
 		return ca.RevokeSerial{Serial: []byte{serial}, Reason: ca.CertificateHold, At: benchNow.Add(afterTheEnd)}
 	}
@@ -97,10 +98,10 @@ func TestOwnersByIssuer(t *testing.T) {
 	of := func(issuer string) catalog.NoteKey { return catalog.NoteKey{Issuer: issuer} }
 	l.apply(catalog.PutNote{NoteKey: of("a"), Note: catalog.Note{Owner: "Web", Text: "rack 7"}, AnyIssuer: true})
 	l.apply(catalog.PutNote{NoteKey: of("b"), Note: catalog.Note{Owner: "Lab"}, KeepText: true})
-	l.finds(ca.Term{Key: ca.ByOwner, Text: "web"}, nil, 1, 3)
-	l.finds(ca.Term{Key: ca.ByOwner, Text: "web"}, []ca.Scope{{Issuer: "a"}, {Issuer: "c"}}, 1)
-	l.finds(ca.Term{Key: ca.ByOwner, Text: "web", Not: true}, []ca.Scope{{Issuer: "c"}}, 3)
-	l.finds(ca.Term{Key: ca.ByOwner, Text: "lab"}, nil, 2)
+	l.finds(certsearch.Term{Key: certsearch.ByOwner, Text: "web"}, nil, 1, 3)
+	l.finds(certsearch.Term{Key: certsearch.ByOwner, Text: "web"}, []ca.Scope{{Issuer: "a"}, {Issuer: "c"}}, 1)
+	l.finds(certsearch.Term{Key: certsearch.ByOwner, Text: "web", Not: true}, []ca.Scope{{Issuer: "c"}}, 3)
+	l.finds(certsearch.Term{Key: certsearch.ByOwner, Text: "lab"}, nil, 2)
 	l.apply(catalog.PutNote{NoteKey: of("c"), Note: catalog.Note{Owner: "Pay"}, KeepText: true, AnyIssuer: true})
 	notes, err := l.s.Inventory().Notes(t.Context(), [][16]byte{{}})
 	if err != nil || notes[of("b")].Text != "" || notes[of("c")].Text != "rack 7" {

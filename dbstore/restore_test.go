@@ -13,10 +13,11 @@ import (
 
 	"chancery/audit"
 	"chancery/ca"
+	"chancery/ca/adopt"
 )
 
 // authority is a root with a CRL, as a predecessor would have it.
-func authority(t *testing.T, revoked ...int64) (ca.RestoredIssuer, [32]byte) {
+func authority(t *testing.T, revoked ...int64) (adopt.RestoredIssuer, [32]byte) {
 	t.Helper()
 	k, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
@@ -45,7 +46,7 @@ func authority(t *testing.T, revoked ...int64) (ca.RestoredIssuer, [32]byte) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	return ca.RestoredIssuer{
+	return adopt.RestoredIssuer{
 		Name: "root", KeyName: "root", Parent: "root", DER: der, CRL: crl, CRLNumber: 42,
 	}, sha256.Sum256(cert.RawSubjectPublicKeyInfo)
 }
@@ -59,23 +60,23 @@ func TestRestoreRows(t *testing.T) {
 	}); err != nil {
 		t.Fatal(err)
 	}
-	from := ca.Predecessor{Origin: "old.example/ledger/00", Manifest: [32]byte{3}, Grant: [32]byte{4}}
+	from := adopt.Predecessor{Origin: "old.example/ledger/00", Manifest: [32]byte{3}, Grant: [32]byte{4}}
 	root, spki := authority(t, 7001, 7002)
 	other, _ := authority(t)
-	for what, change := range map[string]func(*ca.RestoredIssuer){
-		"the CRL of another issuer":     func(i *ca.RestoredIssuer) { i.CRL = other.CRL },
-		"a CRL beyond the last number":  func(i *ca.RestoredIssuer) { i.CRLNumber = 40 },
-		"a number without a next range": func(i *ca.RestoredIssuer) { i.CRLNumber = 1 << 62 },
-		"no parent":                     func(i *ca.RestoredIssuer) { i.Parent = "nobody" },
-		"no certificate":                func(i *ca.RestoredIssuer) { i.DER = []byte{0x30} },
+	for what, change := range map[string]func(*adopt.RestoredIssuer){
+		"the CRL of another issuer":     func(i *adopt.RestoredIssuer) { i.CRL = other.CRL },
+		"a CRL beyond the last number":  func(i *adopt.RestoredIssuer) { i.CRLNumber = 40 },
+		"a number without a next range": func(i *adopt.RestoredIssuer) { i.CRLNumber = 1 << 62 },
+		"no parent":                     func(i *adopt.RestoredIssuer) { i.Parent = "nobody" },
+		"no certificate":                func(i *adopt.RestoredIssuer) { i.DER = []byte{0x30} },
 	} {
 		bad := root
 		change(&bad)
-		if _, err := ca.RestoreIssuers(ctx, r.led, from, []ca.RestoredIssuer{bad}); err == nil {
+		if _, err := adopt.RestoreIssuers(ctx, r.led, from, []adopt.RestoredIssuer{bad}); err == nil {
 			t.Errorf("restored with %s", what)
 		}
 	}
-	if n, err := ca.RestoreIssuers(ctx, r.led, from, []ca.RestoredIssuer{root}); err != nil || n != 2 {
+	if n, err := adopt.RestoreIssuers(ctx, r.led, from, []adopt.RestoredIssuer{root}); err != nil || n != 2 {
 		t.Fatalf("%d revocations: %v", n, err)
 	}
 	recs, err := r.store.CA().Issuers(ctx)

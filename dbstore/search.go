@@ -13,6 +13,7 @@ import (
 
 	"chancery/audit"
 	"chancery/ca"
+	"chancery/ca/certsearch"
 )
 
 // A search never examines more than it can in a few tens of milliseconds, whatever terms are combined. It works like this:
@@ -296,7 +297,8 @@ func (s *InventoryReader) plan(ctx context.Context, q *ca.Query) (*plan, error) 
 		if from, until, ok := expiryRange(&t, q.At.Unix()); ok && !t.Not {
 			p.from, p.until = max(p.from, from), min(p.until, until)
 		}
-		p.unrenewed = p.unrenewed || !t.Not && t.Key == ca.ByState && (t.Text == string(ca.Lapsed) || t.Text == string(ca.Overdue))
+		p.unrenewed = p.unrenewed || !t.Not && t.Key == certsearch.ByState &&
+			(t.Text == string(certsearch.Lapsed) || t.Text == string(certsearch.Overdue))
 		c, l, err := s.term(ctx, &t, q.At.Unix(), q.Within)
 		if err != nil {
 			return nil, err
@@ -352,23 +354,23 @@ func (p *plan) expiryIndex() string {
 func (p *plan) limited() bool { return p.from > 0 || p.until < noEnd }
 
 // expiryRange returns the period in which all certificates that match a term expire.
-func expiryRange(t *ca.Term, now int64) (from, until int64, ok bool) {
+func expiryRange(t *certsearch.Term, now int64) (from, until int64, ok bool) {
 	from, until = 0, noEnd
 	switch {
-	case t.Key == ca.ByExpiry:
+	case t.Key == certsearch.ByExpiry:
 		if !t.From.IsZero() {
 			from = t.From.Unix()
 		}
 		if !t.Until.IsZero() {
 			until = t.Until.Unix()
 		}
-	case t.Key != ca.ByState:
+	case t.Key != certsearch.ByState:
 		return 0, 0, false
-	case t.Text == string(ca.Good), t.Text == string(ca.Overdue):
+	case t.Text == string(certsearch.Good), t.Text == string(certsearch.Overdue):
 		from = now
-	case t.Text == string(ca.Expiring):
+	case t.Text == string(certsearch.Expiring):
 		from, until = now, now+int64(ca.Soon/time.Second)
-	case t.Text == string(ca.Expired), t.Text == string(ca.Lapsed):
+	case t.Text == string(certsearch.Expired), t.Text == string(certsearch.Lapsed):
 		until = now
 	}
 	return from, until, true
@@ -380,12 +382,12 @@ func where(sql string, args ...any) condition {
 }
 
 // term translates one term to SQL, and the list of its index if it has one.
-func (s *InventoryReader) term(ctx context.Context, t *ca.Term, now int64, within []ca.Scope) (c, list condition, err error) {
+func (s *InventoryReader) term(ctx context.Context, t *certsearch.Term, now int64, within []ca.Scope) (c, list condition, err error) {
 	both := func(sql string, args ...any) { c, list = condition{sql: sql, args: args}, where(sql, args...) }
 	switch t.Key {
-	case ca.ByName, ca.BySAN, ca.ByCN:
+	case certsearch.ByName, certsearch.BySAN, certsearch.ByCN:
 		return s.substringCondition(t), list, nil
-	case ca.BySerial:
+	case certsearch.BySerial:
 		sql, args := "serial = ?", []any{t.Octets}
 		if end := prefixEnd(t.Octets); t.Prefix && end != nil {
 			sql, args = "serial >= ? AND serial < ?", []any{t.Octets, end}
@@ -402,24 +404,24 @@ func (s *InventoryReader) term(ctx context.Context, t *ca.Term, now int64, withi
 			sql:  "SELECT done FROM certificate WHERE " + sql + " UNION ALL SELECT done FROM inventory WHERE done < 0 AND " + sql,
 			args: slices.Concat(args, args),
 		}, nil
-	case ca.ByKey:
+	case certsearch.ByKey:
 		const sql = "SELECT done FROM certificate WHERE spki_hash = ? UNION ALL SELECT done FROM inventory WHERE done < 0 AND spki_hash = ?"
 		return condition{
 			sql:  "i.done IN (" + sql + ")",
 			args: []any{t.Octets, t.Octets},
 		}, condition{sql: sql, args: []any{t.Octets, t.Octets}}, nil
-	case ca.ByOwner:
+	case certsearch.ByOwner:
 		c, list = ownedBy(t.Text, within)
-	case ca.ByProfile:
+	case certsearch.ByProfile:
 		both("profile = ?", t.Text)
-	case ca.ByIssuer:
+	case certsearch.ByIssuer:
 		var spki []byte
 		err = s.rodb.QueryRowContext(ctx, "SELECT spki_hash FROM issuer WHERE name = ?", t.Text).Scan(&spki)
 		if errors.Is(err, sql.ErrNoRows) {
 			return c, list, nil
 		}
 		both("issuer = ?", spki)
-	case ca.ByAccount: // usually only one form of a requester is in use
+	case certsearch.ByAccount: // usually only one form of a requester is in use
 		var args []any
 		for _, r := range t.Requesters() {
 			var done int64
@@ -433,12 +435,12 @@ func (s *InventoryReader) term(ctx context.Context, t *ca.Term, now int64, withi
 		if len(args) > 0 {
 			both("requester IN (?"+strings.Repeat(", ?", len(args)-1)+")", args...)
 		}
-	case ca.ByExpiry:
+	case certsearch.ByExpiry:
 		from, until, _ := expiryRange(t, now)
 		c = condition{sql: "+i.not_after >= ? AND +i.not_after < ?", args: []any{from, until}}
-	case ca.ByState:
-		c, list = state(ca.State(t.Text), now)
-		if t.Text == string(ca.Overdue) {
+	case certsearch.ByState:
+		c, list = state(certsearch.State(t.Text), now)
+		if t.Text == string(certsearch.Overdue) {
 			list, err = s.overdue(ctx, now)
 		}
 	}
@@ -446,25 +448,25 @@ func (s *InventoryReader) term(ctx context.Context, t *ca.Term, now int64, withi
 }
 
 // state translates a state to SQL. The plus signs keep SQLite from walking a whole index for what is examined row by row.
-func state(st ca.State, now int64) (c, list condition) {
+func state(st certsearch.State, now int64) (c, list condition) {
 	soon := now + int64(ca.Soon/time.Second)
 	switch st {
-	case ca.Good:
+	case certsearch.Good:
 		return condition{sql: "i.revoked IS NULL AND +i.not_after >= ?", args: []any{now}}, list
-	case ca.Revoked:
+	case certsearch.Revoked:
 		return condition{sql: "coalesce(i.revoked, 6) <> 6", args: nil}, where("revoked IS NOT NULL AND revoked <> 6")
-	case ca.Held:
+	case certsearch.Held:
 		return condition{sql: "coalesce(i.revoked, 0) = 6", args: nil}, where("revoked IS NOT NULL AND revoked = 6")
-	case ca.Expired:
+	case certsearch.Expired:
 		return condition{sql: "+i.not_after < ?", args: []any{now}}, list
-	case ca.Expiring:
+	case certsearch.Expiring:
 		return condition{
 			sql:  "i.revoked IS NULL AND +i.due <= ? AND +i.not_after >= ? AND +i.not_after < ?",
 			args: []any{now, now, soon},
 		}, list
-	case ca.Lapsed:
+	case certsearch.Lapsed:
 		return condition{sql: unrenewed + " AND +i.done > 0 AND +i.not_after < ?", args: []any{now}}, list
-	case ca.Overdue:
+	case certsearch.Overdue:
 		// see overdue
 		return condition{
 			sql:  "i.done > 0 AND i.revoked IS NULL AND i.successor IS NULL AND +i.due <= ? AND +i.not_after >= ?",

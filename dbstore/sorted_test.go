@@ -10,6 +10,7 @@ import (
 	"chancery/audit"
 	"chancery/ca"
 	"chancery/ca/catalog"
+	"chancery/ca/certsearch"
 	"chancery/ca/endpoint"
 	"chancery/dbstore"
 )
@@ -62,13 +63,13 @@ func checkNotes(t *testing.T, s *dbstore.Store, model []*ca.Certificate) {
 	var lapsed []string
 	var last, good *ca.Certificate
 	for _, c := range model {
-		if c.Is(ca.Lapsed, benchNow) {
+		if c.Is(certsearch.Lapsed, benchNow) {
 			lapsed, last = append(lapsed, c.Serial), c
-		} else if c.Is(ca.Good, benchNow) && !c.Predecessor {
+		} else if c.Is(certsearch.Good, benchNow) && !c.Predecessor {
 			good = c
 		}
 	}
-	q := ca.Query{At: benchNow, Terms: []ca.Term{{Key: ca.ByState, Text: string(ca.Lapsed)}}}
+	q := ca.Query{At: benchNow, Terms: []certsearch.Term{{Key: certsearch.ByState, Text: string(certsearch.Lapsed)}}}
 	for c, want := range map[*ca.Certificate]catalog.Author{last: ada, good: {}} {
 		apply(catalog.Dismiss{Done: c.Done, Author: ada})
 		if by, err := inv.Dismissal(ctx, c.Done); err != nil || by.By != want.By {
@@ -85,7 +86,7 @@ func checkNotes(t *testing.T, s *dbstore.Store, model []*ca.Certificate) {
 		notes[catalog.NoteKey{}].Owner+notes[catalog.NoteKey{}].Text != "Payrack 7" {
 		t.Errorf("%v, %v", notes, err)
 	}
-	checkSorted(t, s, ca.Query{Terms: []ca.Term{{Key: ca.ByOwner, Text: "web"}}}, catalog.EndsFirst, nil)
+	checkSorted(t, s, ca.Query{Terms: []certsearch.Term{{Key: certsearch.ByOwner, Text: "web"}}}, catalog.EndsFirst, nil)
 
 	hash, _ := hex.DecodeString(keyOf(good))
 	for _, settled := range []bool{false, true} {

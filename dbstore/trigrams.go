@@ -11,7 +11,7 @@ import (
 	"time"
 	"unicode/utf8"
 
-	"chancery/ca"
+	"chancery/ca/certsearch"
 )
 
 // Substrings of names are found by trigram, because an index of all substrings would be too large. On SQLite FTS5 records
@@ -21,13 +21,13 @@ import (
 var segmentBits = 14
 
 // substringCondition builds the condition for a substring of a name.
-func (s *InventoryReader) substringCondition(t *ca.Term) condition {
+func (s *InventoryReader) substringCondition(t *certsearch.Term) condition {
 	has := map[string]string{"sqlite": "instr", "postgres": "strpos"}[s.name]
 	cn, san := condition{sql: has + "(i.cn, ?) > 0", args: []any{t.Text}}, condition{sql: has + "(i.names, ?) > 0", args: []any{t.ASCII}}
 	switch t.Key {
-	case ca.ByCN:
+	case certsearch.ByCN:
 		return cn
-	case ca.BySAN:
+	case certsearch.BySAN:
 		return san
 	}
 	return condition{sql: cn.sql + " OR " + san.sql, args: []any{t.Text, t.ASCII}}
@@ -35,13 +35,13 @@ func (s *InventoryReader) substringCondition(t *ca.Term) condition {
 
 // formsOf returns the strings of which a matching name contains at least one, or nil if the index cannot help because they
 // are shorter than three characters.
-func formsOf(t *ca.Term) (forms []string) {
+func formsOf(t *certsearch.Term) (forms []string) {
 	switch t.Key {
-	case ca.ByCN:
+	case certsearch.ByCN:
 		forms = []string{t.Text}
-	case ca.BySAN:
+	case certsearch.BySAN:
 		forms = []string{t.ASCII}
-	case ca.ByName:
+	case certsearch.ByName:
 		forms = slices.Compact([]string{t.Text, t.ASCII})
 	}
 	if slices.ContainsFunc(forms, func(f string) bool { return len([]rune(f)) < 3 }) {

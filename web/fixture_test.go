@@ -32,6 +32,7 @@ import (
 	"chancery/admin"
 	"chancery/audit"
 	"chancery/ca"
+	"chancery/ca/adopt"
 	"chancery/ca/certprofile"
 	"chancery/ca/responder"
 	"chancery/ca/san"
@@ -330,21 +331,21 @@ func (f *fakeCA) Shadow(_ context.Context, profile string, _ []byte, _ string, d
 		return ca.Shadow{}, &refusal.Error{Code: refusal.BadProfile, Field: "profile", Detail: "there is no such profile"}
 	}
 	if bytes.Equal(der, pki().old) {
-		return ca.Shadow{Differs: []ca.Difference{{Member: "validity", Was: "365d", Would: "90d"}}}, f.fail
+		return ca.Shadow{Differs: []certprofile.Difference{{Member: "validity", Was: "365d", Would: "90d"}}}, f.fail
 	}
 	return ca.Shadow{
 		Refused: &refusal.Error{Code: refusal.BadName, Field: "csr.subjectAltName", Detail: "the profile does not allow it"},
 	}, f.fail
 }
 
-func (f *fakeCA) Foreign(_ context.Context, r ca.ForeignRequest) (res ca.ForeignResult, err error) {
+func (f *fakeCA) ImportCertificates(_ context.Context, r adopt.ImportRequest) (res adopt.ImportResult, err error) {
 	if r.Issuer != "issuing" {
 		return res, &refusal.Error{Code: refusal.NotFound, Field: "issuer", Detail: "there is no such issuer"}
 	}
 	for i, c := range r.Certificates {
 		if c.DER == nil && c.NotAfter.IsZero() {
 			res.Refused = append(res.Refused,
-				ca.ForeignRefusal{Place: i, Why: &refusal.Error{Code: refusal.BadCSR, Field: "not_after", Detail: "it is missing"}})
+				adopt.ImportRefusal{Place: i, Why: &refusal.Error{Code: refusal.BadCSR, Field: "not_after", Detail: "it is missing"}})
 			continue
 		}
 		res.Kept++
@@ -355,7 +356,7 @@ func (f *fakeCA) Foreign(_ context.Context, r ca.ForeignRequest) (res ca.Foreign
 	return res, f.fail
 }
 
-func (f *fakeCA) AskFor(context.Context, string, map[string]string, string) ([]byte, error) {
+func (f *fakeCA) CreateCSR(context.Context, string, map[string]string, string) ([]byte, error) {
 	return pki().csr, f.fail
 }
 

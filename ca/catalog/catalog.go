@@ -10,6 +10,7 @@ import (
 
 	"chancery/audit"
 	"chancery/ca"
+	"chancery/ca/certsearch"
 )
 
 // Order is an order of search results other than newest first, which [ca.Inventory] has.
@@ -33,13 +34,13 @@ var ErrTooMany = errors.New("too many results to sort")
 
 // NaturalOrder returns the order that suits a search: what ends soon begins with what ends first, and what has expired with
 // what ended last. "" is newest first.
-func NaturalOrder(terms []ca.Term) (order Order) {
+func NaturalOrder(terms []certsearch.Term) (order Order) {
 	for _, t := range terms {
-		switch state := ca.State(t.Text); {
+		switch state := certsearch.State(t.Text); {
 		case t.Not:
-		case t.Key == ca.ByState && (state == ca.Expired || state == ca.Lapsed):
+		case t.Key == certsearch.ByState && (state == certsearch.Expired || state == certsearch.Lapsed):
 			return EndsLast
-		case t.Key == ca.ByExpiry, t.Key == ca.ByState && (state == ca.Expiring || state == ca.Overdue):
+		case t.Key == certsearch.ByExpiry, t.Key == certsearch.ByState && (state == certsearch.Expiring || state == certsearch.Overdue):
 			order = EndsFirst
 		}
 	}

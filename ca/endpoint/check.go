@@ -13,6 +13,7 @@ import (
 
 	"chancery/audit"
 	"chancery/ca"
+	"chancery/ca/certsearch"
 	"chancery/ca/san"
 	"chancery/internal/certfile"
 )
@@ -147,7 +148,7 @@ func (f Finding) status(now time.Time) Status {
 		return WrongName
 	case f.Renewed:
 		return Outdated
-	case (&ca.Certificate{NotBefore: x.NotBefore, NotAfter: x.NotAfter}).Is(ca.Expiring, now):
+	case (&ca.Certificate{NotBefore: x.NotBefore, NotAfter: x.NotAfter}).Is(certsearch.Expiring, now):
 		return Expiring
 	}
 	return Good

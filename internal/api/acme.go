@@ -136,7 +136,7 @@ type BindingRequest struct {
 // RenewalsRequest is the body of POST /api/v1/renewals.
 type RenewalsRequest struct {
 	Serials     []string  `json:"serials"`
-	Query       string    `json:"query"`  // see [ca.ParseSearch]
+	Query       string    `json:"query"`  // see [certsearch.Parse]
 	Issuer      string    `json:"issuer"` // all of its certificates
 	Start       time.Time `json:"start"`
 	End         time.Time `json:"end"`

@@ -26,8 +26,8 @@ type RevokeResult struct {
 // BulkRequest is the body of POST /api/v1/revocations.
 type BulkRequest struct {
 	Serials []string `json:"serials"`
-	Key     string   `json:"key"`   // see [ca.KeyOf]
-	Query   string   `json:"query"` // see [ca.ParseSearch]
+	Key     string   `json:"key"`   // see [certsearch.KeyOf]
+	Query   string   `json:"query"` // see [certsearch.Parse]
 	Reason  string   `json:"reason"`
 	SameKey bool     `json:"same_key"` // with keyCompromise: also revoke all with the same keys
 }
@@ -49,7 +49,7 @@ type BulkFailure struct {
 
 // BlockRequest is the body of POST /api/v1/blocked-keys.
 type BlockRequest struct {
-	Key    string `json:"key"` // see [ca.KeyOf]
+	Key    string `json:"key"` // see [certsearch.KeyOf]
 	Reason string `json:"reason"`
 }
 

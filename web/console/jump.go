@@ -5,7 +5,7 @@ import (
 	"net/http"
 	"strings"
 
-	"chancery/ca"
+	"chancery/ca/certsearch"
 	"chancery/web/console/kit"
 )
 
@@ -18,9 +18,9 @@ type jumpData struct {
 func (c *Console) jump(w http.ResponseWriter, r *kit.Request) error {
 	q := strings.TrimSpace(r.URL.Query().Get("q"))
 	v := r.View("", "jump.title", nil)
-	d := jumpData{Query: kit.Sanitize(q, ca.MaxSearch)}
+	d := jumpData{Query: kit.Sanitize(q, certsearch.MaxLength)}
 	var err error
-	if q != "" && len(q) <= ca.MaxSearch {
+	if q != "" && len(q) <= certsearch.MaxLength {
 		if d.Hits, err = c.hits(r.Context(), v, q); err != nil {
 			return err
 		}

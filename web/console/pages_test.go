@@ -22,6 +22,7 @@ import (
 	"chancery/admin"
 	"chancery/audit"
 	"chancery/ca"
+	"chancery/ca/certsearch"
 	"chancery/hsmstore"
 	"chancery/test/fake/fakesealing"
 	"chancery/web/console"
@@ -226,7 +227,7 @@ func TestCatalogues(t *testing.T) {
 	for p := 1; !strings.HasPrefix(audit.Purpose(p).String(), "purpose("); p++ {
 		wantKey(t, en, "purpose."+audit.Purpose(p).String())
 	}
-	for fault := range ca.SearchFaults() {
+	for fault := range certsearch.Faults() {
 		wantKey(t, en, "search."+fault)
 	}
 	for key := range en {

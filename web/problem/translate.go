@@ -10,6 +10,7 @@ import (
 	"chancery/acme"
 	"chancery/audit"
 	"chancery/ca"
+	"chancery/ca/certsearch"
 	"chancery/hsmstore"
 	"chancery/internal/plaintext"
 	"chancery/internal/refusal"
@@ -94,7 +95,7 @@ func For(err error) *Problem {
 	var p *Problem
 	var inactive *hsmstore.InactiveError
 	var declined *refusal.Error
-	var search *ca.SearchError
+	var search *certsearch.Error
 	var ready *NotReadyError
 	var office *acme.Problem
 	switch {

@@ -11,7 +11,7 @@ import (
 	"slices"
 	"time"
 
-	"chancery/ca"
+	"chancery/ca/pkcs7"
 	"chancery/web"
 	"chancery/web/problem"
 )
@@ -41,7 +41,7 @@ func (s *Face) rootsPKCS7(c web.Context) error {
 	if err != nil {
 		return err
 	}
-	all, err := ca.CertsOnly(ders...)
+	all, err := pkcs7.CertsOnly(ders...)
 	if err != nil {
 		return err
 	}

@@ -27,7 +27,7 @@ func (s *server) newBoard(ctx context.Context) (*admin.Board, error) {
 		acts.Keys{HSM: s.hsm, Authority: s.authority, InUse: s.keyInUse},
 		acts.Members{HSM: s.hsm, Tokens: s.tokens(), Rosters: s.db.Admin().Rosters, DeviceSO: s.cfg.DeviceSO, Log: s.log},
 		acts.Backups{HSM: s.hsm, Tokens: s.tokens(), Ledger: s.ledger, Checkpoints: s.checkpoint},
-		acts.Issuers{HSM: s.hsm, Authority: s.authority, Log: s.log},
+		acts.Issuers{HSM: s.hsm, Authority: s.authority, Adoptions: s.adoptions, Log: s.log},
 		acts.Certificates{Authority: s.authority, PublicURL: s.cfg.PublicURL},
 		acts.Policies{Book: s.policies, HasIssuer: hasIssuer},
 		acts.Signatures{Signer: s.files},

@@ -7,6 +7,8 @@ import (
 	"fmt"
 	"net/http"
 
+	"chancery/ca"
+	"chancery/ca/adopt"
 	"chancery/web"
 	"chancery/web/kms/aws"
 	"chancery/web/kms/gateway"
@@ -73,7 +75,7 @@ func (s *server) newEdge(ctx context.Context, f *services, pages http.Handler) (
 		},
 		&keys.Face{Authority: s.authority, Lifecycle: s.hsm.Lifecycle, Imports: s.hsm.Imports, Cluster: s.hsm},
 		&cas.Face{
-			Registry: s.authority.Registry, Importer: s.authority.Revoker, Archive: s.authority.Archive,
+			Registry: s.authority.Registry, Importer: importer{s.adoptions, s.authority.Revoker}, Archive: s.authority.Archive,
 			Drills: f.drills,
 		},
 		&backups.Face{Backups: s.backups(), BackupCandidate: tokens.recipientParameters},
@@ -97,4 +99,10 @@ func (s *server) newEdge(ctx context.Context, f *services, pages http.Handler) (
 		&repository.Face{Registry: s.authority.Registry, Publisher: s.authority.Publisher, Responder: f.ocsp},
 		&landing.Face{Landing: f.landing},
 	)
+}
+
+// importer takes the certificates of other CAs to one part, and lost CRLs to another.
+type importer struct {
+	*adopt.Service
+	*ca.Revoker
 }

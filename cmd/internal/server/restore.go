@@ -8,6 +8,7 @@ import (
 	"chancery/admin"
 	"chancery/audit"
 	"chancery/ca"
+	"chancery/ca/adopt"
 	"chancery/cmd/internal/config"
 	"chancery/hsmstore"
 	"chancery/internal/exit"
@@ -72,12 +73,12 @@ func (s *server) restore(ctx context.Context, m *backup.Manifest, w *admin.Warra
 		return fmt.Errorf("storing officers and admin token: %w", err)
 	}
 	// 3. The issuers, what they revoked, and their CRLs.
-	from := ca.Predecessor{Origin: m.Origin, Manifest: m.Hash, Grant: g.Hash()}
-	carried, err := ca.RestoreIssuers(ctx, s.ledger, from, m.RestoredIssuers)
+	from := adopt.Predecessor{Origin: m.Origin, Manifest: m.Hash, Grant: g.Hash()}
+	carried, err := adopt.RestoreIssuers(ctx, s.ledger, from, m.RestoredIssuers)
 	if err != nil {
 		return err
 	}
-	if err := ca.CarryBlocked(ctx, s.ledger, from, m.BlockedKeys); err != nil {
+	if err := adopt.CarryBlocked(ctx, s.ledger, from, m.BlockedKeys); err != nil {
 		return err
 	}
 	if err := s.buildCA(ctx); err != nil {

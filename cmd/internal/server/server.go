@@ -19,6 +19,7 @@ import (
 	"chancery/audit"
 	"chancery/audit/verify"
 	"chancery/ca"
+	"chancery/ca/adopt"
 	"chancery/cmd/internal/config"
 	"chancery/dbstore"
 	"chancery/hsmstore"
@@ -68,6 +69,7 @@ type server struct {
 	files      *signing.Signer
 	sealer     *kms.Service
 	authority  *ca.Authority
+	adoptions  *adopt.Service
 	checkpoint *audit.Checkpointer
 	sweeper    *verify.Sweeper
 	outside    *outside
@@ -342,8 +344,8 @@ func (s *server) buildCA(ctx context.Context) error {
 		return err
 	}
 	s.sealer = s.newSealing()
-	s.authority, err = ca.New(ctx, ca.Config{
-		Also:        s.jobsForRow,
+	caConfig := ca.Config{
+		CommitWith:  s.jobsForRow,
 		Policies:    s.policies,
 		Keys:        s.hsm,
 		Ledger:      s.ledger,
@@ -356,10 +358,12 @@ func (s *server) buildCA(ctx context.Context) error {
 		HasAccount: func(ctx context.Context, key crypto.PublicKey) (bool, error) {
 			return acme.HasAccount(ctx, s.db.ACME(), key)
 		},
-	})
+	}
+	s.authority, err = ca.New(ctx, caConfig)
 	if err != nil {
 		return err
 	}
+	s.adoptions = adopt.New(s.authority.Registry, caConfig)
 	pending, err := s.db.CA().PendingIssuers(ctx)
 	if err != nil {
 		return err

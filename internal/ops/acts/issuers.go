@@ -12,6 +12,7 @@ import (
 	"chancery/admin"
 	"chancery/audit"
 	"chancery/ca"
+	"chancery/ca/adopt"
 	"chancery/hsmstore"
 )
 
@@ -19,6 +20,7 @@ import (
 type Issuers struct {
 	HSM       *hsmstore.Store
 	Authority *ca.Authority
+	Adoptions *adopt.Service
 	Log       *slog.Logger
 }
 
@@ -121,7 +123,7 @@ func (a Issuers) checkAdoptIssuer(parameters []byte) ([]string, error) {
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), inspectTime)
 	defer cancel()
-	if _, err := a.Authority.Registry.Adoptable(ctx, spec); err != nil {
+	if _, err := a.Adoptions.Adoptable(ctx, spec); err != nil {
 		return nil, err
 	}
 	return Derive(admin.AdoptIssuer, parameters)
@@ -132,7 +134,7 @@ func (a Issuers) adoptIssuer(ctx context.Context, g *admin.Grant, parameters []b
 	if err != nil {
 		return nil, err
 	}
-	if err := a.Authority.Registry.Adopt(ctx, g, spec); err != nil {
+	if err := a.Adoptions.Adopt(ctx, g, spec); err != nil {
 		return nil, err
 	}
 	if err := a.Authority.Publisher.FreshCRLs(ctx); err != nil {

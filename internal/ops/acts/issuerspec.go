@@ -9,6 +9,7 @@ import (
 	"chancery/admin"
 	"chancery/audit"
 	"chancery/ca"
+	"chancery/ca/adopt"
 	"chancery/ca/certprofile"
 	"chancery/hsmstore"
 	"chancery/hsmstore/hsmconfig"
@@ -83,12 +84,12 @@ func crossActs(parameters []byte) ([]string, error) {
 }
 
 // adoptedIssuer reads the parameters of admin.AdoptIssuer.
-func adoptedIssuer(parameters []byte) (ca.AdoptedIssuer, error) {
+func adoptedIssuer(parameters []byte) (adopt.Issuer, error) {
 	p, err := DecodeParameters[admin.AdoptIssuerParameters](parameters)
 	if err != nil {
-		return ca.AdoptedIssuer{}, err
+		return adopt.Issuer{}, err
 	}
-	return ca.AdoptedIssuer{
+	return adopt.Issuer{
 		Name:      p.Name,
 		KeyName:   p.Key,
 		DER:       p.Certificate,

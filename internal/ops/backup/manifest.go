@@ -14,6 +14,7 @@ import (
 	"chancery/admin"
 	"chancery/audit"
 	"chancery/ca"
+	"chancery/ca/adopt"
 	"chancery/hsmstore"
 	"chancery/internal/exit"
 )
@@ -96,7 +97,7 @@ type Manifest struct {
 	Size            uint64 // of that
 	Revoked         int    // certificates on the CRLs
 	WrappedKeys     []hsmstore.BackupKey
-	RestoredIssuers []ca.RestoredIssuer
+	RestoredIssuers []adopt.RestoredIssuer
 	BlockedKeys     []ca.BlockedKey
 }
 
@@ -190,7 +191,7 @@ func (m *Manifest) decodeContents() error {
 			return fmt.Errorf("issuer %s: %w", audit.Text(i.Name, 64), err)
 		}
 		certs[i.Name] = cert
-		r := ca.RestoredIssuer{
+		r := adopt.RestoredIssuer{
 			Name:      i.Name,
 			KeyName:   i.Key,
 			Parent:    i.Parent,

@@ -10,5 +10,5 @@
 //
 // Losing the race for a job is not an error, because an error would make the sequencer store its whole batch a
 // second time. A job that is requested again while it runs will run once more. Jobs commit with a certificate or
-// CRL through ca.Config.Also, so package ca knows nothing of notices or publishing.
+// CRL through ca.Config.CommitWith, so package ca knows nothing of notices or publishing.
 package jobs

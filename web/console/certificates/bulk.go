@@ -12,6 +12,7 @@ import (
 
 	"chancery/admin"
 	"chancery/ca"
+	"chancery/ca/certsearch"
 	"chancery/web/console/kit"
 	"chancery/web/console/urls"
 )
@@ -94,7 +95,7 @@ func (pg *Pages) countRevocable(ctx context.Context, v *kit.View, r *kit.Request
 	d.Uncounted = d.chosen.More && !d.TooMany
 	d.Officers = pg.RevokeAlone > 0 && d.Number > pg.RevokeAlone
 	d.CannotRequest = d.Officers && r.Session.Officer.Name == ""
-	var bad *ca.SearchError
+	var bad *certsearch.Error
 	if errors.As(err, &bad) {
 		d.Bad, err = searchError(v, bad), nil
 	}

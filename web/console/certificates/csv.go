@@ -6,6 +6,7 @@ import (
 
 	"chancery/ca"
 	"chancery/ca/catalog"
+	"chancery/ca/certsearch"
 	"chancery/web/console/kit"
 )
 
@@ -13,7 +14,7 @@ import (
 // aborted, so that a partial file does not look complete.
 func (pg *Pages) certificatesCSV(w http.ResponseWriter, r *kit.Request) error {
 	now := r.Site.Now()
-	terms, err := ca.ParseSearch(strings.TrimSpace(r.URL.Query().Get("q")), now)
+	terms, err := certsearch.Parse(strings.TrimSpace(r.URL.Query().Get("q")), now)
 	if err != nil {
 		return kit.Failure{Status: http.StatusBadRequest, Text: "error.form", Detail: kit.Untrusted(err.Error())}
 	}

@@ -4,7 +4,7 @@ import (
 	"net/http"
 
 	"chancery/admin"
-	"chancery/ca"
+	"chancery/ca/pkcs7"
 	"chancery/internal/certfile"
 	"chancery/web/console/kit"
 )
@@ -45,7 +45,7 @@ func (pg *Pages) certificatePKCS7(w http.ResponseWriter, r *kit.Request) error {
 	if err != nil {
 		return err
 	}
-	b, err := ca.CertsOnly(append([][]byte{found.DER}, found.Chain...)...)
+	b, err := pkcs7.CertsOnly(append([][]byte{found.DER}, found.Chain...)...)
 	if err != nil {
 		return err
 	}

@@ -6,18 +6,19 @@ import (
 
 	"chancery/admin"
 	"chancery/ca"
+	"chancery/ca/certsearch"
 	"chancery/web/console/kit"
 	"chancery/web/console/urls"
 )
 
 func (pg *Pages) findByName(ctx context.Context, v *kit.View, q string) (out []kit.Hit, err error) {
-	terms, err := ca.ParseSearch(q, v.Now)
+	terms, err := certsearch.Parse(q, v.Now)
 	if err != nil || !v.Session.Principal.MaySome(admin.ReadCertificates) {
 		return nil, nil // not a valid certificate search
 	}
 	found, err := pg.Inventory.Certificates(ctx,
 		ca.Query{Limit: kit.MaxHits + 1, Terms: terms, At: v.Now, Within: ca.Readable(v.Session.Principal)})
-	var bad *ca.SearchError
+	var bad *certsearch.Error
 	if errors.As(err, &bad) {
 		return nil, nil
 	}

@@ -12,6 +12,7 @@ import (
 
 	"chancery/admin"
 	"chancery/ca"
+	"chancery/ca/certsearch"
 	"chancery/internal/certfile"
 	"chancery/web/console/kit"
 )
@@ -68,19 +69,19 @@ func Rows(v *kit.View, found []*ca.Certificate) (out []Row) {
 // stateBadge is the current state of a certificate.
 func stateBadge(v *kit.View, c *ca.Certificate) kit.Badge {
 	switch {
-	case c.Is(ca.Held, v.Now):
+	case c.Is(certsearch.Held, v.Now):
 		return v.Badge("bad", "state.held")
 	case c.Revoked != nil:
 		return v.Badge("bad", "state.revoked")
-	case c.Is(ca.Lapsed, v.Now):
+	case c.Is(certsearch.Lapsed, v.Now):
 		return v.Badge("bad", "state.expired")
-	case c.Is(ca.Expired, v.Now):
+	case c.Is(certsearch.Expired, v.Now):
 		return v.Badge("idle", "state.expired")
 	case v.Now.Before(c.NotBefore):
 		return v.Badge("idle", "state.notYet")
-	case c.Is(ca.Expiring, v.Now):
+	case c.Is(certsearch.Expiring, v.Now):
 		return v.Badge("warn", "state.expiring")
-	case c.Is(ca.Overdue, v.Now):
+	case c.Is(certsearch.Overdue, v.Now):
 		return v.Badge("warn", "state.overdue")
 	}
 	return v.Badge("ok", "state.valid")
@@ -120,7 +121,7 @@ type expiryRow struct {
 // list is GET /console/certificates: keyset pages.
 func (pg *Pages) list(w http.ResponseWriter, r *kit.Request) error {
 	q := strings.TrimSpace(r.URL.Query().Get("q"))
-	d := certificatesData{Query: kit.Sanitize(q, ca.MaxSearch)}
+	d := certificatesData{Query: kit.Sanitize(q, certsearch.MaxLength)}
 	if b := r.URL.Query().Get("before"); b != "" {
 		var err error
 		if d.Before, err = ca.ParseNext(b); err != nil {
@@ -130,12 +131,12 @@ func (pg *Pages) list(w http.ResponseWriter, r *kit.Request) error {
 	v := r.View("certificates", "certificates.title", nil)
 	d.Examples = searchExamples(v)
 	var found ca.Page
-	terms, err := ca.ParseSearch(q, v.Now)
+	terms, err := certsearch.Parse(q, v.Now)
 	if err == nil {
 		found, err = pg.findSorted(r, v, &d,
 			ca.Query{Before: d.Before, Limit: kit.PerPage, Terms: terms, At: v.Now, Within: ca.Readable(r.Session.Principal)})
 	}
-	var bad *ca.SearchError
+	var bad *certsearch.Error
 	if errors.As(err, &bad) {
 		d.Bad = searchError(v, bad)
 	} else if err != nil {
@@ -167,7 +168,7 @@ func (pg *Pages) list(w http.ResponseWriter, r *kit.Request) error {
 }
 
 // searchError says which search term is wrong and what is allowed instead.
-func searchError(v *kit.View, e *ca.SearchError) string {
+func searchError(v *kit.View, e *certsearch.Error) string {
 	var word []any
 	if e.Word != "" {
 		word = append(word, kit.Sanitize(e.Word, kit.MaxRunes))

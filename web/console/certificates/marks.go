@@ -12,6 +12,7 @@ import (
 	"chancery/audit"
 	"chancery/ca"
 	"chancery/ca/catalog"
+	"chancery/ca/certsearch"
 	"chancery/web/console/kit"
 	"chancery/web/console/urls"
 )
@@ -20,11 +21,11 @@ import (
 type mark struct {
 	name       string // in paths and in the keys of texts
 	permission admin.Permission
-	state      ca.State // that certificates must have; "": any
+	state      certsearch.State // that certificates must have; "": any
 }
 
 var (
-	dismissal = mark{"dismiss", admin.RevokeCertificates, ca.Lapsed}
+	dismissal = mark{"dismiss", admin.RevokeCertificates, certsearch.Lapsed}
 	ownership = mark{"owner", admin.IssueCertificates, ""}
 )
 
@@ -35,7 +36,7 @@ func (m mark) allows(v *kit.View, c *ca.Certificate) bool {
 func (m mark) query(v *kit.View, text string) (ca.Query, error) {
 	q, err := readableQuery(v, text)
 	if m.state != "" {
-		q.Terms = append(q.Terms, ca.Term{Key: ca.ByState, Text: string(m.state)})
+		q.Terms = append(q.Terms, certsearch.Term{Key: certsearch.ByState, Text: string(m.state)})
 	}
 	return q, err
 }
@@ -194,7 +195,7 @@ func (pg *Pages) addCare(ctx context.Context, v *kit.View, d *certificateData, c
 	d.Owner, d.careData = kit.Untrusted(n.Owner), careData{
 		Note: n, Notes: kit.Snippet(n.Text), NotedBy: kit.Untrusted(kit.Person(n.By)), NotedAt: v.Timestamp(n.At),
 		DismissedBy: kit.Untrusted(kit.Person(dismissed.By)), DismissedAt: v.Timestamp(dismissed.At),
-		Lapsed:     c.Is(ca.Lapsed, v.Now) && d.RenewedBy == "",
+		Lapsed:     c.Is(certsearch.Lapsed, v.Now) && d.RenewedBy == "",
 		KeyUnsaved: slices.ContainsFunc(unsaved, func(u *ca.Certificate) bool { return u.Done == c.Done }),
 		MayIssue:   ownership.allows(v, c),
 		MayRevoke:  v.MayOn(admin.RevokeCertificates, admin.Resource{Issuer: c.Issuer, Profile: c.Profile}),

@@ -34,7 +34,7 @@ type Inventory interface {
 	CertificateByDER(ctx context.Context, der []byte) (*ca.Certificate, error)
 	// SameKey finds the others that have the key of a certificate and are valid.
 	SameKey(ctx context.Context, c *ca.Certificate) ([]*ca.Certificate, error)
-	// Certificates finds certificates, newest first. Errors: *ca.SearchError.
+	// Certificates finds certificates, newest first. Errors: *certsearch.Error.
 	Certificates(ctx context.Context, q ca.Query) (ca.Page, error)
 	// Renewal finds the predecessor and successor of a certificate.
 	Renewal(ctx context.Context, c *ca.Certificate) (ca.Renewal, error)

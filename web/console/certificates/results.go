@@ -11,6 +11,7 @@ import (
 
 	"chancery/ca"
 	"chancery/ca/catalog"
+	"chancery/ca/certsearch"
 	"chancery/web/console/kit"
 	"chancery/web/console/urls"
 )
@@ -44,19 +45,22 @@ func (pg *Pages) findSorted(r *kit.Request, v *kit.View, d *certificatesData, q 
 type columns struct{ Revocation, Renewed, Owner, Issuer, Profile, Requester, Serial bool }
 
 // chooseColumns shows what helps with this search, and leaves out what it already says.
-func (pg *Pages) chooseColumns(ctx context.Context, v *kit.View, d *certificatesData, terms []ca.Term, found []*ca.Certificate) error {
+func (pg *Pages) chooseColumns(
+	ctx context.Context, v *kit.View, d *certificatesData, terms []certsearch.Term, found []*ca.Certificate,
+) error {
 	notes, err := pg.Catalog.Notes(ctx, ca.Readable(v.Session.Principal), found...)
 	if err != nil {
 		return err
 	}
-	asks := func(key ca.Key, states ...ca.State) bool {
-		return slices.ContainsFunc(terms, func(t ca.Term) bool {
-			return !t.Not && t.Key == key && (states == nil || slices.Contains(states, ca.State(t.Text)))
+	asks := func(key certsearch.Key, states ...certsearch.State) bool {
+		return slices.ContainsFunc(terms, func(t certsearch.Term) bool {
+			return !t.Not && t.Key == key && (states == nil || slices.Contains(states, certsearch.State(t.Text)))
 		})
 	}
 	c := columns{
-		Revocation: asks(ca.ByState, ca.Revoked, ca.Held), Renewed: asks(ca.ByExpiry) || asks(ca.ByState, ca.Expiring, ca.Expired),
-		Profile: !asks(ca.ByProfile), Requester: !asks(ca.ByAccount), Serial: catalog.NaturalOrder(terms) == "",
+		Revocation: asks(certsearch.ByState, certsearch.Revoked, certsearch.Held), Renewed: asks(certsearch.ByExpiry) ||
+			asks(certsearch.ByState, certsearch.Expiring, certsearch.Expired),
+		Profile: !asks(certsearch.ByProfile), Requester: !asks(certsearch.ByAccount), Serial: catalog.NaturalOrder(terms) == "",
 	}
 	for i, one := range found {
 		d.Rows[i].Owner = kit.Untrusted(notes[i].Owner)
@@ -69,13 +73,13 @@ func (pg *Pages) chooseColumns(ctx context.Context, v *kit.View, d *certificates
 
 // readableQuery is a search among the certificates that the user may read.
 func readableQuery(v *kit.View, text string) (ca.Query, error) {
-	terms, err := ca.ParseSearch(text, v.Now)
+	terms, err := certsearch.Parse(text, v.Now)
 	return ca.Query{Limit: 500, Terms: terms, At: v.Now, Within: ca.Readable(v.Session.Principal)}, searchFailure(v, err)
 }
 
 // searchFailure turns a mistake in a search into an error page.
 func searchFailure(v *kit.View, err error) error {
-	if bad, ok := errors.AsType[*ca.SearchError](err); ok {
+	if bad, ok := errors.AsType[*certsearch.Error](err); ok {
 		return kit.Failure{Status: http.StatusBadRequest, Text: "error.form", Detail: kit.Untrusted(searchError(v, bad))}
 	}
 	return err

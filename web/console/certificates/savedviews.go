@@ -9,7 +9,7 @@ import (
 
 	"chancery/admin/sessions"
 	"chancery/audit"
-	"chancery/ca"
+	"chancery/ca/certsearch"
 	"chancery/web/console/kit"
 	"chancery/web/console/urls"
 )
@@ -79,7 +79,7 @@ func (pg *Pages) saveView(w http.ResponseWriter, r *kit.Request) error {
 	ctx, cancel := r.Detach()
 	defer cancel()
 	name, q := audit.Text(strings.TrimSpace(r.Fields.Get("name")), maxViewName), strings.TrimSpace(r.Fields.Get("q"))
-	_, err := ca.ParseSearch(q, r.Site.Now())
+	_, err := certsearch.Parse(q, r.Site.Now())
 	// what follows a PEM is not searched for
 	if err != nil || q == "" || len(q) > maxViewQuery || !utf8.ValidString(q) || strings.ContainsRune(q, 0) || name == "" {
 		return kit.Failure{Status: http.StatusUnprocessableEntity, Text: "error.view"}

@@ -12,6 +12,7 @@ import (
 	"chancery/admin"
 	"chancery/ca"
 	"chancery/ca/certprofile"
+	"chancery/ca/certsearch"
 	"chancery/ca/csr"
 	"chancery/web/console/certificates"
 	"chancery/web/console/kit"
@@ -157,7 +158,7 @@ func (pg *Pages) newForm(r *kit.Request, v *kit.View, m mode, asked wish, earlie
 }
 
 func mayRevoke(r *kit.Request, c *ca.Certificate) bool {
-	return !c.Is(ca.Revoked, r.Site.Now()) &&
+	return !c.Is(certsearch.Revoked, r.Site.Now()) &&
 		r.Session.Principal.May(admin.RevokeCertificates, admin.Resource{Issuer: c.Issuer, Profile: c.Profile})
 }
 

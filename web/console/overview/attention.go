@@ -10,6 +10,7 @@ import (
 	"chancery/admin"
 	"chancery/audit"
 	"chancery/ca"
+	"chancery/ca/certsearch"
 	"chancery/hsmstore"
 	"chancery/internal/ops/notices"
 	"chancery/web/console/kit"
@@ -132,7 +133,7 @@ func (pg *Pages) overdueNotices(ctx context.Context, v *kit.View) ([]notice, err
 		return nil, nil
 	}
 	const search = "state:overdue"
-	terms, err := ca.ParseSearch(search, v.Now)
+	terms, err := certsearch.Parse(search, v.Now)
 	if err != nil {
 		return nil, err
 	}

@@ -33,7 +33,7 @@ type Cluster interface {
 
 // Inventory is the part of the CA that finds certificates.
 type Inventory interface {
-	// Certificates finds certificates, newest first. Errors: *ca.SearchError.
+	// Certificates finds certificates, newest first. Errors: *certsearch.Error.
 	Certificates(ctx context.Context, q ca.Query) (ca.Page, error)
 	// Expiry counts the certificates that expire on each day of a period.
 	Expiry(ctx context.Context, from, until time.Time, within []ca.Scope) ([]ca.ExpiryCount, error)

@@ -7,6 +7,7 @@ import (
 	"chancery/admin"
 	"chancery/ca"
 	"chancery/ca/catalog"
+	"chancery/ca/certsearch"
 	"chancery/web/console/certificates"
 	"chancery/web/console/kit"
 	"chancery/web/console/officers"
@@ -23,7 +24,7 @@ func (pg *Pages) lapsedNotices(ctx context.Context, v *kit.View) (out []notice, 
 	}
 	q := ca.Query{
 		Limit:  lapsedShown,
-		Terms:  []ca.Term{{Key: ca.ByState, Text: string(ca.Lapsed)}},
+		Terms:  []certsearch.Term{{Key: certsearch.ByState, Text: string(certsearch.Lapsed)}},
 		At:     v.Now,
 		Within: ca.Readable(v.Session.Principal),
 	}

@@ -12,6 +12,7 @@ import (
 
 	"chancery/admin"
 	"chancery/ca"
+	"chancery/ca/adopt"
 	"chancery/internal/api"
 	"chancery/internal/ops/hierarchy"
 	"chancery/internal/serial"
@@ -65,8 +66,8 @@ type Archive interface {
 
 // Importer records what an issuer issued and revoked elsewhere.
 type Importer interface {
-	// Foreign imports certificates that another CA issued with an issuer's key. It is safe to repeat.
-	Foreign(ctx context.Context, r ca.ForeignRequest) (ca.ForeignResult, error)
+	// ImportCertificates imports certificates that another CA issued with an issuer's key. It is safe to repeat.
+	ImportCertificates(ctx context.Context, r adopt.ImportRequest) (adopt.ImportResult, error)
 	// ImportCRL revokes what a CRL of an issuer lists and is not revoked here. It is safe to repeat.
 	ImportCRL(ctx context.Context, r ca.CRLRequest) (ca.CRLResult, error)
 }
@@ -142,7 +143,7 @@ func (s *Face) importCertificates(c web.Context) error {
 	if n := len(body.Certificates); n == 0 || n > web.MaxSerials {
 		return problem.New(problem.BadParameter, "give 1 to %d certificates", web.MaxSerials).At("/certificates", "")
 	}
-	r := ca.ForeignRequest{
+	r := adopt.ImportRequest{
 		Issuer:    name,
 		Evidence:  [32]byte(source),
 		DryRun:    body.DryRun,
@@ -166,7 +167,7 @@ func (s *Face) importCertificates(c web.Context) error {
 	}
 	ctx, cancel := web.DetachSlow(c)
 	defer cancel()
-	res, err := s.Importer.Foreign(ctx, r)
+	res, err := s.Importer.ImportCertificates(ctx, r)
 	if err != nil {
 		return err
 	}

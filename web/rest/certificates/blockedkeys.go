@@ -12,6 +12,7 @@ import (
 
 	"chancery/admin"
 	"chancery/ca"
+	"chancery/ca/certsearch"
 	"chancery/internal/api"
 	"chancery/web"
 	"chancery/web/problem"
@@ -79,7 +80,7 @@ func (s *BlockedKeys) blockKey(c web.Context) error {
 	if err := web.ReadJSON(c, &body); err != nil {
 		return err
 	}
-	key, err := ca.KeyOf(body.Key)
+	key, err := certsearch.KeyOf(body.Key)
 	if err != nil {
 		return err
 	}

@@ -103,7 +103,7 @@ type Inventory interface {
 	CertificateByDER(ctx context.Context, der []byte) (*ca.Certificate, error)
 	// Evidence returns what a certificate is based on; audit.ErrNotFound: none was kept.
 	Evidence(ctx context.Context, c *ca.Certificate) (audit.Evidence, error)
-	// Certificates finds certificates, newest first. Errors: *ca.SearchError.
+	// Certificates finds certificates, newest first. Errors: *certsearch.Error.
 	Certificates(ctx context.Context, q ca.Query) (ca.Page, error)
 	// Renewal finds a certificate's predecessor and successor.
 	Renewal(ctx context.Context, c *ca.Certificate) (ca.Renewal, error)

@@ -127,7 +127,7 @@ func (s *Issuance) cfsslIssue(c web.Context, who admin.Principal, requester stri
 		if err != nil {
 			return err
 		}
-		r.Names, r.Instead = append(r.Names, n), true
+		r.Names, r.OverrideNames = append(r.Names, n), true
 	}
 	ctx, cancel := web.Detach(c)
 	defer cancel()

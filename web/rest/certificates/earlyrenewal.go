@@ -9,6 +9,7 @@ import (
 	"chancery/acme"
 	"chancery/admin"
 	"chancery/ca"
+	"chancery/ca/certsearch"
 	"chancery/internal/api"
 	"chancery/web"
 	"chancery/web/problem"
@@ -103,7 +104,7 @@ func (s *EarlyRenewal) renewNamed(ctx context.Context, c web.Context, serials []
 func (s *EarlyRenewal) renewFound(c web.Context, query string) (func(context.Context) ([]string, error), error) {
 	q := ca.Query{At: time.Now(), Within: ca.Readable(web.Principal(c)), Limit: web.MaxLimit}
 	var err error
-	if q.Terms, err = ca.ParseSearch(query, q.At); err != nil {
+	if q.Terms, err = certsearch.Parse(query, q.At); err != nil {
 		return nil, err
 	}
 	over := false

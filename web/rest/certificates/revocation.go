@@ -15,6 +15,7 @@ import (
 
 	"chancery/admin"
 	"chancery/ca"
+	"chancery/ca/certsearch"
 	"chancery/internal/api"
 	"chancery/internal/certfile"
 	"chancery/internal/refusal"
@@ -304,7 +305,7 @@ func (s *Revocation) revokeMany(c web.Context) error {
 		})
 	} else {
 		var key [32]byte
-		if key, err = ca.KeyOf(body.Key); err == nil {
+		if key, err = certsearch.KeyOf(body.Key); err == nil {
 			res, err = s.Revoker.RevokeKey(ctx, ask, key)
 		}
 	}

@@ -14,6 +14,8 @@ import (
 	"chancery/admin"
 	"chancery/ca"
 	"chancery/ca/catalog"
+	"chancery/ca/certsearch"
+	"chancery/ca/pkcs7"
 	"chancery/internal/api"
 	"chancery/internal/refusal"
 	"chancery/web"
@@ -126,10 +128,10 @@ func readQuery(c web.Context, allowed ...string) (q ca.Query, search url.Values,
 			}
 			v = strings.ToLower(v)
 			search.Set(key, v)
-			q.Terms = append(q.Terms, ca.Term{Key: ca.BySAN, Text: v, ASCII: v})
+			q.Terms = append(q.Terms, certsearch.Term{Key: certsearch.BySAN, Text: v, ASCII: v})
 		case "q":
 			search.Set(key, v)
-			terms, err := ca.ParseSearch(v, q.At)
+			terms, err := certsearch.Parse(v, q.At)
 			if err != nil {
 				return q, nil, err
 			}
@@ -273,7 +275,7 @@ func asPEM(c *ca.Certificate) ([]byte, error) {
 }
 func asDER(c *ca.Certificate) ([]byte, error) { return c.DER, nil }
 func asPKCS7(c *ca.Certificate) ([]byte, error) {
-	return ca.CertsOnly(append([][]byte{c.DER}, c.Chain...)...)
+	return pkcs7.CertsOnly(append([][]byte{c.DER}, c.Chain...)...)
 }
 
 // renewal finds the neighbours of a certificate, of those that the caller may read.

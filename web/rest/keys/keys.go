@@ -67,8 +67,8 @@ type Imports interface {
 
 // Authority is the part of the CA that these routes use.
 type Authority interface {
-	// AskFor creates the DER CSR with which an issuer's key asks another CA for a certificate.
-	AskFor(ctx context.Context, key string, subject map[string]string, requester string) ([]byte, error)
+	// CreateCSR creates the DER CSR with which an issuer's key asks another CA for a certificate.
+	CreateCSR(ctx context.Context, key string, subject map[string]string, requester string) ([]byte, error)
 }
 
 // listKeys handles GET /api/v1/keys.
@@ -188,7 +188,7 @@ func (s *Face) certificateRequest(c web.Context) error {
 	}
 	ctx, cancel := web.Detach(c)
 	defer cancel()
-	der, err := s.Authority.AskFor(ctx, name, body.Subject, web.Requester(c))
+	der, err := s.Authority.CreateCSR(ctx, name, body.Subject, web.Requester(c))
 	if err != nil {
 		return err
 	}

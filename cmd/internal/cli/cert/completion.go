@@ -5,7 +5,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"chancery/ca"
+	"chancery/ca/certsearch"
 	"chancery/cmd/internal/cli/client"
 	"chancery/cmd/internal/cli/command"
 	"chancery/internal/api"
@@ -13,11 +13,11 @@ import (
 
 // searchWords returns what a search for certificates can begin with.
 func searchWords(context.Context, *cobra.Command) (out []string) {
-	for _, s := range ca.States {
+	for _, s := range certsearch.States {
 		out = append(out, "state:"+string(s))
 	}
-	for _, k := range ca.SearchKeys {
-		if k != ca.ByState {
+	for _, k := range certsearch.Keys {
+		if k != certsearch.ByState {
 			out = append(out, string(k)+":")
 		}
 	}

@@ -18,6 +18,7 @@ import (
 
 	"chancery/admin"
 	"chancery/ca"
+	"chancery/ca/certsearch"
 	"chancery/cmd/internal/cli/client"
 	"chancery/cmd/internal/cli/command"
 	"chancery/internal/api"
@@ -336,7 +337,7 @@ func certUnblockKey() *cobra.Command {
 		Use: "unblock-key KEY --reason TEXT", Short: "Unblock a public key",
 		Long: "KEY is its SHA-256 as chancery cert blocked-keys shows it, or a PEM file.",
 	}, func(r *client.Remote, c *cobra.Command, key, reason string) error {
-		hash, err := ca.KeyOf(key)
+		hash, err := certsearch.KeyOf(key)
 		if err != nil {
 			return err
 		}

@@ -19,10 +19,10 @@ import (
 // foreignCertificates are the purposes of keys that other CAs certify too.
 var foreignCertificates = []audit.Purpose{audit.PurposeIssuer, audit.PurposeCode, audit.PurposeDocument, audit.PurposeTimestamp}
 
-// AskFor creates a CSR (PKCS #10, RFC 2986) with which another CA can certify a key. It is DER and holds only a subject. For
+// CreateCSR creates a CSR (PKCS #10, RFC 2986) with which another CA can certify a key. It is DER and holds only a subject. For
 // an issuer's key that is the subject it is bound to, whatever the argument says. Like every signature, this one is made
 // under an intent.
-func (a *Authority) AskFor(ctx context.Context, keyName string, subject map[string]string, requester string) ([]byte, error) {
+func (a *Authority) CreateCSR(ctx context.Context, keyName string, subject map[string]string, requester string) ([]byte, error) {
 	key, err := a.cfg.Keys.Key(keyName)
 	if err != nil {
 		return nil, err

@@ -1,6 +1,7 @@
 package ca
 
 import (
+	"bytes"
 	"context"
 	"fmt"
 	"time"
@@ -39,8 +40,8 @@ func (f *peerIssuers) notify() {
 	}
 }
 
-// learnPause gives a new issuer's key time to reach this node's HSMs.
-const learnPause = 500 * time.Millisecond
+// reloadPause gives a new issuer's key time to reach this node's HSMs.
+const reloadPause = 500 * time.Millisecond
 
 // followIssuers loads the issuers and cross-certificates of other nodes until ctx is done.
 func (reg *Registry) followIssuers(ctx context.Context) {
@@ -50,12 +51,12 @@ func (reg *Registry) followIssuers(ctx context.Context) {
 			return
 		case <-reg.others.news:
 		}
-		for whole := false; !whole; {
+		for complete := false; !complete; {
 			var err error
-			if whole, err = reg.reload(ctx); err != nil {
+			if complete, err = reg.reload(ctx); err != nil {
 				reg.cfg.Log.Warn("the issuers of other nodes cannot be read now", "err", err)
 			}
-			if !whole && sleep(ctx, learnPause) != nil {
+			if !complete && sleep(ctx, reloadPause) != nil {
 				return
 			}
 		}
@@ -63,27 +64,47 @@ func (reg *Registry) followIssuers(ctx context.Context) {
 }
 
 // reload reports whether all issuers can sign here.
-func (reg *Registry) reload(ctx context.Context) (whole bool, err error) {
+func (reg *Registry) reload(ctx context.Context) (complete bool, err error) {
 	reg.replacing.Lock()
 	defer reg.replacing.Unlock()
 	recs, err := reg.cfg.Storage.Issuers.Issuers(ctx)
 	if err != nil {
 		return false, fmt.Errorf("reading issuers: %w", err)
 	}
-	whole = true
+	complete = true
 	for _, r := range recs {
-		if !reg.hasCertificate(r.Name, r.DER) {
-			if err := reg.addIssuer(PutIssuer{Name: r.Name, KeyName: r.KeyName, Parent: r.Parent, DER: r.DER}, r.Adoption); err != nil {
-				reg.cfg.Log.Debug("an issuer of another node cannot sign here yet", "issuer", r.Name, "err", err)
-				whole = false
-				continue
-			}
-			reg.onChange()
+		isNew, err := reg.loadRecord(r)
+		if err != nil {
+			reg.cfg.Log.Debug("an issuer of another node cannot sign here yet", "issuer", r.Name, "err", err)
+			complete = false
+		}
+		if isNew {
 			reg.cfg.Log.Info("another node has created or renewed an issuer", "issuer", r.Name)
 		}
-		for _, c := range r.Cross {
-			reg.addCross(r.SPKI, c)
+	}
+	return complete, nil
+}
+
+// loadRecord brings one issuer up to date with its row, and reports whether its certificate is new here. The caller holds
+// reg.replacing.
+func (reg *Registry) loadRecord(r IssuerRecord) (isNew bool, err error) {
+	isNew = !reg.hasCertificate(r.Name, r.DER)
+	if isNew {
+		if err := reg.addIssuer(PutIssuer{Name: r.Name, KeyName: r.KeyName, Parent: r.Parent, DER: r.DER}, r.Adoption); err != nil {
+			return false, err
 		}
 	}
-	return whole, nil
+	for _, c := range r.Cross {
+		reg.addCross(r.SPKI, c)
+	}
+	if isNew {
+		reg.onChange()
+	}
+	return isNew, nil
+}
+
+// hasCertificate reports whether an issuer exists with exactly that certificate.
+func (reg *Registry) hasCertificate(name string, der []byte) bool {
+	i, err := reg.issuer(name)
+	return err == nil && bytes.Equal(i.cert.Raw, der)
 }

@@ -1,4 +1,5 @@
-package ca
+// Package pkcs7 writes certificate chains in the form that Windows and Java import.
+package pkcs7
 
 import (
 	"bytes"

@@ -1,4 +1,5 @@
-package ca
+// Package certsearch reads what a person types or pastes to find certificates. Packages ca and dbstore evaluate its terms.
+package certsearch
 
 import (
 	"bytes"
@@ -7,7 +8,6 @@ import (
 	"fmt"
 	"iter"
 	"maps"
-	"math/big"
 	"net/netip"
 	"regexp"
 	"slices"
@@ -42,8 +42,8 @@ const (
 	ByOwner   Key = "owner" // as noted by people, in any case
 )
 
-// SearchKeys lists the keys that can be written before a colon.
-var SearchKeys = []Key{ByCN, BySAN, BySerial, ByIssuer, ByState, ByExpiry, ByAccount, ByProfile, ByKey, ByOwner}
+// Keys lists the keys that can be written before a colon.
+var Keys = []Key{ByCN, BySAN, BySerial, ByIssuer, ByState, ByExpiry, ByAccount, ByProfile, ByKey, ByOwner}
 
 // State is the status of a certificate at a given time.
 type State string
@@ -62,9 +62,6 @@ const (
 // States lists all states.
 var States = []State{Good, Revoked, Held, Expired, Expiring, Overdue, Lapsed}
 
-// Soon is how long before expiry a certificate counts as expiring.
-const Soon = 14 * day
-
 // Term is one condition on certificates.
 type Term struct {
 	Not    bool // negates the term
@@ -80,8 +77,8 @@ type Term struct {
 	Until   time.Time // zero: no limit
 }
 
-// SearchError says which word of a search cannot be understood, and what is allowed.
-type SearchError struct {
+// Error says which word of a search cannot be understood, and what is allowed.
+type Error struct {
 	Fault   string // one of the keys of searchFaults
 	Word    string // as it was written, shortened
 	Allowed string // names that can appear there, if they are not always the same
@@ -105,10 +102,10 @@ var searchFaults = map[string]string{
 	"text":    "%s contains characters that cannot occur in a name",
 }
 
-// SearchFaults returns the faults that a [SearchError] can have, for translators.
-func SearchFaults() iter.Seq[string] { return maps.Keys(searchFaults) }
+// Faults returns the faults that a [Error] can have, for translators.
+func Faults() iter.Seq[string] { return maps.Keys(searchFaults) }
 
-func (e *SearchError) Error() string {
+func (e *Error) Error() string {
 	s := strings.Replace(searchFaults[e.Fault], "%s", plaintext.Quote(e.Word), 1)
 	if e.Allowed != "" {
 		s += "; allowed: " + e.Allowed
@@ -117,21 +114,21 @@ func (e *SearchError) Error() string {
 }
 
 func unsearchable(fault, word string) error {
-	return &SearchError{Fault: fault, Word: refusal.Clip(word)}
+	return &Error{Fault: fault, Word: refusal.Clip(word)}
 }
 
 // The limits of a search. A certificate with an RSA-4096 key is about 2,500 bytes in PEM.
 const (
-	MaxSearch  = 8 << 10
+	MaxLength  = 8 << 10
 	maxTerms   = 12
 	maxSerials = 100
 )
 
-// ParseSearch reads what a person types to find certificates. Words are substrings of names; key:value searches another
+// Parse reads what a person types to find certificates. Words are substrings of names; key:value searches another
 // field; a leading minus means "not"; quotes group words; all terms must match. A pasted PEM, or a serial in any usual form,
-// finds what it belongs to. The error is a [*SearchError].
-func ParseSearch(text string, now time.Time) ([]Term, error) {
-	if len(text) > MaxSearch {
+// finds what it belongs to. The error is a [*Error].
+func Parse(text string, now time.Time) ([]Term, error) {
+	if len(text) > MaxLength {
 		return nil, unsearchable("long", "")
 	}
 	if strings.Contains(text, "-----BEGIN ") {
@@ -219,7 +216,7 @@ func isAddress(s string) bool { _, err := netip.ParseAddr(s); return err == nil 
 func (w searchWord) term(now time.Time) (t Term, err error) {
 	t = Term{Not: w.not, Key: Key(w.key), Text: w.value}
 	bad := func(fault string) (Term, error) { return t, unsearchable(fault, w.whole) }
-	if t.Key != ByName && !slices.Contains(SearchKeys, t.Key) {
+	if t.Key != ByName && !slices.Contains(Keys, t.Key) {
 		return bad("key")
 	}
 	if w.value == "" {
@@ -372,7 +369,7 @@ func searchPoint(s string, now time.Time) (begin, end time.Time, err error) {
 			}
 		}
 	}
-	unit := map[string]time.Duration{"h": time.Hour, "d": day, "w": 7 * day}
+	unit := map[string]time.Duration{"h": time.Hour, "d": 24 * time.Hour, "w": 7 * 24 * time.Hour}
 	if len(s) > 1 {
 		n, err := strconv.ParseUint(s[:len(s)-1], 10, 31)
 		if u, ok := unit[s[len(s)-1:]]; ok && err == nil && n*uint64(u/time.Hour) <= maxHours {
@@ -408,81 +405,7 @@ func searchFile(text string) ([]Term, error) {
 	return nil, unsearchable("pem", "")
 }
 
-// Matches reports whether a certificate matches the terms of a query and is within its scope. It is equivalent to the storage
-// layer's SQL, for the few rows that no index has yet; those have no later certificate of their names.
-func (q *Query) Matches(c *Certificate) bool {
-	if q.Within != nil && !slices.ContainsFunc(q.Within, func(s Scope) bool {
-		return (s.Issuer == "" || s.Issuer == c.Issuer) && (s.Profile == "" || s.Profile == c.Profile)
-	}) {
-		return false
-	}
-	for i := range q.Terms {
-		if q.Terms[i].matches(c, q.At) == q.Terms[i].Not {
-			return false
-		}
-	}
-	return true
-}
-
-func (t *Term) matches(c *Certificate, now time.Time) bool {
-	switch t.Key {
-	case ByName, BySAN, ByCN:
-		cn := ""
-		if t.Key != BySAN {
-			if x, err := certfile.Parse(c.DER); err == nil {
-				cn = strings.ToLower(x.Subject.CommonName)
-			}
-		}
-		return t.Key != BySAN && strings.Contains(cn, t.Text) || t.Key != ByCN && strings.Contains(nameText(c.Names), t.ASCII)
-	case BySerial:
-		n, ok := new(big.Int).SetString(c.Serial, 16)
-		return ok && (bytes.Equal(n.Bytes(), t.Octets) || t.Decimal != nil && bytes.Equal(n.Bytes(), t.Decimal) ||
-			t.Prefix && bytes.HasPrefix(n.Bytes(), t.Octets) ||
-			slices.ContainsFunc(t.AnyOf, func(one []byte) bool { return bytes.Equal(n.Bytes(), one) }))
-	case ByIssuer:
-		return c.Issuer == t.Text
-	case ByProfile:
-		return c.Profile == t.Text
-	case ByAccount:
-		return slices.Contains(t.Requesters(), c.Requester)
-	case ByExpiry:
-		return !c.NotAfter.Before(t.From) && (t.Until.IsZero() || c.NotAfter.Before(t.Until))
-	case ByKey:
-		x, err := certfile.Parse(c.DER)
-		if err != nil {
-			return false
-		}
-		h := sha256.Sum256(x.RawSubjectPublicKeyInfo)
-		return bytes.Equal(h[:], t.Octets)
-	case ByState:
-		return c.Is(State(t.Text), now)
-	}
-	return false
-}
-
-// Is reports whether a certificate is in a state at a time.
-func (c *Certificate) Is(s State, now time.Time) bool {
-	lives := c.Revoked == nil && !c.NotAfter.Before(now)
-	switch s {
-	case Good:
-		return lives
-	case Revoked:
-		return c.Revoked != nil && c.Revoked.Reason != CertificateHold
-	case Held:
-		return c.Revoked != nil && c.Revoked.Reason == CertificateHold
-	case Expired:
-		return c.NotAfter.Before(now)
-	case Expiring:
-		return lives && !now.Before(RenewalDue(c.NotBefore, c.NotAfter)) && c.NotAfter.Before(now.Add(Soon))
-	case Lapsed:
-		return c.Revoked == nil && !lives && !c.Renewed && !c.Predecessor
-	case Overdue:
-		return lives && !now.Before(RenewalDue(c.NotBefore, c.NotAfter)) && !c.Renewed && !c.Predecessor
-	}
-	return false
-}
-
-// requesterKinds are what a requester begins with, see [Request].
+// requesterKinds are what a requester begins with, see ca.Request.
 var requesterKinds = []string{"acme:", "api:", "officer:", "machine:", "oidc:", "server:"}
 
 // Requesters returns those that a term of [ByAccount] means.

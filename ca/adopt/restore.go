@@ -1,4 +1,4 @@
-package ca
+package adopt
 
 import (
 	"context"
@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"chancery/audit"
+	"chancery/ca"
 	"chancery/internal/refusal"
 )
 
@@ -27,17 +28,7 @@ type RestoredIssuer struct {
 	CRL                   []byte            // the newest, DER; nil if there was none
 	CRLNumber             uint64            // the last CRL number assigned
 	Shards                map[uint64][]byte // the newest CRLs of the shards from 1 on that were still renewed
-	Adoption              *Adoption         // nil: it was created there
-}
-
-// numberRange is how many bits of a CRL number count within one ledger. A successor begins the next range, so that its CRLs
-// are newer than any that the predecessor may still have issued (RFC 5280 §5.2.3).
-const numberRange = 40
-
-// numbersBegin returns where the CRL numbers of a successor begin: the next range, or one derived from the clock, so that a
-// second restore from one backup is above the first.
-func numbersBegin(last uint64, now time.Time) uint64 {
-	return max((last>>numberRange+1)<<numberRange, uint64(now.Unix())<<24)
+	Adoption              *ca.Adoption      // nil: it was created there
 }
 
 // Check checks an issuer for consistency and returns its CRLs by shard. parent is the certificate of the issuer above, its
@@ -90,7 +81,7 @@ func (r RestoredIssuer) crls() map[uint64][]byte {
 }
 
 // RestoreIssuers takes issuers over from a predecessor: each with its certificate, the next range of CRL numbers, and the
-// revocations of its last CRL. Parents come first. Call [New] afterwards, then [Publisher.FreshCRLs]. It returns how many
+// revocations of its last CRL. Parents come first. Call [ca.New] afterwards, then [ca.Publisher.FreshCRLs]. It returns how many
 // revocations it has carried over.
 func RestoreIssuers(ctx context.Context, ledger *audit.Ledger, from Predecessor, issuers []RestoredIssuer) (carried uint64, err error) {
 	certs := map[string]*x509.Certificate{}
@@ -109,9 +100,9 @@ func RestoreIssuers(ctx context.Context, ledger *audit.Ledger, from Predecessor,
 			return carried, err
 		}
 		spki := sha256.Sum256(cert.RawSubjectPublicKeyInfo)
-		row := PutRestoredIssuer{
-			PutIssuer: PutIssuer{Name: r.Name, SPKI: spki, KeyName: r.KeyName, Parent: r.Parent, DER: r.DER},
-			CRLNumber: numbersBegin(r.CRLNumber, time.Now()),
+		row := ca.PutRestoredIssuer{
+			PutIssuer: ca.PutIssuer{Name: r.Name, SPKI: spki, KeyName: r.KeyName, Parent: r.Parent, DER: r.DER},
+			CRLNumber: ca.NumbersBegin(r.CRLNumber, time.Now()),
 			CRLThis:   time.Unix(0, 0),
 			Until:     cert.NotAfter,
 			Adoption:  r.Adoption,
@@ -133,13 +124,13 @@ func RestoreIssuers(ctx context.Context, ledger *audit.Ledger, from Predecessor,
 		f.Text(audit.TagSource, from.Origin)
 		f.Hash(audit.TagManifest, from.Manifest)
 		f.Hash(audit.TagGrant, from.Grant)
-		r.Adoption.record(&f)
+		recordChain(&f, r.Adoption)
 		if _, err := ledger.Append(ctx, audit.Event(audit.OpRestore, f), row); err != nil {
 			return carried, fmt.Errorf("recording the restored issuer %s: %w", r.Name, err)
 		}
 		audit.Failpoint("restored-issuer")
 		for _, shard := range shards {
-			n, err := carryOver(ctx, ledger, from, crls[shard], CarryRevocation{Issuer: spki, Shard: shard, NotAfter: cert.NotAfter})
+			n, err := carryOver(ctx, ledger, from, crls[shard], ca.CarryRevocation{Issuer: spki, Shard: shard, NotAfter: cert.NotAfter})
 			carried += n
 			if err != nil {
 				return carried, err
@@ -151,11 +142,11 @@ func RestoreIssuers(ctx context.Context, ledger *audit.Ledger, from Predecessor,
 
 // carryOver records the revocations of a CRL; like says what they have in common.
 func carryOver(
-	ctx context.Context, ledger *audit.Ledger, from Predecessor, crl *x509.RevocationList, like CarryRevocation,
+	ctx context.Context, ledger *audit.Ledger, from Predecessor, crl *x509.RevocationList, like ca.CarryRevocation,
 ) (n uint64, err error) {
 	for _, e := range crl.RevokedCertificateEntries {
 		row := like
-		row.Serial, row.Reason, row.At = e.SerialNumber.Bytes(), Reason(e.ReasonCode), e.RevocationTime
+		row.Serial, row.Reason, row.At = e.SerialNumber.Bytes(), ca.Reason(e.ReasonCode), e.RevocationTime
 		var f audit.Fields
 		f.Hash(audit.TagIssuer, row.Issuer)
 		f.Bytes(audit.TagSerial, row.Serial)
@@ -172,30 +163,18 @@ func carryOver(
 	return n, nil
 }
 
-// PutRestoredIssuer commits with the OpRestore or OpIssuerAdopt entry of an issuer: its CRLs continue above CRLNumber and
-// after CRLThis.
-type PutRestoredIssuer struct {
-	PutIssuer
-	CRLNumber uint64
-	CRLThis   time.Time
-	Shards    []uint64  // besides 0
-	Until     time.Time // up to when the predecessor's certificates may be in them
-	Adoption  *Adoption // nil: it was created in the predecessor ledger
+// CarryBlocked blocks the keys that were blocked in the predecessor ledger.
+func CarryBlocked(ctx context.Context, ledger *audit.Ledger, from Predecessor, keys []ca.BlockedKey) error {
+	for _, k := range keys {
+		var f audit.Fields
+		f.Hash(audit.TagBlocked, k.SPKI)
+		f.Text(audit.TagReason, k.Reason)
+		f.Text(audit.TagSource, from.Origin)
+		f.Uint64(audit.TagRevokedAt, uint64(k.At.Unix()))
+		if _, err := ledger.Append(ctx, audit.Event(audit.OpKeyBlock, f),
+			ca.BlockKey{SPKI: k.SPKI, Reason: k.Reason, At: k.At}); err != nil {
+			return fmt.Errorf("blocking key %x again: %w", k.SPKI, err)
+		}
+	}
+	return nil
 }
-
-// CarryRevocation commits with the OpRevoke entry of a serial that a predecessor issued. NotAfter is the expiry of its
-// certificate. For one that the predecessor revoked only the serial is known, so it stays on the CRLs until its issuer's
-// certificate expires. audit.ErrExists if it is already revoked, but keyCompromise replaces another reason.
-type CarryRevocation struct {
-	Issuer   [32]byte // SHA-256 of the issuer's SPKI
-	Serial   []byte
-	Shard    uint64 // that its certificate's distribution point names
-	Reason   Reason
-	At       time.Time
-	NotAfter time.Time
-	Foreign  bool // another CA issued it: a serial that was assigned here is audit.ErrConflict
-}
-
-// Projection marks the types as audit.Projection; dbstore applies them.
-func (PutRestoredIssuer) Projection() {}
-func (CarryRevocation) Projection()   {}

@@ -1,4 +1,4 @@
-package ca
+package adopt
 
 import (
 	"bytes"
@@ -12,28 +12,18 @@ import (
 
 	"chancery/admin"
 	"chancery/audit"
+	"chancery/ca"
 	"chancery/ca/certprofile"
 	"chancery/internal/refusal"
 )
 
-// Adoption is the extra data of an issuer that was adopted from another CA with its key, or whose certificate another CA
-// signed.
-type Adoption struct {
-	// Above are the certificates above it that have no key here, DER, nearest first, with the root. There are none if it is a
-	// root itself, or if a local issuer signed it.
-	Above [][]byte
-	// Points are the URLs that earlier certificates name for their CRL. Our CRL for them names these too, so that it is valid
-	// there (RFC 5280 §6.3.3 b 2 i).
-	Points []string
-}
-
-// AdoptedIssuer describes an issuer of another CA that is to continue here. Its key is already in the cluster, and so are the
-// revocations of its last CRL, see [Revoker.Foreign].
-type AdoptedIssuer struct {
+// Issuer describes an issuer of another CA that is to continue here. Its key is already in the cluster, and so are the
+// revocations of its last CRL, see [Service.ImportCertificates].
+type Issuer struct {
 	Name, KeyName string
 	DER           []byte    // its certificate, which is kept
 	Above         [][]byte  // those above it, DER, nearest first, with the root
-	Points        []string  // see [Adoption]
+	Points        []string  // see [ca.Adoption]
 	CRLNumber     uint64    // the last one assigned there; 0: there was no CRL
 	CRLThis       time.Time // thisUpdate of that CRL; zero: there was none
 	Revoked       int       // entries of that CRL
@@ -41,15 +31,15 @@ type AdoptedIssuer struct {
 }
 
 // Act returns what the officers grant for it.
-func (s AdoptedIssuer) Act() (string, error) {
-	cert, err := x509.ParseCertificate(s.DER)
+func (in Issuer) Act() (string, error) {
+	cert, err := x509.ParseCertificate(in.DER)
 	if err != nil {
 		return "", refusal.New(refusal.BadProfile, "certificate", "it cannot be read as a certificate (RFC 5280 §4.1)")
 	}
-	if s.Renews {
-		return admin.RenewIssuerAct(s.Name, hashOfSPKI(cert), sha256.Sum256(s.DER)), nil
+	if in.Renews {
+		return admin.RenewIssuerAct(in.Name, hashOfSPKI(cert), sha256.Sum256(in.DER)), nil
 	}
-	return admin.AdoptIssuerAct(s.Name, hashOfSPKI(cert), sha256.Sum256(s.DER), s.CRLNumber), nil
+	return admin.AdoptIssuerAct(in.Name, hashOfSPKI(cert), sha256.Sum256(in.DER), in.CRLNumber), nil
 }
 
 // maxAbove bounds the certificates above an adopted issuer.
@@ -58,84 +48,84 @@ const maxAbove = 8
 // Adopt takes over an issuer of another CA, or one whose certificate another CA has signed. Its first CRL here has a higher
 // number and a later thisUpdate than the last one there, and all of its entries: the caller must have imported them, and
 // adoption is refused if one is missing. An existing issuer gets a new certificate (Renews), and its CRLs continue.
-func (reg *Registry) Adopt(ctx context.Context, g *admin.Grant, s AdoptedIssuer) error {
-	act, err := s.Act()
+func (s *Service) Adopt(ctx context.Context, g *admin.Grant, in Issuer) error {
+	act, err := in.Act()
 	if err != nil {
 		return err
 	}
-	cert, err := reg.Adoptable(ctx, s)
+	cert, err := s.Adoptable(ctx, in)
 	if err != nil {
 		return err
 	}
-	if s.Renews {
-		return reg.renew(ctx, g, s, act, cert)
+	if in.Renews {
+		return s.renew(ctx, g, in, act, cert)
 	}
 	spki := hashOfSPKI(cert)
-	row := PutRestoredIssuer{
-		PutIssuer: PutIssuer{Name: s.Name, SPKI: spki, KeyName: s.KeyName, Parent: s.Name, DER: s.DER},
-		CRLNumber: s.CRLNumber,
+	row := ca.PutRestoredIssuer{
+		PutIssuer: ca.PutIssuer{Name: in.Name, SPKI: spki, KeyName: in.KeyName, Parent: in.Name, DER: in.DER},
+		CRLNumber: in.CRLNumber,
 		CRLThis:   time.Unix(0, 0),
 		Until:     cert.NotAfter,
-		Adoption:  &Adoption{Above: s.Above, Points: s.Points},
+		Adoption:  &ca.Adoption{Above: in.Above, Points: in.Points},
 	}
-	if !s.CRLThis.IsZero() {
-		row.CRLThis = s.CRLThis
+	if !in.CRLThis.IsZero() {
+		row.CRLThis = in.CRLThis
 	}
-	if up := reg.byCertificate(s.Above); up != "" {
+	if up := s.byCertificate(in.Above); up != "" {
 		row.Parent, row.Adoption.Above = up, nil
 	}
 	if err := g.Spend(act); err != nil {
-		return fmt.Errorf("adopting issuer %s: %w", s.Name, err)
+		return fmt.Errorf("adopting issuer %s: %w", in.Name, err)
 	}
 	var f audit.Fields
 	f.Hash(audit.TagIssuer, spki)
-	f.Text(audit.TagIssuerName, s.Name)
-	f.Hash(audit.TagArtefact, sha256.Sum256(s.DER))
+	f.Text(audit.TagIssuerName, in.Name)
+	f.Hash(audit.TagArtefact, sha256.Sum256(in.DER))
 	f.Uint64(audit.TagCRLNumber, row.CRLNumber)
 	f.Uint64(audit.TagThisUpdate, uint64(row.CRLThis.Unix()))
 	f.Hash(audit.TagGrant, g.Hash())
-	row.Adoption.record(&f)
-	if _, err := reg.cfg.Ledger.Append(ctx, audit.Event(audit.OpIssuerAdopt, f), row); err != nil {
-		return fmt.Errorf("recording the adopted issuer %s: %w", s.Name, err)
+	recordChain(&f, row.Adoption)
+	if _, err := s.ledger.Append(ctx, audit.Event(audit.OpIssuerAdopt, f), row); err != nil {
+		return fmt.Errorf("recording the adopted issuer %s: %w", in.Name, err)
 	}
-	if err := reg.addIssuer(row.PutIssuer, row.Adoption); err != nil {
+	if err := s.registry.Load(ctx, in.Name); err != nil {
 		return err
 	}
-	reg.requestCRL()
+	s.registry.RequestCRL()
 	return nil
 }
 
-// Adoptable refuses what [Registry.Adopt] would refuse, and returns the issuer's certificate.
-func (reg *Registry) Adoptable(ctx context.Context, s AdoptedIssuer) (*x509.Certificate, error) {
-	cert, err := reg.checkAdopted(s)
+// Adoptable refuses what [Service.Adopt] would refuse, and returns the issuer's certificate.
+func (s *Service) Adoptable(ctx context.Context, in Issuer) (*x509.Certificate, error) {
+	cert, err := s.checkAdopted(in)
 	if err != nil {
 		return nil, err
 	}
-	have, err := reg.cfg.Storage.Issuers.ForeignRevocations(ctx, hashOfSPKI(cert))
+	have, err := s.storage.Issuers.ForeignRevocations(ctx, hashOfSPKI(cert))
 	if err != nil {
-		return nil, fmt.Errorf("counting the revocations of issuer %s: %w", s.Name, err)
+		return nil, fmt.Errorf("counting the revocations of issuer %s: %w", in.Name, err)
 	}
-	if have < s.Revoked {
+	if have < in.Revoked {
 		return nil, refusal.New(refusal.BadProfile, "revoked",
-			"the last CRL has %d entries, but %d of them have been imported; import them first (chancery ca adopt does)", s.Revoked, have)
+			"the last CRL has %d entries, but %d of them have been imported; import them first (chancery ca adopt does)", in.Revoked, have)
 	}
 	return cert, nil
 }
 
-// record puts the digest of the certificates above into an entry.
-func (d *Adoption) record(f *audit.Fields) {
+// recordChain puts the digest of the certificates above into an entry.
+func recordChain(f *audit.Fields, d *ca.Adoption) {
 	if d != nil && len(d.Above) > 0 {
 		f.Hash(audit.TagChain, sha256.Sum256(bytes.Join(d.Above, nil)))
 	}
 }
 
 // checkAdopted checks the description of an issuer against its key and its chain.
-func (reg *Registry) checkAdopted(s AdoptedIssuer) (*x509.Certificate, error) {
-	cert, err := x509.ParseCertificate(s.DER)
+func (s *Service) checkAdopted(in Issuer) (*x509.Certificate, error) {
+	cert, err := x509.ParseCertificate(in.DER)
 	if err != nil {
 		return nil, refusal.New(refusal.BadProfile, "certificate", "it cannot be read as a certificate (RFC 5280 §4.1)")
 	}
-	key, err := reg.cfg.Keys.Key(s.KeyName)
+	key, err := s.keys.Key(in.KeyName)
 	if err != nil {
 		return nil, err
 	}
@@ -143,16 +133,16 @@ func (reg *Registry) checkAdopted(s AdoptedIssuer) (*x509.Certificate, error) {
 		return refusal.New(refusal.BadProfile, field, format, args...)
 	}
 	const signs = x509.KeyUsageCertSign | x509.KeyUsageCRLSign
-	now := reg.cfg.Now()
+	now := s.now()
 	switch {
-	case !certprofile.ValidIssuerName(s.Name):
+	case !certprofile.ValidIssuerName(in.Name):
 		return nil, bad("name",
 			"an issuer's name appears in URLs: 1 to 64 letters, digits, hyphens, underscores and dots, beginning with a letter or digit")
-	case !s.Renews && reg.HasIssuer(s.Name):
-		return nil, bad("name", "issuer %s exists", s.Name)
+	case !in.Renews && s.registry.HasIssuer(in.Name):
+		return nil, bad("name", "issuer %s exists", in.Name)
 	case key.Purpose() != audit.PurposeIssuer:
 		return nil, bad("key", "key %s is for %s, not for an issuer", key.Name(), key.Purpose())
-	case !s.Renews && reg.isIssuerKey(key.SPKIHash()):
+	case !in.Renews && s.isIssuerKey(key.SPKIHash()):
 		return nil, bad("key", "key %s belongs to another issuer", key.Name())
 	case hashOfSPKI(cert) != key.SPKIHash():
 		return nil, bad("certificate", "it is for a key other than %s", key.Name())
@@ -164,20 +154,20 @@ func (reg *Registry) checkAdopted(s AdoptedIssuer) (*x509.Certificate, error) {
 	case now.Before(cert.NotBefore) || now.After(cert.NotAfter):
 		return nil, bad("certificate", "it is valid from %s to %s only",
 			cert.NotBefore.Format(time.RFC3339), cert.NotAfter.Format(time.RFC3339))
-	case s.CRLNumber >= 1<<62:
-		return nil, bad("crl_number", "%d leaves no room for higher numbers", s.CRLNumber)
-	case s.CRLThis.After(now.Add(maxEarly)):
+	case in.CRLNumber >= 1<<62:
+		return nil, bad("crl_number", "%d leaves no room for higher numbers", in.CRLNumber)
+	case in.CRLThis.After(now.Add(ca.MaxClockSkew)):
 		return nil, bad("crl_time", "the last CRL is dated %s, which is in the future; wait, or correct the clock",
-			s.CRLThis.Format(time.RFC3339))
-	case slices.ContainsFunc(s.Points, func(p string) bool { return !plainURL(p) }):
+			in.CRLThis.Format(time.RFC3339))
+	case slices.ContainsFunc(in.Points, func(p string) bool { return !plainURL(p) }):
 		return nil, bad("crl_urls", "a CRL URL must look like http://ca.example/old.crl: ASCII, without spaces, at most 500 bytes")
 	}
-	if s.Renews {
-		if err := reg.checkRenewed(s, cert); err != nil {
+	if in.Renews {
+		if err := s.checkRenewed(in, cert); err != nil {
 			return nil, err
 		}
 	}
-	return cert, checkAbove(cert, s.Above, now)
+	return cert, checkAbove(cert, in.Above, now)
 }
 
 func plainURL(s string) bool {
@@ -210,43 +200,4 @@ func checkAbove(cert *x509.Certificate, above [][]byte, now time.Time) error {
 		return bad("it does not end with a root; give all certificates above the issuer's, including the root")
 	}
 	return nil
-}
-
-// byCertificate returns the local issuer whose certificate is the first of a chain, or "".
-func (reg *Registry) byCertificate(above [][]byte) string {
-	reg.mu.RLock()
-	defer reg.mu.RUnlock()
-	for _, i := range reg.issuers {
-		if len(above) > 0 && bytes.Equal(i.cert.Raw, above[0]) {
-			return i.name
-		}
-	}
-	return ""
-}
-
-// externalChain reads the certificates above an adopted issuer. They sign nothing here, but their constraints apply.
-func (d *Adoption) externalChain() (out []*issuer, err error) {
-	if d == nil {
-		return nil, nil
-	}
-	for _, der := range d.Above {
-		cert, err := x509.ParseCertificate(der)
-		if err != nil {
-			return nil, fmt.Errorf("a certificate above it: %w", err)
-		}
-		limits, err := certprofile.ConstraintsOf(cert)
-		if err != nil {
-			return nil, fmt.Errorf("the certificate of %s above it: %w", cert.Subject, err)
-		}
-		out = append(out, &issuer{name: cert.Subject.String(), cert: cert, constraints: limits})
-	}
-	return out, nil
-}
-
-// rootCertificate returns the certificate of the root above an issuer that has no local issuer above it.
-func (i *issuer) rootCertificate() []byte {
-	if n := len(i.outside); n > 0 {
-		return i.outside[n-1].cert.Raw
-	}
-	return i.cert.Raw
 }

@@ -1,12 +1,14 @@
-package ca_test
+package responder_test
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto"
 	"crypto/x509"
 	"crypto/x509/pkix"
 	"encoding/asn1"
+	"encoding/json"
 	"errors"
 	"io"
 	"log/slog"
@@ -21,11 +23,15 @@ import (
 
 	"golang.org/x/crypto/ocsp"
 
+	"chancery/admin/policy"
 	"chancery/audit"
 	"chancery/ca"
 	"chancery/ca/certprofile"
+	"chancery/ca/internal/csrtest"
 	"chancery/ca/responder"
 	"chancery/hsmstore"
+	"chancery/test/kit/catest"
+	"chancery/test/kit/tier"
 )
 
 // testResponder is an authority whose issuer "issuing" answers OCSP requests, with a clock of its own: openssl can only
@@ -33,31 +39,50 @@ import (
 type testResponder struct {
 	*ca.Authority
 	*responder.Responder
-	h      *fixture
-	ahead  atomic.Int64
-	issuer *x509.Certificate
+	h        *catest.CA
+	settings []policy.Document
+	inForce  atomic.Pointer[policy.Set]
+	ahead    atomic.Int64
+	issuer   *x509.Certificate
 }
 
 func (r *testResponder) now() time.Time { return time.Now().Add(time.Duration(r.ahead.Load())) }
 
-func (r *testResponder) open(t testing.TB, rows responder.Storage) {
-	r.Authority = r.h.another(t, "issuing", r.now, r.h.db.CA())
-	r.Responder = responder.New(responder.Config{
-		CA: r.Authority, Keys: r.h.hsm, Ledger: r.h.ledger, Storage: rows, Log: slog.New(slog.DiscardHandler), Now: r.now,
-	})
+// newResponder returns a node that answers for the issuer "issuing".
+func newResponder(t testing.TB, h *catest.CA, set ca.OCSPSettings) *testResponder {
+	t.Helper()
+	return newResponderOn(t, h, set, h.DB.CA(), h.DB.CA())
 }
 
-func (h *fixture) responder(t testing.TB, set ca.OCSPSettings) *testResponder {
+// newResponderOn is newResponder with another view of the database.
+func newResponderOn(t testing.TB, h *catest.CA, set ca.OCSPSettings, issuers catest.Rows, serials responder.Storage) *testResponder {
 	t.Helper()
 	r := &testResponder{h: h}
-	set.Enabled = true
-	if set.Key == "" {
-		set.Key = "ocsp"
-	}
-	r.open(t, h.db.CA())
-	r.Set("issuing", ca.IssuerSettings{OCSP: set})
+	cfg := h.Config("issuing", r.now, issuers)
+	cfg.Policies = r
+	r.Authority = must(ca.New(t.Context(), cfg))
+	r.Responder = responder.New(responder.Config{
+		CA: r.Authority, Keys: h.HSM, Ledger: h.Ledger, Storage: serials, Log: slog.New(slog.DiscardHandler), Now: r.now,
+	})
+	r.enable(t, "issuing", set)
 	r.issuer = must(x509.ParseCertificate(must(r.Registry.IssuerCertificate("issuing"))))
 	return r
+}
+
+func (r *testResponder) InForce(context.Context) (*policy.Set, error) { return r.inForce.Load(), nil }
+
+// enable puts settings into force under which an issuer answers, by default with the key "ocsp".
+func (r *testResponder) enable(t testing.TB, issuer string, set ca.OCSPSettings) {
+	t.Helper()
+	set.Enabled = true
+	set.Key = cmp.Or(set.Key, "ocsp")
+	text := must(json.Marshal(ca.IssuerSettings{OCSP: set}))
+	if err := ca.CheckSettings(issuer, text); err != nil {
+		t.Fatal(err)
+	}
+	r.settings = append(r.settings, policy.Document{Kind: ca.IssuerPolicy, Name: issuer, JSON: text})
+	r.inForce.Store(policy.NewSet(r.settings...))
+	must(r.Registry.Refresh(t.Context()))
 }
 
 var someone = netip.MustParseAddr("192.0.2.1")
@@ -81,7 +106,9 @@ func (r *testResponder) read(t testing.TB, a *responder.Answer) *ocsp.Response {
 	return got
 }
 
-func number(t testing.TB, serial string) *big.Int { return new(big.Int).SetBytes(unhex(t, serial)) }
+func number(t testing.TB, serial string) *big.Int {
+	return new(big.Int).SetBytes(csrtest.Unhex(t, serial))
+}
 
 func digest(h crypto.Hash, b []byte) []byte { d := h.New(); d.Write(b); return d.Sum(nil) }
 
@@ -149,8 +176,8 @@ func (r *testResponder) revoke(t testing.TB, serial string, reason ca.Reason) {
 // orphan makes a serial whose intent is in the ledger and whose certificate nobody ever got.
 func (r *testResponder) orphan(t testing.TB) string {
 	t.Helper()
-	p := must(r.Prepare(t.Context(), ca.Request{Profile: "tls-server", CSR: goodOf("orphan.example"), Requester: "test"}))
-	repair := breakOn[ca.PutCertificate](t, r.h, audit.ErrConflict)
+	p := must(r.Prepare(t.Context(), ca.Request{Profile: "tls-server", CSR: csrtest.GoodWithNewKey("orphan.example"), Requester: "test"}))
+	repair := catest.BreakOn[ca.PutCertificate](t, r.h, audit.ErrConflict)
 	defer repair()
 	if _, err := r.Issue(t.Context(), p, ca.Projections{}); err == nil {
 		t.Fatal("it was issued")
@@ -159,22 +186,24 @@ func (r *testResponder) orphan(t testing.TB) string {
 }
 
 func TestOpenSSLAsksOCSP(t *testing.T) {
-	h := home(t)
-	r := h.responder(t, ca.OCSPSettings{Live: 1000})
+	tier.Journey(t)
+	h := catest.Shared(t)
+	r := newResponder(t, h, ca.OCSPSettings{Live: 1000})
 	srv := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, q *http.Request) {
 		body, _ := io.ReadAll(q.Body)
 		w.Header().Set("Content-Type", "application/ocsp-response")
 		w.Write(r.OCSP(q.Context(), body, someone).DER)
 	}))
 	defer srv.Close()
-	good, lost, held := h.issue(t, r.Authority, goodOf("good.example")), h.issue(t, r.Authority, goodOf("lost.example")), h.issue(t,
-		r.Authority, goodOf("held.example"))
+	good, lost, held := h.Issue(t, r.Authority, csrtest.GoodWithNewKey("good.example")), h.Issue(t, r.Authority,
+		csrtest.GoodWithNewKey("lost.example")), h.Issue(t,
+		r.Authority, csrtest.GoodWithNewKey("held.example"))
 	if leaf := must(x509.ParseCertificate(good.DER)); len(leaf.OCSPServer) != 1 || leaf.OCSPServer[0] != "http://ca.example:8080/ocsp" {
 		t.Errorf("the certificate names the responders %q", leaf.OCSPServer)
 	}
 	r.revoke(t, lost.Serial, ca.KeyCompromise)
 	r.revoke(t, held.Serial, ca.CertificateHold)
-	root, issuing := writePEM(t, "root.pem", "CERTIFICATE", must(r.Registry.IssuerCertificate("root"))), writePEM(t,
+	root, issuing := catest.WritePEM(t, "root.pem", "CERTIFICATE", must(r.Registry.IssuerCertificate("root"))), catest.WritePEM(t,
 		"issuing.pem", "CERTIFICATE", r.issuer.Raw)
 	for _, more := range [][]string{nil, {"-no_nonce"}, {"-sha256"}} {
 		args := append(append([]string{"ocsp", "-url", srv.URL, "-CAfile", root, "-verify_other", issuing, "-resp_text"}, more...),
@@ -183,7 +212,7 @@ func TestOpenSSLAsksOCSP(t *testing.T) {
 			{good.Serial, ": good"}, {lost.Serial, "Reason: keyCompromise"}, {held.Serial, "Reason: certificateHold"},
 			{r.orphan(t), ": revoked"}, {"4711", ": unknown"},
 		} {
-			out := tool(t, true, "openssl", append(args[:len(args):len(args)], "-serial", "0x"+tc.serial)...)
+			out := catest.RunTool(t, true, "openssl", append(args[:len(args):len(args)], "-serial", "0x"+tc.serial)...)
 			if !strings.Contains(out, "Response verify OK") || !strings.Contains(out, tc.want) ||
 				strings.Contains(out, "WARNING: no nonce") {
 				t.Errorf("%v %s: not %q:\n%s", more, tc.serial, tc.want, out)
@@ -191,20 +220,20 @@ func TestOpenSSLAsksOCSP(t *testing.T) {
 		}
 	}
 	// Several certificates in one request.
-	out := tool(t, true, "openssl", "ocsp", "-url", srv.URL, "-CAfile", root, "-verify_other", issuing, "-issuer", issuing,
+	out := catest.RunTool(t, true, "openssl", "ocsp", "-url", srv.URL, "-CAfile", root, "-verify_other", issuing, "-issuer", issuing,
 		"-serial", "0x"+good.Serial, "-serial", "0x"+lost.Serial)
 	if !strings.Contains(out, good.Serial+": good") || !strings.Contains(out, lost.Serial+": revoked") {
 		t.Errorf("two certificates: %s", out)
 	}
-	h.verify(t)
+	h.Verify(t)
 }
 
 // Nonces written by programs that copied BouncyCastle's examples come back byte for byte, and no extension that is served
 // anyway keeps a request from its response.
 func TestOCSPExtensionsOfOtherPrograms(t *testing.T) {
-	h := home(t)
-	r := h.responder(t, ca.OCSPSettings{Live: 1000})
-	c := h.issue(t, r.Authority, goodOf("nonce.example"))
+	h := catest.Shared(t)
+	r := newResponder(t, h, ca.OCSPSettings{Live: 1000})
+	c := h.Issue(t, r.Authority, csrtest.GoodWithNewKey("nonce.example"))
 	random := bytes.Repeat([]byte{0x5a}, 16)
 	basic := must(asn1.Marshal([]asn1.ObjectIdentifier{{1, 3, 6, 1, 5, 5, 7, 48, 1, 1}}))
 	for what, nonce := range map[string]pkix.Extension{
@@ -228,13 +257,13 @@ func TestOCSPExtensionsOfOtherPrograms(t *testing.T) {
 			t.Errorf("%s: %+v", hash, got)
 		}
 	}
-	h.verify(t)
+	h.Verify(t)
 }
 
 // TestAttack_CA_32_OCSP: an operation that crashed after its intent may have left a certificate. Its serial is revoked, and
 // no response says otherwise.
 func TestAttack_CA_32_OCSP(t *testing.T) {
-	r := home(t).responder(t, ca.OCSPSettings{})
+	r := newResponder(t, catest.Shared(t), ca.OCSPSettings{})
 	if got := r.status(t, r.orphan(t)); got.Status != ocsp.Revoked {
 		t.Errorf("an orphan has status %d", got.Status)
 	}
@@ -257,13 +286,10 @@ func (f *olderRows) SerialState(ctx context.Context, issuer [32]byte, serial []b
 // TestAttack_CA_33_OCSP: a response that a proxy kept from before a revocation soon expires for anyone who checks its times,
 // is never the response to a nonce, and an older database does not bring a revoked certificate back to life.
 func TestAttack_CA_33_OCSP(t *testing.T) {
-	h := home(t)
-	r := &testResponder{h: h}
-	db := &olderRows{Storage: h.db.CA()}
-	r.open(t, db)
-	r.Set("issuing", ca.IssuerSettings{OCSP: ca.OCSPSettings{Enabled: true, Key: "ocsp", Validity: certprofile.Duration(time.Minute)}})
-	r.issuer = must(x509.ParseCertificate(must(r.Registry.IssuerCertificate("issuing"))))
-	c := h.issue(t, r.Authority, goodOf("replayed.example"))
+	h := catest.Shared(t)
+	db := &olderRows{Storage: h.DB.CA()}
+	r := newResponderOn(t, h, ca.OCSPSettings{Validity: certprofile.Duration(time.Minute)}, h.DB.CA(), db)
+	c := h.Issue(t, r.Authority, csrtest.GoodWithNewKey("replayed.example"))
 	before := r.status(t, c.Serial)
 	if before.Status != ocsp.Good || before.NextUpdate.Sub(before.ThisUpdate) != time.Minute {
 		t.Fatalf("%+v", before)
@@ -290,9 +316,9 @@ func TestAttack_CA_33_OCSP(t *testing.T) {
 
 // A revocation shows in time on every node (P4), even if that node has the old answer.
 func TestOCSPAfterRevocation(t *testing.T) {
-	h := home(t)
-	one, other := h.responder(t, ca.OCSPSettings{}), h.responder(t, ca.OCSPSettings{})
-	c := h.issue(t, one.Authority, goodOf("soon.example"))
+	h := catest.Shared(t)
+	one, other := newResponder(t, h, ca.OCSPSettings{}), newResponder(t, h, ca.OCSPSettings{})
+	c := h.Issue(t, one.Authority, csrtest.GoodWithNewKey("soon.example"))
 	for _, r := range []*testResponder{one, other} {
 		if got := r.status(t, c.Serial); got.Status != ocsp.Good {
 			t.Fatalf("%+v", got)
@@ -317,11 +343,11 @@ func TestOCSPAfterRevocation(t *testing.T) {
 
 // Responses come from memory, one signature each; those for one request alone have a budget.
 func TestOCSPSignsLittle(t *testing.T) {
-	h := home(t)
-	r := h.responder(t, ca.OCSPSettings{Live: 1})
-	c := h.issue(t, r.Authority, goodOf("often.example"))
+	h := catest.Shared(t)
+	r := newResponder(t, h, ca.OCSPSettings{Live: 1})
+	c := h.Issue(t, r.Authority, csrtest.GoodWithNewKey("often.example"))
 	first := r.status(t, c.Serial)
-	h.untouched(t, func() {
+	h.Untouched(t, func() {
 		for range 20 {
 			if again := r.status(t, c.Serial); !again.ProducedAt.Equal(first.ProducedAt) {
 				t.Error("it was signed again")
@@ -334,7 +360,7 @@ func TestOCSPSignsLittle(t *testing.T) {
 	if again := r.status(t, c.Serial); !again.ProducedAt.After(first.ProducedAt) {
 		t.Error("it was not renewed after half of its time")
 	}
-	signed := h.signatures(t)
+	signed := h.Signatures(t)
 	nonce := bytes.Repeat([]byte{9}, 16)
 	own := 0
 	for range 20 {
@@ -344,10 +370,10 @@ func TestOCSPSignsLittle(t *testing.T) {
 			t.Errorf("without budget: %+v", got)
 		}
 	}
-	if n := h.signatures(t) - signed; own == 0 || own > 4 || n != own+1 { // one for everybody, by the other certID
+	if n := h.Signatures(t) - signed; own == 0 || own > 4 || n != own+1 { // one for everybody, by the other certID
 		t.Errorf("%d answers with the nonce, %d signatures", own, n)
 	}
-	h.untouched(t, func() {
+	h.Untouched(t, func() {
 		if a := r.OCSP(t.Context(), r.ask(t, nil, "4711"), someone); !bytes.Equal(a.DER, ocsp.UnauthorizedErrorResponse) {
 			t.Error("a serial of nobody is signed for without budget")
 		}
@@ -358,9 +384,9 @@ func TestOCSPSignsLittle(t *testing.T) {
 }
 
 func TestOCSPRefuses(t *testing.T) {
-	h := home(t)
-	r := h.responder(t, ca.OCSPSettings{})
-	c := h.issue(t, r.Authority, goodOf("refused.example"))
+	h := catest.Shared(t)
+	r := newResponder(t, h, ca.OCSPSettings{})
+	c := h.Issue(t, r.Authority, csrtest.GoodWithNewKey("refused.example"))
 	request := r.ask(t, nil, c.Serial)
 	many := make([]string, 9)
 	for i := range many {
@@ -370,7 +396,7 @@ func TestOCSPRefuses(t *testing.T) {
 	root := &testResponder{
 		Authority: r.Authority, Responder: r.Responder, issuer: must(x509.ParseCertificate(must(r.Registry.IssuerCertificate("root")))),
 	}
-	h.untouched(t, func() {
+	h.Untouched(t, func() {
 		for what, tc := range map[string]struct{ request, want []byte }{
 			"nothing":             {nil, malformed},
 			"trailing byte":       {append(bytes.Clone(request), 0), malformed},
@@ -396,9 +422,9 @@ func TestOCSPRefuses(t *testing.T) {
 
 // The responder's certificate renews itself, and no response is valid for longer than it.
 func TestOCSPResponderCertificate(t *testing.T) {
-	h := home(t)
-	r := h.responder(t, ca.OCSPSettings{Key: "ocsp-later", Validity: certprofile.Duration(10 * 24 * time.Hour)})
-	c := h.issue(t, r.Authority, goodOf("long.example"))
+	h := catest.Shared(t)
+	r := newResponder(t, h, ca.OCSPSettings{Key: "ocsp-later", Validity: certprofile.Duration(10 * 24 * time.Hour)})
+	c := h.Issue(t, r.Authority, csrtest.GoodWithNewKey("long.example"))
 	first := r.status(t, c.Serial)
 	if !bytes.Equal(first.Certificate.RawIssuer, r.issuer.RawSubject) || len(first.Certificate.ExtKeyUsage) != 1 ||
 		first.Certificate.ExtKeyUsage[0] != x509.ExtKeyUsageOCSPSigning {
@@ -410,7 +436,7 @@ func TestOCSPResponderCertificate(t *testing.T) {
 		t.Errorf("valid until %v, its certificate until %v", late.NextUpdate, late.Certificate.NotAfter)
 	}
 	r.ahead.Add(int64(6 * 24 * time.Hour))
-	repair := breakOn[ca.ReserveSerial](t, h, audit.ErrConflict) // it cannot be renewed, and continues
+	repair := catest.BreakOn[ca.ReserveSerial](t, h, audit.ErrConflict) // it cannot be renewed, and continues
 	if same := r.status(t, c.Serial); same.Certificate.SerialNumber.Cmp(first.Certificate.SerialNumber) != 0 {
 		t.Errorf("%+v", same)
 	}
@@ -420,7 +446,7 @@ func TestOCSPResponderCertificate(t *testing.T) {
 		t.Error("the responder's certificate was not renewed")
 	}
 	// One key for two issuers has a certificate by each.
-	r.Set("root", ca.IssuerSettings{OCSP: ca.OCSPSettings{Enabled: true, Key: "ocsp-later"}})
+	r.enable(t, "root", ca.OCSPSettings{Key: "ocsp-later"})
 	root := &testResponder{
 		Authority: r.Authority, Responder: r.Responder, issuer: must(x509.ParseCertificate(must(r.Registry.IssuerCertificate("root")))),
 	}
@@ -432,9 +458,9 @@ func TestOCSPResponderCertificate(t *testing.T) {
 
 // What an issuer signed before it was adopted may be good or not: nobody is told that it is unknown.
 func TestOCSPOfAdoptedIssuer(t *testing.T) {
-	r := home(t).responder(t, ca.OCSPSettings{})
-	r.CameFromElsewhere("issuing")
-	c := r.h.issue(t, r.Authority, goodOf("here.example"))
+	h := catest.Shared(t)
+	r := newResponderOn(t, h, ca.OCSPSettings{}, catest.Adopted{Rows: h.DB.CA(), Issuer: "issuing"}, h.DB.CA())
+	c := r.h.Issue(t, r.Authority, csrtest.GoodWithNewKey("here.example"))
 	if got := r.status(t, c.Serial); got.Status != ocsp.Good {
 		t.Errorf("%+v", got)
 	}
@@ -445,16 +471,17 @@ func TestOCSPOfAdoptedIssuer(t *testing.T) {
 
 // While the HSM is unavailable cached responses are still served, and all other requests are told so.
 func TestOCSPWithoutHSM(t *testing.T) {
-	h := home(t)
-	r := h.responder(t, ca.OCSPSettings{})
-	c, other := h.issue(t, r.Authority, goodOf("kept.example")), h.issue(t, r.Authority, goodOf("new.example"))
+	h := catest.Shared(t)
+	r := newResponder(t, h, ca.OCSPSettings{})
+	c, other := h.Issue(t, r.Authority, csrtest.GoodWithNewKey("kept.example")), h.Issue(t, r.Authority,
+		csrtest.GoodWithNewKey("new.example"))
 	r.status(t, c.Serial)
 	r.ahead.Add(int64(13 * time.Hour)) // it would be renewed
-	if err := h.hsm.Lifecycle.Disable(t.Context(), "ocsp", "test"); err != nil {
+	if err := h.HSM.Lifecycle.Disable(t.Context(), "ocsp", "test"); err != nil {
 		t.Fatal(err)
 	}
 	defer func() {
-		if err := h.hsm.Lifecycle.Enable(context.Background(), "ocsp", "test"); err != nil && !errors.Is(err, hsmstore.ErrNoKey) {
+		if err := h.HSM.Lifecycle.Enable(context.Background(), "ocsp", "test"); err != nil && !errors.Is(err, hsmstore.ErrNoKey) {
 			t.Error(err)
 		}
 	}()
@@ -469,28 +496,28 @@ func TestOCSPWithoutHSM(t *testing.T) {
 // A batch is one intent and one done entry over many answers; what was revoked meanwhile, and
 // what has expired, is not in it.
 func TestOCSPInAdvance(t *testing.T) {
-	h := home(t)
-	quiet := h.responder(t, ca.OCSPSettings{Presign: true})
+	h := catest.Shared(t)
+	quiet := newResponder(t, h, ca.OCSPSettings{Presign: true})
 	if err := quiet.Presign(t.Context()); err != nil { // what other tests left there
 		t.Fatal(err)
 	}
-	r := h.responder(t, ca.OCSPSettings{Presign: true})
+	r := newResponder(t, h, ca.OCSPSettings{Presign: true})
 	var all []*ca.Certificate
 	for range 5 {
-		all = append(all, h.issue(t, r.Authority, goodOf("early.example")))
+		all = append(all, h.Issue(t, r.Authority, csrtest.GoodWithNewKey("early.example")))
 	}
 	r.revoke(t, all[4].Serial, ca.Superseded)
-	from := h.ledger.Head().Size
+	from := h.Ledger.Head().Size
 	if err := r.Presign(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	if n := h.leaves(t, from); n["ocsp intent"] != 1 || n["ocsp done"] != 1 || len(n) != 2 {
+	if n := h.Leaves(t, from); n["ocsp intent"] != 1 || n["ocsp done"] != 1 || len(n) != 2 {
 		t.Errorf("the batch wrote %v", n)
 	}
-	if in := must(h.ledger.Leaf(t.Context(), from)); in.Messages() != 4 {
+	if in := must(h.Ledger.Leaf(t.Context(), from)); in.Messages() != 4 {
 		t.Errorf("the intent is for %d messages", in.Messages())
 	}
-	h.untouched(t, func() {
+	h.Untouched(t, func() {
 		for _, c := range all[:4] {
 			if got := r.status(t, c.Serial); got.Status != ocsp.Good {
 				t.Errorf("%+v", got)
@@ -505,42 +532,42 @@ func TestOCSPInAdvance(t *testing.T) {
 	}
 	// After a revocation the response that is stored is no longer used, on any node.
 	r.revoke(t, all[0].Serial, ca.KeyCompromise)
-	if got := h.responder(t, ca.OCSPSettings{Presign: true}).status(t, all[0].Serial); got.Status != ocsp.Revoked {
+	if got := newResponder(t, h, ca.OCSPSettings{Presign: true}).status(t, all[0].Serial); got.Status != ocsp.Revoked {
 		t.Errorf("after the revocation: %+v", got)
 	}
 	first := r.status(t, all[1].Serial)
 	r.ahead.Add(int64(9 * time.Hour))
-	from = h.ledger.Head().Size
+	from = h.Ledger.Head().Size
 	if err := r.Presign(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 	r.ahead.Add(int64(4 * time.Hour)) // the first response would be renewed by now
-	signed := h.signatures(t)
-	if got := r.status(t, all[1].Serial); !got.ProducedAt.After(first.ProducedAt) || got.Status != ocsp.Good || h.signatures(t) != signed {
+	signed := h.Signatures(t)
+	if got := r.status(t, all[1].Serial); !got.ProducedAt.After(first.ProducedAt) || got.Status != ocsp.Good || h.Signatures(t) != signed {
 		t.Errorf("the answer was not renewed in advance: %+v", got)
 	}
-	if n := h.leaves(t, from); n["ocsp intent"] != n["ocsp done"] || n["ocsp intent"] == 0 {
+	if n := h.Leaves(t, from); n["ocsp intent"] != n["ocsp done"] || n["ocsp intent"] == 0 {
 		t.Errorf("renewing wrote %v", n)
 	}
-	h.verify(t)
+	h.Verify(t)
 }
 
 // BenchmarkPresign measures responses that are signed in advance, ledger and rows included.
 func BenchmarkPresign(b *testing.B) {
-	h := home(b)
-	r := h.responder(b, ca.OCSPSettings{Presign: true})
+	h := catest.Shared(b)
+	r := newResponder(b, h, ca.OCSPSettings{Presign: true})
 	for range 512 {
-		h.issue(b, r.Authority, goodOf("bench.example"))
+		h.Issue(b, r.Authority, csrtest.GoodWithNewKey("bench.example"))
 	}
 	if err := r.Presign(b.Context()); err != nil {
 		b.Fatal(err)
 	}
-	signed := h.signatures(b)
+	signed := h.Signatures(b)
 	for b.Loop() {
 		r.ahead.Add(int64(9 * time.Hour)) // all of them are due
 		if err := r.Presign(b.Context()); err != nil {
 			b.Fatal(err)
 		}
 	}
-	b.ReportMetric(float64(h.signatures(b)-signed)/b.Elapsed().Seconds(), "answer/s")
+	b.ReportMetric(float64(h.Signatures(b)-signed)/b.Elapsed().Seconds(), "answer/s")
 }

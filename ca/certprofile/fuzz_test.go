@@ -1,4 +1,4 @@
-package ca_test
+package certprofile_test
 
 import (
 	"encoding/asn1"
@@ -7,8 +7,8 @@ import (
 	"slices"
 	"testing"
 
-	"chancery/ca"
 	"chancery/ca/certprofile"
+	"chancery/ca/internal/csrtest"
 	"chancery/ca/san"
 	"chancery/internal/refusal"
 )
@@ -16,14 +16,15 @@ import (
 // FuzzCSR: whatever the bytes, reading them ends in a refusal with a field, or in at
 // most 100 distinct names in canonical form.
 func FuzzCSR(f *testing.F) {
-	f.Add(good())
-	f.Add(asking(append(dns("*.lab", "xn--bcher-kva.lab"), ip("192.0.2.1", "::1")...), ext(oidBasic, []byte{0x30, 0})).der())
-	f.Add(request{subject: subject("a.lab")}.der())
-	f.Add(request{signer: rsaKey(), attrs: asking(dns("a.lab")).attrs}.der())
-	f.Add(longForm(good(), 3))
-	f.Add(nested(200))
+	f.Add(csrtest.Good())
+	f.Add(csrtest.Asking(append(csrtest.DNS("*.lab", "xn--bcher-kva.lab"), csrtest.IP("192.0.2.1", "::1")...),
+		csrtest.Ext(csrtest.OIDBasic, []byte{0x30, 0})).DER())
+	f.Add(csrtest.Request{Subject: csrtest.Subject("a.lab")}.DER())
+	f.Add(csrtest.Request{Signer: csrtest.RSAKey(), Attrs: csrtest.Asking(csrtest.DNS("a.lab")).Attrs}.DER())
+	f.Add(csrtest.LongForm(csrtest.Good(), 3))
+	f.Add(csrtest.Nested(200))
 	f.Fuzz(func(t *testing.T, der []byte) {
-		if at, wrong := ca.StrictDER(der); wrong == "" {
+		if at, wrong := certprofile.StrictDER(der); wrong == "" {
 			var v asn1.RawValue
 			if rest, err := asn1.Unmarshal(der, &v); err != nil || len(rest) > 0 {
 				t.Errorf("taken for DER: %x: %v", der, err)
@@ -38,27 +39,30 @@ func FuzzCSR(f *testing.F) {
 // FuzzCSRNames is FuzzCSR past the signature: the request is well formed and signed, whatever is in its subject and in the
 // value of its SAN extension.
 func FuzzCSRNames(f *testing.F) {
-	f.Add([]byte{0x30, 0}, sanValue(dns("a.lab", "*.xn--bcher-kva.lab")...))
-	f.Add(subject("a.lab"), sanValue(append(dns("A.lab"), ip("192.0.2.1", "::1")...)...))
-	f.Add(subject("192.0.2.1"), sanValue(general{1, "a@b"}, general{6, "https://a/"}, general{8, "\x2a"}))
-	f.Add(subject("a.lab", "b.lab"), nested(9))
+	f.Add([]byte{0x30, 0}, csrtest.SANValue(csrtest.DNS("a.lab", "*.xn--bcher-kva.lab")...))
+	f.Add(csrtest.Subject("a.lab"), csrtest.SANValue(append(csrtest.DNS("A.lab"), csrtest.IP("192.0.2.1", "::1")...)...))
+	f.Add(csrtest.Subject("192.0.2.1"),
+		csrtest.SANValue(csrtest.GeneralName{Tag: 1, Value: "a@b"}, csrtest.GeneralName{Tag: 6, Value: "https://a/"},
+			csrtest.GeneralName{Tag: 8, Value: "\x2a"}))
+	f.Add(csrtest.Subject("a.lab", "b.lab"), csrtest.Nested(9))
 	f.Fuzz(func(t *testing.T, name, san []byte) {
 		if len(name)+len(san) > 1<<15 {
 			return // longer ones are FuzzCSR's
 		}
-		checkNames(t, request{subject: name, attrs: [][]byte{extensions(ext(oidSAN, san))}}.der())
+		checkNames(t, csrtest.Request{Subject: name, Attrs: [][]byte{csrtest.Extensions(csrtest.Ext(csrtest.OIDSAN, san))}}.DER())
 	})
 }
 
 func checkNames(t *testing.T, der []byte) {
-	names, err := ca.CSRNames(der)
+	csr, err := certprofile.ParseCSR(der, certprofile.Builtin()["tls-server"])
 	if err != nil {
 		var r *refusal.Error
-		if !errors.As(err, &r) || r.Field == "" || r.Detail == "" || names != nil {
+		if !errors.As(err, &r) || r.Field == "" || r.Detail == "" {
 			t.Errorf("refused with %v", err)
 		}
 		return
 	}
+	names := csr.Names
 	if len(names) > 100 {
 		t.Errorf("%d names", len(names))
 	}

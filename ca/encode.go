@@ -26,8 +26,8 @@ func newSerial() []byte {
 	return s
 }
 
-// seal generates the serial, encodes the TBS bytes once, and lints them under a placeholder signature.
-func (p *Prepared) seal() error {
+// encode generates the serial, encodes the TBS bytes once, and lints them under a placeholder signature.
+func (p *Prepared) encode() error {
 	p.serial = newSerial()
 	p.tmpl.SerialNumber = new(big.Int).SetBytes(p.serial)
 	sigAlg, _, err := signatureAlgorithm(p.issuer.key)
@@ -50,7 +50,7 @@ func (p *Prepared) seal() error {
 	if err != nil {
 		return err
 	}
-	if err := p.compare(der, parent.RawSubject); err != nil {
+	if err := p.readBack(der, parent.RawSubject); err != nil {
 		return err
 	}
 	p.lint, err = certprofile.LintCertificate(der, p.profile.LintSet)
@@ -66,8 +66,8 @@ func (i *issuer) assembleUnsigned(tbs []byte) ([]byte, error) {
 	return assemble(tbs, sig)
 }
 
-// compare reads the certificate back and checks it against what was decided.
-func (p *Prepared) compare(der, issuerName []byte) error {
+// readBack reads the certificate back and checks it against what was decided.
+func (p *Prepared) readBack(der, issuerName []byte) error {
 	c, err := x509.ParseCertificate(der)
 	if err != nil {
 		return fmt.Errorf("reading back the certificate: %w", err)

@@ -1,0 +1,83 @@
+// Package adopt takes over issuers and their certificates from another CA, or from the ledger of a backup.
+//
+// It signs nothing. It checks what is brought and appends entries to the ledger; package ca then reads the rows that
+// committed with them, as it does for the entries of another node.
+//
+// An adopted issuer brings certificates that have no entry here. The act adopt-issuer names its key, certificate and last CRL
+// number, and verifiers treat the issuer-adopt entry as its creation. Its revocations are recorded first, each with an entry
+// that names its source, so a crash can leave entries about a missing issuer but never an issuer with an incomplete CRL. The
+// certificates above it have no key here and are not issuers; they are stored with it, and their digest is in the entry. Its
+// old certificates belong to shard 0, whose CRL also names their old URLs. Renewal under an external root is a separate act
+// (entry issuer-renew) that keeps shards, CRL numbers and settings; the previous certificate and its chain become a
+// cross-certificate. After a restore, issuers keep their certificates and CRL numbers start from the clock; earlier
+// certificates have no rows, so their own signed bytes stand in when they are revoked.
+package adopt
+
+import (
+	"bytes"
+	"crypto/sha256"
+	"crypto/x509"
+	"log/slog"
+	"slices"
+	"sync"
+	"time"
+
+	"chancery/audit"
+	"chancery/ca"
+	"chancery/internal/refusal"
+)
+
+// Service adopts issuers and imports certificates.
+type Service struct {
+	registry *ca.Registry
+	keys     ca.Keys
+	ledger   *audit.Ledger
+	storage  ca.Storage
+	log      *slog.Logger
+	now      func() time.Time
+
+	renewing sync.Mutex // held while an issuer's certificate is replaced
+}
+
+// New returns the service for the registry of an authority. cfg is what that authority was made with.
+func New(registry *ca.Registry, cfg ca.Config) *Service {
+	s := &Service{registry: registry, keys: cfg.Keys, ledger: cfg.Ledger, storage: cfg.Storage, log: cfg.Log, now: cfg.Now}
+	if s.log == nil {
+		s.log = slog.Default()
+	}
+	if s.now == nil {
+		s.now = time.Now
+	}
+	return s
+}
+
+// find returns the first issuer in service that matches.
+func (s *Service) find(matches func(ca.LoadedIssuer) bool) (is ca.LoadedIssuer, found bool) {
+	all := s.registry.Loaded()
+	at := slices.IndexFunc(all, matches)
+	if at < 0 {
+		return ca.LoadedIssuer{}, false
+	}
+	return all[at], true
+}
+
+func (s *Service) issuer(name string) (ca.LoadedIssuer, error) {
+	is, found := s.find(func(i ca.LoadedIssuer) bool { return i.Name == name })
+	if !found {
+		return is, refusal.New(refusal.NotFound, "issuer", "there is no issuer %q", refusal.Clip(name))
+	}
+	return is, nil
+}
+
+func (s *Service) isIssuerKey(spki [32]byte) bool {
+	_, found := s.find(func(i ca.LoadedIssuer) bool { return i.SPKI == spki })
+	return found
+}
+
+// byCertificate returns the local issuer whose certificate is the first of a chain, or "".
+func (s *Service) byCertificate(above [][]byte) string {
+	is, _ := s.find(func(i ca.LoadedIssuer) bool { return len(above) > 0 && bytes.Equal(i.Certificate.Raw, above[0]) })
+	return is.Name
+}
+
+func hashOfSPKI(c *x509.Certificate) [32]byte { return sha256.Sum256(c.RawSubjectPublicKeyInfo) }

@@ -1,0 +1,189 @@
+package adopt_test
+
+import (
+	"bytes"
+	"context"
+	"crypto/sha256"
+	"crypto/x509"
+	"crypto/x509/pkix"
+	"errors"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"chancery/admin"
+	"chancery/audit"
+	"chancery/ca"
+	"chancery/ca/adopt"
+	"chancery/ca/internal/csrtest"
+	"chancery/dbstore"
+	"chancery/internal/refusal"
+	"chancery/test/kit/catest"
+	"chancery/test/kit/tier"
+)
+
+// An issuer's key asks another CA for exactly its own name; what comes back is adopted only if it is
+// for that key, leads to a root, and brings all that was revoked.
+func TestAdoptable(t *testing.T) {
+	h := catest.Shared(t)
+	ctx := t.Context()
+	der, err := h.Authority.CreateCSR(ctx, "spare", nil, "test")
+	if err != nil {
+		t.Fatal(err)
+	}
+	r := must(x509.ParseCertificateRequest(der))
+	if err := r.CheckSignature(); err != nil || r.Subject.CommonName != "Spare" || len(r.Extensions) > 0 {
+		t.Errorf("%v %v", r.Subject, err)
+	}
+	root, other := csrtest.NewExternalCA(h.Now()), csrtest.NewExternalCA(h.Now())
+	as := func(*x509.Certificate) {}
+	good := adopt.Issuer{Name: "taken-over", KeyName: "spare", DER: root.Sign(r, as), Above: [][]byte{root.Cert.Raw}}
+	if _, err := h.Adoptions.Adoptable(ctx, good); err != nil {
+		t.Fatal(err)
+	}
+	for what, change := range map[string]func(s *adopt.Issuer){
+		"a name that is taken": func(s *adopt.Issuer) { s.Name = "issuing" },
+		"a name with a slash":  func(s *adopt.Issuer) { s.Name = "../x" },
+		"no certificate":       func(s *adopt.Issuer) { s.DER = []byte{0x30} },
+		"another key":          func(s *adopt.Issuer) { s.KeyName = "odd" },
+		"no CA":                func(s *adopt.Issuer) { s.DER = root.Sign(r, func(c *x509.Certificate) { c.IsCA = false }) },
+		"another name": func(s *adopt.Issuer) {
+			s.DER = root.Sign(r, func(c *x509.Certificate) { c.RawSubject, c.Subject = nil, pkix.Name{CommonName: "Else"} })
+		},
+		"one that has ended": func(s *adopt.Issuer) {
+			s.DER = root.Sign(r, func(c *x509.Certificate) { c.NotAfter = h.Now().Add(-time.Minute) })
+		},
+		"no root":                      func(s *adopt.Issuer) { s.Above = nil },
+		"another root of that name":    func(s *adopt.Issuer) { s.Above = [][]byte{other.Cert.Raw} },
+		"revocations that are missing": func(s *adopt.Issuer) { s.Revoked = 9 },
+		"a CRL of tomorrow":            func(s *adopt.Issuer) { s.CRLThis = h.Now().AddDate(0, 0, 1) },
+		"a URL with a blank":           func(s *adopt.Issuer) { s.Points = []string{"http://a/b c"} },
+		"a CRL number without more":    func(s *adopt.Issuer) { s.CRLNumber = 1 << 62 },
+	} {
+		s := good
+		change(&s)
+		h.Refuses(t, what, func() error {
+			_, err := h.Adoptions.Adoptable(context.Background(), s)
+			return err
+		}, refusal.BadProfile)
+	}
+	h.Untouched(t, func() {
+		if err := h.Adoptions.Adopt(ctx, nil, good); !errors.Is(err, admin.ErrNotGranted) {
+			t.Errorf("without officers: %v", err)
+		}
+	})
+	h.Refuses(t, "a request by a key that is no issuer's", func() error {
+		_, err := h.Authority.CreateCSR(context.Background(), "nobody", nil, "test")
+		return asRefusal(err)
+	}, refusal.NotFound)
+}
+
+// adopted is a database that has an issuer whose certificate another CA has signed.
+type adopted struct {
+	*dbstore.CAReader
+	is ca.IssuerRecord
+}
+
+func (s adopted) Issuers(ctx context.Context) ([]ca.IssuerRecord, error) {
+	all, err := s.CAReader.Issuers(ctx)
+	return append(all, s.is), err
+}
+
+// The next certificate of such an issuer is for the same key and names it the same; the previous chain is published until it
+// expires.
+func TestRenewable(t *testing.T) {
+	h := catest.Shared(t)
+	r := must(x509.ParseCertificateRequest(must(h.Authority.CreateCSR(t.Context(), "spare", nil, "test"))))
+	first, next := csrtest.NewExternalCA(h.Now()), csrtest.NewExternalCA(h.Now())
+	as := func(*x509.Certificate) {}
+	was := first.Sign(r, as)
+	rec := ca.IssuerRecord{
+		SPKI: sha256.Sum256(r.RawSubjectPublicKeyInfo), Name: "outer", KeyName: "spare", Parent: "outer", DER: was,
+		Adoption: &ca.Adoption{Above: [][]byte{first.Cert.Raw}},
+	}
+	_, adoptions := node(t, h, "issuing", adopted{h.DB.CA(), rec})
+	good := adopt.Issuer{Name: "outer", KeyName: "spare", DER: next.Sign(r, as), Above: [][]byte{next.Cert.Raw}, Renews: true}
+	if _, err := adoptions.Adoptable(t.Context(), good); err != nil {
+		t.Fatal(err)
+	}
+	if act, err := good.Act(); err != nil || !strings.HasPrefix(act, "renew-issuer outer ") {
+		t.Errorf("%q %v", act, err)
+	}
+	for what, change := range map[string]func(s *adopt.Issuer){
+		"as a new one":         func(s *adopt.Issuer) { s.Renews = false },
+		"the same certificate": func(s *adopt.Issuer) { s.DER, s.Above = was, rec.Adoption.Above },
+		"another key identifier": func(s *adopt.Issuer) {
+			s.DER = next.Sign(r, func(c *x509.Certificate) { c.SubjectKeyId = []byte{9} })
+		},
+		"no root":             func(s *adopt.Issuer) { s.Above = nil },
+		"the key of another":  func(s *adopt.Issuer) { s.KeyName = "issuing" },
+		"a local issuer":      func(s *adopt.Issuer) { s.Name = "issuing" },
+		"a CRL number":        func(s *adopt.Issuer) { s.CRLNumber = 7 },
+		"an issuer of nobody": func(s *adopt.Issuer) { s.Name = "none" },
+	} {
+		s := good
+		change(&s)
+		_, err := adoptions.Adoptable(t.Context(), s)
+		var denial *refusal.Error
+		if !errors.As(err, &denial) {
+			t.Errorf("%s: %v", what, err)
+		}
+	}
+
+	rec.DER, rec.Adoption = good.DER, &ca.Adoption{Above: good.Above}
+	rec.Cross = []ca.CrossCertificate{{DER: was, Above: [][]byte{first.Cert.Raw}}}
+	now := h.Now()
+	a := h.Another(t, "issuing", func() time.Time { return now }, adopted{h.DB.CA(), rec})
+	for range 2 {
+		chains, err := a.Registry.Chains("outer")
+		ended := now.After(first.Cert.NotAfter)
+		if err != nil || len(chains) != map[bool]int{false: 2, true: 1}[ended] || string(chains[0][0]) != string(good.DER) ||
+			!ended && string(chains[1][0]) != string(was) {
+			t.Errorf("ended %v: %d chains, %v", ended, len(chains), err)
+		}
+		roots := a.Registry.Roots()
+		if there := slices.ContainsFunc(roots, func(der []byte) bool { return string(der) == string(first.Cert.Raw) }); there == ended {
+			t.Errorf("ended %v: the previous root is published: %v", ended, there)
+		}
+		now = first.Cert.NotAfter.Add(time.Second)
+	}
+}
+
+// asRefusal treats a missing key as a refusal, as the edge does.
+func asRefusal(err error) error {
+	var r *refusal.Error
+	if err != nil && !errors.As(err, &r) {
+		return &refusal.Error{Code: refusal.NotFound, Field: "key", Detail: "there is no such key"}
+	}
+	return err
+}
+
+func (k keptCA) Foreign(_ context.Context, _ [32]byte, serial []byte) (*ca.StoredCertificate, error) {
+	return &ca.StoredCertificate{PutCertificate: ca.PutCertificate{Serial: serial, NotAfter: k.cert.NotAfter, DER: k.cert.Raw}}, nil
+}
+
+// An issuer is in service as soon as its adoption is recorded, and so is its next certificate, beside the previous one.
+func TestAdoptAndRenew(t *testing.T) {
+	tier.Journey(t)
+	h := catest.New(t)
+	r := must(x509.ParseCertificateRequest(must(h.Authority.CreateCSR(t.Context(), "spare", nil, "test"))))
+	var want [][]byte // its certificates, newest first
+	for _, renews := range []bool{false, true} {
+		root := csrtest.NewExternalCA(h.Now())
+		in := adopt.Issuer{
+			Name: "outer", KeyName: "spare", DER: root.Sign(r, func(*x509.Certificate) {}), Above: [][]byte{root.Cert.Raw}, Renews: renews,
+		}
+		if err := h.Adoptions.Adopt(t.Context(), must(admin.Genesis(audit.Head{}, []string{must(in.Act())})), in); err != nil {
+			t.Fatal(err)
+		}
+		want = slices.Insert(want, 0, in.DER)
+		chains := must(h.Authority.Registry.Chains("outer"))
+		if !slices.EqualFunc(chains, want, func(chain [][]byte, der []byte) bool { return bytes.Equal(chain[0], der) }) {
+			t.Errorf("renews %v: %d chains that do not begin with its %d certificates", renews, len(chains), len(want))
+		}
+		if !slices.ContainsFunc(h.Authority.Registry.Roots(), func(der []byte) bool { return bytes.Equal(der, root.Cert.Raw) }) {
+			t.Errorf("renews %v: its root is not published", renews)
+		}
+	}
+}

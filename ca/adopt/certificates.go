@@ -1,0 +1,261 @@
+package adopt
+
+import (
+	"bytes"
+	"context"
+	"crypto"
+	"crypto/x509"
+	"errors"
+	"fmt"
+	"sync"
+	"time"
+
+	"chancery/audit"
+	"chancery/ca"
+	"chancery/internal/certfile"
+	"chancery/internal/refusal"
+)
+
+// ImportRequest imports certificates that an issuer, or the key of one to be adopted, signed elsewhere.
+type ImportRequest struct {
+	Issuer       string // its name, or that of its key
+	Certificates []ca.ForeignCertificate
+	Evidence     [32]byte // SHA-256 of the record that lists them
+	DryRun       bool     // only check
+	Requester    string
+	Client       string
+}
+
+// ImportResult is the outcome of an [ImportRequest].
+type ImportResult struct {
+	Kept    int // certificates, including those already known
+	Revoked int // newly revoked; in a dry run, those that would be
+	Already int // were already revoked
+	Refused []ImportRefusal
+}
+
+// ImportRefusal is a certificate that cannot be imported, by its index in the request.
+type ImportRefusal struct {
+	Place int
+	Why   error // a [*refusal.Error]
+}
+
+// ImportCertificates imports certificates that another CA issued with an issuer's key, and their revocations, each with an entry of its
+// own. It is safe to repeat: existing certificates and revocations are kept. Refused items are skipped and the rest imported.
+func (s *Service) ImportCertificates(ctx context.Context, r ImportRequest) (res ImportResult, err error) {
+	key, err := s.signerOf(r.Issuer)
+	if err != nil {
+		return res, err
+	}
+	var good []ca.ForeignCertificate
+	for i, c := range r.Certificates {
+		if err := s.checkCertificate(ctx, key, &c); err != nil {
+			var denial *refusal.Error
+			if !errors.As(err, &denial) {
+				return res, err
+			}
+			res.Refused = append(res.Refused, ImportRefusal{i, denial})
+			continue
+		}
+		good = append(good, c)
+	}
+	res.Kept = len(good)
+	if r.DryRun {
+		return res, s.countRevoked(ctx, key.spki, good, &res)
+	}
+	if len(good) == 0 {
+		return res, nil
+	}
+	put, err := ca.NewPutForeign(key.spki, good...)
+	if err != nil {
+		return res, err
+	}
+	if err := s.ledger.Write(ctx, put); err != nil {
+		return res, fmt.Errorf("storing certificates of another CA: %w", err)
+	}
+	err = s.revokeAll(ctx, key.spki, r, good, &res)
+	if res.Revoked > 0 {
+		s.registry.RequestCRL()
+	}
+	return res, err
+}
+
+// countRevoked counts what would be revoked.
+func (s *Service) countRevoked(ctx context.Context, issuer [32]byte, all []ca.ForeignCertificate, res *ImportResult) error {
+	for _, c := range all {
+		if c.Revoked == nil {
+			continue
+		}
+		state, err := s.storage.Certificates.SerialState(ctx, issuer, c.Serial)
+		if err != nil {
+			return fmt.Errorf("checking whether %x is revoked: %w", c.Serial, err)
+		}
+		if state.Revoked == nil {
+			res.Revoked++
+		} else {
+			res.Already++
+		}
+	}
+	return nil
+}
+
+// signer is the public side of the key that signed the certificates of an import.
+type signer struct {
+	keyName string
+	spki    [32]byte
+	subject []byte
+	public  crypto.PublicKey
+}
+
+// signerOf finds the key of an issuer, or of one that is to be adopted.
+func (s *Service) signerOf(name string) (signer, error) {
+	if is, err := s.issuer(name); err == nil {
+		return signer{keyName: is.KeyName, spki: is.SPKI, subject: is.Certificate.RawSubject, public: is.Certificate.PublicKey}, nil
+	}
+	key, err := s.keys.Key(name)
+	if err != nil || key.Purpose() != audit.PurposeIssuer {
+		return signer{}, refusal.New(refusal.NotFound, "issuer", "there is no issuer or issuer key named %q", refusal.Clip(name))
+	}
+	return signer{keyName: key.Name(), spki: key.SPKIHash(), subject: key.Subject(), public: key.Public()}, nil
+}
+
+// firstRevocation is the earliest date that a CRL may name: with an earlier one the lint would refuse every later CRL of the
+// issuer. X.509 CRLs have been in use since then (RFC 2459).
+var firstRevocation = time.Date(1999, 1, 1, 0, 0, 0, 0, time.UTC)
+
+// checkCertificate fills in a record from the certificate itself.
+func (s *Service) checkCertificate(ctx context.Context, key signer, c *ca.ForeignCertificate) error {
+	bad := func(field, format string, args ...any) error {
+		return refusal.New(refusal.BadCSR, field, format, args...)
+	}
+	if c.DER != nil {
+		cert, err := certfile.Parse(c.DER)
+		if err != nil {
+			return bad("certificate", "it cannot be read as a certificate (RFC 5280 §4.1)")
+		}
+		serial := cert.SerialNumber.Bytes()
+		switch over := (&x509.Certificate{PublicKey: key.public, PublicKeyAlgorithm: cert.PublicKeyAlgorithm}); {
+		case !bytes.Equal(cert.RawIssuer, key.subject):
+			return bad("certificate", "another CA issued it: %s", refusal.Clip(cert.Issuer.String()))
+		case over.CheckSignature(cert.SignatureAlgorithm, cert.RawTBSCertificate, cert.Signature) != nil:
+			return bad("certificate",
+				"it is not signed by key %s, or with an algorithm that is no longer secure (%s); for such a certificate, "+
+					"give only the serial and expiry", key.keyName, cert.SignatureAlgorithm)
+		case len(c.Serial) > 0 && !bytes.Equal(c.Serial, serial):
+			return bad("serial", "the certificate has a different one: %x", serial)
+		}
+		c.Serial, c.NotAfter = serial, cert.NotAfter
+	}
+	if len(c.Serial) == 0 || len(c.Serial) > 20 || c.Serial[0] == 0 {
+		return bad("serial", "it must be positive and at most 20 bytes (RFC 5280 §4.1.2.2)")
+	}
+	if c.DER == nil {
+		known, err := s.storage.Certificates.Foreign(ctx, key.spki, c.Serial)
+		if err != nil && !errors.Is(err, audit.ErrNotFound) {
+			return err
+		}
+		if err == nil && (known.DER != nil || c.NotAfter.Before(known.NotAfter)) {
+			c.NotAfter, c.DER = known.NotAfter, known.DER
+		}
+	}
+	if c.NotAfter.Unix() <= 0 {
+		return bad("not_after", "the certificate's expiry is required: its revocation stays on CRLs until then")
+	}
+	if why := s.onlyOfficers(key, c); why != "" {
+		return bad("certificate", "%s", why)
+	}
+	s.distrustExpiry(key, c)
+	if v := c.Revoked; v != nil {
+		if !v.Reason.Known() {
+			v.Reason = ca.Unspecified // aACompromise, and undefined codes
+		}
+		if v.At.Before(firstRevocation) || v.At.After(s.now().Add(ca.MaxClockSkew)) {
+			return bad("revoked_at", "it must be between %s and now", firstRevocation.Format(time.DateOnly))
+		}
+	}
+	_, err := s.storage.Certificates.Certificate(ctx, key.spki, c.Serial)
+	if err == nil {
+		return bad("serial", "certificate %x was issued here", c.Serial)
+	}
+	if !errors.Is(err, audit.ErrNotFound) {
+		return err
+	}
+	return nil
+}
+
+// onlyOfficers returns why an importer may not make a revocation, or "". A serial alone does not show that it belongs to a
+// CA, so it is compared with those of our issuers. Before an issuer is adopted everything is accepted, because the officers
+// then decide on the adoption.
+func (s *Service) onlyOfficers(key signer, c *ca.ForeignCertificate) string {
+	if c.Revoked == nil {
+		return ""
+	}
+	cert, err := certfile.Parse(c.DER)
+	isCA := err == nil && cert.IsCA
+	here, createdHere := false, false
+	for _, i := range s.registry.Loaded() {
+		isCA = isCA || bytes.Equal(i.Certificate.RawIssuer, key.subject) && bytes.Equal(i.Certificate.SerialNumber.Bytes(), c.Serial)
+		if i.SPKI == key.spki {
+			here, createdHere = true, i.Adoption == nil
+		}
+	}
+	switch {
+	case createdHere:
+		return "the issuer was created here, so no other CA has signed with its key; " +
+			"revoke by the certificate itself (chancery cert revoke)"
+	case here && isCA:
+		return "it belongs to a CA; officers must approve its revocation"
+	}
+	return ""
+}
+
+// distrustExpiry distrusts an expiry date that no certificate backs. A revocation is permanent and leaves the CRL when its
+// certificate expires. For a bare serial it stays until the issuer expires, whatever the list says: a misread date must not
+// make a certificate good again.
+func (s *Service) distrustExpiry(key signer, c *ca.ForeignCertificate) {
+	if c.DER != nil || c.Revoked == nil {
+		return
+	}
+	for _, i := range s.registry.Loaded() {
+		if i.SPKI == key.spki && c.NotAfter.Before(i.Certificate.NotAfter) {
+			c.NotAfter = i.Certificate.NotAfter
+		}
+	}
+}
+
+// revocationsAtOnce is how many revocations run concurrently: the ledger writes them together.
+const revocationsAtOnce = 512
+
+// revokeAll writes the revocations of certificates that have been stored.
+func (s *Service) revokeAll(
+	ctx context.Context, issuer [32]byte, r ImportRequest, all []ca.ForeignCertificate, res *ImportResult,
+) error {
+	var mu sync.Mutex
+	var running sync.WaitGroup
+	var failed error
+	by := ca.ForeignSource{Issuer: issuer, Evidence: r.Evidence, Requester: r.Requester, Client: r.Client}
+	slots := make(chan struct{}, revocationsAtOnce)
+	for _, c := range all {
+		if c.Revoked == nil {
+			continue
+		}
+		slots <- struct{}{}
+		running.Go(func() {
+			e, rows := by.Encode(c)
+			_, err := s.ledger.Append(ctx, e, rows...)
+			mu.Lock()
+			defer mu.Unlock()
+			switch {
+			case err == nil:
+				res.Revoked++
+			case errors.Is(err, audit.ErrExists):
+				res.Already++
+			default:
+				failed = errors.Join(failed, fmt.Errorf("recording the revocation of %x: %w", c.Serial, err))
+			}
+			<-slots
+		})
+	}
+	running.Wait()
+	return failed
+}

@@ -1,0 +1,131 @@
+package adopt_test
+
+import (
+	"context"
+	"crypto/x509"
+	"testing"
+	"time"
+
+	"chancery/ca"
+	"chancery/ca/adopt"
+	"chancery/ca/internal/csrtest"
+	"chancery/internal/refusal"
+	"chancery/test/kit/catest"
+	"chancery/test/kit/tier"
+)
+
+// What another CA issued is accepted on its signature or on the importer's word; what was issued here, or by others, is not.
+func TestImportCertificates(t *testing.T) {
+	tier.Journey(t)
+	h := catest.Shared(t)
+	c := h.Issue(t, h.Authority, csrtest.Good())
+	end := h.Now().AddDate(1, 0, 0).Truncate(time.Second)
+	revoked := &ca.Revocation{Reason: 10, At: h.Now().Add(-time.Hour).Truncate(time.Second)}
+	root := csrtest.NewExternalCA(h.Now())
+	res, err := h.Adoptions.ImportCertificates(t.Context(),
+		adopt.ImportRequest{Issuer: "spare", Requester: "test", Evidence: [32]byte{1}, Certificates: []ca.ForeignCertificate{
+			{Serial: []byte{0x71}, NotAfter: end, Revoked: revoked},
+			{Serial: []byte{0x72}},
+			{Serial: []byte{0, 1}, NotAfter: end},
+			{DER: root.Cert.Raw},
+			{DER: []byte{1}},
+			{Serial: []byte{0x73}, NotAfter: end, Revoked: &ca.Revocation{At: h.Now().Add(time.Hour)}},
+			{Serial: []byte{0x74}, NotAfter: end, Revoked: &ca.Revocation{At: time.Unix(1, 0)}}, // no CRL could be made any more
+		}})
+	if err != nil || res.Kept != 1 || res.Revoked != 1 || len(res.Refused) != 6 {
+		t.Errorf("%+v %v", res, err)
+	}
+	res, err = h.Adoptions.ImportCertificates(t.Context(), adopt.ImportRequest{
+		Issuer: "spare", Requester: "test", Evidence: [32]byte{1},
+		Certificates: []ca.ForeignCertificate{{Serial: []byte{0x71}, Revoked: revoked}},
+	})
+	if err != nil || res.Already != 1 || res.Revoked != 0 {
+		t.Errorf("again: %+v %v", res, err)
+	}
+	serial := csrtest.Unhex(t, c.Serial)
+	h.Untouched(t, func() {
+		res, err = h.Adoptions.ImportCertificates(t.Context(), adopt.ImportRequest{
+			Issuer: "issuing", Requester: "test",
+			Certificates: []ca.ForeignCertificate{{Serial: serial, NotAfter: end, Revoked: revoked}, {DER: c.DER}},
+		})
+		if err != nil || len(res.Refused) != 2 {
+			t.Errorf("what was issued here: %+v %v", res, err)
+		}
+	})
+	h.Refuses(t, "no issuer", func() error {
+		_, err := h.Adoptions.ImportCertificates(context.Background(), adopt.ImportRequest{Issuer: "nobody"})
+		return err
+	}, refusal.NotFound)
+	h.Verify(t)
+}
+
+// Someone who may revoke certificates but is not an officer cannot revoke a CA by its serial alone, or put unissued serials
+// on the CRL of an issuer that was created here.
+func TestAttackForeignRevokesCA(t *testing.T) {
+	h := catest.Shared(t)
+	issuing := must(x509.ParseCertificate(must(h.Authority.Registry.IssuerCertificate("issuing"))))
+	end, revoked := issuing.NotAfter, &ca.Revocation{Reason: ca.CessationOfOperation, At: h.Now().Add(-time.Minute).Truncate(time.Second)}
+	forgetful := catest.Forgetful{CAReader: h.DB.CA()}
+	_, restored := node(t, h, "issuing", forgetful)
+	bring := func(what string, c ca.ForeignCertificate) {
+		t.Helper()
+		h.Untouched(t, func() {
+			res, err := restored.ImportCertificates(t.Context(),
+				adopt.ImportRequest{Issuer: "root", Requester: "test", DryRun: true, Certificates: []ca.ForeignCertificate{c}})
+			if err != nil || len(res.Refused) != 1 {
+				t.Errorf("ATTACK WORKED: %s: %+v %v", what, res, err)
+			}
+		})
+	}
+	bring("a serial of nobody", ca.ForeignCertificate{Serial: []byte{0x66}, NotAfter: end, Revoked: revoked})
+	_, restored = node(t, h, "issuing", catest.Adopted{Rows: forgetful, Issuer: "root"})
+	bring("the serial of an issuer", ca.ForeignCertificate{Serial: issuing.SerialNumber.Bytes(), NotAfter: end, Revoked: revoked})
+	bring("the certificate of an issuer", ca.ForeignCertificate{DER: issuing.Raw, Revoked: revoked})
+	_, restored = node(t, h, "issuing", catest.Adopted{Rows: keptCA{forgetful, issuing}, Issuer: "root"})
+	bring("the serial of a CA whose certificate was brought before", ca.ForeignCertificate{Serial: []byte{0x67}, Revoked: revoked})
+}
+
+// An importer states when certificates expire, but cannot take a revocation off the CRL that way.
+func TestAttackForeignEndsEarly(t *testing.T) {
+	h := catest.Shared(t)
+	h.Ensure(t, catest.OddSpec)
+	a, adoptions := node(t, h, "odd", catest.Adopted{Rows: h.DB.CA(), Issuer: "odd"})
+	bring := func(serial byte, end time.Duration) adopt.ImportResult {
+		t.Helper()
+		v := &ca.Revocation{Reason: ca.KeyCompromise, At: h.Now().Add(-time.Hour).Truncate(time.Second)}
+		res, err := adoptions.ImportCertificates(t.Context(), adopt.ImportRequest{
+			Issuer: "odd", Requester: "test", Evidence: [32]byte{1}, Certificates: []ca.ForeignCertificate{
+				{Serial: []byte{serial}, NotAfter: h.Now().Add(end).Truncate(time.Second), Revoked: v},
+			},
+		})
+		if err != nil || len(res.Refused) > 0 {
+			t.Fatalf("%+v %v", res, err)
+		}
+		return res
+	}
+	if res := bring(0x81, -time.Hour); res.Revoked != 1 {
+		t.Error("ATTACK WORKED: a wrong date leaves a revocation out")
+	}
+	bring(0x81, time.Hour)
+	bring(0x82, time.Minute)
+	for serial := range byte(2) { // an entry stays for one CRL after expiry
+		h.Advance(2 * time.Minute)
+		h.FreshCRLs(t, a)
+		bring(0x90+serial, time.Hour)
+	}
+	h.FreshCRLs(t, a)
+	listed := map[string]bool{}
+	for _, e := range must(x509.ParseRevocationList(must(a.Publisher.CRL(t.Context(), "odd", 0, false)).DER)).RevokedCertificateEntries {
+		listed[e.SerialNumber.Text(16)] = true
+	}
+	if !listed["81"] || !listed["82"] {
+		t.Errorf("ATTACK WORKED: the CRL has only %v", listed)
+	}
+	h.Verify(t)
+}
+
+// keptCA is a database that has the certificate of a CA as that of another CA, under serial 67.
+type keptCA struct {
+	catest.Forgetful
+	cert *x509.Certificate
+}

@@ -1,0 +1,31 @@
+package adopt_test
+
+import (
+	"os"
+	"testing"
+
+	"chancery/ca"
+	"chancery/ca/adopt"
+	"chancery/hsmstore/worker"
+	"chancery/test/kit/catest"
+)
+
+func TestMain(m *testing.M) {
+	worker.RunIfWorker()
+	os.Exit(catest.Run(m))
+}
+
+// must is for what cannot fail in a test's own setup.
+func must[T any](v T, err error) T {
+	if err != nil {
+		panic(err)
+	}
+	return v
+}
+
+// node returns an authority with its own view of the database, and the service beside it.
+func node(t *testing.T, h *catest.CA, issuer string, rows catest.Rows) (*ca.Authority, *adopt.Service) {
+	t.Helper()
+	a := h.Another(t, issuer, h.Now, rows)
+	return a, adopt.New(a.Registry, h.Config(issuer, h.Now, rows))
+}

@@ -1,0 +1,31 @@
+package adopt_test
+
+import (
+	"crypto/rand"
+	"crypto/x509"
+	"testing"
+	"time"
+
+	"chancery/ca"
+	"chancery/ca/adopt"
+	"chancery/ca/internal/csrtest"
+)
+
+// An issuer that was adopted comes back with the certificates above it, and not without them.
+func TestCheckRestoredAdoption(t *testing.T) {
+	root, other := csrtest.NewExternalCA(time.Now()), csrtest.NewExternalCA(time.Now())
+	request := must(x509.ParseCertificateRequest(must(x509.CreateCertificateRequest(rand.Reader, &x509.CertificateRequest{},
+		csrtest.ECKey()))))
+	r := adopt.RestoredIssuer{Name: "inner", Parent: "inner", DER: root.Sign(request, func(*x509.Certificate) {})}
+	self := must(x509.ParseCertificate(r.DER))
+	for what, above := range map[string][][]byte{"none": nil, "another root": {other.Cert.Raw}} {
+		r.Adoption = &ca.Adoption{Above: above}
+		if _, err := r.Check(self); err == nil {
+			t.Errorf("restored with %s above it", what)
+		}
+	}
+	r.Adoption = &ca.Adoption{Above: [][]byte{root.Cert.Raw}}
+	if _, err := r.Check(self); err != nil {
+		t.Error(err)
+	}
+}

@@ -1,0 +1,115 @@
+package ca
+
+import (
+	"context"
+	"crypto/x509"
+	"fmt"
+	"slices"
+	"time"
+
+	"chancery/audit"
+	"chancery/ca/certprofile"
+)
+
+// Adoption is the extra data of an issuer that was adopted from another CA with its key, or whose certificate another CA
+// signed.
+type Adoption struct {
+	// Above are the certificates above it that have no key here, DER, nearest first, with the root. There are none if it is a
+	// root itself, or if a local issuer signed it.
+	Above [][]byte
+	// Points are the URLs that earlier certificates name for their CRL. Our CRL for them names these too, so that it is valid
+	// there (RFC 5280 §6.3.3 b 2 i).
+	Points []string
+}
+
+// parseChain reads the certificates above an adopted issuer. They sign nothing here, but their constraints apply.
+func (d *Adoption) parseChain() (out []*issuer, err error) {
+	if d == nil {
+		return nil, nil
+	}
+	for _, der := range d.Above {
+		cert, err := x509.ParseCertificate(der)
+		if err != nil {
+			return nil, fmt.Errorf("a certificate above it: %w", err)
+		}
+		limits, err := certprofile.ConstraintsOf(cert)
+		if err != nil {
+			return nil, fmt.Errorf("the certificate of %s above it: %w", cert.Subject, err)
+		}
+		out = append(out, &issuer{name: cert.Subject.String(), cert: cert, constraints: limits})
+	}
+	return out, nil
+}
+
+// rootCertificate returns the certificate of the root above an issuer that has no local issuer above it.
+func (i *issuer) rootCertificate() []byte {
+	if n := len(i.externalChain); n > 0 {
+		return i.externalChain[n-1].cert.Raw
+	}
+	return i.cert.Raw
+}
+
+// PutRestoredIssuer commits with the OpRestore or OpIssuerAdopt entry of an issuer: its CRLs continue above CRLNumber and
+// after CRLThis.
+type PutRestoredIssuer struct {
+	PutIssuer
+	CRLNumber uint64
+	CRLThis   time.Time
+	Shards    []uint64  // besides 0
+	Until     time.Time // up to when the predecessor's certificates may be in them
+	Adoption  *Adoption // nil: it was created in the predecessor ledger
+}
+
+// PutRenewedIssuer commits with the OpIssuerRenew entry: an issuer gets a new certificate, and the previous one joins its
+// cross-certificates.
+type PutRenewedIssuer struct {
+	Issuer [32]byte // SHA-256 of its SPKI
+	Parent string   // its own name if an external CA has signed it
+	DER    []byte
+	Above  [][]byte // see [Adoption]
+	Was    CrossCertificate
+}
+
+// Projection marks the types as audit.Projection; dbstore applies them.
+func (PutRestoredIssuer) Projection() {}
+func (PutRenewedIssuer) Projection()  {}
+
+// LoadedIssuer is what a node knows of an issuer in service. Nothing that it points to may be changed.
+type LoadedIssuer struct {
+	Name, KeyName string
+	Parent        string // its own name if no local issuer is above it
+	SPKI          [32]byte
+	Certificate   *x509.Certificate
+	Adoption      *Adoption // nil: it was created here
+}
+
+// Loaded lists the issuers in service on this node, by name. Unlike [Registry.Issuers] it does not read storage.
+func (reg *Registry) Loaded() (out []LoadedIssuer) {
+	for _, i := range reg.all() {
+		out = append(out,
+			LoadedIssuer{Name: i.name, KeyName: i.key.Name(), Parent: i.parent, SPKI: i.spki, Certificate: i.cert, Adoption: i.adoption})
+	}
+	return out
+}
+
+// Load puts an issuer into service as storage has it, after its adoption or renewal has been committed. Other nodes do the
+// same when they see the entry. If it fails, this node keeps trying in the background as they do.
+func (reg *Registry) Load(ctx context.Context, name string) (err error) {
+	defer func() {
+		if err != nil {
+			reg.others.notify()
+		}
+	}()
+	reg.replacing.Lock()
+	defer reg.replacing.Unlock()
+	recs, err := reg.cfg.Storage.Issuers.Issuers(context.WithoutCancel(ctx))
+	if err != nil {
+		return fmt.Errorf("reading issuers: %w", err)
+	}
+	at := slices.IndexFunc(recs, func(r IssuerRecord) bool { return r.Name == name })
+	if at < 0 {
+		return fmt.Errorf("issuer %s: %w", name, audit.ErrNotFound)
+	}
+	_, err = reg.loadRecord(recs[at])
+	return err
+}

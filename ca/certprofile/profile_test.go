@@ -1,0 +1,74 @@
+package certprofile_test
+
+import (
+	"crypto/x509"
+	"crypto/x509/pkix"
+	"encoding/json/v2"
+	"strings"
+	"testing"
+
+	"chancery/ca/certprofile"
+	"chancery/ca/internal/csrtest"
+)
+
+// Officers see all of a subject, or nobody asks them.
+func TestAskedIsWhole(t *testing.T) {
+	hidden := csrtest.WithSubject(pkix.Name{CommonName: "Mallory", OrganizationalUnit: []string{strings.Repeat("x", 1100)}},
+		x509.CertificateRequest{})
+	if asked, err := certprofile.RequestedNames(hidden); err == nil {
+		t.Errorf("%.40q", asked)
+	}
+}
+
+// An error in a profile is refused with the member and the remedy.
+func TestProfileMistakes(t *testing.T) {
+	good := `{"keys":["P-256"],"validity":"1d","key_usage":["digitalSignature"],"names":{"kinds":["dns"]}}`
+	if _, err := certprofile.Read("x", []byte(good)); err != nil {
+		t.Fatal(err)
+	}
+	for want, change := range map[string]string{
+		"key_usages": `"key_usages":["digitalSignature"]`,
+		"names.wildcard is not known; did you mean wildcards?": `"names":{"kinds":["dns"],"wildcard":true}`,
+		"digitalSignature":  `"key_usage":["digital signature"]`,
+		"keyCertSign":       `"key_usage":["keyCertSign"]`,
+		"validity":          `"validity":"0s"`,
+		"duration":          `"validity":"90"`,
+		"Ed25519":           `"keys":["DSA-1024"]`,
+		"serverAuth":        `"ext_key_usage":["serverauth"]`,
+		"dns:":              `"names":{"kinds":["dns"],"permit":["lab.internal"]}`,
+		"kind of name":      `"names":{"kinds":["dns"],"permit":["ip:10.0.0.0/8"]}`,
+		"lint":              `"lints":{"skip":["e_nothing"]}`,
+		"7d":                `"revocation":"none","validity":"30d"`,
+		"dedicated profile": `"extensions":[{"id":"2.5.29.17","value":"BQA="}]`,
+		"DER":               `"extensions":[{"id":"1.2.3.4","value":"BQAB"}]`,
+		"path_len":          `"path_len":0`,
+		"cluster-keys":      `"key_purpose":"issuer"`,
+		"subject.fixed.C":   `"subject":{"fixed":{"C":"Germany"}}`,
+		"function":          `"template":"{{ nothing }}"`,
+		"notBefore":         `"template":"{\"notBefore\":\"2020\"}"`,
+		"commmonName":       `"template":"{\"subject\":{\"commmonName\":\"x\"}}"`,
+	} {
+		member, _, _ := strings.Cut(change, ":")
+		var all map[string]any
+		if err := json.Unmarshal([]byte(good), &all); err != nil {
+			t.Fatal(err)
+		}
+		delete(all, strings.Trim(member, `"`))
+		if strings.Contains(change, `"validity":"30d"`) {
+			delete(all, "validity")
+		}
+		rest := string(must(json.Marshal(all)))
+		_, err := certprofile.Read("x", []byte("{"+change+","+rest[1:]))
+		if err == nil || !strings.Contains(err.Error(), want) || len(err.Error()) > 900 {
+			t.Errorf("%s: %v", change, err)
+		}
+	}
+}
+
+// must is for what cannot fail in a test's own setup.
+func must[T any](v T, err error) T {
+	if err != nil {
+		panic(err)
+	}
+	return v
+}

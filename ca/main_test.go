@@ -1,0 +1,30 @@
+package ca_test
+
+import (
+	"os"
+	"testing"
+
+	"chancery/hsmstore/worker"
+	"chancery/test/kit/catest"
+)
+
+func TestMain(m *testing.M) {
+	worker.RunIfWorker()
+	os.Exit(catest.Run(m))
+}
+
+// fixture is the shared CA, with the helpers of this package's tests.
+type fixture struct{ *catest.CA }
+
+func home(t testing.TB) *fixture {
+	t.Helper()
+	return &fixture{catest.Shared(t)}
+}
+
+// must is for what cannot fail in a test's own setup.
+func must[T any](v T, err error) T {
+	if err != nil {
+		panic(err)
+	}
+	return v
+}

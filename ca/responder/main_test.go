@@ -1,0 +1,22 @@
+package responder_test
+
+import (
+	"os"
+	"testing"
+
+	"chancery/hsmstore/worker"
+	"chancery/test/kit/catest"
+)
+
+func TestMain(m *testing.M) {
+	worker.RunIfWorker()
+	os.Exit(catest.Run(m))
+}
+
+// must is for what cannot fail in a test's own setup.
+func must[T any](v T, err error) T {
+	if err != nil {
+		panic(err)
+	}
+	return v
+}

@@ -1,0 +1,115 @@
+package catest
+
+import (
+	"context"
+	"sync/atomic"
+	"testing"
+
+	"chancery/audit"
+	"chancery/ca"
+	"chancery/dbstore"
+)
+
+// Faulty is the database with a fault: what Fail returns for a projection happens
+// instead of it.
+type Faulty struct {
+	*dbstore.Store
+	Fail atomic.Pointer[func(audit.Projection) error]
+}
+
+type faultyTx struct {
+	audit.Tx
+	f *Faulty
+}
+
+// Update implements audit.Storage.
+func (f *Faulty) Update(ctx context.Context, fn func(audit.Tx) error) error {
+	return f.Store.Update(ctx, func(tx audit.Tx) error { return fn(faultyTx{tx, f}) })
+}
+
+func (t faultyTx) Apply(p audit.Projection, at *audit.StoredLeaf) error {
+	if fail := t.f.Fail.Load(); fail != nil {
+		if err := (*fail)(p); err != nil {
+			return err
+		}
+	}
+	return t.Tx.Apply(p, at)
+}
+
+// BreakOn makes projections of one kind fail with err until the test ends or repair is called.
+func BreakOn[P audit.Projection](t testing.TB, h *CA, err error) (repair func()) {
+	fail := func(p audit.Projection) error {
+		if _, ok := p.(P); ok {
+			return err
+		}
+		return nil
+	}
+	h.DB.Fail.Store(&fail)
+	repair = func() { h.DB.Fail.Store(nil) }
+	t.Cleanup(repair)
+	return repair
+}
+
+// Outage is a database in which some reads fail or hang.
+type Outage struct {
+	*dbstore.CAReader
+	Numbers, DER, Serials atomic.Pointer[func(context.Context) error]
+}
+
+func suffer(ctx context.Context, fault *atomic.Pointer[func(context.Context) error]) error {
+	if f := fault.Load(); f != nil {
+		return (*f)(ctx)
+	}
+	return nil
+}
+
+// CRL suffers the fault Numbers, or DER if it is to return the bytes.
+func (o *Outage) CRL(ctx context.Context, k ca.CRLKey, der bool) (*ca.CRLRecord, error) {
+	fault := &o.Numbers
+	if der {
+		fault = &o.DER
+	}
+	if err := suffer(ctx, fault); err != nil {
+		return nil, err
+	}
+	return o.CAReader.CRL(ctx, k, der)
+}
+
+// SerialState suffers the fault Serials.
+func (o *Outage) SerialState(ctx context.Context, issuer [32]byte, serial []byte) (ca.SerialState, error) {
+	if err := suffer(ctx, &o.Serials); err != nil {
+		return ca.SerialState{}, err
+	}
+	return o.CAReader.SerialState(ctx, issuer, serial)
+}
+
+// Faults of an [Outage].
+var (
+	Unavailable = func(context.Context) error { return audit.ErrUnavailable }
+	Hangs       = func(ctx context.Context) error { <-ctx.Done(); return ctx.Err() }
+)
+
+// Forgetful is the database of a CA that was restored: earlier certificates are missing.
+type Forgetful struct{ *dbstore.CAReader }
+
+// Certificate finds nothing.
+func (Forgetful) Certificate(context.Context, [32]byte, []byte) (*ca.StoredCertificate, error) {
+	return nil, audit.ErrNotFound
+}
+
+// Adopted is a database in which one issuer came from another CA.
+type Adopted struct {
+	Rows
+	Issuer string
+}
+
+// Issuers marks that issuer as adopted.
+func (a Adopted) Issuers(ctx context.Context) ([]ca.IssuerRecord, error) {
+	all, err := a.Rows.Issuers(ctx)
+	for i := range all {
+		if all[i].Name == a.Issuer {
+			all[i].Adoption = &ca.Adoption{}
+		}
+	}
+	return all, err
+}
