@@ -3,8 +3,6 @@ package console_test
 import (
 	"bytes"
 	"encoding/hex"
-	"encoding/json"
-	"encoding/pem"
 	"errors"
 	"fmt"
 	"math"
@@ -21,7 +19,6 @@ import (
 	"chancery/audit"
 	"chancery/ca/catalog"
 	"chancery/ca/certprofile"
-	"chancery/ca/csr"
 	"chancery/ca/endpoint"
 	"chancery/hsmstore"
 	"chancery/web/console"
@@ -173,38 +170,6 @@ func TestListsSortAndCount(t *testing.T) {
 		t.Errorf("%+v", notes)
 	}
 	has(t, v.get("/console/certificates?q=api"), 200, ">Owner</th>", "<td>Pay</td>")
-}
-
-func TestIssueForm(t *testing.T) {
-	f := filled(t)
-	dan := f.as(t, "dan")
-	der := must(csr.Sample(must(csr.Template("a@corp.example", nil))))
-	request := string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE REQUEST", Bytes: der}))
-	post := func(path string, pairs ...string) *httptest.ResponseRecorder {
-		return dan.post("/console/"+path, append(pairs, "form_token", f.formTokenOf(dan))...)
-	}
-	lacks(t, has(t, dan.get("/console/certificates/new"), 200, "Web servers and other TLS services", "needs approval"), `value="root"`)
-	has(t, post("certificates/new", "profile", "mtls", "names", "good.example a..b"), 422, "is not a valid name",
-		">good.example a..b</textarea>")
-	has(t, post("certificates/new", "profile", "mtls", "names", "good.example"), 422, "did not generate a key")
-	has(t, post("certificates/new", "profile", "mtls", "names", "good.example", "csr", request), 422, "has its own names")
-	lacks(t, has(t, post("certificates/new", "csr", "-----BEGIN PRIVATE KEY-----\nc2VjcmV0\n-----END PRIVATE KEY-----"), 422), "c2VjcmV0")
-	has(t, post("certificates/new", "profile", "mtls", "issuer", "root", "csr", request), 403)
-	has(t, post("certificates/new", "profile", "mtls", "csr", request, "revoke", "yes"), 400)
-	has(t, post("certificates/new", "profile", "mtls", "csr", request), 303)
-	if keys := written[catalog.PutBrowserKey](f); len(keys) != 0 {
-		t.Errorf("a pasted request counts as a key of the browser: %v", keys)
-	}
-
-	// What comes back from the browser is checked again.
-	for status, p := range map[int]admin.IssueParameters{
-		400: {Profile: "smime", Issuer: "issuing", CSR: der, Requester: "officer:ada"},
-		403: {Profile: "smime", Issuer: "root", CSR: der, Requester: "officer:dan"},
-	} {
-		has(t, post("certificates/new/ask", "action", admin.IssueCertificate, "parameters", hex.EncodeToString(must(json.Marshal(p)))),
-			status)
-	}
-	has(t, dan.get("/console/certificate-requests/"+f.board.put("officer:ada", admin.IssueCertificate, "{}", "x").ID), 404)
 }
 
 func TestOwnPage(t *testing.T) {

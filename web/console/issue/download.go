@@ -44,7 +44,7 @@ type downloadData struct {
 
 // downloadPage is GET /console/certificates/{serial}/download.
 func (pg *Pages) downloadPage(w http.ResponseWriter, r *kit.Request) error {
-	c, x, err := pg.load(r)
+	c, x, err := pg.pathCertificate(r)
 	if err != nil {
 		return err
 	}
@@ -53,10 +53,11 @@ func (pg *Pages) downloadPage(w http.ResponseWriter, r *kit.Request) error {
 		Row:   certificates.Rows(v, []*ca.Certificate{c})[0],
 		Chain: string(certfile.PEM(append([][]byte{c.DER}, c.Chain...)...)),
 	}
-	if d.Again, err = pg.newForm(r, v, reissue, wishFor(c, x), c); err != nil {
+	if d.Again, err = pg.newForm(r, v, modeReissue, valuesOf(c, x), c); err != nil {
 		return err
 	}
-	d.keyData, d.KeyType = newKeyData(kit.SPKIHash(x.RawSubjectPublicKeyInfo), string(d.Name)), d.Again.KeyType
+	d.keyData = newKeyData(kit.SPKIHash(x.RawSubjectPublicKeyInfo), string(d.Name))
+	d.KeyType = d.Again.KeyType
 	d.Unsaved = slices.ContainsFunc(d.Again.Unsaved, func(row certificates.Row) bool { return row.Serial == c.Serial })
 	if serial := r.URL.Query().Get("unrevoked"); urls.IsSerial(serial) {
 		d.Unrevoked = serial
@@ -67,7 +68,10 @@ func (pg *Pages) downloadPage(w http.ResponseWriter, r *kit.Request) error {
 // keySaved is POST /console/certificates/new/saved: script reports that the user has the key in a file.
 func (pg *Pages) keySaved(w http.ResponseWriter, r *kit.Request) error {
 	key, err := hex.DecodeString(r.Fields.Get("key"))
-	if err != nil || len(key) != sha256.Size {
+	if err != nil {
+		return kit.ErrBadForm
+	}
+	if len(key) != sha256.Size {
 		return kit.ErrBadForm
 	}
 	ctx, cancel := r.Detach()
@@ -96,16 +100,21 @@ func (pg *Pages) requestPage(w http.ResponseWriter, r *kit.Request) error {
 	if err != nil {
 		return err
 	}
-	var p admin.IssueParameters
-	if a.Asked.Action != admin.IssueCertificate || a.Asked.Requester != r.Session.Principal.Requester() ||
-		json.Unmarshal(a.Parameters, &p) != nil {
+	if a.Asked.Action != admin.IssueCertificate || a.Asked.Requester != r.Session.Principal.Requester() {
 		return kit.ErrNotFound
 	}
-	var result map[string]string
-	if a.State == admin.Done && json.Unmarshal(a.Result, &result) == nil {
-		return kit.RedirectPage(w, r, urls.Issue.Download(result["serial"]))
+	var p admin.IssueParameters
+	if err := json.Unmarshal(a.Parameters, &p); err != nil {
+		return kit.ErrNotFound
 	}
-	v, block := r.View("certificates", "issue.waiting", nil), ""
+	if a.State == admin.Done {
+		var result map[string]string
+		if err := json.Unmarshal(a.Result, &result); err == nil {
+			return kit.RedirectPage(w, r, urls.Issue.Download(result["serial"]))
+		}
+	}
+	v := r.View("certificates", "issue.waiting", nil)
+	block := ""
 	if r.Partial {
 		block = "state"
 	}

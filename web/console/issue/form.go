@@ -23,42 +23,42 @@ import (
 type mode string
 
 const (
-	fresh   mode = "new"
-	renew   mode = "renew"   // the earlier certificate stays valid
-	reissue mode = "reissue" // the earlier certificate can be revoked with it
+	modeNew     mode = "new"
+	modeRenew   mode = "renew"   // the earlier certificate stays valid
+	modeReissue mode = "reissue" // the earlier certificate can be revoked with it
 )
 
 // subjectField precedes the short name of an attribute in the form.
 const subjectField = "subject."
 
-// wish is what the user asks for.
-type wish struct {
+// formValues are what the user has filled in, or what the form begins with.
+type formValues struct {
 	Profile, Issuer, Names, KeyType, CSR, Reason string
 	Subject                                      map[string]string
 	Revoke                                       bool
 }
 
-func readWish(r *kit.Request) wish {
+func readValues(r *kit.Request) formValues {
 	field := func(name string) string { return strings.TrimSpace(r.Fields.Get(name)) }
-	w := wish{
+	values := formValues{
 		Profile: field("profile"), Issuer: field("issuer"), Names: field("names"), KeyType: field("key_type"), CSR: field("csr"),
 		Reason: field("reason"), Revoke: field("revoke") == "yes", Subject: map[string]string{},
 	}
 	for _, name := range certprofile.AttributeNames() {
 		if value := field(subjectField + name); value != "" {
-			w.Subject[name] = value
+			values.Subject[name] = value
 		}
 	}
-	return w
+	return values
 }
 
-// wishFor asks for the like of an earlier certificate.
-func wishFor(c *ca.Certificate, x *x509.Certificate) wish {
+// valuesOf fills the form from an earlier certificate.
+func valuesOf(c *ca.Certificate, x *x509.Certificate) formValues {
 	var names []string
 	for _, n := range c.Names {
 		names = append(names, n.Value)
 	}
-	return wish{
+	return formValues{
 		Profile: c.Profile,
 		Issuer:  c.Issuer,
 		Names:   strings.Join(names, "\n"),
@@ -80,7 +80,7 @@ type profileChoice struct {
 type attributeField struct{ Name, Label, Value string }
 
 type formData struct {
-	wish
+	formValues
 	Mode       mode
 	To         urls.Path
 	Once       string // makes a form that is sent twice issue once
@@ -100,11 +100,13 @@ func (pg *Pages) usableIssuers(r *kit.Request, p *certprofile.Profile, all []ca.
 	if !p.For(certprofile.Requests) || !p.MayAsk(who.Requester()) || p.Approval && who.Kind != admin.ByOfficer {
 		return nil
 	}
-	usual := pg.Registry.IssuerFor(r.Context(), p.Name, "")
+	defaultIssuer := pg.Registry.IssuerFor(r.Context(), p.Name, "")
 	for _, i := range all {
+		if i.Revoked || i.Closed || !who.May(admin.IssueCertificates, admin.Resource{Issuer: i.Name, Profile: p.Name}) {
+			continue
+		}
 		switch {
-		case i.Revoked || i.Closed || !who.May(admin.IssueCertificates, admin.Resource{Issuer: i.Name, Profile: p.Name}):
-		case i.Name == usual:
+		case i.Name == defaultIssuer:
 			out = slices.Insert(out, 0, i.Name)
 		case slices.Contains(p.Issuers, i.Name) || len(p.Issuers) == 0 && i.Parent != i.Name:
 			out = append(out, i.Name)
@@ -114,18 +116,19 @@ func (pg *Pages) usableIssuers(r *kit.Request, p *certprofile.Profile, all []ca.
 }
 
 // newForm fills the form; earlier is nil for a new certificate.
-func (pg *Pages) newForm(r *kit.Request, v *kit.View, m mode, asked wish, earlier *ca.Certificate) (formData, error) {
-	d := formData{wish: asked, Mode: m, To: urls.Issue.New(), Once: rand.Text()}
+func (pg *Pages) newForm(r *kit.Request, v *kit.View, m mode, values formValues, earlier *ca.Certificate) (formData, error) {
+	d := formData{formValues: values, Mode: m, To: urls.Issue.New(), Once: rand.Text()}
 	if earlier != nil {
-		d.To, d.MayRevoke = urls.Certificates.Change(string(m), earlier.Serial), m == reissue && mayRevoke(r, earlier)
+		d.To = urls.Certificates.Change(string(m), earlier.Serial)
+		d.MayRevoke = m == modeReissue && mayRevoke(r, earlier)
 	}
 	profiles, err := pg.Registry.Profiles(r.Context())
 	if err != nil {
-		return d, err
+		return formData{}, err
 	}
 	issuers, err := pg.Registry.Issuers(r.Context())
 	if err != nil {
-		return d, err
+		return formData{}, err
 	}
 	var offered, attributes []string
 	for _, p := range profiles {
@@ -133,28 +136,34 @@ func (pg *Pages) newForm(r *kit.Request, v *kit.View, m mode, asked wish, earlie
 		if len(usable) == 0 {
 			continue
 		}
-		offered, attributes = append(offered, usable...), append(attributes, p.Subject.Take...)
+		offered = append(offered, usable...)
+		attributes = append(attributes, p.Subject.Take...)
 		choice := profileChoice{
 			Name: p.Name, About: v.ProfileDescription(p.Description), Validity: v.Duration(p.Validity.Std()), Approval: p.Approval,
-			Chosen: p.Name == asked.Profile, Named: len(p.Names.Kinds) > 0, Keys: strings.Trim(fmt.Sprint(p.Keys), "[]"),
+			Chosen: p.Name == values.Profile, Named: len(p.Names.Kinds) > 0, Keys: strings.Trim(fmt.Sprint(p.Keys), "[]"),
 			Subject: strings.Join(p.Subject.Take, " "), Issuers: strings.Join(usable, " "),
 		}
 		if choice.Chosen {
-			d.Profiles, d.Issuer = slices.Insert(d.Profiles, 0, choice), cmp.Or(d.Issuer, usable[0])
+			d.Profiles = slices.Insert(d.Profiles, 0, choice)
+			d.Issuer = cmp.Or(d.Issuer, usable[0])
 		} else {
 			d.Profiles = append(d.Profiles, choice)
 		}
 	}
 	slices.Sort(offered)
-	d.Issuers, d.KeyTypes = kit.Choices(slices.Compact(offered), d.Issuer), kit.Choices(csr.KeyTypes, asked.KeyType)
+	d.Issuers = kit.Choices(slices.Compact(offered), d.Issuer)
+	d.KeyTypes = kit.Choices(csr.KeyTypes, values.KeyType)
 	for _, name := range certprofile.AttributeNames() {
 		if slices.Contains(attributes, name) {
-			d.Attributes = append(d.Attributes, attributeField{name, v.Label("attribute.", name), asked.Subject[name]})
+			d.Attributes = append(d.Attributes, attributeField{name, v.Label("attribute.", name), values.Subject[name]})
 		}
 	}
 	unsaved, err := pg.Catalog.UnsavedKeys(r.Context(), r.Session.Principal.Requester(), v.Now)
+	if err != nil {
+		return formData{}, err
+	}
 	d.Unsaved = certificates.Rows(v, unsaved)
-	return d, err
+	return d, nil
 }
 
 func mayRevoke(r *kit.Request, c *ca.Certificate) bool {
@@ -165,30 +174,34 @@ func mayRevoke(r *kit.Request, c *ca.Certificate) bool {
 // formPage is GET /console/certificates/new, and renew and reissue of a certificate.
 func (pg *Pages) formPage(m mode) kit.Handler {
 	return func(w http.ResponseWriter, r *kit.Request) error {
-		if m == fresh {
-			return pg.showForm(w, r, m, wish{Profile: "tls-server"}, nil, "")
+		if m == modeNew {
+			return pg.showForm(w, r, m, formValues{Profile: "tls-server"}, nil, "")
 		}
-		c, x, err := pg.load(r)
+		c, x, err := pg.pathCertificate(r)
 		if err != nil {
 			return err
 		}
-		return pg.showForm(w, r, m, wishFor(c, x), c, "")
+		return pg.showForm(w, r, m, valuesOf(c, x), c, "")
 	}
 }
 
-func (pg *Pages) showForm(w http.ResponseWriter, r *kit.Request, m mode, asked wish, earlier *ca.Certificate, problem string) error {
-	if strings.Contains(asked.CSR, "PRIVATE KEY") {
-		asked.CSR = ""
+func (pg *Pages) showForm(
+	w http.ResponseWriter, r *kit.Request, m mode, values formValues, earlier *ca.Certificate, problem string,
+) error {
+	if strings.Contains(values.CSR, "PRIVATE KEY") { // pasted by mistake, and not to be sent back
+		values.CSR = ""
 	}
-	v, status := r.View("certificates", "issue.title."+string(m), nil), http.StatusOK
-	d, err := pg.newForm(r, v, m, asked, earlier)
+	v := r.View("certificates", "issue.title."+string(m), nil)
+	d, err := pg.newForm(r, v, m, values, earlier)
 	if err != nil {
 		return err
 	}
-	if d.Problem = kit.Verbatim(problem); problem != "" {
+	status := http.StatusOK
+	if problem != "" {
+		d.Problem = kit.Verbatim(problem)
 		status = http.StatusUnprocessableEntity
 	}
-	if m == fresh {
+	if m == modeNew {
 		v.SetEquivalent("cert issue www.example.internal --profile tls-server --out www", "")
 	}
 	return bundle.Show(w, status, "issue", v.With(d))

@@ -31,14 +31,16 @@ func (pg *Pages) requestInfo(w http.ResponseWriter, r *kit.Request) error {
 	if err != nil {
 		return kit.ErrBadForm
 	}
-	var info []byte
-	asked := readWish(r)
-	if t, err := csr.Template(asked.Names, asked.Subject); err == nil {
-		if info, err = csr.Info(t, spki); err != nil {
+	var answer struct {
+		Info []byte `json:"info"`
+	}
+	values := readValues(r)
+	if t, err := csr.Template(values.Names, values.Subject); err == nil {
+		if answer.Info, err = csr.Info(t, spki); err != nil {
 			return err
 		}
 	}
-	b, err := json.Marshal(map[string][]byte{"info": info})
+	b, err := json.Marshal(answer)
 	if err != nil {
 		return err
 	}
@@ -46,15 +48,15 @@ func (pg *Pages) requestInfo(w http.ResponseWriter, r *kit.Request) error {
 }
 
 // readRequest returns the request that was pasted, or else the one that script made.
-func readRequest(r *kit.Request, asked wish) ([]byte, error) {
-	text := cmp.Or(asked.CSR, r.Fields.Get("generated"))
+func readRequest(r *kit.Request, values formValues) ([]byte, error) {
+	text := cmp.Or(values.CSR, r.Fields.Get("generated"))
 	switch {
 	case text == "":
-		if _, err := csr.Template(asked.Names, asked.Subject); err != nil {
+		if _, err := csr.Template(values.Names, values.Subject); err != nil {
 			return nil, err
 		}
 		return nil, refusal.New(refusal.BadCSR, "", "%s", r.Lang.Text("issue.noKey"))
-	case asked.CSR != "" && asked.Names != "":
+	case values.CSR != "" && values.Names != "":
 		return nil, refusal.New(refusal.BadCSR, "", "%s", r.Lang.Text("issue.both"))
 	}
 	der, err := certfile.Request([]byte(text))
@@ -68,35 +70,36 @@ func readRequest(r *kit.Request, asked wish) ([]byte, error) {
 func (pg *Pages) issue(m mode) kit.Handler {
 	return func(w http.ResponseWriter, r *kit.Request) (err error) {
 		var earlier *ca.Certificate
-		if m != fresh {
-			if earlier, _, err = pg.load(r); err != nil {
+		if m != modeNew {
+			if earlier, _, err = pg.pathCertificate(r); err != nil {
 				return err
 			}
 		}
-		asked := readWish(r)
-		if asked.Revoke && m != reissue {
+		values := readValues(r)
+		if values.Revoke && m != modeReissue {
 			return kit.ErrBadForm
 		}
-		err = pg.fulfil(w, r, asked, earlier)
-		if denial := refusal.As(err); denial != nil {
-			return pg.showForm(w, r, m, asked, earlier, denial.Error())
+		err = pg.issueOrAsk(w, r, values, earlier)
+		if refused := refusal.As(err); refused != nil {
+			return pg.showForm(w, r, m, values, earlier, refused.Error())
 		}
 		return err
 	}
 }
 
-func (pg *Pages) fulfil(w http.ResponseWriter, r *kit.Request, asked wish, earlier *ca.Certificate) error {
+// issueOrAsk issues the certificate, or shows the request to the officers if its profile needs their approval.
+func (pg *Pages) issueOrAsk(w http.ResponseWriter, r *kit.Request, values formValues, earlier *ca.Certificate) error {
 	ctx, cancel := r.Detach()
 	defer cancel()
-	der, err := readRequest(r, asked)
+	der, err := readRequest(r, values)
 	if err != nil {
 		return err
 	}
-	req, needsApproval, err := pg.checkRequest(ctx, r, asked.Profile, asked.Issuer, der)
+	req, needsApproval, err := pg.checkRequest(ctx, r, values.Profile, values.Issuer, der)
 	if err != nil {
 		return err
 	}
-	if asked.CSR == "" { // before the certificate exists, so that no crash leaves a lost key unnoticed
+	if values.CSR == "" { // before the certificate exists, so that no crash leaves a lost key unnoticed
 		if err := pg.noteKey(ctx, r, keyOfRequest(der), false); err != nil {
 			return err
 		}
@@ -108,13 +111,14 @@ func (pg *Pages) fulfil(w http.ResponseWriter, r *kit.Request, asked wish, earli
 		}
 		return pg.drafts().Show(w, r, "certificates", admin.IssueCertificate, p)
 	}
-	same := sha256.Sum256(fmt.Appendf(nil, "console %q %q %q %q %x", req.Requester, r.Fields.Get("once"), req.Profile, req.Issuer, der))
-	c, err := pg.Authority.IssueOnce(ctx, req, ca.Once{Key: same, Body: same})
+	requestID := sha256.Sum256(
+		fmt.Appendf(nil, "console %q %q %q %q %x", req.Requester, r.Fields.Get("once"), req.Profile, req.Issuer, der))
+	c, err := pg.Authority.IssueOnce(ctx, req, ca.Once{Key: requestID, Body: requestID})
 	if err != nil {
 		return err
 	}
 	to := urls.Issue.Download(c.Serial)
-	if asked.Revoke && mayRevoke(r, earlier) {
+	if values.Revoke && mayRevoke(r, earlier) {
 		err := pg.Revoke(ctx, ca.RevokeRequest{
 			Issuer: earlier.Issuer, Serial: earlier.Serial, Reason: ca.Superseded, Requester: req.Requester, Client: req.Client,
 		})
@@ -127,27 +131,32 @@ func (pg *Pages) fulfil(w http.ResponseWriter, r *kit.Request, asked wish, earli
 }
 
 // checkRequest refuses what the user may not ask for. If officers must approve, it also refuses what could not be issued.
-func (pg *Pages) checkRequest(ctx context.Context, r *kit.Request, profile, issuer string, der []byte) (ca.Request, bool, error) {
+func (pg *Pages) checkRequest(
+	ctx context.Context, r *kit.Request, profile, issuer string, der []byte,
+) (req ca.Request, needsApproval bool, err error) {
 	who := r.Session.Principal
-	req := ca.Request{
+	req = ca.Request{
 		Profile: profile, Issuer: pg.Registry.IssuerFor(ctx, profile, issuer), CSR: der, Requester: who.Requester(), Client: r.ClientAddr(),
 		Evidence: audit.Evidence{{Name: "request", Value: "the console, by " + who.Requester()}},
 	}
 	if !who.May(admin.IssueCertificates, admin.Resource{Issuer: req.Issuer, Profile: profile}) {
-		return req, false, r.Forbidden(admin.IssueCertificates)
+		return ca.Request{}, false, r.Forbidden(admin.IssueCertificates)
 	}
 	all, err := pg.Registry.Profiles(ctx)
 	if err != nil {
-		return req, false, err
+		return ca.Request{}, false, err
 	}
 	at := slices.IndexFunc(all, func(p *certprofile.Profile) bool { return p.Name == profile && p.MayAsk(req.Requester) })
 	if at < 0 || all[at].Approval && who.Kind != admin.ByOfficer {
-		return req, false, refusal.New(refusal.BadProfile, "", "%s", r.Lang.Text("issue.badProfile"))
+		return ca.Request{}, false, refusal.New(refusal.BadProfile, "", "%s", r.Lang.Text("issue.badProfile"))
 	}
-	if all[at].Approval {
-		_, err = pg.Authority.Preview(ctx, profile, nil, req)
+	if !all[at].Approval {
+		return req, false, nil
 	}
-	return req, all[at].Approval, err
+	if _, err := pg.Authority.Preview(ctx, profile, nil, req); err != nil {
+		return ca.Request{}, false, err
+	}
+	return req, true, nil
 }
 
 // keyOfRequest is the SHA-256 of a request's SPKI; zero if it cannot be read.
@@ -159,9 +168,10 @@ func keyOfRequest(der []byte) [32]byte {
 	return kit.SPKIHash(parsed.RawSubjectPublicKeyInfo)
 }
 
-func (pg *Pages) noteKey(ctx context.Context, r *kit.Request, key [32]byte, settled bool) error {
+// noteKey records that a browser has generated a key, or that its user has saved it.
+func (pg *Pages) noteKey(ctx context.Context, r *kit.Request, key [32]byte, saved bool) error {
 	by := catalog.Author{By: r.Session.Principal.Requester(), At: r.Site.Now()}
-	return pg.Catalog.Write(ctx, catalog.PutBrowserKey{SPKI: key, Author: by, Settled: settled})
+	return pg.Catalog.Write(ctx, catalog.PutBrowserKey{SPKI: key, Author: by, Settled: saved})
 }
 
 func (pg *Pages) drafts() *approvals.Drafts {
@@ -170,10 +180,15 @@ func (pg *Pages) drafts() *approvals.Drafts {
 
 // submit is POST /console/certificates/new/ask. The parameters come back from the browser, so they are checked again.
 func (pg *Pages) submit(w http.ResponseWriter, r *kit.Request) error {
-	var p admin.IssueParameters
+	if r.Fields.Get("action") != admin.IssueCertificate {
+		return kit.ErrBadForm
+	}
 	parameters, err := hex.DecodeString(r.Fields.Get("parameters"))
-	if err != nil || r.Fields.Get("action") != admin.IssueCertificate ||
-		json.Unmarshal(parameters, &p, json.RejectUnknownMembers(true)) != nil {
+	if err != nil {
+		return kit.ErrBadForm
+	}
+	var p admin.IssueParameters
+	if err := json.Unmarshal(parameters, &p, json.RejectUnknownMembers(true)); err != nil {
 		return kit.ErrBadForm
 	}
 	req, needsApproval, err := pg.checkRequest(r.Context(), r, p.Profile, p.Issuer, p.CSR)

@@ -75,9 +75,9 @@ func (pg *Pages) Table() kit.Table {
 	return kit.Table{
 		Bundle: bundle,
 		Routes: []kit.Route{
-			form("/console/certificates/new", fresh),
-			form("/console/certificates/{serial}/renew", renew),
-			form("/console/certificates/{serial}/reissue", reissue),
+			form("/console/certificates/new", modeNew),
+			form("/console/certificates/{serial}/renew", modeRenew),
+			form("/console/certificates/{serial}/reissue", modeReissue),
 			{Path: "/console/certificates/new/info", Permission: may, Post: pg.requestInfo, Fields: fields, MaxForm: kit.LongForm},
 			{
 				Path:       "/console/certificates/new/ask",
@@ -94,8 +94,8 @@ func (pg *Pages) Table() kit.Table {
 	}
 }
 
-// load finds the end-entity certificate that the path names, if the user may issue its like.
-func (pg *Pages) load(r *kit.Request) (*ca.Certificate, *x509.Certificate, error) {
+// pathCertificate finds the end-entity certificate that the path names, if the user may issue another with its issuer and profile.
+func (pg *Pages) pathCertificate(r *kit.Request) (*ca.Certificate, *x509.Certificate, error) {
 	none := kit.Failure{Status: http.StatusNotFound, Text: "error.noCertificate"}
 	if !urls.IsSerial(r.PathValue("serial")) {
 		return nil, nil, none
@@ -108,7 +108,10 @@ func (pg *Pages) load(r *kit.Request) (*ca.Certificate, *x509.Certificate, error
 		return nil, nil, r.Forbidden(admin.IssueCertificates)
 	}
 	x, err := certfile.Parse(c.DER)
-	if err != nil || x.IsCA {
+	if err != nil {
+		return nil, nil, none
+	}
+	if x.IsCA {
 		return nil, nil, none
 	}
 	return c, x, nil

@@ -1,0 +1,117 @@
+package issue_test
+
+import (
+	"encoding/hex"
+	"encoding/json/v2"
+	"encoding/pem"
+	"errors"
+	"testing"
+
+	"chancery/admin"
+	"chancery/ca"
+	"chancery/ca/csr"
+)
+
+var (
+	requestDER = must(csr.Sample(must(csr.Template("a@corp.example", nil))))
+	requestPEM = string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE REQUEST", Bytes: requestDER}))
+)
+
+const (
+	newPath      = "certificates/new"
+	renewPath    = "certificates/" + earlierSerial + "/renew"
+	reissuePath  = "certificates/" + earlierSerial + "/reissue"
+	downloadPath = "certificates/" + newSerial + "/download"
+)
+
+func TestFormOffersOnlyWhatTheUserMayIssue(t *testing.T) {
+	newFixture(t).get(newPath).has(200, "Web servers and other TLS services", "needs approval").lacks(`value="root"`)
+}
+
+func TestRefusedFormComesBackFilledIn(t *testing.T) {
+	f := newFixture(t)
+	f.post(newPath, "profile", "mtls", "names", "good.example a..b").has(422, "is not a valid name", ">good.example a..b</textarea>")
+	f.post(newPath, "profile", "mtls", "names", "good.example").has(422, "did not generate a key")
+	f.post(newPath, "profile", "mtls", "names", "good.example", "csr", requestPEM).has(422, "has its own names")
+}
+
+func TestPastedPrivateKeyIsNotSentBack(t *testing.T) {
+	newFixture(t).post(newPath, "csr", "-----BEGIN PRIVATE KEY-----\nc2VjcmV0\n-----END PRIVATE KEY-----").has(422).lacks("c2VjcmV0")
+}
+
+func TestIssuerOutsideTheRoleIsForbidden(t *testing.T) {
+	newFixture(t).post(newPath, "profile", "mtls", "issuer", "root", "csr", requestPEM).has(403)
+}
+
+func TestPastedRequestIsNotAKeyOfTheBrowser(t *testing.T) {
+	f := newFixture(t)
+	f.post(newPath, "profile", "mtls", "csr", requestPEM).leadsTo(downloadPath)
+	if len(f.keys) != 0 {
+		t.Errorf("noted %v", f.keys)
+	}
+}
+
+func TestGeneratedKeyIsNotedUntilItIsSaved(t *testing.T) {
+	f := newFixture(t)
+	f.post(newPath, "profile", "mtls", "generated", requestPEM).leadsTo(downloadPath)
+	if len(f.keys) != 1 || f.keys[0].Settled {
+		t.Fatalf("noted %v, want one unsaved key", f.keys)
+	}
+	f.post(newPath+"/saved", "key", "abcd").has(400)
+	f.post(newPath+"/saved", "key", hex.EncodeToString(f.keys[0].SPKI[:])).has(204)
+	if len(f.keys) != 2 || !f.keys[1].Settled || f.keys[1].SPKI != f.keys[0].SPKI {
+		t.Errorf("noted %v, want the same key as saved", f.keys)
+	}
+}
+
+func TestFormSentTwiceIsOneRequest(t *testing.T) {
+	f := newFixture(t)
+	for _, once := range []string{"a", "a", "b"} {
+		f.post(newPath, "profile", "mtls", "csr", requestPEM, "once", once).has(303)
+	}
+	if f.issued[0].Key != f.issued[1].Key || f.issued[1].Key == f.issued[2].Key {
+		t.Errorf("the forms a, a and b became %v", f.issued)
+	}
+}
+
+func TestRenewalBeginsWithTheEarlierNames(t *testing.T) {
+	newFixture(t).get(renewPath).has(200, ">old.example</textarea>")
+}
+
+func TestOnlyAReissueRevokes(t *testing.T) {
+	f := newFixture(t)
+	f.post(newPath, "profile", "mtls", "csr", requestPEM, "revoke", "yes").has(400)
+	f.post(renewPath, "profile", "mtls", "csr", requestPEM, "revoke", "yes").has(400)
+	f.post(reissuePath, "profile", "mtls", "csr", requestPEM, "revoke", "yes").leadsTo(downloadPath)
+	if len(f.revoked) != 1 || f.revoked[0].Serial != earlierSerial || f.revoked[0].Reason != ca.Superseded {
+		t.Errorf("revoked %+v, want %s as superseded", f.revoked, earlierSerial)
+	}
+}
+
+func TestFailedRevocationStillLeadsToTheDownload(t *testing.T) {
+	f := newFixture(t)
+	f.revokeErr = errors.New("the database is unavailable")
+	f.post(reissuePath, "profile", "mtls", "csr", requestPEM, "revoke", "yes").leadsTo(downloadPath + "?unrevoked=" + earlierSerial)
+	f.get(downloadPath+"?unrevoked="+earlierSerial).has(200, "/certificates/"+earlierSerial+"/revoke")
+}
+
+func TestParametersFromTheBrowserAreCheckedAgain(t *testing.T) {
+	f := newFixture(t)
+	for status, p := range map[int]admin.IssueParameters{
+		400: {Profile: "smime", Issuer: "issuing", CSR: requestDER, Requester: "officer:ada"},
+		403: {Profile: "smime", Issuer: "root", CSR: requestDER, Requester: "officer:dan"},
+	} {
+		f.post(newPath+"/ask", "action", admin.IssueCertificate, "parameters", hex.EncodeToString(must(json.Marshal(p)))).has(status)
+	}
+}
+
+func TestOnlyItsRequesterFollowsARequest(t *testing.T) {
+	f := newFixture(t)
+	f.request = &admin.Approval{
+		Record: admin.Record{State: admin.Done, Parameters: []byte(`{}`), Result: []byte(`{"serial": "` + newSerial + `"}`)},
+		Asked:  admin.Proposal{Action: admin.IssueCertificate, Requester: "officer:dan"},
+	}
+	f.get("certificate-requests/" + requestID).leadsTo(downloadPath)
+	f.request.Asked.Requester = "officer:ada"
+	f.get("certificate-requests/" + requestID).has(404)
+}
