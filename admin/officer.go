@@ -92,7 +92,7 @@ func LoadOfficerKey(name, path string) (*OfficerKey, error) {
 	if err != nil {
 		return nil, fmt.Errorf("reading the key of officer %s: %w", name, err)
 	}
-	der, err := certfile.One(b, "PRIVATE KEY")
+	der, err := certfile.OnlyBlock(b, "PRIVATE KEY")
 	if err != nil {
 		return nil, fmt.Errorf("%s is not an officer's key: %w", path, err)
 	}

@@ -24,7 +24,7 @@ import (
 )
 
 // foreign has another CA certify a key of the cluster, and gives what officers put into its policy.
-func (h *house) foreign(t testing.TB, key string, c x509.Certificate) string {
+func (h *fixture) foreign(t testing.TB, key string, c x509.Certificate) string {
 	t.Helper()
 	own := must(ecdsa.GenerateKey(elliptic.P256(), rand.Reader))
 	other := x509.Certificate{Subject: pkix.Name{CommonName: "Another CA"}}
@@ -37,7 +37,7 @@ func (h *house) foreign(t testing.TB, key string, c x509.Certificate) string {
 
 // SIG-14: a certificate that is not valid signs nothing, and nothing is recorded in the ledger.
 func TestAttack_SIG_14(t *testing.T) {
-	h := home(t)
+	h := useFixture(t)
 	o, _, _ := h.order(t, "release", "cms", []byte("release 1"))
 	now := time.Now()
 	code := []x509.ExtKeyUsage{x509.ExtKeyUsageCodeSigning}
@@ -81,7 +81,7 @@ func TestAttack_SIG_14(t *testing.T) {
 
 // SIG-19: an idempotency key is valid for what it was first used for, and nothing else.
 func TestAttack_SIG_19(t *testing.T) {
-	h := home(t)
+	h := useFixture(t)
 	o, _, _ := h.order(t, "document", "cms", []byte("one"))
 	rand.Read(o.ID[:])
 	if _, err := h.signer.Sign(t.Context(), o); err != nil {
@@ -108,7 +108,7 @@ var runs atomic.Int64
 
 // SIG-20: officers approve bytes. A file that changes afterwards, however little, is another one.
 func TestAttack_SIG_20(t *testing.T) {
-	h := home(t)
+	h := useFixture(t)
 	h.policy(t, "document", `{"approval": true}`)
 	seen := approved(int(runs.Add(1)-1) % approvedFiles)
 	o, _, _ := h.order(t, "document", "cms", seen)

@@ -18,7 +18,7 @@ import (
 
 // Concurrent callers each get their own signature and their own place in the ledger, and share the quota exactly.
 func TestSignBatched(t *testing.T) {
-	h := home(t)
+	h := useFixture(t)
 	h.policy(t, "handshakes", `{"total": 37}`)
 	public := must(h.hsm.Key("handshakes")).Public().(*ecdsa.PublicKey)
 	var signed atomic.Int64
@@ -64,7 +64,7 @@ func TestSignBatched(t *testing.T) {
 }
 
 // signTogether has one caller bring many digests: a bad one spends nothing, and a quota that runs out serves the first ones.
-func signTogether(t *testing.T, h *house, public *ecdsa.PublicKey) {
+func signTogether(t *testing.T, h *fixture, public *ecdsa.PublicKey) {
 	h.policy(t, "handshakes", `{"total": 74}`)
 	var digests [][]byte
 	for i := range byte(33) {

@@ -36,7 +36,7 @@ func TestCanSign(t *testing.T) {
 
 // Keys that earlier versions made and that can never sign do no harm: the test's cluster has some.
 func TestKeysThatCannotSign(t *testing.T) {
-	h := home(t)
+	h := useFixture(t)
 	keys, err := h.signer.Keyring(t.Context(), "test")
 	if err != nil || len(keys) == 0 {
 		t.Errorf("the keyring has %d bytes: %v", len(keys), err)

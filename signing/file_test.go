@@ -25,7 +25,7 @@ import (
 
 // Uploaded files come back signed, in each kind of format, and the ledger knows every signature as a verifier finds it.
 func TestFile(t *testing.T) {
-	h := home(t)
+	h := useFixture(t)
 	_, roots := h.roots(t)
 	issuing, err := x509.ParseCertificate(must(h.ca.Registry.IssuerCertificate("issuing")))
 	if err != nil {
@@ -92,7 +92,7 @@ func TestCosign(t *testing.T) {
 	if err != nil {
 		t.Skip("cosign isn't in PATH: make test-foreign gets it where micromamba is")
 	}
-	h := home(t)
+	h := useFixture(t)
 	const kind = "https://example.org/built/v1"
 	file, err := h.signer.File(t.Context(), signing.FileOrder{
 		Order: signing.Order{Key: "release", Requester: "test"}, Format: "sigstore", Fields: map[string]string{"predicateType": kind},
@@ -134,7 +134,7 @@ var onePage = func() []byte {
 
 // A PDF gets validation data, and a time-stamp over that; readers trust its signer.
 func TestLevels(t *testing.T) {
-	h := home(t)
+	h := useFixture(t)
 	rootFile, roots := h.roots(t)
 	if err := h.ca.Publisher.FreshCRLs(t.Context()); err != nil {
 		t.Fatal(err)
@@ -178,7 +178,7 @@ func TestLevels(t *testing.T) {
 
 // A kernel module is signed by a key for digests, which has a certificate from elsewhere here.
 func TestModule(t *testing.T) {
-	h := home(t)
+	h := useFixture(t)
 	order := signing.FileOrder{Order: signing.Order{Key: "tls", Requester: "test"}, Format: "kmod"}
 	module := "\x7fELF" + strings.Repeat("code", 100)
 	var denial *refusal.Error
@@ -203,7 +203,7 @@ func TestModule(t *testing.T) {
 
 // What the policy forbids is refused before the file is read.
 func TestFileRefused(t *testing.T) {
-	h := home(t)
+	h := useFixture(t)
 	h.policy(t, "document", `{"max_size": 3}`)
 	h.policy(t, "release", `{"approval": true}`)
 	for name, c := range map[string]struct {
@@ -238,7 +238,7 @@ func TestFileRefused(t *testing.T) {
 // A file that comes without its name is signed as its content says. What only the name would tell is asked for, where a
 // signature alone would be taken for the signed file.
 func TestNamelessFile(t *testing.T) {
-	h := home(t)
+	h := useFixture(t)
 	var archive bytes.Buffer
 	z := zip.NewWriter(&archive)
 	_, _ = must(z.Create("META-INF/MANIFEST.MF")).Write([]byte("Manifest-Version: 1.0\r\n\r\n"))

@@ -31,15 +31,15 @@ func TestMain(m *testing.M) {
 	worker.RunIfWorker()
 	code := m.Run()
 	if built.Load() {
-		if h, err := theHouse(); err == nil {
+		if h, err := sharedFixture(); err == nil {
 			h.close()
 		}
 	}
 	os.Exit(code)
 }
 
-// house signs on real parts: a SoftHSM token, SQLite, ledger and CA. All tests share one.
-type house struct {
+// fixture signs on real parts: a SoftHSM token, SQLite, ledger and CA. All tests share one.
+type fixture struct {
 	dir    string
 	db     *dbstore.Store
 	ledger *audit.Ledger
@@ -57,22 +57,22 @@ type house struct {
 
 var built atomic.Bool
 
-var theHouse = sync.OnceValues(func() (*house, error) {
+var sharedFixture = sync.OnceValues(func() (*fixture, error) {
 	built.Store(true)
 	return build(context.Background())
 })
 
-func home(t testing.TB) *house {
+func useFixture(t testing.TB) *fixture {
 	t.Helper()
-	h, err := theHouse()
+	h, err := sharedFixture()
 	if err != nil {
-		t.Fatalf("building the house (is SoftHSM installed?): %v", err)
+		t.Fatalf("building the fixture (is SoftHSM installed?): %v", err)
 	}
 	return h
 }
 
-func build(ctx context.Context) (_ *house, err error) {
-	h := &house{policies: map[string]string{}}
+func build(ctx context.Context) (_ *fixture, err error) {
+	h := &fixture{policies: map[string]string{}}
 	var undo []func()
 	end := func() {
 		for i := len(undo) - 1; i >= 0; i-- {
@@ -148,7 +148,7 @@ func background(run func(context.Context) error) (stop func()) {
 	return func() { cancel(); <-done }
 }
 
-func (h *house) genesis(ctx context.Context, log *slog.Logger) error {
+func (h *fixture) genesis(ctx context.Context, log *slog.Logger) error {
 	root := ca.IssuerSpec{Name: "root", Profile: "root", KeyName: "root", Parent: "root", Subject: pkix.Name{CommonName: "Test Root CA"}}
 	issuing := ca.IssuerSpec{
 		Name: "issuing", Profile: "issuing", KeyName: "issuing", Parent: "root", Subject: pkix.Name{CommonName: "Test Issuing CA"},
@@ -204,7 +204,7 @@ func (h *house) genesis(ctx context.Context, log *slog.Logger) error {
 }
 
 // policy puts one into force for a key while a test runs.
-func (h *house) policy(t testing.TB, key, text string) {
+func (h *fixture) policy(t testing.TB, key, text string) {
 	t.Helper()
 	if _, err := signing.ReadPolicy([]byte(text)); err != nil {
 		t.Fatal(err)
@@ -220,7 +220,7 @@ func (h *house) policy(t testing.TB, key, text string) {
 }
 
 // count is how often an operation was intended.
-func (h *house) count(t testing.TB, op audit.Op) (n int) {
+func (h *fixture) count(t testing.TB, op audit.Op) (n int) {
 	t.Helper()
 	for i := range h.ledger.Head().Size {
 		if l := must(h.ledger.Leaf(t.Context(), i)); l.Kind == audit.KindIntent && l.Op == op {
@@ -230,7 +230,7 @@ func (h *house) count(t testing.TB, op audit.Op) (n int) {
 	return n
 }
 
-func (h *house) roots(t testing.TB) (file string, pool *x509.CertPool) {
+func (h *fixture) roots(t testing.TB) (file string, pool *x509.CertPool) {
 	t.Helper()
 	pool = x509.NewCertPool()
 	var text []byte

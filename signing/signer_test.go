@@ -26,7 +26,7 @@ import (
 )
 
 // order prepares a file for a key, as a client does.
-func (h *house) order(t testing.TB, key, format string, content []byte) (signing.Order, artefact.Prepared, *os.File) {
+func (h *fixture) order(t testing.TB, key, format string, content []byte) (signing.Order, artefact.Prepared, *os.File) {
 	t.Helper()
 	v, err := h.signer.Show(t.Context(), key)
 	if err != nil {
@@ -53,7 +53,7 @@ func run(t testing.TB, name string, args ...string) string {
 
 // Each kind of key signs its formats and no others, and what it signs verifies elsewhere.
 func TestSign(t *testing.T) {
-	h := home(t)
+	h := useFixture(t)
 	rootFile, pool := h.roots(t)
 	for _, c := range []struct{ key, format string }{{"document", "cms"}, {"release", "cms"}, {"packages", "openpgp"}} {
 		o, p, f := h.order(t, c.key, c.format, []byte("what is signed\n"))
@@ -104,7 +104,7 @@ func TestSign(t *testing.T) {
 
 // SIG-13: bare digests are signed by keys that were generated for them, if they are as long as their hash.
 func TestAttack_SIG_13(t *testing.T) {
-	h := home(t)
+	h := useFixture(t)
 	sum := sha256.Sum256([]byte("client hello"))
 	bare := func(key, hash string, digest []byte) (*signing.Signature, error) {
 		return h.signer.Sign(t.Context(), signing.Order{
@@ -134,7 +134,7 @@ func TestAttack_SIG_13(t *testing.T) {
 // SIG-18, SIG-19: a request that comes again gets the same signature, even while the first one runs, and another one under
 // its name is refused.
 func TestAttack_SIG_18(t *testing.T) {
-	h := home(t)
+	h := useFixture(t)
 	o, _, _ := h.order(t, "document", "cms", []byte("once"))
 	rand.Read(o.ID[:])
 	before := h.ledger.Head().Size
@@ -174,7 +174,7 @@ func TestAttack_SIG_18(t *testing.T) {
 
 // A policy also holds for concurrent requests.
 func TestPolicy(t *testing.T) {
-	h := home(t)
+	h := useFixture(t)
 	o, _, _ := h.order(t, "release", "cms", []byte("0123456789"))
 	ask := func(o signing.Order) refusal.Code {
 		var denial *refusal.Error
@@ -253,7 +253,7 @@ func TestReadPolicy(t *testing.T) {
 
 // A time-stamp that a format has no place for is refused before the key signs and the signature counts.
 func TestStampWithoutPlace(t *testing.T) {
-	h := home(t)
+	h := useFixture(t)
 	o, _, _ := h.order(t, "packages", "openpgp", []byte("x"))
 	o.Stamp = true
 	before := h.ledger.Head().Size
@@ -265,7 +265,7 @@ func TestStampWithoutPlace(t *testing.T) {
 
 // The requester of a signature is known when it is found again.
 func TestFindTellsRequester(t *testing.T) {
-	h := home(t)
+	h := useFixture(t)
 	o, _, _ := h.order(t, "document", "cms", []byte("whose"))
 	sig := must(h.signer.Sign(t.Context(), o))
 	if found := must(h.signer.Find(t.Context(), sig.ID)); found.Requester != o.Requester {
@@ -278,7 +278,7 @@ var laterHours atomic.Int64
 
 // A request of the hour before counts there, although the next one has begun elsewhere.
 func TestQuotaAtEndOfHour(t *testing.T) {
-	h := home(t)
+	h := useFixture(t)
 	hour := time.Now().Truncate(time.Hour).Add(time.Duration(10+2*laterHours.Add(1)) * time.Hour)
 	at := func(when time.Time) error {
 		s := signing.New(signing.Config{Keys: h.hsm, CA: h.ca, Ledger: h.ledger, Storage: h.db, Now: func() time.Time { return when },

@@ -17,7 +17,7 @@ import (
 
 // openssl accepts our time-stamps, with and without certificates in them.
 func TestStamp(t *testing.T) {
-	h := home(t)
+	h := useFixture(t)
 	rootFile, pool := h.roots(t)
 	doc := write(t, "doc", []byte("a document\n"))
 	for _, cert := range []bool{true, false} {
@@ -58,7 +58,7 @@ func TestStamp(t *testing.T) {
 
 // SIG-15: what a request may not ask for is refused with the right bit, so that nothing comes to be signed.
 func TestAttack_SIG_15(t *testing.T) {
-	h := home(t)
+	h := useFixture(t)
 	good := must(timestamp.Request{Imprint: timestamp.Imprint{Hash: crypto.SHA256, Digest: make([]byte, 32)}}.Encode())
 	edit := func(at int, b byte) []byte { c := append([]byte(nil), good...); c[at] = b; return c }
 	extended := append([]byte{}, good...)
@@ -88,7 +88,7 @@ func TestAttack_SIG_15(t *testing.T) {
 
 // SIG-16: with a clock that jumps nothing is stamped, and time never goes back.
 func TestAttack_SIG_16(t *testing.T) {
-	h := home(t)
+	h := useFixture(t)
 	sum := sha256.Sum256(nil)
 	stamp := func() (time.Time, error) {
 		token, err := h.tsa.Stamp(t.Context(),
@@ -127,7 +127,7 @@ func pemOf(chain []*x509.Certificate) (out []byte) {
 }
 
 // stampChain returns the chain that a client already has when it asks for no certificates.
-func (h *house) stampChain(t testing.TB) []*x509.Certificate {
+func (h *fixture) stampChain(t testing.TB) []*x509.Certificate {
 	t.Helper()
 	c := must(h.ca.CertificateFor(t.Context(), "tsa", "time-stamping"))
 	chain := []*x509.Certificate{must(x509.ParseCertificate(c.DER))}
@@ -149,7 +149,7 @@ func opensslQuery(t testing.TB, args ...string) []byte {
 
 // A clock that is set again and again, each time by less than the accuracy, is not trusted either.
 func TestAttack_SIG_16_SmallSteps(t *testing.T) {
-	h := home(t)
+	h := useFixture(t)
 	began := time.Now()
 	var ahead time.Duration
 	a := signing.NewAuthority(signing.AuthorityConfig{Keys: h.hsm, CA: h.ca, Ledger: h.ledger, Policy: stampPolicy,

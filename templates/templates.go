@@ -1,10 +1,10 @@
-// Package templates holds the pages that people see, as typed values: each page is a
-// struct whose fields are all that its template may show. The templates are embedded
-// and parsed when the program starts, so that a broken one cannot be shipped.
+// Package templates holds the built-in certificate profiles, and the public pages that need no sign-in: the landing page and the
+// help pages of problem types. The console's templates are not here: each is beside its handlers, in web/console/NOUN, and the
+// shared ones are in web/console/kit.
 //
-// The pages work under a content security policy that allows nothing but the style
-// sheet of this package: no script, no inline style, no external image. A
-// test reads every template and enforces this.
+// Each page is a struct whose fields are all that its template may show. The templates are embedded and parsed when the program
+// starts, so that a broken one cannot be shipped. They work under a content security policy that allows nothing but the style
+// sheet of this package: no script, no inline style, no external image. A test reads every template and enforces this.
 package templates
 
 import (

@@ -2,27 +2,28 @@ package web
 
 import "time"
 
-// spares are goroutines that have finished a request and wait a moment for the next. A new one would first copy its stack
-// several times as it grows.
-type spares chan func()
+// goroutinePool reuses goroutines: one that has finished a request waits a moment for the next. A new one would first copy its
+// stack several times as it grows.
+type goroutinePool chan func()
 
-const spareTime = time.Second
+const poolIdleTime = time.Second
 
-// run is the go statement.
-func (s spares) run(f func()) {
+// run calls f in an idle goroutine, or else in a new one.
+func (p goroutinePool) run(f func()) {
 	select {
-	case s <- f:
+	case p <- f:
 	default:
-		go s.work(f)
+		go p.work(f)
 	}
 }
 
-func (s spares) work(f func()) {
-	for idle := time.NewTimer(spareTime); ; {
+func (p goroutinePool) work(f func()) {
+	idle := time.NewTimer(poolIdleTime)
+	for {
 		f()
-		idle.Reset(spareTime)
+		idle.Reset(poolIdleTime)
 		select {
-		case f = <-s:
+		case f = <-p:
 		case <-idle.C:
 			return
 		}

@@ -34,7 +34,7 @@ var errStalled = problem.New(problem.TimedOut,
 // intent that is being recorded must be closed, whether or not the client is still there.
 func (s *Server) answerIfStalled(d Door, e *echo.Echo) http.Handler {
 	refuse := s.logged(d)(s.identify(d)(func(echo.Context) error { return errStalled }))
-	handlers := make(spares)
+	handlers := make(goroutinePool)
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.URL.Path == "/healthz" || r.URL.Path == "/readyz" || asksOCSP(r) { // which have their own timeouts
 			e.ServeHTTP(w, r)

@@ -252,12 +252,12 @@ func (r row) revocation(t *notation, c *Certificate) error {
 func (c *Certificate) complete() error {
 	x, err := certfile.Parse(c.DER)
 	switch {
-	case certfile.Negative(c.DER):
+	case certfile.HasNegativeSerial(c.DER):
 		return fmt.Errorf(
 			"its certificate (%s) has a serial that is not positive, which no CRL of RFC 5280 (§4.1.2.2) can name; replace it",
-			certfile.Named(c.DER))
+			certfile.Identify(c.DER))
 	case err != nil:
-		return fmt.Errorf("its certificate (%s) cannot be read: %w", certfile.Named(c.DER), err)
+		return fmt.Errorf("its certificate (%s) cannot be read: %w", certfile.Identify(c.DER), err)
 	}
 	c.Serial, c.NotAfter = x.SerialNumber.Bytes(), x.NotAfter
 	return nil

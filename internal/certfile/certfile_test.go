@@ -108,9 +108,9 @@ func TestParse(t *testing.T) {
 		t.Error("x is a certificate")
 	}
 	negative := bytes.Replace(der, []byte{2, 2, 0x12, 0x34}, []byte{2, 2, 0xff, 0x34}, 1)
-	if _, err := certfile.Parse(negative); err == nil || !certfile.Negative(negative) || certfile.Negative(der) ||
-		certfile.Named(negative) != "serial -cc" {
-		t.Errorf("%v, %s", err, certfile.Named(negative))
+	if _, err := certfile.Parse(negative); err == nil || !certfile.HasNegativeSerial(negative) || certfile.HasNegativeSerial(der) ||
+		certfile.Identify(negative) != "serial -cc" {
+		t.Errorf("%v, %s", err, certfile.Identify(negative))
 	}
 }
 
@@ -152,7 +152,7 @@ func FuzzObjects(f *testing.F) {
 			if c, err := certfile.Parse(one.Bytes); err == nil && !bytes.HasPrefix(one.Bytes, c.Raw) {
 				t.Error("other bytes")
 			}
-			_, _ = certfile.Named(one.Bytes), certfile.Negative(one.Bytes)
+			_, _ = certfile.Identify(one.Bytes), certfile.HasNegativeSerial(one.Bytes)
 		}
 	})
 }

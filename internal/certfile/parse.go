@@ -55,7 +55,7 @@ type tbs struct {
 	Subject   asn1.RawValue
 }
 
-func beginning(der []byte) (t tbs, err error) {
+func parseTBSStart(der []byte) (t tbs, err error) {
 	var outer, inner asn1.RawValue
 	if _, err = asn1.Unmarshal(der, &outer); err == nil {
 		_, err = asn1.Unmarshal(outer.Bytes, &inner)
@@ -69,7 +69,7 @@ func beginning(der []byte) (t tbs, err error) {
 // withLooseStrings copies a certificate and gives the strings in its names a type that allows all characters; false: there
 // is none to be changed.
 func withLooseStrings(der []byte) (out []byte, changed bool) {
-	t, err := beginning(der)
+	t, err := parseTBSStart(der)
 	if err != nil {
 		return nil, false
 	}
@@ -79,7 +79,7 @@ func withLooseStrings(der []byte) (out []byte, changed bool) {
 		if at < 0 {
 			return nil, false
 		}
-		changed = loosen(out[at:at+len(name)], 0) || changed
+		changed = loosenStrings(out[at:at+len(name)], 0) || changed
 	}
 	return out, changed
 }
@@ -93,8 +93,8 @@ func offset(der, part []byte) int {
 	return at
 }
 
-// loosen walks a Name: a sequence of sets of type and value pairs.
-func loosen(b []byte, deep int) (changed bool) {
+// loosenStrings walks a Name: a sequence of sets of type and value pairs.
+func loosenStrings(b []byte, deep int) (changed bool) {
 	for len(b) > 0 && deep < 5 {
 		var v asn1.RawValue
 		rest, err := asn1.Unmarshal(b, &v)
@@ -103,8 +103,8 @@ func loosen(b []byte, deep int) (changed bool) {
 		}
 		switch {
 		case v.Class == asn1.ClassUniversal && v.IsCompound:
-			changed = loosen(b[len(v.FullBytes)-len(v.Bytes):len(v.FullBytes)], deep+1) || changed
-		case v.Class == asn1.ClassUniversal && !allowed(v.Tag, v.Bytes):
+			changed = loosenStrings(b[len(v.FullBytes)-len(v.Bytes):len(v.FullBytes)], deep+1) || changed
+		case v.Class == asn1.ClassUniversal && !validString(v.Tag, v.Bytes):
 			b[0], changed = tagTeletex, true
 			if utf8.Valid(v.Bytes) {
 				b[0] = tagUTF8
@@ -115,8 +115,8 @@ func loosen(b []byte, deep int) (changed bool) {
 	return changed
 }
 
-// allowed reports whether a string has only characters that its type allows, as crypto/x509 checks it.
-func allowed(tag int, text []byte) bool {
+// validString reports whether a string has only characters that its type allows, as crypto/x509 checks it.
+func validString(tag int, text []byte) bool {
 	switch tag {
 	case tagUTF8:
 		return utf8.Valid(text)
@@ -132,9 +132,9 @@ func allowed(tag int, text []byte) bool {
 	return true
 }
 
-// Named identifies an unparsable certificate as far as its bytes allow, so that it can be found among thousands.
-func Named(der []byte) string {
-	t, err := beginning(der)
+// Identify identifies an unparsable certificate as far as its bytes allow, so that it can be found among thousands.
+func Identify(der []byte) string {
+	t, err := parseTBSStart(der)
 	if err != nil {
 		return "it is not a DER certificate"
 	}
@@ -145,8 +145,8 @@ func Named(der []byte) string {
 	return fmt.Sprintf("serial %s%x", sign, new(big.Int).Abs(t.Serial))
 }
 
-// Negative reports whether a certificate cannot be read because its serial is negative.
-func Negative(der []byte) bool {
-	t, err := beginning(der)
+// HasNegativeSerial reports whether a certificate cannot be read because its serial is negative.
+func HasNegativeSerial(der []byte) bool {
+	t, err := parseTBSStart(der)
 	return err == nil && t.Serial.Sign() <= 0
 }

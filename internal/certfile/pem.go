@@ -88,8 +88,8 @@ func decodeBareBase64(text []byte) []byte {
 	return der
 }
 
-// One returns the content of the only block of a kind; other blocks and text around it do not matter.
-func One(b []byte, kind string) (der []byte, err error) {
+// OnlyBlock returns the content of the only block of a kind; other blocks and text around it do not matter.
+func OnlyBlock(b []byte, kind string) (der []byte, err error) {
 	all, err := Blocks(b)
 	if err != nil {
 		return nil, err

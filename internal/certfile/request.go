@@ -44,7 +44,7 @@ func ParseRequest(der []byte) (*x509.CertificateRequest, error) {
 		return nil, errors.New("its fields are not those of a PKCS #10 request (RFC 2986 §4.1)")
 	}
 	loose := append([]byte(nil), subject...)
-	changed := loosen(loose, 0)
+	changed := loosenStrings(loose, 0)
 	if renamed, some := withStandardExtensionRequest(attributes); some {
 		attributes, changed = renamed, true
 	}

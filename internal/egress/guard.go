@@ -84,15 +84,15 @@ func (g *Guard) TLS(host string) *tls.Config {
 }
 
 // Client makes an HTTP client that connects through the guard alone: no proxy from the environment, no redirects, no response
-// that takes longer than patience.
-func (g *Guard) Client(patience time.Duration) *http.Client {
+// that takes longer than timeout.
+func (g *Guard) Client(timeout time.Duration) *http.Client {
 	return &http.Client{
-		Timeout:       patience,
+		Timeout:       timeout,
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 		Transport: &http.Transport{
 			DialContext:            g.DialContext,
 			TLSClientConfig:        g.TLS(""),
-			TLSHandshakeTimeout:    patience,
+			TLSHandshakeTimeout:    timeout,
 			ForceAttemptHTTP2:      true,
 			MaxResponseHeaderBytes: 64 << 10,
 			DisableCompression:     true,

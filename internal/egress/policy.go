@@ -65,8 +65,8 @@ func addrs(list ...string) (out []netip.Addr) {
 	return out
 }
 
-// unwrap returns the IPv4 address that an IPv6 address carries, if it does.
-func unwrap(a netip.Addr) (netip.Addr, bool) {
+// embeddedIPv4 returns the IPv4 address that an IPv6 address carries, if it does.
+func embeddedIPv4(a netip.Addr) (netip.Addr, bool) {
 	b := a.As16()
 	switch {
 	case a.Is4():
@@ -89,7 +89,7 @@ func (p *Policy) Forbidden(ap netip.AddrPort) string {
 	if a.Zone() != "" {
 		return "addresses of one of its interfaces"
 	}
-	if inner, ok := unwrap(a); ok {
+	if inner, ok := embeddedIPv4(a); ok {
 		if why := p.Forbidden(netip.AddrPortFrom(inner, ap.Port())); why != "" {
 			return why
 		}
@@ -103,7 +103,7 @@ func (p *Policy) Forbidden(ap netip.AddrPort) string {
 		}
 	}
 	for _, l := range p.Listen {
-		if l.Port() == ap.Port() && (l.Addr() == a || (l.Addr().IsUnspecified() || a.IsUnspecified()) && local(a)) {
+		if l.Port() == ap.Port() && (l.Addr() == a || (l.Addr().IsUnspecified() || a.IsUnspecified()) && isOwnAddress(a)) {
 			return "its own listeners"
 		}
 	}
@@ -133,8 +133,8 @@ func narrowest(list []netip.Prefix, a netip.Addr) int {
 	return bits
 }
 
-// local reports whether the address is one of this host's.
-func local(a netip.Addr) bool {
+// isOwnAddress reports whether the address is one of this host's.
+func isOwnAddress(a netip.Addr) bool {
 	if a.IsLoopback() || a.IsUnspecified() {
 		return true
 	}

@@ -33,11 +33,11 @@ func Explain(err error, into any) error {
 	case errors.As(err, &syntax):
 		return fmt.Errorf("it is not JSON: see byte %d", syntax.ByteOffset)
 	case errors.As(err, &semantic) && errors.Is(err, json.ErrUnknownName):
-		return unknown(semantic.JSONPointer, reflect.TypeOf(into))
-	case errors.As(err, &semantic) && semantic.Err != nil && !basic(semantic.GoType):
+		return unknownMemberError(semantic.JSONPointer, reflect.TypeOf(into))
+	case errors.As(err, &semantic) && semantic.Err != nil && !hasDefaultDecoding(semantic.GoType):
 		return fmt.Errorf("%s: %w", path(semantic.JSONPointer), semantic.Err)
 	case errors.As(err, &semantic):
-		return fmt.Errorf("%s: %s", path(semantic.JSONPointer), wanted(semantic.GoType, semantic.JSONValue))
+		return fmt.Errorf("%s: %s", path(semantic.JSONPointer), describeExpected(semantic.GoType, semantic.JSONValue))
 	}
 	return err
 }
@@ -61,12 +61,12 @@ func path(p jsontext.Pointer) string {
 	return out
 }
 
-// unknown names the valid members, the likely one first.
-func unknown(p jsontext.Pointer, in reflect.Type) error {
+// unknownMemberError names the valid members, the likely one first.
+func unknownMemberError(p jsontext.Pointer, in reflect.Type) error {
 	for token := range p.Parent().Tokens() {
 		in = memberType(in, token)
 	}
-	names := members(in)
+	names := memberNames(in)
 	name := p.LastToken()
 	if i := slices.IndexFunc(names, func(n string) bool { return isTypoOf(strings.ToLower(name), n) }); i >= 0 {
 		return fmt.Errorf("%s is not known; did you mean %s?", path(p), names[i])
@@ -77,7 +77,7 @@ func unknown(p jsontext.Pointer, in reflect.Type) error {
 	return fmt.Errorf("%s is not known; there are %s", path(p), strings.Join(names, ", "))
 }
 
-func bare(t reflect.Type) reflect.Type {
+func withoutPointers(t reflect.Type) reflect.Type {
 	for t != nil && t.Kind() == reflect.Pointer {
 		t = t.Elem()
 	}
@@ -86,7 +86,7 @@ func bare(t reflect.Type) reflect.Type {
 
 // memberType returns the type of a member, or of an element.
 func memberType(t reflect.Type, token string) reflect.Type {
-	t = bare(t)
+	t = withoutPointers(t)
 	switch {
 	case t == nil:
 	case t.Kind() == reflect.Slice || t.Kind() == reflect.Map || t.Kind() == reflect.Array:
@@ -109,8 +109,8 @@ func memberName(f reflect.StructField) string {
 	return name
 }
 
-func members(t reflect.Type) (out []string) {
-	t = bare(t)
+func memberNames(t reflect.Type) (out []string) {
+	t = withoutPointers(t)
 	if t == nil || t.Kind() != reflect.Struct {
 		return nil
 	}
@@ -124,11 +124,11 @@ func members(t reflect.Type) (out []string) {
 
 // isTypoOf reports whether one letter was left out, added or changed, or two were swapped; in long names two such slips.
 func isTypoOf(a, b string) bool {
-	most := 1
+	maxDistance := 1
 	if len(b) > 7 {
-		most = 2
+		maxDistance = 2
 	}
-	return distance(a, b) <= most
+	return distance(a, b) <= maxDistance
 }
 
 // distance returns the Damerau-Levenshtein distance, in which each adjacent pair is swapped at most once.
@@ -159,14 +159,14 @@ func distance(a, b string) int {
 	return rows[len(a)][len(b)]
 }
 
-// basic reports whether a type has no reader of its own, whose message would say more.
-func basic(t reflect.Type) bool {
-	t = bare(t)
+// hasDefaultDecoding reports whether a type has no reader of its own, whose message would say more.
+func hasDefaultDecoding(t reflect.Type) bool {
+	t = withoutPointers(t)
 	return t == nil || t.PkgPath() == ""
 }
 
-func wanted(t reflect.Type, value jsontext.Value) string {
-	t = bare(t)
+func describeExpected(t reflect.Type, value jsontext.Value) string {
+	t = withoutPointers(t)
 	what := "a different type of value is expected"
 	if t != nil {
 		switch t.Kind() {

@@ -12,28 +12,28 @@ import (
 	"hash"
 )
 
-// shape is how crypto/sha256 and crypto/sha512 write their state: a magic, the chaining value, the block that is not full
+// stateLayout is how crypto/sha256 and crypto/sha512 write their state: a magic, the chaining value, the block that is not full
 // yet, padded with zeros, and the number of bytes that were hashed.
-type shape struct {
+type stateLayout struct {
 	hash  crypto.Hash
 	magic string
 	size  int // of the whole state, in bytes
 	block int
 }
 
-var shapes = []shape{
+var stateLayouts = []stateLayout{
 	{crypto.SHA256, "sha\x03", 4 + 8*4 + 64 + 8, 64},
 	{crypto.SHA384, "sha\x04", 4 + 8*8 + 128 + 8, 128},
 	{crypto.SHA512, "sha\x07", 4 + 8*8 + 128 + 8, 128},
 }
 
-func shapeOf(b []byte) (shape, error) {
-	for _, s := range shapes {
+func layoutOf(b []byte) (stateLayout, error) {
+	for _, s := range stateLayouts {
 		if bytes.HasPrefix(b, []byte(s.magic)) {
 			return s, nil
 		}
 	}
-	return shape{}, errors.New("hash state: not SHA-256, SHA-384 or SHA-512 in the encoding of Go's crypto packages")
+	return stateLayout{}, errors.New("hash state: not SHA-256, SHA-384 or SHA-512 in the encoding of Go's crypto packages")
 }
 
 // maxData bounds what a state says was hashed, in bytes: no file is longer, and no sum overflows.
@@ -41,7 +41,7 @@ const maxData = 1 << 50
 
 // CheckState reports which hash function a state belongs to, if it is exactly a state.
 func CheckState(state []byte) (crypto.Hash, error) {
-	s, err := shapeOf(state)
+	s, err := layoutOf(state)
 	if err != nil {
 		return 0, err
 	}
@@ -98,7 +98,7 @@ func Digest(message []byte) ([]byte, crypto.Hash, error) {
 
 // Split splits a message and checks both parts.
 func Split(message []byte) (state []byte, t Trailer, err error) {
-	s, err := shapeOf(message)
+	s, err := layoutOf(message)
 	if err != nil {
 		return nil, t, err
 	}

@@ -44,10 +44,10 @@ func Check(kind string, message []byte) error {
 
 // mediaType reports whether a name has the form of a media type (RFC 6838 §4.2), with or without the
 // part before the slash.
-func mediaType(s string) bool { return plain(s, "!#$&-^_.+/") }
+func mediaType(s string) bool { return isPlainName(s, "!#$&-^_.+/") }
 
-// plain reports whether a name has only letters, digits and the given characters.
-func plain(s, signs string) bool {
+// isPlainName reports whether a name has only letters, digits and the given characters.
+func isPlainName(s, signs string) bool {
 	for _, c := range []byte(s) {
 		letter := 'a' <= c|0x20 && c|0x20 <= 'z'
 		if !letter && (c < '0' || c > '9') && strings.IndexByte(signs, c) < 0 {

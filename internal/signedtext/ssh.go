@@ -15,7 +15,7 @@ var sshHashes = map[string]int{"sha256": 32, "sha512": 64}
 // SSH returns what a signature of OpenSSH covers (PROTOCOL.sshsig, "Signed Data"): the digest of a file for one use, such as
 // "file" or "git".
 func SSH(namespace, hash string, digest []byte) ([]byte, error) {
-	if !plain(namespace, "@.-_+/") {
+	if !isPlainName(namespace, "@.-_+/") {
 		return nil, fmt.Errorf("namespace %.40q: use file, git, or a name of your own such as release@example.org", namespace)
 	}
 	if n, ok := sshHashes[hash]; !ok || n != len(digest) {

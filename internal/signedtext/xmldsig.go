@@ -57,7 +57,7 @@ func XML(s SignedInfo) ([]byte, error) {
 		return nil, fmt.Errorf("algorithm %.20q; rsa-sha256, ecdsa-sha256 and ecdsa-sha384 are allowed", s.Algorithm)
 	case hash == "" || len(s.Digest) != xmlSizes[s.Hash]:
 		return nil, fmt.Errorf("%.20q with %d bytes; XML signatures are over SHA-256, SHA-384 or SHA-512", s.Hash, len(s.Digest))
-	case s.File != "" && !relative(s.File):
+	case s.File != "" && !isSiblingURI(s.File):
 		return nil, fmt.Errorf("file %.40q: a name without folders is expected, with all but letters, digits and - . _ ~ as %%XX", s.File)
 	}
 	b := []byte(xmlBegin + method + xmlReference + s.File + `">`)
@@ -68,8 +68,8 @@ func XML(s SignedInfo) ([]byte, error) {
 	return append(base64.StdEncoding.AppendEncode(b, s.Digest), xmlEnd...), nil
 }
 
-// relative reports whether a text is a URI that names a file in the same folder and nothing else (RFC 3986 §4.2).
-func relative(s string) bool {
+// isSiblingURI reports whether a text is a URI that names a file in the same folder and nothing else (RFC 3986 §4.2).
+func isSiblingURI(s string) bool {
 	for _, c := range []byte(s) {
 		letter := 'a' <= c|0x20 && c|0x20 <= 'z'
 		if !letter && (c < '0' || c > '9') && bytes.IndexByte([]byte("-._~%"), c) < 0 {

@@ -79,7 +79,7 @@ func Read(r io.Reader, heading Heading, take func(line int, row map[string]strin
 			continue
 		}
 		line, _ := c.FieldPos(0)
-		if err := take(line, named(columns, record)); err != nil {
+		if err := take(line, fieldsByColumn(columns, record)); err != nil {
 			return err
 		}
 	}
@@ -112,8 +112,8 @@ func separator(head []byte, heading Heading) rune {
 	return ','
 }
 
-// named gives the fields of a record their names; nil: there are more or fewer.
-func named(columns, record []string) map[string]string {
+// fieldsByColumn gives the fields of a record their names; nil: there are more or fewer.
+func fieldsByColumn(columns, record []string) map[string]string {
 	for len(record) > len(columns) && strings.TrimSpace(record[len(record)-1]) == "" { // spreadsheets write as many as their widest row has
 		record = record[:len(record)-1]
 	}

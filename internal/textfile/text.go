@@ -12,35 +12,35 @@ import (
 
 // Reader returns the text of a file in UTF-8 without its byte order mark. PowerShell 5 writes UTF-16 for >, and Notepad and
 // Excel begin a file with the mark (RFC 3629 §6, RFC 2781 §3.2).
-func Reader(r io.Reader) io.Reader { return decoded(bufio.NewReaderSize(r, 64<<10)) }
+func Reader(r io.Reader) io.Reader { return toUTF8(bufio.NewReaderSize(r, 64<<10)) }
 
-func decoded(b *bufio.Reader) io.Reader {
+func toUTF8(b *bufio.Reader) io.Reader {
 	head, _ := b.Peek(4) // a shorter one is enough too
 	switch {
 	case bytes.HasPrefix(head, []byte("\xef\xbb\xbf")):
 		_, _ = b.Discard(3) // they are in the buffer
 	case bytes.HasPrefix(head, []byte("\xff\xfe")):
 		_, _ = b.Discard(2)
-		return &wide{from: b, order: binary.LittleEndian}
+		return &utf16Reader{from: b, order: binary.LittleEndian}
 	case bytes.HasPrefix(head, []byte("\xfe\xff")):
 		_, _ = b.Discard(2)
-		return &wide{from: b, order: binary.BigEndian}
+		return &utf16Reader{from: b, order: binary.BigEndian}
 	case len(head) == 4 && head[0] != 0 && head[1] == 0 && head[2] != 0 && head[3] == 0:
-		return &wide{from: b, order: binary.LittleEndian}
+		return &utf16Reader{from: b, order: binary.LittleEndian}
 	case len(head) == 4 && head[0] == 0 && head[1] != 0 && head[2] == 0 && head[3] != 0:
-		return &wide{from: b, order: binary.BigEndian}
+		return &utf16Reader{from: b, order: binary.BigEndian}
 	}
 	return b
 }
 
-// wide reads UTF-16.
-type wide struct {
+// utf16Reader reads UTF-16.
+type utf16Reader struct {
 	from  *bufio.Reader
 	order binary.ByteOrder
 	left  []byte // of a character that did not fit
 }
 
-func (w *wide) unit() (rune, error) {
+func (w *utf16Reader) unit() (rune, error) {
 	var two [2]byte
 	if _, err := io.ReadFull(w.from, two[:]); err != nil {
 		return 0, err
@@ -48,7 +48,7 @@ func (w *wide) unit() (rune, error) {
 	return rune(w.order.Uint16(two[:])), nil
 }
 
-func (w *wide) Read(p []byte) (n int, err error) {
+func (w *utf16Reader) Read(p []byte) (n int, err error) {
 	for n < len(p) {
 		if len(w.left) == 0 {
 			r, err := w.unit()
@@ -77,7 +77,7 @@ func (w *wide) Read(p []byte) (n int, err error) {
 
 // Text is [Reader] for a file that is in memory. Binary data is returned unchanged.
 func Text(b []byte) []byte {
-	out, _ := io.ReadAll(decoded(bufio.NewReaderSize(bytes.NewReader(b), 256))) // reading from memory cannot fail
+	out, _ := io.ReadAll(toUTF8(bufio.NewReaderSize(bytes.NewReader(b), 256))) // reading from memory cannot fail
 	return out
 }
 

@@ -53,10 +53,10 @@ func tooDeep(b []byte) int {
 	return -1
 }
 
-// measure refuses a document that is large or deep once each alias is replaced by what it stands for: aliases of
+// checkExpandedSize refuses a document that is large or deep once each alias is replaced by what it stands for: aliases of
 // aliases multiply.
-func measure(file *ast.File) error {
-	m := meter{anchors: map[string]int{}}
+func checkExpandedSize(file *ast.File) error {
+	m := valueCounter{anchors: map[string]int{}}
 	for _, doc := range file.Docs {
 		if _, err := m.values(doc.Body, 0); err != nil {
 			return err
@@ -65,9 +65,9 @@ func measure(file *ast.File) error {
 	return nil
 }
 
-type meter struct{ anchors map[string]int } // the values of what has an anchor
+type valueCounter struct{ anchors map[string]int } // the values of what has an anchor
 
-func (m *meter) values(n ast.Node, depth int) (sum int, err error) {
+func (m *valueCounter) values(n ast.Node, depth int) (sum int, err error) {
 	if n == nil {
 		return 0, nil
 	}

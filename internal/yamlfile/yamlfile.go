@@ -60,12 +60,12 @@ func safeText(b []byte) ([]byte, *ast.File, error) {
 	b, _ = io.ReadAll(textfile.Lines(bytes.NewReader(b)))
 	// YAML 1.2 §5.1; the decoder accepts them.
 	if i := bytes.IndexFunc(b, func(r rune) bool { return r < ' ' && r != '\t' && r != '\n' && r != '\r' }); i >= 0 {
-		line, column := place(b, i)
+		line, column := lineAndColumn(b, i)
 		return nil, nil, fmt.Errorf("line %d, column %d: there is the control character %#02x; save the file as UTF-8 text",
 			line, column, b[i])
 	}
 	if i := tooDeep(b); i >= 0 { // before the parser, whose time grows with the square of the depth
-		line, _ := place(b, i)
+		line, _ := lineAndColumn(b, i)
 		return nil, nil, fmt.Errorf("line %d: lists and maps are nested more than %d deep", line, maxDepth)
 	}
 	file, err := parser.ParseBytes(b, 0)
@@ -75,7 +75,7 @@ func safeText(b []byte) ([]byte, *ast.File, error) {
 	if err := singleDocument(file); err != nil {
 		return nil, nil, err
 	}
-	return b, file, measure(file)
+	return b, file, checkExpandedSize(file)
 }
 
 // singleDocument rejects a second document, which the decoder would silently ignore along with any limits in it.
@@ -93,7 +93,7 @@ func singleDocument(file *ast.File) error {
 	return nil
 }
 
-func place(b []byte, at int) (line, column int) {
+func lineAndColumn(b []byte, at int) (line, column int) {
 	return bytes.Count(b[:at], []byte("\n")) + 1, at - bytes.LastIndexByte(b[:at], '\n')
 }
 

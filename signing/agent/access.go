@@ -13,12 +13,12 @@ type Access struct{ rules []rule }
 
 // rule gives keys to a user or to a group.
 type rule struct {
-	who  person
+	who  unixIdentity
 	keys []string
 }
 
-// person is a Unix user, or any member of a group.
-type person struct {
+// unixIdentity is a Unix user, or any member of a group.
+type unixIdentity struct {
 	name   string
 	uid    int // -1: any
 	groups []int
@@ -58,7 +58,7 @@ func (a *Access) Keys() (all []string) {
 
 // keysOf lists the keys of a user. Root can become any user, and so has the keys of all: a web server opens its keys as root, and
 // its workers use them as someone else.
-func (a *Access) keysOf(p person) (keys []string) {
+func (a *Access) keysOf(p unixIdentity) (keys []string) {
 	if p.uid == 0 {
 		return a.Keys()
 	}
@@ -70,21 +70,21 @@ func (a *Access) keysOf(p person) (keys []string) {
 	return keys
 }
 
-func userNamed(name string) (person, error) {
+func userNamed(name string) (unixIdentity, error) {
 	if uid, err := strconv.ParseUint(name, 10, 31); err == nil {
 		return userOf(int(uid)), nil
 	}
 	u, err := user.Lookup(name)
 	if err != nil {
-		return person{}, fmt.Errorf("there is no user %s on this machine", name)
+		return unixIdentity{}, fmt.Errorf("there is no user %s on this machine", name)
 	}
 	uid, err := strconv.Atoi(u.Uid)
 	return userOf(uid), err
 }
 
-func groupNamed(name string) (person, error) {
+func groupNamed(name string) (unixIdentity, error) {
 	gid, err := GroupID(name)
-	return person{name: "group " + name, uid: -1, groups: []int{gid}}, err
+	return unixIdentity{name: "group " + name, uid: -1, groups: []int{gid}}, err
 }
 
 // GroupID returns the number of a group, by name or number.
@@ -100,8 +100,8 @@ func GroupID(name string) (int, error) {
 }
 
 // userOf returns a user, even one without a name, with their groups.
-func userOf(uid int, groups ...int) person {
-	p := person{name: "uid " + strconv.Itoa(uid), uid: uid, groups: groups}
+func userOf(uid int, groups ...int) unixIdentity {
+	p := unixIdentity{name: "uid " + strconv.Itoa(uid), uid: uid, groups: groups}
 	u, err := user.LookupId(strconv.Itoa(uid))
 	if err != nil {
 		return p

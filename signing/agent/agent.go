@@ -65,11 +65,11 @@ func (a *Agent) serve(ctx context.Context, conn *net.UnixConn) {
 	}
 	who := userOf(int(peer.Uid), int(peer.Gid))
 	log := a.Log.With("user", who.name, "pid", peer.Pid)
-	if !a.enter(who.uid) {
+	if !a.addClient(who.uid) {
 		log.Warn("closed: the user has too many connections", "limit", maxClients)
 		return
 	}
-	defer a.leave(who.uid)
+	defer a.removeClient(who.uid)
 	c, err := a.newClient(ctx, who, log, conn)
 	if err == nil {
 		err = c.serve()
@@ -79,7 +79,7 @@ func (a *Agent) serve(ctx context.Context, conn *net.UnixConn) {
 	}
 }
 
-func (a *Agent) enter(uid int) bool {
+func (a *Agent) addClient(uid int) bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if a.clients == nil {
@@ -92,7 +92,7 @@ func (a *Agent) enter(uid int) bool {
 	return true
 }
 
-func (a *Agent) leave(uid int) {
+func (a *Agent) removeClient(uid int) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if a.clients[uid]--; a.clients[uid] == 0 {
@@ -116,7 +116,7 @@ func credentials(conn *net.UnixConn) (peer *unix.Ucred, err error) {
 type client struct {
 	agent    *Agent
 	ctx      context.Context // of the connection, for the server
-	who      person
+	who      unixIdentity
 	log      *slog.Logger
 	conn     io.ReadWriter
 	objects  []object
@@ -126,7 +126,7 @@ type client struct {
 
 // newClient exposes all served keys to a client. A user who may not use a key still sees it and is refused on signing,
 // because the OpenSSL engine treats a refused session as busy and waits forever.
-func (a *Agent) newClient(ctx context.Context, who person, log *slog.Logger, conn io.ReadWriter) (*client, error) {
+func (a *Agent) newClient(ctx context.Context, who unixIdentity, log *slog.Logger, conn io.ReadWriter) (*client, error) {
 	c := &client{agent: a, ctx: ctx, who: who, log: log, conn: conn, sessions: map[uint64]*session{}}
 	served := a.Access.Keys()
 	for i := range a.Keys {

@@ -53,19 +53,19 @@ const (
 	ckaAllowedMechanisms = 0x40000600
 )
 
-// form is the wire encoding of an attribute value.
-type form int
+// encoding is the wire encoding of an attribute value.
+type encoding int
 
 const (
-	octets     form = iota // length-prefixed; dates too
-	boolean                // one byte
-	number                 // 8 bytes
-	numbers                // prefixed with a 4-byte count
-	attributes             // the same
+	octets     encoding = iota // length-prefixed; dates too
+	boolean                    // one byte
+	number                     // 8 bytes
+	numbers                    // prefixed with a 4-byte count
+	attributes                 // the same
 )
 
-// formOf is map_attribute_to_value_type of p11-kit's rpc-message.c. Whatever is not listed there is encoded as bytes.
-func formOf(attribute uint32) form {
+// encodingOf is map_attribute_to_value_type of p11-kit's rpc-message.c. Whatever is not listed there is encoded as bytes.
+func encodingOf(attribute uint32) encoding {
 	switch attribute {
 	case ckaToken, ckaPrivate, ckaTrusted, ckaSensitive, ckaEncrypt, ckaDecrypt, ckaWrap, ckaUnwrap, ckaSign, ckaSignRecover, ckaVerify,
 		ckaVerifyRecover, ckaDerive,
@@ -108,46 +108,46 @@ func (o *object) flags(on bool, attributes ...uint32) {
 	}
 }
 
-// wanted is an attribute that a program asks for, and the size of its buffer; 0: it asks for the length.
-type wanted struct{ attribute, room uint32 }
+// attributeRequest is an attribute that a program asks for, and the size of its buffer; 0: it asks for the length.
+type attributeRequest struct{ attribute, room uint32 }
 
 // maxDepth is how deep templates may be nested, as in p11-kit.
 const maxDepth = 8
 
-// wanted reads a field of type fA.
-func (r *reader) wanted(depth int) (out []wanted) {
+// attributeRequests reads a field of type fA.
+func (r *reader) attributeRequests(depth int) (out []attributeRequest) {
 	for n := r.number32(); n > 0 && !r.short; n-- {
-		w := wanted{r.number32(), r.number32()}
+		w := attributeRequest{r.number32(), r.number32()}
 		out = append(out, w)
-		if w.room > 0 && formOf(w.attribute) == attributes {
+		if w.room > 0 && encodingOf(w.attribute) == attributes {
 			if r.short = r.short || depth == maxDepth; !r.short {
-				r.wanted(depth + 1)
+				r.attributeRequests(depth + 1)
 			}
 		}
 	}
 	return out
 }
 
-// given is an attribute that a program names with its value.
-type given struct {
+// attributeValue is an attribute that a program names with its value.
+type attributeValue struct {
 	attribute uint32
 	value     []byte
 }
 
 // attributes reads a field of type aA.
-func (r *reader) attributes(depth int) (out []given) {
+func (r *reader) attributes(depth int) (out []attributeValue) {
 	for n := r.number32(); n > 0 && !r.short; n-- {
-		a := given{attribute: r.number32()}
+		a := attributeValue{attribute: r.number32()}
 		if r.readByte() != 0 {
 			r.number32() // the length that the value has for the program
-			a.value = r.value(formOf(a.attribute), depth)
+			a.value = r.value(encodingOf(a.attribute), depth)
 		}
 		out = append(out, a)
 	}
 	return out
 }
 
-func (r *reader) value(f form, depth int) []byte {
+func (r *reader) value(f encoding, depth int) []byte {
 	switch f {
 	case boolean:
 		return r.consume(1)
@@ -165,7 +165,7 @@ func (r *reader) value(f form, depth int) []byte {
 }
 
 // matches reports whether an object has all these attributes with these values.
-func (o *object) matches(template []given) bool {
+func (o *object) matches(template []attributeValue) bool {
 	for _, a := range template {
 		if value, has := o.values[a.attribute]; !has || !bytes.Equal(value, a.value) {
 			return false
@@ -176,7 +176,7 @@ func (o *object) matches(template []given) bool {
 
 // writeAttributes writes attributes of an object, and the code that goes with them (PKCS #11 v2.40 §5.7, C_GetAttributeValue): a missing
 // one does not affect the others.
-func (o *object) writeAttributes(a *answer, list []wanted) {
+func (o *object) writeAttributes(a *answer, list []attributeRequest) {
 	code := ckrOK
 	a.number32(uint32(len(list)))
 	for _, w := range list {
@@ -196,7 +196,7 @@ func (o *object) writeAttributes(a *answer, list []wanted) {
 		}
 		a.writeByte(1)
 		a.number32(uint32(len(value)))
-		if formOf(w.attribute) == octets {
+		if encodingOf(w.attribute) == octets {
 			a.writeBytes(value)
 		} else {
 			a.fields = append(a.fields, value...)

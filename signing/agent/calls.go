@@ -69,11 +69,11 @@ func (c *client) answer(q request) ([]byte, error) {
 	if !known {
 		return nil, err
 	}
-	return refusal(q.id, code), nil
+	return errorAnswer(q.id, code), nil
 }
 
-// refusal returns the answer to a call that failed.
-func refusal(id uint32, code ckr) []byte {
+// errorAnswer returns the answer to a call that failed.
+func errorAnswer(id uint32, code ckr) []byte {
 	var a answer
 	a.number(uint64(code))
 	return a.frame(id, 0, "u")
@@ -317,9 +317,9 @@ func (c *client) object(handle uint64) (*object, error) {
 	return nil, ckrObjectInvalid
 }
 
-// maxWanted is more attributes than PKCS #11 has. Without it, a client that repeats one would get its value each time:
+// maxRequested is more attributes than PKCS #11 has. Without it, a client that repeats one would get its value each time:
 // hundreds of megabytes for one request.
-const maxWanted = 256
+const maxRequested = 256
 
 func (c *client) attributeValues(in *reader, a *answer) error {
 	if _, err := c.session(in); err != nil {
@@ -329,8 +329,8 @@ func (c *client) attributeValues(in *reader, a *answer) error {
 	if err != nil {
 		return err
 	}
-	list := in.wanted(0)
-	if len(list) > maxWanted {
+	list := in.attributeRequests(0)
+	if len(list) > maxRequested {
 		return ckrArgumentsBad
 	}
 	o.writeAttributes(a, list)

@@ -10,7 +10,8 @@ import (
 // Talk answers what a process of a user sends, and returns the answers.
 func (a *Agent) Talk(ctx context.Context, uid int, sent []byte) ([]byte, error) {
 	var got bytes.Buffer
-	c, err := a.newClient(ctx, person{name: "somebody", uid: uid}, slog.New(slog.DiscardHandler), readWriter{bytes.NewReader(sent), &got})
+	c, err := a.newClient(ctx, unixIdentity{name: "somebody", uid: uid}, slog.New(slog.DiscardHandler),
+		readWriter{bytes.NewReader(sent), &got})
 	if err == nil {
 		err = c.serve()
 	}
@@ -32,7 +33,7 @@ func (a *Agent) Pipe(ctx context.Context, uid int) net.Conn {
 	ours, theirs := net.Pipe()
 	go func() {
 		defer ours.Close()
-		if c, err := a.newClient(ctx, person{uid: uid}, a.Log, ours); err == nil {
+		if c, err := a.newClient(ctx, unixIdentity{uid: uid}, a.Log, ours); err == nil {
 			_ = c.serve() // the other end sees the connection close
 		}
 	}()

@@ -38,8 +38,8 @@ const maxReplay = 64 << 10
 
 // Relay connects one program to an agent that may restart.
 type Relay struct {
-	Dial     func() (io.ReadWriteCloser, error)
-	Patience time.Duration // how long calls wait for an agent that is away; after that they fail at once until it is back
+	Dial    func() (io.ReadWriteCloser, error)
+	Timeout time.Duration // how long calls wait for an agent that is away; after that they fail at once until it is back
 
 	version   byte
 	conn      io.ReadWriteCloser // nil: not connected
@@ -91,7 +91,7 @@ func (r *Relay) answer(q request) []byte {
 		fields := q.fields
 		handle = fields.number()
 		if s = r.sessions[handle]; s == nil {
-			return refusal(q.id, ckrSessionInvalid)
+			return errorAnswer(q.id, ckrSessionInvalid)
 		}
 	}
 	a, err := r.forward(q, s)
@@ -108,7 +108,7 @@ func (r *Relay) answer(q request) []byte {
 		s.remember(q)
 	}
 	if err != nil {
-		return refusal(q.id, ckrDeviceError)
+		return errorAnswer(q.id, ckrDeviceError)
 	}
 	return a.encode()
 }
@@ -140,7 +140,7 @@ func (r *Relay) forward(q request, s *relayedSession) (a request, err error) {
 		r.disconnect()
 		if r.awaySince.IsZero() {
 			r.awaySince = time.Now()
-		} else if time.Since(r.awaySince) > r.Patience {
+		} else if time.Since(r.awaySince) > r.Timeout {
 			return request{}, err
 		}
 	}

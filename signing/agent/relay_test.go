@@ -46,7 +46,7 @@ func TestRelay(t *testing.T) {
 	for life := range 9 {
 		a, s := newAgent(t, "1000=ec")
 		var got bytes.Buffer
-		relay := agent.Relay{Dial: dialer(t, a, life, 1, 100), Patience: time.Hour}
+		relay := agent.Relay{Dial: dialer(t, a, life, 1, 100), Timeout: time.Hour}
 		if err := relay.Run(bytes.NewReader(sent), &got); err != nil {
 			t.Fatal(err)
 		}

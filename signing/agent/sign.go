@@ -86,15 +86,15 @@ var hashes = map[pssParameters]crypto.Hash{{hash: 0x220, mgf: 1}: crypto.SHA1, {
 // 0.25.6 writes 24 bytes for PSS, and the null length where there are no parameters. Later versions write a presence byte
 // before the PSS parameters, and nothing where a mechanism has none. The protocol version does not distinguish the two; the
 // length does.
-func (r *reader) mechanism() (number uint32, given pssParameters, plain bool) {
+func (r *reader) mechanism() (number uint32, parameters pssParameters, plain bool) {
 	const handle, params = 8, 24
 	number = r.number32()
 	switch len(r.rest) - handle {
 	case 0:
-		return number, given, true
+		return number, parameters, true
 	case 1, 4: // none, in the new and the old encoding
 		b := r.consume(uint64(len(r.rest) - handle))
-		return number, given, b[0] == 0 || b[0] == 0xff
+		return number, parameters, b[0] == 0 || b[0] == 0xff
 	case params + 1:
 		r.readByte()
 		fallthrough
@@ -104,7 +104,7 @@ func (r *reader) mechanism() (number uint32, given pssParameters, plain bool) {
 	if n := len(r.rest) - handle; n > 0 {
 		r.consume(uint64(n))
 	}
-	return number, given, false
+	return number, parameters, false
 }
 
 func (c *client) signInit(in *reader, _ *answer) error {
@@ -112,7 +112,7 @@ func (c *client) signInit(in *reader, _ *answer) error {
 	if err != nil {
 		return err
 	}
-	number, given, plain := in.mechanism()
+	number, parameters, plain := in.mechanism()
 	handle := in.number()
 	s.signing = nil
 	if number == cancel {
@@ -130,7 +130,7 @@ func (c *client) signInit(in *reader, _ *answer) error {
 	case plain == (m.padding == pss):
 		return ckrMechanismParamInvalid
 	}
-	s.signing = &operation{key: o.key, mechanism: m, pss: given}
+	s.signing = &operation{key: o.key, mechanism: m, pss: parameters}
 	if m.hash != 0 {
 		s.signing.hashing = m.hash.New()
 	}
@@ -235,7 +235,7 @@ func (c *client) signOnServer(op *operation) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	return k.format(value)
+	return k.toPKCS11(value)
 }
 
 // digest extracts the digest from a program's input. An RSA key has one padding and every key one hash: any other form would
@@ -325,8 +325,8 @@ func (k *Key) size() int {
 	return 0
 }
 
-// format converts a signature to PKCS #11 form: for ECDSA r and s, each as long as the curve's order (v2.40 curr §2.3.1).
-func (k *Key) format(value []byte) ([]byte, error) {
+// toPKCS11 converts a signature to PKCS #11 form: for ECDSA r and s, each as long as the curve's order (v2.40 curr §2.3.1).
+func (k *Key) toPKCS11(value []byte) ([]byte, error) {
 	if _, ok := k.Public.(*ecdsa.PublicKey); !ok {
 		return value, nil
 	}

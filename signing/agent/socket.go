@@ -72,7 +72,7 @@ func (a *Access) Reach(path string) (who []string, err error) {
 }
 
 // reaches checks permissions along the path: x on folders, w on the socket.
-func (p person) reaches(path string) error {
+func (p unixIdentity) reaches(path string) error {
 	if p.uid == 0 {
 		return nil
 	}

@@ -25,8 +25,8 @@ const protocol = 2
 // maxRequest bounds a request, in bytes. The longest legitimate ones carry a part of a file for us to hash.
 const maxRequest = 1 << 20
 
-// null is the length that marks an absent byte string, as opposed to an empty one.
-const null = 0xffffffff
+// absentLength is the length that marks an absent byte string, as opposed to an empty one.
+const absentLength = 0xffffffff
 
 // request is a call of a client.
 type request struct {
@@ -102,7 +102,7 @@ func (r *reader) number() uint64 {
 
 func (r *reader) readBytes() []byte {
 	n := r.number32()
-	if n == null {
+	if n == absentLength {
 		return nil
 	}
 	return r.consume(uint64(n))

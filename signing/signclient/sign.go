@@ -87,7 +87,7 @@ func run(c *cobra.Command, s Server, w options) error {
 		return dryRun(c, s, w, ask)
 	}
 	// 3. The signature, now or once officers have approved it.
-	sig, err := obtain(c, s, w, ask)
+	sig, err := requestSignature(c, s, w, ask)
 	if err != nil {
 		return err
 	}
@@ -203,8 +203,8 @@ func dryRun(c *cobra.Command, s Server, w options, o signapi.Request) error {
 	return err
 }
 
-// obtain gets the signature for an order.
-func obtain(c *cobra.Command, s Server, w options, o signapi.Request) (*signapi.Signature, error) {
+// requestSignature gets the signature for an order.
+func requestSignature(c *cobra.Command, s Server, w options, o signapi.Request) (*signapi.Signature, error) {
 	ctx := c.Context()
 	p := &pending{ID: w.request, State: "pending"}
 	if w.request == "" {

@@ -17,8 +17,8 @@ import (
 	"chancery/signing/artefact/trust"
 )
 
-// checks are the flags of the verify command.
-type checks struct {
+// verifyOptions are the flags of the verify command.
+type verifyOptions struct {
 	path, format, sig, trust, keyring, signer string
 	offline, asJSON                           bool
 }
@@ -26,7 +26,7 @@ type checks struct {
 // VerifyCommand is `verify FILE`, which needs no server. roots names the file of trusted roots that is used without --trust;
 // "": those of the system.
 func VerifyCommand(roots func() string) *cobra.Command {
-	var v checks
+	var v verifyOptions
 	c := &cobra.Command{
 		Use: "verify FILE", Short: "Check the signatures of a file, without the server",
 		Long: "Every signature in FILE, or its detached signature (FILE.p7s, FILE.asc, FILE.sig …), must be valid and chain to a trusted " +
@@ -56,7 +56,7 @@ func VerifyCommand(roots func() string) *cobra.Command {
 	return c
 }
 
-func (v *checks) run(c *cobra.Command) error {
+func (v *verifyOptions) run(c *cobra.Command) error {
 	anchors, err := v.anchors(c)
 	if err != nil {
 		return err
@@ -99,14 +99,14 @@ func (v *checks) run(c *cobra.Command) error {
 	return nil
 }
 
-// endings are the extensions of detached signatures, with the format where the signature itself does not show it.
-var endings = []struct{ ending, format string }{
+// detachedExtensions are the extensions of detached signatures, with the format where the signature itself does not show it.
+var detachedExtensions = []struct{ ending, format string }{
 	{".p7s", ""}, {".asc", ""}, {".sig", ""}, {".sigstore.json", "sigstore"}, {".dsse.json", "dsse"}, {".jws", "jws"}, {".cose", "cose"},
 	{".xmlsig", "xml"},
 }
 
 // examine looks for signatures in the file, and then beside it.
-func (v *checks) examine(f *os.File, a trust.Anchors) (*trust.Report, error) {
+func (v *verifyOptions) examine(f *os.File, a trust.Anchors) (*trust.Report, error) {
 	if v.sig != "" {
 		signature, err := readFile(v.sig, maxDetached)
 		if err != nil {
@@ -119,7 +119,7 @@ func (v *checks) examine(f *os.File, a trust.Anchors) (*trust.Report, error) {
 		!errors.Is(err, artefact.ErrUnsupported) {
 		return r, err
 	}
-	for _, e := range endings {
+	for _, e := range detachedExtensions {
 		signature, missing := readFile(v.path+e.ending, maxDetached)
 		if missing != nil {
 			continue
@@ -133,7 +133,7 @@ func (v *checks) examine(f *os.File, a trust.Anchors) (*trust.Report, error) {
 	return nil, err
 }
 
-func (v *checks) anchors(c *cobra.Command) (a trust.Anchors, err error) {
+func (v *verifyOptions) anchors(c *cobra.Command) (a trust.Anchors, err error) {
 	if v.trust != "" {
 		a.Roots, err = rootsIn(v.trust)
 	} else {
@@ -197,7 +197,7 @@ func certificatesIn(text []byte) (out []*x509.Certificate, err error) {
 	for _, der := range all { // system bundles have roots that Go cannot read; nobody needs all of them
 		c, err := x509.ParseCertificate(der)
 		if err != nil {
-			unread = fmt.Errorf("certificate with %s: %w", certfile.Named(der), err)
+			unread = fmt.Errorf("certificate with %s: %w", certfile.Identify(der), err)
 			continue
 		}
 		out = append(out, c)
@@ -212,15 +212,15 @@ func certificatesIn(text []byte) (out []*x509.Certificate, err error) {
 const maxDetached = 128 << 20
 
 // readFile reads a file of a bounded size.
-func readFile(path string, most int64) ([]byte, error) {
+func readFile(path string, limit int64) ([]byte, error) {
 	f, err := os.Open(path)
 	if err != nil {
 		return nil, err
 	}
 	defer f.Close()
-	b, err := io.ReadAll(io.LimitReader(f, most+1))
-	if err == nil && int64(len(b)) > most {
-		err = fmt.Errorf("%s is longer than %d MiB", path, most>>20)
+	b, err := io.ReadAll(io.LimitReader(f, limit+1))
+	if err == nil && int64(len(b)) > limit {
+		err = fmt.Errorf("%s is longer than %d MiB", path, limit>>20)
 	}
 	return b, err
 }

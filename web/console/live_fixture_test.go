@@ -22,8 +22,8 @@ import (
 	"chancery/test/kit/readydb"
 )
 
-// house is a console on a real ledger, database and board, served as http://localhost.
-type house struct {
+// liveConsole is a console on a real ledger, database and board, served as http://localhost.
+type liveConsole struct {
 	*fixture
 	t      *testing.T
 	base   string
@@ -42,17 +42,17 @@ func must[T any](v T, err error) T {
 	return v
 }
 
-// newHouse begins as dev does: two officers with CLI keys, who decide 2 of 2.
-func newHouse(t *testing.T) *house {
+// newLiveConsole begins as dev does: two officers with CLI keys, who decide 2 of 2.
+func newLiveConsole(t *testing.T) *liveConsole {
 	t.Helper()
-	h := &house{t: t, people: map[string]*admin.OfficerKey{}}
+	h := &liveConsole{t: t, people: map[string]*admin.OfficerKey{}}
 	roster := admin.Roster{Quorum: 2}
 	for _, name := range []string{"officer-1", "officer-2"} {
 		h.people[name] = must(admin.NewOfficerKey(name))
 		roster.Officers = append(roster.Officers, must(h.people[name].Officer()))
 	}
 	ctx := t.Context()
-	h.file = filepath.Join(t.TempDir(), "house.db")
+	h.file = filepath.Join(t.TempDir(), "console.db")
 	h.db = must(dbstore.Open(ctx, readydb.SQLite(t, h.file)))
 	h.ledger = must(audit.Open(ctx, h.db, audit.Options{Node: "n", Build: "test", Log: slog.New(slog.DiscardHandler)}))
 	run := func(loop func(context.Context) error) {
@@ -111,7 +111,7 @@ func makeKey(_ context.Context, g *admin.Grant, parameters []byte) (any, error) 
 }
 
 // invite makes a link as the admin token does.
-func (h *house) invite(name string, roles ...admin.Assignment) string {
+func (h *liveConsole) invite(name string, roles ...admin.Assignment) string {
 	h.t.Helper()
 	secret, _, err := h.links.Open(h.t.Context(), name, roles, admin.AdminToken, 0)
 	if err != nil {
@@ -121,7 +121,7 @@ func (h *house) invite(name string, roles ...admin.Assignment) string {
 }
 
 // approve has the CLI keys approve a proposal, and waits until it is carried out.
-func (h *house) approve(id string) {
+func (h *liveConsole) approve(id string) {
 	h.t.Helper()
 	a := must(h.board.Show(h.t.Context(), id))
 	for name, k := range h.people {
@@ -132,7 +132,7 @@ func (h *house) approve(id string) {
 }
 
 // exec changes the database directly.
-func (h *house) exec(query string) {
+func (h *liveConsole) exec(query string) {
 	h.t.Helper()
 	db := must(sql.Open("sqlite3", fmt.Sprint(h.file, "?_busy_timeout=", await.Patience.Milliseconds())))
 	defer db.Close()
@@ -142,12 +142,12 @@ func (h *house) exec(query string) {
 }
 
 // stayConfirmed keeps a slow machine from adding passkey prompts to the open sessions.
-func (h *house) stayConfirmed() {
+func (h *liveConsole) stayConfirmed() {
 	h.exec(fmt.Sprint("UPDATE console_session SET stepped = ", time.Now().Add(time.Hour).UnixMicro()))
 }
 
 // settled waits until a proposal has a state.
-func (h *house) settled(id string, want admin.State) (a *admin.Approval) {
+func (h *liveConsole) settled(id string, want admin.State) (a *admin.Approval) {
 	h.t.Helper()
 	await.Until(h.t, "proposal "+id+" is "+string(want), func() bool {
 		a = must(h.board.Show(h.t.Context(), id))

@@ -56,7 +56,7 @@ func (tb *tab) enter(t *testing.T, base string) {
 // and signs out.
 func TestBrowserEnrolment(t *testing.T) {
 	browser := chromium(t)
-	h := newHouse(t)
+	h := newLiveConsole(t)
 	tb := newTab(t, browser, "en")
 	tb.open(t, h.base+"/console/")
 	if !get(t, tb, chromedp.Evaluate[bool](`!!document.getElementById('nobody')`)) {
@@ -93,9 +93,9 @@ func TestBrowserEnrolment(t *testing.T) {
 }
 
 // officersEnrolled returns a fixture with people at the console, each in a browser of their own.
-func officersEnrolled(t *testing.T, browser func() *tab, names ...string) (*house, map[string]*tab) {
+func officersEnrolled(t *testing.T, browser func() *tab, names ...string) (*liveConsole, map[string]*tab) {
 	t.Helper()
-	h, tabs := newHouse(t), map[string]*tab{}
+	h, tabs := newLiveConsole(t), map[string]*tab{}
 	for _, name := range names {
 		tb := browser()
 		h.approve(tb.enrol(t, h.invite(name, everything(admin.Auditor)...)))
@@ -321,7 +321,7 @@ func TestBrowserPeople(t *testing.T) {
 }
 
 // propose asks for a key as the admin token does.
-func (h *house) propose(t *testing.T) string {
+func (h *liveConsole) propose(t *testing.T) string {
 	t.Helper()
 	return must(h.board.Propose(t.Context(),
 		admin.Ask{Action: admin.GenerateKey, Parameters: []byte(`{"name":"x","purpose":"code","algorithm":"P-256"}`)})).ID

@@ -35,11 +35,11 @@ func (s *Face) Routes(site web.Site) []web.Route {
 		web.Get("/api/v1/acme/accounts", admin.ReadCertificates, web.Unlimited(admin.ReadCertificates, s.acmeAccounts)),
 		web.Get("/api/v1/acme/accounts/{id}", admin.ReadCertificates, web.Unlimited(admin.ReadCertificates, s.acmeAccount)),
 		web.Post("/api/v1/acme/accounts/{id}/deactivate", admin.RevokeCertificates,
-			web.Unlimited(admin.RevokeCertificates, changeOf(s.Office, Office.Deactivate))),
+			web.Unlimited(admin.RevokeCertificates, changeHandler(s.Office, Office.Deactivate))),
 		web.Get("/api/v1/acme/eab", admin.ReadCertificates, web.Unlimited(admin.ReadCertificates, s.bindings)),
 		web.Post("/api/v1/acme/eab", admin.IssueCertificates, web.Unlimited(admin.IssueCertificates, s.makeBinding)),
 		web.Post("/api/v1/acme/eab/{id}/revoke", admin.IssueCertificates,
-			web.Unlimited(admin.IssueCertificates, changeOf(s.Office, Office.RevokeBinding))),
+			web.Unlimited(admin.IssueCertificates, changeHandler(s.Office, Office.RevokeBinding))),
 		web.Get("/api/v1/acme/problems/{id}", admin.ReadCertificates, web.Unlimited(admin.ReadCertificates, s.acmeProblem)),
 	}
 }
@@ -278,8 +278,8 @@ func (s *Face) acmeAccount(c web.Context) error {
 	return web.WriteJSON(c, http.StatusOK, api.ACMEAccountDetail{Account: acmeAccountOf(a), Refused: incidentsOf(refused)})
 }
 
-// changeOf handles a request without members that changes the object in the path.
-func changeOf(o Office, change func(o Office, ctx context.Context, id, by string) error) web.Handler {
+// changeHandler handles a request without members that changes the object in the path.
+func changeHandler(o Office, change func(o Office, ctx context.Context, id, by string) error) web.Handler {
 	return func(c web.Context) error {
 		var body struct{}
 		if err := web.ReadJSON(c, &body); err != nil {

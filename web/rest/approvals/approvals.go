@@ -64,8 +64,8 @@ func (s *Face) proposeKey(c web.Context) error {
 // propose has an act decided by the officers: every route for a sensitive act ends here. The response is 202 with the
 // proposal and how to approve it.
 func (s *Face) propose(c web.Context, action string, parameters any, by api.AskedBy) error {
-	if most := int64(admin.MaxLifetime / time.Second); by.Lifetime < 0 || by.Lifetime > most {
-		return problem.New(problem.BadProposal, "lifetime must be a number of seconds from 1 to %d", most).At("/lifetime", "")
+	if limit := int64(admin.MaxLifetime / time.Second); by.Lifetime < 0 || by.Lifetime > limit {
+		return problem.New(problem.BadProposal, "lifetime must be a number of seconds from 1 to %d", limit).At("/lifetime", "")
 	}
 	j, err := json.Marshal(parameters)
 	if err != nil {

@@ -64,8 +64,8 @@ type cfsslSignRequest struct {
 	Bundle             bool   `json:"bundle"`
 }
 
-// decided names a member that only the profile controls, or "".
-func (r *cfsslSignRequest) decided() string {
+// memberOfProfile names a member that only the profile controls, or "".
+func (r *cfsslSignRequest) memberOfProfile() string {
 	switch {
 	case r.Subject != nil:
 		return "subject"
@@ -102,7 +102,7 @@ func (s *Issuance) cfsslIssue(c web.Context, who admin.Principal, requester stri
 	if on := (admin.Resource{Issuer: r.Issuer, Profile: r.Profile}); !who.May(admin.IssueCertificates, on) {
 		return web.Forbidden(who, admin.IssueCertificates)
 	}
-	if m := body.decided(); m != "" {
+	if m := body.memberOfProfile(); m != "" {
 		return problem.New(problem.BadProfile, "%s is set by the profile here; leave it out, or have the profile changed", m).
 			At("/"+m, "")
 	}

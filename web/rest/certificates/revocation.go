@@ -293,7 +293,7 @@ func (s *Revocation) revokeMany(c web.Context) error {
 		case needsOfficers:
 			return s.askToRevoke(ctx, c, p, found)
 		}
-		ask.May = onlyCounted(ask, &found)
+		ask.May = restrictToCounted(ask, &found)
 		res, err = s.Revoker.RevokeFound(ctx, ask, found.Query)
 	} else if body.Key == "" {
 		res, err = s.Revoker.RevokeMany(ctx, ask, func(yield func(string, error) bool) {
@@ -326,9 +326,9 @@ func (s *Revocation) revokeMany(c web.Context) error {
 	return web.WriteJSON(c, http.StatusOK, out)
 }
 
-// onlyCounted narrows a request's check to the certificates that were counted, and with SameKey the others of their keys, which
+// restrictToCounted narrows a request's check to the certificates that were counted, and with SameKey the others of their keys, which
 // are checked after them.
-func onlyCounted(ask ca.BulkRequest, found *ca.Chosen) func(*ca.Certificate) error {
+func restrictToCounted(ask ca.BulkRequest, found *ca.Chosen) func(*ca.Certificate) error {
 	var keys sync.Map
 	return func(f *ca.Certificate) error {
 		if err := ask.May(f); err != nil {

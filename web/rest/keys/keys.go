@@ -34,12 +34,12 @@ func (s *Face) Routes(web.Site) []web.Route {
 		web.Post("/api/v1/keys/import-sessions/close", admin.ManageHSM, s.closeImport),
 		web.Get("/api/v1/keys/{name}", admin.ReadKeys, s.showKey),
 		web.Post("/api/v1/keys/{name}/disable", admin.ManageKeys,
-			s.onKey(web.WithReason(func(ctx context.Context, name, reason string) error {
+			s.withExistingKey(web.WithReason(func(ctx context.Context, name, reason string) error {
 				return s.Lifecycle.Disable(ctx, name, reason)
 			}))),
 		web.Post("/api/v1/keys/{name}/enable", admin.ManageKeys,
-			s.onKey(web.WithReason(func(ctx context.Context, name, reason string) error { return s.Lifecycle.Enable(ctx, name, reason) }))),
-		web.Post("/api/v1/keys/{name}/describe", admin.ManageKeys, s.onKey(s.describeKey)),
+			s.withExistingKey(web.WithReason(func(ctx context.Context, name, reason string) error { return s.Lifecycle.Enable(ctx, name, reason) }))),
+		web.Post("/api/v1/keys/{name}/describe", admin.ManageKeys, s.withExistingKey(s.describeKey)),
 		web.Post("/api/v1/keys/{name}/certificate-request", admin.ManageKeys, s.certificateRequest),
 	}
 }
@@ -108,8 +108,8 @@ func (s *Face) describeKey(c web.Context) error {
 	return web.Done(c, s.Lifecycle.Describe(ctx, web.Param(c, "name", ""), body.Reason))
 }
 
-// onKey wraps an act on a key that must exist.
-func (s *Face) onKey(act web.Handler) web.Handler {
+// withExistingKey wraps an act on a key that must exist.
+func (s *Face) withExistingKey(act web.Handler) web.Handler {
 	return func(c web.Context) error {
 		name := web.Param(c, "name", "")
 		if _, err := s.key(c, name); err != nil {

@@ -172,9 +172,9 @@ func (s *Face) activateMember(c web.Context) error {
 	if err := web.ReadJSON(c, &body); err != nil {
 		return err
 	}
-	if most := int(hsmstore.MaxActivation / time.Minute); body.Minutes < 0 || body.Minutes > most {
+	if limit := int(hsmstore.MaxActivation / time.Minute); body.Minutes < 0 || body.Minutes > limit {
 		return problem.New(problem.MalformedRequest, "minutes is %d; allowed: 1 to %d, or 0 for %d",
-			body.Minutes, most, int(hsmstore.DefaultActivation/time.Minute)).At("/minutes", "")
+			body.Minutes, limit, int(hsmstore.DefaultActivation/time.Minute)).At("/minutes", "")
 	}
 	waits, err := s.Custody.Activate(c.Request().Context(), web.Param(c, "name", ""), web.ReasonOf(c, body.Reason),
 		time.Duration(body.Minutes)*time.Minute)

@@ -128,7 +128,7 @@ func (s *Face) previewProfile(c web.Context) error {
 	if err := web.ReadJSON(c, &body); err != nil {
 		return err
 	}
-	if err := mayTry(c, body.Document); err != nil {
+	if err := checkMayPreview(c, body.Document); err != nil {
 		return err
 	}
 	csr, err := web.ReadCSR(body.CSR)
@@ -160,8 +160,8 @@ func policyProblem(err error) error {
 	return p.At("", r.Field)
 }
 
-// mayTry refuses a profile that is not in force unless the caller is a policy author: it may hold a template, which is a program.
-func mayTry(c web.Context, document []byte) error {
+// checkMayPreview refuses a profile that is not in force unless the caller is a policy author: it may hold a template, which is a program.
+func checkMayPreview(c web.Context, document []byte) error {
 	if document == nil {
 		return nil
 	}
@@ -175,7 +175,7 @@ func (s *Face) shadow(c web.Context) error {
 	if err := web.ReadJSON(c, &body); err != nil {
 		return err
 	}
-	if err := mayTry(c, body.Document); err != nil {
+	if err := checkMayPreview(c, body.Document); err != nil {
 		return err
 	}
 	if n := len(body.Certificates); n == 0 || n > maxShadows {

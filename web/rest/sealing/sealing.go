@@ -40,11 +40,11 @@ type Face struct{ Service Service }
 // Routes implements [web.Face].
 func (s *Face) Routes(web.Site) []web.Route {
 	return []web.Route{
-		web.Post("/api/v1/sealing/seal", admin.SealData, using(admin.SealData, s.seal)),
-		web.Post("/api/v1/sealing/data-key", admin.SealData, using(admin.SealData, s.dataKey)),
-		web.Post("/api/v1/sealing/reseal", admin.SealData, using(admin.SealData, s.reseal)),
-		web.Post("/api/v1/sealing/open", admin.OpenData, using(admin.OpenData, s.open)),
-		web.Post("/api/v1/sealing/decrypt", admin.OpenData, using(admin.OpenData, s.decrypt)),
+		web.Post("/api/v1/sealing/seal", admin.SealData, keyHandler(admin.SealData, s.seal)),
+		web.Post("/api/v1/sealing/data-key", admin.SealData, keyHandler(admin.SealData, s.dataKey)),
+		web.Post("/api/v1/sealing/reseal", admin.SealData, keyHandler(admin.SealData, s.reseal)),
+		web.Post("/api/v1/sealing/open", admin.OpenData, keyHandler(admin.OpenData, s.open)),
+		web.Post("/api/v1/sealing/decrypt", admin.OpenData, keyHandler(admin.OpenData, s.decrypt)),
 		web.Get("/api/v1/sealing/access-key", web.Authenticated, s.accessKey),
 		web.Get("/api/v1/sealing/keys", web.Authenticated, s.list),
 		web.Get("/api/v1/sealing/keys/{name}", admin.ReadKeys, s.show),
@@ -56,9 +56,9 @@ func (s *Face) Routes(web.Site) []web.Route {
 // keyRequest is a body that may name a key.
 type keyRequest interface{ KeyName() string }
 
-// using makes the handler of a route that uses a key. A caller without the permission on the named key is refused, whatever
+// keyHandler makes the handler of a route that uses a key. A caller without the permission on the named key is refused, whatever
 // else is wrong with the request; the service's own refusals say more, so they are kept.
-func using[Body keyRequest](needs admin.Permission, do func(context.Context, kms.Caller, Body) (kms.Result, error)) web.Handler {
+func keyHandler[Body keyRequest](needs admin.Permission, do func(context.Context, kms.Caller, Body) (kms.Result, error)) web.Handler {
 	return func(c web.Context) error {
 		var body Body
 		if err := web.ReadJSON(c, &body); err != nil {
@@ -145,8 +145,8 @@ func (s *Face) show(c web.Context) error {
 	return web.WriteJSON(c, http.StatusOK, key)
 }
 
-// numbers reads a query of numbers; a missing one is 0.
-func numbers(c web.Context, names ...string) ([]uint64, error) {
+// readNumbers reads a query of numbers; a missing one is 0.
+func readNumbers(c web.Context, names ...string) ([]uint64, error) {
 	query, err := web.ReadQuery(c, names...)
 	if err != nil {
 		return nil, err
@@ -161,7 +161,7 @@ func numbers(c web.Context, names ...string) ([]uint64, error) {
 }
 
 func (s *Face) history(c web.Context) error {
-	n, err := numbers(c, "before")
+	n, err := readNumbers(c, "before")
 	if err != nil {
 		return err
 	}
@@ -173,7 +173,7 @@ func (s *Face) history(c web.Context) error {
 }
 
 func (s *Face) pending(c web.Context) error {
-	n, err := numbers(c, "version", "before")
+	n, err := readNumbers(c, "version", "before")
 	if err != nil {
 		return err
 	}

@@ -25,7 +25,7 @@ func (s *Signing) signFile(c web.Context) error {
 	if err := web.Require(c, admin.SignDocuments, admin.Resource{Key: cmp.Or(c.QueryParam("key"), defaultKey)}); err != nil {
 		return err
 	}
-	if err := wantFile(c.Request().Header); err != nil {
+	if err := requireBareFile(c.Request().Header); err != nil {
 		return err
 	}
 	o, name, err := readFileOrder(c)
@@ -39,7 +39,7 @@ func (s *Signing) signFile(c web.Context) error {
 	defer cancel()
 	file, err := s.Signer.File(ctx, o, web.Upload(c, name))
 	if err != nil {
-		return inQuery(s.refusedToSign(c, o.Order, err))
+		return withQueryParameter(s.refusedToSign(c, o.Order, err))
 	}
 	defer func() { _ = file.Close() }()
 	out := signatureOf(file.Signature)
@@ -56,8 +56,8 @@ func (s *Signing) signFile(c web.Context) error {
 	return web.Stream(c, http.StatusCreated, file.Write)
 }
 
-// wantFile refuses a body that wraps the file: the wrapping would be signed with it.
-func wantFile(h http.Header) error {
+// requireBareFile refuses a body that wraps the file: the wrapping would be signed with it.
+func requireBareFile(h http.Header) error {
 	if e := h.Get("Content-Encoding"); e != "" && !strings.EqualFold(e, "identity") {
 		return problem.New(problem.UnsupportedMediaType, "Content-Encoding is not supported; send the file unencoded").
 			At("", "Content-Encoding")
@@ -105,8 +105,8 @@ func readFileOrder(c web.Context) (o signing.FileOrder, name string, err error) 
 	return o, name, nil
 }
 
-// inQuery names the parameter where a refusal names a member of a JSON body.
-func inQuery(err error) error {
+// withQueryParameter names the parameter where a refusal names a member of a JSON body.
+func withQueryParameter(err error) error {
 	var r *refusal.Error
 	if !errors.As(err, &r) || r.Code.Source() != refusal.Signing {
 		return err

@@ -67,7 +67,7 @@ func (s *Verification) receiveSigned(c web.Context, name string) (file *signing.
 	u := web.Upload(c, name)
 	kind, params, err := mime.ParseMediaType(c.Request().Header.Get("Content-Type"))
 	if err != nil || kind != "multipart/form-data" {
-		if err := wantFile(c.Request().Header); err != nil {
+		if err := requireBareFile(c.Request().Header); err != nil {
 			return nil, nil, err
 		}
 		file, err = s.Spool.Keep(u)

@@ -83,7 +83,7 @@ func ReadPublicKey(file string) ([]byte, error) {
 	if err != nil {
 		return nil, fmt.Errorf("public key: %w", err)
 	}
-	der, err := certfile.One(b, "PUBLIC KEY")
+	der, err := certfile.OnlyBlock(b, "PUBLIC KEY")
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w; chancery officer new generates one", file, err)
 	}

@@ -100,7 +100,7 @@ func publicKeyIn(flag, path string) ([]byte, error) {
 			return cert.RawSubjectPublicKeyInfo, nil
 		}
 	}
-	der, err := certfile.One(b, "PUBLIC KEY")
+	der, err := certfile.OnlyBlock(b, "PUBLIC KEY")
 	if err != nil {
 		return nil, exit.Errorf(exit.Usage, "%s: %s: %w", flag, path, err)
 	}

@@ -339,7 +339,7 @@ func publicHalf(algorithm, path, check string) ([]byte, error) {
 	if err != nil {
 		return nil, exit.Errorf(exit.Usage, "--public-key: %w", err)
 	}
-	der, err := certfile.One(b, "PUBLIC KEY")
+	der, err := certfile.OnlyBlock(b, "PUBLIC KEY")
 	if err != nil {
 		return nil, exit.Errorf(exit.Usage, "--public-key: %s: %w", path, err)
 	}

@@ -210,7 +210,7 @@ func AgentRelayCommand() *cobra.Command {
 			"that is restarting.",
 		Example: "  export P11_KIT_SERVER_ADDRESS='|/usr/local/bin/chancery agent-relay --socket /run/chancery/agent.sock'",
 		RunE: func(c *cobra.Command, _ []string) error {
-			relay := agent.Relay{Dial: func() (io.ReadWriteCloser, error) { return agent.Dial(socket) }, Patience: agentTimeout}
+			relay := agent.Relay{Dial: func() (io.ReadWriteCloser, error) { return agent.Dial(socket) }, Timeout: agentTimeout}
 			ended := make(chan error, 1)
 			go func() { ended <- relay.Run(c.InOrStdin(), c.OutOrStdout()) }()
 			select {
