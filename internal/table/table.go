@@ -60,7 +60,8 @@ func Read(r io.Reader, heading Heading, take func(line int, row map[string]strin
 			return err
 		}
 		if columns == nil {
-			if n++; first == "" {
+			n++
+			if first == "" {
 				first = strings.Join(record, string(sep))
 			}
 			found, err := heading(record)

@@ -100,7 +100,8 @@ func (c *client) decrypt(in *reader, a *answer) error {
 		op.ciphertext = ciphertext
 		c.log.Info("decrypted", "key", op.key.Name)
 	}
-	if a.array(op.plaintext, room); int(room) >= len(op.plaintext) {
+	a.array(op.plaintext, room)
+	if int(room) >= len(op.plaintext) {
 		s.decrypting = nil
 	}
 	return nil

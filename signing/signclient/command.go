@@ -57,7 +57,8 @@ func SignCommand(s Server, defaultKey string) *cobra.Command {
 				return usage("signatures at level B-B have no time-stamp; omit --timestamp")
 			}
 			w.timestamp = w.timestamp || w.level.Stamped()
-			if id, at, ok := strings.Cut(request, "@"); request != "" {
+			if request != "" {
+				id, at, ok := strings.Cut(request, "@")
 				t, err := time.Parse(time.RFC3339, at)
 				if !ok || err != nil {
 					return usage("--request must be ID@TIME, as printed by the command that made the request")

@@ -38,7 +38,8 @@ func VerifyCommand(roots func() string) *cobra.Command {
 			if len(args) != 1 {
 				return usage("give one FILE; see %s --help", c.CommandPath())
 			}
-			if v.path = args[0]; v.trust == "" {
+			v.path = args[0]
+			if v.trust == "" {
 				v.trust = roots()
 			}
 			return v.run(c)

@@ -171,7 +171,9 @@ func (c *Console) stream(w http.ResponseWriter, r *kit.Request, follows []string
 			return
 		}
 		if text := open; len(changed) > 0 || text != "" {
-			if id, open = now, ""; len(changed) > 0 {
+			id = now
+			open = ""
+			if len(changed) > 0 {
 				text += "id: " + now + "\nevent: changed\ndata: " + strings.Join(changed, " ") + "\n\n"
 			}
 			if !write(text) {

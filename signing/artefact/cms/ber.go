@@ -68,7 +68,8 @@ func toDER(in []byte, depth int) (der, rest []byte, err error) {
 // definite splits an element of known length from what follows it.
 func definite(in []byte) (body, rest []byte, err error) {
 	length, head := int(in[1]), 2
-	if n := length & 0x7f; length > 0x80 {
+	if length > 0x80 {
+		n := length & 0x7f
 		if n > 4 || len(in) < 2+n {
 			return nil, nil, errBER
 		}

@@ -48,7 +48,8 @@ func (format) Prepare(f *os.File, o artefact.Options) (artefact.Prepared, error)
 	}
 	signer := "SIGNER"
 	for field, value := range o.Fields {
-		if signer = value; field != "name" || !signerName.MatchString(value) || strings.HasPrefix(value, "SIG-") {
+		signer = value
+		if field != "name" || !signerName.MatchString(value) || strings.HasPrefix(value, "SIG-") {
 			return nil, fmt.Errorf("%w: jar has only the field name, of up to 8 characters A-Z 0-9 _ -, not %.32q=%.32q",
 				artefact.ErrUnsupported, field, value)
 		}
@@ -96,7 +97,8 @@ func (c *content) complete(signer string, h crypto.Hash) error {
 		}
 	}
 	for _, s := range c.manifest.sections {
-		if s.surplus = ""; s.end == "" {
+		s.surplus = ""
+		if s.end == "" {
 			s.end = "\r\n"
 		}
 	}

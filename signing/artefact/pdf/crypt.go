@@ -179,7 +179,8 @@ func replaced(o object, by func(text) (text, error)) (_ object, err error) {
 	case dict:
 		out := make(dict, len(o))
 		for key, v := range o {
-			if out[key] = v; key == "Contents" && o["ByteRange"] != nil {
+			out[key] = v
+			if key == "Contents" && o["ByteRange"] != nil {
 				continue
 			}
 			if out[key], err = replaced(v, by); err != nil {

@@ -156,7 +156,8 @@ func (f *file) start(end int64) (int64, error) {
 	if err != nil {
 		return 0, err
 	}
-	if s.space(); s.peek() != eof {
+	s.space()
+	if s.peek() != eof {
 		return 0, fmt.Errorf("%w: PDF, byte %d: only a number may appear between startxref and %%%%EOF",
 			artefact.ErrMalformed, from+s.pos())
 	}
@@ -347,7 +348,8 @@ func (f *file) readObject(s *scanner) (ref, object, error) {
 		return r, nil, err
 	}
 	if d, ok := o.(dict); ok {
-		if s.space(); s.peek() == 's' {
+		s.space()
+		if s.peek() == 's' {
 			str, err := f.readData(s, d)
 			if err != nil {
 				return r, nil, err

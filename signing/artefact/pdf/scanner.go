@@ -207,7 +207,8 @@ func (s *scanner) value(depth int) (object, error) {
 		s.i++
 		return s.array(depth)
 	case c == '<':
-		if s.i++; s.peek() != '<' {
+		s.i++
+		if s.peek() != '<' {
 			return s.hex()
 		}
 		s.i++
@@ -231,7 +232,8 @@ func (s *scanner) value(depth int) (object, error) {
 func (s *scanner) array(depth int) (object, error) {
 	a := array{}
 	for {
-		if s.space(); s.peek() == ']' {
+		s.space()
+		if s.peek() == ']' {
 			s.i++
 			return a, nil
 		}
@@ -248,7 +250,8 @@ func (s *scanner) dict(depth int) (object, error) {
 	for {
 		s.space()
 		if s.peek() == '>' {
-			if s.i++; s.next() != '>' {
+			s.i++
+			if s.next() != '>' {
 				return nil, s.fail("a dictionary must end with >>")
 			}
 			maps.DeleteFunc(d, func(_ name, v object) bool { return v == nil }) // the same as no entry (§7.3.7)
@@ -309,7 +312,8 @@ func (s *scanner) numeric() (object, error) {
 
 // reference reads the rest of "12 0 R".
 func (s *scanner) reference(num int64) (ref, bool) {
-	if s.space(); !isDigit(s.peek()) || num > maxNumber {
+	s.space()
+	if !isDigit(s.peek()) || num > maxNumber {
 		return ref{}, false
 	}
 	gen, ok := decimal(s.word())

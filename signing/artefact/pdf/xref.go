@@ -143,7 +143,8 @@ func (f *file) readTable(x *section, s *scanner) error {
 		return err
 	}
 	for again := false; ; again = true { // there is one subsection at least, which may be empty
-		if s.space(); again && !isDigit(s.peek()) {
+		s.space()
+		if again && !isDigit(s.peek()) {
 			break
 		}
 		first, err := s.number(maxNumber)
@@ -195,7 +196,8 @@ func (s *scanner) tableEntry(num int) (e entry, err error) {
 	case "n":
 		// MuPDF and old versions of iText write 65536 for objects that do not exist. No reference can have that generation
 		// (§7.5.4).
-		if e.kind = plain; e.gen > maxGeneration {
+		e.kind = plain
+		if e.gen > maxGeneration {
 			e.kind = free
 		}
 	case "f":

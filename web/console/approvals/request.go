@@ -203,7 +203,8 @@ func (pg *Pages) showProposal(w http.ResponseWriter, r *kit.Request, status int,
 	d.ID, d.State, d.Leaf, d.EndLeaf, d.Result, d.Reason, d.Problem = a.ID, proposalState(v, a), a.Leaf, a.EndLeaf, kit.Verbatim(a.Result),
 		kit.Untrusted(a.Reason), problem
 	if res := new(acts.Revoked); a.Asked.Action == admin.RevokeMany && json.Unmarshal(a.Result, res) == nil {
-		if d.Exposed = res.SameKey; s.Principal.MaySome(admin.RevokeCertificates) {
+		d.Exposed = res.SameKey
+		if s.Principal.MaySome(admin.RevokeCertificates) {
 			d.RevokeExposed = urls.Certificates.RevokeSearch(res.Search)
 		}
 	}

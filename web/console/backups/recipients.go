@@ -141,7 +141,8 @@ func (pg *Pages) verifyBackup(w http.ResponseWriter, r *kit.Request) error {
 		}
 		d.Rows = append(d.Rows, row)
 	}
-	if d.State = v.Badge("ok", "checks.all", len(checks)); bad > 0 {
+	d.State = v.Badge("ok", "checks.all", len(checks))
+	if bad > 0 {
 		d.State = v.Badge("bad", "checks.bad", bad, len(checks))
 	}
 	v.Data = d

@@ -134,7 +134,8 @@ func (pg *Pages) caRow(ctx context.Context, v *kit.View, i ca.IssuerInfo, hsmKey
 	}
 	row.OCSP = v.Badge("idle", "ocsp.off")
 	if at := slices.IndexFunc(hsmKeys, func(k hsmstore.KeyInfo) bool { return k.Name == i.OCSP }); at >= 0 {
-		if row.OCSP = v.Badge("ok", "ocsp.on"); len(hsmKeys[at].Ready) == 0 {
+		row.OCSP = v.Badge("ok", "ocsp.on")
+		if len(hsmKeys[at].Ready) == 0 {
 			row.OCSP = v.Badge("bad", "ocsp.away")
 		}
 	}

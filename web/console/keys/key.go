@@ -114,7 +114,8 @@ func (pg *Pages) addCopiesAndUses(ctx context.Context, v *kit.View, d *keyData, 
 	var others sync.WaitGroup
 	var copiesErr, usesErr, historyErr error
 	others.Go(func() { d.Held, copiesErr = pg.copyRows(ctx, v, k) })
-	if hash := kit.SPKIHash(k.SPKI); v.MayOn(admin.ReadLedger, admin.Resource{}) {
+	if v.MayOn(admin.ReadLedger, admin.Resource{}) {
+		hash := kit.SPKIHash(k.SPKI)
 		others.Go(func() { d.Uses, usesErr = pg.usage(ctx, v, hash) })
 		d.History, historyErr = pg.Ledger.History(ctx, v, audit.Filter{Key: hash, Events: true})
 	}

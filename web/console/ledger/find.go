@@ -59,7 +59,8 @@ func (pg *Pages) search(w http.ResponseWriter, r *kit.Request) error {
 	}
 	pg.fillChoices(v, &d)
 	filter, problem := pg.parseFilter(v, &d.LedgerFilter)
-	if d.Problem = problem; problem == "" {
+	d.Problem = problem
+	if problem == "" {
 		begin := time.Now()
 		page, err := pg.Ledger.Find(r.Context(), below, filter, findRows)
 		for err == nil && r.Partial && len(page.Found) == 0 && page.Next > 0 && time.Since(begin) < partTime {

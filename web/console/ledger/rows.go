@@ -49,7 +49,8 @@ func newRow(v *kit.View, n names, index uint64, leaf, intent []byte) Row {
 		}
 		return row
 	}
-	if row.Facts = summaryFields(v, n, l); about.To != "" {
+	row.Facts = summaryFields(v, n, l)
+	if about.To != "" {
 		row.Facts = append(row.Facts, about)
 	}
 	if in, err := audit.DecodeLeaf(intent); err == nil && in.ID == l.ID {

@@ -123,7 +123,8 @@ func newFigures(v *kit.View, all []sample) figures {
 	last := all[len(all)-1]
 	f.Failures, f.Missed = kit.Thousands(last.Failures), kit.Thousands(last.Deadlines)
 	from := windowStart(all)
-	if rate, did := between(all[from], last); from < len(all)-1 {
+	if from < len(all)-1 {
+		rate, did := between(all[from], last)
 		f.Rate = kit.ShortNumber(rate)
 		if did.Count() > 0 {
 			f.P50, f.P99 = milliseconds(did.Quantile(.5)), milliseconds(did.Quantile(.99))

@@ -149,7 +149,8 @@ func (rp RP) VerifyAssertion(challenge, response []byte, find func(credential []
 	known := false
 	_, err = w.ValidateDiscoverableLogin(func(raw, handle []byte) (webauthn.User, error) {
 		u, k, ok := find(raw)
-		if known = ok; !ok {
+		known = ok
+		if !ok {
 			spki, err := dummySPKI()
 			if err != nil {
 				return nil, err

@@ -200,11 +200,13 @@ func setMember(object map[string]any, path string, value any) {
 		if !ok {
 			child = map[string]any{}
 		}
-		if setMember(child, rest, value); len(child) > 0 {
+		setMember(child, rest, value)
+		if len(child) > 0 {
 			value = child
 		}
 	}
-	if object[name] = value; value == nil {
+	object[name] = value
+	if value == nil {
 		delete(object, name)
 	}
 }

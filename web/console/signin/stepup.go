@@ -23,7 +23,8 @@ type stepUpData struct {
 
 // stepUpPage is GET /console/step-up.
 func (pg *Pages) stepUpPage(w http.ResponseWriter, r *kit.Request) error {
-	if to := urls.ParseReturn(r.URL.Query().Get("to")); r.Session.Kind == sessions.OIDC { // they have no passkey here
+	if r.Session.Kind == sessions.OIDC { // they have no passkey here
+		to := urls.ParseReturn(r.URL.Query().Get("to"))
 		return kit.Redirect(w, urls.SignIn.ProviderStart(to))
 	}
 	return pg.showStepUp(w, r, http.StatusOK, stepUpData{To: urls.ParseReturn(r.URL.Query().Get("to"))})

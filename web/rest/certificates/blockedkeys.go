@@ -47,7 +47,8 @@ func (s *BlockedKeys) blockedKeys(c web.Context) error {
 			err = errors.New("another")
 		}
 	}
-	if text := values.Get("before"); err == nil && values.Has("before") {
+	if err == nil && values.Has("before") {
+		text := values.Get("before")
 		if before, err = strconv.ParseUint(text, 10, 63); before == 0 {
 			err = errors.New("zero")
 		}

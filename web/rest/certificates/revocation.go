@@ -340,7 +340,8 @@ func restrictToCounted(ask ca.BulkRequest, found *ca.Chosen) func(*ca.Certificat
 			if err != nil {
 				return err
 			}
-			if key := sha256.Sum256(x.RawSubjectPublicKeyInfo); allowed {
+			key := sha256.Sum256(x.RawSubjectPublicKeyInfo)
+			if allowed {
 				keys.Store(key, true)
 			} else {
 				_, allowed = keys.Load(key)

@@ -38,7 +38,9 @@ func (s *Face) Routes(web.Site) []web.Route {
 				return s.Lifecycle.Disable(ctx, name, reason)
 			}))),
 		web.Post("/api/v1/keys/{name}/enable", admin.ManageKeys,
-			s.withExistingKey(web.WithReason(func(ctx context.Context, name, reason string) error { return s.Lifecycle.Enable(ctx, name, reason) }))),
+			s.withExistingKey(web.WithReason(func(ctx context.Context, name, reason string) error {
+				return s.Lifecycle.Enable(ctx, name, reason)
+			}))),
 		web.Post("/api/v1/keys/{name}/describe", admin.ManageKeys, s.withExistingKey(s.describeKey)),
 		web.Post("/api/v1/keys/{name}/certificate-request", admin.ManageKeys, s.certificateRequest),
 	}

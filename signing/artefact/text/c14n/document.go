@@ -167,7 +167,8 @@ func (p *parser) character(c rune) {
 	}
 	if !space(c) {
 		p.text = true
-		if p.checkTextUnsplit(); p.last {
+		p.checkTextUnsplit()
+		if p.last {
 			p.misplaced()
 		}
 	}

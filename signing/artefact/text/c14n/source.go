@@ -111,7 +111,8 @@ func (s *source) skipSpace() (any bool) {
 func (s *source) name() (prefix, local string) {
 	var b strings.Builder
 	for c := s.char(); c == ':' || nameStart(c) || b.Len() > 0 && namePart(c); c = s.char() {
-		if b.WriteRune(c); b.Len() > maxName {
+		b.WriteRune(c)
+		if b.Len() > maxName {
 			s.fail("a name is longer than %d bytes", maxName)
 			return "", ""
 		}
