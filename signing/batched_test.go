@@ -14,10 +14,12 @@ import (
 	"chancery/hsmstore/protocol/keyuse"
 	"chancery/internal/refusal"
 	"chancery/signing"
+	"chancery/test/kit/tier"
 )
 
 // Concurrent callers each get their own signature and their own place in the ledger, and share the quota exactly.
 func TestSignBatched(t *testing.T) {
+	tier.Journey(t)
 	h := useFixture(t)
 	h.policy(t, "handshakes", `{"total": 37}`)
 	public := must(h.hsm.Key("handshakes")).Public().(*ecdsa.PublicKey)

@@ -21,6 +21,7 @@ import (
 	"chancery/signing/artefact/pdf"
 	"chancery/signing/artefact/timestamp"
 	"chancery/signing/artefact/trust"
+	"chancery/test/kit/tier"
 )
 
 // Uploaded files come back signed, in each kind of format, and the ledger knows every signature as a verifier finds it.
@@ -88,6 +89,7 @@ func TestFile(t *testing.T) {
 
 // cosign knows the signer by the address of its key.
 func TestCosign(t *testing.T) {
+	tier.Real(t)
 	cosign, err := exec.LookPath("cosign")
 	if err != nil {
 		t.Skip("cosign isn't in PATH: make test-foreign gets it where micromamba is")

@@ -25,6 +25,7 @@ import (
 	"chancery/hsmstore/worker"
 	"chancery/signing"
 	"chancery/signing/artefact"
+	"chancery/test/kit/tier"
 )
 
 func TestMain(m *testing.M) {
@@ -64,6 +65,7 @@ var sharedFixture = sync.OnceValues(func() (*fixture, error) {
 
 func useFixture(t testing.TB) *fixture {
 	t.Helper()
+	tier.Real(t)
 	h, err := sharedFixture()
 	if err != nil {
 		t.Fatalf("building the fixture (is SoftHSM installed?): %v", err)

@@ -23,6 +23,7 @@ import (
 	"chancery/signing/artefact"
 	"chancery/signing/artefact/formats"
 	"chancery/signing/artefact/trust"
+	"chancery/test/kit/tier"
 )
 
 // order prepares a file for a key, as a client does.
@@ -44,6 +45,7 @@ func (h *fixture) order(t testing.TB, key, format string, content []byte) (signi
 
 func run(t testing.TB, name string, args ...string) string {
 	t.Helper()
+	tier.Real(t)
 	out, err := exec.Command(name, args...).CombinedOutput()
 	if err != nil {
 		t.Fatalf("%s %s: %v\n%s", name, strings.Join(args, " "), err, out)
@@ -174,6 +176,7 @@ func TestAttack_SIG_18(t *testing.T) {
 
 // A policy also holds for concurrent requests.
 func TestPolicy(t *testing.T) {
+	tier.Journey(t)
 	h := useFixture(t)
 	o, _, _ := h.order(t, "release", "cms", []byte("0123456789"))
 	ask := func(o signing.Order) refusal.Code {

@@ -13,10 +13,12 @@ import (
 
 	"chancery/signing"
 	"chancery/signing/artefact/timestamp"
+	"chancery/test/kit/tier"
 )
 
 // openssl accepts our time-stamps, with and without certificates in them.
 func TestStamp(t *testing.T) {
+	tier.Journey(t)
 	h := useFixture(t)
 	rootFile, pool := h.roots(t)
 	doc := write(t, "doc", []byte("a document\n"))

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"chancery/ca"
+	"chancery/test/kit/tier"
 )
 
 // No cell of an export is a formula (OWASP, CSV injection), whatever someone had certified.
@@ -64,6 +65,7 @@ func TestExportBreaksOff(t *testing.T) {
 
 // openssl reads what is downloaded, and finds the whole chain in it.
 func TestPKCS7(t *testing.T) {
+	tier.Journey(t)
 	f := newFixture(t)
 	file := filepath.Join(t.TempDir(), "chain.p7c")
 	if err := os.WriteFile(file, f.do(call{path: "/api/v1/certificates/4f2a/certificate.p7c"}).Body.Bytes(), 0o600); err != nil {

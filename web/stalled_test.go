@@ -13,11 +13,13 @@ import (
 
 	"chancery/audit"
 	"chancery/hsmstore"
+	"chancery/test/kit/tier"
 )
 
 // A client that waits for a database that hangs is told so, and the handler that continues cannot spoil that answer. While
 // the database answers, a slow handler has all its time.
 func TestStalled(t *testing.T) {
+	tier.Slow(t)
 	var hangs atomic.Bool
 	release, wrote := make(chan struct{}), make(chan error, 1)
 	f := newFixture(t, func(c *parts) {

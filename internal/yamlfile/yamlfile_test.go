@@ -11,6 +11,7 @@ import (
 
 	"chancery/internal/yamlfile"
 	"chancery/test/kit/await"
+	"chancery/test/kit/tier"
 )
 
 func wide(s string) string {
@@ -80,6 +81,7 @@ func bomb(levels int) string {
 }
 
 func TestSmallFilesTakeNoMemory(t *testing.T) {
+	tier.Alone(t)
 	for what, c := range map[string]struct{ file, want string }{
 		"aliases of aliases":   {bomb(9), "aliases expand to more than"},
 		"brackets":             {strings.Repeat("[", 500_000), "are nested more than"},
@@ -112,6 +114,7 @@ func deep(n int) string {
 }
 
 func FuzzJSON(f *testing.F) {
+	tier.Alone(f)
 	f.Add([]byte("a: [1, {b: *c}]\nc: &c x\n"))
 	f.Add([]byte(bomb(3)))
 	f.Add([]byte("? a\n: !!str 1\n--- \n- |\n  text\n"))

@@ -7,7 +7,6 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -27,6 +26,7 @@ import (
 	"chancery/ca"
 	"chancery/test/kit/await"
 	"chancery/test/kit/browse"
+	"chancery/test/kit/tier"
 	"chancery/web/console/kit"
 )
 
@@ -38,42 +38,10 @@ type tab struct {
 	bad []string
 }
 
-// chromium starts one real browser; without one the test is skipped, but not in CI.
-func chromium(t *testing.T) context.Context {
-	t.Helper()
-	path := os.Getenv("CHROMIUM")
-	for _, name := range []string{"chromium", "chromium-browser", "google-chrome"} {
-		if path == "" {
-			path, _ = exec.LookPath(name)
-		}
-	}
-	if path == "" {
-		if os.Getenv("CI") != "" {
-			t.Fatal("CI needs Chromium: apt install chromium fonts-noto-cjk")
-		}
-		t.Skip("no Chromium found: apt install chromium fonts-noto-cjk, or set CHROMIUM")
-	}
-	opts := append(chromedp.DefaultExecAllocatorOptions[:], chromedp.ExecPath(path), chromedp.Headless, chromedp.NoSandbox,
-		chromedp.DisableGPU, chromedp.UserDataDir(profileDir(t)),
-		chromedp.Flag("disable-quic", true), chromedp.Flag("no-first-run", true), chromedp.Flag("disable-background-networking", true),
-		chromedp.Flag("disable-component-update", true), chromedp.Flag("disable-sync", true))
-	alloc, stop := chromedp.NewExecAllocator(context.Background(), opts...)
-	t.Cleanup(stop)
-	root, stop := chromedp.NewContext(alloc)
-	t.Cleanup(stop)
-	if err := chromedp.Do(root, chromedp.Navigate("about:blank")); err != nil {
-		t.Fatal(err)
-	}
-	return root
-}
-
-// profileDir is a folder for Chromium, whose child processes may still write to it after the browser has ended.
-func profileDir(t *testing.T) string {
-	dir := t.TempDir()
-	t.Cleanup(func() {
-		await.Until(t, "the browser's profile is removed", func() bool { return os.RemoveAll(dir) == nil })
-	})
-	return dir
+func TestMain(m *testing.M) {
+	code := m.Run()
+	browse.Close()
+	os.Exit(code)
 }
 
 func newTab(t *testing.T, browser context.Context, lang string) *tab {
@@ -230,7 +198,8 @@ func serveFilled(t *testing.T) (*fixture, string) {
 }
 
 func TestBrowser(t *testing.T) {
-	browser := chromium(t)
+	tier.Journey(t)
+	browser := browse.Chromium(t)
 	f, base := serveFilled(t)
 
 	t.Run("find and revoke", func(t *testing.T) {
@@ -364,7 +333,7 @@ func TestScreenshots(t *testing.T) {
 	if dir == "" {
 		t.Skip("CONSOLE_SHOTS names no folder")
 	}
-	browser := chromium(t)
+	browser := browse.Chromium(t)
 	f, base := serveFilled(t)
 	paths := append(f.pages(t), "/console/ledger/find?key=issuing", "/console/nothing")
 	for _, as := range []struct {

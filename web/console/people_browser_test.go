@@ -10,6 +10,7 @@ import (
 
 	"chancery/admin"
 	"chancery/test/kit/browse"
+	"chancery/test/kit/tier"
 	"chancery/web/console/kit"
 )
 
@@ -55,7 +56,8 @@ func (tb *tab) enter(t *testing.T, base string) {
 // Someone makes two passkeys by a link, the officers put them on the roster, and from then on that person signs in, steps up
 // and signs out.
 func TestBrowserEnrolment(t *testing.T) {
-	browser := chromium(t)
+	tier.Journey(t)
+	browser := browse.Chromium(t)
 	h := newLiveConsole(t)
 	tb := newTab(t, browser, "en")
 	tb.open(t, h.base+"/console/")
@@ -115,7 +117,7 @@ func (tb *tab) sign(t *testing.T, button, then string) {
 // others approve, each in their own browser; and an officer who is removed from the roster is signed out, with their pending
 // votes void.
 func TestAttack_WEB_18_Browser(t *testing.T) {
-	browser := chromium(t)
+	browser := browse.Chromium(t)
 	h, tabs := officersEnrolled(t, func() *tab { return newTab(t, browser, "en") }, "ada", "bob", "cyd")
 	ada, bob, cyd := tabs["ada"], tabs["bob"], tabs["cyd"]
 	h.stayConfirmed()
@@ -203,7 +205,8 @@ func TestAttack_WEB_18_Browser(t *testing.T) {
 // A dangerous act leads through the passkey when the last one is too long ago, and back;
 // the session has another id then.
 func TestBrowserStepUp(t *testing.T) {
-	browser := chromium(t)
+	tier.Journey(t)
+	browser := browse.Chromium(t)
 	h, tabs := officersEnrolled(t, func() *tab { return newTab(t, browser, "en") }, "ada")
 	ada := tabs["ada"]
 	path := "/console/certificates/" + h.ca.certs[3].Serial + "/revoke"
@@ -248,7 +251,7 @@ func (tb *tab) session(t *testing.T, base string) string {
 // An administrator invites someone at the console, that person makes passkeys, the administrator asks for the roster, and
 // officers decide; then roles and quorum change the same way, and a machine gets a token.
 func TestBrowserPeople(t *testing.T) {
-	browser := chromium(t)
+	browser := browse.Chromium(t)
 	h, tabs := officersEnrolled(t, func() *tab { return newTab(t, browser, "en") }, "ada")
 	ada, bob := tabs["ada"], newTab(t, browser, "ja")
 	h.stayConfirmed()

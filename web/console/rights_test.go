@@ -9,6 +9,7 @@ import (
 
 	"chancery/admin"
 	"chancery/audit"
+	"chancery/test/kit/tier"
 	"chancery/web/console/kit"
 )
 
@@ -53,6 +54,7 @@ func busy(t *testing.T, edit ...func(*fixture, *backend)) *fixture {
 // WEB-05, WEB-06: every route of the table, with every kind of person: someone who has the permission gets in, nobody else
 // does, and a refusal says which role would do.
 func TestAttack_WEB_06(t *testing.T) {
+	tier.Slow(t)
 	f := busy(t)
 	h, err := f.board.Rosters(t.Context())
 	if err != nil {
@@ -317,6 +319,7 @@ func TestAttack_WEB_19_People(t *testing.T) {
 // WEB-02, WEB-07 on every form of the table: not from another site, not without the token of
 // this session, not in another encoding, not with a field more or twice, and not by GET.
 func TestAttack_WEB_02_EveryForm(t *testing.T) {
+	tier.Slow(t)
 	f := busy(t)
 	v := f.as(t, "ada")
 	token := f.formTokenOf(v)

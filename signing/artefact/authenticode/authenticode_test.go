@@ -15,6 +15,7 @@ import (
 	"chancery/signing/artefact/authenticode"
 	"chancery/signing/artefact/cms"
 	"chancery/test/fake/softsigner"
+	"chancery/test/kit/tier"
 )
 
 // sample is a file of each kind.
@@ -111,6 +112,7 @@ func osslsigncode(t testing.TB, s *softsigner.Signer, path string) (string, erro
 }
 
 func TestOsslsigncodeVerifies(t *testing.T) {
+	tier.Real(t)
 	fields := map[string]string{"description": "Grüße 🖋", "url": "https://example.org/"}
 	for _, algorithm := range softsigner.Algorithms {
 		s := softsigner.New(t, algorithm)
@@ -131,6 +133,7 @@ func TestOsslsigncodeVerifies(t *testing.T) {
 
 // A file can be signed again, by another key and hash, and then has the new signature alone.
 func TestSignedAgain(t *testing.T) {
+	tier.Real(t)
 	first, second := softsigner.New(t, "RSA-2048"), softsigner.New(t, "P-256")
 	for _, f := range samples(t) {
 		f.data = read(t, signed(t, first, f, artefact.Options{}, false))
@@ -190,6 +193,7 @@ func TestDetect(t *testing.T) {
 // An early sbsign gives the data of programs another type; firmware, sbverify and osslsigncode accept it, so it is not a
 // different kind of file.
 func TestEarlySbsign(t *testing.T) {
+	tier.Real(t)
 	s := softsigner.New(t, "RSA-2048")
 	f, err := os.Open(write(t, "a.efi", samples(t)[0].data))
 	if err != nil {

@@ -11,10 +11,12 @@ import (
 	"chancery/signing/artefact"
 	"chancery/signing/artefact/authenticode"
 	"chancery/test/fake/softsigner"
+	"chancery/test/kit/tier"
 )
 
 // Signatures of another program are read here, also two in one file.
 func TestReadsOsslsigncode(t *testing.T) {
+	tier.Real(t)
 	s, second := softsigner.New(t, "RSA-2048"), softsigner.New(t, "P-256")
 	sign := func(s *softsigner.Signer, in string, more ...string) string {
 		out := filepath.Join(t.TempDir(), filepath.Base(in))
@@ -45,6 +47,7 @@ func TestReadsOsslsigncode(t *testing.T) {
 
 // UEFI firmware requires that no byte lies between sections, and takes several signatures.
 func TestSbverify(t *testing.T) {
+	tier.Real(t)
 	f := sample{"boot.efi", authenticode.PE, program{subsystem: 10}.build()}
 	for _, algorithm := range softsigner.Algorithms {
 		s, second := softsigner.New(t, algorithm), softsigner.New(t, "RSA-2048")

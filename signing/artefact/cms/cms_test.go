@@ -13,6 +13,7 @@ import (
 	"chancery/signing/artefact"
 	"chancery/signing/artefact/cms"
 	"chancery/test/fake/softsigner"
+	"chancery/test/kit/tier"
 )
 
 var content = []byte("a document\n")
@@ -42,6 +43,7 @@ func write(t testing.TB, name string, b []byte) string {
 
 // OpenSSL reads what is written here, CAdES included, and what it does not accept is not accepted here.
 func TestOpenSSLVerifies(t *testing.T) {
+	tier.Journey(t)
 	doc := write(t, "doc", content)
 	other := write(t, "other", []byte("another document\n"))
 	for _, algorithm := range softsigner.Algorithms {
@@ -83,6 +85,7 @@ func TestOpenSSLVerifies(t *testing.T) {
 
 // Signatures of others come in BER, without certificate hash, without attributes, or with PSS.
 func TestReadsOpenSSL(t *testing.T) {
+	tier.Journey(t)
 	s, second := softsigner.New(t, "RSA-2048"), softsigner.New(t, "P-256")
 	doc := write(t, "doc", content)
 	for name, args := range map[string][]string{

@@ -15,6 +15,7 @@ import (
 	"chancery/signing/artefact"
 	"chancery/signing/artefact/jar"
 	"chancery/test/fake/softsigner"
+	"chancery/test/kit/tier"
 )
 
 func init() { os.Setenv("LC_ALL", "C.UTF-8") } // Java reads names of files by it; a bare system has none
@@ -103,6 +104,7 @@ func TestProgramBefore(t *testing.T) {
 
 // A file that was signed and is missing is reported, as by jarsigner: the signature stays valid, and Java runs what is left.
 func TestRemovedFile(t *testing.T) {
+	tier.Real(t)
 	s := softsigner.New(t, "P-256")
 	path := filepath.Join(t.TempDir(), "signed.jar")
 	s.Sign(t, jar.JAR, write(t, pack(t, "META-INF/MANIFEST.MF", "Manifest-Version: 1.0\r\n\r\nName: org/example/\r\nSealed: true\r\n\r\n",

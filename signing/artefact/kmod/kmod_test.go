@@ -18,6 +18,7 @@ import (
 	"chancery/signing/artefact/kmod"
 	"chancery/signing/artefact/trust"
 	"chancery/test/fake/softsigner"
+	"chancery/test/kit/tier"
 )
 
 const magic = "~Module signature appended~\n"
@@ -74,6 +75,7 @@ func sign(t *testing.T, s *softsigner.Signer, path string) []byte {
 // The signature appended to a module is what openssl writes, with which the kernel's scripts/sign-file works too, and openssl
 // verifies it.
 func TestModule(t *testing.T) {
+	tier.Real(t)
 	module := append([]byte("\x7fELF"), bytes.Repeat([]byte("code"), 5000)...)
 	for _, algorithm := range softsigner.Algorithms {
 		t.Run(algorithm, func(t *testing.T) {

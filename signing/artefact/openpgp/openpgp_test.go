@@ -20,6 +20,7 @@ import (
 	"chancery/internal/pgptrailer"
 	"chancery/signing/artefact"
 	"chancery/signing/artefact/openpgp"
+	"chancery/test/kit/tier"
 )
 
 var born = time.Unix(1_760_000_000, 0)
@@ -164,6 +165,7 @@ func write(t *testing.T, name string, data []byte) string {
 // foreign runs a program that others wrote. Its package must be there.
 func foreign(t *testing.T, debian, program string, args ...string) (string, error) {
 	t.Helper()
+	tier.Real(t)
 	if _, err := exec.LookPath(program); err != nil {
 		t.Fatalf("%s is missing: apt-get install %s", program, debian)
 	}
@@ -199,6 +201,7 @@ var imported sync.Once
 // gpg runs GnuPG.
 func gpg(t *testing.T, args ...string) (string, error) {
 	t.Helper()
+	tier.Real(t)
 	base := []string{"--homedir", home, "--batch", "--no-autostart", "--trust-model", "always"}
 	imported.Do(func() {
 		for _, s := range signers() {
@@ -210,6 +213,7 @@ func gpg(t *testing.T, args ...string) (string, error) {
 }
 
 func TestDetached(t *testing.T) {
+	tier.Real(t)
 	each(t, func(t *testing.T, s *signer) {
 		for _, armor := range []string{"yes", "no"} {
 			path := write(t, "release.tar", bytes.Repeat([]byte("data\r\n\x00"), 99999))
@@ -231,6 +235,7 @@ func TestDetached(t *testing.T) {
 }
 
 func TestInRelease(t *testing.T) {
+	tier.Real(t)
 	each(t, func(t *testing.T, s *signer) {
 		for _, text := range []string{
 			"Origin: Example\nSHA256:\n 00 12 main/Packages\n",

@@ -11,6 +11,7 @@ import (
 
 	"chancery/signing/artefact"
 	"chancery/test/fake/softsigner"
+	"chancery/test/kit/tier"
 )
 
 // with returns the objects of [base] with others in their place.
@@ -142,6 +143,7 @@ func TestAttack_SIG_02(t *testing.T) {
 
 // Files built to exhaust or confuse readers are refused at once.
 func TestAttack_SIG_03(t *testing.T) {
+	tier.Real(t)
 	var bomb bytes.Buffer
 	z := zlib.NewWriter(&bomb)
 	_, _ = z.Write(make([]byte, 65<<20))

@@ -10,11 +10,13 @@ import (
 	"chancery/signing/artefact"
 	"chancery/signing/artefact/pdf"
 	"chancery/test/fake/softsigner"
+	"chancery/test/kit/tier"
 )
 
 // Documents that open without a password are signed as they are, however they are encrypted; others read the signatures
 // and all texts.
 func TestEncrypted(t *testing.T) {
+	tier.Real(t)
 	s := softsigner.New(t, "P-256")
 	for name, how := range map[string][]string{
 		"RC4, 40 bits":        {"--allow-weak-crypto", "--encrypt", "", "owner", "40", "--"},

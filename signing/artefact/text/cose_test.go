@@ -11,9 +11,11 @@ import (
 
 	"chancery/signing/artefact"
 	"chancery/signing/artefact/text"
+	"chancery/test/kit/tier"
 )
 
 func TestCOSE(t *testing.T) {
+	tier.Real(t)
 	each(t, func(t *testing.T, s *signer) {
 		for _, detached := range []bool{false, true} {
 			data := []byte("data of more than a few octets")

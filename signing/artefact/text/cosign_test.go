@@ -7,10 +7,12 @@ import (
 
 	"chancery/signing/artefact"
 	"chancery/signing/artefact/text"
+	"chancery/test/kit/tier"
 )
 
 // cosign verifies the bundles that say something of a file.
 func TestCosign(t *testing.T) {
+	tier.Real(t)
 	cosign, err := exec.LookPath("cosign")
 	if err != nil {
 		t.Skip("cosign isn't in PATH: make test-foreign gets it where micromamba is")

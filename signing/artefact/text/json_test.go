@@ -13,6 +13,7 @@ import (
 
 	"chancery/signing/artefact"
 	"chancery/signing/artefact/text"
+	"chancery/test/kit/tier"
 )
 
 const statement = `{"_type":"https://in-toto.io/Statement/v1","subject":[{"name":"x","digest":{"sha256":"00"}}],` +
@@ -52,6 +53,7 @@ func TestJWS(t *testing.T) {
 }
 
 func TestDSSE(t *testing.T) {
+	tier.Real(t)
 	each(t, func(t *testing.T, s *signer) {
 		path := write(t, "statement.json", []byte(statement))
 		signed := sign(t, s, text.DSSE{}, path, artefact.Options{})

@@ -24,6 +24,7 @@ import (
 	"chancery/internal/signedtext"
 	"chancery/signing/artefact"
 	"chancery/signing/artefact/text"
+	"chancery/test/kit/tier"
 )
 
 // signer plays the server: a key of the HSM with its certificate.
@@ -155,6 +156,7 @@ func write(t *testing.T, name string, data []byte) string {
 // foreign runs a program that others wrote. Its package must be there.
 func foreign(t *testing.T, debian, stdin, program string, args ...string) (string, error) {
 	t.Helper()
+	tier.Real(t)
 	if _, err := exec.LookPath(program); err != nil {
 		t.Fatalf("%s is missing: apt-get install %s", program, debian)
 	}

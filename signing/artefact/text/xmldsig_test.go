@@ -12,6 +12,7 @@ import (
 	"chancery/internal/signedtext"
 	"chancery/signing/artefact"
 	"chancery/signing/artefact/text"
+	"chancery/test/kit/tier"
 )
 
 // documents are written in all the ways that canonical form makes the same or must keep apart.
@@ -34,6 +35,7 @@ func xmlsec(t *testing.T, s *signer, path string) (string, error) {
 }
 
 func TestXML(t *testing.T) {
+	tier.Real(t)
 	each(t, func(t *testing.T, s *signer) {
 		for name, document := range documents {
 			signed := write(t, "signed.xml", sign(t, s, text.XML{}, write(t, "plain.xml", []byte(document)), artefact.Options{}))
@@ -58,6 +60,7 @@ func TestXML(t *testing.T) {
 }
 
 func TestXMLBesideFile(t *testing.T) {
+	tier.Real(t)
 	each(t, func(t *testing.T, s *signer) {
 		path := write(t, "any file +ü.bin", []byte("octets\x00\xff"))
 		signature := sign(t, s, text.XML{}, path, artefact.Options{Detached: true, Hash: 6})

@@ -12,6 +12,7 @@ import (
 	"testing"
 
 	"chancery/signing/artefact/text/c14n"
+	"chancery/test/kit/tier"
 )
 
 // writer generates random documents, in all the ways in which the same content can be written.
@@ -82,6 +83,7 @@ var comments = regexp.MustCompile(`(?s)<!--.*?-->`)
 
 // The canonical form is that of libxml2, but for comments, which signatures leave out.
 func TestSameAsLibxml2(t *testing.T) {
+	tier.Real(t)
 	for seed := range uint64(100) {
 		w := writer{Rand: rand.New(rand.NewPCG(seed, 0))}
 		w.WriteString(w.any("", "<?xml version='1.0'?>", "\ufeff<?xml version=\"1.0\" encoding='utf-8' ?>\n") + w.any("", "<?a b?>\r\n"))
