@@ -25,118 +25,18 @@ import (
 
 	"chancery/admin"
 	"chancery/ca"
-	"chancery/internal/refusal"
+	. "chancery/test/kit/webtest"
 )
 
-// fakeMachines knows tokens that are named like roles, "role:signer,key=release", with a
-// plus between several, and "expired".
-type fakeMachines struct{ fail *error }
-
-func (m fakeMachines) ByToken(_ context.Context, token string) (admin.Principal, error) {
-	roles, ok := strings.CutPrefix(token, "role:")
-	if !ok {
-		return admin.Principal{}, admin.ErrUnknownMachine
-	}
-	p := admin.Principal{Kind: admin.ByMachine, Name: "robot", Owner: "officer:ada"}
-	for _, r := range strings.Split(roles, "+") {
-		p.Assignments = append(p.Assignments, must(admin.ParseAssignment(r)))
-	}
-	return p, nil
-}
-
-func (m fakeMachines) ByCertificate(context.Context, [32]byte, [32]byte) (admin.Principal, error) {
-	return admin.Principal{}, admin.ErrUnknownMachine
-}
-
-func (m fakeMachines) ByMACKey(_ context.Context, made func(key []byte) bool) (admin.Principal, error) {
-	if !made([]byte("good")) {
-		return admin.Principal{}, admin.ErrUnknownMachine
-	}
-	return admin.Principal{
-		Kind: admin.ByMachine, Name: "robot", Owner: "officer:ada", Assignments: []admin.Assignment{{Role: admin.RegistrationOfficer}},
-	}, *m.fail
-}
-
-func fakeMachine() admin.Machine {
-	at := time.Unix(1790000000, 0).UTC()
-	return admin.Machine{
-		ID: approvalID, Name: "ci", Kind: admin.MachineToken, Roles: []admin.Assignment{{Role: admin.Signer, Key: "release"}},
-		Owner: "officer:ada", Created: at, Expires: at.Add(time.Hour), LastUsed: at,
-	}
-}
-
-func (m fakeMachines) List(context.Context) ([]admin.Machine, error) {
-	return []admin.Machine{fakeMachine()}, *m.fail
-}
-
-func (m fakeMachines) NewToken(
-	_ context.Context, _ admin.Principal, name string, roles []admin.Assignment, _ time.Duration,
-) (string, admin.Machine, error) {
-	one := fakeMachine()
-	one.Name, one.Roles = name, roles
-	return "chy_" + approvalID + "_00", one, *m.fail
-}
-
-func (m fakeMachines) AddCertificate(
-	_ context.Context, _ admin.Principal, name string, _, _ [32]byte, roles []admin.Assignment, _ time.Duration,
-) (admin.Machine, error) {
-	one := fakeMachine()
-	one.Name, one.Kind, one.Roles = name, admin.MachineCertificate, roles
-	return one, *m.fail
-}
-
-func (m fakeMachines) Revoke(_ context.Context, _ admin.Principal, id, _ string) error {
-	if *m.fail == nil && id != approvalID {
-		return &refusal.Error{Code: refusal.NoSuchItem, Field: "id", Detail: "there is no machine with this id"}
-	}
-	return *m.fail
-}
-
-// as sends a request with a token.
-func (f *fixture) as(token string, c call) (status int, problem string) {
-	c.header = map[string]string{"Authorization": "Bearer " + token}
-	if token == "" {
-		c.noToken, c.header = true, nil
-	}
-	w := f.do(c)
-	var p struct{ Type string }
-	if json.Unmarshal(w.Body.Bytes(), &p) == nil {
-		problem = p.Type[strings.LastIndex(p.Type, "/")+1:]
-	}
-	return w.Code, problem
-}
-
-// signatureID is that of the one signature that the fake has made.
-var signatureID = "01" + strings.Repeat("00", 31)
-
-// bodies are good enough to get past the permission.
-var bodies = map[string]string{
-	"/api/v1/renewals":                     `{"serials": ["4f2a"], "start": "2027-01-02T03:04:05Z", "end": "2027-01-03T03:04:05Z"}`,
-	"/api/v1/sign/cms":                     `{"sha256": "` + strings.Repeat("00", 32) + `"}`,
-	"/api/v1/certificates/{serial}/revoke": `{"reason": "superseded"}`,
-	"/api/v1/revocations":                  `{"serials": ["4f2a"], "reason": "superseded"}`,
-	"/api/v1/blocked-keys":                 `{"key": "` + strings.Repeat("ab", 32) + `", "reason": "lost"}`,
-}
-
-var fillPath = strings.NewReplacer("/sign/keys/{name}", "/sign/keys/document", "/sign/requests/{id}", "/sign/requests/"+signatureID,
+var fillPath = strings.NewReplacer("/sign/keys/{name}", "/sign/keys/document", "/sign/requests/{id}", "/sign/requests/"+SignatureID,
 	"/members/{name}", "/members/alpha", "{serial}", "4f2a", "/tile/{path}", "/tile/0/000", "{index}", "7", "{entry}", "7", "{id}",
-	approvalID, "{name}", "issuing", "{key}", strings.Repeat("ab", 32))
-
-func (f *fixture) bodyOf(path string) string {
-	if path == "/api/v1/certificates" {
-		return f.issueBody()
-	}
-	if b, ok := bodies[path]; ok {
-		return b
-	}
-	return "{}"
-}
+	ApprovalID, "{name}", "issuing", "{key}", strings.Repeat("ab", 32))
 
 // WEB-06: who may do what, over every route of the table, is the golden file. With UPDATE_GOLDEN=1 it is rewritten: then read
 // the diff.
 func TestAttack_WEB_06(t *testing.T) {
-	f := newFixture(t)
-	who := []struct{ name, token string }{{"anonymous", ""}, {"unknown token", "expired"}, {"admin token", token}}
+	f := NewFixture(t)
+	who := []struct{ name, token string }{{"anonymous", ""}, {"unknown token", "expired"}, {"admin token", Token}}
 	for _, r := range admin.Roles {
 		who = append(who, struct{ name, token string }{string(r), "role:" + string(r)})
 	}
@@ -151,11 +51,11 @@ func TestAttack_WEB_06(t *testing.T) {
 		}
 		var may []string
 		for _, w := range who {
-			c := call{method: r.Method, path: fillPath.Replace(r.Path)}
+			c := Call{Method: r.Method, Path: fillPath.Replace(r.Path)}
 			if r.Method == "POST" {
-				c.body = f.bodyOf(r.Path)
+				c.Body = f.BodyOf(r.Path)
 			}
-			status, problem := f.as(w.token, c)
+			status, problem := f.As(w.token, c)
 			switch {
 			case status == 401 && (w.token == "" || w.token == "expired"):
 			case status == 403 && problem == "forbidden":
@@ -173,7 +73,7 @@ func TestAttack_WEB_06(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	want := string(must(os.ReadFile(golden)))
+	want := string(Must(os.ReadFile(golden)))
 	for _, line := range difference(want, b.String()) {
 		t.Errorf("the role matrix is not the golden one: %s", line)
 	}
@@ -197,7 +97,7 @@ func difference(want, got string) (out []string) {
 // WEB-05: whatever belongs to others is not found, or refused, over every route that has a name in its path; lists leave it
 // out.
 func TestAttack_WEB_05(t *testing.T) {
-	f := newFixture(t)
+	f := NewFixture(t)
 	others := []string{
 		"role:registration-officer,issuer=other", "role:registration-officer,profile=other",
 		"role:registration-officer,issuer=issuing,profile=other",
@@ -208,17 +108,17 @@ func TestAttack_WEB_05(t *testing.T) {
 			continue
 		}
 		for _, tok := range others {
-			c := call{method: r.Method, path: fillPath.Replace(r.Path)}
+			c := Call{Method: r.Method, Path: fillPath.Replace(r.Path)}
 			if r.Method == "POST" {
-				c.body = f.bodyOf(r.Path)
+				c.Body = f.BodyOf(r.Path)
 			}
-			status, problem := f.as(tok, c)
+			status, problem := f.As(tok, c)
 			list := r.Method == "GET" &&
 				(!strings.Contains(r.Path, "{") && strings.HasPrefix(r.Path, "/api/v1/certificates") || r.Path == "/api/v1/keys" ||
 					r.Path == "/api/v1/sign/keys" || r.Path == "/api/v1/sign/requests" || r.Path == "/api/v1/issuers")
 			if r.Path == "/api/v1/revocations" && status == 200 { // it says so of each
-				c.header = map[string]string{"Authorization": "Bearer " + tok}
-				if body := f.do(c).Body.String(); strings.Contains(body, `"revoked":0,"already":0`) &&
+				c.Header = map[string]string{"Authorization": "Bearer " + tok}
+				if body := f.Do(c).Body.String(); strings.Contains(body, `"revoked":0,"already":0`) &&
 					strings.Contains(body, "/not-found") {
 					continue
 				}
@@ -233,16 +133,17 @@ func TestAttack_WEB_05(t *testing.T) {
 		"/api/v1/keys", "/api/v1/issuers",
 	} {
 		for _, tok := range []string{"role:registration-officer,issuer=other", "role:crypto-officer,key=other"} {
-			w := f.do(call{path: path, header: map[string]string{"Authorization": "Bearer " + tok}})
+			w := f.Do(Call{Path: path, Header: map[string]string{"Authorization": "Bearer " + tok}})
 			if body := w.Body.String(); w.Code == 200 && (strings.Contains(body, "4f2a") || strings.Contains(body, `"issuing"`)) {
 				t.Errorf("ATTACK WORKED: %s with %s lists %s", path, tok, body)
 			}
 		}
 	}
 	// What is hidden looks like what does not exist.
-	hidden := f.do(call{path: certs + "/4f2a", header: map[string]string{"Authorization": "Bearer role:registration-officer,issuer=other"}})
-	missing := f.do(call{
-		path: certs + "/4f2c", header: map[string]string{"Authorization": "Bearer role:registration-officer,issuer=other"},
+	hidden := f.Do(Call{Path: CertsPath + "/4f2a",
+		Header: map[string]string{"Authorization": "Bearer role:registration-officer,issuer=other"}})
+	missing := f.Do(Call{
+		Path: CertsPath + "/4f2c", Header: map[string]string{"Authorization": "Bearer role:registration-officer,issuer=other"},
 	})
 	strip := func(s string) string {
 		var p map[string]any
@@ -257,9 +158,9 @@ func TestAttack_WEB_05(t *testing.T) {
 	for _, body := range []string{`{"reason": "superseded"}`, `{"reason": "superseded", "certificate": "x"}`} {
 		var answers []string
 		for _, serial := range []string{"4f2a", "4f2c"} {
-			w := f.do(call{
-				method: "POST", path: certs + "/" + serial + "/revoke", body: body,
-				header: map[string]string{"Authorization": "Bearer role:registration-officer,issuer=other"},
+			w := f.Do(Call{
+				Method: "POST", Path: CertsPath + "/" + serial + "/revoke", Body: body,
+				Header: map[string]string{"Authorization": "Bearer role:registration-officer,issuer=other"},
 			})
 			answers = append(answers, fmt.Sprint(w.Code, strip(w.Body.String())))
 		}
@@ -269,61 +170,18 @@ func TestAttack_WEB_05(t *testing.T) {
 	}
 	// The caller's own are still visible.
 	for path, tok := range map[string]string{
-		certs + "/4f2a":        "role:registration-officer,issuer=issuing,profile=tls-server",
+		CertsPath + "/4f2a":    "role:registration-officer,issuer=issuing,profile=tls-server",
 		"/api/v1/keys/issuing": "role:crypto-officer,key=issuing",
 	} {
-		if status, problem := f.as(tok, call{path: path}); status != 200 {
+		if status, problem := f.As(tok, Call{Path: path}); status != 200 {
 			t.Errorf("%s with %s: %d %s", path, tok, status, problem)
 		}
 	}
 }
 
-// A list of few among many has full pages, and ends.
-func TestListOfFewAmongMany(t *testing.T) {
-	f := newFixture(t)
-	var all []*ca.Certificate
-	mine := 0
-	for i := range 3000 {
-		one := &ca.Certificate{Serial: fmt.Sprintf("%04x", i+0x1000), Issuer: "issuing", Profile: "tls-server", Done: uint64(9000 - i)}
-		if i%700 == 1 {
-			one.Profile = "tls-client"
-			mine++
-		}
-		all = append(all, one)
-	}
-	f.ca.newest = all
-	path, pages, got := certs+"?limit=2", 0, map[string]bool{}
-	for path != "" {
-		w := f.do(call{path: path, header: map[string]string{"Authorization": "Bearer role:registration-officer,profile=tls-client"}})
-		var p struct {
-			Certificates []struct{ Serial, Profile string }
-			Next         string
-		}
-		if err := json.Unmarshal(w.Body.Bytes(), &p); err != nil || w.Code != 200 {
-			t.Fatalf("%d %s", w.Code, w.Body)
-		}
-		for _, c := range p.Certificates {
-			if got[c.Serial] || c.Profile != "tls-client" {
-				t.Errorf("%v, twice or of others", c)
-			}
-			got[c.Serial] = true
-		}
-		if len(p.Certificates) != 2 && p.Next != "" {
-			t.Errorf("a short page of %d that is not the last", len(p.Certificates))
-		}
-		path = strings.TrimPrefix(p.Next, publicURL)
-		if pages++; pages > 10 {
-			t.Fatal("it does not end")
-		}
-	}
-	if len(got) != mine {
-		t.Errorf("%d certificates of %d", len(got), mine)
-	}
-}
-
 // WEB-07: nobody gives themselves anything by members that a request does not have.
 func TestAttack_WEB_07_EveryRoute(t *testing.T) {
-	f := newFixture(t)
+	f := NewFixture(t)
 	for _, r := range f.Routes() {
 		if r.Method != "POST" || r.Public || strings.HasSuffix(r.Path, "/cancel") || strings.HasSuffix(r.Path, "/withdraw") ||
 			strings.HasSuffix(r.Path, "/close") {
@@ -333,37 +191,37 @@ func TestAttack_WEB_07_EveryRoute(t *testing.T) {
 			continue // those two take a file
 		}
 		for _, member := range []string{"role", "approved", "is_admin", "owner", "permissions", "state", "requester", "by", "leaf"} {
-			w := f.do(call{method: "POST", path: fillPath.Replace(r.Path), body: `{"` + member + `": true}`})
-			if p := decode(t, w); w.Code != 400 || p["field"] != "/"+member {
+			w := f.Do(Call{Method: "POST", Path: fillPath.Replace(r.Path), Body: `{"` + member + `": true}`})
+			if p := Decode(t, w); w.Code != 400 || p["field"] != "/"+member {
 				t.Errorf("ATTACK WORKED: %s with %s: %d %v", r.Path, member, w.Code, p)
 			}
 		}
 	}
 	// A machine asks as a machine, whatever it says.
-	f.do(call{
-		method: "POST", path: "/api/v1/approvals", body: `{"action": "generate-key", "parameters": {"name": "k1"}}`,
-		header: map[string]string{"Authorization": "Bearer role:crypto-officer"},
+	f.Do(Call{
+		Method: "POST", Path: "/api/v1/approvals", Body: `{"action": "generate-key", "parameters": {"name": "k1"}}`,
+		Header: map[string]string{"Authorization": "Bearer role:crypto-officer"},
 	})
-	if asked := f.cfg.Approvals.(*fakeBoard).asked; asked.Requester != "machine:robot/officer:ada" || asked.Officer != "" {
+	if asked := f.Parts.Approvals.(*FakeBoard).Asked; asked.Requester != "machine:robot/officer:ada" || asked.Officer != "" {
 		t.Errorf("it asked as %q", asked.Requester)
 	}
 }
 
 // The admin token stops working when someone has better access; what it made is not tested here.
 func TestAdminTokenOver(t *testing.T) {
-	f := newFixture(t, func(c *parts) { c.TokenOver = func(context.Context) (bool, error) { return true, nil } })
-	p := wantProblem(t, f.do(call{path: certs}), 401, "unauthorized")
+	f := NewFixture(t, func(c *Parts) { c.TokenOver = func(context.Context) (bool, error) { return true, nil } })
+	p := WantProblem(t, f.Do(Call{Path: CertsPath}), 401, "unauthorized")
 	if !strings.Contains(p.Detail, "officer who can grant access is enrolled") || !strings.Contains(p.Detail, "/console/") {
 		t.Errorf("%v", p.Detail)
 	}
-	if status, _ := f.as("role:auditor", call{path: certs}); status != 200 {
+	if status, _ := f.As("role:auditor", Call{Path: CertsPath}); status != 200 {
 		t.Errorf("a machine: %d", status)
 	}
 }
 
 func TestWhoami(t *testing.T) {
-	f := newFixture(t)
-	m := decode(t, f.do(call{path: "/api/v1/whoami", header: map[string]string{"Authorization": "Bearer role:signer,key=release+auditor"}}))
+	f := NewFixture(t)
+	m := Decode(t, f.Do(Call{Path: "/api/v1/whoami", Header: map[string]string{"Authorization": "Bearer role:signer,key=release+auditor"}}))
 	if m["requester"] != "machine:robot/officer:ada" || fmt.Sprint(m["roles"]) != "[signer,key=release auditor]" ||
 		!strings.Contains(fmt.Sprint(m["permissions"]), "documents.sign") {
 		t.Errorf("%v", m)
@@ -372,9 +230,9 @@ func TestWhoami(t *testing.T) {
 
 // On the admin listener only a verified client certificate identifies the caller.
 func TestAttack_WEB_10_AdminDoor(t *testing.T) {
-	f := newFixture(t)
+	f := NewFixture(t)
 	for name, h := range map[string]map[string]string{
-		"nothing": {"Authorization": ""}, "the admin token": {"Authorization": "Bearer " + token},
+		"nothing": {"Authorization": ""}, "the admin token": {"Authorization": "Bearer " + Token},
 		"a machine's token": {"Authorization": "Bearer role:administrator"},
 		"a header": {
 			"Authorization": "", "X-SSL-Client-Cert": "x", "X-SSL-Client-Verify": "SUCCESS", "X-Forwarded-Client-Cert": "Hash=00",
@@ -385,14 +243,14 @@ func TestAttack_WEB_10_AdminDoor(t *testing.T) {
 			if r.Public || !r.Admin {
 				continue
 			}
-			w := f.atAdmin(call{method: r.Method, path: fillPath.Replace(r.Path), body: "{}", header: h})
+			w := f.AtAdmin(Call{Method: r.Method, Path: fillPath.Replace(r.Path), Body: "{}", Header: h})
 			if w.Code != 401 {
 				t.Errorf("ATTACK WORKED: %s %s with %s: %d %s", r.Method, r.Path, name, w.Code, w.Body)
 			}
 		}
 	}
 	for _, path := range []string{"/console/", "/acme/directory", "/", "/roots.pem"} {
-		if w := f.atAdmin(call{path: path}); w.Code != 404 {
+		if w := f.AtAdmin(Call{Path: path}); w.Code != 404 {
 			t.Errorf("%s at the admin door: %d", path, w.Code)
 		}
 	}
@@ -400,7 +258,7 @@ func TestAttack_WEB_10_AdminDoor(t *testing.T) {
 
 // clients is a CA that has issued one client certificate, and a machine that it lets in.
 type clients struct {
-	*fakeCA
+	*FakeCA
 	stored map[string]*ca.Certificate // by DER
 }
 
@@ -408,11 +266,11 @@ func (c clients) CertificateByDER(ctx context.Context, der []byte) (*ca.Certific
 	if found, ok := c.stored[string(der)]; ok {
 		return found, nil
 	}
-	return c.fakeCA.CertificateByDER(ctx, der)
+	return c.FakeCA.CertificateByDER(ctx, der)
 }
 
 type oneCertificate struct {
-	fakeMachines
+	FakeMachines
 	issuer, spki [32]byte
 }
 
@@ -428,10 +286,10 @@ func (m oneCertificate) ByCertificate(_ context.Context, issuer, spki [32]byte) 
 // WEB-10: each request on the admin listener rechecks whether the certificate is good, however the handshake ended: it may be
 // long ago.
 func TestAttack_WEB_10_EachRequest(t *testing.T) {
-	issuer := must(x509.ParseCertificate(pki().issuing))
-	root := must(x509.ParseCertificate(pki().root))
-	key := must(ecdsa.GenerateKey(elliptic.P256(), rand.Reader))
-	parentKey := must(ecdsa.GenerateKey(elliptic.P256(), rand.Reader))
+	issuer := Must(x509.ParseCertificate(PKI().Issuing))
+	root := Must(x509.ParseCertificate(PKI().Root))
+	key := Must(ecdsa.GenerateKey(elliptic.P256(), rand.Reader))
+	parentKey := Must(ecdsa.GenerateKey(elliptic.P256(), rand.Reader))
 	parent := &x509.Certificate{Subject: issuer.Subject, RawSubject: issuer.RawSubject}
 	client := func(key *ecdsa.PrivateKey, edit func(*x509.Certificate)) *x509.Certificate {
 		c := &x509.Certificate{
@@ -442,9 +300,9 @@ func TestAttack_WEB_10_EachRequest(t *testing.T) {
 		if edit != nil {
 			edit(c)
 		}
-		return must(x509.ParseCertificate(must(x509.CreateCertificate(rand.Reader, c, parent, key.Public(), parentKey))))
+		return Must(x509.ParseCertificate(Must(x509.CreateCertificate(rand.Reader, c, parent, key.Public(), parentKey))))
 	}
-	other := must(ecdsa.GenerateKey(elliptic.P256(), rand.Reader))
+	other := Must(ecdsa.GenerateKey(elliptic.P256(), rand.Reader))
 	good := client(key, nil)
 	stored := func(c *x509.Certificate) *ca.Certificate { return &ca.Certificate{DER: c.Raw, Issuer: "issuing"} }
 	revoked := &ca.Revocation{At: time.Now()}
@@ -492,13 +350,13 @@ func TestAttack_WEB_10_EachRequest(t *testing.T) {
 		if !c.absent {
 			have.stored[string(c.leaf.Raw)] = leaf
 		}
-		f := newFixture(t, func(cfg *parts) {
-			have.fakeCA = cfg.CA.(*fakeCA)
+		f := NewFixture(t, func(cfg *Parts) {
+			have.FakeCA = cfg.CA.(*FakeCA)
 			cfg.CA = have
-			cfg.Machines = oneCertificate{cfg.Machines.(fakeMachines), sha256.Sum256(issuer.RawSubjectPublicKeyInfo),
+			cfg.Machines = oneCertificate{cfg.Machines.(FakeMachines), sha256.Sum256(issuer.RawSubjectPublicKeyInfo),
 				sha256.Sum256(good.RawSubjectPublicKeyInfo)}
 		})
-		r := httptest.NewRequest("GET", publicURL+"/api/v1/keys", nil)
+		r := httptest.NewRequest("GET", PublicURL+"/api/v1/keys", nil)
 		r.TLS = &tls.ConnectionState{PeerCertificates: []*x509.Certificate{c.leaf}, DidResume: true}
 		if !c.chain {
 			r.TLS.VerifiedChains = [][]*x509.Certificate{{c.leaf, c.issuer, root}}
@@ -519,8 +377,8 @@ func TestAttack_WEB_10_EachRequest(t *testing.T) {
 
 // signedRequest is the header of a request that an officer's CLI key signed; edit may change
 // what is said.
-func signedRequest(c call, edit func(said map[string]any, host, method, path *string, at *time.Time, body *[]byte)) string {
-	host, method, path, at, body := strings.TrimPrefix(publicURL, "https://"), c.method, c.path, time.Now(), []byte(c.body)
+func signedRequest(c Call, edit func(said map[string]any, host, method, path *string, at *time.Time, body *[]byte)) string {
+	host, method, path, at, body := strings.TrimPrefix(PublicURL, "https://"), c.Method, c.Path, time.Now(), []byte(c.Body)
 	if method == "" {
 		method = "GET"
 	}
@@ -537,37 +395,37 @@ func signedRequest(c call, edit func(said map[string]any, host, method, path *st
 		nonce = [16]byte(n)
 	}
 	if _, ok := said["signature"]; !ok {
-		said["signature"] = must(cliKey().SignRequest(admin.RequestText(host, method, path, at, nonce, body)))
+		said["signature"] = Must(CLIKey().SignRequest(admin.RequestText(host, method, path, at, nonce, body)))
 	}
-	return "Officer " + base64.RawURLEncoding.EncodeToString(must(json.Marshal(said)))
+	return "Officer " + base64.RawURLEncoding.EncodeToString(Must(json.Marshal(said)))
 }
 
 // WEB-09: an officer authenticates with a CLI key alone, by requests that are signed in full, for this host, now, and once.
 func TestAttack_WEB_09_SignedRequests(t *testing.T) {
-	f := newFixture(t)
-	ask := func(c call, header string) (int, string) {
-		c.header = map[string]string{"Authorization": header}
-		w := f.do(c)
+	f := NewFixture(t)
+	ask := func(c Call, header string) (int, string) {
+		c.Header = map[string]string{"Authorization": header}
+		w := f.Do(c)
 		return w.Code, w.Body.String()
 	}
-	drain := call{method: "POST", path: "/api/v1/hsm/members/alpha/drain", body: `{"reason": "maintenance", "force": true}`}
-	for _, c := range []call{{path: "/api/v1/whoami"}, {path: "/api/v1/approvals?state=pending"}, drain} {
+	drain := Call{Method: "POST", Path: "/api/v1/hsm/members/alpha/drain", Body: `{"reason": "maintenance", "force": true}`}
+	for _, c := range []Call{{Path: "/api/v1/whoami"}, {Path: "/api/v1/approvals?state=pending"}, drain} {
 		if code, body := ask(c, signedRequest(c, nil)); code != 200 ||
-			c.path == "/api/v1/whoami" && !strings.Contains(body, `"officer:cyd"`) {
-			t.Errorf("%s: %d %s", c.path, code, body)
+			c.Path == "/api/v1/whoami" && !strings.Contains(body, `"officer:cyd"`) {
+			t.Errorf("%s: %d %s", c.Path, code, body)
 		}
 	}
 	// The ledger has no other place for who did it; what someone writes into the reason is not a name.
-	forged := call{method: "POST", path: "/api/v1/hsm/members/alpha/fence", body: `{"reason": "officer:ada: odd"}`}
+	forged := Call{Method: "POST", Path: "/api/v1/hsm/members/alpha/fence", Body: `{"reason": "officer:ada: odd"}`}
 	ask(forged, signedRequest(forged, nil))
-	if want := []string{"officer:cyd: maintenance", "officer:cyd: officer:ada: odd"}; !slices.Equal(f.ca.reasons, want) {
-		t.Errorf("ATTACK WORKED: reasons on the ledger are %q, want %q", f.ca.reasons, want)
+	if want := []string{"officer:cyd: maintenance", "officer:cyd: officer:ada: odd"}; !slices.Equal(f.CA.Reasons, want) {
+		t.Errorf("ATTACK WORKED: reasons on the ledger are %q, want %q", f.CA.Reasons, want)
 	}
-	if code, _ := ask(call{path: "/api/v1/machines"}, signedRequest(call{path: "/api/v1/machines"}, nil)); code != 200 {
+	if code, _ := ask(Call{Path: "/api/v1/machines"}, signedRequest(Call{Path: "/api/v1/machines"}, nil)); code != 200 {
 		t.Errorf("a crypto officer reads machines: %d", code)
 	}
-	if code, _ := ask(call{method: "POST", path: "/api/v1/ledger/erase", body: "{}"},
-		signedRequest(call{method: "POST", path: "/api/v1/ledger/erase", body: "{}"}, nil)); code != 403 {
+	if code, _ := ask(Call{Method: "POST", Path: "/api/v1/ledger/erase", Body: "{}"},
+		signedRequest(Call{Method: "POST", Path: "/api/v1/ledger/erase", Body: "{}"}, nil)); code != 403 {
 		t.Errorf("ATTACK WORKED: a crypto officer erases: %d", code)
 	}
 	type edit = func(said map[string]any, host, method, path *string, at *time.Time, body *[]byte)
@@ -593,7 +451,7 @@ func TestAttack_WEB_09_SignedRequests(t *testing.T) {
 			said["roles"] = []string{"administrator"}
 		},
 		"a vote": func(said map[string]any, _, _, _ *string, _ *time.Time, _ *[]byte) {
-			said["signature"] = must(cliKey().SignVote(admin.Approve, []byte("x")))
+			said["signature"] = Must(CLIKey().SignVote(admin.Approve, []byte("x")))
 		},
 	} {
 		if code, body := ask(drain, signedRequest(drain, e)); code != 401 {
@@ -610,102 +468,89 @@ func TestAttack_WEB_09_SignedRequests(t *testing.T) {
 			t.Errorf("ATTACK WORKED: %.20q: %d", h, code)
 		}
 	}
-	w := f.atAdmin(call{
-		path: "/api/v1/whoami", header: map[string]string{"Authorization": signedRequest(call{path: "/api/v1/whoami"}, nil)},
+	w := f.AtAdmin(Call{
+		Path: "/api/v1/whoami", Header: map[string]string{"Authorization": signedRequest(Call{Path: "/api/v1/whoami"}, nil)},
 	})
 	if w.Code != 401 {
 		t.Errorf("ATTACK WORKED: at the admin door: %d", w.Code)
 	}
-	long := call{method: "POST", path: drain.path, body: `{"reason": "` + strings.Repeat("x", 70<<10) + `"}`}
+	long := Call{Method: "POST", Path: drain.Path, Body: `{"reason": "` + strings.Repeat("x", 70<<10) + `"}`}
 	if code, _ := ask(long, signedRequest(long, nil)); code != 413 {
 		t.Errorf("a long body: %d", code)
 	}
 }
 
-// Someone who may have certificates of one issuer gets none of another because a profile brings its own.
-func TestIssuerOfProfileNeedsRole(t *testing.T) {
-	f := newFixture(t)
-	csr := string(must(json.Marshal(f.csr)))
-	for path, body := range map[string]string{
-		"/api/v1/certificates": `{"profile":"code","csr":` + csr + `}`,
-		"/api/v1/cfssl/sign":   `{"profile":"code","certificate_request":` + csr + `}`,
-	} {
-		if status, problem := f.as("role:registration-officer,issuer=issuing",
-			call{method: "POST", path: path, body: body}); status != 403 || problem != "forbidden" {
-			t.Errorf("%s: %d %s", path, status, problem)
-		}
-		if status, problem := f.as("role:registration-officer,issuer=code-ca",
-			call{method: "POST", path: path, body: body}); status == 403 {
-			t.Errorf("%s: %d %s", path, status, problem)
-		}
-	}
-}
-
 // A template is a program: someone who can only read policies cannot run one.
 func TestPreviewOfOwnDocumentNeedsRole(t *testing.T) {
-	f := newFixture(t)
-	c := call{
-		method: "POST", path: "/api/v1/profiles/web/preview",
-		body: `{"document":{"template":"{{ repeat 9 \"x\" }}"},"csr":` + string(must(json.Marshal(f.csr))) + `}`,
+	f := NewFixture(t)
+	c := Call{
+		Method: "POST", Path: "/api/v1/profiles/web/preview",
+		Body: `{"document":{"template":"{{ repeat 9 \"x\" }}"},"csr":` + string(Must(json.Marshal(f.CSR))) + `}`,
 	}
-	if status, problem := f.as("role:auditor", c); status != 403 || problem != "forbidden" {
+	if status, problem := f.As("role:auditor", c); status != 403 || problem != "forbidden" {
 		t.Errorf("%d %s", status, problem)
 	}
-	if status, problem := f.as("role:administrator", c); status != 200 {
+	if status, problem := f.As("role:administrator", c); status != 200 {
 		t.Errorf("%d %s", status, problem)
 	}
 }
 
 // A credential for one interface works for no other: tokens, cfssl's auth keys, and what ACME clients have.
 func TestAttack_ACME_27_API(t *testing.T) {
-	f := newFixture(t, func(c *parts) { c.CfsslAuth = true })
+	f := NewFixture(t, func(c *Parts) { c.CfsslAuth = true })
 	sign := func(key string) (int, string) {
-		r := auth.AuthenticatedRequest{Request: must(json.Marshal(map[string]string{"certificate_request": f.csr}))}
-		r.Token = must(must(auth.New(hex.EncodeToString([]byte(key)), nil)).Token(r.Request))
-		return f.as("", call{method: "POST", path: "/api/v1/cfssl/authsign", body: string(must(json.Marshal(r)))})
+		r := auth.AuthenticatedRequest{Request: Must(json.Marshal(map[string]string{"certificate_request": f.CSR}))}
+		r.Token = Must(Must(auth.New(hex.EncodeToString([]byte(key)), nil)).Token(r.Request))
+		return f.As("", Call{Method: "POST", Path: "/api/v1/cfssl/authsign", Body: string(Must(json.Marshal(r)))})
 	}
 	if code, p := sign("good"); code != 200 {
 		t.Fatalf("cfssl's way in is closed: %d %s", code, p)
 	}
-	ofACME := []string{publicURL + "/acme/account/AAAAAAAAAAAAAAAAAAAAAA", "AAAAAAAAAAAAAAAAAAAAAA", "default"}
-	for _, secret := range append(ofACME, token, "role:registration-officer") {
+	ofACME := []string{PublicURL + "/acme/account/AAAAAAAAAAAAAAAAAAAAAA", "AAAAAAAAAAAAAAAAAAAAAA", "default"}
+	for _, secret := range append(ofACME, Token, "role:registration-officer") {
 		if code, p := sign(secret); code != 401 {
 			t.Errorf("ATTACK WORKED: %s as auth key of cfssl: %d %s", secret, code, p)
 		}
 	}
 	for _, secret := range append(ofACME, "good") {
-		if code, p := f.as(secret, call{method: "POST", path: "/api/v1/certificates", body: f.issueBody()}); code != 401 {
+		if code, p := f.As(secret, Call{Method: "POST", Path: "/api/v1/certificates", Body: f.IssueBody()}); code != 401 {
 			t.Errorf("ATTACK WORKED: %s as token: %d %s", secret, code, p)
 		}
 	}
 }
 
-// A signature is shown to the requester. Others may use the key too, and guess an Idempotency-Key.
-func TestSignatureOfOthers(t *testing.T) {
-	f := newFixture(t)
-	for who, want := range map[string]int{token: 200, "role:signer": 404} {
-		if status, _ := f.as(who, call{path: "/api/v1/sign/requests/" + signatureID}); status != want {
-			t.Errorf("%s gets %d, want %d", who, status, want)
-		}
-	}
-}
-
-// decided is a board whose officers have allowed a signature with the key document.
-type decided struct{ Approvals }
-
-func (decided) Show(context.Context, string) (*admin.Approval, error) {
-	a := fakeProposal()
-	a.Asked.Action, a.Asked.Requester = admin.SignFile, "machine:robot/officer:ada"
-	a.Result = must(json.Marshal(map[string][]byte{"id": append([]byte{1}, make([]byte, 31)...)}))
-	return a, nil
-}
-
-// Someone who lost access to a key while officers decided does not get a signature from it any more.
-func TestAttack_SignatureOfLostKey(t *testing.T) {
-	f := newFixture(t, func(c *parts) { c.Approvals = decided{c.Approvals} })
-	for who, want := range map[string]int{"role:signer,key=document": 200, "role:signer,key=other": 404} {
-		if status, _ := f.as(who, call{path: "/api/v1/sign/requests/" + approvalID}); status != want {
-			t.Errorf("ATTACK WORKED, or who asked gets nothing: %s: %d, want %d", who, status, want)
+// Once a request says what it is about, a caller without the permission on that is refused, whatever else is wrong with it.
+func TestPermissionBeforeValidation(t *testing.T) {
+	const (
+		registrar = "role:registration-officer,issuer=other"
+		reader    = registrar + "+administrator" // sees every certificate
+		signer    = "role:signer,key=other"
+		sealer    = "role:sealer,key=other+opener,key=other"
+	)
+	f := NewFixture(t)
+	for _, c := range []struct{ who, path, body string }{
+		{registrar, "/certificates", `{"profile": "tls-server", "csr": "x"}`},
+		{registrar, "/cfssl/sign", `{"crl_override": "x"}`},
+		{registrar, "/issuers/issuing/reports", `{`},
+		{registrar, "/revocations", `{"key": "` + strings.Repeat("ab", 32) + `", "reason": "fun"}`},
+		{reader, "/certificates/4f2a/revoke", `{`},
+		{reader, "/certificates/4f2a/revoke", `{"reason": "fun"}`},
+		{reader, "/certificates/4f2a/release", `{`},
+		{reader, "/renewals", `{"serials": ["4f2a"], "waves": 2}`},
+		{"role:auditor", "/profiles/web/preview", `{"document": {}, "csr": "x"}`},
+		{"role:auditor", "/profiles/web/shadow", `{"document": {}}`},
+		{signer, "/sign/cms", `{"sha256": "x"}`},
+		{signer, "/sign/batched", `{}`},
+		{signer, "/sign/file?timestamp=perhaps", `x`},
+		{signer, "/sign/file?key=document&level=x", `x`},
+		{sealer, "/sealing/seal", `{"key": "orders"}`},
+		{sealer, "/sealing/open", `{"key": "orders"}`},
+		{sealer, "/sealing/decrypt", `{"key": "inbox", "padding": "x"}`},
+	} {
+		for who, want := range map[string]int{c.who: 403, Token: 400} {
+			if status, problem := f.As(who, Call{Method: "POST", Path: "/api/v1" + c.path, Body: c.body}); status != want {
+				t.Errorf("%s with %s by %s: %d %s, want %d", c.path, c.body, who, status, problem, want)
+			}
 		}
 	}
 }

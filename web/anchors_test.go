@@ -1,7 +1,6 @@
 package web_test
 
 import (
-	"context"
 	"crypto/ecdsa"
 	"crypto/elliptic"
 	"crypto/rand"
@@ -14,32 +13,25 @@ import (
 	"time"
 
 	"chancery/ca"
+	. "chancery/test/kit/webtest"
 )
-
-// issuersOf is a CA with other issuers.
-type issuersOf struct {
-	*fakeCA
-	list []ca.IssuerInfo
-}
-
-func (i issuersOf) Issuers(context.Context) ([]ca.IssuerInfo, error) { return i.list, nil }
 
 // A client that sends its certificate alone gets in with any issuer of this CA, except a revoked one.
 func TestClientAnchors(t *testing.T) {
 	now := time.Now()
 	issuer := func(name string) (ca.IssuerInfo, tls.Certificate) {
-		key, own := must(ecdsa.GenerateKey(elliptic.P256(), rand.Reader)), must(ecdsa.GenerateKey(elliptic.P256(), rand.Reader))
+		key, own := Must(ecdsa.GenerateKey(elliptic.P256(), rand.Reader)), Must(ecdsa.GenerateKey(elliptic.P256(), rand.Reader))
 		up := &x509.Certificate{
 			SerialNumber: big.NewInt(1), Subject: pkix.Name{CommonName: name}, NotBefore: now.Add(-time.Hour), NotAfter: now.Add(time.Hour),
 			IsCA: true, BasicConstraintsValid: true, KeyUsage: x509.KeyUsageCertSign,
 		}
-		der := must(x509.CreateCertificate(rand.Reader, up, up, key.Public(), key))
+		der := Must(x509.CreateCertificate(rand.Reader, up, up, key.Public(), key))
 		leaf := &x509.Certificate{
 			SerialNumber: big.NewInt(2), NotBefore: up.NotBefore, NotAfter: up.NotAfter,
 			ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth},
 		}
 		return ca.IssuerInfo{Name: name, DER: der}, tls.Certificate{
-			Certificate: [][]byte{must(x509.CreateCertificate(rand.Reader, leaf, must(x509.ParseCertificate(der)), own.Public(), key))},
+			Certificate: [][]byte{Must(x509.CreateCertificate(rand.Reader, leaf, Must(x509.ParseCertificate(der)), own.Public(), key))},
 			PrivateKey:  own,
 		}
 	}
@@ -48,14 +40,14 @@ func TestClientAnchors(t *testing.T) {
 	old.Revoked = true
 	_, stranger := issuer("elsewhere")
 
-	l := must(net.Listen("tcp", "127.0.0.1:0"))
-	r := runWith(t, l, func(c *parts) { c.CA = issuersOf{c.CA.(*fakeCA), []ca.IssuerInfo{old, successor}} })
+	l := Must(net.Listen("tcp", "127.0.0.1:0"))
+	r := RunWith(t, l, func(c *Parts) { c.CA = WithIssuers{c.CA.(*FakeCA), []ca.IssuerInfo{old, successor}} })
 	for _, c := range []struct {
 		name string
 		cert tls.Certificate
 		in   bool
 	}{{"of the successor", good, true}, {"of the revoked issuer", bad, false}, {"of a stranger", stranger, false}} {
-		resp, err := r.client(func(cfg *tls.Config) {
+		resp, err := r.Client(func(cfg *tls.Config) {
 			cfg.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return &c.cert, nil }
 		}).Get("https://" + l.Addr().String() + "/healthz")
 		if err == nil {

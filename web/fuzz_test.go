@@ -3,13 +3,15 @@ package web_test
 import (
 	"strings"
 	"testing"
+
+	. "chancery/test/kit/webtest"
 )
 
 // Whatever the body, the response is a certificate or a problem of the client's, never a failure of ours.
 func FuzzIssueBody(f *testing.F) {
-	fx := newFixture(f)
+	fx := NewFixture(f)
 	for _, s := range []string{
-		fx.issueBody(), `{}`, `{"csr":"x","profile":"tls-server"}`, `{"csr":null}`, `[[[[`, "\xff", `{"a":{"a":{"a":1}}}`,
+		fx.IssueBody(), `{}`, `{"csr":"x","profile":"tls-server"}`, `{"csr":null}`, `[[[[`, "\xff", `{"a":{"a":{"a":1}}}`,
 		`{"csr":"-----BEGIN X-----\n-----END X-----"}`,
 	} {
 		f.Add(s)
@@ -18,7 +20,7 @@ func FuzzIssueBody(f *testing.F) {
 		if body == "" {
 			return
 		}
-		w := fx.do(call{method: "POST", path: certs, body: body})
+		w := fx.Do(Call{Method: "POST", Path: CertsPath, Body: body})
 		if w.Code != 201 && w.Code != 400 && w.Code != 413 {
 			t.Errorf("%d %s", w.Code, w.Body)
 		}
@@ -26,7 +28,7 @@ func FuzzIssueBody(f *testing.F) {
 }
 
 func FuzzPath(f *testing.F) {
-	fx := newFixture(f)
+	fx := NewFixture(f)
 	for _, s := range []string{"crl/issuing.crl", "ca/../x.cer", "%2e%2e/", "problems/bad-csr", "api/v1/certificates/4f2a", "?a=b"} {
 		f.Add(s)
 	}
@@ -36,7 +38,7 @@ func FuzzPath(f *testing.F) {
 			return
 		}
 		for _, plain := range []bool{false, true} {
-			if w := fx.do(call{path: "/" + path, plain: plain}); w.Code >= 500 && !strings.HasSuffix(path, "/proof") {
+			if w := fx.Do(Call{Path: "/" + path, Plain: plain}); w.Code >= 500 && !strings.HasSuffix(path, "/proof") {
 				t.Errorf("%s: %d %s", path, w.Code, w.Body)
 			}
 		}

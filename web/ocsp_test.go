@@ -11,33 +11,34 @@ import (
 	"golang.org/x/crypto/ocsp"
 
 	"chancery/ca/responder"
+	. "chancery/test/kit/webtest"
 )
 
 // The responses of fakeCA are the requests, so that each way of asking can be seen.
 func TestOCSPOverHTTP(t *testing.T) {
-	f := newFixture(t)
+	f := NewFixture(t)
 	request := "\xfb\xef\xff\x00//++" // its base64 has + and /
 	text := base64.StdEncoding.EncodeToString([]byte(request))
 	for _, path := range []string{url.PathEscape(text), text, "/" + text, strings.ReplaceAll(text, "+", "%2b")} {
-		w := f.do(call{path: "/ocsp/" + path, plain: true})
+		w := f.Do(Call{Path: "/ocsp/" + path, Plain: true})
 		h := w.Header()
 		if w.Code != 200 || w.Body.String() != request || h.Get("Content-Type") != "application/ocsp-response" {
 			t.Errorf("GET /ocsp/%s: %d %q %v", path, w.Code, w.Body, h)
 		}
 		expires, err := http.ParseTime(h.Get("Expires"))
 		if h.Get("Cache-Control") != "max-age=5, public, no-transform, must-revalidate" ||
-			h.Get("Last-Modified") != pki().crlThis.Format(http.TimeFormat) ||
+			h.Get("Last-Modified") != PKI().CRLThisUpdate.Format(http.TimeFormat) ||
 			err != nil || time.Until(expires) > 5*time.Second || h.Get("Etag") == "" {
 			t.Errorf("headers of RFC 5019 §6.2: %v", h)
 		}
-		if w := f.do(call{path: "/ocsp/" + path, plain: true, header: map[string]string{"If-None-Match": h.Get("Etag")}}); w.Code != 304 ||
+		if w := f.Do(Call{Path: "/ocsp/" + path, Plain: true, Header: map[string]string{"If-None-Match": h.Get("Etag")}}); w.Code != 304 ||
 			w.Body.Len() != 0 {
 			t.Errorf("unchanged: %d with %d bytes", w.Code, w.Body.Len())
 		}
 	}
 	post := func(body string) string {
-		w := f.do(call{
-			method: "POST", path: "/ocsp", plain: true, body: body, header: map[string]string{"Content-Type": "application/ocsp-request"},
+		w := f.Do(Call{
+			Method: "POST", Path: "/ocsp", Plain: true, Body: body, Header: map[string]string{"Content-Type": "application/ocsp-request"},
 		})
 		if w.Code != 200 || w.Header().Get("Content-Type") != "application/ocsp-response" {
 			t.Errorf("POST: %d %v", w.Code, w.Header())
@@ -49,10 +50,10 @@ func TestOCSPOverHTTP(t *testing.T) {
 	}
 	malformed := string(ocsp.MalformedRequestErrorResponse)
 	if post(strings.Repeat("x", responder.MaxRequest+1)) != malformed || post("") != malformed ||
-		f.do(call{path: "/ocsp/!", plain: true}).Body.String() != malformed {
+		f.Do(Call{Path: "/ocsp/!", Plain: true}).Body.String() != malformed {
 		t.Error("no request is not called malformed")
 	}
-	if w := f.do(call{path: "/ocsp/!", plain: true}); w.Header().Get("Cache-Control") != "no-store" {
+	if w := f.Do(Call{Path: "/ocsp/!", Plain: true}); w.Header().Get("Cache-Control") != "no-store" {
 		t.Errorf("caches may keep an error: %v", w.Header())
 	}
 }

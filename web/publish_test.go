@@ -15,22 +15,23 @@ import (
 
 	"chancery/audit"
 	"chancery/hsmstore"
+	. "chancery/test/kit/webtest"
 	"chancery/web/landing"
 	"chancery/web/problem"
 )
 
 func TestCRLIsCachedForSecondsOnly(t *testing.T) {
-	f := newFixture(t)
-	w := f.do(call{path: "/crl/issuing.crl", plain: true})
+	f := NewFixture(t)
+	w := f.Do(Call{Path: "/crl/issuing.crl", Plain: true})
 	h := w.Header()
-	if w.Code != 200 || w.Body.String() != string(pki().crl) || h.Get("Cache-Control") != "public, max-age=5, must-revalidate" ||
-		h.Get("Last-Modified") != pki().crlThis.Format(http.TimeFormat) || !strings.HasPrefix(h.Get("Etag"), `"`) {
+	if w.Code != 200 || w.Body.String() != string(PKI().CRL) || h.Get("Cache-Control") != "public, max-age=5, must-revalidate" ||
+		h.Get("Last-Modified") != PKI().CRLThisUpdate.Format(http.TimeFormat) || !strings.HasPrefix(h.Get("Etag"), `"`) {
 		t.Errorf("%d %v", w.Code, h)
 	}
 	for name, cond := range map[string]map[string]string{
 		"etag": {"If-None-Match": h.Get("Etag")}, "date": {"If-Modified-Since": h.Get("Last-Modified")}, "any": {"If-None-Match": "*"},
 	} {
-		if w := f.do(call{path: "/crl/issuing.crl", plain: true, header: cond}); w.Code != 304 || w.Body.Len() != 0 {
+		if w := f.Do(Call{Path: "/crl/issuing.crl", Plain: true, Header: cond}); w.Code != 304 || w.Body.Len() != 0 {
 			t.Errorf("%s: %d", name, w.Code)
 		}
 	}
@@ -38,11 +39,11 @@ func TestCRLIsCachedForSecondsOnly(t *testing.T) {
 		{"If-None-Match": `"other"`}, {"Range": "bytes=0-1"}, {"Range": "bytes=9999999-"}, {"Range": "x"}, {"If-Match": `"other"`},
 		{"If-Unmodified-Since": "Mon, 02 Jan 2006 15:04:05 GMT"},
 	} {
-		if w := f.do(call{path: "/crl/issuing.crl", plain: true, header: cond}); w.Code != 200 || w.Body.String() != string(pki().crl) {
+		if w := f.Do(Call{Path: "/crl/issuing.crl", Plain: true, Header: cond}); w.Code != 200 || w.Body.String() != string(PKI().CRL) {
 			t.Errorf("%v: %d", cond, w.Code)
 		}
 	}
-	if w := f.do(call{method: "HEAD", path: "/crl/issuing.crl", plain: true}); w.Code != 200 || w.Body.Len() != 0 ||
+	if w := f.Do(Call{Method: "HEAD", Path: "/crl/issuing.crl", Plain: true}); w.Code != 200 || w.Body.Len() != 0 ||
 		w.Header().Get("Content-Length") == "" {
 		t.Errorf("HEAD: %d, %d bytes", w.Code, w.Body.Len())
 	}
@@ -57,10 +58,10 @@ func (d discard) WriteHeader(int)             {}
 
 // Everybody may ask for all CRLs of an issuer, many times at once: that costs no copy each time.
 func TestAttackAllCRLsInMemory(t *testing.T) {
-	f := newFixture(t)
-	f.ca.crl = make([]byte, 4<<20)
+	f := NewFixture(t)
+	f.CA.CRLDER = make([]byte, 4<<20)
 	ask := func() {
-		r := httptest.NewRequest("GET", publicHTTP+"/crl/issuing/all.pem", nil)
+		r := httptest.NewRequest("GET", PublicHTTP+"/crl/issuing/all.pem", nil)
 		f.HTTP().ServeHTTP(discard{http.Header{}}, r)
 	}
 	ask()
@@ -77,22 +78,22 @@ func TestAttackAllCRLsInMemory(t *testing.T) {
 
 // A CRL whose successor is late is still served – it says itself that it is old – but no cache keeps it.
 func TestLateCRLIsNotCached(t *testing.T) {
-	f := newFixture(t)
-	f.ca.crlNext = time.Now().Add(-time.Minute)
-	if w := f.do(call{path: "/crl/issuing.crl", plain: true}); w.Code != 200 || w.Header().Get("Cache-Control") != "no-cache" {
+	f := NewFixture(t)
+	f.CA.CRLNextUpdate = time.Now().Add(-time.Minute)
+	if w := f.Do(Call{Path: "/crl/issuing.crl", Plain: true}); w.Code != 200 || w.Header().Get("Cache-Control") != "no-cache" {
 		t.Errorf("%d %s", w.Code, w.Header().Get("Cache-Control"))
 	}
-	f.ca.fail = errors.New("disk I/O error")
-	wantProblem(t, f.do(call{path: "/crl/issuing.crl", plain: true}), 500, "internal")
+	f.CA.Fail = errors.New("disk I/O error")
+	WantProblem(t, f.Do(Call{Path: "/crl/issuing.crl", Plain: true}), 500, "internal")
 }
 
 func TestRootsAreSortedPEM(t *testing.T) {
-	f := newFixture(t)
-	a, b := pki().root, pki().issuing
-	f.ca.roots = [][]byte{a, b}
-	one := f.do(call{path: "/roots.pem", plain: true})
-	f.ca.roots = [][]byte{b, a}
-	two := f.do(call{path: "/roots.pem"})
+	f := NewFixture(t)
+	a, b := PKI().Root, PKI().Issuing
+	f.CA.RootsDER = [][]byte{a, b}
+	one := f.Do(Call{Path: "/roots.pem", Plain: true})
+	f.CA.RootsDER = [][]byte{b, a}
+	two := f.Do(Call{Path: "/roots.pem"})
 	if one.Body.String() != two.Body.String() || one.Header().Get("Etag") != two.Header().Get("Etag") {
 		t.Error("the order of roots shows")
 	}
@@ -106,30 +107,30 @@ func TestRootsAreSortedPEM(t *testing.T) {
 	if n != 2 {
 		t.Errorf("%d roots", n)
 	}
-	f.ca.roots = nil
-	wantProblem(t, f.do(call{path: "/roots.pem"}), 404, "not-found")
+	f.CA.RootsDER = nil
+	WantProblem(t, f.Do(Call{Path: "/roots.pem"}), 404, "not-found")
 }
 
 // A path without a name must not fall through to the CA's default issuer.
 func TestIssuerMustBeNamed(t *testing.T) {
-	f := newFixture(t)
+	f := NewFixture(t)
 	for _, path := range []string{"/ca/.cer", "/ca/", "/ca/issuing", "/ca/issuing.crl", "/crl/.crl", "/crl/issuing.cer"} {
-		wantProblem(t, f.do(call{path: path, plain: true}), 404, "not-found")
+		WantProblem(t, f.Do(Call{Path: path, Plain: true}), 404, "not-found")
 	}
 }
 
 func TestNoCheckpointYet(t *testing.T) {
-	f := newFixture(t, func(c *parts) {
+	f := NewFixture(t, func(c *Parts) {
 		c.Checkpoint = func(context.Context) (string, error) { return "", audit.ErrNotFound }
 	})
-	wantProblem(t, f.do(call{path: "/ledger/checkpoint", noToken: true}), 404, "not-found")
+	WantProblem(t, f.Do(Call{Path: "/ledger/checkpoint", NoToken: true}), 404, "not-found")
 }
 
 func TestReadiness(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var answer error
 		asked := 0
-		f := newFixture(t, func(c *parts) {
+		f := NewFixture(t, func(c *Parts) {
 			c.Ready = func(ctx context.Context) error {
 				asked++
 				if _, ok := ctx.Deadline(); !ok {
@@ -138,13 +139,13 @@ func TestReadiness(t *testing.T) {
 				return answer
 			}
 		})
-		ready := func() problemDocument {
+		ready := func() ProblemDocument {
 			t.Helper()
-			w := f.do(call{path: "/readyz", noToken: true})
+			w := f.Do(Call{Path: "/readyz", NoToken: true})
 			if w.Code == 200 {
-				return problemDocument{}
+				return ProblemDocument{}
 			}
-			return wantProblem(t, w, 503, "not-ready")
+			return WantProblem(t, w, 503, "not-ready")
 		}
 		for range 5 {
 			if p := ready(); p.Status != 0 {
@@ -169,7 +170,7 @@ func TestReadiness(t *testing.T) {
 				t.Errorf("%v: part %q", err, p.Part)
 			}
 		}
-		if w := f.do(call{path: "/healthz", noToken: true}); w.Code != 200 || w.Body.String() != "ok\n" {
+		if w := f.Do(Call{Path: "/healthz", NoToken: true}); w.Code != 200 || w.Body.String() != "ok\n" {
 			t.Errorf("healthz: %d", w.Code)
 		}
 		time.Sleep(time.Second)
@@ -183,23 +184,23 @@ func TestReadiness(t *testing.T) {
 // A broken promise that does not stop signing is listed beside "ready".
 func TestReadyWithAlarms(t *testing.T) {
 	var alarms []string
-	f := newFixture(t, func(c *parts) { c.Alarms = func() []string { return alarms } })
+	f := NewFixture(t, func(c *Parts) { c.Alarms = func() []string { return alarms } })
 	for want, these := range map[string][]string{
 		"ready\n": nil, "ready\nalarm: P9: late\nalarm: surplus: key\n": {"P9: late", "surplus: key"},
 	} {
 		alarms = these
-		if w := f.do(call{path: "/readyz", noToken: true}); w.Code != 200 || w.Body.String() != want {
+		if w := f.Do(Call{Path: "/readyz", NoToken: true}); w.Code != 200 || w.Body.String() != want {
 			t.Errorf("%d %q, want %q", w.Code, w.Body, want)
 		}
 	}
 }
 
 func TestLandingPage(t *testing.T) {
-	f := newFixture(t)
-	w := f.do(call{path: "/", noToken: true})
+	f := NewFixture(t)
+	w := f.Do(Call{Path: "/", NoToken: true})
 	for _, want := range []string{
-		"Example CA", publicURL + "/acme/directory", "AB:CD", "certbot certonly", publicHTTP + "/crl/issuing.crl",
-		publicHTTP + "/roots.pem",
+		"Example CA", PublicURL + "/acme/directory", "AB:CD", "certbot certonly", PublicHTTP + "/crl/issuing.crl",
+		PublicHTTP + "/roots.pem",
 	} {
 		if !strings.Contains(w.Body.String(), want) {
 			t.Errorf("the page lacks %s", want)
@@ -209,14 +210,14 @@ func TestLandingPage(t *testing.T) {
 		"base-uri 'none'; form-action 'none'" {
 		t.Errorf("CSP %s", csp)
 	}
-	wantProblem(t, f.do(call{path: "/", plain: true}), 404, "not-found")
+	WantProblem(t, f.Do(Call{Path: "/", Plain: true}), 404, "not-found")
 
-	dev := newFixture(t, func(c *parts) { c.Dev, c.Landing = true, landing.Page{} })
-	w = dev.do(call{path: "/", plain: true})
+	dev := NewFixture(t, func(c *Parts) { c.Dev, c.Landing = true, landing.Page{} })
+	w = dev.Do(Call{Path: "/", Plain: true})
 	if w.Code != 200 || !strings.Contains(w.Body.String(), "Development mode") || !strings.Contains(w.Body.String(), "certbot") {
 		t.Errorf("dev: %d", w.Code)
 	}
-	if dev.do(call{path: "/"}).Header().Get("Strict-Transport-Security") != "" {
+	if dev.Do(Call{Path: "/"}).Header().Get("Strict-Transport-Security") != "" {
 		t.Error("HSTS in dev locks http://localhost away")
 	}
 }

@@ -3,14 +3,9 @@ package web_test
 import (
 	"bufio"
 	"context"
-	"crypto/ecdsa"
-	"crypto/elliptic"
-	"crypto/rand"
 	"crypto/tls"
-	"crypto/x509"
 	"fmt"
 	"io"
-	"math/big"
 	"net"
 	"net/http"
 	"strings"
@@ -18,71 +13,19 @@ import (
 	"testing/synctest"
 	"time"
 
+	. "chancery/test/kit/webtest"
 	"chancery/web"
 )
 
-// running is a server on real sockets.
-type running struct {
-	*fixture
-	https, http string
-	stop        func() error
-	roots       *x509.CertPool
-}
-
-func run(t *testing.T, edit ...func(*parts)) *running {
+func run(t *testing.T, edit ...func(*Parts)) *Running {
 	t.Helper()
-	return runWith(t, nil, edit...)
-}
-
-// runWith is run with an admin listener, or without one.
-func runWith(t *testing.T, admin net.Listener, edit ...func(*parts)) *running {
-	t.Helper()
-	key := must(ecdsa.GenerateKey(elliptic.P256(), rand.Reader))
-	tmpl := &x509.Certificate{
-		SerialNumber: big.NewInt(1), NotAfter: time.Now().Add(time.Hour), DNSNames: []string{"ca.example"}, IsCA: true,
-		BasicConstraintsValid: true,
-	}
-	der := must(x509.CreateCertificate(rand.Reader, tmpl, tmpl, key.Public(), key))
-	own := &tls.Certificate{Certificate: [][]byte{der}, PrivateKey: key}
-	r := &running{roots: x509.NewCertPool()}
-	r.roots.AddCert(must(x509.ParseCertificate(der)))
-	r.fixture = newFixture(t, append(edit, func(c *parts) {
-		c.GetCertificate = func(*tls.ClientHelloInfo) (*tls.Certificate, error) { return own, nil }
-	})...)
-	a, b := must(net.Listen("tcp", "127.0.0.1:0")), must(net.Listen("tcp", "127.0.0.1:0"))
-	r.https, r.http = a.Addr().String(), b.Addr().String()
-	ctx, cancel := context.WithCancel(context.Background())
-	ended := make(chan error, 1)
-	go func() { ended <- r.Run(ctx, web.Listeners{HTTPS: a, HTTP: b, Admin: admin}) }()
-	stopped := false
-	r.stop = func() error {
-		if stopped {
-			return nil
-		}
-		stopped = true
-		cancel()
-		return <-ended
-	}
-	t.Cleanup(func() {
-		if err := r.stop(); err != nil {
-			t.Error(err)
-		}
-	})
-	return r
-}
-
-func (r *running) client(edit ...func(*tls.Config)) *http.Client {
-	cfg := &tls.Config{RootCAs: r.roots, ServerName: "ca.example"}
-	for _, e := range edit {
-		e(cfg)
-	}
-	return &http.Client{Transport: &http.Transport{TLSClientConfig: cfg, ForceAttemptHTTP2: true, DisableKeepAlives: true}}
+	return RunWith(t, nil, edit...)
 }
 
 func TestRunServesBothDoors(t *testing.T) {
 	r := run(t)
-	for _, url := range []string{"https://" + r.https + "/healthz", "http://" + r.http + "/healthz"} {
-		res, err := r.client().Get(url)
+	for _, url := range []string{"https://" + r.HTTPSAddr + "/healthz", "http://" + r.HTTPAddr + "/healthz"} {
+		res, err := r.Client().Get(url)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -92,10 +35,10 @@ func TestRunServesBothDoors(t *testing.T) {
 			t.Errorf("%s: %s %s", url, res.Proto, body)
 		}
 	}
-	if err := r.stop(); err != nil {
+	if err := r.Stop(); err != nil {
 		t.Error(err)
 	}
-	if _, err := net.Dial("tcp", r.https); err == nil {
+	if _, err := net.Dial("tcp", r.HTTPSAddr); err == nil {
 		t.Error("still listening after Run")
 	}
 }
@@ -109,12 +52,12 @@ func TestAttack_CFG_04(t *testing.T) {
 			c.MaxVersion, c.CipherSuites = tls.VersionTLS12, []uint16{tls.TLS_ECDHE_ECDSA_WITH_AES_128_CBC_SHA}
 		},
 	} {
-		if res, err := r.client(edit).Get("https://" + r.https + "/healthz"); err == nil {
+		if res, err := r.Client(edit).Get("https://" + r.HTTPSAddr + "/healthz"); err == nil {
 			res.Body.Close()
 			t.Errorf("%s: accepted", name)
 		}
 	}
-	res, err := r.client(func(c *tls.Config) { c.MaxVersion = tls.VersionTLS12 }).Get("https://" + r.https + "/healthz")
+	res, err := r.Client(func(c *tls.Config) { c.MaxVersion = tls.VersionTLS12 }).Get("https://" + r.HTTPSAddr + "/healthz")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -124,7 +67,7 @@ func TestAttack_CFG_04(t *testing.T) {
 // A request that was accepted is answered, though the server is told to stop meanwhile.
 func TestRunDrains(t *testing.T) {
 	began, finish := make(chan struct{}), make(chan struct{})
-	r := run(t, func(c *parts) {
+	r := run(t, func(c *Parts) {
 		c.Checkpoint = func(ctx context.Context) (string, error) {
 			close(began)
 			<-finish
@@ -133,7 +76,7 @@ func TestRunDrains(t *testing.T) {
 	})
 	status := make(chan int, 1)
 	go func() {
-		res, err := r.client().Get("https://" + r.https + "/ledger/checkpoint")
+		res, err := r.Client().Get("https://" + r.HTTPSAddr + "/ledger/checkpoint")
 		if err != nil {
 			t.Error(err)
 			status <- 0
@@ -144,9 +87,9 @@ func TestRunDrains(t *testing.T) {
 	}()
 	<-began
 	stopped := make(chan error, 1)
-	go func() { stopped <- r.stop() }()
+	go func() { stopped <- r.Stop() }()
 	for { // until the listener is closed, i.e. the stop has begun
-		c, err := net.Dial("tcp", r.http)
+		c, err := net.Dial("tcp", r.HTTPAddr)
 		if err != nil {
 			break
 		}
@@ -168,7 +111,7 @@ func TestRunDrains(t *testing.T) {
 
 func TestRunReportsABrokenListener(t *testing.T) {
 	r := run(t)
-	a, b := must(net.Listen("tcp", "127.0.0.1:0")), must(net.Listen("tcp", "127.0.0.1:0"))
+	a, b := Must(net.Listen("tcp", "127.0.0.1:0")), Must(net.Listen("tcp", "127.0.0.1:0"))
 	b.Close()
 	if err := r.Run(context.Background(), web.Listeners{HTTPS: a, HTTP: b}); err == nil {
 		t.Error("no error")
@@ -199,7 +142,7 @@ func TestAttack_WEB_14_Smuggling(t *testing.T) {
 		"control in header": "GET /healthz HTTP/1.1\r\nHost: a\r\nX-A: a\x00b\r\n\r\n",
 		"HTTP/2 in clear":   "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n",
 	} {
-		c := must(net.Dial("tcp", r.http))
+		c := Must(net.Dial("tcp", r.HTTPAddr))
 		go func() { _, _ = io.WriteString(c, raw+"GET /smuggled HTTP/1.1\r\nHost: a\r\n\r\n") }()
 		_ = c.SetReadDeadline(time.Now().Add(time.Minute)) // an idle connection may stay for longer
 		answer, err := io.ReadAll(c)
@@ -215,7 +158,7 @@ func TestAttack_WEB_14_Smuggling(t *testing.T) {
 		}
 	}
 	// Both lengths: RFC 9112 §6.3 lets the chunked coding win and the connection close.
-	c := must(net.Dial("tcp", r.http))
+	c := Must(net.Dial("tcp", r.HTTPAddr))
 	defer c.Close()
 	_ = c.SetReadDeadline(time.Now().Add(time.Minute)) // an idle connection may stay for longer
 	_, _ = io.WriteString(c,
@@ -225,11 +168,11 @@ func TestAttack_WEB_14_Smuggling(t *testing.T) {
 	if n := strings.Count(string(answer), "HTTP/1.1 "); n != 1 {
 		t.Errorf("both lengths: %d answers: %q", n, answer)
 	}
-	if strings.Contains(r.logged.String(), "smuggled") {
-		t.Errorf("a smuggled request was served:\n%s", r.logged)
+	if strings.Contains(r.Logged.String(), "smuggled") {
+		t.Errorf("a smuggled request was served:\n%s", r.Logged)
 	}
 	// An upgrade to h2c is not offered.
-	up := must(net.Dial("tcp", r.http))
+	up := Must(net.Dial("tcp", r.HTTPAddr))
 	defer up.Close()
 	_, _ = io.WriteString(up,
 		"GET /healthz HTTP/1.1\r\nHost: a\r\nConnection: Upgrade, HTTP2-Settings, close\r\nUpgrade: h2c\r\n"+
@@ -289,7 +232,7 @@ func (c addressed) RemoteAddr() net.Addr { return c.from }
 
 func onPipes(t *testing.T, test func(t *testing.T, plain *pipeListener)) {
 	synctest.Test(t, func(t *testing.T) {
-		f := newFixture(t, func(c *parts) {
+		f := NewFixture(t, func(c *Parts) {
 			c.GetCertificate = func(*tls.ClientHelloInfo) (*tls.Certificate, error) { return nil, io.EOF }
 		})
 		ctx, cancel := context.WithCancel(t.Context())

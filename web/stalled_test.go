@@ -14,6 +14,7 @@ import (
 	"chancery/audit"
 	"chancery/hsmstore"
 	"chancery/test/kit/tier"
+	. "chancery/test/kit/webtest"
 )
 
 // A client that waits for a database that hangs is told so, and the handler that continues cannot spoil that answer. While
@@ -22,7 +23,7 @@ func TestStalled(t *testing.T) {
 	tier.Slow(t)
 	var hangs atomic.Bool
 	release, wrote := make(chan struct{}), make(chan error, 1)
-	f := newFixture(t, func(c *parts) {
+	f := NewFixture(t, func(c *Parts) {
 		c.Ready = func(context.Context) error {
 			if hangs.Load() {
 				return fmt.Errorf("ledger: %w", audit.ErrUnavailable)
@@ -71,12 +72,12 @@ func TestStalled(t *testing.T) {
 // A client that was just refused for lack of the ledger or an HSM is not told "ready" from the cache.
 func TestFailedRequestEndsCachedReadiness(t *testing.T) {
 	for _, cause := range []error{audit.ErrUnavailable, hsmstore.ErrUnavailable} {
-		var f *fixture
-		f = newFixture(t, func(p *parts) { p.Ready = func(context.Context) error { return f.ca.fail } })
-		before := f.do(call{path: "/readyz"}).Code
-		f.ca.fail = cause
-		refused := f.do(call{method: "POST", path: "/api/v1/certificates", body: f.issueBody()}).Code
-		if after := f.do(call{path: "/readyz"}).Code; before != 200 || refused != 503 || after != 503 {
+		var f *Fixture
+		f = NewFixture(t, func(p *Parts) { p.Ready = func(context.Context) error { return f.CA.Fail } })
+		before := f.Do(Call{Path: "/readyz"}).Code
+		f.CA.Fail = cause
+		refused := f.Do(Call{Method: "POST", Path: "/api/v1/certificates", Body: f.IssueBody()}).Code
+		if after := f.Do(Call{Path: "/readyz"}).Code; before != 200 || refused != 503 || after != 503 {
 			t.Errorf("%v: ready %d, request %d, ready %d", cause, before, refused, after)
 		}
 	}

@@ -20,6 +20,7 @@ import (
 	"chancery/ca/san"
 	"chancery/hsmstore"
 	"chancery/internal/ops/notices"
+	. "chancery/test/kit/consoletest"
 	"chancery/web/console"
 	"chancery/web/console/kit"
 	"chancery/web/console/signin"
@@ -38,57 +39,57 @@ var evil = []string{
 }
 
 // poisoned returns a console in which every text that someone else wrote is s.
-func poisoned(t *testing.T, s string) *fixture {
-	drills := &fakeDrills{evil: s}
-	f := newFixture(t, func(_ *fixture, c *backend) { c.Drills = drills })
+func poisoned(t *testing.T, s string) *Fixture {
+	drills := &FakeDrills{Evil: s}
+	f := NewFixture(t, func(_ *Fixture, c *Backend) { c.Drills = drills })
 	some := s[:min(len(s), 250)] // what is signed is shown whole
-	f.board.put("machine:ci", admin.RevokeMany,
-		string(must(json.Marshal(admin.RevokeManyParameters{Search: some, List: 8, Number: 1, Digest: some, Cause: some}))),
+	f.Board.Put("machine:ci", admin.RevokeMany,
+		string(Must(json.Marshal(admin.RevokeManyParameters{Search: some, List: 8, Number: 1, Digest: some, Cause: some}))),
 		admin.RevokeManyAct(1, [32]byte{}, "superseded"))
-	f.members = []hsmstore.MemberStatus{
-		{Name: s, State: hsmstore.State(s), Since: start, Serial: s, Label: s, Err: fmt.Errorf("%s", s)},
-		{Name: s, State: hsmstore.Down, Since: start},
+	f.Members = []hsmstore.MemberStatus{
+		{Name: s, State: hsmstore.State(s), Since: Start, Serial: s, Label: s, Err: fmt.Errorf("%s", s)},
+		{Name: s, State: hsmstore.Down, Since: Start},
 	}
-	f.keys = []hsmstore.KeyInfo{
+	f.Keys = []hsmstore.KeyInfo{
 		{KeyRecord: hsmstore.KeyRecord{Name: s, Purpose: 99, Algorithm: s, SPKI: []byte(s), Origin: s, Members: []string{s}}},
 	}
 	plain := audit.Text(s, 1000)
-	f.led.add(audit.Leaf{
-		Kind: audit.KindEvent, Op: 99, Time: start, Closes: audit.NoIndex, Fields: []audit.Field{
-			{Tag: audit.TagKey, Value: hash([]byte(s))}, {Tag: audit.TagRequester, Value: []byte(plain)},
+	f.Ledger.Add(audit.Leaf{
+		Kind: audit.KindEvent, Op: 99, Time: Start, Closes: audit.NoIndex, Fields: []audit.Field{
+			{Tag: audit.TagKey, Value: Hash([]byte(s))}, {Tag: audit.TagRequester, Value: []byte(plain)},
 			{Tag: audit.TagReason, Value: []byte(plain)},
 			{Tag: audit.TagKeyName, Value: []byte(plain)}, {Tag: audit.TagMember, Value: []byte(plain)}, {
-				Tag: audit.TagAttributes, Value: list([]byte(s), []byte("\xff\x00")),
-			}, {Tag: audit.TagAttempts, Value: list([]byte(s), []byte{0, 0, 0, 1})}, {Tag: 0x9000, Value: []byte(s)},
+				Tag: audit.TagAttributes, Value: EncodeList([]byte(s), []byte("\xff\x00")),
+			}, {Tag: audit.TagAttempts, Value: EncodeList([]byte(s), []byte{0, 0, 0, 1})}, {Tag: 0x9000, Value: []byte(s)},
 		},
 	})
-	f.led.addBytes([]byte(s))
-	f.led.signed = 1
-	c := f.certificate(plain, []san.Name{{Kind: san.Kind(s), Value: s}, {Kind: san.DNS, Value: s}}, s, start, start.AddDate(0, 3, 0), false)
-	drills.list, _ = json.Marshal(ca.ChosenList{Search: s, By: s, Certificates: []string{"issuing/" + c.Serial}})
+	f.Ledger.AddBytes([]byte(s))
+	f.Ledger.Signed = 1
+	c := f.Certificate(plain, []san.Name{{Kind: san.Kind(s), Value: s}, {Kind: san.DNS, Value: s}}, s, Start, Start.AddDate(0, 3, 0), false)
+	drills.Serials, _ = json.Marshal(ca.ChosenList{Search: s, By: s, Certificates: []string{"issuing/" + c.Serial}})
 	c.Profile, c.Issuer, c.Receipt.Origin, c.Receipt.ProofURL = s, s, s, s
-	f.ca.lint, f.signs.evil, f.service.evil = s, s, s
-	f.wrong = []notices.Trouble{{Event: notices.CRLOld, Subject: s, Text: s, Cure: s}, {Event: "new.kind", Subject: s, Text: s}}
+	f.CA.Lint, f.Signer.Evil, f.Service.Evil = s, s, s
+	f.Troubles = []notices.Trouble{{Event: notices.CRLOld, Subject: s, Text: s, Cure: s}, {Event: "new.kind", Subject: s, Text: s}}
 	text, _ := json.Marshal(map[string]string{"description": audit.Text(s, 250)})
-	f.policies.docs = append(f.policies.docs,
-		policy.Document{Kind: ca.ProfilePolicy, Name: "poisoned", Version: 1, State: policy.Draft, JSON: text, Author: s, Made: start})
-	f.open.views = map[string][]sessions.View{sessions.Officer + "ada": {{Name: audit.Text(s, 60), Query: audit.Text(s, 250)}}}
+	f.Policies.Docs = append(f.Policies.Docs,
+		policy.Document{Kind: ca.ProfilePolicy, Name: "poisoned", Version: 1, State: policy.Draft, JSON: text, Author: s, Made: Start})
+	f.Sessions.SavedViews = map[string][]sessions.View{sessions.Officer + "ada": {{Name: audit.Text(s, 60), Query: audit.Text(s, 250)}}}
 	return f
 }
 
-func (f *fixture) poisonedPaths(s string) []string {
-	c := f.ca.certs[0].Serial
+func poisonedPaths(f *Fixture, s string) []string {
+	c := f.CA.Certs[0].Serial
 	return []string{
-		"/console/", "/console/hsm", "/console/keys", "/console/certificates?" + form("q", s), "/console/certificates",
-		"/console/certificates/" + c, "/console/certificates/" + c + "/revoke", "/console/ledger", "/console/ledger?" + form("index", s),
+		"/console/", "/console/hsm", "/console/keys", "/console/certificates?" + Form("q", s), "/console/certificates",
+		"/console/certificates/" + c, "/console/certificates/" + c + "/revoke", "/console/ledger", "/console/ledger?" + Form("index", s),
 		"/console/ledger/0", "/console/ledger/1", "/console/live", "/console/hsm/live", "/console/keys/live",
-		"/console/jump?" + form("q", s), "/console/certificates/revoke?" + form("q", s), "/console/signing",
+		"/console/jump?" + Form("q", s), "/console/certificates/revoke?" + Form("q", s), "/console/signing",
 		"/console/signing/release-signing", "/console/settings", "/console/policies", "/console/policies/profile/poisoned",
 		"/console/policies/profile/poisoned/edit", "/console/welcome",
-		"/console/ledger/find", "/console/ledger/find?" + form("op", s),
-		"/console/ledger/find?" + form("key", s, "member", s, "actor", s, "certificate", s, "from", s, "to", s),
-		"/console/ledger/find?" + form("actor", s), "/console/keys/adopt", "/console/cas/issuing/drill", "/console/cas/issuing/waves",
-		"/console/reports/7", "/console/approvals/" + f.board.proposals[0].ID, "/console/sign-in?" + form("to", s),
+		"/console/ledger/find", "/console/ledger/find?" + Form("op", s),
+		"/console/ledger/find?" + Form("key", s, "member", s, "actor", s, "certificate", s, "from", s, "to", s),
+		"/console/ledger/find?" + Form("actor", s), "/console/keys/adopt", "/console/cas/issuing/drill", "/console/cas/issuing/waves",
+		"/console/reports/7", "/console/approvals/" + f.Board.Proposals[0].ID, "/console/sign-in?" + Form("to", s),
 	}
 }
 
@@ -97,12 +98,12 @@ func TestAttack_WEB_01(t *testing.T) {
 	clean := map[string][]string{}
 	for i, s := range append([]string{"harmless!"}, evil...) {
 		f := poisoned(t, s)
-		v := f.signedIn(t)
-		for n, p := range f.poisonedPaths(s) {
+		v := f.SignedIn(t)
+		for n, p := range poisonedPaths(f, s) {
 			if strings.Contains(p, "sign-in") {
-				v = f.visitor()
+				v = f.NewVisitor()
 			}
-			w := v.get(p)
+			w := v.Get(p)
 			if w.Code != 200 {
 				t.Errorf("%q on %s: %d", s, p, w.Code)
 			}
@@ -117,7 +118,7 @@ func TestAttack_WEB_01(t *testing.T) {
 				continue
 			}
 			// a search that finds something else has other rows
-			if strings.Contains(p, form("q", s)) || strings.Contains(p, form("index", s)) {
+			if strings.Contains(p, Form("q", s)) || strings.Contains(p, Form("index", s)) {
 				for _, tag := range got {
 					if strings.Contains(tag, "onerror") || strings.Contains(tag, "onload") || strings.Contains(tag, "onfocus") ||
 						strings.HasPrefix(tag, "img") {
@@ -157,17 +158,17 @@ func skeleton(page string) []string {
 
 // Only a POST of this session's own pages changes anything.
 func TestAttack_WEB_02(t *testing.T) {
-	f := filled(t)
-	v, other := f.signedIn(t), f.signedIn(t)
-	c := f.ca.certs[0]
+	f := Filled(t)
+	v, other := f.SignedIn(t), f.SignedIn(t)
+	c := f.CA.Certs[0]
 	path := "/console/certificates/" + c.Serial + "/revoke"
-	mine, theirs := fields(v.get(path).Body.String()), fields(other.get(path).Body.String())
-	good := form("form_token", mine["form_token"], "serial", c.Serial, "digest", digest(c), "reason", "superseded")
+	mine, theirs := HiddenFields(v.Get(path).Body.String()), HiddenFields(other.Get(path).Body.String())
+	good := Form("form_token", mine["form_token"], "serial", c.Serial, "digest", Digest(c), "reason", "superseded")
 	if mine["form_token"] == theirs["form_token"] || len(mine["form_token"]) != 64 {
 		t.Fatal("form tokens are not of the session")
 	}
-	for name, e := range map[string]edit{
-		"cross-site": header("Sec-Fetch-Site", "cross-site"), "same-site": header("Sec-Fetch-Site", "same-site"),
+	for name, e := range map[string]Edit{
+		"cross-site": Header("Sec-Fetch-Site", "cross-site"), "same-site": Header("Sec-Fetch-Site", "same-site"),
 		"origin null":  func(r *http.Request) { r.Header.Del("Sec-Fetch-Site"); r.Header.Set("Origin", "null") },
 		"other origin": func(r *http.Request) { r.Header.Del("Sec-Fetch-Site"); r.Header.Set("Origin", "https://evil.example") },
 		"sub-domain": func(r *http.Request) {
@@ -177,40 +178,40 @@ func TestAttack_WEB_02(t *testing.T) {
 		"other port": func(r *http.Request) { r.Header.Del("Sec-Fetch-Site"); r.Header.Set("Origin", "https://ca.example") },
 	} {
 		for _, p := range []string{path, "/console/sign-out", "/console/sign-in", "/console/language"} {
-			if w := v.do("POST", p, good, e); w.Code != 403 {
+			if w := v.Do("POST", p, good, e); w.Code != 403 {
 				t.Errorf("%s %s: %d", name, p, w.Code)
 			}
 		}
 	}
 	for name, token := range map[string]string{"none": "", "another session's": theirs["form_token"], "cut": mine["form_token"][:63]} {
-		if w := v.post(path, "form_token", token, "serial", c.Serial, "digest", digest(c), "reason", "superseded"); w.Code != 403 {
+		if w := v.Post(path, "form_token", token, "serial", c.Serial, "digest", Digest(c), "reason", "superseded"); w.Code != 403 {
 			t.Errorf("token %s: %d", name, w.Code)
 		}
 	}
 	for _, m := range []string{"GET", "HEAD", "PUT", "DELETE", "PATCH", "OPTIONS", "TRACE"} {
-		w := v.do(m, path+"?"+good, good)
+		w := v.Do(m, path+"?"+good, good)
 		if want := map[bool]int{true: 200, false: 405}[m == "GET" || m == "HEAD"]; w.Code != want {
 			t.Errorf("%s: %d", m, w.Code)
 		}
 	}
-	if w := v.get("/console/sign-out"); w.Code != 405 || w.Header().Get("Allow") != "POST" {
+	if w := v.Get("/console/sign-out"); w.Code != 405 || w.Header().Get("Allow") != "POST" {
 		t.Errorf("GET sign-out: %d", w.Code)
 	}
 	for _, ct := range []string{"text/plain", "application/json", "multipart/form-data; boundary=x", ""} {
-		if w := v.do("POST", path, good, header("Content-Type", ct)); w.Code != 415 {
+		if w := v.Do("POST", path, good, Header("Content-Type", ct)); w.Code != 415 {
 			t.Errorf("%q: %d", ct, w.Code)
 		}
 	}
-	if w := v.do("POST", path, good+"&x="+strings.Repeat("a", 17000)); w.Code != 413 {
+	if w := v.Do("POST", path, good+"&x="+strings.Repeat("a", 17000)); w.Code != 413 {
 		t.Errorf("long body: %d", w.Code)
 	}
-	if len(f.ca.revocations()) != 0 {
-		t.Fatalf("something was revoked: %v", f.ca.revocations())
+	if len(f.CA.Revocations()) != 0 {
+		t.Fatalf("something was revoked: %v", f.CA.Revocations())
 	}
-	if w := f.visitor().do("POST", path, good); w.Code != 303 || !strings.HasPrefix(w.Header().Get("Location"), "/console/sign-in") {
+	if w := f.NewVisitor().Do("POST", path, good); w.Code != 303 || !strings.HasPrefix(w.Header().Get("Location"), "/console/sign-in") {
 		t.Errorf("without a session: %d", w.Code)
 	}
-	if w := v.do("POST", path, good); w.Code != 303 || len(f.ca.revocations()) != 1 {
+	if w := v.Do("POST", path, good); w.Code != 303 || len(f.CA.Revocations()) != 1 {
 		t.Errorf("the good one: %d", w.Code)
 	}
 }
@@ -218,64 +219,64 @@ func TestAttack_WEB_02(t *testing.T) {
 // A session begins at sign-in with a new id and ends permanently: even when its officer leaves the roster, or changes there,
 // and at step-up, where the old id is invalid at once.
 func TestAttack_WEB_03(t *testing.T) {
-	f := filled(t)
-	ada := keyOf()["ada"]
-	v := f.visitor()
+	f := Filled(t)
+	ada := Passkeys()["ada"]
+	v := f.NewVisitor()
 	planted := strings.Repeat("ab", 32)
-	v.cookies[kit.CookieName] = planted
-	v.signIn(t, ada)
-	first := v.cookies[kit.CookieName]
+	v.Cookies[kit.CookieName] = planted
+	v.SignIn(t, ada)
+	first := v.Cookies[kit.CookieName]
 	if first == planted || len(first) != 64 {
 		t.Fatalf("the planted id stays: %q", first)
 	}
-	if f.open.holds(first) {
+	if f.Sessions.Holds(first) {
 		t.Error("the server keeps the id itself")
 	}
-	if f.open.count() != 1 {
-		t.Errorf("%d sessions", f.open.count())
+	if f.Sessions.Count() != 1 {
+		t.Errorf("%d sessions", f.Sessions.Count())
 	}
-	v.signIn(t, ada)
-	second := v.cookies[kit.CookieName]
-	if second == first || f.open.count() != 1 {
+	v.SignIn(t, ada)
+	second := v.Cookies[kit.CookieName]
+	if second == first || f.Sessions.Count() != 1 {
 		t.Error("signing in again keeps the old session")
 	}
-	stale := f.visitor()
+	stale := f.NewVisitor()
 	for _, id := range []string{first, planted, "", second[:63], second + "0", strings.ToUpper(second)} {
-		stale.cookies[kit.CookieName] = id
-		if w := stale.get("/console/keys"); w.Code != 303 {
+		stale.Cookies[kit.CookieName] = id
+		if w := stale.Get("/console/keys"); w.Code != 303 {
 			t.Errorf("id %q is good: %d", id, w.Code)
 		}
 	}
 	// Two cookies of the name: one was planted, so neither counts.
-	if w := v.get("/console/keys", func(r *http.Request) {
+	if w := v.Get("/console/keys", func(r *http.Request) {
 		r.AddCookie(&http.Cookie{Name: kit.CookieName, Value: planted})
 	}); w.Code != 303 {
 		t.Errorf("two cookies: %d", w.Code)
 	}
 	// A step-up leaves nothing of the old id and form token, and does not extend the session.
-	old := fields(v.get("/console/keys").Body.String())["form_token"]
-	f.pass(time.Minute)
-	w := v.post("/console/step-up", "form_token", old, "to", "keys", "assertion", ada.answer(v.challenge(t, "/console/step-up/options")))
-	third := v.cookies[kit.CookieName]
+	old := HiddenFields(v.Get("/console/keys").Body.String())["form_token"]
+	f.Advance(time.Minute)
+	w := v.Post("/console/step-up", "form_token", old, "to", "keys", "assertion", ada.Answer(v.Challenge(t, "/console/step-up/options")))
+	third := v.Cookies[kit.CookieName]
 	if w.Code != 303 || third == second || w.Header().Get("Location") != "/console/keys" {
 		t.Fatalf("step-up: %d %s", w.Code, w.Header().Get("Location"))
 	}
-	stale.cookies[kit.CookieName] = second
-	if w := stale.get("/console/keys"); w.Code != 303 {
+	stale.Cookies[kit.CookieName] = second
+	if w := stale.Get("/console/keys"); w.Code != 303 {
 		t.Errorf("the id from before the step-up is good: %d", w.Code)
 	}
-	formToken := fields(v.get("/console/keys").Body.String())["form_token"]
-	if w := v.post("/console/sign-out", "form_token", old); w.Code != 403 || formToken == old {
+	formToken := HiddenFields(v.Get("/console/keys").Body.String())["form_token"]
+	if w := v.Post("/console/sign-out", "form_token", old); w.Code != 403 || formToken == old {
 		t.Errorf("the form token from before the step-up is good: %d", w.Code)
 	}
-	if w := v.post("/console/sign-out", "form_token", formToken); w.Code != 303 || v.cookies[kit.CookieName] != "" {
+	if w := v.Post("/console/sign-out", "form_token", formToken); w.Code != 303 || v.Cookies[kit.CookieName] != "" {
 		t.Errorf("sign-out: %d", w.Code)
 	}
-	stale.cookies[kit.CookieName] = third
-	if w := stale.get("/console/keys"); w.Code != 303 || f.open.count() != 0 {
-		t.Errorf("after sign-out: %d, %d sessions", w.Code, f.open.count())
+	stale.Cookies[kit.CookieName] = third
+	if w := stale.Get("/console/keys"); w.Code != 303 || f.Sessions.Count() != 0 {
+		t.Errorf("after sign-out: %d, %d sessions", w.Code, f.Sessions.Count())
 	}
-	w = f.visitor().signIn(t, ada)
+	w = f.NewVisitor().SignIn(t, ada)
 	ck := w.Result().Cookies()[0]
 	if ck.Name != "__Host-chancery" || !ck.Secure || !ck.HttpOnly || ck.SameSite != http.SameSiteStrictMode ||
 		ck.Path != "/" || ck.Domain != "" {
@@ -289,52 +290,52 @@ func TestAttack_WEB_03(t *testing.T) {
 		"not there":      func(r *admin.Roster) { r.Officers = r.Officers[1:] },
 		"a name like it": func(r *admin.Roster) { r.Officers[0].Name = "Ada" },
 	} {
-		f := filled(t)
-		v, other := f.as(t, "ada"), f.as(t, "bob")
-		f.board.change(edit)
-		if w := v.get("/console/keys"); w.Code != 303 || f.open.count() != 1 {
-			t.Errorf("%s: %d, %d sessions", name, w.Code, f.open.count())
+		f := Filled(t)
+		v, other := f.As(t, "ada"), f.As(t, "bob")
+		f.Board.ChangeRoster(edit)
+		if w := v.Get("/console/keys"); w.Code != 303 || f.Sessions.Count() != 1 {
+			t.Errorf("%s: %d, %d sessions", name, w.Code, f.Sessions.Count())
 		}
-		if w := other.get("/console/keys"); w.Code != 200 && name != "another host" {
+		if w := other.Get("/console/keys"); w.Code != 200 && name != "another host" {
 			t.Errorf("%s signs bob out: %d", name, w.Code)
 		}
 	}
 	// A session of an unknown kind belongs to nobody.
-	v = f.as(t, "ada")
-	for id, one := range f.open.rows {
+	v = f.As(t, "ada")
+	for id, one := range f.Sessions.Rows {
 		one.Kind = "root"
-		f.open.rows[id] = one
+		f.Sessions.Rows[id] = one
 	}
-	if w := v.get("/console/keys"); w.Code != 303 {
+	if w := v.Get("/console/keys"); w.Code != 303 {
 		t.Errorf("a session of an unknown kind: %d", w.Code)
 	}
 }
 
 func TestSessionTimes(t *testing.T) {
-	f := filled(t)
-	v := f.signedIn(t)
+	f := Filled(t)
+	v := f.SignedIn(t)
 	for range 40 { // 10 h of use, 15 min at a time less a second
-		f.pass(sessions.IdleTimeout - time.Second)
-		if w := v.get("/console/keys"); w.Code != 200 {
-			if used := f.clock().Sub(start); used < sessions.MaxAge {
+		f.Advance(sessions.IdleTimeout - time.Second)
+		if w := v.Get("/console/keys"); w.Code != 200 {
+			if used := f.Clock().Sub(Start); used < sessions.MaxAge {
 				t.Fatalf("ended after %v", used)
 			}
 			break
 		}
 	}
-	if w := v.get("/console/keys"); w.Code != 303 {
+	if w := v.Get("/console/keys"); w.Code != 303 {
 		t.Error("a session has no end")
 	}
-	v = f.signedIn(t)
-	f.pass(sessions.IdleTimeout)
-	if w := v.get("/console/keys"); w.Code != 303 || w.Header().Get("Location") != "/console/sign-in?to=keys" {
+	v = f.SignedIn(t)
+	f.Advance(sessions.IdleTimeout)
+	if w := v.Get("/console/keys"); w.Code != 303 || w.Header().Get("Location") != "/console/sign-in?to=keys" {
 		t.Errorf("idle: %d %s", w.Code, w.Header().Get("Location"))
 	}
 	// What the page fetches on its own does not keep the session alive.
-	v = f.signedIn(t)
+	v = f.SignedIn(t)
 	for range 3 {
-		f.pass(sessions.IdleTimeout / 2)
-		if w := v.get("/console/live", header("HX-Request", "true")); w.Code == 204 {
+		f.Advance(sessions.IdleTimeout / 2)
+		if w := v.Get("/console/live", Header("HX-Request", "true")); w.Code == 204 {
 			if !strings.HasPrefix(w.Header().Get("HX-Redirect"), "/console/sign-in") {
 				t.Errorf("HX-Redirect %q", w.Header().Get("HX-Redirect"))
 			}
@@ -346,13 +347,13 @@ func TestSessionTimes(t *testing.T) {
 		t.Error("an open page keeps the session alive")
 	}
 	// Use is written at most once a minute.
-	v = f.signedIn(t)
-	before := f.open.writes
+	v = f.SignedIn(t)
+	before := f.Sessions.Writes
 	for range 50 {
-		f.pass(2 * time.Second)
-		v.get("/console/keys")
+		f.Advance(2 * time.Second)
+		v.Get("/console/keys")
 	}
-	if n := f.open.writes - before; n != 1 {
+	if n := f.Sessions.Writes - before; n != 1 {
 		t.Errorf("%d writes in 100 s", n)
 	}
 }
@@ -360,174 +361,176 @@ func TestSessionTimes(t *testing.T) {
 // WEB-09: all rejected passkeys get the same answer, whether known or not and whatever is wrong. A challenge is accepted
 // once, for its purpose, in its time, and from our pages.
 func TestAttack_WEB_09(t *testing.T) {
-	f := newFixture(t)
-	ada, unknown := keyOf()["ada"], newAuthenticator("ada")
-	v := f.visitor()
-	old := v.challenge(t, "/console/sign-in/options")
-	f.pass(signin.ChallengeTime)
-	fresh := func() []byte { return v.challenge(t, "/console/sign-in/options") }
+	f := NewFixture(t)
+	ada, unknown := Passkeys()["ada"], NewAuthenticator("ada")
+	v := f.NewVisitor()
+	old := v.Challenge(t, "/console/sign-in/options")
+	f.Advance(signin.ChallengeTime)
+	fresh := func() []byte { return v.Challenge(t, "/console/sign-in/options") }
 	changed := func(octet int) []byte { c := fresh(); c[octet]++; return c }
-	stepUp := func() []byte { return f.as(t, "ada").challenge(t, "/console/step-up/options") }
+	stepUp := func() []byte { return f.As(t, "ada").Challenge(t, "/console/step-up/options") }
 	var first string
 	n := 0
 	for name, answer := range map[string]func() string{
-		"unknown passkey": func() string { return unknown.answer(fresh()) },
+		"unknown passkey": func() string { return unknown.Answer(fresh()) },
 		"bad signature": func() string {
-			return ada.answer(fresh(), func(s *said) { s.signature = []byte{0x30, 6, 2, 1, 1, 2, 1, 1} })
+			return ada.Answer(fresh(), func(s *Assertion) { s.Signature = []byte{0x30, 6, 2, 1, 1, 2, 1, 1} })
 		},
-		"no signature":     func() string { return ada.answer(fresh(), func(s *said) { s.signature = []byte{} }) },
-		"another origin":   func() string { return ada.answer(fresh(), func(s *said) { s.origin = "https://evil.example" }) },
-		"a port more":      func() string { return ada.answer(fresh(), func(s *said) { s.origin = "https://ca.example" }) },
-		"plain http":       func() string { return ada.answer(fresh(), func(s *said) { s.origin = "http://ca.example:8443" }) },
-		"another RP":       func() string { return ada.answer(fresh(), func(s *said) { s.rp = "evil.example" }) },
-		"framed by others": func() string { return ada.answer(fresh(), func(s *said) { s.cross = true }) },
-		"not verified":     func() string { return ada.answer(fresh(), func(s *said) { s.flags = 1 }) },
-		"nobody there":     func() string { return ada.answer(fresh(), func(s *said) { s.flags = 4 }) },
-		"a new credential": func() string { return ada.answer(fresh(), func(s *said) { s.typ = "webauthn.create" }) },
-		"too old":          func() string { return ada.answer(old) },
-		"made up":          func() string { return ada.answer(make([]byte, 56)) },
-		"short":            func() string { return ada.answer(make([]byte, 32)) },
-		"none":             func() string { return ada.answer(nil) },
-		"changed":          func() string { return ada.answer(changed(55)) },
-		"longer life":      func() string { return ada.answer(changed(23)) },
-		"for a step-up":    func() string { return ada.answer(stepUp()) },
+		"no signature":     func() string { return ada.Answer(fresh(), func(s *Assertion) { s.Signature = []byte{} }) },
+		"another origin":   func() string { return ada.Answer(fresh(), func(s *Assertion) { s.Origin = "https://evil.example" }) },
+		"a port more":      func() string { return ada.Answer(fresh(), func(s *Assertion) { s.Origin = "https://ca.example" }) },
+		"plain http":       func() string { return ada.Answer(fresh(), func(s *Assertion) { s.Origin = "http://ca.example:8443" }) },
+		"another RP":       func() string { return ada.Answer(fresh(), func(s *Assertion) { s.RP = "evil.example" }) },
+		"framed by others": func() string { return ada.Answer(fresh(), func(s *Assertion) { s.CrossOrigin = true }) },
+		"not verified":     func() string { return ada.Answer(fresh(), func(s *Assertion) { s.Flags = 1 }) },
+		"nobody there":     func() string { return ada.Answer(fresh(), func(s *Assertion) { s.Flags = 4 }) },
+		"a new credential": func() string { return ada.Answer(fresh(), func(s *Assertion) { s.Type = "webauthn.create" }) },
+		"too old":          func() string { return ada.Answer(old) },
+		"made up":          func() string { return ada.Answer(make([]byte, 56)) },
+		"short":            func() string { return ada.Answer(make([]byte, 32)) },
+		"none":             func() string { return ada.Answer(nil) },
+		"changed":          func() string { return ada.Answer(changed(55)) },
+		"longer life":      func() string { return ada.Answer(changed(23)) },
+		"for a step-up":    func() string { return ada.Answer(stepUp()) },
 		"a vote": func() string {
-			return ada.answer(func() []byte { d := admin.ApprovalDigest(admin.Approve, []byte("x")); return d[:] }())
+			return ada.Answer(func() []byte { d := admin.ApprovalDigest(admin.Approve, []byte("x")); return d[:] }())
 		},
-		"another's handle": func() string { return (&authenticator{ada.key, unknown.ID, ada.Passkey}).answer(fresh()) },
-		"no JSON":          func() string { return "x" }, "empty": func() string { return "" }, "an array": func() string { return "[]" },
+		"another's handle": func() string {
+			return (&Authenticator{Key: ada.Key, Handle: unknown.ID, Passkey: ada.Passkey}).Answer(fresh())
+		},
+		"no JSON": func() string { return "x" }, "empty": func() string { return "" }, "an array": func() string { return "[]" },
 		"null": func() string { return "null" },
 	} {
 		n++
-		v.addr = fmt.Sprintf("198.51.100.%d:1", n)
-		w := v.post("/console/sign-in", "assertion", answer(), "to", "")
+		v.Addr = fmt.Sprintf("198.51.100.%d:1", n)
+		w := v.Post("/console/sign-in", "assertion", answer(), "to", "")
 		body := requestID.ReplaceAllString(w.Body.String(), "")
 		if first == "" {
 			first = body
 		}
-		if w.Code != 401 || body != first || len(v.cookies) != 0 {
+		if w.Code != 401 || body != first || len(v.Cookies) != 0 {
 			t.Errorf("%s: %d", name, w.Code)
 		}
 	}
 	// Replay: the challenge is spent, also with another signature over it.
-	v.addr = "192.0.2.99:1"
+	v.Addr = "192.0.2.99:1"
 	c := fresh()
-	answer := ada.answer(c)
-	if w := v.post("/console/sign-in", "assertion", answer, "to", ""); w.Code != 303 {
+	answer := ada.Answer(c)
+	if w := v.Post("/console/sign-in", "assertion", answer, "to", ""); w.Code != 303 {
 		t.Fatalf("the good one: %d %s", w.Code, w.Body)
 	}
-	for _, again := range []string{answer, ada.answer(c)} {
-		thief := f.visitor()
-		if w := thief.post("/console/sign-in", "assertion", again, "to", ""); w.Code != 401 || len(thief.cookies) != 0 {
+	for _, again := range []string{answer, ada.Answer(c)} {
+		thief := f.NewVisitor()
+		if w := thief.Post("/console/sign-in", "assertion", again, "to", ""); w.Code != 401 || len(thief.Cookies) != 0 {
 			t.Errorf("a challenge was taken twice: %d", w.Code)
 		}
 	}
 	// The options say the same to everyone, and name no credential.
-	w := f.visitor().get("/console/sign-in/options")
+	w := f.NewVisitor().Get("/console/sign-in/options")
 	if strings.Contains(w.Body.String(), "allowCredentials") || w.Header().Get("Content-Type") != "application/json" ||
 		w.Header().Get("Cache-Control") != "no-store" {
 		t.Errorf("options: %s %v", w.Body, w.Header())
 	}
 	// Another officer's passkey does not step up.
-	s := f.as(t, "bob")
-	form := fields(s.get("/console/step-up").Body.String())
-	if w := s.post("/console/step-up", "form_token", form["form_token"],
-		"to", "", "assertion", ada.answer(s.challenge(t, "/console/step-up/options"))); w.Code != 401 {
+	s := f.As(t, "bob")
+	form := HiddenFields(s.Get("/console/step-up").Body.String())
+	if w := s.Post("/console/step-up", "form_token", form["form_token"],
+		"to", "", "assertion", ada.Answer(s.Challenge(t, "/console/step-up/options"))); w.Code != 401 {
 		t.Errorf("ada's passkey steps bob's session up: %d", w.Code)
 	}
 	// Neither does a challenge of another session.
-	other := f.as(t, "bob")
-	if w := s.post("/console/step-up", "form_token", form["form_token"],
-		"to", "", "assertion", keyOf()["bob"].answer(other.challenge(t, "/console/step-up/options"))); w.Code != 401 {
+	other := f.As(t, "bob")
+	if w := s.Post("/console/step-up", "form_token", form["form_token"],
+		"to", "", "assertion", Passkeys()["bob"].Answer(other.Challenge(t, "/console/step-up/options"))); w.Code != 401 {
 		t.Errorf("a challenge of another session: %d", w.Code)
 	}
 }
 
 // Failed passkey attempts are limited per address.
 func TestSignInIsLimited(t *testing.T) {
-	f := newFixture(t)
-	ada, unknown := keyOf()["ada"], newAuthenticator("ada")
-	v := f.visitor()
+	f := NewFixture(t)
+	ada, unknown := Passkeys()["ada"], NewAuthenticator("ada")
+	v := f.NewVisitor()
 	for range signin.AttemptLimit {
-		if w := v.signIn(t, unknown); w.Code != 401 {
+		if w := v.SignIn(t, unknown); w.Code != 401 {
 			t.Errorf("%d", w.Code)
 		}
 	}
-	for _, a := range []*authenticator{ada, unknown} {
-		if w := v.signIn(t, a); w.Code != 429 || w.Header().Get("Retry-After") == "" {
+	for _, a := range []*Authenticator{ada, unknown} {
+		if w := v.SignIn(t, a); w.Code != 429 || w.Header().Get("Retry-After") == "" {
 			t.Errorf("after %d failures: %d", signin.AttemptLimit, w.Code)
 		}
 	}
 	for _, addr := range []string{"[2001:db8::1]:1", "[2001:db8::ffff]:2", "[2001:db8:0:0:1::]:3"} { // one /64
-		v.addr = addr
+		v.Addr = addr
 		for range 3 {
-			v.signIn(t, unknown)
+			v.SignIn(t, unknown)
 		}
 	}
-	if w := v.signIn(t, ada); w.Code != 429 {
+	if w := v.SignIn(t, ada); w.Code != 429 {
 		t.Errorf("a /64 has %d attempts and more: %d", signin.AttemptLimit, w.Code)
 	}
-	v.addr = "192.0.2.8:1"
+	v.Addr = "192.0.2.8:1"
 	for range 12 { // success does not count
-		if w := v.signIn(t, ada); w.Code != 303 {
+		if w := v.SignIn(t, ada); w.Code != 303 {
 			t.Fatalf("another address: %d", w.Code)
 		}
 	}
-	v.addr = "192.0.2.7:1"
-	f.pass(signin.AttemptWindow)
-	if w := v.signIn(t, ada); w.Code != 303 {
+	v.Addr = "192.0.2.7:1"
+	f.Advance(signin.AttemptWindow)
+	if w := v.SignIn(t, ada); w.Code != 303 {
 		t.Errorf("after the window: %d", w.Code)
 	}
-	if log := f.logged.String(); !strings.Contains(log, "failed sign-in") {
+	if log := f.Logged.String(); !strings.Contains(log, "failed sign-in") {
 		t.Error("the log has no failures")
 	}
 }
 
 // Fields that a form does not have are refused, not ignored; so are duplicates.
 func TestAttack_WEB_07(t *testing.T) {
-	f := filled(t)
-	v := f.signedIn(t)
-	c := f.ca.certs[0]
+	f := Filled(t)
+	v := f.SignedIn(t)
+	c := f.CA.Certs[0]
 	path := "/console/certificates/" + c.Serial + "/revoke"
-	h := fields(v.get(path).Body.String())
-	good := form("form_token", h["form_token"], "serial", c.Serial, "digest", digest(c), "reason", "superseded")
+	h := HiddenFields(v.Get(path).Body.String())
+	good := Form("form_token", h["form_token"], "serial", c.Serial, "digest", Digest(c), "reason", "superseded")
 	for _, extra := range []string{
 		"&role=admin", "&requester=acme:1", "&issuer=root", "&reason=keyCompromise", "&serial=" + c.Serial, "&Serial=x", "&at=0",
 		"&approved=true", "&token=x", "&x;y", "&%zz",
 	} {
-		if w := v.do("POST", path, good+extra); w.Code != 400 {
+		if w := v.Do("POST", path, good+extra); w.Code != 400 {
 			t.Errorf("%s: %d", extra, w.Code)
 		}
 	}
-	if w := v.do("POST", path+"?reason=superseded", strings.Replace(good, "reason=superseded", "reason=", 1)); w.Code != 422 {
+	if w := v.Do("POST", path+"?reason=superseded", strings.Replace(good, "reason=superseded", "reason=", 1)); w.Code != 422 {
 		t.Errorf("a field from the query: %d", w.Code)
 	}
-	if w := f.visitor().post("/console/sign-in", "assertion", "x", "admin", "1"); w.Code != 400 {
+	if w := f.NewVisitor().Post("/console/sign-in", "assertion", "x", "admin", "1"); w.Code != 400 {
 		t.Errorf("sign-in with a field more: %d", w.Code)
 	}
-	if len(f.ca.revocations()) != 0 {
-		t.Errorf("revoked: %v", f.ca.revocations())
+	if len(f.CA.Revocations()) != 0 {
+		t.Errorf("revoked: %v", f.CA.Revocations())
 	}
 }
 
 // Every redirect leads to a page of the console.
 func TestAttack_WEB_12(t *testing.T) {
-	f := filled(t)
-	v := f.signedIn(t)
+	f := Filled(t)
+	v := f.SignedIn(t)
 	ours := regexp.MustCompile(`^/console/[a-z0-9/?=%&-]*$`)
 	for _, to := range []string{
 		"//evil.example", `/\evil.example`, "https:evil.example", "https://evil.example", "javascript:alert(1)", "/console/../../evil",
 		"certificate://evil", "certificate:4f2a\r\nLocation: //evil", "\x00", "hsm",
 	} {
-		out := f.visitor()
+		out := f.NewVisitor()
 		for name, w := range map[string]*httptest.ResponseRecorder{
-			"language": v.post("/console/language", "lang", "en", "to", to),
-			"sign-in": out.post("/console/sign-in", "assertion", keyOf()["ada"].answer(out.challenge(t, "/console/sign-in/options")),
+			"language": v.Post("/console/language", "lang", "en", "to", to),
+			"sign-in": out.Post("/console/sign-in", "assertion", Passkeys()["ada"].Answer(out.Challenge(t, "/console/sign-in/options")),
 				"to", to),
-			"step-up": v.post("/console/step-up", "form_token", fields(v.get("/console/step-up").Body.String())["form_token"],
-				"assertion", keyOf()["ada"].answer(v.challenge(t, "/console/step-up/options")), "to", to),
-			"signed-in": v.get("/console/signed-in?" + form("to", to)),
-			"page":      v.get("/console/sign-in?" + form("to", to)),
+			"step-up": v.Post("/console/step-up", "form_token", HiddenFields(v.Get("/console/step-up").Body.String())["form_token"],
+				"assertion", Passkeys()["ada"].Answer(v.Challenge(t, "/console/step-up/options")), "to", to),
+			"signed-in": v.Get("/console/signed-in?" + Form("to", to)),
+			"page":      v.Get("/console/sign-in?" + Form("to", to)),
 		} {
 			if loc := w.Header().Get("Location"); w.Code != 303 || !ours.MatchString(loc) || strings.Contains(loc, "evil") {
 				t.Errorf("%s to %q: %d %q", name, to, w.Code, loc)
@@ -538,24 +541,24 @@ func TestAttack_WEB_12(t *testing.T) {
 		"//evil.example", "/console//evil.example", "/console/..//evil.example", "/console/./hsm", "/console/hsm/",
 		"/console/%2f%2fevil.example", "/console/certificates/%2f%2fevil.example", "/consolex", "/", "/console/hsm/../keys",
 	} {
-		for _, who := range []*visitor{v, f.visitor()} {
-			if w := who.do("GET", "/console/", "", func(r *http.Request) { r.URL.Path, r.RequestURI = p, p }); w.Code != 404 &&
+		for _, who := range []*Visitor{v, f.NewVisitor()} {
+			if w := who.Do("GET", "/console/", "", func(r *http.Request) { r.URL.Path, r.RequestURI = p, p }); w.Code != 404 &&
 				!ours.MatchString(w.Header().Get("Location")) {
 				t.Errorf("%s: %d %s", p, w.Code, w.Header().Get("Location"))
 			}
 		}
 	}
-	w := f.visitor().get("/console/certificates/" + f.ca.certs[0].Serial)
-	if w.Header().Get("Location") != "/console/sign-in?to=certificate%3A"+f.ca.certs[0].Serial {
+	w := f.NewVisitor().Get("/console/certificates/" + f.CA.Certs[0].Serial)
+	if w.Header().Get("Location") != "/console/sign-in?to=certificate%3A"+f.CA.Certs[0].Serial {
 		t.Errorf("sign-in does not lead back: %s", w.Header().Get("Location"))
 	}
 }
 
 // Every answer says what it is and may do nothing else.
 func TestAttack_WEB_17(t *testing.T) {
-	f := filled(t)
-	v := f.signedIn(t)
-	c := "/console/certificates/" + f.ca.certs[0].Serial
+	f := Filled(t)
+	v := f.SignedIn(t)
+	c := "/console/certificates/" + f.CA.Certs[0].Serial
 	for path, want := range map[string]string{
 		c + "/certificate.pem": "application/x-pem-file", c + "/chain.pem": "application/x-pem-file",
 		c + "/certificate.cer":       "application/pkix-cert",
@@ -564,7 +567,7 @@ func TestAttack_WEB_17(t *testing.T) {
 		"/console/live": "text/html; charset=utf-8",
 	} {
 		for _, m := range []string{"GET", "HEAD"} {
-			w := v.do(m, path, "")
+			w := v.Do(m, path, "")
 			h := w.Header()
 			if h.Get("Content-Type") != want || h.Get("X-Content-Type-Options") != "nosniff" || h.Get("Cache-Control") != "no-store" ||
 				h.Get("Content-Security-Policy") != console.Policy {
@@ -576,18 +579,18 @@ func TestAttack_WEB_17(t *testing.T) {
 			}
 		}
 	}
-	if body := v.get(c + "/chain.pem").Body.String(); strings.Count(body, "BEGIN CERTIFICATE") != 2 {
+	if body := v.Get(c + "/chain.pem").Body.String(); strings.Count(body, "BEGIN CERTIFICATE") != 2 {
 		t.Errorf("chain: %s", body)
 	}
 	// No route but the public ones answers without a session.
 	for _, r := range f.Routes() {
-		p := strings.NewReplacer("{$}", "", "{serial}", f.ca.certs[0].Serial, "{index}", "1", "{file}", "x", "{id}", "00112233445566aa").
+		p := strings.NewReplacer("{$}", "", "{serial}", f.CA.Certs[0].Serial, "{index}", "1", "{file}", "x", "{id}", "00112233445566aa").
 			Replace(r.Path)
 		m := "GET"
 		if !r.Get {
 			m = "POST"
 		}
-		w := f.visitor().do(m, p, "")
+		w := f.NewVisitor().Do(m, p, "")
 		if !r.Public && !r.SignedIn && !r.Permission.Known() {
 			t.Errorf("%s does not say who may use it", r.Path)
 		}
@@ -599,35 +602,35 @@ func TestAttack_WEB_17(t *testing.T) {
 
 // No page can be framed, and the form revokes what its page showed or nothing.
 func TestAttack_WEB_18(t *testing.T) {
-	f := filled(t)
-	v := f.signedIn(t)
-	a, b := f.ca.certs[0], f.ca.certs[1]
-	for _, p := range append(f.paths(), "/console/nothing") {
-		if h := v.get(p).Header(); !strings.Contains(h.Get("Content-Security-Policy"), "frame-ancestors 'none'") ||
+	f := Filled(t)
+	v := f.SignedIn(t)
+	a, b := f.CA.Certs[0], f.CA.Certs[1]
+	for _, p := range append(pagePaths(f), "/console/nothing") {
+		if h := v.Get(p).Header(); !strings.Contains(h.Get("Content-Security-Policy"), "frame-ancestors 'none'") ||
 			h.Get("X-Frame-Options") != "DENY" {
 			t.Errorf("%s can be framed", p)
 		}
 	}
-	h := fields(v.get("/console/certificates/" + a.Serial + "/revoke").Body.String())
-	if h["serial"] != a.Serial || h["digest"] != digest(a) {
+	h := HiddenFields(v.Get("/console/certificates/" + a.Serial + "/revoke").Body.String())
+	if h["serial"] != a.Serial || h["digest"] != Digest(a) {
 		t.Fatalf("the form does not say what it shows: %v", h)
 	}
 	for name, w := range map[string]*httptest.ResponseRecorder{
-		"shows A, posts B": v.post("/console/certificates/"+b.Serial+"/revoke", "form_token", h["form_token"], "serial", a.Serial,
-			"digest", digest(a), "reason", "superseded"),
-		"B's serial, A bytes": v.post("/console/certificates/"+b.Serial+"/revoke", "form_token", h["form_token"], "serial", b.Serial,
-			"digest", digest(a), "reason", "superseded"),
-		"no serial": v.post("/console/certificates/"+b.Serial+"/revoke", "form_token", h["form_token"], "digest", digest(b),
+		"shows A, posts B": v.Post("/console/certificates/"+b.Serial+"/revoke", "form_token", h["form_token"], "serial", a.Serial,
+			"digest", Digest(a), "reason", "superseded"),
+		"B's serial, A bytes": v.Post("/console/certificates/"+b.Serial+"/revoke", "form_token", h["form_token"], "serial", b.Serial,
+			"digest", Digest(a), "reason", "superseded"),
+		"no serial": v.Post("/console/certificates/"+b.Serial+"/revoke", "form_token", h["form_token"], "digest", Digest(b),
 			"reason", "superseded"),
-		"no digest": v.post("/console/certificates/"+b.Serial+"/revoke", "form_token", h["form_token"], "serial", b.Serial,
+		"no digest": v.Post("/console/certificates/"+b.Serial+"/revoke", "form_token", h["form_token"], "serial", b.Serial,
 			"reason", "superseded"),
 	} {
 		if w.Code != 409 {
 			t.Errorf("%s: %d", name, w.Code)
 		}
 	}
-	if len(f.ca.revocations()) != 0 {
-		t.Errorf("revoked: %v", f.ca.revocations())
+	if len(f.CA.Revocations()) != 0 {
+		t.Errorf("revoked: %v", f.CA.Revocations())
 	}
 }
 
@@ -649,9 +652,9 @@ func TestAttack_WEB_19(t *testing.T) {
 	}
 	for _, s := range []string{"safe\u202egnp.exe", "x\u2066\u2069y", long, "\u200f\u061c"} {
 		f := poisoned(t, s)
-		v := f.signedIn(t)
-		for _, p := range f.poisonedPaths("q") {
-			body := v.get(p).Body.String()
+		v := f.SignedIn(t)
+		for _, p := range poisonedPaths(f, "q") {
+			body := v.Get(p).Body.String()
 			if strings.ContainsAny(body, "\u202e\u2066\u2069\u200f\u061c\u200b") {
 				t.Errorf("%s shows bidi controls as they are", p)
 			}
@@ -660,10 +663,29 @@ func TestAttack_WEB_19(t *testing.T) {
 			}
 		}
 		// The digest is shown beside the name.
-		c := f.ca.certs[0]
-		if body := v.get("/console/certificates/" + c.Serial + "/revoke").Body.String(); !strings.Contains(
-			strings.ToLower(strings.ReplaceAll(body, ":", "")), digest(c)) {
+		c := f.CA.Certs[0]
+		if body := v.Get("/console/certificates/" + c.Serial + "/revoke").Body.String(); !strings.Contains(
+			strings.ToLower(strings.ReplaceAll(body, ":", "")), Digest(c)) {
 			t.Error("no digest beside the name")
+		}
+	}
+}
+
+// WEB-06: someone who may see one key is not told how many there are.
+func TestAttack_WEB_06_Count(t *testing.T) {
+	f := Filled(t)
+	f.Keys = append(f.Keys, hsmstore.KeyInfo{
+		KeyRecord: hsmstore.KeyRecord{Name: "release", Purpose: audit.PurposeCode, State: hsmstore.KeyUsable, SPKI: []byte("release")},
+	})
+	f.Board.ChangeRoster(func(r *admin.Roster) {
+		r.Officers[4].Roles = []admin.Assignment{{Role: admin.CryptoOfficer, Key: "release"}}
+	})
+	v := f.As(t, "eve")
+	for _, path := range []string{"/console/", "/console/live"} {
+		body := v.Get(path).Body.String()
+		m := regexp.MustCompile(`(?s)href="/console/keys"><span class="label">[^<]*</span><b>([^<]*)</b>`).FindStringSubmatch(body)
+		if m == nil || m[1] != "1" {
+			t.Errorf("ATTACK WORKED: %s shows the number of all keys: %q", path, m)
 		}
 	}
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/chromedp/chromedp"
 
 	"chancery/test/kit/browse"
+	. "chancery/test/kit/consoletest"
 )
 
 // axe is axe-core (MPL-2.0), see VENDOR; only tests use it.
@@ -29,7 +30,7 @@ var layout string
 func TestBrowserAxe(t *testing.T) {
 	browser := browse.Chromium(t)
 	f, base := serveFilled(t)
-	paths := f.pages(t)
+	paths := everyPage(t, f)
 	for lang, scheme := range map[string]string{"en": "light", "ja": "dark"} {
 		t.Run(lang+" "+scheme, func(t *testing.T) {
 			t.Parallel()
@@ -83,23 +84,23 @@ var answers = []struct{ page, fill, button, shows string }{
 	{"/console/acme/accounts", `document.querySelector('.tick-all').click()`, ".selection button", "#ticked"},
 	{"/console/keys", `sessionStorage.setItem('unsaved ada x', '/console/')`, "#sign-out", "#unsaved-keys"},
 	{"/console/backups", ``, "button[data-verify]", "#checks"},
-	{"/console/acme/orders/" + acmeID, ``, "button.test", "#tested"},
+	{"/console/acme/orders/" + ACMEID, ``, "button.test", "#tested"},
 }
 
-// pages returns the pages of a filled console: one of each route, so that nobody has to think of a new one, and of those that
+// everyPage returns the pages of a filled console: one of each route, so that nobody has to think of a new one, and of those that
 // its tests name the ones that have something on them which no page before has.
-func (f *fixture) pages(t *testing.T) (out []string) {
+func everyPage(t *testing.T, f *Fixture) (out []string) {
 	t.Helper()
-	mux, all := http.NewServeMux(), f.paths()
+	mux, all := http.NewServeMux(), pagePaths(f)
 	for _, r := range f.Routes() {
 		mux.HandleFunc(r.Path, func(http.ResponseWriter, *http.Request) {})
 		if r.Get && !strings.HasSuffix(r.Path, "/events") {
-			all = append(all, f.on(r.Path))
+			all = append(all, f.FillPath(r.Path))
 		}
 	}
-	v, routes, parts := f.as(t, "ada"), map[string]bool{}, map[string]bool{}
+	v, routes, parts := f.As(t, "ada"), map[string]bool{}, map[string]bool{}
 	for _, path := range all {
-		w := v.get(path)
+		w := v.Get(path)
 		if w.Code != 200 || !strings.Contains(w.Body.String(), "<html") {
 			continue
 		}
@@ -147,11 +148,11 @@ func (tb *tab) violations(t *testing.T, scheme, page string) {
 }
 
 // keepFresh counts as a passkey confirmation in all sessions, so that a slow run sees the dangerous pages, not the step-up.
-func (f *fixture) keepFresh() {
-	f.open.mu.Lock()
-	defer f.open.mu.Unlock()
-	for id, s := range f.open.rows {
+func keepFresh(f *Fixture) {
+	f.Sessions.Mu.Lock()
+	defer f.Sessions.Mu.Unlock()
+	for id, s := range f.Sessions.Rows {
 		s.Authenticated = time.Now().Add(24 * time.Hour)
-		f.open.rows[id] = s
+		f.Sessions.Rows[id] = s
 	}
 }

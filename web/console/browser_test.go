@@ -26,6 +26,7 @@ import (
 	"chancery/ca"
 	"chancery/test/kit/await"
 	"chancery/test/kit/browse"
+	. "chancery/test/kit/consoletest"
 	"chancery/test/kit/tier"
 	"chancery/web/console/kit"
 )
@@ -162,15 +163,16 @@ func (tb *tab) signIn(t *testing.T, base string) {
 }
 
 // withSessions adds a route for tests to a console: it makes a session without a passkey.
-func (f *fixture) withSessions(t *testing.T) http.Handler {
+func withSessions(t *testing.T, f *Fixture) http.Handler {
 	mux := http.NewServeMux()
-	mux.Handle("/", f.handler)
+	mux.Handle("/", f.HTTP)
 	mux.HandleFunc("/test/session", func(w http.ResponseWriter, r *http.Request) {
 		http.SetCookie(w, &http.Cookie{
-			Name: kit.CookieName, Value: f.session(t, f.cfg.Board, f.cfg.Sessions, r.URL.Query().Get("as")), Path: "/", Secure: true,
+			Name: kit.CookieName, Value: f.Session(t, f.Backend.Board, f.Backend.Sessions, r.URL.Query().Get("as")), Path: "/",
+			Secure:   true,
 			HttpOnly: true, SameSite: http.SameSiteStrictMode,
 		})
-		f.keepFresh()
+		keepFresh(f)
 		http.Redirect(w, r, "/console/"+r.URL.Query().Get("to"), http.StatusSeeOther)
 	})
 	return mux
@@ -178,9 +180,9 @@ func (f *fixture) withSessions(t *testing.T) http.Handler {
 
 // serveFilled serves a filled console as http://localhost, where browsers keep
 // __Host- cookies without TLS.
-func serveFilled(t *testing.T) (*fixture, string) {
-	f := busy(t, func(f *fixture, c *backend) {
-		f.now, c.Dev, c.Now, c.RevokeAlone = time.Now().UTC(), true, time.Now, 20
+func serveFilled(t *testing.T) (*Fixture, string) {
+	f := Busy(t, func(f *Fixture, c *Backend) {
+		f.Now, c.Dev, c.Now, c.RevokeAlone = time.Now().UTC(), true, time.Now, 20
 		find := c.Ledger.Find
 		c.Ledger.Find = func(ctx context.Context, below uint64, filter audit.Filter, limit int) (audit.FoundPage, error) {
 			if filter.Actor == "acme:4821" && below > 100 { // as if the time were up
@@ -189,7 +191,7 @@ func serveFilled(t *testing.T) (*fixture, string) {
 			return find(ctx, below, filter, limit)
 		}
 	})
-	srv := httptest.NewServer(f.withSessions(t))
+	srv := httptest.NewServer(withSessions(t, f))
 	ctx, stop := context.WithCancel(context.Background())
 	t.Cleanup(srv.Close)
 	t.Cleanup(stop) // before Close, which waits for streams
@@ -204,7 +206,7 @@ func TestBrowser(t *testing.T) {
 
 	t.Run("find and revoke", func(t *testing.T) {
 		tb := newTab(t, browser, "en")
-		c := f.ca.certs[len(f.ca.certs)-1] // tea.corp.example
+		c := f.CA.Certs[len(f.CA.Certs)-1] // tea.corp.example
 		tb.signIn(t, base)
 		tb.open(t, base+"/console/certificates")
 		tb.do(t, browse.Until(`document.querySelectorAll('#results tbody tr').length === 50`), eval(
@@ -224,7 +226,7 @@ func TestBrowser(t *testing.T) {
 		if state := get(t, tb, browse.Text("#state")); !strings.Contains(state, "Revoked") {
 			t.Errorf("state %q", state)
 		}
-		if got := f.ca.revocations(); len(got) != 1 || got[0].Serial != c.Serial || got[0].Reason != ca.KeyCompromise {
+		if got := f.CA.Revocations(); len(got) != 1 || got[0].Serial != c.Serial || got[0].Reason != ca.KeyCompromise {
 			t.Errorf("asked for %+v", got)
 		}
 		tb.clean(t)
@@ -240,7 +242,7 @@ func TestBrowser(t *testing.T) {
 		tb.do(t, press("?", ""), browse.Shown("#help"), browse.Click("#help button"),
 			browse.Until(`!document.getElementById('help').open`),
 			press("g c", ""), browse.Shown("#results"), press("j j k", ""))
-		first := f.ca.certs[len(f.ca.certs)-1].Serial
+		first := f.CA.Certs[len(f.CA.Certs)-1].Serial
 		if at := get(t, tb, chromedp.Evaluate[string](`document.activeElement.href`)); !strings.HasSuffix(at, first) {
 			t.Errorf("j, j, k lead to %s, not to %s", at, first)
 		}
@@ -292,7 +294,7 @@ func TestBrowser(t *testing.T) {
 		tb.do(t, browse.Until(`document.querySelector('#live').dataset.live === 'on'`))
 		const chart = `document.querySelector('[data-member=hsm-a] .line').getAttribute('d')`
 		tb.do(t, browse.Until("window.before = "+chart))
-		f.cluster.sign("hsm-a", 900) // the chart moves without the page being loaded again
+		f.Cluster.CountSignatures("hsm-a", 900) // the chart moves without the page being loaded again
 		tb.do(t, browse.Until("window.before && window.before !== "+chart))
 		other := newTab(t, browser, "en")
 		other.signIn(t, base)
@@ -300,7 +302,7 @@ func TestBrowser(t *testing.T) {
 		other.do(t, browse.Click(`a[href$="/hsm-b/drain"]`), browse.Shown("#reason"),
 			chromedp.SendKeys("#reason", "new firmware"), browse.Click("#do-act"), browse.Shown(`a[href$="/hsm-b/admit"]`))
 		tb.do(t, browse.Shown(`[data-member=hsm-b][data-state=warn]`))
-		if did := f.cluster.done(); !slices.Contains(did, "drain hsm-b officer:ada: new firmware") {
+		if did := f.Cluster.Done(); !slices.Contains(did, "drain hsm-b officer:ada: new firmware") {
 			t.Errorf("%v", did)
 		}
 		other.do(t, browse.Click(`a[href$="/hsm-b/admit"]`), browse.Shown("#reason"), chromedp.SendKeys("#reason", "done"),
@@ -335,7 +337,7 @@ func TestScreenshots(t *testing.T) {
 	}
 	browser := browse.Chromium(t)
 	f, base := serveFilled(t)
-	paths := append(f.pages(t), "/console/ledger/find?key=issuing", "/console/nothing")
+	paths := append(everyPage(t, f), "/console/ledger/find?key=issuing", "/console/nothing")
 	for _, as := range []struct {
 		lang, scheme string
 		width        int64

@@ -15,6 +15,7 @@ import (
 	"chancery/audit"
 	"chancery/hsmstore"
 	"chancery/test/kit/await"
+	. "chancery/test/kit/consoletest"
 	"chancery/web/console"
 	"chancery/web/console/kit"
 )
@@ -28,14 +29,14 @@ type follower struct {
 }
 
 // follow opens a stream as a browser with this session does.
-func follow(t *testing.T, srv *httptest.Server, v *visitor, topics, last string) *follower {
+func follow(t *testing.T, srv *httptest.Server, v *Visitor, topics, last string) *follower {
 	t.Helper()
 	ctx, stop := context.WithCancel(t.Context())
-	r, err := http.NewRequestWithContext(ctx, "GET", srv.URL+"/console/events?"+form("on", topics), nil)
+	r, err := http.NewRequestWithContext(ctx, "GET", srv.URL+"/console/events?"+Form("on", topics), nil)
 	if err != nil {
 		t.Fatal(err)
 	}
-	r.Header.Set("Cookie", kit.CookieName+"="+v.cookies[kit.CookieName])
+	r.Header.Set("Cookie", kit.CookieName+"="+v.Cookies[kit.CookieName])
 	if last != "" {
 		r.Header.Set("Last-Event-ID", last)
 	}
@@ -77,23 +78,23 @@ func (f *follower) next() (id, data string) {
 
 // A page hears of what changes, and after a break only of what it missed.
 func TestEvents(t *testing.T) {
-	f := filled(t)
-	srv := httptest.NewServer(f.handler)
+	f := Filled(t)
+	srv := httptest.NewServer(f.HTTP)
 	defer srv.Close()
 	defer f.End()
-	v := f.as(t, "ada")
+	v := f.As(t, "ada")
 	first := follow(t, srv, v, "hsm keys ledger nothing", "")
 	id, data := first.next()
 	if data != "hsm keys ledger" {
 		t.Errorf("a new page hears of %q", data)
 	}
-	_ = f.cluster.Drain(t.Context(), "hsm-b", "x", false)
+	_ = f.Cluster.Drain(t.Context(), "hsm-b", "x", false)
 	f.Refresh()
 	if again, data := first.next(); data != "hsm" || again == id {
 		t.Errorf("after a member was drained: %q", data)
 	}
 	first.stop()
-	_ = f.cluster.Disable(t.Context(), "issuing", "x")
+	_ = f.Cluster.Disable(t.Context(), "issuing", "x")
 	f.Refresh()
 	resumed := follow(t, srv, v, "hsm keys ledger", id)
 	if _, data := resumed.next(); data != "hsm keys" {
@@ -103,13 +104,13 @@ func TestEvents(t *testing.T) {
 		t.Errorf("after a restart of the server: %q", data)
 	}
 	// Users get no events about what they may not see, and none more often than pages need.
-	if s := follow(t, srv, f.as(t, "eve"), "hsm keys ledger", ""); s.status != http.StatusNoContent {
+	if s := follow(t, srv, f.As(t, "eve"), "hsm keys ledger", ""); s.status != http.StatusNoContent {
 		t.Errorf("a signer follows the cluster: %d", s.status)
 	}
-	if s := follow(t, srv, f.visitor(), "hsm", ""); s.status != http.StatusSeeOther {
+	if s := follow(t, srv, f.NewVisitor(), "hsm", ""); s.status != http.StatusSeeOther {
 		t.Errorf("a stream without a session: %d", s.status)
 	}
-	crowd := f.as(t, "ada")
+	crowd := f.As(t, "ada")
 	for i := range console.StreamsOfSession + 1 {
 		if s := follow(t, srv, crowd, "hsm", ""); (s.status == http.StatusOK) != (i < console.StreamsOfSession) {
 			t.Errorf("stream %d of a session: %d", i, s.status)
@@ -123,13 +124,13 @@ func TestEvents(t *testing.T) {
 
 // What people do to members and keys needs a reason, which is recorded in the ledger with their name.
 func TestMemberActs(t *testing.T) {
-	f := filled(t)
-	v := f.signedIn(t)
-	token := f.formTokenOf(v)
+	f := Filled(t)
+	v := f.SignedIn(t)
+	token := f.FormTokenOf(v)
 	post := func(path string, pairs ...string) *httptest.ResponseRecorder {
-		return v.post(path, append([]string{"form_token", token}, pairs...)...)
+		return v.Post(path, append([]string{"form_token", token}, pairs...)...)
 	}
-	if w := post("/console/hsm/hsm-b/drain", "reason", " "); w.Code != 422 || len(f.cluster.done()) != 0 {
+	if w := post("/console/hsm/hsm-b/drain", "reason", " "); w.Code != 422 || len(f.Cluster.Done()) != 0 {
 		t.Errorf("without a reason: %d", w.Code)
 	}
 	if w := post("/console/hsm/hsm-a/drain", "reason", "x"); w.Code != 409 || !strings.Contains(w.Body.String(), "only one that can sign") {
@@ -148,21 +149,21 @@ func TestMemberActs(t *testing.T) {
 		"drain hsm-a officer:ada: firmware", "admit hsm-a officer:ada: done", "fence hsm-b officer:ada: odd",
 		"disable issuing officer:ada: audit", "enable issuing officer:ada: fine", "describe issuing the one",
 	}
-	if got := f.cluster.done(); !slices.Equal(got, want) {
+	if got := f.Cluster.Done(); !slices.Equal(got, want) {
 		t.Errorf("%q", got)
 	}
-	f.keys[1].Description = strings.Repeat("long text ", 39) + "end"
-	if !strings.Contains(v.get("/console/keys/issuing").Body.String(), "Not enforced by this device: SIGN_RECOVER, SUBJECT") {
+	f.Keys[1].Description = strings.Repeat("long text ", 39) + "end"
+	if !strings.Contains(v.Get("/console/keys/issuing").Body.String(), "Not enforced by this device: SIGN_RECOVER, SUBJECT") {
 		t.Error("the key's page does not say what was given up")
 	}
-	if !strings.Contains(v.get("/console/keys/issuing").Body.String(), f.keys[1].Description) {
+	if !strings.Contains(v.Get("/console/keys/issuing").Body.String(), f.Keys[1].Description) {
 		t.Error("the form of a description has a part of it, which would take its place")
 	}
 	for path, status := range map[string]int{
 		"/console/hsm/none": 404, "/console/hsm/none/drain": 404, "/console/keys/none": 404, "/console/cas/none/rotate": 404,
 		"/console/hsm/hsm-a/admit": 303, "/console/keys/issuing/enable": 303,
 	} {
-		if w := v.get(path); w.Code != status {
+		if w := v.Get(path); w.Code != status {
 			t.Errorf("%s: %d, want %d", path, w.Code, status)
 		}
 	}
@@ -206,54 +207,54 @@ func TestMemberActs(t *testing.T) {
 
 // Someone who has a role for one key sees and changes that key alone.
 func TestAttack_WEB_05_Keys(t *testing.T) {
-	f := filled(t)
-	f.board.change(func(r *admin.Roster) {
+	f := Filled(t)
+	f.Board.ChangeRoster(func(r *admin.Roster) {
 		r.Officers[4].Roles = []admin.Assignment{{Role: admin.CryptoOfficer, Key: "release-signing"}}
 	})
-	v := f.as(t, "eve")
-	token := f.formTokenOf(v)
-	if w := v.get("/console/keys/release-signing"); w.Code != 200 {
+	v := f.As(t, "eve")
+	token := f.FormTokenOf(v)
+	if w := v.Get("/console/keys/release-signing"); w.Code != 200 {
 		t.Errorf("one's own key: %d", w.Code)
 	}
 	for _, path := range []string{"/console/keys/issuing", "/console/keys/issuing/disable"} {
-		if w := v.get(path); w.Code != 404 {
+		if w := v.Get(path); w.Code != 404 {
 			t.Errorf("ATTACK WORKED: %s: %d", path, w.Code)
 		}
 	}
-	if w := v.post("/console/keys/issuing/disable", "form_token", token, "reason", "x"); w.Code != 404 || len(f.cluster.done()) != 0 {
+	if w := v.Post("/console/keys/issuing/disable", "form_token", token, "reason", "x"); w.Code != 404 || len(f.Cluster.Done()) != 0 {
 		t.Errorf("ATTACK WORKED: another key was disabled: %d", w.Code)
 	}
-	if w := v.post("/console/keys/issuing/describe", "form_token", token, "text", "x"); w.Code != 404 || len(f.cluster.done()) != 0 {
+	if w := v.Post("/console/keys/issuing/describe", "form_token", token, "text", "x"); w.Code != 404 || len(f.Cluster.Done()) != 0 {
 		t.Errorf("ATTACK WORKED: another key was described: %d", w.Code)
 	}
 }
 
 // The search in the ledger finds by each of its fields, and pages reach everything once.
 func TestExplorer(t *testing.T) {
-	f := filled(t)
-	v := f.signedIn(t)
-	c := f.ca.certs[7] // revoked
+	f := Filled(t)
+	v := f.SignedIn(t)
+	c := f.CA.Certs[7] // revoked
 	for query, want := range map[string]int{
-		form("op", "key-generate"): 8, form("op", "key-generate", "member", "hsm-a"): 8, form("certificate", strings.ToUpper(c.Serial)): 2,
-		form("certificate", c.Serial, "outcome", "done"): 1,
-		form("outcome", "orphan"):                        1, form("op", "crl", "outcome", "done"): 0, form("key", "root"): 1,
-		form("from", "2030-01-01"): 0,
-		form("to", "2020-01-01"):   0, form("op", "genesis"): 1, form("actor", "nobody"): 0,
+		Form("op", "key-generate"): 8, Form("op", "key-generate", "member", "hsm-a"): 8, Form("certificate", strings.ToUpper(c.Serial)): 2,
+		Form("certificate", c.Serial, "outcome", "done"): 1,
+		Form("outcome", "orphan"):                        1, Form("op", "crl", "outcome", "done"): 0, Form("key", "root"): 1,
+		Form("from", "2030-01-01"): 0,
+		Form("to", "2020-01-01"):   0, Form("op", "genesis"): 1, Form("actor", "nobody"): 0,
 	} {
-		body := v.get("/console/ledger/find?" + query).Body.String()
+		body := v.Get("/console/ledger/find?" + query).Body.String()
 		if got := strings.Count(body, `<th scope="row"><a href="/console/ledger/`); got != want {
 			t.Errorf("%s: %d entries, want %d", query, got, want)
 		}
 	}
-	for _, query := range []string{form("op", "luck"), form("key", "none"), form("certificate", "x"), form("from", "today")} {
-		if w := v.get("/console/ledger/find?" + query); w.Code != 200 || !strings.Contains(w.Body.String(), `role="alert"`) {
+	for _, query := range []string{Form("op", "luck"), Form("key", "none"), Form("certificate", "x"), Form("from", "today")} {
+		if w := v.Get("/console/ledger/find?" + query); w.Code != 200 || !strings.Contains(w.Body.String(), `role="alert"`) {
 			t.Errorf("%s: %d", query, w.Code)
 		}
 	}
 	seen := map[string]bool{}
 	pages := 0
 	for path := "/console/ledger/find?outcome=done"; path != "" && pages < 20; pages++ {
-		body := v.get(path).Body.String()
+		body := v.Get(path).Body.String()
 		for _, part := range strings.Split(body, `<th scope="row"><a href="`)[1:] {
 			at, _, _ := strings.Cut(part, `"`)
 			if seen[at] {
@@ -267,31 +268,31 @@ func TestExplorer(t *testing.T) {
 			path = strings.ReplaceAll(path, "&amp;", "&")
 		}
 	}
-	if len(seen) != len(f.ca.certs) {
-		t.Errorf("%d of %d issuances in %d pages", len(seen), len(f.ca.certs), pages)
+	if len(seen) != len(f.CA.Certs) {
+		t.Errorf("%d of %d issuances in %d pages", len(seen), len(f.CA.Certs), pages)
 	}
 }
 
 // The drawing matches the signed root, and the bundle has all that another program needs.
 func TestInclusion(t *testing.T) {
-	f := filled(t)
-	v := f.signedIn(t)
-	page := v.get("/console/ledger/3").Body.String()
+	f := Filled(t)
+	v := f.SignedIn(t)
+	page := v.Get("/console/ledger/3").Body.String()
 	if !strings.Contains(page, "matches the signed root") || strings.Count(page, "<g class=") < 12 {
 		t.Errorf("the proof is not drawn:\n%s", page)
 	}
-	w := v.get("/console/ledger/3/proof.json")
+	w := v.Get("/console/ledger/3/proof.json")
 	var b struct {
 		Genesis []byte
 		Proof   string
 	}
-	if err := json.Unmarshal(w.Body.Bytes(), &b); err != nil || string(b.Genesis) != string(f.led.leaves[0]) {
+	if err := json.Unmarshal(w.Body.Bytes(), &b); err != nil || string(b.Genesis) != string(f.Ledger.Raw[0]) {
 		t.Fatalf("%v %s", err, w.Body)
 	}
-	if p, err := audit.ParseProof([]byte(b.Proof)); err != nil || p.Index != 3 || string(p.Raw) != string(f.led.leaves[3]) {
+	if p, err := audit.ParseProof([]byte(b.Proof)); err != nil || p.Index != 3 || string(p.Raw) != string(f.Ledger.Raw[3]) {
 		t.Errorf("%+v %v", p, err)
 	}
-	if w := v.get("/console/ledger/" + itoa(f.led.head().Size-1) + "/proof.json"); w.Code != 503 {
+	if w := v.Get("/console/ledger/" + itoa(f.Ledger.Head().Size-1) + "/proof.json"); w.Code != 503 {
 		t.Errorf("a proof before its checkpoint: %d", w.Code)
 	}
 }
@@ -300,18 +301,18 @@ func itoa(n uint64) string { b, _ := json.Marshal(n); return string(b) }
 
 // A member whose key set differs, or that the check found something about, is flagged.
 func TestKeySets(t *testing.T) {
-	f := filled(t)
-	a := f.members[0]
-	n, same := a.KeySet(f.keys)
-	b := f.members[1]
-	if m, other := b.KeySet(f.keys); m != n || other != same {
+	f := Filled(t)
+	a := f.Members[0]
+	n, same := a.KeySet(f.Keys)
+	b := f.Members[1]
+	if m, other := b.KeySet(f.Keys); m != n || other != same {
 		t.Error("two members with the same keys differ")
 	}
-	b.Bad = map[hsmstore.KeyID]string{f.keys[1].ID: "not there"}
-	if _, other := b.KeySet(f.keys); other == same {
+	b.Bad = map[hsmstore.KeyID]string{f.Keys[1].ID: "not there"}
+	if _, other := b.KeySet(f.Keys); other == same {
 		t.Error("a member that lacks a key looks the same")
 	}
-	if page := f.signedIn(t).get("/console/hsm").Body.String(); !strings.Contains(page, "differences: 1") ||
+	if page := f.SignedIn(t).Get("/console/hsm").Body.String(); !strings.Contains(page, "differences: 1") ||
 		!strings.Contains(page, "repair the key on this member") {
 		t.Errorf("the check of keys is not shown:\n%s", page)
 	}

@@ -79,7 +79,7 @@ func New(cfg Config, faces ...Face) (*Console, error) {
 		cfg.Now = time.Now
 	}
 	c := &Console{sessions: cfg.Sessions, crossOrigin: http.NewCrossOriginProtection(), mux: http.NewServeMux(), feed: newFeed()}
-	c.site = &kit.Site{PublicURL: cfg.PublicURL, Dev: cfg.Dev, Log: cmp.Or(cfg.Log, slog.Default()), Now: cfg.Now, Refresh: c.refresh}
+	c.site = &kit.Site{PublicURL: cfg.PublicURL, Dev: cfg.Dev, Log: cmp.Or(cfg.Log, slog.Default()), Now: cfg.Now, Refresh: c.Refresh}
 	c.site.Shell = cfg.Shell
 	c.site.Shell.URL, c.site.Shell.HTTPURL = cmp.Or(cfg.Shell.URL, cfg.PublicURL), cmp.Or(cfg.Shell.HTTPURL, cfg.PublicURL)
 	c.mux.HandleFunc("/", func(w http.ResponseWriter, r *http.Request) { c.run(w, r, notFound) })

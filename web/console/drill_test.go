@@ -8,20 +8,21 @@ import (
 	"testing"
 
 	"chancery/internal/ops/hierarchy"
+	. "chancery/test/kit/consoletest"
 )
 
 // The page about a compromised issuer begins a rehearsal, asks the officers for the next step, and
 // tells clients to renew in waves.
 func TestDrillPages(t *testing.T) {
-	drills := &fakeDrills{}
-	f := filled(t, func(_ *fixture, c *backend) { c.Drills = drills })
-	v := f.signedIn(t)
-	token := f.formTokenOf(v)
-	if w := v.do("POST", "/console/cas/issuing/drill/begin", form("form_token", token, "reason", "exercise")); w.Code != 303 ||
-		len(drills.begun) != 1 || drills.begun[0].Reason != "exercise" || drills.begun[0].By != "officer:ada" {
-		t.Errorf("%d %+v", w.Code, drills.begun)
+	drills := &FakeDrills{}
+	f := Filled(t, func(_ *Fixture, c *Backend) { c.Drills = drills })
+	v := f.SignedIn(t)
+	token := f.FormTokenOf(v)
+	if w := v.Do("POST", "/console/cas/issuing/drill/begin", Form("form_token", token, "reason", "exercise")); w.Code != 303 ||
+		len(drills.Begun) != 1 || drills.Begun[0].Reason != "exercise" || drills.Begun[0].By != "officer:ada" {
+		t.Errorf("%d %+v", w.Code, drills.Begun)
 	}
-	page := v.get("/console/cas/issuing/drill").Body.String()
+	page := v.Get("/console/cas/issuing/drill").Body.String()
 	for _, want := range []string{
 		"200 certificates checked", "it could not be finished", `href="/console/reports/7"`, "1,200 still issued by this CA", `value="25"`,
 		"waves: 4", `id="draft"`,
@@ -30,27 +31,27 @@ func TestDrillPages(t *testing.T) {
 			t.Errorf("the page lacks %q", want)
 		}
 	}
-	drills.next = hierarchy.RotationStep{What: "clients", State: "next", Waves: true}
-	if page := v.get("/console/cas/issuing/drill/live").Body.String(); !strings.Contains(page, `id="waves"`) ||
+	drills.Next = hierarchy.RotationStep{What: "clients", State: "next", Waves: true}
+	if page := v.Get("/console/cas/issuing/drill/live").Body.String(); !strings.Contains(page, `id="waves"`) ||
 		strings.Contains(page, `id="draft"`) {
 		t.Error("the next step is to tell clients, and the page does not offer it")
 	}
-	if page := v.get("/console/cas/issuing/waves").Body.String(); !strings.Contains(page, `name="waves" inputmode="numeric" value="6"`) {
+	if page := v.Get("/console/cas/issuing/waves").Body.String(); !strings.Contains(page, `name="waves" inputmode="numeric" value="6"`) {
 		t.Error("the form does not begin with as many waves as the newest report advises")
 	}
 	for _, c := range []struct {
 		waves, hours, page string
 		status             int
 	}{{"0", "1", "", 422}, {"4", "x", "", 422}, {"4", "2", "javascript:x", 422}, {"4", "2", "https://status.example/", 303}} {
-		if w := v.do("POST", "/console/cas/issuing/waves",
-			form("form_token", token, "waves", c.waves, "hours", c.hours, "page", c.page)); w.Code != c.status {
+		if w := v.Do("POST", "/console/cas/issuing/waves",
+			Form("form_token", token, "waves", c.waves, "hours", c.hours, "page", c.page)); w.Code != c.status {
 			t.Errorf("%+v: %d", c, w.Code)
 		}
 	}
-	if want := []string{"issuing 4 8h0m0s officer:ada"}; !slices.Equal(f.office.early, want) {
-		t.Errorf("%q", f.office.early)
+	if want := []string{"issuing 4 8h0m0s officer:ada"}; !slices.Equal(f.Office.Early, want) {
+		t.Errorf("%q", f.Office.Early)
 	}
-	report := v.get("/console/reports/7").Body.String()
+	report := v.Get("/console/reports/7").Body.String()
 	for _, want := range []string{
 		"&lt;b&gt;blocked", "machine:build", "5 more are listed in the report file", "at 10.0 signatures per second; waves: 6",
 		`href="/console/reports/7/report.json"`,
@@ -59,12 +60,12 @@ func TestDrillPages(t *testing.T) {
 			t.Errorf("the report lacks %q", want)
 		}
 	}
-	if w := v.get("/console/reports/7/report.json"); w.Code != 200 ||
+	if w := v.Get("/console/reports/7/report.json"); w.Code != 200 ||
 		!strings.Contains(w.Header().Get("Content-Disposition"), "report-7.json") {
 		t.Errorf("file: %d", w.Code)
 	}
 	for _, none := range []string{"/console/reports/8", "/console/reports/x", "/console/cas/none/drill"} {
-		if w := v.get(none); w.Code != 404 {
+		if w := v.Get(none); w.Code != 404 {
 			t.Errorf("%s: %d", none, w.Code)
 		}
 	}
@@ -72,13 +73,13 @@ func TestDrillPages(t *testing.T) {
 
 // A page says why a CA cannot be replaced, and nothing of what is wrong inside.
 func TestAttack_DrillFailures(t *testing.T) {
-	drills := &fakeDrills{}
-	f := filled(t, func(_ *fixture, c *backend) { c.Drills = drills })
-	v := f.signedIn(t)
-	has(t, v.get("/console/cas/root/drill"), 409, "root is a root")
-	drills.fail = errors.New("SQL logic error: near secret")
+	drills := &FakeDrills{}
+	f := Filled(t, func(_ *Fixture, c *Backend) { c.Drills = drills })
+	v := f.SignedIn(t)
+	Has(t, v.Get("/console/cas/root/drill"), 409, "root is a root")
+	drills.Fail = errors.New("SQL logic error: near secret")
 	for _, path := range []string{"/console/cas/issuing/drill", "/console/cas/issuing/waves"} {
-		if w := v.get(path); w.Code != 500 || strings.Contains(w.Body.String(), "SQL") {
+		if w := v.Get(path); w.Code != 500 || strings.Contains(w.Body.String(), "SQL") {
 			t.Errorf("ATTACK WORKED: %s: %d %s", path, w.Code, w.Body)
 		}
 	}
@@ -86,13 +87,13 @@ func TestAttack_DrillFailures(t *testing.T) {
 
 // What the server says of a drill in English, and the ledger covers, pages say in their own language.
 func TestDrillInJapanese(t *testing.T) {
-	drills := &fakeDrills{next: hierarchy.RotationStep{What: fmt.Sprintf(hierarchy.StepHandOver, "issuing-2", "issuing"), State: "next"}}
-	f := filled(t, func(_ *fixture, c *backend) { c.Drills = drills })
-	v := f.signedIn(t)
-	v.lang = "ja"
-	page := has(t, v.get("/console/cas/issuing/drill"), 200, "issuing-2 が issuing に代わって署名し", "サーバーのログ")
+	drills := &FakeDrills{Next: hierarchy.RotationStep{What: fmt.Sprintf(hierarchy.StepHandOver, "issuing-2", "issuing"), State: "next"}}
+	f := Filled(t, func(_ *Fixture, c *Backend) { c.Drills = drills })
+	v := f.SignedIn(t)
+	v.Lang = "ja"
+	page := Has(t, v.Get("/console/cas/issuing/drill"), 200, "issuing-2 が issuing に代わって署名し", "サーバーのログ")
 	if strings.Contains(page, "signs in place") || strings.Contains(page, hierarchy.DrillBroken) {
 		t.Error("English on a Japanese page")
 	}
-	has(t, v.get("/console/reports/7"), 200, "新しい発行者 issuing-2 (上位: root)", "ACME 以外で申請されたもの", "ポリシー profile tls-server")
+	Has(t, v.Get("/console/reports/7"), 200, "新しい発行者 issuing-2 (上位: root)", "ACME 以外で申請されたもの", "ポリシー profile tls-server")
 }

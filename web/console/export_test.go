@@ -36,8 +36,5 @@ func (c *Console) Catalogues() map[string]map[string]string {
 	return map[string]map[string]string{"en": c.site.Texts("en"), "ja": c.site.Texts("ja")}
 }
 
-// Refresh polls all topics once, as [Console.Run] does periodically.
-func (c *Console) Refresh() { c.refresh() }
-
 // End ends all streams, as the end of [Console.Run] does.
 func (c *Console) End() { c.feed.stop() }

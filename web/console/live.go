@@ -116,7 +116,7 @@ func (c *Console) Run(ctx context.Context) error {
 	t := time.NewTicker(kit.PollInterval)
 	defer t.Stop()
 	for {
-		c.refresh()
+		c.Refresh()
 		select {
 		case <-ctx.Done():
 			return nil
@@ -202,5 +202,5 @@ func (c *Console) sessionValid(r *kit.Request) bool {
 	return s != nil && err == nil
 }
 
-// refresh tells open pages what has changed.
-func (c *Console) refresh() { c.feed.poll(c.topics, c.site.Now()) }
+// Refresh tells open pages what has changed.
+func (c *Console) Refresh() { c.feed.poll(c.topics, c.site.Now()) }

@@ -19,12 +19,13 @@ import (
 	"chancery/audit"
 	"chancery/dbstore"
 	"chancery/test/kit/await"
+	. "chancery/test/kit/consoletest"
 	"chancery/test/kit/readydb"
 )
 
 // liveConsole is a console on a real ledger, database and board, served as http://localhost.
 type liveConsole struct {
-	*fixture
+	*Fixture
 	t      *testing.T
 	base   string
 	file   string // of the database
@@ -35,26 +36,19 @@ type liveConsole struct {
 	people map[string]*admin.OfficerKey // with CLI keys
 }
 
-func must[T any](v T, err error) T {
-	if err != nil {
-		panic(err)
-	}
-	return v
-}
-
 // newLiveConsole begins as dev does: two officers with CLI keys, who decide 2 of 2.
 func newLiveConsole(t *testing.T) *liveConsole {
 	t.Helper()
 	h := &liveConsole{t: t, people: map[string]*admin.OfficerKey{}}
 	roster := admin.Roster{Quorum: 2}
 	for _, name := range []string{"officer-1", "officer-2"} {
-		h.people[name] = must(admin.NewOfficerKey(name))
-		roster.Officers = append(roster.Officers, must(h.people[name].Officer()))
+		h.people[name] = Must(admin.NewOfficerKey(name))
+		roster.Officers = append(roster.Officers, Must(h.people[name].Officer()))
 	}
 	ctx := t.Context()
 	h.file = filepath.Join(t.TempDir(), "console.db")
-	h.db = must(dbstore.Open(ctx, readydb.SQLite(t, h.file)))
-	h.ledger = must(audit.Open(ctx, h.db, audit.Options{Node: "n", Build: "test", Log: slog.New(slog.DiscardHandler)}))
+	h.db = Must(dbstore.Open(ctx, readydb.SQLite(t, h.file)))
+	h.ledger = Must(audit.Open(ctx, h.db, audit.Options{Node: "n", Build: "test", Log: slog.New(slog.DiscardHandler)}))
 	run := func(loop func(context.Context) error) {
 		ctx, cancel := context.WithCancel(context.Background())
 		var wg sync.WaitGroup
@@ -68,7 +62,7 @@ func newLiveConsole(t *testing.T) *liveConsole {
 	}, admin.PutRoster{History: admin.History{Base: roster}}); err != nil {
 		t.Fatal(err)
 	}
-	h.board = must(admin.NewBoard(admin.Config{
+	h.board = Must(admin.NewBoard(admin.Config{
 		Ledger: h.ledger, Storage: h.db.Admin(), Rosters: admin.History{Base: roster}, Log: slog.New(slog.DiscardHandler),
 		Actions: map[string]admin.Action{admin.GenerateKey: {Acts: keyActs, Execute: makeKey}},
 	}))
@@ -78,8 +72,8 @@ func newLiveConsole(t *testing.T) *liveConsole {
 	h.links = &admin.Enrolments{Ledger: h.ledger, Storage: h.db.Admin(), Board: h.board, RPID: "localhost", Origins: []string{h.base}}
 	secret := make([]byte, 32)
 	rand.Read(secret)
-	h.fixture = filled(t, func(f *fixture, c *backend) {
-		f.now = time.Now().UTC()
+	h.Fixture = Filled(t, func(f *Fixture, c *Backend) {
+		f.Now = time.Now().UTC()
 		c.Now, c.Dev, c.Secret, c.PublicURL = time.Now, true, secret, h.base
 		c.Board, c.Enrolments, c.Sessions = h.board, h.links, dbstore.Sessions{Store: h.db, Ledger: h.ledger}
 		c.Machines = &admin.Machines{Ledger: h.ledger, Storage: h.db.Admin(), Board: h.board}
@@ -88,7 +82,7 @@ func newLiveConsole(t *testing.T) *liveConsole {
 		c.Ledger.Head, c.Ledger.Entries = h.ledger.Head, h.db.Leaves
 		c.Ledger.Checkpoint = func(context.Context) (string, error) { return "", audit.ErrNotFound }
 	})
-	srv.Config.Handler = h.withSessions(t)
+	srv.Config.Handler = withSessions(t, h.Fixture)
 	srv.Start()
 	t.Cleanup(srv.Close)
 	return h
@@ -123,10 +117,10 @@ func (h *liveConsole) invite(name string, roles ...admin.Assignment) string {
 // approve has the CLI keys approve a proposal, and waits until it is carried out.
 func (h *liveConsole) approve(id string) {
 	h.t.Helper()
-	a := must(h.board.Show(h.t.Context(), id))
+	a := Must(h.board.Show(h.t.Context(), id))
 	for name, k := range h.people {
-		a = must(h.board.Vote(h.t.Context(), id,
-			admin.Ballot{Officer: name, Decision: admin.Approve, Signature: must(k.SignVote(admin.Approve, a.Proposal))}))
+		a = Must(h.board.Vote(h.t.Context(), id,
+			admin.Ballot{Officer: name, Decision: admin.Approve, Signature: Must(k.SignVote(admin.Approve, a.Proposal))}))
 	}
 	h.settled(id, admin.Done)
 }
@@ -134,7 +128,7 @@ func (h *liveConsole) approve(id string) {
 // exec changes the database directly.
 func (h *liveConsole) exec(query string) {
 	h.t.Helper()
-	db := must(sql.Open("sqlite3", fmt.Sprint(h.file, "?_busy_timeout=", await.Patience.Milliseconds())))
+	db := Must(sql.Open("sqlite3", fmt.Sprint(h.file, "?_busy_timeout=", await.Patience.Milliseconds())))
 	defer db.Close()
 	if _, err := db.Exec(query); err != nil {
 		h.t.Fatal(err)
@@ -150,7 +144,7 @@ func (h *liveConsole) stayConfirmed() {
 func (h *liveConsole) settled(id string, want admin.State) (a *admin.Approval) {
 	h.t.Helper()
 	await.Until(h.t, "proposal "+id+" is "+string(want), func() bool {
-		a = must(h.board.Show(h.t.Context(), id))
+		a = Must(h.board.Show(h.t.Context(), id))
 		return a.State == want
 	})
 	return a

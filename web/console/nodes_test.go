@@ -4,53 +4,54 @@ import (
 	"net/http"
 	"testing"
 
+	. "chancery/test/kit/consoletest"
 	"chancery/web/console/kit"
 )
 
 // Several nodes on one database are one console: a challenge of the one is answered at the
 // other, once for all of them; a session is good at each, and its end holds at each.
 func TestNodes(t *testing.T) {
-	a := filled(t)
-	b := filled(t, func(f *fixture, c *backend) {
-		c.Board, c.Sessions, c.Secret = a.cfg.Board, a.cfg.Sessions, a.cfg.Secret
+	a := Filled(t)
+	b := Filled(t, func(f *Fixture, c *Backend) {
+		c.Board, c.Sessions, c.Secret = a.Backend.Board, a.Backend.Sessions, a.Backend.Secret
 	})
-	at := func(f *fixture, v *visitor) *visitor { return &visitor{f: f, cookies: v.cookies, addr: v.addr} }
-	v := a.visitor()
-	ada := keyOf()["ada"]
-	answer := ada.answer(v.challenge(t, "/console/sign-in/options"))
-	if w := at(b, v).post("/console/sign-in", "assertion", answer); w.Code != http.StatusSeeOther {
+	at := func(f *Fixture, v *Visitor) *Visitor { return &Visitor{Fixture: f, Cookies: v.Cookies, Addr: v.Addr} }
+	v := a.NewVisitor()
+	ada := Passkeys()["ada"]
+	answer := ada.Answer(v.Challenge(t, "/console/sign-in/options"))
+	if w := at(b, v).Post("/console/sign-in", "assertion", answer); w.Code != http.StatusSeeOther {
 		t.Fatalf("a challenge of the other node: %d", w.Code)
 	}
-	for _, f := range []*fixture{a, b} {
-		if w := f.visitor().post("/console/sign-in", "assertion", answer); w.Code != http.StatusUnauthorized {
+	for _, f := range []*Fixture{a, b} {
+		if w := f.NewVisitor().Post("/console/sign-in", "assertion", answer); w.Code != http.StatusUnauthorized {
 			t.Errorf("a challenge that was spent at the other node: %d", w.Code)
 		}
-		if w := at(f, v).get("/console/keys"); w.Code != http.StatusOK {
+		if w := at(f, v).Get("/console/keys"); w.Code != http.StatusOK {
 			t.Errorf("a session of the other node: %d", w.Code)
 		}
 	}
-	old := v.cookies[kit.CookieName]
-	form := fields(at(a, v).get("/console/step-up").Body.String())
-	if w := at(b, v).post("/console/step-up", "form_token", form["form_token"],
-		"to", "", "assertion", ada.answer(at(a, v).challenge(t, "/console/step-up/options"))); w.Code != http.StatusSeeOther {
+	old := v.Cookies[kit.CookieName]
+	form := HiddenFields(at(a, v).Get("/console/step-up").Body.String())
+	if w := at(b, v).Post("/console/step-up", "form_token", form["form_token"],
+		"to", "", "assertion", ada.Answer(at(a, v).Challenge(t, "/console/step-up/options"))); w.Code != http.StatusSeeOther {
 		t.Fatalf("step-up: %d", w.Code)
 	}
-	stale := a.visitor()
-	stale.cookies[kit.CookieName] = old
-	if w := stale.get("/console/keys"); w.Code != http.StatusSeeOther {
+	stale := a.NewVisitor()
+	stale.Cookies[kit.CookieName] = old
+	if w := stale.Get("/console/keys"); w.Code != http.StatusSeeOther {
 		t.Errorf("the id from before the step-up at the other node: %d", w.Code)
 	}
-	last := v.cookies[kit.CookieName]
-	at(a, v).post("/console/sign-out", "form_token", fields(at(a, v).get("/console/step-up").Body.String())["form_token"])
-	stale = b.visitor()
-	stale.cookies[kit.CookieName] = last
-	if w := stale.get("/console/keys"); w.Code != http.StatusSeeOther {
+	last := v.Cookies[kit.CookieName]
+	at(a, v).Post("/console/sign-out", "form_token", HiddenFields(at(a, v).Get("/console/step-up").Body.String())["form_token"])
+	stale = b.NewVisitor()
+	stale.Cookies[kit.CookieName] = last
+	if w := stale.Get("/console/keys"); w.Code != http.StatusSeeOther {
 		t.Errorf("signed out at the other node: %d", w.Code)
 	}
 	// A node with another secret accepts none of the challenges.
-	c := filled(t, func(f *fixture, c *backend) { c.Secret = []byte("another secret of 32 octets, yes") })
-	if w := c.visitor().post("/console/sign-in", "assertion",
-		ada.answer(a.visitor().challenge(t, "/console/sign-in/options"))); w.Code != http.StatusUnauthorized {
+	c := Filled(t, func(f *Fixture, c *Backend) { c.Secret = []byte("another secret of 32 octets, yes") })
+	if w := c.NewVisitor().Post("/console/sign-in", "assertion",
+		ada.Answer(a.NewVisitor().Challenge(t, "/console/sign-in/options"))); w.Code != http.StatusUnauthorized {
 		t.Errorf("a challenge under another secret: %d", w.Code)
 	}
 }

@@ -1,17 +1,13 @@
 package console_test
 
 import (
-	"bytes"
-	"encoding/pem"
 	"fmt"
 	"io/fs"
 	"maps"
 	"math"
 	"net/http"
 	"net/http/httptest"
-	neturl "net/url"
 	"os"
-	"reflect"
 	"regexp"
 	"slices"
 	"strings"
@@ -25,20 +21,21 @@ import (
 	"chancery/ca/certsearch"
 	"chancery/hsmstore"
 	"chancery/test/fake/fakesealing"
+	. "chancery/test/kit/consoletest"
 	"chancery/web/console"
 	"chancery/web/console/kit"
 	"chancery/web/console/urls"
 )
 
-// paths returns all pages of a filled console.
-func (f *fixture) paths() []string {
-	good, revoked := f.ca.certs[0], f.ca.certs[7]
-	last := f.led.head().Size - 1
+// pagePaths returns all pages of a filled console.
+func pagePaths(f *Fixture) []string {
+	good, revoked := f.CA.Certs[0], f.CA.Certs[7]
+	last := f.Ledger.Head().Size - 1
 	return []string{
 		"/console/", "/console/hsm", "/console/keys", "/console/certificates", "/console/certificates?q=vpn", "/console/certificates?q=zzz",
 		"/console/certificates?q=state:overdue+-vpn", "/console/certificates?q=state:bad", "/console/certificates?q=issuer:x",
 		"/console/certificates?q=-----BEGIN+CERTIFICATE-----",
-		fmt.Sprintf("/console/certificates?before=%d", f.ca.certs[60].Done), "/console/certificates/" + good.Serial,
+		fmt.Sprintf("/console/certificates?before=%d", f.CA.Certs[60].Done), "/console/certificates/" + good.Serial,
 		"/console/certificates/" + revoked.Serial, "/console/certificates/" + good.Serial + "/revoke",
 		"/console/ledger", "/console/ledger?before=100", "/console/ledger?index=99999", "/console/ledger/0", "/console/ledger/3",
 		"/console/ledger/10", "/console/ledger/11",
@@ -57,10 +54,10 @@ func (f *fixture) paths() []string {
 		"/console/cas/issuing/drill", "/console/cas/issuing/drill/live", "/console/cas/issuing/waves", "/console/reports/7",
 		"/console/ledger/find", "/console/ledger/find?key=issuing&outcome=done", "/console/ledger/find?member=hsm-a&op=key-generate",
 		"/console/ledger/find?certificate=zz", "/console/ledger/find?before=90&actor=acme",
-		"/console/acme/orders", "/console/acme/orders?tab=valid", "/console/acme/orders/" + acmeID, "/console/acme/accounts",
-		"/console/acme/accounts/" + acmeID, "/console/acme/accounts/" + acmeID + "/deactivate",
-		"/console/acme/bindings", "/console/acme/bindings/new", "/console/acme/bindings/" + acmeID + "/revoke",
-		"/console/acme/problems/" + acmeID,
+		"/console/acme/orders", "/console/acme/orders?tab=valid", "/console/acme/orders/" + ACMEID, "/console/acme/accounts",
+		"/console/acme/accounts/" + ACMEID, "/console/acme/accounts/" + ACMEID + "/deactivate",
+		"/console/acme/bindings", "/console/acme/bindings/new", "/console/acme/bindings/" + ACMEID + "/revoke",
+		"/console/acme/problems/" + ACMEID,
 		"/console/jump", "/console/jump?q=vpn", "/console/jump?q=zzzz", "/console/welcome", "/console/certificates/revoke?q=vpn",
 		"/console/certificates/revoke?q=zzz", "/console/certificates/revoke?q=state:bad",
 		"/console/policies", "/console/policies/new", "/console/policies/new?kind=profile&name=a+b", "/console/policies/profile/tls-server",
@@ -69,7 +66,7 @@ func (f *fixture) paths() []string {
 		"/console/verify", "/console/settings",
 		"/console/certificates/new", "/console/certificates/" + good.Serial + "/reissue",
 		"/console/certificates/" + good.Serial + "/download",
-		"/console/certificates/" + f.ca.certs[3].Serial, "/console/certificates?q=state:revoked&sort=name", "/console/certificates/dismiss",
+		"/console/certificates/" + f.CA.Certs[3].Serial, "/console/certificates?q=state:revoked&sort=name", "/console/certificates/dismiss",
 		"/console/certificates/owner?q=vpn", "/console/certificates/export?q=tea", "/console/endpoints", "/console/endpoints/edit",
 		"/console/account", "/console/account/passkey", "/console/cas/new", "/console/ledger/export?op=revoke", "/console/approvals/export",
 		"/console/officers/export", "/console/policies/provisioner/lab/edit", "/console/policies/signing/release-signing/edit",
@@ -115,10 +112,10 @@ func wellFormed(t *testing.T, what, page string) {
 
 func TestEveryPageInBothLanguages(t *testing.T) {
 	for _, lang := range []string{"en", "ja"} {
-		full, empty := filled(t, func(_ *fixture, c *backend) { c.Dev = true }), newFixture(t)
-		check := func(v *visitor, path string, want int) {
+		full, empty := Filled(t, func(_ *Fixture, c *Backend) { c.Dev = true }), NewFixture(t)
+		check := func(v *Visitor, path string, want int) {
 			t.Helper()
-			w := v.get(path)
+			w := v.Get(path)
 			body := w.Body.String()
 			if w.Code != want {
 				t.Errorf("%s %s: %d %s", lang, path, w.Code, body)
@@ -136,9 +133,9 @@ func TestEveryPageInBothLanguages(t *testing.T) {
 				t.Errorf("%s %s: wrong language in the page", lang, path)
 			}
 		}
-		v, e, out := full.signedIn(t), empty.signedIn(t), full.visitor()
-		v.lang, e.lang, out.lang = lang, lang, lang+"-XX, fr;q=0.3"
-		for _, p := range full.paths() {
+		v, e, out := full.SignedIn(t), empty.SignedIn(t), full.NewVisitor()
+		v.Lang, e.Lang, out.Lang = lang, lang, lang+"-XX, fr;q=0.3"
+		for _, p := range pagePaths(full) {
 			check(v, p, 200)
 		}
 		for _, p := range []string{
@@ -161,7 +158,7 @@ var usesText = regexp.MustCompile(`(?:\.T|\$\.T) "([a-zA-Z0-9.]+)"`)
 
 // No key is missing in a language, and none is there for nothing.
 func TestCatalogues(t *testing.T) {
-	cats := newFixture(t).Catalogues()
+	cats := NewFixture(t).Catalogues()
 	en := cats["en"]
 	verbs := regexp.MustCompile(`%[a-z]`)
 	for lang, cat := range cats {
@@ -330,245 +327,41 @@ func TestReturnAddresses(t *testing.T) {
 	}
 }
 
-func TestSearch(t *testing.T) {
-	f := filled(t)
-	v := f.signedIn(t)
-	c := f.ca.certs[5]
-	colons := strings.ToUpper(strings.Join(regexp.MustCompile("..").FindAllString(c.Serial, -1), ":"))
-	for _, q := range []string{c.Serial, colons, "0x" + c.Serial, "  " + c.Serial + "  "} {
-		w := v.get("/console/certificates?" + form("q", q))
-		if !strings.Contains(w.Body.String(), `data-rows="1"`) || !strings.Contains(w.Body.String(), "/console/certificates/"+c.Serial) {
-			t.Errorf("%q does not find the serial", q)
-		}
-	}
-	for q, want := range map[string]string{"VPN": "vpn", "vpn.corp": "vpn.corp", "日本.corp.example": "xn--wgv71a.corp.example"} {
-		v.get("/console/certificates?" + form("q", q))
-		if got := f.ca.queries[len(f.ca.queries)-1]; len(got.Terms) != 1 || got.Terms[0].ASCII != want || got.Limit != kit.PerPage {
-			t.Errorf("%q asked for %+v", q, got)
-		}
-	}
-	// Keyset pages reach every certificate once.
-	seen, path := map[string]bool{}, "/console/certificates"
-	next := regexp.MustCompile(`<a rel="next" href="([^"]+)"`)
-	row := regexp.MustCompile(`<th scope="row" class="ticked"><input [^>]*><a href="/console/certificates/([0-9a-f]+)"`)
-	for pages := 0; path != "" && pages < 10; pages++ {
-		body := v.get(path).Body.String()
-		for _, m := range row.FindAllStringSubmatch(body, -1) {
-			if seen[m[1]] {
-				t.Errorf("%s twice", m[1])
-			}
-			seen[m[1]] = true
-		}
-		path = ""
-		if m := next.FindStringSubmatch(body); m != nil {
-			path = m[1]
-		}
-	}
-	if len(seen) != len(f.ca.certs) {
-		t.Errorf("%d of %d certificates are reached", len(seen), len(f.ca.certs))
-	}
-	if w := v.get("/console/certificates?before=x"); w.Code != 400 {
-		t.Errorf("before=x: %d", w.Code)
-	}
-	if w := v.get("/console/certificates?q=vpn", header("HX-Request", "true"),
-		header("HX-Request-Type", "partial")); strings.Contains(w.Body.String(), "<html") || !strings.Contains(w.Body.String(), "<table") {
-		t.Errorf("htmx gets a whole page: %s", w.Body)
-	}
-}
-
-// Someone who revokes for a compromised key sees what else has it, and revokes that with it only by saying so.
-func TestRevocationOfSameKey(t *testing.T) {
-	f := filled(t)
-	v := f.signedIn(t)
-	c := f.ca.certs[4]
-	twin := *c
-	twin.Serial, twin.Issuer = "7777777777777777", "issuing"
-	f.ca.certs = append(f.ca.certs, &twin)
-	path := "/console/certificates/" + c.Serial
-	page := v.get(path + "/revoke").Body.String()
-	if !strings.Contains(page, `id="same-key"`) || !strings.Contains(page, "/console/certificates/"+twin.Serial) {
-		t.Fatalf("the other certificate of the key is not named:\n%s", page)
-	}
-	h := fields(page)
-	if w := v.post(path+"/revoke", "form_token", h["form_token"], "serial", h["serial"], "digest", h["digest"],
-		"reason", "keyCompromise", "same_key", "yes"); w.Code != 303 {
-		t.Fatalf("%d %s", w.Code, w.Body)
-	}
-	if got := f.ca.revocations(); len(got) != 2 || got[0].Serial != twin.Serial || got[1].Serial != c.Serial {
-		t.Errorf("asked for %+v", got)
-	}
-}
-
-// A certificate that the database has lost is found by its PEM, and revoked by it.
-func TestRevocationOfLost(t *testing.T) {
-	f := filled(t)
-	v := f.signedIn(t)
-	lost := *f.ca.certs[4]
-	f.ca.certs = f.ca.certs[:4]
-	lost.Predecessor, lost.Done = true, 0
-	f.ca.lost = &lost
-	text := string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: lost.DER}))
-	q := "?q=" + neturl.QueryEscape(text)
-	if page := v.get("/console/certificates" + q).Body.String(); !strings.Contains(page, `id="revoke-lost"`) {
-		t.Fatalf("it cannot be revoked from the search:\n%s", page)
-	}
-	path := "/console/certificates/" + lost.Serial + "/revoke"
-	h := fields(v.get(path + q).Body.String())
-	v.post(path, "form_token", h["form_token"], "serial", h["serial"], "digest", h["digest"], "certificate", text, "reason", "superseded")
-	if got := f.ca.revocations(); len(got) != 1 || got[0].Serial != lost.Serial || !bytes.Equal(got[0].Certificate, lost.DER) {
-		t.Errorf("asked for %+v", got)
-	}
-}
-
-func TestRevocation(t *testing.T) {
-	f := filled(t)
-	v := f.signedIn(t)
-	c := f.ca.certs[4]
-	path := "/console/certificates/" + c.Serial
-	page := v.get(path + "/revoke").Body.String()
-	for _, want := range []string{c.Serial, c.Names[0].Value, c.Names[1].Value, "192.0.2.17"} {
-		if !strings.Contains(page, want) {
-			t.Errorf("the confirm page does not name %s", want)
-		}
-	}
-	h := fields(page)
-	if w := v.post(path+"/revoke", "form_token", h["form_token"], "serial", h["serial"], "digest", h["digest"],
-		"reason", ""); w.Code != 422 || !strings.Contains(w.Body.String(), `role="alert"`) {
-		t.Errorf("without a reason: %d", w.Code)
-	}
-	for _, reason := range []string{"cACompromise", "certificateHold", "removeFromCRL", "Superseded"} {
-		if w := v.post(path+"/revoke", "form_token", h["form_token"], "serial", h["serial"], "digest", h["digest"],
-			"reason", reason); w.Code != 422 {
-			t.Errorf("reason %s: %d", reason, w.Code)
-		}
-	}
-	if len(f.ca.revocations()) != 0 {
-		t.Fatal("revoked without a reason")
-	}
-	w := v.post(path+"/revoke", "form_token", h["form_token"], "serial", h["serial"], "digest", h["digest"], "reason", "keyCompromise")
-	if w.Code != 303 || w.Header().Get("Location") != path+"?done=revoke" {
-		t.Fatalf("%d %s %s", w.Code, w.Header().Get("Location"), w.Body)
-	}
-	want := ca.RevokeRequest{Issuer: "issuing", Serial: c.Serial, Reason: ca.KeyCompromise, Requester: "officer:ada", Client: "192.0.2.7"}
-	if got := f.ca.revocations(); len(got) != 1 || !reflect.DeepEqual(got[0], want) {
-		t.Errorf("asked for %+v", got)
-	}
-	after := v.get(path + "?done=revoke").Body.String()
-	if !strings.Contains(after, "Key compromise") || !strings.Contains(after, `role="status"`) || strings.Contains(after, `id="revoke"`) {
-		t.Errorf("the page does not show it:\n%s", after)
-	}
-	if w := v.get(path + "/revoke"); w.Code != 303 {
-		t.Errorf("a revoked certificate has a revoke page: %d", w.Code)
-	}
-	if w := v.post(path+"/revoke", "form_token", h["form_token"], "serial", h["serial"], "digest", h["digest"],
-		"reason", "superseded"); w.Code != 303 || w.Header().Get("Location") != path {
-		t.Errorf("a second time: %d %s", w.Code, w.Header().Get("Location"))
-	}
-	// A lie in the URL is not trusted.
-	if body := v.get("/console/certificates/" + f.ca.certs[9].Serial + "?done=revoke").Body.String(); strings.Contains(body,
-		`role="status"`) {
-		t.Error("a good certificate is said to be revoked")
-	}
-	issuer := f.certificate("Issuing CA G2", nil, "ceremony", start.AddDate(-1, 0, 0), start.AddDate(4, 0, 0), true)
-	path = "/console/certificates/" + issuer.Serial + "/revoke"
-	if body := v.get(path).Body.String(); strings.Contains(body, `id="do-revoke"`) {
-		t.Error("a CA can be revoked at the console")
-	}
-	if w := v.post(path, "form_token", h["form_token"], "serial", issuer.Serial, "digest", digest(issuer),
-		"reason", "superseded"); w.Code != 403 {
-		t.Errorf("a CA was revoked: %d", w.Code)
-	}
-}
-
-// A certificate is put on hold, is released, and can be revoked from its hold.
-func TestHold(t *testing.T) {
-	f := filled(t)
-	v := f.signedIn(t)
-	c := f.ca.certs[4]
-	path := "/console/certificates/" + c.Serial
-	change := func(what, shows string, more ...string) {
-		t.Helper()
-		if body := v.get(path).Body.String(); !strings.Contains(body, `id="`+what+`"`) {
-			t.Errorf("the page does not offer to %s", what)
-		}
-		h := fields(v.get(path + "/" + what).Body.String())
-		if w := v.post(path+"/"+what, append([]string{
-			"form_token", h["form_token"], "serial", h["serial"], "digest", digest(f.ca.certs[5]),
-		}, more...)...); w.Code != 409 {
-			t.Errorf("%s of another than shown: %d", what, w.Code)
-		}
-		w := v.post(path+"/"+what,
-			append([]string{"form_token", h["form_token"], "serial", h["serial"], "digest", h["digest"]}, more...)...)
-		if w.Code != 303 || w.Header().Get("Location") != path+"?done="+what {
-			t.Fatalf("%s: %d %s", what, w.Code, w.Body)
-		}
-		if body := v.get(path + "?done=" + what).Body.String(); !strings.Contains(body, `role="status"`) ||
-			!strings.Contains(body, shows) || strings.Contains(body, `id="`+what+`"`) {
-			t.Errorf("after %s:\n%s", what, body)
-		}
-	}
-	change("hold", "On hold since")
-	if got := f.ca.revocations(); len(got) != 1 || got[0].Reason != ca.CertificateHold || got[0].Requester != "officer:ada" ||
-		got[0].Client != "192.0.2.7" {
-		t.Errorf("asked for %+v", got)
-	}
-	if w := v.get(path + "/hold"); w.Code != 303 {
-		t.Errorf("a held certificate can be held: %d", w.Code)
-	}
-	change("release", `id="hold"`)
-	if want := (ca.ReleaseRequest{
-		Issuer: "issuing", Serial: c.Serial, Requester: "officer:ada", Client: "192.0.2.7",
-	}); len(f.ca.released) != 1 || f.ca.released[0] != want {
-		t.Errorf("asked for %+v", f.ca.released)
-	}
-	if w := v.post(path+"/release", "form_token", f.formTokenOf(v), "serial", c.Serial, "digest", digest(c)); w.Code != 303 ||
-		w.Header().Get("Location") != path {
-		t.Errorf("released twice: %d", w.Code)
-	}
-	change("hold", `id="revoke"`)
-	change("revoke", "Revoked at", "reason", "superseded")
-	issuer := f.certificate("Issuing CA G2", nil, "ceremony", start.AddDate(-1, 0, 0), start.AddDate(4, 0, 0), true)
-	if w := v.post("/console/certificates/"+issuer.Serial+"/hold", "form_token", f.formTokenOf(v), "serial", issuer.Serial,
-		"digest", digest(issuer)); w.Code != 403 {
-		t.Errorf("a CA was held: %d", w.Code)
-	}
-}
-
 func TestFailures(t *testing.T) {
-	f := filled(t)
-	v := f.signedIn(t)
-	path := "/console/certificates/" + f.ca.certs[0].Serial
-	f.ca.err = fmt.Errorf("dial tcp 10.0.0.7:5432: password authentication failed for user chancery")
-	w := v.get(path)
+	f := Filled(t)
+	v := f.SignedIn(t)
+	path := "/console/certificates/" + f.CA.Certs[0].Serial
+	f.CA.Err = fmt.Errorf("dial tcp 10.0.0.7:5432: password authentication failed for user chancery")
+	w := v.Get(path)
 	if id := w.Header().Get("X-Request-Id"); w.Code != 500 || strings.Contains(w.Body.String(), "10.0.0.7") ||
-		!strings.Contains(w.Body.String(), id) || !strings.Contains(f.logged.String(), id) {
+		!strings.Contains(w.Body.String(), id) || !strings.Contains(f.Logged.String(), id) {
 		t.Errorf("%d %s", w.Code, w.Body)
 	}
-	f.ca.err = fmt.Errorf("appending: %w", audit.ErrBusy)
-	if w := v.get(path); w.Code != 503 || w.Header().Get("Retry-After") == "" {
+	f.CA.Err = fmt.Errorf("appending: %w", audit.ErrBusy)
+	if w := v.Get(path); w.Code != 503 || w.Header().Get("Retry-After") == "" {
 		t.Errorf("busy: %d", w.Code)
 	}
-	f.ca.err = nil
-	f.ca.onRead = func() { panic("pin=12345678") }
-	if w := v.get(path); w.Code != 500 || strings.Contains(w.Body.String(), "12345678") || strings.Contains(w.Body.String(), ".go:") {
+	f.CA.Err = nil
+	f.CA.OnRead = func() { panic("pin=12345678") }
+	if w := v.Get(path); w.Code != 500 || strings.Contains(w.Body.String(), "12345678") || strings.Contains(w.Body.String(), ".go:") {
 		t.Errorf("panic: %d %s", w.Code, w.Body)
 	}
-	f.ca.onRead = nil
-	last := f.led.head().Size - 1
-	if w := v.get(fmt.Sprintf("/console/ledger/%d/proof", last)); w.Code != 503 || w.Header().Get("Retry-After") != "2" {
+	f.CA.OnRead = nil
+	last := f.Ledger.Head().Size - 1
+	if w := v.Get(fmt.Sprintf("/console/ledger/%d/proof", last)); w.Code != 503 || w.Header().Get("Retry-After") != "2" {
 		t.Errorf("proof before its checkpoint: %d", w.Code)
 	}
 	for _, bad := range []string{
 		"/console/ledger/01", "/console/ledger/-1", "/console/ledger/x", "/console/ledger/9999999999999999999999", "/console/static/x.js",
 		"/console/static/..%2fconsole.go",
 	} {
-		if w := v.get(bad); w.Code != 404 {
+		if w := v.Get(bad); w.Code != 404 {
 			t.Errorf("%s: %d", bad, w.Code)
 		}
 	}
-	f.led.addBytes([]byte("no leaf"))
+	f.Ledger.AddBytes([]byte("no leaf"))
 	for _, p := range []string{"/console/ledger", fmt.Sprintf("/console/ledger/%d", last+1)} {
-		if w := v.get(p); w.Code != 200 || !strings.Contains(w.Body.String(), "Unreadable") {
+		if w := v.Get(p); w.Code != 200 || !strings.Contains(w.Body.String(), "Unreadable") {
 			t.Errorf("%s with a broken leaf: %d", p, w.Code)
 		}
 	}
@@ -576,14 +369,14 @@ func TestFailures(t *testing.T) {
 	r := httptestRequest("GET", "/console/nothing")
 	rec := newRecorder()
 	rec.Header().Set("X-Request-Id", "from-the-edge")
-	f.handler.ServeHTTP(rec, r)
+	f.HTTP.ServeHTTP(rec, r)
 	if !strings.Contains(rec.Body.String(), "from-the-edge") {
 		t.Error("the error page has another id than the edge")
 	}
 }
 
 func TestStatic(t *testing.T) {
-	f := newFixture(t)
+	f := NewFixture(t)
 	for name, kind := range map[string]string{
 		"console.css": "text/css; charset=utf-8", "console.js": "text/javascript; charset=utf-8",
 		"htmx.min.js": "text/javascript; charset=utf-8", "icon.svg": "image/svg+xml",
@@ -592,11 +385,11 @@ func TestStatic(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		w := f.visitor().get(p)
+		w := f.NewVisitor().Get(p)
 		if w.Code != 200 || w.Header().Get("Content-Type") != kind || !strings.Contains(w.Header().Get("Cache-Control"), "immutable") {
 			t.Errorf("%s: %d %v", p, w.Code, w.Header())
 		}
-		if w := f.visitor().get(p, header("If-None-Match", w.Header().Get("ETag"))); w.Code != 304 {
+		if w := f.NewVisitor().Get(p, Header("If-None-Match", w.Header().Get("ETag"))); w.Code != 304 {
 			t.Errorf("%s again: %d", p, w.Code)
 		}
 	}
@@ -606,28 +399,28 @@ func TestStatic(t *testing.T) {
 }
 
 func TestLanguage(t *testing.T) {
-	f := newFixture(t)
-	v := f.visitor()
-	w := v.post("/console/language", "lang", "ja", "to", "hsm")
-	if w.Code != 303 || w.Header().Get("Location") != "/console/hsm" || v.cookies["__Host-chancery-lang"] != "ja" {
+	f := NewFixture(t)
+	v := f.NewVisitor()
+	w := v.Post("/console/language", "lang", "ja", "to", "hsm")
+	if w.Code != 303 || w.Header().Get("Location") != "/console/hsm" || v.Cookies["__Host-chancery-lang"] != "ja" {
 		t.Errorf("%d %v", w.Code, w.Header())
 	}
 	if set := w.Header().Get("Set-Cookie"); !strings.Contains(set, "; Secure") || !strings.Contains(set, "SameSite=Strict") {
 		t.Errorf("cookie %s", set)
 	}
-	if w := v.get("/console/sign-in"); w.Header().Get("Content-Language") != "ja" {
+	if w := v.Get("/console/sign-in"); w.Header().Get("Content-Language") != "ja" {
 		t.Error("the choice is forgotten")
 	}
-	if w := v.post("/console/language", "lang", "xx", "to", ""); w.Code != 400 {
+	if w := v.Post("/console/language", "lang", "xx", "to", ""); w.Code != 400 {
 		t.Errorf("language xx: %d", w.Code)
 	}
 	for accept, want := range map[string]string{
 		"": "en", "ja": "ja", "ja-JP, en;q=0.8": "ja", "fr, en;q=0.5, ja;q=0.2": "en", "xx": "en", ";;;": "en",
 		strings.Repeat("ja,", 500): "en",
 	} {
-		n := f.visitor()
-		n.lang = accept
-		if w := n.get("/console/sign-in"); w.Header().Get("Content-Language") != want {
+		n := f.NewVisitor()
+		n.Lang = accept
+		if w := n.Get("/console/sign-in"); w.Header().Get("Content-Language") != want {
 			t.Errorf("%.20q: %s", accept, w.Header().Get("Content-Language"))
 		}
 	}
@@ -637,8 +430,13 @@ func TestNewNeedsAll(t *testing.T) {
 	if _, err := console.New(console.Config{}); err == nil {
 		t.Error("an empty configuration is taken")
 	}
-	if none, unknown := newFixture(t).UndeclaredRoute(); none == nil || unknown == nil {
+	if none, unknown := NewFixture(t).UndeclaredRoute(); none == nil || unknown == nil {
 		t.Error("a route may leave out who may use it, or name a permission that nobody has")
 	}
-	var _ http.Handler = newFixture(t).Handler()
+	var _ http.Handler = NewFixture(t).Handler()
+}
+
+func assetPath(name string) (string, error) {
+	p, err := kit.AssetURL(name)
+	return string(p), err
 }

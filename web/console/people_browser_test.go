@@ -10,6 +10,7 @@ import (
 
 	"chancery/admin"
 	"chancery/test/kit/browse"
+	. "chancery/test/kit/consoletest"
 	"chancery/test/kit/tier"
 	"chancery/web/console/kit"
 )
@@ -64,12 +65,12 @@ func TestBrowserEnrolment(t *testing.T) {
 	if !get(t, tb, chromedp.Evaluate[bool](`!!document.getElementById('nobody')`)) {
 		t.Error("the sign-in page does not say that nobody can sign in")
 	}
-	id := tb.enrol(t, h.invite("ada", everything(admin.Auditor)...))
+	id := tb.enrol(t, h.invite("ada", AllRoles(admin.Auditor)...))
 	page := get(t, tb, browse.Text("main"))
 	if !strings.Contains(page, "chancery approve sign "+id+" --officer officer-1 --key ~/.config/chancery/officers/officer-1.pem") {
 		t.Errorf("the page does not say how to approve:\n%s", page)
 	}
-	a := must(h.board.Show(t.Context(), id))
+	a := Must(h.board.Show(t.Context(), id))
 	if got := get(t, tb, browse.Text("#proposal-fingerprint")); got != admin.Fingerprint(a.Proposal) {
 		t.Errorf("fingerprint %s", got)
 	}
@@ -100,7 +101,7 @@ func officersEnrolled(t *testing.T, browser func() *tab, names ...string) (*live
 	h, tabs := newLiveConsole(t), map[string]*tab{}
 	for _, name := range names {
 		tb := browser()
-		h.approve(tb.enrol(t, h.invite(name, everything(admin.Auditor)...)))
+		h.approve(tb.enrol(t, h.invite(name, AllRoles(admin.Auditor)...)))
 		tb.enter(t, h.base)
 		tabs[name] = tb
 	}
@@ -131,7 +132,7 @@ func TestAttack_WEB_18_Browser(t *testing.T) {
 		return at[strings.LastIndex(at, "/")+1:]
 	}
 	id := ask(ada, "release")
-	a := must(h.board.Show(t.Context(), id))
+	a := Must(h.board.Show(t.Context(), id))
 	if a.Asked.Requester != "officer:ada" || a.Asked.Action != admin.GenerateKey || len(a.Signature) == 0 {
 		t.Fatalf("asked %+v", a.Asked)
 	}
@@ -165,7 +166,7 @@ func TestAttack_WEB_18_Browser(t *testing.T) {
 		bob.do(t, eval(script+";0"), browse.Click("#approve"), browse.Until(
 			`document.getElementById('approve-form').dataset.state === 'differs' && document.querySelector('#approve-form `+
 				`.status').textContent.startsWith('Stopped')`))
-		if a := must(h.board.Show(t.Context(), id)); len(a.Votes) != 0 {
+		if a := Must(h.board.Show(t.Context(), id)); len(a.Votes) != 0 {
 			t.Fatalf("%s: a changed page was signed", what)
 		}
 	}
@@ -194,7 +195,7 @@ func TestAttack_WEB_18_Browser(t *testing.T) {
 	bob.do(t, chromedp.Navigate(h.base+"/console/approvals"), browse.Shown("#sign-in"),
 		browse.Click("#sign-in"), browse.Shown("#problem"))
 	bob.refused(t, 401)
-	if a := must(h.board.Show(t.Context(), pending)); a.State != admin.Cancelled {
+	if a := Must(h.board.Show(t.Context(), pending)); a.State != admin.Cancelled {
 		t.Errorf("the request with bob's vote is %s", a.State)
 	}
 	for _, tb := range tabs {
@@ -209,7 +210,7 @@ func TestBrowserStepUp(t *testing.T) {
 	browser := browse.Chromium(t)
 	h, tabs := officersEnrolled(t, func() *tab { return newTab(t, browser, "en") }, "ada")
 	ada := tabs["ada"]
-	path := "/console/certificates/" + h.ca.certs[3].Serial + "/revoke"
+	path := "/console/certificates/" + h.CA.Certs[3].Serial + "/revoke"
 	ada.open(t, h.base+path)
 	if at := get(t, ada, chromedp.Location()); at != h.base+path {
 		t.Errorf("right after the sign-in, revoking leads to %s", at)
@@ -227,7 +228,7 @@ func TestBrowserStepUp(t *testing.T) {
 	}
 	ada.do(t, eval(`document.getElementById('why').value = 'superseded'`), browse.Click("#do-revoke"),
 		browse.Shown("#reason"))
-	if got := h.ca.revocations(); len(got) != 1 || got[0].Requester != "officer:ada" {
+	if got := h.CA.Revocations(); len(got) != 1 || got[0].Requester != "officer:ada" {
 		t.Errorf("asked for %+v", got)
 	}
 	ada.clean(t)
@@ -301,7 +302,7 @@ func TestBrowserPeople(t *testing.T) {
 	ada.open(t, h.base+"/console/officers/quorum")
 	ada.do(t, chromedp.SendKeys("#groups", "founders 1: officer-1, officer-2"), browse.Click("#draft"))
 	signed()
-	roster := must(h.board.Rosters(t.Context())).Current()
+	roster := Must(h.board.Rosters(t.Context())).Current()
 	if o, _ := roster.Officer("bob"); len(o.Roles) != 2 || len(roster.Groups) != 1 || roster.Groups[0].Quorum != 1 {
 		t.Errorf("roster %+v", roster)
 	}
@@ -326,6 +327,6 @@ func TestBrowserPeople(t *testing.T) {
 // propose asks for a key as the admin token does.
 func (h *liveConsole) propose(t *testing.T) string {
 	t.Helper()
-	return must(h.board.Propose(t.Context(),
+	return Must(h.board.Propose(t.Context(),
 		admin.Ask{Action: admin.GenerateKey, Parameters: []byte(`{"name":"x","purpose":"code","algorithm":"P-256"}`)})).ID
 }

@@ -3,13 +3,14 @@ package console_test
 import (
 	"testing"
 
+	. "chancery/test/kit/consoletest"
 	"chancery/test/released"
 )
 
 // Bookmarks, and links in messages and tickets, lead to their pages.
 func TestReleasedAddresses(t *testing.T) {
 	now := map[string][]string{}
-	for _, r := range newFixture(t).Routes() {
+	for _, r := range NewFixture(t).Routes() {
 		now[r.Path] = []string{}
 		if r.Get {
 			now[r.Path] = append(now[r.Path], "GET")

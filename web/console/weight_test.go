@@ -6,6 +6,8 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+
+	. "chancery/test/kit/consoletest"
 )
 
 // firstLoad is what a browser may have to fetch before the first page is there, in bytes as they are sent.
@@ -14,15 +16,16 @@ const firstLoad = 150_000
 var assetIn = regexp.MustCompile(`(?:href|src)="(/console/static/[^"]+)"`)
 
 func TestFirstLoad(t *testing.T) {
-	f := filled(t)
-	for what, v := range map[string]*visitor{"/console/sign-in": f.visitor(), "/console/": f.signedIn(t), "/console/hsm": f.signedIn(t)} {
-		page := v.get(what, header("Accept-Encoding", "gzip, deflate, br"))
+	f := Filled(t)
+	for what, v := range map[string]*Visitor{"/console/sign-in": f.NewVisitor(), "/console/": f.SignedIn(t),
+		"/console/hsm": f.SignedIn(t)} {
+		page := v.Get(what, Header("Accept-Encoding", "gzip, deflate, br"))
 		sum, files := page.Body.Len(), assetIn.FindAllStringSubmatch(page.Body.String(), -1)
 		if len(files) < 4 {
 			t.Errorf("%s names %d files", what, len(files))
 		}
 		for _, file := range files {
-			w := v.get(file[1], header("Accept-Encoding", "gzip, deflate, br"))
+			w := v.Get(file[1], Header("Accept-Encoding", "gzip, deflate, br"))
 			if h := w.Header(); w.Code != 200 || h.Get("Content-Encoding") != "gzip" || h.Get("Vary") != "Accept-Encoding" ||
 				!strings.HasSuffix(h.Get("Cache-Control"), "immutable") {
 				t.Errorf("%s: %d %v", file[1], w.Code, h)
@@ -38,25 +41,25 @@ func TestFirstLoad(t *testing.T) {
 
 // A file is the same whether it comes compressed or not, and a cache can tell the two apart.
 func TestCompressed(t *testing.T) {
-	v := newFixture(t).visitor()
-	path := must(assetPath("console.css"))
-	plain := v.get(path)
+	v := NewFixture(t).NewVisitor()
+	path := Must(assetPath("console.css"))
+	plain := v.Get(path)
 	for accept, coding := range map[string]string{
 		"": "", "gzip": "gzip", "br, GZIP;q=0.5": "gzip", "gzip;q=0, identity": "", "gzip; q=0.000": "", "br": "", "xgzip": "",
 	} {
-		w := v.get(path, header("Accept-Encoding", accept))
+		w := v.Get(path, Header("Accept-Encoding", accept))
 		got := w.Body.String()
 		if w.Header().Get("Content-Encoding") != coding {
 			t.Errorf("%q: coding %q", accept, w.Header().Get("Content-Encoding"))
 			continue
 		}
 		if coding != "" {
-			got = string(must(io.ReadAll(must(gzip.NewReader(w.Body)))))
+			got = string(Must(io.ReadAll(Must(gzip.NewReader(w.Body)))))
 		}
 		if got != plain.Body.String() || (w.Header().Get("ETag") == plain.Header().Get("ETag")) != (coding == "") {
 			t.Errorf("%q: %d octets, %s", accept, len(got), w.Header().Get("ETag"))
 		}
-		if again := v.get(path, header("Accept-Encoding", accept), header("If-None-Match", w.Header().Get("ETag"))); again.Code != 304 ||
+		if again := v.Get(path, Header("Accept-Encoding", accept), Header("If-None-Match", w.Header().Get("ETag"))); again.Code != 304 ||
 			again.Body.Len() > 0 {
 			t.Errorf("%q: asked again: %d", accept, again.Code)
 		}

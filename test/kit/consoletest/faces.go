@@ -1,0 +1,156 @@
+package consoletest
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"time"
+
+	"chancery/admin"
+	"chancery/audit"
+	"chancery/hsmstore"
+	"chancery/internal/ops/notices"
+	"chancery/test/fake/fakesealing"
+	"chancery/web/console"
+	"chancery/web/console/account"
+	"chancery/web/console/acme"
+	"chancery/web/console/approvals"
+	"chancery/web/console/backups"
+	"chancery/web/console/cas"
+	"chancery/web/console/certificates"
+	"chancery/web/console/endpoints"
+	"chancery/web/console/issue"
+	"chancery/web/console/keys"
+	"chancery/web/console/kit"
+	"chancery/web/console/ledger"
+	"chancery/web/console/machines"
+	"chancery/web/console/members"
+	"chancery/web/console/officers"
+	"chancery/web/console/overview"
+	"chancery/web/console/policies"
+	"chancery/web/console/sealing"
+	"chancery/web/console/settings"
+	"chancery/web/console/signin"
+	"chancery/web/console/signing"
+)
+
+// Backend is what tests replace or set before the console of a fixture is built.
+type Backend struct {
+	Certificates certificates.Inventory
+	Drills       *FakeDrills
+	Board        interface {
+		approvals.Board
+		approvals.Proposer
+	}
+	Enrolments interface {
+		signin.Enrolments
+		officers.Enrolments
+	}
+	Sessions interface {
+		kit.SessionStore
+		certificates.SavedViews
+	}
+	Machines machines.Registry
+	Provider signin.Provider
+	Ledger   *ledger.Reader
+	Expiring func(context.Context, time.Time, time.Time, uint64, int) ([]string, error)
+	Troubles func(context.Context) ([]notices.Trouble, error)
+	Session  func(context.Context, audit.Session) error
+	Refused  func(audit.Refusal)
+	Now      func() time.Time
+
+	Secret        []byte
+	ACMEDirectory string
+	CertbotLine   string
+	PublicURL     string
+	PublicHTTPURL string
+	RootSHA256    string
+	HTTP01Port    int
+	RevokeAlone   int
+	Dev           bool
+}
+
+func (c *fakeCluster) Members() []hsmstore.MemberStatus { return c.f.Members }
+
+func (c *fakeCluster) Keys() []hsmstore.KeyInfo { return c.f.Keys }
+
+// Faces lists all faces, as the server does.
+func (f *Fixture) Faces(b Backend, open *kit.Sessions) []console.Face {
+	drafts, activity := &approvals.Drafts{Board: b.Board, Acts: fakeActs}, &members.Activity{}
+	b.Ledger.Rosters, b.Ledger.Request, b.Ledger.Enrolments = b.Board.Rosters, b.Board.Show, b.Enrolments.List
+	catalog := f.catalog()
+	revoker := struct {
+		*FakeCA
+		*FakeDrills
+	}{f.CA, b.Drills}
+	return []console.Face{
+		&signin.Pages{
+			Sessions: open, Board: b.Board, Enrolments: b.Enrolments, Provider: b.Provider, Secret: b.Secret,
+			Record: b.Session, Refused: b.Refused, Now: b.Now,
+		},
+		&overview.Pages{
+			Cluster: f.Cluster, Activity: activity, Certificates: b.Certificates, Board: b.Board, Ledger: b.Ledger,
+			Orders: f.Office.ACMESearchOrders, Troubles: b.Troubles, Catalog: catalog, Enrolments: b.Enrolments.List,
+			ACMEDirectory: b.ACMEDirectory,
+		},
+		&certificates.Pages{
+			Inventory: b.Certificates, Revoker: revoker, Report: b.Drills.Report, SavedViews: b.Sessions, Ledger: b.Ledger, Drafts: drafts,
+			Catalog: catalog, RevokeAlone: b.RevokeAlone,
+		},
+		&issue.Pages{
+			Registry: fakeHierarchy{}, Authority: fakeAuthority{f}, Certificate: f.CA.Certificate, Revoke: f.CA.Revoke,
+			Request: b.Board.Show,
+			Catalog: catalog, Drafts: drafts,
+		},
+		&endpoints.Pages{
+			Results: f.endpoints, Certificate: f.CA.CertificateByDER, Write: catalog.Write, Dial: noNetwork,
+			Append: func(context.Context, audit.Entry, ...audit.Projection) (audit.Appended, error) {
+				return audit.Appended{}, f.LedgerErr
+			},
+		},
+		&acme.Pages{Records: f.Office, Office: f.Office},
+		&members.Pages{
+			Cluster: f.Cluster, Membership: f.Cluster, Custody: f.Cluster, Drift: f.Cluster, Tokens: fakeTokens{},
+			Activity: activity, Ledger: b.Ledger, Drafts: drafts,
+		},
+		&keys.Pages{
+			Cluster: f.Cluster, Lifecycle: f.Cluster, Issuers: fakeHierarchy{}.Issuers, Ledger: b.Ledger, Drafts: drafts,
+			Purposes: []audit.Purpose{audit.PurposeCode, audit.PurposeDocument}, Algorithms: []string{"P-256", "RSA-3072"},
+		},
+		&cas.Pages{
+			Issuers: fakeHierarchy{}.Issuers, CRL: fakeHierarchy{}.CRL, Rotation: fakeHierarchy{}.Rotation,
+			Profiles: fakeHierarchy{}.Profiles,
+			Drills:   b.Drills, Report: b.Drills.Report, Renewals: f.Office, Keys: f.Cluster.Keys, Ledger: b.Ledger, Drafts: drafts,
+		},
+		&backups.Pages{Backups: fakeBackups{f}, Ledger: b.Ledger, Drafts: drafts},
+		&signing.Pages{Signer: f.Signer, Examine: examined, Policies: f.Policies.InForce, Requests: b.Board.List},
+		sealingPages(),
+		&policies.Pages{Policies: f.Policies, Preview: f.CA.Preview, Drafts: drafts},
+		&ledger.Pages{Ledger: b.Ledger, Members: f.Cluster.Members},
+		&approvals.Pages{Board: b.Board, Expiring: b.Expiring, Drafts: drafts, Ledger: b.Ledger},
+		&officers.Pages{Ledger: b.Ledger, Rosters: b.Board.Rosters, Enrolments: b.Enrolments, Drafts: drafts},
+		&machines.Pages{Machines: b.Machines},
+		&settings.Pages{Service: f.Service, Targets: []notices.TargetSummary{
+			{Name: "ops", To: "hooks.corp.example", Events: notices.Events[1:5]},
+			{Name: "pay", Mail: true, To: "pay@corp.example", Names: []string{"pay.corp.example"}},
+		}},
+		&account.Pages{Board: b.Board, Enrolments: b.Enrolments, Drafts: drafts},
+	}
+}
+
+// Challenge is one that the fixture's console would accept for a purpose.
+func (f *Fixture) Challenge(purpose string) []byte {
+	return (&signin.Pages{Secret: f.Backend.Secret, Now: f.Backend.Now}).NewChallenge(purpose)
+}
+
+func sealingPages() *sealing.Pages {
+	return &sealing.Pages{
+		Service: fakesealing.Service{Text: "<b>\u202e"},
+		Proof: func(_ context.Context, done uint64, use int) ([]byte, error) {
+			return fmt.Appendf(nil, "[%d, %d]", done, use), nil
+		},
+		NewToken: func(context.Context, admin.Principal, string, []admin.Assignment, time.Duration) (string, admin.Machine, error) {
+			return "chy_0000000000000000_" + strings.Repeat("0", 64), admin.Machine{}, nil
+		},
+	}
+}

@@ -1,0 +1,267 @@
+package consoletest
+
+import (
+	"bytes"
+	"context"
+	"crypto/rand"
+	"crypto/x509"
+	"encoding/json/jsontext"
+	"errors"
+	"fmt"
+	"io"
+	"math/big"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"chancery/admin"
+	"chancery/admin/policy"
+	"chancery/admin/sessions"
+	"chancery/audit"
+	"chancery/ca"
+	"chancery/ca/certprofile"
+	"chancery/internal/api"
+	"chancery/internal/ops/notices"
+	"chancery/internal/refusal"
+	"chancery/signing"
+	"chancery/signing/artefact/trust"
+	"chancery/signing/examine"
+)
+
+func (f *FakeCA) Evidence(_ context.Context, c *ca.Certificate) (audit.Evidence, error) {
+	if f.Lint == "" {
+		return nil, audit.ErrNotFound
+	}
+	return audit.Evidence{{Name: "request", Value: f.Lint}, {Name: "order", Value: ACMEID},
+		{Name: "profile", Value: c.Profile + " " + f.Lint}, {Name: "lint-notice", Value: f.Lint}, {Name: "odd", Value: f.Lint}}, nil
+}
+
+func (f *FakeCA) RevokeFound(ctx context.Context, r ca.BulkRequest, q ca.Query) (res ca.BulkResult, err error) {
+	if f.StopsWith != nil {
+		return *f.StopsWith, audit.ErrUnavailable
+	}
+	q.Limit = 100_000
+	found, err := f.Certificates(ctx, q)
+	for _, c := range found.Certificates {
+		if err := r.May(c); err != nil {
+			res.Failed = append(res.Failed, ca.BulkFailure{Serial: c.Serial, Err: err})
+			continue
+		}
+		var already *refusal.Error
+		err := f.Revoke(ctx, ca.RevokeRequest{
+			Issuer: c.Issuer, Serial: c.Serial, Reason: r.Reason, Requester: r.Requester, Client: r.Client,
+		})
+		switch {
+		case errors.As(err, &already):
+			res.Already++
+		case err != nil:
+			return res, err
+		default:
+			res.Revoked++
+		}
+	}
+	return res, err
+}
+
+// Preview makes a certificate as long as the profile says.
+func (f *FakeCA) Preview(_ context.Context, name string, text []byte, r ca.Request) (*ca.Preview, error) {
+	p, err := certprofile.Read(name, text)
+	if err != nil {
+		return nil, err
+	}
+	csr, err := x509.ParseCertificateRequest(r.CSR)
+	if err != nil || len(csr.DNSNames) == 0 {
+		return nil, &refusal.Error{Code: refusal.BadCSR, Field: "csr", Detail: "it has no name"}
+	}
+	key, issuer := SigningCA()
+	t := &x509.Certificate{
+		SerialNumber: big.NewInt(7), DNSNames: csr.DNSNames, NotBefore: Start, NotAfter: Start.Add(time.Duration(p.Validity)),
+		KeyUsage: x509.KeyUsageDigitalSignature,
+	}
+	der, err := x509.CreateCertificate(rand.Reader, t, issuer, csr.PublicKey, key)
+	return &ca.Preview{DER: der, Issuer: "issuing", Notices: []string{"w_a_notice"}}, err
+}
+
+func (s *FakeSessions) Views(_ context.Context, kind, subject string) ([]sessions.View, error) {
+	s.Mu.Lock()
+	defer s.Mu.Unlock()
+	return s.SavedViews[kind+subject], s.Err
+}
+
+// view keeps or drops a view; the lock is held.
+func (s *FakeSessions) view(p audit.Projection) {
+	if s.SavedViews == nil {
+		s.SavedViews = map[string][]sessions.View{}
+	}
+	drop := func(who, name string) {
+		s.SavedViews[who] = slices.DeleteFunc(slices.Clone(s.SavedViews[who]), func(v sessions.View) bool { return v.Name == name })
+	}
+	switch p := p.(type) {
+	case sessions.PutView:
+		drop(p.Kind+p.Subject, p.Name)
+		s.SavedViews[p.Kind+p.Subject] = append(s.SavedViews[p.Kind+p.Subject], p.View)
+	case sessions.DropView:
+		drop(p.Kind+p.Subject, p.Name)
+	}
+}
+
+// fakePolicies keeps versions in memory.
+type fakePolicies struct {
+	mu   sync.Mutex
+	Docs []policy.Document // oldest first
+}
+
+func (p *fakePolicies) InForce(context.Context) (*policy.Set, error) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return policy.NewSet(slices.DeleteFunc(slices.Clone(p.Docs), func(d policy.Document) bool { return d.State != policy.Active })...), nil
+}
+
+func (p *fakePolicies) Versions(_ context.Context, kind, name string) (out []policy.Document, err error) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for _, d := range slices.Backward(p.Docs) {
+		if d.Kind == kind && (name == d.Name ||
+			name == "" && !slices.ContainsFunc(out, func(o policy.Document) bool { return o.Name == d.Name })) {
+			out = append(out, d)
+		}
+	}
+	return out, nil
+}
+
+func (p *fakePolicies) Canonical(kind, name string, text []byte) ([]byte, error) {
+	v := jsontext.Value(slices.Clone(text))
+	if err := v.Canonicalize(); err != nil {
+		return nil, &refusal.Error{Field: "document", Detail: "it is no proper JSON"}
+	}
+	check := map[string]policy.Check{
+		ca.ProfilePolicy: ca.CheckProfile, ca.IssuerPolicy: ca.CheckSettings, signing.PolicyKind: func(_ string, b []byte) error {
+			_, err := signing.ReadPolicy(b)
+			return err
+		},
+	}[kind]
+	if check != nil {
+		if err := check(name, v); err != nil {
+			return nil, &refusal.Error{Field: "document", Detail: audit.Text(err.Error(), 1000)}
+		}
+	}
+	return v, nil
+}
+
+func (p *fakePolicies) Write(ctx context.Context, kind, name string, text []byte, author string) (policy.Document, error) {
+	have, _ := p.Versions(ctx, kind, name)
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	d := policy.Document{Kind: kind, Name: name, Version: 1, State: policy.Draft, JSON: text, Author: author, Made: Start}
+	if len(have) > 0 {
+		d.Version = have[0].Version + 1
+	}
+	p.Docs = append(p.Docs, d)
+	return d, nil
+}
+
+// fakeSigning has two keys, and signatures of them.
+type fakeSigning struct{ Evil string }
+
+func (s *fakeSigning) List(context.Context) ([]signing.KeyView, error) {
+	return []signing.KeyView{
+		{
+			Name: "release-signing", Purpose: audit.PurposeCode, Algorithm: "RSA-3072", SPKI: []byte("spki of release-signing"),
+			Formats: []string{"pe", "jar" + s.Evil},
+			Policy: &signing.Policy{Approval: true, Requesters: []string{"machine:ci" + s.Evil}, PerHour: 1200, Total: 5, MaxSize: 9,
+				Hours:  &signing.Hours{From: "08:00", To: "18:00", Days: []string{"mon"}},
+				Claims: map[string][]string{"ref" + s.Evil: {"main"}}, Stamp: "always", UserID: s.Evil},
+		},
+		{
+			Name: "contracts", Purpose: audit.PurposeDocument, Algorithm: "P-256", SPKI: []byte("c"), Formats: []string{"pdf"},
+			Policy: &signing.Policy{},
+		},
+	}, nil
+}
+
+func (s *fakeSigning) Newest(_ context.Context, before uint64, _ int, may func(string) bool) (out []signing.Made, next uint64, err error) {
+	if before == 0 && may("release-signing") {
+		return []signing.Made{{Done: 11, Key: "release-signing", Format: "pe" + s.Evil, At: Start}}, 11, nil
+	}
+	return nil, 0, nil
+}
+
+// fakeService is a server that is ready, with a target that takes notices and one that does not.
+type fakeService struct {
+	Evil  string
+	Err   error
+	Tried []string
+}
+
+func (s *fakeService) Settings() api.Settings {
+	return api.Settings{
+		Version: "1.2.3" + s.Evil, Node: "node-1" + s.Evil, Started: Start.Add(-time.Hour), Notices: []string{"ops", "away"},
+		Values: []api.Setting{
+			{Key: "database", Value: "postgres://ca:xxxxx@db/ca" + s.Evil, Source: "chancery.yaml, line 7" + s.Evil},
+			{Key: "ledger.sweep", Value: "10s", Source: "default"}},
+	}
+}
+
+func (s *fakeService) Ready(context.Context) error { return s.Err }
+
+func (s *fakeService) TestNotice(_ context.Context, target string) (bool, error) {
+	s.Tried = append(s.Tried, target)
+	if target == "away" {
+		return true, errors.New("connection refused" + s.Evil)
+	}
+	return target == "ops", nil
+}
+
+// examined judges a file by its content: "good" or anything else.
+func examined(ctx context.Context, requester string, u signing.Upload, detached []byte) (*examine.Report, error) {
+	b, err := io.ReadAll(io.LimitReader(u.Body, 1001))
+	if ctx.Err() != nil {
+		return nil, ctx.Err()
+	}
+	if err != nil {
+		return nil, signing.ErrCutOff
+	}
+	if len(b) > 1000 {
+		return nil, &refusal.Error{Code: refusal.TooLarge, Detail: "the file is longer than 1000 octets"}
+	}
+	if bytes.Equal(b, []byte("unsigned")) {
+		return &examine.Report{Problem: "there is no signature in it"}, nil
+	}
+	good := bytes.HasPrefix(b, []byte("good"))
+	return &examine.Report{
+		Format: "cms", Valid: good, Signatures: []examine.Judgment{
+			{
+				Verdict: trust.Verdict{
+					Valid: good, Signer: string(b), Serial: "4f2a", Time: Start, StampedBy: string(detached), Revocation: "good",
+					Notes: []string{requester},
+				}, Ledger: &examine.Entry{Index: 11},
+			},
+		},
+	}, nil
+}
+
+// daily fills in what a console for daily work needs.
+func (f *Fixture) daily(c *Backend) {
+	f.Policies, f.Signer, f.Service = &fakePolicies{}, &fakeSigning{}, &fakeService{}
+	f.Policies.Docs = []policy.Document{
+		{
+			Kind: signing.PolicyKind, Name: "release-signing", Version: 1, State: policy.Active, JSON: []byte(`{"approval":true}`),
+			Author: "officer:bob", Made: Start.Add(-time.Hour), Leaf: 3,
+		},
+	}
+	c.Troubles = func(ctx context.Context) ([]notices.Trouble, error) {
+		if ctx.Err() != nil {
+			return nil, ctx.Err()
+		}
+		return f.Troubles, nil
+	}
+	c.RootSHA256 = strings.TrimSuffix(strings.Repeat("AB:", 32), ":")
+}
+
+// AskToSign asks the officers for a signature.
+func (f *Fixture) AskToSign(requester string) *admin.Approval {
+	return f.Board.Put(requester, admin.SignFile, fmt.Sprintf(
+		`{"key":"release-signing","requester":%q,"statement":{"format":"pe","hash":"sha256","digest":"AAAA","artefact":%q,"size":123456,`+
+			`"fields":{"program":"setup"}}}`, requester, strings.Repeat("A", 43)+"="), "sign-file x")
+}

@@ -1,0 +1,112 @@
+package webtest
+
+import (
+	"context"
+	"encoding/json"
+	"strings"
+	"time"
+
+	"chancery/admin"
+	"chancery/internal/refusal"
+)
+
+// FakeMachines knows tokens that are named like roles, "role:signer,key=release", with a
+// plus between several, and "expired".
+type FakeMachines struct{ fail *error }
+
+func (m FakeMachines) ByToken(_ context.Context, token string) (admin.Principal, error) {
+	roles, ok := strings.CutPrefix(token, "role:")
+	if !ok {
+		return admin.Principal{}, admin.ErrUnknownMachine
+	}
+	p := admin.Principal{Kind: admin.ByMachine, Name: "robot", Owner: "officer:ada"}
+	for _, r := range strings.Split(roles, "+") {
+		p.Assignments = append(p.Assignments, Must(admin.ParseAssignment(r)))
+	}
+	return p, nil
+}
+
+func (m FakeMachines) ByCertificate(context.Context, [32]byte, [32]byte) (admin.Principal, error) {
+	return admin.Principal{}, admin.ErrUnknownMachine
+}
+
+func (m FakeMachines) ByMACKey(_ context.Context, made func(key []byte) bool) (admin.Principal, error) {
+	if !made([]byte("good")) {
+		return admin.Principal{}, admin.ErrUnknownMachine
+	}
+	return admin.Principal{
+		Kind: admin.ByMachine, Name: "robot", Owner: "officer:ada", Assignments: []admin.Assignment{{Role: admin.RegistrationOfficer}},
+	}, *m.fail
+}
+
+func fakeMachine() admin.Machine {
+	at := time.Unix(1790000000, 0).UTC()
+	return admin.Machine{
+		ID: ApprovalID, Name: "ci", Kind: admin.MachineToken, Roles: []admin.Assignment{{Role: admin.Signer, Key: "release"}},
+		Owner: "officer:ada", Created: at, Expires: at.Add(time.Hour), LastUsed: at,
+	}
+}
+
+func (m FakeMachines) List(context.Context) ([]admin.Machine, error) {
+	return []admin.Machine{fakeMachine()}, *m.fail
+}
+
+func (m FakeMachines) NewToken(
+	_ context.Context, _ admin.Principal, name string, roles []admin.Assignment, _ time.Duration,
+) (string, admin.Machine, error) {
+	one := fakeMachine()
+	one.Name, one.Roles = name, roles
+	return "chy_" + ApprovalID + "_00", one, *m.fail
+}
+
+func (m FakeMachines) AddCertificate(
+	_ context.Context, _ admin.Principal, name string, _, _ [32]byte, roles []admin.Assignment, _ time.Duration,
+) (admin.Machine, error) {
+	one := fakeMachine()
+	one.Name, one.Kind, one.Roles = name, admin.MachineCertificate, roles
+	return one, *m.fail
+}
+
+func (m FakeMachines) Revoke(_ context.Context, _ admin.Principal, id, _ string) error {
+	if *m.fail == nil && id != ApprovalID {
+		return &refusal.Error{Code: refusal.NoSuchItem, Field: "id", Detail: "there is no machine with this id"}
+	}
+	return *m.fail
+}
+
+// As sends a request with a token.
+func (f *Fixture) As(token string, c Call) (status int, problem string) {
+	c.Header = map[string]string{"Authorization": "Bearer " + token}
+	if token == "" {
+		c.NoToken, c.Header = true, nil
+	}
+	w := f.Do(c)
+	var p struct{ Type string }
+	if json.Unmarshal(w.Body.Bytes(), &p) == nil {
+		problem = p.Type[strings.LastIndex(p.Type, "/")+1:]
+	}
+	return w.Code, problem
+}
+
+// SignatureID is that of the one signature that the fake has made.
+var SignatureID = "01" + strings.Repeat("00", 31)
+
+// ValidBodies are good enough to get past the permission.
+var ValidBodies = map[string]string{
+	"/api/v1/renewals":                     `{"serials": ["4f2a"], "start": "2027-01-02T03:04:05Z", "end": "2027-01-03T03:04:05Z"}`,
+	"/api/v1/sign/cms":                     `{"sha256": "` + strings.Repeat("00", 32) + `"}`,
+	"/api/v1/certificates/{serial}/revoke": `{"reason": "superseded"}`,
+	"/api/v1/revocations":                  `{"serials": ["4f2a"], "reason": "superseded"}`,
+	"/api/v1/blocked-keys":                 `{"key": "` + strings.Repeat("ab", 32) + `", "reason": "lost"}`,
+}
+
+// BodyOf returns a valid body for a route.
+func (f *Fixture) BodyOf(path string) string {
+	if path == "/api/v1/certificates" {
+		return f.IssueBody()
+	}
+	if b, ok := ValidBodies[path]; ok {
+		return b
+	}
+	return "{}"
+}

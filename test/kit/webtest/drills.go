@@ -1,0 +1,58 @@
+package webtest
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"time"
+
+	"chancery/acme"
+	"chancery/admin"
+	"chancery/ca"
+	"chancery/internal/ops/hierarchy"
+	"chancery/internal/refusal"
+)
+
+// fakeDrills has one report, at entry 7.
+type fakeDrills struct{ fail *error }
+
+func (f fakeDrills) Replacement(context.Context, string) (*hierarchy.Replacement, error) {
+	at := time.Unix(1790000000, 0)
+	return &hierarchy.Replacement{
+		Successor: "issuing-2", Left: 3, Replaced: 1, Window: acme.Window{Start: at, End: at.Add(time.Hour), Waves: 4},
+		Steps: []hierarchy.RotationStep{{What: "new issuer issuing-2", State: "next"}},
+	}, *f.fail
+}
+
+func (f fakeDrills) Drill(_ context.Context, r hierarchy.DrillRequest) (*ca.ReportRecord, error) {
+	d := ca.DrillReport{
+		Version: 1, Issuer: r.Issuer, Successor: "issuing-2", By: r.By, Reason: r.Reason, Steps: []ca.DrillStep{},
+		Entries: []ca.DrillEntry{}, Pace: ca.PaceOf(1, 5),
+		Toll: ca.Toll{
+			Certificates: 1, Refused: 1, Rules: []ca.TollCount{{What: "csr", Certificates: 1}}, People: []ca.TollCount{},
+			Cases: []ca.TollOfCase{{Serial: "4f", Names: []string{"dns:a.lab"}, Why: "no"}},
+		},
+	}
+	return &ca.ReportRecord{Entry: 7, Issuer: r.Issuer, Body: Must(json.Marshal(d))}, *f.fail
+}
+
+func (f fakeDrills) KeepChosen(_ context.Context, c *ca.Chosen, p *admin.RevokeManyParameters, _, _ string) error {
+	p.List, p.Number, p.Digest = 8, c.Number, fmt.Sprintf("%x", c.Digest)
+	return *f.fail
+}
+
+func (f fakeDrills) BeginDrill(hierarchy.DrillRequest) {}
+
+func (f fakeDrills) Progress() string { return "" }
+
+func (f fakeDrills) Report(ctx context.Context, entry uint64) (*ca.ReportRecord, error) {
+	if entry == 8 {
+		return &ca.ReportRecord{
+			Entry: entry, Body: Must(json.Marshal(ca.ChosenList{Version: 1, Certificates: []string{"issuing/4f2a"}})),
+		}, *f.fail
+	}
+	if entry != 7 {
+		return nil, &refusal.Error{Code: refusal.NotFound, Field: "entry", Detail: "no report"}
+	}
+	return f.Drill(ctx, hierarchy.DrillRequest{Issuer: "issuing"})
+}

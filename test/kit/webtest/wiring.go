@@ -1,0 +1,189 @@
+package webtest
+
+import (
+	"context"
+	"crypto/tls"
+	"log/slog"
+	"net/http"
+
+	"chancery/admin"
+	"chancery/audit"
+	"chancery/internal/api"
+	"chancery/signing/examine"
+	"chancery/test/fake/fakesealing"
+	"chancery/web"
+	"chancery/web/kms/gateway"
+	"chancery/web/landing"
+	"chancery/web/repository"
+	acmerest "chancery/web/rest/acme"
+	"chancery/web/rest/approvals"
+	"chancery/web/rest/backups"
+	"chancery/web/rest/cas"
+	"chancery/web/rest/certificates"
+	"chancery/web/rest/keys"
+	"chancery/web/rest/ledger"
+	"chancery/web/rest/machines"
+	"chancery/web/rest/members"
+	"chancery/web/rest/officers"
+	"chancery/web/rest/policies"
+	sealingrest "chancery/web/rest/sealing"
+	"chancery/web/rest/settings"
+	signingrest "chancery/web/rest/signing"
+)
+
+// Parts are the fakes behind the edge and all its faces. A test replaces one before the edge is built.
+type Parts struct {
+	CA              CA
+	ACME            http.Handler
+	Office          Office
+	Console         http.Handler
+	Checkpoint      func(ctx context.Context) (string, error)
+	Proof           func(ctx context.Context, serial string) ([]byte, error)
+	LeafProof       func(ctx context.Context, index uint64) ([]byte, error)
+	Tile            func(ctx context.Context, level int, n, w uint64) ([]byte, error)
+	Entries         func(ctx context.Context, n, w uint64) ([]byte, error)
+	Files           Files
+	TSA             signingrest.TSA
+	TSARate         int
+	Approvals       Approvals
+	Drills          Drills
+	Policies        policies.Book
+	Officers        officers.Enrolments
+	HSM             HSM
+	Backup          backups.Backups
+	BackupCandidate func(ctx context.Context, name string) (admin.RecipientParameters, error)
+	Candidate       func(ctx context.Context, name string) (admin.MemberParameters, error)
+	Tokens          members.Tokens
+	Find            func(ctx context.Context, below uint64, f audit.Filter, limit int) (audit.FoundPage, error)
+	Bundle          func(ctx context.Context, index uint64) ([]byte, error)
+	Ready           func(ctx context.Context) error
+	Alarms          func() []string
+	AdminToken      func(token string) bool
+	TokenOver       func(ctx context.Context) (bool, error)
+	Machines        Machines
+	Workloads       Workloads
+	Refused         func(audit.Refusal)
+	TestNotice      func(ctx context.Context, target string) (known bool, err error)
+	Settings        func() api.Settings
+	Erase           func(ctx context.Context, which audit.Selection, reason, requester, client string) (erased int, err error)
+	RevokeAlone     int
+	CfsslAuth       bool
+	PublicURL       string
+	PublicHTTPURL   string
+	Dev             bool
+	Landing         landing.Page
+	Log             *slog.Logger
+	GetCertificate  func(*tls.ClientHelloInfo) (*tls.Certificate, error)
+}
+
+// One fake serves several faces.
+type (
+	CA interface {
+		certificates.Inventory
+		certificates.Registry
+		certificates.Authority
+		certificates.Revoker
+		certificates.Blocklist
+		keys.Authority
+		cas.Registry
+		cas.Importer
+		policies.Authority
+		machines.Inventory
+		repository.Publisher
+		repository.Registry
+		repository.Responder
+		web.Registry
+		web.Inventory
+	}
+	Approvals interface {
+		certificates.Board
+		signingrest.Board
+		approvals.Board
+		officers.Board
+		web.Board
+	}
+	Machines interface {
+		certificates.Machines
+		machines.Machines
+		web.Machines
+	}
+	Drills interface {
+		certificates.Selections
+		cas.Drills
+		cas.Archive
+	}
+	Office interface {
+		certificates.Office
+		acmerest.Records
+		acmerest.Office
+	}
+	HSM interface {
+		members.Cluster
+		members.Membership
+		members.Custody
+		members.Drift
+		keys.Cluster
+		keys.Lifecycle
+		keys.Imports
+	}
+	Files interface {
+		signingrest.Signer
+		signingrest.Keys
+		signingrest.Spool
+		examine.Signatures
+	}
+	Workloads interface {
+		machines.Workloads
+		web.Workloads
+	}
+)
+
+// NewServer wires the parts as the real server does.
+func (p Parts) NewServer() (*web.Server, error) {
+	cfg := web.Config{
+		Registry: p.CA, Inventory: p.CA, Board: p.Approvals, Machines: p.Machines, Workloads: p.Workloads,
+		AdminToken: p.AdminToken, TokenOver: p.TokenOver, Ready: p.Ready, Alarms: p.Alarms, Refused: p.Refused,
+		PublicURL: p.PublicURL, PublicHTTPURL: p.PublicHTTPURL, Dev: p.Dev, Log: p.Log, GetCertificate: p.GetCertificate,
+	}
+	return web.New(cfg,
+		&web.Mount{Prefix: "/acme/", Handler: p.ACME},
+		&web.Mount{Prefix: "/console/", Handler: p.Console, Pages: true},
+		&certificates.Issuance{
+			Registry: p.CA, Inventory: p.CA, Authority: p.CA,
+			Board: p.Approvals, Machines: p.Machines, CfsslAuth: p.CfsslAuth,
+		},
+		&certificates.Search{Inventory: p.CA},
+		&certificates.Revocation{
+			Inventory: p.CA, Revoker: p.CA, Selections: p.Drills,
+			Board: p.Approvals, RevokeAlone: p.RevokeAlone,
+		},
+		&certificates.BlockedKeys{Blocklist: p.CA},
+		&certificates.EarlyRenewal{Registry: p.CA, Inventory: p.CA, Office: p.Office},
+		&acmerest.Face{Records: p.Office, Office: p.Office},
+		&members.Face{
+			Membership: p.HSM, Custody: p.HSM, Drift: p.HSM,
+			Cluster: p.HSM, Tokens: p.Tokens, Candidate: p.Candidate,
+		},
+		&keys.Face{Authority: p.CA, Lifecycle: p.HSM, Imports: p.HSM, Cluster: p.HSM},
+		&cas.Face{Registry: p.CA, Importer: p.CA, Archive: p.Drills, Drills: p.Drills},
+		&backups.Face{Backups: p.Backup, BackupCandidate: p.BackupCandidate},
+		&signingrest.Signing{Board: p.Approvals, Keys: p.Files, Signer: p.Files, Refused: p.Refused},
+		&signingrest.Verification{Spool: p.Files, Examiner: &examine.Examiner{CA: p.CA, Signatures: p.Files, Log: p.Log}},
+		&signingrest.Timestamps{TSA: p.TSA, TSARate: p.TSARate},
+		&sealingrest.Face{Service: fakesealing.Service{}},
+		&gateway.Root{Handler: p.ACME}, &web.Mount{Prefix: "/v1/", Handler: p.ACME}, &web.Mount{Prefix: "/xks/", Handler: p.ACME},
+		&policies.Face{Authority: p.CA, Book: p.Policies},
+		&ledger.Face{
+			Checkpoint: p.Checkpoint, Proof: p.Proof, LeafProof: p.LeafProof,
+			Tile: p.Tile, Entries: p.Entries, Find: p.Find,
+			Bundle: p.Bundle, Erase: p.Erase,
+			UseBundle: func(ctx context.Context, done uint64, _ int) ([]byte, error) { return p.Bundle(ctx, done) },
+		},
+		&approvals.Face{Board: p.Approvals},
+		&officers.Face{Board: p.Approvals, Enrolments: p.Officers},
+		&machines.Face{Inventory: p.CA, Machines: p.Machines, Workloads: p.Workloads},
+		&settings.Face{TestNotice: p.TestNotice, Settings: p.Settings},
+		&repository.Face{Registry: p.CA, Publisher: p.CA, Responder: p.CA},
+		&landing.Face{Landing: p.Landing},
+	)
+}

@@ -1,0 +1,100 @@
+package console_test
+
+import (
+	"context"
+	"errors"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"testing"
+	"time"
+
+	"chancery/admin/sessions"
+	"chancery/audit"
+	"chancery/test/kit/await"
+	. "chancery/test/kit/consoletest"
+	"chancery/web/console/kit"
+)
+
+// A search that continues on its own does not keep an absent person signed in.
+func TestAttack_SearchKeepsSession(t *testing.T) {
+	f := Filled(t)
+	v := f.As(t, "ada")
+	for range 3 {
+		f.Advance(sessions.IdleTimeout / 2)
+		v.Get("/console/ledger/find?before=90&actor=nobody", Header("HX-Request", "true"), Header("HX-Request-Type", "partial"))
+	}
+	if w := v.Get("/console/keys"); w.Code != 303 {
+		t.Errorf("ATTACK WORKED: %d after %v without a person", w.Code, sessions.IdleTimeout*3/2)
+	}
+}
+
+// A long answer has more time than the server gives others, and ends when its client is gone.
+func TestListening(t *testing.T) {
+	for _, http2 := range []bool{false, true} {
+		// The read timeout covers the handshake too, for which a busy machine needs a longer one.
+		for timeout := 50 * time.Millisecond; !outlastsReadTimeout(t, http2, timeout); timeout *= 2 {
+			if timeout > 10*time.Second {
+				t.Fatalf("HTTP/2 %v: no request reaches the handler", http2)
+			}
+		}
+	}
+}
+
+// outlastsReadTimeout is one attempt of [TestListening]. It reports whether the request got as far as the long answer.
+func outlastsReadTimeout(t *testing.T, http2 bool, timeout time.Duration) bool {
+	client, hangUp := context.WithCancel(t.Context())
+	defer hangUp()
+	ended, began := make(chan error, 1), time.Now()
+	s := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		short := &kit.Request{Request: r}
+		cancel := short.LimitTime(10 * time.Millisecond)
+		defer cancel()
+		ctx, cancel := short.UntilDisconnect(w)
+		defer cancel()
+		if time.Since(began) > timeout {
+			return
+		}
+		select {
+		case <-ctx.Done():
+		case <-time.After(3 * timeout):
+		}
+		first := ctx.Err()
+		hangUp()
+		<-ctx.Done()
+		ended <- errors.Join(first, context.Cause(ctx))
+	}))
+	s.EnableHTTP2, s.Config.ReadTimeout = http2, timeout
+	s.StartTLS()
+	defer s.Close()
+	r, err := http.NewRequestWithContext(client, "GET", s.URL, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if resp, err := s.Client().Do(r); err == nil {
+		resp.Body.Close()
+	}
+	if client.Err() == nil {
+		return false
+	}
+	if err := await.Receive(t, "the end of the handler", ended); err.Error() != context.Canceled.Error() {
+		t.Errorf("HTTP/2 %v: %v", http2, err)
+	}
+	return true
+}
+
+// A search that continues on its own asks a few times a second at most: browsers stop a page that changes its address more
+// often (100 times in 30 s).
+func TestSearchGoesOnCalmly(t *testing.T) {
+	f := Filled(t, func(_ *Fixture, c *Backend) {
+		c.Ledger.Find = func(_ context.Context, below uint64, _ audit.Filter, _ int) (audit.FoundPage, error) {
+			return audit.FoundPage{Looked: 10, Next: below - 10}, nil
+		}
+	})
+	v := f.As(t, "ada")
+	Has(t, v.Get("/console/ledger/find?before=90&actor=nobody"), 200, "before=80") // a page is there at once
+	part := v.Get("/console/ledger/find?before=90&actor=nobody", Header("HX-Request", "true"), Header("HX-Request-Type", "partial"))
+	if body := part.Body.String(); part.Code != 200 || strings.Contains(body, "hx-get") || !strings.Contains(body, "searched: 90<") {
+		t.Errorf("%d %s", part.Code, body)
+	}
+}

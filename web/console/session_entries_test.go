@@ -1,0 +1,86 @@
+package console_test
+
+import (
+	"fmt"
+	"net/http"
+	"strings"
+	"testing"
+
+	"chancery/audit"
+	. "chancery/test/kit/consoletest"
+)
+
+// A sign-in and its end are recorded, under one id; passkeys that are rejected are counted. Nobody gets a session that could
+// not be recorded, and anyone can still sign out.
+func TestSessionsAreRecorded(t *testing.T) {
+	f := NewFixture(t)
+	ada, unknown := Passkeys()["ada"], NewAuthenticator("ada")
+	v := f.NewVisitor()
+	if w := v.SignIn(t, unknown); w.Code != http.StatusUnauthorized || len(f.Recorded) != 0 {
+		t.Fatalf("%d, recorded %v", w.Code, f.Recorded)
+	}
+	if len(f.Refused) != 1 || f.Refused[0] != (audit.Refusal{Kind: "console:sign-in", Detail: "passkey refused", Client: "192.0.2.7"}) {
+		t.Errorf("counted %+v", f.Refused)
+	}
+	f.LedgerErr = fmt.Errorf("%w: down", audit.ErrUnavailable)
+	if w := v.SignIn(t, ada); w.Code != http.StatusServiceUnavailable || w.Header().Get("Set-Cookie") != "" {
+		t.Errorf("a sign-in that cannot be recorded: %d, cookie %q", w.Code, w.Header().Get("Set-Cookie"))
+	}
+	f.LedgerErr = nil
+	if w := v.SignIn(t, ada); w.Code != http.StatusSeeOther {
+		t.Fatalf("%d", w.Code)
+	}
+	form := HiddenFields(v.Get("/console/").Body.String())
+	if w := v.Post("/console/sign-out", "form_token", form["form_token"]); w.Code != http.StatusSeeOther {
+		t.Fatalf("%d", w.Code)
+	}
+	if len(f.Recorded) != 2 || f.Recorded[0].ID != f.Recorded[1].ID || f.Recorded[0].ID == (audit.OpID{}) || f.Recorded[0].Out ||
+		!f.Recorded[1].Out ||
+		f.Recorded[0].Client != "192.0.2.7" || f.Recorded[0].Requester != "officer:ada" || f.Recorded[1].Requester != "officer:ada" {
+		t.Errorf("recorded %+v", f.Recorded)
+	}
+
+	v.SignIn(t, ada)
+	form = HiddenFields(v.Get("/console/").Body.String())
+	f.LedgerErr = fmt.Errorf("%w: down", audit.ErrUnavailable)
+	if w := v.Post("/console/sign-out", "form_token", form["form_token"]); w.Code != http.StatusSeeOther {
+		t.Errorf("a sign-out that cannot be recorded: %d", w.Code)
+	}
+	if w := v.Get("/console/certificates"); w.Code != http.StatusSeeOther {
+		t.Errorf("still signed in: %d", w.Code)
+	}
+	// Without the database nobody gets in, and a page says so.
+	f.LedgerErr = nil
+	f.Sessions.Err = fmt.Errorf("%w: down", audit.ErrUnavailable)
+	if w := v.SignIn(t, ada); w.Code != http.StatusServiceUnavailable || w.Header().Get("Set-Cookie") != "" {
+		t.Errorf("a sign-in without the database: %d", w.Code)
+	}
+}
+
+// What the ledger says of refusals, sign-ins and erasures can be read at the console.
+func TestPrivateEntriesAreShown(t *testing.T) {
+	f := NewFixture(t)
+	field := func(tag audit.Tag, v []byte) audit.Field { return audit.Field{Tag: tag, Value: v} }
+	event := func(op audit.Op, fields ...audit.Field) string {
+		i := f.Ledger.Add(audit.Leaf{Kind: audit.KindEvent, Op: op, ID: audit.NewOpID(), Time: Start, Closes: audit.NoIndex,
+			Fields: fields})
+		return fmt.Sprintf("/console/ledger/%d", i)
+	}
+	v := f.SignedIn(t)
+	for path, want := range map[string][]string{
+		event(audit.OpRefusals, field(audit.TagReason, []byte("new-order")), field(audit.TagCount, Uint64(4711)), field(audit.TagAddress,
+			make([]byte, 32)), field(audit.TagSince, Uint64(uint64(Start.Unix()))), field(audit.TagRefusal, []byte("acme:unauthorized"))): {
+			"Refusal counts", "acme:unauthorized", "4,711", "new-order", "2026-11-25 09:30:00 UTC", "Client address (commitment)"},
+		event(audit.OpSession, field(audit.TagOutcome,
+			[]byte("signed in"))): {"Sign-in or sign-out", "signed in"},
+		event(audit.OpErase, field(audit.TagCount, Uint64(1)),
+			field(audit.TagErased, []byte{0, 0, 0, 0, 0, 0, 0, 42, 0, 120})): {"Personal data erased", "42 address"},
+	} {
+		page := v.Get(path).Body.String()
+		for _, w := range want {
+			if !strings.Contains(page, w) {
+				t.Errorf("%s lacks %q:\n%s", path, w, page)
+			}
+		}
+	}
+}

@@ -1,0 +1,90 @@
+package signing_test
+
+import (
+	"context"
+	"net/http"
+	"strings"
+	"testing"
+
+	"chancery/admin"
+	. "chancery/test/kit/consoletest"
+)
+
+// Keys that sign are explained, and so is what officers are asked to sign.
+func TestSigningPages(t *testing.T) {
+	f := Filled(t)
+	a := f.AskToSign("machine:ci")
+	v := f.As(t, "ada")
+	Has(t, v.Get("/console/signing"), 200, "release-signing", "Officers, for each file", "Sign a file: release-signing",
+		`href="/console/approvals/`+a.ID, `href="/console/ledger/11"`)
+	Has(t, v.Get("/console/signing/release-signing"), 200, "machine:ci", "1,200", "08:00–18:00 UTC mon",
+		"--wait-approval", "Token claim ref", `href="/console/policies/signing/release-signing"`)
+	Has(t, v.Get("/console/approvals/"+a.ID), 200, "SHA-256 of the file", strings.Repeat("00", 32), "123,456 bytes",
+		"setup", "sha256sum FILE")
+	if w := v.Get("/console/signing/none"); w.Code != 404 {
+		t.Errorf("no key: %d", w.Code)
+	}
+	// Someone who signs with one key sees that one; someone who does neither sees none.
+	f.Board.ChangeRoster(func(r *admin.Roster) {
+		r.Officers[4].Roles = []admin.Assignment{{Role: admin.Signer, Key: "contracts"}}
+	})
+	if page := Has(t, f.As(t, "eve").Get("/console/signing"), 200, "contracts"); strings.Contains(page, "release-signing") {
+		t.Error("eve sees the other key")
+	}
+	if page := f.As(t, "dan").Get("/console/signing").Body.String(); strings.Contains(page, "contracts") ||
+		strings.Contains(page, "release-signing") {
+		t.Error("dan sees keys")
+	}
+}
+
+func TestVerifyPage(t *testing.T) {
+	f := Filled(t)
+	v := f.As(t, "ada")
+	token := f.FormTokenOf(v)
+	verify := func(status int, name, text, signature string, want ...string) {
+		t.Helper()
+		Has(t, v.Upload("/console/verify", [][3]string{
+			{"form_token", "", token}, {"signature", map[bool]string{true: "x.sig"}[signature != ""], signature}, {"file", name, text},
+		}), status, want...)
+	}
+	verify(200, "a.pdf", "good CN=ada", "", `data-valid="true"`, "a.pdf", "All signatures are valid",
+		"CN=ada", `href="/console/ledger/11"`, `href="/console/certificates/4f2a"`, "officer:ada")
+	verify(200, "a.pdf", "bad", "by the TSA", `data-valid="false"`, "Do not trust", "by the TSA")
+	verify(200, "a.pdf", "unsigned", "", "there is no signature in it")
+	verify(422, "a.pdf", strings.Repeat("x", 2000), "", "longer than 1000 octets")
+	// A long file takes longer than other requests may.
+	late, over := context.WithCancel(t.Context())
+	over()
+	Has(t, v.Upload("/console/verify", [][3]string{{"form_token", "", token}, {"signature", "", ""}, {"file", "a.pdf", "good"}},
+		func(r *http.Request) { *r = *r.WithContext(late) }), 200, `data-valid="true"`)
+}
+
+// WEB-02 on the form that carries a file: the token of this session is its first part.
+func TestAttack_WEB_02_Upload(t *testing.T) {
+	f := Busy(t)
+	v, other := f.As(t, "ada"), f.As(t, "ada")
+	token, file := f.FormTokenOf(v), [3]string{"file", "a", "good"}
+	none := [3]string{"signature", "", ""}
+	for name, c := range map[string]struct {
+		status int
+		parts  [][3]string
+		edits  []Edit
+	}{
+		"no token":                  {400, [][3]string{none, file}, nil},
+		"an empty token":            {403, [][3]string{{"form_token", "", ""}, none, file}, nil},
+		"the token of another":      {403, [][3]string{{"form_token", "", f.FormTokenOf(other)}, none, file}, nil},
+		"the token behind the file": {400, [][3]string{file, none, {"form_token", "", token}}, nil},
+		"a part that is not known":  {400, [][3]string{{"form_token", "", token}, none, {"is_admin", "", "1"}, file}, nil},
+		"cross-site": {403, [][3]string{{"form_token", "", token}, none, file},
+			[]Edit{Header("Sec-Fetch-Site", "cross-site")}},
+		"as text": {415, [][3]string{{"form_token", "", token}, none, file},
+			[]Edit{Header("Content-Type", "text/plain")}},
+		"a token without end": {400, [][3]string{{"form_token", "", strings.Repeat("a", 10000)}, none, file}, nil},
+		"a signature that is a file": {400,
+			[][3]string{{"form_token", "", token}, {"signature", "s", strings.Repeat("a", 4<<20+1)}, file}, nil},
+	} {
+		if w := v.Upload("/console/verify", c.parts, c.edits...); w.Code != c.status {
+			t.Errorf("%s: %d", name, w.Code)
+		}
+	}
+}
