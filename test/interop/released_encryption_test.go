@@ -11,7 +11,7 @@ import (
 	"chancery/test/kit/site"
 )
 
-// What a release has encrypted with the key orders, in the folder of its CA. Release f5f3348 had no encryption.
+// What a release has encrypted with the key orders, in the folder of its CA. Release 0.1.0 had no encryption.
 const (
 	oldCiphertexts = "ciphertexts.json"
 	oldReport      = "report.txt.sealed" // made with version 1

@@ -67,7 +67,8 @@ func TestDocsPathsAndTargets(t *testing.T) {
 		for _, name := range manual.Find(`(?m)(?:^| )(?:\./)?([a-z]+/[\w./-]*)`, code) {
 			// A path is taken to be in the repository if it begins with one of its source directories.
 			top, _, _ := strings.Cut(name, "/")
-			if !slices.Contains([]string{"bin", "data", "dist", "chancery"}, top) && exists(top) && !exists(strings.TrimSuffix(name, "...")) {
+			if !slices.Contains([]string{"bin", "data", "dist", "chancery"}, top) && exists(top) &&
+				!exists(strings.TrimSuffix(name, "...")) {
 				t.Errorf("%s: %s does not exist", page, name)
 			}
 		}

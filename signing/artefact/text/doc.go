@@ -5,5 +5,5 @@
 // SSH and XML sign the digest of a file of any size. The others sign the file itself, which goes to the
 // server as part of the statement and so is small.
 //
-// Package frame defines the texts. Signatures appear in the file of the format, not in the signed file.
+// Package signedtext defines the texts. Signatures appear in the file of the format, not in the signed file.
 package text
