@@ -10,15 +10,14 @@ import (
 // Path returns the absolute path of a file in the repository; without arguments, of its root.
 func Path(elem ...string) string { return filepath.Join(root(), filepath.Join(elem...)) }
 
+// root is the nearest folder with a go.mod. It does not fail without one: tests start their own binary again in other folders,
+// where package variables are initialized too.
 var root = sync.OnceValue(func() string {
-	dir, err := os.Getwd()
-	if err != nil {
-		panic(err)
-	}
+	dir, _ := os.Getwd() // "" has no go.mod either
 	for ; dir != filepath.Dir(dir); dir = filepath.Dir(dir) {
 		if _, err := os.Stat(filepath.Join(dir, "go.mod")); err == nil {
 			return dir
 		}
 	}
-	panic("this test runs outside the repository")
+	return "/outside-the-repository"
 })
