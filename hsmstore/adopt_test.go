@@ -16,11 +16,11 @@ import (
 	"testing"
 	"time"
 
+	"github.com/miekg/pkcs11"
+
 	"chancery/admin"
 	"chancery/audit"
 	"chancery/hsmstore"
-
-	"github.com/miekg/pkcs11"
 )
 
 // pkcs11Tool runs OpenSC's tool on a member's token, as operators of other CAs do.
@@ -40,7 +40,7 @@ func pkcs11Tool(t *testing.T, m hsmstore.MemberConfig, args ...string) {
 func adopting(t *testing.T, c *cluster, spec hsmstore.AdoptSpec) *admin.Grant {
 	t.Helper()
 	spec.DryRun = true
-	report, err := c.store.Lifecycle.Adopt(t.Context(), nil, spec)
+	report, err := c.Store.Lifecycle.Adopt(t.Context(), nil, spec)
 	if err != nil {
 		t.Fatalf("dry run for %s: %v", spec.Name, err)
 	}
@@ -52,11 +52,11 @@ func adopting(t *testing.T, c *cluster, spec hsmstore.AdoptSpec) *admin.Grant {
 func TestAdopt(t *testing.T) {
 	c := newCluster(t)
 	ctx := t.Context()
-	m := c.members[0]
+	m := c.Members[0]
 	pkcs11Tool(t, m, "--keypairgen", "--key-type", "rsa:2048", "--label", "signKey", "--usage-sign", "--usage-decrypt")
 	pkcs11Tool(t, m, "--keypairgen", "--key-type", "EC:prime256v1", "--label", "vault-ca", "--id", "a1b2c3")
 
-	report, err := c.store.Lifecycle.InspectKey(ctx, "m1", nil, "signKey")
+	report, err := c.Store.Lifecycle.InspectKey(ctx, "m1", nil, "signKey")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -70,7 +70,7 @@ func TestAdopt(t *testing.T) {
 		Name: "old-document", Purpose: audit.PurposeDocument, Algorithm: "RSA-2048", Member: "m1", Label: "signKey",
 		Attestation: []byte("vendor evidence"),
 	}
-	size := c.db.size()
+	size := c.DB.Size()
 	for what, change := range map[string]func(*hsmstore.AdoptSpec){
 		"nothing is accepted":          func(*hsmstore.AdoptSpec) {},
 		"less is accepted":             func(s *hsmstore.AdoptSpec) { s.AcceptWeak = report.Weak[1:] },
@@ -89,26 +89,26 @@ func TestAdopt(t *testing.T) {
 		bad := spec
 		change(&bad)
 		g := granting(admin.AdoptKeyAct(bad.Name, bad.Purpose.String(), bad.Algorithm, bad.Subject, sha256.Sum256(report.Object.SPKI)))
-		if _, err := c.store.Lifecycle.Adopt(ctx, g, bad); err == nil {
+		if _, err := c.Store.Lifecycle.Adopt(ctx, g, bad); err == nil {
 			t.Errorf("%s: adopted", what)
 		}
 	}
 	spec.AcceptWeak = report.Weak
 	grant := adopting(t, c, spec)
-	if c.db.size() != size {
+	if c.DB.Size() != size {
 		t.Fatal("leaves were written before an adoption")
 	}
-	if _, err := c.store.Lifecycle.Adopt(ctx, grant, spec); err != nil {
+	if _, err := c.Store.Lifecycle.Adopt(ctx, grant, spec); err != nil {
 		t.Fatal(err)
 	}
-	l := c.db.leaf(size)
+	l := c.DB.Leaf(size)
 	evidence, _ := l.Get(audit.TagAttestation)
 	list, _ := l.Get(audit.TagWeak)
 	weak, err := audit.ParseList(list)
 	if l.Op != audit.OpKeyAdopt || string(evidence) != "vendor evidence" || err != nil || len(weak) != len(report.Weak) {
 		t.Errorf("leaf %s: evidence %q, weak %s", l.Op, evidence, weak)
 	}
-	k := c.key(t, "old-document")
+	k := c.Key(t, "old-document")
 	message := attributes(oidData, 32)
 	sig, err := use(ctx, k, hsmstore.SignRequest{Op: audit.OpCMS, Message: message})
 	if err != nil {
@@ -121,24 +121,24 @@ func TestAdopt(t *testing.T) {
 	issuer := hsmstore.AdoptSpec{
 		Name: "vault-ca", Purpose: audit.PurposeIssuer, Algorithm: "P-256", Subject: name("Vault CA"), Member: "m1", CKAID: id,
 	}
-	if report, err = c.store.Lifecycle.InspectKey(ctx, "m1", id, ""); err != nil {
+	if report, err = c.Store.Lifecycle.InspectKey(ctx, "m1", id, ""); err != nil {
 		t.Fatal(err)
 	}
 	issuer.AcceptWeak = report.Weak
-	if _, err := c.store.Lifecycle.Adopt(ctx, adopting(t, c, issuer), issuer); err != nil {
+	if _, err := c.Store.Lifecycle.Adopt(ctx, adopting(t, c, issuer), issuer); err != nil {
 		t.Fatal(err)
 	}
 	serial := newSerial()
-	if err := once(ctx, c.key(t, "vault-ca"),
+	if err := once(ctx, c.Key(t, "vault-ca"),
 		hsmstore.SignRequest{Op: audit.OpCertificate, Message: tbs(t, "Vault CA", serial), Serial: serial.Bytes()}); err != nil {
 		t.Error(err)
 	}
-	if err := once(ctx, c.key(t, "vault-ca"), hsmstore.SignRequest{
+	if err := once(ctx, c.Key(t, "vault-ca"), hsmstore.SignRequest{
 		Op: audit.OpCertificate, Message: tbs(t, "Issuing CA", serial), Serial: serial.Bytes(),
 	}); !errors.Is(err, hsmstore.ErrRefused) {
 		t.Errorf("another issuer's name: %v", err)
 	}
-	if _, err := c.store.Lifecycle.Adopt(ctx, nil, issuer); !errors.Is(err, audit.ErrExists) {
+	if _, err := c.Store.Lifecycle.Adopt(ctx, nil, issuer); !errors.Is(err, audit.ErrExists) {
 		t.Errorf("adopted twice: %v", err)
 	}
 }
@@ -149,49 +149,49 @@ func TestAdopt(t *testing.T) {
 func TestAdoptFindsPublicHalf(t *testing.T) {
 	c := newCluster(t)
 	ctx := t.Context()
-	m := c.members[0]
+	m := c.Members[0]
 	pkcs11Tool(t, m, "--keypairgen", "--key-type", "rsa:2048", "--label", "lonely-rsa", "--id", "01")
 	pkcs11Tool(t, m, "--keypairgen", "--key-type", "EC:secp384r1", "--label", "lonely-ec", "--id", "02")
 	pkcs11Tool(t, m, "--keypairgen", "--key-type", "EC:secp384r1", "--label", "twin", "--id", "03")
 	pkcs11Tool(t, m, "--keypairgen", "--key-type", "EC:secp384r1", "--label", "twin", "--id", "04")
-	before, err := c.store.Lifecycle.InspectKey(ctx, "m1", []byte{2}, "")
+	before, err := c.Store.Lifecycle.InspectKey(ctx, "m1", []byte{2}, "")
 	must(err)
 	pkcs11Tool(t, m, "--delete-object", "--type", "pubkey", "--id", "01")
 	pkcs11Tool(t, m, "--delete-object", "--type", "pubkey", "--id", "02")
 
-	report, err := c.store.Lifecycle.InspectKey(ctx, "m1", []byte{1}, "")
+	report, err := c.Store.Lifecycle.InspectKey(ctx, "m1", []byte{1}, "")
 	if err != nil || report.Object.Found != "private key object" || len(report.Never) != 0 {
 		t.Errorf("RSA without a public object: %+v, %v", report, err)
 	}
-	report, err = c.store.Lifecycle.InspectKey(ctx, "m1", []byte{2}, "")
+	report, err = c.Store.Lifecycle.InspectKey(ctx, "m1", []byte{2}, "")
 	if err != nil || len(report.Never) != 1 || !strings.Contains(report.Never[0], "certificate") {
 		t.Errorf("EC without a public object: %+v, %v", report, err)
 	}
 	cert := filepath.Join(t.TempDir(), "cert.der")
 	must(os.WriteFile(cert, certificateFor(t, before.Object.SPKI), 0o600))
 	pkcs11Tool(t, m, "--write-object", cert, "--type", "cert", "--id", "02")
-	report, err = c.store.Lifecycle.InspectKey(ctx, "m1", []byte{2}, "")
+	report, err = c.Store.Lifecycle.InspectKey(ctx, "m1", []byte{2}, "")
 	if err != nil || report.Object.Found != "certificate" || !bytes.Equal(report.Object.SPKI, before.Object.SPKI) {
 		t.Fatalf("EC with a certificate: %+v, %v", report, err)
 	}
 	spec := hsmstore.AdoptSpec{
 		Name: "lonely", Purpose: audit.PurposeOCSP, Algorithm: "P-384", Member: "m1", CKAID: []byte{2}, AcceptWeak: report.Weak,
 	}
-	if _, err := c.store.Lifecycle.Adopt(ctx, adopting(t, c, spec), spec); err != nil {
+	if _, err := c.Store.Lifecycle.Adopt(ctx, adopting(t, c, spec), spec); err != nil {
 		t.Error(err)
 	}
 
-	_, err = c.store.Lifecycle.InspectKey(ctx, "m1", nil, "twin")
+	_, err = c.Store.Lifecycle.InspectKey(ctx, "m1", nil, "twin")
 	if err == nil || !strings.Contains(err.Error(), "CKA_ID 03") || !strings.Contains(err.Error(), "CKA_ID 04") {
 		t.Errorf("two keys with one label: %v", err)
 	}
-	report, err = c.store.Lifecycle.InspectKey(ctx, "m1", []byte{4}, "twin")
+	report, err = c.Store.Lifecycle.InspectKey(ctx, "m1", []byte{4}, "twin")
 	must(err)
 	spec = hsmstore.AdoptSpec{
 		Name: "twin-4", Purpose: audit.PurposeOCSP, Algorithm: "P-384", Member: "m1", CKAID: []byte{4}, Label: "twin",
 		AcceptWeak: report.Weak,
 	}
-	if _, err := c.store.Lifecycle.Adopt(ctx, adopting(t, c, spec), spec); err != nil {
+	if _, err := c.Store.Lifecycle.Adopt(ctx, adopting(t, c, spec), spec); err != nil {
 		t.Error(err)
 	}
 }
@@ -208,8 +208,8 @@ func TestAttack_HSM_06(t *testing.T) {
 		{map[uint]bool{pkcs11.CKA_WRAP_WITH_TRUSTED: false}, "EXTRACTABLE=true without WRAP_WITH_TRUSTED"},
 	} {
 		id := [16]byte{0xad, byte(i)}
-		rec := plant(t, c.members[0], "other ca", hsmstore.KeyRecord{ID: id}, tc.change)
-		report, err := c.store.Lifecycle.InspectKey(t.Context(), "m1", id[:], "")
+		rec := plant(t, c.Members[0], "other ca", hsmstore.KeyRecord{ID: id}, tc.change)
+		report, err := c.Store.Lifecycle.InspectKey(t.Context(), "m1", id[:], "")
 		if err != nil || !slices.Contains(report.Never, tc.want) {
 			t.Errorf("%s: %+v, %v", tc.want, report, err)
 		}
@@ -218,7 +218,7 @@ func TestAttack_HSM_06(t *testing.T) {
 			AcceptWeak: append(report.Weak, tc.want),
 		}
 		g := granting(admin.AdoptKeyAct(spec.Name, spec.Purpose.String(), spec.Algorithm, nil, sha256.Sum256(rec.SPKI), spec.AcceptWeak...))
-		if _, err := c.store.Lifecycle.Adopt(t.Context(), g, spec); !errors.Is(err, hsmstore.ErrWeak) {
+		if _, err := c.Store.Lifecycle.Adopt(t.Context(), g, spec); !errors.Is(err, hsmstore.ErrWeak) {
 			t.Errorf("%s: %v", tc.want, err)
 		}
 	}
@@ -228,19 +228,19 @@ func TestAttack_HSM_06(t *testing.T) {
 // otherwise afterwards gets no signature.
 func TestDatabaseCannotChangeAdoptedKey(t *testing.T) {
 	c := copyCluster(t)
-	pkcs11Tool(t, c.members[0], "--keypairgen", "--key-type", "EC:prime256v1", "--label", "theirs", "--id", "77")
-	stop, err := c.open(t.Context())
+	pkcs11Tool(t, c.Members[0], "--keypairgen", "--key-type", "EC:prime256v1", "--label", "theirs", "--id", "77")
+	stop, err := c.Open(t.Context())
 	must(err)
-	report, err := c.store.Lifecycle.InspectKey(t.Context(), "m1", []byte{0x77}, "")
+	report, err := c.Store.Lifecycle.InspectKey(t.Context(), "m1", []byte{0x77}, "")
 	must(err)
 	spec := hsmstore.AdoptSpec{
 		Name: "theirs", Purpose: audit.PurposeDocument, Algorithm: "P-256", Member: "m1", CKAID: []byte{0x77}, AcceptWeak: report.Weak,
 	}
-	if _, err := c.store.Lifecycle.Adopt(t.Context(), adopting(t, c, spec), spec); err != nil {
+	if _, err := c.Store.Lifecycle.Adopt(t.Context(), adopting(t, c, spec), spec); err != nil {
 		t.Fatal(err)
 	}
 	stop()
-	stop, err = c.open(t.Context(), func(cfg *hsmstore.Config) {
+	stop, err = c.Open(t.Context(), func(cfg *hsmstore.Config) {
 		for i, k := range cfg.Keys {
 			if k.Name == "theirs" {
 				cfg.Keys[i].Purpose, cfg.Keys[i].Subject = audit.PurposeIssuer, name("Issuing CA")
@@ -249,11 +249,11 @@ func TestDatabaseCannotChangeAdoptedKey(t *testing.T) {
 	})
 	must(err)
 	defer stop()
-	k := c.key(t, "theirs")
+	k := c.Key(t, "theirs")
 	if err := once(t.Context(), k, issue(t, k)); !errors.Is(err, hsmstore.ErrUnavailable) {
 		t.Errorf("a certificate from an adopted document key: %v", err)
 	}
-	if !strings.Contains(c.log.String(), "another purpose or subject") {
+	if !strings.Contains(c.Log.String(), "another purpose or subject") {
 		t.Error("the log does not say why")
 	}
 }
@@ -274,14 +274,14 @@ func certificateFor(t *testing.T, spki []byte) []byte {
 func TestAttack_HSM_06_RelabelledByTheDatabase(t *testing.T) {
 	for what, adopted := range map[string]bool{"as adopted": true, "as it is": false} {
 		c := copyCluster(t)
-		stop, err := c.open(t.Context())
+		stop, err := c.Open(t.Context())
 		must(err)
 		spec := hsmstore.KeySpec{Name: "docs", Purpose: audit.PurposeDocument, Algorithm: "P-256"}
-		if _, err := c.store.Lifecycle.GenerateKey(t.Context(), granting(spec.Act()), spec); err != nil {
+		if _, err := c.Store.Lifecycle.GenerateKey(t.Context(), granting(spec.Act()), spec); err != nil {
 			t.Fatal(err)
 		}
 		stop()
-		stop, err = c.open(t.Context(), func(cfg *hsmstore.Config) {
+		stop, err = c.Open(t.Context(), func(cfg *hsmstore.Config) {
 			for i, k := range cfg.Keys {
 				if k.Name == "docs" {
 					cfg.Keys[i].Purpose, cfg.Keys[i].Subject = audit.PurposeIssuer, name("Issuing CA")
@@ -292,7 +292,7 @@ func TestAttack_HSM_06_RelabelledByTheDatabase(t *testing.T) {
 			}
 		})
 		must(err)
-		k := c.key(t, "docs")
+		k := c.Key(t, "docs")
 		if err := once(t.Context(), k, issue(t, k)); err == nil {
 			t.Errorf("ATTACK WORKED: a document key %s signs a certificate", what)
 		}

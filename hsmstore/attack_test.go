@@ -19,7 +19,7 @@ import (
 // or nothing.
 func TestMessageChangedAfterBegin(t *testing.T) {
 	c := newCluster(t)
-	k := c.key(t, "issuing")
+	k := c.Key(t, "issuing")
 	req := issue(t, k)
 	op, err := k.Begin(t.Context(), req)
 	if err != nil {
@@ -38,7 +38,7 @@ func TestMessageChangedAfterBegin(t *testing.T) {
 // Everyone does everything with one operation at once: one signature, one end.
 func TestOperationUnderConcurrency(t *testing.T) {
 	c := newCluster(t)
-	k := c.key(t, "issuing")
+	k := c.Key(t, "issuing")
 	for range 30 {
 		req := issue(t, k)
 		op, err := k.Begin(t.Context(), req)
@@ -67,7 +67,7 @@ func TestOperationUnderConcurrency(t *testing.T) {
 			})
 		}
 		wg.Wait()
-		got := c.db.closing(op.Index())
+		got := c.DB.Closing(op.Index())
 		switch {
 		case signed.Load() > 1 || committed.Load() > 1:
 			t.Errorf("%d signatures, %d commits", signed.Load(), committed.Load())
@@ -82,7 +82,7 @@ func TestOperationUnderConcurrency(t *testing.T) {
 // nothingHeld expects every slot in every queue free again.
 func (c *cluster) nothingHeld(t *testing.T) {
 	t.Helper()
-	if begun, running := c.store.Waiting(); begun != 0 || running != 0 {
+	if begun, running := c.Store.Waiting(); begun != 0 || running != 0 {
 		t.Errorf("%d operations are counted as begun, %d places are taken", begun, running)
 	}
 }
@@ -90,7 +90,7 @@ func (c *cluster) nothingHeld(t *testing.T) {
 // Every way to fail releases its slots.
 func TestPlacesComeBack(t *testing.T) {
 	c := newCluster(t)
-	k := c.key(t, "issuing")
+	k := c.Key(t, "issuing")
 	gone, cancel := context.WithCancel(t.Context())
 	cancel()
 	req := issue(t, k)
@@ -106,16 +106,16 @@ func TestPlacesComeBack(t *testing.T) {
 	if _, err := op.SignMessage(nil, req.Message, k.Hash()); !errors.Is(err, context.Canceled) {
 		t.Errorf("signed for a caller that has gone: %v", err)
 	}
-	if err := op.Close(); err != nil || c.db.closing(op.Index()) != audit.KindFailed {
-		t.Errorf("closed as %s: %v", c.db.closing(op.Index()), err)
+	if err := op.Close(); err != nil || c.DB.Closing(op.Index()) != audit.KindFailed {
+		t.Errorf("closed as %s: %v", c.DB.Closing(op.Index()), err)
 	}
-	c.db.set(errors.New("disk full"))
+	c.DB.FailWith(errors.New("disk full"))
 	if _, err := k.Begin(t.Context(), issue(t, k)); !errors.Is(err, audit.ErrUnavailable) {
 		t.Errorf("Begin: %v", err)
 	}
-	c.db.set(nil)
+	c.DB.FailWith(nil)
 	c.nothingHeld(t)
-	c.store.Close()
+	c.Store.Close()
 	if _, err := k.Begin(t.Context(), issue(t, k)); !errors.Is(err, hsmstore.ErrUnavailable) {
 		t.Errorf("Begin after Close: %v", err)
 	}
@@ -125,7 +125,7 @@ func TestPlacesComeBack(t *testing.T) {
 // not only by its next start.
 func TestSweepClosesWhatStayedOpen(t *testing.T) {
 	c := newCluster(t)
-	k := c.key(t, "issuing")
+	k := c.Key(t, "issuing")
 	req := issue(t, k)
 	op, err := k.Begin(t.Context(), req)
 	if err != nil {
@@ -138,16 +138,16 @@ func TestSweepClosesWhatStayedOpen(t *testing.T) {
 	if _, err := op.SignMessage(nil, req.Message, k.Hash()); err != nil {
 		t.Fatal(err)
 	}
-	c.db.set(errors.New("disk full"))
+	c.DB.FailWith(errors.New("disk full"))
 	if err := op.Close(); err == nil {
 		t.Error("Close tells nothing")
 	}
-	c.db.set(nil)
-	c.store.Sweep(t.Context())
-	if got := c.db.closing(op.Index()); got != audit.KindOrphan || len(c.db.orphans()) != 1 {
-		t.Errorf("closed as %s, %v", got, c.db.orphans())
+	c.DB.FailWith(nil)
+	c.Store.Sweep(t.Context())
+	if got := c.DB.Closing(op.Index()); got != audit.KindOrphan || len(c.DB.Orphans()) != 1 {
+		t.Errorf("closed as %s, %v", got, c.DB.Orphans())
 	}
-	if got := c.db.closing(alive.Index()); got != 0 {
+	if got := c.DB.Closing(alive.Index()); got != 0 {
 		t.Errorf("an operation that is alive was closed as %s", got)
 	}
 	if err := alive.Close(); err != nil {
@@ -158,7 +158,7 @@ func TestSweepClosesWhatStayedOpen(t *testing.T) {
 // The answer to the commit of a done leaf is lost: the head shows that it was made, and the caller gets its certificate.
 func TestAttack_AUD_09(t *testing.T) {
 	c := newCluster(t)
-	k := c.key(t, "issuing")
+	k := c.Key(t, "issuing")
 	req := issue(t, k)
 	op, err := k.Begin(t.Context(), req)
 	if err != nil {
@@ -168,15 +168,15 @@ func TestAttack_AUD_09(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	size := c.db.size()
-	c.db.mu.Lock()
-	c.db.lose = true
-	c.db.mu.Unlock()
+	size := c.DB.Size()
+	c.DB.Mu.Lock()
+	c.DB.Lose = true
+	c.DB.Mu.Unlock()
 	if _, err := op.Commit(t.Context(), audit.Done{Artefact: sha256.Sum256(sig)}); err != nil {
 		t.Errorf("Commit: %v", err)
 	}
-	if err := op.Close(); err != nil || c.db.size() != size+1 || c.db.closing(op.Index()) != audit.KindDone {
-		t.Errorf("closed as %s with %d leaves: %v", c.db.closing(op.Index()), c.db.size()-size, err)
+	if err := op.Close(); err != nil || c.DB.Size() != size+1 || c.DB.Closing(op.Index()) != audit.KindDone {
+		t.Errorf("closed as %s with %d leaves: %v", c.DB.Closing(op.Index()), c.DB.Size()-size, err)
 	}
 }
 
@@ -184,17 +184,17 @@ func TestAttack_AUD_09(t *testing.T) {
 // learns that it is not what it was.
 func TestWorkerNoticesRollback(t *testing.T) {
 	c := newCluster(t, func(cfg *hsmstore.Config) { cfg.Members = cfg.Members[:1] })
-	signer := c.store.CheckpointSigner()
-	if _, err := signer.SignCheckpoint(t.Context(), checkpoint(c.ledger.Origin(), 1<<40, 1)); err != nil {
+	signer := c.Store.CheckpointSigner()
+	if _, err := signer.SignCheckpoint(t.Context(), checkpoint(c.Ledger.Origin(), 1<<40, 1)); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := signer.SignCheckpoint(t.Context(), checkpoint(c.ledger.Origin(), 1<<39, 1)); !errors.Is(err, audit.ErrTampered) {
+	if _, err := signer.SignCheckpoint(t.Context(), checkpoint(c.Ledger.Origin(), 1<<39, 1)); !errors.Is(err, audit.ErrTampered) {
 		t.Errorf("smaller tree: %v", err)
 	}
-	if err := audit.NewCheckpointer(c.ledger, c.db, signer, "").Sign(t.Context()); !errors.Is(err, audit.ErrTampered) {
+	if err := audit.NewCheckpointer(c.Ledger, c.DB, signer, "").Sign(t.Context()); !errors.Is(err, audit.ErrTampered) {
 		t.Errorf("Sign: %v", err)
 	}
-	if _, err := c.key(t, "issuing").Begin(t.Context(), issue(t, nil)); !errors.Is(err, audit.ErrTampered) {
+	if _, err := c.Key(t, "issuing").Begin(t.Context(), issue(t, nil)); !errors.Is(err, audit.ErrTampered) {
 		t.Errorf("Begin: %v", err)
 	}
 }
@@ -202,7 +202,7 @@ func TestWorkerNoticesRollback(t *testing.T) {
 // A module in a folder where anyone can put another one (HSM-16).
 func TestAttack_HSM_16(t *testing.T) {
 	c := copyCluster(t)
-	m := c.members[0]
+	m := c.Members[0]
 	for what, lay := range map[string]func(dir string) (string, error){
 		"file": func(dir string) (string, error) {
 			b, err := os.ReadFile(m.Module)
@@ -234,7 +234,7 @@ func TestAttack_HSM_16(t *testing.T) {
 
 func openLedger(t *testing.T, c *cluster) *audit.Ledger {
 	t.Helper()
-	l, err := audit.Open(t.Context(), c.db, audit.Options{Node: "n1"})
+	l, err := audit.Open(t.Context(), c.DB, audit.Options{Node: "n1"})
 	must(err)
 	return l
 }
@@ -243,12 +243,12 @@ func openLedger(t *testing.T, c *cluster) *audit.Ledger {
 // instead of ending every worker.
 func TestHugeMessage(t *testing.T) {
 	c := newCluster(t)
-	size := c.db.size()
+	size := c.DB.Size()
 	req := hsmstore.SignRequest{Op: audit.OpCRL, Message: make([]byte, 64<<20), CRL: &audit.CRLScope{}}
-	if _, err := c.key(t, "issuing").Begin(t.Context(), req); !errors.Is(err, hsmstore.ErrRefused) {
+	if _, err := c.Key(t, "issuing").Begin(t.Context(), req); !errors.Is(err, hsmstore.ErrRefused) {
 		t.Errorf("Begin: %v", err)
 	}
-	if c.db.size() != size {
+	if c.DB.Size() != size {
 		t.Error("an intent was written")
 	}
 	time.Sleep(50 * time.Millisecond)

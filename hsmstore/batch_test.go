@@ -15,7 +15,7 @@ import (
 // A batch is one intent, whose hash names all messages; each is signed once, and nothing else.
 func TestBatch(t *testing.T) {
 	c := newCluster(t)
-	k := c.key(t, "ocsp")
+	k := c.Key(t, "ocsp")
 	messages := [][]byte{responseData(t, ocsp.Good), responseData(t, ocsp.Revoked), responseData(t, ocsp.Unknown)}
 	req := hsmstore.SignRequest{Op: audit.OpOCSP}
 	op, err := k.BeginBatch(t.Context(), req, messages)
@@ -45,7 +45,7 @@ func TestBatch(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	in := c.db.leaf(op.Index())
+	in := c.DB.Leaf(op.Index())
 	if h, _ := in.Hash(audit.TagTBSHash); h != audit.BatchRoot(messages) || in.Messages() != 3 {
 		t.Errorf("the intent is for %d messages %x", in.Messages(), h)
 	}
@@ -59,8 +59,8 @@ func TestBatch(t *testing.T) {
 	if tries != 3 {
 		t.Errorf("attempts: %v", op.Attempts())
 	}
-	size := c.db.size()
-	issuing := c.key(t, "issuing")
+	size := c.DB.Size()
+	issuing := c.Key(t, "issuing")
 	for what, try := range map[string]func() error{
 		"nothing":        func() error { _, err := k.BeginBatch(t.Context(), req, nil); return err },
 		"other messages": func() error { _, err := k.BeginBatch(t.Context(), req, [][]byte{messages[0], []byte("x")}); return err },
@@ -76,7 +76,7 @@ func TestBatch(t *testing.T) {
 			t.Errorf("%s: %v", what, err)
 		}
 	}
-	if c.db.size() != size {
+	if c.DB.Size() != size {
 		t.Error("a refused batch is on the ledger")
 	}
 }

@@ -94,7 +94,7 @@ func BenchmarkRawSign(b *testing.B) {
 			c := copyCluster(b)
 			const seconds = 2.0
 			for b.Loop() {
-				total, cpu := rawSign(c.members, k.label, seconds)
+				total, cpu := rawSign(c.Members, k.label, seconds)
 				b.ReportMetric(float64(total)/seconds, "sign/s")
 				b.ReportMetric(float64(cpu.Microseconds())/float64(total), "cpu-µs/sign")
 			}
@@ -171,10 +171,10 @@ func BenchmarkShare(b *testing.B) {
 			for b.Loop() {
 				raw, store, rawCPU, storeCPU = 0, 0, 0, 0
 				for range rounds {
-					n, cpu := rawSign(c.members, k.label, seconds)
+					n, cpu := rawSign(c.Members, k.label, seconds)
 					raw, rawCPU = raw+n, rawCPU+cpu
 					self, workers := cpuTime(c)
-					store += c.signFor(b, k.name, 24, time.Duration(seconds*float64(time.Second)), c.store.AskWorker)
+					store += c.signFor(b, k.name, 24, time.Duration(seconds*float64(time.Second)), c.Store.AskWorker)
 					self2, workers2 := cpuTime(c)
 					storeCPU += self2 - self + workers2 - workers
 				}
@@ -195,9 +195,9 @@ func BenchmarkOneCaller(b *testing.B) {
 	for b.Loop() {
 		var raw, store int
 		for range rounds {
-			n, _ := rawSign(c.members[:1], "issuer:issuing", seconds)
+			n, _ := rawSign(c.Members[:1], "issuer:issuing", seconds)
 			raw += n
-			store += c.signFor(b, "issuing", 1, time.Duration(seconds*float64(time.Second)), c.store.AskWorker)
+			store += c.signFor(b, "issuing", 1, time.Duration(seconds*float64(time.Second)), c.Store.AskWorker)
 		}
 		r, s := rounds*seconds*1e6/float64(raw), rounds*seconds*1e6/float64(store)
 		b.ReportMetric(r, "raw-µs")
@@ -210,7 +210,7 @@ func BenchmarkOneCaller(b *testing.B) {
 func (c *cluster) signFor(
 	b *testing.B, key string, callers int, d time.Duration, sign func(context.Context, *hsmstore.Key, uint64, []byte) ([]byte, error),
 ) int {
-	k, text := c.key(b, key), message(b, key)
+	k, text := c.Key(b, key), message(b, key)
 	var wg sync.WaitGroup
 	done := make([]int, callers)
 	began := time.Now()
@@ -240,19 +240,19 @@ func BenchmarkSessions(b *testing.B) {
 	for _, n := range []int{4, 16, 64} {
 		b.Run(fmt.Sprintf("%d_sessions", n), func(b *testing.B) {
 			f := copyFaulty(b)
-			for i := range f.members {
-				f.members[i].Sessions = n
+			for i := range f.Members {
+				f.Members[i].Sessions = n
 			}
 			f.start(b, func(cfg *hsmstore.Config) { cfg.SignTimeout = 5 * time.Second })
 			for _, ctl := range f.ctl {
 				ctl.SetLatency(way)
 			}
-			callers := 2 * n * len(f.members)
-			f.signFor(b, "issuing", callers, 2*time.Second, f.store.SignRaw) // the sessions grow
+			callers := 2 * n * len(f.Members)
+			f.signFor(b, "issuing", callers, 2*time.Second, f.Store.SignRaw) // the sessions grow
 			for b.Loop() {
-				rate := f.signFor(b, "issuing", callers, 2*time.Second, f.store.SignRaw) / 2
+				rate := f.signFor(b, "issuing", callers, 2*time.Second, f.Store.SignRaw) / 2
 				sessions := 0
-				for _, st := range f.store.Members() {
+				for _, st := range f.Store.Members() {
 					sessions += int(st.Sessions)
 				}
 				b.ReportMetric(float64(rate), "sign/s")
@@ -268,8 +268,8 @@ func BenchmarkIdle(b *testing.B) {
 	c := newCluster(b)
 	ctx, cancel := context.WithCancel(context.Background())
 	var wg sync.WaitGroup
-	wg.Go(func() { must(c.store.Run(ctx)) })
-	c.signFor(b, "issuing", 24, time.Second, c.store.SignRaw) // a worker that has worked
+	wg.Go(func() { must(c.Store.Run(ctx)) })
+	c.signFor(b, "issuing", 24, time.Second, c.Store.SignRaw) // a worker that has worked
 	for b.Loop() {
 		const while = 6 * time.Second
 		self, workers := cpuTime(c)
@@ -277,8 +277,8 @@ func BenchmarkIdle(b *testing.B) {
 		self2, workers2 := cpuTime(c)
 		b.ReportMetric(100*(self2-self+workers2-workers).Seconds()/while.Seconds(), "%core")
 		resident, own := 0.0, 0.0
-		for _, m := range c.members {
-			pid := c.store.WorkerProcess(m.Name).Pid
+		for _, m := range c.Members {
+			pid := c.Store.WorkerProcess(m.Name).Pid
 			resident, own = max(resident, memoryMB(pid, "VmRSS:")), max(own, memoryMB(pid, "RssAnon:"))
 		}
 		b.ReportMetric(resident, "worker-MB")
@@ -310,12 +310,12 @@ func BenchmarkManyMembers(b *testing.B) {
 	f.start(b, change, func(cfg *hsmstore.Config) { cfg.SignTimeout = 5 * time.Second })
 	f.slow()
 	const callers = 8 * manyMembers
-	f.signFor(b, "document", callers, time.Second, f.store.SignRaw)
+	f.signFor(b, "document", callers, time.Second, f.Store.SignRaw)
 	for b.Loop() {
 		const while = 4 * time.Second
 		self, workers := cpuTime(f.cluster)
 		busy, began := machineTime(), time.Now()
-		n := f.signFor(b, "document", callers, while, f.store.SignRaw)
+		n := f.signFor(b, "document", callers, while, f.Store.SignRaw)
 		took := time.Since(began)
 		busy = machineTime() - busy
 		self2, workers2 := cpuTime(f.cluster)
@@ -327,7 +327,7 @@ func BenchmarkManyMembers(b *testing.B) {
 		b.ReportMetric(1e6*(self2-self).Seconds()/float64(n), "store-cpu-µs/sign")
 		b.ReportMetric(1e6*(workers2-workers).Seconds()/float64(n), "worker-cpu-µs/sign")
 	}
-	raw, cpu := rawSign(f.members, "document:document", 3)
+	raw, cpu := rawSign(f.Members, "document:document", 3)
 	b.ReportMetric(float64(raw)/3, "raw-sign/s")
 	b.ReportMetric(float64(cpu.Microseconds())/float64(raw), "raw-cpu-µs/sign")
 }
@@ -352,10 +352,10 @@ func BenchmarkStoreSign(b *testing.B) {
 	for _, key := range []string{"issuing", "root", "document"} {
 		b.Run(key, func(b *testing.B) {
 			c := newCluster(b)
-			k := c.key(b, key)
+			k := c.Key(b, key)
 			text := message(b, key)
 			parallel(b, c, 24, func(ctx context.Context) error {
-				_, err := c.store.SignRaw(ctx, k, 7, text)
+				_, err := c.Store.SignRaw(ctx, k, 7, text)
 				return err
 			})
 		})
@@ -372,7 +372,7 @@ func BenchmarkDoor(b *testing.B) {
 	} {
 		b.Run(name, func(b *testing.B) {
 			c := newCluster(b)
-			k := c.key(b, name)
+			k := c.Key(b, name)
 			parallel(b, c, 24, func(ctx context.Context) error { return once(ctx, k, r) })
 		})
 	}
@@ -389,8 +389,8 @@ func cpuTime(c *cluster) (self, workers time.Duration) {
 		return time.Duration(user+sys) * 10 * time.Millisecond
 	}
 	self = read("self")
-	for _, m := range c.members {
-		workers += read(strconv.Itoa(c.store.WorkerProcess(m.Name).Pid))
+	for _, m := range c.Members {
+		workers += read(strconv.Itoa(c.Store.WorkerProcess(m.Name).Pid))
 	}
 	return self, workers
 }

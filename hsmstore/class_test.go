@@ -102,7 +102,7 @@ func TestBulkLeavesPlaces(t *testing.T) {
 	var wg sync.WaitGroup
 	flood := func(n int, c hsmstore.Class) {
 		for range n {
-			k, req := f.key(t, "issuing"), issue(t, nil)
+			k, req := f.Key(t, "issuing"), issue(t, nil)
 			req.Class = c
 			wg.Go(func() {
 				if err := once(context.Background(), k, req); err != nil {
@@ -111,9 +111,9 @@ func TestBulkLeavesPlaces(t *testing.T) {
 			})
 		}
 	}
-	running := func() int { _, n := f.store.Waiting(); return n }
+	running := func() int { _, n := f.Store.Waiting(); return n }
 	flood(64, hsmstore.ClassBulk)
-	until(t, "the flood", func() bool { n, _ := f.store.Waiting(); return n == 64 })
+	until(t, "the flood", func() bool { n, _ := f.Store.Waiting(); return n == 64 })
 	const places = 2 * 2 * 4 // two members with four sessions
 	until(t, "bulk signing to take its half", func() bool { return running() == places/2 })
 	flood(3, hsmstore.ClassRevocation)
@@ -168,7 +168,7 @@ func classes(b *testing.B, network bool) {
 }
 
 func onceAs(c *cluster, key string, class hsmstore.Class) error {
-	k, err := c.store.Key(key)
+	k, err := c.Store.Key(key)
 	if err != nil {
 		return err
 	}

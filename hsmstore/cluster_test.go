@@ -8,21 +8,17 @@ import (
 	"crypto/sha256"
 	"crypto/x509"
 	"crypto/x509/pkix"
-	"encoding/asn1"
-	"log/slog"
 	"math/big"
 	"os"
-	"path/filepath"
-	"strings"
 	"sync"
 	"testing"
 	"time"
 
-	"chancery/admin"
 	"chancery/audit"
 	"chancery/hsmstore"
-	"chancery/hsmstore/softhsm"
+	"chancery/hsmstore/internal/storetest"
 	"chancery/hsmstore/worker"
+	"chancery/test/kit/tier"
 )
 
 func TestMain(m *testing.M) {
@@ -37,165 +33,48 @@ func TestMain(m *testing.M) {
 		os.Exit(0)
 	}
 	code := m.Run()
-	os.RemoveAll(templateDir)
+	storetest.RemoveTemplate()
 	os.Exit(code)
 }
 
-var templateDir string // of the template cluster, if a test made it
-
-// cluster is a store with two SoftHSM members, a ledger and the keys of a small CA.
-type cluster struct {
-	dir     string
-	members []hsmstore.MemberConfig
-	db      *memory
-	ledger  *audit.Ledger
-	store   *hsmstore.Store
-	log     *logBuffer
-}
-
+// The keys of the template.
 var (
-	issuerSpec    = hsmstore.KeySpec{Name: "issuing", Purpose: audit.PurposeIssuer, Algorithm: "P-256", Subject: name("Issuing CA")}
-	rootSpec      = hsmstore.KeySpec{Name: "root", Purpose: audit.PurposeIssuer, Algorithm: "P-384", Subject: name("Root CA")}
-	ocspSpec      = hsmstore.KeySpec{Name: "ocsp", Purpose: audit.PurposeOCSP, Algorithm: "P-256"}
-	documentSpec  = hsmstore.KeySpec{Name: "document", Purpose: audit.PurposeDocument, Algorithm: "RSA-2048"}
-	timestampSpec = hsmstore.KeySpec{Name: "tsa", Purpose: audit.PurposeTimestamp, Algorithm: "P-256"}
-	allSpecs      = []hsmstore.KeySpec{issuerSpec, rootSpec, ocspSpec, documentSpec, timestampSpec}
+	issuerSpec   = storetest.IssuerSpec
+	rootSpec     = storetest.RootSpec
+	ocspSpec     = storetest.OCSPSpec
+	documentSpec = storetest.DocumentSpec
+	allSpecs     = storetest.AllSpecs
 )
 
-func name(cn string) []byte {
-	b, err := asn1.Marshal(pkix.Name{CommonName: cn}.ToRDNSequence())
-	if err != nil {
-		panic(err)
-	}
-	return b
-}
+// cluster has the methods that only the tests of this package need.
+type cluster struct{ *storetest.Cluster }
 
-// template is the one cluster whose keys all tests share: each test works on a
-// copy of its tokens, which costs milliseconds where a ceremony costs seconds.
-var template = sync.OnceValues(func() (*cluster, error) {
-	dir, err := os.MkdirTemp("", "chancery-hsm-test-")
-	if err != nil {
-		return nil, err
-	}
-	templateDir = dir
-	c := &cluster{dir: dir, db: newMemory(), log: &logBuffer{}}
-	ctx := context.Background()
-	for _, n := range []string{"m1", "m2"} {
-		m, err := softhsm.WriteConfig(dir, n)
-		if err != nil {
-			return nil, err
-		}
-		if err := softhsm.InitToken(ctx, m, m.TokenLabel); err != nil {
-			return nil, err
-		}
-		c.members = append(c.members, m)
-	}
-	stop, err := c.open(ctx)
-	if err != nil {
-		return nil, err
-	}
-	defer stop()
-	acts := c.store.Bootstrap.GenesisActs(allSpecs...)
-	grant, err := admin.Genesis(c.ledger.Head(), acts)
-	if err != nil {
-		return nil, err
-	}
-	if err := c.store.Bootstrap.Genesis(ctx, grant, audit.Genesis{Random: [32]byte{1}, Dev: true, Domain: "ca.example", Acts: acts},
-		allSpecs...); err != nil {
-		return nil, err
-	}
-	return c, nil
-})
-
-// open opens ledger and store on what c has.
-func (c *cluster) open(ctx context.Context, change ...func(*hsmstore.Config)) (stop func(), err error) {
-	log := slog.New(slog.NewTextHandler(c.log, &slog.HandlerOptions{Level: slog.LevelDebug}))
-	c.ledger, err = audit.Open(ctx, c.db, audit.Options{Node: "n1", Build: "test", Log: log})
-	if err != nil {
-		return nil, err
-	}
-	run, cancel := context.WithCancel(ctx)
-	ended := make(chan struct{})
-	go func() { defer close(ended); _ = c.ledger.Run(run) }()
-	cfg := hsmstore.Config{Members: c.members, Ledger: c.ledger, Keys: c.db.keys(), Enrolled: c.db.members(), Log: log}
-	for _, f := range change {
-		f(&cfg)
-	}
-	c.store, err = hsmstore.Open(ctx, cfg)
-	if err != nil {
-		cancel()
-		<-ended
-		return nil, err
-	}
-	return func() { c.store.Close(); cancel(); <-ended }, nil
-}
-
-// newCluster gives a test its own copy of the template.
+// newCluster gives a test its own copy of the template, open.
 func newCluster(t testing.TB, change ...func(*hsmstore.Config)) *cluster {
 	t.Helper()
 	c := copyCluster(t)
-	stop, err := c.open(context.Background(), change...)
-	if err != nil {
-		t.Fatalf("opening the store: %v\n%s", err, c.log)
-	}
-	t.Cleanup(func() {
-		stop()
-		if t.Failed() {
-			t.Logf("log:\n%s", c.log)
-		}
-	})
+	c.Start(t, change...)
 	return c
 }
 
 func copyCluster(t testing.TB) *cluster {
 	t.Helper()
-	from, err := template()
-	if err != nil {
-		t.Fatalf("making the template cluster (is SoftHSM installed?): %v", err)
-	}
-	c := &cluster{dir: t.TempDir(), db: newMemory(), log: &logBuffer{}}
-	for _, m := range from.members {
-		to := filepath.Join(c.dir, "hsm", m.Name)
-		if err := os.CopyFS(to, os.DirFS(filepath.Join(from.dir, "hsm", m.Name))); err != nil {
-			t.Fatal(err)
-		}
-		conf := filepath.Join(to, "softhsm2.conf")
-		b, err := os.ReadFile(conf)
-		if err != nil {
-			t.Fatal(err)
-		}
-		if err := os.WriteFile(conf, []byte(strings.ReplaceAll(string(b), from.dir, c.dir)), 0o600); err != nil {
-			t.Fatal(err)
-		}
-		for _, p := range []string{"pin", "so-pin"} {
-			if err := os.Chmod(filepath.Join(to, p), 0o600); err != nil {
-				t.Fatal(err)
-			}
-		}
-		c.members = append(c.members, layout(c.dir, m.Name))
-	}
-	from.db.mu.Lock()
-	c.db.head, c.db.leaves, c.db.applied = from.db.head, append([][]byte(nil), from.db.leaves...), append([]audit.Projection(nil),
-		from.db.applied...)
-	from.db.mu.Unlock()
-	return c
+	tier.Real(t)
+	return &cluster{storetest.Copy(t)}
 }
 
-// layout returns the configuration of a member that is laid out already.
-func layout(dir, member string) hsmstore.MemberConfig {
-	m, err := softhsm.WriteConfig(dir, member)
-	must(err)
-	return m
-}
-
-func (c *cluster) key(t testing.TB, name string) *hsmstore.Key {
+func withBackups(t *testing.T, names ...string) (*cluster, map[string]hsmstore.MemberConfig) {
 	t.Helper()
-	k, err := c.store.Key(name)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return k
+	tier.Real(t)
+	c, tokens := storetest.WithBackups(t, names...)
+	return &cluster{c}, tokens
 }
+
+// Short names for what most tests use.
+var (
+	name     = storetest.Name
+	granting = storetest.Granting
+)
 
 // tbs makes a TBSCertificate of the issuer with that name.
 func tbs(t testing.TB, issuer string, serial *big.Int) []byte {
@@ -249,21 +128,4 @@ func once(ctx context.Context, k *hsmstore.Key, req hsmstore.SignRequest) error 
 	}
 	_, err = op.Commit(ctx, audit.Done{Artefact: sha256.Sum256(sig)})
 	return err
-}
-
-type logBuffer struct {
-	mu sync.Mutex
-	b  strings.Builder
-}
-
-func (l *logBuffer) Write(p []byte) (int, error) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.b.Write(p)
-}
-
-func (l *logBuffer) String() string {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.b.String()
 }

@@ -23,7 +23,7 @@ import (
 func cloud(t *testing.T, env ...string) *faulty {
 	t.Helper()
 	f := copyFaulty(t)
-	m := &f.members[0]
+	m := &f.Members[0]
 	m.Env = append(slices.DeleteFunc(m.Env, func(kv string) bool { return strings.HasPrefix(kv, "HSMFAULT_MODULE=") }),
 		append(env, "HSMFAULT_MODULE="+cloudhsm.Build(t))...)
 	pin := m.PIN
@@ -36,8 +36,8 @@ func cloud(t *testing.T, env ...string) *faulty {
 // born returns the attributes that the leaf of a key's generation has.
 func (c *cluster) born(t *testing.T, name string) (list []string) {
 	t.Helper()
-	for i := range c.db.size() {
-		l := c.db.leaf(i)
+	for i := range c.DB.Size() {
+		l := c.DB.Leaf(i)
 		if got, _ := l.Get(audit.TagKeyName); l.Op != audit.OpKeyGenerate || string(got) != name {
 			continue
 		}
@@ -66,7 +66,7 @@ func TestCloudHSM(t *testing.T) {
 			t.Parallel()
 			f := cloud(t, tc.env...)
 			spec := hsmstore.KeySpec{Name: "cloudy", Purpose: audit.PurposeIssuer, Algorithm: "P-256", Subject: name("Cloudy CA")}
-			k, err := f.store.Lifecycle.GenerateKey(t.Context(), granting(spec.Act()), spec)
+			k, err := f.Store.Lifecycle.GenerateKey(t.Context(), granting(spec.Act()), spec)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -77,10 +77,10 @@ func TestCloudHSM(t *testing.T) {
 				}
 			}
 			good := tbs(t, "Cloudy CA", newSerial())
-			if _, err := f.store.SignOn(t.Context(), k, "m1", 7, good); err != nil {
+			if _, err := f.Store.SignOn(t.Context(), k, "m1", 7, good); err != nil {
 				t.Error(err)
 			}
-			if _, err := f.store.SignOn(t.Context(), k, "m1", 8, tbs(t, "Another CA", newSerial())); !errors.Is(err, hsmstore.ErrRefused) {
+			if _, err := f.Store.SignOn(t.Context(), k, "m1", 8, tbs(t, "Another CA", newSerial())); !errors.Is(err, hsmstore.ErrRefused) {
 				t.Errorf("a certificate under another name: %v", err)
 			}
 		})
@@ -92,10 +92,10 @@ func TestCloudHSM(t *testing.T) {
 func TestCloudHSMBinding(t *testing.T) {
 	c := cloud(t)
 	spec := hsmstore.KeySpec{Name: "cloudy", Purpose: audit.PurposeIssuer, Algorithm: "P-256", Subject: name("Cloudy CA")}
-	if _, err := c.store.Lifecycle.GenerateKey(t.Context(), granting(spec.Act()), spec); err != nil {
+	if _, err := c.Store.Lifecycle.GenerateKey(t.Context(), granting(spec.Act()), spec); err != nil {
 		t.Fatal(err)
 	}
-	c.store.Close()
+	c.Store.Close()
 	change := func(cfg *hsmstore.Config) {
 		cfg.Enrolled = cfg.Enrolled[:1]
 		for i, k := range cfg.Keys {
@@ -104,7 +104,7 @@ func TestCloudHSMBinding(t *testing.T) {
 			}
 		}
 	}
-	stop, err := c.open(t.Context(), change)
+	stop, err := c.Open(t.Context(), change)
 	must(err)
 	defer stop()
 	for id, why := range c.status("m1").Bad {
@@ -139,7 +139,7 @@ func TestFaultIsNoRefusal(t *testing.T) {
 	for i, times := range []int{1, 2, 3} {
 		ctl.Fail(hsmfault.GenerateKeyPair, pkcs11.CKR_GENERAL_ERROR, times)
 		spec := hsmstore.KeySpec{Name: "key-" + string(rune('a'+i)), Purpose: audit.PurposeDocument, Algorithm: "P-256"}
-		if _, err := f.store.Lifecycle.GenerateKey(t.Context(), granting(spec.Act()), spec); err != nil {
+		if _, err := f.Store.Lifecycle.GenerateKey(t.Context(), granting(spec.Act()), spec); err != nil {
 			t.Errorf("after %d faults: %v", times, err)
 			continue
 		}
@@ -163,14 +163,14 @@ func TestReadsOnce(t *testing.T) {
 			}
 			spec := hsmstore.KeySpec{Name: "late", Purpose: audit.PurposeDocument, Algorithm: "P-256"}
 			if what == "others" { // a key of two members is copied by a process that began before its generation
-				if _, err := f.store.Lifecycle.GenerateKey(t.Context(), granting(spec.Act()), spec); err == nil ||
+				if _, err := f.Store.Lifecycle.GenerateKey(t.Context(), granting(spec.Act()), spec); err == nil ||
 					!strings.Contains(err.Error(), "CKNFAST_ASSUME_SINGLE_PROCESS") {
 					t.Errorf("a key that is to be copied: %v", err)
 				}
 				spec.Name, spec.Members = "single", []string{"m1"}
 			}
 			began := time.Now()
-			k, err := f.store.Lifecycle.GenerateKey(t.Context(), granting(spec.Act()), spec)
+			k, err := f.Store.Lifecycle.GenerateKey(t.Context(), granting(spec.Act()), spec)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -178,7 +178,7 @@ func TestReadsOnce(t *testing.T) {
 			if err := once(t.Context(), k, hsmstore.SignRequest{Op: audit.OpCMS, Message: attributes(oidData, 32)}); err != nil {
 				t.Error(err)
 			}
-			if n := strings.Count(f.log.String(), "key cannot be used on this member"); n > 0 {
+			if n := strings.Count(f.Log.String(), "key cannot be used on this member"); n > 0 {
 				t.Errorf("%d error lines about a key that was not seen yet", n)
 			}
 		})
@@ -190,21 +190,21 @@ func TestReadsOnce(t *testing.T) {
 func TestJoinNative(t *testing.T) {
 	f := copyFaulty(t)
 	f.vendor(t, 0)
-	m, err := softhsm.WriteConfig(f.dir, "m3")
+	m, err := softhsm.WriteConfig(f.Dir, "m3")
 	must(err)
 	must(softhsm.InitToken(t.Context(), m, m.TokenLabel))
 	f.join(t, m)
-	if _, err := f.store.Drift.Verify(t.Context()); err != nil {
+	if _, err := f.Store.Drift.Verify(t.Context()); err != nil {
 		t.Error(err)
 	}
 	everywhere := hsmstore.KeySpec{Name: "everywhere", Purpose: audit.PurposeDocument, Algorithm: "P-256"}
-	if err := f.store.Lifecycle.MayGenerate(everywhere); err == nil || !strings.Contains(err.Error(), "name the one member") {
+	if err := f.Store.Lifecycle.MayGenerate(everywhere); err == nil || !strings.Contains(err.Error(), "name the one member") {
 		t.Errorf("a key for all members, before officers are asked: %v", err)
 	}
 	spec := everywhere
 	spec.Name, spec.Members = "mine", []string{"m3"}
-	must(f.store.Lifecycle.MayGenerate(spec))
-	k, err := f.store.Lifecycle.GenerateKey(t.Context(), granting(spec.Act()), spec)
+	must(f.Store.Lifecycle.MayGenerate(spec))
+	k, err := f.Store.Lifecycle.GenerateKey(t.Context(), granting(spec.Act()), spec)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -220,7 +220,7 @@ func TestUncopiable(t *testing.T) {
 		ctl.SetNoExport(true)
 	}
 	spec := hsmstore.KeySpec{Name: "papers", Purpose: audit.PurposeDocument, Algorithm: "P-256", Members: []string{"m1"}}
-	if _, err := f.store.Lifecycle.GenerateKey(t.Context(), granting(spec.Act()), spec); err == nil ||
+	if _, err := f.Store.Lifecycle.GenerateKey(t.Context(), granting(spec.Act()), spec); err == nil ||
 		!strings.Contains(err.Error(), "replication: native") {
 		t.Errorf("a key that may be copied: %v", err)
 	}
@@ -229,9 +229,9 @@ func TestUncopiable(t *testing.T) {
 // What a module writes explains its return codes.
 func TestModulesWords(t *testing.T) {
 	f := newFaulty(t)
-	m := f.members[0]
-	m.Name, m.Env = "m3", []string{"HSMFAULT_CONTROL=" + f.dir + "/nothing"}
-	if _, err := f.store.Membership.Inspect(t.Context(), m); err == nil || !strings.Contains(err.Error(), "is missing or of another size") {
+	m := f.Members[0]
+	m.Name, m.Env = "m3", []string{"HSMFAULT_CONTROL=" + f.Dir + "/nothing"}
+	if _, err := f.Store.Membership.Inspect(t.Context(), m); err == nil || !strings.Contains(err.Error(), "is missing or of another size") {
 		t.Errorf("a module that does not start: %v", err)
 	}
 }

@@ -31,8 +31,8 @@ type examination struct {
 func newExamination(t testing.TB) *examination {
 	t.Helper()
 	f := copyFaulty(t)
-	x := &examination{faulty: f, m: f.members[1], o: doctor.Options{Keys: f.db.keys(), Timeout: await.Patience}}
-	for _, r := range f.db.members() {
+	x := &examination{faulty: f, m: f.Members[1], o: doctor.Options{Keys: f.DB.Keys(), Timeout: await.Patience}}
+	for _, r := range f.DB.Members() {
 		if r.Name == x.m.Name {
 			x.m.TokenSerial = r.Serial
 		} else {
@@ -89,16 +89,16 @@ func TestDoctorBrokenSetups(t *testing.T) {
 		{"no token", func(_ *testing.T, x *examination) { x.ctl["m2"].SetAbsent(true) }, "C_GetTokenInfo", "CKR_TOKEN_NOT_PRESENT",
 			"no initialized tokens", 0},
 		{"no configuration of SoftHSM", func(_ *testing.T, x *examination) {
-			x.m.Module, x.m.Env, x.m.TokenSerial = x.softhsm(), []string{"HOME=" + x.dir}, ""
+			x.m.Module, x.m.Env, x.m.TokenSerial = x.softhsm(), []string{"HOME=" + x.Dir}, ""
 		}, defaultCall, defaultCode, defaultSays, 0},
 		{"configuration of SoftHSM closed", func(t *testing.T, x *examination) {
 			if os.Getuid() == 0 {
 				t.Skip("root reads all files")
 			}
-			must(os.Chmod(filepath.Join(x.dir, "hsm", "m2", "softhsm2.conf"), 0))
+			must(os.Chmod(filepath.Join(x.Dir, "hsm", "m2", "softhsm2.conf"), 0))
 		}, "C_Initialize", "CKR_GENERAL_ERROR", "softhsm2.conf: permission denied", 0},
 		{"folder of tokens gone", func(_ *testing.T, x *examination) {
-			must(os.RemoveAll(filepath.Join(x.dir, "hsm", "m2", "tokens")))
+			must(os.RemoveAll(filepath.Join(x.Dir, "hsm", "m2", "tokens")))
 		}, "C_Initialize", "CKR_GENERAL_ERROR", "token folder", 0},
 		{"other label", func(_ *testing.T, x *examination) {
 			x.m.TokenLabel, x.m.TokenSerial = "somebody", ""
@@ -212,7 +212,7 @@ func TestDoctorHealthy(t *testing.T) {
 func (x *examination) files(t *testing.T) string {
 	t.Helper()
 	var out []string
-	must(filepath.WalkDir(filepath.Join(x.dir, "hsm", "m2", "tokens"), func(p string, _ os.DirEntry, err error) error {
+	must(filepath.WalkDir(filepath.Join(x.Dir, "hsm", "m2", "tokens"), func(p string, _ os.DirEntry, err error) error {
 		out = append(out, p)
 		return err
 	}))
@@ -221,7 +221,7 @@ func (x *examination) files(t *testing.T) string {
 
 func (x *examination) pins(t *testing.T) (out []string) {
 	t.Helper()
-	for _, m := range x.members {
+	for _, m := range x.Members {
 		for _, s := range []hsmconfig.Secret{m.PIN, m.SOPIN} {
 			v, err := s()
 			must(err)
@@ -233,7 +233,7 @@ func (x *examination) pins(t *testing.T) (out []string) {
 
 // softhsm returns the real module.
 func (x *examination) softhsm() string {
-	m, err := softhsm.WriteConfig(x.dir, "m2")
+	m, err := softhsm.WriteConfig(x.Dir, "m2")
 	must(err)
 	return m.Module
 }

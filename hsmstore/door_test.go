@@ -16,14 +16,15 @@ import (
 
 	"chancery/audit"
 	"chancery/hsmstore"
+	"chancery/hsmstore/internal/storetest"
 	"chancery/hsmstore/record"
 )
 
 func TestSignAndCommit(t *testing.T) {
 	c := newCluster(t)
-	k := c.key(t, "issuing")
+	k := c.Key(t, "issuing")
 	req := issue(t, k)
-	req.Projections = []audit.Projection{note{"reserved"}}
+	req.Projections = []audit.Projection{storetest.Note{Text: "reserved"}}
 	ctx, cancel := context.WithCancel(t.Context())
 	op, err := k.Begin(ctx, req)
 	if err != nil {
@@ -39,28 +40,29 @@ func TestSignAndCommit(t *testing.T) {
 		t.Fatal("signature does not verify")
 	}
 	cancel() // what is signed is committed all the same
-	a, err := op.Commit(ctx, audit.Done{Artefact: sha256.Sum256(sig)}, note{"row"})
+	a, err := op.Commit(ctx, audit.Done{Artefact: sha256.Sum256(sig)}, storetest.Note{Text: "row"})
 	if err != nil {
 		t.Fatal(err)
 	}
 	if err := op.Close(); err != nil {
 		t.Fatal(err)
 	}
-	if a.Leaf.Closes != op.Index() || c.db.closing(op.Index()) != audit.KindDone || len(op.Attempts()) != 1 {
-		t.Errorf("closed %d as %v after %v", a.Leaf.Closes, c.db.closing(op.Index()), op.Attempts())
+	if a.Leaf.Closes != op.Index() || c.DB.Closing(op.Index()) != audit.KindDone || len(op.Attempts()) != 1 {
+		t.Errorf("closed %d as %v after %v", a.Leaf.Closes, c.DB.Closing(op.Index()), op.Attempts())
 	}
 	if h, _ := a.Leaf.Hash(audit.TagSignature); h != sha256.Sum256(sig) {
 		t.Error("done does not name the signature")
 	}
-	in := c.db.leaf(op.Index())
+	in := c.DB.Leaf(op.Index())
 	if h, _ := in.Hash(audit.TagTBSHash); h != digest {
 		t.Error("the intent does not name the message")
 	}
 	if h, _ := in.Hash(audit.TagIssuer); h != k.SPKIHash() {
 		t.Error("the intent does not name the issuer")
 	}
-	last := c.db.applied[len(c.db.applied)-3:]
-	if seen, ok := last[2].(record.SeenNonce); last[0] != (note{"reserved"}) || last[1] != (note{"row"}) || !ok ||
+	last := c.DB.Applied[len(c.DB.Applied)-3:]
+	if seen, ok := last[2].(record.SeenNonce); last[0] != (storetest.Note{Text: "reserved"}) ||
+		last[1] != (storetest.Note{Text: "row"}) || !ok ||
 		seen.Key != k.SPKIHash() || seen.Message != digest {
 		t.Errorf("rows: %v", last)
 	}
@@ -72,7 +74,7 @@ func TestSignAndCommit(t *testing.T) {
 // An Operation is what x509 takes as a signer.
 func TestOperationInX509(t *testing.T) {
 	c := newCluster(t)
-	k := c.key(t, "root")
+	k := c.Key(t, "root")
 	template := &x509.Certificate{
 		SerialNumber: big.NewInt(77), RawSubject: k.Subject(), NotBefore: time.Unix(1e9, 0), NotAfter: time.Unix(2e9, 0), IsCA: true,
 		BasicConstraintsValid: true,
@@ -106,7 +108,7 @@ func TestOperationInX509(t *testing.T) {
 
 func TestOperationSignsOneMessageOnce(t *testing.T) {
 	c := newCluster(t)
-	k := c.key(t, "issuing")
+	k := c.Key(t, "issuing")
 	req := issue(t, k)
 	op, err := k.Begin(t.Context(), req)
 	if err != nil {
@@ -136,10 +138,10 @@ func TestOperationSignsOneMessageOnce(t *testing.T) {
 	if err := op.Close(); err != nil {
 		t.Fatal(err)
 	}
-	if kind := c.db.closing(op.Index()); kind != audit.KindOrphan {
+	if kind := c.DB.Closing(op.Index()); kind != audit.KindOrphan {
 		t.Errorf("signed and not committed was closed as %v", kind)
 	}
-	o := c.db.orphans()
+	o := c.DB.Orphans()
 	if len(o) != 1 || o[0].Intent != op.Index() || o[0].Issuer != k.SPKIHash() || string(o[0].Serial) != string(req.Serial) ||
 		time.Since(o[0].At) > time.Minute {
 		t.Errorf("orphaned: %+v", o)
@@ -148,7 +150,7 @@ func TestOperationSignsOneMessageOnce(t *testing.T) {
 
 func TestCloseWithoutSignature(t *testing.T) {
 	c := newCluster(t)
-	k := c.key(t, "issuing")
+	k := c.Key(t, "issuing")
 	ctx, cancel := context.WithCancel(t.Context())
 	op, err := k.Begin(ctx, issue(t, k))
 	if err != nil {
@@ -158,7 +160,7 @@ func TestCloseWithoutSignature(t *testing.T) {
 	if err := errors.Join(op.Close(), op.Close()); err != nil {
 		t.Fatal(err)
 	}
-	if kind := c.db.closing(op.Index()); kind != audit.KindFailed || len(c.db.orphans()) != 0 {
+	if kind := c.DB.Closing(op.Index()); kind != audit.KindFailed || len(c.DB.Orphans()) != 0 {
 		t.Errorf("closed as %v", kind)
 	}
 	if _, err := op.SignMessage(nil, nil, k.Hash()); err == nil {
@@ -169,10 +171,10 @@ func TestCloseWithoutSignature(t *testing.T) {
 // What Begin refuses leaves no intent in the ledger; it is counted there.
 func TestBeginRefuses(t *testing.T) {
 	c := newCluster(t)
-	issuing, document := c.key(t, "issuing"), c.key(t, "document")
+	issuing, document := c.Key(t, "issuing"), c.Key(t, "document")
 	good := issue(t, issuing)
 	with := func(change func(*hsmstore.SignRequest)) hsmstore.SignRequest { r := good; change(&r); return r }
-	size := c.db.size()
+	size := c.DB.Size()
 	for what, tc := range map[string]struct {
 		key *hsmstore.Key
 		req hsmstore.SignRequest
@@ -189,15 +191,15 @@ func TestBeginRefuses(t *testing.T) {
 			t.Errorf("%s: %v", what, err)
 		}
 	}
-	if c.db.size() != size {
-		t.Errorf("%d leaves were written", c.db.size()-size)
+	if c.DB.Size() != size {
+		t.Errorf("%d leaves were written", c.DB.Size()-size)
 	}
 	ended, end := context.WithCancel(t.Context())
 	end()
-	if err := c.ledger.RunRefusals(ended); err != nil { // writes what is counted
+	if err := c.Ledger.RunRefusals(ended); err != nil { // writes what is counted
 		t.Fatal(err)
 	}
-	l, err := c.ledger.Leaf(t.Context(), size)
+	l, err := c.Ledger.Leaf(t.Context(), size)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -211,8 +213,8 @@ func TestBeginRefuses(t *testing.T) {
 // intent is closed by the next start and the serial goes to revocation.
 func TestLedgerFails(t *testing.T) {
 	c := newCluster(t)
-	k := c.key(t, "issuing")
-	c.db.set(errors.New("disk full"))
+	k := c.Key(t, "issuing")
+	c.DB.FailWith(errors.New("disk full"))
 	calls := c.status("m1").Calls + c.status("m2").Calls
 	if _, err := k.Begin(t.Context(), issue(t, k)); !errors.Is(err, audit.ErrUnavailable) {
 		t.Errorf("Begin: %v", err)
@@ -220,7 +222,7 @@ func TestLedgerFails(t *testing.T) {
 	if c.status("m1").Calls+c.status("m2").Calls != calls {
 		t.Error("an HSM was called")
 	}
-	c.db.set(nil)
+	c.DB.FailWith(nil)
 
 	req := issue(t, k)
 	op, err := k.Begin(t.Context(), req)
@@ -230,29 +232,29 @@ func TestLedgerFails(t *testing.T) {
 	if _, err := op.SignMessage(nil, req.Message, k.Hash()); err != nil {
 		t.Fatal(err)
 	}
-	if n, err := c.store.Reconcile(t.Context()); n != 0 || err != nil {
+	if n, err := c.Store.Reconcile(t.Context()); n != 0 || err != nil {
 		t.Errorf("reconciled %d operations that are alive: %v", n, err)
 	}
-	c.db.set(errors.New("disk full"))
+	c.DB.FailWith(errors.New("disk full"))
 	if _, err := op.Commit(t.Context(), audit.Done{}); !errors.Is(err, audit.ErrUnavailable) {
 		t.Errorf("Commit: %v", err)
 	}
 	if err := op.Close(); err == nil {
 		t.Error("Close tells nothing")
 	}
-	c.db.set(nil)
-	if n, err := c.store.Reconcile(t.Context()); n != 1 || err != nil {
+	c.DB.FailWith(nil)
+	if n, err := c.Store.Reconcile(t.Context()); n != 1 || err != nil {
 		t.Errorf("reconciled %d: %v", n, err)
 	}
-	if o := c.db.orphans(); c.db.closing(op.Index()) != audit.KindOrphan || len(o) != 1 || string(o[0].Serial) != string(req.Serial) {
-		t.Errorf("closed as %v with %v", c.db.closing(op.Index()), o)
+	if o := c.DB.Orphans(); c.DB.Closing(op.Index()) != audit.KindOrphan || len(o) != 1 || string(o[0].Serial) != string(req.Serial) {
+		t.Errorf("closed as %v with %v", c.DB.Closing(op.Index()), o)
 	}
 }
 
 // A projection that does not fit takes the whole commit with it.
 func TestCommitConflict(t *testing.T) {
 	c := newCluster(t)
-	k := c.key(t, "issuing")
+	k := c.Key(t, "issuing")
 	req := issue(t, k)
 	op, err := k.Begin(t.Context(), req)
 	if err != nil {
@@ -261,11 +263,11 @@ func TestCommitConflict(t *testing.T) {
 	if _, err := op.SignMessage(nil, req.Message, k.Hash()); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := op.Commit(t.Context(), audit.Done{}, conflict{}); !errors.Is(err, audit.ErrConflict) {
+	if _, err := op.Commit(t.Context(), audit.Done{}, storetest.Conflict{}); !errors.Is(err, audit.ErrConflict) {
 		t.Errorf("Commit: %v", err)
 	}
-	if err := op.Close(); err != nil || c.db.closing(op.Index()) != audit.KindOrphan {
-		t.Errorf("closed as %v: %v", c.db.closing(op.Index()), err)
+	if err := op.Close(); err != nil || c.DB.Closing(op.Index()) != audit.KindOrphan {
+		t.Errorf("closed as %v: %v", c.DB.Closing(op.Index()), err)
 	}
 }
 
@@ -288,21 +290,21 @@ func TestKeyIsNoSigner(t *testing.T) {
 
 func TestCheckpointSigner(t *testing.T) {
 	c := newCluster(t)
-	s := c.store.CheckpointSigner()
-	body := checkpoint(c.ledger.Origin(), 40, 1)
+	s := c.Store.CheckpointSigner()
+	body := checkpoint(c.Ledger.Origin(), 40, 1)
 	lines, err := s.SignCheckpoint(t.Context(), body)
 	if err != nil || len(lines) != 2 {
 		t.Fatalf("%d lines: %v", len(lines), err)
 	}
 	for i, m := range []string{"m1", "m2"} {
-		k := c.key(t, hsmstore.CheckpointKeyName(m))
+		k := c.Key(t, hsmstore.CheckpointKeyName(m))
 		if l := lines[i]; l.Err != nil || l.Key != k.Name() || k.Algorithm() != "Ed25519" ||
 			!ed25519.Verify(k.Public().(ed25519.PublicKey), body, l.Signature) {
 			t.Errorf("line of %s: %+v", m, l)
 		}
 	}
-	k := c.key(t, "checkpoint-m1")
-	text := hsmstore.ProofText(c.ledger.ID(), k.SPKIHash(), c.status("m1").Serial, [32]byte{1})
+	k := c.Key(t, "checkpoint-m1")
+	text := hsmstore.ProofText(c.Ledger.ID(), k.SPKIHash(), c.status("m1").Serial, [32]byte{1})
 	for what, body := range map[string][]byte{"other origin": checkpoint("x", 41, 1), "key proof": text} {
 		if _, err := s.SignCheckpoint(t.Context(), body); !errors.Is(err, hsmstore.ErrRefused) {
 			t.Errorf("%s: %v", what, err)

@@ -10,18 +10,18 @@ import (
 	"testing"
 	"time"
 
+	"github.com/miekg/pkcs11"
+	"golang.org/x/crypto/ocsp"
+
 	"chancery/admin"
 	"chancery/audit"
 	"chancery/hsmstore"
-
-	"github.com/miekg/pkcs11"
-	"golang.org/x/crypto/ocsp"
 )
 
 // verify checks all keys and returns the findings as kind/key/member.
 func (c *cluster) verify(t *testing.T) (out []string) {
 	t.Helper()
-	d, err := c.store.Drift.Verify(t.Context())
+	d, err := c.Store.Drift.Verify(t.Context())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -54,17 +54,17 @@ func destroyObjects(t *testing.T, m hsmstore.MemberConfig, class uint, label str
 // only when the findings change.
 func TestVerifyClean(t *testing.T) {
 	c := newCluster(t, func(cfg *hsmstore.Config) { cfg.CeremonyOnly = func(name string) bool { return name == "root" } })
-	before := c.db.size()
+	before := c.DB.Size()
 	if found := c.verify(t); found != nil {
 		t.Fatalf("an intact cluster shows %v", found)
 	}
 	proofs := 0
-	for i := before; i < c.db.size(); i++ {
-		l := c.db.leaf(i)
+	for i := before; i < c.DB.Size(); i++ {
+		l := c.DB.Leaf(i)
 		if l.Op != audit.OpKeyProof {
 			t.Errorf("leaf %d is %s", i, l.Op)
 		}
-		if key, _ := l.Hash(audit.TagKey); key == c.key(t, "root").SPKIHash() {
+		if key, _ := l.Hash(audit.TagKey); key == c.Key(t, "root").SPKIHash() {
 			t.Error("the root was used outside a ceremony")
 		}
 		if l.Kind == audit.KindDone {
@@ -74,7 +74,7 @@ func TestVerifyClean(t *testing.T) {
 	if want := 2 * (len(allSpecs) + 1 - 1); proofs != want { // and the checkpoint key, without the root
 		t.Errorf("%d proofs, not %d", proofs, want)
 	}
-	if d, ok := c.store.Drift.LastDrift(); !ok || len(d.Findings) != 0 || len(d.Asked) != 2 {
+	if d, ok := c.Store.Drift.LastDrift(); !ok || len(d.Findings) != 0 || len(d.Asked) != 2 {
 		t.Errorf("last drift %+v, %t", d, ok)
 	}
 }
@@ -84,15 +84,15 @@ func TestDriftAndRepair(t *testing.T) {
 	c := newCluster(t)
 	ctx := t.Context()
 	req := hsmstore.SignRequest{Op: audit.OpOCSP, Message: responseData(t, ocsp.Good)}
-	destroyObjects(t, c.members[1], pkcs11.CKO_PRIVATE_KEY, "chancery:ocsp:ocsp")
-	destroyObjects(t, c.members[1], pkcs11.CKO_PUBLIC_KEY, "chancery:issuer:issuing")
-	before := c.db.size()
+	destroyObjects(t, c.Members[1], pkcs11.CKO_PRIVATE_KEY, "chancery:ocsp:ocsp")
+	destroyObjects(t, c.Members[1], pkcs11.CKO_PUBLIC_KEY, "chancery:issuer:issuing")
+	before := c.DB.Size()
 	if found := c.verify(t); !slices.Equal(found, []string{"absent/ocsp/m2", "changed/issuing/m2"}) {
 		t.Errorf("findings %v", found)
 	}
 	drifts := func() (n int) {
-		for i := before; i < c.db.size(); i++ {
-			if l := c.db.leaf(i); l.Op == audit.OpKeyDrift {
+		for i := before; i < c.DB.Size(); i++ {
+			if l := c.DB.Leaf(i); l.Op == audit.OpKeyDrift {
 				n++
 			}
 		}
@@ -102,30 +102,30 @@ func TestDriftAndRepair(t *testing.T) {
 		t.Errorf("%d leaves about one set of findings", drifts())
 	}
 	for range 8 {
-		if _, err := use(ctx, c.key(t, "ocsp"), req); err != nil {
+		if _, err := use(ctx, c.Key(t, "ocsp"), req); err != nil {
 			t.Fatal(err)
 		}
 	}
-	for _, info := range c.store.Keys() {
+	for _, info := range c.Store.Keys() {
 		if info.Name == "ocsp" && !slices.Equal(info.Ready, []string{"m1"}) {
 			t.Errorf("ready on %v", info.Ready)
 		}
 	}
 	act := admin.RepairKeyAct("ocsp", "m2")
 	for what, try := range map[string]error{
-		"without a grant":  c.store.Lifecycle.Repair(ctx, nil, "ocsp", "m2"),
-		"another member":   c.store.Lifecycle.Repair(ctx, granting(act), "ocsp", "m9"),
-		"no good copy":     c.store.Lifecycle.Repair(ctx, granting(admin.RepairKeyAct("ocsp", "m1")), "ocsp", "m1"),
-		"a probe key":      c.store.Lifecycle.Repair(ctx, granting(act), hsmstore.ProbeKeyName("m2"), "m2"),
-		"an unknown key":   c.store.Lifecycle.Repair(ctx, granting(act), "nobody", "m2"),
-		"grant for others": c.store.Lifecycle.Repair(ctx, granting(act), "issuing", "m2"),
+		"without a grant":  c.Store.Lifecycle.Repair(ctx, nil, "ocsp", "m2"),
+		"another member":   c.Store.Lifecycle.Repair(ctx, granting(act), "ocsp", "m9"),
+		"no good copy":     c.Store.Lifecycle.Repair(ctx, granting(admin.RepairKeyAct("ocsp", "m1")), "ocsp", "m1"),
+		"a probe key":      c.Store.Lifecycle.Repair(ctx, granting(act), hsmstore.ProbeKeyName("m2"), "m2"),
+		"an unknown key":   c.Store.Lifecycle.Repair(ctx, granting(act), "nobody", "m2"),
+		"grant for others": c.Store.Lifecycle.Repair(ctx, granting(act), "issuing", "m2"),
 	} {
 		if try == nil {
 			t.Errorf("%s: repaired", what)
 		}
 	}
 	for _, n := range []string{"ocsp", "issuing"} {
-		if err := c.store.Lifecycle.Repair(ctx, granting(admin.RepairKeyAct(n, "m2")), n, "m2"); err != nil {
+		if err := c.Store.Lifecycle.Repair(ctx, granting(admin.RepairKeyAct(n, "m2")), n, "m2"); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -135,8 +135,8 @@ func TestDriftAndRepair(t *testing.T) {
 	if drifts() != 2 {
 		t.Errorf("%d leaves about drift and its end", drifts())
 	}
-	text := hsmstore.ProofText(c.ledger.ID(), c.key(t, "ocsp").SPKIHash(), c.status("m2").Serial, [32]byte{1})
-	if _, err := c.store.SignOn(ctx, c.key(t, "ocsp"), "m2", 1, text); err != nil {
+	text := hsmstore.ProofText(c.Ledger.ID(), c.Key(t, "ocsp").SPKIHash(), c.status("m2").Serial, [32]byte{1})
+	if _, err := c.Store.SignOn(ctx, c.Key(t, "ocsp"), "m2", 1, text); err != nil {
 		t.Error(err)
 	}
 }
@@ -146,33 +146,33 @@ func TestDriftAndRepair(t *testing.T) {
 func TestAttack_HSM_13(t *testing.T) {
 	c := copyCluster(t)
 	ctx := t.Context()
-	stop, err := c.open(ctx)
+	stop, err := c.Open(ctx)
 	must(err)
-	home := filepath.Join(c.dir, "hsm", "m2", "tokens")
+	home := filepath.Join(c.Dir, "hsm", "m2", "tokens")
 	backup := filepath.Join(t.TempDir(), "tokens")
 	must(os.CopyFS(backup, os.DirFS(home)))
-	k := c.key(t, "tsa")
-	if _, err := c.store.Lifecycle.Destroy(ctx, granting(admin.DestroyKeyAct("tsa", k.SPKIHash())), "tsa"); err != nil {
+	k := c.Key(t, "tsa")
+	if _, err := c.Store.Lifecycle.Destroy(ctx, granting(admin.DestroyKeyAct("tsa", k.SPKIHash())), "tsa"); err != nil {
 		t.Fatal(err)
 	}
 	late := hsmstore.KeySpec{Name: "late", Purpose: audit.PurposeOCSP, Algorithm: "P-256"}
-	if _, err := c.store.Lifecycle.GenerateKey(ctx, granting(late.Act()), late); err != nil {
+	if _, err := c.Store.Lifecycle.GenerateKey(ctx, granting(late.Act()), late); err != nil {
 		t.Fatal(err)
 	}
 	stop()
 	must(os.RemoveAll(home))
 	must(os.CopyFS(home, os.DirFS(backup)))
-	stop, err = c.open(ctx)
+	stop, err = c.Open(ctx)
 	must(err)
 	defer stop()
 	found := c.verify(t)
 	if !slices.Equal(found, []string{"absent/late/m2", "returned/tsa/m2"}) {
 		t.Errorf("findings %v", found)
 	}
-	if _, err := c.store.SignOn(ctx, c.store.AnyKey("tsa"), "m2", 1, attributes(oidTSTInfo, 32)); err == nil {
+	if _, err := c.Store.SignOn(ctx, c.Store.AnyKey("tsa"), "m2", 1, attributes(oidTSTInfo, 32)); err == nil {
 		t.Error("a destroyed key signed")
 	}
-	if !strings.Contains(c.log.String(), "returned") {
+	if !strings.Contains(c.Log.String(), "returned") {
 		t.Error("no alarm in the log")
 	}
 }
@@ -182,13 +182,13 @@ func TestAttack_HSM_13(t *testing.T) {
 // ledger knows nothing of.
 func TestDriftFindsStrangers(t *testing.T) {
 	c := copyCluster(t)
-	m := c.members[0]
+	m := c.Members[0]
 	planted := plant(t, m, "chancery:ocsp:planted", hsmstore.KeyRecord{
 		ID: [16]byte{9}, Name: "planted", Purpose: audit.PurposeOCSP, CreationEntry: 2,
 	}, nil)
 	plant(t, m, "chancery:issuer:ghost", hsmstore.KeyRecord{ID: [16]byte{8}}, nil)
 	var document hsmstore.KeyRecord
-	for _, r := range c.db.keys() {
+	for _, r := range c.DB.Keys() {
 		if r.Name == "document" {
 			document = r
 		}
@@ -201,7 +201,7 @@ func TestDriftFindsStrangers(t *testing.T) {
 			a(pkcs11.CKA_LABEL, "wrapper")})
 		must(err)
 	})
-	stop, err := c.open(t.Context(), func(cfg *hsmstore.Config) { cfg.Keys = append(cfg.Keys, planted) })
+	stop, err := c.Open(t.Context(), func(cfg *hsmstore.Config) { cfg.Keys = append(cfg.Keys, planted) })
 	must(err)
 	defer stop()
 	found := c.verify(t)
@@ -210,12 +210,12 @@ func TestDriftFindsStrangers(t *testing.T) {
 			t.Errorf("%s is not found", want)
 		}
 	}
-	if _, err := use(t.Context(), c.key(t, "planted"),
+	if _, err := use(t.Context(), c.Key(t, "planted"),
 		hsmstore.SignRequest{Op: audit.OpOCSP, Message: responseData(t, ocsp.Good)}); !errors.Is(err, hsmstore.ErrUnavailable) {
 		t.Errorf("a key without a birth signed: %v", err)
 	}
-	if idle := c.store.Idle(); !c.store.Ready() || !slices.Contains(idle, "planted") {
-		t.Errorf("a key that certificates do not need is unusable: ready %t, alarms for %v", c.store.Ready(), idle)
+	if idle := c.Store.Idle(); !c.Store.Ready() || !slices.Contains(idle, "planted") {
+		t.Errorf("a key that certificates do not need is unusable: ready %t, alarms for %v", c.Store.Ready(), idle)
 	}
 }
 
@@ -231,18 +231,18 @@ func TestCallersWhoGoAway(t *testing.T) {
 	if found := c.verify(t); !slices.Equal(found, []string{"no-birth/issuing/"}) {
 		t.Fatalf("findings %v", found)
 	}
-	k := c.key(t, "issuing")
+	k := c.Key(t, "issuing")
 	starts := c.status("m1").Starts + c.status("m2").Starts
 	for i := range 30 {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Duration(i)*time.Millisecond/2)
-		_, _ = c.store.Drift.Verify(ctx)
-		_, _ = c.store.Lifecycle.Attributes(ctx, "ocsp")
+		_, _ = c.Store.Drift.Verify(ctx)
+		_, _ = c.Store.Lifecycle.Attributes(ctx, "ocsp")
 		cancel()
 		if err := once(t.Context(), k, issue(t, k)); err == nil {
 			t.Fatal("ATTACK WORKED: a key without a birth signs after a check that was cut short")
 		}
 	}
-	if err := once(t.Context(), c.key(t, "document"),
+	if err := once(t.Context(), c.Key(t, "document"),
 		hsmstore.SignRequest{Op: audit.OpCMS, Message: attributes(oidData, 32), Requester: "test"}); err != nil {
 		t.Error(err)
 	}

@@ -22,7 +22,7 @@ import (
 func (c *cluster) kill(t *testing.T, member string) {
 	t.Helper()
 	starts := c.status(member).Starts
-	if p := c.store.WorkerProcess(member); p == nil {
+	if p := c.Store.WorkerProcess(member); p == nil {
 		t.Fatalf("member %s has no worker", member)
 	} else if err := p.Kill(); err != nil {
 		t.Fatal(err)
@@ -31,7 +31,7 @@ func (c *cluster) kill(t *testing.T, member string) {
 }
 
 func (c *cluster) status(member string) hsmstore.MemberStatus {
-	for _, s := range c.store.Members() {
+	for _, s := range c.Store.Members() {
 		if s.Name == member {
 			return s
 		}
@@ -53,7 +53,7 @@ func (c *cluster) await(t *testing.T, member string, ok func(hsmstore.MemberStat
 
 // load runs n callers of the whole door until stop; every error is counted.
 func (c *cluster) load(t *testing.T, n int) (stop func() (done, failed int64, worst time.Duration)) {
-	k := c.key(t, "issuing")
+	k := c.Key(t, "issuing")
 	var done, failed, worst atomic.Int64
 	var wg sync.WaitGroup
 	var end atomic.Bool
@@ -88,7 +88,7 @@ func TestKillWorkerUnderLoad(t *testing.T) {
 	time.Sleep(200 * time.Millisecond)
 	for _, m := range []string{"m1", "m2", "m1"} {
 		starts := c.status(m).Starts
-		if err := c.store.WorkerProcess(m).Kill(); err != nil {
+		if err := c.Store.WorkerProcess(m).Kill(); err != nil {
 			t.Fatal(err)
 		}
 		back := c.await(t, m, func(s hsmstore.MemberStatus) bool { return s.State == hsmstore.Up && s.Starts > starts })
@@ -100,8 +100,8 @@ func TestKillWorkerUnderLoad(t *testing.T) {
 	if failed != 0 || done == 0 {
 		t.Errorf("%d of %d callers saw an error", failed, done)
 	}
-	for i := range c.db.size() {
-		if l := c.db.leaf(i); l.Kind == audit.KindFailed || l.Kind == audit.KindOrphan {
+	for i := range c.DB.Size() {
+		if l := c.DB.Leaf(i); l.Kind == audit.KindFailed || l.Kind == audit.KindOrphan {
 			t.Errorf("leaf %d is %s", i, l.Kind)
 		}
 	}
@@ -110,7 +110,7 @@ func TestKillWorkerUnderLoad(t *testing.T) {
 // hang stops a worker as a vendor module that never returns would.
 func (c *cluster) hang(t *testing.T, member string) {
 	t.Helper()
-	p := c.store.WorkerProcess(member)
+	p := c.Store.WorkerProcess(member)
 	if err := p.Signal(syscall.SIGSTOP); err != nil {
 		t.Fatal(err)
 	}
@@ -141,18 +141,18 @@ func TestProbeFindsHang(t *testing.T) {
 	c := newCluster(t)
 	starts := c.status("m1").Starts
 	c.hang(t, "m1")
-	c.store.ProbeNow(t.Context())
+	c.Store.ProbeNow(t.Context())
 	c.await(t, "m1", func(s hsmstore.MemberStatus) bool { return s.State == hsmstore.Up && s.Starts > starts })
 }
 
 // away takes the token out of a member; back puts it in again.
 func (c *cluster) away(t *testing.T, member string) (back func()) {
 	t.Helper()
-	found, err := filepath.Glob(filepath.Join(c.dir, "hsm", member, "tokens", "*"))
+	found, err := filepath.Glob(filepath.Join(c.Dir, "hsm", member, "tokens", "*"))
 	if err != nil || len(found) != 1 {
 		t.Fatal(found, err)
 	}
-	pocket := filepath.Join(c.dir, member+".away")
+	pocket := filepath.Join(c.Dir, member+".away")
 	if err := os.Rename(found[0], pocket); err != nil {
 		t.Fatal(err)
 	}
@@ -192,8 +192,8 @@ func TestBalance(t *testing.T) {
 func TestWrongPIN(t *testing.T) {
 	c := copyCluster(t)
 	asked := 0
-	c.members[1].PIN = func() (string, error) { asked++; return "wrong-pin-canary", nil }
-	stop, err := c.open(t.Context())
+	c.Members[1].PIN = func() (string, error) { asked++; return "wrong-pin-canary", nil }
+	stop, err := c.Open(t.Context())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -203,10 +203,10 @@ func TestWrongPIN(t *testing.T) {
 	if st.State != hsmstore.Fenced || !errors.Is(st.Err, hsmstore.ErrPIN) || st.Starts != 1 || asked != 1 {
 		t.Errorf("%+v after %d questions for the PIN", st, asked)
 	}
-	if err := once(t.Context(), c.key(t, "issuing"), issue(t, nil)); err != nil {
+	if err := once(t.Context(), c.Key(t, "issuing"), issue(t, nil)); err != nil {
 		t.Errorf("the other member: %v", err)
 	}
-	if strings.Contains(c.log.String(), "wrong-pin-canary") {
+	if strings.Contains(c.Log.String(), "wrong-pin-canary") {
 		t.Error("the PIN is in the log")
 	}
 }
@@ -237,9 +237,9 @@ func TestOpenSaysWhy(t *testing.T) {
 	} {
 		t.Run(tc.what, func(t *testing.T) {
 			c := copyCluster(t)
-			c.members = c.members[:1]
-			tc.change(&c.members[0])
-			stop, err := c.open(t.Context(), func(cfg *hsmstore.Config) { cfg.Enrolled, cfg.Settle = nil, time.Millisecond })
+			c.Members = c.Members[:1]
+			tc.change(&c.Members[0])
+			stop, err := c.Open(t.Context(), func(cfg *hsmstore.Config) { cfg.Enrolled, cfg.Settle = nil, time.Millisecond })
 			if err == nil {
 				stop()
 			}
@@ -248,7 +248,7 @@ func TestOpenSaysWhy(t *testing.T) {
 			}
 		})
 	}
-	if _, err := hsmstore.Open(t.Context(), hsmstore.Config{Members: copyCluster(t).members}); err == nil {
+	if _, err := hsmstore.Open(t.Context(), hsmstore.Config{Members: copyCluster(t).Members}); err == nil {
 		t.Error("opened without a ledger")
 	}
 }
@@ -256,35 +256,35 @@ func TestOpenSaysWhy(t *testing.T) {
 func TestAllMembersDown(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t)
-	k := c.key(t, "issuing")
+	k := c.Key(t, "issuing")
 	req := issue(t, k)
 	op, err := k.Begin(t.Context(), req)
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, m := range c.members {
+	for _, m := range c.Members {
 		c.away(t, m.Name)
-		_ = c.store.WorkerProcess(m.Name).Kill()
+		_ = c.Store.WorkerProcess(m.Name).Kill()
 		c.await(t, m.Name, func(s hsmstore.MemberStatus) bool { return s.State == hsmstore.Down && s.Starts > 2 })
 	}
-	size := c.db.size()
+	size := c.DB.Size()
 	if _, err := k.Begin(t.Context(), issue(t, k)); !errors.Is(err, hsmstore.ErrUnavailable) {
 		t.Errorf("Begin: %v", err)
 	}
-	if c.db.size() != size || c.store.Ready() {
+	if c.DB.Size() != size || c.Store.Ready() {
 		t.Error("an intent was written, or the store calls itself ready")
 	}
 	if _, err := op.SignMessage(nil, req.Message, k.Hash()); !errors.Is(err, hsmstore.ErrUnavailable) {
 		t.Errorf("SignMessage: %v", err)
 	}
-	if err := op.Close(); err != nil || c.db.closing(op.Index()) != audit.KindFailed {
-		t.Errorf("closed as %v: %v", c.db.closing(op.Index()), err)
+	if err := op.Close(); err != nil || c.DB.Closing(op.Index()) != audit.KindFailed {
+		t.Errorf("closed as %v: %v", c.DB.Closing(op.Index()), err)
 	}
 }
 
 func TestAttack_HSM_19_QueueIsBounded(t *testing.T) {
 	c := newCluster(t, func(cfg *hsmstore.Config) { cfg.Queue = 4 })
-	k := c.key(t, "issuing")
+	k := c.Key(t, "issuing")
 	var ops []*hsmstore.Operation
 	for range 3 { // of four: the last is for what is more urgent
 		op, err := k.Begin(t.Context(), issue(t, k))
@@ -293,8 +293,8 @@ func TestAttack_HSM_19_QueueIsBounded(t *testing.T) {
 		}
 		ops = append(ops, op)
 	}
-	size := c.db.size()
-	if _, err := k.Begin(t.Context(), issue(t, k)); !errors.Is(err, hsmstore.ErrBusy) || c.db.size() != size {
+	size := c.DB.Size()
+	if _, err := k.Begin(t.Context(), issue(t, k)); !errors.Is(err, hsmstore.ErrBusy) || c.DB.Size() != size {
 		t.Errorf("fourth operation: %v", err)
 	}
 	urgent := issue(t, k)
@@ -322,7 +322,7 @@ func TestAttack_HSM_19_QueueIsBounded(t *testing.T) {
 func TestWrongSignatureFences(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t, func(cfg *hsmstore.Config) { cfg.Members = cfg.Members[:1] })
-	k := c.key(t, "issuing")
+	k := c.Key(t, "issuing")
 	req := issue(t, k)
 	op, err := k.Begin(t.Context(), req)
 	if err != nil {
@@ -333,8 +333,8 @@ func TestWrongSignatureFences(t *testing.T) {
 		t.Errorf("SignMessage: %v", err)
 	}
 	c.await(t, "m1", func(s hsmstore.MemberStatus) bool { return s.State == hsmstore.Fenced })
-	if err := op.Close(); err != nil || c.db.closing(op.Index()) != audit.KindOrphan {
-		t.Errorf("closed as %v: %v", c.db.closing(op.Index()), err)
+	if err := op.Close(); err != nil || c.DB.Closing(op.Index()) != audit.KindOrphan {
+		t.Errorf("closed as %v: %v", c.DB.Closing(op.Index()), err)
 	}
 }
 
@@ -342,9 +342,9 @@ func TestWrongSignatureFences(t *testing.T) {
 // is lost.
 func TestAttack_HSM_19_TenThousandCallers(t *testing.T) {
 	c := newCluster(t, patient, func(cfg *hsmstore.Config) { cfg.Queue = 1000 })
-	k := c.key(t, "document")
+	k := c.Key(t, "document")
 	req := hsmstore.SignRequest{Op: audit.OpCMS, Message: attributes(oidData, 32), Requester: "test"}
-	before := c.db.size()
+	before := c.DB.Size()
 	var done, busy atomic.Int64
 	var wg sync.WaitGroup
 	for range 10_000 {
@@ -363,7 +363,7 @@ func TestAttack_HSM_19_TenThousandCallers(t *testing.T) {
 	if done.Load() < 750 || busy.Load() == 0 {
 		t.Errorf("%d done, %d told to wait", done.Load(), busy.Load())
 	}
-	if n := c.db.size() - before; n != 2*uint64(done.Load()) {
+	if n := c.DB.Size() - before; n != 2*uint64(done.Load()) {
 		t.Errorf("%d leaves for %d signatures", n, done.Load())
 	}
 	c.nothingHeld(t)

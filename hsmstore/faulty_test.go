@@ -17,6 +17,7 @@ import (
 
 	"chancery/audit"
 	"chancery/hsmstore"
+	"chancery/hsmstore/internal/storetest"
 	"chancery/hsmstore/softhsm"
 	"chancery/test/fake/hsmfault"
 	"chancery/test/kit/await"
@@ -37,9 +38,9 @@ func copyFaulty(t testing.TB) *faulty {
 	t.Helper()
 	lib := hsmfault.Build(t)
 	f := &faulty{cluster: copyCluster(t), ctl: map[string]*hsmfault.Control{}}
-	for i := range f.members {
-		m := &f.members[i]
-		ctl := hsmfault.New(t, filepath.Join(f.dir, m.Name+".control"))
+	for i := range f.Members {
+		m := &f.Members[i]
+		ctl := hsmfault.New(t, filepath.Join(f.Dir, m.Name+".control"))
 		ctl.Delegate(m.Module)
 		m.Module, m.Env = lib, append(slices.Clone(m.Env), ctl.Env()...)
 		f.ctl[m.Name] = ctl
@@ -58,22 +59,16 @@ func newFaulty(t testing.TB, change ...func(*hsmstore.Config)) *faulty {
 func (f *faulty) start(t testing.TB, change ...func(*hsmstore.Config)) {
 	t.Helper()
 	quick := func(cfg *hsmstore.Config) { cfg.Settle = time.Second }
-	stop, err := f.open(context.Background(), append([]func(*hsmstore.Config){quick}, change...)...)
+	stop, err := f.Open(context.Background(), append([]func(*hsmstore.Config){quick}, change...)...)
 	if err != nil {
-		t.Fatalf("opening the store: %v\n%s", err, f.log)
+		t.Fatalf("opening the store: %v\n%s", err, f.Log)
 	}
 	t.Cleanup(func() {
 		stop()
 		if t.Failed() {
-			t.Logf("end of the log:\n%s", f.log.last(6000))
+			t.Logf("end of the log:\n%s", f.Log.Last(6000))
 		}
 	})
-}
-
-// last returns the end of the log.
-func (l *logBuffer) last(n int) string {
-	s := l.String()
-	return s[max(0, len(s)-n):]
 }
 
 // loading is a load of the whole door that can be inspected while it runs.
@@ -85,7 +80,7 @@ type loading struct {
 
 func (c *cluster) loading(t *testing.T, callers int) *loading {
 	t.Helper()
-	k := c.key(t, "issuing")
+	k := c.Key(t, "issuing")
 	l := &loading{}
 	for range callers {
 		req := issue(t, k)
@@ -130,12 +125,12 @@ func until(t *testing.T, what string, ok func() bool) time.Duration {
 // settled inspects what the ledger says after a load: every intent is done.
 func (c *cluster) settled(t *testing.T) {
 	t.Helper()
-	for i := range c.db.size() {
-		if l := c.db.leaf(i); l.Kind == audit.KindFailed || l.Kind == audit.KindOrphan {
+	for i := range c.DB.Size() {
+		if l := c.DB.Leaf(i); l.Kind == audit.KindFailed || l.Kind == audit.KindOrphan {
 			t.Errorf("leaf %d is %s", i, l.Kind)
 		}
 	}
-	if open, err := c.ledger.OpenIntents(context.Background()); len(open) != 0 || err != nil {
+	if open, err := c.Ledger.OpenIntents(context.Background()); len(open) != 0 || err != nil {
 		t.Errorf("%d intents are open (%v)", len(open), err)
 	}
 }
@@ -159,7 +154,7 @@ func TestAttack_HSM_03_FaultUnderLoad(t *testing.T) {
 		inject func(*testing.T, *faulty) (cure func())
 	}{
 		{"kill -9 of the worker", 0, func(t *testing.T, f *faulty) func() {
-			must(f.store.WorkerProcess("m2").Kill())
+			must(f.Store.WorkerProcess("m2").Kill())
 			return nil
 		}},
 		{"SIGSEGV in the module", 0, func(t *testing.T, f *faulty) func() {
@@ -181,7 +176,7 @@ func TestAttack_HSM_03_FaultUnderLoad(t *testing.T) {
 		}},
 		{"token folder moved away", time.Second, func(t *testing.T, f *faulty) func() { return f.away(t, "m2") }},
 		{"SIGSTOP", lasting, func(t *testing.T, f *faulty) func() {
-			p := f.store.WorkerProcess("m2")
+			p := f.Store.WorkerProcess("m2")
 			f.hang(t, "m2")
 			return func() { _ = p.Signal(syscall.SIGCONT) }
 		}},
@@ -232,7 +227,7 @@ func TestAttack_HSM_03_FaultUnderLoad(t *testing.T) {
 // one is put in its place, which has another serial number.
 func (c *cluster) initToken(t *testing.T, m hsmstore.MemberConfig, label string, fresh bool) {
 	t.Helper()
-	m.Env, m.Module = m.Env[:1], layout(c.dir, m.Name).Module
+	m.Env, m.Module = m.Env[:1], storetest.Layout(c.Dir, m.Name).Module
 	if fresh {
 		c.away(t, m.Name)
 		if err := softhsm.InitToken(context.Background(), m, label); err != nil {
@@ -265,23 +260,23 @@ func TestForeignToken(t *testing.T) {
 		state  hsmstore.State
 	}{
 		{"reinitialized with its label", func(t *testing.T, f *faulty) {
-			f.initToken(t, f.members[1], f.members[1].TokenLabel, false)
+			f.initToken(t, f.Members[1], f.Members[1].TokenLabel, false)
 		}, hsmstore.Fenced},
 		{"reinitialized with another label", func(t *testing.T, f *faulty) {
-			f.initToken(t, f.members[1], "wiped", false)
+			f.initToken(t, f.Members[1], "wiped", false)
 		}, hsmstore.Fenced},
 		{"another token with its label", func(t *testing.T, f *faulty) {
-			f.initToken(t, f.members[1], f.members[1].TokenLabel, true)
+			f.initToken(t, f.Members[1], f.Members[1].TokenLabel, true)
 		}, hsmstore.Fenced},
 		{"another token with another label", func(t *testing.T, f *faulty) {
-			f.initToken(t, f.members[1], "stranger", true)
+			f.initToken(t, f.Members[1], "stranger", true)
 		}, hsmstore.Fenced},
 		{"another serial number", func(t *testing.T, f *faulty) { f.ctl["m2"].SetSerial("0123456789abcdef") }, hsmstore.Fenced},
 		// The token of another member is known: this can be a module with the tokens of
 		// both, one of which cannot be reached now.
 		{"the token of the other member", func(t *testing.T, f *faulty) {
 			f.away(t, "m2")
-			must(os.CopyFS(filepath.Join(f.dir, "hsm", "m2", "tokens"), os.DirFS(filepath.Join(f.dir, "hsm", "m1", "tokens"))))
+			must(os.CopyFS(filepath.Join(f.Dir, "hsm", "m2", "tokens"), os.DirFS(filepath.Join(f.Dir, "hsm", "m1", "tokens"))))
 		}, hsmstore.Down},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
@@ -310,7 +305,7 @@ func TestForeignToken(t *testing.T) {
 
 // endWorker kills a worker that may have ended already.
 func (c *cluster) endWorker(member string) {
-	if p := c.store.WorkerProcess(member); p != nil {
+	if p := c.Store.WorkerProcess(member); p != nil {
 		_ = p.Kill()
 	}
 }
@@ -320,7 +315,7 @@ func TestForeignTokenStaysFenced(t *testing.T) {
 	t.Parallel()
 	f := newFaulty(t)
 	f.ctl["m2"].SetSerial("0123456789abcdef")
-	must(f.store.WorkerProcess("m2").Kill())
+	must(f.Store.WorkerProcess("m2").Kill())
 	f.await(t, "m2", func(s hsmstore.MemberStatus) bool { return s.State == hsmstore.Fenced })
 	starts := f.status("m2").Starts
 	f.ctl["m2"].ResetCounts()
@@ -330,7 +325,7 @@ func TestForeignTokenStaysFenced(t *testing.T) {
 	if st := f.status("m2"); st.State != hsmstore.Fenced || st.Starts != starts || f.ctl["m2"].Count(hsmfault.Initialize) != 0 {
 		t.Errorf("a fenced member was tried: %+v", st)
 	}
-	if err := f.store.Membership.Admit(t.Context(), "m2", "the right token is back"); err != nil {
+	if err := f.Store.Membership.Admit(t.Context(), "m2", "the right token is back"); err != nil {
 		t.Fatal(err)
 	}
 	f.await(t, "m2", isUp)
@@ -343,7 +338,7 @@ func TestAttack_HSM_01_WrongPINIsTriedOnce(t *testing.T) {
 	ctl.FailLogin(pkcs11.CKR_PIN_INCORRECT, hsmfault.Always)
 	ctl.ResetCounts()
 	l := f.loading(t, 4)
-	must(f.store.WorkerProcess("m2").Kill())
+	must(f.Store.WorkerProcess("m2").Kill())
 	f.await(t, "m2", func(s hsmstore.MemberStatus) bool { return s.State == hsmstore.Fenced })
 	time.Sleep(3 * time.Second) // six times the longest pause between two starts
 	if n := ctl.Count(hsmfault.Login); n != 1 {
@@ -353,7 +348,7 @@ func TestAttack_HSM_01_WrongPINIsTriedOnce(t *testing.T) {
 		t.Errorf("%+v", st)
 	}
 	alarm := false
-	for line := range strings.Lines(f.log.String()) {
+	for line := range strings.Lines(f.Log.String()) {
 		alarm = alarm || strings.Contains(line, "level=ERROR") && strings.Contains(line, "fenced") && strings.Contains(line, "member=m2")
 	}
 	if !alarm {
@@ -381,7 +376,7 @@ func TestAttack_CA_25_WrongSignatures(t *testing.T) {
 			if s := f.standings("m2"); !slices.Equal(s, []string{"fenced"}) {
 				t.Errorf("recorded: %v", s)
 			}
-			if n := strings.Count(f.log.String(), "signature that does not verify"); n < 2 {
+			if n := strings.Count(f.Log.String(), "signature that does not verify"); n < 2 {
 				t.Errorf("fenced after %d wrong signatures", n)
 			}
 			f.settled(t)
@@ -391,8 +386,8 @@ func TestAttack_CA_25_WrongSignatures(t *testing.T) {
 
 // standings returns what the ledger says was decided about a member.
 func (c *cluster) standings(member string) (out []string) {
-	for i := range c.db.size() {
-		l := c.db.leaf(i)
+	for i := range c.DB.Size() {
+		l := c.DB.Leaf(i)
 		if m, _ := l.Get(audit.TagMember); l.Op == audit.OpMemberState && string(m) == member {
 			s, _ := l.Get(audit.TagState)
 			out = append(out, string(s))
@@ -407,7 +402,7 @@ func TestOneWrongSignature(t *testing.T) {
 	for _, ctl := range f.ctl { // whichever member it meets
 		ctl.WrongSignatures(hsmfault.FlippedBit, 1)
 	}
-	k := f.key(t, "issuing")
+	k := f.Key(t, "issuing")
 	for range 20 { // once verifies nothing itself: the signature is inspected here
 		req := issue(t, k)
 		op, err := k.Begin(t.Context(), req)
@@ -427,7 +422,7 @@ func TestOneWrongSignature(t *testing.T) {
 			t.Errorf("%+v", st)
 		}
 	}
-	if n := strings.Count(f.log.String(), "signature that does not verify"); n != 2 {
+	if n := strings.Count(f.Log.String(), "signature that does not verify"); n != 2 {
 		t.Errorf("%d wrong signatures were seen", n)
 	}
 	f.settled(t)
@@ -440,11 +435,11 @@ func TestAllDownAndBack(t *testing.T) {
 	for m, ctl := range f.ctl {
 		f.await(t, m, isUp)
 		ctl.SetAbsent(true)
-		must(f.store.WorkerProcess(m).Kill())
+		must(f.Store.WorkerProcess(m).Kill())
 		f.await(t, m, func(s hsmstore.MemberStatus) bool { return s.State == hsmstore.Down && s.Starts > 2 })
 	}
-	k := f.key(t, "issuing")
-	size := f.db.size()
+	k := f.Key(t, "issuing")
+	size := f.DB.Size()
 	began := time.Now()
 	if _, err := k.Begin(t.Context(), issue(t, k)); !errors.Is(err, hsmstore.ErrUnavailable) {
 		t.Errorf("Begin: %v", err)
@@ -455,12 +450,12 @@ func TestAllDownAndBack(t *testing.T) {
 		t.Errorf("a later Begin: %v", err)
 	}
 	await.Within(t, "a later Begin", time.Since(began), timeout)
-	if f.db.size() != size || f.store.Ready() {
+	if f.DB.Size() != size || f.Store.Ready() {
 		t.Error("an intent was written, or the store calls itself ready")
 	}
 	f.ctl["m1"].SetAbsent(false)
 	t.Logf("back after %v", f.await(t, "m1", isUp))
-	if err := once(t.Context(), k, issue(t, k)); err != nil || !f.store.Ready() {
+	if err := once(t.Context(), k, issue(t, k)); err != nil || !f.Store.Ready() {
 		t.Errorf("with one member back: %v", err)
 	}
 	f.settled(t)

@@ -19,11 +19,11 @@ import (
 	"strings"
 	"testing"
 
+	"golang.org/x/crypto/ocsp"
+
 	"chancery/admin"
 	"chancery/audit"
 	"chancery/hsmstore"
-
-	"golang.org/x/crypto/ocsp"
 )
 
 // wrapFor wraps a private key to an import session with the openssl command, as AWS
@@ -76,7 +76,7 @@ func wrapBy(t *testing.T, i *hsmstore.ImportSession, mechanism string, clear []b
 // importing begins a session on m1.
 func (c *cluster) importing(t *testing.T) *hsmstore.ImportSession {
 	t.Helper()
-	i, err := c.store.Imports.BeginImport(t.Context(), "m1")
+	i, err := c.Store.Imports.BeginImport(t.Context(), "m1")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -109,12 +109,12 @@ func TestImport(t *testing.T) {
 			Name: tc.name, Purpose: audit.PurposeOCSP, Algorithm: tc.algorithm, SPKI: marshalSPKI(tc.key.Public()), Mechanism: tc.mechanism,
 			Blob: wrapFor(t, i, tc.mechanism, tc.key), Members: tc.members,
 		}
-		before := c.db.size()
+		before := c.DB.Size()
 		k, err := i.Finish(ctx, granting(spec.Act()), spec)
 		if err != nil {
 			t.Fatalf("%s: %v", tc.name, err)
 		}
-		l := c.db.leaf(before)
+		l := c.DB.Leaf(before)
 		list, _ := l.Get(audit.TagAttributes)
 		how, _ := l.Get(audit.TagMechanism)
 		if l.Op != audit.OpKeyImport || !bytes.Contains(list, []byte("LOCAL=false")) || !bytes.Contains(list, []byte("SENSITIVE=true")) {
@@ -131,8 +131,8 @@ func TestImport(t *testing.T) {
 		}
 		verifyOpenSSL(t, k, message, sig)
 		for _, m := range k.Members() {
-			text := hsmstore.ProofText(c.ledger.ID(), k.SPKIHash(), c.status(m).Serial, [32]byte{1})
-			if _, err := c.store.SignOn(ctx, k, m, 1, text); err != nil {
+			text := hsmstore.ProofText(c.Ledger.ID(), k.SPKIHash(), c.status(m).Serial, [32]byte{1})
+			if _, err := c.Store.SignOn(ctx, k, m, 1, text); err != nil {
 				t.Errorf("%s on %s: %v", tc.name, m, err)
 			}
 		}
@@ -223,7 +223,7 @@ func TestAttack_HSM_09(t *testing.T) {
 	if len(answers) != 1 {
 		t.Errorf("%d answers: %v", len(answers), answers)
 	}
-	for _, m := range c.members {
+	for _, m := range c.Members {
 		look(t, m, func(get func(uint) []byte, _ uint) {
 			if label := string(get(3)); strings.Contains(label, "oracle") {
 				t.Errorf("member %s keeps %s", m.Name, label)
@@ -249,7 +249,7 @@ func TestImportRefuses(t *testing.T) {
 	if i.Hash() != "SHA-1" || !slices.Equal(i.Mechanisms(), []string{hsmstore.ImportRSAAES, hsmstore.ImportRSAOAEP}) {
 		t.Errorf("session: %s, %v", i.Hash(), i.Mechanisms())
 	}
-	if _, err := c.store.Imports.BeginImport(ctx, "m2"); !errors.Is(err, hsmstore.ErrImportOpen) {
+	if _, err := c.Store.Imports.BeginImport(ctx, "m2"); !errors.Is(err, hsmstore.ErrImportOpen) {
 		t.Errorf("a second session: %v", err)
 	}
 	good := hsmstore.ImportSpec{
@@ -260,7 +260,7 @@ func TestImportRefuses(t *testing.T) {
 		"an RSA key by OAEP alone": func(s *hsmstore.ImportSpec) { s.Mechanism = hsmstore.ImportRSAOAEP },
 		"an unknown mechanism":     func(s *hsmstore.ImportSpec) { s.Mechanism = "PKCS1" },
 		"a name that is taken":     func(s *hsmstore.ImportSpec) { s.Name = "ocsp" },
-		"a key that is here":       func(s *hsmstore.ImportSpec) { s.SPKI = c.key(t, "document").SPKI() },
+		"a key that is here":       func(s *hsmstore.ImportSpec) { s.SPKI = c.Key(t, "document").SPKI() },
 		"another algorithm":        func(s *hsmstore.ImportSpec) { s.Algorithm = "P-256" },
 		"no members of the kind":   func(s *hsmstore.ImportSpec) { s.Members = []string{"m2"} },
 		"a blob that is too short": func(s *hsmstore.ImportSpec) { s.Blob = s.Blob[:100] },
@@ -280,7 +280,7 @@ func TestImportRefuses(t *testing.T) {
 	if _, err := i.Finish(ctx, granting(good.Act()), good); err != nil {
 		t.Errorf("the good one at last: %v", err)
 	}
-	if _, err := c.store.Imports.BeginImport(ctx, "m9"); !errors.Is(err, hsmstore.ErrUnavailable) {
+	if _, err := c.Store.Imports.BeginImport(ctx, "m9"); !errors.Is(err, hsmstore.ErrUnavailable) {
 		t.Errorf("no member: %v", err)
 	}
 }

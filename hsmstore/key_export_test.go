@@ -27,7 +27,7 @@ func TestExportKey(t *testing.T) {
 	t.Parallel()
 	f := newFaulty(t, func(cfg *hsmstore.Config) { cfg.SignTimeout = time.Minute })
 	spec := hsmstore.KeySpec{Name: "mine", Purpose: audit.PurposeSecret, Algorithm: keyalg.AES256, Members: []string{"m1"}}
-	k, err := f.store.Lifecycle.GenerateKey(t.Context(), granting(spec.Act()), spec)
+	k, err := f.Store.Lifecycle.GenerateKey(t.Context(), granting(spec.Act()), spec)
 	must(err)
 	to, err := rsa.GenerateKey(rand.Reader, 2048)
 	must(err)
@@ -36,11 +36,11 @@ func TestExportKey(t *testing.T) {
 		t.Helper()
 		p.Mechanism = mechanism
 		act := admin.ExportKeyAct("mine", k.SPKIHash(), sha256.Sum256(p.WrappingKey), mechanism)
-		out, err := f.store.Lifecycle.Export(t.Context(), granting(act), p)
+		out, err := f.Store.Lifecycle.Export(t.Context(), granting(act), p)
 		if err != nil {
 			t.Fatal(err)
 		}
-		if recorded, _ := f.db.leaf(f.db.size() - 1).Hash(audit.TagSubject); recorded != sha256.Sum256(out.Blob) {
+		if recorded, _ := f.DB.Leaf(f.DB.Size() - 1).Hash(audit.TagSubject); recorded != sha256.Sum256(out.Blob) {
 			t.Error("the ledger does not name the blob")
 		}
 		hash := map[string]crypto.Hash{"SHA-1": crypto.SHA1, "SHA-256": crypto.SHA256}[out.Hash]
@@ -68,18 +68,18 @@ func TestExportKey(t *testing.T) {
 		}
 	}
 	elsewhere := granting(admin.ExportKeyAct("mine", k.SPKIHash(), [32]byte{1}, p.Mechanism))
-	if _, err := f.store.Lifecycle.Export(t.Context(), elsewhere, p); !errors.Is(err, admin.ErrNotGranted) {
+	if _, err := f.Store.Lifecycle.Export(t.Context(), elsewhere, p); !errors.Is(err, admin.ErrNotGranted) {
 		t.Errorf("to another key than the approved one: %v", err)
 	}
 	for want, change := range map[string]func(*admin.ExportParameters){
 		"never leaves":     func(p *admin.ExportParameters) { p.Name = "issuing" },
-		"wrapping_key":     func(p *admin.ExportParameters) { p.WrappingKey = f.key(t, "issuing").SPKI() },
+		"wrapping_key":     func(p *admin.ExportParameters) { p.WrappingKey = f.Key(t, "issuing").SPKI() },
 		"secret keys only": func(p *admin.ExportParameters) { p.Name, p.Mechanism = "document", hsmstore.ImportRSAOAEP },
 		"hash:":            func(p *admin.ExportParameters) { p.Hash = "MD5" },
 	} {
 		bad := p
 		change(&bad)
-		if err := f.store.Lifecycle.MayExport(bad); err == nil || !strings.Contains(err.Error(), want) {
+		if err := f.Store.Lifecycle.MayExport(bad); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%v, want %q", err, want)
 		}
 	}

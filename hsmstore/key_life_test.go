@@ -29,13 +29,6 @@ import (
 	"chancery/test/fake/hsmfault"
 )
 
-// granting returns a grant as if of officers.
-func granting(acts ...string) *admin.Grant {
-	g, err := admin.Genesis(audit.Head{}, acts)
-	must(err)
-	return g
-}
-
 // use signs one message of an OCSP key through the door and returns the signature.
 func use(ctx context.Context, k *hsmstore.Key, req hsmstore.SignRequest) ([]byte, error) {
 	op, err := k.Begin(ctx, req)
@@ -112,7 +105,7 @@ func TestEveryAlgorithm(t *testing.T) {
 		}
 		specs, acts = append(specs, spec), append(acts, spec.Act())
 	}
-	keys, err := c.store.Lifecycle.GenerateKeys(t.Context(), granting(acts...), specs...)
+	keys, err := c.Store.Lifecycle.GenerateKeys(t.Context(), granting(acts...), specs...)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -127,7 +120,7 @@ func TestEveryAlgorithm(t *testing.T) {
 			t.Errorf("%s: Go does not verify the signature", k.Algorithm())
 		}
 		verifyOpenSSL(t, k, message, sig)
-		attributes, err := c.store.Lifecycle.Attributes(t.Context(), k.Name())
+		attributes, err := c.Store.Lifecycle.Attributes(t.Context(), k.Name())
 		must(err)
 		for _, a := range attributes {
 			if a.Err != "" || len(a.Objects) != 1 || len(a.Objects[0].Mechanisms) != 1 || a.Objects[0].Bits == 0 ||
@@ -153,21 +146,21 @@ func TestKeysThatCannotSpread(t *testing.T) {
 			}
 		}
 	})
-	size := c.db.size()
+	size := c.DB.Size()
 	for _, spec := range []hsmstore.KeySpec{
 		{Name: "x", Purpose: audit.PurposeOCSP, Algorithm: "Ed25519"},
 		{Name: "x", Purpose: audit.PurposeOCSP, Algorithm: "P-256"},
 		{Name: "x", Purpose: audit.PurposeOCSP, Algorithm: "P-256", Members: []string{"m2", "m1"}},
 	} {
 		g := granting(spec.Act())
-		if _, err := c.store.Lifecycle.GenerateKey(t.Context(), g, spec); err == nil || !strings.Contains(err.Error(), "one of m1, m2") {
+		if _, err := c.Store.Lifecycle.GenerateKey(t.Context(), g, spec); err == nil || !strings.Contains(err.Error(), "one of m1, m2") {
 			t.Errorf("%+v: %v", spec, err)
 		}
 		if err := g.Spend(spec.Act()); err != nil {
 			t.Errorf("the act was spent: %v", err)
 		}
 	}
-	if c.db.size() != size {
+	if c.DB.Size() != size {
 		t.Error("leaves were written")
 	}
 }
@@ -184,21 +177,21 @@ func TestKeyOnNativeMember(t *testing.T) {
 		}
 	})
 	spec := hsmstore.KeySpec{Name: "native", Purpose: audit.PurposeOCSP, Algorithm: "P-256", Members: []string{"m2"}}
-	before := c.db.size()
-	k, err := c.store.Lifecycle.GenerateKey(t.Context(), granting(spec.Act()), spec)
+	before := c.DB.Size()
+	k, err := c.Store.Lifecycle.GenerateKey(t.Context(), granting(spec.Act()), spec)
 	if err != nil {
 		t.Fatal(err)
 	}
 	proofs := 0
-	for i := before; i < c.db.size(); i++ {
-		if l := c.db.leaf(i); l.Op == audit.OpKeyProof && l.Kind == audit.KindDone {
+	for i := before; i < c.DB.Size(); i++ {
+		if l := c.DB.Leaf(i); l.Op == audit.OpKeyProof && l.Kind == audit.KindDone {
 			proofs++
 		}
 	}
 	if proofs != 3 {
 		t.Errorf("%d proofs, not 3", proofs)
 	}
-	a, err := c.store.Lifecycle.Attributes(t.Context(), k.Name())
+	a, err := c.Store.Lifecycle.Attributes(t.Context(), k.Name())
 	must(err)
 	if len(a) != 1 || len(a[0].Objects) != 1 || !slices.Contains(a[0].Objects[0].Attributes, "EXTRACTABLE=false") ||
 		!slices.Contains(a[0].Objects[0].Attributes, "NEVER_EXTRACTABLE=true") {
@@ -210,14 +203,14 @@ func TestKeyOnNativeMember(t *testing.T) {
 // gets no signature, and the other way round.
 func TestPaddingIsBoundOnToken(t *testing.T) {
 	c := copyCluster(t)
-	stop, err := c.open(t.Context())
+	stop, err := c.Open(t.Context())
 	must(err)
 	pss := hsmstore.KeySpec{Name: "pss", Purpose: audit.PurposeOCSP, Algorithm: "RSA-PSS-2048"}
 	v15 := hsmstore.KeySpec{Name: "v15", Purpose: audit.PurposeOCSP, Algorithm: "RSA-2048"}
-	_, err = c.store.Lifecycle.GenerateKeys(t.Context(), granting(pss.Act(), v15.Act()), pss, v15)
+	_, err = c.Store.Lifecycle.GenerateKeys(t.Context(), granting(pss.Act(), v15.Act()), pss, v15)
 	stop()
 	must(err)
-	stop, err = c.open(t.Context(), func(cfg *hsmstore.Config) {
+	stop, err = c.Open(t.Context(), func(cfg *hsmstore.Config) {
 		for i, k := range cfg.Keys {
 			switch k.Name {
 			case "pss":
@@ -230,12 +223,12 @@ func TestPaddingIsBoundOnToken(t *testing.T) {
 	must(err)
 	defer stop()
 	for _, n := range []string{"pss", "v15"} {
-		if _, err := use(t.Context(), c.key(t, n),
+		if _, err := use(t.Context(), c.Key(t, n),
 			hsmstore.SignRequest{Op: audit.OpOCSP, Message: responseData(t, ocsp.Good)}); !errors.Is(err, hsmstore.ErrUnavailable) {
 			t.Errorf("%s: %v", n, err)
 		}
 	}
-	if !strings.Contains(c.log.String(), "CKA_ALLOWED_MECHANISMS") {
+	if !strings.Contains(c.Log.String(), "CKA_ALLOWED_MECHANISMS") {
 		t.Error("the log does not say why")
 	}
 }
@@ -244,48 +237,48 @@ func TestPaddingIsBoundOnToken(t *testing.T) {
 func TestDisableEnableDescribeFind(t *testing.T) {
 	c := newCluster(t)
 	ctx := t.Context()
-	k := c.key(t, "ocsp")
+	k := c.Key(t, "ocsp")
 	req := hsmstore.SignRequest{Op: audit.OpOCSP, Message: responseData(t, ocsp.Good)}
-	if err := c.store.Lifecycle.Disable(ctx, "ocsp", "suspected misuse"); err != nil {
+	if err := c.Store.Lifecycle.Disable(ctx, "ocsp", "suspected misuse"); err != nil {
 		t.Fatal(err)
 	}
-	if l := c.db.leaf(c.db.size() - 1); l.Op != audit.OpKeyState {
+	if l := c.DB.Leaf(c.DB.Size() - 1); l.Op != audit.OpKeyState {
 		t.Errorf("last leaf is %s", l.Op)
 	}
 	if _, err := k.Begin(ctx, req); !errors.Is(err, hsmstore.ErrNoKey) {
 		t.Errorf("a disabled key: %v", err)
 	}
-	if _, err := c.store.Key("ocsp"); !errors.Is(err, hsmstore.ErrNoKey) {
+	if _, err := c.Store.Key("ocsp"); !errors.Is(err, hsmstore.ErrNoKey) {
 		t.Errorf("a disabled key was given out: %v", err)
 	}
-	if err := c.store.Lifecycle.Disable(ctx, "ocsp", "again"); !errors.Is(err, hsmstore.ErrNoKey) {
+	if err := c.Store.Lifecycle.Disable(ctx, "ocsp", "again"); !errors.Is(err, hsmstore.ErrNoKey) {
 		t.Errorf("disabled twice: %v", err)
 	}
-	if err := c.store.Lifecycle.Enable(ctx, "ocsp", "test"); err != nil {
+	if err := c.Store.Lifecycle.Enable(ctx, "ocsp", "test"); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := use(ctx, k, req); err != nil {
 		t.Error(err)
 	}
-	if err := c.store.Lifecycle.Enable(ctx, "ocsp", "test"); !errors.Is(err, hsmstore.ErrNoKey) {
+	if err := c.Store.Lifecycle.Enable(ctx, "ocsp", "test"); !errors.Is(err, hsmstore.ErrNoKey) {
 		t.Errorf("enabled twice: %v", err)
 	}
 	for _, n := range []string{hsmstore.CheckpointKeyName("m1"), hsmstore.ProbeKeyName("m1")} {
-		if err := c.store.Lifecycle.Disable(ctx, n, "no"); err == nil {
+		if err := c.Store.Lifecycle.Disable(ctx, n, "no"); err == nil {
 			t.Errorf("%s was disabled", n)
 		}
 	}
-	c.db.set(audit.ErrUncertain)
-	if err := c.store.Lifecycle.Disable(ctx, "ocsp", "ledger is down"); err == nil || k.State() != hsmstore.KeyUsable {
+	c.DB.FailWith(audit.ErrUncertain)
+	if err := c.Store.Lifecycle.Disable(ctx, "ocsp", "ledger is down"); err == nil || k.State() != hsmstore.KeyUsable {
 		t.Errorf("without a leaf: %v, %s", err, k.State())
 	}
-	c.db.set(nil)
+	c.DB.FailWith(nil)
 
-	must(c.store.Lifecycle.Describe(ctx, "document", "invoices of the Osaka office"))
-	for _, r := range c.db.keys() {
+	must(c.Store.Lifecycle.Describe(ctx, "document", "invoices of the Osaka office"))
+	for _, r := range c.DB.Keys() {
 		hash := sha256.Sum256(r.SPKI)
 		for _, q := range []string{r.Name, hex.EncodeToString(hash[:6]), hex.EncodeToString(r.ID[:])} {
-			if found := c.store.Find(q); len(found) != 1 || found[0].Name != r.Name {
+			if found := c.Store.Find(q); len(found) != 1 || found[0].Name != r.Name {
 				t.Errorf("%q finds %v", q, found)
 			}
 		}
@@ -293,10 +286,10 @@ func TestDisableEnableDescribeFind(t *testing.T) {
 			t.Errorf("key %s is described as %q", r.Name, r.Description)
 		}
 	}
-	if d := c.store.Find("document")[0].Description; d != "invoices of the Osaka office" {
+	if d := c.Store.Find("document")[0].Description; d != "invoices of the Osaka office" {
 		t.Errorf("description %q", d)
 	}
-	if found := c.store.Find(""); found != nil {
+	if found := c.Store.Find(""); found != nil {
 		t.Errorf("nothing finds %v", found)
 	}
 }
@@ -310,34 +303,34 @@ func TestDestroy(t *testing.T) {
 		cfg.Backups = func(hsmstore.KeyID) []string { return []string{"vault-2"} }
 	})
 	ctx := t.Context()
-	k := c.key(t, "document")
+	k := c.Key(t, "document")
 	act := admin.DestroyKeyAct("document", k.SPKIHash())
 	inUse = "it signs for the console"
-	if _, err := c.store.Lifecycle.Destroy(ctx, granting(act), "document"); err == nil || !strings.Contains(err.Error(), inUse) {
+	if _, err := c.Store.Lifecycle.Destroy(ctx, granting(act), "document"); err == nil || !strings.Contains(err.Error(), inUse) {
 		t.Errorf("a key in use: %v", err)
 	}
 	inUse = ""
-	if _, err := c.store.Lifecycle.Destroy(ctx, granting(admin.DestroyKeyAct("document", [32]byte{})), "document"); !errors.Is(err,
+	if _, err := c.Store.Lifecycle.Destroy(ctx, granting(admin.DestroyKeyAct("document", [32]byte{})), "document"); !errors.Is(err,
 		admin.ErrNotGranted) {
 		t.Errorf("a grant for another key: %v", err)
 	}
 	if k.State() != hsmstore.KeyUsable {
 		t.Fatalf("a refused destruction left the key %s", k.State())
 	}
-	report, err := c.store.Lifecycle.Destroy(ctx, granting(act), "document")
+	report, err := c.Store.Lifecycle.Destroy(ctx, granting(act), "document")
 	if err != nil {
 		t.Fatal(err)
 	}
 	if len(report.Copies) != 2 || len(report.Left) != 0 || !slices.Equal(report.Backups, []string{"vault-2"}) {
 		t.Errorf("report %+v", report)
 	}
-	l := c.db.leaf(c.db.size() - 1)
+	l := c.DB.Leaf(c.DB.Size() - 1)
 	list, _ := l.Get(audit.TagCopies)
 	items, err := audit.ParseList(list)
 	if err != nil || l.Op != audit.OpKeyDestroy || len(items) != 3 || string(items[2]) != "backup vault-2" {
 		t.Errorf("leaf %s lists %s: %v", l.Op, items, err)
 	}
-	for _, m := range c.members {
+	for _, m := range c.Members {
 		look(t, m, func(get func(uint) []byte, _ uint) {
 			if label := string(get(3)); strings.HasSuffix(label, ":document") { // CKA_LABEL
 				t.Errorf("member %s still has %s", m.Name, label)
@@ -347,19 +340,19 @@ func TestDestroy(t *testing.T) {
 	if _, err := k.Begin(ctx, hsmstore.SignRequest{Op: audit.OpCMS}); !errors.Is(err, hsmstore.ErrNoKey) {
 		t.Errorf("a destroyed key: %v", err)
 	}
-	if _, err := c.store.Lifecycle.GenerateKey(ctx, granting(documentSpec.Act()), documentSpec); !errors.Is(err, audit.ErrExists) {
+	if _, err := c.Store.Lifecycle.GenerateKey(ctx, granting(documentSpec.Act()), documentSpec); !errors.Is(err, audit.ErrExists) {
 		t.Errorf("the name was free again: %v", err)
 	}
-	if _, err := c.store.Lifecycle.Destroy(ctx, granting(act), "document"); !errors.Is(err, hsmstore.ErrNoKey) {
+	if _, err := c.Store.Lifecycle.Destroy(ctx, granting(act), "document"); !errors.Is(err, hsmstore.ErrNoKey) {
 		t.Errorf("destroyed twice: %v", err)
 	}
 	for _, n := range []string{hsmstore.CheckpointKeyName("m1"), hsmstore.ProbeKeyName("m1")} {
-		k := c.store.AnyKey(n)
-		if _, err := c.store.Lifecycle.Destroy(ctx, granting(admin.DestroyKeyAct(n, k.SPKIHash())), n); err == nil {
+		k := c.Store.AnyKey(n)
+		if _, err := c.Store.Lifecycle.Destroy(ctx, granting(admin.DestroyKeyAct(n, k.SPKIHash())), n); err == nil {
 			t.Errorf("%s was destroyed", n)
 		}
 	}
-	for _, r := range c.db.keys() {
+	for _, r := range c.DB.Keys() {
 		if r.Name == "document" && (r.State != hsmstore.KeyDestroyed || len(r.Members) != 0) {
 			t.Errorf("record %+v", r)
 		}
@@ -370,12 +363,12 @@ func TestDestroy(t *testing.T) {
 func TestDestroyIsRepeatable(t *testing.T) {
 	c := newCluster(t)
 	ctx := t.Context()
-	k := c.key(t, "tsa")
+	k := c.Key(t, "tsa")
 	act := admin.DestroyKeyAct("tsa", k.SPKIHash())
 	// The PIN of m2 is unavailable for a moment: its worker is up, its ceremony fails.
-	pin := filepath.Join(c.dir, "hsm", "m2", "pin")
+	pin := filepath.Join(c.Dir, "hsm", "m2", "pin")
 	must(os.Rename(pin, pin+".away"))
-	report, err := c.store.Lifecycle.Destroy(ctx, granting(act), "tsa")
+	report, err := c.Store.Lifecycle.Destroy(ctx, granting(act), "tsa")
 	if err == nil || !slices.Equal(report.Left, []string{"m2"}) || !strings.Contains(err.Error(), "m2") {
 		t.Fatalf("%+v: %v", report, err)
 	}
@@ -383,7 +376,7 @@ func TestDestroyIsRepeatable(t *testing.T) {
 		t.Errorf("key is %s on %v", k.State(), k.Members())
 	}
 	must(os.Rename(pin+".away", pin))
-	if report, err = c.store.Lifecycle.Destroy(ctx, granting(act), "tsa"); err != nil || len(report.Copies) != 1 ||
+	if report, err = c.Store.Lifecycle.Destroy(ctx, granting(act), "tsa"); err != nil || len(report.Copies) != 1 ||
 		k.State() != hsmstore.KeyDestroyed {
 		t.Errorf("%+v: %v, key is %s", report, err, k.State())
 	}
@@ -401,12 +394,12 @@ func TestAttack_HSM_15(t *testing.T) {
 			f := copyFaulty(t)
 			breakIt(f.ctl["m2"])
 			for range 2 { // a source that repeats itself shows at the second start
-				stop, err := f.open(t.Context())
+				stop, err := f.Open(t.Context())
 				if err != nil {
 					t.Fatal(err)
 				}
 				st := f.status("m2")
-				err = once(t.Context(), f.key(t, "issuing"), issue(t, f.key(t, "issuing")))
+				err = once(t.Context(), f.Key(t, "issuing"), issue(t, f.Key(t, "issuing")))
 				stop()
 				if err != nil {
 					t.Errorf("the other member does not sign: %v", err)

@@ -15,7 +15,7 @@ import (
 func TestHangingMemberDelaysNobody(t *testing.T) {
 	for name, hang := range map[string]func(t *testing.T, f *faulty) (release func()){
 		"its worker is stopped": func(t *testing.T, f *faulty) func() {
-			p := f.store.WorkerProcess("m2")
+			p := f.Store.WorkerProcess("m2")
 			f.hang(t, "m2")
 			return func() { _ = p.Signal(syscall.SIGCONT) }
 		},
@@ -57,7 +57,7 @@ func TestAllMembersSlow(t *testing.T) {
 	for _, ctl := range f.ctl {
 		ctl.SetLatency(500 * time.Millisecond) // twice for a signature
 	}
-	if err := once(t.Context(), f.key(t, "issuing"), issue(t, nil)); err != nil {
+	if err := once(t.Context(), f.Key(t, "issuing"), issue(t, nil)); err != nil {
 		t.Error(err)
 	}
 }

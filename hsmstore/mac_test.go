@@ -48,22 +48,22 @@ func (c *cluster) importAES(t *testing.T, name, mechanism string, value []byte) 
 func TestSecretKey(t *testing.T) {
 	c, tokens := withBackups(t, "far")
 	ctx := t.Context()
-	rec := c.designate(t, tokens["far"])
+	rec := c.Designate(t, tokens["far"])
 	spec := hsmstore.KeySpec{Name: "sealing", Purpose: audit.PurposeSecret, Algorithm: "AES-256"}
-	k, err := c.store.Lifecycle.GenerateKey(ctx, granting(spec.Act()), spec)
+	k, err := c.Store.Lifecycle.GenerateKey(ctx, granting(spec.Act()), spec)
 	if err != nil {
 		t.Fatal(err)
 	}
 	if len(k.Members()) != 2 || k.State() != hsmstore.KeyUsable {
 		t.Fatalf("it is %s on %v", k.State(), k.Members())
 	}
-	backed, err := c.store.Backups.BackupKeys(ctx, "far")
+	backed, err := c.Store.Backups.BackupKeys(ctx, "far")
 	must(err)
-	checks, err := hsmstore.Rehearse(ctx, tokens["far"], rec, c.ledger.ID(), backed)
+	checks, err := hsmstore.Rehearse(ctx, tokens["far"], rec, c.Ledger.ID(), backed)
 	if err != nil || len(checks) != 1 || !checks[0].OK || checks[0].Key != "sealing" {
 		t.Errorf("rehearsal: %+v %v", checks, err)
 	}
-	attributes, err := c.store.Lifecycle.Attributes(ctx, "sealing")
+	attributes, err := c.Store.Lifecycle.Attributes(ctx, "sealing")
 	must(err)
 	for _, a := range attributes {
 		if len(a.Objects) != 1 || a.Objects[0].Class != "secret-key" || a.Objects[0].KeyType != "AES" ||
@@ -72,12 +72,12 @@ func TestSecretKey(t *testing.T) {
 		}
 	}
 	// One label, one secret, whoever makes it; each half is in the ledger.
-	before := c.db.size()
+	before := c.DB.Size()
 	a, err := k.Secret(ctx, "nonces/1", "test")
 	must(err)
 	leaves := map[audit.Kind]int{}
-	for i := before; i < c.db.size(); i++ {
-		if l := c.db.leaf(i); l.Op == audit.OpSecret {
+	for i := before; i < c.DB.Size(); i++ {
+		if l := c.DB.Leaf(i); l.Op == audit.OpSecret {
 			leaves[l.Kind]++
 		}
 	}
@@ -94,7 +94,7 @@ func TestSecretKey(t *testing.T) {
 	}
 	for _, m := range []string{"m1", "m2"} {
 		for half := range 2 {
-			mac, err := c.store.SignOn(ctx, k, m, 7, hsmstore.SecretText("nonces/1", half+1))
+			mac, err := c.Store.SignOn(ctx, k, m, 7, hsmstore.SecretText("nonces/1", half+1))
 			if err != nil || string(mac[:16]) != string(a[16*half:16*half+16]) {
 				t.Errorf("half %d on %s: %x %v", half, m, mac, err)
 			}
@@ -105,10 +105,10 @@ func TestSecretKey(t *testing.T) {
 		hsmstore.ErrRefused) {
 		t.Errorf("it signs OCSP answers: %v", err)
 	}
-	if _, err := c.store.SignOn(ctx, k, "m1", 7, responseData(t, ocsp.Good)); !errors.Is(err, hsmstore.ErrRefused) {
+	if _, err := c.Store.SignOn(ctx, k, "m1", 7, responseData(t, ocsp.Good)); !errors.Is(err, hsmstore.ErrRefused) {
 		t.Errorf("its worker signs OCSP answers: %v", err)
 	}
-	if _, err := c.key(t, "ocsp").Secret(ctx, "x", "test"); !errors.Is(err, hsmstore.ErrRefused) {
+	if _, err := c.Key(t, "ocsp").Secret(ctx, "x", "test"); !errors.Is(err, hsmstore.ErrRefused) {
 		t.Errorf("an OCSP key gives secrets: %v", err)
 	}
 	for _, label := range []string{"", "A", "x\n2", strings.Repeat("x", 101)} {
@@ -119,12 +119,12 @@ func TestSecretKey(t *testing.T) {
 	for _, bad := range []hsmstore.KeySpec{
 		{Name: "x", Purpose: audit.PurposeSecret, Algorithm: "P-256"}, {Name: "x", Purpose: audit.PurposeOCSP, Algorithm: "AES-256"},
 	} {
-		if _, err := c.store.Lifecycle.GenerateKey(ctx, granting(bad.Act()), bad); err == nil {
+		if _, err := c.Store.Lifecycle.GenerateKey(ctx, granting(bad.Act()), bad); err == nil {
 			t.Errorf("%s key of %s", bad.Algorithm, bad.Purpose)
 		}
 	}
 	// With the PIN alone it neither encrypts nor wraps, nor does it leave.
-	inToken(t, c.members[0], func(p *pkcs11.Ctx, session pkcs11.SessionHandle) {
+	inToken(t, c.Members[0], func(p *pkcs11.Ctx, session pkcs11.SessionHandle) {
 		h := findLabel(p, session, pkcs11.CKO_SECRET_KEY, "chancery:secret:sealing")
 		iv := make([]byte, 16)
 		if err := p.EncryptInit(session, []*pkcs11.Mechanism{pkcs11.NewMechanism(pkcs11.CKM_AES_CBC, iv)}, h); err == nil {
@@ -153,14 +153,14 @@ func TestSecretKey(t *testing.T) {
 		t.Errorf("findings %v", found)
 	}
 	// Lost on a member: found, repaired from the other.
-	destroyObjects(t, c.members[1], pkcs11.CKO_SECRET_KEY, "chancery:secret:sealing")
+	destroyObjects(t, c.Members[1], pkcs11.CKO_SECRET_KEY, "chancery:secret:sealing")
 	if found := c.verify(t); !slices.Equal(found, []string{"absent/sealing/m2"}) {
 		t.Errorf("findings %v", found)
 	}
-	must(c.store.Lifecycle.Repair(ctx, granting(admin.RepairKeyAct("sealing", "m2")), "sealing", "m2"))
+	must(c.Store.Lifecycle.Repair(ctx, granting(admin.RepairKeyAct("sealing", "m2")), "sealing", "m2"))
 	// Exchanged by someone with the PIN: its check value reveals it.
-	destroyObjects(t, c.members[1], pkcs11.CKO_SECRET_KEY, "chancery:secret:sealing")
-	plantSecret(t, c.members[1], attributes[0].Objects[0].CKAID, "chancery:secret:sealing")
+	destroyObjects(t, c.Members[1], pkcs11.CKO_SECRET_KEY, "chancery:secret:sealing")
+	plantSecret(t, c.Members[1], attributes[0].Objects[0].CKAID, "chancery:secret:sealing")
 	if found := c.verify(t); !slices.Equal(found, []string{"unproved/sealing/m2"}) {
 		t.Errorf("findings %v", found)
 	}
@@ -169,23 +169,23 @@ func TestSecretKey(t *testing.T) {
 			t.Fatalf("another secret: %v", err)
 		}
 	}
-	must(c.store.Lifecycle.Repair(ctx, granting(admin.RepairKeyAct("sealing", "m2")), "sealing", "m2"))
+	must(c.Store.Lifecycle.Repair(ctx, granting(admin.RepairKeyAct("sealing", "m2")), "sealing", "m2"))
 	if found := c.verify(t); found != nil {
 		t.Errorf("findings %v", found)
 	}
 	// A member that joins gets it.
-	m3 := c.newToken(t, "m3")
+	m3 := c.NewToken(t, "m3")
 	c.join(t, m3)
-	if mac, err := c.store.SignOn(ctx, k, "m3", 7, hsmstore.SecretText("nonces/1", 1)); err != nil || string(mac[:16]) != string(a[:16]) {
+	if mac, err := c.Store.SignOn(ctx, k, "m3", 7, hsmstore.SecretText("nonces/1", 1)); err != nil || string(mac[:16]) != string(a[:16]) {
 		t.Errorf("on m3: %x %v", mac, err)
 	}
 	// Out of use, and gone.
-	must(c.store.Lifecycle.Disable(ctx, "sealing", "test"))
+	must(c.Store.Lifecycle.Disable(ctx, "sealing", "test"))
 	if _, err := k.Secret(ctx, "nonces/1", "test"); !errors.Is(err, hsmstore.ErrNoKey) {
 		t.Errorf("disabled: %v", err)
 	}
-	must(c.store.Lifecycle.Enable(ctx, "sealing", "test"))
-	report, err := c.store.Lifecycle.Destroy(ctx, granting(admin.DestroyKeyAct("sealing", k.SPKIHash())), "sealing")
+	must(c.Store.Lifecycle.Enable(ctx, "sealing", "test"))
+	report, err := c.Store.Lifecycle.Destroy(ctx, granting(admin.DestroyKeyAct("sealing", k.SPKIHash())), "sealing")
 	if err != nil || !slices.Equal(report.Backups, []string{"far"}) || len(report.Copies) != 3 {
 		t.Errorf("destroyed: %+v %v", report, err)
 	}
@@ -231,7 +231,7 @@ func TestImportSecretKey(t *testing.T) {
 			t.Errorf("AES-128 came in by %s", mechanism)
 		}
 	}
-	inToken(t, c.members[0], func(p *pkcs11.Ctx, session pkcs11.SessionHandle) {
+	inToken(t, c.Members[0], func(p *pkcs11.Ctx, session pkcs11.SessionHandle) {
 		for _, name := range []string{"other", "short"} {
 			if findLabel(p, session, pkcs11.CKO_SECRET_KEY, "chancery:secret:"+name) != 0 {
 				t.Errorf("%s is left on the token", name)

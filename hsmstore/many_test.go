@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"chancery/hsmstore"
+	"chancery/hsmstore/internal/storetest"
 	"chancery/test/fake/hsmfault"
 )
 
@@ -29,18 +30,18 @@ func copyMany(t testing.TB, n int) (*faulty, func(*hsmstore.Config)) {
 	t.Helper()
 	lib := hsmfault.Build(t)
 	c := copyCluster(t)
-	one := c.members[0]
+	one := c.Members[0]
 	f := &faulty{cluster: c, ctl: map[string]*hsmfault.Control{}}
-	f.members = nil
-	keys := c.db.keys()
+	f.Members = nil
+	keys := c.DB.Keys()
 	probe := keys[slices.IndexFunc(keys, func(r hsmstore.KeyRecord) bool { return r.Name == hsmstore.ProbeKeyName(one.Name) })]
 	var names []string
 	var probes []hsmstore.KeyRecord
 	var enrolled []hsmstore.MemberRecord
 	for i := range n {
 		name := fmt.Sprintf("h%02d", i+1)
-		home := filepath.Join(c.dir, "hsm", name)
-		must(os.CopyFS(home, os.DirFS(filepath.Join(c.dir, "hsm", one.Name))))
+		home := filepath.Join(c.Dir, "hsm", name)
+		must(os.CopyFS(home, os.DirFS(filepath.Join(c.Dir, "hsm", one.Name))))
 		_ = os.Remove(filepath.Join(home, "worker.journal"))
 		conf := filepath.Join(home, "softhsm2.conf")
 		text, err := os.ReadFile(conf)
@@ -48,13 +49,13 @@ func copyMany(t testing.TB, n int) (*faulty, func(*hsmstore.Config)) {
 		must(os.WriteFile(conf,
 			[]byte(strings.ReplaceAll(string(text), filepath.Join("hsm", one.Name), filepath.Join("hsm", name))), 0o600))
 		must(os.Chmod(filepath.Join(home, "pin"), 0o600))
-		m := layout(c.dir, name)
-		ctl := hsmfault.New(t, filepath.Join(c.dir, name+".control"))
+		m := storetest.Layout(c.Dir, name)
+		ctl := hsmfault.New(t, filepath.Join(c.Dir, name+".control"))
 		ctl.Delegate(m.Module)
 		serial := fmt.Sprintf("%016x", i+1)
 		ctl.SetSerial(serial)
 		m.Module, m.Env, m.TokenLabel = lib, append(m.Env[:1:1], ctl.Env()...), one.TokenLabel
-		f.members, f.ctl[name], names = append(f.members, m), ctl, append(names, name)
+		f.Members, f.ctl[name], names = append(f.Members, m), ctl, append(names, name)
 		p := probe
 		p.Name, p.Members, p.Origin = hsmstore.ProbeKeyName(name), []string{name}, name
 		probes = append(probes, p)
@@ -85,7 +86,7 @@ func (f *faulty) slow() {
 // calls returns the requests of each member so far.
 func (c *cluster) calls() map[string]uint64 {
 	out := map[string]uint64{}
-	for _, st := range c.store.Members() {
+	for _, st := range c.Store.Members() {
 		out[st.Name] = st.Calls
 	}
 	return out
@@ -95,11 +96,11 @@ func TestManyMembers(t *testing.T) {
 	f, change := copyMany(t, manyMembers)
 	began := time.Now()
 	f.start(t, change, patient)
-	for _, m := range f.members {
+	for _, m := range f.Members {
 		f.await(t, m.Name, isUp)
 	}
 	t.Logf("%d members started in %v", manyMembers, time.Since(began))
-	for _, st := range f.store.Members() {
+	for _, st := range f.Store.Members() {
 		if !isUp(st) || len(st.Bad) != 0 {
 			t.Fatalf("%+v", st)
 		}
@@ -126,10 +127,10 @@ func TestManyMembers(t *testing.T) {
 	l := f.loading(t, 4*manyMembers)
 	l.more(t, 200)
 	starts := map[string]uint64{}
-	for i, m := range f.members {
+	for i, m := range f.Members {
 		if i%2 == 0 {
 			starts[m.Name] = f.status(m.Name).Starts
-			must(f.store.WorkerProcess(m.Name).Kill())
+			must(f.Store.WorkerProcess(m.Name).Kill())
 		}
 	}
 	l.more(t, l.done.Load()+200)
@@ -145,7 +146,7 @@ func TestManyMembers(t *testing.T) {
 // rawLoad signs documents without the ledger and returns the rate.
 func (c *cluster) rawLoad(t testing.TB, callers int, d time.Duration) float64 {
 	t.Helper()
-	k := c.key(t, "document")
+	k := c.Key(t, "document")
 	message := attributes(oidData, 32)
 	var wg sync.WaitGroup
 	done := make([]int, callers)
@@ -153,7 +154,7 @@ func (c *cluster) rawLoad(t testing.TB, callers int, d time.Duration) float64 {
 	for i := range callers {
 		wg.Go(func() {
 			for time.Since(began) < d {
-				if _, err := c.store.SignRaw(context.Background(), k, 7, message); err != nil {
+				if _, err := c.Store.SignRaw(context.Background(), k, 7, message); err != nil {
 					t.Error(err)
 					return
 				}

@@ -10,27 +10,16 @@ import (
 	"chancery/admin"
 	"chancery/audit"
 	"chancery/hsmstore"
-	"chancery/hsmstore/softhsm"
 )
-
-// newToken makes a member with an empty token.
-func (c *cluster) newToken(t testing.TB, name string) hsmstore.MemberConfig {
-	t.Helper()
-	m := layout(c.dir, name)
-	if err := softhsm.InitToken(context.Background(), m, m.TokenLabel); err != nil {
-		t.Fatal(err)
-	}
-	return m
-}
 
 // join adds a member with a grant for it.
 func (c *cluster) join(t testing.TB, m hsmstore.MemberConfig) {
 	t.Helper()
-	cand, err := c.store.Membership.Inspect(context.Background(), m)
+	cand, err := c.Store.Membership.Inspect(context.Background(), m)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := c.store.Membership.AddMember(context.Background(), granting(cand.Acts...), m, func(step string) { t.Log(step) }); err != nil {
+	if err := c.Store.Membership.AddMember(context.Background(), granting(cand.Acts...), m, func(step string) { t.Log(step) }); err != nil {
 		t.Fatal(err)
 	}
 }
@@ -40,11 +29,11 @@ func TestAddMemberUnderLoad(t *testing.T) {
 	c := newCluster(t)
 	for i := range 11 - len(allSpecs) - 1 {
 		spec := hsmstore.KeySpec{Name: fmt.Sprintf("more-%d", i), Purpose: audit.PurposeOCSP, Algorithm: "P-384"}
-		if _, err := c.store.Lifecycle.GenerateKey(t.Context(), granting(spec.Act()), spec); err != nil {
+		if _, err := c.Store.Lifecycle.GenerateKey(t.Context(), granting(spec.Act()), spec); err != nil {
 			t.Fatal(err)
 		}
 	}
-	m3 := c.newToken(t, "m3")
+	m3 := c.NewToken(t, "m3")
 	stop := c.load(t, 24)
 	began := time.Now()
 	c.join(t, m3)
@@ -55,33 +44,33 @@ func TestAddMemberUnderLoad(t *testing.T) {
 	if failed != 0 || done == 0 {
 		t.Errorf("%d of %d callers saw an error", failed, done)
 	}
-	for _, k := range c.store.Keys() {
+	for _, k := range c.Store.Keys() {
 		if k.Purpose != audit.PurposeProbe && k.Purpose != audit.PurposeCheckpoint && (len(k.Members) != 3 || len(k.Ready) != 3) {
 			t.Errorf("key %s is on %v, ready on %v", k.Name, k.Members, k.Ready)
 		}
 	}
 	// Everything is in the database: the next start has three members.
-	c.members = append(c.members, m3)
-	c.store.Close()
-	stop2, err := c.open(t.Context())
+	c.Members = append(c.Members, m3)
+	c.Store.Close()
+	stop2, err := c.Open(t.Context())
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer stop2()
-	for _, m := range c.store.Members() {
+	for _, m := range c.Store.Members() {
 		if m.State != hsmstore.Up || len(m.Bad) != 0 {
 			t.Errorf("after a restart: %+v", m)
 		}
 	}
 	for _, m := range []string{"m1", "m2"} {
-		if err := c.store.Membership.Drain(t.Context(), m, "test", false); err != nil {
+		if err := c.Store.Membership.Drain(t.Context(), m, "test", false); err != nil {
 			t.Errorf("draining %s: %v", m, err)
 		}
 	}
-	if err := once(t.Context(), c.key(t, "issuing"), issue(t, nil)); err != nil {
+	if err := once(t.Context(), c.Key(t, "issuing"), issue(t, nil)); err != nil {
 		t.Errorf("the new member alone: %v", err)
 	}
-	if err := c.store.Membership.Drain(t.Context(), "m3", "test", false); !errors.Is(err, hsmstore.ErrStanding) {
+	if err := c.Store.Membership.Drain(t.Context(), "m3", "test", false); !errors.Is(err, hsmstore.ErrStanding) {
 		t.Errorf("the last member was drained: %v", err)
 	}
 }
@@ -89,15 +78,15 @@ func TestAddMemberUnderLoad(t *testing.T) {
 // What must not join does not, and leaves nothing behind.
 func TestAddMemberRefused(t *testing.T) {
 	c := newCluster(t)
-	m3 := c.newToken(t, "m3")
-	cand, err := c.store.Membership.Inspect(t.Context(), m3)
+	m3 := c.NewToken(t, "m3")
+	cand, err := c.Store.Membership.Inspect(t.Context(), m3)
 	if err != nil {
 		t.Fatal(err)
 	}
-	size := c.db.size()
+	size := c.DB.Size()
 	twice := m3
 	twice.Name = "m1"
-	sameToken := c.members[0]
+	sameToken := c.Members[0]
 	sameToken.Name = "m9"
 	wrongPIN := m3
 	wrongPIN.PIN = func() (string, error) { return "0000", nil }
@@ -113,12 +102,12 @@ func TestAddMemberRefused(t *testing.T) {
 		"a token that is taken": {sameToken, granting(cand.Acts...), audit.ErrExists},
 		"a wrong PIN":           {wrongPIN, granting(cand.Acts...), hsmstore.ErrPIN},
 	} {
-		if err := c.store.Membership.AddMember(t.Context(), tc.grant, tc.cfg, nil); !errors.Is(err, tc.want) {
+		if err := c.Store.Membership.AddMember(t.Context(), tc.grant, tc.cfg, nil); !errors.Is(err, tc.want) {
 			t.Errorf("%s: %v", what, err)
 		}
 	}
-	if n := len(c.store.Members()); n != 2 || c.db.size() != size {
-		t.Errorf("%d members, %d new leaves", n, c.db.size()-size)
+	if n := len(c.Store.Members()); n != 2 || c.DB.Size() != size {
+		t.Errorf("%d members, %d new leaves", n, c.DB.Size()-size)
 	}
 	c.join(t, m3)
 }
@@ -134,38 +123,38 @@ func TestMemberLife(t *testing.T) {
 			t.Fatalf("member %s is %s (%v), expected %s", name, st.State, st.Err, want)
 		}
 	}
-	if err := c.store.Membership.Drain(ctx, "m2", "maintenance", false); err != nil {
+	if err := c.Store.Membership.Drain(ctx, "m2", "maintenance", false); err != nil {
 		t.Fatal(err)
 	}
 	state("m2", hsmstore.Out)
-	if p := c.store.WorkerProcess("m2"); p != nil {
+	if p := c.Store.WorkerProcess("m2"); p != nil {
 		t.Error("a drained member has a worker")
 	}
-	if err := c.store.Membership.Admit(ctx, "m2", "back"); err != nil {
+	if err := c.Store.Membership.Admit(ctx, "m2", "back"); err != nil {
 		t.Fatal(err)
 	}
 	state("m2", hsmstore.Up)
-	if err := c.store.Membership.Fence(ctx, "m2", "looks odd"); err != nil {
+	if err := c.Store.Membership.Fence(ctx, "m2", "looks odd"); err != nil {
 		t.Fatal(err)
 	}
 	state("m2", hsmstore.Fenced)
-	if err := c.store.Membership.RemoveMember(ctx, nil, "m1"); !errors.Is(err, hsmstore.ErrStanding) {
+	if err := c.Store.Membership.RemoveMember(ctx, nil, "m1"); !errors.Is(err, hsmstore.ErrStanding) {
 		t.Errorf("removing a member that is up: %v", err)
 	}
 	serial := c.status("m2").Serial
-	if err := c.store.Membership.RemoveMember(ctx, granting(admin.RemoveMemberAct("m2", "x")), "m2"); !errors.Is(err, admin.ErrNotGranted) {
+	if err := c.Store.Membership.RemoveMember(ctx, granting(admin.RemoveMemberAct("m2", "x")), "m2"); !errors.Is(err, admin.ErrNotGranted) {
 		t.Errorf("removing with a grant for another token: %v", err)
 	}
-	if err := c.store.Membership.RemoveMember(ctx, granting(admin.RemoveMemberAct("m2", serial)), "m2"); err != nil {
+	if err := c.Store.Membership.RemoveMember(ctx, granting(admin.RemoveMemberAct("m2", serial)), "m2"); err != nil {
 		t.Fatal(err)
 	}
-	if n := len(c.store.Members()); n != 1 {
+	if n := len(c.Store.Members()); n != 1 {
 		t.Errorf("%d members", n)
 	}
-	if err := c.store.Membership.Admit(ctx, "m2", ""); !errors.Is(err, hsmstore.ErrNoMember) {
+	if err := c.Store.Membership.Admit(ctx, "m2", ""); !errors.Is(err, hsmstore.ErrNoMember) {
 		t.Errorf("admitting a member that left: %v", err)
 	}
-	fresh := c.members[1]
+	fresh := c.Members[1]
 	fresh.TokenSerial = ""
 	c.join(t, fresh) // the same token: its copies are taken as they are and proved
 	state("m2", hsmstore.Up)
@@ -173,7 +162,7 @@ func TestMemberLife(t *testing.T) {
 		t.Errorf("%d errors", failed)
 	}
 	standing := map[string]hsmstore.Standing{}
-	for _, m := range c.db.members() {
+	for _, m := range c.DB.Members() {
 		standing[m.Name] = m.Standing
 	}
 	if fmt.Sprint(standing) != "map[m1:active m2:active]" {
@@ -184,11 +173,11 @@ func TestMemberLife(t *testing.T) {
 // What people decided about a member holds after a restart.
 func TestStandingOutlivesRestart(t *testing.T) {
 	c := newCluster(t)
-	if err := c.store.Membership.Fence(t.Context(), "m2", "test"); err != nil {
+	if err := c.Store.Membership.Fence(t.Context(), "m2", "test"); err != nil {
 		t.Fatal(err)
 	}
-	c.store.Close()
-	stop, err := c.open(t.Context())
+	c.Store.Close()
+	stop, err := c.Open(t.Context())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -196,7 +185,7 @@ func TestStandingOutlivesRestart(t *testing.T) {
 	if st := c.status("m2"); st.State != hsmstore.Fenced || st.Starts != 0 {
 		t.Errorf("after a restart: %+v", st)
 	}
-	if err := c.store.Membership.Admit(t.Context(), "m2", "looked at"); err != nil {
+	if err := c.Store.Membership.Admit(t.Context(), "m2", "looked at"); err != nil {
 		t.Fatal(err)
 	}
 	if st := c.status("m2"); st.State != hsmstore.Up {

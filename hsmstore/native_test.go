@@ -12,6 +12,7 @@ import (
 
 	"chancery/audit"
 	"chancery/hsmstore"
+	"chancery/hsmstore/internal/storetest"
 	"chancery/test/fake/hsmfault"
 	"chancery/test/kit/await"
 )
@@ -26,8 +27,8 @@ func vendor(t testing.TB, sessions int, change ...func(*hsmstore.Config)) (*faul
 // vendor opens a store with the first member alone, as a vendor's cluster.
 func (f *faulty) vendor(t testing.TB, sessions int, change ...func(*hsmstore.Config)) (*faulty, *hsmfault.Control) {
 	t.Helper()
-	f.members = f.members[:1]
-	f.members[0].Replication, f.members[0].Sessions = hsmstore.ReplicateNative, sessions
+	f.Members = f.Members[:1]
+	f.Members[0].Replication, f.Members[0].Sessions = hsmstore.ReplicateNative, sessions
 	f.ctl["m1"].SetNoExport(true)
 	alone := func(cfg *hsmstore.Config) {
 		cfg.Enrolled = cfg.Enrolled[:1]
@@ -89,7 +90,7 @@ func TestNativeSessionCap(t *testing.T) {
 	l := f.loading(t, 24)
 	l.more(t, 100)
 	starts := f.status("m1").Starts
-	must(f.store.WorkerProcess("m1").Kill())
+	must(f.Store.WorkerProcess("m1").Kill())
 	f.await(t, "m1", func(s hsmstore.MemberStatus) bool { return isUp(s) && s.Starts > starts })
 	l.more(t, l.done.Load()+100)
 	ctl.SetLatency(3 * time.Millisecond) // now more would help
@@ -104,7 +105,7 @@ func TestNativeSessionCap(t *testing.T) {
 // signing runs callers that sign without the ledger, for a while, and returns the rate.
 func (c *cluster) signing(t testing.TB, callers int, d time.Duration) float64 {
 	t.Helper()
-	k := c.key(t, "issuing")
+	k := c.Key(t, "issuing")
 	message := issue(t, k).Message
 	var n atomic.Int64
 	var wg sync.WaitGroup
@@ -112,7 +113,7 @@ func (c *cluster) signing(t testing.TB, callers int, d time.Duration) float64 {
 	for range callers {
 		wg.Go(func() {
 			for time.Since(began) < d {
-				if _, err := c.store.SignRaw(context.Background(), k, 7, message); err != nil {
+				if _, err := c.Store.SignRaw(context.Background(), k, 7, message); err != nil {
 					t.Error(err)
 					return
 				}
@@ -154,14 +155,14 @@ func TestAttack_HSM_14_NativeBirth(t *testing.T) {
 	ctl.SetFlaky(600*time.Millisecond, 500)
 	spec := hsmstore.KeySpec{Name: "native", Purpose: audit.PurposeIssuer, Algorithm: "P-256", Subject: name("Native CA")}
 	began := time.Now()
-	if _, err := f.store.Lifecycle.GenerateKey(t.Context(), granting(spec.Act()), spec); err != nil {
+	if _, err := f.Store.Lifecycle.GenerateKey(t.Context(), granting(spec.Act()), spec); err != nil {
 		t.Fatal(err)
 	}
 	took := time.Since(began)
 	if took < 300*time.Millisecond {
 		t.Errorf("the key was usable after %v, when no other node can have it", took)
 	}
-	k := f.key(t, "native")
+	k := f.Key(t, "native")
 	for range 50 {
 		serial := newSerial()
 		req := hsmstore.SignRequest{Op: audit.OpCertificate, Message: tbs(t, "Native CA", serial), Serial: serial.Bytes()}
@@ -170,7 +171,7 @@ func TestAttack_HSM_14_NativeBirth(t *testing.T) {
 		}
 	}
 	found := false
-	look(t, layout(f.dir, "m1"), func(get func(uint) []byte, class uint) {
+	look(t, storetest.Layout(f.Dir, "m1"), func(get func(uint) []byte, class uint) {
 		if class != pkcs11.CKO_PRIVATE_KEY || !strings.HasSuffix(string(get(pkcs11.CKA_LABEL)), ":native") {
 			return
 		}

@@ -20,6 +20,7 @@ import (
 	"chancery/ca"
 	"chancery/dbstore"
 	"chancery/hsmstore"
+	"chancery/hsmstore/internal/storetest"
 	"chancery/hsmstore/record"
 	"chancery/hsmstore/softhsm"
 	"chancery/test/fake/hsmfault"
@@ -116,23 +117,23 @@ func faultyKnown(t *testing.T) (*faulty, known) {
 	for _, m := range copyOf(f) {
 		k.into(t, m)
 	}
-	f.db.applied = append(f.db.applied, record.PutKey{KeyRecord: k.rec})
+	f.DB.Applied = append(f.DB.Applied, record.PutKey{KeyRecord: k.rec})
 	f.start(t)
 	return f, k
 }
 
 // copyOf returns the members with SoftHSM's own module.
 func copyOf(f *faulty) (out []hsmstore.MemberConfig) {
-	for _, m := range f.members {
-		out = append(out, layout(f.dir, m.Name))
+	for _, m := range f.Members {
+		out = append(out, storetest.Layout(f.Dir, m.Name))
 	}
 	return out
 }
 
 // states returns what the ledger says of a key's state.
 func (c *cluster) states(name string) (out []string) {
-	for i := range c.db.size() {
-		l := c.db.leaf(i)
+	for i := range c.DB.Size() {
+		l := c.DB.Leaf(i)
 		if n, _ := l.Get(audit.TagKeyName); l.Op == audit.OpKeyState && string(n) == name {
 			s, _ := l.Get(audit.TagState)
 			out = append(out, string(s))
@@ -147,7 +148,7 @@ func (c *cluster) states(name string) (out []string) {
 func TestAttack_CA_26_NonceReuse(t *testing.T) {
 	f, known := faultyKnown(t)
 	one, two := known.repeat(t, f.ctl["m1"], f.ctl["m2"])
-	k := f.key(t, "known")
+	k := f.Key(t, "known")
 	for range 3 { // one message, one nonce: no harm
 		op, err := k.Begin(t.Context(), one)
 		must(err)
@@ -178,10 +179,10 @@ func TestAttack_CA_26_NonceReuse(t *testing.T) {
 	if _, err := op.Commit(t.Context(), audit.Done{}); err == nil {
 		t.Error("the second message was committed")
 	}
-	if err := op.Close(); err != nil || f.db.closing(op.Index()) != audit.KindOrphan {
-		t.Errorf("closed as %v: %v", f.db.closing(op.Index()), err)
+	if err := op.Close(); err != nil || f.DB.Closing(op.Index()) != audit.KindOrphan {
+		t.Errorf("closed as %v: %v", f.DB.Closing(op.Index()), err)
 	}
-	revoked := f.db.orphans()
+	revoked := f.DB.Orphans()
 	if len(revoked) != 1 || string(revoked[0].Serial) != string(two.Serial) {
 		t.Errorf("revoked: %+v", revoked)
 	}
@@ -206,7 +207,7 @@ func TestAttack_CA_26_NonceReuse(t *testing.T) {
 	}
 	must(waiting.Close())
 	must(ready.Close())
-	if err := once(t.Context(), f.key(t, "issuing"), issue(t, nil)); err != nil {
+	if err := once(t.Context(), f.Key(t, "issuing"), issue(t, nil)); err != nil {
 		t.Errorf("another key: %v", err)
 	}
 }
@@ -253,7 +254,7 @@ func startNode(t *testing.T, url, name string, m hsmstore.MemberConfig) *node {
 func nonceInDatabase(t *testing.T, url string, together bool) {
 	ctx := t.Context()
 	dir := t.TempDir()
-	plain := layout(dir, "m1")
+	plain := storetest.Layout(dir, "m1")
 	must(softhsm.InitToken(ctx, plain, plain.TokenLabel))
 	known := newKnown()
 	known.into(t, plain)

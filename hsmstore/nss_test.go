@@ -8,10 +8,10 @@ import (
 	"testing"
 	"unsafe"
 
+	"github.com/miekg/pkcs11"
+
 	"chancery/audit"
 	"chancery/hsmstore"
-
-	"github.com/miekg/pkcs11"
 )
 
 // softokn is the module of NSS: the second vendor of the tests.
@@ -26,7 +26,7 @@ func newNSS(t testing.TB, c *cluster, name string) hsmstore.MemberConfig {
 	if softokn == "" {
 		t.Skip("NSS softokn is not installed: apt-get install libnss3")
 	}
-	dir := filepath.Join(c.dir, name)
+	dir := filepath.Join(c.Dir, name)
 	if err := os.Mkdir(dir, 0o700); err != nil {
 		t.Fatal(err)
 	}
@@ -56,7 +56,7 @@ func newNSS(t testing.TB, c *cluster, name string) hsmstore.MemberConfig {
 	must(p.Finalize())
 	p.Destroy()
 	return hsmstore.MemberConfig{
-		Name: name, Module: softokn, Reserved: reserved, TokenLabel: name, JournalPath: filepath.Join(c.dir, name+".journal"),
+		Name: name, Module: softokn, Reserved: reserved, TokenLabel: name, JournalPath: filepath.Join(c.Dir, name+".journal"),
 		PIN: func() (string, error) { return pin, nil }, WeakUnwrap: true,
 	}
 }
@@ -67,25 +67,25 @@ func TestSecondVendor(t *testing.T) {
 	c := newCluster(t)
 	nss := newNSS(t, c, "nss")
 	spec := hsmstore.KeySpec{Name: "sealing", Purpose: audit.PurposeSecret, Algorithm: "AES-256"}
-	sealing, err := c.store.Lifecycle.GenerateKey(t.Context(), granting(spec.Act()), spec)
+	sealing, err := c.Store.Lifecycle.GenerateKey(t.Context(), granting(spec.Act()), spec)
 	must(err)
 	secret, err := sealing.Secret(t.Context(), "x", "test")
 	must(err)
 	strict := nss
 	strict.WeakUnwrap = false
 	strict.SOPIN = func() (string, error) { return "", nil }
-	cand, err := c.store.Membership.Inspect(t.Context(), strict)
+	cand, err := c.Store.Membership.Inspect(t.Context(), strict)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := c.store.Membership.AddMember(t.Context(), granting(cand.Acts...), strict, nil); err == nil {
+	if err := c.Store.Membership.AddMember(t.Context(), granting(cand.Acts...), strict, nil); err == nil {
 		t.Fatal("a module without unwrap templates joined unasked")
 	} else {
 		t.Logf("refused: %v", err)
 	}
 	c.join(t, nss)
 	for _, m := range []string{"m1", "m2"} {
-		if err := c.store.Membership.Drain(t.Context(), m, "test", true); err != nil {
+		if err := c.Store.Membership.Drain(t.Context(), m, "test", true); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -95,12 +95,12 @@ func TestSecondVendor(t *testing.T) {
 	for name, req := range map[string]hsmstore.SignRequest{
 		"issuing": issue(t, nil), "document": {Op: audit.OpCMS, Message: attributes(oidData, 32)},
 	} {
-		k := c.key(t, name)
+		k := c.Key(t, name)
 		req.Requester = "test"
 		if err := once(t.Context(), k, req); err != nil {
 			t.Errorf("key %s in NSS alone: %v", name, err)
 		}
-		if _, err := c.store.SignOn(t.Context(), k, "nss", 5, checkpoint(c.ledger.Origin(), 1, 1)); !errors.Is(err, hsmstore.ErrRefused) {
+		if _, err := c.Store.SignOn(t.Context(), k, "nss", 5, checkpoint(c.Ledger.Origin(), 1, 1)); !errors.Is(err, hsmstore.ErrRefused) {
 			t.Errorf("key %s in NSS signed a checkpoint: %v", name, err)
 		}
 	}

@@ -19,8 +19,8 @@ func TestOfflineMember(t *testing.T) {
 	c := copyCluster(t)
 	keys, officers := people(t, 3)
 	quorum := 2
-	stop, err := c.open(t.Context(), func(cfg *hsmstore.Config) {
-		cfg.Shares = sharesOf{c.db}
+	stop, err := c.Open(t.Context(), func(cfg *hsmstore.Config) {
+		cfg.Shares = sharesOf{c.DB}
 		cfg.Rosters = func(context.Context) (admin.History, error) {
 			return admin.History{Base: admin.Roster{Officers: officers, Quorum: quorum}}, nil
 		}
@@ -29,18 +29,18 @@ func TestOfflineMember(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer stop()
-	vault := c.newToken(t, "vault")
+	vault := c.NewToken(t, "vault")
 	vault.Role, vault.PIN = hsmstore.RoleOffline, nil
 	c.join(t, vault)
 	spec := hsmstore.KeySpec{
 		Name: "deep", Purpose: audit.PurposeIssuer, Algorithm: "P-256", Subject: issuerSpec.Subject, Members: []string{"vault"},
 	}
-	if _, err := c.store.Lifecycle.GenerateKey(t.Context(), granting(spec.Act()), spec); !asleep(err) {
+	if _, err := c.Store.Lifecycle.GenerateKey(t.Context(), granting(spec.Act()), spec); !asleep(err) {
 		t.Errorf("a birth on an inactive member: %v", err)
 	}
 	ask := func(lasts time.Duration) hsmstore.Collection {
 		t.Helper()
-		one, err := c.store.Custody.Activate(t.Context(), "vault", "test", lasts)
+		one, err := c.Store.Custody.Activate(t.Context(), "vault", "test", lasts)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -53,7 +53,7 @@ func TestOfflineMember(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			if err := c.store.Custody.GiveShare(t.Context(), one.ID, k.Name, one.Sets[0].ID, box); err != nil {
+			if err := c.Store.Custody.GiveShare(t.Context(), one.ID, k.Name, one.Sets[0].ID, box); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -66,15 +66,15 @@ func TestOfflineMember(t *testing.T) {
 	activate(time.Hour)
 	both := spec
 	both.Members = []string{"m1", "vault"}
-	if _, err := c.store.Lifecycle.GenerateKey(t.Context(), granting(both.Act()), both); err == nil {
+	if _, err := c.Store.Lifecycle.GenerateKey(t.Context(), granting(both.Act()), both); err == nil {
 		t.Error("ATTACK WORKED: a key is on an offline member and on another one")
 	}
-	k, err := c.store.Lifecycle.GenerateKey(t.Context(), granting(spec.Act()), spec)
+	k, err := c.Store.Lifecycle.GenerateKey(t.Context(), granting(spec.Act()), spec)
 	if err != nil {
 		t.Fatal(err)
 	}
 	everywhere := hsmstore.KeySpec{Name: "shallow", Purpose: audit.PurposeIssuer, Algorithm: "P-256", Subject: issuerSpec.Subject}
-	if k, err := c.store.Lifecycle.GenerateKey(t.Context(), granting(everywhere.Act()), everywhere); err != nil || len(k.Members()) != 2 {
+	if k, err := c.Store.Lifecycle.GenerateKey(t.Context(), granting(everywhere.Act()), everywhere); err != nil || len(k.Members()) != 2 {
 		t.Errorf("a key for all members: %v, %v", k, err)
 	}
 	pid := 0
@@ -86,13 +86,13 @@ func TestOfflineMember(t *testing.T) {
 	if err := once(t.Context(), k, issue(t, k)); err != nil {
 		t.Error(err)
 	}
-	if err := c.store.Custody.Deactivate(t.Context(), "vault", "test"); err != nil {
+	if err := c.Store.Custody.Deactivate(t.Context(), "vault", "test"); err != nil {
 		t.Fatal(err)
 	}
 	if err := once(t.Context(), k, issue(t, k)); !asleep(err) {
 		t.Errorf("ATTACK WORKED: after its end: %v", err)
 	}
-	if !c.store.Ready() {
+	if !c.Store.Ready() {
 		t.Error("the cluster is not ready because an offline member sleeps")
 	}
 
@@ -106,10 +106,10 @@ func TestOfflineMember(t *testing.T) {
 	if n := one.Sets[0].Threshold; n != 3 || one.Lasts() != time.Hour {
 		t.Errorf("ATTACK WORKED: the quorum is 3 now, and %d officers activate the member, for %v", n, one.Lasts())
 	}
-	if _, err := c.store.Custody.Activate(t.Context(), "vault", "test", 24*time.Hour); !errors.Is(err, hsmstore.ErrStanding) {
+	if _, err := c.Store.Custody.Activate(t.Context(), "vault", "test", 24*time.Hour); !errors.Is(err, hsmstore.ErrStanding) {
 		t.Errorf("a longer activation while officers give shares for a short one: %v", err)
 	}
-	if err := c.store.Membership.Drain(t.Context(), "vault", "test", false); err != nil {
+	if err := c.Store.Membership.Drain(t.Context(), "vault", "test", false); err != nil {
 		t.Error(err)
 	}
 	give(one)
@@ -117,10 +117,10 @@ func TestOfflineMember(t *testing.T) {
 	if s := c.status("vault"); s.State != hsmstore.Out {
 		t.Errorf("ATTACK WORKED: shares that were asked for before brought a drained member up: %s", s.State)
 	}
-	if err := c.store.Membership.Admit(t.Context(), "vault", "test"); err != nil {
+	if err := c.Store.Membership.Admit(t.Context(), "vault", "test"); err != nil {
 		t.Error(err)
 	}
-	if _, err := c.store.Custody.Activate(t.Context(), "m1", "test", 0); !errors.Is(err, hsmstore.ErrStanding) {
+	if _, err := c.Store.Custody.Activate(t.Context(), "m1", "test", 0); !errors.Is(err, hsmstore.ErrStanding) {
 		t.Errorf("activating a member that is online: %v", err)
 	}
 }

@@ -22,31 +22,31 @@ func TestOneHop(t *testing.T) {
 		m.Module, m.Env = module, append(m.Env, ctl.Env()...)
 		return m
 	}
-	m3, m4 := put(c.newToken(t, "m3"), true), put(c.newToken(t, "m4"), false)
-	for i := range c.members {
-		c.members[i] = put(c.members[i], true)
+	m3, m4 := put(c.NewToken(t, "m3"), true), put(c.NewToken(t, "m4"), false)
+	for i := range c.Members {
+		c.Members[i] = put(c.Members[i], true)
 	}
-	stop, err := c.open(t.Context())
+	stop, err := c.Open(t.Context())
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer stop()
-	before := c.db.size()
+	before := c.DB.Size()
 	for _, spec := range []hsmstore.KeySpec{
 		{
 			Name: "ec", Purpose: audit.PurposeDocument, Algorithm: "P-384",
 		}, {Name: "rsa", Purpose: audit.PurposeDocument, Algorithm: "RSA-3072"},
 		{Name: "aes", Purpose: audit.PurposeSecret, Algorithm: "AES-256"},
 	} {
-		if _, err := c.store.Lifecycle.GenerateKey(t.Context(), granting(spec.Act()), spec); err != nil {
-			t.Fatalf("%v\n%s", err, c.log)
+		if _, err := c.Store.Lifecycle.GenerateKey(t.Context(), granting(spec.Act()), spec); err != nil {
+			t.Fatalf("%v\n%s", err, c.Log)
 		}
 	}
 	c.join(t, m3)
 	c.join(t, m4)
 	ways := map[string]map[string]int{}
-	for i := before; i < c.db.size(); i++ {
-		l := c.db.leaf(i)
+	for i := before; i < c.DB.Size(); i++ {
+		l := c.DB.Leaf(i)
 		if l.Op != audit.OpKeyReplicate {
 			continue
 		}
@@ -71,7 +71,7 @@ func TestOneHop(t *testing.T) {
 			if key == "aes" {
 				message = hsmstore.SecretText("x", 1)
 			}
-			if _, err := c.store.SignOn(t.Context(), c.key(t, key), m, 7, message); err != nil {
+			if _, err := c.Store.SignOn(t.Context(), c.Key(t, key), m, 7, message); err != nil {
 				t.Errorf("key %s on %s: %v", key, m, err)
 			}
 		}

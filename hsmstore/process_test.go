@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"chancery/hsmstore"
+	"chancery/hsmstore/internal/storetest"
 	"chancery/test/kit/await"
 )
 
@@ -63,7 +64,7 @@ func reporting(t *testing.T) (c *cluster, pid int, r report) {
 		cfg.Members = slices.Clone(cfg.Members)
 		cfg.Members[0].Env = append(slices.Clone(cfg.Members[0].Env), reportVariable+"="+path)
 	})
-	pid = c.store.WorkerProcess("m1").Pid
+	pid = c.Store.WorkerProcess("m1").Pid
 	must(syscall.Kill(pid, syscall.SIGUSR1))
 	await.Until(t, "the worker has said what it has", func() bool { _, err := os.Stat(path); return err == nil })
 	text, err := os.ReadFile(path)
@@ -76,7 +77,7 @@ func reporting(t *testing.T) (c *cluster, pid int, r report) {
 // dump is impossible.
 func TestAttack_HSM_02_SecretsOfWorker(t *testing.T) {
 	c, pid, r := reporting(t)
-	pin, err := c.members[0].PIN()
+	pin, err := c.Members[0].PIN()
 	must(err)
 	if own := strings.Join(append(r.Arguments, r.Environment...), "\n"); !strings.Contains(own, "SOFTHSM2_CONF=") ||
 		strings.Contains(own, pin) {
@@ -87,35 +88,35 @@ func TestAttack_HSM_02_SecretsOfWorker(t *testing.T) {
 	if !strings.Contains(string(limits), "Max core file size        0                    0 ") {
 		t.Errorf("core dumps are possible:\n%s", limits)
 	}
-	if strings.Contains(c.log.String(), pin) {
+	if strings.Contains(c.Log.String(), pin) {
 		t.Error("the PIN is in the log")
 	}
 	// The terminal's signals do not end it.
 	must(syscall.Kill(pid, syscall.SIGINT))
 	must(syscall.Kill(pid, syscall.SIGTERM))
 	time.Sleep(50 * time.Millisecond)
-	if err := once(t.Context(), c.key(t, "issuing"), issue(t, nil)); err != nil || c.status("m1").Starts != 1 {
+	if err := once(t.Context(), c.Key(t, "issuing"), issue(t, nil)); err != nil || c.status("m1").Starts != 1 {
 		t.Errorf("after SIGINT: %v, %d starts", err, c.status("m1").Starts)
 	}
 }
 
 // parentProcess opens a store and waits to be killed.
 func parentProcess() {
-	c := &cluster{dir: os.Args[2], db: newMemory(), log: &logBuffer{}}
+	c := &cluster{storetest.Empty(os.Args[2])}
 	for _, n := range []string{"m1", "m2"} {
-		c.members = append(c.members, layout(c.dir, n))
+		c.Members = append(c.Members, storetest.Layout(c.Dir, n))
 	}
-	_, err := c.open(context.Background())
+	_, err := c.Open(context.Background())
 	must(err)
-	for _, m := range c.members {
-		fmt.Println(c.store.WorkerProcess(m.Name).Pid)
+	for _, m := range c.Members {
+		fmt.Println(c.Store.WorkerProcess(m.Name).Pid)
 	}
 	time.Sleep(await.Patience)
 }
 
 func TestWorkersEndWithKilledParent(t *testing.T) {
 	c := copyCluster(t)
-	cmd := exec.Command("/proc/self/exe", "parent", c.dir)
+	cmd := exec.Command("/proc/self/exe", "parent", c.Dir)
 	out, err := cmd.StdoutPipe()
 	must(err)
 	must(cmd.Start())

@@ -31,17 +31,17 @@ func TestProfileIsAdvice(t *testing.T) {
 		Lacks: []string{"RSA-2048"}, Sessions: 8,
 	}
 	f := copyFaulty(t)
-	f.members[0].Profile = &profile
+	f.Members[0].Profile = &profile
 	f.vendor(t, 0)
 	spec := hsmstore.KeySpec{Name: "strict", Purpose: audit.PurposeIssuer, Algorithm: "P-256", Subject: name("Strict")}
-	if _, err := f.store.Lifecycle.GenerateKey(t.Context(), granting(spec.Act()), spec); err != nil {
+	if _, err := f.Store.Lifecycle.GenerateKey(t.Context(), granting(spec.Act()), spec); err != nil {
 		t.Fatal(err)
 	}
 	if got := strings.Join(f.born(t, "strict"), " "); strings.Contains(got, "without") || f.status("m1").Sessions != 2 {
 		t.Errorf("attributes %s, %d sessions", got, f.status("m1").Sessions)
 	}
 	c := newCluster(t)
-	m := c.newToken(t, "m3")
+	m := c.NewToken(t, "m3")
 	m.Replication = hsmstore.ReplicateWrap
 	other, closed := profile, profile
 	other.Model, closed.NoCopies = "Luna", "no trusted keys"
@@ -49,7 +49,7 @@ func TestProfileIsAdvice(t *testing.T) {
 		"has no RSA-2048 keys": &profile, "write a new one": &other, "replication: native": &closed,
 	} {
 		m.Profile = p
-		if _, err := c.store.Membership.Inspect(t.Context(), m); err == nil || !strings.Contains(err.Error(), want) {
+		if _, err := c.Store.Membership.Inspect(t.Context(), m); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%v, want %q", err, want)
 		}
 	}
@@ -59,18 +59,18 @@ func TestProfileIsAdvice(t *testing.T) {
 func TestShortIDs(t *testing.T) {
 	t.Parallel()
 	f := copyFaulty(t)
-	m := &f.members[0]
+	m := &f.Members[0]
 	module, env := lookalike.OldYubiHSM.Play(t, f.ctl["m1"])
 	f.ctl["m1"].SetReadsOnce(false) // the check below is to see what was left
 	pin := m.PIN
 	m.Module, m.Env, m.PIN = module, append(m.Env, env...), func() (string, error) { p, err := pin(); return "0001" + p, err }
 	f.vendor(t, 0)
 	spec := hsmstore.KeySpec{Name: "cut", Purpose: audit.PurposeDocument, Algorithm: "P-256"}
-	if _, err := f.store.Lifecycle.GenerateKey(t.Context(), granting(spec.Act()), spec); err == nil ||
+	if _, err := f.Store.Lifecycle.GenerateKey(t.Context(), granting(spec.Act()), spec); err == nil ||
 		!strings.Contains(err.Error(), "shows 2 bytes") {
 		t.Errorf("generating: %v", err)
 	}
-	if d, err := f.store.Drift.Verify(t.Context()); err != nil || len(d.Findings) > 0 {
+	if d, err := f.Store.Drift.Verify(t.Context()); err != nil || len(d.Findings) > 0 {
 		t.Errorf("afterwards: %v, %v", d.Findings, err)
 	}
 }
@@ -82,7 +82,7 @@ func TestReadsOfACluster(t *testing.T) {
 	ctl := f.ctl["m1"]
 	read := func() {
 		t.Helper()
-		if got, err := f.store.Lifecycle.Attributes(t.Context(), "issuing"); err != nil || len(got[0].Objects) != 1 {
+		if got, err := f.Store.Lifecycle.Attributes(t.Context(), "issuing"); err != nil || len(got[0].Objects) != 1 {
 			t.Fatalf("%+v, %v", got, err)
 		}
 	}
@@ -123,16 +123,16 @@ func TestReplacement(t *testing.T) {
 	}
 	named.Store(protocol.AnySerial)
 	f.await(t, "m1", isUp)
-	entry := f.db.leaf(f.db.size() - 1)
+	entry := f.DB.Leaf(f.DB.Size() - 1)
 	if serial, _ := entry.Get(audit.TagSerialNumber); entry.Op != audit.OpMemberDevice || string(serial) != "SPARE" ||
 		f.status("m1").Serial != enrolled {
 		t.Errorf("the last entry is %v of %s; %+v", entry.Op, serial, f.status("m1"))
 	}
 	spec := hsmstore.KeySpec{Name: "later", Purpose: audit.PurposeDocument, Algorithm: "P-256"}
-	if _, err := f.store.Lifecycle.GenerateKey(t.Context(), granting(spec.Act()), spec); err != nil {
+	if _, err := f.Store.Lifecycle.GenerateKey(t.Context(), granting(spec.Act()), spec); err != nil {
 		t.Error(err)
 	}
-	f.initToken(t, f.members[0], f.members[0].TokenLabel, true)
+	f.initToken(t, f.Members[0], f.Members[0].TokenLabel, true)
 	refused("does not hold the member's probe key")
 }
 
@@ -147,9 +147,9 @@ func TestGoneTokenStaysDown(t *testing.T) {
 			c := open(t)
 			ctx, stop := context.WithCancel(t.Context())
 			ended := make(chan error)
-			go func() { ended <- c.store.Run(ctx) }()
+			go func() { ended <- c.Store.Run(ctx) }()
 			defer func() { stop(); must(<-ended) }()
-			until(t, "the first check of the keys", func() bool { _, ok := c.store.Drift.LastDrift(); return ok })
+			until(t, "the first check of the keys", func() bool { _, ok := c.Store.Drift.LastDrift(); return ok })
 			back := c.away(t, "m1")
 			took := c.await(t, "m1", func(s hsmstore.MemberStatus) bool { return s.State == hsmstore.Down })
 			t.Logf("down after %v", took)
@@ -170,14 +170,14 @@ func TestGoneTokenStaysDown(t *testing.T) {
 func TestDoctorQuotesTheModule(t *testing.T) {
 	t.Parallel()
 	f := copyFaulty(t)
-	m := f.members[0]
+	m := f.Members[0]
 	m.Module = lookalike.Named(t, "libopencryptoki.so.0")
 	f.ctl["m1"].Fail(hsmfault.Initialize, pkcs11.CKR_FUNCTION_FAILED, 1)
 	patient := doctor.Options{Timeout: time.Minute}
 	if s, _ := doctor.Diagnose(t.Context(), m, patient).Trouble(); !strings.Contains(s.Cause, "pkcsslotd is not running") {
 		t.Errorf("without its daemon: %+v", s)
 	}
-	m.Env = []string{"HSMFAULT_CONTROL=" + f.dir + "/nothing"}
+	m.Env = []string{"HSMFAULT_CONTROL=" + f.Dir + "/nothing"}
 	if s, _ := doctor.Diagnose(t.Context(), m, patient).Trouble(); !strings.Contains(s.Detail, "is missing or of another size") {
 		t.Errorf("a module that says why: %+v", s)
 	}
@@ -188,13 +188,13 @@ func TestKeyOfAnotherNode(t *testing.T) {
 	t.Parallel()
 	f, ctl := vendor(t, 0)
 	ctl.SetReadsOnce(true)
-	m, enrolled := f.members[0], f.db.members()[:1]
+	m, enrolled := f.Members[0], f.DB.Members()[:1]
 	m.JournalPath, enrolled[0].Replication = m.JournalPath+"-second", hsmstore.ReplicateNative
 	second, err := hsmstore.Open(t.Context(), hsmstore.Config{
-		Members: []hsmstore.MemberConfig{m}, Ledger: f.ledger, Keys: f.db.keys(), Enrolled: enrolled, Log: slog.New(slog.DiscardHandler),
+		Members: []hsmstore.MemberConfig{m}, Ledger: f.Ledger, Keys: f.DB.Keys(), Enrolled: enrolled, Log: slog.New(slog.DiscardHandler),
 		Nodes: &hsmstore.Nodes{
 			Rows: func(context.Context) ([]hsmstore.KeyRecord, []hsmstore.MemberRecord, error) {
-				return f.db.keys(), enrolled, nil
+				return f.DB.Keys(), enrolled, nil
 			},
 			Exclusive: func(context.Context, string) (func(), error) { return func() {}, nil },
 		},
@@ -202,7 +202,7 @@ func TestKeyOfAnotherNode(t *testing.T) {
 	must(err)
 	defer func() { must(second.Close()) }()
 	spec := hsmstore.KeySpec{Name: "theirs", Purpose: audit.PurposeDocument, Algorithm: "P-256"}
-	_, err = f.store.Lifecycle.GenerateKey(t.Context(), granting(spec.Act()), spec)
+	_, err = f.Store.Lifecycle.GenerateKey(t.Context(), granting(spec.Act()), spec)
 	must(err)
 	if d, err := second.Drift.Verify(t.Context()); err != nil || len(d.Findings) > 0 || len(second.Find("theirs")[0].Ready) != 1 {
 		t.Errorf("on the second node: %v, %v", d.Findings, err)

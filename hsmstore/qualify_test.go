@@ -53,7 +53,7 @@ func qualifyWithin(t *testing.T, timeout time.Duration, m hsmstore.MemberConfig,
 
 func (x *examination) objects(t *testing.T) int {
 	t.Helper()
-	all, err := filepath.Glob(filepath.Join(x.dir, "hsm", "m2", "tokens", "*", "*.object"))
+	all, err := filepath.Glob(filepath.Join(x.Dir, "hsm", "m2", "tokens", "*", "*.object"))
 	must(err)
 	return len(all)
 }

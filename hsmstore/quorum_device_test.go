@@ -25,15 +25,15 @@ const quorumCards = 3
 func (f *faulty) atDevice(t *testing.T, names ...string) {
 	t.Helper()
 	for _, name := range names {
-		file := filepath.Join(f.dir, "hsm", name, "so-pin")
+		file := filepath.Join(f.Dir, "hsm", name, "so-pin")
 		pin, err := hsmconfig.FileSecret(file)()
 		if err != nil {
 			t.Fatal(err)
 		}
 		must(os.Remove(file))
 		f.ctl[name].SetProtectedPath(t, quorumCards, pin)
-		for i := range f.members {
-			if m := &f.members[i]; m.Name == name {
+		for i := range f.Members {
+			if m := &f.Members[i]; m.Name == name {
 				m.DeviceSO, m.SOPIN = true, nil
 			}
 		}
@@ -45,7 +45,7 @@ func (f *faulty) bearing(ctx context.Context, name string) <-chan error {
 	spec := hsmstore.KeySpec{Name: name, Purpose: audit.PurposeOCSP, Algorithm: "P-256"}
 	ended := make(chan error, 1)
 	go func() {
-		_, err := f.store.Lifecycle.GenerateKey(ctx, granting(spec.Act()), spec)
+		_, err := f.Store.Lifecycle.GenerateKey(ctx, granting(spec.Act()), spec)
 		ended <- err
 	}()
 	return ended
@@ -53,7 +53,7 @@ func (f *faulty) bearing(ctx context.Context, name string) <-chan error {
 
 // waiting returns the members that wait at the device now.
 func (f *faulty) waiting() (names []string) {
-	for _, one := range f.store.Custody.Collecting() {
+	for _, one := range f.Store.Custody.Collecting() {
 		if one.Device {
 			names = append(names, one.Member)
 		}
@@ -78,12 +78,12 @@ func TestVendorQuorum(t *testing.T) {
 			f := copyFaulty(t)
 			f.atDevice(t, members...)
 			f.start(t)
-			issuing := f.key(t, "issuing")
+			issuing := f.Key(t, "issuing")
 			ended, seen := f.bearing(t.Context(), "quorum"), map[string]bool{}
 			for range members { // the sending one first, then the other
 				var one hsmstore.Collection
 				until(t, "a member to wait at the device", func() bool {
-					list := f.store.Custody.Collecting()
+					list := f.Store.Custody.Collecting()
 					if len(list) == 1 {
 						one = list[0]
 					}
@@ -94,11 +94,11 @@ func TestVendorQuorum(t *testing.T) {
 				if left := time.Until(one.Expires); one.Token == "" || left < 4*time.Minute || left > 5*time.Minute {
 					t.Errorf("%+v", one)
 				}
-				if err := f.store.Custody.GiveShare(t.Context(), one.ID, "alice", "x", []byte("x")); !errors.Is(err, hsmstore.ErrNoMember) {
+				if err := f.Store.Custody.GiveShare(t.Context(), one.ID, "alice", "x", []byte("x")); !errors.Is(err, hsmstore.ErrNoMember) {
 					t.Errorf("a share for a device: %v", err)
 				}
 				says := "member " + one.Member + " waits for the vendor's quorum at the device"
-				until(t, "the log says "+says, func() bool { return strings.Contains(f.log.String(), says) })
+				until(t, "the log says "+says, func() bool { return strings.Contains(f.Log.String(), says) })
 				ctl.PresentCards(quorumCards - 1)
 				for range 20 { // one card short for a while: nothing happens, and others sign
 					if err := once(t.Context(), issuing, issue(t, issuing)); err != nil {
@@ -120,10 +120,10 @@ func TestVendorQuorum(t *testing.T) {
 			if err := <-ended; err != nil {
 				t.Fatal(err)
 			}
-			if got := f.store.Custody.Collecting(); len(got) != 0 {
+			if got := f.Store.Custody.Collecting(); len(got) != 0 {
 				t.Errorf("%+v still wait", got)
 			}
-			for _, k := range f.store.Keys() {
+			for _, k := range f.Store.Keys() {
 				if k.Name == "quorum" && len(k.Ready) != 2 {
 					t.Errorf("the key is ready on %v", k.Ready)
 				}
@@ -160,8 +160,8 @@ func TestVendorQuorumRefused(t *testing.T) {
 	if err := <-ended; !errors.Is(err, context.Canceled) {
 		t.Errorf("stopped: %v", err)
 	}
-	if n := f.soLogins(); n != 0 || len(f.store.Custody.Collecting()) != 0 {
-		t.Errorf("%d logins, %+v still wait", n, f.store.Custody.Collecting())
+	if n := f.soLogins(); n != 0 || len(f.Store.Custody.Collecting()) != 0 {
+		t.Errorf("%d logins, %+v still wait", n, f.Store.Custody.Collecting())
 	}
 	for _, name := range []string{"m1", "m2"} {
 		if st := f.status(name); !isUp(st) {
@@ -197,7 +197,7 @@ func TestVendorQuorumNoDevice(t *testing.T) {
 	if n := f.ctl["m1"].Count(hsmfault.Login) + f.ctl["m2"].Count(hsmfault.Login); n != logins || f.soLogins() != 0 {
 		t.Errorf("%d logins were tried", n-logins)
 	}
-	d := doctor.Diagnose(t.Context(), f.members[0], doctor.Options{})
+	d := doctor.Diagnose(t.Context(), f.Members[0], doctor.Options{})
 	if s, bad := d.Trouble(); !bad || s.Code != "CKF_PROTECTED_AUTHENTICATION_PATH" || !strings.Contains(s.Next, "member m1") {
 		t.Errorf("the doctor says %+v", s)
 	}
@@ -206,16 +206,16 @@ func TestVendorQuorumNoDevice(t *testing.T) {
 // There is no SO PIN that could be split, and a PIN from us does not open the device.
 func TestVendorQuorumNoPIN(t *testing.T) {
 	f := copyFaulty(t)
-	pin, err := f.members[1].SOPIN()
+	pin, err := f.Members[1].SOPIN()
 	must(err)
 	f.atDevice(t, "m1")
 	f.ctl["m2"].SetProtectedPath(t, quorumCards, pin) // the configuration continues with the file
 	_, officers := people(t, 3)
 	f.start(t, func(cfg *hsmstore.Config) {
-		cfg.Shares, cfg.Rosters = sharesOf{f.db}, rosterOf(officers)
+		cfg.Shares, cfg.Rosters = sharesOf{f.DB}, rosterOf(officers)
 	})
 	grant := granting(admin.RotateSOPINAct("m1", 2))
-	err = f.store.Custody.SplitSOPIN(t.Context(), grant, "m1", 2)
+	err = f.Store.Custody.SplitSOPIN(t.Context(), grant, "m1", 2)
 	if !errors.Is(err, hsmstore.ErrStanding) || !strings.Contains(err.Error(), "member m1") ||
 		!strings.Contains(err.Error(), "the vendor's tools") {
 		t.Errorf("splitting: %v", err)
@@ -223,15 +223,15 @@ func TestVendorQuorumNoPIN(t *testing.T) {
 	if err := grant.Spend(admin.RotateSOPINAct("m1", 2)); err != nil {
 		t.Errorf("the grant was spent: %v", err)
 	}
-	if err := f.store.Custody.SplitSOPIN(t.Context(), granting(admin.RotateSOPINAct("m2", 2)), "m2", 2); !errors.Is(err, hsmstore.ErrPIN) {
+	if err := f.Store.Custody.SplitSOPIN(t.Context(), granting(admin.RotateSOPINAct("m2", 2)), "m2", 2); !errors.Is(err, hsmstore.ErrPIN) {
 		t.Errorf("a PIN for a device: %v", err)
 	}
 	if n := f.soLogins(); n != 0 {
 		t.Errorf("%d logins", n)
 	}
-	both := f.members[1]
+	both := f.Members[1]
 	both.DeviceSO = true
-	if _, err := f.store.Membership.Inspect(t.Context(), both); err == nil || !strings.Contains(err.Error(), "only one of device") {
+	if _, err := f.Store.Membership.Inspect(t.Context(), both); err == nil || !strings.Contains(err.Error(), "only one of device") {
 		t.Errorf("device and file: %v", err)
 	}
 }

@@ -52,16 +52,16 @@ func TestSealingKey(t *testing.T) {
 	if i.Close(); err != nil {
 		t.Fatal(err)
 	}
-	c.join(t, c.newToken(t, "m3"))
+	c.join(t, c.NewToken(t, "m3"))
 	c.join(t, newNSS(t, c, "nss"))
 	want := hmacOf(value, sealMessage)
 	for _, member := range []string{"m1", "m2", "m3", "nss"} {
-		if got, err := c.store.SignOn(ctx, k, member, 7, sealMessage); err != nil || !bytes.HasPrefix(got, want) {
+		if got, err := c.Store.SignOn(ctx, k, member, 7, sealMessage); err != nil || !bytes.HasPrefix(got, want) {
 			t.Errorf("%s derives %x, %v", member, got, err)
 		}
 	}
 	for _, message := range [][]byte{keyalg.CheckText, sealMessage[1:], keyuse.SealMessage(3, keyuse.SealNonce{})} {
-		if _, err := c.store.SignOn(ctx, k, "m1", 7, message); !errors.Is(err, hsmstore.ErrRefused) {
+		if _, err := c.Store.SignOn(ctx, k, "m1", 7, message); !errors.Is(err, hsmstore.ErrRefused) {
 			t.Errorf("the worker takes %q: %v", message, err)
 		}
 	}
@@ -70,7 +70,7 @@ func TestSealingKey(t *testing.T) {
 	}
 
 	value[0]++
-	inToken(t, c.members[0], func(p *pkcs11.Ctx, session pkcs11.SessionHandle) {
+	inToken(t, c.Members[0], func(p *pkcs11.Ctx, session pkcs11.SessionHandle) {
 		var template []*pkcs11.Attribute
 		for attribute, v := range map[uint]any{
 			pkcs11.CKA_CLASS: pkcs11.CKO_SECRET_KEY, pkcs11.CKA_KEY_TYPE: pkcs11.CKK_GENERIC_SECRET, pkcs11.CKA_VALUE: value,
@@ -84,14 +84,14 @@ func TestSealingKey(t *testing.T) {
 	})
 	adopt := hsmstore.AdoptSpec{Name: "adopted", Purpose: audit.PurposeSealing, Algorithm: keyalg.HMAC256, Member: "m1", Label: "theirs",
 		AcceptWeak: []string{"DECRYPT=true", "MODIFIABLE=true", "UNWRAP=true"}, DryRun: true}
-	report, err := c.store.Lifecycle.Adopt(ctx, nil, adopt)
+	report, err := c.Store.Lifecycle.Adopt(ctx, nil, adopt)
 	if adopt.DryRun = false; err == nil {
-		_, err = c.store.Lifecycle.Adopt(ctx, granting(report.Act), adopt)
+		_, err = c.Store.Lifecycle.Adopt(ctx, granting(report.Act), adopt)
 	}
-	if err != nil || !bytes.Equal(derive(t, c.key(t, "adopted")), hmacOf(value, sealMessage)) {
+	if err != nil || !bytes.Equal(derive(t, c.Key(t, "adopted")), hmacOf(value, sealMessage)) {
 		t.Errorf("the adopted key: %v", err)
 	}
-	if drift, err := c.store.Drift.Verify(ctx); err != nil || len(drift.Findings) > 0 {
+	if drift, err := c.Store.Drift.Verify(ctx); err != nil || len(drift.Findings) > 0 {
 		t.Errorf("%+v, %v", drift, err)
 	}
 }
@@ -99,7 +99,7 @@ func TestSealingKey(t *testing.T) {
 func TestSealingKeyInVendorCluster(t *testing.T) {
 	f, _ := vendor(t, 4)
 	spec := hsmstore.KeySpec{Name: "orders", Purpose: audit.PurposeSealing, Algorithm: keyalg.HMAC256}
-	k, err := f.store.Lifecycle.GenerateKey(t.Context(), granting(spec.Act()), spec)
+	k, err := f.Store.Lifecycle.GenerateKey(t.Context(), granting(spec.Act()), spec)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -113,18 +113,18 @@ func TestSealingKeyInVendorCluster(t *testing.T) {
 func TestSealingBatches(t *testing.T) {
 	f := newFaulty(t, func(c *hsmstore.Config) { c.SignTimeout = await.Patience })
 	spec := hsmstore.KeySpec{Name: "orders", Purpose: audit.PurposeSealing, Algorithm: keyalg.HMAC256}
-	k, err := f.store.Lifecycle.GenerateKey(t.Context(), granting(spec.Act()), spec)
+	k, err := f.Store.Lifecycle.GenerateKey(t.Context(), granting(spec.Act()), spec)
 	must(err)
 	const n = 8
 	requests := func() (records int) {
 		uses := slices.Repeat([]gather.Use{{Message: sealMessage, Action: "open"}}, n)
 		got, err := new(gather.Gatherer).DoTogether(t.Context(), gather.Lane{Key: k, Op: audit.OpSeal}, uses)
 		must(err)
-		for _, m := range f.members {
+		for _, m := range f.Members {
 			all, err := journal.Read(m.JournalPath)
 			must(err)
 			for _, r := range all {
-				if r.Kind == journal.KindIntent && r.Number == f.db.leaf(got[0].Done).Closes {
+				if r.Kind == journal.KindIntent && r.Number == f.DB.Leaf(got[0].Done).Closes {
 					records++
 				}
 			}
@@ -136,11 +136,11 @@ func TestSealingBatches(t *testing.T) {
 	await.Until(t, "each message is sent alone", func() bool { return requests() >= n })
 	f.ctl["m1"].SetLatency(0)
 
-	tally, err := verify.ReadTally(t.Context(), f.db, f.db.size())
+	tally, err := verify.ReadTally(t.Context(), f.DB, f.DB.Size())
 	must(err)
-	keys := f.db.keys()
+	keys := f.DB.Keys()
 	id := keys[slices.IndexFunc(keys, func(r hsmstore.KeyRecord) bool { return r.Name == "orders" })].ID
-	for _, m := range f.store.Members() {
+	for _, m := range f.Store.Members() {
 		compare := func() verify.Comparison {
 			count := verify.SignatureCount{Token: m.Serial, Key: k.SPKIHash(), Count: f.ctl[m.Name].Signatures(id[:]), To: time.Now()}
 			return tally.Compare(count, noJournals{}, 0)
@@ -150,7 +150,7 @@ func TestSealingBatches(t *testing.T) {
 			t.Error(c)
 		}
 		for range 3 {
-			_, err := f.store.SignOn(t.Context(), k, m.Name, 7, sealMessage)
+			_, err := f.Store.SignOn(t.Context(), k, m.Name, 7, sealMessage)
 			must(err)
 		}
 		if c := compare(); !c.Surplus {

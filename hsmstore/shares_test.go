@@ -14,17 +14,18 @@ import (
 	"chancery/admin"
 	"chancery/audit"
 	"chancery/hsmstore"
+	"chancery/hsmstore/internal/storetest"
 	"chancery/hsmstore/record"
 	"chancery/test/kit/await"
 )
 
 // sharesOf reads share sets as a database would.
-type sharesOf struct{ db *memory }
+type sharesOf struct{ DB *storetest.Memory }
 
 func (s sharesOf) Shares(_ context.Context, member string, of hsmstore.PINOf) (current, next *hsmstore.ShareSet, _ error) {
-	s.db.mu.Lock()
-	defer s.db.mu.Unlock()
-	for _, p := range s.db.applied {
+	s.DB.Mu.Lock()
+	defer s.DB.Mu.Unlock()
+	for _, p := range s.DB.Applied {
 		if p, ok := p.(record.PutShares); ok && p.Set.Member == member && p.Set.Of == of {
 			set := p.Set
 			if p.Current {
@@ -66,7 +67,7 @@ func (c *cluster) collecting(t testing.TB, member string) hsmstore.Collection {
 	t.Helper()
 	var found hsmstore.Collection
 	await.Until(t, "a ceremony of member "+member+" collects shares", func() bool {
-		for _, one := range c.store.Custody.Collecting() {
+		for _, one := range c.Store.Custody.Collecting() {
 			if one.Member == member {
 				found = one
 				return true
@@ -83,32 +84,32 @@ func TestSplitSOPIN(t *testing.T) {
 	c := copyCluster(t)
 	keys, officers := people(t, 3)
 	change := func(cfg *hsmstore.Config) {
-		cfg.Shares, cfg.Rosters = sharesOf{c.db}, rosterOf(officers)
+		cfg.Shares, cfg.Rosters = sharesOf{c.DB}, rosterOf(officers)
 	}
-	stop, err := c.open(t.Context(), change)
+	stop, err := c.Open(t.Context(), change)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := c.store.Custody.SplitSOPIN(t.Context(), nil, "m1", 2); !errors.Is(err, admin.ErrNotGranted) {
+	if err := c.Store.Custody.SplitSOPIN(t.Context(), nil, "m1", 2); !errors.Is(err, admin.ErrNotGranted) {
 		t.Errorf("without a grant: %v", err)
 	}
 	for _, m := range []string{"m1", "m2"} {
-		if err := c.store.Custody.SplitSOPIN(t.Context(), granting(admin.RotateSOPINAct(m, 2)), m, 2); err != nil {
+		if err := c.Store.Custody.SplitSOPIN(t.Context(), granting(admin.RotateSOPINAct(m, 2)), m, 2); err != nil {
 			t.Fatal(err)
 		}
-		if err := os.Remove(filepath.Join(c.dir, "hsm", m, "so-pin")); err != nil {
+		if err := os.Remove(filepath.Join(c.Dir, "hsm", m, "so-pin")); err != nil {
 			t.Fatal(err)
 		}
 	}
 	stop()
-	for i := range c.members {
-		c.members[i].SplitSO, c.members[i].SOPIN = true, nil
+	for i := range c.Members {
+		c.Members[i].SplitSO, c.Members[i].SOPIN = true, nil
 	}
-	if stop, err = c.open(t.Context(), change); err != nil {
+	if stop, err = c.Open(t.Context(), change); err != nil {
 		t.Fatal(err)
 	}
 	defer stop()
-	before, _, _ := sharesOf{c.db}.Shares(t.Context(), "m1", hsmstore.PINOfSO)
+	before, _, _ := sharesOf{c.DB}.Shares(t.Context(), "m1", hsmstore.PINOfSO)
 	born := func(name string, give func(one hsmstore.Collection)) error {
 		spec := hsmstore.KeySpec{Name: name, Purpose: audit.PurposeOCSP, Algorithm: "P-256"}
 		ctx, hangUp := context.WithCancel(t.Context())
@@ -125,7 +126,7 @@ func TestSplitSOPIN(t *testing.T) {
 			})
 		}
 		defer wg.Wait()
-		_, err := c.store.Lifecycle.GenerateKey(ctx, granting(spec.Act()), spec)
+		_, err := c.Store.Lifecycle.GenerateKey(ctx, granting(spec.Act()), spec)
 		return err
 	}
 	give := func(one hsmstore.Collection, k *admin.OfficerKey, set hsmstore.ShareSet) error {
@@ -133,7 +134,7 @@ func TestSplitSOPIN(t *testing.T) {
 		if err != nil {
 			return err
 		}
-		return c.store.Custody.GiveShare(t.Context(), one.ID, k.Name, set.ID, box)
+		return c.Store.Custody.GiveShare(t.Context(), one.ID, k.Name, set.ID, box)
 	}
 	err = born("shared", func(one hsmstore.Collection) {
 		set := one.Sets[0]
@@ -143,7 +144,7 @@ func TestSplitSOPIN(t *testing.T) {
 			t.Error(err)
 		}
 		for what, box := range map[string][]byte{"forged": forged, "garbage": []byte("x")} {
-			if err := c.store.Custody.GiveShare(t.Context(), one.ID, "officer-1", set.ID, box); !errors.Is(err, hsmstore.ErrRefused) {
+			if err := c.Store.Custody.GiveShare(t.Context(), one.ID, "officer-1", set.ID, box); !errors.Is(err, hsmstore.ErrRefused) {
 				t.Errorf("a %s share: %v", what, err)
 			}
 		}
@@ -156,10 +157,10 @@ func TestSplitSOPIN(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := once(t.Context(), c.key(t, "issuing"), issue(t, nil)); err != nil {
+	if err := once(t.Context(), c.Key(t, "issuing"), issue(t, nil)); err != nil {
 		t.Error(err)
 	}
-	after, _, _ := sharesOf{c.db}.Shares(t.Context(), "m1", hsmstore.PINOfSO)
+	after, _, _ := sharesOf{c.DB}.Shares(t.Context(), "m1", hsmstore.PINOfSO)
 	if before.ID == after.ID {
 		t.Error("the SO PIN was not changed after its use")
 	}
@@ -179,18 +180,18 @@ func TestSplitSOPIN(t *testing.T) {
 	}
 	// A crash came after the new PIN was in force and before it was recorded: both
 	// sets are asked for, and each PIN is tried once.
-	c.db.mu.Lock()
-	for i, p := range c.db.applied {
+	c.DB.Mu.Lock()
+	for i, p := range c.DB.Applied {
 		if p, ok := p.(record.PutShares); ok && p.Current && p.Set.Member == "m1" {
 			last, _, _ := after, 0, 0
 			if p.Set.ID != last.ID && p.Set.ID != before.ID {
 				p.Current = false
-				c.db.applied[i] = p
+				c.DB.Applied[i] = p
 			}
 		}
 	}
-	c.db.mu.Unlock()
-	account := c.members[0].JournalPath + ".mandates"
+	c.DB.Mu.Unlock()
+	account := c.Members[0].JournalPath + ".mandates"
 	text, err := os.ReadFile(account)
 	must(err)
 	lines := strings.SplitAfter(strings.TrimSuffix(string(text), "\n"), "\n")
@@ -198,7 +199,7 @@ func TestSplitSOPIN(t *testing.T) {
 		t.Fatalf("the account ends with %q", lines[len(lines)-1])
 	}
 	must(os.WriteFile(account, []byte(strings.Join(lines[:len(lines)-1], "")), 0o600))
-	crashed := len(c.db.applied)
+	crashed := len(c.DB.Applied)
 	err = born("after-crash", func(one hsmstore.Collection) {
 		if one.Member == "m1" && len(one.Sets) != 2 {
 			t.Errorf("%d sets of m1", len(one.Sets))
@@ -216,24 +217,24 @@ func TestSplitSOPIN(t *testing.T) {
 	}
 	// What was found to be in force was on record before another was drawn: two crashes in a
 	// row lose nothing.
-	c.db.mu.Lock()
+	c.DB.Mu.Lock()
 	var order []bool
-	for _, p := range c.db.applied[crashed:] {
+	for _, p := range c.DB.Applied[crashed:] {
 		if p, ok := p.(record.PutShares); ok && p.Set.Member == "m1" {
 			order = append(order, p.Current)
 		}
 	}
-	c.db.mu.Unlock()
+	c.DB.Mu.Unlock()
 	if !slices.Equal(order, []bool{true, false, true}) {
 		t.Errorf("sets of m1 were stored as current: %v", order)
 	}
 	// A set that someone wrote to the database is not asked for: nobody types a wrong PIN.
-	c.db.mu.Lock()
+	c.DB.Mu.Lock()
 	forged := *after
 	forged.ID = "forged"
-	c.db.applied = append(c.db.applied, record.PutShares{Set: forged, Current: true})
-	c.db.mu.Unlock()
-	if err := c.store.Custody.SplitSOPIN(t.Context(), granting(admin.RotateSOPINAct("m1", 2)), "m1", 2); !errors.Is(err,
+	c.DB.Applied = append(c.DB.Applied, record.PutShares{Set: forged, Current: true})
+	c.DB.Mu.Unlock()
+	if err := c.Store.Custody.SplitSOPIN(t.Context(), granting(admin.RotateSOPINAct("m1", 2)), "m1", 2); !errors.Is(err,
 		admin.ErrNotGranted) || !strings.Contains(err.Error(), "not those that were made") {
 		t.Errorf("ATTACK WORKED: a ceremony takes shares of a forged set: %v", err)
 	}
@@ -244,32 +245,32 @@ func TestShareOfWhoHangsUp(t *testing.T) {
 	c := copyCluster(t)
 	keys, officers := people(t, 3)
 	change := func(cfg *hsmstore.Config) {
-		cfg.Shares, cfg.Rosters = sharesOf{c.db}, rosterOf(officers)
+		cfg.Shares, cfg.Rosters = sharesOf{c.DB}, rosterOf(officers)
 	}
-	stop, err := c.open(t.Context(), change)
+	stop, err := c.Open(t.Context(), change)
 	must(err)
-	must(c.store.Custody.SplitSOPIN(t.Context(), granting(admin.RotateSOPINAct("m1", 2)), "m1", 2))
+	must(c.Store.Custody.SplitSOPIN(t.Context(), granting(admin.RotateSOPINAct("m1", 2)), "m1", 2))
 	stop()
-	c.members[0].SplitSO, c.members[0].SOPIN = true, nil
-	stop, err = c.open(t.Context(), change)
+	c.Members[0].SplitSO, c.Members[0].SOPIN = true, nil
+	stop, err = c.Open(t.Context(), change)
 	must(err)
 	defer stop()
 	done := make(chan error, 1)
 	go func() {
 		spec := hsmstore.KeySpec{Name: "x", Purpose: audit.PurposeOCSP, Algorithm: "P-256"}
-		_, err := c.store.Lifecycle.GenerateKey(t.Context(), granting(spec.Act()), spec)
+		_, err := c.Store.Lifecycle.GenerateKey(t.Context(), granting(spec.Act()), spec)
 		done <- err
 	}()
 	one := c.collecting(t, "m1")
 	gone, cut := context.WithCancel(t.Context())
 	cut()
-	if err := c.store.Custody.GiveShare(gone, one.ID, "nobody", "none", []byte("x")); !errors.Is(err, hsmstore.ErrRefused) {
+	if err := c.Store.Custody.GiveShare(gone, one.ID, "nobody", "none", []byte("x")); !errors.Is(err, hsmstore.ErrRefused) {
 		t.Errorf("garbage: %v", err)
 	}
 	for _, k := range keys[:2] {
 		box, err := one.Sets[0].OpenFor(k, one.Key)
 		must(err)
-		must(c.store.Custody.GiveShare(gone, one.ID, k.Name, one.Sets[0].ID, box))
+		must(c.Store.Custody.GiveShare(gone, one.ID, k.Name, one.Sets[0].ID, box))
 	}
 	if err := <-done; err != nil {
 		t.Error(err)

@@ -71,7 +71,7 @@ func lookAt(t *testing.T, p *pkcs11.Ctx, session pkcs11.SessionHandle, fn func(g
 // transport key.
 func TestObjectsOnTokens(t *testing.T) {
 	c := copyCluster(t)
-	for _, m := range c.members {
+	for _, m := range c.Members {
 		private, public := map[string]bool{}, map[string]bool{}
 		look(t, m, func(get func(uint) []byte, class uint) {
 			label := string(get(pkcs11.CKA_LABEL))
@@ -110,8 +110,8 @@ func TestObjectsOnTokens(t *testing.T) {
 func TestGenerateNeedsGrant(t *testing.T) {
 	c := newCluster(t)
 	spec := hsmstore.KeySpec{Name: "late", Purpose: audit.PurposeOCSP, Algorithm: "P-256"}
-	size := c.db.size()
-	if _, err := c.store.Lifecycle.GenerateKey(t.Context(), nil, spec); !errors.Is(err, admin.ErrNotGranted) {
+	size := c.DB.Size()
+	if _, err := c.Store.Lifecycle.GenerateKey(t.Context(), nil, spec); !errors.Is(err, admin.ErrNotGranted) {
 		t.Errorf("without a grant: %v", err)
 	}
 	grant := func(acts ...string) *admin.Grant { // as if of officers
@@ -119,10 +119,10 @@ func TestGenerateNeedsGrant(t *testing.T) {
 		must(err)
 		return g
 	}
-	if _, err := c.store.Lifecycle.GenerateKey(t.Context(), grant(ocspSpec.Act()), spec); !errors.Is(err, admin.ErrNotGranted) {
+	if _, err := c.Store.Lifecycle.GenerateKey(t.Context(), grant(ocspSpec.Act()), spec); !errors.Is(err, admin.ErrNotGranted) {
 		t.Errorf("with a grant for another key: %v", err)
 	}
-	if _, err := c.store.Lifecycle.GenerateKey(t.Context(), grant(ocspSpec.Act()), ocspSpec); !errors.Is(err, audit.ErrExists) {
+	if _, err := c.Store.Lifecycle.GenerateKey(t.Context(), grant(ocspSpec.Act()), ocspSpec); !errors.Is(err, audit.ErrExists) {
 		t.Errorf("a name that is taken: %v", err)
 	}
 	for what, bad := range map[string]hsmstore.KeySpec{
@@ -132,14 +132,14 @@ func TestGenerateNeedsGrant(t *testing.T) {
 		"name with a colon":       {Name: "x:y", Purpose: audit.PurposeOCSP, Algorithm: "P-256"},
 		"member that is not here": {Name: "x", Purpose: audit.PurposeOCSP, Algorithm: "P-256", Members: []string{"m9"}},
 	} {
-		if _, err := c.store.Lifecycle.GenerateKey(t.Context(), grant(bad.Act()), bad); err == nil {
+		if _, err := c.Store.Lifecycle.GenerateKey(t.Context(), grant(bad.Act()), bad); err == nil {
 			t.Errorf("%s: a key was generated", what)
 		}
 	}
-	if c.db.size() != size {
+	if c.DB.Size() != size {
 		t.Error("leaves were written")
 	}
-	if _, err := c.store.Key("nobody"); !errors.Is(err, hsmstore.ErrNoKey) {
+	if _, err := c.Store.Key("nobody"); !errors.Is(err, hsmstore.ErrNoKey) {
 		t.Errorf("unknown key: %v", err)
 	}
 }
@@ -147,42 +147,42 @@ func TestGenerateNeedsGrant(t *testing.T) {
 // A ceremony that a crash interrupted after the generation is resumed: the key is copied, proved and then usable.
 func TestUnfinishedKeyIsTakenUp(t *testing.T) {
 	c := copyCluster(t)
-	stop, err := c.open(t.Context(), func(cfg *hsmstore.Config) { cfg.Members, cfg.Enrolled = cfg.Members[:1], nil })
+	stop, err := c.Open(t.Context(), func(cfg *hsmstore.Config) { cfg.Members, cfg.Enrolled = cfg.Members[:1], nil })
 	if err != nil {
 		t.Fatal(err)
 	}
 	spec := hsmstore.KeySpec{Name: "late", Purpose: audit.PurposeOCSP, Algorithm: "P-384"}
 	g, err := admin.Genesis(audit.Head{}, []string{spec.Act()})
 	must(err)
-	if _, err = c.store.Lifecycle.GenerateKey(t.Context(), g, spec); err != nil {
+	if _, err = c.Store.Lifecycle.GenerateKey(t.Context(), g, spec); err != nil {
 		t.Fatal(err)
 	}
 	stop()
 	// The database forgets the proof: as if the process had died before it.
-	for i, p := range slices.Backward(c.db.applied) {
+	for i, p := range slices.Backward(c.DB.Applied) {
 		if _, last := p.(record.SetKeyState); last {
-			c.db.applied = slices.Delete(c.db.applied, i, i+1)
+			c.DB.Applied = slices.Delete(c.DB.Applied, i, i+1)
 			break
 		}
 	}
-	if stop, err = c.open(t.Context()); err != nil {
+	if stop, err = c.Open(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 	defer stop()
-	if _, err := c.store.Key("late"); !errors.Is(err, hsmstore.ErrNoKey) {
+	if _, err := c.Store.Key("late"); !errors.Is(err, hsmstore.ErrNoKey) {
 		t.Fatalf("an unproved key was given out: %v", err)
 	}
-	if c.store.Bootstrap.ActDone(spec.Act()) || !c.store.Bootstrap.ActDone(ocspSpec.Act()) {
+	if c.Store.Bootstrap.ActDone(spec.Act()) || !c.Store.Bootstrap.ActDone(ocspSpec.Act()) {
 		t.Error("ActDone is wrong")
 	}
 	g, err = admin.Genesis(audit.Head{}, []string{spec.Act()})
 	must(err)
-	if _, err = c.store.Lifecycle.GenerateKey(t.Context(), g, spec); err != nil {
+	if _, err = c.Store.Lifecycle.GenerateKey(t.Context(), g, spec); err != nil {
 		t.Fatal(err)
 	}
 	for _, m := range []string{"m1", "m2"} {
-		text := hsmstore.ProofText(c.ledger.ID(), c.key(t, "late").SPKIHash(), c.status(m).Serial, [32]byte{1})
-		if _, err := c.store.SignOn(t.Context(), c.key(t, "late"), m, 1, text); err != nil {
+		text := hsmstore.ProofText(c.Ledger.ID(), c.Key(t, "late").SPKIHash(), c.status(m).Serial, [32]byte{1})
+		if _, err := c.Store.SignOn(t.Context(), c.Key(t, "late"), m, 1, text); err != nil {
 			t.Error(err)
 		}
 	}
@@ -192,8 +192,8 @@ func TestUnfinishedKeyIsTakenUp(t *testing.T) {
 func TestGenesisLeaves(t *testing.T) {
 	c := newCluster(t)
 	count := map[string]int{}
-	for i := range c.db.size() {
-		l := c.db.leaf(i)
+	for i := range c.DB.Size() {
+		l := c.DB.Leaf(i)
 		count[l.Op.String()+"/"+l.Kind.String()]++
 		if l.Op == audit.OpKeyGenerate || l.Op == audit.OpKeyReplicate {
 			list, _ := l.Get(audit.TagAttributes)
@@ -214,12 +214,12 @@ func TestGenesisLeaves(t *testing.T) {
 	if fmt.Sprint(count) != fmt.Sprint(want) {
 		t.Errorf("leaves %v, expected %v", count, want)
 	}
-	for _, k := range c.store.Keys() {
+	for _, k := range c.Store.Keys() {
 		if k.State != hsmstore.KeyUsable || len(k.Ready) != len(k.Members) {
 			t.Errorf("key %s: %+v", k.Name, k)
 		}
 	}
-	if !c.store.Ready() {
+	if !c.Store.Ready() {
 		t.Error("not ready")
 	}
 }
@@ -309,16 +309,16 @@ func TestWeakKeysAreRefused(t *testing.T) {
 		{"chancery:ocsp:good", nil},
 	} {
 		rec := hsmstore.KeyRecord{ID: [16]byte{byte(i + 1)}, Name: fmt.Sprintf("planted-%d", i), Purpose: audit.PurposeOCSP}
-		recs = append(recs, plant(t, c.members[0], tc.label, rec, tc.change))
+		recs = append(recs, plant(t, c.Members[0], tc.label, rec, tc.change))
 	}
-	stop, err := c.open(t.Context(), func(cfg *hsmstore.Config) { cfg.Keys = append(cfg.Keys, recs...) })
+	stop, err := c.Open(t.Context(), func(cfg *hsmstore.Config) { cfg.Keys = append(cfg.Keys, recs...) })
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer stop()
 	req := hsmstore.SignRequest{Op: audit.OpOCSP, Message: responseData(t, ocsp.Good)}
 	for i, r := range recs {
-		err := once(t.Context(), c.key(t, r.Name), req)
+		err := once(t.Context(), c.Key(t, r.Name), req)
 		if good := i == len(recs)-1; good && err != nil || !good && !errors.Is(err, hsmstore.ErrUnavailable) {
 			t.Errorf("key %d: %v", i, err)
 		}
@@ -329,20 +329,20 @@ func TestWeakKeysAreRefused(t *testing.T) {
 // from it.
 func TestDatabaseCannotChangePurpose(t *testing.T) {
 	c := copyCluster(t)
-	rec := plant(t, c.members[0],
+	rec := plant(t, c.Members[0],
 		"chancery:document:d", hsmstore.KeyRecord{ID: [16]byte{1}, Name: "turned", Purpose: audit.PurposeIssuer}, nil)
 	rec.Subject = name("Issuing CA")
-	other := plant(t, c.members[0], "chancery:issuer:o", hsmstore.KeyRecord{
+	other := plant(t, c.Members[0], "chancery:issuer:o", hsmstore.KeyRecord{
 		ID: [16]byte{2}, Name: "renamed", Purpose: audit.PurposeIssuer, Subject: name("Other CA"),
 	}, nil)
 	other.Subject = name("Issuing CA")
-	stop, err := c.open(t.Context(), func(cfg *hsmstore.Config) { cfg.Keys = append(cfg.Keys, rec, other) })
+	stop, err := c.Open(t.Context(), func(cfg *hsmstore.Config) { cfg.Keys = append(cfg.Keys, rec, other) })
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer stop()
 	for _, n := range []string{"turned", "renamed"} {
-		op, err := c.key(t, n).Begin(t.Context(), issue(t, nil))
+		op, err := c.Key(t, n).Begin(t.Context(), issue(t, nil))
 		if n == "turned" && errors.Is(err, hsmstore.ErrUnavailable) {
 			continue // its label says something else: no member can use it
 		}
@@ -352,8 +352,8 @@ func TestDatabaseCannotChangePurpose(t *testing.T) {
 		if _, err := op.SignMessage(nil, op.Message(), crypto.SHA256); !errors.Is(err, hsmstore.ErrRefused) {
 			t.Errorf("%s: %v", n, err)
 		}
-		if err := op.Close(); err != nil || c.db.closing(op.Index()) != audit.KindFailed {
-			t.Errorf("%s: closed as %v: %v", n, c.db.closing(op.Index()), err)
+		if err := op.Close(); err != nil || c.DB.Closing(op.Index()) != audit.KindFailed {
+			t.Errorf("%s: closed as %v: %v", n, c.DB.Closing(op.Index()), err)
 		}
 	}
 }
@@ -361,36 +361,36 @@ func TestDatabaseCannotChangePurpose(t *testing.T) {
 // A genesis that a crash interrupted right after leaf 0 is finished by the next start, under the same grant.
 func TestResumeGenesis(t *testing.T) {
 	c := copyCluster(t)
-	c.db.leaves, c.db.applied = c.db.leaves[:1], c.db.applied[:2]
-	c.db.head = audit.Head{Size: 1, Range: []tlog.Hash{audit.LeafHash(c.db.leaves[0])}}
-	stop, err := c.open(t.Context())
+	c.DB.StoredLeaves, c.DB.Applied = c.DB.StoredLeaves[:1], c.DB.Applied[:2]
+	c.DB.StoredHead = audit.Head{Size: 1, Range: []tlog.Hash{audit.LeafHash(c.DB.StoredLeaves[0])}}
+	stop, err := c.Open(t.Context())
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer stop()
-	if _, err := c.store.CheckpointSigner().SignCheckpoint(t.Context(), checkpoint(c.ledger.Origin(), 2, 1)); !errors.Is(err,
+	if _, err := c.Store.CheckpointSigner().SignCheckpoint(t.Context(), checkpoint(c.Ledger.Origin(), 2, 1)); !errors.Is(err,
 		hsmstore.ErrNoKey) {
 		t.Errorf("the checkpoint key is usable before its proof: %v", err)
 	}
-	grant, err := admin.ResumeGenesis(c.db.leaf(0), c.store.Bootstrap.ActDone)
+	grant, err := admin.ResumeGenesis(c.DB.Leaf(0), c.Store.Bootstrap.ActDone)
 	must(err)
-	if err := c.store.Bootstrap.ResumeGenesis(t.Context(), grant); err != nil {
+	if err := c.Store.Bootstrap.ResumeGenesis(t.Context(), grant); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := c.store.Lifecycle.GenerateKey(t.Context(), grant, issuerSpec); err != nil {
+	if _, err := c.Store.Lifecycle.GenerateKey(t.Context(), grant, issuerSpec); err != nil {
 		t.Fatal(err)
 	}
-	if err := once(t.Context(), c.key(t, "issuing"), issue(t, nil)); err != nil {
+	if err := once(t.Context(), c.Key(t, "issuing"), issue(t, nil)); err != nil {
 		t.Error(err)
 	}
-	if _, err := c.store.CheckpointSigner().SignCheckpoint(t.Context(), checkpoint(c.ledger.Origin(), 3, 1)); err != nil {
+	if _, err := c.Store.CheckpointSigner().SignCheckpoint(t.Context(), checkpoint(c.Ledger.Origin(), 3, 1)); err != nil {
 		t.Error(err)
 	}
-	c.store.ProbeNow(t.Context())
-	if n := c.store.TakeCounts(); n[0].Probes != 1 || n[1].Probes != 1 {
+	c.Store.ProbeNow(t.Context())
+	if n := c.Store.TakeCounts(); n[0].Probes != 1 || n[1].Probes != 1 {
 		t.Errorf("probes: %+v", n)
 	}
-	if again, err := admin.ResumeGenesis(c.db.leaf(0), c.store.Bootstrap.ActDone); err != nil || again.Spend(issuerSpec.Act()) == nil {
+	if again, err := admin.ResumeGenesis(c.DB.Leaf(0), c.Store.Bootstrap.ActDone); err != nil || again.Spend(issuerSpec.Act()) == nil {
 		t.Errorf("a birth was granted twice (%v)", err)
 	}
 }

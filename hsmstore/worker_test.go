@@ -58,10 +58,10 @@ func otherAlgorithm(t *testing.T) []byte {
 func TestAttack_HSM_07_08_WorkerPolicy(t *testing.T) {
 	c := newCluster(t)
 	ctx := t.Context()
-	origin, serial := c.ledger.Origin(), c.store.Members()[0].Serial
+	origin, serial := c.Ledger.Origin(), c.Store.Members()[0].Serial
 	cert := tbs(t, "Issuing CA", newSerial())
 	proof := func(key string, ledger audit.LedgerID, serial string) []byte {
-		return hsmstore.ProofText(ledger, c.key(t, key).SPKIHash(), serial, [32]byte{7})
+		return hsmstore.ProofText(ledger, c.Key(t, key).SPKIHash(), serial, [32]byte{7})
 	}
 	digest := sha256.Sum256(cert)
 	random := make([]byte, 300)
@@ -79,18 +79,18 @@ func TestAttack_HSM_07_08_WorkerPolicy(t *testing.T) {
 		{"ResponseData unknown", "ocsp", responseData(t, ocsp.Unknown), true},
 		{"signed attributes", "document", attributes(oidData, 32), true},
 		{"signed attributes of a TSTInfo", "tsa", attributes(oidTSTInfo, 32), true},
-		{"key proof", "issuing", proof("issuing", c.ledger.ID(), serial), true},
+		{"key proof", "issuing", proof("issuing", c.Ledger.ID(), serial), true},
 
-		{"CertificationRequestInfo", "issuing", requestInfo("Issuing CA", c.key(t, "issuing").SPKI()), true},
-		{"CertificationRequestInfo under another name", "issuing", requestInfo("Root CA", c.key(t, "issuing").SPKI()), false},
-		{"CertificationRequestInfo for another key", "issuing", requestInfo("Issuing CA", c.key(t, "root").SPKI()), false},
+		{"CertificationRequestInfo", "issuing", requestInfo("Issuing CA", c.Key(t, "issuing").SPKI()), true},
+		{"CertificationRequestInfo under another name", "issuing", requestInfo("Root CA", c.Key(t, "issuing").SPKI()), false},
+		{"CertificationRequestInfo for another key", "issuing", requestInfo("Issuing CA", c.Key(t, "root").SPKI()), false},
 		{"CertificationRequestInfo with an attribute", "issuing",
-			requestInfo("Issuing CA", c.key(t, "issuing").SPKI(), contentType(oidData)), false},
+			requestInfo("Issuing CA", c.Key(t, "issuing").SPKI(), contentType(oidData)), false},
 		{"CertificationRequestInfo with trailing bytes", "issuing",
-			append(requestInfo("Issuing CA", c.key(t, "issuing").SPKI()), 0), false},
-		{"CertificationRequestInfo of a document key", "document", requestInfo("Issuing CA", c.key(t, "document").SPKI()), true},
+			append(requestInfo("Issuing CA", c.Key(t, "issuing").SPKI()), 0), false},
+		{"CertificationRequestInfo of a document key", "document", requestInfo("Issuing CA", c.Key(t, "document").SPKI()), true},
 		{"CertificationRequestInfo for another key, of a document key", "document",
-			requestInfo("Issuing CA", c.key(t, "issuing").SPKI()), false},
+			requestInfo("Issuing CA", c.Key(t, "issuing").SPKI()), false},
 		{"bare digest", "issuing", digest[:], false},
 		{"empty", "issuing", nil, false},
 		{"random bytes", "issuing", random, false},
@@ -117,19 +117,19 @@ func TestAttack_HSM_07_08_WorkerPolicy(t *testing.T) {
 		{"two content types", "document", set(contentType(oidData), contentType(oidTSTInfo), messageDigest(32)), false},
 		{"attributes out of order", "document", reversed(contentType(oidData), messageDigest(32)), false},
 		{"key proof of another ledger", "issuing", proof("issuing", audit.LedgerID{9}, serial), false},
-		{"key proof of another key", "issuing", proof("root", c.ledger.ID(), serial), false},
-		{"key proof of another token", "issuing", proof("issuing", c.ledger.ID(), "0000000000000000"), false},
+		{"key proof of another key", "issuing", proof("root", c.Ledger.ID(), serial), false},
+		{"key proof of another token", "issuing", proof("issuing", c.Ledger.ID(), "0000000000000000"), false},
 		{"checkpoint under a CA key", "issuing", checkpoint(origin, 1, 1), false},
 		{"TBSCertificate under the checkpoint key", "checkpoint-m1", cert, false},
 	} {
 		t.Run(tc.key+"/"+tc.what, func(t *testing.T) {
-			_, err := c.store.SignOn(ctx, c.key(t, tc.key), "m1", 3, tc.message)
+			_, err := c.Store.SignOn(ctx, c.Key(t, tc.key), "m1", 3, tc.message)
 			if tc.ok && err != nil || !tc.ok && !errors.Is(err, hsmstore.ErrRefused) {
 				t.Errorf("ok=%t: %v", tc.ok, err)
 			}
 		})
 	}
-	for _, m := range c.store.Members() {
+	for _, m := range c.Store.Members() {
 		if m.State != hsmstore.Up || m.Starts != 1 {
 			t.Errorf("a refusal harmed member %s: %+v", m.Name, m)
 		}
@@ -157,11 +157,11 @@ func reversed(a, b []byte) []byte {
 // Everything but checkpoints and probes needs an intent.
 func TestWorkerDemandsIntent(t *testing.T) {
 	c := newCluster(t)
-	_, err := c.store.SignExempt(t.Context(), c.key(t, "issuing"), tbs(t, "Issuing CA", newSerial()))
+	_, err := c.Store.SignExempt(t.Context(), c.Key(t, "issuing"), tbs(t, "Issuing CA", newSerial()))
 	if !errors.Is(err, hsmstore.ErrRefused) {
 		t.Errorf("certificate without an intent: %v", err)
 	}
-	_, err = c.store.SignOn(t.Context(), c.key(t, "checkpoint-m1"), "m1", 3, checkpoint(c.ledger.Origin(), 5, 1))
+	_, err = c.Store.SignOn(t.Context(), c.Key(t, "checkpoint-m1"), "m1", 3, checkpoint(c.Ledger.Origin(), 5, 1))
 	if !errors.Is(err, hsmstore.ErrRefused) {
 		t.Errorf("checkpoint with an intent: %v", err)
 	}
@@ -172,10 +172,10 @@ func TestWorkerDemandsIntent(t *testing.T) {
 func TestCheckpointsGrow(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t, patient, func(cfg *hsmstore.Config) { cfg.Members = cfg.Members[:1] })
-	k, origin := c.key(t, "checkpoint-m1"), c.ledger.Origin()
+	k, origin := c.Key(t, "checkpoint-m1"), c.Ledger.Origin()
 	sign := func(body []byte, ok bool) {
 		t.Helper()
-		if _, err := c.store.SignExempt(t.Context(), k, body); ok && err != nil || !ok && !errors.Is(err, hsmstore.ErrRefused) {
+		if _, err := c.Store.SignExempt(t.Context(), k, body); ok && err != nil || !ok && !errors.Is(err, hsmstore.ErrRefused) {
 			t.Errorf("%q: ok=%t: %v", body, ok, err)
 		}
 	}
@@ -189,39 +189,39 @@ func TestCheckpointsGrow(t *testing.T) {
 	for range 5000 { // further back than one look into the journal
 		sign(checkpoint(origin, 12, 1), true)
 	}
-	if err := once(t.Context(), c.key(t, "issuing"), issue(t, nil)); err != nil {
+	if err := once(t.Context(), c.Key(t, "issuing"), issue(t, nil)); err != nil {
 		t.Fatal(err)
 	}
 	c.kill(t, "m1")
 	sign(checkpoint(origin, 11, 1), false)
 	sign(checkpoint(origin, 12, 2), false)
 	sign(checkpoint(origin, 13, 1), true)
-	counts := c.store.TakeCounts()
+	counts := c.Store.TakeCounts()
 	if n := counts[0].Checkpoints; n < 5000 {
 		t.Errorf("%d checkpoints counted", n)
 	}
-	if again := c.store.TakeCounts(); again[0].Checkpoints != 0 {
+	if again := c.Store.TakeCounts(); again[0].Checkpoints != 0 {
 		t.Errorf("counts were not taken: %+v", again)
 	}
 }
 
 func TestProbe(t *testing.T) {
 	c := newCluster(t)
-	c.store.TakeCounts() // the probe that each start begins with
-	c.store.ProbeNow(t.Context())
-	for _, n := range c.store.TakeCounts() {
+	c.Store.TakeCounts() // the probe that each start begins with
+	c.Store.ProbeNow(t.Context())
+	for _, n := range c.Store.TakeCounts() {
 		if n.Probes != 1 {
 			t.Errorf("member %s: %d probes", n.Member, n.Probes)
 		}
 	}
-	k := c.store.AnyKey(hsmstore.ProbeKeyName("m1"))
+	k := c.Store.AnyKey(hsmstore.ProbeKeyName("m1"))
 	for what, text := range map[string][]byte{"other token": hsmstore.ProbeText("1"), "certificate": tbs(t, "Issuing CA", newSerial())} {
-		if _, err := c.store.SignExempt(t.Context(), k, text); !errors.Is(err, hsmstore.ErrRefused) {
+		if _, err := c.Store.SignExempt(t.Context(), k, text); !errors.Is(err, hsmstore.ErrRefused) {
 			t.Errorf("%s: %v", what, err)
 		}
 	}
-	c.store.HourlyCounts(t.Context())
-	last := c.db.leaf(c.db.size() - 1)
+	c.Store.HourlyCounts(t.Context())
+	last := c.DB.Leaf(c.DB.Size() - 1)
 	list, _ := last.Get(audit.TagCounts)
 	items, err := audit.ParseList(list)
 	if err != nil || last.Op != audit.OpCounts || len(items) != 8 || string(items[0]) != "m1" || len(items[3]) != 32 {
@@ -232,16 +232,16 @@ func TestProbe(t *testing.T) {
 // The worker's journal reports what was signed, also what the store hid.
 func TestJournal(t *testing.T) {
 	c := newCluster(t, func(cfg *hsmstore.Config) { cfg.Members = cfg.Members[:1] })
-	path := c.members[0].JournalPath
+	path := c.Members[0].JournalPath
 	before, err := journal.Read(path)
 	if err != nil {
 		t.Fatal(err)
 	}
-	k, cert := c.key(t, "issuing"), tbs(t, "Issuing CA", newSerial())
-	if _, err := c.store.SignRaw(t.Context(), k, 4711, cert); err != nil {
+	k, cert := c.Key(t, "issuing"), tbs(t, "Issuing CA", newSerial())
+	if _, err := c.Store.SignRaw(t.Context(), k, 4711, cert); err != nil {
 		t.Fatal(err)
 	}
-	_, _ = c.store.SignRaw(t.Context(), k, 4712, []byte("refused"))
+	_, _ = c.Store.SignRaw(t.Context(), k, 4712, []byte("refused"))
 	after, err := journal.Read(path)
 	if err != nil {
 		t.Fatal(err)

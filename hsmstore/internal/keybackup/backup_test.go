@@ -1,0 +1,285 @@
+package keybackup_test
+
+import (
+	"errors"
+	"os"
+	"slices"
+	"strings"
+	"testing"
+
+	"chancery/admin"
+	"chancery/audit"
+	"chancery/hsmstore"
+	"chancery/hsmstore/internal/storetest"
+	"chancery/hsmstore/worker"
+	"chancery/hsmstore/worker/attacktest"
+	"chancery/test/kit/tier"
+)
+
+func TestMain(m *testing.M) {
+	worker.RunIfWorker()
+	code := m.Run()
+	storetest.RemoveTemplate()
+	os.Exit(code)
+}
+
+func withBackups(t *testing.T, names ...string) (*storetest.Cluster, map[string]hsmstore.MemberConfig) {
+	t.Helper()
+	tier.Real(t)
+	return storetest.WithBackups(t, names...)
+}
+
+func must(err error) {
+	if err != nil {
+		panic(err)
+	}
+}
+
+func names(keys []hsmstore.BackupKey) (out []string) {
+	for _, k := range keys {
+		out = append(out, k.Name)
+	}
+	slices.Sort(out)
+	return out
+}
+
+// Existing keys are wrapped by Backup, new ones at generation; each is proved on the recipient, and nothing of a backup helps
+// someone who has all of it and the recipient's PIN.
+func TestBackup(t *testing.T) {
+	c, tokens := withBackups(t, "far", "other")
+	far := tokens["far"]
+	if _, err := c.Store.Backups.Backup(t.Context(), storetest.Granting(admin.BackupAct("far", "x")), "far"); !errors.Is(err,
+		hsmstore.ErrNoRecipient) {
+		t.Errorf("a backup to nobody: %v", err)
+	}
+	if _, err := c.Store.Backups.Designate(t.Context(), storetest.Granting(admin.BackupAct("far", "x")), far); !errors.Is(err,
+		admin.ErrNotGranted) {
+		t.Errorf("designated without a grant: %v", err)
+	}
+	if _, err := c.Store.Backups.InspectRecipient(t.Context(), c.Members[0]); !errors.Is(err, audit.ErrExists) {
+		t.Errorf("a member of the cluster as recipient: %v", err)
+	}
+	rec := c.Designate(t, far)
+	missing, err := c.Store.Backups.MissingBackups(t.Context(), "far")
+	if err != nil || len(missing) != len(storetest.AllSpecs) {
+		t.Fatalf("missing: %v %v", missing, err)
+	}
+	if _, err := c.Store.Backups.Backup(t.Context(), storetest.Granting(admin.BackupAct("other", rec.Serial)), "far"); !errors.Is(err,
+		admin.ErrNotGranted) {
+		t.Errorf("a backup without a grant: %v", err)
+	}
+	before := c.DB.Size()
+	done, err := c.Store.Backups.Backup(t.Context(), storetest.Granting(admin.BackupAct("far", rec.Serial)), "far")
+	if err != nil || len(done) != len(storetest.AllSpecs) {
+		t.Fatalf("backed up %v: %v", done, err)
+	}
+	count := map[audit.Op]int{}
+	for i := before; i < c.DB.Size(); i++ {
+		l := c.DB.Leaf(i)
+		count[l.Op]++
+		if l.Op != audit.OpBackup {
+			continue
+		}
+		recipient, _ := l.Get(audit.TagRecipient)
+		_, subject := l.Hash(audit.TagSubject)
+		if _, ok := l.Hash(audit.TagGrant); !ok || string(recipient) != "far" || !subject {
+			t.Errorf("leaf %d lacks what it should say", i)
+		}
+	}
+	if count[audit.OpBackup] != len(storetest.AllSpecs) || count[audit.OpKeyProof] != 2*len(storetest.AllSpecs) {
+		t.Errorf("leaves: %v", count)
+	}
+	// At generation, EC and RSA.
+	for _, spec := range []hsmstore.KeySpec{
+		{Name: "new-ec", Purpose: audit.PurposeOCSP, Algorithm: "P-384"},
+		{Name: "new-rsa", Purpose: audit.PurposeDocument, Algorithm: "RSA-2048"},
+		{Name: "alone", Purpose: audit.PurposeOCSP, Algorithm: "P-256", Members: []string{"m1"}},
+	} {
+		if _, err := c.Store.Lifecycle.GenerateKey(t.Context(), storetest.Granting(spec.Act()), spec); err != nil {
+			t.Fatal(err)
+		}
+	}
+	keys, err := c.Store.Backups.BackupKeys(t.Context(), "far")
+	want := []string{"document", "issuing", "new-ec", "new-rsa", "ocsp", "root", "tsa"}
+	if err != nil || !slices.Equal(names(keys), want) {
+		t.Fatalf("the backup has %v, not %v: %v", names(keys), want, err)
+	}
+	if missing, err := c.Store.Backups.MissingBackups(t.Context(), "far"); err != nil || len(missing) != 0 {
+		t.Errorf("missing: %v %v", missing, err)
+	}
+	if left := c.Store.Backups.LeftOut(); left["alone"] == "" || left["checkpoint-m1"] == "" || left["issuing"] != "" {
+		t.Errorf("left out: %v", left)
+	}
+	checks, err := c.Store.Backups.VerifyBackup(t.Context(), "far")
+	if err != nil || len(checks) != len(want) {
+		t.Fatalf("verify: %v %v", checks, err)
+	}
+	for _, k := range checks {
+		if !k.OK {
+			t.Errorf("key %s: %s", k.Key, k.Why)
+		}
+	}
+	if open, _ := c.DB.OpenIntents(t.Context(), "n1"); len(open) != 0 {
+		t.Errorf("%d intents stay open", len(open))
+	}
+	// Without a server.
+	checks, err = hsmstore.Rehearse(t.Context(), far, rec, c.Ledger.ID(), keys)
+	if err != nil || slices.ContainsFunc(checks, func(k hsmstore.BackupCheck) bool { return !k.OK }) {
+		t.Errorf("rehearsal: %+v %v", checks, err)
+	}
+	keys[0].Blob = append([]byte(nil), keys[0].Blob...)
+	keys[0].Blob[5] ^= 1
+	keys[1].SPKI = keys[2].SPKI
+	checks, err = hsmstore.Rehearse(t.Context(), far, rec, c.Ledger.ID(), keys)
+	if err != nil || checks[0].OK || checks[1].OK || !checks[2].OK {
+		t.Errorf("rehearsal with damage: %+v %v", checks, err)
+	}
+	keys, _ = c.Store.Backups.BackupKeys(t.Context(), "far")
+	// On another token a backup is useless, whatever it is called.
+	if _, err := hsmstore.Rehearse(t.Context(), tokens["other"], rec, c.Ledger.ID(), keys); !errors.Is(err, hsmstore.ErrToken) {
+		t.Errorf("another token: %v", err)
+	}
+	stranger, err := c.Store.Backups.InspectRecipient(t.Context(), tokens["other"])
+	if err != nil {
+		t.Fatal(err)
+	}
+	forged := rec
+	forged.Serial = stranger.Serial
+	if checks, err := hsmstore.Rehearse(t.Context(), tokens["other"], forged, c.Ledger.ID(), keys); err != nil ||
+		slices.ContainsFunc(checks, func(k hsmstore.BackupCheck) bool { return k.OK }) {
+		t.Errorf("another token took a backup: %+v %v", checks, err)
+	}
+	// A destroyed key is named with the backups that still hold it.
+	k := c.Key(t, "new-ec")
+	report, err := c.Store.Lifecycle.Destroy(t.Context(), storetest.Granting(admin.DestroyKeyAct("new-ec", k.SPKIHash())), "new-ec")
+	if err != nil || !slices.Equal(report.Backups, []string{"far"}) {
+		t.Errorf("destroyed: %+v %v", report, err)
+	}
+	attacktest.AttackBackup(t, far, rec, keys)
+}
+
+// A recipient that is down stops key generation before anything happens; without its designation keys are generated again.
+func TestBackupRecipientAway(t *testing.T) {
+	c, tokens := withBackups(t, "far")
+	rec := c.Designate(t, tokens["far"])
+	far := tokens["far"]
+	delete(tokens, "far")
+	spec := hsmstore.KeySpec{Name: "late", Purpose: audit.PurposeOCSP, Algorithm: "P-256"}
+	grant := storetest.Granting(spec.Act(), admin.RemoveRecipientAct("far", rec.Serial))
+	before := c.DB.Size()
+	_, err := c.Store.Lifecycle.GenerateKey(t.Context(), grant, spec)
+	if !errors.Is(err, hsmstore.ErrUnavailable) || !strings.Contains(err.Error(), "far") || !strings.Contains(err.Error(), "--remove") ||
+		c.DB.Size() != before {
+		t.Fatalf("generated without its backup, or not said well: %v", err)
+	}
+	noSO := far
+	noSO.SOPIN = nil
+	tokens["far"] = noSO
+	if _, err := c.Store.Lifecycle.GenerateKey(t.Context(), grant, spec); !errors.Is(err, hsmstore.ErrPIN) || c.DB.Size() != before {
+		t.Fatalf("generated without the SO PIN of the recipient: %v", err)
+	}
+	delete(tokens, "far")
+	if err := c.Store.Backups.RemoveRecipient(t.Context(), grant, "far"); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := c.Store.Lifecycle.GenerateKey(t.Context(), grant, spec); err != nil {
+		t.Fatal(err)
+	}
+	// Designated again it gets everything again.
+	tokens["far"] = far
+	c.Designate(t, far)
+	if done, err := c.Store.Backups.Backup(t.Context(), storetest.Granting(admin.BackupAct("far", rec.Serial)), "far"); err != nil ||
+		!slices.Contains(done, "late") {
+		t.Errorf("%v %v", done, err)
+	}
+}
+
+// Anyone who has the recipient's user PIN exchanges a KEK, with a twin that decrypts: nothing is ever wrapped to it, as every
+// ceremony makes its own, and the daily proof notices.
+func TestAttack_HSM_BackupKEKExchanged(t *testing.T) {
+	c, tokens := withBackups(t, "far")
+	rec := c.Designate(t, tokens["far"])
+	if _, err := c.Store.Backups.Backup(t.Context(), storetest.Granting(admin.BackupAct("far", rec.Serial)), "far"); err != nil {
+		t.Fatal(err)
+	}
+	seen := map[string]bool{}
+	before, err := c.Store.Backups.BackupKeys(t.Context(), "far")
+	must(err)
+	for _, k := range before {
+		seen[string(k.KEK.CKAID)] = true
+	}
+	attacktest.ExchangeKEK(t, tokens["far"], rec.Serial, before[0].KEK)
+	if checks, err := c.Store.Backups.VerifyBackup(t.Context(), "far"); err == nil || !strings.Contains(err.Error(), "check value") {
+		t.Errorf("nobody noticed: %+v %v", checks, err)
+	}
+	for _, name := range []string{"first", "second"} {
+		spec := hsmstore.KeySpec{Name: name, Purpose: audit.PurposeOCSP, Algorithm: "P-256"}
+		if _, err := c.Store.Lifecycle.GenerateKey(t.Context(), storetest.Granting(spec.Act()), spec); err != nil {
+			t.Fatal(err)
+		}
+		now, err := c.Store.Backups.BackupKeys(t.Context(), "far")
+		must(err)
+		if last := now[len(now)-1]; last.Name != name || seen[string(last.KEK.CKAID)] {
+			t.Errorf("ATTACK WORKED: key %s is wrapped to a KEK that was there before", last.Name)
+		} else {
+			seen[string(last.KEK.CKAID)] = true
+		}
+	}
+}
+
+// A row of the database designates nobody.
+func TestAttack_HSM_RecipientWithoutDesignation(t *testing.T) {
+	c, tokens := withBackups(t, "far", "other")
+	rec := c.Designate(t, tokens["far"])
+	stranger, err := c.Store.Backups.InspectRecipient(t.Context(), tokens["other"])
+	must(err)
+	spec := hsmstore.KeySpec{Name: "late", Purpose: audit.PurposeOCSP, Algorithm: "P-256"}
+	for what, row := range map[string]hsmstore.RecipientRecord{
+		"another token": {
+			Name: "far", Serial: stranger.Serial, Leaf: rec.Leaf,
+		}, "another name": {Name: "other", Serial: rec.Serial, Leaf: rec.Leaf},
+		"no leaf": {Name: "other", Serial: stranger.Serial, Leaf: 0},
+	} {
+		c.DB.Mu.Lock()
+		c.DB.ForgedRecipients = append(c.DB.ForgedRecipients[:0:0], row)
+		c.DB.Mu.Unlock()
+		if _, err := c.Store.Lifecycle.GenerateKey(t.Context(), storetest.Granting(spec.Act()), spec); !errors.Is(err, audit.ErrTampered) {
+			t.Errorf("ATTACK WORKED: %s: %v", what, err)
+		}
+		if _, err := c.Store.Backups.Backup(t.Context(), storetest.Granting(admin.BackupAct(row.Name, row.Serial)),
+			row.Name); !errors.Is(err,
+			audit.ErrTampered) {
+			t.Errorf("ATTACK WORKED: %s: %v", what, err)
+		}
+	}
+}
+
+// A wrong PIN is noticed before any intent is written.
+func TestBackupWrongPIN(t *testing.T) {
+	c, tokens := withBackups(t, "far")
+	rec := c.Designate(t, tokens["far"])
+	if _, err := c.Store.Backups.Backup(t.Context(), storetest.Granting(admin.BackupAct("far", rec.Serial)), "far"); err != nil {
+		t.Fatal(err)
+	}
+	far := tokens["far"]
+	far.PIN = func() (string, error) { return "99999999", nil }
+	tokens["far"] = far
+	before := c.DB.Size()
+	if _, err := c.Store.Backups.VerifyBackup(t.Context(), "far"); !errors.Is(err, hsmstore.ErrPIN) || c.DB.Size() != before {
+		t.Errorf("%d leaves: %v", c.DB.Size()-before, err)
+	}
+}
+
+// A token that receives backups does not join the cluster.
+func TestRecipientIsNoMember(t *testing.T) {
+	c, tokens := withBackups(t, "far")
+	c.Designate(t, tokens["far"])
+	m := tokens["far"]
+	m.Name = "m3"
+	cand, err := c.Store.Membership.Inspect(t.Context(), m)
+	must(err)
+	if err := c.Store.Membership.AddMember(t.Context(), storetest.Granting(cand.Acts...), m, nil); !errors.Is(err, audit.ErrExists) ||
+		!strings.Contains(err.Error(), "far") {
+		t.Errorf("it joined: %v", err)
+	}
+}

@@ -1,0 +1,234 @@
+// Package storetest gives tests a store on SoftHSM tokens, with a ledger in memory. Their TestMain calls worker.RunIfWorker
+// first, and [RemoveTemplate] last.
+package storetest
+
+import (
+	"context"
+	"crypto/x509/pkix"
+	"encoding/asn1"
+	"log/slog"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync"
+	"testing"
+
+	"chancery/admin"
+	"chancery/audit"
+	"chancery/hsmstore"
+	"chancery/hsmstore/softhsm"
+)
+
+var templateDir string // of the template cluster, if a test made it
+
+// RemoveTemplate is for the end of TestMain.
+func RemoveTemplate() { _ = os.RemoveAll(templateDir) }
+
+// Cluster is a store with two SoftHSM members, a ledger and the keys of a small CA.
+type Cluster struct {
+	Dir     string
+	Members []hsmstore.MemberConfig
+	DB      *Memory
+	Ledger  *audit.Ledger
+	Store   *hsmstore.Store
+	Log     *LogBuffer
+}
+
+// Empty returns a cluster without members or entries.
+func Empty(dir string) *Cluster { return &Cluster{Dir: dir, DB: newMemory(), Log: &LogBuffer{}} }
+
+// The keys of the template.
+var (
+	IssuerSpec    = hsmstore.KeySpec{Name: "issuing", Purpose: audit.PurposeIssuer, Algorithm: "P-256", Subject: Name("Issuing CA")}
+	RootSpec      = hsmstore.KeySpec{Name: "root", Purpose: audit.PurposeIssuer, Algorithm: "P-384", Subject: Name("Root CA")}
+	OCSPSpec      = hsmstore.KeySpec{Name: "ocsp", Purpose: audit.PurposeOCSP, Algorithm: "P-256"}
+	DocumentSpec  = hsmstore.KeySpec{Name: "document", Purpose: audit.PurposeDocument, Algorithm: "RSA-2048"}
+	TimestampSpec = hsmstore.KeySpec{Name: "tsa", Purpose: audit.PurposeTimestamp, Algorithm: "P-256"}
+	AllSpecs      = []hsmstore.KeySpec{IssuerSpec, RootSpec, OCSPSpec, DocumentSpec, TimestampSpec}
+)
+
+// Name returns the DER of a name that has a common name only.
+func Name(cn string) []byte {
+	b, err := asn1.Marshal(pkix.Name{CommonName: cn}.ToRDNSequence())
+	if err != nil {
+		panic(err)
+	}
+	return b
+}
+
+// template is the one cluster whose keys all tests share: each test works on a
+// copy of its tokens, which costs milliseconds where a ceremony costs seconds.
+var template = sync.OnceValues(func() (*Cluster, error) {
+	dir, err := os.MkdirTemp("", "chancery-hsm-test-")
+	if err != nil {
+		return nil, err
+	}
+	templateDir = dir
+	c := Empty(dir)
+	ctx := context.Background()
+	for _, n := range []string{"m1", "m2"} {
+		m, err := softhsm.WriteConfig(dir, n)
+		if err != nil {
+			return nil, err
+		}
+		if err := softhsm.InitToken(ctx, m, m.TokenLabel); err != nil {
+			return nil, err
+		}
+		c.Members = append(c.Members, m)
+	}
+	stop, err := c.Open(ctx)
+	if err != nil {
+		return nil, err
+	}
+	defer stop()
+	acts := c.Store.Bootstrap.GenesisActs(AllSpecs...)
+	grant, err := admin.Genesis(c.Ledger.Head(), acts)
+	if err != nil {
+		return nil, err
+	}
+	if err := c.Store.Bootstrap.Genesis(ctx, grant, audit.Genesis{Random: [32]byte{1}, Dev: true, Domain: "ca.example", Acts: acts},
+		AllSpecs...); err != nil {
+		return nil, err
+	}
+	return c, nil
+})
+
+// Open opens ledger and store on what c has.
+func (c *Cluster) Open(ctx context.Context, change ...func(*hsmstore.Config)) (stop func(), err error) {
+	log := slog.New(slog.NewTextHandler(c.Log, &slog.HandlerOptions{Level: slog.LevelDebug}))
+	c.Ledger, err = audit.Open(ctx, c.DB, audit.Options{Node: "n1", Build: "test", Log: log})
+	if err != nil {
+		return nil, err
+	}
+	run, cancel := context.WithCancel(ctx)
+	ended := make(chan struct{})
+	go func() { defer close(ended); _ = c.Ledger.Run(run) }()
+	cfg := hsmstore.Config{Members: c.Members, Ledger: c.Ledger, Keys: c.DB.Keys(), Enrolled: c.DB.Members(), Log: log}
+	for _, f := range change {
+		f(&cfg)
+	}
+	c.Store, err = hsmstore.Open(ctx, cfg)
+	if err != nil {
+		cancel()
+		<-ended
+		return nil, err
+	}
+	return func() { c.Store.Close(); cancel(); <-ended }, nil
+}
+
+// Start opens the store until the end of the test.
+func (c *Cluster) Start(t testing.TB, change ...func(*hsmstore.Config)) {
+	t.Helper()
+	stop, err := c.Open(context.Background(), change...)
+	if err != nil {
+		t.Fatalf("opening the store: %v\n%s", err, c.Log)
+	}
+	t.Cleanup(func() {
+		stop()
+		if t.Failed() {
+			t.Logf("log:\n%s", c.Log)
+		}
+	})
+}
+
+// Copy gives a test its own copy of the template, which is not open yet.
+func Copy(t testing.TB) *Cluster {
+	t.Helper()
+	from, err := template()
+	if err != nil {
+		t.Fatalf("making the template cluster (is SoftHSM installed?): %v", err)
+	}
+	c := Empty(t.TempDir())
+	for _, m := range from.Members {
+		to := filepath.Join(c.Dir, "hsm", m.Name)
+		if err := os.CopyFS(to, os.DirFS(filepath.Join(from.Dir, "hsm", m.Name))); err != nil {
+			t.Fatal(err)
+		}
+		conf := filepath.Join(to, "softhsm2.conf")
+		b, err := os.ReadFile(conf)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if err := os.WriteFile(conf, []byte(strings.ReplaceAll(string(b), from.Dir, c.Dir)), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		for _, p := range []string{"pin", "so-pin"} {
+			if err := os.Chmod(filepath.Join(to, p), 0o600); err != nil {
+				t.Fatal(err)
+			}
+		}
+		c.Members = append(c.Members, Layout(c.Dir, m.Name))
+	}
+	from.DB.Mu.Lock()
+	c.DB.StoredHead, c.DB.StoredLeaves, c.DB.Applied = from.DB.StoredHead, append([][]byte(nil), from.DB.StoredLeaves...),
+		append([]audit.Projection(nil),
+			from.DB.Applied...)
+	from.DB.Mu.Unlock()
+	return c
+}
+
+// Layout returns the configuration of a member that is laid out already.
+func Layout(dir, member string) hsmstore.MemberConfig {
+	m, err := softhsm.WriteConfig(dir, member)
+	must(err)
+	return m
+}
+
+// Key returns a key that is usable.
+func (c *Cluster) Key(t testing.TB, name string) *hsmstore.Key {
+	t.Helper()
+	k, err := c.Store.Key(name)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return k
+}
+
+// NewToken makes a member with an empty token.
+func (c *Cluster) NewToken(t testing.TB, name string) hsmstore.MemberConfig {
+	t.Helper()
+	m := Layout(c.Dir, name)
+	if err := softhsm.InitToken(context.Background(), m, m.TokenLabel); err != nil {
+		t.Fatal(err)
+	}
+	return m
+}
+
+// Granting returns a grant as if of officers.
+func Granting(acts ...string) *admin.Grant {
+	g, err := admin.Genesis(audit.Head{}, acts)
+	must(err)
+	return g
+}
+
+// LogBuffer collects a log.
+type LogBuffer struct {
+	mu sync.Mutex
+	b  strings.Builder
+}
+
+// Write implements [io.Writer].
+func (l *LogBuffer) Write(p []byte) (int, error) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.b.Write(p)
+}
+
+// String returns the log so far.
+func (l *LogBuffer) String() string {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.b.String()
+}
+
+// Last returns the end of the log.
+func (l *LogBuffer) Last(n int) string {
+	s := l.String()
+	return s[max(0, len(s)-n):]
+}
+
+func must(err error) {
+	if err != nil {
+		panic(err)
+	}
+}
