@@ -53,22 +53,24 @@ func TestWarrantCheck(t *testing.T) {
 	}
 	fresh := func() *admin.Warrant { return make3(func(*admin.Proposal) {}) }
 
-	w := fresh()
-	b, err := json.Marshal(w)
-	if err != nil {
-		t.Fatal(err)
-	}
-	var back admin.Warrant
-	if err := json.Unmarshal(b, &back); err != nil {
-		t.Fatal(err)
-	}
-	acts, nonce, err := back.Check(ledger, c.roster.Digest(), now)
-	if err != nil || !slices.Equal(acts, []string{act}) || nonce == ([32]byte{}) {
-		t.Fatalf("a good warrant: %v %x %v", acts, nonce, err)
-	}
-	if back.Grant() != admin.GrantHash(admin.ProposalHash(w.Proposal), []uint64{3, 5}) {
-		t.Error("the warrant stands behind another grant")
-	}
+	t.Run("good, after a trip through JSON", func(t *testing.T) {
+		w := fresh()
+		b, err := json.Marshal(w)
+		if err != nil {
+			t.Fatal(err)
+		}
+		var back admin.Warrant
+		if err := json.Unmarshal(b, &back); err != nil {
+			t.Fatal(err)
+		}
+		acts, nonce, err := back.Check(ledger, c.roster.Digest(), now)
+		if err != nil || !slices.Equal(acts, []string{act}) || nonce == ([32]byte{}) {
+			t.Fatalf("a good warrant: %v %x %v", acts, nonce, err)
+		}
+		if back.Grant() != admin.GrantHash(admin.ProposalHash(w.Proposal), []uint64{3, 5}) {
+			t.Error("the warrant stands behind another grant")
+		}
+	})
 
 	stranger := newCollege(2, "eve", "mal")
 	twin := must(admin.ParseOfficer("ada2", c.roster.Officers[0].SPKI))
@@ -132,24 +134,26 @@ func TestWarrantCheck(t *testing.T) {
 		"old policy":       {of: func(p *admin.Proposal) { p.Policy[0]++ }, says: "another policy"},
 		"old roster":       {of: func(p *admin.Proposal) { p.Roster[0]++ }, says: "not those in force"},
 	} {
-		w := fresh()
-		if x.of != nil {
-			w = make3(x.of)
-		}
-		if x.edit != nil {
-			x.edit(w)
-		}
-		at, led := now, ledger
-		if !x.at.IsZero() {
-			at = x.at
-		}
-		if x.led != (audit.LedgerID{}) {
-			led = x.led
-		}
-		acts, _, err := w.Check(led, c.roster.Digest(), at)
-		if !errors.Is(err, admin.ErrNotGranted) || !strings.Contains(err.Error(), x.says) || acts != nil {
-			t.Errorf("%s: %v %v; want %q", name, acts, err, x.says)
-		}
+		t.Run(name, func(t *testing.T) {
+			w := fresh()
+			if x.of != nil {
+				w = make3(x.of)
+			}
+			if x.edit != nil {
+				x.edit(w)
+			}
+			at, led := now, ledger
+			if !x.at.IsZero() {
+				at = x.at
+			}
+			if x.led != (audit.LedgerID{}) {
+				led = x.led
+			}
+			acts, _, err := w.Check(led, c.roster.Digest(), at)
+			if !errors.Is(err, admin.ErrNotGranted) || !strings.Contains(err.Error(), x.says) || acts != nil {
+				t.Errorf("%v %v; want %q", acts, err, x.says)
+			}
+		})
 	}
 	if _, _, err := (*admin.Warrant)(nil).Check(ledger, c.roster.Digest(), now); !errors.Is(err, admin.ErrNotGranted) {
 		t.Errorf("nil: %v", err)

@@ -156,39 +156,46 @@ func TestSurplusBounds(t *testing.T) {
 		if step.name == "nothing" {
 			continue // the ledger does not know the key
 		}
-		for n := max(least-1, 0); n <= most+1; n++ {
-			c := verify.SignatureCount{Token: "T1", Key: intent(0).Key, Count: uint64(n), To: time.Now()}
-			got := tally.Compare(c, witness{}, time.Hour)
-			got.Least = uint64(least) // an hour of skew allows fewer
-			if got.Surplus != (n > most) || int(got.Most) != most {
-				t.Errorf("%s: %d signatures: surplus %v, at most %d; want at most %d", step.name, n, got.Surplus, got.Most, most)
-			}
-		}
-		if got := tally.Compare(verify.SignatureCount{Token: "T2", Key: intent(0).Key, Count: 100, To: time.Now()}, witness{},
-			0); !got.Surplus {
-			t.Errorf("%s: a token that the ledger does not know has signed: %s", step.name, got)
-		}
-		if got := tally.Compare(verify.SignatureCount{Token: "T1", Key: intent(0).Key, Count: 100, To: time.Now().Add(-time.Hour)},
-			witness{}, 0); got.Most != 0 {
-			t.Errorf("%s: %d signatures before all intents", step.name, got.Most)
-		}
+		t.Run(step.name, func(t *testing.T) { checkBounds(t, tally, least, most) })
 	}
-	// The worker's journal reports how often it was tried before the crash.
 	tally, err := verify.ReadTally(ctx, b.db, b.ledger.Head().Size)
 	if err != nil {
 		t.Fatal(err)
 	}
-	c := verify.SignatureCount{Token: "T1", Key: intent(0).Key, To: time.Now()}
-	if got := tally.Compare(c, witness{journals: 1, underIntent: map[uint64]uint64{crashed: 1}}, time.Hour); int(got.Most) != most-2 {
-		t.Errorf("with the journal at most %d, want %d", got.Most, most-2)
+	t.Run("the journal tells the attempts before a crash", func(t *testing.T) {
+		c := verify.SignatureCount{Token: "T1", Key: intent(0).Key, To: time.Now()}
+		if got := tally.Compare(c, witness{journals: 1, underIntent: map[uint64]uint64{crashed: 1}}, time.Hour); int(got.Most) != most-2 {
+			t.Errorf("with the journal at most %d, want %d", got.Most, most-2)
+		}
+		if lost := tally.Lost(); !lost[crashed] || len(lost) != 1 {
+			t.Error("which intent the crash left open")
+		}
+	})
+	t.Run("too few signatures are a note, not an alarm", func(t *testing.T) {
+		later := verify.SignatureCount{Token: "T1", Key: intent(0).Key, To: time.Now().Add(2 * time.Second)}
+		if got := tally.Compare(later, witness{}, 0); got.Surplus || !strings.Contains(got.Note, fmt.Sprintf("at least %d", least)) {
+			t.Errorf("no signature at all: %s", got)
+		}
+	})
+}
+
+// checkBounds compares counts around the bounds, of an unknown token, and from before all intents.
+func checkBounds(t *testing.T, tally *verify.Tally, least, most int) {
+	for n := max(least-1, 0); n <= most+1; n++ {
+		c := verify.SignatureCount{Token: "T1", Key: intent(0).Key, Count: uint64(n), To: time.Now()}
+		got := tally.Compare(c, witness{}, time.Hour)
+		got.Least = uint64(least) // an hour of skew allows fewer
+		if got.Surplus != (n > most) || int(got.Most) != most {
+			t.Errorf("%d signatures: surplus %v, at most %d; want at most %d", n, got.Surplus, got.Most, most)
+		}
 	}
-	if lost := tally.Lost(); !lost[crashed] || len(lost) != 1 {
-		t.Error("which intent the crash left open")
+	if got := tally.Compare(verify.SignatureCount{Token: "T2", Key: intent(0).Key, Count: 100, To: time.Now()}, witness{},
+		0); !got.Surplus {
+		t.Errorf("a token that the ledger does not know has signed: %s", got)
 	}
-	// A count below what the closed intents have surely made is a note, not an alarm.
-	later := verify.SignatureCount{Token: "T1", Key: intent(0).Key, To: time.Now().Add(2 * time.Second)}
-	if got := tally.Compare(later, witness{}, 0); got.Surplus || !strings.Contains(got.Note, fmt.Sprintf("at least %d", least)) {
-		t.Errorf("no signature at all: %s", got)
+	if got := tally.Compare(verify.SignatureCount{Token: "T1", Key: intent(0).Key, Count: 100, To: time.Now().Add(-time.Hour)},
+		witness{}, 0); got.Most != 0 {
+		t.Errorf("%d signatures before all intents", got.Most)
 	}
 }
 

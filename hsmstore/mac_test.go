@@ -43,35 +43,83 @@ func (c *cluster) importAES(t *testing.T, name, mechanism string, value []byte) 
 	return i.Finish(t.Context(), granting(spec.Act()), spec)
 }
 
-// An AES-256 key lives like the others: it is generated, copied, backed up, proved, checked, repaired, disabled and
-// destroyed; and secrets come from it, the same on every member.
+var secretSpec = hsmstore.KeySpec{Name: "sealing", Purpose: audit.PurposeSecret, Algorithm: "AES-256"}
+
+// withSecretKey returns a cluster with an AES-256 key, and the key's secret for the label "nonces/1".
+func withSecretKey(t *testing.T) (*cluster, *hsmstore.Key, [32]byte) {
+	t.Helper()
+	c := newCluster(t)
+	k, err := c.Store.Lifecycle.GenerateKey(t.Context(), granting(secretSpec.Act()), secretSpec)
+	must(err)
+	secret, err := k.Secret(t.Context(), "nonces/1", "test")
+	must(err)
+	return c, k, secret
+}
+
+// An AES-256 key lives like the others.
 func TestSecretKey(t *testing.T) {
 	c, tokens := withBackups(t, "far")
 	ctx := t.Context()
 	rec := c.Designate(t, tokens["far"])
-	spec := hsmstore.KeySpec{Name: "sealing", Purpose: audit.PurposeSecret, Algorithm: "AES-256"}
-	k, err := c.Store.Lifecycle.GenerateKey(ctx, granting(spec.Act()), spec)
+	k, err := c.Store.Lifecycle.GenerateKey(ctx, granting(secretSpec.Act()), secretSpec)
 	if err != nil {
 		t.Fatal(err)
 	}
 	if len(k.Members()) != 2 || k.State() != hsmstore.KeyUsable {
 		t.Fatalf("it is %s on %v", k.State(), k.Members())
 	}
-	backed, err := c.Store.Backups.BackupKeys(ctx, "far")
-	must(err)
-	checks, err := hsmstore.Rehearse(ctx, tokens["far"], rec, c.Ledger.ID(), backed)
-	if err != nil || len(checks) != 1 || !checks[0].OK || checks[0].Key != "sealing" {
-		t.Errorf("rehearsal: %+v %v", checks, err)
-	}
-	attributes, err := c.Store.Lifecycle.Attributes(ctx, "sealing")
-	must(err)
-	for _, a := range attributes {
-		if len(a.Objects) != 1 || a.Objects[0].Class != "secret-key" || a.Objects[0].KeyType != "AES" ||
-			!slices.Contains(a.Objects[0].Attributes, "WRAP_WITH_TRUSTED=true") {
-			t.Errorf("%+v", a)
+	t.Run("is backed up", func(t *testing.T) {
+		backed, err := c.Store.Backups.BackupKeys(ctx, "far")
+		must(err)
+		checks, err := hsmstore.Rehearse(ctx, tokens["far"], rec, c.Ledger.ID(), backed)
+		if err != nil || len(checks) != 1 || !checks[0].OK || checks[0].Key != "sealing" {
+			t.Errorf("rehearsal: %+v %v", checks, err)
 		}
-	}
-	// One label, one secret, whoever makes it; each half is in the ledger.
+	})
+	t.Run("leaves only under a trusted key", func(t *testing.T) {
+		attributes, err := c.Store.Lifecycle.Attributes(ctx, "sealing")
+		must(err)
+		for _, a := range attributes {
+			if len(a.Objects) != 1 || a.Objects[0].Class != "secret-key" || a.Objects[0].KeyType != "AES" ||
+				!slices.Contains(a.Objects[0].Attributes, "WRAP_WITH_TRUSTED=true") {
+				t.Errorf("%+v", a)
+			}
+		}
+	})
+	a, err := k.Secret(ctx, "nonces/1", "test")
+	must(err)
+	m3 := c.NewToken(t, "m3")
+	t.Run("is copied to a member that joins", func(t *testing.T) {
+		c.join(t, m3)
+		if mac, err := c.Store.SignOn(ctx, k, "m3", 7, hsmstore.SecretText("nonces/1", 1)); err != nil ||
+			string(mac[:16]) != string(a[:16]) {
+			t.Errorf("on m3: %x %v", mac, err)
+		}
+	})
+	t.Run("gives no secret while it is disabled", func(t *testing.T) {
+		must(c.Store.Lifecycle.Disable(ctx, "sealing", "test"))
+		if _, err := k.Secret(ctx, "nonces/1", "test"); !errors.Is(err, hsmstore.ErrNoKey) {
+			t.Errorf("disabled: %v", err)
+		}
+		must(c.Store.Lifecycle.Enable(ctx, "sealing", "test"))
+	})
+	t.Run("is destroyed on every member", func(t *testing.T) {
+		report, err := c.Store.Lifecycle.Destroy(ctx, granting(admin.DestroyKeyAct("sealing", k.SPKIHash())), "sealing")
+		if err != nil || !slices.Equal(report.Backups, []string{"far"}) || len(report.Copies) != 3 {
+			t.Errorf("destroyed: %+v %v", report, err)
+		}
+		inToken(t, m3, func(p *pkcs11.Ctx, session pkcs11.SessionHandle) {
+			if h := findLabel(p, session, pkcs11.CKO_SECRET_KEY, "chancery:secret:sealing"); h != 0 {
+				t.Error("a copy is left on m3")
+			}
+		})
+	})
+}
+
+// One label, one secret, whoever makes it; each half is in the ledger.
+func TestSecretsAreTheSameOnEveryMember(t *testing.T) {
+	c, k, _ := withSecretKey(t)
+	ctx := t.Context()
 	before := c.DB.Size()
 	a, err := k.Secret(ctx, "nonces/1", "test")
 	must(err)
@@ -100,7 +148,12 @@ func TestSecretKey(t *testing.T) {
 			}
 		}
 	}
-	// It signs nothing else, and no other key gives secrets.
+}
+
+// It signs nothing else, and no other key gives secrets.
+func TestSecretKeySignsNothingElse(t *testing.T) {
+	c, k, _ := withSecretKey(t)
+	ctx := t.Context()
 	if _, err := k.Begin(ctx, hsmstore.SignRequest{Op: audit.OpOCSP, Message: responseData(t, ocsp.Good)}); !errors.Is(err,
 		hsmstore.ErrRefused) {
 		t.Errorf("it signs OCSP answers: %v", err)
@@ -123,7 +176,11 @@ func TestSecretKey(t *testing.T) {
 			t.Errorf("%s key of %s", bad.Algorithm, bad.Purpose)
 		}
 	}
-	// With the PIN alone it neither encrypts nor wraps, nor does it leave.
+}
+
+// With the PIN alone it neither encrypts nor wraps, nor does it leave.
+func TestSecretKeyResistsThePIN(t *testing.T) {
+	c, _, _ := withSecretKey(t)
 	inToken(t, c.Members[0], func(p *pkcs11.Ctx, session pkcs11.SessionHandle) {
 		h := findLabel(p, session, pkcs11.CKO_SECRET_KEY, "chancery:secret:sealing")
 		iv := make([]byte, 16)
@@ -152,6 +209,13 @@ func TestSecretKey(t *testing.T) {
 	if found := c.verify(t); found != nil {
 		t.Errorf("findings %v", found)
 	}
+}
+
+func TestSecretKeyIsRepaired(t *testing.T) {
+	c, k, a := withSecretKey(t)
+	ctx := t.Context()
+	attributes, err := c.Store.Lifecycle.Attributes(ctx, "sealing")
+	must(err)
 	// Lost on a member: found, repaired from the other.
 	destroyObjects(t, c.Members[1], pkcs11.CKO_SECRET_KEY, "chancery:secret:sealing")
 	if found := c.verify(t); !slices.Equal(found, []string{"absent/sealing/m2"}) {
@@ -173,27 +237,6 @@ func TestSecretKey(t *testing.T) {
 	if found := c.verify(t); found != nil {
 		t.Errorf("findings %v", found)
 	}
-	// A member that joins gets it.
-	m3 := c.NewToken(t, "m3")
-	c.join(t, m3)
-	if mac, err := c.Store.SignOn(ctx, k, "m3", 7, hsmstore.SecretText("nonces/1", 1)); err != nil || string(mac[:16]) != string(a[:16]) {
-		t.Errorf("on m3: %x %v", mac, err)
-	}
-	// Out of use, and gone.
-	must(c.Store.Lifecycle.Disable(ctx, "sealing", "test"))
-	if _, err := k.Secret(ctx, "nonces/1", "test"); !errors.Is(err, hsmstore.ErrNoKey) {
-		t.Errorf("disabled: %v", err)
-	}
-	must(c.Store.Lifecycle.Enable(ctx, "sealing", "test"))
-	report, err := c.Store.Lifecycle.Destroy(ctx, granting(admin.DestroyKeyAct("sealing", k.SPKIHash())), "sealing")
-	if err != nil || !slices.Equal(report.Backups, []string{"far"}) || len(report.Copies) != 3 {
-		t.Errorf("destroyed: %+v %v", report, err)
-	}
-	inToken(t, m3, func(p *pkcs11.Ctx, session pkcs11.SessionHandle) {
-		if h := findLabel(p, session, pkcs11.CKO_SECRET_KEY, "chancery:secret:sealing"); h != 0 {
-			t.Error("a copy is left on m3")
-		}
-	})
 }
 
 // An AES key comes in wrapped by openssl, and its secrets are what openssl computes.

@@ -78,9 +78,9 @@ func (c *cluster) collecting(t testing.TB, member string) hsmstore.Collection {
 	return found
 }
 
-// The SO PINs of both members are split 2 of 3; a key is then generated with the shares of two officers, and the PIN is
-// another one afterwards.
-func TestSplitSOPIN(t *testing.T) {
+// splitPINs returns a cluster whose SO PINs are split 2 of 3, and the keys of the officers.
+func splitPINs(t *testing.T) (*cluster, []*admin.OfficerKey) {
+	t.Helper()
 	c := copyCluster(t)
 	keys, officers := people(t, 3)
 	change := func(cfg *hsmstore.Config) {
@@ -105,38 +105,79 @@ func TestSplitSOPIN(t *testing.T) {
 	for i := range c.Members {
 		c.Members[i].SplitSO, c.Members[i].SOPIN = true, nil
 	}
-	if stop, err = c.Open(t.Context(), change); err != nil {
-		t.Fatal(err)
+	c.Start(t, change)
+	return c, keys
+}
+
+// generate generates a key, and calls give for the ceremony of each member.
+func (c *cluster) generate(t *testing.T, name string, give func(one hsmstore.Collection)) error {
+	spec := hsmstore.KeySpec{Name: name, Purpose: audit.PurposeOCSP, Algorithm: "P-256"}
+	ctx, hangUp := context.WithCancel(t.Context())
+	defer hangUp()
+	var wg sync.WaitGroup
+	for _, m := range []string{"m1", "m2"} {
+		wg.Go(func() {
+			defer func() {
+				if t.Failed() { // nobody gives what the ceremony waits for
+					hangUp()
+				}
+			}()
+			give(c.collecting(t, m))
+		})
 	}
-	defer stop()
-	before, _, _ := sharesOf{c.DB}.Shares(t.Context(), "m1", hsmstore.PINOfSO)
-	born := func(name string, give func(one hsmstore.Collection)) error {
-		spec := hsmstore.KeySpec{Name: name, Purpose: audit.PurposeOCSP, Algorithm: "P-256"}
-		ctx, hangUp := context.WithCancel(t.Context())
-		defer hangUp()
-		var wg sync.WaitGroup
-		for _, m := range []string{"m1", "m2"} {
-			wg.Go(func() {
-				defer func() {
-					if t.Failed() { // nobody gives what the ceremony waits for
-						hangUp()
-					}
-				}()
-				give(c.collecting(t, m))
-			})
-		}
-		defer wg.Wait()
-		_, err := c.Store.Lifecycle.GenerateKey(ctx, granting(spec.Act()), spec)
+	defer wg.Wait()
+	_, err := c.Store.Lifecycle.GenerateKey(ctx, granting(spec.Act()), spec)
+	return err
+}
+
+func (c *cluster) give(t *testing.T, one hsmstore.Collection, k *admin.OfficerKey, set hsmstore.ShareSet) error {
+	box, err := set.OpenFor(k, one.Key)
+	if err != nil {
 		return err
 	}
-	give := func(one hsmstore.Collection, k *admin.OfficerKey, set hsmstore.ShareSet) error {
-		box, err := set.OpenFor(k, one.Key)
-		if err != nil {
-			return err
-		}
-		return c.Store.Custody.GiveShare(t.Context(), one.ID, k.Name, set.ID, box)
+	return c.Store.Custody.GiveShare(t.Context(), one.ID, k.Name, set.ID, box)
+}
+
+// A key is generated with the shares of two officers, and the PIN is another one afterwards.
+func TestSplitSOPIN(t *testing.T) {
+	c, keys := splitPINs(t)
+	before, _, _ := sharesOf{c.DB}.Shares(t.Context(), "m1", hsmstore.PINOfSO)
+	t.Run("two officers generate a key", func(t *testing.T) { generateWithShares(t, c, keys) })
+	after, _, _ := sharesOf{c.DB}.Shares(t.Context(), "m1", hsmstore.PINOfSO)
+	if before.ID == after.ID {
+		t.Error("the SO PIN was not changed after its use")
 	}
-	err = born("shared", func(one hsmstore.Collection) {
+	t.Run("the old shares open nothing", func(t *testing.T) {
+		err := c.generate(t, "late", func(one hsmstore.Collection) {
+			if err := c.give(t, one, keys[0], *before); !errors.Is(err, hsmstore.ErrRefused) && one.Member == "m1" {
+				t.Errorf("an old share: %v", err)
+			}
+			for _, k := range keys[:2] {
+				if err := c.give(t, one, k, one.Sets[0]); err != nil {
+					t.Error(err)
+				}
+			}
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
+	})
+	t.Run("a crash before the new set was recorded loses nothing", func(t *testing.T) { crashBeforeRecord(t, c, keys, before, after) })
+	t.Run("a set that someone wrote to the database is not asked for", func(t *testing.T) {
+		c.DB.Mu.Lock()
+		forged := *after
+		forged.ID = "forged"
+		c.DB.Applied = append(c.DB.Applied, record.PutShares{Set: forged, Current: true})
+		c.DB.Mu.Unlock()
+		if err := c.Store.Custody.SplitSOPIN(t.Context(), granting(admin.RotateSOPINAct("m1", 2)), "m1", 2); !errors.Is(err,
+			admin.ErrNotGranted) || !strings.Contains(err.Error(), "not those that were made") {
+			t.Errorf("ATTACK WORKED: a ceremony takes shares of a forged set: %v", err)
+		}
+	})
+}
+
+func generateWithShares(t *testing.T, c *cluster, keys []*admin.OfficerKey) {
+	err := c.generate(t, "shared", func(one hsmstore.Collection) {
 		set := one.Sets[0]
 		// An invalid share costs nothing: it is refused before any login.
 		forged, err := admin.SealTo(one.Key, "chancery/so-share/v1 ceremony "+one.Member+" "+set.ID, append([]byte{1}, make([]byte, 32)...))
@@ -149,7 +190,7 @@ func TestSplitSOPIN(t *testing.T) {
 			}
 		}
 		for _, k := range []*admin.OfficerKey{keys[0], keys[0], keys[2]} { // the same twice is one
-			if err := give(one, k, set); err != nil {
+			if err := c.give(t, one, k, set); err != nil {
 				t.Error(err)
 			}
 		}
@@ -160,31 +201,15 @@ func TestSplitSOPIN(t *testing.T) {
 	if err := once(t.Context(), c.Key(t, "issuing"), issue(t, nil)); err != nil {
 		t.Error(err)
 	}
-	after, _, _ := sharesOf{c.DB}.Shares(t.Context(), "m1", hsmstore.PINOfSO)
-	if before.ID == after.ID {
-		t.Error("the SO PIN was not changed after its use")
-	}
-	// The old shares open nothing any more.
-	err = born("late", func(one hsmstore.Collection) {
-		if err := give(one, keys[0], *before); !errors.Is(err, hsmstore.ErrRefused) && one.Member == "m1" {
-			t.Errorf("an old share: %v", err)
-		}
-		for _, k := range keys[:2] {
-			if err := give(one, k, one.Sets[0]); err != nil {
-				t.Error(err)
-			}
-		}
-	})
-	if err != nil {
-		t.Fatal(err)
-	}
-	// A crash came after the new PIN was in force and before it was recorded: both
-	// sets are asked for, and each PIN is tried once.
+}
+
+// crashBeforeRecord has a crash come after the PIN that followed two earlier sets was in force, and before it was recorded:
+// both sets are asked for, and each PIN is tried once.
+func crashBeforeRecord(t *testing.T, c *cluster, keys []*admin.OfficerKey, before, after *hsmstore.ShareSet) {
 	c.DB.Mu.Lock()
 	for i, p := range c.DB.Applied {
 		if p, ok := p.(record.PutShares); ok && p.Current && p.Set.Member == "m1" {
-			last, _, _ := after, 0, 0
-			if p.Set.ID != last.ID && p.Set.ID != before.ID {
+			if p.Set.ID != after.ID && p.Set.ID != before.ID {
 				p.Current = false
 				c.DB.Applied[i] = p
 			}
@@ -200,13 +225,13 @@ func TestSplitSOPIN(t *testing.T) {
 	}
 	must(os.WriteFile(account, []byte(strings.Join(lines[:len(lines)-1], "")), 0o600))
 	crashed := len(c.DB.Applied)
-	err = born("after-crash", func(one hsmstore.Collection) {
+	err = c.generate(t, "after-crash", func(one hsmstore.Collection) {
 		if one.Member == "m1" && len(one.Sets) != 2 {
 			t.Errorf("%d sets of m1", len(one.Sets))
 		}
 		for _, k := range keys[1:] {
 			for _, set := range one.Sets {
-				if err := give(one, k, set); err != nil {
+				if err := c.give(t, one, k, set); err != nil {
 					t.Error(err)
 				}
 			}
@@ -227,16 +252,6 @@ func TestSplitSOPIN(t *testing.T) {
 	c.DB.Mu.Unlock()
 	if !slices.Equal(order, []bool{true, false, true}) {
 		t.Errorf("sets of m1 were stored as current: %v", order)
-	}
-	// A set that someone wrote to the database is not asked for: nobody types a wrong PIN.
-	c.DB.Mu.Lock()
-	forged := *after
-	forged.ID = "forged"
-	c.DB.Applied = append(c.DB.Applied, record.PutShares{Set: forged, Current: true})
-	c.DB.Mu.Unlock()
-	if err := c.Store.Custody.SplitSOPIN(t.Context(), granting(admin.RotateSOPINAct("m1", 2)), "m1", 2); !errors.Is(err,
-		admin.ErrNotGranted) || !strings.Contains(err.Error(), "not those that were made") {
-		t.Errorf("ATTACK WORKED: a ceremony takes shares of a forged set: %v", err)
 	}
 }
 

@@ -24,13 +24,28 @@ func TestParse(t *testing.T) {
 		`{"version": 2}`:                                     "version",
 	} {
 		if _, err := device.Parse([]byte(text)); err == nil || !strings.Contains(err.Error(), want) {
-			t.Errorf("%s: %v", text, err)
+			t.Errorf("%s: got the error %v, want one that names %q", text, err, want)
 		}
 	}
+}
+
+// A profile as a Windows editor saves it is read, and limits algorithms, names and sessions.
+func TestProfileLimits(t *testing.T) {
 	p, err := device.Parse([]byte("\ufeff" + `{"version": 1, "lacks": ["RSA-2048"], "sessions": 16, "name_length": 4}` + "\r\n"))
-	if err != nil || p.Has("RSA-2304-SHA384") || p.CheckKey("root", "RSA-3072") != nil || p.CheckKey("issuing", "P-256") == nil ||
-		p.SigningSessions() != 4 {
-		t.Errorf("%+v, %v", p, err)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if p.Has("RSA-2304-SHA384") {
+		t.Error("a device that lacks RSA-2048 has its variant RSA-2304-SHA384")
+	}
+	if err := p.CheckKey("root", "RSA-3072"); err != nil {
+		t.Errorf("a name of 4 characters with an algorithm that the device has is refused: %v", err)
+	}
+	if p.CheckKey("issuing", "P-256") == nil {
+		t.Error("a name of 7 characters is accepted with name_length 4")
+	}
+	if got := p.SigningSessions(); got != 4 {
+		t.Errorf("%d of 16 sessions sign, want 4", got)
 	}
 }
 
@@ -45,14 +60,16 @@ func TestDocsModulesHaveVendors(t *testing.T) {
 		}
 		if m := regexp.MustCompile(`module: (/\S+)`).FindSubmatch(text); m != nil {
 			kind := device.VendorOf(string(m[1]), "", "").Hints.Kind
-			if kind == "" || kinds[kind] != "" {
-				t.Errorf("%s is of the kind %q, like %q", page, kind, kinds[kind])
+			if kind == "" {
+				t.Errorf("%s: no vendor is known for the module %s", page, m[1])
+			} else if other := kinds[kind]; other != "" {
+				t.Errorf("%s and %s are both of the kind %q", page, other, kind)
 			}
 			kinds[kind] = page
 		}
 	}
 	if len(kinds) < 13 {
-		t.Errorf("only %v", kinds)
+		t.Errorf("the pages name %d kinds, want at least 13: %v", len(kinds), kinds)
 	}
 }
 
@@ -66,8 +83,12 @@ func FuzzParse(f *testing.F) {
 		if text, err = p.Text(); err != nil {
 			t.Fatal(err)
 		}
-		if again, err := device.Parse(text); err != nil || !slices.Equal(again.Lines(), p.Lines()) {
-			t.Errorf("%s: %v", text, err)
+		again, err := device.Parse(text)
+		if err != nil {
+			t.Fatalf("its own text %s is refused: %v", text, err)
+		}
+		if !slices.Equal(again.Lines(), p.Lines()) {
+			t.Errorf("%s is read as %v, want %v", text, again.Lines(), p.Lines())
 		}
 	})
 }

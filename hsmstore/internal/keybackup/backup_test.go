@@ -43,10 +43,8 @@ func names(keys []hsmstore.BackupKey) (out []string) {
 	return out
 }
 
-// Existing keys are wrapped by Backup, new ones at generation; each is proved on the recipient, and nothing of a backup helps
-// someone who has all of it and the recipient's PIN.
-func TestBackup(t *testing.T) {
-	c, tokens := withBackups(t, "far", "other")
+func TestBackupNeedsRecipientAndGrant(t *testing.T) {
+	c, tokens := withBackups(t, "far")
 	far := tokens["far"]
 	if _, err := c.Store.Backups.Backup(t.Context(), storetest.Granting(admin.BackupAct("far", "x")), "far"); !errors.Is(err,
 		hsmstore.ErrNoRecipient) {
@@ -60,13 +58,20 @@ func TestBackup(t *testing.T) {
 		t.Errorf("a member of the cluster as recipient: %v", err)
 	}
 	rec := c.Designate(t, far)
-	missing, err := c.Store.Backups.MissingBackups(t.Context(), "far")
-	if err != nil || len(missing) != len(storetest.AllSpecs) {
-		t.Fatalf("missing: %v %v", missing, err)
-	}
 	if _, err := c.Store.Backups.Backup(t.Context(), storetest.Granting(admin.BackupAct("other", rec.Serial)), "far"); !errors.Is(err,
 		admin.ErrNotGranted) {
 		t.Errorf("a backup without a grant: %v", err)
+	}
+}
+
+// Each key is proved on the recipient, and recorded.
+func TestBackupWrapsExistingKeys(t *testing.T) {
+	tier.Journey(t)
+	c, tokens := withBackups(t, "far")
+	rec := c.Designate(t, tokens["far"])
+	missing, err := c.Store.Backups.MissingBackups(t.Context(), "far")
+	if err != nil || len(missing) != len(storetest.AllSpecs) {
+		t.Fatalf("missing: %v %v", missing, err)
 	}
 	before := c.DB.Size()
 	done, err := c.Store.Backups.Backup(t.Context(), storetest.Granting(admin.BackupAct("far", rec.Serial)), "far")
@@ -89,7 +94,15 @@ func TestBackup(t *testing.T) {
 	if count[audit.OpBackup] != len(storetest.AllSpecs) || count[audit.OpKeyProof] != 2*len(storetest.AllSpecs) {
 		t.Errorf("leaves: %v", count)
 	}
-	// At generation, EC and RSA.
+}
+
+// backedUp returns a cluster whose recipient "far" has the keys of the template, and those generated since.
+func backedUp(t *testing.T) (*storetest.Cluster, map[string]hsmstore.MemberConfig, hsmstore.RecipientRecord) {
+	t.Helper()
+	c, tokens := withBackups(t, "far", "other")
+	rec := c.Designate(t, tokens["far"])
+	_, err := c.Store.Backups.Backup(t.Context(), storetest.Granting(admin.BackupAct("far", rec.Serial)), "far")
+	must(err)
 	for _, spec := range []hsmstore.KeySpec{
 		{Name: "new-ec", Purpose: audit.PurposeOCSP, Algorithm: "P-384"},
 		{Name: "new-rsa", Purpose: audit.PurposeDocument, Algorithm: "RSA-2048"},
@@ -99,63 +112,80 @@ func TestBackup(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+	return c, tokens, rec
+}
+
+func TestBackup(t *testing.T) {
+	c, tokens, rec := backedUp(t)
+	far := tokens["far"]
 	keys, err := c.Store.Backups.BackupKeys(t.Context(), "far")
 	want := []string{"document", "issuing", "new-ec", "new-rsa", "ocsp", "root", "tsa"}
 	if err != nil || !slices.Equal(names(keys), want) {
 		t.Fatalf("the backup has %v, not %v: %v", names(keys), want, err)
 	}
-	if missing, err := c.Store.Backups.MissingBackups(t.Context(), "far"); err != nil || len(missing) != 0 {
-		t.Errorf("missing: %v %v", missing, err)
-	}
-	if left := c.Store.Backups.LeftOut(); left["alone"] == "" || left["checkpoint-m1"] == "" || left["issuing"] != "" {
-		t.Errorf("left out: %v", left)
-	}
-	checks, err := c.Store.Backups.VerifyBackup(t.Context(), "far")
-	if err != nil || len(checks) != len(want) {
-		t.Fatalf("verify: %v %v", checks, err)
-	}
-	for _, k := range checks {
-		if !k.OK {
-			t.Errorf("key %s: %s", k.Key, k.Why)
+	t.Run("holds new keys, but not those that are confined", func(t *testing.T) {
+		if missing, err := c.Store.Backups.MissingBackups(t.Context(), "far"); err != nil || len(missing) != 0 {
+			t.Errorf("missing: %v %v", missing, err)
 		}
-	}
-	if open, _ := c.DB.OpenIntents(t.Context(), "n1"); len(open) != 0 {
-		t.Errorf("%d intents stay open", len(open))
-	}
-	// Without a server.
-	checks, err = hsmstore.Rehearse(t.Context(), far, rec, c.Ledger.ID(), keys)
-	if err != nil || slices.ContainsFunc(checks, func(k hsmstore.BackupCheck) bool { return !k.OK }) {
-		t.Errorf("rehearsal: %+v %v", checks, err)
-	}
-	keys[0].Blob = append([]byte(nil), keys[0].Blob...)
-	keys[0].Blob[5] ^= 1
-	keys[1].SPKI = keys[2].SPKI
-	checks, err = hsmstore.Rehearse(t.Context(), far, rec, c.Ledger.ID(), keys)
-	if err != nil || checks[0].OK || checks[1].OK || !checks[2].OK {
-		t.Errorf("rehearsal with damage: %+v %v", checks, err)
-	}
-	keys, _ = c.Store.Backups.BackupKeys(t.Context(), "far")
-	// On another token a backup is useless, whatever it is called.
-	if _, err := hsmstore.Rehearse(t.Context(), tokens["other"], rec, c.Ledger.ID(), keys); !errors.Is(err, hsmstore.ErrToken) {
-		t.Errorf("another token: %v", err)
-	}
-	stranger, err := c.Store.Backups.InspectRecipient(t.Context(), tokens["other"])
-	if err != nil {
-		t.Fatal(err)
-	}
-	forged := rec
-	forged.Serial = stranger.Serial
-	if checks, err := hsmstore.Rehearse(t.Context(), tokens["other"], forged, c.Ledger.ID(), keys); err != nil ||
-		slices.ContainsFunc(checks, func(k hsmstore.BackupCheck) bool { return k.OK }) {
-		t.Errorf("another token took a backup: %+v %v", checks, err)
-	}
-	// A destroyed key is named with the backups that still hold it.
-	k := c.Key(t, "new-ec")
-	report, err := c.Store.Lifecycle.Destroy(t.Context(), storetest.Granting(admin.DestroyKeyAct("new-ec", k.SPKIHash())), "new-ec")
-	if err != nil || !slices.Equal(report.Backups, []string{"far"}) {
-		t.Errorf("destroyed: %+v %v", report, err)
-	}
-	attacktest.AttackBackup(t, far, rec, keys)
+		if left := c.Store.Backups.LeftOut(); left["alone"] == "" || left["checkpoint-m1"] == "" || left["issuing"] != "" {
+			t.Errorf("left out: %v", left)
+		}
+	})
+	t.Run("is proved on the recipient", func(t *testing.T) {
+		checks, err := c.Store.Backups.VerifyBackup(t.Context(), "far")
+		if err != nil || len(checks) != len(want) {
+			t.Fatalf("verify: %v %v", checks, err)
+		}
+		for _, k := range checks {
+			if !k.OK {
+				t.Errorf("key %s: %s", k.Key, k.Why)
+			}
+		}
+		if open, _ := c.DB.OpenIntents(t.Context(), "n1"); len(open) != 0 {
+			t.Errorf("%d intents stay open", len(open))
+		}
+	})
+	t.Run("is rehearsed without a server", func(t *testing.T) {
+		checks, err := hsmstore.Rehearse(t.Context(), far, rec, c.Ledger.ID(), keys)
+		if err != nil || slices.ContainsFunc(checks, func(k hsmstore.BackupCheck) bool { return !k.OK }) {
+			t.Errorf("rehearsal: %+v %v", checks, err)
+		}
+	})
+	t.Run("shows damage in a rehearsal", func(t *testing.T) {
+		keys := slices.Clone(keys)
+		keys[0].Blob = append([]byte(nil), keys[0].Blob...)
+		keys[0].Blob[5] ^= 1
+		keys[1].SPKI = keys[2].SPKI
+		checks, err := hsmstore.Rehearse(t.Context(), far, rec, c.Ledger.ID(), keys)
+		if err != nil || checks[0].OK || checks[1].OK || !checks[2].OK {
+			t.Errorf("rehearsal with damage: %+v %v", checks, err)
+		}
+	})
+	t.Run("is useless on another token, whatever that is called", func(t *testing.T) {
+		if _, err := hsmstore.Rehearse(t.Context(), tokens["other"], rec, c.Ledger.ID(), keys); !errors.Is(err, hsmstore.ErrToken) {
+			t.Errorf("another token: %v", err)
+		}
+		stranger, err := c.Store.Backups.InspectRecipient(t.Context(), tokens["other"])
+		if err != nil {
+			t.Fatal(err)
+		}
+		forged := rec
+		forged.Serial = stranger.Serial
+		if checks, err := hsmstore.Rehearse(t.Context(), tokens["other"], forged, c.Ledger.ID(), keys); err != nil ||
+			slices.ContainsFunc(checks, func(k hsmstore.BackupCheck) bool { return k.OK }) {
+			t.Errorf("another token took a backup: %+v %v", checks, err)
+		}
+	})
+	t.Run("is named when a key is destroyed", func(t *testing.T) {
+		k := c.Key(t, "new-ec")
+		report, err := c.Store.Lifecycle.Destroy(t.Context(), storetest.Granting(admin.DestroyKeyAct("new-ec", k.SPKIHash())), "new-ec")
+		if err != nil || !slices.Equal(report.Backups, []string{"far"}) {
+			t.Errorf("destroyed: %+v %v", report, err)
+		}
+	})
+	t.Run("gives nothing to someone with the PIN of the recipient", func(t *testing.T) {
+		attacktest.AttackBackup(t, far, rec, keys)
+	})
 }
 
 // A recipient that is down stops key generation before anything happens; without its designation keys are generated again.
