@@ -261,10 +261,11 @@ func TestEraseLeavesNoCopies(t *testing.T) {
 	const each, groups = 400, 20
 	group := func(n int) string { return fmt.Sprintf("of group %02d", n%groups) }
 	var wg sync.WaitGroup
-	for range 8 {
+	for writer := range uint64(8) {
 		wg.Go(func() {
+			rnd := rand.New(rand.NewPCG(1, writer))
 			for range each {
-				asked := "OU=" + group(rand.IntN(groups)) + strings.Repeat("\ndns:padding.example", rand.IntN(40))
+				asked := "OU=" + group(rnd.IntN(groups)) + strings.Repeat("\ndns:padding.example", rnd.IntN(40))
 				b.appended(audit.Private{Tag: audit.TagAsked, Value: asked})
 			}
 		})
@@ -611,7 +612,7 @@ func TestRefusalsWhileUnavailable(t *testing.T) {
 	}
 	f.before.Store(nil)
 	began := uint64(time.Now().Unix())
-	time.Sleep(1100 * time.Millisecond)
+	b.ahead.Store(int64(2 * time.Second))
 	b.ledger.Refused(audit.Refusal{Kind: "a", Client: "192.0.2.3"})
 	if err := b.ledger.FlushRefusals(ctx); err != nil {
 		t.Fatal(err)

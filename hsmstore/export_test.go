@@ -74,9 +74,6 @@ func ProbeText(serial string) []byte { return keyuse.ProbeText(serial) }
 // SecretText returns what half of a secret comes from.
 func SecretText(label string, counter int) []byte { return keyuse.SecretText(label, counter) }
 
-// BackoffMax is the longest pause between two starts of a worker.
-const BackoffMax = backoffMax
-
 // CheckModule is the rule for modules.
 var CheckModule = protocol.CheckModule
 
@@ -174,4 +171,12 @@ func (s *Store) AskWorker(ctx context.Context, k *Key, intent uint64, message []
 		return nil, fmt.Errorf("status %d: %s", f.Op, f.Payload)
 	}
 	return f.Payload, nil
+}
+
+// SupervisionEnded returns a channel that is closed when nothing starts workers for a member any more.
+func (s *Store) SupervisionEnded(member string) <-chan struct{} {
+	m := s.cluster.member(member)
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.run.ended
 }

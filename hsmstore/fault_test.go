@@ -51,6 +51,13 @@ func (c *cluster) await(t *testing.T, member string, ok func(hsmstore.MemberStat
 	return time.Since(began)
 }
 
+// awaitCalls waits until a member has got its share of a load.
+func (c *cluster) awaitCalls(t *testing.T, member string) {
+	t.Helper()
+	before := c.status(member).Calls
+	c.await(t, member, func(s hsmstore.MemberStatus) bool { return s.Calls > before+50 })
+}
+
 // load runs n callers of the whole door until stop; every error is counted.
 func (c *cluster) load(t *testing.T, n int) (stop func() (done, failed int64, worst time.Duration)) {
 	k := c.Key(t, "issuing")
@@ -85,7 +92,7 @@ func (c *cluster) load(t *testing.T, n int) (stop func() (done, failed int64, wo
 func TestKillWorkerUnderLoad(t *testing.T) {
 	c := newCluster(t, patient)
 	stop := c.load(t, 24)
-	time.Sleep(200 * time.Millisecond)
+	c.awaitCalls(t, "m1")
 	for _, m := range []string{"m1", "m2", "m1"} {
 		starts := c.status(m).Starts
 		if err := c.Store.WorkerProcess(m).Kill(); err != nil {
@@ -93,7 +100,7 @@ func TestKillWorkerUnderLoad(t *testing.T) {
 		}
 		back := c.await(t, m, func(s hsmstore.MemberStatus) bool { return s.State == hsmstore.Up && s.Starts > starts })
 		t.Logf("member %s is back after %v", m, back)
-		time.Sleep(200 * time.Millisecond)
+		c.awaitCalls(t, m)
 	}
 	done, failed, worst := stop()
 	t.Logf("%d certificates, %d errors, worst call %v", done, failed, worst)
@@ -123,7 +130,7 @@ func (c *cluster) hang(t *testing.T, member string) {
 func TestAttack_HSM_04_HangUnderLoad(t *testing.T) {
 	c := newCluster(t, func(cfg *hsmstore.Config) { cfg.SignTimeout = await.Scaled(2 * time.Second) })
 	stop := c.load(t, 8)
-	time.Sleep(200 * time.Millisecond)
+	c.awaitCalls(t, "m2")
 	starts := c.status("m2").Starts
 	c.hang(t, "m2")
 	back := c.await(t, "m2", func(s hsmstore.MemberStatus) bool { return s.State == hsmstore.Up && s.Starts > starts })
@@ -198,7 +205,7 @@ func TestWrongPIN(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer stop()
-	time.Sleep(300 * time.Millisecond) // more than several restarts would take
+	await.Receive(t, "the end of the supervision of m2", c.Store.SupervisionEnded("m2"))
 	st := c.status("m2")
 	if st.State != hsmstore.Fenced || !errors.Is(st.Err, hsmstore.ErrPIN) || st.Starts != 1 || asked != 1 {
 		t.Errorf("%+v after %d questions for the PIN", st, asked)

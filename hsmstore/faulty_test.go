@@ -320,8 +320,8 @@ func TestForeignTokenStaysFenced(t *testing.T) {
 	starts := f.status("m2").Starts
 	f.ctl["m2"].ResetCounts()
 	f.ctl["m2"].SetSerial("")
-	f.kill(t, "m1") // a whole restart of the other one takes longer than any retry would
-	time.Sleep(hsmstore.BackoffMax)
+	f.kill(t, "m1") // the restart of the other one does not bring it back
+	await.Receive(t, "the end of the supervision of m2", f.Store.SupervisionEnded("m2"))
 	if st := f.status("m2"); st.State != hsmstore.Fenced || st.Starts != starts || f.ctl["m2"].Count(hsmfault.Initialize) != 0 {
 		t.Errorf("a fenced member was tried: %+v", st)
 	}
@@ -340,7 +340,7 @@ func TestAttack_HSM_01_WrongPINIsTriedOnce(t *testing.T) {
 	l := f.loading(t, 4)
 	must(f.Store.WorkerProcess("m2").Kill())
 	f.await(t, "m2", func(s hsmstore.MemberStatus) bool { return s.State == hsmstore.Fenced })
-	time.Sleep(3 * time.Second) // six times the longest pause between two starts
+	await.Receive(t, "the end of the supervision of m2", f.Store.SupervisionEnded("m2"))
 	if n := ctl.Count(hsmfault.Login); n != 1 {
 		t.Errorf("the PIN was tried %d times", n)
 	}
