@@ -24,6 +24,7 @@ import (
 	"chancery/admin"
 	"chancery/audit"
 	"chancery/internal/refusal"
+	"chancery/test/kit/tier"
 )
 
 const (
@@ -368,6 +369,7 @@ func TestAttack_WEB_09_UsedLink(t *testing.T) {
 
 // Anyone who makes many links cannot hide one that is open behind them: it is listed, counted and can be withdrawn.
 func TestAttack_WEB_09_HiddenLink(t *testing.T) {
+	tier.Slow(t)
 	r := newRoom(t, 2, "ada", "bob")
 	e, ctx := r.enrolments(), t.Context()
 	_, hidden, err := e.Open(ctx, "ada", nil, admin.OfficerRequester("bob"), admin.MaxEnrolment)

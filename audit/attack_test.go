@@ -18,6 +18,7 @@ import (
 	"chancery/ca"
 	"chancery/dbstore"
 	"chancery/test/kit/pgcluster"
+	"chancery/test/kit/tier"
 )
 
 // faulty is the real store with faults before and after a commit.
@@ -142,6 +143,7 @@ func TestAttack_AUD_09(t *testing.T) {
 
 // Nobody can tell what became of a COMMIT: the ledger closes, and a restart checks.
 func TestAttack_AUD_09_head_unreadable(t *testing.T) {
+	tier.Slow(t)
 	t.Parallel()
 	b, f := newFaulty(t)
 	fails(&f.after, "%w: connection reset", audit.ErrUncertain)
@@ -225,6 +227,7 @@ func tmpfs(t *testing.T, dir, size string) (resize func(size string)) {
 // A full disk under the database, the journal, or both, as with chancery dev:
 // intents are refused, nothing is half written, and it continues when there is room.
 func TestAttack_AUD_10(t *testing.T) {
+	tier.Slow(t)
 	onlySQLite(t)
 	for _, where := range []string{"both", "database", "journal"} {
 		t.Run(where, func(t *testing.T) {
@@ -354,6 +357,7 @@ func (b *bench) untilFull() uint64 {
 
 // Two servers on one ledger: the second does not start.
 func TestAttack_AUD_13(t *testing.T) {
+	tier.Slow(t)
 	t.Parallel()
 	b := newLedger(t)
 	if j, err := audit.OpenJournal(b.path("journal")); err == nil {
@@ -595,6 +599,7 @@ func TestPanickingProjectionFailsAlone(t *testing.T) {
 
 // Anyone who calls while the sequencer ends is answered, once, and correctly.
 func TestShutdownAnswersAll(t *testing.T) {
+	tier.Slow(t)
 	for range 20 {
 		b := newLedger(t)
 		var wg sync.WaitGroup

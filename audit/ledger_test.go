@@ -32,6 +32,7 @@ import (
 	"chancery/ca"
 	"chancery/dbstore"
 	"chancery/test/kit/pgcluster"
+	"chancery/test/kit/tier"
 )
 
 // softSigner signs checkpoints with a software key.
@@ -367,6 +368,7 @@ func TestTamper(t *testing.T)        { tamper(t, "other") }
 
 // tamper runs the cases of one row of attacks.
 func tamper(t *testing.T, row string) {
+	tier.Slow(t)
 	onlySQLite(t)
 	setup := func(t *testing.T) *bench {
 		b := newLedger(t)

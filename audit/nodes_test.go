@@ -13,6 +13,7 @@ import (
 	"chancery/audit"
 	"chancery/dbstore"
 	"chancery/test/kit/await"
+	"chancery/test/kit/tier"
 )
 
 // node is one of several processes on one PostgreSQL.
@@ -101,6 +102,7 @@ func (n *node) operations(t *testing.T, count, callers int) {
 // A node that hangs within a transaction has the lock on the head row: the others wait for
 // it for some seconds, not until its connection is found dead.
 func TestNodeHangs(t *testing.T) {
+	tier.Alone(t)
 	_, all := nodes(t, "a", "b")
 	held, release, ended := make(chan struct{}), make(chan struct{}), make(chan error, 1)
 	go func() {

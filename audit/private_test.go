@@ -21,6 +21,7 @@ import (
 	"chancery/audit"
 	"chancery/ca"
 	"chancery/dbstore"
+	"chancery/test/kit/tier"
 )
 
 // appended returns an event with personal values.
@@ -213,6 +214,7 @@ func TestAttack_AUD_18(t *testing.T) {
 
 // Many are erased in pages, each by an entry of its own.
 func TestEraseMany(t *testing.T) {
+	tier.Slow(t)
 	b := newLedger(t)
 	var wg sync.WaitGroup
 	for range 8 {
@@ -256,6 +258,7 @@ func TestEraseMany(t *testing.T) {
 // However many are erased in whatever order: no file has any of them, not even a copy that
 // SQLite made when it moved them.
 func TestEraseLeavesNoCopies(t *testing.T) {
+	tier.Slow(t)
 	onlySQLite(t)
 	b := newLedger(t)
 	const each, groups = 400, 20
@@ -453,6 +456,7 @@ func TestAttack_AUD_19(t *testing.T) {
 
 // Someone who erases without an entry, or lies about an opening, is noticed.
 func TestTamperOpenings(t *testing.T) {
+	tier.Slow(t)
 	onlySQLite(t)
 	for what, change := range map[string]string{
 		"opening removed": "DELETE FROM opening WHERE idx = (SELECT min(idx) FROM opening)",

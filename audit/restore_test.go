@@ -21,6 +21,7 @@ import (
 	"chancery/ca"
 	"chancery/ca/adopt"
 	"chancery/hsmstore/record"
+	"chancery/test/kit/tier"
 )
 
 // predecessor is a ledger of two officers of three, with what its successors quote.
@@ -249,6 +250,7 @@ func TestVerifyRestored(t *testing.T) {
 // TestAttackRestored changes what a restored ledger says of its restore, as someone with all files of a backup could, or ends
 // a restore too early.
 func TestAttackRestored(t *testing.T) {
+	tier.Slow(t)
 	onlySQLite(t)
 	from, other := newPredecessor(t), newPredecessor(t)
 	for what, c := range map[string]struct {

@@ -12,6 +12,7 @@ import (
 	"golang.org/x/mod/sumdb/tlog"
 
 	"chancery/audit"
+	"chancery/test/kit/tier"
 )
 
 // What a batch that was never committed left in the journal is not evidence.
@@ -52,6 +53,7 @@ func TestJournalKnowsWhatIsCommitted(t *testing.T) {
 // A recovery that revokes so much that its beginning is out of sight is killed: the journal still says that it is not
 // complete (AUD-04).
 func TestLongRecoveryCutShort(t *testing.T) {
+	tier.Slow(t)
 	b := newLedger(t)
 	if err := b.journal.BeginRecovery(b.ledger.Head().Size, [32]byte{7}); err != nil {
 		t.Fatal(err)

@@ -13,6 +13,7 @@ import (
 	"chancery/acme"
 	"chancery/audit"
 	"chancery/dbstore"
+	"chancery/test/kit/tier"
 )
 
 // walker does random things to the objects of one account and knows what RFC 8555 §7.1.6 says should happen to them, in an
@@ -155,6 +156,7 @@ func (w *walker) order() (audit.Projection, bool) {
 // Random events leave every object in the state that the RFC says: 20,000 of them, with
 // CHANCERY_ALL=1 a million.
 func TestACMEStateMachine(t *testing.T) {
+	tier.Slow(t)
 	steps := 20_000
 	if os.Getenv("CHANCERY_ALL") != "" {
 		steps = 1_000_000

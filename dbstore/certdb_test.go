@@ -11,6 +11,7 @@ import (
 
 	"chancery/ca/oldca"
 	"chancery/dbstore"
+	"chancery/test/kit/tier"
 )
 
 // certdbSchema is that of cfssl (certdb/sqlite/migrations there, both steps).
@@ -22,6 +23,7 @@ text, common_name text,
 
 // What the real cfssl writes into its certdb is read: what is good, and what it revoked with date and reason.
 func TestCertdbOfCFSSL(t *testing.T) {
+	tier.Real(t)
 	dir := t.TempDir()
 	path := filepath.Join(dir, "certs.db")
 	db, err := sql.Open("sqlite3", path)

@@ -25,11 +25,13 @@ import (
 	"chancery/ca/certsearch"
 	"chancery/ca/san"
 	"chancery/dbstore"
+	"chancery/test/kit/tier"
 )
 
 // Whichever plan the SQL uses, it finds what the terms mean: random searches over random certificates, checked against
 // ca.Query.Matches.
 func TestSearchFindsWhatItMeans(t *testing.T) {
+	tier.Slow(t)
 	dbstore.SmallSearchSteps(t)
 	s, err := dbstore.Open(t.Context(), ready(t))
 	if err != nil {

@@ -7,10 +7,12 @@ import (
 	"chancery/audit"
 	"chancery/dbstore"
 	"chancery/test/kit/pgcluster"
+	"chancery/test/kit/tier"
 )
 
 // The first write after a restart of PostgreSQL succeeds, although the connection that it finds is dead.
 func TestFirstWriteAfterRestart(t *testing.T) {
+	tier.Journey(t)
 	t.Parallel()
 	cluster := pgcluster.New(t)
 	db, err := dbstore.Open(t.Context(), cluster.Database())

@@ -15,6 +15,7 @@ import (
 
 	"chancery/dbstore"
 	"chancery/test/kit/await"
+	"chancery/test/kit/tier"
 )
 
 // A commit on SQLite is on the disk when it returns (P1), whatever the URL asks for; and what is refused leaves no file.
@@ -55,6 +56,7 @@ func TestSQLiteTakesNoParameters(t *testing.T) {
 // pooler starts pgbouncer in front of the server of a URL, and returns the URL that leads through it.
 func pooler(t *testing.T, database, mode string) string {
 	t.Helper()
+	tier.Real(t)
 	bin, err := exec.LookPath("pgbouncer")
 	if err != nil {
 		if bin = "/usr/sbin/pgbouncer"; !exists(bin) { // where ordinary users do not look

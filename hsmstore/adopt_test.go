@@ -50,6 +50,7 @@ func adopting(t *testing.T, c *cluster, spec hsmstore.AdoptSpec) *admin.Grant {
 // Keys that pkcs11-tool made, as for EJBCA or Vault, are adopted where they are: the
 // report names what is weak, officers accept it, and the keys sign.
 func TestAdopt(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t)
 	ctx := t.Context()
 	m := c.Members[0]
@@ -147,6 +148,7 @@ func TestAdopt(t *testing.T) {
 // has no public key object; where it is nowhere, and where one label has two keys, the
 // error says what to do.
 func TestAdoptFindsPublicHalf(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t)
 	ctx := t.Context()
 	m := c.Members[0]
@@ -227,6 +229,7 @@ func TestAttack_HSM_06(t *testing.T) {
 // The worker's journal keeps what an adopted key is for: a database that says
 // otherwise afterwards gets no signature.
 func TestDatabaseCannotChangeAdoptedKey(t *testing.T) {
+	t.Parallel()
 	c := copyCluster(t)
 	pkcs11Tool(t, c.Members[0], "--keypairgen", "--key-type", "EC:prime256v1", "--label", "theirs", "--id", "77")
 	stop, err := c.Open(t.Context())
@@ -272,6 +275,7 @@ func certificateFor(t *testing.T, spki []byte) []byte {
 // A row that calls a key that was generated here an adopted one, for another purpose, changes nothing: its label on the token
 // says what it is for.
 func TestAttack_HSM_06_RelabelledByTheDatabase(t *testing.T) {
+	t.Parallel()
 	for what, adopted := range map[string]bool{"as adopted": true, "as it is": false} {
 		c := copyCluster(t)
 		stop, err := c.Open(t.Context())

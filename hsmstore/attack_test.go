@@ -18,6 +18,7 @@ import (
 // The caller's slice changes after Begin: what was checked and recorded is signed,
 // or nothing.
 func TestMessageChangedAfterBegin(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t)
 	k := c.Key(t, "issuing")
 	req := issue(t, k)
@@ -37,6 +38,7 @@ func TestMessageChangedAfterBegin(t *testing.T) {
 
 // Everyone does everything with one operation at once: one signature, one end.
 func TestOperationUnderConcurrency(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t)
 	k := c.Key(t, "issuing")
 	for range 30 {
@@ -89,6 +91,7 @@ func (c *cluster) nothingHeld(t *testing.T) {
 
 // Every way to fail releases its slots.
 func TestPlacesComeBack(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t)
 	k := c.Key(t, "issuing")
 	gone, cancel := context.WithCancel(t.Context())
@@ -124,6 +127,7 @@ func TestPlacesComeBack(t *testing.T) {
 // An intent whose closing leaf found a full disk is closed by the running server,
 // not only by its next start.
 func TestSweepClosesWhatStayedOpen(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t)
 	k := c.Key(t, "issuing")
 	req := issue(t, k)
@@ -157,6 +161,7 @@ func TestSweepClosesWhatStayedOpen(t *testing.T) {
 
 // The answer to the commit of a done leaf is lost: the head shows that it was made, and the caller gets its certificate.
 func TestAttack_AUD_09(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t)
 	k := c.Key(t, "issuing")
 	req := issue(t, k)
@@ -183,6 +188,7 @@ func TestAttack_AUD_09(t *testing.T) {
 // The database was rolled back: the worker has signed a larger tree, and the ledger
 // learns that it is not what it was.
 func TestWorkerNoticesRollback(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t, func(cfg *hsmstore.Config) { cfg.Members = cfg.Members[:1] })
 	signer := c.Store.CheckpointSigner()
 	if _, err := signer.SignCheckpoint(t.Context(), checkpoint(c.Ledger.Origin(), 1<<40, 1)); err != nil {
@@ -201,6 +207,7 @@ func TestWorkerNoticesRollback(t *testing.T) {
 
 // A module in a folder where anyone can put another one (HSM-16).
 func TestAttack_HSM_16(t *testing.T) {
+	t.Parallel()
 	c := copyCluster(t)
 	m := c.Members[0]
 	for what, lay := range map[string]func(dir string) (string, error){

@@ -10,10 +10,13 @@ import (
 
 	"chancery/audit"
 	"chancery/hsmstore"
+	"chancery/test/kit/tier"
 )
 
 // A batch is one intent, whose hash names all messages; each is signed once, and nothing else.
 func TestBatch(t *testing.T) {
+	tier.Journey(t)
+	t.Parallel()
 	c := newCluster(t)
 	k := c.Key(t, "ocsp")
 	messages := [][]byte{responseData(t, ocsp.Good), responseData(t, ocsp.Revoked), responseData(t, ocsp.Unknown)}

@@ -150,6 +150,7 @@ func TestCheckpointLines(t *testing.T) {
 // One member's journal knows a later tree than the database: the database was rolled back,
 // whatever the other members say.
 func TestOneMemberNoticesRollback(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t)
 	if _, err := c.Store.SignExempt(t.Context(), c.Key(t, "checkpoint-m2"), checkpoint(c.Ledger.Origin(), 1<<40, 1)); err != nil {
 		t.Fatal(err)
@@ -215,7 +216,7 @@ func TestRoleCheckpoint(t *testing.T) {
 	c.Store.Close()
 	c.Members[1].Role = hsmstore.RoleAll
 	quick := func(cfg *hsmstore.Config) { cfg.Settle = time.Millisecond }
-	again := *c
+	again := *c.Cluster
 	if _, err := again.Open(ctx, quick); !errors.Is(err, hsmstore.ErrToken) || !strings.Contains(err.Error(), "role") {
 		t.Errorf("the configuration forgot the role: %v", err)
 	}
@@ -239,6 +240,7 @@ func TestRoleCheckpoint(t *testing.T) {
 // A ledger that began with one checkpoint key for all members continues as it is; members
 // that join get that key and one of their own.
 func TestOldCheckpointKey(t *testing.T) {
+	t.Parallel()
 	old := hsmstore.KeySpec{Name: "checkpoint", Purpose: audit.PurposeCheckpoint, Algorithm: "P-256"}
 	c := begin(t, func(c *cluster) error {
 		acts := []string{old.Act(), ocspSpec.Act()}

@@ -13,11 +13,14 @@ import (
 	"chancery/dbstore"
 	"chancery/hsmstore"
 	"chancery/hsmstore/softhsm"
+	"chancery/test/kit/tier"
 )
 
 // TestOnDatabase takes the journey of a first start on the real database: genesis,
 // a use of a key, a crash that leaves an intent open, and the start after it.
 func TestOnDatabase(t *testing.T) {
+	tier.Journey(t)
+	t.Parallel()
 	ctx := t.Context()
 	dir := t.TempDir()
 	m, err := softhsm.WriteConfig(dir, "m1")

@@ -17,6 +17,7 @@ import (
 	"chancery/hsmstore/softhsm"
 	"chancery/test/fake/cloudhsm"
 	"chancery/test/fake/hsmfault"
+	"chancery/test/kit/tier"
 )
 
 // cloud returns a copy of the template whose only member is a module like AWS CloudHSM's, whose nodes learn late of new keys.
@@ -54,6 +55,7 @@ func (c *cluster) born(t *testing.T, name string) (list []string) {
 // A device that refuses most of a template gets a key all the same. The ledger says what was left out, and
 // the worker binds the key to its purpose and issuer name instead.
 func TestCloudHSM(t *testing.T) {
+	tier.Real(t)
 	for what, tc := range map[string]struct {
 		env  []string
 		want []string
@@ -90,6 +92,7 @@ func TestCloudHSM(t *testing.T) {
 // Anyone who can write to the database cannot make such a key sign under another name: what it is for was noted under the
 // officers' act.
 func TestCloudHSMBinding(t *testing.T) {
+	t.Parallel()
 	c := cloud(t)
 	spec := hsmstore.KeySpec{Name: "cloudy", Purpose: audit.PurposeIssuer, Algorithm: "P-256", Subject: name("Cloudy CA")}
 	if _, err := c.Store.Lifecycle.GenerateKey(t.Context(), granting(spec.Act()), spec); err != nil {
@@ -118,6 +121,7 @@ func TestCloudHSMBinding(t *testing.T) {
 
 // Keys get into such a device from outside, too.
 func TestCloudHSMImport(t *testing.T) {
+	t.Parallel()
 	f := cloud(t)
 	f.ctl["m1"].SetInvisible(0)
 	f.ctl["m1"].SetNoExport(false)
@@ -135,6 +139,7 @@ func TestCloudHSMImport(t *testing.T) {
 
 // A transient fault of the device weakens no key.
 func TestFaultIsNoRefusal(t *testing.T) {
+	t.Parallel()
 	f, ctl := vendor(t, 0)
 	for i, times := range []int{1, 2, 3} {
 		ctl.Fail(hsmfault.GenerateKeyPair, pkcs11.CKR_GENERAL_ERROR, times)
@@ -151,6 +156,7 @@ func TestFaultIsNoRefusal(t *testing.T) {
 
 // Some modules read the token once: new keys are seen by new workers only.
 func TestReadsOnce(t *testing.T) {
+	tier.Real(t)
 	for what, start := range map[string]func(*testing.T) *faulty{
 		"native": func(t *testing.T) *faulty { f, _ := vendor(t, 0); return f },
 		"others": func(t *testing.T) *faulty { return newFaulty(t) },
@@ -188,6 +194,7 @@ func TestReadsOnce(t *testing.T) {
 // A CA that began on a vendor's cluster accepts other members. They hold none of the keys that are there, which never leave
 // it, and keys that are generated for them.
 func TestJoinNative(t *testing.T) {
+	t.Parallel()
 	f := copyFaulty(t)
 	f.vendor(t, 0)
 	m, err := softhsm.WriteConfig(f.Dir, "m3")
@@ -215,6 +222,7 @@ func TestJoinNative(t *testing.T) {
 
 // A device whose keys cannot be copied says which setting it wants.
 func TestUncopiable(t *testing.T) {
+	t.Parallel()
 	f := newFaulty(t)
 	for _, ctl := range f.ctl {
 		ctl.SetNoExport(true)
@@ -228,6 +236,7 @@ func TestUncopiable(t *testing.T) {
 
 // What a module writes explains its return codes.
 func TestModulesWords(t *testing.T) {
+	t.Parallel()
 	f := newFaulty(t)
 	m := f.Members[0]
 	m.Name, m.Env = "m3", []string{"HSMFAULT_CONTROL=" + f.Dir + "/nothing"}

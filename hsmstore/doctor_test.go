@@ -19,6 +19,7 @@ import (
 	"chancery/hsmstore/softhsm"
 	"chancery/test/fake/hsmfault"
 	"chancery/test/kit/await"
+	"chancery/test/kit/tier"
 )
 
 // examination is a member of the template cluster that the doctor inspects.
@@ -44,6 +45,7 @@ func newExamination(t testing.TB) *examination {
 
 // Each broken setup is named by the call that shows it, the code, a cause and a command.
 func TestDoctorBrokenSetups(t *testing.T) {
+	tier.Real(t)
 	copyModule := func(t *testing.T, mode os.FileMode) string {
 		t.Helper()
 		b, err := os.ReadFile(hsmfault.Build(t))
@@ -187,6 +189,8 @@ func TestDoctorBrokenSetups(t *testing.T) {
 
 // A healthy member is healthy, with and without its keys and its PIN; nothing is changed.
 func TestDoctorHealthy(t *testing.T) {
+	tier.Journey(t)
+	t.Parallel()
 	x := newExamination(t)
 	for name, o := range map[string]doctor.Options{"enrolled keys": x.o, "labels": {}, "no login": {NoLogin: true}} {
 		x.ctl["m2"].ResetCounts()
@@ -288,6 +292,7 @@ func withoutDependency(t *testing.T) string {
 
 // Interrupting the doctor is not reported as a crash, and no process stays behind.
 func TestDoctorInterrupted(t *testing.T) {
+	tier.Alone(t)
 	x := newExamination(t)
 	calls := x.ctl["m2"].Count(hsmfault.GetSlotList)
 	x.ctl["m2"].Hang(hsmfault.GetSlotList)

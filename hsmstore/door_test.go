@@ -18,9 +18,12 @@ import (
 	"chancery/hsmstore"
 	"chancery/hsmstore/internal/storetest"
 	"chancery/hsmstore/record"
+	"chancery/test/kit/tier"
 )
 
 func TestSignAndCommit(t *testing.T) {
+	tier.Journey(t)
+	t.Parallel()
 	c := newCluster(t)
 	k := c.Key(t, "issuing")
 	req := issue(t, k)
@@ -73,6 +76,7 @@ func TestSignAndCommit(t *testing.T) {
 
 // An Operation is what x509 takes as a signer.
 func TestOperationInX509(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t)
 	k := c.Key(t, "root")
 	template := &x509.Certificate{
@@ -107,6 +111,7 @@ func TestOperationInX509(t *testing.T) {
 }
 
 func TestOperationSignsOneMessageOnce(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t)
 	k := c.Key(t, "issuing")
 	req := issue(t, k)
@@ -149,6 +154,7 @@ func TestOperationSignsOneMessageOnce(t *testing.T) {
 }
 
 func TestCloseWithoutSignature(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t)
 	k := c.Key(t, "issuing")
 	ctx, cancel := context.WithCancel(t.Context())
@@ -170,6 +176,7 @@ func TestCloseWithoutSignature(t *testing.T) {
 
 // What Begin refuses leaves no intent in the ledger; it is counted there.
 func TestBeginRefuses(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t)
 	issuing, document := c.Key(t, "issuing"), c.Key(t, "document")
 	good := issue(t, issuing)
@@ -212,6 +219,7 @@ func TestBeginRefuses(t *testing.T) {
 // If the ledger cannot be written nothing is signed; if it fails afterwards the
 // intent is closed by the next start and the serial goes to revocation.
 func TestLedgerFails(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t)
 	k := c.Key(t, "issuing")
 	c.DB.FailWith(errors.New("disk full"))
@@ -253,6 +261,7 @@ func TestLedgerFails(t *testing.T) {
 
 // A projection that does not fit takes the whole commit with it.
 func TestCommitConflict(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t)
 	k := c.Key(t, "issuing")
 	req := issue(t, k)
@@ -289,6 +298,7 @@ func TestKeyIsNoSigner(t *testing.T) {
 }
 
 func TestCheckpointSigner(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t)
 	s := c.Store.CheckpointSigner()
 	body := checkpoint(c.Ledger.Origin(), 40, 1)

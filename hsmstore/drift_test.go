@@ -16,6 +16,7 @@ import (
 	"chancery/admin"
 	"chancery/audit"
 	"chancery/hsmstore"
+	"chancery/test/kit/tier"
 )
 
 // verify checks all keys and returns the findings as kind/key/member.
@@ -53,6 +54,8 @@ func destroyObjects(t *testing.T, m hsmstore.MemberConfig, class uint, label str
 // copies of an intact cluster show nothing; each copy is proved, and a leaf is written
 // only when the findings change.
 func TestVerifyClean(t *testing.T) {
+	tier.Journey(t)
+	t.Parallel()
 	c := newCluster(t, func(cfg *hsmstore.Config) { cfg.CeremonyOnly = func(name string) bool { return name == "root" } })
 	before := c.DB.Size()
 	if found := c.verify(t); found != nil {
@@ -144,6 +147,7 @@ func TestDriftAndRepair(t *testing.T) {
 // A token that is restored from a backup shows: a destroyed key is back and is not used, a key that was generated later is
 // gone, and both are alarms.
 func TestAttack_HSM_13(t *testing.T) {
+	t.Parallel()
 	c := copyCluster(t)
 	ctx := t.Context()
 	stop, err := c.Open(ctx)

@@ -16,6 +16,7 @@ import (
 	"chancery/audit"
 	"chancery/hsmstore"
 	"chancery/test/kit/await"
+	"chancery/test/kit/tier"
 )
 
 // kill ends a member's worker and waits until another one is up.
@@ -90,6 +91,8 @@ func (c *cluster) load(t *testing.T, n int) (stop func() (done, failed int64, wo
 }
 
 func TestKillWorkerUnderLoad(t *testing.T) {
+	tier.Journey(t)
+	t.Parallel()
 	c := newCluster(t, patient)
 	stop := c.load(t, 24)
 	c.awaitCalls(t, "m1")
@@ -128,6 +131,7 @@ func (c *cluster) hang(t *testing.T, member string) {
 }
 
 func TestAttack_HSM_04_HangUnderLoad(t *testing.T) {
+	tier.Alone(t)
 	c := newCluster(t, func(cfg *hsmstore.Config) { cfg.SignTimeout = await.Scaled(2 * time.Second) })
 	stop := c.load(t, 8)
 	c.awaitCalls(t, "m2")
@@ -171,6 +175,7 @@ func (c *cluster) away(t *testing.T, member string) (back func()) {
 }
 
 func TestTokenGoneAndBack(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t)
 	back := c.away(t, "m1")
 	stop := c.load(t, 4)
@@ -197,6 +202,7 @@ func TestBalance(t *testing.T) {
 }
 
 func TestWrongPIN(t *testing.T) {
+	t.Parallel()
 	c := copyCluster(t)
 	asked := 0
 	c.Members[1].PIN = func() (string, error) { asked++; return "wrong-pin-canary", nil }
@@ -219,6 +225,8 @@ func TestWrongPIN(t *testing.T) {
 }
 
 func TestOpenSaysWhy(t *testing.T) {
+	tier.Real(t)
+	t.Parallel()
 	writable := filepath.Join(t.TempDir(), "evil.so")
 	if err := os.WriteFile(writable, []byte("x"), 0o600); err != nil {
 		t.Fatal(err)
@@ -290,6 +298,7 @@ func TestAllMembersDown(t *testing.T) {
 }
 
 func TestAttack_HSM_19_QueueIsBounded(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t, func(cfg *hsmstore.Config) { cfg.Queue = 4 })
 	k := c.Key(t, "issuing")
 	var ops []*hsmstore.Operation

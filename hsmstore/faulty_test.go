@@ -21,6 +21,7 @@ import (
 	"chancery/hsmstore/softhsm"
 	"chancery/test/fake/hsmfault"
 	"chancery/test/kit/await"
+	"chancery/test/kit/tier"
 )
 
 // patient is for tests in which no worker is meant to be given up for being slow.
@@ -141,6 +142,7 @@ func isUp(s hsmstore.MemberStatus) bool { return s.State == hsmstore.Up }
 // an error or wait longer than one deadline and a little, nothing may be left in the ledger, and the member comes back on its
 // own.
 func TestAttack_HSM_03_FaultUnderLoad(t *testing.T) {
+	tier.Alone(t)
 	const lasting = 5 * time.Second
 	failing := func(fn hsmfault.Function, rv hsmfault.CKR) func(*testing.T, *faulty) func() {
 		return func(t *testing.T, f *faulty) func() {
@@ -193,7 +195,6 @@ func TestAttack_HSM_03_FaultUnderLoad(t *testing.T) {
 		}},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
-			t.Parallel()
 			f := newFaulty(t)
 			l := f.loading(t, 24)
 			l.more(t, 100)
@@ -254,6 +255,7 @@ func (c *cluster) initToken(t *testing.T, m hsmstore.MemberConfig, label string,
 // A token that is not the enrolled one, or was wiped, is never used, even when its label, PIN and serial number are right.
 // The other member continues.
 func TestForeignToken(t *testing.T) {
+	tier.Real(t)
 	for _, tc := range []struct {
 		name   string
 		change func(*testing.T, *faulty)
@@ -333,6 +335,7 @@ func TestForeignTokenStaysFenced(t *testing.T) {
 
 // A PIN that is not accepted is tried once. Operators are notified.
 func TestAttack_HSM_01_WrongPINIsTriedOnce(t *testing.T) {
+	t.Parallel()
 	f := newFaulty(t)
 	ctl := f.ctl["m2"]
 	ctl.FailLogin(pkcs11.CKR_PIN_INCORRECT, hsmfault.Always)
@@ -361,6 +364,8 @@ func TestAttack_HSM_01_WrongPINIsTriedOnce(t *testing.T) {
 // Signatures that are wrong in any way are never released; the second fences the member, in the ledger too, and the other one
 // serves.
 func TestAttack_CA_25_WrongSignatures(t *testing.T) {
+	tier.Real(t)
+	t.Parallel()
 	for kind, name := range map[hsmfault.WrongKind]string{
 		hsmfault.FlippedBit: "flipped bit", hsmfault.OtherKey: "other key", hsmfault.OtherData: "other data",
 		hsmfault.Truncated: "truncated",
@@ -398,6 +403,7 @@ func (c *cluster) standings(member string) (out []string) {
 
 // One wrong signature is a warning; the same operation gets a right one.
 func TestOneWrongSignature(t *testing.T) {
+	t.Parallel()
 	f := newFaulty(t)
 	for _, ctl := range f.ctl { // whichever member it meets
 		ctl.WrongSignatures(hsmfault.FlippedBit, 1)
@@ -430,6 +436,7 @@ func TestOneWrongSignature(t *testing.T) {
 
 // All members away: nothing is begun, and it continues on its own when one is back.
 func TestAllDownAndBack(t *testing.T) {
+	tier.Alone(t)
 	const timeout = 500 * time.Millisecond
 	f := newFaulty(t, func(cfg *hsmstore.Config) { cfg.SignTimeout = await.Scaled(timeout) })
 	for m, ctl := range f.ctl {

@@ -87,6 +87,7 @@ func (c *cluster) importing(t *testing.T) *hsmstore.ImportSession {
 // Keys from outside come in wrapped by openssl, are copied, and sign on every member; the leaf shows that they were not
 // generated in an HSM.
 func TestImport(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t)
 	ctx := t.Context()
 	rsaKey, err := rsa.GenerateKey(rand.Reader, 2048)
@@ -241,6 +242,7 @@ func TestAttack_HSM_09(t *testing.T) {
 // What can be seen to be wrong before the token sees the blob is said, and the session
 // continues.
 func TestImportRefuses(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t)
 	ctx := t.Context()
 	key, err := rsa.GenerateKey(rand.Reader, 2048)

@@ -27,6 +27,7 @@ import (
 	"chancery/hsmstore/protocol/keyalg"
 	"chancery/hsmstore/softhsm"
 	"chancery/test/fake/hsmfault"
+	"chancery/test/kit/tier"
 )
 
 // use signs one message of an OCSP key through the door and returns the signature.
@@ -92,6 +93,7 @@ func verifyOpenSSL(t *testing.T, k *hsmstore.Key, message, sig []byte) {
 
 // Keys of every algorithm are generated, copied where they can be, and sign what Go and openssl verify.
 func TestEveryAlgorithm(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t)
 	var specs []hsmstore.KeySpec
 	var acts []string
@@ -137,6 +139,7 @@ func TestEveryAlgorithm(t *testing.T) {
 // An Ed25519 key for two members is refused before anything happens, and so is a key of a vendor's cluster that another
 // member should hold too.
 func TestKeysThatCannotSpread(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t, func(cfg *hsmstore.Config) {
 		cfg.Members = slices.Clone(cfg.Members)
 		cfg.Members[1].Replication = hsmstore.ReplicateNative
@@ -167,6 +170,7 @@ func TestKeysThatCannotSpread(t *testing.T) {
 
 // A key that is generated on a vendor's cluster is non-extractable, and becomes usable after three proofs in a row.
 func TestKeyOnNativeMember(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t, func(cfg *hsmstore.Config) {
 		cfg.Members = slices.Clone(cfg.Members)
 		cfg.Members[1].Replication = hsmstore.ReplicateNative
@@ -202,6 +206,7 @@ func TestKeyOnNativeMember(t *testing.T) {
 // A PSS key is bound to PSS on the token: a database that calls it a PKCS #1 v1.5 key
 // gets no signature, and the other way round.
 func TestPaddingIsBoundOnToken(t *testing.T) {
+	t.Parallel()
 	c := copyCluster(t)
 	stop, err := c.Open(t.Context())
 	must(err)
@@ -235,6 +240,7 @@ func TestPaddingIsBoundOnToken(t *testing.T) {
 
 // A key is disabled and enabled in the ledger, described, and found.
 func TestDisableEnableDescribeFind(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t)
 	ctx := t.Context()
 	k := c.Key(t, "ocsp")
@@ -361,6 +367,7 @@ func TestDestroy(t *testing.T) {
 
 // A copy that cannot be destroyed keeps the key disabled, and a second try ends it.
 func TestDestroyIsRepeatable(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t)
 	ctx := t.Context()
 	k := c.Key(t, "tsa")
@@ -385,6 +392,8 @@ func TestDestroyIsRepeatable(t *testing.T) {
 // A token whose random source is constant, or starts from one state every time, is fenced before it signs; the others
 // continue.
 func TestAttack_HSM_15(t *testing.T) {
+	tier.Real(t)
+	t.Parallel()
 	for what, breakIt := range map[string]func(*hsmfault.Control){
 		"constant":   func(c *hsmfault.Control) { c.ConstantRandom(0xa5) },
 		"all zeros":  func(c *hsmfault.Control) { c.ConstantRandom(0) },
@@ -419,6 +428,8 @@ func TestAttack_HSM_15(t *testing.T) {
 // The life of a key on the real database: adopted, described, disabled, destroyed, and
 // all of it known after a restart.
 func TestKeyLifeOnDatabase(t *testing.T) {
+	tier.Real(t)
+	t.Parallel()
 	ctx := t.Context()
 	dir := t.TempDir()
 	m, err := softhsm.WriteConfig(dir, "m1")

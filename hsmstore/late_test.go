@@ -8,11 +8,13 @@ import (
 	"chancery/hsmstore"
 	"chancery/test/fake/hsmfault"
 	"chancery/test/kit/await"
+	"chancery/test/kit/tier"
 )
 
 // A member that hangs costs a request less than a second while another one can sign, however long it may take on its own. One
 // that continues in time is kept; one that does not gets a new worker.
 func TestHangingMemberDelaysNobody(t *testing.T) {
+	tier.Alone(t)
 	for name, hang := range map[string]func(t *testing.T, f *faulty) (release func()){
 		"its worker is stopped": func(t *testing.T, f *faulty) func() {
 			p := f.Store.WorkerProcess("m2")
@@ -25,7 +27,6 @@ func TestHangingMemberDelaysNobody(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			t.Parallel()
 			f := newFaulty(t, patient)
 			starts := f.status("m2").Starts
 			release := hang(t, f)

@@ -118,6 +118,7 @@ func TestSecretKey(t *testing.T) {
 
 // One label, one secret, whoever makes it; each half is in the ledger.
 func TestSecretsAreTheSameOnEveryMember(t *testing.T) {
+	t.Parallel()
 	c, k, _ := withSecretKey(t)
 	ctx := t.Context()
 	before := c.DB.Size()
@@ -152,6 +153,7 @@ func TestSecretsAreTheSameOnEveryMember(t *testing.T) {
 
 // It signs nothing else, and no other key gives secrets.
 func TestSecretKeySignsNothingElse(t *testing.T) {
+	t.Parallel()
 	c, k, _ := withSecretKey(t)
 	ctx := t.Context()
 	if _, err := k.Begin(ctx, hsmstore.SignRequest{Op: audit.OpOCSP, Message: responseData(t, ocsp.Good)}); !errors.Is(err,

@@ -10,6 +10,7 @@ import (
 	"chancery/admin"
 	"chancery/audit"
 	"chancery/hsmstore"
+	"chancery/test/kit/tier"
 )
 
 // join adds a member with a grant for it.
@@ -26,6 +27,7 @@ func (c *cluster) join(t testing.TB, m hsmstore.MemberConfig) {
 
 // A member joins under load with eleven keys; nobody notices, and it carries its share.
 func TestAddMemberUnderLoad(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t)
 	for i := range 11 - len(allSpecs) - 1 {
 		spec := hsmstore.KeySpec{Name: fmt.Sprintf("more-%d", i), Purpose: audit.PurposeOCSP, Algorithm: "P-384"}
@@ -77,6 +79,7 @@ func TestAddMemberUnderLoad(t *testing.T) {
 
 // What must not join does not, and leaves nothing behind.
 func TestAddMemberRefused(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t)
 	m3 := c.NewToken(t, "m3")
 	cand, err := c.Store.Membership.Inspect(t.Context(), m3)
@@ -114,6 +117,8 @@ func TestAddMemberRefused(t *testing.T) {
 
 // Drain, fence, admit, remove, and a second joining by the old name.
 func TestMemberLife(t *testing.T) {
+	tier.Journey(t)
+	t.Parallel()
 	c := newCluster(t)
 	ctx := t.Context()
 	stop := c.load(t, 8)
@@ -172,6 +177,7 @@ func TestMemberLife(t *testing.T) {
 
 // What people decided about a member holds after a restart.
 func TestStandingOutlivesRestart(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t)
 	if err := c.Store.Membership.Fence(t.Context(), "m2", "test"); err != nil {
 		t.Fatal(err)

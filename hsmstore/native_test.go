@@ -15,6 +15,7 @@ import (
 	"chancery/hsmstore/internal/storetest"
 	"chancery/test/fake/hsmfault"
 	"chancery/test/kit/await"
+	"chancery/test/kit/tier"
 )
 
 // vendor returns a store whose only member is a vendor's cluster behind one module: keys are copied by the vendor, its nodes
@@ -41,6 +42,7 @@ func (f *faulty) vendor(t testing.TB, sessions int, change ...func(*hsmstore.Con
 // What a vendor's cluster does on its bad days reaches no caller, although there is
 // no other member.
 func TestNativeUnderLoad(t *testing.T) {
+	tier.Real(t)
 	for _, tc := range []struct {
 		name    string
 		restart bool // the worker is expected to end
@@ -128,6 +130,7 @@ func (c *cluster) signing(t testing.TB, callers int, d time.Duration) float64 {
 // With high latency to the HSM the number of sessions grows, and the rate with it. A signature is two calls of the module,
 // C_SignInit and C_Sign.
 func TestNativeRateFollowsSessions(t *testing.T) {
+	tier.Alone(t)
 	const way = 50 * time.Millisecond // far more than a busy processor adds
 	var rates []float64
 	for _, sessions := range []int{4, 16} {

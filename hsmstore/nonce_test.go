@@ -25,6 +25,7 @@ import (
 	"chancery/hsmstore/softhsm"
 	"chancery/test/fake/hsmfault"
 	"chancery/test/kit/pgcluster"
+	"chancery/test/kit/tier"
 )
 
 // verifies checks an ECDSA signature with the key's own public half.
@@ -214,6 +215,7 @@ func TestAttack_CA_26_NonceReuse(t *testing.T) {
 
 // Other processes and other nodes find the repetition in the database.
 func TestNonceReuseInDatabase(t *testing.T) {
+	tier.Real(t)
 	t.Run("sqlite", func(t *testing.T) {
 		nonceInDatabase(t, "sqlite:"+filepath.Join(t.TempDir(), "chancery.db"), false)
 	})

@@ -71,6 +71,7 @@ func (c *offline) activate(t *testing.T, lasts time.Duration) {
 
 // Keys are generated there while it is active, and none is copied to it or from it.
 func TestOfflineMemberKeepsItsKeys(t *testing.T) {
+	t.Parallel()
 	c := newOffline(t)
 	if _, err := c.Store.Lifecycle.GenerateKey(t.Context(), granting(deepSpec.Act()), deepSpec); !asleep(err) {
 		t.Errorf("a birth on an inactive member: %v", err)
@@ -152,6 +153,7 @@ func TestOfflineMember(t *testing.T) {
 }
 
 func TestOnlineMemberIsNotActivated(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t)
 	if _, err := c.Store.Custody.Activate(t.Context(), "m1", "test", 0); !errors.Is(err, hsmstore.ErrStanding) {
 		t.Errorf("activating a member that is online: %v", err)

@@ -13,6 +13,7 @@ import (
 // lacks it, the other way is taken. Debian's SoftHSM lacks it; the module of test/fake/hsmfault puts it together from what SoftHSM
 // has.
 func TestOneHop(t *testing.T) {
+	t.Parallel()
 	c := copyCluster(t)
 	module := hsmfault.Build(t)
 	put := func(m hsmstore.MemberConfig, oneHop bool) hsmstore.MemberConfig {

@@ -139,6 +139,7 @@ func zombie(pid int) bool {
 // Nobody but the server can talk to a worker: its socket is one half of a pair without
 // a name, it listens on nothing, and the program does not play worker for a shell.
 func TestAttack_HSM_18_WorkerSocket(t *testing.T) {
+	t.Parallel()
 	_, _, r := reporting(t)
 	table, err := os.ReadFile("/proc/net/unix")
 	must(err)

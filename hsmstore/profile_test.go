@@ -20,6 +20,7 @@ import (
 	"chancery/test/fake/hsmfault"
 	"chancery/test/fake/lookalike"
 	"chancery/test/kit/await"
+	"chancery/test/kit/tier"
 )
 
 // A profile that claims too much weakens no key, one that knows of a missing algorithm spares the officers a vote, and one of
@@ -138,12 +139,12 @@ func TestReplacement(t *testing.T) {
 
 // An idle member whose token is gone is down within ten seconds, says why and what to do, and stays so through every retry.
 func TestGoneTokenStaysDown(t *testing.T) {
+	tier.Alone(t)
 	for what, open := range map[string]func(*testing.T) *cluster{
 		"wrap":   func(t *testing.T) *cluster { return newCluster(t) },
 		"native": func(t *testing.T) *cluster { f, _ := vendor(t, 0); return f.cluster },
 	} {
 		t.Run(what, func(t *testing.T) {
-			t.Parallel()
 			c := open(t)
 			ctx, stop := context.WithCancel(t.Context())
 			ended := make(chan error)

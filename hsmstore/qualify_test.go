@@ -18,6 +18,7 @@ import (
 	"chancery/hsmstore/protocol/keyalg"
 	"chancery/test/fake/hsmfault"
 	"chancery/test/kit/await"
+	"chancery/test/kit/tier"
 )
 
 // quickAlgorithms are for tests that are not about algorithms: long RSA keys take seconds each.
@@ -64,6 +65,7 @@ func weak(q doctor.Qualification, what string) bool {
 
 // SoftHSM copies by wrapping, and a refused weak unwrap proves it.
 func TestQualifySoftHSM(t *testing.T) {
+	t.Parallel()
 	x := newExamination(t)
 	before := x.objects(t)
 	q := qualify(t, x.m)
@@ -92,6 +94,7 @@ func TestQualifySoftHSM(t *testing.T) {
 
 // Without the SO PIN nothing is claimed about copies by wrapping.
 func TestQualifyWithoutSO(t *testing.T) {
+	t.Parallel()
 	x := newExamination(t)
 	x.m.SOPIN = nil
 	x.ctl["m2"].SetSessionCap(20)
@@ -107,6 +110,7 @@ func TestQualifyWithoutSO(t *testing.T) {
 
 // An HSM whose keys cannot leave is a native member.
 func TestQualifyNative(t *testing.T) {
+	t.Parallel()
 	x := newExamination(t)
 	x.ctl["m2"].SetNoExport(true)
 	x.ctl["m2"].HideMechanisms(t, 0x2109, 0x210A, 0x210B)
@@ -118,6 +122,7 @@ func TestQualifyNative(t *testing.T) {
 
 // An algorithm that the HSM does not have is a weakness, not a failure.
 func TestQualifyFewAlgorithms(t *testing.T) {
+	t.Parallel()
 	x := newExamination(t)
 	x.ctl["m2"].HideMechanisms(t, 0x1055, pkcs11.CKM_RSA_PKCS_PSS)
 	q := qualify(t, x.m, append(quickAlgorithms, "Ed25519", "RSA-PSS-3072")...)
@@ -140,6 +145,7 @@ func TestQualifyNSS(t *testing.T) {
 
 // What crashes or hangs in the middle is not usable; what was found out before is kept.
 func TestQualifyCrashAndHang(t *testing.T) {
+	tier.Alone(t)
 	for name, tc := range map[string]struct {
 		change func(*hsmfault.Control)
 		why    string
@@ -169,6 +175,7 @@ func TestQualifyCrashAndHang(t *testing.T) {
 
 // A wrong SO PIN is tried once; nothing is claimed about copies then.
 func TestQualifyWrongSOPIN(t *testing.T) {
+	t.Parallel()
 	x := newExamination(t)
 	x.m.SOPIN = func() (string, error) { return "wrong-so-4711", nil }
 	q := qualify(t, x.m, quickAlgorithms...)

@@ -15,6 +15,7 @@ import (
 	"chancery/hsmstore/doctor"
 	"chancery/hsmstore/hsmconfig"
 	"chancery/test/fake/hsmfault"
+	"chancery/test/kit/tier"
 )
 
 // quorumCards is the M of the device in these tests.
@@ -72,6 +73,7 @@ func (f *faulty) soLogins() (n uint64) {
 // A key is generated on one member and copied to the other. A member whose SO logs in through the vendor's quorum waits for
 // it, while others sign.
 func TestVendorQuorum(t *testing.T) {
+	tier.Real(t)
 	for what, members := range map[string][]string{"first": {"m1"}, "second": {"m2"}, "both": {"m1", "m2"}} {
 		t.Run(what, func(t *testing.T) {
 			t.Parallel()
@@ -141,6 +143,7 @@ func TestVendorQuorum(t *testing.T) {
 // A refusal at the device ends the ceremony, and no PIN is tried. So does a server that stops. Another ceremony continues as
 // if nothing had happened.
 func TestVendorQuorumRefused(t *testing.T) {
+	t.Parallel()
 	f := copyFaulty(t)
 	f.atDevice(t, "m1", "m2")
 	f.start(t)
@@ -178,6 +181,7 @@ func TestVendorQuorumRefused(t *testing.T) {
 // A device that another try would lock is not asked: a token without a login of its
 // own is told apart before.
 func TestVendorQuorumNoDevice(t *testing.T) {
+	t.Parallel()
 	f := copyFaulty(t)
 	f.atDevice(t, "m1", "m2")
 	for _, ctl := range f.ctl {
@@ -205,6 +209,7 @@ func TestVendorQuorumNoDevice(t *testing.T) {
 
 // There is no SO PIN that could be split, and a PIN from us does not open the device.
 func TestVendorQuorumNoPIN(t *testing.T) {
+	t.Parallel()
 	f := copyFaulty(t)
 	pin, err := f.Members[1].SOPIN()
 	must(err)

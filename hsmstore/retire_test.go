@@ -13,6 +13,7 @@ import (
 // A retired cluster signs nothing any more, whatever the database says later: workers
 // and ceremony processes have written it down themselves.
 func TestRetire(t *testing.T) {
+	t.Parallel()
 	c, tokens := withBackups(t, "far")
 	rec := c.Designate(t, tokens["far"])
 	if _, err := c.Store.Backups.Backup(t.Context(), granting(admin.BackupAct("far", rec.Serial)), "far"); err != nil {

@@ -97,6 +97,7 @@ func TestSealingKey(t *testing.T) {
 }
 
 func TestSealingKeyInVendorCluster(t *testing.T) {
+	t.Parallel()
 	f, _ := vendor(t, 4)
 	spec := hsmstore.KeySpec{Name: "orders", Purpose: audit.PurposeSealing, Algorithm: keyalg.HMAC256}
 	k, err := f.Store.Lifecycle.GenerateKey(t.Context(), granting(spec.Act()), spec)

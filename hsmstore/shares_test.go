@@ -17,6 +17,7 @@ import (
 	"chancery/hsmstore/internal/storetest"
 	"chancery/hsmstore/record"
 	"chancery/test/kit/await"
+	"chancery/test/kit/tier"
 )
 
 // sharesOf reads share sets as a database would.
@@ -140,6 +141,8 @@ func (c *cluster) give(t *testing.T, one hsmstore.Collection, k *admin.OfficerKe
 
 // A key is generated with the shares of two officers, and the PIN is another one afterwards.
 func TestSplitSOPIN(t *testing.T) {
+	tier.Journey(t)
+	t.Parallel()
 	c, keys := splitPINs(t)
 	before, _, _ := sharesOf{c.DB}.Shares(t.Context(), "m1", hsmstore.PINOfSO)
 	t.Run("two officers generate a key", func(t *testing.T) { generateWithShares(t, c, keys) })
@@ -257,6 +260,7 @@ func crashBeforeRecord(t *testing.T, c *cluster, keys []*admin.OfficerKey, befor
 
 // A person who hangs up while giving a share does not end the ceremony of the others.
 func TestShareOfWhoHangsUp(t *testing.T) {
+	t.Parallel()
 	c := copyCluster(t)
 	keys, officers := people(t, 3)
 	change := func(cfg *hsmstore.Config) {

@@ -108,6 +108,7 @@ func TestObjectsOnTokens(t *testing.T) {
 
 // A grant is spent, a name is unique, and a key that is not proved is not given out.
 func TestGenerateNeedsGrant(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t)
 	spec := hsmstore.KeySpec{Name: "late", Purpose: audit.PurposeOCSP, Algorithm: "P-256"}
 	size := c.DB.Size()
@@ -146,6 +147,7 @@ func TestGenerateNeedsGrant(t *testing.T) {
 
 // A ceremony that a crash interrupted after the generation is resumed: the key is copied, proved and then usable.
 func TestUnfinishedKeyIsTakenUp(t *testing.T) {
+	t.Parallel()
 	c := copyCluster(t)
 	stop, err := c.Open(t.Context(), func(cfg *hsmstore.Config) { cfg.Members, cfg.Enrolled = cfg.Members[:1], nil })
 	if err != nil {
@@ -190,6 +192,7 @@ func TestUnfinishedKeyIsTakenUp(t *testing.T) {
 
 // The leaves of the genesis tell the whole story of every key.
 func TestGenesisLeaves(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t)
 	count := map[string]int{}
 	for i := range c.DB.Size() {
@@ -360,6 +363,7 @@ func TestDatabaseCannotChangePurpose(t *testing.T) {
 
 // A genesis that a crash interrupted right after leaf 0 is finished by the next start, under the same grant.
 func TestResumeGenesis(t *testing.T) {
+	t.Parallel()
 	c := copyCluster(t)
 	c.DB.StoredLeaves, c.DB.Applied = c.DB.StoredLeaves[:1], c.DB.Applied[:2]
 	c.DB.StoredHead = audit.Head{Size: 1, Range: []tlog.Hash{audit.LeafHash(c.DB.StoredLeaves[0])}}

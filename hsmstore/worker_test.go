@@ -56,6 +56,7 @@ func otherAlgorithm(t *testing.T) []byte {
 // The worker signs what the key's purpose allows and nothing else. The messages go
 // straight to it, past the same checks in Begin.
 func TestAttack_HSM_07_08_WorkerPolicy(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t)
 	ctx := t.Context()
 	origin, serial := c.Ledger.Origin(), c.Store.Members()[0].Serial
@@ -156,6 +157,7 @@ func reversed(a, b []byte) []byte {
 
 // Everything but checkpoints and probes needs an intent.
 func TestWorkerDemandsIntent(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t)
 	_, err := c.Store.SignExempt(t.Context(), c.Key(t, "issuing"), tbs(t, "Issuing CA", newSerial()))
 	if !errors.Is(err, hsmstore.ErrRefused) {
@@ -206,6 +208,7 @@ func TestCheckpointsGrow(t *testing.T) {
 }
 
 func TestProbe(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t)
 	c.Store.TakeCounts() // the probe that each start begins with
 	c.Store.ProbeNow(t.Context())
@@ -231,6 +234,7 @@ func TestProbe(t *testing.T) {
 
 // The worker's journal reports what was signed, also what the store hid.
 func TestJournal(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t, func(cfg *hsmstore.Config) { cfg.Members = cfg.Members[:1] })
 	path := c.Members[0].JournalPath
 	before, err := journal.Read(path)

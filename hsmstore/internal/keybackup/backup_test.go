@@ -44,6 +44,7 @@ func names(keys []hsmstore.BackupKey) (out []string) {
 }
 
 func TestBackupNeedsRecipientAndGrant(t *testing.T) {
+	t.Parallel()
 	c, tokens := withBackups(t, "far")
 	far := tokens["far"]
 	if _, err := c.Store.Backups.Backup(t.Context(), storetest.Granting(admin.BackupAct("far", "x")), "far"); !errors.Is(err,
@@ -67,6 +68,7 @@ func TestBackupNeedsRecipientAndGrant(t *testing.T) {
 // Each key is proved on the recipient, and recorded.
 func TestBackupWrapsExistingKeys(t *testing.T) {
 	tier.Journey(t)
+	t.Parallel()
 	c, tokens := withBackups(t, "far")
 	rec := c.Designate(t, tokens["far"])
 	missing, err := c.Store.Backups.MissingBackups(t.Context(), "far")
@@ -190,6 +192,7 @@ func TestBackup(t *testing.T) {
 
 // A recipient that is down stops key generation before anything happens; without its designation keys are generated again.
 func TestBackupRecipientAway(t *testing.T) {
+	t.Parallel()
 	c, tokens := withBackups(t, "far")
 	rec := c.Designate(t, tokens["far"])
 	far := tokens["far"]
@@ -259,6 +262,7 @@ func TestAttack_HSM_BackupKEKExchanged(t *testing.T) {
 
 // A row of the database designates nobody.
 func TestAttack_HSM_RecipientWithoutDesignation(t *testing.T) {
+	t.Parallel()
 	c, tokens := withBackups(t, "far", "other")
 	rec := c.Designate(t, tokens["far"])
 	stranger, err := c.Store.Backups.InspectRecipient(t.Context(), tokens["other"])
@@ -286,6 +290,7 @@ func TestAttack_HSM_RecipientWithoutDesignation(t *testing.T) {
 
 // A wrong PIN is noticed before any intent is written.
 func TestBackupWrongPIN(t *testing.T) {
+	t.Parallel()
 	c, tokens := withBackups(t, "far")
 	rec := c.Designate(t, tokens["far"])
 	if _, err := c.Store.Backups.Backup(t.Context(), storetest.Granting(admin.BackupAct("far", rec.Serial)), "far"); err != nil {
@@ -302,6 +307,7 @@ func TestBackupWrongPIN(t *testing.T) {
 
 // A token that receives backups does not join the cluster.
 func TestRecipientIsNoMember(t *testing.T) {
+	t.Parallel()
 	c, tokens := withBackups(t, "far")
 	c.Designate(t, tokens["far"])
 	m := tokens["far"]

@@ -31,6 +31,7 @@ import (
 	"chancery/internal/ops/publish"
 	"chancery/test/kit/await"
 	"chancery/test/kit/readydb"
+	"chancery/test/kit/tier"
 )
 
 func loopback() *egress.Guard {
@@ -117,6 +118,7 @@ func (h *host) file(path string) []byte { h.mu.Lock(); defer h.mu.Unlock(); retu
 // A new CRL reaches every target, although one fails at first; an older one never replaces a newer one (CA-33), not even from
 // a server that knows nothing of it.
 func TestPublish(t *testing.T) {
+	tier.Slow(t)
 	store, err := dbstore.Open(t.Context(), readydb.SQLite(t, filepath.Join(t.TempDir(), "db")))
 	if err != nil {
 		t.Fatal(err)
@@ -230,6 +232,7 @@ func TestAttackNames(t *testing.T) {
 
 // Requests for a bucket are signed as botocore, Amazon's own library for Python, signs them.
 func TestS3(t *testing.T) {
+	tier.Real(t)
 	if err := exec.Command("python3", "-c", "import botocore").Run(); err != nil {
 		t.Skip("python3-botocore is not installed")
 	}

@@ -17,6 +17,7 @@ import (
 
 	"chancery/test/fake/hsmfault"
 	"chancery/test/kit/await"
+	"chancery/test/kit/tier"
 )
 
 func TestDelegates(t *testing.T) {
@@ -83,6 +84,7 @@ func TestLatency(t *testing.T) {
 
 // Signatures of several sessions wait for one another.
 func TestCapacity(t *testing.T) {
+	tier.Alone(t)
 	k := newToken(t)
 	p := k.signer(t, "k")
 	k.ctl.SetCapacity(100)

@@ -20,6 +20,7 @@ import (
 	"chancery/hsmstore/softhsm"
 	"chancery/hsmstore/worker/internal/keyops"
 	"chancery/hsmstore/worker/internal/token"
+	"chancery/test/kit/tier"
 )
 
 // The attacks on replication, each with all that an attacker with the user PINs of both tokens and every blob of a ceremony
@@ -35,6 +36,7 @@ type stage struct {
 // newStage makes two tokens in this process, with a replicable key on the first.
 func newStage(t *testing.T, algorithm string) *stage {
 	t.Helper()
+	tier.Real(t)
 	cfg, err := softhsm.WriteConfig(t.TempDir(), "m")
 	if err != nil {
 		t.Fatal(err)

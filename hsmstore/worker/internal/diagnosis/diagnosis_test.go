@@ -12,10 +12,12 @@ import (
 	"github.com/miekg/pkcs11"
 
 	"chancery/hsmstore/worker/internal/token"
+	"chancery/test/kit/tier"
 )
 
 // Every code of the standard's header that a module can give is explained, under its name.
 func TestReturnCodesExplained(t *testing.T) {
+	tier.Real(t)
 	dir, err := exec.Command("go", "list", "-m", "-f", "{{.Dir}}", "github.com/miekg/pkcs11").Output()
 	if err != nil {
 		t.Fatal(err)

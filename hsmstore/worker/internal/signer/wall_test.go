@@ -6,11 +6,14 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+
+	"chancery/test/kit/tier"
 )
 
 // The signing worker runs all the time with the user PIN. Neither it nor any of our packages
 // that it imports may create, change, wrap, unwrap or destroy an object (P5).
 func TestSignerChangesNothingOnTheToken(t *testing.T) {
+	tier.Real(t)
 	const ownFiles = `{{if and .Module .Module.Main}}{{range .CgoFiles}}{{$.Dir}}/{{.}}{{"\n"}}{{end}}` +
 		`{{range .GoFiles}}{{$.Dir}}/{{.}}{{"\n"}}{{end}}{{end}}`
 	out, err := exec.Command("go", "list", "-deps", "-f", ownFiles).Output()
