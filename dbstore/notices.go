@@ -49,8 +49,8 @@ func (t *tx) onlyIf(then []audit.Projection, query string, args ...any) error {
 	return nil
 }
 
-// Standing implements [notices.Storage].
-func (s *Store) Standing(ctx context.Context) (out []notices.StoredTrouble, err error) {
+// StoredTroubles implements [notices.Storage].
+func (s *Store) StoredTroubles(ctx context.Context) (out []notices.StoredTrouble, err error) {
 	err = s.each(ctx, func(rows *sql.Rows) error {
 		var n notices.StoredTrouble
 		var since, seen int64
@@ -64,8 +64,8 @@ func (s *Store) Standing(ctx context.Context) (out []notices.StoredTrouble, err 
 	return out, err
 }
 
-// LastLook implements [notices.Storage].
-func (s *Store) LastLook(ctx context.Context, reminder string) (time.Time, error) {
+// LastReminderScan implements [notices.Storage].
+func (s *Store) LastReminderScan(ctx context.Context, reminder string) (time.Time, error) {
 	var at int64
 	err := mapError(s.rodb.QueryRowContext(ctx, "SELECT at FROM notice_look WHERE reminder = ?", reminder).Scan(&at))
 	if errors.Is(err, audit.ErrNotFound) {
@@ -74,9 +74,9 @@ func (s *Store) LastLook(ctx context.Context, reminder string) (time.Time, error
 	return time.Unix(at, 0).UTC(), err
 }
 
-// Ending implements [notices.Storage]. The index on not_after bounds what is read; the
+// DueForReminder implements [notices.Storage]. The index on not_after bounds what is read; the
 // successor is looked for only where the time has come.
-func (s *Store) Ending(ctx context.Context, q notices.ReminderQuery, fn func(ca.StoredCertificate) error) error {
+func (s *Store) DueForReminder(ctx context.Context, q notices.ReminderQuery, fn func(ca.StoredCertificate) error) error {
 	maxLead, from, to := int64(q.MaxLead/time.Second), q.From.Unix(), q.To.Unix()
 	requester := "%"
 	if q.ACME {

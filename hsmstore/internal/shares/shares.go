@@ -1,4 +1,5 @@
-// Package shares relays officers' sealed shares of a PIN to ceremony processes, and stores the new ones. It can open none of them.
+// Package shares relays officers' sealed shares of a PIN to ceremony processes, and stores the new ones. It can open
+// none of them.
 package shares
 
 import (

@@ -64,7 +64,7 @@ type ReminderQuery struct {
 // two nodes check at once, or one checks twice.
 func (s *Service) remind(ctx context.Context, r *Reminder) error {
 	now := s.cfg.Now()
-	last, err := s.cfg.Storage.LastLook(ctx, r.Name)
+	last, err := s.cfg.Storage.LastReminderScan(ctx, r.Name)
 	if err != nil || now.Sub(last) < r.every() {
 		return err
 	}
@@ -72,7 +72,7 @@ func (s *Service) remind(ctx context.Context, r *Reminder) error {
 		last = now.Add(-r.MaxLead) // include certificates already within the period
 	}
 	var found []ca.StoredCertificate
-	err = s.cfg.Storage.Ending(ctx,
+	err = s.cfg.Storage.DueForReminder(ctx,
 		ReminderQuery{MaxLead: r.MaxLead, Share: r.Share, Shortest: shortest, ACME: r.ACME, From: last, To: now},
 		func(c ca.StoredCertificate) error {
 			left := c.NotAfter.Sub(now)

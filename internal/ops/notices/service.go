@@ -35,12 +35,12 @@ type Target struct {
 
 // Storage reads what the projections of this package, and those of ca, have committed.
 type Storage interface {
-	Standing(ctx context.Context) ([]StoredTrouble, error)
-	// LastLook returns the time of the last [PutReminderScan] for a reminder; zero: none.
-	LastLook(ctx context.Context, reminder string) (time.Time, error)
-	// Ending calls fn for certificates, without DER, that are not revoked and have no
+	StoredTroubles(ctx context.Context) ([]StoredTrouble, error)
+	// LastReminderScan returns the time of the last [PutReminderScan] for a reminder; zero: none.
+	LastReminderScan(ctx context.Context, reminder string) (time.Time, error)
+	// DueForReminder calls fn for certificates, without DER, that are not revoked and have no
 	// later one with the same names and profile.
-	Ending(ctx context.Context, q ReminderQuery, fn func(ca.StoredCertificate) error) error
+	DueForReminder(ctx context.Context, q ReminderQuery, fn func(ca.StoredCertificate) error) error
 }
 
 // Config of a [Service].

@@ -26,7 +26,7 @@ func (t Trouble) key() string { return string(t.Event) + "/" + t.Subject }
 func (s *Service) troubles(ctx context.Context) error {
 	now := s.cfg.Now()
 	wrong, err := s.cfg.Troubles(ctx)
-	list, serr := s.cfg.Storage.Standing(ctx)
+	list, serr := s.cfg.Storage.StoredTroubles(ctx)
 	err = errors.Join(err, serr)
 	noted := map[string]StoredTrouble{}
 	for _, st := range list {
