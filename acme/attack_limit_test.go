@@ -20,6 +20,7 @@ import (
 	"chancery/acme"
 	"chancery/audit"
 	"chancery/test/kit/await"
+	"chancery/test/kit/tier"
 )
 
 // from sends a request as if it came from an address.
@@ -248,6 +249,7 @@ func (h *fixture) rows(table string) (n int) {
 
 // A CSR with thousands of names is refused before the pairwise comparison.
 func TestAttack_ACME_14_ManyNames(t *testing.T) {
+	tier.Alone(t)
 	h := newHouse(t)
 	c := h.member()
 	o := c.ready("a.lab")

@@ -16,6 +16,7 @@ import (
 
 	"chancery/acme"
 	"chancery/test/kit/await"
+	"chancery/test/kit/tier"
 )
 
 func prefixes(list ...string) (out []netip.Prefix) {
@@ -255,6 +256,7 @@ func TestRedirects(t *testing.T) {
 
 // Bodies that are endless, slow, compressed, or hold more than the key authorization.
 func TestAttack_ACME_20(t *testing.T) {
+	tier.Alone(t)
 	h := newHouse(t, func(c *acme.Config) { c.Validation.Timeout = await.Scaled(500 * time.Millisecond) })
 	c := h.member()
 	key := func(r *http.Request) string {
@@ -410,6 +412,7 @@ func TestAttack_ACME_22(t *testing.T) {
 // One challenge answered a thousand times is validated once, and an account with
 // many slow targets does not keep others waiting.
 func TestAttack_ACME_31(t *testing.T) {
+	tier.Alone(t)
 	h := newHouse(t)
 	c := h.member()
 	o := c.order("a.lab")

@@ -86,7 +86,8 @@ func (d *dispatcher) count(source string, waiting, running int) {
 	}
 	s := d.share(source)
 	s.waiting, s.running = s.waiting+waiting, s.running+running
-	if d.sources[source] = &s; s == (share{}) {
+	d.sources[source] = &s
+	if s == (share{}) {
 		delete(d.sources, source)
 	}
 }

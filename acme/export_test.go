@@ -47,6 +47,9 @@ func Forbidden(allow, deny []netip.Prefix, listen []string, ap netip.AddrPort) s
 // SweepOnce deletes a batch of expired orders.
 func (s *Server) SweepOnce(ctx context.Context) (int, error) { return s.purger.purge(ctx) }
 
+// Leftovers counts the orders that the server means to finish.
+func (s *Server) Leftovers() int { return len(s.left.all()) }
+
 // Queue is a dispatcher whose validations wait until their context or channel ends.
 type Queue struct{ d *dispatcher }
 

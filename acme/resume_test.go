@@ -13,6 +13,7 @@ import (
 	"chancery/acme"
 	"chancery/audit"
 	"chancery/internal/refusal"
+	"chancery/test/kit/await"
 )
 
 func on[P audit.Projection](err error) func(audit.Projection) error {
@@ -283,6 +284,7 @@ func TestResumeLeavesOtherNodesAlone(t *testing.T) {
 	if err != nil || left.Status != acme.Processing {
 		t.Fatalf("%+v, %v", left, err)
 	}
+	await.Until(t, "this node means to finish the order", func() bool { return h.srv.Leftovers() == 1 })
 	for { // whatever this node tries meanwhile
 		if left, err = h.store.ACME().ACMEOrder(t.Context(), id); err != nil {
 			t.Fatal(err)
@@ -295,7 +297,7 @@ func TestResumeLeavesOtherNodesAlone(t *testing.T) {
 	}
 	h.ca.afterIntent.Store(nil)
 	before := tries.Load()
-	time.Sleep(5 * time.Second) // a pause and the next are shorter
+	await.Until(t, "this node gives the order up", func() bool { return h.srv.Leftovers() == 0 })
 	if now, err := h.store.ACME().ACMEOrder(t.Context(), id); err != nil || now.Status != acme.Processing || now.Serial != "77" ||
 		h.ca.count() != 0 {
 		t.Errorf("after %d tries: order is %s with serial %s, %d certificates, %v", before, now.Status, now.Serial, h.ca.count(), err)

@@ -245,7 +245,7 @@ func TestAttack_CA_17(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			if err := p.Reseal(change); err == nil {
+			if err := p.Reencode(change); err == nil {
 				t.Errorf("%s: sealed", what)
 			}
 		})

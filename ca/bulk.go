@@ -177,7 +177,8 @@ func (rev *Revoker) RevokeKey(ctx context.Context, r BulkRequest, key [32]byte) 
 			}
 			for i := range page {
 				c := rev.registry.certificate(&page[i])
-				if after = page[i].Place; !yield(candidate{serial: c.Serial, cert: c}, nil) {
+				after = page[i].Place
+				if !yield(candidate{serial: c.Serial, cert: c}, nil) {
 					return
 				}
 			}
@@ -231,8 +232,8 @@ func (b *bulk) countOutcome(serial string, refused bool, err error) {
 // revokeAll revokes candidates as they come.
 func (rev *Revoker) revokeAll(ctx context.Context, r BulkRequest, all iter.Seq2[candidate, error]) (BulkResult, error) {
 	b := bulk{keys: map[[32]byte]bool{}}
-	var under sync.WaitGroup
-	places := make(chan struct{}, bulkAtOnce)
+	var running sync.WaitGroup
+	slots := make(chan struct{}, bulkAtOnce)
 	for c, err := range all {
 		if err == nil {
 			err = b.stopped()
@@ -241,15 +242,15 @@ func (rev *Revoker) revokeAll(ctx context.Context, r BulkRequest, all iter.Seq2[
 			b.countOutcome("", false, err)
 			break
 		}
-		places <- struct{}{}
-		under.Go(func() {
+		slots <- struct{}{}
+		running.Go(func() {
 			refused, err := rev.revokeOne(ctx, r, &c)
 			b.countOutcome(c.serial, refused, err)
 			b.compromised(r, &c, err)
-			<-places
+			<-slots
 		})
 	}
-	under.Wait()
+	running.Wait()
 	if len(b.keys) > 0 {
 		if r.SameKey && b.stop == nil {
 			b.stop = rev.revokeOthers(ctx, &b, r)

@@ -96,8 +96,8 @@ func (inv *Inventory) withSerial(ctx context.Context, octets []byte) (out []*Sto
 	return out, nil
 }
 
-// Exactly returns the serial in a notation that cannot be mistaken for decimal.
-func (c *Certificate) Exactly() string {
+// HexSerial returns the serial in a notation that cannot be mistaken for decimal.
+func (c *Certificate) HexSerial() string {
 	n, err := serial.Parse("0x" + c.Serial)
 	if err != nil { // it has none
 		return c.Serial

@@ -63,9 +63,9 @@ func (reg *Registry) checkIssuer(is *issuer, tmpl *x509.Certificate, names []san
 // issued below it, with the given number of CAs in between (RFC 5280 §6.1.3 b, c, §6.1.4 m). Clients do so for usages too,
 // though the RFC does not require it.
 func (i *issuer) covers(tmpl *x509.Certificate, names []san.Name, between int) error {
-	if most := i.cert.MaxPathLen; tmpl.IsCA && i.cert.BasicConstraintsValid && most >= 0 && between >= most {
+	if maxBelow := i.cert.MaxPathLen; tmpl.IsCA && i.cert.BasicConstraintsValid && maxBelow >= 0 && between >= maxBelow {
 		return refusal.New(refusal.IssuerUnavailable, "issuer",
-			"issuer %s may have %d levels of CAs below it (pathLen), and this would be one more", i.name, most)
+			"issuer %s may have %d levels of CAs below it (pathLen), and this would be one more", i.name, maxBelow)
 	}
 	for _, n := range names {
 		if why := i.constraints.Refuses(n); why != "" {

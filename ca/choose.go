@@ -44,10 +44,10 @@ func revocableNow(c *Certificate) bool {
 	return c.Revoked == nil || c.Revoked.Reason == CertificateHold
 }
 
-// Choose collects up to most certificates that match a user's search; q gives the time and what the user may see. An empty
+// Choose collects up to limit certificates that match a user's search; q gives the time and what the user may see. An empty
 // search matches none. find is [Inventory.Certificates]; may refuses a certificate by returning an error.
 func Choose(
-	ctx context.Context, find func(context.Context, Query) (Page, error), search string, q Query, most int, may func(*Certificate) error,
+	ctx context.Context, find func(context.Context, Query) (Page, error), search string, q Query, limit int, may func(*Certificate) error,
 ) (Chosen, error) {
 	out := Chosen{these: map[string]bool{}}
 	terms, err := certsearch.Parse(search, q.At)
@@ -74,12 +74,13 @@ func Choose(
 			if !revocableNow(c) || may(c) != nil {
 				continue
 			}
-			if out.Number == most {
+			if out.Number == limit {
 				out.More = true
 				return out, nil
 			}
 			out.these[placeIn(c)], out.list = true, append(out.list, placeIn(c))
-			if out.Number++; len(out.First) < firstChosen {
+			out.Number++
+			if len(out.First) < firstChosen {
 				out.First = append(out.First, c)
 			}
 		}

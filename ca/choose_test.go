@@ -15,8 +15,8 @@ import (
 // choose is what someone asks officers to revoke.
 func (h *fixture) choose(t *testing.T, search, cause string, want int) admin.RevokeManyParameters {
 	t.Helper()
-	find := func(most int) ca.Chosen {
-		return must(ca.Choose(t.Context(), h.Authority.Inventory.Certificates, search, ca.Query{At: h.Now()}, most,
+	find := func(limit int) ca.Chosen {
+		return must(ca.Choose(t.Context(), h.Authority.Inventory.Certificates, search, ca.Query{At: h.Now()}, limit,
 			(*ca.Certificate).EndEntity))
 	}
 	found := find(100)

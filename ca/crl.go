@@ -105,7 +105,7 @@ func (pub *Publisher) freshen(ctx context.Context, patient bool) (next time.Dura
 	}
 	due = append(due, ahead...)
 	for _, is := range by {
-		wrong, err := pub.wrongOnes(ctx, is, due)
+		wrong, err := pub.wrongCRLsOf(ctx, is, due)
 		failed(is, err)
 		due = append(due, wrong...)
 		if patient {
@@ -138,8 +138,8 @@ func (pub *Publisher) freshen(ctx context.Context, patient bool) (next time.Dura
 	return next, errors.Join(errs...)
 }
 
-// wrongOnes returns the CRLs that the sweeper found wrong, besides those that are due.
-func (pub *Publisher) wrongOnes(ctx context.Context, is *issuer, due []CRLRecord) (out []CRLRecord, err error) {
+// wrongCRLsOf returns the CRLs that the sweeper found wrong, besides those that are due.
+func (pub *Publisher) wrongCRLsOf(ctx context.Context, is *issuer, due []CRLRecord) (out []CRLRecord, err error) {
 	for _, shard := range is.wrong.all() {
 		k := CRLKey{Issuer: is.spki, Shard: shard}
 		if slices.ContainsFunc(due, func(r CRLRecord) bool { return r.CRLKey == k }) {

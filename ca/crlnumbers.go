@@ -108,29 +108,29 @@ func (n *crlNumbers) endTurn(turn uint64) {
 
 // parallel runs as many tasks at once as there are processors: a CRL is mostly CPU work.
 type parallel struct {
-	under  sync.WaitGroup
-	places chan struct{}
-	mu     sync.Mutex
-	ended  []func(func(*issuer, error))
+	running sync.WaitGroup
+	slots   chan struct{}
+	mu      sync.Mutex
+	ended   []func(func(*issuer, error))
 }
 
 func (s *parallel) run(task func() (*issuer, error)) {
-	if s.places == nil {
-		s.places = make(chan struct{}, runtime.GOMAXPROCS(0))
+	if s.slots == nil {
+		s.slots = make(chan struct{}, runtime.GOMAXPROCS(0))
 	}
-	s.places <- struct{}{}
-	s.under.Go(func() {
+	s.slots <- struct{}{}
+	s.running.Go(func() {
 		is, err := task()
 		s.mu.Lock()
 		s.ended = append(s.ended, func(tell func(*issuer, error)) { tell(is, err) })
 		s.mu.Unlock()
-		<-s.places
+		<-s.slots
 	})
 }
 
 // wait reports the outcome of each.
 func (s *parallel) wait(tell func(*issuer, error)) {
-	s.under.Wait()
+	s.running.Wait()
 	for _, e := range s.ended {
 		e(tell)
 	}

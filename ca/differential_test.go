@@ -30,9 +30,9 @@ type chance struct{ *mrand.Rand }
 
 func (c chance) of(s string) string { return s[c.IntN(len(s)):][:1] }
 
-func (c chance) word(alphabet string, most int) string {
+func (c chance) word(alphabet string, maxLength int) string {
 	var b strings.Builder
-	for range 1 + c.IntN(most) {
+	for range 1 + c.IntN(maxLength) {
 		b.WriteString(c.of(alphabet))
 	}
 	return b.String()
@@ -61,10 +61,10 @@ func (c chance) ip(limited bool) net.IP {
 
 const textual = "abc ABC 012 -.,:'\"/\\+=<>#()@*&%$ÄöüßéŁжя漢字かな한🙂"
 
-func (c chance) text(most int) string {
+func (c chance) text(maxLength int) string {
 	runes := []rune(textual)
 	out := []rune{'t'}
-	for range c.IntN(most) {
+	for range c.IntN(maxLength) {
 		out = append(out, runes[c.IntN(len(runes))])
 	}
 	return strings.TrimSpace(string(out))
@@ -116,8 +116,8 @@ func (c chance) asked(limited bool) (profile string, r *x509.CertificateRequest)
 
 // hostile is a request of well-formed but malicious parts, or a good one with bytes changed.
 func (c chance) hostile() []byte {
-	octets := func(most int) string {
-		b := make([]byte, c.IntN(most))
+	octets := func(maxLength int) string {
+		b := make([]byte, c.IntN(maxLength))
 		for i := range b {
 			b[i] = byte(c.IntN(256))
 		}

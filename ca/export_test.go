@@ -22,8 +22,8 @@ func (a *Authority) Follow(ctx context.Context) error {
 // TBS are the bytes that Issue will have signed.
 func (p *Prepared) TBS() []byte { return p.tbs }
 
-// Reseal seals once more after a change that no check of Prepare would have let through.
-func (p *Prepared) Reseal(change func(*x509.Certificate)) error {
+// Reencode encodes once more after a change that no check of Prepare would have let through.
+func (p *Prepared) Reencode(change func(*x509.Certificate)) error {
 	change(p.tmpl)
 	return p.encode()
 }

@@ -55,11 +55,11 @@ func (rev *Revoker) ImportCRL(ctx context.Context, r CRLRequest) (res CRLResult,
 	shard, _ := audit.ShardOfCRL(l)
 	by := ForeignSource{Issuer: is.spki, Evidence: sha256.Sum256(r.DER), Requester: r.Requester, Client: r.Client, shard: shard, here: true}
 	var mu sync.Mutex
-	var under sync.WaitGroup
-	places := make(chan struct{}, bulkAtOnce)
+	var running sync.WaitGroup
+	slots := make(chan struct{}, bulkAtOnce)
 	for _, e := range l.RevokedCertificateEntries {
-		places <- struct{}{}
-		under.Go(func() {
+		slots <- struct{}{}
+		running.Go(func() {
 			missing, eerr := rev.importEntry(ctx, is, by, e, r.DryRun)
 			mu.Lock()
 			defer mu.Unlock()
@@ -71,10 +71,10 @@ func (rev *Revoker) ImportCRL(ctx context.Context, r CRLRequest) (res CRLResult,
 			default:
 				res.Already++
 			}
-			<-places
+			<-slots
 		})
 	}
-	under.Wait()
+	running.Wait()
 	if err != nil || r.DryRun {
 		return res, err
 	}

@@ -247,7 +247,8 @@ func (inv *Inventory) Certificates(ctx context.Context, q Query) (Page, error) {
 		}
 		for i := range rows {
 			c := inv.registry.certificate(&rows[i])
-			if q.Before = rows[i].Place; q.Matches(c) {
+			q.Before = rows[i].Place
+			if q.Matches(c) {
 				p.Certificates = append(p.Certificates, c)
 			}
 			if looked++; len(p.Certificates) == q.Limit || looked == maxFresh {

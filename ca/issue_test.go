@@ -184,7 +184,7 @@ func TestLintCatchesBadTemplate(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			err = p.Reseal(change)
+			err = p.Reencode(change)
 			if err == nil {
 				t.Errorf("%s: sealed", what)
 			}

@@ -40,11 +40,11 @@ type Repeated struct {
 	Open   bool // it is in progress
 }
 
-// ErrUnderWay means that a request with the same key is in progress.
-var ErrUnderWay = errors.New("a request with the same key is in progress")
+// ErrInProgress means that a request with the same key is in progress.
+var ErrInProgress = errors.New("a request with the same key is in progress")
 
 // Repeat finds the certificate that a request with the same key got, nil if there is none yet. Errors: *refusal.Error if that
-// request was different, [ErrUnderWay].
+// request was different, [ErrInProgress].
 func (a *Authority) Repeat(ctx context.Context, once Once) (*Certificate, error) {
 	r, err := a.cfg.Storage.Certificates.Repeated(ctx, once.Key, a.cfg.Now().Add(-onceLife))
 	if errors.Is(err, audit.ErrNotFound) {
@@ -57,7 +57,7 @@ func (a *Authority) Repeat(ctx context.Context, once Once) (*Certificate, error)
 		return nil, refusal.New(refusal.KeyReused, "Idempotency-Key", "the key was used for another request; a new request needs a new key")
 	}
 	if r.Open {
-		return nil, ErrUnderWay
+		return nil, ErrInProgress
 	}
 	s, err := a.cfg.Storage.Certificates.Certificate(ctx, r.Issuer, r.Serial)
 	if errors.Is(err, audit.ErrNotFound) {

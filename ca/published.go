@@ -73,7 +73,7 @@ func (pub *Publisher) CRLs(ctx context.Context, issuer string, fn func(*Publishe
 func (pub *Publisher) followCRLs(ctx context.Context) {
 	for more := true; more; more = sleep(ctx, crlTick) == nil {
 		for _, is := range pub.registry.all() {
-			if err := pub.cache.Refresh(ctx, is.spki); err != nil && ctx.Err() == nil && !crlcache.DatabaseAway(err) {
+			if err := pub.cache.Refresh(ctx, is.spki); err != nil && ctx.Err() == nil && !crlcache.IsUnreachable(err) {
 				pub.cfg.Log.Error("CRLs cannot be read", "issuer", is.name, "err", err)
 			}
 		}

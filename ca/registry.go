@@ -95,7 +95,7 @@ func (reg *Registry) addIssuer(r PutIssuer, adoption *Adoption) error {
 	if err != nil {
 		return fmt.Errorf("issuer %s: %w", name, err)
 	}
-	outside, err := adoption.parseChain()
+	external, err := adoption.parseChain()
 	if err != nil {
 		return fmt.Errorf("issuer %s: %w", name, err)
 	}
@@ -107,7 +107,7 @@ func (reg *Registry) addIssuer(r PutIssuer, adoption *Adoption) error {
 		cert:          cert,
 		constraints:   limits,
 		adoption:      adoption,
-		externalChain: outside,
+		externalChain: external,
 		issuerState:   &issuerState{},
 	}
 	reg.mu.Lock()

@@ -75,13 +75,14 @@ func (rev *Revoker) Revoke(ctx context.Context, r RevokeRequest) error {
 			if known, err = rev.cfg.Storage.Certificates.Foreign(ctx, is.spki, serial); err != nil {
 				break
 			}
-			if r.Certificate = known.DER; known.DER == nil {
+			r.Certificate = known.DER
+			if known.DER == nil {
 				return refusal.New(refusal.NotFound, "serial",
 					"certificate %s was issued by another CA and only the serial is known; revoke it by sending the certificate itself",
 					r.Serial)
 			}
 		}
-		err = rev.revokeShown(ctx, w, r.Certificate)
+		err = rev.revokePresented(ctx, w, r.Certificate)
 	}
 	switch {
 	case errors.Is(err, audit.ErrExists):
@@ -155,8 +156,8 @@ func (rev *Revoker) writeRevocation(ctx context.Context, r revocation, c *Stored
 	return err
 }
 
-// revokeShown revokes a certificate that has no row here, by its own bytes: see [Registry.issuerOfUnrecorded].
-func (rev *Revoker) revokeShown(ctx context.Context, r revocation, der []byte) error {
+// revokePresented revokes a certificate that has no row here, by its own bytes: see [Registry.issuerOfUnrecorded].
+func (rev *Revoker) revokePresented(ctx context.Context, r revocation, der []byte) error {
 	cert, err := certfile.Parse(der)
 	if err != nil || !bytes.Equal(cert.SerialNumber.Bytes(), r.serial) || rev.registry.issuerOfUnrecorded(cert) != r.is {
 		return refusal.New(refusal.NotFound, "certificate", "issuer %s has no currently valid certificate %x that matches this one",

@@ -137,8 +137,8 @@ func (o OCSPSettings) Daily() float64 {
 	return float64(24*time.Hour) / float64(o.RenewAfter(o.Presign))
 }
 
-// MostLive returns the maximum number of responses per second that are signed for a single request.
-func (o OCSPSettings) MostLive() int { return o.withDefaults().Live }
+// MaxLive returns the maximum number of responses per second that are signed for a single request.
+func (o OCSPSettings) MaxLive() int { return o.withDefaults().Live }
 
 func (s *IssuerSettings) check() error { return errors.Join(s.CRL.Check(), s.OCSP.Check()) }
 

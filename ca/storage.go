@@ -101,8 +101,8 @@ type CRLRows interface {
 	// CRLs lists the complete CRLs of an issuer that are still renewed, by shard.
 	CRLs(ctx context.Context, issuer [32]byte) ([]CRLRecord, error)
 	// OpenShard returns the newest shard of an issuer that has a CRL, and how many serials
-	// are in it, counted up to most.
-	OpenShard(ctx context.Context, issuer [32]byte, most int) (shard uint64, n int, err error)
+	// are in it, counted up to limit.
+	OpenShard(ctx context.Context, issuer [32]byte, limit int) (shard uint64, n int, err error)
 	// ShardEnds returns when the last certificate of a shard expires.
 	ShardEnds(ctx context.Context, issuer [32]byte, shard uint64) (time.Time, error)
 }

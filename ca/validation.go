@@ -27,7 +27,7 @@ func (a *Authority) Validation(
 		if !slices.ContainsFunc(above, is.cert.Equal) {
 			above, waiting = append(above, is.cert), append(waiting, is.cert)
 		}
-		p, err := a.listOf(ctx, is, c)
+		p, err := a.crlOf(ctx, is, c)
 		if err != nil {
 			return nil, nil, err
 		}
@@ -38,8 +38,8 @@ func (a *Authority) Validation(
 	return above, lists, nil
 }
 
-// listOf returns the CRL that a certificate points to, or nil if there is none yet.
-func (a *Authority) listOf(ctx context.Context, is *issuer, c *x509.Certificate) (*Published, error) {
+// crlOf returns the CRL that a certificate points to, or nil if there is none yet.
+func (a *Authority) crlOf(ctx context.Context, is *issuer, c *x509.Certificate) (*Published, error) {
 	shards, err := a.cfg.Storage.CRLs.CRLs(ctx, is.spki)
 	if err != nil {
 		return nil, fmt.Errorf("reading the CRLs of issuer %s: %w", is.name, err)

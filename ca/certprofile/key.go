@@ -107,7 +107,8 @@ func fermat(n *big.Int) bool {
 	}
 	for range fermatRounds {
 		a.Add(a, one)
-		if b2.Sub(b2.Mul(a, a), n); square(b2) {
+		b2.Sub(b2.Mul(a, a), n)
+		if square(b2) {
 			return true
 		}
 	}

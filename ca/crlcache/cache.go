@@ -97,7 +97,7 @@ func (c *Cache) Refresh(ctx context.Context, issuer [32]byte) error {
 	var errs []error
 	for shard, number := range numbers {
 		err := c.refreshShard(ctx, Key{Issuer: issuer, Shard: shard}, number)
-		if DatabaseAway(err) {
+		if IsUnreachable(err) {
 			return err
 		}
 		errs = append(errs, err) // one damaged CRL must not leave the others behind
@@ -111,7 +111,8 @@ func (c *Cache) refreshShard(ctx context.Context, k Key, number uint64) error {
 			return err
 		}
 	}
-	if k.Delta = true; !c.memory.wants(k) {
+	k.Delta = true
+	if !c.memory.wants(k) {
 		return nil
 	}
 	number, err := c.cfg.Source.Number(ctx, k)

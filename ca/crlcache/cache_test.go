@@ -149,7 +149,7 @@ func (n *node) refresh() {
 func (n *node) serves(k crlcache.Key, want uint64) {
 	n.t.Helper()
 	crl, err := n.Serve(n.t.Context(), k)
-	if want == 0 && !crlcache.DatabaseAway(err) || want > 0 && (err != nil || crl.Number != want || crl.Hash != sha256.Sum256(crl.DER)) {
+	if want == 0 && !crlcache.IsUnreachable(err) || want > 0 && (err != nil || crl.Number != want || crl.Hash != sha256.Sum256(crl.DER)) {
 		n.t.Errorf("%d, delta %t: want CRL %d, got %+v, %v", k.Shard, k.Delta, want, crl, err)
 	}
 }
@@ -184,7 +184,7 @@ func TestOutage(t *testing.T) {
 				}
 				ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 				defer cancel()
-				if crl, err := n.Current(ctx, shard(0)); !crlcache.DatabaseAway(err) {
+				if crl, err := n.Current(ctx, shard(0)); !crlcache.IsUnreachable(err) {
 					t.Errorf("a mirror gets %+v, %v", crl, err)
 				}
 				n.serves(shard(0), 1)

@@ -11,8 +11,8 @@ import (
 // LookupTimeout is how long to wait for the database when a cached value is available.
 const LookupTimeout = 2 * time.Second
 
-// DatabaseAway reports whether an error means only that the database is unreachable.
-func DatabaseAway(err error) bool {
+// IsUnreachable reports whether an error means only that the database is unreachable.
+func IsUnreachable(err error) bool {
 	return errors.Is(err, audit.ErrUnavailable) || errors.Is(err, context.DeadlineExceeded)
 }
 
@@ -52,7 +52,7 @@ func orFromMemory[T any](
 		defer cancel()
 	}
 	found, err = current(lookup)
-	if !DatabaseAway(err) || ctx.Err() != nil {
+	if !IsUnreachable(err) || ctx.Err() != nil {
 		return found, false, err
 	}
 	held, ok := inMemory() // again: a newer one may have been served during the wait

@@ -23,7 +23,9 @@ func (c *Cache) atLeast(ctx context.Context, k Key, number uint64) (*CRL, error)
 		return known.crl, nil
 	}
 	number = max(number, known.number)
-	name := fmt.Sprint(k, number, known.crl == nil) // a successor does not join a read that queues
+	// A read of a CRL that is not in memory waits for its turn, and one that replaces a copy in memory must not (see read).
+	// They have different names, so that the second kind never shares the wait of the first.
+	name := fmt.Sprint(k, number, known.crl == nil)
 	read := c.reads.DoChan(name, func() (any, error) {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), readTimeout)
 		defer cancel()
@@ -39,7 +41,8 @@ func (c *Cache) atLeast(ctx context.Context, k Key, number uint64) (*CRL, error)
 }
 
 func (c *Cache) read(ctx context.Context, k Key, least uint64) (*CRL, error) {
-	if c.memory.get(k).crl == nil { // a successor never queues, or its predecessor would be served meanwhile (P4)
+	// Only a CRL that is not in memory waits for its turn. While a newer one waited, the older copy would be served (P4).
+	if c.memory.get(k).crl == nil {
 		if err := c.readers.Acquire(ctx, 1); err != nil {
 			return nil, fmt.Errorf("waiting to read a CRL: %w", err)
 		}

@@ -40,8 +40,8 @@ type Dial func(ctx context.Context, network, address string) (net.Conn, error)
 
 // How long one endpoint may take, and how many are asked at once.
 const (
-	patience = 10 * time.Second
-	parallel = 32
+	checkTimeout = 10 * time.Second
+	parallel     = 32
 )
 
 // Check asks each endpoint for its certificate, with one connection each.
@@ -65,7 +65,7 @@ func Check(ctx context.Context, dial Dial, list []Endpoint) []Result {
 
 // presented returns the certificate even if the handshake then fails, as it does where a client certificate is required.
 func presented(ctx context.Context, dial Dial, e Endpoint) (der []byte, err error) {
-	ctx, cancel := context.WithTimeout(ctx, patience)
+	ctx, cancel := context.WithTimeout(ctx, checkTimeout)
 	defer cancel()
 	conn, err := dial(ctx, "tcp", e.Address)
 	if err != nil {

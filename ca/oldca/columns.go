@@ -1,11 +1,12 @@
 package oldca
 
 import (
-	"chancery/internal/table"
 	"cmp"
 	"fmt"
 	"slices"
 	"strings"
+
+	"chancery/internal/table"
 )
 
 // The columns that are read, each with the names that databases, exports and spreadsheets give it, as [table.Column] writes
@@ -40,14 +41,14 @@ var (
 	revocationColumns = slices.Concat(revokedColumns, reasonColumns, statusColumns)
 )
 
-// harmless are columns about revocations that neither say that there is one nor when.
-var harmless = []string{
+// harmlessColumns are columns about revocations that neither say that there is one nor when.
+var harmlessColumns = []string{
 	"by", "byuser", "user", "requester", "requestor", "comment", "note", "notes", "id", "profile", "url", "reference", "invalidity",
 	"invaliditydate", "country", "province", "holder",
 }
 
-// telling are parts of names of columns that may say that a certificate is revoked.
-var telling = []string{
+// revocationHints are parts of names of columns that may say that a certificate is revoked.
+var revocationHints = []string{
 	"revo", "révo", "status", "disposition", "suspend", "hold", "cancel", "withdraw", "invalidated", "blocked", "disabled", "deactivated",
 	"compromis", "widerruf", "sperr", "annul", "anula", "ingetrokken", "intrekking", "отзыв", "отозв", "失効", "取消", "吊销", "撤销",
 	"撤銷", "폐기",
@@ -59,7 +60,7 @@ var verdicts = []string{"valid", "isvalid", "active", "isactive", "enabled"}
 // mayTellRevocation reports whether a name, as [table.Column] writes it, suggests that its column is about revocation.
 func mayTellRevocation(column string) bool {
 	return slices.Contains(verdicts, column) ||
-		slices.ContainsFunc(telling, func(part string) bool { return strings.Contains(column, part) })
+		slices.ContainsFunc(revocationHints, func(part string) bool { return strings.Contains(column, part) })
 }
 
 // unknownRevocation finds an unrecognized column that may say which certificates are revoked: ignoring it would make them
@@ -70,7 +71,8 @@ func unknownRevocation(columns []string) error {
 		if !mayTellRevocation(c) || slices.Contains(revocationColumns, c) {
 			continue
 		}
-		if slices.Contains(verdicts, c) || !slices.ContainsFunc(harmless, func(end string) bool { return strings.HasSuffix(c, end) }) {
+		if slices.Contains(verdicts, c) ||
+			!slices.ContainsFunc(harmlessColumns, func(end string) bool { return strings.HasSuffix(c, end) }) {
 			return fmt.Errorf(
 				"the column %.60q may say which certificates are revoked, but is not recognized; "+
 					"name it revoked_at, reason or status, or remove it", strings.TrimSpace(name))

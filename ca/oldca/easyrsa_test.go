@@ -8,10 +8,12 @@ import (
 	"testing"
 
 	"chancery/ca/oldca"
+	"chancery/test/kit/tier"
 )
 
 // easy-rsa keeps certificates in folders of its own, and moves what it revokes.
 func TestEasyRSA(t *testing.T) {
+	tier.Real(t)
 	const program = "/usr/share/easy-rsa/easyrsa"
 	if _, err := os.Stat(program); err != nil {
 		t.Skip("easy-rsa is not installed")

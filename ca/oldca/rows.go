@@ -242,7 +242,8 @@ func (r row) revocation(t *notation, c *Certificate) error {
 	if err != nil {
 		return err
 	}
-	if c.Reason = reason; status == heldNow && !isPermanent(why) { // a hold could be released
+	c.Reason = reason
+	if status == heldNow && !isPermanent(why) { // a hold could be released
 		c.Reason = 6
 	}
 	return nil

@@ -97,7 +97,7 @@ func (r *Responder) OCSP(ctx context.Context, request []byte, from netip.Addr) *
 	look, cancel := context.WithTimeout(ctx, crlcache.LookupTimeout)
 	known, err := r.cfg.CA.Registry.Refresh(look) // settings may have changed
 	cancel()
-	if err != nil && (!crlcache.DatabaseAway(err) || !known) {
+	if err != nil && (!crlcache.IsUnreachable(err) || !known) {
 		r.warn("OCSP requests cannot be answered", "err", err)
 		return ocspLater
 	}
@@ -157,7 +157,7 @@ func (r *Responder) states(ctx context.Context, is *issuer, certs []certID) ([]c
 	defer cancel()
 	for i, c := range certs {
 		s, err := r.cfg.Storage.SerialState(lookup, is.SPKI, c.serial)
-		if crlcache.DatabaseAway(err) && ctx.Err() == nil { // a slow HSM may have used up the time
+		if crlcache.IsUnreachable(err) && ctx.Err() == nil { // a slow HSM may have used up the time
 			err = fmt.Errorf("%w: %w", errNoDatabase, err)
 		}
 		if err != nil {

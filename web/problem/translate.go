@@ -76,7 +76,7 @@ var sentinels = []struct {
 	{hsmstore.ErrPIN, Unavailable, "no HSM can sign at the moment; try again later"},
 	{hsmstore.ErrModule, Unavailable, "no HSM can sign at the moment; try again later"},
 	{ErrProofPending, proofPending, "the next checkpoint, due within seconds, will cover this certificate; ask again"},
-	{ca.ErrUnderWay, Busy, "a request with the same Idempotency-Key is in progress; repeat it to get its certificate"},
+	{ca.ErrInProgress, Busy, "a request with the same Idempotency-Key is in progress; repeat it to get its certificate"},
 	{signing.ErrUnderWay, Busy, "a request with the same Idempotency-Key is in progress; repeat it to get its signature"},
 	{signing.ErrCrowded, Busy, "too many files are being signed or examined; try again"},
 	{signing.ErrDiskFull, diskFull,

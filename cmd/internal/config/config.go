@@ -146,8 +146,8 @@ func (c *LedgerConfig) Retention() (time.Duration, error) {
 	units := map[byte]time.Duration{'h': time.Hour, 'd': 24 * time.Hour, 'y': 365 * 24 * time.Hour}
 	unit, known := units[text[len(text)-1]]
 	n, err := strconv.ParseUint(text[:len(text)-1], 10, 32)
-	const most = 100 * 365 * 24 * time.Hour
-	if !known || err != nil || n == 0 || n > uint64(most/unit) {
+	const longest = 100 * 365 * 24 * time.Hour
+	if !known || err != nil || n == 0 || n > uint64(longest/unit) {
 		return 0, fmt.Errorf(
 			"ledger.retain_personal: %q is not a duration from 1h to 100y; write a whole number with h, d or y, e.g. 7y or 90d",
 			text)

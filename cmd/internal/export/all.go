@@ -67,7 +67,7 @@ func (l *fullExport) run(ctx context.Context) (err error) {
 		return l.st.Export().ExportAccounts(ctx, func(a dbstore.AccountExport) error { return enc.Encode(a) })
 	})
 	if err == nil {
-		err = l.x.put("README.txt", []byte(leavingReadme))
+		err = l.x.put("README.txt", []byte(exportReadme))
 	}
 	return errors.Join(err, l.x.sync())
 }
@@ -103,7 +103,7 @@ func (l *fullExport) issuer(ctx context.Context, i ca.IssuerRecord) error {
 		"chain.pem":       chain,
 		"crlnumber":       []byte(evenHex(i.CRLNumber+1) + "\n"),
 		"index.txt.attr":  []byte("unique_subject = no\n"),
-		"openssl.cnf":     []byte(leavingConfig),
+		"openssl.cnf":     []byte(exportedConfig),
 	}
 	list, err := l.st.CA().CRLs(ctx, i.SPKI)
 	if err != nil {
@@ -143,11 +143,11 @@ func evenHex(n uint64) string {
 	return s
 }
 
-// leavingPart is how many certificates are in a file. A full one never changes.
-const leavingPart = 10_000
+// exportPartSize is how many certificates are in a file. A full one never changes.
+const exportPartSize = 10_000
 
-// leftCertificate is a line of the files with certificates. Revocations appear in index.txt.
-type leftCertificate struct {
+// exportedCertificate is a line of the files with certificates. Revocations appear in index.txt.
+type exportedCertificate struct {
 	Serial      string    `json:"serial"`
 	Issuer      string    `json:"issuer"`
 	Profile     string    `json:"profile,omitempty"`
@@ -166,9 +166,9 @@ func (l *fullExport) certificates(ctx context.Context) error {
 	}
 	after := uint64(0)
 	for part := 1; ; part++ {
-		lines := make([]leftCertificate, 0, leavingPart)
-		for len(lines) < leavingPart {
-			page, err := l.st.Export().CertificatesAfter(ctx, after, min(500, leavingPart-len(lines)))
+		lines := make([]exportedCertificate, 0, exportPartSize)
+		for len(lines) < exportPartSize {
+			page, err := l.st.Export().CertificatesAfter(ctx, after, min(500, exportPartSize-len(lines)))
 			if err != nil {
 				return err
 			}
@@ -178,7 +178,7 @@ func (l *fullExport) certificates(ctx context.Context) error {
 					ca.ForeignCertificate{Serial: s.Serial, NotAfter: s.NotAfter, DER: s.DER, Revoked: s.Revoked}); err != nil {
 					return err
 				}
-				one := leftCertificate{
+				one := exportedCertificate{
 					Serial:      hex.EncodeToString(s.Serial),
 					Issuer:      names[s.Issuer],
 					Profile:     s.Profile,
@@ -199,7 +199,7 @@ func (l *fullExport) certificates(ctx context.Context) error {
 		l.count += len(lines)
 		l.progress("certificates: %d", l.count)
 		name := "certificates/newest.jsonl"
-		if len(lines) == leavingPart {
+		if len(lines) == exportPartSize {
 			name = fmt.Sprintf("certificates/%06d.jsonl", part)
 		}
 		err := l.x.stream(name, func(w io.Writer) error {
@@ -211,7 +211,7 @@ func (l *fullExport) certificates(ctx context.Context) error {
 			}
 			return nil
 		})
-		if err != nil || len(lines) < leavingPart {
+		if err != nil || len(lines) < exportPartSize {
 			return err
 		}
 	}
@@ -226,7 +226,7 @@ func (l *fullExport) foreignCertificates(ctx context.Context) error {
 				return err
 			}
 			l.foreign++
-			one := leftCertificate{Serial: hex.EncodeToString(c.Serial), NotAfter: c.NotAfter, Certificate: string(certfile.PEM(c.DER))}
+			one := exportedCertificate{Serial: hex.EncodeToString(c.Serial), NotAfter: c.NotAfter, Certificate: string(certfile.PEM(c.DER))}
 			for _, i := range l.issuers {
 				if i.SPKI == issuer {
 					one.Issuer = i.Name
@@ -324,7 +324,7 @@ func (l *fullExport) policies(ctx context.Context) error {
 	return nil
 }
 
-const leavingConfig = `# For openssl ca, in this folder: put the private key, or an engine's or provider's name of it, at private_key.
+const exportedConfig = `# For openssl ca, in this folder: put the private key, or an engine's or provider's name of it, at private_key.
 #   openssl ca -config openssl.cnf -gencrl -out crl.pem
 #   openssl ca -config openssl.cnf -revoke certificate.pem -crl_reason superseded
 [ca]
@@ -353,7 +353,7 @@ authorityKeyIdentifier = keyid
 authorityKeyIdentifier = keyid
 `
 
-const leavingReadme = `Everything needed to migrate from this CA to another one. Nothing here is secret, but it contains names of people and
+const exportReadme = `Everything needed to migrate from this CA to another one. Nothing here is secret, but it contains names of people and
 machines.
 
 issuers/NAME/

@@ -54,13 +54,13 @@ type Snapshot struct {
 	LeftOut      []string
 }
 
-// settle is how long the export waits for a checkpoint that covers all entries.
-const settle = 3 * time.Second
+// checkpointWait is how long the export waits for a checkpoint that covers all entries.
+const checkpointWait = 3 * time.Second
 
 // Open opens a snapshot of the database, if possible one that its newest checkpoint covers: a running server signs one within
 // a second or two.
 func Open(ctx context.Context, database string, progress func(format string, args ...any)) (*Snapshot, error) {
-	for end := time.Now().Add(settle); ; {
+	for end := time.Now().Add(checkpointWait); ; {
 		st, err := dbstore.OpenSnapshot(ctx, database)
 		if err != nil {
 			return nil, err

@@ -125,7 +125,7 @@ func sdValue(s string) string {
 }
 
 // syslogName keeps what a header field may hold: printable ASCII without spaces.
-func syslogName(s string, most int) string {
+func syslogName(s string, limit int) string {
 	s = strings.Map(func(r rune) rune {
 		if r <= ' ' || r > '~' {
 			return '_'
@@ -135,5 +135,5 @@ func syslogName(s string, most int) string {
 	if s == "" {
 		return "-"
 	}
-	return s[:min(len(s), most)]
+	return s[:min(len(s), limit)]
 }

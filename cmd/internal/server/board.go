@@ -79,12 +79,12 @@ func (s *server) enrolments(board *admin.Board) *admin.Enrolments {
 
 // machines is where programs get access.
 func (s *server) machines(board *admin.Board) *admin.Machines {
-	return &admin.Machines{Ledger: s.ledger, Storage: s.db.Admin(), Board: board, TokenOver: s.tokenOver(board)}
+	return &admin.Machines{Ledger: s.ledger, Storage: s.db.Admin(), Board: board, TokenOver: s.adminTokenRefused(board)}
 }
 
-// tokenOver reports whether the admin token is refused: in production, once an administrator has a passkey. Before that
+// adminTokenRefused reports whether the admin token is refused: in production, once an administrator has a passkey. Before that
 // nobody else could let the officers in, and nothing could be decided. If that cannot be determined, the token is refused.
-func (s *server) tokenOver(board *admin.Board) func(context.Context) (bool, error) {
+func (s *server) adminTokenRefused(board *admin.Board) func(context.Context) (bool, error) {
 	return func(ctx context.Context) (bool, error) {
 		if s.dev {
 			return false, nil
@@ -130,7 +130,7 @@ func (s *server) proposalEnded(rec admin.Record, to admin.State, reason string) 
 		return nil
 	}
 	id := admin.ProposalID(rec.Hash)
-	return s.outside.notices.SigningDecided(notices.Request{
+	return s.outbound.notices.SigningDecided(notices.Request{
 		ID:        id,
 		State:     string(to),
 		URL:       s.cfg.PublicURL + "/api/v1/sign/requests/" + url.PathEscape(id),

@@ -22,8 +22,8 @@ func ReadCounts(path string) ([]verify.SignatureCount, error) {
 	return parseCounts(path, f)
 }
 
-// mostCounts is how large a file of counts may be that a running server reads.
-const mostCounts = 4 << 20
+// maxCountsSize is how large a file of counts may be that a running server reads.
+const maxCountsSize = 4 << 20
 
 // readCountsServing is ReadCounts for a running server, where others may write the file: it neither blocks on a pipe nor
 // reads without limit.
@@ -37,10 +37,10 @@ func readCountsServing(path string) ([]verify.SignatureCount, error) {
 	if err != nil {
 		return nil, fmt.Errorf("counts: %w", err)
 	}
-	if !st.Mode().IsRegular() || st.Size() > mostCounts {
-		return nil, fmt.Errorf("counts: %s is not a file, or has more than %d bytes", path, mostCounts)
+	if !st.Mode().IsRegular() || st.Size() > maxCountsSize {
+		return nil, fmt.Errorf("counts: %s is not a file, or has more than %d bytes", path, maxCountsSize)
 	}
-	return parseCounts(path, io.LimitReader(f, mostCounts))
+	return parseCounts(path, io.LimitReader(f, maxCountsSize))
 }
 
 func parseCounts(path string, f io.Reader) ([]verify.SignatureCount, error) {

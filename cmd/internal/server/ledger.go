@@ -37,7 +37,7 @@ func (v ledgerView) findQuickly(ctx context.Context, below uint64, f audit.Filte
 	return v.findFor(ctx, glanceTime, below, f, limit)
 }
 
-func (v ledgerView) findFor(ctx context.Context, patience time.Duration, below uint64, f audit.Filter, limit int) (audit.FoundPage, error) {
+func (v ledgerView) findFor(ctx context.Context, timeout time.Duration, below uint64, f audit.Filter, limit int) (audit.FoundPage, error) {
 	if f.Actor != "" {
 		h, err := v.rosters(ctx)
 		if err != nil {
@@ -47,7 +47,7 @@ func (v ledgerView) findFor(ctx context.Context, patience time.Duration, below u
 	}
 	size := v.ledger.Head().Size
 	look := func(below uint64, f audit.Filter, limit int) (audit.FoundPage, error) {
-		return audit.Find(ctx, v.search, size, below, f, limit, patience)
+		return audit.Find(ctx, v.search, size, below, f, limit, timeout)
 	}
 	if f.Serial == nil || f.Events {
 		return look(below, f, limit)

@@ -92,7 +92,8 @@ func (s *server) startServing(ctx context.Context) error {
 // serve runs the CA until ctx is done, then finishes what is in flight.
 func (s *server) serve(ctx context.Context, l listeners, page landing.Page, ready func()) error {
 	shell := s.shell(page)
-	if page.Program = shell.Program("chancery"); !s.dev {
+	page.Program = shell.Program("chancery")
+	if !s.dev {
 		page.TrustLine = string(shell.Bootstrap(shell.ClientRoot()))
 	}
 	f, err := s.newServices(ctx, l, page)
@@ -124,8 +125,8 @@ func (s *server) serve(ctx context.Context, l listeners, page landing.Page, read
 		s.ledger.RunRefusals,
 		s.ledger.RunRetention,
 		s.sweeper.Run,
-		s.outside.jobs.Run,
-		s.outside.notices.Run,
+		s.outbound.jobs.Run,
+		s.outbound.notices.Run,
 		f.own.run,
 		s.runBackups,
 	} {
@@ -133,8 +134,8 @@ func (s *server) serve(ctx context.Context, l listeners, page landing.Page, read
 	}
 	if l.metrics != nil {
 		g.Go(func() error {
-			return serveMetrics(back, l.metrics, s.hsm.Stats, s.sweeper.State, s.outside.jobs.Counts, s.log,
-				copyMetrics{s.outside.copies.States})
+			return serveMetrics(back, l.metrics, s.hsm.Stats, s.sweeper.State, s.outbound.jobs.Counts, s.log,
+				copyMetrics{s.outbound.copies.States})
 		})
 	}
 	g.Go(func() error { // if the ledger stops, so does the server
@@ -178,10 +179,10 @@ func (s *server) newServices(ctx context.Context, l listeners, page landing.Page
 	if err != nil {
 		return nil, err
 	}
-	if err := s.outside.trust(s.authority.Registry.Roots(), l); err != nil {
+	if err := s.outbound.trust(s.authority.Registry.Roots(), l); err != nil {
 		return nil, err
 	}
-	if err := s.outside.publish.Start(ctx); err != nil {
+	if err := s.outbound.publish.Start(ctx); err != nil {
 		s.log.Warn("published files could not be queued for resending at this start", "err", err)
 	}
 	own, err := s.ownCertificate(ctx)
@@ -215,7 +216,7 @@ func (s *server) backups() *backup.Service {
 }
 
 func (s *server) runBackups(ctx context.Context) error {
-	return s.backups().RunDaily(ctx, s.cfg.HSM.BackupDir, s.outside.copies, s.tokens().backupToken, s.log)
+	return s.backups().RunDaily(ctx, s.cfg.HSM.BackupDir, s.outbound.copies, s.tokens().backupToken, s.log)
 }
 
 // Fingerprint returns the SHA-256 of a certificate, in hex pairs with colons.

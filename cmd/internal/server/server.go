@@ -72,7 +72,7 @@ type server struct {
 	adoptions  *adopt.Service
 	checkpoint *audit.Checkpointer
 	sweeper    *verify.Sweeper
-	outside    *outside
+	outbound   *outbound
 	health     *health
 
 	stopHSM, stopLedger context.CancelFunc
@@ -278,8 +278,8 @@ func background(run func(context.Context) error) (context.CancelFunc, chan error
 	return stop, done
 }
 
-// patience is how long a stopping server waits for a database that does not answer.
-const patience = 8 * time.Second
+// closeTimeout is how long a stopping server waits for a database that does not answer.
+const closeTimeout = 8 * time.Second
 
 // close shuts down the lower layers from the top down; everything queued is written first.
 func (s *server) close() error {
@@ -303,7 +303,7 @@ func (s *server) close() error {
 		select {
 		case err := <-s.ledgerDone:
 			errs = append(errs, err)
-		case <-time.After(patience):
+		case <-time.After(closeTimeout):
 			return errors.Join(append(errs,
 				errors.New("the database does not answer; operations in flight will be closed at the next start"))...)
 		}
@@ -335,7 +335,7 @@ func (s *server) buildCA(ctx context.Context) error {
 	}
 	previous, _ := leaf0.Get(audit.TagPrevious)
 	origin, _, _ := strings.Cut(string(previous), "\n")
-	if err := s.buildOutside(); err != nil {
+	if err := s.buildOutbound(); err != nil {
 		return err
 	}
 	kinds := maps.Clone(acts.PolicyKinds)
@@ -372,7 +372,7 @@ func (s *server) buildCA(ctx context.Context) error {
 	s.sweeper = verify.NewSweeper(s.ledger, s.db,
 		verify.SweepOptions{Every: s.cfg.SweepInterval(), CRLs: s.authority.Publisher, Counts: s.countsReader(), Log: s.log})
 	s.health = &health{cfg: s.cfg, started: s.started, db: s.db, ledger: s.ledger, sweeper: s.sweeper, hsm: s.hsm,
-		authority: s.authority, log: s.log, copies: s.outside.copies}
+		authority: s.authority, log: s.log, copies: s.outbound.copies}
 	return nil
 }
 

@@ -46,6 +46,6 @@ func (s service) TestNotice(ctx context.Context, target string) (bool, error) {
 }
 
 func (s *server) service() service {
-	return service{cfg: s.cfg, settings: s.settings, build: s.build, started: s.started, health: s.health, notices: s.outside.notices,
+	return service{cfg: s.cfg, settings: s.settings, build: s.build, started: s.started, health: s.health, notices: s.outbound.notices,
 		log: s.log}
 }

@@ -32,7 +32,7 @@ func (s *server) stamping() (*signing.Authority, signing.Stamping, error) {
 		cfg.Synchronized = nil
 	}
 	own := signing.NewAuthority(cfg)
-	return own, signing.Stamping{Own: own, Client: s.outside.stamps.Client(20 * time.Second)}, nil
+	return own, signing.Stamping{Own: own, Client: s.outbound.stamps.Client(20 * time.Second)}, nil
 }
 
 // workloads returns the builds that get tokens.
@@ -60,7 +60,7 @@ func (s *server) workloads(ctx context.Context) (*oidc.Workloads, error) {
 		}
 	}
 	rules = append(rules, earlier...) // after all others, so that errors name the position in the configuration
-	out, err := oidc.NewWorkloads(rules, admin.Passes{Secret: secret}, s.outside.stamps.Client(10*time.Second), s.dev)
+	out, err := oidc.NewWorkloads(rules, admin.Passes{Secret: secret}, s.outbound.stamps.Client(10*time.Second), s.dev)
 	if err != nil {
 		return nil, exit.Errorf(exit.Config, "config: signing.%w", err)
 	}

@@ -67,7 +67,7 @@ func (pg *Pages) load(ctx context.Context, r *kit.Request, may admin.Permission)
 	if !urls.IsSerial(serial) {
 		return nil, kit.Failure{Status: http.StatusNotFound, Text: "error.noCertificate"}
 	}
-	found, err := pg.Inventory.Certificate(ctx, (&ca.Certificate{Serial: serial}).Exactly())
+	found, err := pg.Inventory.Certificate(ctx, (&ca.Certificate{Serial: serial}).HexSerial())
 	if err == nil && !r.Session.Principal.May(may, admin.Resource{Issuer: found.Issuer, Profile: found.Profile}) {
 		return nil, r.Forbidden(may)
 	}

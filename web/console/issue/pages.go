@@ -100,7 +100,7 @@ func (pg *Pages) pathCertificate(r *kit.Request) (*ca.Certificate, *x509.Certifi
 	if !urls.IsSerial(r.PathValue("serial")) {
 		return nil, nil, none
 	}
-	c, err := pg.Certificate(r.Context(), (&ca.Certificate{Serial: r.PathValue("serial")}).Exactly())
+	c, err := pg.Certificate(r.Context(), (&ca.Certificate{Serial: r.PathValue("serial")}).HexSerial())
 	if err != nil {
 		return nil, nil, err
 	}

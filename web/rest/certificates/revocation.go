@@ -99,7 +99,7 @@ func (s *Revocation) revoke(c web.Context) error {
 			SameKey []api.Summary `json:"same_key,omitempty"`
 		}{others})
 	}
-	if found, err = s.Inventory.Certificate(ctx, found.Exactly()); err != nil {
+	if found, err = s.Inventory.Certificate(ctx, found.HexSerial()); err != nil {
 		return withSameKey(fmt.Errorf("reading certificate after its revocation: %w", err), others)
 	}
 	return web.WriteJSON(c, http.StatusOK, api.RevokeResult{CertificateDetail: certificateOf(found), SameKey: others})
@@ -215,7 +215,7 @@ func (s *Revocation) release(c web.Context) error {
 	}); err != nil {
 		return err
 	}
-	if found, err = s.Inventory.Certificate(ctx, found.Exactly()); err != nil {
+	if found, err = s.Inventory.Certificate(ctx, found.HexSerial()); err != nil {
 		return fmt.Errorf("reading certificate after its release: %w", err)
 	}
 	return web.WriteJSON(c, http.StatusOK, certificateOf(found))

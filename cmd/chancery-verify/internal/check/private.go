@@ -25,7 +25,8 @@ func (b *sideFile) open(r *folder.Records, err error, from uint64) error {
 	if errors.Is(err, folder.ErrMissing) {
 		return nil
 	}
-	if b.r = r; err != nil {
+	b.r = r
+	if err != nil {
 		return err
 	}
 	return b.next(from, true)

@@ -150,7 +150,9 @@ func (s *State) revoke(index uint64, l *leaf.Leaf) error {
 		r.by = true
 	} else if _, foreign := l.Hash(leaf.TagForeign); foreign { // issued by an adopted issuer before its adoption
 		ends, _ := l.Uint(leaf.TagNotAfter)
-		if r.by, r.ends = true, int64(ends); ends == 0 {
+		r.by = true
+		r.ends = int64(ends)
+		if ends == 0 {
 			return bad(index, "it does not say when the revoked certificate expires")
 		}
 	} else if source := l.Get(leaf.TagSource); source != nil {

@@ -105,7 +105,8 @@ func (v *verifier) checkNotes() error {
 		c.size = size
 	})
 	for i, err := range errs {
-		if c := v.notes[i]; err != nil {
+		if err != nil {
+			c := v.notes[i]
 			return bad(min(c.size, v.newest.size), "%s is not signed by the ledger's key: %v", c.from, err)
 		}
 	}

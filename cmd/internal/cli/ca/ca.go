@@ -136,7 +136,8 @@ func caImportCommand() *cobra.Command {
 					return err
 				}
 				if i, there := h.Issuer(args[0]); there {
-					if a.p.Renews = true; a.p.Key == "" {
+					a.p.Renews = true
+					if a.p.Key == "" {
 						a.p.Key = i.Key
 					}
 				}
@@ -153,7 +154,8 @@ func (a *adoption) run(c *cobra.Command, args []string) error {
 	if err != nil {
 		return err
 	}
-	if a.p.Name = name; a.p.Key == "" {
+	a.p.Name = name
+	if a.p.Key == "" {
 		a.p.Key = name
 	}
 	certs, err := readCertificates("--cert", a.cert)

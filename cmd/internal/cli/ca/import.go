@@ -173,7 +173,8 @@ func (im *importer) pass(c *cobra.Command, o oldRecords, source string, dry bool
 				return nil
 			}
 			item := im.item(f)
-			if n.read++; f.Undated {
+			n.read++
+			if f.Undated {
 				n.undated++
 			}
 			if f.MayBeDecimal {
@@ -416,7 +417,8 @@ func (s *shadowRun) show(one shadowResult) error {
 		}
 		verdict = "differs: " + strings.Join(parts, "; ")
 	default:
-		if s.same++; !s.all {
+		s.same++
+		if !s.all {
 			return nil
 		}
 	}

@@ -101,10 +101,12 @@ func printFindings(c *cobra.Command, v *client.View, found []endpoint.Finding) e
 	reports, broken := []endpointReport{}, 0
 	for _, f := range found {
 		r := endpointReport{Endpoint: f.String(), Status: f.Status, Ours: f.Ours, Names: f.Names(), Problem: f.Problem}
-		if x := f.Certificate; f.Status != endpoint.Unreachable {
+		if f.Status != endpoint.Unreachable {
+			x := f.Certificate
 			r.Serial, r.Issuer, r.NotAfter = hex.EncodeToString(x.SerialNumber.Bytes()), x.Issuer.String(), x.NotAfter
 		}
-		if reports = append(reports, r); f.Status.Broken() {
+		reports = append(reports, r)
+		if f.Status.Broken() {
 			broken++
 		}
 	}

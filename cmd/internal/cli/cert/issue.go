@@ -146,11 +146,14 @@ func (is *issuance) password() (string, error) {
 		return "", nil
 	}
 	b, err := os.ReadFile(is.passwordFile)
-	password := strings.TrimRight(string(textfile.Text(b)), "\r\n")
-	if err == nil && password == "" {
-		err = exit.Errorf(exit.Usage, "--p12-password-file %s is empty", is.passwordFile)
+	if err != nil {
+		return "", err
 	}
-	return password, err
+	password := strings.TrimRight(string(textfile.Text(b)), "\r\n")
+	if password == "" {
+		return "", exit.Errorf(exit.Usage, "--p12-password-file %s is empty", is.passwordFile)
+	}
+	return password, nil
 }
 
 // privateKey reads or generates the key; nil if none is needed.
@@ -217,8 +220,12 @@ func (is *issuance) submit(ctx context.Context, names []string, key crypto.Signe
 	}
 	var connected atomic.Bool
 	ctx = httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{GotConn: func(httptrace.GotConnInfo) { connected.Store(true) }})
-	if err = is.API.Post(ctx, "/api/v1/certificates", is.ask, &raw); err == nil || !fresh {
-		return raw, err
+	err = is.API.Post(ctx, "/api/v1/certificates", is.ask, &raw)
+	if err == nil {
+		return raw, nil
+	}
+	if !fresh {
+		return nil, err
 	}
 	if answer, _ := errors.AsType[client.StatusError](err); connected.Load() && answer.Status/100 != 4 {
 		return nil, fmt.Errorf("%w (the certificate may exist, so its key stays in %s)", err, file)
@@ -232,8 +239,11 @@ func (is *issuance) issuedSerial(c *cobra.Command, raw json.RawMessage) (string,
 		api.CertificateRequest
 		Serial string `json:"serial"`
 	}
-	if err := json.Unmarshal(raw, &answer); err != nil || answer.Serial != "" {
-		return answer.Serial, err
+	if err := json.Unmarshal(raw, &answer); err != nil {
+		return "", err
+	}
+	if answer.Serial != "" {
+		return answer.Serial, nil
 	}
 	id := plaintext.Visible(answer.ID)
 	switch answer.State {
@@ -263,8 +273,11 @@ func (is *issuance) save(ctx context.Context, serial string, key crypto.Signer, 
 			return errors.New("it is for a different key; name the right one with --key")
 		}
 	}
-	if err := safefile.Write(is.out+".pem", []byte(text), 0o644); err != nil || password == "" {
+	if err := safefile.Write(is.out+".pem", []byte(text), 0o644); err != nil {
 		return err
+	}
+	if password == "" {
+		return nil
 	}
 	archive, err := pkcs12Encoders[is.encryption].Encode(key, chain[0], chain[1:], password)
 	if err != nil {

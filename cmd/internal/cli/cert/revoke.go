@@ -144,38 +144,14 @@ func (v *revoker) run(c *cobra.Command, args []string) error {
 	}
 	v.r.Slow = true
 	var sum revocationView
-	ask := func(body map[string]any) error {
-		var one revocationView
-		body["reason"] = v.reason
-		if v.same {
-			body["same_key"] = true
-		}
-		if err := v.r.Post(c.Context(), "/api/v1/revocations", body, &one); err != nil {
-			return err
-		}
-		serials, _ := body["serials"].([]string)
-		sum.noteRevoked(serials, one.Failed)
-		if sum.add(one); len(sum.Failed) >= maxFailures {
-			return errors.New("too many certificates cannot be revoked; stopping")
-		}
-		return nil
-	}
 	if v.same && v.reason != ca.KeyCompromise.String() {
 		return exit.Errorf(exit.Usage, "--same-key requires --reason keyCompromise")
 	}
 	args, paths := files(args)
 	skipped, err := v.revokeFiles(c, paths, &sum)
-	if err != nil || len(paths) > 0 && len(args) == 0 {
-		// finished, or stopped
-	} else if v.key != "" {
-		var key string
-		if key, err = keyText(v.key); err == nil {
-			err = ask(map[string]any{"key": key})
-		}
-	} else if v.found != "" {
-		err = ask(map[string]any{"query": v.found})
-	} else {
-		err = v.serials(c.InOrStdin(), args, func(batch []string) error { return ask(map[string]any{"serials": batch}) })
+	onlyFiles := len(paths) > 0 && len(args) == 0
+	if err == nil && !onlyFiles {
+		err = v.revokeSelected(c, args, &sum)
 	}
 	if err == nil && sum.ID != "" {
 		_, err := fmt.Fprintf(c.OutOrStdout(),
@@ -202,6 +178,40 @@ func (v *revoker) run(c *cobra.Command, args []string) error {
 	}
 	if len(sum.Failed) > 0 {
 		return fmt.Errorf("%d certificates were not revoked", len(sum.Failed))
+	}
+	return nil
+}
+
+// revokeSelected revokes the certificates of --of-key, --search, --list or the serials given.
+func (v *revoker) revokeSelected(c *cobra.Command, serials []string, sum *revocationView) error {
+	switch {
+	case v.key != "":
+		key, err := keyText(v.key)
+		if err != nil {
+			return err
+		}
+		return v.post(c, map[string]any{"key": key}, sum)
+	case v.found != "":
+		return v.post(c, map[string]any{"query": v.found}, sum)
+	}
+	return v.serials(c.InOrStdin(), serials, func(batch []string) error { return v.post(c, map[string]any{"serials": batch}, sum) })
+}
+
+// post sends one request for revocations, and adds its outcome to sum.
+func (v *revoker) post(c *cobra.Command, body map[string]any, sum *revocationView) error {
+	var one revocationView
+	body["reason"] = v.reason
+	if v.same {
+		body["same_key"] = true
+	}
+	if err := v.r.Post(c.Context(), "/api/v1/revocations", body, &one); err != nil {
+		return err
+	}
+	serials, _ := body["serials"].([]string)
+	sum.noteRevoked(serials, one.Failed)
+	sum.add(one)
+	if len(sum.Failed) >= maxFailures {
+		return errors.New("too many certificates cannot be revoked; stopping")
 	}
 	return nil
 }

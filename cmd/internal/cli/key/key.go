@@ -49,6 +49,9 @@ func keyAction(act, arguments, short string, names command.Words) *cobra.Command
 	return command.Needs(client.ActCommand(act, arguments, short, "key", "/api/v1/keys/", names), admin.ManageKeys)
 }
 
+// defaultAlgorithms are those of the purposes that the default of --algorithm does not suit.
+var defaultAlgorithms = map[string]string{"sealing": keyalg.HMAC256, "decrypt": "RSA-OAEP-3072"}
+
 func keyGenerateCommand() *cobra.Command {
 	var g approve.Request
 	var p admin.KeyParameters
@@ -64,8 +67,8 @@ func keyGenerateCommand() *cobra.Command {
 				return exit.Errorf(exit.Usage, "give one NAME; see chancery key generate --help")
 			}
 			p.Name = args[0]
-			if own := map[string]string{"sealing": keyalg.HMAC256, "decrypt": "RSA-OAEP-3072"}; !c.Flags().Changed("algorithm") {
-				p.Algorithm = cmp.Or(own[p.Purpose], p.Algorithm)
+			if !c.Flags().Changed("algorithm") {
+				p.Algorithm = cmp.Or(defaultAlgorithms[p.Purpose], p.Algorithm)
 			}
 			if dry, _ := c.Flags().GetBool("dry-run"); dry {
 				if err := checkKeyCanWork(c.Context(), &g.API, p.Purpose, p.Algorithm, p.Members); err != nil {

@@ -30,7 +30,8 @@ func (p personal) text() string {
 	}
 	shown := make([]string, len(p.Value))
 	for i, v := range p.Value {
-		if shown[i] = v; strings.ContainsAny(v, ",()\"") || v != visible(v) { // a client wrote it, perhaps to look like several values
+		shown[i] = v
+		if strings.ContainsAny(v, ",()\"") || v != visible(v) { // a client wrote it, perhaps to look like several values
 			shown[i] = plaintext.Quote(v)
 		}
 	}

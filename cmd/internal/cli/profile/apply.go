@@ -231,17 +231,17 @@ func ocspCosts(ctx context.Context, w io.Writer, r *client.Remote, changes []pol
 		if err != nil {
 			return err
 		}
-		most := float64(valid) * s.OCSP.Daily()
+		maxDaily := float64(valid) * s.OCSP.Daily()
 		how := "if each of them is queried"
 		if s.OCSP.Presign {
 			how = "signed in advance"
 		}
 		fmt.Fprintf(w,
 			"    OCSP of %s: %d valid certificates that expire within %d days; %s, about %.0f signatures a day (%.2f a second).\n",
-			plaintext.Visible(c.Name), valid, expiryDays, how, most, most/86400)
+			plaintext.Visible(c.Name), valid, expiryDays, how, maxDaily, maxDaily/86400)
 		fmt.Fprintf(w,
 			"    The HSM members make about %.0f a day now, in total. Responses with a nonce are additional: at most %d a second.\n",
-			now, s.OCSP.MostLive())
+			now, s.OCSP.MaxLive())
 	}
 	return nil
 }

@@ -93,7 +93,8 @@ func (m *resealer) run(ctx context.Context, w io.Writer, r io.Reader) error {
 		}
 		wg.Wait()
 		for i, line := range lines {
-			if number++; errs[i] != nil {
+			number++
+			if errs[i] != nil {
 				return fmt.Errorf("line %d: %w", number, errs[i])
 			}
 			if _, err := fmt.Fprintln(w, line); err != nil {

@@ -136,7 +136,8 @@ func printEvents(c *cobra.Command, v *client.View, path string) (n int, err erro
 		}
 		w := tabwriter.NewWriter(c.OutOrStdout(), 0, 8, 2, ' ', 0)
 		for _, e := range page.Events {
-			if n++; v.JSON {
+			n++
+			if v.JSON {
 				err = cmp.Or(err, json.NewEncoder(w).Encode(e))
 				continue
 			}

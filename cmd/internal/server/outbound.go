@@ -21,8 +21,8 @@ import (
 	"chancery/internal/refusal"
 )
 
-// outside is the server's outbound side: notices and publishing.
-type outside struct {
+// outbound holds what connects to other hosts, such as notices and publishing.
+type outbound struct {
 	jobs    *jobs.Runner
 	notices *notices.Service
 	publish *publish.Publisher
@@ -35,9 +35,9 @@ type outside struct {
 	roots  *x509.CertPool // the system's and ours: a receiver may have a certificate of this CA
 }
 
-// buildOutside comes before the CA, whose rows enqueue jobs.
-func (s *server) buildOutside() error {
-	o := &outside{}
+// buildOutbound comes before the CA, whose rows enqueue jobs.
+func (s *server) buildOutbound() error {
+	o := &outbound{}
 	var err error
 	if o.roots, err = x509.SystemCertPool(); err != nil {
 		o.roots = x509.NewCertPool()
@@ -100,7 +100,7 @@ func (s *server) buildOutside() error {
 		Groups:  s.crlGroups,
 		Log:     s.log,
 	})
-	s.outside = o
+	s.outbound = o
 	return nil
 }
 
@@ -108,16 +108,16 @@ func (s *server) buildOutside() error {
 func (s *server) jobsForRow(row audit.Projection) []audit.Projection {
 	switch row := row.(type) {
 	case ca.PutCertificate:
-		return s.outside.notices.Issued(row)
+		return s.outbound.notices.Issued(row)
 	case ca.PutCRL:
-		return s.outside.publish.Changed(crlGroup(row.Issuer, row.Shard))
+		return s.outbound.publish.Changed(crlGroup(row.Issuer, row.Shard))
 	}
 	return nil
 }
 
 // trust records what is known when the server is about to serve: its roots, and its own listeners, which must not be reached
 // through it.
-func (o *outside) trust(roots [][]byte, l listeners) error {
+func (o *outbound) trust(roots [][]byte, l listeners) error {
 	for _, der := range roots {
 		c, err := x509.ParseCertificate(der)
 		if err != nil {
