@@ -7,6 +7,7 @@ import (
 
 // Anyone who runs the host that has a certificate must not control an account through its key (RFC 8555 §11.1).
 func TestKeyOfCertificateHasNoAccount(t *testing.T) {
+	t.Parallel()
 	h := newHouse(t)
 	owner := h.member()
 	o := owner.ready("a.lab")

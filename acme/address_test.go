@@ -8,6 +8,7 @@ import (
 
 // Clients keep their accounts when the server gets another address.
 func TestEarlierAddress(t *testing.T) {
+	t.Parallel()
 	h := newHouse(t)
 	c := h.member()
 	id := c.kid[strings.LastIndex(c.kid, "/")+1:]

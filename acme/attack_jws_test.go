@@ -22,6 +22,7 @@ import (
 	"unicode/utf16"
 
 	"chancery/acme"
+	"chancery/test/kit/tier"
 )
 
 type header = map[string]any
@@ -37,6 +38,7 @@ func body(v any) []byte {
 // Algorithm confusion: none, MAC with the public key as secret, another key's
 // algorithm, extensions that are not understood.
 func TestAttack_ACME_01(t *testing.T) {
+	t.Parallel()
 	h := newHouse(t)
 	c := h.member()
 	url := h.url + "/acme/new-order"
@@ -108,6 +110,7 @@ func TestAttack_ACME_01(t *testing.T) {
 
 // Weak account keys.
 func TestWeakAccountKeys(t *testing.T) {
+	t.Parallel()
 	h := newHouse(t)
 	p256 := newKey(t)
 	off := jwk(p256.Public())
@@ -154,6 +157,7 @@ func TestWeakAccountKeys(t *testing.T) {
 
 // Two signatures, unprotected headers, jwk and kid together or missing.
 func TestAttack_ACME_02(t *testing.T) {
+	t.Parallel()
 	h := newHouse(t)
 	c := h.member()
 	url := h.url + "/acme/new-order"
@@ -208,6 +212,7 @@ func TestAttack_ACME_02(t *testing.T) {
 
 // The url header is not the request's URL.
 func TestAttack_ACME_04(t *testing.T) {
+	t.Parallel()
 	h := newHouse(t)
 	c := h.member()
 	right := h.url + "/acme/new-order"
@@ -234,6 +239,7 @@ func TestAttack_ACME_04(t *testing.T) {
 
 // Nonces: missing, reused in parallel, from another node, old, long.
 func TestAttack_ACME_05(t *testing.T) {
+	t.Parallel()
 	h := newHouse(t)
 	c := h.member()
 	use := func(nonce any) answer {
@@ -308,6 +314,7 @@ func TestAttack_ACME_05(t *testing.T) {
 
 // A million nonces cost no memory, and the server still answers.
 func TestAttack_ACME_06(t *testing.T) {
+	tier.Slow(t)
 	n := acme.NewNonces(make([]byte, 32), time.Now)
 	first := n.Make()
 	var before, after runtime.MemStats
@@ -340,6 +347,7 @@ func TestAttack_ACME_06(t *testing.T) {
 
 // Bodies that are not a flattened JWS.
 func TestAttack_ACME_07(t *testing.T) {
+	t.Parallel()
 	h := newHouse(t)
 	c := h.member()
 	url := h.url + "/acme/new-order"

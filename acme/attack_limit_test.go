@@ -44,6 +44,7 @@ func (a answer) limited(t *testing.T) {
 
 // One account that keeps opening orders gets exactly as many as are allowed, and harms nobody else.
 func TestAttack_ACME_31_OpenOrders(t *testing.T) {
+	t.Parallel()
 	h := newHouse(t, func(c *acme.Config) { c.MaxOpenOrders = 7 })
 	c := h.member()
 	var got, limited atomic.Int64
@@ -82,6 +83,7 @@ func TestAttack_ACME_31_OpenOrders(t *testing.T) {
 
 // Accounts from one address are bounded.
 func TestAttack_ACME_31_Accounts(t *testing.T) {
+	t.Parallel()
 	h := newHouse(t, with(`{"limits": {"accounts_per_hour": 3}}`))
 	for i, remote := range []string{"203.0.113.9:1", "203.0.113.9:2", "[2001:db8:1:2::1]:1", "[2001:db8:1:2:ffff::9]:1"} {
 		c := h.client()
@@ -105,6 +107,7 @@ func TestAttack_ACME_31_Accounts(t *testing.T) {
 // A finalization that is refused asks DNS about all names, so it cannot be tried forever; nor does one name make us climb
 // through 127 labels.
 func TestAttack_ACME_31_Finalize(t *testing.T) {
+	t.Parallel()
 	h := newHouse(t, with(`{"caa": ["ca.example"], "limits": {"failures_per_hour": 2}}`))
 	c := h.member()
 	o := c.ready("a.lab")
@@ -121,6 +124,7 @@ func TestAttack_ACME_31_Finalize(t *testing.T) {
 // Orders, repetitions of the same names and failures of one account have limits of their own, which survive a restart. A
 // renewal that the CA asked for is free.
 func TestAttack_ACME_31_Rates(t *testing.T) {
+	t.Parallel()
 	h := newHouse(t, with(`{"limits": {"orders_per_hour": 5, "same_names_per_day": 2, "failures_per_hour": 2}}`))
 	c := h.member()
 	_, id := c.got("a.lab")
@@ -189,6 +193,7 @@ func TestAttack_ACME_31_Sources(t *testing.T) {
 
 // Expired orders do not stay forever; what led to a certificate does.
 func TestSweep(t *testing.T) {
+	t.Parallel()
 	h := newHouse(t)
 	c := h.member()
 	used := c.ready("used.lab")
@@ -268,6 +273,7 @@ func TestAttack_ACME_14_ManyNames(t *testing.T) {
 
 // A payload that is not a JSON object changes nothing, not even null, which decodes into everything.
 func TestAttack_ACME_07_NotAnObject(t *testing.T) {
+	t.Parallel()
 	h := newHouse(t)
 	c := h.member()
 	o := c.ready("a.lab")
@@ -326,6 +332,7 @@ func TestAttack_ACME_05_EarlierProcess(t *testing.T) {
 
 // The status of a redirect's target is not revealed: it may belong to someone else.
 func TestAttack_ACME_22_RedirectOracle(t *testing.T) {
+	t.Parallel()
 	h := newHouse(t)
 	c := h.member()
 	var details []string
@@ -351,6 +358,8 @@ func TestAttack_ACME_22_RedirectOracle(t *testing.T) {
 // Everything at once: whatever the order of finalizations, deactivations, key changes
 // and look-ups, an order ends with one certificate or with none.
 func TestAttack_ACME_13_Storm(t *testing.T) {
+	tier.Slow(t)
+	t.Parallel()
 	h := newHouse(t)
 	for round := range 12 {
 		c := h.member()
@@ -404,6 +413,7 @@ func TestAttack_ACME_13_Storm(t *testing.T) {
 // A panic in a validation or a resumption does not end the process, which would find
 // the same work again after its restart.
 func TestPanicDoesNotEndTheProcess(t *testing.T) {
+	t.Parallel()
 	h := newHouse(t)
 	c := h.member()
 	armed := atomic.Bool{}

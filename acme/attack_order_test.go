@@ -18,10 +18,12 @@ import (
 
 	"chancery/acme"
 	"chancery/ca"
+	"chancery/test/kit/tier"
 )
 
 // keyChange: who may not, and races.
 func TestAttack_ACME_10(t *testing.T) {
+	t.Parallel()
 	h := newHouse(t)
 	c, other := h.member(), h.member()
 	link := h.url + "/acme/key-change"
@@ -92,6 +94,7 @@ func TestAttack_ACME_10(t *testing.T) {
 
 // Another account's objects, and guessed ids.
 func TestAttack_ACME_11(t *testing.T) {
+	t.Parallel()
 	h := newHouse(t)
 	a, b := h.member(), h.member()
 	o := b.ready("b.lab")
@@ -135,6 +138,7 @@ func TestAttack_ACME_11(t *testing.T) {
 
 // A deactivated account can do nothing.
 func TestAttack_ACME_12(t *testing.T) {
+	t.Parallel()
 	h := newHouse(t)
 	c := h.member()
 	o := c.ready("a.lab")
@@ -159,6 +163,7 @@ func TestAttack_ACME_12(t *testing.T) {
 
 // The order's state machine, and exactly one certificate.
 func TestAttack_ACME_13(t *testing.T) {
+	t.Parallel()
 	h := newHouse(t)
 	c := h.member()
 	o := c.order("a.lab")
@@ -197,6 +202,7 @@ func TestAttack_ACME_13(t *testing.T) {
 
 // Two servers on one database, as two nodes are: still exactly one certificate.
 func TestFinalizeOnTwoNodes(t *testing.T) {
+	t.Parallel()
 	h := newHouse(t)
 	c := h.member()
 	o := c.ready("a.lab")
@@ -234,6 +240,7 @@ func TestFinalizeOnTwoNodes(t *testing.T) {
 
 // The names of the CSR are not those of the order.
 func TestAttack_ACME_14(t *testing.T) {
+	t.Parallel()
 	h := newHouse(t)
 	c := h.member()
 	o := c.ready("a.lab", "b.lab")
@@ -286,6 +293,8 @@ func TestAttack_ACME_14(t *testing.T) {
 
 // Every name is checked, not one name N times; and one proven name is not enough.
 func TestAttack_ACME_15(t *testing.T) {
+	tier.Slow(t)
+	t.Parallel()
 	h := newHouse(t)
 	c := h.member()
 	c.ready("a.lab")
@@ -334,6 +343,7 @@ func TestAttack_ACME_15(t *testing.T) {
 
 // Names that nobody gets.
 func TestAttack_ACME_26(t *testing.T) {
+	t.Parallel()
 	h := newHouse(t, func(c *acme.Config) {
 		c.Validation.LocalhostToLoopback = false
 		c.Names = acme.Names{Deny: []string{"secret.lab", "10.9.0.0/16"}, PrivateOnly: true}
@@ -398,6 +408,7 @@ func plain(t *testing.T, b []byte) {
 
 // Accounts: what else may be asked.
 func TestAccounts(t *testing.T) {
+	t.Parallel()
 	h := newHouse(t, func(c *acme.Config) { c.TermsOfService = "https://ca.example/terms" })
 	c := h.client()
 	c.post("/acme/new-account", header{"onlyReturnExisting": true}).wants(t, 400, "accountDoesNotExist")
@@ -466,6 +477,7 @@ func TestAccounts(t *testing.T) {
 }
 
 func TestRevocation(t *testing.T) {
+	t.Parallel()
 	h := newHouse(t)
 	owner := h.member()
 	issue := func(key *client, name string) string {
@@ -513,6 +525,7 @@ func TestRevocation(t *testing.T) {
 
 // The holder of a certificate that another CA issued, with a name that Go does not read, can revoke it.
 func TestRevocationOfOddName(t *testing.T) {
+	t.Parallel()
 	h := newHouse(t)
 	holder := h.client()
 	tmpl := &x509.Certificate{
@@ -535,6 +548,7 @@ func TestRevocationOfOddName(t *testing.T) {
 // After a restore nobody is known to have ordered an earlier certificate. Its key can revoke it, and so can accounts that are
 // authorized for its names.
 func TestRevocationAfterRestore(t *testing.T) {
+	t.Parallel()
 	h := newHouse(t)
 	owner, certKey := h.member(), h.client()
 	old := func(name string) string {

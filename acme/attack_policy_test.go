@@ -15,6 +15,7 @@ import (
 
 // What a stranger's host sends back can always be stored: a result that cannot be would be fetched again forever.
 func TestAttack_ACME_22_NotText(t *testing.T) {
+	t.Parallel()
 	h := newHouse(t)
 	c := h.member()
 	for _, target := range []string{"/x?\xff\xfe", "http://[fe80::1%25\xff]/", "http://[fe80::1%25<script>]/"} {
@@ -34,6 +35,7 @@ func TestAttack_ACME_22_NotText(t *testing.T) {
 
 // Steps are for administrators who may read them, not for reading hosts by redirects.
 func TestAttack_ACME_22_Steps(t *testing.T) {
+	t.Parallel()
 	h := newHouse(t)
 	c := h.member()
 	h.web.with(func(w http.ResponseWriter, r *http.Request) {
@@ -53,6 +55,7 @@ func TestAttack_ACME_22_Steps(t *testing.T) {
 
 // A wildcard also covers denied names below it.
 func TestAttack_ACME_26_Wildcard(t *testing.T) {
+	t.Parallel()
 	h := newHouse(t, with(
 		`{"names": {"deny": ["secret.corp.lab"]}, "groups": {"all": {"preapproved": ["corp.lab"], "names": {"deny": ["hr.staff.lab"]}}}}`))
 	c := h.client()
@@ -72,6 +75,7 @@ func TestAttack_ACME_26_Wildcard(t *testing.T) {
 
 // A permission that officers withdraw is also withdrawn for ready orders and earlier validations.
 func TestPolicyTakenBack(t *testing.T) {
+	t.Parallel()
 	const all = `{"profiles": {"short-lived": "six days"}, "groups": {"web": {"names": {"permit": ["web.lab", ` +
 		`"example.com"]}}}, "subdomains": true}`
 	for name, c := range map[string]struct{ from, to string }{
@@ -110,6 +114,7 @@ func TestPolicyTakenBack(t *testing.T) {
 
 // A removed provisioner does not leave its validations looping.
 func TestProvisionerTakenBack(t *testing.T) {
+	t.Parallel()
 	var gone atomic.Bool
 	h := newHouse(t, func(c *acme.Config) {
 		c.Provisioner = func(_ context.Context, name string) (*acme.Provisioner, error) {
@@ -141,6 +146,7 @@ func TestProvisionerTakenBack(t *testing.T) {
 
 // One certificate has one successor, however many ask at once.
 func TestAttack_ACME_29_Race(t *testing.T) {
+	t.Parallel()
 	h := newHouse(t)
 	c := h.member()
 	_, id := c.got("a.lab")
@@ -167,6 +173,7 @@ func TestAttack_ACME_29_Race(t *testing.T) {
 // Controlling a name under a provisioner's own resolvers does not mean controlling it elsewhere, so it gives no right to
 // revoke others' certificates there.
 func TestRevocationInAnotherZone(t *testing.T) {
+	t.Parallel()
 	var h *fixture
 	h = newHouse(t, func(c *acme.Config) {
 		c.Provisioner = func(_ context.Context, name string) (*acme.Provisioner, error) {

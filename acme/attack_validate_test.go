@@ -133,6 +133,8 @@ func kind(p problem) string { return strings.TrimPrefix(p.Type, "urn:ietf:params
 
 // Targets inside this host or its cloud: a problem, and no packet.
 func TestAttack_ACME_17(t *testing.T) {
+	tier.Slow(t)
+	t.Parallel()
 	var port uint16
 	h := newHouse(t, func(c *acme.Config) {
 		port = c.Validation.HTTPPort
@@ -177,6 +179,7 @@ func TestAttack_ACME_17(t *testing.T) {
 
 // The server's own listener, reachable by every rule but one.
 func TestOwnListenerIsNeverReached(t *testing.T) {
+	t.Parallel()
 	h := newHouse(t, func(c *acme.Config) { c.Validation.DenyAddrs = []string{fmt.Sprintf(":%d", c.Validation.HTTPPort)} })
 	if p := h.member().fails("a.lab"); kind(p) != "connection" {
 		t.Errorf("%+v", p)
@@ -188,6 +191,7 @@ func TestOwnListenerIsNeverReached(t *testing.T) {
 
 // Rebinding: only what was checked is dialed, and each hop is checked again.
 func TestAttack_ACME_18(t *testing.T) {
+	t.Parallel()
 	h := newHouse(t)
 	var d dials
 	d.watch(h)
@@ -214,6 +218,7 @@ func TestAttack_ACME_18(t *testing.T) {
 
 // Redirects: where they may lead.
 func TestRedirects(t *testing.T) {
+	t.Parallel()
 	h := newHouse(t)
 	var d dials
 	d.watch(h)
@@ -346,6 +351,7 @@ func TestAttack_ACME_20(t *testing.T) {
 
 // Tokens and ids have one alphabet; paths lead nowhere else.
 func TestAttack_ACME_21(t *testing.T) {
+	t.Parallel()
 	h := newHouse(t)
 	c := h.member()
 	token := regexp.MustCompile(`^[A-Za-z0-9_-]{43}$`)
@@ -373,6 +379,7 @@ func TestAttack_ACME_21(t *testing.T) {
 
 // Nothing of a target's response is echoed.
 func TestAttack_ACME_22(t *testing.T) {
+	t.Parallel()
 	h := newHouse(t)
 	c := h.member()
 	const secret = "s3cr3t-of-an-internal-service"

@@ -58,6 +58,7 @@ func (c *client) enrol(b acme.Binding) {
 }
 
 func TestAttack_ACME_09(t *testing.T) {
+	t.Parallel()
 	h := newHouse(t, with(printers))
 	h.client().post("/acme/new-account", header{}).wants(t, 403, "externalAccountRequired")
 	good := h.binding(nil)
@@ -124,6 +125,7 @@ func TestAttack_ACME_09(t *testing.T) {
 // What a group was granted needs no challenge, and appears in the evidence; what the policy withdraws is not issued even for
 // an order that is ready.
 func TestPreapproved(t *testing.T) {
+	t.Parallel()
 	text := printers
 	h := newHouse(t, withText(&text))
 	c, outsider := h.client(), h.client()
@@ -163,6 +165,7 @@ func evidence(e audit.Evidence) (out string) {
 
 // A name can be proved before there is an order, including its subdomains.
 func TestPreauthorization(t *testing.T) {
+	t.Parallel()
 	h := newHouse(t, with(`{"subdomains": true}`), func(c *acme.Config) { c.MaxOpenOrders = 3 })
 	c := h.member()
 	ask := func(name string, subdomains bool) answer {
@@ -194,6 +197,7 @@ func TestPreauthorization(t *testing.T) {
 
 // Clients that always write the member, like the Go client of eggsampler, have no binding.
 func TestEmptyBinding(t *testing.T) {
+	t.Parallel()
 	h := newHouse(t)
 	closed := newHouse(t, with(`{"external_account_required": true}`))
 	for _, empty := range []string{`null`, `""`, `{}`, `{"protected": "", "payload": "", "signature": ""}`} {

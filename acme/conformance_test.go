@@ -68,6 +68,7 @@ func TestConformanceTable(t *testing.T) {
 
 // Unsigned requests get the directory and nonces, and nothing else; signed ones may fetch these too.
 func TestUnsignedRequests(t *testing.T) {
+	t.Parallel()
 	h := newHouse(t)
 	c := h.member()
 	o := c.ready("a.lab")
@@ -99,6 +100,7 @@ func TestUnsignedRequests(t *testing.T) {
 
 // An account has what the client may set, and nothing that the server does not know.
 func TestAccountObject(t *testing.T) {
+	t.Parallel()
 	const terms = "https://ca.example/terms/2"
 	h := newHouse(t, with(printers), func(c *acme.Config) { c.TermsOfService = terms })
 	c := h.client()
@@ -145,6 +147,7 @@ func TestAccountObject(t *testing.T) {
 // An account key is changed and nothing else; an Ed25519 key is as good as another. Deactivating an account does not revoke
 // its certificates.
 func TestNewKeyOfAccount(t *testing.T) {
+	t.Parallel()
 	h := newHouse(t)
 	c := h.member()
 	ready, pending := c.ready("ready.lab"), c.order("pending.lab")
@@ -177,6 +180,7 @@ func TestNewKeyOfAccount(t *testing.T) {
 
 // Orders, authorizations and challenges at each stage, member by member.
 func TestOrderObjects(t *testing.T) {
+	t.Parallel()
 	h := newHouse(t)
 	c := h.member()
 	show := func(a answer, status int) (object header) {
@@ -280,6 +284,7 @@ func TestErrorTypes(t *testing.T) {
 
 // A credential for one interface works for no other: a binding's key, bearer tokens, names of policies.
 func TestAttack_ACME_27(t *testing.T) {
+	t.Parallel()
 	two := printers
 	h := newHouse(t, withText(&two))
 	b := h.binding(func(b *acme.Binding) { b.Reusable = true })
@@ -313,6 +318,7 @@ func TestAttack_ACME_27(t *testing.T) {
 
 // Challenges that nobody offered or knows, and odd answers, prove nothing and break nothing.
 func TestAttack_ACME_28(t *testing.T) {
+	t.Parallel()
 	provisioner := `{}`
 	h := newHouse(t, withText(&provisioner))
 	c := h.member()

@@ -15,6 +15,7 @@ import (
 
 // The whole journey with the client that half the Go world uses.
 func TestJourneyWithGoClient(t *testing.T) {
+	t.Parallel()
 	h := newHouse(t)
 	ctx := t.Context()
 	key := newKey(t)
@@ -90,6 +91,7 @@ func TestJourneyWithGoClient(t *testing.T) {
 }
 
 func TestDirectoryAndNonce(t *testing.T) {
+	t.Parallel()
 	h := newHouse(t)
 	for _, c := range []struct {
 		method, path string
@@ -115,6 +117,7 @@ func TestDirectoryAndNonce(t *testing.T) {
 }
 
 func TestDownloadIsPEM(t *testing.T) {
+	t.Parallel()
 	h := newHouse(t)
 	c := h.member()
 	o := c.ready("a.lab")
@@ -143,6 +146,7 @@ func TestDownloadIsPEM(t *testing.T) {
 
 // A second order for the same name needs no new proof, until the authorization is deactivated.
 func TestAuthzReuse(t *testing.T) {
+	t.Parallel()
 	h := newHouse(t)
 	c := h.member()
 	first := c.ready("a.lab")
@@ -171,6 +175,7 @@ func TestAuthzReuse(t *testing.T) {
 }
 
 func TestFailedChallengeEndsOrderAtOnce(t *testing.T) {
+	t.Parallel()
 	h := newHouse(t)
 	c := h.member()
 	o := c.order("a.lab", "b.lab")
@@ -196,6 +201,7 @@ func TestFailedChallengeEndsOrderAtOnce(t *testing.T) {
 }
 
 func TestExpiry(t *testing.T) {
+	t.Parallel()
 	h := newHouse(t)
 	c := h.member()
 	pending, ready := c.order("p.lab"), c.ready("r.lab")
@@ -225,6 +231,7 @@ func TestExpiry(t *testing.T) {
 }
 
 func TestOrdersList(t *testing.T) {
+	t.Parallel()
 	h := newHouse(t)
 	c := h.member()
 	var list struct{ Orders []string }

@@ -14,6 +14,7 @@ import (
 // Anyone who asks why an order failed sees what this CA did and what to do; the client sees
 // only the problem, whose instance leads there.
 func TestInspector(t *testing.T) {
+	t.Parallel()
 	h := newHouse(t)
 	c := h.member()
 	h.dns.Set("bad.lab", "127.0.0.1", "::1")
@@ -76,6 +77,7 @@ func TestInspector(t *testing.T) {
 
 // Administrators find orders of all accounts.
 func TestSearchOrders(t *testing.T) {
+	t.Parallel()
 	h := newHouse(t)
 	a, b := h.member(), h.member()
 	a.order("a.lab", "x.lab")

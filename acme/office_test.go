@@ -15,6 +15,7 @@ import (
 // What administrators change takes effect immediately and is in the ledger, each act once, however many certificates it is
 // about.
 func TestOffice(t *testing.T) {
+	t.Parallel()
 	h := newHouse(t)
 	c := h.member()
 	ctx, before := t.Context(), h.ledger.Head().Size

@@ -38,6 +38,7 @@ func (c *client) proveByDNS(url string) authz {
 
 // A wildcard is proved by dns-01 alone, at the domain without it.
 func TestWildcard(t *testing.T) {
+	t.Parallel()
 	h := newHouse(t)
 	c := h.member()
 	o := c.order("*.a.lab", "a.lab")
@@ -61,6 +62,7 @@ func TestWildcard(t *testing.T) {
 
 // An account that proves a domain with its subdomains needs no further proof for any name below.
 func TestSubdomains(t *testing.T) {
+	t.Parallel()
 	under := func(ancestor string, names ...string) header {
 		var ids []header
 		for _, n := range names {
@@ -125,6 +127,7 @@ func authzOf(t *testing.T, h *fixture, o order) acme.Authz {
 
 // CAA is checked for each name when it is proved, and again when the certificate is issued.
 func TestCAA(t *testing.T) {
+	t.Parallel()
 	h := newHouse(t, with(`{"caa": ["ca.example"]}`))
 	c := h.member()
 	var dir struct {

@@ -12,6 +12,7 @@ import (
 // Each provisioner has URLs, accounts and names of its own: the same key is another
 // account with each, and no URL of one serves an account of the other.
 func TestProvisioners(t *testing.T) {
+	t.Parallel()
 	h := newHouse(t, func(c *acme.Config) {
 		c.Provisioner = func(_ context.Context, name string) (*acme.Provisioner, error) {
 			if name != "web" {

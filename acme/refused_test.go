@@ -10,6 +10,7 @@ import (
 // What policy or authentication refuses is counted by its type and resource; malformed requests and state conflicts are not.
 // No id, name or address appears in kind or detail.
 func TestRefusalsAreCounted(t *testing.T) {
+	t.Parallel()
 	h := newHouse(t, func(c *acme.Config) { c.Names = acme.Names{Deny: []string{"secret.lab"}} })
 	c := h.member()
 	o := c.ready("a.lab")
@@ -47,6 +48,7 @@ func TestRefusalsAreCounted(t *testing.T) {
 
 // The CA is told the requester and the evidence, and the evidence holds nothing personal.
 func TestEvidenceOfAnOrder(t *testing.T) {
+	t.Parallel()
 	h := newHouse(t)
 	c := h.member()
 	o := c.ready("a.lab", "b.lab")

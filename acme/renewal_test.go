@@ -54,6 +54,7 @@ func (c *client) got(names ...string) (*x509.Certificate, string) {
 // Clients are told when to renew: in the last third, at once if it was revoked, and
 // earlier if the operator says so, never later.
 func TestRenewalInfo(t *testing.T) {
+	t.Parallel()
 	h := newHouse(t)
 	c := h.member()
 	cert, id := c.got("a.lab")
@@ -115,6 +116,7 @@ func TestRenewalInfo(t *testing.T) {
 
 // An unknown certificate, someone else's, and one that was replaced.
 func TestAttack_ACME_29(t *testing.T) {
+	t.Parallel()
 	h := newHouse(t)
 	c, other := h.member(), h.member()
 	cert, id := c.got("a.lab", "b.lab")
@@ -161,6 +163,7 @@ func TestAttack_ACME_29(t *testing.T) {
 
 // For some certificates that came from another CA only the serial is known. A client that names one gets its order.
 func TestRenewalOfBareSerial(t *testing.T) {
+	t.Parallel()
 	h := newHouse(t)
 	c := h.member()
 	cert, id := c.got("a.lab")
@@ -183,6 +186,7 @@ type wideOrder struct {
 
 // A client chooses among the profiles that are offered, and times that they allow.
 func TestProfilesAndTimes(t *testing.T) {
+	t.Parallel()
 	h := newHouse(t, with(`{"profile": "tls-server", "profiles": {"short-lived": "six days"}}`))
 	c := h.member()
 	ask := func(more header) answer {
@@ -219,6 +223,7 @@ func TestProfilesAndTimes(t *testing.T) {
 
 // All chains can be fetched; browsers may ask.
 func TestAlternateChains(t *testing.T) {
+	t.Parallel()
 	h := newHouse(t)
 	c := h.member()
 	o := c.ready("a.lab")
@@ -252,6 +257,7 @@ func TestAlternateChains(t *testing.T) {
 // In waves, each certificate of an issuer has one part of the time, always the same, and not all
 // have the same.
 func TestRenewalWaves(t *testing.T) {
+	t.Parallel()
 	h := newHouse(t)
 	c := h.member()
 	var ids []string

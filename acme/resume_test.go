@@ -14,6 +14,7 @@ import (
 	"chancery/audit"
 	"chancery/internal/refusal"
 	"chancery/test/kit/await"
+	"chancery/test/kit/tier"
 )
 
 func on[P audit.Projection](err error) func(audit.Projection) error {
@@ -28,6 +29,7 @@ func on[P audit.Projection](err error) func(audit.Projection) error {
 // A crash between the intent and the certificate: the order is issued again from the
 // stored CSR, under a new serial, and ends valid.
 func TestResumeOrder(t *testing.T) {
+	t.Parallel()
 	for name, arrange := range map[string]func(h *fixture){
 		"HSM gone": func(h *fixture) { h.ca.afterIntent.Store(new(func() error { return audit.ErrUnavailable })) },
 		"done lost": func(h *fixture) {
@@ -65,6 +67,7 @@ func TestResumeOrder(t *testing.T) {
 
 // The same without a restart: the fault clears.
 func TestResumeOrderByItself(t *testing.T) {
+	t.Parallel()
 	h := newHouse(t)
 	c := h.member()
 	o := c.ready("a.lab")
@@ -84,6 +87,7 @@ func TestResumeOrderByItself(t *testing.T) {
 
 // What cannot be resumed becomes invalid.
 func TestResumeRefused(t *testing.T) {
+	t.Parallel()
 	for name, change := range map[string]func(h *fixture, c *client, o order){
 		"refusal": func(h *fixture, c *client, o order) {
 			h.ca.afterIntent.Store(new(func() error {
@@ -116,6 +120,8 @@ func TestResumeRefused(t *testing.T) {
 
 // A validation that a crash interrupted is carried out again.
 func TestResumeValidation(t *testing.T) {
+	tier.Slow(t)
+	t.Parallel()
 	t.Run("before it began", func(t *testing.T) {
 		h := newHouse(t)
 		c := h.member()
@@ -181,6 +187,7 @@ func TestResumeValidation(t *testing.T) {
 // Nothing can be written or signed: 503 with Retry-After, nothing changed, and the
 // same request succeeds later.
 func TestUnavailable(t *testing.T) {
+	t.Parallel()
 	h := newHouse(t)
 	c := h.member()
 	o := c.ready("a.lab")
@@ -216,6 +223,7 @@ func TestUnavailable(t *testing.T) {
 
 // A client that hangs up does not abort its certificate.
 func TestClientHangsUp(t *testing.T) {
+	t.Parallel()
 	h := newHouse(t)
 	c := h.member()
 	o := c.ready("a.lab")
@@ -236,6 +244,8 @@ func TestClientHangsUp(t *testing.T) {
 
 // Looking for what was left behind does not touch what is in progress.
 func TestResumeLeavesRunningAlone(t *testing.T) {
+	tier.Slow(t)
+	t.Parallel()
 	h := newHouse(t)
 	c, other := h.member(), h.member()
 	h.dns.Set("slow.lab", "10.0.0.1")
@@ -272,6 +282,8 @@ func TestResumeLeavesRunningAlone(t *testing.T) {
 // An order that another node has taken up meanwhile is left to that node, until its attempt
 // has ended.
 func TestResumeLeavesOtherNodesAlone(t *testing.T) {
+	tier.Slow(t)
+	t.Parallel()
 	h := newHouse(t)
 	c := h.member()
 	o := c.ready("a.lab")

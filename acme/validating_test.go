@@ -9,6 +9,7 @@ import (
 
 // A client that polls while a name is being validated learns when to ask again (RFC 8555 §7.5.1).
 func TestRetryAfterWhileValidating(t *testing.T) {
+	t.Parallel()
 	h := newHouse(t)
 	c := h.member()
 	asked, answer := make(chan struct{}, 10), make(chan struct{})

@@ -1,6 +1,7 @@
 package ca_test
 
 import (
+	"cmp"
 	"crypto/ecdsa"
 	"crypto/elliptic"
 	"crypto/rand"
@@ -14,8 +15,11 @@ import (
 	"os"
 	"path/filepath"
 	"runtime"
+	"slices"
+	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -152,139 +156,169 @@ func (c chance) hostile() []byte {
 	return der
 }
 
-// Whatever the CA issues, other people's programs accept, and so does its own standard library; a request that is not for a
-// certificate is refused with a reason. Each of the slow programs sees a part of the certificates; CHANCERY_ALL=1 makes four
-// times as many and shows them all.
-func TestVerifiersAgree(t *testing.T) {
-	requests, bad := 500, 500
-	if os.Getenv("CHANCERY_ALL") != "" {
-		requests, bad = 2000, 2000
-	}
+// verifiers are Go, GnuTLS, NSS and OpenSSL, which judge what an authority issues.
+type verifiers struct {
+	authority                     *ca.Authority
+	issuers                       map[string][]byte
+	roots, between                *x509.CertPool
+	dir, nss, rootFile, chainFile string
+
+	mu    sync.Mutex
+	files []string // of the certificates that OpenSSL has yet to see
+}
+
+// everyCertificate makes four times as many requests, and shows each certificate to the slow programs too.
+var everyCertificate = os.Getenv("CHANCERY_ALL") != ""
+
+func newVerifiers(t *testing.T) *verifiers {
+	t.Helper()
 	h := home(t)
-	authority := h.Another(t, "issuing", time.Now, h.DB.CA()) // certtool can only verify at the current time
-	root := must(authority.Registry.IssuerCertificate("root"))
-	issuers := map[string][]byte{
-		"issuing": must(authority.Registry.IssuerCertificate("issuing")), "limited": must(authority.Registry.IssuerCertificate("limited")),
-	}
-	roots, between := x509.NewCertPool(), x509.NewCertPool()
-	roots.AddCert(must(x509.ParseCertificate(root)))
+	v := &verifiers{issuers: map[string][]byte{}, roots: x509.NewCertPool(), between: x509.NewCertPool(), dir: t.TempDir()}
+	v.authority = h.Another(t, "issuing", time.Now, h.DB.CA()) // certtool can only verify at the current time
+	root := must(v.authority.Registry.IssuerCertificate("root"))
+	v.roots.AddCert(must(x509.ParseCertificate(root)))
 	var chain [][]byte
-	for _, der := range issuers {
-		between.AddCert(must(x509.ParseCertificate(der)))
+	for _, name := range []string{"issuing", "limited"} {
+		der := must(v.authority.Registry.IssuerCertificate(name))
+		v.issuers[name] = der
+		v.between.AddCert(must(x509.ParseCertificate(der)))
 		chain = append(chain, der)
 	}
-	rootFile, chainFile, dir := catest.WritePEM(t, "root.pem", "CERTIFICATE", root), catest.WritePEM(t, "chain.pem", "CERTIFICATE",
-		chain...), t.TempDir()
-	nss := filepath.Join(dir, "nss")
-	if err := os.Mkdir(nss, 0o700); err != nil {
-		t.Fatal(err)
-	}
-	catest.RunTool(t, true, "certutil", "-N", "-d", nss, "--empty-password")
-	catest.RunTool(t, true, "certutil", "-A", "-d", nss, "-n", "root", "-t", "CT,C,C", "-i", rootFile)
+	v.rootFile = catest.WritePEM(t, "root.pem", "CERTIFICATE", root)
+	v.chainFile = catest.WritePEM(t, "chain.pem", "CERTIFICATE", chain...)
+	v.nss = t.TempDir()
+	catest.RunTool(t, true, "certutil", "-N", "-d", v.nss, "--empty-password")
+	catest.RunTool(t, true, "certutil", "-A", "-d", v.nss, "-n", "root", "-t", "CT,C,C", "-i", v.rootFile)
+	return v
+}
 
-	keys := []*ecdsa.PrivateKey{csrtest.ECKey()}
-	for _, c := range []elliptic.Curve{elliptic.P256(), elliptic.P384()} {
-		keys = append(keys, must(ecdsa.GenerateKey(c, rand.Reader)))
+// ask returns the refusal of request number i, or has its certificate judged.
+func (v *verifiers) ask(t *testing.T, i int, r ca.Request) error {
+	p, err := v.authority.Prepare(t.Context(), r)
+	if err != nil {
+		return err
 	}
-	seed := uint64(time.Now().UnixNano())
-	t.Logf("seed %d", seed)
-	var lock sync.Mutex
-	var files []string
-	refused := 0
-	judge := func(i int, what, issuer string, c *ca.Certificate) {
-		leaf, err := x509.ParseCertificate(c.DER)
-		if err == nil {
-			_, err = leaf.Verify(x509.VerifyOptions{
-				Roots: roots, Intermediates: between, KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageAny},
-			})
-		}
-		if err != nil {
-			t.Errorf("Go refuses %s %d: %v", what, i, err)
-		}
-		file := filepath.Join(dir, fmt.Sprintf("%s-%d.pem", what, i))
-		pair := append(catest.PEM("CERTIFICATE", c.DER), catest.PEM("CERTIFICATE", issuers[issuer])...)
-		if err := os.WriteFile(file, pair, 0o600); err != nil {
-			t.Error(err)
-		}
-		lock.Lock()
-		files = append(files, file)
-		lock.Unlock()
-		if i%10 != 0 && os.Getenv("CHANCERY_ALL") == "" {
-			return
-		}
-		catest.RunTool(t, true, "certtool", "--verify", "--load-ca-certificate", rootFile, "--infile", file)
-		leafFile, between := file+".leaf", file+".issuer"
-		for name, der := range map[string][]byte{leafFile: c.DER, between: issuers[issuer]} {
-			if err := os.WriteFile(name, der, 0o600); err != nil {
-				t.Error(err)
-			}
-		}
-		usage := map[x509.ExtKeyUsage]string{
-			x509.ExtKeyUsageClientAuth: "0", x509.ExtKeyUsageServerAuth: "1", x509.ExtKeyUsageEmailProtection: "4",
-		}
-		// NSS does not know document signing, and accepts code signing only from CAs made for it
-		if len(leaf.ExtKeyUsage) > 0 && usage[leaf.ExtKeyUsage[0]] != "" {
-			catest.RunTool(t, true, "vfychain", "-d", nss, "-u", usage[leaf.ExtKeyUsage[0]], leafFile, between)
-		}
-	}
-	ask := func(i int, what string, r ca.Request) error {
-		p, err := authority.Prepare(t.Context(), r)
-		if err != nil {
-			return err
-		}
-		c, err := authority.Issue(t.Context(), p, ca.Projections{})
-		if err != nil {
-			t.Errorf("%s %d: %v", what, i, err)
-			return nil
-		}
-		judge(i, what, r.Issuer, c)
+	c, err := v.authority.Issue(t.Context(), p, ca.Projections{})
+	if err != nil {
+		t.Errorf("request %d: %v", i, err)
 		return nil
 	}
+	v.judge(t, i, r.Issuer, c)
+	return nil
+}
+
+// judge shows a certificate to Go, and every tenth to GnuTLS and NSS.
+func (v *verifiers) judge(t *testing.T, i int, issuer string, c *ca.Certificate) {
+	leaf, err := x509.ParseCertificate(c.DER)
+	if err == nil {
+		_, err = leaf.Verify(x509.VerifyOptions{
+			Roots: v.roots, Intermediates: v.between, KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageAny},
+		})
+	}
+	if err != nil {
+		t.Errorf("Go refuses certificate %d: %v", i, err)
+	}
+	file := filepath.Join(v.dir, fmt.Sprintf("%d.pem", i))
+	pair := append(catest.PEM("CERTIFICATE", c.DER), catest.PEM("CERTIFICATE", v.issuers[issuer])...)
+	if err := os.WriteFile(file, pair, 0o600); err != nil {
+		t.Error(err)
+	}
+	v.mu.Lock()
+	v.files = append(v.files, file)
+	v.mu.Unlock()
+	if i%10 != 0 && !everyCertificate {
+		return
+	}
+	catest.RunTool(t, true, "certtool", "--verify", "--load-ca-certificate", v.rootFile, "--infile", file)
+	leafFile, between := file+".leaf", file+".issuer"
+	for name, der := range map[string][]byte{leafFile: c.DER, between: v.issuers[issuer]} {
+		if err := os.WriteFile(name, der, 0o600); err != nil {
+			t.Error(err)
+		}
+	}
+	usage := map[x509.ExtKeyUsage]string{
+		x509.ExtKeyUsageClientAuth: "0", x509.ExtKeyUsageServerAuth: "1", x509.ExtKeyUsageEmailProtection: "4",
+	}
+	// NSS does not know document signing, and accepts code signing only from CAs made for it
+	if len(leaf.ExtKeyUsage) > 0 && usage[leaf.ExtKeyUsage[0]] != "" {
+		catest.RunTool(t, true, "vfychain", "-d", v.nss, "-u", usage[leaf.ExtKeyUsage[0]], leafFile, between)
+	}
+}
+
+// askOpenSSL shows it all certificates, many at once.
+func (v *verifiers) askOpenSSL(t *testing.T) {
+	for files := range slices.Chunk(v.files, 500) {
+		out := catest.RunTool(t, true, "openssl",
+			append([]string{"verify", "-x509_strict", "-CAfile", v.rootFile, "-untrusted", v.chainFile}, files...)...)
+		if got := strings.Count(out, ": OK"); got != len(files) {
+			t.Errorf("openssl takes %d of %d", got, len(files))
+		}
+	}
+}
+
+// atRandom calls f for some hundred numbers, several at once, and returns how many. The seed is fixed, unless CHANCERY_SEED
+// names another.
+func atRandom(t *testing.T, f func(i int, c chance)) (n int) {
+	seed, err := strconv.ParseUint(cmp.Or(os.Getenv("CHANCERY_SEED"), "1"), 10, 64)
+	if err != nil {
+		t.Fatalf("CHANCERY_SEED: %v", err)
+	}
+	t.Logf("CHANCERY_SEED=%d", seed)
+	n = 500
+	if everyCertificate {
+		n *= 4
+	}
 	var wg sync.WaitGroup
-	for worker := range 4 * runtime.NumCPU() {
+	workers := 4 * runtime.NumCPU()
+	for worker := range workers {
 		wg.Go(func() {
-			for i := worker; i < max(requests, bad); i += 4 * runtime.NumCPU() {
-				c := chance{mrand.New(mrand.NewPCG(seed, uint64(i)))}
-				issuer := []string{"issuing", "limited"}[i%2]
-				profile, r := c.asked(issuer == "limited")
-				if i < requests {
-					if err := ask(i, "request", ca.Request{
-						Profile: profile, Issuer: issuer, CSR: must(x509.CreateCertificateRequest(rand.Reader, r, keys[i%len(keys)])),
-						Requester: "test",
-					}); err != nil {
-						t.Errorf("request %d for %s by %s: %v\n%+v", i, profile, issuer, err, r)
-					}
-				}
-				if i >= bad {
-					continue
-				}
-				profile = []string{"tls-server", "tls-client", "mtls", "smime", "code-signing"}[c.IntN(5)]
-				if err := ask(i, "hostile", ca.Request{
-					Profile: profile, Issuer: "issuing", CSR: c.hostile(), Requester: "test",
-				}); err != nil {
-					var why *refusal.Error
-					if !errors.As(err, &why) || why.Field == "" || why.Detail == "" {
-						t.Errorf("hostile %d: %v", i, err)
-					}
-					lock.Lock()
-					refused++
-					lock.Unlock()
-				}
+			for i := worker; i < n; i += workers {
+				f(i, chance{mrand.New(mrand.NewPCG(seed, uint64(i)))})
 			}
 		})
 	}
 	wg.Wait()
-	if refused < bad/2 || len(files) < requests {
-		t.Errorf("%d hostile requests refused, %d certificates", refused, len(files))
+	return n
+}
+
+// Whatever the CA issues, other people's programs accept, and so does its own standard library.
+func TestVerifiersAgree(t *testing.T) {
+	v := newVerifiers(t)
+	keys := []*ecdsa.PrivateKey{csrtest.ECKey()}
+	for _, c := range []elliptic.Curve{elliptic.P256(), elliptic.P384()} {
+		keys = append(keys, must(ecdsa.GenerateKey(c, rand.Reader)))
 	}
-	t.Logf("%d certificates, %d hostile requests refused", len(files), refused)
-	for len(files) > 0 {
-		n := min(500, len(files))
-		out := catest.RunTool(t, true, "openssl",
-			append([]string{"verify", "-x509_strict", "-CAfile", rootFile, "-untrusted", chainFile}, files[:n]...)...)
-		if got := strings.Count(out, ": OK"); got != n {
-			t.Errorf("openssl takes %d of %d", got, n)
+	n := atRandom(t, func(i int, c chance) {
+		issuer := []string{"issuing", "limited"}[i%2]
+		profile, r := c.asked(issuer == "limited")
+		csr := must(x509.CreateCertificateRequest(rand.Reader, r, keys[i%len(keys)]))
+		if err := v.ask(t, i, ca.Request{Profile: profile, Issuer: issuer, CSR: csr, Requester: "test"}); err != nil {
+			t.Errorf("request %d for %s by %s: %v\n%+v", i, profile, issuer, err, r)
 		}
-		files = files[n:]
+	})
+	if len(v.files) < n {
+		t.Errorf("%d certificates for %d requests", len(v.files), n)
 	}
+	v.askOpenSSL(t)
+}
+
+// A hostile request is refused with a reason, or gets a certificate that all verifiers accept.
+func TestVerifiersAgreeOnHostileRequests(t *testing.T) {
+	v := newVerifiers(t)
+	var refused atomic.Int64
+	n := atRandom(t, func(i int, c chance) {
+		profile := []string{"tls-server", "tls-client", "mtls", "smime", "code-signing"}[c.IntN(5)]
+		err := v.ask(t, i, ca.Request{Profile: profile, Issuer: "issuing", CSR: c.hostile(), Requester: "test"})
+		if err == nil {
+			return
+		}
+		refused.Add(1)
+		if why, ok := errors.AsType[*refusal.Error](err); !ok || why.Field == "" || why.Detail == "" {
+			t.Errorf("request %d: %v", i, err)
+		}
+	})
+	if int(refused.Load()) < n/2 {
+		t.Errorf("only %d of %d were refused", refused.Load(), n)
+	}
+	v.askOpenSSL(t)
 }

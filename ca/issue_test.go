@@ -145,9 +145,6 @@ func TestAllowedRequestsPassLint(t *testing.T) {
 		}
 	}
 	for _, bits := range []int{3072, 4096} {
-		if testing.Short() {
-			break
-		}
 		r := csrtest.Asking(names[1])
 		r.Signer = must(rsa.GenerateKey(rand.Reader, bits))
 		if err := h.Prepare(r.DER()); err != nil {

@@ -24,6 +24,7 @@ import (
 // What a host sees of a challenge: the port, its own name, one protocol, and the end of the
 // connection when there is nothing more to say. Addresses are not looked up.
 func TestConnections(t *testing.T) {
+	t.Parallel()
 	b := newBench(t)
 	b.cfg.AllowNetworks = append(b.cfg.AllowNetworks, netip.MustParsePrefix("::1/128"))
 	long := "1" + strings.Repeat(".0", 31) + ".ip6.arpa"

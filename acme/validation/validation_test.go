@@ -19,6 +19,7 @@ import (
 
 	"chancery/acme/validation"
 	"chancery/test/fake/nameserver"
+	"chancery/test/kit/tier"
 )
 
 const (
@@ -61,6 +62,8 @@ func (b *bench) fails(kind validation.Kind, r validation.Report) {
 }
 
 func TestDNS01(t *testing.T) {
+	tier.Slow(t)
+	t.Parallel()
 	b := newBench(t)
 	sum := sha256.Sum256([]byte(keyAuth))
 	right := base64.RawURLEncoding.EncodeToString(sum[:])
@@ -100,6 +103,8 @@ func TestDNS01(t *testing.T) {
 
 // A record that comes a moment late is found; a name server that stays down is not queried forever.
 func TestRetry(t *testing.T) {
+	tier.Slow(t)
+	t.Parallel()
 	b := newBench(t)
 	v := b.validator()
 	sum := sha256.Sum256([]byte(keyAuth))
@@ -118,6 +123,7 @@ func TestRetry(t *testing.T) {
 
 // Only the certificate that RFC 8737 §3 describes proves a name.
 func TestAttack_ACME_23(t *testing.T) {
+	t.Parallel()
 	sum := sha256.Sum256([]byte(keyAuth))
 	id := func(digest []byte, critical bool, oid ...int) pkix.Extension {
 		der, _ := asn1.Marshal(digest)
@@ -236,6 +242,7 @@ func newKey(t *testing.T) *ecdsa.PrivateKey {
 
 // Any doubt leads to a refusal.
 func TestAttack_ACME_25(t *testing.T) {
+	t.Parallel()
 	b := newBench(t)
 	const account = "https://ca.example/acme/account/1"
 	for i, c := range []struct {
@@ -294,6 +301,7 @@ func TestAttack_ACME_25(t *testing.T) {
 
 // A zone has resolvers of its own, and its networks open nothing that is closed.
 func TestZone(t *testing.T) {
+	t.Parallel()
 	b := newBench(t)
 	other := nameserver.New(t)
 	other.Set("a.lab", "10.1.1.1")

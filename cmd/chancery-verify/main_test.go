@@ -7,12 +7,15 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"chancery/test/kit/tier"
 )
 
 // TestSecondImplementation checks that chancery-verify shares no code with what it checks: nothing of this module outside its
 // folder, and of others only what reads signed notes, Merkle trees and Unicode's normal form C (which the standard library
 // lacks).
 func TestSecondImplementation(t *testing.T) {
+	tier.Real(t) // it runs the go command
 	allowed := map[string]string{
 		"golang.org/x/mod/sumdb/note":          "signed notes",
 		"golang.org/x/mod/sumdb/tlog":          "hashes and tiles",

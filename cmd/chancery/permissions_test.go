@@ -145,28 +145,55 @@ var notAsked = map[string][]admin.Permission{
 	"agent": {admin.OpenData}, "kms-plugin": {admin.SealData, admin.OpenData}, "reseal": {admin.OpenData},
 }
 
-// Each command says which permissions it needs, and they are those of the routes that it
-// calls.
-func TestEveryCommandNamesItsPermission(t *testing.T) {
-	var mu sync.Mutex
-	var asked []string
-	var answer map[string]string
-	var reads bool // are answered, so that what follows them is asked for, too
-	s := httptest.NewTLSServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		mu.Lock()
-		asked = append(asked, r.Method+" "+r.URL.Path)
-		body, ok := answer[strings.TrimPrefix(r.URL.Path, "/api/v1/")]
-		mu.Unlock()
-		if reads && (r.Method == http.MethodGet || ok && r.URL.Path != "/api/v1/approvals") {
-			w.Header().Set("Content-Type", "application/json")
-			io.WriteString(w, cmp.Or(body, "{}"))
-			return
-		}
-		w.Header().Set("Content-Type", "application/problem+json")
-		w.WriteHeader(http.StatusForbidden)
-		io.WriteString(w, `{"type": "x/forbidden", "title": "Not permitted", "detail": "x"}`)
-	}))
-	defer s.Close()
+// recordingServer records the requests of commands and refuses them. If reads is set it answers those that change nothing,
+// so that what follows them is asked for, too.
+type recordingServer struct {
+	answers map[string]string
+	fill    *strings.Replacer // puts files and ids into a command's arguments
+	flags   []string          // point a command to the server
+
+	mu    sync.Mutex
+	asked []string
+	reads bool
+}
+
+func (s *recordingServer) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	s.mu.Lock()
+	s.asked = append(s.asked, r.Method+" "+r.URL.Path)
+	reads := s.reads
+	s.mu.Unlock()
+	body, ok := s.answers[strings.TrimPrefix(r.URL.Path, "/api/v1/")]
+	if reads && (r.Method == http.MethodGet || ok && r.URL.Path != "/api/v1/approvals") {
+		w.Header().Set("Content-Type", "application/json")
+		io.WriteString(w, cmp.Or(body, "{}"))
+		return
+	}
+	w.Header().Set("Content-Type", "application/problem+json")
+	w.WriteHeader(http.StatusForbidden)
+	io.WriteString(w, `{"type": "x/forbidden", "title": "Not permitted", "detail": "x"}`)
+}
+
+// run runs a command with arguments, and returns the requests that it made.
+func (s *recordingServer) run(t *testing.T, path, line string, reads bool) (asked []string, err error) {
+	s.mu.Lock()
+	s.asked = nil
+	s.reads = reads
+	s.mu.Unlock()
+	c := root()
+	c.SetOut(io.Discard)
+	c.SetErr(io.Discard)
+	c.SetArgs(slices.Concat(strings.Fields(path), strings.Fields(s.fill.Replace(line)), s.flags))
+	err = c.ExecuteContext(t.Context())
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.asked, err
+}
+
+// newRecordingServer starts one, and writes the files that the commands read.
+func newRecordingServer(t *testing.T) *recordingServer {
+	server := &recordingServer{}
+	s := httptest.NewTLSServer(server)
+	t.Cleanup(s.Close)
 	dir := t.TempDir()
 	file := func(name string, b []byte) string {
 		path := filepath.Join(dir, name)
@@ -198,7 +225,7 @@ func TestEveryCommandNamesItsPermission(t *testing.T) {
 	canned["issuers"] = string(must(json.Marshal(map[string]any{
 		"issuers": []any{map[string]any{"name": "issuing", "parent": "root", "certificate": string(certfile.PEM(caCert.Raw))}},
 	})))
-	answer = canned
+	server.answers = canned
 	changed := roster
 	changed.Quorum = 3
 	policies := filepath.Join(dir, "policies")
@@ -206,7 +233,7 @@ func TestEveryCommandNamesItsPermission(t *testing.T) {
 		t.Fatal(err)
 	}
 	file("policies/profiles/web.json", []byte(aProfile))
-	fill := strings.NewReplacer("ID", id,
+	server.fill = strings.NewReplacer("ID", id,
 		"KEY", file("key", pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: must(x509.MarshalPKCS8PrivateKey(key))})),
 		"PUB", file("pub", pem.EncodeToMemory(&pem.Block{
 			Type: "PUBLIC KEY", Bytes: must(x509.MarshalPKIXPublicKey(must(ecdsa.GenerateKey(elliptic.P256(), rand.Reader)).Public())),
@@ -219,65 +246,58 @@ func TestEveryCommandNamesItsPermission(t *testing.T) {
 		"OUT", filepath.Join(dir, "out"),
 		"CERT", file("old.pem", certfile.PEM(caCert.Raw)), "CRL", file("old.crl", crl),
 		"ROSTER", file("roster", must(json.Marshal(changed))))
-	common := []string{
+	server.flags = []string{
 		"--server", s.URL, "--token-file", file("token", []byte("t")), "--roots",
 		file("roots", pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: s.Certificate().Raw})),
 	}
+	return server
+}
 
-	var walk func(c *cobra.Command)
-	walk = func(c *cobra.Command) {
+// eachCommand runs a subtest for each command that can be run.
+func eachCommand(t *testing.T, c *cobra.Command, test func(t *testing.T, path string, c *cobra.Command)) {
+	for _, sub := range c.Commands() {
+		eachCommand(t, sub, test)
+	}
+	if c.Runnable() {
 		path := strings.TrimPrefix(c.CommandPath(), "chancery ")
-		for _, sub := range c.Commands() {
-			walk(sub)
-		}
-		if !c.Runnable() {
-			return
-		}
+		t.Run(path, func(t *testing.T) { test(t, path, c) })
+	}
+}
+
+// Each command says which permissions it needs, also in its help, or why it needs none.
+func TestEveryCommandDeclaresItsPermissions(t *testing.T) {
+	eachCommand(t, root(), func(t *testing.T, _ string, c *cobra.Command) {
 		permissions, reason := command.Declared(c)
 		for _, p := range permissions {
 			if !p.Known() {
-				t.Errorf("%s: there is no permission %s", path, p)
+				t.Errorf("there is no permission %s", p)
 			}
 		}
-		switch {
-		case (len(permissions) == 0) == (reason == ""):
-			t.Errorf("%s declares no permission, and no reason to need none", path)
+		if (len(permissions) == 0) == (reason == "") {
+			t.Fatal("it declares no permission, and no reason to need none")
+		}
+		if reason == "" && !strings.Contains(c.Long, "Required permissions: "+string(permissions[0])) {
+			t.Error("it does not say in its help what it needs")
+		}
+	})
+}
+
+// The permissions that a command declares are those of the routes that it calls.
+func TestEveryCommandNamesItsPermission(t *testing.T) {
+	server := newRecordingServer(t)
+	eachCommand(t, root(), func(t *testing.T, path string, c *cobra.Command) {
+		permissions, reason := command.Declared(c)
+		if reason != "" {
 			return
-		case reason != "":
-			return
-		case !strings.Contains(c.Long, "Required permissions: "+string(permissions[0])):
-			t.Errorf("%s does not say in its help what it needs", path)
 		}
 		var all []string
-		for n, line := range slices.Repeat(strings.Split(arguments[path], "|"), 2) {
-			asked, reads = nil, n >= strings.Count(arguments[path], "|")+1
-			one := root()
-			one.SetOut(io.Discard)
-			one.SetErr(io.Discard)
-			one.SetArgs(slices.Concat(strings.Fields(path), strings.Fields(fill.Replace(line)), common))
-			err := one.ExecuteContext(t.Context())
-			if !reads && exit.Code(err) != exit.Auth || len(asked) == 0 {
-				t.Errorf("%s: %v, it asked %v", path, err, asked)
-				return
-			}
-			all = append(all, asked...)
-		}
-		if c.Flags().Lookup("dry-run") != nil {
-			asked, reads = nil, true
-			one := root()
-			one.SetOut(io.Discard)
-			one.SetErr(io.Discard)
-			line, _, _ := strings.Cut(arguments[path], "|")
-			one.SetArgs(slices.Concat(strings.Fields(path), strings.Fields(fill.Replace(line)), common, []string{"--dry-run"}))
-			if err := one.ExecuteContext(t.Context()); err != nil && notAsked[path] == nil {
-				t.Errorf("%s --dry-run: %v", path, err)
-			}
-			for _, a := range asked {
-				// the server is asked to check only
-				checks := a == "POST /api/v1/keys/inspect" || path == "ca import-certificates" || path == "ca import-crl" || path == "sign"
-				if !strings.HasPrefix(a, "GET ") && !checks {
-					t.Errorf("%s --dry-run asks %s", path, a)
+		for _, reads := range []bool{false, true} {
+			for line := range strings.SplitSeq(arguments[path], "|") {
+				asked, err := server.run(t, path, line, reads)
+				if !reads && exit.Code(err) != exit.Auth || len(asked) == 0 {
+					t.Fatalf("%v, it asked %v", err, asked)
 				}
+				all = append(all, asked...)
 			}
 		}
 		left := slices.DeleteFunc(slices.Clone(permissions), func(p admin.Permission) bool { return slices.Contains(notAsked[path], p) })
@@ -294,8 +314,28 @@ func TestEveryCommandNamesItsPermission(t *testing.T) {
 		}); len(left) > 0 {
 			t.Errorf("%s asks %v and never for what needs %v", path, all, left)
 		}
-	}
-	walk(root())
+	})
+}
+
+func TestDryRunChangesNothing(t *testing.T) {
+	server := newRecordingServer(t)
+	eachCommand(t, root(), func(t *testing.T, path string, c *cobra.Command) {
+		if _, reason := command.Declared(c); reason != "" || c.Flags().Lookup("dry-run") == nil {
+			return
+		}
+		line, _, _ := strings.Cut(arguments[path], "|")
+		asked, err := server.run(t, path, line+" --dry-run", true)
+		if err != nil && notAsked[path] == nil {
+			t.Error(err)
+		}
+		for _, a := range asked {
+			// the server is asked to check only
+			checks := a == "POST /api/v1/keys/inspect" || path == "ca import-certificates" || path == "ca import-crl" || path == "sign"
+			if !strings.HasPrefix(a, "GET ") && !checks {
+				t.Errorf("%s --dry-run asks %s", path, a)
+			}
+		}
+	})
 }
 
 var routes = web.Routes(

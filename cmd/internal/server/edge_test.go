@@ -6,11 +6,13 @@ import (
 
 	"github.com/getkin/kin-openapi/openapi3"
 
+	"chancery/test/kit/tier"
 	"chancery/web/landing"
 )
 
 // The tests of package web wire their own list of faces. The server's list has the same routes: those of openapi.yaml.
 func TestEdgeHasEveryRoute(t *testing.T) {
+	tier.Journey(t)
 	s := startDev(t)
 	f, err := s.newServices(t.Context(), listeners{}, landing.Page{})
 	if err != nil {

@@ -10,6 +10,7 @@ import (
 	"chancery/audit"
 	"chancery/cmd/internal/config"
 	"chancery/internal/exit"
+	"chancery/test/kit/tier"
 )
 
 // The server does not start with a clock that the ledger shows to be wrong, unless someone says that it is right.
@@ -44,6 +45,7 @@ func TestNotRestored(t *testing.T) {
 // startDev makes a CA in a temporary folder and opens it, without serving.
 func startDev(t *testing.T) *server {
 	t.Helper()
+	tier.Real(t)
 	log := slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: slog.LevelError}))
 	d := &DevCA{Dir: t.TempDir(), HTTPS: "127.0.0.1:8443", HTTP: "127.0.0.1:8080"} // nothing listens in this test
 	if err := d.writeConfig(); err != nil {

@@ -13,6 +13,7 @@ import (
 	"chancery/hsmstore/worker"
 	"chancery/internal/certfile"
 	"chancery/test/kit/await"
+	"chancery/test/kit/tier"
 )
 
 func TestMain(m *testing.M) {
@@ -23,6 +24,7 @@ func TestMain(m *testing.M) {
 // The server's own certificate is renewed when two thirds of its lifetime have passed, by the issuing CA, for the same key,
 // and is served from then on.
 func TestOwnCertificateRenewsItself(t *testing.T) {
+	tier.Journey(t)
 	ctx, stop := context.WithCancel(context.Background())
 	defer stop()
 	s := startDev(t)
