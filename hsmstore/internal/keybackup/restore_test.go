@@ -1,0 +1,118 @@
+package keybackup_test
+
+import (
+	"bytes"
+	"errors"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"chancery/admin"
+	"chancery/audit"
+	"chancery/hsmstore"
+	"chancery/hsmstore/internal/officertest"
+	"chancery/hsmstore/internal/storetest"
+	"chancery/test/kit/tier"
+)
+
+var manifest = [32]byte{9}
+
+// predecessor is a CA with officers that has backed up its issuer key to the token far.
+type predecessor struct {
+	officers *officertest.Officers
+	far      hsmstore.MemberConfig
+	backup   hsmstore.Restoration // without a warrant
+}
+
+func newPredecessor(t *testing.T) *predecessor {
+	t.Helper()
+	tier.Real(t)
+	t.Parallel()
+	ctx := t.Context()
+	c := storetest.Empty(t.TempDir())
+	c.Members = []hsmstore.MemberConfig{c.NewToken(t, "m1")}
+	p := &predecessor{officers: officertest.New(t), far: c.NewToken(t, "far")}
+	c.Start(t, func(cfg *hsmstore.Config) {
+		cfg.Backup = c.DB
+		cfg.BackupToken = func(string) (hsmstore.MemberConfig, error) { return p.far, nil }
+	})
+	acts := c.Store.Bootstrap.GenesisActs(storetest.IssuerSpec)
+	must(c.Store.Bootstrap.Genesis(ctx, storetest.Granting(acts...), p.genesis(1, acts), storetest.IssuerSpec))
+	rec := c.Designate(t, p.far)
+	_, err := c.Store.Backups.Backup(ctx, storetest.Granting(admin.BackupAct("far", rec.Serial)), "far")
+	must(err)
+	keys, err := c.Store.Backups.BackupKeys(ctx, "far")
+	must(err)
+	p.officers.Ledger, p.officers.Now = c.Ledger.ID(), time.Now().Truncate(time.Second)
+	p.backup = hsmstore.Restoration{
+		Manifest: manifest, Ledger: c.Ledger.ID(), Origin: c.Ledger.Origin(), Genesis: c.DB.StoredLeaves[0],
+		Rosters: admin.History{Base: p.officers.Roster}, Recipient: rec, Keys: keys,
+	}
+	return p
+}
+
+func (p *predecessor) genesis(random byte, acts []string) audit.Genesis {
+	return audit.Genesis{Random: [32]byte{random}, Dev: true, Domain: "ca.example", Roster: p.officers.Roster.Digest(), Acts: acts}
+}
+
+// restore begins a new ledger on the recipient, with a warrant for one act.
+func (p *predecessor) restore(t *testing.T, signed string) (*storetest.Cluster, error) {
+	t.Helper()
+	c := storetest.Empty(t.TempDir())
+	far := p.far
+	far.JournalPath = filepath.Join(c.Dir, "far.journal")
+	c.Members = []hsmstore.MemberConfig{far}
+	c.Start(t)
+	r := p.backup
+	r.Warrant = p.officers.Warrant(t, 1, signed)
+	acts := c.Store.Bootstrap.RestoreActs(manifest)
+	return c, c.Store.Bootstrap.Restore(t.Context(), storetest.Granting(acts...), p.genesis(2, acts), r)
+}
+
+func TestRestore(t *testing.T) {
+	tier.Journey(t)
+	p := newPredecessor(t)
+	c, err := p.restore(t, admin.RestoreAct(manifest))
+	if err != nil {
+		t.Fatal(err)
+	}
+	must(c.Store.Bootstrap.FinishRestore(t.Context(), 3))
+	t.Run("the key is usable on the recipient", func(t *testing.T) {
+		k := c.Key(t, "issuing")
+		if !bytes.Equal(k.SPKI(), p.backup.Keys[0].SPKI) {
+			t.Error("it is another key")
+		}
+		if !slices.Equal(k.Members(), []string{"far"}) {
+			t.Errorf("it is on %v", k.Members())
+		}
+		if op := c.DB.Leaf(k.CreationEntry()).Op; op != audit.OpRestore {
+			t.Errorf("its origin is an entry of %s", op)
+		}
+	})
+	t.Run("the last entry says that it is complete", func(t *testing.T) {
+		last := c.DB.Leaf(c.DB.Size() - 1)
+		state, _ := last.Get(audit.TagState)
+		count, _ := last.Uint(audit.TagCount)
+		if last.Op != audit.OpRestore || string(state) != "complete" || count != 3 {
+			t.Errorf("%s with the state %q and %d revocations", last.Op, state, count)
+		}
+	})
+	t.Run("its warrant restores no second ledger", func(t *testing.T) {
+		must(c.Store.Close())
+		if _, err := p.restore(t, admin.RestoreAct(manifest)); !errors.Is(err, admin.ErrNotGranted) {
+			t.Errorf("got %v, want ErrNotGranted", err)
+		}
+	})
+}
+
+func TestRestoreNeedsTheWarrantForItsManifest(t *testing.T) {
+	c, err := newPredecessor(t).restore(t, admin.RestoreAct([32]byte{8}))
+	if !errors.Is(err, admin.ErrNotGranted) || !strings.Contains(err.Error(), "did not sign") {
+		t.Errorf("got %v, want ErrNotGranted for the act", err)
+	}
+	if n := c.DB.Size(); n != 0 {
+		t.Errorf("%d entries were written", n)
+	}
+}
