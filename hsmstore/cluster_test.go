@@ -40,7 +40,6 @@ func TestMain(m *testing.M) {
 // The keys of the template.
 var (
 	issuerSpec   = storetest.IssuerSpec
-	rootSpec     = storetest.RootSpec
 	ocspSpec     = storetest.OCSPSpec
 	documentSpec = storetest.DocumentSpec
 	allSpecs     = storetest.AllSpecs

@@ -16,9 +16,11 @@ import (
 	"chancery/hsmstore/journal"
 	"chancery/hsmstore/protocol"
 	"chancery/hsmstore/protocol/account"
+	"chancery/test/kit/tier"
 )
 
 func TestJournalChain(t *testing.T) {
+	tier.Slow(t)
 	path := filepath.Join(t.TempDir(), "journal")
 	j, err := openJournal(path, "s1")
 	if err != nil {
