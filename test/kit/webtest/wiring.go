@@ -33,23 +33,23 @@ import (
 
 // Parts are the fakes behind the edge and all its faces. A test replaces one before the edge is built.
 type Parts struct {
-	CA              CA
+	CA              any // see [role]
 	ACME            http.Handler
-	Office          Office
+	Office          any // see [role]
 	Console         http.Handler
 	Checkpoint      func(ctx context.Context) (string, error)
 	Proof           func(ctx context.Context, serial string) ([]byte, error)
 	LeafProof       func(ctx context.Context, index uint64) ([]byte, error)
 	Tile            func(ctx context.Context, level int, n, w uint64) ([]byte, error)
 	Entries         func(ctx context.Context, n, w uint64) ([]byte, error)
-	Files           Files
+	Files           any // see [role]
 	TSA             signingrest.TSA
 	TSARate         int
 	Approvals       Approvals
 	Drills          Drills
 	Policies        policies.Book
 	Officers        officers.Enrolments
-	HSM             HSM
+	HSM             any // see [role]
 	Backup          backups.Backups
 	BackupCandidate func(ctx context.Context, name string) (admin.RecipientParameters, error)
 	Candidate       func(ctx context.Context, name string) (admin.MemberParameters, error)
@@ -78,23 +78,6 @@ type Parts struct {
 
 // One fake serves several faces.
 type (
-	CA interface {
-		certificates.Inventory
-		certificates.Registry
-		certificates.Authority
-		certificates.Revoker
-		certificates.Blocklist
-		keys.Authority
-		cas.Registry
-		cas.Importer
-		policies.Authority
-		machines.Inventory
-		repository.Publisher
-		repository.Registry
-		repository.Responder
-		web.Registry
-		web.Inventory
-	}
 	Approvals interface {
 		certificates.Board
 		signingrest.Board
@@ -112,36 +95,24 @@ type (
 		cas.Drills
 		cas.Archive
 	}
-	Office interface {
-		certificates.Office
-		acmerest.Records
-		acmerest.Office
-	}
-	HSM interface {
-		members.Cluster
-		members.Membership
-		members.Custody
-		members.Drift
-		keys.Cluster
-		keys.Lifecycle
-		keys.Imports
-	}
-	Files interface {
-		signingrest.Signer
-		signingrest.Keys
-		signingrest.Spool
-		examine.Signatures
-	}
 	Workloads interface {
 		machines.Workloads
 		web.Workloads
 	}
 )
 
+// role returns the part of a large fake that one face needs. If the fake lacks it, web.New refuses the face.
+func role[Role any](fake any) Role {
+	r, _ := fake.(Role)
+	return r
+}
+
 // NewServer wires the parts as the real server does.
 func (p Parts) NewServer() (*web.Server, error) {
 	cfg := web.Config{
-		Registry: p.CA, Inventory: p.CA, Board: p.Approvals, Machines: p.Machines, Workloads: p.Workloads,
+		Registry:  role[web.Registry](p.CA),
+		Inventory: role[web.Inventory](p.CA),
+		Board:     p.Approvals, Machines: p.Machines, Workloads: p.Workloads,
 		AdminToken: p.AdminToken, TokenOver: p.TokenOver, Ready: p.Ready, Alarms: p.Alarms, Refused: p.Refused,
 		PublicURL: p.PublicURL, PublicHTTPURL: p.PublicHTTPURL, Dev: p.Dev, Log: p.Log, GetCertificate: p.GetCertificate,
 	}
@@ -149,30 +120,49 @@ func (p Parts) NewServer() (*web.Server, error) {
 		&web.Mount{Prefix: "/acme/", Handler: p.ACME},
 		&web.Mount{Prefix: "/console/", Handler: p.Console, Pages: true},
 		&certificates.Issuance{
-			Registry: p.CA, Inventory: p.CA, Authority: p.CA,
-			Board: p.Approvals, Machines: p.Machines, CfsslAuth: p.CfsslAuth,
+			Registry:  role[certificates.Registry](p.CA),
+			Inventory: role[certificates.Inventory](p.CA),
+			Authority: role[certificates.Authority](p.CA),
+			Board:     p.Approvals, Machines: p.Machines, CfsslAuth: p.CfsslAuth,
 		},
-		&certificates.Search{Inventory: p.CA},
+		&certificates.Search{Inventory: role[certificates.Inventory](p.CA)},
 		&certificates.Revocation{
-			Inventory: p.CA, Revoker: p.CA, Selections: p.Drills,
+			Inventory: role[certificates.Inventory](p.CA), Revoker: role[certificates.Revoker](p.CA), Selections: p.Drills,
 			Board: p.Approvals, RevokeAlone: p.RevokeAlone,
 		},
-		&certificates.BlockedKeys{Blocklist: p.CA},
-		&certificates.EarlyRenewal{Registry: p.CA, Inventory: p.CA, Office: p.Office},
-		&acmerest.Face{Records: p.Office, Office: p.Office},
-		&members.Face{
-			Membership: p.HSM, Custody: p.HSM, Drift: p.HSM,
-			Cluster: p.HSM, Tokens: p.Tokens, Candidate: p.Candidate,
+		&certificates.BlockedKeys{Blocklist: role[certificates.Blocklist](p.CA)},
+		&certificates.EarlyRenewal{
+			Registry:  role[certificates.Registry](p.CA),
+			Inventory: role[certificates.Inventory](p.CA),
+			Office:    role[certificates.Office](p.Office),
 		},
-		&keys.Face{Authority: p.CA, Lifecycle: p.HSM, Imports: p.HSM, Cluster: p.HSM},
-		&cas.Face{Registry: p.CA, Importer: p.CA, Archive: p.Drills, Drills: p.Drills},
+		&acmerest.Face{Records: role[acmerest.Records](p.Office), Office: role[acmerest.Office](p.Office)},
+		&members.Face{
+			Membership: role[members.Membership](p.HSM), Custody: role[members.Custody](p.HSM), Drift: role[members.Drift](p.HSM),
+			Cluster: role[members.Cluster](p.HSM), Tokens: p.Tokens, Candidate: p.Candidate,
+		},
+		&keys.Face{
+			Authority: role[keys.Authority](p.CA),
+			Lifecycle: role[keys.Lifecycle](p.HSM),
+			Imports:   role[keys.Imports](p.HSM),
+			Cluster:   role[keys.Cluster](p.HSM),
+		},
+		&cas.Face{Registry: role[cas.Registry](p.CA), Importer: role[cas.Importer](p.CA), Archive: p.Drills, Drills: p.Drills},
 		&backups.Face{Backups: p.Backup, BackupCandidate: p.BackupCandidate},
-		&signingrest.Signing{Board: p.Approvals, Keys: p.Files, Signer: p.Files, Refused: p.Refused},
-		&signingrest.Verification{Spool: p.Files, Examiner: &examine.Examiner{CA: p.CA, Signatures: p.Files, Log: p.Log}},
+		&signingrest.Signing{
+			Board:   p.Approvals,
+			Keys:    role[signingrest.Keys](p.Files),
+			Signer:  role[signingrest.Signer](p.Files),
+			Refused: p.Refused,
+		},
+		&signingrest.Verification{
+			Spool:    role[signingrest.Spool](p.Files),
+			Examiner: &examine.Examiner{CA: role[examine.Authority](p.CA), Signatures: role[examine.Signatures](p.Files), Log: p.Log},
+		},
 		&signingrest.Timestamps{TSA: p.TSA, TSARate: p.TSARate},
 		&sealingrest.Face{Service: fakesealing.Service{}},
 		&gateway.Root{Handler: p.ACME}, &web.Mount{Prefix: "/v1/", Handler: p.ACME}, &web.Mount{Prefix: "/xks/", Handler: p.ACME},
-		&policies.Face{Authority: p.CA, Book: p.Policies},
+		&policies.Face{Authority: role[policies.Authority](p.CA), Book: p.Policies},
 		&ledger.Face{
 			Checkpoint: p.Checkpoint, Proof: p.Proof, LeafProof: p.LeafProof,
 			Tile: p.Tile, Entries: p.Entries, Find: p.Find,
@@ -181,9 +171,13 @@ func (p Parts) NewServer() (*web.Server, error) {
 		},
 		&approvals.Face{Board: p.Approvals},
 		&officers.Face{Board: p.Approvals, Enrolments: p.Officers},
-		&machines.Face{Inventory: p.CA, Machines: p.Machines, Workloads: p.Workloads},
+		&machines.Face{Inventory: role[machines.Inventory](p.CA), Machines: p.Machines, Workloads: p.Workloads},
 		&settings.Face{TestNotice: p.TestNotice, Settings: p.Settings},
-		&repository.Face{Registry: p.CA, Publisher: p.CA, Responder: p.CA},
+		&repository.Face{
+			Registry:  role[repository.Registry](p.CA),
+			Publisher: role[repository.Publisher](p.CA),
+			Responder: role[repository.Responder](p.CA),
+		},
 		&landing.Face{Landing: p.Landing},
 	)
 }

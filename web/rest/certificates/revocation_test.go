@@ -63,7 +63,7 @@ func TestAttack_SearchWithoutReader(t *testing.T) {
 
 // renewing notes what clients are told.
 type renewing struct {
-	Office
+	*FakeOffice
 	told []string
 }
 
@@ -79,7 +79,7 @@ func (o *renewing) RenewEarly(ctx context.Context, _ acme.Window, _, _ string, n
 // Spaces next to a serial are not a search that finds everything.
 func TestRenewNamedOnes(t *testing.T) {
 	o := &renewing{}
-	f := NewFixture(t, func(cfg *Parts) { o.Office, cfg.Office = cfg.Office, o })
+	f := NewFixture(t, func(cfg *Parts) { o.FakeOffice, cfg.Office = cfg.Office.(*FakeOffice), o })
 	w := f.Do(Call{
 		Method: "POST", Path: "/api/v1/renewals",
 		Body: `{"serials": ["4f2a"], "query": " ", "start": "2026-01-02T03:04:05Z", "end": "2099-01-02T03:04:05Z"}`,
