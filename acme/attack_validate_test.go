@@ -383,6 +383,7 @@ func TestAttack_ACME_22(t *testing.T) {
 	h := newHouse(t)
 	c := h.member()
 	const secret = "s3cr3t-of-an-internal-service"
+	randomID := regexp.MustCompile(`[A-Za-z0-9_-]{22,}`) // may contain any three letters
 	for name, hook := range map[string]http.HandlerFunc{
 		"body": func(w http.ResponseWriter, r *http.Request) { io.WriteString(w, secret) },
 		"markup": func(w http.ResponseWriter, r *http.Request) {
@@ -408,7 +409,7 @@ func TestAttack_ACME_22(t *testing.T) {
 		z := c.prove(o.Authorizations[0])
 		a := c.post(o.url, nil)
 		for _, text := range []string{string(a.body), fmt.Sprint(z.Challenges[0].Error), string(c.post(o.Authorizations[0], nil).body)} {
-			if strings.Contains(text, secret) || strings.Contains(text, "SSH") {
+			if strings.Contains(text, secret) || strings.Contains(randomID.ReplaceAllString(text, ""), "SSH") {
 				t.Errorf("%s: %s", name, text)
 			}
 		}

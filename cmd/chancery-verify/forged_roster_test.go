@@ -21,6 +21,7 @@ import (
 	"chancery/audit"
 	"chancery/audit/verify"
 	"chancery/test/kit/program"
+	"chancery/test/kit/tier"
 )
 
 // voter is an officer with one of their keys.
@@ -581,6 +582,7 @@ func TestHSM11Rosters(t *testing.T) {
 // could say: of the first roster only names, keys and the quorum, of numbers 16 bits. What a
 // CA adds there decides nothing.
 func TestAttack_HSM_11_UnboundRoster(t *testing.T) {
+	tier.Slow(t)
 	mal, mel := passkey(t, "officer-1", newECDSA(t), nil), passkey(t, "officer-2", newECDSA(t), nil)
 	grouped := func(l *made, members ...string) {
 		n := l.roster.Successor()
