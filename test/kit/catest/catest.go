@@ -371,17 +371,22 @@ func (h *CA) Leaves(t testing.TB, from uint64) map[string]int {
 	return out
 }
 
-// Rows is the CA's reader, or a wrapper that changes some of its responses.
-type Rows interface {
-	ca.IssuerRows
-	ca.CertificateRows
-	ca.KeyRows
-	ca.CRLRows
-}
+// Rows is a *dbstore.CAReader, a wrapper that embeds one and changes some of its responses, or an [Adopted].
+type Rows interface{ ca.IssuerRows }
 
 // Storage returns the storage of a node that reads r.
 func (h *CA) Storage(r Rows) ca.Storage {
-	return ca.Storage{Issuers: r, Certificates: r, Keys: r, CRLs: r, Inventory: h.DB.Inventory()}
+	reader := r
+	if adopted, ok := r.(Adopted); ok {
+		reader = adopted.Rows
+	}
+	return ca.Storage{
+		Issuers:      r,
+		Certificates: reader.(ca.CertificateRows),
+		Keys:         reader.(ca.KeyRows),
+		CRLs:         reader.(ca.CRLRows),
+		Inventory:    h.DB.Inventory(),
+	}
 }
 
 // FreshCRLs makes the CRLs that are due by an authority, in a new second.
