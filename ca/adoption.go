@@ -102,7 +102,9 @@ func (reg *Registry) Load(ctx context.Context, name string) (err error) {
 	}()
 	reg.replacing.Lock()
 	defer reg.replacing.Unlock()
-	recs, err := reg.cfg.Storage.Issuers.Issuers(context.WithoutCancel(ctx))
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Minute) // other loads wait for the lock
+	defer cancel()
+	recs, err := reg.cfg.Storage.Issuers.Issuers(ctx)
 	if err != nil {
 		return fmt.Errorf("reading issuers: %w", err)
 	}

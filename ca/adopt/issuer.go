@@ -88,10 +88,10 @@ func (s *Service) Adopt(ctx context.Context, g *admin.Grant, in Issuer) error {
 	if _, err := s.ledger.Append(ctx, audit.Event(audit.OpIssuerAdopt, f), row); err != nil {
 		return fmt.Errorf("recording the adopted issuer %s: %w", in.Name, err)
 	}
+	defer s.registry.RequestCRL()
 	if err := s.registry.Load(ctx, in.Name); err != nil {
-		return err
+		return fmt.Errorf("issuer %s is adopted, and this node keeps trying to load it: %w", in.Name, err)
 	}
-	s.registry.RequestCRL()
 	return nil
 }
 

@@ -78,7 +78,7 @@ func (s *Service) renew(ctx context.Context, g *admin.Grant, in Issuer, act stri
 		return fmt.Errorf("recording the new certificate of issuer %s: %w", in.Name, err)
 	}
 	if err := s.registry.Load(ctx, in.Name); err != nil {
-		return err
+		return fmt.Errorf("issuer %s is renewed, and this node keeps trying to load it: %w", in.Name, err)
 	}
 	s.log.Info("an issuer has a new certificate", "issuer", in.Name, "until", cert.NotAfter)
 	return nil
