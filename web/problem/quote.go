@@ -17,6 +17,7 @@ func Printable(err error) string { return PrintableText(err.Error()) }
 
 // PrintableText reduces a text to printable ASCII without markup.
 func PrintableText(s string) string {
+	s = strings.ReplaceAll(s, "…", "...") // the end of a shortened text
 	return markup.Replace(strings.Map(func(r rune) rune {
 		if r < ' ' || r > '~' {
 			return '?'
