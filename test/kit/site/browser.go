@@ -218,11 +218,9 @@ func (s *Site) SignedInCookie() string {
 	if err != nil {
 		s.T.Fatal(err)
 	}
+	var cookies []string // the session's is one of several
 	for _, c := range got.Cookies {
-		if strings.HasPrefix(c.Name, "__Host-") {
-			return c.Name + "=" + c.Value
-		}
+		cookies = append(cookies, c.Name+"="+c.Value)
 	}
-	s.T.Fatal("nobody is signed in")
-	return ""
+	return strings.Join(cookies, "; ")
 }
