@@ -31,7 +31,7 @@ linters:
     rules:
       - {linters: [errcheck], source: 'defer .*\.(DestroyObject|CloseSession)\('} # cleanup of what ends with the session anyway
       - {linters: [errcheck], source: '<-\w', text: 'value is not checked'} # waiting for an end, whatever its cause
-      - {linters: [errcheck], path: _test\.go, text: \.refuses} # it asserts, and returns the refusal for further checks
+      - {linters: [errcheck], path: _test\.go, text: '\.[Rr]efuses'} # it asserts, and returns the refusal for further checks
 formatters:
   enable: [gofmt]
 issues:

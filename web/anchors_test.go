@@ -41,7 +41,7 @@ func TestClientAnchors(t *testing.T) {
 	_, stranger := issuer("elsewhere")
 
 	l := Must(net.Listen("tcp", "127.0.0.1:0"))
-	r := RunWith(t, l, func(c *Parts) { c.CA = WithIssuers{c.CA.(*FakeCA), []ca.IssuerInfo{old, successor}} })
+	r := RunWith(t, l, func(c *Parts) { c.CA = WithIssuers{FakeCA: c.CA.(*FakeCA), List: []ca.IssuerInfo{old, successor}} })
 	for _, c := range []struct {
 		name string
 		cert tls.Certificate

@@ -17,6 +17,7 @@ import (
 	"chancery/test/kit/ports"
 	"chancery/test/kit/program"
 	"chancery/test/kit/site"
+	"chancery/test/kit/tier"
 )
 
 // devices are those that Debian has and those that can be played, each with what "chancery hsm qualify" says of it.
@@ -53,6 +54,7 @@ func yubiProfile(ignores string) []string {
 
 // TestDevices takes each of them from an initialized token through the life of a CA. Every stage ends with a certificate.
 func TestDevices(t *testing.T) {
+	tier.Real(t)
 	for _, d := range devices {
 		t.Run(d.name, func(t *testing.T) {
 			t.Parallel()

@@ -73,7 +73,7 @@ func (f *FakeCA) CertificateByDER(_ context.Context, der []byte) (*ca.Certificat
 	return nil, &refusal.Error{Code: refusal.NotFound, Field: "certificate", Detail: "this CA did not issue that certificate"}
 }
 
-// SameKey: all that have the same bytes here.
+// SameKey returns all certificates that have the same bytes.
 func (f *FakeCA) SameKey(_ context.Context, c *ca.Certificate) (out []*ca.Certificate, err error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
