@@ -79,7 +79,7 @@ released: deps-test
 bench: export PATH := $(PATH):$(CURDIR)/bin/foreign-kms/bin
 bench: bench-peers bin/foreign-kms
 	@mkdir -p bin
-	go test -run '^$$' -bench . -skip 'Pages|Peers|Growth|Nodes' -benchtime 2s -timeout 30m ./hsmstore ./ca ./audit ./test/bench | tee bin/bench.txt
+	go test -run '^$$' -bench . -skip 'Pages|Peers|Growth|Nodes' -benchtime 2s -timeout 30m ./hsmstore ./ca/... ./audit ./test/bench | tee bin/bench.txt
 	go test -run '^$$' -bench Pages -benchtime 1x -timeout 60m ./test/bench | tee -a bin/bench.txt
 	go test -short -run '^$$' -bench Search -benchtime 1s -timeout 30m ./dbstore | tee -a bin/bench.txt
 	go run ./test/ratios bin/bench.txt

@@ -60,7 +60,7 @@ func pooler(t *testing.T, database, mode string) string {
 	bin, err := exec.LookPath("pgbouncer")
 	if err != nil {
 		if bin = "/usr/sbin/pgbouncer"; !exists(bin) { // where ordinary users do not look
-			t.Skip("pgbouncer is missing; make deps-test installs it")
+			t.Skip("pgbouncer is missing; make deps-all installs it")
 		}
 	}
 	u, err := url.Parse(database)

@@ -92,7 +92,7 @@ func TestCosign(t *testing.T) {
 	tier.Real(t)
 	cosign, err := exec.LookPath("cosign")
 	if err != nil {
-		t.Skip("cosign isn't in PATH: make test-foreign gets it where micromamba is")
+		t.Skip("cosign isn't in PATH: make test-all gets it where micromamba is")
 	}
 	h := useFixture(t)
 	const kind = "https://example.org/built/v1"

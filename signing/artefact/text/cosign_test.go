@@ -15,7 +15,7 @@ func TestCosign(t *testing.T) {
 	tier.Real(t)
 	cosign, err := exec.LookPath("cosign")
 	if err != nil {
-		t.Skip("cosign isn't in PATH: make test-foreign gets it where micromamba is")
+		t.Skip("cosign isn't in PATH: make test-all gets it where micromamba is")
 	}
 	const kind = "https://example.org/release/v1"
 	each(t, func(t *testing.T, s *signer) {
