@@ -41,7 +41,7 @@ func TestEncryptionPrograms(t *testing.T) {
 	root, err := filepath.Abs("../..")
 	s.Check(err)
 	modules := cmp.Or(os.Getenv("CHANCERY_NODE_MODULES"), root+"/bin/node/node_modules")
-	env := []string{"SITE=" + s.Dir, "SCRIPTS=" + root + "/test/testdata/encryption", "ADMIN=https://localhost" + port(door),
+	env := []string{"SITE=" + s.Dir, "SCRIPTS=" + root + "/test/interop/testdata/encryption", "ADMIN=https://localhost" + port(door),
 		"NODE_PATH=" + modules, "PATH=" + filepath.Dir(program.Chancery) + ":" + os.Getenv("PATH") + ":/usr/sbin:/sbin"}
 
 	for _, c := range []struct{ script, needs string }{
