@@ -36,6 +36,9 @@ fi
 if [ "$what" = test ] || [ "$what" = all ]; then
 	have certbot certbot
 	have openssl openssl
+	have pkcs11-tool opensc
+	have softhsm2-util softhsm2
+	have curl curl
 	ls /usr/lib/postgresql/*/bin/postgres >/dev/null 2>&1 || need="$need postgresql"
 	have chromium chromium
 fi
@@ -49,13 +52,10 @@ if [ "$what" = all ]; then
 	have acme-tiny acme-tiny
 	[ -e /usr/lib/apache2/modules/mod_md.so ] || need="$need apache2-bin" # the program without the service
 	have caddy caddy
-	have pkcs11-tool opensc
 	ls /usr/lib/*/libsoftokn3.so >/dev/null 2>&1 || need="$need libnss3" # the second vendor of HSM modules
 	have certtool gnutls-bin
-	have softhsm2-util softhsm2
 	have dpkg dpkg
 	[ -x /usr/sbin/pgbouncer ] || need="$need pgbouncer"
-	have curl curl
 	have cfssl golang-cfssl
 	[ -x /usr/share/easy-rsa/easyrsa ] || need="$need easy-rsa"
 	have vfychain libnss3-tools
