@@ -2,10 +2,21 @@ package webtest
 
 import (
 	"context"
+	"encoding/json/v2"
 
 	"chancery/admin"
 	"chancery/admin/oidc"
 )
+
+// ExchangeGrant is the grant type of RFC 8693.
+const ExchangeGrant = "urn:ietf:params:oauth:grant-type:token-exchange"
+
+// ExchangeBody returns the JSON request that exchanges a workload's token.
+func ExchangeBody(token string) string {
+	return string(Must(json.Marshal(map[string]string{
+		"grant_type": ExchangeGrant, "subject_token": token, "subject_token_type": "urn:ietf:params:oauth:token-type:jwt",
+	})))
+}
 
 // fakeWorkloads exchanges the token "good".
 type fakeWorkloads struct{}

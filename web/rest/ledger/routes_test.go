@@ -1,9 +1,11 @@
-package web_test
+package ledger_test
 
 import (
+	"context"
 	"strings"
 	"testing"
 
+	"chancery/audit"
 	. "chancery/test/kit/webtest"
 )
 
@@ -35,4 +37,11 @@ func TestTiles(t *testing.T) {
 			t.Errorf("%q: %d", path, w.Code)
 		}
 	}
+}
+
+func TestNoCheckpointYet(t *testing.T) {
+	f := NewFixture(t, func(c *Parts) {
+		c.Checkpoint = func(context.Context) (string, error) { return "", audit.ErrNotFound }
+	})
+	WantProblem(t, f.Do(Call{Path: "/ledger/checkpoint", NoToken: true}), 404, "not-found")
 }

@@ -1,8 +1,7 @@
-package web_test
+package machines_test
 
 import (
 	"context"
-	"encoding/json/v2"
 	"net/url"
 	"strings"
 	"testing"
@@ -13,14 +12,6 @@ import (
 	"chancery/test/fake/idp"
 	. "chancery/test/kit/webtest"
 )
-
-const grant = "urn:ietf:params:oauth:grant-type:token-exchange"
-
-func exchange(token string) string {
-	return string(Must(json.Marshal(map[string]string{
-		"grant_type": grant, "subject_token": token, "subject_token_type": "urn:ietf:params:oauth:token-type:jwt",
-	})))
-}
 
 // heard keeps the last order.
 type heard struct {
@@ -49,12 +40,12 @@ func TestWorkloadSigns(t *testing.T) {
 		c.Workloads, c.Files = w, heard{c.Files.(FakeFiles), &order}
 	})
 	form := url.Values{
-		"grant_type": {grant}, "subject_token": {i.Token()},
+		"grant_type": {ExchangeGrant}, "subject_token": {i.Token()},
 		"subject_token_type": {"urn:ietf:params:oauth:token-type:id_token"}, "scope": {"x"},
 	}
 	formed := map[string]string{"Content-Type": "application/x-www-form-urlencoded"}
 	const path = "/api/v1/token"
-	for name, c := range map[string]Call{"form": {Body: form.Encode(), Header: formed}, "JSON": {Body: exchange(i.Token())}} {
+	for name, c := range map[string]Call{"form": {Body: form.Encode(), Header: formed}, "JSON": {Body: ExchangeBody(i.Token())}} {
 		c.Method, c.Path, c.NoToken = "POST", path, true
 		got := Decode(t, f.Do(c))
 		pass, _ := got["access_token"].(string)
@@ -79,7 +70,7 @@ func TestWorkloadSigns(t *testing.T) {
 	for name, c := range map[string]struct{ body, slug string }{
 		"twice": {twice, "bad-parameter"}, "no form": {"%zz", "malformed-request"},
 		"another grant": {"grant_type=password", "bad-parameter"},
-		"another type":  {"grant_type=" + grant, "bad-parameter"},
+		"another type":  {"grant_type=" + ExchangeGrant, "bad-parameter"},
 		"other claims":  {strings.Replace(form.Encode(), "subject_token=", "subject_token=x", 1), "token-refused"},
 	} {
 		t.Run(name, func(t *testing.T) {

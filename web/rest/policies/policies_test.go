@@ -1,4 +1,4 @@
-package web_test
+package policies_test
 
 import (
 	"encoding/json/v2"

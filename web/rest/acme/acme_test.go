@@ -1,4 +1,4 @@
-package web_test
+package acme_test
 
 import (
 	"strings"

@@ -1,0 +1,84 @@
+package web_test
+
+import (
+	"context"
+	"errors"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"chancery/audit"
+	"chancery/hsmstore"
+	. "chancery/test/kit/webtest"
+	"chancery/web/problem"
+)
+
+func TestReadiness(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var answer error
+		asked := 0
+		f := NewFixture(t, func(c *Parts) {
+			c.Ready = func(ctx context.Context) error {
+				asked++
+				if _, ok := ctx.Deadline(); !ok {
+					t.Error("the check has no time limit")
+				}
+				return answer
+			}
+		})
+		ready := func() ProblemDocument {
+			t.Helper()
+			w := f.Do(Call{Path: "/readyz", NoToken: true})
+			if w.Code == 200 {
+				return ProblemDocument{}
+			}
+			return WantProblem(t, w, 503, "not-ready")
+		}
+		for range 5 {
+			if p := ready(); p.Status != 0 {
+				t.Errorf("%+v", p)
+			}
+		}
+		if asked != 1 {
+			t.Errorf("asked %d times within a second", asked)
+		}
+		for want, err := range map[string]error{
+			"hsm: one member of two answers": &problem.NotReadyError{Part: "hsm", Detail: "one member of two answers"},
+			"ledger":                         audit.ErrUnavailable, "HSM": hsmstore.ErrUnavailable, "time limit": context.DeadlineExceeded,
+			"the check failed": errors.New("dial /run/secret.sock"),
+		} {
+			time.Sleep(time.Second)
+			answer = err
+			p := ready()
+			if !strings.Contains(p.Detail, want) || strings.Contains(p.Detail, "secret") {
+				t.Errorf("%v: %+v", err, p)
+			}
+			if (want == "ledger" || want == "HSM") && p.Part != strings.ToLower(want) {
+				t.Errorf("%v: part %q", err, p.Part)
+			}
+		}
+		if w := f.Do(Call{Path: "/healthz", NoToken: true}); w.Code != 200 || w.Body.String() != "ok\n" {
+			t.Errorf("healthz: %d", w.Code)
+		}
+		time.Sleep(time.Second)
+		answer = nil
+		if p := ready(); p.Status != 0 {
+			t.Errorf("ready again, but %+v", p)
+		}
+	})
+}
+
+// A broken promise that does not stop signing is listed beside "ready".
+func TestReadyWithAlarms(t *testing.T) {
+	var alarms []string
+	f := NewFixture(t, func(c *Parts) { c.Alarms = func() []string { return alarms } })
+	for want, these := range map[string][]string{
+		"ready\n": nil, "ready\nalarm: P9: late\nalarm: surplus: key\n": {"P9: late", "surplus: key"},
+	} {
+		alarms = these
+		if w := f.Do(Call{Path: "/readyz", NoToken: true}); w.Code != 200 || w.Body.String() != want {
+			t.Errorf("%d %q, want %q", w.Code, w.Body, want)
+		}
+	}
+}
