@@ -116,7 +116,7 @@ func TestSecretKey(t *testing.T) {
 	})
 }
 
-// One label, one secret, whoever makes it; each half is in the ledger.
+// A label has one secret, on whichever node it is made; each half is in the ledger.
 func TestSecretsAreTheSameOnEveryMember(t *testing.T) {
 	t.Parallel()
 	c, k, _ := withSecretKey(t)

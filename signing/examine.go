@@ -40,7 +40,7 @@ func (s *Signer) Keyring(ctx context.Context, requester string) (all []byte, err
 		}
 		key, failed := s.unarmoredKey(ctx, k.Name, requester)
 		switch {
-		case errors.Is(failed, ErrUnderWay): // it has signed nothing yet
+		case errors.Is(failed, ErrInProgress): // it has signed nothing yet
 		case isTransient(ctx, failed):
 			err = errors.Join(err, failed)
 		case failed != nil:

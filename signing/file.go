@@ -100,7 +100,7 @@ func (s *Signer) file(ctx context.Context, o FileOrder, name string, file *Spool
 		return nil, err
 	}
 	if !sig.Time.Equal(o.at) { // another request with the same id was faster, and its file says another time
-		return nil, ErrUnderWay
+		return nil, ErrInProgress
 	}
 	out := &SignedFile{
 		Signature: sig,

@@ -97,7 +97,7 @@ func (s *Signer) OpenPGPKey(ctx context.Context, name, requester string) ([]byte
 		return op.SignMessage(rand.Reader, message, nil)
 	})
 	if errors.Is(err, audit.ErrConflict) {
-		return nil, ErrUnderWay
+		return nil, ErrInProgress
 	}
 	if err != nil {
 		return nil, err

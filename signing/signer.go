@@ -29,8 +29,8 @@ import (
 // ErrNoKey means that there is no key of that name that signs files.
 var ErrNoKey = errors.New("no such signing key")
 
-// ErrUnderWay means that a request with the same Idempotency-Key is in progress.
-var ErrUnderWay = errors.New("a request with the same key is in progress")
+// ErrInProgress means that a request with the same Idempotency-Key is in progress.
+var ErrInProgress = errors.New("a request with the same key is in progress")
 
 // Keys finds keys of the cluster.
 type Keys interface {
@@ -194,7 +194,7 @@ func (o Order) Act() (string, error) {
 }
 
 // Sign makes one signature. When it returns nil, signature and done leaf are durable. Errors: ErrNoKey,
-// *refusal.Error, ErrUnderWay; hsmstore.ErrUnavailable, hsmstore.ErrBusy, audit.ErrUnavailable, audit.ErrBusy
+// *refusal.Error, ErrInProgress; hsmstore.ErrUnavailable, hsmstore.ErrBusy, audit.ErrUnavailable, audit.ErrBusy
 // (try later).
 func (s *Signer) Sign(ctx context.Context, o Order) (*Signature, error) {
 	// 1. The same request again gets the same signature.
@@ -288,7 +288,7 @@ func (s *Signer) earlierSignature(ctx context.Context, id, order [32]byte) (*Sig
 		return nil, refusal.New(refusal.SigningKeyReused, "Idempotency-Key",
 			"the key was used for another request; a new request needs a new key")
 	case was.Open:
-		return nil, ErrUnderWay
+		return nil, ErrInProgress
 	case was.Value == nil:
 		return nil, nil // it failed
 	}
@@ -300,14 +300,14 @@ func (s *Signer) signature(row PutSignature, done uint64, leaf []byte) *Signatur
 		Receipt: audit.Receipt{Origin: s.cfg.Ledger.Origin(), Index: done, Leaf: leaf, ProofURL: s.proofURL(done)}}
 }
 
-// Find returns a signature by the id of its request. Errors: audit.ErrNotFound, ErrUnderWay.
+// Find returns a signature by the id of its request. Errors: audit.ErrNotFound, ErrInProgress.
 func (s *Signer) Find(ctx context.Context, id [32]byte) (*Signature, error) {
 	was, err := s.cfg.Storage.Signature(ctx, id)
 	if err != nil {
 		return nil, err
 	}
 	if was.Open {
-		return nil, ErrUnderWay
+		return nil, ErrInProgress
 	}
 	if was.Value == nil {
 		return nil, audit.ErrNotFound

@@ -146,7 +146,7 @@ func TestAttack_SIG_18(t *testing.T) {
 		wg.Go(func() {
 			for {
 				sig, err := h.signer.Sign(t.Context(), o)
-				if errors.Is(err, signing.ErrUnderWay) {
+				if errors.Is(err, signing.ErrInProgress) {
 					continue
 				}
 				if err != nil {

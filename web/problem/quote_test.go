@@ -7,3 +7,9 @@ func TestQuoteKeepsLetters(t *testing.T) {
 		t.Errorf("got %s, want %s", got, want)
 	}
 }
+
+func TestShortenedTextEndsInDots(t *testing.T) {
+	if got, want := PrintableText("a long näme…"), "a long n?me..."; got != want {
+		t.Errorf("got %s, want %s", got, want)
+	}
+}

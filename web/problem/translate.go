@@ -77,7 +77,7 @@ var sentinels = []struct {
 	{hsmstore.ErrModule, Unavailable, "no HSM can sign at the moment; try again later"},
 	{ErrProofPending, proofPending, "the next checkpoint, due within seconds, will cover this certificate; ask again"},
 	{ca.ErrInProgress, Busy, "a request with the same Idempotency-Key is in progress; repeat it to get its certificate"},
-	{signing.ErrUnderWay, Busy, "a request with the same Idempotency-Key is in progress; repeat it to get its signature"},
+	{signing.ErrInProgress, Busy, "a request with the same Idempotency-Key is in progress; repeat it to get its signature"},
 	{signing.ErrCrowded, Busy, "too many files are being signed or examined; try again"},
 	{signing.ErrDiskFull, diskFull,
 		"there is no room for the file at the moment; nothing was signed; try again later, or use chancery-sign, which sends no files"},
