@@ -288,13 +288,19 @@ type Genesis struct {
 	Acts           []string // what may be done without officers until genesis ends
 }
 
+// The values of [TagMode].
+const (
+	ModeDev        = 1 // chancery dev started the ledger
+	ModeProduction = 2 // chancery init did
+)
+
 // Leaf returns leaf 0 and with it the ledger's id.
 func (g Genesis) Leaf(now time.Time) (Leaf, error) {
 	var f Fields
 	f.Hash(TagRandom, g.Random)
-	mode := uint8(2)
+	mode := uint8(ModeProduction)
 	if g.Dev {
-		mode = 1
+		mode = ModeDev
 	}
 	f.Uint8(TagMode, mode)
 	f.Text(TagDomain, g.Domain)

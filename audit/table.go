@@ -218,7 +218,7 @@ const tagOptional Tag = 0x8000
 // The tags, with the shape of their value. Append-only.
 const (
 	TagRandom         Tag = 1   // 32 bytes
-	TagMode           Tag = 2   // u8: 1 dev, 2 prod
+	TagMode           Tag = 2   // u8: ModeDev or ModeProduction
 	TagDomain         Tag = 3   // text: operator domain, host part of the checkpoint origin
 	TagPrevious       Tag = 4   // text: last checkpoint of the predecessor ledger
 	TagCheckpointKeys Tag = 5   // list of SPKI DER (RFC 5280 §4.1.2.7)

@@ -229,11 +229,8 @@ func Fingerprint(der []byte) string {
 	return strings.Join(parts, ":")
 }
 
-// productionMode is the [audit.TagMode] of a ledger that chancery init started.
-const productionMode = 2
-
 // forProduction reports whether entry 0 marks its ledger as one for production.
 func forProduction(genesis audit.Leaf) bool {
 	mode, _ := genesis.Uint(audit.TagMode)
-	return mode == productionMode
+	return mode == audit.ModeProduction
 }

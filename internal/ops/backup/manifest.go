@@ -255,7 +255,7 @@ func (m *Manifest) RecipientRecord() hsmstore.RecipientRecord {
 // Dev reports whether the ledger was started by chancery dev.
 func (m *Manifest) Dev() bool {
 	mode, _ := m.leaf0.Uint(audit.TagMode)
-	return mode == 1
+	return mode == audit.ModeDev
 }
 
 // MissingIssuerKeys names the issuers' keys that the backup does not hold.

@@ -56,7 +56,7 @@ func decodeField(v *kit.View, n names, l audit.Leaf, t audit.Tag, value []byte) 
 			return mono(s)
 		}
 	case audit.TagMode:
-		if m, _ := l.Uint(t); m == 1 {
+		if m, _ := l.Uint(t); m == audit.ModeDev {
 			return plain(v.Lang.Text("mode.dev"))
 		}
 		return plain(v.Lang.Text("mode.prod"))
