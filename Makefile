@@ -40,7 +40,7 @@ $(TESTING): export GOFLAGS = -trimpath -tags=sqlite_fts5,failpoint -gcflags=all=
 $(TESTING): export GOGC = 300
 
 quick: deps-run
-	@go run ./test/tiers quick
+	@go run ./test/tiers quick $(PKGS)
 
 test: deps-test
 	@go run ./test/tiers test

@@ -26,8 +26,7 @@ func (r *report) goTest(last tier.Name, packages []string, flags ...string) erro
 	}
 	fmt.Fprintf(r.out, "== %s: %d packages\n", title, len(packages))
 	began := time.Now()
-	// make check runs vet, and nobody debugs these binaries.
-	common := []string{"test", "-json", "-vet=off", "-ldflags=-w", "-timeout=60m"}
+	common := []string{"test", "-json", "-vet=off", "-timeout=60m"} // make check runs vet
 	cmd := exec.Command("go", slices.Concat(common, flags, packages)...)
 	// GORACE removes the second that each of thousands of processes would sleep at its exit.
 	cmd.Env = append(os.Environ(), tier.Variable+"="+string(last), "GORACE=atexit_sleep_ms=0")

@@ -1,8 +1,8 @@
 // Command tiers runs the tests for make quick, make test and make test-all, from the root of the repository:
 //
-//	tiers quick   the quick tier; results are cached
-//	tiers test    the quick tier and the journeys
-//	tiers rest    what the last "tiers test" left, then the race detector, then the tests that must run alone
+//	tiers quick [packages]   the quick tier; results are cached
+//	tiers test               the quick tier and the journeys
+//	tiers rest               what the last "tiers test" left, then the race detector, then the tests that must run alone
 //
 // A test says itself when it belongs to a later tier (package tier), so no list of tests is kept, and none can be forgotten.
 // With CI set, a skip that skips.txt does not expect is a failure.
@@ -33,10 +33,14 @@ func main() {
 
 func run(args []string) error {
 	steps := map[string]func(*report, []pkg) error{"quick": quick, "test": journeys, "rest": rest}
-	if len(args) != 1 || steps[args[0]] == nil {
-		return errors.New("usage: tiers quick|test|rest")
+	if len(args) == 0 || steps[args[0]] == nil || len(args) > 1 && args[0] != "quick" {
+		return errors.New("usage: tiers quick [packages] | test | rest")
 	}
-	packages, err := listPackages()
+	patterns := args[1:]
+	if len(patterns) == 0 {
+		patterns = []string{"./..."}
+	}
+	packages, err := listPackages(patterns)
 	if err != nil {
 		return err
 	}
@@ -47,6 +51,9 @@ func run(args []string) error {
 
 func quick(r *report, packages []pkg) error {
 	packages = slices.DeleteFunc(packages, pkg.startsPrograms) // linking them would take longer than skipping their tests
+	if len(packages) == 0 {
+		return errors.New("these packages have no quick tests")
+	}
 	return r.goTest(tier.Quick, paths(packages), "-short")
 }
 

@@ -28,8 +28,9 @@ func (p pkg) startsPrograms() bool {
 // slowest are started first, so that no core idles at the end.
 var slowest = []string{"test/e2e", "test/interop", "hsmstore", "web/console", "dbstore", "audit", "ca", "admin"}
 
-func listPackages() ([]pkg, error) {
-	cmd := exec.Command("go", "list", "-f", "{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}} {{.Name}}{{end}}", "./...")
+func listPackages(patterns []string) ([]pkg, error) {
+	list := []string{"list", "-f", "{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}} {{.Name}}{{end}}"}
+	cmd := exec.Command("go", slices.Concat(list, patterns)...)
 	cmd.Stderr = os.Stderr
 	out, err := cmd.Output()
 	if err != nil {
