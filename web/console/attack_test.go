@@ -10,8 +10,6 @@ import (
 	"testing"
 	"time"
 
-	"golang.org/x/net/html"
-
 	"chancery/admin"
 	"chancery/admin/policy"
 	"chancery/admin/sessions"
@@ -23,20 +21,12 @@ import (
 	. "chancery/test/kit/consoletest"
 	"chancery/web/console"
 	"chancery/web/console/kit"
-	"chancery/web/console/signin"
 )
 
 func httptestRequest(method, path string) *http.Request {
 	return httptest.NewRequest(method, path, nil)
 }
 func newRecorder() *httptest.ResponseRecorder { return httptest.NewRecorder() }
-
-var requestID = regexp.MustCompile(`[0-9a-f-]{36}`)
-
-var evil = []string{
-	`<img src=x onerror=alert(1)>`, `"><svg onload=alert(1)>`, `' onfocus=alert(1) autofocus x='`, `javascript:alert(1)`, `{{.}}`,
-	`</code></pre><script>alert(1)</script>`, `x" hx-get="//evil.example" hx-trigger="load`,
-}
 
 // poisoned returns a console in which every text that someone else wrote is s.
 func poisoned(t *testing.T, s string) *Fixture {
@@ -96,7 +86,7 @@ func poisonedPaths(f *Fixture, s string) []string {
 // Whatever appears in a name, label, reason or error text, it stays text.
 func TestAttack_WEB_01(t *testing.T) {
 	clean := map[string][]string{}
-	for i, s := range append([]string{"harmless!"}, evil...) {
+	for i, s := range append([]string{"harmless!"}, HostileTexts...) {
 		f := poisoned(t, s)
 		v := f.SignedIn(t)
 		for n, p := range poisonedPaths(f, s) {
@@ -111,7 +101,7 @@ func TestAttack_WEB_01(t *testing.T) {
 				t.Fatal("the policy allows inline code")
 			}
 			// The elements and the names of their attributes are the same as with harmless text.
-			got := skeleton(w.Body.String())
+			got := Skeleton(w.Body.String())
 			key := fmt.Sprint(n)
 			if i == 0 {
 				clean[key] = got
@@ -130,28 +120,6 @@ func TestAttack_WEB_01(t *testing.T) {
 			if strings.Join(got, "\n") != strings.Join(clean[key], "\n") {
 				t.Errorf("%q on %s changes the page", s, p)
 			}
-		}
-	}
-}
-
-// skeleton lists tags with the names of their attributes, and URLs.
-func skeleton(page string) []string {
-	var out []string
-	for z := html.NewTokenizer(strings.NewReader(page)); ; {
-		switch z.Next() {
-		case html.ErrorToken:
-			return out
-		case html.StartTagToken, html.SelfClosingTagToken:
-			tok := z.Token()
-			line := tok.Data
-			for _, a := range tok.Attr {
-				line += " " + a.Key
-				if u := strings.ToLower(a.Val); (a.Key == "href" || a.Key == "src" || a.Key == "action" || a.Key == "hx-get") &&
-					!strings.HasPrefix(u, "/console/") && u != "#main" {
-					line += "=" + u
-				}
-			}
-			out = append(out, line)
 		}
 	}
 }
@@ -358,134 +326,6 @@ func TestSessionTimes(t *testing.T) {
 	}
 }
 
-// WEB-09: all rejected passkeys get the same answer, whether known or not and whatever is wrong. A challenge is accepted
-// once, for its purpose, in its time, and from our pages.
-func TestAttack_WEB_09(t *testing.T) {
-	f := NewFixture(t)
-	ada, unknown := Passkeys()["ada"], NewAuthenticator("ada")
-	v := f.NewVisitor()
-	old := v.Challenge(t, "/console/sign-in/options")
-	f.Advance(signin.ChallengeTime)
-	fresh := func() []byte { return v.Challenge(t, "/console/sign-in/options") }
-	changed := func(octet int) []byte { c := fresh(); c[octet]++; return c }
-	stepUp := func() []byte { return f.As(t, "ada").Challenge(t, "/console/step-up/options") }
-	var first string
-	n := 0
-	for name, answer := range map[string]func() string{
-		"unknown passkey": func() string { return unknown.Answer(fresh()) },
-		"bad signature": func() string {
-			return ada.Answer(fresh(), func(s *Assertion) { s.Signature = []byte{0x30, 6, 2, 1, 1, 2, 1, 1} })
-		},
-		"no signature":     func() string { return ada.Answer(fresh(), func(s *Assertion) { s.Signature = []byte{} }) },
-		"another origin":   func() string { return ada.Answer(fresh(), func(s *Assertion) { s.Origin = "https://evil.example" }) },
-		"a port more":      func() string { return ada.Answer(fresh(), func(s *Assertion) { s.Origin = "https://ca.example" }) },
-		"plain http":       func() string { return ada.Answer(fresh(), func(s *Assertion) { s.Origin = "http://ca.example:8443" }) },
-		"another RP":       func() string { return ada.Answer(fresh(), func(s *Assertion) { s.RP = "evil.example" }) },
-		"framed by others": func() string { return ada.Answer(fresh(), func(s *Assertion) { s.CrossOrigin = true }) },
-		"not verified":     func() string { return ada.Answer(fresh(), func(s *Assertion) { s.Flags = 1 }) },
-		"nobody there":     func() string { return ada.Answer(fresh(), func(s *Assertion) { s.Flags = 4 }) },
-		"a new credential": func() string { return ada.Answer(fresh(), func(s *Assertion) { s.Type = "webauthn.create" }) },
-		"too old":          func() string { return ada.Answer(old) },
-		"made up":          func() string { return ada.Answer(make([]byte, 56)) },
-		"short":            func() string { return ada.Answer(make([]byte, 32)) },
-		"none":             func() string { return ada.Answer(nil) },
-		"changed":          func() string { return ada.Answer(changed(55)) },
-		"longer life":      func() string { return ada.Answer(changed(23)) },
-		"for a step-up":    func() string { return ada.Answer(stepUp()) },
-		"a vote": func() string {
-			return ada.Answer(func() []byte { d := admin.ApprovalDigest(admin.Approve, []byte("x")); return d[:] }())
-		},
-		"another's handle": func() string {
-			return (&Authenticator{Key: ada.Key, Handle: unknown.ID, Passkey: ada.Passkey}).Answer(fresh())
-		},
-		"no JSON": func() string { return "x" }, "empty": func() string { return "" }, "an array": func() string { return "[]" },
-		"null": func() string { return "null" },
-	} {
-		n++
-		v.Addr = fmt.Sprintf("198.51.100.%d:1", n)
-		w := v.Post("/console/sign-in", "assertion", answer(), "to", "")
-		body := requestID.ReplaceAllString(w.Body.String(), "")
-		if first == "" {
-			first = body
-		}
-		if w.Code != 401 || body != first || len(v.Cookies) != 0 {
-			t.Errorf("%s: %d", name, w.Code)
-		}
-	}
-	// Replay: the challenge is spent, also with another signature over it.
-	v.Addr = "192.0.2.99:1"
-	c := fresh()
-	answer := ada.Answer(c)
-	if w := v.Post("/console/sign-in", "assertion", answer, "to", ""); w.Code != 303 {
-		t.Fatalf("the good one: %d %s", w.Code, w.Body)
-	}
-	for _, again := range []string{answer, ada.Answer(c)} {
-		thief := f.NewVisitor()
-		if w := thief.Post("/console/sign-in", "assertion", again, "to", ""); w.Code != 401 || len(thief.Cookies) != 0 {
-			t.Errorf("a challenge was taken twice: %d", w.Code)
-		}
-	}
-	// The options say the same to everyone, and name no credential.
-	w := f.NewVisitor().Get("/console/sign-in/options")
-	if strings.Contains(w.Body.String(), "allowCredentials") || w.Header().Get("Content-Type") != "application/json" ||
-		w.Header().Get("Cache-Control") != "no-store" {
-		t.Errorf("options: %s %v", w.Body, w.Header())
-	}
-	// Another officer's passkey does not step up.
-	s := f.As(t, "bob")
-	form := HiddenFields(s.Get("/console/step-up").Body.String())
-	if w := s.Post("/console/step-up", "form_token", form["form_token"],
-		"to", "", "assertion", ada.Answer(s.Challenge(t, "/console/step-up/options"))); w.Code != 401 {
-		t.Errorf("ada's passkey steps bob's session up: %d", w.Code)
-	}
-	// Neither does a challenge of another session.
-	other := f.As(t, "bob")
-	if w := s.Post("/console/step-up", "form_token", form["form_token"],
-		"to", "", "assertion", Passkeys()["bob"].Answer(other.Challenge(t, "/console/step-up/options"))); w.Code != 401 {
-		t.Errorf("a challenge of another session: %d", w.Code)
-	}
-}
-
-// Failed passkey attempts are limited per address.
-func TestSignInIsLimited(t *testing.T) {
-	f := NewFixture(t)
-	ada, unknown := Passkeys()["ada"], NewAuthenticator("ada")
-	v := f.NewVisitor()
-	for range signin.AttemptLimit {
-		if w := v.SignIn(t, unknown); w.Code != 401 {
-			t.Errorf("%d", w.Code)
-		}
-	}
-	for _, a := range []*Authenticator{ada, unknown} {
-		if w := v.SignIn(t, a); w.Code != 429 || w.Header().Get("Retry-After") == "" {
-			t.Errorf("after %d failures: %d", signin.AttemptLimit, w.Code)
-		}
-	}
-	for _, addr := range []string{"[2001:db8::1]:1", "[2001:db8::ffff]:2", "[2001:db8:0:0:1::]:3"} { // one /64
-		v.Addr = addr
-		for range 3 {
-			v.SignIn(t, unknown)
-		}
-	}
-	if w := v.SignIn(t, ada); w.Code != 429 {
-		t.Errorf("a /64 has %d attempts and more: %d", signin.AttemptLimit, w.Code)
-	}
-	v.Addr = "192.0.2.8:1"
-	for range 12 { // success does not count
-		if w := v.SignIn(t, ada); w.Code != 303 {
-			t.Fatalf("another address: %d", w.Code)
-		}
-	}
-	v.Addr = "192.0.2.7:1"
-	f.Advance(signin.AttemptWindow)
-	if w := v.SignIn(t, ada); w.Code != 303 {
-		t.Errorf("after the window: %d", w.Code)
-	}
-	if log := f.Logged.String(); !strings.Contains(log, "failed sign-in") {
-		t.Error("the log has no failures")
-	}
-}
-
 // Fields that a form does not have are refused, not ignored; so are duplicates.
 func TestAttack_WEB_07(t *testing.T) {
 	f := Filled(t)
@@ -667,25 +507,6 @@ func TestAttack_WEB_19(t *testing.T) {
 		if body := v.Get("/console/certificates/" + c.Serial + "/revoke").Body.String(); !strings.Contains(
 			strings.ToLower(strings.ReplaceAll(body, ":", "")), Digest(c)) {
 			t.Error("no digest beside the name")
-		}
-	}
-}
-
-// WEB-06: someone who may see one key is not told how many there are.
-func TestAttack_WEB_06_Count(t *testing.T) {
-	f := Filled(t)
-	f.Keys = append(f.Keys, hsmstore.KeyInfo{
-		KeyRecord: hsmstore.KeyRecord{Name: "release", Purpose: audit.PurposeCode, State: hsmstore.KeyUsable, SPKI: []byte("release")},
-	})
-	f.Board.ChangeRoster(func(r *admin.Roster) {
-		r.Officers[4].Roles = []admin.Assignment{{Role: admin.CryptoOfficer, Key: "release"}}
-	})
-	v := f.As(t, "eve")
-	for _, path := range []string{"/console/", "/console/live"} {
-		body := v.Get(path).Body.String()
-		m := regexp.MustCompile(`(?s)href="/console/keys"><span class="label">[^<]*</span><b>([^<]*)</b>`).FindStringSubmatch(body)
-		if m == nil || m[1] != "1" {
-			t.Errorf("ATTACK WORKED: %s shows the number of all keys: %q", path, m)
 		}
 	}
 }

@@ -6,7 +6,6 @@ import (
 	"maps"
 	"math"
 	"net/http"
-	"net/http/httptest"
 	"os"
 	"regexp"
 	"slices"
@@ -24,7 +23,6 @@ import (
 	. "chancery/test/kit/consoletest"
 	"chancery/web/console"
 	"chancery/web/console/kit"
-	"chancery/web/console/urls"
 )
 
 // pagePaths returns all pages of a filled console.
@@ -293,40 +291,6 @@ func TestTemplateRules(t *testing.T) {
 	}
 }
 
-// A value cannot add a parameter to a URL or lead out of its segment.
-func TestURLBuilder(t *testing.T) {
-	if got := urls.Certificates.Search(`x&role=admin#"'<>`, 7); got != `/console/certificates?before=7&q=x%26role%3Dadmin%23%22%27%3C%3E` {
-		t.Error(got)
-	}
-	for in, want := range map[string]string{
-		"": "/console/", "hsm": "/console/hsm", "certificate:4f2a": "/console/certificates/4f2a",
-		"revoke:4f2a": "/console/certificates/4f2a/revoke", "entry:12": "/console/ledger/12",
-		"//evil.example": "/console/", "https://evil.example": "/console/", "certificate:../../x": "/console/",
-		"certificate:4F2A": "/console/", "entry:-1": "/console/", "entry:1/../..": "/console/", "hsm:x": "/console/hsm/x",
-		"hsm:x drain": "/console/hsm/x/drain", "hsm:x y": "/console/", "hsm:../x": "/console/", "keys:x/../y": "/console/",
-		"cas:x": "/console/", "backups:x": "/console/", "javascript:alert(1)": "/console/",
-	} {
-		if got := string(urls.ParseReturn(in).Path()); got != want {
-			t.Errorf("%q leads to %s", in, got)
-		}
-	}
-}
-
-// Every page is its own return address, and what is not a page returns to the nearest one above it.
-func TestReturnAddresses(t *testing.T) {
-	for from, want := range map[string]string{
-		"hsm/a/drain": "hsm/a/drain", "hsm/live": "hsm", "hsm/a/live": "hsm/a", "keys/k/describe": "keys/k",
-		"cas/c/drill/begin": "cas/c/drill", "policies/profile/p/edit": "policies/profile/p/edit",
-		"policies/profile/p/ask": "policies/profile/p", "ledger/7/proof": "ledger/7", "ledger/x": "ledger",
-		"certificates/revoke?q=a+%2F%2Fb": "certificates/revoke?q=a+%2F%2Fb", "hsm/a%20b": "hsm", "nothing/at/all/here/either": "",
-	} {
-		address := urls.ReturnTo(httptest.NewRequest("GET", "/console/"+from, nil).URL).String()
-		if got := string(urls.ParseReturn(address).Path()); got != "/console/"+want {
-			t.Errorf("%s returns by %q to %s", from, address, got)
-		}
-	}
-}
-
 func TestFailures(t *testing.T) {
 	f := Filled(t)
 	v := f.SignedIn(t)
@@ -439,4 +403,16 @@ func TestNewNeedsAll(t *testing.T) {
 func assetPath(name string) (string, error) {
 	p, err := kit.AssetURL(name)
 	return string(p), err
+}
+
+func TestExportsAndTargets(t *testing.T) {
+	f := Filled(t)
+	f.Board.Put("officer:ada", admin.GenerateKey, `{"name":"k","reason":"=1+1"}`, "x")
+	v := f.SignedIn(t)
+	Has(t, v.Get("/console/approvals/export?format=csv&from=2026-11-01"), 200, ",Generate a key: k,'=1+1,ada,")
+	Has(t, v.Get("/console/approvals/export?from=soon"), 400, "Invalid date")
+	if rows := strings.Count(Has(t, v.Get("/console/ledger/export?format=csv&op=certificate"), 200), "\r\n"); rows != 1+len(f.CA.Certs) {
+		t.Errorf("%d rows for %d certificates", rows, len(f.CA.Certs))
+	}
+	Has(t, v.Get("/console/settings"), 200, "hooks.corp.example", "certificate.expired", "pay@corp.example", "Send a test email")
 }

@@ -173,73 +173,9 @@ func unescaped(to string) string {
 	return r.URL.Query().Get("to")
 }
 
-// WEB-18: what is posted about a proposal must be about the bytes and the decision that the
-// server knows; nobody decides what they asked for.
-func TestAttack_WEB_18_Votes(t *testing.T) {
-	f := Busy(t)
-	own := f.Board.Proposals[0]
-	theirs := f.Board.Put("officer:bob", admin.GenerateKey,
-		`{"name":"other","purpose":"code","algorithm":"P-256"}`, admin.GenerateKeyAct("other", "code", "P-256", nil))
-	v := f.As(t, "ada")
-	token := f.FormTokenOf(v)
-	d := func(decision admin.Decision, a *admin.Approval) string {
-		sum := admin.ApprovalDigest(decision, a.Proposal)
-		return fmt.Sprintf("%x", sum)
-	}
-	answer := Passkeys()["ada"].Answer(make([]byte, 32))
-	post := func(on *admin.Approval, pairs ...string) int {
-		return v.Post("/console/approvals/"+on.ID+"/vote", append([]string{"form_token", token, "assertion", answer}, pairs...)...).Code
-	}
-	if code := post(own, "decision", "approve", "digest", d(admin.Approve, own),
-		"fingerprint", admin.Fingerprint(own.Proposal)); code != 403 {
-		t.Errorf("an own request was approved: %d", code)
-	}
-	if body := v.Get("/console/approvals/" + own.ID).Body.String(); strings.Contains(body, `id="approve"`) ||
-		!strings.Contains(body, `id="own"`) {
-		t.Error("an own request has a button")
-	}
-	for name, pairs := range map[string][]string{
-		"bytes of another": {"decision", "approve", "digest", d(admin.Approve, own), "fingerprint",
-			admin.Fingerprint(theirs.Proposal)},
-		"fingerprint of another": {"decision", "approve", "digest", d(admin.Approve, theirs), "fingerprint",
-			admin.Fingerprint(own.Proposal)},
-		"shows reject, approves": {"decision", "approve", "digest", d(admin.Reject, theirs), "fingerprint",
-			admin.Fingerprint(theirs.Proposal)},
-		"no digest":      {"decision", "approve", "fingerprint", admin.Fingerprint(theirs.Proposal)},
-		"no fingerprint": {"decision", "approve", "digest", d(admin.Approve, theirs)},
-	} {
-		if code := post(theirs, pairs...); code != 409 {
-			t.Errorf("%s: %d", name, code)
-		}
-	}
-	for _, word := range []string{"", "request", "Approve", "1"} {
-		if code := post(theirs, "decision", word, "digest", d(admin.Request, theirs),
-			"fingerprint", admin.Fingerprint(theirs.Proposal)); code != 400 {
-			t.Errorf("decision %q: %d", word, code)
-		}
-	}
-	// the board of this fixture takes none
-	if code := post(theirs, "decision", "approve", "digest", d(admin.Approve, theirs),
-		"fingerprint", admin.Fingerprint(theirs.Proposal)); code != 422 {
-		t.Errorf("a signature that the board refuses: %d", code)
-	}
-	if w := v.Post("/console/approvals/ask", "form_token", token, "action", admin.GenerateKey,
-		"parameters", "7b7d", "proposal", fmt.Sprintf("%x", theirs.Proposal), "digest", d(admin.Approve, theirs),
-		"fingerprint", admin.Fingerprint(theirs.Proposal), "assertion", answer); w.Code != 409 {
-		t.Errorf("asking with the digest of an approval: %d", w.Code)
-	}
-	// Only the requester can cancel.
-	if w := v.Post("/console/approvals/"+theirs.ID+"/cancel", "form_token", token); w.Code != 403 || len(f.Board.Cancelled) != 0 {
-		t.Errorf("somebody else's request was cancelled: %d", w.Code)
-	}
-	if w := v.Post("/console/approvals/"+own.ID+"/cancel", "form_token", token); w.Code != 303 || len(f.Board.Cancelled) != 1 {
-		t.Errorf("cancelling: %d", w.Code)
-	}
-}
-
 // WEB-19: names of people, keys and groups are shown for what they are wherever they appear.
 func TestAttack_WEB_19_People(t *testing.T) {
-	for _, s := range append([]string{"ada\u202egnp", "x\u2066\u2069", "a\u200b"}, evil...) {
+	for _, s := range append([]string{"ada\u202egnp", "x\u2066\u2069", "a\u200b"}, HostileTexts...) {
 		f := Busy(t)
 		f.Board.ChangeRoster(func(r *admin.Roster) {
 			r.Officers[1].Name, r.Officers[1].Passkeys[0].Label, r.Groups[0].Name, r.Groups[0].Members[0] = s, s, s, s
@@ -264,7 +200,7 @@ func TestAttack_WEB_19_People(t *testing.T) {
 			if strings.ContainsAny(HiddenField.ReplaceAllString(body, ""), "\u202e\u2066\u2069\u200b") {
 				t.Errorf("%q on %s: bidi controls as they are", s, path)
 			}
-			for _, tag := range skeleton(body) {
+			for _, tag := range Skeleton(body) {
 				if strings.Contains(tag, "onerror") || strings.Contains(tag, "onload") || strings.Contains(tag, "onfocus") ||
 					strings.HasPrefix(tag, "img") || strings.Contains(tag, "evil") {
 					t.Errorf("%q on %s: %s", s, path, tag)

@@ -1,33 +1,22 @@
 package console_test
 
 import (
+	"bytes"
+	"fmt"
+	"math"
 	"os"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
-	"chancery/admin"
+	"chancery/audit"
+	"chancery/ca/certprofile"
+	"chancery/ca/endpoint"
 	"chancery/hsmstore"
 	"chancery/hsmstore/protocol"
 	. "chancery/test/kit/consoletest"
 )
-
-// Parameters are shown as they are signed, whatever their kind.
-func TestParametersInWords(t *testing.T) {
-	f := Busy(t)
-	a := f.Board.Put("admin-token", admin.Restore,
-		`{"entries":1000000,"issuers":0,"keys":3,"ledger":"ab","made":"2026-11-25T09:30:00Z","manifest_sha256":"cd","recipient":"far",`+
-			`"revocations":12,"serial":"5e","none":null,"list":["a","b"],"odd":[1,"x"]}`, "restore cd")
-	page := f.SignedIn(t).Get("/console/approvals/" + a.ID).Body.String()
-	for _, want := range []string{
-		`data-name="entries">1000000<`, `data-name="list">a, b<`, `data-name="odd">[1,&#34;x&#34;]<`, `data-name="none">null<`,
-		`data-name="recipient">far<`, "Restore keys",
-	} {
-		if !strings.Contains(page, want) {
-			t.Errorf("the page lacks %s", want)
-		}
-	}
-}
 
 // What lower packages say is translated too.
 func TestMessagesInJapanese(t *testing.T) {
@@ -59,4 +48,41 @@ func TestEveryACMEProblemHasARemedy(t *testing.T) {
 		wantKey(t, f.Catalogues()["ja"], "remedy."+string(m[1]))
 	}
 	Has(t, f.SignedIn(t).Get("/console/acme/problems/"+ACMEID), 200, "ordering in a loop")
+}
+
+// Every operation and every field of the ledger's tables has words in both languages.
+func TestWholeLedgerTableInWords(t *testing.T) {
+	f := NewFixture(t)
+	leaf := audit.Leaf{Kind: audit.KindEvent, Op: audit.OpConfig, ID: audit.NewOpID(), Time: Start, Closes: audit.NoIndex}
+	var all audit.Fields
+	for tag := range audit.Tag(math.MaxUint16) {
+		if !tag.Known() {
+			continue
+		}
+		if !slices.ContainsFunc([]int{1, 8, 32}, func(size int) bool {
+			leaf.Fields = audit.Fields{{Tag: tag, Value: bytes.Repeat([]byte("a"), size)}}
+			_, err := leaf.Encode()
+			return err == nil
+		}) {
+			t.Fatalf("no value fits field %d", tag)
+		}
+		all = append(all, leaf.Fields[0])
+	}
+	v, unworded := f.SignedIn(t), regexp.MustCompile(`(Field|フィールド) \d+|\[[a-z]+\.|%!`)
+	for op := range audit.Op(256) {
+		if audit.ParseOp(op.String()) == 0 || op == audit.OpGenesis {
+			continue
+		}
+		leaf.Op, leaf.Fields, v.Lang = op, all, []string{"en", "ja"}[op%2]
+		page := Has(t, v.Get(fmt.Sprint("/console/ledger/", f.Ledger.Add(leaf))), 200)
+		if bad := unworded.FindString(page); bad != "" || strings.Contains(page, `id="said">`+op.String()+"<") {
+			t.Errorf("%s in %s: %q", op, v.Lang, bad)
+		}
+	}
+	for _, p := range certprofile.Shipped() {
+		wantKey(t, f.Catalogues()["ja"], "profile."+p.Name)
+	}
+	for _, s := range endpoint.Statuses {
+		wantKey(t, f.Catalogues()["ja"], "endpoint."+string(s))
+	}
 }

@@ -2,6 +2,7 @@ package signing_test
 
 import (
 	"context"
+	"io"
 	"net/http"
 	"strings"
 	"testing"
@@ -85,6 +86,46 @@ func TestAttack_WEB_02_Upload(t *testing.T) {
 	} {
 		if w := v.Upload("/console/verify", c.parts, c.edits...); w.Code != c.status {
 			t.Errorf("%s: %d", name, w.Code)
+		}
+	}
+}
+
+// again is a body that never ends.
+type again struct {
+	text string
+	sent int
+}
+
+func (a *again) Read(p []byte) (n int, _ error) {
+	if a.sent > 32<<20 { // long enough
+		return 0, io.EOF
+	}
+	for n < len(p) {
+		n += copy(p[n:], a.text[(a.sent+n)%len(a.text):])
+	}
+	a.sent += n
+	return n, nil
+}
+
+// maxBeforeFile is what the page for signatures reads of a form before its file: a signature of 4 MiB, and some more.
+const maxBeforeFile = 5 << 20
+
+// WEB-15: a form may have any number of parts, and the server stops at the first that does not belong there.
+func TestAttack_WEB_15_Parts(t *testing.T) {
+	f := Busy(t)
+	v := f.As(t, "ada")
+	part := func(name string) string {
+		return "--b\r\nContent-Disposition: form-data; name=" + name + "\r\n\r\n" + f.FormTokenOf(v) + "\r\n"
+	}
+	for first, text := range map[string]string{
+		"x": part("x"), "form_token": part("form_token"), "file": part("file"), "nothing": "a line before the first part\r\n",
+	} {
+		parts := &again{text: text}
+		w := v.Do("POST", "/console/verify", "", Header("Content-Type", "multipart/form-data; boundary=b"), func(r *http.Request) {
+			r.Body, r.ContentLength = io.NopCloser(parts), -1
+		})
+		if w.Code != 400 || parts.sent > maxBeforeFile {
+			t.Errorf("ATTACK WORKED: parts named %s: %d after %d octets", first, w.Code, parts.sent)
 		}
 	}
 }

@@ -1,33 +1,16 @@
-package console_test
+package kit_test
 
 import (
 	"context"
 	"errors"
 	"net/http"
 	"net/http/httptest"
-	"strings"
 	"testing"
 	"time"
 
-	"chancery/admin/sessions"
-	"chancery/audit"
 	"chancery/test/kit/await"
-	. "chancery/test/kit/consoletest"
 	"chancery/web/console/kit"
 )
-
-// A search that continues on its own does not keep an absent person signed in.
-func TestAttack_SearchKeepsSession(t *testing.T) {
-	f := Filled(t)
-	v := f.As(t, "ada")
-	for range 3 {
-		f.Advance(sessions.IdleTimeout / 2)
-		v.Get("/console/ledger/find?before=90&actor=nobody", Header("HX-Request", "true"), Header("HX-Request-Type", "partial"))
-	}
-	if w := v.Get("/console/keys"); w.Code != 303 {
-		t.Errorf("ATTACK WORKED: %d after %v without a person", w.Code, sessions.IdleTimeout*3/2)
-	}
-}
 
 // A long answer has more time than the server gives others, and ends when its client is gone.
 func TestListening(t *testing.T) {
@@ -81,20 +64,4 @@ func outlastsReadTimeout(t *testing.T, http2 bool, timeout time.Duration) bool {
 		t.Errorf("HTTP/2 %v: %v", http2, err)
 	}
 	return true
-}
-
-// A search that continues on its own asks a few times a second at most: browsers stop a page that changes its address more
-// often (100 times in 30 s).
-func TestSearchGoesOnCalmly(t *testing.T) {
-	f := Filled(t, func(_ *Fixture, c *Backend) {
-		c.Ledger.Find = func(_ context.Context, below uint64, _ audit.Filter, _ int) (audit.FoundPage, error) {
-			return audit.FoundPage{Looked: 10, Next: below - 10}, nil
-		}
-	})
-	v := f.As(t, "ada")
-	Has(t, v.Get("/console/ledger/find?before=90&actor=nobody"), 200, "before=80") // a page is there at once
-	part := v.Get("/console/ledger/find?before=90&actor=nobody", Header("HX-Request", "true"), Header("HX-Request-Type", "partial"))
-	if body := part.Body.String(); part.Code != 200 || strings.Contains(body, "hx-get") || !strings.Contains(body, "searched: 90<") {
-		t.Errorf("%d %s", part.Code, body)
-	}
 }

@@ -1,9 +1,8 @@
-package console_test
+package signin_test
 
 import (
 	"fmt"
 	"net/http"
-	"strings"
 	"testing"
 
 	"chancery/audit"
@@ -54,33 +53,5 @@ func TestSessionsAreRecorded(t *testing.T) {
 	f.Sessions.Err = fmt.Errorf("%w: down", audit.ErrUnavailable)
 	if w := v.SignIn(t, ada); w.Code != http.StatusServiceUnavailable || w.Header().Get("Set-Cookie") != "" {
 		t.Errorf("a sign-in without the database: %d", w.Code)
-	}
-}
-
-// What the ledger says of refusals, sign-ins and erasures can be read at the console.
-func TestPrivateEntriesAreShown(t *testing.T) {
-	f := NewFixture(t)
-	field := func(tag audit.Tag, v []byte) audit.Field { return audit.Field{Tag: tag, Value: v} }
-	event := func(op audit.Op, fields ...audit.Field) string {
-		i := f.Ledger.Add(audit.Leaf{Kind: audit.KindEvent, Op: op, ID: audit.NewOpID(), Time: Start, Closes: audit.NoIndex,
-			Fields: fields})
-		return fmt.Sprintf("/console/ledger/%d", i)
-	}
-	v := f.SignedIn(t)
-	for path, want := range map[string][]string{
-		event(audit.OpRefusals, field(audit.TagReason, []byte("new-order")), field(audit.TagCount, Uint64(4711)), field(audit.TagAddress,
-			make([]byte, 32)), field(audit.TagSince, Uint64(uint64(Start.Unix()))), field(audit.TagRefusal, []byte("acme:unauthorized"))): {
-			"Refusal counts", "acme:unauthorized", "4,711", "new-order", "2026-11-25 09:30:00 UTC", "Client address (commitment)"},
-		event(audit.OpSession, field(audit.TagOutcome,
-			[]byte("signed in"))): {"Sign-in or sign-out", "signed in"},
-		event(audit.OpErase, field(audit.TagCount, Uint64(1)),
-			field(audit.TagErased, []byte{0, 0, 0, 0, 0, 0, 0, 42, 0, 120})): {"Personal data erased", "42 address"},
-	} {
-		page := v.Get(path).Body.String()
-		for _, w := range want {
-			if !strings.Contains(page, w) {
-				t.Errorf("%s lacks %q:\n%s", path, w, page)
-			}
-		}
 	}
 }

@@ -1,4 +1,4 @@
-package console_test
+package sealing_test
 
 import (
 	"net/http/httptest"

@@ -1,6 +1,7 @@
-package console_test
+package acme_test
 
 import (
+	"slices"
 	"strings"
 	"testing"
 
@@ -93,7 +94,7 @@ func TestBindingPages(t *testing.T) {
 
 // WEB-03, WEB-19: what clients and hosts wrote is shown for what it is.
 func TestAttack_WEB_19_ACME(t *testing.T) {
-	for _, s := range append([]string{"ada\u202egnp", "a\u200b"}, evil...) {
+	for _, s := range append([]string{"ada\u202egnp", "a\u200b"}, HostileTexts...) {
 		f := NewFixture(t)
 		f.Office.Text = s
 		v := f.SignedIn(t)
@@ -105,12 +106,24 @@ func TestAttack_WEB_19_ACME(t *testing.T) {
 			if strings.ContainsAny(body, "\u202e\u200b") {
 				t.Errorf("%q on %s: bidi controls as they are", s, path)
 			}
-			for _, tag := range skeleton(body) {
+			for _, tag := range Skeleton(body) {
 				if strings.Contains(tag, "onerror") || strings.Contains(tag, "onload") || strings.Contains(tag, "onfocus") ||
 					strings.HasPrefix(tag, "img") || strings.Contains(tag, "evil") {
 					t.Errorf("%q on %s: %s", s, path, tag)
 				}
 			}
 		}
+	}
+}
+
+func TestTickedACME(t *testing.T) {
+	f := Filled(t)
+	v := f.SignedIn(t)
+	for _, c := range [][2]string{{"/console/acme/accounts", "/deactivate"}, {"/console/acme/bindings", "/revoke"}} {
+		Has(t, v.Get(c[0]), 200, `action="`+c[0]+c[1], `name="id" value="`+ACMEID)
+		Has(t, v.Post(c[0]+c[1]+"?id="+ACMEID+"&id="+ACMEID, "form_token", f.FormTokenOf(v)), 303)
+	}
+	if want := []string{"account " + ACMEID + " officer:ada", "binding " + ACMEID + " officer:ada"}; !slices.Equal(f.Office.Ended, want) {
+		t.Errorf("%q", f.Office.Ended)
 	}
 }

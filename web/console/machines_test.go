@@ -40,15 +40,3 @@ func TestTickedMachines(t *testing.T) {
 		t.Errorf("the step-up leads to %s", back)
 	}
 }
-
-func TestTickedACME(t *testing.T) {
-	f := Filled(t)
-	v := f.SignedIn(t)
-	for _, c := range [][2]string{{"/console/acme/accounts", "/deactivate"}, {"/console/acme/bindings", "/revoke"}} {
-		Has(t, v.Get(c[0]), 200, `action="`+c[0]+c[1], `name="id" value="`+ACMEID)
-		Has(t, v.Post(c[0]+c[1]+"?id="+ACMEID+"&id="+ACMEID, "form_token", f.FormTokenOf(v)), 303)
-	}
-	if want := []string{"account " + ACMEID + " officer:ada", "binding " + ACMEID + " officer:ada"}; !slices.Equal(f.Office.Ended, want) {
-		t.Errorf("%q", f.Office.Ended)
-	}
-}

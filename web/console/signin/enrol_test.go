@@ -1,4 +1,4 @@
-package console_test
+package signin_test
 
 import (
 	"net/http"
@@ -73,5 +73,30 @@ func TestEnrolmentPage(t *testing.T) {
 	}
 	if strings.Contains(f.Logged.String(), LinkOfEve) {
 		t.Error("the log has the secret")
+	}
+}
+
+// WEB-18: someone who finishes an enrolment finishes what the page showed; a passkey that someone else made with the link
+// meanwhile is shown first.
+func TestAttack_WEB_18_Enrolment(t *testing.T) {
+	f := NewFixture(t)
+	_, _, _ = f.Enrolments.Open(t.Context(), "cyd", nil, "officer:ada", 0)
+	f.Enrolments.Items[0].Passkeys = []admin.Passkey{NewAuthenticator("cyd").Passkey}
+	v := f.NewVisitor()
+	page := v.Post("/console/enrol", "secret", LinkOfEve).Body.String()
+	if !strings.Contains(page, `name="passkeys" value="1"`) {
+		t.Error("the form does not say how many passkeys the page shows")
+	}
+	other := NewAuthenticator("mallory").Passkey
+	f.Enrolments.Items[0].Passkeys = append(f.Enrolments.Items[0].Passkeys, other)
+	for _, seen := range []string{"1", "", "x", "3"} {
+		w := v.Post("/console/enrol/finish", "secret", LinkOfEve, "passkeys", seen, "alone", "yes")
+		if w.Code != 422 || f.Enrolments.Items[0].State != admin.EnrolmentOpen || !strings.Contains(w.Body.String(), other.Label) {
+			t.Errorf("ATTACK WORKED: %q: %d, the link is %s", seen, w.Code, f.Enrolments.Items[0].State)
+		}
+	}
+	if w := v.Post("/console/enrol/finish", "secret", LinkOfEve, "passkeys", "2"); w.Code != 200 ||
+		f.Enrolments.Items[0].State != admin.EnrolmentDone {
+		t.Errorf("%d", w.Code)
 	}
 }

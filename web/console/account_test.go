@@ -1,0 +1,33 @@
+package console_test
+
+import (
+	"encoding/hex"
+	"net/http/httptest"
+	"testing"
+
+	"chancery/admin"
+	. "chancery/test/kit/consoletest"
+)
+
+func TestOwnPage(t *testing.T) {
+	f := Filled(t)
+	v := f.As(t, "cyd")
+	post := func(path string, pairs ...string) *httptest.ResponseRecorder {
+		return v.Post("/console/account"+path, append(pairs, "form_token", f.FormTokenOf(v))...)
+	}
+	for _, name := range []string{"cyd", "ada"} { // the last one, and another's
+		Has(t, post("/draft", "change", hex.EncodeToString(Hash(Passkeys()[name].SPKI))), 409)
+	}
+	now := Must(f.Board.Rosters(t.Context())).Current()
+	next := now.Successor()
+	next.Officers[2].Roles = []admin.Assignment{{Role: admin.Administrator}}
+	Has(t, post("/ask", "action", admin.ChangeRoster, "parameters", hex.EncodeToString(Must(admin.ChangeParameters(now, next)))),
+		409, "only your own")
+
+	v.Cookies["__Host-chancery-browser-zone"] = "Asia/Tokyo"
+	Has(t, v.Get("/console/account"), 200, `2026-11-25 18:30:00 JST</time> <span class="utc">09:30 UTC`)
+	Has(t, post("", "lang", "en", "zone", "Mars/Base"), 422)
+	Has(t, post("", "lang", "ja", "zone", "Pacific/Honolulu"), 303)
+	Has(t, v.Get("/console/account"), 200, `2026-11-24 23:30:00 HST</time> <span class="utc">2026-11-25 09:30 UTC`, "マイアカウント")
+	Has(t, v.Get("/console/policies"), 200, "メールの署名と暗号化")
+}

@@ -1,0 +1,70 @@
+package approvals_test
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"chancery/admin"
+	"chancery/admin/policy"
+	. "chancery/test/kit/consoletest"
+)
+
+// WEB-19: numbers and lists are shown as they are signed.
+func TestAttack_WEB_19_Parameters(t *testing.T) {
+	f := Busy(t)
+	p := f.Board.Put("officer:bob", "recover-ledger", `{"entries_left":12345678,"list":["a, b","c"],"reason":"x"}`, "x")
+	body := f.As(t, "ada").Get("/console/approvals/" + p.ID).Body.String()
+	for _, want := range []string{">12345678</dd>", ">[&#34;a, b&#34;,&#34;c&#34;]</dd>"} {
+		if !strings.Contains(body, want) {
+			t.Errorf("ATTACK WORKED: the page does not show %s", want)
+		}
+	}
+}
+
+// Parameters are shown as they are signed, whatever their kind.
+func TestParametersInWords(t *testing.T) {
+	f := Busy(t)
+	a := f.Board.Put("admin-token", admin.Restore,
+		`{"entries":1000000,"issuers":0,"keys":3,"ledger":"ab","made":"2026-11-25T09:30:00Z","manifest_sha256":"cd","recipient":"far",`+
+			`"revocations":12,"serial":"5e","none":null,"list":["a","b"],"odd":[1,"x"]}`, "restore cd")
+	page := f.SignedIn(t).Get("/console/approvals/" + a.ID).Body.String()
+	for _, want := range []string{
+		`data-name="entries">1000000<`, `data-name="list">a, b<`, `data-name="odd">[1,&#34;x&#34;]<`, `data-name="none">null<`,
+		`data-name="recipient">far<`, "Restore keys",
+	} {
+		if !strings.Contains(page, want) {
+			t.Errorf("the page lacks %s", want)
+		}
+	}
+}
+
+func TestDecidedRequestShowsWhatChangedThen(t *testing.T) {
+	f := Filled(t)
+	f.Policies.Docs = nil
+	for i, state := range []policy.State{policy.Replaced, policy.Replaced, policy.Active} {
+		f.Policies.Docs = append(f.Policies.Docs, policy.Document{
+			Kind: "signing", Name: "k", Version: uint64(i + 1), State: state, JSON: fmt.Appendf(nil, `{"total":%d11}`, i+1),
+			Leaf: uint64(10*i + 10),
+		})
+	}
+	for version := 2; version <= 3; version++ {
+		a := f.Board.Put("officer:ada", admin.ChangePolicy,
+			fmt.Sprintf(`{"changes":[{"document":{"total":%d11},"kind":"signing","name":"k"}]}`, version), "x")
+		a.State, a.GrantLeaf, a.Votes = admin.Done, uint64(10*version-1), []admin.VoteRecord{
+			{Officer: "bob", Decision: admin.Approve, Leaf: 5},
+		}
+		page := Has(t, f.As(t, "cyd").Get("/console/approvals/"+a.ID), 200, "<dt>Decided</dt><dd><time", "<dt>Approved by</dt><dd>bob",
+			fmt.Sprintf("−   &#34;total&#34;: %d11", version-1), fmt.Sprintf("+   &#34;total&#34;: %d11", version))
+		Lacks(t, page, "No changes")
+	}
+}
+
+func TestDecidedRevocationOffersTheSameKey(t *testing.T) {
+	f := Filled(t)
+	a := f.Board.Put("officer:ada", admin.RevokeMany, `{"cause":"keyCompromise","search":"www"}`, "x")
+	a.State, a.Result = admin.Done, []byte(`{"revoked":7,"still_valid_with_same_key":2,"search":"serial:0x4a,4b"}`)
+	const left, offer = "left valid with a compromised key: 2", "/console/certificates/revoke?q=serial%3A0x4a%2C4b"
+	Has(t, f.As(t, "ada").Get("/console/approvals/"+a.ID), 200, left, offer)
+	Lacks(t, Has(t, f.As(t, "cyd").Get("/console/approvals/"+a.ID), 200, left), offer)
+}

@@ -1,0 +1,72 @@
+package overview_test
+
+import (
+	"context"
+	"net/http"
+	"regexp"
+	"strings"
+	"testing"
+	"time"
+
+	"chancery/admin"
+	"chancery/audit"
+	"chancery/hsmstore"
+	"chancery/internal/ops/notices"
+	. "chancery/test/kit/consoletest"
+)
+
+// The overview begins with what needs a person, and each number leads to its list. Someone who may see less is told less.
+func TestOverview(t *testing.T) {
+	f := Busy(t)
+	f.Troubles = []notices.Trouble{
+		{Event: notices.CRLOld, Subject: "issuing.crl", Cure: "look at the log"}, {Event: notices.HSMMember, Subject: "hsm-c"},
+	}
+	f.Board.Put("officer:bob", admin.GenerateKey,
+		`{"name":"x","purpose":"code","algorithm":"P-256"}`, admin.GenerateKeyAct("x", "code", "P-256", nil))
+	v := f.As(t, "ada")
+	gone, hangUp := context.WithCancel(t.Context())
+	hangUp()
+	v.Get("/console/", func(r *http.Request) { *r = *r.WithContext(gone) }) // hides nothing from someone who comes next
+	page := Has(t, v.Get("/console/"), 200, "HSM member hsm-c is fenced", "CRL issuing.crl is stale", "look at the log",
+		`href="/console/certificates?q=state%3Aoverdue"`, `href="/console/approvals"`, `<ol class="weeks">`,
+		"expires%3A2026-11-25..2026-12-01+state%3Agood")
+	if strings.Index(page, "is fenced") > strings.Index(page, "overdue for renewal") ||
+		strings.Index(page, `id="attention"`) > strings.Index(page, `class="tiles"`) {
+		t.Error("the worst does not stand first")
+	}
+	if strings.Count(page, "hsm-c is") != 1 {
+		t.Error("a member that is away is told twice")
+	}
+	if dan := f.As(t, "dan").Get("/console/").Body.String(); strings.Contains(dan, "hsm-c") || strings.Contains(dan, "issuing.crl") ||
+		strings.Contains(dan, `href="/console/acme`) || !strings.Contains(dan, "overdue for renewal") {
+		t.Error("a registration officer sees what is not theirs, or not what is")
+	}
+	// How much is signed now is of the last minute.
+	if !regexp.MustCompile(`<b id="signatures">[1-9][0-9.]*<small> /s`).MatchString(page) {
+		t.Error("no signatures, though there were some")
+	}
+	for range 3 {
+		f.Advance(30 * time.Second)
+		f.Refresh()
+	}
+	Has(t, v.Get("/console/live"), 200, `<b id="signatures">0<small> /s</small></b>`)
+}
+
+// WEB-06: someone who may see one key is not told how many there are.
+func TestAttack_WEB_06_Count(t *testing.T) {
+	f := Filled(t)
+	f.Keys = append(f.Keys, hsmstore.KeyInfo{
+		KeyRecord: hsmstore.KeyRecord{Name: "release", Purpose: audit.PurposeCode, State: hsmstore.KeyUsable, SPKI: []byte("release")},
+	})
+	f.Board.ChangeRoster(func(r *admin.Roster) {
+		r.Officers[4].Roles = []admin.Assignment{{Role: admin.CryptoOfficer, Key: "release"}}
+	})
+	v := f.As(t, "eve")
+	for _, path := range []string{"/console/", "/console/live"} {
+		body := v.Get(path).Body.String()
+		m := regexp.MustCompile(`(?s)href="/console/keys"><span class="label">[^<]*</span><b>([^<]*)</b>`).FindStringSubmatch(body)
+		if m == nil || m[1] != "1" {
+			t.Errorf("ATTACK WORKED: %s shows the number of all keys: %q", path, m)
+		}
+	}
+}

@@ -1,0 +1,115 @@
+package policies_test
+
+import (
+	"net/http/httptest"
+	"regexp"
+	"strings"
+	"testing"
+
+	"chancery/admin/policy"
+	"chancery/ca"
+	. "chancery/test/kit/consoletest"
+)
+
+// A profile is written with a look at the certificate, kept as a draft, compared, and asked for.
+func TestPolicyPages(t *testing.T) {
+	f := Filled(t)
+	v := f.As(t, "ada")
+	token := f.FormTokenOf(v)
+	const path = "/console/policies/profile/tls-server"
+	page := Has(t, v.Get(path+"/edit"), 200, `id="accepted"`, "dNSName: www.example.internal", "2027-02-23", "w_a_notice")
+	text := regexp.MustCompile(`(?s)<textarea id="document"[^>]*>(.*?)</textarea>`).FindStringSubmatch(page)[1]
+	text = strings.NewReplacer("&#34;", `"`, "&#43;", "+").Replace(text)
+	shorter := strings.Replace(text, `"90d"`, `"30d"`, 1)
+	part := []Edit{Header("HX-Request", "true"), Header("HX-Request-Type", "partial")}
+	preview := func(document, test string) string {
+		w := v.Do("POST", path+"/preview", Form("form_token", token, "document", document, "test", test, "reason", ""), part...)
+		if strings.Contains(w.Body.String(), "<html") {
+			t.Error("script gets a whole page")
+		}
+		return Has(t, w, 200)
+	}
+	if got := preview(shorter, "a.lab b.lab"); !strings.Contains(got, "2026-12-25") || !strings.Contains(got, "dNSName: b.lab") {
+		t.Errorf("preview: %s", got)
+	}
+	for document, want := range map[string]string{
+		"{": "no proper JSON", `{"keys":["P-256"],"validity":"1d","key_usage":["digitalSignature"],"x":1}`: "x is not known; there are",
+	} {
+		if got := preview(document, "a.lab"); !strings.Contains(got, want) || !strings.Contains(got, `id="refused"`) {
+			t.Errorf("preview of %s: %s", document, got)
+		}
+	}
+	if got := preview(shorter, "-----BEGIN CERTIFICATE REQUEST-----"); !strings.Contains(got, `id="refused"`) {
+		t.Errorf("preview of half a request: %s", got)
+	}
+	if len(f.Policies.Docs) != 1 {
+		t.Fatal("a preview was kept")
+	}
+	write := func(act, document string) *httptest.ResponseRecorder {
+		return v.Post(path+"/edit", "form_token", token, "document", document, "test", "", "act", act, "reason", "shorter lives")
+	}
+	Has(t, write("draft", `{"validity":"x"}`), 422, `id="problem"`, "x")
+	w := write("draft", shorter)
+	if w.Code != 303 || w.Header().Get("Location") != path+"?version=1" || f.Policies.Docs[1].Author != "officer:ada" {
+		t.Fatalf("draft: %d %s %+v", w.Code, w.Header().Get("Location"), f.Policies.Docs)
+	}
+	Has(t, v.Get(path+"?version=1"), 200, `<span class="gone">`, `<span class="new">`, `30d`, `id="activate"`)
+	Has(t, v.Get("/console/policies"), 200, "version 1 in draft", "Web servers and other TLS services",
+		`href="/console/policies/signing/release-signing"`)
+	for _, w := range []*httptest.ResponseRecorder{
+		write("ask", shorter), v.Post(path+"/ask", "form_token", token, "version", "1", "act", "activate", "reason", "shorter lives"),
+	} {
+		Has(t, w, 200, `id="ask"`, "shorter lives", `<span class="new">`, "change-policy")
+	}
+	Has(t, v.Post("/console/policies/signing/release-signing/ask", "form_token", token, "version", "1", "act", "retire", "reason", ""), 200,
+		"Retire the policy", `id="ask"`)
+	for _, missing := range []string{
+		"/console/policies/colour/x", "/console/policies/profile/none", "/console/policies/profile/tls-server?version=9",
+		"/console/policies/colour/x/edit",
+	} {
+		if w := v.Get(missing); w.Code != 404 {
+			t.Errorf("%s: %d", missing, w.Code)
+		}
+	}
+	if w := v.Get("/console/policies/new?kind=profile&name=web"); w.Header().Get("Location") != "/console/policies/profile/web/edit" {
+		t.Errorf("a new one: %d", w.Code)
+	}
+	// Someone who reads policies writes none.
+	cyd := f.As(t, "cyd")
+	Has(t, cyd.Get(path), 200)
+	if w := cyd.Post(path+"/preview", "form_token", f.FormTokenOf(cyd), "document", text); w.Code != 403 {
+		t.Errorf("an auditor runs a template: %d", w.Code)
+	}
+}
+
+// A change of many lines shows those around it alone.
+func TestDifference(t *testing.T) {
+	f := Filled(t)
+	f.Policies.Docs = append(f.Policies.Docs, policy.Document{
+		Kind: ca.ProfilePolicy, Name: "x", Version: 1, State: policy.Active,
+		JSON: []byte(`{"a":1,"b":2,"c":3,"d":4,"e":5,"f":6,"g":7,"h":8,"i":9}`), Made: Start,
+	},
+		policy.Document{
+			Kind: ca.ProfilePolicy, Name: "x", Version: 2, State: policy.Draft,
+			JSON: []byte(`{"a":1,"b":2,"c":3,"d":4,"e":5,"f":6,"g":7,"h":8,"i":10}`), Made: Start,
+		})
+	page := Has(t, f.As(t, "ada").Get("/console/policies/profile/x?version=2"), 200, `<span class="gone">−   &#34;i&#34;: 9</span>`,
+		`<span class="new">+   &#34;i&#34;: 10</span>`)
+	diff := page[strings.Index(page, `class="diff"`):]
+	if diff = diff[:strings.Index(diff, "</pre>")]; strings.Contains(diff, "&#34;b&#34;") || !strings.Contains(diff, "…") {
+		t.Errorf("all lines are shown: %s", diff)
+	}
+}
+
+func TestPolicyAsYAML(t *testing.T) {
+	f := Filled(t)
+	v := f.SignedIn(t)
+	try := func(document string) *httptest.ResponseRecorder {
+		return v.Post("/console/policies/profile/web/preview", "form_token", f.FormTokenOf(v),
+			"view", "text", "show", "form", "test", "a.example",
+			"document", "keys: [P-256]\nvalidity: 12d\nkey_usage: [digitalSignature]\n"+document)
+	}
+	Has(t, try(""), 200, `id="accepted"`, `name="f.validity" value="12d"`, `value="form" hidden checked`)
+	Has(t, try("aproval: true"), 200, "did you mean approval")
+	Has(t, try("approval:"), 200, `id="refused"`, `value="text" hidden checked`)
+}
