@@ -53,7 +53,8 @@ func TestEveryACMEProblemHasARemedy(t *testing.T) {
 // Every operation and every field of the ledger's tables has words in both languages.
 func TestWholeLedgerTableInWords(t *testing.T) {
 	f := NewFixture(t)
-	leaf := audit.Leaf{Kind: audit.KindEvent, Op: audit.OpConfig, ID: audit.NewOpID(), Time: Start, Closes: audit.NoIndex}
+	// The ID is fixed: in the hex dump of the entry, random bytes can look like a missing text.
+	leaf := audit.Leaf{Kind: audit.KindEvent, Op: audit.OpConfig, ID: audit.OpID{1}, Time: Start, Closes: audit.NoIndex}
 	var all audit.Fields
 	for tag := range audit.Tag(math.MaxUint16) {
 		if !tag.Known() {
