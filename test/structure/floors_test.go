@@ -100,7 +100,8 @@ func roomOf(pkg string) (room string, floor int) {
 }
 
 func TestFloors(t *testing.T) {
-	out, err := exec.Command("go", "list", "-f", `{{.ImportPath}}|{{join .Imports " "}}|{{join .Deps " "}}`, module+"...").Output()
+	const line = `{{.ImportPath}}|{{join .Imports " "}}|{{join .Deps " "}}`
+	out, err := exec.Command("go", "list", "-buildvcs=false", "-f", line, module+"...").Output()
 	if err != nil {
 		t.Fatal(err)
 	}

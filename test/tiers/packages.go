@@ -29,7 +29,7 @@ func (p pkg) startsPrograms() bool {
 var slowest = []string{"test/e2e", "test/interop", "hsmstore", "web/console", "dbstore", "audit", "ca", "admin"}
 
 func listPackages(patterns []string) ([]pkg, error) {
-	list := []string{"list", "-f", "{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}} {{.Name}}{{end}}"}
+	list := []string{"list", "-buildvcs=false", "-f", "{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}} {{.Name}}{{end}}"}
 	cmd := exec.Command("go", slices.Concat(list, patterns)...)
 	cmd.Stderr = os.Stderr
 	out, err := cmd.Output()
