@@ -36,6 +36,7 @@ func (s *Site) Launch() (ready <-chan struct{}) {
 	s.Cmd.Stderr, s.launched = s.Log.File(), time.Now()
 	s.Cmd.Env = append(os.Environ(), s.Env...)
 	if err := s.Cmd.Start(); err != nil {
+		s.Cmd = nil // there is nothing to stop
 		s.T.Fatal(err)
 	}
 	is := make(chan struct{})
