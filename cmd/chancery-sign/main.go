@@ -18,7 +18,7 @@ import (
 )
 
 // version is set by the Makefile.
-var version = "unknown"
+var version string
 
 func main() {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
@@ -38,13 +38,13 @@ func root() *cobra.Command {
 		Long: "Sign files with keys in a Chancery server's HSMs, and check signatures. Files stay on this machine: " +
 			"only digests leave it.\n\n" +
 			"Exit codes: 0 ok, 1 error, 2 usage, 4 authentication, 5 waits for approval, 7 verification failed.",
-		SilenceUsage: true, SilenceErrors: true, Version: version,
+		SilenceUsage: true, SilenceErrors: true, Version: cmdline.Version(version),
 	}
 	c.SetFlagErrorFunc(func(c *cobra.Command, err error) error {
 		return exit.Errorf(exit.Usage, "%w; see %s --help", err, c.CommandPath())
 	})
 	s.flags(c)
 	c.AddCommand(signclient.SignCommand(s, ""), signclient.VerifyCommand(func() string { return s.root }), signclient.PolicyCommand(s),
-		signclient.ManualCommand())
+		signclient.ManualCommand(), cmdline.VersionCommand())
 	return c
 }

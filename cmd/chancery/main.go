@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"os"
 	"os/signal"
-	"runtime/debug"
 	"strings"
 	"syscall"
 
@@ -17,6 +16,7 @@ import (
 
 	"chancery/audit"
 	"chancery/cmd/internal/cli"
+	"chancery/cmd/internal/cli/command"
 	"chancery/cmd/internal/cmdline"
 	"chancery/hsmstore"
 	"chancery/hsmstore/worker"
@@ -24,7 +24,7 @@ import (
 )
 
 // version is set by the Makefile.
-var version = "unknown"
+var version string
 
 func main() {
 	worker.RunIfWorker() // does not return in an HSM worker
@@ -42,13 +42,13 @@ func main() {
 func root() *cobra.Command {
 	c := &cobra.Command{
 		Use: "chancery", Short: "A private certificate authority whose keys live in a cluster of HSMs",
-		SilenceUsage: true, SilenceErrors: true, Version: build(),
+		SilenceUsage: true, SilenceErrors: true, Version: cmdline.Version(version),
 	}
 	c.SetFlagErrorFunc(func(c *cobra.Command, err error) error {
-		return exit.Errorf(exit.Usage, "%w; see chancery %s --help", err, c.Name())
+		return exit.Errorf(exit.Usage, "%w; see %s --help", err, c.CommandPath())
 	})
 	cli.AddCommands(c)
-	c.AddCommand(versionCommand())
+	c.AddCommand(command.NeedsNone(cmdline.VersionCommand(), "it asks no server"))
 	return c
 }
 
@@ -66,19 +66,4 @@ func exitCode(err error) int {
 		return exit.Unavailable
 	}
 	return exit.Failure
-}
-
-// build names the program in the ledger.
-func build() string {
-	if version != "unknown" {
-		return version
-	}
-	if bi, ok := debug.ReadBuildInfo(); ok {
-		for _, s := range bi.Settings {
-			if s.Key == "vcs.revision" {
-				return s.Value[:min(12, len(s.Value))]
-			}
-		}
-	}
-	return version
 }

@@ -1,5 +1,4 @@
-// Package cmdline runs a tree of commands, and gives the mistakes that cobra finds in a command line the exit code of a usage
-// error.
+// Package cmdline has what the command lines of chancery and chancery-sign share: the exit code of a usage error, and the version.
 package cmdline
 
 import (
