@@ -285,6 +285,9 @@ func TestHSMLife(whole *testing.T) {
 
 	t.Step("metrics count it all", func() {
 		m1 := scrape(t, monitor)
+		if m1.total("chancery_build_info", "version", "unknown") != 1 { // tests build without the Makefile and without git
+			t.Error("the metrics do not name the version")
+		}
 		before2, up := m1.total("chancery_hsm_signatures_total", "purpose", "issuer"), m1.total("chancery_hsm_member_state", "state", "up")
 		issue()
 		m2 := scrape(t, monitor)

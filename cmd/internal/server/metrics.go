@@ -197,6 +197,19 @@ func (m jobMetrics) Collect(ch chan<- prometheus.Metric) {
 	}
 }
 
+// buildMetric is the version of the program, so that a dashboard shows which nodes have been upgraded.
+type buildMetric string
+
+var buildInfo = prometheus.NewDesc("chancery_build_info", "Always 1; the label is the version of this node.", []string{"version"}, nil)
+
+// Describe implements prometheus.Collector.
+func (buildMetric) Describe(ch chan<- *prometheus.Desc) { ch <- buildInfo }
+
+// Collect implements prometheus.Collector.
+func (m buildMetric) Collect(ch chan<- prometheus.Metric) {
+	ch <- prometheus.MustNewConstMetric(buildInfo, prometheus.GaugeValue, 1, string(m))
+}
+
 // serveMetrics serves /metrics on a listener of its own until ctx ends. There is no secret in it, and no access control: bind
 // it where only monitoring can reach it.
 func serveMetrics(

@@ -49,7 +49,7 @@ func Serve(ctx context.Context, file string, o Options) error {
 		Issuers: []string{config.RootName, config.IssuingName},
 	}
 	err = s.serve(ctx, l, page, func() {
-		s.log.Info("serving", "acme", cfg.PublicURL+"/acme/directory", "root_sha256", page.RootFingerprint)
+		s.log.Info("serving", "version", s.build, "acme", cfg.PublicURL+"/acme/directory", "root_sha256", page.RootFingerprint)
 		notifyReady()
 	})
 	return errors.Join(err, s.close())
@@ -134,7 +134,7 @@ func (s *server) serve(ctx context.Context, l listeners, page landing.Page, read
 	}
 	if l.metrics != nil {
 		g.Go(func() error {
-			return serveMetrics(back, l.metrics, s.hsm.Stats, s.sweeper.State, s.outbound.jobs.Counts, s.log,
+			return serveMetrics(back, l.metrics, s.hsm.Stats, s.sweeper.State, s.outbound.jobs.Counts, s.log, buildMetric(s.build),
 				copyMetrics{s.outbound.copies.States})
 		})
 	}
