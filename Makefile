@@ -5,6 +5,9 @@ export GOFLAGS ?= -trimpath -tags=sqlite_fts5
 export PATH := /usr/lib/go-1.24/bin:/usr/lib/go-1.23/bin:/usr/local/go/bin:$(PATH)
 
 VERSION := $(shell sh deploy/version.sh)
+ifeq ($(VERSION),)
+$(error these sources have no version)
+endif
 LDFLAGS := -buildid= -X main.version=$(VERSION)
 PKGS    := ./...
 GOLANGCI := bin/golangci-lint-v2.15.0/golangci-lint
@@ -149,11 +152,12 @@ install: deps-run build
 	@sh deploy/install.sh "$(PREFIX)" "$(DESTDIR)"
 
 # The manual's way to a CA for production, in fresh machines with systemd. Needs root.
-test-machine: deb
+test-machine: dist
 	@apt-get install -y -qq --no-install-recommends debootstrap systemd-container lintian >/dev/null
 	lintian --fail-on error bin/chancery.deb
 	test/machine/run.sh bookworm postgres
 	test/machine/run.sh trixie sqlite
+	test/machine/run.sh bookworm sqlite archive
 
 deb dist: export SOURCE_DATE_EPOCH ?= $(shell git log -1 --format=%ct 2>/dev/null || date +%s)
 deb: deps-run build

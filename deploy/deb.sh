@@ -16,6 +16,7 @@ done
 cat >"$root/usr/share/doc/chancery/copyright" <<END
 Format: https://www.debian.org/doc/packaging-manuals/copyright-format/1.0/
 Upstream-Name: Chancery
+Comment: The programs contain code of others, under the licences in third-party.txt.
 
 Files: *
 Copyright: 2026 the Chancery authors
@@ -37,7 +38,7 @@ chancery ($1) unstable; urgency=medium
 
   * Built from the sources of this version; CHANGELOG.md there says what is new.
 
- -- $maintainer  $(date -R -d "@${SOURCE_DATE_EPOCH:-$(date +%s)}")
+ -- $maintainer  $(date -uR -d "@${SOURCE_DATE_EPOCH:-$(date +%s)}")
 END
 echo /etc/chancery/chancery.yaml >"$root/DEBIAN/conffiles"
 cat >"$root/DEBIAN/control" <<END
@@ -55,5 +56,5 @@ Description: private certificate authority with keys in HSMs
  Keys in a cluster of PKCS#11 HSMs, enrolment by ACME and an API, signatures
  for documents and programs, and a tamper-evident ledger of every use of a key.
 END
-(cd "$root" && find usr -type f -exec md5sum {} + >DEBIAN/md5sums)
+(cd "$root" && find usr -type f -exec md5sum {} + | LC_ALL=C sort -k2 >DEBIAN/md5sums)
 dpkg-deb --root-owner-group -Zgzip -z1 --build "$root" "$2" >/dev/null

@@ -4,6 +4,7 @@ set -eu
 version=$1 sbom=$2
 shift 2
 umask 022
+export TZ=UTC LC_ALL=C # zip stores local times
 stage=$(mktemp -d)
 trap 'rm -rf "$stage"' EXIT
 rm -rf dist
@@ -12,6 +13,7 @@ dist=$PWD/dist
 
 # pack NAME makes an archive of the folder NAME in the stage.
 pack() {
+	chmod -R u=rwX,go=rX "$stage/$1"
 	find "$stage/$1" -exec touch -d "@$SOURCE_DATE_EPOCH" {} +
 	case $1 in
 	*_windows-*) (cd "$stage" && find "$1" -type f | sort | zip -qX "$dist/$1.zip" -@) ;;
@@ -19,7 +21,7 @@ pack() {
 	esac
 }
 
-# describe NAME PROGRAM lists the modules in a program, in the CycloneDX format.
+# describe NAME PROGRAM lists the modules in a program, in the CycloneDX format. The tool takes the platform from GOOS and GOARCH.
 describe() { "$sbom" bin -json -std -noserial -notimestamp -version "v$version" -output "dist/$1.cdx.json" "$2"; }
 
 # The server needs cgo, so it is built for this machine only. Its archive is a tree for /usr/local.
@@ -34,18 +36,20 @@ describe "chancery-verify_${version}_$host" bin/chancery-verify
 cp bin/chancery.deb "dist/$(dpkg-deb --show --showformat='${Package}_${Version}_${Architecture}.deb' bin/chancery.deb)"
 
 for platform; do
+	export GOOS="${platform%-*}" GOARCH="${platform#*-}"
 	case $platform in windows-*) ending=.exe ;; *) ending= ;; esac
 	name=chancery-sign_${version}_$platform
 	install -D "bin/chancery-sign-$platform$ending" "$stage/$name/chancery-sign$ending"
 	cp LICENSE "$stage/$name"
+	sh deploy/licences.sh ./cmd/chancery-sign >"$stage/$name/third-party.txt"
 	pack "$name"
 	describe "$name" "bin/chancery-sign-$platform$ending"
 done
 
-if [ -e .git ]; then
+if [ -e .git ] && command -v git >/dev/null; then
 	name=chancery_${version}_source
 	mkdir "$stage/$name"
-	git ls-files -z | tar --null --ignore-failed-read -T - -cf - | tar -C "$stage/$name" -xf -
+	git ls-files -z -co --exclude-standard | tar --null --ignore-failed-read -T - -cf - | tar -C "$stage/$name" -xf -
 	printf '%s\n' "$version" "$(sh deploy/version.sh deb)" >"$stage/$name/VERSION"
 	pack "$name"
 fi

@@ -35,4 +35,6 @@ for file in README.md CHANGELOG.md CONTRIBUTING.md SECURITY.md test/released/REA
 	install -D -m 644 "$file" "$manual/${file#docs/}"
 done
 sed -i 's|](docs/|](|g; s|](\.\./|](|g' "$manual"/*.md
-install -m 644 deploy/chancery.yaml "$root/share/doc/chancery/examples"
+sh deploy/licences.sh ./cmd/chancery ./cmd/chancery-sign ./cmd/chancery-verify >"$manual/third-party.txt"
+install -m 644 deploy/chancery.yaml "$manual/examples"
+install -m 644 deploy/debian/postinst "$manual/examples/prepare.sh"

@@ -43,8 +43,11 @@ jobs:
     if: startsWith(github.ref, 'refs/tags/v')
     needs: [check, test]
     runs-on: ubuntu-24.04
+    container: debian:12 # the server needs a C library as new as the one that it was linked with
     timeout-minutes: 30
     steps:
+      - run: apt-get update && apt-get install -y ca-certificates git make
+      - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
       - uses: actions/checkout@v4
       - uses: actions/setup-go@v5
         with:

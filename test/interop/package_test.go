@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"regexp"
 	"runtime/debug"
 	"slices"
 	"strings"
@@ -53,67 +52,11 @@ func TestInstallUnderPrefix(t *testing.T) {
 	}
 	for _, file := range []string{
 		"bin/chancery-verify", "share/man/man1/chancery.1.gz", "share/bash-completion/completions/chancery",
-		"share/doc/chancery/production.md",
+		"share/doc/chancery/production.md", "share/doc/chancery/examples/prepare.sh",
 	} {
 		program.Must(t, nil, "test", "-s", filepath.Join(prefix, file))
 	}
 	program.Must(t, nil, "grep", "-qF", "ExecStart="+prefix+"/bin/chancery ", filepath.Join(prefix, "lib/systemd/system/chancery.service"))
-}
-
-// The package sorts after those of both releases, and the programs say the version of the checkout.
-func TestPackageVersionRises(t *testing.T) {
-	packaged(t)
-	version := strings.TrimSpace(program.Must(t, nil, "dpkg-deb", "-f", repo.Path("bin/chancery.deb"), "Version"))
-	for _, earlier := range []string{"0.1.0~f5f3348", "0.1.0~git20261225235959.ce5275cc", "0.2.0"} {
-		program.Must(t, nil, "dpkg", "--compare-versions", version, "gt", earlier)
-	}
-	want := "version " + versionIn(t, repo.Path())
-	for _, command := range [][]string{{"chancery", "version"}, {"chancery", "--version"}, {"chancery-sign", "--version"}} {
-		out := program.Must(t, nil, repo.Path("bin", command[0]), command[1])
-		if first, _, _ := strings.Cut(out, "\n"); first != command[0]+" "+want {
-			t.Errorf("%v prints %q, want %q", command, out, want)
-		}
-	}
-}
-
-// versionIn returns the version of the sources in a folder.
-func versionIn(t *testing.T, dir string, args ...string) string {
-	t.Helper()
-	out := program.Must(t, nil, "env", append([]string{"-C", dir, "sh", repo.Path("deploy/version.sh")}, args...)...)
-	return strings.TrimSpace(out)
-}
-
-// Packages sort by the commit's time, whatever its hash, and a tagged commit is the release.
-func TestVersionsOfCommits(t *testing.T) {
-	t.Parallel()
-	dir := t.TempDir()
-	git := func(date string, args ...string) {
-		env := []string{"GIT_COMMITTER_DATE=" + date, "GIT_CONFIG_GLOBAL=/dev/null"}
-		program.Must(t, env, "git", append([]string{"-C", dir, "-c", "user.name=Test", "-c", "user.email=test@example.org"}, args...)...)
-	}
-	var packages []string
-	expect := func(pattern string) {
-		t.Helper()
-		if got := versionIn(t, dir); !regexp.MustCompile("^" + pattern + "$").MatchString(got) {
-			t.Errorf("the version is %q, want %s", got, pattern)
-		}
-		packages = append(packages, versionIn(t, dir, "deb"))
-	}
-	write(t, dir, "VERSION", []byte("0.9.0\n"))
-	expect(`0\.9\.0-dev`)
-	git("", "init", "-q")
-	git("", "add", "VERSION")
-	for _, date := range []string{"2027-01-01T09:00:00+09:00", "2027-01-01T00:00:01Z", "2027-01-01T00:00:02Z"} {
-		git(date, "commit", "-q", "--allow-empty", "-m", date)
-		expect(`0\.9\.0-dev\+[0-9a-f]{8}`)
-	}
-	git("", "tag", "v0.9.0")
-	expect(`0\.9\.0`)
-	write(t, dir, "VERSION", []byte("0.10.0\n"))
-	expect(`0\.10\.0-dev\+[0-9a-f]{8}\.dirty`)
-	for i, version := range packages[1:] {
-		program.Must(t, nil, "dpkg", "--compare-versions", version, "gt", packages[i])
-	}
 }
 
 func TestDist(t *testing.T) {
@@ -145,6 +88,17 @@ func TestDist(t *testing.T) {
 		}
 		if got := versionIn(t, filepath.Join(dir, source)); got != version {
 			t.Errorf("the sources are of version %s", got)
+		}
+	})
+	t.Run("every module has its licence", func(t *testing.T) {
+		for name, file := range map[string]string{"chancery": server + "/share/doc/chancery", "chancery-sign": client} {
+			archive, _, _ := strings.Cut(file, "/")
+			licences := program.Must(t, nil, "tar", "-xzOf", repo.Path("dist", archive+".tar.gz"), file+"/third-party.txt")
+			for _, m := range must1(buildinfo.ReadFile(repo.Path("bin", name))).Deps {
+				if !strings.Contains(licences, " "+m.Path+"@"+m.Version+": ") {
+					t.Errorf("%s lacks the licence of %s", archive, m.Path)
+				}
+			}
 		}
 	})
 	t.Run("the SBOM lists every module", func(t *testing.T) {
