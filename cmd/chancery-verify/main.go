@@ -69,15 +69,6 @@ type list []string
 func (l *list) String() string     { return strings.Join(*l, ",") }
 func (l *list) Set(v string) error { *l = append(*l, v); return nil }
 
-// asksVersion reports whether the arguments are "version", as the other programs take it, and no export has that name.
-func asksVersion(args []string) bool {
-	if len(args) != 1 || args[0] != "version" {
-		return false
-	}
-	_, err := os.Stat("version")
-	return err != nil
-}
-
 func run(args []string, out, errs io.Writer) int {
 	var s settings
 	fl := flag.NewFlagSet("chancery-verify", flag.ContinueOnError)
@@ -97,7 +88,7 @@ func run(args []string, out, errs io.Writer) int {
 		return exitOK
 	case err != nil:
 		return exitError
-	case *showVersion || asksVersion(fl.Args()):
+	case *showVersion:
 		fmt.Fprintln(out, "chancery-verify", version)
 		return exitOK
 	case fl.NArg() == 0:

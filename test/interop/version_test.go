@@ -26,12 +26,15 @@ func TestPackageVersionRises(t *testing.T) {
 		program.Must(t, nil, "dpkg", "--compare-versions", version, "gt", earlier)
 	}
 	own := versionIn(t, repo.Path())
-	for name, want := range map[string]string{"chancery": "version " + own, "chancery-sign": "version " + own, "chancery-verify": own} {
-		for _, arg := range []string{"version", "--version"} {
-			out := program.Must(t, nil, repo.Path("bin", name), arg)
-			if first, _, _ := strings.Cut(out, "\n"); first != name+" "+want {
-				t.Errorf("%s %s prints %q, want %q", name, arg, out, want)
-			}
+	for line, want := range map[string]string{
+		"chancery version": "chancery version", "chancery --version": "chancery version",
+		"chancery-sign version": "chancery-sign version", "chancery-sign --version": "chancery-sign version",
+		"chancery-verify --version": "chancery-verify",
+	} {
+		name, arg, _ := strings.Cut(line, " ")
+		out := program.Must(t, nil, repo.Path("bin", name), arg)
+		if first, _, _ := strings.Cut(out, "\n"); first != want+" "+own {
+			t.Errorf("%s prints %q, want the version %s", line, out, own)
 		}
 	}
 }
