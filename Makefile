@@ -5,10 +5,7 @@ export GOFLAGS ?= -trimpath -tags=sqlite_fts5
 export PATH := /usr/lib/go-1.24/bin:/usr/lib/go-1.23/bin:/usr/local/go/bin:$(PATH)
 
 VERSION := $(shell sh deploy/version.sh)
-ifeq ($(VERSION),)
-$(error these sources have no version)
-endif
-LDFLAGS := -buildid= -X main.version=$(VERSION)
+LDFLAGS = -buildid= -X main.version=$(or $(VERSION),$(error these sources have no version))
 PKGS    := ./...
 GOLANGCI := bin/golangci-lint-v2.15.0/golangci-lint
 STEPCA := github.com/smallstep/certificates/cmd/step-ca@v0.30.2
