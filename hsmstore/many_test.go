@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"syscall"
 	"testing"
 	"time"
 
@@ -92,6 +93,12 @@ func (c *cluster) calls() map[string]uint64 {
 	return out
 }
 
+// isEven reports whether every member has its share of the calls, within a quarter.
+func isEven(calls []uint64, total uint64) bool {
+	mean := float64(total) / float64(len(calls))
+	return float64(slices.Min(calls)) >= 0.75*mean && float64(slices.Max(calls)) <= 1.25*mean
+}
+
 func TestManyMembers(t *testing.T) {
 	f, change := copyMany(t, manyMembers)
 	began := time.Now()
@@ -110,7 +117,8 @@ func TestManyMembers(t *testing.T) {
 	var calls []uint64
 	var total uint64
 	var rate float64
-	for total < 500*manyMembers && !t.Failed() { // with few signatures, evenness is a matter of chance
+	// With few signatures evenness is a matter of chance, and of the scheduler. More of them even that out, but not a bias.
+	for !t.Failed() && (total < 500*manyMembers || !isEven(calls, total) && total < 2500*manyMembers) {
 		rate, calls, total = f.rawLoad(t, 8*manyMembers, 2*time.Second), nil, 0
 		for m, n := range f.calls() {
 			calls = append(calls, n-before[m])
@@ -119,19 +127,28 @@ func TestManyMembers(t *testing.T) {
 	}
 	mean := float64(total) / manyMembers
 	t.Logf("%.0f signatures/s; calls per member %d to %d, mean %.0f", rate, slices.Min(calls), slices.Max(calls), mean)
-	const apart = 0.25 // beside other tests the scheduler adds its own unevenness
-	if float64(slices.Min(calls)) < (1-apart)*mean || float64(slices.Max(calls)) > (1+apart)*mean {
+	if !isEven(calls, total) {
 		t.Errorf("the load is not even: %v", calls)
 	}
 
 	l := f.loading(t, 4*manyMembers)
 	l.more(t, 200)
+	// Half of the members are lost at once. A call has three attempts, and kills one after another could follow it from member to
+	// member on a busy machine. So all of them fall silent first.
 	starts := map[string]uint64{}
+	var lost []*os.Process
 	for i, m := range f.Members {
 		if i%2 == 0 {
 			starts[m.Name] = f.status(m.Name).Starts
-			must(f.Store.WorkerProcess(m.Name).Kill())
+			lost = append(lost, f.Store.WorkerProcess(m.Name))
 		}
+	}
+	for _, worker := range lost {
+		must(worker.Signal(syscall.SIGSTOP))
+	}
+	l.more(t, l.done.Load()+200)
+	for _, worker := range lost {
+		must(worker.Kill())
 	}
 	l.more(t, l.done.Load()+200)
 	for m, n := range starts {
