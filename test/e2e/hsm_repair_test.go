@@ -37,8 +37,15 @@ func TestHSMRepair(t *testing.T) {
 	if out, err := remove.CombinedOutput(); err != nil {
 		t.Fatalf("%v\n%s", err, out)
 	}
-	if out := cli.Run(7, "hsm", "verify"); !strings.Contains(out, "document on beta") || !strings.Contains(out, "repair") {
-		t.Errorf("verify:\n%s", out)
+	// The server's own proof of the key may meet the stale handle first, and then the worker starts again.
+	var report string
+	var code int
+	await.Until(t, "beta is up and can be checked", func() bool {
+		report, code = program.RunInTurn(t, program.Chancery, "hsm", "verify", "--dir", s.Dir)
+		return code != 6
+	})
+	if code != 7 || !strings.Contains(report, "document on beta") || !strings.Contains(report, "repair") {
+		t.Fatalf("verify exits %d, want 7:\n%s", code, report)
 	}
 	doc := filepath.Join(t.TempDir(), "contract.txt")
 	if err := os.WriteFile(doc, []byte("a contract"), 0o600); err != nil {
