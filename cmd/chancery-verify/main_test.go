@@ -64,6 +64,7 @@ func TestUsage(t *testing.T) {
 		{[]string{"--nothing"}, exitError, "usage:"},
 		{[]string{"--help"}, exitOK, "usage:"},
 		{[]string{"--version"}, exitOK, "chancery-verify"},
+		{[]string{"version"}, exitError, "no such file"}, // a folder like any other: exit 0 would say that its ledger is sound
 		{[]string{filepath.Join(dir, "none")}, exitError, "no such file"},
 		{[]string{file}, exitError, "neither the folder of an export nor a proof bundle"},
 		{[]string{"--json", file}, exitError, `"ok":false`},
