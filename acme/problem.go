@@ -144,7 +144,7 @@ func problemFor(err error) (p *Problem, internal bool) {
 func unavailable(err error) bool {
 	for _, target := range []error{
 		audit.ErrUnavailable, audit.ErrSchema, audit.ErrBusy, hsmstore.ErrUnavailable, hsmstore.ErrBusy, hsmstore.ErrClosed,
-		hsmstore.ErrNoKey, context.DeadlineExceeded, context.Canceled,
+		audit.ErrIntentClosed, hsmstore.ErrNoKey, context.DeadlineExceeded, context.Canceled,
 	} {
 		if errors.Is(err, target) {
 			return true

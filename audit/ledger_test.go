@@ -346,7 +346,7 @@ func TestIntentIsClosedOnce(t *testing.T) {
 			}
 			if err == nil {
 				won.Add(1)
-			} else if !errors.Is(err, audit.ErrConflict) {
+			} else if !errors.Is(err, audit.ErrIntentClosed) {
 				t.Error(err)
 			}
 		})

@@ -3,6 +3,7 @@ package audit
 import (
 	"context"
 	"errors"
+	"fmt"
 
 	"golang.org/x/mod/sumdb/tlog"
 )
@@ -15,6 +16,9 @@ var (
 	ErrBusy = errors.New("ledger queue is full")
 	// ErrConflict means that a projection found a state other than the one it expects.
 	ErrConflict = errors.New("state changed concurrently")
+	// ErrIntentClosed is the [ErrConflict] of an entry that closes an intent a second time. Other nodes close the intents of one
+	// that seems dead, so it is not the requester's fault; try again.
+	ErrIntentClosed = fmt.Errorf("%w: the intent is not open", ErrConflict)
 	// ErrExists means that a projection would create something that already exists.
 	ErrExists = errors.New("already exists")
 	// ErrNotFound means that there is no such row, leaf or tile.
@@ -102,7 +106,7 @@ type Tx interface {
 	// Apply carries out a projection. at is the leaf that it belongs to, or nil.
 	Apply(p Projection, at *StoredLeaf) error
 	// Append stores leaves, keeps the list of open intents and refuses to close
-	// an intent twice (ErrConflict).
+	// an intent twice (ErrIntentClosed).
 	Append(leaf StoredLeaf) error
 	PutTiles([]Tile) error
 	SetHead(Head) error

@@ -175,7 +175,7 @@ func (t *tx) Append(l audit.StoredLeaf) error {
 			return err
 		}
 		if n != 1 {
-			return fmt.Errorf("%w: intent %d is not open", audit.ErrConflict, l.Closes)
+			return fmt.Errorf("closing intent %d: %w", l.Closes, audit.ErrIntentClosed)
 		}
 		closes = int64(l.Closes)
 	}

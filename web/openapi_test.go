@@ -173,6 +173,7 @@ func TestAnswersMatchOpenAPI(t *testing.T) {
 		{"issue other profile", Call{Method: post, Path: certs, Body: strings.Replace(ok, "tls-server", "root", 1)}, nil,
 			400, "bad-profile"},
 		{"issue without HSM", Call{Method: post, Path: certs, Body: ok}, hsmstore.ErrUnavailable, 503, "unavailable"},
+		{"issue on a node that stalled", Call{Method: post, Path: certs, Body: ok}, audit.ErrIntentClosed, 503, "unavailable"},
 		{"issue without ledger", Call{Method: post, Path: certs, Body: ok}, audit.ErrBusy, 503, "busy"},
 		{"issue with a defect", Call{Method: post, Path: certs, Body: ok}, errors.New("pq: password secret"), 500, "internal"},
 		{"list", Call{Path: certs}, nil, 200, ""},

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"net"
 	"slices"
+	"strings"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -108,7 +109,10 @@ var Statuses = []Status{Unreachable, Revoked, Expired, NotYetValid, WrongName, O
 func (s Status) Broken() bool { return s != Outdated && s != Expiring && s != Good }
 
 // Record is what the CA knows of a certificate, compared byte for byte.
-type Record struct{ Ours, Revoked, Renewed bool }
+type Record struct {
+	Ours, Revoked, Renewed bool
+	Requester              string
+}
 
 // Finding is a result with what it means.
 type Finding struct {
@@ -146,7 +150,7 @@ func (f Finding) status(now time.Time) Status {
 		return NotYetValid
 	case x.VerifyHostname(f.ServerName()) != nil:
 		return WrongName
-	case f.Renewed:
+	case f.Renewed && !strings.HasPrefix(f.Requester, "server:"): // each node has its own under the same name, and renews it itself
 		return Outdated
 	case (&ca.Certificate{NotBefore: x.NotBefore, NotAfter: x.NotAfter}).Is(certsearch.Expiring, now):
 		return Expiring

@@ -23,6 +23,9 @@ func TestParse(t *testing.T) {
 	if got := fmt.Sprint(list); err != nil || got != "[www.example.test:443 [fd00::1]:8443 shop.test]" {
 		t.Errorf("%s, %v", got, err)
 	}
+	if list, err := endpoint.Parse([]byte("# saved on a Mac\ra.test:443\rb.test:443\r")); err != nil || len(list) != 2 {
+		t.Errorf("lines that end in CR: %v, %v", list, err)
+	}
 	for _, bad := range []string{
 		"a.test", "a.test:0", "a.test:1-9", ":443", "10.0.0.0/8:443", "*.test:443", "https://a.test", "a.test:1 b c",
 	} {
@@ -73,7 +76,7 @@ func TestCheck(t *testing.T) {
 		now    time.Time
 		record endpoint.Record
 	}{
-		endpoint.Good:        {result: got[0], now: during},
+		endpoint.Good:        {got[0], during, endpoint.Record{Renewed: true, Requester: "server:node-1"}},
 		endpoint.Unreachable: {result: got[1], now: during},
 		endpoint.WrongName:   {result: misnamed, now: during},
 		endpoint.Expired:     {result: got[0], now: x.NotAfter.Add(time.Hour)},

@@ -4,8 +4,10 @@
 package endpoint
 
 import (
+	"bytes"
 	"cmp"
 	"fmt"
+	"io"
 	"net"
 	"net/netip"
 	"slices"
@@ -39,8 +41,12 @@ const MaxListed = 1000
 // Parse reads a list: HOST:PORT on each line, optionally followed by a server name. # begins a comment. Repeated lines count
 // once.
 func Parse(text []byte) (out []Endpoint, err error) {
+	text, err = io.ReadAll(textfile.Lines(bytes.NewReader(text)))
+	if err != nil {
+		return nil, err
+	}
 	number := 0
-	for line := range strings.Lines(string(textfile.Text(text))) {
+	for line := range strings.Lines(string(text)) {
 		number++
 		line, _, _ = strings.Cut(line, "#")
 		words := strings.Fields(line)

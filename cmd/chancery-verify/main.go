@@ -95,6 +95,10 @@ func run(args []string, out, errs io.Writer) int {
 		fl.Usage()
 		return exitError
 	}
+	if name := emptyFlag(fl); name != "" {
+		fmt.Fprintf(errs, "chancery-verify: --%s is empty, so it would check nothing; give it a value, or leave it out\n", name)
+		return exitError
+	}
 	s.folder, s.files = fl.Arg(0), fl.Args()[1:]
 	if st, err := os.Stat(s.folder); err == nil && st.Mode().IsRegular() {
 		return s.proof(out, errs)
@@ -129,6 +133,16 @@ func run(args []string, out, errs io.Writer) int {
 	}
 	show(out, report)
 	return code
+}
+
+// emptyFlag names a flag that was given without a value, as by a script whose variable is not set.
+func emptyFlag(fl *flag.FlagSet) (name string) {
+	fl.Visit(func(f *flag.Flag) {
+		if f.Value.String() == "" {
+			name = f.Name
+		}
+	})
+	return name
 }
 
 // proof verifies a proof bundle and returns the exit code.

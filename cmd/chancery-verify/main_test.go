@@ -72,6 +72,8 @@ func TestUsage(t *testing.T) {
 		{[]string{dir}, exitError, "export.json"},
 		{[]string{"--json", dir}, exitError, `"ok":false`},
 		{[]string{dir, file}, exitError, "neither PEM nor DER"},
+		{[]string{"--ledger", "", dir}, exitError, "--ledger is empty"},
+		{[]string{dir, "--ledger", "00"}, exitError, "--ledger: no such file"},
 		{[]string{"--state", file, dir}, exitError, "state file"},
 		{[]string{"--trusted-checkpoint", filepath.Join(dir, "none"), dir}, exitError, "no such file"},
 	} {

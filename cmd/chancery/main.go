@@ -3,11 +3,9 @@
 package main
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"os"
-	"os/signal"
 	"strings"
 	"syscall"
 
@@ -31,7 +29,7 @@ func main() {
 	// PINs pass through this process on their way to the workers: keep them out of core dumps.
 	_ = syscall.Setrlimit(syscall.RLIMIT_CORE, &syscall.Rlimit{}) // may only be lowered, which never fails
 	_ = unix.Prctl(unix.PR_SET_DUMPABLE, 0, 0, 0, 0)              // nor can another process of this user read them
-	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGINT, syscall.SIGTERM)
+	ctx, stop := cmdline.Context()
 	defer stop()
 	if err := cmdline.Execute(ctx, root(), os.Args[1:]); err != nil {
 		fmt.Fprintln(os.Stderr, "chancery: "+strings.ReplaceAll(err.Error(), "\n", "; "))

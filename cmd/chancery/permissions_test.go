@@ -79,7 +79,7 @@ var arguments = map[string]string{
 	"officer change": "--file ROSTER", "officer invite": "dan --role signer", "officer quorum": "--approvals 3",
 	"officer remove": "cyd", "officer roles": "cyd --role signer", "officer withdraw": "4f2a9c07d1e35b68", "sign": "PUB",
 	"policy explain": "k",
-	"seal":           "PUB --key k --out -", "open": "testdata/empty.sealed --out -", "reseal": "PUB --to k",
+	"seal":           "PUB --key k --out -", "open": "testdata/empty.sealed --out -", "reseal": "testdata/empty.sealed --to k",
 	"kms-plugin":   "--key k --dry-run",
 	"sealing show": "k", "sealing rotate": "k", "sealing pending": "k", "sealing trace": strings.Repeat("ab", 16),
 	"ceremony plan": "CEREMONY", "ceremony run": "CEREMONY --transcript OUT", "apply": "-f POLICIES",

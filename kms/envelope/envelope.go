@@ -5,6 +5,7 @@ package envelope
 
 import (
 	"bufio"
+	"bytes"
 	"crypto/cipher"
 	"encoding/binary"
 	"encoding/json/v2"
@@ -32,13 +33,49 @@ type Header struct {
 	Context map[string]string `json:"context,omitempty"`
 }
 
-// Seal writes the header and the encrypted content.
-func Seal(to io.Writer, from io.Reader, h Header, dataKey []byte) error {
+func (h Header) write(to io.Writer) error {
 	text, err := json.Marshal(h, json.Deterministic(true))
 	if err != nil {
 		return err
 	}
-	if _, err := fmt.Fprintf(to, "%s%s\n", firstLine, text); err != nil {
+	_, err = fmt.Fprintf(to, "%s%s\n", firstLine, text)
+	return err
+}
+
+func readHeader(in *bufio.Reader) (Header, error) {
+	line, err := readLine(in, ErrFormat)
+	if err != nil {
+		return Header{}, err
+	}
+	if string(line) != firstLine {
+		return Header{}, ErrFormat
+	}
+	line, err = readLine(in, ErrDamaged)
+	if err != nil {
+		return Header{}, err
+	}
+	var h Header
+	if err := json.Unmarshal(line, &h); err != nil {
+		return Header{}, ErrDamaged
+	}
+	return h, nil
+}
+
+// readLine returns the error noLine for a line that has no end. An error of the reader says nothing about the file.
+func readLine(in *bufio.Reader, noLine error) ([]byte, error) {
+	line, err := in.ReadSlice('\n')
+	if errors.Is(err, io.EOF) || errors.Is(err, bufio.ErrBufferFull) {
+		return nil, noLine
+	}
+	return line, err
+}
+
+// Begins reports whether data is the start of a sealed file.
+func Begins(data []byte) bool { return bytes.HasPrefix(data, []byte(firstLine)) }
+
+// Seal writes the header and the encrypted content.
+func Seal(to io.Writer, from io.Reader, h Header, dataKey []byte) error {
+	if err := h.write(to); err != nil {
 		return err
 	}
 	return eachChunk(to, from, dataKey, chunkSize, func(gcm cipher.AEAD, iv, chunk []byte) ([]byte, error) {
@@ -46,23 +83,29 @@ func Seal(to io.Writer, from io.Reader, h Header, dataKey []byte) error {
 	})
 }
 
+// Reseal copies a sealed file with a new ciphertext of its data key. The content is neither decrypted nor checked.
+func Reseal(to io.Writer, from io.Reader, reseal func(Header) (key []byte, err error)) error {
+	in := bufio.NewReaderSize(from, chunkSize)
+	h, err := readHeader(in)
+	if err != nil {
+		return err
+	}
+	if h.Key, err = reseal(h); err != nil {
+		return err
+	}
+	if err := h.write(to); err != nil {
+		return err
+	}
+	_, err = io.Copy(to, in)
+	return err
+}
+
 // Open writes the content of a sealed file. What it wrote before an error is authentic, but not all.
 func Open(to io.Writer, from io.Reader, unseal func(Header) (dataKey []byte, err error)) error {
 	in := bufio.NewReaderSize(from, chunkSize)
-	line, err := in.ReadSlice('\n')
+	h, err := readHeader(in)
 	if err != nil {
-		return ErrFormat
-	}
-	if string(line) != firstLine {
-		return ErrFormat
-	}
-	line, err = in.ReadSlice('\n')
-	if err != nil {
-		return ErrDamaged
-	}
-	var h Header
-	if err := json.Unmarshal(line, &h); err != nil {
-		return ErrDamaged
+		return err
 	}
 	dataKey, err := unseal(h)
 	if err != nil {

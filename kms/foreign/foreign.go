@@ -33,6 +33,12 @@ type Service interface {
 	Decrypt(ctx context.Context, ciphertext string, b blob.Binding) ([]byte, error)
 }
 
+// The variables that hold the addresses.
+const (
+	AWSAddress   = "AWS_ENDPOINT_URL_KMS"
+	VaultAddress = "VAULT_ADDR"
+)
+
 type endpoint struct {
 	base   string
 	client *http.Client
@@ -96,7 +102,7 @@ type awsKey struct {
 
 // AWS returns a key of AWS KMS. For decryption key may be "".
 func AWS(key string) (Service, error) {
-	e, err := newEndpoint("AWS_ENDPOINT_URL_KMS", "AWS_CA_BUNDLE", "AWS_REGION", "AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY")
+	e, err := newEndpoint(AWSAddress, "AWS_CA_BUNDLE", "AWS_REGION", "AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY")
 	if err != nil {
 		return nil, err
 	}
@@ -144,7 +150,7 @@ type vaultKey struct {
 
 // Vault returns a transit key, named as KEY or MOUNT/KEY.
 func Vault(key string) (Service, error) {
-	e, err := newEndpoint("VAULT_ADDR", "VAULT_CACERT", "VAULT_TOKEN")
+	e, err := newEndpoint(VaultAddress, "VAULT_CACERT", "VAULT_TOKEN")
 	if err != nil {
 		return nil, err
 	}

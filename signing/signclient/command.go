@@ -23,6 +23,9 @@ type options struct {
 	at                             time.Time // the signing time written into the file
 }
 
+// stdout is the value of --out for standard output.
+const stdout = "-"
+
 // SignCommand is `sign FILE`. defaultKey is used without --key; "": it must be given.
 func SignCommand(s Server, defaultKey string) *cobra.Command {
 	var w options
@@ -47,6 +50,9 @@ func SignCommand(s Server, defaultKey string) *cobra.Command {
 			}
 			if w.key == "" {
 				return usage("--key is needed: the name of the signing key")
+			}
+			if w.out == stdout && w.asJSON {
+				return usage("--out - and --json both write to standard output; give --out a file")
 			}
 			w.path, w.at = args[0], time.Now().UTC().Truncate(time.Second)
 			var err error
@@ -77,7 +83,7 @@ func SignCommand(s Server, defaultKey string) *cobra.Command {
 	f.StringVar(&level, "level", "",
 		"PAdES level of a PDF signature: B-B, B-T, B-LT (adds long-term validation data) or B-LTA (also time-stamps that data)")
 	f.BoolVar(&w.detached, "detached", false, "leave FILE unchanged and write a detached signature")
-	f.StringVar(&w.out, "out", "", "file to write; for the default see above")
+	f.StringVar(&w.out, "out", "", "file to write, or - for standard output; for the default see above")
 	f.StringToStringVar(&w.fields, "field", nil,
 		"`name=value` option of the format, e.g. reason=Approved for pdf; may be given more than once")
 	f.BoolVar(&w.wait, "wait-approval", false, "wait until the officers have decided")

@@ -17,6 +17,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"chancery/internal/exit"
+	"chancery/internal/interrupt"
 	"chancery/signing/artefact"
 	"chancery/signing/artefact/formats"
 	"chancery/signing/signapi"
@@ -68,7 +69,7 @@ func run(c *cobra.Command, s Server, w options) error {
 		Fields:   w.fields,
 	}
 	done := showProgress(c, "hashing "+filepath.Base(w.path))
-	prepared, err := format.Prepare(f, o)
+	prepared, err := interrupt.Call(ctx, func() (artefact.Prepared, error) { return format.Prepare(f, o) })
 	done()
 	if errors.Is(err, artefact.ErrMalformed) && w.format == "auto" && formats.ImpliesEmbedded(w.path) {
 		return fmt.Errorf("%s: %w; to sign it as it is, with a detached signature, use --detached", w.path, err)
@@ -109,7 +110,7 @@ func run(c *cobra.Command, s Server, w options) error {
 		return err
 	}
 	done = showProgress(c, "writing "+filepath.Base(w.path))
-	out, err := t.write(ctx, w)
+	out, err := t.write(ctx, w, c.OutOrStdout())
 	done()
 	if err != nil {
 		return err
@@ -118,7 +119,11 @@ func run(c *cobra.Command, s Server, w options) error {
 	if w.asJSON {
 		return printJSON(c, r)
 	}
-	_, err = fmt.Fprintf(c.OutOrStdout(), "%s (%s), ledger entry %d, proof: %s\n", out, r.Format, r.Entry, visible(r.ProofURL))
+	report := c.OutOrStdout()
+	if w.out == stdout {
+		report = c.ErrOrStderr()
+	}
+	_, err = fmt.Fprintf(report, "%s (%s), ledger entry %d, proof: %s\n", out, r.Format, r.Entry, visible(r.ProofURL))
 	return err
 }
 
@@ -179,6 +184,9 @@ func checkOutputName(p artefact.Prepared, format artefact.Format, w options) err
 	}
 	chosen := w.detached || w.format != "auto"
 	alike := strings.EqualFold(filepath.Ext(w.out), filepath.Ext(w.path))
+	if w.out == stdout { // its reader expects what the name of the file suggests
+		alike = formats.ImpliesEmbedded(w.path)
+	}
 	if !formats.ImpliesEmbedded(w.out) && (chosen || !alike) {
 		return nil
 	}

@@ -193,3 +193,29 @@ func TestInstallers(t *testing.T) {
 		}
 	}
 }
+
+func TestSignToStandardOutput(t *testing.T) {
+	own := softsigner.New(t, "P-256")
+	t.Chdir(t.TempDir())
+	if err := os.WriteFile("notes", []byte("notes"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	c := signclient.SignCommand(&server{t: t, signs: own, shown: own}, "release")
+	var piped bytes.Buffer
+	c.SetOut(&piped)
+	c.SetErr(io.Discard)
+	c.SetArgs([]string{"notes", "--out", "-"})
+	if err := c.ExecuteContext(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	if left, err := os.ReadDir("."); err != nil || len(left) != 1 {
+		t.Errorf("the folder holds %v, %v", left, err)
+	}
+	if err := os.WriteFile("notes.p7s", piped.Bytes(), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	root := own.RootFile(t)
+	if code, said := command(t, signclient.VerifyCommand(func() string { return root }), "notes", "--offline"); code != 0 {
+		t.Errorf("what was piped is not the signature: %s", said)
+	}
+}

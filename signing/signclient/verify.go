@@ -13,6 +13,7 @@ import (
 
 	"chancery/internal/certfile"
 	"chancery/internal/exit"
+	"chancery/internal/interrupt"
 	"chancery/signing/artefact"
 	"chancery/signing/artefact/trust"
 )
@@ -68,8 +69,11 @@ func (v *verifyOptions) run(c *cobra.Command) error {
 	}
 	defer f.Close()
 	done := showProgress(c, "reading "+v.path)
-	r, err := v.examine(f, anchors)
+	r, err := interrupt.Call(c.Context(), func() (*trust.Report, error) { return v.examine(f, anchors) })
 	done()
+	if err := interrupt.Err(c.Context()); err != nil { // this says nothing about the signature
+		return err
+	}
 	if err != nil {
 		return exit.Errorf(exit.Verify, "%s: %w", v.path, err)
 	}

@@ -7,11 +7,13 @@ import (
 	"crypto"
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"path/filepath"
 	"slices"
 
 	"chancery/internal/exit"
+	"chancery/internal/interrupt"
 	"chancery/internal/safefile"
 	"chancery/signing/artefact"
 	"chancery/signing/artefact/cms"
@@ -33,7 +35,7 @@ type target struct {
 }
 
 // write puts the signed file, or the signature beside it, into place: complete and verified, or not at all.
-func (t *target) write(ctx context.Context, w options) (out string, err error) {
+func (t *target) write(ctx context.Context, w options, standardOutput io.Writer) (out string, err error) {
 	ending, alone := t.prepared.Detached()
 	mode := os.FileMode(0o644)
 	switch out = w.out; {
@@ -50,9 +52,13 @@ func (t *target) write(ctx context.Context, w options) (out string, err error) {
 	if info, err := t.source.Stat(); err == nil && !alone {
 		mode = info.Mode().Perm()
 	}
+	beside := out
+	if out == stdout { // it gets only what has been read back and verified
+		beside = filepath.Join(os.TempDir(), "chancery-sign")
+	}
 	open := []*os.File{t.source}
 	scratch := func() (*os.File, error) {
-		f, err := safefile.Temp(out)
+		f, err := safefile.Temp(beside)
 		if err == nil {
 			open = append(open, f)
 		}
@@ -67,7 +73,7 @@ func (t *target) write(ctx context.Context, w options) (out string, err error) {
 	if err != nil {
 		return "", fmt.Errorf("writing the signature: %w", err)
 	}
-	b := bufio.NewWriterSize(f, 1<<20)
+	b := bufio.NewWriterSize(interrupt.Writer(ctx, f), 1<<20)
 	err = t.prepared.Embed(b, t.signature)
 	if err == nil {
 		err = errors.Join(b.Flush(), t.verifyWritten(f, alone))
@@ -85,6 +91,10 @@ func (t *target) write(ctx context.Context, w options) (out string, err error) {
 	}
 	if err != nil {
 		return "", fmt.Errorf("writing %s: %w", out, err)
+	}
+	if out == stdout {
+		_, err := io.Copy(interrupt.Writer(ctx, standardOutput), io.NewSectionReader(f, 0, 1<<62))
+		return out, err
 	}
 	return out, safefile.Commit(f, out, mode)
 }

@@ -209,7 +209,7 @@ func TestAdoptCA(whole *testing.T) {
 		if err := json.Unmarshal([]byte(cli.Run(0, append(key, "--dry-run")...)), &report); err != nil {
 			t.Fatal(err)
 		}
-		cli.Approve(nil, append(key, "--accept", strings.Join(report.Weak, ","))...)
+		cli.Approve(nil, append(key, "--accept", strings.Join(report.Weak, ","), "--reason", "ticket 4711")...)
 	})
 
 	t.Step("a shadow run compares the profile with the old certificates", func() {
@@ -251,7 +251,7 @@ func TestAdoptCA(whole *testing.T) {
 		adopt := []string{
 			"ca", "adopt", "corp", "--cert", old.in("ca.pem"), "--crl", old.in("crl.pem"), "--crl-url", "http://old.example/pki/corp.crl",
 		}
-		cli.Approve(nil, adopt...)
+		cli.Approve(nil, append(adopt, "--reason", "ticket 4711")...)
 		cli.Run(2, "ca", "adopt", "corp", "--cert", old.in("ca.pem")) // without its CRL
 		await.Until(t, "the adopted issuer has a CRL", func() bool {
 			resp, err := http.Get("http://" + s.HTTP + "/crl/corp.crl")
@@ -329,7 +329,8 @@ func TestAdoptCA(whole *testing.T) {
 		if out := cli.Run(1, "ca", "import", "inner", "--cert", root.in("inner.pem")); !strings.Contains(out, "does not end with a root") {
 			t.Errorf("without its chain: %s", out)
 		}
-		cli.Approve(nil, "ca", "import", "inner", "--cert", root.in("inner.pem"), "--chain", root.in("ca.pem"))
+		cli.Approve(nil, "ca", "import", "inner", "--reason", "ticket 4711",
+			"--cert", root.in("inner.pem"), "--chain", root.in("ca.pem"))
 		if _, err := s.API(s.Client(), s.Token(),
 			"POST", "/api/v1/certificates", map[string]string{"csr": csr, "profile": "tls-server", "issuer": "inner"}, &fresh); err != nil {
 			t.Fatal(err)
@@ -347,7 +348,8 @@ func TestAdoptCA(whole *testing.T) {
 		newRoot = newOldCA(t, "Next Root")
 		cli.Run(0, "ca", "csr", "inner", "--out", newRoot.in("inner.csr"))
 		newRoot.ca("-in", newRoot.in("inner.csr"), "-extensions", "below", "-notext", "-out", newRoot.in("inner.pem"))
-		cli.Approve(nil, "ca", "import", "inner", "--cert", newRoot.in("inner.pem"), "--chain", newRoot.in("ca.pem"))
+		cli.Approve(nil, "ca", "import", "inner", "--reason", "ticket 4711",
+			"--cert", newRoot.in("inner.pem"), "--chain", newRoot.in("ca.pem"))
 		if out := cli.Run(1, "ca", "import", "inner", "--cert", newRoot.in("inner.pem"),
 			"--chain", newRoot.in("ca.pem")); !strings.Contains(out, "already has it") {
 			t.Errorf("the same certificate again: %s", out)

@@ -129,7 +129,7 @@ func TestHSMLife(whole *testing.T) {
 			t.Fatalf("dry run: %+v %v", report, err)
 		}
 		cli.Run(1, adopt...) // its weaknesses are not accepted
-		cli.Approve(nil, append(adopt, "--accept", strings.Join(report.Weak, ","))...)
+		cli.Approve(nil, append(adopt, "--accept", strings.Join(report.Weak, ","), "--reason", "ticket 4711")...)
 		doc = filepath.Join(t.TempDir(), "contract.txt")
 		if err := os.WriteFile(doc, []byte("a contract"), 0o600); err != nil {
 			t.Fatal(err)
@@ -185,7 +185,8 @@ func TestHSMLife(whole *testing.T) {
 		if out := importing("from-outside", "RSA-OAEP"); !strings.Contains(out, "bytes") {
 			t.Errorf("import by the wrong mechanism:\n%s", out)
 		}
-		cli.Approve(nil, "key", "import", "from-outside", "--session", id, "--blob", in("blob"), "--public-key", in("public.pem"))
+		cli.Approve(nil, "key", "import", "from-outside", "--reason", "ticket 4711",
+			"--session", id, "--blob", in("blob"), "--public-key", in("public.pem"))
 		cli.Run(0, "sign", doc, "--key", "from-outside", "--out", doc+".4")
 	})
 

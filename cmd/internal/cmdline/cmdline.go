@@ -1,29 +1,77 @@
-// Package cmdline has what the command lines of chancery and chancery-sign share: the exit code of a usage error, and the version.
+// Package cmdline has what the command lines of chancery and chancery-sign share: usage errors, signals, and the version.
 package cmdline
 
 import (
+	"cmp"
 	"context"
+	"fmt"
+	"os"
+	"os/signal"
+	"strings"
+	"syscall"
 
 	"github.com/spf13/cobra"
 
 	"chancery/internal/exit"
 )
 
-// Execute runs the command that args name. The error for an unknown command carries [exit.Usage].
+// Context returns one that ends when the process is told to stop, or loses its terminal.
+func Context() (context.Context, context.CancelFunc) {
+	signals := []os.Signal{os.Interrupt, syscall.SIGTERM}
+	if !signal.Ignored(syscall.SIGHUP) { // catching it would undo nohup
+		signals = append(signals, syscall.SIGHUP)
+	}
+	return signal.NotifyContext(context.Background(), signals...)
+}
+
+// Execute runs the command that args name. The errors for an unknown command and for wrong arguments carry [exit.Usage].
 func Execute(ctx context.Context, root *cobra.Command, args []string) error {
+	if err := refuseUnknownCommand(root, args); err != nil {
+		return err
+	}
 	root.SetArgs(args)
 	ran, err := root.ExecuteContextC(ctx)
-	if err == nil {
-		return nil
-	}
 	// The errors of cobra have no types, so its checks are repeated to learn whether they failed.
-	if _, _, unknown := root.Find(args); unknown != nil || hasSurplusArgs(ran) {
+	if err != nil && cmp.Or(ran.ValidateArgs(ran.Flags().Args()), ran.ValidateFlagGroups()) != nil {
 		return exit.With(exit.Usage, err)
 	}
 	return err
 }
 
-// hasSurplusArgs reports whether c refuses its arguments and would accept none. To cobra they are an unknown subcommand.
-func hasSurplusArgs(c *cobra.Command) bool {
-	return c.ValidateArgs(c.Flags().Args()) != nil && c.ValidateArgs(nil) == nil
+// refuseUnknownCommand fails for a word that is not a command of its group. Cobra would print the group's help, and succeed.
+func refuseUnknownCommand(root *cobra.Command, args []string) error {
+	if len(args) > 0 && strings.HasPrefix(args[0], cobra.ShellCompRequestCmd) { // cobra adds that command later
+		return nil
+	}
+	root.InitDefaultHelpCmd()
+	root.InitDefaultCompletionCmd(args...)
+	group, rest, _ := root.Find(args) // its error is for the same fault, at the top level only
+	if group.Name() == "help" {
+		group, rest, _ = root.Find(rest)
+	}
+	if !group.HasSubCommands() {
+		return nil
+	}
+	word, found := firstWord(group, rest)
+	if !found {
+		return nil
+	}
+	hint := ""
+	group.SuggestionsMinimumDistance = 2
+	if near := group.SuggestionsFor(word); len(near) > 0 && word != "" {
+		hint = fmt.Sprintf(" (did you mean %s?)", strings.Join(near, " or "))
+	}
+	return exit.Errorf(exit.Usage, "unknown command %q%s; see %s --help", word, hint, group.CommandPath())
+}
+
+// firstWord returns the first argument that is neither a flag nor its value.
+func firstWord(group *cobra.Command, args []string) (word string, found bool) {
+	group.InitDefaultHelpFlag()
+	group.InitDefaultVersionFlag()
+	group.FParseErrWhitelist.UnknownFlags = true // they belong to the command that was meant
+	defer func() { group.FParseErrWhitelist.UnknownFlags = false }()
+	if err := group.ParseFlags(args); err != nil || group.Flags().NArg() == 0 {
+		return "", false
+	}
+	return group.Flags().Arg(0), true
 }

@@ -61,6 +61,9 @@ func LoadChecked(file string) (*Config, error) {
 	return cfg, cfg.Check()
 }
 
+// InstalledFile is where the package and the manual put the configuration.
+const InstalledFile = "/etc/chancery/chancery.yaml"
+
 // maxConfig bounds a configuration file in bytes.
 const maxConfig = 1 << 20
 

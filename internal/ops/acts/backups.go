@@ -38,6 +38,7 @@ func (a Backups) checkDesignate(parameters []byte) ([]string, error) {
 	if err != nil {
 		return nil, err
 	}
+	now.Why = p.Why // it is not a fact of the token
 	if now != p {
 		return nil, fmt.Errorf("serial: the token of backup recipient %s is now %s, but the request says %s; ask for it again",
 			p.Name, now.Serial, audit.Text(p.Serial, 64))
@@ -51,11 +52,12 @@ func (a Backups) designate(ctx context.Context, g *admin.Grant, parameters []byt
 		return nil, err
 	}
 	cfg, now, err := a.Tokens.RecipientCandidate(ctx, p.Name)
-	if err == nil && now != p {
-		err = fmt.Errorf("%w: the officers approved token %s, but %s was found", hsmstore.ErrToken, p.Serial, now.Serial)
-	}
 	if err != nil {
 		return nil, err
+	}
+	now.Why = p.Why
+	if now != p {
+		return nil, fmt.Errorf("%w: the officers approved token %s, but %s was found", hsmstore.ErrToken, p.Serial, now.Serial)
 	}
 	rec, err := a.HSM.Backups.Designate(ctx, g, cfg)
 	if err != nil {

@@ -40,6 +40,7 @@ func (a Members) checkAddMember(parameters []byte) ([]string, error) {
 	if err != nil {
 		return nil, err
 	}
+	now.Why = p.Why // it is not a fact of the token
 	if now != p {
 		return nil, fmt.Errorf("name: the token of member %s is now %s by %s, but the request says %s by %s; ask for it again",
 			p.Name, now.Serial, now.Manufacturer, audit.Text(p.Serial, 64), audit.Text(p.Manufacturer, 64))
@@ -56,6 +57,7 @@ func (a Members) addMember(ctx context.Context, g *admin.Grant, parameters []byt
 	if err != nil {
 		return nil, err
 	}
+	now.Why = p.Why // it is not a fact of the token
 	if now != p {
 		return nil, fmt.Errorf(
 			"%w: the officers approved token %s (%s, replication %q, weak_unwrap %t), now it is %s (%s, replication %q, weak_unwrap %t); "+

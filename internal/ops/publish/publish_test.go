@@ -251,6 +251,9 @@ func TestS3(t *testing.T) {
 	if h.last.URL.EscapedPath() != "/crls/pki/a%20b/issuing.crl" {
 		t.Errorf("path %s", h.last.URL.EscapedPath())
 	}
+	if sum := h.last.Header.Get("Content-MD5"); sum != "vvRZm03LKhdqlKnQ/XSs0Q==" {
+		t.Errorf("Content-MD5 is %q; a bucket with Object Lock would refuse the file", sum)
+	}
 	got := h.last.Header.Get("Authorization")
 	_, after, _ := strings.Cut(got, "SignedHeaders=")
 	signed, _, _ := strings.Cut(after, ",")

@@ -3,7 +3,9 @@ package publish
 import (
 	"bytes"
 	"context"
+	"crypto/md5"
 	"crypto/sha256"
+	"encoding/base64"
 	"encoding/hex"
 	"encoding/xml"
 	"errors"
@@ -126,6 +128,10 @@ func NewS3(b Bucket, g *egress.Guard) (*HTTP, error) {
 		hash := hex.EncodeToString(sum[:])
 		if r.Method == http.MethodPut && isCRL(r.URL) {
 			r.Header.Set("Cache-Control", crlCaching)
+		}
+		if r.Method == http.MethodPut { // a bucket with Object Lock refuses uploads without it (S3 API reference, PutObject)
+			checksum := md5.Sum(body)
+			r.Header.Set("Content-MD5", base64.StdEncoding.EncodeToString(checksum[:]))
 		}
 		r.Header.Set("X-Amz-Content-Sha256", hash)
 		return signer.SignHTTP(r.Context(), aws.Credentials{AccessKeyID: b.AccessKey, SecretAccessKey: secret}, r, hash,

@@ -85,7 +85,7 @@ func (pg *Pages) list(w http.ResponseWriter, r *kit.Request) error {
 		if err != nil {
 			return endpoint.Record{}, err
 		}
-		return endpoint.Record{Ours: true, Revoked: c.Revoked != nil || c.Cut, Renewed: c.Renewed}, nil
+		return endpoint.Record{Ours: true, Revoked: c.Revoked != nil || c.Cut, Renewed: c.Renewed, Requester: c.Requester}, nil
 	})
 	if err != nil {
 		return err

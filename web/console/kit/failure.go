@@ -59,6 +59,7 @@ func AsFailure(err error) Failure {
 	case errors.Is(err, audit.ErrNotFound):
 		return ErrNotFound
 	case errors.Is(err, audit.ErrUnavailable), errors.Is(err, audit.ErrSchema), errors.Is(err, audit.ErrBusy),
+		errors.Is(err, audit.ErrIntentClosed),
 		errors.Is(err, hsmstore.ErrUnavailable), errors.Is(err, hsmstore.ErrBusy), errors.Is(err, context.DeadlineExceeded):
 		return Failure{Status: http.StatusServiceUnavailable, Text: "error.busy", RetryAfter: 5}
 	}

@@ -30,6 +30,7 @@ import (
 	"chancery/cmd/internal/cli/command"
 	"chancery/internal/api"
 	"chancery/internal/exit"
+	"chancery/internal/interrupt"
 	"chancery/internal/ops/acts"
 	"chancery/internal/ops/hierarchy"
 	"chancery/internal/plaintext"
@@ -394,7 +395,7 @@ func confirmed(c *cobra.Command, d admin.Decision) bool {
 	}
 	fmt.Fprintf(c.ErrOrStderr(), "Sign to %s this? Type yes: ", d)
 	var answer string
-	_, err := fmt.Fscanln(in, &answer)
+	_, err := fmt.Fscanln(interrupt.Reader(c.Context(), in), &answer)
 	return err == nil && answer == "yes"
 }
 

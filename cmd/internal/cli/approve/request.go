@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -27,10 +28,13 @@ type Request struct {
 	Lifetime     time.Duration
 	Wait, JSON   bool
 	Reason       string // what it is for
+	Remark       string // the user's reason, where the command writes Reason itself; [Request.Resume] ignores it
 
 	Ledger audit.LedgerID        // of the proposal that run has made
 	Done   func(*Proposal) error // takes the result in place of printing it; may be nil
 }
+
+const remarkSeparator = "; "
 
 // Flags adds the flags of a command that asks the officers.
 func (g *Request) Flags(c *cobra.Command) {
@@ -49,7 +53,11 @@ func (g *Request) Run(c *cobra.Command, action string, parameters any) error {
 	if err != nil {
 		return err
 	}
-	canonical, err := admin.WithReason(j, g.Reason)
+	reason := g.Reason
+	if g.Remark != "" {
+		reason += remarkSeparator + g.Remark
+	}
+	canonical, err := admin.WithReason(j, reason)
 	if err != nil {
 		return exit.With(exit.Usage, err)
 	}
@@ -188,10 +196,6 @@ func (g *Request) Resume(cmd *cobra.Command, action string, parameters any) (ask
 	if err != nil {
 		return false, err
 	}
-	ours, err := admin.WithReason(j, g.Reason)
-	if err != nil {
-		return false, exit.With(exit.Usage, err)
-	}
 	var list api.ApprovalList
 	if err := g.API.Get(cmd.Context(), "/api/v1/approvals?state=pending", &list); err != nil {
 		return false, err
@@ -199,8 +203,12 @@ func (g *Request) Resume(cmd *cobra.Command, action string, parameters any) (ask
 	for _, pending := range list.Approvals {
 		a := Proposal{Approval: pending}
 		var why admin.Why
-		if json.Unmarshal(a.Parameters, &why) != nil || why.Reason != g.Reason {
+		if json.Unmarshal(a.Parameters, &why) != nil || !strings.HasPrefix(why.Reason+remarkSeparator, g.Reason+remarkSeparator) {
 			continue
+		}
+		ours, err := admin.WithReason(j, why.Reason)
+		if err != nil {
+			return false, exit.With(exit.Usage, err)
 		}
 		p, err := a.check(a.ID)
 		if err != nil {

@@ -13,6 +13,7 @@ import (
 	"chancery/cmd/internal/cli/command"
 	"chancery/internal/api"
 	"chancery/internal/exit"
+	"chancery/internal/interrupt"
 )
 
 // Command returns chancery audit. Package local adds the commands that read the database.
@@ -37,7 +38,7 @@ func auditEraseCommand() *cobra.Command {
 				return exit.Errorf(exit.Usage, "give either --entry N or --value TEXT, and --reason; see chancery audit erase --help")
 			}
 			if value == "-" {
-				b, err := io.ReadAll(io.LimitReader(c.InOrStdin(), 4096))
+				b, err := io.ReadAll(io.LimitReader(interrupt.Reader(c.Context(), c.InOrStdin()), 4096))
 				if err != nil {
 					return err
 				}

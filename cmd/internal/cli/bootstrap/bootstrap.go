@@ -53,7 +53,7 @@ func Command() *cobra.Command {
 	f := c.Flags()
 	f.StringVar(&b.url, "url", "", "base URL of the server, http or https")
 	f.StringSliceVar(&b.fingerprints, "fingerprint", nil, "SHA-256 of the root certificate, hex, with or without colons")
-	f.StringVar(&b.out, "out", "", "file for the root, PEM; default standard output, unless it is installed")
+	command.OutOrStdoutFlag(c, &b.out, "file for the root, PEM; default standard output, unless it is installed")
 	f.BoolVar(&b.install, "install", false, "add it to the system trust store")
 	f.BoolVar(&b.uninstall, "uninstall", false, "remove it from the system trust store")
 	f.StringVar(&b.store, "store", "", "folder of the system trust store; detected by default")

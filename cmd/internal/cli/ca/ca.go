@@ -10,7 +10,6 @@ import (
 	"encoding/pem"
 	"fmt"
 	"net/url"
-	"os"
 	"slices"
 	"strings"
 	"text/tabwriter"
@@ -75,7 +74,7 @@ func caRequestCommand() *cobra.Command {
 		},
 	}
 	r.Flags(c)
-	c.Flags().StringVar(&out, "out", "", "file for the request, PEM; default standard output")
+	command.OutOrStdoutFlag(c, &out, "file for the request, PEM; default standard output")
 	c.Flags().StringToStringVar(&subject, "subject", nil,
 		"subject for a key that signs code, documents or time-stamps; an issuer's key has its own")
 	command.CompleteArg(c, client.KeyNames(func(k api.Key) bool { return k.Purpose == audit.PurposeIssuer.String() }))
@@ -216,7 +215,7 @@ func (a *adoption) bringCRL(c *cobra.Command, issuer *x509.Certificate) error {
 
 // readCertificates reads the certificates of a PEM file.
 func readCertificates(flag, path string) (out []*x509.Certificate, err error) {
-	b, err := os.ReadFile(path)
+	b, err := command.ReadLargeFile(path)
 	if err != nil {
 		return nil, exit.Errorf(exit.Usage, "%s: %w", flag, err)
 	}

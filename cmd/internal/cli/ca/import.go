@@ -492,7 +492,7 @@ func importCRLs(c *cobra.Command, r *client.Remote, issuer, path string, dry boo
 
 // readCRLs reads the CRLs of a file, PEM or DER.
 func readCRLs(path string) (out [][]byte, err error) {
-	b, err := os.ReadFile(path)
+	b, err := command.ReadLargeFile(path)
 	if err != nil {
 		return nil, exit.With(exit.Usage, err)
 	}

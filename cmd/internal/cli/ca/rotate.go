@@ -115,6 +115,7 @@ func requestNextStep(c *cobra.Command, g *approve.Request, h *hierarchy.Snapshot
 			_, err := fmt.Fprintln(c.ErrOrStderr(), "Nothing to do until then.")
 			return err
 		}
+		g.Remark = g.Reason
 		g.Reason = fmt.Sprintf("Rotation of issuer %s, step %d of %d: %s", r.Old, i+1, len(r.Steps), s.What)
 		if err := ceremony.ActivateMembers(c, g, h, &s.Act); err != nil {
 			return err
@@ -185,7 +186,7 @@ func caDrillCommand() *cobra.Command {
 		},
 	}
 	v.Flags(c)
-	c.Flags().StringVar(&out, "out", "", "file for the report, JSON")
+	command.OutFlag(c, &out, "file for the report, JSON")
 	c.Flags().StringVar(&reason, "reason", "", "the reason, recorded in the ledger and in the report")
 	return command.Needs(c, admin.RevokeCertificates, admin.ReadCertificates)
 }

@@ -120,7 +120,7 @@ func ceremonyRunCommand() *cobra.Command {
 	}
 	g.Flags(c)
 	c.Flags().BoolVar(&leave, "no-wait", false, "exit with code 5 at each step that waits for the officers; the next run resumes")
-	c.Flags().StringVar(&out, "transcript", "", "file for the transcript; default: next to FILE")
+	c.Flags().Var(command.Path(&out), "transcript", "file for the transcript; default: next to FILE")
 	return command.Needs(c, admin.ReadCertificates, admin.ReadKeys, admin.ReadHSM, admin.ManageHSM, admin.ReadApprovals, admin.Propose,
 		admin.ReadLedger, admin.ReadOfficers)
 }
@@ -207,7 +207,7 @@ func ceremonyVerifyCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			b, err := os.ReadFile(file)
+			b, err := command.ReadLargeFile(file)
 			if err != nil {
 				return err
 			}

@@ -191,7 +191,7 @@ func certExportCommand() *cobra.Command {
 	}
 	r.Flags(c)
 	c.Flags().StringVar(&format, "format", "csv", strings.Join(slices.Concat(manyFormats, oneFormats), ", "))
-	c.Flags().StringVar(&out, "out", "", "file; default: standard output")
+	command.OutOrStdoutFlag(c, &out, "file; default: standard output")
 	command.CompleteArg(c, searchWords)
 	command.CompleteFlag(c, "format", command.FixedWords(slices.Concat(manyFormats, oneFormats)...))
 	return command.Needs(c, admin.ReadCertificates)

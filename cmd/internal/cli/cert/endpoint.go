@@ -1,13 +1,13 @@
 package cert
 
 import (
+	"cmp"
 	"crypto/x509"
 	"encoding/hex"
 	"encoding/json"
 	"fmt"
 	"net"
 	"net/url"
-	"os"
 	"strings"
 	"text/tabwriter"
 	"time"
@@ -21,6 +21,7 @@ import (
 	"chancery/internal/api"
 	"chancery/internal/certfile"
 	"chancery/internal/exit"
+	"chancery/internal/interrupt"
 	"chancery/internal/plaintext"
 	"chancery/internal/serial"
 )
@@ -46,11 +47,11 @@ func certLook() *cobra.Command {
 			"endpoints and to the CA, and to nothing else. The exit code is 1 if clients of any endpoint would fail.",
 		Example: "  chancery cert look endpoints.txt",
 		RunE: func(c *cobra.Command, args []string) error {
-			file, err := command.OneName(c, args)
+			file, err := command.OneFile(c, args)
 			if err != nil {
 				return err
 			}
-			text, err := os.ReadFile(file)
+			text, err := command.ReadFile(file)
 			if err != nil {
 				return err
 			}
@@ -58,12 +59,15 @@ func certLook() *cobra.Command {
 			if err != nil {
 				return exit.Errorf(exit.Usage, "%s: %w", file, err)
 			}
+			if len(list) == 0 {
+				return exit.Errorf(exit.Usage, "%s lists no endpoint, so nothing was checked; write HOST:PORT on each line", file)
+			}
 			if err := v.API.KeepConnections(); err != nil {
 				return err
 			}
 			found, err := endpoint.Assess(endpoint.Check(c.Context(), new(net.Dialer).DialContext, list), time.Now(),
 				func(x *x509.Certificate) (endpoint.Record, error) { return findRecord(c, &v, x) })
-			if err != nil {
+			if err := cmp.Or(interrupt.Err(c.Context()), err); err != nil {
 				return err
 			}
 			return printFindings(c, &v, found)
@@ -92,7 +96,7 @@ func findRecord(c *cobra.Command, v *client.View, x *x509.Certificate) (r endpoi
 		return r, err
 	}
 	if known.Certificate == string(certfile.PEM(x.Raw)) {
-		r = endpoint.Record{Ours: true, Revoked: known.Revoked != nil, Renewed: known.RenewedBy != nil}
+		r = endpoint.Record{Ours: true, Revoked: known.Revoked != nil, Renewed: known.RenewedBy != nil, Requester: known.Requester}
 	}
 	return r, nil
 }

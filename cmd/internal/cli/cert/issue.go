@@ -70,7 +70,7 @@ func certIssue() *cobra.Command {
 	f.StringVar(&is.keyType, "key-type", "P-256", "type of the new key: "+strings.Join(csr.KeyTypes, ", "))
 	f.StringVar(&is.keyFile, "key", "", "use this private key (PEM) instead of a new one")
 	f.StringVar(&is.csrFile, "csr", "", "use this certificate request instead of names and a key")
-	f.StringVar(&is.out, "out", "", "path of the files to write, without extension")
+	command.OutFlag(c, &is.out, "path of the files to write, without extension")
 	f.StringVar(&is.request, "request", "", "collect the certificate of this approved request")
 	f.StringVar(&is.passwordFile, "p12-password-file", "", "also write PKCS#12, with the password in this file")
 	f.StringVar(&is.encryption, "p12-encryption", "compatible", "compatible (3DES) or modern (AES-256)")
@@ -145,7 +145,7 @@ func (is *issuance) password() (string, error) {
 	if is.passwordFile == "" {
 		return "", nil
 	}
-	b, err := os.ReadFile(is.passwordFile)
+	b, err := command.ReadFile(is.passwordFile)
 	if err != nil {
 		return "", err
 	}
@@ -168,7 +168,7 @@ func (is *issuance) privateKey() (key crypto.Signer, fresh bool, err error) {
 		return key, true, nil
 	}
 	file := cmp.Or(is.keyFile, is.out+".key")
-	b, err := os.ReadFile(file)
+	b, err := command.ReadFile(file)
 	if err != nil {
 		return nil, false, err
 	}
@@ -184,7 +184,7 @@ func (is *issuance) privateKey() (key crypto.Signer, fresh bool, err error) {
 
 func (is *issuance) certificateRequest(names []string, key crypto.Signer) ([]byte, error) {
 	if is.csrFile != "" {
-		b, err := os.ReadFile(is.csrFile)
+		b, err := command.ReadFile(is.csrFile)
 		if err != nil {
 			return nil, err
 		}

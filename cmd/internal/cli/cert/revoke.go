@@ -24,6 +24,7 @@ import (
 	"chancery/internal/api"
 	"chancery/internal/certfile"
 	"chancery/internal/exit"
+	"chancery/internal/interrupt"
 	"chancery/internal/plaintext"
 	"chancery/internal/serial"
 	"chancery/internal/textfile"
@@ -194,7 +195,8 @@ func (v *revoker) revokeSelected(c *cobra.Command, serials []string, sum *revoca
 	case v.found != "":
 		return v.post(c, map[string]any{"query": v.found}, sum)
 	}
-	return v.serials(c.InOrStdin(), serials, func(batch []string) error { return v.post(c, map[string]any{"serials": batch}, sum) })
+	stdin := interrupt.Reader(c.Context(), c.InOrStdin())
+	return v.serials(stdin, serials, func(batch []string) error { return v.post(c, map[string]any{"serials": batch}, sum) })
 }
 
 // post sends one request for revocations, and adds its outcome to sum.
@@ -221,7 +223,7 @@ func keyText(s string) (string, error) {
 	if len(s) == 64 && strings.Trim(strings.ToLower(s), "0123456789abcdef") == "" {
 		return strings.ToLower(s), nil
 	}
-	b, err := os.ReadFile(s)
+	b, err := command.ReadFile(s)
 	var all []certfile.DER
 	if err == nil {
 		all, err = certfile.Objects(b)

@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"chancery/cmd/internal/cli/client"
+	"chancery/cmd/internal/cli/command"
 	"chancery/internal/api"
 	"chancery/internal/certfile"
 	"chancery/internal/serial"
@@ -35,7 +36,7 @@ func files(args []string) (serials, paths []string) {
 // file with CA certificates alone, it returns the first. A certificate that cannot be read is an error, but the others are still
 // returned.
 func certificatesToRevoke(path string) (leaves []*x509.Certificate, unreadable error) {
-	b, err := os.ReadFile(path)
+	b, err := command.ReadLargeFile(path)
 	if err != nil {
 		return nil, err
 	}

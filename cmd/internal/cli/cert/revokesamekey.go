@@ -15,6 +15,7 @@ import (
 	"chancery/cmd/internal/cli/client"
 	"chancery/cmd/internal/cli/command"
 	"chancery/internal/api"
+	"chancery/internal/interrupt"
 	"chancery/internal/plaintext"
 	"chancery/internal/serial"
 )
@@ -81,7 +82,7 @@ func (v *revoker) offerSameKey(c *cobra.Command, list []api.Summary) error {
 		return err
 	}
 	fmt.Fprint(w, "Revoke them too? [y/N] ")
-	answer, err := bufio.NewReader(c.InOrStdin()).ReadString('\n')
+	answer, err := bufio.NewReader(interrupt.Reader(c.Context(), c.InOrStdin())).ReadString('\n')
 	if a := strings.ToLower(strings.TrimSpace(answer)); err != nil || a != "y" && a != "yes" {
 		_, err := fmt.Fprintf(w, "They stay valid. Later: %s\n", again)
 		return err

@@ -10,10 +10,11 @@ import (
 	"crypto/x509"
 	"encoding/base64"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"net/http"
-	"os"
 	"path"
 	"path/filepath"
 	"strings"
@@ -27,6 +28,7 @@ import (
 	"chancery/internal/api"
 	"chancery/internal/certfile"
 	"chancery/internal/exit"
+	"chancery/internal/interrupt"
 	"chancery/internal/textfile"
 	"chancery/web/problem"
 )
@@ -74,6 +76,9 @@ func (r *Remote) Flags(c *cobra.Command) {
 func (r *Remote) resolve() error {
 	if r.Server == "" {
 		cfg, err := config.Load(filepath.Join(r.Dir, "chancery.yaml"), "")
+		if errors.Is(err, fs.ErrNotExist) {
+			return fmt.Errorf("%w; name the server with --server, --roots and --token-file, or the folder of chancery dev with --dir", err)
+		}
 		if err != nil {
 			return err
 		}
@@ -101,7 +106,7 @@ func (r *Remote) resolve() error {
 func (r *Remote) pool() (*x509.CertPool, error) { return rootPool(r.Roots) }
 
 func rootPool(path string) (*x509.CertPool, error) {
-	b, err := os.ReadFile(path)
+	b, err := command.ReadFile(path)
 	if err != nil {
 		return nil, fmt.Errorf("trusted roots: %w", err)
 	}
@@ -207,7 +212,7 @@ func (r *Remote) Send(ctx context.Context, method, path string, body []byte) (*h
 	}
 	authorization := ""
 	if name, _ := r.signer(); r.ClientCert == "" && name == "" {
-		token, err := os.ReadFile(r.TokenFile)
+		token, err := command.ReadFile(r.TokenFile)
 		if err != nil {
 			return nil, exit.Errorf(exit.Auth, "API token: %w", err)
 		}
@@ -241,6 +246,9 @@ func (r *Remote) Send(ctx context.Context, method, path string, body []byte) (*h
 	c := &http.Client{Timeout: timeout, Transport: transport,
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }} // a redirect could leak the token
 	resp, err := c.Do(req)
+	if err != nil && ctx.Err() != nil {
+		return nil, interrupt.Err(ctx)
+	}
 	if err != nil {
 		return nil, fmt.Errorf("contacting %s: %w; is the server running?", r.Server, exit.RootCause(err))
 	}

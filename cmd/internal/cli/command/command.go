@@ -62,7 +62,7 @@ func PrintJSON(w io.Writer, raw json.RawMessage) error {
 
 // ReadCertificate reads the first certificate of a file, PEM or DER.
 func ReadCertificate(path string) (*x509.Certificate, error) {
-	b, err := os.ReadFile(path)
+	b, err := ReadFile(path)
 	if err != nil {
 		return nil, err
 	}
@@ -79,7 +79,7 @@ func ReadCertificate(path string) (*x509.Certificate, error) {
 
 // ReadPublicKey reads what officer new wrote beside the private key.
 func ReadPublicKey(file string) ([]byte, error) {
-	b, err := os.ReadFile(file)
+	b, err := ReadFile(file)
 	if err != nil {
 		return nil, fmt.Errorf("public key: %w", err)
 	}

@@ -105,7 +105,7 @@ func LocalConfig(c *cobra.Command) *config.Config {
 			return cfg
 		}
 	}
-	if cfg, err := config.Load("/etc/chancery/chancery.yaml", ""); err == nil {
+	if cfg, err := config.Load(config.InstalledFile, ""); err == nil {
 		return cfg
 	}
 	return &config.Config{}

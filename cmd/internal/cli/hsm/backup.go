@@ -43,7 +43,8 @@ func hsmBackupCommand() *cobra.Command {
 	c.Flags().BoolVar(&b.designate, "designate", false, "ask the officers to make it a recipient")
 	c.Flags().BoolVar(&b.remove, "remove", false, "ask the officers to stop wrapping keys to it; existing backups are kept")
 	c.Flags().BoolVar(&b.verify, "verify", false, "also verify every key on the backup token")
-	c.Flags().StringVar(&b.out, "out", ".", "folder for manifest and proof")
+	b.out = "."
+	command.OutFlag(c, &b.out, "folder for manifest and proof")
 	command.CompleteArg(c, recipientNames)
 	return command.Needs(c, admin.ReadBackups, admin.ManageBackups, admin.ReadApprovals, admin.Propose)
 }

@@ -66,7 +66,7 @@ func keyExportCommand() *cobra.Command {
 	f.StringVar(&p.Mechanism, "mechanism", hsmstore.ImportRSAAES, hsmstore.ImportRSAAES+", or for AES keys also "+hsmstore.ImportRSAOAEP)
 	f.StringVar(&p.Hash, "hash", "", "hash of OAEP and MGF1, SHA-256 or SHA-1; default the best that the HSM has")
 	f.StringVar(&id, "request", "", "fetch the result of this request")
-	f.StringVar(&out, "out", "", "file for the wrapped key")
+	command.OutFlag(c, &out, "file for the wrapped key")
 	command.CompleteArg(c, client.KeyNames(func(k api.Key) bool { return k.State == hsmstore.KeyUsable }))
 	command.CompleteFlag(c, "mechanism", command.FixedWords(hsmstore.ImportRSAAES, hsmstore.ImportRSAOAEP))
 	command.CompleteFlag(c, "hash", command.FixedWords("SHA-256", "SHA-1"))

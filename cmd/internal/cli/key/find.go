@@ -9,7 +9,6 @@ import (
 	"errors"
 	"fmt"
 	"net/url"
-	"os"
 	"slices"
 	"strings"
 	"text/tabwriter"
@@ -48,7 +47,7 @@ func keyFindCommand() *cobra.Command {
 	var f keyFilter
 	var public string
 	c := &cobra.Command{
-		Use: "find [TEXT]", Short: "Find keys by name, identifier, public key or kind",
+		Use: "find [TEXT…]", Short: "Find keys by name, identifier, public key or kind",
 		Long: "TEXT is part of a name or description, a CKA_LABEL, or at least four hex digits from the start of a CKA_ID or\n" +
 			"of the SHA-256 of a public key. A key must match every flag too. Exit code 1 if none does.",
 		RunE: func(c *cobra.Command, args []string) error {
@@ -91,7 +90,7 @@ func keyFindCommand() *cobra.Command {
 
 // publicKeyIn returns the SPKI DER in a file that holds a public key or a certificate.
 func publicKeyIn(flag, path string) ([]byte, error) {
-	b, err := os.ReadFile(path)
+	b, err := command.ReadFile(path)
 	if err != nil {
 		return nil, exit.Errorf(exit.Usage, "%s: %w", flag, err)
 	}

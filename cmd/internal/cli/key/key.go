@@ -10,7 +10,6 @@ import (
 	"encoding/pem"
 	"fmt"
 	"net/url"
-	"os"
 	"strings"
 	"text/tabwriter"
 	"time"
@@ -236,7 +235,7 @@ func keyAdoptCommand() *cobra.Command {
 				return err
 			}
 			if attestation != "" {
-				if p.Attestation, err = os.ReadFile(attestation); err != nil {
+				if p.Attestation, err = command.ReadFile(attestation); err != nil {
 					return exit.Errorf(exit.Usage, "--attestation: %w", err)
 				}
 			}
@@ -269,7 +268,7 @@ func subjectOf(path string) ([]byte, error) {
 	if path == "" {
 		return nil, nil
 	}
-	b, err := os.ReadFile(path)
+	b, err := command.ReadFile(path)
 	if err != nil {
 		return nil, exit.Errorf(exit.Usage, "--certificate: %w", err)
 	}
@@ -320,7 +319,7 @@ func keyImportSessionCommand() *cobra.Command {
 	}
 	r.Flags(c)
 	c.Flags().StringVar(&member, "member", "", "member whose token unwraps the key")
-	c.Flags().StringVar(&out, "out", "", "file for the wrapping key, PEM")
+	command.OutFlag(c, &out, "file for the wrapping key, PEM")
 	c.Flags().BoolVar(&end, "close", false, "close the open session so that another can start")
 	command.CompleteFlag(c, "member", client.MemberNames())
 	return command.Needs(c, admin.ManageHSM)
@@ -338,7 +337,7 @@ func publicHalf(algorithm, path, check string) ([]byte, error) {
 		}
 		return keyalg.CheckInfo([16]byte(v)), nil
 	}
-	b, err := os.ReadFile(path)
+	b, err := command.ReadFile(path)
 	if err != nil {
 		return nil, exit.Errorf(exit.Usage, "--public-key: %w", err)
 	}
@@ -361,7 +360,7 @@ func keyImportCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			if p.Blob, err = os.ReadFile(blob); err != nil {
+			if p.Blob, err = command.ReadFile(blob); err != nil {
 				return exit.Errorf(exit.Usage, "--blob: %w", err)
 			}
 			if p.SPKI, err = publicHalf(p.Algorithm, public, check); err != nil {

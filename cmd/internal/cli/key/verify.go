@@ -18,6 +18,7 @@ import (
 	"chancery/hsmstore/protocol/keyalg"
 	"chancery/internal/api"
 	"chancery/internal/exit"
+	"chancery/internal/interrupt"
 	"chancery/internal/plaintext"
 )
 
@@ -37,7 +38,7 @@ func keyVerifyCommand() *cobra.Command {
 			if len(args) != 2 || signature == "" {
 				return exit.Errorf(exit.Usage, "give NAME, FILE and --signature FILE; see chancery key verify --help")
 			}
-			sig, err := os.ReadFile(signature)
+			sig, err := command.ReadFile(signature)
 			if err != nil {
 				return exit.Errorf(exit.Usage, "--signature: %w", err)
 			}
@@ -50,7 +51,7 @@ func keyVerifyCommand() *cobra.Command {
 			if err := r.Get(c.Context(), "/api/v1/keys/"+url.PathEscape(args[0]), &k); err != nil {
 				return err
 			}
-			used, err := verifyBare(k, hash, signed, sig)
+			used, err := verifyBare(k, hash, interrupt.Reader(c.Context(), signed), sig)
 			if err == nil {
 				_, err = fmt.Fprintf(c.OutOrStdout(), "valid: key %s (%s), %v\n",
 					plaintext.Visible(k.Name), plaintext.Visible(string(k.State)), used)

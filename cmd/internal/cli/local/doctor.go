@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"path/filepath"
 	"slices"
 	"strings"
 	"time"
@@ -35,9 +34,7 @@ func doctorCommand() *cobra.Command {
 		Args: command.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error { return d.run(c) },
 	}
-	c.Flags().StringVar(&d.dir, "dir", "./data", "chancery dev folder")
-	c.Flags().StringVar(&d.file, "config", "",
-		"configuration file of a production server; with --dir, it overrides DIR/chancery.yaml")
+	d.at.flags(c)
 	c.Flags().StringVar(&d.member, "member", "", "this member only")
 	c.Flags().BoolVar(&d.options.NoLogin, "no-login", false, "do not use the PIN")
 	c.Flags().BoolVar(&d.options.ForceLogin, "force-login", false, "try the PIN even if one more wrong one locks the token")
@@ -48,9 +45,10 @@ func doctorCommand() *cobra.Command {
 }
 
 type doctorFlags struct {
-	dir, file, member string
-	options           doctor.Options
-	json              bool
+	at      snapshotFlags
+	member  string
+	options doctor.Options
+	json    bool
 }
 
 // diagnoses is the command's findings.
@@ -64,11 +62,7 @@ func (d *doctorFlags) run(c *cobra.Command) error {
 	if d.options.Timeout <= 0 {
 		return exit.Errorf(exit.Usage, "--timeout %s must be positive", d.options.Timeout)
 	}
-	file, overlay := d.file, ""
-	if file == "" || c.Flags().Changed("dir") {
-		file, overlay = filepath.Join(d.dir, "chancery.yaml"), file
-	}
-	cfg, err := config.Load(file, overlay)
+	cfg, err := d.at.config(c)
 	if err != nil {
 		return err
 	}
@@ -86,7 +80,7 @@ func (d *doctorFlags) run(c *cobra.Command) error {
 			fmt.Sprintf("the database cannot be read, so enrolled keys and serial numbers are not compared: %v", err))
 	}
 	if d.member != "" && !slices.ContainsFunc(members, func(m hsmstore.MemberConfig) bool { return m.Name == d.member }) {
-		return exit.Errorf(exit.Usage, "--member %q: hsm.members of %s names no such member", d.member, file)
+		return exit.Errorf(exit.Usage, "--member %q: hsm.members of %s names no such member", d.member, d.at.name(c))
 	}
 	p := command.ProgressOf(c)
 	defer p.End()

@@ -63,7 +63,7 @@ func auditExportCommand() *cobra.Command {
 		},
 	}
 	at.flags(c)
-	c.Flags().StringVar(&out, "out", "", "folder to write to; with --format jsonl or syslog: file, default standard output")
+	command.OutOrStdoutFlag(c, &out, "folder to write to; with --format jsonl or syslog: file, default standard output")
 	c.Flags().StringVar(&format, "format", export.FormatTiles, "tiles: a folder for chancery-verify; jsonl or syslog: a line per entry")
 	c.Flags().BoolVar(&openings, "with-openings", false, "export personal values too")
 	c.Flags().Uint64Var(&from, "from", 0, "first entry, with --format jsonl or syslog")
@@ -106,6 +106,6 @@ func exportCommand() *cobra.Command {
 	}
 	at.flags(c)
 	c.Flags().BoolVar(&all, "all", false, "everything")
-	c.Flags().StringVar(&out, "out", "", "folder to write to")
+	command.OutFlag(c, &out, "folder to write to")
 	return command.NeedsNone(c, "reads the database beside the server")
 }

@@ -33,7 +33,7 @@ func initCommand() *cobra.Command {
 			return in.run(c.Context())
 		},
 	}
-	c.Flags().StringVar(&in.file, "config", "/etc/chancery/chancery.yaml", "configuration file")
+	c.Flags().StringVar(&in.file, "config", config.InstalledFile, "configuration file")
 	c.Flags().StringArrayVar(&in.officers, "officer", nil, "officer's name and public key (PEM), at least two")
 	c.Flags().IntVar(&in.quorum, "quorum", 2, "how many officers a sensitive act needs, 2 to 20")
 	c.Flags().StringArrayVar(&in.administrators, "administrator", nil,

@@ -2,6 +2,7 @@ package local
 
 import (
 	"fmt"
+	"os"
 	"path/filepath"
 
 	"github.com/spf13/cobra"
@@ -36,15 +37,22 @@ type snapshotFlags struct{ dir, file string }
 func (s *snapshotFlags) flags(c *cobra.Command) {
 	c.Flags().StringVar(&s.dir, "dir", "./data", "chancery dev folder")
 	c.Flags().StringVar(&s.file, "config", "",
-		"configuration file of a production server; with --dir, it overrides DIR/chancery.yaml")
+		"configuration file, by default "+config.InstalledFile+" if there is no ./data; with --dir, it overrides DIR/chancery.yaml")
 }
 
 // files returns the configuration and its overlay, or "".
 func (s *snapshotFlags) files(c *cobra.Command) (file, overlay string) {
-	if s.file == "" || c.Flags().Changed("dir") {
-		return filepath.Join(s.dir, "chancery.yaml"), s.file
+	dev := filepath.Join(s.dir, "chancery.yaml")
+	if c.Flags().Changed("dir") {
+		return dev, s.file
 	}
-	return s.file, ""
+	if s.file != "" {
+		return s.file, ""
+	}
+	if _, err := os.Stat(dev); err != nil {
+		return config.InstalledFile, ""
+	}
+	return dev, ""
 }
 
 func (s *snapshotFlags) config(c *cobra.Command) (*config.Config, error) {

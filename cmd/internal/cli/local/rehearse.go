@@ -72,7 +72,7 @@ func hsmRehearseCommand() *cobra.Command {
 	c.Flags().DurationVar(&maxAge, "max-age", 0, "exit with code 7 if the manifest is older than this")
 	c.Flags().StringVar(&ledger, "ledger", "", ledgerUsage)
 	c.Flags().StringVar(&configFile, "config", "", "configuration that names the recipient's token")
-	c.Flags().StringVar(&out, "out", "", "write the report to this file: .json, or text for any other name; default standard output")
+	command.OutOrStdoutFlag(c, &out, "write the report to this file: .json, or text for any other name; default standard output")
 	return command.NeedsNone(c, "tries a backup on tokens of its own")
 }
 

@@ -6,6 +6,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"chancery/cmd/internal/cli/command"
+	"chancery/cmd/internal/config"
 	"chancery/cmd/internal/server"
 )
 
@@ -25,7 +26,7 @@ func serveCommand() *cobra.Command {
 			return server.Serve(c.Context(), file, server.Options{Build: c.Root().Version, Log: log, ClockIsRight: clockRight})
 		},
 	}
-	c.Flags().StringVar(&file, "config", "/etc/chancery/chancery.yaml", "configuration file")
+	c.Flags().StringVar(&file, "config", config.InstalledFile, "configuration file")
 	clockFlag(c, &clockRight)
 	c.Flags().StringVar(&level, "log", "info", "log level for standard error: debug, info, warn, error")
 	command.CompleteFlag(c, "log", command.LogLevels)

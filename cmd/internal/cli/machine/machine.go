@@ -115,7 +115,7 @@ func machineNewToken() *cobra.Command {
 		},
 	}
 	m.flags(c)
-	c.Flags().StringVar(&out, "out", "", "new file for the token")
+	command.OutOrStdoutFlag(c, &out, "new file for the token; default standard output")
 	return command.Needs(c, admin.ManageMachines)
 }
 
@@ -130,7 +130,7 @@ func machineAddCertificate() *cobra.Command {
 			if len(args) != 1 || file == "" {
 				return exit.Errorf(exit.Usage, "give one NAME and --cert FILE")
 			}
-			b, err := os.ReadFile(file)
+			b, err := command.ReadFile(file)
 			if err != nil {
 				return fmt.Errorf("--cert: %w", err)
 			}
@@ -200,7 +200,7 @@ func machineCfsslKey() *cobra.Command {
 		Long: "Write it into auth_keys of cfssl's configuration (type standard). The server accepts it if its configuration has\n" +
 			"cfssl_auth: true. Unlike the token, the key could be derived by anyone who can read the server's database.",
 		RunE: func(c *cobra.Command, _ []string) error {
-			b, err := os.ReadFile(file)
+			b, err := command.ReadFile(file)
 			if err != nil {
 				return exit.Errorf(exit.Usage, "--token-file: %w", err)
 			}

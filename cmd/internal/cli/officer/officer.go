@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"io"
 	"net/url"
-	"os"
 	"slices"
 	"strings"
 	"text/tabwriter"
@@ -150,7 +149,7 @@ func officerInvite() *cobra.Command {
 // RoleFlags adds --role.
 func RoleFlags(c *cobra.Command, roles *[]string) {
 	c.Flags().StringArrayVar(roles, "role", nil,
-		"role (repeatable): administrator, crypto-officer, registration-officer, signer, auditor; can be scoped, as in signer,key=release")
+		fmt.Sprintf("role (repeatable), one of %v; can be scoped, as in signer,key=release", admin.Roles))
 }
 
 // ParseRoles reads the values of --role.
@@ -402,7 +401,7 @@ func officerChange() *cobra.Command {
 			if file == "" {
 				return exit.Errorf(exit.Usage, "--file ROSTER.json is needed")
 			}
-			b, err := os.ReadFile(file)
+			b, err := command.ReadFile(file)
 			if err != nil {
 				return fmt.Errorf("the roster: %w", err)
 			}
@@ -451,7 +450,7 @@ func officerNew() *cobra.Command {
 			return err
 		},
 	}
-	n.Flags().StringVar(&out, "out", "", "file for the private key")
+	command.OutFlag(n, &out, "file for the private key")
 	command.CompleteArg(n, command.NoWords)
 	return command.NeedsNone(n, "generates a key on the officer's own machine")
 }

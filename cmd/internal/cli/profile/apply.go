@@ -10,7 +10,6 @@ import (
 	"io"
 	"io/fs"
 	"maps"
-	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -41,9 +40,10 @@ func ApplyCommand() *cobra.Command {
 	var dir string
 	var plan, prune bool
 	c := &cobra.Command{
-		Use: "apply -f DIR", Short: "Apply profiles, issuer settings and provisioners from files",
+		Use: "apply -f DIR", Short: "Apply profiles, provisioners and other policies from files",
 		Long: "DIR holds one document per file, JSON or YAML: profiles/NAME.json, issuers/NAME.yaml, provisioners/NAME.yaml,\n" +
-			"signing/KEY.yaml, server/server.yaml. Differences from the policies in force are shown field by field.\n" +
+			"signing/KEY.yaml, sealing/KEY.yaml, xks/NAME.yaml, server/server.yaml.\n" +
+			"Differences from the policies in force are shown field by field.\n" +
 			"Without --plan, all changes go to the officers as one request. Run it again after approval to confirm that " +
 			"nothing is left to do.",
 		Example: "  chancery apply -f policies --plan\n  chancery apply -f policies --reason \"shorter lives\" --wait",
@@ -52,7 +52,7 @@ func ApplyCommand() *cobra.Command {
 			if dir == "" {
 				return exit.Errorf(exit.Usage, "give -f DIR, a folder with profiles/NAME.json and the like")
 			}
-			wanted, err := readPolicies(dir)
+			wanted, err := readPolicies(dir, c.ErrOrStderr())
 			if err != nil {
 				return exit.With(exit.Usage, err)
 			}
@@ -95,55 +95,60 @@ var policyFolders = map[string]string{
 	"server":       ca.ServerPolicy,
 }
 
-// readPolicies reads a tree of documents and checks each as the server does.
-func readPolicies(dir string) ([]policy.Change, error) {
+// readPolicies reads a tree of documents. It tells w of the files that it skips where a document would be.
+func readPolicies(dir string, w io.Writer) ([]policy.Change, error) {
 	var out []policy.Change
-	err := filepath.WalkDir(dir, func(path string, d fs.DirEntry, err error) error {
-		if err != nil || d.IsDir() {
+	err := filepath.WalkDir(dir+string(filepath.Separator), func(path string, d fs.DirEntry, err error) error { // dir may be a link
+		if err != nil || d.IsDir() || strings.HasPrefix(d.Name(), ".") {
 			return err
 		}
-		ext := filepath.Ext(path)
-		if strings.HasPrefix(d.Name(), ".") || ext != ".json" && ext != ".yaml" && ext != ".yml" {
+		kind := policyFolders[strings.ToLower(filepath.Base(filepath.Dir(path)))]
+		if !slices.Contains([]string{".json", ".yaml", ".yml"}, strings.ToLower(filepath.Ext(path))) {
+			if kind != "" || policyFolders[d.Name()] != "" {
+				fmt.Fprintf(w, "skipping %s: it is not a file that ends in .json, .yaml or .yml\n", plaintext.Visible(path))
+			}
 			return nil
 		}
-		kind, ok := policyFolders[filepath.Base(filepath.Dir(path))]
-		if !ok {
+		if kind == "" {
 			return fmt.Errorf("%s: it is not in any of the folders %s", path, strings.Join(slices.Sorted(maps.Keys(policyFolders)), ", "))
 		}
-		b, err := os.ReadFile(path)
-		if err != nil {
-			return err
-		}
-		if ext != ".json" {
-			if b, err = yamlfile.JSON(b); err != nil {
-				return fmt.Errorf("%s: %w", path, err)
-			}
-		}
-		v := jsontext.Value(textfile.Text(b))
-		if len(bytes.TrimSpace(v)) == 0 || string(bytes.TrimSpace(v)) == "null" {
-			return fmt.Errorf("%s is empty; write {} for a document with no settings", path)
-		}
-		if err := v.Canonicalize(); err != nil {
-			return fmt.Errorf("%s: it is not valid JSON: %w", path, err)
-		}
-		if name := jsondoc.MissingValue(v); name != "" {
-			return fmt.Errorf("%s: %s has no value; give it one, or remove the line", path, name)
-		}
-		name := strings.TrimSuffix(d.Name(), ext)
-		check, ok := acts.PolicyKinds[kind]
-		if !ok {
-			return fmt.Errorf("%s: this version does not support documents of kind %s", path, kind)
-		}
-		if err := check(name, v); err != nil {
-			return fmt.Errorf("%s: %w", path, err)
-		}
-		out = append(out, policy.Change{Kind: kind, Name: name, Document: v})
-		return nil
+		change, err := readPolicy(kind, path)
+		out = append(out, change)
+		return err
 	})
 	if err == nil && len(out) == 0 {
 		err = fmt.Errorf("%s contains no documents, e.g. profiles/web.json", dir)
 	}
 	return out, err
+}
+
+// readPolicy reads one document and checks it as the server does.
+func readPolicy(kind, path string) (none policy.Change, _ error) {
+	b, err := command.ReadFile(path)
+	if err != nil {
+		return none, err
+	}
+	ext := filepath.Ext(path)
+	if !strings.EqualFold(ext, ".json") {
+		if b, err = yamlfile.JSON(b); err != nil {
+			return none, fmt.Errorf("%s: %w", path, err)
+		}
+	}
+	v := jsontext.Value(textfile.Text(b))
+	if len(bytes.TrimSpace(v)) == 0 || string(bytes.TrimSpace(v)) == "null" {
+		return none, fmt.Errorf("%s is empty; write {} for a document with no settings", path)
+	}
+	if err := v.Canonicalize(); err != nil {
+		return none, fmt.Errorf("%s: it is not valid JSON: %w", path, err)
+	}
+	if name := jsondoc.MissingValue(v); name != "" {
+		return none, fmt.Errorf("%s: %s has no value; give it one, or remove the line", path, name)
+	}
+	name := strings.TrimSuffix(filepath.Base(path), ext)
+	if err := acts.PolicyKinds[kind](name, v); err != nil {
+		return none, fmt.Errorf("%s: %w", path, err)
+	}
+	return policy.Change{Kind: kind, Name: name, Document: v}, nil
 }
 
 // difference prints what is to change and returns it.
@@ -156,20 +161,20 @@ func difference(w io.Writer, wanted []policy.Change, now []api.Policy, prune boo
 		return now[i], true
 	}
 	for _, c := range wanted {
-		have, ok := find(c.Kind, c.Name)
-		if !ok {
-			fmt.Fprintf(w, "+ %s %s\n", c.Kind, plaintext.Visible(c.Name))
-			changes = append(changes, c)
-			continue
+		have, exists := find(c.Kind, c.Name)
+		mark := "~"
+		if !exists {
+			mark = "+"
+			have.Document = []byte("{}")
 		}
 		lines, err := changedMembers(have.Document, c.Document)
 		if err != nil {
 			return nil, err
 		}
-		if len(lines) == 0 {
+		if exists && len(lines) == 0 {
 			continue
 		}
-		fmt.Fprintf(w, "~ %s %s\n", c.Kind, plaintext.Visible(c.Name))
+		fmt.Fprintf(w, "%s %s %s\n", mark, c.Kind, plaintext.Visible(c.Name))
 		for _, l := range lines {
 			fmt.Fprintf(w, "    %s\n", plaintext.Visible(l))
 		}

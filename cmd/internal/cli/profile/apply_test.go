@@ -2,6 +2,7 @@ package profile
 
 import (
 	"errors"
+	"io"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -22,7 +23,7 @@ func TestExampleProvisioner(t *testing.T) {
 	if err := os.WriteFile(filepath.Join(dir, "internal.yaml"), text[1], 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if found, err := readPolicies(filepath.Dir(dir)); err != nil || len(found) != 1 {
+	if found, err := readPolicies(filepath.Dir(dir), io.Discard); err != nil || len(found) != 1 {
 		t.Errorf("%v %v", found, err)
 	}
 }
@@ -40,7 +41,7 @@ func TestEmptyPolicies(t *testing.T) {
 			os.WriteFile(filepath.Join(dir, "signing", "release.yaml"), []byte(text), 0o600)); err != nil {
 			t.Fatal(err)
 		}
-		_, err := readPolicies(dir)
+		_, err := readPolicies(dir, io.Discard)
 		if (err == nil) != (says == "") || err != nil && !strings.Contains(err.Error(), says) {
 			t.Errorf("%q: %v, want %q", text, err, says)
 		}
@@ -61,7 +62,7 @@ func TestJSONSavedOnWindows(t *testing.T) {
 		if err := errors.Join(os.MkdirAll(dir, 0o700), os.WriteFile(path, []byte(text), 0o600)); err != nil {
 			t.Fatal(err)
 		}
-		if got, err := readPolicies(dir); err != nil || string(got[0].Document) != "{}" {
+		if got, err := readPolicies(dir, io.Discard); err != nil || string(got[0].Document) != "{}" {
 			t.Errorf("%q: %v, %v", text, got, err)
 		}
 	}
@@ -70,5 +71,19 @@ func TestJSONSavedOnWindows(t *testing.T) {
 	}
 	if _, err := ReadFile("web", path); err == nil || !strings.Contains(err.Error(), "names.permit has no value") {
 		t.Errorf("a profile with a missing value: %v", err)
+	}
+}
+
+func TestNoPolicyIsSkippedSilently(t *testing.T) {
+	dir, link := filepath.Join(t.TempDir(), "Sealing"), filepath.Join(t.TempDir(), "link")
+	err := errors.Join(os.Mkdir(dir, 0o700), os.Symlink(filepath.Dir(dir), link),
+		os.WriteFile(dir+"/orders.JSON", []byte("{}"), 0o600), os.WriteFile(dir+"/other.json.txt", []byte("{}"), 0o600))
+	if err != nil {
+		t.Fatal(err)
+	}
+	var said strings.Builder
+	got, err := readPolicies(link, &said)
+	if err != nil || len(got) != 1 || got[0].Name != "orders" || !strings.Contains(said.String(), "other.json.txt") {
+		t.Errorf("%v, %v, %q", got, err, &said)
 	}
 }

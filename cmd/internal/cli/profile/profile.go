@@ -123,7 +123,7 @@ func profileShowCommand() *cobra.Command {
 
 // ReadFile reads a profile and checks it before it is sent.
 func ReadFile(name, file string) (jsontext.Value, error) {
-	b, err := os.ReadFile(file)
+	b, err := command.ReadFile(file)
 	if err != nil {
 		return nil, fmt.Errorf("--file: %w", err)
 	}
@@ -220,7 +220,7 @@ func profilePreviewCommand() *cobra.Command {
 
 // readRequest reads a certification request in any form and returns it as PEM.
 func readRequest(path string) (string, error) {
-	b, err := os.ReadFile(path)
+	b, err := command.ReadFile(path)
 	if err != nil {
 		return "", err
 	}
@@ -335,7 +335,7 @@ func profileImportCommand() *cobra.Command {
 			if len(args) != 1 || out == "" {
 				return exit.Errorf(exit.Usage, "give one FILE and --out DIR")
 			}
-			b, err := os.ReadFile(args[0])
+			b, err := command.ReadFile(args[0])
 			if err != nil {
 				return err
 			}
@@ -359,6 +359,6 @@ func profileImportCommand() *cobra.Command {
 			return nil
 		},
 	}
-	c.Flags().StringVar(&out, "out", "", "folder for the policies")
+	command.OutFlag(c, &out, "folder for the policies")
 	return command.NeedsNone(c, "turns one file into others")
 }

@@ -10,7 +10,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"os"
 	"sync/atomic"
 	"time"
 
@@ -147,7 +146,7 @@ func renewIfDue(ctx context.Context, r *client.Remote) (bool, error) {
 	if err != nil || time.Until(old.NotAfter) > time.Since(old.NotBefore) {
 		return false, err
 	}
-	if text, err := os.ReadFile(r.ClientCert); err != nil || bytes.Contains(text, []byte("PRIVATE KEY")) {
+	if text, err := command.ReadFile(r.ClientCert); err != nil || bytes.Contains(text, []byte("PRIVATE KEY")) {
 		return false, cmp.Or(err, errors.New("--client-cert also holds the key, which a renewal would overwrite; use two files"))
 	}
 	csr, err := x509.CreateCertificateRequest(rand.Reader, &x509.CertificateRequest{RawSubject: old.RawSubject, DNSNames: old.DNSNames,

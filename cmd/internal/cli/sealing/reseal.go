@@ -1,17 +1,15 @@
 package sealing
 
 import (
+	"bufio"
 	"cmp"
 	"context"
 	"encoding/base64"
-	"encoding/json"
 	"errors"
-	"fmt"
 	"io"
-	"slices"
-	"strconv"
+	"net/url"
+	"os"
 	"strings"
-	"sync"
 
 	"github.com/spf13/cobra"
 
@@ -20,137 +18,208 @@ import (
 	"chancery/cmd/internal/cli/command"
 	"chancery/internal/api"
 	"chancery/internal/exit"
-	"chancery/internal/textfile"
+	"chancery/internal/interrupt"
 	"chancery/kms/blob"
+	"chancery/kms/envelope"
 	"chancery/kms/foreign"
+)
+
+// The prefixes of keys at other services.
+const (
+	atAWS   = "aws:"
+	atVault = "vault:"
 )
 
 // resealer moves ciphertexts from one key to another.
 type resealer struct {
-	server   client.Remote
-	from, to foreign.Service
-	dry      bool
+	server           client.Remote
+	fromName, toName string
+	from, to         foreign.Service
+	context          map[string]string // of ciphertexts that come without one
+	out              string
+	dry              bool
 }
 
 // ResealCommand returns chancery reseal.
 func ResealCommand() *cobra.Command {
 	var m resealer
-	var from, to, out string
 	c := &cobra.Command{
 		Use: "reseal FILE --to KEY", Short: "Move ciphertexts to a new version or key, or between here, AWS KMS and Vault",
-		Long: "Each line of FILE (- for standard input) is a ciphertext, or a JSON object with ciphertext and optionally context and\n" +
-			"associated_data; its other members are kept. The output has the same lines with new ciphertexts.\n\n" +
+		Long: "FILE (- for standard input) is a file of chancery seal, one binary ciphertext, or a list. Each line of a list is a\n" +
+			"ciphertext, or a JSON object with ciphertext and optionally context and associated_data; its other members are kept.\n" +
+			"The output has the same form with new ciphertexts. If a list fails between two keys of this server, OUT.partial-NUMBER\n" +
+			"or standard output gets all its lines, with the new ciphertexts that were made.\n\n" +
 			"A key is NAME, aws:KEY-ID or vault:MOUNT/NAME. AWS needs AWS_ENDPOINT_URL_KMS, AWS_REGION, AWS_ACCESS_KEY_ID and\n" +
 			"AWS_SECRET_ACCESS_KEY; Vault needs VAULT_ADDR and VAULT_TOKEN. With either, plaintexts pass through this process's memory.",
 		RunE: func(c *cobra.Command, args []string) error {
 			file, err := command.OneFile(c, args)
-			if err != nil || to == "" {
-				return cmp.Or(err, exit.Errorf(exit.Usage, "give --to NAME, aws:KEY-ID or vault:MOUNT/NAME"))
-			}
-			if m.from, err = m.service(from); err == nil {
-				m.to, err = m.service(to)
-			}
 			if err != nil {
+				return err
+			}
+			if err := m.connect(); err != nil {
 				return exit.With(exit.Usage, err)
 			}
 			if m.dry {
-				out = "-"
+				m.out = stdio
 			}
-			return convertFile(c, file, out, func(w io.Writer, r io.Reader) error { return m.run(c.Context(), w, r) })
+			return withInput(c, file, func(in io.Reader) error { return m.run(c, in) })
 		},
 	}
 	m.server.Flags(c)
-	c.Flags().StringVar(&from, "from", "", "where the ciphertexts are from: aws: or vault:MOUNT/NAME; default here")
-	c.Flags().StringVar(&to, "to", "", "the key to seal with")
-	c.Flags().StringVar(&out, "out", "-", "new file, written only if every line succeeds")
-	c.Flags().BoolVar(&m.dry, "dry-run", false, "check the form of the lines, and send nothing")
+	c.Flags().StringVar(&m.fromName, "from", "", "where the ciphertexts are from: aws: or vault:MOUNT/NAME; default here")
+	c.Flags().StringVar(&m.toName, "to", "", "the key to seal with")
+	c.Flags().StringToStringVar(&m.context, "context", nil, "NAME=VALUE,…: the context of ciphertexts that come without one")
+	c.Flags().StringVar(&m.out, "out", stdio, "new file, written only if every ciphertext succeeds")
+	c.Flags().BoolVar(&m.dry, "dry-run", false, "check the form of the input, and send nothing")
 	command.CompleteFlag(c, "to", sealingNames)
 	return command.Needs(c, admin.SealData, admin.OpenData)
 }
 
-func (m *resealer) service(name string) (foreign.Service, error) {
-	if key, ok := strings.CutPrefix(name, "aws:"); ok {
-		return foreign.AWS(key)
-	}
-	if key, ok := strings.CutPrefix(name, "vault:"); ok {
-		return foreign.Vault(key)
-	}
-	return ownKey{&m.server, name}, m.server.KeepConnections()
+func isForeign(key string) bool {
+	return strings.HasPrefix(key, atAWS) || strings.HasPrefix(key, atVault)
 }
 
-// run converts 16 lines at a time and keeps their order.
-func (m *resealer) run(ctx context.Context, w io.Writer, r io.Reader) error {
-	text, err := io.ReadAll(r)
+// staysHere reports whether the server itself reseals, and so takes the ciphertexts off its list of pending ones.
+func (m *resealer) staysHere() bool { return !isForeign(m.fromName) && !isForeign(m.toName) }
+
+func (m *resealer) connect() (err error) {
+	if m.toName == "" {
+		return errors.New("give --to NAME, aws:KEY-ID or vault:MOUNT/NAME")
+	}
+	if !isForeign(m.fromName) || !isForeign(m.toName) {
+		if err := m.server.KeepConnections(); err != nil {
+			return err
+		}
+	}
+	if m.from, err = m.service(m.fromName); err != nil {
+		return err
+	}
+	m.to, err = m.service(m.toName)
+	return err
+}
+
+func (m *resealer) service(name string) (foreign.Service, error) {
+	open, variable := foreign.AWS, foreign.AWSAddress
+	switch {
+	case !isForeign(name):
+		return ownKey{&m.server, name}, nil
+	case strings.HasPrefix(name, atVault):
+		open, variable = foreign.Vault, foreign.VaultAddress
+	}
+	if sameHost(os.Getenv(variable), m.server.Server) { // the shell is still set up for programs that use this server
+		return nil, errors.New(variable + " names this Chancery server; set it, with the credentials and roots, for the other service")
+	}
+	_, key, _ := strings.Cut(name, ":")
+	return open(key)
+}
+
+func sameHost(a, b string) bool {
+	host := func(address string) string {
+		u, err := url.Parse(address)
+		if err != nil {
+			return ""
+		}
+		return strings.TrimSuffix(strings.ToLower(u.Host), ":443")
+	}
+	return host(a) != "" && host(a) == host(b)
+}
+
+// run tells the kinds of input apart by their first bytes.
+func (m *resealer) run(c *cobra.Command, file io.Reader) error {
+	ctx := c.Context()
+	in := bufio.NewReader(interrupt.Reader(ctx, file))
+	head, err := in.Peek(blob.HeaderSize)
+	if err != nil && !errors.Is(err, io.EOF) {
+		return err
+	}
+	_, binary := blob.Parse(head)
+	if strings.HasPrefix(m.fromName, atAWS) && len(head) > 0 && head[0] == 1 { // AWS's own begin with this byte, and no text does
+		binary = true
+	}
+	switch {
+	case envelope.Begins(head):
+		return writeOutput(c, m.out, func(w io.Writer) error { return m.resealFile(ctx, w, in) })
+	case binary:
+		return writeOutput(c, m.out, func(w io.Writer) error { return m.resealBinary(ctx, w, in) })
+	}
+	return m.resealList(c, in)
+}
+
+// resealFile gives a file of chancery seal a new header.
+func (m *resealer) resealFile(ctx context.Context, w io.Writer, in io.Reader) error {
+	if !m.staysHere() {
+		return exit.Errorf(exit.Usage, "a file of chancery seal moves only between keys of this server; decrypt it with chancery open")
+	}
+	if m.dry {
+		w = io.Discard
+	}
+	err := envelope.Reseal(w, in, func(h envelope.Header) ([]byte, error) {
+		text, err := m.convert(ctx, base64.StdEncoding.EncodeToString(h.Key), blob.Binding{Context: h.Context})
+		if err != nil {
+			return nil, err
+		}
+		return base64.StdEncoding.DecodeString(text)
+	})
+	if errors.Is(err, envelope.ErrDamaged) {
+		return exit.With(exit.Verify, err)
+	}
+	return err
+}
+
+// resealBinary converts one ciphertext as aws kms decrypt reads it. Vault's have no binary form.
+func (m *resealer) resealBinary(ctx context.Context, w io.Writer, in io.Reader) error {
+	sealed, err := io.ReadAll(io.LimitReader(in, maxLine+1))
 	if err != nil {
 		return err
 	}
-	number := 0
-	for lines := range slices.Chunk(slices.Collect(strings.Lines(string(textfile.Text(text)))), 16) {
-		errs := make([]error, len(lines))
-		var wg sync.WaitGroup
-		for i := range lines {
-			wg.Go(func() { lines[i], errs[i] = m.convertLine(ctx, strings.TrimSpace(lines[i])) })
-		}
-		wg.Wait()
-		for i, line := range lines {
-			number++
-			if errs[i] != nil {
-				return fmt.Errorf("line %d: %w", number, errs[i])
-			}
-			if _, err := fmt.Fprintln(w, line); err != nil {
-				return err
-			}
-		}
+	if len(sealed) > maxLine {
+		return exit.Errorf(exit.Verify, "the file begins like a ciphertext, but is larger than %d MiB", maxLine>>20)
 	}
-	return nil
+	if m.dry {
+		return nil
+	}
+	text, err := m.convert(ctx, base64.StdEncoding.EncodeToString(sealed), blob.Binding{Context: m.context})
+	if err != nil {
+		return err
+	}
+	var result io.Reader = strings.NewReader(text)
+	if !strings.HasPrefix(text, atVault) {
+		result = base64.NewDecoder(base64.StdEncoding, result)
+	}
+	_, err = io.Copy(w, result)
+	return err
 }
 
-func (m *resealer) convertLine(ctx context.Context, line string) (string, error) {
-	if !strings.HasPrefix(line, "{") {
-		return m.convert(ctx, line, blob.Binding{})
+// convert returns the new form of one ciphertext.
+func (m *resealer) convert(ctx context.Context, ciphertext string, b blob.Binding) (string, error) {
+	if m.dry {
+		return ciphertext, nil
 	}
-	var members map[string]json.RawMessage
-	read := func(name string, into any) bool {
-		return members[name] == nil || json.Unmarshal(members[name], into) == nil
-	}
-	var ciphertext string
-	var vaultContext, aad []byte
-	ok := json.Unmarshal([]byte(line), &members) == nil && read("ciphertext", &ciphertext) && read("associated_data", &aad)
-	asForVault := read("context", &vaultContext)
-	b := blob.VaultBinding(vaultContext, aad)
-	if !ok || ciphertext == "" || !asForVault && !read("context", &b.Context) {
-		return "", errors.New(`write {"ciphertext": "…", "context": {"name": "value"}}; a context of Vault is a string in base64`)
-	}
-	ciphertext, err := m.convert(ctx, ciphertext, b)
+	out, err := m.move(ctx, ciphertext, b)
 	if err != nil {
 		return "", err
 	}
-	members["ciphertext"] = json.RawMessage(strconv.Quote(ciphertext))
-	text, err := json.Marshal(members)
-	return string(text), err
+	if out == "" {
+		return "", errNoResult
+	}
+	sealed, ours := blob.FromText(out)
+	if ours && !isForeign(m.toName) && strings.HasPrefix(ciphertext, atVault) { // its reader speaks Vault's API
+		return blob.VaultText(sealed), nil
+	}
+	return out, nil
 }
 
-func (m *resealer) convert(ctx context.Context, ciphertext string, b blob.Binding) (out string, err error) {
-	_, fromHere := m.from.(ownKey)
-	to, toHere := m.to.(ownKey)
-	var plaintext []byte
-	switch {
-	case ciphertext == "" || m.dry:
-		return ciphertext, nil
-	case fromHere && toHere:
-		out, err = to.reseal(ctx, ciphertext, b)
-	default:
-		if plaintext, err = m.from.Decrypt(ctx, ciphertext, b); err == nil && plaintext != nil {
-			out, err = m.to.Encrypt(ctx, plaintext, b)
-		}
+var errNoResult = errors.New("the service answered without a result")
+
+func (m *resealer) move(ctx context.Context, ciphertext string, b blob.Binding) (string, error) {
+	if m.staysHere() {
+		return ownKey{&m.server, m.toName}.reseal(ctx, ciphertext, b)
 	}
-	if err == nil && out == "" {
-		err = errors.New("the service answered without a result")
+	plaintext, err := m.from.Decrypt(ctx, ciphertext, b)
+	if err != nil || plaintext == nil {
+		return "", cmp.Or(err, errNoResult)
 	}
-	if sealed, ok := blob.FromText(out); ok && toHere && strings.HasPrefix(ciphertext, "vault:") { // its reader speaks Vault's API
-		out = blob.VaultText(sealed)
-	}
-	return out, err
+	return m.to.Encrypt(ctx, plaintext, b)
 }
 
 // ownKey is a sealing key of the server.
@@ -160,7 +229,7 @@ type ownKey struct {
 }
 
 func (k ownKey) request(ciphertext string, b blob.Binding) api.SealRequest {
-	sealed, _ := blob.FromText(ciphertext) // the server says what is wrong with it
+	sealed, _ := blob.FromText(ciphertext) // its form has been checked
 	return api.SealRequest{Key: k.name, Ciphertext: sealed, Context: b.Context, AAD: b.AAD}
 }
 

@@ -15,6 +15,7 @@ import (
 	"chancery/cmd/internal/cli/command"
 	"chancery/internal/api"
 	"chancery/internal/exit"
+	"chancery/internal/interrupt"
 	"chancery/internal/safefile"
 	"chancery/kms/envelope"
 )
@@ -28,32 +29,49 @@ func requireKey(key string) error {
 	return nil
 }
 
-// openInput opens a file, or standard input for "-".
-func openInput(c *cobra.Command, file string) (io.ReadCloser, error) {
-	if file == "-" {
-		return io.NopCloser(c.InOrStdin()), nil
-	}
-	return os.Open(file)
-}
+// stdio is the name of standard input and of standard output.
+const stdio = "-"
 
-// convertFile writes a new file, or standard output, from another. A file appears only if all went well.
-func convertFile(c *cobra.Command, file, out string, convert func(io.Writer, io.Reader) error) error {
-	in, err := openInput(c, file)
+// withInput passes a file, or standard input, to use.
+func withInput(c *cobra.Command, file string, use func(io.Reader) error) error {
+	if file == stdio {
+		return use(c.InOrStdin())
+	}
+	f, err := interrupt.Call(c.Context(), func() (*os.File, error) { return os.Open(file) }) // a named pipe waits for its writer
 	if err != nil {
 		return err
 	}
-	defer in.Close()
-	if out == "-" {
-		return convert(c.OutOrStdout(), in)
-	}
+	defer f.Close()
+	return use(f)
+}
+
+func refuseExisting(out string) error {
 	if _, err := os.Lstat(out); err == nil {
 		return exit.Errorf(exit.Usage, "%s exists; remove it, or name another file with --out", out)
 	}
-	if err := safefile.Stream(out, 0o600, func(w io.Writer) error { return convert(w, in) }); err != nil {
+	return nil
+}
+
+// writeOutput has fill write a new file, or standard output. A file appears only if all went well.
+func writeOutput(c *cobra.Command, out string, fill func(io.Writer) error) error {
+	if out == stdio {
+		return fill(interrupt.Writer(c.Context(), c.OutOrStdout()))
+	}
+	if err := refuseExisting(out); err != nil {
 		return err
 	}
-	_, err = fmt.Fprintln(c.OutOrStdout(), "wrote", out)
+	if err := safefile.StreamSecret(out, fill); err != nil {
+		return err
+	}
+	_, err := fmt.Fprintln(c.OutOrStdout(), "wrote", out)
 	return err
+}
+
+// convertFile writes one file from another. A signal ends it at once, and never counts as the end of the input.
+func convertFile(c *cobra.Command, file, out string, convert func(io.Writer, io.Reader) error) error {
+	return withInput(c, file, func(in io.Reader) error {
+		return writeOutput(c, out, func(w io.Writer) error { return convert(w, interrupt.Reader(c.Context(), in)) })
+	})
 }
 
 // SealCommand returns chancery seal.
@@ -63,16 +81,17 @@ func SealCommand() *cobra.Command {
 	var out string
 	c := &cobra.Command{
 		Use: "seal FILE --key NAME", Short: "Encrypt a file under a sealing key",
-		Long: "The file stays on this machine: the server gives a data key for it. FILE may be - for standard input.",
+		Long: "The file stays on this machine: the server gives a data key for it. FILE may be - for standard input.\n" +
+			"If the program that writes to the pipe fails by itself, its output is sealed as far as it came: check its exit code too.",
 		RunE: func(c *cobra.Command, args []string) error {
 			file, err := command.OneFile(c, args)
 			if err = cmp.Or(err, requireKey(q.Key)); err != nil {
 				return err
 			}
-			if out == "" && file != "-" {
+			if out == "" && file != stdio {
 				out = file + sealedEnding
 			}
-			return convertFile(c, file, cmp.Or(out, "-"), func(to io.Writer, from io.Reader) error {
+			return convertFile(c, file, cmp.Or(out, stdio), func(to io.Writer, from io.Reader) error {
 				var key api.Sealed
 				if err := r.Post(c.Context(), "/api/v1/sealing/data-key", q, &key); err != nil {
 					return err

@@ -163,7 +163,7 @@ func sealingTraceCommand() *cobra.Command {
 		}
 		ids := blob.Find([]byte(file))
 		if len(ids) == 0 {
-			err = convertFile(c, file, "-", func(_ io.Writer, in io.Reader) error {
+			err = convertFile(c, file, stdio, func(_ io.Writer, in io.Reader) error {
 				head, err := io.ReadAll(io.LimitReader(in, blob.SearchLimit))
 				ids = blob.Find(head)
 				return err

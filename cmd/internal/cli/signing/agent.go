@@ -9,7 +9,6 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
-	"os"
 	"slices"
 	"strconv"
 	"strings"
@@ -179,7 +178,7 @@ func certify(keys []agent.Key, certs []string) error {
 		if i < 0 || file == "" {
 			return exit.Errorf(exit.Usage, "--cert %s: write KEY=FILE with a key that --allow lists", text)
 		}
-		b, err := os.ReadFile(file)
+		b, err := command.ReadFile(file)
 		if err != nil {
 			return fmt.Errorf("--cert: %w", err)
 		}

@@ -17,6 +17,9 @@ blob=$(curl -fsS --aws-sigv4 aws:amz:eu-west-1:kms -u "$AWS_ACCESS_KEY_ID:$AWS_S
 	-H 'Content-Type: application/x-amz-json-1.1' -d '{"KeyId": "alias/orders", "Plaintext": "aGk=", "EncryptionContext": {"vault": "a"}}' \
 	"$AWS_ENDPOINT_URL_KMS/" | jq -r .CiphertextBlob)
 echo '{"row": 7, "ciphertext": "'"$blob"'", "context": "YQ=="}' > 0
+refused 'names this Chancery server' chancery reseal 0 --from aws: --to orders
+AWS_ENDPOINT_URL_KMS=$(echo "$AWS_ENDPOINT_URL_KMS" | sed s/localhost/127.0.0.1/)
+VAULT_ADDR=$AWS_ENDPOINT_URL_KMS
 chancery reseal 0 --to aws:alias/cluster --out 1
 chancery reseal 1 --from aws: --to orders --out 2
 chancery reseal 2 --to vault:transit/cluster --out 3

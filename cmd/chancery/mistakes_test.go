@@ -1,0 +1,115 @@
+package main
+
+import (
+	"io"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/spf13/cobra"
+
+	"chancery/cmd/internal/cmdline"
+	"chancery/cmd/internal/config"
+	"chancery/internal/exit"
+)
+
+// refuses expects a command line to end with an exit code and a text.
+func refuses(t *testing.T, code int, says string, args ...string) {
+	t.Helper()
+	c := root()
+	c.SetOut(io.Discard)
+	c.SetErr(io.Discard)
+	err := cmdline.Execute(t.Context(), c, args)
+	if err == nil || exitCode(err) != code || !strings.Contains(err.Error(), says) {
+		t.Errorf("%s: %v; want exit code %d and %q", args, err, code, says)
+	}
+}
+
+func TestMistypedCommandFails(t *testing.T) {
+	eachCommand(t, root(), func(t *testing.T, path string, c *cobra.Command) {
+		if !c.Hidden {
+			refuses(t, exit.Usage, c.Name(), append(strings.Fields(path+"x"), "4f2a", "--dir", "data")...)
+		}
+	})
+}
+
+func TestSurplusArgumentsAreRefused(t *testing.T) {
+	server := newRecordingServer(t)
+	eachCommand(t, root(), func(t *testing.T, path string, c *cobra.Command) {
+		if strings.Contains(c.Use, "…") || strings.Contains(c.Use, "...") {
+			return
+		}
+		line, _, _ := strings.Cut(arguments[path], "|")
+		args := strings.Fields(path + " " + server.fill.Replace(line) + " one two three")
+		if c.Flags().Lookup("server") != nil {
+			args = append(args, server.flags...)
+		}
+		refuses(t, exit.Usage, "", args...)
+	})
+}
+
+// --out - is standard output, or is refused. It never names a file.
+func TestDashIsNoFile(t *testing.T) {
+	streams := []string{"seal", "open", "reseal", "sign"} // they compare the value themselves
+	eachCommand(t, root(), func(t *testing.T, path string, c *cobra.Command) {
+		out := c.Flags().Lookup("out")
+		if out != nil && !slices.Contains(streams, path) && out.Value.Set("-") == nil && out.Value.String() == "-" {
+			t.Error("--out - would write a file; use command.OutFlag")
+		}
+	})
+}
+
+func TestEmptyAndHugeListsAreRefused(t *testing.T) {
+	server := newRecordingServer(t)
+	policies := t.TempDir()
+	empty, huge := filepath.Join(t.TempDir(), "empty"), filepath.Join(policies, "sealing", "orders.json")
+	for _, err := range []error{
+		os.WriteFile(empty, []byte("\r\n \n"), 0o600), os.Mkdir(filepath.Dir(huge), 0o700), os.WriteFile(huge, nil, 0o600),
+		os.Truncate(huge, 1<<30),
+	} {
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	run := func(code int, says string, args ...string) { refuses(t, code, says, append(args, server.flags...)...) }
+	run(exit.Usage, "empty", "reseal", empty, "--to", "orders")
+	run(exit.Usage, "no endpoint", "cert", "look", empty)
+	run(exit.Failure, "longer than 1 MiB", "reseal", huge, "--to", "orders")
+	run(exit.Failure, "larger than 4 MiB", "cert", "look", huge)
+	run(exit.Usage, "larger than 4 MiB", "apply", "-f", policies)
+	if len(server.asked) > 0 {
+		t.Errorf("the server was asked %v", server.asked)
+	}
+}
+
+// The variables that point programs to this server are those by which reseal finds another service.
+func TestResealRefusesItsOwnServer(t *testing.T) {
+	server := newRecordingServer(t)
+	t.Setenv("AWS_ENDPOINT_URL_KMS", server.flags[1]+"/")
+	refuses(t, exit.Usage, "names this Chancery server", append([]string{"reseal", "-", "--from", "aws:", "--to", "k"}, server.flags...)...)
+}
+
+func TestLocalCommandsFindInstalledSettings(t *testing.T) {
+	if _, err := os.Stat(config.InstalledFile); err == nil {
+		t.Skip("this machine has an installed CA")
+	}
+	t.Chdir(t.TempDir())
+	for _, line := range []string{"doctor", "audit verify", "audit keys", "audit export --out x", "export --all --out x"} {
+		refuses(t, exit.Config, config.InstalledFile, strings.Fields(line)...)
+	}
+	refuses(t, exit.Config, "elsewhere/chancery.yaml", "doctor", "--dir", "elsewhere")
+}
+
+func TestReasonReachesTheOfficers(t *testing.T) {
+	server := newRecordingServer(t)
+	c := root()
+	var shown strings.Builder
+	c.SetOut(&shown)
+	server.reads = true
+	args := append([]string{"officer", "accept", "4f2a9c07d1e35b68", "--reason", "ticket 4711", "--dry-run"}, server.flags...)
+	if err := cmdline.Execute(t.Context(), c, args); err != nil || !strings.Contains(shown.String(), `"reason":"ticket 4711"`) {
+		t.Errorf("%v\n%s", err, &shown)
+	}
+}
