@@ -21,6 +21,8 @@ type Description struct {
 	PublicKey []byte               `json:"public_key,omitempty"` // SPKI DER of a decryption key
 	Governed  bool                 `json:"has_policy"`
 	Versions  []VersionDescription `json:"versions"`
+	// OpenRefused says why the caller may not open with the key, whatever the context. Only lists have it.
+	OpenRefused string `json:"open_refused,omitempty"`
 }
 
 // VersionDescription is one version. Lists omit its times and uses.
@@ -56,6 +58,9 @@ func (s *Service) List(ctx context.Context, p admin.Principal) ([]Description, e
 		d, err := s.describe(ctx, k)
 		if err != nil {
 			return nil, err
+		}
+		if err := k.checkRequester(Caller{Principal: p}, admin.OpenData); err != nil {
+			d.OpenRefused = err.Error()
 		}
 		out = append(out, d)
 	}

@@ -30,6 +30,13 @@ func (ps Patterns) Match(value string) bool {
 	})
 }
 
+// whoamiOfAdminToken is the admin token as chancery whoami prints it, and as the policies of profiles name it.
+const whoamiOfAdminToken = "api:" + admin.AdminToken
+
+func (ps Patterns) matchRequester(requester string) bool {
+	return ps.Match(requester) || requester == admin.AdminToken && slices.Contains(ps, whoamiOfAdminToken)
+}
+
 // Policy narrows what the roles allow with a key. Outside development, machines open only if it names them.
 type Policy struct {
 	Sealers       Patterns            `json:"sealers,omitzero"` // requesters, as the ledger names them
@@ -62,33 +69,43 @@ func ReadPolicy(text []byte) (Policy, error) {
 // maxContext bounds a context, in bytes: it is stored with each use.
 const maxContext = 8 << 10
 
-// checkAccess checks purpose, permission and policy.
-func (k *Key) checkAccess(c Caller, purpose audit.Purpose, permission admin.Permission, context map[string]string) error {
+// checkRequester checks the permission, and that the policy lists the caller.
+func (k *Key) checkRequester(c Caller, permission admin.Permission) error {
 	role := admin.Sealer
 	allowed := k.Policy.Sealers
 	if permission == admin.OpenData {
 		role = admin.Opener
 		allowed = k.Policy.Openers
 	}
-	size := 0
-	for name, value := range context {
-		size += len(name) + len(value) + 16
-	}
 	switch {
-	case k.Purpose != purpose:
-		return Refuse(refusal.WrongUsage, "key %s has the purpose %s; this needs one for %s", k.Name, k.Purpose, purpose)
 	case !k.Allows(c.Principal, permission):
 		return Refuse(refusal.Denied, "%s lacks the permission %s; the role %s,key=%s has it", c.Requester(), permission, role, k.Name)
 	case k.policyErr != nil:
 		return Refuse(refusal.Denied, "this node cannot read the policy of key %s: %v", k.Name, k.policyErr)
-	case !allowed.Match(c.Requester()):
+	case !allowed.matchRequester(c.Requester()):
 		return Refuse(refusal.Denied, "the policy of key %s does not list %s among its %ss", k.Name, c.Requester(), role)
 	// An administrator creates machines alone, and unlike a signature a disclosure cannot be revoked.
 	case permission == admin.OpenData && allowed == nil && c.Kind == admin.ByMachine && !k.dev && !c.InStore:
 		return Refuse(refusal.Denied,
-			"a machine opens only after a vote: list %s under openers in sealing/%s.json, and run chancery apply",
+			"a machine opens only after a vote: list %s under openers in sealing/%s.json, and run chancery apply -f DIR",
 			c.Requester(), k.Name)
-	case size > maxContext:
+	}
+	return nil
+}
+
+// checkAccess checks purpose, permission and policy.
+func (k *Key) checkAccess(c Caller, purpose audit.Purpose, permission admin.Permission, context map[string]string) error {
+	if k.Purpose != purpose {
+		return Refuse(refusal.WrongUsage, "key %s has the purpose %s; this needs one for %s", k.Name, k.Purpose, purpose)
+	}
+	if err := k.checkRequester(c, permission); err != nil {
+		return err
+	}
+	size := 0
+	for name, value := range context {
+		size += len(name) + len(value) + 16
+	}
+	if size > maxContext {
 		return Refuse(refusal.Invalid, "the context is larger than %d bytes", maxContext)
 	}
 	for name, values := range k.Policy.Context {

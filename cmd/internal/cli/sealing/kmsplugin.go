@@ -20,6 +20,7 @@ import (
 	"chancery/cmd/internal/cli/command"
 	"chancery/internal/api"
 	"chancery/internal/certfile"
+	"chancery/internal/exit"
 	"chancery/internal/plaintext"
 	"chancery/internal/safefile"
 	"chancery/kms/kmsplugin"
@@ -73,7 +74,7 @@ func KMSPluginCommand() *cobra.Command {
 type clusterSealer struct {
 	server client.Remote
 	key    string
-	opens  atomic.Bool // it has opened what it sealed
+	opened atomic.Int64 // when it last opened what it had sealed, in Unix seconds; 0: never, or it was refused since
 }
 
 var kubernetesContext = map[string]string{"kubernetes": "kms-v2"}
@@ -83,26 +84,43 @@ func kubernetesKeyID(key string, version int, entry uint64) string {
 	return fmt.Sprintf("%s/v%d/%d", key, version, entry)
 }
 
+// Status also reports the loss of the right to open. The API server trusts it, and decrypts only at its next start
+// (k8s.io/apiserver, encryptionconfig/config.go): it would find out then, with all secrets locked.
 func (k *clusterSealer) Status(ctx context.Context) (string, error) {
 	key, err := findSealingKey(ctx, &k.server, k.key)
+	if err != nil {
+		return "", err
+	}
+	if key.OpenRefused != "" {
+		return "", errors.New(plaintext.Visible(key.OpenRefused))
+	}
 	for _, v := range key.Versions {
 		if key.Enabled && v.Number == key.Current && v.State == "usable" {
 			return kubernetesKeyID(key.Name, v.Number, v.Entry), k.checkOpens(ctx)
 		}
 	}
-	return "", cmp.Or(err, fmt.Errorf("key %s is disabled or not backed up; see chancery sealing show %[1]s", k.key))
+	return "", fmt.Errorf("key %s is disabled or not backed up; see chancery sealing show %[1]s", k.key)
 }
 
-// checkOpens makes one round trip. An API server that may only seal would notice at its next start, with all secrets locked.
+// checkOpens makes a round trip each hour, which finds what a list of keys does not show, such as a policy for contexts. Once one
+// has succeeded, only a refusal counts: the API server stops writing secrets while the status is bad.
 func (k *clusterSealer) checkOpens(ctx context.Context) error {
-	if k.opens.Load() {
+	last := k.opened.Load()
+	if time.Since(time.Unix(last, 0)).Abs() < time.Hour {
 		return nil
 	}
 	sealed, _, err := k.Encrypt(ctx, []byte("test"))
 	if err == nil {
 		_, err = k.Decrypt(ctx, sealed)
 	}
-	k.opens.Store(err == nil)
+	switch {
+	case err == nil:
+		k.opened.Store(time.Now().Unix())
+	case exit.Code(err) == exit.Auth:
+		k.opened.Store(0)
+	case last != 0:
+		return nil
+	}
 	return err
 }
 

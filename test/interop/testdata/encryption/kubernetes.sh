@@ -30,3 +30,10 @@ start --encryption-provider-config encryption.yaml
 await $! api -o read.json $secrets/one
 jq -r .data.text read.json | base64 -d | cmp - secret
 chancery sealing trace stored | grep 'open  *done  *machine:cp1'
+
+# The checks that the manual names for probes and balancers do not depend on the plugin.
+await $! api https://127.0.0.1:6443/readyz/kms-providers
+await $! api -o ready 'https://127.0.0.1:6443/readyz?exclude=kms-providers&verbose'
+grep 'kms-providers excluded' ready
+await $! api -o live 'https://127.0.0.1:6443/livez?verbose'
+if grep kms-provider live; then fail "/livez depends on the plugin"; fi

@@ -1,14 +1,14 @@
 export BAO_ADDR=$VAULT_ADDR BAO_TOKEN=$VAULT_TOKEN BAO_CACERT=$VAULT_CACERT
-# state PROVIDER SETTINGS
+# state PROVIDER BLOCK
 state() {
 	mkdir "$1"
 	cat > "$1/main.tf" <<END
+variable "chancery_access_key" {}
+variable "chancery_secret_key" {}
 terraform {
   encryption {
-    key_provider "$1" "k" {
-      $2
-    }
-    method "aes_gcm" "m" { keys = key_provider.$1.k }
+    $2
+    method "aes_gcm" "m" { keys = key_provider.$1.chancery }
     state { method = method.aes_gcm.m }
   }
 }
@@ -19,8 +19,9 @@ END
 	tofu -chdir="$1" output -raw secret | cmp - secret
 	chancery sealing trace "$1/terraform.tfstate" | grep 'open  *done  *machine:app'
 }
-state aws_kms 'kms_key_id = "alias/orders"
-	key_spec = "AES_256"
-	skip_credentials_validation = true
-	skip_requesting_account_id = true'
-state openbao 'key_name = "orders"'
+# The variables for the rest of AWS are left to AWS.
+export TF_VAR_chancery_access_key=$AWS_ACCESS_KEY_ID TF_VAR_chancery_secret_key=$AWS_SECRET_ACCESS_KEY
+export AWS_ACCESS_KEY_ID=of-aws AWS_SECRET_ACCESS_KEY=of-aws
+unset AWS_CA_BUNDLE SSL_CERT_FILE
+state aws_kms "$(cat doc.tofu)"
+state openbao 'key_provider "openbao" "chancery" { key_name = "orders" }'
