@@ -78,7 +78,7 @@ func New(cfg Config) (*Server, error) {
 		return nil, errors.New("acme: NonceKey must have 32 bytes")
 	}
 	if cfg.Profile == "" {
-		cfg.Profile = "tls-server"
+		cfg.Profile = defaultProfile
 	}
 	if cfg.OrderLife == 0 {
 		cfg.OrderLife = 7 * 24 * time.Hour

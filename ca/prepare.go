@@ -92,10 +92,8 @@ func (a *Authority) decide(ctx context.Context, prof *certprofile.Profile, r Req
 	if err != nil {
 		return nil, err
 	}
-	if is.root() && is.adoption == nil && !slices.Contains(prof.Issuers, is.name) { // adopted roots keep issuing directly
-		return nil, refusal.New(refusal.BadProfile, "issuer",
-			"%s is a root, which signs requests only under profiles whose issuers name it; leave the issuer out, or name one below it",
-			is.name)
+	if err := is.checkDirect(prof); err != nil {
+		return nil, err
 	}
 	// 2. The request: form, proof of possession, key, extensions.
 	req, err := certprofile.ParseCSR(r.CSR, prof)

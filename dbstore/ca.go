@@ -8,6 +8,7 @@ import (
 	"database/sql"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -438,4 +439,30 @@ func (s *Store) Setting(ctx context.Context, name string) ([]byte, error) {
 	var v []byte
 	err := s.rodb.QueryRowContext(ctx, "SELECT value FROM setting WHERE name = ?", name).Scan(&v)
 	return v, mapError(err)
+}
+
+// KeyCertificates returns when the last unrevoked certificates of keys end.
+func (s *CAReader) KeyCertificates(ctx context.Context, keys [][32]byte) (map[ca.KeyCertificate]time.Time, error) {
+	out := map[ca.KeyCertificate]time.Time{}
+	for some := range slices.Chunk(keys, 500) {
+		var hashes [][]byte
+		for _, k := range some {
+			hashes = append(hashes, bytes.Clone(k[:]))
+		}
+		var rows []struct {
+			Spki, Issuer []byte
+			Profile      string
+			Ends         int64
+		}
+		const last = `SELECT c.spki_hash AS spki, c.issuer, c.profile, max(c.not_after) AS ends
+			FROM certificate c LEFT JOIN revocation r ON r.issuer = c.issuer AND r.serial = c.serial
+			WHERE c.spki_hash IN ? AND r.serial IS NULL GROUP BY c.spki_hash, c.issuer, c.profile`
+		if err := s.ro.WithContext(ctx).Raw(last, hashes).Scan(&rows).Error; err != nil {
+			return nil, mapError(err)
+		}
+		for _, r := range rows {
+			out[ca.KeyCertificate{Key: hash32(r.Spki), Issuer: hash32(r.Issuer), Profile: r.Profile}] = time.Unix(r.Ends, 0)
+		}
+	}
+	return out, nil
 }

@@ -64,6 +64,9 @@ var keyProfiles = map[audit.Purpose]string{
 	audit.PurposeTimestamp: "time-stamping",
 }
 
+// ProfileFor returns the profile of the certificates that keys of a purpose get when they sign; "": they get none.
+func ProfileFor(p audit.Purpose) string { return keyProfiles[p] }
+
 // cmsDraft becomes a SignedData.
 type cmsDraft struct {
 	draft        *cms.Draft

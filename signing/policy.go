@@ -201,3 +201,18 @@ func days(d []string) string {
 	}
 	return " on " + strings.Join(d, ", ")
 }
+
+// SuppliedUntil returns when the certificates in the JSON of a policy end; zero if it has none or cannot be read.
+func SuppliedUntil(json []byte) (end time.Time) {
+	p, err := ReadPolicy(json)
+	if err != nil {
+		return end
+	}
+	chain, _ := p.chain() // ReadPolicy has checked it
+	for _, c := range chain {
+		if end.IsZero() || c.NotAfter.Before(end) {
+			end = c.NotAfter
+		}
+	}
+	return end
+}

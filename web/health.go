@@ -12,6 +12,7 @@ import (
 
 	"chancery/audit"
 	"chancery/hsmstore"
+	"chancery/internal/api"
 	"chancery/web/problem"
 )
 
@@ -89,10 +90,8 @@ func (s *Server) readyz(c Context) error {
 	if err == nil {
 		c.Response().Header().Set("Cache-Control", "no-store")
 		text := "ready\n"
-		if s.cfg.Alarms != nil {
-			for _, a := range s.cfg.Alarms() {
-				text += "alarm: " + a + "\n"
-			}
+		for _, f := range s.findings(c) {
+			text += "alarm: " + f.Text + "\n"
 		}
 		return c.String(http.StatusOK, text)
 	}
@@ -105,7 +104,20 @@ func (s *Server) readyz(c Context) error {
 	if p.Part == "" {
 		p.Part = partOf(err)
 	}
+	p.Findings = s.findings(c)
 	return p
+}
+
+// findingsTime is how long /readyz waits for the findings to be brought up to date; load balancers give up after a second.
+const findingsTime = 500 * time.Millisecond
+
+func (s *Server) findings(c Context) []api.Finding {
+	if s.cfg.Findings == nil {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(c.Request().Context(), findingsTime)
+	defer cancel()
+	return s.cfg.Findings(ctx)
 }
 
 // partOf names the part of the server that an error of a lower layer comes from.

@@ -10,6 +10,7 @@ import (
 
 	"chancery/audit"
 	"chancery/hsmstore"
+	"chancery/internal/api"
 	. "chancery/test/kit/webtest"
 	"chancery/web/problem"
 )
@@ -71,10 +72,10 @@ func TestReadiness(t *testing.T) {
 
 // A broken promise that does not stop signing is listed beside "ready".
 func TestReadyWithAlarms(t *testing.T) {
-	var alarms []string
-	f := NewFixture(t, func(c *Parts) { c.Alarms = func() []string { return alarms } })
-	for want, these := range map[string][]string{
-		"ready\n": nil, "ready\nalarm: P9: late\nalarm: surplus: key\n": {"P9: late", "surplus: key"},
+	var alarms []api.Finding
+	f := NewFixture(t, func(c *Parts) { c.Findings = func(context.Context) []api.Finding { return alarms } })
+	for want, these := range map[string][]api.Finding{
+		"ready\n": nil, "ready\nalarm: P9: late\nalarm: surplus: key\n": {{Text: "P9: late"}, {Text: "surplus: key"}},
 	} {
 		alarms = these
 		if w := f.Do(Call{Path: "/readyz", NoToken: true}); w.Code != 200 || w.Body.String() != want {

@@ -376,6 +376,7 @@ func TestAnswersMatchOpenAPI(t *testing.T) {
 		{"no signing key", Call{Path: "/api/v1/sign/keys/issuing"}, nil, 404, "not-found"},
 		{"signatures", Call{Path: "/api/v1/sign/requests?limit=1"}, nil, 200, ""},
 		{"signatures from nowhere", Call{Path: "/api/v1/sign/requests?before=x"}, nil, 400, "bad-parameter"},
+		{"status", Call{Path: "/api/v1/status"}, nil, 200, ""},
 		{"settings", Call{Path: "/api/v1/settings"}, nil, 200, ""},
 		{"evidence", Call{Path: certs + "/4f2a/evidence"}, nil, 200, ""},
 		{"evidence of none", Call{Path: certs + "/00/evidence"}, nil, 404, "not-found"},

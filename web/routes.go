@@ -63,7 +63,7 @@ func (s *Server) routeTable(faces []Face) []Route {
 	}
 	for i := range table { // the whole API is on the admin listener too
 		if r := &table[i]; r.doors&DoorHTTPS != 0 && (strings.HasPrefix(r.path, "/api/v1/") || strings.HasPrefix(r.path, "/ledger/") ||
-			strings.HasPrefix(r.path, SignServerPrefix) || r.path == "/healthz") {
+			strings.HasPrefix(r.path, SignServerPrefix) || r.path == "/healthz" || r.path == "/readyz") {
 			r.doors |= DoorAdmin
 		}
 	}

@@ -16,6 +16,7 @@ import (
 	"github.com/labstack/echo/v4"
 
 	"chancery/audit"
+	"chancery/internal/api"
 )
 
 // Config is what the edge itself needs, mostly to find out who is asking. Every field without a remark must be set.
@@ -32,8 +33,8 @@ type Config struct {
 	// Ready returns nil only while the server can sign and commit; a *problem.NotReadyError tells the public which part
 	// cannot. Its result is cached for a second, or until a request contradicts it.
 	Ready func(ctx context.Context) error
-	// Alarms are broken promises that do not stop signing, for the public; nil: there are none.
-	Alarms func() []string
+	// Findings are what is broken or ends soon, as far as anyone may know; nil: nothing. It does not wait beyond its context.
+	Findings func(ctx context.Context) []api.Finding
 	// Refused counts for the ledger what was refused. It neither waits nor fails.
 	Refused       func(audit.Refusal)
 	PublicURL     string       // https://ca.example:8443, without a path
@@ -77,7 +78,7 @@ func New(cfg Config, faces ...Face) (*Server, error) {
 	if s.site.HTTPBase, err = baseURL(cfg.PublicHTTPURL, "http"); err != nil {
 		return nil, fmt.Errorf("web: PublicHTTPURL: %w", err)
 	}
-	if err := checkWired(cfg, "Alarms", "Log", "GetCertificate"); err != nil {
+	if err := checkWired(cfg, "Findings", "Log", "GetCertificate"); err != nil {
 		return nil, err
 	}
 	for _, f := range faces {

@@ -17,7 +17,7 @@ import (
 	"chancery/ca"
 	"chancery/ca/san"
 	"chancery/hsmstore"
-	"chancery/internal/ops/notices"
+	"chancery/internal/ops/health"
 	. "chancery/test/kit/consoletest"
 	"chancery/web/console"
 	"chancery/web/console/kit"
@@ -59,7 +59,7 @@ func poisoned(t *testing.T, s string) *Fixture {
 	drills.Serials, _ = json.Marshal(ca.ChosenList{Search: s, By: s, Certificates: []string{"issuing/" + c.Serial}})
 	c.Profile, c.Issuer, c.Receipt.Origin, c.Receipt.ProofURL = s, s, s, s
 	f.CA.Lint, f.Signer.Evil, f.Service.Evil = s, s, s
-	f.Troubles = []notices.Trouble{{Event: notices.CRLOld, Subject: s, Text: s, Cure: s}, {Event: "new.kind", Subject: s, Text: s}}
+	f.Findings = []health.Finding{{Kind: health.HSMDown, Subject: s, Text: s, Cure: s, Affects: []string{s}}}
 	text, _ := json.Marshal(map[string]string{"description": audit.Text(s, 250)})
 	f.Policies.Docs = append(f.Policies.Docs,
 		policy.Document{Kind: ca.ProfilePolicy, Name: "poisoned", Version: 1, State: policy.Draft, JSON: text, Author: s, Made: Start})

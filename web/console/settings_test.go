@@ -1,27 +1,29 @@
 package console_test
 
 import (
-	"errors"
 	"slices"
 	"strings"
 	"testing"
 
 	. "chancery/test/kit/consoletest"
+
+	"chancery/internal/ops/health"
 )
 
 func TestSettingsPage(t *testing.T) {
 	f := Filled(t)
 	v := f.As(t, "ada")
 	token := f.FormTokenOf(v)
-	Has(t, v.Get("/console/settings"), 200, "1.2.3", "chancery.yaml, line 7", "Ready to sign", "default", "/api/v1/settings")
+	Has(t, v.Get("/console/settings"), 200, "1.2.3", "chancery.yaml, line 7", "Issuing certificates", "default", "/api/v1/settings")
 	Has(t, v.Post("/console/settings/notices/ops/test", "form_token", token), 200, `id="taken"`)
 	Has(t, v.Post("/console/settings/notices/away/test", "form_token", token), 200, `id="refused"`, "connection refused")
 	if w := v.Post("/console/settings/notices/none/test", "form_token", token); w.Code != 404 ||
 		!slices.Equal(f.Service.Tried, []string{"ops", "away", "none"}) {
 		t.Errorf("no target: %d %v", w.Code, f.Service.Tried)
 	}
-	f.Service.Err = errors.New("pq: password secret")
-	if page := Has(t, v.Get("/console/settings"), 200, "Not ready"); strings.Contains(page, "password secret") {
-		t.Error("the page shows the error")
+	if strings.Contains(v.Get("/console/settings").Body.String(), "Not working") {
+		t.Error("a job is broken without a cause")
 	}
+	f.Findings = []health.Finding{{Kind: health.IssuerStopped, Severity: health.Broken}}
+	Has(t, v.Get("/console/settings"), 200, "Not working")
 }

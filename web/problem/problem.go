@@ -23,7 +23,8 @@ type Problem struct {
 	Parameter string `json:"parameter,omitempty"` // name in the path, the query or the headers
 	Part      string `json:"part,omitempty"`      // of the server that is not ready
 
-	SameKey []api.Summary `json:"same_key,omitempty"` // what a revocation that stopped leaves valid with a compromised key
+	SameKey  []api.Summary `json:"same_key,omitempty"` // what a revocation that stopped leaves valid with a compromised key
+	Findings []api.Finding `json:"findings,omitempty"` // of a server that is not ready: what anyone may know of its health
 
 	Slug Slug `json:"-"`
 }

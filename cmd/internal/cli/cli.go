@@ -20,6 +20,7 @@ import (
 	"chancery/cmd/internal/cli/profile"
 	"chancery/cmd/internal/cli/sealing"
 	"chancery/cmd/internal/cli/signing"
+	"chancery/cmd/internal/cli/status"
 	"chancery/signing/signclient"
 )
 
@@ -34,7 +35,7 @@ func AddCommands(root *cobra.Command) {
 		officer.Command(), machine.Command(), machine.WhoamiCommand(), approve.Command(),
 		hsmGroup, key.Command(), cert.Command(), acme.Command(),
 		profile.Command(), profile.ApplyCommand(), ceremony.Command(), ca.Command(), bootstrap.Command(),
-		notices.Command(), auditGroup,
+		status.Command(), notices.Command(), auditGroup,
 		signing.SignCommand(), signing.VerifyCommand(), signing.PolicyCommand(), signing.AgentCommand(), signing.AgentRelayCommand(),
 		sealing.SealCommand(), sealing.OpenCommand(), sealing.ResealCommand(), sealing.Command(), sealing.KMSPluginCommand(),
 		command.NeedsNone(signclient.ManualCommand(), "writes files of this program"),

@@ -86,7 +86,7 @@ func (s *server) consoleFaces(f *services, views certificates.SavedViews) []cons
 	return []console.Face{
 		&overview.Pages{
 			Cluster: s.hsm, Activity: activity, Certificates: s.authority.Inventory, Board: f.board, Ledger: entries,
-			Orders: s.db.ACME().ACMESearchOrders, Troubles: s.health.troubles, Catalog: catalog, Enrolments: f.enrolments.List,
+			Orders: s.db.ACME().ACMESearchOrders, Health: s.health, Catalog: catalog, Enrolments: f.enrolments.List,
 			ACMEDirectory: s.cfg.PublicURL + "/acme/directory",
 		},
 		&certificates.Pages{
@@ -123,7 +123,7 @@ func (s *server) consoleFaces(f *services, views certificates.SavedViews) []cons
 		&approvals.Pages{Board: f.board, Expiring: s.db.Admin().ProposalsExpiring, Drafts: drafts, Ledger: entries},
 		&officers.Pages{Ledger: entries, Rosters: f.board.Rosters, Enrolments: f.enrolments, Drafts: drafts},
 		&machines.Pages{Machines: f.machines},
-		&settings.Pages{Service: s.service(), Targets: s.cfg.NoticeSummaries()},
+		&settings.Pages{Service: s.service(), Health: s.health.Report, Targets: s.cfg.NoticeSummaries()},
 		&account.Pages{Board: f.board, Enrolments: f.enrolments, Drafts: drafts},
 	}
 }

@@ -1,13 +1,11 @@
 package server
 
 import (
-	"fmt"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 
 	"chancery/internal/ops/backup"
-	"chancery/internal/ops/notices"
 )
 
 // copyMetrics show how old the backups at other sites are.
@@ -28,19 +26,4 @@ func (m copyMetrics) Collect(ch chan<- prometheus.Metric) {
 		}
 		ch <- prometheus.MustNewConstMetric(copyAge, prometheus.GaugeValue, age, st.Recipient, st.Site)
 	}
-}
-
-// copyTroubles are the sites to which copies have failed for an hour.
-func copyTroubles(states []backup.CopyState) (out []notices.Trouble) {
-	for _, st := range states {
-		if time.Duration(st.Failures)*backup.CheckInterval > time.Hour {
-			out = append(out, notices.Trouble{
-				Event:   notices.BackupOld,
-				Subject: st.Recipient + " at " + st.Site,
-				Text:    fmt.Sprintf("The newest manifest of the backups to %s cannot be copied to %s.", st.Recipient, st.Site),
-				Cure:    "The server log says why (ALARM: backup failed); check that entry of hsm.backup_copies.",
-			})
-		}
-	}
-	return out
 }

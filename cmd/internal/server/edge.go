@@ -48,7 +48,7 @@ func (s *server) newEdge(ctx context.Context, f *services, pages http.Handler) (
 	}
 	cfg := web.Config{
 		Registry: s.authority.Registry, Inventory: s.authority.Inventory, Board: f.board, Machines: f.machines, Workloads: workloads,
-		AdminToken: tokenOK, TokenOver: s.adminTokenRefused(f.board), Ready: s.health.ready, Alarms: s.health.alarms,
+		AdminToken: tokenOK, TokenOver: s.adminTokenRefused(f.board), Ready: s.health.ready, Findings: s.health.public,
 		Refused:   s.ledger.Refused,
 		PublicURL: s.cfg.PublicURL, PublicHTTPURL: s.cfg.PublicHTTPURL, Dev: s.dev, Log: s.log, GetCertificate: f.own.get,
 	}
@@ -96,7 +96,7 @@ func (s *server) newEdge(ctx context.Context, f *services, pages http.Handler) (
 		&approvals.Face{Board: f.board},
 		&officers.Face{Board: f.board, Enrolments: f.enrolments},
 		&machines.Face{Inventory: s.authority.Inventory, Machines: f.machines, Workloads: workloads},
-		&settings.Face{TestNotice: s.outbound.notices.Try, Settings: s.service().Settings},
+		&settings.Face{TestNotice: s.outbound.notices.Try, Settings: s.service().Settings, Status: s.health.status},
 		&repository.Face{Registry: s.authority.Registry, Publisher: s.authority.Publisher, Responder: f.ocsp},
 		&landing.Face{Landing: f.landing},
 	)

@@ -2,118 +2,67 @@ package server
 
 import (
 	"context"
-	"errors"
-	"fmt"
-	"log/slog"
-	"os"
+	"crypto/x509"
 	"path/filepath"
 	"strings"
-	"time"
 
-	"golang.org/x/sys/unix"
-
-	"chancery/audit"
-	"chancery/audit/verify"
-	"chancery/ca"
 	"chancery/cmd/internal/config"
-	"chancery/dbstore"
-	"chancery/hsmstore"
-	"chancery/internal/exit"
-	"chancery/internal/ops/backup"
+	"chancery/internal/api"
+	"chancery/internal/ops/health"
+	"chancery/internal/ops/notices"
 	"chancery/web/problem"
 )
 
-// health watches a running server. It has three audiences: load balancers (ready), the public (alarms) and operators (troubles).
-type health struct {
-	cfg       *config.Config
-	started   time.Time
-	db        *dbstore.Store
-	ledger    *audit.Ledger
-	sweeper   *verify.Sweeper
-	hsm       *hsmstore.Store
-	authority *ca.Authority
-	copies    *backup.Copies
-	log       *slog.Logger
+func newHealth(s *server, own *ownCert) healthViews {
+	parts := &health.Parts{
+		Node: s.cfg.NodeID, Started: s.started, Ledger: s.ledger, Sweeper: s.sweeper, HSM: s.hsm, Authority: s.authority,
+		Policies: s.policies, Sealer: s.sealer, Jobs: s.outbound.jobs, Copies: s.outbound.copies,
+		Rows: s.db.CA(), Entries: s.db, Machines: s.db.Admin().LiveMachines,
+		Disks: disksOf(s.cfg), BackupDir: s.cfg.HSM.BackupDir,
+		HTTPS: func() *x509.Certificate { return own.cur.Load().Leaf },
+	}
+	if !s.dev { // whose machine often has no time service
+		parts.Synchronized = synchronized
+	}
+	return healthViews{health.New(s.cfg.NodeID, parts)}
 }
 
-// ready reports whether a certificate could be signed and recorded now.
-func (h *health) ready(ctx context.Context) error {
-	for _, a := range h.sweeper.State().Alarms {
-		switch {
-		case a.Closed:
-			return &problem.NotReadyError{Part: "ledger", Detail: "the ledger is closed, nothing is signed: " + a.String()}
-		case a.Promise == "P4":
-			return &problem.NotReadyError{Part: "ca", Detail: "an issuer cannot sign certificates: " + a.String()}
-		}
+// disksOf returns the folders on this machine that grow.
+func disksOf(cfg *config.Config) []health.Disk {
+	out := []health.Disk{{Use: "journal", Dir: filepath.Dir(cfg.Ledger.Journal), Essential: true}}
+	if path, ok := strings.CutPrefix(cfg.Database, "sqlite:"); ok {
+		out = append(out, health.Disk{Use: "database", Dir: filepath.Dir(path), Essential: true})
 	}
-	if _, err := h.authority.Publisher.FromFuture(); err != nil {
-		h.log.Warn("not ready", "err", err)
-		return &problem.NotReadyError{
-			Part: "ca",
-			Detail: "clients will reject all certificates of an issuer: its CRL is dated ahead of the clock and could not be replaced; " +
-				"the log has the cause",
-		}
+	if dir := cfg.HSM.BackupDir; dir != "" {
+		out = append(out, health.Disk{Use: "backups", Dir: dir})
 	}
-	for _, file := range h.growingFiles() {
-		if err := hasRoom(filepath.Dir(file)); err != nil {
-			return fmt.Errorf("%w: nothing can be recorded in %s: %w", audit.ErrUnavailable, filepath.Dir(file), err)
-		}
-	}
-	// A commit that reaches the disk: an empty one succeeds on a disk that is full.
-	if err := h.ledger.Write(ctx, audit.Probe{Node: h.cfg.NodeID}); err != nil {
-		return fmt.Errorf("ledger: %w", err)
-	}
-	if !h.hsm.Ready() {
-		return fmt.Errorf("hsm: %w", hsmstore.ErrUnavailable)
-	}
-	return nil
-}
-
-// growingFiles returns the files that grow with each certificate, as far as they are on this machine.
-func (h *health) growingFiles() []string {
-	out := []string{h.cfg.Ledger.Journal}
-	if path, ok := strings.CutPrefix(h.cfg.Database, "sqlite:"); ok {
-		out = append(out, path)
+	if dir := cfg.Signing.Spool; dir != "" {
+		out = append(out, health.Disk{Use: "spool", Dir: dir})
 	}
 	return out
 }
 
-// room is more than a certificate takes in the database.
-const room = 256 << 10
+// healthViews give the edge and the notices what they need of the model.
+type healthViews struct{ *health.Monitor }
 
-// hasRoom writes an unnamed file, which disappears with its descriptor whatever happens.
-func hasRoom(dir string) error {
-	fd, err := unix.Open(dir, unix.O_TMPFILE|unix.O_WRONLY|unix.O_CLOEXEC, 0o600)
-	if errors.Is(err, unix.EOPNOTSUPP) || errors.Is(err, unix.EISDIR) { // not all file systems have it
-		f, err := os.CreateTemp(dir, ".room-*")
-		if err != nil {
-			return exit.RootCause(err)
-		}
-		defer os.Remove(f.Name())
-		defer f.Close()
-		_, err = f.Write(make([]byte, room))
-		return exit.RootCause(err)
+// ready reports whether this node can sign and record now.
+func (h healthViews) ready(ctx context.Context) error {
+	switch f := h.Unready(ctx); {
+	case f == nil:
+		return nil
+	case f.Err != nil:
+		return f.Err
+	default:
+		return &problem.NotReadyError{Part: f.Part, Detail: f.Public}
 	}
-	if err != nil {
-		return err
-	}
-	f := os.NewFile(uintptr(fd), dir)
-	defer f.Close()
-	_, err = f.Write(make([]byte, room))
-	return exit.RootCause(err)
 }
 
-// alarms returns the problems that do not stop signing.
-func (h *health) alarms() (out []string) {
-	for _, a := range h.sweeper.State().Alarms {
-		if !a.Closed {
-			out = append(out, a.String())
-		}
-	}
-	replaced, _ := h.authority.Publisher.FromFuture()
-	out = append(out, replaced...)
-	for _, name := range h.hsm.Idle() {
-		out = append(out, fmt.Sprintf("no HSM member can sign with the key %q; chancery key list and chancery doctor say more", name))
-	}
-	return out
+func (h healthViews) status(ctx context.Context) api.Status { return h.Report(ctx).Status() }
+
+func (h healthViews) public(ctx context.Context) []api.Finding { return h.Recent(ctx).Public() }
+
+// troubles returns what notices report. With an error, what is missing from them may still be wrong.
+func (h healthViews) troubles(ctx context.Context) ([]notices.Trouble, error) {
+	r := h.Report(ctx)
+	return r.Troubles(), r.Facts.Unread
 }

@@ -12,7 +12,6 @@ import (
 
 	"chancery/audit"
 	"chancery/ca"
-	"chancery/dbstore"
 	"chancery/internal/egress"
 	"chancery/internal/ops/backup"
 	"chancery/internal/ops/jobs"
@@ -174,23 +173,18 @@ func (s *server) crlFiles(ctx context.Context, group string) (out []publish.File
 
 // crlGroups returns all shards that still have CRLs.
 func (s *server) crlGroups(ctx context.Context) (out []string, err error) {
-	err = eachCRL(ctx, s.db, func(_ ca.IssuerRecord, c ca.CRLRecord) { out = append(out, crlGroup(c.Issuer, c.Shard)) })
-	return out, err
-}
-
-func eachCRL(ctx context.Context, db *dbstore.Store, fn func(ca.IssuerRecord, ca.CRLRecord)) error {
-	issuers, err := db.CA().Issuers(ctx)
+	issuers, err := s.db.CA().Issuers(ctx)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	for _, i := range issuers {
-		crls, err := db.CA().CRLs(ctx, i.SPKI)
+		crls, err := s.db.CA().CRLs(ctx, i.SPKI)
 		if err != nil {
-			return err
+			return nil, err
 		}
 		for _, c := range crls {
-			fn(i, c)
+			out = append(out, crlGroup(c.Issuer, c.Shard))
 		}
 	}
-	return nil
+	return out, nil
 }

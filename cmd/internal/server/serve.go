@@ -189,6 +189,7 @@ func (s *server) newServices(ctx context.Context, l listeners, page landing.Page
 	if err != nil {
 		return nil, err
 	}
+	s.health = newHealth(s, own)
 	tsa, stamps, err := s.stamping()
 	if err != nil {
 		return nil, err

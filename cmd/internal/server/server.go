@@ -73,7 +73,7 @@ type server struct {
 	checkpoint *audit.Checkpointer
 	sweeper    *verify.Sweeper
 	outbound   *outbound
-	health     *health
+	health     healthViews // of a serving CA
 
 	stopHSM, stopLedger context.CancelFunc
 	hsmDone, ledgerDone chan error
@@ -371,8 +371,6 @@ func (s *server) buildCA(ctx context.Context) error {
 	s.authority.FinishIssuers(ctx, pending)
 	s.sweeper = verify.NewSweeper(s.ledger, s.db,
 		verify.SweepOptions{Every: s.cfg.SweepInterval(), CRLs: s.authority.Publisher, Counts: s.countsReader(), Log: s.log})
-	s.health = &health{cfg: s.cfg, started: s.started, db: s.db, ledger: s.ledger, sweeper: s.sweeper, hsm: s.hsm,
-		authority: s.authority, log: s.log, copies: s.outbound.copies}
 	return nil
 }
 

@@ -16,7 +16,6 @@ type service struct {
 	settings []string // the files that cfg was read from
 	build    string
 	started  time.Time
-	health   *health
 	notices  *notices.Service
 	log      *slog.Logger
 }
@@ -39,13 +38,10 @@ func (s service) Settings() api.Settings {
 	return out
 }
 
-func (s service) Ready(ctx context.Context) error { return s.health.ready(ctx) }
-
 func (s service) TestNotice(ctx context.Context, target string) (bool, error) {
 	return s.notices.Try(ctx, target)
 }
 
 func (s *server) service() service {
-	return service{cfg: s.cfg, settings: s.settings, build: s.build, started: s.started, health: s.health, notices: s.outbound.notices,
-		log: s.log}
+	return service{cfg: s.cfg, settings: s.settings, build: s.build, started: s.started, notices: s.outbound.notices, log: s.log}
 }

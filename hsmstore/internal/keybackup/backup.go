@@ -26,9 +26,10 @@ func (s *Service) MissingBackups(ctx context.Context, name string) ([]string, er
 	if err != nil {
 		return nil, fmt.Errorf("reading the backups of %s: %w", name, err)
 	}
+	has := blobsByKey(blobs)
 	var out []string
 	for _, k := range s.toBackUp() {
-		if !slices.ContainsFunc(blobs, func(b record.BackupRecord) bool { return b.Key == k.ID }) {
+		if _, ok := has[k.ID]; !ok {
 			out = append(out, k.Name)
 		}
 	}
@@ -147,11 +148,10 @@ func (s *Service) BackupKeys(ctx context.Context, name string) (out []Key, err e
 	if err != nil {
 		return nil, fmt.Errorf("reading the backups of %s: %w", name, err)
 	}
+	has := blobsByKey(blobs)
 	for _, k := range s.toBackUp() {
-		for _, b := range blobs {
-			if b.Key == k.ID {
-				out = append(out, Key{KeyRecord: k, Way: b.Way, KEK: b.KEK, Blob: b.Blob})
-			}
+		if b, ok := has[k.ID]; ok {
+			out = append(out, Key{KeyRecord: k, Way: b.Way, KEK: b.KEK, Blob: b.Blob})
 		}
 	}
 	return out, nil
@@ -162,6 +162,7 @@ type RecipientStatus struct {
 	record.RecipientRecord
 	Keys    int      // that it has
 	Missing []string // keys that it should have and lacks
+	Failure string   // why its last verification on this node failed; "": it did not
 }
 
 // RecipientStatuses lists all recipients; for a removed one, only its identity.
@@ -182,6 +183,9 @@ func (s *Service) RecipientStatuses(ctx context.Context) ([]RecipientStatus, err
 				return nil, err
 			}
 			one.Keys = len(keys)
+			if why, failed := s.failures.Load(r.Leaf); failed {
+				one.Failure = why.(string)
+			}
 		}
 		out = append(out, one)
 	}
@@ -253,4 +257,12 @@ func (k Key) Check() error {
 		return fmt.Errorf("key %s: its blob is wrapped with a method (%d) that no backup uses", k.Name, k.Way)
 	}
 	return nil
+}
+
+func blobsByKey(blobs []record.BackupRecord) map[protocol.KeyID]record.BackupRecord {
+	out := make(map[protocol.KeyID]record.BackupRecord, len(blobs))
+	for _, b := range blobs {
+		out[b.Key] = b
+	}
+	return out
 }

@@ -75,6 +75,7 @@ type Config struct {
 type Service struct {
 	cfg       Config
 	verifying sync.Mutex // one verification of a whole backup at a time
+	failures  sync.Map   // by the entry that designated a recipient: see [RecipientStatus]
 }
 
 // New returns the service, and the hooks into it for the store's own acts.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/sha256"
 	"fmt"
+	"slices"
 
 	"chancery/audit"
 	"chancery/hsmstore/hsmconfig"
@@ -36,9 +37,24 @@ func (s *Service) VerifyBackup(ctx context.Context, name string) ([]transfer.Bac
 	if err != nil {
 		return nil, err
 	}
+	checks, err := s.verifyKeys(ctx, rec, keys)
+	failed := slices.IndexFunc(checks, func(c transfer.BackupCheck) bool { return !c.OK })
+	switch {
+	case ctx.Err() != nil: // which says nothing about the token
+	case err != nil:
+		s.failures.Store(rec.Leaf, err.Error())
+	case failed >= 0:
+		s.failures.Store(rec.Leaf, checks[failed].Key+": "+checks[failed].Why)
+	default:
+		s.failures.Delete(rec.Leaf)
+	}
+	return checks, err
+}
+
+func (s *Service) verifyKeys(ctx context.Context, rec record.RecipientRecord, keys []Key) ([]transfer.BackupCheck, error) {
 	r, err := s.openRecipient(ctx, rec, protocol.Mandate{}, false)
 	if err != nil {
-		return nil, fmt.Errorf("backup recipient %s: %w", name, err)
+		return nil, fmt.Errorf("backup recipient %s: %w", rec.Name, err)
 	}
 	defer r.Proc.End()
 	return s.proveBackups(ctx, r, wrappedKeys(rec, keys))

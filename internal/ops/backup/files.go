@@ -63,14 +63,31 @@ func List(dir, name string) ([]string, error) {
 	}
 	var out []string
 	for _, e := range entries { // sorted by name, which holds the time
-		rest, ok := strings.CutPrefix(e.Name(), name+"-")
-		at, _, cut := strings.Cut(rest, "-")
-		_, err := time.Parse("20060102T150405Z", at)
-		if ok && cut && err == nil && strings.HasSuffix(rest, ManifestSuffix) {
+		if _, ok := madeAt(e.Name(), name); ok {
 			out = append(out, filepath.Join(dir, e.Name()))
 		}
 	}
 	return out, nil
+}
+
+// madeAt returns the time in the name of a file, if it is a manifest for the recipient.
+func madeAt(file, recipient string) (time.Time, bool) {
+	rest, ok := strings.CutPrefix(file, recipient+"-")
+	text, _, cut := strings.Cut(rest, "-")
+	at, err := time.Parse("20060102T150405Z", text)
+	return at, ok && cut && err == nil && strings.HasSuffix(rest, ManifestSuffix)
+}
+
+// NewestMade returns when a recipient's newest manifest in a folder was made, without reading it; zero: there is none, or the
+// folder cannot be read.
+func NewestMade(dir, name string, now time.Time) time.Time {
+	all, _ := List(dir, name)
+	for _, path := range slices.Backward(all) {
+		if at, _ := madeAt(filepath.Base(path), name); !at.After(now) {
+			return at
+		}
+	}
+	return time.Time{}
 }
 
 // newestValid returns a recipient's newest manifest, or none. It passes over damaged ones, and those dated by a wrong clock.

@@ -11,24 +11,32 @@ type Event string
 
 // The events.
 const (
-	Issued          Event = "certificate.issued"
-	Expiring        Event = "certificate.expiring"
-	Overdue         Event = "certificate.renewal-overdue"
-	Expired         Event = "certificate.expired"
-	CRLOld          Event = "crl.old"
-	OCSPOld         Event = "ocsp.old"
-	HSMMember       Event = "hsm.member-down"
-	LedgerAlarm     Event = "ledger.alarm"
-	BackupOld       Event = "backup.old"
-	MachineExpiring Event = "machine.expiring"
-	JobFailed       Event = "job.failed"
-	Decided         Event = "signing.decided"
-	Test            Event = "test"
+	Issued           Event = "certificate.issued"
+	Expiring         Event = "certificate.expiring"
+	Overdue          Event = "certificate.renewal-overdue"
+	Expired          Event = "certificate.expired"
+	CRLOld           Event = "crl.old"
+	OCSPOld          Event = "ocsp.old"
+	HSMMember        Event = "hsm.member-down"
+	LedgerAlarm      Event = "ledger.alarm"
+	BackupOld        Event = "backup.old"
+	MachineExpiring  Event = "machine.expiring"
+	IssuanceStopped  Event = "issuance.stopped"
+	IssuerShortening Event = "issuer.shortening"
+	IssuerExpiring   Event = "issuer.expiring"
+	KeyStopped       Event = "key.stopped"
+	KeyExpiring      Event = "key.certificate-expiring"
+	BackupIncomplete Event = "backup.incomplete"
+	ServerProblem    Event = "server.problem"
+	JobFailed        Event = "job.failed"
+	Decided          Event = "signing.decided"
+	Test             Event = "test"
 )
 
 // Events are those that a target can ask for.
 var Events = []Event{
 	Issued, Expiring, Overdue, Expired, CRLOld, OCSPOld, BackupOld, HSMMember, LedgerAlarm, JobFailed, Decided, MachineExpiring,
+	IssuanceStopped, IssuerShortening, IssuerExpiring, KeyStopped, KeyExpiring, BackupIncomplete, ServerProblem,
 }
 
 // OnDemand are the events that a target gets only if it asks for them.

@@ -91,7 +91,7 @@ func (t Trouble) notice(now time.Time) Notice {
 }
 
 // reportTrouble records a trouble with its notices. While the ledger accepts no writes, because it is closed or its database is
-// unavailable, its own alarms are sent directly, by each node that sees them.
+// unavailable, its own alarms and the problems of the server are sent directly, by each node that sees them.
 func (s *Service) reportTrouble(ctx context.Context, t Trouble, now time.Time) error {
 	if _, told := s.direct[t.key()]; told {
 		return nil
@@ -99,7 +99,7 @@ func (s *Service) reportTrouble(ctx context.Context, t Trouble, now time.Time) e
 	n := t.notice(now)
 	err := s.cfg.Ledger.Write(ctx, PutTrouble{Event: t.Event, Subject: t.Subject, Text: t.Text, Node: s.cfg.Node, At: now,
 		Then: s.jobsFor(s.subscribed(t.Event), n, "", fmt.Sprintf("%s/%d", t.Subject, now.UnixMicro()))})
-	if t.Event != LedgerAlarm || !errors.Is(err, audit.ErrUnavailable) {
+	if t.Event != LedgerAlarm && t.Event != ServerProblem || !errors.Is(err, audit.ErrUnavailable) {
 		return err
 	}
 	s.direct[t.key()] = PutTrouble{Event: t.Event, Subject: t.Subject, Text: t.Text, At: now}

@@ -54,7 +54,6 @@ type Backend struct {
 	Provider signin.Provider
 	Ledger   *ledger.Reader
 	Expiring func(context.Context, time.Time, time.Time, uint64, int) ([]string, error)
-	Troubles func(context.Context) ([]notices.Trouble, error)
 	Session  func(context.Context, audit.Session) error
 	Refused  func(audit.Refusal)
 	Now      func() time.Time
@@ -90,7 +89,7 @@ func (f *Fixture) Faces(b Backend, open *kit.Sessions) []console.Face {
 		},
 		&overview.Pages{
 			Cluster: f.Cluster, Activity: activity, Certificates: b.Certificates, Board: b.Board, Ledger: b.Ledger,
-			Orders: f.Office.ACMESearchOrders, Troubles: b.Troubles, Catalog: catalog, Enrolments: b.Enrolments.List,
+			Orders: f.Office.ACMESearchOrders, Health: fakeHealth{f}, Catalog: catalog, Enrolments: b.Enrolments.List,
 			ACMEDirectory: b.ACMEDirectory,
 		},
 		&certificates.Pages{
@@ -130,7 +129,7 @@ func (f *Fixture) Faces(b Backend, open *kit.Sessions) []console.Face {
 		&approvals.Pages{Board: b.Board, Expiring: b.Expiring, Drafts: drafts, Ledger: b.Ledger},
 		&officers.Pages{Ledger: b.Ledger, Rosters: b.Board.Rosters, Enrolments: b.Enrolments, Drafts: drafts},
 		&machines.Pages{Machines: b.Machines},
-		&settings.Pages{Service: f.Service, Targets: []notices.TargetSummary{
+		&settings.Pages{Service: f.Service, Health: fakeHealth{f}.Report, Targets: []notices.TargetSummary{
 			{Name: "ops", To: "hooks.corp.example", Events: notices.Events[1:5]},
 			{Name: "pay", Mail: true, To: "pay@corp.example", Names: []string{"pay.corp.example"}},
 		}},

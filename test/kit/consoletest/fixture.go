@@ -38,7 +38,7 @@ import (
 	"chancery/ca"
 	"chancery/ca/san"
 	"chancery/hsmstore"
-	"chancery/internal/ops/notices"
+	"chancery/internal/ops/health"
 	"chancery/internal/refusal"
 	"chancery/web/console"
 	"chancery/web/console/kit"
@@ -307,7 +307,7 @@ type Fixture struct {
 	Policies *fakePolicies
 	Signer   *fakeSigning
 	Service  *fakeService
-	Troubles []notices.Trouble
+	Findings []health.Finding   // besides what follows from Members and Keys
 	written  []audit.Projection // through the catalog
 }
 

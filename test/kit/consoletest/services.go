@@ -22,7 +22,7 @@ import (
 	"chancery/ca"
 	"chancery/ca/certprofile"
 	"chancery/internal/api"
-	"chancery/internal/ops/notices"
+	"chancery/internal/ops/health"
 	"chancery/internal/refusal"
 	"chancery/signing"
 	"chancery/signing/artefact/trust"
@@ -187,10 +187,9 @@ func (s *fakeSigning) Newest(_ context.Context, before uint64, _ int, may func(s
 	return nil, 0, nil
 }
 
-// fakeService is a server that is ready, with a target that takes notices and one that does not.
+// fakeService is a server with a target that takes notices and one that does not.
 type fakeService struct {
 	Evil  string
-	Err   error
 	Tried []string
 }
 
@@ -202,8 +201,6 @@ func (s *fakeService) Settings() api.Settings {
 			{Key: "ledger.sweep", Value: "10s", Source: "default"}},
 	}
 }
-
-func (s *fakeService) Ready(context.Context) error { return s.Err }
 
 func (s *fakeService) TestNotice(_ context.Context, target string) (bool, error) {
 	s.Tried = append(s.Tried, target)
@@ -250,12 +247,6 @@ func (f *Fixture) daily(c *Backend) {
 			Author: "officer:bob", Made: Start.Add(-time.Hour), Leaf: 3,
 		},
 	}
-	c.Troubles = func(ctx context.Context) ([]notices.Trouble, error) {
-		if ctx.Err() != nil {
-			return nil, ctx.Err()
-		}
-		return f.Troubles, nil
-	}
 	c.RootSHA256 = strings.TrimSuffix(strings.Repeat("AB:", 32), ":")
 }
 
@@ -265,3 +256,14 @@ func (f *Fixture) AskToSign(requester string) *admin.Approval {
 		`{"key":"release-signing","requester":%q,"statement":{"format":"pe","hash":"sha256","digest":"AAAA","artefact":%q,"size":123456,`+
 			`"fields":{"program":"setup"}}}`, requester, strings.Repeat("A", 43)+"="), "sign-file x")
 }
+
+// fakeHealth judges the cluster of the fixture.
+type fakeHealth struct{ f *Fixture }
+
+func (h fakeHealth) Report(context.Context) *health.Report {
+	r := health.Judge(&health.Facts{Now: Start, Live: health.Live{HSMsReady: true, Members: h.f.Members, Keys: h.f.Keys}})
+	r.Findings = append(r.Findings, h.f.Findings...)
+	return r
+}
+
+func (h fakeHealth) Recent(ctx context.Context) *health.Report { return h.Report(ctx) }

@@ -42,6 +42,7 @@ import (
 	"chancery/hsmstore/gather"
 	"chancery/hsmstore/protocol"
 	"chancery/internal/api"
+	"chancery/internal/ops/health"
 	"chancery/internal/refusal"
 	"chancery/signing"
 	"chancery/signing/artefact/pdf"
@@ -557,6 +558,10 @@ func NewFixture(t testing.TB, edit ...func(*Parts)) *Fixture {
 		Workloads:  fakeWorkloads{},
 		Officers:   fakeOfficers{fail: &f.CA.Fail},
 		Refused:    f.CA.note,
+		Status: func(context.Context) api.Status {
+			now := time.Unix(1790000000, 0)
+			return health.Judge(&health.Facts{Now: now, Node: "n", Live: health.Live{HTTPS: &x509.Certificate{NotAfter: now}}}).Status()
+		},
 		Settings: func() api.Settings {
 			return api.Settings{
 				Version: "1", Node: "n", Started: time.Unix(1790000000, 0).UTC(),

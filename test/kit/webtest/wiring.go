@@ -57,7 +57,8 @@ type Parts struct {
 	Find            func(ctx context.Context, below uint64, f audit.Filter, limit int) (audit.FoundPage, error)
 	Bundle          func(ctx context.Context, index uint64) ([]byte, error)
 	Ready           func(ctx context.Context) error
-	Alarms          func() []string
+	Findings        func(ctx context.Context) []api.Finding
+	Status          func(ctx context.Context) api.Status
 	AdminToken      func(token string) bool
 	TokenOver       func(ctx context.Context) (bool, error)
 	Machines        Machines
@@ -113,7 +114,7 @@ func (p Parts) NewServer() (*web.Server, error) {
 		Registry:  role[web.Registry](p.CA),
 		Inventory: role[web.Inventory](p.CA),
 		Board:     p.Approvals, Machines: p.Machines, Workloads: p.Workloads,
-		AdminToken: p.AdminToken, TokenOver: p.TokenOver, Ready: p.Ready, Alarms: p.Alarms, Refused: p.Refused,
+		AdminToken: p.AdminToken, TokenOver: p.TokenOver, Ready: p.Ready, Findings: p.Findings, Refused: p.Refused,
 		PublicURL: p.PublicURL, PublicHTTPURL: p.PublicHTTPURL, Dev: p.Dev, Log: p.Log, GetCertificate: p.GetCertificate,
 	}
 	return web.New(cfg,
@@ -172,7 +173,7 @@ func (p Parts) NewServer() (*web.Server, error) {
 		&approvals.Face{Board: p.Approvals},
 		&officers.Face{Board: p.Approvals, Enrolments: p.Officers},
 		&machines.Face{Inventory: role[machines.Inventory](p.CA), Machines: p.Machines, Workloads: p.Workloads},
-		&settings.Face{TestNotice: p.TestNotice, Settings: p.Settings},
+		&settings.Face{TestNotice: p.TestNotice, Settings: p.Settings, Status: p.Status},
 		&repository.Face{
 			Registry:  role[repository.Registry](p.CA),
 			Publisher: role[repository.Publisher](p.CA),

@@ -56,7 +56,7 @@ func TestEveryEntry(t *testing.T) {
 var (
 	wrapping = regexp.MustCompile(`^(?:%w: |; )|: %w$`)
 	prose    = regexp.MustCompile(`[a-z]{2} [a-z]{2}`)
-	command  = regexp.MustCompile(`^(?:chancery|pkcs11-tool|free) `)
+	command  = regexp.MustCompile(`^(?:chancery|pkcs11-tool|free|timedatectl) `)
 )
 
 // wording returns a string literal, or a sum that has one, as a format string.
@@ -82,7 +82,8 @@ func needsEntry(file string, parent ast.Node, text string) bool {
 	}
 	switch p := parent.(type) {
 	case *ast.CallExpr:
-		return types.ExprString(p.Fun) == "refusal.New" && !strings.Contains(file, "/signing/")
+		called := types.ExprString(p.Fun)
+		return called == "refusal.New" && !strings.Contains(file, "/signing/") || called == "say" && strings.Contains(file, "/health/")
 	case *ast.KeyValueExpr:
 		return types.ExprString(p.Key) == "Cure" || strings.HasSuffix(file, "drift/drift.go")
 	}
@@ -118,7 +119,7 @@ func TestCatalogueFollowsTheSource(t *testing.T) {
 		return nil
 	}
 	const sources = "acme admin ca cmd/internal/server hsmstore internal/jsondoc internal/ops/acts internal/ops/hierarchy " +
-		"internal/yamlfile signing web/console"
+		"internal/ops/health internal/yamlfile signing web/console"
 	for dir := range strings.FieldsSeq(sources) {
 		if err := filepath.WalkDir("../../../"+dir, read); err != nil {
 			t.Fatal(err)

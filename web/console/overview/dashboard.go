@@ -8,6 +8,7 @@ import (
 	"chancery/admin"
 	"chancery/ca"
 	"chancery/hsmstore"
+	"chancery/internal/ops/health"
 	"chancery/web/console/approvals"
 	"chancery/web/console/certificates"
 	"chancery/web/console/kit"
@@ -34,7 +35,7 @@ type dashboardData struct {
 // dashboard is GET /console/.
 func (pg *Pages) dashboard(w http.ResponseWriter, r *kit.Request) error {
 	v := r.View("dashboard", "dashboard.title", nil)
-	d, err := pg.dashboardData(r.Context(), v)
+	d, err := pg.dashboardData(r.Context(), v, pg.Health.Report(r.Context()))
 	if err != nil {
 		return err
 	}
@@ -55,7 +56,7 @@ func (pg *Pages) dashboard(w http.ResponseWriter, r *kit.Request) error {
 // dashboardLive is GET /console/live: the part that refreshes automatically.
 func (pg *Pages) dashboardLive(w http.ResponseWriter, r *kit.Request) error {
 	v := r.View("dashboard", "dashboard.title", nil)
-	d, err := pg.dashboardData(r.Context(), v)
+	d, err := pg.dashboardData(r.Context(), v, pg.Health.Recent(r.Context()))
 	if err != nil {
 		return err
 	}
@@ -63,7 +64,7 @@ func (pg *Pages) dashboardLive(w http.ResponseWriter, r *kit.Request) error {
 	return bundle.ShowBlock(w, http.StatusOK, "dashboard", "live", v)
 }
 
-func (pg *Pages) dashboardData(ctx context.Context, v *kit.View) (dashboardData, error) {
+func (pg *Pages) dashboardData(ctx context.Context, v *kit.View, report *health.Report) (dashboardData, error) {
 	all, keys := pg.Cluster.Members(), pg.Cluster.Keys()
 	d := dashboardData{Members: members.Rows(v, all, keys), Now: pg.Activity.Throughput()}
 	for _, k := range keys {
@@ -80,7 +81,7 @@ func (pg *Pages) dashboardData(ctx context.Context, v *kit.View) (dashboardData,
 	if d.Waiting, err = pg.countWaiting(ctx, v.Session, v.Now); err != nil {
 		return d, err
 	}
-	if d.Notices, err = pg.attention(ctx, v, all, keys, d.Waiting); err != nil {
+	if d.Notices, err = pg.notices(ctx, v, report, d.Waiting); err != nil {
 		return d, err
 	}
 	d.Ledger, err = pg.Ledger.Summary(ctx, v)

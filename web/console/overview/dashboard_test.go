@@ -1,8 +1,6 @@
 package overview_test
 
 import (
-	"context"
-	"net/http"
 	"regexp"
 	"strings"
 	"testing"
@@ -11,23 +9,21 @@ import (
 	"chancery/admin"
 	"chancery/audit"
 	"chancery/hsmstore"
-	"chancery/internal/ops/notices"
+	"chancery/internal/ops/health"
 	. "chancery/test/kit/consoletest"
 )
 
 // The overview begins with what needs a person, and each number leads to its list. Someone who may see less is told less.
 func TestOverview(t *testing.T) {
 	f := Busy(t)
-	f.Troubles = []notices.Trouble{
-		{Event: notices.CRLOld, Subject: "issuing.crl", Cure: "look at the log"}, {Event: notices.HSMMember, Subject: "hsm-c"},
+	f.Findings = []health.Finding{
+		{Kind: health.CRLOld, Severity: health.Warning, Text: "CRL issuing.crl is stale", Cure: "look at the log"},
+		{Kind: health.IssuerStopped, Severity: health.Broken, Text: "no certificates", Affects: []string{"profile smime"}},
 	}
 	f.Board.Put("officer:bob", admin.GenerateKey,
 		`{"name":"x","purpose":"code","algorithm":"P-256"}`, admin.GenerateKeyAct("x", "code", "P-256", nil))
 	v := f.As(t, "ada")
-	gone, hangUp := context.WithCancel(t.Context())
-	hangUp()
-	v.Get("/console/", func(r *http.Request) { *r = *r.WithContext(gone) }) // hides nothing from someone who comes next
-	page := Has(t, v.Get("/console/"), 200, "HSM member hsm-c is fenced", "CRL issuing.crl is stale", "look at the log",
+	page := Has(t, v.Get("/console/"), 200, "HSM member hsm-c is fenced", "CRL issuing.crl is stale", "look at the log", "profile smime",
 		`href="/console/certificates?q=state%3Aoverdue"`, `href="/console/approvals"`, `<ol class="weeks">`,
 		"expires%3A2026-11-25..2026-12-01+state%3Agood")
 	if strings.Index(page, "is fenced") > strings.Index(page, "overdue for renewal") ||
@@ -38,7 +34,8 @@ func TestOverview(t *testing.T) {
 		t.Error("a member that is away is told twice")
 	}
 	if dan := f.As(t, "dan").Get("/console/").Body.String(); strings.Contains(dan, "hsm-c") || strings.Contains(dan, "issuing.crl") ||
-		strings.Contains(dan, `href="/console/acme`) || !strings.Contains(dan, "overdue for renewal") {
+		strings.Contains(dan, `href="/console/acme`) || !strings.Contains(dan, "overdue for renewal") ||
+		!strings.Contains(dan, "Requests for certificates may fail") {
 		t.Error("a registration officer sees what is not theirs, or not what is")
 	}
 	// How much is signed now is of the last minute.

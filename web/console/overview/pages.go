@@ -12,7 +12,7 @@ import (
 	"chancery/ca"
 	"chancery/ca/catalog"
 	"chancery/hsmstore"
-	"chancery/internal/ops/notices"
+	"chancery/internal/ops/health"
 	"chancery/web/console/certificates"
 	"chancery/web/console/kit"
 	"chancery/web/console/ledger"
@@ -45,6 +45,13 @@ type Board interface {
 	List(ctx context.Context, state admin.State) ([]*admin.Approval, error)
 }
 
+// Health makes reports; *health.Monitor is one.
+type Health interface {
+	Report(ctx context.Context) *health.Report
+	// Recent may be a few seconds old.
+	Recent(ctx context.Context) *health.Report
+}
+
 // Pages is this face of the console.
 type Pages struct {
 	Cluster      Cluster
@@ -56,12 +63,9 @@ type Pages struct {
 	Ledger       *ledger.Reader
 	// Orders lists ACME orders, newest first.
 	Orders func(ctx context.Context, f acme.OrderFilter, after acme.Cursor, limit int) ([]acme.Order, error)
-	// Troubles lists what is wrong now, as notices do. With an error it returns what it found so far.
-	Troubles func(ctx context.Context) ([]notices.Trouble, error)
+	Health Health
 
 	ACMEDirectory string // URL
-
-	troubles troubleCache
 }
 
 // Table returns what the face adds to the console.

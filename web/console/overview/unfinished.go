@@ -3,7 +3,10 @@ package overview
 import (
 	"cmp"
 	"context"
+	"strconv"
+	"time"
 
+	"chancery/acme"
 	"chancery/admin"
 	"chancery/ca"
 	"chancery/ca/catalog"
@@ -74,4 +77,55 @@ func (pg *Pages) enrolmentNotices(ctx context.Context, v *kit.View) (out []notic
 		}
 	}
 	return out, err
+}
+
+// maxCounted is how many things a notice counts; further ones are "more".
+const maxCounted = 99
+
+func cappedCount(n int, more bool) string {
+	if n > maxCounted || more {
+		return strconv.Itoa(min(n, maxCounted)) + "+"
+	}
+	return strconv.Itoa(n)
+}
+
+// overdueNotices counts the certificates that are overdue for renewal.
+func (pg *Pages) overdueNotices(ctx context.Context, v *kit.View) ([]notice, error) {
+	if !v.Session.Principal.MaySome(admin.ReadCertificates) {
+		return nil, nil
+	}
+	const search = "state:overdue"
+	terms, err := certsearch.Parse(search, v.Now)
+	if err != nil {
+		return nil, err
+	}
+	found, err := pg.Certificates.Certificates(ctx,
+		ca.Query{Limit: maxCounted + 1, Terms: terms, At: v.Now, Within: ca.Readable(v.Session.Principal)})
+	if err != nil || len(found.Certificates) == 0 {
+		return nil, err
+	}
+	return []notice{
+		{
+			State: v.Badge("warn", "notice.overdue", cappedCount(len(found.Certificates), found.Next != 0)),
+			To:    urls.Certificates.Search(search, 0),
+		},
+	}, nil
+}
+
+// failedOrderNotices counts the ACME orders that failed in the last day.
+func (pg *Pages) failedOrderNotices(ctx context.Context, v *kit.View) ([]notice, error) {
+	if !v.MayOn(admin.ReadCertificates, admin.Resource{}) {
+		return nil, nil
+	}
+	found, err := pg.Orders(ctx, acme.OrderFilter{Status: acme.Invalid, Now: v.Now}, acme.Cursor{}, maxCounted+1)
+	n := 0
+	for _, o := range found {
+		if v.Now.Sub(o.Created) < 24*time.Hour {
+			n++
+		}
+	}
+	if err != nil || n == 0 {
+		return nil, err
+	}
+	return []notice{{State: v.Badge("warn", "notice.orders", cappedCount(n, false)), To: urls.ACME.Orders("failed")}}, nil
 }

@@ -8,6 +8,7 @@ import (
 
 	"chancery/admin"
 	"chancery/internal/api"
+	"chancery/internal/ops/health"
 	"chancery/internal/ops/notices"
 	"chancery/web/console/kit"
 	"chancery/web/console/urls"
@@ -21,8 +22,6 @@ var bundle = kit.NewBundle(files)
 // Service is the running server, as its settings page shows it.
 type Service interface {
 	Settings() api.Settings
-	// Ready reports whether a certificate could be signed and recorded now.
-	Ready(ctx context.Context) error
 	// TestNotice sends a test notice to a target, if there is one of that name.
 	TestNotice(ctx context.Context, target string) (known bool, err error)
 }
@@ -30,6 +29,7 @@ type Service interface {
 // Pages is this face of the console.
 type Pages struct {
 	Service Service
+	Health  func(ctx context.Context) *health.Report
 	Targets []notices.TargetSummary
 }
 

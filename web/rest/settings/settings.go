@@ -1,4 +1,4 @@
-// Package settings serves the routes that show the configuration in force and send test notices.
+// Package settings serves the routes that show health and the configuration in force, and send test notices.
 package settings
 
 import (
@@ -16,11 +16,14 @@ type Face struct {
 	TestNotice func(ctx context.Context, target string) (known bool, err error)
 	// Settings are what the server runs with, without secrets.
 	Settings func() api.Settings
+	// Status is the health of this node.
+	Status func(ctx context.Context) api.Status
 }
 
 // Routes implements [web.Face].
 func (s *Face) Routes(web.Site) []web.Route {
 	return []web.Route{
+		web.Get("/api/v1/status", admin.ReadSettings, s.status),
 		web.Get("/api/v1/settings", admin.ReadSettings, s.settings),
 		web.Post("/api/v1/notices/{target}/test", admin.TestNotices, s.testNotice),
 	}
@@ -29,4 +32,9 @@ func (s *Face) Routes(web.Site) []web.Route {
 // settings handles GET /api/v1/settings.
 func (s *Face) settings(c web.Context) error {
 	return web.WriteJSON(c, http.StatusOK, s.Settings())
+}
+
+// status handles GET /api/v1/status. It answers 200 whatever is broken.
+func (s *Face) status(c web.Context) error {
+	return web.WriteJSON(c, http.StatusOK, s.Status(c.Request().Context()))
 }

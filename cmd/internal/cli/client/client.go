@@ -271,6 +271,7 @@ func errorOf(resp *http.Response, body []byte) error {
 	var p struct {
 		Type, Title, Detail, Field string
 		SameKey                    []api.Summary `json:"same_key"`
+		Findings                   []api.Finding
 	}
 	if json.Unmarshal(body, &p) != nil || p.Title == "" {
 		p.Title = resp.Status
@@ -287,14 +288,15 @@ func errorOf(resp *http.Response, body []byte) error {
 	case resp.StatusCode == http.StatusUnauthorized, resp.StatusCode == http.StatusForbidden:
 		code = exit.Auth
 	}
-	return exit.With(code, StatusError{resp.StatusCode, p.Title + ": " + p.Detail, p.SameKey})
+	return exit.With(code, StatusError{resp.StatusCode, p.Title + ": " + p.Detail, p.SameKey, p.Findings})
 }
 
 // StatusError is an answer that is not a success.
 type StatusError struct {
-	Status  int
-	text    string
-	SameKey []api.Summary // what a revocation that stopped leaves valid with a compromised key
+	Status   int
+	text     string
+	SameKey  []api.Summary // what a revocation that stopped leaves valid with a compromised key
+	Findings []api.Finding // of a server that is not ready
 }
 
 func (e StatusError) Error() string { return e.text }

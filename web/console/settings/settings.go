@@ -1,11 +1,10 @@
 package settings
 
 import (
-	"context"
 	"net/http"
-	"time"
 
 	"chancery/admin"
+	"chancery/internal/ops/health"
 	"chancery/internal/ops/notices"
 	"chancery/web/console/kit"
 )
@@ -14,13 +13,19 @@ import (
 type settingsData struct {
 	Version, Node kit.Untrusted
 	Started       kit.Timestamp
-	Ready         kit.Badge
-	Why           kit.Untrusted // it is not ready
+	Jobs          []jobRow
 	Values        []settingRow
 	Notices       []notices.TargetSummary
 	Tested        kit.Untrusted // name of a target that got a test notice just now
 	Refused       kit.Untrusted // why it did not
 }
+
+type jobRow struct {
+	Name  string
+	State kit.Badge
+}
+
+var tones = map[health.Severity]string{health.OK: "ok", health.Warning: "warn", health.Broken: "bad"}
 
 type settingRow struct {
 	Key, Value, Source kit.Untrusted
@@ -32,19 +37,16 @@ func (pg *Pages) settings(w http.ResponseWriter, r *kit.Request) error {
 	return pg.showSettings(w, r, settingsData{})
 }
 
-// readyTime bounds the check, which goes through database and HSM.
-const readyTime = 5 * time.Second
-
 func (pg *Pages) showSettings(w http.ResponseWriter, r *kit.Request, d settingsData) error {
 	v := r.View("settings", "settings.title", nil)
 	s := pg.Service.Settings()
-	d.Version, d.Node, d.Started, d.Notices, d.Ready = kit.Untrusted(s.Version), kit.Untrusted(s.Node), v.Timestamp(s.Started), pg.Targets,
-		v.Badge("ok", "settings.ready")
-	ctx, cancel := context.WithTimeout(r.Context(), readyTime)
-	defer cancel()
-	if err := pg.Service.Ready(ctx); err != nil {
-		r.Site.Log.Warn("the settings page found the server not ready", "id", r.ID, "err", err)
-		d.Ready, d.Why = v.Badge("bad", "settings.notReady"), kit.Untrusted(v.Lang.Text(kit.AsFailure(err).Text))
+	d.Version, d.Node = kit.Untrusted(s.Version), kit.Untrusted(s.Node)
+	d.Started = v.Timestamp(s.Started)
+	d.Notices = pg.Targets
+	report := pg.Health(r.Context())
+	for _, job := range health.Jobs {
+		state := report.State(job)
+		d.Jobs = append(d.Jobs, jobRow{v.Lang.Text("job." + string(job)), v.Badge(tones[state], "health."+state.String())})
 	}
 	for _, one := range s.Values {
 		d.Values = append(d.Values,

@@ -1,0 +1,70 @@
+package ca
+
+import (
+	"crypto/x509"
+	"slices"
+
+	"chancery/ca/certprofile"
+	"chancery/internal/refusal"
+)
+
+// Route is the way from a profile to a signature.
+type Route struct {
+	Issuer      string
+	Constraints []*certprofile.Constraints // on names: the issuer's, and those above it
+}
+
+// Route finds the issuer that signs for a profile, which need not be in force; issuer may be "". It fails if no request could
+// ever succeed that way. Whether the issuer is open, valid and able to sign now is not its question. Errors: [*refusal.Error].
+func (reg *Registry) Route(p *certprofile.Profile, issuer string) (Route, error) {
+	is, err := reg.issuerFor(p, issuer)
+	if err != nil {
+		return Route{}, err
+	}
+	route := Route{Issuer: is.name}
+	if p.For(certprofile.Requests) {
+		if err := is.checkDirect(p); err != nil {
+			return route, err
+		}
+	}
+	chain := reg.above(is)
+	usages := &x509.Certificate{ExtKeyUsage: p.EKU, UnknownExtKeyUsage: p.OtherEKU}
+	for between, up := range chain {
+		if err := up.covers(usages, nil, between); err != nil {
+			return route, err
+		}
+		if up.constraints != nil {
+			route.Constraints = append(route.Constraints, up.constraints)
+		}
+	}
+	return route, nil
+}
+
+// checkDirect refuses requests to a root unless their profile names it. Adopted roots keep issuing directly.
+func (i *issuer) checkDirect(p *certprofile.Profile) error {
+	if i.root() && i.adoption == nil && !slices.Contains(p.Issuers, i.name) {
+		return refusal.New(refusal.BadProfile, "issuer",
+			"%s is a root, which signs requests only under profiles whose issuers name it; leave the issuer out, or name one below it",
+			i.name)
+	}
+	return nil
+}
+
+// above returns an issuer and all above it, nearest first.
+func (reg *Registry) above(is *issuer) (chain []*issuer) {
+	for !is.root() {
+		up, err := reg.issuer(is.parent)
+		if err != nil {
+			break
+		}
+		chain = append(chain, is)
+		is = up
+	}
+	return append(append(chain, is), is.externalChain...)
+}
+
+// KeyCertificate names the certificates that one issuer has made for a key under one profile.
+type KeyCertificate struct {
+	Key, Issuer [32]byte // SHA-256 of the SPKI
+	Profile     string
+}

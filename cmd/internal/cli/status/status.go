@@ -1,0 +1,119 @@
+// Package status is chancery status.
+package status
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"strings"
+	"text/tabwriter"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"chancery/admin"
+	"chancery/cmd/internal/cli/client"
+	"chancery/cmd/internal/cli/command"
+	"chancery/internal/api"
+	"chancery/internal/plaintext"
+)
+
+const broken = "broken"
+
+// Command returns chancery status.
+func Command() *cobra.Command {
+	var v client.View
+	c := &cobra.Command{
+		Use: "status", Short: "Show whether the CA can do its jobs, what ends soon, and the cures", Args: command.NoArgs,
+		Long: "Asks one node about issuance, CRLs and OCSP, keys, backups, credentials, and its own database, HSMs, clock and disks.\n" +
+			"Nothing is signed. The exit code is 0 unless a job is broken now; warnings, such as a missing backup, do not change it.",
+		Example: "  chancery status\n  chancery status --json",
+		RunE: func(c *cobra.Command, _ []string) error {
+			raw, err := fetch(c.Context(), &v.API)
+			if err != nil {
+				return err
+			}
+			var s api.Status
+			if err := json.Unmarshal(raw, &s); err != nil {
+				return fmt.Errorf("reading the server's response: %w", err)
+			}
+			if err := v.Print(c, raw, &s, func(w *tabwriter.Writer) { show(w, s) }); err != nil {
+				return err
+			}
+			return verdict(s)
+		},
+	}
+	v.Flags(c)
+	return command.Needs(c, admin.ReadSettings)
+}
+
+// fetch asks for the status. A server without its database cannot check most credentials, and then tells what it tells anyone.
+func fetch(ctx context.Context, r *client.Remote) (raw json.RawMessage, err error) {
+	err = r.Get(ctx, "/api/v1/status", &raw)
+	if refused, ok := errors.AsType[client.StatusError](err); !ok || refused.Status != http.StatusServiceUnavailable {
+		return raw, err
+	}
+	_, readyErr := r.GetText(ctx, "/readyz")
+	unready, ok := errors.AsType[client.StatusError](readyErr)
+	if !ok || unready.Status != http.StatusServiceUnavailable {
+		return nil, err
+	}
+	first := api.Finding{
+		Job: "server", Check: "not-ready", Severity: broken, Text: unready.Error(),
+		Cure: "Check the database and the disks, then run on the server: chancery doctor",
+	}
+	return json.Marshal(api.Status{
+		State: broken, At: time.Now().UTC().Truncate(time.Second), Ends: []api.End{},
+		Jobs:     []api.Job{{Name: "server", State: broken, Summary: "it cannot check credentials, so it tells only what is public"}},
+		Findings: append([]api.Finding{first}, unready.Findings...),
+	})
+}
+
+func show(w io.Writer, s api.Status) {
+	line := func(format string, texts ...string) {
+		args := make([]any, len(texts))
+		for i, text := range texts {
+			args[i] = plaintext.Visible(text)
+		}
+		fmt.Fprintf(w, format+"\n", args...)
+	}
+	line("JOB\tSTATE\tSUMMARY")
+	for _, j := range s.Jobs {
+		line("%s\t%s\t%s", j.Name, j.State, j.Summary)
+	}
+	for _, f := range s.Findings {
+		line("\n%s (%s): %s", strings.ToUpper(f.Severity), f.Job, f.Text)
+		if len(f.Affects) > 0 {
+			line("  affects: %s", strings.Join(f.Affects, ", "))
+		}
+		if f.Cure != "" {
+			line("  cure: %s", f.Cure)
+		}
+	}
+	if len(s.Ends) > 0 {
+		line("\nENDS WITHIN 30 DAYS\tKIND\tNAME\tRENEWAL")
+	}
+	for _, e := range s.Ends {
+		renewal := "needs a person"
+		if e.Renews {
+			renewal = "automatic"
+		}
+		line("%s\t%s\t%s\t%s", e.At.Format(time.RFC3339), e.Kind, e.Name, renewal)
+	}
+}
+
+func verdict(s api.Status) error {
+	if s.State == "ok" || s.State == "warning" {
+		return nil
+	}
+	var jobs []string
+	for _, j := range s.Jobs {
+		if j.State == broken {
+			jobs = append(jobs, plaintext.Visible(j.Name))
+		}
+	}
+	return fmt.Errorf("broken: %s", strings.Join(jobs, ", "))
+}

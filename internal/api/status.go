@@ -1,0 +1,40 @@
+package api
+
+import "time"
+
+// Status is the health of one node.
+type Status struct {
+	State    string    `json:"state"` // the worst of all jobs: ok, warning or broken
+	Node     string    `json:"node,omitempty"`
+	At       time.Time `json:"at"`
+	Jobs     []Job     `json:"jobs"`
+	Findings []Finding `json:"findings"` // worst first
+	Ends     []End     `json:"ends"`     // within 30 days, earliest first
+}
+
+// Job is something that users rely on the CA for.
+type Job struct {
+	Name    string `json:"name"`
+	State   string `json:"state"`
+	Summary string `json:"summary"`
+}
+
+// Finding is one thing that is wrong, or will be.
+type Finding struct {
+	Job      string    `json:"job"`
+	Check    string    `json:"check"`
+	Severity string    `json:"severity"` // warning or broken
+	Subject  string    `json:"subject,omitempty"`
+	Text     string    `json:"text"`
+	Cure     string    `json:"cure,omitempty"`
+	Affects  []string  `json:"affects,omitempty"`
+	Ends     time.Time `json:"ends,omitzero"`
+}
+
+// End is the date of something in use.
+type End struct {
+	Kind   string    `json:"kind"`
+	Name   string    `json:"name"`
+	At     time.Time `json:"at"`
+	Renews bool      `json:"renews"` // the server renews it, and nothing prevents that now
+}

@@ -1,0 +1,114 @@
+package health
+
+import (
+	"crypto/x509"
+	"time"
+
+	"chancery/admin"
+	"chancery/audit/verify"
+	"chancery/ca"
+	"chancery/hsmstore"
+	"chancery/hsmstore/drift"
+	"chancery/internal/ops/backup"
+	"chancery/internal/ops/jobs"
+)
+
+// Facts are all that is judged.
+type Facts struct {
+	Now  time.Time
+	Node string
+	Live
+	Probed
+	Stored
+	// Unread is why Stored could not be read, and so is from an earlier time or empty; nil: it is current.
+	Unread error
+}
+
+// Live are the facts that the process has in memory.
+type Live struct {
+	Uptime         time.Duration
+	Alarms         []verify.Alarm
+	CRLsReplaced   []string // that were dated ahead of the clock
+	CRLAhead       error    // one that is, and cannot be replaced
+	Unsynchronized error    // no time service sets the clock
+	HSMsReady      bool
+	Members        []hsmstore.MemberStatus
+	Keys           []hsmstore.KeyInfo
+	Drift          []drift.Finding
+	Copies         []backup.CopyState
+	HTTPS          *x509.Certificate
+}
+
+// Probed are the facts that take a write to find out.
+type Probed struct {
+	Disks     []Disk
+	Unwritten error // why a commit did not reach the database
+}
+
+// Disk is the file system of a folder that the server writes to.
+type Disk struct {
+	Use        string // journal, database, backups or spool
+	Dir        string
+	Essential  bool // nothing is signed without it
+	Free, Size uint64
+	Err        error // why an essential one takes no more data
+}
+
+// Stored are the facts that come from the database or depend on it.
+type Stored struct {
+	Issuers         []Issuer
+	Routes          []Route
+	KeyCertificates map[ca.KeyCertificate]time.Time // when the last valid certificate of a key of the cluster ends
+	Supplied        map[string]time.Time            // by key: when the certificate in its signing policy ends
+	Encryption      []EncryptionKey
+	Recipients      []Recipient       // that are not removed
+	LeftOut         map[string]string // keys that no backup can hold, and why
+	Machines        []admin.Machine   // not revoked, and not expired for longer than the horizon
+	Jobs            []jobs.Count
+}
+
+// Issuer is an issuer with its CRLs.
+type Issuer struct {
+	ca.IssuerInfo
+	SPKI      [32]byte
+	NotBefore time.Time
+	NotAfter  time.Time // the earliest of its certificate and those of other CAs above it
+	External  bool      // another CA signed its certificate
+	CRLs      []ca.CRLRecord
+	Due       []ca.CRLRecord // those to be reissued, if its key is offline
+}
+
+// Route leads from a profile, or a provisioner with one of its profiles, to the issuer that signs.
+type Route struct {
+	Profile     string
+	Provisioner string // "": the profile itself
+	Issuer      string
+	Validity    time.Duration
+	Requests    bool  // it certifies CSRs
+	Shipped     bool  // the profile is as it came with the program
+	Err         error // why profile, provisioner and issuer do not fit together
+}
+
+// EncryptionKey is a sealing key with all its versions.
+type EncryptionKey struct {
+	Name     string
+	Versions []string // keys of the cluster that are not retired
+	Waiting  string   // the newest version, if it does not encrypt for lack of a backup
+	Encrypts bool     // some version does
+}
+
+// Recipient is a backup token.
+type Recipient struct {
+	hsmstore.RecipientStatus
+	Manifest   Entry     // its newest manifest
+	Wrapped    Entry     // the last key that it got
+	Searching  bool      // older entries are still being searched for a manifest
+	Daily      bool      // hsm.backup_dir is set
+	NewestFile time.Time // when the newest manifest in that folder was made; zero: there is none
+}
+
+// Entry is an entry of the ledger; the zero value is none.
+type Entry struct {
+	Index uint64
+	At    time.Time
+}

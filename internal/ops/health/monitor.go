@@ -1,0 +1,153 @@
+package health
+
+import (
+	"context"
+	"fmt"
+	"sync"
+	"time"
+
+	"chancery/audit"
+)
+
+// Sources are where a [Monitor] gets its facts; [Parts] is the running server.
+type Sources interface {
+	// Live does not wait. Unless all is set, it may leave out what readiness does not depend on.
+	Live(all bool) Live
+	Probe(ctx context.Context) Probed
+	// Stored is called by one goroutine at a time.
+	Stored(ctx context.Context) (Stored, error)
+}
+
+// Monitor makes the reports of one node. It is safe for concurrent use. However many ask, it reads the database once at a time,
+// and nobody waits long for one that hangs.
+type Monitor struct {
+	node    string
+	sources Sources
+
+	mu      sync.Mutex
+	reading *reading // the newest, which may be finished
+	probed  Probed
+	stored  Stored // of the last reading that succeeded
+	unread  error  // of the last reading
+	recent  *Report
+	took    time.Duration // to make it
+}
+
+// reading is one visit to disks and database.
+type reading struct {
+	begun time.Time
+	done  chan struct{}
+}
+
+const (
+	readTime     = 10 * time.Second // for a reading to finish
+	patience     = 4 * time.Second  // for a caller to wait for it
+	lostPatience = time.Second      // the same, after a reading has failed
+	storedFor    = 10 * time.Second // in [Monitor.Recent]
+)
+
+var errHangs = fmt.Errorf("%w: the database does not answer", audit.ErrUnavailable)
+
+// New returns the monitor of a node.
+func New(node string, sources Sources) *Monitor { return &Monitor{node: node, sources: sources} }
+
+// Unready returns why this node can sign nothing now, or nil. It writes to the database, but reads nothing from it.
+func (m *Monitor) Unready(ctx context.Context) *Finding {
+	j := newJudge(&Facts{Probed: m.sources.Probe(ctx), Live: m.sources.Live(false)})
+	j.readiness()
+	if len(j.report.Findings) == 0 {
+		return nil
+	}
+	return &j.report.Findings[0]
+}
+
+// Report returns the health as of now. If ctx ends first, it uses what the database gave last.
+func (m *Monitor) Report(ctx context.Context) *Report {
+	asked := time.Now()
+	return m.report(ctx, func(begun time.Time) bool { return !begun.Before(asked) })
+}
+
+// Recent is [Monitor.Report] for those who ask often or are anonymous. What the database has may be ten seconds old. The rest
+// is reused just long enough that judging takes a tenth of one core at most.
+func (m *Monitor) Recent(ctx context.Context) *Report {
+	m.mu.Lock()
+	r, took := m.recent, m.took
+	m.mu.Unlock()
+	if r != nil && younger(r.At, min(10*took, time.Second)) {
+		return r
+	}
+	asked := time.Now()
+	return m.report(ctx, func(begun time.Time) bool { return !begun.Before(asked) || younger(begun, storedFor) })
+}
+
+// younger reports whether less than d has passed since t, and the clock has not been set by more than that.
+func younger(t time.Time, d time.Duration) bool {
+	return time.Since(t) < d && time.Since(t.Round(0)).Abs() < d
+}
+
+func (m *Monitor) report(ctx context.Context, recentEnough func(begun time.Time) bool) *Report {
+	hangs := m.await(ctx, recentEnough)
+	m.mu.Lock()
+	f := &Facts{Now: time.Now(), Node: m.node, Probed: m.probed, Stored: m.stored, Unread: m.unread}
+	m.mu.Unlock()
+	if hangs {
+		f.Unwritten, f.Unread = errHangs, errHangs
+	}
+	f.Live = m.sources.Live(true)
+	r := Judge(f)
+	m.mu.Lock()
+	m.recent, m.took = r, time.Since(f.Now)
+	m.mu.Unlock()
+	return r
+}
+
+// await returns when a reading that is recent enough has finished, when one takes too long, or when ctx ends.
+func (m *Monitor) await(ctx context.Context, recentEnough func(begun time.Time) bool) (hangs bool) {
+	for {
+		m.mu.Lock()
+		if r := m.reading; r == nil || r.finished() && !recentEnough(r.begun) {
+			m.reading = &reading{begun: time.Now(), done: make(chan struct{})}
+			go m.read(context.WithoutCancel(ctx), m.reading)
+		}
+		r, wait := m.reading, patience
+		if m.unread != nil {
+			wait = lostPatience
+		}
+		m.mu.Unlock()
+		select {
+		case <-r.done:
+		case <-ctx.Done():
+			return false
+		case <-time.After(wait - time.Since(r.begun)):
+			if !r.finished() {
+				return true
+			}
+		}
+		if recentEnough(r.begun) {
+			return false
+		}
+	}
+}
+
+func (r *reading) finished() bool {
+	select {
+	case <-r.done:
+		return true
+	default:
+		return false
+	}
+}
+
+func (m *Monitor) read(ctx context.Context, r *reading) {
+	defer close(r.done)
+	ctx, cancel := context.WithTimeout(ctx, readTime)
+	defer cancel()
+	probed := m.sources.Probe(ctx)
+	stored, err := m.sources.Stored(ctx)
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.probed, m.unread = probed, err
+	if err == nil {
+		m.stored = stored
+	}
+}

@@ -1,0 +1,222 @@
+package health
+
+import (
+	"context"
+	"crypto/sha256"
+	"crypto/x509"
+	"fmt"
+	"slices"
+	"time"
+
+	"chancery/acme"
+	"chancery/admin"
+	"chancery/admin/policy"
+	"chancery/audit"
+	"chancery/audit/verify"
+	"chancery/ca"
+	"chancery/ca/certprofile"
+	"chancery/hsmstore"
+	"chancery/internal/ops/acts"
+	"chancery/internal/ops/backup"
+	"chancery/internal/ops/jobs"
+	"chancery/kms"
+	"chancery/signing"
+)
+
+// Parts are the parts of a running server. They implement [Sources].
+type Parts struct {
+	Node      string
+	Started   time.Time
+	Ledger    *audit.Ledger
+	Sweeper   *verify.Sweeper
+	HSM       *hsmstore.Store
+	Authority *ca.Authority
+	Policies  *policy.Book
+	Sealer    *kms.Service
+	Jobs      *jobs.Runner
+	Copies    *backup.Copies
+
+	Rows     Rows
+	Entries  audit.FindStorage
+	Machines func(ctx context.Context, at time.Time) ([]admin.Machine, error) // that have access at a time
+
+	Disks        []Disk
+	BackupDir    string
+	HTTPS        func() *x509.Certificate
+	Synchronized func() error // nil: the clock is not judged
+
+	backups backupEntries
+}
+
+// Rows reads what the database has of the CA.
+type Rows interface {
+	CRLs(ctx context.Context, issuer [32]byte) ([]ca.CRLRecord, error)
+	DueCRLs(ctx context.Context, now time.Time) ([]ca.CRLRecord, error)
+	// KeyCertificates returns when the last unrevoked certificates of keys (SHA-256 of the SPKI) end.
+	KeyCertificates(ctx context.Context, keys [][32]byte) (map[ca.KeyCertificate]time.Time, error)
+}
+
+// Live implements [Sources].
+func (p *Parts) Live(all bool) Live {
+	l := Live{Alarms: p.Sweeper.State().Alarms, HSMsReady: p.HSM.Ready()}
+	l.CRLsReplaced, l.CRLAhead = p.Authority.Publisher.FromFuture()
+	if !all {
+		return l
+	}
+	l.Uptime = time.Since(p.Started)
+	l.Members = p.HSM.Members()
+	l.Keys = p.HSM.Keys()
+	l.Copies = p.Copies.States()
+	l.HTTPS = p.HTTPS()
+	if drift, ok := p.HSM.Drift.LastDrift(); ok {
+		l.Drift = drift.Findings
+	}
+	if p.Synchronized != nil {
+		l.Unsynchronized = p.Synchronized()
+	}
+	return l
+}
+
+// Probe implements [Sources].
+func (p *Parts) Probe(ctx context.Context) (out Probed) {
+	for _, d := range p.Disks {
+		out.Disks = append(out.Disks, d.measure())
+	}
+	// A commit that reaches the disk: an empty one succeeds on a disk that is full.
+	out.Unwritten = p.Ledger.Write(ctx, audit.Probe{Node: p.Node})
+	return out
+}
+
+// Stored implements [Sources].
+func (p *Parts) Stored(ctx context.Context) (s Stored, err error) {
+	for _, read := range []func(context.Context, *Stored) error{
+		p.readIssuers, p.readRoutes, p.readKeyCertificates, p.readRecipients, p.readEncryption,
+	} {
+		if err := read(ctx, &s); err != nil {
+			return s, err
+		}
+	}
+	if s.Machines, err = p.Machines(ctx, time.Now().Add(-Horizon)); err != nil {
+		return s, fmt.Errorf("reading machines: %w", err)
+	}
+	if s.Jobs, err = p.Jobs.Counts(ctx); err != nil {
+		return s, fmt.Errorf("counting jobs: %w", err)
+	}
+	return s, nil
+}
+
+func (p *Parts) readIssuers(ctx context.Context, s *Stored) error {
+	infos, err := p.Authority.Registry.Issuers(ctx)
+	if err != nil {
+		return fmt.Errorf("reading issuers: %w", err)
+	}
+	loaded := map[string]ca.LoadedIssuer{}
+	for _, l := range p.Authority.Registry.Loaded() {
+		loaded[l.Name] = l
+	}
+	var due []ca.CRLRecord
+	if slices.ContainsFunc(infos, func(i ca.IssuerInfo) bool { return p.Authority.Publisher.Waits(loaded[i.Name].SPKI) }) {
+		if due, err = p.Rows.DueCRLs(ctx, time.Now()); err != nil {
+			return fmt.Errorf("reading the CRLs that are due: %w", err)
+		}
+	}
+	for _, info := range infos {
+		l, ok := loaded[info.Name]
+		if !ok {
+			continue
+		}
+		i := Issuer{IssuerInfo: info, SPKI: l.SPKI, NotBefore: l.Certificate.NotBefore, NotAfter: l.Certificate.NotAfter}
+		if l.Adoption != nil {
+			i.External = len(l.Adoption.Above) > 0
+			i.NotAfter = earliestEnd(i.NotAfter, l.Adoption.Above)
+		}
+		if i.CRLs, err = p.Rows.CRLs(ctx, l.SPKI); err != nil {
+			return fmt.Errorf("reading the CRLs of %s: %w", i.Name, err)
+		}
+		i.Due = slices.DeleteFunc(slices.Clone(due), func(c ca.CRLRecord) bool { return c.Issuer != l.SPKI })
+		s.Issuers = append(s.Issuers, i)
+	}
+	return nil
+}
+
+func earliestEnd(end time.Time, certificates [][]byte) time.Time {
+	for _, der := range certificates {
+		if c, err := x509.ParseCertificate(der); err == nil && c.NotAfter.Before(end) { // they were parsed when they were loaded
+			end = c.NotAfter
+		}
+	}
+	return end
+}
+
+func (p *Parts) readRoutes(ctx context.Context, s *Stored) error {
+	set, err := p.Policies.InForce(ctx)
+	if err != nil {
+		return err
+	}
+	registry := p.Authority.Registry
+	profiles, err := registry.Profiles(ctx)
+	if err != nil {
+		return err
+	}
+	byName := map[string]*certprofile.Profile{}
+	for _, profile := range profiles {
+		byName[profile.Name] = profile
+		if profile.IsCA() {
+			continue
+		}
+		_, changed := set.Find(ca.ProfilePolicy, profile.Name)
+		route, err := registry.Route(profile, "")
+		s.Routes = append(s.Routes, Route{
+			Profile: profile.Name, Issuer: route.Issuer, Validity: time.Duration(profile.Validity),
+			Requests: profile.For(certprofile.Requests), Shipped: !changed, Err: err,
+		})
+	}
+	for _, d := range set.Kind(ca.ProfilePolicy) {
+		if byName[d.Name] == nil {
+			s.Routes = append(s.Routes, Route{Profile: d.Name, Requests: true, Err: ca.CheckProfile(d.Name, d.JSON)})
+		}
+	}
+	provisioners := set.Kind(acts.ProvisionerPolicy)
+	if _, ok := set.Find(acts.ProvisionerPolicy, acme.DefaultProvisioner); !ok {
+		provisioners = append(provisioners, policy.Document{Name: acme.DefaultProvisioner, JSON: []byte("{}")})
+	}
+	for _, d := range provisioners {
+		provisioner, err := acme.ReadProvisioner(d.Name, d.JSON)
+		if err != nil {
+			s.Routes = append(s.Routes, Route{Provisioner: d.Name, Err: err})
+			continue
+		}
+		for _, name := range provisioner.Offered() {
+			r := Route{Provisioner: d.Name, Profile: name, Err: fmt.Errorf("there is no profile %q", name)}
+			if profile := byName[name]; profile != nil {
+				r.Validity = time.Duration(profile.Validity)
+				r.Issuer, r.Err = provisioner.Route(profile, registry.Route)
+			}
+			s.Routes = append(s.Routes, r)
+		}
+	}
+	return nil
+}
+
+func (p *Parts) readKeyCertificates(ctx context.Context, s *Stored) error {
+	set, err := p.Policies.InForce(ctx)
+	if err != nil {
+		return err
+	}
+	s.Supplied = map[string]time.Time{}
+	for _, d := range set.Kind(signing.PolicyKind) {
+		if ends := signing.SuppliedUntil(d.JSON); !ends.IsZero() {
+			s.Supplied[d.Name] = ends
+		}
+	}
+	var keys [][32]byte
+	for _, k := range p.HSM.AllKeys() {
+		if k.State() == hsmstore.KeyUsable && (k.Purpose() == audit.PurposeOCSP || signing.ProfileFor(k.Purpose()) != "") {
+			keys = append(keys, sha256.Sum256(k.SPKI()))
+		}
+	}
+	if s.KeyCertificates, err = p.Rows.KeyCertificates(ctx, keys); err != nil {
+		return fmt.Errorf("reading the certificates of keys: %w", err)
+	}
+	return nil
+}

@@ -1,0 +1,88 @@
+package overview
+
+import (
+	"context"
+	"slices"
+	"strings"
+
+	"chancery/admin"
+	"chancery/internal/ops/health"
+	"chancery/web/console/kit"
+	"chancery/web/console/urls"
+)
+
+// notice is something that needs attention, with a link to where it is dealt with.
+type notice struct {
+	State   kit.Badge
+	To      urls.Path
+	Affects kit.Untrusted
+	Cure    kit.Untrusted
+}
+
+// notices lists the findings of the report and what waits for the user, worst first.
+func (pg *Pages) notices(ctx context.Context, v *kit.View, report *health.Report, waiting int) ([]notice, error) {
+	all := healthNotices(v, report)
+	if waiting > 0 {
+		all = append(all, notice{State: v.Badge("warn", "notice.approvals", waiting), To: urls.Approvals.Inbox()})
+	}
+	for _, find := range []func(context.Context, *kit.View) ([]notice, error){
+		pg.lapsedNotices, pg.unsavedKeyNotices, pg.enrolmentNotices, pg.overdueNotices, pg.failedOrderNotices,
+	} {
+		found, err := find(ctx, v)
+		if err != nil {
+			return nil, err
+		}
+		all = append(all, found...)
+	}
+	if len(v.Session.Officer.Passkeys) == 1 {
+		all = append(all, notice{State: v.Badge("warn", "notice.onePasskey"), To: urls.Account.Page()})
+	}
+	slices.SortStableFunc(all, func(a, b notice) int { return strings.Compare(a.State.Tone, b.State.Tone) }) // bad, then warn
+	return all, nil
+}
+
+// healthNotices shows the report. Someone who may not read it learns only that requests for certificates may fail.
+func healthNotices(v *kit.View, report *health.Report) (out []notice) {
+	if !v.MayOn(admin.ReadSettings, admin.Resource{}) {
+		if report.State(health.Certificates) == health.Broken {
+			out = append(out, notice{State: v.Badge("bad", "notice.cannotIssue"), To: urls.Overview.Page()})
+		}
+		return out
+	}
+	for _, f := range report.Shown() {
+		tone := "warn"
+		if f.Severity == health.Broken || f.Kind == health.HSMDown || f.Kind == health.LedgerAlarm { // these need someone now
+			tone = "bad"
+		}
+		out = append(out, notice{
+			State:   kit.Badge{Tone: tone, Icon: tone, Text: kit.Sanitize(v.Lang.Message(f.Text), kit.MaxRunes)},
+			To:      placeOf(f),
+			Affects: kit.Untrusted(strings.Join(f.Affects, ", ")),
+			Cure:    kit.Untrusted(v.Advice(admin.Propose, f.Cure)),
+		})
+	}
+	return out
+}
+
+// placeOf returns the page on which a finding is dealt with.
+func placeOf(f health.Finding) urls.Path {
+	switch f.Kind {
+	case health.HSMDown, health.HSMIdle, health.NoHSM, health.KeyDrift:
+		return urls.Members.List()
+	case health.LedgerAlarm, health.LedgerClosed:
+		return urls.Ledger.List()
+	case health.RouteBroken:
+		return urls.Policies.List()
+	case health.CredentialEnds:
+		return urls.Machines.List()
+	}
+	switch f.Kind.Job {
+	case health.Certificates, health.Revocation:
+		return urls.CAs.List()
+	case health.Keys:
+		return urls.Keys.List()
+	case health.Restore:
+		return urls.Backups.List()
+	}
+	return urls.Settings.Page()
+}
