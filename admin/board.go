@@ -28,6 +28,9 @@ type Action struct {
 	// carried out; the error is for the requester.
 	Acts    func(parameters []byte) ([]string, error)
 	Execute Executor
+	// Obstacle reports what the act lacks now and an operator can supply, such as an SO PIN; it may be nil. Meanwhile the request
+	// stays pending with its votes, until it expires or is cancelled.
+	Obstacle func(ctx context.Context, parameters []byte) error
 }
 
 // Config configures a [Board]. Every field without a comment must be set.
@@ -197,7 +200,7 @@ func (b *Board) Propose(ctx context.Context, a Ask) (*Approval, error) {
 		return nil, fmt.Errorf("recording the proposal: %w", err)
 	}
 	rec.Leaf = leaf.Index
-	return b.approval(rec, nil)
+	return b.approval(ctx, rec, nil)
 }
 
 // Room returns an error if too many proposals are pending, in total or from a requester who does not sign them ("": an
@@ -383,6 +386,7 @@ func (b *Board) settle(ctx context.Context, rec Record) error {
 		err = b.end(ctx, rec, Pending, Expired, nil, "")
 	case p.Roster != f.digest:
 		err = b.end(ctx, rec, Pending, Cancelled, nil, "the roster of the officers changed")
+	case ok && b.waitsFor(ctx, p, rec) != "": // the sweep comes back to it, on every node
 	case ok:
 		return b.grant(ctx, f, rec, p, enough)
 	case !f.roster.canStillApprove(p.Requester, rejected):
@@ -392,6 +396,18 @@ func (b *Board) settle(ctx context.Context, rec Record) error {
 		return nil
 	}
 	return err
+}
+
+// waitsFor returns the text of a pending proposal's [Action.Obstacle], or "".
+func (b *Board) waitsFor(ctx context.Context, p Proposal, rec Record) string {
+	obstacle := b.cfg.Actions[p.Action].Obstacle
+	if obstacle == nil || rec.State != Pending {
+		return ""
+	}
+	if err := obstacle(ctx, rec.Parameters); err != nil {
+		return audit.Text(strings.ReplaceAll(err.Error(), "\n", "; "), 1000)
+	}
+	return ""
 }
 
 // grant spends a proposal. If several callers race, the database lets exactly one succeed.
@@ -497,14 +513,18 @@ type Approval struct {
 	Asked  Proposal // Record.Proposal, decoded
 	Votes  []VoteRecord
 	Quorum int // of the roster that the proposal was made under; 0 if it is not known
+	// WaitsFor is what a pending proposal lacks on this node besides votes, or "".
+	WaitsFor string
 }
 
-func (b *Board) approval(rec Record, votes []VoteRecord) (*Approval, error) {
+func (b *Board) approval(ctx context.Context, rec Record, votes []VoteRecord) (*Approval, error) {
 	p, err := DecodeProposal(rec.Proposal)
 	if err != nil {
 		return nil, fmt.Errorf("%w: proposal %s: %v", audit.ErrTampered, ProposalID(rec.Hash), err)
 	}
-	return &Approval{Record: rec, ID: ProposalID(rec.Hash), Asked: p, Votes: votes, Quorum: b.quorumOf(p)}, nil
+	return &Approval{
+		Record: rec, ID: ProposalID(rec.Hash), Asked: p, Votes: votes, Quorum: b.quorumOf(p), WaitsFor: b.waitsFor(ctx, p, rec),
+	}, nil
 }
 
 // Show returns one proposal. Errors: *refusal.Error, and those of the storage.
@@ -517,7 +537,7 @@ func (b *Board) Show(ctx context.Context, id string) (*Approval, error) {
 	if err != nil {
 		return nil, fmt.Errorf("reading votes: %w", err)
 	}
-	return b.approval(rec, votes)
+	return b.approval(ctx, rec, votes)
 }
 
 // listed is the maximum number of proposals in a list.
@@ -538,7 +558,7 @@ func (b *Board) List(ctx context.Context, state State) ([]*Approval, error) {
 		if err != nil {
 			return nil, fmt.Errorf("reading votes: %w", err)
 		}
-		if out[i], err = b.approval(rec, votes); err != nil {
+		if out[i], err = b.approval(ctx, rec, votes); err != nil {
 			return nil, err
 		}
 	}

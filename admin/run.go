@@ -37,7 +37,7 @@ func (b *Board) next() (j job, ok bool) {
 	return j, true
 }
 
-// sweepEvery is how often pending proposals are checked: for expiry, and for votes whose grant a crash prevented.
+// sweepEvery is how often pending proposals are checked: for expiry, and for votes whose grant a crash or an obstacle prevented.
 const sweepEvery = 10 * time.Second
 
 // Run carries out grants, one after the other, until ctx is done. It first fails those that a crash left approved without a

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"hash/fnv"
+	"slices"
 	"strings"
 	"time"
 
@@ -17,6 +18,7 @@ import (
 const (
 	nodeLock      = 0x43485259 // held by a live node, on its committing connection
 	exclusiveLock = 0x4348525a // work that one node at a time does
+	versionLock   = 0x4348525b // shared, beside nodeLock; its key is the newest migration that the node knows
 )
 
 // Shared reports whether other nodes can use the database at the same time.
@@ -114,7 +116,8 @@ func (s *Store) takeNodeLock(ctx context.Context) error {
 	}
 	wait, cancel := context.WithTimeout(ctx, 30*time.Second)
 	defer cancel()
-	if _, err := s.conn.ExecContext(wait, "SELECT pg_advisory_lock($1, $2)", nodeLock, lockKey(s.node)); err != nil {
+	const lock = "SELECT pg_advisory_lock_shared($1, $2), pg_advisory_lock($3, $4)"
+	if _, err := s.conn.ExecContext(wait, lock, versionLock, slices.Max(s.schema), nodeLock, lockKey(s.node)); err != nil {
 		if errors.Is(err, context.DeadlineExceeded) {
 			return fmt.Errorf("%w: another server with node_id %q is running; give each its own, or stop the other",
 				audit.ErrUnavailable, s.node)
@@ -122,6 +125,18 @@ func (s *Store) takeNodeLock(ctx context.Context) error {
 		return mapError(err)
 	}
 	return nil
+}
+
+// OlderNodes counts the running nodes that know fewer migrations than this one. Versions up to 0.2.0 do not say, and count too.
+func (s *Store) OlderNodes(ctx context.Context) (n int, err error) {
+	if s.name != "postgres" {
+		return 0, nil
+	}
+	const count = `WITH held AS (SELECT pid, classid::bigint AS class, objid::bigint AS key FROM pg_locks
+		WHERE locktype = 'advisory' AND granted AND database = (SELECT oid FROM pg_database WHERE datname = current_database()))
+		SELECT count(*) FROM held WHERE class = ? AND pid NOT IN (SELECT pid FROM held WHERE class = ? AND key >= ?)`
+	err = s.rodb.QueryRowContext(ctx, count, nodeLock, versionLock, slices.Max(s.schema)).Scan(&n)
+	return n, mapError(err)
 }
 
 // connect makes the writing connection, with the node's lock on it.

@@ -181,8 +181,7 @@ func (lc *Lifecycle) prepare(grant *admin.Grant, specs []KeySpec) ([]*pendingKey
 			}
 		}
 		if b.fresh && len(b.members) > 0 {
-			// the member that can copy it to the others
-			b.origin = b.members[max(0, slices.IndexFunc(b.members, func(m *member) bool { return !m.cfg.WeakUnwrap }))]
+			b.origin = originAmong(b.members)
 		} else if b.origin = lc.cluster.member(b.rec.Origin); b.origin == nil {
 			return nil, nil, fmt.Errorf("key %q: its origin %q is not a member", spec.Name, b.rec.Origin)
 		}
@@ -195,6 +194,11 @@ func (lc *Lifecycle) prepare(grant *admin.Grant, specs []KeySpec) ([]*pendingKey
 		acts = append(acts, b.spec.Act())
 	}
 	return out, acts, nil
+}
+
+// originAmong returns the member that generates a key: one that can copy it to the others.
+func originAmong(members []*member) *member {
+	return members[max(0, slices.IndexFunc(members, func(m *member) bool { return !m.cfg.WeakUnwrap }))]
 }
 
 // membersFor returns the members that are to hold a key, whatever their state is now.

@@ -81,17 +81,23 @@ func (im *Imports) CloseImport() error {
 // CheckImport reports, before the officers are asked, what [Imports.FinishImport] would refuse about a spec; whether the blob
 // unwraps is known only then.
 func (im *Imports) CheckImport(id string, spec ImportSpec) error {
-	im.opened.mu.Lock()
-	i := im.opened.session
-	if im.opened.id != id || i != nil && time.Now().After(i.Expires()) {
-		i = nil
-	}
-	im.opened.mu.Unlock()
+	i := im.session(id)
 	if i == nil {
 		return noImport(id)
 	}
 	_, err := i.mayImport(spec)
 	return err
+}
+
+// session returns the open session with that ID, or nil.
+func (im *Imports) session(id string) *ImportSession {
+	im.opened.mu.Lock()
+	defer im.opened.mu.Unlock()
+	i := im.opened.session
+	if im.opened.id != id || i != nil && time.Now().After(i.Expires()) {
+		return nil
+	}
+	return i
 }
 
 func noImport(id string) error {

@@ -25,6 +25,53 @@ type Description struct {
 	OpenRefused string `json:"open_refused,omitempty"`
 }
 
+// LastUse returns the latest use of any version. Only [Service.Show] reads uses.
+func (d Description) LastUse() (last Usage, found bool) {
+	for _, v := range d.Versions {
+		for _, u := range v.Usage {
+			if u.Last.After(last.Last) {
+				last = u
+			}
+		}
+	}
+	return last, !last.Last.IsZero()
+}
+
+// Descriptions is a list of keys, in which the versions of sealing keys are found by their names in the cluster.
+type Descriptions []Description
+
+// Find returns the sealing key of which a key of the cluster is a version.
+func (all Descriptions) Find(clusterKey string) (Description, VersionDescription, bool) {
+	for _, d := range all {
+		for _, v := range d.Versions {
+			if v.ClusterKey == clusterKey && d.Purpose == audit.PurposeSealing.String() {
+				return d, v, true
+			}
+		}
+	}
+	return Description{}, VersionDescription{}, false
+}
+
+// Why a version does no work although the cluster could use it.
+const (
+	Retired = "retired" // by the key's policy
+	Stopped = "stopped" // another version is disabled
+)
+
+// Idle returns [Retired] or [Stopped] for a usable key of the cluster that is such a version, and "" for any other.
+func (all Descriptions) Idle(clusterKey string) string {
+	key, version, ok := all.Find(clusterKey)
+	switch {
+	case ok && version.State == Retired:
+		return Retired
+	case ok && !key.Enabled && (version.State == string(hsmstore.KeyUsable) || version.State == needsBackup):
+		return Stopped
+	}
+	return ""
+}
+
+const needsBackup = "needs-backup"
+
 // VersionDescription is one version. Lists omit its times and uses.
 type VersionDescription struct {
 	Number      int       `json:"version"`
@@ -80,9 +127,9 @@ func (s *Service) describe(ctx context.Context, k *Key) (Description, error) {
 	for _, v := range k.Versions() {
 		state := v.State()
 		if state == hsmstore.KeyUsable && k.retired(v) {
-			state = "retired"
+			state = Retired
 		} else if state == hsmstore.KeyUsable && v.Number > current.Number {
-			state = "needs-backup"
+			state = needsBackup
 		}
 		d.Versions = append(d.Versions,
 			VersionDescription{Number: v.Number, ClusterKey: v.Name(), State: string(state), Entry: v.CreationEntry()})

@@ -57,6 +57,8 @@ type Event struct {
 type Page struct {
 	Events []Event `json:"events"`
 	Before uint64  `json:"before,omitzero"` // where the next page begins; 0: there is none
+	// UnknownBefore is set on lists of pending ciphertexts that may lack what was sealed earlier; see [Service.Pending].
+	UnknownBefore time.Time `json:"unknown_before,omitzero"`
 }
 
 const pageSize = 200
@@ -200,6 +202,8 @@ func (s *Service) Copies(ctx context.Context, id string, history Page) ([]string
 
 // Pending lists what a version has sealed or derived below an entry (0: all), except what was resealed since. A page can be
 // empty and still have a next one. The caller checks the permission to read the ledger.
+//
+// The ledger does not know what a key sealed before it was restored, imported or adopted, nor in the time that a recovery gave up.
 func (s *Service) Pending(ctx context.Context, p admin.Principal, key string, version int, before uint64) (Page, error) {
 	k, err := s.Key(ctx, p, key)
 	if err != nil {
@@ -210,11 +214,15 @@ func (s *Service) Pending(ctx context.Context, p admin.Principal, key string, ve
 		return Page{}, Refuse(refusal.NoSuchItem, "key %s has no version %d", key, version)
 	}
 	page := Page{Before: cmp.Or(before, audit.AllEntries)}
+	if page.UnknownBefore, err = s.unknownBefore(ctx, v); err != nil {
+		return Page{}, err
+	}
 	deadline := time.Now().Add(2 * time.Second)
 	for page.Before > 0 {
 		last, err := s.cfg.Storage.LastCreating(ctx, v.SPKIHash(), page.Before)
 		if errors.Is(err, audit.ErrNotFound) {
-			return Page{Events: page.Events}, nil
+			page.Before = 0
+			return page, nil
 		}
 		if err != nil {
 			return Page{}, err
@@ -239,6 +247,19 @@ func (s *Service) Pending(ctx context.Context, p admin.Principal, key string, ve
 		}
 	}
 	return page, nil
+}
+
+// unknownBefore returns the time since which the ledger has every use of a version; zero if it has all.
+func (s *Service) unknownBefore(ctx context.Context, v Version) (time.Time, error) {
+	recoveries, err := s.cfg.Recoveries(ctx)
+	if err != nil {
+		return time.Time{}, err
+	}
+	start, err := s.cfg.Ledger.Leaf(ctx, slices.Max(append(recoveries, v.CreationEntry())))
+	if err != nil || start.Op == audit.OpKeyGenerate {
+		return time.Time{}, err
+	}
+	return start.Time, nil
 }
 
 // addPending adds what the entry at page.Before has created with a version.

@@ -66,7 +66,7 @@ func (u *use) checkState() error {
 	case k.retired(v):
 		return Refuse(refusal.WrongState, "version %d of key %s is retired by oldest_version in its policy", v.Number, k.Name)
 	case !k.Enabled():
-		return Refuse(refusal.KeyDisabled, "key %s is disabled; chancery sealing show %[1]s says which version to enable", k.Name)
+		return Refuse(refusal.KeyDisabled, "key %s is disabled; chancery key enable %[1]s lets it work again", k.Name)
 	}
 	return nil
 }

@@ -43,6 +43,8 @@ type Config struct {
 	Policies func(context.Context) (*policy.Set, error)
 	// Recipients lists the backup tokens. A development server without any seals without a backup.
 	Recipients func(context.Context) ([]hsmstore.RecipientRecord, error)
+	// Recoveries lists the entries at which the ledger went on from an older database, oldest first.
+	Recoveries func(context.Context) ([]uint64, error)
 	Dev        bool
 	Now        func() time.Time
 }

@@ -611,6 +611,9 @@ func TestAnswersMatchOpenAPI(t *testing.T) {
 			Method: post, Path: "/api/v1/issuers/issuing/foreign-certificates", Body: foreignBody,
 			Header: map[string]string{"Authorization": "Bearer role:signer"},
 		}, nil, 403, "forbidden"},
+		{"plan", Call{
+			Method: post, Path: "/api/v1/policies/plan", Body: `{"changes": [{"kind": "sealing", "name": "k", "document": {}}]}`,
+		}, nil, 200, ""},
 		{"shadow", Call{Method: post, Path: "/api/v1/profiles/web/shadow", Body: shadowBody}, nil, 200, ""},
 		{"shadow of nothing", Call{Method: post, Path: "/api/v1/profiles/web/shadow", Body: `{"certificates": []}`}, nil,
 			400, "bad-parameter"},

@@ -330,7 +330,8 @@ func TestDryRunChangesNothing(t *testing.T) {
 		}
 		for _, a := range asked {
 			// the server is asked to check only
-			checks := a == "POST /api/v1/keys/inspect" || path == "ca import-certificates" || path == "ca import-crl" || path == "sign"
+			checks := a == "POST /api/v1/keys/inspect" || a == "POST /api/v1/policies/plan" ||
+				path == "ca import-certificates" || path == "ca import-crl" || path == "sign"
 			if !strings.HasPrefix(a, "GET ") && !checks {
 				t.Errorf("%s --dry-run asks %s", path, a)
 			}

@@ -23,8 +23,9 @@ type Approval struct {
 	Leaf       uint64         `json:"leaf"`            // index of the proposal in the ledger
 	Grant      string         `json:"grant,omitempty"` // hex, once approved
 	Result     jsontext.Value `json:"result,omitempty"`
-	Reason     string         `json:"reason,omitempty"` // once failed
-	Approve    string         `json:"approve"`          // how an officer approves it
+	Reason     string         `json:"reason,omitempty"`    // once failed
+	WaitsFor   string         `json:"waits_for,omitempty"` // what a pending request lacks besides votes
+	Approve    string         `json:"approve"`             // how an officer approves it
 }
 
 // Vote is one vote of an approval.

@@ -67,3 +67,13 @@ type ShadowDifference struct {
 	Was    string `json:"was"`
 	Would  string `json:"would"`
 }
+
+// PlanRequest is the body of POST /api/v1/policies/plan.
+type PlanRequest struct {
+	Changes []policy.Change `json:"changes"`
+}
+
+// PolicyPlan says in words whom changes of policies would affect.
+type PolicyPlan struct {
+	Warnings []string `json:"warnings"`
+}

@@ -27,6 +27,8 @@ func tracesInConsole(s *site.KMS, app site.KMSClient) {
 	d.Contains(d.Fetch("sealing/orders"), "Version 2", "machine:backup", "Can be destroyed from")
 	d.Contains(d.Fetch("sealing/orders/pending?version=2"), blob.Find(sealed)[0])
 
+	warnsBeforeItStops(d)
+
 	const proofLink = `a[href*="proof.json"]`
 	d.Open("ciphertexts")
 	d.Script(fmt.Sprintf("document.getElementById('text').value = %q", blob.VaultText(sealed)))
@@ -49,4 +51,16 @@ func tracesInConsole(s *site.KMS, app site.KMSClient) {
 	app.Credentials.SecretAccessKey = store.XksProxyAuthenticationCredential.RawSecretAccessKey
 	app.Opens(sealed)
 	d.Clean()
+}
+
+// warnsBeforeItStops tries the two ordinary actions that can stop a working program, up to their last page.
+func warnsBeforeItStops(d *site.Desk) {
+	d.StayConfirmed()
+	d.Contains(d.Fetch("keys/orders.v2"), "Version 2 of the encryption key orders")
+	d.Contains(d.Fetch("keys/orders.v2/disable"), "every version of orders", "machine:app/admin-token used it")
+	d.Open("policies/sealing/orders/edit")
+	d.Do(site.Enter(`[name="f.sealers"]`, "machine:other/*"), browse.Click("#try"), browse.Shown("#preview .problem"))
+	d.Contains(d.Text("#preview"), "machine:app/admin-token would be refused")
+	d.Do(browse.Click("#draft"), browse.Shown("#ask"))
+	d.Contains(d.Text("#main"), "machine:app/admin-token would be refused")
 }

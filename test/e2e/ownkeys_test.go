@@ -56,9 +56,7 @@ func TestOwnKeys(t *testing.T) {
 	}
 	p.Says(1, "never leaves the HSMs", export("issuing")...)
 	p.Says(1, "native members never leave", export("code")...)
-	if shown := p.Decide(export("mine")...); !strings.Contains(shown.Reason, "so_pin") {
-		t.Errorf("without an SO PIN: %+v", shown)
-	}
+	p.Says(5, "has no so_pin", export("mine")...)
 	p.Hsm.More = p.Hsm.Ceremony
 	p.Reconfigure()
 	said := p.Run(0, "key", "export", "mine", "--request", p.Act(export("mine")...), "--out", file("blob"))

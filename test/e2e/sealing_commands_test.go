@@ -6,6 +6,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"syscall"
 	"testing"
@@ -55,6 +56,19 @@ func TestSealingCommands(whole *testing.T) {
 		return strings.Contains(s.Command(0, "sealing", "pending", "orders"), blob.Find(sealed)[0])
 	}
 
+	t.Step("a policy is judged before the vote", func() {
+		write(t, dir, "policies/sealing/orders.json", []byte(`{"oldest_version": 20}`))
+		says(1, "oldest_version 20 would stop key orders", "apply", "-f", in("policies"), "--plan")
+		write(t, dir, "policies/sealing/orders.json", []byte(`{"oldest_version": 2}`))
+		const warning = "ciphertexts that were not resealed: 26"
+		out := s.Command(5, "apply", "-f", in("policies"))
+		if !strings.Contains(out, "oldest_version: 2 (new)") || !strings.Contains(out, warning) {
+			t.Errorf("the requester reads:\n%s", out)
+		}
+		id := regexp.MustCompile(`approve sign (\w+)`).FindStringSubmatch(out)[1]
+		says(0, warning, "approve", "show", id)
+		says(0, `"oldest_version": 2`, "approve", "show", id)
+	})
 	t.Step("no line is sent before all have the right form", func() {
 		write(t, dir, "list", []byte(strings.Join(lines, "\n")+"\nsum of the column\n"))
 		says(7, "line 21", "reseal", in("list"), "--to", "orders", "--out", in("new"))
@@ -92,6 +106,13 @@ func TestSealingCommands(whole *testing.T) {
 			t.Error("the resealed file has another content")
 		}
 		app.Opens(read("new.binary"))
+	})
+	t.Step("the name of the key stops it, although its first version is retired", func() {
+		says(0, "No version of orders encrypts or decrypts", "key", "disable", "orders")
+		app.Fails("Disabled", "Decrypt", site.ToDecrypt(read("new.binary")))
+		s.Command(0, "key", "enable", "orders")
+		app.Opens(read("new.binary"))
+		says(0, "retired", "key", "list")
 	})
 }
 

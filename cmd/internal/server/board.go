@@ -22,14 +22,13 @@ func (s *server) newBoard(ctx context.Context) (*admin.Board, error) {
 	if err := s.announceRosters(ctx, rosters); err != nil {
 		return nil, err
 	}
-	hasIssuer := func(name string) bool { return s.authority.Registry.HasIssuer(name) } // init has a board before it has a CA
 	actions := acts.Table(
-		acts.Keys{HSM: s.hsm, Authority: s.authority, InUse: s.keyInUse},
+		acts.Keys{HSM: s.hsm, Authority: s.authority, InUse: s.keyInUse, OlderNodes: s.db.OlderNodes},
 		acts.Members{HSM: s.hsm, Tokens: s.tokens(), Rosters: s.db.Admin().Rosters, DeviceSO: s.cfg.DeviceSO, Log: s.log},
 		acts.Backups{HSM: s.hsm, Tokens: s.tokens(), Ledger: s.ledger, Checkpoints: s.checkpoint},
 		acts.Issuers{HSM: s.hsm, Authority: s.authority, Adoptions: s.adoptions, Log: s.log},
 		acts.Certificates{Authority: s.authority, PublicURL: s.cfg.PublicURL},
-		acts.Policies{Book: s.policies, HasIssuer: hasIssuer},
+		policyActs(s),
 		acts.Signatures{Signer: s.files},
 	)
 
@@ -42,6 +41,11 @@ func (s *server) newBoard(ctx context.Context) (*admin.Board, error) {
 		Log:           s.log,
 		Actions:       actions,
 	})
+}
+
+func policyActs(s *server) acts.Policies {
+	hasIssuer := func(name string) bool { return s.authority.Registry.HasIssuer(name) } // init has a board before it has a CA
+	return acts.Policies{Book: s.policies, HasIssuer: hasIssuer, Sealing: s.sealer}
 }
 
 // announceRosters updates the HSM members that were unavailable when the officers changed. Members that know of later

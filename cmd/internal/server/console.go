@@ -107,8 +107,8 @@ func (s *server) consoleFaces(f *services, views certificates.SavedViews) []cons
 			Activity: activity, Ledger: entries, Drafts: drafts,
 		},
 		&keys.Pages{
-			Cluster: s.hsm, Lifecycle: s.hsm.Lifecycle, Issuers: s.authority.Registry.Issuers, Ledger: entries, Drafts: drafts,
-			Purposes: acts.KeyPurposes, Algorithms: acts.KeyAlgorithms,
+			Cluster: s.hsm, Lifecycle: s.sealer.Switch(s.hsm.Lifecycle), Sealing: s.sealer, Issuers: s.authority.Registry.Issuers,
+			Ledger: entries, Drafts: drafts, Purposes: acts.KeyPurposes, Algorithms: acts.KeyAlgorithms,
 		},
 		&cas.Pages{
 			Issuers: s.authority.Registry.Issuers, CRL: s.authority.Publisher.CRL, Rotation: f.planner.Rotation,
@@ -118,7 +118,7 @@ func (s *server) consoleFaces(f *services, views certificates.SavedViews) []cons
 		&backups.Pages{Backups: s.hsm.Backups, Ledger: entries, Drafts: drafts},
 		&signingpages.Pages{Signer: s.files, Examine: s.examineUpload(), Policies: s.policies.InForce, Requests: f.board.List},
 		&sealingpages.Pages{Service: s.sealer, Proof: s.ledgerView().freshUseBundle, NewToken: f.machines.NewToken},
-		&policies.Pages{Policies: s.policies, Preview: s.authority.Preview, Drafts: drafts},
+		&policies.Pages{Policies: s.policies, Preview: s.authority.Preview, Plan: policyActs(s).Plan, Drafts: drafts},
 		&ledger.Pages{Ledger: entries, Members: s.hsm.Members},
 		&approvals.Pages{Board: f.board, Expiring: s.db.Admin().ProposalsExpiring, Drafts: drafts, Ledger: entries},
 		&officers.Pages{Ledger: entries, Rosters: f.board.Rosters, Enrolments: f.enrolments, Drafts: drafts},

@@ -74,7 +74,7 @@ func (s *server) newEdge(ctx context.Context, f *services, pages http.Handler) (
 			Membership: s.hsm.Membership, Custody: s.hsm.Custody, Drift: s.hsm.Drift,
 			Cluster: s.hsm, Tokens: tokens, Candidate: tokens.Candidate,
 		},
-		&keys.Face{Authority: s.authority, Lifecycle: s.hsm.Lifecycle, Imports: s.hsm.Imports, Cluster: s.hsm},
+		&keys.Face{Authority: s.authority, Lifecycle: s.sealer.Switch(s.hsm.Lifecycle), Imports: s.hsm.Imports, Cluster: s.hsm},
 		&cas.Face{
 			Registry: s.authority.Registry, Importer: importer{s.adoptions, s.authority.Revoker}, Archive: s.authority.Archive,
 			Drills: f.drills,
@@ -87,7 +87,7 @@ func (s *server) newEdge(ctx context.Context, f *services, pages http.Handler) (
 		&gateway.Root{Handler: aws.Handler(backend)},
 		&web.Mount{Prefix: vault.Prefix, Handler: vault.Handler(backend)},
 		&web.Mount{Prefix: xks.Prefix, Handler: xks.Handler(backend, s.hsm.Members)},
-		&policies.Face{Authority: s.authority, Book: s.policies},
+		&policies.Face{Authority: s.authority, Book: s.policies, Plan: policyActs(s).Plan},
 		&ledger.Face{
 			Checkpoint: s.checkpoint.Latest, Proof: view.proof, LeafProof: view.leafProof,
 			Tile: s.checkpoint.PublishedTile, Entries: s.checkpoint.PublishedEntries, Find: view.find,

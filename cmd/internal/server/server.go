@@ -172,7 +172,7 @@ func (s *server) open(ctx context.Context) (err error) {
 			CeremonyOnly: s.ceremonyKey,
 			Backup:       s.db.Cluster(),
 			BackupToken:  s.tokens().backupToken,
-			Reread:       s.tokens().member,
+			Reread:       s.tokens().Member,
 			Backups:      s.backupHolders,
 		})
 	if err != nil {

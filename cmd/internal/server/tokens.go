@@ -39,8 +39,8 @@ func (t hsmTokens) configured() ([]hsmstore.MemberConfig, error) {
 	return members, nil
 }
 
-// member returns one member as the configuration has it now.
-func (t hsmTokens) member(name string) (m hsmstore.MemberConfig, err error) {
+// Member returns one member as the configuration has it now.
+func (t hsmTokens) Member(name string) (m hsmstore.MemberConfig, err error) {
 	members, err := t.configured()
 	if err != nil {
 		return m, err
@@ -88,7 +88,7 @@ func (t hsmTokens) Doctor(ctx context.Context, name string) (d doctor.Diagnosis,
 		return d, err
 	}
 	defer done()
-	m, err := t.member(name)
+	m, err := t.Member(name)
 	if err != nil {
 		return d, err
 	}

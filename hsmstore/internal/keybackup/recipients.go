@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 
 	"chancery/admin"
 	"chancery/audit"
@@ -126,11 +125,20 @@ func (s *Service) Designate(ctx context.Context, grant *admin.Grant, cfg hsmconf
 	return rec, nil
 }
 
+// testSource returns the member that sends the throwaway keys.
+func (s *Service) testSource() (Member, bool) {
+	for _, m := range s.cfg.Cluster.Members() {
+		if m.Running && m.Wraps {
+			return m, true
+		}
+	}
+	return Member{}, false
+}
+
 // tryRecipient sends throwaway keys from some member to a token that is to become a recipient. Nothing stays there.
 func (s *Service) tryRecipient(ctx context.Context, cfg hsmconfig.Member, rec record.RecipientRecord, auth protocol.Mandate) error {
-	members := s.cfg.Cluster.Members()
-	from := slices.IndexFunc(members, func(m Member) bool { return m.Running && m.Wraps })
-	if from < 0 {
+	from, ok := s.testSource()
+	if !ok {
 		return fmt.Errorf("%w: no member that can wrap keys is up", protocol.ErrUnavailable)
 	}
 	proc, err := process.StartCeremony(ctx, process.Launcher{Member: cfg, AtDevice: s.cfg.AtDevice}, rec.Serial, auth, true)
@@ -138,7 +146,7 @@ func (s *Service) tryRecipient(ctx context.Context, cfg hsmconfig.Member, rec re
 		return fmt.Errorf("backup recipient %s: %w", rec.Name, err)
 	}
 	defer proc.End()
-	src, err := members[from].openSource(ctx, auth)
+	src, err := from.openSource(ctx, auth)
 	if err != nil {
 		return err
 	}

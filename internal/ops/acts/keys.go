@@ -22,16 +22,18 @@ type Keys struct {
 	HSM       *hsmstore.Store
 	Authority *ca.Authority
 	InUse     func(key string) string // why a key must not be destroyed, or ""
+	// OlderNodes counts the running nodes that have an older version than this one.
+	OlderNodes func(context.Context) (int, error)
 }
 
 // Actions implements [Group].
 func (a Keys) Actions() map[string]admin.Action {
 	return map[string]admin.Action{
-		admin.GenerateKey: {Acts: a.checkGenerateKey, Execute: a.generateKey},
-		admin.AdoptKey:    {Acts: a.checkAdoptKey, Execute: a.adoptKey},
-		admin.ImportKey:   {Acts: a.checkImportKey, Execute: a.importKey},
-		admin.ExportKey:   {Acts: a.checkExportKey, Execute: a.exportKey},
-		admin.RepairKey:   {Acts: a.checkRepairKey, Execute: a.repairKey},
+		admin.GenerateKey: {Acts: a.checkGenerateKey, Execute: a.generateKey, Obstacle: a.readyToGenerate},
+		admin.AdoptKey:    {Acts: a.checkAdoptKey, Execute: a.adoptKey, Obstacle: a.nodesUpgraded},
+		admin.ImportKey:   {Acts: a.checkImportKey, Execute: a.importKey, Obstacle: a.readyToImport},
+		admin.ExportKey:   {Acts: a.checkExportKey, Execute: a.exportKey, Obstacle: obstacle(a.readyToExport)},
+		admin.RepairKey:   {Acts: a.checkRepairKey, Execute: a.repairKey, Obstacle: obstacle(a.readyToRepair)},
 		admin.DestroyKey:  {Acts: a.checkDestroyKey, Execute: a.destroyKey},
 	}
 }

@@ -23,9 +23,9 @@ type Members struct {
 // Actions implements [Group].
 func (a Members) Actions() map[string]admin.Action {
 	return map[string]admin.Action{
-		admin.AddMember:    {Acts: a.checkAddMember, Execute: a.addMember},
+		admin.AddMember:    {Acts: a.checkAddMember, Execute: a.addMember, Obstacle: obstacle(a.readyToAdd)},
 		admin.RemoveMember: {Acts: a.checkRemoveMember, Execute: a.removeMember},
-		admin.SplitSOPIN:   {Acts: a.checkSplit, Execute: a.splitSOPIN},
+		admin.SplitSOPIN:   {Acts: a.checkSplit, Execute: a.splitSOPIN, Obstacle: obstacle(a.readyToSplit)},
 	}
 }
 
@@ -150,4 +150,6 @@ type MemberTokens interface {
 	// Candidate describes a token that could join the cluster.
 	Candidate(ctx context.Context, name string) (admin.MemberParameters, error)
 	Inspect(ctx context.Context, name string) (hsmstore.MemberConfig, hsmstore.Candidate, error)
+	// Member returns the settings of a token, without touching it.
+	Member(name string) (hsmstore.MemberConfig, error)
 }

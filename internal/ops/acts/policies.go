@@ -2,11 +2,13 @@ package acts
 
 import (
 	"context"
+	jsonv1 "encoding/json"
 
 	"chancery/acme"
 	"chancery/admin"
 	"chancery/admin/policy"
 	"chancery/ca"
+	"chancery/internal/refusal"
 	"chancery/kms"
 	"chancery/signing"
 )
@@ -15,6 +17,7 @@ import (
 type Policies struct {
 	Book      *policy.Book
 	HasIssuer func(name string) bool
+	Sealing   *kms.Service
 }
 
 // Actions implements [Group].
@@ -22,6 +25,25 @@ func (a Policies) Actions() map[string]admin.Action {
 	return map[string]admin.Action{
 		admin.ChangePolicy: {Acts: a.checkChange, Execute: a.changePolicy},
 	}
+}
+
+// Plan refuses changes as a request for them would be refused, and otherwise says whom they affect. It stores nothing.
+func (a Policies) Plan(ctx context.Context, by admin.Principal, changes []policy.Change) (warnings []string, err error) {
+	parameters, err := jsonv1.Marshal(policy.Parameters{Changes: changes}) // v2 would leave a document that is {} out
+	if err != nil {
+		return nil, err
+	}
+	if _, err := a.checkChange(parameters); err != nil {
+		return nil, refusal.New(refusal.BadProposal, "", "%v", err)
+	}
+	for _, c := range changes {
+		more, err := a.Sealing.Warnings(ctx, by, c)
+		if err != nil {
+			return nil, err
+		}
+		warnings = append(warnings, more...)
+	}
+	return warnings, nil
 }
 
 func (a Policies) changePolicy(ctx context.Context, g *admin.Grant, parameters []byte) (any, error) {

@@ -39,6 +39,11 @@ func (a Policies) checkChange(parameters []byte) ([]string, error) {
 	if err != nil {
 		return nil, err
 	}
+	for _, c := range p.Changes {
+		if err := a.Sealing.CheckChange(context.Background(), c); err != nil {
+			return nil, fmt.Errorf("%s %s: %w", c.Kind, c.Name, err)
+		}
+	}
 	return acts, a.checkReferences(set, p.Changes)
 }
 

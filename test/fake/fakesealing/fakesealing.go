@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"chancery/admin"
+	"chancery/admin/policy"
 	"chancery/internal/refusal"
 	"chancery/kms"
 	"chancery/kms/blob"
@@ -102,6 +103,16 @@ func (Service) Copies(context.Context, string, kms.Page) ([]string, error) {
 // Pending is History.
 func (s Service) Pending(ctx context.Context, _ admin.Principal, _ string, _ int, _ uint64) (kms.Page, error) {
 	return s.History(ctx, ID, 0)
+}
+
+// Plan warns of every sealing policy.
+func (Service) Plan(_ context.Context, _ admin.Principal, changes []policy.Change) (warnings []string, _ error) {
+	for _, c := range changes {
+		if c.Kind == kms.PolicyKind {
+			warnings = append(warnings, "there is no key "+c.Name+" yet; check the name")
+		}
+	}
+	return warnings, nil
 }
 
 // Stores has one key store.

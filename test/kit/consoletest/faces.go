@@ -115,6 +115,7 @@ func (f *Fixture) Faces(b Backend, open *kit.Sessions) []console.Face {
 		&keys.Pages{
 			Cluster: f.Cluster, Lifecycle: f.Cluster, Issuers: fakeHierarchy{}.Issuers, Ledger: b.Ledger, Drafts: drafts,
 			Purposes: []audit.Purpose{audit.PurposeCode, audit.PurposeDocument}, Algorithms: []string{"P-256", "RSA-3072"},
+			Sealing: fakesealing.Service{},
 		},
 		&cas.Pages{
 			Issuers: fakeHierarchy{}.Issuers, CRL: fakeHierarchy{}.CRL, Rotation: fakeHierarchy{}.Rotation,
@@ -124,7 +125,7 @@ func (f *Fixture) Faces(b Backend, open *kit.Sessions) []console.Face {
 		&backups.Pages{Backups: fakeBackups{f}, Ledger: b.Ledger, Drafts: drafts},
 		&signing.Pages{Signer: f.Signer, Examine: examined, Policies: f.Policies.InForce, Requests: b.Board.List},
 		sealingPages(),
-		&policies.Pages{Policies: f.Policies, Preview: f.CA.Preview, Drafts: drafts},
+		&policies.Pages{Policies: f.Policies, Preview: f.CA.Preview, Plan: fakesealing.Service{}.Plan, Drafts: drafts},
 		&ledger.Pages{Ledger: b.Ledger, Members: f.Cluster.Members},
 		&approvals.Pages{Board: b.Board, Expiring: b.Expiring, Drafts: drafts, Ledger: b.Ledger},
 		&officers.Pages{Ledger: b.Ledger, Rosters: b.Board.Rosters, Enrolments: b.Enrolments, Drafts: drafts},

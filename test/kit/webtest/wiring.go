@@ -163,7 +163,7 @@ func (p Parts) NewServer() (*web.Server, error) {
 		&signingrest.Timestamps{TSA: p.TSA, TSARate: p.TSARate},
 		&sealingrest.Face{Service: fakesealing.Service{}},
 		&gateway.Root{Handler: p.ACME}, &web.Mount{Prefix: "/v1/", Handler: p.ACME}, &web.Mount{Prefix: "/xks/", Handler: p.ACME},
-		&policies.Face{Authority: role[policies.Authority](p.CA), Book: p.Policies},
+		&policies.Face{Authority: role[policies.Authority](p.CA), Book: p.Policies, Plan: fakesealing.Service{}.Plan},
 		&ledger.Face{
 			Checkpoint: p.Checkpoint, Proof: p.Proof, LeafProof: p.LeafProof,
 			Tile: p.Tile, Entries: p.Entries, Find: p.Find,

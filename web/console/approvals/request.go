@@ -63,6 +63,7 @@ type proposalData struct {
 	Credentials string // the user's, in hex, separated by spaces
 
 	State         kit.Badge
+	WaitsFor      kit.Untrusted // besides votes
 	Decided       kit.Timestamp
 	Approvers     kit.Untrusted
 	Rejecters     kit.Untrusted
@@ -199,6 +200,7 @@ func (pg *Pages) showProposal(w http.ResponseWriter, r *kit.Request, status int,
 		return err
 	}
 	v.SetEquivalent("approve show "+a.ID, "/api/v1/approvals/"+a.ID)
+	d.WaitsFor = kit.Untrusted(a.WaitsFor)
 	s := r.Session
 	d.ID, d.State, d.Leaf, d.EndLeaf, d.Result, d.Reason, d.Problem = a.ID, proposalState(v, a), a.Leaf, a.EndLeaf, kit.Verbatim(a.Result),
 		kit.Untrusted(a.Reason), problem

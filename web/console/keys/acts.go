@@ -4,7 +4,6 @@ import (
 	"context"
 	"encoding/hex"
 	"net/http"
-	"slices"
 	"strings"
 
 	"chancery/admin"
@@ -28,11 +27,15 @@ func (pg *Pages) keyActPage(act string, may admin.Permission) kit.Handler {
 		if err != nil {
 			return err
 		}
-		if !slices.Contains(keyActs[act], k.State) {
+		encryption, err := pg.encryptionKeys(r, k)
+		if err != nil {
+			return err
+		}
+		if !offers(act, k, encryption) {
 			return kit.Redirect(w, urls.Keys.Show(k.Name))
 		}
 		v := r.View("keys", act+"-key.title", nil)
-		v.Data = kit.Confirmation{
+		page := kit.Confirmation{
 			Act:     act + "-key",
 			Name:    kit.Untrusted(k.Name),
 			To:      urls.Keys.Act(act, k.Name),
@@ -40,6 +43,12 @@ func (pg *Pages) keyActPage(act string, may admin.Permission) kit.Handler {
 			Danger:  act != "enable",
 			Command: "key " + act + " " + kit.ShellQuote(k.Name) + " --reason maintenance",
 		}
+		if key, version, ok := encryption.Find(k.Name); ok && act == "disable" {
+			if err := pg.explainStop(r, v, &page, key, version.Number); err != nil {
+				return err
+			}
+		}
+		v.Data = page
 		return kit.ShowConfirmation(w, v)
 	}
 }

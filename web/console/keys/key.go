@@ -43,6 +43,7 @@ type keyData struct {
 	Signed      urls.Path // certificates that it has signed; "": none
 	Has         urls.Path // certificates of this key
 	Acts        []kit.ActionLink
+	Whole       []kit.ActionLink // the encryption key of which it is a version
 	History     []ledger.Row
 	More        urls.Path
 	MayDescribe bool
@@ -65,12 +66,16 @@ func (pg *Pages) keyPage(w http.ResponseWriter, r *kit.Request) error {
 	if err != nil {
 		return err
 	}
+	encryption, err := pg.encryptionKeys(r, k)
+	if err != nil {
+		return err
+	}
 	ctx := r.Context()
 	v := r.View("keys", "keys.title", nil)
 	v.Title = kit.Sanitize(k.Name, 64)
 	hash := kit.SPKIHash(k.SPKI)
 	d := keyData{
-		keyRow:      newKeyRow(v, k),
+		keyRow:      newKeyRow(v, k, encryption),
 		Slug:        k.Name,
 		ID:          hex.EncodeToString(k.ID[:]),
 		Description: kit.Verbatim(k.Description),
@@ -98,10 +103,13 @@ func (pg *Pages) keyPage(w http.ResponseWriter, r *kit.Request) error {
 		if act == "destroy" {
 			may = admin.Propose
 		}
-		if slices.Contains(keyActs[act], k.State) && v.MayOn(may, admin.Resource{Key: k.Name}) {
+		if offers(act, k, encryption) && v.MayOn(may, admin.Resource{Key: k.Name}) {
 			d.Acts = append(d.Acts,
 				kit.ActionLink{Text: v.Lang.Text(act + "-key.button"), To: urls.Keys.Act(act, k.Name), Danger: act != "enable"})
 		}
+	}
+	if key, version, ok := encryption.Find(k.Name); ok {
+		d.Whole = []kit.ActionLink{{Text: v.Lang.Text("key.versionOf", version.Number, key.Name), To: urls.Sealing.Key(key.Name)}}
 	}
 	d.MayDescribe = v.MayOn(admin.ManageKeys, admin.Resource{Key: k.Name})
 	v.SetEquivalent("key show", "", k.Name)

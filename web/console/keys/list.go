@@ -12,6 +12,7 @@ import (
 
 	"chancery/admin"
 	"chancery/hsmstore"
+	"chancery/kms"
 	"chancery/web/console/kit"
 	"chancery/web/console/urls"
 )
@@ -35,7 +36,7 @@ type keyCopy struct {
 	State  kit.Badge
 }
 
-func newKeyRow(v *kit.View, k hsmstore.KeyInfo) keyRow {
+func newKeyRow(v *kit.View, k hsmstore.KeyInfo, encryption kms.Descriptions) keyRow {
 	sum := sha256.Sum256(k.SPKI)
 	row := keyRow{
 		Name:           kit.Untrusted(k.Name),
@@ -47,6 +48,12 @@ func newKeyRow(v *kit.View, k hsmstore.KeyInfo) keyRow {
 		GeneratedEntry: k.CreationEntry,
 		To:             urls.Keys.Show(k.Name),
 		LastUse:        v.Timestamp(k.LastUse),
+	}
+	switch encryption.Idle(k.Name) {
+	case kms.Retired:
+		row.State = v.Badge("idle", "key.retired")
+	case kms.Stopped:
+		row.State = v.Badge("bad", "key.stopped")
 	}
 	for _, m := range k.Members {
 		state := v.Badge("warn", "copy.away")
@@ -83,10 +90,15 @@ func (pg *Pages) listLive(w http.ResponseWriter, r *kit.Request) error {
 
 func (pg *Pages) showKeys(w http.ResponseWriter, r *kit.Request, block string) error {
 	v := r.View("keys", "keys.title", nil)
+	keys := pg.Cluster.Keys()
+	encryption, err := pg.encryptionKeys(r, keys...)
+	if err != nil {
+		return err
+	}
 	var rows []keyRow
-	for _, k := range pg.Cluster.Keys() {
+	for _, k := range keys {
 		if v.MayOn(admin.ReadKeys, admin.Resource{Key: k.Name}) {
-			rows = append(rows, newKeyRow(v, k))
+			rows = append(rows, newKeyRow(v, k, encryption))
 		}
 	}
 	v.Data = rows

@@ -42,6 +42,7 @@ type Lifecycle interface {
 type Pages struct {
 	Cluster    Cluster
 	Lifecycle  Lifecycle
+	Sealing    Sealing
 	Issuers    func(ctx context.Context) ([]ca.IssuerInfo, error)
 	Ledger     *ledger.Reader
 	Drafts     *approvals.Drafts

@@ -17,6 +17,9 @@ type Confirmation struct {
 	Minutes int  // default duration; 0: the page does not ask for one
 	Danger  bool
 	Command string // arguments of the chancery command that does the same
+
+	Warnings []string     // what the act means for this thing in particular
+	Instead  []ActionLink // milder acts
 }
 
 // Fact is a labelled value.

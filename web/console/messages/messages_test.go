@@ -119,7 +119,7 @@ func TestCatalogueFollowsTheSource(t *testing.T) {
 		return nil
 	}
 	const sources = "acme admin ca cmd/internal/server hsmstore internal/jsondoc internal/ops/acts internal/ops/hierarchy " +
-		"internal/ops/health internal/yamlfile signing web/console"
+		"internal/ops/health internal/yamlfile kms signing web/console"
 	for dir := range strings.FieldsSeq(sources) {
 		if err := filepath.WalkDir("../../../"+dir, read); err != nil {
 			t.Fatal(err)

@@ -6,7 +6,9 @@ import (
 	"crypto/x509"
 	"errors"
 	"fmt"
+	"maps"
 	"net/http"
+	"strconv"
 	"strings"
 
 	"chancery/admin"
@@ -16,6 +18,7 @@ import (
 	"chancery/ca/csr"
 	"chancery/internal/certfile"
 	"chancery/internal/refusal"
+	"chancery/kms"
 	"chancery/web/console/certificates"
 	"chancery/web/console/kit"
 	"chancery/web/console/urls"
@@ -41,16 +44,17 @@ type editData struct {
 
 // previewData is what the text would mean.
 type previewData struct {
-	Problem kit.Untrusted
-	Fine    bool // it can be used; without a certificate that is all there is to say
-	Subject kit.Untrusted
-	Issuer  kit.Untrusted
-	From    kit.Timestamp
-	Until   kit.Timestamp
-	Key     string
-	Parts   []certificates.Extension
-	Lints   []kit.Untrusted
-	Text    string // PEM
+	Problem  kit.Untrusted
+	Fine     bool            // it can be used; without a certificate that is all there is to say
+	Warnings []kit.Untrusted // whom it affects
+	Subject  kit.Untrusted
+	Issuer   kit.Untrusted
+	From     kit.Timestamp
+	Until    kit.Timestamp
+	Key      string
+	Parts    []certificates.Extension
+	Lints    []kit.Untrusted
+	Text     string // PEM
 }
 
 // newPolicyData is the page that asks for kind and name.
@@ -98,7 +102,24 @@ func (pg *Pages) editPolicyPage(w http.ResponseWriter, r *kit.Request) error {
 			d.Text = indentJSON([]byte(k.example))
 		}
 	}
+	if oldest, err := strconv.Atoi(r.URL.Query().Get("oldest_version")); err == nil && kind == kms.PolicyKind {
+		if d.Text, err = pg.retiring(r.Context(), name, oldest); err != nil {
+			return err
+		}
+	}
 	return pg.showEditor(w, r, http.StatusOK, d)
+}
+
+// retiring returns the policy of a key as it is in force, with another oldest_version.
+func (pg *Pages) retiring(ctx context.Context, key string, oldest int) (string, error) {
+	active, err := pg.activeText(ctx, kms.PolicyKind, key)
+	if err != nil {
+		return "", err
+	}
+	object := map[string]any{}
+	maps.Copy(object, parseObject(cmp.Or(string(active), "{}")))
+	object["oldest_version"] = oldest
+	return objectText(object), nil
 }
 
 func (pg *Pages) showEditor(w http.ResponseWriter, r *kit.Request, status int, d editData) error {
@@ -209,8 +230,11 @@ func (pg *Pages) preview(ctx context.Context, v *kit.View, d editData) (*preview
 	if problem := refusalText(err); problem != "" {
 		return &previewData{Problem: problem}, nil
 	}
-	if err != nil || d.Kind != ca.ProfilePolicy {
-		return &previewData{Fine: true}, err
+	if err != nil {
+		return nil, err
+	}
+	if d.Kind != ca.ProfilePolicy {
+		return pg.previewPlan(ctx, v, policy.Change{Kind: d.Kind, Name: d.Name, Document: text})
 	}
 	if spec, err := certprofile.Read(d.Name, text); err != nil || !spec.For(certprofile.Requests) {
 		return &previewData{Fine: true}, nil // its certificates are for keys of the cluster
@@ -243,6 +267,22 @@ func (pg *Pages) preview(ctx context.Context, v *kit.View, d editData) (*preview
 	}
 	for _, n := range p.Notices {
 		out.Lints = append(out.Lints, kit.Untrusted(n))
+	}
+	return out, nil
+}
+
+// previewPlan shows why a request for the change would be refused, or whom it affects.
+func (pg *Pages) previewPlan(ctx context.Context, v *kit.View, change policy.Change) (*previewData, error) {
+	warnings, err := pg.Plan(ctx, v.Session.Principal, []policy.Change{change})
+	if problem := refusalText(err); problem != "" {
+		return &previewData{Problem: problem}, nil
+	}
+	if err != nil {
+		return nil, err
+	}
+	out := &previewData{Fine: true}
+	for _, w := range warnings {
+		out.Warnings = append(out.Warnings, kit.Untrusted(w))
 	}
 	return out, nil
 }

@@ -15,6 +15,7 @@ import (
 	"chancery/internal/jsondoc"
 	"chancery/internal/refusal"
 	"chancery/internal/yamlfile"
+	"chancery/kms"
 	"chancery/signing"
 	"chancery/web/console/kit"
 )
@@ -30,6 +31,7 @@ const (
 	number  control = "number"
 	flag    control = "flag"
 	lines   control = "lines" // a list of texts
+	pairs   control = "pairs" // lists of texts by name, as lines of NAME=TEXT; NAME alone has an empty list
 	ticks   control = "ticks" // a list from the options
 	menu    control = "menu"  // one of the options
 )
@@ -81,6 +83,23 @@ var forms = map[string][]member{
 		{"max_size", number, ""},
 		{"stamp", menu, "always never"},
 		{"approval", flag, ""},
+	},
+	kms.PolicyKind: {
+		{"sealers", lines, "machine:app/*"},
+		{"openers", lines, "machine:app/officer:ada"},
+		{"context", pairs, "customer=eu-*"},
+		{"per_hour", number, ""},
+		{"oldest_version", number, ""},
+		{"wait_days", number, "30"},
+		{"vendor_backup", flag, ""},
+		{"pkcs1", flag, ""},
+	},
+	kms.StoreKind: {
+		{"keys", lines, "orders"},
+		{"machines", lines, "aws-1"},
+		{"principals", lines, "arn:aws:iam::111122223333:*"},
+		{"key_arns", lines, "arn:aws:kms:eu-west-1:111122223333:*"},
+		{"via_services", lines, "s3.eu-west-1.amazonaws.com"},
 	},
 	ca.IssuerPolicy: {
 		{"crl.validity", oneLine, "7d"},
@@ -142,6 +161,9 @@ func (m member) current(object map[string]any) (out []string) {
 		parent, _ := value.(map[string]any)
 		value = parent[name]
 	}
+	if byName, ok := value.(map[string]any); ok && m.Control == pairs {
+		value = pairLines(byName)
+	}
 	list, isList := value.([]any)
 	if !isList {
 		list = []any{value}
@@ -155,6 +177,33 @@ func (m member) current(object map[string]any) (out []string) {
 		}
 	}
 	return out
+}
+
+func pairLines(byName map[string]any) (out []any) {
+	for _, name := range slices.Sorted(maps.Keys(byName)) {
+		values, _ := byName[name].([]any)
+		if len(values) == 0 {
+			out = append(out, name)
+		}
+		for _, value := range values {
+			out = append(out, fmt.Sprint(name, "=", value))
+		}
+	}
+	return out
+}
+
+func readPairs(lines []string) map[string][]string {
+	byName := map[string][]string{}
+	for _, line := range lines {
+		name, value, hasValue := strings.Cut(line, "=")
+		name = strings.TrimSpace(name)
+		values := byName[name]
+		if hasValue {
+			values = append(values, strings.TrimSpace(value))
+		}
+		byName[name] = values
+	}
+	return byName
 }
 
 // entered returns the same from the form.
@@ -183,6 +232,8 @@ func (m member) encode(values []string) any {
 		return nil
 	case m.Control == lines || m.Control == ticks:
 		return values
+	case m.Control == pairs:
+		return readPairs(values)
 	case m.Control == flag:
 		return true
 	}
@@ -223,6 +274,10 @@ func applyForm(kind, document string, fields url.Values) string {
 			setMember(object, m.Path, m.encode(entered))
 		}
 	}
+	return objectText(object)
+}
+
+func objectText(object map[string]any) string {
 	b, _ := json.Marshal(object, json.Deterministic(true), jsontext.AllowInvalidUTF8(true)) // it holds only JSON values
 	return indentJSON(b)
 }

@@ -9,6 +9,7 @@ import (
 	"chancery/ca"
 	"chancery/ca/certprofile"
 	"chancery/internal/ops/acts"
+	"chancery/kms"
 )
 
 // untouched is what a browser sends for a form that nobody changed.
@@ -58,5 +59,28 @@ func TestFormsMatchTheirPolicies(t *testing.T) {
 			!strings.Contains(err.Error(), "isuer is not known") {
 			t.Errorf("%s: a misspelt member: %v", kind, err)
 		}
+	}
+}
+
+// What a new policy begins with can be seen in its form: nobody submits an example unawares.
+func TestExamplesHaveNoHiddenMembers(t *testing.T) {
+	for _, k := range policyKinds {
+		if len(forms[k.kind]) == 0 {
+			t.Errorf("%s has no form", k.kind)
+		}
+		if hidden := applyForm(k.kind, k.example, nil); hidden != "{}" {
+			t.Errorf("%s: an emptied form submits %s", k.kind, hidden)
+		}
+	}
+}
+
+func TestContextIsEditedAsLines(t *testing.T) {
+	const document = `{"context": {"app": [], "customer": ["eu-*", "a=b"]}}`
+	fields := untouched(kms.PolicyKind, document)
+	if got := fields.Get("f.context"); got != "app\r\ncustomer=eu-*\r\ncustomer=a=b" {
+		t.Errorf("it is shown as %q", got)
+	}
+	if got := applyForm(kms.PolicyKind, "{}", fields); !reflect.DeepEqual(parseObject(got), parseObject(document)) {
+		t.Errorf("it is read as %s", got)
 	}
 }

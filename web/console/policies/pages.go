@@ -35,7 +35,9 @@ type Pages struct {
 	Policies Book
 	// Preview returns what a profile would make of a request, and stores nothing.
 	Preview func(ctx context.Context, profile string, json []byte, r ca.Request) (*ca.Preview, error)
-	Drafts  *approvals.Drafts
+	// Plan checks changes as a request for them would be checked, and says whom they affect.
+	Plan   func(ctx context.Context, by admin.Principal, changes []policy.Change) (warnings []string, err error)
+	Drafts *approvals.Drafts
 }
 
 // Table returns what the face adds to the console.

@@ -16,6 +16,7 @@ import (
 	"chancery/ca"
 	"chancery/ca/certprofile"
 	"chancery/internal/refusal"
+	"chancery/kms"
 	"chancery/web/console/kit"
 )
 
@@ -89,9 +90,27 @@ func (pg *Pages) explainChange(ctx context.Context, v *kit.View, parameters []by
 			e.Diff = diffLines(text, indentJSON(change.Document))
 			e.Same = e.Diff == nil
 		}
+		if err := pg.addWarnings(ctx, v, &e, change); err != nil {
+			return nil, err
+		}
 		out = append(out, e)
 	}
 	return out, nil
+}
+
+// addWarnings tells officers who have yet to decide whom the policy of an encryption key affects.
+func (pg *Pages) addWarnings(ctx context.Context, v *kit.View, e *kit.Explanation, change policy.Change) error {
+	if v.DecidedAt != 0 || change.Kind != kms.PolicyKind && change.Kind != kms.StoreKind {
+		return nil
+	}
+	plan, err := pg.previewPlan(ctx, v, change)
+	if err != nil {
+		return err
+	}
+	for _, w := range append(plan.Warnings, plan.Problem) {
+		v.AddRows(e, "policy.warning", v.Lang.Message(string(w)))
+	}
+	return nil
 }
 
 // textBefore returns the text that a change replaced at a ledger entry, or with 0 the one that it would replace now.

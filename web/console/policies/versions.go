@@ -26,8 +26,8 @@ var policyKinds = []struct{ kind, example string }{
 		`"key_usage": ["digitalSignature"], "ext_key_usage": ["serverAuth"]}`},
 	{provisionerPolicy, `{"profile": "tls-server", "names": {"permit": ["example.internal"]}}`},
 	{signing.PolicyKind, `{"formats": ["cms"], "requesters": ["machine:*"], "approval": true}`},
-	{kms.PolicyKind, `{"openers": ["machine:*"], "context": {"app": ["orders"]}, "per_hour": 100000}`},
-	{kms.StoreKind, `{"keys": ["orders"], "machines": ["aws-1", "aws-2"]}`},
+	{kms.PolicyKind, `{}`}, // an example would lock out the programs that use the key,
+	{kms.StoreKind, `{}`},
 	{ca.IssuerPolicy, `{"crl": {"validity": "1d"}}`},
 	{ca.ServerPolicy, `{"issuer": "issuing"}`},
 }

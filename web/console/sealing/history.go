@@ -23,11 +23,12 @@ type eventRow struct {
 
 // eventsData is the history of the ciphertext ID, or what a version of Key has sealed.
 type eventsData struct {
-	ID, Key string
-	Version int
-	Rows    []eventRow
-	Copies  []string
-	Next    urls.Path
+	UnknownBefore kit.Timestamp // earlier uses may be missing
+	ID, Key       string
+	Version       int
+	Rows          []eventRow
+	Copies        []string
+	Next          urls.Path
 }
 
 func (d *eventsData) fill(v *kit.View, page kms.Page, next urls.Path) {
@@ -70,6 +71,7 @@ func (pg *Pages) pending(w http.ResponseWriter, r *kit.Request) error {
 	d := &eventsData{Key: r.PathValue("name"), Version: int(max(1, number(r, "version")))}
 	v := r.View("sealing", "sealing.pending", d)
 	page, err := pg.Service.Pending(r.Context(), r.Session.Principal, d.Key, d.Version, number(r, "before"))
+	d.UnknownBefore = v.Timestamp(page.UnknownBefore)
 	d.fill(v, page, urls.Sealing.Pending(d.Key, d.Version, page.Before))
 	v.SetEquivalent(fmt.Sprintf("sealing pending %s --version %d", d.Key, d.Version), "")
 	return show(w, "uses", v, err)

@@ -1,6 +1,8 @@
 package urls
 
-import "strconv"
+import (
+	"strconv"
+)
 
 type sealingURLs struct{}
 
@@ -17,6 +19,11 @@ func (sealingURLs) History(id string, before uint64) Path {
 // Pending lists what a version has sealed below an entry.
 func (sealingURLs) Pending(name string, version int, before uint64) Path {
 	return joinNamed("sealing", name, "pending").With("version", strconv.Itoa(version), "before", cursor(before))
+}
+
+// Retire is the editor of a key's policy, set to retire a version and all earlier ones.
+func (sealingURLs) Retire(name string, version int) Path {
+	return Policies.Edit("sealing", name).With("oldest_version", strconv.Itoa(version+1))
 }
 
 // Proof is the proof of one use, for chancery-verify.

@@ -98,6 +98,7 @@ func approvalOf(a *admin.Approval) api.Approval {
 		Leaf:       a.Leaf,
 		Result:     a.Result,
 		Reason:     a.Reason,
+		WaitsFor:   a.WaitsFor,
 		Approve:    "chancery approve sign " + a.ID + " --officer NAME --key FILE",
 	}
 	for _, v := range a.Votes {

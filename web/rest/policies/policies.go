@@ -21,12 +21,15 @@ import (
 type Face struct {
 	Authority Authority
 	Book      Book
+	// Plan checks changes as a request for them would be checked, and says whom they affect.
+	Plan func(ctx context.Context, by admin.Principal, changes []policy.Change) (warnings []string, err error)
 }
 
 // Routes implements [web.Face].
 func (s *Face) Routes(web.Site) []web.Route {
 	return []web.Route{
 		web.Get("/api/v1/policies", admin.ReadPolicies, s.policies),
+		web.Post("/api/v1/policies/plan", admin.Propose, s.plan),
 		web.Get("/api/v1/policies/{kind}/{name}", admin.ReadPolicies, s.policyVersions),
 		web.Post("/api/v1/policies/{kind}/{name}", admin.WritePolicies, s.draftPolicy),
 		web.Post("/api/v1/profiles/{name}/preview", admin.ReadPolicies, s.previewProfile),
@@ -120,6 +123,19 @@ func (s *Face) draftPolicy(c web.Context) error {
 		return policyProblem(err)
 	}
 	return web.WriteJSON(c, http.StatusCreated, documentOf(d))
+}
+
+// plan handles POST /api/v1/policies/plan: nothing is stored.
+func (s *Face) plan(c web.Context) error {
+	var body api.PlanRequest
+	if err := web.ReadJSON(c, &body); err != nil {
+		return err
+	}
+	warnings, err := s.Plan(c.Request().Context(), web.Principal(c), body.Changes)
+	if err != nil {
+		return err
+	}
+	return web.WriteJSON(c, http.StatusOK, api.PolicyPlan{Warnings: warnings})
 }
 
 // previewProfile handles POST /api/v1/profiles/{name}/preview: nothing is signed or stored.

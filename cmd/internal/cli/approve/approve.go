@@ -82,7 +82,15 @@ func approveList() *cobra.Command {
 					plaintext.Visible(a.ID), plaintext.Visible(string(a.State)), approvalCount(a.Votes), a.Quorum,
 					a.Expires.UTC().Format(time.RFC3339), plaintext.Visible(a.Requester), plaintext.Visible(strings.Join(a.Acts, "; ")))
 			}
-			return w.Flush()
+			if err := w.Flush(); err != nil {
+				return err
+			}
+			for _, a := range list.Approvals {
+				if a.WaitsFor != "" {
+					fmt.Fprintf(c.OutOrStdout(), "%s cannot run yet: %s\n", plaintext.Visible(a.ID), plaintext.Visible(a.WaitsFor))
+				}
+			}
+			return nil
 		},
 	}
 	r.Flags(c)
@@ -123,7 +131,11 @@ func approveShow() *cobra.Command {
 			if asJSON {
 				return command.PrintJSON(c.OutOrStdout(), raw)
 			}
-			return a.print(c.OutOrStdout(), p)
+			if err := a.print(c.OutOrStdout(), p); err != nil {
+				return err
+			}
+			a.warn(c.Context(), c.OutOrStdout(), &r)
+			return nil
 		},
 	}
 	r.Flags(c)
@@ -168,6 +180,7 @@ func approveVote(use string, d admin.Decision) *cobra.Command {
 			if err := a.print(c.ErrOrStderr(), p); err != nil {
 				return err
 			}
+			a.warn(c.Context(), c.ErrOrStderr(), &r)
 			if !yes && !confirmed(c, d) {
 				return errors.New("nothing was signed")
 			}
@@ -187,8 +200,8 @@ func approveVote(use string, d admin.Decision) *cobra.Command {
 			if err := json.Unmarshal(answer, &after); err != nil {
 				return fmt.Errorf("reading the server's response: %w", err)
 			}
-			_, err = fmt.Fprintf(c.OutOrStdout(), "%s: %s, %d of %d approvals\n",
-				id, plaintext.Visible(string(after.State)), approvalCount(after.Votes), after.Quorum)
+			_, err = fmt.Fprintf(c.OutOrStdout(), "%s: %s, %d of %d approvals\n%s",
+				id, plaintext.Visible(string(after.State)), approvalCount(after.Votes), after.Quorum, after.waitNote())
 			return err
 		},
 	}
@@ -291,14 +304,14 @@ func (a *Proposal) print(w io.Writer, p admin.Proposal) error {
 	for _, act := range p.Acts {
 		fmt.Fprintf(&b, "would      %s\n", plaintext.Visible(act))
 	}
-	var parameters map[string]any
+	var parameters map[string]json.RawMessage
 	if p.Action == admin.ChangeRoster {
 		if err := a.printRoster(&b); err != nil {
 			return err
 		}
 	} else if json.Unmarshal(a.Parameters, &parameters) == nil {
 		for _, k := range slices.Sorted(maps.Keys(parameters)) {
-			fmt.Fprintf(&b, "  %-10s %s\n", plaintext.Visible(k), plaintext.Visible(fmt.Sprint(parameters[k])))
+			fmt.Fprintf(&b, "  %-10s %s\n", plaintext.Visible(k), parameterText(parameters[k]))
 		}
 	}
 	if p.Action == admin.AdoptIssuer {
@@ -310,6 +323,9 @@ func (a *Proposal) print(w io.Writer, p admin.Proposal) error {
 		fmt.Fprintf(&b, "vote       %s by %s, ledger entry %d\n", plaintext.Visible(v.Decision), plaintext.Visible(v.Officer), v.Leaf)
 	}
 	fmt.Fprintf(&b, "approvals  %d of %d\n", approvalCount(a.Votes), a.Quorum)
+	if a.WaitsFor != "" {
+		fmt.Fprintf(&b, "lacks      %s\n", plaintext.Visible(a.WaitsFor))
+	}
 	if a.Grant != "" {
 		fmt.Fprintf(&b, "grant      %s\n", plaintext.Visible(a.Grant))
 	}
@@ -322,6 +338,23 @@ func (a *Proposal) print(w io.Writer, p admin.Proposal) error {
 	fmt.Fprintf(&b, "fingerprint %s\n", admin.Fingerprint(a.Proposal))
 	_, err := w.Write(b.Bytes())
 	return err
+}
+
+// parameterText shows a text as it is, and anything else as JSON: on several lines if it holds objects, as policies do.
+func parameterText(value json.RawMessage) string {
+	var text string
+	if json.Unmarshal(value, &text) == nil {
+		return plaintext.Visible(text)
+	}
+	var indented bytes.Buffer
+	if !bytes.ContainsRune(value, '{') || json.Indent(&indented, value, "    ", "  ") != nil {
+		return plaintext.Visible(string(value))
+	}
+	lines := strings.Split(indented.String(), "\n")
+	for i, line := range lines {
+		lines[i] = plaintext.Visible(line)
+	}
+	return strings.Join(lines, "\n")
 }
 
 // printIssuer shows what the certificate of an adopted or renewed issuer allows, since nobody can tell from its bytes.

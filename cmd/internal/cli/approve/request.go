@@ -95,7 +95,7 @@ func (g *Request) Run(c *cobra.Command, action string, parameters any) error {
 	}
 	g.Ledger = p.Ledger
 	hint := fmt.Sprintf("%s waits for %d officers, until %s. Each of them:\n\n  %s approve sign %s --officer NAME --key FILE\n\n",
-		a.ID, a.Quorum, a.Expires.UTC().Format(time.RFC3339), command.Program(), a.ID)
+		a.ID, a.Quorum, a.Expires.UTC().Format(time.RFC3339), command.Program(), a.ID) + a.waitNote()
 	switch {
 	case g.Wait:
 		fmt.Fprint(c.ErrOrStderr(), hint)
@@ -176,6 +176,9 @@ func (g *Request) Await(c *cobra.Command, a *Proposal) error {
 
 // stage says what a proposal waits for, as far as the server reports.
 func (g *Request) stage(ctx context.Context, a *Proposal) string {
+	if a.WaitsFor != "" && approvalCount(a.Votes) >= a.Quorum {
+		return "cannot run yet: " + plaintext.Visible(a.WaitsFor)
+	}
 	if a.State == admin.Pending {
 		return fmt.Sprintf("waits for %d more approvals", max(0, a.Quorum-approvalCount(a.Votes)))
 	}

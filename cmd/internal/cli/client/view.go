@@ -96,8 +96,7 @@ func (v *View) List(c *cobra.Command, path string, q url.Values, member string, 
 
 // ActCommand builds the command for an act that needs no officers: the admin token does it, the ledger records it with its
 // reason. act names both the command and the last part of its route.
-func ActCommand(act, arguments, short, what, base string, names command.Words) *cobra.Command {
-	var r Remote
+func (r *Remote) ActCommand(act, arguments, short, what, base string, names command.Words) *cobra.Command {
 	var reason string
 	c := &cobra.Command{Use: act + " " + arguments, Short: short, RunE: func(c *cobra.Command, args []string) error {
 		name, err := command.OneName(c, args)

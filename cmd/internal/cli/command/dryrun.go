@@ -35,6 +35,11 @@ func addDryRun(c *cobra.Command) {
 	}
 }
 
+// ChangesNothing returns a context for a POST that only checks, which a dry run sends too.
+func ChangesNothing(ctx context.Context) context.Context {
+	return context.WithValue(ctx, dryKey{}, nil)
+}
+
 // Intercept shows a request that a dry run does not send.
 func Intercept(ctx context.Context, method, path string, body []byte) error {
 	c, ok := ctx.Value(dryKey{}).(*cobra.Command)

@@ -41,7 +41,8 @@ func Command() *cobra.Command {
 }
 
 func memberAction(act, short string, names command.Words) *cobra.Command {
-	return command.Needs(client.ActCommand(act, "NAME", short, "member", "/api/v1/hsm/members/", names), admin.ManageHSM)
+	var r client.Remote
+	return command.Needs(r.ActCommand(act, "NAME", short, "member", "/api/v1/hsm/members/", names), admin.ManageHSM)
 }
 
 // activationEnd returns when an offline member becomes inactive again.

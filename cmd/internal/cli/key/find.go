@@ -66,7 +66,7 @@ func keyFindCommand() *cobra.Command {
 			list.Keys = slices.DeleteFunc(list.Keys, func(k api.Key) bool { return !f.matches(k) })
 			raw, err := json.Marshal(list)
 			if err == nil {
-				err = v.Print(c, raw, &list, func(w *tabwriter.Writer) { printKeys(w, list) })
+				err = v.Print(c, raw, &list, func(w *tabwriter.Writer) { printKeys(w, list, sealingKeys(c, &v.API)) })
 			}
 			if err == nil && len(list.Keys) == 0 {
 				err = errors.New("no key matches; chancery key list shows them all")

@@ -29,6 +29,7 @@ import (
 	"chancery/internal/ops/acts"
 	"chancery/internal/plaintext"
 	"chancery/internal/safefile"
+	"chancery/kms"
 )
 
 // Command returns chancery key.
@@ -36,16 +37,44 @@ func Command() *cobra.Command {
 	c := &cobra.Command{Use: "key", Short: "Manage keys in the HSM cluster"}
 	c.AddCommand(keyListCommand(), keyShowCommand(), keyGenerateCommand(), keyAdoptCommand(), keyImportSessionCommand(), keyImportCommand(),
 		keyDestroyCommand(), keyRepairCommand(), keyFindCommand(), keyAttributesCommand(), keyExportCommand(), keyVerifyCommand(),
-		keyAction("disable", "NAME", "Disable a key; it can be enabled again",
+		switchCommand("disable", "Disable a key, or all versions of a sealing key; it can be enabled again",
 			client.KeyNames(func(k api.Key) bool { return k.State == hsmstore.KeyUsable })),
-		keyAction("enable", "NAME", "Re-enable a disabled key",
+		switchCommand("enable", "Re-enable a disabled key",
 			client.KeyNames(func(k api.Key) bool { return k.State == hsmstore.KeyDisabled })),
-		keyAction("describe", "NAME --reason TEXT", "Set a key's description", client.KeyNames(nil)))
+		command.Needs(new(client.Remote).ActCommand("describe", "NAME --reason TEXT", "Set a key's description", "key", "/api/v1/keys/",
+			client.KeyNames(nil)), admin.ManageKeys))
 	return c
 }
 
-func keyAction(act, arguments, short string, names command.Words) *cobra.Command {
-	return command.Needs(client.ActCommand(act, arguments, short, "key", "/api/v1/keys/", names), admin.ManageKeys)
+// switchCommand returns key disable or key enable. For a version of a sealing key they say whether the key works now.
+func switchCommand(act, short string, names command.Words) *cobra.Command {
+	var r client.Remote
+	c := r.ActCommand(act, "NAME", short, "key", "/api/v1/keys/", names)
+	run := c.RunE
+	c.RunE = func(c *cobra.Command, args []string) error {
+		if err := run(c, args); err != nil {
+			return err
+		}
+		key, _, ok := sealingKeys(c, &r).Find(args[0])
+		name := plaintext.Visible(key.Name)
+		switch {
+		case ok && !key.Enabled:
+			fmt.Fprintf(c.OutOrStdout(), "No version of %s encrypts or decrypts until: chancery key enable %[1]s\n", name)
+		case ok && act == "disable":
+			fmt.Fprintf(c.OutOrStdout(), "That version was retired, so %s still works. To stop it: chancery key disable %[1]s\n", name)
+		}
+		return nil
+	}
+	return command.Needs(c, admin.ManageKeys)
+}
+
+// sealingKeys adds to what a command says, so it returns none if they cannot be read.
+func sealingKeys(c *cobra.Command, r *client.Remote) kms.Descriptions {
+	var list api.SealingKeys
+	if err := r.Get(c.Context(), "/api/v1/sealing/keys", &list); err != nil {
+		return nil
+	}
+	return list.Keys
 }
 
 // defaultAlgorithms are those of the purposes that the default of --algorithm does not suit.
@@ -99,19 +128,20 @@ func keyListCommand() *cobra.Command {
 		Args:  command.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			var list api.KeyList
-			return v.Show(c, "/api/v1/keys", &list, func(w *tabwriter.Writer) { printKeys(w, list) })
+			return v.Show(c, "/api/v1/keys", &list, func(w *tabwriter.Writer) { printKeys(w, list, sealingKeys(c, &v.API)) })
 		},
 	}
 	v.Flags(c)
 	return command.Needs(c, admin.ReadKeys)
 }
 
-func printKeys(w *tabwriter.Writer, list api.KeyList) {
+func printKeys(w *tabwriter.Writer, list api.KeyList, sealing kms.Descriptions) {
 	fmt.Fprintln(w, "NAME\tPURPOSE\tALGORITHM\tSTATE\tREADY\tMEMBERS\tSPKI SHA-256")
 	for _, k := range list.Keys {
+		state := cmp.Or(sealing.Idle(k.Name), string(k.State))
 		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%d of %d\t%s\t%.16s\n",
 			plaintext.Visible(k.Name), plaintext.Visible(k.Purpose), plaintext.Visible(k.Algorithm),
-			plaintext.Visible(string(k.State)), len(k.Ready), len(k.Members), plaintext.Visible(strings.Join(k.Members, ",")),
+			plaintext.Visible(state), len(k.Ready), len(k.Members), plaintext.Visible(strings.Join(k.Members, ",")),
 			plaintext.Visible(k.SPKI))
 	}
 }

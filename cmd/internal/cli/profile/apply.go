@@ -71,6 +71,9 @@ func ApplyCommand() *cobra.Command {
 			if err := ocspCosts(c.Context(), c.OutOrStdout(), &g.API, changes); err != nil {
 				return err
 			}
+			if err := approve.PlanPolicies(c.Context(), c.OutOrStdout(), &g.API, changes); err != nil {
+				return err
+			}
 			if plan {
 				return nil
 			}

@@ -127,7 +127,8 @@ func sealingRotateCommand() *cobra.Command {
 	return command.Needs(c, admin.ReadApprovals, admin.Propose)
 }
 
-// printEvents prints all pages of a list; path ends where a parameter can follow.
+// printEvents prints all pages of a list; path ends where a parameter can follow. It fails if the server knows the list to be
+// incomplete: an empty one is taken for leave to retire a version.
 func printEvents(c *cobra.Command, v *client.View, path string) (n int, err error) {
 	for before := uint64(0); ; {
 		var page kms.Page
@@ -146,8 +147,17 @@ func printEvents(c *cobra.Command, v *client.View, path string) (n int, err erro
 				plaintext.Visible(e.Requester), plaintext.Visible(e.ClusterKey), e.Done, e.Position, plaintext.Visible(e.Ciphertext),
 				plaintext.Visible(strings.Join(e.Note, " ")))
 		}
-		if before, err = page.Before, cmp.Or(err, w.Flush()); before == 0 || err != nil {
+		if err := cmp.Or(err, w.Flush()); err != nil {
 			return n, err
+		}
+		before = page.Before
+		switch {
+		case before > 0:
+		case page.UnknownBefore.IsZero():
+			return n, nil
+		default:
+			return n, fmt.Errorf("the list may lack what was sealed before %s, when the key was restored, imported or adopted, "+
+				"or the database was recovered", page.UnknownBefore.UTC().Format(time.RFC3339))
 		}
 	}
 }
@@ -188,7 +198,9 @@ func sealingTraceCommand() *cobra.Command {
 func sealingPendingCommand() *cobra.Command {
 	var v client.View
 	var version int
-	c := &cobra.Command{Use: "pending NAME --version N", Short: "List what a version sealed that has not been resealed"}
+	c := &cobra.Command{Use: "pending NAME --version N", Short: "List what a version sealed that has not been resealed",
+		Long: "A ciphertext leaves the list when the server reseals it, whether or not the caller has stored the new one.\n" +
+			"Exit code 1 if the ledger does not know the whole life of the version, as after a restore."}
 	c.RunE = func(c *cobra.Command, args []string) error {
 		name, err := command.OneName(c, args)
 		if err == nil {

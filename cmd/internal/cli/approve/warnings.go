@@ -1,0 +1,58 @@
+package approve
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"slices"
+
+	"chancery/admin"
+	"chancery/admin/policy"
+	"chancery/cmd/internal/cli/client"
+	"chancery/cmd/internal/cli/command"
+	"chancery/internal/api"
+	"chancery/internal/plaintext"
+)
+
+// cannotPlan are the answers to a caller who may only read, and those of a server of an earlier version.
+var cannotPlan = []int{http.StatusForbidden, http.StatusNotFound, http.StatusMethodNotAllowed}
+
+// PlanPolicies has the server check changes as it would for a request, and prints whom they affect.
+func PlanPolicies(ctx context.Context, w io.Writer, r *client.Remote, changes []policy.Change) error {
+	var plan api.PolicyPlan
+	err := r.Post(command.ChangesNothing(ctx), "/api/v1/policies/plan", api.PlanRequest{Changes: changes}, &plan)
+	if answer, ok := errors.AsType[client.StatusError](err); ok && slices.Contains(cannotPlan, answer.Status) {
+		_, err := fmt.Fprintf(w, "The server has not checked these changes: %s\n", plaintext.Visible(err.Error()))
+		return err
+	}
+	if err != nil {
+		return err
+	}
+	for _, warning := range plan.Warnings {
+		fmt.Fprintf(w, "warning    %s\n", plaintext.Visible(warning))
+	}
+	return nil
+}
+
+// warn tells an officer whom a pending change of policies affects. That is the server's word, and must not keep anyone from voting.
+func (a *Proposal) warn(ctx context.Context, w io.Writer, r *client.Remote) {
+	var p policy.Parameters
+	if a.Action != admin.ChangePolicy || a.State != admin.Pending || json.Unmarshal(a.Parameters, &p) != nil {
+		return
+	}
+	if err := PlanPolicies(ctx, w, r, p.Changes); err != nil {
+		fmt.Fprintf(w, "warning    %s\n", plaintext.Visible(err.Error()))
+	}
+}
+
+// waitNote says what the request lacks besides votes, or returns "".
+func (a *Proposal) waitNote() string {
+	if a.WaitsFor == "" {
+		return ""
+	}
+	return fmt.Sprintf("It cannot run yet: %s.\nVotes are kept: once approved, it runs as soon as that is mended, unless it has expired.\n",
+		plaintext.Visible(a.WaitsFor))
+}

@@ -1,0 +1,214 @@
+package kms
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"chancery/admin"
+	"chancery/admin/policy"
+	"chancery/audit"
+	"chancery/internal/refusal"
+	"chancery/kms/blob"
+)
+
+// changed returns a key as it is, and as it would be under a change of its policy. If it does not exist, both have no versions.
+func (s *Service) changed(ctx context.Context, change policy.Change) (now, then *Key, err error) {
+	c, err := s.catalogue(ctx)
+	if err != nil {
+		return nil, nil, err
+	}
+	now = c.keys[blob.IDOf(change.Name)]
+	if now == nil {
+		now = &Key{Name: change.Name}
+	}
+	next := *now
+	next.Policy = Policy{}
+	if change.Document != nil {
+		if next.Policy, err = ReadPolicy(change.Document); err != nil {
+			return nil, nil, err
+		}
+	}
+	return now, &next, nil
+}
+
+// CheckChange refuses a sealing policy that cannot do what its author means: one that retires the version that seals, or names a
+// requester that cannot exist. Policies that are in force are never judged by this.
+func (s *Service) CheckChange(ctx context.Context, change policy.Change) error {
+	if change.Kind != PolicyKind {
+		return nil
+	}
+	now, then, err := s.changed(ctx, change)
+	if err != nil {
+		return err
+	}
+	for _, pattern := range slices.Concat(then.Policy.Sealers, then.Policy.Openers) {
+		if !canMatchRequester(pattern) && !slices.Contains(slices.Concat(now.Policy.Sealers, now.Policy.Openers), pattern) {
+			return fmt.Errorf("%q matches no requester; write it as chancery whoami prints it, such as machine:app/officer:ada, "+
+				"or machine:app/* for any creator", refusal.Clip(pattern))
+		}
+	}
+	if then.Policy.OldestVersion <= 1 {
+		return nil
+	}
+	current, err := s.Current(ctx, then)
+	if err != nil && !refusal.Is(err, refusal.WrongState) { // without a backup the current version is 0
+		return err
+	}
+	if then.Policy.OldestVersion > current.Number {
+		return fmt.Errorf("oldest_version %d would stop key %s, because that version does not seal yet; rotate and back up the key first, "+
+			"or stop it with chancery key disable", then.Policy.OldestVersion, then.Name)
+	}
+	return nil
+}
+
+// canMatchRequester reports whether a pattern fits anything that [admin.Principal.Requester] returns.
+func canMatchRequester(pattern string) bool {
+	prefix, open := strings.CutSuffix(pattern, "*")
+	if machine, ok := strings.CutPrefix(pattern, "machine:"); ok {
+		return open || strings.Contains(machine, "/") // its creator follows
+	}
+	for _, start := range []string{"machine:", "officer:", "oidc:", admin.AdminToken} {
+		if strings.HasPrefix(pattern, start) || open && strings.HasPrefix(start, prefix) {
+			return true
+		}
+	}
+	return pattern == "nobody" || pattern == whoamiOfAdminToken
+}
+
+// Warnings says in words whom a change of a sealing policy or key store affects, as far as the principal may read the keys.
+func (s *Service) Warnings(ctx context.Context, p admin.Principal, change policy.Change) ([]string, error) {
+	if change.Kind == StoreKind && change.Document != nil {
+		return s.storeWarnings(ctx, p, change)
+	}
+	if change.Kind != PolicyKind || !p.May(admin.ReadKeys, admin.Resource{Key: change.Name}) {
+		return nil, nil
+	}
+	now, then, err := s.changed(ctx, change)
+	if err != nil {
+		return nil, err
+	}
+	if len(now.versions) == 0 && change.Document != nil {
+		return []string{noSuchKey(change.Name)}, nil
+	}
+	var warnings []string
+	if then.Enabled() && !now.Enabled() {
+		warnings = append(warnings, fmt.Sprintf("key %s is disabled now, and would work again", now.Name))
+	}
+	refused, err := s.refusedUsers(ctx, now, then)
+	if err != nil {
+		return nil, err
+	}
+	retired, err := s.retiredVersions(ctx, p, now, then)
+	if err != nil {
+		return nil, err
+	}
+	return slices.Concat(warnings, refused, retired), nil
+}
+
+func noSuchKey(name string) string {
+	return fmt.Sprintf("there is no key %s yet; check the name", name)
+}
+
+func (s *Service) storeWarnings(ctx context.Context, p admin.Principal, change policy.Change) (warnings []string, err error) {
+	store, err := ReadStore(change.Name, change.Document)
+	if err != nil {
+		return nil, err
+	}
+	c, err := s.catalogue(ctx)
+	if err != nil {
+		return nil, err
+	}
+	for _, name := range store.Keys {
+		if c.keys[blob.IDOf(name)] == nil && p.May(admin.ReadKeys, admin.Resource{Key: name}) {
+			warnings = append(warnings, noSuchKey(name))
+		}
+	}
+	return warnings, nil
+}
+
+// lists reports whether the policy lets a requester do what the ledger records as an action.
+func (k *Key) lists(requester, action string) bool {
+	seals := k.Policy.Sealers.matchRequester(requester)
+	opens := k.Policy.Openers.matchRequester(requester)
+	if k.Policy.Openers == nil && strings.HasPrefix(requester, "machine:") {
+		opens = k.dev
+	}
+	switch action {
+	case ActionOpen, ActionDecrypt:
+		return opens
+	case ActionKeyExport:
+		return seals && opens
+	}
+	return seals
+}
+
+// refusedUsers names the requesters that have used a key and would be refused, and the contexts that would be demanded of all.
+func (s *Service) refusedUsers(ctx context.Context, now, then *Key) (warnings []string, err error) {
+	used := false
+	refused := map[string]Usage{}
+	for _, v := range now.Versions() {
+		usage, err := s.cfg.Storage.Usage(ctx, v.SPKIHash(), 200)
+		if err != nil {
+			return nil, err
+		}
+		for _, u := range usage {
+			used = true
+			if now.lists(u.Requester, u.Action) && !then.lists(u.Requester, u.Action) {
+				refused[u.Requester] = refused[u.Requester].plus(u)
+			}
+		}
+	}
+	for _, requester := range slices.Sorted(maps.Keys(refused)) {
+		u := refused[requester]
+		warnings = append(warnings, fmt.Sprintf("%s would be refused; it has used key %s in that way %d times, last at %s",
+			requester, now.Name, u.Count, u.Last.UTC().Format(time.RFC3339)))
+	}
+	for _, name := range slices.Sorted(maps.Keys(then.Policy.Context)) {
+		before, demanded := now.Policy.Context[name]
+		if used && (!demanded || !then.Policy.Context[name].covers(before)) {
+			warnings = append(warnings, fmt.Sprintf(
+				"key %s is in use, and what was sealed without an allowed value for the context %q would no longer open", now.Name, name))
+		}
+	}
+	return warnings, nil
+}
+
+func (u Usage) plus(other Usage) Usage {
+	u.Count += other.Count
+	if other.Last.After(u.Last) {
+		u.Last = other.Last
+	}
+	return u
+}
+
+// covers reports whether the patterns are known to allow all that others do.
+func (ps Patterns) covers(others Patterns) bool {
+	return len(ps) == 0 || len(others) > 0 && !slices.ContainsFunc(others, func(p string) bool { return !ps.Match(p) })
+}
+
+// retiredVersions says what still depends on the versions that would be retired. It reads one page of each.
+func (s *Service) retiredVersions(ctx context.Context, p admin.Principal, now, then *Key) (warnings []string, err error) {
+	for _, v := range now.Versions() {
+		if now.retired(v) || !then.retired(v) || now.Purpose != audit.PurposeSealing {
+			continue
+		}
+		page, err := s.Pending(ctx, p, now.Name, v.Number, 0)
+		if err != nil {
+			return nil, err
+		}
+		switch {
+		case page.Before > 0 || !page.UnknownBefore.IsZero():
+			warnings = append(warnings, fmt.Sprintf(
+				"version %d of key %s would open nothing; ciphertexts that were not resealed: %d, and perhaps more",
+				v.Number, now.Name, len(page.Events)))
+		case len(page.Events) > 0:
+			warnings = append(warnings, fmt.Sprintf("version %d of key %s would open nothing; ciphertexts that were not resealed: %d",
+				v.Number, now.Name, len(page.Events)))
+		}
+	}
+	return warnings, nil
+}

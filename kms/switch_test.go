@@ -1,0 +1,40 @@
+package kms_test
+
+import (
+	"strings"
+	"testing"
+
+	"chancery/internal/refusal"
+	"chancery/kms"
+	"chancery/test/kit/kmstest"
+)
+
+func TestTheNameOfAKeySwitchesAllItsVersions(t *testing.T) {
+	t.Parallel()
+	f, ctx := kmstest.New(t, kmstest.SealingKey("orders"), kmstest.SealingKey("orders.v2"), kmstest.SealingKey("orders.v3")), t.Context()
+	keys := f.Switch(f.HSM.Lifecycle)
+	seals := func(after string, code refusal.Code) {
+		t.Helper()
+		_, err := f.Seal(ctx, administrator, "orders", nil, unbound)
+		want(t, "sealing after "+after, code, err)
+	}
+	f.SetPolicies(kmstest.Policy("orders", `{"vendor_backup": true, "oldest_version": 2}`))
+	want(t, "disabling", "", keys.Disable(ctx, "orders", "a leak"))
+	seals("the key was disabled, with version 1 retired", refusal.KeyDisabled)
+	listed := kms.Descriptions(must(f.List(ctx, administrator.Principal)))
+	if listed.Idle("orders") != kms.Retired || listed.Idle("orders.v2") != "" || listed.Idle("orders.v3") != kms.Stopped {
+		t.Errorf("it is listed as %+v", listed)
+	}
+	retire := change(kms.PolicyKind, "orders", `{"vendor_backup": true, "oldest_version": 3}`)
+	if got := strings.Join(must(f.Warnings(ctx, administrator.Principal, retire)), ""); !strings.Contains(got, "would work again") {
+		t.Errorf("retiring the disabled version: %q", got)
+	}
+
+	want(t, "disabling another version", "", keys.Disable(ctx, "orders.v3", "a leak"))
+	want(t, "enabling", "", keys.Enable(ctx, "orders", "false alarm"))
+	seals("the key was enabled", "")
+
+	f.SetPolicies(kmstest.Policy("orders", string(retire.Document)))
+	want(t, "disabling a retired version", "", keys.Disable(ctx, "orders.v2", "tidying up"))
+	seals("a retired version was disabled", "")
+}

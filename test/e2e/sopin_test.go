@@ -1,0 +1,80 @@
+package e2e
+
+import (
+	"crypto/rand"
+	"crypto/rsa"
+	"crypto/x509"
+	"encoding/pem"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+
+	"chancery/test/kit/await"
+	"chancery/test/kit/site"
+	"chancery/test/kit/story"
+	"chancery/test/kit/tier"
+)
+
+// In production the SO PINs are locked away. A request says which it needs, and its votes wait for them.
+func TestRequestsWaitForSOPINs(whole *testing.T) {
+	tier.Real(whole)
+	whole.Parallel()
+	t := story.Of(whole)
+	s := site.New(t)
+	s.Start()
+	gamma, far, near := site.NewBackupToken(t, "gamma"), site.NewBackupToken(t, "far"), site.NewBackupToken(t, "near")
+	tokens := strings.ReplaceAll("\n"+gamma+"  backups:\n"+far+near, "\n    ", "\n  ")[1:] // as chancery dev indents its lists
+	settings := strings.Replace(s.Read("chancery.yaml"), "acme:", tokens+"acme:", 1)
+	write(t, s.Dir, "chancery.yaml", []byte(settings))
+	s.Decided("key", "generate", "spare", "--purpose", "digest")
+	s.Decided("hsm", "backup", "far", "--designate")
+	pins := regexp.MustCompile(`so_pin: "?file:([^\s"]+)`).FindAllStringSubmatch(settings, -1)
+	move := func(from, to string) {
+		for _, pin := range pins {
+			if err := os.Rename(pin[1]+from, pin[1]+to); err != nil {
+				t.Fatal(err)
+			}
+		}
+	}
+	move("", ".away")
+
+	t.Step("each request names the PINs that it needs", func() {
+		dir := t.TempDir()
+		wrapping := must1(x509.MarshalPKIXPublicKey(must1(rsa.GenerateKey(rand.Reader, 2048)).Public()))
+		write(t, dir, "wrap.pem", pem.EncodeToMemory(&pem.Block{Type: "PUBLIC KEY", Bytes: wrapping}))
+		for line, want := range map[string]string{
+			"key generate all --purpose sealing":                      "alpha beta far",
+			"key generate one --purpose sealing --members beta":       "",
+			"key repair spare --member beta":                          "alpha beta",
+			"key export spare --to " + filepath.Join(dir, "wrap.pem"): "alpha",
+			"ca rotate issuing":                                       "alpha beta far",
+			"hsm add gamma":                                           "alpha gamma",
+			"hsm split-so-pin beta":                                   "beta",
+			"hsm backup near --designate":                             "alpha near",
+			"hsm backup far":                                          "alpha far",
+		} {
+			var named []string
+			for _, m := range regexp.MustCompile(`the SO PIN of (\w+)`).FindAllStringSubmatch(s.Command(5, strings.Fields(line)...), -1) {
+				named = append(named, m[1])
+			}
+			if !slices.Equal(named, strings.Fields(want)) {
+				t.Errorf("%s needs the SO PINs of %v, want %q", line, named, want)
+			}
+		}
+	})
+	t.Step("an approved request runs when they are back", func() {
+		id, _, _ := strings.Cut(s.Command(5, "key", "generate", "orders", "--purpose", "sealing"), " ")
+		var last string
+		for _, officer := range []string{"officer-1", "officer-2"} {
+			last = s.Command(0, append([]string{"approve", "sign", id}, site.CommandLine{T: t, S: s}.Officer(officer)...)...)
+		}
+		if !strings.Contains(last, "pending, 2 of 2 approvals\nIt cannot run yet: the SO PIN of alpha") {
+			t.Errorf("the last officer reads:\n%s", last)
+		}
+		move(".away", "")
+		await.Until(t, "the key is generated", func() bool { return strings.Contains(s.Command(0, "approve", "show", id), id+", done") })
+	})
+}
