@@ -62,7 +62,7 @@ func (s *ExportReader) ExportAccounts(ctx context.Context, fn func(AccountExport
 		if !json.Valid(jwk) || !json.Valid([]byte(contact)) {
 			return fmt.Errorf("%w: ACME account %s holds no JSON", audit.ErrTampered, a.ID)
 		}
-		a.JWK, a.Contact, a.Created = jwk, json.RawMessage(contact), time.Unix(created, 0).UTC()
+		a.JWK, a.Contact, a.Created = jwk, json.RawMessage(contact), fromMicros(created)
 		return fn(a)
 	}, "SELECT id, jwk, contact, status, created FROM acme_account ORDER BY created, id")
 }
