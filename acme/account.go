@@ -142,23 +142,21 @@ func (s *Server) account(ctx context.Context, q *request) (*reply, error) {
 	if err := q.env.object(&in); err != nil {
 		return nil, err
 	}
-	var change []audit.Projection
 	a := q.account
-	if in.Status == Deactivated { // any other status is ignored (§7.3.2)
+	var err error
+	switch {
+	case in.Status == Deactivated: // any other status is ignored (§7.3.2)
 		a.Status = Deactivated
-		change = append(change, DeactivateAccount{ID: a.ID})
-	}
-	if in.Contact != nil && a.Status == Valid {
+		_, err = s.cfg.Ledger.Append(ctx, act(AccountDeactivated, requester(a.ID), a.ID, nil), DeactivateAccount{ID: a.ID})
+	case in.Contact != nil:
 		if err := checkContacts(*in.Contact); err != nil {
 			return nil, err
 		}
 		a.Contact = *in.Contact
-		change = append(change, UpdateContact{ID: a.ID, Contact: a.Contact})
+		err = s.cfg.Ledger.Write(ctx, UpdateContact{ID: a.ID, Contact: a.Contact})
 	}
-	if len(change) > 0 {
-		if err := s.cfg.Ledger.Write(ctx, change...); err != nil {
-			return nil, fmt.Errorf("updating account: %w", err)
-		}
+	if err != nil {
+		return nil, fmt.Errorf("updating account: %w", err)
 	}
 	return accountReply(q.at, 0, a), nil
 }

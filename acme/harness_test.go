@@ -164,7 +164,7 @@ func (l *faultyLedger) counted() []audit.Refusal {
 
 func (l *faultyLedger) failOn(f func(audit.Projection) error) { l.fail.Store(&f) }
 
-func (l *faultyLedger) Write(ctx context.Context, ps ...audit.Projection) error {
+func (l *faultyLedger) fault(ps []audit.Projection) error {
 	if f := l.fail.Load(); f != nil {
 		for _, p := range ps {
 			if err := (*f)(p); err != nil {
@@ -172,7 +172,21 @@ func (l *faultyLedger) Write(ctx context.Context, ps ...audit.Projection) error 
 			}
 		}
 	}
+	return nil
+}
+
+func (l *faultyLedger) Write(ctx context.Context, ps ...audit.Projection) error {
+	if err := l.fault(ps); err != nil {
+		return err
+	}
 	return l.Ledger.Write(ctx, ps...)
+}
+
+func (l *faultyLedger) Append(ctx context.Context, e audit.Entry, ps ...audit.Projection) (audit.Appended, error) {
+	if err := l.fault(ps); err != nil {
+		return audit.Appended{}, err
+	}
+	return l.Ledger.Append(ctx, e, ps...)
 }
 
 // responder serves http-01 on 127.0.0.1 for all names.

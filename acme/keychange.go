@@ -52,7 +52,10 @@ func (s *Server) keyChange(ctx context.Context, q *request) (*reply, error) {
 	if err := s.notCertified(ctx, next); err != nil {
 		return nil, err
 	}
-	err = s.cfg.Ledger.Write(ctx, ChangeAccountKey{ID: q.account.ID, Old: old.thumbprint, Thumbprint: next.thumbprint, JWK: next.json()})
+	// Its entry stays forever, so it is limited like a new account.
+	id := q.account.ID
+	_, err = s.cfg.Ledger.Append(ctx, act("account key changed", requester(id), id, nil), Spend{Cost: s.limits.newAccountCost(q)},
+		ChangeAccountKey{ID: id, Old: old.thumbprint, Thumbprint: next.thumbprint, JWK: next.json()})
 	switch {
 	case errors.Is(err, audit.ErrExists):
 		return nil, s.keyInUse(ctx, q.at, next)

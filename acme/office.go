@@ -20,8 +20,11 @@ type Office struct {
 	prover *prover
 }
 
-// Each change by an administrator has an entry in the ledger: it says what was done, by whom and to which object, by the
-// digest of its id.
+// AccountDeactivated is the audit.TagState of the entry that ends an account.
+const AccountDeactivated = "account deactivated"
+
+// Each change by an administrator, and each end of an account or its key, has an entry in the ledger: it says what was done, by
+// whom and to which object, by the digest of its id.
 func act(state, by, id string, more func(*audit.Fields)) audit.Entry {
 	var f audit.Fields
 	f.Hash(audit.TagSubject, audit.Digest("acme", []byte(id)))
@@ -115,7 +118,7 @@ func (off *Office) Deactivate(ctx context.Context, id, by string) error {
 	if _, err := off.cfg.Storage.Accounts.ACMEAccount(ctx, id); err != nil {
 		return fmt.Errorf("reading account: %w", err)
 	}
-	_, err := off.cfg.Ledger.Append(ctx, act("account deactivated", by, id, nil), DeactivateAccount{ID: id})
+	_, err := off.cfg.Ledger.Append(ctx, act(AccountDeactivated, by, id, nil), DeactivateAccount{ID: id})
 	if errors.Is(err, audit.ErrConflict) {
 		return problem(http.StatusConflict, Malformed, "the account is no longer valid")
 	}

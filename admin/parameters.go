@@ -203,6 +203,11 @@ type RecoverParameters struct {
 	Known   uint64 `json:"entries_known"` // according to the intent journal and the anchors
 	Serials int    `json:"serials"`       // serials of lost entries found in the journal; they are revoked
 	Reason  string `json:"reason"`        // is recorded in the ledger
+
+	Replayed uint64   `json:"entries_put_back,omitzero"` // the last of Size
+	Lost     string   `json:"lost_sha256,omitzero"`      // digest of the lost entries and serials, which the request's file holds
+	Back     []string `json:"comes_back,omitempty"`      // in words
+	NotBack  []string `json:"does_not_come_back,omitempty"`
 }
 
 // IssuerParameters are the parameters of [MakeIssuer].

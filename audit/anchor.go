@@ -2,6 +2,7 @@ package audit
 
 import (
 	"bufio"
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -10,6 +11,8 @@ import (
 	"strings"
 
 	"golang.org/x/mod/sumdb/tlog"
+
+	"chancery/internal/safefile"
 )
 
 // An anchor is a file outside the database that keeps every signed checkpoint, one after the other, each followed by an empty
@@ -148,6 +151,45 @@ func (l *Ledger) compareAnchor(ctx context.Context) error {
 		return fmt.Errorf("%w: the first %d entries are not those of the checkpoint anchored in %s", ErrTampered, newest.Size, l.opt.Anchor)
 	}
 	return nil
+}
+
+// SetAsideAnchors takes the checkpoints of more than size entries that are not a prefix of the ledger out of an anchor. The whole
+// anchor is first kept under the name aside. It is for a node that knew more entries than the officers' recovery gives up: the
+// ledger excuses no such checkpoint.
+func (l *Ledger) SetAsideAnchors(ctx context.Context, path, aside string, size uint64) (moved int, err error) {
+	text, err := os.ReadFile(path)
+	if errors.Is(err, os.ErrNotExist) {
+		return 0, nil
+	}
+	if err != nil {
+		return 0, fmt.Errorf("reading the anchor: %w", err)
+	}
+	var kept []byte
+	err = ReadAnchor(bytes.NewReader(text), l.Origin(), func(note string) error {
+		body, _, _ := strings.Cut(note, "\n\n")
+		if c, err := ParseCheckpoint(body + "\n"); err == nil && c.Size > size {
+			same, err := l.isPrefix(ctx, l.Head(), c)
+			if err != nil {
+				return err
+			}
+			if !same {
+				moved++
+				return nil
+			}
+		}
+		kept = append(append(kept, note...), '\n')
+		return nil
+	})
+	if err != nil || moved == 0 {
+		return 0, err
+	}
+	if err := safefile.Write(aside, text, 0o600); err != nil {
+		return 0, fmt.Errorf("keeping the anchor: %w", err)
+	}
+	if err := safefile.Write(path, kept, 0o600); err != nil {
+		return 0, fmt.Errorf("rewriting the anchor: %w", err)
+	}
+	return moved, nil
 }
 
 // isPrefix reports whether a checkpoint covers a prefix of the tree of head.

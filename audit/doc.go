@@ -67,6 +67,9 @@
 // own record of sizes. Only a ceremony process, which checks the warrant itself, lets them sign smaller ones
 // again.
 //
+// Keys, decisions and withdrawals of access are [Lasting]: every node copies them, with their rows, into its decision
+// journal ([Decisions]). A [Replay] puts them back before the recovery entry, so the signed root covers them.
+//
 // # Search
 //
 // [Find] has no index other than the order of entries and one over events, which are few. It returns what it found

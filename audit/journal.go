@@ -9,10 +9,8 @@ import (
 	"io"
 	"maps"
 	"os"
-	"path/filepath"
 	"strconv"
 	"strings"
-	"sync"
 	"syscall"
 	"time"
 
@@ -24,17 +22,15 @@ import (
 //
 // One line per leaf: "<size before the batch> <index> <leaf hash> <issuer> <serial>"; issuer and serial are "-" where the
 // leaf is neither a certificate's intent nor a revocation; "/<shard>" follows a serial that is not in shard 0. A sequencer
-// that ends writes "<size> - - - -"; a recovery (see recovery.go) "<index> recovering <grant> - -" and, when it is complete,
-// "<size> recovered <grant> - -": entries from that index on that precede it were given up. A long recovery repeats its first
-// mark, so that the last lines always show it. Lines of a batch that was never committed are possible anywhere and do no
-// harm: their index is reused. A batch is known to be committed when the next line begins where it ended.
+// that ends, or has committed a [Lasting] entry, writes "<size> - - - -"; a recovery (see recovery.go) "<index> recovering
+// <grant> - -" and, when it is complete, "<size> recovered <grant> - -": entries from that index on that precede it were given
+// up. A long recovery repeats its first mark, so that the last lines always show it. Lines of a batch that was never committed
+// are possible anywhere and do no harm: their index is reused. A batch is known to be committed when the next line begins where
+// it ended.
 //
 // The file is locked: a second server with the same journal does not start.
 type Journal struct {
-	mu   sync.Mutex
-	f    *os.File
-	path string
-	size int64  // of the file
+	journalFile
 	base uint64 // largest committed size that the journal knows
 	cut  bool   // a recovery was started and is not complete
 
@@ -65,41 +61,40 @@ func record(index uint64, b []byte, leaf Leaf) journalRecord {
 // journalWait is how long the journal waits for a process that is exiting.
 const journalWait = 5 * time.Second
 
-// journalTail is how much of the journal is inspected when it is opened.
-const journalTail = 1 << 20
-
 // OpenJournal opens or creates the journal file (mode 0600).
 func OpenJournal(path string) (*Journal, error) {
 	f, err := openAppend(path, os.O_RDWR)
 	if err != nil {
 		return nil, fmt.Errorf("opening the intent journal (ledger.journal): %w", err)
 	}
-	j := &Journal{f: f, path: path}
-	if err := errors.Join(j.lock(), j.scan()); err != nil {
+	j := newJournal(f)
+	err = errors.Join(j.lock(), j.scan())
+	if err == nil {
+		err = j.endLine()
+	}
+	if err != nil {
 		f.Close()
 		return nil, err
 	}
 	return j, nil
 }
 
-// openAppend opens a file to be appended to; a newly created one survives a power failure.
-func openAppend(path string, mode int) (*os.File, error) {
-	f, err := os.OpenFile(path, mode|os.O_APPEND, 0o600)
-	if !errors.Is(err, os.ErrNotExist) {
-		return f, err
-	}
-	if f, err = os.OpenFile(path, mode|os.O_APPEND|os.O_CREATE, 0o600); err != nil {
-		return nil, err
-	}
-	dir, err := os.Open(filepath.Dir(path))
-	if err == nil {
-		err = errors.Join(dir.Sync(), dir.Close())
-	}
+// InspectJournal opens the intent journal of another node, or a copy of it, for [FindLoss].
+func InspectJournal(path string) (*Journal, error) {
+	f, err := os.Open(path)
 	if err != nil {
+		return nil, fmt.Errorf("opening an intent journal: %w", err)
+	}
+	j := newJournal(f)
+	if err := j.scan(); err != nil {
 		f.Close()
 		return nil, err
 	}
-	return f, nil
+	return j, nil
+}
+
+func newJournal(f *os.File) *Journal {
+	return &Journal{journalFile: journalFile{f: f, name: "intent journal", path: f.Name()}}
 }
 
 func (j *Journal) lock() error {
@@ -114,33 +109,15 @@ func (j *Journal) lock() error {
 	}
 }
 
-// scan reads the largest committed size from the last lines. A last line without its newline was truncated by a crash; it is
-// terminated so that later lines stay intact.
-func (j *Journal) scan() error {
-	st, err := j.f.Stat()
-	if err != nil {
+// scan reads the largest committed size from the last lines.
+func (j *Journal) scan() (err error) {
+	if err := j.readSize(); err != nil {
 		return err
 	}
-	j.size = st.Size()
 	if j.base, err = ReadJournal(j.tail(), func(uint64, tlog.Hash) {}, func(_ uint64, whole bool) { j.cut = !whole }); err != nil {
 		return fmt.Errorf("reading the intent journal %s: %w", j.path, err)
 	}
-	if j.size == 0 {
-		return nil
-	}
-	last := make([]byte, 1)
-	if _, err := j.f.ReadAt(last, j.size-1); err != nil {
-		return err
-	}
-	if last[0] != '\n' {
-		return j.append([]byte{'\n'})
-	}
 	return nil
-}
-
-func (j *Journal) tail() io.Reader {
-	off := max(j.size-journalTail, 0)
-	return io.NewSectionReader(j.f, off, j.size-off)
 }
 
 // ReadJournal calls fn for each leaf of the batches that are known to be committed, in their order, and returns the largest
@@ -248,67 +225,26 @@ func (j *Journal) write(base uint64, recs []journalRecord) error {
 	return nil
 }
 
-func (j *Journal) append(b []byte) error {
-	if j.f == nil {
-		return fmt.Errorf("%w: the intent journal %s is closed", ErrUnavailable, j.path)
-	}
-	if _, err := j.f.Write(b); err != nil {
-		// A partial write on a full disk must not become the start of the next line.
-		if terr := j.f.Truncate(j.size); terr != nil {
-			return errors.Join(j.giveUp(terr), err)
-		}
-		return fmt.Errorf("%w: writing the intent journal: %w", ErrUnavailable, err)
-	}
-	j.size += int64(len(b))
-	return nil
-}
-
-func (j *Journal) sync() error {
+// confirm records that a tree of this size is committed.
+func (j *Journal) confirm(size uint64) error {
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	if j.f == nil {
-		return fmt.Errorf("%w: the intent journal %s is closed", ErrDisk, j.path)
+	if err := j.append(fmt.Appendf(nil, "%d - - - -\n", size)); err != nil {
+		return err
 	}
-	if err := j.f.Sync(); err != nil {
-		return j.giveUp(err)
-	}
+	j.base = max(j.base, size)
 	return nil
 }
 
-// giveUp closes the file permanently. A failed fsync may have dropped the pages: a retry would wrongly report success.
-func (j *Journal) giveUp(err error) error {
-	j.f.Close()
-	j.f = nil
-	return fmt.Errorf("%w: intent journal %s: %w", ErrDisk, j.path, err)
-}
-
-// seal records that a tree of this size is committed and the writer has stopped.
+// seal is confirm for a writer that has stopped.
 func (j *Journal) seal(size uint64) error {
 	if size == 0 {
 		return nil
 	}
-	j.mu.Lock()
-	err := j.append(fmt.Appendf(nil, "%d - - - -\n", size))
-	if err == nil {
-		j.base = max(j.base, size)
-	}
-	j.mu.Unlock()
-	if err != nil {
+	if err := j.confirm(size); err != nil {
 		return err
 	}
 	return j.sync()
-}
-
-// Close closes the file.
-func (j *Journal) Close() error {
-	j.mu.Lock()
-	defer j.mu.Unlock()
-	if j.f == nil {
-		return nil
-	}
-	err := j.f.Close()
-	j.f = nil
-	return err
 }
 
 // Base returns the largest committed ledger size that the journal knows.
@@ -317,6 +253,3 @@ func (j *Journal) Base() uint64 {
 	defer j.mu.Unlock()
 	return j.base
 }
-
-// Path returns the journal's file.
-func (j *Journal) Path() string { return j.path }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -14,7 +15,11 @@ type Options struct {
 	Node    string // node_id, in every intent
 	Build   string // version of the program, in every intent
 	Journal *Journal
-	Anchor  string // file of anchored checkpoints (see [NewCheckpointer]): Open checks the ledger against the newest; "" for none
+	// Lasting returns the rows of an entry that must survive the loss of the database, as JSON, and nil for any other entry.
+	// leaf is nil for [Ledger.Write]. An error refuses the write. If Lasting is nil, no entry is lasting.
+	Lasting   func(leaf *Leaf, p []Projection) ([]byte, error)
+	Decisions *Decisions // where lasting entries are copied to; it needs Journal, and is nil in a recovery
+	Anchor    string     // file of anchored checkpoints (see [NewCheckpointer]): Open checks the ledger against the newest; "" for none
 	// CheckpointKeyEntries are those in which checkpoint keys of members that joined later were generated, as the database has
 	// them: an anchored checkpoint may be signed by such a key alone.
 	CheckpointKeyEntries []uint64
@@ -112,6 +117,11 @@ func Open(ctx context.Context, st Storage, opt Options) (*Ledger, error) {
 	if err := l.compareAnchor(ctx); err != nil {
 		return nil, err
 	}
+	if opt.Decisions != nil {
+		if err := opt.Decisions.start(ctx, head.Size); err != nil {
+			return nil, err
+		}
+	}
 	return l, nil
 }
 
@@ -157,23 +167,46 @@ func (l *Ledger) Append(ctx context.Context, e Entry, p ...Projection) (Appended
 	}
 	p = append(p[:len(p):len(p)], l.commitTo(&e.Fields, leaf, e.Private, e.retainUntil)...)
 	leaf.Fields = e.Fields.Sorted()
-	b, err := leaf.Encode()
+	it, err := l.newItem(leaf, p)
 	if err != nil {
 		return Appended{}, err
 	}
-	sl := &StoredLeaf{Kind: leaf.Kind, Closes: leaf.Closes, Bytes: b}
-	if leaf.Kind == KindIntent {
-		sl.Node = l.opt.Node
-	}
-	if err := l.submit(ctx, &item{leaf: sl, content: leaf, proj: p, precondition: e.precondition}); err != nil {
+	it.precondition = e.precondition
+	if err := l.submit(ctx, it); err != nil {
 		return Appended{}, err
 	}
-	return Appended{Index: sl.Index, Bytes: b, Leaf: leaf}, nil
+	return Appended{Index: it.leaf.Index, Bytes: it.leaf.Bytes, Leaf: leaf}, nil
+}
+
+func (l *Ledger) newItem(leaf Leaf, p []Projection) (*item, error) {
+	b, err := leaf.Encode()
+	if err != nil {
+		return nil, err
+	}
+	it := &item{leaf: &StoredLeaf{Kind: leaf.Kind, Closes: leaf.Closes, Bytes: b}, content: leaf, proj: p}
+	if leaf.Kind == KindIntent {
+		it.leaf.Node = l.opt.Node
+	}
+	if l.opt.Lasting == nil {
+		return it, nil
+	}
+	if it.lasting, err = l.opt.Lasting(&it.content, p); err != nil {
+		return nil, err
+	}
+	if it.lasting != nil {
+		it.proj = append(slices.Clip(p), PutLasting{it.lasting})
+	}
+	return it, nil
 }
 
 // Write durably stores projections that belong to no leaf (an account, an order), all or none, in the same queue as the
 // leaves.
 func (l *Ledger) Write(ctx context.Context, p ...Projection) error {
+	if l.opt.Lasting != nil {
+		if _, err := l.opt.Lasting(nil, p); err != nil {
+			return err
+		}
+	}
 	return l.submit(ctx, &item{proj: p})
 }
 

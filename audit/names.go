@@ -81,6 +81,7 @@ var tagNames = map[Tag]string{
 	TagCallers:        "callers",
 	TagNotesRoot:      "notes_root",
 	TagNotesOf:        "notes_of",
+	TagReplays:        "replays",
 	TagNotes:          "notes",
 	TagResults:        "results",
 	TagWithheld:       "withheld",

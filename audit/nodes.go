@@ -71,6 +71,12 @@ func (l *Ledger) catchUp(ctx context.Context, head Head) error {
 	if !next.Equal(head) {
 		return fmt.Errorf("%w: entries %d to %d do not produce the head's tree", ErrTampered, l.edge.Size(), head.Size-1)
 	}
+	// Every lasting entry is an event, or is followed by one: the result of its request. Issuance alone costs no query.
+	if l.opt.Decisions != nil && slices.ContainsFunc(leaves, func(l Leaf) bool { return l.Kind == KindEvent }) {
+		if err := l.opt.Decisions.follow(ctx, head.Size); err != nil {
+			return err
+		}
+	}
 	if l.opt.Journal != nil { // its fsync comes with the next batch: the writer's own journal has them
 		for part := range slices.Chunk(recs, l.opt.Batch) {
 			if err := l.opt.Journal.write(part[0].index, part); err != nil {

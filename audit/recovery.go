@@ -6,12 +6,12 @@ import (
 	"encoding/hex"
 	"errors"
 	"fmt"
-	"io"
 	"maps"
 	"os"
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"golang.org/x/mod/sumdb/tlog"
 )
@@ -19,7 +19,8 @@ import (
 // A recovery lets the ledger continue from a database that lost its newest entries: an old backup, a lagging standby. The
 // officers must approve it, because it gives up entries under which keys signed. It is recorded in the ledger itself: an
 // OpRecovery leaf at the exact size from which it continues, with the officers' signatures and the newest checkpoint that is
-// given up. Every serial that the intent journal knows and the database does not is revoked.
+// given up. Before that leaf come the [Lasting] entries that are put back, so the signed root covers them. Every serial that the
+// intent journal knows and the database does not is revoked.
 
 // recoverCommand is the command that starts a recovery request.
 const recoverCommand = "chancery audit recover --help"
@@ -33,22 +34,28 @@ const (
 
 // LostSerial is a serial that a lost entry assigned or revoked.
 type LostSerial struct {
-	Issuer [32]byte // SHA-256 of the issuer's SPKI
-	Serial []byte
-	Shard  uint64 // of the issuer's certificates
+	Issuer [32]byte `json:"issuer"` // SHA-256 of the issuer's SPKI
+	Serial []byte   `json:"serial"`
+	Shard  uint64   `json:"shard,omitzero"` // of the issuer's certificates
+
+	// The decision journal adds these.
+	Reason    string    `json:"reason,omitzero"`     // of its revocation
+	At        time.Time `json:"at,omitzero"`         // of its revocation
+	IfUnknown bool      `json:"if_unknown,omitzero"` // it was assigned, and stays valid if its certificate was put back
 }
 
 // Loss describes the entries that the witnesses know and the database lacks.
 type Loss struct {
 	Ledger     LedgerID
 	Genesis    Leaf
-	Size       uint64    // entries that are left
-	Root       tlog.Hash // of these
-	Common     uint64    // of these, those that match the witnesses; the rest came after the loss, from a node that did not notice
-	Known      uint64    // entries that the witnesses know
-	Checkpoint string    // the newest anchored note that does not match the remaining entries, or ""
-	Serials    []LostSerial
-	Begun      bool // a recovery was started earlier and is not complete; its losses count
+	Size       uint64       // entries that are left
+	Root       tlog.Hash    // of these
+	Common     uint64       // of these, those that match the witnesses; the rest came after the loss, from a node that did not notice
+	Known      uint64       // entries that the witnesses know
+	Checkpoint string       // the newest anchored note that does not match the remaining entries, or ""
+	Serials    []LostSerial // but not those of entries in the decision journal
+	Decided    Decided      // with the entries from Common on
+	Begun      bool         // a recovery was started earlier and is not complete; its losses count
 
 	Recovered map[[32]byte]bool // grants of recoveries that were carried out here
 }
@@ -90,10 +97,17 @@ func FindLoss(ctx context.Context, r RecoveryReader, j *Journal, anchor string, 
 	if _, _, keys, err = CheckpointKeys(ctx, r, births); err != nil {
 		return Loss{}, err
 	}
+	if l.Decided, err = readDecisionsOf(j); err != nil {
+		return Loss{}, err
+	}
 	if err := l.readJournal(ctx, r, head, j); err != nil {
 		return Loss{}, err
 	}
-	return l, l.readAnchors(ctx, r, head, anchor, origin, keys)
+	if err := l.readAnchors(ctx, r, head, anchor, origin, keys); err != nil {
+		return Loss{}, err
+	}
+	l.Decided.Entries = slices.DeleteFunc(l.Decided.Entries, func(e Lasting) bool { return e.Index < l.Common })
+	return l, nil
 }
 
 // noted is a line of the intent journal that names a serial.
@@ -110,15 +124,14 @@ func (l *Loss) readJournal(ctx context.Context, r Reader, head Head, j *Journal)
 	forget := func(size uint64, whole bool) {
 		maps.DeleteFunc(kept, func(i uint64, _ tlog.Hash) bool { return !whole && i >= size })
 	}
-	whole := func() io.Reader { return io.NewSectionReader(j.f, 0, j.size) }
-	if _, err := ReadJournal(whole(), func(i uint64, hash tlog.Hash) { kept[i] = hash }, forget); err != nil {
+	if _, err := ReadJournal(j.whole(), func(i uint64, hash tlog.Hash) { kept[i] = hash }, forget); err != nil {
 		return err
 	}
 	l.Common, l.Begun = l.Size, j.cut
 	lines := map[uint64][]noted{}
 	var known uint64    // before an incomplete recovery; the losses of a complete one are settled
 	recovering := false // lines are those of a recovery
-	sc := bufio.NewScanner(whole())
+	sc := bufio.NewScanner(j.whole())
 	for sc.Scan() {
 		f := strings.Fields(sc.Text())
 		if len(f) != 5 {
@@ -158,7 +171,7 @@ func (l *Loss) readJournal(ctx context.Context, r Reader, head Head, j *Journal)
 		text, part, _ := strings.Cut(f[4], "/")
 		serial, serr := hex.DecodeString(text)
 		shard, _ := strconv.ParseUint(part, 10, 63) // 0 where there is none
-		if ierr == nil && serr == nil && len(issuer) == 32 && len(serial) > 0 && len(serial) <= 20 {
+		if ierr == nil && serr == nil && len(issuer) == 32 && len(serial) > 0 && len(serial) <= 20 && !l.Decided.Seen[tlog.Hash(third)] {
 			lines[index] = append(lines[index], noted{tlog.Hash(third), LostSerial{Issuer: [32]byte(issuer), Serial: serial, Shard: shard}})
 		}
 	}
@@ -338,7 +351,9 @@ func (l *Ledger) verifiedRecoveries(ctx context.Context, head Head, at []uint64)
 }
 
 // PutRecovery notes the leaf of a recovery, so that it is found again.
-type PutRecovery struct{}
+type PutRecovery struct {
+	Replayed uint64 // entries before it that were put back
+}
 
 // Projection marks the type as [Projection].
 func (PutRecovery) Projection() {}

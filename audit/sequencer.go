@@ -18,6 +18,8 @@ type item struct {
 	content      Leaf        // of leaf
 	proj         []Projection
 	precondition func() error // see Intent.Precondition
+	admit        func() error // see Replay.Append
+	lasting      []byte       // see Options.Lasting
 	err          error
 	finished     chan struct{}
 	taken        atomic.Bool // by the sequencer, or withdrawn by the caller
@@ -144,48 +146,78 @@ func (l *Ledger) write(batch []*item) (next *Edge, err error) {
 	if err := l.Broken(); err != nil {
 		return nil, err
 	}
-	next, err = l.tryWrite(batch, false)
+	fill := func(tx Tx, w *written) error {
+		for _, it := range batch {
+			if err := l.apply(tx, w, it); err != nil {
+				return err
+			}
+		}
+		return nil
+	}
+	next, err = l.transact(false, fill)
 	if errors.Is(err, ErrTogether) {
-		next, err = l.tryWrite(batch, true)
+		next, err = l.transact(true, fill)
 	}
 	return next, err
 }
 
-func (l *Ledger) tryWrite(batch []*item, apart bool) (next *Edge, err error) {
-	var synced chan error                                       // result of the journal's fsync, if there is anything to sync
-	err = l.st.Update(context.Background(), func(tx Tx) error { // never abandoned half-way: the outcome must be known
+// written is what a transaction has added to the ledger.
+type written struct {
+	from    uint64 // size before it
+	next    *Edge
+	first   []byte // leaf
+	tiles   []Tile
+	recs    []journalRecord
+	lasting []Lasting
+}
+
+// beginBatch learns what other nodes have written.
+func (l *Ledger) beginBatch(tx Tx) (*written, error) {
+	head, err := tx.Head()
+	if err != nil {
+		return nil, err
+	}
+	if !l.edge.Equal(head) {
+		if err := l.catchUp(context.Background(), head); err != nil {
+			return nil, err
+		}
+	}
+	return &written{from: head.Size, next: l.edge.clone()}, nil
+}
+
+// transact commits the entries that fill adds, to the database and to the journals.
+func (l *Ledger) transact(apart bool, fill func(Tx, *written) error) (*Edge, error) {
+	var w *written
+	var synced chan error                                              // result of the journals' fsync, if there is anything to sync
+	decided := false                                                   // the decision journal has entries of this batch
+	err := l.st.Update(context.Background(), func(tx Tx) (err error) { // never abandoned half-way: the outcome must be known
 		if apart {
 			tx.Apart()
 		}
-		head, err := tx.Head()
-		if err != nil {
+		if w, err = l.beginBatch(tx); err != nil {
 			return err
 		}
-		if !l.edge.Equal(head) {
-			if err := l.catchUp(context.Background(), head); err != nil {
-				return err
-			}
-		}
-		next = l.edge.clone()
-		tiles, recs, err := l.apply(tx, next, batch)
-		if err != nil || len(recs) == 0 {
+		if err := fill(tx, w); err != nil || len(w.recs) == 0 {
 			return err
 		}
-		if err := tx.PutTiles(tiles); err != nil {
+		if err := tx.PutTiles(w.tiles); err != nil {
 			return err
 		}
-		if err := tx.SetHead(next.Head()); err != nil {
+		if err := tx.SetHead(w.next.Head()); err != nil {
 			return err
 		}
 		if l.opt.Journal == nil {
 			return nil
 		}
 		// A journal on a full disk undoes the batch. Only its fsync runs concurrently with COMMIT.
-		if err := l.opt.Journal.write(head.Size, recs); err != nil {
+		if decided, err = l.writeDecisions(w); err != nil {
+			return err
+		}
+		if err := l.opt.Journal.write(w.from, w.recs); err != nil {
 			return err
 		}
 		synced = make(chan error, 1)
-		go func() { synced <- l.opt.Journal.sync() }()
+		go func() { synced <- errors.Join(l.opt.Journal.sync(), l.opt.Decisions.flush()) }()
 		Failpoint("before-commit")
 		return nil
 	})
@@ -195,48 +227,85 @@ func (l *Ledger) tryWrite(batch []*item, apart bool) (next *Edge, err error) {
 		serr = <-synced
 	}
 	if errors.Is(err, ErrUncertain) && !errors.Is(err, ErrDisk) {
-		err = l.resolveCommit(next, firstAppended(batch), err)
+		err = l.resolveCommit(w, err)
 	}
 	if serr != nil {
 		// Committed or not: a rollback of the database could no longer be noticed, so
 		// nothing of the batch may be acted upon.
 		return nil, errors.Join(serr, err)
 	}
+	if decided {
+		err = l.settleDecisions(w, err)
+	}
 	if err != nil {
 		return nil, err
 	}
-	return next, nil
+	return w.next, nil
 }
 
-// apply applies the items that can be applied, in order, to tx and to the tree.
-func (l *Ledger) apply(tx Tx, next *Edge, batch []*item) (tiles []Tile, recs []journalRecord, err error) {
-	for _, it := range batch {
-		if it.leaf != nil {
-			it.leaf.Index = next.Size()
-		}
-		it.err = nil
-		if it.precondition != nil {
-			it.err = it.precondition()
-		}
-		if it.err != nil {
-			continue
-		}
-		it.err = tx.Item(func() error { return it.apply(tx) })
-		if errors.Is(it.err, ErrUnavailable) || errors.Is(it.err, ErrTampered) || errors.Is(it.err, ErrTogether) {
-			return nil, nil, it.err
-		}
-		if it.err != nil || it.leaf == nil {
-			continue
-		}
-		rec := record(it.leaf.Index, it.leaf.Bytes, it.content)
-		tiles = append(tiles, next.Add(rec.hash)...)
-		recs = append(recs, rec)
-		if back := l.newest.Sub(it.content.Time); back > MaxBackward {
-			l.opt.Log.Error("ALARM: the clock went back; entries are ordered by index, not by time", "entry", it.leaf.Index, "back", back)
-		}
-		l.newest = it.content.Time
+// writeDecisions adds the lasting entries of a batch to the decision journal, after those of other nodes.
+func (l *Ledger) writeDecisions(w *written) (wrote bool, err error) {
+	d := l.opt.Decisions
+	if d == nil || len(w.lasting) == 0 {
+		return false, nil
 	}
-	return tiles, recs, nil
+	if l.opt.Shared {
+		if err := d.follow(context.Background(), w.from); err != nil {
+			return false, err
+		}
+	}
+	err = d.write(w.lasting...)
+	return err == nil, err
+}
+
+// settleDecisions tells the journals the outcome of a batch with lasting entries, and returns it.
+func (l *Ledger) settleDecisions(w *written, outcome error) error {
+	switch {
+	case outcome == nil:
+		// Without this line, a database that lacks just this batch would pass for one that a crash interrupted.
+		if err := l.opt.Journal.confirm(w.next.Size()); err != nil {
+			l.opt.Log.Warn("a committed batch could not be confirmed in the intent journal", "err", err)
+		}
+		return nil
+	case errors.Is(outcome, ErrDisk), errors.Is(outcome, ErrTampered): // it may have been committed
+		return outcome
+	}
+	return errors.Join(outcome, l.opt.Decisions.void(w.from))
+}
+
+// apply applies an item to tx and to the tree, or sets its error. It returns the errors that end the transaction.
+func (l *Ledger) apply(tx Tx, w *written, it *item) error {
+	if it.leaf != nil {
+		it.leaf.Index = w.next.Size()
+	}
+	it.err = nil
+	if it.precondition != nil {
+		it.err = it.precondition()
+	}
+	if it.err != nil {
+		return nil
+	}
+	it.err = tx.Item(func() error { return it.apply(tx) })
+	if errors.Is(it.err, ErrUnavailable) || errors.Is(it.err, ErrTampered) || errors.Is(it.err, ErrTogether) {
+		return it.err
+	}
+	if it.err != nil || it.leaf == nil {
+		return nil
+	}
+	rec := record(it.leaf.Index, it.leaf.Bytes, it.content)
+	w.tiles = append(w.tiles, w.next.Add(rec.hash)...)
+	w.recs = append(w.recs, rec)
+	if w.first == nil {
+		w.first = it.leaf.Bytes
+	}
+	if it.lasting != nil {
+		w.lasting = append(w.lasting, Lasting{Index: it.leaf.Index, Leaf: it.leaf.Bytes, Rows: it.lasting})
+	}
+	if back := l.newest.Sub(it.content.Time); back > MaxBackward && !l.opt.Recover { // a replayed entry keeps its time
+		l.opt.Log.Error("ALARM: the clock went back; entries are ordered by index, not by time", "entry", it.leaf.Index, "back", back)
+	}
+	l.newest = it.content.Time
+	return nil
 }
 
 // MaxBackward is how far an entry may be dated before its predecessor without an alarm.
@@ -248,14 +317,14 @@ const decideFor = 5 * time.Second
 // resolveCommit finds out the outcome of a COMMIT that gave no clear answer: the batch is never written again, the head is
 // read. A head that cannot be read for decideFor is ErrDisk. Rows without a leaf leave no trace in the head: their writer is
 // told that it failed, and finds any stored rows when it retries.
-func (l *Ledger) resolveCommit(next *Edge, first *item, cause error) error {
-	if next == nil || first == nil {
+func (l *Ledger) resolveCommit(w *written, cause error) error {
+	if w == nil || w.first == nil {
 		return fmt.Errorf("%w: %w", ErrUnavailable, cause)
 	}
 	for began := time.Now(); ; time.Sleep(50 * time.Millisecond) {
 		head, err := l.st.Head(context.Background())
 		switch {
-		case err == nil && next.Equal(head):
+		case err == nil && w.next.Equal(head):
 			return nil
 		case err == nil && l.edge.Equal(head):
 			return fmt.Errorf("%w: COMMIT did not take effect: %v", ErrUnavailable, cause)
@@ -263,7 +332,7 @@ func (l *Ledger) resolveCommit(next *Edge, first *item, cause error) error {
 			var stored []byte
 			if err = l.st.Leaves(context.Background(), l.edge.Size(), l.edge.Size()+1,
 				func(_ uint64, b []byte) error { stored = b; return nil }); err == nil {
-				if bytes.Equal(stored, first.leaf.Bytes) {
+				if bytes.Equal(stored, w.first) {
 					return nil // others have written since
 				}
 				return fmt.Errorf("%w: COMMIT did not take effect: %v", ErrUnavailable, cause)
@@ -275,16 +344,6 @@ func (l *Ledger) resolveCommit(next *Edge, first *item, cause error) error {
 			return fmt.Errorf("%w: %w; reading the head: %v", ErrDisk, cause, err)
 		}
 	}
-}
-
-// firstAppended returns the first item of a batch whose leaf was appended.
-func firstAppended(batch []*item) *item {
-	for _, it := range batch {
-		if it.leaf != nil && it.err == nil {
-			return it
-		}
-	}
-	return nil
 }
 
 // advance makes a committed edge the current one.
@@ -349,6 +408,11 @@ func (it *item) apply(tx Tx) (err error) {
 	}
 	if it.leaf == nil {
 		return nil
+	}
+	if it.admit != nil {
+		if err := it.admit(); err != nil {
+			return err
+		}
 	}
 	return tx.Append(*it.leaf)
 }

@@ -313,6 +313,7 @@ const (
 	TagResults   Tag = 33005 // 32 bytes for each use: SHA-256 of its finished artefact
 	TagWithheld  Tag = 33006 // positions u8, ascending, of the uses that released nothing
 	TagNotesOf   Tag = 33007 // u64: the intent whose remaining notes an erasure keeps
+	TagReplays   Tag = 33008 // u64: the index that the entry had before it was lost, and a recovery put it back
 )
 
 // shape is what a tag's value must look like.
@@ -411,6 +412,7 @@ var tagShapes = map[Tag]shape{
 	TagCallers:        shapeBytes,
 	TagNotesRoot:      shapeHash,
 	TagNotesOf:        shapeU64,
+	TagReplays:        shapeU64,
 	TagNotes:          shapeHash,
 	TagResults:        shapeBytes,
 	TagWithheld:       shapeBytes,

@@ -2,11 +2,11 @@ package ca
 
 import (
 	"context"
+	"crypto/x509"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
-
-	"crypto/x509"
 
 	"chancery/audit"
 )
@@ -56,34 +56,37 @@ func Recover(
 	return revoked, strange, nil
 }
 
-// revokeLost revokes a serial of a lost entry; audit.ErrExists if it is already revoked.
+// revokeLost revokes a serial of a lost entry; audit.ErrExists if it is already revoked, or is to stay valid.
 func revokeLost(
 	ctx context.Context, ledger *audit.Ledger, st Storage, grant [32]byte, l audit.LostSerial, now, issuerEnds time.Time,
 ) error {
+	reason := Unspecified
+	if i := slices.IndexFunc(revocable, func(r Reason) bool { return r.String() == l.Reason }); i >= 0 {
+		reason = revocable[i]
+	}
+	at := now
+	if l.At.Unix() > 0 && l.At.Before(now) {
+		at = l.At
+	}
 	var f audit.Fields
 	f.Hash(audit.TagIssuer, l.Issuer)
 	f.Bytes(audit.TagSerial, l.Serial)
-	f.Text(audit.TagReason, Unspecified.String())
-	f.Uint64(audit.TagRevokedAt, uint64(now.Unix()))
+	f.Text(audit.TagReason, reason.String())
+	f.Uint64(audit.TagRevokedAt, uint64(at.Unix()))
 	f.Hash(audit.TagGrant, grant)
-	var row audit.Projection = RevokeSerial{Issuer: l.Issuer, Serial: l.Serial, Reason: Unspecified, At: now}
+	var row audit.Projection
 	known, err := st.Certificates.Certificate(ctx, l.Issuer, l.Serial)
-	if errors.Is(err, audit.ErrNotFound) {
+	switch {
+	case errors.Is(err, audit.ErrNotFound):
 		f.Text(audit.TagState, "lost")
-		row, err = LoseSerial{CarryRevocation{
-			Issuer:   l.Issuer,
-			Serial:   l.Serial,
-			Shard:    l.Shard,
-			Reason:   Unspecified,
-			At:       now,
-			NotAfter: issuerEnds,
-		}}, nil
-	}
-	if err != nil {
+		row = LoseSerial{CarryRevocation{Issuer: l.Issuer, Serial: l.Serial, Shard: l.Shard, Reason: reason, At: at, NotAfter: issuerEnds}}
+	case err != nil:
 		return err
-	}
-	if known != nil {
+	case l.IfUnknown:
+		return audit.ErrExists
+	default:
 		l.Shard = known.Shard
+		row = RevokeSerial{Issuer: l.Issuer, Serial: l.Serial, Reason: reason, At: at}
 	}
 	f.Shard(l.Shard)
 	_, err = ledger.Append(ctx, audit.Event(audit.OpRevoke, f), row)
@@ -99,7 +102,7 @@ type RaiseCRLs struct {
 }
 
 // LoseSerial commits with the OpRevoke entry of a serial whose intent was lost: it is revoked until its issuer's certificate
-// expires, and never used again. audit.ErrExists if it is known.
+// expires, and never used again. audit.ErrExists as for [RevokeSerial].
 type LoseSerial struct{ CarryRevocation }
 
 // Projection marks the types as audit.Projection; dbstore applies them.

@@ -19,10 +19,25 @@ func (t *tx) applyPolicy(p audit.Projection, at *audit.StoredLeaf) (handled bool
 			p.Kind, p.Name, int64(p.Version), string(policy.Draft), p.JSON, p.Author, p.Made.Unix())
 	case policy.Enforce:
 		err = t.enforce(p, at)
+	case policy.Reinstate:
+		err = t.reinstate(p.Document, at)
 	default:
 		return false, nil
 	}
 	return true, err
+}
+
+// reinstate gives a document the next version if its own is taken.
+func (t *tx) reinstate(d policy.Document, at *audit.StoredLeaf) error {
+	var last uint64
+	if err := t.row([]any{&last}, "SELECT coalesce(max(version), 0) FROM policy WHERE kind = ? AND name = ?", d.Kind, d.Name); err != nil {
+		return err
+	}
+	d.Version = max(d.Version, last+1)
+	if _, err := t.applyPolicy(policy.Put{Document: d}, at); err != nil {
+		return err
+	}
+	return t.enforce(policy.Enforce{Kind: d.Kind, Name: d.Name, Version: d.Version}, at)
 }
 
 // enforce deactivates the current version under a name before the next version comes into force.

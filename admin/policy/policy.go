@@ -68,11 +68,16 @@ type Put struct{ Document }
 type Enforce struct {
 	Kind, Name string
 	Version    uint64
+	JSON       []byte // of that version, for the decision journal
 }
 
+// Reinstate writes a document and puts it into force, with the entry of a recovery or a restore.
+type Reinstate struct{ Document }
+
 // Projection marks the types as audit.Projection; dbstore applies them.
-func (Put) Projection()     {}
-func (Enforce) Projection() {}
+func (Put) Projection()       {}
+func (Enforce) Projection()   {}
+func (Reinstate) Projection() {}
 
 // Storage reads what the projections have written.
 type Storage interface {
@@ -339,7 +344,7 @@ func (b *Book) Activate(ctx context.Context, g *admin.Grant, changes []Change, a
 		f.Text(audit.TagPolicyKind, c.Kind)
 		f.Text(audit.TagPolicyName, c.Name)
 		if _, err := b.ledger.Append(ctx, audit.Event(audit.OpPolicy, f),
-			Enforce{Kind: c.Kind, Name: c.Name, Version: version}); err != nil {
+			Enforce{Kind: c.Kind, Name: c.Name, Version: version, JSON: c.Document}); err != nil {
 			return fmt.Errorf("activating %s %s: %w", c.Kind, c.Name, err)
 		}
 		b.changes.Add(1)

@@ -229,18 +229,20 @@ func (a *approvals) grant(index uint64, l audit.Leaf, p *proposalSeen, hash [32]
 		return violate(index, "the proposal is for another ledger or other officers, or was granted outside its validity period")
 	}
 	list, _ := l.Get(audit.TagVotes)
-	p.grant, _ = l.Hash(audit.TagGrant)
-	if p.state != "pending" || len(list)%8 != 0 || audit.Digest("grant", append(hash[:], list...)) != p.grant {
+	grant, _ := l.Hash(audit.TagGrant)
+	if p.state != "pending" || len(list)%8 != 0 || audit.Digest("grant", append(hash[:], list...)) != grant {
 		return violate(index, "a grant of a proposal that is %s, or with another hash", p.state)
 	}
+	var counted []uint64
 	for b := list; len(b) > 0; b = b[8:] {
 		leaf := binary.BigEndian.Uint64(b)
-		if n := len(p.counted); !slices.Contains(p.votes, leaf) || a.votes[leaf].decision != audit.DecisionApprove ||
-			n > 0 && p.counted[n-1] >= leaf {
+		if n := len(counted); !slices.Contains(p.votes, leaf) || a.votes[leaf].decision != audit.DecisionApprove ||
+			n > 0 && counted[n-1] >= leaf {
 			return violate(index, "the grant relies on entry %d, which is not an approval of it", leaf)
 		}
-		p.counted = append(p.counted, leaf)
+		counted = append(counted, leaf)
 	}
+	p.grant, p.counted = grant, counted
 	p.state, p.grantLeaf = "approved", index
 	a.grants[p.grant] = newMandate(audit.ProposalField(p.raw, 4))
 	a.made++

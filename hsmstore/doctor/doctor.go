@@ -39,6 +39,7 @@ func (d Diagnosis) Trouble() (s protocol.Step, ok bool) {
 type Options struct {
 	Keys       []record.KeyRecord // enrolled keys; those of the member are looked for. nil: objects with our labels are listed
 	Others     []string           // serial numbers of the other members, which one module may show too
+	Labels     bool               // each of Keys must have the label that it was generated with
 	NoLogin    bool               // the PIN is not used
 	ForceLogin bool               // even when one more wrong PIN would lock the token
 	Timeout    time.Duration      // of one call; 0: 10 s
@@ -90,8 +91,9 @@ func examine(ctx context.Context, m hsmconfig.Member, o Options, qualify bool) (
 	for _, k := range o.Keys {
 		if k.State != record.KeyDestroyed && slices.Contains(k.Members, m.Name) {
 			req.Keys = append(req.Keys, protocol.NamedKey{
-				Name:    k.Name,
-				Purpose: k.Purpose,
+				Name:     k.Name,
+				Purpose:  k.Purpose,
+				Labelled: o.Labels,
 				Pin: protocol.PinnedKey{
 					ID:        k.ID,
 					SPKI:      k.SPKI,

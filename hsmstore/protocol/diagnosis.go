@@ -39,9 +39,10 @@ type ExamineRequest struct {
 
 // NamedKey is a key that is looked for.
 type NamedKey struct {
-	Name    string        `json:"name"`
-	Purpose audit.Purpose `json:"purpose"`
-	Pin     PinnedKey     `json:"pin"`
+	Name     string        `json:"name"`
+	Purpose  audit.Purpose `json:"purpose"`
+	Pin      PinnedKey     `json:"pin"`
+	Labelled bool          `json:"labelled,omitempty"` // its label must be that of this name and purpose
 }
 
 // Announcement precedes a call.

@@ -154,9 +154,17 @@ func TestHSM11OfficersChange(whole *testing.T) {
 	})
 
 	t.Step("earlier officers cannot recover an older database", func() {
-		// Nor do the earlier officers let the ledger continue from a database without any change.
 		site.CopyFile(t, old, filepath.Join(s.Dir, "chancery.db"))
 		request := filepath.Join(t.TempDir(), "request.json")
+		c.Run(0, "audit", "recover", "--request", request, "--reason", "an old backup")
+		if out, code := program.Run(t, nil, program.Chancery,
+			append([]string{"approve", "sign", "--file", request}, c.Officer("officer-2")...)...); code != 4 {
+			t.Errorf("ATTACK WORKED: who left signs the recovery: %s", out)
+		}
+		// Nor when the change is taken from the journal.
+		if err := os.Remove(filepath.Join(s.Dir, "journal", "intents.decisions")); err != nil {
+			t.Fatal(err)
+		}
 		if out := c.Run(7, "audit", "recover", "--request", request, "--reason", "an old backup"); !strings.Contains(out,
 			"the officers changed in the lost entries") {
 			t.Errorf("a recovery that loses a change of the officers does not say so:\n%s", out)

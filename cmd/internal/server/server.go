@@ -24,6 +24,7 @@ import (
 	"chancery/dbstore"
 	"chancery/hsmstore"
 	"chancery/internal/ops/acts"
+	"chancery/internal/ops/recovery"
 	"chancery/kms"
 	"chancery/signing"
 )
@@ -63,6 +64,7 @@ type server struct {
 
 	db         *dbstore.Store
 	journal    *audit.Journal
+	decisions  *audit.Decisions
 	ledger     *audit.Ledger
 	hsm        *hsmstore.Store
 	policies   *policy.Book
@@ -102,6 +104,9 @@ func (s *server) open(ctx context.Context) (err error) {
 	if s.journal, err = audit.OpenJournal(s.cfg.Ledger.Journal); err != nil {
 		return err
 	}
+	if s.decisions, err = audit.OpenDecisions(s.journal, s.db, s.db.Admin()); err != nil {
+		return err
+	}
 	anchor, _, err := s.cfg.Anchors()
 	if err != nil {
 		return err
@@ -119,6 +124,8 @@ func (s *server) open(ctx context.Context) (err error) {
 		Node:                 s.cfg.NodeID,
 		Build:                s.build,
 		Journal:              s.journal,
+		Decisions:            s.decisions,
+		Lasting:              recovery.Lasting,
 		Anchor:               anchor,
 		Log:                  s.log,
 		Shared:               s.db.Shared(),
@@ -307,6 +314,9 @@ func (s *server) close() error {
 			return errors.Join(append(errs,
 				errors.New("the database does not answer; operations in flight will be closed at the next start"))...)
 		}
+	}
+	if s.decisions != nil {
+		errs = append(errs, s.decisions.Close())
 	}
 	if s.journal != nil {
 		errs = append(errs, s.journal.Close())

@@ -14,6 +14,7 @@ import (
 type WarrantFile struct {
 	Parameters json.RawMessage `json:"parameters"`
 	Warrant    admin.Warrant   `json:"warrant"`
+	Lost       []byte          `json:"lost,omitempty"` // of a recovery: the entries and serials that its parameters name by digest
 }
 
 // Save replaces the file at path.

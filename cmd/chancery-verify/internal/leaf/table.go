@@ -283,6 +283,7 @@ const (
 	TagResults        Tag = 33005
 	TagWithheld       Tag = 33006
 	TagNotesOf        Tag = 33007
+	TagReplays        Tag = 33008
 )
 
 // Committed reports whether a value is a commitment: H("commit", ledger_id ‖ op_id ‖ tag ‖ salt ‖ value).
@@ -385,6 +386,7 @@ var shapes = map[Tag]shape{
 	TagCallers:        octets,
 	TagNotesRoot:      hash,
 	TagNotesOf:        u64,
+	TagReplays:        u64,
 	TagNotes:          hash,
 	TagResults:        octets,
 	TagWithheld:       octets,

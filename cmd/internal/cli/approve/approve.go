@@ -311,6 +311,14 @@ func (a *Proposal) print(w io.Writer, p admin.Proposal) error {
 		}
 	} else if json.Unmarshal(a.Parameters, &parameters) == nil {
 		for _, k := range slices.Sorted(maps.Keys(parameters)) {
+			var lines []json.RawMessage
+			if (p.Action == admin.RecoverLedger || p.Action == admin.Restore) && json.Unmarshal(parameters[k], &lines) == nil {
+				fmt.Fprintf(&b, "  %s\n", plaintext.Visible(strings.ReplaceAll(k, "_", " ")))
+				for _, line := range lines {
+					fmt.Fprintf(&b, "    - %s\n", parameterText(line))
+				}
+				continue
+			}
 			fmt.Fprintf(&b, "  %-10s %s\n", plaintext.Visible(k), parameterText(parameters[k]))
 		}
 	}

@@ -562,6 +562,16 @@ func (e *examiner) key(k protocol.NamedKey) {
 		e.fail("KEY_FOREIGN", "another key has its identifier on this token", repair, "%v", err)
 		return
 	}
+	if k.Labelled {
+		v, err := e.tok.Attributes(h, pkcs11.CKA_LABEL)
+		if !e.check(err) {
+			return
+		}
+		if label := string(v[pkcs11.CKA_LABEL]); label != protocol.KeyLabel(k.Purpose, k.Name) {
+			e.fail("KEY_FOREIGN", "another key has its identifier on this token", repair, "its label is %q", label)
+			return
+		}
+	}
 	if err := e.tok.CheckMechanism(h, alg); err != nil {
 		e.fail("KEY_ATTRIBUTES", "the key was changed on the token, or made by another tool", repair, "%v", err)
 		return

@@ -1,0 +1,76 @@
+package audit
+
+import (
+	"context"
+	"errors"
+	"slices"
+)
+
+// Replay is one transaction that puts lost entries back into a ledger. They keep their ID and time, so the same entries on the
+// same ledger always give the same tree, whose root the officers can sign beforehand.
+type Replay struct {
+	ledger *Ledger
+	tx     Tx
+	batch  *written
+}
+
+// errRehearsed rolls a rehearsal back.
+var errRehearsed = errors.New("only rehearsed")
+
+// Replay runs fn in one transaction, and commits what it appends. The sequencer must not be running.
+func (l *Ledger) Replay(fn func(*Replay) error) error {
+	next, err := l.transact(true, func(tx Tx, w *written) error { return fn(&Replay{l, tx, w}) })
+	if err != nil {
+		return err
+	}
+	l.advance(next)
+	return nil
+}
+
+// Rehearse is [Ledger.Replay] that changes nothing.
+func (l *Ledger) Rehearse(ctx context.Context, fn func(*Replay) error) error {
+	err := l.st.Update(ctx, func(tx Tx) error {
+		tx.Apart()
+		w, err := l.beginBatch(tx)
+		if err != nil {
+			return err
+		}
+		if err := fn(&Replay{l, tx, w}); err != nil {
+			return err
+		}
+		return errRehearsed
+	})
+	if errors.Is(err, errRehearsed) {
+		return nil
+	}
+	return err
+}
+
+// Head returns the tree with the entries so far.
+func (r *Replay) Head() Head { return r.batch.next.Head() }
+
+// Append adds an entry with its rows. admit, if not nil, has the last word once the rows are stored. An error that wraps
+// [ErrUnavailable] or [ErrTampered] must end the replay; after any other, nothing of this entry is left.
+func (r *Replay) Append(leaf Leaf, admit func(index uint64, leaf Leaf) error, p ...Projection) (Opened, error) {
+	leaf.Fields = Fields(slices.Clone(leaf.Fields)).Sorted()
+	it, err := r.ledger.newItem(leaf, p)
+	if err != nil {
+		return Opened{}, err
+	}
+	if node, ok := leaf.Get(TagNode); ok && leaf.Kind == KindIntent {
+		it.leaf.Node = string(node)
+	}
+	if admit != nil {
+		it.admit = func() error { return admit(it.leaf.Index, leaf) }
+	}
+	if err := r.ledger.apply(r.tx, r.batch, it); err != nil {
+		return Opened{}, err
+	}
+	if it.err != nil {
+		return Opened{}, it.err
+	}
+	if err := r.tx.SetHead(r.Head()); err != nil { // this stores the entry, which the next one may close
+		return Opened{}, errors.Join(ErrUnavailable, err)
+	}
+	return Opened{Index: it.leaf.Index, Hash: LeafHash(it.leaf.Bytes), Leaf: leaf}, nil
+}

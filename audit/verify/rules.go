@@ -1,0 +1,41 @@
+package verify
+
+import "chancery/audit"
+
+// Rules follows the events of a ledger, and says which event may come next: what [Ledger] would demand of its grant, key and
+// member. A recovery uses it to put back nothing that a verifier would refuse. It checks no signature.
+type Rules struct {
+	approvals approvals
+	cluster   cluster
+}
+
+// NewRules starts with leaf 0.
+func NewRules(genesis audit.Leaf) *Rules {
+	r := &Rules{approvals: newApprovals(), cluster: newCluster()}
+	r.approvals.genesis(genesis)
+	return r
+}
+
+// Admit follows the next entry, or returns an [*audit.Violation]. Revocations and recoveries are not judged, and may be left out.
+func (r *Rules) Admit(index uint64, l audit.Leaf) error {
+	switch {
+	case l.Kind == audit.KindIntent:
+		if err := r.approvals.granted(index, l); err != nil {
+			return err
+		}
+		return r.cluster.intent(index, l)
+	case l.Kind != audit.KindEvent, l.Op == audit.OpRevoke, l.Op == audit.OpRecovery, l.Op == audit.OpRestore && !hasKey(l):
+		return nil
+	case l.Op == audit.OpRestore:
+		return r.cluster.event(index, l)
+	}
+	if err := r.approvals.event(index, l); err != nil {
+		return err
+	}
+	return r.cluster.event(index, l)
+}
+
+func hasKey(l audit.Leaf) bool {
+	_, ok := l.Get(audit.TagKey)
+	return ok
+}

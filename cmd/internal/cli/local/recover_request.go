@@ -1,0 +1,157 @@
+package local
+
+import (
+	"context"
+	"encoding/hex"
+	"encoding/json/v2"
+	"errors"
+	"fmt"
+	"io"
+	"strings"
+	"time"
+
+	"chancery/admin"
+	"chancery/audit"
+	"chancery/cmd/internal/cli/command"
+	"chancery/internal/exit"
+	"chancery/internal/ops/acts"
+	"chancery/internal/ops/recovery"
+	"chancery/internal/plaintext"
+)
+
+// writeRequest rehearses the recovery, and writes the request for exactly that.
+func (r *recoverer) writeRequest(ctx context.Context) error {
+	if r.lifetime < time.Second || r.lifetime > admin.MaxLifetime {
+		return exit.Errorf(exit.Usage, "--lifetime %s must be 1s to %s", r.lifetime, admin.MaxLifetime)
+	}
+	losses, err := r.allLosses(ctx)
+	if err != nil {
+		return err
+	}
+	loss := losses[0]
+	for _, other := range losses[1:] {
+		loss.Common, loss.Known = min(loss.Common, other.Common), max(loss.Known, other.Known)
+	}
+	if loss.Known <= loss.Size && loss.Common == loss.Size && !loss.Begun {
+		return exit.Errorf(exit.Failure,
+			"nothing is lost: the database holds the %d entries known to the intent journal and anchor; start the server", loss.Size)
+	}
+	if err := r.openLedger(ctx, false); err != nil {
+		return err
+	}
+	lost := recovery.Gather(losses...)
+	plan, err := r.replayer.Plan(ctx, lost, r.findKeys)
+	if err != nil {
+		return err
+	}
+	if err := r.checkOfficers(loss, plan); err != nil {
+		return err
+	}
+	root := plan.Head.Root()
+	notBack := append(blindSpots(loss.Common, losses), plan.NotBack...)
+	decided := admin.RecoverParameters{
+		Size:     plan.Head.Size,
+		Root:     hex.EncodeToString(root[:]),
+		Common:   loss.Common,
+		Known:    loss.Known,
+		Serials:  plan.Revoked,
+		Reason:   audit.Text(r.reason, 500),
+		Replayed: plan.Replayed,
+		Back:     shortened(plan.Back),
+		NotBack:  append(shortened(notBack), recovery.GoneInRecovery()...),
+	}
+	var w acts.WarrantFile
+	if w.Lost, decided.Lost, err = lost.Encode(); err != nil {
+		return err
+	}
+	roster := plan.Rosters.Current()
+	if err := r.propose(&w, loss.Ledger, roster, decided); err != nil {
+		return err
+	}
+	var b strings.Builder
+	fmt.Fprintf(&b, "The database holds %d entries. From entry %d on, the journals and anchor record other entries, which would be "+
+		"abandoned; %d of their serials would be revoked.\n", loss.Size, loss.Common, plan.Revoked)
+	writeList(&b, "Comes back", plan.Back)
+	writeList(&b, "Does not come back from the lost time", append(notBack, recovery.GoneInRecovery()...))
+	fmt.Fprintf(&b, "\nRequest %s waits for %d officers. Each of them:\n\n  %s approve sign --file %s --officer NAME --key FILE\n",
+		r.request, roster.Quorum, command.Program(), plaintext.ShellQuote(r.request))
+	_, err = io.WriteString(r.out, b.String())
+	return err
+}
+
+// allLosses returns what this node knows to be lost, and then what the journals of --journal know.
+func (r *recoverer) allLosses(ctx context.Context) ([]audit.Loss, error) {
+	own, err := r.loss(ctx, r.journal, r.anchor, 0)
+	if err != nil {
+		return nil, err
+	}
+	losses := []audit.Loss{own}
+	for _, path := range r.others {
+		j, err := audit.InspectJournal(path)
+		if err != nil {
+			return nil, exit.With(exit.Usage, err)
+		}
+		loss, err := r.loss(ctx, j, "", own.Size)
+		if err := errors.Join(err, j.Close()); err != nil {
+			return nil, fmt.Errorf("--journal %s: %w", path, err)
+		}
+		if loss.Common == 0 {
+			return nil, exit.Errorf(exit.Usage, "--journal %s belongs to another ledger", path)
+		}
+		losses = append(losses, loss)
+	}
+	return losses, nil
+}
+
+// blindSpots says where the decision journals cannot know what was lost.
+func blindSpots(common uint64, losses []audit.Loss) (out []string) {
+	since, damaged := uint64(audit.NoIndex), 0
+	for _, l := range losses {
+		since, damaged = min(since, l.Decided.Since), damaged+l.Decided.Damaged
+	}
+	const cure = "keys, policies, and withdrawals of access such as revoked service accounts and blocked keys. Repeat those before serving"
+	switch {
+	case since == audit.NoIndex:
+		out = append(out, "WARNING: there is no decision journal, so nothing is known of lost "+cure)
+	case since > common:
+		out = append(out, fmt.Sprintf("WARNING: the decision journal starts at entry %d, and may lack earlier %s", since, cure))
+	}
+	if damaged > 0 {
+		out = append(out, fmt.Sprintf("WARNING: %d lines of the decision journal cannot be read; a crash can leave one", damaged))
+	}
+	return out
+}
+
+// shortened cuts a list so that two fit into the parameters of a request.
+func shortened(lines []string) []string {
+	room := 12 << 10
+	for i, line := range lines {
+		room -= len(line) + strings.Count(line, `"`) + strings.Count(line, `\`) + len(`"",`)
+		if room < 0 {
+			return append(lines[:i:i], fmt.Sprintf("and %d more, which chancery audit recover --request has printed", len(lines)-i))
+		}
+	}
+	return lines
+}
+
+// propose completes the request and saves it.
+func (r *recoverer) propose(w *acts.WarrantFile, ledger audit.LedgerID, roster admin.Roster, decided admin.RecoverParameters) error {
+	text, err := json.Marshal(decided)
+	if err != nil {
+		return err
+	}
+	if w.Parameters, err = admin.CanonicalParameters(text); err != nil {
+		return err
+	}
+	list, err := acts.Derive(admin.RecoverLedger, w.Parameters)
+	if err != nil {
+		return err
+	}
+	t := admin.Terms{Ledger: ledger, Roster: roster, RosterDigest: roster.Digest(), PolicyDigest: roster.PolicyDigest()}
+	proposal, err := t.Draft(admin.RecoverLedger, list, w.Parameters, admin.AdminToken, time.Now(), r.lifetime).Encode()
+	if err != nil {
+		return err
+	}
+	w.Warrant = admin.Warrant{Proposal: proposal, Votes: []admin.VoteRecord{}, Roster: roster}
+	return r.save(w)
+}

@@ -1,0 +1,321 @@
+package local
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+	"time"
+
+	"chancery/admin"
+	"chancery/audit"
+	"chancery/ca"
+	"chancery/cmd/internal/cli/command"
+	"chancery/hsmstore/rollback"
+	"chancery/internal/exit"
+	"chancery/internal/ops/acts"
+	"chancery/internal/ops/recovery"
+)
+
+// approved is a recovery that the officers have signed, as one node carries it out.
+type approved struct {
+	*recoverer
+	decided admin.RecoverParameters
+	digest  [32]byte       // of the parameters
+	signed  *recovery.Lost // what the request carries
+	grant   [32]byte
+	loss    audit.Loss // as this node knows it
+	report  strings.Builder
+}
+
+// recover carries out the officers' decision. If interrupted, it can be called again.
+func (r *recoverer) recover(ctx context.Context) error {
+	a, err := r.readWarrant()
+	if err != nil {
+		return exit.Errorf(exit.Verify, "warrant %s: %w", r.warrant, err)
+	}
+	if a.loss, err = r.loss(ctx, r.journal, r.anchor, a.decided.Size-a.decided.Replayed); err != nil {
+		return err
+	}
+	recorded, err := a.isRecorded(ctx)
+	if err != nil {
+		return err
+	}
+	// Once it is recorded, another node's server may run; before that, nobody else may write.
+	if err := r.openLedger(ctx, recorded && r.db.Shared()); err != nil {
+		return err
+	}
+	// 1. Check the warrant against what the ledger will be.
+	state, err := a.check(ctx, recorded)
+	if err != nil {
+		return err
+	}
+	if a.loss.Recovered[a.grant] { // once is enough: another loss needs another decision
+		if err := a.tellMembers(ctx, state); err != nil {
+			return err
+		}
+		_, err = fmt.Fprintln(r.out, "This recovery was already carried out here; the HSM members were told again.")
+		return err
+	}
+	// 2. From here on no server starts on this journal until the end is marked.
+	if err := r.journal.BeginRecovery(a.decided.Common, a.grant); err != nil {
+		return err
+	}
+	audit.Failpoint("recovery-begun")
+	// 3. The entries that come back and the recovery's own entry, in one transaction.
+	if !recorded {
+		if err := a.record(ctx); err != nil {
+			return err
+		}
+	}
+	// 4. What only this node knows, and the serials.
+	own, err := a.replayOwn(ctx)
+	if err != nil {
+		return err
+	}
+	if err := a.revoke(ctx, append(own.Serials, a.signed.Serials...)); err != nil {
+		return err
+	}
+	audit.Failpoint("recovery-recorded")
+	// 5. This node's witnesses.
+	if err := a.setAsideAnchors(ctx); err != nil {
+		return err
+	}
+	if err := a.tellMembers(ctx, state); err != nil {
+		return err
+	}
+	if err := r.journal.EndRecovery(r.ledger.Head().Size, a.grant); err != nil {
+		return err
+	}
+	a.report.WriteString("\nOn other nodes run it with the same warrant, then start the servers. Tell your auditors: " +
+		"checkpoints that cover lost entries are no longer a prefix of the ledger.\n")
+	_, err = io.WriteString(r.out, a.report.String())
+	return err
+}
+
+func (r *recoverer) readWarrant() (*approved, error) {
+	parameters, err := admin.CanonicalParameters(r.file.Parameters)
+	if err != nil {
+		return nil, err
+	}
+	a := &approved{recoverer: r, digest: admin.ParametersDigest(parameters), grant: r.file.Warrant.Grant()}
+	if a.decided, err = acts.DecodeParameters[admin.RecoverParameters](parameters); err != nil {
+		return nil, err
+	}
+	if a.decided.Replayed >= a.decided.Size {
+		return nil, errors.New("it leaves no entries")
+	}
+	if _, err := admin.DecodeProposal(r.file.Warrant.Proposal); err != nil {
+		return nil, err
+	}
+	a.signed, err = recovery.DecodeLost(r.file.Lost, a.decided.Lost)
+	return a, err
+}
+
+// isRecorded reports whether the ledger has this recovery.
+func (a *approved) isRecorded(ctx context.Context) (is bool, err error) {
+	head, err := a.db.Head(ctx)
+	if err != nil || head.Size <= a.decided.Size {
+		return false, err
+	}
+	err = a.db.Leaves(ctx, a.decided.Size, a.decided.Size+1, func(_ uint64, b []byte) error {
+		leaf, err := audit.DecodeLeaf(b)
+		grant, _ := leaf.Hash(audit.TagGrant)
+		is = leaf.Op == audit.OpRecovery && grant == a.grant
+		return err
+	})
+	return is, err
+}
+
+// check verifies the warrant, and returns the officers and members after the recovery.
+func (a *approved) check(ctx context.Context, recorded bool) (state *recovery.Outcome, err error) {
+	entries := a.signed
+	if recorded {
+		entries = &recovery.Lost{}
+	}
+	err = a.ledger.Rehearse(ctx, func(tx *audit.Replay) (err error) {
+		state, err = a.replayer.Run(ctx, tx, entries)
+		return err
+	})
+	if err != nil {
+		return nil, err
+	}
+	if err := a.checkOfficers(a.loss, state); err != nil {
+		return nil, err
+	}
+	err = a.checkSignatures(state.Rosters.Current())
+	if err == nil && !recorded {
+		err = a.checkHead(state.Head)
+	}
+	if err == nil {
+		err = a.checkLoss(recorded)
+	}
+	if err != nil {
+		return nil, exit.Errorf(exit.Auth, "warrant %s: %w", a.warrant, err)
+	}
+	return state, nil
+}
+
+// act is what the parameters ask for.
+func (a *approved) act() string {
+	return fmt.Sprintf("%s %d %s %d %d", admin.RecoverLedger, a.decided.Size, a.decided.Root, a.decided.Common, a.decided.Known)
+}
+
+func (a *approved) checkSignatures(roster admin.Roster) error {
+	w := &a.file.Warrant
+	list, _, err := w.Check(a.loss.Ledger, roster.Digest(), time.Now())
+	if err != nil {
+		return err
+	}
+	for i, v := range w.Votes { // the grant is derived from their positions
+		if v.Leaf != uint64(i) {
+			return fmt.Errorf("%w: vote %d is at position %d", admin.ErrNotGranted, v.Leaf, i)
+		}
+	}
+	p, err := admin.DecodeProposal(w.Proposal)
+	if err != nil {
+		return err
+	}
+	if p.Action != admin.RecoverLedger || p.Parameters != a.digest || !slices.Equal(list, []string{a.act()}) {
+		return fmt.Errorf("%w: the officers signed %q, with other parameters than these", admin.ErrNotGranted, list)
+	}
+	return nil
+}
+
+// checkHead checks that the officers signed for continuing from exactly this tree.
+func (a *approved) checkHead(head audit.Head) error {
+	if here := admin.RecoverAct(head.Size, head.Root(), a.decided.Common, a.decided.Known); here != a.act() {
+		return fmt.Errorf("%w: the officers signed %q; here it would be %q: this warrant was already used, or the database has changed. "+
+			"Ask them again: --request", admin.ErrNotGranted, a.act(), here)
+	}
+	return nil
+}
+
+// checkLoss refuses a loss other than the one that the officers saw. Of several nodes, one may have written after the one that
+// made the request.
+func (a *approved) checkLoss(recorded bool) error {
+	switch done := a.loss.Recovered[a.grant]; {
+	case done && !recorded:
+		return fmt.Errorf("%w: this warrant was already used. Ask the officers again: --request", admin.ErrNotGranted)
+	case !done && (a.loss.Common < a.decided.Common || a.loss.Known > a.decided.Known && !a.db.Shared()):
+		return fmt.Errorf(
+			"%w: the officers signed that entries %d to %d are abandoned; here it would be %d to %d. Ask them again: --request",
+			admin.ErrNotGranted, a.decided.Common, a.decided.Known, a.loss.Common, a.loss.Known)
+	}
+	return nil
+}
+
+func (a *approved) record(ctx context.Context) error {
+	var f audit.Fields
+	f.List(audit.TagWarrant, a.file.Warrant.Evidence()...)
+	f.Hash(audit.TagGrant, a.grant)
+	f.Uint64(audit.TagCommon, a.decided.Common)
+	f.Uint64(audit.TagKnown, a.decided.Known)
+	f.Bytes(audit.TagCheckpoint, []byte(a.loss.Checkpoint))
+	f.Text(audit.TagReason, a.decided.Reason)
+	leaf := audit.Leaf{Kind: audit.KindEvent, Op: audit.OpRecovery, Ledger: a.loss.Ledger, ID: audit.NewOpID(), Time: time.Now(),
+		Closes: audit.NoIndex, Fields: f}
+	err := a.ledger.Replay(func(tx *audit.Replay) error {
+		done, err := a.replayer.Run(ctx, tx, a.signed)
+		if err != nil {
+			return err
+		}
+		if err := a.checkHead(done.Head); err != nil {
+			return err
+		}
+		writeList(&a.report, "Came back", done.Back)
+		writeList(&a.report, "Did not come back from the lost time", append(done.NotBack, recovery.GoneInRecovery()...))
+		_, err = tx.Append(leaf, nil, audit.PutRecovery{Replayed: done.Replayed})
+		return err
+	})
+	if err != nil {
+		return fmt.Errorf("recording the recovery: %w", err)
+	}
+	return nil
+}
+
+// replayOwn puts back what this node's journal has and the request lacks. The same rules hold, so it needs no second approval.
+func (a *approved) replayOwn(ctx context.Context) (*recovery.Lost, error) {
+	own := recovery.Gather(a.loss)
+	own.Skip(a.signed)
+	plan, err := a.replayer.Plan(ctx, own, a.findKeys)
+	if err != nil {
+		return nil, err
+	}
+	if len(plan.Unchecked) > 0 {
+		return nil, exit.Errorf(exit.Failure, "only this node knows of the keys %s, and their HSMs cannot be asked. Make them "+
+			"reachable and run this again, or ask the officers from this node: --request", strings.Join(plan.Unchecked, ", "))
+	}
+	if plan.Replayed > 0 {
+		err = a.ledger.Replay(func(tx *audit.Replay) (err error) {
+			plan, err = a.replayer.Run(ctx, tx, own)
+			return err
+		})
+	}
+	if err != nil {
+		return nil, err
+	}
+	writeList(&a.report, "Came back from this node's journal", plan.Back)
+	notBack := slices.DeleteFunc(plan.NotBack, func(line string) bool { return slices.Contains(a.decided.NotBack, line) })
+	writeList(&a.report, "Did not come back from this node's journal", notBack)
+	return own, nil
+}
+
+// revoke does the CA's part.
+func (a *approved) revoke(ctx context.Context, serials []audit.LostSerial) error {
+	running, stop := context.WithCancel(context.WithoutCancel(ctx))
+	done := make(chan error, 1)
+	go func() { done <- a.ledger.Run(running) }()
+	revoked, strange, err := ca.Recover(ctx, a.ledger, a.db.CAStorage(), a.grant, serials)
+	stop()
+	if err := errors.Join(err, <-done); err != nil {
+		return err
+	}
+	fmt.Fprintf(&a.report,
+		"\nThe ledger continues after entry %d: that is on record, with the officers' signatures. %d serials were revoked.\n",
+		a.decided.Size-1, revoked)
+	if strange > 0 {
+		fmt.Fprintf(&a.report, "%d serials belong to issuers that did not come back: they cannot be revoked here.\n", strange)
+	}
+	return nil
+}
+
+func (a *approved) setAsideAnchors(ctx context.Context) error {
+	if a.anchor == "" || a.loss.Known <= a.decided.Known {
+		return nil
+	}
+	aside := fmt.Sprintf("%s.before-%x", a.anchor, a.grant[:4])
+	moved, err := a.ledger.SetAsideAnchors(ctx, a.anchor, aside, a.decided.Known)
+	if moved > 0 {
+		fmt.Fprintf(&a.report, "This node knew %d entries, the request %d. The ledger does not explain %d checkpoints between these "+
+			"sizes; they are now only in %s. Keep that file for your auditors.\n", a.loss.Known, a.decided.Known, moved, aside)
+	}
+	return err
+}
+
+// tellMembers lets this node's workers sign checkpoints of the shorter ledger.
+func (a *approved) tellMembers(ctx context.Context, state *recovery.Outcome) error {
+	members, err := a.members(state.Members)
+	if err != nil {
+		return err
+	}
+	first, _ := a.loss.Genesis.Hash(audit.TagRoster)
+	command.Stderr.Show("telling the HSM members to resume checkpoints")
+	err = rollback.Record(ctx, members, rollback.Decision{
+		Ledger:  a.loss.Ledger,
+		First:   first,
+		Rosters: state.Rosters,
+		Size:    a.decided.Size,
+		Act:     a.act(),
+		Warrant: &a.file.Warrant,
+	})
+	command.Stderr.End()
+	if err != nil { // not fatal: the ledger will grow
+		a.log.Warn(
+			"a member will not sign checkpoints until the ledger has grown past what was lost; "+
+				"run this again within two hours when it can be reached", "err", err)
+	}
+	return nil
+}

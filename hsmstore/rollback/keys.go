@@ -1,0 +1,50 @@
+package rollback
+
+import (
+	"context"
+	"slices"
+
+	"chancery/hsmstore/doctor"
+	"chancery/hsmstore/hsmconfig"
+	"chancery/hsmstore/protocol"
+	"chancery/hsmstore/record"
+)
+
+// Presence is what the HSMs say about a key that the database lost.
+type Presence uint8
+
+// The answers, from the weakest to the strongest.
+const (
+	Unasked Presence = iota // none of its members could be asked
+	Absent                  // those that were asked do not have it with this name and public half
+	Present                 // one has it
+)
+
+// FindKeys looks for keys on their members, and returns the answers by name. It changes nothing.
+func FindKeys(ctx context.Context, members []hsmconfig.Member, keys []record.KeyRecord) map[string]Presence {
+	found := map[string]Presence{}
+	for _, m := range members {
+		o := doctor.Options{Labels: true, Keys: slices.DeleteFunc(slices.Clone(keys), func(k record.KeyRecord) bool {
+			return found[k.Name] == Present || !slices.Contains(k.Members, m.Name)
+		})}
+		if len(o.Keys) == 0 {
+			continue
+		}
+		for _, other := range members {
+			if other.Name != m.Name {
+				o.Others = append(o.Others, other.TokenSerial)
+			}
+		}
+		steps := doctor.Diagnose(ctx, m, o).Steps
+		for _, k := range o.Keys {
+			i := slices.IndexFunc(steps, func(s protocol.Step) bool { return s.Name == "key "+k.Name })
+			switch {
+			case i >= 0 && steps[i].OK:
+				found[k.Name] = Present
+			case i >= 0 && steps[i].Failed():
+				found[k.Name] = Absent
+			}
+		}
+	}
+	return found
+}

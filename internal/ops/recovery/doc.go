@@ -1,0 +1,18 @@
+// Package recovery decides what survives the loss of the database (P12), and puts it back.
+//
+// One table ([Kinds]) gives the fate of every ledger operation and every projection, in a recovery and in a restore; a test
+// fails for one that it lacks. [Lasting] reads it to choose what the ledger copies into the decision journal.
+//
+// A recovery appends the lost entries again, with their ID and time, before the entry that carries the officers' warrant. Both
+// verifiers therefore judge them like any others, and the root that the officers sign covers them.
+//
+// The journal is a file, and proves nothing. So no row is taken from it as it is:
+//
+//   - What narrows access is always repeated, and what ends a key or a member only under a grant for that.
+//   - What widens access needs a request with the signatures of the officers of its time, which are verified again, and must be
+//     an act of that request. Rows are rebuilt from the entry and the signed parameters. A grant cannot name the public half of
+//     a generated key, so that and the key's label are compared with the HSMs.
+//   - What an administrator widens alone, such as a new service account, is not repeated but reported.
+//   - The end of a withdrawal, such as enabling a key, is repeated only if the withdrawal was lost too. The result is never wider
+//     than the database was, and anyone who could forge that line could as well delete the withdrawal.
+package recovery

@@ -1,0 +1,148 @@
+package recovery
+
+import (
+	"cmp"
+	"crypto/sha256"
+	"encoding/hex"
+	"encoding/json/v2"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"chancery/audit"
+	"chancery/ca"
+)
+
+// Lost is what the journals know and the database lacks. A request carries it, so that any node can carry the request out.
+type Lost struct {
+	Common  uint64             `json:"common"` // see [audit.Loss]
+	Entries []audit.Lasting    `json:"entries"`
+	Serials []audit.LostSerial `json:"serials"`
+	// Skipped are entries that are not to be put back, by leaf hash in hex, with the reason; "": not worth a mention.
+	Skipped   map[string]string `json:"skipped"`
+	StillHeld int               `json:"still_held"` // releases of holds that the database has
+}
+
+// Gather merges what the journals of one or more nodes know.
+func Gather(losses ...audit.Loss) *Lost {
+	l := &Lost{Common: audit.NoIndex, Skipped: map[string]string{}}
+	seen := map[string]bool{}
+	for _, loss := range losses {
+		l.Common = min(l.Common, loss.Common)
+		for _, e := range loss.Decided.Entries {
+			if !seen[string(e.Leaf)] {
+				seen[string(e.Leaf)] = true
+				l.Entries = append(l.Entries, e)
+			}
+		}
+	}
+	slices.SortStableFunc(l.Entries, func(a, b audit.Lasting) int { return cmp.Compare(a.Index, b.Index) })
+	l.gatherSerials(losses)
+	return l
+}
+
+// Encode returns what the request's file holds, and the digest that the officers sign.
+func (l *Lost) Encode() (text []byte, digest string, err error) {
+	if text, err = json.Marshal(l, json.Deterministic(true)); err != nil {
+		return nil, "", fmt.Errorf("encoding the lost entries: %w", err)
+	}
+	return text, digestOf(text), nil
+}
+
+func digestOf(text []byte) string { return fmt.Sprintf("%x", sha256.Sum256(text)) }
+
+// DecodeLost reads what [Lost.Encode] wrote, if it has the digest. A request of an earlier version has neither.
+func DecodeLost(text []byte, digest string) (*Lost, error) {
+	l := &Lost{}
+	if text == nil && digest == "" {
+		return l, nil
+	}
+	if digestOf(text) != digest {
+		return nil, errors.New("its lost entries are not those that the officers signed")
+	}
+	if err := json.Unmarshal(text, l); err != nil {
+		return nil, fmt.Errorf("reading its lost entries: %w", err)
+	}
+	return l, nil
+}
+
+// Skip leaves out what an earlier run has dealt with. Requests and votes stay: that run may not have known their grant.
+func (l *Lost) Skip(done *Lost) {
+	l.StillHeld = max(l.StillHeld-done.StillHeld, 0)
+	for _, e := range done.Entries {
+		leaf, err := audit.DecodeLeaf(e.Leaf)
+		if err != nil || leaf.Op != audit.OpProposal && leaf.Op != audit.OpVote {
+			l.skip(audit.LeafHash(e.Leaf), "")
+		}
+	}
+}
+
+func (l *Lost) skip(hash [32]byte, why string) { l.Skipped[hex.EncodeToString(hash[:])] = why }
+
+// lostSerial is what became of a serial in the lost time.
+type lostSerial struct {
+	audit.LostSerial
+	unknown bool // the intent journal names it, and no decision explains that: it was issued, or an older version revoked it
+}
+
+// gatherSerials reduces the revocations and releases to their result. Package ca records that under the officers' recovery,
+// because the certificate may be lost too.
+func (l *Lost) gatherSerials(losses []audit.Loss) {
+	var all []*lostSerial
+	byName := map[string]*lostSerial{}
+	find := func(s audit.LostSerial) *lostSerial {
+		name := string(s.Issuer[:]) + string(s.Serial)
+		if byName[name] == nil {
+			byName[name] = &lostSerial{LostSerial: s}
+			all = append(all, byName[name])
+		}
+		return byName[name]
+	}
+	for _, loss := range losses {
+		for _, s := range loss.Serials {
+			find(s).unknown = true
+		}
+	}
+	for _, kept := range l.Entries {
+		e, err := decodeEntry(kept)
+		if err != nil || !e.has(audit.TagSerial) {
+			continue
+		}
+		shard, _ := e.Uint(audit.TagShard)
+		s := find(audit.LostSerial{Issuer: e.digest(audit.TagIssuer), Serial: []byte(e.text(audit.TagSerial)), Shard: shard})
+		switch {
+		case e.Op == audit.OpRevoke:
+			s.revoke(e)
+		case e.Op == audit.OpRelease && s.Reason == hold:
+			s.Reason, s.At = "", time.Time{}
+		case e.Op == audit.OpRelease && s.Reason == "":
+			l.StillHeld++
+		case e.Kind == audit.KindIntent:
+			s.IfUnknown = true
+		}
+	}
+	for _, s := range all {
+		if s.Reason == hold && (s.unknown || s.IfUnknown) { // a lost certificate is revoked for good
+			s.Reason = ca.Unspecified.String()
+		}
+		s.IfUnknown = s.IfUnknown && s.Reason == "" && !s.unknown
+		if s.unknown || s.IfUnknown || s.Reason != "" {
+			l.Serials = append(l.Serials, s.LostSerial)
+		}
+	}
+}
+
+var hold = ca.CertificateHold.String()
+
+// revoke follows the rule of [ca.RevokeSerial].
+func (s *lostSerial) revoke(e *entry) {
+	reason := e.text(audit.TagReason)
+	at, _ := e.Uint(audit.TagRevokedAt)
+	switch {
+	case s.Reason == "" || s.Reason == hold:
+		s.Reason, s.At = reason, time.Unix(min(int64(at%(1<<62)), e.Time.Unix()), 0).UTC()
+	case reason == ca.KeyCompromise.String():
+		s.Reason = reason
+	}
+}

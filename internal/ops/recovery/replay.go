@@ -1,0 +1,405 @@
+package recovery
+
+import (
+	"context"
+	"crypto/sha256"
+	"encoding/binary"
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"slices"
+
+	"chancery/admin"
+	"chancery/audit"
+	"chancery/audit/verify"
+	"chancery/ca"
+	"chancery/hsmstore/record"
+	"chancery/hsmstore/rollback"
+)
+
+// Database reads what is left.
+type Database struct {
+	Ledger interface {
+		audit.Reader
+		Events(ctx context.Context, below uint64, limit int) ([]audit.StoredLeaf, error)
+	}
+	Admin interface {
+		admin.Storage
+		audit.LastingReader
+		ProposalOfGrant(ctx context.Context, grant [32]byte) (id string, err error)
+		Machine(ctx context.Context, id string) (admin.Machine, error)
+	}
+	Cluster interface {
+		Keys(ctx context.Context) ([]record.KeyRecord, error)
+		Members(ctx context.Context) ([]record.MemberRecord, error)
+	}
+	CA interface {
+		Issuers(ctx context.Context) ([]ca.IssuerRecord, error)
+		BlockedKey(ctx context.Context, spki [32]byte) (*ca.BlockedKey, error)
+	}
+}
+
+// Replayer puts lost entries back into one ledger.
+type Replayer struct {
+	db      Database
+	ledger  *audit.Ledger
+	genesis audit.Leaf
+
+	size    uint64           // of the ledger, as far as it was read
+	events  []*entry         // that later entries are judged by
+	present map[entryID]bool // lasting entries
+}
+
+// entryID is what an entry keeps when it is put back.
+type entryID struct {
+	id   audit.OpID
+	kind audit.Kind
+}
+
+// NewReplayer reads the ledger's decisions. The ledger's sequencer must not run during [Replayer.Plan] and [Replayer.Run].
+func NewReplayer(ctx context.Context, db Database, ledger *audit.Ledger) (*Replayer, error) {
+	genesis, err := ledger.Leaf(ctx, 0)
+	if err != nil {
+		return nil, fmt.Errorf("reading entry 0: %w", err)
+	}
+	p := &Replayer{db: db, ledger: ledger, genesis: genesis, present: map[entryID]bool{}}
+	return p, p.read(ctx, ledger.Head().Size)
+}
+
+// read continues up to a size.
+func (p *Replayer) read(ctx context.Context, size uint64) error {
+	var found []*entry
+	for below := size; below > p.size; {
+		page, err := p.db.Ledger.Events(ctx, below, 1024)
+		if err != nil {
+			return fmt.Errorf("reading the ledger's events: %w", err)
+		}
+		below = 0
+		for _, s := range page {
+			leaf, err := audit.DecodeLeaf(s.Bytes)
+			if err != nil {
+				return fmt.Errorf("%w: entry %d: %v", audit.ErrTampered, s.Index, err)
+			}
+			judges := leaf.Op == audit.OpRestore || replayers[leaf.Op] != nil && leaf.Op != audit.OpRevoke
+			if judges && s.Index >= p.size {
+				found = append(found, &entry{Leaf: leaf, index: s.Index})
+			}
+			below = s.Index
+		}
+	}
+	slices.Reverse(found)
+	err := p.db.Admin.LastingEntries(ctx, p.size, size, func(l audit.Lasting) error {
+		leaf, err := audit.DecodeLeaf(l.Leaf)
+		p.present[entryID{leaf.ID, leaf.Kind}] = true
+		return err
+	})
+	if err != nil {
+		return fmt.Errorf("reading the ledger's decisions: %w", err)
+	}
+	p.events, p.size = append(p.events, found...), size
+	return nil
+}
+
+// Outcome is the result of putting entries back.
+type Outcome struct {
+	Head      audit.Head // afterwards
+	Replayed  uint64     // entries
+	Rosters   admin.History
+	Members   []record.MemberRecord
+	Revoked   int      // serials that are still to be revoked
+	Back      []string // in words
+	NotBack   []string
+	Unchecked []string // names of keys that come back although none of their HSMs could be asked
+}
+
+// KeyCheck compares keys with the HSMs of the members.
+type KeyCheck func(context.Context, []record.KeyRecord, []record.MemberRecord) (map[string]rollback.Presence, error)
+
+// Plan rehearses a recovery. It adds to lost.Skipped the entries that only the whole run shows to be useless or false.
+func (p *Replayer) Plan(ctx context.Context, lost *Lost, check KeyCheck) (*Outcome, error) {
+	for {
+		skipped := len(lost.Skipped)
+		var r *run
+		err := p.ledger.Rehearse(ctx, func(tx *audit.Replay) (err error) {
+			r, err = p.run(ctx, tx, lost)
+			return err
+		})
+		if err != nil {
+			return nil, err
+		}
+		r.skipUngranted()
+		for _, hash := range r.unclosed {
+			lost.skip(hash, "")
+		}
+		if len(lost.Skipped) > skipped {
+			continue
+		}
+		if err := r.checkKeys(check); err != nil {
+			return nil, err
+		}
+		if len(lost.Skipped) == skipped {
+			return &r.Outcome, nil
+		}
+	}
+}
+
+// Run puts back what [Replayer.Plan] has rehearsed.
+func (p *Replayer) Run(ctx context.Context, tx *audit.Replay, lost *Lost) (*Outcome, error) {
+	r, err := p.run(ctx, tx, lost)
+	if err != nil {
+		return nil, err
+	}
+	return &r.Outcome, nil
+}
+
+// run is one pass over the lost entries, within one transaction.
+type run struct {
+	Outcome
+	ctx   context.Context
+	db    Database // shows the state before the pass
+	tx    *audit.Replay
+	lost  *Lost
+	rules *verify.Rules
+	id    audit.LedgerID
+
+	events    []*entry              // of the ledger
+	intents   map[[32]byte]*entry   // lost ones, by leaf hash
+	grants    map[[32]byte][32]byte // proposals, by the hash that their grant had
+	requests  map[[32]byte]*request // by proposal
+	keys      []*key
+	withdrawn map[string]record.Standing // members that the database does not have as active
+	issuers   []ca.IssuerRecord
+	changed   map[[2]string]bool // policies that were decided after the loss
+	unsigned  []credential
+	unclosed  [][32]byte // done entries that failed after their intent was put back
+}
+
+func (p *Replayer) run(ctx context.Context, tx *audit.Replay, lost *Lost) (*run, error) {
+	before := tx.Head().Size
+	if err := p.read(ctx, before); err != nil {
+		return nil, err
+	}
+	r := &run{ctx: ctx, db: p.db, tx: tx, lost: lost, rules: verify.NewRules(p.genesis), id: p.genesis.Ledger}
+	r.Revoked = len(lost.Serials)
+	if err := r.load(p.events); err != nil {
+		return nil, err
+	}
+	for _, e := range r.decode() {
+		why, skipped := lost.Skipped[hex.EncodeToString(e.hash[:])]
+		switch {
+		case p.present[entryID{e.ID, e.Kind}], e.Kind == audit.KindIntent:
+		case skipped && why != "":
+			r.notBack("%s", why)
+		case !skipped:
+			if err := r.replay(e); err != nil {
+				return nil, fmt.Errorf("putting entry %d back: %w", e.index, err)
+			}
+		}
+	}
+	r.reportUnsigned()
+	r.Head = tx.Head()
+	r.Replayed = r.Head.Size - before
+	return r, nil
+}
+
+// load reads the state that the entries are put back on.
+func (r *run) load(events []*entry) (err error) {
+	r.events = events
+	r.changed, r.requests, r.withdrawn = map[[2]string]bool{}, map[[32]byte]*request{}, map[string]record.Standing{}
+	for _, e := range events {
+		if err := r.rules.Admit(e.index, e.Leaf); err != nil {
+			return fmt.Errorf("the database that is left does not verify: %w", err)
+		}
+		if e.Op == audit.OpPolicy && e.index >= r.lost.Common && !e.has(audit.TagReplays) {
+			r.changed[[2]string{e.text(audit.TagPolicyKind), e.text(audit.TagPolicyName)}] = true
+		}
+	}
+	if r.Rosters, err = r.db.Admin.Rosters(r.ctx); err != nil {
+		return fmt.Errorf("reading the officers: %w", err)
+	}
+	if r.issuers, err = r.db.CA.Issuers(r.ctx); err != nil {
+		return fmt.Errorf("reading the CAs: %w", err)
+	}
+	if r.Members, err = r.db.Cluster.Members(r.ctx); err != nil {
+		return fmt.Errorf("reading the HSMs: %w", err)
+	}
+	for _, m := range r.Members {
+		if m.Standing != record.StandingActive {
+			r.withdrawn[m.Name] = m.Standing
+		}
+	}
+	keys, err := r.db.Cluster.Keys(r.ctx)
+	if err != nil {
+		return fmt.Errorf("reading the keys: %w", err)
+	}
+	for _, k := range keys {
+		r.keys = append(r.keys, &key{KeyRecord: k, hash: sha256.Sum256(k.SPKI), wasDisabled: k.State == record.KeyDisabled})
+	}
+	return nil
+}
+
+// decode returns the entries that can be read, and notes those that others refer to.
+func (r *run) decode() (out []*entry) {
+	r.intents, r.grants = map[[32]byte]*entry{}, map[[32]byte][32]byte{}
+	for _, l := range r.lost.Entries {
+		e, err := decodeEntry(l)
+		if err == nil && e.Ledger != r.id {
+			err = errors.New("it belongs to another ledger")
+		}
+		if err != nil {
+			r.notBack("entry %d, which cannot be read: %v", l.Index, err)
+			continue
+		}
+		switch {
+		case e.Kind == audit.KindIntent:
+			r.intents[e.hash] = e
+		case e.Op == audit.OpGrant:
+			r.grants[e.digest(audit.TagGrant)] = e.digest(audit.TagProposalHash)
+		}
+		out = append(out, e)
+	}
+	return out
+}
+
+// change is what repeats a lost entry, besides the entry itself.
+type change struct {
+	rows     []audit.Projection
+	says     string             // to the officers
+	optional bool               // a conflict means that there is nothing to do: it is gone, or already so
+	then     func(index uint64) // updates the pass once the entry is back
+}
+
+// errNothing ends the replay of an entry that needs no repeating.
+var errNothing = errors.New("there is nothing to repeat")
+
+// errMismatch refuses a line of the journal that contradicts itself or the request that it claims.
+var errMismatch = errors.New("it is not what the officers approved, or the journal was changed")
+
+// replay puts one entry back, or reports why not. An error ends the recovery.
+func (r *run) replay(e *entry) error {
+	var c change
+	err := errNothing
+	switch {
+	case e.Kind == audit.KindDone:
+		c, err = r.done(e)
+	case e.Kind == audit.KindEvent && replayers[e.Op] != nil:
+		c, err = replayers[e.Op](r, e)
+	}
+	var back audit.Opened
+	if err == nil {
+		back, err = r.append(e, c.rows...)
+		if err != nil && e.Kind == audit.KindDone {
+			r.unclosed = append(r.unclosed, e.hash)
+		}
+	}
+	switch {
+	case errors.Is(err, audit.ErrUnavailable), errors.Is(err, audit.ErrTampered), r.ctx.Err() != nil:
+		return errors.Join(err, r.ctx.Err())
+	case errors.Is(err, errNothing), c.optional && errors.Is(err, audit.ErrConflict):
+	case err != nil:
+		r.notBack("entry %d (%s): %v", e.index, e.Op, err)
+	default:
+		if c.then != nil {
+			c.then(back.Index)
+		}
+		if c.says != "" {
+			r.Back = append(r.Back, audit.Text(c.says, maxLine))
+		}
+	}
+	return nil
+}
+
+// append records an entry under its new index.
+func (r *run) append(e *entry, rows ...audit.Projection) (audit.Opened, error) {
+	if e.has(audit.TagGrant) && e.Op != audit.OpGrant {
+		q, err := r.granted(e)
+		if err != nil {
+			return audit.Opened{}, err
+		}
+		e.set(audit.TagGrant, q.Grant[:])
+	}
+	// Personal values are not journaled, so their commitments could not be opened.
+	e.Fields = slices.DeleteFunc(slices.Clone(e.Fields), func(f audit.Field) bool { return f.Tag.Committed() })
+	// With a proof of this entry, a forged line would make a forged manifest pass. Its kind still says that there was one.
+	if manifest, ok := e.Get(audit.TagManifest); ok {
+		veiled := audit.Digest("lost-manifest", manifest)
+		e.set(audit.TagManifest, veiled[:])
+	}
+	e.set(audit.TagReplays, binary.BigEndian.AppendUint64(nil, e.index))
+	return r.tx.Append(e.Leaf, func(index uint64, leaf audit.Leaf) error {
+		var v *audit.Violation
+		err := r.rules.Admit(index, leaf)
+		if errors.As(err, &v) { // the journal is wrong, not the ledger
+			return errors.New(v.What)
+		}
+		return err
+	}, rows...)
+}
+
+// maxLine bounds a line of the report, in bytes.
+const maxLine = 240
+
+func (r *run) notBack(format string, args ...any) {
+	r.NotBack = append(r.NotBack, audit.Text(fmt.Sprintf(format, args...), maxLine))
+}
+
+// done puts back a signature that made a key usable or a CA, after its intent.
+func (r *run) done(e *entry) (change, error) {
+	intent, inLedger, err := r.intentOf(e)
+	if err != nil {
+		return change{}, err
+	}
+	q, err := r.granted(intent)
+	if err != nil {
+		return change{}, err
+	}
+	var c change
+	var reserved []audit.Projection
+	switch e.Op {
+	case audit.OpKeyProof:
+		c, err = r.proof(intent, e)
+	case audit.OpCertificate:
+		c, reserved, err = r.certificate(q, intent, e)
+	default:
+		err = errMismatch
+	}
+	if err != nil {
+		return change{}, err
+	}
+	if !inLedger {
+		again := *intent
+		opened, err := r.append(&again, reserved...)
+		if err != nil {
+			return change{}, err
+		}
+		e.Closes = opened.Index
+		e.set(audit.TagIntentHash, opened.Hash[:])
+	}
+	for i, row := range c.rows {
+		if cert, ok := row.(ca.PutCertificate); ok {
+			cert.Intent = e.Closes
+			c.rows[i] = cert
+		}
+	}
+	return c, nil
+}
+
+// intentOf finds the intent that an entry closes: among the lost ones, or in the ledger if the backup was made between the two.
+func (r *run) intentOf(e *entry) (intent *entry, inLedger bool, err error) {
+	hash := e.digest(audit.TagIntentHash)
+	intent = r.intents[hash]
+	if e.Closes < r.lost.Common {
+		err = r.db.Ledger.Leaves(r.ctx, e.Closes, e.Closes+1, func(index uint64, b []byte) error {
+			leaf, err := audit.DecodeLeaf(b)
+			intent, inLedger = &entry{Leaf: leaf, index: index, hash: audit.LeafHash(b)}, true
+			return err
+		})
+	}
+	if err != nil {
+		return nil, false, err
+	}
+	if intent == nil || intent.hash != hash || intent.Kind != audit.KindIntent || intent.Op != e.Op || intent.ID != e.ID {
+		return nil, false, errors.New("the journal lacks its intent")
+	}
+	return intent, inLedger, nil
+}

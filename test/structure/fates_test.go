@@ -1,0 +1,55 @@
+package structure_test
+
+import (
+	"math"
+	"path"
+	"reflect"
+	"regexp"
+	"strings"
+	"testing"
+
+	"chancery/audit"
+	"chancery/internal/ops/recovery"
+)
+
+// P12: whoever adds a ledger operation or a projection says what becomes of it when the database is lost.
+func TestEveryRecordHasAFate(t *testing.T) {
+	ops, rows := map[audit.Op]int{}, map[string]int{}
+	for _, k := range recovery.Kinds {
+		if k.What == "" || k.Recovery == 0 || k.Restore == 0 {
+			t.Errorf("the kind %q lacks a name or a fate", k.What)
+		}
+		for _, op := range k.Ops {
+			ops[op]++
+			rows, err := recovery.Lasting(&audit.Leaf{Kind: audit.KindEvent, Op: op}, nil)
+			if err != nil || (rows != nil) != (k.Recovery == recovery.Returns) {
+				t.Errorf("operation %s must have a replayer if, and only if, %q return in a recovery (%v)", op, k.What, err)
+			}
+		}
+		for _, p := range k.Rows {
+			typ := reflect.TypeOf(p)
+			rows[strings.TrimPrefix(typ.PkgPath(), module)+"."+typ.Name()]++
+		}
+	}
+	const table = "Kinds in internal/ops/recovery/fates.go"
+	for n := range math.MaxUint16 {
+		if op := audit.Op(n); !strings.HasPrefix(op.String(), "op(") && ops[op] != 1 {
+			t.Errorf("operation %s is %d times in %s; state its fate once", op, ops[op], table)
+		}
+	}
+	marked, found := regexp.MustCompile(`(?m)^func \((?:\w+ )?\*?(\w+)\) Projection\(\)`), 0
+	eachGoFile(t, func(name, text string) {
+		if strings.HasSuffix(name, "_test.go") || within(name, "test") || within(name, "hsmstore/internal/storetest") {
+			return
+		}
+		for _, m := range marked.FindAllStringSubmatch(text, -1) {
+			found++
+			if typ := path.Dir(name) + "." + m[1]; rows[typ] != 1 {
+				t.Errorf("projection %s is %d times in %s; state its fate once", typ, rows[typ], table)
+			}
+		}
+	})
+	if found < len(rows) {
+		t.Errorf("%d projections were found in the sources, the table has %d", found, len(rows))
+	}
+}
