@@ -43,8 +43,10 @@ func (m *resealer) parseLine(text string) (listLine, error) {
 	if text == "" {
 		return l, nil
 	}
-	if strings.HasPrefix(text, "{") && !l.readMembers() {
-		return l, errors.New(`write {"ciphertext": "…", "context": {"name": "value"}}; a context of Vault is a string in base64`)
+	if strings.HasPrefix(text, "{") {
+		if err := l.readMembers(); err != nil {
+			return l, err
+		}
 	}
 	if l.members["context"] == nil {
 		l.binding.Context = m.context
@@ -52,18 +54,27 @@ func (m *resealer) parseLine(text string) (listLine, error) {
 	return l, m.checkCiphertext(l.ciphertext)
 }
 
-func (l *listLine) readMembers() bool {
+func (l *listLine) readMembers() error {
+	if err := json.Unmarshal([]byte(l.text), &l.members); err != nil {
+		return fmt.Errorf("each JSON object must be valid and fill one line: %w", err)
+	}
 	read := func(name string, into any) bool {
 		return l.members[name] == nil || json.Unmarshal(l.members[name], into) == nil
 	}
 	l.ciphertext = ""
+	if !read("ciphertext", &l.ciphertext) || l.ciphertext == "" {
+		return errors.New(`the object has no text under "ciphertext"`)
+	}
 	var vaultContext, aad []byte
-	if json.Unmarshal([]byte(l.text), &l.members) != nil || !read("ciphertext", &l.ciphertext) || !read("associated_data", &aad) {
-		return false
+	if !read("associated_data", &aad) {
+		return errors.New("associated_data is not a string in base64")
 	}
 	asForVault := read("context", &vaultContext)
 	l.binding = blob.VaultBinding(vaultContext, aad)
-	return l.ciphertext != "" && (asForVault || read("context", &l.binding.Context))
+	if !asForVault && !read("context", &l.binding.Context) {
+		return errors.New(`context is neither {"name": "value"} nor, as for Vault, a string in base64`)
+	}
+	return nil
 }
 
 func (m *resealer) checkCiphertext(text string) error {

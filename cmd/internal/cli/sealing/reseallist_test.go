@@ -39,3 +39,19 @@ func FuzzList(f *testing.F) {
 		}
 	})
 }
+
+func TestAWrongLineNamesItsFault(t *testing.T) {
+	one := blob.VaultText(blob.Header{Version: 1}.Bytes())
+	for line, says := range map[string]string{
+		`{"ciphertext": "ONE"},`:                        "must be valid and fill one line",
+		`{"Ciphertext": "ONE"}`:                         `no text under "ciphertext"`,
+		`{"ciphertext": "ONE", "context": "a plain"}`:   "context is neither",
+		`{"ciphertext": "ONE", "associated_data": "*"}`: "associated_data is not",
+		"7,ONE": "no heading or other columns",
+	} {
+		err := new(resealer).checkList(strings.NewReader(one + "\n" + strings.Replace(line, "ONE", one, 1)))
+		if err == nil || !strings.HasPrefix(err.Error(), "line 2: ") || !strings.Contains(err.Error(), says) {
+			t.Errorf("%s: %v; want %q", line, err, says)
+		}
+	}
+}
