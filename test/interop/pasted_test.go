@@ -49,7 +49,7 @@ func pastedLines(d *site.Desk) {
 	program.Must(d.T, nil, "install", "-D", program.Lego(d.T), dir+"/tools/lego")
 	d.Line().Run(5, "key", "generate", "pasted") // its page has the officers' lines
 	d.Open("")
-	write(d.T, dir, "FILE", []byte("# a file to sign, and an empty list of endpoints\n"))
+	write(d.T, dir, "FILE", []byte("# a file to sign, and a list of endpoints\n"+d.S.HTTPS+" localhost\n"))
 	write(d.T, dir, "entry-1.proof.json", []byte(d.Fetch("ledger/1/proof.json")))
 	paste := func(line string) (string, int) {
 		return program.Run(d.T, []string{"HOME=" + dir, "PATH=" + dir + "/tools:" + os.Getenv("PATH")}, "sh", "-c", "cd && "+line)
