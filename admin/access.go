@@ -233,6 +233,28 @@ type Principal struct {
 	Claims      map[string]string // of a workload: its token's claims
 }
 
+// Lineage knows which issuers took the place of others, as officers decided; ca.Registry is one.
+type Lineage interface {
+	Successors(name string) []string
+	// Predecessors names issuers by the SHA-256 of their SPKI.
+	Predecessors(spki [32]byte) [][32]byte
+}
+
+// Following returns the principal with each role that is limited to an issuer also for that issuer's successors. l may be nil.
+func (p Principal) Following(l Lineage) Principal {
+	for _, a := range p.Assignments {
+		if a.Issuer == "" || l == nil {
+			continue
+		}
+		for _, a.Issuer = range l.Successors(a.Issuer) {
+			if !slices.Contains(p.Assignments, a) {
+				p.Assignments = append(slices.Clip(p.Assignments), a)
+			}
+		}
+	}
+	return p
+}
+
 // never lists what a kind of principal may not do, whatever its roles. A caller without a passkey cannot create other
 // principals or request what an officer decides, because the caller could be that officer.
 var never = map[PrincipalKind][]Permission{

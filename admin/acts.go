@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 )
 
 // An act is one line of text that names one operation and all that matters about it. It is recorded in the ledger (leaf 0,
@@ -76,6 +77,11 @@ func AdoptIssuerAct(name string, spki, certificate [32]byte, number uint64) stri
 // for its key. The hashes are those of [AdoptIssuerAct].
 func RenewIssuerAct(name string, spki, certificate [32]byte) string {
 	return act("renew-issuer", name, hexHash(spki), hexHash(certificate))
+}
+
+// RenewMachineAct extends the access of a machine until a time.
+func RenewMachineAct(id, name string, until time.Time) string {
+	return act("renew-machine", id, name, until.UTC().Format(time.RFC3339))
 }
 
 // IssueAct allows one certificate under a profile that requires officers' approval. csr is the SHA-256 of the request, DER.

@@ -81,6 +81,7 @@ type Machines struct {
 	Board   *Board
 	// TokenOver reports whether the admin token is refused: the machines it created then lose access too.
 	TokenOver func(context.Context) (bool, error)
+	Lineage   Lineage          // nil: no issuer has a successor
 	Now       func() time.Time // nil: time.Now
 
 	mu      sync.Mutex
@@ -158,14 +159,20 @@ func (m *Machines) ByMACKey(ctx context.Context, made func(key []byte) bool) (Pr
 // ByCertificate returns the principal of a client certificate, by the SHA-256 of its issuer's SPKI and of its own: nothing
 // else in it counts. The caller must check that it is valid and not revoked. Errors: as for ByToken.
 func (m *Machines) ByCertificate(ctx context.Context, issuer, spki [32]byte) (Principal, error) {
-	one, err := m.Storage.MachineByCertificate(ctx, issuer, spki)
-	if errors.Is(err, audit.ErrNotFound) {
-		return Principal{}, ErrUnknownMachine
+	issuers := [][32]byte{issuer}
+	if m.Lineage != nil { // the certificate may have been renewed since its issuer was replaced
+		issuers = append(issuers, m.Lineage.Predecessors(issuer)...)
 	}
-	if err != nil {
-		return Principal{}, fmt.Errorf("reading a machine: %w", err)
+	for _, by := range issuers {
+		one, err := m.Storage.MachineByCertificate(ctx, by, spki)
+		if err != nil && !errors.Is(err, audit.ErrNotFound) {
+			return Principal{}, fmt.Errorf("reading a machine: %w", err)
+		}
+		if err == nil && one.Expires.After(m.now()) {
+			return m.principal(ctx, one)
+		}
 	}
-	return m.principal(ctx, one)
+	return Principal{}, ErrUnknownMachine
 }
 
 // principal returns a machine with those of its roles that its owner can still give.
@@ -174,21 +181,30 @@ func (m *Machines) principal(ctx context.Context, one Machine) (Principal, error
 	if !one.Revoked.IsZero() || !one.Expires.After(now) {
 		return Principal{}, ErrUnknownMachine
 	}
-	owner, err := m.owner(ctx, one.Owner)
+	roles, err := m.rolesOf(ctx, one)
 	if err != nil {
 		return Principal{}, err
 	}
-	p := Principal{Kind: ByMachine, Name: one.Name, Owner: one.Owner}
-	for _, a := range one.Roles {
-		if owner.mayGive(a) {
-			p.Assignments = append(p.Assignments, a)
-		}
-	}
-	if len(p.Assignments) == 0 {
+	if len(roles) == 0 {
 		return Principal{}, ErrUnknownMachine
 	}
 	m.touch(ctx, one, now)
-	return p, nil
+	return Principal{Kind: ByMachine, Name: one.Name, Owner: one.Owner, Assignments: roles}.Following(m.Lineage), nil
+}
+
+// rolesOf returns those of a machine's roles that its owner can still give.
+func (m *Machines) rolesOf(ctx context.Context, one Machine) (roles []Assignment, err error) {
+	owner, err := m.owner(ctx, one.Owner)
+	if err != nil {
+		return nil, err
+	}
+	owner = owner.Following(m.Lineage)
+	for _, a := range one.Roles {
+		if owner.mayGive(a) {
+			roles = append(roles, a)
+		}
+	}
+	return roles, nil
 }
 
 // owner returns the machine's creator, with their current roles.
@@ -236,7 +252,7 @@ func (m *Machines) touch(ctx context.Context, one Machine, now time.Time) {
 		m.touched = map[string]time.Time{}
 	}
 	last := m.touched[one.ID]
-	due := now.Sub(last) >= time.Minute && now.Sub(one.LastUsed) >= time.Minute
+	due := now.Sub(last) >= time.Minute && now.Sub(one.LastUsed).Abs() >= time.Minute // the clock may have run ahead
 	if due {
 		m.touched[one.ID] = now
 	}
@@ -315,9 +331,17 @@ func (m *Machines) put(ctx context.Context, by Principal, one Machine, lifetime 
 
 // event returns the entry that records a change to a machine.
 func (one Machine) event(state string, by Principal, reason string) audit.Entry {
-	var f audit.Fields
-	f.Hash(audit.TagSubject, audit.Digest("machine", append([]byte(one.ID), one.Secret[:]...)))
-	f.Text(audit.TagRequester, by.Requester())
+	return audit.Event(audit.OpMachine, one.fields(state, by.Requester(), reason))
+}
+
+// Subject returns the digest by which entries name a machine.
+func (one Machine) Subject() [32]byte {
+	return audit.Digest("machine", append([]byte(one.ID), one.Secret[:]...))
+}
+
+func (one Machine) fields(state, by, reason string) (f audit.Fields) {
+	f.Hash(audit.TagSubject, one.Subject())
+	f.Text(audit.TagRequester, by)
 	f.Text(audit.TagState, state)
 	f.Text(audit.TagReason, reason)
 	roles := [][]byte{}
@@ -326,7 +350,7 @@ func (one Machine) event(state string, by Principal, reason string) audit.Entry 
 	}
 	f.List(audit.TagRoles, roles...)
 	f.Uint64(audit.TagExpires, uint64(one.Expires.Unix()))
-	return audit.Event(audit.OpMachine, f)
+	return f
 }
 
 // List returns all machines that have access, and former ones, newest first.

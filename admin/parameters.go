@@ -32,6 +32,8 @@ const (
 	MakeIssuer       = "make-issuer"             // a CA with its key and certificate: [IssuerParameters]
 	CrossSign        = "cross-sign"              // one more certificate of a CA, by another: [CrossParameters]
 	RevokeIssuer     = "revoke-issuer"           // the certificate of a CA is revoked: [RevokeIssuerParameters]
+	RotateIssuer     = "rotate-issuer"           // a successor takes the place of a CA: acts.RotationParameters
+	RenewMachines    = "renew-machines"          // programs keep their access for longer: [RenewMachinesParameters]
 	RevokeMany       = "revoke-certificates"     // many certificates are revoked: [RevokeManyParameters]
 	AdoptIssuer      = "adopt-issuer"            // a CA continues here with its key and certificate: [AdoptIssuerParameters]
 	IssueCertificate = "issue-certificate"       // one certificate, under a profile that requires approval: [IssueParameters]

@@ -42,3 +42,25 @@ func (l *Ledger) RanAhead(ctx context.Context, from uint64, now, dated time.Time
 	}
 	return at(after).Sub(at(before)) >= dated.Sub(now)/2, failed
 }
+
+// MaxBackward is how far an entry may be dated before its predecessor without an alarm.
+const MaxBackward = 2 * time.Second
+
+// newestEntry is what the sequencer remembers in order to notice a clock that goes back.
+type newestEntry struct {
+	at      time.Time
+	foreign bool // another node wrote it
+}
+
+// followedBy returns the next entry of this node, and raises an alarm if the previous one is ahead of the clock. An entry that
+// merely waited, as in a node that was frozen, raises none, nor does one that a recovery replays with its old time.
+func (n newestEntry) followedBy(index uint64, at time.Time, opt *Options) newestEntry {
+	if back := n.at.Sub(at); back > MaxBackward && !opt.Recover && n.at.Sub(opt.Now()) > MaxBackward {
+		text := "ALARM: the clock went back; entries are ordered by index, not by time"
+		if n.foreign {
+			text = "ALARM: the clock of another node is ahead of this one's; chancery status on each node tells which is wrong"
+		}
+		opt.Log.Error(text, "entry", index, "back", back)
+	}
+	return newestEntry{at: at}
+}

@@ -52,8 +52,8 @@ type Ledger struct {
 
 	foreign []func(uint64, Leaf) // see OnForeign
 
-	edge    *Edge     // used only by the sequencer
-	newest  time.Time // of the newest entry; used only by the sequencer
+	edge    *Edge       // used only by the sequencer
+	newest  newestEntry // used only by the sequencer
 	changed chan struct{}
 
 	refused *refusals

@@ -88,7 +88,7 @@ func (l *Ledger) catchUp(ctx context.Context, head Head) error {
 		for _, fn := range tell {
 			fn(recs[i].index, leaf)
 		}
-		l.newest = leaf.Time
+		l.newest = newestEntry{at: leaf.Time, foreign: true}
 	}
 	l.advance(next)
 	return nil

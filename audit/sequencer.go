@@ -301,15 +301,9 @@ func (l *Ledger) apply(tx Tx, w *written, it *item) error {
 	if it.lasting != nil {
 		w.lasting = append(w.lasting, Lasting{Index: it.leaf.Index, Leaf: it.leaf.Bytes, Rows: it.lasting})
 	}
-	if back := l.newest.Sub(it.content.Time); back > MaxBackward && !l.opt.Recover { // a replayed entry keeps its time
-		l.opt.Log.Error("ALARM: the clock went back; entries are ordered by index, not by time", "entry", it.leaf.Index, "back", back)
-	}
-	l.newest = it.content.Time
+	l.newest = l.newest.followedBy(it.leaf.Index, it.content.Time, &l.opt)
 	return nil
 }
-
-// MaxBackward is how far an entry may be dated before its predecessor without an alarm.
-const MaxBackward = 2 * time.Second
 
 // decideFor is how long the head is polled after a COMMIT without a clear answer.
 const decideFor = 5 * time.Second

@@ -1,14 +1,18 @@
 package ca
 
 import (
+	"cmp"
 	"context"
+	"crypto/sha256"
 	"crypto/x509"
 	"fmt"
+	"maps"
 	"slices"
 	"time"
 
 	"chancery/audit"
 	"chancery/ca/certprofile"
+	"chancery/internal/refusal"
 )
 
 // Adoption is the extra data of an issuer that was adopted from another CA with its key, or whose certificate another CA
@@ -32,13 +36,41 @@ func (d *Adoption) parseChain() (out []*issuer, err error) {
 		if err != nil {
 			return nil, fmt.Errorf("a certificate above it: %w", err)
 		}
-		limits, err := certprofile.ConstraintsOf(cert)
-		if err != nil {
-			return nil, fmt.Errorf("the certificate of %s above it: %w", cert.Subject, err)
-		}
-		out = append(out, &issuer{name: cert.Subject.String(), cert: cert, constraints: limits})
+		up := &issuer{name: cert.Subject.String(), cert: cert}
+		up.constraints, up.unusable = certprofile.ConstraintsOf(cert)
+		out = append(out, up)
 	}
 	return out, nil
+}
+
+// CheckLoadable refuses the certificate of an issuer that could not sign certificates once it is loaded. It reads what loading
+// reads, so that nothing is recorded that does not work (P13).
+func CheckLoadable(der []byte, adoption *Adoption) error {
+	i, err := readIssuer(der, adoption)
+	if err == nil {
+		err = i.unusable
+	}
+	if err != nil {
+		return refusal.New(refusal.BadProfile, "certificate", "an issuer cannot work with it: %v", err)
+	}
+	return nil
+}
+
+// readIssuer returns the parts of an issuer that follow from its certificates.
+func readIssuer(der []byte, adoption *Adoption) (*issuer, error) {
+	cert, err := x509.ParseCertificate(der)
+	if err != nil {
+		return nil, err
+	}
+	i := &issuer{cert: cert, spki: sha256.Sum256(cert.RawSubjectPublicKeyInfo), adoption: adoption, issuerState: &issuerState{}}
+	if i.externalChain, err = adoption.parseChain(); err != nil {
+		return nil, err
+	}
+	i.constraints, i.unusable = certprofile.ConstraintsOf(cert)
+	for _, up := range i.externalChain {
+		i.unusable = cmp.Or(i.unusable, up.unusable)
+	}
+	return i, nil
 }
 
 // rootCertificate returns the certificate of the root above an issuer that has no local issuer above it.
@@ -81,13 +113,35 @@ type LoadedIssuer struct {
 	SPKI          [32]byte
 	Certificate   *x509.Certificate
 	Adoption      *Adoption // nil: it was created here
+	Ends          time.Time // when the first certificate of its chain expires
 }
 
 // Loaded lists the issuers in service on this node, by name. Unlike [Registry.Issuers] it does not read storage.
 func (reg *Registry) Loaded() (out []LoadedIssuer) {
 	for _, i := range reg.all() {
-		out = append(out,
-			LoadedIssuer{Name: i.name, KeyName: i.key.Name(), Parent: i.parent, SPKI: i.spki, Certificate: i.cert, Adoption: i.adoption})
+		out = append(out, LoadedIssuer{
+			Name:        i.name,
+			KeyName:     i.key.Name(),
+			Parent:      i.parent,
+			SPKI:        i.spki,
+			Certificate: i.cert,
+			Adoption:    i.adoption,
+			Ends:        reg.chainEnd(i),
+		})
+	}
+	return out
+}
+
+// Unusable returns, by name, why recorded issuers cannot sign certificates on this node: they did not load, or have constraints
+// that cannot be applied.
+func (reg *Registry) Unusable() map[string]error {
+	reg.mu.RLock()
+	defer reg.mu.RUnlock()
+	out := maps.Clone(reg.unloaded)
+	for _, i := range reg.issuers {
+		if i.unusable != nil {
+			out[i.name] = i.unusable
+		}
 	}
 	return out
 }

@@ -14,6 +14,8 @@ import (
 // Keys finds keys of the cluster by name; [hsmstore.Store] is one.
 type Keys interface {
 	Key(name string) (*hsmstore.Key, error)
+	// KeyInAnyState also finds a key that cannot sign now.
+	KeyInAnyState(name string) (*hsmstore.Key, error)
 	// PurposeOf returns what a key, named by the SHA-256 of its SPKI, is or was for; 0: it is not in the cluster.
 	PurposeOf(spki [32]byte) audit.Purpose
 	// Resume continues with an intent that a crash left open.

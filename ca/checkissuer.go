@@ -16,16 +16,16 @@ import (
 // checkIssuer refuses what the issuer's own certificate and those above it do not
 // cover (RFC 5280 §6.1).
 func (reg *Registry) checkIssuer(is *issuer, tmpl *x509.Certificate, names []san.Name) error {
-	now, parent := reg.cfg.Now(), is.cert
+	now, parent, end := reg.cfg.Now(), is.cert, reg.chainEnd(is)
 	switch {
 	case tmpl.IsCA && parent.MaxPathLenZero:
 		return refusal.New(refusal.IssuerUnavailable, "issuer", "the issuer may not have CAs below it (pathLen 0)")
-	case now.Before(parent.NotBefore) || now.After(parent.NotAfter):
+	case now.Before(parent.NotBefore) || now.After(end):
 		return refusal.New(refusal.IssuerUnavailable, "issuer", "the issuer's certificate is valid from %s to %s only",
-			parent.NotBefore.Format(time.RFC3339), parent.NotAfter.Format(time.RFC3339))
-	case tmpl.NotAfter.After(parent.NotAfter):
-		return refusal.New(refusal.IssuerUnavailable, "issuer",
-			"the certificate would outlive its issuer, which expires at %s; renew the issuer first", parent.NotAfter.Format(time.RFC3339))
+			parent.NotBefore.Format(time.RFC3339), end.Format(time.RFC3339))
+	case tmpl.NotAfter.After(end):
+		return refusal.New(refusal.BadValidity, "not_after",
+			"the certificate would outlive its issuer, which expires at %s; ask for an earlier end, or for none", end.Format(time.RFC3339))
 	case tmpl.NotBefore.Before(parent.NotBefore):
 		return refusal.New(refusal.IssuerUnavailable, "issuer",
 			"the certificate would become valid before its issuer, which is valid from %s",
@@ -63,6 +63,10 @@ func (reg *Registry) checkIssuer(is *issuer, tmpl *x509.Certificate, names []san
 // issued below it, with the given number of CAs in between (RFC 5280 §6.1.3 b, c, §6.1.4 m). Clients do so for usages too,
 // though the RFC does not require it.
 func (i *issuer) covers(tmpl *x509.Certificate, names []san.Name, between int) error {
+	if i.unusable != nil {
+		return refusal.New(refusal.IssuerUnavailable, "issuer", "issuer %s signs only CRLs until it has another certificate: %v",
+			i.name, i.unusable)
+	}
 	if maxBelow := i.cert.MaxPathLen; tmpl.IsCA && i.cert.BasicConstraintsValid && maxBelow >= 0 && between >= maxBelow {
 		return refusal.New(refusal.IssuerUnavailable, "issuer",
 			"issuer %s may have %d levels of CAs below it (pathLen), and this would be one more", i.name, maxBelow)

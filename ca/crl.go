@@ -20,6 +20,7 @@ import (
 	"chancery/ca/certprofile"
 	"chancery/ca/crlcache"
 	"chancery/hsmstore"
+	"chancery/internal/refusal"
 )
 
 // Publisher issues CRLs when they are due, and serves the newest ones.
@@ -88,6 +89,9 @@ func (pub *Publisher) freshen(ctx context.Context, patient bool) (next time.Dura
 	by := map[[32]byte]*issuer{}
 	for _, r := range recs {
 		is, err := pub.registry.issuer(r.Name)
+		if refusal.Is(err, refusal.IssuerUnavailable) { // it did not load, which was reported then
+			continue
+		}
 		if err != nil {
 			errs = append(errs, fmt.Errorf("issuer %s: %w", r.Name, err))
 			continue

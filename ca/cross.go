@@ -1,6 +1,7 @@
 package ca
 
 import (
+	"bytes"
 	"context"
 	"crypto/ecdsa"
 	"crypto/x509"
@@ -20,12 +21,11 @@ type CrossCertificate struct {
 	By    string // name of the issuer that signed it; "": an external CA
 	DER   []byte
 	Above [][]byte // for an external CA: the certificates above, DER, nearest first, with the root
+
+	ends time.Time // set once it is in the registry
 }
 
-func (c CrossCertificate) expired(now time.Time) bool {
-	cert, err := x509.ParseCertificate(c.DER)
-	return err != nil || now.After(cert.NotAfter)
-}
+func (c CrossCertificate) expired(now time.Time) bool { return now.After(c.ends) }
 
 // PutCrossCertificate commits with the done entry of a cross-certificate.
 type PutCrossCertificate struct {
@@ -59,20 +59,43 @@ func (a *Authority) PrepareCross(ctx context.Context, g *admin.Grant, by, of, pr
 	if chain := a.Registry.chain(is); slices.ContainsFunc(chain, func(der []byte) bool { return string(der) == string(target.cert.Raw) }) {
 		return nil, refusal.New(refusal.BadProfile, "by", "issuer %s is already below %s; the chains would form a loop", by, of)
 	}
+	return a.prepareCross(g, is, target, prof)
+}
+
+// PrepareRollover is [Authority.PrepareCross] for a root and its successor. The certificate allows what the successor's own does.
+func (a *Authority) PrepareRollover(ctx context.Context, g *admin.Grant, old string, next IssuerSpec) (*Prepared, error) {
+	prof, err := a.Registry.profileFor(ctx, next.Profile, certprofile.Issuers)
+	if err != nil {
+		return nil, err
+	}
+	if prof, err = prof.WithLimits(next.Limits); err != nil {
+		return nil, err
+	}
+	is, err := a.Registry.issuer(old)
+	if err != nil {
+		return nil, err
+	}
+	target, err := a.Registry.issuer(next.Name)
+	if err != nil {
+		return nil, err
+	}
+	return a.prepareCross(g, is, target, prof)
+}
+
+func (a *Authority) prepareCross(g *admin.Grant, is, target *issuer, prof *certprofile.Profile) (*Prepared, error) {
+	by, of := is.name, target.name
 	p := &Prepared{
 		issuer:  is,
 		profile: prof,
 		pub:     target.cert.PublicKey,
 		crosses: of,
 		grant:   g.Hash(),
-		req: Request{Profile: profile, Requester: "ceremony",
+		req: Request{Profile: prof.Name, Requester: "ceremony",
 			Evidence: audit.Evidence{{Name: "request", Value: "a cross-certificate, by the grant of the intent"}}},
 	}
-	if end := a.cfg.Now().Add(prof.Validity.Std()); target.cert.NotAfter.Before(end) || is.cert.NotAfter.Before(end) {
-		p.req.NotAfter = is.cert.NotAfter
-		if target.cert.NotAfter.Before(p.req.NotAfter) {
-			p.req.NotAfter = target.cert.NotAfter
-		}
+	end := earlier(target.cert.NotAfter, a.Registry.chainEnd(is))
+	if now := a.cfg.Now(); end.Before(now.Add(prof.Validity.Std() - prof.Backdate.Std())) {
+		p.req.NotAfter = end
 	}
 	if err := a.fill(p, target.cert.RawSubjectPublicKeyInfo); err != nil {
 		return nil, err
@@ -100,6 +123,9 @@ func (reg *Registry) addCross(of [32]byte, c CrossCertificate) {
 	defer reg.mu.Unlock()
 	for _, i := range reg.issuers {
 		if i.spki == of && !slices.ContainsFunc(i.cross, func(have CrossCertificate) bool { return string(have.DER) == string(c.DER) }) {
+			if cert, err := x509.ParseCertificate(c.DER); err == nil {
+				c.ends = cert.NotAfter
+			}
 			i.cross = append(slices.Clip(i.cross), c)
 		}
 	}
@@ -112,7 +138,9 @@ func (reg *Registry) Chains(name string) ([][][]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	return reg.chains(i), nil
+	first := reg.defaultChain(i)
+	others := slices.DeleteFunc(reg.chains(i), func(chain [][]byte) bool { return slices.EqualFunc(chain, first, bytes.Equal) })
+	return slices.Insert(others, 0, first), nil
 }
 
 func (reg *Registry) chains(i *issuer) [][][]byte {

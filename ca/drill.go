@@ -161,6 +161,7 @@ func (a *Authority) successorOf(ctx context.Context, name, successor string) (*i
 		adoption:      like.adoption,
 		externalChain: like.externalChain,
 		constraints:   like.constraints,
+		unusable:      like.unusable,
 		issuerState:   &issuerState{},
 	}
 	if like.root() {

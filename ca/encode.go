@@ -53,6 +53,11 @@ func (p *Prepared) encode() error {
 	if err := p.readBack(der, parent.RawSubject); err != nil {
 		return err
 	}
+	if p.becomes != nil {
+		if err := CheckLoadable(der, nil); err != nil {
+			return err
+		}
+	}
 	p.lint, err = certprofile.LintCertificate(der, p.profile.LintSet)
 	return err
 }

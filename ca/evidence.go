@@ -17,6 +17,9 @@ func (p *Prepared) evidence() audit.Evidence {
 		sum := sha256.Sum256(p.req.CSR)
 		e = append(e, audit.Fact{Name: "csr-sha256", Value: hex.EncodeToString(sum[:])})
 	}
+	if p.fullLife > 0 {
+		e = append(e, audit.Fact{Name: shortenedFact, Value: p.fullLife.String()})
+	}
 	e = append(e, audit.Fact{Name: "profile", Value: fmt.Sprintf("%s %x", p.profile.Name, p.profile.Digest())},
 		audit.Fact{Name: "linter", Value: p.profile.LintSet.Name},
 		audit.Fact{

@@ -18,6 +18,7 @@ type issuer struct {
 	adoption      *Adoption                // nil: it was created here
 	externalChain []*issuer                // certificates above it that have no key here, nearest first
 	constraints   *certprofile.Constraints // names that its certificate allows
+	unusable      error                    // why its constraints, or those above it, cannot be applied: it signs only CRLs
 	revoked       atomic.Bool              // its certificate is revoked: it signs only CRLs
 	*issuerState
 }

@@ -18,6 +18,11 @@ type IssuerInfo struct {
 	Revoked, Halted   bool
 	Closed            bool      // it issues no more certificates
 	LastEnds          time.Time // if closed: when its last certificate expires; zero: it issued none
+	Ends              time.Time // when the first certificate of its chain expires
+	Profile           string    // of its certificate; "": another CA or ledger issued it
+	Successor         string    // see [IssuerSettings]
+	Last              bool
+	Unusable          string // why it signs only CRLs; "": its constraints can be applied
 	Cross             []CrossCertificate
 	OCSP              string // name of the key that answers OCSP requests; "": it does not answer
 }
@@ -39,6 +44,12 @@ func (reg *Registry) Issuers(ctx context.Context) ([]IssuerInfo, error) {
 			Revoked: i.revoked.Load(),
 			Halted:  i.wrong.any(),
 		}
+		info.Ends = reg.chainEnd(i)
+		info.Successor = i.settings().Successor
+		info.Last = i.settings().Last
+		if i.unusable != nil {
+			info.Unusable = i.unusable.Error()
+		}
 		if o := i.settings().OCSP; o.Enabled {
 			info.OCSP = o.Key
 		}
@@ -57,6 +68,7 @@ func (reg *Registry) Issuers(ctx context.Context) ([]IssuerInfo, error) {
 			}
 			if err == nil {
 				info.Entry = s.Done
+				info.Profile = s.Profile
 			}
 		}
 		out = append(out, info)

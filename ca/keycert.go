@@ -77,7 +77,7 @@ func (a *Authority) certificateFor(ctx context.Context, issuer, key, profile str
 	}
 	defer present.lock.Release(1)
 	now := a.cfg.Now()
-	if c := present.Certificate; c != nil && !due(c, now) {
+	if c := present.Certificate; c != nil && !a.due(ctx, c, issuer, now) {
 		if present.looked.After(came) { // one check serves everyone who waited for it
 			return c, nil
 		}
@@ -111,7 +111,7 @@ func (a *Authority) certificateFor(ctx context.Context, issuer, key, profile str
 			c = nil
 		}
 	}
-	if c == nil || due(c, now) || len(c.Chain) == 0 {
+	if c == nil || a.due(ctx, c, issuer, now) || len(c.Chain) == 0 {
 		next, err := a.certifyKey(ctx, issuer, key, profile)
 		switch {
 		case err == nil:
@@ -164,10 +164,22 @@ func (a *Authority) certifyKey(ctx context.Context, issuer, key, profile string)
 	return a.Issue(ctx, p, Projections{})
 }
 
-// due reports whether the certificate of a key is to be renewed: on schedule, or because it is not yet valid after the clock
-// had run ahead.
-func due(c *Certificate, now time.Time) bool {
-	return !now.Before(renewAt(c)) || now.Before(c.NotBefore)
+// due reports whether the certificate of a key is to be renewed by an issuer ("": the profile's, or the default): on schedule, or
+// because it is not yet valid after the clock had run ahead. One that ends with its issuer waits for another issuer, since a new
+// one would end no later.
+func (a *Authority) due(ctx context.Context, c *Certificate, issuer string, now time.Time) bool {
+	switch {
+	case now.Before(c.NotBefore) || now.After(c.NotAfter):
+		return true
+	case !c.EndsWithIssuer:
+		return !now.Before(renewAt(c))
+	}
+	prof, err := a.Registry.profileFor(ctx, c.Profile, certprofile.ClusterKeys)
+	if err != nil {
+		return false
+	}
+	next, err := a.Registry.issuerFor(prof, issuer)
+	return err == nil && a.Registry.chainEnd(next).After(c.NotAfter)
 }
 
 func renewAt(c *Certificate) time.Time {

@@ -3,6 +3,10 @@ package ca
 import (
 	"bytes"
 	"context"
+	"crypto/ecdsa"
+	"crypto/elliptic"
+	"crypto/rand"
+	"crypto/x509"
 	"crypto/x509/pkix"
 	"encoding/asn1"
 	"fmt"
@@ -78,12 +82,23 @@ func (a *Authority) MayMakeIssuer(ctx context.Context, spec IssuerSpec, algorith
 	if p.issuer, err = a.Registry.issuerFor(prof, spec.Parent); err != nil {
 		return err
 	}
-	p.pub = p.issuer.cert.PublicKey // stands in for the new key
-	if err := a.fill(p, p.issuer.cert.RawSubjectPublicKeyInfo); err != nil {
+	standIn, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader) // for the new key; nothing is signed
+	if err != nil {
+		return err
+	}
+	p.pub = standIn.Public()
+	spki, err := x509.MarshalPKIXPublicKey(p.pub)
+	if err != nil {
+		return err
+	}
+	if err := a.fill(p, spki); err != nil {
 		return err
 	}
 	p.tmpl.RawSubject = spec.RawSubject
-	return a.Registry.checkIssuer(p.issuer, p.tmpl, nil)
+	if err := a.Registry.checkIssuer(p.issuer, p.tmpl, nil); err != nil {
+		return err
+	}
+	return p.encode()
 }
 
 // issuerProfile checks the parts of an issuer's description that need no key.

@@ -40,25 +40,31 @@ func (f *peerIssuers) notify() {
 	}
 }
 
-// reloadPause gives a new issuer's key time to reach this node's HSMs.
-const reloadPause = 500 * time.Millisecond
+// A new issuer's key needs time to reach this node's HSMs. The pause between attempts grows, as some issuers never load.
+const (
+	firstReloadPause   = 250 * time.Millisecond
+	longestReloadPause = 10 * time.Second
+)
 
 // followIssuers loads the issuers and cross-certificates of other nodes until ctx is done.
 func (reg *Registry) followIssuers(ctx context.Context) {
+	var again <-chan time.Time
+	pause := firstReloadPause
 	for {
 		select {
 		case <-ctx.Done():
 			return
 		case <-reg.others.news:
+			pause = firstReloadPause
+		case <-again:
+			pause = min(2*pause, longestReloadPause)
 		}
-		for complete := false; !complete; {
-			var err error
-			if complete, err = reg.reload(ctx); err != nil {
-				reg.cfg.Log.Warn("the issuers of other nodes cannot be read now", "err", err)
-			}
-			if !complete && sleep(ctx, reloadPause) != nil {
-				return
-			}
+		complete, err := reg.reload(ctx)
+		if err != nil {
+			reg.cfg.Log.Warn("the issuers of other nodes cannot be read now", "err", err)
+		}
+		if !complete {
+			again = time.After(pause)
 		}
 	}
 }

@@ -41,6 +41,9 @@ type Prepared struct {
 	asked   string      // what the request asks for, see audit.TagAsked
 	lint    certprofile.LintReport
 	spent   atomic.Bool
+
+	fullLife    time.Duration // what life would be if the issuer lasted; 0: it is not shortened
+	renewedLife time.Duration // of the certificate that it renews; 0: none
 }
 
 // Serial returns the serial in lower-case hex.
@@ -85,7 +88,7 @@ func (a *Authority) Prepare(ctx context.Context, r Request) (*Prepared, error) {
 
 // decide is steps 2 to 8 of Prepare.
 func (a *Authority) decide(ctx context.Context, prof *certprofile.Profile, r Request) (*Prepared, error) {
-	is, err := a.Registry.issuerFor(prof, r.Issuer)
+	is, err := a.Registry.issuerFor(prof, a.Registry.inPlaceOf(r.Issuer))
 	if r.Renews != nil && (err != nil || is.settings().Closed) {
 		is, err = a.Registry.issuerFor(prof, "") // its successor
 	}
@@ -142,6 +145,9 @@ func (a *Authority) decideOn(
 	asked, extensions := req.Subject, req.Extensions
 	if r.Renews != nil {
 		asked, extensions = r.Renews.Subject, r.Renews.Extensions
+		if p.renewedLife, err = a.lifeOf(ctx, r.Renews); err != nil {
+			return nil, err
+		}
 	}
 	var subject []byte
 	if prof.Template != "" {
@@ -200,6 +206,9 @@ func (a *Authority) fill(p *Prepared, spki []byte) error {
 	if err != nil {
 		return err
 	}
+	if parent != nil {
+		a.shorten(p, from)
+	}
 	t := &x509.Certificate{
 		NotBefore:             from,
 		NotAfter:              from.Add(p.life - time.Second),
@@ -246,47 +255,6 @@ func (a *Authority) fill(p *Prepared, spki []byte) error {
 	}
 	p.tmpl = t
 	return nil
-}
-
-// validity returns the first second of a certificate; p.life becomes its length. Times that a request names must be whole
-// seconds and within the profile's limits.
-func (a *Authority) validity(p *Prepared, parent *x509.Certificate) (from time.Time, err error) {
-	now := a.cfg.Now().UTC()
-	p.life = time.Duration(p.profile.Validity)
-	if old := p.req.Renews; old != nil { // a one-day certificate cannot be renewed for a year
-		p.life = min(p.life, old.NotAfter.Sub(old.NotBefore)+time.Second)
-	}
-	from = now.Add(-time.Duration(p.profile.Backdate)).Truncate(time.Second)
-	if parent != nil && from.Before(parent.NotBefore) {
-		from = parent.NotBefore
-	}
-	if at := p.req.NotBefore; !at.IsZero() {
-		if at.Nanosecond() != 0 || at.Before(now.Add(-certprofile.MaxBackdate)) || at.After(now.Add(p.life)) {
-			return from, refusal.New(refusal.BadValidity, "not_before", "%s must be a whole second between an hour ago and %s",
-				at.UTC().Format(time.RFC3339Nano), now.Add(p.life).Format(time.RFC3339))
-		}
-		from = at.UTC()
-	}
-	if at := p.req.NotAfter; !at.IsZero() {
-		if at.Nanosecond() != 0 || !at.After(from) || at.Sub(from)+time.Second > p.life || !at.After(now) {
-			return from, refusal.New(refusal.BadValidity, "not_after",
-				"%s must be a whole second after now and at most %s after notBefore, %s",
-				at.UTC().Format(time.RFC3339Nano), p.profile.Validity, from.Format(time.RFC3339))
-		}
-		p.life = at.Sub(from) + time.Second
-	}
-	return from, nil
-}
-
-// CheckValidity refuses validity times that a profile does not allow, before anything else is known about the certificate. A
-// zero time means not requested.
-func (a *Authority) CheckValidity(ctx context.Context, profile string, notBefore, notAfter time.Time) error {
-	prof, err := a.Registry.profileFor(ctx, profile, certprofile.Requests)
-	if err != nil {
-		return err
-	}
-	_, err = a.validity(&Prepared{profile: prof, req: Request{NotBefore: notBefore, NotAfter: notAfter}}, nil)
-	return err
 }
 
 func sameNames(a, b []san.Name) bool {

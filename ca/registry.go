@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"cmp"
 	"context"
-	"crypto/sha256"
 	"crypto/x509"
 	"encoding/hex"
 	"errors"
@@ -14,7 +13,6 @@ import (
 	"sync/atomic"
 
 	"chancery/audit"
-	"chancery/ca/certprofile"
 	"chancery/internal/refusal"
 )
 
@@ -25,7 +23,8 @@ type Registry struct {
 
 	mu        sync.RWMutex
 	issuers   map[string]*issuer
-	crlWanted chan struct{} // wakes the [Publisher]
+	unloaded  map[string]error // issuers that are recorded and did not load
+	crlWanted chan struct{}    // wakes the [Publisher]
 	inForce   atomic.Pointer[rules]
 	others    peerIssuers
 	replacing sync.Mutex // held while issuers' certificates are replaced or reloaded
@@ -33,6 +32,7 @@ type Registry struct {
 
 func loadRegistry(ctx context.Context, cfg *Config, onChange func()) (*Registry, error) {
 	reg := &Registry{cfg: cfg, onChange: onChange, issuers: map[string]*issuer{}, crlWanted: make(chan struct{}, 1)}
+	reg.unloaded = map[string]error{}
 	reg.others = peerIssuers{begun: map[uint64]bool{}, news: make(chan struct{}, 1)}
 	cfg.Ledger.OnForeign(reg.others.observe)
 	recs, err := cfg.Storage.Issuers.Issuers(ctx)
@@ -41,10 +41,11 @@ func loadRegistry(ctx context.Context, cfg *Config, onChange func()) (*Registry,
 	}
 	for _, r := range recs {
 		if err := reg.addIssuer(PutIssuer{Name: r.Name, KeyName: r.KeyName, Parent: r.Parent, DER: r.DER}, r.Adoption); err != nil {
-			return nil, err
+			cfg.Log.Error("ALARM: an issuer cannot be loaded and signs nothing", "issuer", r.Name, "err", err)
+			reg.unloaded[r.Name] = err
+			reg.others.notify() // its key may be on its way from another node
+			continue
 		}
-	}
-	for _, r := range recs {
 		for _, c := range r.Cross {
 			reg.addCross(r.SPKI, c)
 		}
@@ -65,7 +66,7 @@ func loadRegistry(ctx context.Context, cfg *Config, onChange func()) (*Registry,
 func (reg *Registry) loadRevoked(ctx context.Context, i *issuer) error {
 	up, err := reg.issuer(i.parent)
 	if err != nil {
-		return fmt.Errorf("issuer %s: %w", i.name, err)
+		return nil //nolint:nilerr // while its parent is not loaded, it signs no certificates
 	}
 	s, err := reg.cfg.Storage.Certificates.Certificate(ctx, up.spki, i.cert.SerialNumber.Bytes())
 	if err != nil && !errors.Is(err, audit.ErrNotFound) {
@@ -77,38 +78,23 @@ func (reg *Registry) loadRevoked(ctx context.Context, i *issuer) error {
 	return nil
 }
 
+// addIssuer puts an issuer into service. Its key may be disabled: officers need a running server to enable it.
 func (reg *Registry) addIssuer(r PutIssuer, adoption *Adoption) error {
-	name, keyName := r.Name, r.KeyName
-	key, err := reg.cfg.Keys.Key(keyName)
+	name := r.Name
+	i, err := readIssuer(r.DER, adoption)
 	if err != nil {
 		return fmt.Errorf("issuer %s: %w", name, err)
 	}
-	cert, err := x509.ParseCertificate(r.DER)
-	if err != nil {
+	i.name = name
+	i.parent = r.Parent
+	if i.key, err = reg.cfg.Keys.KeyInAnyState(r.KeyName); err != nil {
 		return fmt.Errorf("issuer %s: %w", name, err)
 	}
-	spki := sha256.Sum256(cert.RawSubjectPublicKeyInfo)
-	if spki != key.SPKIHash() {
-		return fmt.Errorf("issuer %s: its certificate is for a key other than %q", name, keyName)
+	if i.spki != i.key.SPKIHash() {
+		return fmt.Errorf("issuer %s: its certificate is for a key other than %q", name, r.KeyName)
 	}
-	limits, err := certprofile.ConstraintsOf(cert)
-	if err != nil {
-		return fmt.Errorf("issuer %s: %w", name, err)
-	}
-	external, err := adoption.parseChain()
-	if err != nil {
-		return fmt.Errorf("issuer %s: %w", name, err)
-	}
-	i := &issuer{
-		name:          name,
-		parent:        r.Parent,
-		key:           key,
-		spki:          spki,
-		cert:          cert,
-		constraints:   limits,
-		adoption:      adoption,
-		externalChain: external,
-		issuerState:   &issuerState{},
+	if i.unusable != nil {
+		reg.cfg.Log.Error("ALARM: an issuer signs only CRLs until it has another certificate", "issuer", name, "err", i.unusable)
 	}
 	reg.mu.Lock()
 	reg.setSettings(reg.inForce.Load(), i)    // under the lock, or rules that come into force now would miss this issuer
@@ -116,6 +102,7 @@ func (reg *Registry) addIssuer(r PutIssuer, adoption *Adoption) error {
 		i.issuerState, i.cross = was.issuerState, was.cross
 	}
 	reg.issuers[name] = i
+	delete(reg.unloaded, name)
 	reg.mu.Unlock()
 	return nil
 }
@@ -129,11 +116,17 @@ func (reg *Registry) issuer(name string) (*issuer, error) {
 	if i, ok := reg.issuers[name]; ok {
 		return i, nil
 	}
+	if err := reg.unloaded[name]; err != nil {
+		return nil, refusal.New(refusal.IssuerUnavailable, "issuer", "the issuer could not be loaded: %v", err)
+	}
 	return nil, refusal.New(refusal.NotFound, "issuer", "there is no issuer %q", refusal.Clip(name))
 }
 
 // HasIssuer reports whether an issuer's certificate exists.
-func (reg *Registry) HasIssuer(name string) bool { _, err := reg.issuer(name); return err == nil }
+func (reg *Registry) HasIssuer(name string) bool {
+	_, err := reg.issuer(name)
+	return !refusal.Is(err, refusal.NotFound)
+}
 
 // UsesKey reports whether an issuer signs with the key of that name.
 func (reg *Registry) UsesKey(name string) bool {
@@ -215,7 +208,8 @@ func (reg *Registry) certificate(s *StoredCertificate) *Certificate {
 	}
 	reg.mu.RUnlock()
 	if found != nil {
-		c.Issuer, c.Chain, c.Cut = found.name, reg.chain(found), reg.chainRevoked(found)
+		c.Issuer, c.Chain, c.Cut = found.name, reg.defaultChain(found), reg.chainRevoked(found)
+		c.EndsWithIssuer = c.NotAfter.Equal(reg.chainEnd(found)) && !bytes.Equal(s.DER, found.cert.Raw)
 		c.Adopted = found.adoption != nil
 	}
 	if c.Predecessor {

@@ -31,12 +31,13 @@ type OCSPIssuer struct {
 	Inherited   bool         // it signed before this ledger began, so an unknown serial may be one of its certificates
 }
 
-// OCSPIssuers lists the issuers that have OCSP enabled, as of the last [Registry.Refresh].
+// OCSPIssuers lists the issuers that have OCSP enabled, as of the last [Registry.Refresh]. One that has expired can certify
+// no responder, and is left out.
 func (reg *Registry) OCSPIssuers() (out []OCSPIssuer) {
 	reg.mu.RLock()
 	defer reg.mu.RUnlock()
 	for _, i := range reg.issuers {
-		if set := i.ocsp(); set.Enabled {
+		if set := i.ocsp(); set.Enabled && !reg.cfg.Now().After(i.cert.NotAfter) {
 			out = append(out, OCSPIssuer{i.name, i.spki, i.cert, set, reg.cfg.Predecessor != "" || i.adoption != nil})
 		}
 	}

@@ -224,7 +224,7 @@ func (reg *Registry) Profiles(ctx context.Context) ([]*certprofile.Profile, erro
 // is none, it returns the requested name.
 func (reg *Registry) IssuerFor(ctx context.Context, profile, issuer string) string {
 	if p, err := reg.profileFor(ctx, profile, certprofile.Requests); err == nil {
-		if is, err := reg.issuerFor(p, issuer); err == nil {
+		if is, err := reg.issuerFor(p, reg.inPlaceOf(issuer)); err == nil {
 			return is.name
 		}
 	}

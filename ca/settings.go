@@ -15,6 +15,13 @@ type IssuerSettings struct {
 	OCSP OCSPSettings `json:"ocsp,omitzero"`
 	// Closed means that it accepts no more certificate requests; CRLs and OCSP responses continue.
 	Closed bool `json:"closed,omitzero"`
+	// Successor is the issuer that took its place. Roles and client certificates of this one are valid for that one too, and
+	// once this one is closed, that one serves the requests that name it.
+	Successor string `json:"successor,omitzero"`
+	// Last means that it is meant to end: the server prepares no successor.
+	Last bool `json:"last,omitzero"`
+	// ChainVia is, for a root, the issuer whose cross-certificate of it comes with every chain until it expires.
+	ChainVia string `json:"chain_via,omitzero"`
 }
 
 // CRLSettings say how an issuer publishes revocations (RFC 5280 §5).
@@ -140,7 +147,12 @@ func (o OCSPSettings) Daily() float64 {
 // MaxLive returns the maximum number of responses per second that are signed for a single request.
 func (o OCSPSettings) MaxLive() int { return o.withDefaults().Live }
 
-func (s *IssuerSettings) check() error { return errors.Join(s.CRL.Check(), s.OCSP.Check()) }
+func (s *IssuerSettings) check() error {
+	if s.Last && s.Successor != "" {
+		return errors.New("last: an issuer that has a successor is not the last")
+	}
+	return errors.Join(s.CRL.Check(), s.OCSP.Check())
+}
 
 // settings returns those in force.
 func (i *issuer) settings() *IssuerSettings {

@@ -54,6 +54,9 @@ type Certificate struct {
 	Renewed   bool        // a later certificate has the same names and profile; set only in search results
 	Cut       bool        // its issuer, or a CA above that, is revoked: nobody trusts it any more
 
+	// EndsWithIssuer: it expires together with its issuer or a CA above that, so it is probably shorter than its profile says.
+	EndsWithIssuer bool
+
 	// Predecessor: the predecessor ledger issued it, or another CA. DER and what follows from it is all that is known; for
 	// some that another CA revoked, only Serial and NotAfter.
 	Predecessor bool
@@ -67,6 +70,15 @@ type Certificate struct {
 
 	// Namesakes are other issuers that have a certificate with the same serial; set only for a lookup by serial.
 	Namesakes []string
+}
+
+// Warnings returns what the holder of a certificate may not expect.
+func (c *Certificate) Warnings() []string {
+	if !c.EndsWithIssuer || c.Predecessor {
+		return nil
+	}
+	return []string{fmt.Sprintf("the certificate is shortened: it expires together with its issuer %s, at %s",
+		c.Issuer, c.NotAfter.UTC().Format(time.RFC3339))}
 }
 
 // Revocation is why and when a certificate was revoked (RFC 5280 §5.3).

@@ -173,6 +173,9 @@ func TestACMERates(t *testing.T) {
 	}{
 		{ok: true}, {ok: true}, {look: true, ok: true}, {ok: true}, {}, {look: true}, {always: true, ok: true}, {after: 20 * time.Minute},
 		{after: 40 * time.Minute, ok: true}, {after: 41 * time.Minute}, {after: 9 * time.Hour, ok: true},
+		// The clock runs a year ahead and comes back. Then the limit holds again, however far it is overdrawn.
+		{after: 9000 * time.Hour, ok: true}, {ok: true}, {ok: true}, {ok: true}, {},
+		{always: true, ok: true}, {always: true, ok: true}, {always: true, ok: true}, {}, {after: 40 * time.Minute, ok: true},
 	} {
 		err := order(r.now.Add(c.after), c.look, c.always)
 		var limited *acme.Limited

@@ -24,18 +24,33 @@ func (w *acmeWriter) pay(charges []acme.Charge) error {
 			continue
 		}
 		// The row is updated from its current value: another node may have charged meanwhile.
-		now, one := micros(c.Now), c.Per.Microseconds()/int64(c.Size)
+		now, one, empty := micros(c.Now), c.Per.Microseconds()/int64(c.Size), emptyUntil(c)
 		w.tx.charged = append(w.tx.charged, c.Bucket)
 		if err := w.tx.put(`INSERT INTO rate_bucket (bucket, full_at) VALUES (?, ?)
-			ON CONFLICT (bucket) DO UPDATE SET full_at = CASE WHEN rate_bucket.full_at > ? THEN rate_bucket.full_at ELSE ? END + ?`,
-			c.Bucket, now+one, now, now, one); err != nil {
+			ON CONFLICT (bucket) DO UPDATE SET full_at = CASE
+				WHEN rate_bucket.full_at <= ? OR rate_bucket.full_at > ? THEN excluded.full_at
+				WHEN rate_bucket.full_at > ? THEN ?
+				ELSE rate_bucket.full_at + ? END`,
+			c.Bucket, now+one, now, staleAfter(c), empty-one, empty, one); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
+// nodeSkew is how far the clocks of nodes may differ before one takes the other's charges for stale.
+const nodeSkew = 5 * time.Minute
+
+// emptyUntil returns the latest time at which a bucket can be full again: it refills within one period, and owes one charge at most.
+func emptyUntil(c acme.Charge) int64 { return micros(c.Now.Add(c.Per + c.Per/time.Duration(c.Size))) }
+
+// staleAfter returns the time beyond which a row was written by a clock that had run ahead. Its bucket counts as full.
+func staleAfter(c acme.Charge) int64 { return emptyUntil(c) + nodeSkew.Microseconds() }
+
 func affordable(c acme.Charge, full int64) error {
+	if full > staleAfter(c) {
+		return nil
+	}
 	one := c.Per / time.Duration(c.Size)
 	if until := fromMicros(full).Add(one - c.Per); !c.Always && full != 0 && until.After(c.Now) {
 		return &acme.Limited{Charge: c, Until: until}

@@ -82,6 +82,8 @@ func (k cache) forget(p audit.Projection) {
 		k.accounts.Forget(p.ID)
 	case admin.RevokeMachine:
 		k.machines.Forget(p.ID)
+	case admin.RenewMachine:
+		k.machines.Forget(p.ID)
 	case admin.TouchMachine:
 		k.machines.Forget(p.ID)
 	case admin.PutRoster, admin.PutRosterChange:

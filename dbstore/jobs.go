@@ -70,7 +70,7 @@ func (t *tx) putJob(p jobs.Put) error {
 	return err
 }
 
-// DueJobs implements [jobs.Storage].
+// DueJobs implements [jobs.Storage]. A job that is days away was queued by a clock that had run ahead, and is due too.
 func (s *Store) DueJobs(ctx context.Context, kind string, at time.Time, limit int) (out []jobs.Job, err error) {
 	err = s.each(ctx, func(rows *sql.Rows) error {
 		j := jobs.Job{Kind: kind}
@@ -82,8 +82,8 @@ func (s *Store) DueJobs(ctx context.Context, kind string, at time.Time, limit in
 		out = append(out, j)
 		return nil
 	},
-		"SELECT job_key, payload, run_at, attempts, claims, puts FROM jobs WHERE state = 0 AND kind = ? AND run_at <= ? "+
-			"ORDER BY run_at LIMIT ?", kind, at.UnixMicro(), limit)
+		"SELECT job_key, payload, run_at, attempts, claims, puts FROM jobs WHERE state = 0 AND kind = ? AND (run_at <= ? OR run_at > ?) "+
+			"ORDER BY run_at LIMIT ?", kind, at.UnixMicro(), at.Add(farAhead).UnixMicro(), limit)
 	return out, err
 }
 

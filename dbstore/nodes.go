@@ -182,3 +182,9 @@ func (s *Store) reconnect() {
 		}
 	}
 }
+
+// Clock returns the time of the PostgreSQL server.
+func (s *AdminReader) Clock(ctx context.Context) (at time.Time, err error) {
+	err = s.one(ctx, []any{&at}, "SELECT clock_timestamp()")
+	return at, err
+}

@@ -28,7 +28,7 @@ func (t *tx) applyNotices(p audit.Projection) (handled bool, err error) {
 	case notices.PutReminderScan:
 		_, err = t.exec(
 			"INSERT INTO notice_look (reminder, at) VALUES (?, ?) ON CONFLICT (reminder) DO UPDATE SET at = excluded.at WHERE "+
-				"notice_look.at < excluded.at", p.Reminder, p.At.Unix())
+				"notice_look.at < excluded.at OR notice_look.at > ?", p.Reminder, p.At.Unix(), p.At.Add(notices.ScanSkew).Unix())
 	default:
 		return false, nil
 	}

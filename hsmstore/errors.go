@@ -5,6 +5,7 @@ import (
 
 	"chancery/hsmstore/internal/nonce"
 	"chancery/hsmstore/internal/queue"
+	"chancery/hsmstore/journal"
 	"chancery/hsmstore/protocol"
 	"chancery/hsmstore/record"
 )
@@ -26,7 +27,7 @@ var (
 // NeedsPerson reports whether an HSM error persists until someone acts, so that a supervisor must not start the server again:
 // each start would try a wrong PIN once more, and tokens lock after a few. Anything else may be transient.
 func NeedsPerson(err error) bool {
-	for _, lasting := range []error{ErrPIN, ErrForeign, ErrModule, protocol.ErrRetired} {
+	for _, lasting := range []error{ErrPIN, ErrForeign, ErrModule, protocol.ErrRetired, journal.ErrDamaged} {
 		if errors.Is(err, lasting) {
 			return true
 		}

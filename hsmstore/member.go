@@ -16,6 +16,7 @@ import (
 	"chancery/hsmstore/device"
 	"chancery/hsmstore/internal/process"
 	"chancery/hsmstore/internal/stats"
+	"chancery/hsmstore/journal"
 	"chancery/hsmstore/protocol"
 )
 
@@ -230,6 +231,10 @@ func (m *member) start(ctx context.Context) (*process.Link, error) {
 	m.starts++
 	serial := m.serial
 	m.mu.Unlock()
+	if n := journal.Unwritten(m.cfg.JournalPath); n > 0 {
+		m.cluster.log.Warn("the end of a worker journal was never written, as after a power cut, and is dropped",
+			"member", m.cfg.Name, "bytes", n)
+	}
 	p, err := process.Start(protocol.WorkerCommand, m.cfg, secrets...)
 	if err != nil {
 		return nil, err

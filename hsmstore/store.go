@@ -98,7 +98,8 @@ func Open(ctx context.Context, cfg Config) (*Store, error) {
 	for _, r := range cfg.Keys {
 		k, err := newKey(s.door, r)
 		if err != nil {
-			return nil, fmt.Errorf("key %q of the database: %w", r.Name, err)
+			s.coordinator.log.Error("ALARM: a key of the database cannot be loaded and signs nothing", "key", r.Name, "err", err)
+			continue
 		}
 		s.keys.put(k)
 	}
@@ -210,6 +211,14 @@ func (s *Store) Key(name string) (*Key, error) {
 		return nil, fmt.Errorf("%w: key %q is %s", ErrNoKey, name, k.State())
 	}
 	return k, nil
+}
+
+// KeyInAnyState is [Store.Key], also for a key that is disabled or otherwise refuses to sign.
+func (s *Store) KeyInAnyState(name string) (*Key, error) {
+	if k := s.keys.lookup(name); k != nil {
+		return k, nil
+	}
+	return nil, fmt.Errorf("%w: %q", ErrNoKey, name)
 }
 
 // Keys lists all keys by name, including those that are not usable yet.

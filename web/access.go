@@ -50,6 +50,7 @@ func (s *Server) authorized(needs admin.Permission, next Handler) Handler {
 		if err != nil {
 			return err
 		}
+		p = p.Following(s.cfg.Lineage)
 		c.Set(keyPrincipal, p)
 		if needs != Authenticated && !p.MaySome(needs) {
 			return Forbidden(p, needs)

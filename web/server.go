@@ -15,6 +15,7 @@ import (
 
 	"github.com/labstack/echo/v4"
 
+	"chancery/admin"
 	"chancery/audit"
 	"chancery/internal/api"
 )
@@ -22,6 +23,7 @@ import (
 // Config is what the edge itself needs, mostly to find out who is asking. Every field without a remark must be set.
 type Config struct {
 	Registry  Registry
+	Lineage   admin.Lineage // nil: no issuer has a successor
 	Inventory Inventory
 	Board     Board
 	Machines  Machines
@@ -78,7 +80,7 @@ func New(cfg Config, faces ...Face) (*Server, error) {
 	if s.site.HTTPBase, err = baseURL(cfg.PublicHTTPURL, "http"); err != nil {
 		return nil, fmt.Errorf("web: PublicHTTPURL: %w", err)
 	}
-	if err := checkWired(cfg, "Findings", "Log", "GetCertificate"); err != nil {
+	if err := checkWired(cfg, "Lineage", "Findings", "Log", "GetCertificate"); err != nil {
 		return nil, err
 	}
 	for _, f := range faces {

@@ -6,6 +6,8 @@ import (
 	"crypto/sha256"
 	"crypto/x509"
 	"crypto/x509/pkix"
+	"encoding/asn1"
+	"encoding/hex"
 	"errors"
 	"slices"
 	"strings"
@@ -185,5 +187,36 @@ func TestAdoptAndRenew(t *testing.T) {
 		if !slices.ContainsFunc(h.Authority.Registry.Roots(), func(der []byte) bool { return bytes.Equal(der, root.Cert.Raw) }) {
 			t.Errorf("renews %v: its root is not published", renews)
 		}
+	}
+}
+
+// 0.2.0 recorded an issuer with name constraints that it could not apply, and then did not start.
+func TestConstraintsThatCannotBeApplied(t *testing.T) {
+	h := catest.Shared(t)
+	r := must(x509.ParseCertificateRequest(must(h.Authority.CreateCSR(t.Context(), "spare", nil, "test"))))
+	root := csrtest.NewExternalCA(h.Now())
+	// permittedSubtrees with the directoryName O=C (RFC 5280 §4.2.1.10)
+	directory := pkix.Extension{Id: asn1.ObjectIdentifier{2, 5, 29, 30}, Critical: true,
+		Value: must(hex.DecodeString("3014a0123010a40e300c310a3008060355040a0c0143"))}
+	bound := root.Sign(r, func(c *x509.Certificate) { c.ExtraExtensions = []pkix.Extension{directory} })
+	in := adopt.Issuer{Name: "outer", KeyName: "spare", DER: bound, Above: [][]byte{root.Cert.Raw}}
+	if _, err := h.Adoptions.Adoptable(t.Context(), in); err == nil || !strings.Contains(err.Error(), "name constraints") {
+		t.Errorf("before the vote: %v", err)
+	}
+
+	rec := ca.IssuerRecord{
+		SPKI: sha256.Sum256(r.RawSubjectPublicKeyInfo), Name: "outer", KeyName: "spare", Parent: "outer", DER: bound,
+		Adoption: &ca.Adoption{Above: in.Above},
+	}
+	a, adoptions := node(t, h, "issuing", adopted{h.DB.CA(), rec})
+	h.Issue(t, a, csrtest.Good())
+	h.Refuses(t, "a certificate under constraints that are not applied", func() error {
+		_, err := a.Prepare(t.Context(), ca.Request{Profile: "tls-server", Issuer: "outer", CSR: csrtest.Good()})
+		return err
+	}, refusal.IssuerUnavailable)
+	in.DER = root.Sign(r, func(*x509.Certificate) {})
+	in.Renews = true
+	if _, err := adoptions.Adoptable(t.Context(), in); err != nil {
+		t.Errorf("the way out, another certificate: %v", err)
 	}
 }

@@ -167,7 +167,10 @@ func (s *Service) checkAdopted(in Issuer) (*x509.Certificate, error) {
 			return nil, err
 		}
 	}
-	return cert, checkAbove(cert, in.Above, now)
+	if err := checkAbove(cert, in.Above, now); err != nil {
+		return nil, err
+	}
+	return cert, ca.CheckLoadable(in.DER, &ca.Adoption{Above: in.Above})
 }
 
 func plainURL(s string) bool {

@@ -138,8 +138,10 @@ func (c *Constraints) Constrain(t *x509.Certificate) {
 	none(&t.PermittedEmailAddresses)
 	none(&t.PermittedURIDomains)
 	for _, size := range []int{net.IPv4len, net.IPv6len} {
-		if !slices.ContainsFunc(t.PermittedIPRanges, func(n *net.IPNet) bool { return len(n.IP) == size }) {
-			t.ExcludedIPRanges = append(t.ExcludedIPRanges, &net.IPNet{IP: make(net.IP, size), Mask: make(net.IPMask, size)})
+		all := &net.IPNet{IP: make(net.IP, size), Mask: make(net.IPMask, size)}
+		excluded := slices.ContainsFunc(t.ExcludedIPRanges, func(n *net.IPNet) bool { return n.String() == all.String() })
+		if !excluded && !slices.ContainsFunc(t.PermittedIPRanges, func(n *net.IPNet) bool { return len(n.IP) == size }) {
+			t.ExcludedIPRanges = append(t.ExcludedIPRanges, all)
 		}
 	}
 }

@@ -12,6 +12,7 @@ import (
 
 	"chancery/hsmstore/hsmconfig"
 	"chancery/hsmstore/internal/process"
+	"chancery/hsmstore/journal"
 	"chancery/hsmstore/protocol"
 	"chancery/hsmstore/record"
 )
@@ -65,6 +66,11 @@ const (
 // Problems are reported in the result, never as an error.
 func Diagnose(ctx context.Context, m hsmconfig.Member, o Options) Diagnosis {
 	d, _ := examine(ctx, m, o, false)
+	if err := journal.Check(m.JournalPath); errors.Is(err, journal.ErrDamaged) {
+		d.OK = false
+		d.Steps = append(d.Steps, protocol.Step{Name: "worker journal", Code: "DAMAGED", Detail: err.Error(),
+			Cause: "the disk lost or changed a part of the file, or someone edited it", Next: journal.Cure})
+	}
 	return d
 }
 

@@ -4,10 +4,12 @@
 package journal
 
 import (
+	"bytes"
 	"crypto/sha256"
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"strings"
 )
@@ -88,14 +90,71 @@ func Head(serial string) (r Record) {
 	return Decode(b[:])
 }
 
-// Read reads a whole journal and verifies its chain from the head on. A truncated last record is left out. Errors wrap
-// [ErrDamaged] or are those of the file.
+// Written returns how many records of a journal of that size were written completely. A process that is killed leaves a part of
+// a record. After a power cut, some file systems leave the new length with zeros in place of the last writes.
+func Written(f io.ReaderAt, size int64) (int64, error) {
+	var pair [2 * RecordSize]byte // a record, after the one before it
+	before, last := pair[:RecordSize], pair[RecordSize:]
+	n := size / RecordSize
+	for ; n > 0; n-- {
+		if _, err := f.ReadAt(last, (n-1)*RecordSize); err != nil {
+			return 0, fmt.Errorf("reading worker journal: %w", err)
+		}
+		if len(bytes.TrimRight(last, "\x00")) > 0 {
+			break
+		}
+	}
+	if n == 0 || last[RecordSize-1] != 0 {
+		return n, nil
+	}
+	if n > 1 {
+		if _, err := f.ReadAt(before, (n-2)*RecordSize); err != nil {
+			return 0, fmt.Errorf("reading worker journal: %w", err)
+		}
+	}
+	if Decode(last).Chain != chainHash(Decode(before).Chain, last[:88]) { // the zeros begin within it
+		n--
+	}
+	return n, nil
+}
+
+// Unwritten returns how many bytes at the end of a journal the next worker drops; 0 also if the file cannot be read.
+func Unwritten(path string) int64 {
+	f, err := os.Open(path)
+	if err != nil {
+		return 0
+	}
+	defer f.Close()
+	size, err := f.Seek(0, io.SeekEnd)
+	if err != nil {
+		return 0
+	}
+	n, err := Written(f, size)
+	if err != nil {
+		return 0
+	}
+	return size - n*RecordSize
+}
+
+// Cure says what to do about a damaged journal.
+const Cure = "stop the server, move the file away and keep it as evidence, but leave the .mandates file beside it; " +
+	"the next start begins a new journal"
+
+// Check verifies the chain of a whole journal. A missing one is empty. Errors wrap [ErrDamaged] or are those of the file.
+func Check(path string) error { return NewUses(path).Read(nil) }
+
+// Read reads a whole journal and verifies its chain from the head on, as far as it was [Written]. Errors wrap [ErrDamaged] or are
+// those of the file.
 func Read(path string) ([]Record, error) {
 	b, err := os.ReadFile(path)
 	if err != nil {
 		return nil, fmt.Errorf("reading worker journal: %w", err)
 	}
-	n := len(b) / RecordSize
+	written, err := Written(bytes.NewReader(b), int64(len(b)))
+	if err != nil {
+		return nil, err
+	}
+	n := int(written)
 	if n == 0 || !strings.HasPrefix(string(b[16:48]), magic) {
 		return nil, fmt.Errorf("%w: %s has no header", ErrDamaged, path)
 	}

@@ -42,7 +42,11 @@ func (u *Uses) Read(lost map[uint64]bool) error {
 	if err != nil {
 		return err
 	}
-	size := st.Size() / RecordSize * RecordSize // a last record may be half written
+	written, err := Written(f, st.Size())
+	if err != nil {
+		return err
+	}
+	size := written * RecordSize
 	if size < int64(u.next)*RecordSize {
 		return fmt.Errorf("%w: %s was truncated to %d records, there were %d", ErrDamaged, u.path, size/RecordSize, u.next)
 	}

@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"chancery/admin"
+	"chancery/hsmstore/journal"
 )
 
 // Names of the processes that this binary can be executed as.
@@ -34,6 +35,7 @@ const (
 	ExitDevice   = 76 // the HSM or its module failed
 	ExitRandom   = 77 // ErrRandom
 	ExitGrant    = 78 // admin.ErrNotGranted
+	ExitDamaged  = 79 // journal.ErrDamaged
 )
 
 // ExitError gives the sentinel of an exit code.
@@ -49,6 +51,8 @@ func ExitError(code int) error {
 		return ErrPIN
 	case ExitRandom:
 		return ErrRandom
+	case ExitDamaged:
+		return journal.ErrDamaged
 	case ExitGrant:
 		return admin.ErrNotGranted
 	}

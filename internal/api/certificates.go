@@ -14,6 +14,7 @@ type CertificateDetail struct {
 	Certificate string           `json:"certificate,omitempty"` // PEM
 	Chain       string           `json:"chain"`                 // PEM, nearest first, without the root
 	Receipt     *signapi.Receipt `json:"receipt,omitempty"`
+	Warnings    []string         `json:"warnings,omitempty"`
 }
 
 // Summary is a certificate in a list.

@@ -20,6 +20,10 @@ type Issuer struct {
 	Halted      bool               `json:"halted"`             // signs nothing until its CRL is correct again
 	Closed      bool               `json:"closed,omitempty"`   // issues no more certificates
 	LastEnds    time.Time          `json:"last_ends,omitzero"` // if closed: when its last certificate expires
+	Profile     string             `json:"profile,omitempty"`  // of its certificate
+	Successor   string             `json:"successor,omitempty"`
+	Last        bool               `json:"last,omitempty"`     // it is meant to end
+	Unusable    string             `json:"unusable,omitempty"` // why it signs only CRLs
 	OCSPKey     string             `json:"ocsp_key,omitempty"` // answers OCSP requests
 	Certificate string             `json:"certificate"`        // PEM
 	Cross       []CrossCertificate `json:"cross_certificates"`

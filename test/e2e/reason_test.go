@@ -71,6 +71,10 @@ func TestEveryRequestTakesAReason(whole *testing.T) {
 		decide(2, "ca", "rotate", "issuing", "--to", "next")
 		decide(2, "ca", "revoke", "next", "--cause", "superseded")
 	})
+	t.Step("machines", func() {
+		s.Command(0, "machine", "new-token", "shop", "--role", "signer")
+		decide(2, "machine", "renew", "shop")
+	})
 	t.Step("officers", func() {
 		public := must1(x509.MarshalPKIXPublicKey(newECDSA(t).Public()))
 		write(t, dir, "dan.pub", pem.EncodeToMemory(&pem.Block{Type: "PUBLIC KEY", Bytes: public}))

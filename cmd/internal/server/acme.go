@@ -59,7 +59,7 @@ func (s *server) newACME(ctx context.Context, l listeners) (*acme.Server, error)
 // clients retry (RFC 8555 §6.5).
 func (s *server) nonceKey(ctx context.Context) ([]byte, error) {
 	if name := s.cfg.ACME.NonceSecret; name != "" {
-		k, err := s.hsm.Key(name)
+		k, err := s.hsm.KeyInAnyState(name) // a disabled key must not keep the server down
 		if err != nil {
 			return nil, exit.Errorf(exit.Config,
 				"acme.nonce_secret: %w; ask for it: chancery key generate %s --purpose secret --algorithm AES-256", err, name)

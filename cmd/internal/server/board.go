@@ -22,17 +22,21 @@ func (s *server) newBoard(ctx context.Context) (*admin.Board, error) {
 	if err := s.announceRosters(ctx, rosters); err != nil {
 		return nil, err
 	}
+	issuers := acts.Issuers{HSM: s.hsm, Authority: s.authority, Adoptions: s.adoptions, Log: s.log}
+	var board *admin.Board
 	actions := acts.Table(
 		acts.Keys{HSM: s.hsm, Authority: s.authority, InUse: s.keyInUse, OlderNodes: s.db.OlderNodes},
 		acts.Members{HSM: s.hsm, Tokens: s.tokens(), Rosters: s.db.Admin().Rosters, DeviceSO: s.cfg.DeviceSO, Log: s.log},
 		acts.Backups{HSM: s.hsm, Tokens: s.tokens(), Ledger: s.ledger, Checkpoints: s.checkpoint},
-		acts.Issuers{HSM: s.hsm, Authority: s.authority, Adoptions: s.adoptions, Log: s.log},
+		issuers,
+		acts.Rotations{Issuers: issuers, Policies: policyActs(s), OlderNodes: s.db.OlderNodes, HandOver: s.planner.HandOver},
+		acts.Machines{Service: func() *admin.Machines { return s.machines(board) }},
 		acts.Certificates{Authority: s.authority, PublicURL: s.cfg.PublicURL},
 		policyActs(s),
 		acts.Signatures{Signer: s.files},
 	)
 
-	return admin.NewBoard(admin.Config{
+	board, err = admin.NewBoard(admin.Config{
 		Ledger:        s.ledger,
 		Storage:       s.db.Admin(),
 		Rosters:       rosters,
@@ -41,6 +45,7 @@ func (s *server) newBoard(ctx context.Context) (*admin.Board, error) {
 		Log:           s.log,
 		Actions:       actions,
 	})
+	return board, err
 }
 
 func policyActs(s *server) acts.Policies {
@@ -83,7 +88,9 @@ func (s *server) enrolments(board *admin.Board) *admin.Enrolments {
 
 // machines is where programs get access.
 func (s *server) machines(board *admin.Board) *admin.Machines {
-	return &admin.Machines{Ledger: s.ledger, Storage: s.db.Admin(), Board: board, TokenOver: s.adminTokenRefused(board)}
+	return &admin.Machines{
+		Ledger: s.ledger, Storage: s.db.Admin(), Board: board, TokenOver: s.adminTokenRefused(board), Lineage: s.authority.Registry,
+	}
 }
 
 // adminTokenRefused reports whether the admin token is refused: in production, once an administrator has a passkey. Before that
@@ -123,9 +130,12 @@ func (s *server) invite(ctx context.Context, name string, roles []admin.Assignme
 	return base + "/console/enrol#" + secret, nil
 }
 
-// proposalEnded tells anyone waiting for a signature that the officers have decided.
+// proposalEnded tells anyone waiting, as for a signature, that the officers have decided.
 func (s *server) proposalEnded(rec admin.Record, to admin.State, reason string) []audit.Projection {
 	p, err := admin.DecodeProposal(rec.Proposal)
+	if to == admin.Done && s.successors != nil { // one decision may make the next request possible
+		s.successors.Wake()
+	}
 	if err != nil || p.Action != admin.SignFile {
 		return nil
 	}

@@ -46,7 +46,7 @@ func (s *server) newConsole(ctx context.Context, f *services) (*console.Console,
 		return nil, exit.Errorf(exit.Config, "config: %w", err)
 	}
 	store := dbstore.Sessions{Store: s.db, Ledger: s.ledger}
-	sessions := &kit.Sessions{Store: store, Rosters: f.board.Rosters}
+	sessions := &kit.Sessions{Store: store, Rosters: f.board.Rosters, Lineage: s.authority.Registry}
 	entrance := &signin.Pages{
 		Sessions: sessions, Board: f.board, Enrolments: f.enrolments, Secret: consoleSecret,
 		Record: s.ledger.Session, Refused: s.ledger.Refused, Now: time.Now,

@@ -23,7 +23,6 @@ import (
 	"chancery/audit"
 	"chancery/cmd/internal/config"
 	"chancery/hsmstore/softhsm"
-	"chancery/internal/certfile"
 	"chancery/internal/exit"
 	"chancery/internal/plaintext"
 	"chancery/internal/safefile"
@@ -92,11 +91,7 @@ func (d *DevCA) Run(ctx context.Context, o Options) error {
 	if err := s.startWithRetry(ctx, func(ctx context.Context) error { return d.start(ctx, s) }); err != nil {
 		return errors.Join(err, s.close())
 	}
-	page := landing.Page{
-		RootFingerprint: Fingerprint(s.authority.Registry.Roots()[0]),
-		CertbotLine:     d.certbot(cfg),
-		Issuers:         []string{config.RootName, config.IssuingName},
-	}
+	page := landingPage(s.authority.Registry, d.certbot(cfg))
 	if d.CPUProfile != "" {
 		f, err := os.Create(d.CPUProfile)
 		if err != nil {
@@ -255,7 +250,8 @@ func (d *DevCA) start(ctx context.Context, s *server) error {
 	if err := s.authority.Publisher.FreshCRLs(ctx); err != nil {
 		s.log.Warn("CRL not renewed at start", "err", err)
 	}
-	return safefile.Write(d.path("root.pem"), certfile.PEM(s.authority.Registry.Roots()...), 0o644)
+	s.rootsFile = d.path("root.pem")
+	return nil
 }
 
 // genesis generates the officers' keys and then creates the CA. Later starts do not need the keys: officers may take them

@@ -48,6 +48,7 @@ func (s *server) newEdge(ctx context.Context, f *services, pages http.Handler) (
 	}
 	cfg := web.Config{
 		Registry: s.authority.Registry, Inventory: s.authority.Inventory, Board: f.board, Machines: f.machines, Workloads: workloads,
+		Lineage:    s.authority.Registry,
 		AdminToken: tokenOK, TokenOver: s.adminTokenRefused(f.board), Ready: s.health.ready, Findings: s.health.public,
 		Refused:   s.ledger.Refused,
 		PublicURL: s.cfg.PublicURL, PublicHTTPURL: s.cfg.PublicHTTPURL, Dev: s.dev, Log: s.log, GetCertificate: f.own.get,

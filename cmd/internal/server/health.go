@@ -2,7 +2,6 @@ package server
 
 import (
 	"context"
-	"crypto/x509"
 	"path/filepath"
 	"strings"
 
@@ -19,7 +18,7 @@ func newHealth(s *server, own *ownCert) healthViews {
 		Policies: s.policies, Sealer: s.sealer, Jobs: s.outbound.jobs, Copies: s.outbound.copies,
 		Rows: s.db.CA(), Entries: s.db, Machines: s.db.Admin().LiveMachines,
 		Disks: disksOf(s.cfg), BackupDir: s.cfg.HSM.BackupDir,
-		HTTPS: func() *x509.Certificate { return own.cur.Load().Leaf },
+		HTTPS: own.state, Needs: s.successors.Needs, Clock: s.clock.doubts,
 	}
 	if !s.dev { // whose machine often has no time service
 		parts.Synchronized = synchronized

@@ -23,7 +23,8 @@ func Restore(
 	s.dev = m.Dev()
 	switch err = s.restore(ctx, m, w, tokenHash); {
 	case err == nil:
-		made = Created{Origin: s.ledger.Origin(), Root: s.authority.Registry.Roots()[0]}
+		made.Origin = s.ledger.Origin()
+		_, made.Root = s.authority.Registry.MainChain()
 	case errors.Is(err, admin.ErrNotGranted):
 		err = exit.With(exit.Auth, err)
 	}

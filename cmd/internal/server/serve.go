@@ -12,11 +12,13 @@ import (
 	"chancery/acme"
 	"chancery/admin"
 	"chancery/audit"
+	"chancery/ca"
 	"chancery/ca/responder"
 	"chancery/cmd/internal/config"
 	"chancery/internal/exit"
 	"chancery/internal/ops/backup"
 	"chancery/internal/ops/hierarchy"
+	"chancery/internal/ops/successors"
 	"chancery/signing"
 	"chancery/web"
 	"chancery/web/console/kit"
@@ -42,17 +44,24 @@ func Serve(ctx context.Context, file string, o Options) error {
 	if err := s.startWithRetry(ctx, s.startServing); err != nil {
 		return errors.Join(err, s.close())
 	}
-	page := landing.Page{
-		RootFingerprint: Fingerprint(s.authority.Registry.Roots()[0]),
-		CertbotLine: "REQUESTS_CA_BUNDLE=" + kit.Shell{}.ClientRoot() + " certbot certonly --standalone --server " + cfg.PublicURL +
-			`/acme/directory -d "$(hostname -f)"`,
-		Issuers: []string{config.RootName, config.IssuingName},
-	}
+	page := landingPage(s.authority.Registry,
+		"REQUESTS_CA_BUNDLE="+kit.Shell{}.ClientRoot()+" certbot certonly --standalone --server "+cfg.PublicURL+
+			`/acme/directory -d "$(hostname -f)"`)
 	err = s.serve(ctx, l, page, func() {
 		s.log.Info("serving", "version", s.build, "acme", cfg.PublicURL+"/acme/directory", "root_sha256", page.RootFingerprint)
 		notifyReady()
 	})
 	return errors.Join(err, s.close())
+}
+
+// landingPage describes the default issuer and its root.
+func landingPage(registry *ca.Registry, certbot string) landing.Page {
+	issuers, root := registry.MainChain()
+	page := landing.Page{CertbotLine: certbot, Issuers: issuers}
+	if root != nil {
+		page.RootFingerprint = Fingerprint(root)
+	}
+	return page
 }
 
 // startServing brings everything up to the point where the listeners may answer.
@@ -128,6 +137,8 @@ func (s *server) serve(ctx context.Context, l listeners, page landing.Page, read
 		s.outbound.jobs.Run,
 		s.outbound.notices.Run,
 		f.own.run,
+		s.successors.Run,
+		s.clock.run,
 		s.runBackups,
 	} {
 		g.Go(func() error { return loop(back) })
@@ -189,7 +200,6 @@ func (s *server) newServices(ctx context.Context, l listeners, page landing.Page
 	if err != nil {
 		return nil, err
 	}
-	s.health = newHealth(s, own)
 	tsa, stamps, err := s.stamping()
 	if err != nil {
 		return nil, err
@@ -201,7 +211,12 @@ func (s *server) newServices(ctx context.Context, l listeners, page landing.Page
 	if err != nil {
 		return nil, err
 	}
-	planner := hierarchy.Planner{Authority: s.authority, HSM: s.hsm, Policies: s.policies}
+	planner := s.planner
+	s.successors = successors.New(planner, board, s.machines(board), s.log)
+	if err := s.successors.Check(ctx); err != nil { // before the first client asks how things stand
+		s.log.Warn("requests for successors are not prepared yet", "err", err)
+	}
+	s.health = newHealth(s, own)
 	records := hierarchy.Records{Head: s.ledger.Head, Search: s.db.Searched(), Leaves: s.db.Leaves, Window: s.db.ACME().ACMEWindow}
 	return &services{
 		ocsp:    responder.New(responder.Config{CA: s.authority, Keys: s.hsm, Ledger: s.ledger, Storage: s.db.CA(), Log: s.log}),

@@ -10,6 +10,7 @@ import (
 	"maps"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"time"
 
@@ -24,7 +25,9 @@ import (
 	"chancery/dbstore"
 	"chancery/hsmstore"
 	"chancery/internal/ops/acts"
+	"chancery/internal/ops/hierarchy"
 	"chancery/internal/ops/recovery"
+	"chancery/internal/ops/successors"
 	"chancery/kms"
 	"chancery/signing"
 )
@@ -59,6 +62,7 @@ type server struct {
 	started    time.Time
 	clockRight bool // as asserted by the operator
 	dev        bool
+	rootsFile  string // is kept up to date with what clients of dev must trust; "": none
 	algorithms Algorithms
 	log        *slog.Logger
 
@@ -75,6 +79,9 @@ type server struct {
 	checkpoint *audit.Checkpointer
 	sweeper    *verify.Sweeper
 	outbound   *outbound
+	successors *successors.Service
+	clock      *clockWatch
+	planner    hierarchy.Planner
 	health     healthViews // of a serving CA
 
 	stopHSM, stopLedger context.CancelFunc
@@ -218,7 +225,10 @@ func (s *server) keyInUse(name string) string {
 }
 
 // ceremonyKey reports whether a key signs only in ceremonies, and so makes no hourly proof.
-func (s *server) ceremonyKey(name string) bool { return name == config.RootName }
+func (s *server) ceremonyKey(name string) bool { return rootKey.MatchString(name) }
+
+// rootKey matches the names of the first root's key and of its successors'.
+var rootKey = regexp.MustCompile(`^` + config.RootName + `(-[0-9]+)?$`)
 
 // membersMissing reports whether genesis was interrupted before all its members had joined.
 func (s *server) membersMissing(ctx context.Context, enrolled []hsmstore.MemberRecord) (bool, error) {
@@ -373,6 +383,11 @@ func (s *server) buildCA(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	if _, err := s.authority.Registry.Refresh(ctx); err != nil {
+		return err
+	}
+	s.clock = newClockWatch(s.db, s.log)
+	s.planner = hierarchy.Planner{Authority: s.authority, HSM: s.hsm, Policies: s.policies}
 	s.adoptions = adopt.New(s.authority.Registry, caConfig)
 	pending, err := s.db.CA().PendingIssuers(ctx)
 	if err != nil {

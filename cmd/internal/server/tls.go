@@ -37,29 +37,71 @@ type ownCert struct {
 	node      string
 	log       *slog.Logger
 
-	key  *ecdsa.PrivateKey
-	path string // of the chain, PEM
-	cur  atomic.Pointer[tls.Certificate]
+	rootsFile string
+
+	key     *ecdsa.PrivateKey
+	path    string // of the chain, PEM
+	cur     atomic.Pointer[tls.Certificate]
+	stopgap atomic.Pointer[tls.Certificate] // nil: none was needed
+	failure atomic.Pointer[string]          // why the last renewal failed; nil: it did not
 }
 
 func (o *ownCert) get(*tls.ClientHelloInfo) (*tls.Certificate, error) { return o.cur.Load(), nil }
 
 // ownCertificate loads the certificate stored beside the intent journal, which is this node's own like the key, or has one
-// issued.
+// issued. The server starts even if none can be: it is where officers cure that.
 func (s *server) ownCertificate(ctx context.Context) (*ownCert, error) {
 	dir := filepath.Join(filepath.Dir(s.cfg.Ledger.Journal), "tls")
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return nil, fmt.Errorf("HTTPS key: %w", err)
 	}
 	o := &ownCert{authority: s.authority, names: s.ownNames(), node: s.cfg.NodeID, log: s.log, path: filepath.Join(dir, "cert.pem")}
+	o.rootsFile = s.rootsFile
 	var err error
 	if o.key, err = softwareKey(filepath.Join(dir, "key.pem")); err != nil {
 		return nil, fmt.Errorf("HTTPS key: %w", err)
 	}
-	if err := o.load(ctx); err == nil {
-		return o, nil
+	if c, err := o.read(o.path); err == nil {
+		if err := o.use(c); err != nil {
+			return nil, err
+		}
+		if !o.due(ctx, c.Leaf) {
+			return o, nil
+		}
 	}
-	return o, o.renew(ctx)
+	return o, o.replace(ctx)
+}
+
+// use serves a certificate from now on.
+func (o *ownCert) use(c *tls.Certificate) error {
+	if o.rootsFile != "" {
+		roots := o.authority.Registry.Roots()
+		if stopgap := o.stopgap.Load(); stopgap != nil {
+			roots = append(roots, stopgap.Leaf.Raw)
+		}
+		if err := safefile.Write(o.rootsFile, certfile.PEM(roots...), 0o644); err != nil {
+			return err
+		}
+	}
+	o.cur.Store(c)
+	return nil
+}
+
+// replace renews the certificate. If that fails, the present one stays until it expires, and then a stopgap follows.
+func (o *ownCert) replace(ctx context.Context) error {
+	err := o.renew(ctx)
+	if err == nil {
+		o.failure.Store(nil)
+		return nil
+	}
+	text := err.Error()
+	if was := o.failure.Swap(&text); was == nil || *was != text {
+		o.log.Error("HTTPS certificate not renewed", "err", err)
+	}
+	if c := o.cur.Load(); c != nil && time.Now().Before(c.Leaf.NotAfter) {
+		return nil
+	}
+	return o.useStopgap()
 }
 
 func softwareKey(path string) (*ecdsa.PrivateKey, error) {
@@ -93,33 +135,31 @@ func softwareKey(path string) (*ecdsa.PrivateKey, error) {
 	return ec, nil
 }
 
-// load uses the stored chain if it is for our key, our names and our issuer, and not due for renewal.
-func (o *ownCert) load(ctx context.Context) error {
-	b, err := os.ReadFile(o.path)
+// read returns a stored chain if it is for our key and our names.
+func (o *ownCert) read(path string) (*tls.Certificate, error) {
+	b, err := os.ReadFile(path)
 	if err != nil {
-		return err
+		return nil, err
 	}
-	var c tls.Certificate
+	c := &tls.Certificate{PrivateKey: o.key}
 	for block, rest := pem.Decode(b); block != nil; block, rest = pem.Decode(rest) {
 		c.Certificate = append(c.Certificate, block.Bytes)
 	}
 	if len(c.Certificate) == 0 {
-		return errors.New("no certificate")
+		return nil, errors.New("no certificate")
 	}
 	if c.Leaf, err = x509.ParseCertificate(c.Certificate[0]); err != nil {
-		return err
+		return nil, err
 	}
 	for _, n := range o.names {
 		if err := c.Leaf.VerifyHostname(n.Value); err != nil {
-			return err
+			return nil, err
 		}
 	}
-	if !o.key.PublicKey.Equal(c.Leaf.PublicKey) || o.due(ctx, c.Leaf) {
-		return errors.New("another key, or due for renewal")
+	if !o.key.PublicKey.Equal(c.Leaf.PublicKey) {
+		return nil, errors.New("it is for another key")
 	}
-	c.PrivateKey = o.key
-	o.cur.Store(&c)
-	return nil
+	return c, nil
 }
 
 const ownProfile = "tls-server"
@@ -128,7 +168,8 @@ const ownProfile = "tls-server"
 // issuer. It switches immediately to a successor of the current issuer, which may be about to be revoked. It switches to an
 // issuer under another root only on schedule, so that clients have time to trust that root.
 func (o *ownCert) due(ctx context.Context, leaf *x509.Certificate) bool {
-	if now := time.Now(); !now.Before(renewAt(leaf)) || now.Before(leaf.NotBefore) { // the latter by a clock that had run ahead
+	now := time.Now()
+	if now.After(leaf.NotAfter) || now.Before(leaf.NotBefore) { // the latter by a clock that had run ahead
 		return true
 	}
 	present, err := o.authority.Inventory.CertificateByDER(ctx, leaf.Raw)
@@ -139,6 +180,10 @@ func (o *ownCert) due(ctx context.Context, leaf *x509.Certificate) bool {
 	next := o.authority.Registry.IssuerFor(ctx, ownProfile, "")
 	switch {
 	case present.Revoked != nil || present.Predecessor: // it should be recorded in this ledger
+		return true
+	case present.EndsWithIssuer: // another one from the same issuer would end no later
+		return next != present.Issuer
+	case !now.Before(renewAt(leaf)):
 		return true
 	case next == present.Issuer:
 		return false
@@ -209,22 +254,27 @@ func (o *ownCert) renew(ctx context.Context) error {
 	return o.request(ctx)
 }
 
-// request has a certificate issued for the current key.
-func (o *ownCert) request(ctx context.Context) error {
-	names := o.names
-	var tmpl x509.CertificateRequest
-	for _, n := range names {
+// hosts returns the server's names as a certificate has them.
+func (o *ownCert) hosts() (dns []string, addresses []net.IP) {
+	for _, n := range o.names {
 		if n.Kind == san.IP {
-			tmpl.IPAddresses = append(tmpl.IPAddresses, n.Addr().AsSlice())
+			addresses = append(addresses, n.Addr().AsSlice())
 		} else {
-			tmpl.DNSNames = append(tmpl.DNSNames, n.Value)
+			dns = append(dns, n.Value)
 		}
 	}
+	return dns, addresses
+}
+
+// request has a certificate issued for the current key.
+func (o *ownCert) request(ctx context.Context) error {
+	var tmpl x509.CertificateRequest
+	tmpl.DNSNames, tmpl.IPAddresses = o.hosts()
 	csr, err := x509.CreateCertificateRequest(rand.Reader, &tmpl, o.key)
 	if err != nil {
 		return fmt.Errorf("HTTPS certificate: %w", err)
 	}
-	p, err := o.authority.Prepare(ctx, ca.Request{Profile: ownProfile, CSR: csr, Names: names, Requester: "server:" + o.node,
+	p, err := o.authority.Prepare(ctx, ca.Request{Profile: ownProfile, CSR: csr, Names: o.names, Requester: "server:" + o.node,
 		Evidence: audit.Evidence{{Name: "request", Value: "the server's own TLS certificate"}}})
 	if err != nil {
 		return fmt.Errorf("HTTPS certificate: %w", err)
@@ -241,41 +291,37 @@ func (o *ownCert) request(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	o.cur.Store(&tls.Certificate{Certificate: chain, PrivateKey: o.key, Leaf: leaf})
 	o.log.Info("HTTPS certificate issued", "serial", c.Serial, "until", c.NotAfter)
-	return nil
+	return o.use(&tls.Certificate{Certificate: chain, PrivateKey: o.key, Leaf: leaf})
 }
 
 // renewalCheckInterval is how often to check whether the certificate is due.
 const renewalCheckInterval = 10 * time.Minute
 
-// clockCheckInterval is how soon a certificate is replaced that is not valid yet, as the clock had run ahead.
-const clockCheckInterval = 5 * time.Second
+// clockCheckInterval is how soon a certificate is replaced that clients do not accept: a stopgap, or one that is not valid yet as
+// the clock had run ahead.
+const clockCheckInterval = 2 * time.Second
 
-// run renews the certificate in time. A failed renewal is retried each hour; a third of the validity is left for that.
+// run renews the certificate in time. A third of the validity is left for further attempts.
 func (o *ownCert) run(ctx context.Context) error {
 	for looked := time.Now(); ; {
-		leaf := o.cur.Load().Leaf
-		wait := min(max(time.Until(renewAt(leaf)), 0), renewalCheckInterval-time.Since(looked), clockCheckInterval)
 		select {
 		case <-ctx.Done():
 			return nil
-		case <-time.After(wait):
+		case <-time.After(clockCheckInterval):
 		}
-		if now := time.Now(); now.Sub(looked) < renewalCheckInterval && now.Before(renewAt(leaf)) && !now.Before(leaf.NotBefore) {
+		c, now := o.cur.Load(), time.Now()
+		useless := c == o.stopgap.Load() || now.Before(c.Leaf.NotBefore) || now.After(c.Leaf.NotAfter)
+		scheduled := !now.Before(renewAt(c.Leaf)) && o.failure.Load() == nil
+		if !useless && !scheduled && now.Sub(looked) < renewalCheckInterval {
 			continue
 		}
-		looked = time.Now()
-		if !o.due(ctx, leaf) {
+		looked = now
+		if !o.due(ctx, c.Leaf) {
 			continue
 		}
-		if err := o.renew(ctx); err != nil {
+		if err := o.replace(ctx); err != nil {
 			o.log.Error("HTTPS certificate not renewed", "err", err)
-			select {
-			case <-ctx.Done():
-				return nil
-			case <-time.After(time.Hour):
-			}
 		}
 	}
 }

@@ -57,6 +57,10 @@ func Derive(action string, parameters []byte) ([]string, error) {
 		return policy.Acts(parameters)
 	case admin.MakeIssuer:
 		return issuerActs(parameters)
+	case admin.RotateIssuer:
+		return rotationActs(parameters)
+	case admin.RenewMachines:
+		return machineActs(parameters)
 	case admin.CrossSign:
 		return crossActs(parameters)
 	case admin.RevokeIssuer:

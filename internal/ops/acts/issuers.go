@@ -36,7 +36,7 @@ func (a Issuers) Actions() map[string]admin.Action {
 
 // checkMakeIssuer refuses a request that is bound to fail, before any officer is asked.
 func (a Issuers) checkMakeIssuer(parameters []byte) ([]string, error) {
-	p, key, spec, err := issuerPlan(parameters)
+	p, _, _, err := issuerPlan(parameters)
 	if err != nil {
 		return nil, err
 	}
@@ -46,6 +46,15 @@ func (a Issuers) checkMakeIssuer(parameters []byte) ([]string, error) {
 		}
 	}
 	if err := a.requireActive(p.Parent); err != nil {
+		return nil, err
+	}
+	return a.mayMake(parameters)
+}
+
+// mayMake is checkMakeIssuer for a request that may wait for an offline parent.
+func (a Issuers) mayMake(parameters []byte) ([]string, error) {
+	p, key, spec, err := issuerPlan(parameters)
+	if err != nil {
 		return nil, err
 	}
 	ctx := context.Background()
@@ -194,5 +203,9 @@ func (a Issuers) issueCA(ctx context.Context, p *ca.Prepared) (any, error) {
 		a.Log.Warn("the first CRL of a new issuer is late", "err", err)
 	}
 	sum := sha256.Sum256(c.DER)
-	return map[string]any{"serial": c.Serial, "certificate_sha256": hex.EncodeToString(sum[:]), "entry": c.Done}, nil
+	result := map[string]any{"serial": c.Serial, "certificate_sha256": hex.EncodeToString(sum[:]), "entry": c.Done}
+	if warnings := c.Warnings(); warnings != nil {
+		result["warnings"] = warnings
+	}
+	return result, nil
 }

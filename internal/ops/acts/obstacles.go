@@ -34,7 +34,11 @@ func (a Keys) nodesUpgraded(ctx context.Context, parameters []byte) error {
 	if p.Purpose != audit.PurposeSealing.String() && p.Purpose != audit.PurposeDecrypt.String() {
 		return nil
 	}
-	older, err := a.OlderNodes(ctx)
+	return allUpgraded(ctx, a.OlderNodes)
+}
+
+func allUpgraded(ctx context.Context, olderNodes func(context.Context) (int, error)) error {
+	older, err := olderNodes(ctx)
 	if err != nil {
 		return err
 	}

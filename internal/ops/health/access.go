@@ -1,10 +1,13 @@
 package health
 
 import (
+	"cmp"
+	"slices"
 	"time"
 
 	"chancery/admin"
 	"chancery/internal/ops/notices"
+	"chancery/internal/ops/successors"
 )
 
 // What keeps programs out.
@@ -21,6 +24,13 @@ func (j *judge) https() {
 	}
 	late := j.within(c.NotAfter.Sub(c.NotBefore)/4, c.NotAfter)
 	renewal := j.routeObstacle("tls-server", "")
+	if at := slices.IndexFunc(j.Issuers, func(i Issuer) bool { return i.Default && i.NotAfter.Equal(c.NotAfter) }); at >= 0 {
+		renewal = cmp.Or(renewal, &obstacle{why: say("it ends with its issuer"), cure: j.successorCure(&j.Issuers[at])})
+	}
+	if j.Stopgap != "" {
+		renewal = cmp.Or(renewal, &obstacle{why: j.Stopgap, cure: say("Correct the policy: %s", "chancery apply -f DIR")})
+		late = true
+	}
 	j.addEnd(End{Kind: EndOfHTTPS, Name: j.Node, At: c.NotAfter, Renews: !late && renewal == nil})
 	if renewal == nil {
 		if !late && !j.Now.Before(c.NotBefore) {
@@ -31,8 +41,9 @@ func (j *judge) https() {
 	f := Finding{Kind: HTTPSEnds, Severity: Warning, Subject: j.Node, Ends: c.NotAfter, Cure: renewal.cure}
 	f.Public = "the certificate of this server is valid from " + date(c.NotBefore) + " to " + date(c.NotAfter)
 	switch {
-	case j.Now.After(c.NotAfter) || j.Now.Before(c.NotBefore):
+	case j.Stopgap != "" || j.Now.After(c.NotAfter) || j.Now.Before(c.NotBefore):
 		f.Severity = Broken
+		f.Public = "this server has no valid certificate"
 		f.Text = say("Clients cannot connect, because the server's own certificate is not valid now: %s", renewal.why)
 	case j.within(Horizon, c.NotAfter):
 		f.Text = say("Clients cannot connect from %s, when the server's own certificate ends: %s", date(c.NotAfter), renewal.why)
@@ -53,7 +64,7 @@ func (j *judge) credentials() {
 	}
 	valid := 0
 	for _, m := range j.Machines {
-		f := Finding{Kind: CredentialEnds, Severity: Warning, Subject: m.Name, Ends: m.Expires, Cure: credentialCure(m)}
+		f := Finding{Kind: CredentialEnds, Severity: Warning, Subject: m.Name, Ends: m.Expires, Cure: j.credentialCure(m)}
 		life := m.Expires.Sub(m.Created)
 		if j.Now.Before(m.Expires) {
 			valid++
@@ -77,13 +88,7 @@ func (j *judge) credentials() {
 	j.summarize(Access, "%d credentials of programs are valid", valid)
 }
 
-func credentialCure(m admin.Machine) string {
-	create := "chancery machine new-token NAME"
-	if m.Kind != admin.MachineToken {
-		create = "chancery machine add-certificate NAME --cert FILE"
-	}
-	for _, role := range m.Roles {
-		create += " --role " + role.String()
-	}
-	return create + " && chancery machine revoke " + m.ID + " --reason replaced"
+func (j *judge) credentialCure(m admin.Machine) string {
+	vote := j.waitingRequest(func(n successors.Need) bool { return slices.Contains(n.Machines, m.Name) })
+	return cmp.Or(vote, "chancery machine renew "+m.Name)
 }

@@ -11,6 +11,7 @@ import (
 	"chancery/hsmstore/drift"
 	"chancery/internal/ops/backup"
 	"chancery/internal/ops/jobs"
+	"chancery/internal/ops/successors"
 )
 
 // Facts are all that is judged.
@@ -37,6 +38,11 @@ type Live struct {
 	Drift          []drift.Finding
 	Copies         []backup.CopyState
 	HTTPS          *x509.Certificate
+	Stopgap        string            // why HTTPS is self-signed; "": it is not
+	Unusable       map[string]error  // issuers that sign no certificates on this node
+	Needs          []successors.Need // what is near its end, with the request for it
+	ClockJump      string            // how the clock jumped within the last hour; "": it did not
+	ClockMismatch  string            // how it differs from the database server's; "": it does not
 }
 
 // Probed are the facts that take a write to find out.

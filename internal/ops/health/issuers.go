@@ -29,14 +29,6 @@ func (r Route) setUp() bool {
 	return r.Provisioner != "" || r.Requests && (r.Err == nil || !r.Shipped)
 }
 
-// successorCure returns the step that replaces an issuer.
-func (j *judge) successorCure(i *Issuer) string {
-	if i.External {
-		return say("Have the CA above it sign this request, then import the certificate: %s", "chancery ca csr "+i.Key)
-	}
-	return "chancery ca rotate " + i.Name
-}
-
 // chainOf returns an issuer and the local ones above it.
 func (j *judge) chainOf(i *Issuer) (chain []*Issuer) {
 	for ; i != nil && !slices.Contains(chain, i); i = j.issuerByName[i.Parent] {
@@ -146,7 +138,8 @@ func (j *judge) reliance(i *Issuer) (all, shortened []string) {
 		}
 	}
 	for _, below := range j.Issuers {
-		if below.Parent == i.Name && below.Name != i.Name && j.open(&below) && !j.within(-Horizon, below.NotAfter) {
+		relies := below.Parent == i.Name && below.Name != i.Name && i.Successor == "" // else its own successor goes to that one
+		if relies && j.open(&below) && !j.within(-Horizon, below.NotAfter) {
 			// An adopted issuer may last as long as its root, which is no reason to warn from the first day.
 			note("issuer "+below.Name, min(below.NotAfter.Sub(below.NotBefore), i.NotAfter.Sub(i.NotBefore)/3))
 		}

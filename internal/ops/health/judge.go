@@ -12,7 +12,7 @@ import (
 // checks are all that is judged.
 var checks = []func(*judge){
 	(*judge).readiness, (*judge).alarms, (*judge).clock, (*judge).disks, (*judge).members,
-	(*judge).issuance, (*judge).issuerEnds,
+	(*judge).issuance, (*judge).unusableIssuers, (*judge).issuerEnds, (*judge).successors,
 	(*judge).crls, (*judge).responders,
 	(*judge).keys, (*judge).encryptionKeys, (*judge).keyCertificates,
 	(*judge).restore,

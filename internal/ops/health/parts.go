@@ -19,6 +19,7 @@ import (
 	"chancery/internal/ops/acts"
 	"chancery/internal/ops/backup"
 	"chancery/internal/ops/jobs"
+	"chancery/internal/ops/successors"
 	"chancery/kms"
 	"chancery/signing"
 )
@@ -42,7 +43,9 @@ type Parts struct {
 
 	Disks        []Disk
 	BackupDir    string
-	HTTPS        func() *x509.Certificate
+	HTTPS        func() (c *x509.Certificate, stopgap string)
+	Needs        func() []successors.Need
+	Clock        func() (jump, mismatch string)
 	Synchronized func() error // nil: the clock is not judged
 
 	backups backupEntries
@@ -67,7 +70,10 @@ func (p *Parts) Live(all bool) Live {
 	l.Members = p.HSM.Members()
 	l.Keys = p.HSM.Keys()
 	l.Copies = p.Copies.States()
-	l.HTTPS = p.HTTPS()
+	l.HTTPS, l.Stopgap = p.HTTPS()
+	l.Unusable = p.Authority.Registry.Unusable()
+	l.Needs = p.Needs()
+	l.ClockJump, l.ClockMismatch = p.Clock()
 	if drift, ok := p.HSM.Drift.LastDrift(); ok {
 		l.Drift = drift.Findings
 	}

@@ -19,6 +19,8 @@ var (
 	CRLWrong       = &Kind{Name: "crl-wrong", Job: Revocation, Event: notices.LedgerAlarm}
 	CRLAhead       = &Kind{Name: "crl-ahead", Job: Revocation, Event: notices.CRLOld, NoticeSubject: "clock of {node}"}
 	ClockRanAhead  = &Kind{Name: "clock-ran-ahead", Job: Server, Event: notices.CRLOld, NoticeSubject: "clock of {node}"}
+	ClockJumped    = &Kind{Name: "clock-jumped", Job: Server, Event: notices.ServerProblem, NoticeSubject: "clock jump at {node}"}
+	ClockDiffers   = &Kind{Name: "clock-differs", Job: Server, Event: notices.ServerProblem, NoticeSubject: "time at {node}"}
 	Unsynchronized = &Kind{Name: "clock-unsynchronized", Job: Server, Event: notices.ServerProblem, NoticeSubject: "clock of {node}"}
 	Database       = &Kind{Name: "database", Job: Server, Event: notices.ServerProblem, NoticeSubject: "database at {node}"}
 	DiskFull       = &Kind{Name: "disk-full", Job: Server, Event: notices.ServerProblem, NoticeSubject: "writing {subject} at {node}"}
@@ -130,6 +132,17 @@ func (j *judge) clock() {
 			Cure:   say("Find out what set the clock, and renew certificates whose notBefore is in the future"),
 			Public: what,
 		})
+	}
+	for _, doubt := range []Finding{
+		{Kind: ClockJumped, Severity: Warning, Public: j.ClockJump}, // it may have been a correction
+		{Kind: ClockDiffers, Severity: Broken, Public: j.ClockMismatch},
+	} {
+		if doubt.Public != "" {
+			doubt.Subject = "clock"
+			doubt.Text = say("Clients may reject new certificates: %s", doubt.Public)
+			doubt.Cure = say("Check the clock")
+			j.add(doubt)
+		}
 	}
 	if j.Unsynchronized != nil {
 		j.add(Finding{

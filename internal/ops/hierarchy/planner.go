@@ -2,7 +2,11 @@ package hierarchy
 
 import (
 	"context"
+	"crypto/x509"
 	"encoding/json"
+	"fmt"
+	"slices"
+	"time"
 
 	"chancery/admin/policy"
 	"chancery/ca"
@@ -10,6 +14,7 @@ import (
 	"chancery/hsmstore"
 	"chancery/internal/api"
 	"chancery/internal/certfile"
+	"chancery/internal/ops/acts"
 	"chancery/internal/refusal"
 )
 
@@ -22,11 +27,7 @@ type Planner struct {
 
 // Rotation returns what chancery ca rotate ISSUER --plan shows.
 func (c Planner) Rotation(ctx context.Context, issuer string) (out []RotationStep, err error) {
-	h, err := c.snapshot(ctx)
-	if err != nil {
-		return nil, err
-	}
-	now, err := c.policies(ctx)
+	h, now, err := c.state(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -35,6 +36,60 @@ func (c Planner) Rotation(ctx context.Context, issuer string) (out []RotationSte
 		return nil, asRefusal(err)
 	}
 	return r.publicSteps(h), nil
+}
+
+// DueIssuer is an issuer that needs a successor.
+type DueIssuer struct {
+	Name     string
+	Ends     time.Time
+	Request  acts.RotationParameters
+	Obstacle error // why there is no request
+}
+
+// Due lists the issuers that need a successor now. While none is near its end, it reads nothing.
+func (c Planner) Due(ctx context.Context) (out []DueIssuer, err error) {
+	now := time.Now()
+	near := slices.DeleteFunc(c.Authority.Registry.Loaded(), func(i ca.LoadedIssuer) bool {
+		replaced := len(c.Authority.Registry.Successors(i.Name)) > 0
+		return replaced || now.Before(SuccessorDue(i.Certificate.NotBefore, i.Ends))
+	})
+	if len(near) == 0 {
+		return nil, nil
+	}
+	h, policies, err := c.state(ctx)
+	if err != nil {
+		return nil, err
+	}
+	for _, i := range near {
+		if old, ok := h.Issuer(i.Name); ok && h.NeedsSuccessor(old, policies, now) {
+			d := DueIssuer{Name: i.Name, Ends: i.Ends}
+			d.Request, d.Obstacle = PlanSuccession(h, policies, i.Name, "", "")
+			out = append(out, d)
+		}
+	}
+	return out, nil
+}
+
+// HandOver returns the changes that the policies in force need when an issuer is replaced in one vote.
+func (c Planner) HandOver(ctx context.Context, name, successor string) ([]policy.Change, error) {
+	h, policies, err := c.state(ctx)
+	if err != nil {
+		return nil, err
+	}
+	old, _, err := h.replaceable(name)
+	if err != nil {
+		return nil, err
+	}
+	return succession(policies, old, successor)
+}
+
+func (c Planner) state(ctx context.Context) (*Snapshot, []api.Policy, error) {
+	h, err := c.snapshot(ctx)
+	if err != nil {
+		return nil, nil, err
+	}
+	policies, err := c.policies(ctx)
+	return h, policies, err
 }
 
 // policies returns all policies in force, including built-in ones.
@@ -62,7 +117,13 @@ func (c Planner) snapshot(ctx context.Context) (*Snapshot, error) {
 	}
 	h := &Snapshot{}
 	for _, i := range issuers {
+		cert, err := x509.ParseCertificate(i.DER)
+		if err != nil {
+			return nil, fmt.Errorf("reading the certificate of issuer %s: %w", i.Name, err)
+		}
 		one := api.Issuer{
+			NotBefore:   cert.NotBefore,
+			NotAfter:    cert.NotAfter,
 			Name:        i.Name,
 			Parent:      i.Parent,
 			Key:         i.Key,
@@ -72,6 +133,10 @@ func (c Planner) snapshot(ctx context.Context) (*Snapshot, error) {
 			Halted:      i.Halted,
 			Closed:      i.Closed,
 			LastEnds:    i.LastEnds,
+			Profile:     i.Profile,
+			Successor:   i.Successor,
+			Last:        i.Last,
+			Unusable:    i.Unusable,
 			OCSPKey:     i.OCSP,
 			Certificate: string(certfile.PEM(i.DER)),
 		}

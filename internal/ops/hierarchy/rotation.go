@@ -3,9 +3,6 @@ package hierarchy
 import (
 	"cmp"
 	"crypto/x509"
-	"encoding/json"
-	"encoding/json/jsontext"
-	"errors"
 	"fmt"
 	"io"
 	"net"
@@ -24,7 +21,6 @@ import (
 	"chancery/hsmstore"
 	"chancery/internal/api"
 	"chancery/internal/exit"
-	"chancery/internal/ops/acts"
 	"chancery/internal/plaintext"
 )
 
@@ -42,7 +38,8 @@ type PlannedStep struct {
 	State string     `json:"state"`          // done, next, later
 	When  *time.Time `json:"when,omitempty"` // earliest time it can be done
 
-	Waves bool `json:"waves,omitempty"` // clients are to be told to renew
+	Waves  bool   `json:"waves,omitempty"`  // clients are to be told to renew
+	Advice string `json:"advice,omitempty"` // how people do it
 
 	Act Step `json:"-"` // that officers decide on; no Action: a waiting step
 }
@@ -69,15 +66,19 @@ func (r *Rotation) Print(w io.Writer) error {
 
 // PlanRotation finds out where the rotation of an issuer stands. With now, its key is compromised.
 func PlanRotation(h *Snapshot, policies []api.Policy, name, to, commonName string, now *Compromise) (*Rotation, error) {
-	old, ok := h.Issuer(name)
-	if !ok {
-		return nil, fmt.Errorf("there is no CA %s; chancery ca list shows all", plaintext.Visible(name))
+	old, _, err := h.replaceable(name)
+	if err != nil {
+		return nil, err
 	}
-	if old.Parent == old.Name {
+	if old.Parent == old.Name && now != nil {
 		return nil, exit.Errorf(exit.Usage,
 			"%s is a root: create the new one in a ceremony and have the old one cross-sign it (docs/ca.md)",
 			plaintext.Visible(name))
 	}
+	if old.Parent == old.Name {
+		return planRollover(h, policies, old, to, commonName)
+	}
+	to = cmp.Or(to, old.Successor)
 	if to == "" {
 		next, cn, err := successorName(h, old)
 		if err != nil {
@@ -86,17 +87,19 @@ func PlanRotation(h *Snapshot, policies []api.Policy, name, to, commonName strin
 		to, commonName = next, cmp.Or(commonName, cn)
 	}
 	r := &Rotation{Old: name, New: to}
-	make, err := successorStep(h, old, to, commonName)
+	make, err := successorStep(h, policies, old, to, commonName)
 	if err != nil {
 		return nil, err
 	}
-	_, made := h.Issuer(to)
-	r.add(fmt.Sprintf(StepIssuer, to, old.Parent), made, make, nil)
+	next, made := h.Issuer(to)
+	r.add(fmt.Sprintf(StepIssuer, to, cmp.Or(next.Parent, h.parentFor(old))), made, make, nil)
 
 	if now != nil {
 		r.addCrossSteps(h, old)
 	}
-	changes, err := handOver(policies, old, to)
+	// What has followed a predecessor to this issuer must go on following.
+	follows := slices.ContainsFunc(h.Issuers, func(i api.Issuer) bool { return i.Successor == name })
+	changes, err := handOver(policies, old, to, follows)
 	if err != nil {
 		return nil, err
 	}
@@ -161,7 +164,7 @@ func successorName(h *Snapshot, old api.Issuer) (name, commonName string, err er
 }
 
 // successorStep returns an issuer like another one, with a name and a key of its own.
-func successorStep(h *Snapshot, old api.Issuer, to, commonName string) (s Step, err error) {
+func successorStep(h *Snapshot, policies []api.Policy, old api.Issuer, to, commonName string) (s Step, err error) {
 	cert, err := ParseCertificate(old.Certificate)
 	if err != nil {
 		return s, err
@@ -174,10 +177,15 @@ func successorStep(h *Snapshot, old api.Issuer, to, commonName string) (s Step, 
 	if commonName == "" {
 		subject["CN"] = numbered(cert.Subject.CommonName, " ")
 	}
-	p := caStep{Name: to, Issuer: old.Parent, Subject: subject, Permit: PermittedNames(cert), Deny: ExcludedNames(cert)}
-	if !cert.MaxPathLenZero {
+	p := caStep{Name: to, Issuer: h.parentFor(old), Subject: subject, Permit: PermittedNames(cert), Deny: ExcludedNames(cert)}
+	switch {
+	case old.Parent == old.Name:
+		p.Profile = "root"
+		p.Issuer = to
+	case !cert.MaxPathLenZero:
 		p.Profile = "intermediate"
 	}
+	p.useProfile(policies, old.Profile)
 	for _, k := range h.Keys {
 		if k.Name != old.Key {
 			continue
@@ -192,6 +200,29 @@ func successorStep(h *Snapshot, old api.Issuer, to, commonName string) (s Step, 
 	s.Kind = "intermediate"
 	s.setIssuer(p, p.Issuer, "issuing", "P-256")
 	return s, nil
+}
+
+// useProfile names the profile of the issuer that is replaced, if it is still in force, and leaves out the name constraints that
+// the profile brings.
+func (p *caStep) useProfile(policies []api.Policy, name string) {
+	at := slices.IndexFunc(policies, func(d api.Policy) bool { return d.Kind == ca.ProfilePolicy && d.Name == name })
+	if at < 0 {
+		return
+	}
+	prof, err := certprofile.Read(name, policies[at].Document)
+	if err != nil || !prof.IsCA() {
+		return
+	}
+	p.Profile = name
+	if prof.Constraints == nil {
+		return
+	}
+	if len(prof.Constraints.Permit) > 0 {
+		p.Permit = nil
+	}
+	for _, rule := range prof.Constraints.Deny {
+		p.Deny = slices.DeleteFunc(p.Deny, func(text string) bool { return text == rule.String() })
+	}
 }
 
 // ruleTexts writes the name constraints of a certificate in ceremony syntax.
@@ -219,58 +250,6 @@ func PermittedNames(c *x509.Certificate) []string {
 // ExcludedNames returns the excluded subtrees of a certificate, written as in a ceremony.
 func ExcludedNames(c *x509.Certificate) []string {
 	return ruleTexts(c.ExcludedDNSDomains, c.ExcludedIPRanges, c.ExcludedEmailAddresses, c.ExcludedURIDomains)
-}
-
-// handOver returns the policies that name an issuer, with its successor in its place, and the old one closed. Its settings
-// carry over too.
-func handOver(policies []api.Policy, old api.Issuer, to string) (changes []policy.Change, err error) {
-	docs := map[[2]string]map[string]any{}
-	for _, p := range policies {
-		var doc map[string]any
-		if err := json.Unmarshal(p.Document, &doc); err != nil {
-			return nil, fmt.Errorf("reading %s %s: %w", p.Kind, plaintext.Visible(p.Name), err)
-		}
-		docs[[2]string{p.Kind, p.Name}] = doc
-	}
-	put := func(kind, name string, doc map[string]any) {
-		b, jerr := json.Marshal(doc)
-		v := jsontext.Value(b)
-		err = errors.Join(err, jerr, v.Canonicalize())
-		changes = append(changes, policy.Change{Kind: kind, Name: name, Document: v})
-	}
-	for _, p := range policies {
-		doc := docs[[2]string{p.Kind, p.Name}]
-		list, _ := doc["issuers"].([]any)
-		at := slices.Index(list, any(old.Name))
-		switch {
-		case p.Kind == ca.ProfilePolicy && at >= 0:
-			list[at] = to
-			if slices.Index(list, any(to)) != at {
-				list = slices.Delete(list, at, at+1)
-			}
-			doc["issuers"] = list
-		case p.Kind == acts.ProvisionerPolicy && doc["issuer"] == old.Name:
-			doc["issuer"] = to
-		default:
-			continue
-		}
-		put(p.Kind, p.Name, doc)
-	}
-	if old.Default {
-		put(ca.ServerPolicy, ca.ServerPolicy, map[string]any{"issuer": to})
-	}
-	if !old.Closed {
-		settings := docs[[2]string{ca.IssuerPolicy, old.Name}]
-		if _, has := docs[[2]string{ca.IssuerPolicy, to}]; settings != nil && !has {
-			put(ca.IssuerPolicy, to, settings)
-		}
-		if settings == nil {
-			settings = map[string]any{}
-		}
-		settings["closed"] = true
-		put(ca.IssuerPolicy, old.Name, settings)
-	}
-	return changes, err
 }
 
 // addCrossSteps adds the steps in which the successor gets the cross-certificates that the old issuer had.

@@ -15,6 +15,7 @@ import (
 	"chancery/ca/certprofile"
 	"chancery/hsmstore"
 	"chancery/internal/api"
+	"chancery/internal/ops/acts"
 )
 
 // Snapshot is what a server shows of its CAs and keys.
@@ -32,6 +33,8 @@ func (h *Snapshot) OfflineMembers(s *Step) (out []api.Member) {
 	switch p := s.Parameters.(type) {
 	case admin.IssuerParameters:
 		names, signer = p.Members, p.Parent
+	case acts.RotationParameters:
+		names, signer = p.Issuer.Members, p.Issuer.Parent
 	case admin.CrossParameters:
 		signer = p.By
 	}

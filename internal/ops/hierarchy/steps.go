@@ -18,6 +18,9 @@ const (
 	StepLast     = "the last certificate of %s ends; until then its CRLs and OCSP answers go on"
 	StepRevoked  = "the certificate of %s is revoked"
 
+	StepRoot       = "new root %s, cross-signed by %s where possible"
+	StepDistribute = "every client trusts %s before %s expires on %s; issuers move to it as they are replaced"
+
 	DrillBroken  = "it could not be finished; see the server log"
 	DrillCrowded = "too many drills are queued; try again later"
 )

@@ -65,8 +65,14 @@ type ReminderQuery struct {
 func (s *Service) remind(ctx context.Context, r *Reminder) error {
 	now := s.cfg.Now()
 	last, err := s.cfg.Storage.LastReminderScan(ctx, r.Name)
-	if err != nil || now.Sub(last) < r.every() {
+	if err != nil {
 		return err
+	}
+	if last.After(now.Add(ScanSkew)) { // by a clock that had run ahead
+		last = time.Time{}
+	}
+	if now.Sub(last) < r.every() {
+		return nil
 	}
 	if last.IsZero() {
 		last = now.Add(-r.MaxLead) // include certificates already within the period

@@ -24,6 +24,7 @@ const (
 	IssuanceStopped  Event = "issuance.stopped"
 	IssuerShortening Event = "issuer.shortening"
 	IssuerExpiring   Event = "issuer.expiring"
+	SuccessorDue     Event = "issuer.successor-due"
 	KeyStopped       Event = "key.stopped"
 	KeyExpiring      Event = "key.certificate-expiring"
 	BackupIncomplete Event = "backup.incomplete"
@@ -36,7 +37,7 @@ const (
 // Events are those that a target can ask for.
 var Events = []Event{
 	Issued, Expiring, Overdue, Expired, CRLOld, OCSPOld, BackupOld, HSMMember, LedgerAlarm, JobFailed, Decided, MachineExpiring,
-	IssuanceStopped, IssuerShortening, IssuerExpiring, KeyStopped, KeyExpiring, BackupIncomplete, ServerProblem,
+	IssuanceStopped, IssuerShortening, IssuerExpiring, KeyStopped, KeyExpiring, BackupIncomplete, ServerProblem, SuccessorDue,
 }
 
 // OnDemand are the events that a target gets only if it asks for them.
@@ -127,7 +128,11 @@ type TouchTrouble struct {
 	At      time.Time
 }
 
-// PutReminderScan records how far certificates were examined for one reminder.
+// ScanSkew is how far the clocks of nodes may differ.
+const ScanSkew = time.Hour
+
+// PutReminderScan records how far certificates were examined for one reminder. It replaces a later time only if that is more
+// than [ScanSkew] ahead.
 type PutReminderScan struct {
 	Reminder string
 	At       time.Time

@@ -85,7 +85,7 @@ var Kinds = []Kind{
 	{
 		What: "service accounts", Recovery: Returns, Restore: Returns,
 		Ops:  ops{audit.OpMachine},
-		Rows: rows{admin.PutMachine{}, admin.RevokeMachine{}},
+		Rows: rows{admin.PutMachine{}, admin.RevokeMachine{}, admin.RenewMachine{}},
 	},
 	{
 		What: "ends of ACME accounts and their keys", Recovery: Returns, Restore: Returns,

@@ -157,7 +157,11 @@ func (s *SignedData) signingTime() (t time.Time, err error) {
 	if !ok || err != nil {
 		return t, err
 	}
-	if !value.ReadASN1UTCTime(&t) && !value.ReadASN1GeneralizedTime(&t) {
+	read := value.ReadASN1GeneralizedTime // from 2050 on
+	if value.PeekASN1Tag(tag.UTCTime) {
+		read = value.ReadASN1UTCTime
+	}
+	if !read(&t) {
 		return t, malformed("signing-time is not a valid time (RFC 5652 §11.3)")
 	}
 	return t, nil

@@ -7,11 +7,13 @@ import (
 	"os/exec"
 	"path/filepath"
 	"slices"
+	"strings"
 	"sync"
 	"testing"
 
 	"golang.org/x/sys/unix"
 
+	"chancery/internal/safefile"
 	"chancery/test/kit/repo"
 )
 
@@ -40,6 +42,18 @@ var (
 
 // Racing returns the path of chancery with the race detector.
 func Racing(t testing.TB) string { return built(t, "chancery-race", racing) }
+
+// WithMovableClock returns the path of chancery with testdata/movedclock.go.
+func WithMovableClock(t testing.TB) string { return built(t, "chancery-clock", movable) }
+
+var movable = sync.OnceValue(func() error {
+	overlay := fmt.Appendf(nil, `{"Replace": {%q: %q}}`,
+		repo.Path("cmd/chancery/movedclock.go"), repo.Path("test/kit/program/testdata/movedclock.go"))
+	if err := safefile.Write(path("clock.json"), overlay, 0o644); err != nil {
+		return err
+	}
+	return build("chancery-clock", nil, tags, "-overlay="+path("clock.json"), "-ldflags=-w -checklinkname=0", "./cmd/chancery")
+})
 
 // Verifier returns the path of chancery-verify.
 func Verifier(t testing.TB) string { return built(t, "chancery-verify", verifier) }
@@ -78,7 +92,10 @@ func build(name string, env []string, args ...string) error {
 	if err := unix.Flock(int(lock.Fd()), unix.LOCK_EX); err != nil {
 		return fmt.Errorf("locking %s: %w", lock.Name(), err)
 	}
-	args = slices.Insert(slices.Clone(args), len(args)-1, "-buildvcs=false", "-ldflags=-w", "-o", path(name))
+	if !slices.ContainsFunc(args, func(arg string) bool { return strings.HasPrefix(arg, "-ldflags=") }) {
+		args = slices.Insert(slices.Clone(args), len(args)-1, "-ldflags=-w")
+	}
+	args = slices.Insert(slices.Clone(args), len(args)-1, "-buildvcs=false", "-o", path(name))
 	cmd := exec.Command("go", append([]string{"build"}, args...)...)
 	cmd.Dir = repo.Path()
 	cmd.Env = append(os.Environ(), env...)

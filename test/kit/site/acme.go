@@ -60,8 +60,17 @@ func (r *Responder) Order(c *acme.Client, name string) error {
 	return err
 }
 
-// Certificate gets one for a request; it returns the chain.
+// Certificate gets one for a request; it returns it with its issuer's.
 func (r *Responder) Certificate(c *acme.Client, name string, request *x509.CertificateRequest) ([][]byte, error) {
+	chain, err := r.Chain(c, name, request)
+	if err == nil && len(chain) != 2 {
+		err = errors.New("the chain has not two certificates")
+	}
+	return chain, err
+}
+
+// Chain is Certificate for a chain of any length.
+func (r *Responder) Chain(c *acme.Client, name string, request *x509.CertificateRequest) ([][]byte, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), await.Patience)
 	defer cancel()
 	o, err := c.AuthorizeOrder(ctx, acme.DomainIDs(name))
@@ -101,9 +110,6 @@ func (r *Responder) Certificate(c *acme.Client, name string, request *x509.Certi
 		return nil, err
 	}
 	chain, _, err := c.CreateOrderCert(ctx, o.FinalizeURL, csr, true)
-	if err == nil && len(chain) != 2 {
-		err = errors.New("the chain has not two certificates")
-	}
 	return chain, err
 }
 

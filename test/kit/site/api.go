@@ -34,9 +34,8 @@ func (s *Site) Client() *http.Client {
 	if !pool.AppendCertsFromPEM([]byte(s.Read("root.pem"))) {
 		s.T.Fatal("root.pem holds no certificate")
 	}
-	return &http.Client{
-		Timeout: await.Patience, Transport: &http.Transport{TLSClientConfig: &tls.Config{RootCAs: pool}, MaxIdleConnsPerHost: 64},
-	}
+	trust := &tls.Config{RootCAs: pool, Time: s.Now}
+	return &http.Client{Timeout: await.Patience, Transport: &http.Transport{TLSClientConfig: trust, MaxIdleConnsPerHost: 64}}
 }
 
 func (s *Site) Token() string { return strings.TrimSpace(s.Read("admin.token")) }

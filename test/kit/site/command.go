@@ -1,6 +1,7 @@
 package site
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 	"os"
@@ -21,7 +22,7 @@ type CommandLine struct {
 // Run runs chancery with the site's folder and expects an exit code.
 func (c CommandLine) Run(want int, args ...string) string {
 	c.T.Helper()
-	out, code := program.RunInTurn(c.T, program.Chancery, append(args, "--dir", c.S.Dir)...)
+	out, code := program.RunInTurn(c.T, cmp.Or(c.S.clockProgram, program.Chancery), append(args, "--dir", c.S.Dir)...)
 	if code != want {
 		c.T.Fatalf("chancery %s: exit code %d, want %d\n%s", strings.Join(args, " "), code, want, out)
 	}

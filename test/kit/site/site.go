@@ -35,6 +35,9 @@ type Site struct {
 	Banner   string
 	Log      *program.Output
 	Exited   chan error
+
+	clockProgram string        // for the server and commands; "": they have the machine's clock
+	ahead        time.Duration // of their clock
 }
 
 // New prepares a CA on free ports; nothing is started yet.

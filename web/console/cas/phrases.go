@@ -21,6 +21,8 @@ var phrases = map[string]string{
 	"phrase.replaced":       hierarchy.StepReplaced,
 	"phrase.last":           hierarchy.StepLast,
 	"phrase.revoked":        hierarchy.StepRevoked,
+	"phrase.root":           hierarchy.StepRoot,
+	"phrase.distribute":     hierarchy.StepDistribute,
 	"phrase.broken":         hierarchy.DrillBroken,
 	"phrase.crowded":        hierarchy.DrillCrowded,
 	"phrase.waitsElsewhere": ca.WaitsElsewhere,

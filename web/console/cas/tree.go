@@ -1,6 +1,7 @@
 package cas
 
 import (
+	"bytes"
 	"context"
 	"crypto/x509"
 	"fmt"
@@ -150,7 +151,7 @@ func (pg *Pages) caRow(ctx context.Context, v *kit.View, i ca.IssuerInfo, hsmKey
 		row.Acts = append(row.Acts, kit.ActionLink{Text: v.Lang.Text("drill.button"), To: urls.CAs.Act("drill", i.Name), Danger: false})
 	}
 	if v.MayOn(admin.Propose, admin.Resource{}) && !i.Revoked {
-		if i.Parent != i.Name {
+		if i.Parent != i.Name || bytes.Equal(cert.RawIssuer, cert.RawSubject) { // an external CA renews what it has signed
 			row.Acts = append(row.Acts,
 				kit.ActionLink{Text: v.Lang.Text("rotate.button"), To: urls.CAs.Act("rotate", i.Name), Danger: false})
 		}
@@ -171,7 +172,7 @@ func caState(v *kit.View, i ca.IssuerInfo, cert *x509.Certificate) kit.Badge {
 	switch {
 	case i.Revoked:
 		return v.Badge("bad", "state.revoked")
-	case i.Halted:
+	case i.Halted || i.Unusable != "":
 		return v.Badge("bad", "ca.halted")
 	case v.Now.After(cert.NotAfter):
 		return v.Badge("idle", "state.expired")

@@ -30,6 +30,8 @@ type Sessions struct {
 	Rosters func(ctx context.Context) (admin.History, error)
 	// Provider is the OpenID provider, if there is one. Sessions that were opened under another fingerprint have ended.
 	Provider interface{ Fingerprint() [32]byte } `optional:"true"`
+	// Lineage extends roles to the successors of issuers.
+	Lineage admin.Lineage `optional:"true"`
 }
 
 // touchTime is the shortest interval between two writes of a session's last use.
@@ -124,7 +126,7 @@ func (m *Sessions) identify(ctx context.Context, s *Session) (bool, error) {
 		return false, nil
 	}
 	digest, err := EntryDigest(s.Roster, s.Officer)
-	s.Principal = s.Roster.Principal(s.Officer)
+	s.Principal = s.Roster.Principal(s.Officer).Following(m.Lineage)
 	return digest == s.Entry, err
 }
 
@@ -206,6 +208,7 @@ func (m *Sessions) identifyOIDC(s *Session) (bool, error) {
 	if err := json.Unmarshal([]byte(s.Roles), &s.Principal.Assignments); err != nil {
 		return false, fmt.Errorf("reading the roles of a session: %w", err)
 	}
+	s.Principal = s.Principal.Following(m.Lineage)
 	return true, nil
 }
 

@@ -153,6 +153,7 @@ func certificateOf(c *ca.Certificate) api.CertificateDetail {
 	if len(c.DER) > 0 {
 		out.Certificate = web.PEMText(c.DER)
 	}
+	out.Warnings = c.Warnings()
 	if !c.Predecessor {
 		out.Receipt = &signapi.Receipt{Origin: c.Receipt.Origin, Index: c.Receipt.Index, Leaf: c.Receipt.Leaf, ProofURL: c.Receipt.ProofURL}
 	}

@@ -239,6 +239,10 @@ func issuerState(i *api.Issuer) string {
 		return "revoked"
 	case i.Halted:
 		return "halted: its CRL is wrong"
+	case i.Unusable != "":
+		return "halted: " + plaintext.Visible(i.Unusable)
+	case time.Now().After(i.NotAfter):
+		return "expired"
 	case i.Closed:
 		return "closed"
 	case i.Default:

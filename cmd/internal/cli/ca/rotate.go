@@ -1,6 +1,7 @@
 package ca
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"io"
@@ -26,7 +27,7 @@ import (
 func caRotateCommand() *cobra.Command {
 	var g approve.Request
 	var to, commonName string
-	var plan, compromised bool
+	var plan, compromised, oneVote bool
 	w := waves{number: 1, every: 24 * time.Hour}
 	c := &cobra.Command{
 		Use: "rotate ISSUER", Short: "Replace an issuer with a new one, step by step",
@@ -34,7 +35,9 @@ func caRotateCommand() *cobra.Command {
 			"under the\nsame parent; then profiles, provisioners and the default switch to it, and the old one issues no more " +
 			"certificates. Its\nCRLs and OCSP responses continue until its last certificate has expired; then it can be revoked. " +
 			"Call it again after each step.\nWith --compromised nobody waits for that: ACME clients are told to renew now, in waves, " +
-			"and then the old one is revoked.\nRehearse it first: chancery ca drill.",
+			"and then the old one is revoked.\nRehearse it first: chancery ca drill.\n" +
+			"With --one-vote, and for an issuer in the last third of its life, one request has the first two steps; roles and " +
+			"programs that name\nthe old issuer then follow to the new one. For a root, it guides the rollover.",
 		Example: "  chancery ca rotate issuing --plan\n  chancery ca rotate issuing\n" +
 			"  chancery ca rotate issuing --to issuing-2027 --common-name \"Lab Issuing 2027\"\n" +
 			"  chancery ca rotate issuing --compromised --waves 6 --every 1h",
@@ -50,6 +53,11 @@ func caRotateCommand() *cobra.Command {
 			var now api.PolicyList
 			if err := g.API.Get(c.Context(), "/api/v1/policies", &now); err != nil {
 				return err
+			}
+			old, _ := h.Issuer(name)
+			due := time.Now().After(hierarchy.SuccessorDue(old.NotBefore, old.NotAfter)) && !old.Closed && to == ""
+			if (oneVote || due) && !plan && !compromised && old.Successor == "" {
+				return requestSuccession(c, &g, h, now.Policies, name, to, commonName)
 			}
 			var followed *hierarchy.Compromise
 			if compromised {
@@ -87,12 +95,35 @@ func caRotateCommand() *cobra.Command {
 	c.Flags().StringVar(&to, "to", "", "name of the new issuer; default: the old one's with the next number")
 	c.Flags().StringVar(&commonName, "common-name", "", "CN of the new issuer; default: the old one's with the next number")
 	c.Flags().BoolVar(&plan, "plan", false, "show the steps, and do nothing")
+	c.Flags().BoolVar(&oneVote, "one-vote", false, "create the successor and switch to it in one request")
 	c.Flags().BoolVar(&compromised, "compromised", false, "its key is compromised: replace its certificates, and revoke it")
 	c.Flags().IntVar(&w.number, "waves", w.number, "with --compromised: number of waves in which ACME clients renew")
 	c.Flags().DurationVar(&w.every, "every", w.every, "with --compromised: length of each wave")
+	c.MarkFlagsMutuallyExclusive("one-vote", "compromised")
 	c.MarkFlagsMutuallyExclusive("to", "compromised") // the server counts what the issuer with the next number has signed
 	return command.Needs(c, admin.ReadCertificates, admin.RevokeCertificates, admin.ReadHSM, admin.ReadKeys, admin.ReadPolicies,
 		admin.ReadApprovals, admin.Propose, admin.ManageHSM)
+}
+
+// requestSuccession asks the officers to replace an issuer in one vote, unless the server has asked already.
+func requestSuccession(c *cobra.Command, g *approve.Request, h *hierarchy.Snapshot, policies []api.Policy, name, to, cn string) error {
+	p, err := hierarchy.PlanSuccession(h, policies, name, to, cn)
+	if err != nil {
+		return err
+	}
+	g.Reason = cmp.Or(g.Reason, p.Reason)
+	return request(c, g, h, &hierarchy.Step{Action: admin.RotateIssuer, Parameters: p})
+}
+
+// request asks the officers for a step, or waits for the request that has it.
+func request(c *cobra.Command, g *approve.Request, h *hierarchy.Snapshot, s *hierarchy.Step) error {
+	if err := ceremony.ActivateMembers(c, g, h, s); err != nil {
+		return err
+	}
+	if asked, err := g.Resume(c, s.Action, s.ParametersFor(h)); asked || err != nil {
+		return err
+	}
+	return g.Run(c, s.Action, s.ParametersFor(h))
 }
 
 // requestNextStep asks the officers for the next step.
@@ -103,6 +134,10 @@ func requestNextStep(c *cobra.Command, g *approve.Request, h *hierarchy.Snapshot
 		}
 		if s.Waves {
 			return w.begin(c, g, r.Old)
+		}
+		if s.Advice != "" {
+			_, err := fmt.Fprintln(c.ErrOrStderr(), plaintext.Visible(s.Advice))
+			return err
 		}
 		if s.Act.Action == "" && s.When == nil {
 			_, err := fmt.Fprintf(c.ErrOrStderr(),
@@ -117,13 +152,7 @@ func requestNextStep(c *cobra.Command, g *approve.Request, h *hierarchy.Snapshot
 		}
 		g.Remark = g.Reason
 		g.Reason = fmt.Sprintf("Rotation of issuer %s, step %d of %d: %s", r.Old, i+1, len(r.Steps), s.What)
-		if err := ceremony.ActivateMembers(c, g, h, &s.Act); err != nil {
-			return err
-		}
-		if asked, err := g.Resume(c, s.Act.Action, s.Act.ParametersFor(h)); asked || err != nil {
-			return err
-		}
-		return g.Run(c, s.Act.Action, s.Act.ParametersFor(h))
+		return request(c, g, h, &s.Act)
 	}
 	_, err := fmt.Fprintf(c.ErrOrStderr(), "The rotation of %s is done.\n", plaintext.Visible(r.Old))
 	return err

@@ -118,6 +118,9 @@ func (is *issuance) run(c *cobra.Command, names []string) error {
 		if password != "" {
 			fmt.Fprintf(w, "PKCS#12\t%s.p12\n", is.out)
 		}
+		for _, text := range issued.Warnings {
+			fmt.Fprintf(c.ErrOrStderr(), "warning: %s\n", plaintext.Visible(text))
+		}
 	})
 }
 

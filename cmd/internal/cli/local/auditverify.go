@@ -12,7 +12,10 @@ import (
 
 	"chancery/audit/verify"
 	"chancery/cmd/internal/cli/command"
+	"chancery/cmd/internal/config"
 	"chancery/dbstore"
+	"chancery/hsmstore/journal"
+	"chancery/internal/exit"
 )
 
 func auditVerifyCommand() *cobra.Command {
@@ -35,12 +38,12 @@ func auditVerifyCommand() *cobra.Command {
 			}
 			// The witnesses outside the database, if present. Their length is fixed before the database snapshot is taken,
 			// because a running server keeps writing.
-			var journal io.Reader
+			var intents io.Reader
 			if f, err := openWitness(cfg.Ledger.Journal); err != nil {
 				return err
 			} else if f != nil {
 				defer f.Close()
-				journal = f
+				intents = f
 			}
 			var anchors []io.Reader
 			anchor, _, err := cfg.Anchors() // a log system's checkpoints are for chancery-verify --trusted-checkpoint
@@ -58,9 +61,12 @@ func auditVerifyCommand() *cobra.Command {
 				return err
 			}
 			defer st.Close()
-			rep, err := verify.Ledger(c.Context(), st.VerifySource(), journal, anchors...)
+			rep, err := verify.Ledger(c.Context(), st.VerifySource(), intents, anchors...)
 			if err != nil {
 				return fmt.Errorf("ledger of %s: %w", at.name(c), err)
+			}
+			if err := checkWorkerJournals(cfg); err != nil {
+				return err
 			}
 			if asJSON {
 				return json.NewEncoder(c.OutOrStdout()).Encode(rep)
@@ -96,6 +102,20 @@ OK
 	at.flags(c)
 	c.Flags().BoolVar(&asJSON, "json", false, "print the report as JSON")
 	return command.NeedsNone(c, "reads the database beside the server")
+}
+
+// checkWorkerJournals verifies the hash chains of this node's worker journals.
+func checkWorkerJournals(cfg *config.Config) error {
+	for _, m := range cfg.HSM.Members {
+		err := journal.Check(cfg.WorkerJournal(m.Name))
+		if errors.Is(err, journal.ErrDamaged) {
+			return exit.Errorf(exit.Verify, "%w; %s", err, journal.Cure)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // file is a file limited to the length it had when opened.

@@ -31,7 +31,8 @@ func Command() *cobra.Command {
 		Long: "Each machine has roles, an expiry and an owner (its creator). It can do no more than its owner may grant, and its owner\n" +
 			"cannot approve its requests. Machines cannot create machines.",
 	}
-	c.AddCommand(machineNewToken(), machineAddCertificate(), machineList(), machineRevoke(), machineCfsslKey(), machineAWSKey())
+	c.AddCommand(machineNewToken(), machineAddCertificate(), machineList(), machineRenew(), machineRevoke(),
+		machineCfsslKey(), machineAWSKey())
 	return c
 }
 

@@ -31,10 +31,11 @@ func (c *ceremony) recover(r protocol.Recovery) (struct{}, error) {
 	if a.Recoveries[nonce] { // already recorded: what was signed since stays signed
 		return struct{}{}, nil
 	}
-	st, err := os.Stat(strings.TrimSuffix(c.open.Account, protocol.AccountSuffix))
+	path := strings.TrimSuffix(c.open.Account, protocol.AccountSuffix)
+	st, err := os.Stat(path)
 	if err != nil {
 		return struct{}{}, &protocol.Fault{Code: protocol.ExitJournal, Err: fmt.Errorf("inspecting the worker's journal: %w", err)}
 	}
-	seq := max(st.Size()/journal.RecordSize-1, 0)
+	seq := max((st.Size()-journal.Unwritten(path))/journal.RecordSize-1, 0)
 	return struct{}{}, a.Append("recovered %d %d %s", r.Size, seq, nonce)
 }

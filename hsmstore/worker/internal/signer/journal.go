@@ -51,8 +51,11 @@ func (j *journalWriter) open(path, serial string) error {
 	if err != nil {
 		return err
 	}
-	n := st.Size() / journal.RecordSize
-	if st.Size()%journal.RecordSize != 0 {
+	n, err := journal.Written(j.f, st.Size())
+	if err != nil {
+		return err
+	}
+	if st.Size() > n*journal.RecordSize {
 		if err := j.f.Truncate(n * journal.RecordSize); err != nil {
 			return fmt.Errorf("truncating the unfinished record of worker journal %s: %w", path, err)
 		}
@@ -98,7 +101,7 @@ func (j *journalWriter) checkTail(path string, n int64) error {
 			continue // the record before it is outside the tail
 		}
 		if want := decodeRecordBytes(r.Encode(prev)); r != want || r.Seq != uint64(from)+uint64(i) {
-			return fmt.Errorf("%w: %s breaks at record %d", journal.ErrDamaged, path, from+int64(i))
+			return fmt.Errorf("%w: %s breaks at record %d; %s", journal.ErrDamaged, path, from+int64(i), journal.Cure)
 		}
 	}
 	j.last = recs[len(recs)-1]

@@ -15,6 +15,7 @@ import (
 
 	"chancery/admin"
 	"chancery/audit"
+	"chancery/hsmstore/journal"
 	"chancery/hsmstore/protocol"
 	"chancery/hsmstore/protocol/account"
 	"chancery/hsmstore/protocol/keyalg"
@@ -150,7 +151,11 @@ func (w *worker) open(load protocol.LoadRequest, userPIN string) error {
 	if a.Retired {
 		return &protocol.Fault{Code: protocol.ExitGrant, Err: protocol.ErrRetired}
 	}
-	if w.journal, err = openJournal(load.Journal, w.serial); err != nil {
+	w.journal, err = openJournal(load.Journal, w.serial)
+	if errors.Is(err, journal.ErrDamaged) {
+		return &protocol.Fault{Code: protocol.ExitDamaged, Err: err}
+	}
+	if err != nil {
 		return &protocol.Fault{Code: protocol.ExitJournal, Err: err}
 	}
 	if err := w.bindRole(a, load.Role); err != nil {

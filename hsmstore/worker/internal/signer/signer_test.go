@@ -147,3 +147,41 @@ func check(t *testing.T, err error) {
 		t.Fatal(err)
 	}
 }
+
+// A power cut can leave zeros from any byte on, up to a new length.
+func TestJournalAfterAPowerCut(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "journal")
+	j, err := openJournal(path, "s1")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for range 3 {
+		if err := j.append(journal.Record{Kind: journal.KindProbe}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	j.f.Close()
+	whole, err := os.ReadFile(path)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for kept := range len(whole) + 1 {
+		left := append(bytes.Clone(whole[:kept]), make([]byte, len(whole)+250-kept)...)
+		if err := os.WriteFile(path, left, 0o600); err != nil {
+			t.Fatal(err)
+		}
+		if err := journal.Check(path); err != nil {
+			t.Fatalf("%d bytes kept: %v", kept, err)
+		}
+		j, err := openJournal(path, "s1")
+		if err != nil {
+			t.Fatalf("%d bytes kept: %v", kept, err)
+		}
+		err = j.append(journal.Record{Kind: journal.KindProbe})
+		j.f.Close()
+		recs, rerr := journal.Read(path)
+		if want := max(1, kept/journal.RecordSize); err != nil || rerr != nil || len(recs) != want {
+			t.Fatalf("%d bytes kept: %d records, want %d: %v, %v", kept, len(recs), want, err, rerr)
+		}
+	}
+}

@@ -1,0 +1,180 @@
+package admin
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"chancery/audit"
+	"chancery/internal/refusal"
+)
+
+// RenewMachinesParameters are the parameters of [RenewMachines].
+type RenewMachinesParameters struct {
+	Why
+	Machines []RenewedMachine `json:"machines"`
+	Until    time.Time        `json:"until"`
+}
+
+// RenewedMachine tells officers whose access they extend. Its credential and its roles stay as they are.
+type RenewedMachine struct {
+	ID    string   `json:"id"`
+	Name  string   `json:"name"`
+	Owner string   `json:"owner"`
+	Roles []string `json:"roles"`
+}
+
+// RenewMachine sets a later end with its OpMachine leaf. It is audit.ErrConflict if the machine is revoked or ends later already,
+// or if it had expired and another one has its name.
+type RenewMachine struct {
+	ID          string
+	At, Expires time.Time
+}
+
+// Projection marks the type as audit.Projection; dbstore applies it.
+func (RenewMachine) Projection() {}
+
+// MaxRenewed is how many machines one request renews: officers read them all.
+const MaxRenewed = 50
+
+// Access that was given for less than renewalWindow is meant to end. Longer access is offered for renewal from that long before
+// its end, but not before its last third, until that long after it.
+const renewalWindow = 30 * 24 * time.Hour
+
+// Renewed returns the machine as a request for its renewal names it.
+func (one Machine) Renewed() RenewedMachine {
+	r := RenewedMachine{ID: one.ID, Name: one.Name, Owner: one.Owner}
+	for _, a := range one.Roles {
+		r.Roles = append(r.Roles, a.String())
+	}
+	return r
+}
+
+// dueForRenewal reports whether a machine is near its end and still needed. One that may decrypt counts as needed even if it is
+// idle, as it may be the one that restores backups.
+func (one Machine) dueForRenewal(now time.Time) bool {
+	life, left := one.Expires.Sub(one.Created), one.Expires.Sub(now)
+	opens := slices.ContainsFunc(one.Roles, func(a Assignment) bool { return a.Role == Opener })
+	used := one.LastUsed.After(one.Expires.Add(-MaxMachineLife))
+	return life >= renewalWindow && left <= min(renewalWindow, life/3) && (used || opens)
+}
+
+// DueForRenewal lists the machines whose renewal the server asks for, those that end first at the front.
+func (m *Machines) DueForRenewal(ctx context.Context) (due []Machine, err error) {
+	now := m.now()
+	recent, err := m.Storage.LiveMachines(ctx, now.Add(-renewalWindow))
+	if err != nil {
+		return nil, fmt.Errorf("listing machines: %w", err)
+	}
+	for _, one := range recent {
+		newest := slices.IndexFunc(recent, func(o Machine) bool { return o.Name == one.Name })
+		if !one.dueForRenewal(now) || recent[newest].ID != one.ID {
+			continue
+		}
+		roles, err := m.rolesOf(ctx, one)
+		if err != nil {
+			return nil, err
+		}
+		if len(roles) > 0 {
+			due = append(due, one)
+		}
+	}
+	slices.SortFunc(due, func(a, b Machine) int { return a.Expires.Compare(b.Expires) })
+	return due, nil
+}
+
+// MayRenew refuses a renewal that would not work, or that describes a machine wrongly. Errors: *refusal.Error, and those of the
+// storage.
+func (m *Machines) MayRenew(ctx context.Context, p RenewMachinesParameters) error {
+	now := m.now()
+	if len(p.Machines) == 0 || len(p.Machines) > MaxRenewed {
+		return refusal.New(refusal.BadProposal, "machines", "name 1 to %d machines", MaxRenewed)
+	}
+	if life := p.Until.Sub(now); life < time.Minute || life > MaxMachineLife+maxSkew {
+		return refusal.New(refusal.BadProposal, "until", "a machine's access must last 1m to %s", MaxMachineLife)
+	}
+	live, err := m.Storage.LiveMachines(ctx, now)
+	if err != nil {
+		return fmt.Errorf("listing machines: %w", err)
+	}
+	for _, asked := range p.Machines {
+		one, err := m.renewable(ctx, asked, p.Until)
+		if err != nil {
+			return err
+		}
+		if at := slices.IndexFunc(live, func(o Machine) bool { return o.Name == one.Name && o.ID != one.ID }); at >= 0 {
+			return refusal.New(refusal.Closed, "name", "machine %s already has access, as %s; choose another name, or revoke that first",
+				one.Name, live[at].ID)
+		}
+		live = append(live, one)
+	}
+	return nil
+}
+
+// renewable finds a machine that a renewal would give access until a time.
+func (m *Machines) renewable(ctx context.Context, asked RenewedMachine, until time.Time) (Machine, error) {
+	one, err := m.Storage.Machine(ctx, asked.ID)
+	if err != nil && !errors.Is(err, audit.ErrNotFound) {
+		return one, fmt.Errorf("reading a machine: %w", err)
+	}
+	is := one.Renewed()
+	if err != nil || is.Name != asked.Name || is.Owner != asked.Owner || !slices.Equal(is.Roles, asked.Roles) {
+		return one, refusal.New(refusal.NoSuchItem, "id", "there is no machine with this id")
+	}
+	roles, err := m.rolesOf(ctx, one)
+	switch {
+	case err != nil:
+		return one, err
+	case !one.Revoked.IsZero():
+		return one, refusal.New(refusal.Closed, "id", "machine %s is already revoked", one.Name)
+	case len(roles) == 0:
+		return one, refusal.New(refusal.Closed, "id", "the owner of machine %s may no longer grant its roles; create a new one", one.Name)
+	case !until.After(one.Expires):
+		return one, refusal.New(refusal.Closed, "until", "machine %s already has access until %s",
+			one.Name, one.Expires.Format(time.RFC3339))
+	}
+	return one, nil
+}
+
+// RenewalResult is what became of the machines of a renewal, by name.
+type RenewalResult struct {
+	Renewed []string `json:"renewed"`
+	Skipped []string `json:"skipped,omitempty"` // revoked, replaced or renewed since the request was made
+}
+
+// Renew extends the access of machines, as officers decided. The acts are RenewMachineAct.
+func (m *Machines) Renew(ctx context.Context, g *Grant, p RenewMachinesParameters) (result RenewalResult, err error) {
+	for _, asked := range p.Machines {
+		err := m.renew(ctx, g, asked, p.Until)
+		switch {
+		case err == nil:
+			result.Renewed = append(result.Renewed, asked.Name)
+		case refusal.Is(err, refusal.Closed), errors.Is(err, audit.ErrConflict):
+			result.Skipped = append(result.Skipped, asked.Name)
+		default:
+			return result, fmt.Errorf("renewing machine %s: %w", asked.Name, err)
+		}
+	}
+	if len(result.Renewed) == 0 {
+		return result, fmt.Errorf("nothing was renewed: %s changed since the request was made", strings.Join(result.Skipped, ", "))
+	}
+	return result, nil
+}
+
+func (m *Machines) renew(ctx context.Context, g *Grant, asked RenewedMachine, until time.Time) error {
+	one, err := m.renewable(ctx, asked, until)
+	if err != nil {
+		return err
+	}
+	if err := g.Spend(RenewMachineAct(one.ID, one.Name, until)); err != nil {
+		return err
+	}
+	one.Expires = until
+	f := one.fields("renewed", "officers", "")
+	f.Hash(audit.TagGrant, g.Hash())
+	_, err = m.Ledger.Append(ctx, audit.Event(audit.OpMachine, f), RenewMachine{ID: one.ID, At: m.now(), Expires: until})
+	return err
+}

@@ -1,0 +1,117 @@
+package admin_test
+
+import (
+	"errors"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"chancery/admin"
+	"chancery/audit"
+)
+
+const aDay = 24 * time.Hour
+
+func TestRenewalOfMachines(t *testing.T) {
+	r := newRoom(t, 2, "ada", "bob")
+	r.run()
+	ctx, adm := t.Context(), role(admin.Administrator)
+	m, dan := r.machines(adm...), officer("dan", adm)
+	tokens := map[string]string{}
+	create := func(name string, given admin.Role, life time.Duration, used bool) admin.Machine {
+		token, one, err := m.NewToken(ctx, dan, name, role(given), life)
+		if err != nil {
+			t.Fatal(err)
+		}
+		tokens[name] = token
+		if used {
+			must(m.ByToken(ctx, token))
+		}
+		return one
+	}
+	due := func(after time.Duration) string {
+		r.now.Add(int64(after / time.Second))
+		var names []string
+		for _, one := range must(m.DueForRenewal(ctx)) {
+			names = append(names, one.Name)
+		}
+		slices.Sort(names)
+		return strings.Join(names, " ")
+	}
+	shop, gone := create("shop", admin.Signer, 90*aDay, true), create("gone", admin.Signer, 90*aDay, true)
+	create("idle", admin.Signer, 90*aDay, false)
+	create("restore", admin.Opener, 90*aDay, false)
+	create("task", admin.Signer, 7*aDay, true)
+	if got := due(6*aDay) + due(53*aDay); got != "" {
+		t.Errorf("due too early: %s", got)
+	}
+	if got := due(2 * aDay); got != "gone restore shop" {
+		t.Errorf("due in the last 30 days: %s", got)
+	}
+
+	until := m.Now().Add(365 * aDay)
+	p := admin.RenewMachinesParameters{Machines: []admin.RenewedMachine{shop.Renewed(), gone.Renewed()}, Until: until}
+	for what, change := range map[string]func(*admin.RenewMachinesParameters){
+		"other roles than it has": func(p *admin.RenewMachinesParameters) { p.Machines[0].Roles = []string{"auditor"} },
+		"another name":            func(p *admin.RenewMachinesParameters) { p.Machines[0].Name = "harmless" },
+		"two years":               func(p *admin.RenewMachinesParameters) { p.Until = until.Add(365 * aDay) },
+		"an earlier end":          func(p *admin.RenewMachinesParameters) { p.Until = m.Now().Add(aDay) },
+	} {
+		wrong := admin.RenewMachinesParameters{Machines: slices.Clone(p.Machines), Until: until}
+		change(&wrong)
+		if m.MayRenew(ctx, wrong) == nil {
+			t.Errorf("%s: accepted", what)
+		}
+	}
+	if _, err := m.Renew(ctx, nil, p); m.MayRenew(ctx, p) != nil || !errors.Is(err, admin.ErrNotGranted) {
+		t.Errorf("without officers: %v", err)
+	}
+	if err := m.Revoke(ctx, dan, gone.ID, "leaked"); err != nil {
+		t.Fatal(err)
+	}
+	g := must(admin.Genesis(audit.Head{},
+		[]string{admin.RenewMachineAct(shop.ID, "shop", until), admin.RenewMachineAct(gone.ID, "gone", until)}))
+	if result := must(m.Renew(ctx, g, p)); !slices.Equal(result.Renewed, []string{"shop"}) || len(result.Skipped) != 1 {
+		t.Errorf("one was revoked before the vote: %+v", result)
+	}
+	if got := due(40*aDay) + "," + due(20*aDay); got != "restore," {
+		t.Errorf("due after their end: %s", got)
+	}
+	for name, token := range tokens {
+		if _, err := m.ByToken(ctx, token); (err == nil) != (name == "shop") {
+			t.Errorf("%s: %v", name, err)
+		}
+	}
+}
+
+// lineage has the issuer "new", of SPKI 2, in the place of "old", of SPKI 1.
+type lineage struct{}
+
+func (lineage) Successors(name string) []string { return map[string][]string{"old": {"new"}}[name] }
+
+func (lineage) Predecessors(spki [32]byte) [][32]byte {
+	return map[[32]byte][][32]byte{{2}: {{1}}}[spki]
+}
+
+func TestAccessFollowsAnIssuer(t *testing.T) {
+	r := newRoom(t, 2, "ada", "bob")
+	r.run()
+	adm := role(admin.Administrator)
+	m := r.machines(adm...)
+	m.Lineage = lineage{}
+	key := [32]byte{9}
+	limited := []admin.Assignment{{Role: admin.RegistrationOfficer, Issuer: "old", Profile: "mtls"}}
+	must(m.AddCertificate(t.Context(), officer("dan", adm), "shop", [32]byte{1}, key, limited, time.Hour))
+	p := must(m.ByCertificate(t.Context(), [32]byte{2}, key))
+	for on, want := range map[admin.Resource]bool{
+		{Issuer: "new", Profile: "mtls"}: true, {Issuer: "new", Profile: "smime"}: false, {Issuer: "other", Profile: "mtls"}: false,
+	} {
+		if p.May(admin.IssueCertificates, on) != want {
+			t.Errorf("%+v: want %v", on, want)
+		}
+	}
+	if _, err := m.ByCertificate(t.Context(), [32]byte{3}, key); !errors.Is(err, admin.ErrUnknownMachine) {
+		t.Errorf("the same key under an unrelated issuer: %v", err)
+	}
+}

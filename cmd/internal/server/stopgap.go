@@ -1,0 +1,66 @@
+package server
+
+import (
+	"crypto/rand"
+	"crypto/tls"
+	"crypto/x509"
+	"crypto/x509/pkix"
+	"fmt"
+	"path/filepath"
+	"time"
+
+	"chancery/internal/certfile"
+	"chancery/internal/safefile"
+)
+
+// stopgapLife leaves officers time to meet.
+const stopgapLife = 90 * 24 * time.Hour
+
+// useStopgap serves a self-signed certificate while no issuer can sign one, as when all have expired. Officers who are given
+// its file can connect, in a browser too, and cure the CA. It is kept across restarts, so that they need it only once.
+func (o *ownCert) useStopgap() error {
+	path := filepath.Join(filepath.Dir(o.path), "stopgap.pem")
+	c, err := o.read(path)
+	if now := time.Now(); err != nil || now.Before(c.Leaf.NotBefore) || now.After(c.Leaf.NotAfter) {
+		if c, err = o.newStopgap(path); err != nil {
+			return fmt.Errorf("HTTPS certificate: %w", err)
+		}
+	}
+	o.stopgap.Store(c)
+	if err := o.use(c); err != nil {
+		return err
+	}
+	o.log.Error("ALARM: the server has no valid HTTPS certificate and uses a self-signed one, which clients reject; "+
+		"to cure the CA, run commands with --roots FILE", "file", path, "sha256", Fingerprint(c.Leaf.Raw))
+	return nil
+}
+
+func (o *ownCert) newStopgap(path string) (*tls.Certificate, error) {
+	now := time.Now()
+	tmpl := &x509.Certificate{
+		Subject:               pkix.Name{CommonName: "Chancery stopgap"},
+		NotBefore:             now.Add(-time.Hour),
+		NotAfter:              now.Add(stopgapLife),
+		KeyUsage:              x509.KeyUsageDigitalSignature,
+		ExtKeyUsage:           []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth},
+		BasicConstraintsValid: true, // and no CA: trusting it trusts this server's names alone
+	}
+	tmpl.DNSNames, tmpl.IPAddresses = o.hosts()
+	der, err := x509.CreateCertificate(rand.Reader, tmpl, tmpl, o.key.Public(), o.key)
+	if err != nil {
+		return nil, err
+	}
+	if err := safefile.Write(path, certfile.PEM(der), 0o644); err != nil {
+		return nil, err
+	}
+	return o.read(path)
+}
+
+// state returns the certificate in use and, if that is the stopgap, why.
+func (o *ownCert) state() (c *x509.Certificate, stopgap string) {
+	cur := o.cur.Load()
+	if why := o.failure.Load(); why != nil && cur == o.stopgap.Load() {
+		stopgap = *why
+	}
+	return cur.Leaf, stopgap
+}

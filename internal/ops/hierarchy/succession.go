@@ -1,0 +1,176 @@
+package hierarchy
+
+import (
+	"bytes"
+	"cmp"
+	"crypto/x509"
+	"fmt"
+	"slices"
+	"time"
+
+	"chancery/admin"
+	"chancery/audit"
+	"chancery/internal/api"
+	"chancery/internal/exit"
+	"chancery/internal/ops/acts"
+	"chancery/internal/plaintext"
+)
+
+// SuccessorDue returns when a CA needs a successor: with a third of its lifetime left. The shipped profiles then leave 20 months
+// for a vote on an issuer, and over six years to distribute a root.
+func SuccessorDue(notBefore, notAfter time.Time) time.Time {
+	return notAfter.Add(-notAfter.Sub(notBefore) / 3)
+}
+
+// NeedsSuccessor reports whether an issuer is to continue beyond its end, and nothing replaces it yet.
+func (h *Snapshot) NeedsSuccessor(i api.Issuer, policies []api.Policy, now time.Time) bool {
+	if i.Revoked || i.Closed || i.Last || i.Successor != "" {
+		return false
+	}
+	if isNamed(i, policies) {
+		return true
+	}
+	cert, err := ParseCertificate(i.Certificate)
+	if err != nil {
+		return false
+	}
+	if cert.MaxPathLenZero || i.Parent != i.Name && len(h.children(i)) == 0 {
+		return !now.After(i.NotAfter) // requests may name it
+	}
+	return slices.ContainsFunc(h.children(i), func(child api.Issuer) bool { return h.NeedsSuccessor(child, policies, now) })
+}
+
+func (h *Snapshot) children(of api.Issuer) (out []api.Issuer) {
+	for _, i := range h.Issuers {
+		if i.Parent == of.Name && i.Name != of.Name {
+			out = append(out, i)
+		}
+	}
+	return out
+}
+
+// PlanSuccession returns the request that replaces an issuer in one vote. to and commonName name the successor; "": with the next
+// number.
+func PlanSuccession(h *Snapshot, policies []api.Policy, name, to, commonName string) (p acts.RotationParameters, err error) {
+	old, cert, err := h.replaceable(name)
+	if err != nil {
+		return p, err
+	}
+	if old.Successor != "" || old.Closed {
+		return p, exit.Errorf(exit.Usage, "%s is already replaced; chancery ca rotate %[1]s --plan shows what is left",
+			plaintext.Visible(name))
+	}
+	if to == "" {
+		next, cn := h.freeName(old, cert)
+		to = next
+		commonName = cmp.Or(commonName, cn)
+	}
+	step, err := successorStep(h, policies, old, to, commonName)
+	if err != nil {
+		return p, err
+	}
+	issuer, _ := step.ParametersFor(h).(admin.IssuerParameters)
+	p = acts.RotationParameters{Name: name, Successor: to, Issuer: &issuer}
+	if _, p.Exists, err = h.hasIssuer(issuer); err != nil {
+		return p, err
+	}
+	if p.Changes, err = succession(policies, old, to); err != nil {
+		return p, err
+	}
+	ends := old.NotAfter.UTC().Format(time.DateOnly)
+	if old.Parent != old.Name {
+		p.Reason = fmt.Sprintf("Issuer %s expires on %s. Its successor %s, under %s, takes over its profiles, provisioners, roles and "+
+			"clients. Certificates in use stay valid, and %[1]s goes on publishing their CRLs.", name, ends, to, issuer.Parent)
+		return p, h.checkOutlasts(old, issuer.Parent)
+	}
+	p.Reason = fmt.Sprintf("Root %s expires on %s. Its successor %s is created, and every client must trust it by then. "+
+		"Issuers move to it as they are replaced.", name, ends, to)
+	_, crossed, err := h.hasCrossCertificate(name, to)
+	// Below a root that limits the path length, one more certificate would make chains too long.
+	p.CrossSign = !crossed && cert.MaxPathLen < 0 && time.Now().Before(old.NotAfter)
+	return p, err
+}
+
+// replaceable finds an issuer that a local CA, or it itself, has signed.
+func (h *Snapshot) replaceable(name string) (api.Issuer, *x509.Certificate, error) {
+	old, ok := h.Issuer(name)
+	if !ok {
+		return old, nil, fmt.Errorf("there is no CA %s; chancery ca list shows all", plaintext.Visible(name))
+	}
+	cert, err := ParseCertificate(old.Certificate)
+	if err != nil {
+		return old, nil, err
+	}
+	if old.Parent == old.Name && !bytes.Equal(cert.RawSubject, cert.RawIssuer) {
+		return old, nil, exit.Errorf(exit.Usage,
+			"an external CA signed %s: have it sign the output of chancery ca csr %s, then run chancery ca import %[1]s",
+			plaintext.Visible(name), plaintext.Visible(old.Key))
+	}
+	return old, cert, nil
+}
+
+// freeName names an issuer's successor: the next number that is free, or that belongs to an issuer which an interrupted rotation
+// left. Others with such a name, as team-2 beside team-1, have nothing to do with it.
+func (h *Snapshot) freeName(old api.Issuer, cert *x509.Certificate) (name, commonName string) {
+	name, commonName = old.Name, cert.Subject.CommonName
+	for {
+		name, commonName = numbered(name, "-"), numbered(commonName, " ")
+		next, there := h.Issuer(name)
+		hasKey := slices.ContainsFunc(h.Keys, func(k api.Key) bool { return k.Name == name })
+		if !there && (!hasKey || h.hasUsableKey(name, audit.PurposeIssuer)) {
+			return name, commonName
+		}
+		made, err := ParseCertificate(next.Certificate)
+		if err == nil && !next.Revoked && !next.Closed && made.Subject.CommonName == commonName &&
+			next.NotBefore.After(SuccessorDue(old.NotBefore, old.NotAfter).Add(-time.Hour)) {
+			return name, commonName
+		}
+	}
+}
+
+// parentFor returns who signs an issuer's successor: the same CA for as long as it covers a whole lifetime, so that clients have
+// the most time to trust a new root, and then that CA's own successor.
+func (h *Snapshot) parentFor(old api.Issuer) string {
+	wanted := time.Now().Add(old.NotAfter.Sub(old.NotBefore))
+	parent, _ := h.Issuer(old.Parent)
+	for range h.Issuers { // successors may form a loop
+		next, ok := h.Issuer(parent.Successor)
+		if !ok || !parent.Closed && !parent.Revoked && parent.NotAfter.After(wanted) && parent.NotAfter.After(old.NotAfter) {
+			break
+		}
+		parent = next
+	}
+	return cmp.Or(parent.Name, old.Parent)
+}
+
+// checkOutlasts refuses a successor that would end no later than the issuer it replaces.
+func (h *Snapshot) checkOutlasts(old api.Issuer, parent string) error {
+	up, ok := h.Issuer(parent)
+	if ok && (!up.NotAfter.After(old.NotAfter) || time.Now().After(up.NotAfter)) {
+		return fmt.Errorf("%s cannot have a successor before %s has one: chancery ca rotate %[2]s",
+			plaintext.Visible(old.Name), plaintext.Visible(parent))
+	}
+	return nil
+}
+
+// planRollover returns the steps from a root to its successor.
+func planRollover(h *Snapshot, policies []api.Policy, old api.Issuer, to, commonName string) (*Rotation, error) {
+	r := &Rotation{Old: old.Name, New: old.Successor}
+	var act Step
+	if old.Successor == "" {
+		p, err := PlanSuccession(h, policies, old.Name, to, commonName)
+		if err != nil {
+			return nil, err
+		}
+		r.New = p.Successor
+		act = Step{Action: admin.RotateIssuer, Parameters: p}
+	}
+	r.add(fmt.Sprintf(StepRoot, r.New, old.Name), old.Successor != "", act, nil)
+	ends := old.NotAfter.UTC()
+	over := old.Successor != "" && time.Now().After(ends)
+	r.add(fmt.Sprintf(StepDistribute, r.New, old.Name, ends.Format(time.DateOnly)), over, Step{}, nil)
+	if next, made := h.Issuer(r.New); made {
+		r.Steps[1].Advice = "On each client: chancery bootstrap --url URL --fingerprint " + next.SHA256 + " --install"
+	}
+	return r, nil
+}
