@@ -126,6 +126,11 @@ func problemFor(err error) (p *Problem, internal bool) {
 		return limited.problem(), false
 	case errors.As(err, &denial):
 		return refused(denial), false
+	case errors.Is(err, audit.ErrDiskFull):
+		p = problem(http.StatusServiceUnavailable, ServerInternal,
+			"a disk of the server is full, so nothing is recorded or signed; tell its operator")
+		p.retryAfter = retrySoon
+		return p, true
 	case unavailable(err):
 		p = problem(http.StatusServiceUnavailable, ServerInternal,
 			"the server cannot record or sign anything at the moment; nothing was changed; try again later")

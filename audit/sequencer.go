@@ -120,6 +120,9 @@ func (l *Ledger) commit(batch []*item) error {
 	case errors.Is(err, ErrSchema):
 		l.Halt(err)
 		err = fmt.Errorf("%w: %w", ErrUnavailable, err)
+	case IsDiskFull(err):
+		l.opt.Log.Error("ledger cannot be written", "err", err)
+		err = fmt.Errorf("%w: %w: %v", ErrUnavailable, ErrDiskFull, err)
 	default:
 		l.opt.Log.Error("ledger cannot be written", "err", err)
 		err = fmt.Errorf("%w: %v", ErrUnavailable, err)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"syscall"
 
 	"golang.org/x/mod/sumdb/tlog"
 )
@@ -12,6 +13,8 @@ import (
 var (
 	// ErrUnavailable means that the ledger cannot be written now. Nothing was changed; try later.
 	ErrUnavailable = errors.New("ledger unavailable")
+	// ErrDiskFull says why something is unavailable: the disk of a journal or of the database has no room.
+	ErrDiskFull = errors.New("the disk is full")
 	// ErrBusy means that the ledger's queue is full. Nothing was changed; try later.
 	ErrBusy = errors.New("ledger queue is full")
 	// ErrConflict means that a projection found a state other than the one it expects.
@@ -117,3 +120,8 @@ type Probe struct{ Node string }
 
 // Projection implements [Projection].
 func (Probe) Projection() {}
+
+// IsDiskFull reports whether an error is [ErrDiskFull], or the same from the kernel.
+func IsDiskFull(err error) bool {
+	return errors.Is(err, ErrDiskFull) || errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT)
+}

@@ -65,6 +65,7 @@ type Authority struct {
 
 	cfg      *Config
 	keyCerts keyCerts
+	issued   tally
 }
 
 // New reads the issuers from storage.

@@ -101,6 +101,7 @@ func (a *Authority) finish(ctx context.Context, op *hsmstore.Operation, p *Prepa
 		return nil, fmt.Errorf("recording certificate %s: %w", p.Serial(), err)
 	}
 	committed = true
+	a.issued.add(Issuance{Issuer: p.issuer.name, Profile: p.profile.Name})
 	if b := p.becomes; b != nil {
 		if err := a.Registry.addIssuer(PutIssuer{Name: b.Name, KeyName: b.KeyName, Parent: b.Parent, DER: der}, nil); err != nil {
 			return nil, err

@@ -283,6 +283,8 @@ func postgresError(err error) error {
 		switch {
 		case pe.Code == "23505": // unique_violation
 			return audit.ErrExists
+		case pe.Code == "53100": // disk_full
+			return fmt.Errorf("%w: %w: %w", audit.ErrUnavailable, audit.ErrDiskFull, err)
 		case strings.HasPrefix(pe.Code, "08"), strings.HasPrefix(pe.Code, "53"), strings.HasPrefix(pe.Code, "57"),
 			strings.HasPrefix(pe.Code, "58"),
 			// connection, resources, operator, system, read-only, rollback, idle

@@ -189,8 +189,10 @@ func sqliteError(err error) error {
 		return nil
 	case se.ExtendedCode == sqlite3.ErrConstraintUnique || se.ExtendedCode == sqlite3.ErrConstraintPrimaryKey:
 		return audit.ErrExists
+	case se.Code == sqlite3.ErrFull:
+		return fmt.Errorf("%w: %w: %w", audit.ErrUnavailable, audit.ErrDiskFull, err)
 	case se.Code != sqlite3.ErrConstraint:
-		return fmt.Errorf("%w: %w", audit.ErrUnavailable, err) // full disk, I/O error, lock: nobody's fault
+		return fmt.Errorf("%w: %w", audit.ErrUnavailable, err) // I/O error, lock: nobody's fault
 	}
 	return err
 }
@@ -202,8 +204,9 @@ func commitErrorSQLite(se sqlite3.Error) error {
 	switch {
 	case se.ExtendedCode == sqlite3.ErrIoErrFsync, se.ExtendedCode == sqlite3.ErrIoErrDirFsync:
 		return audit.ErrDisk
-	case se.Code == sqlite3.ErrFull, se.Code == sqlite3.ErrBusy, se.Code == sqlite3.ErrLocked, se.Code == sqlite3.ErrConstraint,
-		se.Code == sqlite3.ErrNomem:
+	case se.Code == sqlite3.ErrFull:
+		return fmt.Errorf("%w: %w", audit.ErrUnavailable, audit.ErrDiskFull)
+	case se.Code == sqlite3.ErrBusy, se.Code == sqlite3.ErrLocked, se.Code == sqlite3.ErrConstraint, se.Code == sqlite3.ErrNomem:
 		return audit.ErrUnavailable
 	}
 	return audit.ErrUncertain

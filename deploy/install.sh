@@ -4,7 +4,7 @@
 set -e
 prefix=$1
 root=${2:-}$prefix
-folders="bin lib/systemd/system share/man/man1 share/bash-completion/completions share/zsh/vendor-completions share/fish/vendor_completions.d share/doc/chancery/examples"
+folders="bin lib/systemd/system share/man/man1 share/bash-completion/completions share/zsh/vendor-completions share/fish/vendor_completions.d share/doc/chancery/examples share/chancery/monitoring"
 for folder in $folders; do
 	mkdir -p "$root/$folder"
 done
@@ -38,3 +38,4 @@ sed -i 's|](docs/|](|g; s|](\.\./|](|g' "$manual"/*.md
 sh deploy/licences.sh ./cmd/chancery ./cmd/chancery-sign ./cmd/chancery-verify >"$manual/third-party.txt"
 install -m 644 deploy/chancery.yaml "$manual/examples"
 install -m 644 deploy/debian/postinst "$manual/examples/prepare.sh"
+install -m 644 deploy/monitoring/* "$root/share/chancery/monitoring"

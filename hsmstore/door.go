@@ -94,7 +94,7 @@ func (k *Key) begin(ctx context.Context, req SignRequest, pinned *member) (*Oper
 		dr.begun.Add(-1)
 		return nil, fmt.Errorf("%w: %d operations are waiting; nothing was started, try again later", ErrBusy, limit)
 	}
-	err := dr.awaitMember(ctx, &signature{key: k, pinned: pinned})
+	err := dr.withDiskFull(dr.awaitMember(ctx, &signature{key: k, pinned: pinned}))
 	if dr.cluster.retired.Load() { // after it is counted: Retire waits for what has begun
 		err = protocol.ErrRetired
 	}

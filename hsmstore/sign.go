@@ -97,7 +97,7 @@ func (dr *door) sign(ctx context.Context, r *signature) ([]byte, error) {
 		}
 		m, l, perr := dr.pick(ctx, r, last)
 		if perr != nil {
-			return nil, errors.Join(perr, err)
+			return nil, dr.withDiskFull(errors.Join(perr, err))
 		}
 		last = m
 		var sig []byte
@@ -115,7 +115,20 @@ func (dr *door) sign(ctx context.Context, r *signature) ([]byte, error) {
 		r.key.paces.Delete(m) // the part may have been too large
 		m.log.Warn("signature attempt failed", "key", r.key.name, "intent", r.intent, "err", err)
 	}
-	return nil, fmt.Errorf("%w: %d attempts with key %s: %w", ErrUnavailable, r.attempts, r.key.name, err)
+	return nil, dr.withDiskFull(fmt.Errorf("%w: %d attempts with key %s: %w", ErrUnavailable, r.attempts, r.key.name, err))
+}
+
+// withDiskFull adds the cause to ErrUnavailable if workers have ended for lack of room for their journals: the HSMs are sound then.
+func (dr *door) withDiskFull(err error) error {
+	if !errors.Is(err, ErrUnavailable) {
+		return err
+	}
+	for _, m := range dr.cluster.list() {
+		if st := m.status(); st.State != Up && errors.Is(st.Err, audit.ErrDiskFull) {
+			return fmt.Errorf("%w: %w", err, audit.ErrDiskFull)
+		}
+	}
+	return err
 }
 
 // overdue is how long a member may keep a request while another could sign. A machine

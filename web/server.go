@@ -56,6 +56,7 @@ type Server struct {
 	nonces      nonces
 	anchors     anchors
 	underWay    *tally
+	traffic     traffic
 	crossOrigin *http.CrossOriginProtection
 	https, http http.Handler
 	admin       http.Handler

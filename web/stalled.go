@@ -60,7 +60,8 @@ func (s *Server) answerIfStalled(d Door, e *echo.Echo) http.Handler {
 			case <-look.C:
 				go func(ctx context.Context) { verdict <- s.ready.status(ctx) }(r.Context())
 			case err := <-verdict:
-				if errors.Is(err, audit.ErrUnavailable) && a.takeOver() {
+				// A full disk hangs nothing: the handler will say so itself.
+				if errors.Is(err, audit.ErrUnavailable) && !errors.Is(err, audit.ErrDiskFull) && a.takeOver() {
 					if err := refuse(e.NewContext(r, w)); err != nil {
 						s.site.Log.Debug("response not sent", "err", err)
 					}

@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"chancery/admin"
+	"chancery/audit"
 	"chancery/hsmstore/journal"
 )
 
@@ -36,6 +37,7 @@ const (
 	ExitRandom   = 77 // ErrRandom
 	ExitGrant    = 78 // admin.ErrNotGranted
 	ExitDamaged  = 79 // journal.ErrDamaged
+	ExitDiskFull = 80 // ExitJournal, for lack of room
 )
 
 // ExitError gives the sentinel of an exit code.
@@ -55,6 +57,8 @@ func ExitError(code int) error {
 		return journal.ErrDamaged
 	case ExitGrant:
 		return admin.ErrNotGranted
+	case ExitDiskFull:
+		return fmt.Errorf("%w: %w", ErrDied, audit.ErrDiskFull)
 	}
 	return ErrDied
 }

@@ -50,6 +50,8 @@ func TestDatabaseComesBack(t *testing.T) {
 	url := c.Database()
 	c.Stop(syscall.SIGINT)
 	s := site.NewOn(t, url)
+	monitor := ports.Addr(t)
+	s.Overlay("database: " + url + "\nlisten: {metrics: '" + monitor + "'}\n")
 	ready := s.Launch()
 	await.Until(t, "the start waits for its database", func() bool { return strings.Contains(s.Log.String(), "startup is waiting for it") })
 	c.Start()
@@ -77,6 +79,9 @@ func TestDatabaseComesBack(t *testing.T) {
 		}
 	}
 	chain("running")
+	watcher := filepath.Join(t.TempDir(), "token") // unlike the admin token, it is checked in the database
+	s.Command(0, "machine", "new-token", "watcher", "--role", "auditor", "--out", watcher)
+	s.Command(0, "status", "--token-file", watcher)
 	trouble := func(what string) {
 		t.Helper()
 		known := s.CRL("issuing")
@@ -89,6 +94,16 @@ func TestDatabaseComesBack(t *testing.T) {
 		}
 		if status, later, text := answer(s, client, "GET", s.URL("/readyz"), ""); status != http.StatusServiceUnavailable || !later {
 			t.Errorf("%s: readyz: %d %s", what, status, text)
+		}
+		began = time.Now()
+		m := scrape(t, monitor)
+		await.Within(t, what+": the metrics", time.Since(began), 10*time.Second)
+		if m["chancery_database_up"] == nil || m.total("chancery_database_up", "", "") != 0 ||
+			m.total("chancery_hsm_member_state", "state", "up") != 2 || m.total("chancery_end_timestamp_seconds", "kind", "crl") == 0 {
+			t.Errorf("%s: metrics: %v", what, m)
+		}
+		if text := s.Command(1, "status", "--token-file", watcher); !strings.Contains(text, "the CRL issuing.crl is not being renewed") {
+			t.Errorf("%s: status: %s", what, text)
 		}
 		if l := s.CRL("issuing"); l.Number.Cmp(known.Number) != 0 {
 			t.Errorf("%s: CRL %v, was %v", what, l.Number, known.Number)

@@ -53,6 +53,7 @@ func TestInstallUnderPrefix(t *testing.T) {
 	for _, file := range []string{
 		"bin/chancery-verify", "share/man/man1/chancery.1.gz", "share/bash-completion/completions/chancery",
 		"share/doc/chancery/production.md", "share/doc/chancery/examples/prepare.sh",
+		"share/chancery/monitoring/alerts.yaml", "share/chancery/monitoring/dashboard.json",
 	} {
 		program.Must(t, nil, "test", "-s", filepath.Join(prefix, file))
 	}

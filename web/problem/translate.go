@@ -58,6 +58,7 @@ var sentinels = []struct {
 	slug   Slug
 	detail string
 }{
+	{audit.ErrDiskFull, Unavailable, "a disk of the server is full, so nothing is recorded or signed; tell its operator"},
 	{audit.ErrBusy, Busy, "too many requests are waiting for the ledger; nothing was changed; try again"},
 	{hsmstore.ErrBusy, Busy, "too many requests are waiting for the HSMs; nothing was changed; try again"},
 	{context.DeadlineExceeded, TimedOut,

@@ -15,8 +15,8 @@ import (
 func newHealth(s *server, own *ownCert) healthViews {
 	parts := &health.Parts{
 		Node: s.cfg.NodeID, Started: s.started, Ledger: s.ledger, Sweeper: s.sweeper, HSM: s.hsm, Authority: s.authority,
-		Policies: s.policies, Sealer: s.sealer, Jobs: s.outbound.jobs, Copies: s.outbound.copies,
-		Rows: s.db.CA(), Entries: s.db, Machines: s.db.Admin().LiveMachines,
+		Policies: s.policies, Sealer: s.sealer, Copies: s.outbound.copies,
+		Rows: s.db.CA(), Entries: s.db, Jobs: s.db, Machines: s.db.Admin().LiveMachines,
 		Disks: disksOf(s.cfg), BackupDir: s.cfg.HSM.BackupDir,
 		HTTPS: own.state, Needs: s.successors.Needs, Clock: s.clock.doubts,
 	}

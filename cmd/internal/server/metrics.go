@@ -14,9 +14,6 @@ import (
 
 	"chancery/audit/verify"
 	"chancery/hsmstore"
-	"chancery/internal/ops/jobs"
-	"chancery/internal/ops/notices"
-	"chancery/internal/ops/publish"
 )
 
 // hsmMetrics turns the cluster's counters into Prometheus metrics when it is asked for
@@ -156,47 +153,6 @@ func (m ledgerMetrics) Collect(ch chan<- prometheus.Metric) {
 	gauge(rereadAge, age(s.Whole))
 }
 
-// jobMetrics are how many jobs there are on all nodes.
-type jobMetrics struct {
-	counts func(context.Context) ([]jobs.Count, error)
-}
-
-var jobCount = prometheus.NewDesc("chancery_jobs", "Jobs across all nodes that are waiting, running, or have failed permanently.",
-	[]string{"kind", "state"}, nil)
-
-// Describe implements prometheus.Collector.
-func (m jobMetrics) Describe(ch chan<- *prometheus.Desc) { ch <- jobCount }
-
-// Collect implements prometheus.Collector.
-func (m jobMetrics) Collect(ch chan<- prometheus.Metric) {
-	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
-	defer cancel()
-	list, err := m.counts(ctx)
-	if err != nil {
-		ch <- prometheus.NewInvalidMetric(jobCount, err)
-		return
-	}
-	n := map[[2]string]int{}
-	for _, kind := range []string{notices.JobKind, publish.JobKind} { // a series exists before it is needed
-		for _, state := range []string{"waiting", "running", "failed"} {
-			n[[2]string{kind, state}] = 0
-		}
-	}
-	for _, c := range list {
-		state := "waiting"
-		switch {
-		case c.State == jobs.Failed:
-			state = "failed"
-		case c.Active:
-			state = "running"
-		}
-		n[[2]string{c.Kind, state}] += c.N
-	}
-	for of, count := range n {
-		ch <- prometheus.MustNewConstMetric(jobCount, prometheus.GaugeValue, float64(count), of[0], of[1])
-	}
-}
-
 // buildMetric is the version of the program, so that a dashboard shows which nodes have been upgraded.
 type buildMetric string
 
@@ -212,17 +168,16 @@ func (m buildMetric) Collect(ch chan<- prometheus.Metric) {
 
 // serveMetrics serves /metrics on a listener of its own until ctx ends. There is no secret in it, and no access control: bind
 // it where only monitoring can reach it.
-func serveMetrics(
-	ctx context.Context, l net.Listener, stats func() hsmstore.Stats, sweep func() verify.Sweep,
-	counts func(context.Context) ([]jobs.Count, error), log *slog.Logger, more ...prometheus.Collector,
-) error {
+func serveMetrics(ctx context.Context, l net.Listener, log *slog.Logger, ours ...prometheus.Collector) error {
 	registry := prometheus.NewRegistry()
-	registry.MustRegister(hsmMetrics{stats}, ledgerMetrics{sweep}, jobMetrics{counts}, collectors.NewGoCollector(),
-		collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
-	registry.MustRegister(more...)
+	registry.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
+	registry.MustRegister(ours...)
 	mux := http.NewServeMux()
-	mux.Handle("GET /metrics", promhttp.HandlerFor(registry,
-		promhttp.HandlerOpts{ErrorLog: slog.NewLogLogger(log.Handler(), slog.LevelWarn), MaxRequestsInFlight: 4}))
+	mux.Handle("GET /metrics", promhttp.HandlerFor(registry, promhttp.HandlerOpts{
+		ErrorLog:            slog.NewLogLogger(log.Handler(), slog.LevelWarn),
+		ErrorHandling:       promhttp.ContinueOnError, // one series that fails must not take the others with it
+		MaxRequestsInFlight: 4,
+	}))
 	srv := &http.Server{
 		Handler:        mux,
 		ReadTimeout:    10 * time.Second,

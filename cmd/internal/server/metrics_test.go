@@ -2,6 +2,7 @@ package server
 
 import (
 	"context"
+	"fmt"
 	"io"
 	"log/slog"
 	"net"
@@ -18,9 +19,12 @@ import (
 	"github.com/prometheus/common/expfmt"
 	"github.com/prometheus/common/model"
 
+	"chancery/admin"
 	"chancery/audit"
 	"chancery/audit/verify"
+	"chancery/ca"
 	"chancery/hsmstore"
+	"chancery/internal/ops/health"
 	"chancery/internal/ops/jobs"
 	"chancery/test/released"
 )
@@ -38,6 +42,20 @@ func sampleStats() hsmstore.Stats {
 	return hsmstore.Stats{
 		Members: []hsmstore.MemberSnapshot{m}, Failovers: 2, Waiting: map[hsmstore.Class]int{hsmstore.ClassOCSP: 6},
 		Running: 3, Findings: 1,
+	}
+}
+
+// sampleHealth has a thousand credentials that end soon, and a database whose counts fail with err.
+func sampleHealth(err error) healthMetrics {
+	facts := &health.Facts{Now: time.Now()}
+	for i := range 1000 {
+		facts.Machines = append(facts.Machines, admin.Machine{Name: fmt.Sprint("<", i), Expires: facts.Now.Add(time.Hour)})
+	}
+	return healthMetrics{
+		report: func(context.Context) *health.Report { return health.Judge(facts) },
+		jobs:   func(context.Context) ([]jobs.Count, error) { return nil, err },
+		expiry: func(context.Context, time.Time, time.Time) ([]ca.ExpiryCount, error) { return nil, err },
+		log:    slog.New(slog.DiscardHandler),
 	}
 }
 
@@ -101,12 +119,12 @@ func TestAttack_WEB_22(t *testing.T) {
 	r := prometheus.NewPedanticRegistry()
 	r.MustRegister(hsmMetrics{sampleStats}, ledgerMetrics{func() verify.Sweep {
 		return verify.Sweep{Alarms: []verify.Alarm{{Promise: "<img src=x>"}, {Promise: "/path/of/a/request"}}}
-	}}, jobMetrics{func(context.Context) ([]jobs.Count, error) { return nil, nil }})
+	}}, sampleHealth(nil))
 	families, err := r.Gather()
 	if err != nil {
 		t.Fatal(err)
 	}
-	known := []string{"member", "state", "purpose", "mechanism", "class", "promise", "kind"}
+	known := []string{"member", "state", "purpose", "mechanism", "class", "promise", "kind", "area", "check", "severity", "name"}
 	series := 0
 	for _, f := range families {
 		for _, m := range f.Metric {
@@ -146,10 +164,7 @@ func TestServeMetrics(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	ended := make(chan error, 1)
 	go func() {
-		ended <- serveMetrics(ctx, l, sampleStats, func() verify.Sweep { return verify.Sweep{} },
-			func(context.Context) ([]jobs.Count, error) {
-				return []jobs.Count{{Kind: "notice", Active: true, N: 2}}, nil
-			}, slog.New(slog.DiscardHandler))
+		ended <- serveMetrics(ctx, l, slog.New(slog.DiscardHandler), hsmMetrics{sampleStats}, sampleHealth(audit.ErrUnavailable))
 	}()
 	base := "http://" + l.Addr().String()
 	for path, want := range map[string]int{"/metrics": 200, "/": 404, "/debug/pprof/": 404} {
@@ -181,8 +196,8 @@ func TestReleasedMetrics(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	ended := make(chan error, 1)
 	go func() {
-		counts := func(context.Context) ([]jobs.Count, error) { return nil, nil }
-		ended <- serveMetrics(ctx, l, sampleStats, func() verify.Sweep { return verify.Sweep{} }, counts, slog.New(slog.DiscardHandler))
+		ended <- serveMetrics(ctx, l, slog.New(slog.DiscardHandler),
+			hsmMetrics{sampleStats}, ledgerMetrics{func() verify.Sweep { return verify.Sweep{} }}, sampleHealth(nil))
 	}()
 	defer func() {
 		cancel()

@@ -145,8 +145,10 @@ func (s *server) serve(ctx context.Context, l listeners, page landing.Page, read
 	}
 	if l.metrics != nil {
 		g.Go(func() error {
-			return serveMetrics(back, l.metrics, s.hsm.Stats, s.sweeper.State, s.outbound.jobs.Counts, s.log, buildMetric(s.build),
-				copyMetrics{s.outbound.copies.States})
+			return serveMetrics(back, l.metrics, s.log,
+				buildMetric(s.build), hsmMetrics{s.hsm.Stats}, ledgerMetrics{s.sweeper.State}, copyMetrics{s.outbound.copies.States},
+				healthMetrics{s.health.Report, s.outbound.jobs.Counts, s.db.Inventory().Expiry, s.log},
+				trafficMetrics{edge.Traffic, s.authority.Issued})
 		})
 	}
 	g.Go(func() error { // if the ledger stops, so does the server

@@ -6,6 +6,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"chancery/audit"
 	"chancery/internal/exit"
 )
 
@@ -18,6 +19,9 @@ func (d Disk) measure() Disk {
 	}
 	if d.Essential {
 		d.Err = exit.RootCause(tryWrite(d.Dir))
+	}
+	if audit.IsDiskFull(d.Err) {
+		d.Err = audit.ErrDiskFull
 	}
 	return d
 }

@@ -70,7 +70,7 @@ type Stored struct {
 	Recipients      []Recipient       // that are not removed
 	LeftOut         map[string]string // keys that no backup can hold, and why
 	Machines        []admin.Machine   // not revoked, and not expired for longer than the horizon
-	Jobs            []jobs.Count
+	Retried         []jobs.Job        // CRL uploads and notices that keep failing
 }
 
 // Issuer is an issuer with its CRLs.

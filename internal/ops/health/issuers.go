@@ -5,7 +5,9 @@ import (
 	"slices"
 	"time"
 
+	"chancery/audit"
 	"chancery/internal/ops/notices"
+	"chancery/signing"
 )
 
 // What stops certificates, now or later.
@@ -133,7 +135,9 @@ func (j *judge) reliance(i *Issuer) (all, shortened []string) {
 		}
 	}
 	for _, r := range j.Routes {
-		if r.Issuer == i.Name && r.setUp() && r.Err == nil {
+		// This profile lasts three years, and would make a CA that has no use for it warn for most of its issuer's life.
+		unused := r.Shipped && r.Profile == signing.ProfileFor(audit.PurposeTimestamp) && !j.stamps
+		if r.Issuer == i.Name && r.setUp() && r.Err == nil && !unused {
 			note(r.name(), r.Validity)
 		}
 	}
@@ -147,8 +151,8 @@ func (j *judge) reliance(i *Issuer) (all, shortened []string) {
 	return all, shortened
 }
 
-// replaced reports whether all that an issuer had below it is out of use, as after the rollover of a root.
-func (j *judge) replaced(i *Issuer) bool {
+// isParent reports whether an issuer has signed others. If none of them is in use, it was replaced, as in the rollover of a root.
+func (j *judge) isParent(i *Issuer) bool {
 	return slices.ContainsFunc(j.Issuers, func(below Issuer) bool { return below.Parent == i.Name && below.Name != i.Name })
 }
 
@@ -157,7 +161,7 @@ func (j *judge) issuerEnds() {
 	for n := range j.Issuers {
 		i := &j.Issuers[n]
 		all, shortened := j.reliance(i)
-		if !j.open(i) || len(all) == 0 && (j.replaced(i) || j.within(-Horizon, i.NotAfter)) {
+		if !j.open(i) || len(all) == 0 && (j.isParent(i) || j.within(-Horizon, i.NotAfter)) {
 			continue
 		}
 		kind := EndOfIssuer

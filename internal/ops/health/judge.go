@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"chancery/audit"
 	"chancery/hsmstore"
 )
 
@@ -13,7 +14,7 @@ import (
 var checks = []func(*judge){
 	(*judge).readiness, (*judge).alarms, (*judge).clock, (*judge).disks, (*judge).members,
 	(*judge).issuance, (*judge).unusableIssuers, (*judge).issuerEnds, (*judge).successors,
-	(*judge).crls, (*judge).responders,
+	(*judge).crls, (*judge).responders, (*judge).deliveries,
 	(*judge).keys, (*judge).encryptionKeys, (*judge).keyCertificates,
 	(*judge).restore,
 	(*judge).https, (*judge).credentials,
@@ -35,6 +36,7 @@ type judge struct {
 	report       *Report
 	keyByName    map[string]*hsmstore.KeyInfo
 	issuerByName map[string]*Issuer
+	stamps       bool // there is a key for timestamps
 }
 
 func newJudge(f *Facts) *judge {
@@ -45,7 +47,9 @@ func newJudge(f *Facts) *judge {
 		issuerByName: map[string]*Issuer{},
 	}
 	for i := range f.Keys {
-		j.keyByName[f.Keys[i].Name] = &f.Keys[i]
+		k := &f.Keys[i]
+		j.keyByName[k.Name] = k
+		j.stamps = j.stamps || k.Purpose == audit.PurposeTimestamp && k.State == hsmstore.KeyUsable
 	}
 	for i := range f.Issuers {
 		j.issuerByName[f.Issuers[i].Name] = &f.Issuers[i]

@@ -133,12 +133,10 @@ func (j *judge) keyCertificates() {
 		}
 	}
 	renewals := map[string]*obstacle{}
-	stamps := false
 	for _, k := range j.Keys {
 		if k.State != hsmstore.KeyUsable {
 			continue
 		}
-		stamps = stamps || k.Purpose == audit.PurposeTimestamp
 		if ends, ok := j.Supplied[k.Name]; ok {
 			j.keyCertificate(k, ends, &obstacle{
 				why:  say("it comes from another CA"),
@@ -155,7 +153,7 @@ func (j *judge) keyCertificates() {
 		}
 		j.keyCertificate(k, last[keyProfile{sha256.Sum256(k.SPKI), profile}], renewals[profile])
 	}
-	if stamps && j.Unsynchronized != nil {
+	if j.stamps && j.Unsynchronized != nil {
 		j.add(Finding{
 			Kind: NoTimestamps, Severity: Broken, Subject: "timestamps",
 			Text:   say("No timestamps are issued while no time service sets the clock"),

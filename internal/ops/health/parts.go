@@ -19,6 +19,8 @@ import (
 	"chancery/internal/ops/acts"
 	"chancery/internal/ops/backup"
 	"chancery/internal/ops/jobs"
+	"chancery/internal/ops/notices"
+	"chancery/internal/ops/publish"
 	"chancery/internal/ops/successors"
 	"chancery/kms"
 	"chancery/signing"
@@ -34,11 +36,11 @@ type Parts struct {
 	Authority *ca.Authority
 	Policies  *policy.Book
 	Sealer    *kms.Service
-	Jobs      *jobs.Runner
 	Copies    *backup.Copies
 
 	Rows     Rows
 	Entries  audit.FindStorage
+	Jobs     jobs.Storage
 	Machines func(ctx context.Context, at time.Time) ([]admin.Machine, error) // that have access at a time
 
 	Disks        []Disk
@@ -96,7 +98,7 @@ func (p *Parts) Probe(ctx context.Context) (out Probed) {
 // Stored implements [Sources].
 func (p *Parts) Stored(ctx context.Context) (s Stored, err error) {
 	for _, read := range []func(context.Context, *Stored) error{
-		p.readIssuers, p.readRoutes, p.readKeyCertificates, p.readRecipients, p.readEncryption,
+		p.readIssuers, p.readRoutes, p.readKeyCertificates, p.readRecipients, p.readEncryption, p.readRetried,
 	} {
 		if err := read(ctx, &s); err != nil {
 			return s, err
@@ -104,9 +106,6 @@ func (p *Parts) Stored(ctx context.Context) (s Stored, err error) {
 	}
 	if s.Machines, err = p.Machines(ctx, time.Now().Add(-Horizon)); err != nil {
 		return s, fmt.Errorf("reading machines: %w", err)
-	}
-	if s.Jobs, err = p.Jobs.Counts(ctx); err != nil {
-		return s, fmt.Errorf("counting jobs: %w", err)
 	}
 	return s, nil
 }
@@ -223,6 +222,17 @@ func (p *Parts) readKeyCertificates(ctx context.Context, s *Stored) error {
 	}
 	if s.KeyCertificates, err = p.Rows.KeyCertificates(ctx, keys); err != nil {
 		return fmt.Errorf("reading the certificates of keys: %w", err)
+	}
+	return nil
+}
+
+func (p *Parts) readRetried(ctx context.Context, s *Stored) error {
+	for _, kind := range []string{publish.JobKind, notices.JobKind} {
+		waiting, err := p.Jobs.DueJobs(ctx, kind, time.Now().Add(Horizon), 200)
+		if err != nil {
+			return fmt.Errorf("reading jobs: %w", err)
+		}
+		s.Retried = append(s.Retried, slices.DeleteFunc(waiting, func(j jobs.Job) bool { return j.Attempts < failedAttempts })...)
 	}
 	return nil
 }

@@ -96,8 +96,11 @@ func databaseFinding(err error, unwritten bool) Finding {
 		f.Text = say("Nothing is signed, revoked or decrypted, because nothing can be recorded: %s", err)
 		f.Part, f.Err, f.Public = "ledger", fmt.Errorf("ledger: %w", err), ""
 	}
-	if errors.Is(err, audit.ErrSchema) {
+	switch {
+	case errors.Is(err, audit.ErrSchema):
 		f.Cure = say("Upgrade this node")
+	case errors.Is(err, audit.ErrDiskFull):
+		f.Cure = say("Make room on that disk, or enlarge it; never delete or shorten a journal")
 	}
 	return f
 }

@@ -58,6 +58,8 @@ func AsFailure(err error) Failure {
 		return Failure{Status: http.StatusConflict, Text: "error.refused", Detail: Untrusted(denial.Detail)}
 	case errors.Is(err, audit.ErrNotFound):
 		return ErrNotFound
+	case errors.Is(err, audit.ErrDiskFull):
+		return Failure{Status: http.StatusServiceUnavailable, Text: "error.diskFull", RetryAfter: 5}
 	case errors.Is(err, audit.ErrUnavailable), errors.Is(err, audit.ErrSchema), errors.Is(err, audit.ErrBusy),
 		errors.Is(err, audit.ErrIntentClosed),
 		errors.Is(err, hsmstore.ErrUnavailable), errors.Is(err, hsmstore.ErrBusy), errors.Is(err, context.DeadlineExceeded):

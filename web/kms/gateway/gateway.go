@@ -104,6 +104,9 @@ func (b *Backend) explain(r *http.Request, face, id string, err error) (code ref
 	refused := refusal.As(err)
 	if refused == nil {
 		b.Log.Warn("request failed", "id", id, "err", err)
+		if errors.Is(err, audit.ErrDiskFull) {
+			return Unavailable, problem.For(err).Detail
+		}
 		if problem.KindOf(problem.For(err).Slug).Status == http.StatusServiceUnavailable {
 			return Unavailable, "the database or the HSMs are unavailable, and no result was released; try again"
 		}

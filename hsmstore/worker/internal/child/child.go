@@ -14,6 +14,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"chancery/audit"
 	"chancery/hsmstore/protocol"
 )
 
@@ -47,6 +48,8 @@ func Run(run func(*Process) error) int {
 		return protocol.ExitOK
 	case !errors.As(err, &f):
 		f = &protocol.Fault{Code: protocol.ExitProtocol, Err: err}
+	case f.Code == protocol.ExitJournal && audit.IsDiskFull(err):
+		f = &protocol.Fault{Code: protocol.ExitDiskFull, Err: err}
 	}
 	// The last frame says why; id 0 is never a request.
 	b := protocol.NewFrame(0, protocol.StatusFatal, 0)

@@ -1,0 +1,176 @@
+package e2e
+
+import (
+	"encoding/json/v2"
+	"fmt"
+	"net/http"
+	"os"
+	"slices"
+	"strings"
+	"syscall"
+	"testing"
+
+	"chancery/internal/api"
+	"chancery/test/kit/await"
+	"chancery/test/kit/ports"
+	"chancery/test/kit/program"
+	"chancery/test/kit/site"
+	"chancery/test/kit/story"
+)
+
+// findings runs chancery status, which must end with that exit code, and returns its findings as "check subject".
+func findings(s *site.Site, code int) (out []string) {
+	s.T.Helper()
+	text := s.Command(code, "status", "--json")
+	var status api.Status
+	if err := json.Unmarshal([]byte(text[strings.Index(text, "{"):strings.LastIndex(text, "}")+1]), &status); err != nil {
+		s.T.Fatalf("%v: %s", err, text)
+	}
+	for _, f := range status.Findings {
+		if f.Check != "disk-low" { // which depends on the machine
+			out = append(out, f.Check+" "+f.Subject)
+		}
+	}
+	return out
+}
+
+// P11: what stops a job shows at once in chancery status, /readyz and the metrics, and goes away with its cure.
+func TestHealth(test *testing.T) {
+	test.Parallel()
+	t := story.Of(test)
+	s, monitor := site.New(t), ports.Addr(t)
+	s.Overlay("listen: {metrics: '" + monitor + "'}\nhsm:\n  backups:\n" + site.NewBackupToken(t, "far"))
+	s.Start()
+	client := s.Client()
+	expect := func(code int, want ...string) {
+		t.Helper()
+		if got := findings(s, code); !slices.Equal(got, want) {
+			t.Fatalf("findings %q, want %q", got, want)
+		}
+	}
+	t.Step("a new CA lacks only a backup, which strangers are not told", func() {
+		expect(0, "no-backup backup")
+		if _, text := s.Get(client, "/readyz"); text != "ready\n" {
+			t.Errorf("readyz: %s", text)
+		}
+	})
+	t.Step("a restore needs the keys and a manifest", func() {
+		s.Decided("hsm", "backup", "far", "--designate")
+		expect(0, "backup-keys-missing far", "backup-manifest far")
+		s.Decided("hsm", "backup", "far", "--out", t.TempDir())
+		expect(0, "backup-manifest far")
+		s.Command(0, "hsm", "backup", "far", "--out", t.TempDir())
+		expect(0)
+	})
+	t.Step("a new encryption key waits for the next manifest", func() {
+		s.Decided("key", "generate", "orders", "--purpose", "sealing", "--algorithm", "HMAC-256")
+		expect(0, "key-needs-backup orders", "backup-manifest far")
+		s.Command(0, "hsm", "backup", "far", "--out", t.TempDir())
+		s.Stop()
+		s.Start() // which must find the manifest in the ledger
+		expect(0)
+	})
+	t.Step("a disabled issuing key breaks issuance, and the node stays in service", func() {
+		s.Command(0, "key", "disable", "issuing", "--reason", "test")
+		expect(1, "issuer-stopped issuing", "crl-old issuing.crl", "key-certificate document")
+		if text := s.Command(1, "status"); !strings.Contains(text, "cure: chancery key enable issuing") ||
+			!strings.Contains(text, "provisioner default") {
+			t.Errorf("status: %s", text)
+		}
+		await.Until(t, "/readyz is 200 and names the issuer", func() bool {
+			status, text := s.Get(client, "/readyz")
+			return status == http.StatusOK && strings.Contains(text, "alarm: the issuer issuing signs no certificates\n")
+		})
+		if _, err := s.Issue(client, s.Token(), "refused.example.org"); err == nil {
+			t.Error("a certificate was issued")
+		}
+		m := scrape(t, monitor)
+		if m.total("chancery_health_state", "area", "certificates") != 2 || m.total("chancery_http_requests_total", "code", "5xx") != 1 {
+			t.Errorf("metrics: %v\n%v", m["chancery_health_state"], m["chancery_http_requests_total"])
+		}
+	})
+	t.Step("its cure works", func() {
+		s.Command(0, "key", "enable", "issuing", "--reason", "test")
+		expect(0)
+		if _, err := s.Issue(client, s.Token(), "issued.example.org"); err != nil {
+			t.Error(err)
+		}
+		if n := scrape(t, monitor).total("chancery_certificates_issued_total", "profile", "tls-server"); n != 1 {
+			t.Errorf("%v certificates are counted since the restart", n)
+		}
+	})
+	t.Step("judging signs nothing, not even a certificate that a key lacks", func() {
+		s.Decided("key", "generate", "stamps", "--purpose", "timestamp", "--algorithm", "P-256")
+		expect(0, "backup-manifest far")
+		if n := scrape(t, monitor).total("chancery_certificates_issued_total", "", ""); n != 1 {
+			t.Errorf("%v certificates were issued", n)
+		}
+	})
+}
+
+// With the disk of the journals full, workers end and the ledger refuses. Clients and operators are told about the disk.
+func TestFullJournalDisk(t *testing.T) {
+	t.Parallel()
+	program.NeedNamespaces(t)
+	s, disk := site.New(t), t.TempDir()
+	s.OwnGenesis, s.Alarms = true, true // no checkpoint can be stored
+	s.Overlay("ledger: {journal: " + disk + "/intents, anchors: ['file:" + disk + "/checkpoints']}\n")
+	// The server is not dumpable, so a process beside it gives the way into its mount namespace.
+	s.Program = s.TempFile("on-small-disk", fmt.Sprintf(`#!/bin/sh
+exec unshare --map-root-user --mount sh -c 'mount -t tmpfs -o size=2m none %[1]s &&
+	{ tail --pid=$$ -f /dev/null >/dev/null 2>&1 & echo $! >%[1]s.pid; } && exec "$@"' sh %[2]s "$@"
+`, disk, program.Chancery))
+	if err := os.Chmod(s.Program, 0o700); err != nil {
+		t.Fatal(err)
+	}
+	s.Start()
+	client, token := s.Client(), s.Token()
+	inside, err := os.OpenRoot("/proc/" + strings.TrimSpace(s.ReadFile(disk+".pid")) + "/root" + disk)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer inside.Close()
+	if err := inside.WriteFile("ballast", make([]byte, 2<<20), 0o600); err == nil {
+		t.Fatal("the disk is not full")
+	}
+	told := func(what, text string) {
+		t.Helper()
+		if !strings.Contains(text, "disk") || !strings.Contains(text, "is full") {
+			t.Errorf("%s: %s", what, text)
+		}
+	}
+	refusals := 0
+	await.Until(t, "the last pages of the journals are used up", func() bool {
+		if _, err := s.Issue(client, token, "full.example.org"); err != nil {
+			refusals++
+			told("a client reads", err.Error())
+		}
+		return refusals == 3
+	})
+	// Idle workers take minutes to use up their last page. New ones without a journal need a page at once.
+	for _, member := range []string{"alpha", "beta"} {
+		if err := inside.Rename("hsm-"+member+".journal", member); err != nil {
+			t.Fatal(err)
+		}
+	}
+	for _, pid := range s.Workers() {
+		_ = syscall.Kill(pid, syscall.SIGKILL) // it may just have ended
+	}
+	await.Until(t, "no worker has room", func() bool {
+		return strings.Count(s.Command(1, "status"), "worker ended: the disk is full") == 2
+	})
+	_, err = s.Issue(client, token, "full.example.org")
+	told("without workers a client reads", fmt.Sprint(err))
+	_, text := s.Get(client, "/readyz")
+	told("/readyz says", text)
+	if got := findings(s, 1); got[0] != "disk-full journal" || slices.Contains(got, "no-hsm HSMs") {
+		t.Errorf("findings: %q", got)
+	}
+	if err := inside.Remove("ballast"); err != nil {
+		t.Fatal(err)
+	}
+	await.Until(t, "certificates are issued again", func() bool {
+		_, err := s.Issue(client, token, "after.example.org")
+		return err == nil
+	})
+}
