@@ -14,6 +14,7 @@ import (
 	"chancery/ca"
 	"chancery/ca/san"
 	"chancery/internal/certfile"
+	"chancery/internal/refusal"
 )
 
 // issueTime bounds one issuance. It continues if the client disconnects.
@@ -127,11 +128,23 @@ func (s *Server) finalize(ctx context.Context, q *request) (*reply, error) {
 			"the account or an authorization of the order is no longer valid; create a new order")
 	}
 	if p, internal := problemFor(failed); !internal && p.Status < http.StatusInternalServerError {
+		if noCSRHelps(failed) {
+			if err := s.cfg.Ledger.Write(detached, OrderInvalid{ID: o.ID, Error: p}); err != nil && !errors.Is(err, audit.ErrConflict) {
+				s.cfg.Log.Warn("acme: a refused order stays ready", "order", o.ID, "err", err)
+			}
+		}
 		if err := s.cfg.Ledger.Write(detached, Spend{cost}); err != nil && !errors.As(err, new(*Limited)) {
 			s.cfg.Log.Warn("acme: a refused finalization was not counted", "order", o.ID, "err", err)
 		}
 	}
 	return nil, failed
+}
+
+// noCSRHelps reports whether the CA refused what the order has fixed: its profile or its names.
+func noCSRHelps(err error) bool {
+	r := refusal.As(err)
+	return r != nil && (r.Code == refusal.BadProfile || r.Code == refusal.NeedsApproval ||
+		r.Code == refusal.BadName && r.Field == "csr.subjectAltName")
 }
 
 func (s *Server) orderOr(at directory, o Order, err error) (*reply, error) {

@@ -182,7 +182,9 @@ var Remedies = map[string]string{
 	"order-ready": "All names are validated; the client has not sent its CSR (finalize) yet. " +
 		"If it has stopped, start it again.",
 	"order-processing": "The certificate is being issued. If this persists, check the HSM members: chancery hsm list.",
-	"order-invalid":    "The order expired before the client finished it. Start the client again: it will create a new order.",
+	"order-refused": "The names were validated, but the provisioner, its profile or the name constraints of its issuer do not allow " +
+		"the certificate. Correct these, or order other names; chancery status names provisioners that can issue nothing.",
+	"order-invalid": "The order expired before the client finished it. Start the client again: it will create a new order.",
 }
 
 func (t *Timeline) remedy(now time.Time) Remedy {
@@ -199,9 +201,9 @@ func (t *Timeline) remedy(now time.Time) Remedy {
 		return Remedy{}
 	case why != nil:
 	case t.Order.Error != nil:
-		why = t.Order.Error
+		return t.Order.Error.finalRemedy()
 	case len(t.Incidents) > 0:
-		why = t.Incidents[0].Problem
+		return t.Incidents[0].Remedy()
 	default:
 		code := "order-" + string(st)
 		return Remedy{code, Remedies[code]}
@@ -218,7 +220,20 @@ func (p *Problem) remedy() Remedy {
 }
 
 // Remedy says what to do about a refused request.
-func (i Incident) Remedy() Remedy { return i.Problem.remedy() }
+func (i Incident) Remedy() Remedy {
+	if i.Order != "" {
+		return i.Problem.finalRemedy()
+	}
+	return i.Problem.remedy()
+}
+
+// finalRemedy is the remedy for a problem of an order that was accepted, so that its names and profile were permitted then.
+func (p *Problem) finalRemedy() Remedy {
+	if p.Type == InvalidProfile || p.Type == RejectedIdentifier {
+		return Remedy{"order-refused", Remedies["order-refused"]}
+	}
+	return p.remedy()
+}
 
 // RemedyFor says what to do about a validation that failed; nil needs nothing.
 func RemedyFor(f *validation.Failure) Remedy {

@@ -36,7 +36,7 @@ var (
 	// Issued: the certificate exists.
 	Issued = Event{Order: Arrow{from(Processing), Valid}}
 	// Abandoned: it cannot be issued.
-	Abandoned = Event{Order: Arrow{from(Processing), Invalid}}
+	Abandoned = Event{Order: Arrow{from(Ready, Processing), Invalid}}
 	// Left: the client deactivates its account.
 	Left = Event{Account: Arrow{from(Valid), Deactivated}}
 )

@@ -167,6 +167,8 @@ func refused(r *refusal.Error) *Problem {
 		refusal.BadCSR:            {BadCSR, http.StatusBadRequest},
 		refusal.BadPublicKey:      {BadPublicKey, http.StatusBadRequest},
 		refusal.BadName:           {RejectedIdentifier, http.StatusBadRequest},
+		refusal.BadProfile:        {InvalidProfile, http.StatusBadRequest},
+		refusal.NeedsApproval:     {InvalidProfile, http.StatusBadRequest},
 		refusal.BadReason:         {BadRevocationReason, http.StatusBadRequest},
 		refusal.AlreadyRevoked:    {AlreadyRevoked, http.StatusBadRequest},
 		refusal.NotFound:          {Malformed, http.StatusNotFound},

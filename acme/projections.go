@@ -118,7 +118,7 @@ type OrderValid struct {
 	Serial string
 }
 
-// OrderInvalid fails an order that was processing with this serial.
+// OrderInvalid fails an order that was processing with this serial, or was ready and has none.
 type OrderInvalid struct {
 	ID     string
 	Serial string

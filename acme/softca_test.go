@@ -73,6 +73,9 @@ func (c *softCA) Prepare(_ context.Context, r ca.Request) (acme.Prepared, error)
 	if err != nil || csr.CheckSignature() != nil {
 		return nil, &refusal.Error{Code: refusal.BadCSR, Field: "csr", Detail: "its signature is wrong"}
 	}
+	if r.Profile == "root" {
+		return nil, refusal.New(refusal.BadProfile, "profile", "it is not for requests")
+	}
 	return &softPrepared{serial: fmt.Sprintf("%04x", c.serial.Add(1)), req: r, csr: csr}, nil
 }
 

@@ -120,7 +120,7 @@ func (w *walker) step() (p audit.Projection, want bool) {
 		}
 		return acme.OrderValid{ID: o.id, Serial: o.serial}, want
 	}
-	if want = o.status == "processing"; want {
+	if want = o.status == "processing" || o.status == "ready"; want {
 		o.status = "invalid"
 	}
 	return acme.OrderInvalid{ID: o.id, Serial: o.serial, Error: &acme.Problem{Type: acme.ServerInternal}}, want

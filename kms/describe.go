@@ -64,13 +64,14 @@ func (all Descriptions) Idle(clusterKey string) string {
 	switch {
 	case ok && version.State == Retired:
 		return Retired
-	case ok && !key.Enabled && (version.State == string(hsmstore.KeyUsable) || version.State == needsBackup):
+	case ok && !key.Enabled && (version.State == string(hsmstore.KeyUsable) || version.State == NeedsBackup):
 		return Stopped
 	}
 	return ""
 }
 
-const needsBackup = "needs-backup"
+// NeedsBackup is the state of a version that encrypts nothing until a backup manifest has it.
+const NeedsBackup = "needs-backup"
 
 // VersionDescription is one version. Lists omit its times and uses.
 type VersionDescription struct {
@@ -129,7 +130,7 @@ func (s *Service) describe(ctx context.Context, k *Key) (Description, error) {
 		if state == hsmstore.KeyUsable && k.retired(v) {
 			state = Retired
 		} else if state == hsmstore.KeyUsable && v.Number > current.Number {
-			state = needsBackup
+			state = NeedsBackup
 		}
 		d.Versions = append(d.Versions,
 			VersionDescription{Number: v.Number, ClusterKey: v.Name(), State: string(state), Entry: v.CreationEntry()})

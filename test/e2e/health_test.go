@@ -9,6 +9,7 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"testing/fstest"
 
 	"chancery/internal/api"
 	"chancery/test/kit/await"
@@ -98,6 +99,28 @@ func TestHealth(test *testing.T) {
 		if n := scrape(t, monitor).total("chancery_certificates_issued_total", "profile", "tls-server"); n != 1 {
 			t.Errorf("%v certificates are counted since the restart", n)
 		}
+	})
+	t.Step("officers are not asked for a provisioner that could issue nothing", func() {
+		for text, why := range map[string]string{`{"profile": "root"}`: "does not certify requests", `{"issuer": "root"}`: "is a root"} {
+			dir := t.TempDir()
+			if err := os.CopyFS(dir, fstest.MapFS{"provisioners/web.json": {Data: []byte(text)}}); err != nil {
+				t.Fatal(err)
+			}
+			if out := s.Command(1, "apply", "-f", dir); !strings.Contains(out, why) {
+				t.Errorf("%s: %s", text, out)
+			}
+		}
+	})
+	t.Step("a provisioner that a later change breaks is found", func() {
+		const profile = `{"keys": ["P-256"], "validity": "9d", "key_usage": ["digitalSignature"], "ext_key_usage": ["serverAuth"], ` +
+			`"names": {"kinds": ["dns"], "permit": ["dns:%s"]}}`
+		s.PutInForce(map[string]string{
+			"profiles/web": fmt.Sprintf(profile, "a.lab"), "provisioners/web": `{"profile": "web", "names": {"permit": ["a.lab"]}}`,
+		})
+		expect(0)
+		s.PutInForce(map[string]string{"profiles/web": fmt.Sprintf(profile, "b.lab")})
+		expect(1, "policy-unusable provisioner web")
+		s.PutInForce(map[string]string{"provisioners/web": `{"profile": "web"}`})
 	})
 	t.Step("judging signs nothing, not even a certificate that a key lacks", func() {
 		s.Decided("key", "generate", "stamps", "--purpose", "timestamp", "--algorithm", "P-256")

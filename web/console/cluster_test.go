@@ -76,7 +76,7 @@ func TestMemberActs(t *testing.T) {
 		t.Error("a candidate that is well is not led on")
 	}
 	if w := post("/console/backups/far/verify"); !strings.Contains(w.Body.String(), "the token refused the blob") ||
-		!strings.Contains(w.Body.String(), "1 of 2") {
+		!strings.Contains(w.Body.String(), "2 of 3") {
 		t.Errorf("backup: %s", w.Body)
 	}
 	if w := post("/console/keys/adopt", "member", "hsm-a", "label", "old"); w.Code != 200 ||

@@ -9,6 +9,8 @@ import (
 
 	"chancery/admin"
 	"chancery/audit"
+	"chancery/ca"
+	"chancery/ca/certprofile"
 	"chancery/internal/ops/acts"
 	"chancery/internal/ops/notices"
 )
@@ -50,7 +52,10 @@ func (s *server) newBoard(ctx context.Context) (*admin.Board, error) {
 
 func policyActs(s *server) acts.Policies {
 	hasIssuer := func(name string) bool { return s.authority.Registry.HasIssuer(name) } // init has a board before it has a CA
-	return acts.Policies{Book: s.policies, HasIssuer: hasIssuer, Sealing: s.sealer}
+	route := func(p *certprofile.Profile, issuer string) (ca.Route, error) {
+		return s.authority.Registry.Route(p, issuer)
+	}
+	return acts.Policies{Book: s.policies, HasIssuer: hasIssuer, Route: route, Sealing: s.sealer}
 }
 
 // announceRosters updates the HSM members that were unavailable when the officers changed. Members that know of later

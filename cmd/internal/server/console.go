@@ -109,13 +109,14 @@ func (s *server) consoleFaces(f *services, views certificates.SavedViews) []cons
 		&keys.Pages{
 			Cluster: s.hsm, Lifecycle: s.sealer.Switch(s.hsm.Lifecycle), Sealing: s.sealer, Issuers: s.authority.Registry.Issuers,
 			Ledger: entries, Drafts: drafts, Purposes: acts.KeyPurposes, Algorithms: acts.KeyAlgorithms,
+			Health: s.health.Report, Backups: s.db.Cluster().BackupHolders,
 		},
 		&cas.Pages{
 			Issuers: s.authority.Registry.Issuers, CRL: s.authority.Publisher.CRL, Rotation: f.planner.Rotation,
 			Drills: f.drills, Report: s.authority.Archive.Report, Renewals: f.acmeServer.Office,
 			Profiles: s.authority.Registry.Profiles, Keys: s.hsm.Keys, Ledger: entries, Drafts: drafts,
 		},
-		&backups.Pages{Backups: s.hsm.Backups, Ledger: entries, Drafts: drafts},
+		&backups.Pages{Backups: s.hsm.Backups, Health: s.health.Report, Manifest: s.backups().Manifest, Ledger: entries, Drafts: drafts},
 		&signingpages.Pages{Signer: s.files, Examine: s.examineUpload(), Policies: s.policies.InForce, Requests: f.board.List},
 		&sealingpages.Pages{Service: s.sealer, Proof: s.ledgerView().freshUseBundle, NewToken: f.machines.NewToken},
 		&policies.Pages{Policies: s.policies, Preview: s.authority.Preview, Plan: policyActs(s).Plan, Drafts: drafts},

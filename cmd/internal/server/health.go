@@ -5,6 +5,7 @@ import (
 	"path/filepath"
 	"strings"
 
+	"chancery/acme"
 	"chancery/cmd/internal/config"
 	"chancery/internal/api"
 	"chancery/internal/ops/health"
@@ -19,6 +20,7 @@ func newHealth(s *server, own *ownCert) healthViews {
 		Rows: s.db.CA(), Entries: s.db, Jobs: s.db, Machines: s.db.Admin().LiveMachines,
 		Disks: disksOf(s.cfg), BackupDir: s.cfg.HSM.BackupDir,
 		HTTPS: own.state, Needs: s.successors.Needs, Clock: s.clock.doubts,
+		ACMENames: acme.Names{Permit: s.cfg.ACME.Names.Permit, Deny: s.cfg.ACME.Names.Deny},
 	}
 	if !s.dev { // whose machine often has no time service
 		parts.Synchronized = synchronized

@@ -8,6 +8,7 @@ import (
 	"chancery/admin"
 	"chancery/admin/policy"
 	"chancery/ca"
+	"chancery/ca/certprofile"
 	"chancery/internal/refusal"
 	"chancery/kms"
 	"chancery/signing"
@@ -17,6 +18,7 @@ import (
 type Policies struct {
 	Book      *policy.Book
 	HasIssuer func(name string) bool
+	Route     func(p *certprofile.Profile, issuer string) (ca.Route, error)
 	Sealing   *kms.Service
 }
 

@@ -44,7 +44,10 @@ func (a Policies) checkChange(parameters []byte) ([]string, error) {
 			return nil, fmt.Errorf("%s %s: %w", c.Kind, c.Name, err)
 		}
 	}
-	return acts, a.checkReferences(set, p.Changes)
+	if err := a.checkReferences(set, p.Changes); err != nil {
+		return nil, err
+	}
+	return acts, a.checkProvisioners(set, p.Changes)
 }
 
 func (a Policies) checkReferences(set *policy.Set, changes []policy.Change) error {

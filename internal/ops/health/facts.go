@@ -91,7 +91,7 @@ type Route struct {
 	Issuer      string
 	Validity    time.Duration
 	Requests    bool  // it certifies CSRs
-	Shipped     bool  // the profile is as it came with the program
+	Shipped     bool  // the profile or provisioner is as it came with the program
 	Err         error // why profile, provisioner and issuer do not fit together
 }
 

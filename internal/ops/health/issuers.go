@@ -26,9 +26,9 @@ func (r Route) name() string {
 }
 
 // setUp reports whether the CA is meant to issue by a route. A shipped profile that its issuer was never made for is not, such
-// as smime under an issuer for TLS.
+// as smime under an issuer for TLS. Nor is the default provisioner, which cannot be removed, once its profile excludes ACME.
 func (r Route) setUp() bool {
-	return r.Provisioner != "" || r.Requests && (r.Err == nil || !r.Shipped)
+	return (r.Provisioner != "" || r.Requests) && (r.Err == nil || !r.Shipped)
 }
 
 // chainOf returns an issuer and the local ones above it.

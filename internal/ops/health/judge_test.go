@@ -177,13 +177,15 @@ func TestJudge(t *testing.T) {
 		{"no HSM", func(f *facts) { f.HSMsReady, f.Keys[release].Ready = false, nil }, "no-hsm HSMs!"},
 		{"disk low", func(f *facts) { f.Disks[0].Free = 4 << 30 }, "disk-low journal"},
 		{"disk full", func(f *facts) { f.Disks[0].Err, f.HSMsReady = audit.ErrDiskFull, false }, "disk-full journal!"},
-		{"database away", func(f *facts) { f.Unwritten = audit.ErrUnavailable }, "database database!, crl-old root.crl, crl-old issuing.crl"},
+		{"database away", func(f *facts) { f.Unwritten = audit.ErrUnavailable },
+			"database database!, crl-old root.crl, crl-old issuing.crl"},
 		{"clock", func(f *facts) {
 			f.Unsynchronized = errors.New("no")
 			f.Keys = append(f.Keys, key("stamps", audit.PurposeTimestamp))
 		}, "no-timestamps timestamps!, clock-unsynchronized clock"},
 		{"alarm", func(f *facts) { f.Alarms = []verify.Alarm{{Promise: "surplus", Index: audit.NoIndex}} }, "ledger-alarm surplus"},
-		{"ledger closed", func(f *facts) { f.Alarms = []verify.Alarm{{Promise: "P9", Index: 3, Closed: true}} }, "ledger-closed P9 entry 3!"},
+		{"ledger closed", func(f *facts) { f.Alarms = []verify.Alarm{{Promise: "P9", Index: 3, Closed: true}} },
+			"ledger-closed P9 entry 3!"},
 	} {
 		f := sound(year)
 		c.change(f)

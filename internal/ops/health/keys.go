@@ -70,6 +70,22 @@ func (j *judge) keys() {
 	j.summarize(Keys, "%d of %d keys can be used", ready, total)
 }
 
+// IfDisabled returns what would be found, besides that the key itself is stopped, if it were disabled now.
+func (r *Report) IfDisabled(key string) []Finding {
+	facts := *r.Facts
+	facts.Keys = slices.Clone(facts.Keys)
+	for i := range facts.Keys {
+		if facts.Keys[i].Name == key {
+			facts.Keys[i].State = hsmstore.KeyDisabled
+		}
+	}
+	known := map[string]bool{}
+	for _, f := range r.Findings {
+		known[f.Text] = true
+	}
+	return slices.DeleteFunc(Judge(&facts).Shown(), func(f Finding) bool { return f.Kind == KeyStopped || known[f.Text] })
+}
+
 // encryptionKeys judges sealing keys with their versions.
 func (j *judge) encryptionKeys() {
 	for _, k := range j.Encryption {

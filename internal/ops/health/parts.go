@@ -48,6 +48,7 @@ type Parts struct {
 	HTTPS        func() (c *x509.Certificate, stopgap string)
 	Needs        func() []successors.Need
 	Clock        func() (jump, mismatch string)
+	ACMENames    acme.Names   // of the default provisioner, until officers define it
 	Synchronized func() error // nil: the clock is not judged
 
 	backups backupEntries
@@ -182,7 +183,8 @@ func (p *Parts) readRoutes(ctx context.Context, s *Stored) error {
 		}
 	}
 	provisioners := set.Kind(acts.ProvisionerPolicy)
-	if _, ok := set.Find(acts.ProvisionerPolicy, acme.DefaultProvisioner); !ok {
+	_, defined := set.Find(acts.ProvisionerPolicy, acme.DefaultProvisioner)
+	if !defined {
 		provisioners = append(provisioners, policy.Document{Name: acme.DefaultProvisioner, JSON: []byte("{}")})
 	}
 	for _, d := range provisioners {
@@ -191,8 +193,13 @@ func (p *Parts) readRoutes(ctx context.Context, s *Stored) error {
 			s.Routes = append(s.Routes, Route{Provisioner: d.Name, Err: err})
 			continue
 		}
+		shipped := false
+		if d.Name == acme.DefaultProvisioner && !defined {
+			provisioner.Names = p.ACMENames
+			shipped = len(p.ACMENames.Permit) == 0
+		}
 		for _, name := range provisioner.Offered() {
-			r := Route{Provisioner: d.Name, Profile: name, Err: fmt.Errorf("there is no profile %q", name)}
+			r := Route{Provisioner: d.Name, Profile: name, Shipped: shipped, Err: fmt.Errorf("there is no profile %q", name)}
 			if profile := byName[name]; profile != nil {
 				r.Validity = time.Duration(profile.Validity)
 				r.Issuer, r.Err = provisioner.Route(profile, registry.Route)

@@ -102,7 +102,8 @@ func (j *judge) recipient(r Recipient) {
 	}
 	command := "chancery hsm backup " + r.Name
 	if len(r.Missing) > 0 {
-		warn(KeysMissing, say("The backup %s lacks %d keys: %s", r.Name, len(r.Missing), someOf(r.Missing)), command+" --out DIR")
+		warn(KeysMissing, say("Keys are missing from the backup %s (%d): %s", r.Name, len(r.Missing), someOf(r.Missing)),
+			command+" --out DIR")
 	}
 	switch {
 	case r.Searching:

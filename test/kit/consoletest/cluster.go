@@ -16,6 +16,8 @@ import (
 	"chancery/hsmstore/doctor"
 	"chancery/hsmstore/drift"
 	"chancery/hsmstore/protocol"
+	"chancery/internal/api"
+	"chancery/internal/ops/health"
 	"chancery/internal/ops/hierarchy"
 	"chancery/internal/refusal"
 )
@@ -213,23 +215,27 @@ func (fakeTokens) Doctor(_ context.Context, name string) (doctor.Diagnosis, erro
 type fakeBackups struct{ f *Fixture }
 
 func (b fakeBackups) RecipientStatuses(context.Context) ([]hsmstore.RecipientStatus, error) {
-	return []hsmstore.RecipientStatus{
-		{
-			RecipientRecord: hsmstore.RecipientRecord{Name: "far", Serial: "ab12", Label: "far-1"}, Keys: 6,
-			Missing: []string{"release-signing"},
-		}, {RecipientRecord: hsmstore.RecipientRecord{Name: "old", Serial: "cd34", Removed: true}},
-	}, nil
+	old := hsmstore.RecipientRecord{Name: "old", Serial: "cd34", Removed: true}
+	return []hsmstore.RecipientStatus{b.f.Backup.RecipientStatus, {RecipientRecord: old}}, nil
 }
 
-func (b fakeBackups) LeftOut() map[string]string {
-	return map[string]string{"probe-hsm-a": "it lives and goes with its member"}
+func (fakeBackups) Holders(context.Context, hsmstore.KeyID) ([]string, error) {
+	return []string{"far"}, nil
+}
+
+func (b fakeBackups) Manifest(_ context.Context, name string) (api.BackupManifest, error) {
+	if name != "far" {
+		return api.BackupManifest{}, fmt.Errorf("%w: %s", hsmstore.ErrNoRecipient, name)
+	}
+	b.f.Backup.Manifest = health.Entry{Index: 11, At: Start}
+	return api.BackupManifest{Name: "far-1", Manifest: []byte("{}"), Proof: []byte("proof")}, nil
 }
 
 func (b fakeBackups) VerifyBackup(_ context.Context, name string) ([]hsmstore.BackupCheck, error) {
 	if name != "far" {
 		return nil, fmt.Errorf("%w: %s", hsmstore.ErrNoRecipient, name)
 	}
-	return []hsmstore.BackupCheck{{Key: "issuing", OK: true, Millis: 12}, {Key: "root", Why: "the token refused the blob", Millis: 3}}, nil
+	return b.f.BackupChecks, nil
 }
 
 // fakeHierarchy has a root and an issuer below it.

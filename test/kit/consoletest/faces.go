@@ -115,14 +115,16 @@ func (f *Fixture) Faces(b Backend, open *kit.Sessions) []console.Face {
 		&keys.Pages{
 			Cluster: f.Cluster, Lifecycle: f.Cluster, Issuers: fakeHierarchy{}.Issuers, Ledger: b.Ledger, Drafts: drafts,
 			Purposes: []audit.Purpose{audit.PurposeCode, audit.PurposeDocument}, Algorithms: []string{"P-256", "RSA-3072"},
-			Sealing: fakesealing.Service{},
+			Sealing: fakesealing.Service{}, Health: fakeHealth{f}.Report, Backups: fakeBackups{f}.Holders,
 		},
 		&cas.Pages{
 			Issuers: fakeHierarchy{}.Issuers, CRL: fakeHierarchy{}.CRL, Rotation: fakeHierarchy{}.Rotation,
 			Profiles: fakeHierarchy{}.Profiles,
 			Drills:   b.Drills, Report: b.Drills.Report, Renewals: f.Office, Keys: f.Cluster.Keys, Ledger: b.Ledger, Drafts: drafts,
 		},
-		&backups.Pages{Backups: fakeBackups{f}, Ledger: b.Ledger, Drafts: drafts},
+		&backups.Pages{
+			Backups: fakeBackups{f}, Health: fakeHealth{f}.Report, Manifest: fakeBackups{f}.Manifest, Ledger: b.Ledger, Drafts: drafts,
+		},
 		&signing.Pages{Signer: f.Signer, Examine: examined, Policies: f.Policies.InForce, Requests: b.Board.List},
 		sealingPages(),
 		&policies.Pages{Policies: f.Policies, Preview: f.CA.Preview, Plan: fakesealing.Service{}.Plan, Drafts: drafts},

@@ -304,11 +304,13 @@ type Fixture struct {
 	Backend    Backend
 	drawn      atomic.Int64
 
-	Policies *fakePolicies
-	Signer   *fakeSigning
-	Service  *fakeService
-	Findings []health.Finding   // besides what follows from Members and Keys
-	written  []audit.Projection // through the catalog
+	Policies     *fakePolicies
+	Signer       *fakeSigning
+	Service      *fakeService
+	Backup       health.Recipient
+	BackupChecks []hsmstore.BackupCheck
+	Findings     []health.Finding   // besides what follows from Members and Keys
+	written      []audit.Projection // through the catalog
 }
 
 type syncBuffer struct {

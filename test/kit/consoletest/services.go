@@ -21,6 +21,7 @@ import (
 	"chancery/audit"
 	"chancery/ca"
 	"chancery/ca/certprofile"
+	"chancery/hsmstore"
 	"chancery/internal/api"
 	"chancery/internal/ops/health"
 	"chancery/internal/refusal"
@@ -247,6 +248,13 @@ func (f *Fixture) daily(c *Backend) {
 			Author: "officer:bob", Made: Start.Add(-time.Hour), Leaf: 3,
 		},
 	}
+	f.Backup.RecipientStatus = hsmstore.RecipientStatus{
+		RecipientRecord: hsmstore.RecipientRecord{Name: "far", Serial: "ab12", Label: "far-1"}, Keys: 6,
+		Missing: []string{"release-signing"},
+	}
+	f.BackupChecks = []hsmstore.BackupCheck{
+		{Key: "issuing", OK: true, Millis: 12}, {Key: "root", Why: "the token refused the blob", Millis: 3},
+	}
 	c.RootSHA256 = strings.TrimSuffix(strings.Repeat("AB:", 32), ":")
 }
 
@@ -261,7 +269,15 @@ func (f *Fixture) AskToSign(requester string) *admin.Approval {
 type fakeHealth struct{ f *Fixture }
 
 func (h fakeHealth) Report(context.Context) *health.Report {
-	r := health.Judge(&health.Facts{Now: Start, Live: health.Live{HSMsReady: true, Members: h.f.Members, Keys: h.f.Keys}})
+	facts := &health.Facts{Now: Start, Live: health.Live{HSMsReady: true, Members: h.f.Members, Keys: h.f.Keys}}
+	facts.Issuers = []health.Issuer{{
+		IssuerInfo: ca.IssuerInfo{Name: "issuing", Key: "issuing"}, NotAfter: Start.AddDate(5, 0, 0),
+		CRLs: []ca.CRLRecord{{Number: 1, ThisUpdate: Start, NextUpdate: Start.AddDate(0, 0, 1)}},
+	}}
+	facts.Routes = []health.Route{{Profile: "tls-server", Issuer: "issuing", Requests: true}}
+	facts.Recipients = []health.Recipient{h.f.Backup}
+	facts.LeftOut = map[string]string{"probe-hsm-a": "it lives and goes with its member"}
+	r := health.Judge(facts)
 	r.Findings = append(r.Findings, h.f.Findings...)
 	return r
 }

@@ -8,6 +8,8 @@ import (
 
 	"chancery/admin"
 	"chancery/hsmstore"
+	"chancery/internal/api"
+	"chancery/internal/ops/health"
 	"chancery/web/console/approvals"
 	"chancery/web/console/kit"
 	"chancery/web/console/ledger"
@@ -22,8 +24,6 @@ var bundle = kit.NewBundle(files)
 // Store keeps the backups of keys; *hsmstore.Backups is one.
 type Store interface {
 	RecipientStatuses(ctx context.Context) ([]hsmstore.RecipientStatus, error)
-	// LeftOut maps the name of each key that is in no backup to the reason.
-	LeftOut() map[string]string
 	// VerifyBackup verifies every key on the recipient's token.
 	VerifyBackup(ctx context.Context, name string) ([]hsmstore.BackupCheck, error)
 }
@@ -31,8 +31,11 @@ type Store interface {
 // Pages is this face of the console.
 type Pages struct {
 	Backups Store
-	Ledger  *ledger.Reader
-	Drafts  *approvals.Drafts
+	Health  func(ctx context.Context) *health.Report
+	// Manifest records a manifest in the ledger and returns it with its proof.
+	Manifest func(ctx context.Context, name string) (api.BackupManifest, error)
+	Ledger   *ledger.Reader
+	Drafts   *approvals.Drafts
 }
 
 // Table returns what the face adds to the console.
@@ -42,6 +45,7 @@ func (pg *Pages) Table() kit.Table {
 		Routes: []kit.Route{
 			{Path: "/console/backups", Permission: admin.ReadBackups, Get: pg.list},
 			{Path: "/console/backups/{name}/verify", Permission: admin.ManageBackups, Post: pg.verifyBackup},
+			{Path: "/console/backups/{name}/manifest", Permission: admin.ManageBackups, Post: pg.downloadManifest},
 			{Path: "/console/backups/{name}/ask", Permission: admin.Propose, Post: pg.askBackup, Fields: []string{"reason"}},
 		},
 		Menu: []kit.MenuItem{{

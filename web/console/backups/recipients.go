@@ -1,35 +1,44 @@
 package backups
 
 import (
+	"context"
 	"fmt"
-	"maps"
 	"net/http"
 	"slices"
 
 	"chancery/admin"
 	"chancery/audit"
+	"chancery/hsmstore"
+	"chancery/internal/ops/health"
 	"chancery/web/console/kit"
 	"chancery/web/console/urls"
 )
 
 // recipientRow is a token that holds a backup.
 type recipientRow struct {
-	Name     kit.Untrusted
-	Token    kit.Untrusted
-	Serial   kit.Untrusted
-	State    kit.Badge
-	Keys     int
-	Missing  []kit.Untrusted
-	Wrapped  kit.Timestamp // the last key that it got
-	Manifest kit.Timestamp // the last manifest, which a restore requires
-	Proved   kit.Timestamp // the last successful verification of a key
-	Removed  bool
-	Verify   urls.Path
-	Ask      urls.Path // drafts the request to back up the missing keys
-	Rehearse kit.Snippet
+	Name       kit.Untrusted
+	Token      kit.Untrusted
+	Serial     kit.Untrusted
+	State      kit.Badge
+	Keys       int
+	Missing    []kit.Untrusted
+	Wrapped    kit.Timestamp // the last key that it got
+	Manifest   kit.Timestamp // the last manifest, which a restore requires
+	Proved     kit.Timestamp // the last successful verification of a key
+	Removed    bool
+	Restorable bool
+	To         urls.Path // makes a manifest
+	Verify     urls.Path
+	Ask        urls.Path // drafts the request to back up the missing keys
+	Rehearse   kit.Snippet
 }
 
+// findingRow is something that would go wrong in a restore.
+type findingRow struct{ Text, Cure kit.Untrusted }
+
 type backupsData struct {
+	Answer     kit.Badge // to: could we restore today?
+	Findings   []findingRow
 	Recipients []recipientRow
 	LeftOut    []kit.Fact
 }
@@ -41,66 +50,92 @@ func (pg *Pages) list(w http.ResponseWriter, r *kit.Request) error {
 	if err != nil {
 		return kit.ClusterFailure(err)
 	}
-	newest, err := pg.Ledger.Find(ctx, audit.NoIndex, audit.Filter{Op: audit.OpBackup}, 1000)
-	if err != nil {
-		return fmt.Errorf("looking for backups: %w", err)
-	}
+	report := pg.Health(ctx)
+	facts := report.Facts
 	v := r.View("backups", "backups.title", nil)
-	var d backupsData
-	for _, rec := range all {
-		id, err := pg.Ledger.ID(ctx)
+	d := backupsData{Answer: answer(v, facts)}
+	for _, f := range report.Shown() {
+		if f.Kind.Job == health.Restore {
+			d.Findings = append(d.Findings, findingRow{kit.Untrusted(f.Text), kit.Untrusted(v.Advice(admin.ManageBackups, f.Cure))})
+		}
+	}
+	for _, status := range all {
+		rec := health.Recipient{RecipientStatus: status}
+		if at := slices.IndexFunc(facts.Recipients, func(o health.Recipient) bool { return o.Name == rec.Name }); at >= 0 {
+			rec = facts.Recipients[at]
+		}
+		row, err := pg.recipientRow(ctx, v, rec)
 		if err != nil {
 			return err
 		}
-		row := recipientRow{
-			Name:     kit.Untrusted(rec.Name),
-			Token:    kit.Untrusted(rec.Label),
-			Serial:   kit.Untrusted(rec.Serial),
-			Keys:     rec.Keys,
-			Removed:  rec.Removed,
-			Verify:   urls.Backups.Verify(rec.Name),
-			Ask:      urls.Backups.Request(rec.Name),
-			Rehearse: v.Site.Shell.Local(fmt.Sprintf("hsm rehearse --manifest . --ledger %x --config site.yaml --out report.md", id[:])),
-		}
-		for _, name := range rec.Missing {
-			row.Missing = append(row.Missing, kit.Untrusted(name))
-		}
-		for _, one := range slices.Backward(newest.Found) {
-			if to, _ := one.Leaf.Get(audit.TagRecipient); string(to) != rec.Name {
-				continue
-			}
-			if _, is := one.Leaf.Get(audit.TagManifest); is {
-				row.Manifest = v.Timestamp(one.Leaf.Time)
-			} else if _, is := one.Leaf.Get(audit.TagKey); is {
-				row.Wrapped = v.Timestamp(one.Leaf.Time)
-			}
-		}
-		proofs, err := pg.Ledger.Find(ctx, audit.NoIndex,
-			audit.Filter{Op: audit.OpKeyProof, Actor: "backup:" + rec.Name, Outcome: audit.KindDone}, 1)
-		if err != nil {
-			return fmt.Errorf("looking for proofs of a backup: %w", err)
-		}
-		if len(proofs.Found) > 0 {
-			row.Proved = v.Timestamp(proofs.Found[0].Leaf.Time)
-		}
-		switch {
-		case rec.Removed:
-			row.State = v.Badge("idle", "backup.removed")
-		case len(rec.Missing) > 0:
-			row.State = v.Badge("bad", "backup.missing", len(rec.Missing))
-		case row.Manifest.ISO == "":
-			row.State = v.Badge("warn", "backup.noManifest")
-		default:
-			row.State = v.Badge("ok", "backup.whole")
-		}
 		d.Recipients = append(d.Recipients, row)
 	}
-	left := pg.Backups.LeftOut()
-	for _, name := range slices.Sorted(maps.Keys(left)) {
-		d.LeftOut = append(d.LeftOut, kit.Fact{Label: kit.Sanitize(name, 64), Text: kit.Untrusted(left[name])})
+	for _, name := range facts.Unsaved() {
+		d.LeftOut = append(d.LeftOut, kit.Fact{Label: kit.Sanitize(name, 64), Text: kit.Untrusted(v.Lang.Text("backups.unsaved"))})
+	}
+	for _, name := range facts.Unsavable() {
+		d.LeftOut = append(d.LeftOut, kit.Fact{Label: kit.Sanitize(name, 64), Text: kit.Untrusted(facts.LeftOut[name])})
 	}
 	v.Data = d
 	return bundle.Show(w, http.StatusOK, "backups", v)
+}
+
+// answer says whether the keys could be restored today.
+func answer(v *kit.View, facts *health.Facts) kit.Badge {
+	at := slices.IndexFunc(facts.Recipients, health.Recipient.Restorable)
+	if at < 0 {
+		return v.Badge("bad", "backups.no")
+	}
+	name := kit.Untrusted(facts.Recipients[at].Name)
+	if n := len(facts.Unsavable()); n > 0 {
+		return v.Badge("warn", "backups.partly", name, n)
+	}
+	return v.Badge("ok", "backups.yes", name)
+}
+
+func (pg *Pages) recipientRow(ctx context.Context, v *kit.View, rec health.Recipient) (recipientRow, error) {
+	id, err := pg.Ledger.ID(ctx)
+	if err != nil {
+		return recipientRow{}, err
+	}
+	row := recipientRow{
+		Name:       kit.Untrusted(rec.Name),
+		Token:      kit.Untrusted(rec.Label),
+		Serial:     kit.Untrusted(rec.Serial),
+		Keys:       rec.Keys,
+		Wrapped:    v.Timestamp(rec.Wrapped.At),
+		Manifest:   v.Timestamp(rec.Manifest.At),
+		Removed:    rec.Removed,
+		Restorable: rec.Restorable(),
+		Verify:     urls.Backups.Verify(rec.Name),
+		Ask:        urls.Backups.Request(rec.Name),
+		To:         urls.Backups.Manifest(rec.Name),
+		Rehearse:   v.Site.Shell.Local(fmt.Sprintf("hsm rehearse --manifest . --ledger %x --config site.yaml --out report.md", id[:])),
+	}
+	for _, name := range rec.Missing {
+		row.Missing = append(row.Missing, kit.Untrusted(name))
+	}
+	proofs, err := pg.Ledger.Find(ctx, audit.NoIndex,
+		audit.Filter{Op: audit.OpKeyProof, Actor: "backup:" + rec.Name, Outcome: audit.KindDone}, 1)
+	if err != nil {
+		return row, fmt.Errorf("looking for proofs of a backup: %w", err)
+	}
+	if len(proofs.Found) > 0 {
+		row.Proved = v.Timestamp(proofs.Found[0].Leaf.Time)
+	}
+	switch {
+	case rec.Removed:
+		row.State = v.Badge("idle", "backup.removed")
+	case row.Restorable:
+		row.State = v.Badge("ok", "backup.whole")
+	case len(rec.Missing) > 0:
+		row.State = v.Badge("bad", "backup.missing", len(rec.Missing))
+	case rec.Failure != "":
+		row.State = v.Badge("bad", "backup.failed")
+	default:
+		row.State = v.Badge("warn", "backup.noManifest")
+	}
+	return row, nil
 }
 
 // checkRow is the result of verifying one key of a backup.
@@ -125,7 +160,18 @@ func (pg *Pages) verifyBackup(w http.ResponseWriter, r *kit.Request) error {
 	if err != nil {
 		return kit.ClusterFailure(err)
 	}
+	all, err := pg.Backups.RecipientStatuses(ctx)
+	if err != nil {
+		return kit.ClusterFailure(err)
+	}
 	v := r.View("backups", "checks.title", nil)
+	for _, rec := range all {
+		if rec.Name == r.PathValue("name") {
+			for _, name := range rec.Missing {
+				checks = append(checks, hsmstore.BackupCheck{Key: name, Why: v.Lang.Text("check.missing")})
+			}
+		}
+	}
 	d := checksData{Name: kit.Untrusted(r.PathValue("name"))}
 	bad := 0
 	for _, k := range checks {
@@ -141,9 +187,13 @@ func (pg *Pages) verifyBackup(w http.ResponseWriter, r *kit.Request) error {
 		}
 		d.Rows = append(d.Rows, row)
 	}
-	d.State = v.Badge("ok", "checks.all", len(checks))
-	if bad > 0 {
+	switch {
+	case bad > 0:
 		d.State = v.Badge("bad", "checks.bad", bad, len(checks))
+	case len(checks) == 0:
+		d.State = v.Badge("warn", "checks.none")
+	default:
+		d.State = v.Badge("ok", "checks.all", len(checks))
 	}
 	v.Data = d
 	return bundle.Show(w, http.StatusOK, "checks", v)

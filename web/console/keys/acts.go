@@ -48,6 +48,9 @@ func (pg *Pages) keyActPage(act string, may admin.Permission) kit.Handler {
 				return err
 			}
 		}
+		if act == "disable" {
+			page.Warnings = append(page.Warnings, pg.consequences(r.Context(), v, k.Name)...)
+		}
 		v.Data = page
 		return kit.ShowConfirmation(w, v)
 	}
@@ -99,4 +102,20 @@ func (pg *Pages) destroyKey(w http.ResponseWriter, r *kit.Request) error {
 // repairKey is POST /console/keys/{name}/repair: it drafts the proposal.
 func (pg *Pages) repairKey(w http.ResponseWriter, r *kit.Request) error {
 	return pg.Drafts.Show(w, r, "keys", admin.RepairKey, admin.RepairParameters{Name: r.PathValue("name"), Member: r.Fields.Get("member")})
+}
+
+// consequences says which other jobs stop if a key is disabled. Someone whose role is limited to the key gets no names.
+func (pg *Pages) consequences(ctx context.Context, v *kit.View, key string) (out []string) {
+	findings := pg.Health(ctx).IfDisabled(key)
+	if len(findings) > 0 && !v.MayOn(admin.ReadSettings, admin.Resource{}) {
+		return []string{v.Lang.Text("disable-key.stopsOthers")}
+	}
+	for _, f := range findings {
+		text := v.Lang.Message(f.Text)
+		if len(f.Affects) > 0 {
+			text += " (" + strings.Join(f.Affects, ", ") + ")"
+		}
+		out = append(out, v.Lang.Text("disable-key.then", kit.Sanitize(text, 2*kit.MaxRunes)))
+	}
+	return out
 }

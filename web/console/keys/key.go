@@ -13,6 +13,7 @@ import (
 	"chancery/admin"
 	"chancery/audit"
 	"chancery/hsmstore"
+	"chancery/kms"
 	"chancery/web/console/kit"
 	"chancery/web/console/ledger"
 	"chancery/web/console/urls"
@@ -39,6 +40,8 @@ type keyData struct {
 	Uses        usageData
 	Slug        string // its name, for URLs
 	Held        []copyRow
+	Backups     []kit.Untrusted // tokens that have it
+	Unsaved     bool            // it encrypts nothing until a manifest has it
 	Issuers     []kit.Untrusted
 	Signed      urls.Path // certificates that it has signed; "": none
 	Has         urls.Path // certificates of this key
@@ -86,6 +89,15 @@ func (pg *Pages) keyPage(w http.ResponseWriter, r *kit.Request) error {
 	if err := pg.addCopiesAndUses(ctx, v, &d, k); err != nil {
 		return err
 	}
+	if v.MayOn(admin.ReadBackups, admin.Resource{}) {
+		tokens, err := pg.Backups(ctx, k.ID)
+		if err != nil {
+			return err
+		}
+		for _, name := range tokens {
+			d.Backups = append(d.Backups, kit.Untrusted(name))
+		}
+	}
 	issuers, err := pg.Issuers(ctx)
 	if err != nil {
 		return err
@@ -109,6 +121,7 @@ func (pg *Pages) keyPage(w http.ResponseWriter, r *kit.Request) error {
 		}
 	}
 	if key, version, ok := encryption.Find(k.Name); ok {
+		d.Unsaved = version.State == kms.NeedsBackup
 		d.Whole = []kit.ActionLink{{Text: v.Lang.Text("key.versionOf", version.Number, key.Name), To: urls.Sealing.Key(key.Name)}}
 	}
 	d.MayDescribe = v.MayOn(admin.ManageKeys, admin.Resource{Key: k.Name})

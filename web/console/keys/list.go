@@ -49,6 +49,9 @@ func newKeyRow(v *kit.View, k hsmstore.KeyInfo, encryption kms.Descriptions) key
 		To:             urls.Keys.Show(k.Name),
 		LastUse:        v.Timestamp(k.LastUse),
 	}
+	if _, version, _ := encryption.Find(k.Name); version.State == kms.NeedsBackup && len(k.Ready) > 0 {
+		row.State = v.Badge("warn", "key.needsBackup")
+	}
 	switch encryption.Idle(k.Name) {
 	case kms.Retired:
 		row.State = v.Badge("idle", "key.retired")

@@ -11,6 +11,7 @@ import (
 	"chancery/audit"
 	"chancery/ca"
 	"chancery/hsmstore"
+	"chancery/internal/ops/health"
 	"chancery/web/console/approvals"
 	"chancery/web/console/kit"
 	"chancery/web/console/ledger"
@@ -40,9 +41,12 @@ type Lifecycle interface {
 
 // Pages is this face of the console.
 type Pages struct {
-	Cluster    Cluster
-	Lifecycle  Lifecycle
-	Sealing    Sealing
+	Cluster   Cluster
+	Lifecycle Lifecycle
+	Sealing   Sealing
+	Health    func(ctx context.Context) *health.Report
+	// Backups names the backup tokens that have a key, also after it is destroyed here.
+	Backups    func(ctx context.Context, key hsmstore.KeyID) ([]string, error)
 	Issuers    func(ctx context.Context) ([]ca.IssuerInfo, error)
 	Ledger     *ledger.Reader
 	Drafts     *approvals.Drafts

@@ -108,9 +108,10 @@ func (keysURLs) New() Path                 { return join("keys", "new") }
 
 type backupsURLs struct{}
 
-func (backupsURLs) List() Path               { return join("backups") }
-func (backupsURLs) Verify(name string) Path  { return joinNamed("backups", name, "verify") }
-func (backupsURLs) Request(name string) Path { return joinNamed("backups", name, "ask") }
+func (backupsURLs) List() Path                { return join("backups") }
+func (backupsURLs) Verify(name string) Path   { return joinNamed("backups", name, "verify") }
+func (backupsURLs) Manifest(name string) Path { return joinNamed("backups", name, "manifest") }
+func (backupsURLs) Request(name string) Path  { return joinNamed("backups", name, "ask") }
 
 type caURLs struct{}
 

@@ -1,0 +1,62 @@
+package acme_test
+
+import (
+	"path"
+	"strings"
+	"testing"
+
+	"chancery/acme"
+	"chancery/ca"
+	"chancery/ca/certprofile"
+)
+
+func TestRoute(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct{ profile, permit, constraints, refused string }{
+		{"tls-server", ``, ``, ""},
+		{"root", ``, ``, "does not certify requests"},
+		{"smime", ``, ``, "profile smime allows none"},
+		{"tls-server", `"a.lab"`, `dns:b.lab`, "name constraints"},
+		{"tls-server", `"a.lab", "b.lab"`, `dns:b.lab`, ""},
+		{"tls-server", `"lab"`, `dns:b.lab`, ""},
+		{"tls-server", `"x.b.lab"`, `dns:b.lab`, ""},
+		{"tls-server", ``, `dns:b.lab`, ""},
+		{"tls-server", `"10.0.0.0/8"`, `ip:10.1.0.0/16`, ""},
+		{"tls-server", `"10.2.0.0/16"`, `ip:10.1.0.0/16`, "name constraints"},
+	} {
+		p, err := acme.ReadProvisioner("web", []byte(`{"names": {"permit": [`+c.permit+`]}}`))
+		if err != nil {
+			t.Fatal(err)
+		}
+		route := ca.Route{Issuer: "issuing"}
+		if rule, err := certprofile.ParseNameRule(c.constraints); err == nil {
+			route.Constraints = []*certprofile.Constraints{{Permit: []certprofile.NameRule{rule}}}
+		}
+		_, err = p.Route(certprofile.Builtin()[c.profile], func(*certprofile.Profile, string) (ca.Route, error) { return route, nil })
+		if (err == nil) != (c.refused == "") || err != nil && !strings.Contains(err.Error(), c.refused) {
+			t.Errorf("%+v: %v", c, err)
+		}
+	}
+}
+
+// An order that no CSR can finalize has failed, and its remedy is the provisioner's. A bad CSR leaves it ready (RFC 8555 §7.4).
+func TestOrderRefusedAtTheLastStep(t *testing.T) {
+	t.Parallel()
+	h := newHouse(t, with(`{"profile": "root"}`))
+	c := h.member()
+	o := c.ready("a.lab")
+	c.post(o.Finalize, csrFor(t, "b.lab")).wants(t, 400, "badCSR")
+	c.post(o.Finalize, csrFor(t, "a.lab")).wants(t, 400, "invalidProfile")
+	tl, err := h.srv.Office.Inspect(t.Context(), path.Base(o.url))
+	if err != nil {
+		t.Fatal(err)
+	}
+	if tl.Order.Error == nil || tl.Remedy.Code != "order-refused" || tl.Incidents[0].Remedy().Code != "order-refused" {
+		t.Errorf("%+v", tl)
+	}
+	filter := acme.OrderFilter{Status: acme.Invalid, Now: h.clock.now()}
+	failed, err := h.store.ACME().ACMESearchOrders(t.Context(), filter, acme.Cursor{}, 9)
+	if err != nil || len(failed) != 1 {
+		t.Errorf("failed orders: %v, %v", failed, err)
+	}
+}

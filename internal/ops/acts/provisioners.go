@@ -1,0 +1,95 @@
+package acts
+
+import (
+	"encoding/json/v2"
+	"fmt"
+	"reflect"
+
+	"chancery/acme"
+	"chancery/admin/policy"
+	"chancery/ca"
+	"chancery/ca/certprofile"
+	"chancery/internal/refusal"
+)
+
+// checkProvisioners refuses a change that gives a provisioner whose every order would fail.
+func (a Policies) checkProvisioners(now *policy.Set, changes []policy.Change) error {
+	after := applied(now, changes)
+	for _, c := range changes {
+		if c.Kind != ProvisionerPolicy || c.Document == nil {
+			continue
+		}
+		p, err := acme.ReadProvisioner(c.Name, c.Document)
+		if err != nil {
+			return err
+		}
+		if err := a.checkOrders(after, p); err != nil && !a.movesBroken(now, c.Name, *p) {
+			return fmt.Errorf("provisioner %s could issue nothing: %w", c.Name, err)
+		}
+	}
+	return nil
+}
+
+// movesBroken reports whether a provisioner fails already and only gets another issuer. A rotation must not stop at that.
+func (a Policies) movesBroken(now *policy.Set, name string, next acme.Provisioner) bool {
+	d, _ := now.Find(ProvisionerPolicy, name)
+	old, err := acme.ReadProvisioner(name, d.JSON)
+	if err != nil {
+		return false
+	}
+	next.Issuer = old.Issuer
+	return reflect.DeepEqual(*old, next) && a.checkOrders(now, old) != nil
+}
+
+// checkOrders returns why orders would fail under a set of policies, which have been checked one by one.
+func (a Policies) checkOrders(set *policy.Set, p *acme.Provisioner) error {
+	route := func(profile *certprofile.Profile, issuer string) (ca.Route, error) {
+		if d, ok := set.Find(ca.ServerPolicy, ca.ServerPolicy); ok && issuer == "" && len(profile.Issuers) == 0 {
+			var server ca.ServerSettings
+			if err := json.Unmarshal(d.JSON, &server); err != nil {
+				return ca.Route{}, err
+			}
+			issuer = server.Issuer
+		}
+		return a.Route(profile, issuer)
+	}
+	for _, name := range p.Offered() {
+		profile := certprofile.Builtin()[name]
+		if d, ok := set.Find(ca.ProfilePolicy, name); ok {
+			var err error
+			if profile, err = certprofile.Read(name, d.JSON); err != nil {
+				return err
+			}
+		}
+		if profile == nil {
+			return fmt.Errorf("there is no profile %q", name)
+		}
+		issuer, err := p.Route(profile, route)
+		if err != nil && !refusal.Is(err, refusal.NotFound) { // a profile may list a future issuer
+			return err
+		}
+		var settings ca.IssuerSettings
+		if d, ok := set.Find(ca.IssuerPolicy, issuer); ok && json.Unmarshal(d.JSON, &settings) == nil && settings.Closed {
+			return fmt.Errorf("issuer %s is closed; leave the issuer out, or name another one", issuer)
+		}
+	}
+	return nil
+}
+
+// applied returns the policies that would be in force after some changes.
+func applied(now *policy.Set, changes []policy.Change) *policy.Set {
+	docs := map[[2]string]policy.Document{}
+	for _, d := range now.All() {
+		docs[[2]string{d.Kind, d.Name}] = d
+	}
+	for _, c := range changes {
+		docs[[2]string{c.Kind, c.Name}] = policy.Document{Kind: c.Kind, Name: c.Name, JSON: c.Document}
+	}
+	var list []policy.Document
+	for _, d := range docs {
+		if d.JSON != nil {
+			list = append(list, d)
+		}
+	}
+	return policy.NewSet(list...)
+}
