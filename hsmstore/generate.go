@@ -118,6 +118,11 @@ func (lc *Lifecycle) generate(ctx context.Context, grant *admin.Grant, auth prot
 		return nil, err
 	}
 	for _, b := range pending {
+		if err := lc.checkNameUnused(ctx, b); err != nil {
+			return nil, err
+		}
+	}
+	for _, b := range pending {
 		b.backup = recipients.Any() && b.spec.backedUp() && !b.origin.native() && !b.origin.cfg.WeakUnwrap
 	}
 	auth = auth.For(acts...)
@@ -199,6 +204,27 @@ func (lc *Lifecycle) prepare(grant *admin.Grant, specs []KeySpec) ([]*pendingKey
 // originAmong returns the member that generates a key: one that can copy it to the others.
 func originAmong(members []*member) *member {
 	return members[max(0, slices.IndexFunc(members, func(m *member) bool { return !m.cfg.WeakUnwrap }))]
+}
+
+// checkNameUnused refuses the name of an encryption key that a token holds and the database has lost. Ciphertexts name their
+// key, so those of the lost key would be reported as damaged.
+func (lc *Lifecycle) checkNameUnused(ctx context.Context, b *pendingKey) error {
+	purpose := b.spec.Purpose
+	if !b.fresh || purpose != audit.PurposeSealing && purpose != audit.PurposeDecrypt {
+		return nil
+	}
+	q := protocol.ObjectsRequest{Label: protocol.KeyLabel(purpose, b.spec.Name), Secret: purpose == audit.PurposeSealing}
+	for _, m := range b.members {
+		found, err := lc.cluster.objectsOn(ctx, m.cfg.Name, q)
+		if err != nil {
+			return err
+		}
+		if len(found) > 0 {
+			return fmt.Errorf("key %q: member %s already holds a key of that name, which the database does not know and which may hold "+
+				"data. Keep it, and use another name or the next version with chancery key generate", b.spec.Name, m.cfg.Name)
+		}
+	}
+	return nil
 }
 
 // membersFor returns the members that are to hold a key, whatever their state is now.

@@ -50,16 +50,17 @@ const (
 	Wrapping  Kind = "wrapping"  // a stored key that could extract others: TRUSTED, or wrapping and decrypting
 )
 
-// Cures gives the remedy for each kind of finding.
+// Cures gives the remedy for each kind of finding. None advises destroying a key unless officers have: it may hold data.
 var Cures = map[Kind]string{
 	Absent:   "repair the key on this member",
 	Changed:  "find out who changed it, then repair the key on this member",
 	Unproved: "repair the key on this member; if that does not help remove the member",
-	NoOrigin: "someone wrote to the database, or the ledger does not belong to this database: restore the database, destroy the key",
-	Returned: "a backup of the token was restored: destroy the object with the vendor's tool, and revoke what the key signed if " +
-		"anyone could have used it",
-	Misplaced: "an interrupted ceremony left it: repeat that ceremony, or destroy the object with the vendor's tool",
-	Unknown:   "a genesis or ceremony was interrupted, or someone created it: destroy the object with the vendor's tool",
-	Duplicate: "destroy the key that is not ours with the vendor's tool, then repair the key on this member",
-	Wrapping:  "destroy it with the vendor's tool: copying keys needs no stored wrapping key",
+	NoOrigin: "someone wrote to the database, or the ledger does not belong to it: disable the key and restore the database",
+	Returned: "a backup of the token was restored, and officers had destroyed this key: destroy the object with the vendor's tool, " +
+		"and revoke what the key signed if anyone could have used it",
+	Misplaced: "an interrupted ceremony left it: repeat that ceremony, and keep the object until then",
+	Unknown: "keep it: if an older database was restored, it may hold data, and a newer backup of the database knows it. " +
+		"Otherwise a ceremony was interrupted, or someone created it",
+	Duplicate: "keep both: give the one that is not ours another CKA_ID with the vendor's tool, then repair the key on this member",
+	Wrapping:  "find out who created it and what it protects; it does not belong on this token, so fence the member until it has moved",
 }

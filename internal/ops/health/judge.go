@@ -90,7 +90,7 @@ func (j *judge) keyObstacle(name string) *obstacle {
 	case k.State == hsmstore.KeyUnproved:
 		return &obstacle{
 			why:  say("the key %s has not been verified on every HSM", name),
-			cure: say("Finish its ceremony, or destroy it: %s", "chancery key show "+name),
+			cure: say("Finish its ceremony: %s", "chancery key show "+name),
 		}
 	case len(k.Ready) > 0:
 		return nil

@@ -26,7 +26,7 @@ func (t *Token) DestroyKey(q protocol.DestroyKey) error {
 			return err
 		}
 		if class != pkcs11.CKO_PUBLIC_KEY && len(hs) > 1 {
-			return fmt.Errorf("%d keys have %s; remove the others with the vendor's tool first; nothing was destroyed", len(hs), what)
+			return fmt.Errorf("%d keys have %s; rename the others with the vendor's tool first; nothing was destroyed", len(hs), what)
 		}
 		for _, h := range hs {
 			if err := checkIsKey(t, h, q, pub); err != nil {

@@ -61,7 +61,7 @@ var Explanations = map[pkcs11.Error]Explanation{
 		"check power and network of the HSM and its client service, then " + protocol.NextDoctor},
 	pkcs11.CKR_DEVICE_MEMORY: {"CKR_DEVICE_MEMORY", "the HSM has no storage left",
 		"too many objects or sessions on the token",
-		"chancery hsm list; remove what is not ours with the vendor's tool, or close other applications"},
+		"chancery hsm list; close other applications, or have their objects moved to another token"},
 	pkcs11.CKR_DEVICE_REMOVED: {"CKR_DEVICE_REMOVED", "the token was removed",
 		"the HSM was unplugged, restarted or lost its network", "reconnect it, then " + protocol.NextDoctor},
 	pkcs11.CKR_ENCRYPTED_DATA_INVALID: {"CKR_ENCRYPTED_DATA_INVALID", "encrypted data is malformed",
