@@ -33,6 +33,7 @@ type Machine struct {
 	Kind     MachineKind
 	Secret   [32]byte // SHA-256 of the token's secret, or of the certificate's SPKI
 	Issuer   [32]byte // of a certificate: SHA-256 of the SPKI of its issuer
+	Verifier [32]byte // if not zero, the Subject of a restored token; Secret is random until the token is next presented
 	Roles    []Assignment
 	Owner    string // requester who made it; it can do no more than they can give
 	Created  time.Time
@@ -57,10 +58,17 @@ type TouchMachine struct {
 	At time.Time
 }
 
+// LearnSecret replaces a machine's verifier with its secret; it has no leaf.
+type LearnSecret struct {
+	ID     string
+	Secret [32]byte
+}
+
 // Projection marks the types as audit.Projection; dbstore applies them.
 func (PutMachine) Projection()    {}
 func (RevokeMachine) Projection() {}
 func (TouchMachine) Projection()  {}
+func (LearnSecret) Projection()   {}
 
 // MachineStorage reads what the projections wrote. Package dbstore implements it.
 type MachineStorage interface {
@@ -118,6 +126,10 @@ func (m *Machines) ByToken(ctx context.Context, token string) (Principal, error)
 		return Principal{}, fmt.Errorf("reading a machine: %w", err)
 	}
 	sum := sha256.Sum256([]byte(secret))
+	if one.Verifier != [32]byte{} && one.Verifier == (Machine{ID: id, Secret: sum}).Subject() {
+		one.Secret = sum
+		_ = m.Ledger.Write(ctx, LearnSecret{ID: id, Secret: sum}) // the next request tries again
+	}
 	if subtle.ConstantTimeCompare(sum[:], one.Secret[:]) != 1 || err != nil || one.Kind != MachineToken {
 		return Principal{}, ErrUnknownMachine
 	}
@@ -329,13 +341,21 @@ func (m *Machines) put(ctx context.Context, by Principal, one Machine, lifetime 
 	return one, nil
 }
 
+// RestoredFrom returns the entry with which a restore gives a machine of the predecessor its access again.
+func (one Machine) RestoredFrom(origin string) audit.Entry {
+	return audit.Event(audit.OpMachine, one.fields("granted", one.Owner, "restored from "+origin))
+}
+
 // event returns the entry that records a change to a machine.
 func (one Machine) event(state string, by Principal, reason string) audit.Entry {
 	return audit.Event(audit.OpMachine, one.fields(state, by.Requester(), reason))
 }
 
-// Subject returns the digest by which entries name a machine.
+// Subject returns the digest by which entries and manifests name a machine. Unlike Secret, it authenticates no request.
 func (one Machine) Subject() [32]byte {
+	if one.Verifier != [32]byte{} {
+		return one.Verifier
+	}
 	return audit.Digest("machine", append([]byte(one.ID), one.Secret[:]...))
 }
 

@@ -437,3 +437,29 @@ func TestMachinesAtOnce(t *testing.T) {
 	}
 	r.verify()
 }
+
+// A restore may know a token only by its digest, which must not authenticate anything.
+func TestRestoredMachineLearnsItsSecret(t *testing.T) {
+	r := newRoom(t, 2, "ada", "bob")
+	r.run()
+	ctx, m := t.Context(), r.machines(role(admin.Administrator)...)
+	id, secret := strings.Repeat("1", 16), strings.Repeat("2", 64)
+	token, now := "chy_"+id+"_"+secret, time.Unix(r.now.Load(), 0)
+	one := admin.Machine{
+		ID: id, Name: "app", Kind: admin.MachineToken, Secret: [32]byte{9}, Roles: role(admin.Signer), Owner: "officer:dan",
+		Verifier: admin.Machine{ID: id, Secret: sha256.Sum256([]byte(secret))}.Subject(), Created: now, Expires: now.Add(time.Hour),
+	}
+	must(r.ledger.Append(ctx, one.RestoredFrom("old"), admin.PutMachine{Machine: one}))
+	byMAC := func() error {
+		_, err := m.ByMACKey(ctx, func(key []byte) bool { return slices.Equal(key, must(admin.MACKey(token))) })
+		return err
+	}
+	for _, wrong := range []string{strings.Repeat("3", 64), fmt.Sprintf("%x", one.Verifier)} {
+		if _, err := m.ByToken(ctx, "chy_"+id+"_"+wrong); !errors.Is(err, admin.ErrUnknownMachine) || byMAC() == nil {
+			t.Fatalf("%s: %v", wrong, err)
+		}
+	}
+	if _, err := m.ByToken(ctx, token); err != nil || byMAC() != nil {
+		t.Errorf("%v, %v", err, byMAC())
+	}
+}

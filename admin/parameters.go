@@ -195,6 +195,12 @@ type RestoreParameters struct {
 	Keys        int    `json:"keys"`
 	Issuers     int    `json:"issuers"`
 	Revocations int    `json:"revocations"` // on their CRLs
+
+	Policies        int `json:"policies,omitzero"`
+	ServiceAccounts int `json:"service_accounts,omitzero"`
+	ACMEAccounts    int `json:"acme_accounts,omitzero"`
+
+	NotBack []string `json:"does_not_come_back,omitempty"`
 }
 
 // RecoverParameters are the parameters of [RecoverLedger].

@@ -36,6 +36,8 @@ func (w *adminWriter) applyAdmin(p audit.Projection, at *audit.StoredLeaf) (hand
 		err = w.tx.cas(`UPDATE machine SET expires = ? WHERE id = ? AND revoked = 0 AND expires < ? AND NOT EXISTS
 			(SELECT 1 FROM machine o WHERE o.name = machine.name AND o.id <> machine.id AND o.revoked = 0 AND o.expires > ?)`,
 			p.Expires.Unix(), p.ID, p.Expires.Unix(), p.At.Unix())
+	case admin.LearnSecret:
+		_, err = w.tx.exec("UPDATE machine SET secret = ?, verifier = NULL WHERE id = ?", p.Secret[:], p.ID)
 	case admin.TouchMachine:
 		_, err = w.tx.exec("UPDATE machine SET last_used = ? WHERE id = ?", p.At.Unix(), p.ID)
 	case admin.PutProposal:

@@ -84,6 +84,8 @@ func (k cache) forget(p audit.Projection) {
 		k.machines.Forget(p.ID)
 	case admin.RenewMachine:
 		k.machines.Forget(p.ID)
+	case admin.LearnSecret:
+		k.machines.Forget(p.ID)
 	case admin.TouchMachine:
 		k.machines.Forget(p.ID)
 	case admin.PutRoster, admin.PutRosterChange:

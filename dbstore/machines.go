@@ -36,24 +36,26 @@ func (w *adminWriter) putMachine(p admin.PutMachine) error {
 		}
 	}
 	_, err = w.tx.exec(
-		"INSERT INTO machine (id, name, kind, secret, issuer, roles, owner, created, expires, last_used, revoked) VALUES (?, ?, ?, ?, "+
-			"?, ?, ?, ?, ?, 0, 0)",
-		p.ID, p.Name, string(p.Kind), p.Secret[:], p.Issuer[:], string(roles), p.Owner, p.Created.Unix(), p.Expires.Unix())
+		"INSERT INTO machine (id, name, kind, secret, issuer, verifier, roles, owner, created, expires, last_used, revoked) "+
+			"VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, 0, 0)",
+		p.ID, p.Name, string(p.Kind), p.Secret[:], p.Issuer[:], p.Verifier[:], string(roles), p.Owner, p.Created.Unix(), p.Expires.Unix())
 	return err
 }
 
-const machineColumns = "SELECT id, name, kind, secret, issuer, roles, owner, created, expires, last_used, revoked FROM machine "
+const machineColumns = "SELECT id, name, kind, secret, issuer, verifier, roles, owner, created, expires, last_used, revoked FROM machine "
 
 func (s *AdminReader) machines(ctx context.Context, query string, args ...any) (out []admin.Machine, err error) {
 	err = s.each(ctx, func(rows *sql.Rows) error {
 		var m admin.Machine
 		var kind, roles string
-		var secret, issuer []byte
+		var secret, issuer, verifier []byte
 		var created, expires, used, revoked int64
-		if err := rows.Scan(&m.ID, &m.Name, &kind, &secret, &issuer, &roles, &m.Owner, &created, &expires, &used, &revoked); err != nil {
+		err := rows.Scan(&m.ID, &m.Name, &kind, &secret, &issuer, &verifier, &roles, &m.Owner, &created, &expires, &used, &revoked)
+		if err != nil {
 			return err
 		}
 		m.Kind, m.Secret, m.Issuer = admin.MachineKind(kind), hash32(secret), hash32(issuer)
+		copy(m.Verifier[:], verifier)
 		m.Created, m.Expires = time.Unix(created, 0).UTC(), time.Unix(expires, 0).UTC()
 		if used > 0 {
 			m.LastUsed = time.Unix(used, 0).UTC()

@@ -197,7 +197,7 @@ func (b *Book) load(ctx context.Context) (*Set, error) {
 		if err != nil {
 			return nil, fmt.Errorf("reading the entry of %s %s: %w", d.Kind, d.Name, err)
 		}
-		if digest, _ := leaf.Hash(audit.TagSubject); leaf.Op != audit.OpPolicy || digest != d.Digest() {
+		if digest, _ := leaf.Hash(audit.TagSubject); leaf.Op != audit.OpPolicy && leaf.Op != audit.OpRestore || digest != d.Digest() {
 			return nil, fmt.Errorf("%w: %s %s in the database is not what entry %d put into force",
 				audit.ErrTampered, d.Kind, d.Name, d.Leaf)
 		}

@@ -108,6 +108,9 @@ func (a *approvals) event(index uint64, l audit.Leaf) error {
 		if err := a.restoring.event(index, l); err != nil {
 			return err
 		}
+		if _, ok := l.Get(audit.TagPolicyKind); ok {
+			a.policy(index, l)
+		}
 		return a.granted(index, l)
 	case audit.OpRecovery:
 		if _, ok := l.Get(audit.TagWarrant); ok {

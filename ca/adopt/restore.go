@@ -29,6 +29,9 @@ type RestoredIssuer struct {
 	CRLNumber             uint64            // the last CRL number assigned
 	Shards                map[uint64][]byte // the newest CRLs of the shards from 1 on that were still renewed
 	Adoption              *ca.Adoption      // nil: it was created there
+
+	// Revoked, if not nil, replaces the entries of the CRLs. Each has Serial, Shard, Reason and At.
+	Revoked []ca.CarryRevocation
 }
 
 // Check checks an issuer for consistency and returns its CRLs by shard. parent is the certificate of the issuer above, its
@@ -116,6 +119,15 @@ func RestoreIssuers(ctx context.Context, ledger *audit.Ledger, from Predecessor,
 				row.Shards = append(row.Shards, shard)
 			}
 		}
+		revoked := r.Revoked
+		if revoked == nil {
+			revoked = listed(crls)
+		}
+		for _, one := range revoked {
+			if one.Shard != 0 && !slices.Contains(row.Shards, one.Shard) {
+				row.Shards = append(row.Shards, one.Shard)
+			}
+		}
 		var f audit.Fields
 		f.Hash(audit.TagIssuer, spki)
 		f.Hash(audit.TagArtefact, sha256.Sum256(r.DER))
@@ -129,38 +141,41 @@ func RestoreIssuers(ctx context.Context, ledger *audit.Ledger, from Predecessor,
 			return carried, fmt.Errorf("recording the restored issuer %s: %w", r.Name, err)
 		}
 		audit.Failpoint("restored-issuer")
-		for _, shard := range shards {
-			n, err := carryOver(ctx, ledger, from, crls[shard], ca.CarryRevocation{Issuer: spki, Shard: shard, NotAfter: cert.NotAfter})
-			carried += n
-			if err != nil {
+		for _, one := range revoked {
+			one.Issuer, one.NotAfter = spki, cert.NotAfter
+			if err := carryOver(ctx, ledger, from, one); err != nil {
 				return carried, err
 			}
+			carried++
 		}
 	}
 	return carried, nil
 }
 
-// carryOver records the revocations of a CRL; like says what they have in common.
-func carryOver(
-	ctx context.Context, ledger *audit.Ledger, from Predecessor, crl *x509.RevocationList, like ca.CarryRevocation,
-) (n uint64, err error) {
-	for _, e := range crl.RevokedCertificateEntries {
-		row := like
-		row.Serial, row.Reason, row.At = e.SerialNumber.Bytes(), ca.Reason(e.ReasonCode), e.RevocationTime
-		var f audit.Fields
-		f.Hash(audit.TagIssuer, row.Issuer)
-		f.Bytes(audit.TagSerial, row.Serial)
-		f.Text(audit.TagReason, row.Reason.String())
-		f.Uint64(audit.TagRevokedAt, uint64(row.At.Unix()))
-		f.Text(audit.TagSource, from.Origin)
-		f.Hash(audit.TagManifest, from.Manifest)
-		f.Shard(row.Shard)
-		if _, err := ledger.Append(ctx, audit.Event(audit.OpRevoke, f), row); err != nil {
-			return n, fmt.Errorf("carrying over the revocation of %x: %w", e.SerialNumber, err)
+// listed returns the revocations on the CRLs of an issuer's shards.
+func listed(crls map[uint64]*x509.RevocationList) (out []ca.CarryRevocation) {
+	for _, shard := range slices.Sorted(maps.Keys(crls)) {
+		for _, e := range crls[shard].RevokedCertificateEntries {
+			out = append(out,
+				ca.CarryRevocation{Serial: e.SerialNumber.Bytes(), Shard: shard, Reason: ca.Reason(e.ReasonCode), At: e.RevocationTime})
 		}
-		n++
 	}
-	return n, nil
+	return out
+}
+
+func carryOver(ctx context.Context, ledger *audit.Ledger, from Predecessor, row ca.CarryRevocation) error {
+	var f audit.Fields
+	f.Hash(audit.TagIssuer, row.Issuer)
+	f.Bytes(audit.TagSerial, row.Serial)
+	f.Text(audit.TagReason, row.Reason.String())
+	f.Uint64(audit.TagRevokedAt, uint64(row.At.Unix()))
+	f.Text(audit.TagSource, from.Origin)
+	f.Hash(audit.TagManifest, from.Manifest)
+	f.Shard(row.Shard)
+	if _, err := ledger.Append(ctx, audit.Event(audit.OpRevoke, f), row); err != nil {
+		return fmt.Errorf("carrying over the revocation of %x: %w", row.Serial, err)
+	}
+	return nil
 }
 
 // CarryBlocked blocks the keys that were blocked in the predecessor ledger.

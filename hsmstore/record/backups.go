@@ -11,6 +11,9 @@ type RecipientRecord struct {
 	Removed bool   // new keys are not wrapped to it any more; what it has stays
 }
 
+// LedgersOwn is why no backup holds a probe or checkpoint key. Manifests contain this text.
+const LedgersOwn = "it belongs to this ledger; a new one gets its own"
+
 // BackupRecord is one key, wrapped to one recipient.
 type BackupRecord struct {
 	Key       protocol.KeyID

@@ -406,7 +406,7 @@ func TestSealingSurvives(t *testing.T) {
 	program.Must(t, nil, program.Chancery, append(restore, "--config", config, "--warrant", request, "--admin-token",
 		n.Dir+"/admin.token")...)
 	n.Start()
-	app = n.Machine("app", "sealer", "opener")
+	app = at(app, n)
 	app.Opens(first)
 	app.Opens(second)
 	app.Seals(2)

@@ -149,35 +149,9 @@ func TestHSMLife(whole *testing.T) {
 	})
 
 	t.Step("a key wrapped by openssl is imported", func() {
-		dir := t.TempDir()
-		in := func(name string) string { return filepath.Join(dir, name) }
-		session := cli.Run(0, "key", "import-session", "--member", "alpha", "--out", in("wrap.pem"))
-		id, _, _ := strings.Cut(strings.TrimPrefix(session, "session "), " ")
-		openssl := func(args ...string) {
-			t.Helper()
-			if out, code := program.Run(t, nil, "openssl", args...); code != 0 {
-				t.Fatalf("openssl %s:\n%s", strings.Join(args, " "), out)
-			}
-		}
-		openssl("genpkey", "-algorithm", "EC", "-pkeyopt", "ec_paramgen_curve:P-256", "-out", in("key.pem"))
-		openssl("pkey", "-in", in("key.pem"), "-pubout", "-out", in("public.pem"))
-		openssl("pkcs8", "-topk8", "-nocrypt", "-in", in("key.pem"), "-outform", "DER", "-out", in("key.der"))
-		openssl("rand", "-out", in("aes"), "32")
-		aes, err := os.ReadFile(in("aes"))
-		if err != nil {
-			t.Fatal(err)
-		}
-		openssl("pkeyutl", "-encrypt", "-pubin", "-inkey", in("wrap.pem"), "-in", in("aes"), "-out", in("first"),
-			"-pkeyopt", "rsa_padding_mode:oaep", "-pkeyopt", "rsa_oaep_md:sha1", "-pkeyopt", "rsa_mgf1_md:sha1")
-		openssl("enc", "-id-aes256-wrap-pad", "-K", fmt.Sprintf("%x", aes), "-iv", "A65959A6", "-in", in("key.der"), "-out", in("second"))
-		first, err1 := os.ReadFile(in("first"))
-		second, err2 := os.ReadFile(in("second"))
-		if err := errors.Join(err1, err2, os.WriteFile(in("blob"), append(first, second...), 0o600)); err != nil {
-			t.Fatal(err)
-		}
+		wrapped := wrapForImport(s)
 		importing := func(name, mechanism string) string { // refused before the officers are asked; the session stays
-			return cli.Run(1, "key", "import", name, "--session", id, "--blob", in("blob"), "--public-key", in("public.pem"),
-				"--mechanism", mechanism)
+			return cli.Run(1, append([]string{"key", "import", name, "--mechanism", mechanism}, wrapped...)...)
 		}
 		if out := importing("issuing", "RSA-AES"); !strings.Contains(out, "is already in the cluster") {
 			t.Errorf("import under a name that is taken:\n%s", out)
@@ -185,8 +159,7 @@ func TestHSMLife(whole *testing.T) {
 		if out := importing("from-outside", "RSA-OAEP"); !strings.Contains(out, "bytes") {
 			t.Errorf("import by the wrong mechanism:\n%s", out)
 		}
-		cli.Approve(nil, "key", "import", "from-outside", "--reason", "ticket 4711",
-			"--session", id, "--blob", in("blob"), "--public-key", in("public.pem"))
+		cli.Approve(nil, append([]string{"key", "import", "from-outside", "--reason", "ticket 4711"}, wrapped...)...)
 		cli.Run(0, "sign", doc, "--key", "from-outside", "--out", doc+".4")
 	})
 
@@ -365,4 +338,36 @@ func rawRequest(s *site.Site, c *http.Client, token, path string, body any) *htt
 		s.T.Fatal(err)
 	}
 	return resp
+}
+
+// wrapForImport has openssl make a key and wrap it to member alpha, and returns the flags that import it.
+func wrapForImport(s *site.Site) []string {
+	t := s.T
+	dir := t.TempDir()
+	in := func(name string) string { return filepath.Join(dir, name) }
+	session := s.Command(0, "key", "import-session", "--member", "alpha", "--out", in("wrap.pem"))
+	id, _, _ := strings.Cut(strings.TrimPrefix(session, "session "), " ")
+	openssl := func(args ...string) {
+		t.Helper()
+		if out, code := program.Run(t, nil, "openssl", args...); code != 0 {
+			t.Fatalf("openssl %s:\n%s", strings.Join(args, " "), out)
+		}
+	}
+	openssl("genpkey", "-algorithm", "EC", "-pkeyopt", "ec_paramgen_curve:P-256", "-out", in("key.pem"))
+	openssl("pkey", "-in", in("key.pem"), "-pubout", "-out", in("public.pem"))
+	openssl("pkcs8", "-topk8", "-nocrypt", "-in", in("key.pem"), "-outform", "DER", "-out", in("key.der"))
+	openssl("rand", "-out", in("aes"), "32")
+	aes, err := os.ReadFile(in("aes"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	openssl("pkeyutl", "-encrypt", "-pubin", "-inkey", in("wrap.pem"), "-in", in("aes"), "-out", in("first"),
+		"-pkeyopt", "rsa_padding_mode:oaep", "-pkeyopt", "rsa_oaep_md:sha1", "-pkeyopt", "rsa_mgf1_md:sha1")
+	openssl("enc", "-id-aes256-wrap-pad", "-K", fmt.Sprintf("%x", aes), "-iv", "A65959A6", "-in", in("key.der"), "-out", in("second"))
+	first, err1 := os.ReadFile(in("first"))
+	second, err2 := os.ReadFile(in("second"))
+	if err := errors.Join(err1, err2, os.WriteFile(in("blob"), append(first, second...), 0o600)); err != nil {
+		t.Fatal(err)
+	}
+	return []string{"--session", id, "--blob", in("blob"), "--public-key", in("public.pem")}
 }

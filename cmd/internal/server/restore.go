@@ -73,7 +73,7 @@ func (s *server) restore(ctx context.Context, m *backup.Manifest, w *admin.Warra
 		admin.PutRoster{History: m.Rosters}); err != nil {
 		return fmt.Errorf("storing officers and admin token: %w", err)
 	}
-	// 3. The issuers, what they revoked, and their CRLs.
+	// 3. The issuers, what they revoked, the policies, CRLs and accounts.
 	from := adopt.Predecessor{Origin: m.Origin, Manifest: m.Hash, Grant: g.Hash()}
 	carried, err := adopt.RestoreIssuers(ctx, s.ledger, from, m.RestoredIssuers)
 	if err != nil {
@@ -82,10 +82,16 @@ func (s *server) restore(ctx context.Context, m *backup.Manifest, w *admin.Warra
 	if err := adopt.CarryBlocked(ctx, s.ledger, from, m.BlockedKeys); err != nil {
 		return err
 	}
+	if err := m.RestorePolicies(ctx, s.ledger, from); err != nil {
+		return err
+	}
 	if err := s.buildCA(ctx); err != nil {
 		return err
 	}
-	if err := s.authority.Publisher.FreshCRLs(ctx); err != nil {
+	if err := m.RestoreAccounts(ctx, s.ledger, s.sealer.Pepper); err != nil {
+		return err
+	}
+	if err := s.authority.Publisher.FreshCRLs(ctx); err != nil && !errors.Is(err, hsmstore.ErrNoKey) { // a disabled key stays so
 		return err
 	}
 	// 4. Only now can the CA be started.

@@ -229,8 +229,11 @@ func (s *server) newServices(ctx context.Context, l listeners, page landing.Page
 }
 
 func (s *server) backups() *backup.Service {
+	access := backup.Access{
+		Policies: s.policies.InForce, Machines: s.db.Admin().LiveMachines, Accounts: s.db.ACME().ACMEAccounts, Pepper: s.sealer.Pepper,
+	}
 	return &backup.Service{HSM: s.hsm, Authority: s.authority, Ledger: s.ledger, Checkpoints: s.checkpoint,
-		Storage: s.db.CA(), Leaves: s.db.Leaves, Rosters: s.db.Admin().Rosters}
+		Rows: backup.Rows{Storage: s.db.CA(), Leaves: s.db.Leaves, Rosters: s.db.Admin().Rosters, Access: access}}
 }
 
 func (s *server) runBackups(ctx context.Context) error {

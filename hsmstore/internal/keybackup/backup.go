@@ -205,7 +205,7 @@ func wrappedKeys(rec record.RecipientRecord, keys []Key) []protocol.WrappedKey {
 func whyLeftOut(k record.KeyRecord, members []Member) string {
 	switch {
 	case k.Purpose == audit.PurposeProbe || k.Purpose == audit.PurposeCheckpoint:
-		return "it belongs to this ledger; a new one gets its own"
+		return record.LedgersOwn
 	case k.Adopted != nil:
 		return "it was adopted: its maker has it"
 	case k.Confined:

@@ -19,12 +19,15 @@ import (
 	"chancery/internal/exit"
 )
 
-// manifestVersion is the version of the manifests that this program writes and reads.
-const manifestVersion = 1
+// The versions of manifests. This program reads both and writes the second.
+const (
+	keysOnlyVersion = 1 // without policies, service accounts and ACME accounts
+	manifestVersion = 2
+)
 
 // Document is all that a restore needs besides the recipient's token and the officers: a JSON file, bytes in base64. Apart
-// from names it holds nothing confidential: its blobs can be unwrapped only in the recipient's token. Its SHA-256 is recorded
-// in the ledger (OpBackup), and the proof of that entry, signed by the ledger's checkpoint key, is stored beside it.
+// from names and policies it holds nothing confidential: its blobs can be unwrapped only in the recipient's token. Its SHA-256 is
+// recorded in the ledger (OpBackup), and the proof of that entry, signed by the ledger's checkpoint key, is stored beside it.
 type Document struct {
 	Version    int               `json:"version"`
 	Made       time.Time         `json:"made"`
@@ -40,6 +43,10 @@ type Document struct {
 	Issuers    []manifestIssuer  `json:"issuers"`  // parents first
 
 	Blocked []manifestBlocked `json:"blocked_keys,omitempty"`
+
+	Policies []manifestPolicy  `json:"policies,omitempty"`         // in force
+	Machines []manifestMachine `json:"service_accounts,omitempty"` // with access
+	Accounts []manifestAccount `json:"acme_accounts,omitempty"`
 }
 
 // ManifestRecipient is the token that can unwrap the keys of a manifest.
@@ -78,6 +85,36 @@ type manifestIssuer struct {
 	Points  []string `json:"points,omitempty"`
 
 	Shards map[uint64][]byte `json:"shards,omitempty"` // the newest CRLs of the shards from 1 on that are renewed
+
+	Revoked []manifestRevocation `json:"revoked,omitzero"` // if not nil, it replaces the entries of the CRLs
+}
+
+type manifestRevocation struct {
+	Serial []byte    `json:"serial"`
+	Shard  uint64    `json:"shard,omitzero"`
+	Reason string    `json:"reason"`
+	At     time.Time `json:"at"`
+}
+
+// revocations returns nil if the CRLs list them.
+func (i manifestIssuer) revocations() ([]ca.CarryRevocation, error) {
+	if i.Revoked == nil {
+		return nil, nil
+	}
+	const aACompromise = 10 // the last reason of RFC 5280 §5.3.1; an adopted CA may have used any
+	reasons := map[string]ca.Reason{}
+	for r := range ca.Reason(aACompromise + 1) {
+		reasons[r.String()] = r
+	}
+	out := []ca.CarryRevocation{}
+	for _, r := range i.Revoked {
+		reason, ok := reasons[r.Reason]
+		if !ok {
+			return nil, fmt.Errorf("issuer %s: %q is not a reason for revocation", i.Name, audit.Text(r.Reason, 40))
+		}
+		out = append(out, ca.CarryRevocation{Serial: r.Serial, Shard: r.Shard, Reason: reason, At: r.At})
+	}
+	return out, nil
 }
 
 // manifestBlocked is a subject's key that can no longer be certified.
@@ -99,16 +136,18 @@ type Manifest struct {
 	WrappedKeys     []hsmstore.BackupKey
 	RestoredIssuers []adopt.RestoredIssuer
 	BlockedKeys     []ca.BlockedKey
+
+	secrets map[string][32]byte // of tokens by ID, if it was read from a database
 }
 
 // Open checks a manifest against its proof and against itself.
 func Open(text, proof []byte) (*Manifest, error) {
 	m := &Manifest{Hash: sha256.Sum256(text)}
 	if err := json.Unmarshal(text, &m.Document, json.RejectUnknownMembers(true)); err != nil {
-		return nil, fmt.Errorf("it is not a manifest of version %d: %w", manifestVersion, err)
+		return nil, fmt.Errorf("it is not a manifest of version %d or older: %w", manifestVersion, err)
 	}
-	if m.Version != manifestVersion {
-		return nil, fmt.Errorf("its version is %d, this program reads %d; use the program that wrote it", m.Version, manifestVersion)
+	if m.Version < keysOnlyVersion || m.Version > manifestVersion {
+		return nil, fmt.Errorf("its version is %d, this program reads up to %d; use the program that wrote it", m.Version, manifestVersion)
 	}
 	// 1. Entry 0 is self-verifying, and names checkpoint keys and officers.
 	leaf0, origin, spkis, err := audit.OpenGenesis(m.Genesis)
@@ -217,8 +256,14 @@ func (m *Manifest) decodeContents() error {
 		if err != nil {
 			return err
 		}
+		if r.Revoked, err = i.revocations(); err != nil {
+			return err
+		}
+		m.Revoked += len(r.Revoked)
 		for _, crl := range crls {
-			m.Revoked += len(crl.RevokedCertificateEntries)
+			if r.Revoked == nil {
+				m.Revoked += len(crl.RevokedCertificateEntries)
+			}
 		}
 		m.RestoredIssuers = append(m.RestoredIssuers, r)
 	}
@@ -229,7 +274,7 @@ func (m *Manifest) decodeContents() error {
 		}
 		m.BlockedKeys = append(m.BlockedKeys, ca.BlockedKey{SPKI: [32]byte(key), Reason: audit.Text(b.Reason, 200), At: b.At})
 	}
-	return nil
+	return m.checkMachines()
 }
 
 // CheckLedger checks a manifest against a separately kept ledger id: anyone who has the files could have made another ledger

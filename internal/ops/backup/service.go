@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"crypto/sha256"
+	"crypto/x509"
 	"encoding/hex"
 	"encoding/json/jsontext"
 	"encoding/json/v2"
@@ -15,6 +16,7 @@ import (
 
 	"chancery/admin"
 	"chancery/audit"
+	"chancery/audit/verify"
 	"chancery/ca"
 	"chancery/hsmstore"
 	"chancery/hsmstore/protocol"
@@ -27,9 +29,15 @@ type Service struct {
 	Authority   *ca.Authority
 	Ledger      *audit.Ledger
 	Checkpoints *audit.Checkpointer
-	Storage     Storage
-	Leaves      func(ctx context.Context, from, to uint64, fn func(index uint64, leaf []byte) error) error
-	Rosters     func(context.Context) (admin.History, error)
+	Rows        Rows
+}
+
+// Rows reads the part of a manifest that needs no HSM.
+type Rows struct {
+	Storage Storage
+	Leaves  func(ctx context.Context, from, to uint64, fn func(index uint64, leaf []byte) error) error
+	Rosters func(context.Context) (admin.History, error)
+	Access  Access
 }
 
 // Recipients lists the recipients with the keys that each has and lacks.
@@ -65,11 +73,14 @@ type Storage interface {
 	// CRLBytes returns nil if there is no such CRL yet.
 	CRLBytes(ctx context.Context, issuer [32]byte, shard uint64, delta bool) ([]byte, error)
 	BlockedKeys(ctx context.Context, before uint64, limit int) ([]ca.BlockedKey, error)
+	RevocationRows(ctx context.Context, from, to uint64, fn func(verify.RevocationRow) error) error
 }
 
 // Manifest writes a manifest's hash into the ledger and returns the manifest with its proof.
 func (s *Service) Manifest(ctx context.Context, name string) (out api.BackupManifest, err error) {
-	if err := s.Authority.Publisher.FreshCRLs(ctx); err != nil { // so that the CRLs list every revocation so far
+	err = s.Authority.Publisher.FreshCRLs(ctx)     // so that the CRLs list every revocation so far
+	staleCRLs := errors.Is(err, hsmstore.ErrNoKey) // an issuer's key is disabled
+	if err != nil && !staleCRLs {
 		return out, fmt.Errorf("renewing CRLs for the manifest: %w", err)
 	}
 	m := Document{
@@ -80,16 +91,10 @@ func (s *Service) Manifest(ctx context.Context, name string) (out api.BackupMani
 	}
 	id := s.Ledger.ID()
 	m.Ledger = hex.EncodeToString(id[:])
-	if err := s.Leaves(ctx, 0, 1, func(_ uint64, b []byte) error { m.Genesis = bytes.Clone(b); return nil }); err != nil {
-		return out, err
-	}
 	if err := s.Checkpoints.Sign(ctx); err != nil {
 		return out, err
 	}
 	if m.Checkpoint, err = s.Checkpoints.Latest(ctx); err != nil {
-		return out, err
-	}
-	if m.Rosters, err = s.Rosters(ctx); err != nil {
 		return out, err
 	}
 	all, err := s.HSM.Backups.Recipients(ctx)
@@ -106,35 +111,15 @@ func (s *Service) Manifest(ctx context.Context, name string) (out api.BackupMani
 		}
 	}
 	for _, k := range keys {
-		m.Keys = append(m.Keys, manifestKey{
-			ID:            hex.EncodeToString(k.ID[:]),
-			Name:          k.Name,
-			Purpose:       k.Purpose.String(),
-			Algorithm:     k.Algorithm,
-			SPKI:          k.SPKI,
-			Subject:       k.Subject,
-			State:         k.State,
-			CreationEntry: k.CreationEntry,
-			Description:   k.Description,
-			Way:           k.Way,
-			Mechanism:     protocol.WayName(k.Way),
-			KEK:           k.KEK,
-			Blob:          k.Blob,
-		})
+		m.addKey(k)
 	}
-	if m.Issuers, err = s.manifestIssuers(ctx); err != nil {
+	if err := s.Rows.write(ctx, &m); err != nil {
 		return out, err
 	}
-	for before, more := uint64(0), true; more; {
-		page, err := s.Storage.BlockedKeys(ctx, before, blockedPage)
-		if err != nil {
+	if staleCRLs {
+		if err := s.Rows.writeRevocations(ctx, &m, s.Ledger.Head().Size); err != nil {
 			return out, err
 		}
-		for _, k := range page {
-			before = k.Leaf
-			m.Blocked = append(m.Blocked, manifestBlocked{hex.EncodeToString(k.SPKI[:]), k.Reason, k.At})
-		}
-		more = len(page) == blockedPage
 	}
 	if out.Manifest, err = json.Marshal(m, json.Deterministic(true), jsontext.WithIndent("  ")); err != nil {
 		return out, err
@@ -166,7 +151,49 @@ func (s *Service) Manifest(ctx context.Context, name string) (out api.BackupMani
 	return out, nil
 }
 
-func (s *Service) manifestIssuers(ctx context.Context) ([]manifestIssuer, error) {
+func (m *Document) addKey(k hsmstore.BackupKey) {
+	m.Keys = append(m.Keys, manifestKey{
+		ID:            hex.EncodeToString(k.ID[:]),
+		Name:          k.Name,
+		Purpose:       k.Purpose.String(),
+		Algorithm:     k.Algorithm,
+		SPKI:          k.SPKI,
+		Subject:       k.Subject,
+		State:         k.State,
+		CreationEntry: k.CreationEntry,
+		Description:   k.Description,
+		Way:           k.Way,
+		Mechanism:     protocol.WayName(k.Way),
+		KEK:           k.KEK,
+		Blob:          k.Blob,
+	})
+}
+
+func (s Rows) write(ctx context.Context, m *Document) (err error) {
+	if err := s.Leaves(ctx, 0, 1, func(_ uint64, b []byte) error { m.Genesis = bytes.Clone(b); return nil }); err != nil {
+		return err
+	}
+	if m.Rosters, err = s.Rosters(ctx); err != nil {
+		return err
+	}
+	if m.Issuers, err = s.manifestIssuers(ctx); err != nil {
+		return err
+	}
+	for before, more := uint64(0), true; more; {
+		page, err := s.Storage.BlockedKeys(ctx, before, blockedPage)
+		if err != nil {
+			return err
+		}
+		for _, k := range page {
+			before = k.Leaf
+			m.Blocked = append(m.Blocked, manifestBlocked{hex.EncodeToString(k.SPKI[:]), k.Reason, k.At})
+		}
+		more = len(page) == blockedPage
+	}
+	return s.Access.write(ctx, m)
+}
+
+func (s Rows) manifestIssuers(ctx context.Context) ([]manifestIssuer, error) {
 	recs, err := s.Storage.Issuers(ctx)
 	if err != nil {
 		return nil, err
@@ -195,8 +222,30 @@ func (s *Service) manifestIssuers(ctx context.Context) ([]manifestIssuer, error)
 	return out, nil
 }
 
+// writeRevocations lists the revocations of the entries below size, for when no HSM could put the last ones on a CRL.
+func (s Rows) writeRevocations(ctx context.Context, m *Document, size uint64) error {
+	byIssuer := map[[32]byte][]manifestRevocation{}
+	err := s.Storage.RevocationRows(ctx, 0, size, func(r verify.RevocationRow) error {
+		if r.NotAfter.After(m.Made) {
+			byIssuer[r.Issuer] = append(byIssuer[r.Issuer], manifestRevocation{r.Serial, r.Shard, r.Reason, r.At})
+		}
+		return nil
+	})
+	if err != nil {
+		return fmt.Errorf("revocations for the manifest: %w", err)
+	}
+	for i, issuer := range m.Issuers {
+		cert, err := x509.ParseCertificate(issuer.Certificate)
+		if err != nil {
+			return fmt.Errorf("issuer %s: %w", issuer.Name, err)
+		}
+		m.Issuers[i].Revoked = append([]manifestRevocation{}, byIssuer[sha256.Sum256(cert.RawSubjectPublicKeyInfo)]...)
+	}
+	return nil
+}
+
 // manifestCRLs puts the newest CRLs of an issuer's shards into a manifest.
-func (s *Service) manifestCRLs(ctx context.Context, issuer [32]byte, into *manifestIssuer) error {
+func (s Rows) manifestCRLs(ctx context.Context, issuer [32]byte, into *manifestIssuer) error {
 	list, err := s.Storage.CRLs(ctx, issuer)
 	if err != nil {
 		return err

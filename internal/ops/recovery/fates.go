@@ -140,7 +140,7 @@ var Kinds = []Kind{
 		Ops: ops{audit.OpGenesis, audit.OpRestore, audit.OpRecovery, audit.OpConfig, audit.OpKeyProof, audit.OpCounts, audit.OpKeyDrift,
 			audit.OpMemberDevice, audit.OpActivate, audit.OpDeactivate},
 		Rows: rows{audit.Probe{}, audit.PutLasting{}, audit.PutRecovery{}, admin.PutRoster{}, admin.TouchMachine{}, ca.PutSetting{},
-			ca.PutOnce{}, ca.PutPendingIssuer{}, acme.Spend{}, gather.Spend{},
+			admin.LearnSecret{}, ca.PutOnce{}, ca.PutPendingIssuer{}, acme.Spend{}, gather.Spend{},
 			jobs.Put{}, jobs.Claim{}, jobs.Renew{}, jobs.Finish{}, jobs.Retry{}, jobs.GiveUp{}, jobs.Sweep{},
 			notices.PutTrouble{}, notices.EndTrouble{}, notices.TouchTrouble{}, notices.PutReminderScan{}},
 	},

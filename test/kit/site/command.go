@@ -80,7 +80,13 @@ func (s *Site) PutInForce(policies map[string]string) {
 // Waiting runs a command until it waits for the officers, ends it, and returns the proposal.
 func (s *Site) Waiting(args ...string) (id string) {
 	s.T.Helper()
-	out := s.Command(5, append(args, "--no-wait")...)
+	return s.Asked(append(args, "--no-wait")...)
+}
+
+// Asked runs a command that asks the officers, and returns the proposal.
+func (s *Site) Asked(args ...string) (id string) {
+	s.T.Helper()
+	out := s.Command(5, args...)
 	for _, line := range strings.Split(out, "\n") {
 		if word, rest, ok := strings.Cut(line, " "); ok && strings.HasPrefix(rest, "waits for ") {
 			return word
@@ -108,17 +114,7 @@ func (s *Site) Command(want int, args ...string) string {
 // Decided runs a command that asks the officers, has both of them approve, and returns what came of it.
 func (s *Site) Decided(args ...string) (result map[string]any) {
 	s.T.Helper()
-	out := s.Command(5, args...)
-	id := ""
-	for _, line := range strings.Split(out, "\n") {
-		if word, rest, ok := strings.Cut(line, " "); ok && strings.HasPrefix(rest, "waits for ") {
-			id = word
-		}
-	}
-	if id == "" {
-		s.T.Fatalf("no proposal in %q", out)
-	}
-	return s.Approve(id)
+	return s.Approve(s.Asked(args...))
 }
 
 func (s *Site) Approve(id string) map[string]any {

@@ -1,6 +1,7 @@
 package local
 
 import (
+	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -36,35 +37,11 @@ func auditVerifyCommand() *cobra.Command {
 			if err := cfg.BecomeServiceUser(); err != nil {
 				return err
 			}
-			// The witnesses outside the database, if present. Their length is fixed before the database snapshot is taken,
-			// because a running server keeps writing.
-			var intents io.Reader
-			if f, err := openWitness(cfg.Ledger.Journal); err != nil {
-				return err
-			} else if f != nil {
-				defer f.Close()
-				intents = f
-			}
-			var anchors []io.Reader
-			anchor, _, err := cfg.Anchors() // a log system's checkpoints are for chancery-verify --trusted-checkpoint
-			if err != nil {
-				return err
-			}
-			if f, err := openWitness(anchor); err != nil {
-				return err
-			} else if f != nil {
-				defer f.Close()
-				anchors = append(anchors, f)
-			}
-			st, err := dbstore.OpenSnapshot(c.Context(), cfg.Database)
+			st, rep, err := verifiedSnapshot(c.Context(), cfg, at.name(c))
 			if err != nil {
 				return err
 			}
 			defer st.Close()
-			rep, err := verify.Ledger(c.Context(), st.VerifySource(), intents, anchors...)
-			if err != nil {
-				return fmt.Errorf("ledger of %s: %w", at.name(c), err)
-			}
 			if err := checkWorkerJournals(cfg); err != nil {
 				return err
 			}
@@ -116,6 +93,37 @@ func checkWorkerJournals(cfg *config.Config) error {
 		}
 	}
 	return nil
+}
+
+// verifiedSnapshot opens a snapshot of a database and verifies it. name says whose it is.
+func verifiedSnapshot(ctx context.Context, cfg *config.Config, name string) (st *dbstore.Store, rep verify.Report, err error) {
+	// The witnesses outside the database, if present. Their length is fixed before the database snapshot is taken,
+	// because a running server keeps writing.
+	var intents io.Reader
+	if f, err := openWitness(cfg.Ledger.Journal); err != nil {
+		return nil, rep, err
+	} else if f != nil {
+		defer f.Close()
+		intents = f
+	}
+	var anchors []io.Reader
+	anchor, _, err := cfg.Anchors() // a log system's checkpoints are for chancery-verify --trusted-checkpoint
+	if err != nil {
+		return nil, rep, err
+	}
+	if f, err := openWitness(anchor); err != nil {
+		return nil, rep, err
+	} else if f != nil {
+		defer f.Close()
+		anchors = append(anchors, f)
+	}
+	if st, err = dbstore.OpenSnapshot(ctx, cfg.Database); err != nil {
+		return nil, rep, err
+	}
+	if rep, err = verify.Ledger(ctx, st.VerifySource(), intents, anchors...); err != nil {
+		return nil, rep, errors.Join(fmt.Errorf("ledger of %s: %w", name, err), st.Close())
+	}
+	return st, rep, nil
 }
 
 // file is a file limited to the length it had when opened.

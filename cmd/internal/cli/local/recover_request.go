@@ -128,7 +128,7 @@ func shortened(lines []string) []string {
 	for i, line := range lines {
 		room -= len(line) + strings.Count(line, `"`) + strings.Count(line, `\`) + len(`"",`)
 		if room < 0 {
-			return append(lines[:i:i], fmt.Sprintf("and %d more, which chancery audit recover --request has printed", len(lines)-i))
+			return append(lines[:i:i], fmt.Sprintf("and %d more, which were printed when the request was written", len(lines)-i))
 		}
 	}
 	return lines

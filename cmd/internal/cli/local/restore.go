@@ -1,6 +1,7 @@
 package local
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
@@ -14,6 +15,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"chancery/admin"
+	"chancery/admin/policy"
 	"chancery/audit"
 	"chancery/cmd/internal/cli/command"
 	"chancery/cmd/internal/config"
@@ -21,13 +23,15 @@ import (
 	"chancery/internal/exit"
 	"chancery/internal/ops/acts"
 	"chancery/internal/ops/backup"
+	"chancery/internal/ops/recovery"
 	"chancery/internal/plaintext"
 )
 
 func hsmRestoreCommand() *cobra.Command {
 	var r restore
 	c := &cobra.Command{
-		Use:   "restore --manifest FILE --ledger ID (--request FILE | --config NEW.yaml --warrant FILE)",
+		Use: "restore (--manifest FILE | --from OLD.yaml --recipient NAME) --ledger ID " +
+			"(--request FILE | --config NEW.yaml --warrant FILE)",
 		Short: "Restore the keys of a backup into a new ledger",
 		Long: "First --request FILE writes the request for the old CA's officers; a quorum of them signs it without a\n" +
 			"server: chancery approve sign --file FILE --officer NAME --key FILE. Then --warrant FILE restores: the\n" +
@@ -35,14 +39,15 @@ func hsmRestoreCommand() *cobra.Command {
 			"entry 0 names the last checkpoint of the old one; the keys are unwrapped and verified; the CAs\nkeep their certificates; " +
 			"their CRLs continue in a new number range and list everything on the old CRLs.\n" +
 			"Retire the old cluster first if it still runs: chancery hsm retire. If interrupted, start again with an empty\n" +
-			"database and journal.",
+			"database and journal. If only the HSMs are lost, --from reads the old CA's database, which it leaves unchanged.",
 		Args: command.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			r.out, r.build = c.OutOrStdout(), c.Root().Version
-			if r.manifest == "" || (r.request == "") == (r.warrant == "") || r.warrant != "" && r.file == "" {
-				return exit.Errorf(exit.Usage, "give --manifest FILE and either --request FILE, or --config FILE and --warrant FILE")
+			if (r.manifest == "") == (r.from == "") || (r.request == "") == (r.warrant == "") || r.warrant != "" && r.file == "" {
+				return exit.Errorf(exit.Usage,
+					"give --manifest FILE or --from FILE, and either --request FILE, or --config FILE and --warrant FILE")
 			}
-			m, err := backup.Read(r.manifest)
+			m, err := r.read(c.Context())
 			if err != nil {
 				return err
 			}
@@ -59,6 +64,8 @@ func hsmRestoreCommand() *cobra.Command {
 		},
 	}
 	c.Flags().StringVar(&r.manifest, "manifest", "", "the manifest; its proof must be in the same folder")
+	c.Flags().StringVar(&r.from, "from", "", "configuration of the stopped CA whose database is read instead of a manifest")
+	c.Flags().StringVar(&r.recipient, "recipient", "", "with --from: the name of the backup token")
 	c.Flags().StringVar(&r.ledger, "ledger", "", ledgerUsage)
 	c.Flags().BoolVar(&r.oldOK, "old-manifest-ok", false, "accept a manifest that is older than two days")
 	c.Flags().StringVar(&r.request, "request", "", "write the request for the officers to sign to this file")
@@ -76,7 +83,7 @@ const oldManifest = 48 * time.Hour
 
 // checkAge refuses an old manifest unless the user has confirmed it.
 func (r *restore) checkAge(m *backup.Manifest, now time.Time) error {
-	if age := now.Sub(m.Made); age > oldManifest && !r.oldOK {
+	if age := now.Sub(m.Made); age > oldManifest && !r.oldOK && r.from == "" {
 		return exit.Errorf(exit.Usage,
 			"the manifest is %s old: it lacks later revocations. Use a newer one, or pass --old-manifest-ok", age.Round(time.Hour))
 	}
@@ -84,13 +91,47 @@ func (r *restore) checkAge(m *backup.Manifest, now time.Time) error {
 }
 
 type restore struct {
-	manifest, ledger, request, file, warrant, tokenFile, level string
+	manifest, from, recipient, ledger, request, file, warrant, tokenFile, level string
 
 	oldOK bool
 
 	lifetime time.Duration
 	out      io.Writer
 	build    string
+}
+
+// read returns what is to be restored.
+func (r *restore) read(ctx context.Context) (*backup.Manifest, error) {
+	if r.from == "" {
+		return backup.Read(r.manifest)
+	}
+	cfg, err := config.Load(r.from, "")
+	if err != nil {
+		return nil, err
+	}
+	db, report, err := verifiedSnapshot(ctx, cfg, r.from)
+	if err != nil {
+		return nil, err
+	}
+	defer db.Close()
+	policies := func(ctx context.Context) (*policy.Set, error) {
+		docs, err := db.Admin().ActivePolicies(ctx)
+		return policy.NewSet(docs...), err
+	}
+	access := backup.Access{Policies: policies, Machines: db.Admin().LiveMachines, Accounts: db.ACME().ACMEAccounts}
+	m, err := backup.Database{
+		Rows:     backup.Rows{Storage: db.CA(), Leaves: db.Leaves, Rosters: db.Admin().Rosters, Access: access},
+		Verified: report, Cluster: db.Cluster(), LastCheckpoint: db.LastCheckpoint,
+	}.Manifest(ctx, r.recipient)
+	if err != nil {
+		return nil, fmt.Errorf("database of %s: %w", r.from, err)
+	}
+	return m, nil
+}
+
+// notRestored says what a restore from this manifest does not bring back.
+func notRestored(m *backup.Manifest) []string {
+	return append(shortened(m.Lacks()), recovery.GoneInRestore()...)
 }
 
 // restoreParameters returns what the officers decide on.
@@ -105,6 +146,11 @@ func restoreParameters(m *backup.Manifest) (parameters []byte, list []string, er
 		Keys:        len(m.WrappedKeys),
 		Issuers:     len(m.RestoredIssuers),
 		Revocations: m.Revoked,
+
+		Policies:        len(m.Policies),
+		ServiceAccounts: len(m.Machines),
+		ACMEAccounts:    len(m.Accounts),
+		NotBack:         notRestored(m),
 	})
 	if err != nil {
 		return nil, nil, err
@@ -135,9 +181,13 @@ func (r *restore) writeRequest(m *backup.Manifest) error {
 	if err := w.Save(r.request); err != nil {
 		return err
 	}
-	_, err = fmt.Fprintf(r.out,
-		"request %s waits for %d officers. Each of them:\n\n  %s approve sign --file %s --officer NAME --key FILE\n",
+	var b strings.Builder
+	fmt.Fprintf(&b, "The backup holds %d keys, %d CAs, %d revocations, %d policies, %d service accounts and %d ACME accounts.\n",
+		len(m.WrappedKeys), len(m.RestoredIssuers), m.Revoked, len(m.Policies), len(m.Machines), len(m.Accounts))
+	writeList(&b, "Does not come back", append(m.Lacks(), recovery.GoneInRestore()...))
+	fmt.Fprintf(&b, "\nrequest %s waits for %d officers. Each of them:\n\n  %s approve sign --file %s --officer NAME --key FILE\n",
 		r.request, roster.Quorum, command.Program(), plaintext.ShellQuote(r.request))
+	_, err = io.WriteString(r.out, b.String())
 	return err
 }
 
@@ -168,8 +218,8 @@ func (r *restore) run(ctx context.Context, m *backup.Manifest) error {
 		return exit.Errorf(exit.Auth, "warrant %s: %w", r.warrant, err)
 	}
 	if lacking := m.MissingIssuerKeys(); len(lacking) > 0 {
-		return exit.Errorf(exit.Verify, "manifest %s: keys %v of its issuers are not in the backup; nothing was restored",
-			r.manifest, lacking)
+		return exit.Errorf(exit.Verify, "%s: keys %v of its issuers are not in the backup; nothing was restored",
+			cmp.Or(r.from, "manifest "+r.manifest), lacking)
 	}
 	cfg, err := config.Load(r.file, "")
 	if err != nil {
@@ -195,10 +245,13 @@ func (r *restore) run(ctx context.Context, m *backup.Manifest) error {
 	if err != nil {
 		return err
 	}
-	_, err = fmt.Fprintf(r.out,
-		"The CA has been restored.\n\n  Ledger        %s\n  Predecessor   %s\n  Keys          %d\n  Root SHA-256  %s\n"+
-			"  Admin token   %s\n\nNow start it. Retire the old cluster if it can still run, and designate a new backup recipient.\n",
-		made.Origin, m.Origin,
-		len(m.WrappedKeys), server.Fingerprint(made.Root), r.tokenFile)
+	var b strings.Builder
+	fmt.Fprintf(&b, "The CA has been restored.\n\n  Ledger        %s\n  Predecessor   %s\n  Keys          %d\n  Policies      %d\n"+
+		"  Accounts      %d service accounts, %d ACME accounts\n  Root SHA-256  %s\n  Admin token   %s\n",
+		made.Origin, m.Origin, len(m.WrappedKeys), len(m.Policies), len(m.Machines), len(m.Accounts), server.Fingerprint(made.Root),
+		r.tokenFile)
+	writeList(&b, "Did not come back", append(m.Lacks(), recovery.GoneInRestore()...))
+	b.WriteString("\nNow start it. Retire the old cluster if it can still run, and designate a new backup recipient.\n")
+	_, err = io.WriteString(r.out, b.String())
 	return err
 }

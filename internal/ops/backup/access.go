@@ -1,0 +1,258 @@
+package backup
+
+import (
+	"context"
+	"crypto/aes"
+	"crypto/cipher"
+	"crypto/hkdf"
+	"crypto/rand"
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"chancery/acme"
+	"chancery/admin"
+	"chancery/admin/policy"
+	"chancery/audit"
+	"chancery/ca/adopt"
+	"chancery/hsmstore/record"
+	"chancery/internal/refusal"
+)
+
+// Access reads who may do what, so that programs go on after a restore.
+type Access struct {
+	Policies func(context.Context) (*policy.Set, error)
+	Machines func(ctx context.Context, at time.Time) ([]admin.Machine, error)
+	Accounts func(ctx context.Context, after acme.Cursor, limit int) ([]acme.Account, error)
+	Pepper   Pepper
+}
+
+// Pepper returns the secret that the HSMs derive for AWS access keys, or a *refusal.Error if they have no usable key for it.
+// It is nil where there are no HSMs.
+type Pepper func(context.Context) ([]byte, error)
+
+type manifestPolicy struct {
+	Kind    string    `json:"kind"`
+	Name    string    `json:"name"`
+	Version uint64    `json:"version"`
+	JSON    string    `json:"document"` // a string, because its digest is of these exact bytes
+	Author  string    `json:"author"`
+	Made    time.Time `json:"made"`
+}
+
+// manifestMachine is a service account. The hash of a token authenticates some requests by itself, so it is only here encrypted.
+type manifestMachine struct {
+	ID      string             `json:"id"`
+	Name    string             `json:"name"`
+	Kind    admin.MachineKind  `json:"kind"`
+	Roles   []admin.Assignment `json:"roles"`
+	Owner   string             `json:"owner"`
+	Created time.Time          `json:"created"`
+	Expires time.Time          `json:"expires"`
+
+	Digest []byte `json:"digest,omitempty"` // of a token: admin.Machine.Subject
+	Sealed []byte `json:"sealed,omitempty"` // of a token: admin.Machine.Secret, if there is a pepper
+	SPKI   []byte `json:"spki_sha256,omitempty"`
+	Issuer []byte `json:"issuer_sha256,omitempty"`
+}
+
+// manifestAccount is an ACME account without its contacts, which are personal data.
+type manifestAccount struct {
+	ID          string      `json:"id"`
+	Provisioner string      `json:"provisioner"`
+	Group       string      `json:"group,omitempty"`
+	Thumbprint  string      `json:"thumbprint"`
+	JWK         string      `json:"jwk"`
+	Status      acme.Status `json:"status"`
+	TermsAgreed bool        `json:"terms_agreed,omitzero"`
+	Created     time.Time   `json:"created"`
+}
+
+// accountPage is how many ACME accounts are read or written at once.
+const accountPage = 1000
+
+func (a Access) write(ctx context.Context, into *Document) error {
+	set, err := a.Policies(ctx)
+	if err != nil {
+		return err
+	}
+	for _, d := range set.All() {
+		into.Policies = append(into.Policies, manifestPolicy{d.Kind, d.Name, d.Version, string(d.JSON), d.Author, d.Made})
+	}
+	if into.Machines, err = a.machines(ctx, into.Made); err != nil {
+		return fmt.Errorf("service accounts for the manifest: %w", err)
+	}
+	for after, more := (acme.Cursor{}), true; more; {
+		page, err := a.Accounts(ctx, after, accountPage)
+		if err != nil {
+			return fmt.Errorf("ACME accounts for the manifest: %w", err)
+		}
+		for _, one := range page {
+			after = acme.Cursor{Created: one.Created, ID: one.ID}
+			into.Accounts = append(into.Accounts, manifestAccount{
+				one.ID, one.Provisioner, one.Group, one.Thumbprint, string(one.JWK), one.Status, one.TermsAgreed, one.Created,
+			})
+		}
+		more = len(page) == accountPage
+	}
+	return nil
+}
+
+func (a Access) machines(ctx context.Context, at time.Time) (out []manifestMachine, err error) {
+	live, err := a.Machines(ctx, at)
+	if err != nil || len(live) == 0 {
+		return nil, err
+	}
+	seal, _ := a.Pepper.cipher(ctx) // a manifest without these hashes is better than none, and says what it lacks
+	for _, one := range live {
+		m := manifestMachine{
+			ID: one.ID, Name: one.Name, Kind: one.Kind, Roles: one.Roles, Owner: one.Owner, Created: one.Created, Expires: one.Expires,
+		}
+		if one.Kind == admin.MachineCertificate {
+			m.SPKI, m.Issuer = one.Secret[:], one.Issuer[:]
+		} else {
+			digest := one.Subject()
+			m.Digest = digest[:]
+			if seal != nil && one.Verifier == [32]byte{} {
+				m.Sealed = seal.Seal(nil, nil, one.Secret[:], m.Digest)
+			}
+		}
+		out = append(out, m)
+	}
+	return out, nil
+}
+
+// cipher returns what encrypts the hashes of tokens, or nil if there is no pepper.
+func (p Pepper) cipher(ctx context.Context) (cipher.AEAD, error) {
+	if p == nil {
+		return nil, nil
+	}
+	pepper, err := p(ctx)
+	if _, none := errors.AsType[*refusal.Error](err); none {
+		return nil, nil
+	} else if err != nil {
+		return nil, err
+	}
+	key, err := hkdf.Key(sha256.New, pepper, nil, "chancery/manifest-tokens/v1", 32)
+	if err != nil {
+		return nil, err
+	}
+	block, err := aes.NewCipher(key)
+	if err != nil {
+		return nil, err
+	}
+	return cipher.NewGCMWithRandomNonce(block)
+}
+
+func (m *Manifest) checkMachines() error {
+	for _, one := range m.Machines {
+		token := one.Kind == admin.MachineToken && len(one.Digest) == sha256.Size
+		certificate := one.Kind == admin.MachineCertificate && len(one.SPKI) == sha256.Size && len(one.Issuer) == sha256.Size
+		if !token && !certificate {
+			return fmt.Errorf("service account %s has neither a token nor a certificate", audit.Text(one.Name, 64))
+		}
+	}
+	return nil
+}
+
+// RestorePolicies puts the predecessor's policies into force.
+func (m *Manifest) RestorePolicies(ctx context.Context, ledger *audit.Ledger, from adopt.Predecessor) error {
+	for _, p := range m.Policies {
+		d := policy.Document{Kind: p.Kind, Name: p.Name, Version: p.Version, JSON: []byte(p.JSON), Author: p.Author, Made: p.Made}
+		var f audit.Fields
+		f.Hash(audit.TagSubject, d.Digest())
+		f.Text(audit.TagPolicyKind, d.Kind)
+		f.Text(audit.TagPolicyName, d.Name)
+		f.Text(audit.TagSource, from.Origin)
+		f.Hash(audit.TagManifest, from.Manifest)
+		f.Hash(audit.TagGrant, from.Grant)
+		if _, err := ledger.Append(ctx, audit.Event(audit.OpRestore, f), policy.Reinstate{Document: d}); err != nil {
+			return fmt.Errorf("restoring %s %s: %w", d.Kind, d.Name, err)
+		}
+	}
+	return nil
+}
+
+// RestoreAccounts gives the predecessor's service accounts and ACME accounts their access again.
+func (m *Manifest) RestoreAccounts(ctx context.Context, ledger *audit.Ledger, pepper Pepper) (err error) {
+	var seal cipher.AEAD
+	if slices.ContainsFunc(m.Machines, func(one manifestMachine) bool { return one.Sealed != nil }) {
+		if seal, err = pepper.cipher(ctx); err != nil {
+			return fmt.Errorf("restoring service accounts: %w", err)
+		}
+	}
+	for _, one := range m.Machines {
+		row := one.restored(seal)
+		if secret, ok := m.secrets[one.ID]; ok {
+			row.Secret, row.Verifier = secret, [32]byte{}
+		}
+		if _, err := ledger.Append(ctx, row.RestoredFrom(m.Origin), admin.PutMachine{Machine: row}); err != nil {
+			return fmt.Errorf("restoring service account %s: %w", one.Name, err)
+		}
+	}
+	for page := range slices.Chunk(m.Accounts, accountPage) {
+		var rows []audit.Projection
+		for _, a := range page {
+			rows = append(rows, acme.CreateAccount{Account: acme.Account{
+				ID: a.ID, Provisioner: a.Provisioner, Group: a.Group, Thumbprint: a.Thumbprint, JWK: []byte(a.JWK), Status: a.Status,
+				TermsAgreed: a.TermsAgreed, Created: a.Created,
+			}})
+		}
+		if err := ledger.Write(ctx, rows...); err != nil {
+			return fmt.Errorf("restoring ACME accounts: %w", err)
+		}
+	}
+	return nil
+}
+
+func (m manifestMachine) restored(seal cipher.AEAD) admin.Machine {
+	one := admin.Machine{ID: m.ID, Name: m.Name, Kind: m.Kind, Roles: m.Roles, Owner: m.Owner, Created: m.Created, Expires: m.Expires}
+	if m.Kind == admin.MachineCertificate {
+		one.Secret, one.Issuer = [32]byte(m.SPKI), [32]byte(m.Issuer)
+		return one
+	}
+	if seal != nil {
+		if secret, err := seal.Open(nil, nil, m.Sealed, m.Digest); err == nil && len(secret) == sha256.Size {
+			one.Secret = [32]byte(secret)
+			return one
+		}
+	}
+	one.Verifier = [32]byte(m.Digest)
+	_, _ = rand.Read(one.Secret[:]) // never fails
+	return one
+}
+
+// Lacks says what a restore cannot bring back from this manifest, besides the kinds of things that no manifest holds.
+func (m *Manifest) Lacks() []string {
+	out := []string{"whatever changed after " + m.Made.UTC().Format(time.RFC3339) + "; repeat later revocations and withdrawals of access"}
+	if m.Version == keysOnlyVersion {
+		out = append(out, "policies, service accounts and ACME accounts, which manifests of version 1 lack. Only the built-in policies "+
+			"will be in force: run chancery apply before clients can reach the CA")
+	}
+	for _, name := range slices.Sorted(maps.Keys(m.LeftOut)) {
+		if why := m.LeftOut[name]; why != record.LedgersOwn {
+			out = append(out, audit.Text("key "+name+": "+why, 200))
+		}
+	}
+	var certificates []string
+	unsealed := false
+	for _, one := range m.Machines {
+		if one.Kind == admin.MachineCertificate {
+			certificates = append(certificates, one.Name)
+		}
+		_, known := m.secrets[one.ID]
+		unsealed = unsealed || one.Kind == admin.MachineToken && one.Sealed == nil && !known
+	}
+	if n := len(certificates); n > 0 {
+		out = append(out, audit.Text(fmt.Sprintf("the client certificates of %d service accounts; issue new ones for the same keys: %s",
+			n, strings.Join(certificates, ", ")), 400))
+	}
+	if unsealed {
+		out = append(out, "AWS access keys and keys of cfssl clients, until their service account has presented its token once")
+	}
+	return out
+}

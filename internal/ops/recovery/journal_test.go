@@ -1,0 +1,74 @@
+package recovery
+
+import (
+	"bytes"
+	"strings"
+	"testing"
+	"time"
+
+	"chancery/acme"
+	"chancery/admin"
+	"chancery/audit"
+	"chancery/ca"
+)
+
+func TestJournalHoldsNoSecrets(t *testing.T) {
+	secret := [32]byte(bytes.Repeat([]byte{0xff}, 32))
+	rows, err := Lasting(&audit.Leaf{Kind: audit.KindEvent, Op: audit.OpMachine}, rows{
+		admin.PutMachine{Machine: admin.Machine{ID: "1", Name: "app", Secret: secret}},
+		acme.PutBinding{Binding: acme.Binding{ID: "2", Key: secret[:]}},
+	})
+	const want = `[{"name":"machine","row":{"ID":"1","Name":"app"}},{"name":"binding","row":{"ID":"2"}}]`
+	if err != nil || string(rows) != want {
+		t.Errorf("%s, %v", rows, err)
+	}
+}
+
+func TestIssuanceIsNotJournaled(t *testing.T) {
+	for _, kind := range []audit.Kind{audit.KindIntent, audit.KindDone} {
+		leaf, with := &audit.Leaf{Kind: kind, Op: audit.OpCertificate}, rows{ca.ReserveSerial{}, ca.PutCertificate{}}
+		allocations := testing.AllocsPerRun(10, func() {
+			if text, err := Lasting(leaf, with); text != nil || err != nil {
+				t.Errorf("%s, %v", text, err)
+			}
+		})
+		if allocations > 0 {
+			t.Errorf("%v allocations", allocations)
+		}
+	}
+}
+
+func TestWithdrawalNeedsEntry(t *testing.T) {
+	if _, err := Lasting(nil, rows{admin.RevokeMachine{ID: "1", At: time.Now()}}); err == nil {
+		t.Error("a withdrawal is written that no journal would hold")
+	}
+}
+
+func TestCutVoidsLaterLines(t *testing.T) {
+	entry := func(index string) string { return `{"entry":{"index":` + index + `,"leaf":"","rows":[]}}` + "\n" }
+	file := `{"since":3}` + "\n" + entry("4") + entry("7") + `{"cut":5}` + "\n" + entry("6") + `{"en`
+	d, err := audit.ReadDecisions(strings.NewReader(file))
+	if err != nil || d.Since != 3 || d.Damaged != 1 || len(d.Entries) != 2 || d.Entries[1].Index != 6 {
+		t.Errorf("%+v, %v", d, err)
+	}
+}
+
+func FuzzDecisionJournal(f *testing.F) {
+	leaf, err := audit.Leaf{Kind: audit.KindEvent, Op: audit.OpMachine, Time: time.Unix(1, 0), Closes: audit.NoIndex}.Encode()
+	if err != nil {
+		f.Fatal(err)
+	}
+	f.Add([]byte(`{"since":0}`+"\n"+`{"entry":{"index":1,"leaf":"","rows":[]}}`), leaf,
+		[]byte(`[{"name":"machine-revoked","row":{"ID":"1"}}]`))
+	f.Fuzz(func(t *testing.T, file, leaf, rows []byte) {
+		d, err := audit.ReadDecisions(bytes.NewReader(file))
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, l := range append(d.Entries, audit.Lasting{Leaf: leaf, Rows: rows}) {
+			if e, err := decodeEntry(l); err == nil && e.hash != audit.LeafHash(l.Leaf) {
+				t.Error("an entry has another hash than its leaf")
+			}
+		}
+	})
+}

@@ -1,0 +1,156 @@
+package e2e
+
+import (
+	"bytes"
+	"crypto/sha256"
+	"crypto/x509"
+	"encoding/base64"
+	"encoding/json/v2"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"chancery/admin"
+	"chancery/admin/policy"
+	"chancery/audit"
+	"chancery/kms/blob"
+	"chancery/test/kit/await"
+	"chancery/test/kit/site"
+	"chancery/test/kit/tier"
+)
+
+// withinLostTime runs lost between a backup of the database and putting it back, and returns the path of the decision journal.
+func (p *past) withinLostTime(lost func()) (decisions string) {
+	database, old := filepath.Join(p.Dir, "chancery.db"), filepath.Join(p.T.TempDir(), "old.db")
+	p.Stop()
+	site.CopyFile(p.T, database, old)
+	p.Start()
+	lost()
+	p.Stop()
+	site.CopyFile(p.T, old, database)
+	return filepath.Join(p.Dir, "journal", "intents"+audit.DecisionsSuffix)
+}
+
+// Someone who can write the journal, but is no officer, gains nothing from a recovery.
+func TestAttack_AUD_04_forgedJournal(t *testing.T) {
+	tier.Journey(t)
+	t.Parallel()
+	p := newPast(t, "", 1)
+	p.happen(p.disabling())
+	const approved, wanted = `{"per_hour":3}`, `{"per_hour":9}`
+	var intruder site.KMSClient
+	var ours []byte
+	var unsigned string
+	path := p.withinLostTime(func() {
+		intruder = p.Machine("intruder", "sealer")
+		p.Command(0, "key", "enable", "doubtful", "--reason", "nobody signs this")
+		p.PutInForce(map[string]string{"sealing/orders": approved})
+		p.Generate("swapped", "digest", "P-256")
+		ours = p.app.Do("GetPublicKey", toSign("swapped")).PublicKey
+		unsigned = p.Asked("key", "generate", "unsigned", "--purpose", "digest", "--algorithm", "P-256")
+		p.Approve(unsigned)
+		p.happen(p.signingKey)
+	})
+	if secret := sha256.Sum256([]byte(strings.Split(intruder.Token, "_")[2])); strings.Contains(p.ReadFile(path),
+		base64.StdEncoding.EncodeToString(secret[:])) {
+		t.Error("the journal holds the hash of a token")
+	}
+
+	theirs, err := x509.MarshalPKIXPublicKey(newECDSA(t).Public())
+	p.Check(err)
+	decided, err := audit.ReadDecisions(strings.NewReader(p.ReadFile(path)))
+	p.Check(err)
+	forged := []byte(`{"since":0}` + "\n")
+	for _, e := range decided.Entries {
+		replace := func(a, b []byte) {
+			e.Leaf = bytes.ReplaceAll(e.Leaf, a, b)
+			e.Rows = bytes.ReplaceAll(e.Rows, base64.StdEncoding.AppendEncode(nil, a), base64.StdEncoding.AppendEncode(nil, b))
+		}
+		hashes := func(a, b [32]byte) { replace(a[:], b[:]) }
+		leaf, err := audit.DecodeLeaf(e.Leaf)
+		p.Check(err)
+		proposal, _ := leaf.Hash(audit.TagProposalHash)
+		switch signature, _ := leaf.Get(audit.TagVote); {
+		case leaf.Op == audit.OpPolicy:
+			replace([]byte(approved), []byte(wanted))
+			hashes(policy.Digest("sealing", "orders", []byte(approved)), policy.Digest("sealing", "orders", []byte(wanted)))
+		case leaf.Op == audit.OpVote && admin.ProposalID(proposal) == unsigned:
+			other := bytes.Clone(signature)
+			other[len(other)-1] ^= 1
+			replace(signature, other)
+		default:
+			replace(ours, theirs)
+			hashes(sha256.Sum256(ours), sha256.Sum256(theirs))
+		}
+		line, err := json.Marshal(members{"entry": e})
+		p.Check(err)
+		forged = append(append(forged, line...), '\n')
+	}
+	p.Check(os.WriteFile(path, forged, 0o600))
+
+	said := p.recover()
+	t.Log(said)
+	back, _, _ := strings.Cut(said, "Does not come back")
+	for _, word := range []string{"intruder", "doubtful", "sealing orders", "swapped", "unsigned"} {
+		if strings.Contains(back, word) {
+			t.Errorf("ATTACK WORKED: %s comes back", word)
+		}
+	}
+	intruder.Fails("403", "transit/encrypt/orders", members{"plaintext": ""})
+	for _, key := range []string{"swapped", "unsigned"} {
+		p.app.Fails("NotFound", "GetPublicKey", toSign(key))
+	}
+	for range 10 { // neither quota is in force
+		p.app.Seals(1)
+	}
+	p.holds(p.KMS)
+}
+
+// Without a decision journal a version of the lost time stays lost, but it is neither called a leftover nor numbered again.
+func TestP12WithoutDecisionJournal(t *testing.T) {
+	tier.Journey(t)
+	t.Parallel()
+	p := newPast(t, "", 1)
+	p.Check(os.Remove(p.withinLostTime(func() { p.rotation(p.KMS) })))
+	if said := p.recover(); !strings.Contains(said, "there is no decision journal") {
+		t.Errorf("the request does not warn:\n%s", said)
+	}
+	if out := p.Command(7, "hsm", "verify"); !strings.Contains(out, "orders.v2") || strings.Contains(out, "destroy") {
+		t.Errorf("hsm verify:\n%s", out)
+	}
+	id := p.Asked("sealing", "rotate", "orders")
+	for _, officer := range []string{"officer-1", "officer-2"} {
+		p.Command(0, append([]string{"approve", "sign", id}, site.CommandLine{T: t, S: p.Site}.Officer(officer)...)...)
+	}
+	await.Until(t, "the rotation is refused", func() bool { return strings.Contains(p.Command(0, "approve", "show", id), "may hold data") })
+	p.Generate("orders.v3", "sealing", "HMAC-256")
+	p.manifest()
+	await.Until(t, "version 3 seals", func() bool {
+		h, _ := blob.Parse(p.app.Do("Encrypt", site.ToEncrypt).CiphertextBlob)
+		return h.Version == 3
+	})
+}
+
+func TestP12MembersAndShares(t *testing.T) {
+	tier.Journey(t)
+	t.Parallel()
+	p := newPast(t, "", 1)
+	gamma := strings.ReplaceAll("\n"+site.NewBackupToken(t, "gamma"), "\n  ", "\n")
+	p.withinLostTime(func() {
+		config := strings.Replace(p.Read("chancery.yaml"), "\nacme:", gamma+"acme:", 1)
+		p.Check(os.WriteFile(filepath.Join(p.Dir, "chancery.yaml"), []byte(config), 0o600))
+		p.Decided("hsm", "add", "gamma")
+		p.happen(p.rotation)
+		p.Command(0, "hsm", "drain", "alpha", "--reason", "it is old")
+		p.Decided("hsm", "remove", "alpha")
+		p.Decided("hsm", "split-so-pin", "beta")
+	})
+	said := p.recover()
+	t.Log(said)
+	p.Command(0, "hsm", "fence", "beta", "--reason", "only gamma is left")
+	p.holds(p.KMS)
+	if out := p.Command(0, "hsm", "list"); strings.Contains(out, "alpha") || !strings.Contains(said, "shares of the SO PIN") {
+		t.Errorf("hsm list:\n%s", out)
+	}
+}
