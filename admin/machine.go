@@ -219,6 +219,25 @@ func (m *Machines) rolesOf(ctx context.Context, one Machine) (roles []Assignment
 	return roles, nil
 }
 
+// Ownerless returns the IDs of those machines that have lost a role because their owner may no longer give it.
+func (m *Machines) Ownerless(ctx context.Context, all []Machine) (map[string]bool, error) {
+	ids, owners := map[string]bool{}, map[string]Principal{}
+	for _, one := range all {
+		owner, known := owners[one.Owner]
+		if !known {
+			var err error
+			if owner, err = m.owner(ctx, one.Owner); err != nil {
+				return nil, err
+			}
+			owners[one.Owner] = owner
+		}
+		if slices.ContainsFunc(one.Roles, func(a Assignment) bool { return !owner.mayGive(a) }) {
+			ids[one.ID] = true
+		}
+	}
+	return ids, nil
+}
+
 // owner returns the machine's creator, with their current roles.
 func (m *Machines) owner(ctx context.Context, requester string) (Principal, error) {
 	if requester == AdminToken {

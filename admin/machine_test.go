@@ -354,9 +354,15 @@ func TestMachineOfTheAdminToken(t *testing.T) {
 	if _, err := m.ByToken(ctx, token); err != nil {
 		t.Error(err)
 	}
+	if ids, err := m.Ownerless(ctx, []admin.Machine{one}); err != nil || len(ids) > 0 {
+		t.Errorf("ownerless: %v, %v", ids, err)
+	}
 	m.TokenOver = func(context.Context) (bool, error) { return true, nil }
 	if _, err := m.ByToken(ctx, token); !errors.Is(err, admin.ErrUnknownMachine) {
 		t.Errorf("ATTACK WORKED: %v", err)
+	}
+	if ids, err := m.Ownerless(ctx, []admin.Machine{one}); err != nil || !ids[one.ID] {
+		t.Errorf("ownerless: %v, %v", ids, err)
 	}
 }
 

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"chancery/acme"
+	"chancery/admin"
 	"chancery/cmd/internal/config"
 	"chancery/internal/api"
 	"chancery/internal/ops/health"
@@ -13,11 +14,11 @@ import (
 	"chancery/web/problem"
 )
 
-func newHealth(s *server, own *ownCert) healthViews {
+func newHealth(s *server, own *ownCert, machines *admin.Machines) healthViews {
 	parts := &health.Parts{
 		Node: s.cfg.NodeID, Started: s.started, Ledger: s.ledger, Sweeper: s.sweeper, HSM: s.hsm, Authority: s.authority,
 		Policies: s.policies, Sealer: s.sealer, Copies: s.outbound.copies,
-		Rows: s.db.CA(), Entries: s.db, Jobs: s.db, Machines: s.db.Admin().LiveMachines,
+		Rows: s.db.CA(), Entries: s.db, Jobs: s.db, Machines: machines,
 		Disks: disksOf(s.cfg), BackupDir: s.cfg.HSM.BackupDir,
 		HTTPS: own.state, Needs: s.successors.Needs, Clock: s.clock.doubts,
 		ACMENames: acme.Names{Permit: s.cfg.ACME.Names.Permit, Deny: s.cfg.ACME.Names.Deny},

@@ -218,7 +218,7 @@ func (s *server) newServices(ctx context.Context, l listeners, page landing.Page
 	if err := s.successors.Check(ctx); err != nil { // before the first client asks how things stand
 		s.log.Warn("requests for successors are not prepared yet", "err", err)
 	}
-	s.health = newHealth(s, own)
+	s.health = newHealth(s, own, s.machines(board))
 	records := hierarchy.Records{Head: s.ledger.Head, Search: s.db.Searched(), Leaves: s.db.Leaves, Window: s.db.ACME().ACMEWindow}
 	return &services{
 		ocsp:    responder.New(responder.Config{CA: s.authority, Keys: s.hsm, Ledger: s.ledger, Storage: s.db.CA(), Log: s.log}),

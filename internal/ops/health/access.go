@@ -14,6 +14,7 @@ import (
 var (
 	HTTPSEnds      = &Kind{Name: "https-certificate", Job: Access, Event: notices.ServerProblem, NoticeSubject: "certificate of {node}"}
 	CredentialEnds = &Kind{Name: "credential-ends", Job: Access, Event: notices.MachineExpiring}
+	Ownerless      = &Kind{Name: "credential-ownerless", Job: Access, Event: notices.MachineStopped}
 )
 
 // https judges the server's own certificate, which is renewed when a third of its lifetime is left.
@@ -65,6 +66,10 @@ func (j *judge) credentials() {
 	valid := 0
 	for _, m := range j.Machines {
 		f := Finding{Kind: CredentialEnds, Severity: Warning, Subject: m.Name, Ends: m.Expires, Cure: j.credentialCure(m)}
+		if j.Ownerless[m.ID] {
+			j.ownerless(m)
+			continue
+		}
 		life := m.Expires.Sub(m.Created)
 		if j.Now.Before(m.Expires) {
 			valid++
@@ -85,10 +90,21 @@ func (j *judge) credentials() {
 		}
 		j.add(f)
 	}
-	j.summarize(Access, "%d credentials of programs are valid", valid)
+	j.summarize(Access, "valid credentials of programs: %d", valid)
 }
 
 func (j *judge) credentialCure(m admin.Machine) string {
 	vote := j.waitingRequest(func(n successors.Need) bool { return slices.Contains(n.Machines, m.Name) })
 	return cmp.Or(vote, "chancery machine renew "+m.Name)
+}
+
+// ownerless reports a credential that lost its roles when its owner did, until it is revoked or would have ended anyway.
+func (j *judge) ownerless(m admin.Machine) {
+	if j.Now.Before(m.Expires) {
+		j.add(Finding{
+			Kind: Ownerless, Severity: Warning, Subject: m.Name,
+			Text: say("The program %s has lost access, because its owner %s may no longer give it", m.Name, m.Owner),
+			Cure: say("Give it a new credential, then: %s", "chancery machine revoke "+m.ID+" --reason TEXT"),
+		})
+	}
 }

@@ -21,7 +21,7 @@ type backupEntries struct {
 	manifest, wrapped map[string]Entry
 }
 
-// searchTime bounds the search for old manifests in one reading; the next one continues it.
+// searchTime bounds a search of the ledger in one reading; the next one continues it.
 const searchTime = 500 * time.Millisecond
 
 // follow reads the events below size that are new, and older ones until each recipient's last manifest is known.
@@ -112,7 +112,7 @@ func (p *Parts) readEncryption(ctx context.Context, s *Stored) error {
 		return err
 	}
 	saved := savedKeys(s)
-	asked := 0
+	waiting, begun := 0, time.Now()
 	for _, k := range keys {
 		newest := k.Newest()
 		if k.Purpose != audit.PurposeSealing || newest.State() == hsmstore.KeyDestroyed {
@@ -124,15 +124,15 @@ func (p *Parts) readEncryption(ctx context.Context, s *Stored) error {
 				e.Versions = append(e.Versions, v.Name())
 			}
 		}
-		// The exact answer may take a search of the ledger. The finding about the backup itself covers the keys beyond the limit.
-		if !saved(newest) && !k.Policy.VendorBackup && asked < maxShown {
+		// The exact answer may take a search of the ledger, which is remembered. The finding about the backup covers the rest.
+		if !saved(newest) && !k.Policy.VendorBackup && waiting < maxShown && time.Since(begun) < searchTime {
 			current, err := p.Sealer.Current(ctx, k)
 			if err != nil && !refusal.Is(err, refusal.WrongState) {
 				return err
 			}
 			if current.Number != newest.Number {
 				e.Waiting, e.Encrypts = newest.Name(), err == nil
-				asked++
+				waiting++
 			}
 		}
 		s.Encryption = append(s.Encryption, e)

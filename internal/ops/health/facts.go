@@ -70,6 +70,7 @@ type Stored struct {
 	Recipients      []Recipient       // that are not removed
 	LeftOut         map[string]string // keys that no backup can hold, and why
 	Machines        []admin.Machine   // not revoked, and not expired for longer than the horizon
+	Ownerless       map[string]bool   // IDs of those whose owner may no longer give their roles
 	Retried         []jobs.Job        // CRL uploads and notices that keep failing
 }
 

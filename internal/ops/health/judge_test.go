@@ -170,6 +170,10 @@ func TestJudge(t *testing.T) {
 			machine(f, "replaced", 300*day, -day).LastUsed = start
 			machine(f, "replaced", day, 300*day)
 		}, "credential-ends due, credential-ends lapsed"},
+		{"owner left", func(f *facts) {
+			machine(f, "shop", day, year).ID = "1"
+			f.Ownerless = map[string]bool{"1": true}
+		}, "credential-ownerless shop"},
 		{"own certificate overdue", func(f *facts) { f.HTTPS.NotBefore = f.Now.Add(-year); f.HTTPS.NotAfter = f.Now.Add(day) },
 			"https-certificate n1"},
 		{"own certificate expired", func(f *facts) { f.HTTPS.NotAfter = f.Now.Add(-time.Hour) }, "https-certificate n1!"},

@@ -41,7 +41,7 @@ type Parts struct {
 	Rows     Rows
 	Entries  audit.FindStorage
 	Jobs     jobs.Storage
-	Machines func(ctx context.Context, at time.Time) ([]admin.Machine, error) // that have access at a time
+	Machines *admin.Machines
 
 	Disks        []Disk
 	BackupDir    string
@@ -105,8 +105,11 @@ func (p *Parts) Stored(ctx context.Context) (s Stored, err error) {
 			return s, err
 		}
 	}
-	if s.Machines, err = p.Machines(ctx, time.Now().Add(-Horizon)); err != nil {
+	if s.Machines, err = p.Machines.Storage.LiveMachines(ctx, time.Now().Add(-Horizon)); err != nil {
 		return s, fmt.Errorf("reading machines: %w", err)
+	}
+	if s.Ownerless, err = p.Machines.Ownerless(ctx, s.Machines); err != nil {
+		return s, fmt.Errorf("reading the owners of machines: %w", err)
 	}
 	return s, nil
 }

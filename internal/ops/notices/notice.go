@@ -29,6 +29,7 @@ const (
 	KeyExpiring      Event = "key.certificate-expiring"
 	BackupIncomplete Event = "backup.incomplete"
 	ServerProblem    Event = "server.problem"
+	MachineStopped   Event = "machine.stopped"
 	JobFailed        Event = "job.failed"
 	Decided          Event = "signing.decided"
 	Test             Event = "test"
@@ -38,6 +39,7 @@ const (
 var Events = []Event{
 	Issued, Expiring, Overdue, Expired, CRLOld, OCSPOld, BackupOld, HSMMember, LedgerAlarm, JobFailed, Decided, MachineExpiring,
 	IssuanceStopped, IssuerShortening, IssuerExpiring, KeyStopped, KeyExpiring, BackupIncomplete, ServerProblem, SuccessorDue,
+	MachineStopped,
 }
 
 // OnDemand are the events that a target gets only if it asks for them.

@@ -73,7 +73,7 @@ func placeOf(f health.Finding) urls.Path {
 		return urls.Ledger.List()
 	case health.RouteBroken:
 		return urls.Policies.List()
-	case health.CredentialEnds:
+	case health.CredentialEnds, health.Ownerless:
 		return urls.Machines.List()
 	}
 	switch f.Kind.Job {
