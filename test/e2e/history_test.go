@@ -86,7 +86,7 @@ func (p *past) incidents() []incident {
 	all := []incident{
 		p.rotation, p.rotation, p.rotation, p.decryptKey, p.signingKey, p.importedKey, p.denial, p.newIssuer,
 		p.disabling(), p.destruction(), p.machineRevoked(), p.accountDeactivated(), p.bindingRevoked(), p.compromise(), p.leaving(),
-		p.joining, p.responder,
+		p.joining, p.responder, p.secretKey,
 	}
 	p.random.Shuffle(len(all), func(i, j int) { all[i], all[j] = all[j], all[i] })
 	return all
@@ -146,6 +146,15 @@ func (p *past) signingKey(on *site.KMS) check {
 func (p *past) importedKey(on *site.KMS) check {
 	on.Decided(append([]string{"key", "import", "outside", "--purpose", "digest"}, wrapForImport(on.Site)...)...)
 	return p.signs(on, "outside")
+}
+
+func (p *past) secretKey(on *site.KMS) check {
+	on.Generate("spare", "secret", "AES-256")
+	return func(s *site.KMS) {
+		if out := s.Command(0, "key", "show", "spare"); !strings.Contains(out, "usable") {
+			p.T.Errorf("key show:\n%s", out)
+		}
+	}
 }
 
 func (p *past) neverSigns(key string) check {

@@ -183,7 +183,10 @@ func comesBack(s *site.Site, ledger string) {
 		return
 	}
 	request := filepath.Join(s.T.TempDir(), "request.json")
-	program.Must(s.T, nil, program.Chancery, append([]string{"hsm", "restore", "--request", request}, of...)...)
+	said := program.Must(s.T, nil, program.Chancery, append([]string{"hsm", "restore", "--request", request}, of...)...)
+	if strings.Contains(s.ReadFile(found[0]), "{\n  \"version\": 1,") != strings.Contains(said, "manifests of version 1 lack") {
+		s.T.Errorf("the request does not say what the manifest lacks:\n%s", said)
+	}
 	for _, officer := range []string{"officer-1", "officer-2"} {
 		program.Must(s.T, nil, program.Chancery, "approve", "sign", "--file", request, "--officer", officer,
 			"--key", filepath.Join(s.Dir, "officers", officer+".pem"))
