@@ -59,8 +59,10 @@ func (l *fullExport) run(ctx context.Context) (err error) {
 	if err := l.indexes(l.issuers, func() error { return errors.Join(l.certificates(ctx), l.foreignCertificates(ctx)) }); err != nil {
 		return err
 	}
-	if err := l.policies(ctx); err != nil {
-		return err
+	for _, write := range []func(context.Context) error{l.policies, l.keys, l.credentials} {
+		if err := write(ctx); err != nil {
+			return err
+		}
 	}
 	err = l.x.stream("acme-accounts.jsonl", func(w io.Writer) error {
 		enc := json.NewEncoder(w)
@@ -104,6 +106,9 @@ func (l *fullExport) issuer(ctx context.Context, i ca.IssuerRecord) error {
 		"crlnumber":       []byte(evenHex(i.CRLNumber+1) + "\n"),
 		"index.txt.attr":  []byte("unique_subject = no\n"),
 		"openssl.cnf":     []byte(exportedConfig),
+	}
+	for n, c := range i.Cross {
+		files[fmt.Sprintf("cross-%d.pem", n+1)] = certfile.PEM(append([][]byte{c.DER}, c.Above...)...)
 	}
 	list, err := l.st.CA().CRLs(ctx, i.SPKI)
 	if err != nil {
@@ -359,18 +364,22 @@ machines.
 issuers/NAME/
   certificate.pem     the issuer's certificate
   chain.pem           its chain, including the root; empty for a root
+  cross-N.pem         its cross-certificates and previous certificates
   index.txt           everything it has issued and revoked, in the format of openssl ca
   crlnumber           the next CRL number, hex
   crl-N.crl           its newest CRLs, DER, by shard; openssl ca makes one for all
   openssl.cnf         a configuration for running openssl ca in that folder
 certificates/*.jsonl  all certificates, one JSON object per line: PEM, names, profile, requester, ledger entry
                       elsewhere.jsonl has those that another CA issued before an issuer was adopted
-policies/KIND/*.json  profiles, settings of issuers and provisioners that are in force
+policies/KIND/*.json  the policies in force: profiles, provisioners, settings of issuers, rules for keys
+keys.jsonl            the keys with their CKA_ID and public half, and hsms.jsonl the tokens that hold them
+service-accounts.jsonl, external-account-keys.jsonl
+                      who had access, without the secrets; ledger/chancery/roster.json has the officers
 acme-accounts.jsonl   ACME accounts with their public keys (JWK, RFC 7517)
 ledger/               the ledger with its proofs; chancery-verify ledger checks it without this CA
 
 Private keys stay in the HSMs. With the same HSMs, or their vendor's cloning or backup, the next CA uses them in place
-under their CKA_ID (chancery key list). Keys that were generated here are sensitive: they leave a token only wrapped, to a
+under their CKA_ID. Keys that were generated here are sensitive: they leave a token only wrapped, to a
 backup recipient that the officers designate (chancery hsm backup).
 
 Distribution points in certificates name URLs of this server: keep /crl/ and /ca/ reachable under the same name until

@@ -1,0 +1,110 @@
+package export
+
+import (
+	"context"
+	"encoding/hex"
+	"encoding/json"
+	"encoding/pem"
+	"io"
+	"math"
+	"time"
+
+	"chancery/acme"
+	"chancery/admin"
+	"chancery/hsmstore"
+)
+
+// These lines of a full export say what existed and who had access. They hold no secret, nor the digest of one.
+type (
+	exportedKey struct {
+		Name        string   `json:"name"`
+		ID          string   `json:"cka_id"` // hex
+		Purpose     string   `json:"purpose"`
+		Algorithm   string   `json:"algorithm"`
+		State       string   `json:"state"`
+		HSMs        []string `json:"hsms"`
+		Description string   `json:"description,omitempty"`
+		Public      string   `json:"public_key"` // PEM; for a secret key, it only identifies the key
+	}
+	exportedHSM struct {
+		Name     string `json:"name"`
+		Serial   string `json:"serial"`
+		Label    string `json:"label"`
+		Standing string `json:"standing"`
+	}
+	exportedMachine struct {
+		admin.RenewedMachine
+		Kind    admin.MachineKind `json:"kind"`
+		Created time.Time         `json:"created"`
+		Expires time.Time         `json:"expires"`
+		Revoked time.Time         `json:"revoked,omitzero"`
+	}
+	exportedBinding struct {
+		ID          string    `json:"kid"`
+		Label       string    `json:"label"`
+		Provisioner string    `json:"provisioner"`
+		Group       string    `json:"group,omitempty"`
+		Expires     time.Time `json:"expires"`
+		Revoked     time.Time `json:"revoked,omitzero"`
+	}
+)
+
+// writeLines writes a file with one JSON object for each item.
+func writeLines[T, L any](x tree, name string, items []T, line func(T) L) error {
+	return x.stream(name, func(w io.Writer) error {
+		enc := json.NewEncoder(w)
+		for _, item := range items {
+			if err := enc.Encode(line(item)); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+}
+
+func (l *fullExport) keys(ctx context.Context) error {
+	keys, err := l.st.Cluster().Keys(ctx)
+	if err != nil {
+		return err
+	}
+	err = writeLines(l.x, "keys.jsonl", keys, func(k hsmstore.KeyRecord) exportedKey {
+		id := k.ID[:]
+		if k.Adopted != nil {
+			id = k.Adopted.CKAID
+		}
+		return exportedKey{
+			Name: k.Name, ID: hex.EncodeToString(id), Purpose: k.Purpose.String(), Algorithm: k.Algorithm, State: string(k.State),
+			HSMs: k.Members, Description: k.Description, Public: string(pem.EncodeToMemory(&pem.Block{Type: "PUBLIC KEY", Bytes: k.SPKI})),
+		}
+	})
+	if err != nil {
+		return err
+	}
+	members, err := l.st.Cluster().Members(ctx)
+	if err != nil {
+		return err
+	}
+	return writeLines(l.x, "hsms.jsonl", members, func(m hsmstore.MemberRecord) exportedHSM {
+		return exportedHSM{Name: m.Name, Serial: m.Serial, Label: m.Label, Standing: string(m.Standing)}
+	})
+}
+
+func (l *fullExport) credentials(ctx context.Context) error {
+	machines, err := l.st.Admin().Machines(ctx, math.MaxInt32)
+	if err != nil {
+		return err
+	}
+	err = writeLines(l.x, "service-accounts.jsonl", machines, func(m admin.Machine) exportedMachine {
+		return exportedMachine{RenewedMachine: m.Renewed(), Kind: m.Kind, Created: m.Created, Expires: m.Expires, Revoked: m.Revoked}
+	})
+	if err != nil {
+		return err
+	}
+	bindings, err := l.st.ACME().ACMEBindings(ctx, acme.Cursor{}, math.MaxInt32)
+	if err != nil {
+		return err
+	}
+	return writeLines(l.x, "external-account-keys.jsonl", bindings, func(b acme.Binding) exportedBinding {
+		return exportedBinding{ID: b.ID, Label: b.Label, Provisioner: b.Provisioner, Group: b.Group, Expires: b.Expires, Revoked: b.Revoked}
+	})
+}
