@@ -118,6 +118,9 @@ func (s *Service) Check(ctx context.Context) error {
 		}
 	}
 	for _, a := range slices.Backward(pending) { // the oldest first: it may have votes
+		if time.Until(a.Asked.Expires) <= 0 { // the board ends it
+			continue
+		}
 		at := slices.IndexFunc(needs, func(n Need) bool { return n.Request == "" && n.isMetBy(a) })
 		if at >= 0 {
 			needs[at].Request = a.ID
@@ -140,20 +143,21 @@ func (s *Service) Check(ctx context.Context) error {
 // isMetBy reports whether a request does what is needed. One for machines stays while more of them become due, so that it keeps
 // its votes; the next request has those.
 func (n Need) isMetBy(a *admin.Approval) bool {
-	if a.Asked.Action != n.action {
+	if a.Asked.Action != n.action || !isCurrent(a) {
 		return false
 	}
 	return n.action == admin.RenewMachines || bytes.Equal(a.Parameters, n.parameters)
 }
 
-// own lists the requests of [Requester] in a state that have not run out, newest first.
+// own lists the requests of [Requester] in a state, newest first.
 func (s *Service) own(ctx context.Context, state admin.State) ([]*admin.Approval, error) {
 	all, err := s.board.List(ctx, state)
-	now := time.Now()
-	return slices.DeleteFunc(all, func(a *admin.Approval) bool {
-		ahead := a.Asked.NotBefore.After(now.Add(time.Hour)) // made by a clock that had run ahead: nobody can vote on it
-		return a.Asked.Requester != Requester || state != admin.Approved && (ahead || !now.Before(a.Asked.Expires))
-	}), err
+	return slices.DeleteFunc(all, func(a *admin.Approval) bool { return a.Asked.Requester != Requester }), err
+}
+
+// isCurrent reports whether a request has neither run out, nor been made by a clock that had run ahead.
+func isCurrent(a *admin.Approval) bool {
+	return time.Until(a.Asked.NotBefore) < time.Hour && time.Until(a.Asked.Expires) > 0
 }
 
 // find lists what needs a request.
@@ -227,7 +231,7 @@ func (s *Service) ask(ctx context.Context, n *Need) error {
 
 // wasDeclinedIn reports whether a request that was not approved asked for all that is needed now.
 func (n Need) wasDeclinedIn(a *admin.Approval) bool {
-	if a.Asked.Action != admin.RenewMachines || n.action != admin.RenewMachines {
+	if !n.isMetBy(a) || n.action != admin.RenewMachines {
 		return n.isMetBy(a)
 	}
 	var p admin.RenewMachinesParameters
