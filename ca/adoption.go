@@ -90,6 +90,7 @@ type PutRestoredIssuer struct {
 	Shards    []uint64  // besides 0
 	Until     time.Time // up to when the predecessor's certificates may be in them
 	Adoption  *Adoption // nil: it was created in the predecessor ledger
+	Cross     []CrossCertificate
 }
 
 // PutRenewedIssuer commits with the OpIssuerRenew entry: an issuer gets a new certificate, and the previous one joins its

@@ -38,7 +38,7 @@ func (w *caWriter) applyCA(p audit.Projection, at *audit.StoredLeaf) (handled bo
 	case ca.PutOnce:
 		err = w.putOnce(p, at)
 	case ca.PutCrossCertificate:
-		err = w.putCross(p.Of, ca.CrossCertificate{By: p.By, DER: p.DER}, at)
+		err = w.putCross(p.Of, ca.CrossCertificate{By: p.By, DER: p.DER}, int64(at.Index))
 	case ca.PutIssuer:
 		if _, err = w.tx.exec("DELETE FROM issuer_pending WHERE name = ?", p.Name); err == nil {
 			err = w.putIssuer(p, 0, time.Unix(0, 0), time.Unix(0, 0))

@@ -35,12 +35,22 @@ func (w *caWriter) renewIssuer(p ca.PutRenewedIssuer, at *audit.StoredLeaf) erro
 		int64(at.Index), append([]byte{}, bytes.Join(p.Above, nil)...), p.Issuer[:]); err != nil {
 		return err
 	}
-	return w.putCross(p.Issuer, p.Was, at)
+	return w.putCross(p.Issuer, p.Was, int64(at.Index))
 }
 
-func (w *caWriter) putCross(of [32]byte, c ca.CrossCertificate, at *audit.StoredLeaf) error {
+// putRestoredCross stores cross-certificates that share the entry of their issuer. They get places below all entries.
+func (w *caWriter) putRestoredCross(p ca.PutRestoredIssuer, at *audit.StoredLeaf) error {
+	for n, c := range p.Cross {
+		if err := w.putCross(p.SPKI, c, firstForeign+int64(at.Index)<<16+int64(n)); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (w *caWriter) putCross(of [32]byte, c ca.CrossCertificate, place int64) error {
 	_, err := w.tx.exec("INSERT INTO issuer_cross (spki_hash, signed_by, der, leaf, above) VALUES (?, ?, ?, ?, ?)",
-		of[:], c.By, c.DER, int64(at.Index), bytes.Join(c.Above, nil))
+		of[:], c.By, c.DER, place, bytes.Join(c.Above, nil))
 	return err
 }
 

@@ -23,6 +23,9 @@ func (t *tx) applyRestore(p audit.Projection, at *audit.StoredLeaf) (handled boo
 		if err == nil {
 			err = t.ca().putAdoption(p.SPKI, p.Adoption, at)
 		}
+		if err == nil {
+			err = t.ca().putRestoredCross(p, at)
+		}
 	case ca.PutRenewedIssuer:
 		err = t.ca().renewIssuer(p, at)
 	case ca.PutForeign:

@@ -1,6 +1,7 @@
 package adopt
 
 import (
+	"bytes"
 	"context"
 	"crypto/sha256"
 	"crypto/x509"
@@ -29,6 +30,7 @@ type RestoredIssuer struct {
 	CRLNumber             uint64            // the last CRL number assigned
 	Shards                map[uint64][]byte // the newest CRLs of the shards from 1 on that were still renewed
 	Adoption              *ca.Adoption      // nil: it was created there
+	Cross                 []ca.CrossCertificate
 
 	// Revoked, if not nil, replaces the entries of the CRLs. Each has Serial, Shard, Reason and At.
 	Revoked []ca.CarryRevocation
@@ -47,6 +49,12 @@ func (r RestoredIssuer) Check(parent *x509.Certificate) (map[uint64]*x509.Revoca
 		}
 	} else if err := cert.CheckSignatureFrom(parent); err != nil {
 		return nil, fmt.Errorf("issuer %s: its certificate: %w", r.Name, err)
+	}
+	for _, c := range r.Cross {
+		other, err := x509.ParseCertificate(c.DER)
+		if err != nil || !bytes.Equal(other.RawSubjectPublicKeyInfo, cert.RawSubjectPublicKeyInfo) {
+			return nil, fmt.Errorf("issuer %s: one of its cross-certificates is not for its key", r.Name)
+		}
 	}
 	if r.CRLNumber >= 1<<62 {
 		return nil, fmt.Errorf("issuer %s: CRL number %d leaves no room for another range", r.Name, r.CRLNumber)
@@ -69,6 +77,23 @@ func (r RestoredIssuer) Check(parent *x509.Certificate) (map[uint64]*x509.Revoca
 		out[shard] = l
 	}
 	return out, nil
+}
+
+// Revokes reports whether the issuer had revoked a certificate, DER. It also does if that cannot be told.
+func (r RestoredIssuer) Revokes(der []byte) bool {
+	cert, err := x509.ParseCertificate(der)
+	if err != nil {
+		return true
+	}
+	crls := map[uint64]*x509.RevocationList{}
+	for shard, crl := range r.crls() {
+		if crls[shard], err = x509.ParseRevocationList(crl); err != nil {
+			return true
+		}
+	}
+	return slices.ContainsFunc(append(listed(crls), r.Revoked...), func(e ca.CarryRevocation) bool {
+		return bytes.Equal(e.Serial, cert.SerialNumber.Bytes())
+	})
 }
 
 // crls returns the newest CRLs by shard.
@@ -109,6 +134,7 @@ func RestoreIssuers(ctx context.Context, ledger *audit.Ledger, from Predecessor,
 			CRLThis:   time.Unix(0, 0),
 			Until:     cert.NotAfter,
 			Adoption:  r.Adoption,
+			Cross:     r.Cross,
 		}
 		shards := slices.Sorted(maps.Keys(crls))
 		for _, shard := range shards {

@@ -75,7 +75,8 @@ func (s *server) restore(ctx context.Context, m *backup.Manifest, w *admin.Warra
 	}
 	// 3. The issuers, what they revoked, the policies, CRLs and accounts.
 	from := adopt.Predecessor{Origin: m.Origin, Manifest: m.Hash, Grant: g.Hash()}
-	carried, err := adopt.RestoreIssuers(ctx, s.ledger, from, m.RestoredIssuers)
+	issuers, _ := m.RestorableIssuers()
+	carried, err := adopt.RestoreIssuers(ctx, s.ledger, from, issuers)
 	if err != nil {
 		return err
 	}

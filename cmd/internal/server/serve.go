@@ -57,11 +57,7 @@ func Serve(ctx context.Context, file string, o Options) error {
 // landingPage describes the default issuer and its root.
 func landingPage(registry *ca.Registry, certbot string) landing.Page {
 	issuers, root := registry.MainChain()
-	page := landing.Page{CertbotLine: certbot, Issuers: issuers}
-	if root != nil {
-		page.RootFingerprint = Fingerprint(root)
-	}
-	return page
+	return landing.Page{CertbotLine: certbot, Issuers: issuers, RootFingerprint: Fingerprint(root)}
 }
 
 // startServing brings everything up to the point where the listeners may answer.
@@ -242,6 +238,9 @@ func (s *server) runBackups(ctx context.Context) error {
 
 // Fingerprint returns the SHA-256 of a certificate, in hex pairs with colons.
 func Fingerprint(der []byte) string {
+	if der == nil { // the default issuer did not load, or was not restored
+		return "none"
+	}
 	sum := sha256.Sum256(der)
 	parts := make([]string, len(sum))
 	for i, b := range sum {

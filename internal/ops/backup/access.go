@@ -238,6 +238,11 @@ func (m *Manifest) Lacks() []string {
 			out = append(out, audit.Text("key "+name+": "+why, 200))
 		}
 	}
+	_, lost := m.RestorableIssuers()
+	for _, name := range lost {
+		out = append(out, audit.Text("CA "+name+", which is revoked or whose key is not in the backup. Its CRL is no longer "+
+			"published; CAs below it that are not revoked continue under its certificate", 300))
+	}
 	var certificates []string
 	unsealed := false
 	for _, one := range m.Machines {

@@ -87,6 +87,15 @@ type manifestIssuer struct {
 	Shards map[uint64][]byte `json:"shards,omitempty"` // the newest CRLs of the shards from 1 on that are renewed
 
 	Revoked []manifestRevocation `json:"revoked,omitzero"` // if not nil, it replaces the entries of the CRLs
+
+	Cross []manifestCross `json:"cross_certificates,omitempty"`
+}
+
+// manifestCross is a ca.CrossCertificate.
+type manifestCross struct {
+	By          string   `json:"by,omitempty"`
+	Certificate []byte   `json:"certificate"`
+	Above       [][]byte `json:"above,omitempty"`
 }
 
 type manifestRevocation struct {
@@ -239,6 +248,9 @@ func (m *Manifest) decodeContents() error {
 			CRLNumber: i.CRLNumber,
 			Shards:    i.Shards,
 		}
+		for _, c := range i.Cross {
+			r.Cross = append(r.Cross, ca.CrossCertificate{By: c.By, DER: c.Certificate, Above: c.Above})
+		}
 		if i.Adopted {
 			r.Adoption = &ca.Adoption{Above: i.Above, Points: i.Points}
 		}
@@ -301,14 +313,4 @@ func (m *Manifest) RecipientRecord() hsmstore.RecipientRecord {
 func (m *Manifest) Dev() bool {
 	mode, _ := m.leaf0.Uint(audit.TagMode)
 	return mode == audit.ModeDev
-}
-
-// MissingIssuerKeys names the issuers' keys that the backup does not hold.
-func (m *Manifest) MissingIssuerKeys() (out []string) {
-	for _, i := range m.RestoredIssuers {
-		if !slices.ContainsFunc(m.WrappedKeys, func(k hsmstore.BackupKey) bool { return k.Name == i.KeyName }) {
-			out = append(out, i.KeyName)
-		}
-	}
-	return out
 }

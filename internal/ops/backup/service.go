@@ -206,6 +206,9 @@ func (s Rows) manifestIssuers(ctx context.Context) ([]manifestIssuer, error) {
 			if !listed[r.Name] && (r.Parent == r.Name || listed[r.Parent]) {
 				listed[r.Name] = true
 				i := manifestIssuer{Name: r.Name, Key: r.KeyName, Parent: r.Parent, Certificate: r.DER, CRLNumber: r.CRLNumber}
+				for _, c := range r.Cross {
+					i.Cross = append(i.Cross, manifestCross{By: c.By, Certificate: c.DER, Above: c.Above})
+				}
 				if d := r.Adoption; d != nil {
 					i.Adopted, i.Above, i.Points = true, d.Above, d.Points
 				}

@@ -73,9 +73,8 @@ var Kinds = []Kind{
 	{
 		What: "CAs", Recovery: Returns, Restore: Returns,
 		Ops:  ops{audit.OpIssuerAdopt, audit.OpIssuerRenew},
-		Rows: rows{ca.PutIssuer{}, ca.PutRestoredIssuer{}, ca.PutRenewedIssuer{}},
+		Rows: rows{ca.PutIssuer{}, ca.PutRestoredIssuer{}, ca.PutRenewedIssuer{}, ca.PutCrossCertificate{}},
 	},
-	{What: "cross-certificates", Recovery: Returns, Restore: Gone, Rows: rows{ca.PutCrossCertificate{}}},
 	{
 		What: "revocations and blocked keys", Recovery: Returns, Restore: Returns,
 		Ops: ops{audit.OpRevoke, audit.OpRelease, audit.OpKeyBlock, audit.OpKeyUnblock},

@@ -1,7 +1,6 @@
 package local
 
 import (
-	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
@@ -136,6 +135,7 @@ func notRestored(m *backup.Manifest) []string {
 
 // restoreParameters returns what the officers decide on.
 func restoreParameters(m *backup.Manifest) (parameters []byte, list []string, err error) {
+	issuers, _ := m.RestorableIssuers()
 	j, err := json.Marshal(admin.RestoreParameters{
 		Manifest:    hex.EncodeToString(m.Hash[:]),
 		Ledger:      m.Ledger,
@@ -144,7 +144,7 @@ func restoreParameters(m *backup.Manifest) (parameters []byte, list []string, er
 		Recipient:   m.Recipient.Name,
 		Serial:      m.Recipient.Serial,
 		Keys:        len(m.WrappedKeys),
-		Issuers:     len(m.RestoredIssuers),
+		Issuers:     len(issuers),
 		Revocations: m.Revoked,
 
 		Policies:        len(m.Policies),
@@ -216,10 +216,6 @@ func (r *restore) run(ctx context.Context, m *backup.Manifest) error {
 	}
 	if err != nil {
 		return exit.Errorf(exit.Auth, "warrant %s: %w", r.warrant, err)
-	}
-	if lacking := m.MissingIssuerKeys(); len(lacking) > 0 {
-		return exit.Errorf(exit.Verify, "%s: keys %v of its issuers are not in the backup; nothing was restored",
-			cmp.Or(r.from, "manifest "+r.manifest), lacking)
 	}
 	cfg, err := config.Load(r.file, "")
 	if err != nil {

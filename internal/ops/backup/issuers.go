@@ -1,0 +1,62 @@
+package backup
+
+import (
+	"slices"
+
+	"chancery/ca"
+	"chancery/ca/adopt"
+	"chancery/hsmstore"
+)
+
+func (m *Manifest) holdsKey(name string) bool {
+	return slices.ContainsFunc(m.WrappedKeys, func(k hsmstore.BackupKey) bool { return k.Name == name })
+}
+
+// MissingIssuerKeys names the issuers' keys that the backup could hold, and does not.
+func (m *Manifest) MissingIssuerKeys() (out []string) {
+	for _, i := range m.RestoredIssuers {
+		if !m.holdsKey(i.KeyName) && m.LeftOut[i.KeyName] == "" {
+			out = append(out, i.KeyName)
+		}
+	}
+	return out
+}
+
+// RestorableIssuers returns the issuers whose keys the backup holds, parents first, and the names of the others, such as an
+// offline root. An issuer below one of those continues as if an external CA had signed it, unless it or a CA above it
+// is revoked: nothing would remember that.
+func (m *Manifest) RestorableIssuers() (issuers []adopt.RestoredIssuer, lost []string) {
+	chains := map[string][][]byte{} // by name: its certificate and all above
+	all, revoked := map[string]adopt.RestoredIssuer{}, map[string]bool{}
+	for _, i := range m.RestoredIssuers {
+		all[i.Name] = i
+		var from ca.Adoption
+		if i.Adoption != nil {
+			from = *i.Adoption
+		}
+		if i.Parent != i.Name {
+			from.Above = chains[i.Parent]
+			revoked[i.Name] = revoked[i.Parent] || all[i.Parent].Revokes(i.DER)
+		}
+		chains[i.Name] = append([][]byte{i.DER}, from.Above...)
+		orphan := slices.Contains(lost, i.Parent)
+		if !m.holdsKey(i.KeyName) || orphan && revoked[i.Name] {
+			lost = append(lost, i.Name)
+			continue
+		}
+		if orphan {
+			i.Parent = i.Name
+			i.Adoption = &from
+		}
+		issuers = append(issuers, i)
+	}
+	for n := range issuers {
+		issuers[n].Cross = slices.Clone(issuers[n].Cross)
+		for k, c := range issuers[n].Cross {
+			if slices.Contains(lost, c.By) {
+				issuers[n].Cross[k] = ca.CrossCertificate{DER: c.DER, Above: chains[c.By]}
+			}
+		}
+	}
+	return issuers, lost
+}
