@@ -19,7 +19,6 @@ import (
 	"chancery/internal/api"
 	"chancery/internal/certfile"
 	"chancery/test/kit/await"
-	"chancery/test/kit/program"
 	"chancery/test/kit/site"
 	"chancery/test/kit/tier"
 )
@@ -305,7 +304,7 @@ func TestStartWithADisabledIssuerKey(t *testing.T) {
 	}
 	s.Command(0, "key", "enable", "issuing", "--reason", "unfounded")
 	await.Until(t, "the stopgap is replaced", func() bool {
-		_, code := program.Run(t, nil, program.Chancery, "status", "--dir", s.Dir)
+		_, code := s.Try("status")
 		return code == 0
 	})
 	s.OneOrder()

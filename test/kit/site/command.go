@@ -6,6 +6,7 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -22,11 +23,22 @@ type CommandLine struct {
 // Run runs chancery with the site's folder and expects an exit code.
 func (c CommandLine) Run(want int, args ...string) string {
 	c.T.Helper()
-	out, code := program.RunInTurn(c.T, cmp.Or(c.S.clockProgram, program.Chancery), append(args, "--dir", c.S.Dir)...)
+	out, code := c.try(args)
 	if code != want {
 		c.T.Fatalf("chancery %s: exit code %d, want %d\n%s", strings.Join(args, " "), code, want, out)
 	}
 	return out
+}
+
+func (c CommandLine) try(args []string) (out string, code int) {
+	c.T.Helper()
+	return program.RunInTurn(c.T, cmp.Or(c.S.clockProgram, program.Chancery), append(slices.Clip(args), "--dir", c.S.Dir)...)
+}
+
+// Try runs chancery against the site, whatever comes of it.
+func (s *Site) Try(args ...string) (out string, code int) {
+	s.T.Helper()
+	return CommandLine{s.T, s}.try(args)
 }
 
 // Officer returns the flags of an officer.

@@ -61,10 +61,16 @@ func (s *KMS) Machine(name string, roles ...string) KMSClient {
 	var made struct{ Token string }
 	_, err := s.API(s.Client(), s.Token(), "POST", "/api/v1/machines", members{"name": name, "roles": roles, "lifetime": 86400}, &made)
 	s.Check(err)
+	return s.ClientOf(made.Token)
+}
+
+// ClientOf returns the client of a machine's token.
+func (s *KMS) ClientOf(token string) KMSClient {
+	s.T.Helper()
 	var key kms.AccessKey
-	_, err = s.API(s.Client(), made.Token, "GET", "/api/v1/sealing/access-key", nil, &key)
+	_, err := s.API(s.Client(), token, "GET", "/api/v1/sealing/access-key", nil, &key)
 	s.Check(err)
-	return KMSClient{s.T, s.Client(), s.URL(""), made.Token, aws.Credentials{AccessKeyID: key.ID, SecretAccessKey: key.Secret}, 0}
+	return KMSClient{s.T, s.Client(), s.URL(""), token, aws.Credentials{AccessKeyID: key.ID, SecretAccessKey: key.Secret}, 0}
 }
 
 type KMSAnswer struct {

@@ -1,0 +1,207 @@
+package e2e
+
+import (
+	"cmp"
+	"encoding/json"
+	"errors"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"chancery/internal/api"
+	"chancery/internal/ops/acts"
+	"chancery/internal/ops/recovery"
+	"chancery/test/kit/await"
+	"chancery/test/kit/pgcluster"
+	"chancery/test/kit/site"
+	"chancery/test/kit/tier"
+)
+
+// lives asks every kind of thing the same questions, on two nodes, so that a new kind cannot forget one.
+type lives struct {
+	*past
+	things []thing
+}
+
+// isComplete fails for a kind that outlasts the database, or a kind of policy, that no thing stands for.
+func (l *lives) isComplete() {
+	var kinds []string
+	for _, k := range recovery.Kinds {
+		if k.Recovery == recovery.Returns || k.Restore == recovery.Returns {
+			kinds = append(kinds, k.What)
+		}
+	}
+	for kind := range acts.PolicyKinds {
+		kinds = append(kinds, kind)
+	}
+	for _, kind := range kinds {
+		if !slices.ContainsFunc(l.things, func(one thing) bool { return slices.Contains(one.covers, kind) }) {
+			l.T.Errorf("no thing covers %q: add one to things_test.go", kind)
+		}
+	}
+}
+
+// expect waits until an instance works or does not, on a node.
+func (l *lives) expect(when string, on *site.KMS, one thing, name string, works bool) {
+	l.T.Helper()
+	err := errors.New("it was not asked")
+	defer func() {
+		if (err == nil) != works {
+			l.T.Logf("%s %s: %v", one.kind, name, err)
+		}
+	}()
+	await.Until(l.T, when+", "+one.kind+" "+name+map[bool]string{true: " works", false: " is stopped"}[works], func() bool {
+		err = one.works(on, name)
+		return (err == nil) == works
+	})
+}
+
+// onlyGoneIsStopped expects that on every node.
+func (l *lives) onlyGoneIsStopped(when string) {
+	l.T.Helper()
+	for _, on := range l.nodes {
+		for _, one := range l.things {
+			l.expect(when, on, one, "kept", true)
+			l.expect(when, on, one, "gone", false)
+		}
+	}
+}
+
+// finding returns the cure of a finding ("check subject") of chancery status.
+func (l *lives) finding(kind, want string) (cure string) {
+	l.T.Helper()
+	out, _ := l.Try("status", "--json")
+	var status api.Status
+	l.Check(json.Unmarshal([]byte(site.LastObject(out)), &status))
+	at := slices.IndexFunc(status.Findings, func(f api.Finding) bool { return f.Check+" "+f.Subject == want })
+	if at < 0 {
+		l.T.Fatalf("%s: no finding %q in %s", kind, want, out)
+	}
+	return status.Findings[at].Cure
+}
+
+func (l *lives) setClocks(ahead time.Duration) {
+	for _, n := range l.nodes {
+		n.SetClock(time.Now().Add(ahead))
+	}
+}
+
+func (l *lives) noRequestWaits() bool {
+	return !strings.Contains(l.Command(0, "approve", "list"), "pending")
+}
+
+func (l *lives) doomedRequestsAreRefused() {
+	for _, one := range l.things {
+		if one.doomed == nil {
+			continue
+		}
+		if out, code := l.Try(one.doomed...); code == 0 || code == 5 || strings.Contains(out, "--help") || !l.noRequestWaits() {
+			l.T.Errorf("%s: %s: exit code %d\n%s", one.kind, one.doomed, code, out)
+		}
+	}
+}
+
+func (l *lives) allAreExported() {
+	out := filepath.Join(l.T.TempDir(), "all")
+	l.Command(0, "export", "--all", "--config", l.OverlayFile, "--out", out)
+	for _, one := range l.things {
+		text, err := os.ReadFile(filepath.Join(out, one.exported))
+		if name := cmp.Or(one.id["gone"], "gone"); err != nil || !strings.Contains(one.exported+string(text), name) {
+			l.T.Errorf("%s: %s does not name %s: %v", one.kind, one.exported, name, err)
+		}
+	}
+}
+
+// theClockJumps has everything used while the clock is a year ahead. Whether that works does not matter.
+func (l *lives) theClockJumps() {
+	l.setClocks(350 * day)
+	await.Until(l.T, "the server has a certificate for that time", func() bool { return try(l.KMS, "whoami") == nil })
+	for _, one := range l.things {
+		_ = one.works(l.KMS, "kept")
+	}
+	l.setClocks(0)
+	l.onlyGoneIsStopped("after a jump of the clock")
+}
+
+func (l *lives) endsAreAnnouncedAndCured() {
+	travel := func(ahead time.Duration) {
+		for _, n := range l.nodes {
+			n.Stop()
+		}
+		l.setClocks(ahead)
+		l.Start()
+		l.nodes = l.nodes[:1]
+	}
+	travel(340 * day)
+	for _, one := range l.things {
+		if one.ends != never && one.ends != byDesign {
+			cure := strings.Fields(l.finding(one.kind, one.ends))
+			l.Approve(cure[slices.Index(cure, "sign")+1])
+		}
+	}
+	travel(420 * day)
+	for _, one := range l.things {
+		if one.ends != byDesign {
+			l.expect("after 420 days", l.KMS, one, "kept", true)
+		}
+	}
+}
+
+func TestTheLifeOfEveryThing(t *testing.T) {
+	tier.Slow(t)
+	t.Parallel()
+	c := pgcluster.New(t)
+	l := &lives{past: newPast(t, c.Database(), 2)}
+	l.things = slices.Concat(l.keyThings(), l.policyThings(), l.accessThings())
+	l.isComplete()
+	for _, one := range l.things {
+		one.create("kept")
+		one.create("gone")
+	}
+	l.manifest()
+	for _, one := range l.things {
+		l.expect("at first", l.KMS, one, "gone", true)
+	}
+	l.doomedRequestsAreRefused() // 1
+	l.allAreExported()           // 7
+
+	backup := filepath.Join(t.TempDir(), "backup")
+	c.Dump(l.DatabaseURL, backup)
+	for _, one := range l.things { // 3
+		one.stop()
+		if one.missed != unmissed {
+			l.finding(one.kind, one.missed)
+		}
+	}
+	l.onlyGoneIsStopped("once stopped")
+
+	for _, n := range l.nodes { // 4: the database is put back
+		n.Stop()
+		n.UseMovableClock()
+	}
+	c.Restore(l.DatabaseURL, backup)
+	l.recover()
+	l.onlyGoneIsStopped("after a recovery")
+	manifest := l.manifest()
+
+	l.theClockJumps() // 5
+	l.Command(0, "hsm", "admit", "beta", "--reason", "it is fine")
+	l.endsAreAnnouncedAndCured() // 2
+
+	for _, one := range l.things { // 4: only the backup token is left
+		if !one.restored {
+			if gone := recovery.GoneInRestore(); !slices.Contains(gone, one.covers[0]) {
+				t.Errorf("%s: a restore does not say that it is lost: %q", one.kind, gone)
+			}
+			continue
+		}
+		l.checks = append(l.checks, func(on *site.KMS) {
+			l.expect("after a restore", on, one, "kept", true)
+			l.expect("after a restore", on, one, "gone", false)
+		})
+	}
+	l.restore("--manifest", manifest)
+}
