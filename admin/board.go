@@ -268,7 +268,7 @@ func (b *Board) proposal(f inForce, a Ask, parameters []byte, acts []string) (p 
 	case !f.roster.canStillApprove(p.Requester, nil):
 		return p, nil, nil, refusal.New(refusal.VoteRefused, "officer",
 			"officer %s cannot approve a request from officer %s, and without that vote %d approvals are not possible; "+
-				"another officer or the admin token must submit it", o.Name, o.Name, f.roster.Quorum)
+				"an administrator who does not vote, or the admin token, must submit it", o.Name, o.Name, f.roster.Quorum)
 	}
 	if key, err = f.roster.verifyBallot(o, a.Passkey, Request, a.Proposal, a.Signature); err != nil {
 		return p, nil, nil, refusal.New(refusal.VoteRefused, "signature", "%v", err)

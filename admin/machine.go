@@ -229,6 +229,7 @@ func (m *Machines) Ownerless(ctx context.Context, all []Machine) (map[string]boo
 			if owner, err = m.owner(ctx, one.Owner); err != nil {
 				return nil, err
 			}
+			owner = owner.Following(m.Lineage)
 			owners[one.Owner] = owner
 		}
 		if slices.ContainsFunc(one.Roles, func(a Assignment) bool { return !owner.mayGive(a) }) {

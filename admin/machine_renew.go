@@ -69,10 +69,17 @@ func (m *Machines) DueForRenewal(ctx context.Context) (due []Machine, err error)
 	if err != nil {
 		return nil, fmt.Errorf("listing machines: %w", err)
 	}
+	recent = slices.DeleteFunc(recent, func(one Machine) bool { return !one.dueForRenewal(now) })
+	if len(recent) == 0 {
+		return nil, nil
+	}
+	all, err := m.List(ctx)
+	if err != nil {
+		return nil, err
+	}
 	for _, one := range recent {
-		newest := slices.IndexFunc(recent, func(o Machine) bool { return o.Name == one.Name })
-		if !one.dueForRenewal(now) || recent[newest].ID != one.ID {
-			continue
+		if slices.ContainsFunc(all, func(o Machine) bool { return o.Name == one.Name && o.Created.After(one.Created) }) {
+			continue // it was replaced, even if that one is revoked by now
 		}
 		roles, err := m.rolesOf(ctx, one)
 		if err != nil {

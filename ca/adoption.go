@@ -6,7 +6,6 @@ import (
 	"crypto/sha256"
 	"crypto/x509"
 	"fmt"
-	"maps"
 	"slices"
 	"time"
 
@@ -138,7 +137,10 @@ func (reg *Registry) Loaded() (out []LoadedIssuer) {
 func (reg *Registry) Unusable() map[string]error {
 	reg.mu.RLock()
 	defer reg.mu.RUnlock()
-	out := maps.Clone(reg.unloaded)
+	out := map[string]error{}
+	for name, u := range reg.unloaded {
+		out[name] = u.err
+	}
 	for _, i := range reg.issuers {
 		if i.unusable != nil {
 			out[i.name] = i.unusable

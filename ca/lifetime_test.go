@@ -3,6 +3,7 @@ package ca_test
 import (
 	"context"
 	"crypto/x509"
+	"crypto/x509/pkix"
 	"strings"
 	"testing"
 	"time"
@@ -84,6 +85,8 @@ func (d damaged) Issuers(ctx context.Context) ([]ca.IssuerRecord, error) {
 
 func TestAnIssuerThatDoesNotLoadStopsOnlyItself(t *testing.T) {
 	h := home(t)
+	own := csrtest.WithSubject(pkix.Name{}, x509.CertificateRequest{DNSNames: []string{"a.lab.internal"}})
+	earlier := h.Issue(t, h.Another(t, "limited", h.Now, h.DB.CA()), own)
 	for why, change := range map[string]func(*ca.IssuerRecord){
 		"malformed":       func(r *ca.IssuerRecord) { r.DER = r.DER[:100] },
 		"no such key":     func(r *ca.IssuerRecord) { r.KeyName = "lost" },
@@ -92,6 +95,9 @@ func TestAnIssuerThatDoesNotLoadStopsOnlyItself(t *testing.T) {
 		a := h.Another(t, "issuing", h.Now, damaged{h.DB.CA(), change})
 		h.Issue(t, a, csrtest.Good())
 		h.FreshCRLs(t, a)
+		if c, err := a.Inventory.CertificateByDER(t.Context(), earlier.DER); err == nil && !c.Cut {
+			t.Errorf("%s: its certificates are trusted, though it may be revoked", why)
+		}
 		unusable := a.Registry.Unusable()
 		if len(unusable) != 1 || !strings.Contains(unusable["limited"].Error(), why) || !a.Registry.HasIssuer("limited") {
 			t.Errorf("%s: %v", why, unusable)

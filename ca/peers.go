@@ -88,6 +88,11 @@ func (reg *Registry) reload(ctx context.Context) (complete bool, err error) {
 			reg.cfg.Log.Info("another node has created or renewed an issuer", "issuer", r.Name)
 		}
 	}
+	for _, i := range reg.all() { // one that loads late, or whose parent does, may have been revoked long ago
+		if err := reg.loadRevoked(ctx, i); err != nil {
+			return false, err
+		}
+	}
 	return complete, nil
 }
 

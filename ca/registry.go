@@ -23,16 +23,22 @@ type Registry struct {
 
 	mu        sync.RWMutex
 	issuers   map[string]*issuer
-	unloaded  map[string]error // issuers that are recorded and did not load
-	crlWanted chan struct{}    // wakes the [Publisher]
+	unloaded  map[string]unloadedIssuer
+	crlWanted chan struct{} // wakes the [Publisher]
 	inForce   atomic.Pointer[rules]
 	others    peerIssuers
 	replacing sync.Mutex // held while issuers' certificates are replaced or reloaded
 }
 
+// unloadedIssuer is recorded and did not load. Nothing shows whether it is revoked, so its certificates are not trusted.
+type unloadedIssuer struct {
+	IssuerRecord
+	err error
+}
+
 func loadRegistry(ctx context.Context, cfg *Config, onChange func()) (*Registry, error) {
 	reg := &Registry{cfg: cfg, onChange: onChange, issuers: map[string]*issuer{}, crlWanted: make(chan struct{}, 1)}
-	reg.unloaded = map[string]error{}
+	reg.unloaded = map[string]unloadedIssuer{}
 	reg.others = peerIssuers{begun: map[uint64]bool{}, news: make(chan struct{}, 1)}
 	cfg.Ledger.OnForeign(reg.others.observe)
 	recs, err := cfg.Storage.Issuers.Issuers(ctx)
@@ -42,7 +48,7 @@ func loadRegistry(ctx context.Context, cfg *Config, onChange func()) (*Registry,
 	for _, r := range recs {
 		if err := reg.addIssuer(PutIssuer{Name: r.Name, KeyName: r.KeyName, Parent: r.Parent, DER: r.DER}, r.Adoption); err != nil {
 			cfg.Log.Error("ALARM: an issuer cannot be loaded and signs nothing", "issuer", r.Name, "err", err)
-			reg.unloaded[r.Name] = err
+			reg.unloaded[r.Name] = unloadedIssuer{r, err}
 			reg.others.notify() // its key may be on its way from another node
 			continue
 		}
@@ -116,8 +122,8 @@ func (reg *Registry) issuer(name string) (*issuer, error) {
 	if i, ok := reg.issuers[name]; ok {
 		return i, nil
 	}
-	if err := reg.unloaded[name]; err != nil {
-		return nil, refusal.New(refusal.IssuerUnavailable, "issuer", "the issuer could not be loaded: %v", err)
+	if u, ok := reg.unloaded[name]; ok {
+		return nil, refusal.New(refusal.IssuerUnavailable, "issuer", "the issuer could not be loaded: %v", u.err)
 	}
 	return nil, refusal.New(refusal.NotFound, "issuer", "there is no issuer %q", refusal.Clip(name))
 }
@@ -134,6 +140,11 @@ func (reg *Registry) UsesKey(name string) bool {
 	defer reg.mu.RUnlock()
 	for _, i := range reg.issuers {
 		if i.key.Name() == name {
+			return true
+		}
+	}
+	for _, u := range reg.unloaded {
+		if u.KeyName == name || u.Name == name {
 			return true
 		}
 	}
@@ -206,6 +217,9 @@ func (reg *Registry) certificate(s *StoredCertificate) *Certificate {
 			found = i
 		}
 	}
+	for _, u := range reg.unloaded {
+		c.Cut = c.Cut || u.SPKI == s.Issuer
+	}
 	reg.mu.RUnlock()
 	if found != nil {
 		c.Issuer, c.Chain, c.Cut = found.name, reg.defaultChain(found), reg.chainRevoked(found)
@@ -223,12 +237,12 @@ func (reg *Registry) certificate(s *StoredCertificate) *Certificate {
 	return c
 }
 
-// chainRevoked reports whether an issuer, or one above it, is revoked.
+// chainRevoked reports whether an issuer, or one above it, is revoked, or may be because it did not load.
 func (reg *Registry) chainRevoked(is *issuer) bool {
 	for !is.revoked.Load() {
 		up, err := reg.issuer(is.parent)
 		if is.root() || err != nil {
-			return false
+			return refusal.Is(err, refusal.IssuerUnavailable)
 		}
 		is = up
 	}

@@ -68,7 +68,7 @@ const defaultAttempts = 3
 // (audit.ErrUnavailable, audit.ErrConflict …) means that no intent can be acted upon.
 func (k *Key) Begin(ctx context.Context, req SignRequest) (*Operation, error) {
 	if st := k.State(); st != KeyUsable {
-		return nil, fmt.Errorf("%w: key %q is %s", ErrNoKey, k.name, st)
+		return nil, stateError{k.name, st}
 	}
 	return k.begin(ctx, req, nil)
 }
@@ -131,7 +131,7 @@ func (k *Key) begin(ctx context.Context, req SignRequest, pinned *member) (*Oper
 			return protocol.ErrRetired
 		}
 		if now := k.State(); now != KeyUsable && (pinned == nil || now != was) {
-			return fmt.Errorf("%w: key %q is %s", ErrNoKey, k.name, now)
+			return stateError{k.name, now}
 		}
 		return nil
 	}

@@ -2,6 +2,7 @@ package hsmstore
 
 import (
 	"errors"
+	"fmt"
 
 	"chancery/hsmstore/internal/nonce"
 	"chancery/hsmstore/internal/queue"
@@ -43,6 +44,21 @@ var (
 	errUnusable = errors.New("the worker cannot use the key")
 	errBadSig   = errors.New("signature does not verify with the pinned key")
 )
+
+// ErrKeyStopped means that a key exists and is not usable. It is also [ErrNoKey].
+var ErrKeyStopped = errors.New("the key is stopped")
+
+// stateError says that a key is in the wrong state.
+type stateError struct {
+	name  string
+	state KeyState
+}
+
+func (e stateError) Error() string { return fmt.Sprintf("key %q is %s", e.name, e.state) }
+
+func (e stateError) Is(target error) bool {
+	return target == ErrNoKey || target == ErrKeyStopped && (e.state == KeyDisabled || e.state == KeyQuarantined)
+}
 
 // InactiveError names the offline member that officers must activate first. Nothing was started.
 type InactiveError struct{ Member string }

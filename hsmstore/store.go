@@ -208,7 +208,7 @@ func (s *Store) Key(name string) (*Key, error) {
 	case k == nil:
 		return nil, fmt.Errorf("%w: %q", ErrNoKey, name)
 	case !k.usable():
-		return nil, fmt.Errorf("%w: key %q is %s", ErrNoKey, name, k.State())
+		return nil, stateError{name, k.State()}
 	}
 	return k, nil
 }

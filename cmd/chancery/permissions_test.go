@@ -74,6 +74,7 @@ var arguments = map[string]string{
 	"ca csr": "c", "ca import": "c --cert CERT", "ca import-certificates": "c --from pem CERT", "ca import-crl": "c CRL",
 	"ca shadow":               "--profile web --from pem CERT",
 	"machine add-certificate": "ci --cert PUB --role signer", "machine new-token": "ci --role signer",
+	"machine renew":  "ci",
 	"machine revoke": "4f2a9c07d1e35b68 --reason x",
 	"notices test":   "ops", "officer accept": "4f2a9c07d1e35b68", "officer add": "dan --public PUB --role signer",
 	"officer change": "--file ROSTER", "officer invite": "dan --role signer", "officer quorum": "--approvals 3",
@@ -104,6 +105,7 @@ func answers(t *testing.T, roster admin.Roster) (id string, out map[string]strin
 	text := func(v any) string { return string(must(json.Marshal(v))) }
 	return id, map[string]string{
 		"officers": text(map[string]any{"roster": roster}),
+		"machines": `{"machines": [{"id": "4f2a9c07d1e35b68", "name": "ci"}]}`,
 		"approvals": text(map[string]any{
 			"terms": map[string]any{"ledger": hex.EncodeToString(terms.Ledger[:]), "roster": roster},
 		}),

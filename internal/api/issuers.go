@@ -14,7 +14,8 @@ type Issuer struct {
 	SHA256      string             `json:"sha256"` // of the certificate
 	NotBefore   time.Time          `json:"not_before"`
 	NotAfter    time.Time          `json:"not_after"`
-	Entry       uint64             `json:"entry,omitempty"` // of the ledger, with its certificate
+	ChainEnds   time.Time          `json:"chain_ends,omitzero"` // when the first certificate of its chain expires
+	Entry       uint64             `json:"entry,omitempty"`     // of the ledger, with its certificate
 	Default     bool               `json:"default"`
 	Revoked     bool               `json:"revoked"`
 	Halted      bool               `json:"halted"`             // signs nothing until its CRL is correct again

@@ -233,6 +233,7 @@ func TestTwentyFiveYearsWithoutOfficers(t *testing.T) {
 	l.token = filepath.Join(l.dir, "token")
 	l.restartAt(issuer.NotAfter.Add(day))
 	l.warns(1, "issuer-stopped issuing", "https-certificate dev")
+	l.Command(1, "profile", "retire", "smime") // it would change nothing
 	l.restartAt(l.firstRoot.NotAfter.Add(-6 * 365 * day))
 	l.warns(1, "successor-due root")
 
@@ -286,6 +287,36 @@ func TestTheRequestForASuccessor(t *testing.T) {
 	}
 	l.PutInForce(map[string]string{"issuers/issuing": `{"last": true}`})
 	await.Until(t, "an issuer that is meant to end has no request", func() bool { return len(l.waiting()) == 0 })
+}
+
+// The successor and the server's certificate are then not valid yet.
+func TestASuccessorFromAClockThatRanAhead(t *testing.T) {
+	t.Parallel()
+	l := newLife(t)
+	l.restartAt(l.born.AddDate(4, 0, 0))
+	l.approveAll()
+	l.restartAt(l.Now()) // now it takes a certificate of the successor
+	l.restartAt(time.Now())
+	l.warns(1, "issuer-stopped issuing-2")
+	l.approveAll()
+	await.Until(t, "all is well", func() bool { _, code := l.Try("status"); return code == 0 })
+	l.byAPI()
+}
+
+// The default issuer may not name the server, and the program's certificate is not renewed.
+func TestCertificatesThatNoVoteRenews(t *testing.T) {
+	t.Parallel()
+	l := newLife(t)
+	client := filepath.Join(l.dir, "client")
+	l.Command(0, "cert", "issue", "app.lab.internal", "--profile", "tls-client", "--out", client)
+	l.Command(0, "machine", "add-certificate", "app", "--cert", client+".pem", "--role", "signer", "--lifetime", "8760h")
+	l.Approve(l.Waiting("ceremony", "run", l.TempFile("lab.yaml",
+		"ceremony: Lab\nsteps:\n- intermediate: {name: lab, issuer: root, subject: {CN: Lab}, permit: ['dns:lab.internal']}\n")))
+	l.PutInForce(map[string]string{"server/server": `{"issuer": "lab"}`})
+	l.restartAt(l.born.Add(100 * day))
+	if out := l.Command(0, "status", "--json"); !strings.Contains(out, `"client-certificate"`) || strings.Contains(out, "https-cert") {
+		t.Errorf("status:\n%s", out)
+	}
 }
 
 // Officers need a running server to enable a key again.

@@ -72,6 +72,7 @@ var sentinels = []struct {
 		"the ledger is closed until its operator has investigated, and without it nothing is signed; try again later"},
 	{hsmstore.ErrUnavailable, Unavailable, "no HSM can sign at the moment; try again later"},
 	{hsmstore.ErrClosed, Unavailable, "the server is stopping; try again later"},
+	{hsmstore.ErrKeyStopped, Unavailable, "the key that would sign is disabled or quarantined; chancery status tells an operator the cure"},
 	{hsmstore.ErrNoKey, Unavailable, "the issuer's key is not available in the HSMs at the moment; try again later"},
 	{hsmstore.ErrToken, Unavailable, "no HSM can sign at the moment; try again later"},
 	{hsmstore.ErrPIN, Unavailable, "no HSM can sign at the moment; try again later"},

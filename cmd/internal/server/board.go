@@ -138,7 +138,7 @@ func (s *server) invite(ctx context.Context, name string, roles []admin.Assignme
 // proposalEnded tells anyone waiting, as for a signature, that the officers have decided.
 func (s *server) proposalEnded(rec admin.Record, to admin.State, reason string) []audit.Projection {
 	p, err := admin.DecodeProposal(rec.Proposal)
-	if to == admin.Done && s.successors != nil { // one decision may make the next request possible
+	if s.successors != nil { // one decision may make the next request possible
 		s.successors.Wake()
 	}
 	if err != nil || p.Action != admin.SignFile {

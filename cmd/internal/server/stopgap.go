@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"chancery/internal/certfile"
+	"chancery/internal/ops/health"
 	"chancery/internal/safefile"
 )
 
@@ -21,7 +22,7 @@ const stopgapLife = 90 * 24 * time.Hour
 func (o *ownCert) useStopgap() error {
 	path := filepath.Join(filepath.Dir(o.path), "stopgap.pem")
 	c, err := o.read(path)
-	if now := time.Now(); err != nil || now.Before(c.Leaf.NotBefore) || now.After(c.Leaf.NotAfter) {
+	if err != nil || !validNow(c.Leaf) {
 		if c, err = o.newStopgap(path); err != nil {
 			return fmt.Errorf("HTTPS certificate: %w", err)
 		}
@@ -56,11 +57,12 @@ func (o *ownCert) newStopgap(path string) (*tls.Certificate, error) {
 	return o.read(path)
 }
 
-// state returns the certificate in use and, if that is the stopgap, why.
-func (o *ownCert) state() (c *x509.Certificate, stopgap string) {
+// state returns the certificate in use, and what health needs to know of it.
+func (o *ownCert) state() health.OwnCertificate {
 	cur := o.cur.Load()
-	if why := o.failure.Load(); why != nil && cur == o.stopgap.Load() {
-		stopgap = *why
+	state := health.OwnCertificate{HTTPS: cur.Leaf, Stopgap: cur == o.stopgap.Load()}
+	if why := o.failure.Load(); why != nil {
+		state.NotRenewed = *why
 	}
-	return cur.Leaf, stopgap
+	return state
 }

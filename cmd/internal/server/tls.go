@@ -87,7 +87,7 @@ func (o *ownCert) use(c *tls.Certificate) error {
 	return nil
 }
 
-// replace renews the certificate. If that fails, the present one stays until it expires, and then a stopgap follows.
+// replace renews the certificate. If that fails, the present one stays while it is valid, and otherwise a stopgap follows.
 func (o *ownCert) replace(ctx context.Context) error {
 	err := o.renew(ctx)
 	if err == nil {
@@ -98,7 +98,7 @@ func (o *ownCert) replace(ctx context.Context) error {
 	if was := o.failure.Swap(&text); was == nil || *was != text {
 		o.log.Error("HTTPS certificate not renewed", "err", err)
 	}
-	if c := o.cur.Load(); c != nil && time.Now().Before(c.Leaf.NotAfter) {
+	if c := o.cur.Load(); c != nil && validNow(c.Leaf) {
 		return nil
 	}
 	return o.useStopgap()
@@ -168,8 +168,7 @@ const ownProfile = "tls-server"
 // issuer. It switches immediately to a successor of the current issuer, which may be about to be revoked. It switches to an
 // issuer under another root only on schedule, so that clients have time to trust that root.
 func (o *ownCert) due(ctx context.Context, leaf *x509.Certificate) bool {
-	now := time.Now()
-	if now.After(leaf.NotAfter) || now.Before(leaf.NotBefore) { // the latter by a clock that had run ahead
+	if !validNow(leaf) {
 		return true
 	}
 	present, err := o.authority.Inventory.CertificateByDER(ctx, leaf.Raw)
@@ -177,13 +176,13 @@ func (o *ownCert) due(ctx context.Context, leaf *x509.Certificate) bool {
 	if err != nil {
 		return errors.As(err, &unknown)
 	}
-	next := o.authority.Registry.IssuerFor(ctx, ownProfile, "")
+	_, next, _ := o.prepare(ctx) // a refusal shows when it is renewed
 	switch {
 	case present.Revoked != nil || present.Predecessor: // it should be recorded in this ledger
 		return true
 	case present.EndsWithIssuer: // another one from the same issuer would end no later
 		return next != present.Issuer
-	case !now.Before(renewAt(leaf)):
+	case !time.Now().Before(renewAt(leaf)):
 		return true
 	case next == present.Issuer:
 		return false
@@ -205,6 +204,12 @@ func (o *ownCert) parentKey(issuer string) []byte {
 		return nil
 	}
 	return c.AuthorityKeyId
+}
+
+// validNow is false for an expired certificate, and for one from a clock that had run ahead.
+func validNow(c *x509.Certificate) bool {
+	now := time.Now()
+	return !now.Before(c.NotBefore) && !now.After(c.NotAfter)
 }
 
 func renewAt(c *x509.Certificate) time.Time {
@@ -266,16 +271,40 @@ func (o *ownCert) hosts() (dns []string, addresses []net.IP) {
 	return dns, addresses
 }
 
-// request has a certificate issued for the current key.
-func (o *ownCert) request(ctx context.Context) error {
+// prepare prepares a certificate for the current key, and names its issuer. That is the default one, unless its name constraints
+// exclude the server: then the present issuer stays, or its successor.
+func (o *ownCert) prepare(ctx context.Context) (p *ca.Prepared, issuer string, err error) {
 	var tmpl x509.CertificateRequest
 	tmpl.DNSNames, tmpl.IPAddresses = o.hosts()
-	csr, err := x509.CreateCertificateRequest(rand.Reader, &tmpl, o.key)
-	if err != nil {
-		return fmt.Errorf("HTTPS certificate: %w", err)
+	r := ca.Request{Profile: ownProfile, Names: o.names, Requester: "server:" + o.node,
+		Evidence: audit.Evidence{{Name: "request", Value: "the server's own TLS certificate"}}}
+	if r.CSR, err = x509.CreateCertificateRequest(rand.Reader, &tmpl, o.key); err != nil {
+		return nil, "", err
 	}
-	p, err := o.authority.Prepare(ctx, ca.Request{Profile: ownProfile, CSR: csr, Names: o.names, Requester: "server:" + o.node,
-		Evidence: audit.Evidence{{Name: "request", Value: "the server's own TLS certificate"}}})
+	p, err = o.authority.Prepare(ctx, r)
+	if refusal.Is(err, refusal.BadName) {
+		other := r
+		other.Issuer = o.presentIssuer(ctx)
+		if second, err := o.authority.Prepare(ctx, other); err == nil {
+			return second, o.authority.Registry.IssuerFor(ctx, ownProfile, other.Issuer), nil
+		}
+	}
+	return p, o.authority.Registry.IssuerFor(ctx, ownProfile, ""), err
+}
+
+// presentIssuer names the issuer of the stored certificate; if that is unknown, the first one.
+func (o *ownCert) presentIssuer(ctx context.Context) string {
+	if stored, err := o.read(o.path); err == nil {
+		if c, err := o.authority.Inventory.CertificateByDER(ctx, stored.Leaf.Raw); err == nil {
+			return c.Issuer
+		}
+	}
+	return config.IssuingName
+}
+
+// request has a certificate issued for the current key.
+func (o *ownCert) request(ctx context.Context) error {
+	p, _, err := o.prepare(ctx)
 	if err != nil {
 		return fmt.Errorf("HTTPS certificate: %w", err)
 	}
@@ -311,7 +340,7 @@ func (o *ownCert) run(ctx context.Context) error {
 		case <-time.After(clockCheckInterval):
 		}
 		c, now := o.cur.Load(), time.Now()
-		useless := c == o.stopgap.Load() || now.Before(c.Leaf.NotBefore) || now.After(c.Leaf.NotAfter)
+		useless := c == o.stopgap.Load() || !validNow(c.Leaf)
 		scheduled := !now.Before(renewAt(c.Leaf)) && o.failure.Load() == nil
 		if !useless && !scheduled && now.Sub(looked) < renewalCheckInterval {
 			continue

@@ -15,9 +15,10 @@ import (
 
 // references are the members by which policies name other things.
 type references struct {
-	Issuer   string            `json:"issuer"`
-	Profile  string            `json:"profile"`
-	Profiles map[string]string `json:"profiles"`
+	Issuer    string            `json:"issuer"`
+	Successor string            `json:"successor"`
+	Profile   string            `json:"profile"`
+	Profiles  map[string]string `json:"profiles"`
 }
 
 func (r references) profiles() []string {
@@ -38,6 +39,12 @@ func (a Policies) checkChange(parameters []byte) ([]string, error) {
 	set, err := a.Book.InForce(context.Background())
 	if err != nil {
 		return nil, err
+	}
+	if c := p.Changes[0]; len(p.Changes) == 1 && c.Document == nil {
+		if _, inForce := set.Find(c.Kind, c.Name); !inForce {
+			return nil, fmt.Errorf("officers have put no %s %s into force; a built-in profile stays, and is narrowed with requesters",
+				c.Kind, c.Name)
+		}
 	}
 	for _, c := range p.Changes {
 		if err := a.Sealing.CheckChange(context.Background(), c); err != nil {
@@ -85,8 +92,10 @@ func (a Policies) checkReferences(set *policy.Set, changes []policy.Change) erro
 }
 
 func (a Policies) checkExist(refs references, missingProfile func(string) bool) error {
-	if refs.Issuer != "" && !a.HasIssuer(refs.Issuer) {
-		return fmt.Errorf("there is no issuer %q; create it first", refusal.Clip(refs.Issuer))
+	for _, name := range []string{refs.Issuer, refs.Successor} {
+		if name != "" && !a.HasIssuer(name) {
+			return fmt.Errorf("there is no issuer %q; create it first", refusal.Clip(name))
+		}
 	}
 	for _, name := range refs.profiles() {
 		if missingProfile(name) {

@@ -28,8 +28,8 @@ type Rotations struct {
 	Policies Policies
 	// OlderNodes counts the running nodes that have an older version than this one.
 	OlderNodes func(context.Context) (int, error)
-	// HandOver returns the changes that the policies in force need when an issuer is replaced.
-	HandOver func(ctx context.Context, old, successor string) ([]policy.Change, error)
+	// HandOver returns the changes that the policies in force need for a rotation, and refuses one that does not fit the issuers.
+	HandOver func(ctx context.Context, p RotationParameters) ([]policy.Change, error)
 }
 
 // Actions implements [Group].
@@ -118,7 +118,7 @@ func (a Rotations) checkCurrent(ctx context.Context, p RotationParameters) error
 	if p.Exists != a.Policies.HasIssuer(p.Successor) {
 		return fmt.Errorf("the issuers have changed since the rotation was planned; ask again: chancery ca rotate %s", p.Name)
 	}
-	needed, err := a.HandOver(ctx, p.Name, p.Successor)
+	needed, err := a.HandOver(ctx, p)
 	if err != nil {
 		return err
 	}

@@ -15,6 +15,10 @@ var (
 	HTTPSEnds      = &Kind{Name: "https-certificate", Job: Access, Event: notices.ServerProblem, NoticeSubject: "certificate of {node}"}
 	CredentialEnds = &Kind{Name: "credential-ends", Job: Access, Event: notices.MachineExpiring}
 	Ownerless      = &Kind{Name: "credential-ownerless", Job: Access, Event: notices.MachineStopped}
+
+	ClientCertificate = &Kind{
+		Name: "client-certificate", Job: Access, Event: notices.MachineExpiring, NoticeSubject: "certificate of {subject}",
+	}
 )
 
 // https judges the server's own certificate, which is renewed when a third of its lifetime is left.
@@ -28,9 +32,9 @@ func (j *judge) https() {
 	if at := slices.IndexFunc(j.Issuers, func(i Issuer) bool { return i.Default && i.NotAfter.Equal(c.NotAfter) }); at >= 0 {
 		renewal = cmp.Or(renewal, &obstacle{why: say("it ends with its issuer"), cure: j.successorCure(&j.Issuers[at])})
 	}
-	if j.Stopgap != "" {
-		renewal = cmp.Or(renewal, &obstacle{why: j.Stopgap, cure: say("Correct the policy: %s", "chancery apply -f DIR")})
-		late = true
+	if j.NotRenewed != "" {
+		cure := say("The profile tls-server and an open issuer must permit the server's name: %s", "chancery apply -f DIR")
+		renewal = cmp.Or(renewal, &obstacle{why: j.NotRenewed, cure: cure})
 	}
 	j.addEnd(End{Kind: EndOfHTTPS, Name: j.Node, At: c.NotAfter, Renews: !late && renewal == nil})
 	if renewal == nil {
@@ -42,7 +46,7 @@ func (j *judge) https() {
 	f := Finding{Kind: HTTPSEnds, Severity: Warning, Subject: j.Node, Ends: c.NotAfter, Cure: renewal.cure}
 	f.Public = "the certificate of this server is valid from " + date(c.NotBefore) + " to " + date(c.NotAfter)
 	switch {
-	case j.Stopgap != "" || j.Now.After(c.NotAfter) || j.Now.Before(c.NotBefore):
+	case j.Stopgap || j.Now.After(c.NotAfter) || j.Now.Before(c.NotBefore):
 		f.Severity = Broken
 		f.Public = "this server has no valid certificate"
 		f.Text = say("Clients cannot connect, because the server's own certificate is not valid now: %s", renewal.why)
@@ -74,6 +78,7 @@ func (j *judge) credentials() {
 		if j.Now.Before(m.Expires) {
 			valid++
 			j.addEnd(End{Kind: EndOfCredential, Name: m.Name, At: m.Expires})
+			j.clientCertificate(m)
 		}
 		switch {
 		case m.Expires.Before(newest[m.Name]), life <= day: // replaced, or made for one task
@@ -91,6 +96,26 @@ func (j *judge) credentials() {
 		j.add(f)
 	}
 	j.summarize(Access, "valid credentials of programs: %d", valid)
+}
+
+// clientCertificate reports a program that has not renewed its certificate, which no vote can do for it.
+func (j *judge) clientCertificate(m admin.Machine) {
+	var ends time.Time
+	var profile string
+	for c, until := range j.KeyCertificates {
+		if m.Kind == admin.MachineCertificate && c.Key == m.Secret && until.After(ends) {
+			ends, profile = until, c.Profile
+		}
+	}
+	at := slices.IndexFunc(j.Routes, func(r Route) bool { return r.Profile == profile })
+	if at < 0 || !ends.Before(m.Expires) || !j.within(min(Horizon, j.Routes[at].Validity/4), ends) {
+		return
+	}
+	j.add(Finding{
+		Kind: ClientCertificate, Severity: Warning, Subject: m.Name, Ends: ends,
+		Text: say("The program %s has no valid client certificate from %s on", m.Name, date(ends)),
+		Cure: say("Certify its key again: %s", "chancery cert issue NAME --profile "+profile+" --key FILE --out FILE"),
+	})
 }
 
 func (j *judge) credentialCure(m admin.Machine) string {

@@ -27,6 +27,7 @@ type Facts struct {
 
 // Live are the facts that the process has in memory.
 type Live struct {
+	OwnCertificate
 	Uptime         time.Duration
 	Alarms         []verify.Alarm
 	CRLsReplaced   []string // that were dated ahead of the clock
@@ -37,12 +38,17 @@ type Live struct {
 	Keys           []hsmstore.KeyInfo
 	Drift          []drift.Finding
 	Copies         []backup.CopyState
-	HTTPS          *x509.Certificate
-	Stopgap        string            // why HTTPS is self-signed; "": it is not
 	Unusable       map[string]error  // issuers that sign no certificates on this node
 	Needs          []successors.Need // what is near its end, with the request for it
 	ClockJump      string            // how the clock jumped within the last hour; "": it did not
 	ClockMismatch  string            // how it differs from the database server's; "": it does not
+}
+
+// OwnCertificate is the certificate with which the server answers.
+type OwnCertificate struct {
+	HTTPS      *x509.Certificate
+	Stopgap    bool   // it is self-signed
+	NotRenewed string // why the last renewal failed; "": it did not
 }
 
 // Probed are the facts that take a write to find out.

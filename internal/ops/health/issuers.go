@@ -54,7 +54,7 @@ func (j *judge) issuerObstacle(name string) *obstacle {
 		case j.Now.Before(up.NotBefore):
 			return &obstacle{
 				why:  say("the certificate of %s is not valid before %s", up.Name, date(up.NotBefore)),
-				cure: say("Check the clock"),
+				cure: say("Check the clock, and if it is right: %s", j.successorCure(up)),
 			}
 		}
 	}
@@ -135,10 +135,15 @@ func (j *judge) reliance(i *Issuer) (all, shortened []string) {
 		}
 	}
 	for _, r := range j.Routes {
-		// This profile lasts three years, and would make a CA that has no use for it warn for most of its issuer's life.
-		unused := r.Shipped && r.Profile == signing.ProfileFor(audit.PurposeTimestamp) && !j.stamps
-		if r.Issuer == i.Name && r.setUp() && r.Err == nil && !unused {
-			note(r.name(), r.Validity)
+		validity := r.Validity
+		if r.Shipped && r.Profile == signing.ProfileFor(audit.PurposeTimestamp) { // it would warn for most of the issuer's life
+			if !j.stamps {
+				continue
+			}
+			validity = min(validity, i.NotAfter.Sub(i.NotBefore)/3)
+		}
+		if r.Issuer == i.Name && r.setUp() && r.Err == nil {
+			note(r.name(), validity)
 		}
 	}
 	for _, below := range j.Issuers {
@@ -171,14 +176,17 @@ func (j *judge) issuerEnds() {
 		j.addEnd(End{Kind: kind, Name: i.Name, At: i.NotAfter})
 		f := Finding{Severity: Warning, Subject: i.Name, Ends: i.NotAfter, Cure: j.successorCure(i)}
 		f.Public = "the certificate of the issuer " + i.Name + " ends at " + date(i.NotAfter)
+		if j.Now.After(i.NotAfter) && len(all) > 0 { // what relies on it is reported as stopped
+			continue
+		}
 		if len(shortened) > 0 {
 			f.Kind, f.Affects = IssuerShortens, shortened
-			f.Text = say("Certificates from %s are shortened to its own end, %s", i.Name, date(i.NotAfter))
+			f.Text = say("Certificates from %s are shortened to the end of its chain, %s", i.Name, date(i.NotAfter))
 			j.add(f)
 		}
 		if j.within(Horizon, i.NotAfter) {
 			f.Kind, f.Affects = IssuerEnds, all
-			f.Text = say("Clients reject all certificates of %s from %s, when its own certificate ends", i.Name, date(i.NotAfter))
+			f.Text = say("Clients reject all certificates of %s from %s, the end of its chain", i.Name, date(i.NotAfter))
 			j.add(f)
 		}
 	}

@@ -45,7 +45,7 @@ type Parts struct {
 
 	Disks        []Disk
 	BackupDir    string
-	HTTPS        func() (c *x509.Certificate, stopgap string)
+	HTTPS        func() OwnCertificate
 	Needs        func() []successors.Need
 	Clock        func() (jump, mismatch string)
 	ACMENames    acme.Names   // of the default provisioner, until officers define it
@@ -73,7 +73,7 @@ func (p *Parts) Live(all bool) Live {
 	l.Members = p.HSM.Members()
 	l.Keys = p.HSM.Keys()
 	l.Copies = p.Copies.States()
-	l.HTTPS, l.Stopgap = p.HTTPS()
+	l.OwnCertificate = p.HTTPS()
 	l.Unusable = p.Authority.Registry.Unusable()
 	l.Needs = p.Needs()
 	l.ClockJump, l.ClockMismatch = p.Clock()
@@ -98,15 +98,15 @@ func (p *Parts) Probe(ctx context.Context) (out Probed) {
 
 // Stored implements [Sources].
 func (p *Parts) Stored(ctx context.Context) (s Stored, err error) {
+	if s.Machines, err = p.Machines.Storage.LiveMachines(ctx, time.Now().Add(-Horizon)); err != nil {
+		return s, fmt.Errorf("reading machines: %w", err)
+	}
 	for _, read := range []func(context.Context, *Stored) error{
 		p.readIssuers, p.readRoutes, p.readKeyCertificates, p.readRecipients, p.readEncryption, p.readRetried,
 	} {
 		if err := read(ctx, &s); err != nil {
 			return s, err
 		}
-	}
-	if s.Machines, err = p.Machines.Storage.LiveMachines(ctx, time.Now().Add(-Horizon)); err != nil {
-		return s, fmt.Errorf("reading machines: %w", err)
 	}
 	if s.Ownerless, err = p.Machines.Ownerless(ctx, s.Machines); err != nil {
 		return s, fmt.Errorf("reading the owners of machines: %w", err)
@@ -228,6 +228,11 @@ func (p *Parts) readKeyCertificates(ctx context.Context, s *Stored) error {
 	for _, k := range p.HSM.AllKeys() {
 		if k.State() == hsmstore.KeyUsable && (k.Purpose() == audit.PurposeOCSP || signing.ProfileFor(k.Purpose()) != "") {
 			keys = append(keys, sha256.Sum256(k.SPKI()))
+		}
+	}
+	for _, m := range s.Machines {
+		if m.Kind == admin.MachineCertificate {
+			keys = append(keys, m.Secret)
 		}
 	}
 	if s.KeyCertificates, err = p.Rows.KeyCertificates(ctx, keys); err != nil {

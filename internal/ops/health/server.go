@@ -128,7 +128,7 @@ func (j *judge) alarms() {
 }
 
 func (j *judge) clock() {
-	for _, what := range j.CRLsReplaced {
+	for _, what := range j.CRLsReplaced[:min(1, len(j.CRLsReplaced))] { // one cause, however many CRLs
 		j.add(Finding{
 			Kind: ClockRanAhead, Severity: Warning, Subject: "clock",
 			Text:   say("Clients may reject new certificates: %s", what),

@@ -32,7 +32,10 @@ func (j *judge) successorCure(i *Issuer) string {
 			break
 		}
 	}
-	return "chancery ca rotate " + i.Name
+	if i.Parent == i.Name || i.Closed || i.Revoked {
+		return "chancery ca rotate " + i.Name
+	}
+	return "chancery ca rotate " + i.Name + " --one-vote"
 }
 
 // waitingRequest returns the vote on the request that the server has made for a need; "": there is none.
@@ -41,7 +44,15 @@ func (j *judge) waitingRequest(matches func(successors.Need) bool) string {
 	if at < 0 || j.Needs[at].Request == "" {
 		return ""
 	}
-	return "chancery approve sign " + j.Needs[at].Request + " --officer NAME --key FILE"
+	n := j.Needs[at]
+	vote := "chancery approve sign " + n.Request + " --officer NAME --key FILE"
+	switch {
+	case n.Obstacle == "":
+		return vote
+	case n.Approved:
+		return say("Request %s is approved, and waits for this: %s", n.Request, n.Obstacle)
+	}
+	return say("Officers vote with %s and it also waits for this: %s", vote, n.Obstacle)
 }
 
 // successors reports the issuers that are in the last third of their lives, and the roots that clients must stop relying on.
@@ -53,14 +64,16 @@ func (j *judge) successors() {
 		}
 		f := Finding{Kind: SuccessorDue, Severity: Warning, Subject: i.Name, Ends: i.NotAfter, Cure: j.successorCure(i)}
 		switch {
-		case n.Request != "" && n.Obstacle != "":
-			f.Text = say("%s ends at %s, and the request for its successor needs more than votes: %s", i.Name, date(i.NotAfter), n.Obstacle)
 		case n.Request != "":
-			f.Text = say("%s ends at %s, and the request for its successor waits for the officers", i.Name, date(i.NotAfter))
+			f.Text = say("%s needs a successor, as its end is %s, and the server has requested one", i.Name, date(i.NotAfter))
 		case i.External:
-			f.Text = say("%s ends at %s, and needs a new certificate", i.Name, date(i.NotAfter))
+			f.Text = say("%s needs a new certificate, as its end is %s", i.Name, date(i.NotAfter))
 		default:
-			f.Text = say("%s ends at %s, and its successor cannot be requested now: %s", i.Name, date(i.NotAfter), n.Obstacle)
+			f.Text = say("%s needs a successor, as its end is %s, and none can be requested now: %s", i.Name, date(i.NotAfter), n.Obstacle)
+		}
+		if n.Failure != "" {
+			failure := say("the previous request failed: %s", n.Failure)
+			f.Text += "; " + failure
 		}
 		j.add(f)
 	}

@@ -51,7 +51,7 @@ func (c Planner) Due(ctx context.Context) (out []DueIssuer, err error) {
 	now := time.Now()
 	near := slices.DeleteFunc(c.Authority.Registry.Loaded(), func(i ca.LoadedIssuer) bool {
 		replaced := len(c.Authority.Registry.Successors(i.Name)) > 0
-		return replaced || now.Before(SuccessorDue(i.Certificate.NotBefore, i.Ends))
+		return replaced || !IsDue(i.Certificate.NotBefore, i.Ends, now)
 	})
 	if len(near) == 0 {
 		return nil, nil
@@ -70,17 +70,21 @@ func (c Planner) Due(ctx context.Context) (out []DueIssuer, err error) {
 	return out, nil
 }
 
-// HandOver returns the changes that the policies in force need when an issuer is replaced in one vote.
-func (c Planner) HandOver(ctx context.Context, name, successor string) ([]policy.Change, error) {
+// HandOver returns the changes that the policies in force need for a rotation in one vote, and refuses one that does not fit the
+// issuers as they are now.
+func (c Planner) HandOver(ctx context.Context, p acts.RotationParameters) ([]policy.Change, error) {
 	h, policies, err := c.state(ctx)
 	if err != nil {
 		return nil, err
 	}
-	old, _, err := h.replaceable(name)
+	old, _, err := h.replaceable(p.Name)
 	if err != nil {
 		return nil, err
 	}
-	return succession(policies, old, successor)
+	if err := h.checkSuccessor(old, p); err != nil {
+		return nil, err
+	}
+	return succession(policies, old, p.Successor)
 }
 
 func (c Planner) state(ctx context.Context) (*Snapshot, []api.Policy, error) {

@@ -205,12 +205,8 @@ func successorStep(h *Snapshot, policies []api.Policy, old api.Issuer, to, commo
 // useProfile names the profile of the issuer that is replaced, if it is still in force, and leaves out the name constraints that
 // the profile brings.
 func (p *caStep) useProfile(policies []api.Policy, name string) {
-	at := slices.IndexFunc(policies, func(d api.Policy) bool { return d.Kind == ca.ProfilePolicy && d.Name == name })
-	if at < 0 {
-		return
-	}
-	prof, err := certprofile.Read(name, policies[at].Document)
-	if err != nil || !prof.IsCA() {
+	prof := profileIn(policies, name)
+	if prof == nil || !prof.IsCA() {
 		return
 	}
 	p.Profile = name
@@ -223,6 +219,16 @@ func (p *caStep) useProfile(policies []api.Policy, name string) {
 	for _, rule := range prof.Constraints.Deny {
 		p.Deny = slices.DeleteFunc(p.Deny, func(text string) bool { return text == rule.String() })
 	}
+}
+
+// profileIn reads a profile; nil if there is none that this version understands.
+func profileIn(policies []api.Policy, name string) *certprofile.Profile {
+	at := slices.IndexFunc(policies, func(d api.Policy) bool { return d.Kind == ca.ProfilePolicy && d.Name == name })
+	if at < 0 {
+		return nil
+	}
+	prof, _ := certprofile.Read(name, policies[at].Document)
+	return prof
 }
 
 // ruleTexts writes the name constraints of a certificate in ceremony syntax.

@@ -4,21 +4,31 @@ import (
 	"bytes"
 	"cmp"
 	"crypto/x509"
+	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"chancery/admin"
 	"chancery/audit"
+	"chancery/ca/certprofile"
 	"chancery/internal/api"
 	"chancery/internal/exit"
 	"chancery/internal/ops/acts"
 	"chancery/internal/plaintext"
 )
 
-// SuccessorDue returns when a CA needs a successor: with a third of its lifetime left. The shipped profiles then leave 20 months
+// IsDue reports whether a CA needs a successor: it is near its end, or a clock that had run ahead made it.
+func IsDue(notBefore, notAfter, now time.Time) bool {
+	return now.After(successorDue(notBefore, notAfter)) || isAhead(notBefore, now)
+}
+
+func isAhead(notBefore, now time.Time) bool { return notBefore.Sub(now) > time.Hour }
+
+// successorDue returns when a CA needs a successor: with a third of its lifetime left. The shipped profiles then leave 20 months
 // for a vote on an issuer, and over six years to distribute a root.
-func SuccessorDue(notBefore, notAfter time.Time) time.Time {
+func successorDue(notBefore, notAfter time.Time) time.Time {
 	return notAfter.Add(-notAfter.Sub(notBefore) / 3)
 }
 
@@ -77,18 +87,62 @@ func PlanSuccession(h *Snapshot, policies []api.Policy, name, to, commonName str
 	if p.Changes, err = succession(policies, old, to); err != nil {
 		return p, err
 	}
-	ends := old.NotAfter.UTC().Format(time.DateOnly)
-	if old.Parent != old.Name {
-		p.Reason = fmt.Sprintf("Issuer %s expires on %s. Its successor %s, under %s, takes over its profiles, provisioners, roles and "+
-			"clients. Certificates in use stay valid, and %[1]s goes on publishing their CRLs.", name, ends, to, issuer.Parent)
-		return p, h.checkOutlasts(old, issuer.Parent)
+	ends := "expires on " + old.NotAfter.UTC().Format(time.DateOnly)
+	if isAhead(old.NotBefore, time.Now()) {
+		ends = "is not valid before " + old.NotBefore.UTC().Format(time.DateOnly)
 	}
-	p.Reason = fmt.Sprintf("Root %s expires on %s. Its successor %s is created, and every client must trust it by then. "+
+	if old.Parent != old.Name {
+		p.Reason = fmt.Sprintf("Issuer %s %s. Its successor %s, under %s, takes over its profiles, provisioners, roles and "+
+			"clients. Certificates in use stay valid, and their CRLs continue.", name, ends, to, issuer.Parent)
+		p.Reason += widening(cert, issuer, policies)
+		return p, h.checkParent(old, issuer.Parent, policies)
+	}
+	p.Reason = fmt.Sprintf("Root %s %s. Its successor %s is created, which every client must come to trust. "+
 		"Issuers move to it as they are replaced.", name, ends, to)
+	p.Reason += widening(cert, issuer, policies)
 	_, crossed, err := h.hasCrossCertificate(name, to)
 	// Below a root that limits the path length, one more certificate would make chains too long.
-	p.CrossSign = !crossed && cert.MaxPathLen < 0 && time.Now().Before(old.NotAfter)
+	p.CrossSign = !crossed && cert.MaxPathLen < 0 && time.Now().Before(old.NotAfter) && !isAhead(old.NotBefore, time.Now())
 	return p, err
+}
+
+// checkSuccessor refuses a successor of another rank, and an existing one that is out of service or not as the request describes it.
+func (h *Snapshot) checkSuccessor(old api.Issuer, p acts.RotationParameters) error {
+	root := old.Parent == old.Name
+	if root != (p.Issuer.Parent == p.Successor) || p.CrossSign && !root {
+		return errors.New("only a root succeeds a root, and only a root is cross-signed in a rotation")
+	}
+	if next, there := h.Issuer(p.Successor); there && (next.Revoked || next.Closed || next.Unusable != "") {
+		return fmt.Errorf("%s signs no certificates, so it cannot be a successor", plaintext.Visible(p.Successor))
+	}
+	_, _, err := h.hasIssuer(*p.Issuer)
+	return err
+}
+
+// widening tells officers what an issuer's certificate limits and its successor's would not; "": nothing. The profile that made
+// it may be unknown, as after an adoption or a restore, or have changed.
+func widening(old *x509.Certificate, next admin.IssuerParameters, policies []api.Policy) string {
+	prof := profileIn(policies, next.Profile)
+	if prof == nil {
+		return ""
+	}
+	var lost []string
+	usages := len(old.ExtKeyUsage) + len(old.UnknownExtKeyUsage)
+	moreUsages := slices.ContainsFunc(prof.EKU, func(u x509.ExtKeyUsage) bool { return !slices.Contains(old.ExtKeyUsage, u) })
+	if usages > 0 && (len(prof.ExtKeyUsage) == 0 || len(prof.ExtKeyUsage) > usages || moreUsages) {
+		lost = append(lost, "extended key usages")
+	}
+	if old.MaxPathLen >= 0 && (prof.MaxPathLen() < 0 || prof.MaxPathLen() > old.MaxPathLen) {
+		lost = append(lost, "path length")
+	}
+	if was := PermittedNames(old); len(was) > 0 && len(next.Permit) == 0 && prof.Constraints != nil &&
+		slices.ContainsFunc(prof.Constraints.Permit, func(r certprofile.NameRule) bool { return !slices.Contains(was, r.String()) }) {
+		lost = append(lost, "permitted names")
+	}
+	if lost == nil {
+		return ""
+	}
+	return " Note: the successor has wider " + strings.Join(lost, " and ") + "."
 }
 
 // replaceable finds an issuer that a local CA, or it itself, has signed.
@@ -122,7 +176,8 @@ func (h *Snapshot) freeName(old api.Issuer, cert *x509.Certificate) (name, commo
 		}
 		made, err := ParseCertificate(next.Certificate)
 		if err == nil && !next.Revoked && !next.Closed && made.Subject.CommonName == commonName &&
-			next.NotBefore.After(SuccessorDue(old.NotBefore, old.NotAfter).Add(-time.Hour)) {
+			slices.Equal(PermittedNames(made), PermittedNames(cert)) &&
+			next.NotBefore.After(successorDue(old.NotBefore, old.NotAfter).Add(-time.Hour)) {
 			return name, commonName
 		}
 	}
@@ -135,7 +190,8 @@ func (h *Snapshot) parentFor(old api.Issuer) string {
 	parent, _ := h.Issuer(old.Parent)
 	for range h.Issuers { // successors may form a loop
 		next, ok := h.Issuer(parent.Successor)
-		if !ok || !parent.Closed && !parent.Revoked && parent.NotAfter.After(wanted) && parent.NotAfter.After(old.NotAfter) {
+		works := !parent.Closed && !parent.Revoked && !isAhead(parent.NotBefore, time.Now())
+		if !ok || works && parent.NotAfter.After(wanted) {
 			break
 		}
 		parent = next
@@ -143,10 +199,22 @@ func (h *Snapshot) parentFor(old api.Issuer) string {
 	return cmp.Or(parent.Name, old.Parent)
 }
 
-// checkOutlasts refuses a successor that would end no later than the issuer it replaces.
-func (h *Snapshot) checkOutlasts(old api.Issuer, parent string) error {
-	up, ok := h.Issuer(parent)
-	if ok && (!up.NotAfter.After(old.NotAfter) || time.Now().After(up.NotAfter)) {
+// waitForParent is how long before its end an issuer stops waiting for the successor of its parent, and takes a short one.
+const waitForParent = 90 * 24 * time.Hour
+
+// checkParent refuses a successor that would end no later than the issuer it replaces. It also has an issuer wait while its parent
+// is being replaced and would shorten the successor.
+func (h *Snapshot) checkParent(old api.Issuer, parent string, policies []api.Policy) error {
+	up, _, err := h.replaceable(parent)
+	local := err == nil
+	if up.Name == "" {
+		return nil // the request says that it does not exist
+	}
+	now := time.Now()
+	gainsNothing := now.After(up.NotAfter) || !up.NotAfter.After(old.NotAfter) && !isAhead(old.NotBefore, now)
+	shortens := up.NotAfter.Before(now.Add(old.NotAfter.Sub(old.NotBefore)))
+	parentFirst := local && shortens && IsDue(up.NotBefore, up.NotAfter, now) && h.NeedsSuccessor(up, policies, now)
+	if gainsNothing || isAhead(up.NotBefore, now) || parentFirst && old.NotAfter.Sub(now) > waitForParent {
 		return fmt.Errorf("%s cannot have a successor before %s has one: chancery ca rotate %[2]s",
 			plaintext.Visible(old.Name), plaintext.Visible(parent))
 	}

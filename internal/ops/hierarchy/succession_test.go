@@ -12,8 +12,10 @@ import (
 	"testing"
 	"time"
 
+	"chancery/ca/certprofile"
 	"chancery/internal/api"
 	"chancery/internal/certfile"
+	"chancery/internal/ops/acts"
 )
 
 // aged returns an issuer that is valid between two years, counted from now. Its common name is its name, with a blank for a hyphen.
@@ -54,6 +56,8 @@ func TestPlanSuccession(t *testing.T) {
 		"the old root does not": {[]api.Issuer{team, aged("root", "root", -16, 4, replaced), aged("root-2", "root-2", -2, 18)},
 			"team-2 under root-2 as"},
 		"it would gain nothing":     {[]api.Issuer{aged("team-1", "root", -9, -4), aged("root", "root", -21, -1)}, "before root has one"},
+		"its parent is due too":     {[]api.Issuer{team, aged("root", "root", -16, 4)}, "before root has one"},
+		"a clock had run ahead":     {[]api.Issuer{aged("team-1", "root", 13, 18), root}, "team-2 under root as"},
 		"a root":                    {[]api.Issuer{root}, "root-2 under root-2 as root [] cross-signed"},
 		"a root with a path length": {[]api.Issuer{aged("root", "root", -4, 16, shallow)}, "root-2 under root-2 as root []."},
 		"a root that has expired":   {[]api.Issuer{aged("root", "root", -21, -1)}, "root-2 under root-2 as root []."},
@@ -66,6 +70,38 @@ func TestPlanSuccession(t *testing.T) {
 		}
 		if !strings.Contains(got, c.want) {
 			t.Errorf("%s: %s\nwant %s", what, got, c.want)
+		}
+	}
+}
+
+// Officers are told to just approve, so they must be told if the successor may do more.
+func TestAWiderSuccessorIsAnnounced(t *testing.T) {
+	policies := []api.Policy{{Kind: "profile", Name: "issuing", Document: certprofile.ShippedProfiles()["issuing"]}}
+	forServers := func(_ *api.Issuer, c *x509.Certificate) {
+		c.ExtKeyUsage = []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth}
+	}
+	for wider, old := range map[bool]api.Issuer{false: aged("a", "root", -4, 1), true: aged("a", "root", -4, 1, forServers)} {
+		p := must(PlanSuccession(&Snapshot{Issuers: []api.Issuer{old, aged("root", "root", -4, 16)}}, policies, "a", "", ""))
+		if strings.Contains(p.Reason, "wider extended key usages.") != wider {
+			t.Errorf("wider: %t; %s", wider, p.Reason)
+		}
+	}
+}
+
+func TestASuccessorMustBeWhatTheRequestSays(t *testing.T) {
+	old, next := aged("a", "root", -4, 1), aged("a-2", "root", 0, 5)
+	h := &Snapshot{Issuers: []api.Issuer{old, next, aged("root", "root", -4, 16)}}
+	for what, change := range map[string]func(*acts.RotationParameters){
+		"":                func(*acts.RotationParameters) {},
+		"revoked":         func(*acts.RotationParameters) { h.Issuers[1].Revoked = true },
+		"another subject": func(p *acts.RotationParameters) { p.Issuer.Subject["CN"] = "harmless" },
+		"cross-signed":    func(p *acts.RotationParameters) { p.CrossSign = true },
+	} {
+		h.Issuers[1] = next
+		p := must(PlanSuccession(h, nil, "a", "", ""))
+		change(&p)
+		if err := h.checkSuccessor(old, p); (err == nil) != (what == "") {
+			t.Errorf("%q: %v", what, err)
 		}
 	}
 }

@@ -33,6 +33,8 @@ type Need struct {
 	Ends     time.Time // of the first that does
 	Request  string    // ID of the request that waits for the officers; "": there is none
 	Obstacle string    // why there is none, or what it waits for besides votes
+	Approved bool      // it has its votes
+	Failure  string    // why the previous request failed, if it did within its lifetime
 
 	action     string
 	parameters []byte // canonical; nil: it cannot be planned
@@ -93,6 +95,7 @@ func (s *Service) Run(ctx context.Context) error {
 		case <-ctx.Done():
 			return nil
 		case <-s.wake:
+			time.Sleep(busyPause) // the decision is about to be committed
 		case <-time.After(pause):
 		}
 	}
@@ -125,6 +128,7 @@ func (s *Service) Check(ctx context.Context) error {
 		if at >= 0 {
 			needs[at].Request = a.ID
 			needs[at].Obstacle = a.WaitsFor
+			needs[at].Approved = approvals(a) >= a.Quorum
 		} else if _, err := s.board.Cancel(ctx, a.ID); err != nil && !refusal.Is(err, refusal.Closed) {
 			return err
 		}
@@ -136,8 +140,34 @@ func (s *Service) Check(ctx context.Context) error {
 			}
 		}
 	}
+	if err := s.noteFailures(ctx, needs); err != nil {
+		return err
+	}
 	s.needs.Store(&needs)
 	return nil
+}
+
+func approvals(a *admin.Approval) (n int) {
+	for _, v := range a.Votes {
+		if v.Decision == admin.Approve {
+			n++
+		}
+	}
+	return n
+}
+
+// noteFailures says why the same request failed before, so that officers cure that before they vote again.
+func (s *Service) noteFailures(ctx context.Context, needs []Need) error {
+	if len(needs) == 0 {
+		return nil
+	}
+	failed, err := s.own(ctx, admin.Failed)
+	for i, n := range needs {
+		if at := slices.IndexFunc(failed, n.isMetBy); at >= 0 {
+			needs[i].Failure = failed[at].Reason
+		}
+	}
+	return err
 }
 
 // isMetBy reports whether a request does what is needed. One for machines stays while more of them become due, so that it keeps

@@ -98,6 +98,7 @@ func (s *Face) issuers(c web.Context) error {
 			SHA256:      hex.EncodeToString(sum[:]),
 			NotBefore:   cert.NotBefore.UTC(),
 			NotAfter:    cert.NotAfter.UTC(),
+			ChainEnds:   i.Ends.UTC(),
 			Entry:       i.Entry,
 			Default:     i.Default,
 			Revoked:     i.Revoked,

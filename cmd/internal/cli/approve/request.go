@@ -69,6 +69,9 @@ func (g *Request) Run(c *cobra.Command, action string, parameters any) error {
 		return exit.Errorf(exit.Usage, "--lifetime %s must be 1s to %s", g.Lifetime, admin.MaxLifetime)
 	}
 	body := map[string]any{"action": action, "parameters": json.RawMessage(canonical)}
+	if g.officer == "" && g.key == "" {
+		g.officer, g.key = g.API.Signer() // an officer who authenticates with a key also asks with it
+	}
 	if g.officer != "" || g.key != "" {
 		proposal, sig, err := g.sign(c.Context(), action, list, canonical)
 		if err != nil {

@@ -3,6 +3,7 @@ package ca
 
 import (
 	"bytes"
+	"cmp"
 	"crypto/sha256"
 	"crypto/x509"
 	"encoding/hex"
@@ -241,7 +242,7 @@ func issuerState(i *api.Issuer) string {
 		return "halted: its CRL is wrong"
 	case i.Unusable != "":
 		return "halted: " + plaintext.Visible(i.Unusable)
-	case time.Now().After(i.NotAfter):
+	case time.Now().After(cmp.Or(i.ChainEnds, i.NotAfter)):
 		return "expired"
 	case i.Closed:
 		return "closed"
@@ -263,7 +264,7 @@ func caListCommand() *cobra.Command {
 				fmt.Fprintln(w, "NAME\tSIGNED BY\tSTATE\tEXPIRES\tSUBJECT")
 				for _, i := range h.Issuers {
 					fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\n", plaintext.Visible(i.Name), plaintext.Visible(i.Parent), issuerState(&i),
-						plaintext.Visible(i.NotAfter.Format(time.RFC3339)), plaintext.Visible(i.Subject))
+						cmp.Or(i.ChainEnds, i.NotAfter).Format(time.RFC3339), plaintext.Visible(i.Subject))
 				}
 			})
 		},

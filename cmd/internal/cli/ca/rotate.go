@@ -55,7 +55,7 @@ func caRotateCommand() *cobra.Command {
 				return err
 			}
 			old, _ := h.Issuer(name)
-			due := time.Now().After(hierarchy.SuccessorDue(old.NotBefore, old.NotAfter)) && !old.Closed && to == ""
+			due := hierarchy.IsDue(old.NotBefore, old.NotAfter, time.Now()) && !old.Closed && to == ""
 			if (oneVote || due) && !plan && !compromised && old.Successor == "" {
 				return requestSuccession(c, &g, h, now.Policies, name, to, commonName)
 			}

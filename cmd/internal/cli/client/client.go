@@ -96,7 +96,7 @@ func (r *Remote) resolve() error {
 	if (r.as == "") != (r.asKey == "") {
 		return exit.Errorf(exit.Usage, "--as and --as-key must be used together")
 	}
-	if name, _ := r.signer(); r.Roots == "" || r.TokenFile == "" && r.ClientCert == "" && name == "" {
+	if name, _ := r.Signer(); r.Roots == "" || r.TokenFile == "" && r.ClientCert == "" && name == "" {
 		return exit.Errorf(exit.Usage,
 			"--server needs --roots, and one of --token-file, --client-cert with --client-key, --as with --as-key")
 	}
@@ -211,7 +211,7 @@ func (r *Remote) Send(ctx context.Context, method, path string, body []byte) (*h
 		return nil, err
 	}
 	authorization := ""
-	if name, _ := r.signer(); r.ClientCert == "" && name == "" {
+	if name, _ := r.Signer(); r.ClientCert == "" && name == "" {
 		token, err := command.ReadFile(r.TokenFile)
 		if err != nil {
 			return nil, exit.Errorf(exit.Auth, "API token: %w", err)
@@ -231,7 +231,7 @@ func (r *Remote) Send(ctx context.Context, method, path string, body []byte) (*h
 	if r.IdempotencyKey != "" {
 		req.Header.Set("Idempotency-Key", r.IdempotencyKey)
 	}
-	if name, file := r.signer(); name != "" {
+	if name, file := r.Signer(); name != "" {
 		if err := r.sign(req, body, name, file); err != nil {
 			return nil, err
 		}
@@ -248,6 +248,11 @@ func (r *Remote) Send(ctx context.Context, method, path string, body []byte) (*h
 	resp, err := c.Do(req)
 	if err != nil && ctx.Err() != nil {
 		return nil, interrupt.Err(ctx)
+	}
+	if unverified, ok := errors.AsType[*tls.CertificateVerificationError](err); ok {
+		return nil, fmt.Errorf("contacting %s: %w; check --roots and the clock; "+
+			"a server that no issuer can certify logs which file to give as --roots",
+			r.Server, unverified.Err)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("contacting %s: %w; is the server running?", r.Server, exit.RootCause(err))
@@ -301,9 +306,9 @@ type StatusError struct {
 
 func (e StatusError) Error() string { return e.text }
 
-// signer returns the officer as whom a command authenticates, if it has no token: named by --as and --as-key, or by the flags
+// Signer returns the officer as whom a command authenticates, if it has no token: named by --as and --as-key, or by the flags
 // with which the officer votes or asks.
-func (r *Remote) signer() (name, file string) {
+func (r *Remote) Signer() (name, file string) {
 	if r.as != "" || r.asKey != "" {
 		return r.as, r.asKey
 	}

@@ -154,6 +154,10 @@ func (m *resealer) resealList(c *cobra.Command, in io.Reader) error {
 	if err := m.checkList(io.TeeReader(in, list)); err != nil {
 		return err
 	}
+	if m.dry {
+		_, err := fmt.Fprintln(c.ErrOrStderr(), "every line has the form of a ciphertext; nothing was sent, and the key was not looked up")
+		return err
+	}
 	if _, err := list.Seek(0, io.SeekStart); err != nil {
 		return err
 	}
