@@ -179,7 +179,13 @@ func (d *Decisions) follow(ctx context.Context, size uint64) error {
 	if d.next >= size {
 		return nil
 	}
-	if err := d.db.LastingEntries(ctx, d.next, size, func(e Lasting) error { return d.write(e) }); err != nil {
+	err := d.db.LastingEntries(ctx, d.next, size, func(e Lasting) error {
+		if !e.Rows.IsValid() { // one damaged row must not stop every node (P13); a recovery reports the entry as unreadable
+			e.Rows = jsontext.Value(`"damaged in the database"`)
+		}
+		return d.write(e)
+	})
+	if err != nil {
 		return fmt.Errorf("copying entries to the decision journal: %w", err)
 	}
 	d.next = size

@@ -236,7 +236,7 @@ func (j *Journal) confirm(size uint64) error {
 	return nil
 }
 
-// seal is confirm for a writer that has stopped.
+// seal is confirm, and makes it durable.
 func (j *Journal) seal(size uint64) error {
 	if size == 0 {
 		return nil

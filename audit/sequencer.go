@@ -265,8 +265,13 @@ func (l *Ledger) writeDecisions(w *written) (wrote bool, err error) {
 func (l *Ledger) settleDecisions(w *written, outcome error) error {
 	switch {
 	case outcome == nil:
-		// Without this line, a database that lacks just this batch would pass for one that a crash interrupted.
-		if err := l.opt.Journal.confirm(w.next.Size()); err != nil {
+		// Without this line on disk, a database that lacks just this batch would pass for one that a crash interrupted, and the
+		// next start would void a withdrawal that was answered.
+		err := l.opt.Journal.seal(w.next.Size())
+		if errors.Is(err, ErrDisk) {
+			return err
+		}
+		if err != nil {
 			l.opt.Log.Warn("a committed batch could not be confirmed in the intent journal", "err", err)
 		}
 		return nil

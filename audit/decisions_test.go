@@ -1,0 +1,37 @@
+package audit
+
+import (
+	"context"
+	"path/filepath"
+	"testing"
+)
+
+type storedLasting []Lasting
+
+func (s storedLasting) LastingEntries(_ context.Context, _, _ uint64, fn func(Lasting) error) error {
+	for _, e := range s {
+		if err := fn(e); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func TestP13DamagedDecisionDoesNotStopStart(t *testing.T) {
+	j, err := OpenJournal(filepath.Join(t.TempDir(), "intents"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer j.Close()
+	d, err := OpenDecisions(j, nil, storedLasting{{Index: 1, Rows: []byte(`[{"na`)}, {Index: 2}, {Index: 3, Rows: []byte(`[]`)}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer d.Close()
+	if err := d.start(t.Context(), 4); err != nil {
+		t.Fatal(err)
+	}
+	if got, err := readDecisionsOf(j); err != nil || len(got.Entries) != 3 {
+		t.Errorf("%+v, %v", got, err)
+	}
+}
