@@ -8,12 +8,14 @@ import (
 	"encoding/json/v2"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
 	"chancery/admin"
 	"chancery/admin/policy"
 	"chancery/audit"
+	"chancery/internal/ops/acts"
 	"chancery/kms/blob"
 	"chancery/test/kit/await"
 	"chancery/test/kit/site"
@@ -105,6 +107,50 @@ func TestAttack_AUD_04_forgedJournal(t *testing.T) {
 		p.app.Seals(1)
 	}
 	p.holds(p.KMS)
+}
+
+// Whoever carries the request to the officers cannot have them sign other words than what its entries do.
+func TestAttack_AUD_04_changedWords(t *testing.T) {
+	tier.Journey(t)
+	t.Parallel()
+	p := newPast(t, "", 1)
+	p.withinLostTime(func() {
+		p.Machine("unsigned", "sealer")
+		p.PutInForce(map[string]string{"sealing/orders": `{"per_hour":3000}`})
+	})
+	honest := filepath.Join(t.TempDir(), "request.json")
+	p.Command(0, "audit", "recover", "--config", p.OverlayFile, "--request", honest, "--reason", "the disk died")
+	for want, change := range map[string]func(*admin.RecoverParameters){
+		`does not tell the officers "sealing orders`: func(d *admin.RecoverParameters) {
+			d.Back = slices.DeleteFunc(d.Back, func(line string) bool { return strings.HasPrefix(line, "sealing") })
+		},
+		`does not tell the officers "service account unsigned`: func(d *admin.RecoverParameters) { d.NotBack = nil },
+		"which would not come back": func(d *admin.RecoverParameters) {
+			d.Back = append(d.Back, "service account thief is revoked")
+		},
+	} {
+		w, err := acts.ReadWarrantFile(honest)
+		p.Check(err)
+		var decided admin.RecoverParameters
+		p.Check(json.Unmarshal(w.Parameters, &decided))
+		change(&decided)
+		text, err := json.Marshal(decided)
+		p.Check(err)
+		w.Parameters, err = admin.CanonicalParameters(text)
+		p.Check(err)
+		proposal, err := admin.DecodeProposal(w.Warrant.Proposal)
+		p.Check(err)
+		proposal.Parameters = admin.ParametersDigest(w.Parameters)
+		w.Warrant.Proposal, err = proposal.Encode()
+		p.Check(err)
+		changed := filepath.Join(t.TempDir(), "request.json")
+		p.Check(w.Save(changed))
+		p.signFile(changed)
+		if out := p.Command(4, "audit", "recover", "--config", p.OverlayFile, "--warrant", changed); !strings.Contains(out, want) {
+			t.Errorf("the refusal lacks %q:\n%s", want, out)
+		}
+	}
+	p.recover()
 }
 
 // Without a decision journal a version of the lost time stays lost, but it is neither called a leftover nor numbered again.

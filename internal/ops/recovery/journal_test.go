@@ -53,6 +53,32 @@ func TestCutVoidsLaterLines(t *testing.T) {
 	}
 }
 
+// A request that passes a withdrawal over, or has other rows for it, does not keep a node from repeating it.
+func TestRequestCannotSilenceJournal(t *testing.T) {
+	leaf := audit.Leaf{Kind: audit.KindEvent, Op: audit.OpMachine, ID: audit.NewOpID(), Time: time.Unix(1, 0), Closes: audit.NoIndex}
+	encoded, err := leaf.Encode()
+	if err != nil {
+		t.Fatal(err)
+	}
+	revoked := []audit.Lasting{{Index: 7, Leaf: encoded, Rows: []byte(`[{"name":"machine-revoked","row":{"ID":"1"}}]`)}}
+	passedOver := &Lost{Entries: revoked}
+	passedOver.skip(audit.LeafHash(encoded), "")
+	for name, c := range map[string]struct {
+		request *Lost
+		skipped int
+	}{
+		"honest":      {&Lost{Entries: revoked}, 1},
+		"passed over": {passedOver, 0},
+		"other rows":  {&Lost{Entries: []audit.Lasting{{Index: 7, Leaf: encoded, Rows: []byte(`[]`)}}}, 0},
+	} {
+		own := &Lost{Entries: revoked}
+		own.Skip(c.request)
+		if len(own.Skipped) != c.skipped {
+			t.Errorf("%s: %d entries are skipped, want %d", name, len(own.Skipped), c.skipped)
+		}
+	}
+}
+
 func FuzzDecisionJournal(f *testing.F) {
 	leaf, err := audit.Leaf{Kind: audit.KindEvent, Op: audit.OpMachine, Time: time.Unix(1, 0), Closes: audit.NoIndex}.Encode()
 	if err != nil {

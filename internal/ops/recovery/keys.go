@@ -101,6 +101,9 @@ func (k *key) completeFrom(q *request, row record.KeyRecord) bool {
 	})
 }
 
+// NotChecked begins the line of [Outcome].Back about a key that no HSM could be asked for.
+const NotChecked = "NOT CHECKED, because its HSM is away:"
+
 // checkKeys leaves out the generated keys that the HSMs contradict. Others would trust a false public half, and with the
 // identifier of another key, the users of this name could use that key. The officers signed the public half of a key that was
 // adopted, imported or destroyed.
@@ -135,8 +138,7 @@ func (r *run) checkKeys(check KeyCheck) error {
 			r.lost.skip(k.from.hash, fmt.Sprintf("key %s: no HSM has it as the journal describes it", k.Name))
 		default:
 			r.Unchecked = append(r.Unchecked, k.Name)
-			r.Back = slices.Insert(r.Back, 0,
-				fmt.Sprintf("NOT CHECKED, because its HSM is away: that the public key of %s has the SHA-256 %x", k.Name, k.hash))
+			r.Back = slices.Insert(r.Back, 0, fmt.Sprintf("%s that the public key of %s has the SHA-256 %x", NotChecked, k.Name, k.hash))
 		}
 	}
 	return nil

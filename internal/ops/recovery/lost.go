@@ -1,6 +1,7 @@
 package recovery
 
 import (
+	"bytes"
 	"cmp"
 	"crypto/sha256"
 	"encoding/hex"
@@ -67,18 +68,33 @@ func DecodeLost(text []byte, digest string) (*Lost, error) {
 	return l, nil
 }
 
-// Skip leaves out what an earlier run has dealt with. Requests and votes stay: that run may not have known their grant.
+// Skip leaves out what an earlier run has dealt with. Requests and votes stay: that run may not have known their grant. So does
+// what it passed over or had with other rows, or a changed request could silence this journal. Only the HSMs' word on a key stands.
 func (l *Lost) Skip(done *Lost) {
 	l.StillHeld = max(l.StillHeld-done.StillHeld, 0)
+	rowsOf := map[string][]byte{}
 	for _, e := range done.Entries {
+		rowsOf[string(e.Leaf)] = e.Rows
+	}
+	for _, e := range l.Entries {
+		if had, ok := rowsOf[string(e.Leaf)]; !ok || !bytes.Equal(had, e.Rows) {
+			continue
+		}
+		hash := audit.LeafHash(e.Leaf)
+		_, passedOver := done.Skipped[hex.EncodeToString(hash[:])]
 		leaf, err := audit.DecodeLeaf(e.Leaf)
-		if err != nil || leaf.Op != audit.OpProposal && leaf.Op != audit.OpVote {
-			l.skip(audit.LeafHash(e.Leaf), "")
+		if err != nil || leaf.Op == audit.OpKeyGenerate || !passedOver && leaf.Op != audit.OpProposal && leaf.Op != audit.OpVote {
+			l.skip(hash, "")
 		}
 	}
 }
 
-func (l *Lost) skip(hash [32]byte, why string) { l.Skipped[hex.EncodeToString(hash[:])] = why }
+func (l *Lost) skip(hash [32]byte, why string) {
+	if l.Skipped == nil { // a request may leave it out
+		l.Skipped = map[string]string{}
+	}
+	l.Skipped[hex.EncodeToString(hash[:])] = why
+}
 
 // lostSerial is what became of a serial in the lost time.
 type lostSerial struct {

@@ -122,13 +122,16 @@ func blindSpots(common uint64, losses []audit.Loss) (out []string) {
 	return out
 }
 
+// moreLines ends a list that was cut.
+const moreLines = "more, which were printed when the request was written"
+
 // shortened cuts a list so that two fit into the parameters of a request.
 func shortened(lines []string) []string {
 	room := 12 << 10
 	for i, line := range lines {
 		room -= len(line) + strings.Count(line, `"`) + strings.Count(line, `\`) + len(`"",`)
 		if room < 0 {
-			return append(lines[:i:i], fmt.Sprintf("and %d more, which were printed when the request was written", len(lines)-i))
+			return append(lines[:i:i], fmt.Sprintf("and %d %s", len(lines)-i, moreLines))
 		}
 	}
 	return lines

@@ -135,11 +135,8 @@ func (a *approved) check(ctx context.Context, recorded bool) (state *recovery.Ou
 	if recorded {
 		entries = &recovery.Lost{}
 	}
-	err = a.ledger.Rehearse(ctx, func(tx *audit.Replay) (err error) {
-		state, err = a.replayer.Run(ctx, tx, entries)
-		return err
-	})
-	if err != nil {
+	// The file has passed through other hands, so its keys are compared with the HSMs again.
+	if state, err = a.replayer.Plan(ctx, entries, a.findKeys); err != nil {
 		return nil, err
 	}
 	if err := a.checkOfficers(a.loss, state); err != nil {
@@ -148,6 +145,9 @@ func (a *approved) check(ctx context.Context, recorded bool) (state *recovery.Ou
 	err = a.checkSignatures(state.Rosters.Current())
 	if err == nil && !recorded {
 		err = a.checkHead(state.Head)
+	}
+	if err == nil && !recorded {
+		err = a.checkWords(state)
 	}
 	if err == nil {
 		err = a.checkLoss(recorded)
@@ -191,6 +191,32 @@ func (a *approved) checkHead(head audit.Head) error {
 			"Ask them again: --request", admin.ErrNotGranted, a.act(), here)
 	}
 	return nil
+}
+
+// checkWords checks that the officers read what will happen: of the entries they see only a digest.
+func (a *approved) checkWords(plan *recovery.Outcome) error {
+	const again = "Make all HSMs reachable, or ask the officers again: --request"
+	if untold := slices.Concat(notIn(a.decided.Back, plan.Back), notIn(a.decided.NotBack, plan.NotBack)); len(untold) > 0 {
+		return fmt.Errorf("%w: the request does not tell the officers %q. %s", admin.ErrNotGranted, untold[0], again)
+	}
+	for _, line := range a.decided.Back {
+		if !slices.Contains(plan.Back, line) && !isCut(line) && !strings.HasPrefix(line, recovery.NotChecked) {
+			return fmt.Errorf("%w: the request tells the officers %q, which would not come back. %s", admin.ErrNotGranted, line, again)
+		}
+	}
+	return nil
+}
+
+// notIn returns the lines that a request's list lacks, unless that says itself that it was cut.
+func notIn(list, lines []string) []string {
+	if slices.ContainsFunc(list, isCut) {
+		return nil
+	}
+	return slices.DeleteFunc(slices.Clone(lines), func(line string) bool { return slices.Contains(list, line) })
+}
+
+func isCut(line string) bool {
+	return strings.HasPrefix(line, "and ") && strings.HasSuffix(line, moreLines)
 }
 
 // checkLoss refuses a loss other than the one that the officers saw. Of several nodes, one may have written after the one that
