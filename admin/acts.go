@@ -137,6 +137,11 @@ func RecoverAct(size uint64, root [32]byte, common, known uint64) string {
 	return act("recover-ledger", strconv.FormatUint(size, 10), hexHash(root), strconv.FormatUint(common, 10), strconv.FormatUint(known, 10))
 }
 
+// ReplaceAct lets a checkpoint key (SPKI DER) continue a ledger whose HSMs are lost, after size entries whose tree has this root.
+func ReplaceAct(size uint64, root [32]byte, key []byte) string {
+	return act("replace-hsms", strconv.FormatUint(size, 10), hexHash(root), hexHash(sha256.Sum256(key)))
+}
+
 // ChangeRosterAct lets a roster, identified by its version and [Roster.Digest], replace the roster whose digest is before.
 func ChangeRosterAct(version uint64, before, after [32]byte) string {
 	return act("change-roster", strconv.FormatUint(version, 10), hexHash(before), hexHash(after))

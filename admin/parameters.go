@@ -27,6 +27,7 @@ const (
 	Backup           = "backup"                  // keys without a backup are wrapped to a recipient: [BackupParameters]
 	Restore          = "restore"                 // a predecessor's keys are restored elsewhere: [RestoreParameters]
 	RecoverLedger    = "recover-ledger"          // the ledger continues from an older database: [RecoverParameters]
+	ReplaceHSMs      = "replace-hsms"            // a backup token takes the place of lost HSMs: [ReplaceParameters]
 	ChangeRoster     = "change-roster"           // officers, their roles or keys, or the quorum change: [RosterParameters]
 	ChangePolicy     = "change-policy"           // profiles, issuers' settings, provisioners come into force: policy.Parameters
 	MakeIssuer       = "make-issuer"             // a CA with its key and certificate: [IssuerParameters]
@@ -199,6 +200,8 @@ type RestoreParameters struct {
 	Policies        int `json:"policies,omitzero"`
 	ServiceAccounts int `json:"service_accounts,omitzero"`
 	ACMEAccounts    int `json:"acme_accounts,omitzero"`
+
+	Replaced string `json:"hsms_replaced,omitempty"` // the manifest is proved by the key of this replacement
 
 	NotBack []string `json:"does_not_come_back,omitempty"`
 }

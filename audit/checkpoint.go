@@ -325,7 +325,7 @@ func (c *Checkpointer) sign(ctx context.Context) (Checkpoint, error) {
 			continue
 		}
 		var v *noteVerifier
-		switch v, l.Err = c.ledger.lineKey(ctx, l); {
+		switch v, l.Err = c.lineKey(ctx, l); {
 		case l.Err != nil:
 		case !v.Verify(body, l.Signature):
 			l.Err = errors.New("its signature does not verify")
@@ -374,8 +374,8 @@ func (c *Checkpointer) checkHeadStored(ctx context.Context, head Head) error {
 	return nil
 }
 
-// vouched reports whether one of the lines makes the checkpoint valid: it is by a key of leaf 0, or by one whose generation a
-// smaller signed checkpoint covers. A note of other lines alone would never be valid (see package verify).
+// vouched reports whether one of the lines makes the checkpoint valid: it is by a key of leaf 0 or of a replacement, or by one
+// whose generation a smaller signed checkpoint covers. A note of other lines alone would never be valid (see package verify).
 func (c *Checkpointer) vouched(ctx context.Context, size uint64, lines []CheckpointLine) (bool, error) {
 	eldest := uint64(NoIndex)
 	for _, l := range lines {
@@ -384,6 +384,9 @@ func (c *Checkpointer) vouched(ctx context.Context, size uint64, lines []Checkpo
 		}
 	}
 	if eldest == 0 || eldest == NoIndex { // a note with no lines is reported elsewhere
+		return true, nil
+	}
+	if at := c.ledger.Replaced(); at > 0 && eldest == at+1 {
 		return true, nil
 	}
 	note, err := c.Latest(ctx)

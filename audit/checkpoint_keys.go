@@ -16,7 +16,8 @@ func (l *Ledger) checkpointKeys() [][]byte {
 }
 
 // lineKey returns the verifier of a line's key, which leaf 0 or the leaf of its generation names.
-func (l *Ledger) lineKey(ctx context.Context, line *CheckpointLine) (*noteVerifier, error) {
+func (c *Checkpointer) lineKey(ctx context.Context, line *CheckpointLine) (*noteVerifier, error) {
+	l := c.ledger
 	known := func(k []byte) bool { return bytes.Equal(k, line.SPKI) }
 	if !slices.ContainsFunc(l.checkpointKeys(), known) {
 		spki, err := l.addCheckpointKey(ctx, line.CreationEntry)
@@ -37,6 +38,10 @@ func (l *Ledger) addCheckpointKey(ctx context.Context, index uint64) (spki []byt
 	if err != nil && !errors.Is(err, ErrNotFound) {
 		return nil, fmt.Errorf("reading the entry of a checkpoint key: %w", err)
 	}
+	before, err := l.Leaf(ctx, max(index, 1)-1)
+	if err != nil && !errors.Is(err, ErrNotFound) {
+		return nil, fmt.Errorf("reading the entry before that of a checkpoint key: %w", err)
+	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if spki = generatedCheckpointKey(leaf, l.grant); spki == nil {
@@ -46,7 +51,17 @@ func (l *Ledger) addCheckpointKey(ctx context.Context, index uint64) (spki []byt
 	if !slices.ContainsFunc(l.keys, func(k []byte) bool { return bytes.Equal(k, spki) }) {
 		l.keys = append(slices.Clone(l.keys), spki)
 	}
+	if named, _ := before.Get(TagSPKI); before.Op == OpReplace && bytes.Equal(named, spki) {
+		l.replaced = max(l.replaced, index-1)
+	}
 	return spki, nil
+}
+
+// Replaced returns the index of the newest OpReplace leaf, or 0. The generation of its checkpoint key is the next leaf.
+func (l *Ledger) Replaced() uint64 {
+	l.mu.RLock()
+	defer l.mu.RUnlock()
+	return l.replaced
 }
 
 // generatedCheckpointKey returns the checkpoint key (SPKI DER) that a leaf says was generated under a grant other than that

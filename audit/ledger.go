@@ -41,14 +41,15 @@ type Ledger struct {
 	stop  chan struct{} // closed when Run has ended
 	ended atomic.Bool
 
-	mu     sync.RWMutex
-	id     LedgerID
-	origin string
-	keys   [][]byte // checkpoint keys, SPKI DER: those of leaf 0, then those generated later
-	grant  [32]byte // of genesis
-	head   Head     // last that this process knows to be committed
-	broken error
-	halted bool // by the sweeper: the sequencer keeps running and rejects writes
+	mu       sync.RWMutex
+	id       LedgerID
+	origin   string
+	keys     [][]byte // checkpoint keys, SPKI DER: those of leaf 0, then those generated later
+	grant    [32]byte // of genesis
+	replaced uint64   // see [Ledger.Replaced]
+	head     Head     // last that this process knows to be committed
+	broken   error
+	halted   bool // by the sweeper: the sequencer keeps running and rejects writes
 
 	foreign []func(uint64, Leaf) // see OnForeign
 

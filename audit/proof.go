@@ -122,19 +122,22 @@ func (p *ProofParts) Path(size uint64) ([]PathStep, error) {
 	return steps, nil
 }
 
-// ProofBundle returns a tlog-proof with the leaf 0 that names the ledger's checkpoint keys: all that chancery-verify needs to
-// check one entry on its own. It is JSON.
-func ProofBundle(genesis, proof []byte) ([]byte, error) { return UseBundle(genesis, proof, nil) }
+// Bundle is a tlog-proof with what names the ledger's checkpoint keys: all that chancery-verify needs to check one entry on its
+// own.
+type Bundle struct {
+	Genesis     []byte          `json:"genesis"` // bytes of leaf 0
+	Proof       string          `json:"proof"`
+	Use         *UseProof       `json:"use,omitempty"`         // of one use of the batch that the entry closes
+	Replacement json.RawMessage `json:"replacement,omitempty"` // an admin.Replacement, once lost HSMs were replaced
+}
 
-// UseBundle is the [ProofBundle] of a done entry, with the proof of one use of its batch.
-func UseBundle(genesis, proof []byte, use *UseProof) ([]byte, error) {
-	b, err := json.Marshal(struct {
-		Version int       `json:"version"`
-		Genesis []byte    `json:"genesis"` // bytes of leaf 0
-		Proof   string    `json:"proof"`
-		Use     *UseProof `json:"use,omitempty"`
-	}{1, genesis, string(proof), use})
-	return append(b, '\n'), err
+// Encode returns its JSON.
+func (b Bundle) Encode() ([]byte, error) {
+	text, err := json.Marshal(struct {
+		Version int `json:"version"`
+		Bundle
+	}{1, b})
+	return append(text, '\n'), err
 }
 
 // OpenGenesis checks the bytes of a leaf 0 for consistency and returns it with the origin and the checkpoint keys (SPKI DER)

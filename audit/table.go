@@ -76,6 +76,7 @@ const (
 	OpKeyExport    Op = 70 // a key was wrapped to a public key outside the cluster, as the officers decided
 	OpMemberDevice Op = 71 // a device with another serial number proved that it holds a member's keys
 	OpEndpoints    Op = 72 // the list of TLS endpoints that the server connects to was replaced
+	OpReplace      Op = 73 // the officers replaced lost HSMs, and named the key that signs checkpoints from here on
 	OpProposal     Op = 16 // a sensitive act was requested
 	OpVote         Op = 17 // an officer approved or rejected a proposal
 	OpGrant        Op = 18 // enough officers approved: the proposal is spent on a grant
@@ -113,6 +114,7 @@ var opNames = map[Op]string{
 	OpKeyExport:    "key-export",
 	OpMemberDevice: "member-device",
 	OpEndpoints:    "endpoints",
+	OpReplace:      "replacement",
 	OpKeyDrift:     "key-drift",
 	OpBackup:       "backup",
 	OpRestore:      "restore",

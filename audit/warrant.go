@@ -2,6 +2,7 @@ package audit
 
 import (
 	"bytes"
+	"crypto/sha256"
 	"encoding/binary"
 	"fmt"
 	"slices"
@@ -9,7 +10,7 @@ import (
 )
 
 // Warrant is what the officers of a predecessor signed for a restore, or those of this
-// ledger for a recovery.
+// ledger for a recovery or a replacement.
 type Warrant struct {
 	Leaf        uint64
 	At          time.Time
@@ -59,6 +60,22 @@ const warrantSlack = time.Hour
 // from exactly the entries before index, whose tree has this root, under this roster. The caller still has to
 // check its votes. An error is a [*Violation].
 func RecoveryWarrant(index uint64, l Leaf, ledger LedgerID, root, roster [32]byte) (*Warrant, error) {
+	known, _ := l.Uint(TagKnown)
+	common, _ := l.Uint(TagCommon)
+	if common > index {
+		return nil, violate(index, "it gives up nothing")
+	}
+	return fileWarrant(index, l, ledger, roster, "recover-ledger", fmt.Sprintf("%d %x %d %d", index, root, common, known))
+}
+
+// ReplacementWarrant is [RecoveryWarrant] for an OpReplace leaf. It also checks that the officers named the leaf's checkpoint key.
+func ReplacementWarrant(index uint64, l Leaf, ledger LedgerID, root, roster [32]byte) (*Warrant, error) {
+	spki, _ := l.Get(TagSPKI)
+	return fileWarrant(index, l, ledger, roster, "replace-hsms", fmt.Sprintf("%d %x %x", index, root, sha256.Sum256(spki)))
+}
+
+// fileWarrant reads a warrant that was signed without a server, and requires the act of the action with these words.
+func fileWarrant(index uint64, l Leaf, ledger LedgerID, roster [32]byte, action, words string) (*Warrant, error) {
 	list, _ := l.Get(TagWarrant)
 	items, err := ParseList(list)
 	if err != nil || len(items) < 2 {
@@ -66,9 +83,6 @@ func RecoveryWarrant(index uint64, l Leaf, ledger LedgerID, root, roster [32]byt
 	}
 	w := &Warrant{Leaf: index, At: l.Time, Proposal: items[0], Votes: items[1:]}
 	acts, err := ParseList(ProposalField(w.Proposal, 4))
-	known, _ := l.Uint(TagKnown)
-	common, _ := l.Uint(TagCommon)
-	want := fmt.Sprintf("recover-ledger %d %x %d %d", index, root, common, known)
 	hash := Digest("proposal", w.Proposal)
 	places := hash[:]
 	for i := range w.Votes {
@@ -76,10 +90,8 @@ func RecoveryWarrant(index uint64, l Leaf, ledger LedgerID, root, roster [32]byt
 	}
 	grant, _ := l.Hash(TagGrant)
 	switch {
-	case common > index:
-		return nil, violate(index, "it gives up nothing")
-	case err != nil || string(ProposalField(w.Proposal, 2)) != "recover-ledger" ||
-		!slices.ContainsFunc(acts, func(act []byte) bool { return string(act) == want }):
+	case err != nil || string(ProposalField(w.Proposal, 2)) != action ||
+		!slices.ContainsFunc(acts, func(act []byte) bool { return string(act) == action+" "+words }):
 		return nil, violate(index, "its warrant is for something else, not for continuing from the entries before it")
 	case !bytes.Equal(ProposalField(w.Proposal, 1), ledger[:]) || !bytes.Equal(ProposalField(w.Proposal, 6), roster[:]):
 		return nil, violate(index, "its warrant is for another ledger or other officers")

@@ -28,11 +28,17 @@ func (cl *cluster) getsCheckpointKey(r Role) bool {
 		r == RoleAll && !slices.ContainsFunc(cl.list(), func(m *member) bool { return m.cfg.Role == RoleCheckpoint })
 }
 
+// anchors reports whether a checkpoint key is trusted without another one: leaf 0 or the newest replacement names it.
+func (ms *Membership) anchors(k *Key) bool {
+	at := ms.ledger.Replaced()
+	return k.creationEntry == 0 || at > 0 && k.creationEntry == at+1
+}
+
 // checkpointKeyElsewhere reports whether a checkpoint key that is not on m alone can continue signing; now: at this moment;
-// first: one that leaf 0 names.
+// first: one that [Membership.anchors] the ledger.
 func (ms *Membership) checkpointKeyElsewhere(m *member, now, first bool) bool {
 	return slices.ContainsFunc(ms.keys.checkpointKeys(), func(k *Key) bool {
-		return (!first || k.creationEntry == 0) &&
+		return (!first || ms.anchors(k)) &&
 			slices.ContainsFunc(ms.cluster.list(), func(o *member) bool { return o != m && k.isOn(o) && (!now || o.linkFor(k.id) != nil) })
 	})
 }

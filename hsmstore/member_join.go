@@ -228,6 +228,7 @@ func (ms *Membership) missingOn(m *member) (out []*Key) {
 	for _, k := range ms.keys.all() {
 		switch {
 		case k.isOn(m), k.confined, k.adopted != nil, k.purpose == audit.PurposeProbe, k.State() != KeyUsable && k.State() != KeyDisabled:
+		case len(k.Members()) == 0: // it was lost with its HSMs
 		case !m.replicates(), !m.mayHold(k.purpose):
 		case m.native(), k.alg.Scheme == keyalg.SchemeEdDSA, ms.nativeOnly(k): // nothing can be wrapped into it, or out
 		default:

@@ -49,10 +49,10 @@ func (ms *Membership) planRemoval(m *member, name string) (held, ends []*Key, er
 	for _, k := range held {
 		alone := len(k.Members()) == 1 && k.State() != KeyDestroyed
 		switch {
-		case alone && k.purpose == audit.PurposeCheckpoint && !ms.checkpointKeyElsewhere(m, false, k.creationEntry == 0):
+		case alone && k.purpose == audit.PurposeCheckpoint && !ms.checkpointKeyElsewhere(m, false, ms.anchors(k)):
 			return nil, nil, fmt.Errorf(
-				"%w: member %s holds the last checkpoint key that leaf 0 names, %s: without it no manifest of a backup can be verified; "+
-					"to end the use of its token, restore into a new ledger", ErrStanding, name, k.name)
+				"%w: member %s holds the last checkpoint key that leaf 0 or a replacement names, %s: without it no manifest of a backup "+
+					"can be verified; to end the use of its token, restore into a new ledger", ErrStanding, name, k.name)
 		case alone && k.purpose == audit.PurposeCheckpoint:
 			ends = append(ends, k)
 		case alone && k.purpose != audit.PurposeProbe:

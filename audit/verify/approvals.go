@@ -7,6 +7,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"time"
 
@@ -27,8 +28,9 @@ type approvals struct {
 	restoring restoring
 	policies  map[[2]string]PolicyRow // in force, by kind and name
 
-	recoveries map[uint64]*audit.Warrant // by index of their leaf
-	root       [32]byte                  // of the entries before the current recovery
+	recoveries   map[uint64]*audit.Warrant // by index of their leaf
+	replacements []*audit.Warrant
+	root         [32]byte // of the entries before the current recovery or replacement
 
 	succeeds string // hex of the predecessor's id, once its warrant is verified
 }
@@ -122,6 +124,8 @@ func (a *approvals) event(index uint64, l audit.Leaf) error {
 			return violate(index, "it was done without a grant")
 		}
 		return a.granted(index, l)
+	case audit.OpReplace:
+		return a.replacement(index, l)
 	case audit.OpBackup: // a manifest alone gives nothing away
 		_, key := l.Get(audit.TagKey)
 		_, state := l.Get(audit.TagState)
@@ -309,7 +313,7 @@ func (a *approvals) finish(ctx context.Context, src Source) error {
 	if a.succeeds, err = a.restoring.finish(e); err != nil {
 		return err
 	}
-	for _, w := range a.recoveries {
+	for _, w := range slices.AppendSeq(slices.Clone(a.replacements), maps.Values(a.recoveries)) {
 		electorate, ok := e.WithDigest(audit.ProposalField(w.Proposal, 6))
 		if !ok {
 			return violate(w.Leaf, "its warrant is from officers that the database does not contain")

@@ -9,9 +9,13 @@ import (
 // stateLost is the audit.TagState of the audit.OpRevoke leaf of a serial whose entry was lost.
 const stateLost = "lost"
 
-// isRecovery reports whether an encoded leaf records a recovery.
-func isRecovery(leaf []byte) bool {
-	return len(leaf) > 7 && audit.Op(binary.BigEndian.Uint16(leaf[5:])) == audit.OpRecovery
+// signsRoot reports whether an encoded leaf records a recovery or a replacement, whose warrants name the tree before them.
+func signsRoot(leaf []byte) bool {
+	if len(leaf) <= 7 {
+		return false
+	}
+	op := audit.Op(binary.BigEndian.Uint16(leaf[5:]))
+	return op == audit.OpRecovery || op == audit.OpReplace
 }
 
 // recovery checks the leaf that begins a recovery. The officers' signatures are verified at the end, when the roster is known.
@@ -20,8 +24,27 @@ func (a *approvals) recovery(index uint64, l audit.Leaf) error {
 	if err != nil {
 		return err
 	}
-	grant, _ := l.Hash(audit.TagGrant)
 	a.recoveries[index] = w
-	a.grants[grant] = newMandate(audit.ProposalField(w.Proposal, 4))
+	a.grantByWarrant(l)
 	return nil
+}
+
+// replacement is [approvals.recovery] for the leaf that begins a replacement of lost HSMs.
+func (a *approvals) replacement(index uint64, l audit.Leaf) error {
+	w, err := audit.ReplacementWarrant(index, l, a.ledger, a.root, a.inForce)
+	if err != nil {
+		return err
+	}
+	a.replacements = append(a.replacements, w)
+	a.grantByWarrant(l)
+	return nil
+}
+
+// grantByWarrant notes the grant of the warrant in a leaf.
+func (a *approvals) grantByWarrant(l audit.Leaf) {
+	list, _ := l.Get(audit.TagWarrant)
+	grant, _ := l.Hash(audit.TagGrant)
+	if items, _ := audit.ParseList(list); len(items) > 0 {
+		a.grants[grant] = newMandate(audit.ProposalField(items[0], 4))
+	}
 }

@@ -17,6 +17,7 @@ func NewRules(genesis audit.Leaf) *Rules {
 }
 
 // Admit follows the next entry, or returns an [*audit.Violation]. Revocations and recoveries are not judged, and may be left out.
+// A replacement is not judged either, but the entries after it need its grant.
 func (r *Rules) Admit(index uint64, l audit.Leaf) error {
 	switch {
 	case l.Kind == audit.KindIntent:
@@ -25,6 +26,9 @@ func (r *Rules) Admit(index uint64, l audit.Leaf) error {
 		}
 		return r.cluster.intent(index, l)
 	case l.Kind != audit.KindEvent, l.Op == audit.OpRevoke, l.Op == audit.OpRecovery, l.Op == audit.OpRestore && !hasKey(l):
+		return nil
+	case l.Op == audit.OpReplace:
+		r.approvals.grantByWarrant(l)
 		return nil
 	case l.Op == audit.OpRestore:
 		return r.cluster.event(index, l)

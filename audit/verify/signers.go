@@ -18,7 +18,8 @@ import (
 // A key of leaf 0 is bound to the ledger's id. One that was generated later counts only if the officers granted its
 // generation, and only from the first checkpoint that covers its generation and is signed by a key that already counted.
 // Without that, anyone who can write the database, but has no HSM key, could put a key of their own under a grant that the
-// officers gave, and sign another history with it.
+// officers gave, and sign another history with it. The key of a replacement counts at once: the officers signed the key
+// itself, and the tree that it continues.
 type signers struct {
 	origin string
 	keys   []signerKey         // those of leaf 0 first
@@ -106,6 +107,12 @@ func (s *signers) event(index uint64, l audit.Leaf, genesis [32]byte) error {
 		if _, over := s.ended[key]; !over {
 			s.ended[key] = index
 		}
+	case l.Op == audit.OpReplace:
+		spki, _ := l.Get(audit.TagSPKI)
+		if _, err := audit.NoteVerifier(s.origin, spki); err != nil {
+			return violate(index, "its checkpoint key is invalid")
+		}
+		s.keys = append(s.keys, signerKey{spki: bytes.Clone(spki), birth: index, vouched: index + 1})
 	case l.Op == audit.OpKeyGenerate && audit.Purpose(purpose) == audit.PurposeCheckpoint:
 		spki, _ := l.Get(audit.TagSPKI)
 		if slices.ContainsFunc(s.keys, func(k signerKey) bool { return bytes.Equal(k.spki, spki) }) {

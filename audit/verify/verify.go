@@ -55,6 +55,7 @@ type Report struct {
 	Last         time.Time `json:"last"`
 	Ledger       string    `json:"ledger"`              // id, hex
 	Recovered    int       `json:"recovered,omitempty"` // times that the officers let the ledger continue from an older database
+	Replaced     int       `json:"replaced,omitempty"`  // times that the officers replaced lost HSMs
 	Succeeds     string    `json:"succeeds,omitempty"`  // id of the ledger that this one was restored from
 }
 
@@ -293,7 +294,7 @@ func (v *verifier) leaf(ctx context.Context, s audit.StoredLeaf, arts map[uint64
 			return violate(index, "it is not what the intent journal kept")
 		}
 	}
-	if isRecovery(s.Bytes) { // what the officers signed is about the entries before it
+	if signsRoot(s.Bytes) { // what the officers signed is about the entries before it
 		v.rows.approvals.root = v.edge.Head().Root()
 	}
 	for _, t := range v.edge.Add(h) {
@@ -462,6 +463,7 @@ func (v *verifier) finish(ctx context.Context) error {
 	}
 	err := v.checkRows(ctx)
 	v.report.Succeeds, v.report.Recovered = v.rows.approvals.succeeds, len(v.rows.approvals.recoveries)
+	v.report.Replaced = len(v.rows.approvals.replacements)
 	if err != nil {
 		return err
 	}

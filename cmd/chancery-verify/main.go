@@ -177,6 +177,9 @@ func (s settings) proof(out, errs io.Writer) int {
 	fmt.Fprintf(out, "ledger       %s\nid           %s\n", printable(p.Origin), p.Ledger)
 	fmt.Fprintf(out, "entry        %d, %s of %s, at %s\n", p.Index, p.Kind, p.Op, p.Time.Format("2006-01-02 15:04:05 MST"))
 	fmt.Fprintf(out, "checkpoint   of %d entries, root %s, signed by the ledger\n", p.Size, p.Root)
+	if p.Replaced != nil {
+		showReplacement(out, *p.Replaced)
+	}
 	if u := p.Use; u != nil {
 		fmt.Fprintf(out, "use          %d: %s by %s, result released: %v\nsubject      %s\nkey          %s\n",
 			u.Position, printable(u.Action), printable(u.Requester), u.Released, u.Subject, u.Key)
@@ -362,6 +365,9 @@ func show(out io.Writer, r check.Report) {
 			"recovery     at entry %d the officers let the ledger go on, and gave up what had been known as entries %d to %d: %s\n",
 			x.Entry, x.Kept, x.Known, printable(x.Why))
 	}
+	for _, x := range r.Replaced {
+		showReplacement(out, x)
+	}
 	if r.Backward > 0 {
 		fmt.Fprintf(out, "note         the clock went back %d times; the order of entries is their index\n", r.Backward)
 	}
@@ -369,4 +375,9 @@ func show(out io.Writer, r check.Report) {
 		fmt.Fprintf(out, "note         %s\n", n)
 	}
 	fmt.Fprintln(out, "OK")
+}
+
+func showReplacement(out io.Writer, r check.Replacement) {
+	fmt.Fprintf(out, "replacement  at entry %d the officers replaced lost HSMs and named checkpoint key %s: compare with your records\n",
+		r.Entry, r.Key)
 }

@@ -279,8 +279,10 @@ func (p *past) denial(on *site.KMS) check {
 	}
 }
 
+const labIssuer = "ceremony: Lab\nsteps:\n- intermediate: {name: lab, issuer: root, subject: {CN: Lab}}\n"
+
 func (p *past) newIssuer(on *site.KMS) check {
-	file := on.TempFile("lab.yaml", "ceremony: Lab\nsteps:\n- intermediate: {name: lab, issuer: root, subject: {CN: Lab}}\n")
+	file := on.TempFile("lab.yaml", labIssuer)
 	on.Approve(on.Waiting("ceremony", "run", file))
 	return func(s *site.KMS) {
 		if out := s.Command(0, "ca", "show", "lab"); !strings.Contains(out, "CN=Lab") {
@@ -414,15 +416,6 @@ func TestP12Restore(t *testing.T) {
 	silenced := p.revokedWithoutCRL()
 	p.happen(append(all[:len(all)-p.random.IntN(len(all)/4)], silenced)...)
 	p.restore("--manifest", p.manifest())
-}
-
-func TestP12RestoreFromDatabase(t *testing.T) {
-	tier.Journey(t)
-	t.Parallel()
-	p := newPast(t, "", 1)
-	p.happen(p.rotation, p.signingKey, p.denial, p.machineRevoked(), p.accountDeactivated(), p.joining, p.revokedWithoutCRL())
-	p.restore("--from", filepath.Join(p.Dir, "chancery.yaml"), "--recipient", "far")
-	p.AuditVerify()
 }
 
 // restore loses every HSM, and continues at the same address on the backup token.

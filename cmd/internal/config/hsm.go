@@ -88,8 +88,11 @@ func (c *Config) Backups() ([]hsmstore.MemberConfig, error) {
 			return nil, exit.Errorf(exit.Config, "%s: the name appears twice", at)
 		}
 	}
-	return c.tokens("backups", c.HSM.Backups, func(name string) string { return c.WorkerJournal("backup-" + name) })
+	return c.tokens("backups", c.HSM.Backups, c.BackupJournal)
 }
+
+// BackupJournal is [Config.WorkerJournal] for a backup token.
+func (c *Config) BackupJournal(name string) string { return c.WorkerJournal("backup-" + name) }
 
 // tokens returns the typed form of a list of tokens.
 func (c *Config) tokens(key string, list []MemberConfig, journal func(name string) string) ([]hsmstore.MemberConfig, error) {

@@ -120,7 +120,7 @@ func (s *server) consoleFaces(f *services, views certificates.SavedViews) []cons
 		&signingpages.Pages{Signer: s.files, Examine: s.examineUpload(), Policies: s.policies.InForce, Requests: f.board.List},
 		&sealingpages.Pages{Service: s.sealer, Proof: s.ledgerView().freshUseBundle, NewToken: f.machines.NewToken},
 		&policies.Pages{Policies: s.policies, Preview: s.authority.Preview, Plan: policyActs(s).Plan, Drafts: drafts},
-		&ledger.Pages{Ledger: entries, Members: s.hsm.Members},
+		&ledger.Pages{Ledger: entries, Members: s.hsm.Members, Replacement: s.ledgerView().replacement},
 		&approvals.Pages{Board: f.board, Expiring: s.db.Admin().ProposalsExpiring, Drafts: drafts, Ledger: entries},
 		&officers.Pages{Ledger: entries, Rosters: f.board.Rosters, Enrolments: f.enrolments, Drafts: drafts},
 		&machines.Pages{Machines: f.machines},

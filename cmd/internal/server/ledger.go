@@ -4,8 +4,10 @@ import (
 	"cmp"
 	"context"
 	"encoding/hex"
+	"encoding/json"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"chancery/admin"
@@ -116,7 +118,32 @@ func (v ledgerView) bundleWith(ctx context.Context, index uint64, use *audit.Use
 	if err != nil {
 		return nil, err
 	}
-	return audit.UseBundle(genesis, proof, use)
+	b := audit.Bundle{Genesis: genesis, Proof: string(proof), Use: use}
+	if b.Replacement, err = v.replacement(ctx); err != nil {
+		return nil, err
+	}
+	return b.Encode()
+}
+
+// replacement returns the JSON of the newest [admin.Replacement], or nil.
+func (v ledgerView) replacement(ctx context.Context) ([]byte, error) {
+	at := v.ledger.Replaced()
+	if at == 0 {
+		return nil, nil
+	}
+	leaf, err := v.ledger.Leaf(ctx, at)
+	if err != nil {
+		return nil, err
+	}
+	var r admin.Replacement
+	if r.Entry, err = leaf.Encode(); err != nil {
+		return nil, err
+	}
+	if r.Officers, err = v.rosters(ctx); err != nil {
+		return nil, err
+	}
+	r.Officers.Changes = slices.DeleteFunc(slices.Clone(r.Officers.Changes), func(c admin.RosterChange) bool { return c.Leaf > at })
+	return json.Marshal(r)
 }
 
 func (s *server) ledgerView() ledgerView {

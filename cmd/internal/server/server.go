@@ -88,13 +88,8 @@ type server struct {
 	hsmDone, ledgerDone chan error
 }
 
-// open opens the lower layers: database, ledger, HSM cluster. On an error whatever was opened is closed again.
-func (s *server) open(ctx context.Context) (err error) {
-	defer func() {
-		if err != nil {
-			s.close()
-		}
-	}()
+// openLedger opens the database, the journals and the ledger, whose sequencer does not run yet.
+func (s *server) openLedger(ctx context.Context) (err error) {
 	if s.db, err = dbstore.Open(ctx, s.cfg.Database, s.cfg.DatabaseWithout...); err != nil {
 		return err
 	}
@@ -141,7 +136,17 @@ func (s *server) open(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
-	if err = s.verifyClock(ctx, time.Now()); err != nil {
+	return s.verifyClock(ctx, time.Now())
+}
+
+// open opens the lower layers: database, ledger, HSM cluster. On an error whatever was opened is closed again.
+func (s *server) open(ctx context.Context) (err error) {
+	defer func() {
+		if err != nil {
+			s.close()
+		}
+	}()
+	if err = s.openLedger(ctx); err != nil {
 		return err
 	}
 	s.stopLedger, s.ledgerDone = background(s.ledger.Run)
@@ -150,7 +155,7 @@ func (s *server) open(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
-	enrolled, err := s.db.Cluster().Members(ctx)
+	keys, enrolled, err := s.hsmRecords(ctx)
 	if err != nil {
 		return err
 	}
@@ -183,7 +188,7 @@ func (s *server) open(ctx context.Context) (err error) {
 			Shares:       s.db.Cluster(),
 			Rosters:      s.db.Admin().Rosters,
 			InUse:        s.keyInUse,
-			CeremonyOnly: s.ceremonyKey,
+			CeremonyOnly: ceremonyKey,
 			Backup:       s.db.Cluster(),
 			BackupToken:  s.tokens().backupToken,
 			Reread:       s.tokens().Member,
@@ -225,7 +230,7 @@ func (s *server) keyInUse(name string) string {
 }
 
 // ceremonyKey reports whether a key signs only in ceremonies, and so makes no hourly proof.
-func (s *server) ceremonyKey(name string) bool { return rootKey.MatchString(name) }
+func ceremonyKey(name string) bool { return rootKey.MatchString(name) }
 
 // rootKey matches the names of the first root's key and of its successors'.
 var rootKey = regexp.MustCompile(`^` + config.RootName + `(-[0-9]+)?$`)

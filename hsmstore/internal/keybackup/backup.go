@@ -206,6 +206,8 @@ func whyLeftOut(k record.KeyRecord, members []Member) string {
 	switch {
 	case k.Purpose == audit.PurposeProbe || k.Purpose == audit.PurposeCheckpoint:
 		return record.LedgersOwn
+	case len(k.Members) == 0:
+		return "it was lost with its HSMs"
 	case k.Adopted != nil:
 		return "it was adopted: its maker has it"
 	case k.Confined:

@@ -90,13 +90,19 @@ func (rs *Restore) Unwrap(ctx context.Context) ([]protocol.CreatedKey, error) {
 	if err := rs.grant.Spend(admin.RestoreAct(rs.from.Manifest)); err != nil {
 		return nil, err
 	}
-	c, err := process.StartCeremony(ctx, rs.member.Launcher, rs.member.Serial, rs.auth, false)
+	return Unwrap(ctx, rs.member.Launcher, rs.from.Recipient, rs.auth, rs.from.Manifest, rs.from.Keys)
+}
+
+// Unwrap has a ceremony process store keys on their recipient's token. The mandate needs the admin.RestoreAct of digest.
+func Unwrap(
+	ctx context.Context, token process.Launcher, rec record.RecipientRecord, auth protocol.Mandate, digest [32]byte, keys []Key,
+) ([]protocol.CreatedKey, error) {
+	c, err := process.StartCeremony(ctx, token, rec.Serial, auth, false)
 	if err != nil {
 		return nil, err
 	}
 	defer c.End()
-	keys := rs.from.Keys
-	ask := protocol.RestoreKeys{Manifest: hex.EncodeToString(rs.from.Manifest[:]), Keys: wrappedKeys(rs.from.Recipient, keys)}
+	ask := protocol.RestoreKeys{Manifest: hex.EncodeToString(digest[:]), Keys: wrappedKeys(rec, keys)}
 	var created []protocol.CreatedKey
 	if err := c.Do(ctx, protocol.CmdRestore, ask, &created); err != nil {
 		return nil, err

@@ -94,6 +94,12 @@ func Derive(action string, parameters []byte) ([]string, error) {
 	case admin.ImportKey:
 		spec, _, err := importSpec(parameters)
 		return []string{spec.Act()}, err
+	case admin.ReplaceHSMs:
+		p, err := DecodeParameters[admin.ReplaceParameters](parameters)
+		if err != nil {
+			return nil, err
+		}
+		return p.Acts()
 	case admin.RecoverLedger:
 		p, err := DecodeParameters[admin.RecoverParameters](parameters)
 		if err != nil {

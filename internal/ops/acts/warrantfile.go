@@ -9,7 +9,7 @@ import (
 	"chancery/internal/safefile"
 )
 
-// WarrantFile is a request for a restore or a recovery with the officers' votes: they sign without a
+// WarrantFile is a request for a restore, a recovery or a replacement with the officers' votes: they sign without a
 // server, as there is none.
 type WarrantFile struct {
 	Parameters json.RawMessage `json:"parameters"`
@@ -41,7 +41,7 @@ func ReadWarrantFile(path string) (*WarrantFile, error) {
 	var w WarrantFile
 	if err := json.Unmarshal(b, &w); err != nil {
 		return nil, exit.Errorf(exit.Usage,
-			"%s is not a request file from chancery hsm restore --request or chancery audit recover --request", path)
+			"%s is not a request file from chancery hsm restore, hsm replace or audit recover", path)
 	}
 	return &w, nil
 }

@@ -187,9 +187,6 @@ func (m *Manifest) RestoreAccounts(ctx context.Context, ledger *audit.Ledger, pe
 	}
 	for _, one := range m.Machines {
 		row := one.restored(seal)
-		if secret, ok := m.secrets[one.ID]; ok {
-			row.Secret, row.Verifier = secret, [32]byte{}
-		}
 		if _, err := ledger.Append(ctx, row.RestoredFrom(m.Origin), admin.PutMachine{Machine: row}); err != nil {
 			return fmt.Errorf("restoring service account %s: %w", one.Name, err)
 		}
@@ -249,8 +246,7 @@ func (m *Manifest) Lacks() []string {
 		if one.Kind == admin.MachineCertificate {
 			certificates = append(certificates, one.Name)
 		}
-		_, known := m.secrets[one.ID]
-		unsealed = unsealed || one.Kind == admin.MachineToken && one.Sealed == nil && !known
+		unsealed = unsealed || one.Kind == admin.MachineToken && one.Sealed == nil
 	}
 	if n := len(certificates); n > 0 {
 		out = append(out, audit.Text(fmt.Sprintf("the client certificates of %d service accounts; issue new ones for the same keys: %s",

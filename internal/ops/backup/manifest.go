@@ -2,6 +2,7 @@ package backup
 
 import (
 	"bytes"
+	"cmp"
 	"crypto/sha256"
 	"crypto/x509"
 	"encoding/hex"
@@ -41,6 +42,8 @@ type Document struct {
 	Keys       []manifestKey     `json:"keys"`
 	LeftOut    map[string]string `json:"left_out"` // keys that no backup holds, and why
 	Issuers    []manifestIssuer  `json:"issuers"`  // parents first
+
+	Replacement []byte `json:"replacement,omitempty"` // the newest OpReplace leaf, whose key signs the checkpoints
 
 	Blocked []manifestBlocked `json:"blocked_keys,omitempty"`
 
@@ -139,14 +142,13 @@ type Manifest struct {
 	Hash            [32]byte
 	leaf0           audit.Leaf
 	LedgerID        audit.LedgerID
-	LastCheckpoint  string // newest checkpoint of the ledger, from the proof
-	Size            uint64 // of that
+	LastCheckpoint  string // newest checkpoint by a key of leaf 0, which a successor names
+	Size            uint64 // of the ledger, from the proof
 	Revoked         int    // certificates on the CRLs
 	WrappedKeys     []hsmstore.BackupKey
 	RestoredIssuers []adopt.RestoredIssuer
 	BlockedKeys     []ca.BlockedKey
-
-	secrets map[string][32]byte // of tokens by ID, if it was read from a database
+	Replaced        string // when HSMs were replaced and which key the officers named, or ""
 }
 
 // Open checks a manifest against its proof and against itself.
@@ -174,6 +176,17 @@ func Open(text, proof []byte) (*Manifest, error) {
 	if _, err := m.Rosters.CheckChain(first); err != nil {
 		return nil, err
 	}
+	var lastOfFirstKeys string
+	if m.Replacement != nil {
+		named, err := (&admin.Replacement{Entry: m.Replacement, Officers: m.Rosters}).Open(leaf0)
+		if err != nil {
+			return nil, err
+		}
+		if _, err := audit.OpenCheckpoint(named.Checkpoint, origin, spkis); err != nil {
+			return nil, fmt.Errorf("the last checkpoint before its HSMs were replaced: %w", err)
+		}
+		spkis, lastOfFirstKeys, m.Replaced = [][]byte{named.SPKI}, named.Checkpoint, named.String()
+	}
 	// 2. The ledger's key attests that the ledger holds the manifest's hash.
 	p, err := audit.OpenProof(proof, origin, spkis)
 	if err != nil {
@@ -193,7 +206,7 @@ func Open(text, proof []byte) (*Manifest, error) {
 	if _, err := audit.OpenCheckpoint(m.Checkpoint, origin, spkis); err != nil {
 		return nil, err
 	}
-	m.LastCheckpoint, m.Size = p.Checkpoint.Note, p.Checkpoint.Size
+	m.LastCheckpoint, m.Size = cmp.Or(lastOfFirstKeys, p.Checkpoint.Note), p.Checkpoint.Size
 	return m, m.decodeContents()
 }
 

@@ -116,6 +116,12 @@ func (s *Service) Manifest(ctx context.Context, name string) (out api.BackupMani
 	if err := s.Rows.write(ctx, &m); err != nil {
 		return out, err
 	}
+	if at := s.Ledger.Replaced(); at > 0 {
+		err := s.Rows.Leaves(ctx, at, at+1, func(_ uint64, b []byte) error { m.Replacement = bytes.Clone(b); return nil })
+		if err != nil {
+			return out, err
+		}
+	}
 	if staleCRLs {
 		if err := s.Rows.writeRevocations(ctx, &m, s.Ledger.Head().Size); err != nil {
 			return out, err
@@ -143,7 +149,8 @@ func (s *Service) Manifest(ctx context.Context, name string) (out api.BackupMani
 	var unsigned *note.UnverifiedNoteError
 	if _, err := Open(out.Manifest, out.Proof); errors.As(err, &unsigned) {
 		return out, fmt.Errorf(
-			"%w: a manifest needs a checkpoint signed by a key from entry 0, and no member with one is up (chancery audit keys)",
+			"%w: a manifest needs a checkpoint signed by a key from entry 0 or a replacement, and no member with one is up "+
+				"(chancery audit keys)",
 			hsmstore.ErrUnavailable)
 	} else if err != nil {
 		return out, fmt.Errorf("reading the manifest back: %w", err)

@@ -80,6 +80,8 @@ func (j *judge) keyObstacle(name string) *obstacle {
 	switch {
 	case k == nil || k.State == hsmstore.KeyDestroyed:
 		return &obstacle{why: say("the key %s does not exist any more", name), cure: "chancery key list"}
+	case len(k.Members) == 0:
+		return &obstacle{why: say("the key %s was lost with its HSMs", name), cure: say("Replace it with a new key")}
 	case k.State == hsmstore.KeyDisabled:
 		return &obstacle{why: say("the key %s is disabled", name), cure: "chancery key enable " + name + " --reason TEXT"}
 	case k.State == hsmstore.KeyQuarantined:

@@ -49,7 +49,7 @@ func (f *Facts) Unsavable() (names []string) {
 // live reports whether a restore should bring a key back.
 func live(k hsmstore.KeyInfo) bool {
 	own := k.Purpose == audit.PurposeProbe || k.Purpose == audit.PurposeCheckpoint
-	return !own && k.State != hsmstore.KeyDestroyed && k.State != hsmstore.KeyUnproved
+	return !own && len(k.Members) > 0 && k.State != hsmstore.KeyDestroyed && k.State != hsmstore.KeyUnproved
 }
 
 // Restorable reports whether the token and its newest manifest would bring back every key that a backup can hold.

@@ -27,6 +27,8 @@ type Transcript struct {
 	Officers admin.Roster `json:"officers"`                 // in force when it ended
 	Since    string       `json:"officers_since,omitempty"` // proof of the entry that put them into force; absent: entry 0 did
 
+	Replacement *admin.Replacement `json:"replacement,omitempty"` // of lost HSMs, which names a later key
+
 	Steps []TranscriptStep `json:"steps"`
 }
 
@@ -54,6 +56,14 @@ func (t *Transcript) Verify(w io.Writer, ledger string) error {
 	if ledger != "" && ledger != hex.EncodeToString(genesis.Ledger[:]) {
 		return fmt.Errorf("it belongs to ledger %x, not to %s", genesis.Ledger, plaintext.Visible(ledger))
 	}
+	var replaced string
+	if t.Replacement != nil {
+		named, err := t.Replacement.Open(genesis)
+		if err != nil {
+			return err
+		}
+		keys, replaced = append(keys, named.SPKI), fmt.Sprintf("HSMs replaced %s\n", named)
+	}
 	open := func(proof string) (audit.Proven, error) { return audit.OpenProof([]byte(proof), origin, keys) }
 	if _, err := open(t.Genesis); err != nil {
 		return err
@@ -72,8 +82,8 @@ func (t *Transcript) Verify(w io.Writer, ledger string) error {
 	if hex.EncodeToString(sum[:]) != t.SHA256 {
 		return errors.New("the file does not match its SHA-256")
 	}
-	fmt.Fprintf(w, "%s\n\nledger        %x\nfile SHA-256  %s\nquorum        %d officers\n",
-		plaintext.Visible(t.Title), genesis.Ledger, t.SHA256, t.Officers.Quorum)
+	fmt.Fprintf(w, "%s\n\nledger        %x\nfile SHA-256  %s\nquorum        %d officers\n%s",
+		plaintext.Visible(t.Title), genesis.Ledger, t.SHA256, t.Officers.Quorum, replaced)
 	for i, s := range t.Steps {
 		fmt.Fprintf(w, "\nstep %d        %s\n", i+1, plaintext.Visible(s.What))
 		if err := s.verify(w, genesis.Ledger, t, open); err != nil {

@@ -137,7 +137,7 @@ var Kinds = []Kind{
 	{
 		What: "the server's own records", Recovery: Needless, Restore: Needless,
 		Ops: ops{audit.OpGenesis, audit.OpRestore, audit.OpRecovery, audit.OpConfig, audit.OpKeyProof, audit.OpCounts, audit.OpKeyDrift,
-			audit.OpMemberDevice, audit.OpActivate, audit.OpDeactivate},
+			audit.OpReplace, audit.OpMemberDevice, audit.OpActivate, audit.OpDeactivate},
 		Rows: rows{audit.Probe{}, audit.PutLasting{}, audit.PutRecovery{}, admin.PutRoster{}, admin.TouchMachine{}, ca.PutSetting{},
 			admin.LearnSecret{}, ca.PutOnce{}, ca.PutPendingIssuer{}, acme.Spend{}, gather.Spend{},
 			jobs.Put{}, jobs.Claim{}, jobs.Renew{}, jobs.Finish{}, jobs.Retry{}, jobs.GiveUp{}, jobs.Sweep{},

@@ -80,7 +80,7 @@ func (p *Replayer) read(ctx context.Context, size uint64) error {
 			if err != nil {
 				return fmt.Errorf("%w: entry %d: %v", audit.ErrTampered, s.Index, err)
 			}
-			judges := leaf.Op == audit.OpRestore || replayers[leaf.Op] != nil && leaf.Op != audit.OpRevoke
+			judges := leaf.Op == audit.OpRestore || leaf.Op == audit.OpReplace || replayers[leaf.Op] != nil && leaf.Op != audit.OpRevoke
 			if judges && s.Index >= p.size {
 				found = append(found, &entry{Leaf: leaf, index: s.Index})
 			}

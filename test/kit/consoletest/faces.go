@@ -128,7 +128,7 @@ func (f *Fixture) Faces(b Backend, open *kit.Sessions) []console.Face {
 		&signing.Pages{Signer: f.Signer, Examine: examined, Policies: f.Policies.InForce, Requests: b.Board.List},
 		sealingPages(),
 		&policies.Pages{Policies: f.Policies, Preview: f.CA.Preview, Plan: fakesealing.Service{}.Plan, Drafts: drafts},
-		&ledger.Pages{Ledger: b.Ledger, Members: f.Cluster.Members},
+		&ledger.Pages{Ledger: b.Ledger, Members: f.Cluster.Members, Replacement: func(context.Context) ([]byte, error) { return nil, nil }},
 		&approvals.Pages{Board: b.Board, Expiring: b.Expiring, Drafts: drafts, Ledger: b.Ledger},
 		&officers.Pages{Ledger: b.Ledger, Rosters: b.Board.Rosters, Enrolments: b.Enrolments, Drafts: drafts},
 		&machines.Pages{Machines: b.Machines},

@@ -530,7 +530,7 @@ func NewFixture(t testing.TB, edit ...func(*Parts)) *Fixture {
 			if index >= 30 {
 				return nil, problem.ErrProofPending
 			}
-			return audit.ProofBundle([]byte("leaf 0"), []byte("proof"))
+			return audit.Bundle{Genesis: []byte("leaf 0"), Proof: "proof"}.Encode()
 		},
 		Entries: func(_ context.Context, n, w uint64) ([]byte, error) {
 			return []byte(fmt.Sprint(n, " ", w)), nil

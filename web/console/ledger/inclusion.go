@@ -119,7 +119,11 @@ func (pg *Pages) bundle(w http.ResponseWriter, r *kit.Request) error {
 	if err != nil {
 		return err
 	}
-	b, err := audit.ProofBundle(genesis, proof)
+	bundle := audit.Bundle{Genesis: genesis, Proof: string(proof)}
+	if bundle.Replacement, err = pg.Replacement(r.Context()); err != nil {
+		return err
+	}
+	b, err := bundle.Encode()
 	if err != nil {
 		return fmt.Errorf("making a proof bundle: %w", err)
 	}

@@ -3,6 +3,7 @@
 package ledger
 
 import (
+	"context"
 	"embed"
 
 	"chancery/admin"
@@ -21,6 +22,9 @@ var Bundle = kit.NewBundle(files)
 type Pages struct {
 	Ledger  *Reader
 	Members func() []hsmstore.MemberStatus
+
+	// Replacement returns that member of an [audit.Bundle].
+	Replacement func(context.Context) ([]byte, error)
 }
 
 // Table returns what the face adds to the console.

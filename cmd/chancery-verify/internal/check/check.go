@@ -61,30 +61,31 @@ type Options struct {
 
 // Report summarizes a verification.
 type Report struct {
-	Origin       string     `json:"origin"`
-	Ledger       string     `json:"ledger"`
-	Size         uint64     `json:"size"`
-	Root         leaf.Hash  `json:"root"`
-	From         uint64     `json:"from"` // entries below were verified before
-	Checkpoints  uint64     `json:"checkpoints"`
-	Intents      uint64     `json:"intents"`
-	Uses         uint64     `json:"uses,omitempty"` // that intents list
-	Done         uint64     `json:"done"`
-	Failed       uint64     `json:"failed"`
-	Orphans      uint64     `json:"orphans"`
-	Open         int        `json:"open"`
-	Certificates uint64     `json:"certificates"`
-	Revocations  int        `json:"revocations"`
-	CRLs         int        `json:"crls"`
-	Grants       uint64     `json:"grants"`
-	Evidence     uint64     `json:"evidence"` // intents whose evidence is in the export
-	Openings     uint64     `json:"openings"` // commitments that the export opens
-	Backward     uint64     `json:"backward"` // entries more than 2 s before their predecessor
-	Last         time.Time  `json:"last"`
-	Succeeds     string     `json:"succeeds,omitempty"`
-	Recoveries   []Recovery `json:"recoveries,omitempty"`
-	Files        []File     `json:"files,omitempty"`
-	Notes        []string   `json:"notes,omitempty"` // what could not be checked
+	Origin       string        `json:"origin"`
+	Ledger       string        `json:"ledger"`
+	Size         uint64        `json:"size"`
+	Root         leaf.Hash     `json:"root"`
+	From         uint64        `json:"from"` // entries below were verified before
+	Checkpoints  uint64        `json:"checkpoints"`
+	Intents      uint64        `json:"intents"`
+	Uses         uint64        `json:"uses,omitempty"` // that intents list
+	Done         uint64        `json:"done"`
+	Failed       uint64        `json:"failed"`
+	Orphans      uint64        `json:"orphans"`
+	Open         int           `json:"open"`
+	Certificates uint64        `json:"certificates"`
+	Revocations  int           `json:"revocations"`
+	CRLs         int           `json:"crls"`
+	Grants       uint64        `json:"grants"`
+	Evidence     uint64        `json:"evidence"` // intents whose evidence is in the export
+	Openings     uint64        `json:"openings"` // commitments that the export opens
+	Backward     uint64        `json:"backward"` // entries more than 2 s before their predecessor
+	Last         time.Time     `json:"last"`
+	Succeeds     string        `json:"succeeds,omitempty"`
+	Recoveries   []Recovery    `json:"recoveries,omitempty"`
+	Replaced     []Replacement `json:"replacements,omitempty"`
+	Files        []File        `json:"files,omitempty"`
+	Notes        []string      `json:"notes,omitempty"` // what could not be checked
 }
 
 // closeWithin is how old an open intent may be, relative to the newest entry.
@@ -364,7 +365,7 @@ func (v *verifier) bundle(n, w uint64) error {
 		if h != leaf.Hash(hashes[32*i:32*i+32]) {
 			return bad(index, "it does not have the hash that tile 0/%d gives it", n)
 		}
-		if isRecovery(entry) {
+		if signsRoot(entry) {
 			v.before = v.s.Edge.root()
 		}
 		for _, t := range v.s.Edge.add(h) {
@@ -470,7 +471,7 @@ func (v *verifier) finish() error {
 	r.Uses = s.Counts.Uses
 	r.Intents, r.Done, r.Failed, r.Orphans, r.Certificates, r.Grants, r.Backward = s.Counts.Intents, s.Counts.Done, s.Counts.Failed,
 		s.Counts.Orphans, s.Counts.Certificates, s.Counts.Grants, s.Counts.Backward
-	r.Succeeds, r.Recoveries = s.Restore.Succeeds, s.Recoveries
+	r.Succeeds, r.Recoveries, r.Replaced = s.Restore.Succeeds, s.Recoveries, s.Replaced
 	if v.about.Size != v.newest.size || v.about.Origin != v.notary.origin || v.about.Ledger != r.Ledger {
 		return bad(v.newest.size, "export.json is for %.100q with %d entries, the checkpoint is from another export",
 			v.about.Origin, v.about.Size)

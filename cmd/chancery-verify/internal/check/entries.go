@@ -383,6 +383,8 @@ func (v *verifier) event(index uint64, l *leaf.Leaf) error {
 		if err := s.raiseCRLNumber(index, l); err != nil {
 			return err
 		}
+	case leaf.OpReplace:
+		return v.replacement(index, l)
 	case leaf.OpRevoke:
 		needs = state == stateLost
 		if err := s.revoke(index, l); err != nil {

@@ -29,6 +29,8 @@ type Proven struct {
 	Root   leaf.Hash `json:"root"`
 	Files  []File    `json:"files,omitempty"`
 	Use    *Use      `json:"use,omitempty"`
+
+	Replaced *Replacement `json:"replacement,omitempty"` // whose key is trusted besides those of leaf 0
 }
 
 // Proof checks a proof bundle: leaf 0, which names the ledger and its checkpoint keys, and a C2SP tlog-proof whose extra data
@@ -39,6 +41,8 @@ func Proof(b []byte, opt Options) (p Proven, err error) {
 		Genesis []byte
 		Proof   string
 		Use     *useProof
+
+		Replacement *replaced
 	}
 	if err := json.Unmarshal(b, &bundle); err != nil || bundle.Version != 1 || len(bundle.Genesis) == 0 {
 		return p, errors.New("it is neither the folder of an export nor a proof bundle of version 1")
@@ -50,6 +54,13 @@ func Proof(b []byte, opt Options) (p Proven, err error) {
 	p.Origin, p.Ledger = origin, g.Ledger.String()
 	if opt.Ledger != "" && opt.Ledger != p.Ledger {
 		return p, bad(0, "it begins ledger %s, not the expected one", g.Ledger)
+	}
+	if bundle.Replacement != nil {
+		key, by, err := bundle.Replacement.key(&g)
+		if err != nil {
+			return p, bad(0, "the replacement of its HSMs: %v", err)
+		}
+		keys, p.Replaced = append(keys, key), &by
 	}
 	n, err := newNotary(origin, keys)
 	if err != nil {

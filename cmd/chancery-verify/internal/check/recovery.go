@@ -17,21 +17,39 @@ type Recovery struct {
 	Why   string `json:"why,omitempty"`
 }
 
-// isRecovery reports whether an encoded entry records a recovery.
-func isRecovery(entry []byte) bool {
-	return len(entry) > 7 && leaf.Op(binary.BigEndian.Uint16(entry[5:])) == leaf.OpRecovery
+// signsRoot reports whether an encoded entry records a recovery or a replacement, whose warrants name the tree before them.
+func signsRoot(entry []byte) bool {
+	if len(entry) <= 7 {
+		return false
+	}
+	op := leaf.Op(binary.BigEndian.Uint16(entry[5:]))
+	return op == leaf.OpRecovery || op == leaf.OpReplace
 }
 
 // recovery checks that a quorum of the officers approved continuing from exactly the preceding entries.
 func (v *verifier) recovery(index uint64, l *leaf.Leaf) error {
-	items, err := leaf.List(l.Get(leaf.TagWarrant))
-	if err != nil || len(items) < 2 {
-		return bad(index, "its warrant cannot be read")
-	}
-	q, err := readRequest(items[0])
 	known, _ := l.Uint(leaf.TagKnown)
 	kept, _ := l.Uint(leaf.TagCommon)
+	if kept > index {
+		return bad(index, "it gives up nothing")
+	}
 	act := fmt.Sprintf("recover-ledger %d %s %d %d", index, v.before, kept, known)
+	err := v.fileWarrant(index, l, func(q request) bool {
+		return q.action == "recover-ledger" && len(q.targets) == 1 && string(q.targets[0]) == act
+	})
+	if err != nil {
+		return err
+	}
+	v.s.Recoveries = append(v.s.Recoveries, Recovery{Entry: index, Kept: kept, Known: known, Why: l.Text(leaf.TagReason)})
+	return nil
+}
+
+// fileWarrant checks a warrant that the officers in force signed without a server, and notes its grant.
+func (v *verifier) fileWarrant(index uint64, l *leaf.Leaf, fits func(request) bool) error {
+	items, q, err := warrantIn(index, l)
+	if err != nil {
+		return err
+	}
 	places := []byte{}
 	for i := range items[1:] {
 		places = binary.BigEndian.AppendUint64(places, uint64(i))
@@ -39,11 +57,7 @@ func (v *verifier) recovery(index uint64, l *leaf.Leaf) error {
 	hash := leaf.Digest("proposal", items[0])
 	grant, _ := l.Hash(leaf.TagGrant)
 	switch {
-	case err != nil:
-		return bad(index, "its warrant: %v", err)
-	case kept > index:
-		return bad(index, "it gives up nothing")
-	case q.action != "recover-ledger" || len(q.targets) != 1 || string(q.targets[0]) != act:
+	case !fits(q):
 		return bad(index, "its warrant is for something else, not for continuing from the entries before it")
 	case q.ledger != v.s.Ledger || q.roster != v.s.Roster:
 		return bad(index, "its warrant is for another ledger or other officers")
@@ -58,8 +72,18 @@ func (v *verifier) recovery(index uint64, l *leaf.Leaf) error {
 		return err
 	}
 	v.s.Grants[grant] = newMandate(q.targets)
-	v.s.Recoveries = append(v.s.Recoveries, Recovery{Entry: index, Kept: kept, Known: known, Why: l.Text(leaf.TagReason)})
 	return nil
+}
+
+// warrantIn returns the proposal and votes in an entry, and what the proposal says.
+func warrantIn(index uint64, l *leaf.Leaf) (items [][]byte, q request, err error) {
+	if items, err = leaf.List(l.Get(leaf.TagWarrant)); err != nil || len(items) < 2 {
+		return nil, q, bad(index, "its warrant cannot be read")
+	}
+	if q, err = readRequest(items[0]); err != nil {
+		return nil, q, bad(index, "its warrant: %v", err)
+	}
+	return items, q, nil
 }
 
 // raiseCRLNumber records that the CRLs of an issuer continue above a number and after a time.

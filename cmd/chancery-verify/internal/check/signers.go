@@ -11,7 +11,7 @@ import (
 
 // signer is a key that may sign checkpoints: of leaf 0, or of a member that joined later. The latter counts from the first
 // checkpoint that covers its generation and is signed by a key that already counted: a grant says that some key was
-// generated, not which.
+// generated, not which. The key of a replacement counts at once.
 type signer struct {
 	SPKI    []byte `json:"spki"`
 	Birth   uint64 `json:"birth"`   // its entry; 0: leaf 0 names it

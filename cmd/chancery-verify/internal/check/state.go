@@ -39,6 +39,7 @@ type State struct {
 	Retired    bool                      `json:"retired"`
 	Restore    restore                   `json:"restore"`
 	Recoveries []Recovery                `json:"recoveries,omitempty"`
+	Replaced   []Replacement             `json:"replacements,omitempty"`
 	Serials    []byte                    `json:"serials"` // packed
 	Revoked    []byte                    `json:"revoked"` // packed
 

@@ -54,6 +54,7 @@ const (
 	OpKeyExport    Op = 70
 	OpMemberDevice Op = 71
 	OpEndpoints    Op = 72
+	OpReplace      Op = 73
 	OpKeyDrift     Op = 36
 	OpBackup       Op = 37
 	OpRestore      Op = 38
@@ -120,6 +121,7 @@ var ops = map[Op]struct {
 	OpKeyExport:    {"key-export", 0},
 	OpMemberDevice: {"member-device", 0},
 	OpEndpoints:    {"endpoints", 0},
+	OpReplace:      {"replacement", 0},
 	OpKeyDrift:     {"key-drift", 0},
 	OpBackup:       {"backup", 0},
 	OpRestore:      {"restore", 0},

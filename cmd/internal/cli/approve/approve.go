@@ -312,7 +312,7 @@ func (a *Proposal) print(w io.Writer, p admin.Proposal) error {
 	} else if json.Unmarshal(a.Parameters, &parameters) == nil {
 		for _, k := range slices.Sorted(maps.Keys(parameters)) {
 			var lines []json.RawMessage
-			if (p.Action == admin.RecoverLedger || p.Action == admin.Restore) && json.Unmarshal(parameters[k], &lines) == nil {
+			if slices.Contains(signedInFiles, p.Action) && json.Unmarshal(parameters[k], &lines) == nil {
 				fmt.Fprintf(&b, "  %s\n", plaintext.Visible(strings.ReplaceAll(k, "_", " ")))
 				for _, line := range lines {
 					fmt.Fprintf(&b, "    - %s\n", parameterText(line))
@@ -440,7 +440,10 @@ func confirmed(c *cobra.Command, d admin.Decision) bool {
 	return err == nil && answer == "yes"
 }
 
-// signWarrantFile adds an officer's vote to a request from hsm restore or audit recover. There is no ledger that would count
+// signedInFiles are the actions for which no server can run.
+var signedInFiles = []string{admin.Restore, admin.RecoverLedger, admin.ReplaceHSMs}
+
+// signWarrantFile adds an officer's vote to a request in a file. There is no ledger that would count
 // the votes: their position in the file stands for the entry index.
 func signWarrantFile(c *cobra.Command, args []string, file, officer, key string, yes bool) error {
 	if len(args) > 0 || officer == "" || key == "" {
@@ -458,8 +461,8 @@ func signWarrantFile(c *cobra.Command, args []string, file, officer, key string,
 	if err != nil {
 		return exit.With(exit.Verify, err)
 	}
-	if p.Action != admin.Restore && p.Action != admin.RecoverLedger {
-		return exit.Errorf(exit.Verify, "%s asks for %q; only a restore or a recovery is signed from a file",
+	if !slices.Contains(signedInFiles, p.Action) {
+		return exit.Errorf(exit.Verify, "%s asks for %q; only a restore, a recovery or a replacement of HSMs is signed from a file",
 			file, audit.Text(p.Action, 64))
 	}
 	a := Proposal{

@@ -21,6 +21,13 @@ func fetchTranscript(ctx context.Context, r *client.Remote, c *hierarchy.Ceremon
 	if t.Genesis, err = fetchProof(ctx, r, 0); err != nil {
 		return nil, err
 	}
+	var bundle struct {
+		Replacement *admin.Replacement `json:"replacement"`
+	}
+	if err := r.Get(ctx, "/ledger/bundle/0", &bundle); err != nil {
+		return nil, err
+	}
+	t.Replacement = bundle.Replacement
 	var officers api.OfficerList
 	if err := r.Get(ctx, "/api/v1/officers", &officers); err != nil {
 		return nil, err

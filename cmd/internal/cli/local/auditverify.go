@@ -70,6 +70,10 @@ OK
 				fmt.Fprintf(c.OutOrStdout(), "recovered    %d times the officers let the ledger continue from an older database\n",
 					rep.Recovered)
 			}
+			if rep.Replaced > 0 {
+				fmt.Fprintf(c.OutOrStdout(), "replaced     %d times the officers replaced lost HSMs and named a new checkpoint key\n",
+					rep.Replaced)
+			}
 			if rep.Backward > 0 {
 				fmt.Fprintf(c.OutOrStdout(), "note: the clock went back %d times; the order of entries is their index\n", rep.Backward)
 			}

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
-	"os"
 	"strings"
 	"time"
 
@@ -21,7 +20,6 @@ import (
 	"chancery/hsmstore"
 	"chancery/hsmstore/rollback"
 	"chancery/internal/exit"
-	"chancery/internal/ops/acts"
 	"chancery/internal/ops/recovery"
 	"chancery/internal/plaintext"
 )
@@ -90,8 +88,7 @@ type recoverer struct {
 	build    string
 	log      *slog.Logger
 	cfg      *config.Config
-	file     *acts.WarrantFile // of --warrant
-	into     *os.File          // of --request, where it must be opened before the user changes
+	requestFiles
 
 	db       *dbstore.Store
 	journal  *audit.Journal
@@ -104,7 +101,7 @@ func (r *recoverer) run(ctx context.Context) (err error) {
 	if err := r.cfg.Check(); err != nil {
 		return err
 	}
-	if err := r.openFiles(); err != nil {
+	if err := r.openFiles(r.request, r.warrant); err != nil {
 		return err
 	}
 	if err := r.cfg.BecomeServiceUser(config.UserPIN); err != nil {
@@ -128,32 +125,6 @@ func (r *recoverer) run(ctx context.Context) (err error) {
 		return r.writeRequest(ctx)
 	}
 	return r.recover(ctx)
-}
-
-// openFiles reads the warrant, or as root opens the request's file: both may be inaccessible to the service user.
-func (r *recoverer) openFiles() (err error) {
-	if r.warrant != "" {
-		r.file, err = acts.ReadWarrantFile(r.warrant)
-		return err
-	}
-	if os.Geteuid() == 0 {
-		r.into, err = os.OpenFile(r.request, os.O_WRONLY|os.O_CREATE, 0o600)
-	}
-	return err
-}
-
-func (r *recoverer) save(w *acts.WarrantFile) error {
-	if r.into == nil {
-		return w.Save(r.request)
-	}
-	b, err := w.Text()
-	if err == nil {
-		err = r.into.Truncate(0)
-	}
-	if err == nil {
-		_, err = r.into.Write(b)
-	}
-	return errors.Join(err, r.into.Sync(), r.into.Close())
 }
 
 // loss returns what the database lacks according to a journal; at as in [audit.FindLoss].

@@ -156,5 +156,5 @@ func (r *recoverer) propose(w *acts.WarrantFile, ledger audit.LedgerID, roster a
 		return err
 	}
 	w.Warrant = admin.Warrant{Proposal: proposal, Votes: []admin.VoteRecord{}, Roster: roster}
-	return r.save(w)
+	return r.save(w, r.request)
 }

@@ -14,7 +14,6 @@ import (
 	"github.com/spf13/cobra"
 
 	"chancery/admin"
-	"chancery/admin/policy"
 	"chancery/audit"
 	"chancery/cmd/internal/cli/command"
 	"chancery/cmd/internal/config"
@@ -29,8 +28,7 @@ import (
 func hsmRestoreCommand() *cobra.Command {
 	var r restore
 	c := &cobra.Command{
-		Use: "restore (--manifest FILE | --from OLD.yaml --recipient NAME) --ledger ID " +
-			"(--request FILE | --config NEW.yaml --warrant FILE)",
+		Use:   "restore --manifest FILE --ledger ID (--request FILE | --config NEW.yaml --warrant FILE)",
 		Short: "Restore the keys of a backup into a new ledger",
 		Long: "First --request FILE writes the request for the old CA's officers; a quorum of them signs it without a\n" +
 			"server: chancery approve sign --file FILE --officer NAME --key FILE. Then --warrant FILE restores: the\n" +
@@ -38,15 +36,14 @@ func hsmRestoreCommand() *cobra.Command {
 			"entry 0 names the last checkpoint of the old one; the keys are unwrapped and verified; the CAs\nkeep their certificates; " +
 			"their CRLs continue in a new number range and list everything on the old CRLs.\n" +
 			"Retire the old cluster first if it still runs: chancery hsm retire. If interrupted, start again with an empty\n" +
-			"database and journal. If only the HSMs are lost, --from reads the old CA's database, which it leaves unchanged.",
+			"database and journal. If only the HSMs are lost, keep the database: chancery hsm replace.",
 		Args: command.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			r.out, r.build = c.OutOrStdout(), c.Root().Version
-			if (r.manifest == "") == (r.from == "") || (r.request == "") == (r.warrant == "") || r.warrant != "" && r.file == "" {
-				return exit.Errorf(exit.Usage,
-					"give --manifest FILE or --from FILE, and either --request FILE, or --config FILE and --warrant FILE")
+			if r.manifest == "" || (r.request == "") == (r.warrant == "") || r.warrant != "" && r.file == "" {
+				return exit.Errorf(exit.Usage, "give --manifest FILE, and either --request FILE, or --config FILE and --warrant FILE")
 			}
-			m, err := r.read(c.Context())
+			m, err := backup.Read(r.manifest)
 			if err != nil {
 				return err
 			}
@@ -63,8 +60,6 @@ func hsmRestoreCommand() *cobra.Command {
 		},
 	}
 	c.Flags().StringVar(&r.manifest, "manifest", "", "the manifest; its proof must be in the same folder")
-	c.Flags().StringVar(&r.from, "from", "", "configuration of the stopped CA whose database is read instead of a manifest")
-	c.Flags().StringVar(&r.recipient, "recipient", "", "with --from: the name of the backup token")
 	c.Flags().StringVar(&r.ledger, "ledger", "", ledgerUsage)
 	c.Flags().BoolVar(&r.oldOK, "old-manifest-ok", false, "accept a manifest that is older than two days")
 	c.Flags().StringVar(&r.request, "request", "", "write the request for the officers to sign to this file")
@@ -82,7 +77,7 @@ const oldManifest = 48 * time.Hour
 
 // checkAge refuses an old manifest unless the user has confirmed it.
 func (r *restore) checkAge(m *backup.Manifest, now time.Time) error {
-	if age := now.Sub(m.Made); age > oldManifest && !r.oldOK && r.from == "" {
+	if age := now.Sub(m.Made); age > oldManifest && !r.oldOK {
 		return exit.Errorf(exit.Usage,
 			"the manifest is %s old: it lacks later revocations. Use a newer one, or pass --old-manifest-ok", age.Round(time.Hour))
 	}
@@ -90,42 +85,13 @@ func (r *restore) checkAge(m *backup.Manifest, now time.Time) error {
 }
 
 type restore struct {
-	manifest, from, recipient, ledger, request, file, warrant, tokenFile, level string
+	manifest, ledger, request, file, warrant, tokenFile, level string
 
 	oldOK bool
 
 	lifetime time.Duration
 	out      io.Writer
 	build    string
-}
-
-// read returns what is to be restored.
-func (r *restore) read(ctx context.Context) (*backup.Manifest, error) {
-	if r.from == "" {
-		return backup.Read(r.manifest)
-	}
-	cfg, err := config.Load(r.from, "")
-	if err != nil {
-		return nil, err
-	}
-	db, report, err := verifiedSnapshot(ctx, cfg, r.from)
-	if err != nil {
-		return nil, err
-	}
-	defer db.Close()
-	policies := func(ctx context.Context) (*policy.Set, error) {
-		docs, err := db.Admin().ActivePolicies(ctx)
-		return policy.NewSet(docs...), err
-	}
-	access := backup.Access{Policies: policies, Machines: db.Admin().LiveMachines, Accounts: db.ACME().ACMEAccounts}
-	m, err := backup.Database{
-		Rows:     backup.Rows{Storage: db.CA(), Leaves: db.Leaves, Rosters: db.Admin().Rosters, Access: access},
-		Verified: report, Cluster: db.Cluster(), LastCheckpoint: db.LastCheckpoint,
-	}.Manifest(ctx, r.recipient)
-	if err != nil {
-		return nil, fmt.Errorf("database of %s: %w", r.from, err)
-	}
-	return m, nil
 }
 
 // notRestored says what a restore from this manifest does not bring back.
@@ -150,6 +116,7 @@ func restoreParameters(m *backup.Manifest) (parameters []byte, list []string, er
 		Policies:        len(m.Policies),
 		ServiceAccounts: len(m.Machines),
 		ACMEAccounts:    len(m.Accounts),
+		Replaced:        m.Replaced,
 		NotBack:         notRestored(m),
 	})
 	if err != nil {

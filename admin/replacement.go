@@ -1,0 +1,144 @@
+package admin
+
+import (
+	"crypto/sha256"
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"chancery/audit"
+)
+
+// ReplaceParameters are the parameters of [ReplaceHSMs].
+type ReplaceParameters struct {
+	Size uint64 `json:"entries"`
+	Root string `json:"root"` // of these, hex
+
+	Member     string `json:"member"`    // the token's name from now on
+	Recipient  string `json:"recipient"` // its name as a backup token
+	Designated bool   `json:"designated"`
+	Serial     string `json:"serial"`
+
+	Lost []RemoveParameters `json:"lost_members"`
+
+	Checkpoint OwnKey `json:"checkpoint_key"`
+	Probe      OwnKey `json:"probe_key"`
+
+	Keys    int      `json:"keys"`        // that are unwrapped
+	Wrapped string   `json:"keys_sha256"` // digest of these, hex
+	NotBack []string `json:"does_not_come_back,omitempty"`
+}
+
+// OwnKey is a key that was generated on a token before the officers decide that it joins.
+type OwnKey struct {
+	Name       string   `json:"name"`
+	Algorithm  string   `json:"algorithm"`
+	ID         string   `json:"cka_id"` // hex
+	SPKI       []byte   `json:"spki"`   // DER
+	Attributes []string `json:"attributes"`
+}
+
+// Acts returns what the officers grant with these parameters.
+func (p ReplaceParameters) Acts() ([]string, error) {
+	root, rootErr := hex.DecodeString(p.Root)
+	wrapped, wrappedErr := hex.DecodeString(p.Wrapped)
+	if rootErr != nil || wrappedErr != nil || len(root) != sha256.Size || len(wrapped) != sha256.Size {
+		return nil, errors.New("root and keys_sha256 must be 64 hex digits each")
+	}
+	acts := []string{
+		ReplaceAct(p.Size, [32]byte(root), p.Checkpoint.SPKI),
+		RestoreAct([32]byte(wrapped)),
+		AddMemberAct(p.Member, p.Serial, ""),
+		GenerateKeyAct(p.Checkpoint.Name, audit.PurposeCheckpoint.String(), p.Checkpoint.Algorithm, nil, p.Member),
+		GenerateKeyAct(p.Probe.Name, audit.PurposeProbe.String(), p.Probe.Algorithm, nil, p.Member),
+	}
+	if p.Designated {
+		acts = append(acts, RemoveRecipientAct(p.Recipient, p.Serial))
+	}
+	for _, m := range p.Lost {
+		acts = append(acts, RemoveMemberAct(m.Name, m.Serial))
+	}
+	return acts, nil
+}
+
+// Replacement shows, to someone who has only leaf 0, which checkpoint key the officers named when they replaced lost HSMs. No
+// earlier key can vouch for that key, so the trust runs from leaf 0 through the rosters to the officers' signatures.
+type Replacement struct {
+	Entry    []byte  `json:"entry"`    // the OpReplace leaf
+	Officers History `json:"officers"` // at least up to those who signed
+}
+
+// NamedKey is the checkpoint key of a verified [Replacement].
+type NamedKey struct {
+	SPKI       []byte
+	At         time.Time // when the officers were asked
+	Checkpoint string    // what the entry gives as the last one by a key of leaf 0; not verified
+}
+
+func (k NamedKey) String() string {
+	return fmt.Sprintf("%s, checkpoint key %x", k.At.UTC().Format(time.DateOnly), sha256.Sum256(k.SPKI))
+}
+
+// Open verifies that officers of the ledger that begins with genesis named the key.
+func (r *Replacement) Open(genesis audit.Leaf) (NamedKey, error) {
+	k, err := r.open(genesis)
+	if err != nil {
+		return NamedKey{}, fmt.Errorf("the replacement of its HSMs: %w", err)
+	}
+	return k, nil
+}
+
+func (r *Replacement) open(genesis audit.Leaf) (k NamedKey, err error) {
+	l, err := audit.DecodeLeaf(r.Entry)
+	if err != nil {
+		return k, err
+	}
+	list, _ := l.Get(audit.TagWarrant)
+	items, err := audit.ParseList(list)
+	if err != nil || len(items) == 0 || l.Op != audit.OpReplace {
+		return k, errors.New("the entry records none")
+	}
+	p, err := DecodeProposal(items[0])
+	if err != nil {
+		return k, err
+	}
+	var size uint64
+	var root []byte
+	if _, err := fmt.Sscanf(p.Acts[0], ReplaceHSMs+" %d %x", &size, &root); err != nil || len(root) != sha256.Size {
+		return k, errors.New("its warrant is for something else")
+	}
+	roster, err := r.Officers.since(genesis, p.Roster)
+	if err != nil {
+		return k, err
+	}
+	w, err := audit.ReplacementWarrant(size, l, genesis.Ledger, [32]byte(root), p.Roster)
+	if err != nil {
+		return k, err
+	}
+	spki, _ := l.Get(audit.TagSPKI)
+	note, _ := l.Get(audit.TagCheckpoint)
+	return NamedKey{SPKI: spki, At: p.NotBefore, Checkpoint: string(note)}, w.CheckVotes(roster)
+}
+
+// since returns the roster with a digest, if it is that of leaf 0 or followed it by decisions in that ledger.
+func (h History) since(genesis audit.Leaf, digest [32]byte) (Roster, error) {
+	first, _ := genesis.Hash(audit.TagRoster)
+	after, err := h.CheckChain(first)
+	if err != nil {
+		return Roster{}, err
+	}
+	all := []Roster{History{Base: h.Base, Changes: h.Changes[:len(h.Changes)-len(after)]}.Current()}
+	for _, c := range after {
+		if p, err := DecodeProposal(c.Warrant.Proposal); err != nil || p.Ledger != genesis.Ledger {
+			break
+		}
+		all = append(all, c.Roster)
+	}
+	at := slices.IndexFunc(all, func(r Roster) bool { return r.Digest() == digest })
+	if at < 0 {
+		return Roster{}, errors.New("its warrant is not from officers of this ledger")
+	}
+	return all[at], nil
+}

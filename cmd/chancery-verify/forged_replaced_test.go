@@ -1,0 +1,139 @@
+package main_test
+
+import (
+	"crypto/sha256"
+	"encoding/base64"
+	"encoding/json"
+	"fmt"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"chancery/admin"
+	"chancery/audit"
+	"chancery/audit/verify"
+	"chancery/test/kit/program"
+)
+
+// replacing says how a replacement of lost HSMs differs from a right one.
+type replacing struct {
+	proposal  func(p *admin.Proposal)
+	votes     []int // officers; nil: two
+	strangers bool  // sign, and are shown as the officers
+	otherKey  bool  // the entry names a key that the officers did not see
+	otherTree bool
+}
+
+// replace appends the entry, and returns it with the officers that it claims.
+func (l *made) replace(k late, x replacing) admin.Replacement {
+	by := l
+	if x.strangers {
+		by = newMade(l.t, nil)
+	}
+	root, signed := audit.Head{Size: l.size, Range: l.rng}.Root(), k.spki
+	if x.otherTree {
+		root[0]++
+	}
+	if x.otherKey {
+		signed = spkiOf(l.t, newECDSA(l.t))
+	}
+	w := admin.Warrant{Proposal: by.proposal(func(p *admin.Proposal) {
+		p.Ledger, p.Action, p.Acts = l.id, admin.ReplaceHSMs, []string{admin.ReplaceAct(l.size, root, signed)}
+		if x.proposal != nil {
+			x.proposal(p)
+		}
+	})}
+	if x.votes == nil {
+		x.votes = []int{0, 2}
+	}
+	for i, v := range x.votes {
+		vote := admin.VoteRecord{SPKI: by.roster.Officers[v].SPKI, Signature: l.sign(by.officers[v], 1, w.Proposal), Leaf: uint64(i)}
+		w.Votes = append(w.Votes, vote)
+	}
+	at := l.event(audit.OpReplace, func(f *audit.Fields) {
+		f.List(audit.TagWarrant, w.Evidence()...)
+		f.Hash(audit.TagGrant, w.Grant())
+		f.Bytes(audit.TagSPKI, k.spki)
+	})
+	return admin.Replacement{Entry: l.source().leaves[at], Officers: admin.History{Base: by.base}}
+}
+
+// TestAttack_AUD_05_Replacement: whoever checks a ledger, a proof bundle or a manifest trusts a new checkpoint key only if a quorum
+// of the officers signed that key.
+func TestAttack_AUD_05_Replacement(t *testing.T) {
+	t.Parallel()
+	for name, x := range map[string]struct {
+		replacing
+		says  string
+		alone bool // the entry alone shows nothing wrong
+	}{
+		"all is well":       {replacing{}, "", true},
+		"one officer":       {replacing{votes: []int{1}}, "1 approvals of 2", false},
+		"one officer twice": {replacing{votes: []int{1, 1}}, "is a duplicate", false},
+		"strangers":         {replacing{strangers: true}, "other officers", false},
+		"another key":       {replacing{otherKey: true}, "something else", false},
+		"another tree":      {replacing{otherTree: true}, "something else", true},
+		"another action":    {replacing{proposal: func(p *admin.Proposal) { p.Action = admin.Restore }}, "something else", false},
+		"another ledger":    {replacing{proposal: func(p *admin.Proposal) { p.Ledger[0]++ }}, "another ledger", false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			l, k := newMade(t, nil), newLate(t)
+			r, note := l.replace(k, x.replacing), l.by(k)
+			if _, err := verify.Ledger(t.Context(), l.source().VerifySource(), nil); (err == nil) != (x.says == "") {
+				t.Errorf("audit verify: %v", err)
+			}
+			genesis, _, _, err := audit.OpenGenesis(l.zero)
+			if err != nil {
+				t.Fatal(err)
+			}
+			if _, err := r.Open(genesis); (err == nil) != x.alone {
+				t.Errorf("in a manifest: %v", err)
+			}
+			dir := l.finish()
+			write(t, dir, "checkpoint", []byte(note))
+			if x.says != "" {
+				broken(t, 1, x.says, dir)
+			} else if v := program.VerifyExport(t, 0, dir); v.Size != 2 {
+				t.Errorf("%+v", v)
+			}
+			out, code := program.Run(t, nil, program.Verifier(t), l.bundleWith(t, r, note))
+			if (code == 0) != x.alone || x.alone && !strings.Contains(out, fmt.Sprintf("%x", sha256.Sum256(k.spki))) {
+				t.Errorf("in a bundle: exit code %d\n%s", code, out)
+			}
+		})
+	}
+}
+
+// bundleWith writes the proof bundle of a replacement that is entry 1 of 2.
+func (l *made) bundleWith(t *testing.T, r admin.Replacement, note string) (file string) {
+	zero, text := audit.LeafHash(l.zero), base64.StdEncoding.EncodeToString
+	b := audit.Bundle{Genesis: l.zero}
+	b.Proof = fmt.Sprintf("c2sp.org/tlog-proof@v1\nextra %s\nindex 1\n%s\n\n%s", text(r.Entry), text(zero[:]), note)
+	var err error
+	if b.Replacement, err = json.Marshal(r); err != nil {
+		t.Fatal(err)
+	}
+	encoded, err := b.Encode()
+	if err != nil {
+		t.Fatal(err)
+	}
+	dir := t.TempDir()
+	write(t, dir, "bundle.json", encoded)
+	return filepath.Join(dir, "bundle.json")
+}
+
+func FuzzReplacement(f *testing.F) {
+	l, k := newMade(f, nil), late{spki: []byte("the signed key")}
+	r := l.replace(k, replacing{})
+	genesis, _, _, err := audit.OpenGenesis(l.zero)
+	if err != nil {
+		f.Fatal(err)
+	}
+	f.Add(r.Entry)
+	f.Fuzz(func(t *testing.T, entry []byte) {
+		named, err := (&admin.Replacement{Entry: entry, Officers: r.Officers}).Open(genesis)
+		if err == nil && string(named.SPKI) != string(k.spki) {
+			t.Errorf("key %q is trusted", named.SPKI)
+		}
+	})
+}

@@ -1,0 +1,292 @@
+package local
+
+import (
+	"context"
+	"crypto/sha256"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"chancery/admin"
+	"chancery/audit"
+	"chancery/audit/verify"
+	"chancery/cmd/internal/cli/command"
+	"chancery/cmd/internal/config"
+	"chancery/cmd/internal/server"
+	"chancery/dbstore"
+	"chancery/hsmstore/protocol"
+	"chancery/hsmstore/replace"
+	"chancery/internal/exit"
+	"chancery/internal/ops/acts"
+	"chancery/internal/plaintext"
+)
+
+func hsmReplaceCommand() *cobra.Command {
+	var at snapshotFlags
+	var r replacer
+	c := &cobra.Command{
+		Use:   "replace --member NAME --ledger ID [--dir DIR | --config FILE] (--request FILE | --warrant FILE)",
+		Short: "Replace lost HSMs with the backup token, and keep the database",
+		Long: "For a CA that has lost every HSM, but not its database. Stop all nodes. In the configuration, delete the lost members\n" +
+			"and move the backup token from hsm.backups to hsm.members. --request FILE verifies the database, proves the keys on\n" +
+			"the token, generates a checkpoint key there, and writes the request. A quorum of officers signs it with\n" +
+			"chancery approve sign --file FILE --officer NAME --key FILE. Then --warrant FILE unwraps the keys, makes the token a\n" +
+			"member and removes the lost ones. Keys that the token lacks stay lost. If interrupted, run it again.",
+		Args: command.NoArgs,
+		RunE: func(c *cobra.Command, _ []string) (err error) {
+			r.out, r.build, r.name = c.OutOrStdout(), c.Root().Version, at.name(c)
+			if r.member == "" || r.ledger == "" || (r.request == "") == (r.warrant == "") {
+				return exit.Errorf(exit.Usage, "give --member NAME, --ledger ID, and either --request FILE or --warrant FILE")
+			}
+			if r.lifetime < time.Second || r.lifetime > admin.MaxLifetime {
+				return exit.Errorf(exit.Usage, "--lifetime %s must be 1s to %s", r.lifetime, admin.MaxLifetime)
+			}
+			if r.cfg, err = at.config(c); err != nil {
+				return err
+			}
+			if at.file == "" || c.Flags().Changed("dir") {
+				unlock, err := server.LockFolder(at.dir)
+				if err != nil {
+					return err
+				}
+				defer unlock()
+			}
+			defer command.Stderr.End()
+			if err = r.run(c.Context()); errors.Is(err, admin.ErrNotGranted) {
+				return exit.With(exit.Auth, err)
+			}
+			return err
+		},
+	}
+	at.flags(c)
+	c.Flags().StringVar(&r.member, "member", "", "the backup token's name in hsm.members")
+	c.Flags().StringVar(&r.ledger, "ledger", "", ledgerUsage)
+	c.Flags().StringVar(&r.request, "request", "", "write the request for the officers to sign to this file")
+	c.Flags().DurationVar(&r.lifetime, "lifetime", admin.DefaultLifetime, "how long the request may be signed and used, at most 168h")
+	c.Flags().StringVar(&r.warrant, "warrant", "", "the request with the officers' signatures")
+	c.Flags().StringVar(&r.level, "log", "warn", "log level for standard error: debug, info, warn, error")
+	command.CompleteFlag(c, "log", command.LogLevels)
+	return command.NeedsNone(c, "works on a database that no server uses, with the officers' warrant")
+}
+
+// replacer runs hsm replace; see package replace.
+type replacer struct {
+	member, ledger, request, warrant, level string
+
+	lifetime time.Duration
+	out      io.Writer
+	build    string
+	cfg      *config.Config
+	name     string // of cfg, for messages
+	requestFiles
+
+	// From the verified database.
+	verified   verify.Report
+	id         audit.LedgerID
+	roster     admin.Roster
+	officers   protocol.RosterChain
+	checkpoint string // the newest by a key of leaf 0
+	plan       *replace.Plan
+}
+
+func (r *replacer) run(ctx context.Context) error {
+	if err := r.cfg.Check(); err != nil {
+		return err
+	}
+	if err := r.openFiles(r.request, r.warrant); err != nil {
+		return err
+	}
+	if err := r.cfg.BecomeServiceUser(config.UserPIN); err != nil {
+		return err
+	}
+	command.Stderr.Show("verifying the database and the keys of the backup token")
+	if err := r.read(ctx); err != nil {
+		return err
+	}
+	if r.request != "" {
+		return r.writeRequest(ctx)
+	}
+	return r.replace(ctx)
+}
+
+// read verifies the database and makes the plan.
+func (r *replacer) read(ctx context.Context) (err error) {
+	var db *dbstore.Store
+	if db, r.verified, err = verifiedSnapshot(ctx, r.cfg, r.name); err != nil {
+		return err
+	}
+	defer db.Close()
+	if !strings.EqualFold(r.ledger, r.verified.Ledger) {
+		return exit.Errorf(exit.Verify, "the database holds ledger %s, not %s", r.verified.Ledger, audit.Text(r.ledger, 80))
+	}
+	var genesis audit.Leaf
+	var firstKeys [][]byte
+	err = db.Leaves(ctx, 0, 1, func(_ uint64, b []byte) (err error) {
+		genesis, _, firstKeys, err = audit.OpenGenesis(slices.Clone(b))
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	history, err := db.Admin().Rosters(ctx)
+	if err != nil {
+		return err
+	}
+	first, _ := genesis.Hash(audit.TagRoster)
+	changes, err := history.CheckChain(first)
+	if err != nil {
+		return err
+	}
+	r.id, r.roster, r.officers = genesis.Ledger, history.Current(), protocol.NewRosterChain(genesis.Ledger, first, changes)
+	if r.checkpoint, err = newestSignedBy(ctx, db, r.verified.Origin, firstKeys); err != nil {
+		return err
+	}
+	members, err := r.cfg.Members()
+	if err != nil {
+		return err
+	}
+	if r.plan, err = replace.NewPlan(ctx, r.id, db.Cluster(), members, r.member); err != nil {
+		return err
+	}
+	if mode, _ := genesis.Uint(audit.TagMode); mode != audit.ModeDev && strings.Contains(r.plan.Label(), config.DevTokenLabel) {
+		return exit.Errorf(exit.Config,
+			"the token was made by chancery dev, which stores the PINs next to it; a production CA cannot use it")
+	}
+	return nil
+}
+
+// newestSignedBy returns the newest checkpoint that one of the keys signed.
+func newestSignedBy(ctx context.Context, db *dbstore.Store, origin string, keys [][]byte) (string, error) {
+	var newest audit.Checkpoint
+	err := db.Checkpoints(ctx, func(_ uint64, _, note string) error {
+		if c, err := audit.OpenCheckpoint(note, origin, keys); err == nil && c.Size > newest.Size {
+			newest = c
+		}
+		return nil
+	})
+	if err == nil && newest.Note == "" {
+		err = exit.Errorf(exit.Verify, "the database has no checkpoint by a key of entry 0; restore a manifest instead")
+	}
+	return newest.Note, err
+}
+
+// parameters returns what the officers decide on, also as canonical JSON.
+func (r *replacer) parameters(checkpoint, probe admin.OwnKey) (p admin.ReplaceParameters, text []byte, err error) {
+	if p, err = r.plan.Parameters(r.verified.Size, r.verified.Root, checkpoint, probe); err != nil {
+		return p, nil, err
+	}
+	p.NotBack = shortened(p.NotBack)
+	if text, err = json.Marshal(p); err != nil {
+		return p, nil, err
+	}
+	text, err = admin.CanonicalParameters(text)
+	return p, text, err
+}
+
+func (r *replacer) writeRequest(ctx context.Context) error {
+	checkpoint, probe, err := r.plan.Generate(ctx, r.officers)
+	if err != nil {
+		return err
+	}
+	p, text, err := r.parameters(checkpoint, probe)
+	if err != nil {
+		return err
+	}
+	list, err := p.Acts()
+	if err != nil {
+		return err
+	}
+	t := admin.Terms{Ledger: r.id, Roster: r.roster, RosterDigest: r.roster.Digest(), PolicyDigest: r.roster.PolicyDigest()}
+	proposal, err := t.Draft(admin.ReplaceHSMs, list, text, admin.AdminToken, time.Now(), r.lifetime).Encode()
+	if err != nil {
+		return err
+	}
+	w := acts.WarrantFile{Parameters: text, Warrant: admin.Warrant{Proposal: proposal, Votes: []admin.VoteRecord{}, Roster: r.roster}}
+	if err := r.save(&w, r.request); err != nil {
+		return err
+	}
+	return r.report(p, "would become",
+		fmt.Sprintf("request %s waits for %d officers. Each of them:\n\n  %s approve sign --file %s --officer NAME --key FILE",
+			r.request, r.roster.Quorum, command.Program(), plaintext.ShellQuote(r.request)))
+}
+
+func (r *replacer) replace(ctx context.Context) error {
+	log, err := command.NewLog(r.level)
+	if err != nil {
+		return err
+	}
+	p, err := r.approved()
+	if err != nil {
+		return exit.Errorf(exit.Auth, "warrant %s: %w", r.warrant, err)
+	}
+	command.Stderr.Show("unwrapping the keys")
+	unwrapped, err := r.plan.Unwrap(ctx, replace.Decision{
+		Parameters: p, Warrant: &r.file.Warrant, Officers: r.officers, Checkpoint: r.checkpoint,
+		Journal: r.cfg.BackupJournal(r.plan.Recipient()),
+	})
+	if err != nil {
+		return err
+	}
+	if err := server.Replace(ctx, r.cfg, server.Options{Build: r.build, Log: log}, unwrapped); err != nil {
+		return err
+	}
+	return r.report(p, "is now",
+		"Keep the checkpoint key with the ledger ID, and tell your auditors. Start the server, add members, designate a new backup\n"+
+			"token, and back up the database: until then this token has the only copy of the keys.")
+}
+
+// approved checks that the officers signed exactly what would be done now.
+func (r *replacer) approved() (p admin.ReplaceParameters, err error) {
+	w := &r.file.Warrant
+	signed, _, err := w.Check(r.id, r.roster.Digest(), time.Now())
+	if err != nil {
+		return p, err
+	}
+	for i, v := range w.Votes { // the grant is derived from their positions
+		if v.Leaf != uint64(i) {
+			return p, fmt.Errorf("vote %d is at position %d", v.Leaf, i)
+		}
+	}
+	proposal, err := admin.DecodeProposal(w.Proposal)
+	if err != nil {
+		return p, err
+	}
+	asked, err := acts.DecodeParameters[admin.ReplaceParameters](r.file.Parameters)
+	if err != nil {
+		return p, err
+	}
+	p, text, err := r.parameters(asked.Checkpoint, asked.Probe)
+	if err != nil {
+		return p, err
+	}
+	want, err := p.Acts()
+	if err != nil {
+		return p, err
+	}
+	if proposal.Action != admin.ReplaceHSMs || proposal.Parameters != admin.ParametersDigest(text) || !slices.Equal(signed, want) {
+		return p, errors.New("the officers signed another replacement: the file, the database or the token has changed. Make a new request")
+	}
+	return p, nil
+}
+
+// report prints a replacement, and what to do next.
+func (r *replacer) report(p admin.ReplaceParameters, becomes, next string) error {
+	command.Stderr.End()
+	var b strings.Builder
+	fmt.Fprintf(&b, "The backup token %s member %s with %d keys.\n", becomes, p.Member, p.Keys)
+	var lost []string
+	for _, m := range p.Lost {
+		lost = append(lost, fmt.Sprintf("%s (token %s)", m.Name, m.Serial))
+	}
+	writeList(&b, "Lost members", lost)
+	writeList(&b, "Lost keys, which can never be used again", r.plan.NotBack())
+	fmt.Fprintf(&b, "\nCheckpoint key %x\n\n%s\n", sha256.Sum256(p.Checkpoint.SPKI), next)
+	_, err := io.WriteString(r.out, b.String())
+	return err
+}

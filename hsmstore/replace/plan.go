@@ -1,0 +1,175 @@
+// Package replace lets a backup token take the place of HSMs that are all lost, in the same ledger.
+//
+// No key is left that could vouch for a new checkpoint key, so that key is generated first and the officers sign it, together with
+// the tree that it continues. Until then it has no authority. A ceremony process checks their warrant and unwraps the keys; then
+// all entries commit in one transaction, so an interrupted replacement leaves the database as it was.
+package replace
+
+import (
+	"cmp"
+	"context"
+	"encoding/json/v2"
+	"fmt"
+	"slices"
+
+	"chancery/audit"
+	"chancery/hsmstore/hsmconfig"
+	"chancery/hsmstore/internal/keybackup"
+	"chancery/hsmstore/internal/process"
+	"chancery/hsmstore/protocol"
+	"chancery/hsmstore/record"
+)
+
+// Rows reads the cluster from a database that was verified.
+type Rows interface {
+	keybackup.Store
+	Keys(ctx context.Context) ([]record.KeyRecord, error)
+	Members(ctx context.Context) ([]record.MemberRecord, error)
+}
+
+// Plan is what a replacement would do.
+type Plan struct {
+	member    hsmconfig.Member
+	token     protocol.TokenInfo
+	recipient record.RecipientRecord
+	lost      []record.MemberRecord
+	keys      []record.KeyRecord // all, by age
+	backed    []keybackup.Key    // that the token has proved
+	notBack   []string
+}
+
+// NewPlan inspects the configured member of that name, which must be a backup token, and proves the keys that it holds. Every
+// enrolled member but the offline ones counts as lost. It changes nothing.
+func NewPlan(ctx context.Context, ledger audit.LedgerID, rows Rows, configured []hsmconfig.Member, name string) (*Plan, error) {
+	at := slices.IndexFunc(configured, func(m hsmconfig.Member) bool { return m.Name == name })
+	if at < 0 {
+		return nil, fmt.Errorf("%w: hsm.members has no %q; move the backup token there from hsm.backups",
+			protocol.ErrToken, audit.Text(name, 64))
+	}
+	p := &Plan{member: configured[at]}
+	if p.member.Role != protocol.RoleAll || p.member.Replication == hsmconfig.ReplicateNative || p.member.WeakUnwrap {
+		return nil, fmt.Errorf("%w: omit role, replication and weak_unwrap of member %s", protocol.ErrToken, name)
+	}
+	if err := p.findLost(ctx, rows, configured); err != nil {
+		return nil, err
+	}
+	if err := p.findRecipient(ctx, rows); err != nil {
+		return nil, err
+	}
+	return p, p.proveKeys(ctx, ledger, rows)
+}
+
+// Recipient returns the token's name as a backup token.
+func (p *Plan) Recipient() string { return p.recipient.Name }
+
+// NotBack names the keys that are lost, and why.
+func (p *Plan) NotBack() []string { return slices.Clone(p.notBack) }
+
+// Label returns the token's label.
+func (p *Plan) Label() string { return p.token.Label }
+
+func (p *Plan) findLost(ctx context.Context, rows Rows, configured []hsmconfig.Member) error {
+	members, err := rows.Members(ctx)
+	if err != nil {
+		return err
+	}
+	for _, m := range members {
+		switch {
+		case m.Standing == record.StandingRetired:
+			return protocol.ErrRetired
+		case m.Name == p.member.Name:
+			return fmt.Errorf("%w: %s is or was a member. If it has replaced the lost ones, start the server; "+
+				"otherwise give the backup token a new name in hsm.members", protocol.ErrToken, m.Name)
+		case m.Standing == record.StandingRemoved, m.Role == protocol.RoleOffline:
+		case slices.ContainsFunc(configured, func(c hsmconfig.Member) bool { return c.Name == m.Name }):
+			return fmt.Errorf("%w: hsm.members still lists %s. If it is lost, delete it there; if it works, use chancery hsm add",
+				protocol.ErrToken, m.Name)
+		default:
+			p.lost = append(p.lost, m)
+		}
+	}
+	return nil
+}
+
+func (p *Plan) findRecipient(ctx context.Context, rows Rows) error {
+	if err := p.member.Validate(); err != nil {
+		return err
+	}
+	c, err := process.StartCeremony(ctx, process.Launcher{Member: p.member}, p.member.TokenSerial, protocol.Mandate{}, false)
+	if err != nil {
+		return err
+	}
+	p.token = c.Token
+	c.End()
+	all, err := rows.Recipients(ctx)
+	if err != nil {
+		return err
+	}
+	at := slices.IndexFunc(all, func(r record.RecipientRecord) bool { return r.Serial == p.token.Serial })
+	if at < 0 {
+		return fmt.Errorf("%w: token %s of member %s is not a backup token of this CA", protocol.ErrToken, p.token.Serial, p.member.Name)
+	}
+	if slices.ContainsFunc(p.lost, func(m record.MemberRecord) bool { return m.Serial == p.token.Serial }) {
+		return fmt.Errorf("%w: token %s is a member already; list it under that name and start the server",
+			protocol.ErrToken, p.token.Serial)
+	}
+	p.recipient = all[at]
+	p.member.TokenSerial = p.token.Serial
+	return nil
+}
+
+// proveKeys sorts the keys into those that come back and those that do not.
+func (p *Plan) proveKeys(ctx context.Context, ledger audit.LedgerID, rows Rows) (err error) {
+	if p.keys, err = rows.Keys(ctx); err != nil {
+		return err
+	}
+	slices.SortFunc(p.keys, func(a, b record.KeyRecord) int {
+		return cmp.Or(cmp.Compare(a.CreationEntry, b.CreationEntry), cmp.Compare(a.Name, b.Name))
+	})
+	blobs, err := rows.Backups(ctx, p.recipient.Name)
+	if err != nil {
+		return err
+	}
+	var wrapped []keybackup.Key
+	for _, k := range p.keys {
+		switch at := slices.IndexFunc(blobs, func(b record.BackupRecord) bool { return b.Key == k.ID }); {
+		case k.State == record.KeyDestroyed, k.State == record.KeyUnproved, ownedByMember(k), !p.losesAll(k):
+		case at < 0:
+			p.notBack = append(p.notBack, fmt.Sprintf("key %s (%s): the backup token does not have it", k.Name, k.Purpose))
+		default:
+			wrapped = append(wrapped, keybackup.Key{KeyRecord: k, Way: blobs[at].Way, KEK: blobs[at].KEK, Blob: blobs[at].Blob})
+		}
+	}
+	checks, err := keybackup.Rehearse(ctx, p.member, p.recipient, ledger, wrapped)
+	if err != nil {
+		return err
+	}
+	for i, c := range checks {
+		if c.OK {
+			p.backed = append(p.backed, wrapped[i])
+		} else {
+			p.notBack = append(p.notBack, audit.Text(fmt.Sprintf("key %s (%s): %s", c.Key, wrapped[i].Purpose, c.Why), 240))
+		}
+	}
+	if len(p.backed) == 0 {
+		return fmt.Errorf("%w: backup token %s can restore no key: %q", protocol.ErrToken, p.recipient.Name, p.notBack)
+	}
+	return nil
+}
+
+func ownedByMember(k record.KeyRecord) bool {
+	return k.Purpose == audit.PurposeProbe || k.Purpose == audit.PurposeCheckpoint
+}
+
+// losesAll reports whether no member that stays holds a key.
+func (p *Plan) losesAll(k record.KeyRecord) bool {
+	return !slices.ContainsFunc(k.Members, func(name string) bool {
+		return !slices.ContainsFunc(p.lost, func(m record.MemberRecord) bool { return m.Name == name })
+	})
+}
+
+// digest names the wrapped keys with all that they are bound to.
+func (p *Plan) digest() ([32]byte, error) {
+	b, err := json.Marshal(p.backed, json.Deterministic(true))
+	return audit.Digest("replacement", b), err
+}

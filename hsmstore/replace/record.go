@@ -1,0 +1,160 @@
+package replace
+
+import (
+	"crypto/sha256"
+	"encoding/hex"
+	"fmt"
+	"slices"
+	"time"
+
+	"chancery/admin"
+	"chancery/audit"
+	"chancery/hsmstore/hsmconfig"
+	"chancery/hsmstore/internal/keybackup"
+	"chancery/hsmstore/protocol"
+	"chancery/hsmstore/protocol/keyalg"
+	"chancery/hsmstore/record"
+)
+
+// event is an entry under the officers' grant, with its rows.
+type event struct {
+	op     audit.Op
+	fields audit.Fields
+	rows   []audit.Projection
+}
+
+// Record writes the replacement into the ledger, whose sequencer must not be running. The error wraps admin.ErrNotGranted if the
+// ledger is not the one that the officers signed.
+func (u *Unwrapped) Record(ledger *audit.Ledger) error {
+	generated, err := u.generations()
+	if err != nil {
+		return err
+	}
+	events := slices.Concat([]event{u.warrant()}, generated, u.joining(), u.endsOfKeys(), u.removals())
+	signed := u.decided.Parameters
+	return ledger.Replay(func(tx *audit.Replay) error {
+		if root := tx.Head().Root(); tx.Head().Size != signed.Size || hex.EncodeToString(root[:]) != signed.Root {
+			return fmt.Errorf("%w: the ledger has changed since the request; stop every node and make a new one", admin.ErrNotGranted)
+		}
+		for _, e := range events {
+			e.fields.Hash(audit.TagGrant, u.decided.Warrant.Grant())
+			leaf := audit.Leaf{
+				Kind: audit.KindEvent, Op: e.op, Ledger: ledger.ID(), ID: audit.NewOpID(), Time: time.Now(), Closes: audit.NoIndex,
+				Fields: e.fields,
+			}
+			if _, err := tx.Append(leaf, nil, e.rows...); err != nil {
+				return fmt.Errorf("recording the replacement (%s): %w", e.op, err)
+			}
+		}
+		return nil
+	})
+}
+
+func (u *Unwrapped) warrant() event {
+	var f audit.Fields
+	f.List(audit.TagWarrant, u.decided.Warrant.Evidence()...)
+	f.Bytes(audit.TagSPKI, u.decided.Parameters.Checkpoint.SPKI)
+	f.Bytes(audit.TagCheckpoint, []byte(u.decided.Checkpoint))
+	return event{op: audit.OpReplace, fields: f}
+}
+
+// generations begins with the checkpoint key, which [audit.Ledger.Replaced] expects right after the warrant.
+func (u *Unwrapped) generations() (out []event, err error) {
+	for _, k := range u.own {
+		alg, err := keyalg.ByName(k.Algorithm)
+		if err != nil {
+			return nil, err
+		}
+		f := u.keyOnToken(k.KeyRecord, k.attributes)
+		f.Bytes(audit.TagSPKI, k.SPKI)
+		f.Uint8(audit.TagPurpose, uint8(k.Purpose))
+		f.Bytes(audit.TagAlgorithm, alg.Identifier)
+		out = append(out, event{audit.OpKeyGenerate, f, []audit.Projection{record.PutKey{KeyRecord: k.KeyRecord}}})
+	}
+	return out, nil
+}
+
+// joining turns the backup token into a member with the keys.
+func (u *Unwrapped) joining() (out []event) {
+	p := u.plan
+	if !p.recipient.Removed {
+		var f audit.Fields
+		f.Text(audit.TagRecipient, p.recipient.Name)
+		f.Text(audit.TagSerialNumber, p.token.Serial)
+		f.Text(audit.TagState, "removed")
+		out = append(out, event{audit.OpBackup, f, []audit.Projection{record.RecipientRemoved{Name: p.recipient.Name}}})
+	}
+	member := record.MemberRecord{
+		Name: p.member.Name, Serial: p.token.Serial, Label: p.token.Label, Replication: hsmconfig.ReplicateWrap,
+		Standing: record.StandingActive,
+	}
+	out = append(out, event{audit.OpMemberAdd, memberFields(member), []audit.Projection{record.PutMember{MemberRecord: member}}})
+	for i, k := range p.backed {
+		f := u.keyOnToken(k.KeyRecord, u.copies[i].Attributes)
+		f.Text(audit.TagRecipient, p.recipient.Name)
+		f.Text(audit.TagMechanism, protocol.WayName(k.Way))
+		out = append(out, event{audit.OpKeyReplicate, f, []audit.Projection{record.KeyCopied{ID: k.ID, Member: member.Name}}})
+	}
+	return out
+}
+
+// endsOfKeys ends the lost members' own keys, and disables the others that no member is left to hold.
+func (u *Unwrapped) endsOfKeys() (out []event) {
+	for _, k := range u.plan.keys {
+		backed := slices.ContainsFunc(u.plan.backed, func(b keybackup.Key) bool { return b.ID == k.ID })
+		to := record.KeyDisabled
+		switch {
+		case backed, !u.plan.losesAll(k), k.State == record.KeyDestroyed:
+			continue
+		case ownedByMember(k):
+			to = record.KeyDestroyed
+		case k.State != record.KeyUsable, k.Purpose == audit.PurposeSealing: // a disabled version would stop the other versions
+			continue
+		}
+		f := keyFields(k)
+		f.Text(audit.TagState, string(to))
+		f.Text(audit.TagReason, "it was lost with its HSMs")
+		row := record.SetKeyState{ID: k.ID, From: []record.KeyState{k.State}, To: to}
+		out = append(out, event{audit.OpKeyState, f, []audit.Projection{row}})
+	}
+	return out
+}
+
+func (u *Unwrapped) removals() (out []event) {
+	for _, m := range u.plan.lost {
+		rows := []audit.Projection{record.SetStanding{Member: m.Name, To: record.StandingRemoved}}
+		for _, k := range u.plan.keys {
+			if slices.Contains(k.Members, m.Name) {
+				rows = append(rows, record.KeyGone{ID: k.ID, Member: m.Name})
+			}
+		}
+		f := memberFields(m)
+		f.Text(audit.TagState, string(record.StandingRemoved))
+		out = append(out, event{audit.OpMemberState, f, rows})
+	}
+	return out
+}
+
+func (u *Unwrapped) keyOnToken(k record.KeyRecord, attributes []string) audit.Fields {
+	f := keyFields(k)
+	f.Text(audit.TagMember, u.plan.member.Name)
+	f.Text(audit.TagSerialNumber, u.plan.token.Serial)
+	var lines [][]byte
+	for _, a := range attributes {
+		lines = append(lines, []byte(a))
+	}
+	f.List(audit.TagAttributes, lines...)
+	return f
+}
+
+func keyFields(k record.KeyRecord) (f audit.Fields) {
+	f.Hash(audit.TagKey, sha256.Sum256(k.SPKI))
+	f.Text(audit.TagKeyName, k.Name)
+	return f
+}
+
+func memberFields(m record.MemberRecord) (f audit.Fields) {
+	f.Text(audit.TagMember, m.Name)
+	f.Text(audit.TagSerialNumber, m.Serial)
+	return f
+}

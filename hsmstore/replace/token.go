@@ -1,0 +1,142 @@
+package replace
+
+import (
+	"context"
+	"crypto/rand"
+	"encoding/hex"
+	"fmt"
+	"slices"
+
+	"chancery/admin"
+	"chancery/audit"
+	"chancery/hsmstore/hsmconfig"
+	"chancery/hsmstore/internal/keybackup"
+	"chancery/hsmstore/internal/process"
+	"chancery/hsmstore/protocol"
+	"chancery/hsmstore/protocol/keyalg"
+	"chancery/hsmstore/record"
+	"chancery/hsmstore/rollback"
+)
+
+// Generate generates the member's checkpoint key and probe key. As at genesis this needs no warrant: the member is new.
+func (p *Plan) Generate(ctx context.Context, officers protocol.RosterChain) (checkpoint, probe admin.OwnKey, err error) {
+	algorithm := "P-256"
+	if keyalg.HasEdwards(p.token.Mechanisms, false) && p.token.Profile.Has(keyalg.Ed25519) {
+		algorithm = keyalg.Ed25519
+	}
+	objects := []protocol.KeyObject{p.newObject(audit.PurposeCheckpoint, algorithm), p.newObject(audit.PurposeProbe, keyalg.Probe)}
+	auth := protocol.Mandate{Acts: []string{objects[0].Act, objects[1].Act}, RosterChain: officers}
+	c, err := process.StartCeremony(ctx, process.Launcher{Member: p.member}, p.token.Serial, auth, false)
+	if err != nil {
+		return checkpoint, probe, err
+	}
+	defer c.End()
+	var created []protocol.CreatedKey
+	if err := c.Do(ctx, protocol.CmdGenerate, objects, &created); err != nil {
+		return checkpoint, probe, err
+	}
+	if len(created) != len(objects) {
+		return checkpoint, probe, fmt.Errorf("%d keys were requested, %d were generated", len(objects), len(created))
+	}
+	own := func(o protocol.KeyObject, made protocol.CreatedKey) admin.OwnKey {
+		return admin.OwnKey{
+			Name: o.Name, Algorithm: o.Algorithm, ID: hex.EncodeToString(o.ID[:]), SPKI: made.SPKI, Attributes: made.Attributes,
+		}
+	}
+	return own(objects[0], created[0]), own(objects[1], created[1]), nil
+}
+
+// newObject describes a key of the member, under a name that no key had.
+func (p *Plan) newObject(purpose audit.Purpose, algorithm string) protocol.KeyObject {
+	base := purpose.String() + "-" + p.member.Name
+	o := protocol.KeyObject{Name: base, Purpose: purpose, Algorithm: algorithm}
+	for n := 2; slices.ContainsFunc(p.keys, func(k record.KeyRecord) bool { return k.Name == o.Name }); n++ {
+		o.Name = fmt.Sprintf("%s-%d", base, n)
+	}
+	rand.Read(o.ID[:])
+	o.Act = admin.GenerateKeyAct(o.Name, purpose.String(), algorithm, nil, p.member.Name)
+	return o
+}
+
+// Parameters returns what the officers decide on.
+func (p *Plan) Parameters(size uint64, root string, checkpoint, probe admin.OwnKey) (admin.ReplaceParameters, error) {
+	digest, err := p.digest()
+	out := admin.ReplaceParameters{
+		Size: size, Root: root,
+		Member: p.member.Name, Recipient: p.recipient.Name, Designated: !p.recipient.Removed, Serial: p.token.Serial,
+		Checkpoint: checkpoint, Probe: probe,
+		Keys: len(p.backed), Wrapped: hex.EncodeToString(digest[:]), NotBack: p.NotBack(),
+	}
+	for _, m := range p.lost {
+		out.Lost = append(out.Lost, admin.RemoveParameters{Name: m.Name, Serial: m.Serial})
+	}
+	return out, err
+}
+
+// Decision is the officers' approval of the [Plan.Parameters].
+type Decision struct {
+	Parameters admin.ReplaceParameters
+	Warrant    *admin.Warrant
+	Officers   protocol.RosterChain
+	// Journal is the token's journal path as a backup token. The account beside it, if it is left, knows the officers.
+	Journal string
+	// Checkpoint is the newest one that a key of leaf 0 signed.
+	Checkpoint string
+}
+
+// Unwrapped is a replacement whose keys are all on the token.
+type Unwrapped struct {
+	plan    *Plan
+	decided Decision
+	own     []ownKey
+	copies  []protocol.CreatedKey // of plan.backed
+}
+
+type ownKey struct {
+	record.KeyRecord
+	attributes []string
+}
+
+// Unwrap stores the keys on the token. It can be repeated for two hours with the same warrant.
+func (p *Plan) Unwrap(ctx context.Context, d Decision) (*Unwrapped, error) {
+	checkpoint, err := p.findOwn(ctx, d.Parameters.Checkpoint, audit.PurposeCheckpoint)
+	if err != nil {
+		return nil, err
+	}
+	probe, err := p.findOwn(ctx, d.Parameters.Probe, audit.PurposeProbe)
+	if err != nil {
+		return nil, err
+	}
+	digest, err := p.digest()
+	if err != nil {
+		return nil, err
+	}
+	grant := d.Warrant.Grant()
+	auth := protocol.Mandate{
+		Acts: []string{admin.RestoreAct(digest)}, Warrant: d.Warrant, Session: hex.EncodeToString(grant[:]), RosterChain: d.Officers,
+	}
+	token := process.Launcher{Member: p.member}
+	token.JournalPath = d.Journal
+	copies, err := keybackup.Unwrap(ctx, token, p.recipient, auth, digest, p.backed)
+	if err != nil {
+		return nil, err
+	}
+	return &Unwrapped{plan: p, decided: d, own: []ownKey{checkpoint, probe}, copies: copies}, nil
+}
+
+// findOwn checks that the token still has a key of [Plan.Generate].
+func (p *Plan) findOwn(ctx context.Context, k admin.OwnKey, purpose audit.Purpose) (ownKey, error) {
+	id, err := hex.DecodeString(k.ID)
+	if err != nil || len(id) != len(protocol.KeyID{}) {
+		return ownKey{}, fmt.Errorf("key %s: cka_id must be 32 hex digits", audit.Text(k.Name, 64))
+	}
+	rec := record.KeyRecord{
+		ID: protocol.KeyID(id), Name: k.Name, Purpose: purpose, Algorithm: k.Algorithm, SPKI: k.SPKI,
+		Origin: p.member.Name, Members: []string{p.member.Name}, Confined: true, State: record.KeyUsable,
+	}
+	if rollback.FindKeys(ctx, []hsmconfig.Member{p.member}, []record.KeyRecord{rec})[k.Name] != rollback.Present {
+		return ownKey{}, fmt.Errorf("%w: member %s does not have key %s of the request; make a new request",
+			protocol.ErrToken, p.member.Name, audit.Text(k.Name, 64))
+	}
+	return ownKey{rec, k.Attributes}, nil
+}

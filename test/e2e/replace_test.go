@@ -1,0 +1,218 @@
+package e2e
+
+import (
+	"crypto/x509"
+	"encoding/json"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"chancery/internal/ops/acts"
+	"chancery/kms/blob"
+	"chancery/test/kit/await"
+	"chancery/test/kit/pgcluster"
+	"chancery/test/kit/program"
+	"chancery/test/kit/site"
+	"chancery/test/kit/tier"
+)
+
+// configureHSMs replaces the tokens in the configuration.
+func (p *past) configureHSMs(members, backups string) {
+	before, _, _ := strings.Cut(p.ReadFile(p.OverlayFile), "sealing:\n")
+	text := before + "sealing:\n  timeout: 30s\nhsm:\n  members:\n" + members
+	if backups != "" {
+		text += "  backups:\n" + backups
+	}
+	p.Check(os.WriteFile(p.OverlayFile, []byte(text), 0o600))
+}
+
+func (p *past) replace(want int, member, ledger string, args ...string) string {
+	p.T.Helper()
+	out, code := program.Run(p.T, nil, program.Chancery,
+		append([]string{"hsm", "replace", "--dir", p.Dir, "--config", p.OverlayFile, "--member", member, "--ledger", ledger}, args...)...)
+	if code != want {
+		p.T.Fatalf("hsm replace %v: exit code %d, want %d\n%s", args, code, want, out)
+	}
+	return out
+}
+
+// loseHSMs stops the server and returns the signed request that lets the backup token continue, with what it said.
+func (p *past) loseHSMs(member string) (ledger, request, said string) {
+	p.Stop()
+	ledger, request = p.AuditVerify().Ledger, filepath.Join(p.T.TempDir(), "request.json")
+	p.configureHSMs(p.token, "")
+	said = p.replace(0, member, ledger, "--request", request)
+	p.replace(4, member, ledger, "--warrant", request) // nobody has signed
+	p.signFile(request)
+	return ledger, request, said
+}
+
+// listedAndGood checks that a certificate stays in the list, and that OCSP answers for it.
+func (p *past) listedAndGood(on *site.KMS) check {
+	one, err := on.Issue(on.Client(), on.Token(), "earlier.localhost")
+	p.Check(err)
+	return func(s *site.KMS) {
+		if out := s.Command(0, "cert", "show", one.Serial); !strings.Contains(out, "earlier.localhost") {
+			p.T.Errorf("cert show:\n%s", out)
+		}
+		issuer, file := s.TempFile("issuing.pem", one.Chain), s.TempFile("earlier.pem", one.Certificate)
+		await.Until(p.T, "OCSP says good", func() bool {
+			out, _ := program.Run(p.T, nil, "openssl", "ocsp", "-noverify", "-issuer", issuer, "-cert", file,
+				"-url", "http://"+s.HTTP+"/ocsp")
+			return strings.Contains(out, ".pem: good")
+		})
+	}
+}
+
+// withOtherKey returns a copy of a signed request whose checkpoint key is not the one that the officers saw.
+func (p *past) withOtherKey(request string) string {
+	w, err := acts.ReadWarrantFile(request)
+	p.Check(err)
+	var parameters members
+	p.Check(json.Unmarshal(w.Parameters, &parameters))
+	parameters["checkpoint_key"].(members)["spki"], err = x509.MarshalPKIXPublicKey(newECDSA(p.T).Public())
+	p.Check(err)
+	w.Parameters, err = json.Marshal(parameters)
+	p.Check(err)
+	p.Check(w.Save(request + ".other"))
+	return request + ".other"
+}
+
+// provesEntry checks a proof bundle with the independent verifier.
+func (p *past) provesEntry(ledger string) {
+	var bundle json.RawMessage
+	_, err := p.API(p.Client(), p.Token(), "GET", "/ledger/bundle/1", nil, &bundle)
+	p.Check(err)
+	out := program.Must(p.T, nil, program.Verifier(p.T), "--ledger", ledger, p.TempFile("bundle.json", string(bundle)))
+	if !strings.Contains(out, "replaced lost HSMs") {
+		p.T.Errorf("the verifier does not say whose key it trusts:\n%s", out)
+	}
+}
+
+// provesCeremony checks the transcript of the ceremony of [past.newIssuer].
+func (p *past) provesCeremony(ledger string) {
+	transcript := filepath.Join(p.T.TempDir(), "transcript.json")
+	p.Command(0, "ceremony", "run", p.TempFile("lab.yaml", labIssuer), "--transcript", transcript)
+	out := program.Must(p.T, nil, program.Chancery, "ceremony", "verify", transcript, "--ledger", ledger)
+	if !strings.Contains(out, "HSMs replaced") {
+		p.T.Errorf("ceremony verify:\n%s", out)
+	}
+}
+
+func TestP12ReplaceHSMs(t *testing.T) {
+	tier.Journey(t)
+	t.Parallel()
+	p := newPast(t, "", 1)
+	p.Decided("key", "generate", "confined", "--purpose", "digest", "--algorithm", "P-256", "--members", "alpha")
+	p.Approve(p.Waiting("ceremony", "run", p.TempFile("local.yaml",
+		"ceremony: Local\nsteps:\n- intermediate: {name: local, issuer: root, subject: {CN: Local}, members: [beta]}\n")))
+	p.happen(p.rotation, p.signingKey, p.decryptKey, p.denial, p.machineRevoked(), p.accountDeactivated(), p.joining, p.disabling(),
+		p.compromise(), p.responder, p.listedAndGood)
+	ledger, request, said := p.loseHSMs("far")
+	if !strings.Contains(said, "key confined") || !strings.Contains(said, "key local") || strings.Count(said, "- key ") != 2 {
+		t.Errorf("the request does not name the two lost keys:\n%s", said)
+	}
+	p.replace(7, "far", strings.Repeat("0", 64), "--warrant", request)
+	p.replace(4, "far", ledger, "--warrant", p.withOtherKey(request))
+	t.Log(p.replace(0, "far", ledger, "--warrant", request))
+	if rep := p.AuditVerify(); rep.Ledger != ledger || rep.Replaced != 1 || rep.Signed != rep.Size {
+		t.Errorf("after the replacement: %+v", rep)
+	}
+	p.Start()
+	p.checks = append(p.checks, p.neverSigns("confined"))
+	p.holds(p.KMS)
+	p.provesEntry(ledger)
+	if out := p.Command(0, "status"); !strings.Contains(out, "the key local was lost") {
+		t.Errorf("status does not name the CA whose key is lost:\n%s", out)
+	}
+
+	// The cluster grows again, and loses its HSMs a second time.
+	spare, near := site.NewBackupToken(t, "spare"), site.NewBackupToken(t, "near")
+	p.configureHSMs(p.token+spare, near)
+	p.Decided("hsm", "add", "spare")
+	p.Decided("hsm", "backup", "near", "--designate")
+	p.Decided("hsm", "backup", "near")
+	p.Command(0, "hsm", "verify")
+	p.Command(0, "hsm", "drain", "far", "--reason", "it is to leave")
+	if out := p.Command(1, "hsm", "remove", "far"); !strings.Contains(out, "last checkpoint key") {
+		t.Errorf("hsm remove:\n%s", out)
+	}
+	p.Command(0, "hsm", "admit", "far", "--reason", "it must stay")
+	p.happen(p.newIssuer)
+	p.provesCeremony(ledger)
+	p.token = near
+	ledger, request, _ = p.loseHSMs("near")
+	p.replace(0, "near", ledger, "--warrant", request)
+	p.Start()
+	p.holds(p.KMS)
+}
+
+func TestP12RestoreAfterReplacement(t *testing.T) {
+	tier.Journey(t)
+	t.Parallel()
+	p := newPast(t, pgcluster.New(t).Database(), 1)
+	p.happen(p.rotation, p.signingKey)
+	ledger, request, _ := p.loseHSMs("far")
+	p.replace(0, "far", ledger, "--warrant", request)
+	near := site.NewBackupToken(t, "near")
+	p.configureHSMs(p.token, near)
+	p.Start()
+	p.happen(p.joining, p.denial)
+	p.Decided("hsm", "backup", "near", "--designate")
+	p.Decided("hsm", "backup", "near")
+	out := t.TempDir()
+	p.Command(0, "hsm", "backup", "near", "--out", out, "--verify")
+	files, err := filepath.Glob(out + "/*.manifest.json")
+	p.Check(err)
+	source := []string{"--manifest", files[0]}
+	program.Must(t, nil, program.Chancery, slices.Concat([]string{"hsm", "rehearse", "--ledger", ledger, "--out", out + "/report.md",
+		"--config", p.TempFile("site.yaml", "hsm:\n  backups:\n"+near)}, source)...)
+	p.token = near
+	p.restore(source...)
+}
+
+func TestP12RecoveryAfterReplacement(t *testing.T) {
+	tier.Journey(t)
+	t.Parallel()
+	p := newPast(t, "", 1)
+	ledger, request, _ := p.loseHSMs("far")
+	p.replace(0, "far", ledger, "--warrant", request)
+	database, older := filepath.Join(p.Dir, "chancery.db"), filepath.Join(t.TempDir(), "backup")
+	site.CopyFile(t, database, older)
+	p.Start()
+	p.happen(p.signingKey, p.denial)
+	p.Stop()
+	site.CopyFile(t, older, database)
+	p.recover()
+	p.holds(p.KMS)
+}
+
+// A former backup token lacks the newest version of a sealing key.
+func TestP12ReplacementLosesOneVersion(t *testing.T) {
+	tier.Journey(t)
+	t.Parallel()
+	p := newPast(t, "", 1)
+	p.happen(p.rotation)
+	p.Decided("hsm", "backup", "far", "--remove")
+	p.Decided("sealing", "rotate", "orders")
+	ledger, request, said := p.loseHSMs("far")
+	if strings.Count(said, "- key orders") != 1 {
+		t.Errorf("the request does not name the lost version:\n%s", said)
+	}
+	p.replace(0, "far", ledger, "--warrant", request)
+	p.configureHSMs(p.token, site.NewBackupToken(t, "near"))
+	p.Start()
+	p.holds(p.KMS)
+	p.Decided("hsm", "backup", "near", "--designate")
+	p.Decided("hsm", "backup", "near")
+	p.Decided("sealing", "rotate", "orders")
+	p.Command(0, "hsm", "backup", "near", "--out", t.TempDir())
+	p.version += 2
+	await.Until(t, "the version after the lost one seals", func() bool {
+		h, _ := blob.Parse(p.app.Do("Encrypt", site.ToEncrypt).CiphertextBlob)
+		return h.Version == p.version
+	})
+	p.holds(p.KMS)
+}
