@@ -22,11 +22,11 @@ import (
 //
 // One line per leaf: "<size before the batch> <index> <leaf hash> <issuer> <serial>"; issuer and serial are "-" where the
 // leaf is neither a certificate's intent nor a revocation; "/<shard>" follows a serial that is not in shard 0. A sequencer
-// that ends, or has committed a [Lasting] entry, writes "<size> - - - -"; a recovery (see recovery.go) "<index> recovering
-// <grant> - -" and, when it is complete, "<size> recovered <grant> - -": entries from that index on that precede it were given
-// up. A long recovery repeats its first mark, so that the last lines always show it. Lines of a batch that was never committed
-// are possible anywhere and do no harm: their index is reused. A batch is known to be committed when the next line begins where
-// it ended.
+// that ends writes "<size> - - - -", and one that has committed [Lasting] entries "<size> - <leaf hash of the last> - -", which
+// shows a decision journal that lacks them. A recovery (see recovery.go) writes "<index> recovering <grant> - -" and, when it is
+// complete, "<size> recovered <grant> - -": entries from that index on that precede it were given up. A long recovery repeats
+// its first mark, so that the last lines always show it. Lines of a batch that was never committed are possible anywhere and do
+// no harm: their index is reused. A batch is known to be committed when the next line begins where it ended.
 //
 // The file is locked: a second server with the same journal does not start.
 type Journal struct {
@@ -225,23 +225,23 @@ func (j *Journal) write(base uint64, recs []journalRecord) error {
 	return nil
 }
 
-// confirm records that a tree of this size is committed.
-func (j *Journal) confirm(size uint64) error {
-	j.mu.Lock()
-	defer j.mu.Unlock()
-	if err := j.append(fmt.Appendf(nil, "%d - - - -\n", size)); err != nil {
-		return err
-	}
-	j.base = max(j.base, size)
-	return nil
-}
-
-// seal is confirm, and makes it durable.
-func (j *Journal) seal(size uint64) error {
+// seal records durably that a tree of this size is committed. decided are the lasting entries of its last batch.
+func (j *Journal) seal(size uint64, decided ...Lasting) error {
 	if size == 0 {
 		return nil
 	}
-	if err := j.confirm(size); err != nil {
+	last := "-"
+	if len(decided) > 0 {
+		hash := LeafHash(decided[len(decided)-1].Leaf)
+		last = hex.EncodeToString(hash[:])
+	}
+	j.mu.Lock()
+	err := j.append(fmt.Appendf(nil, "%d - %s - -\n", size, last))
+	if err == nil {
+		j.base = max(j.base, size)
+	}
+	j.mu.Unlock()
+	if err != nil {
 		return err
 	}
 	return j.sync()

@@ -57,6 +57,9 @@ type Loss struct {
 	Decided    Decided      // with the entries from Common on
 	Begun      bool         // a recovery was started earlier and is not complete; its losses count
 
+	// Answered are lasting entries that the intent journal knows to be committed, each with the ledger's size afterwards. Every
+	// decision journal should have those from Common on.
+	Answered  map[tlog.Hash]uint64
 	Recovered map[[32]byte]bool // grants of recoveries that were carried out here
 }
 
@@ -83,7 +86,7 @@ func FindLoss(ctx context.Context, r RecoveryReader, j *Journal, anchor string, 
 	if at == 0 || at > head.Size {
 		at = head.Size
 	}
-	l := Loss{Size: at, Recovered: map[[32]byte]bool{}}
+	l := Loss{Size: at, Answered: map[tlog.Hash]uint64{}, Recovered: map[[32]byte]bool{}}
 	if l.Root, err = tlog.TreeHash(int64(at), hashes(ctx, r, head.Size)); err != nil {
 		return Loss{}, fmt.Errorf("computing the tree of %d entries: %w", at, err)
 	}
@@ -157,8 +160,12 @@ func (l *Loss) readJournal(ctx context.Context, r Reader, head Head, j *Journal)
 		case f[1] == markRecovered:
 			l.Recovered[[32]byte(third)] = true
 			l.Common, known, recovering = l.Size, base, false
+			clear(l.Answered)
 		case !recovering:
 			known = max(known, base)
+			if f[1] == "-" {
+				l.Answered[tlog.Hash(third)] = base
+			}
 		}
 		index, err := strconv.ParseUint(f[1], 10, 63)
 		if err != nil {

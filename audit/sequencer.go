@@ -267,7 +267,7 @@ func (l *Ledger) settleDecisions(w *written, outcome error) error {
 	case outcome == nil:
 		// Without this line on disk, a database that lacks just this batch would pass for one that a crash interrupted, and the
 		// next start would void a withdrawal that was answered.
-		err := l.opt.Journal.seal(w.next.Size())
+		err := l.opt.Journal.seal(w.next.Size(), w.lasting...)
 		if errors.Is(err, ErrDisk) {
 			return err
 		}

@@ -140,8 +140,14 @@ func NewSweeper(l LiveLedger, src Snapshotter, opt SweepOptions) *Sweeper {
 	if j := l.Options().Journal; j != nil {
 		s.kept = append(s.kept, &keptFile{name: "the intent journal", path: j.Path()})
 	}
+	if d := l.Options().Decisions; d != nil {
+		s.kept = append(s.kept, &keptFile{name: "the decision journal", path: d.Path()})
+	}
 	if l.Options().Anchor != "" {
 		s.kept = append(s.kept, &keptFile{name: "the checkpoint anchor", path: l.Options().Anchor})
+	}
+	for _, k := range s.kept {
+		k.isIntact() // a file that is removed before the first sweep must not pass for one that is not there yet
 	}
 	return s
 }

@@ -153,6 +153,34 @@ func TestAttack_AUD_04_changedWords(t *testing.T) {
 	p.recover()
 }
 
+// A decision journal that came back with the database lacks what the intent journal knows.
+func TestP12OldDecisionJournal(t *testing.T) {
+	tier.Journey(t)
+	t.Parallel()
+	p := newPast(t, "", 1)
+	path := p.withinLostTime(func() { p.happen(p.disabling()) })
+	request := func() string {
+		file := filepath.Join(t.TempDir(), "request.json")
+		return p.Command(0, "audit", "recover", "--config", p.OverlayFile, "--request", file, "--reason", "the disk died")
+	}
+	if said := request(); strings.Contains(said, "WARNING") {
+		t.Errorf("with the whole journal:\n%s", said)
+	}
+	whole := p.ReadFile(path)
+	lastLine := strings.LastIndex(strings.TrimSuffix(whole, "\n"), "\n") + 1
+	p.Check(os.Truncate(path, int64(lastLine)))
+	if said := request(); !strings.Contains(said, "lacks at least 1 decisions") {
+		t.Errorf("without its last line:\n%s", said)
+	}
+	p.Check(os.WriteFile(path, []byte(whole), 0o600))
+	p.recover()
+	p.Check(os.Remove(path))
+	await.Until(t, "its removal raises an alarm", func() bool {
+		out, _ := p.Try("status")
+		return strings.Contains(out, "the decision journal was removed")
+	})
+}
+
 // Without a decision journal a version of the lost time stays lost, but it is neither called a leftover nor numbered again.
 func TestP12WithoutDecisionJournal(t *testing.T) {
 	tier.Journey(t)

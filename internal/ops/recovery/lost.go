@@ -9,6 +9,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"chancery/audit"
@@ -161,4 +162,32 @@ func (s *lostSerial) revoke(e *entry) {
 	case reason == ca.KeyCompromise.String():
 		s.Reason = reason
 	}
+}
+
+// reportSerials says which revocations return, and whose holders must enrol again.
+func (r *run) reportSerials() {
+	var revoked, issued []string
+	for _, s := range r.lost.Serials {
+		switch {
+		case s.Reason != "":
+			revoked = append(revoked, fmt.Sprintf("%x (%s)", s.Serial, audit.Text(s.Reason, 32)))
+		case !s.IfUnknown:
+			issued = append(issued, hex.EncodeToString(s.Serial))
+		}
+	}
+	if len(revoked) > 0 {
+		r.Back = append(r.Back, "certificates stay revoked or on hold: "+firstOf(revoked))
+	}
+	if len(issued) > 0 {
+		r.notBack("issued certificates, which are revoked, so their holders must enrol again: %s", firstOf(issued))
+	}
+}
+
+// firstOf joins as many as an officer will read.
+func firstOf(all []string) string {
+	const shown = 10
+	if len(all) > shown {
+		return fmt.Sprintf("%s and %d more", strings.Join(all[:shown], ", "), len(all)-shown)
+	}
+	return strings.Join(all, ", ")
 }

@@ -197,6 +197,7 @@ func (p *Replayer) run(ctx context.Context, tx *audit.Replay, lost *Lost) (*run,
 		}
 	}
 	r.reportUnsigned()
+	r.reportSerials()
 	r.Head = tx.Head()
 	r.Replayed = r.Head.Size - before
 	return r, nil

@@ -124,7 +124,10 @@ func (r *recoverer) run(ctx context.Context) (err error) {
 	if r.request != "" {
 		return r.writeRequest(ctx)
 	}
-	return r.recover(ctx)
+	if err = r.recover(ctx); errors.Is(err, context.Canceled) {
+		return fmt.Errorf("the recovery is not complete, so run the same command again: %w", err)
+	}
+	return err
 }
 
 // loss returns what the database lacks according to a journal; at as in [audit.FindLoss].

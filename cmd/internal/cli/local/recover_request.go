@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 	"time"
 
@@ -70,7 +71,7 @@ func (r *recoverer) writeRequest(ctx context.Context) error {
 	}
 	var b strings.Builder
 	fmt.Fprintf(&b, "The database holds %d entries. From entry %d on, the journals and anchor record other entries, which would be "+
-		"abandoned; %d of their serials would be revoked.\n", loss.Size, loss.Common, plan.Revoked)
+		"abandoned; %d certificates that they issued or revoked would be revoked.\n", loss.Size, loss.Common, plan.Revoked)
 	writeList(&b, "Comes back", plan.Back)
 	writeList(&b, "Does not come back from the lost time", append(notBack, recovery.GoneInRecovery()...))
 	fmt.Fprintf(&b, "\nRequest %s waits for %d officers. Each of them:\n\n  %s approve sign --file %s --officer NAME --key FILE\n",
@@ -116,10 +117,27 @@ func blindSpots(common uint64, losses []audit.Loss) (out []string) {
 	case since > common:
 		out = append(out, fmt.Sprintf("WARNING: the decision journal starts at entry %d, and may lack earlier %s", since, cure))
 	}
+	if n := unjournaled(common, losses); n > 0 && since != audit.NoIndex {
+		out = append(out, fmt.Sprintf("WARNING: the decision journal is an old or damaged copy: it lacks at least %d decisions that the "+
+			"intent journal knows. Look for a newer one. They may be %s", n, cure))
+	}
 	if damaged > 0 {
-		out = append(out, fmt.Sprintf("WARNING: %d lines of the decision journal cannot be read; a crash can leave one", damaged))
+		out = append(out, fmt.Sprintf("WARNING: %d lines of the decision journal cannot be read. A crash can leave one that was never "+
+			"answered; others may be %s", damaged, cure))
 	}
 	return out
+}
+
+// unjournaled counts the lost decisions that an intent journal names and no decision journal has.
+func unjournaled(common uint64, losses []audit.Loss) (n int) {
+	for _, l := range losses {
+		for hash, size := range l.Answered {
+			if size > common && !slices.ContainsFunc(losses, func(other audit.Loss) bool { return other.Decided.Seen[hash] }) {
+				n++
+			}
+		}
+	}
+	return n
 }
 
 // moreLines ends a list that was cut.
