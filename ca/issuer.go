@@ -1,6 +1,7 @@
 package ca
 
 import (
+	"bytes"
 	"crypto/x509"
 	"sync/atomic"
 
@@ -34,3 +35,8 @@ type issuerState struct {
 
 // root reports whether no local issuer is above it.
 func (i *issuer) root() bool { return i.parent == i.name }
+
+// signedElsewhere reports whether the top of a hierarchy here is an intermediate of another CA.
+func (i *issuer) signedElsewhere() bool {
+	return i.cert != nil && !bytes.Equal(i.cert.RawIssuer, i.cert.RawSubject)
+}

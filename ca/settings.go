@@ -64,7 +64,7 @@ func (i *issuer) crl() CRLSettings {
 	c := i.settings().CRL
 	if c.Validity == 0 {
 		c.Validity = certprofile.Duration(issuingCRLValidity)
-		if i.root() {
+		if i.root() && !i.signedElsewhere() {
 			c.Validity = certprofile.Duration(rootCRLValidity)
 		}
 		if member, _ := i.key.Offline(); member != "" {

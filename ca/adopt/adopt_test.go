@@ -188,6 +188,11 @@ func TestAdoptAndRenew(t *testing.T) {
 			t.Errorf("renews %v: its root is not published", renews)
 		}
 	}
+	h.FreshCRLs(t, h.Authority)
+	crl := must(x509.ParseRevocationList(must(h.Authority.Publisher.CRL(t.Context(), "outer", 0, false)).DER))
+	if lasts := crl.NextUpdate.Sub(crl.ThisUpdate); lasts > 25*time.Hour {
+		t.Errorf("its CRL lasts %v, as if it were a root", lasts)
+	}
 }
 
 // 0.2.0 recorded an issuer with name constraints that it could not apply, and then did not start.
