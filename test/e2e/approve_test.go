@@ -73,18 +73,16 @@ func TestApprove(whole *testing.T) {
 		if usable("contracts") {
 			t.Fatal("one officer sufficed")
 		}
-		cli(0, append([]string{"approve", "sign", id}, key("officer-2")...)...)
+		if out := cli(0, append([]string{"approve", "sign", id, "--wait"}, key("officer-2")...)...); !strings.Contains(out, id+": done") {
+			t.Errorf("the last vote:\n%s", out)
+		}
 		var shown struct {
 			State, Reason string
 			Result        struct{ Key string }
 		}
-		c, token := s.Client(), s.Token()
-		await.Until(t, "the proposal has ended", func() bool {
-			if _, err := s.API(c, token, "GET", "/api/v1/approvals/"+id, nil, &shown); err != nil {
-				t.Fatal(err)
-			}
-			return shown.State == "done" || shown.State == "failed"
-		})
+		if _, err := s.API(s.Client(), s.Token(), "GET", "/api/v1/approvals/"+id, nil, &shown); err != nil {
+			t.Fatal(err)
+		}
 		if shown.State != "done" || shown.Result.Key != "contracts" || !usable("contracts") {
 			t.Fatalf("%+v", shown)
 		}

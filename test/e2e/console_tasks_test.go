@@ -66,6 +66,9 @@ func revokeAlone(t *testing.T, s *site.Site) {
 // fleetByOfficers: a search finds more than one person may revoke. Officers decide about exactly these.
 func fleetByOfficers(t *testing.T, s *site.Site, b *site.Browser, base string) {
 	line := site.CommandLine{T: t, S: s}
+	if out := line.Run(0, "cert", "revoke", "--search", "chrat"); !strings.Contains(out, `no certificate matches "chrat"`) {
+		t.Errorf("a mistyped search:\n%s", out)
+	}
 	waits, _, _ := strings.Cut(line.Run(5, "cert", "revoke", "--search", "chart", "--reason", "superseded"), "\n")
 	b.Do(chromedp.Navigate(base+"approvals/"+waits), browse.Shown(".words"))
 	if words := b.Text(".words"); !strings.Contains(words, "chart5.example.lab") {

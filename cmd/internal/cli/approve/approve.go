@@ -147,7 +147,7 @@ func approveShow() *cobra.Command {
 func approveVote(use string, d admin.Decision) *cobra.Command {
 	var r client.Remote
 	var officer, key string
-	var yes, asJSON bool
+	var yes, wait, asJSON bool
 	var file string
 	c := &cobra.Command{
 		Use:   use + " ID --officer NAME --key FILE",
@@ -193,12 +193,17 @@ func approveVote(use string, d admin.Decision) *cobra.Command {
 			if err := r.Post(c.Context(), "/api/v1/approvals/"+url.PathEscape(id)+"/votes", body, &answer); err != nil {
 				return err
 			}
-			if asJSON {
-				return command.PrintJSON(c.OutOrStdout(), answer)
-			}
 			var after Proposal
 			if err := json.Unmarshal(answer, &after); err != nil {
 				return fmt.Errorf("reading the server's response: %w", err)
+			}
+			if wait && after.open() {
+				fmt.Fprint(c.ErrOrStderr(), after.waitNote())
+				follower := Request{API: r, JSON: asJSON}
+				return follower.Await(c, &after)
+			}
+			if asJSON {
+				return command.PrintJSON(c.OutOrStdout(), answer)
 			}
 			_, err = fmt.Fprintf(c.OutOrStdout(), "%s: %s, %d of %d approvals\n%s",
 				id, plaintext.Visible(string(after.State)), approvalCount(after.Votes), after.Quorum, after.waitNote())
@@ -212,6 +217,8 @@ func approveVote(use string, d admin.Decision) *cobra.Command {
 	if d == admin.Approve {
 		c.Flags().StringVar(&file, "file", "",
 			"instead of ID: a request for a restore (hsm restore --request), which is signed without a server")
+		c.Flags().BoolVar(&wait, "wait", false, "wait until the request is approved and carried out; exit code 1 if it fails")
+		c.MarkFlagsMutuallyExclusive("file", "wait")
 	}
 	c.Flags().BoolVar(&asJSON, "json", false, "print the server's response")
 	command.CompleteArg(c, requestIDs(string(admin.Pending)))

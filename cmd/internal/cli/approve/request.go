@@ -139,6 +139,9 @@ func (g *Request) sign(ctx context.Context, action string, acts []string, canoni
 	return proposal, sig, err
 }
 
+// open reports whether a proposal still waits for votes or for its run.
+func (a *Proposal) open() bool { return a.State == admin.Pending || a.State == admin.Approved }
+
 // Await follows a proposal to its end.
 func (g *Request) Await(c *cobra.Command, a *Proposal) error {
 	id := a.ID
@@ -146,7 +149,7 @@ func (g *Request) Await(c *cobra.Command, a *Proposal) error {
 	var err error
 	p := command.ProgressOf(c)
 	defer p.End()
-	for a.State == admin.Pending || a.State == admin.Approved {
+	for a.open() {
 		if p.Live {
 			p.Show("%s %s", id, g.stage(c.Context(), a))
 		}

@@ -174,6 +174,9 @@ func (v *revoker) run(c *cobra.Command, args []string) error {
 		printSameKey(c.ErrOrStderr(), sum.SameKey)
 		return fmt.Errorf("%w; completed revocations remain in effect, and the command may be repeated", err)
 	}
+	if v.found != "" && sum.Revoked+sum.Already+len(sum.Failed) == 0 {
+		fmt.Fprintf(c.ErrOrStderr(), "warning: no certificate matches %q; try the search with %s cert list\n", v.found, command.Program())
+	}
 	if err := v.offerSameKey(c, sum.SameKey); err != nil {
 		return err
 	}
