@@ -259,9 +259,6 @@ func (fakeHierarchy) CRL(_ context.Context, issuer string, _ uint64, _ bool) (*c
 }
 
 func (fakeHierarchy) Rotation(_ context.Context, issuer string) ([]hierarchy.RotationStep, error) {
-	if issuer == "root" {
-		return nil, &refusal.Error{Code: refusal.BadProfile, Detail: "root is a root"}
-	}
 	return []hierarchy.RotationStep{
 		{
 			What: "new issuer issuing-2 under root", State: "next", Action: admin.MakeIssuer, Parameters: admin.IssuerParameters{

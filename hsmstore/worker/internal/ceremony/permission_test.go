@@ -1,6 +1,7 @@
 package ceremony
 
 import (
+	"bytes"
 	"errors"
 	"os"
 	"path/filepath"
@@ -20,7 +21,7 @@ func TestAttack_AUD_04_RecoveryToldAgain(t *testing.T) {
 	path := journalPath + ".mandates"
 	tell := func(nonce byte, size uint64, records int64) account.Recovery {
 		t.Helper()
-		check(t, os.WriteFile(journalPath, make([]byte, records*journal.RecordSize), 0o600))
+		check(t, os.WriteFile(journalPath, bytes.Repeat([]byte{1}, int(records)*journal.RecordSize), 0o600))
 		act := admin.RecoverAct(size, [32]byte{}, size, size+10)
 		ceremony := &ceremony{
 			open: protocol.OpenCeremony{Mandate: protocol.Mandate{Acts: []string{act}, Account: path, Warrant: c.Warrant(t, nonce, act)}},
