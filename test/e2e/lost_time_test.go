@@ -174,6 +174,7 @@ func TestP12OldDecisionJournal(t *testing.T) {
 	}
 	p.Check(os.WriteFile(path, []byte(whole), 0o600))
 	p.recover()
+	p.Alarms = true
 	p.Check(os.Remove(path))
 	await.Until(t, "its removal raises an alarm", func() bool {
 		out, _ := p.Try("status")

@@ -19,7 +19,7 @@ func newHealth(s *server, own *ownCert, machines *admin.Machines) healthViews {
 		Node: s.cfg.NodeID, Started: s.started, Ledger: s.ledger, Sweeper: s.sweeper, HSM: s.hsm, Authority: s.authority,
 		Policies: s.policies, Sealer: s.sealer, Copies: s.outbound.copies,
 		Rows: s.db.CA(), Entries: s.db, Jobs: s.db, Machines: machines,
-		Disks: disksOf(s.cfg), BackupDir: s.cfg.HSM.BackupDir,
+		Disks: disksOf(s.cfg), BackupDir: s.cfg.HSM.BackupDir, UnwrittenBackup: &s.unwrittenBackup,
 		HTTPS: own.state, Needs: s.successors.Needs, Clock: s.clock.doubts,
 		ACMENames: acme.Names{Permit: s.cfg.ACME.Names.Permit, Deny: s.cfg.ACME.Names.Deny},
 	}

@@ -60,11 +60,25 @@ func landingPage(registry *ca.Registry, certbot string) landing.Page {
 	return landing.Page{CertbotLine: certbot, Issuers: issuers, RootFingerprint: Fingerprint(root)}
 }
 
+// journaledSize returns how many entries an intent journal knows, or 0 if it cannot be read.
+func journaledSize(path string) uint64 {
+	j, err := audit.InspectJournal(path)
+	if err != nil {
+		return 0
+	}
+	defer j.Close()
+	return j.Base()
+}
+
 // startServing brings everything up to the point where the listeners may answer.
 func (s *server) startServing(ctx context.Context) error {
 	empty, err := ledgerIsEmpty(ctx, s.cfg)
 	if err != nil {
 		return err
+	}
+	if known := journaledSize(s.cfg.Ledger.Journal); empty && known > 0 {
+		return exit.Errorf(exit.Config, "the database is empty, but the intent journal records %d entries: the database was lost. "+
+			"Put a copy of it back (docs/database.md), or restore from a backup token (docs/backup.md)", known)
 	}
 	if empty {
 		return exit.Errorf(exit.Config, "the database holds no ledger yet; create the CA first: chancery init --config FILE")
@@ -136,6 +150,7 @@ func (s *server) serve(ctx context.Context, l listeners, page landing.Page, read
 		s.successors.Run,
 		s.clock.run,
 		s.runBackups,
+		s.health.Run,
 	} {
 		g.Go(func() error { return loop(back) })
 	}
@@ -233,7 +248,7 @@ func (s *server) backups() *backup.Service {
 }
 
 func (s *server) runBackups(ctx context.Context) error {
-	return s.backups().RunDaily(ctx, s.cfg.HSM.BackupDir, s.outbound.copies, s.tokens().backupToken, s.log)
+	return s.backups().RunDaily(ctx, s.cfg.HSM.BackupDir, s.outbound.copies, s.tokens().backupToken, &s.unwrittenBackup, s.log)
 }
 
 // Fingerprint returns the SHA-256 of a certificate, in hex pairs with colons.

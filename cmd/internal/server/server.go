@@ -12,6 +12,7 @@ import (
 	"path/filepath"
 	"regexp"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"chancery/acme"
@@ -83,6 +84,8 @@ type server struct {
 	clock      *clockWatch
 	planner    hierarchy.Planner
 	health     healthViews // of a serving CA
+
+	unwrittenBackup atomic.Pointer[error] // from the daily backup, for health
 
 	stopHSM, stopLedger context.CancelFunc
 	hsmDone, ledgerDone chan error

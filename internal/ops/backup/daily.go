@@ -1,6 +1,7 @@
 package backup
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"errors"
@@ -10,6 +11,7 @@ import (
 	"os"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"chancery/hsmstore"
@@ -31,6 +33,8 @@ type dailyJob struct {
 	copies   *Copies // may be nil
 	log      *slog.Logger
 
+	unwritten error // why the last run wrote no manifest that was due
+
 	proved  map[string]time.Time // when all keys of a recipient were last verified
 	refused map[string][32]byte  // SHA-256 of the PIN that a recipient's token rejected
 }
@@ -44,6 +48,7 @@ type backupKeys interface {
 
 // run does what is due.
 func (j *dailyJob) run(ctx context.Context, now time.Time) error {
+	j.unwritten = nil
 	all, err := j.keys.Recipients(ctx)
 	if err != nil {
 		return err
@@ -52,12 +57,13 @@ func (j *dailyJob) run(ctx context.Context, now time.Time) error {
 	if len(all) == 0 {
 		return errors.New("hsm.backup_dir is set, but no backup recipient is designated: chancery hsm backup NAME --designate")
 	}
-	if err := os.MkdirAll(j.dir, 0o700); err != nil {
-		return fmt.Errorf("hsm.backup_dir: %w", err)
+	if j.unwritten = os.MkdirAll(j.dir, 0o700); j.unwritten != nil {
+		return fmt.Errorf("hsm.backup_dir: %w", j.unwritten)
 	}
 	var errs []error
 	for _, r := range all {
 		fresh, err := j.write(ctx, r.Name, now)
+		j.unwritten = cmp.Or(j.unwritten, err)
 		if err == nil && now.Sub(j.proved[r.Name]) >= Interval {
 			if err = j.verifyKeys(ctx, r.Name); err == nil {
 				j.proved[r.Name] = now
@@ -142,8 +148,10 @@ func (j *dailyJob) verifyKeys(ctx context.Context, name string) error {
 // RunDaily writes, once a day, a manifest for each recipient into hsm.backup_dir, verifies every key there and copies the
 // manifest to other sites, until ctx is done.
 // Failures are logged as alarms and retried. A rejected PIN is not retried until it changes, because tokens lock.
+// After each attempt, unwritten holds why a manifest that was due could not be written, or nil.
 func (s *Service) RunDaily(
-	ctx context.Context, dir string, copies *Copies, token func(name string) (hsmstore.MemberConfig, error), log *slog.Logger,
+	ctx context.Context, dir string, copies *Copies, token func(name string) (hsmstore.MemberConfig, error),
+	unwritten *atomic.Pointer[error], log *slog.Logger,
 ) error {
 	if dir == "" {
 		return nil
@@ -162,6 +170,7 @@ func (s *Service) RunDaily(
 		if err := job.run(ctx, time.Now()); err != nil && ctx.Err() == nil {
 			log.Error("ALARM: backup failed", "err", err)
 		}
+		unwritten.Store(new(job.unwritten))
 		select {
 		case <-ctx.Done():
 			return nil

@@ -28,20 +28,21 @@ type Facts struct {
 // Live are the facts that the process has in memory.
 type Live struct {
 	OwnCertificate
-	Uptime         time.Duration
-	Alarms         []verify.Alarm
-	CRLsReplaced   []string // that were dated ahead of the clock
-	CRLAhead       error    // one that is, and cannot be replaced
-	Unsynchronized error    // no time service sets the clock
-	HSMsReady      bool
-	Members        []hsmstore.MemberStatus
-	Keys           []hsmstore.KeyInfo
-	Drift          []drift.Finding
-	Copies         []backup.CopyState
-	Unusable       map[string]error  // issuers that sign no certificates on this node
-	Needs          []successors.Need // what is near its end, with the request for it
-	ClockJump      string            // how the clock jumped within the last hour; "": it did not
-	ClockMismatch  string            // how it differs from the database server's; "": it does not
+	Uptime          time.Duration
+	Alarms          []verify.Alarm
+	CRLsReplaced    []string // that were dated ahead of the clock
+	CRLAhead        error    // one that is, and cannot be replaced
+	Unsynchronized  error    // no time service sets the clock
+	HSMsReady       bool
+	Members         []hsmstore.MemberStatus
+	Keys            []hsmstore.KeyInfo
+	Drift           []drift.Finding
+	Copies          []backup.CopyState
+	UnwrittenBackup error             // why the daily manifest was not written
+	Unusable        map[string]error  // issuers that sign no certificates on this node
+	Needs           []successors.Need // what is near its end, with the request for it
+	ClockJump       string            // how the clock jumped within the last hour; "": it did not
+	ClockMismatch   string            // how it differs from the database server's; "": it does not
 }
 
 // OwnCertificate is the certificate with which the server answers.

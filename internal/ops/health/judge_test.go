@@ -161,6 +161,9 @@ func TestJudge(t *testing.T) {
 		{"verification failed", func(f *facts) { f.Recipients[0].Failure = "no token" }, "backup-unverified far"},
 		{"manifest a month old", func(f *facts) { f.Recipients[0].Manifest.At = f.Now.Add(-31 * day) }, "backup-old far"},
 		{"daily manifest missing", func(f *facts) { f.Recipients[0].Daily, f.Uptime = true, time.Hour }, "backup-old far"},
+		{"daily manifest fails", func(f *facts) {
+			f.Recipients[0].Daily, f.Uptime, f.UnwrittenBackup = true, time.Second, errors.New("not a directory")
+		}, "backup-old far"},
 		{"credentials", func(f *facts) {
 			machine(f, "due", 300*day, 20*day)
 			machine(f, "later", 300*day, 40*day)

@@ -80,6 +80,18 @@ func (m *Monitor) Recent(ctx context.Context) *Report {
 	return m.report(ctx, func(begun time.Time) bool { return !begun.Before(asked) || younger(begun, storedFor) })
 }
 
+// Run keeps what the database has at most a minute old, for the reports during an outage, until ctx is done.
+func (m *Monitor) Run(ctx context.Context) error {
+	for {
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-time.After(time.Minute):
+			m.Recent(ctx)
+		}
+	}
+}
+
 // younger reports whether less than d has passed since t, and the clock has not been set by more than that.
 func younger(t time.Time, d time.Duration) bool {
 	return time.Since(t) < d && time.Since(t.Round(0)).Abs() < d

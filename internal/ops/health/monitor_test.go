@@ -71,6 +71,21 @@ func TestDatabaseAway(t *testing.T) {
 	})
 }
 
+func TestFactsAreReadUnasked(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m, d := newMonitor()
+		go m.Run(t.Context())
+		m.Report(t.Context())
+		d.facts.Recipients = nil
+		time.Sleep(time.Minute + time.Second)
+		synctest.Wait()
+		d.err = audit.ErrUnavailable
+		if got := found(m.Report(t.Context())); !strings.Contains(got, "no-backup backup") {
+			t.Errorf("found %q", got)
+		}
+	})
+}
+
 func TestDatabaseHangs(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m, d := newMonitor()

@@ -6,6 +6,7 @@ import (
 	"crypto/x509"
 	"fmt"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"chancery/acme"
@@ -51,6 +52,8 @@ type Parts struct {
 	ACMENames    acme.Names   // of the default provisioner, until officers define it
 	Synchronized func() error // nil: the clock is not judged
 
+	UnwrittenBackup *atomic.Pointer[error] // see [backup.Service.RunDaily]
+
 	backups backupEntries
 }
 
@@ -73,6 +76,9 @@ func (p *Parts) Live(all bool) Live {
 	l.Members = p.HSM.Members()
 	l.Keys = p.HSM.Keys()
 	l.Copies = p.Copies.States()
+	if err := p.UnwrittenBackup.Load(); err != nil {
+		l.UnwrittenBackup = *err
+	}
 	l.OwnCertificate = p.HTTPS()
 	l.Unusable = p.Authority.Registry.Unusable()
 	l.Needs = p.Needs()

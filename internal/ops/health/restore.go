@@ -122,6 +122,9 @@ func (j *judge) recipient(r Recipient) {
 	cure := say("The server's log says why; this tests the token: %s", command+" --verify --out DIR")
 	switch {
 	case !r.Daily:
+	case j.UnwrittenBackup != nil && j.Now.Sub(r.NewestFile) >= backup.Interval:
+		warn(BackupOld, say("The daily manifest for %s cannot be written: %s", r.Name, j.UnwrittenBackup.Error()),
+			say("Mend that; the server tries again within ten minutes"))
 	case r.NewestFile.IsZero() && j.Uptime >= 2*backup.CheckInterval:
 		warn(BackupOld, say("hsm.backup_dir has no manifest for %s", r.Name), cure)
 	case !r.NewestFile.IsZero() && j.Now.Sub(r.NewestFile) >= 2*backup.Interval:

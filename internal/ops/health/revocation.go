@@ -46,6 +46,10 @@ func (j *judge) crls() {
 			j.addEnd(end)
 		}
 	}
+	if total == 0 {
+		j.summarize(Revocation, "no issuer in service has a CRL")
+		return
+	}
 	j.summarize(Revocation, "%d of %d CRLs are valid", fresh, total)
 }
 

@@ -189,6 +189,7 @@ func (j *judge) members() {
 			f.Text = say("HSM member %s is starting", m.Name)
 		case hsmstore.Fenced:
 			f.Text = say("HSM member %s is fenced and needs an operator", m.Name)
+			f.Cure += "; chancery hsm admit " + m.Name + " --reason TEXT"
 		default:
 			f.Text = say("HSM member %s is down", m.Name)
 		}
