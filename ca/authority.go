@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"chancery/audit"
+	"chancery/ca/keyless"
 	"chancery/hsmstore"
 )
 
@@ -37,6 +38,7 @@ type Config struct {
 	// Predecessor is the origin of the ledger whose issuers continue here, "" if there is none. Its certificates are not in
 	// this database and are revoked by presenting the certificate itself.
 	Predecessor string
+	Keyless     keyless.Issuers // of predecessors; their last CRLs are still served
 
 	// HasAccount reports whether a key belongs to an ACME account, which must have no certificate (RFC 8555 §11.1); nil: no
 	// key is.

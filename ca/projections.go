@@ -171,4 +171,5 @@ type SerialState struct {
 	Issued  bool // its certificate has a done entry
 	Ends    time.Time
 	Revoked *Revocation // also of orphans, and of what a predecessor issued
+	Shard   uint64      // whose CRL lists the revocation
 }

@@ -23,6 +23,9 @@ func newPublisher(cfg *Config, reg *Registry) *Publisher {
 // CRL returns the newest CRL of a shard, or its delta CRL, for a relying party. While the database is away, that is the newest one
 // that this node knows.
 func (pub *Publisher) CRL(ctx context.Context, issuer string, shard uint64, delta bool) (*Published, error) {
+	if k := pub.cfg.Keyless.Named(issuer); k != nil && !delta && k.Published[shard] != nil && !pub.registry.HasIssuer(issuer) {
+		return k.Published[shard], nil
+	}
 	return pub.findCRL(ctx, issuer, CRLKey{Shard: shard, Delta: delta}, pub.cache.Serve)
 }
 
@@ -50,16 +53,25 @@ func (pub *Publisher) findCRL(
 // shards that have valid certificates, and of the issuers above. It behaves like [Publisher.CRL] while the database is away.
 func (pub *Publisher) CRLs(ctx context.Context, issuer string, fn func(*Published) error) error {
 	var chain [][32]byte
+	var above [][]byte // the certificates above the last of chain
 	for top := false; !top; {
 		is, err := pub.registry.issuer(issuer)
 		if err != nil {
 			return err
 		}
 		chain, issuer, top = append(chain, is.spki), is.parent, is.root()
+		if top && is.adoption != nil {
+			above = is.adoption.Above
+		}
 	}
 	all, err := pub.cache.ServeAll(ctx, chain)
 	if err != nil {
 		return err
+	}
+	for _, k := range pub.cfg.Keyless.In(above) {
+		for _, shard := range k.Shards() {
+			all = append(all, k.Published[shard])
+		}
 	}
 	for _, p := range all {
 		if err := fn(p); err != nil {

@@ -222,12 +222,10 @@ func (rev *Revoker) Release(ctx context.Context, r ReleaseRequest) error {
 	}
 	c, err := rev.cfg.Storage.Certificates.Certificate(ctx, is.spki, serial)
 	if errors.Is(err, audit.ErrNotFound) { // it has no entry here
-		var known *StoredCertificate
-		if known, err = rev.cfg.Storage.Certificates.Foreign(ctx, is.spki, serial); err == nil {
-			c = &StoredCertificate{}
-			if cert, perr := certfile.Parse(known.DER); perr == nil {
-				c.Shard = is.shardOf(cert)
-			}
+		if c, err = rev.cfg.Storage.Certificates.Foreign(ctx, is.spki, serial); err == nil {
+			var state SerialState
+			state, err = rev.cfg.Storage.Certificates.SerialState(ctx, is.spki, serial)
+			c.Shard = state.Shard
 		}
 	}
 	if errors.Is(err, audit.ErrNotFound) {

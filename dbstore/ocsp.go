@@ -11,10 +11,10 @@ import (
 
 // SerialState implements [ca.CertificateRows]. One statement sees one snapshot.
 func (s *CAReader) SerialState(ctx context.Context, issuer [32]byte, serial []byte) (out ca.SerialState, err error) {
-	var ends, reason, at sql.NullInt64
-	err = s.rodb.QueryRowContext(ctx, `SELECT (SELECT not_after FROM certificate WHERE issuer = ? AND serial = ?), r.reason, r.revoked_at
-		FROM (SELECT 1 AS one) AS o LEFT JOIN revocation AS r ON r.issuer = ? AND r.serial = ?`, issuer[:], serial, issuer[:], serial).
-		Scan(&ends, &reason, &at)
+	var ends, reason, at, shard sql.NullInt64
+	err = s.rodb.QueryRowContext(ctx, `SELECT (SELECT not_after FROM certificate WHERE issuer = ? AND serial = ?), r.reason, r.revoked_at,
+		r.shard FROM (SELECT 1 AS one) AS o LEFT JOIN revocation AS r ON r.issuer = ? AND r.serial = ?`,
+		issuer[:], serial, issuer[:], serial).Scan(&ends, &reason, &at, &shard)
 	if err != nil {
 		return out, mapError(err)
 	}
@@ -23,6 +23,7 @@ func (s *CAReader) SerialState(ctx context.Context, issuer [32]byte, serial []by
 	}
 	if reason.Valid {
 		out.Revoked = &ca.Revocation{Reason: ca.Reason(reason.Int64), At: time.Unix(at.Int64, 0).UTC()}
+		out.Shard = uint64(shard.Int64)
 	}
 	return out, nil
 }

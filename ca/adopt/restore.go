@@ -60,7 +60,7 @@ func (r RestoredIssuer) Check(parent *x509.Certificate) (map[uint64]*x509.Revoca
 		return nil, fmt.Errorf("issuer %s: CRL number %d leaves no room for another range", r.Name, r.CRLNumber)
 	}
 	out := map[uint64]*x509.RevocationList{}
-	for shard, der := range r.crls() {
+	for shard, der := range r.CRLs() {
 		l, err := x509.ParseRevocationList(der)
 		if err != nil {
 			return nil, fmt.Errorf("issuer %s: reading its CRL: %w", r.Name, err)
@@ -86,7 +86,7 @@ func (r RestoredIssuer) Revokes(der []byte) bool {
 		return true
 	}
 	crls := map[uint64]*x509.RevocationList{}
-	for shard, crl := range r.crls() {
+	for shard, crl := range r.CRLs() {
 		if crls[shard], err = x509.ParseRevocationList(crl); err != nil {
 			return true
 		}
@@ -96,8 +96,8 @@ func (r RestoredIssuer) Revokes(der []byte) bool {
 	})
 }
 
-// crls returns the newest CRLs by shard.
-func (r RestoredIssuer) crls() map[uint64][]byte {
+// CRLs returns the newest CRLs by shard.
+func (r RestoredIssuer) CRLs() map[uint64][]byte {
 	out := maps.Clone(r.Shards)
 	if out == nil {
 		out = map[uint64][]byte{}
@@ -198,7 +198,15 @@ func carryOver(ctx context.Context, ledger *audit.Ledger, from Predecessor, row 
 	f.Text(audit.TagSource, from.Origin)
 	f.Hash(audit.TagManifest, from.Manifest)
 	f.Shard(row.Shard)
-	if _, err := ledger.Append(ctx, audit.Event(audit.OpRevoke, f), row); err != nil {
+	rows := []audit.Projection{row}
+	if row.Reason == ca.CertificateHold { // a release finds it by its serial
+		put, err := ca.NewPutForeign(row.Issuer, ca.ForeignCertificate{Serial: row.Serial, NotAfter: row.NotAfter})
+		if err != nil {
+			return err
+		}
+		rows = []audit.Projection{put, row}
+	}
+	if _, err := ledger.Append(ctx, audit.Event(audit.OpRevoke, f), rows...); err != nil {
 		return fmt.Errorf("carrying over the revocation of %x: %w", row.Serial, err)
 	}
 	return nil

@@ -63,6 +63,8 @@ func TestBackupAndRestore(whole *testing.T) {
 	var (
 		kept     site.Issued
 		revoked  site.Issued
+		held     site.Issued
+		unsaved  = map[string][]byte{"/crl/unsaved.crl": nil, "/ca/unsaved.cer": nil}
 		manifest string
 		old      *x509.RevocationList
 		oldRoot  string
@@ -97,12 +99,23 @@ func TestBackupAndRestore(whole *testing.T) {
 			nil); err != nil {
 			t.Fatal(err)
 		}
+		held = must1(s.Issue(client, adminToken, "held.example"))
+		cli.Run(0, "cert", "hold", held.Serial)
+		for _, step := range []string{ // no backup holds the key of this root
+			"root: {name: unsaved, subject: {CN: Unsaved}, members: [alpha]}",
+			"intermediate: {name: below, issuer: unsaved, subject: {CN: Below}}",
+		} {
+			s.Approve(s.Waiting("ceremony", "run", s.TempFile("ca.yaml", "ceremony: Unsaved\nsteps:\n- "+step+"\n")))
+		}
 		printed := cli.Run(0, "hsm", "backup", "far", "--out", out, "--verify")
 		files, err := filepath.Glob(filepath.Join(out, "far-*.manifest.json"))
 		if err != nil || len(files) != 1 {
 			t.Fatalf("manifests %v %v\n%s", files, err, printed)
 		}
 		manifest = files[0]
+		for path := range unsaved {
+			unsaved[path] = s.Published(path)
+		}
 		old = s.CRL("issuing")
 		if !site.Revokes(old, revoked.Serial) {
 			t.Fatal("the old CRL lacks the revocation")
@@ -164,7 +177,7 @@ func TestBackupAndRestore(whole *testing.T) {
 			}
 		}
 		b, err := os.ReadFile(report)
-		if err != nil || json.Unmarshal(b, &r) != nil || !r.OK || len(r.Keys) != 4 {
+		if err != nil || json.Unmarshal(b, &r) != nil || !r.OK || len(r.Keys) != 5 {
 			t.Errorf("report: %v\n%s", err, b)
 		}
 		if text := bare(0, append([]string{"hsm", "rehearse", "--manifest", manifest, "--config", config},
@@ -268,7 +281,7 @@ func TestBackupAndRestore(whole *testing.T) {
 
 	t.Step("the CA continues at the other site", func() {
 		n.Start()
-		if n.Read("root.pem") != string(must1(os.ReadFile(oldRoot))) {
+		if !strings.Contains(n.Read("root.pem"), string(must1(os.ReadFile(oldRoot)))) {
 			t.Error("another root")
 		}
 		client, adminToken = n.Client(), n.Token()
@@ -294,6 +307,34 @@ func TestBackupAndRestore(whole *testing.T) {
 			!l.ThisUpdate.After(old.ThisUpdate) {
 			t.Errorf("CRL numbers %v and %v are not disjoint, or %v is not after %v", old.Number, l.Number, l.ThisUpdate, old.ThisUpdate)
 		}
+	})
+
+	t.Step("a root whose key no backup holds is still published", func() {
+		for path, was := range unsaved {
+			if !slices.Equal(n.Published(path), was) {
+				t.Errorf("%s has changed", path)
+			}
+		}
+		last := pem.EncodeToMemory(&pem.Block{Type: "X509 CRL", Bytes: unsaved["/crl/unsaved.crl"]})
+		if !strings.HasSuffix(string(n.Published("/crl/below/all.pem")), string(last)) {
+			t.Error("the CRLs of the chain lack the root's")
+		}
+		ends := n.CRL("unsaved").NextUpdate.Format(time.DateOnly)
+		if text, _ := n.Try("status"); !strings.Contains(text, "unsaved.crl was not restored. From "+ends) {
+			t.Errorf("status: %s", text)
+		}
+	})
+
+	t.Step("a hold of the old ledger can be released", func() {
+		if reasonOf(n.CRL("issuing"), held.Serial) != 6 {
+			t.Fatal("the hold is not on the CRL")
+		}
+		write(t, out, "held.pem", []byte(held.Certificate))
+		file := filepath.Join(out, "held.pem")
+		n.Command(0, "cert", "release", held.Serial)
+		n.Command(0, "cert", "hold", file)
+		n.Command(0, "cert", "release", file)
+		await.Until(t, "the hold leaves the CRL", func() bool { return !site.Revokes(n.CRL("issuing"), held.Serial) })
 	})
 
 	t.Step("certificates of the old ledger can be revoked", func() {

@@ -9,7 +9,9 @@ import (
 	"time"
 
 	"chancery/ca"
+	"chancery/ca/keyless"
 	"chancery/ca/responder"
+	"chancery/internal/refusal"
 	"chancery/web"
 )
 
@@ -18,6 +20,7 @@ type Face struct {
 	Registry  Registry
 	Publisher Publisher
 	Responder Responder
+	Keyless   keyless.Issuers
 
 	site    web.Site
 	bundles bundles
@@ -116,6 +119,9 @@ func (s *Face) issuerCertificate(c web.Context) error {
 		return web.ErrNoRoute
 	}
 	der, err := s.Registry.IssuerCertificate(issuer)
+	if k := s.Keyless.Named(issuer); k != nil && refusal.Is(err, refusal.NotFound) {
+		der, err = k.Certificate, nil
+	}
 	if err != nil {
 		return err
 	}

@@ -98,7 +98,7 @@ func (s *server) newEdge(ctx context.Context, f *services, pages http.Handler) (
 		&officers.Face{Board: f.board, Enrolments: f.enrolments},
 		&machines.Face{Inventory: s.authority.Inventory, Machines: f.machines, Workloads: workloads},
 		&settings.Face{TestNotice: s.outbound.notices.Try, Settings: s.service().Settings, Status: s.health.status},
-		&repository.Face{Registry: s.authority.Registry, Publisher: s.authority.Publisher, Responder: f.ocsp},
+		&repository.Face{Registry: s.authority.Registry, Publisher: s.authority.Publisher, Responder: f.ocsp, Keyless: s.keyless},
 		&landing.Face{Landing: f.landing},
 	)
 }

@@ -2,6 +2,7 @@ package server
 
 import (
 	"context"
+	"encoding/json/v2"
 	"errors"
 	"fmt"
 
@@ -9,6 +10,7 @@ import (
 	"chancery/audit"
 	"chancery/ca"
 	"chancery/ca/adopt"
+	"chancery/ca/keyless"
 	"chancery/cmd/internal/config"
 	"chancery/hsmstore"
 	"chancery/internal/exit"
@@ -80,6 +82,9 @@ func (s *server) restore(ctx context.Context, m *backup.Manifest, w *admin.Warra
 	if err != nil {
 		return err
 	}
+	if err := s.storeKeyless(ctx, m.KeylessAfterRestore()); err != nil {
+		return err
+	}
 	if err := adopt.CarryBlocked(ctx, s.ledger, from, m.BlockedKeys); err != nil {
 		return err
 	}
@@ -97,4 +102,33 @@ func (s *server) restore(ctx context.Context, m *backup.Manifest, w *admin.Warra
 	}
 	// 4. Only now can the CA be started.
 	return s.hsm.Bootstrap.FinishRestore(ctx, carried, ca.PutSetting{Name: genesisSetting, Value: []byte{1}})
+}
+
+// keylessSetting holds the CAs that restores could not bring back, as JSON.
+const keylessSetting = "keyless-issuers"
+
+func (s *server) storeKeyless(ctx context.Context, records []keyless.Record) error {
+	text, err := json.Marshal(records)
+	if err == nil {
+		err = s.ledger.Write(ctx, ca.PutSetting{Name: keylessSetting, Value: text})
+	}
+	if err != nil {
+		return fmt.Errorf("storing the CAs that were not restored: %w", err)
+	}
+	return nil
+}
+
+func (s *server) loadKeyless(ctx context.Context) (keyless.Issuers, error) {
+	text, err := s.db.Setting(ctx, keylessSetting)
+	if errors.Is(err, audit.ErrNotFound) {
+		return nil, nil
+	}
+	var records []keyless.Record
+	if err == nil {
+		err = json.Unmarshal(text, &records)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("reading the CAs that were not restored: %w", err)
+	}
+	return keyless.Load(records)
 }

@@ -243,7 +243,7 @@ func (s *server) backups() *backup.Service {
 	access := backup.Access{
 		Policies: s.policies.InForce, Machines: s.db.Admin().LiveMachines, Accounts: s.db.ACME().ACMEAccounts, Pepper: s.sealer.Pepper,
 	}
-	return &backup.Service{HSM: s.hsm, Authority: s.authority, Ledger: s.ledger, Checkpoints: s.checkpoint,
+	return &backup.Service{HSM: s.hsm, Authority: s.authority, Ledger: s.ledger, Checkpoints: s.checkpoint, Keyless: s.keyless,
 		Rows: backup.Rows{Storage: s.db.CA(), Leaves: s.db.Leaves, Rosters: s.db.Admin().Rosters, Access: access}}
 }
 

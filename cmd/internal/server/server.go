@@ -22,6 +22,7 @@ import (
 	"chancery/audit/verify"
 	"chancery/ca"
 	"chancery/ca/adopt"
+	"chancery/ca/keyless"
 	"chancery/cmd/internal/config"
 	"chancery/dbstore"
 	"chancery/hsmstore"
@@ -77,6 +78,7 @@ type server struct {
 	sealer     *kms.Service
 	authority  *ca.Authority
 	adoptions  *adopt.Service
+	keyless    keyless.Issuers
 	checkpoint *audit.Checkpointer
 	sweeper    *verify.Sweeper
 	outbound   *outbound
@@ -372,6 +374,9 @@ func (s *server) buildCA(ctx context.Context) error {
 		return err
 	}
 	s.sealer = s.newSealing()
+	if s.keyless, err = s.loadKeyless(ctx); err != nil {
+		return err
+	}
 	caConfig := ca.Config{
 		CommitWith:  s.jobsForRow,
 		Policies:    s.policies,
@@ -382,6 +387,7 @@ func (s *server) buildCA(ctx context.Context) error {
 		API:         s.cfg.PublicURL,
 		Issuer:      config.IssuingName,
 		Predecessor: origin,
+		Keyless:     s.keyless,
 		Log:         s.log,
 		HasAccount: func(ctx context.Context, key crypto.PublicKey) (bool, error) {
 			return acme.HasAccount(ctx, s.db.ACME(), key)

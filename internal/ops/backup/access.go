@@ -237,8 +237,8 @@ func (m *Manifest) Lacks() []string {
 	}
 	_, lost := m.RestorableIssuers()
 	for _, name := range lost {
-		out = append(out, audit.Text("CA "+name+", which is revoked or whose key is not in the backup. Its CRL is no longer "+
-			"published; CAs below it that are not revoked continue under its certificate", 300))
+		out = append(out, audit.Text("CA "+name+", which is revoked or whose key is not in the backup. Its last CRL is served "+
+			"but never renewed; CAs below it that are not revoked continue, and must be replaced before that CRL ends", 300))
 	}
 	var certificates []string
 	unsealed := false

@@ -5,6 +5,7 @@ import (
 
 	"chancery/ca"
 	"chancery/ca/adopt"
+	"chancery/ca/keyless"
 	"chancery/hsmstore"
 )
 
@@ -59,4 +60,15 @@ func (m *Manifest) RestorableIssuers() (issuers []adopt.RestoredIssuer, lost []s
 		}
 	}
 	return issuers, lost
+}
+
+// KeylessAfterRestore returns the CAs that this restore cannot bring back, then those of earlier ones.
+func (m *Manifest) KeylessAfterRestore() (out []keyless.Record) {
+	_, lost := m.RestorableIssuers()
+	for _, i := range m.RestoredIssuers {
+		if slices.Contains(lost, i.Name) {
+			out = append(out, keyless.Record{Name: i.Name, Certificate: i.DER, CRLs: i.CRLs()})
+		}
+	}
+	return append(out, m.Keyless...)
 }

@@ -16,6 +16,7 @@ import (
 	"chancery/audit"
 	"chancery/ca"
 	"chancery/ca/adopt"
+	"chancery/ca/keyless"
 	"chancery/hsmstore"
 	"chancery/internal/exit"
 )
@@ -45,6 +46,7 @@ type Document struct {
 
 	Replacement []byte `json:"replacement,omitempty"` // the newest OpReplace leaf, whose key signs the checkpoints
 
+	Keyless []keyless.Record  `json:"keyless_issuers,omitempty"` // that an earlier restore could not bring back
 	Blocked []manifestBlocked `json:"blocked_keys,omitempty"`
 
 	Policies []manifestPolicy  `json:"policies,omitempty"`         // in force
@@ -291,6 +293,9 @@ func (m *Manifest) decodeContents() error {
 			}
 		}
 		m.RestoredIssuers = append(m.RestoredIssuers, r)
+	}
+	if _, err := keyless.Load(m.Keyless); err != nil {
+		return err
 	}
 	for _, b := range m.Document.Blocked {
 		key, err := hex.DecodeString(b.Key)

@@ -18,6 +18,7 @@ import (
 	"chancery/audit"
 	"chancery/audit/verify"
 	"chancery/ca"
+	"chancery/ca/keyless"
 	"chancery/hsmstore"
 	"chancery/hsmstore/protocol"
 	"chancery/internal/api"
@@ -29,6 +30,7 @@ type Service struct {
 	Authority   *ca.Authority
 	Ledger      *audit.Ledger
 	Checkpoints *audit.Checkpointer
+	Keyless     keyless.Issuers
 	Rows        Rows
 }
 
@@ -121,6 +123,9 @@ func (s *Service) Manifest(ctx context.Context, name string) (out api.BackupMani
 		if err != nil {
 			return out, err
 		}
+	}
+	for _, k := range s.Keyless {
+		m.Keyless = append(m.Keyless, k.Record)
 	}
 	if staleCRLs {
 		if err := s.Rows.writeRevocations(ctx, &m, s.Ledger.Head().Size); err != nil {

@@ -7,6 +7,7 @@ import (
 	"chancery/admin"
 	"chancery/audit/verify"
 	"chancery/ca"
+	"chancery/ca/keyless"
 	"chancery/hsmstore"
 	"chancery/hsmstore/drift"
 	"chancery/internal/ops/backup"
@@ -89,7 +90,8 @@ type Issuer struct {
 	NotAfter  time.Time // the earliest of its certificate and those of other CAs above it
 	External  bool      // another CA signed its certificate
 	CRLs      []ca.CRLRecord
-	Due       []ca.CRLRecord // those to be reissued, if its key is offline
+	Due       []ca.CRLRecord  // those to be reissued, if its key is offline
+	Keyless   keyless.Issuers // the CAs above it that a restore could not bring back
 }
 
 // Route leads from a profile, or a provisioner with one of its profiles, to the issuer that signs.

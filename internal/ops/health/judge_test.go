@@ -15,6 +15,7 @@ import (
 	"chancery/audit"
 	"chancery/audit/verify"
 	"chancery/ca"
+	"chancery/ca/keyless"
 	"chancery/hsmstore"
 	"chancery/internal/ops/health"
 	"chancery/internal/ops/jobs"
@@ -92,6 +93,16 @@ func offlineRoot(f *health.Facts) {
 	f.Keys[root].Members, f.Keys[root].Ready = []string{"safe"}, nil
 }
 
+// lostRoot adds an issuer whose root a restore could not bring back.
+func lostRoot(f *health.Facts, left time.Duration) *health.Issuer {
+	below := issuer("below", 5*year, f.Now)
+	below.Parent, below.Key = "below", "issuing"
+	last := map[uint64]*ca.Published{0: {NextUpdate: f.Now.Add(left)}}
+	below.Keyless = keyless.Issuers{{Record: keyless.Record{Name: "lost"}, Published: last}}
+	f.Issuers = append(f.Issuers, below)
+	return &f.Issuers[len(f.Issuers)-1]
+}
+
 // found returns the findings as "check subject", with a ! for what is broken.
 func found(r *health.Report) string {
 	var out []string
@@ -125,6 +136,9 @@ func TestJudge(t *testing.T) {
 			offlineRoot(f)
 			f.Issuers[root].Due = f.Issuers[root].CRLs
 		}, "crl-old root.crl"},
+		{"root that was not restored", func(f *facts) { lostRoot(f, 180*day) }, "crl-old lost.crl"},
+		{"its last CRL expired", func(f *facts) { lostRoot(f, 0) }, "crl-old lost.crl!"},
+		{"its CAs are replaced", func(f *facts) { lostRoot(f, 0).Closed = true }, ""},
 		{"CRL late", func(f *facts) { f.Now = f.Now.Add(19 * time.Hour) }, "crl-old root.crl, crl-old issuing.crl"},
 		{"CRL expired", func(f *facts) { f.Issuers[issuing].CRLs[0].NextUpdate = f.Now }, "crl-old issuing.crl!"},
 		{"replaced issuer that nobody relies on", func(f *facts) {

@@ -16,6 +16,7 @@ import (
 	"chancery/audit/verify"
 	"chancery/ca"
 	"chancery/ca/certprofile"
+	"chancery/ca/keyless"
 	"chancery/hsmstore"
 	"chancery/internal/ops/acts"
 	"chancery/internal/ops/backup"
@@ -38,6 +39,7 @@ type Parts struct {
 	Policies  *policy.Book
 	Sealer    *kms.Service
 	Copies    *backup.Copies
+	Keyless   keyless.Issuers
 
 	Rows     Rows
 	Entries  audit.FindStorage
@@ -144,6 +146,7 @@ func (p *Parts) readIssuers(ctx context.Context, s *Stored) error {
 		if l.Adoption != nil {
 			i.External = len(l.Adoption.Above) > 0
 			i.NotAfter = earliestEnd(i.NotAfter, l.Adoption.Above)
+			i.Keyless = p.Keyless.In(l.Adoption.Above)
 		}
 		if i.CRLs, err = p.Rows.CRLs(ctx, l.SPKI); err != nil {
 			return fmt.Errorf("reading the CRLs of %s: %w", i.Name, err)

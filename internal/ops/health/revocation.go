@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"chancery/ca"
+	"chancery/ca/keyless"
 	"chancery/internal/ops/notices"
 )
 
@@ -46,11 +47,62 @@ func (j *judge) crls() {
 			j.addEnd(end)
 		}
 	}
+	for _, ends := range j.keylessCRLs() {
+		total++
+		if j.Now.Before(ends) {
+			fresh++
+		}
+	}
 	if total == 0 {
 		j.summarize(Revocation, "no issuer in service has a CRL")
 		return
 	}
 	j.summarize(Revocation, "%d of %d CRLs are valid", fresh, total)
+}
+
+// keylessCRLs reports the CRLs that nothing can renew since a restore, while an issuer below relies on them. It returns their ends.
+func (j *judge) keylessCRLs() (ends []time.Time) {
+	var above keyless.Issuers
+	below := map[*keyless.Issuer][]string{}
+	for n := range j.Issuers {
+		i := &j.Issuers[n]
+		for _, k := range i.Keyless {
+			if !j.relied(i) || j.issuerByName[k.Name] != nil { // the latter: it was adopted again
+				continue
+			}
+			if below[k] == nil {
+				above = append(above, k)
+			}
+			below[k] = append(below[k], i.Name)
+		}
+	}
+	for _, k := range above {
+		first := len(ends)
+		for _, shard := range k.Shards() {
+			at := k.Published[shard].NextUpdate
+			j.keylessCRL(ca.CRLPath(k.Name, shard, false), at, someOf(below[k]))
+			ends = append(ends, at)
+		}
+		if own := ends[first:]; len(own) > 0 {
+			j.addEnd(End{Kind: EndOfCRL, Name: k.Name, At: slices.MinFunc(own, time.Time.Compare)})
+		}
+	}
+	return ends
+}
+
+func (j *judge) keylessCRL(name string, ends time.Time, below string) {
+	f := Finding{Kind: CRLOld, Severity: Warning, Subject: name, Ends: ends}
+	f.Cure = say("Replace them with CAs under another root, and close them: %s", "chancery ceremony run FILE")
+	f.Text = say("The key that signs the CRL %s was not restored. From %s, clients that check the whole chain reject these CAs: %s",
+		name, date(ends), below)
+	switch {
+	case !j.Now.Before(ends):
+		f.Severity = Broken
+		f.Public = "the CRL " + name + " expired at " + date(ends)
+	case j.within(Horizon, ends):
+		f.Public = "the CRL " + name + " is not being renewed, and ends at " + date(ends)
+	}
+	j.add(f)
 }
 
 func (j *judge) crl(i *Issuer, c ca.CRLRecord) {

@@ -273,7 +273,7 @@ func certRevoke() *cobra.Command {
 func certHold() *cobra.Command {
 	v := revoker{reason: "certificateHold"}
 	c := &cobra.Command{
-		Use: "hold SERIAL...", Short: "Put certificates on hold", RunE: v.run,
+		Use: "hold SERIAL|FILE.pem...", Short: "Put certificates on hold", RunE: v.run,
 		Long: "They count as revoked until chancery cert release, or are revoked permanently with chancery cert revoke.",
 	}
 	v.r.Flags(c)
@@ -284,7 +284,7 @@ func certHold() *cobra.Command {
 func certRelease() *cobra.Command {
 	var r client.Remote
 	c := &cobra.Command{
-		Use: "release SERIAL...", Short: "Release certificates from hold",
+		Use: "release SERIAL|FILE.pem...", Short: "Release certificates from hold",
 		RunE: func(c *cobra.Command, args []string) error {
 			if len(args) == 0 {
 				return exit.Errorf(exit.Usage, "give at least one SERIAL")
@@ -292,7 +292,11 @@ func certRelease() *cobra.Command {
 			if err := refuseSplitSerial(args); err != nil {
 				return err
 			}
-			for _, text := range args {
+			serials, err := serialsOf(args)
+			if err != nil {
+				return err
+			}
+			for _, text := range serials {
 				which, err := client.PlainSerial(text)
 				if err != nil {
 					return err

@@ -32,6 +32,21 @@ func files(args []string) (serials, paths []string) {
 	return serials, paths
 }
 
+// serialsOf replaces the files among the arguments with the serials of their certificates.
+func serialsOf(args []string) ([]string, error) {
+	serials, paths := files(args)
+	for _, path := range paths {
+		certs, err := certificatesToRevoke(path)
+		if err != nil {
+			return nil, err
+		}
+		for _, cert := range certs {
+			serials = append(serials, serial.Number{Octets: cert.SerialNumber.Bytes()}.Exact())
+		}
+	}
+	return serials, nil
+}
+
 // certificatesToRevoke returns the end-entity certificates of a file: CA certificates beside them are only their chains. Of a
 // file with CA certificates alone, it returns the first. A certificate that cannot be read is an error, but the others are still
 // returned.

@@ -1,0 +1,78 @@
+// Package keyless holds the CAs that a restore could not bring back, such as an offline root. They sign nothing any more, but
+// certificates name the URLs of their certificates and CRLs.
+package keyless
+
+import (
+	"bytes"
+	"crypto/sha256"
+	"crypto/x509"
+	"fmt"
+	"maps"
+	"slices"
+
+	"chancery/ca/crlcache"
+)
+
+// Record is a CA as manifests and the database store it.
+type Record struct {
+	Name        string            `json:"name"`
+	Certificate []byte            `json:"certificate"`
+	CRLs        map[uint64][]byte `json:"crls,omitempty"` // the last ones, by shard
+}
+
+// Issuer is a checked [Record].
+type Issuer struct {
+	Record
+	Published map[uint64]*crlcache.CRL // by shard
+}
+
+// Shards returns the shards that have a CRL, in order.
+func (i *Issuer) Shards() []uint64 { return slices.Sorted(maps.Keys(i.Published)) }
+
+// Issuers is a list that never changes.
+type Issuers []*Issuer
+
+// Load checks that each CA has signed its CRLs.
+func Load(records []Record) (all Issuers, err error) {
+	for _, r := range records {
+		cert, err := x509.ParseCertificate(r.Certificate)
+		if err != nil {
+			return nil, fmt.Errorf("certificate of the CA %q: %w", r.Name, err)
+		}
+		i := &Issuer{Record: r, Published: map[uint64]*crlcache.CRL{}}
+		for shard, der := range r.CRLs {
+			l, err := x509.ParseRevocationList(der)
+			if err == nil {
+				err = l.CheckSignatureFrom(cert)
+			}
+			if err != nil {
+				return nil, fmt.Errorf("last CRL of the CA %q: %w", r.Name, err)
+			}
+			crl := &crlcache.CRL{DER: der, Hash: sha256.Sum256(der), ThisUpdate: l.ThisUpdate, NextUpdate: l.NextUpdate}
+			if l.Number != nil {
+				crl.Number = l.Number.Uint64()
+			}
+			i.Published[shard] = crl
+		}
+		all = append(all, i)
+	}
+	return all, nil
+}
+
+// Named returns the first CA with a name, or nil.
+func (all Issuers) Named(name string) *Issuer {
+	if at := slices.IndexFunc(all, func(i *Issuer) bool { return i.Name == name }); at >= 0 {
+		return all[at]
+	}
+	return nil
+}
+
+// In returns the CAs whose certificates are in a chain, nearest first.
+func (all Issuers) In(chain [][]byte) (out Issuers) {
+	for _, der := range chain {
+		if at := slices.IndexFunc(all, func(i *Issuer) bool { return bytes.Equal(i.Certificate, der) }); at >= 0 {
+			out = append(out, all[at])
+		}
+	}
+	return out
+}
