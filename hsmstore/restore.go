@@ -102,18 +102,21 @@ func (bs *Bootstrap) restoreMember(r Restoration) (*member, error) {
 	if len(list) != 1 || list[0].status().Serial != r.Recipient.Serial {
 		var have []string
 		for _, m := range list {
+			if st := m.status(); len(list) == 1 && st.Serial == "" && st.Err != nil {
+				return nil, fmt.Errorf("%w: member %s: %w", ErrUnavailable, st.Name, st.Err)
+			}
 			have = append(have, fmt.Sprintf("%s (token %s)", m.cfg.Name, m.status().Serial))
 		}
 		return nil, fmt.Errorf(
 			"%w: a restore begins with one member, the recipient %s with token %s; hsm.members names %v. Name only it; "+
-				"others join afterwards by hsm add", ErrToken, r.Recipient.Name, r.Recipient.Serial, have)
+				"others join afterwards by hsm add", ErrForeign, r.Recipient.Name, r.Recipient.Serial, have)
 	}
 	switch st := list[0].status(); {
 	case st.State != Up:
 		return nil, fmt.Errorf("%w: member %s is %s", ErrUnavailable, st.Name, st.State)
 	case st.Role != RoleAll:
 		return nil, fmt.Errorf("%w: hsm.members gives %s role: %s, but the keys of the backup are restored there; omit the role",
-			ErrToken, st.Name, st.Role)
+			ErrForeign, st.Name, st.Role)
 	}
 	return list[0], nil
 }

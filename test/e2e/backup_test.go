@@ -264,6 +264,8 @@ func TestBackupAndRestore(whole *testing.T) {
 	})
 
 	t.Step("a warrant restores once", func() {
+		unused := filepath.Join(t.TempDir(), "unused.token")
+		restore = append(restore, "--admin-token", unused)
 		bare(3, restore...) // the database is not empty any more
 		// Nor does the warrant restore another ledger from this token.
 		elsewhere := filepath.Join(t.TempDir(), "chancery.yaml")
@@ -276,6 +278,15 @@ func TestBackupAndRestore(whole *testing.T) {
 		twice[slices.Index(twice, config)] = elsewhere
 		if text := bare(4, twice...); !strings.Contains(text, "has already restored ledger") {
 			t.Errorf("ATTACK WORKED: a warrant restored twice: %s", text)
+		}
+		write(t, filepath.Dir(elsewhere), "chancery.yaml", []byte(strings.Replace(again, token, site.NewBackupToken(t, "wrong"), 1)))
+		bare(6, twice...)
+		for _, dir := range []string{filepath.Dir(elsewhere), filepath.Dir(unused)} {
+			for _, left := range must1(os.ReadDir(dir)) {
+				if left.Name() != "chancery.yaml" {
+					t.Errorf("a refused restore left %s", left.Name())
+				}
+			}
 		}
 	})
 

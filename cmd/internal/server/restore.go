@@ -5,6 +5,11 @@ import (
 	"encoding/json/v2"
 	"errors"
 	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
 
 	"chancery/admin"
 	"chancery/audit"
@@ -12,34 +17,82 @@ import (
 	"chancery/ca/adopt"
 	"chancery/ca/keyless"
 	"chancery/cmd/internal/config"
+	"chancery/dbstore"
 	"chancery/hsmstore"
+	"chancery/hsmstore/protocol"
 	"chancery/internal/exit"
 	"chancery/internal/ops/backup"
 )
+
+// ErrHalfRestored means that a restore failed after it had begun its ledger.
+var ErrHalfRestored = errors.New("the restore had begun; run the command again with an empty database and journal")
 
 // Restore makes a CA from a backup, on an empty database. tokenHash is the SHA-256 of the new admin token.
 func Restore(
 	ctx context.Context, cfg *config.Config, o Options, m *backup.Manifest, w *admin.Warrant, tokenHash [32]byte,
 ) (made Created, err error) {
+	fresh := absentFiles(cfg)
+	if empty, err := ledgerIsEmpty(ctx, cfg); err != nil {
+		return made, err
+	} else if !empty {
+		return made, exit.Errorf(exit.Config,
+			"the database %s is not empty; a restore needs an empty one, and an empty journal", cfg.Database)
+	}
 	s := newServer(cfg, o)
 	s.dev = m.Dev()
 	switch err = s.restore(ctx, m, w, tokenHash); {
 	case err == nil:
 		made.Origin = s.ledger.Origin()
 		_, made.Root = s.authority.Registry.MainChain()
+		return made, s.close()
+	case ctx.Err() != nil:
+		err = errors.New("interrupted")
 	case errors.Is(err, admin.ErrNotGranted):
 		err = exit.With(exit.Auth, err)
 	}
-	return made, errors.Join(err, s.close())
+	err = errors.Join(err, s.close())
+	left := removeUnused(context.WithoutCancel(ctx), cfg, fresh)
+	if left == nil && ctx.Err() != nil {
+		return made, fmt.Errorf("%w before anything was recorded; run the command again", err)
+	}
+	return made, errors.Join(err, left)
+}
+
+// absentFiles returns the files that a restore would create before it records anything, and last their folder.
+func absentFiles(cfg *config.Config) []string {
+	paths := []string{cfg.Ledger.Journal, cfg.Ledger.Journal + audit.DecisionsSuffix}
+	if path, ok := strings.CutPrefix(cfg.Database, "sqlite:"); ok {
+		paths = append(paths, path)
+	}
+	for _, m := range cfg.HSM.Members {
+		paths = append(paths, cfg.WorkerJournal(m.Name), cfg.WorkerJournal(m.Name)+protocol.AccountSuffix)
+	}
+	return slices.DeleteFunc(append(paths, filepath.Dir(cfg.Ledger.Journal)), func(path string) bool {
+		_, err := os.Lstat(path)
+		return !errors.Is(err, fs.ErrNotExist)
+	})
+}
+
+// removeUnused removes the files of a restore that recorded nothing. Otherwise it returns [ErrHalfRestored].
+func removeUnused(ctx context.Context, cfg *config.Config, paths []string) error {
+	journal, err := audit.OpenJournal(cfg.Ledger.Journal) // its lock shows that no other process uses them
+	if err != nil {
+		return nil //nolint:nilerr // the restore has reported the same
+	}
+	defer journal.Close()
+	ctx, cancel := context.WithTimeout(ctx, closeTimeout)
+	defer cancel()
+	if empty, err := ledgerIsEmpty(ctx, cfg); err != nil || !empty {
+		return ErrHalfRestored
+	}
+	for _, path := range paths {
+		os.Remove(path) // one that stays does not hinder the next attempt
+	}
+	return nil
 }
 
 // restore begins a ledger with what a manifest and the recipient's token hold.
 func (s *server) restore(ctx context.Context, m *backup.Manifest, w *admin.Warrant, tokenHash [32]byte) error {
-	if empty, err := ledgerIsEmpty(ctx, s.cfg); err != nil {
-		return err
-	} else if !empty {
-		return exit.Errorf(exit.Config, "the database %s is not empty; a restore needs an empty one, and an empty journal", s.cfg.Database)
-	}
 	if err := s.openAndReconcile(ctx); err != nil {
 		return err
 	}
@@ -82,7 +135,7 @@ func (s *server) restore(ctx context.Context, m *backup.Manifest, w *admin.Warra
 	if err != nil {
 		return err
 	}
-	if err := s.storeKeyless(ctx, m.KeylessAfterRestore()); err != nil {
+	if err := storeKeyless(ctx, s.ledger, m.KeylessAfterRestore()); err != nil {
 		return err
 	}
 	if err := adopt.CarryBlocked(ctx, s.ledger, from, m.BlockedKeys); err != nil {
@@ -107,10 +160,10 @@ func (s *server) restore(ctx context.Context, m *backup.Manifest, w *admin.Warra
 // keylessSetting holds the CAs that restores could not bring back, as JSON.
 const keylessSetting = "keyless-issuers"
 
-func (s *server) storeKeyless(ctx context.Context, records []keyless.Record) error {
+func storeKeyless(ctx context.Context, ledger *audit.Ledger, records []keyless.Record) error {
 	text, err := json.Marshal(records)
 	if err == nil {
-		err = s.ledger.Write(ctx, ca.PutSetting{Name: keylessSetting, Value: text})
+		err = ledger.Write(ctx, ca.PutSetting{Name: keylessSetting, Value: text})
 	}
 	if err != nil {
 		return fmt.Errorf("storing the CAs that were not restored: %w", err)
@@ -118,8 +171,8 @@ func (s *server) storeKeyless(ctx context.Context, records []keyless.Record) err
 	return nil
 }
 
-func (s *server) loadKeyless(ctx context.Context) (keyless.Issuers, error) {
-	text, err := s.db.Setting(ctx, keylessSetting)
+func loadKeyless(ctx context.Context, db *dbstore.Store) (keyless.Issuers, error) {
+	text, err := db.Setting(ctx, keylessSetting)
 	if errors.Is(err, audit.ErrNotFound) {
 		return nil, nil
 	}

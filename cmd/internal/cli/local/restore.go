@@ -5,8 +5,11 @@ import (
 	"crypto/sha256"
 	"encoding/hex"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
+	"io/fs"
+	"os"
 	"slices"
 	"strings"
 	"time"
@@ -66,7 +69,7 @@ func hsmRestoreCommand() *cobra.Command {
 	c.Flags().DurationVar(&r.lifetime, "lifetime", admin.DefaultLifetime, "how long the request may be signed and used, at most 168h")
 	c.Flags().StringVar(&r.file, "config", "", "configuration of the new CA")
 	c.Flags().StringVar(&r.warrant, "warrant", "", "the request with the officers' signatures")
-	c.Flags().StringVar(&r.tokenFile, "admin-token", "admin.token", "file for the new admin token (0600); created if it does not exist")
+	c.Flags().StringVar(&r.tokenFile, "admin-token", "admin.token", "file for the new admin token (0600); an existing one is reused")
 	c.Flags().StringVar(&r.level, "log", "warn", "log level for standard error: debug, info, warn, error")
 	command.CompleteFlag(c, "log", command.LogLevels)
 	return command.NeedsNone(c, "begins a ledger, with the officers' warrant")
@@ -195,9 +198,13 @@ func (r *restore) run(ctx context.Context, m *backup.Manifest) error {
 		return exit.Errorf(exit.Config,
 			"the recipient's token was made by chancery dev, which stores the PINs next to it; a production CA cannot be restored onto it")
 	}
+	_, absent := os.Lstat(r.tokenFile)
 	token, err := server.LoadAdminToken(r.tokenFile)
 	if err != nil {
 		return err
+	}
+	if token == "" {
+		return exit.Errorf(exit.Usage, "--admin-token %s is empty; remove it, and a new token is made", r.tokenFile)
 	}
 	if err := cfg.BecomeServiceUser(config.UserPIN, config.SOPIN); err != nil {
 		return err
@@ -205,6 +212,11 @@ func (r *restore) run(ctx context.Context, m *backup.Manifest) error {
 	command.Stderr.Show("restoring and verifying the keys in the backup")
 	made, err := server.Restore(ctx, cfg, server.Options{Build: r.build, Log: log}, m, &w.Warrant, sha256.Sum256([]byte(token)))
 	command.Stderr.End()
+	if refused := made.Origin == "" && !errors.Is(err, server.ErrHalfRestored); refused && errors.Is(absent, fs.ErrNotExist) {
+		if os.Remove(r.tokenFile) != nil { // root made it, and this is the server's user by now
+			err = fmt.Errorf("%w; the token in %s opens nothing until a restore succeeds with it", err, r.tokenFile)
+		}
+	}
 	if err != nil {
 		return err
 	}
