@@ -92,17 +92,36 @@ func TestAttack_AUD_05_Replacement(t *testing.T) {
 			dir := l.finish()
 			write(t, dir, "checkpoint", []byte(note))
 			if x.says != "" {
-				broken(t, 1, x.says, dir)
-			} else if v := program.VerifyExport(t, 0, dir); v.Size != 2 {
+				broken(t, 1, x.says, "--replacement-key", k.digest(), dir)
+			} else if v := program.VerifyExport(t, 0, "--replacement-key", k.digest(), dir); v.Size != 2 {
 				t.Errorf("%+v", v)
 			}
-			out, code := program.Run(t, nil, program.Verifier(t), l.bundleWith(t, r, note))
-			if (code == 0) != x.alone || x.alone && !strings.Contains(out, fmt.Sprintf("%x", sha256.Sum256(k.spki))) {
+			out, code := program.Run(t, nil, program.Verifier(t), "--replacement-key", k.digest(), l.bundleWith(t, r, note))
+			if (code == 0) != x.alone || x.alone && !strings.Contains(out, k.digest()) {
 				t.Errorf("in a bundle: exit code %d\n%s", code, out)
 			}
 		})
 	}
 }
+
+// TestAttack_AUD_05_UnknownReplacement: officers who have left can still sign, so their signatures alone never give exit code 0.
+func TestAttack_AUD_05_UnknownReplacement(t *testing.T) {
+	t.Parallel()
+	l, k := newMade(t, nil), newLate(t)
+	r, note := l.replace(k, replacing{}), l.by(k)
+	dir, state := l.finish(), filepath.Join(t.TempDir(), "state")
+	write(t, dir, "checkpoint", []byte(note))
+	for _, file := range []string{dir, l.bundleWith(t, r, note)} {
+		broken(t, 1, k.digest(), file)
+		broken(t, 1, k.digest(), "--replacement-key", newLate(t).digest(), file)
+		program.VerifyExport(t, 0, "--replacement-key", newLate(t).digest(), "--replacement-key", strings.ToUpper(k.digest()), file)
+	}
+	broken(t, 1, k.digest(), "--state", state, dir)
+	program.VerifyExport(t, 0, "--state", state, "--replacement-key", k.digest(), dir)
+	broken(t, 1, k.digest(), "--state", state, dir)
+}
+
+func (k late) digest() string { return fmt.Sprintf("%x", sha256.Sum256(k.spki)) }
 
 // bundleWith writes the proof bundle of a replacement that is entry 1 of 2.
 func (l *made) bundleWith(t *testing.T, r admin.Replacement, note string) (file string) {

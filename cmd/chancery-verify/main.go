@@ -59,6 +59,7 @@ type settings struct {
 	ledger, state string
 	keysFrom      string
 	trusted       []string
+	replacements  []string
 	folder        string
 	files         []string
 }
@@ -78,6 +79,8 @@ func run(args []string, out, errs io.Writer) int {
 	fl.StringVar(&s.ledger, "ledger", "", "`ID` of the ledger, 64 hexadecimal digits, from your own records")
 	fl.Var((*list)(&s.trusted), "trusted-checkpoint",
 		"`FILE` with a signed checkpoint that you have kept: it must be a prefix; may be given more than once")
+	fl.Var((*list)(&s.replacements), "replacement-key",
+		"checkpoint `KEY` that replaced lost HSMs, 64 hexadecimal digits, from your own records; may be given more than once")
 	fl.StringVar(&s.state, "state", "", "`FILE` that is read if it exists, then written, so that the next run continues from there")
 	fl.BoolVar(&s.signatures, "signatures", false,
 		"verify the signature of each certificate too, not only that it is the one that was recorded")
@@ -205,7 +208,7 @@ func (s settings) prove() (p check.Proven, err error) {
 	if err != nil {
 		return p, err
 	}
-	opt := check.Options{Ledger: strings.ToLower(s.ledger)}
+	opt := check.Options{Ledger: strings.ToLower(s.ledger), ReplacementKeys: s.replacements}
 	for _, name := range s.files {
 		files, err := readArtefacts(name)
 		if err != nil {
@@ -244,7 +247,7 @@ func printable(s string) string {
 }
 
 func verify(s settings) (r check.Report, err error) {
-	opt := check.Options{Ledger: strings.ToLower(s.ledger), Signatures: s.signatures}
+	opt := check.Options{Ledger: strings.ToLower(s.ledger), Signatures: s.signatures, ReplacementKeys: s.replacements}
 	for _, name := range s.trusted {
 		b, err := readFile(name, 64<<10)
 		if err != nil {
@@ -378,6 +381,5 @@ func show(out io.Writer, r check.Report) {
 }
 
 func showReplacement(out io.Writer, r check.Replacement) {
-	fmt.Fprintf(out, "replacement  at entry %d the officers replaced lost HSMs and named checkpoint key %s: compare with your records\n",
-		r.Entry, r.Key)
+	fmt.Fprintf(out, "replacement  at entry %d the officers replaced lost HSMs and named checkpoint key %s\n", r.Entry, r.Key)
 }

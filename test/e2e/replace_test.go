@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -46,6 +47,7 @@ func (p *past) loseHSMs(member string) (ledger, request, said string) {
 	said = p.replace(0, member, ledger, "--request", request)
 	p.replace(4, member, ledger, "--warrant", request) // nobody has signed
 	p.signFile(request)
+	p.AuditorArgs = append(p.AuditorArgs, "--replacement-key", checkpointKeyIn(said))
 	return ledger, request, said
 }
 
@@ -80,22 +82,36 @@ func (p *past) withOtherKey(request string) string {
 	return request + ".other"
 }
 
+// withReplacementKey runs a check, which must refuse until it is given the checkpoint key that hsm replace said.
+func (p *past) withReplacementKey(said, bin string, args ...string) string {
+	p.T.Helper()
+	key := checkpointKeyIn(said)
+	if out, code := program.Run(p.T, nil, bin, args...); code != 7 || !strings.Contains(out, key) {
+		p.T.Errorf("%v without the key: exit code %d\n%s", args, code, out)
+	}
+	return program.Must(p.T, nil, bin, append([]string{"--replacement-key=" + key}, args...)...)
+}
+
+func checkpointKeyIn(said string) string {
+	return regexp.MustCompile(`Checkpoint key (\w{64})`).FindStringSubmatch(said)[1]
+}
+
 // provesEntry checks a proof bundle with the independent verifier.
-func (p *past) provesEntry(ledger string) {
+func (p *past) provesEntry(ledger, said string) {
 	var bundle json.RawMessage
 	_, err := p.API(p.Client(), p.Token(), "GET", "/ledger/bundle/1", nil, &bundle)
 	p.Check(err)
-	out := program.Must(p.T, nil, program.Verifier(p.T), "--ledger", ledger, p.TempFile("bundle.json", string(bundle)))
+	out := p.withReplacementKey(said, program.Verifier(p.T), "--ledger", ledger, p.TempFile("bundle.json", string(bundle)))
 	if !strings.Contains(out, "replaced lost HSMs") {
 		p.T.Errorf("the verifier does not say whose key it trusts:\n%s", out)
 	}
 }
 
 // provesCeremony checks the transcript of the ceremony of [past.newIssuer].
-func (p *past) provesCeremony(ledger string) {
+func (p *past) provesCeremony(ledger, said string) {
 	transcript := filepath.Join(p.T.TempDir(), "transcript.json")
 	p.Command(0, "ceremony", "run", p.TempFile("lab.yaml", labIssuer), "--transcript", transcript)
-	out := program.Must(p.T, nil, program.Chancery, "ceremony", "verify", transcript, "--ledger", ledger)
+	out := p.withReplacementKey(said, program.Chancery, "ceremony", "verify", transcript, "--ledger", ledger)
 	if !strings.Contains(out, "HSMs replaced") {
 		p.T.Errorf("ceremony verify:\n%s", out)
 	}
@@ -123,7 +139,7 @@ func TestP12ReplaceHSMs(t *testing.T) {
 	p.Start()
 	p.checks = append(p.checks, p.neverSigns("confined"))
 	p.holds(p.KMS)
-	p.provesEntry(ledger)
+	p.provesEntry(ledger, said)
 	if out := p.Command(0, "status"); !strings.Contains(out, "the key local was lost") {
 		t.Errorf("status does not name the CA whose key is lost:\n%s", out)
 	}
@@ -141,7 +157,7 @@ func TestP12ReplaceHSMs(t *testing.T) {
 	}
 	p.Command(0, "hsm", "admit", "far", "--reason", "it must stay")
 	p.happen(p.newIssuer)
-	p.provesCeremony(ledger)
+	p.provesCeremony(ledger, said)
 	p.token = near
 	ledger, request, _ = p.loseHSMs("near")
 	p.replace(0, "near", ledger, "--warrant", request)
@@ -154,7 +170,7 @@ func TestP12RestoreAfterReplacement(t *testing.T) {
 	t.Parallel()
 	p := newPast(t, pgcluster.New(t).Database(), 1)
 	p.happen(p.rotation, p.signingKey)
-	ledger, request, _ := p.loseHSMs("far")
+	ledger, request, said := p.loseHSMs("far")
 	p.replace(0, "far", ledger, "--warrant", request)
 	near := site.NewBackupToken(t, "near")
 	p.configureHSMs(p.token, near)
@@ -167,10 +183,11 @@ func TestP12RestoreAfterReplacement(t *testing.T) {
 	files, err := filepath.Glob(out + "/*.manifest.json")
 	p.Check(err)
 	source := []string{"--manifest", files[0]}
-	program.Must(t, nil, program.Chancery, slices.Concat([]string{"hsm", "rehearse", "--ledger", ledger, "--out", out + "/report.md",
+	p.withReplacementKey(said, program.Chancery, slices.Concat([]string{"hsm", "rehearse", "--ledger", ledger, "--out", out + "/report.md",
 		"--config", p.TempFile("site.yaml", "hsm:\n  backups:\n"+near)}, source)...)
 	p.token = near
-	p.restore(source...)
+	p.withReplacementKey(said, program.Chancery, "hsm", "restore", "--ledger", ledger, "--manifest", files[0], "--request", request+".2")
+	p.restore(append(source, "--replacement-key", checkpointKeyIn(said))...)
 }
 
 func TestP12RecoveryAfterReplacement(t *testing.T) {

@@ -36,7 +36,7 @@ func (s *Site) ExportVerify() program.Verdict {
 	s.T.Helper()
 	dir := filepath.Join(s.T.TempDir(), "export")
 	program.Must(s.T, nil, program.Chancery, "audit", "export", "--dir", s.Dir, "--config", s.OverlayFile, "--out", dir)
-	return program.VerifyExport(s.T, 0, "--signatures", dir)
+	return program.VerifyExport(s.T, 0, append(append([]string{"--signatures"}, s.AuditorArgs...), dir)...)
 }
 
 func MustUint(t testing.TB, text string) (n uint64) {

@@ -29,6 +29,7 @@ type Site struct {
 	Program     string   // the server; "": [program.Chancery]
 	OwnGenesis  bool     // the first start creates the CA, and does not copy the template
 	Alarms      bool     // the sweeper is to find something
+	AuditorArgs []string // for chancery-verify
 
 	Cmd      *exec.Cmd
 	launched time.Time

@@ -57,6 +57,8 @@ type Options struct {
 	Files      []File
 	State      *State // of an earlier verification, or nil
 	Signatures bool   // verify each certificate's signature too, which takes ten times as long
+
+	ReplacementKeys []string // in hex: the only ones that a [Replacement] may name
 }
 
 // Report summarizes a verification.
@@ -453,6 +455,11 @@ func (v *verifier) finish() error {
 	for _, c := range v.beyond {
 		if !v.s.gaveUp(c.size) {
 			return bad(v.newest.size, "%s has %d entries, but the ledger ends here: entries were cut off", c.from, c.size)
+		}
+	}
+	for _, r := range v.s.Replaced {
+		if err := r.confirmed(v.opt.ReplacementKeys); err != nil {
+			return err
 		}
 	}
 	if err := v.s.Restore.finish(); err != nil {

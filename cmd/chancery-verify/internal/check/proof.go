@@ -34,7 +34,7 @@ type Proven struct {
 }
 
 // Proof checks a proof bundle: leaf 0, which names the ledger and its checkpoint keys, and a C2SP tlog-proof whose extra data
-// is the entry. Of the options it uses Ledger and Files: each file must be what the entry records.
+// is the entry. Of the options it uses Ledger, ReplacementKeys and Files: each file must be what the entry records.
 func Proof(b []byte, opt Options) (p Proven, err error) {
 	var bundle struct {
 		Version int
@@ -59,6 +59,9 @@ func Proof(b []byte, opt Options) (p Proven, err error) {
 		key, by, err := bundle.Replacement.key(&g)
 		if err != nil {
 			return p, bad(0, "the replacement of its HSMs: %v", err)
+		}
+		if err := by.confirmed(opt.ReplacementKeys); err != nil {
+			return p, err
 		}
 		keys, p.Replaced = append(keys, key), &by
 	}

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -15,6 +16,16 @@ import (
 type Replacement struct {
 	Entry uint64    `json:"entry"`
 	Key   leaf.Hash `json:"key"` // SHA-256 of the SPKI of the new checkpoint key
+}
+
+// confirmed requires that the auditor named the key. The officers' signatures are not enough: nothing shows that those who signed
+// were still in office.
+func (r Replacement) confirmed(keys []string) error {
+	if slices.ContainsFunc(keys, func(k string) bool { return strings.EqualFold(k, r.Key.String()) }) {
+		return nil
+	}
+	return bad(r.Entry, "it says that lost HSMs were replaced, with checkpoint key %s. Former officers could forge that: "+
+		"if your records or the current officers confirm the key, name it with --replacement-key", r.Key)
 }
 
 const replaceHSMs = "replace-hsms"

@@ -198,6 +198,7 @@ func deactivateMembers(cmd *cobra.Command, g *approve.Request, c *hierarchy.Cere
 
 func ceremonyVerifyCommand() *cobra.Command {
 	var ledger string
+	var replacements command.ReplacementKeys
 	c := &cobra.Command{
 		Use: "verify TRANSCRIPT", Short: "Check a ceremony's transcript without the server, and print it",
 		Long: "Checks the officers' signatures, that each step is in the ledger, and that its certificate is the one recorded\n" +
@@ -220,10 +221,16 @@ func ceremonyVerifyCommand() *cobra.Command {
 			if err := t.Verify(&text, ledger); err != nil {
 				return exit.Errorf(exit.Verify, "%s: %w", file, err)
 			}
+			if t.Replacement != nil {
+				if err := replacements.Check(t.Replacement.Entry); err != nil {
+					return err
+				}
+			}
 			_, err = text.WriteTo(c.OutOrStdout())
 			return err
 		},
 	}
 	c.Flags().StringVar(&ledger, "ledger", "", "id of the ledger, 64 hex digits, from a source other than the transcript")
+	replacements.Flag(c)
 	return command.NeedsNone(c, "verifies a file")
 }

@@ -17,6 +17,7 @@ import (
 func hsmRehearseCommand() *cobra.Command {
 	var manifestFile, ledger, configFile, out string
 	var maxAge time.Duration
+	var replacements command.ReplacementKeys
 	c := &cobra.Command{
 		Use:   "rehearse --manifest FILE --ledger ID --config BACKUP-SITE.yaml",
 		Short: "Prove that a backup can be restored, without a server",
@@ -38,6 +39,9 @@ func hsmRehearseCommand() *cobra.Command {
 				return err
 			}
 			if err := m.CheckLedger(ledger); err != nil {
+				return err
+			}
+			if err := replacements.Check(m.Replacement); err != nil {
 				return err
 			}
 			cfg, err := config.Load(configFile, "")
@@ -71,6 +75,7 @@ func hsmRehearseCommand() *cobra.Command {
 	c.Flags().StringVar(&manifestFile, "manifest", "", "the manifest, with its proof beside it; or a folder, for the newest one there")
 	c.Flags().DurationVar(&maxAge, "max-age", 0, "exit with code 7 if the manifest is older than this")
 	c.Flags().StringVar(&ledger, "ledger", "", ledgerUsage)
+	replacements.Flag(c)
 	c.Flags().StringVar(&configFile, "config", "", "configuration that names the recipient's token")
 	command.OutOrStdoutFlag(c, &out, "write the report to this file: .json, or text for any other name; default standard output")
 	return command.NeedsNone(c, "tries a backup on tokens of its own")

@@ -237,8 +237,9 @@ func (r *replacer) replace(ctx context.Context) error {
 		return err
 	}
 	return r.report(p, "is now",
-		"Keep the checkpoint key with the ledger ID, and tell your auditors. Start the server, add members, designate a new backup\n"+
-			"token, and back up the database: until then this token has the only copy of the keys.")
+		"Keep the checkpoint key with the ledger ID: audits, rehearsals and restores now need it as --replacement-key. Start the\n"+
+			"server, add members, designate a new backup token, and back up the database: until then this token has the only copy\n"+
+			"of the keys.")
 }
 
 // approved checks that the officers signed exactly what would be done now.

@@ -30,6 +30,7 @@ import (
 
 func hsmRestoreCommand() *cobra.Command {
 	var r restore
+	var replacements command.ReplacementKeys
 	c := &cobra.Command{
 		Use:   "restore --manifest FILE --ledger ID (--request FILE | --config NEW.yaml --warrant FILE)",
 		Short: "Restore the keys of a backup into a new ledger",
@@ -53,6 +54,9 @@ func hsmRestoreCommand() *cobra.Command {
 			if err := m.CheckLedger(r.ledger); err != nil {
 				return err
 			}
+			if err := replacements.Check(m.Replacement); err != nil {
+				return err
+			}
 			if err := r.checkAge(m, time.Now()); err != nil {
 				return err
 			}
@@ -64,6 +68,7 @@ func hsmRestoreCommand() *cobra.Command {
 	}
 	c.Flags().StringVar(&r.manifest, "manifest", "", "the manifest; its proof must be in the same folder")
 	c.Flags().StringVar(&r.ledger, "ledger", "", ledgerUsage)
+	replacements.Flag(c)
 	c.Flags().BoolVar(&r.oldOK, "old-manifest-ok", false, "accept a manifest that is older than two days")
 	c.Flags().StringVar(&r.request, "request", "", "write the request for the officers to sign to this file")
 	c.Flags().DurationVar(&r.lifetime, "lifetime", admin.DefaultLifetime, "how long the request may be signed and used, at most 168h")
