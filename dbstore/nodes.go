@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"hash/fnv"
+	"math"
 	"slices"
 	"strings"
 	"time"
@@ -128,14 +129,23 @@ func (s *Store) takeNodeLock(ctx context.Context) error {
 }
 
 // OlderNodes counts the running nodes that know fewer migrations than this one. Versions up to 0.2.0 do not say, and count too.
-func (s *Store) OlderNodes(ctx context.Context) (n int, err error) {
+func (s *Store) OlderNodes(ctx context.Context) (int, error) {
+	return s.nodesBelow(ctx, slices.Max(s.schema))
+}
+
+// RunningNodes counts the nodes that use a PostgreSQL database now.
+func (s *Store) RunningNodes(ctx context.Context) (int, error) {
+	return s.nodesBelow(ctx, math.MaxInt32)
+}
+
+func (s *Store) nodesBelow(ctx context.Context, migration int64) (n int, err error) {
 	if s.name != "postgres" {
 		return 0, nil
 	}
 	const count = `WITH held AS (SELECT pid, classid::bigint AS class, objid::bigint AS key FROM pg_locks
 		WHERE locktype = 'advisory' AND granted AND database = (SELECT oid FROM pg_database WHERE datname = current_database()))
 		SELECT count(*) FROM held WHERE class = ? AND pid NOT IN (SELECT pid FROM held WHERE class = ? AND key >= ?)`
-	err = s.rodb.QueryRowContext(ctx, count, nodeLock, versionLock, slices.Max(s.schema)).Scan(&n)
+	err = s.rodb.QueryRowContext(ctx, count, nodeLock, versionLock, migration).Scan(&n)
 	return n, mapError(err)
 }
 

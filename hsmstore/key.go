@@ -73,6 +73,9 @@ func (k *Key) setMembers(names []string) {
 // Members returns the names of the members that hold the key.
 func (k *Key) Members() []string { return slices.Clone(*k.members.Load()) }
 
+// Lost reports whether no member holds the key.
+func (k *Key) Lost() bool { return len(*k.members.Load()) == 0 }
+
 // pinned describes the key for a worker.
 func (k *Key) pinned() protocol.PinnedKey {
 	return protocol.PinnedKey{ID: k.id, SPKI: k.spki, Algorithm: k.alg.Name, Adopted: k.adopted, Purpose: k.purpose, Subject: k.subject}

@@ -50,7 +50,7 @@ func (lc *Lifecycle) Enable(ctx context.Context, name, reason string) error {
 	if err != nil {
 		return err
 	}
-	if len(k.Members()) == 0 {
+	if k.Lost() && k.purpose != audit.PurposeSealing { // a lost version that is disabled stops the other versions
 		return fmt.Errorf("%w: no member holds key %q any more", ErrNoKey, name)
 	}
 	return lc.changeState(ctx, k, KeyDisabled, KeyUsable, reason)

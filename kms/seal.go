@@ -63,6 +63,8 @@ func (u *use) checkState() error {
 	switch {
 	case v.State() == hsmstore.KeyDestroyed:
 		return Refuse(refusal.WrongState, "version %d of key %s was destroyed", v.Number, k.Name)
+	case v.Lost():
+		return Refuse(refusal.WrongState, "version %d of key %s was lost with its HSMs", v.Number, k.Name)
 	case k.retired(v):
 		return Refuse(refusal.WrongState, "version %d of key %s is retired by oldest_version in its policy", v.Number, k.Name)
 	case !k.Enabled():

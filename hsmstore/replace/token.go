@@ -134,7 +134,11 @@ func (p *Plan) findOwn(ctx context.Context, k admin.OwnKey, purpose audit.Purpos
 		ID: protocol.KeyID(id), Name: k.Name, Purpose: purpose, Algorithm: k.Algorithm, SPKI: k.SPKI,
 		Origin: p.member.Name, Members: []string{p.member.Name}, Confined: true, State: record.KeyUsable,
 	}
-	if rollback.FindKeys(ctx, []hsmconfig.Member{p.member}, []record.KeyRecord{rec})[k.Name] != rollback.Present {
+	found := rollback.FindKeys(ctx, []hsmconfig.Member{p.member}, []record.KeyRecord{rec})
+	if err := ctx.Err(); err != nil {
+		return ownKey{}, fmt.Errorf("nothing was changed, so run the same command again: %w", err)
+	}
+	if found[k.Name] != rollback.Present {
 		return ownKey{}, fmt.Errorf("%w: member %s does not have key %s of the request; make a new request",
 			protocol.ErrToken, p.member.Name, audit.Text(k.Name, 64))
 	}

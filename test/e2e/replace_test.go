@@ -3,6 +3,7 @@ package e2e
 import (
 	"crypto/x509"
 	"encoding/json"
+	"fmt"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -36,6 +37,15 @@ func (p *past) replace(want int, member, ledger string, args ...string) string {
 	if code != want {
 		p.T.Fatalf("hsm replace %v: exit code %d, want %d\n%s", args, code, want, out)
 	}
+	return out
+}
+
+// replaceBesideServer asks for a replacement as another node would, which the lock of this folder does not stop.
+func (p *past) replaceBesideServer(ledger string) string {
+	folder := p.T.TempDir()
+	p.Check(os.CopyFS(filepath.Join(folder, "node"), os.DirFS(p.Dir)))
+	out, _ := program.Run(p.T, nil, program.Chancery, "hsm", "replace", "--dir", filepath.Join(folder, "node"), "--config", p.OverlayFile,
+		"--member", "far", "--ledger", ledger, "--request", filepath.Join(folder, "request.json"))
 	return out
 }
 
@@ -175,6 +185,9 @@ func TestP12RestoreAfterReplacement(t *testing.T) {
 	near := site.NewBackupToken(t, "near")
 	p.configureHSMs(p.token, near)
 	p.Start()
+	if out := p.replaceBesideServer(ledger); !strings.Contains(out, "1 nodes are still running") {
+		t.Errorf("beside a running node:\n%s", out)
+	}
 	p.happen(p.joining, p.denial)
 	p.Decided("hsm", "backup", "near", "--designate")
 	p.Decided("hsm", "backup", "near")
@@ -195,12 +208,18 @@ func TestP12RecoveryAfterReplacement(t *testing.T) {
 	t.Parallel()
 	p := newPast(t, "", 1)
 	ledger, request, _ := p.loseHSMs("far")
-	p.replace(0, "far", ledger, "--warrant", request)
 	database, older := filepath.Join(p.Dir, "chancery.db"), filepath.Join(t.TempDir(), "backup")
+	site.CopyFile(t, database, older+".before")
+	p.replace(0, "far", ledger, "--warrant", request)
 	site.CopyFile(t, database, older)
 	p.Start()
 	p.happen(p.signingKey, p.denial)
 	p.Stop()
+	site.CopyFile(t, older+".before", database)
+	out := p.Command(1, "audit", "recover", "--config", p.OverlayFile, "--request", request+".2", "--reason", "the disk died")
+	if !strings.Contains(out, "older than a replacement") {
+		t.Errorf("a database from before the replacement:\n%s", out)
+	}
 	site.CopyFile(t, older, database)
 	p.recover()
 	p.holds(p.KMS)
@@ -231,5 +250,11 @@ func TestP12ReplacementLosesOneVersion(t *testing.T) {
 		h, _ := blob.Parse(p.app.Do("Encrypt", site.ToEncrypt).CiphertextBlob)
 		return h.Version == p.version
 	})
+	lost := fmt.Sprintf("orders.v%d", p.version-1)
+	p.Command(0, "key", "disable", lost, "--reason", "it stops the other versions")
+	p.Command(0, "key", "enable", lost, "--reason", "they work again")
+	if out := p.Command(0, "status"); !strings.Contains(out, lost+" was lost") {
+		t.Errorf("status:\n%s", out)
+	}
 	p.holds(p.KMS)
 }

@@ -80,10 +80,15 @@ func (j *judge) keyObstacle(name string) *obstacle {
 	switch {
 	case k == nil || k.State == hsmstore.KeyDestroyed:
 		return &obstacle{why: say("the key %s does not exist any more", name), cure: "chancery key list"}
-	case len(k.Members) == 0:
-		return &obstacle{why: say("the key %s was lost with its HSMs", name), cure: say("Replace it with a new key")}
-	case k.State == hsmstore.KeyDisabled:
+	case k.State == hsmstore.KeyDisabled && (len(k.Members) > 0 || k.Purpose == audit.PurposeSealing):
 		return &obstacle{why: say("the key %s is disabled", name), cure: "chancery key enable " + name + " --reason TEXT"}
+	case len(k.Members) == 0 && k.Purpose == audit.PurposeSealing:
+		return &obstacle{why: say("the key %s was lost with its HSMs", name), cure: "chancery sealing rotate NAME"}
+	case len(k.Members) == 0:
+		return &obstacle{
+			why:  say("the key %s was lost with its HSMs", name),
+			cure: say("Replace it with a new key. For a CA: %s", "chancery ca rotate NAME --compromised"),
+		}
 	case k.State == hsmstore.KeyQuarantined:
 		return &obstacle{
 			why:  say("the key %s reused an ECDSA nonce and is quarantined", name),

@@ -50,7 +50,7 @@ func (j *judge) keys() {
 		switch {
 		case elsewhere[k.Name], k.State == hsmstore.KeyDisabled && k.Purpose == audit.PurposeSealing:
 			continue
-		case k.State == hsmstore.KeyDisabled:
+		case k.State == hsmstore.KeyDisabled, len(k.Members) == 0: // nothing brings a lost key back
 			f.Severity, f.Public = Warning, ""
 		case k.State == hsmstore.KeyUnproved:
 			f.Kind, f.Severity, f.Public = KeyUnproved, Warning, ""
@@ -89,12 +89,14 @@ func (r *Report) IfDisabled(key string) []Finding {
 // encryptionKeys judges sealing keys with their versions.
 func (j *judge) encryptionKeys() {
 	for _, k := range j.Encryption {
-		var disabled, usable []string
+		var disabled, lost, usable []string
 		for _, name := range k.Versions {
 			switch v := j.keyByName[name]; {
 			case v == nil:
 			case v.State == hsmstore.KeyDisabled:
 				disabled = append(disabled, name)
+			case v.State == hsmstore.KeyUsable && len(v.Members) == 0:
+				lost = append(lost, name)
 			case v.State == hsmstore.KeyUsable:
 				usable = append(usable, name)
 			}
@@ -110,6 +112,11 @@ func (j *judge) encryptionKeys() {
 				f.Severity, f.Public = Broken, someKey
 			}
 			j.add(f)
+		case len(lost) > 0 && len(usable) == 0:
+			j.add(Finding{
+				Kind: KeyStopped, Severity: Broken, Subject: k.Name, Public: someKey, Cure: "chancery sealing rotate " + k.Name,
+				Text: say("Programs can neither encrypt nor decrypt with %s: %s", k.Name, j.keyObstacle(lost[0]).why),
+			})
 		case len(k.Versions) == 0:
 			j.add(Finding{
 				Kind: KeyStopped, Severity: Broken, Subject: k.Name, Public: someKey,

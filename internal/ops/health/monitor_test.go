@@ -74,7 +74,7 @@ func TestDatabaseAway(t *testing.T) {
 func TestFactsAreReadUnasked(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m, d := newMonitor()
-		go m.Run(t.Context())
+		go func() { _ = m.Run(t.Context()) }()
 		m.Report(t.Context())
 		d.facts.Recipients = nil
 		time.Sleep(time.Minute + time.Second)

@@ -174,6 +174,9 @@ type run struct {
 	unclosed  [][32]byte // done entries that failed after their intent was put back
 }
 
+var errReplaced = errors.New("the database is older than a replacement of the HSMs, which a recovery cannot repeat. Nothing was " +
+	"changed. Put back a database from after hsm replace, or continue from the newest manifest: chancery hsm restore")
+
 func (p *Replayer) run(ctx context.Context, tx *audit.Replay, lost *Lost) (*run, error) {
 	before := tx.Head().Size
 	if err := p.read(ctx, before); err != nil {
@@ -188,6 +191,8 @@ func (p *Replayer) run(ctx context.Context, tx *audit.Replay, lost *Lost) (*run,
 		why, skipped := lost.Skipped[hex.EncodeToString(e.hash[:])]
 		switch {
 		case p.present[entryID{e.ID, e.Kind}], e.Kind == audit.KindIntent:
+		case e.Op == audit.OpReplace:
+			return nil, errReplaced
 		case skipped && why != "":
 			r.notBack("%s", why)
 		case !skipped:

@@ -7,6 +7,8 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"time"
@@ -105,6 +107,9 @@ func (r *replacer) run(ctx context.Context) error {
 	if err := r.cfg.BecomeServiceUser(config.UserPIN); err != nil {
 		return err
 	}
+	if err := os.MkdirAll(filepath.Dir(r.cfg.Ledger.Journal), 0o700); err != nil { // it may have been lost with the HSMs
+		return fmt.Errorf("ledger.journal: %w", err)
+	}
 	command.Stderr.Show("verifying the database and the keys of the backup token")
 	if err := r.read(ctx); err != nil {
 		return err
@@ -124,6 +129,13 @@ func (r *replacer) read(ctx context.Context) (err error) {
 	defer db.Close()
 	if !strings.EqualFold(r.ledger, r.verified.Ledger) {
 		return exit.Errorf(exit.Verify, "the database holds ledger %s, not %s", r.verified.Ledger, audit.Text(r.ledger, 80))
+	}
+	running, err := db.RunningNodes(ctx)
+	if err != nil {
+		return err
+	}
+	if running > 0 {
+		return exit.Errorf(exit.Failure, "%d nodes are still running on this database, and would lose their HSMs; stop every node", running)
 	}
 	var genesis audit.Leaf
 	var firstKeys [][]byte
