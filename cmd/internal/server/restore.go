@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"log/slog"
 	"os"
 	"path/filepath"
 	"slices"
@@ -171,17 +172,21 @@ func storeKeyless(ctx context.Context, ledger *audit.Ledger, records []keyless.R
 	return nil
 }
 
-func loadKeyless(ctx context.Context, db *dbstore.Store) (keyless.Issuers, error) {
+// loadKeyless leaves out a damaged row, which must not keep the CAs that have keys from starting (P13).
+func loadKeyless(ctx context.Context, db *dbstore.Store, log *slog.Logger) (all keyless.Issuers, err error) {
 	text, err := db.Setting(ctx, keylessSetting)
 	if errors.Is(err, audit.ErrNotFound) {
 		return nil, nil
 	}
-	var records []keyless.Record
-	if err == nil {
-		err = json.Unmarshal(text, &records)
-	}
 	if err != nil {
 		return nil, fmt.Errorf("reading the CAs that were not restored: %w", err)
 	}
-	return keyless.Load(records)
+	var records []keyless.Record
+	if err = json.Unmarshal(text, &records); err == nil {
+		all, err = keyless.Load(records)
+	}
+	if err != nil {
+		log.Error("ALARM: the last CRLs of the CAs that were not restored cannot be served", "err", err)
+	}
+	return all, nil
 }

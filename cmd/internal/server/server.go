@@ -374,7 +374,7 @@ func (s *server) buildCA(ctx context.Context) error {
 		return err
 	}
 	s.sealer = s.newSealing()
-	if s.keyless, err = loadKeyless(ctx, s.db); err != nil {
+	if s.keyless, err = loadKeyless(ctx, s.db, s.log); err != nil {
 		return err
 	}
 	caConfig := ca.Config{
