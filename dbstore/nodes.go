@@ -130,15 +130,15 @@ func (s *Store) takeNodeLock(ctx context.Context) error {
 
 // OlderNodes counts the running nodes that know fewer migrations than this one. Versions up to 0.2.0 do not say, and count too.
 func (s *Store) OlderNodes(ctx context.Context) (int, error) {
-	return s.nodesBelow(ctx, slices.Max(s.schema))
+	return nodesBelow(ctx, s, slices.Max(s.schema))
 }
 
 // RunningNodes counts the nodes that use a PostgreSQL database now.
-func (s *Store) RunningNodes(ctx context.Context) (int, error) {
-	return s.nodesBelow(ctx, math.MaxInt32)
+func RunningNodes(ctx context.Context, s *Store) (int, error) {
+	return nodesBelow(ctx, s, math.MaxInt32)
 }
 
-func (s *Store) nodesBelow(ctx context.Context, migration int64) (n int, err error) {
+func nodesBelow(ctx context.Context, s *Store, migration int64) (n int, err error) {
 	if s.name != "postgres" {
 		return 0, nil
 	}

@@ -128,6 +128,7 @@ var Kinds = []Kind{
 		Ops:  ops{audit.OpReport, audit.OpEndpoints},
 		Rows: rows{policy.Put{}, ca.PutReport{}, endpoint.Put{}},
 	},
+	{What: "replacements of lost HSMs", Recovery: Returns, Restore: Needless, Ops: ops{audit.OpReplace}}, // or it is refused
 	{What: "descriptions of keys", Recovery: Gone, Restore: Returns, Rows: rows{record.KeyDescribed{}}},
 	{
 		What: "CRLs and OCSP responses", Recovery: Needless, Restore: Needless,
@@ -137,7 +138,7 @@ var Kinds = []Kind{
 	{
 		What: "the server's own records", Recovery: Needless, Restore: Needless,
 		Ops: ops{audit.OpGenesis, audit.OpRestore, audit.OpRecovery, audit.OpConfig, audit.OpKeyProof, audit.OpCounts, audit.OpKeyDrift,
-			audit.OpReplace, audit.OpMemberDevice, audit.OpActivate, audit.OpDeactivate},
+			audit.OpMemberDevice, audit.OpActivate, audit.OpDeactivate},
 		Rows: rows{audit.Probe{}, audit.PutLasting{}, audit.PutRecovery{}, admin.PutRoster{}, admin.TouchMachine{}, ca.PutSetting{},
 			admin.LearnSecret{}, ca.PutOnce{}, ca.PutPendingIssuer{}, acme.Spend{}, gather.Spend{},
 			jobs.Put{}, jobs.Claim{}, jobs.Renew{}, jobs.Finish{}, jobs.Retry{}, jobs.GiveUp{}, jobs.Sweep{},
@@ -181,6 +182,7 @@ var replayers = map[audit.Op]func(*run, *entry) (change, error){
 	audit.OpBackup:       (*run).backup,
 	audit.OpIssuerAdopt:  (*run).adoptedIssuer,
 	audit.OpIssuerRenew:  (*run).renewedIssuer,
+	audit.OpReplace:      func(*run, *entry) (c change, _ error) { return c, errReplaced },
 	audit.OpRevoke:       (*run).revocation,
 	audit.OpRelease:      (*run).revocation,
 	audit.OpKeyBlock:     (*run).block,

@@ -68,7 +68,7 @@ func Lasting(leaf *audit.Leaf, projections []audit.Projection) ([]byte, error) {
 func lasts(leaf *audit.Leaf, projections []audit.Projection) bool {
 	switch leaf.Kind {
 	case audit.KindEvent:
-		return replayers[leaf.Op] != nil || leaf.Op == audit.OpReplace // which forbids a recovery
+		return replayers[leaf.Op] != nil
 	case audit.KindIntent:
 		_, granted := leaf.Get(audit.TagGrant)
 		return granted && (leaf.Op == audit.OpKeyProof || leaf.Op == audit.OpCertificate)

@@ -80,7 +80,7 @@ func (p *Replayer) read(ctx context.Context, size uint64) error {
 			if err != nil {
 				return fmt.Errorf("%w: entry %d: %v", audit.ErrTampered, s.Index, err)
 			}
-			judges := leaf.Op == audit.OpRestore || leaf.Op == audit.OpReplace || replayers[leaf.Op] != nil && leaf.Op != audit.OpRevoke
+			judges := leaf.Op == audit.OpRestore || replayers[leaf.Op] != nil && leaf.Op != audit.OpRevoke
 			if judges && s.Index >= p.size {
 				found = append(found, &entry{Leaf: leaf, index: s.Index})
 			}
@@ -191,7 +191,7 @@ func (p *Replayer) run(ctx context.Context, tx *audit.Replay, lost *Lost) (*run,
 		why, skipped := lost.Skipped[hex.EncodeToString(e.hash[:])]
 		switch {
 		case p.present[entryID{e.ID, e.Kind}], e.Kind == audit.KindIntent:
-		case e.Op == audit.OpReplace:
+		case e.Op == audit.OpReplace: // no request may skip it
 			return nil, errReplaced
 		case skipped && why != "":
 			r.notBack("%s", why)

@@ -130,7 +130,7 @@ func (r *replacer) read(ctx context.Context) (err error) {
 	if !strings.EqualFold(r.ledger, r.verified.Ledger) {
 		return exit.Errorf(exit.Verify, "the database holds ledger %s, not %s", r.verified.Ledger, audit.Text(r.ledger, 80))
 	}
-	running, err := db.RunningNodes(ctx)
+	running, err := dbstore.RunningNodes(ctx, db)
 	if err != nil {
 		return err
 	}
