@@ -51,7 +51,7 @@ var Kinds = []Kind{
 	},
 	{
 		What: "HSMs and backup tokens", Recovery: Returns, Restore: Gone,
-		Ops: ops{audit.OpMemberAdd, audit.OpMemberState, audit.OpBackup},
+		Ops: ops{audit.OpMemberAdd, audit.OpMemberState, audit.OpBackup, audit.OpReplace}, // the last is refused
 		Rows: rows{record.PutMember{}, record.SetStanding{}, record.PutShares{}, record.PutRecipient{}, record.RecipientRemoved{},
 			record.PutBackup{}},
 	},
@@ -128,7 +128,6 @@ var Kinds = []Kind{
 		Ops:  ops{audit.OpReport, audit.OpEndpoints},
 		Rows: rows{policy.Put{}, ca.PutReport{}, endpoint.Put{}},
 	},
-	{What: "replacements of lost HSMs", Recovery: Returns, Restore: Needless, Ops: ops{audit.OpReplace}}, // or it is refused
 	{What: "descriptions of keys", Recovery: Gone, Restore: Returns, Rows: rows{record.KeyDescribed{}}},
 	{
 		What: "CRLs and OCSP responses", Recovery: Needless, Restore: Needless,
