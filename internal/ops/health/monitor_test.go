@@ -74,9 +74,9 @@ func TestDatabaseAway(t *testing.T) {
 func TestFactsAreReadUnasked(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m, d := newMonitor()
-		go func() { _ = m.Run(t.Context()) }()
 		m.Report(t.Context())
 		d.facts.Recipients = nil
+		go func() { _ = m.Run(t.Context()) }()
 		time.Sleep(time.Minute + time.Second)
 		synctest.Wait()
 		d.err = audit.ErrUnavailable
