@@ -10,7 +10,7 @@ import (
 )
 
 // Switch disables and enables keys of the cluster as people name them. The name of a sealing key is also that of its first version,
-// but whoever disables it means the key that programs use.
+// but anyone who disables it means the key that programs use.
 type Switch struct {
 	*hsmstore.Lifecycle
 	service *Service

@@ -58,7 +58,7 @@ func (l *made) replace(k late, x replacing) admin.Replacement {
 	return admin.Replacement{Entry: l.source().leaves[at], Officers: admin.History{Base: by.base}}
 }
 
-// TestAttack_AUD_05_Replacement: whoever checks a ledger, a proof bundle or a manifest trusts a new checkpoint key only if a quorum
+// TestAttack_AUD_05_Replacement: anyone who checks a ledger, a proof bundle or a manifest trusts a new checkpoint key only if a quorum
 // of the officers signed that key.
 func TestAttack_AUD_05_Replacement(t *testing.T) {
 	t.Parallel()

@@ -109,7 +109,7 @@ func TestAttack_AUD_04_forgedJournal(t *testing.T) {
 	p.holds(p.KMS)
 }
 
-// Whoever carries the request to the officers cannot have them sign other words than what its entries do.
+// Anyone who carries the request to the officers cannot have them sign other words than what its entries do.
 func TestAttack_AUD_04_changedWords(t *testing.T) {
 	tier.Journey(t)
 	t.Parallel()

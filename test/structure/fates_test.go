@@ -12,7 +12,7 @@ import (
 	"chancery/internal/ops/recovery"
 )
 
-// P12: whoever adds a ledger operation or a projection says what becomes of it when the database is lost.
+// P12: anyone who adds a ledger operation or a projection says what becomes of it when the database is lost.
 func TestEveryRecordHasAFate(t *testing.T) {
 	ops, rows := map[audit.Op]int{}, map[string]int{}
 	for _, k := range recovery.Kinds {
