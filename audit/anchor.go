@@ -180,8 +180,11 @@ func (l *Ledger) SetAsideAnchors(ctx context.Context, path, aside string, size u
 		kept = append(append(kept, note...), '\n')
 		return nil
 	})
-	if err != nil || moved == 0 {
+	if err != nil {
 		return 0, err
+	}
+	if moved == 0 {
+		return 0, nil
 	}
 	if err := safefile.Write(aside, text, 0o600); err != nil {
 		return 0, fmt.Errorf("keeping the anchor: %w", err)

@@ -256,8 +256,11 @@ func (s *Service) unknownBefore(ctx context.Context, v Version) (time.Time, erro
 		return time.Time{}, err
 	}
 	start, err := s.cfg.Ledger.Leaf(ctx, slices.Max(append(recoveries, v.CreationEntry())))
-	if err != nil || start.Op == audit.OpKeyGenerate {
+	if err != nil {
 		return time.Time{}, err
+	}
+	if start.Op == audit.OpKeyGenerate {
+		return time.Time{}, nil
 	}
 	return start.Time, nil
 }

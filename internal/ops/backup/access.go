@@ -104,8 +104,11 @@ func (a Access) write(ctx context.Context, into *Document) error {
 
 func (a Access) machines(ctx context.Context, at time.Time) (out []manifestMachine, err error) {
 	live, err := a.Machines(ctx, at)
-	if err != nil || len(live) == 0 {
+	if err != nil {
 		return nil, err
+	}
+	if len(live) == 0 {
+		return nil, nil
 	}
 	seal, _ := a.Pepper.cipher(ctx) // a manifest without these hashes is better than none, and says what it lacks
 	for _, one := range live {

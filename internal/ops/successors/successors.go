@@ -206,8 +206,11 @@ func (s *Service) find(ctx context.Context) (needs []Need, err error) {
 		needs = append(needs, n)
 	}
 	machines, err := s.machines.DueForRenewal(ctx)
-	if err != nil || len(machines) == 0 {
+	if err != nil {
 		return needs, err
+	}
+	if len(machines) == 0 {
+		return needs, nil
 	}
 	n := Need{Ends: machines[0].Expires, action: admin.RenewMachines}
 	p := admin.RenewMachinesParameters{Until: time.Now().UTC().Truncate(time.Second).AddDate(0, 0, 365)}

@@ -101,8 +101,11 @@ func (pg *Pages) overdueNotices(ctx context.Context, v *kit.View) ([]notice, err
 	}
 	found, err := pg.Certificates.Certificates(ctx,
 		ca.Query{Limit: maxCounted + 1, Terms: terms, At: v.Now, Within: ca.Readable(v.Session.Principal)})
-	if err != nil || len(found.Certificates) == 0 {
+	if err != nil {
 		return nil, err
+	}
+	if len(found.Certificates) == 0 {
+		return nil, nil
 	}
 	return []notice{
 		{
@@ -124,8 +127,11 @@ func (pg *Pages) failedOrderNotices(ctx context.Context, v *kit.View) ([]notice,
 			n++
 		}
 	}
-	if err != nil || n == 0 {
+	if err != nil {
 		return nil, err
+	}
+	if n == 0 {
+		return nil, nil
 	}
 	return []notice{{State: v.Badge("warn", "notice.orders", cappedCount(n, false)), To: urls.ACME.Orders("failed")}}, nil
 }

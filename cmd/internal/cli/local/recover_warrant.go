@@ -117,8 +117,11 @@ func (r *recoverer) readWarrant() (*approved, error) {
 // isRecorded reports whether the ledger has this recovery.
 func (a *approved) isRecorded(ctx context.Context) (is bool, err error) {
 	head, err := a.db.Head(ctx)
-	if err != nil || head.Size <= a.decided.Size {
+	if err != nil {
 		return false, err
+	}
+	if head.Size <= a.decided.Size {
+		return false, nil
 	}
 	err = a.db.Leaves(ctx, a.decided.Size, a.decided.Size+1, func(_ uint64, b []byte) error {
 		leaf, err := audit.DecodeLeaf(b)

@@ -102,8 +102,11 @@ var policyFolders = map[string]string{
 func readPolicies(dir string, w io.Writer) ([]policy.Change, error) {
 	var out []policy.Change
 	err := filepath.WalkDir(dir+string(filepath.Separator), func(path string, d fs.DirEntry, err error) error { // dir may be a link
-		if err != nil || d.IsDir() || strings.HasPrefix(d.Name(), ".") {
+		if err != nil {
 			return err
+		}
+		if d.IsDir() || strings.HasPrefix(d.Name(), ".") {
+			return nil
 		}
 		kind := policyFolders[strings.ToLower(filepath.Base(filepath.Dir(path)))]
 		if !slices.Contains([]string{".json", ".yaml", ".yml"}, strings.ToLower(filepath.Ext(path))) {
