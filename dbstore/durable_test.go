@@ -1,6 +1,8 @@
 package dbstore_test
 
 import (
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 
@@ -59,5 +61,28 @@ func TestExposedConnections(t *testing.T) {
 		if (len(got) > 0) != exposed {
 			t.Errorf("%s: %q", url, got)
 		}
+	}
+}
+
+// People copy the file of a stopped server. A reading of health may still be in progress when the server stops.
+func TestClosedFileIsComplete(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "x.db")
+	s, err := dbstore.Open(t.Context(), "sqlite:"+path) // its migrations are in the write-ahead log
+	if err != nil {
+		t.Fatal(err)
+	}
+	reader, err := s.Reader(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer reader.Close()
+	if _, err := reader.ExecContext(t.Context(), "SELECT count(*) FROM sqlite_schema"); err != nil {
+		t.Fatal(err)
+	}
+	if err := s.Close(); err != nil {
+		t.Fatal(err)
+	}
+	if left, _ := os.ReadFile(path + "-wal"); len(left) > 0 {
+		t.Errorf("%d bytes are left in the write-ahead log", len(left))
 	}
 }

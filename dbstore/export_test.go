@@ -1,6 +1,10 @@
 package dbstore
 
-import "testing"
+import (
+	"context"
+	"database/sql"
+	"testing"
+)
 
 // SmallSearchSteps lets a few hundred rows be what millions are in service.
 func SmallSearchSteps(t testing.TB) {
@@ -14,6 +18,9 @@ const Successor = successor
 
 // Reading is how many connections for reading are in use, and how many there are.
 func (s *Store) Reading() (used, all int) { return s.rodb.db.Stats().InUse, poolSize() }
+
+// Reader takes a connection for reading from the pool.
+func (s *Store) Reader(ctx context.Context) (*sql.Conn, error) { return s.rodb.db.Conn(ctx) }
 
 // Exposed are the risks of the connection to a database.
 func Exposed(url string) []string { return exposed(url) }

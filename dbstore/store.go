@@ -132,19 +132,25 @@ func gormConfig(prepare bool) *gorm.Config {
 	return &gorm.Config{Logger: logger.Discard, SkipDefaultTransaction: true, PrepareStmt: prepare, DisableAutomaticPing: true}
 }
 
-// Close closes all connections.
+// Close closes all connections. An SQLite file is then complete without its write-ahead log, so that it can be copied.
 func (s *Store) Close() error {
 	var errs []error
+	if s.rodb.db != nil {
+		errs = append(errs, s.rodb.db.Close())
+	}
+	if s.name == "sqlite" && s.conn != nil {
+		// SQLite empties the log when its last connection closes, but one that still reads may be open until the process ends.
+		// If a reader keeps its snapshot for longer, the log stays, and nothing is lost.
+		_ = s.Scrub(context.Background())
+	}
 	for _, st := range s.stmts {
 		errs = append(errs, st.Close())
 	}
 	if s.conn != nil {
 		errs = append(errs, s.conn.Close())
 	}
-	for _, db := range []*sql.DB{s.rwdb, s.rodb.db} {
-		if db != nil {
-			errs = append(errs, db.Close())
-		}
+	if s.rwdb != nil {
+		errs = append(errs, s.rwdb.Close())
 	}
 	return errors.Join(errs...)
 }
