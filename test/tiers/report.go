@@ -20,6 +20,7 @@ type result struct {
 	Deferred      tier.Name // the tier that its last run, or a subtest, asked for
 	Passed        bool
 	Failed        bool
+	Cause         string   // how the output of its first failure begins
 	Skips         []string // unexpected ones, each with its message
 }
 
@@ -54,6 +55,7 @@ func (r *report) end(e event, output string) {
 		res.Passed = res.Passed || e.Test == res.Test
 	case "fail":
 		res.Failed = true
+		res.Cause = cmp.Or(res.Cause, beginning(output))
 		fmt.Fprint(r.out, output)
 	case "skip":
 		asked := deferral.FindStringSubmatch(output)
@@ -64,6 +66,12 @@ func (r *report) end(e event, output string) {
 			res.Deferred = tier.Name(asked[1])
 		}
 	}
+}
+
+// beginning returns the first lines that a test printed. Logs of servers follow, and would push them out of sight.
+func beginning(output string) string {
+	lines := slices.DeleteFunc(slices.Collect(strings.Lines(output)), func(line string) bool { return strings.HasPrefix(line, "=== ") })
+	return strings.Join(lines[:min(len(lines), 8)], "")
 }
 
 //go:embed skips.txt
@@ -87,13 +95,14 @@ func (r *report) printSlowest(n int) {
 	}
 }
 
-// summarize prints the unexpected skips, which are an error if strict, and counts the top-level tests.
+// summarize repeats the failures, prints the unexpected skips, which are an error if strict, and counts the top-level tests.
 func (r *report) summarize(strict bool) (err error) {
 	var passed, failed, skipped, later int
 	for _, res := range r.results {
 		switch {
 		case res.Failed:
 			failed++
+			fmt.Fprintf(r.out, "== %s failed in %s\n%s", res.Test, res.Package, res.Cause)
 		case res.Deferred != "":
 			later++
 		case res.Passed:

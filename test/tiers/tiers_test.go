@@ -73,6 +73,19 @@ func TestOutputIsShownForFailuresOnly(t *testing.T) {
 	}
 }
 
+func TestSummaryRepeatsTheCauseOfAFailure(t *testing.T) {
+	r := &report{out: &strings.Builder{}}
+	feed(t, r, outcome("TestBad", "fail", "=== RUN   TestBad\ngot 1, want 2\n"+strings.Repeat("a line of the log\n", 100)))
+	var end strings.Builder
+	r.out = &end
+	if err := r.summarize(true); err != nil {
+		t.Fatal(err)
+	}
+	if !strings.HasPrefix(end.String(), "== TestBad failed in p\ngot 1, want 2\n") || strings.Count(end.String(), "\n") > 10 {
+		t.Errorf("the summary is\n%s", end.String())
+	}
+}
+
 func TestSharedStateIsFound(t *testing.T) {
 	for _, c := range []struct {
 		file, text string
