@@ -200,8 +200,11 @@ func (l *Ledger) transact(apart bool, fill func(Tx, *written) error) (*Edge, err
 		if w, err = l.beginBatch(tx); err != nil {
 			return err
 		}
-		if err := fill(tx, w); err != nil || len(w.recs) == 0 {
+		if err := fill(tx, w); err != nil {
 			return err
+		}
+		if len(w.recs) == 0 {
+			return nil
 		}
 		if err := tx.PutTiles(w.tiles); err != nil {
 			return err

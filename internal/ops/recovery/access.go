@@ -61,7 +61,10 @@ func (r *run) renewedMachine(e *entry) (change, error) {
 		return change{}, err
 	}
 	p, err := acts.DecodeParameters[admin.RenewMachinesParameters](q.Parameters)
-	if until, _ := e.Uint(audit.TagExpires); err != nil || int64(until) != p.Until.Unix() {
+	if err != nil {
+		return change{}, errMismatch
+	}
+	if until, _ := e.Uint(audit.TagExpires); int64(until) != p.Until.Unix() {
 		return change{}, errMismatch
 	}
 	for _, asked := range p.Machines {

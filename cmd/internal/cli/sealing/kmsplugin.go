@@ -161,11 +161,18 @@ func renewIfDue(ctx context.Context, r *client.Remote) (bool, error) {
 		return false, err
 	}
 	old, err := x509.ParseCertificate(pair.Certificate[0])
-	if err != nil || time.Until(old.NotAfter) > time.Since(old.NotBefore) {
+	if err != nil {
 		return false, err
 	}
-	if text, err := command.ReadFile(r.ClientCert); err != nil || bytes.Contains(text, []byte("PRIVATE KEY")) {
-		return false, cmp.Or(err, errors.New("--client-cert also holds the key, which a renewal would overwrite; use two files"))
+	if time.Until(old.NotAfter) > time.Since(old.NotBefore) {
+		return false, nil
+	}
+	text, err := command.ReadFile(r.ClientCert)
+	if err != nil {
+		return false, err
+	}
+	if bytes.Contains(text, []byte("PRIVATE KEY")) {
+		return false, errors.New("--client-cert also holds the key, which a renewal would overwrite; use two files")
 	}
 	csr, err := x509.CreateCertificateRequest(rand.Reader, &x509.CertificateRequest{RawSubject: old.RawSubject, DNSNames: old.DNSNames,
 		EmailAddresses: old.EmailAddresses, IPAddresses: old.IPAddresses, URIs: old.URIs}, pair.PrivateKey)
@@ -174,8 +181,11 @@ func renewIfDue(ctx context.Context, r *client.Remote) (bool, error) {
 	}
 	var issued struct{ Certificate, Chain string }
 	request := api.RenewRequest{CSR: string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE REQUEST", Bytes: csr}))}
-	if err := r.Post(ctx, "/api/v1/renew", request, &issued); err != nil || issued.Certificate == "" {
-		return false, cmp.Or(err, errors.New("the server sent no certificate"))
+	if err := r.Post(ctx, "/api/v1/renew", request, &issued); err != nil {
+		return false, err
+	}
+	if issued.Certificate == "" {
+		return false, errors.New("the server sent no certificate")
 	}
 	return true, safefile.Write(r.ClientCert, []byte(issued.Certificate+issued.Chain), 0o644)
 }

@@ -2,7 +2,6 @@ package sealing
 
 import (
 	"bufio"
-	"cmp"
 	"context"
 	"encoding/base64"
 	"errors"
@@ -216,8 +215,11 @@ func (m *resealer) move(ctx context.Context, ciphertext string, b blob.Binding) 
 		return ownKey{&m.server, m.toName}.reseal(ctx, ciphertext, b)
 	}
 	plaintext, err := m.from.Decrypt(ctx, ciphertext, b)
-	if err != nil || plaintext == nil {
-		return "", cmp.Or(err, errNoResult)
+	if err != nil {
+		return "", err
+	}
+	if plaintext == nil {
+		return "", errNoResult
 	}
 	return m.to.Encrypt(ctx, plaintext, b)
 }
