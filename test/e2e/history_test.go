@@ -395,9 +395,9 @@ func TestP12Recovery(t *testing.T) {
 	database := filepath.Join(p.Dir, "chancery.db")
 	p.loseDatabase(func(file string) {
 		p.Stop()
-		site.CopyFile(t, database, file)
+		site.CopyDatabase(t, database, file)
 		p.Start()
-	}, func(file string) { site.CopyFile(t, file, database) })
+	}, func(file string) { site.CopyDatabase(t, file, database) })
 }
 
 func TestP12RecoveryOfTwoNodes(t *testing.T) {

@@ -26,11 +26,11 @@ import (
 func (p *past) withinLostTime(lost func()) (decisions string) {
 	database, old := filepath.Join(p.Dir, "chancery.db"), filepath.Join(p.T.TempDir(), "old.db")
 	p.Stop()
-	site.CopyFile(p.T, database, old)
+	site.CopyDatabase(p.T, database, old)
 	p.Start()
 	lost()
 	p.Stop()
-	site.CopyFile(p.T, old, database)
+	site.CopyDatabase(p.T, old, database)
 	return filepath.Join(p.Dir, "journal", "intents"+audit.DecisionsSuffix)
 }
 

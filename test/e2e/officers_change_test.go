@@ -105,7 +105,7 @@ func TestHSM11OfficersChange(whole *testing.T) {
 		count(2)
 		old = filepath.Join(t.TempDir(), "old.db")
 		s.Stop()
-		site.CopyFile(t, filepath.Join(s.Dir, "chancery.db"), old)
+		site.CopyDatabase(t, filepath.Join(s.Dir, "chancery.db"), old)
 		s.Start()
 	})
 
@@ -150,11 +150,11 @@ func TestHSM11OfficersChange(whole *testing.T) {
 		c.Run(7, "audit", "verify")
 		exec("INSERT INTO roster_change SELECT * FROM kept", "DROP TABLE kept", "PRAGMA wal_checkpoint(TRUNCATE)")
 		good = filepath.Join(t.TempDir(), "good.db")
-		site.CopyFile(t, filepath.Join(s.Dir, "chancery.db"), good)
+		site.CopyDatabase(t, filepath.Join(s.Dir, "chancery.db"), good)
 	})
 
 	t.Step("earlier officers cannot recover an older database", func() {
-		site.CopyFile(t, old, filepath.Join(s.Dir, "chancery.db"))
+		site.CopyDatabase(t, old, filepath.Join(s.Dir, "chancery.db"))
 		request := filepath.Join(t.TempDir(), "request.json")
 		c.Run(0, "audit", "recover", "--request", request, "--reason", "an old backup")
 		if out, code := program.Run(t, nil, program.Chancery,
@@ -173,7 +173,7 @@ func TestHSM11OfficersChange(whole *testing.T) {
 	})
 
 	t.Step("the right database continues", func() {
-		site.CopyFile(t, good, filepath.Join(s.Dir, "chancery.db"))
+		site.CopyDatabase(t, good, filepath.Join(s.Dir, "chancery.db"))
 		s.Start()
 		decided(ask("key", "generate", "three", "--purpose", "document", "--algorithm", "P-256"), "officer-1", "officer-3")
 		count(3)

@@ -44,7 +44,7 @@ func TestAttack_AUD_04_recovery(whole *testing.T) {
 	kept, compromised := issue("kept.example.lab"), issue("compromised.example.lab")
 	s.Stop()
 	old := filepath.Join(t.TempDir(), "old.db")
-	site.CopyFile(t, filepath.Join(s.Dir, "chancery.db"), old)
+	site.CopyDatabase(t, filepath.Join(s.Dir, "chancery.db"), old)
 	c.Run(1, "audit", "recover", "--request", filepath.Join(t.TempDir(), "nothing.json"), "--reason", "nothing is lost")
 
 	var (
@@ -56,12 +56,7 @@ func TestAttack_AUD_04_recovery(whole *testing.T) {
 	)
 	back := func() {
 		t.Helper()
-		for _, f := range []string{"chancery.db-wal", "chancery.db-shm"} {
-			if err := os.Remove(filepath.Join(s.Dir, f)); err != nil && !os.IsNotExist(err) {
-				t.Fatal(err)
-			}
-		}
-		site.CopyFile(t, old, filepath.Join(s.Dir, "chancery.db"))
+		site.CopyDatabase(t, old, filepath.Join(s.Dir, "chancery.db"))
 	}
 	t.Step("a database that was put back stops the start", func() {
 		s.Start()

@@ -107,6 +107,18 @@ func CopyFile(t testing.TB, from, to string) {
 	}
 }
 
+// CopyDatabase copies an SQLite file that nobody writes to. Its write-ahead log, which a killed server leaves, belongs to it.
+func CopyDatabase(t testing.TB, from, to string) {
+	t.Helper()
+	if err := errors.Join(os.RemoveAll(to+"-wal"), os.RemoveAll(to+"-shm")); err != nil {
+		t.Fatal(err)
+	}
+	CopyFile(t, from, to)
+	if _, err := os.Stat(from + "-wal"); err == nil {
+		CopyFile(t, from+"-wal", to+"-wal")
+	}
+}
+
 // AnotherNode prepares a second node of the same CA: the same database and tokens, a folder,
 // a configuration and journals of its own.
 func (s *Site) AnotherNode(name string) *Site {
