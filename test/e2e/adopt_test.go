@@ -104,6 +104,27 @@ func (o *oldCA) issue(name string) (file string) {
 	return o.in(name + ".pem")
 }
 
+// adoptKey puts the key on the first HSM, and has the officers adopt it as corp.
+func (o *oldCA) adoptKey(s *site.Site) {
+	t, cli := o.t, site.CommandLine{T: o.t, S: s}
+	program.Must(t, nil, "openssl", "pkcs8", "-topk8", "-nocrypt", "-in", o.in("ca.key"), "-out", o.in("ca.p8"))
+	bring := exec.Command("softhsm2-util", "--import", o.in("ca.p8"),
+		"--token", "chancery-dev-alpha", "--label", "corp", "--id", "c0ffee", "--pin", strings.TrimSpace(s.Read("hsm", "alpha", "pin")))
+	bring.Env = append(os.Environ(), "SOFTHSM2_CONF="+filepath.Join(s.Dir, "hsm", "alpha", "softhsm2.conf"))
+	if out, err := bring.CombinedOutput(); err != nil {
+		t.Fatalf("%v\n%s", err, out)
+	}
+	key := []string{
+		"key", "adopt", "corp", "--member", "alpha", "--cka-id", "c0ffee", "--purpose", "issuer", "--algorithm", "P-256",
+		"--certificate", o.in("ca.pem"),
+	}
+	var report struct{ Weak []string }
+	if err := json.Unmarshal([]byte(cli.Run(0, append(key, "--dry-run")...)), &report); err != nil {
+		t.Fatal(err)
+	}
+	cli.Approve(nil, append(key, "--accept", strings.Join(report.Weak, ","), "--reason", "ticket 4711")...)
+}
+
 func serialIn(t testing.TB, file string) string {
 	t.Helper()
 	b, err := os.ReadFile(file)
@@ -193,24 +214,7 @@ func TestAdoptCA(whole *testing.T) {
 	s.Start()
 	cli := site.CommandLine{T: t, S: s}
 
-	t.Step("the key is adopted", func() {
-		program.Must(t, nil, "openssl", "pkcs8", "-topk8", "-nocrypt", "-in", old.in("ca.key"), "-out", old.in("ca.p8"))
-		bring := exec.Command("softhsm2-util", "--import", old.in("ca.p8"),
-			"--token", "chancery-dev-alpha", "--label", "corp", "--id", "c0ffee", "--pin", strings.TrimSpace(s.Read("hsm", "alpha", "pin")))
-		bring.Env = append(os.Environ(), "SOFTHSM2_CONF="+filepath.Join(s.Dir, "hsm", "alpha", "softhsm2.conf"))
-		if out, err := bring.CombinedOutput(); err != nil {
-			t.Fatalf("%v\n%s", err, out)
-		}
-		key := []string{
-			"key", "adopt", "corp", "--member", "alpha", "--cka-id", "c0ffee", "--purpose", "issuer", "--algorithm", "P-256",
-			"--certificate", old.in("ca.pem"),
-		}
-		var report struct{ Weak []string }
-		if err := json.Unmarshal([]byte(cli.Run(0, append(key, "--dry-run")...)), &report); err != nil {
-			t.Fatal(err)
-		}
-		cli.Approve(nil, append(key, "--accept", strings.Join(report.Weak, ","), "--reason", "ticket 4711")...)
-	})
+	t.Step("the key is adopted", func() { old.adoptKey(s) })
 
 	t.Step("a shadow run compares the profile with the old certificates", func() {
 		// Side by side: what the profile would have made of the same requests.

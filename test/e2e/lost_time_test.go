@@ -6,6 +6,8 @@ import (
 	"crypto/x509"
 	"encoding/base64"
 	"encoding/json/v2"
+	"io"
+	"net/http"
 	"os"
 	"path/filepath"
 	"slices"
@@ -18,6 +20,7 @@ import (
 	"chancery/internal/ops/acts"
 	"chancery/kms/blob"
 	"chancery/test/kit/await"
+	"chancery/test/kit/program"
 	"chancery/test/kit/site"
 	"chancery/test/kit/tier"
 )
@@ -205,6 +208,56 @@ func TestP12WithoutDecisionJournal(t *testing.T) {
 		h, _ := blob.Parse(p.app.Do("Encrypt", site.ToEncrypt).CiphertextBlob)
 		return h.Version == 3
 	})
+}
+
+// A CA that was taken over in the lost time goes on with its revocations, and one below an outside root with its newest certificate.
+func TestP12AdoptedCAs(t *testing.T) {
+	tier.Journey(t)
+	t.Parallel()
+	p := newPast(t, "", 1)
+	old, first, second := newOldCA(t, "Corp CA"), newOldCA(t, "Outer Root"), newOldCA(t, "Next Root")
+	gone := old.issue("gone.corp.example")
+	old.ca("-revoke", gone, "-crl_reason", "superseded")
+	old.ca("-gencrl", "-out", old.in("crl.pem"))
+	crl := func() (l *x509.RevocationList) {
+		await.Until(t, "the CRL lists what the old CA revoked", func() bool {
+			l = p.crlOrNil("corp")
+			return l != nil && site.Revokes(l, serialIn(t, gone))
+		})
+		return l
+	}
+	var lost *x509.RevocationList
+	p.withinLostTime(func() {
+		old.adoptKey(p.Site)
+		p.Decided("ca", "adopt", "corp", "--cert", old.in("ca.pem"), "--crl", old.in("crl.pem"))
+		lost = crl()
+		p.Decided("key", "generate", "inner", "--purpose", "issuer", "--subject", "O=Corp,CN=Inner CA")
+		for _, root := range []*oldCA{first, second} {
+			p.Command(0, "ca", "csr", "inner", "--out", root.in("inner.csr"))
+			root.ca("-in", root.in("inner.csr"), "-extensions", "below", "-notext", "-out", root.in("inner.pem"))
+			p.Decided("ca", "import", "inner", "--cert", root.in("inner.pem"), "--chain", root.in("ca.pem"))
+		}
+	})
+	t.Log(p.recover())
+	if now := crl(); now.Number.Cmp(lost.Number) <= 0 || reasonOf(now, serialIn(t, gone)) != 4 {
+		t.Errorf("CRL %v follows the lost %v, with %+v", now.Number, lost.Number, now.RevokedCertificateEntries)
+	}
+	for issuer, root := range map[string]*oldCA{"corp": old, "inner": second} {
+		p.Command(0, "cert", "issue", "new.corp.example", "--issuer", issuer, "--out", root.in("new"))
+		program.Must(t, nil, "openssl", "verify", "-CAfile", root.in("ca.pem"), "-untrusted", root.in("new.pem"), root.in("new.pem"))
+	}
+	p.holds(p.KMS)
+}
+
+// crlOrNil returns the CRL of an issuer, if it has one yet.
+func (p *past) crlOrNil(issuer string) *x509.RevocationList {
+	resp, err := http.Get("http://" + p.HTTP + "/crl/" + issuer + ".crl")
+	p.Check(err)
+	defer resp.Body.Close()
+	der, err := io.ReadAll(resp.Body)
+	p.Check(err)
+	l, _ := x509.ParseRevocationList(der)
+	return l
 }
 
 func TestP12MembersAndShares(t *testing.T) {

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"chancery/audit"
+	"chancery/ca"
 	"chancery/cmd/internal/config"
 	"chancery/internal/exit"
 	"chancery/test/kit/tier"
@@ -62,4 +63,35 @@ func startDev(t *testing.T) *server {
 		t.Fatal(err)
 	}
 	return s
+}
+
+// A damaged row about CAs without keys does not keep the others from starting (P13).
+func TestDamagedKeylessIssuers(t *testing.T) {
+	s := startDev(t)
+	row := ca.PutSetting{Name: keylessSetting, Value: []byte(`[{"name": "root", "certificate": "AAAA"}]`)}
+	if err := s.ledger.Write(t.Context(), row); err != nil {
+		t.Fatal(err)
+	}
+	var log strings.Builder
+	all, err := loadKeyless(t.Context(), s.db, slog.New(slog.NewTextHandler(&log, nil)))
+	if err != nil {
+		t.Fatal(err)
+	}
+	if len(all) > 0 || !strings.Contains(log.String(), "ALARM") {
+		t.Errorf("it gives %v and logs %q", all, log.String())
+	}
+}
+
+// Serve does not advise init for a database that was lost: that would begin another CA.
+func TestLostDatabase(t *testing.T) {
+	s := startDev(t)
+	if err := s.close(); err != nil {
+		t.Fatal(err)
+	}
+	if err := os.Remove(strings.TrimPrefix(s.cfg.Database, "sqlite:")); err != nil {
+		t.Fatal(err)
+	}
+	if err := s.startServing(t.Context()); exit.Code(err) != exit.Config || !strings.Contains(err.Error(), "the database was lost") {
+		t.Error(err)
+	}
 }
