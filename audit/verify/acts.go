@@ -114,6 +114,8 @@ func (m *mandate) allows(l audit.Leaf) bool {
 		cert, _ := l.Hash(audit.TagArtefact)
 		return find(true, true,
 			[]string{"renew-issuer", text(audit.TagIssuerName), hex.EncodeToString(issuer[:]), hex.EncodeToString(cert[:])})
+	case audit.OpMachine: // its entry names the machine by a digest, so only their number is compared
+		return has(true, "renew-machine")
 	case audit.OpRecovery:
 		return has(false, "recover-ledger")
 	case audit.OpRevoke:

@@ -1009,6 +1009,18 @@ func TestVerifyCheats(t *testing.T) {
 			g := l.granted()
 			return l.renewed(&g)
 		}},
+		"a machine renewed by the grant of another act": {"something else", func(l *made) uint64 {
+			g := l.granted()
+			return l.event(audit.OpMachine, func(f *audit.Fields) { f.Hash(audit.TagGrant, g) })
+		}},
+		"more machines renewed than the officers named": {"used up", func(l *made) uint64 {
+			raw := l.proposal(func(p *admin.Proposal) { p.Acts = []string{admin.RenewMachineAct("01", "app", l.now)} })
+			l.propose(raw)
+			_, g := l.grant(raw, l.approve(raw, 0), l.approve(raw, 1))
+			renew := func(f *audit.Fields) { f.Hash(audit.TagGrant, g) }
+			l.event(audit.OpMachine, renew)
+			return l.event(audit.OpMachine, renew)
+		}},
 		"an issuer adopted by a grant for something else": {"something else", func(l *made) uint64 {
 			g := l.granted()
 			return l.adopted(func(f *audit.Fields) { f.Hash(audit.TagGrant, g) })

@@ -106,6 +106,8 @@ func actsOf(l *leaf.Leaf) []act {
 		issuer, _ := l.Hash(leaf.TagIssuer)
 		cert, _ := l.Hash(leaf.TagArtefact)
 		return []act{{words: []string{"renew-issuer", l.Text(leaf.TagIssuerName), issuer.String(), cert.String()}, once: true, whole: true}}
+	case leaf.OpMachine: // its entry names the machine by a digest, so only their number is compared
+		return []act{once("renew-machine")}
 	case leaf.OpRecovery:
 		return []act{any("recover-ledger")}
 	case leaf.OpRevoke:
