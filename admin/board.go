@@ -30,8 +30,19 @@ type Action struct {
 	Execute Executor
 	// Obstacle reports what the act lacks now and an operator can supply, such as an SO PIN; it may be nil. Meanwhile the request
 	// stays pending with its votes, until it expires or is cancelled.
-	Obstacle func(ctx context.Context, parameters []byte) error
+	Obstacle func(ctx context.Context, effort Effort, parameters []byte) error
 }
+
+// Effort is how far an [Action.Obstacle] may go to find out.
+type Effort int
+
+// The efforts.
+const (
+	// Recall touches no HSM token and repeats what the last probe found. It serves anyone who may read a request.
+	Recall Effort = iota
+	// Probe may try PINs on HSM tokens. It is for a request that was just made, or that has its votes.
+	Probe
+)
 
 // Config configures a [Board]. Every field without a comment must be set.
 type Config struct {
@@ -200,7 +211,7 @@ func (b *Board) Propose(ctx context.Context, a Ask) (*Approval, error) {
 		return nil, fmt.Errorf("recording the proposal: %w", err)
 	}
 	rec.Leaf = leaf.Index
-	return b.approval(ctx, rec, nil)
+	return b.approval(ctx, Probe, rec, nil)
 }
 
 // Room returns an error if too many proposals are pending, in total or from a requester who does not sign them ("": an
@@ -386,7 +397,7 @@ func (b *Board) settle(ctx context.Context, rec Record) error {
 		err = b.end(ctx, rec, Pending, Expired, nil, "")
 	case p.Roster != f.digest:
 		err = b.end(ctx, rec, Pending, Cancelled, nil, "the roster of the officers changed")
-	case ok && b.waitsFor(ctx, p, rec) != "": // the sweep comes back to it, on every node
+	case ok && b.waitsFor(ctx, Probe, p, rec) != "": // the sweep comes back to it, on every node
 	case ok:
 		return b.grant(ctx, f, rec, p, enough)
 	case !f.roster.canStillApprove(p.Requester, rejected):
@@ -399,12 +410,12 @@ func (b *Board) settle(ctx context.Context, rec Record) error {
 }
 
 // waitsFor returns the text of a pending proposal's [Action.Obstacle], or "".
-func (b *Board) waitsFor(ctx context.Context, p Proposal, rec Record) string {
+func (b *Board) waitsFor(ctx context.Context, effort Effort, p Proposal, rec Record) string {
 	obstacle := b.cfg.Actions[p.Action].Obstacle
 	if obstacle == nil || rec.State != Pending {
 		return ""
 	}
-	if err := obstacle(ctx, rec.Parameters); err != nil {
+	if err := obstacle(ctx, effort, rec.Parameters); err != nil {
 		return audit.Text(strings.ReplaceAll(err.Error(), "\n", "; "), 1000)
 	}
 	return ""
@@ -517,13 +528,13 @@ type Approval struct {
 	WaitsFor string
 }
 
-func (b *Board) approval(ctx context.Context, rec Record, votes []VoteRecord) (*Approval, error) {
+func (b *Board) approval(ctx context.Context, effort Effort, rec Record, votes []VoteRecord) (*Approval, error) {
 	p, err := DecodeProposal(rec.Proposal)
 	if err != nil {
 		return nil, fmt.Errorf("%w: proposal %s: %v", audit.ErrTampered, ProposalID(rec.Hash), err)
 	}
 	return &Approval{
-		Record: rec, ID: ProposalID(rec.Hash), Asked: p, Votes: votes, Quorum: b.quorumOf(p), WaitsFor: b.waitsFor(ctx, p, rec),
+		Record: rec, ID: ProposalID(rec.Hash), Asked: p, Votes: votes, Quorum: b.quorumOf(p), WaitsFor: b.waitsFor(ctx, effort, p, rec),
 	}, nil
 }
 
@@ -537,7 +548,7 @@ func (b *Board) Show(ctx context.Context, id string) (*Approval, error) {
 	if err != nil {
 		return nil, fmt.Errorf("reading votes: %w", err)
 	}
-	return b.approval(ctx, rec, votes)
+	return b.approval(ctx, Recall, rec, votes)
 }
 
 // listed is the maximum number of proposals in a list.
@@ -558,7 +569,7 @@ func (b *Board) List(ctx context.Context, state State) ([]*Approval, error) {
 		if err != nil {
 			return nil, fmt.Errorf("reading votes: %w", err)
 		}
-		if out[i], err = b.approval(ctx, rec, votes); err != nil {
+		if out[i], err = b.approval(ctx, Recall, rec, votes); err != nil {
 			return nil, err
 		}
 	}

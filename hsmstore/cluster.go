@@ -13,6 +13,7 @@ import (
 
 	"chancery/admin"
 	"chancery/audit"
+	"chancery/hsmstore/internal/logins"
 	"chancery/hsmstore/internal/mandate"
 	"chancery/hsmstore/internal/process"
 	"chancery/hsmstore/internal/queue"
@@ -28,6 +29,7 @@ type cluster struct {
 	keys     *keyring
 	mandates *mandate.Source
 	shares   *shares.Collector
+	logins   *logins.Checker
 
 	configured  []MemberConfig
 	reread      func(name string) (MemberConfig, error)

@@ -59,5 +59,6 @@ func (cu *Custody) SplitSOPIN(ctx context.Context, grant *admin.Grant, name stri
 		return err
 	}
 	defer p.End()
+	defer cu.cluster.logins.Forget()
 	return cu.shares.RotatePIN(ctx, name, p, PINOfSO, threshold)
 }

@@ -7,23 +7,24 @@ import (
 	"slices"
 
 	"chancery/admin"
+	"chancery/hsmstore/internal/logins"
 	"chancery/hsmstore/internal/process"
 )
 
-// The Ready methods report what a ceremony lacks now and an operator can supply: an SO PIN, or a member that is up. An approved
+// The Ready methods report what a ceremony lacks now and an operator can supply: a PIN, a token, or a member that is up. An approved
 // request waits for that, so that the votes are not spent. They return nil for a request that is wrong in itself: it is refused
 // when it is made, and fails if it has become wrong since.
 
-func checkSOPINs(members ...*member) error {
-	var missing []error
+func (cl *cluster) checkSOs(ctx context.Context, effort admin.Effort, members ...*member) error {
+	var tokens []logins.Token
 	for _, m := range members {
-		missing = append(missing, m.cfg.CheckSOPIN())
+		tokens = append(tokens, logins.Token{Launcher: m.cfg, Serial: m.status().Serial, SO: true})
 	}
-	return errors.Join(missing...)
+	return cl.logins.Check(ctx, effort, tokens...)
 }
 
 // ReadyToGenerate reports what [Lifecycle.GenerateKey] lacks.
-func (lc *Lifecycle) ReadyToGenerate(ctx context.Context, spec KeySpec) error {
+func (lc *Lifecycle) ReadyToGenerate(ctx context.Context, effort admin.Effort, spec KeySpec) error {
 	members, err := lc.membersFor(spec)
 	if err != nil {
 		return nil
@@ -36,12 +37,12 @@ func (lc *Lifecycle) ReadyToGenerate(ctx context.Context, spec KeySpec) error {
 			return fmt.Errorf("member %s is %s; all members of a new key must be up", m.cfg.Name, state)
 		}
 	}
-	return lc.readyToCopy(ctx, spec, originAmong(members), members)
+	return lc.readyToCopy(ctx, effort, spec, originAmong(members), members)
 }
 
-// readyToCopy checks the SO PINs with which a new key gets from its origin to its other members and to the backup recipients.
-func (lc *Lifecycle) readyToCopy(ctx context.Context, spec KeySpec, origin *member, members []*member) error {
-	var recipients []string
+// readyToCopy checks the logins with which a new key gets from its origin to its other members and to the backup recipients.
+func (lc *Lifecycle) readyToCopy(ctx context.Context, effort admin.Effort, spec KeySpec, origin *member, members []*member) error {
+	var recipients []RecipientRecord
 	if spec.backedUp() {
 		all, err := lc.backups.Recipients(ctx)
 		if err != nil {
@@ -49,7 +50,7 @@ func (lc *Lifecycle) readyToCopy(ctx context.Context, spec KeySpec, origin *memb
 		}
 		for _, r := range all {
 			if !r.Removed {
-				recipients = append(recipients, r.Name)
+				recipients = append(recipients, r)
 			}
 		}
 	}
@@ -57,11 +58,11 @@ func (lc *Lifecycle) readyToCopy(ctx context.Context, spec KeySpec, origin *memb
 	if len(members) > 1 || len(recipients) > 0 && origin.forBackup().Wraps {
 		needed = slices.DeleteFunc(slices.Clone(members), func(m *member) bool { return m != origin && m.cfg.WeakUnwrap })
 	}
-	return errors.Join(checkSOPINs(needed...), lc.backups.CheckSOPINs(recipients...))
+	return errors.Join(lc.cluster.checkSOs(ctx, effort, needed...), lc.backups.CheckRecipients(ctx, effort, recipients...))
 }
 
 // ReadyToImport reports what [Imports.FinishImport] lacks.
-func (im *Imports) ReadyToImport(ctx context.Context, id string, spec ImportSpec) error {
+func (im *Imports) ReadyToImport(ctx context.Context, effort admin.Effort, id string, spec ImportSpec) error {
 	session := im.session(id)
 	if session == nil {
 		return nil
@@ -71,7 +72,7 @@ func (im *Imports) ReadyToImport(ctx context.Context, id string, spec ImportSpec
 		return passing(err)
 	}
 	key := KeySpec{Purpose: spec.Purpose, Algorithm: spec.Algorithm, Members: spec.Members}
-	return im.lifecycle.readyToCopy(ctx, key, session.member, members)
+	return im.lifecycle.readyToCopy(ctx, effort, key, session.member, members)
 }
 
 // passing keeps only the absence of a member. It is the counterpart of [lasting].
@@ -83,46 +84,69 @@ func passing(err error) error {
 }
 
 // ReadyToRepair reports what [Lifecycle.Repair] lacks.
-func (lc *Lifecycle) ReadyToRepair(name, memberName string) error {
+func (lc *Lifecycle) ReadyToRepair(ctx context.Context, effort admin.Effort, name, memberName string) error {
 	_, to, from, err := lc.planRepair(name, memberName)
 	if err != nil {
 		return passing(err)
 	}
 	if to.cfg.WeakUnwrap {
-		return checkSOPINs(from)
+		return lc.cluster.checkSOs(ctx, effort, from)
 	}
-	return checkSOPINs(from, to)
+	return lc.cluster.checkSOs(ctx, effort, from, to)
 }
 
 // ReadyToExport reports what [Lifecycle.Export] lacks.
-func (lc *Lifecycle) ReadyToExport(p admin.ExportParameters) error {
+func (lc *Lifecycle) ReadyToExport(ctx context.Context, effort admin.Effort, p admin.ExportParameters) error {
+	if k := lc.keys.lookup(p.Name); k != nil && k.usable() && lc.cluster.wrappingSource(k) == nil {
+		return fmt.Errorf("no member that can wrap key %s is up", k.name)
+	}
 	_, from, err := lc.planExport(p)
 	if err != nil {
 		return nil
 	}
-	return checkSOPINs(from)
+	return lc.cluster.checkSOs(ctx, effort, from)
 }
 
-// ReadyToAdd reports what [Membership.AddMember] lacks.
-func (ms *Membership) ReadyToAdd(cfg MemberConfig) error {
+// ReadyToAdopt reports what [Lifecycle.Adopt] lacks.
+func (lc *Lifecycle) ReadyToAdopt(name string) error {
+	if m := lc.cluster.member(name); m != nil && m.worker() == nil {
+		return fmt.Errorf("member %s is %s; all members of a new key must be up", name, m.status().State)
+	}
+	return nil
+}
+
+// ReadyToDestroy reports what [Lifecycle.Destroy] lacks.
+func (lc *Lifecycle) ReadyToDestroy(name string) error {
+	k, err := lc.keys.named(name)
+	if err != nil {
+		return nil
+	}
+	return passing(lc.checkDestroy(k))
+}
+
+// ReadyToAdd reports what [Membership.AddMember] lacks, for the token with a serial number.
+func (ms *Membership) ReadyToAdd(ctx context.Context, effort admin.Effort, cfg MemberConfig, serial string) error {
 	joining := &member{cfg: process.Launcher{Member: cfg}}
-	var needed []*member
+	var sources []*member
 	for _, k := range ms.missingOn(joining) {
-		if from := ms.cluster.wrappingSource(k); from != nil && !slices.Contains(needed, from) {
-			needed = append(needed, from)
+		from := ms.cluster.wrappingSource(k)
+		if from == nil {
+			return fmt.Errorf("no member that can wrap key %s is up", k.name)
+		}
+		if !slices.Contains(sources, from) {
+			sources = append(sources, from)
 		}
 	}
-	if cfg.Role == RoleOffline || len(needed) > 0 && !cfg.WeakUnwrap {
-		needed = append(needed, joining)
-	}
-	return checkSOPINs(needed...)
+	token := logins.Token{Launcher: joining.cfg, Serial: serial, Outside: true}
+	token.SO = cfg.Role == RoleOffline || len(sources) > 0 && !cfg.WeakUnwrap
+	return errors.Join(ms.cluster.checkSOs(ctx, effort, sources...), ms.cluster.logins.Check(ctx, effort, token))
 }
 
 // ReadyToSplit reports what [Custody.SplitSOPIN] lacks.
-func (cu *Custody) ReadyToSplit(name string) error {
+func (cu *Custody) ReadyToSplit(ctx context.Context, effort admin.Effort, name string) error {
 	m := cu.cluster.member(name)
 	if m == nil {
 		return nil
 	}
-	return checkSOPINs(m)
+	return cu.cluster.checkSOs(ctx, effort, m)
 }

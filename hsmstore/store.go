@@ -13,6 +13,7 @@ import (
 
 	"chancery/audit"
 	"chancery/hsmstore/internal/keybackup"
+	"chancery/hsmstore/internal/logins"
 	"chancery/hsmstore/internal/mandate"
 	"chancery/hsmstore/internal/shares"
 	"chancery/hsmstore/internal/transfer"
@@ -59,12 +60,13 @@ func newStore(ctx context.Context, cfg Config) *Store {
 		maxBegun: cfg.Queue, ceremonyOnly: cfg.CeremonyOnly,
 	}
 	s.coordinator = &coordinator{log: s.log, keys: s.keys, cluster: s.cluster, door: s.door, nodes: cfg.Nodes}
+	s.cluster.logins = logins.New(func(ctx context.Context) (func(), error) { return s.coordinator.lock(ctx, shortLockTimeout) })
 	s.Custody = &Custody{cluster: s.cluster, mandates: mandates, coordinator: s.coordinator, shares: collector}
 	s.Drift = &DriftChecker{
 		ledger: s.ledger, log: s.log, keys: s.keys, cluster: s.cluster, door: s.door, coordinator: s.coordinator,
 	}
 	service, hooks := keybackup.New(keybackup.Config{
-		Ledger: s.ledger, Log: s.log, Cluster: backupView{s}, Mandates: mandates,
+		Ledger: s.ledger, Log: s.log, Cluster: backupView{s}, Mandates: mandates, Logins: s.cluster.logins,
 		Stored: cfg.Backup, Token: cfg.BackupToken, AtDevice: collector.WaitAtDevice,
 	})
 	s.Backups = &Backups{Service: service, cluster: s.cluster, hooks: hooks}

@@ -77,4 +77,41 @@ func TestRequestsWaitForSOPINs(whole *testing.T) {
 		move(".away", "")
 		await.Until(t, "the key is generated", func() bool { return strings.Contains(s.Command(0, "approve", "show", id), id+", done") })
 	})
+	t.Step("wrong PINs and absent tokens show before the vote, and the votes wait for their cure", func() {
+		file := func(token, name string) string {
+			return filepath.Join(filepath.Dir(regexp.MustCompile(`so_pin: file:(\S+)`).FindStringSubmatch(token)[1]), name)
+		}
+		var cures []func()
+		spoil := func(path string, with []byte) {
+			was := must1(os.ReadFile(path))
+			write(t, filepath.Dir(path), filepath.Base(path), with)
+			cures = append(cures, func() { write(t, filepath.Dir(path), filepath.Base(path), was) })
+		}
+		spoil(file(far, "softhsm2.conf"), []byte("directories.tokendir = "+t.TempDir()+"\n"))
+		spoil(file(near, "so-pin"), []byte("so-4712"))
+		spoil(file(gamma, "pin"), []byte("user-4712"))
+		var ids []string
+		for _, c := range [][2]string{
+			{"hsm backup far", "the token of far is needed, and was not reachable"},
+			{"hsm backup near --designate", "the SO PIN of near must be corrected"},
+			{"hsm add gamma", "the user PIN of gamma must be corrected"},
+		} {
+			asked := s.Command(5, strings.Fields(c[0])...)
+			id := regexp.MustCompile(`approve sign (\S+)`).FindStringSubmatch(asked)[1]
+			ids = append(ids, id)
+			var last string
+			for _, officer := range []string{"officer-1", "officer-2"} {
+				last = s.Command(0, append([]string{"approve", "sign", id}, site.CommandLine{T: t, S: s}.Officer(officer)...)...)
+			}
+			if !strings.Contains(asked, c[1]) || !strings.Contains(last, "pending, 2 of 2 approvals\nIt cannot run yet: "+c[1]) {
+				t.Errorf("%s: the requester reads:\n%s\nThe last officer reads:\n%s", c[0], asked, last)
+			}
+		}
+		for _, cure := range cures {
+			cure()
+		}
+		for _, id := range ids {
+			await.Until(t, id+" is done", func() bool { return strings.Contains(s.Command(0, "approve", "show", id), id+", done") })
+		}
+	})
 }

@@ -3,46 +3,61 @@ package keybackup
 import (
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 
+	"chancery/admin"
+	"chancery/hsmstore/internal/logins"
 	"chancery/hsmstore/internal/process"
+	"chancery/hsmstore/record"
 )
 
-// CheckSOPINs names the recipients whose SO PIN cannot be read now, or that the configuration no longer has.
-func (s *Service) CheckSOPINs(recipients ...string) error {
+// CheckRecipients reports why a ceremony could not log in on the tokens of recipients.
+func (s *Service) CheckRecipients(ctx context.Context, effort admin.Effort, recipients ...record.RecipientRecord) error {
 	var missing []error
-	for _, name := range recipients {
-		cfg, err := s.cfg.Token(name)
+	for _, r := range recipients {
+		cfg, err := s.cfg.Token(r.Name)
 		if err == nil {
-			err = process.Launcher{Member: cfg}.CheckSOPIN()
+			token := logins.Token{Launcher: process.Launcher{Member: cfg}, Serial: r.Serial, SO: true, Outside: true}
+			err = s.cfg.Logins.Check(ctx, effort, token)
 		}
 		missing = append(missing, err)
 	}
 	return errors.Join(missing...)
 }
 
-// ReadyToDesignate names the SO PINs that [Service.Designate] needs and cannot read now.
-func (s *Service) ReadyToDesignate(name string) error {
+// ReadyToDesignate reports what [Service.Designate] lacks.
+func (s *Service) ReadyToDesignate(ctx context.Context, effort admin.Effort, name, serial string) error {
 	from, ok := s.testSource()
 	if !ok {
-		return s.CheckSOPINs(name)
+		return errors.New("no member that can wrap keys is up")
 	}
-	return errors.Join(from.CheckSOPIN(), s.CheckSOPINs(name))
+	return s.readyToWrap(ctx, effort, record.RecipientRecord{Name: name, Serial: serial}, from)
 }
 
-// ReadyToBackUp names the SO PINs that [Service.Backup] needs and cannot read now.
-func (s *Service) ReadyToBackUp(ctx context.Context, name string) error {
+// ReadyToBackUp reports what [Service.Backup] lacks.
+func (s *Service) ReadyToBackUp(ctx context.Context, effort admin.Effort, name, serial string) error {
 	keys, err := s.MissingBackups(ctx, name)
 	if err != nil {
-		return nil // no SO PIN would help
+		return nil // nothing that an operator supplies would help
 	}
-	var sources []string
-	var missing []error
+	var sources []Member
 	for _, key := range keys {
-		if from, ok := s.cfg.Cluster.WrappingSource(key); ok && !slices.Contains(sources, from.Name) {
-			sources = append(sources, from.Name)
-			missing = append(missing, from.CheckSOPIN())
+		from, ok := s.cfg.Cluster.WrappingSource(key)
+		if !ok {
+			return fmt.Errorf("no member that can wrap key %s is up", key)
+		}
+		if !slices.ContainsFunc(sources, func(m Member) bool { return m.Name == from.Name }) {
+			sources = append(sources, from)
 		}
 	}
-	return errors.Join(append(missing, s.CheckSOPINs(name))...)
+	return s.readyToWrap(ctx, effort, record.RecipientRecord{Name: name, Serial: serial}, sources...)
+}
+
+func (s *Service) readyToWrap(ctx context.Context, effort admin.Effort, to record.RecipientRecord, from ...Member) error {
+	var sources []logins.Token
+	for _, m := range from {
+		sources = append(sources, logins.Token{Launcher: m.Launcher, Serial: m.Serial, SO: true})
+	}
+	return errors.Join(s.cfg.Logins.Check(ctx, effort, sources...), s.CheckRecipients(ctx, effort, to))
 }

@@ -17,6 +17,7 @@ import (
 	"chancery/admin"
 	"chancery/audit"
 	"chancery/hsmstore/hsmconfig"
+	"chancery/hsmstore/internal/logins"
 	"chancery/hsmstore/internal/mandate"
 	"chancery/hsmstore/internal/process"
 	"chancery/hsmstore/internal/transfer"
@@ -66,6 +67,7 @@ type Config struct {
 	Log      *slog.Logger
 	Cluster  Cluster
 	Mandates *mandate.Source
+	Logins   *logins.Checker
 	Stored   Store                                       // nil: there are no recipients
 	Token    func(name string) (hsmconfig.Member, error) // where a recipient's token is now
 	AtDevice func(member, token string) (done func())    // see [process.Launcher]

@@ -86,22 +86,6 @@ func StartCeremony(ctx context.Context, cfg Launcher, serial string, auth protoc
 	return c, nil
 }
 
-// CheckSOPIN reports why a ceremony that started now would not get the SO PIN. People give shares, and the vendor's quorum, once
-// it runs. The PIN is not tried: a wrong one counts towards wiping the token.
-func (c Launcher) CheckSOPIN() error {
-	c = c.Current()
-	if c.SplitSO || c.DeviceSO {
-		return nil
-	}
-	if c.SOPIN == nil {
-		return fmt.Errorf("the SO PIN of %s is needed, and the configuration has no so_pin for it", c.Name)
-	}
-	if _, err := c.SOPIN(); err != nil {
-		return fmt.Errorf("the SO PIN of %s is needed, and cannot be read: %w", c.Name, err)
-	}
-	return nil
-}
-
 // NewCeremony only starts the process; the caller sends the first command. See [StartCeremony].
 func NewCeremony(cfg Launcher, soPIN string) (*Ceremony, error) {
 	secrets, err := cfg.Secrets(soPIN)

@@ -28,7 +28,7 @@ type Issuers struct {
 func (a Issuers) Actions() map[string]admin.Action {
 	return map[string]admin.Action{
 		admin.MakeIssuer:   {Acts: a.checkMakeIssuer, Execute: a.makeIssuer, Obstacle: a.readyToMake},
-		admin.CrossSign:    {Acts: a.checkCrossSign, Execute: a.crossSign},
+		admin.CrossSign:    {Acts: a.checkCrossSign, Execute: a.crossSign, Obstacle: obstacle(a.readyToCrossSign)},
 		admin.AdoptIssuer:  {Acts: a.checkAdoptIssuer, Execute: a.adoptIssuer},
 		admin.RevokeIssuer: {Acts: a.checkRevokeIssuer, Execute: a.revokeIssuer},
 	}

@@ -30,11 +30,11 @@ type Keys struct {
 func (a Keys) Actions() map[string]admin.Action {
 	return map[string]admin.Action{
 		admin.GenerateKey: {Acts: a.checkGenerateKey, Execute: a.generateKey, Obstacle: a.readyToGenerate},
-		admin.AdoptKey:    {Acts: a.checkAdoptKey, Execute: a.adoptKey, Obstacle: a.nodesUpgraded},
+		admin.AdoptKey:    {Acts: a.checkAdoptKey, Execute: a.adoptKey, Obstacle: obstacle(a.readyToAdopt)},
 		admin.ImportKey:   {Acts: a.checkImportKey, Execute: a.importKey, Obstacle: a.readyToImport},
 		admin.ExportKey:   {Acts: a.checkExportKey, Execute: a.exportKey, Obstacle: obstacle(a.readyToExport)},
 		admin.RepairKey:   {Acts: a.checkRepairKey, Execute: a.repairKey, Obstacle: obstacle(a.readyToRepair)},
-		admin.DestroyKey:  {Acts: a.checkDestroyKey, Execute: a.destroyKey},
+		admin.DestroyKey:  {Acts: a.checkDestroyKey, Execute: a.destroyKey, Obstacle: obstacle(a.readyToDestroy)},
 	}
 }
 

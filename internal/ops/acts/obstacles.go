@@ -2,7 +2,6 @@ package acts
 
 import (
 	"context"
-	"encoding/json/v2"
 	"errors"
 	"fmt"
 
@@ -13,25 +12,19 @@ import (
 // This file has what requests wait for; see [admin.Action]. Parameters that cannot be read are no obstacle: the act fails.
 
 // obstacle makes that of an action from a check of its parameters.
-func obstacle[P any](check func(context.Context, P) error) func(context.Context, []byte) error {
-	return func(ctx context.Context, parameters []byte) error {
+func obstacle[P any](check func(context.Context, admin.Effort, P) error) func(context.Context, admin.Effort, []byte) error {
+	return func(ctx context.Context, effort admin.Effort, parameters []byte) error {
 		p, err := DecodeParameters[P](parameters)
 		if err != nil {
 			return nil
 		}
-		return check(ctx, p)
+		return check(ctx, effort, p)
 	}
 }
 
 // nodesUpgraded keeps keys that encrypt from nodes of version 0.1, which take the entries of their uses for tampering.
-func (a Keys) nodesUpgraded(ctx context.Context, parameters []byte) error {
-	var p struct {
-		Purpose string `json:"purpose"`
-	}
-	if err := json.Unmarshal(parameters, &p); err != nil {
-		return nil
-	}
-	if p.Purpose != audit.PurposeSealing.String() && p.Purpose != audit.PurposeDecrypt.String() {
+func (a Keys) nodesUpgraded(ctx context.Context, purpose string) error {
+	if purpose != audit.PurposeSealing.String() && purpose != audit.PurposeDecrypt.String() {
 		return nil
 	}
 	return allUpgraded(ctx, a.OlderNodes)
@@ -48,31 +41,43 @@ func allUpgraded(ctx context.Context, olderNodes func(context.Context) (int, err
 	return nil
 }
 
-func (a Keys) readyToGenerate(ctx context.Context, parameters []byte) error {
+func (a Keys) readyToGenerate(ctx context.Context, effort admin.Effort, parameters []byte) error {
 	spec, err := keySpec(parameters)
 	if err != nil {
 		return nil
 	}
-	return errors.Join(a.nodesUpgraded(ctx, parameters), a.HSM.Lifecycle.ReadyToGenerate(ctx, spec))
+	return errors.Join(a.nodesUpgraded(ctx, spec.Purpose.String()), a.HSM.Lifecycle.ReadyToGenerate(ctx, effort, spec))
 }
 
-func (a Keys) readyToImport(ctx context.Context, parameters []byte) error {
+func (a Keys) readyToImport(ctx context.Context, effort admin.Effort, parameters []byte) error {
 	spec, session, err := importSpec(parameters)
 	if err != nil {
 		return nil
 	}
-	return errors.Join(a.nodesUpgraded(ctx, parameters), a.HSM.Imports.ReadyToImport(ctx, session, spec))
+	return errors.Join(a.nodesUpgraded(ctx, spec.Purpose.String()), a.HSM.Imports.ReadyToImport(ctx, effort, session, spec))
 }
 
-func (a Keys) readyToExport(_ context.Context, p admin.ExportParameters) error {
-	return a.HSM.Lifecycle.ReadyToExport(p)
+func (a Keys) readyToAdopt(ctx context.Context, _ admin.Effort, p admin.AdoptParameters) error {
+	return errors.Join(a.nodesUpgraded(ctx, p.Purpose), a.HSM.Lifecycle.ReadyToAdopt(p.Member))
 }
 
-func (a Keys) readyToRepair(_ context.Context, p admin.RepairParameters) error {
-	return a.HSM.Lifecycle.ReadyToRepair(p.Name, p.Member)
+func (a Keys) readyToExport(ctx context.Context, effort admin.Effort, p admin.ExportParameters) error {
+	return a.HSM.Lifecycle.ReadyToExport(ctx, effort, p)
 }
 
-func (a Issuers) readyToMake(ctx context.Context, parameters []byte) error {
+func (a Keys) readyToRepair(ctx context.Context, effort admin.Effort, p admin.RepairParameters) error {
+	return a.HSM.Lifecycle.ReadyToRepair(ctx, effort, p.Name, p.Member)
+}
+
+func (a Keys) readyToDestroy(_ context.Context, _ admin.Effort, p admin.DestroyParameters) error {
+	return a.HSM.Lifecycle.ReadyToDestroy(p.Name)
+}
+
+func (a Issuers) readyToCrossSign(_ context.Context, _ admin.Effort, p admin.CrossParameters) error {
+	return a.requireActive(p.By)
+}
+
+func (a Issuers) readyToMake(ctx context.Context, effort admin.Effort, parameters []byte) error {
 	p, key, _, err := issuerPlan(parameters)
 	if err != nil {
 		return nil
@@ -80,25 +85,25 @@ func (a Issuers) readyToMake(ctx context.Context, parameters []byte) error {
 	if err := a.requireActive(p.Parent); err != nil || p.KeyThere {
 		return err
 	}
-	return a.HSM.Lifecycle.ReadyToGenerate(ctx, key)
+	return a.HSM.Lifecycle.ReadyToGenerate(ctx, effort, key)
 }
 
-func (a Members) readyToAdd(_ context.Context, p admin.MemberParameters) error {
+func (a Members) readyToAdd(ctx context.Context, effort admin.Effort, p admin.MemberParameters) error {
 	cfg, err := a.Tokens.Member(p.Name)
 	if err != nil {
 		return err
 	}
-	return a.HSM.Membership.ReadyToAdd(cfg)
+	return a.HSM.Membership.ReadyToAdd(ctx, effort, cfg, p.Serial)
 }
 
-func (a Members) readyToSplit(_ context.Context, p admin.SplitParameters) error {
-	return a.HSM.Custody.ReadyToSplit(p.Member)
+func (a Members) readyToSplit(ctx context.Context, effort admin.Effort, p admin.SplitParameters) error {
+	return a.HSM.Custody.ReadyToSplit(ctx, effort, p.Member)
 }
 
-func (a Backups) readyToDesignate(_ context.Context, p admin.RecipientParameters) error {
-	return a.HSM.Backups.ReadyToDesignate(p.Name)
+func (a Backups) readyToDesignate(ctx context.Context, effort admin.Effort, p admin.RecipientParameters) error {
+	return a.HSM.Backups.ReadyToDesignate(ctx, effort, p.Name, p.Serial)
 }
 
-func (a Backups) readyToBackUp(ctx context.Context, p admin.BackupParameters) error {
-	return a.HSM.Backups.ReadyToBackUp(ctx, p.Recipient)
+func (a Backups) readyToBackUp(ctx context.Context, effort admin.Effort, p admin.BackupParameters) error {
+	return a.HSM.Backups.ReadyToBackUp(ctx, effort, p.Recipient, p.Serial)
 }

@@ -93,7 +93,7 @@ func (a Rotations) check(parameters []byte) ([]string, error) {
 }
 
 // ready returns what an approved rotation waits for. An older node would not read the settings that close the old issuer.
-func (a Rotations) ready(ctx context.Context, parameters []byte) error {
+func (a Rotations) ready(ctx context.Context, effort admin.Effort, parameters []byte) error {
 	p, issuer, err := readRotation(parameters)
 	if err != nil {
 		return err
@@ -109,7 +109,7 @@ func (a Rotations) ready(ctx context.Context, parameters []byte) error {
 	if p.Exists {
 		return nil
 	}
-	return a.Issuers.readyToMake(ctx, issuer)
+	return a.Issuers.readyToMake(ctx, effort, issuer)
 }
 
 // checkCurrent refuses a rotation that was planned for another state. It carries whole policies, and would undo what officers

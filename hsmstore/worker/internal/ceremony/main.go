@@ -72,6 +72,10 @@ func (d dispatcher) dispatch(f protocol.Frame) (any, error) {
 			return nil, &protocol.Fault{Code: protocol.ExitGrant, Err: err}
 		}
 		return c.describeToken()
+	case protocol.CmdPINCount:
+		return decodeAndRun(f, c.pinCount)
+	case protocol.CmdLogin:
+		return decodeAndRun(f, c.tryLogin)
 	case protocol.CmdInit:
 		return decodeAndRun(f, c.initToken)
 	case protocol.CmdGenerate:

@@ -1,0 +1,151 @@
+package logins
+
+import (
+	"context"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync"
+	"testing"
+
+	"github.com/miekg/pkcs11"
+
+	"chancery/admin"
+	"chancery/hsmstore/internal/process"
+	"chancery/hsmstore/protocol"
+	"chancery/hsmstore/softhsm"
+	"chancery/hsmstore/worker"
+	"chancery/test/fake/hsmfault"
+	"chancery/test/kit/tier"
+)
+
+func TestMain(m *testing.M) {
+	worker.RunIfWorker()
+	os.Exit(m.Run())
+}
+
+// bench is a SoftHSM token whose logins are counted.
+type bench struct {
+	*testing.T
+	token    Token
+	control  *hsmfault.Control
+	right    string // its SO PIN
+	supplied string // "": none
+	lock     sync.Mutex
+}
+
+func newBench(t *testing.T) *bench {
+	tier.Real(t)
+	t.Parallel()
+	dir := t.TempDir()
+	cfg, err := softhsm.WriteConfig(dir, "far")
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := softhsm.InitToken(t.Context(), cfg, cfg.TokenLabel); err != nil {
+		t.Fatal(err)
+	}
+	b := &bench{T: t, control: hsmfault.New(t, filepath.Join(dir, "control"))}
+	if b.right, err = cfg.SOPIN(); err != nil {
+		t.Fatal(err)
+	}
+	cfg.Module = hsmfault.Build(t)
+	cfg.Env = append(cfg.Env, b.control.Env()...)
+	cfg.SOPIN = func() (string, error) {
+		if b.supplied == "" {
+			return "", os.ErrNotExist
+		}
+		return b.supplied, nil
+	}
+	b.token = Token{Launcher: process.Launcher{Member: cfg}, SO: true}
+	return b
+}
+
+func (b *bench) newNode() *Checker {
+	return New(func(context.Context) (func(), error) {
+		b.lock.Lock()
+		return b.lock.Unlock, nil
+	})
+}
+
+// expect checks with an SO PIN. want is part of the obstacle, or "" for none; logins is their number since the token was made.
+func (b *bench) expect(c *Checker, effort admin.Effort, pin, want string, logins uint64) {
+	b.Helper()
+	b.supplied = pin
+	err := c.Check(b.Context(), effort, b.token)
+	if (err == nil) != (want == "") || err != nil && !strings.Contains(err.Error(), want) {
+		b.Errorf("got %v, want %q", err, want)
+	}
+	if got := b.control.Count(hsmfault.Login); got != logins {
+		b.Errorf("%d logins, want %d", got, logins)
+	}
+}
+
+func TestWrongPINIsTriedOnce(t *testing.T) {
+	b := newBench(t)
+	node := b.newNode()
+	b.expect(node, admin.Recall, "wrong", "", 0)
+	var all sync.WaitGroup
+	for range 4 {
+		all.Go(func() { _ = node.Check(t.Context(), admin.Probe, b.token) })
+	}
+	all.Wait()
+	b.expect(node, admin.Recall, "wrong", "the SO PIN of far must be corrected", 1)
+	b.expect(node, admin.Probe, b.right, "", 2)
+	b.expect(node, admin.Probe, b.right, "", 2)
+	b.expect(node, admin.Probe, "wrong", "must be corrected", 2)
+	node.Forget()
+	b.expect(node, admin.Probe, b.right, "", 3)
+}
+
+func TestOtherNodesDoNotRepeatAWrongPIN(t *testing.T) {
+	b := newBench(t)
+	b.expect(b.newNode(), admin.Probe, "wrong", "must be corrected", 1)
+	other := b.newNode()
+	for range 2 {
+		b.expect(other, admin.Probe, "wrong", "the token has counted a wrong one", 1)
+	}
+	b.expect(other, admin.Probe, b.right, "", 2)
+}
+
+func TestPINSuppliedAfterARestartIsTried(t *testing.T) {
+	b := newBench(t)
+	b.expect(b.newNode(), admin.Probe, "wrong", "must be corrected", 1)
+	restarted := b.newNode()
+	b.expect(restarted, admin.Probe, "", "cannot be read", 1)
+	b.expect(restarted, admin.Probe, b.right, "", 2)
+}
+
+func TestVendorsCodeIsFinal(t *testing.T) {
+	b := newBench(t)
+	node := b.newNode()
+	b.control.FailLogin(pkcs11.CKR_VENDOR_DEFINED+1, 1)
+	for range 2 {
+		b.expect(node, admin.Probe, b.right, "must be corrected", 1)
+	}
+}
+
+func TestTokenOutsideIsLookedForEachTime(t *testing.T) {
+	b := newBench(t)
+	b.token.Outside = true
+	node := b.newNode()
+	b.expect(node, admin.Probe, b.right, "", 2)
+	b.expect(node, admin.Probe, b.right, "", 2)
+	b.control.SetAbsent(true)
+	b.expect(node, admin.Probe, b.right, "not reachable", 2)
+	b.control.SetAbsent(false)
+	b.expect(node, admin.Recall, b.right, "not reachable", 2)
+	b.expect(node, admin.Probe, b.right, "", 3)
+	b.token.TokenSerial = "another"
+	b.expect(node, admin.Probe, "of another token", "the configuration names another", 3)
+}
+
+func TestLastAttemptIsLeftToPeople(t *testing.T) {
+	l := soLogin(Token{})
+	if err := l.risk(protocol.PINCount{}, attempt{}); err != nil {
+		t.Error(err)
+	}
+	if l.risk(protocol.PINCount{Final: true}, attempt{}) == nil {
+		t.Error("it would be tried")
+	}
+}

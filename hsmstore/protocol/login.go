@@ -1,0 +1,18 @@
+package protocol
+
+// Commands of a ceremony process that only tries a PIN. It gets that PIN in the place of the user PIN.
+const (
+	CmdPINCount byte = 48 // Account -> PINCount
+	CmdLogin    byte = 49 // Account -> nothing
+)
+
+// Account is the user or the SO of a token.
+type Account struct {
+	SO bool `json:"so"`
+}
+
+// PINCount is what a token says about wrong PINs of an account (PKCS#11 v2.40 §3.2, CK_TOKEN_INFO). Some tokens say nothing.
+type PINCount struct {
+	Low   bool `json:"low"`   // there was one since the last login
+	Final bool `json:"final"` // the next one locks the account, or it is locked
+}

@@ -1,0 +1,36 @@
+package ceremony
+
+import (
+	"github.com/miekg/pkcs11"
+
+	"chancery/hsmstore/protocol"
+	"chancery/hsmstore/worker/internal/token"
+)
+
+func (c *ceremony) pinCount(a protocol.Account) (protocol.PINCount, error) {
+	t, err := c.openToken()
+	if err != nil {
+		return protocol.PINCount{}, err
+	}
+	info, err := t.Module.GetTokenInfo(t.Slot)
+	if err != nil {
+		return protocol.PINCount{}, token.Classify("C_GetTokenInfo", err)
+	}
+	var low, final uint = pkcs11.CKF_USER_PIN_COUNT_LOW, pkcs11.CKF_USER_PIN_FINAL_TRY | pkcs11.CKF_USER_PIN_LOCKED
+	if a.SO {
+		low, final = pkcs11.CKF_SO_PIN_COUNT_LOW, pkcs11.CKF_SO_PIN_FINAL_TRY|pkcs11.CKF_SO_PIN_LOCKED
+	}
+	return protocol.PINCount{Low: info.Flags&low != 0, Final: info.Flags&final != 0}, nil
+}
+
+// tryLogin logs in with the one PIN that this process has.
+func (c *ceremony) tryLogin(a protocol.Account) (struct{}, error) {
+	t, err := c.openToken()
+	if err != nil {
+		return struct{}{}, err
+	}
+	if a.SO {
+		return struct{}{}, t.Login(pkcs11.CKU_SO, c.pin)
+	}
+	return struct{}{}, t.Login(pkcs11.CKU_USER, c.pin)
+}
