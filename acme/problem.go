@@ -172,6 +172,8 @@ func refused(r *refusal.Error) *Problem {
 		refusal.BadReason:         {BadRevocationReason, http.StatusBadRequest},
 		refusal.AlreadyRevoked:    {AlreadyRevoked, http.StatusBadRequest},
 		refusal.NotFound:          {Malformed, http.StatusNotFound},
+		refusal.Unpublished:       {ServerInternal, http.StatusConflict}, // clients repeat a 5xx, and these two last
+		refusal.WrongState:        {ServerInternal, http.StatusConflict},
 		refusal.IssuerUnavailable: {ServerInternal, http.StatusServiceUnavailable},
 	}
 	e, ok := types[r.Code]

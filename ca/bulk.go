@@ -33,9 +33,15 @@ type BulkResult struct {
 	Revoked int
 	Already int // were already revoked; dates and reasons are unchanged
 	Failed  []BulkFailure
+	// Unpublished says, for each issuer whose key is lost, that no CRL carries its revocations. They count as Revoked.
+	Unpublished []string
 	// SameKey are certificates that are still valid although their key was compromised: those that have the key of
 	// one that was revoked for that reason. After an error it has those that could still be found.
 	SameKey []*Certificate
+}
+
+func (r *BulkResult) noteUnpublished(texts ...string) {
+	r.Unpublished = slices.Compact(slices.Sorted(slices.Values(append(r.Unpublished, texts...))))
 }
 
 // BulkFailure is a certificate that was not revoked, and why.
@@ -220,6 +226,9 @@ func (b *bulk) countOutcome(serial string, refused bool, err error) {
 	switch {
 	case err == nil:
 		b.res.Revoked++
+	case isRefusal && denial.Code == refusal.Unpublished:
+		b.res.Revoked++
+		b.res.noteUnpublished(denial.Detail)
 	case isRefusal && denial.Code == refusal.AlreadyRevoked:
 		b.res.Already++
 	case (isRefusal || refused) && len(b.res.Failed) < bulkFailures:
@@ -301,24 +310,22 @@ func (rev *Revoker) revokeOne(ctx context.Context, r BulkRequest, c *candidate) 
 // revokeListed is [Revoker.Revoke] for a certificate whose row was read just now. An already revoked one is skipped: an
 // entry that cannot be written causes its whole batch to be rewritten, one by one.
 func (rev *Revoker) revokeListed(ctx context.Context, r BulkRequest, c *candidate) error {
-	already := refusal.New(refusal.AlreadyRevoked, "serial", "certificate %s is already revoked; its date and reason are unchanged",
-		c.cert.Serial)
-	if v := c.cert.Revoked; v != nil && !v.Reason.givesWayTo(r.Reason) {
-		return already
-	}
 	is, err := rev.registry.issuer(c.cert.Issuer)
 	if err != nil {
 		return err
 	}
+	if v := c.cert.Revoked; v != nil && !v.Reason.givesWayTo(r.Reason) {
+		return rev.alreadyRevoked(is, c.cert.Serial)
+	}
 	err = rev.revokeStored(ctx,
 		revocation{is: is, serial: c.stored.Serial, reason: r.Reason, requester: r.Requester, client: r.Client, grant: r.grant}, c.stored)
 	if errors.Is(err, audit.ErrExists) {
-		return already
+		return rev.alreadyRevoked(is, c.cert.Serial)
 	}
-	if err == nil {
-		rev.registry.RequestCRL()
+	if err != nil {
+		return err
 	}
-	return err
+	return rev.publish(is)
 }
 
 // givesWayTo reports whether a certificate that is revoked for one reason can be revoked again for another: see

@@ -123,7 +123,7 @@ func (pub *Publisher) freshen(ctx context.Context, patient bool) (next time.Dura
 	var side parallel
 	for _, r := range due {
 		is := by[r.Issuer]
-		if is == nil || is.keyOffline() {
+		if is == nil || is.keyAway() {
 			continue
 		}
 		if wait := is.batchDelay(r, pub.cfg.Now()); patient && wait > 0 && r.Number > 0 &&
@@ -135,7 +135,7 @@ func (pub *Publisher) freshen(ctx context.Context, patient bool) (next time.Dura
 	}
 	side.wait(failed)
 	for _, is := range by {
-		if !is.keyOffline() {
+		if !is.keyAway() {
 			failed(is, pub.openNext(ctx, is))
 		}
 	}

@@ -46,7 +46,7 @@ func (n *crlNumbers) atStart(last uint64) uint64 {
 // ofEarlierStart returns the CRLs of earlier starts, besides those that are due: they are reissued, as a database that was
 // rolled back would otherwise keep serving one that is older than what was published.
 func (pub *Publisher) ofEarlierStart(ctx context.Context, is *issuer, due []CRLRecord) (out []CRLRecord, err error) {
-	if !is.numbers.older || is.keyOffline() {
+	if !is.numbers.older || is.keyAway() {
 		return nil, nil
 	}
 	if is.numbers.start == 0 {

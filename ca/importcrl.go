@@ -179,7 +179,7 @@ func (pub *Publisher) raiseCRLs(ctx context.Context, is *issuer, number uint64) 
 	pub.mu.Lock()
 	defer pub.mu.Unlock()
 	is.numbers.raiseFloor(number)
-	if is.keyOffline() { // its next CRL is made when officers activate its member
+	if is.keyAway() { // its next CRL is made when officers activate its member
 		return nil
 	}
 	served, err := pub.cfg.Storage.CRLs.CRLs(ctx, is.spki)

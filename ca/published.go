@@ -129,14 +129,17 @@ func (s storedCRLs) find(ctx context.Context, k CRLKey, der bool) (*Published, e
 	return &Published{DER: r.DER, Number: r.Number, ThisUpdate: r.ThisUpdate, NextUpdate: r.NextUpdate}, nil
 }
 
-// keyOffline reports whether the issuer's key is on an offline member that nobody has activated.
-func (i *issuer) keyOffline() bool { _, err := i.key.Offline(); return err != nil }
+// keyAway reports whether the issuer's key is lost, or on an offline member that nobody has activated.
+func (i *issuer) keyAway() bool {
+	_, err := i.key.Offline()
+	return err != nil || i.key.Lost()
+}
 
 // Waits implements [verify.CRLs].
 func (pub *Publisher) Waits(issuer [32]byte) bool {
 	for _, i := range pub.registry.all() {
 		if i.spki == issuer {
-			return i.keyOffline()
+			return i.keyAway()
 		}
 	}
 	return false

@@ -2,6 +2,7 @@ package ca
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/x509"
 	"errors"
@@ -52,6 +53,7 @@ func checkReason(r Reason, isCA bool) error {
 // later, carries it. A certificate that is already revoked keeps its first date and reason and is refused with
 // AlreadyRevoked, except that keyCompromise replaces any other reason, and that a hold is replaced by any other reason, with
 // the new date. The key of a certificate that is revoked for keyCompromise can no longer be certified.
+// The refusal Unpublished means that the revocation is recorded, now or before, and that no CRL can carry it.
 func (rev *Revoker) Revoke(ctx context.Context, r RevokeRequest) error {
 	if err := checkReason(r.Reason, r.Reason == CACompromise); err != nil {
 		return err
@@ -86,15 +88,54 @@ func (rev *Revoker) Revoke(ctx context.Context, r RevokeRequest) error {
 	}
 	switch {
 	case errors.Is(err, audit.ErrExists):
-		return refusal.New(refusal.AlreadyRevoked, "serial", "certificate %s is already revoked; its date and reason are unchanged",
-			r.Serial)
+		return rev.alreadyRevoked(is, r.Serial)
 	case errors.Is(err, audit.ErrNotFound):
 		return refusal.New(refusal.NotFound, "serial", "issuer %s has no certificate %s", is.name, r.Serial)
 	case err != nil:
 		return err
 	}
+	return rev.publish(is)
+}
+
+// publish asks for the CRL that shows a change just recorded.
+func (rev *Revoker) publish(is *issuer) error {
 	rev.registry.RequestCRL()
-	return nil
+	return rev.unpublished(is)
+}
+
+// alreadyRevoked refuses a second revocation. Like the first, it must not look like a success if no client can learn of it.
+func (rev *Revoker) alreadyRevoked(is *issuer, serial string) error {
+	if err := rev.unpublished(is); err != nil {
+		return err
+	}
+	return refusal.New(refusal.AlreadyRevoked, "serial", "certificate %s is already revoked; its date and reason are unchanged", serial)
+}
+
+// unpublished returns a refusal if the issuer's key is lost, unless a CRL revokes the issuer or a CA above it.
+func (rev *Revoker) unpublished(is *issuer) error {
+	if !is.key.Lost() {
+		return nil
+	}
+	nearest := "" // CA whose revocation a CRL can carry
+	for at := is; !at.root(); {
+		up, err := rev.registry.issuer(at.parent)
+		if err != nil {
+			break
+		}
+		if !up.key.Lost() {
+			if at.revoked.Load() {
+				return nil
+			}
+			nearest = cmp.Or(nearest, at.name)
+		}
+		at = up
+	}
+	if nearest == "" {
+		return refusal.New(refusal.Unpublished, "issuer", "this is recorded, but no CRL can show it, because the key of %s was lost "+
+			"with its HSMs. Have the CA above revoke it, or remove its root from the trust stores", is.name)
+	}
+	return refusal.New(refusal.Unpublished, "issuer", "this is recorded, but no CRL can show it, because the key of %s was lost "+
+		"with its HSMs. Revoke the CA: chancery ca revoke %s", is.name, nearest)
 }
 
 // revocation is a revocation to be recorded.
@@ -248,6 +289,5 @@ func (rev *Revoker) Release(ctx context.Context, r ReleaseRequest) error {
 	if err != nil {
 		return err
 	}
-	rev.registry.RequestCRL()
-	return nil
+	return rev.publish(is)
 }

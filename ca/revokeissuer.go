@@ -64,6 +64,8 @@ func (rev *Revoker) RevokeIssuer(ctx context.Context, g *admin.Grant, name, caus
 	if errors.Is(err, audit.ErrExists) {
 		return refusal.New(refusal.AlreadyRevoked, "name", "issuer %s is already revoked", name)
 	}
-	rev.registry.RequestCRL()
-	return err
+	if err != nil {
+		return err
+	}
+	return rev.publish(by)
 }

@@ -73,7 +73,7 @@ func (a *Authority) checkNoAccount(ctx context.Context, key crypto.PublicKey, r 
 
 // compromised records the key of a certificate that was revoked, now or before, for key compromise.
 func (b *bulk) compromised(r BulkRequest, c *candidate, failed error) {
-	if r.Reason != KeyCompromise || c.cert == nil || failed != nil && !refusal.Is(failed, refusal.AlreadyRevoked) {
+	if r.Reason != KeyCompromise || c.cert == nil || failed != nil && !refusal.Is(failed, refusal.AlreadyRevoked, refusal.Unpublished) {
 		return
 	}
 	var key [32]byte
@@ -146,5 +146,6 @@ func (rev *Revoker) revokeOthers(ctx context.Context, b *bulk, r BulkRequest) er
 		}
 	})
 	b.res.Revoked, b.res.Failed = b.res.Revoked+more.Revoked, append(b.res.Failed, more.Failed...)
+	b.res.noteUnpublished(more.Unpublished...)
 	return err
 }

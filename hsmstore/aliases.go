@@ -61,6 +61,7 @@ const (
 	KeyDisabled     = record.KeyDisabled
 	KeyQuarantined  = record.KeyQuarantined
 	KeyDestroyed    = record.KeyDestroyed
+	KeyLost         = record.KeyLost
 	StandingActive  = record.StandingActive
 	StandingDrained = record.StandingDrained
 	StandingFenced  = record.StandingFenced

@@ -72,7 +72,8 @@ func (cl *cluster) enrolledMembers(records []MemberRecord) ([]*member, error) {
 		}
 		out = append(out, m)
 	}
-	if records != nil {
+	// hsm add needs a server, and that needs a member.
+	if records != nil && slices.ContainsFunc(out, func(m *member) bool { return m.state != Absent && m.cfg.Role != RoleOffline }) {
 		for _, c := range cl.configured {
 			if findMember(out, c.Name) == nil {
 				cl.log.Warn("configured HSM member is not enrolled; add it: chancery hsm add", "member", c.Name)

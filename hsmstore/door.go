@@ -67,7 +67,7 @@ const defaultAttempts = 3
 // Errors before the intent: ErrRefused (key, op and message do not match), ErrUnavailable, ErrBusy. An error of the ledger
 // (audit.ErrUnavailable, audit.ErrConflict …) means that no intent can be acted upon.
 func (k *Key) Begin(ctx context.Context, req SignRequest) (*Operation, error) {
-	if st := k.State(); st != KeyUsable {
+	if st := k.ShownState(); st != KeyUsable {
 		return nil, stateError{k.name, st}
 	}
 	return k.begin(ctx, req, nil)

@@ -8,6 +8,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"chancery/audit"
@@ -26,6 +27,7 @@ type DriftChecker struct {
 	coordinator *coordinator
 
 	latest drift.Latest
+	judged atomic.Uint64 // the [Store.KeysVersion] of the last check
 }
 
 const (
@@ -51,6 +53,7 @@ func (dc *DriftChecker) Verify(ctx context.Context) (Drift, error) {
 		return Drift{}, err
 	}
 	defer unlock()
+	dc.judged.Store(dc.keys.puts.Load())
 	d := Drift{At: time.Now().UTC(), Findings: []Finding{}}
 	recorded, err := dc.verifyOrigins(ctx, &d)
 	if err != nil {
@@ -158,6 +161,13 @@ func (dc *DriftChecker) verifyMember(ctx context.Context, m *member, l *process.
 	}
 	d.Findings = append(d.Findings, drift.Unexplained(m.cfg.Name, objects, dc.keys.records())...)
 	return nil
+}
+
+// outdated reports whether a key that the last check found unknown may be known by now, as after another node's recovery.
+func (dc *DriftChecker) outdated() bool {
+	last, _ := dc.latest.Get()
+	return dc.judged.Load() != dc.keys.puts.Load() &&
+		slices.ContainsFunc(last.Findings, func(f Finding) bool { return f.Kind == drift.Unknown })
 }
 
 // verifyAndLog is Verify for [Store.Run], unless one is in progress.

@@ -9,6 +9,7 @@ import (
 	"chancery/hsmstore/journal"
 	"chancery/hsmstore/protocol"
 	"chancery/hsmstore/record"
+	"chancery/internal/refusal"
 )
 
 // Sentinels to branch on; the errors of this package wrap them with what happened, where, and the remedy.
@@ -58,6 +59,14 @@ func (e stateError) Error() string { return fmt.Sprintf("key %q is %s", e.name, 
 
 func (e stateError) Is(target error) bool {
 	return target == ErrNoKey || target == ErrKeyStopped && (e.state == KeyDisabled || e.state == KeyQuarantined)
+}
+
+// Unwrap makes the loss of a key a refusal, because a client that tries again later would wait for ever.
+func (e stateError) Unwrap() error {
+	if e.state != KeyLost {
+		return nil
+	}
+	return refusal.New(refusal.WrongState, "", "key %s was lost with its HSMs; chancery status tells an operator the cure", e.name)
 }
 
 // InactiveError names the offline member that officers must activate first. Nothing was started.

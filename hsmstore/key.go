@@ -73,8 +73,13 @@ func (k *Key) setMembers(names []string) {
 // Members returns the names of the members that hold the key.
 func (k *Key) Members() []string { return slices.Clone(*k.members.Load()) }
 
-// Lost reports whether no member holds the key.
-func (k *Key) Lost() bool { return len(*k.members.Load()) == 0 }
+// Lost is [KeyRecord.Lost].
+func (k *Key) Lost() bool { return k.ShownState() == KeyLost }
+
+// ShownState is [KeyRecord.ShownState].
+func (k *Key) ShownState() KeyState {
+	return KeyRecord{Members: *k.members.Load(), State: k.State()}.ShownState()
+}
 
 // pinned describes the key for a worker.
 func (k *Key) pinned() protocol.PinnedKey {

@@ -77,7 +77,7 @@ func (lc *Lifecycle) planRepair(name, memberName string) (*Key, *member, *member
 	case m == nil || !slices.Contains(k.Members(), memberName):
 		return nil, nil, nil, fmt.Errorf("key %q is not on member %q; its members are %v", name, memberName, k.Members())
 	case k.State() == KeyDestroyed || k.State() == KeyUnproved:
-		return nil, nil, nil, stateError{name, k.State()}
+		return nil, nil, nil, stateError{name, k.ShownState()}
 	case k.adopted != nil:
 		return nil, nil, nil, fmt.Errorf("key %q was adopted where it is and has no other copy; repair it with the vendor's tools", name)
 	case k.purpose == audit.PurposeProbe || k.purpose == audit.PurposeCheckpoint && k.confined:

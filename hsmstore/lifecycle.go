@@ -51,7 +51,7 @@ func (lc *Lifecycle) Enable(ctx context.Context, name, reason string) error {
 		return err
 	}
 	if k.Lost() && k.purpose != audit.PurposeSealing { // a lost version that is disabled stops the other versions
-		return fmt.Errorf("%w: no member holds key %q any more", ErrNoKey, name)
+		return fmt.Errorf("%w: key %q was lost with its HSMs", ErrNoKey, name)
 	}
 	return lc.changeState(ctx, k, KeyDisabled, KeyUsable, reason)
 }
@@ -60,7 +60,7 @@ func (lc *Lifecycle) Enable(ctx context.Context, name, reason string) error {
 func (lc *Lifecycle) changeState(ctx context.Context, k *Key, from, to KeyState, reason string, p ...audit.Projection) error {
 	old := k.state.Load()
 	if *old != from {
-		return fmt.Errorf("%w: key %q is %s; only a key that is %s can become %s", ErrNoKey, k.name, *old, from, to)
+		return fmt.Errorf("%w: key %q is %s; only a key that is %s can become %s", ErrNoKey, k.name, k.ShownState(), from, to)
 	}
 	p = append([]audit.Projection{record.SetKeyState{ID: k.id, From: []KeyState{from}, To: to}}, p...)
 	if _, err := lc.ledger.Append(context.WithoutCancel(ctx), audit.Event(audit.OpKeyState, k.stateFields(to, reason)), p...); err != nil {

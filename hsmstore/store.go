@@ -145,6 +145,9 @@ func Open(ctx context.Context, cfg Config) (*Store, error) {
 	for _, st := range s.Members() {
 		err = fmt.Errorf("%w; member %s: %w", err, st.Name, st.whyNotUp())
 	}
+	if cfg.Enrolled != nil && !errors.Is(err, ErrPIN) {
+		err = fmt.Errorf("%w. If every HSM is lost for good, see chancery hsm replace --help", err)
+	}
 	s.Close()
 	return nil, fmt.Errorf("opening the HSM store: %w", err)
 }
@@ -209,8 +212,8 @@ func (s *Store) Key(name string) (*Key, error) {
 	switch {
 	case k == nil:
 		return nil, fmt.Errorf("%w: %q", ErrNoKey, name)
-	case !k.usable():
-		return nil, stateError{name, k.State()}
+	case k.ShownState() != KeyUsable:
+		return nil, stateError{name, k.ShownState()}
 	}
 	return k, nil
 }
@@ -275,6 +278,9 @@ func (s *Store) Run(ctx context.Context) error {
 		select {
 		case <-probes.C:
 			s.probeIdle(ctx)
+			if s.Drift.outdated() {
+				check.Reset(0)
+			}
 		case <-sweep.C:
 			s.door.sweep(ctx, sweepAge)
 		case <-hour.C:

@@ -2,6 +2,7 @@ package kms
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"chancery/admin"
@@ -23,6 +24,13 @@ type Description struct {
 	Versions  []VersionDescription `json:"versions"`
 	// OpenRefused says why the caller may not open with the key, whatever the context. Only lists have it.
 	OpenRefused string `json:"open_refused,omitempty"`
+}
+
+// Lost reports whether the current version was lost with its HSMs.
+func (d Description) Lost() bool {
+	return slices.ContainsFunc(d.Versions, func(v VersionDescription) bool {
+		return v.Number == d.Current && v.State == string(hsmstore.KeyLost)
+	})
 }
 
 // LastUse returns the latest use of any version. Only [Service.Show] reads uses.
@@ -126,7 +134,7 @@ func (s *Service) describe(ctx context.Context, k *Key) (Description, error) {
 		d.PublicKey = k.Newest().SPKI()
 	}
 	for _, v := range k.Versions() {
-		state := v.State()
+		state := v.ShownState()
 		if state == hsmstore.KeyUsable && k.retired(v) {
 			state = Retired
 		} else if state == hsmstore.KeyUsable && v.Number > current.Number {

@@ -31,6 +31,9 @@ func (s *Service) Current(ctx context.Context, k *Key) (Version, error) {
 			return v, nil
 		}
 	}
+	if v := k.Newest(); v.Lost() { // no backup can take it
+		return v, nil
+	}
 	return Version{}, Refuse(refusal.WrongState,
 		"key %s seals nothing until a backup manifest has it: chancery hsm backup TOKEN --out DIR. If the HSM's vendor backs it up, "+
 			"its sealing policy needs vendor_backup: true", k.Name)

@@ -8,6 +8,7 @@ import (
 
 	"chancery/audit"
 	"chancery/hsmstore"
+	"chancery/internal/refusal"
 	"chancery/signing/artefact"
 )
 
@@ -74,7 +75,7 @@ func (s *Signer) Show(ctx context.Context, name string) (*KeyView, error) {
 
 func (s *Signer) view(ctx context.Context, name string) (*KeyView, error) {
 	key, err := s.cfg.Keys.Key(name)
-	if errors.Is(err, hsmstore.ErrNoKey) || err == nil && signs[key.Purpose()] == nil {
+	if errors.Is(err, hsmstore.ErrNoKey) && refusal.As(err) == nil || err == nil && signs[key.Purpose()] == nil {
 		return nil, fmt.Errorf("%w: %.64q", ErrNoKey, name)
 	}
 	if err != nil {

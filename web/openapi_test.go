@@ -722,7 +722,7 @@ func TestEveryErrorHasItsProblem(t *testing.T) {
 	}
 	status := map[refusal.Code]int{
 		refusal.BadCSR: 400, refusal.BadPublicKey: 400, refusal.BadName: 400, refusal.BadProfile: 400, refusal.BadReason: 400,
-		refusal.AlreadyRevoked: 409, refusal.NotHeld: 409,
+		refusal.AlreadyRevoked: 409, refusal.NotHeld: 409, refusal.Unpublished: 409,
 		refusal.NotFound: 404, refusal.IssuerUnavailable: 503, refusal.Code("new one"): 400,
 	}
 	for _, code := range slices.Sorted(maps.Keys(status)) {

@@ -37,8 +37,8 @@ type CRLs interface {
 	// Halt stops (or, with "", resumes) the signing of certificates by the issuer whose key has that SHA-256, because the CRL
 	// of a shard is wrong.
 	Halt(issuer [32]byte, shard uint64, why string)
-	// Waits reports whether the issuer can sign no CRL before officers activate its HSM: a stale or incomplete CRL is then
-	// not the server's fault.
+	// Waits reports whether the issuer can sign no CRL before officers activate its HSM, or ever again: a stale or
+	// incomplete CRL is then not the server's fault.
 	Waits(issuer [32]byte) bool
 }
 

@@ -70,6 +70,8 @@ func Unexplained(member string, objects []protocol.TokenObject, keys []record.Ke
 			f.Kind = Misplaced
 		case strings.HasPrefix(o.Label, protocol.BackupLabel) && o.Class == "secret-key" && !o.Wrap && !o.Decrypt:
 			// the token received backups before it became a member
+		case k == nil && o.IsCandidate():
+			// of a request for a replacement that was never used: no ledger gives it authority
 		case !ours && strings.HasPrefix(o.Label, "chancery:"):
 			f.Kind = Unknown
 		}

@@ -1,8 +1,11 @@
 package protocol
 
 import (
+	"bytes"
+	"crypto/rand"
 	"crypto/sha256"
 	"encoding/binary"
+	"encoding/hex"
 	"fmt"
 	"slices"
 	"strings"
@@ -109,4 +112,28 @@ func ParseLabel(label string) (purpose, name string, ours bool) {
 		return "", "", false
 	}
 	return parts[1], parts[2], true
+}
+
+// NewCandidateID returns a CKA_ID for a checkpoint or probe key that is generated before officers decide whether its token joins.
+// Its second half follows from the first, so that the keys of a request that was never used can be told from unknown ones.
+func NewCandidateID() (id KeyID) {
+	rand.Read(id[:8])
+	copy(id[8:], candidateMark(id[:8]))
+	return id
+}
+
+// IsCandidate reports whether an object has an ID of [NewCandidateID] and the label of a key that protects no data.
+func (o TokenObject) IsCandidate() bool {
+	id, err := hex.DecodeString(o.CKAID)
+	if err != nil {
+		return false
+	}
+	purpose, _ := LabelPurpose(o.Label) // zero if it has none
+	own := purpose == audit.PurposeCheckpoint || purpose == audit.PurposeProbe
+	return own && o.Class != "secret-key" && len(id) == len(KeyID{}) && bytes.Equal(id[8:], candidateMark(id[:8]))
+}
+
+func candidateMark(random []byte) []byte {
+	sum := audit.Digest("candidate", random)
+	return sum[:8]
 }

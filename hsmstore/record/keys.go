@@ -22,6 +22,7 @@ const (
 	KeyDisabled    KeyState = "disabled"    // by an administrator; may be enabled again
 	KeyQuarantined KeyState = "quarantined" // one ECDSA nonce served two messages: the private key may be known
 	KeyDestroyed   KeyState = "destroyed"   // every copy was destroyed
+	KeyLost        KeyState = "lost"        // never stored: see [KeyRecord.ShownState]
 )
 
 // KeyRecord is what the server's database knows about a key.
@@ -40,6 +41,17 @@ type KeyRecord struct {
 	Adopted       *protocol.Adopted // nil: generated here
 
 	Description string // free text for people
+}
+
+// Lost reports whether the key is gone with its HSMs: no member holds it, and nobody destroyed it.
+func (k KeyRecord) Lost() bool { return len(k.Members) == 0 && k.State != KeyDestroyed }
+
+// ShownState returns the state that people and clients are told.
+func (k KeyRecord) ShownState() KeyState {
+	if k.Lost() {
+		return KeyLost
+	}
+	return k.State
 }
 
 // MemberRecord is what the server's database knows about an HSM member.

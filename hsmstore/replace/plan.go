@@ -18,6 +18,7 @@ import (
 	"chancery/hsmstore/internal/process"
 	"chancery/hsmstore/protocol"
 	"chancery/hsmstore/record"
+	"chancery/internal/exit"
 )
 
 // Rows reads the cluster from a database that was verified.
@@ -43,12 +44,11 @@ type Plan struct {
 func NewPlan(ctx context.Context, ledger audit.LedgerID, rows Rows, configured []hsmconfig.Member, name string) (*Plan, error) {
 	at := slices.IndexFunc(configured, func(m hsmconfig.Member) bool { return m.Name == name })
 	if at < 0 {
-		return nil, fmt.Errorf("%w: hsm.members has no %q; move the backup token there from hsm.backups",
-			protocol.ErrToken, audit.Text(name, 64))
+		return nil, exit.Errorf(exit.Config, "hsm.members has no %q; move the backup token there from hsm.backups", audit.Text(name, 64))
 	}
 	p := &Plan{member: configured[at]}
 	if p.member.Role != protocol.RoleAll || p.member.Replication == hsmconfig.ReplicateNative || p.member.WeakUnwrap {
-		return nil, fmt.Errorf("%w: omit role, replication and weak_unwrap of member %s", protocol.ErrToken, name)
+		return nil, exit.Errorf(exit.Config, "omit role, replication and weak_unwrap of member %s", name)
 	}
 	if err := p.findLost(ctx, rows, configured); err != nil {
 		return nil, err
@@ -78,12 +78,12 @@ func (p *Plan) findLost(ctx context.Context, rows Rows, configured []hsmconfig.M
 		case m.Standing == record.StandingRetired:
 			return protocol.ErrRetired
 		case m.Name == p.member.Name:
-			return fmt.Errorf("%w: %s is or was a member. If it has replaced the lost ones, start the server; "+
-				"otherwise give the backup token a new name in hsm.members", protocol.ErrToken, m.Name)
+			return exit.Errorf(exit.Config, "%s is or was a member. If it has replaced the lost ones, start the server; "+
+				"otherwise give the backup token a new name in hsm.members", m.Name)
 		case m.Standing == record.StandingRemoved, m.Role == protocol.RoleOffline:
 		case slices.ContainsFunc(configured, func(c hsmconfig.Member) bool { return c.Name == m.Name }):
-			return fmt.Errorf("%w: hsm.members still lists %s. If it is lost, delete it there; if it works, use chancery hsm add",
-				protocol.ErrToken, m.Name)
+			return exit.Errorf(exit.Config,
+				"hsm.members still lists %s. If it is lost, delete it there; if it works, use chancery hsm add", m.Name)
 		default:
 			p.lost = append(p.lost, m)
 		}
@@ -110,8 +110,7 @@ func (p *Plan) findRecipient(ctx context.Context, rows Rows) error {
 		return fmt.Errorf("%w: token %s of member %s is not a backup token of this CA", protocol.ErrToken, p.token.Serial, p.member.Name)
 	}
 	if slices.ContainsFunc(p.lost, func(m record.MemberRecord) bool { return m.Serial == p.token.Serial }) {
-		return fmt.Errorf("%w: token %s is a member already; list it under that name and start the server",
-			protocol.ErrToken, p.token.Serial)
+		return exit.Errorf(exit.Config, "token %s is a member already; list it under that name and start the server", p.token.Serial)
 	}
 	p.recipient = all[at]
 	p.member.TokenSerial = p.token.Serial

@@ -2,7 +2,6 @@ package replace
 
 import (
 	"context"
-	"crypto/rand"
 	"encoding/hex"
 	"fmt"
 	"slices"
@@ -49,11 +48,10 @@ func (p *Plan) Generate(ctx context.Context, officers protocol.RosterChain) (che
 // newObject describes a key of the member, under a name that no key had.
 func (p *Plan) newObject(purpose audit.Purpose, algorithm string) protocol.KeyObject {
 	base := purpose.String() + "-" + p.member.Name
-	o := protocol.KeyObject{Name: base, Purpose: purpose, Algorithm: algorithm}
+	o := protocol.KeyObject{ID: protocol.NewCandidateID(), Name: base, Purpose: purpose, Algorithm: algorithm}
 	for n := 2; slices.ContainsFunc(p.keys, func(k record.KeyRecord) bool { return k.Name == o.Name }); n++ {
 		o.Name = fmt.Sprintf("%s-%d", base, n)
 	}
-	rand.Read(o.ID[:])
 	o.Act = admin.GenerateKeyAct(o.Name, purpose.String(), algorithm, nil, p.member.Name)
 	return o
 }

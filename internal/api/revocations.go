@@ -38,6 +38,8 @@ type BulkResult struct {
 	Already int           `json:"already"`
 	Failed  []BulkFailure `json:"failed"`
 	SameKey []Summary     `json:"same_key,omitempty"` // still valid, with the key of one that was revoked for key compromise
+
+	Unpublished []string `json:"unpublished,omitempty"` // why no CRL carries some of the revocations, and what to do
 }
 
 // BulkFailure says why one certificate was not revoked.

@@ -16,6 +16,7 @@ const (
 	KeyReused         Code = "keyReused" // the Idempotency-Key belongs to another request
 	AlreadyRevoked    Code = "alreadyRevoked"
 	NotHeld           Code = "notHeld"
+	Unpublished       Code = "unpublished" // it is recorded all the same
 	NotFound          Code = "notFound"
 	IssuerUnavailable Code = "issuerUnavailable"
 )
@@ -50,7 +51,7 @@ const (
 	WrongKey      Code = "wrong-key"   // the ciphertext is of another key than the one named
 	BadCiphertext Code = "bad-ciphertext"
 	KeyDisabled   Code = "disabled"
-	WrongState    Code = "wrong-state" // the version is retired, destroyed, or not backed up
+	WrongState    Code = "wrong-state" // the version is retired, destroyed, lost, or not backed up
 	DryRun        Code = "dry-run"     // nothing was wrong
 )
 

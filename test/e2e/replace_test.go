@@ -1,8 +1,11 @@
 package e2e
 
 import (
+	"crypto/ecdsa"
+	"crypto/rand"
 	"crypto/x509"
 	"encoding/json"
+	"encoding/pem"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -10,6 +13,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"golang.org/x/crypto/acme"
 
 	"chancery/internal/ops/acts"
 	"chancery/kms/blob"
@@ -78,6 +83,55 @@ func (p *past) listedAndGood(on *site.KMS) check {
 	}
 }
 
+// ordersAgain checks that an earlier ACME account gets a certificate.
+func (p *past) ordersAgain(on *site.KMS) check {
+	account, responder := on.AcmeClient(), site.NewResponder(p.T, on.Challenge)
+	return func(*site.KMS) { p.Check(responder.Order(account, "again.localhost")) }
+}
+
+// says runs a command, and looks for texts in what it prints.
+func (p *past) says(code int, command string, texts ...string) string {
+	p.T.Helper()
+	out := p.Command(code, strings.Fields(command)...)
+	for _, text := range texts {
+		if !regexp.MustCompile(text).MatchString(out) {
+			p.T.Errorf("%s does not say %q:\n%s", command, text, out)
+		}
+	}
+	return out
+}
+
+func (p *past) issueUnder(issuer string, key *ecdsa.PrivateKey) (one site.Issued, err error) {
+	der, err := x509.CreateCertificateRequest(rand.Reader, &x509.CertificateRequest{DNSNames: []string{"under.localhost"}}, key)
+	p.Check(err)
+	csr := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE REQUEST", Bytes: der})
+	body := members{"csr": string(csr), "profile": "tls-server", "issuer": issuer}
+	_, err = p.API(p.Client(), p.Token(), "POST", "/api/v1/certificates", body, &one)
+	return one, err
+}
+
+// lostIssuer checks what is said of the issuer local, whose key is lost, and of its certificate.
+func (p *past) lostIssuer(one site.Issued, key *ecdsa.PrivateKey) {
+	p.says(0, "status", "the key local was lost")
+	p.says(0, "key list", `(?m)^local .* lost `, `(?m)^confined .* lost `, `(?m)^checkpoint-alpha .* destroyed `)
+	p.says(0, "key show local --json", `"state": "lost"`)
+	if _, err := p.issueUnder("local", key); !strings.Contains(fmt.Sprint(err), "key local was lost") {
+		p.T.Errorf("a client of the lost issuer is told: %v", err)
+	}
+	const cure = "no CRL can show it.*chancery ca revoke local"
+	p.says(1, "cert revoke "+one.Serial, "1 revoked", cure)
+	p.says(0, "cert show "+one.Serial, "revoked")
+	p.says(1, "cert revoke "+one.Serial, cure)
+	p.says(1, "cert revoke --reason keyCompromise "+p.TempFile("under.pem", one.Certificate), "1 revoked", cure)
+	block, _ := pem.Decode([]byte(one.Certificate))
+	err := p.AcmeClient().RevokeCert(p.T.Context(), key, block.Bytes, acme.CRLReasonUnspecified)
+	if !regexp.MustCompile(cure).MatchString(fmt.Sprint(err)) {
+		p.T.Errorf("an ACME client that revokes is told: %v", err)
+	}
+	p.Decided("ca", "revoke", "local", "--cause", "cessationOfOperation", "--reason", "its key is lost")
+	p.says(0, "cert revoke "+one.Serial, "1 were already")
+}
+
 // withOtherKey returns a copy of a signed request whose checkpoint key is not the one that the officers saw.
 func (p *past) withOtherKey(request string) string {
 	w, err := acts.ReadWarrantFile(request)
@@ -135,12 +189,18 @@ func TestP12ReplaceHSMs(t *testing.T) {
 	p.Approve(p.Waiting("ceremony", "run", p.TempFile("local.yaml",
 		"ceremony: Local\nsteps:\n- intermediate: {name: local, issuer: root, subject: {CN: Local}, members: [beta]}\n")))
 	p.happen(p.rotation, p.signingKey, p.decryptKey, p.denial, p.machineRevoked(), p.accountDeactivated(), p.joining, p.disabling(),
-		p.compromise(), p.responder, p.listedAndGood)
+		p.compromise(), p.responder, p.listedAndGood, p.ordersAgain)
+	key := newECDSA(t)
+	under, err := p.issueUnder("local", key)
+	p.Check(err)
 	ledger, request, said := p.loseHSMs("far")
 	if !strings.Contains(said, "key confined") || !strings.Contains(said, "key local") || strings.Count(said, "- key ") != 2 {
 		t.Errorf("the request does not name the two lost keys:\n%s", said)
 	}
-	p.replace(7, "far", strings.Repeat("0", 64), "--warrant", request)
+	if out := p.replace(7, "far", strings.Repeat("0", 64), "--warrant", request); strings.Contains(out, ledger) {
+		t.Errorf("the ID must come from the user's records:\n%s", out)
+	}
+	p.replace(2, "far", "abcd", "--warrant", request)
 	p.replace(4, "far", ledger, "--warrant", p.withOtherKey(request))
 	t.Log(p.replace(0, "far", ledger, "--warrant", request))
 	if rep := p.AuditVerify(); rep.Ledger != ledger || rep.Replaced != 1 || rep.Signed != rep.Size {
@@ -150,9 +210,7 @@ func TestP12ReplaceHSMs(t *testing.T) {
 	p.checks = append(p.checks, p.neverSigns("confined"))
 	p.holds(p.KMS)
 	p.provesEntry(ledger, said)
-	if out := p.Command(0, "status"); !strings.Contains(out, "the key local was lost") {
-		t.Errorf("status does not name the CA whose key is lost:\n%s", out)
-	}
+	p.lostIssuer(under, key)
 
 	// The cluster grows again, and loses its HSMs a second time.
 	spare, near := site.NewBackupToken(t, "spare"), site.NewBackupToken(t, "near")
@@ -168,6 +226,9 @@ func TestP12ReplaceHSMs(t *testing.T) {
 	p.Command(0, "hsm", "admit", "far", "--reason", "it must stay")
 	p.happen(p.newIssuer)
 	p.provesCeremony(ledger, said)
+	if out := p.Command(0, "status") + p.Log.String(); strings.Contains(out, "P4: ") || strings.Contains(out, "issuer local: ") {
+		t.Errorf("the lost issuer raises alarms:\n%s", out)
+	}
 	p.token = near
 	ledger, request, _ = p.loseHSMs("near")
 	p.replace(0, "near", ledger, "--warrant", request)
@@ -233,13 +294,37 @@ func TestP12ReplacementLosesOneVersion(t *testing.T) {
 	p.happen(p.rotation)
 	p.Decided("hsm", "backup", "far", "--remove")
 	p.Decided("sealing", "rotate", "orders")
+	p.Generate("unsaved", "sealing", "HMAC-256")
+	lost := fmt.Sprintf("orders.v%d", p.version+1)
 	ledger, request, said := p.loseHSMs("far")
 	if strings.Count(said, "- key orders") != 1 {
 		t.Errorf("the request does not name the lost version:\n%s", said)
 	}
+	out, _ := program.Run(t, nil, program.Chancery, "dev", "--dir", p.Dir, "--config", p.OverlayFile)
+	if strings.Contains(out, "hsm add") || !strings.Contains(out, "chancery hsm replace") {
+		t.Errorf("a start before the replacement:\n%s", out)
+	}
+	unused := request + ".unused"
+	p.replace(0, "far", ledger, "--request", unused)
+	shown := program.Must(t, nil, program.Chancery,
+		append([]string{"approve", "sign", "--file", unused}, site.CommandLine{T: t, S: p.Site}.Officer("officer-1")...)...)
+	if !regexp.MustCompile(`(?s)come back .*removed +HSM alpha.*lost +key `+lost).MatchString(shown) || strings.Contains(shown, "{") {
+		t.Errorf("an officer reads:\n%s", shown)
+	}
+	p.replace(2, "far", ledger, "--request", request)
+	p.replace(2, "far", ledger, "--request", p.OverlayFile)
+	p.says(2, "audit recover --reason none --request "+request, "officers have signed")
 	p.replace(0, "far", ledger, "--warrant", request)
+	p.replace(3, "far", ledger, "--warrant", unused)
 	p.configureHSMs(p.token, site.NewBackupToken(t, "near"))
 	p.Start()
+	p.Command(0, "hsm", "verify")
+	p.says(0, "sealing show orders", lost+", lost")
+	p.says(0, "sealing list", `(?m)^unsaved .* 1, lost`)
+	if out := p.says(1, "status", "chancery sealing rotate unsaved"); strings.Contains(out, "until a backup") {
+		t.Errorf("status asks for a backup of lost keys:\n%s", out)
+	}
+	p.Decided("sealing", "rotate", "unsaved")
 	p.holds(p.KMS)
 	p.Decided("hsm", "backup", "near", "--designate")
 	p.Decided("hsm", "backup", "near")
@@ -250,11 +335,49 @@ func TestP12ReplacementLosesOneVersion(t *testing.T) {
 		h, _ := blob.Parse(p.app.Do("Encrypt", site.ToEncrypt).CiphertextBlob)
 		return h.Version == p.version
 	})
-	lost := fmt.Sprintf("orders.v%d", p.version-1)
 	p.Command(0, "key", "disable", lost, "--reason", "it stops the other versions")
 	p.Command(0, "key", "enable", lost, "--reason", "they work again")
-	if out := p.Command(0, "status"); !strings.Contains(out, lost+" was lost") {
-		t.Errorf("status:\n%s", out)
+	p.says(0, "status", lost+" was lost")
+	p.holds(p.KMS)
+}
+
+func TestP12ReplacementWithTwoNodes(t *testing.T) {
+	tier.Real(t)
+	t.Parallel()
+	c := pgcluster.New(t)
+	p := newPast(t, c.Database(), 2)
+	second := &past{KMS: p.nodes[1]}
+	p.happen(p.rotation, p.machineRevoked())
+	second.Stop()
+	ledger, request, _ := p.loseHSMs("far")
+	p.replace(0, "far", ledger, "--warrant", request)
+	p.Start()
+	second.configureHSMs(p.token, "")
+	if out := second.replace(0, "far", ledger, "--warrant", request); !strings.Contains(out, "already carried out") {
+		t.Errorf("the warrant on the second node:\n%s", out)
 	}
+	second.AuditorArgs = p.AuditorArgs
+	second.Start()
+	for _, n := range p.nodes {
+		p.holds(n)
+	}
+
+	// Then the database loses a key that only the second node knows, and that node recovers late.
+	older := filepath.Join(t.TempDir(), "backup")
+	c.Dump(p.DatabaseURL, older)
+	p.checks = append(p.checks, p.denial(p.KMS))
+	p.Stop()
+	p.checks = append(p.checks, p.signingKey(second.KMS))
+	second.Stop()
+	c.Restore(p.DatabaseURL, older)
+	request += ".2"
+	p.Command(0, "audit", "recover", "--config", p.OverlayFile, "--request", request, "--reason", "the disk died")
+	p.signFile(request)
+	p.Command(0, "audit", "recover", "--config", p.OverlayFile, "--warrant", request)
+	p.Start()
+	unknown := func() bool { out, _ := p.Try("status"); return strings.Contains(out, "chancery:digest:release") }
+	await.Until(t, "the first node finds an unknown key", unknown)
+	second.Command(0, "audit", "recover", "--config", second.OverlayFile, "--warrant", request)
+	await.Until(t, "the warning ends", func() bool { return !unknown() })
 	p.holds(p.KMS)
 }

@@ -26,6 +26,7 @@ const (
 	Conflict             Slug = "conflict"
 	alreadyRevoked       Slug = "already-revoked"
 	notHeld              Slug = "not-on-hold"
+	Unpublished          Slug = "unpublished"
 	approvalClosed       Slug = "approval-closed"
 	HSMConflict          Slug = "hsm-conflict"
 	HSMFault             Slug = "hsm-fault"
@@ -118,6 +119,8 @@ var Kinds = []Kind{
 		"Nothing needs to be done.", 0},
 	{notHeld, 409, "Not on hold", "Only a certificate that is on hold can be released; a revocation for any other reason is permanent.",
 		"Get a new certificate.", 0},
+	{Unpublished, 409, "Recorded, but not published", "The key of the certificate's issuer is lost, so no CRL can show the change.",
+		"Have the officers revoke the issuer.", 0},
 	{approvalClosed, 409, "Proposal is closed", "The request was decided, carried out, cancelled or has expired; or too many are waiting.",
 		"Check its state. Propose it again if it is still wanted.", 0},
 	{HSMConflict, 409, "Does not fit the state", "The HSM member or key is in a state in which this cannot be done.",

@@ -29,6 +29,7 @@ var refusals = map[refusal.Code]Slug{
 	refusal.NeedsApproval:     NeedsOfficers,
 	refusal.AlreadyRevoked:    alreadyRevoked,
 	refusal.NotHeld:           notHeld,
+	refusal.Unpublished:       Unpublished,
 	refusal.NotFound:          NotFound,
 	refusal.IssuerUnavailable: Unavailable,
 	refusal.BadSerial:         BadParameter,

@@ -73,7 +73,7 @@ func (l *fullExport) keys(ctx context.Context) error {
 			id = k.Adopted.CKAID
 		}
 		return exportedKey{
-			Name: k.Name, ID: hex.EncodeToString(id), Purpose: k.Purpose.String(), Algorithm: k.Algorithm, State: string(k.State),
+			Name: k.Name, ID: hex.EncodeToString(id), Purpose: k.Purpose.String(), Algorithm: k.Algorithm, State: string(k.ShownState()),
 			HSMs: k.Members, Description: k.Description, Public: string(pem.EncodeToMemory(&pem.Block{Type: "PUBLIC KEY", Bytes: k.SPKI})),
 		}
 	})

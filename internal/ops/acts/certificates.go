@@ -3,6 +3,7 @@ package acts
 import (
 	"context"
 	"crypto/sha256"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -66,6 +67,9 @@ func (a Certificates) revokeCertificates(ctx context.Context, g *admin.Grant, pa
 	if err == nil && len(res.Failed) > 0 {
 		err = fmt.Errorf("%d of %d certificates were not revoked, the first is %s: %w",
 			len(res.Failed), p.Number, res.Failed[0].Serial, res.Failed[0].Err)
+	}
+	if err == nil && len(res.Unpublished) > 0 {
+		err = errors.New(strings.Join(res.Unpublished, "; "))
 	}
 	return revokedOf(res), warnOfSameKey(err, res.SameKey)
 }

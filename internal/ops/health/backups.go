@@ -125,7 +125,7 @@ func (p *Parts) readEncryption(ctx context.Context, s *Stored) error {
 			}
 		}
 		// The exact answer may take a search of the ledger, which is remembered. The finding about the backup covers the rest.
-		if !saved(newest) && !k.Policy.VendorBackup && waiting < maxShown && time.Since(begun) < searchTime {
+		if !saved(newest) && !newest.Lost() && !k.Policy.VendorBackup && waiting < maxShown && time.Since(begun) < searchTime {
 			current, err := p.Sealer.Current(ctx, k)
 			if err != nil && !refusal.Is(err, refusal.WrongState) {
 				return err

@@ -79,7 +79,7 @@ func (j *judge) readiness() {
 		j.add(Finding{
 			Kind: NoHSM, Severity: Broken, Subject: "HSMs", Part: "hsm",
 			Text: say("No HSM can sign for an issuer or for the ledger"),
-			Cure: "chancery doctor",
+			Cure: say("%s names the cause. If every HSM is lost for good: %s", "chancery doctor", "chancery hsm replace --help"),
 			Err:  fmt.Errorf("hsm: %w", hsmstore.ErrUnavailable),
 		})
 	}

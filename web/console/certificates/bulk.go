@@ -50,6 +50,7 @@ type bulkData struct {
 type bulkDone struct {
 	Revoked, Already int
 	Failed           []bulkFailure
+	Unpublished      []kit.Untrusted
 	Exposed          int    // valid certificates that share a compromised key
 	SameKey          []Row  // the first of them that the user may revoke
 	Search           string // finds those
@@ -188,6 +189,9 @@ func (pg *Pages) revokeFound(w http.ResponseWriter, r *kit.Request) error {
 		}
 	}
 	d.Done.Exposed, d.Done.Search = len(res.SameKey), serialSearch(serials...)
+	for _, why := range res.Unpublished {
+		d.Done.Unpublished = append(d.Done.Unpublished, kit.Untrusted(why))
+	}
 	for _, f := range res.Failed {
 		why := kit.AsFailure(f.Err)
 		text := kit.Untrusted(v.Lang.Text(why.Text))

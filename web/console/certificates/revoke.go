@@ -190,6 +190,7 @@ func (pg *Pages) revokeWithSameKey(ctx context.Context, r *kit.Request, found *c
 		}
 		all = append(others, found) // the one that is asked about comes last: until then the form can be sent again
 	}
+	var unpublished error
 	for _, one := range all {
 		ask := ca.RevokeRequest{
 			Issuer:    one.Issuer,
@@ -202,9 +203,11 @@ func (pg *Pages) revokeWithSameKey(ctx context.Context, r *kit.Request, found *c
 			ask.Certificate = one.DER
 		}
 		err := pg.Revoker.Revoke(ctx, ask)
-		if err != nil && (one == found || !refusal.Is(err, refusal.AlreadyRevoked)) {
+		if refusal.Is(err, refusal.Unpublished) {
+			unpublished = err
+		} else if err != nil && (one == found || !refusal.Is(err, refusal.AlreadyRevoked)) {
 			return err
 		}
 	}
-	return nil
+	return unpublished
 }

@@ -73,8 +73,8 @@ func StateBadge(v *kit.View, k hsmstore.KeyInfo) kit.Badge {
 	switch {
 	case k.State == hsmstore.KeyUnproved:
 		return v.Badge("warn", "key.unproved")
-	case k.State != hsmstore.KeyUsable:
-		return v.Badge("bad", "key."+string(k.State))
+	case k.ShownState() != hsmstore.KeyUsable:
+		return v.Badge("bad", "key."+string(k.ShownState()))
 	case len(k.Ready) == 0:
 		return v.Badge("bad", "key.away")
 	case len(k.Ready) < len(k.Members):

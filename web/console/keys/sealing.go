@@ -29,6 +29,9 @@ func (pg *Pages) encryptionKeys(r *kit.Request, keys ...hsmstore.KeyInfo) (kms.D
 // offers reports whether an act makes sense for a key. A retired version is out of use already, and disabling the first one
 // would stop the whole key.
 func offers(act string, k hsmstore.KeyInfo, encryption kms.Descriptions) bool {
+	if act == "enable" && k.Lost() && k.Purpose != audit.PurposeSealing {
+		return false
+	}
 	return slices.Contains(keyActs[act], k.State) && (act != "disable" || encryption.Idle(k.Name) == "")
 }
 

@@ -46,6 +46,8 @@ func AsFailure(err error) Failure {
 			return Failure{Status: http.StatusNotFound, Text: "error.noCertificate"}
 		case refusal.IssuerUnavailable:
 			return Failure{Status: http.StatusServiceUnavailable, Text: "error.busy", RetryAfter: 5}
+		case refusal.Unpublished:
+			return Failure{Status: http.StatusConflict, Text: "error.unpublished", Detail: Untrusted(denial.Detail)}
 		case refusal.NoSuchItem:
 			return Failure{Status: http.StatusNotFound, Text: "error.notFound", Detail: Untrusted(denial.Detail)}
 		case refusal.NotAllowed:

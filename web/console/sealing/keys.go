@@ -29,7 +29,7 @@ type usageRow struct {
 	Last          kit.Timestamp
 }
 
-var tones = map[string]string{"usable": "ok", "done": "ok", "needs-backup": "warn", "disabled": "warn", "refused": "bad"}
+var tones = map[string]string{"usable": "ok", "done": "ok", "needs-backup": "warn", "disabled": "warn", "refused": "bad", "lost": "bad"}
 
 func badge(v *kit.View, state string) kit.Badge {
 	return v.Badge(cmp.Or(tones[state], "idle"), "sealing.state."+state)
@@ -37,9 +37,12 @@ func badge(v *kit.View, state string) kit.Badge {
 
 func newKeyRow(v *kit.View, d kms.Description) keyRow {
 	row := keyRow{Description: d, State: badge(v, "usable")}
-	if !d.Enabled {
+	switch {
+	case d.Lost():
+		row.State = badge(v, "lost")
+	case !d.Enabled:
 		row.State = badge(v, "disabled")
-	} else if d.Current == 0 {
+	case d.Current == 0:
 		row.State = badge(v, "needs-backup")
 	}
 	for _, one := range slices.Backward(d.Versions) {

@@ -187,7 +187,7 @@ func Digest(k *kms.Key, input []byte, hashed bool) (*keyalg.Algorithm, []byte, e
 	case k.Purpose != audit.PurposeDigest || alg.Hash == 0:
 		return nil, nil, kms.Refuse(refusal.WrongUsage, "key %s does not sign digests", k.Name)
 	case !k.Enabled():
-		return nil, nil, kms.Refuse(refusal.KeyDisabled, "key %s is %s", k.Name, k.Newest().State())
+		return nil, nil, kms.Refuse(refusal.KeyDisabled, "key %s is %s", k.Name, k.Newest().ShownState())
 	case !hashed:
 		return alg, alg.Digest(input), nil
 	case len(input) != alg.Hash.Size():

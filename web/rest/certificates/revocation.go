@@ -2,6 +2,7 @@ package certificates
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/json/v2"
@@ -84,13 +85,16 @@ func (s *Revocation) revoke(c web.Context) error {
 	if found.Predecessor {
 		ask.Certificate = found.DER
 	}
-	err = s.Revoker.Revoke(ctx, ask)
-	if err != nil && !refusal.Is(err, refusal.AlreadyRevoked) {
-		return err
+	outcome := s.Revoker.Revoke(ctx, ask)
+	if outcome != nil && !refusal.Is(outcome, refusal.AlreadyRevoked, refusal.Unpublished) {
+		return outcome
 	}
 	others, err := s.sameKey(ctx, c, found, reason, body.SameKey)
 	if err != nil {
 		return withSameKey(err, others)
+	}
+	if refusal.Is(outcome, refusal.Unpublished) {
+		return withSameKey(outcome, others)
 	}
 	// A certificate from before a restore gets the same response when the request is repeated, although its serial is known
 	// by then.
@@ -161,6 +165,7 @@ func (s *Revocation) sameKey(
 		return nil, err
 	}
 	var declined *refusal.Error
+	var unpublished error
 	for _, o := range others {
 		if !web.Principal(c).May(admin.ReadCertificates, resourceOf(o)) {
 			continue
@@ -177,13 +182,17 @@ func (s *Revocation) sameKey(
 			if err == nil || errors.As(err, &declined) && declined.Code == refusal.AlreadyRevoked {
 				continue
 			}
+			if refusal.Is(err, refusal.Unpublished) {
+				unpublished = err
+				continue
+			}
 			if !errors.As(err, &declined) {
 				stop = err
 			}
 		}
 		out = append(out, summaryOf(o))
 	}
-	return out, stop
+	return out, cmp.Or(stop, unpublished)
 }
 
 // release handles POST /api/v1/certificates/{serial}/release.
@@ -309,7 +318,7 @@ func (s *Revocation) revokeMany(c web.Context) error {
 			res, err = s.Revoker.RevokeKey(ctx, ask, key)
 		}
 	}
-	out := api.BulkResult{Revoked: res.Revoked, Already: res.Already, Failed: []api.BulkFailure{}}
+	out := api.BulkResult{Revoked: res.Revoked, Already: res.Already, Failed: []api.BulkFailure{}, Unpublished: res.Unpublished}
 	for _, f := range res.Failed {
 		p := problem.For(f.Err)
 		out.Failed = append(out.Failed,

@@ -225,7 +225,7 @@ func keyOf(k hsmstore.KeyInfo) api.Key {
 		ID:          hex.EncodeToString(k.ID[:]),
 		Purpose:     k.Purpose.String(),
 		Algorithm:   k.Algorithm,
-		State:       k.State,
+		State:       k.ShownState(),
 		SPKI:        hex.EncodeToString(hash[:]),
 		Origin:      k.Origin,
 		Members:     append([]string{}, k.Members...),

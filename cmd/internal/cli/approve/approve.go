@@ -6,6 +6,7 @@ package approve
 import (
 	"bytes"
 	"context"
+	"crypto/sha256"
 	"crypto/x509"
 	"encoding/hex"
 	"encoding/json"
@@ -216,7 +217,7 @@ func approveVote(use string, d admin.Decision) *cobra.Command {
 	c.Flags().BoolVar(&yes, "yes", false, "do not ask for confirmation")
 	if d == admin.Approve {
 		c.Flags().StringVar(&file, "file", "",
-			"instead of ID: a request for a restore (hsm restore --request), which is signed without a server")
+			"instead of ID: a request of hsm restore, hsm replace or audit recover, which is signed without a server")
 		c.Flags().BoolVar(&wait, "wait", false, "wait until the request is approved and carried out; exit code 1 if it fails")
 		c.MarkFlagsMutuallyExclusive("file", "wait")
 	}
@@ -305,15 +306,21 @@ func (a *Proposal) check(id string) (admin.Proposal, error) {
 // print shows a checked proposal to a person.
 func (a *Proposal) print(w io.Writer, p admin.Proposal) error {
 	var b bytes.Buffer
-	fmt.Fprintf(&b, "proposal   %s, %s\naction     %s\nasked by   %s\nvalid      %s to %s\nledger     %x\n",
-		a.ID, plaintext.Visible(string(a.State)), plaintext.Visible(p.Action), plaintext.Visible(p.Requester),
-		p.NotBefore.Format(time.RFC3339), p.Expires.Format(time.RFC3339), p.Ledger)
+	fmt.Fprintf(&b, "proposal   %s, %s\naction     %s\n", a.ID, plaintext.Visible(string(a.State)), plaintext.Visible(p.Action))
+	if !slices.Contains(signedInFiles, p.Action) { // nobody authenticates to write a file
+		fmt.Fprintf(&b, "asked by   %s\n", plaintext.Visible(p.Requester))
+	}
+	fmt.Fprintf(&b, "valid      %s to %s\nledger     %x\n", p.NotBefore.Format(time.RFC3339), p.Expires.Format(time.RFC3339), p.Ledger)
 	for _, act := range p.Acts {
 		fmt.Fprintf(&b, "would      %s\n", plaintext.Visible(act))
 	}
 	var parameters map[string]json.RawMessage
 	if p.Action == admin.ChangeRoster {
 		if err := a.printRoster(&b); err != nil {
+			return err
+		}
+	} else if p.Action == admin.ReplaceHSMs {
+		if err := a.printReplacement(&b); err != nil {
 			return err
 		}
 	} else if json.Unmarshal(a.Parameters, &parameters) == nil {
@@ -392,6 +399,28 @@ func (a *Proposal) printIssuer(b *bytes.Buffer) error {
 			"  only names %s\n  no names   %s\n", plaintext.Visible(cert.Subject.String()), plaintext.Visible(cert.Issuer.String()),
 		cert.NotBefore.Format(time.RFC3339), cert.NotAfter.Format(time.RFC3339), below, list(hierarchy.PermittedNames(cert)),
 		list(hierarchy.ExcludedNames(cert)))
+	return nil
+}
+
+// printReplacement shows a replacement of HSMs in words, and last what cannot be undone.
+func (a *Proposal) printReplacement(b *bytes.Buffer) error {
+	p, err := acts.DecodeParameters[admin.ReplaceParameters](a.Parameters)
+	if err != nil {
+		return exit.With(exit.Verify, err)
+	}
+	line := func(format string, args ...any) { fmt.Fprintln(b, plaintext.Visible(fmt.Sprintf(format, args...))) }
+	line("continues  the same ledger, after its %d entries, with the new checkpoint key %x", p.Size, sha256.Sum256(p.Checkpoint.SPKI))
+	line("joins      the backup token %s (token %s), as HSM %s; it takes no more backups", p.Recipient, p.Serial, p.Member)
+	line("come back  %d keys, from that token", p.Keys)
+	for _, m := range p.Lost {
+		line("removed    HSM %s (token %s), for good", m.Name, m.Serial)
+	}
+	for _, key := range p.NotBack {
+		line("lost       %s", key)
+	}
+	if len(p.NotBack) == 0 {
+		line("lost       no key")
+	}
 	return nil
 }
 

@@ -39,6 +39,7 @@ type revocationView struct {
 func (v *revocationView) add(more revocationView) {
 	v.ID = more.ID
 	v.Revoked, v.Already, v.Failed = v.Revoked+more.Revoked, v.Already+more.Already, append(v.Failed, more.Failed...)
+	v.Unpublished = slices.Compact(slices.Sorted(slices.Values(append(v.Unpublished, more.Unpublished...))))
 	for _, c := range more.SameKey {
 		if !slices.ContainsFunc(v.SameKey, func(o api.Summary) bool { return o.Serial == c.Serial && o.Issuer == c.Issuer }) {
 			v.SameKey = append(v.SameKey, c)
@@ -163,6 +164,9 @@ func (v *revoker) run(c *cobra.Command, args []string) error {
 	for _, f := range sum.Failed {
 		fmt.Fprintf(c.ErrOrStderr(), "%s: %s\n", plaintext.Visible(f.Serial), plaintext.Visible(f.Detail))
 	}
+	for _, why := range sum.Unpublished {
+		fmt.Fprintln(c.ErrOrStderr(), plaintext.Visible(why))
+	}
 	if _, perr := fmt.Fprintf(c.OutOrStdout(), "%d revoked, %d were already, %d could not be\n",
 		sum.Revoked, sum.Already, len(sum.Failed)); perr != nil {
 		return perr
@@ -182,6 +186,9 @@ func (v *revoker) run(c *cobra.Command, args []string) error {
 	}
 	if len(sum.Failed) > 0 {
 		return fmt.Errorf("%d certificates were not revoked", len(sum.Failed))
+	}
+	if len(sum.Unpublished) > 0 {
+		return errors.New("not every revocation can be published, so clients still accept those certificates")
 	}
 	return nil
 }

@@ -17,6 +17,7 @@ import (
 	"chancery/internal/api"
 	"chancery/internal/certfile"
 	"chancery/internal/serial"
+	"chancery/web/problem"
 )
 
 // files extracts file names from the arguments: certificates that are revoked by their own bytes.
@@ -111,7 +112,12 @@ func (v *revoker) revokeCertificate(c *cobra.Command, cert *x509.Certificate, su
 	if v.same {
 		body["same_key"] = true
 	}
-	if err := v.r.Post(c.Context(), "/api/v1/certificates/"+which+"/revoke", body, &out); err != nil {
+	err := v.r.Post(c.Context(), "/api/v1/certificates/"+which+"/revoke", body, &out)
+	if answer, ok := errors.AsType[client.StatusError](err); ok && answer.Kind == problem.Unpublished {
+		sum.add(revocationView{Revoked: 1, SameKey: answer.SameKey, Unpublished: []string{answer.Error()}})
+		return nil
+	}
+	if err != nil {
 		return err
 	}
 	sum.SameKey = slices.DeleteFunc(sum.SameKey, func(o api.Summary) bool { return o.Serial == out.Serial && o.Issuer == out.Issuer })

@@ -283,7 +283,8 @@ func errorOf(resp *http.Response, body []byte) error {
 		p.Detail = "the response is not a problem document"
 	}
 	code := exit.Failure
-	switch kind := problem.Slug(path.Base(p.Type)); {
+	kind := problem.Slug(path.Base(p.Type))
+	switch {
 	case p.Field == algorithmField: // same as when the command itself detects the error
 		code = exit.Usage
 	case kind == problem.HSMFault:
@@ -293,12 +294,13 @@ func errorOf(resp *http.Response, body []byte) error {
 	case resp.StatusCode == http.StatusUnauthorized, resp.StatusCode == http.StatusForbidden:
 		code = exit.Auth
 	}
-	return exit.With(code, StatusError{resp.StatusCode, p.Title + ": " + p.Detail, p.SameKey, p.Findings})
+	return exit.With(code, StatusError{resp.StatusCode, kind, p.Title + ": " + p.Detail, p.SameKey, p.Findings})
 }
 
 // StatusError is an answer that is not a success.
 type StatusError struct {
 	Status   int
+	Kind     problem.Slug
 	text     string
 	SameKey  []api.Summary // what a revocation that stopped leaves valid with a compromised key
 	Findings []api.Finding // of a server that is not ready

@@ -83,7 +83,7 @@ func keyFindCommand() *cobra.Command {
 	command.CompleteArg(c, client.KeyNames(nil))
 	command.CompleteFlag(c, "purpose", command.FixedWords(append(purposeNames(), audit.PurposeIssuer.String())...))
 	command.CompleteFlag(c, "algorithm", command.FixedWords(keyalg.Names()...))
-	command.CompleteFlag(c, "state", command.FixedWords("usable", "disabled", "quarantined", "destroyed"))
+	command.CompleteFlag(c, "state", command.FixedWords("usable", "disabled", "quarantined", "destroyed", "lost"))
 	command.CompleteFlag(c, "member", client.MemberNames())
 	return command.Needs(c, admin.ReadKeys)
 }

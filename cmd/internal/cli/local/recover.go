@@ -4,10 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
-	"log/slog"
 	"strings"
-	"time"
 
 	"github.com/spf13/cobra"
 
@@ -15,7 +12,6 @@ import (
 	"chancery/audit"
 	"chancery/cmd/internal/cli/command"
 	"chancery/cmd/internal/config"
-	"chancery/cmd/internal/server"
 	"chancery/dbstore"
 	"chancery/hsmstore"
 	"chancery/hsmstore/rollback"
@@ -39,36 +35,16 @@ func auditRecoverCommand() *cobra.Command {
 			"With several nodes, run it with the same warrant on each before starting any server.",
 		Args: command.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
-			r.out, r.build = c.OutOrStdout(), c.Root().Version
 			if (r.request == "") == (r.warrant == "") || (r.request != "") != (r.reason != "") || r.warrant != "" && r.others != nil {
 				return exit.Errorf(exit.Usage, "give either --request FILE, --reason TEXT and any --journal FILE, or --warrant FILE")
 			}
-			log, err := command.NewLog(r.level)
-			if err != nil {
-				return err
-			}
-			r.log = log
-			if r.cfg, err = at.config(c); err != nil {
-				return err
-			}
-			if at.file == "" || c.Flags().Changed("dir") {
-				unlock, err := server.LockFolder(at.dir)
-				if err != nil {
-					return err
-				}
-				defer unlock()
-			}
-			return r.run(c.Context())
+			return r.onDatabase(c, at, r.run)
 		},
 	}
 	at.flags(c)
-	c.Flags().StringVar(&r.request, "request", "", "write the request for the officers to sign to this file")
 	c.Flags().StringVar(&r.reason, "reason", "", "what happened; the officers sign it and it is recorded in the ledger")
 	c.Flags().StringArrayVar(&r.others, "journal", nil, "intent journal of another node, with its FILE.decisions beside it; repeatable")
-	c.Flags().DurationVar(&r.lifetime, "lifetime", admin.DefaultLifetime, "how long the request may be signed and used, at most 168h")
-	c.Flags().StringVar(&r.warrant, "warrant", "", "the request with the officers' signatures")
-	c.Flags().StringVar(&r.level, "log", "warn", "log level for standard error: debug, info, warn, error")
-	command.CompleteFlag(c, "log", command.LogLevels)
+	r.flags(c)
 	return command.NeedsNone(c, "works on a database that no server uses, with the officers' warrant")
 }
 
@@ -80,14 +56,9 @@ func auditRecoverCommand() *cobra.Command {
 // sizes and no other. Workers keep their own account of sizes and do not take the server's word: a ceremony process, which
 // checks the warrant itself, records there that smaller sizes may come again.
 type recoverer struct {
-	request, reason, warrant, level string
-
-	others   []string // intent journals
-	lifetime time.Duration
-	out      io.Writer
-	build    string
-	log      *slog.Logger
-	cfg      *config.Config
+	reason string
+	others []string // intent journals
+	cfg    *config.Config
 	requestFiles
 
 	db       *dbstore.Store
@@ -97,16 +68,8 @@ type recoverer struct {
 	replayer *recovery.Replayer
 }
 
-func (r *recoverer) run(ctx context.Context) (err error) {
-	if err := r.cfg.Check(); err != nil {
-		return err
-	}
-	if err := r.openFiles(r.request, r.warrant); err != nil {
-		return err
-	}
-	if err := r.cfg.BecomeServiceUser(config.UserPIN); err != nil {
-		return err
-	}
+func (r *recoverer) run(ctx context.Context, cfg *config.Config) (err error) {
+	r.cfg = cfg
 	if r.anchor, _, err = r.cfg.Anchors(); err != nil {
 		return err
 	}

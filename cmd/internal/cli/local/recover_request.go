@@ -9,22 +9,16 @@ import (
 	"io"
 	"slices"
 	"strings"
-	"time"
 
 	"chancery/admin"
 	"chancery/audit"
-	"chancery/cmd/internal/cli/command"
 	"chancery/internal/exit"
 	"chancery/internal/ops/acts"
 	"chancery/internal/ops/recovery"
-	"chancery/internal/plaintext"
 )
 
 // writeRequest rehearses the recovery, and writes the request for exactly that.
 func (r *recoverer) writeRequest(ctx context.Context) error {
-	if r.lifetime < time.Second || r.lifetime > admin.MaxLifetime {
-		return exit.Errorf(exit.Usage, "--lifetime %s must be 1s to %s", r.lifetime, admin.MaxLifetime)
-	}
 	losses, err := r.allLosses(ctx)
 	if err != nil {
 		return err
@@ -65,8 +59,15 @@ func (r *recoverer) writeRequest(ctx context.Context) error {
 	if w.Lost, decided.Lost, err = lost.Encode(); err != nil {
 		return err
 	}
+	text, err := json.Marshal(decided)
+	if err != nil {
+		return err
+	}
+	if w.Parameters, err = admin.CanonicalParameters(text); err != nil {
+		return err
+	}
 	roster := plan.Rosters.Current()
-	if err := r.propose(&w, loss.Ledger, roster, decided); err != nil {
+	if err := r.propose(w, admin.RecoverLedger, loss.Ledger, roster); err != nil {
 		return err
 	}
 	var b strings.Builder
@@ -74,8 +75,7 @@ func (r *recoverer) writeRequest(ctx context.Context) error {
 		"abandoned; %d certificates that they issued or revoked would be revoked.\n", loss.Size, loss.Common, plan.Revoked)
 	writeList(&b, "Comes back", plan.Back)
 	writeList(&b, "Does not come back from the lost time", append(notBack, recovery.GoneInRecovery()...))
-	fmt.Fprintf(&b, "\nRequest %s waits for %d officers. Each of them:\n\n  %s approve sign --file %s --officer NAME --key FILE\n",
-		r.request, roster.Quorum, command.Program(), plaintext.ShellQuote(r.request))
+	fmt.Fprintf(&b, "\nRequest %s\n", r.howToSign(roster))
 	_, err = io.WriteString(r.out, b.String())
 	return err
 }
@@ -153,26 +153,4 @@ func shortened(lines []string) []string {
 		}
 	}
 	return lines
-}
-
-// propose completes the request and saves it.
-func (r *recoverer) propose(w *acts.WarrantFile, ledger audit.LedgerID, roster admin.Roster, decided admin.RecoverParameters) error {
-	text, err := json.Marshal(decided)
-	if err != nil {
-		return err
-	}
-	if w.Parameters, err = admin.CanonicalParameters(text); err != nil {
-		return err
-	}
-	list, err := acts.Derive(admin.RecoverLedger, w.Parameters)
-	if err != nil {
-		return err
-	}
-	t := admin.Terms{Ledger: ledger, Roster: roster, RosterDigest: roster.Digest(), PolicyDigest: roster.PolicyDigest()}
-	proposal, err := t.Draft(admin.RecoverLedger, list, w.Parameters, admin.AdminToken, time.Now(), r.lifetime).Encode()
-	if err != nil {
-		return err
-	}
-	w.Warrant = admin.Warrant{Proposal: proposal, Votes: []admin.VoteRecord{}, Roster: roster}
-	return r.save(w, r.request)
 }

@@ -1,6 +1,7 @@
 package local
 
 import (
+	"bytes"
 	"context"
 	"crypto/sha256"
 	"encoding/json"
@@ -26,7 +27,6 @@ import (
 	"chancery/hsmstore/replace"
 	"chancery/internal/exit"
 	"chancery/internal/ops/acts"
-	"chancery/internal/plaintext"
 )
 
 func hsmReplaceCommand() *cobra.Command {
@@ -41,26 +41,16 @@ func hsmReplaceCommand() *cobra.Command {
 			"chancery approve sign --file FILE --officer NAME --key FILE. Then --warrant FILE unwraps the keys, makes the token a\n" +
 			"member and removes the lost ones. Keys that the token lacks stay lost. If interrupted, run it again.",
 		Args: command.NoArgs,
-		RunE: func(c *cobra.Command, _ []string) (err error) {
-			r.out, r.build, r.name = c.OutOrStdout(), c.Root().Version, at.name(c)
+		RunE: func(c *cobra.Command, _ []string) error {
+			r.name = at.name(c)
 			if r.member == "" || r.ledger == "" || (r.request == "") == (r.warrant == "") {
 				return exit.Errorf(exit.Usage, "give --member NAME, --ledger ID, and either --request FILE or --warrant FILE")
 			}
-			if r.lifetime < time.Second || r.lifetime > admin.MaxLifetime {
-				return exit.Errorf(exit.Usage, "--lifetime %s must be 1s to %s", r.lifetime, admin.MaxLifetime)
+			if len(r.ledger) != 64 || strings.Trim(strings.ToLower(r.ledger), "0123456789abcdef") != "" {
+				return exit.Errorf(exit.Usage, "--ledger is the %s", ledgerUsage)
 			}
-			if r.cfg, err = at.config(c); err != nil {
-				return err
-			}
-			if at.file == "" || c.Flags().Changed("dir") {
-				unlock, err := server.LockFolder(at.dir)
-				if err != nil {
-					return err
-				}
-				defer unlock()
-			}
-			defer command.Stderr.End()
-			if err = r.run(c.Context()); errors.Is(err, admin.ErrNotGranted) {
+			err := r.onDatabase(c, at, r.run)
+			if errors.Is(err, admin.ErrNotGranted) {
 				return exit.With(exit.Auth, err)
 			}
 			return err
@@ -69,23 +59,16 @@ func hsmReplaceCommand() *cobra.Command {
 	at.flags(c)
 	c.Flags().StringVar(&r.member, "member", "", "the backup token's name in hsm.members")
 	c.Flags().StringVar(&r.ledger, "ledger", "", ledgerUsage)
-	c.Flags().StringVar(&r.request, "request", "", "write the request for the officers to sign to this file")
-	c.Flags().DurationVar(&r.lifetime, "lifetime", admin.DefaultLifetime, "how long the request may be signed and used, at most 168h")
-	c.Flags().StringVar(&r.warrant, "warrant", "", "the request with the officers' signatures")
-	c.Flags().StringVar(&r.level, "log", "warn", "log level for standard error: debug, info, warn, error")
-	command.CompleteFlag(c, "log", command.LogLevels)
+	r.flags(c)
 	return command.NeedsNone(c, "works on a database that no server uses, with the officers' warrant")
 }
 
 // replacer runs hsm replace; see package replace.
 type replacer struct {
-	member, ledger, request, warrant, level string
+	member, ledger string
 
-	lifetime time.Duration
-	out      io.Writer
-	build    string
-	cfg      *config.Config
-	name     string // of cfg, for messages
+	cfg  *config.Config
+	name string // of cfg, for messages
 	requestFiles
 
 	// From the verified database.
@@ -97,27 +80,46 @@ type replacer struct {
 	plan       *replace.Plan
 }
 
-func (r *replacer) run(ctx context.Context) error {
-	if err := r.cfg.Check(); err != nil {
-		return err
-	}
-	if err := r.openFiles(r.request, r.warrant); err != nil {
-		return err
-	}
-	if err := r.cfg.BecomeServiceUser(config.UserPIN); err != nil {
-		return err
-	}
+func (r *replacer) run(ctx context.Context, cfg *config.Config) error {
+	r.cfg = cfg
 	if err := os.MkdirAll(filepath.Dir(r.cfg.Ledger.Journal), 0o700); err != nil { // it may have been lost with the HSMs
 		return fmt.Errorf("ledger.journal: %w", err)
 	}
 	command.Stderr.Show("verifying the database and the keys of the backup token")
-	if err := r.read(ctx); err != nil {
+	switch err := r.read(ctx); {
+	case errors.Is(err, errReplaced):
+		command.Stderr.End()
+		_, err = fmt.Fprintln(r.out, "This replacement was already carried out; start the server.")
 		return err
-	}
-	if r.request != "" {
+	case err != nil:
+		return err
+	case r.request != "":
 		return r.writeRequest(ctx)
 	}
 	return r.replace(ctx)
+}
+
+var errReplaced = errors.New("the database has the replacement of this warrant")
+
+// checkNotReplaced returns errReplaced if the warrant's checkpoint key is in use.
+func (r *replacer) checkNotReplaced(ctx context.Context, db *dbstore.Store) error {
+	if r.file == nil {
+		return nil
+	}
+	asked, err := acts.DecodeParameters[admin.ReplaceParameters](r.file.Parameters)
+	if err != nil {
+		return exit.Errorf(exit.Auth, "warrant %s: %w", r.warrant, err)
+	}
+	keys, err := db.Cluster().Keys(ctx)
+	if err != nil {
+		return err
+	}
+	for _, k := range keys {
+		if bytes.Equal(k.SPKI, asked.Checkpoint.SPKI) && slices.Contains(k.Members, r.member) {
+			return errReplaced
+		}
+	}
+	return nil
 }
 
 // read verifies the database and makes the plan.
@@ -128,7 +130,10 @@ func (r *replacer) read(ctx context.Context) (err error) {
 	}
 	defer db.Close()
 	if !strings.EqualFold(r.ledger, r.verified.Ledger) {
-		return exit.Errorf(exit.Verify, "the database holds ledger %s, not %s", r.verified.Ledger, audit.Text(r.ledger, 80))
+		return exit.Errorf(exit.Verify, "the database holds another ledger than %s; check both against your records", r.ledger)
+	}
+	if err := r.checkNotReplaced(ctx, db); err != nil {
+		return err
 	}
 	running, err := dbstore.RunningNodes(ctx, db)
 	if err != nil {
@@ -210,29 +215,13 @@ func (r *replacer) writeRequest(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	list, err := p.Acts()
-	if err != nil {
+	if err := r.propose(acts.WarrantFile{Parameters: text}, admin.ReplaceHSMs, r.id, r.roster); err != nil {
 		return err
 	}
-	t := admin.Terms{Ledger: r.id, Roster: r.roster, RosterDigest: r.roster.Digest(), PolicyDigest: r.roster.PolicyDigest()}
-	proposal, err := t.Draft(admin.ReplaceHSMs, list, text, admin.AdminToken, time.Now(), r.lifetime).Encode()
-	if err != nil {
-		return err
-	}
-	w := acts.WarrantFile{Parameters: text, Warrant: admin.Warrant{Proposal: proposal, Votes: []admin.VoteRecord{}, Roster: r.roster}}
-	if err := r.save(&w, r.request); err != nil {
-		return err
-	}
-	return r.report(p, "would become",
-		fmt.Sprintf("request %s waits for %d officers. Each of them:\n\n  %s approve sign --file %s --officer NAME --key FILE",
-			r.request, r.roster.Quorum, command.Program(), plaintext.ShellQuote(r.request)))
+	return r.report(p, "would become", "request "+r.howToSign(r.roster))
 }
 
 func (r *replacer) replace(ctx context.Context) error {
-	log, err := command.NewLog(r.level)
-	if err != nil {
-		return err
-	}
 	p, err := r.approved()
 	if err != nil {
 		return exit.Errorf(exit.Auth, "warrant %s: %w", r.warrant, err)
@@ -245,7 +234,7 @@ func (r *replacer) replace(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if err := server.Replace(ctx, r.cfg, server.Options{Build: r.build, Log: log}, unwrapped); err != nil {
+	if err := server.Replace(ctx, r.cfg, server.Options{Build: r.build, Log: r.log}, unwrapped); err != nil {
 		return err
 	}
 	return r.report(p, "is now",

@@ -1,33 +1,127 @@
 package local
 
 import (
+	"context"
 	"errors"
+	"fmt"
+	"io"
+	"log/slog"
 	"os"
+	"time"
 
+	"github.com/spf13/cobra"
+
+	"chancery/admin"
+	"chancery/audit"
+	"chancery/cmd/internal/cli/command"
+	"chancery/cmd/internal/config"
+	"chancery/cmd/internal/server"
+	"chancery/internal/exit"
 	"chancery/internal/ops/acts"
+	"chancery/internal/plaintext"
 )
 
-// requestFiles are the files of --request and --warrant.
+// requestFiles is what the commands share that officers decide on in a file: --request writes it, and --warrant uses it.
 type requestFiles struct {
-	file *acts.WarrantFile // of --warrant
-	into *os.File          // of --request, where it must be opened before the user changes
+	request, warrant, level string
+	lifetime                time.Duration
+
+	out   io.Writer
+	build string
+	log   *slog.Logger
+	file  *acts.WarrantFile // of --warrant
+	into  *os.File          // of --request, where it must be opened before the user changes
 }
 
-// openFiles reads the warrant, or as root opens the request's file: both may be inaccessible to the service user.
-func (r *requestFiles) openFiles(request, warrant string) (err error) {
-	if warrant != "" {
-		r.file, err = acts.ReadWarrantFile(warrant)
+func (r *requestFiles) flags(c *cobra.Command) {
+	c.Flags().StringVar(&r.request, "request", "", "write the request for the officers to sign to this file")
+	c.Flags().DurationVar(&r.lifetime, "lifetime", admin.DefaultLifetime, "how long the request may be signed and used, at most 168h")
+	c.Flags().StringVar(&r.warrant, "warrant", "", "the request with the officers' signatures")
+	c.Flags().StringVar(&r.level, "log", "warn", "log level for standard error: debug, info, warn, error")
+	command.CompleteFlag(c, "log", command.LogLevels)
+}
+
+// begin checks the flags, and reads the warrant.
+func (r *requestFiles) begin(c *cobra.Command) (err error) {
+	r.out = c.OutOrStdout()
+	r.build = c.Root().Version
+	if r.log, err = command.NewLog(r.level); err != nil {
 		return err
 	}
-	if os.Geteuid() == 0 {
-		r.into, err = os.OpenFile(request, os.O_WRONLY|os.O_CREATE, 0o600)
+	if r.warrant != "" {
+		r.file, err = acts.ReadWarrantFile(r.warrant)
+		return err
 	}
-	return err
+	if r.lifetime < time.Second || r.lifetime > admin.MaxLifetime {
+		return exit.Errorf(exit.Usage, "--lifetime %s must be 1s to %s", r.lifetime, admin.MaxLifetime)
+	}
+	return checkReplaceable(r.request)
 }
 
-func (r *requestFiles) save(w *acts.WarrantFile, request string) error {
+// checkReplaceable refuses a file that holds anything but a request which nobody has signed.
+func checkReplaceable(path string) error {
+	info, err := os.Stat(path)
+	if err != nil {
+		return nil // if it cannot be written either, that says why
+	}
+	if info.Size() == 0 {
+		return nil
+	}
+	w, err := acts.ReadWarrantFile(path)
+	switch {
+	case err != nil, len(w.Warrant.Proposal) == 0:
+		return exit.Errorf(exit.Usage, "--request: %s exists and cannot be read as a request; name another file", path)
+	case len(w.Warrant.Votes) > 0:
+		return exit.Errorf(exit.Usage, "--request: officers have signed %s; use it with --warrant, or name another file", path)
+	}
+	return nil
+}
+
+// onDatabase begins, and calls run as the service user with a checked configuration, while no server uses the folder.
+func (r *requestFiles) onDatabase(c *cobra.Command, at snapshotFlags, run func(context.Context, *config.Config) error) error {
+	if err := r.begin(c); err != nil {
+		return err
+	}
+	cfg, err := at.config(c)
+	if err != nil {
+		return err
+	}
+	if at.file == "" || c.Flags().Changed("dir") {
+		unlock, err := server.LockFolder(at.dir)
+		if err != nil {
+			return err
+		}
+		defer unlock()
+	}
+	if err := cfg.Check(); err != nil {
+		return err
+	}
+	if r.request != "" && os.Geteuid() == 0 { // the service user may have no access to it
+		if r.into, err = os.OpenFile(r.request, os.O_WRONLY|os.O_CREATE, 0o600); err != nil {
+			return err
+		}
+	}
+	if err := cfg.BecomeServiceUser(config.UserPIN); err != nil {
+		return err
+	}
+	defer command.Stderr.End()
+	return run(c.Context(), cfg)
+}
+
+// propose completes a request that has its canonical parameters, and saves it.
+func (r *requestFiles) propose(w acts.WarrantFile, action string, ledger audit.LedgerID, roster admin.Roster) error {
+	list, err := acts.Derive(action, w.Parameters)
+	if err != nil {
+		return err
+	}
+	t := admin.Terms{Ledger: ledger, Roster: roster, RosterDigest: roster.Digest(), PolicyDigest: roster.PolicyDigest()}
+	proposal, err := t.Draft(action, list, w.Parameters, admin.AdminToken, time.Now(), r.lifetime).Encode()
+	if err != nil {
+		return err
+	}
+	w.Warrant = admin.Warrant{Proposal: proposal, Votes: []admin.VoteRecord{}, Roster: roster}
 	if r.into == nil {
-		return w.Save(request)
+		return w.Save(r.request)
 	}
 	b, err := w.Text()
 	if err == nil {
@@ -37,4 +131,10 @@ func (r *requestFiles) save(w *acts.WarrantFile, request string) error {
 		_, err = r.into.Write(b)
 	}
 	return errors.Join(err, r.into.Sync(), r.into.Close())
+}
+
+// howToSign ends the output of a request.
+func (r *requestFiles) howToSign(roster admin.Roster) string {
+	return fmt.Sprintf("%s waits for %d officers. Each of them:\n\n  %s approve sign --file %s --officer NAME --key FILE",
+		r.request, roster.Quorum, command.Program(), plaintext.ShellQuote(r.request))
 }

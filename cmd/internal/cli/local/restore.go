@@ -25,7 +25,6 @@ import (
 	"chancery/internal/ops/acts"
 	"chancery/internal/ops/backup"
 	"chancery/internal/ops/recovery"
-	"chancery/internal/plaintext"
 )
 
 func hsmRestoreCommand() *cobra.Command {
@@ -43,8 +42,7 @@ func hsmRestoreCommand() *cobra.Command {
 			"database and journal. If only the HSMs are lost, keep the database: chancery hsm replace.",
 		Args: command.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
-			r.out, r.build = c.OutOrStdout(), c.Root().Version
-			if r.manifest == "" || (r.request == "") == (r.warrant == "") || r.warrant != "" && r.file == "" {
+			if r.manifest == "" || (r.request == "") == (r.warrant == "") || r.warrant != "" && r.config == "" {
 				return exit.Errorf(exit.Usage, "give --manifest FILE, and either --request FILE, or --config FILE and --warrant FILE")
 			}
 			m, err := backup.Read(r.manifest)
@@ -60,6 +58,9 @@ func hsmRestoreCommand() *cobra.Command {
 			if err := r.checkAge(m, time.Now()); err != nil {
 				return err
 			}
+			if err := r.begin(c); err != nil {
+				return err
+			}
 			if r.request != "" {
 				return r.writeRequest(m)
 			}
@@ -70,13 +71,9 @@ func hsmRestoreCommand() *cobra.Command {
 	c.Flags().StringVar(&r.ledger, "ledger", "", ledgerUsage)
 	replacements.Flag(c)
 	c.Flags().BoolVar(&r.oldOK, "old-manifest-ok", false, "accept a manifest that is older than two days")
-	c.Flags().StringVar(&r.request, "request", "", "write the request for the officers to sign to this file")
-	c.Flags().DurationVar(&r.lifetime, "lifetime", admin.DefaultLifetime, "how long the request may be signed and used, at most 168h")
-	c.Flags().StringVar(&r.file, "config", "", "configuration of the new CA")
-	c.Flags().StringVar(&r.warrant, "warrant", "", "the request with the officers' signatures")
+	c.Flags().StringVar(&r.config, "config", "", "configuration of the new CA")
 	c.Flags().StringVar(&r.tokenFile, "admin-token", "admin.token", "file for the new admin token (0600); an existing one is reused")
-	c.Flags().StringVar(&r.level, "log", "warn", "log level for standard error: debug, info, warn, error")
-	command.CompleteFlag(c, "log", command.LogLevels)
+	r.flags(c)
 	return command.NeedsNone(c, "begins a ledger, with the officers' warrant")
 }
 
@@ -93,13 +90,10 @@ func (r *restore) checkAge(m *backup.Manifest, now time.Time) error {
 }
 
 type restore struct {
-	manifest, ledger, request, file, warrant, tokenFile, level string
+	manifest, ledger, config, tokenFile string
 
 	oldOK bool
-
-	lifetime time.Duration
-	out      io.Writer
-	build    string
+	requestFiles
 }
 
 // notRestored says what a restore from this manifest does not bring back.
@@ -139,43 +133,26 @@ func restoreParameters(m *backup.Manifest) (parameters []byte, list []string, er
 
 // writeRequest writes the request.
 func (r *restore) writeRequest(m *backup.Manifest) error {
-	if r.lifetime < time.Second || r.lifetime > admin.MaxLifetime {
-		return exit.Errorf(exit.Usage, "--lifetime %s must be 1s to %s", r.lifetime, admin.MaxLifetime)
-	}
-	parameters, list, err := restoreParameters(m)
+	parameters, _, err := restoreParameters(m)
 	if err != nil {
 		return err
 	}
 	roster := m.Rosters.Current()
-	t := admin.Terms{Ledger: m.LedgerID, Roster: roster, RosterDigest: roster.Digest(), PolicyDigest: roster.PolicyDigest()}
-	proposal, err := t.Draft(admin.Restore, list, parameters, admin.AdminToken, time.Now(), r.lifetime).Encode()
-	if err != nil {
-		return err
-	}
-	w := acts.WarrantFile{Parameters: parameters, Warrant: admin.Warrant{Proposal: proposal, Votes: []admin.VoteRecord{}, Roster: roster}}
-	if err := w.Save(r.request); err != nil {
+	if err := r.propose(acts.WarrantFile{Parameters: parameters}, admin.Restore, m.LedgerID, roster); err != nil {
 		return err
 	}
 	var b strings.Builder
 	fmt.Fprintf(&b, "The backup holds %d keys, %d CAs, %d revocations, %d policies, %d service accounts and %d ACME accounts.\n",
 		len(m.WrappedKeys), len(m.RestoredIssuers), m.Revoked, len(m.Policies), len(m.Machines), len(m.Accounts))
 	writeList(&b, "Does not come back", append(m.Lacks(), recovery.GoneInRestore()...))
-	fmt.Fprintf(&b, "\nrequest %s waits for %d officers. Each of them:\n\n  %s approve sign --file %s --officer NAME --key FILE\n",
-		r.request, roster.Quorum, command.Program(), plaintext.ShellQuote(r.request))
+	fmt.Fprintf(&b, "\nrequest %s\n", r.howToSign(roster))
 	_, err = io.WriteString(r.out, b.String())
 	return err
 }
 
 // run restores.
 func (r *restore) run(ctx context.Context, m *backup.Manifest) error {
-	log, err := command.NewLog(r.level)
-	if err != nil {
-		return err
-	}
-	w, err := acts.ReadWarrantFile(r.warrant)
-	if err != nil {
-		return err
-	}
+	w := r.file
 	parameters, want, err := restoreParameters(m)
 	if err != nil {
 		return err
@@ -192,7 +169,7 @@ func (r *restore) run(ctx context.Context, m *backup.Manifest) error {
 	if err != nil {
 		return exit.Errorf(exit.Auth, "warrant %s: %w", r.warrant, err)
 	}
-	cfg, err := config.Load(r.file, "")
+	cfg, err := config.Load(r.config, "")
 	if err != nil {
 		return err
 	}
@@ -215,7 +192,7 @@ func (r *restore) run(ctx context.Context, m *backup.Manifest) error {
 		return err
 	}
 	command.Stderr.Show("restoring and verifying the keys in the backup")
-	made, err := server.Restore(ctx, cfg, server.Options{Build: r.build, Log: log}, m, &w.Warrant, sha256.Sum256([]byte(token)))
+	made, err := server.Restore(ctx, cfg, server.Options{Build: r.build, Log: r.log}, m, &w.Warrant, sha256.Sum256([]byte(token)))
 	command.Stderr.End()
 	if refused := made.Origin == "" && !errors.Is(err, server.ErrHalfRestored); refused && errors.Is(absent, fs.ErrNotExist) {
 		if os.Remove(r.tokenFile) != nil { // root made it, and this is the server's user by now

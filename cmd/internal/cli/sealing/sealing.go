@@ -60,6 +60,8 @@ func sealingListCommand() *cobra.Command {
 					version := strconv.Itoa(k.Current)
 					if k.Current == 0 {
 						version = "needs a backup"
+					} else if k.Lost() {
+						version += ", lost"
 					}
 					fmt.Fprintf(w, "%s\t%s\t%v\t%s\t%s\n",
 						plaintext.Visible(k.Name), plaintext.Visible(k.Algorithm), k.Enabled, version, plaintext.Visible(k.ID))
