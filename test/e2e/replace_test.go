@@ -219,13 +219,13 @@ func TestP12ReplaceHSMs(t *testing.T) {
 	p.Decided("hsm", "backup", "near", "--designate")
 	p.Decided("hsm", "backup", "near")
 	p.Command(0, "hsm", "verify")
+	p.happen(p.newIssuer)
+	p.provesCeremony(ledger, said) // before the drain, during which only spare signs checkpoints
 	p.Command(0, "hsm", "drain", "far", "--reason", "it is to leave")
 	if out := p.Command(1, "hsm", "remove", "far"); !strings.Contains(out, "last checkpoint key") {
 		t.Errorf("hsm remove:\n%s", out)
 	}
 	p.Command(0, "hsm", "admit", "far", "--reason", "it must stay")
-	p.happen(p.newIssuer)
-	p.provesCeremony(ledger, said)
 	if out := p.Command(0, "status") + p.Log.String(); strings.Contains(out, "P4: ") || strings.Contains(out, "issuer local: ") {
 		t.Errorf("the lost issuer raises alarms:\n%s", out)
 	}
