@@ -452,7 +452,7 @@ func TestBackupAndRestore(whole *testing.T) {
 			"one officer is enough":     "UPDATE roster SET quorum = 1",
 		} {
 			copied := filepath.Join(t.TempDir(), "chancery.db")
-			program.Must(t, nil, "cp", filepath.Join(n.Dir, "chancery.db"), copied)
+			site.CopyDatabase(t, filepath.Join(n.Dir, "chancery.db"), copied)
 			db, err := sql.Open("sqlite3", copied)
 			if err != nil {
 				t.Fatal(err)
