@@ -71,7 +71,8 @@ func TestBulkRevocationThatStops(t *testing.T) {
 	f.CA.StopsWith = &ca.BulkResult{Revoked: 3, SameKey: []*ca.Certificate{twin}, Unpublished: []string{"no CRL can show it"}}
 	h := HiddenFields(Has(t, v.Get(path+"?q=ldap"), 200))
 	Has(t, v.Post(path, "form_token", h["form_token"], "q", "ldap", "shown", h["shown"], "reason", "keyCompromise"), 503,
-		"no CRL can show it", `id="stopped"`, "temporarily unavailable", `data-revoked="3"`, "compromised key: 1", "/console/certificates/"+twin.Serial)
+		"no CRL can show it",
+		`id="stopped"`, "temporarily unavailable", `data-revoked="3"`, "compromised key: 1", "/console/certificates/"+twin.Serial)
 }
 
 // Revoking many certificates needs the officers: the request names exactly those that were shown, and nothing is revoked
