@@ -96,7 +96,7 @@ func (s *Server) logged(d Door) echo.MiddlewareFunc {
 			}
 			r, res := c.Request(), c.Response()
 			if a, ok := res.Writer.(*firstAnswer); !ok || a.begin() { // else the answer given on its behalf was counted
-				s.traffic.count(r, res.Status, time.Since(start))
+				s.traffic.count(r, countedStatus(c), time.Since(start))
 			}
 			level := slog.LevelInfo
 			if r.URL.Path == "/healthz" || r.URL.Path == "/readyz" || asksOCSP(r) {

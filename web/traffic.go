@@ -56,6 +56,18 @@ type traffic [len(services)]struct {
 	sum     atomic.Int64
 }
 
+const keyCountAs = "chancery.count-as"
+
+// CountAs has a request counted under another status than that of its response, for protocols that send errors with 200.
+func CountAs(c Context, status int) { c.Set(keyCountAs, status) }
+
+func countedStatus(c Context) int {
+	if status, ok := c.Get(keyCountAs).(int); ok {
+		return status
+	}
+	return c.Response().Status
+}
+
 func (t *traffic) count(r *http.Request, status int, took time.Duration) {
 	one := &t[serviceOf(r)]
 	one.byClass[min(max(status/100, 2), 5)-2].Add(1)

@@ -69,19 +69,22 @@ const recheckInterval = 2 * time.Second
 // Answer is an OCSPResponse ready to send. Its DER must not be changed.
 type Answer struct {
 	DER        []byte
+	Status     ocsp.ResponseStatus
 	Hash       [32]byte  // SHA-256 of the DER
 	ThisUpdate time.Time // zero if the response is not signed: then it must not be cached
 	NextUpdate time.Time
 	Own        bool // it has a nonce, or is of another kind that is made for one request
 }
 
-func unsigned(der []byte) *Answer { return &Answer{DER: der, Hash: sha256.Sum256(der)} }
+func unsigned(der []byte, status ocsp.ResponseStatus) *Answer {
+	return &Answer{DER: der, Hash: sha256.Sum256(der), Status: status}
+}
 
 // The unsigned responses (RFC 6960 §2.3, RFC 5019 §2.2.3).
 var (
-	ocspMalformed    = unsigned(ocsp.MalformedRequestErrorResponse)
-	ocspLater        = unsigned(ocsp.TryLaterErrorResponse)
-	ocspUnauthorized = unsigned(ocsp.UnauthorizedErrorResponse)
+	ocspMalformed    = unsigned(ocsp.MalformedRequestErrorResponse, ocsp.Malformed)
+	ocspLater        = unsigned(ocsp.TryLaterErrorResponse, ocsp.TryLater)
+	ocspUnauthorized = unsigned(ocsp.UnauthorizedErrorResponse, ocsp.Unauthorized)
 )
 
 // OCSP responses the DER of an OCSPRequest that came from an address (RFC 6960). It always returns a response; internal

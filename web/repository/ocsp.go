@@ -12,6 +12,8 @@ import (
 	"strings"
 	"time"
 
+	"golang.org/x/crypto/ocsp"
+
 	"chancery/ca/responder"
 	"chancery/web"
 	"chancery/web/problem"
@@ -60,6 +62,13 @@ func (s *Face) ocsp(c web.Context, request []byte) error {
 		from = netip.IPv6Unspecified() // all of these share one budget
 	}
 	a := s.Responder.OCSP(c.Request().Context(), request, from)
+	switch a.Status {
+	case ocsp.Success:
+	case ocsp.TryLater, ocsp.InternalError:
+		web.CountAs(c, http.StatusServiceUnavailable)
+	default:
+		web.CountAs(c, http.StatusBadRequest)
+	}
 	h := c.Response().Header()
 	if a.Own || a.ThisUpdate.IsZero() {
 		h.Set("Cache-Control", "no-store")

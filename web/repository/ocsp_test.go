@@ -2,6 +2,7 @@ package repository_test
 
 import (
 	"encoding/base64"
+	"errors"
 	"net/http"
 	"net/url"
 	"strings"
@@ -55,5 +56,21 @@ func TestOCSPOverHTTP(t *testing.T) {
 	}
 	if w := f.Do(Call{Path: "/ocsp/!", Plain: true}); w.Header().Get("Cache-Control") != "no-store" {
 		t.Errorf("caches may keep an error: %v", w.Header())
+	}
+}
+
+func TestOCSPErrorsAreCounted(t *testing.T) {
+	f := NewFixture(t)
+	get := func(path string) {
+		if w := f.Do(Call{Path: path, Plain: true}); w.Code != 200 {
+			t.Errorf("%s: %d", path, w.Code)
+		}
+	}
+	get("/ocsp/AAAA")
+	get("/ocsp/!")
+	f.CA.Fail = errors.New("no database")
+	get("/ocsp/AAAA")
+	if got := f.Traffic()[0]; got.Service != "ocsp" || got.ByClass != [4]uint64{1, 0, 1, 1} {
+		t.Errorf("counted: %+v", got)
 	}
 }

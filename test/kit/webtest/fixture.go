@@ -248,7 +248,10 @@ func (f *FakeCA) CRLs(ctx context.Context, issuer string, fn func(*ca.Published)
 // OCSP echoes the request as if it were a response; an empty one gets OCSP's error response.
 func (f *FakeCA) OCSP(_ context.Context, request []byte, _ netip.Addr) *responder.Answer {
 	if len(request) == 0 || len(request) > responder.MaxRequest {
-		return &responder.Answer{DER: ocsp.MalformedRequestErrorResponse}
+		return &responder.Answer{DER: ocsp.MalformedRequestErrorResponse, Status: ocsp.Malformed}
+	}
+	if f.Fail != nil {
+		return &responder.Answer{DER: ocsp.TryLaterErrorResponse, Status: ocsp.TryLater}
 	}
 	return &responder.Answer{DER: request, Hash: sha256.Sum256(request), ThisUpdate: PKI().CRLThisUpdate, NextUpdate: f.CRLNextUpdate}
 }
