@@ -17,6 +17,31 @@ import (
 // stopgapLife leaves officers time to meet.
 const stopgapLife = 90 * 24 * time.Hour
 
+// maxSkipped is how many looks at the clock pass at most between two attempts to replace the stopgap: one minute's.
+const maxSkipped = int(time.Minute / clockCheckInterval)
+
+// backoff spaces the attempts to replace the stopgap. Whatever officers do about it is recorded in the ledger, so a new entry
+// ends the wait.
+type backoff struct {
+	entries     uint64 // in the ledger after the last attempt
+	pause, left int    // in looks
+}
+
+// waits counts one look, and reports whether it is too early for an attempt.
+func (b *backoff) waits(entries uint64) bool {
+	if entries != b.entries {
+		*b = backoff{}
+	}
+	b.left--
+	return b.left >= 0
+}
+
+func (b *backoff) tried(entries uint64) {
+	b.entries = entries
+	b.left = b.pause
+	b.pause = min(2*b.pause+1, maxSkipped)
+}
+
 // useStopgap serves a self-signed certificate while no issuer can sign one, as when all have expired. Officers who are given
 // its file can connect, in a browser too, and cure the CA. It is kept across restarts, so that they need it only once.
 func (o *ownCert) useStopgap() error {
@@ -27,9 +52,13 @@ func (o *ownCert) useStopgap() error {
 			return fmt.Errorf("HTTPS certificate: %w", err)
 		}
 	}
+	was := o.cur.Load()
 	o.stopgap.Store(c)
 	if err := o.use(c); err != nil {
 		return err
+	}
+	if was != nil && was.Leaf.Equal(c.Leaf) {
+		return nil
 	}
 	o.log.Error("ALARM: the server has no valid HTTPS certificate and uses a self-signed one, which clients reject; "+
 		"to cure the CA, run commands with --roots FILE", "file", path, "sha256", Fingerprint(c.Leaf.Raw))

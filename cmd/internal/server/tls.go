@@ -33,6 +33,7 @@ import (
 // when two thirds of its lifetime have passed.
 type ownCert struct {
 	authority *ca.Authority
+	ledger    *audit.Ledger
 	names     []san.Name
 	node      string
 	log       *slog.Logger
@@ -56,6 +57,7 @@ func (s *server) ownCertificate(ctx context.Context) (*ownCert, error) {
 		return nil, fmt.Errorf("HTTPS key: %w", err)
 	}
 	o := &ownCert{authority: s.authority, names: s.ownNames(), node: s.cfg.NodeID, log: s.log, path: filepath.Join(dir, "cert.pem")}
+	o.ledger = s.ledger
 	o.rootsFile = s.rootsFile
 	var err error
 	if o.key, err = softwareKey(filepath.Join(dir, "key.pem")); err != nil {
@@ -333,6 +335,7 @@ const clockCheckInterval = 2 * time.Second
 
 // run renews the certificate in time. A third of the validity is left for further attempts.
 func (o *ownCert) run(ctx context.Context) error {
+	var retry backoff
 	for looked := time.Now(); ; {
 		select {
 		case <-ctx.Done():
@@ -345,6 +348,9 @@ func (o *ownCert) run(ctx context.Context) error {
 		if !useless && !scheduled && now.Sub(looked) < renewalCheckInterval {
 			continue
 		}
+		if c == o.stopgap.Load() && retry.waits(o.ledger.Head().Size) {
+			continue
+		}
 		looked = now
 		if !o.due(ctx, c.Leaf) {
 			continue
@@ -352,5 +358,6 @@ func (o *ownCert) run(ctx context.Context) error {
 		if err := o.replace(ctx); err != nil {
 			o.log.Error("HTTPS certificate not renewed", "err", err)
 		}
+		retry.tried(o.ledger.Head().Size)
 	}
 }

@@ -4,8 +4,11 @@ import (
 	"context"
 	"crypto/x509"
 	"encoding/hex"
+	"log/slog"
 	"os"
 	"path/filepath"
+	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -84,5 +87,42 @@ func TestOwnCertificateRenewsItself(t *testing.T) {
 	if next, err := s.ownCertificate(context.Background()); err != nil || own.key.Equal(next.key) ||
 		!next.key.PublicKey.Equal(next.cur.Load().Leaf.PublicKey) {
 		t.Errorf("with another key: %v", err)
+	}
+}
+
+func TestStopgapIsAnnouncedOnce(t *testing.T) {
+	s := startDev(t)
+	own, err := s.ownCertificate(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	var log strings.Builder
+	own.log = slog.New(slog.NewTextHandler(&log, nil))
+	for range 3 {
+		if err := own.useStopgap(); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if strings.Count(log.String(), "ALARM") != 1 || !own.state().Stopgap {
+		t.Errorf("%+v, logged:\n%s", own.state(), &log)
+	}
+}
+
+func TestStopgapBacksOffUntilTheLedgerGrows(t *testing.T) {
+	var retry backoff
+	attempts := func(looks int, entries uint64) (at []int) {
+		for look := range looks {
+			if !retry.waits(entries) {
+				retry.tried(entries)
+				at = append(at, look)
+			}
+		}
+		return at
+	}
+	if got, want := attempts(100, 7), []int{0, 1, 3, 7, 15, 31, 62, 93}; !slices.Equal(got, want) {
+		t.Errorf("attempts at %v, want %v", got, want)
+	}
+	if got, want := attempts(4, 8), []int{0, 1, 3}; !slices.Equal(got, want) {
+		t.Errorf("after a new entry: attempts at %v, want %v", got, want)
 	}
 }
