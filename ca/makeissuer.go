@@ -121,6 +121,9 @@ func (a *Authority) issuerProfile(ctx context.Context, spec IssuerSpec) (*certpr
 	if a.Registry.HasIssuer(spec.Name) {
 		return nil, refusal.New(refusal.BadProfile, "name", "issuer %s exists", spec.Name)
 	}
+	if err := a.cfg.Keyless.CheckName(spec.Name, nil); err != nil {
+		return nil, err
+	}
 	return prof, nil
 }
 

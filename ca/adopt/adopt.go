@@ -24,6 +24,7 @@ import (
 
 	"chancery/audit"
 	"chancery/ca"
+	"chancery/ca/keyless"
 	"chancery/internal/refusal"
 )
 
@@ -33,6 +34,7 @@ type Service struct {
 	keys     ca.Keys
 	ledger   *audit.Ledger
 	storage  ca.Storage
+	keyless  keyless.Issuers
 	log      *slog.Logger
 	now      func() time.Time
 
@@ -41,7 +43,7 @@ type Service struct {
 
 // New returns the service for the registry of an authority. cfg is what that authority was made with.
 func New(registry *ca.Registry, cfg ca.Config) *Service {
-	s := &Service{registry: registry, keys: cfg.Keys, ledger: cfg.Ledger, storage: cfg.Storage, log: cfg.Log, now: cfg.Now}
+	s := &Service{registry: registry, keys: cfg.Keys, ledger: cfg.Ledger, storage: cfg.Storage, keyless: cfg.Keyless, log: cfg.Log, now: cfg.Now}
 	if s.log == nil {
 		s.log = slog.Default()
 	}

@@ -19,6 +19,7 @@ import (
 	"chancery/ca"
 	"chancery/ca/adopt"
 	"chancery/ca/internal/csrtest"
+	"chancery/ca/keyless"
 	"chancery/dbstore"
 	"chancery/internal/refusal"
 	"chancery/test/kit/catest"
@@ -69,6 +70,15 @@ func TestAdoptable(t *testing.T) {
 			_, err := h.Adoptions.Adoptable(context.Background(), s)
 			return err
 		}, refusal.BadProfile)
+	}
+	// Only its own key may have the name of a CA that was not restored.
+	for _, lost := range [][]byte{good.DER, other.Cert.Raw} {
+		cfg := h.Config("issuing", h.Now, h.DB.CA())
+		cfg.Keyless = must(keyless.Load([]keyless.Record{{Name: good.Name, Certificate: lost}}))
+		_, err := adopt.New(h.Authority.Registry, cfg).Adoptable(ctx, good)
+		if refusal.Is(err, refusal.BadProfile) == slices.Equal(lost, good.DER) {
+			t.Errorf("under the name of a lost CA: %v", err)
+		}
 	}
 	h.Untouched(t, func() {
 		if err := h.Adoptions.Adopt(ctx, nil, good); !errors.Is(err, admin.ErrNotGranted) {

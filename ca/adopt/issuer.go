@@ -132,6 +132,9 @@ func (s *Service) checkAdopted(in Issuer) (*x509.Certificate, error) {
 	bad := func(field, format string, args ...any) error {
 		return refusal.New(refusal.BadProfile, field, format, args...)
 	}
+	if err := s.keyless.CheckName(in.Name, cert.RawSubjectPublicKeyInfo); err != nil {
+		return nil, err
+	}
 	const signs = x509.KeyUsageCertSign | x509.KeyUsageCRLSign
 	now := s.now()
 	switch {

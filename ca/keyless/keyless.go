@@ -11,6 +11,7 @@ import (
 	"slices"
 
 	"chancery/ca/crlcache"
+	"chancery/internal/refusal"
 )
 
 // Record is a CA as manifests and the database store it.
@@ -24,6 +25,7 @@ type Record struct {
 type Issuer struct {
 	Record
 	Published map[uint64]*crlcache.CRL // by shard
+	spki      []byte
 }
 
 // Shards returns the shards that have a CRL, in order.
@@ -39,7 +41,7 @@ func Load(records []Record) (all Issuers, err error) {
 		if err != nil {
 			return nil, fmt.Errorf("certificate of the CA %q: %w", r.Name, err)
 		}
-		i := &Issuer{Record: r, Published: map[uint64]*crlcache.CRL{}}
+		i := &Issuer{Record: r, Published: map[uint64]*crlcache.CRL{}, spki: cert.RawSubjectPublicKeyInfo}
 		for shard, der := range r.CRLs {
 			l, err := x509.ParseRevocationList(der)
 			if err == nil {
@@ -63,6 +65,15 @@ func Load(records []Record) (all Issuers, err error) {
 func (all Issuers) Named(name string) *Issuer {
 	if at := slices.IndexFunc(all, func(i *Issuer) bool { return i.Name == name }); at >= 0 {
 		return all[at]
+	}
+	return nil
+}
+
+// CheckName refuses the name of one of the CAs for another CA, which would take over its URLs. spki is nil for a future key.
+func (all Issuers) CheckName(name string, spki []byte) error {
+	if i := all.Named(name); i != nil && !bytes.Equal(i.spki, spki) {
+		return refusal.New(refusal.BadProfile, "name",
+			"%s is the name of a CA that was not restored, and certificates still name its URLs; choose another", name)
 	}
 	return nil
 }

@@ -334,6 +334,11 @@ func TestBackupAndRestore(whole *testing.T) {
 		if text, _ := n.Try("status"); !strings.Contains(text, "unsaved.crl was not restored. From "+ends) {
 			t.Errorf("status: %s", text)
 		}
+		write(t, out, "again.yaml", []byte("ceremony: Again\nsteps:\n- root: {name: unsaved, subject: {CN: Another}}\n"))
+		text, code := n.Try("ceremony", "run", filepath.Join(out, "again.yaml"))
+		if code != 1 || !strings.Contains(text, "unsaved is the name of a CA that was not restored") {
+			t.Errorf("another root of that name: exit code %d: %s", code, text)
+		}
 	})
 
 	t.Step("a hold of the old ledger can be released", func() {
