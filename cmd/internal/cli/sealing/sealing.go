@@ -159,7 +159,8 @@ func printEvents(c *cobra.Command, v *client.View, path string) (n int, err erro
 			return n, nil
 		default:
 			return n, fmt.Errorf("the list may lack what was sealed before %s, when the key was restored, imported or adopted, "+
-				"or the database was recovered", page.UnknownBefore.UTC().Format(time.RFC3339))
+				"or the database was recovered. Before you retire the version, look for older ciphertexts in your programs' data, "+
+				"and reseal them", page.UnknownBefore.UTC().Format(time.RFC3339))
 		}
 	}
 }
