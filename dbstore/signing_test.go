@@ -3,10 +3,12 @@ package dbstore_test
 import (
 	"bytes"
 	"errors"
+	"maps"
 	"testing"
 	"time"
 
 	"chancery/audit"
+	"chancery/hsmstore/gather"
 	"chancery/signing"
 )
 
@@ -37,5 +39,21 @@ func TestSignatureEntry(t *testing.T) {
 	}
 	if made, err := r.store.Signatures(t.Context(), leaf.Index, 5); err != nil || len(made) != 0 {
 		t.Errorf("below the first: %+v %v", made, err)
+	}
+}
+
+func TestQuotasUsed(t *testing.T) {
+	r := newACMERoom(t)
+	busy, idle, unused := [32]byte{1}, [32]byte{2}, [32]byte{3}
+	before := r.now.Add(-time.Second)
+	r.write(nil, gather.Spend{Quota: gather.Quota{Counter: busy}, Uses: 5, At: before})
+	r.write(nil, gather.Spend{Quota: gather.Quota{Counter: busy}, Uses: 2, At: r.now})
+	r.write(nil, gather.Spend{Quota: gather.Quota{Counter: idle}, Uses: 3, At: before})
+	got, err := r.store.CA().QuotasUsed(t.Context(), [][32]byte{busy, idle, unused}, r.now)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if want := (map[[32]byte]gather.Used{busy: {InHour: 2, InAll: 7}, idle: {InAll: 3}}); !maps.Equal(got, want) {
+		t.Errorf("got %v, want %v", got, want)
 	}
 }

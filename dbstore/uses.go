@@ -3,7 +3,9 @@ package dbstore
 import (
 	"context"
 	"math"
+	"slices"
 	"strconv"
+	"time"
 
 	"chancery/audit"
 	"chancery/hsmstore/gather"
@@ -82,6 +84,31 @@ func spend(t *tx, p gather.Spend) error {
 	// The previous hour is kept: a request that came at its end, or to a node whose clock is behind, still counts there.
 	_, err = t.exec("DELETE FROM signing_count WHERE key_spki = ? AND hour >= 0 AND hour < ?", p.Counter[:], hour-1)
 	return err
+}
+
+// QuotasUsed returns what has been counted in the hour of a time, and in all, by counter.
+func (s *CAReader) QuotasUsed(ctx context.Context, counters [][32]byte, at time.Time) (map[[32]byte]gather.Used, error) {
+	out := map[[32]byte]gather.Used{}
+	for some := range slices.Chunk(counters, 500) {
+		var hashes [][]byte
+		for _, c := range some {
+			hashes = append(hashes, c[:])
+		}
+		var rows []struct {
+			Counter       []byte
+			InHour, InAll uint64
+		}
+		const used = `SELECT c.key_spki AS counter, coalesce(h.n, 0) AS in_hour, c.n AS in_all
+			FROM signing_count c LEFT JOIN signing_count h ON h.key_spki = c.key_spki AND h.hour = ?
+			WHERE c.key_spki IN ? AND c.hour = ?`
+		if err := s.ro.WithContext(ctx).Raw(used, at.Unix()/3600, hashes, forever).Scan(&rows).Error; err != nil {
+			return nil, mapError(err)
+		}
+		for _, r := range rows {
+			out[hash32(r.Counter)] = gather.Used{InHour: r.InHour, InAll: r.InAll}
+		}
+	}
+	return out, nil
 }
 
 // IndexedUses implements [verify.UseReader].

@@ -13,6 +13,7 @@ import (
 	"chancery/admin/policy"
 	"chancery/audit"
 	"chancery/hsmstore"
+	"chancery/hsmstore/gather"
 	"chancery/internal/refusal"
 	"chancery/kms/blob"
 )
@@ -27,6 +28,14 @@ type Key struct {
 	policyEntry uint64    // entry that put the policy into force
 	policyErr   error     // the policy cannot be read, so nothing is allowed
 	dev         bool
+}
+
+// Quota returns the limit on the uses of all versions. Without one, they are not counted.
+func (k *Key) Quota() gather.Quota {
+	if k.Policy.PerHour == 0 {
+		return gather.Quota{}
+	}
+	return gather.Quota{Counter: audit.Digest("sealing-quota", k.ID[:]), PerHour: k.Policy.PerHour}
 }
 
 // Version is one key of the cluster.

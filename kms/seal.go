@@ -84,12 +84,9 @@ func (s *Service) run(
 	for _, name := range slices.Sorted(maps.Keys(u.binding.Context)) {
 		note = note.With("context."+name, u.binding.Context[name])
 	}
-	lane := gather.Lane{Key: u.version.Key, Op: audit.OpSeal}
+	lane := gather.Lane{Key: u.version.Key, Op: audit.OpSeal, Quota: u.key.Quota()}
 	if action == ActionDecrypt {
 		lane.Op = audit.OpDecrypt
-	}
-	if limit := u.key.Policy.PerHour; limit > 0 {
-		lane.Quota = gather.Quota{Counter: audit.Digest("sealing-quota", u.key.ID[:]), PerHour: limit}
 	}
 	done, err := s.batches.Do(ctx, lane, gather.Use{Message: message, Action: action, Requester: u.caller.Requester(), Note: note,
 		Finish: func(secret []byte) ([]byte, error) {

@@ -37,6 +37,9 @@ type Quota struct {
 	PerHour, Total uint64   // 0: no limit
 }
 
+// Used is what has been counted against a quota.
+type Used struct{ InHour, InAll uint64 }
+
 // Spend commits with an intent and counts its uses; audit.ErrConflict if they would exceed the quota.
 type Spend struct {
 	Quota

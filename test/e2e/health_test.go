@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"net/http"
 	"os"
+	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"syscall"
@@ -111,16 +113,43 @@ func TestHealth(test *testing.T) {
 			}
 		}
 	})
-	t.Step("a provisioner that a later change breaks is found", func() {
+	t.Step("a provisioner that a later change breaks is named before the vote, and found after it", func() {
 		const profile = `{"keys": ["P-256"], "validity": "9d", "key_usage": ["digitalSignature"], "ext_key_usage": ["serverAuth"], ` +
 			`"names": {"kinds": ["dns"], "permit": ["dns:%s"]}}`
 		s.PutInForce(map[string]string{
 			"profiles/web": fmt.Sprintf(profile, "a.lab"), "provisioners/web": `{"profile": "web", "names": {"permit": ["a.lab"]}}`,
 		})
 		expect(0)
+		for name, want := range map[string]string{
+			"web":        "provisioner web would refuse every order with profile web: profile web is not for ACME accounts",
+			"tls-server": "provisioner default would refuse every order with profile tls-server",
+		} {
+			dir := t.TempDir()
+			write(t, dir, "p.json", []byte(`{"requesters": ["machine:*"], `+fmt.Sprintf(profile, "a.lab")[1:]))
+			asked := s.Command(5, "profile", "activate", name, "--file", filepath.Join(dir, "p.json"))
+			id := regexp.MustCompile(`approve sign (\S+)`).FindStringSubmatch(asked)[1]
+			for _, out := range []string{asked, s.Command(0, "approve", "show", id)} {
+				if !strings.Contains(out, want) || strings.Count(out, "warning") != 1 {
+					t.Errorf("want the warning %q in:\n%s", want, out)
+				}
+			}
+			s.Command(0, "approve", "cancel", id)
+		}
 		s.PutInForce(map[string]string{"profiles/web": fmt.Sprintf(profile, "b.lab")})
 		expect(1, "policy-unusable provisioner web")
 		s.PutInForce(map[string]string{"provisioners/web": `{"profile": "web"}`})
+	})
+	t.Step("a used-up quota is found, and raising it is the cure", func() {
+		s.PutInForce(map[string]string{"sealing/orders": `{"per_hour": 1}`})
+		dir := t.TempDir()
+		write(t, dir, "plain", []byte("text"))
+		await.Until(t, "status names the quota", func() bool { // a new hour may begin in between
+			s.Try("seal", filepath.Join(dir, "plain"), "--key", "orders", "--out", filepath.Join(t.TempDir(), "sealed"))
+			out, _ := s.Try("status")
+			return strings.Contains(out, "Requests that need orders are refused until")
+		})
+		s.PutInForce(map[string]string{"sealing/orders": `{"per_hour": 2}`})
+		expect(0)
 	})
 	t.Step("judging signs nothing, not even a certificate that a key lacks", func() {
 		s.Decided("key", "generate", "stamps", "--purpose", "timestamp", "--algorithm", "P-256")

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"net/url"
 
+	"chancery/acme"
 	"chancery/admin"
 	"chancery/audit"
 	"chancery/ca"
@@ -55,7 +56,11 @@ func policyActs(s *server) acts.Policies {
 	route := func(p *certprofile.Profile, issuer string) (ca.Route, error) {
 		return s.authority.Registry.Route(p, issuer)
 	}
-	return acts.Policies{Book: s.policies, HasIssuer: hasIssuer, Route: route, Sealing: s.sealer}
+	return acts.Policies{Book: s.policies, HasIssuer: hasIssuer, Route: route, Sealing: s.sealer, ACMENames: s.acmeNames()}
+}
+
+func (s *server) acmeNames() acme.Names {
+	return acme.Names{Permit: s.cfg.ACME.Names.Permit, Deny: s.cfg.ACME.Names.Deny}
 }
 
 // announceRosters updates the HSM members that were unavailable when the officers changed. Members that know of later

@@ -5,7 +5,6 @@ import (
 	"path/filepath"
 	"strings"
 
-	"chancery/acme"
 	"chancery/admin"
 	"chancery/cmd/internal/config"
 	"chancery/internal/api"
@@ -21,7 +20,7 @@ func newHealth(s *server, own *ownCert, machines *admin.Machines) healthViews {
 		Rows: s.db.CA(), Entries: s.db, Jobs: s.db, Machines: machines,
 		Disks: disksOf(s.cfg), BackupDir: s.cfg.HSM.BackupDir, UnwrittenBackup: &s.unwrittenBackup,
 		HTTPS: own.state, Needs: s.successors.Needs, Clock: s.clock.doubts,
-		ACMENames: acme.Names{Permit: s.cfg.ACME.Names.Permit, Deny: s.cfg.ACME.Names.Deny},
+		ACMENames: s.acmeNames(),
 	}
 	if !s.dev { // whose machine often has no time service
 		parts.Synchronized = synchronized

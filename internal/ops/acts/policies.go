@@ -20,6 +20,7 @@ type Policies struct {
 	HasIssuer func(name string) bool
 	Route     func(p *certprofile.Profile, issuer string) (ca.Route, error)
 	Sealing   *kms.Service
+	ACMENames acme.Names // of the default provisioner, until officers define it
 }
 
 // Actions implements [Group].
@@ -45,7 +46,11 @@ func (a Policies) Plan(ctx context.Context, by admin.Principal, changes []policy
 		}
 		warnings = append(warnings, more...)
 	}
-	return warnings, nil
+	now, err := a.Book.InForce(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return append(warnings, a.stoppedProvisioners(now, changes)...), nil
 }
 
 func (a Policies) changePolicy(ctx context.Context, g *admin.Grant, parameters []byte) (any, error) {

@@ -41,8 +41,54 @@ func (a Policies) movesBroken(now *policy.Set, name string, next acme.Provisione
 	return reflect.DeepEqual(*old, next) && a.checkOrders(now, old) != nil
 }
 
+// stoppedProvisioners says which orders work now and would fail after a change. That may be meant, so it is not refused.
+func (a Policies) stoppedProvisioners(now *policy.Set, changes []policy.Change) (warnings []string) {
+	after := applied(now, changes)
+	names := []string{acme.DefaultProvisioner}
+	for _, d := range after.Kind(ProvisionerPolicy) {
+		if d.Name != acme.DefaultProvisioner {
+			names = append(names, d.Name)
+		}
+	}
+	for _, name := range names {
+		old, next := a.provisioner(now, name), a.provisioner(after, name)
+		if old == nil || next == nil {
+			continue
+		}
+		for _, profile := range next.Offered() {
+			if err := a.checkProfile(after, next, profile); err != nil && a.checkProfile(now, old, profile) == nil {
+				warnings = append(warnings, fmt.Sprintf("provisioner %s would refuse every order with profile %s: %v", name, profile, err))
+			}
+		}
+	}
+	return warnings
+}
+
+// provisioner returns one as a set of policies has it, or nil. The default one exists without a policy too.
+func (a Policies) provisioner(set *policy.Set, name string) *acme.Provisioner {
+	d, defined := set.Find(ProvisionerPolicy, name)
+	if !defined && name == acme.DefaultProvisioner {
+		return &acme.Provisioner{Names: a.ACMENames}
+	}
+	p, err := acme.ReadProvisioner(name, d.JSON)
+	if err != nil {
+		return nil
+	}
+	return p
+}
+
 // checkOrders returns why orders would fail under a set of policies, which have been checked one by one.
 func (a Policies) checkOrders(set *policy.Set, p *acme.Provisioner) error {
+	for _, name := range p.Offered() {
+		if err := a.checkProfile(set, p, name); err != nil && !refusal.Is(err, refusal.NotFound) { // a profile may list a future issuer
+			return err
+		}
+	}
+	return nil
+}
+
+// checkProfile is checkOrders for those with one profile.
+func (a Policies) checkProfile(set *policy.Set, p *acme.Provisioner, name string) error {
 	route := func(profile *certprofile.Profile, issuer string) (ca.Route, error) {
 		if d, ok := set.Find(ca.ServerPolicy, ca.ServerPolicy); ok && issuer == "" && len(profile.Issuers) == 0 {
 			var server ca.ServerSettings
@@ -53,25 +99,23 @@ func (a Policies) checkOrders(set *policy.Set, p *acme.Provisioner) error {
 		}
 		return a.Route(profile, issuer)
 	}
-	for _, name := range p.Offered() {
-		profile := certprofile.Builtin()[name]
-		if d, ok := set.Find(ca.ProfilePolicy, name); ok {
-			var err error
-			if profile, err = certprofile.Read(name, d.JSON); err != nil {
-				return err
-			}
-		}
-		if profile == nil {
-			return fmt.Errorf("there is no profile %q", name)
-		}
-		issuer, err := p.Route(profile, route)
-		if err != nil && !refusal.Is(err, refusal.NotFound) { // a profile may list a future issuer
+	profile := certprofile.Builtin()[name]
+	if d, ok := set.Find(ca.ProfilePolicy, name); ok {
+		var err error
+		if profile, err = certprofile.Read(name, d.JSON); err != nil {
 			return err
 		}
-		var settings ca.IssuerSettings
-		if d, ok := set.Find(ca.IssuerPolicy, issuer); ok && json.Unmarshal(d.JSON, &settings) == nil && settings.Closed {
-			return fmt.Errorf("issuer %s is closed; leave the issuer out, or name another one", issuer)
-		}
+	}
+	if profile == nil {
+		return fmt.Errorf("there is no profile %q", name)
+	}
+	issuer, err := p.Route(profile, route)
+	if err != nil {
+		return err
+	}
+	var settings ca.IssuerSettings
+	if d, ok := set.Find(ca.IssuerPolicy, issuer); ok && json.Unmarshal(d.JSON, &settings) == nil && settings.Closed {
+		return fmt.Errorf("issuer %s is closed; leave the issuer out, or name another one", issuer)
 	}
 	return nil
 }

@@ -15,7 +15,7 @@ var checks = []func(*judge){
 	(*judge).readiness, (*judge).alarms, (*judge).clock, (*judge).disks, (*judge).members,
 	(*judge).issuance, (*judge).unusableIssuers, (*judge).issuerEnds, (*judge).successors,
 	(*judge).crls, (*judge).responders, (*judge).deliveries,
-	(*judge).keys, (*judge).encryptionKeys, (*judge).keyCertificates,
+	(*judge).keys, (*judge).encryptionKeys, (*judge).keyCertificates, (*judge).quotas,
 	(*judge).restore,
 	(*judge).https, (*judge).credentials,
 }

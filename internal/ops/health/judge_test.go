@@ -17,6 +17,7 @@ import (
 	"chancery/ca"
 	"chancery/ca/keyless"
 	"chancery/hsmstore"
+	"chancery/hsmstore/gather"
 	"chancery/internal/ops/health"
 	"chancery/internal/ops/jobs"
 	"chancery/internal/ops/notices"
@@ -86,6 +87,12 @@ func certificate(key, profile string) ca.KeyCertificate {
 func machine(f *health.Facts, name string, age, left time.Duration) *admin.Machine {
 	f.Machines = append(f.Machines, admin.Machine{Name: name, Created: f.Now.Add(-age), Expires: f.Now.Add(left)})
 	return &f.Machines[len(f.Machines)-1]
+}
+
+func quota(f *health.Facts, inHour, inAll uint64, left time.Duration) {
+	used := gather.Used{InHour: inHour, InAll: inAll}
+	f.Quotas = []health.Quota{{Key: "release", Quota: gather.Quota{PerHour: 10, Total: 100}, Used: used}}
+	f.QuotasFree = f.Now.Add(left)
 }
 
 func offlineRoot(f *health.Facts) {
@@ -168,6 +175,10 @@ func TestJudge(t *testing.T) {
 			f.Keys[orders].State = hsmstore.KeyDisabled
 			f.Encryption[0].Versions = []string{"orders.v2"}
 		}, ""},
+		{"quota nearly used", func(f *facts) { quota(f, 9, 99, time.Minute) }, ""},
+		{"quota of the hour used", func(f *facts) { quota(f, 10, 99, time.Minute) }, "quota-spent release!"},
+		{"that hour is over", func(f *facts) { quota(f, 10, 99, 0) }, ""},
+		{"total used", func(f *facts) { quota(f, 0, 100, 0) }, "quota-spent release"},
 		{"version without backup", func(f *facts) { f.Encryption[0].Waiting = "orders.v2" }, "key-needs-backup orders"},
 		{"no backup", func(f *facts) { f.Recipients = nil }, "no-backup backup"},
 		{"keys missing", func(f *facts) { f.Recipients[0].Missing = []string{"root"} }, "backup-keys-missing far"},

@@ -18,6 +18,7 @@ import (
 	"chancery/ca/certprofile"
 	"chancery/ca/keyless"
 	"chancery/hsmstore"
+	"chancery/hsmstore/gather"
 	"chancery/internal/ops/acts"
 	"chancery/internal/ops/backup"
 	"chancery/internal/ops/jobs"
@@ -65,6 +66,7 @@ type Rows interface {
 	DueCRLs(ctx context.Context, now time.Time) ([]ca.CRLRecord, error)
 	// KeyCertificates returns when the last unrevoked certificates of keys (SHA-256 of the SPKI) end.
 	KeyCertificates(ctx context.Context, keys [][32]byte) (map[ca.KeyCertificate]time.Time, error)
+	QuotasUsed(ctx context.Context, counters [][32]byte, at time.Time) (map[[32]byte]gather.Used, error)
 }
 
 // Live implements [Sources].
@@ -110,7 +112,7 @@ func (p *Parts) Stored(ctx context.Context) (s Stored, err error) {
 		return s, fmt.Errorf("reading machines: %w", err)
 	}
 	for _, read := range []func(context.Context, *Stored) error{
-		p.readIssuers, p.readRoutes, p.readKeyCertificates, p.readRecipients, p.readEncryption, p.readRetried,
+		p.readIssuers, p.readRoutes, p.readKeyCertificates, p.readRecipients, p.readEncryption, p.readQuotas, p.readRetried,
 	} {
 		if err := read(ctx, &s); err != nil {
 			return s, err

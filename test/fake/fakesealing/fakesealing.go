@@ -3,6 +3,7 @@
 package fakesealing
 
 import (
+	"bytes"
 	"context"
 	"crypto/rsa"
 	"time"
@@ -105,11 +106,14 @@ func (s Service) Pending(ctx context.Context, _ admin.Principal, _ string, _ int
 	return s.History(ctx, ID, 0)
 }
 
-// Plan warns of every sealing policy.
+// Plan warns of every sealing policy, and of a profile that is for nobody.
 func (Service) Plan(_ context.Context, _ admin.Principal, changes []policy.Change) (warnings []string, _ error) {
 	for _, c := range changes {
 		if c.Kind == kms.PolicyKind {
 			warnings = append(warnings, "there is no key "+c.Name+" yet; check the name")
+		}
+		if c.Kind == "profile" && bytes.Contains(c.Document, []byte(`"requesters":["nobody"]`)) {
+			warnings = append(warnings, "provisioner default would refuse every order with profile "+c.Name)
 		}
 	}
 	return warnings, nil

@@ -233,9 +233,22 @@ func (pg *Pages) preview(ctx context.Context, v *kit.View, d editData) (*preview
 	if err != nil {
 		return nil, err
 	}
-	if d.Kind != ca.ProfilePolicy {
-		return pg.previewPlan(ctx, v, policy.Change{Kind: d.Kind, Name: d.Name, Document: text})
+	plan, err := pg.previewPlan(ctx, v, policy.Change{Kind: d.Kind, Name: d.Name, Document: text})
+	if err != nil {
+		return nil, err
 	}
+	if d.Kind != ca.ProfilePolicy {
+		return plan, nil
+	}
+	out, err := pg.previewProfile(ctx, v, d, text)
+	if err != nil {
+		return nil, err
+	}
+	out.Warnings = plan.Warnings
+	return out, nil
+}
+
+func (pg *Pages) previewProfile(ctx context.Context, v *kit.View, d editData, text []byte) (*previewData, error) {
 	if spec, err := certprofile.Read(d.Name, text); err != nil || !spec.For(certprofile.Requests) {
 		return &previewData{Fine: true}, nil // its certificates are for keys of the cluster
 	}
@@ -271,9 +284,9 @@ func (pg *Pages) preview(ctx context.Context, v *kit.View, d editData) (*preview
 	return out, nil
 }
 
-// previewPlan shows why a request for the change would be refused, or whom it affects.
-func (pg *Pages) previewPlan(ctx context.Context, v *kit.View, change policy.Change) (*previewData, error) {
-	warnings, err := pg.Plan(ctx, v.Session.Principal, []policy.Change{change})
+// previewPlan shows why a request for changes would be refused, or whom they affect.
+func (pg *Pages) previewPlan(ctx context.Context, v *kit.View, changes ...policy.Change) (*previewData, error) {
+	warnings, err := pg.Plan(ctx, v.Session.Principal, changes)
 	if problem := refusalText(err); problem != "" {
 		return &previewData{Problem: problem}, nil
 	}

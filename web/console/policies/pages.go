@@ -69,6 +69,6 @@ func (pg *Pages) Table() kit.Table {
 			{Text: "newpolicy.title", AnyOf: []admin.Permission{admin.WritePolicies}, To: urls.Policies.New()},
 		},
 		FindByName: pg.findByName,
-		Explainers: map[string]kit.Explainer{admin.ChangePolicy: pg.explainChange, admin.RotateIssuer: pg.explainChange},
+		Explainers: map[string]kit.Explainer{admin.ChangePolicy: pg.explainRequest, admin.RotateIssuer: pg.explainChange},
 	}
 }

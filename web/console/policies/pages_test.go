@@ -48,6 +48,12 @@ func TestPolicyPages(t *testing.T) {
 	write := func(act, document string) *httptest.ResponseRecorder {
 		return v.Post(path+"/edit", "form_token", token, "document", document, "test", "", "act", act, "reason", "shorter lives")
 	}
+	const stops = "provisioner default would refuse every order"
+	forNobody := strings.Replace(text, "{", `{"requesters":["nobody"],`, 1)
+	Has(t, write("ask", forNobody), 200, stops)
+	if got := preview(forNobody, "a.lab"); !strings.Contains(got, stops) {
+		t.Errorf("preview of a profile for nobody: %s", got)
+	}
 	Has(t, write("draft", `{"validity":"x"}`), 422, `id="problem"`, "x")
 	w := write("draft", shorter)
 	if w.Code != 303 || w.Header().Get("Location") != path+"?version=1" || f.Policies.Docs[1].Author != "officer:ada" {

@@ -16,7 +16,6 @@ import (
 	"chancery/ca"
 	"chancery/ca/certprofile"
 	"chancery/internal/refusal"
-	"chancery/kms"
 	"chancery/web/console/kit"
 )
 
@@ -90,27 +89,29 @@ func (pg *Pages) explainChange(ctx context.Context, v *kit.View, parameters []by
 			e.Diff = diffLines(text, indentJSON(change.Document))
 			e.Same = e.Diff == nil
 		}
-		if err := pg.addWarnings(ctx, v, &e, change); err != nil {
-			return nil, err
-		}
 		out = append(out, e)
 	}
 	return out, nil
 }
 
-// addWarnings tells officers who have yet to decide whom the policy of an encryption key affects.
-func (pg *Pages) addWarnings(ctx context.Context, v *kit.View, e *kit.Explanation, change policy.Change) error {
-	if v.DecidedAt != 0 || change.Kind != kms.PolicyKind && change.Kind != kms.StoreKind {
-		return nil
-	}
-	plan, err := pg.previewPlan(ctx, v, change)
+// explainRequest is explainChange, and tells officers who have yet to decide whom the changes affect when taken together.
+func (pg *Pages) explainRequest(ctx context.Context, v *kit.View, parameters []byte) ([]kit.Explanation, error) {
+	out, err := pg.explainChange(ctx, v, parameters)
 	if err != nil {
-		return err
+		return nil, err
+	}
+	var p policy.Parameters
+	if v.DecidedAt != 0 || len(out) == 0 || json.Unmarshal(parameters, &p) != nil {
+		return out, nil
+	}
+	plan, err := pg.previewPlan(ctx, v, p.Changes...)
+	if err != nil {
+		return nil, err
 	}
 	for _, w := range append(plan.Warnings, plan.Problem) {
-		v.AddRows(e, "policy.warning", v.Lang.Message(string(w)))
+		v.AddRows(&out[0], "policy.warning", v.Lang.Message(string(w)))
 	}
-	return nil
+	return out, nil
 }
 
 // textBefore returns the text that a change replaced at a ledger entry, or with 0 the one that it would replace now.

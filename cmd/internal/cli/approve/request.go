@@ -29,6 +29,7 @@ type Request struct {
 	Wait, JSON   bool
 	Reason       string // what it is for
 	Remark       string // the user's reason, where the command writes Reason itself; [Request.Resume] ignores it
+	Warned       bool   // the command has called [PlanPolicies] itself
 
 	Ledger audit.LedgerID        // of the proposal that run has made
 	Done   func(*Proposal) error // takes the result in place of printing it; may be nil
@@ -97,6 +98,9 @@ func (g *Request) Run(c *cobra.Command, action string, parameters any) error {
 		return exit.Errorf(exit.Verify, "the server created request %s for something else; cancel it", plaintext.Visible(a.ID))
 	}
 	g.Ledger = p.Ledger
+	if !g.Warned {
+		a.warn(c.Context(), c.ErrOrStderr(), &g.API)
+	}
 	hint := fmt.Sprintf("%s waits for %d officers, until %s. Each of them:\n\n  %s approve sign %s --officer NAME --key FILE\n\n",
 		a.ID, a.Quorum, a.Expires.UTC().Format(time.RFC3339), command.Program(), a.ID) + a.waitNote()
 	switch {

@@ -77,6 +77,7 @@ func ApplyCommand() *cobra.Command {
 			if plan {
 				return nil
 			}
+			g.Warned = true
 			return g.Run(c, admin.ChangePolicy, policy.Parameters{Changes: changes})
 		},
 	}

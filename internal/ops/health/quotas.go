@@ -1,0 +1,91 @@
+package health
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"chancery/admin"
+	"chancery/hsmstore"
+	"chancery/hsmstore/gather"
+	"chancery/signing"
+)
+
+// QuotaSpent is a key whose policy allows no more uses.
+var QuotaSpent = &Kind{Name: "quota-spent", Job: Keys}
+
+// Quota is the limit in the policy of a key, with what has been used of it.
+type Quota struct {
+	Key string
+	gather.Quota
+	gather.Used
+}
+
+func (p *Parts) readQuotas(ctx context.Context, s *Stored) error {
+	limits, err := p.limits(ctx)
+	if err != nil {
+		return err
+	}
+	var counters [][32]byte
+	for _, q := range limits {
+		if q.PerHour > 0 || q.Total > 0 {
+			s.Quotas = append(s.Quotas, q)
+			counters = append(counters, q.Counter)
+		}
+	}
+	now := time.Now()
+	used, err := p.Rows.QuotasUsed(ctx, counters, now)
+	if err != nil {
+		return fmt.Errorf("reading quotas: %w", err)
+	}
+	for i := range s.Quotas {
+		s.Quotas[i].Used = used[s.Quotas[i].Counter]
+	}
+	s.QuotasFree = now.Truncate(time.Hour).Add(time.Hour)
+	return nil
+}
+
+// limits returns those of the keys that encrypt or decrypt, and of those with a signing policy.
+func (p *Parts) limits(ctx context.Context) (all []Quota, err error) {
+	keys, err := p.Sealer.Keys(ctx, admin.Principal{Kind: admin.ByAdminToken})
+	if err != nil {
+		return nil, err
+	}
+	for _, k := range keys {
+		all = append(all, Quota{Key: k.Name, Quota: k.Quota()})
+	}
+	set, err := p.Policies.InForce(ctx)
+	if err != nil {
+		return nil, err
+	}
+	for _, d := range set.Kind(signing.PolicyKind) {
+		key, err := p.HSM.Key(d.Name)
+		if err != nil { // a policy may precede its key
+			continue
+		}
+		if rules, err := signing.ReadPolicy(d.JSON); err == nil && key.State() == hsmstore.KeyUsable {
+			all = append(all, Quota{Key: d.Name, Quota: gather.Quota{Counter: key.SPKIHash(), PerHour: rules.PerHour, Total: rules.Total}})
+		}
+	}
+	return all, nil
+}
+
+// quotas finds the keys that have used up theirs. A total never frees, and reaching it is how some keys are meant to end.
+func (j *judge) quotas() {
+	for _, q := range j.Quotas {
+		switch {
+		case q.Total > 0 && q.InAll >= q.Total:
+			j.add(Finding{
+				Kind: QuotaSpent, Severity: Warning, Subject: q.Key,
+				Text: say("Requests that need %s are refused: %s", q.Key, say("it has made all %d signatures that its policy allows", q.Total)),
+				Cure: say("Raise %s in the policy of the key: %s", "total", "chancery apply -f DIR"),
+			})
+		case q.PerHour > 0 && q.InHour >= q.PerHour && j.Now.Before(j.QuotasFree):
+			j.add(Finding{
+				Kind: QuotaSpent, Severity: Broken, Subject: q.Key, Public: someKey,
+				Text: say("Requests that need %s are refused until %s: its policy allows %d uses an hour", q.Key, date(j.QuotasFree), q.PerHour),
+				Cure: say("Raise %s in the policy of the key: %s", "per_hour", "chancery apply -f DIR"),
+			})
+		}
+	}
+}
