@@ -433,11 +433,11 @@ func TestBackupAndRestore(whole *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		defer db.Close()
 		if err := db.Leaves(t.Context(), 0, 1, func(_ uint64, b []byte) error { previous = string(b); return nil }); err != nil ||
 			!strings.Contains(previous, before.Origin+"\n") {
 			t.Errorf("leaf 0 does not name the predecessor: %v", err)
 		}
+		db.Close() // an open snapshot would keep the stop from completing the file
 		n.Stop()
 		n.Start() // and once more
 		n.Stop()
