@@ -43,7 +43,9 @@ type Service struct {
 
 // New returns the service for the registry of an authority. cfg is what that authority was made with.
 func New(registry *ca.Registry, cfg ca.Config) *Service {
-	s := &Service{registry: registry, keys: cfg.Keys, ledger: cfg.Ledger, storage: cfg.Storage, keyless: cfg.Keyless, log: cfg.Log, now: cfg.Now}
+	s := &Service{
+		registry: registry, keys: cfg.Keys, ledger: cfg.Ledger, storage: cfg.Storage, keyless: cfg.Keyless, log: cfg.Log, now: cfg.Now,
+	}
 	if s.log == nil {
 		s.log = slog.Default()
 	}

@@ -56,10 +56,10 @@ func policyActs(s *server) acts.Policies {
 	route := func(p *certprofile.Profile, issuer string) (ca.Route, error) {
 		return s.authority.Registry.Route(p, issuer)
 	}
-	return acts.Policies{Book: s.policies, HasIssuer: hasIssuer, Route: route, Sealing: s.sealer, ACMENames: s.acmeNames()}
+	return acts.Policies{Book: s.policies, HasIssuer: hasIssuer, Route: route, Sealing: s.sealer, ACMENames: acmeNames(s)}
 }
 
-func (s *server) acmeNames() acme.Names {
+func acmeNames(s *server) acme.Names {
 	return acme.Names{Permit: s.cfg.ACME.Names.Permit, Deny: s.cfg.ACME.Names.Deny}
 }
 

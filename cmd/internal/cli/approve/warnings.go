@@ -37,7 +37,7 @@ func PlanPolicies(ctx context.Context, w io.Writer, r *client.Remote, changes []
 	return nil
 }
 
-// warn tells a requester or an officer whom a pending change of policies affects. That is the server's word, and must not keep anyone from voting.
+// warn tells whom a pending change of policies affects. That is the server's word, and must not keep anyone from voting.
 func (a *Proposal) warn(ctx context.Context, w io.Writer, r *client.Remote) {
 	var p policy.Parameters
 	if a.Action != admin.ChangePolicy || a.State != admin.Pending || json.Unmarshal(a.Parameters, &p) != nil {
