@@ -225,6 +225,10 @@ func TestP12ReplaceHSMs(t *testing.T) {
 	if out := p.Command(1, "hsm", "remove", "far"); !strings.Contains(out, "last checkpoint key") {
 		t.Errorf("hsm remove:\n%s", out)
 	}
+	await.Until(t, "no transcript is written that nobody could verify", func() bool {
+		out, code := p.Try("ceremony", "run", p.TempFile("lab.yaml", labIssuer))
+		return code == 1 && strings.Contains(out, "it needs a checkpoint signed by a key from entry 0")
+	})
 	p.Command(0, "hsm", "admit", "far", "--reason", "it must stay")
 	if out := p.Command(0, "status") + p.Log.String(); strings.Contains(out, "P4: ") || strings.Contains(out, "issuer local: ") {
 		t.Errorf("the lost issuer raises alarms:\n%s", out)

@@ -82,8 +82,11 @@ func (a Issuers) readyToMake(ctx context.Context, effort admin.Effort, parameter
 	if err != nil {
 		return nil
 	}
-	if err := a.requireActive(p.Parent); err != nil || p.KeyThere {
+	if err := a.requireActive(p.Parent); err != nil {
 		return err
+	}
+	if p.KeyThere {
+		return nil
 	}
 	return a.HSM.Lifecycle.ReadyToGenerate(ctx, effort, key)
 }

@@ -4,8 +4,12 @@ import (
 	"context"
 	"encoding/hex"
 	"encoding/json"
+	"errors"
 	"fmt"
+	"io"
 	"time"
+
+	"golang.org/x/mod/sumdb/note"
 
 	"chancery/admin"
 	"chancery/cmd/internal/cli/approve"
@@ -66,6 +70,10 @@ func fetchTranscript(ctx context.Context, r *client.Remote, c *hierarchy.Ceremon
 			return nil, err
 		}
 		t.Steps = append(t.Steps, step)
+	}
+	if _, unsigned := errors.AsType[*note.UnverifiedNoteError](t.Verify(io.Discard, "")); unsigned {
+		return nil, errors.New("it needs a checkpoint signed by a key from entry 0 or a replacement, and no member with one is up " +
+			"(chancery audit keys)")
 	}
 	return t, nil
 }
