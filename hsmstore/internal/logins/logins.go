@@ -32,7 +32,8 @@ type Token struct {
 
 // Checker remembers what tokens have answered.
 type Checker struct {
-	lock func(context.Context) (unlock func(), err error)
+	lock    func(context.Context) (unlock func(), err error)
+	timeout time.Duration // for the check of one account
 
 	mu     sync.Mutex
 	states map[account]state
@@ -41,7 +42,7 @@ type Checker struct {
 
 // New returns a checker that has asked no token yet. lock keeps ceremonies and other checks away, on all nodes.
 func New(lock func(context.Context) (unlock func(), err error)) *Checker {
-	return &Checker{lock: lock, states: map[account]state{}, failed: map[attempt]error{}}
+	return &Checker{lock: lock, timeout: checkTimeout, states: map[account]state{}, failed: map[attempt]error{}}
 }
 
 // account is the user or the SO of a token.
@@ -61,6 +62,7 @@ type state struct {
 	checked  attempt
 	passed   time.Time // when nothing was wrong with it; zero: something was
 	away     error     // why the token did not answer
+	hung     time.Time // when it did not answer, and took long over that
 	withheld error     // why the PIN was not tried
 	// suspect is the PIN that the token's count of wrong PINs may be due to. One that was supplied later is taken for its correction.
 	suspect attempt
@@ -69,19 +71,26 @@ type state struct {
 const (
 	// passedFor spares tokens a login at each sweep while a request waits for something else.
 	passedFor = time.Minute
-	// checkTimeout bounds the check of one account.
+	// hungFor leaves a token that hangs alone, because each check holds up all other acts on keys or members.
+	hungFor      = time.Minute
 	checkTimeout = 20 * time.Second
 )
 
 // Check reports why a ceremony could not log in on the tokens. Shares and the vendor's quorum are not checked: people give them once
 // it runs.
 func (c *Checker) Check(ctx context.Context, effort admin.Effort, tokens ...Token) error {
+	var busy error // after the first, because the waits would add up
+	ask := func(l login) {
+		if effort == admin.Probe && busy == nil {
+			busy = c.probe(ctx, l)
+		}
+	}
 	var all []error
 	for _, t := range tokens {
 		t.Launcher = t.Current()
-		all = append(all, c.checkToken(ctx, effort, t))
+		all = append(all, c.checkToken(t, ask))
 	}
-	return errors.Join(all...)
+	return errors.Join(append(all, busy)...)
 }
 
 // Forget makes the next check log in again, as after a PIN was changed on a token.
@@ -94,7 +103,7 @@ func (c *Checker) Forget() {
 	}
 }
 
-func (c *Checker) checkToken(ctx context.Context, effort admin.Effort, t Token) error {
+func (c *Checker) checkToken(t Token, ask func(login)) error {
 	if t.Outside && t.TokenSerial != "" && t.TokenSerial != t.Serial { // its PINs are those of another token
 		return fmt.Errorf("%s must be token %s, and the configuration names %s", t.Name, t.Serial, t.TokenSerial)
 	}
@@ -112,9 +121,7 @@ func (c *Checker) checkToken(ctx context.Context, effort admin.Effort, t Token) 
 		if away != nil {
 			continue
 		}
-		if effort == admin.Probe {
-			all = append(all, c.probe(ctx, l))
-		}
+		ask(l)
 		s, failure := c.recall(l.attempt)
 		away = s.away
 		all = append(all, away, failure)
@@ -173,13 +180,16 @@ func (s state) passedLately(a attempt) bool {
 // due reports whether the token has to be asked. One outside the cluster may be unplugged at any time.
 func (c *Checker) due(l login) bool {
 	s, failure := c.recall(l.attempt)
-	return failure == nil && (!l.so || !s.passedLately(l.attempt))
+	return failure == nil && time.Since(s.hung) >= hungFor && (!l.so || !s.passedLately(l.attempt))
 }
 
 // probe asks the token and remembers its answer. An error means that it could not be asked now.
 func (c *Checker) probe(ctx context.Context, l login) error {
 	if !c.due(l) {
 		return nil
+	}
+	if err := ctx.Err(); err != nil {
+		return err
 	}
 	unlock, err := c.lock(ctx)
 	if err != nil {
@@ -189,11 +199,15 @@ func (c *Checker) probe(ctx context.Context, l login) error {
 	if !c.due(l) {
 		return nil
 	}
+	began := time.Now()
 	// A caller who leaves must not cut a login short: nobody would know how it ended.
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), checkTimeout)
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), c.timeout)
 	defer cancel()
 	before, _ := c.recall(l.attempt)
 	after, failure := l.try(ctx, before)
+	if after.away != nil && time.Since(began) > c.timeout/4 {
+		after.hung = time.Now()
+	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.states[l.account] = after

@@ -2,11 +2,13 @@ package logins
 
 import (
 	"context"
+	"errors"
 	"os"
 	"path/filepath"
 	"strings"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/miekg/pkcs11"
 
@@ -16,6 +18,7 @@ import (
 	"chancery/hsmstore/softhsm"
 	"chancery/hsmstore/worker"
 	"chancery/test/fake/hsmfault"
+	"chancery/test/kit/await"
 	"chancery/test/kit/tier"
 )
 
@@ -32,6 +35,7 @@ type bench struct {
 	right    string // its SO PIN
 	supplied string // "": none
 	lock     sync.Mutex
+	locked   int // times
 }
 
 func newBench(t *testing.T) *bench {
@@ -62,10 +66,13 @@ func newBench(t *testing.T) *bench {
 }
 
 func (b *bench) newNode() *Checker {
-	return New(func(context.Context) (func(), error) {
+	c := New(func(context.Context) (func(), error) {
 		b.lock.Lock()
+		b.locked++
 		return b.lock.Unlock, nil
 	})
+	c.timeout = await.Patience
+	return c
 }
 
 // expect checks with an SO PIN. want is part of the obstacle, or "" for none; logins is their number since the token was made.
@@ -138,6 +145,31 @@ func TestTokenOutsideIsLookedForEachTime(t *testing.T) {
 	b.expect(node, admin.Probe, b.right, "", 3)
 	b.token.TokenSerial = "another"
 	b.expect(node, admin.Probe, "of another token", "the configuration names another", 3)
+}
+
+func TestHangingTokenIsLeftAlone(t *testing.T) {
+	b := newBench(t)
+	node := b.newNode()
+	node.timeout = 200 * time.Millisecond
+	b.control.Hang(hsmfault.OpenSession)
+	for range 3 {
+		b.expect(node, admin.Probe, b.right, "not reachable", 0)
+	}
+	if b.locked != 1 {
+		t.Errorf("other acts were held up %d times", b.locked)
+	}
+}
+
+func TestCeremonyIsWaitedForOnce(t *testing.T) {
+	busy, waits := errors.New("a ceremony runs"), 0
+	node := New(func(context.Context) (func(), error) {
+		waits++
+		return nil, busy
+	})
+	err := node.Check(t.Context(), admin.Probe, Token{Serial: "1", SO: true}, Token{Serial: "2", SO: true, Outside: true})
+	if !errors.Is(err, busy) || waits != 1 {
+		t.Errorf("%v, after %d waits", err, waits)
+	}
 }
 
 func TestLastAttemptIsLeftToPeople(t *testing.T) {
