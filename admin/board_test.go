@@ -727,3 +727,33 @@ func TestOneRequesterCannotFillTheBoard(t *testing.T) {
 		t.Errorf("others: %v", err)
 	}
 }
+
+// An approved act, such as a revocation, does not wait for the token that another request needs.
+func TestApprovedActsPrecedeTheSweep(t *testing.T) {
+	r := newRoom(t, 2, "ada", "bob", "cyd")
+	var hangs atomic.Bool
+	obstacle := func(ctx context.Context, effort admin.Effort, parameters []byte) error {
+		if !strings.Contains(string(parameters), "waiting") {
+			return nil
+		}
+		if effort == admin.Probe && hangs.Load() {
+			<-ctx.Done()
+		}
+		return errors.New("its token is away")
+	}
+	r.board = must(admin.NewBoard(admin.Config{
+		Ledger: r.ledger, Storage: r.db.Admin(), Rosters: admin.History{Base: r.roster}, Log: slog.New(slog.DiscardHandler),
+		Now:     func() time.Time { return time.Unix(r.now.Load(), 0) },
+		Actions: map[string]admin.Action{testAction: {Acts: testActs, Execute: r.execute, Obstacle: obstacle}},
+	}))
+	waiting, urgent := r.propose("waiting"), r.propose("urgent")
+	for _, a := range []*admin.Approval{waiting, urgent} {
+		if err := errors.Join(r.approve(0, a.ID, a.Proposal), r.approve(1, a.ID, a.Proposal)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	hangs.Store(true)
+	r.run()
+	r.wait(urgent.ID, admin.Done)
+	r.wait(waiting.ID, admin.Pending)
+}

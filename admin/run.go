@@ -53,10 +53,9 @@ func (b *Board) Run(ctx context.Context) error {
 				b.cfg.Log.Warn("grants interrupted by the last shutdown are not recorded yet", "err", err)
 			}
 		}
+		b.executeQueued(ctx) // first, because the sweep may wait for tokens that these acts do not need
 		b.sweep(ctx)
-		for j, ok := b.next(); ok; j, ok = b.next() {
-			b.execute(ctx, j)
-		}
+		b.executeQueued(ctx)
 		select {
 		case <-ctx.Done():
 			for j, ok := b.next(); ok; j, ok = b.next() {
@@ -66,6 +65,12 @@ func (b *Board) Run(ctx context.Context) error {
 		case <-b.queued:
 		case <-tick.C:
 		}
+	}
+}
+
+func (b *Board) executeQueued(ctx context.Context) {
+	for j, ok := b.next(); ok; j, ok = b.next() {
+		b.execute(ctx, j)
 	}
 }
 
