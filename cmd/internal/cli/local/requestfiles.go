@@ -7,6 +7,7 @@ import (
 	"io"
 	"log/slog"
 	"os"
+	"syscall"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -97,7 +98,7 @@ func (r *requestFiles) onDatabase(c *cobra.Command, at snapshotFlags, run func(c
 		return err
 	}
 	if r.request != "" && os.Geteuid() == 0 { // the service user may have no access to it
-		if r.into, err = os.OpenFile(r.request, os.O_WRONLY|os.O_CREATE, 0o600); err != nil {
+		if r.into, err = openRequest(r.request); err != nil {
 			return err
 		}
 	}
@@ -106,6 +107,15 @@ func (r *requestFiles) onDatabase(c *cobra.Command, at snapshotFlags, run func(c
 	}
 	defer command.Stderr.End()
 	return run(c.Context(), cfg)
+}
+
+// openRequest follows no symbolic link: the service user may own the folder, and would choose which file root writes.
+func openRequest(path string) (*os.File, error) {
+	f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|syscall.O_NOFOLLOW, 0o600)
+	if errors.Is(err, syscall.ELOOP) {
+		return nil, exit.Errorf(exit.Usage, "--request: %s is a symbolic link; name another file", path)
+	}
+	return f, err
 }
 
 // propose completes a request that has its canonical parameters, and saves it.
