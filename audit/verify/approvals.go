@@ -95,9 +95,9 @@ func (a *approvals) event(index uint64, l audit.Leaf) error {
 			a.policy(index, l)
 		}
 		return a.granted(index, l)
-	case audit.OpMemberState: // ending a member permanently needs a grant; the other changes are protective
+	case audit.OpMemberState, audit.OpMachine:
 		state, _ := l.Get(audit.TagState)
-		if _, ok := l.Hash(audit.TagGrant); !ok && (string(state) == "removed" || string(state) == "retired") {
+		if _, ok := l.Hash(audit.TagGrant); !ok && slices.Contains(grantedStates[l.Op], string(state)) {
 			return violate(index, "it was done without a grant")
 		}
 		return a.granted(index, l)
@@ -146,6 +146,9 @@ func (a *approvals) event(index uint64, l audit.Leaf) error {
 	}
 	return a.end(index, l, p)
 }
+
+// grantedStates need a grant. The other changes of a member are protective, and those of a machine are made by one person.
+var grantedStates = map[audit.Op][]string{audit.OpMemberState: {"removed", "retired"}, audit.OpMachine: {"renewed"}}
 
 // change follows a change of the roster: the officers of the one in force must have approved exactly this successor.
 func (a *approvals) change(index uint64, l audit.Leaf) error {

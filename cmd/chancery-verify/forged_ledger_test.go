@@ -1009,6 +1009,9 @@ func TestVerifyCheats(t *testing.T) {
 			g := l.granted()
 			return l.renewed(&g)
 		}},
+		"a machine renewed without officers": {"without a grant", func(l *made) uint64 {
+			return l.event(audit.OpMachine, func(f *audit.Fields) { f.Text(audit.TagState, "renewed") })
+		}},
 		"a machine renewed by the grant of another act": {"something else", func(l *made) uint64 {
 			g := l.granted()
 			return l.event(audit.OpMachine, func(f *audit.Fields) { f.Hash(audit.TagGrant, g) })

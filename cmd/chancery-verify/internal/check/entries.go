@@ -352,6 +352,8 @@ func (v *verifier) event(index uint64, l *leaf.Leaf) error {
 			s.Members[member] = state
 		}
 		s.Retired = s.Retired || state == "retired"
+	case leaf.OpMachine:
+		needs = state == "renewed"
 	case leaf.OpBackup: // a manifest alone gives nothing away
 		needs = named || state != ""
 	case leaf.OpRestore:
