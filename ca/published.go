@@ -6,6 +6,7 @@ import (
 
 	"chancery/audit"
 	"chancery/ca/crlcache"
+	"chancery/hsmstore"
 	"chancery/internal/refusal"
 )
 
@@ -139,10 +140,17 @@ func (i *issuer) keyAway() bool {
 func (pub *Publisher) Waits(issuer [32]byte) bool {
 	for _, i := range pub.registry.all() {
 		if i.spki == issuer {
-			return i.keyAway()
+			_, inactive := i.key.Offline()
+			return inactive != nil || pub.lostOnRecord(i.key)
 		}
 	}
 	return false
+}
+
+// lostOnRecord reports whether the ledger bears out that a key is lost: only a replacement of the HSMs loses one, and stops it.
+// Which members hold a key is a row of the database, whose writer must not be able to excuse a missing CRL (P4).
+func (pub *Publisher) lostOnRecord(k *hsmstore.Key) bool {
+	return k.Lost() && k.State() != hsmstore.KeyUsable && k.CreationEntry() < pub.cfg.Ledger.Replaced()
 }
 
 // Halt implements [verify.CRLs]: while a CRL is wrong its issuer signs no certificates.

@@ -1,6 +1,8 @@
 package server
 
 import (
+	"database/sql"
+	"errors"
 	"log/slog"
 	"os"
 	"strings"
@@ -93,5 +95,28 @@ func TestLostDatabase(t *testing.T) {
 	}
 	if err := s.startServing(t.Context()); exit.Code(err) != exit.Config || !strings.Contains(err.Error(), "the database was lost") {
 		t.Error(err)
+	}
+}
+
+// A writer of the database cannot excuse missing CRLs by saying that no HSM holds the issuer's key (P4).
+func TestKeyLostByTheDatabaseAlone(t *testing.T) {
+	s := startDev(t)
+	if err := s.close(); err != nil {
+		t.Fatal(err)
+	}
+	db, err := sql.Open("sqlite3", strings.TrimPrefix(s.cfg.Database, "sqlite:"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	_, err = db.Exec("UPDATE hsm_key SET members = '', state = 'disabled' WHERE name = 'issuing'")
+	if err := errors.Join(err, db.Close(), s.openAndReconcile(t.Context()), s.buildCA(t.Context())); err != nil {
+		t.Fatal(err)
+	}
+	key, err := s.hsm.KeyInAnyState("issuing")
+	if err != nil {
+		t.Fatal(err)
+	}
+	if waits := s.authority.Publisher.Waits(key.SPKIHash()); waits || !key.Lost() {
+		t.Errorf("lost: %v, excused: %v", key.Lost(), waits)
 	}
 }
