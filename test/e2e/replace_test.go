@@ -315,9 +315,7 @@ func TestP12ReplacementLosesOneVersion(t *testing.T) {
 	if !regexp.MustCompile(`(?s)come back .*removed +HSM alpha.*lost +key `+lost).MatchString(shown) || strings.Contains(shown, "{") {
 		t.Errorf("an officer reads:\n%s", shown)
 	}
-	p.replace(2, "far", ledger, "--request", request)
 	p.replace(2, "far", ledger, "--request", p.OverlayFile)
-	p.says(2, "audit recover --reason none --request "+request, "officers have signed")
 	p.replace(0, "far", ledger, "--warrant", request)
 	p.replace(3, "far", ledger, "--warrant", unused)
 	p.configureHSMs(p.token, site.NewBackupToken(t, "near"))

@@ -56,11 +56,12 @@ func (r *requestFiles) begin(c *cobra.Command) (err error) {
 	if r.lifetime < time.Second || r.lifetime > admin.MaxLifetime {
 		return exit.Errorf(exit.Usage, "--lifetime %s must be 1s to %s", r.lifetime, admin.MaxLifetime)
 	}
-	return checkReplaceable(r.request)
+	return makeRoom(r.request, c.ErrOrStderr())
 }
 
-// checkReplaceable refuses a file that holds anything but a request which nobody has signed.
-func checkReplaceable(path string) error {
+// makeRoom prepares a file for a new request. It refuses one that holds anything else, and keeps signatures under another name:
+// scripts that rehearse use the same file each time.
+func makeRoom(path string, notes io.Writer) error {
 	info, err := os.Stat(path)
 	if err != nil {
 		return nil // if it cannot be written either, that says why
@@ -72,10 +73,15 @@ func checkReplaceable(path string) error {
 	switch {
 	case err != nil, len(w.Warrant.Proposal) == 0:
 		return exit.Errorf(exit.Usage, "--request: %s exists and cannot be read as a request; name another file", path)
-	case len(w.Warrant.Votes) > 0:
-		return exit.Errorf(exit.Usage, "--request: officers have signed %s; use it with --warrant, or name another file", path)
+	case len(w.Warrant.Votes) == 0:
+		return nil
 	}
-	return nil
+	kept := path + ".signed-" + admin.ProposalID(admin.ProposalHash(w.Warrant.Proposal))
+	if err := os.Rename(path, kept); err != nil {
+		return fmt.Errorf("--request: keeping the request that officers have signed: %w", err)
+	}
+	_, err = fmt.Fprintf(notes, "warning: officers have signed %s; it is now %s, which --warrant takes too\n", path, kept)
+	return err
 }
 
 // onDatabase begins, and calls run as the service user with a checked configuration, while no server uses the folder.

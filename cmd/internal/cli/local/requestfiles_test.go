@@ -5,9 +5,12 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 
+	"chancery/admin"
 	"chancery/internal/exit"
+	"chancery/internal/ops/acts"
 )
 
 func TestRequestIsNotWrittenThroughALink(t *testing.T) {
@@ -21,5 +24,21 @@ func TestRequestIsNotWrittenThroughALink(t *testing.T) {
 	}
 	if _, err := os.Stat(target); !errors.Is(err, fs.ErrNotExist) {
 		t.Errorf("its target: %v", err)
+	}
+}
+
+func TestSignedRequestIsKept(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "request.json")
+	signed := acts.WarrantFile{Parameters: []byte("{}"), Warrant: admin.Warrant{Proposal: []byte("x"), Votes: []admin.VoteRecord{{}}}}
+	var notes strings.Builder
+	if err := errors.Join(signed.Save(path), makeRoom(path, &notes)); err != nil {
+		t.Fatal(err)
+	}
+	kept, err := filepath.Glob(path + "*")
+	if err != nil {
+		t.Fatal(err)
+	}
+	if len(kept) != 1 || kept[0] == path || !strings.Contains(notes.String(), kept[0]) {
+		t.Errorf("the files are %v, and it said %q", kept, notes.String())
 	}
 }
