@@ -25,15 +25,12 @@ func (p *Provisioner) Offered() []string {
 
 // Route returns the issuer of the orders with a profile, or why none of them could be finalized. find is [ca.Registry.Route].
 func (p *Provisioner) Route(profile *certprofile.Profile, find func(*certprofile.Profile, string) (ca.Route, error)) (string, error) {
-	forACME := func(pattern string) bool {
-		return strings.HasPrefix(pattern, requester("")) || profile.MayAsk(requester("any"))
-	}
 	switch {
 	case !profile.For(certprofile.Requests):
 		return "", fmt.Errorf("profile %s does not certify requests; name one that does, such as tls-server", profile.Name)
 	case profile.Approval:
 		return "", fmt.Errorf("profile %s needs officers to approve each certificate, which ACME cannot wait for", profile.Name)
-	case len(profile.Requesters) > 0 && !slices.ContainsFunc(profile.Requesters, forACME):
+	case len(profile.Requesters) > 0 && !slices.ContainsFunc(profile.Requesters, matchesAnAccount):
 		return "", fmt.Errorf("profile %s is not for ACME accounts; add acme:* to its requesters", profile.Name)
 	}
 	route, err := find(profile, p.Issuer)
@@ -47,6 +44,17 @@ func (p *Provisioner) Route(profile *certprofile.Profile, find func(*certprofile
 		return route.Issuer, fmt.Errorf("the name constraints of issuer %s allow none of the provisioner's names", route.Issuer)
 	}
 	return route.Issuer, nil
+}
+
+// matchesAnAccount reports whether one of a profile's requesters can be an ACME account. Its ID is that of [newID], and does not
+// name its provisioner.
+func matchesAnAccount(pattern string) bool {
+	start, open := strings.CutSuffix(pattern, "*")
+	id, ours := strings.CutPrefix(start, requester(""))
+	if !ours {
+		return open && strings.HasPrefix(requester(""), start)
+	}
+	return !strings.ContainsAny(id, "/:.") && (open || len(id) >= 16)
 }
 
 // anyAllowed reports whether some permitted name of one of the kinds passes all constraints. Domains and networks are either

@@ -42,7 +42,8 @@ func TestHealth(test *testing.T) {
 	test.Parallel()
 	t := story.Of(test)
 	s, monitor := site.New(t), ports.Addr(t)
-	s.Overlay("listen: {metrics: '" + monitor + "'}\nhsm:\n  backups:\n" + site.NewBackupToken(t, "far"))
+	s.Overlay(fmt.Sprintf("listen: {metrics: '%s'}\nacme: {validation: {http_port: %d}}\nhsm:\n  backups:\n%s", monitor, s.Challenge,
+		site.NewBackupToken(t, "far")))
 	s.Start()
 	client := s.Client()
 	expect := func(code int, want ...string) {
@@ -138,6 +139,19 @@ func TestHealth(test *testing.T) {
 		s.PutInForce(map[string]string{"profiles/web": fmt.Sprintf(profile, "b.lab")})
 		expect(1, "policy-unusable provisioner web")
 		s.PutInForce(map[string]string{"provisioners/web": `{"profile": "web"}`})
+	})
+	t.Step("the built-in provisioner is broken if it has clients, and off if it has none", func() {
+		const profile = `{"keys": ["P-256"], "validity": "9d", "key_usage": ["digitalSignature"], "ext_key_usage": ["serverAuth"], ` +
+			`"names": {"kinds": ["dns", "ip"]}, "requesters": ["api:*", "server:*", "%s"]}`
+		s.PutInForce(map[string]string{"profiles/tls-server": fmt.Sprintf(profile, "acme:default/*")})
+		if out := s.Command(0, "status"); !strings.Contains(out, "provisioner default is off: profile tls-server is not for ACME") {
+			t.Errorf("without clients:\n%s", out)
+		}
+		s.PutInForce(map[string]string{"profiles/tls-server": fmt.Sprintf(profile, "acme:*")})
+		s.OneOrder()
+		s.PutInForce(map[string]string{"profiles/tls-server": fmt.Sprintf(profile, "nobody")})
+		expect(1, "policy-unusable provisioner default")
+		s.PutInForce(map[string]string{"profiles/tls-server": fmt.Sprintf(profile, "acme:*")})
 	})
 	t.Step("a used-up quota is found, and raising it is the cure", func() {
 		s.PutInForce(map[string]string{"sealing/orders": `{"per_hour": 1}`})

@@ -17,7 +17,7 @@ func newHealth(s *server, own *ownCert, machines *admin.Machines) healthViews {
 	parts := &health.Parts{
 		Node: s.cfg.NodeID, Started: s.started, Ledger: s.ledger, Sweeper: s.sweeper, HSM: s.hsm, Authority: s.authority,
 		Policies: s.policies, Sealer: s.sealer, Copies: s.outbound.copies, Keyless: s.keyless,
-		Rows: s.db.CA(), Entries: s.db, Jobs: s.db, Machines: machines,
+		Rows: s.db.CA(), Entries: s.db, Jobs: s.db, Machines: machines, Orders: s.db.ACME().ACMESearchOrders,
 		Disks: disksOf(s.cfg), BackupDir: s.cfg.HSM.BackupDir, UnwrittenBackup: &s.unwrittenBackup,
 		HTTPS: own.state, Needs: s.successors.Needs, Clock: s.clock.doubts,
 		ACMENames: acmeNames(s),

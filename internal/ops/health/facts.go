@@ -104,6 +104,7 @@ type Route struct {
 	Validity    time.Duration
 	Requests    bool  // it certifies CSRs
 	Shipped     bool  // the profile or provisioner is as it came with the program
+	InUse       bool  // it is shipped and fails, and certificates that it gave are still valid
 	Err         error // why profile, provisioner and issuer do not fit together
 }
 

@@ -26,9 +26,10 @@ func (r Route) name() string {
 }
 
 // setUp reports whether the CA is meant to issue by a route. A shipped profile that its issuer was never made for is not, such
-// as smime under an issuer for TLS. Nor is the default provisioner, which cannot be removed, once its profile excludes ACME.
+// as smime under an issuer for TLS. Nor is the default provisioner, which cannot be removed, once its profile excludes ACME and no
+// client is left to renew.
 func (r Route) setUp() bool {
-	return (r.Provisioner != "" || r.Requests) && (r.Err == nil || !r.Shipped)
+	return (r.Provisioner != "" || r.Requests) && (r.Err == nil || !r.Shipped || r.InUse)
 }
 
 // chainOf returns an issuer and the local ones above it.
@@ -117,6 +118,9 @@ func (j *judge) issuance() {
 		}
 	}
 	j.summarize(Certificates, "%d of %d profiles and provisioners can issue", working, len(works))
+	if at := slices.IndexFunc(j.Routes, func(r Route) bool { return r.Provisioner != "" && !r.setUp() }); at >= 0 {
+		j.summarize(Certificates, "%s; %s is off: %s", j.report.Summary[Certificates], j.Routes[at].name(), j.Routes[at].Err)
+	}
 }
 
 // open reports whether an issuer is meant to sign certificates.

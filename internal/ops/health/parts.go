@@ -46,6 +46,7 @@ type Parts struct {
 	Entries  audit.FindStorage
 	Jobs     jobs.Storage
 	Machines *admin.Machines
+	Orders   func(ctx context.Context, f acme.OrderFilter, after acme.Cursor, limit int) ([]acme.Order, error)
 
 	Disks        []Disk
 	BackupDir    string
@@ -218,10 +219,26 @@ func (p *Parts) readRoutes(ctx context.Context, s *Stored) error {
 				r.Validity = time.Duration(profile.Validity)
 				r.Issuer, r.Err = provisioner.Route(profile, registry.Route)
 			}
+			if r.Shipped && r.Err != nil {
+				if r.InUse, err = p.hasClients(ctx, r); err != nil {
+					return err
+				}
+			}
 			s.Routes = append(s.Routes, r)
 		}
 	}
 	return nil
+}
+
+// hasClients reports whether one of the newest orders got a certificate by a route, which its client will want to renew.
+func (p *Parts) hasClients(ctx context.Context, r Route) (bool, error) {
+	newest, err := p.Orders(ctx, acme.OrderFilter{Status: acme.Valid}, acme.Cursor{}, 500)
+	if err != nil {
+		return false, fmt.Errorf("reading ACME orders: %w", err)
+	}
+	return slices.ContainsFunc(newest, func(o acme.Order) bool {
+		return o.Provisioner == r.Provisioner && time.Since(o.Created) < r.Validity
+	}), nil
 }
 
 func (p *Parts) readKeyCertificates(ctx context.Context, s *Stored) error {
