@@ -33,6 +33,9 @@ type Action struct {
 	Obstacle func(ctx context.Context, effort Effort, parameters []byte) error
 }
 
+// ErrUnchecked is the obstacle of a request that needs a PIN which no probe has seen. The next sweep probes it.
+var ErrUnchecked = errors.New("it is checked within ten seconds")
+
 // Effort is how far an [Action.Obstacle] may go to find out.
 type Effort int
 
@@ -40,7 +43,7 @@ type Effort int
 const (
 	// Recall touches no HSM token and repeats what the last probe found. It serves anyone who may read a request.
 	Recall Effort = iota
-	// Probe may try PINs on HSM tokens. It is for a request that was just made, or that has its votes.
+	// Probe may try PINs on HSM tokens. It is for a request that was just made, has its votes, or has met [ErrUnchecked].
 	Probe
 )
 

@@ -111,6 +111,19 @@ func (b *Board) sweep(ctx context.Context) {
 		if err := b.settle(ctx, rec); err != nil && ctx.Err() == nil {
 			b.cfg.Log.Warn("proposal not settled", "id", ProposalID(rec.Hash), "err", err)
 		}
+		b.probeUnchecked(ctx, rec)
+	}
+}
+
+// probeUnchecked checks PINs that were supplied after a request was made, so that officers see the result before they vote.
+func (b *Board) probeUnchecked(ctx context.Context, rec Record) {
+	p, err := DecodeProposal(rec.Proposal)
+	if err != nil {
+		return
+	}
+	obstacle := b.cfg.Actions[p.Action].Obstacle
+	if obstacle != nil && errors.Is(obstacle(ctx, Recall, rec.Parameters), ErrUnchecked) {
+		_ = obstacle(ctx, Probe, rec.Parameters) // viewers recall the result
 	}
 }
 

@@ -13,6 +13,7 @@ import (
 	"chancery/admin"
 	"chancery/audit"
 	"chancery/hsmstore/internal/keybackup"
+	"chancery/hsmstore/internal/process"
 	"chancery/hsmstore/protocol"
 	"chancery/hsmstore/protocol/account"
 	"chancery/hsmstore/record"
@@ -77,6 +78,9 @@ func (bs *Bootstrap) genesis(ctx context.Context, grant *admin.Grant, g audit.Ge
 		return err
 	}
 	auth := protocol.Mandate{Acts: acts, RosterChain: protocol.RosterChain{Roster: hex.EncodeToString(g.Roster[:])}}
+	if err := checkTargets(ctx, auth, pending); err != nil {
+		return err
+	}
 	sources, err := openSources(ctx, auth, pending)
 	defer sources.end()
 	if err != nil {
@@ -111,6 +115,26 @@ func (bs *Bootstrap) genesis(ctx context.Context, grant *admin.Grant, g audit.Ge
 	// 3. The proofs, with which the keys become usable.
 	_, err = bs.lifecycle.prove(ctx, grant, pending)
 	return err
+}
+
+// checkTargets logs the SO in on each member that is to receive copies. Keys that are generated before a login fails would stay on
+// their token without a ledger that knows them.
+func checkTargets(ctx context.Context, auth protocol.Mandate, pending []*pendingKey) error {
+	checked := map[*member]bool{}
+	for _, b := range pending {
+		for _, m := range b.targets() {
+			if checked[m] || m.cfg.WeakUnwrap || m.cfg.DeviceSO { // people are asked to the device only once
+				continue
+			}
+			checked[m] = true
+			c, err := process.StartCeremony(ctx, m.cfg, m.status().Serial, auth, true)
+			if err != nil {
+				return err
+			}
+			c.End()
+		}
+	}
+	return nil
 }
 
 // startLedger writes leaf 0, and with it the rows of the checkpoint keys: from here in the ledger has its id and origin. Then

@@ -27,6 +27,8 @@ func (f Finding) String() string {
 	s := string(f.Kind)
 	if f.Key != "" {
 		s += " key " + f.Key
+	} else if f.Member != "" {
+		s += " object on"
 	}
 	if f.Member != "" {
 		s += " member " + f.Member

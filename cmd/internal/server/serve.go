@@ -248,7 +248,7 @@ func (s *server) backups() *backup.Service {
 }
 
 func (s *server) runBackups(ctx context.Context) error {
-	return s.backups().RunDaily(ctx, s.cfg.HSM.BackupDir, s.outbound.copies, s.tokens().backupToken, &s.unwrittenBackup, s.log)
+	return s.backups().RunDaily(ctx, s.cfg.HSM.BackupDir, s.outbound.copies, &s.unwrittenBackup, s.log)
 }
 
 // Fingerprint returns the SHA-256 of a certificate, in hex pairs with colons.

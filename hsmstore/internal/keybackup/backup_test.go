@@ -303,6 +303,9 @@ func TestBackupWrongPIN(t *testing.T) {
 	if _, err := c.Store.Backups.VerifyBackup(t.Context(), "far"); !errors.Is(err, hsmstore.ErrPIN) || c.DB.Size() != before {
 		t.Errorf("%d leaves: %v", c.DB.Size()-before, err)
 	}
+	if err := c.Store.Backups.CheckRecipients(t.Context(), admin.Recall, rec); !errors.Is(err, hsmstore.ErrPIN) {
+		t.Errorf("the node does not remember the failure: %v", err)
+	}
 }
 
 // A token that receives backups does not join the cluster.

@@ -8,6 +8,7 @@ import (
 	"chancery/admin"
 	"chancery/audit"
 	"chancery/hsmstore/hsmconfig"
+	"chancery/hsmstore/internal/logins"
 	"chancery/hsmstore/internal/process"
 	"chancery/hsmstore/internal/transfer"
 	"chancery/hsmstore/protocol"
@@ -71,6 +72,11 @@ func (s *Service) openRecipient(
 	}
 	if cfg.TokenSerial != "" && cfg.TokenSerial != rec.Serial {
 		return nil, fmt.Errorf("%w: token %s is designated, the configuration names %s", protocol.ErrToken, rec.Serial, cfg.TokenSerial)
+	}
+	if !so { // with the SO, it is a request, whose PINs were checked before it ran
+		if err := s.cfg.Logins.Admit(ctx, logins.Token{Launcher: process.Launcher{Member: cfg}, Serial: rec.Serial}); err != nil {
+			return nil, err
+		}
 	}
 	r := &transfer.Recipient{Name: rec.Name, Serial: rec.Serial, Has: map[protocol.KeyID]bool{}}
 	if r.Proc, err = process.StartCeremony(ctx, process.Launcher{Member: cfg, AtDevice: s.cfg.AtDevice}, rec.Serial,

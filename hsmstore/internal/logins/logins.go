@@ -2,7 +2,7 @@
 //
 // Tokens lock or erase themselves after a few wrong PINs. So a PIN whose login failed is never tried again, and the last attempt
 // that a token allows is left to people. Only memory holds which PINs failed, because the hash of a mistyped PIN helps to guess the
-// right one. Other nodes and later processes learn of a failure from the token's flags.
+// right one. Other nodes and later processes learn of a failure from the token's flags; see also mark.go.
 //
 // Each login has a process of its own, which gets that one PIN and no mandate. Login state belongs to an application (PKCS#11 v2.40
 // §5.6), so the member's worker keeps signing.
@@ -35,6 +35,7 @@ type Checker struct {
 	lock    func(context.Context) (unlock func(), err error)
 	timeout time.Duration // for the check of one account
 
+	asking sync.Mutex // one login at a time
 	mu     sync.Mutex
 	states map[account]state
 	failed map[attempt]error
@@ -93,6 +94,33 @@ func (c *Checker) Check(ctx context.Context, effort admin.Effort, tokens ...Toke
 	return errors.Join(append(all, busy)...)
 }
 
+// Admit reports why the user must not log in on a token outside the cluster. It is for work that needs no approval, and does not
+// wait for ceremonies. That work is retried unattended, so a failure counts only if the token blames the PIN or counts it.
+func (c *Checker) Admit(ctx context.Context, t Token) error {
+	l := userLogin(t)
+	if l.missing != nil {
+		return l.missing
+	}
+	c.asking.Lock()
+	defer c.asking.Unlock()
+	before, failure := c.recall(l.attempt)
+	if failure != nil {
+		return failure
+	}
+	before.passed = time.Time{} // the PIN may have been changed on the token
+	after, failure := c.ask(ctx, l, before)
+	switch {
+	case failure != nil && !errors.Is(failure, protocol.ErrPIN):
+		c.remember(l, state{suspect: after.suspect}, nil)
+		return failure
+	case after.withheld != nil:
+		c.remember(l, after, nil)
+		return fmt.Errorf("%w: %w", protocol.ErrPIN, after.withheld)
+	}
+	c.remember(l, after, failure)
+	return errors.Join(after.away, failure)
+}
+
 // Forget makes the next check log in again, as after a PIN was changed on a token.
 func (c *Checker) Forget() {
 	c.mu.Lock()
@@ -125,8 +153,11 @@ func (c *Checker) checkToken(t Token, ask func(login)) error {
 		s, failure := c.recall(l.attempt)
 		away = s.away
 		all = append(all, away, failure)
-		if s.checked == l.attempt {
+		switch {
+		case s.checked == l.attempt:
 			all = append(all, s.withheld)
+		case l.secret != "" && away == nil && failure == nil:
+			all = append(all, fmt.Errorf("the %s of %s is needed: %w", l.name, t.Name, admin.ErrUnchecked))
 		}
 	}
 	return errors.Join(all...)
@@ -196,25 +227,37 @@ func (c *Checker) probe(ctx context.Context, l login) error {
 		return err
 	}
 	defer unlock()
+	c.asking.Lock()
+	defer c.asking.Unlock()
 	if !c.due(l) {
 		return nil
 	}
+	before, _ := c.recall(l.attempt)
+	after, failure := c.ask(ctx, l, before)
+	c.remember(l, after, failure)
+	return nil
+}
+
+// ask tries a login within the time limit.
+func (c *Checker) ask(ctx context.Context, l login, before state) (after state, failure error) {
 	began := time.Now()
 	// A caller who leaves must not cut a login short: nobody would know how it ended.
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), c.timeout)
 	defer cancel()
-	before, _ := c.recall(l.attempt)
-	after, failure := l.try(ctx, before)
+	after, failure = l.try(ctx, before)
 	if after.away != nil && time.Since(began) > c.timeout/4 {
 		after.hung = time.Now()
 	}
+	return after, failure
+}
+
+func (c *Checker) remember(l login, s state, failure error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.states[l.account] = after
+	c.states[l.account] = s
 	if failure != nil {
 		c.failed[l.attempt] = failure
 	}
-	return nil
 }
 
 // try logs in if that is safe. Any failure of the login itself is final: vendors have codes of their own for a wrong PIN.
@@ -229,7 +272,7 @@ func (l login) try(ctx context.Context, before state) (after state, failure erro
 	switch {
 	case !count.Low:
 		after.suspect = attempt{}
-	case after.suspect == attempt{}:
+	case after.suspect == attempt{} && !l.followsMarked():
 		after.suspect = l.attempt
 	}
 	if l.secret == "" {
@@ -242,8 +285,12 @@ func (l login) try(ctx context.Context, before state) (after state, failure erro
 	if after.withheld = l.risk(count, after.suspect); after.withheld != nil {
 		return after, nil
 	}
+	l.unmark()
 	if err := p.Do(ctx, protocol.CmdLogin, protocol.Account{SO: l.so}, &struct{}{}); err != nil {
 		after.suspect = l.attempt
+		if errors.Is(err, protocol.ErrPIN) {
+			l.mark()
+		}
 		return after, fmt.Errorf("the %s of %s must be corrected: %w", l.name, l.token.Name, err)
 	}
 	return state{checked: l.attempt, passed: time.Now()}, nil

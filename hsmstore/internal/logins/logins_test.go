@@ -2,9 +2,11 @@ package logins
 
 import (
 	"context"
+	"crypto/sha256"
 	"errors"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -91,13 +93,14 @@ func (b *bench) expect(c *Checker, effort admin.Effort, pin, want string, logins
 func TestWrongPINIsTriedOnce(t *testing.T) {
 	b := newBench(t)
 	node := b.newNode()
-	b.expect(node, admin.Recall, "wrong", "", 0)
+	b.expect(node, admin.Recall, "wrong", admin.ErrUnchecked.Error(), 0)
 	var all sync.WaitGroup
 	for range 4 {
 		all.Go(func() { _ = node.Check(t.Context(), admin.Probe, b.token) })
 	}
 	all.Wait()
 	b.expect(node, admin.Recall, "wrong", "the SO PIN of far must be corrected", 1)
+	b.expect(node, admin.Recall, b.right, admin.ErrUnchecked.Error(), 1)
 	b.expect(node, admin.Probe, b.right, "", 2)
 	b.expect(node, admin.Probe, b.right, "", 2)
 	b.expect(node, admin.Probe, "wrong", "must be corrected", 2)
@@ -109,6 +112,7 @@ func TestOtherNodesDoNotRepeatAWrongPIN(t *testing.T) {
 	b := newBench(t)
 	b.expect(b.newNode(), admin.Probe, "wrong", "must be corrected", 1)
 	other := b.newNode()
+	b.token.JournalPath += "-of-another-node"
 	for range 2 {
 		b.expect(other, admin.Probe, "wrong", "the token has counted a wrong one", 1)
 	}
@@ -121,6 +125,47 @@ func TestPINSuppliedAfterARestartIsTried(t *testing.T) {
 	restarted := b.newNode()
 	b.expect(restarted, admin.Probe, "", "cannot be read", 1)
 	b.expect(restarted, admin.Probe, b.right, "", 2)
+}
+
+func TestPINCorrectedDuringARestartIsTriedOnce(t *testing.T) {
+	b := newBench(t)
+	wrongs := []string{"wrong", "wrong again"}
+	if sha256.Sum256([]byte(b.right))[0] == sha256.Sum256([]byte(wrongs[1]))[0] { // the right PIN is random
+		slices.Reverse(wrongs)
+	}
+	for i, wrong := range wrongs {
+		b.expect(b.newNode(), admin.Probe, wrong, "must be corrected", uint64(i+1))
+		b.expect(b.newNode(), admin.Probe, wrong, "the token has counted a wrong one", uint64(i+1))
+	}
+	b.expect(b.newNode(), admin.Probe, b.right, "", 3)
+}
+
+func TestWorkWithoutApprovalTriesAWrongPINOnce(t *testing.T) {
+	b := newBench(t)
+	right := b.token.PIN
+	node := b.newNode()
+	b.control.FailLogin(pkcs11.CKR_DEVICE_ERROR, 1)
+	if node.Admit(t.Context(), b.token) == nil {
+		t.Error("admitted without a login")
+	}
+	if err := node.Admit(t.Context(), b.token); err != nil {
+		t.Errorf("after a passing failure: %v", err)
+	}
+	b.token.PIN = func() (string, error) { return "wrong", nil }
+	for _, c := range []*Checker{node, node, b.newNode()} {
+		if err := c.Admit(t.Context(), b.token); !errors.Is(err, protocol.ErrPIN) {
+			t.Error(err)
+		}
+	}
+	b.token.Outside, b.token.SO = true, false
+	b.expect(node, admin.Probe, "", "the user PIN of far must be corrected", 3)
+	b.token.PIN = right
+	if err := node.Admit(t.Context(), b.token); err != nil {
+		t.Error(err)
+	}
+	if b.locked != 0 {
+		t.Error("it waited for ceremonies")
+	}
 }
 
 func TestVendorsCodeIsFinal(t *testing.T) {
@@ -173,11 +218,18 @@ func TestCeremonyIsWaitedForOnce(t *testing.T) {
 }
 
 func TestLastAttemptIsLeftToPeople(t *testing.T) {
-	l := soLogin(Token{})
-	if err := l.risk(protocol.PINCount{}, attempt{}); err != nil {
-		t.Error(err)
-	}
-	if l.risk(protocol.PINCount{Final: true}, attempt{}) == nil {
-		t.Error("it would be tried")
+	b := newBench(t)
+	b.control.AddTokenFlags(pkcs11.CKF_SO_PIN_FINAL_TRY | pkcs11.CKF_USER_PIN_FINAL_TRY)
+	b.expect(b.newNode(), admin.Probe, b.right, "one attempt left", 0)
+	// Commands without a server start ceremonies unchecked.
+	for _, so := range []bool{true, false} {
+		c, err := process.StartCeremony(t.Context(), b.token.Launcher, "", protocol.Mandate{}, so)
+		if err == nil {
+			err = c.Do(t.Context(), protocol.CmdBackupFind, []protocol.BackupKEK{}, &struct{}{})
+			c.End()
+		}
+		if !errors.Is(err, protocol.ErrPIN) || b.control.Count(hsmfault.Login) != 0 {
+			t.Errorf("as SO %t: %v, after %d logins", so, err, b.control.Count(hsmfault.Login))
+		}
 	}
 }

@@ -3,7 +3,6 @@ package backup
 import (
 	"cmp"
 	"context"
-	"crypto/sha256"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -28,15 +27,13 @@ const (
 type dailyJob struct {
 	dir      string // hsm.backup_dir
 	keys     backupKeys
-	token    func(name string) (hsmstore.MemberConfig, error) // of a recipient
 	manifest func(ctx context.Context, name string) (api.BackupManifest, error)
 	copies   *Copies // may be nil
 	log      *slog.Logger
 
 	unwritten error // why the last run wrote no manifest that was due
 
-	proved  map[string]time.Time // when all keys of a recipient were last verified
-	refused map[string][32]byte  // SHA-256 of the PIN that a recipient's token rejected
+	proved map[string]time.Time // when all keys of a recipient were last verified
 }
 
 // backupKeys is what the job needs from an hsmstore.Store.
@@ -118,23 +115,7 @@ func (j *dailyJob) verifyKeys(ctx context.Context, name string) error {
 	if len(missing) > 0 {
 		return fmt.Errorf("keys %s have no backup there; ask the officers: chancery hsm backup %s", strings.Join(missing, ", "), name)
 	}
-	cfg, err := j.token(name)
-	if err != nil {
-		return err
-	}
-	pin, err := cfg.PIN()
-	if err != nil {
-		return err
-	}
-	tried := sha256.Sum256([]byte(pin))
-	if j.refused[name] == tried {
-		return fmt.Errorf("%w: its token refused the PIN, which will not be retried until it is changed; correct hsm.backups",
-			hsmstore.ErrPIN)
-	}
 	checks, err := j.keys.VerifyBackup(ctx, name)
-	if errors.Is(err, hsmstore.ErrPIN) {
-		j.refused[name] = tried
-	}
 	if err != nil {
 		return fmt.Errorf("the keys could not be verified: %w", err)
 	}
@@ -150,8 +131,7 @@ func (j *dailyJob) verifyKeys(ctx context.Context, name string) error {
 // Failures are logged as alarms and retried. A rejected PIN is not retried until it changes, because tokens lock.
 // After each attempt, unwritten holds why a manifest that was due could not be written, or nil.
 func (s *Service) RunDaily(
-	ctx context.Context, dir string, copies *Copies, token func(name string) (hsmstore.MemberConfig, error),
-	unwritten *atomic.Pointer[error], log *slog.Logger,
+	ctx context.Context, dir string, copies *Copies, unwritten *atomic.Pointer[error], log *slog.Logger,
 ) error {
 	if dir == "" {
 		return nil
@@ -159,12 +139,10 @@ func (s *Service) RunDaily(
 	job := &dailyJob{
 		dir:      dir,
 		keys:     s.HSM.Backups,
-		token:    token,
 		manifest: s.Manifest,
 		copies:   copies,
 		log:      log,
 		proved:   map[string]time.Time{},
-		refused:  map[string][32]byte{},
 	}
 	for {
 		if err := job.run(ctx, time.Now()); err != nil && ctx.Err() == nil {

@@ -20,7 +20,6 @@ type backupFaults struct {
 	recipients []hsmstore.RecipientRecord
 	missing    []string
 	err        error
-	tries      int
 }
 
 func (f *backupFaults) Recipients(context.Context) ([]hsmstore.RecipientRecord, error) {
@@ -30,17 +29,13 @@ func (f *backupFaults) MissingBackups(context.Context, string) ([]string, error)
 	return f.missing, nil
 }
 func (f *backupFaults) VerifyBackup(context.Context, string) ([]hsmstore.BackupCheck, error) {
-	f.tries++
 	return nil, f.err
 }
 
-func newBackupJob(t *testing.T, f *backupFaults, pin *string) *dailyJob {
+func newBackupJob(t *testing.T, f *backupFaults) *dailyJob {
 	made := 0
 	return &dailyJob{
-		dir: t.TempDir(), keys: f, log: slog.New(slog.DiscardHandler), proved: map[string]time.Time{}, refused: map[string][32]byte{},
-		token: func(string) (hsmstore.MemberConfig, error) {
-			return hsmstore.MemberConfig{PIN: func() (string, error) { return *pin, nil }}, nil
-		},
+		dir: t.TempDir(), keys: f, log: slog.New(slog.DiscardHandler), proved: map[string]time.Time{},
 		manifest: func(context.Context, string) (api.BackupManifest, error) {
 			made++
 			return api.BackupManifest{
@@ -50,31 +45,11 @@ func newBackupJob(t *testing.T, f *backupFaults, pin *string) *dailyJob {
 	}
 }
 
-// A PIN that the token refused is not tried again until it changes: tokens lock.
-func TestBackupJobWrongPIN(t *testing.T) {
-	f := &backupFaults{recipients: []hsmstore.RecipientRecord{{Name: "far"}}, err: fmt.Errorf("login: %w", hsmstore.ErrPIN)}
-	pin := "wrong"
-	j := newBackupJob(t, f, &pin)
-	for range 5 {
-		if err := j.run(t.Context(), time.Now()); !errors.Is(err, hsmstore.ErrPIN) {
-			t.Errorf("no alarm: %v", err)
-		}
-	}
-	if f.tries != 1 {
-		t.Errorf("a wrong PIN was tried %d times", f.tries)
-	}
-	pin, f.err = "right", nil
-	if err := j.run(t.Context(), time.Now()); err != nil || f.tries != 2 {
-		t.Errorf("with another PIN: %v, %d tries", err, f.tries)
-	}
-}
-
 // Without a recipient, and with a file that a wrong clock or a crash left, there is an alarm or a manifest, never silence;
 // while something is wrong no manifest is deleted.
 func TestBackupJobIsNotSilent(t *testing.T) {
 	f := &backupFaults{}
-	pin := "1234"
-	j := newBackupJob(t, f, &pin)
+	j := newBackupJob(t, f)
 	if err := j.run(t.Context(), time.Now()); err == nil || !strings.Contains(err.Error(), "--designate") {
 		t.Errorf("nobody is designated: %v", err)
 	}

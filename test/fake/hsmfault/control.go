@@ -367,6 +367,9 @@ func (c *Control) SetOneHop(on bool) { c.mem.oneHop.Store(flag(on)) }
 // C_WrapKey of a private key gives CKR_KEY_UNEXTRACTABLE.
 func (c *Control) SetNoExport(on bool) { c.mem.noExport.Store(flag(on)) }
 
+// AddTokenFlags makes the token report flags besides its own, such as CKF_USER_PIN_FINAL_TRY. 0: none.
+func (c *Control) AddTokenFlags(flags uint) { c.mem.tokenFlags.Store(uint64(flags)) }
+
 // SetProtectedPath makes the token one with CKF_PROTECTED_AUTHENTICATION_PATH: the SO logs in at the device, where each login
 // takes so many cards, and which then enters soPIN itself; an SO PIN from outside gives CKR_PIN_INCORRECT. The user continues
 // with a PIN. 0 cards: an ordinary token again.

@@ -138,6 +138,7 @@ struct user {
 	FIELD(word, absent, )            /* the token is not in its slot */                            \
 	FIELD(word, no_export, )         /* private keys are never extractable */                      \
 	FIELD(word, one_hop, )           /* has CKM_RSA_AES_KEY_WRAP */                                \
+	FIELD(word, token_flags, )       /* added to those of CK_TOKEN_INFO */                         \
 	FIELD(word, protected_path, )    /* the SO logs in at the device, by a quorum */               \
 	FIELD(word, quorum_needed, )     /* cards that a login of the SO takes */                      \
 	FIELD(word, quorum_given, )      /* cards in the device now */                                 \
@@ -990,6 +991,7 @@ static CK_RV fault_C_GetTokenInfo(CK_SLOT_ID slot, CK_TOKEN_INFO_PTR info)
 			blank_pad(info->serialNumber, sizeof info->serialNumber, ctl->serial);
 		if (atomic_load(&ctl->label_set))
 			blank_pad(info->label, sizeof info->label, ctl->label);
+		info->flags |= atomic_load(&ctl->token_flags);
 		if (atomic_load(&ctl->protected_path))
 			info->flags |= CKF_PROTECTED_AUTHENTICATION_PATH;
 	}

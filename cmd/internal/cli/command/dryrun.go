@@ -46,6 +46,6 @@ func Intercept(ctx context.Context, method, path string, body []byte) error {
 	if !ok || method == http.MethodGet {
 		return nil
 	}
-	fmt.Fprintf(c.OutOrStdout(), "Would send %s %s\n%s\nNothing was changed.\n", method, path, plaintext.Visible(string(body)))
+	fmt.Fprintf(c.OutOrStdout(), "Would send %s %s\n%s\nNothing was changed. The server may still refuse this request.\n", method, path, plaintext.Visible(string(body)))
 	return errDryRun
 }

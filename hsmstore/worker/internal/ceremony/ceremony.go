@@ -84,9 +84,9 @@ func (c *ceremony) openCrypto11() (*crypto11.Context, error) {
 		return nil, protocol.Faultf(protocol.ExitProtocol, "a ceremony must generate its keys before it copies any")
 	}
 	var slot int // tokens can have the same serial number, or none
-	err := c.withSlot(func(t *token.Token, _ pkcs11.TokenInfo) error {
+	err := c.withSlot(func(t *token.Token, info pkcs11.TokenInfo) error {
 		slot, c.serial = int(t.Slot), t.Serial
-		return nil
+		return token.SpareLastAttempt(info, pkcs11.CKU_USER)
 	})
 	if err != nil {
 		return nil, err
@@ -148,6 +148,16 @@ func (c *ceremony) loginAs(user uint) (*keyops.Token, error) {
 		if secret = c.soPIN; secret == "" {
 			return nil, protocol.Faultf(protocol.ExitPIN, "%w: this ceremony needs the SO PIN of the member", protocol.ErrPIN)
 		}
+	}
+	if t.User == user {
+		return t, nil
+	}
+	info, err := t.Module.GetTokenInfo(t.Slot)
+	if err != nil {
+		return nil, token.Classify("C_GetTokenInfo", err)
+	}
+	if err := token.SpareLastAttempt(info, user); err != nil {
+		return nil, err
 	}
 	return t, t.Login(user, secret)
 }

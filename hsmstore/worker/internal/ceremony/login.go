@@ -16,11 +16,10 @@ func (c *ceremony) pinCount(a protocol.Account) (protocol.PINCount, error) {
 	if err != nil {
 		return protocol.PINCount{}, token.Classify("C_GetTokenInfo", err)
 	}
-	var low, final uint = pkcs11.CKF_USER_PIN_COUNT_LOW, pkcs11.CKF_USER_PIN_FINAL_TRY | pkcs11.CKF_USER_PIN_LOCKED
 	if a.SO {
-		low, final = pkcs11.CKF_SO_PIN_COUNT_LOW, pkcs11.CKF_SO_PIN_FINAL_TRY|pkcs11.CKF_SO_PIN_LOCKED
+		return token.CountWrongPINs(info, pkcs11.CKU_SO), nil
 	}
-	return protocol.PINCount{Low: info.Flags&low != 0, Final: info.Flags&final != 0}, nil
+	return token.CountWrongPINs(info, pkcs11.CKU_USER), nil
 }
 
 // tryLogin logs in with the one PIN that this process has.

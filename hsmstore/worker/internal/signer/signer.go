@@ -140,13 +140,18 @@ func (w *worker) open(load protocol.LoadRequest, userPIN string) error {
 	}
 	w.token, w.serial, w.label, w.model = t, t.Serial, info.Label, token.ModelOf(info)
 	w.series = token.SeriesOf(t.Module)
-	if err := t.Login(pkcs11.CKU_USER, userPIN); err != nil {
-		return err
-	}
 	w.account = load.Journal + protocol.AccountSuffix
 	a, err := account.Read(w.account)
 	if err != nil {
 		return &protocol.Fault{Code: protocol.ExitJournal, Err: err}
+	}
+	if !a.Sealed { // init, a restore or a new member; a CA in service must start with its right PIN
+		if err := token.SpareLastAttempt(info, pkcs11.CKU_USER); err != nil {
+			return err
+		}
+	}
+	if err := t.Login(pkcs11.CKU_USER, userPIN); err != nil {
+		return err
 	}
 	if a.Retired {
 		return &protocol.Fault{Code: protocol.ExitGrant, Err: protocol.ErrRetired}

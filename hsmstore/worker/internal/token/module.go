@@ -140,7 +140,7 @@ func Classify(doing string, err error) *protocol.Fault {
 		switch rv {
 		case pkcs11.CKR_PIN_INCORRECT, pkcs11.CKR_PIN_INVALID, pkcs11.CKR_PIN_LEN_RANGE, pkcs11.CKR_PIN_EXPIRED, pkcs11.CKR_PIN_LOCKED,
 			pkcs11.CKR_USER_PIN_NOT_INITIALIZED:
-			return protocol.Faultf(protocol.ExitPIN, "%w: %s: %v; it was tried once and will not be tried again until a restart",
+			return protocol.Faultf(protocol.ExitPIN, "%w: %s: %v; correct it before you try again, because a few wrong PINs lock a token",
 				protocol.ErrPIN, doing, rv)
 		case pkcs11.CKR_TOKEN_NOT_PRESENT, pkcs11.CKR_TOKEN_NOT_RECOGNIZED, pkcs11.CKR_SLOT_ID_INVALID:
 			return protocol.Faultf(protocol.ExitToken, "%w: %s: %v", protocol.ErrToken, doing, rv)

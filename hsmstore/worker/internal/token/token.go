@@ -59,6 +59,29 @@ func (t *Token) Login(user uint, secret string) error {
 	return nil
 }
 
+// CountWrongPINs returns what the flags of a token say about wrong PINs of a user.
+func CountWrongPINs(info pkcs11.TokenInfo, user uint) protocol.PINCount {
+	var low, final uint = pkcs11.CKF_USER_PIN_COUNT_LOW, pkcs11.CKF_USER_PIN_FINAL_TRY | pkcs11.CKF_USER_PIN_LOCKED
+	if user == pkcs11.CKU_SO {
+		low, final = pkcs11.CKF_SO_PIN_COUNT_LOW, pkcs11.CKF_SO_PIN_FINAL_TRY|pkcs11.CKF_SO_PIN_LOCKED
+	}
+	return protocol.PINCount{Low: info.Flags&low != 0, Final: info.Flags&final != 0}
+}
+
+// SpareLastAttempt refuses a login that could lock the token.
+func SpareLastAttempt(info pkcs11.TokenInfo, user uint) error {
+	if !CountWrongPINs(info, user).Final {
+		return nil
+	}
+	name := "user PIN"
+	if user == pkcs11.CKU_SO {
+		name = "SO PIN"
+	}
+	return protocol.Faultf(protocol.ExitPIN,
+		"%w: the %s of %s is not tried, because it is locked or has one attempt left; log in with the vendor's tools",
+		protocol.ErrPIN, name, TrimPadding(info.Label))
+}
+
 // Find returns the one object of a class with that CKA_ID.
 func (t *Token) Find(class uint, id protocol.KeyID) (pkcs11.ObjectHandle, error) {
 	return t.FindOne([]*pkcs11.Attribute{Attr(pkcs11.CKA_CLASS, class), Attr(pkcs11.CKA_ID, id[:])}, fmt.Sprintf("CKA_ID %x", id))
