@@ -31,6 +31,9 @@ type Action struct {
 	// Obstacle reports what the act lacks now and an operator can supply, such as an SO PIN; it may be nil. Meanwhile the request
 	// stays pending with its votes, until it expires or is cancelled.
 	Obstacle func(ctx context.Context, effort Effort, parameters []byte) error
+	// Recheck reports why a pending request would be refused if it were made now, as when its twin has run; it may be nil. It
+	// touches no HSM token, and only informs the officers.
+	Recheck func(ctx context.Context, parameters []byte) error
 }
 
 // ErrUnchecked is the obstacle of a request that needs a PIN which no probe has seen. The next sweep probes it.
@@ -529,6 +532,8 @@ type Approval struct {
 	Quorum int // of the roster that the proposal was made under; 0 if it is not known
 	// WaitsFor is what a pending proposal lacks on this node besides votes, or "".
 	WaitsFor string
+	// Obsolete is why a pending proposal can no longer work, or "". Only [Board.Show] sets it.
+	Obsolete string
 }
 
 func (b *Board) approval(ctx context.Context, effort Effort, rec Record, votes []VoteRecord) (*Approval, error) {
@@ -551,7 +556,16 @@ func (b *Board) Show(ctx context.Context, id string) (*Approval, error) {
 	if err != nil {
 		return nil, fmt.Errorf("reading votes: %w", err)
 	}
-	return b.approval(ctx, Recall, rec, votes)
+	a, err := b.approval(ctx, Recall, rec, votes)
+	if err != nil {
+		return nil, err
+	}
+	if recheck := b.cfg.Actions[a.Asked.Action].Recheck; recheck != nil && rec.State == Pending {
+		if err := recheck(ctx, rec.Parameters); err != nil {
+			a.Obsolete = audit.Text(err.Error(), 1000)
+		}
+	}
+	return a, nil
 }
 
 // listed is the maximum number of proposals in a list.

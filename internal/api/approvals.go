@@ -25,6 +25,7 @@ type Approval struct {
 	Result     jsontext.Value `json:"result,omitempty"`
 	Reason     string         `json:"reason,omitempty"`    // once failed
 	WaitsFor   string         `json:"waits_for,omitempty"` // what a pending request lacks besides votes
+	Obsolete   string         `json:"obsolete,omitempty"`  // why a pending request can no longer work; not in lists
 	Approve    string         `json:"approve"`             // how an officer approves it
 }
 

@@ -67,6 +67,7 @@ func TestRequestsWaitForSOPINs(whole *testing.T) {
 	})
 	t.Step("an approved request runs when they are back", func() {
 		id, _, _ := strings.Cut(s.Command(5, "key", "generate", "orders", "--purpose", "sealing"), " ")
+		twin, _, _ := strings.Cut(s.Command(5, "key", "generate", "orders", "--purpose", "sealing"), " ")
 		var last string
 		for _, officer := range []string{"officer-1", "officer-2"} {
 			last = s.Command(0, append([]string{"approve", "sign", id}, site.CommandLine{T: t, S: s}.Officer(officer)...)...)
@@ -76,6 +77,10 @@ func TestRequestsWaitForSOPINs(whole *testing.T) {
 		}
 		move(".away", "")
 		await.Until(t, "the key is generated", func() bool { return strings.Contains(s.Command(0, "approve", "show", id), id+", done") })
+		vote := s.Command(0, append([]string{"approve", "sign", twin}, site.CommandLine{T: t, S: s}.Officer("officer-1")...)...)
+		if !strings.Contains(vote, `It can no longer work: name: key "orders" already exists`) || strings.Contains(vote, "Votes are kept") {
+			t.Errorf("an officer reads about its twin:\n%s", vote)
+		}
 	})
 	t.Step("wrong PINs and absent tokens show before the vote, and the votes wait for their cure", func() {
 		file := func(token, name string) string {
@@ -90,7 +95,7 @@ func TestRequestsWaitForSOPINs(whole *testing.T) {
 		spoil(file(far, "softhsm2.conf"), []byte("directories.tokendir = "+t.TempDir()+"\n"))
 		spoil(file(near, "so-pin"), []byte("so-4712"))
 		spoil(file(gamma, "pin"), []byte("user-4712"))
-		var ids []string
+		var ids, twins []string
 		for _, c := range [][2]string{
 			{"hsm backup far", "the token of far is needed, and was not reachable"},
 			{"hsm backup near --designate", "the SO PIN of near must be corrected"},
@@ -99,6 +104,9 @@ func TestRequestsWaitForSOPINs(whole *testing.T) {
 			asked := s.Command(5, strings.Fields(c[0])...)
 			id := regexp.MustCompile(`approve sign (\S+)`).FindStringSubmatch(asked)[1]
 			ids = append(ids, id)
+			if !strings.Contains(c[0], "--designate") { // which may be repeated
+				twins = append(twins, regexp.MustCompile(`approve sign (\S+)`).FindStringSubmatch(s.Command(5, strings.Fields(c[0])...))[1])
+			}
 			var last string
 			for _, officer := range []string{"officer-1", "officer-2"} {
 				last = s.Command(0, append([]string{"approve", "sign", id}, site.CommandLine{T: t, S: s}.Officer(officer)...)...)
@@ -112,6 +120,11 @@ func TestRequestsWaitForSOPINs(whole *testing.T) {
 		}
 		for _, id := range ids {
 			await.Until(t, id+" is done", func() bool { return strings.Contains(s.Command(0, "approve", "show", id), id+", done") })
+		}
+		for _, id := range twins {
+			if shown := s.Command(0, "approve", "show", id); !strings.Contains(shown, "It can no longer work: ") {
+				t.Errorf("the twin of a request that has run:\n%s", shown)
+			}
 		}
 	})
 }

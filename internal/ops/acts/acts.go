@@ -1,7 +1,6 @@
 package acts
 
 import (
-	"maps"
 	"time"
 
 	"chancery/admin"
@@ -12,11 +11,17 @@ type Group interface {
 	Actions() map[string]admin.Action
 }
 
-// Table merges groups into the table of actions that an [admin.Board] takes.
+// Table merges groups into the table of actions that an [admin.Board] takes. An action whose Acts touches a token needs a Recheck
+// of its own.
 func Table(groups ...Group) map[string]admin.Action {
 	all := map[string]admin.Action{}
 	for _, g := range groups {
-		maps.Copy(all, g.Actions())
+		for name, action := range g.Actions() {
+			if action.Recheck == nil {
+				action.Recheck = recheckWith(action.Acts)
+			}
+			all[name] = action
+		}
 	}
 	return all
 }

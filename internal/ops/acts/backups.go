@@ -20,7 +20,9 @@ type Backups struct {
 // Actions implements [Group].
 func (a Backups) Actions() map[string]admin.Action {
 	return map[string]admin.Action{
-		admin.BackupRecipient: {Acts: a.checkDesignate, Execute: a.designate, Obstacle: obstacle(a.readyToDesignate)},
+		admin.BackupRecipient: {
+			Acts: a.checkDesignate, Execute: a.designate, Obstacle: obstacle(a.readyToDesignate), Recheck: a.recheckDesignate,
+		},
 		admin.RemoveRecipient: {Acts: a.checkRemoveRecipient, Execute: a.removeRecipient},
 		admin.Backup:          {Acts: a.checkBackup, Execute: a.backup, Obstacle: obstacle(a.readyToBackUp)},
 		admin.RetireCluster:   {Acts: a.checkRetire, Execute: a.retire},

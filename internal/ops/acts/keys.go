@@ -30,7 +30,7 @@ type Keys struct {
 func (a Keys) Actions() map[string]admin.Action {
 	return map[string]admin.Action{
 		admin.GenerateKey: {Acts: a.checkGenerateKey, Execute: a.generateKey, Obstacle: a.readyToGenerate},
-		admin.AdoptKey:    {Acts: a.checkAdoptKey, Execute: a.adoptKey, Obstacle: obstacle(a.readyToAdopt)},
+		admin.AdoptKey:    {Acts: a.checkAdoptKey, Execute: a.adoptKey, Obstacle: obstacle(a.readyToAdopt), Recheck: a.recheckAdopt},
 		admin.ImportKey:   {Acts: a.checkImportKey, Execute: a.importKey, Obstacle: a.readyToImport},
 		admin.ExportKey:   {Acts: a.checkExportKey, Execute: a.exportKey, Obstacle: obstacle(a.readyToExport)},
 		admin.RepairKey:   {Acts: a.checkRepairKey, Execute: a.repairKey, Obstacle: obstacle(a.readyToRepair)},
@@ -211,10 +211,8 @@ func CertificateProfile(purpose string) string {
 
 // mayGenerate refuses a key that the cluster could not generate.
 func mayGenerate(hsm *hsmstore.Store, spec hsmstore.KeySpec) error {
-	for _, k := range hsm.Keys() {
-		if k.Name == spec.Name && k.State != hsmstore.KeyUnproved { // one that a crash left unverified is resumed
-			return fmt.Errorf("name: key %q already exists; choose another name", spec.Name)
-		}
+	if err := nameFree(hsm, spec.Name); err != nil {
+		return err
 	}
 	for _, name := range spec.Members {
 		if !slices.ContainsFunc(hsm.Members(), func(m hsmstore.MemberStatus) bool { return m.Name == name }) {
@@ -222,4 +220,13 @@ func mayGenerate(hsm *hsmstore.Store, spec hsmstore.KeySpec) error {
 		}
 	}
 	return hsm.Lifecycle.MayGenerate(spec)
+}
+
+func nameFree(hsm *hsmstore.Store, name string) error {
+	for _, k := range hsm.Keys() {
+		if k.Name == name && k.State != hsmstore.KeyUnproved { // one that a crash left unverified is resumed
+			return fmt.Errorf("name: key %q already exists; choose another name", name)
+		}
+	}
+	return nil
 }

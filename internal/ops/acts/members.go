@@ -23,7 +23,7 @@ type Members struct {
 // Actions implements [Group].
 func (a Members) Actions() map[string]admin.Action {
 	return map[string]admin.Action{
-		admin.AddMember:    {Acts: a.checkAddMember, Execute: a.addMember, Obstacle: obstacle(a.readyToAdd)},
+		admin.AddMember:    {Acts: a.checkAddMember, Execute: a.addMember, Obstacle: obstacle(a.readyToAdd), Recheck: a.recheckAdd},
 		admin.RemoveMember: {Acts: a.checkRemoveMember, Execute: a.removeMember},
 		admin.SplitSOPIN:   {Acts: a.checkSplit, Execute: a.splitSOPIN, Obstacle: obstacle(a.readyToSplit)},
 	}

@@ -64,6 +64,7 @@ type proposalData struct {
 
 	State         kit.Badge
 	WaitsFor      kit.Untrusted // besides votes
+	Obsolete      kit.Untrusted // why it can no longer work
 	Decided       kit.Timestamp
 	Approvers     kit.Untrusted
 	Rejecters     kit.Untrusted
@@ -201,6 +202,7 @@ func (pg *Pages) showProposal(w http.ResponseWriter, r *kit.Request, status int,
 	}
 	v.SetEquivalent("approve show "+a.ID, "/api/v1/approvals/"+a.ID)
 	d.WaitsFor = kit.Untrusted(a.WaitsFor)
+	d.Obsolete = kit.Untrusted(a.Obsolete)
 	s := r.Session
 	d.ID, d.State, d.Leaf, d.EndLeaf, d.Result, d.Reason, d.Problem = a.ID, proposalState(v, a), a.Leaf, a.EndLeaf, kit.Verbatim(a.Result),
 		kit.Untrusted(a.Reason), problem

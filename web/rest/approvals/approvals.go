@@ -99,6 +99,7 @@ func approvalOf(a *admin.Approval) api.Approval {
 		Result:     a.Result,
 		Reason:     a.Reason,
 		WaitsFor:   a.WaitsFor,
+		Obsolete:   a.Obsolete,
 		Approve:    "chancery approve sign " + a.ID + " --officer NAME --key FILE",
 	}
 	for _, v := range a.Votes {

@@ -345,7 +345,9 @@ func (a *Proposal) print(w io.Writer, p admin.Proposal) error {
 		fmt.Fprintf(&b, "vote       %s by %s, ledger entry %d\n", plaintext.Visible(v.Decision), plaintext.Visible(v.Officer), v.Leaf)
 	}
 	fmt.Fprintf(&b, "approvals  %d of %d\n", approvalCount(a.Votes), a.Quorum)
-	if a.WaitsFor != "" {
+	if a.Obsolete != "" {
+		fmt.Fprintf(&b, "warning    %s", a.waitNote())
+	} else if a.WaitsFor != "" {
 		fmt.Fprintf(&b, "lacks      %s\n", plaintext.Visible(a.WaitsFor))
 	}
 	if a.Grant != "" {

@@ -186,6 +186,9 @@ func (g *Request) Await(c *cobra.Command, a *Proposal) error {
 
 // stage says what a proposal waits for, as far as the server reports.
 func (g *Request) stage(ctx context.Context, a *Proposal) string {
+	if a.Obsolete != "" {
+		return "can no longer work: " + plaintext.Visible(a.Obsolete)
+	}
 	if a.WaitsFor != "" && approvalCount(a.Votes) >= a.Quorum {
 		return "cannot run yet: " + plaintext.Visible(a.WaitsFor)
 	}

@@ -40,7 +40,7 @@ func PlanPolicies(ctx context.Context, w io.Writer, r *client.Remote, changes []
 // warn tells whom a pending change of policies affects. That is the server's word, and must not keep anyone from voting.
 func (a *Proposal) warn(ctx context.Context, w io.Writer, r *client.Remote) {
 	var p policy.Parameters
-	if a.Action != admin.ChangePolicy || a.State != admin.Pending || json.Unmarshal(a.Parameters, &p) != nil {
+	if a.Action != admin.ChangePolicy || a.State != admin.Pending || a.Obsolete != "" || json.Unmarshal(a.Parameters, &p) != nil {
 		return
 	}
 	if err := PlanPolicies(ctx, w, r, p.Changes); err != nil {
@@ -48,8 +48,12 @@ func (a *Proposal) warn(ctx context.Context, w io.Writer, r *client.Remote) {
 	}
 }
 
-// waitNote says what the request lacks besides votes, or returns "".
+// waitNote says what the request lacks besides votes or why it can no longer work, or returns "".
 func (a *Proposal) waitNote() string {
+	if a.Obsolete != "" {
+		return fmt.Sprintf("It can no longer work: %s.\nReject it, or withdraw it: %s approve cancel %s\n",
+			plaintext.Visible(a.Obsolete), command.Program(), plaintext.Visible(a.ID))
+	}
 	if a.WaitsFor == "" {
 		return ""
 	}

@@ -1,0 +1,70 @@
+package hsmstore_test
+
+import (
+	"errors"
+	"path/filepath"
+	"testing"
+
+	"github.com/miekg/pkcs11"
+
+	"chancery/admin"
+	"chancery/audit"
+	"chancery/hsmstore"
+	"chancery/hsmstore/internal/storetest"
+	"chancery/hsmstore/softhsm"
+	"chancery/test/fake/hsmfault"
+	"chancery/test/kit/tier"
+)
+
+// newTokens returns a cluster of two empty tokens, and the control of both.
+func newTokens(t *testing.T) (*storetest.Cluster, *hsmfault.Control) {
+	tier.Real(t)
+	t.Parallel()
+	c := storetest.Empty(t.TempDir())
+	control := hsmfault.New(t, filepath.Join(c.Dir, "control"))
+	for _, name := range []string{"m1", "m2"} {
+		m, err := softhsm.WriteConfig(c.Dir, name)
+		must(err)
+		must(softhsm.InitToken(t.Context(), m, m.TokenLabel))
+		m.Module = hsmfault.Build(t)
+		m.Env = append(m.Env, control.Env()...)
+		c.Members = append(c.Members, m)
+	}
+	return c, control
+}
+
+func TestGenesisWithAWrongSOPINGeneratesNothing(t *testing.T) {
+	c, _ := newTokens(t)
+	right := c.Members[1].SOPIN
+	genesis := func(soPIN func() (string, error)) error {
+		c.Members[1].SOPIN = soPIN
+		stop, err := c.Open(t.Context())
+		must(err)
+		defer stop()
+		acts := c.Store.Bootstrap.GenesisActs(storetest.IssuerSpec)
+		grant, err := admin.Genesis(c.Ledger.Head(), acts)
+		must(err)
+		leaf := audit.Genesis{Random: [32]byte{1}, Dev: true, Domain: "ca.example", Acts: acts}
+		return c.Store.Bootstrap.Genesis(t.Context(), grant, leaf, storetest.IssuerSpec)
+	}
+	for _, soPIN := range []func() (string, error){nil, func() (string, error) { return "so-4712", nil }} {
+		if err := genesis(soPIN); !errors.Is(err, hsmstore.ErrPIN) {
+			t.Fatal(err)
+		}
+	}
+	must(genesis(right))
+	c.Start(t)
+	drift, err := c.Store.Drift.Verify(t.Context())
+	must(err)
+	if len(drift.Findings) > 0 {
+		t.Errorf("left on the tokens: %v", drift.Findings)
+	}
+}
+
+func TestGenesisLeavesTheLastAttempt(t *testing.T) {
+	c, control := newTokens(t)
+	control.AddTokenFlags(pkcs11.CKF_USER_PIN_FINAL_TRY)
+	if _, err := c.Open(t.Context()); !errors.Is(err, hsmstore.ErrPIN) || control.Count(hsmfault.Login) != 0 {
+		t.Errorf("%v, after %d logins", err, control.Count(hsmfault.Login))
+	}
+}
