@@ -16,7 +16,7 @@ var errDryRun = errors.New("dry run: nothing was changed")
 
 type dryKey struct{}
 
-// addDryRun gives c the flag --dry-run: everything is read and checked as usual, and the first request that would change
+// addDryRun gives c the flag --dry-run: flags and files are checked as usual, and the first request that would change
 // something is shown instead of sent.
 func addDryRun(c *cobra.Command) {
 	var dry bool
@@ -46,6 +46,7 @@ func Intercept(ctx context.Context, method, path string, body []byte) error {
 	if !ok || method == http.MethodGet {
 		return nil
 	}
-	fmt.Fprintf(c.OutOrStdout(), "Would send %s %s\n%s\nNothing was changed. The server may still refuse this request.\n", method, path, plaintext.Visible(string(body)))
+	fmt.Fprintf(c.OutOrStdout(), "Would send %s %s\n%s\nNothing was changed. The server may still refuse this request.\n",
+		method, path, plaintext.Visible(string(body)))
 	return errDryRun
 }
