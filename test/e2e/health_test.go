@@ -166,10 +166,11 @@ func TestHealth(test *testing.T) {
 		expect(0)
 	})
 	t.Step("judging signs nothing, not even a certificate that a key lacks", func() {
+		before := scrape(t, monitor).total("chancery_certificates_issued_total", "", "")
 		s.Decided("key", "generate", "stamps", "--purpose", "timestamp", "--algorithm", "P-256")
 		expect(0, "backup-manifest far")
-		if n := scrape(t, monitor).total("chancery_certificates_issued_total", "", ""); n != 1 {
-			t.Errorf("%v certificates were issued", n)
+		if n := scrape(t, monitor).total("chancery_certificates_issued_total", "", ""); n != before || n == 0 {
+			t.Errorf("%v certificates were issued, and %v before", n, before)
 		}
 	})
 }
