@@ -68,3 +68,11 @@ func TestDecidedRevocationOffersTheSameKey(t *testing.T) {
 	Has(t, f.As(t, "ada").Get("/console/approvals/"+a.ID), 200, left, offer)
 	Lacks(t, Has(t, f.As(t, "cyd").Get("/console/approvals/"+a.ID), 200, left), offer)
 }
+
+func TestObsoleteRequestPromisesNothing(t *testing.T) {
+	f := Filled(t)
+	a := f.Board.Put("officer:ada", admin.GenerateKey, `{"name":"k2"}`, "x")
+	a.WaitsFor, a.Obsolete = "its token is away", "its twin has run"
+	page := Has(t, f.As(t, "cyd").Get("/console/approvals/"+a.ID), 200, "can no longer work", "its twin has run")
+	Lacks(t, page, "its token is away")
+}
