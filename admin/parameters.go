@@ -93,6 +93,11 @@ type KeyParameters struct {
 	Subject map[string]string `json:"subject,omitempty"`
 }
 
+// NeedsVendorBackup reports whether the key seals only once it is backed up, although no backup token can hold it.
+func (p KeyParameters) NeedsVendorBackup() bool {
+	return p.Purpose == audit.PurposeSealing.String() && len(p.Members) > 0
+}
+
 // MemberParameters are the parameters of [AddMember]: the token as the server sees it.
 type MemberParameters struct {
 	Why

@@ -136,9 +136,8 @@ func (l *Ledger) compareAnchor(ctx context.Context) error {
 	}
 	if newest.Size > head.Size {
 		return fmt.Errorf(
-			"%w: a checkpoint of %d entries is anchored in %s, the database holds %d: it was rolled back. Restore the newer database; "+
-				"if it is lost, the officers can decide to continue: %s. Nothing is signed until then", ErrTampered, newest.Size,
-			l.opt.Anchor, head.Size, recoverCommand)
+			"%w: a checkpoint of %d entries is anchored in %s, the database holds %d: it was rolled back. %s. Nothing is signed until then",
+			ErrTampered, newest.Size, l.opt.Anchor, head.Size, rollbackCure)
 	}
 	if newest.Size == 0 {
 		return nil

@@ -183,8 +183,8 @@ func (j *Journal) compare(ctx context.Context, r Reader, h Head) error {
 	case h.Size < j.base:
 		return fmt.Errorf(
 			"%w: the intent journal %s knows a ledger of %d entries, the database holds %d: it was rolled back. "+
-				"Restore the newer database; if it is lost, the officers can decide to continue: %s. Nothing is signed until then",
-			ErrTampered, j.path, j.base, h.Size, recoverCommand)
+				"%s. Nothing is signed until then",
+			ErrTampered, j.path, j.base, h.Size, rollbackCure)
 	}
 	kept := map[uint64]tlog.Hash{}
 	from := h.Size

@@ -25,6 +25,10 @@ import (
 // recoverCommand is the command that starts a recovery request.
 const recoverCommand = "chancery audit recover --help"
 
+// rollbackCure is for a database that is older than what was signed.
+const rollbackCure = "Restore the newer database (a copy of SQLite's may only lack its -wal file); " +
+	"if it is lost, the officers can decide to continue: " + recoverCommand
+
 // The marks of a recovery in the intent journal.
 const (
 	markRecovering = "recovering"

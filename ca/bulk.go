@@ -33,7 +33,7 @@ type BulkResult struct {
 	Revoked int
 	Already int // were already revoked; dates and reasons are unchanged
 	Failed  []BulkFailure
-	// Unpublished says, for each issuer whose key is lost, that no CRL carries its revocations. They count as Revoked.
+	// Unpublished says, for each issuer whose key is lost, that no CRL carries its revocations. They count as Revoked or Already.
 	Unpublished []string
 	// SameKey are certificates that are still valid although their key was compromised: those that have the key of
 	// one that was revoked for that reason. After an error it has those that could still be found.
@@ -223,14 +223,15 @@ func (b *bulk) countOutcome(serial string, refused bool, err error) {
 	defer b.mu.Unlock()
 	var denial *refusal.Error
 	isRefusal := errors.As(err, &denial)
-	switch {
-	case err == nil:
-		b.res.Revoked++
-	case isRefusal && denial.Code == refusal.Unpublished:
-		b.res.Revoked++
+	unpublished := isRefusal && denial.Code == refusal.Unpublished
+	if unpublished {
 		b.res.noteUnpublished(denial.Detail)
-	case isRefusal && denial.Code == refusal.AlreadyRevoked:
+	}
+	switch {
+	case WasRevoked(err):
 		b.res.Already++
+	case err == nil, unpublished:
+		b.res.Revoked++
 	case (isRefusal || refused) && len(b.res.Failed) < bulkFailures:
 		b.res.Failed = append(b.res.Failed, BulkFailure{serial, err})
 	case b.stop == nil:

@@ -16,6 +16,7 @@ type IssuerInfo struct {
 	Entry             uint64 // done entry of its certificate; 0: from a predecessor ledger
 	Default           bool   // it signs requests that name no issuer
 	Revoked, Halted   bool
+	Lost              bool      // its key was lost with the HSMs
 	Closed            bool      // it issues no more certificates
 	LastEnds          time.Time // if closed: when its last certificate expires; zero: it issued none
 	Ends              time.Time // when the first certificate of its chain expires
@@ -43,6 +44,7 @@ func (reg *Registry) Issuers(ctx context.Context) ([]IssuerInfo, error) {
 			Default: i.name == standard,
 			Revoked: i.revoked.Load(),
 			Halted:  i.wrong.any(),
+			Lost:    i.key.Lost(),
 		}
 		info.Ends = reg.chainEnd(i)
 		info.Successor = i.settings().Successor

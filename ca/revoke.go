@@ -106,9 +106,19 @@ func (rev *Revoker) publish(is *issuer) error {
 // alreadyRevoked refuses a second revocation. Like the first, it must not look like a success if no client can learn of it.
 func (rev *Revoker) alreadyRevoked(is *issuer, serial string) error {
 	if err := rev.unpublished(is); err != nil {
-		return err
+		return repeatedError{err}
 	}
 	return refusal.New(refusal.AlreadyRevoked, "serial", "certificate %s is already revoked; its date and reason are unchanged", serial)
+}
+
+// repeatedError marks the refusal Unpublished of a revocation that was recorded before.
+type repeatedError struct{ error }
+
+func (e repeatedError) Unwrap() error { return e.error }
+
+// WasRevoked reports whether an error of [Revoker.Revoke] means that the certificate was already revoked.
+func WasRevoked(err error) bool {
+	return errors.As(err, &repeatedError{}) || refusal.Is(err, refusal.AlreadyRevoked)
 }
 
 // unpublished returns a refusal if the issuer's key is lost, unless a CRL revokes the issuer or a CA above it.
@@ -135,7 +145,7 @@ func (rev *Revoker) unpublished(is *issuer) error {
 			"with its HSMs. Have the CA above revoke it, or remove its root from the trust stores", is.name)
 	}
 	return refusal.New(refusal.Unpublished, "issuer", "this is recorded, but no CRL can show it, because the key of %s was lost "+
-		"with its HSMs. Revoke the CA: chancery ca revoke %s", is.name, nearest)
+		"with its HSMs. Revoke the CA: chancery ca revoke %s --cause cessationOfOperation", is.name, nearest)
 }
 
 // revocation is a revocation to be recorded.

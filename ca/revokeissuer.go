@@ -23,6 +23,9 @@ func (rev *Revoker) revocableIssuer(name, cause string) (is, by *issuer, reason 
 	}
 	err = checkReason(reason, true)
 	switch {
+	case reason < 0:
+		return nil, nil, 0, refusal.New(refusal.BadReason, "cause", "%q is not a reason code; chancery ca revoke --help lists them",
+			refusal.Clip(cause))
 	case err != nil:
 		return nil, nil, 0, err
 	case is.root():
@@ -34,8 +37,15 @@ func (rev *Revoker) revocableIssuer(name, cause string) (is, by *issuer, reason 
 		return nil, nil, 0, refusal.New(refusal.NotFound, "name", "the certificate of %s was signed by an external CA; ask that CA",
 			is.name)
 	}
-	by, err = rev.registry.issuer(is.parent)
-	return is, by, reason, err
+	if by, err = rev.registry.issuer(is.parent); err != nil {
+		return nil, nil, 0, err
+	}
+	if rev.unpublished(by) != nil {
+		return nil, nil, 0, refusal.New(refusal.WrongState, "name",
+			"no CRL could show it, because the key of %s was lost with its HSMs. Replace the CA: chancery ca rotate %s --compromised",
+			by.name, is.name)
+	}
+	return is, by, reason, nil
 }
 
 // MayRevokeIssuer reports why [Revoker.RevokeIssuer] would refuse, apart from the grant.

@@ -47,8 +47,8 @@ func (lc *Lifecycle) Destroy(ctx context.Context, grant *admin.Grant, name strin
 		return report, fmt.Errorf("key %q: %w", name, err)
 	}
 	auth := lc.mandates.ForGrant(ctx, grant)
-	// 1. No new operation starts; those in progress fail or finish.
-	if k.State() == KeyUsable {
+	// 1. No new operation starts; those in progress fail or finish. Disabling a lost version would stop the other versions.
+	if k.State() == KeyUsable && !k.Lost() {
 		if err := lc.changeState(ctx, k, KeyUsable, KeyDisabled, "to be destroyed"); err != nil {
 			return report, err
 		}
@@ -142,7 +142,11 @@ func (lc *Lifecycle) recordDestroyed(ctx context.Context, grant *admin.Grant, k 
 	if len(r.Left) > 0 {
 		op, state, reason = audit.OpKeyState, k.State(), "destroyed, but not on "+strings.Join(r.Left, ", ")
 	} else {
-		gone = append(gone, record.SetKeyState{ID: k.id, From: []KeyState{KeyUnproved, KeyDisabled, KeyQuarantined}, To: KeyDestroyed})
+		from := []KeyState{KeyUnproved, KeyDisabled, KeyQuarantined}
+		if k.Lost() {
+			from = append(from, KeyUsable)
+		}
+		gone = append(gone, record.SetKeyState{ID: k.id, From: from, To: KeyDestroyed})
 	}
 	f := k.stateFields(state, reason)
 	f.Hash(audit.TagGrant, grant.Hash())

@@ -162,7 +162,26 @@ func (s *Service) CheckDestroy(ctx context.Context, clusterKey string) error {
 	return nil
 }
 
+// checkSucceeded lets a lost version be destroyed at once, as it protects no data. A newer one must seal by then, since no version
+// before a destroyed one does.
+func (s *Service) checkSucceeded(ctx context.Context, k *Key, v Version) error {
+	if !slices.ContainsFunc(k.Versions(), func(other Version) bool { return len(other.Members()) > 0 }) {
+		return nil // nothing is left that could stop
+	}
+	current, err := s.Current(ctx, k)
+	if err != nil {
+		return err
+	}
+	if current.Number <= v.Number {
+		return Refuse(refusal.WrongState, "a newer version of %s must seal first; chancery status shows the next step", k.Name)
+	}
+	return nil
+}
+
 func (s *Service) checkWaited(ctx context.Context, k *Key, v Version) error {
+	if v.Lost() && v.CreationEntry() < s.cfg.Ledger.Replaced() { // the ledger must bear out the loss, which is only a row
+		return s.checkSucceeded(ctx, k, v)
+	}
 	from, err := s.destroyableFrom(ctx, k, v)
 	if err != nil {
 		return err

@@ -96,7 +96,7 @@ func (s *Service) run(
 	switch {
 	case errors.Is(err, gather.ErrQuota):
 		err = Refuse(refusal.QuotaSpent,
-			"the policy of key %s allows %d uses an hour; try again in the next one", u.key.Name, lane.Quota.PerHour)
+			"key %s has reached the hourly limit of its policy, %d; try again in the next hour", u.key.Name, lane.Quota.PerHour)
 	case errors.Is(err, hsmstore.ErrNoKey): // since the check
 		err = cmp.Or(u.checkState(), err)
 	case errors.Is(err, blob.ErrInvalid), errors.Is(err, hsmstore.ErrRefused):

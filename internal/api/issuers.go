@@ -19,6 +19,7 @@ type Issuer struct {
 	Default     bool               `json:"default"`
 	Revoked     bool               `json:"revoked"`
 	Halted      bool               `json:"halted"`             // signs nothing until its CRL is correct again
+	Lost        bool               `json:"lost,omitempty"`     // its key was lost with the HSMs
 	Closed      bool               `json:"closed,omitempty"`   // issues no more certificates
 	LastEnds    time.Time          `json:"last_ends,omitzero"` // if closed: when its last certificate expires
 	Profile     string             `json:"profile,omitempty"`  // of its certificate

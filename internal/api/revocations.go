@@ -21,6 +21,7 @@ type RevokeRequest struct {
 type RevokeResult struct {
 	CertificateDetail
 	SameKey []Summary `json:"same_key,omitempty"`
+	Already bool      `json:"already,omitzero"` // it was revoked before
 }
 
 // BulkRequest is the body of POST /api/v1/revocations.

@@ -118,10 +118,11 @@ func (p *past) lostIssuer(one site.Issued, key *ecdsa.PrivateKey) {
 	if _, err := p.issueUnder("local", key); !strings.Contains(fmt.Sprint(err), "key local was lost") {
 		p.T.Errorf("a client of the lost issuer is told: %v", err)
 	}
-	const cure = "no CRL can show it.*chancery ca revoke local"
+	const cure = "no CRL can show it.*chancery ca revoke local --cause cessationOfOperation"
 	p.says(1, "cert revoke "+one.Serial, "1 revoked", cure)
 	p.says(0, "cert show "+one.Serial, "revoked")
-	p.says(1, "cert revoke "+one.Serial, cure)
+	p.says(1, "cert revoke "+one.Serial, "1 were already", cure)
+	p.says(1, "cert revoke "+p.TempFile("under.pem", one.Certificate), "1 were already", cure)
 	p.says(1, "cert revoke --reason keyCompromise "+p.TempFile("under.pem", one.Certificate), "1 revoked", cure)
 	block, _ := pem.Decode([]byte(one.Certificate))
 	err := p.AcmeClient().RevokeCert(p.T.Context(), key, block.Bytes, acme.CRLReasonUnspecified)
@@ -130,6 +131,7 @@ func (p *past) lostIssuer(one site.Issued, key *ecdsa.PrivateKey) {
 	}
 	p.Decided("ca", "revoke", "local", "--cause", "cessationOfOperation", "--reason", "its key is lost")
 	p.says(0, "cert revoke "+one.Serial, "1 were already")
+	p.says(0, "cert revoke "+p.TempFile("under.pem", one.Certificate), "1 were already")
 }
 
 // withOtherKey returns a copy of a signed request whose checkpoint key is not the one that the officers saw.
@@ -326,7 +328,11 @@ func TestP12ReplacementLosesOneVersion(t *testing.T) {
 	if out := p.says(1, "status", "chancery sealing rotate unsaved"); strings.Contains(out, "until a backup") {
 		t.Errorf("status asks for a backup of lost keys:\n%s", out)
 	}
+	p.says(1, "key destroy "+lost, "must seal first")
 	p.Decided("sealing", "rotate", "unsaved")
+	p.statusComes(1, func(out string) bool {
+		return strings.Contains(out, "BROKEN (keys): Programs cannot encrypt with unsaved")
+	})
 	p.holds(p.KMS)
 	p.Decided("hsm", "backup", "near", "--designate")
 	p.Decided("hsm", "backup", "near")
@@ -339,8 +345,77 @@ func TestP12ReplacementLosesOneVersion(t *testing.T) {
 	})
 	p.Command(0, "key", "disable", lost, "--reason", "it stops the other versions")
 	p.Command(0, "key", "enable", lost, "--reason", "they work again")
-	p.says(0, "status", lost+" was lost")
+	p.says(0, "status", lost+" was lost", "chancery key destroy "+lost)
+	p.Decided("key", "destroy", lost)
+	p.statusComes(0, func(out string) bool { return !strings.Contains(out, lost) })
 	p.holds(p.KMS)
+}
+
+// statusComes waits until status has an exit code and a text that fits, and returns that.
+func (p *past) statusComes(want int, fits func(out string) bool) (out string) {
+	p.T.Helper()
+	defer func() {
+		if p.T.Failed() {
+			p.T.Log(out)
+		}
+	}()
+	await.Until(p.T, "status has changed", func() bool {
+		var code int
+		out, code = p.Try("status")
+		return code == want && fits(out)
+	})
+	return out
+}
+
+// follow waits until the first cure of status ends in a command, and has the officers decide on that.
+func (p *past) follow(code int, command string) {
+	p.T.Helper()
+	p.statusComes(code, func(out string) bool {
+		return strings.HasSuffix(regexp.MustCompile(`cure: .*`).FindString(out), "chancery "+command)
+	})
+	p.Decided(strings.Fields(command)...)
+}
+
+// The backup token has only the first version of a sealing key, which was made after its designation.
+func TestP12CuresOfALostRoot(t *testing.T) {
+	tier.Journey(t)
+	t.Parallel()
+	p := &past{token: site.NewBackupToken(t, "far")}
+	p.KMS = site.NewKMS(t, "", "hsm:\n  backups:\n"+p.token)
+	p.Decided("hsm", "backup", "far", "--designate")
+	p.Generate("orders", "sealing", "HMAC-256")
+	id := p.Asked("sealing", "rotate", "orders", "--members", "alpha")
+	p.says(0, "approve show "+id, "warning .*vendor_backup")
+	p.Approve(id)
+	p.statusComes(0, func(out string) bool { return strings.Contains(out, "vendor_backup: true") })
+	policies := t.TempDir()
+	p.Check(os.Mkdir(policies+"/sealing", 0o700))
+	p.Check(os.WriteFile(policies+"/sealing/orders.yaml", []byte("vendor_backup: true\n"), 0o600))
+	p.Decided("apply", "-f", policies)
+	_, err := p.issueUnder("issuing", newECDSA(t))
+	p.Check(err)
+	ledger, request, _ := p.loseHSMs("far")
+	p.replace(0, "far", ledger, "--warrant", request)
+	p.Start()
+	p.says(0, "ca list", `(?m)^issuing .*key lost`)
+	p.says(1, "ca rotate issuing --compromised", "chancery ca rotate root")
+	p.says(1, "ca rotate issuing --one-vote", "chancery ca rotate root")
+	p.says(2, "ca revoke issuing", "--cause")
+	p.says(1, "ca revoke issuing --cause cACompromise", "no CRL could show it")
+	p.says(0, "ca rotate root --compromised --plan", "trusts root-2 now")
+	p.follow(1, "ca rotate root")
+	p.follow(1, "ca rotate issuing --compromised")
+	p.follow(1, "ca rotate issuing --compromised")
+	p.follow(1, "sealing rotate orders")
+	p.follow(0, "key destroy document")
+	p.follow(0, "key destroy orders.v2")
+	p.statusComes(0, func(out string) bool { return !strings.Contains(out, "was lost") })
+	_, err = p.issueUnder("", newECDSA(t))
+	p.Check(err)
+	p.says(0, "ca rotate issuing --compromised", "told to renew")
+	p.says(0, "ca rotate issuing --compromised", "cannot be revoked|is done")
+	p.Stop()
+	p.AuditVerify()
 }
 
 func TestP12ReplacementWithTwoNodes(t *testing.T) {

@@ -130,7 +130,7 @@ var Kinds = []Kind{
 	{TooLarge, 413, "Request too large", "The body is larger than this server accepts.", "Send less: a CSR has about 1,000 bytes.", 0},
 	{UnsupportedMediaType, 415, "Unsupported media type", "The body is not of the type that this request expects.",
 		"Send JSON and the header Content-Type: application/json.", 0},
-	{quotaSpent, 429, "Signed as often as allowed", "The key has made as many signatures as its policy allows, in this hour or in total.",
+	{quotaSpent, 429, "Used as often as allowed", "The key has been used as often as its policy allows, in this hour or in total.",
 		"Wait for the next hour, or have the officers change the policy of the key.", 600},
 	{Internal, 500, "Internal error", "The server failed unexpectedly. Its log has an entry with the instance of this problem.",
 		"Give the operator the instance. Repeating the request may help; a certificate that was not handed out is revoked automatically.",

@@ -24,6 +24,7 @@ type Problem struct {
 	Part      string `json:"part,omitempty"`      // of the server that is not ready
 
 	SameKey  []api.Summary `json:"same_key,omitempty"` // what a revocation that stopped leaves valid with a compromised key
+	Already  bool          `json:"already,omitzero"`   // an unpublished revocation was recorded before
 	Findings []api.Finding `json:"findings,omitempty"` // of a server that is not ready: what anyone may know of its health
 
 	Slug Slug `json:"-"`

@@ -7,6 +7,7 @@ import (
 
 	"chancery/admin"
 	"chancery/audit"
+	"chancery/internal/refusal"
 )
 
 // This file has what requests wait for; see [admin.Action]. Parameters that cannot be read are no obstacle: the act fails.
@@ -73,8 +74,16 @@ func (a Keys) readyToDestroy(_ context.Context, _ admin.Effort, p admin.DestroyP
 	return a.HSM.Lifecycle.ReadyToDestroy(p.Name)
 }
 
+// readyToSign returns what an issuer's key waits for. A lost one never comes back, so the act fails instead.
+func (a Issuers) readyToSign(issuer string) error {
+	if err := a.requireActive(issuer); !refusal.Is(err, refusal.WrongState) {
+		return err
+	}
+	return nil
+}
+
 func (a Issuers) readyToCrossSign(_ context.Context, _ admin.Effort, p admin.CrossParameters) error {
-	return a.requireActive(p.By)
+	return a.readyToSign(p.By)
 }
 
 func (a Issuers) readyToMake(ctx context.Context, effort admin.Effort, parameters []byte) error {
@@ -82,7 +91,7 @@ func (a Issuers) readyToMake(ctx context.Context, effort admin.Effort, parameter
 	if err != nil {
 		return nil
 	}
-	if err := a.requireActive(p.Parent); err != nil {
+	if err := a.readyToSign(p.Parent); err != nil {
 		return err
 	}
 	if p.KeyThere {

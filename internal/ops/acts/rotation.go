@@ -102,7 +102,7 @@ func (a Rotations) ready(ctx context.Context, effort admin.Effort, parameters []
 		return err
 	}
 	if p.CrossSign {
-		if err := a.Issuers.requireActive(p.Name); err != nil {
+		if err := a.Issuers.readyToSign(p.Name); err != nil {
 			return err
 		}
 	}

@@ -118,20 +118,22 @@ func (p *Parts) readEncryption(ctx context.Context, s *Stored) error {
 		if k.Purpose != audit.PurposeSealing || newest.State() == hsmstore.KeyDestroyed {
 			continue
 		}
-		e := EncryptionKey{Name: k.Name, Encrypts: true}
+		e := EncryptionKey{Name: k.Name, Encrypts: !newest.Lost() || !k.Policy.VendorBackup}
 		for _, v := range k.Versions() {
 			if v.Number >= k.Policy.OldestVersion {
 				e.Versions = append(e.Versions, v.Name())
 			}
 		}
 		// The exact answer may take a search of the ledger, which is remembered. The finding about the backup covers the rest.
-		if !saved(newest) && !newest.Lost() && !k.Policy.VendorBackup && waiting < maxShown && time.Since(begun) < searchTime {
+		shown := waiting < maxShown || slices.ContainsFunc(k.Versions(), kms.Version.Lost)
+		if !saved(newest) && !k.Policy.VendorBackup && shown && time.Since(begun) < searchTime {
 			current, err := p.Sealer.Current(ctx, k)
 			if err != nil && !refusal.Is(err, refusal.WrongState) {
 				return err
 			}
-			if current.Number != newest.Number {
-				e.Waiting, e.Encrypts = newest.Name(), err == nil
+			e.Encrypts = err == nil && !current.Lost() && current.State() != hsmstore.KeyDestroyed
+			if current.Number != newest.Number && !newest.Lost() {
+				e.Waiting = newest.Name()
 				waiting++
 			}
 		}

@@ -15,9 +15,10 @@ var checks = []func(*judge){
 	(*judge).readiness, (*judge).alarms, (*judge).clock, (*judge).disks, (*judge).members,
 	(*judge).issuance, (*judge).unusableIssuers, (*judge).issuerEnds, (*judge).successors,
 	(*judge).crls, (*judge).responders, (*judge).deliveries,
-	(*judge).keys, (*judge).encryptionKeys, (*judge).keyCertificates, (*judge).quotas,
+	(*judge).quotas, (*judge).keys, (*judge).encryptionKeys, (*judge).keyCertificates,
 	(*judge).restore,
 	(*judge).https, (*judge).credentials,
+	(*judge).qualifySummaries,
 }
 
 // Judge makes the report for a set of facts.
@@ -65,6 +66,16 @@ func (j *judge) summarize(job Job, format string, args ...any) {
 	j.report.Summary[job] = fmt.Sprintf(format, args...)
 }
 
+// qualifySummaries keeps a job that is broken from reading as if all were well, where the fault is the node's.
+func (j *judge) qualifySummaries() {
+	if !slices.ContainsFunc(j.report.Findings, func(f Finding) bool { return f.Part != "" && f.Kind.Job == Server }) {
+		return
+	}
+	for _, job := range []Job{Certificates, Revocation, Keys} {
+		j.summarize(job, "this node cannot sign; otherwise %s", j.report.Summary[job])
+	}
+}
+
 // within reports whether a time is past, or nearer than d.
 func (j *judge) within(d time.Duration, at time.Time) bool { return at.Sub(j.Now) <= d }
 
@@ -82,13 +93,8 @@ func (j *judge) keyObstacle(name string) *obstacle {
 		return &obstacle{why: say("the key %s does not exist any more", name), cure: "chancery key list"}
 	case k.State == hsmstore.KeyDisabled && (len(k.Members) > 0 || k.Purpose == audit.PurposeSealing):
 		return &obstacle{why: say("the key %s is disabled", name), cure: "chancery key enable " + name + " --reason TEXT"}
-	case len(k.Members) == 0 && k.Purpose == audit.PurposeSealing:
-		return &obstacle{why: say("the key %s was lost with its HSMs", name), cure: "chancery sealing rotate NAME"}
-	case len(k.Members) == 0:
-		return &obstacle{
-			why:  say("the key %s was lost with its HSMs", name),
-			cure: say("Replace it with a new key. For a CA: %s", "chancery ca rotate NAME --compromised"),
-		}
+	case k.Lost():
+		return &obstacle{why: say("the key %s was lost with its HSMs", name), cure: j.lostKeyCure(k)}
 	case k.State == hsmstore.KeyQuarantined:
 		return &obstacle{
 			why:  say("the key %s reused an ECDSA nonce and is quarantined", name),

@@ -110,6 +110,16 @@ func lostRoot(f *health.Facts, left time.Duration) *health.Issuer {
 	return &f.Issuers[len(f.Issuers)-1]
 }
 
+// lose makes keys, and the issuers of their names, lost.
+func lose(f *health.Facts, keys ...int) {
+	for _, n := range keys {
+		f.Keys[n].Members, f.Keys[n].Ready = nil, nil
+		if n <= issuing {
+			f.Issuers[n].Lost = true
+		}
+	}
+}
+
 // found returns the findings as "check subject", with a ! for what is broken.
 func found(r *health.Report) string {
 	var out []string
@@ -243,6 +253,49 @@ func TestJudge(t *testing.T) {
 				t.Errorf("%s: strangers read %q", c.name, one.Public)
 			}
 		}
+	}
+}
+
+func TestCuresOfKeys(t *testing.T) {
+	type facts = health.Facts
+	succeed := func(f *facts) { f.Issuers[root].Successor = "root-2" }
+	for _, c := range []struct {
+		lost       []int
+		change     func(f *facts)
+		want, cure string
+	}{
+		{[]int{orders}, func(*facts) {}, "key-stopped orders", "chancery key destroy orders"},
+		{[]int{ordersTwo}, func(*facts) {}, "key-stopped orders.v2", "chancery sealing rotate orders"},
+		{[]int{ordersTwo}, func(f *facts) { f.Encryption[0].Encrypts = false }, "key-stopped orders!", "chancery sealing rotate orders"},
+		{[]int{orders}, func(f *facts) { f.Encryption[0].Encrypts, f.Encryption[0].Waiting = false, "orders.v2" },
+			"key-stopped orders!", "chancery hsm backup far --out DIR"},
+		{nil, func(f *facts) { f.Encryption[0].Waiting, f.LeftOut["orders.v2"] = "orders.v2", "confined" },
+			"key-needs-backup orders", "vendor_backup: true"},
+		{[]int{release}, func(*facts) {}, "key-stopped release", "chancery key destroy release"},
+		{[]int{issuing}, func(*facts) {}, "issuer-stopped issuing!", "chancery ca rotate issuing --compromised"},
+		{[]int{root, issuing}, func(*facts) {}, "issuer-stopped issuing!", "chancery ca rotate root"},
+		{[]int{root}, func(*facts) {}, "crl-old root.crl", "chancery ca rotate root"},
+		{[]int{root}, succeed, "crl-old root.crl", "chancery ca rotate issuing --compromised"},
+	} {
+		f := sound(year)
+		lose(f, c.lost...)
+		c.change(f)
+		r := health.Judge(f)
+		if first, _, _ := strings.Cut(found(r), ", "); first != c.want || !strings.Contains(r.Findings[0].Cure, c.cure) {
+			t.Errorf("lost %v: want %s with the cure %q, found %+v", c.lost, c.want, c.cure, r.Findings)
+		}
+	}
+}
+
+func TestSummariesAgreeWithTheState(t *testing.T) {
+	f := sound(year)
+	quota(f, 10, 99, time.Minute)
+	if got := health.Judge(f).Summary[health.Keys]; got != "5 of 6 keys can be used" {
+		t.Errorf("with a used-up quota: %q", got)
+	}
+	f.HSMsReady = false
+	if got := health.Judge(f).Summary[health.Revocation]; !strings.Contains(got, "cannot sign") {
+		t.Errorf("without an HSM: %q", got)
 	}
 }
 

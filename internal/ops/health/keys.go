@@ -28,19 +28,27 @@ const someKey = "a key cannot be used"
 // that job calls it broken.
 func (j *judge) keys() {
 	elsewhere := map[string]bool{} // keys whose state another check judges
+	ended := map[string]bool{}     // lost keys that nothing relies on
 	for n := range j.Issuers {
 		i := &j.Issuers[n]
+		ended[i.Key] = i.Lost && !j.relied(i)
 		elsewhere[i.Key] = !j.relied(i) || j.keyByName[i.Key] == nil || j.keyByName[i.Key].State != hsmstore.KeyQuarantined
+	}
+	spent := map[string]bool{}
+	for _, f := range j.report.Findings {
+		spent[f.Subject] = spent[f.Subject] || f.Kind == QuotaSpent
 	}
 	ready, total := 0, 0
 	for _, k := range j.Keys {
-		if k.State == hsmstore.KeyDestroyed || k.Purpose == audit.PurposeProbe || k.Purpose == audit.PurposeCheckpoint {
+		if k.State == hsmstore.KeyDestroyed || ended[k.Name] || k.Purpose == audit.PurposeProbe || k.Purpose == audit.PurposeCheckpoint {
 			continue
 		}
 		total++
 		o := j.keyObstacle(k.Name)
 		if o == nil || o.offline {
-			ready++
+			if !spent[k.Name] {
+				ready++
+			}
 			continue
 		}
 		f := Finding{
@@ -48,7 +56,7 @@ func (j *judge) keys() {
 			Text: say("Requests that need %s are refused: %s", k.Name, o.why),
 		}
 		switch {
-		case elsewhere[k.Name], k.State == hsmstore.KeyDisabled && k.Purpose == audit.PurposeSealing:
+		case elsewhere[k.Name], k.Purpose == audit.PurposeSealing && (k.State == hsmstore.KeyDisabled || k.Lost()):
 			continue
 		case k.State == hsmstore.KeyDisabled, len(k.Members) == 0: // nothing brings a lost key back
 			f.Severity, f.Public = Warning, ""
@@ -114,7 +122,7 @@ func (j *judge) encryptionKeys() {
 			j.add(f)
 		case len(lost) > 0 && len(usable) == 0:
 			j.add(Finding{
-				Kind: KeyStopped, Severity: Broken, Subject: k.Name, Public: someKey, Cure: "chancery sealing rotate " + k.Name,
+				Kind: KeyStopped, Severity: Broken, Subject: k.Name, Public: someKey, Cure: j.newVersionCure(k),
 				Text: say("Programs can neither encrypt nor decrypt with %s: %s", k.Name, j.keyObstacle(lost[0]).why),
 			})
 		case len(k.Versions) == 0:
@@ -123,17 +131,53 @@ func (j *judge) encryptionKeys() {
 				Text: say("Programs can neither encrypt nor decrypt with %s: %s", k.Name, say("its policy retires every version")),
 				Cure: say("Correct the policy: %s", "chancery apply -f DIR"),
 			})
-		case k.Waiting != "" && k.Encrypts:
+		case len(lost) > 0 && !k.Encrypts:
 			j.add(Finding{
-				Kind: KeyNeedsBackup, Severity: Warning, Subject: k.Name, Cure: j.backupCure(),
-				Text: say("An older version of %s encrypts until a backup manifest has %s", k.Name, k.Waiting),
+				Kind: KeyStopped, Severity: Broken, Subject: k.Name, Public: someKey, Cure: j.newVersionCure(k),
+				Text: say("Programs cannot encrypt with %s: %s", k.Name, j.keyObstacle(lost[len(lost)-1]).why),
 			})
-		case k.Waiting != "":
-			j.add(Finding{
-				Kind: KeyNeedsBackup, Severity: Warning, Subject: k.Name, Cure: j.backupCure(),
-				Text: say("Programs cannot encrypt with %s until a backup manifest has it", k.Name),
-			})
+		default:
+			j.waitingVersion(k)
+			j.lostVersions(k, lost)
 		}
+	}
+}
+
+// newVersionCure returns the next step towards a new version that encrypts.
+func (j *judge) newVersionCure(k EncryptionKey) string {
+	switch {
+	case k.Waiting == "":
+		return "chancery sealing rotate " + k.Name
+	case j.LeftOut[k.Waiting] != "":
+		return say("No manifest can have %s. Back it up with the vendor's tools, and set vendor_backup: true in its sealing policy: %s",
+			k.Waiting, "chancery apply -f DIR")
+	}
+	return j.backupCure()
+}
+
+func (j *judge) waitingVersion(k EncryptionKey) {
+	if k.Waiting == "" {
+		return
+	}
+	f := Finding{Kind: KeyNeedsBackup, Severity: Warning, Subject: k.Name, Cure: j.newVersionCure(k)}
+	f.Text = say("Programs cannot encrypt with %s until a backup manifest has it", k.Name)
+	if k.Encrypts {
+		f.Text = say("An older version of %s encrypts until a backup manifest has %s", k.Name, k.Waiting)
+	}
+	j.add(f)
+}
+
+// lostVersions reports those of a key that still encrypts. Each can be destroyed once a newer one does.
+func (j *judge) lostVersions(k EncryptionKey, lost []string) {
+	for _, name := range lost {
+		o := j.keyObstacle(name)
+		if k.Waiting != "" || slices.Contains(lost, k.Versions[len(k.Versions)-1]) {
+			o.cure = j.newVersionCure(k)
+		}
+		j.add(Finding{
+			Kind: KeyStopped, Severity: Warning, Subject: name, Cure: o.cure,
+			Text: say("Requests that need %s are refused: %s", name, o.why),
+		})
 	}
 }
 

@@ -78,13 +78,13 @@ func (j *judge) quotas() {
 			j.add(Finding{
 				Kind: QuotaSpent, Severity: Warning, Subject: q.Key,
 				Text: say("Requests that need %s are refused: %s", q.Key,
-					say("it has made all %d signatures that its policy allows", q.Total)),
+					say("it has made all the signatures that its policy allows (%d)", q.Total)),
 				Cure: say("Raise %s in the policy of the key: %s", "total", "chancery apply -f DIR"),
 			})
 		case q.PerHour > 0 && q.InHour >= q.PerHour && j.Now.Before(j.QuotasFree):
 			j.add(Finding{
 				Kind: QuotaSpent, Severity: Broken, Subject: q.Key, Public: someKey,
-				Text: say("Requests that need %s are refused until %s: its policy allows %d uses an hour",
+				Text: say("Requests that need %s are refused until %s: its policy has an hourly limit of %d",
 					q.Key, date(j.QuotasFree), q.PerHour),
 				Cure: say("Raise %s in the policy of the key: %s", "per_hour", "chancery apply -f DIR"),
 			})

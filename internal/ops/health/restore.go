@@ -89,7 +89,7 @@ func (j *judge) restore() {
 	j.summarize(Restore, "the keys could not all be restored today")
 	if at := slices.IndexFunc(j.Recipients, Recipient.Restorable); at >= 0 {
 		r := j.Recipients[at]
-		j.summarize(Restore, "%d keys could be restored from %s, as of %s", r.Keys, r.Name, date(r.Manifest.At))
+		j.summarize(Restore, "keys that could be restored from %s: %d, as of %s", r.Name, r.Keys, date(r.Manifest.At))
 	}
 	if left := j.Unsavable(); len(left) > 0 {
 		j.summarize(Restore, "%s; these need their vendor's backup: %s", j.report.Summary[Restore], someOf(left))

@@ -19,7 +19,7 @@ var (
 // relied reports whether clients may still check certificates of an issuer.
 func (j *judge) relied(i *Issuer) bool {
 	revoked := slices.ContainsFunc(j.chainOf(i), func(up *Issuer) bool { return up.Revoked })
-	return !revoked && j.Now.Before(i.NotAfter) && (!i.Closed || j.Now.Before(i.LastEnds))
+	return !revoked && j.Now.Before(i.NotAfter) && (!i.Closed || j.Now.Before(i.LastEnds)) && !j.abandoned(i)
 }
 
 func (j *judge) crls() {

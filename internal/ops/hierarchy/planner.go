@@ -135,6 +135,7 @@ func (c Planner) snapshot(ctx context.Context) (*Snapshot, error) {
 			Default:     i.Default,
 			Revoked:     i.Revoked,
 			Halted:      i.Halted,
+			Lost:        i.Lost,
 			Closed:      i.Closed,
 			LastEnds:    i.LastEnds,
 			Profile:     i.Profile,
@@ -180,8 +181,8 @@ func (r *Rotation) publicSteps(h *Snapshot) (out []RotationStep) {
 // asRefusal turns an error of PlanRotation into a refusal. Planning only reads existing state, so the error describes what is
 // wrong with that.
 func asRefusal(err error) error {
-	if err == nil {
-		return nil
+	if err == nil || refusal.As(err) != nil {
+		return err
 	}
 	return &refusal.Error{Code: refusal.BadProfile, Field: "issuer", Detail: err.Error()}
 }

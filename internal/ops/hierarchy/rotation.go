@@ -70,7 +70,7 @@ func PlanRotation(h *Snapshot, policies []api.Policy, name, to, commonName strin
 	if err != nil {
 		return nil, err
 	}
-	if old.Parent == old.Name && now != nil {
+	if old.Parent == old.Name && now != nil && !old.Lost {
 		return nil, exit.Errorf(exit.Usage,
 			"%s is a root: create the new one in a ceremony and have the old one cross-sign it (docs/ca.md)",
 			plaintext.Visible(name))
@@ -92,13 +92,19 @@ func PlanRotation(h *Snapshot, policies []api.Policy, name, to, commonName strin
 		return nil, err
 	}
 	next, made := h.Issuer(to)
-	r.add(fmt.Sprintf(StepIssuer, to, cmp.Or(next.Parent, h.parentFor(old))), made, make, nil)
+	parent := cmp.Or(next.Parent, h.parentFor(old))
+	if err := h.checkNotLost(parent); err != nil && !made {
+		return nil, err
+	}
+	r.add(fmt.Sprintf(StepIssuer, to, parent), made, make, nil)
 
 	if now != nil {
-		r.addCrossSteps(h, old)
+		r.addCrossSteps(h, old, parent)
 	}
-	// What has followed a predecessor to this issuer must go on following.
-	follows := slices.ContainsFunc(h.Issuers, func(i api.Issuer) bool { return i.Successor == name })
+	// What has followed a predecessor to this issuer must go on following. After a loss, the CAs below must find their new parent.
+	above, _ := h.Issuer(old.Parent)
+	follows := slices.ContainsFunc(h.Issuers, func(i api.Issuer) bool { return i.Successor == name }) ||
+		(old.Lost || above.Lost) && len(h.children(old)) > 0
 	changes, err := handOver(policies, old, to, follows)
 	if err != nil {
 		return nil, err
@@ -108,6 +114,7 @@ func PlanRotation(h *Snapshot, policies []api.Policy, name, to, commonName strin
 
 	if now != nil {
 		r.addReplacementSteps(old, now)
+		r.addRevocation(old, above, ca.CACompromise)
 		return r, nil
 	}
 	var ends *time.Time
@@ -119,10 +126,19 @@ func PlanRotation(h *Snapshot, policies []api.Policy, name, to, commonName strin
 		ends = nil
 	}
 	r.add(fmt.Sprintf(StepLast, name), over || old.Revoked, Step{}, ends)
-	r.add(fmt.Sprintf(StepRevoked, name), old.Revoked,
-		Step{Action: admin.RevokeIssuer, Parameters: admin.RevokeIssuerParameters{Name: name, Cause: ca.CessationOfOperation.String()}},
-		nil)
+	r.addRevocation(old, above, ca.CessationOfOperation)
 	return r, nil
+}
+
+// addRevocation adds the last step, unless the CA above can sign no CRL.
+func (r *Rotation) addRevocation(old, above api.Issuer, cause ca.Reason) {
+	if above.Lost {
+		r.Steps[len(r.Steps)-1].Advice = fmt.Sprintf("Renew the certificates of %s. It cannot be revoked, as the key of %s was lost.",
+			old.Name, above.Name)
+		return
+	}
+	r.add(fmt.Sprintf(StepRevoked, old.Name), old.Revoked,
+		Step{Action: admin.RevokeIssuer, Parameters: admin.RevokeIssuerParameters{Name: old.Name, Cause: cause.String()}}, nil)
 }
 
 // add records a step; the first that is not done is next.
@@ -259,12 +275,12 @@ func ExcludedNames(c *x509.Certificate) []string {
 }
 
 // addCrossSteps adds the steps in which the successor gets the cross-certificates that the old issuer had.
-func (r *Rotation) addCrossSteps(h *Snapshot, old api.Issuer) {
+func (r *Rotation) addCrossSteps(h *Snapshot, old api.Issuer, parent string) {
 	next, made := h.Issuer(r.New)
 	needed := false
 	for _, x := range old.Cross {
 		by, ok := h.Issuer(x.By)
-		if !ok || by.Revoked || by.Name == old.Parent { // of an external CA, or its own previous certificate
+		if !ok || by.Revoked || by.Lost || by.Name == old.Parent { // of an external CA, or its own previous certificate
 			continue
 		}
 		needed = true
@@ -280,7 +296,7 @@ func (r *Rotation) addCrossSteps(h *Snapshot, old api.Issuer) {
 			Step{Action: admin.CrossSign, Parameters: admin.CrossParameters{By: x.By, Of: r.New, Profile: profile}}, nil)
 	}
 	if !needed {
-		r.add(fmt.Sprintf(StepNoCross, old.Parent, r.New), made, Step{}, nil)
+		r.add(fmt.Sprintf(StepNoCross, parent, r.New), made, Step{}, nil)
 	}
 }
 
@@ -290,6 +306,4 @@ func (r *Rotation) addReplacementSteps(old api.Issuer, now *Compromise) {
 	r.add(StepWaves, gone || old.Revoked || !now.Window.End.IsZero(), Step{}, nil)
 	r.Steps[len(r.Steps)-1].Waves = true
 	r.add(fmt.Sprintf(StepReplaced, now.Replaced, now.Replaced+now.Left), gone || old.Revoked, Step{}, nil)
-	r.add(fmt.Sprintf(StepRevoked, old.Name), old.Revoked,
-		Step{Action: admin.RevokeIssuer, Parameters: admin.RevokeIssuerParameters{Name: old.Name, Cause: ca.CACompromise.String()}}, nil)
 }

@@ -20,6 +20,7 @@ const (
 
 	StepRoot       = "new root %s, cross-signed by %s where possible"
 	StepDistribute = "every client trusts %s before %s expires on %s; issuers move to it as they are replaced"
+	StepTrustNow   = "every client trusts %s now, as the key of %s was lost; then replace the issuers below it"
 
 	DrillBroken  = "it could not be finished; see the server log"
 	DrillCrowded = "too many drills are queued; try again later"

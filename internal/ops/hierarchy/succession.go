@@ -17,6 +17,7 @@ import (
 	"chancery/internal/exit"
 	"chancery/internal/ops/acts"
 	"chancery/internal/plaintext"
+	"chancery/internal/refusal"
 )
 
 // IsDue reports whether a CA needs a successor: it is near its end, or a clock that had run ahead made it.
@@ -99,10 +100,14 @@ func PlanSuccession(h *Snapshot, policies []api.Policy, name, to, commonName str
 	}
 	p.Reason = fmt.Sprintf("Root %s %s. Its successor %s is created, which every client must come to trust. "+
 		"Issuers move to it as they are replaced.", name, ends, to)
+	if old.Lost {
+		p.Reason = fmt.Sprintf("The key of root %s was lost. Its successor %s is created without a cross-certificate, so every client "+
+			"must trust it before issuers move to it.", name, to)
+	}
 	p.Reason += widening(cert, issuer, policies)
 	_, crossed, err := h.hasCrossCertificate(name, to)
 	// Below a root that limits the path length, one more certificate would make chains too long.
-	p.CrossSign = !crossed && cert.MaxPathLen < 0 && time.Now().Before(old.NotAfter) && !isAhead(old.NotBefore, time.Now())
+	p.CrossSign = !crossed && !old.Lost && cert.MaxPathLen < 0 && time.Now().Before(old.NotAfter) && !isAhead(old.NotBefore, time.Now())
 	return p, err
 }
 
@@ -112,7 +117,13 @@ func (h *Snapshot) checkSuccessor(old api.Issuer, p acts.RotationParameters) err
 	if root != (p.Issuer.Parent == p.Successor) || p.CrossSign && !root {
 		return errors.New("only a root succeeds a root, and only a root is cross-signed in a rotation")
 	}
-	if next, there := h.Issuer(p.Successor); there && (next.Revoked || next.Closed || next.Unusable != "") {
+	if p.CrossSign && old.Lost {
+		return fmt.Errorf("the key of %s was lost, so it cannot cross-sign; ask again: chancery ca rotate %[1]s", old.Name)
+	}
+	if err := h.checkNotLost(p.Issuer.Parent); err != nil && !p.Exists {
+		return err
+	}
+	if next, there := h.Issuer(p.Successor); there && (next.Revoked || next.Lost || next.Closed || next.Unusable != "") {
 		return fmt.Errorf("%s signs no certificates, so it cannot be a successor", plaintext.Visible(p.Successor))
 	}
 	_, _, err := h.hasIssuer(*p.Issuer)
@@ -190,7 +201,7 @@ func (h *Snapshot) parentFor(old api.Issuer) string {
 	parent, _ := h.Issuer(old.Parent)
 	for range h.Issuers { // successors may form a loop
 		next, ok := h.Issuer(parent.Successor)
-		works := !parent.Closed && !parent.Revoked && !isAhead(parent.NotBefore, time.Now())
+		works := !parent.Closed && !parent.Lost && !parent.Revoked && !isAhead(parent.NotBefore, time.Now())
 		if !ok || works && parent.NotAfter.After(wanted) {
 			break
 		}
@@ -199,12 +210,26 @@ func (h *Snapshot) parentFor(old api.Issuer) string {
 	return cmp.Or(parent.Name, old.Parent)
 }
 
+// checkNotLost refuses a parent that will never sign again.
+func (h *Snapshot) checkNotLost(parent string) error {
+	up, _ := h.Issuer(parent)
+	if !up.Lost {
+		return nil
+	}
+	return refusal.New(refusal.WrongState, "issuer",
+		"the key of %s was lost with its HSMs, so that CA needs a successor first: chancery ca rotate %s",
+		plaintext.Visible(parent), plaintext.Visible(parent))
+}
+
 // waitForParent is how long before its end an issuer stops waiting for the successor of its parent, and takes a short one.
 const waitForParent = 90 * 24 * time.Hour
 
 // checkParent refuses a successor that would end no later than the issuer it replaces. It also has an issuer wait while its parent
 // is being replaced and would shorten the successor.
 func (h *Snapshot) checkParent(old api.Issuer, parent string, policies []api.Policy) error {
+	if err := h.checkNotLost(parent); err != nil {
+		return err
+	}
 	up, _, err := h.replaceable(parent)
 	local := err == nil
 	if up.Name == "" {
@@ -236,7 +261,11 @@ func planRollover(h *Snapshot, policies []api.Policy, old api.Issuer, to, common
 	r.add(fmt.Sprintf(StepRoot, r.New, old.Name), old.Successor != "", act, nil)
 	ends := old.NotAfter.UTC()
 	over := old.Successor != "" && time.Now().After(ends)
-	r.add(fmt.Sprintf(StepDistribute, r.New, old.Name, ends.Format(time.DateOnly)), over, Step{}, nil)
+	distribute := fmt.Sprintf(StepDistribute, r.New, old.Name, ends.Format(time.DateOnly))
+	if old.Lost {
+		distribute = fmt.Sprintf(StepTrustNow, r.New, old.Name)
+	}
+	r.add(distribute, over, Step{}, nil)
 	if next, made := h.Issuer(r.New); made {
 		r.Steps[1].Advice = "On each client: chancery bootstrap --url URL --fingerprint " + next.SHA256 + " --install"
 	}

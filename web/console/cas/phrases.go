@@ -21,6 +21,7 @@ var phrases = map[string]string{
 	"phrase.replaced":       hierarchy.StepReplaced,
 	"phrase.last":           hierarchy.StepLast,
 	"phrase.revoked":        hierarchy.StepRevoked,
+	"phrase.trustNow":       hierarchy.StepTrustNow,
 	"phrase.root":           hierarchy.StepRoot,
 	"phrase.distribute":     hierarchy.StepDistribute,
 	"phrase.broken":         hierarchy.DrillBroken,

@@ -172,6 +172,8 @@ func caState(v *kit.View, i ca.IssuerInfo, cert *x509.Certificate) kit.Badge {
 	switch {
 	case i.Revoked:
 		return v.Badge("bad", "state.revoked")
+	case i.Lost:
+		return v.Badge("bad", "key.lost")
 	case i.Halted || i.Unusable != "":
 		return v.Badge("bad", "ca.halted")
 	case v.Now.After(cert.NotAfter):

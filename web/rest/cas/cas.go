@@ -103,6 +103,7 @@ func (s *Face) issuers(c web.Context) error {
 			Default:     i.Default,
 			Revoked:     i.Revoked,
 			Halted:      i.Halted,
+			Lost:        i.Lost,
 			Closed:      i.Closed,
 			LastEnds:    i.LastEnds,
 			Profile:     i.Profile,

@@ -94,7 +94,9 @@ func (s *Revocation) revoke(c web.Context) error {
 		return withSameKey(err, others)
 	}
 	if refusal.Is(outcome, refusal.Unpublished) {
-		return withSameKey(outcome, others)
+		p := *problem.For(outcome)
+		p.SameKey, p.Already = others, ca.WasRevoked(outcome)
+		return fmt.Errorf("%w: %w", &p, outcome)
 	}
 	// A certificate from before a restore gets the same response when the request is repeated, although its serial is known
 	// by then.
@@ -106,7 +108,8 @@ func (s *Revocation) revoke(c web.Context) error {
 	if found, err = s.Inventory.Certificate(ctx, found.HexSerial()); err != nil {
 		return withSameKey(fmt.Errorf("reading certificate after its revocation: %w", err), others)
 	}
-	return web.WriteJSON(c, http.StatusOK, api.RevokeResult{CertificateDetail: certificateOf(found), SameKey: others})
+	result := api.RevokeResult{CertificateDetail: certificateOf(found), SameKey: others, Already: ca.WasRevoked(outcome)}
+	return web.WriteJSON(c, http.StatusOK, result)
 }
 
 // refuseBySerial checks the permission before the body is read, if the path alone identifies the certificate. It does not

@@ -413,7 +413,7 @@ func (a *Proposal) printReplacement(b *bytes.Buffer) error {
 	line := func(format string, args ...any) { fmt.Fprintln(b, plaintext.Visible(fmt.Sprintf(format, args...))) }
 	line("continues  the same ledger, after its %d entries, with the new checkpoint key %x", p.Size, sha256.Sum256(p.Checkpoint.SPKI))
 	line("joins      the backup token %s (token %s), as HSM %s; it takes no more backups", p.Recipient, p.Serial, p.Member)
-	line("come back  %d keys, from that token", p.Keys)
+	line("come back  the keys on that token (%d)", p.Keys)
 	for _, m := range p.Lost {
 		line("removed    HSM %s (token %s), for good", m.Name, m.Serial)
 	}

@@ -37,8 +37,14 @@ func PlanPolicies(ctx context.Context, w io.Writer, r *client.Remote, changes []
 	return nil
 }
 
-// warn tells whom a pending change of policies affects. That is the server's word, and must not keep anyone from voting.
+// warn tells what a pending request would not achieve, or whom its change of policies affects. That is the server's word, and must
+// not keep anyone from voting.
 func (a *Proposal) warn(ctx context.Context, w io.Writer, r *client.Remote) {
+	var key admin.KeyParameters
+	if a.Action == admin.GenerateKey && a.State == admin.Pending && json.Unmarshal(a.Parameters, &key) == nil && key.NeedsVendorBackup() {
+		fmt.Fprintln(w, "warning    no backup manifest can have a key with named members, so it seals only if its policy has "+
+			"vendor_backup: true")
+	}
 	var p policy.Parameters
 	if a.Action != admin.ChangePolicy || a.State != admin.Pending || a.Obsolete != "" || json.Unmarshal(a.Parameters, &p) != nil {
 		return

@@ -238,6 +238,8 @@ func issuerState(i *api.Issuer) string {
 	switch {
 	case i.Revoked:
 		return "revoked"
+	case i.Lost:
+		return "key lost"
 	case i.Halted:
 		return "halted: its CRL is wrong"
 	case i.Unusable != "":
@@ -322,7 +324,7 @@ func caRevokeCommand() *cobra.Command {
 	var g approve.Request
 	var cause string
 	c := &cobra.Command{
-		Use: "revoke ISSUER --cause REASON", Short: "Ask the officers to revoke the certificate of an issuer",
+		Use: "revoke ISSUER --cause CODE", Short: "Ask the officers to revoke the certificate of an issuer",
 		Long: "From then on it signs nothing but its CRLs, and nobody trusts what it has issued. " +
 			"The CA that signed its certificate has to sign a\nCRL: if that key is on an offline HSM member, officers activate it for " +
 			"that (chancery hsm activate).",
@@ -331,6 +333,10 @@ func caRevokeCommand() *cobra.Command {
 			name, err := command.OneName(c, args)
 			if err != nil {
 				return err
+			}
+			if cause == "" {
+				return exit.Errorf(exit.Usage, "--cause is needed, such as cACompromise or cessationOfOperation; see %s --help",
+					c.CommandPath())
 			}
 			return g.Run(c, admin.RevokeIssuer, admin.RevokeIssuerParameters{Name: name, Cause: cause})
 		},

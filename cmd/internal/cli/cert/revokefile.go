@@ -114,13 +114,20 @@ func (v *revoker) revokeCertificate(c *cobra.Command, cert *x509.Certificate, su
 	}
 	err := v.r.Post(c.Context(), "/api/v1/certificates/"+which+"/revoke", body, &out)
 	if answer, ok := errors.AsType[client.StatusError](err); ok && answer.Kind == problem.Unpublished {
-		sum.add(revocationView{Revoked: 1, SameKey: answer.SameKey, Unpublished: []string{answer.Error()}})
+		sum.add(oneRevoked(answer.Already, answer.SameKey, answer.Error()))
 		return nil
 	}
 	if err != nil {
 		return err
 	}
 	sum.SameKey = slices.DeleteFunc(sum.SameKey, func(o api.Summary) bool { return o.Serial == out.Serial && o.Issuer == out.Issuer })
-	sum.add(revocationView{Revoked: 1, SameKey: out.SameKey})
+	sum.add(oneRevoked(out.Already, out.SameKey))
 	return nil
+}
+
+func oneRevoked(already bool, sameKey []api.Summary, unpublished ...string) revocationView {
+	if already {
+		return revocationView{Already: 1, SameKey: sameKey, Unpublished: unpublished}
+	}
+	return revocationView{Revoked: 1, SameKey: sameKey, Unpublished: unpublished}
 }

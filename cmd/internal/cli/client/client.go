@@ -276,6 +276,7 @@ func errorOf(resp *http.Response, body []byte) error {
 	var p struct {
 		Type, Title, Detail, Field string
 		SameKey                    []api.Summary `json:"same_key"`
+		Already                    bool
 		Findings                   []api.Finding
 	}
 	if json.Unmarshal(body, &p) != nil || p.Title == "" {
@@ -294,7 +295,7 @@ func errorOf(resp *http.Response, body []byte) error {
 	case resp.StatusCode == http.StatusUnauthorized, resp.StatusCode == http.StatusForbidden:
 		code = exit.Auth
 	}
-	return exit.With(code, StatusError{resp.StatusCode, kind, p.Title + ": " + p.Detail, p.SameKey, p.Findings})
+	return exit.With(code, StatusError{resp.StatusCode, kind, p.Title + ": " + p.Detail, p.SameKey, p.Already, p.Findings})
 }
 
 // StatusError is an answer that is not a success.
@@ -303,6 +304,7 @@ type StatusError struct {
 	Kind     problem.Slug
 	text     string
 	SameKey  []api.Summary // what a revocation that stopped leaves valid with a compromised key
+	Already  bool          // an unpublished revocation was recorded before
 	Findings []api.Finding // of a server that is not ready
 }
 

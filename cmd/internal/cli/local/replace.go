@@ -281,7 +281,7 @@ func (r *replacer) approved() (p admin.ReplaceParameters, err error) {
 func (r *replacer) report(p admin.ReplaceParameters, becomes, next string) error {
 	command.Stderr.End()
 	var b strings.Builder
-	fmt.Fprintf(&b, "The backup token %s member %s with %d keys.\n", becomes, p.Member, p.Keys)
+	fmt.Fprintf(&b, "The backup token %s member %s with its keys (%d).\n", becomes, p.Member, p.Keys)
 	var lost []string
 	for _, m := range p.Lost {
 		lost = append(lost, fmt.Sprintf("%s (token %s)", m.Name, m.Serial))

@@ -1,0 +1,64 @@
+package health
+
+import (
+	"slices"
+
+	"chancery/audit"
+	"chancery/hsmstore"
+)
+
+// lostKeyCure returns the next step after the loss of a key.
+func (j *judge) lostKeyCure(k *hsmstore.KeyInfo) string {
+	if at := slices.IndexFunc(j.Issuers, func(i Issuer) bool { return i.Key == k.Name }); at >= 0 {
+		return j.lostIssuerCure(&j.Issuers[at])
+	}
+	if k.Purpose == audit.PurposeSealing {
+		return say("What it encrypted cannot be opened. Record that it is gone: %s", "chancery key destroy "+k.Name)
+	}
+	return say("Put a new key in its place, then record that this one is gone: %s", "chancery key destroy "+k.Name)
+}
+
+// lostIssuerCure returns the next step for an issuer whose key is lost. CAs are replaced from the top down.
+func (j *judge) lostIssuerCure(i *Issuer) string {
+	for _, up := range j.chainOf(i) {
+		if up.Lost && up.Successor == "" {
+			i = up
+		}
+	}
+	if below := j.openBelow(i); below != nil && i.Successor != "" {
+		i = below
+	}
+	rotate := "chancery ca rotate " + i.Name
+	parent := j.issuerByName[i.Parent]
+	switch {
+	case i.External, parent == i && i.Successor != "":
+		return say("Put another CA in its place, and close this one: %s", "chancery ceremony run FILE; chancery apply -f DIR")
+	case parent == i:
+		return rotate
+	case parent != nil && parent.Lost && parent.Parent == parent.Name:
+		return say("Have every client trust the root %s. Then repeat this until it is done: %s", parent.Successor, rotate+" --compromised")
+	}
+	return say("Repeat this until it is done: %s", rotate+" --compromised")
+}
+
+// openBelow returns the highest open issuer below one, or nil.
+func (j *judge) openBelow(i *Issuer) (highest *Issuer) {
+	for n := range j.Issuers {
+		below := &j.Issuers[n]
+		chain := j.chainOf(below)
+		if j.open(below) && slices.Contains(chain[1:], i) && (highest == nil || len(chain) < len(j.chainOf(highest))) {
+			highest = below
+		}
+	}
+	return highest
+}
+
+// abandoned reports whether all has been done for an issuer whose key is lost: it and those below it are replaced, and no CA here
+// can revoke it.
+func (j *judge) abandoned(i *Issuer) bool {
+	parent := j.issuerByName[i.Parent]
+	if !i.Lost || parent == nil || !parent.Lost {
+		return false
+	}
+	return (i.Closed || parent == i && i.Successor != "") && j.openBelow(i) == nil
+}
