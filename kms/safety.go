@@ -178,8 +178,25 @@ func (s *Service) checkSucceeded(ctx context.Context, k *Key, v Version) error {
 	return nil
 }
 
+// lostOnRecord reports whether the ledger bears out the loss of a version, which is only a row: the HSMs were replaced, and no token
+// has received it since.
+func (s *Service) lostOnRecord(ctx context.Context, v Version) (bool, error) {
+	if !v.Lost() || v.CreationEntry() >= s.cfg.Ledger.Replaced() {
+		return false, nil
+	}
+	arrivals := []audit.Op{audit.OpKeyGenerate, audit.OpKeyImport, audit.OpKeyAdopt, audit.OpKeyReplicate}
+	last, _, err := s.findEvent(ctx, v, func(l audit.Leaf) bool {
+		return l.Op == audit.OpReplace || v.isKeyOf(l) && slices.Contains(arrivals, l.Op)
+	})
+	return last.Op == audit.OpReplace, err
+}
+
 func (s *Service) checkWaited(ctx context.Context, k *Key, v Version) error {
-	if v.Lost() && v.CreationEntry() < s.cfg.Ledger.Replaced() { // the ledger must bear out the loss, which is only a row
+	lost, err := s.lostOnRecord(ctx, v)
+	if err != nil {
+		return err
+	}
+	if lost {
 		return s.checkSucceeded(ctx, k, v)
 	}
 	from, err := s.destroyableFrom(ctx, k, v)

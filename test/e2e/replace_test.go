@@ -349,6 +349,10 @@ func TestP12ReplacementLosesOneVersion(t *testing.T) {
 	p.Decided("key", "destroy", lost)
 	p.statusComes(0, func(out string) bool { return !strings.Contains(out, lost) })
 	p.holds(p.KMS)
+	p.Stop()
+	p.SQL("UPDATE hsm_key SET members = '' WHERE name = 'orders'") // the backup token has brought it back
+	p.Start()
+	p.says(1, "key destroy orders", "a waiting time begins")
 }
 
 // statusComes waits until status has an exit code and a text that fits, and returns that.
