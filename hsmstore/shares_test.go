@@ -11,6 +11,8 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/miekg/pkcs11"
+
 	"chancery/admin"
 	"chancery/audit"
 	"chancery/hsmstore"
@@ -255,6 +257,35 @@ func crashBeforeRecord(t *testing.T, c *cluster, keys []*admin.OfficerKey, befor
 	c.DB.Mu.Unlock()
 	if !slices.Equal(order, []bool{true, false, true}) {
 		t.Errorf("sets of m1 were stored as current: %v", order)
+	}
+}
+
+// Nobody knows a split PIN, so nobody could log in with the vendor's tools instead.
+func TestSharesMayUseTheLastAttempt(t *testing.T) {
+	t.Parallel()
+	f := copyFaulty(t)
+	keys, officers := people(t, 3)
+	change := func(cfg *hsmstore.Config) {
+		cfg.Shares, cfg.Rosters = sharesOf{f.DB}, rosterOf(officers)
+	}
+	split := func() error {
+		return f.Store.Custody.SplitSOPIN(t.Context(), granting(admin.RotateSOPINAct("m1", 2)), "m1", 2)
+	}
+	stop, err := f.Open(t.Context(), change)
+	must(err)
+	must(split())
+	stop()
+	f.Members[0].SplitSO, f.Members[0].SOPIN = true, nil
+	f.start(t, change)
+	f.ctl["m1"].AddTokenFlags(pkcs11.CKF_SO_PIN_FINAL_TRY)
+	done := make(chan error, 1)
+	go func() { done <- split() }()
+	one := f.collecting(t, "m1")
+	for _, k := range keys[:2] {
+		must(f.give(t, one, k, one.Sets[0]))
+	}
+	if err := <-done; err != nil {
+		t.Error(err)
 	}
 }
 

@@ -134,8 +134,10 @@ func (c *ceremony) openToken() (*keyops.Token, error) {
 	return c.tok, nil
 }
 
-// loginAs opens the token for one user.
-func (c *ceremony) loginAs(user uint) (*keyops.Token, error) {
+// loginAs opens the token for one user, and leaves its last attempt to people.
+func (c *ceremony) loginAs(user uint) (*keyops.Token, error) { return c.login(user, true) }
+
+func (c *ceremony) login(user uint, spareLast bool) (*keyops.Token, error) {
 	t, err := c.openToken()
 	if err != nil {
 		return nil, err
@@ -151,6 +153,9 @@ func (c *ceremony) loginAs(user uint) (*keyops.Token, error) {
 	}
 	if t.User == user {
 		return t, nil
+	}
+	if !spareLast {
+		return t, t.Login(user, secret)
 	}
 	info, err := t.Module.GetTokenInfo(t.Slot)
 	if err != nil {

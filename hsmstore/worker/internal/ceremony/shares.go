@@ -117,7 +117,7 @@ func (ps *pinShares) acceptShare(q protocol.GivenShare) (v protocol.ShareVerdict
 }
 
 // joinShares recovers the PIN and logs its user in. Only when a crash interrupted a PIN change are there two sets; then each
-// is tried once.
+// is tried once. A single set may use the token's last attempt: nobody knows that PIN, so nobody else could clear the count.
 func (ps *pinShares) joinShares(struct{}) (out protocol.Joined, err error) {
 	err = protocol.Faultf(protocol.ExitProtocol, "no shares to combine")
 	for i, set := range ps.sets {
@@ -131,7 +131,7 @@ func (ps *pinShares) joinShares(struct{}) (out protocol.Joined, err error) {
 		if *pin, err = recoverPIN(set, ps.shares[i]); err != nil {
 			return out, err
 		}
-		_, err = ps.ceremony.loginAs(user)
+		_, err = ps.ceremony.login(user, len(ps.sets) > 1)
 		var f *protocol.Fault
 		if err == nil {
 			out.Set, ps.joined = set.ID, &set
