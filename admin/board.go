@@ -560,10 +560,19 @@ func (b *Board) Show(ctx context.Context, id string) (*Approval, error) {
 	if err != nil {
 		return nil, err
 	}
-	if recheck := b.cfg.Actions[a.Asked.Action].Recheck; recheck != nil && rec.State == Pending {
-		if err := recheck(ctx, rec.Parameters); err != nil {
-			a.Obsolete = audit.Text(err.Error(), 1000)
-		}
+	recheck := b.cfg.Actions[a.Asked.Action].Recheck
+	if recheck == nil || rec.State != Pending {
+		return a, nil
+	}
+	why := recheck(ctx, rec.Parameters)
+	if why == nil {
+		return a, nil
+	}
+	if rec, err = b.record(ctx, id); err != nil {
+		return nil, err
+	}
+	if rec.State == Pending { // otherwise the recheck may have met the request's own result
+		a.Obsolete = audit.Text(why.Error(), 1000)
 	}
 	return a, nil
 }

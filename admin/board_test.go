@@ -757,3 +757,25 @@ func TestApprovedActsPrecedeTheSweep(t *testing.T) {
 	r.wait(urgent.ID, admin.Done)
 	r.wait(waiting.ID, admin.Pending)
 }
+
+func TestOnlyARequestThatStaysPendingIsObsolete(t *testing.T) {
+	r := newRoom(t, 2, "ada", "bob", "cyd")
+	meanwhile := func() {}
+	recheck := func(context.Context, []byte) error {
+		meanwhile()
+		return errors.New("its key exists")
+	}
+	r.board = must(admin.NewBoard(admin.Config{
+		Ledger: r.ledger, Storage: r.db.Admin(), Rosters: admin.History{Base: r.roster}, Log: slog.New(slog.DiscardHandler),
+		Now:     func() time.Time { return time.Unix(r.now.Load(), 0) },
+		Actions: map[string]admin.Action{testAction: {Acts: testActs, Execute: r.execute, Recheck: recheck}},
+	}))
+	id := r.propose("k").ID
+	if got := must(r.board.Show(t.Context(), id)).Obsolete; got != "its key exists" {
+		t.Errorf("while it is pending: %q", got)
+	}
+	meanwhile = func() { must(r.board.Cancel(t.Context(), id)) }
+	if got := must(r.board.Show(t.Context(), id)).Obsolete; got != "" {
+		t.Errorf("decided during the recheck: %q", got)
+	}
+}

@@ -9,10 +9,12 @@ import (
 	"testing"
 	"time"
 
+	"chancery/admin"
 	"chancery/audit"
 	"chancery/ca"
 	"chancery/cmd/internal/config"
 	"chancery/internal/exit"
+	"chancery/internal/ops/acts"
 	"chancery/test/kit/tier"
 )
 
@@ -118,5 +120,16 @@ func TestKeyLostByTheDatabaseAlone(t *testing.T) {
 	}
 	if waits := s.authority.Publisher.Waits(key.SPKIHash()); waits || !key.Lost() {
 		t.Errorf("lost: %v, excused: %v", key.Lost(), waits)
+	}
+}
+
+// An import session is on one node, and officers may read its request on another.
+func TestRecheckOfAnImportFromAnotherNode(t *testing.T) {
+	recheck := acts.Table(acts.Keys{HSM: startDev(t).hsm})[admin.ImportKey].Recheck
+	for name, taken := range map[string]bool{"imported": false, "issuing": true} {
+		err := recheck(t.Context(), []byte(`{"name":"`+name+`","purpose":"code","session":"elsewhere"}`))
+		if (err != nil) != taken {
+			t.Errorf("%s: %v", name, err)
+		}
 	}
 }

@@ -11,15 +11,13 @@ type Group interface {
 	Actions() map[string]admin.Action
 }
 
-// Table merges groups into the table of actions that an [admin.Board] takes. An action whose Acts touches a token needs a Recheck
-// of its own.
+// Table merges groups into the table of actions that an [admin.Board] takes. An action whose Acts touches a token, searches the
+// ledger or works on one node only needs a Recheck of its own.
 func Table(groups ...Group) map[string]admin.Action {
 	all := map[string]admin.Action{}
 	for _, g := range groups {
 		for name, action := range g.Actions() {
-			if action.Recheck == nil {
-				action.Recheck = recheckWith(action.Acts)
-			}
+			action.Recheck = recheckOf(action)
 			all[name] = action
 		}
 	}

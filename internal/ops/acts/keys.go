@@ -31,10 +31,12 @@ func (a Keys) Actions() map[string]admin.Action {
 	return map[string]admin.Action{
 		admin.GenerateKey: {Acts: a.checkGenerateKey, Execute: a.generateKey, Obstacle: a.readyToGenerate},
 		admin.AdoptKey:    {Acts: a.checkAdoptKey, Execute: a.adoptKey, Obstacle: obstacle(a.readyToAdopt), Recheck: a.recheckAdopt},
-		admin.ImportKey:   {Acts: a.checkImportKey, Execute: a.importKey, Obstacle: a.readyToImport},
-		admin.ExportKey:   {Acts: a.checkExportKey, Execute: a.exportKey, Obstacle: obstacle(a.readyToExport)},
+		admin.ImportKey:   {Acts: a.checkImportKey, Execute: a.importKey, Obstacle: a.readyToImport, Recheck: a.recheckImport},
+		admin.ExportKey:   {Acts: a.checkExportKey, Execute: a.exportKey, Obstacle: obstacle(a.readyToExport), Recheck: a.recheckExport},
 		admin.RepairKey:   {Acts: a.checkRepairKey, Execute: a.repairKey, Obstacle: obstacle(a.readyToRepair)},
-		admin.DestroyKey:  {Acts: a.checkDestroyKey, Execute: a.destroyKey, Obstacle: obstacle(a.readyToDestroy)},
+		admin.DestroyKey: {
+			Acts: a.checkDestroyKey, Execute: a.destroyKey, Obstacle: obstacle(a.readyToDestroy), Recheck: a.recheckDestroy,
+		},
 	}
 }
 

@@ -4,22 +4,71 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"chancery/admin"
+	"chancery/audit"
 	"chancery/hsmstore"
+	"chancery/internal/refusal"
 )
 
 // This file finds pending requests that can no longer work; see [admin.Action].
 
-// recheckWith repeats the check that a request passed when it was made. A member that is away is an obstacle, which passes.
-func recheckWith(check func([]byte) ([]string, error)) func(context.Context, []byte) error {
-	return func(_ context.Context, parameters []byte) error {
-		_, err := check(parameters)
-		if _, inactive := errors.AsType[*hsmstore.InactiveError](err); inactive || errors.Is(err, hsmstore.ErrUnavailable) {
+// recheckOf returns the recheck of an action, by default the check that a request passed when it was made. It reports only what lasts.
+func recheckOf(action admin.Action) func(context.Context, []byte) error {
+	return func(ctx context.Context, parameters []byte) (err error) {
+		if action.Recheck != nil {
+			err = action.Recheck(ctx, parameters)
+		} else {
+			_, err = action.Acts(parameters)
+		}
+		if mayPass(err) {
 			return nil
 		}
 		return err
 	}
+}
+
+// mayPass reports whether an error is about this moment and not about the request: a member, an issuer or the database is away or busy.
+func mayPass(err error) bool {
+	if _, inactive := errors.AsType[*hsmstore.InactiveError](err); inactive || refusal.Is(err, refusal.IssuerUnavailable) {
+		return true
+	}
+	passing := []error{hsmstore.ErrUnavailable, audit.ErrUnavailable, audit.ErrBusy, context.Canceled, context.DeadlineExceeded}
+	return slices.ContainsFunc(passing, func(target error) bool { return errors.Is(err, target) })
+}
+
+// recheckImport does not look for the import session, which only one node has.
+func (a Keys) recheckImport(_ context.Context, parameters []byte) error {
+	p, err := DecodeParameters[admin.ImportParameters](parameters)
+	if err != nil {
+		return err
+	}
+	return nameFree(a.HSM, p.Name)
+}
+
+func (a Keys) recheckExport(_ context.Context, parameters []byte) error {
+	p, err := DecodeParameters[admin.ExportParameters](parameters)
+	if err != nil {
+		return err
+	}
+	return a.notDestroyed(p.Name)
+}
+
+// recheckDestroy leaves out the waiting time, which takes a search of the ledger.
+func (a Keys) recheckDestroy(_ context.Context, parameters []byte) error {
+	p, err := DecodeParameters[admin.DestroyParameters](parameters)
+	if err != nil {
+		return err
+	}
+	return a.notDestroyed(p.Name)
+}
+
+func (a Keys) notDestroyed(name string) error {
+	if slices.ContainsFunc(a.HSM.Keys(), func(k hsmstore.KeyInfo) bool { return k.Name == name && k.State == hsmstore.KeyDestroyed }) {
+		return fmt.Errorf("%w: key %q is already destroyed", hsmstore.ErrNoKey, name)
+	}
+	return nil
 }
 
 func (a Keys) recheckAdopt(_ context.Context, parameters []byte) error {
