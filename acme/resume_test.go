@@ -50,6 +50,7 @@ func TestResumeOrder(t *testing.T) {
 				t.Fatal("a certificate was released")
 			}
 			c.post(o.Finalize, csrFor(t, "a.lab")).wants(t, 403, "orderNotReady")
+			h.stop() // or an attempt in the background could have this serial, and succeed once the fault is gone
 			first, _ := h.store.ACME().ACMEOrder(t.Context(), o.url[strings.LastIndex(o.url, "/")+1:])
 			h.ca.afterIntent.Store(nil)
 			h.restart()
