@@ -276,18 +276,18 @@ func TestP12RecoveryAfterReplacement(t *testing.T) {
 	p := newPast(t, "", 1)
 	ledger, request, _ := p.loseHSMs("far")
 	database, older := filepath.Join(p.Dir, "chancery.db"), filepath.Join(t.TempDir(), "backup")
-	site.CopyFile(t, database, older+".before")
+	site.CopyDatabase(t, database, older+".before")
 	p.replace(0, "far", ledger, "--warrant", request)
-	site.CopyFile(t, database, older)
+	site.CopyDatabase(t, database, older)
 	p.Start()
 	p.happen(p.signingKey, p.denial)
 	p.Stop()
-	site.CopyFile(t, older+".before", database)
+	site.CopyDatabase(t, older+".before", database)
 	out := p.Command(1, "audit", "recover", "--config", p.OverlayFile, "--request", request+".2", "--reason", "the disk died")
 	if !strings.Contains(out, "older than a replacement") {
 		t.Errorf("a database from before the replacement:\n%s", out)
 	}
-	site.CopyFile(t, older, database)
+	site.CopyDatabase(t, older, database)
 	p.recover()
 	p.holds(p.KMS)
 }
