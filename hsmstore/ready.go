@@ -64,6 +64,10 @@ func (lc *Lifecycle) readyToCopy(ctx context.Context, effort admin.Effort, spec 
 // ReadyToImport reports what [Imports.FinishImport] lacks.
 func (im *Imports) ReadyToImport(ctx context.Context, effort admin.Effort, id string, spec ImportSpec) error {
 	session := im.session(id)
+	if session == nil && im.lifecycle.coordinator.nodes != nil { // any node may run an approved request, and this one would fail
+		return errors.New("its import session is not on this node, and only the node that has it can run the request; " +
+			"if the session has ended, cancel the request")
+	}
 	if session == nil {
 		return nil
 	}

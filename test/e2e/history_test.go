@@ -144,7 +144,13 @@ func (p *past) signingKey(on *site.KMS) check {
 }
 
 func (p *past) importedKey(on *site.KMS) check {
-	on.Decided(append([]string{"key", "import", "outside", "--purpose", "digest"}, wrapForImport(on.Site)...)...)
+	id := on.Asked(append([]string{"key", "import", "outside", "--purpose", "digest"}, wrapForImport(on.Site)...)...)
+	for _, n := range p.nodes {
+		if out := n.Command(0, "approve", "show", id); strings.Contains(out, "session is not on this node") != (n != on) {
+			p.T.Errorf("only the node with the session may run an import:\n%s", out)
+		}
+	}
+	on.Approve(id)
 	return p.signs(on, "outside")
 }
 
