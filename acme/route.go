@@ -81,6 +81,9 @@ func (p Names) anyAllowed(kinds []san.Kind, limits []*certprofile.Constraints) b
 func samplesOf(entry string) []san.Name {
 	network, err := netip.ParsePrefix(entry)
 	if err != nil {
+		if strings.HasPrefix(entry, ".") { // only what is below it
+			entry = "a" + entry
+		}
 		return []san.Name{{Kind: san.DNS, Value: entry}}
 	}
 	first := network.Masked().Addr()

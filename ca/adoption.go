@@ -3,14 +3,14 @@ package ca
 import (
 	"cmp"
 	"context"
-	"crypto/sha256"
 	"crypto/x509"
 	"fmt"
 	"slices"
 	"time"
 
 	"chancery/audit"
-	"chancery/ca/certprofile"
+	"chancery/ca/certpath"
+	"chancery/internal/certfile"
 	"chancery/internal/refusal"
 )
 
@@ -31,12 +31,12 @@ func (d *Adoption) parseChain() (out []*issuer, err error) {
 		return nil, nil
 	}
 	for _, der := range d.Above {
-		cert, err := x509.ParseCertificate(der)
+		cert, err := certfile.Parse(der)
 		if err != nil {
 			return nil, fmt.Errorf("a certificate above it: %w", err)
 		}
 		up := &issuer{name: cert.Subject.String(), cert: cert}
-		up.constraints, up.unusable = certprofile.ConstraintsOf(cert)
+		up.limits, up.unusable = certpath.Read(up.name, cert)
 		out = append(out, up)
 	}
 	return out, nil
@@ -45,7 +45,7 @@ func (d *Adoption) parseChain() (out []*issuer, err error) {
 // CheckLoadable refuses the certificate of an issuer that could not sign certificates once it is loaded. It reads what loading
 // reads, so that nothing is recorded that does not work (P13).
 func CheckLoadable(der []byte, adoption *Adoption) error {
-	i, err := readIssuer(der, adoption)
+	i, err := readIssuer("", der, adoption)
 	if err == nil {
 		err = i.unusable
 	}
@@ -56,16 +56,19 @@ func CheckLoadable(der []byte, adoption *Adoption) error {
 }
 
 // readIssuer returns the parts of an issuer that follow from its certificates.
-func readIssuer(der []byte, adoption *Adoption) (*issuer, error) {
-	cert, err := x509.ParseCertificate(der)
+func readIssuer(name string, der []byte, adoption *Adoption) (*issuer, error) {
+	cert, err := certfile.Parse(der)
 	if err != nil {
 		return nil, err
 	}
-	i := &issuer{cert: cert, spki: sha256.Sum256(cert.RawSubjectPublicKeyInfo), adoption: adoption, issuerState: &issuerState{}}
+	certpath.Complete(cert)
+	i := &issuer{name: name, cert: cert, spki: hashOfSPKI(cert), adoption: adoption, issuerState: &issuerState{}}
 	if i.externalChain, err = adoption.parseChain(); err != nil {
 		return nil, err
 	}
-	i.constraints, i.unusable = certprofile.ConstraintsOf(cert)
+	i.selfSigned = certpath.IsRoot(cert)
+	i.limits, i.unusable = certpath.Read(name, cert)
+	i.limits.Own = i.limits.Own || adoption == nil
 	for _, up := range i.externalChain {
 		i.unusable = cmp.Or(i.unusable, up.unusable)
 	}

@@ -17,9 +17,11 @@ import (
 	"time"
 
 	"chancery/audit"
+	"chancery/ca/certpath"
 	"chancery/ca/certprofile"
 	"chancery/ca/crlcache"
 	"chancery/hsmstore"
+	"chancery/internal/certfile"
 	"chancery/internal/refusal"
 )
 
@@ -439,7 +441,7 @@ func (i *issuer) checkCRL(tbs []byte, want *x509.RevocationList) error {
 	if err != nil {
 		return err
 	}
-	l, err := x509.ParseRevocationList(der)
+	l, err := certfile.ParseCRL(der)
 	if err != nil {
 		return fmt.Errorf("reading it back: %w", err)
 	}
@@ -455,5 +457,5 @@ func (i *issuer) checkCRL(tbs []byte, want *x509.RevocationList) error {
 	case !slices.EqualFunc(l.RevokedCertificateEntries, want.RevokedCertificateEntries, same):
 		return errors.New("reading it back: unexpected entries")
 	}
-	return certprofile.LintCRL(der)
+	return certprofile.LintCRL(certpath.WithPlainNames(der, i.adoption != nil, false))
 }

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"context"
 	"crypto/ecdsa"
-	"crypto/x509"
 	"fmt"
 	"slices"
 	"time"
@@ -12,6 +11,7 @@ import (
 	"chancery/admin"
 	"chancery/audit"
 	"chancery/ca/certprofile"
+	"chancery/internal/certfile"
 	"chancery/internal/refusal"
 )
 
@@ -100,6 +100,7 @@ func (a *Authority) prepareCross(g *admin.Grant, is, target *issuer, prof *certp
 	if err := a.fill(p, target.cert.RawSubjectPublicKeyInfo); err != nil {
 		return nil, err
 	}
+	p.givenSubject = target.adoption != nil
 	p.tmpl.RawSubject, p.tmpl.SubjectKeyId = target.cert.RawSubject, target.cert.SubjectKeyId
 	if err := a.Registry.checkIssuer(is, p.tmpl, nil); err != nil {
 		return nil, err
@@ -123,7 +124,7 @@ func (reg *Registry) addCross(of [32]byte, c CrossCertificate) {
 	defer reg.mu.Unlock()
 	for _, i := range reg.issuers {
 		if i.spki == of && !slices.ContainsFunc(i.cross, func(have CrossCertificate) bool { return string(have.DER) == string(c.DER) }) {
-			if cert, err := x509.ParseCertificate(c.DER); err == nil {
+			if cert, err := certfile.Parse(c.DER); err == nil {
 				c.ends = cert.NotAfter
 			}
 			i.cross = append(slices.Clip(i.cross), c)

@@ -12,6 +12,7 @@ import (
 
 	"chancery/ca/certprofile"
 	"chancery/ca/certsearch"
+	"chancery/internal/certfile"
 	"chancery/internal/refusal"
 )
 
@@ -160,7 +161,7 @@ func (a *Authority) successorOf(ctx context.Context, name, successor string) (*i
 		cert:          cert,
 		adoption:      like.adoption,
 		externalChain: like.externalChain,
-		constraints:   like.constraints,
+		limits:        like.limits,
 		unusable:      like.unusable,
 		issuerState:   &issuerState{},
 	}
@@ -229,7 +230,7 @@ func (d *drill) prepareSuccessor(ctx context.Context, c *Certificate) (waits str
 	if c.Predecessor {
 		return WaitsElsewhere, nil
 	}
-	cert, err := x509.ParseCertificate(c.DER)
+	cert, err := certfile.Parse(c.DER)
 	if err != nil {
 		return "", fmt.Errorf("reading it: %w", err)
 	}

@@ -13,8 +13,10 @@ import (
 	"slices"
 	"time"
 
+	"chancery/ca/certpath"
 	"chancery/ca/certprofile"
 	"chancery/ca/san"
+	"chancery/internal/certfile"
 )
 
 // newSerial generates 126 random bits; the first byte is 0x40..0x7f, so that every serial has 16 bytes and is positive (RFC
@@ -58,7 +60,7 @@ func (p *Prepared) encode() error {
 			return err
 		}
 	}
-	p.lint, err = certprofile.LintCertificate(der, p.profile.LintSet)
+	p.lint, err = certprofile.LintCertificate(certpath.WithPlainNames(der, p.issuer.adoption != nil, p.givenSubject), p.profile.LintSet)
 	return err
 }
 
@@ -73,7 +75,7 @@ func (i *issuer) assembleUnsigned(tbs []byte) ([]byte, error) {
 
 // readBack reads the certificate back and checks it against what was decided.
 func (p *Prepared) readBack(der, issuerName []byte) error {
-	c, err := x509.ParseCertificate(der)
+	c, err := certfile.Parse(der)
 	if err != nil {
 		return fmt.Errorf("reading back the certificate: %w", err)
 	}

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"chancery/audit"
+	"chancery/ca/certpath"
 	"chancery/internal/certfile"
 	"chancery/internal/refusal"
 )
@@ -89,12 +90,12 @@ func (rev *Revoker) checkImported(is *issuer, der []byte) (*x509.RevocationList,
 	bad := func(format string, args ...any) (*x509.RevocationList, error) {
 		return nil, refusal.New(refusal.BadCSR, "crl", format, args...)
 	}
-	l, err := x509.ParseRevocationList(der)
+	l, err := certfile.ParseCRL(der)
 	if err != nil {
 		return bad("it cannot be read as a CRL (RFC 5280 §5.1)")
 	}
-	if err := l.CheckSignatureFrom(is.cert); err != nil {
-		return bad("issuer %s did not sign it: its issuer is %s", is.name, refusal.Clip(l.Issuer.String()))
+	if err := certpath.CheckCRL(l, is.cert); err != nil {
+		return nil, err
 	}
 	for _, e := range l.Extensions {
 		if e.Id.Equal(deltaCRLIndicator) {

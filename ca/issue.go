@@ -10,6 +10,7 @@ import (
 
 	"chancery/audit"
 	"chancery/hsmstore"
+	"chancery/internal/certfile"
 	"chancery/internal/refusal"
 )
 
@@ -64,7 +65,7 @@ func (a *Authority) finish(ctx context.Context, op *hsmstore.Operation, p *Prepa
 	if err != nil {
 		return nil, err
 	}
-	cert, err := x509.ParseCertificate(der)
+	cert, err := certfile.Parse(der)
 	if err != nil {
 		return nil, fmt.Errorf("reading certificate %s: %w", p.Serial(), err)
 	}

@@ -1,11 +1,10 @@
 package ca
 
 import (
-	"bytes"
 	"crypto/x509"
 	"sync/atomic"
 
-	"chancery/ca/certprofile"
+	"chancery/ca/certpath"
 	"chancery/hsmstore"
 )
 
@@ -16,11 +15,12 @@ type issuer struct {
 	spki          [32]byte
 	cert          *x509.Certificate
 	cross         []CrossCertificate
-	adoption      *Adoption                // nil: it was created here
-	externalChain []*issuer                // certificates above it that have no key here, nearest first
-	constraints   *certprofile.Constraints // names that its certificate allows
-	unusable      error                    // why its constraints, or those above it, cannot be applied: it signs only CRLs
-	revoked       atomic.Bool              // its certificate is revoked: it signs only CRLs
+	adoption      *Adoption    // nil: it was created here
+	externalChain []*issuer    // certificates above it that have no key here, nearest first
+	limits        *certpath.CA // what its certificate allows
+	unusable      error        // why its constraints, or those above it, cannot be applied: it signs only CRLs
+	selfSigned    bool         // it is a root for clients too
+	revoked       atomic.Bool  // its certificate is revoked: it signs only CRLs
 	*issuerState
 }
 
@@ -36,7 +36,5 @@ type issuerState struct {
 // root reports whether no local issuer is above it.
 func (i *issuer) root() bool { return i.parent == i.name }
 
-// signedElsewhere reports whether the top of a hierarchy here is an intermediate of another CA.
-func (i *issuer) signedElsewhere() bool {
-	return i.cert != nil && !bytes.Equal(i.cert.RawIssuer, i.cert.RawSubject)
-}
+// signedElsewhere reports whether it is the top of a hierarchy here, and an intermediate of another CA.
+func (i *issuer) signedElsewhere() bool { return len(i.externalChain) > 0 && !i.selfSigned }

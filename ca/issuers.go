@@ -11,10 +11,12 @@ import (
 
 // IssuerInfo is an issuer as it stands now.
 type IssuerInfo struct {
-	Name, Parent, Key string // Parent is its own name for a root
-	DER               []byte // its certificate
-	Entry             uint64 // done entry of its certificate; 0: from a predecessor ledger
-	Default           bool   // it signs requests that name no issuer
+	Name, Parent, Key string   // Parent is its own name if no CA here is above it
+	ExternalParent    string   // subject of the CA elsewhere that signed its certificate; "": it is a root, or Parent signed it
+	Above             [][]byte // with ExternalParent: the certificates above it, nearest first
+	DER               []byte   // its certificate
+	Entry             uint64   // done entry of its certificate; 0: from a predecessor ledger
+	Default           bool     // it signs requests that name no issuer
 	Revoked, Halted   bool
 	Lost              bool      // its key was lost with the HSMs
 	Closed            bool      // it issues no more certificates
@@ -27,6 +29,9 @@ type IssuerInfo struct {
 	Cross             []CrossCertificate
 	OCSP              string // name of the key that answers OCSP requests; "": it does not answer
 }
+
+// IsRoot reports whether its certificate is self-signed.
+func (i IssuerInfo) IsRoot() bool { return i.Parent == i.Name && i.ExternalParent == "" }
 
 // Issuers lists all issuers by name.
 func (reg *Registry) Issuers(ctx context.Context) ([]IssuerInfo, error) {
@@ -45,6 +50,10 @@ func (reg *Registry) Issuers(ctx context.Context) ([]IssuerInfo, error) {
 			Revoked: i.revoked.Load(),
 			Halted:  i.wrong.any(),
 			Lost:    i.key.Lost(),
+		}
+		if i.signedElsewhere() {
+			info.ExternalParent = i.cert.Issuer.String()
+			info.Above = i.adoption.Above
 		}
 		info.Ends = reg.chainEnd(i)
 		info.Successor = i.settings().Successor

@@ -221,12 +221,9 @@ func (a *Authority) prepareKey(ctx context.Context, issuer, name, profile string
 	if err := a.fill(p, key.SPKI()); err != nil {
 		return nil, err
 	}
-	subject, err := asn1.Marshal(pkix.Name{
-		Organization: is.cert.Subject.Organization,
-		CommonName:   keyTitles[prof.Purpose] + ", key " + name,
-	}.ToRDNSequence())
+	subject, err := a.subjectOfKey(is, keyTitles[prof.Purpose]+", key "+name)
 	if err != nil {
-		return nil, fmt.Errorf("encoding the subject: %w", err)
+		return nil, err
 	}
 	p.tmpl.RawSubject = subject
 	err = a.Registry.checkIssuer(is, p.tmpl, p.names)
@@ -241,6 +238,22 @@ func (a *Authority) prepareKey(ctx context.Context, issuer, name, profile string
 		return nil, err
 	}
 	return p, nil
+}
+
+// subjectOfKey returns the subject of a key of the cluster: in the issuer's organization, or where name constraints permit it.
+func (a *Authority) subjectOfKey(is *issuer, commonName string) ([]byte, error) {
+	path, err := a.Registry.path(is)
+	if err != nil {
+		return nil, err
+	}
+	subject, err := path.SubjectFor(commonName)
+	if subject == nil && err == nil {
+		subject, err = asn1.Marshal(pkix.Name{Organization: is.cert.Subject.Organization, CommonName: commonName}.ToRDNSequence())
+	}
+	if err != nil {
+		return nil, fmt.Errorf("encoding the subject: %w", err)
+	}
+	return subject, nil
 }
 
 // addressOf returns the code signer's identity, the key's address in the API: cosign rejects a certificate without an

@@ -12,6 +12,7 @@ import (
 	"chancery/audit"
 	"chancery/ca/certprofile"
 	"chancery/hsmstore"
+	"chancery/internal/certfile"
 )
 
 // PendingIssuer is the certificate of an issuer that a crash left between its intent and its
@@ -86,7 +87,7 @@ func (a *Authority) resumed(w PendingIssuer, signer crypto.PublicKey) (*Prepared
 	if err != nil {
 		return nil, err
 	}
-	cert, err := x509.ParseCertificate(der)
+	cert, err := certfile.Parse(der)
 	if err != nil {
 		return nil, fmt.Errorf("the pending certificate cannot be read: %w", err)
 	}

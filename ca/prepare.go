@@ -42,8 +42,9 @@ type Prepared struct {
 	lint    certprofile.LintReport
 	spent   atomic.Bool
 
-	fullLife    time.Duration // what life would be if the issuer lasted; 0: it is not shortened
-	renewedLife time.Duration // of the certificate that it renews; 0: none
+	givenSubject bool          // its subject is that of another CA, byte for byte
+	fullLife     time.Duration // what life would be if the issuer lasted; 0: it is not shortened
+	renewedLife  time.Duration // of the certificate that it renews; 0: none
 }
 
 // Serial returns the serial in lower-case hex.
@@ -202,7 +203,7 @@ func (a *Authority) fill(p *Prepared, spki []byte) error {
 	if p.issuer.cert != nil {
 		parent = p.issuer.cert
 	}
-	from, err := a.validity(p, parent)
+	from, err := a.validity(p)
 	if err != nil {
 		return err
 	}

@@ -2,13 +2,13 @@ package ca
 
 import (
 	"context"
-	"crypto/x509"
 	"errors"
 	"fmt"
 	"slices"
 	"time"
 
 	"chancery/audit"
+	"chancery/internal/certfile"
 )
 
 // Recover does the CA's part after the database lost its newest entries: CRLs continue above all numbers that may have been
@@ -24,7 +24,7 @@ func Recover(
 	now := time.Now().UTC().Truncate(time.Second)
 	ends := map[[32]byte]time.Time{}
 	for _, i := range issuers {
-		cert, err := x509.ParseCertificate(i.DER)
+		cert, err := certfile.Parse(i.DER)
 		if err != nil {
 			return 0, 0, fmt.Errorf("issuer %s: %w", i.Name, err)
 		}

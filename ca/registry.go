@@ -13,6 +13,7 @@ import (
 	"sync/atomic"
 
 	"chancery/audit"
+	"chancery/internal/certfile"
 	"chancery/internal/refusal"
 )
 
@@ -87,11 +88,10 @@ func (reg *Registry) loadRevoked(ctx context.Context, i *issuer) error {
 // addIssuer puts an issuer into service. Its key may be disabled: officers need a running server to enable it.
 func (reg *Registry) addIssuer(r PutIssuer, adoption *Adoption) error {
 	name := r.Name
-	i, err := readIssuer(r.DER, adoption)
+	i, err := readIssuer(name, r.DER, adoption)
 	if err != nil {
 		return fmt.Errorf("issuer %s: %w", name, err)
 	}
-	i.name = name
 	i.parent = r.Parent
 	if i.key, err = reg.cfg.Keys.KeyInAnyState(r.KeyName); err != nil {
 		return fmt.Errorf("issuer %s: %w", name, err)
@@ -178,7 +178,7 @@ func (reg *Registry) Roots() [][]byte {
 	slices.SortFunc(out, bytes.Compare) // the same order every time
 	out = slices.CompactFunc(out, bytes.Equal)
 	return slices.DeleteFunc(out, func(der []byte) bool {
-		c, err := x509.ParseCertificate(der)
+		c, err := certfile.Parse(der)
 		return err != nil || reg.cfg.Now().After(c.NotAfter)
 	})
 }
@@ -256,12 +256,7 @@ func (reg *Registry) issuerOfUnrecorded(c *x509.Certificate) *issuer {
 	if c.IsCA || c.NotAfter.Before(reg.cfg.Now()) {
 		return nil
 	}
-	for _, i := range reg.all() {
-		if bytes.Equal(c.RawIssuer, i.cert.RawSubject) && c.CheckSignatureFrom(i.cert) == nil {
-			return i
-		}
-	}
-	return nil
+	return reg.issuerOf(c)
 }
 
 // all lists the issuers by name, so that a search among them has the same result every time.

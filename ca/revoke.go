@@ -183,7 +183,7 @@ func (rev *Revoker) revokeStored(ctx context.Context, r revocation, c *StoredCer
 
 // writeRevocation records the revocation of a certificate that is in the database, with its date.
 func (rev *Revoker) writeRevocation(ctx context.Context, r revocation, c *StoredCertificate, at time.Time) error {
-	cert, err := x509.ParseCertificate(c.DER)
+	cert, err := certfile.Parse(c.DER)
 	if err != nil {
 		return fmt.Errorf("reading stored certificate %x: %w", r.serial, err)
 	}

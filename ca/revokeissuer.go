@@ -28,14 +28,14 @@ func (rev *Revoker) revocableIssuer(name, cause string) (is, by *issuer, reason 
 			refusal.Clip(cause))
 	case err != nil:
 		return nil, nil, 0, err
+	case is.signedElsewhere():
+		return nil, nil, 0, refusal.New(refusal.NotFound, "name", "the certificate of %s was signed by an external CA; ask that CA",
+			is.name)
 	case is.root():
 		return nil, nil, 0, refusal.New(refusal.NotFound, "name",
 			"%s is a root, which nobody can revoke (RFC 5280 §6.1); remove it from the trust stores", is.name)
 	case is.revoked.Load():
 		return nil, nil, 0, refusal.New(refusal.AlreadyRevoked, "name", "issuer %s is already revoked", is.name)
-	case len(is.externalChain) > 0:
-		return nil, nil, 0, refusal.New(refusal.NotFound, "name", "the certificate of %s was signed by an external CA; ask that CA",
-			is.name)
 	}
 	if by, err = rev.registry.issuer(is.parent); err != nil {
 		return nil, nil, 0, err

@@ -27,17 +27,23 @@ func (reg *Registry) Route(p *certprofile.Profile, issuer string) (Route, error)
 			return route, err
 		}
 	}
-	chain := reg.above(is)
-	usages := &x509.Certificate{ExtKeyUsage: p.EKU, UnknownExtKeyUsage: p.OtherEKU}
-	for between, up := range chain {
-		if err := up.covers(usages, nil, between); err != nil {
-			return route, err
-		}
-		if up.constraints != nil {
-			route.Constraints = append(route.Constraints, up.constraints)
+	path, err := reg.path(is)
+	if err != nil {
+		return route, err
+	}
+	for _, up := range path {
+		if up.Names != nil {
+			route.Constraints = append(route.Constraints, up.Names)
 		}
 	}
-	return route, nil
+	always := &x509.Certificate{ExtKeyUsage: p.EKU, UnknownExtKeyUsage: p.OtherEKU} // what no request changes
+	if err := p.AddExtensions(always); err != nil {
+		return route, err
+	}
+	if p.Template != "" { // it may add policies
+		return route, path.AllowsUsages(always)
+	}
+	return route, path.Allows(always, nil)
 }
 
 // checkDirect refuses requests to a root unless their profile names it. Adopted roots keep issuing directly.

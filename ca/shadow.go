@@ -7,6 +7,7 @@ import (
 	"fmt"
 
 	"chancery/ca/certprofile"
+	"chancery/internal/certfile"
 	"chancery/internal/refusal"
 )
 
@@ -29,7 +30,7 @@ func (a *Authority) Shadow(ctx context.Context, name string, json []byte, issuer
 	if err != nil {
 		return Shadow{}, err
 	}
-	cert, err := x509.ParseCertificate(der)
+	cert, err := certfile.Parse(der)
 	if err != nil {
 		return Shadow{}, refusal.New(refusal.BadCSR, "certificate", "it cannot be read as a certificate (RFC 5280 §4.1)")
 	}
@@ -68,7 +69,7 @@ func (p *Prepared) differences(was *x509.Certificate) (s Shadow, err error) {
 	if err != nil {
 		return s, err
 	}
-	would, err := x509.ParseCertificate(der)
+	would, err := certfile.Parse(der)
 	if err != nil {
 		return s, fmt.Errorf("reading back the certificate: %w", err)
 	}

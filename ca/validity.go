@@ -14,15 +14,17 @@ import (
 
 // validity returns the first second of a certificate; p.life becomes its length. Times that a request names must be whole
 // seconds and within the profile's limits.
-func (a *Authority) validity(p *Prepared, parent *x509.Certificate) (from time.Time, err error) {
+func (a *Authority) validity(p *Prepared) (from time.Time, err error) {
 	now := a.cfg.Now().UTC()
 	p.life = time.Duration(p.profile.Validity)
 	if p.renewedLife > 0 { // a one-day certificate cannot be renewed for a year
 		p.life = min(p.life, p.renewedLife)
 	}
 	from = now.Add(-time.Duration(p.profile.Backdate)).Truncate(time.Second)
-	if parent != nil && from.Before(parent.NotBefore) {
-		from = parent.NotBefore
+	if p.issuer != nil && p.issuer.cert != nil {
+		if start := a.Registry.chainStart(p.issuer); from.Before(start) {
+			from = start
+		}
 	}
 	if at := p.req.NotBefore; !at.IsZero() {
 		if at.Nanosecond() != 0 || at.Before(now.Add(-certprofile.MaxBackdate)) || at.After(now.Add(p.life)) {
@@ -49,7 +51,7 @@ func (a *Authority) CheckValidity(ctx context.Context, profile string, notBefore
 	if err != nil {
 		return err
 	}
-	_, err = a.validity(&Prepared{profile: prof, req: Request{NotBefore: notBefore, NotAfter: notAfter}}, nil)
+	_, err = a.validity(&Prepared{profile: prof, req: Request{NotBefore: notBefore, NotAfter: notAfter}})
 	return err
 }
 
@@ -67,18 +69,21 @@ func (a *Authority) shorten(p *Prepared, from time.Time) {
 // chainEnd returns when the first certificate of an issuer's chain expires.
 func (reg *Registry) chainEnd(i *issuer) time.Time {
 	end := i.cert.NotAfter
-	for !i.root() {
-		up, err := reg.issuer(i.parent)
-		if err != nil {
-			break
-		}
-		i = up
-		end = earlier(end, i.cert.NotAfter)
-	}
-	for _, up := range i.externalChain {
+	for _, up := range reg.above(i) {
 		end = earlier(end, up.cert.NotAfter)
 	}
 	return end
+}
+
+// chainStart returns when the last certificate of an issuer's chain becomes valid. A root that was signed again may be younger than
+// the CAs below it.
+func (reg *Registry) chainStart(i *issuer) (start time.Time) {
+	for _, up := range reg.above(i) {
+		if up.cert.NotBefore.After(start) {
+			start = up.cert.NotBefore
+		}
+	}
+	return start
 }
 
 // shortenedFact names the fact of a certificate's evidence that has the lifetime it would have had.

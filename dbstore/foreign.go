@@ -3,7 +3,6 @@ package dbstore
 import (
 	"bytes"
 	"context"
-	"crypto/x509"
 	"database/sql"
 	"errors"
 	"fmt"
@@ -12,6 +11,7 @@ import (
 
 	"chancery/audit"
 	"chancery/ca"
+	"chancery/internal/certfile"
 )
 
 // putAdoption stores the extra data of an adopted issuer.
@@ -56,7 +56,7 @@ func (w *caWriter) putCross(of [32]byte, c ca.CrossCertificate, place int64) err
 
 // certificatesIn parses concatenated certificates.
 func certificatesIn(ders []byte) (out [][]byte, err error) {
-	certs, err := x509.ParseCertificates(ders)
+	certs, err := certfile.ParseAll(ders)
 	if err != nil {
 		return nil, fmt.Errorf("%w: certificates above an issuer: %w", audit.ErrTampered, err)
 	}

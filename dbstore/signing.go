@@ -3,7 +3,6 @@ package dbstore
 import (
 	"bytes"
 	"context"
-	"crypto/x509"
 	"database/sql"
 	"errors"
 	"fmt"
@@ -12,6 +11,7 @@ import (
 
 	"chancery/audit"
 	"chancery/hsmstore/gather"
+	"chancery/internal/certfile"
 	"chancery/signing"
 )
 
@@ -84,7 +84,7 @@ func (s *Store) Signature(ctx context.Context, id [32]byte) (*signing.Stored, er
 	}
 	out.Done, out.Digest, out.Order, out.At, out.Stamped = uint64(done), hash32(digest), hash32(wanted), time.Unix(at, 0).
 		UTC(), stamped != 0
-	certs, err := x509.ParseCertificates(chain)
+	certs, err := certfile.ParseAll(chain)
 	if err != nil {
 		return nil, fmt.Errorf("%w: the chain of signature %d cannot be read: %w", audit.ErrTampered, done, err)
 	}

@@ -13,6 +13,7 @@ import (
 	"chancery/audit"
 	"chancery/audit/verify"
 	"chancery/ca/san"
+	"chancery/internal/certfile"
 )
 
 // VerifySource returns the readers that a verification of this database needs.
@@ -83,7 +84,7 @@ func (s *CAReader) Artefacts(ctx context.Context, from, to uint64, fn func(verif
 			Odd:       "der",
 		}
 		copy(a.Issuer[:], r.Issuer)
-		if c, err := x509.ParseCertificate(r.Der); err == nil {
+		if c, err := certfile.Parse(r.Der); err == nil {
 			a.TBS, a.CA, a.Odd = hashOf(c.RawTBSCertificate), c.IsCA, oddColumn(r, c)
 		}
 		return fn(a)

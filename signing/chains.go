@@ -8,6 +8,7 @@ import (
 	"sync"
 
 	"chancery/ca"
+	"chancery/internal/certfile"
 )
 
 // chains keeps the parsed chain of each key's current certificate.
@@ -21,7 +22,7 @@ func (cs *chains) parse(key string, c *ca.Certificate) ([]*x509.Certificate, err
 	if slices.EqualFunc(chain, ders, func(c *x509.Certificate, der []byte) bool { return bytes.Equal(c.Raw, der) }) {
 		return chain, nil
 	}
-	chain, err := x509.ParseCertificates(slices.Concat(ders...))
+	chain, err := certfile.ParseAll(slices.Concat(ders...))
 	if err != nil {
 		return nil, fmt.Errorf("reading the chain: %w", err)
 	}

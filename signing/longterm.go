@@ -10,6 +10,7 @@ import (
 	"os"
 	"slices"
 
+	"chancery/internal/certfile"
 	"chancery/internal/refusal"
 	"chancery/signing/artefact"
 	"chancery/signing/artefact/pdf"
@@ -26,7 +27,7 @@ func (s *Signer) Validation(ctx context.Context, of []*x509.Certificate) (*pdf.V
 	}
 	v := &pdf.Validation{Certificates: above}
 	for _, der := range lists {
-		l, err := x509.ParseRevocationList(der)
+		l, err := certfile.ParseCRL(der)
 		if err != nil {
 			return nil, fmt.Errorf("reading a CRL: %w", err)
 		}

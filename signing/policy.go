@@ -119,7 +119,7 @@ func (p *Policy) chain() (chain []*x509.Certificate, err error) {
 		if one.Kind != certfile.Certificate { // a private key would be in the ledger permanently
 			return nil, errors.New("certificates: PEM blocks of certificates are expected, the key's own first")
 		}
-		c, err := x509.ParseCertificate(one.Bytes)
+		c, err := certfile.Parse(one.Bytes)
 		if err != nil {
 			return nil, fmt.Errorf("certificates: %w", err)
 		}

@@ -6,6 +6,8 @@ import (
 	"crypto/x509"
 	"sync"
 	"time"
+
+	"chancery/internal/certfile"
 )
 
 // anchors are what client certificates must chain to: the roots of this CA, and its issuers, as many clients send theirs
@@ -39,7 +41,7 @@ func (a *anchors) currentPool(ctx context.Context, authority Registry) (*x509.Ce
 	}
 	pool := x509.NewCertPool()
 	for _, der := range ders {
-		if cert, err := x509.ParseCertificate(der); err == nil {
+		if cert, err := certfile.Parse(der); err == nil {
 			pool.AddCert(cert)
 		}
 	}

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"chancery/audit"
+	"chancery/internal/certfile"
 )
 
 // crlRows checks the CRLs against the entries that record them, and against the revocations.
@@ -51,7 +52,7 @@ func (r *rows) storedCRL(ctx context.Context, src Source, row CRLRow, recorded r
 	if sha256.Sum256(der) != recorded.hash || row.Covers != recorded.covers {
 		return violate(recorded.leaf, "%s in the database is not the one that was recorded", k)
 	}
-	l, err := x509.ParseRevocationList(der)
+	l, err := certfile.ParseCRL(der)
 	if err != nil {
 		return violate(recorded.leaf, "%s cannot be read: %v", k, err)
 	}

@@ -3,11 +3,11 @@ package verify
 import (
 	"context"
 	"crypto/sha256"
-	"crypto/x509"
 	"fmt"
 	"time"
 
 	"chancery/audit"
+	"chancery/internal/certfile"
 )
 
 func (r CRLRow) key() crlKey { return crlKey{r.Issuer, r.Shard, r.Delta} }
@@ -81,7 +81,7 @@ func newRows() rows {
 func (r *rows) loadIssuers(ctx context.Context, src Source) error {
 	return src.Certificates.IssuerRows(ctx, func(i IssuerRow) error {
 		if _, known := r.issuers[sha256.Sum256(i.DER)]; !known && r.past != nil {
-			if c, err := x509.ParseCertificate(i.DER); err == nil {
+			if c, err := certfile.Parse(i.DER); err == nil {
 				r.past.ends[i.SPKI] = c.NotAfter
 			}
 		}
@@ -392,7 +392,7 @@ func aboveDigest(ders []byte) (d [32]byte) {
 func (r *rows) issuerRows(ctx context.Context, src Source) error {
 	return src.Certificates.IssuerRows(ctx, func(i IssuerRow) error {
 		last := r.numbers[i.SPKI]
-		c, err := x509.ParseCertificate(i.DER)
+		c, err := certfile.Parse(i.DER)
 		switch {
 		case err != nil || sha256.Sum256(c.RawSubjectPublicKeyInfo) != i.SPKI || !r.issuers[sha256.Sum256(i.DER)]:
 			return violate(0, "no entry records the certificate of issuer %q", i.Name)

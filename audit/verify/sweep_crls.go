@@ -3,11 +3,11 @@ package verify
 import (
 	"context"
 	"crypto/sha256"
-	"crypto/x509"
 	"fmt"
 	"time"
 
 	"chancery/audit"
+	"chancery/internal/certfile"
 )
 
 // rereadCRLs is how many CRLs are read again at each check although nothing indicates that they changed: someone may have
@@ -124,7 +124,7 @@ func (r *rows) crlLacks(
 	ctx context.Context, src Source, row CRLRow, der []byte, recorded recordedCRL, now time.Time,
 ) (next time.Time, wrong, soon string, err error) {
 	k := row.key()
-	l, err := x509.ParseRevocationList(der)
+	l, err := certfile.ParseCRL(der)
 	switch {
 	case err != nil:
 		return next, "is missing or cannot be read", "", nil

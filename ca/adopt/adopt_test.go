@@ -210,12 +210,12 @@ func TestConstraintsThatCannotBeApplied(t *testing.T) {
 	h := catest.Shared(t)
 	r := must(x509.ParseCertificateRequest(must(h.Authority.CreateCSR(t.Context(), "spare", nil, "test"))))
 	root := csrtest.NewExternalCA(h.Now())
-	// permittedSubtrees with the directoryName O=C (RFC 5280 §4.2.1.10)
+	// permittedSubtrees with the directoryName O=C and the maximum 1, which must be absent (RFC 5280 §4.2.1.10)
 	directory := pkix.Extension{Id: asn1.ObjectIdentifier{2, 5, 29, 30}, Critical: true,
-		Value: must(hex.DecodeString("3014a0123010a40e300c310a3008060355040a0c0143"))}
+		Value: must(hex.DecodeString("3017a0153013a40e300c310a3008060355040a0c0143810101"))}
 	bound := root.Sign(r, func(c *x509.Certificate) { c.ExtraExtensions = []pkix.Extension{directory} })
 	in := adopt.Issuer{Name: "outer", KeyName: "spare", DER: bound, Above: [][]byte{root.Cert.Raw}}
-	if _, err := h.Adoptions.Adoptable(t.Context(), in); err == nil || !strings.Contains(err.Error(), "name constraints") {
+	if _, err := h.Adoptions.Adoptable(t.Context(), in); err == nil || !strings.Contains(err.Error(), "minimum or maximum") {
 		t.Errorf("before the vote: %v", err)
 	}
 

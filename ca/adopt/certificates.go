@@ -12,6 +12,7 @@ import (
 
 	"chancery/audit"
 	"chancery/ca"
+	"chancery/ca/certpath"
 	"chancery/internal/certfile"
 	"chancery/internal/refusal"
 )
@@ -134,13 +135,17 @@ func (s *Service) checkCertificate(ctx context.Context, key signer, c *ca.Foreig
 			return bad("certificate", "it cannot be read as a certificate (RFC 5280 §4.1)")
 		}
 		serial := cert.SerialNumber.Bytes()
-		switch over := (&x509.Certificate{PublicKey: key.public, PublicKeyAlgorithm: cert.PublicKeyAlgorithm}); {
+		over := &x509.Certificate{PublicKey: key.public}
+		switch unsigned := over.CheckSignature(cert.SignatureAlgorithm, cert.RawTBSCertificate, cert.Signature); {
 		case !bytes.Equal(cert.RawIssuer, key.subject):
 			return bad("certificate", "another CA issued it: %s", refusal.Clip(cert.Issuer.String()))
-		case over.CheckSignature(cert.SignatureAlgorithm, cert.RawTBSCertificate, cert.Signature) != nil:
-			return bad("certificate",
-				"it is not signed by key %s, or with an algorithm that is no longer secure (%s); for such a certificate, "+
-					"give only the serial and expiry", key.keyName, cert.SignatureAlgorithm)
+		case certpath.CannotCheck(unsigned):
+			return bad("certificate", "its signature has an algorithm that is no longer secure, or unknown (%s); for such a certificate, "+
+				"give only the serial and expiry", cert.SignatureAlgorithm)
+		case unsigned != nil:
+			return bad("certificate", "it is not signed by key %s", key.keyName)
+		case cert.SerialNumber.Sign() < 0:
+			return bad("serial", "it must be positive and at most 20 bytes (RFC 5280 §4.1.2.2)")
 		case len(c.Serial) > 0 && !bytes.Equal(c.Serial, serial):
 			return bad("serial", "the certificate has a different one: %x", serial)
 		}

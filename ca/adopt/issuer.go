@@ -13,7 +13,9 @@ import (
 	"chancery/admin"
 	"chancery/audit"
 	"chancery/ca"
+	"chancery/ca/certpath"
 	"chancery/ca/certprofile"
+	"chancery/internal/certfile"
 	"chancery/internal/refusal"
 )
 
@@ -32,18 +34,15 @@ type Issuer struct {
 
 // Act returns what the officers grant for it.
 func (in Issuer) Act() (string, error) {
-	cert, err := x509.ParseCertificate(in.DER)
+	cert, err := certfile.Parse(in.DER)
 	if err != nil {
-		return "", refusal.New(refusal.BadProfile, "certificate", "it cannot be read as a certificate (RFC 5280 §4.1)")
+		return "", refusal.New(refusal.BadProfile, "certificate", "it cannot be read as a certificate (RFC 5280 §4.1): %v", err)
 	}
 	if in.Renews {
 		return admin.RenewIssuerAct(in.Name, hashOfSPKI(cert), sha256.Sum256(in.DER)), nil
 	}
 	return admin.AdoptIssuerAct(in.Name, hashOfSPKI(cert), sha256.Sum256(in.DER), in.CRLNumber), nil
 }
-
-// maxAbove bounds the certificates above an adopted issuer.
-const maxAbove = 8
 
 // Adopt takes over an issuer of another CA, or one whose certificate another CA has signed. Its first CRL here has a higher
 // number and a later thisUpdate than the last one there, and all of its entries: the caller must have imported them, and
@@ -121,9 +120,9 @@ func recordChain(f *audit.Fields, d *ca.Adoption) {
 
 // checkAdopted checks the description of an issuer against its key and its chain.
 func (s *Service) checkAdopted(in Issuer) (*x509.Certificate, error) {
-	cert, err := x509.ParseCertificate(in.DER)
+	cert, err := certfile.Parse(in.DER)
 	if err != nil {
-		return nil, refusal.New(refusal.BadProfile, "certificate", "it cannot be read as a certificate (RFC 5280 §4.1)")
+		return nil, refusal.New(refusal.BadProfile, "certificate", "it cannot be read as a certificate (RFC 5280 §4.1): %v", err)
 	}
 	key, err := s.keys.Key(in.KeyName)
 	if err != nil {
@@ -135,7 +134,6 @@ func (s *Service) checkAdopted(in Issuer) (*x509.Certificate, error) {
 	if err := s.keyless.CheckName(in.Name, cert.RawSubjectPublicKeyInfo); err != nil {
 		return nil, err
 	}
-	const signs = x509.KeyUsageCertSign | x509.KeyUsageCRLSign
 	now := s.now()
 	switch {
 	case !certprofile.ValidIssuerName(in.Name):
@@ -149,14 +147,11 @@ func (s *Service) checkAdopted(in Issuer) (*x509.Certificate, error) {
 		return nil, bad("key", "key %s belongs to another issuer", key.Name())
 	case hashOfSPKI(cert) != key.SPKIHash():
 		return nil, bad("certificate", "it is for a key other than %s", key.Name())
+	case !bytes.Equal(cert.RawSubject, key.Subject()) && certpath.SameName(cert.RawSubject, key.Subject()):
+		return nil, refusal.New(refusal.BadProfile, "certificate", "its subject has other string types or letter case than key %s is "+
+			"bound to; have the CA above keep the subject of the request byte for byte", key.Name())
 	case !bytes.Equal(cert.RawSubject, key.Subject()):
 		return nil, bad("certificate", "key %s is bound to another subject", key.Name())
-	case !cert.BasicConstraintsValid || !cert.IsCA || cert.KeyUsage&signs != signs || len(cert.SubjectKeyId) == 0:
-		return nil, bad("certificate",
-			"it is not for a CA that signs certificates and CRLs, or lacks its subject key identifier (RFC 5280 §4.2.1.2)")
-	case now.Before(cert.NotBefore) || now.After(cert.NotAfter):
-		return nil, bad("certificate", "it is valid from %s to %s only",
-			cert.NotBefore.Format(time.RFC3339), cert.NotAfter.Format(time.RFC3339))
 	case in.CRLNumber >= 1<<62:
 		return nil, bad("crl_number", "%d leaves no room for higher numbers", in.CRLNumber)
 	case in.CRLThis.After(now.Add(ca.MaxClockSkew)):
@@ -165,12 +160,17 @@ func (s *Service) checkAdopted(in Issuer) (*x509.Certificate, error) {
 	case slices.ContainsFunc(in.Points, func(p string) bool { return !plainURL(p) }):
 		return nil, bad("crl_urls", "a CRL URL must look like http://ca.example/old.crl: ASCII, without spaces, at most 500 bytes")
 	}
+	certpath.Complete(cert)
 	if in.Renews {
 		if err := s.checkRenewed(in, cert); err != nil {
 			return nil, err
 		}
 	}
-	if err := checkAbove(cert, in.Above, now); err != nil {
+	above, err := parseAbove(in.Above)
+	if err != nil {
+		return nil, err
+	}
+	if err := certpath.Check(cert, above, now); err != nil {
 		return nil, err
 	}
 	return cert, ca.CheckLoadable(in.DER, &ca.Adoption{Above: in.Above})
@@ -181,29 +181,13 @@ func plainURL(s string) bool {
 		!strings.ContainsFunc(s, func(r rune) bool { return r <= ' ' || r > '~' })
 }
 
-// checkAbove requires a chain that leads from an issuer's certificate to a root: each signs the one before it, and the last
-// itself.
-func checkAbove(cert *x509.Certificate, above [][]byte, now time.Time) error {
-	bad := func(format string, args ...any) error {
-		return refusal.New(refusal.BadProfile, "chain", format, args...)
-	}
-	if len(above) > maxAbove {
-		return bad("it has %d certificates, at most %d are accepted", len(above), maxAbove)
-	}
-	for i, der := range above {
-		up, err := x509.ParseCertificate(der)
-		switch {
-		case err != nil:
-			return bad("certificate %d in the chain cannot be read", i+1)
-		case cert.CheckSignatureFrom(up) != nil:
-			return bad("certificate %d in the chain did not sign the one before it", i+1)
-		case now.After(up.NotAfter):
-			return bad("certificate %d in the chain expired at %s", i+1, up.NotAfter.Format(time.RFC3339))
+func parseAbove(ders [][]byte) (above []*x509.Certificate, err error) {
+	for n, der := range ders {
+		up, err := certfile.Parse(der)
+		if err != nil {
+			return nil, refusal.New(refusal.BadProfile, "chain", "certificate %d in the chain cannot be read: %v", n+1, err)
 		}
-		cert = up
+		above = append(above, up)
 	}
-	if !bytes.Equal(cert.RawIssuer, cert.RawSubject) || cert.CheckSignatureFrom(cert) != nil {
-		return bad("it does not end with a root; give all certificates above the issuer's, including the root")
-	}
-	return nil
+	return above, nil
 }

@@ -10,6 +10,7 @@ import (
 	"chancery/admin"
 	"chancery/audit"
 	"chancery/ca"
+	"chancery/ca/certpath"
 	"chancery/internal/refusal"
 )
 
@@ -26,13 +27,13 @@ func (s *Service) checkRenewed(in Issuer, cert *x509.Certificate) error {
 	switch {
 	case is.KeyName != in.KeyName:
 		return bad("key", "issuer %s signs with key %s", in.Name, is.KeyName)
-	case is.Adoption == nil || bytes.Equal(is.Certificate.RawSubject, is.Certificate.RawIssuer):
+	case is.Adoption == nil || certpath.IsRoot(is.Certificate):
 		return bad("name",
 			"the certificate of issuer %s was not signed by an external CA; renew it with a local issuer (chancery ceremony)",
 			in.Name)
 	case bytes.Equal(is.Certificate.Raw, cert.Raw):
 		return bad("certificate", "issuer %s already has it", in.Name)
-	case bytes.Equal(cert.RawSubject, cert.RawIssuer):
+	case certpath.IsRoot(cert):
 		return bad("certificate", "it is self-signed; the certificate of issuer %s comes from a CA above it", in.Name)
 	case !bytes.Equal(is.Certificate.SubjectKeyId, cert.SubjectKeyId):
 		return bad("certificate",

@@ -12,6 +12,8 @@ import (
 
 	"chancery/audit"
 	"chancery/ca"
+	"chancery/ca/certpath"
+	"chancery/internal/certfile"
 	"chancery/internal/refusal"
 )
 
@@ -39,19 +41,26 @@ type RestoredIssuer struct {
 // Check checks an issuer for consistency and returns its CRLs by shard. parent is the certificate of the issuer above, its
 // own for a root.
 func (r RestoredIssuer) Check(parent *x509.Certificate) (map[uint64]*x509.RevocationList, error) {
-	cert, err := x509.ParseCertificate(r.DER)
+	cert, err := certfile.Parse(r.DER)
 	if err != nil {
 		return nil, fmt.Errorf("issuer %s: %w", r.Name, err)
 	}
-	if d := r.Adoption; d != nil && len(d.Above) > 0 {
-		if err := checkAbove(cert, d.Above, cert.NotBefore); err != nil {
+	var above []*x509.Certificate
+	if r.Adoption != nil {
+		if above, err = parseAbove(r.Adoption.Above); err != nil {
 			return nil, fmt.Errorf("issuer %s: %w", r.Name, err)
 		}
-	} else if err := cert.CheckSignatureFrom(parent); err != nil {
+	}
+	if len(above) > 0 || cert.Equal(parent) {
+		err = certpath.CheckSignatures(cert, above)
+	} else {
+		err = cert.CheckSignatureFrom(parent)
+	}
+	if err != nil {
 		return nil, fmt.Errorf("issuer %s: its certificate: %w", r.Name, err)
 	}
 	for _, c := range r.Cross {
-		other, err := x509.ParseCertificate(c.DER)
+		other, err := certfile.Parse(c.DER)
 		if err != nil || !bytes.Equal(other.RawSubjectPublicKeyInfo, cert.RawSubjectPublicKeyInfo) {
 			return nil, fmt.Errorf("issuer %s: one of its cross-certificates is not for its key", r.Name)
 		}
@@ -61,7 +70,7 @@ func (r RestoredIssuer) Check(parent *x509.Certificate) (map[uint64]*x509.Revoca
 	}
 	out := map[uint64]*x509.RevocationList{}
 	for shard, der := range r.CRLs() {
-		l, err := x509.ParseRevocationList(der)
+		l, err := certfile.ParseCRL(der)
 		if err != nil {
 			return nil, fmt.Errorf("issuer %s: reading its CRL: %w", r.Name, err)
 		}
@@ -81,13 +90,13 @@ func (r RestoredIssuer) Check(parent *x509.Certificate) (map[uint64]*x509.Revoca
 
 // Revokes reports whether the issuer had revoked a certificate, DER. It also does if that cannot be told.
 func (r RestoredIssuer) Revokes(der []byte) bool {
-	cert, err := x509.ParseCertificate(der)
+	cert, err := certfile.Parse(der)
 	if err != nil {
 		return true
 	}
 	crls := map[uint64]*x509.RevocationList{}
 	for shard, crl := range r.CRLs() {
-		if crls[shard], err = x509.ParseRevocationList(crl); err != nil {
+		if crls[shard], err = certfile.ParseCRL(crl); err != nil {
 			return true
 		}
 	}
@@ -114,7 +123,7 @@ func (r RestoredIssuer) CRLs() map[uint64][]byte {
 func RestoreIssuers(ctx context.Context, ledger *audit.Ledger, from Predecessor, issuers []RestoredIssuer) (carried uint64, err error) {
 	certs := map[string]*x509.Certificate{}
 	for _, r := range issuers {
-		cert, err := x509.ParseCertificate(r.DER)
+		cert, err := certfile.Parse(r.DER)
 		if err != nil {
 			return carried, fmt.Errorf("issuer %s: %w", r.Name, err)
 		}

@@ -187,7 +187,7 @@ func (p *cfsslProfile) spec(def *cfsslProfile) (s Spec, notes []string, err erro
 		}
 	}
 	if p.NameWhitelistString != "" {
-		s.Names.Permit = []NameRule{{Kind: san.DNS, Value: nowhere}}
+		s.Names.Permit = []NameRule{{Kind: san.DNS, Value: Nowhere}}
 		note("name_whitelist %q is a regular expression; nothing is permitted until you write the domains into names.permit",
 			refusal.Clip(p.NameWhitelistString))
 	}

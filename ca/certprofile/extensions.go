@@ -6,11 +6,9 @@ import (
 	"crypto/x509"
 	"crypto/x509/pkix"
 	"encoding/asn1"
-	"errors"
 	"fmt"
 	"net"
 	"slices"
-	"strings"
 
 	"chancery/ca/san"
 )
@@ -99,8 +97,8 @@ func (p *Profile) CopiedExtensions(t *x509.Certificate, asked []pkix.Extension) 
 	}
 }
 
-// nowhere is a host that can never exist (RFC 6761 §6.4).
-const nowhere = "nowhere.invalid"
+// Nowhere is a host that can never exist (RFC 6761 §6.4).
+const Nowhere = "nowhere.invalid"
 
 // Constrain writes name constraints into the certificate of a CA (RFC 5280 §4.2.1.10). If anything is permitted, each name
 // type without a permit rule is restricted to a host that cannot exist; otherwise a verifier would accept all names of that
@@ -131,7 +129,7 @@ func (c *Constraints) Constrain(t *x509.Certificate) {
 	}
 	none := func(l *[]string) {
 		if len(*l) == 0 {
-			*l = []string{nowhere}
+			*l = []string{Nowhere}
 		}
 	}
 	none(&t.PermittedDNSDomains)
@@ -144,43 +142,4 @@ func (c *Constraints) Constrain(t *x509.Certificate) {
 			t.ExcludedIPRanges = append(t.ExcludedIPRanges, all)
 		}
 	}
-}
-
-// ConstraintsOf reads the constraints of a CA's certificate; nil if it has none. It fails on kinds that this CA does not know
-// (directoryName, otherName): nothing is signed under constraints that cannot be checked.
-func ConstraintsOf(c *x509.Certificate) (*Constraints, error) {
-	out := &Constraints{}
-	read := func(into *[]NameRule, kind san.Kind, values []string) error {
-		for _, v := range values {
-			r, err := ParseNameRule(string(kind) + ":" + v)
-			if err != nil {
-				return fmt.Errorf("a name constraint of %s: %w", c.Subject, err)
-			}
-			*into = append(*into, r)
-		}
-		return nil
-	}
-	networks := func(nets []*net.IPNet) (out []string) {
-		for _, n := range nets {
-			out = append(out, n.String())
-		}
-		return out
-	}
-	hosts := func(domains []string) (out []string) { // a leading dot adds nothing for hosts
-		for _, d := range domains {
-			out = append(out, strings.TrimPrefix(d, "."))
-		}
-		return out
-	}
-	err := errors.Join(read(&out.Permit, san.DNS, hosts(c.PermittedDNSDomains)), read(&out.Permit, san.Email, c.PermittedEmailAddresses),
-		read(&out.Permit, san.URI, c.PermittedURIDomains), read(&out.Permit, san.IP, networks(c.PermittedIPRanges)),
-		read(&out.Deny, san.DNS, hosts(c.ExcludedDNSDomains)), read(&out.Deny, san.Email, c.ExcludedEmailAddresses),
-		read(&out.Deny, san.URI, c.ExcludedURIDomains), read(&out.Deny, san.IP, networks(c.ExcludedIPRanges)))
-	if slices.ContainsFunc(c.UnhandledCriticalExtensions, oidNameConstraints.Equal) {
-		err = errors.Join(err, fmt.Errorf("the certificate of %s has name constraints of a kind that cannot be checked here", c.Subject))
-	}
-	if err != nil || len(out.Permit)+len(out.Deny) == 0 {
-		return nil, err
-	}
-	return out, nil
 }

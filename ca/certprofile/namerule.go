@@ -1,8 +1,10 @@
 package certprofile
 
 import (
+	"crypto/x509"
 	"errors"
 	"fmt"
+	"net"
 	"net/netip"
 	"net/url"
 	"slices"
@@ -15,7 +17,7 @@ import (
 // NameRule is a set of names, written "dns:lab.internal", "ip:10.0.0.0/8", "email:lab.internal" or
 // "uri:spiffe://lab.internal/build". It has the meaning of a name constraint (RFC 5280 §4.2.1.10):
 //
-//	dns:D        D and everything below it
+//	dns:D        D and everything below it; dns:.D only what is below it
 //	ip:N         the addresses of a network
 //	email:D      mailboxes at host D; email:.D at hosts below it; email:A@D that one
 //	uri:D        URIs at host D; uri:.D at hosts below it; uri:S://D/P those that begin so
@@ -37,7 +39,7 @@ func ParseNameRule(s string) (NameRule, error) {
 	domain := func(s string) bool { _, err := san.DNSName(s); return err == nil && !strings.HasPrefix(s, "*.") }
 	switch r.Kind {
 	case san.DNS:
-		if r.Value = strings.ToLower(value); !domain(r.Value) {
+		if r.Value = strings.ToLower(value); !domain(strings.TrimPrefix(r.Value, ".")) {
 			return bad("write a domain without wildcard, e.g. dns:lab.internal, which also covers its subdomains")
 		}
 	case san.IP:
@@ -97,7 +99,7 @@ func (r NameRule) Holds(n san.Name) bool {
 	}
 	switch n.Kind {
 	case san.DNS:
-		return below(strings.TrimPrefix(n.Value, "*."), r.Value)
+		return below(n.Value, r.Value)
 	case san.IP:
 		return r.net.Contains(n.Addr())
 	case san.Email:
@@ -117,15 +119,19 @@ func (r NameRule) Holds(n san.Name) bool {
 // overlaps reports whether a name overlaps the set. A denied name must not be reachable through a wildcard, nor a denied
 // mailbox through different capitalization, which few hosts distinguish.
 func (r NameRule) overlaps(n san.Name) bool {
-	return r.Holds(n) || r.Kind == san.Email && n.Kind == san.Email && strings.EqualFold(n.Value, r.Value) ||
+	return r.Holds(n) || r.Kind == n.Kind && r.Value == "" || r.Kind == san.Email && n.Kind == san.Email &&
+		strings.EqualFold(n.Value, r.Value) ||
 		n.Wildcard() && r.Kind == san.DNS && below(r.Value, strings.TrimPrefix(n.Value, "*."))
 }
 
-func below(name, domain string) bool { return name == domain || strings.HasSuffix(name, "."+domain) }
+// below reports whether a host is in a domain. With a leading dot the domain itself is not; the empty one holds all.
+func below(name, domain string) bool {
+	return domain == "" || name == domain || strings.HasSuffix(name, "."+strings.TrimPrefix(domain, "."))
+}
 
 // atHost applies RFC 5280's rule for hosts: a leading dot matches subdomains only.
 func atHost(host, rule string) bool {
-	return host == rule || rule[0] == '.' && strings.HasSuffix(host, rule)
+	return host == rule || strings.HasPrefix(rule, ".") && strings.HasSuffix(host, rule)
 }
 
 // Constraints limit names. What is in Deny is refused; once Permit has a rule, any name that matches none of its rules is
@@ -134,6 +140,37 @@ func atHost(host, rule string) bool {
 type Constraints struct {
 	Permit []NameRule `json:"permit,omitzero"`
 	Deny   []NameRule `json:"deny,omitzero"`
+
+	byKind bool // they are a certificate's: what is permitted says nothing about other kinds
+}
+
+// ConstraintsOf returns the name constraints of a CA's certificate on hosts, addresses, mailboxes and URIs, as verifiers read them.
+func ConstraintsOf(c *x509.Certificate) *Constraints {
+	return &Constraints{
+		Permit: rulesOf(c.PermittedDNSDomains, c.PermittedIPRanges, c.PermittedEmailAddresses, c.PermittedURIDomains),
+		Deny:   rulesOf(c.ExcludedDNSDomains, c.ExcludedIPRanges, c.ExcludedEmailAddresses, c.ExcludedURIDomains),
+		byKind: true,
+	}
+}
+
+func rulesOf(dns []string, networks []*net.IPNet, mail, uris []string) (out []NameRule) {
+	for _, d := range dns {
+		out = append(out, NameRule{Kind: san.DNS, Value: strings.ToLower(d)})
+	}
+	for _, n := range networks {
+		addr, _ := netip.AddrFromSlice(n.IP) // crypto/x509 has checked length and mask
+		bits, _ := n.Mask.Size()
+		network := netip.PrefixFrom(addr, bits).Masked()
+		out = append(out, NameRule{Kind: san.IP, Value: network.String(), net: network})
+	}
+	for _, m := range mail {
+		host := strings.LastIndexByte(m, '@') + 1
+		out = append(out, NameRule{Kind: san.Email, Value: m[:host] + strings.ToLower(m[host:])})
+	}
+	for _, u := range uris {
+		out = append(out, NameRule{Kind: san.URI, Value: strings.ToLower(u)})
+	}
+	return out
 }
 
 // Refuses returns the rule that refuses a name, or "".
@@ -146,19 +183,14 @@ func (c *Constraints) Refuses(n san.Name) string {
 			return "the rule deny " + r.String()
 		}
 	}
-	if len(c.Permit) > 0 && !slices.ContainsFunc(c.Permit, func(r NameRule) bool { return r.Holds(n) }) {
-		return "no rule permits it; permitted: " + listRules(c.Permit)
+	permit := c.Permit
+	if c.byKind {
+		permit = slices.DeleteFunc(slices.Clone(permit), func(r NameRule) bool { return r.Kind != n.Kind })
+	}
+	if len(permit) > 0 && !slices.ContainsFunc(permit, func(r NameRule) bool { return r.Holds(n) }) {
+		return "no rule permits it; permitted: " + listRules(permit)
 	}
 	return ""
-}
-
-// Only returns the constraints on one kind of name, or nil if there are none.
-func (c *Constraints) Only(k san.Kind) *Constraints {
-	if c == nil {
-		return nil
-	}
-	other := func(r NameRule) bool { return r.Kind != k }
-	return &Constraints{Permit: slices.DeleteFunc(slices.Clone(c.Permit), other), Deny: slices.DeleteFunc(slices.Clone(c.Deny), other)}
 }
 
 func listRules(rules []NameRule) string {

@@ -5,12 +5,12 @@ package keyless
 import (
 	"bytes"
 	"crypto/sha256"
-	"crypto/x509"
 	"fmt"
 	"maps"
 	"slices"
 
 	"chancery/ca/crlcache"
+	"chancery/internal/certfile"
 	"chancery/internal/refusal"
 )
 
@@ -37,13 +37,13 @@ type Issuers []*Issuer
 // Load checks that each CA has signed its CRLs.
 func Load(records []Record) (all Issuers, err error) {
 	for _, r := range records {
-		cert, err := x509.ParseCertificate(r.Certificate)
+		cert, err := certfile.Parse(r.Certificate)
 		if err != nil {
 			return nil, fmt.Errorf("certificate of the CA %q: %w", r.Name, err)
 		}
 		i := &Issuer{Record: r, Published: map[uint64]*crlcache.CRL{}, spki: cert.RawSubjectPublicKeyInfo}
 		for shard, der := range r.CRLs {
-			l, err := x509.ParseRevocationList(der)
+			l, err := certfile.ParseCRL(der)
 			if err == nil {
 				err = l.CheckSignatureFrom(cert)
 			}

@@ -2,7 +2,6 @@ package oldca
 
 import (
 	"bytes"
-	"crypto/x509"
 	"strings"
 
 	"chancery/internal/certfile"
@@ -25,7 +24,7 @@ func readFile(where string, b []byte, yield Yield) error {
 		case one.Kind == certfile.CRL:
 			err = readCRL(at, one.Bytes, yield)
 		case one.Kind == "":
-			if _, err = x509.ParseRevocationList(one.Bytes); err == nil {
+			if _, err = certfile.ParseCRL(one.Bytes); err == nil {
 				err = readCRL(at, one.Bytes, yield)
 			} else {
 				err = readCertificate(at, one.Bytes, yield)
@@ -52,7 +51,7 @@ func readCertificate(where string, der []byte, yield Yield) error {
 
 // readCRL gives the entries of a CRL. It says nothing of when their certificates expire.
 func readCRL(where string, der []byte, yield Yield) error {
-	l, err := x509.ParseRevocationList(der)
+	l, err := certfile.ParseCRL(der)
 	if err != nil {
 		return yield(nil, &Mistake{where, "it contains no readable CRL: " + err.Error()})
 	}

@@ -21,6 +21,7 @@ import (
 	"chancery/ca/crlcache"
 	"chancery/hsmstore"
 	"chancery/hsmstore/gather"
+	"chancery/internal/certfile"
 )
 
 // Config is what a [Responder] works with.
@@ -386,7 +387,7 @@ func (i *issuer) checkResponder(der []byte) (*x509.Certificate, error) {
 	if c := i.responder.Load(); c != nil && bytes.Equal(c.Raw, der) {
 		return c, nil
 	}
-	c, err := x509.ParseCertificate(der)
+	c, err := certfile.Parse(der)
 	if err == nil {
 		err = i.Certificate.CheckSignature(c.SignatureAlgorithm, c.RawTBSCertificate, c.Signature)
 	}

@@ -7,7 +7,7 @@ import (
 // Issuer is an issuer as the API shows it.
 type Issuer struct {
 	Name        string             `json:"name"`
-	Parent      string             `json:"parent"` // its own name for a root
+	Parent      string             `json:"parent"` // its own name if no CA here is above it
 	Key         string             `json:"key"`
 	Subject     string             `json:"subject"`
 	Serial      string             `json:"serial"`
@@ -29,7 +29,13 @@ type Issuer struct {
 	OCSPKey     string             `json:"ocsp_key,omitempty"` // answers OCSP requests
 	Certificate string             `json:"certificate"`        // PEM
 	Cross       []CrossCertificate `json:"cross_certificates"`
+
+	ExternalParent string `json:"external_parent,omitempty"` // subject of the CA elsewhere that signed its certificate
+	ExternalChain  string `json:"external_chain,omitempty"`  // the certificates above it then, PEM, with the root
 }
+
+// IsRoot reports whether its certificate is self-signed.
+func (i Issuer) IsRoot() bool { return i.Parent == i.Name && i.ExternalParent == "" }
 
 // CrossCertificate is a further certificate of an issuer, signed by another CA.
 type CrossCertificate struct {

@@ -116,7 +116,7 @@ func Pool(b []byte) *x509.CertPool {
 	}
 	pool, some := x509.NewCertPool(), false
 	for _, der := range all {
-		if c, err := x509.ParseCertificate(der); err == nil { // one that Go cannot read is no reason to reject the rest
+		if c, err := Parse(der); err == nil { // one that cannot be read is no reason to reject the rest
 			pool.AddCert(c)
 			some = true
 		}

@@ -2,6 +2,7 @@ package certfile
 
 import (
 	"crypto/x509"
+	"crypto/x509/pkix"
 	"encoding/asn1"
 	"fmt"
 	"math/big"
@@ -36,6 +37,32 @@ func Parse(der []byte) (*x509.Certificate, error) {
 	return c, nil
 }
 
+// ParseAll is [Parse] for concatenated certificates.
+func ParseAll(ders []byte) (out []*x509.Certificate, err error) {
+	for len(ders) > 0 {
+		der := firstElement(ders)
+		c, err := Parse(der)
+		if err != nil {
+			return nil, err
+		}
+		out = append(out, c)
+		ders = ders[len(der):]
+	}
+	return out, nil
+}
+
+// ParseName reads a distinguished name with the same leniency.
+func ParseName(der []byte) (name pkix.RDNSequence, err error) {
+	_, err = asn1.Unmarshal(looseName(der), &name)
+	return name, err
+}
+
+func looseName(der []byte) []byte {
+	loose := slices.Clone(der)
+	loosenStrings(loose, 0)
+	return loose
+}
+
 // The tags of strings (X.680 §8.4) that Go checks, and of the one that may hold anything.
 const (
 	tagUTF8      = 12
@@ -43,6 +70,7 @@ const (
 	tagPrintable = 19
 	tagTeletex   = 20
 	tagIA5       = 22
+	tagVisible   = 26
 )
 
 // tbs is the beginning of a TBSCertificate (RFC 5280 §4.1).
@@ -120,6 +148,8 @@ func validString(tag int, text []byte) bool {
 	switch tag {
 	case tagUTF8:
 		return utf8.Valid(text)
+	case tagVisible: // crypto/x509 does not know it
+		return false
 	case tagIA5:
 		return !slices.ContainsFunc(text, func(c byte) bool { return c >= 0x80 })
 	case tagNumeric:

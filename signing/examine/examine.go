@@ -13,6 +13,7 @@ import (
 
 	"chancery/audit"
 	"chancery/ca"
+	"chancery/internal/certfile"
 	"chancery/internal/refusal"
 	"chancery/signing"
 	"chancery/signing/artefact"
@@ -102,7 +103,7 @@ func (e *Examiner) File(ctx context.Context, requester string, file *os.File, fo
 func (e *Examiner) anchors(ctx context.Context) (a trust.Anchors, err error) {
 	a.Roots = x509.NewCertPool()
 	for _, der := range e.CA.Roots() {
-		root, err := x509.ParseCertificate(der)
+		root, err := certfile.Parse(der)
 		if err != nil {
 			return a, fmt.Errorf("reading a root: %w", err)
 		}
@@ -113,7 +114,7 @@ func (e *Examiner) anchors(ctx context.Context) (a trust.Anchors, err error) {
 		return a, err
 	}
 	for _, i := range issuers {
-		c, err := x509.ParseCertificate(i.DER)
+		c, err := certfile.Parse(i.DER)
 		if err != nil {
 			return a, fmt.Errorf("reading the certificate of issuer %s: %w", i.Name, err)
 		}

@@ -10,6 +10,7 @@ import (
 	"net/http"
 	"slices"
 
+	"chancery/internal/certfile"
 	"chancery/signing/artefact/pdf"
 	"chancery/signing/signapi"
 )
@@ -32,14 +33,14 @@ func (l longTermSource) Validation(ctx context.Context, of []*x509.Certificate) 
 	}
 	v := &pdf.Validation{}
 	for _, der := range answer.Certificates {
-		c, err := x509.ParseCertificate(der)
+		c, err := certfile.Parse(der)
 		if err != nil {
 			return nil, fmt.Errorf("reading a certificate from the server: %w", err)
 		}
 		v.Certificates = append(v.Certificates, c)
 	}
 	for _, der := range answer.CRLs {
-		list, err := x509.ParseRevocationList(der)
+		list, err := certfile.ParseCRL(der)
 		if err != nil {
 			return nil, fmt.Errorf("reading a CRL from the server: %w", err)
 		}

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"chancery/internal/certfile"
 	"chancery/signing/artefact/pdf"
 )
 
@@ -80,7 +81,7 @@ func (l *crlCache) fetch(url string, issuer *x509.Certificate) (*x509.Revocation
 	if err != nil {
 		return nil, err
 	}
-	list, err := x509.ParseRevocationList(der)
+	list, err := certfile.ParseCRL(der)
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", url, err)
 	}

@@ -200,7 +200,7 @@ func certificatesIn(text []byte) (out []*x509.Certificate, err error) {
 	}
 	var unread error
 	for _, der := range all { // system bundles have roots that Go cannot read; nobody needs all of them
-		c, err := x509.ParseCertificate(der)
+		c, err := certfile.Parse(der)
 		if err != nil {
 			unread = fmt.Errorf("certificate with %s: %w", certfile.Identify(der), err)
 			continue

@@ -3,7 +3,6 @@ package repository
 import (
 	"bytes"
 	"crypto/sha256"
-	"crypto/x509"
 	"encoding/base64"
 	"encoding/xml"
 	"fmt"
@@ -12,6 +11,7 @@ import (
 	"time"
 
 	"chancery/ca/pkcs7"
+	"chancery/internal/certfile"
 	"chancery/web"
 	"chancery/web/problem"
 )
@@ -79,7 +79,7 @@ func mobileConfig(host string, roots [][]byte) ([]byte, error) {
 	b.WriteString(xml.Header + `<!DOCTYPE plist PUBLIC "-//Apple//DTD PLIST 1.0//EN" "http://www.apple.com/DTDs/PropertyList-1.0.dtd">` +
 		"\n<plist version=\"1.0\"><dict>\n<key>PayloadContent</key><array>\n")
 	for _, der := range roots {
-		cert, err := x509.ParseCertificate(der)
+		cert, err := certfile.Parse(der)
 		if err != nil {
 			return nil, fmt.Errorf("reading a root: %w", err)
 		}

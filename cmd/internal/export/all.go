@@ -262,7 +262,7 @@ func (l *fullExport) line(issuer [32]byte, c ca.ForeignCertificate) error {
 	}
 	serial := strings.ToUpper(hex.EncodeToString(c.Serial))
 	subject := serial // openssl writes that for an empty one, and compares
-	if cert, err := x509.ParseCertificate(c.DER); err == nil && len(cert.Subject.Names) > 0 {
+	if cert, err := certfile.Parse(c.DER); err == nil && len(cert.Subject.Names) > 0 {
 		subject = oneLine(cert)
 	}
 	_, err := fmt.Fprintf(w, "%s\t%s\t%s\t%s\tunknown\t%s\n", status, indexTime(c.NotAfter), revoked, serial, subject)

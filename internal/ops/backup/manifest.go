@@ -18,6 +18,7 @@ import (
 	"chancery/ca/adopt"
 	"chancery/ca/keyless"
 	"chancery/hsmstore"
+	"chancery/internal/certfile"
 	"chancery/internal/exit"
 )
 
@@ -249,7 +250,7 @@ func (m *Manifest) decodeContents() error {
 	}
 	certs := map[string]*x509.Certificate{}
 	for _, i := range m.Document.Issuers {
-		cert, err := x509.ParseCertificate(i.Certificate)
+		cert, err := certfile.Parse(i.Certificate)
 		if err != nil {
 			return fmt.Errorf("issuer %s: %w", audit.Text(i.Name, 64), err)
 		}

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"context"
 	"crypto/sha256"
-	"crypto/x509"
 	"encoding/hex"
 	"encoding/json/jsontext"
 	"encoding/json/v2"
@@ -22,6 +21,7 @@ import (
 	"chancery/hsmstore"
 	"chancery/hsmstore/protocol"
 	"chancery/internal/api"
+	"chancery/internal/certfile"
 )
 
 // Service is the running server's side of backups: it lists recipients, makes manifests and verifies keys.
@@ -250,7 +250,7 @@ func (s Rows) writeRevocations(ctx context.Context, m *Document, size uint64) er
 		return fmt.Errorf("revocations for the manifest: %w", err)
 	}
 	for i, issuer := range m.Issuers {
-		cert, err := x509.ParseCertificate(issuer.Certificate)
+		cert, err := certfile.Parse(issuer.Certificate)
 		if err != nil {
 			return fmt.Errorf("issuer %s: %w", issuer.Name, err)
 		}

@@ -31,11 +31,13 @@ func (j *judge) lostIssuerCure(i *Issuer) string {
 	rotate := "chancery ca rotate " + i.Name
 	parent := j.issuerByName[i.Parent]
 	switch {
-	case i.External, parent == i && i.Successor != "":
+	case i.External:
+		return say("Repeat this until it is done: %s", rotate+" --compromised")
+	case parent == i && i.Successor != "":
 		return say("Put another CA in its place, and close this one: %s", "chancery ceremony run FILE; chancery apply -f DIR")
 	case parent == i:
 		return rotate
-	case parent != nil && parent.Lost && parent.Parent == parent.Name:
+	case parent != nil && parent.Lost && parent.Parent == parent.Name && !parent.External:
 		return say("Have every client trust the root %s. Then repeat this until it is done: %s", parent.Successor, rotate+" --compromised")
 	}
 	return say("Repeat this until it is done: %s", rotate+" --compromised")

@@ -3,7 +3,6 @@ package health
 import (
 	"context"
 	"crypto/sha256"
-	"crypto/x509"
 	"fmt"
 	"slices"
 	"sync/atomic"
@@ -19,6 +18,7 @@ import (
 	"chancery/ca/keyless"
 	"chancery/hsmstore"
 	"chancery/hsmstore/gather"
+	"chancery/internal/certfile"
 	"chancery/internal/ops/acts"
 	"chancery/internal/ops/backup"
 	"chancery/internal/ops/jobs"
@@ -147,7 +147,7 @@ func (p *Parts) readIssuers(ctx context.Context, s *Stored) error {
 		}
 		i := Issuer{IssuerInfo: info, SPKI: l.SPKI, NotBefore: l.Certificate.NotBefore, NotAfter: l.Certificate.NotAfter}
 		if l.Adoption != nil {
-			i.External = len(l.Adoption.Above) > 0
+			i.External = info.ExternalParent != ""
 			i.NotAfter = earliestEnd(i.NotAfter, l.Adoption.Above)
 			i.Keyless = p.Keyless.In(l.Adoption.Above)
 		}
@@ -162,7 +162,7 @@ func (p *Parts) readIssuers(ctx context.Context, s *Stored) error {
 
 func earliestEnd(end time.Time, certificates [][]byte) time.Time {
 	for _, der := range certificates {
-		if c, err := x509.ParseCertificate(der); err == nil && c.NotAfter.Before(end) { // they were parsed when they were loaded
+		if c, err := certfile.Parse(der); err == nil && c.NotAfter.Before(end) { // they were parsed when they were loaded
 			end = c.NotAfter
 		}
 	}

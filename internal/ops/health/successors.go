@@ -21,7 +21,7 @@ const distributeHorizon = 180 * day
 
 // successorCure returns the step that replaces an issuer.
 func (j *judge) successorCure(i *Issuer) string {
-	if i.External {
+	if i.External && !i.Closed {
 		return say("Have the CA above it sign this request, then import the certificate: %s", "chancery ca csr "+i.Key)
 	}
 	for _, up := range j.chainOf(i) { // it may have to wait for the successor of a CA above it
@@ -78,7 +78,7 @@ func (j *judge) successors() {
 		j.add(f)
 	}
 	for _, i := range j.Issuers {
-		if i.Parent == i.Name && i.Successor != "" && j.within(distributeHorizon, i.NotAfter) && j.Now.Before(i.NotAfter) {
+		if i.Parent == i.Name && !i.External && i.Successor != "" && j.within(distributeHorizon, i.NotAfter) && j.Now.Before(i.NotAfter) {
 			j.add(Finding{
 				Kind: RootRetires, Severity: Warning, Subject: i.Name, Ends: i.NotAfter,
 				Text: say("Clients that trust only %s, and not %s, reject all certificates from %s",

@@ -2,7 +2,6 @@ package hierarchy
 
 import (
 	"context"
-	"crypto/x509"
 	"encoding/json"
 	"fmt"
 	"slices"
@@ -121,7 +120,7 @@ func (c Planner) snapshot(ctx context.Context) (*Snapshot, error) {
 	}
 	h := &Snapshot{}
 	for _, i := range issuers {
-		cert, err := x509.ParseCertificate(i.DER)
+		cert, err := certfile.Parse(i.DER)
 		if err != nil {
 			return nil, fmt.Errorf("reading the certificate of issuer %s: %w", i.Name, err)
 		}
@@ -145,6 +144,7 @@ func (c Planner) snapshot(ctx context.Context) (*Snapshot, error) {
 			OCSPKey:     i.OCSP,
 			Certificate: string(certfile.PEM(i.DER)),
 		}
+		one.ExternalParent = i.ExternalParent
 		for _, x := range i.Cross {
 			one.Cross = append(one.Cross, api.CrossCertificate{By: x.By, Certificate: string(certfile.PEM(x.DER))})
 		}

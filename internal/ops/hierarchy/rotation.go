@@ -5,18 +5,18 @@ import (
 	"crypto/x509"
 	"fmt"
 	"io"
-	"net"
 	"regexp"
 	"slices"
 	"strconv"
-	"strings"
 	"text/tabwriter"
 	"time"
 
 	"chancery/acme"
 	"chancery/admin"
 	"chancery/admin/policy"
+	"chancery/audit"
 	"chancery/ca"
+	"chancery/ca/certpath"
 	"chancery/ca/certprofile"
 	"chancery/hsmstore"
 	"chancery/internal/api"
@@ -66,16 +66,16 @@ func (r *Rotation) Print(w io.Writer) error {
 
 // PlanRotation finds out where the rotation of an issuer stands. With now, its key is compromised.
 func PlanRotation(h *Snapshot, policies []api.Policy, name, to, commonName string, now *Compromise) (*Rotation, error) {
-	old, _, err := h.replaceable(name)
+	old, _, err := h.find(name)
 	if err != nil {
 		return nil, err
 	}
-	if old.Parent == old.Name && now != nil && !old.Lost {
+	if old.IsRoot() && now != nil && !old.Lost {
 		return nil, exit.Errorf(exit.Usage,
 			"%s is a root: create the new one in a ceremony and have the old one cross-sign it (docs/ca.md)",
 			plaintext.Visible(name))
 	}
-	if old.Parent == old.Name {
+	if old.IsRoot() {
 		return planRollover(h, policies, old, to, commonName)
 	}
 	to = cmp.Or(to, old.Successor)
@@ -87,19 +87,8 @@ func PlanRotation(h *Snapshot, policies []api.Policy, name, to, commonName strin
 		to, commonName = next, cmp.Or(commonName, cn)
 	}
 	r := &Rotation{Old: name, New: to}
-	make, err := successorStep(h, policies, old, to, commonName)
-	if err != nil {
+	if err := r.addCreation(h, policies, old, commonName, now != nil); err != nil {
 		return nil, err
-	}
-	next, made := h.Issuer(to)
-	parent := cmp.Or(next.Parent, h.parentFor(old))
-	if err := h.checkNotLost(parent); err != nil && !made {
-		return nil, err
-	}
-	r.add(fmt.Sprintf(StepIssuer, to, parent), made, make, nil)
-
-	if now != nil {
-		r.addCrossSteps(h, old, parent)
 	}
 	// What has followed a predecessor to this issuer must go on following. After a loss, the CAs below must find their new parent.
 	above, _ := h.Issuer(old.Parent)
@@ -130,8 +119,46 @@ func PlanRotation(h *Snapshot, policies []api.Policy, name, to, commonName strin
 	return r, nil
 }
 
+// addCreation adds the steps that give the successor its key and certificates.
+func (r *Rotation) addCreation(h *Snapshot, policies []api.Policy, old api.Issuer, commonName string, compromised bool) error {
+	create, err := successorStep(h, policies, old, r.New, commonName)
+	if err != nil {
+		return err
+	}
+	next, made := h.Issuer(r.New)
+	if like, ok := create.Parameters.(admin.IssuerParameters); ok && old.ExternalParent != "" {
+		key := admin.KeyParameters{
+			Name: r.New, Purpose: audit.PurposeIssuer.String(), Algorithm: like.Algorithm, Members: like.Members, Subject: like.Subject,
+		}
+		hasKey := made || h.hasUsableKey(r.New, audit.PurposeIssuer)
+		r.add(fmt.Sprintf(StepKey, r.New), hasKey, Step{Action: admin.GenerateKey, Parameters: key}, nil)
+		r.add(fmt.Sprintf(StepImport, old.ExternalParent, r.New), made, Step{}, nil)
+		r.Steps[1].Advice = fmt.Sprintf("Run chancery ca csr %s --out %[1]s.csr, and have %s sign that. "+
+			"Then: chancery ca import %[1]s --cert FILE --chain FILE", r.New, old.ExternalParent)
+		return nil
+	}
+	parent := cmp.Or(next.Parent, h.parentFor(old))
+	if err := h.checkNotLost(parent); err != nil && !made {
+		return err
+	}
+	r.add(fmt.Sprintf(StepIssuer, r.New, parent), made, create, nil)
+	if compromised {
+		r.addCrossSteps(h, old, parent)
+	}
+	return nil
+}
+
 // addRevocation adds the last step, unless the CA above can sign no CRL.
 func (r *Rotation) addRevocation(old, above api.Issuer, cause ca.Reason) {
+	if old.ExternalParent != "" { // nothing here shows whether it has
+		advice := fmt.Sprintf("Have %s revoke the certificate of %s, serial %s, for %s.", old.ExternalParent, old.Name, old.Serial, cause)
+		if cause == ca.CACompromise {
+			r.Steps[len(r.Steps)-1].Advice = "Clients are renewing; do not wait for the last. " + advice
+		}
+		r.add(fmt.Sprintf(StepRevokeOutside, old.ExternalParent, old.Name), time.Now().After(old.NotAfter), Step{}, nil)
+		r.Steps[len(r.Steps)-1].Advice = advice
+		return
+	}
 	if above.Lost {
 		r.Steps[len(r.Steps)-1].Advice = fmt.Sprintf("Renew the certificates of %s. It cannot be revoked, as the key of %s was lost.",
 			old.Name, above.Name)
@@ -247,31 +274,16 @@ func profileIn(policies []api.Policy, name string) *certprofile.Profile {
 	return prof
 }
 
-// ruleTexts writes the name constraints of a certificate in ceremony syntax.
-func ruleTexts(dns []string, nets []*net.IPNet, mail, uris []string) (out []string) {
-	for _, d := range dns {
-		out = append(out, "dns:"+strings.TrimPrefix(d, ".")) // a leading dot adds nothing for hosts
-	}
-	for _, n := range nets {
-		out = append(out, "ip:"+n.String())
-	}
-	for _, m := range mail {
-		out = append(out, "email:"+m)
-	}
-	for _, u := range uris {
-		out = append(out, "uri:"+u)
-	}
-	return out
-}
-
 // PermittedNames returns the permitted subtrees of a certificate, written as in a ceremony.
 func PermittedNames(c *x509.Certificate) []string {
-	return ruleTexts(c.PermittedDNSDomains, c.PermittedIPRanges, c.PermittedEmailAddresses, c.PermittedURIDomains)
+	permitted, _ := certpath.Rules(c)
+	return permitted
 }
 
 // ExcludedNames returns the excluded subtrees of a certificate, written as in a ceremony.
 func ExcludedNames(c *x509.Certificate) []string {
-	return ruleTexts(c.ExcludedDNSDomains, c.ExcludedIPRanges, c.ExcludedEmailAddresses, c.ExcludedURIDomains)
+	_, excluded := certpath.Rules(c)
+	return excluded
 }
 
 // addCrossSteps adds the steps in which the successor gets the cross-certificates that the old issuer had.

@@ -61,7 +61,7 @@ func TestRotationSteps(t *testing.T) {
 	first := steps(policies, old)
 	if p := first.Steps[0].Act.Parameters.(admin.IssuerParameters); states(first) != "next later later later" ||
 		p.Subject["CN"] != "Lab Issuing 2" || p.Algorithm != "P-384" || p.Profile != "issuing" || len(p.Permit) != 1 ||
-		p.Permit[0] != "dns:lab.internal" {
+		p.Permit[0] != "dns:.lab.internal" {
 		t.Errorf("at first: %s, %+v", states(first), p)
 	}
 	fallen := next

@@ -15,6 +15,7 @@ import (
 	"chancery/ca/certprofile"
 	"chancery/hsmstore"
 	"chancery/internal/api"
+	"chancery/internal/certfile"
 	"chancery/internal/ops/acts"
 )
 
@@ -116,7 +117,7 @@ func ParseCertificate(text string) (*x509.Certificate, error) {
 	if block == nil {
 		return nil, errors.New("the server sent no certificate")
 	}
-	cert, err := x509.ParseCertificate(block.Bytes)
+	cert, err := certfile.Parse(block.Bytes)
 	if err != nil {
 		return nil, fmt.Errorf("reading a certificate of the server: %w", err)
 	}

@@ -18,6 +18,10 @@ const (
 	StepLast     = "the last certificate of %s ends; until then its CRLs and OCSP answers go on"
 	StepRevoked  = "the certificate of %s is revoked"
 
+	StepKey           = "new key %s"
+	StepImport        = "%s signs the request of chancery ca csr %s, and chancery ca import brings the certificate"
+	StepRevokeOutside = "%s revokes the certificate of %s"
+
 	StepRoot       = "new root %s, cross-signed by %s where possible"
 	StepDistribute = "every client trusts %s before %s expires on %s; issuers move to it as they are replaced"
 	StepTrustNow   = "every client trusts %s now, as the key of %s was lost; then replace the issuers below it"

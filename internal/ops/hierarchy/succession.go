@@ -1,7 +1,6 @@
 package hierarchy
 
 import (
-	"bytes"
 	"cmp"
 	"crypto/x509"
 	"errors"
@@ -45,7 +44,7 @@ func (h *Snapshot) NeedsSuccessor(i api.Issuer, policies []api.Policy, now time.
 	if err != nil {
 		return false
 	}
-	if cert.MaxPathLenZero || i.Parent != i.Name && len(h.children(i)) == 0 {
+	if cert.MaxPathLenZero || !i.IsRoot() && len(h.children(i)) == 0 {
 		return !now.After(i.NotAfter) // requests may name it
 	}
 	return slices.ContainsFunc(h.children(i), func(child api.Issuer) bool { return h.NeedsSuccessor(child, policies, now) })
@@ -107,7 +106,7 @@ func PlanSuccession(h *Snapshot, policies []api.Policy, name, to, commonName str
 	p.Reason += widening(cert, issuer, policies)
 	_, crossed, err := h.hasCrossCertificate(name, to)
 	// Below a root that limits the path length, one more certificate would make chains too long.
-	p.CrossSign = !crossed && !old.Lost && cert.MaxPathLen < 0 && time.Now().Before(old.NotAfter) && !isAhead(old.NotBefore, time.Now())
+	p.CrossSign = !crossed && !old.Lost && pathLen(cert) < 0 && time.Now().Before(old.NotAfter) && !isAhead(old.NotBefore, time.Now())
 	return p, err
 }
 
@@ -143,7 +142,7 @@ func widening(old *x509.Certificate, next admin.IssuerParameters, policies []api
 	if usages > 0 && (len(prof.ExtKeyUsage) == 0 || len(prof.ExtKeyUsage) > usages || moreUsages) {
 		lost = append(lost, "extended key usages")
 	}
-	if old.MaxPathLen >= 0 && (prof.MaxPathLen() < 0 || prof.MaxPathLen() > old.MaxPathLen) {
+	if pathLen(old) >= 0 && (prof.MaxPathLen() < 0 || prof.MaxPathLen() > old.MaxPathLen) {
 		lost = append(lost, "path length")
 	}
 	if was := PermittedNames(old); len(was) > 0 && len(next.Permit) == 0 && prof.Constraints != nil &&
@@ -156,22 +155,24 @@ func widening(old *x509.Certificate, next admin.IssuerParameters, policies []api
 	return " Note: the successor has wider " + strings.Join(lost, " and ") + "."
 }
 
-// replaceable finds an issuer that a local CA, or it itself, has signed.
-func (h *Snapshot) replaceable(name string) (api.Issuer, *x509.Certificate, error) {
-	old, ok := h.Issuer(name)
+func (h *Snapshot) find(name string) (api.Issuer, *x509.Certificate, error) {
+	i, ok := h.Issuer(name)
 	if !ok {
-		return old, nil, fmt.Errorf("there is no CA %s; chancery ca list shows all", plaintext.Visible(name))
+		return i, nil, fmt.Errorf("there is no CA %s; chancery ca list shows all", plaintext.Visible(name))
 	}
-	cert, err := ParseCertificate(old.Certificate)
-	if err != nil {
-		return old, nil, err
-	}
-	if old.Parent == old.Name && !bytes.Equal(cert.RawSubject, cert.RawIssuer) {
+	cert, err := ParseCertificate(i.Certificate)
+	return i, cert, err
+}
+
+// replaceable finds an issuer that one vote can replace: a local CA, or it itself, has signed it.
+func (h *Snapshot) replaceable(name string) (api.Issuer, *x509.Certificate, error) {
+	old, cert, err := h.find(name)
+	if err == nil && old.ExternalParent != "" {
 		return old, nil, exit.Errorf(exit.Usage,
 			"an external CA signed %s: have it sign the output of chancery ca csr %s, then run chancery ca import %[1]s",
 			plaintext.Visible(name), plaintext.Visible(old.Key))
 	}
-	return old, cert, nil
+	return old, cert, err
 }
 
 // freeName names an issuer's successor: the next number that is free, or that belongs to an issuer which an interrupted rotation
@@ -270,4 +271,12 @@ func planRollover(h *Snapshot, policies []api.Policy, old api.Issuer, to, common
 		r.Steps[1].Advice = "On each client: chancery bootstrap --url URL --fingerprint " + next.SHA256 + " --install"
 	}
 	return r, nil
+}
+
+// pathLen returns the path length of a CA, or -1 for none, also for a root of version 1.
+func pathLen(c *x509.Certificate) int {
+	if !c.BasicConstraintsValid {
+		return -1
+	}
+	return c.MaxPathLen
 }

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"chancery/audit"
+	"chancery/internal/certfile"
 	"chancery/internal/ops/jobs"
 )
 
@@ -154,11 +155,11 @@ func (p *Publisher) send(ctx context.Context, name string, target Target, f File
 // checkNotOlder refuses to put a CRL over one of the same issuer that has a higher number
 // (RFC 5280 §5.2.3): then this database is an old one.
 func checkNotOlder(there, ours []byte) error {
-	old, err := x509.ParseRevocationList(there)
+	old, err := certfile.ParseCRL(there)
 	if err != nil {
 		return nil // an error page, or something damaged
 	}
-	crl, err := x509.ParseRevocationList(ours)
+	crl, err := certfile.ParseCRL(ours)
 	if err != nil {
 		return err
 	}

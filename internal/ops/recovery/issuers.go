@@ -12,6 +12,7 @@ import (
 	"chancery/audit"
 	"chancery/ca"
 	"chancery/ca/san"
+	"chancery/internal/certfile"
 	"chancery/internal/ops/acts"
 )
 
@@ -71,7 +72,7 @@ func (r *run) certificate(q *request, intent, done *entry) (c change, reserved [
 
 // signedUnder reads the certificate of a CA that an intent and its done entry record.
 func signedUnder(intent, done *entry, signer *key, der []byte) (*x509.Certificate, error) {
-	cert, err := x509.ParseCertificate(der)
+	cert, err := certfile.Parse(der)
 	if err != nil {
 		return nil, errMismatch
 	}
@@ -169,7 +170,7 @@ func (r *run) adoptedIssuer(e *entry) (change, error) {
 	if err != nil {
 		return change{}, err
 	}
-	cert, err := x509.ParseCertificate(p.Certificate)
+	cert, err := certfile.Parse(p.Certificate)
 	if err != nil {
 		return change{}, err
 	}

@@ -11,6 +11,7 @@ import (
 	"golang.org/x/crypto/cryptobyte"
 	tag "golang.org/x/crypto/cryptobyte/asn1"
 
+	"chancery/internal/certfile"
 	"chancery/signing/artefact"
 )
 
@@ -83,7 +84,7 @@ func readCertificates(set cryptobyte.String) []*x509.Certificate {
 		if !set.ReadAnyASN1Element(&der, new(tag.Tag)) {
 			break
 		}
-		if c, err := x509.ParseCertificate(der); err == nil {
+		if c, err := certfile.Parse(der); err == nil {
 			all = append(all, c)
 		}
 	}

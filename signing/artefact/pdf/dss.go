@@ -12,6 +12,7 @@ import (
 	"golang.org/x/crypto/cryptobyte"
 	tag "golang.org/x/crypto/cryptobyte/asn1"
 
+	"chancery/internal/certfile"
 	"chancery/signing/artefact"
 )
 
@@ -129,7 +130,7 @@ func Lists(f *os.File) ([]*x509.RevocationList, error) {
 	}
 	var lists []*x509.RevocationList
 	for _, der := range ders {
-		if l, err := x509.ParseRevocationList(der); err == nil { // another program may know what the others are
+		if l, err := certfile.ParseCRL(der); err == nil { // another program may know what the others are
 			lists = append(lists, l)
 		}
 	}

@@ -16,6 +16,7 @@ import (
 	"os"
 	"slices"
 
+	"chancery/internal/certfile"
 	"chancery/signing/artefact"
 )
 
@@ -221,7 +222,7 @@ func open(f *os.File, detached []byte) (envelope, payload []byte, err error) {
 func chainOf(all ...[]byte) ([]*x509.Certificate, crypto.PublicKey, error) {
 	var chain []*x509.Certificate
 	for _, der := range all {
-		c, err := x509.ParseCertificate(der)
+		c, err := certfile.Parse(der)
 		if err != nil {
 			return nil, nil, fmt.Errorf("%w: certificate of the signer: %v", artefact.ErrMalformed, err)
 		}

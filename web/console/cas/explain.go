@@ -3,13 +3,13 @@ package cas
 import (
 	"context"
 	"crypto/sha256"
-	"crypto/x509"
 	"encoding/hex"
 	"encoding/json/v2"
 	"fmt"
 	"strings"
 
 	"chancery/admin"
+	"chancery/internal/certfile"
 	"chancery/web/console/kit"
 )
 
@@ -18,7 +18,7 @@ func explainAdoption(_ context.Context, v *kit.View, parameters []byte) ([]kit.E
 	if json.Unmarshal(parameters, &p) != nil {
 		return nil, nil
 	}
-	x, err := x509.ParseCertificate(p.Certificate)
+	x, err := certfile.Parse(p.Certificate)
 	if err != nil {
 		return nil, nil
 	}
@@ -32,7 +32,7 @@ func explainAdoption(_ context.Context, v *kit.View, parameters []byte) ([]kit.E
 		"certificate.notBefore", v.Timestamp(x.NotBefore).String(), "certificate.notAfter", v.Timestamp(x.NotAfter).String(),
 		"certificate.key", kit.KeyType(x.PublicKey)+", "+kit.Sanitize(p.Key, 64), "issuer.sha256", kit.Fingerprint(sum[:]))
 	for _, der := range p.Chain {
-		if up, err := x509.ParseCertificate(der); err == nil {
+		if up, err := certfile.Parse(der); err == nil {
 			v.AddRows(&e, "issuer.above", up.Subject.String())
 		}
 	}

@@ -1,7 +1,6 @@
 package cas
 
 import (
-	"crypto/x509"
 	"fmt"
 	"net/http"
 	"slices"
@@ -9,6 +8,7 @@ import (
 
 	"chancery/admin"
 	"chancery/ca"
+	"chancery/internal/certfile"
 	"chancery/internal/ops/hierarchy"
 	"chancery/web/console/kit"
 	"chancery/web/console/urls"
@@ -98,7 +98,7 @@ func (pg *Pages) crossSign(w http.ResponseWriter, r *kit.Request) error {
 		return err
 	}
 	profile := "intermediate"
-	if cert, err := x509.ParseCertificate(i.DER); err == nil && cert.MaxPathLenZero {
+	if cert, err := certfile.Parse(i.DER); err == nil && cert.MaxPathLenZero {
 		profile = "issuing"
 	}
 	return pg.Drafts.Show(w, r, "cas", admin.CrossSign, admin.CrossParameters{By: r.Fields.Get("by"), Of: i.Name, Profile: profile})

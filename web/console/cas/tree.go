@@ -1,17 +1,19 @@
 package cas
 
 import (
-	"bytes"
+	"cmp"
 	"context"
 	"crypto/x509"
 	"fmt"
-	"net"
 	"net/http"
 	"slices"
+	"strings"
 
 	"chancery/admin"
 	"chancery/ca"
+	"chancery/ca/certpath"
 	"chancery/hsmstore"
+	"chancery/internal/certfile"
 	"chancery/web/console/keys"
 	"chancery/web/console/kit"
 	"chancery/web/console/urls"
@@ -22,18 +24,17 @@ type caRow struct {
 	Name     kit.Untrusted
 	Subject  kit.Untrusted
 	State    kit.Badge
+	External kit.Untrusted // the CA elsewhere that signed it
 	Depth    int
 	Children []caRow
 
-	Key       kit.Untrusted
-	KeyTo     urls.Path       // "": the user may not see it
-	Place     []kit.Untrusted // members that hold the key
-	KeyState  kit.Badge
-	Until     kit.Timestamp
-	Lived     int // percent of its validity
-	PathLen   string
-	Permitted []kit.Untrusted
-	Excluded  []kit.Untrusted
+	Key      kit.Untrusted
+	KeyTo    urls.Path       // "": the user may not see it
+	Place    []kit.Untrusted // members that hold the key
+	KeyState kit.Badge
+	Until    kit.Timestamp
+	Lived    int // percent of its validity
+	caLimits
 	CRL       kit.Badge
 	CRLNext   kit.Timestamp
 	CRLNumber string
@@ -84,13 +85,14 @@ func (pg *Pages) tree(w http.ResponseWriter, r *kit.Request) error {
 }
 
 func (pg *Pages) caRow(ctx context.Context, v *kit.View, i ca.IssuerInfo, hsmKeys []hsmstore.KeyInfo) (row caRow, err error) {
-	cert, err := x509.ParseCertificate(i.DER)
+	cert, err := certfile.Parse(i.DER)
 	if err != nil {
 		return row, fmt.Errorf("reading the certificate of issuer %s: %w", i.Name, err)
 	}
 	row = caRow{
 		Name:     kit.Untrusted(i.Name),
 		Subject:  kit.Untrusted(cert.Subject.String()),
+		External: kit.Untrusted(i.ExternalParent),
 		State:    caState(v, i, cert),
 		Key:      kit.Untrusted(i.Key),
 		KeyState: v.Badge("bad", "key.away"),
@@ -115,12 +117,7 @@ func (pg *Pages) caRow(ctx context.Context, v *kit.View, i ca.IssuerInfo, hsmKey
 			}
 		}
 	}
-	row.PathLen = v.Lang.Text("ca.anyLength")
-	if cert.MaxPathLen > 0 || cert.MaxPathLenZero {
-		row.PathLen = fmt.Sprint(cert.MaxPathLen)
-	}
-	row.Permitted = constraints(cert.PermittedDNSDomains, cert.PermittedIPRanges, cert.PermittedEmailAddresses, cert.PermittedURIDomains)
-	row.Excluded = constraints(cert.ExcludedDNSDomains, cert.ExcludedIPRanges, cert.ExcludedEmailAddresses, cert.ExcludedURIDomains)
+	row.caLimits = limitsOf(v, cert)
 	crl, err := pg.CRL(ctx, i.Name, 0, false)
 	switch {
 	case err != nil:
@@ -147,20 +144,17 @@ func (pg *Pages) caRow(ctx context.Context, v *kit.View, i ca.IssuerInfo, hsmKey
 		}
 		row.Cross = append(row.Cross, by)
 	}
-	if i.Parent != i.Name {
+	if !i.IsRoot() {
 		row.Acts = append(row.Acts, kit.ActionLink{Text: v.Lang.Text("drill.button"), To: urls.CAs.Act("drill", i.Name), Danger: false})
 	}
 	if v.MayOn(admin.Propose, admin.Resource{}) && !i.Revoked {
-		if i.Parent != i.Name || bytes.Equal(cert.RawIssuer, cert.RawSubject) { // an external CA renews what it has signed
-			row.Acts = append(row.Acts,
-				kit.ActionLink{Text: v.Lang.Text("rotate.button"), To: urls.CAs.Act("rotate", i.Name), Danger: false})
-		}
+		row.Acts = append(row.Acts, kit.ActionLink{Text: v.Lang.Text("rotate.button"), To: urls.CAs.Act("rotate", i.Name), Danger: false})
 		row.Acts = append(row.Acts, kit.ActionLink{
 			Text:   v.Lang.Text("cross.button"),
 			To:     urls.CAs.Act("cross-sign", i.Name),
 			Danger: false,
 		})
-		if i.Parent != i.Name { // nobody can revoke a root
+		if i.Parent != i.Name { // only the CA above can revoke it
 			row.Acts = append(row.Acts,
 				kit.ActionLink{Text: v.Lang.Text("revoke-ca.button"), To: urls.CAs.Act("revoke", i.Name), Danger: true})
 		}
@@ -186,19 +180,26 @@ func caState(v *kit.View, i ca.IssuerInfo, cert *x509.Certificate) kit.Badge {
 	return v.Badge("ok", "state.valid")
 }
 
-// constraints are the name constraints of a CA (RFC 5280 §4.2.1.10).
-func constraints(dns []string, nets []*net.IPNet, mail, uris []string) (out []kit.Untrusted) {
-	for _, d := range dns {
-		out = append(out, kit.Untrusted("DNS "+d))
+// caLimits are the path length and the name constraints of a CA (RFC 5280 §4.2.1.9, §4.2.1.10).
+type caLimits struct {
+	PathLen             string
+	Permitted, Excluded []kit.Untrusted
+}
+
+var ruleKinds = map[string]string{"dns": "DNS", "ip": "IP", "uri": "URI"}
+
+func limitsOf(v *kit.View, cert *x509.Certificate) caLimits {
+	show := func(rules []string) (out []kit.Untrusted) {
+		for _, rule := range rules {
+			kind, value, _ := strings.Cut(rule, ":")
+			out = append(out, kit.Untrusted(cmp.Or(ruleKinds[kind], kind)+" "+value))
+		}
+		return out
 	}
-	for _, n := range nets {
-		out = append(out, kit.Untrusted("IP "+n.String()))
+	permitted, excluded := certpath.Rules(cert)
+	l := caLimits{PathLen: v.Lang.Text("ca.anyLength"), Permitted: show(permitted), Excluded: show(excluded)}
+	if cert.MaxPathLen > 0 || cert.MaxPathLenZero {
+		l.PathLen = fmt.Sprint(cert.MaxPathLen)
 	}
-	for _, m := range mail {
-		out = append(out, kit.Untrusted("email "+m))
-	}
-	for _, u := range uris {
-		out = append(out, kit.Untrusted("URI "+u))
-	}
-	return out
+	return l
 }

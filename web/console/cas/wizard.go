@@ -2,7 +2,6 @@ package cas
 
 import (
 	"cmp"
-	"crypto/x509"
 	"errors"
 	"fmt"
 	"maps"
@@ -15,6 +14,7 @@ import (
 	"chancery/ca"
 	"chancery/ca/certprofile"
 	"chancery/hsmstore/hsmconfig"
+	"chancery/internal/certfile"
 	"chancery/web/console/kit"
 )
 
@@ -92,7 +92,7 @@ func (pg *Pages) showWizard(w http.ResponseWriter, r *kit.Request, step string, 
 		d.Values[name] = r.Fields.Get(name)
 	}
 	for _, i := range issuers {
-		if x, err := x509.ParseCertificate(i.DER); err == nil && !x.MaxPathLenZero && !i.Revoked && !i.Closed {
+		if x, err := certfile.Parse(i.DER); err == nil && !x.MaxPathLenZero && !i.Revoked && !i.Closed {
 			d.Parents = append(d.Parents, kit.Choices([]string{i.Name}, d.Values["parent"])...)
 		}
 	}

@@ -2,7 +2,6 @@ package certificates
 
 import (
 	"context"
-	"crypto/x509"
 	"encoding/hex"
 	"errors"
 	"strings"
@@ -11,6 +10,7 @@ import (
 	"chancery/admin"
 	"chancery/audit"
 	"chancery/ca"
+	"chancery/internal/certfile"
 	"chancery/web/console/kit"
 	"chancery/web/console/ledger"
 	"chancery/web/console/urls"
@@ -26,7 +26,7 @@ type chainRow struct {
 
 func chainRows(v *kit.View, c *ca.Certificate) (out []chainRow) {
 	for _, der := range c.Chain {
-		if x, err := x509.ParseCertificate(der); err == nil {
+		if x, err := certfile.Parse(der); err == nil {
 			serial := hex.EncodeToString(x.SerialNumber.Bytes())
 			out = append(out, chainRow{kit.Untrusted(x.Subject.String()), v.Timestamp(x.NotAfter), serial, "serial:" + serial})
 		}

@@ -108,7 +108,7 @@ func (pg *Pages) usableIssuers(r *kit.Request, p *certprofile.Profile, all []ca.
 		switch {
 		case i.Name == defaultIssuer:
 			out = slices.Insert(out, 0, i.Name)
-		case slices.Contains(p.Issuers, i.Name) || len(p.Issuers) == 0 && i.Parent != i.Name:
+		case slices.Contains(p.Issuers, i.Name) || len(p.Issuers) == 0 && !i.IsRoot():
 			out = append(out, i.Name)
 		}
 	}

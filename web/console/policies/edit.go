@@ -3,7 +3,6 @@ package policies
 import (
 	"cmp"
 	"context"
-	"crypto/x509"
 	"errors"
 	"fmt"
 	"maps"
@@ -264,7 +263,7 @@ func (pg *Pages) previewProfile(ctx context.Context, v *kit.View, d editData, te
 	if err != nil {
 		return nil, err
 	}
-	x, err := x509.ParseCertificate(p.DER)
+	x, err := certfile.Parse(p.DER)
 	if err != nil {
 		return nil, fmt.Errorf("reading a preview: %w", err)
 	}

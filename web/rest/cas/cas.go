@@ -4,7 +4,6 @@ package cas
 import (
 	"context"
 	"crypto/sha256"
-	"crypto/x509"
 	"encoding/hex"
 	"fmt"
 	"net/http"
@@ -14,6 +13,7 @@ import (
 	"chancery/ca"
 	"chancery/ca/adopt"
 	"chancery/internal/api"
+	"chancery/internal/certfile"
 	"chancery/internal/ops/hierarchy"
 	"chancery/internal/serial"
 	"chancery/web"
@@ -84,7 +84,7 @@ func (s *Face) issuers(c web.Context) error {
 		if !who.May(admin.ReadCertificates, admin.Resource{Issuer: i.Name}) {
 			continue
 		}
-		cert, err := x509.ParseCertificate(i.DER)
+		cert, err := certfile.Parse(i.DER)
 		if err != nil {
 			return fmt.Errorf("reading the certificate of issuer %s: %w", i.Name, err)
 		}
@@ -114,10 +114,12 @@ func (s *Face) issuers(c web.Context) error {
 			Certificate: web.PEMText(i.DER),
 			Cross:       []api.CrossCertificate{},
 		}
+		one.ExternalParent = i.ExternalParent
+		one.ExternalChain = string(certfile.PEM(i.Above...))
 		for _, x := range i.Cross {
 			by := x.By
 			if by == "" { // an external CA
-				cert, err := x509.ParseCertificate(x.DER)
+				cert, err := certfile.Parse(x.DER)
 				if err != nil {
 					return fmt.Errorf("reading a certificate of issuer %s: %w", i.Name, err)
 				}

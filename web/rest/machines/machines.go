@@ -14,6 +14,7 @@ import (
 	"chancery/admin"
 	"chancery/ca"
 	"chancery/internal/api"
+	"chancery/internal/certfile"
 	"chancery/internal/ratelimit"
 	"chancery/web"
 	"chancery/web/problem"
@@ -126,7 +127,7 @@ func (s *Face) clientKey(ctx context.Context, text string) (issuer, spki [32]byt
 	if err != nil {
 		return issuer, spki, err
 	}
-	cert, err := x509.ParseCertificate(found.DER)
+	cert, err := certfile.Parse(found.DER)
 	if err != nil {
 		return issuer, spki, fmt.Errorf("reading stored certificate %s: %w", found.Serial, err)
 	}
@@ -134,7 +135,7 @@ func (s *Face) clientKey(ctx context.Context, text string) (issuer, spki [32]byt
 		return issuer, spki, problem.New(problem.BadParameter,
 			"the certificate is not for TLS clients, or is revoked; the profile tls-client issues one").At("/certificate", "")
 	}
-	over, err := x509.ParseCertificate(found.Chain[0])
+	over, err := certfile.Parse(found.Chain[0])
 	if err != nil {
 		return issuer, spki, fmt.Errorf("reading the issuer of certificate %s: %w", found.Serial, err)
 	}

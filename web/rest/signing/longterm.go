@@ -5,6 +5,7 @@ import (
 	"net/http"
 
 	"chancery/admin"
+	"chancery/internal/certfile"
 	"chancery/signing"
 	"chancery/signing/artefact"
 	"chancery/signing/artefact/timestamp"
@@ -36,7 +37,7 @@ func (s *Signing) validation(c web.Context) error {
 	}
 	var of []*x509.Certificate
 	for _, der := range body.Certificates {
-		one, err := x509.ParseCertificate(der)
+		one, err := certfile.Parse(der)
 		if err != nil {
 			return problem.New(problem.BadStatement, "one of them is not a certificate: DER in base64 is expected").At("/certificates", "")
 		}

@@ -33,13 +33,29 @@ func (v *verifier) readIssuers() error {
 		if err != nil {
 			return err
 		}
-		c, err := x509.ParseCertificate(bytes.Clone(der))
+		c, err := readIssuer(bytes.Clone(der))
 		if err != nil {
 			return errors.New("issuers.bin: " + err.Error())
 		}
 		i := issuer{spki: leaf.Sum(c.RawSubjectPublicKeyInfo), hash: leaf.Sum(der), subject: c.RawSubject, cert: c}
 		v.issuers[i.spki], v.byHash[i.hash] = i, &i
 	}
+}
+
+// readIssuer returns what is needed of an issuer's certificate. That of an old CA may have names or a serial that crypto/x509 refuses.
+func readIssuer(der []byte) (*x509.Certificate, error) {
+	if c, err := x509.ParseCertificate(der); err == nil {
+		return c, nil
+	}
+	c, err := readCertificate(der)
+	if err != nil {
+		return nil, err
+	}
+	key, err := x509.ParsePKIXPublicKey(c.spki)
+	if err != nil {
+		return nil, err
+	}
+	return &x509.Certificate{RawSubjectPublicKeyInfo: c.spki, RawSubject: c.subject, PublicKey: key, NotAfter: time.Unix(c.ends, 0)}, nil
 }
 
 // nextCertificate reads the next certificate of the export; behind is the index of the last. Those that an earlier run has

@@ -7,7 +7,6 @@ import (
 	"bytes"
 	"context"
 	"crypto/sha256"
-	"crypto/x509"
 	"encoding/hex"
 	"encoding/json"
 	"errors"
@@ -30,6 +29,7 @@ import (
 	"chancery/cmd/internal/cli/client"
 	"chancery/cmd/internal/cli/command"
 	"chancery/internal/api"
+	"chancery/internal/certfile"
 	"chancery/internal/exit"
 	"chancery/internal/interrupt"
 	"chancery/internal/ops/acts"
@@ -387,12 +387,12 @@ func (a *Proposal) printIssuer(b *bytes.Buffer) error {
 	if err != nil {
 		return exit.With(exit.Verify, err)
 	}
-	cert, err := x509.ParseCertificate(p.Certificate)
+	cert, err := certfile.Parse(p.Certificate)
 	if err != nil {
 		return exit.Errorf(exit.Verify, "its certificate cannot be read: %w; do not sign, and tell the other officers", err)
 	}
 	below := "any number"
-	if cert.MaxPathLen >= 0 {
+	if cert.MaxPathLen > 0 || cert.MaxPathLenZero {
 		below = strconv.Itoa(cert.MaxPathLen)
 	}
 	list := func(rules []string) string { return orNone(strings.Join(rules, ", ")) }

@@ -169,8 +169,11 @@ func pickRoots(text []byte, wanted map[[32]byte]bool) (out []*x509.Certificate, 
 		if !wanted[h] || seen[h] {
 			continue
 		}
-		cert, err := x509.ParseCertificate(der)
-		if err != nil || !cert.IsCA || !bytes.Equal(cert.RawIssuer, cert.RawSubject) {
+		cert, err := certfile.Parse(der)
+		if err != nil {
+			return nil, fmt.Errorf("the certificate with that fingerprint cannot be read: %w", err)
+		}
+		if cert.Version >= 3 && !cert.IsCA || !bytes.Equal(cert.RawIssuer, cert.RawSubject) { // version 1 has no extensions
 			return nil, errors.New("the certificate with that fingerprint is not a root; ask for the root's")
 		}
 		seen[h] = true

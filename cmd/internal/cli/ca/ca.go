@@ -2,7 +2,6 @@
 package ca
 
 import (
-	"bytes"
 	"cmp"
 	"crypto/sha256"
 	"crypto/x509"
@@ -20,6 +19,7 @@ import (
 
 	"chancery/admin"
 	"chancery/audit"
+	"chancery/ca/certpath"
 	"chancery/ca/oldca"
 	"chancery/cmd/internal/cli/approve"
 	"chancery/cmd/internal/cli/client"
@@ -92,8 +92,8 @@ type adoption struct {
 func (a *adoption) flags(c *cobra.Command) {
 	a.g.Flags(c)
 	c.Flags().StringVar(&a.p.Key, "issuer-key", "", "name of its key in the cluster; default NAME")
-	c.Flags().StringVar(&a.cert, "cert", "", "PEM file of its certificate")
-	c.Flags().StringVar(&a.chain, "chain", "", "PEM file of the certificates above it, nearest first, with the root; none for a root")
+	c.Flags().StringVar(&a.cert, "cert", "", "file of its certificate: PEM, DER or PKCS #7")
+	c.Flags().StringVar(&a.chain, "chain", "", "file of the certificates above it, in any order, with the root; none for a root")
 }
 
 func caAdoptCommand() *cobra.Command {
@@ -162,6 +162,7 @@ func (a *adoption) run(c *cobra.Command, args []string) error {
 	if err != nil {
 		return err
 	}
+	own := certpath.Lowest(certs)
 	if a.chain != "" {
 		above, err := readCertificates("--chain", a.chain)
 		if err != nil {
@@ -169,14 +170,12 @@ func (a *adoption) run(c *cobra.Command, args []string) error {
 		}
 		certs = append(certs, above...)
 	}
-	a.p.Certificate = certs[0].Raw
-	for _, up := range certs[1:] {
-		if !bytes.Equal(up.Raw, certs[0].Raw) { // chains often begin with the issuer itself
-			a.p.Chain = append(a.p.Chain, up.Raw)
-		}
+	a.p.Certificate = own.Raw
+	for _, up := range certpath.Above(own, certs) {
+		a.p.Chain = append(a.p.Chain, up.Raw)
 	}
 	if a.crl != "" {
-		if err := a.bringCRL(c, certs[0]); err != nil {
+		if err := a.bringCRL(c, own); err != nil {
 			return err
 		}
 	}
@@ -190,12 +189,12 @@ func (a *adoption) bringCRL(c *cobra.Command, issuer *x509.Certificate) error {
 		return fmt.Errorf("--crl: %w", err)
 	}
 	b := crls[0]
-	l, err := x509.ParseRevocationList(b)
+	l, err := certfile.ParseCRL(b)
 	if err == nil {
-		err = l.CheckSignatureFrom(issuer)
+		err = certpath.CheckCRL(l, issuer)
 	}
 	if err != nil {
-		return exit.Errorf(exit.Verify, "--crl %s: it is not a CRL from this issuer: %w", a.crl, err)
+		return exit.Errorf(exit.Verify, "--crl %s: %w", a.crl, err)
 	}
 	if l.Number != nil { // openssl ca without crlnumber writes none
 		if !l.Number.IsUint64() {
@@ -225,13 +224,20 @@ func readCertificates(flag, path string) (out []*x509.Certificate, err error) {
 		return nil, exit.Errorf(exit.Usage, "%s %s: %w", flag, path, err)
 	}
 	for _, der := range all {
-		cert, err := x509.ParseCertificate(der)
+		cert, err := certfile.Parse(der)
 		if err != nil {
 			return nil, exit.Errorf(exit.Usage, "%s %s: %w", flag, path, err)
 		}
 		out = append(out, cert)
 	}
 	return out, nil
+}
+
+func signedBy(i *api.Issuer) string {
+	if i.ExternalParent != "" {
+		return i.ExternalParent + " (external)"
+	}
+	return i.Parent
 }
 
 func issuerState(i *api.Issuer) string {
@@ -265,7 +271,7 @@ func caListCommand() *cobra.Command {
 			return v.Show(c, "/api/v1/issuers", &h, func(w *tabwriter.Writer) {
 				fmt.Fprintln(w, "NAME\tSIGNED BY\tSTATE\tEXPIRES\tSUBJECT")
 				for _, i := range h.Issuers {
-					fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\n", plaintext.Visible(i.Name), plaintext.Visible(i.Parent), issuerState(&i),
+					fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\n", plaintext.Visible(i.Name), plaintext.Visible(signedBy(&i)), issuerState(&i),
 						cmp.Or(i.ChainEnds, i.NotAfter).Format(time.RFC3339), plaintext.Visible(i.Subject))
 				}
 			})
@@ -300,8 +306,9 @@ func caShowCommand() *cobra.Command {
 			}
 			return v.Print(c, all.Issuers[at], &i, func(w *tabwriter.Writer) {
 				for _, line := range [][2]string{
-					{"name", i.Name}, {"state", issuerState(&i)}, {"signed by", i.Parent}, {"subject", i.Subject}, {"serial", i.Serial},
-					{"SHA-256", i.SHA256}, {"key", i.Key}, {"valid until", i.NotAfter.Format(time.RFC3339)}, {"OCSP key", i.OCSPKey},
+					{"name", i.Name}, {"state", issuerState(&i)}, {"signed by", signedBy(&i)}, {"subject", i.Subject},
+					{"serial", i.Serial}, {"SHA-256", i.SHA256}, {"key", i.Key}, {"valid until", i.NotAfter.Format(time.RFC3339)},
+					{"OCSP key", i.OCSPKey},
 				} {
 					if line[1] != "" {
 						fmt.Fprintf(w, "%s\t%s\n", line[0], plaintext.Visible(line[1]))

@@ -464,7 +464,7 @@ func importCRLs(c *cobra.Command, r *client.Remote, issuer, path string, dry boo
 	}
 	var own []byte
 	for _, der := range crls {
-		if l, err := x509.ParseRevocationList(der); err == nil { // otherwise the server says what is wrong
+		if l, err := certfile.ParseCRL(der); err == nil { // otherwise the server says what is wrong
 			if own == nil {
 				own = l.RawIssuer
 			}

@@ -37,7 +37,8 @@ func caRotateCommand() *cobra.Command {
 			"Call it again after each step.\nWith --compromised nobody waits for that: ACME clients are told to renew now, in waves, " +
 			"and then the old one is revoked.\nRehearse it first: chancery ca drill.\n" +
 			"With --one-vote, and for an issuer in the last third of its life, one request has the first two steps; roles and " +
-			"programs that name\nthe old issuer then follow to the new one. For a root, it guides the rollover.",
+			"programs that name\nthe old issuer then follow to the new one. For a root, it guides the rollover.\n" +
+			"Under an external root, the first steps are a new key, ca csr and ca import.",
 		Example: "  chancery ca rotate issuing --plan\n  chancery ca rotate issuing\n" +
 			"  chancery ca rotate issuing --to issuing-2027 --common-name \"Lab Issuing 2027\"\n" +
 			"  chancery ca rotate issuing --compromised --waves 6 --every 1h",
@@ -55,7 +56,7 @@ func caRotateCommand() *cobra.Command {
 				return err
 			}
 			old, _ := h.Issuer(name)
-			due := hierarchy.IsDue(old.NotBefore, old.NotAfter, time.Now()) && !old.Closed && to == ""
+			due := hierarchy.IsDue(old.NotBefore, old.NotAfter, time.Now()) && !old.Closed && to == "" && old.ExternalParent == ""
 			if (oneVote || due) && !plan && !compromised && old.Successor == "" {
 				return requestSuccession(c, &g, h, now.Policies, name, to, commonName)
 			}

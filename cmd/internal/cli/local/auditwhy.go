@@ -267,7 +267,7 @@ func issuerOf(ctx context.Context, st *dbstore.Store, cert *x509.Certificate) (f
 		return found, err
 	}
 	for _, i := range issuers {
-		parent, err := x509.ParseCertificate(i.DER)
+		parent, err := certfile.Parse(i.DER)
 		if err == nil && bytes.Equal(parent.RawSubject, cert.RawIssuer) &&
 			parent.CheckSignature(cert.SignatureAlgorithm, cert.RawTBSCertificate, cert.Signature) == nil {
 			return i, nil

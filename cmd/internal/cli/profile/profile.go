@@ -3,7 +3,6 @@ package profile
 
 import (
 	"bytes"
-	"crypto/x509"
 	"encoding/json"
 	"encoding/json/jsontext"
 	"encoding/pem"
@@ -237,7 +236,7 @@ func showCertificate(c *cobra.Command, text, issuer string, notices []string) er
 	if block == nil {
 		return errors.New("the server's response holds no certificate")
 	}
-	cert, err := x509.ParseCertificate(block.Bytes)
+	cert, err := certfile.Parse(block.Bytes)
 	if err != nil {
 		return fmt.Errorf("reading the certificate: %w", err)
 	}

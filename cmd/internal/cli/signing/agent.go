@@ -187,7 +187,7 @@ func certify(keys []agent.Key, certs []string) error {
 			return fmt.Errorf("--cert: %s: %w", file, err)
 		}
 		for _, der := range all {
-			one, err := x509.ParseCertificate(der)
+			one, err := certfile.Parse(der)
 			if err != nil {
 				return fmt.Errorf("--cert: %s: %w", file, err)
 			}

@@ -1,0 +1,209 @@
+// Package certpath judges certification paths as verifiers do (RFC 5280 §6.1), and not by this CA's rules for new certificates.
+//
+// [Check] accepts the chain of another CA, however old its habits. [Path.Allows] refuses a certificate that would not verify under
+// its chain. Where OpenSSL, GnuTLS, NSS, Java and Go differ about a new certificate, the strictest decides. The package has no keys
+// and no state.
+package certpath
+
+import (
+	"bytes"
+	"crypto/x509"
+	"errors"
+	"slices"
+	"time"
+
+	"chancery/ca/certprofile"
+	"chancery/internal/refusal"
+)
+
+// maxAbove bounds the certificates above an issuer.
+const maxAbove = 8
+
+// Check refuses the certificate of an issuer unless verifiers accept it, now, with those above it: nearest first, with the root.
+// Errors: [*refusal.Error].
+func Check(cert *x509.Certificate, above []*x509.Certificate, now time.Time) error {
+	if len(above) > maxAbove {
+		return refusal.New(refusal.BadProfile, "chain", "it has %d certificates, at most %d are accepted", len(above), maxAbove)
+	}
+	chain := append([]*x509.Certificate{cert}, above...)
+	var path Path
+	for n, c := range chain {
+		field := "chain"
+		if n == 0 {
+			field = "certificate"
+		}
+		if err := checkCA(field, c, now); err != nil {
+			return err
+		}
+		limits, err := Read(c.Subject.String(), c)
+		if err != nil {
+			return refusal.New(refusal.BadProfile, field, "an issuer cannot work with it: %v", err)
+		}
+		path = append(path, limits)
+	}
+	if cert.KeyUsage != 0 && cert.KeyUsage&x509.KeyUsageCRLSign == 0 {
+		return refusal.New(refusal.BadProfile, "certificate",
+			"the keyUsage of %s lacks cRLSign, so clients would reject its CRLs; have it signed again with keyCertSign and cRLSign",
+			nameOf(cert))
+	}
+	if err := CheckSignatures(cert, above); err != nil {
+		return err
+	}
+	return path.checkNesting()
+}
+
+// checkCA refuses a certificate under which verifiers accept no other. Without keyUsage a key may do everything (RFC 5280 §6.1.4 n),
+// and a root of version 1 can have no basicConstraints (§6.1.4 k).
+func checkCA(field string, c *x509.Certificate, now time.Time) error {
+	unknown := slices.DeleteFunc(slices.Clone(c.UnhandledCriticalExtensions), oidNameConstraints.Equal)
+	switch {
+	case c.Version < 3 && !IsRoot(c):
+		return refusal.New(refusal.BadProfile, field,
+			"%s is a certificate of version 1, which clients accept only for a root; have it signed again with basicConstraints CA:TRUE",
+			nameOf(c))
+	case c.Version >= 3 && !c.IsCA:
+		return refusal.New(refusal.BadProfile, field,
+			"%s lacks basicConstraints CA:TRUE, so clients do not accept it as a CA; have it signed again with that extension", nameOf(c))
+	case c.KeyUsage != 0 && c.KeyUsage&x509.KeyUsageCertSign == 0:
+		return refusal.New(refusal.BadProfile, field,
+			"the keyUsage of %s lacks keyCertSign, so clients do not accept it as a CA; have it signed again with keyCertSign and cRLSign",
+			nameOf(c))
+	case len(unknown) > 0:
+		return refusal.New(refusal.BadProfile, field,
+			"%s has the critical extension %s, which clients do not know and so reject; have it signed again without it, or not critical",
+			nameOf(c), unknown[0])
+	case now.Before(c.NotBefore):
+		return refusal.New(refusal.BadProfile, field, "%s is not valid before %s; wait, or correct the clock",
+			nameOf(c), c.NotBefore.Format(time.RFC3339))
+	case now.After(c.NotAfter):
+		return refusal.New(refusal.BadProfile, field, "%s expired at %s; give its current certificate",
+			nameOf(c), c.NotAfter.Format(time.RFC3339))
+	case len(c.RawSubject) <= len(emptyName):
+		return refusal.New(refusal.BadProfile, field, "a CA certificate has an empty subject; have it signed again with a name")
+	}
+	return nil
+}
+
+// CheckSignatures requires that each certificate is signed by the next, and that the last is a root. Errors: [*refusal.Error].
+func CheckSignatures(cert *x509.Certificate, above []*x509.Certificate) error {
+	for _, up := range above {
+		if err := checkLink(cert, up); err != nil {
+			return err
+		}
+		cert = up
+	}
+	if !IsRoot(cert) {
+		return refusal.New(refusal.BadProfile, "chain",
+			"it does not end with a root; add the certificate of %s, which signed %s, and any above it",
+			refusal.Clip(cert.Issuer.String()), nameOf(cert))
+	}
+	return nil
+}
+
+func checkLink(cert, up *x509.Certificate) error {
+	err := up.CheckSignature(cert.SignatureAlgorithm, cert.RawTBSCertificate, cert.Signature)
+	switch {
+	case err != nil && !SameName(cert.RawIssuer, up.RawSubject):
+		return refusal.New(refusal.BadProfile, "chain", "%s is issued by %s, but %s follows it; give the chain nearest first",
+			nameOf(cert), refusal.Clip(cert.Issuer.String()), nameOf(up))
+	case slices.Contains(broken, cert.SignatureAlgorithm):
+		return refusal.New(refusal.BadProfile, "chain",
+			"%s is signed with %s, which clients accept only for a root's own signature; have %s sign it again with SHA-256",
+			nameOf(cert), cert.SignatureAlgorithm, nameOf(up))
+	case CannotCheck(err):
+		return refusal.New(refusal.BadProfile, "chain",
+			"the signature of %s has an algorithm or key that cannot be checked here; have it signed with RSA or ECDSA and SHA-256",
+			nameOf(cert))
+	case err != nil:
+		return refusal.New(refusal.BadProfile, "chain",
+			"%s was not signed with the key of this certificate of %s; give the one that belongs to the key that signed",
+			nameOf(cert), nameOf(up))
+	}
+	return nil
+}
+
+// broken are the algorithms whose hash has known collisions.
+var broken = []x509.SignatureAlgorithm{x509.MD2WithRSA, x509.MD5WithRSA, x509.SHA1WithRSA, x509.DSAWithSHA1, x509.ECDSAWithSHA1}
+
+// CannotCheck reports whether an error of crypto/x509 says that a signature was not examined, and not that it is wrong.
+func CannotCheck(err error) bool {
+	_, insecure := errors.AsType[x509.InsecureAlgorithmError](err)
+	return insecure || errors.Is(err, x509.ErrUnsupportedAlgorithm)
+}
+
+// IsRoot reports whether a certificate is self-signed. Nobody relies on that signature (RFC 5280 §6.1.1 d), so its algorithm does not
+// matter: it only tells a root from a link between two keys of one name.
+func IsRoot(c *x509.Certificate) bool {
+	return signedBy(c, c)
+}
+
+// signedBy reports whether up signed c, by their key identifiers if the signature cannot be checked.
+func signedBy(c, up *x509.Certificate) bool {
+	if !SameName(c.RawIssuer, up.RawSubject) {
+		return false
+	}
+	err := up.CheckSignature(c.SignatureAlgorithm, c.RawTBSCertificate, c.Signature)
+	if CannotCheck(err) {
+		return len(c.AuthorityKeyId) == 0 || len(up.SubjectKeyId) == 0 || bytes.Equal(c.AuthorityKeyId, up.SubjectKeyId)
+	}
+	return err == nil
+}
+
+// Above picks the certificates above one from others, which may be in any order and hold more: nearest first. Of several that fit,
+// it takes the one that expires last. If a link is missing, it ends with a namesake of that link if there is one, so that [Check]
+// says what is wrong.
+func Above(cert *x509.Certificate, others []*x509.Certificate) (above []*x509.Certificate) {
+	left := slices.Clone(others)
+	slices.SortStableFunc(left, func(a, b *x509.Certificate) int { return b.NotAfter.Compare(a.NotAfter) })
+	for !IsRoot(cert) {
+		left = slices.DeleteFunc(left, cert.Equal)
+		at := slices.IndexFunc(left, func(up *x509.Certificate) bool { return signedBy(cert, up) })
+		if at < 0 {
+			at = slices.IndexFunc(left, func(up *x509.Certificate) bool { return SameName(cert.RawIssuer, up.RawSubject) })
+		}
+		if at < 0 {
+			break
+		}
+		cert = left[at]
+		above = append(above, cert)
+	}
+	return above
+}
+
+// Lowest returns the first certificate that signed none of the others.
+func Lowest(all []*x509.Certificate) *x509.Certificate {
+	for _, c := range all {
+		if !slices.ContainsFunc(all, func(below *x509.Certificate) bool { return !below.Equal(c) && signedBy(below, c) }) {
+			return c
+		}
+	}
+	return all[0]
+}
+
+// CheckCRL refuses a CRL that an issuer did not sign. Errors: [*refusal.Error].
+func CheckCRL(l *x509.RevocationList, issuer *x509.Certificate) error {
+	err := issuer.CheckSignature(l.SignatureAlgorithm, l.RawTBSRevocationList, l.Signature)
+	switch {
+	case err == nil:
+		return nil
+	case !SameName(l.RawIssuer, issuer.RawSubject):
+		return refusal.New(refusal.BadCSR, "crl", "it is not a CRL from this issuer, but from %s", refusal.Clip(l.Issuer.String()))
+	case CannotCheck(err):
+		return refusal.New(refusal.BadCSR, "crl",
+			"its signature has an algorithm that cannot be checked here, such as MD5; have the old CA sign a CRL with SHA-256")
+	}
+	return refusal.New(refusal.BadCSR, "crl", "it is not a CRL from this issuer: it has its name, but another key signed it")
+}
+
+// Complete fills in what an old CA's certificate leaves to be understood, and crypto/x509 wants to be told before it signs: the key
+// usage, and the key identifier by the usual method (RFC 5280 §4.2.1.2). The certificate's bytes stay as they are.
+func Complete(c *x509.Certificate) {
+	if c.KeyUsage == 0 {
+		c.KeyUsage = x509.KeyUsageCertSign | x509.KeyUsageCRLSign
+	}
+	if len(c.SubjectKeyId) == 0 {
+		c.SubjectKeyId = certprofile.KeyID(c.RawSubjectPublicKeyInfo, "sha-1")
+	}
+}
+
+func nameOf(c *x509.Certificate) string { return refusal.Clip(c.Subject.String()) }
