@@ -121,8 +121,9 @@ var Kinds = []Kind{
 		"Get a new certificate.", 0},
 	{Unpublished, 409, "Recorded, but not published", "The key of the certificate's issuer is lost, so no CRL can show the change.",
 		"Have the officers revoke the issuer.", 0},
-	{approvalClosed, 409, "Proposal is closed", "The request was decided, carried out, cancelled or has expired; or too many are waiting.",
-		"Check its state. Propose it again if it is still wanted.", 0},
+	{approvalClosed, 409, "Closed or already taken",
+		"The request was decided, carried out, cancelled or has expired; too many are waiting; or a machine's name is taken.",
+		"The detail says which. Propose a closed request again if it is still wanted.", 0},
 	{HSMConflict, 409, "Does not fit the state", "The HSM member or key is in a state in which this cannot be done.",
 		"The detail says which state it is in and what is possible; chancery hsm list and chancery key list show all.", 0},
 	{HSMFault, 409, "HSM cannot be used", "The HSM or its module did not do what was asked: no token, a wrong PIN, " +

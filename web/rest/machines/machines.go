@@ -87,8 +87,8 @@ func (s *Face) makeMachine(c web.Context) error {
 		return err
 	}
 	if body.Lifetime < 0 || body.Lifetime > web.MaxSeconds {
-		return problem.New(problem.BadProposal, "lifetime is in seconds, 60 to %d", int64(admin.MaxMachineLife/time.Second)).
-			At("/lifetime", "")
+		return problem.New(problem.BadProposal, "a machine's access must last 1m to %dh; in the API, lifetime is 60 to %d seconds",
+			admin.MaxMachineLife/time.Hour, admin.MaxMachineLife/time.Second).At("/lifetime", "")
 	}
 	roles, err := web.ReadRoles(body.Roles)
 	if err != nil {

@@ -273,7 +273,8 @@ func machineAWSKey() *cobra.Command {
 	var store string
 	c := &cobra.Command{
 		Use: "aws-key --token-file FILE", Short: "Print the AWS access key for an API token", Args: command.NoArgs,
-		Long: "The server derives it from the token and its key aws-access. It has the roles of the machine, and ends with it.",
+		Long: "The server derives it from the token and its key aws-access. It has the roles of the machine, and ends with it.\n" +
+			"A development server works without that key; generating it there ends the access keys that were printed before.",
 		RunE: func(c *cobra.Command, _ []string) error {
 			var key kms.AccessKey
 			if err := r.Get(c.Context(), "/api/v1/sealing/access-key", &key); err != nil {
