@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"chancery/audit"
 )
@@ -230,6 +231,8 @@ type Principal struct {
 	Name        string
 	Assignments []Assignment
 	Owner       string            // of a machine: the requester who made it
+	Created     time.Time         // of a machine
+	Expires     time.Time         // of a machine
 	Claims      map[string]string // of a workload: its token's claims
 }
 

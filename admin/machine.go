@@ -201,7 +201,8 @@ func (m *Machines) principal(ctx context.Context, one Machine) (Principal, error
 		return Principal{}, ErrUnknownMachine
 	}
 	m.touch(ctx, one, now)
-	return Principal{Kind: ByMachine, Name: one.Name, Owner: one.Owner, Assignments: roles}.Following(m.Lineage), nil
+	p := Principal{Kind: ByMachine, Name: one.Name, Owner: one.Owner, Assignments: roles, Created: one.Created, Expires: one.Expires}
+	return p.Following(m.Lineage), nil
 }
 
 // rolesOf returns those of a machine's roles that its owner can still give.

@@ -121,7 +121,7 @@ type Store struct {
 	Name       string   `json:"-"`
 	Keys       []string `json:"keys"`
 	Machines   []string `json:"machines"`            // names; two, so that a credential can be replaced without a gap
-	Principals Patterns `json:"principals,omitzero"` // ARNs of the AWS callers
+	Principals Patterns `json:"principals,omitzero"` // ARNs of the AWS callers, or the names of AWS's own services
 	KeyARNs    Patterns `json:"key_arns,omitzero"`
 	Services   Patterns `json:"via_services,omitzero"`
 }

@@ -47,6 +47,8 @@ type Result struct {
 	Generated  uint64   // entry of the version's generation
 	Done       uint64   // entry and position of the use
 	Position   int
+
+	SourceMaterial [32]byte // after a reseal: the Material of the version that opened
 }
 
 // use is one use of a version that permissions and policy allow.
@@ -311,7 +313,12 @@ func (s *Service) Reseal(ctx context.Context, c Caller, in Sealed, key string, b
 	if err != nil {
 		return Result{}, err
 	}
-	return s.seal(ctx, to, ActionResealTo, opened.Plaintext)
+	r, err := s.seal(ctx, to, ActionResealTo, opened.Plaintext)
+	if err != nil {
+		return Result{}, err
+	}
+	r.SourceMaterial = opened.Material
+	return r, nil
 }
 
 // DeriveKey derives 32 bytes from a version (0: the current one) and a name, and gives them to the caller, who needs both

@@ -45,12 +45,14 @@ var ErrNoRoute error = echo.ErrNotFound
 type Mount struct {
 	Prefix  string // with both slashes: "/acme/"
 	Handler http.Handler
-	Pages   bool // it serves web pages; see [Site.PageDoors]
+	Pages   bool     // it serves web pages; see [Site.PageDoors]
+	Methods []string // that it takes beyond those of HTTP
 }
 
 // Routes implements [Face].
 func (m *Mount) Routes(site Site) []Route {
 	r := Route{method: anyMethod, path: m.Prefix + "{path}", doors: DoorHTTPS, needs: Public, handle: echo.WrapHandler(m.Handler)}
+	r.moreMethods = m.Methods
 	if m.Pages {
 		r.doors = site.PageDoors()
 	}

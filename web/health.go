@@ -77,6 +77,9 @@ func (r *readiness) answer(err error) error {
 	return err
 }
 
+// Ready returns nil while /readyz answers 200. Anyone may cause a call: they share one check.
+func (s *Server) Ready(ctx context.Context) error { return s.ready.status(ctx) }
+
 // healthz handles GET /healthz: the process is alive and responding.
 func (s *Server) healthz(c Context) error {
 	c.Response().Header().Set("Cache-Control", "no-store")

@@ -33,6 +33,7 @@ const anyMethod = "*"
 // Route is one line of the table. Paths are written as in OpenAPI.
 type Route struct {
 	method, path string
+	moreMethods  []string // with anyMethod: those that HTTP does not define
 	doors        Door
 	needs        admin.Permission // public, authenticated, or an admin permission; the zero value is invalid, so a route must choose
 	handle       Handler

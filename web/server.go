@@ -130,6 +130,7 @@ func (s *Server) door(d Door) (http.Handler, error) {
 		}
 		if r.method == anyMethod {
 			e.Any(r.echoPath(), h)
+			e.Match(r.moreMethods, r.echoPath(), h)
 			continue
 		}
 		e.Add(r.method, r.echoPath(), h)

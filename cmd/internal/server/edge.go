@@ -56,7 +56,7 @@ func (s *server) newEdge(ctx context.Context, f *services, pages http.Handler) (
 	tokens, view := s.tokens(), s.ledgerView()
 	backend := &gateway.Backend{Sealing: s.sealer, Signer: s.files, Machines: f.machines, Refused: s.ledger.Refused,
 		Timeout: s.cfg.Sealing.RequestTime(), Log: s.log}
-	return web.New(cfg,
+	edge, err := web.New(cfg,
 		&web.Mount{Prefix: "/acme/", Handler: f.acmeServer.Handler()},
 		&web.Mount{Prefix: "/console/", Handler: pages, Pages: true},
 		&certificates.Issuance{
@@ -86,7 +86,7 @@ func (s *server) newEdge(ctx context.Context, f *services, pages http.Handler) (
 		&signingrest.Timestamps{TSA: f.tsa, TSARate: s.cfg.Signing.StampsPerSecond()},
 		&sealingrest.Face{Service: s.sealer},
 		&gateway.Root{Handler: aws.Handler(backend)},
-		&web.Mount{Prefix: vault.Prefix, Handler: vault.Handler(backend)},
+		&web.Mount{Prefix: vault.Prefix, Handler: vault.Handler(backend), Methods: []string{vault.MethodList}},
 		&web.Mount{Prefix: xks.Prefix, Handler: xks.Handler(backend, s.hsm.Members)},
 		&policies.Face{Authority: s.authority, Book: s.policies, Plan: policyActs(s).Plan},
 		&ledger.Face{
@@ -101,6 +101,11 @@ func (s *server) newEdge(ctx context.Context, f *services, pages http.Handler) (
 		&repository.Face{Registry: s.authority.Registry, Publisher: s.authority.Publisher, Responder: f.ocsp, Keyless: s.keyless},
 		&landing.Face{Landing: f.landing},
 	)
+	if err != nil {
+		return nil, err
+	}
+	backend.Ready = edge.Ready
+	return edge, nil
 }
 
 // importer takes the certificates of other CAs to one part, and lost CRLs to another.

@@ -10,6 +10,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -32,6 +33,7 @@ type Gateway struct {
 	*Fixture
 	Backend       *gateway.Backend
 	SigningPolicy string   // of every digest key, in JSON; "": none
+	NotReady      error    // what the check of readiness finds
 	Refusals      []string // the kinds that were counted for the ledger
 }
 
@@ -53,6 +55,7 @@ func NewGateway(t testing.TB, keys ...hsmstore.KeySpec) *Gateway {
 		Signer:   signing.New(signing.Config{Keys: g.HSM, Ledger: g.ledger, Storage: g.db, Policy: g.signingPolicy}),
 		Machines: machines{},
 		Refused:  func(r audit.Refusal) { g.Refusals = append(g.Refusals, r.Kind) },
+		Ready:    func(context.Context) error { return g.NotReady },
 		Timeout:  await.Patience,
 		Log:      discard,
 	}
@@ -72,6 +75,8 @@ type machines struct{}
 
 func (machines) ByToken(_ context.Context, name string) (admin.Principal, error) {
 	p := admin.Principal{Kind: admin.ByMachine, Name: name, Assignments: []admin.Assignment{{Role: admin.Sealer}}}
+	p.Created = time.Now()
+	p.Expires = p.Created.Add(time.Hour)
 	switch name {
 	case "writer":
 		return p, nil
@@ -114,6 +119,17 @@ func Serve(t testing.TB, h http.Handler, r *http.Request) Answer {
 	return a
 }
 
+// Without returns the answer without some members at its top level.
+func (a Answer) Without(members ...string) Answer {
+	object, _ := a.body.(map[string]any)
+	object = maps.Clone(object)
+	for _, name := range members {
+		delete(object, name)
+	}
+	a.body = object
+	return a
+}
+
 // Is ends the test unless the answer has this status and exactly these members. The value "*" stands for any but null and "".
 func (a Answer) Is(status int, format string, args ...any) Answer {
 	a.t.Helper()
@@ -142,15 +158,34 @@ func matches(got, want any) bool {
 	return got == want
 }
 
-// Text returns the string at a path such as "data.ciphertext".
-func (a Answer) Text(path string) string {
-	a.t.Helper()
+// At returns the value at a path such as "data.batch_results.0.ciphertext", or nil.
+func (a Answer) At(path string) any {
 	value := a.body
 	for member := range strings.SplitSeq(path, ".") {
+		if list, ok := value.([]any); ok {
+			i, err := strconv.Atoi(member)
+			check(a.t, err)
+			value = list[i]
+			continue
+		}
 		object, _ := value.(map[string]any)
 		value = object[member]
 	}
-	text, ok := value.(string)
+	return value
+}
+
+// Has fails the test unless the answer has this status, and this value at a path.
+func (a Answer) Has(status int, path string, want any) {
+	a.t.Helper()
+	if got := a.At(path); a.status != status || got != want {
+		a.t.Errorf("got %d with %s = %v, want %d with %v", a.status, path, got, status, want)
+	}
+}
+
+// Text returns the string at a path.
+func (a Answer) Text(path string) string {
+	a.t.Helper()
+	text, ok := a.At(path).(string)
 	if !ok {
 		a.t.Fatalf("no string at %s in %d %v", path, a.status, a.body)
 	}

@@ -22,6 +22,7 @@ const (
 	symmetric     = "SYMMETRIC_DEFAULT"
 
 	badSignature refusal.Code = "bad-signature"
+	noKeyStore   refusal.Code = "no-key-store"
 )
 
 var failures = map[refusal.Code]gateway.Failure{
@@ -36,6 +37,7 @@ var failures = map[refusal.Code]gateway.Failure{
 	refusal.QuotaSpent:      {Status: 400, Name: "ThrottlingException"},
 	refusal.DryRun:          {Status: 400, Name: "DryRunOperationException"},
 	badSignature:            {Status: 400, Name: "KMSInvalidSignatureException"},
+	noKeyStore:              {Status: 400, Name: "CustomKeyStoreNotFoundException"},
 	gateway.Unauthenticated: {Status: 400, Name: "InvalidSignatureException"},
 	gateway.Unsupported:     {Status: 400, Name: "UnsupportedOperationException"},
 	gateway.Internal:        {Status: 500, Name: "KMSInternalException"},
@@ -52,12 +54,16 @@ type call struct {
 	*gateway.Backend
 	caller kms.Caller
 	region string
+	// ignoresCiphertext is set in a dry run that asks only whether the caller may decrypt with a key.
+	ignoresCiphertext bool
 }
 
-// common is part of every request, so that no operation can overlook these members.
+// common is part of every request, so that no operation can overlook these members. GrantTokens is not among them:
+// a grant can only add permissions, and there are none.
 type common struct {
-	DryRun    bool
-	Recipient *jsontext.Value
+	DryRun          bool
+	DryRunModifiers []string
+	Recipient       *jsontext.Value
 }
 
 func (c common) commonMembers() common { return c }
@@ -78,6 +84,12 @@ func typed[Request request, Answer any](do func(*call, context.Context, Request)
 			return nil, kms.Refuse(refusal.Invalid, "Recipient is not supported")
 		}
 		c.caller.DryRun = in.commonMembers().DryRun
+		for _, modifier := range in.commonMembers().DryRunModifiers {
+			if modifier != "IGNORE_CIPHERTEXT" {
+				return nil, kms.Refuse(refusal.Invalid, "DryRunModifiers can only have IGNORE_CIPHERTEXT")
+			}
+			c.ignoresCiphertext = c.caller.DryRun // AWS applies modifiers only to dry runs
+		}
 		return do(c, ctx, in)
 	}
 }
@@ -94,21 +106,25 @@ var operations = map[string]operation{
 	"DescribeKey":                         typed((*call).describeKey),
 	"ListKeys":                            typed((*call).listKeys),
 	"ListAliases":                         typed((*call).listAliases),
+	"ListResourceTags":                    typed((*call).listTags),
+	"ListGrants":                          typed((*call).listGrants),
+	"GetKeyRotationStatus":                typed((*call).rotationStatus),
 	"GetPublicKey":                        typed((*call).publicKey),
 	"Sign":                                typed((*call).sign),
 	"Verify":                              typed((*call).verify),
 }
 
-var administrative = regexp.MustCompile(`^(Create|Delete|Update|Put|Schedule|Cancel|Enable|Disable|Import|Rotate|Replicate)`)
+var administrative = regexp.MustCompile(`^(Create|Delete|Update|Put|Schedule|Cancel|Enable|Disable|Import|Rotate|Replicate|` +
+	`Tag|Untag|Retire|Revoke|Connect|Disconnect|GetParametersForImport)`)
 
 // Handler serves the protocol.
 func Handler(b *gateway.Backend) http.Handler {
 	return b.Handler(gateway.Protocol{
 		Name: "aws", ContentType: "application/x-amz-json-1.1", IDHeader: "X-Amzn-Requestid", Failures: failures,
 		ErrorBody: func(name, message string) any { return errorAnswer{Type: name, Message: message} },
-		Answer: func(r *http.Request, body []byte) (any, error) {
+		Answer: b.WithBody(func(r *http.Request, body []byte) (any, error) {
 			return answer(b, r, body)
-		},
+		}),
 	})
 }
 

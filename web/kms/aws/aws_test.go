@@ -60,9 +60,13 @@ func TestEncryptDecryptAndReEncrypt(t *testing.T) {
 	c.call("Decrypt", `{"CiphertextBlob": %q}`, sealed).Is(400, failure, "InvalidCiphertext")
 	c.call("Decrypt", `{"CiphertextBlob": %q, "KeyId": "alias/archive"}`, sealed).Is(400, failure, "IncorrectKey")
 
+	material := func(key string) string {
+		return c.call("DescribeKey", `{"KeyId": %q}`, key).Text("KeyMetadata.CurrentKeyMaterialId")
+	}
 	moved := c.call("ReEncrypt", `{"CiphertextBlob": %q, "SourceEncryptionContext": {"a": "b"}, "DestinationKeyId": "archive"}`, sealed).
 		Is(200, `{"CiphertextBlob": "*", "KeyId": %q, "SourceKeyId": %q, "SourceEncryptionAlgorithm": "SYMMETRIC_DEFAULT",
-			"DestinationEncryptionAlgorithm": "SYMMETRIC_DEFAULT"}`, arn("archive"), arn("orders")).Text("CiphertextBlob")
+			"DestinationEncryptionAlgorithm": "SYMMETRIC_DEFAULT", "SourceKeyMaterialId": %q, "DestinationKeyMaterialId": %q}`,
+			arn("archive"), arn("orders"), material("orders"), material("archive")).Text("CiphertextBlob")
 	ownARN := "arn:aws:kms:us-east-1:111122223333:key/" + blob.IDOf("archive").String()
 	c.call("Decrypt", `{"CiphertextBlob": %q, "KeyId": %q}`, moved, ownARN).Is(200, opened, ownARN)
 }
@@ -84,6 +88,8 @@ func TestDataKeysHaveAPlaintextOnlyOnRequest(t *testing.T) {
 	const sealedPair = `"KeyId": "*", "KeyMaterialId": "*", "PrivateKeyCiphertextBlob": "*", "PublicKey": "*",
 		"KeyPairSpec": "ECC_NIST_P256"`
 	c.call("GenerateDataKeyPairWithoutPlaintext", request).Is(200, `{`+sealedPair+`}`)
+	c.call("GenerateDataKeyPair", `{"KeyId": "orders", "KeyPairSpec": "ECC_NIST_EDWARDS25519"}`).
+		Has(200, "KeyPairSpec", "ECC_NIST_EDWARDS25519")
 	pair := c.call("GenerateDataKeyPair", request).Is(200, `{`+sealedPair+`, "PrivateKeyPlaintext": "*"}`)
 	private, err := x509.ParsePKCS8PrivateKey(pair.Bytes("PrivateKeyPlaintext"))
 	if err != nil {
@@ -123,12 +129,17 @@ func TestSignAndVerify(t *testing.T) {
 		Is(200, `{"KeyId": %q, "SigningAlgorithm": "ECDSA_SHA_256", "SignatureValid": true}`, arn("tokens"))
 	c.call("Verify", `{`+toSign+`, "Signature": "aGk="}`).Is(400, failure, "KMSInvalidSignature")
 	for _, operation := range []string{"Sign", "Verify"} {
-		c.call(operation, `{`+toSign+`, "DryRun": true}`).Is(400, failure, "DryRunOperation")
+		c.call(operation, `{`+toSign+`, "DryRun": true, "Signature": "aGk="}`).Is(400, failure, "DryRunOperation")
 		c.call(operation, `{`+toSign+`, "MessageType": "OTHER"}`).Is(400, failure, "Validation")
 		c.call(operation, `{"KeyId": "tokens", "Message": "aGk=", "SigningAlgorithm": "ECDSA_SHA_384"}`).Is(400, failure, "InvalidKeyUsage")
 	}
 	c.call("GetPublicKey", `{"KeyId": "tokens"}`).Is(200, `{"KeyId": "*", "PublicKey": "*", "KeySpec": "ECC_NIST_P256",
 		"CustomerMasterKeySpec": "ECC_NIST_P256", "KeyUsage": "SIGN_VERIFY", "SigningAlgorithms": ["ECDSA_SHA_256"]}`)
+	c.call("Verify", `{`+toSign+`}`).Is(400, failure, "Validation")
+	if err := c.HSM.Lifecycle.Disable(t.Context(), "tokens", "test"); err != nil {
+		t.Fatal(err)
+	}
+	c.call("GetPublicKey", `{"KeyId": "tokens"}`).Is(400, failure, "Disabled")
 }
 
 func TestRefusalsOfASigningPolicy(t *testing.T) {
@@ -148,7 +159,7 @@ func TestDescribeAndList(t *testing.T) {
 	const metadata = `{"KeyMetadata": {"KeyId": %q, "Arn": %q, "AWSAccountId": "000000000000", "CreationDate": "*", "Enabled": %t,
 		"KeyState": %q, "Description": "", "Origin": "AWS_KMS", "KeyManager": "CUSTOMER", "MultiRegion": false,
 		"KeySpec": "SYMMETRIC_DEFAULT", "CustomerMasterKeySpec": "SYMMETRIC_DEFAULT", "KeyUsage": "ENCRYPT_DECRYPT",
-		"EncryptionAlgorithms": ["SYMMETRIC_DEFAULT"]}}`
+		"EncryptionAlgorithms": ["SYMMETRIC_DEFAULT"], "CurrentKeyMaterialId": "*"}}`
 	id := blob.IDOf("orders").String()
 	c.call("DescribeKey", `{"KeyId": %q}`, id).Is(200, metadata, id, arn("orders"), true, "Enabled")
 	c.call("ListKeys", `{"Limit": 1}`).Is(200, `{"Keys": [{"KeyId": "*", "KeyArn": %q}], "Truncated": true, "NextMarker": "orders"}`,
@@ -157,6 +168,10 @@ func TestDescribeAndList(t *testing.T) {
 	c.call("ListKeys", `{"Marker": "z"}`).Is(200, `{"Keys": [], "Truncated": false}`)
 	c.call("ListAliases", `{"KeyId": "orders"}`).Is(200, `{"Truncated": false, "Aliases": [{"AliasName": "alias/orders",
 		"AliasArn": "arn:aws:kms:eu-west-1:000000000000:alias/orders", "TargetKeyId": %q}]}`, id)
+
+	c.call("ListResourceTags", `{"KeyId": "orders"}`).Is(200, `{"Tags": [], "Truncated": false}`)
+	c.call("ListGrants", `{"KeyId": "orders"}`).Is(200, `{"Grants": [], "Truncated": false}`)
+	c.call("GetKeyRotationStatus", `{"KeyId": "orders"}`).Is(200, `{"KeyId": %q, "KeyRotationEnabled": false}`, arn("orders"))
 
 	if err := c.HSM.Lifecycle.Disable(t.Context(), "orders", "test"); err != nil {
 		t.Fatal(err)
@@ -186,11 +201,37 @@ func TestDryRunsUseNoKey(t *testing.T) {
 	}
 }
 
+func TestADryRunCanIgnoreTheCiphertext(t *testing.T) {
+	c := newClient(t, kmstest.SealingKey("orders"), kmstest.SealingKey("archive"), kmstest.DecryptionKey("inbox"))
+	const ignore = `"DryRunModifiers": ["IGNORE_CIPHERTEXT"]`
+	for members, operation := range map[string]string{
+		`"KeyId": "orders"`: "Decrypt",
+		`"KeyId": "inbox", "EncryptionAlgorithm": "RSAES_OAEP_SHA_256", "CiphertextBlob": "aGk="`: "Decrypt",
+		`"SourceKeyId": "orders", "DestinationKeyId": "archive"`:                                  "ReEncrypt",
+	} {
+		c.machine = "app"
+		c.call(operation, `{"DryRun": true, %s, %s}`, ignore, members).Is(400, failure, "DryRunOperation")
+		c.machine = "writer"
+		c.call(operation, `{"DryRun": true, %s, %s}`, ignore, members).Is(400, failure, "AccessDenied")
+	}
+	c.machine = "app"
+	c.call("Decrypt", `{"DryRun": true, %s}`, ignore).Is(400, failure, "Validation")
+	c.call("Decrypt", `{"KeyId": "orders", %s}`, ignore).Is(400, failure, "Validation")
+	c.call("Decrypt", `{"KeyId": "orders", "DryRun": true, "DryRunModifiers": ["OTHER"]}`).Is(400, failure, "Validation")
+	if n := c.SealIntents(t); n != 0 {
+		t.Errorf("the ledger has %d intents", n)
+	}
+}
+
 func TestRefusals(t *testing.T) {
 	c := newClient(t, kmstest.SealingKey("orders"))
 	for _, row := range []struct{ machine, operation, body, exception, counted string }{
 		{"stranger", "ListKeys", `{}`, "InvalidSignature", "kms:unauthenticated"},
 		{"app", "CreateKey", `{}`, "AccessDenied", "kms:denied"},
+		{"app", "TagResource", `{}`, "AccessDenied", "kms:denied"},
+		{"app", "RevokeGrant", `{}`, "AccessDenied", "kms:denied"},
+		{"app", "ListGrants", `{"KeyId": "missing"}`, "NotFound", "kms:not-found"},
+		{"app", "GenerateRandom", `{"NumberOfBytes": 1, "CustomKeyStoreId": "cks-1"}`, "CustomKeyStoreNotFound", "kms:no-key-store"},
 		{"app", "GenerateMac", `{}`, "UnsupportedOperation", ""},
 		{"app", "GetPublicKey", `{"KeyId": "orders"}`, "UnsupportedOperation", ""},
 		{"app", "Encrypt", `{"KeyId": "missing"}`, "NotFound", "kms:not-found"},

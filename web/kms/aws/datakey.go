@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto"
 	"crypto/ecdsa"
+	"crypto/ed25519"
 	"crypto/elliptic"
 	"crypto/rand"
 	"crypto/rsa"
@@ -64,7 +65,7 @@ func (c *call) generateKey(ctx context.Context, in dataKeyRequest, reveal bool) 
 	if err != nil {
 		return nil, err
 	}
-	return &dataKeyAnswer{Key: c.arn(in.Key, k.ID), Material: materialID(r), Ciphertext: r.Ciphertext, Plaintext: r.Plaintext}, nil
+	return &dataKeyAnswer{Key: c.arn(in.Key, k.ID), Material: materialID(r.Material), Ciphertext: r.Ciphertext, Plaintext: r.Plaintext}, nil
 }
 
 // keyPairRequest is that of GenerateDataKeyPair, with or without plaintext.
@@ -116,7 +117,8 @@ func (c *call) generatePair(ctx context.Context, in keyPairRequest, reveal bool)
 		return nil, err
 	}
 	return &keyPairAnswer{
-		Key: c.arn(in.Key, k.ID), Material: materialID(r), Spec: in.Spec, Public: public, Ciphertext: r.Ciphertext, Plaintext: r.Plaintext,
+		Key: c.arn(in.Key, k.ID), Material: materialID(r.Material), Spec: in.Spec,
+		Public: public, Ciphertext: r.Ciphertext, Plaintext: r.Plaintext,
 	}, nil
 }
 
@@ -134,12 +136,17 @@ func newPair(spec string) (crypto.Signer, error) {
 	if bits, ok := pairBits[spec]; ok {
 		return rsa.GenerateKey(rand.Reader, bits)
 	}
-	return nil, kms.Refuse(refusal.Invalid, "KeyPairSpec must be ECC_NIST_P256, _P384 or _P521, or RSA_2048, _3072 or _4096")
+	if spec == "ECC_NIST_EDWARDS25519" {
+		_, private, err := ed25519.GenerateKey(rand.Reader)
+		return private, err
+	}
+	return nil, kms.Refuse(refusal.Invalid, "KeyPairSpec must be ECC_NIST_P256, _P384, _P521 or _EDWARDS25519, or RSA_2048, _3072 or _4096")
 }
 
 type randomRequest struct {
 	common
-	Size int `json:"NumberOfBytes"`
+	Size  int    `json:"NumberOfBytes"`
+	Store string `json:"CustomKeyStoreId"`
 }
 
 type randomAnswer struct {
@@ -147,6 +154,9 @@ type randomAnswer struct {
 }
 
 func (c *call) random(_ context.Context, in randomRequest) (*randomAnswer, error) {
+	if in.Store != "" { // it asks for the bytes of an HSM
+		return nil, kms.Refuse(noKeyStore, "there are no custom key stores; without CustomKeyStoreId, the server's system makes the bytes")
+	}
 	random, err := kms.RandomKey(in.Size)()
 	if err != nil {
 		return nil, err

@@ -6,6 +6,7 @@ import (
 	"crypto/rand"
 	"crypto/rsa"
 	"encoding/hex"
+	"math/big"
 
 	"chancery/audit"
 	"chancery/internal/refusal"
@@ -23,7 +24,7 @@ func checkSymmetric(algorithm string) error {
 }
 
 // materialID names the version of a key that was used.
-func materialID(r kms.Result) string { return hex.EncodeToString(r.Material[:]) }
+func materialID(material [32]byte) string { return hex.EncodeToString(material[:]) }
 
 type encryptRequest struct {
 	common
@@ -69,11 +70,11 @@ func (c *call) encryptRSA(ctx context.Context, in encryptRequest, hash crypto.Ha
 	if !k.Enabled() {
 		return nil, kms.Refuse(refusal.KeyDisabled, "key %s is disabled", k.Name)
 	}
-	if in.DryRun {
-		return nil, kms.ErrDryRun
-	}
 	if err := checkLength("Plaintext", in.Plaintext, public.Size()-2*hash.Size()-2); err != nil {
 		return nil, err
+	}
+	if in.DryRun {
+		return nil, kms.ErrDryRun
 	}
 	ciphertext, err := rsa.EncryptOAEP(hash.New(), rand.Reader, public, in.Plaintext, nil)
 	if err != nil {
@@ -125,13 +126,18 @@ func (c *call) decrypt(ctx context.Context, in decryptRequest) (*decryptAnswer, 
 	if err != nil {
 		return nil, err
 	}
-	return &decryptAnswer{Key: c.arn(in.Key, blob.IDOf(r.Key)), Material: materialID(r), Plaintext: r.Plaintext, Algorithm: symmetric}, nil
+	return &decryptAnswer{
+		Key: c.arn(in.Key, blob.IDOf(r.Key)), Material: materialID(r.Material), Plaintext: r.Plaintext, Algorithm: symmetric,
+	}, nil
 }
 
 func (c *call) decryptRSA(ctx context.Context, in decryptRequest, hash crypto.Hash) (*decryptAnswer, error) {
-	k, _, err := c.rsaKey(ctx, in.Key, in.Context)
+	k, public, err := c.rsaKey(ctx, in.Key, in.Context)
 	if err != nil {
 		return nil, err
+	}
+	if c.ignoresCiphertext { // a dry run checks only the form, which half the modulus has
+		in.Ciphertext = new(big.Int).Rsh(public.N, 1).Bytes()
 	}
 	r, err := c.Sealing.Decrypt(ctx, c.caller, k.Name, in.Ciphertext, &rsa.OAEPOptions{Hash: hash})
 	if err != nil {
@@ -143,14 +149,18 @@ func (c *call) decryptRSA(ctx context.Context, in decryptRequest, hash crypto.Ha
 // toOpen checks the ciphertext of a sealing key, and finds that key if the request names it.
 func (c *call) toOpen(ctx context.Context, in decryptRequest) (kms.Sealed, error) {
 	sealed := kms.Sealed{Blob: in.Ciphertext, Binding: blob.Binding{Context: in.Context}}
-	if in.Key != "" {
+	if in.Key != "" || c.ignoresCiphertext {
 		k, err := c.key(ctx, in.Key)
 		if err != nil {
 			return kms.Sealed{}, err
 		}
 		sealed.Key = k.Name
+		if c.ignoresCiphertext { // a dry run reads only the header
+			header := blob.Header{Key: k.ID, Version: uint16(k.Newest().Number)}
+			sealed.Blob = append(header.Bytes(), make([]byte, blob.TagSize)...)
+		}
 	}
-	if err := checkLength("CiphertextBlob", in.Ciphertext, maxCiphertext); err != nil {
+	if err := checkLength("CiphertextBlob", sealed.Blob, maxCiphertext); err != nil {
 		return kms.Sealed{}, err
 	}
 	if err := checkSymmetric(in.Algorithm); err != nil {
@@ -173,8 +183,10 @@ type reEncryptRequest struct {
 type reEncryptAnswer struct {
 	Ciphertext           []byte `json:"CiphertextBlob"`
 	SourceKey            string `json:"SourceKeyId"`
+	SourceMaterial       string `json:"SourceKeyMaterialId"`
 	SourceAlgorithm      string `json:"SourceEncryptionAlgorithm"`
 	DestinationKey       string `json:"KeyId"`
+	DestinationMaterial  string `json:"DestinationKeyMaterialId"`
 	DestinationAlgorithm string `json:"DestinationEncryptionAlgorithm"`
 }
 
@@ -199,8 +211,10 @@ func (c *call) reEncrypt(ctx context.Context, in reEncryptRequest) (*reEncryptAn
 	return &reEncryptAnswer{
 		Ciphertext:           r.Ciphertext,
 		SourceKey:            c.arn(in.SourceKey, from.Key),
+		SourceMaterial:       materialID(r.SourceMaterial),
 		SourceAlgorithm:      symmetric,
 		DestinationKey:       c.arn(in.DestinationKey, to.ID),
+		DestinationMaterial:  materialID(r.Material),
 		DestinationAlgorithm: symmetric,
 	}, nil
 }

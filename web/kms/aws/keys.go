@@ -83,7 +83,7 @@ func capabilitiesOf(k *kms.Key) (capabilities, error) {
 	return out, nil
 }
 
-// keyRequest is that of DescribeKey and GetPublicKey.
+// keyRequest is that of the operations that only read a key.
 type keyRequest struct {
 	common
 	Key string `json:"KeyId"`
@@ -105,6 +105,7 @@ type keyMetadata struct {
 	Origin      string `json:"Origin"`
 	Manager     string `json:"KeyManager"`
 	MultiRegion bool   `json:"MultiRegion"`
+	Material    string `json:"CurrentKeyMaterialId,omitzero"`
 }
 
 func (c *call) describeKey(ctx context.Context, in keyRequest) (*describeKeyAnswer, error) {
@@ -128,6 +129,13 @@ func (c *call) describeKey(ctx context.Context, in keyRequest) (*describeKeyAnsw
 	if metadata.Enabled {
 		metadata.State = "Enabled"
 	}
+	if k.Purpose == audit.PurposeSealing {
+		latest, err := c.Latest(ctx, k)
+		if err != nil {
+			return nil, err
+		}
+		metadata.Material = materialID(latest.SPKIHash())
+	}
 	return &describeKeyAnswer{Metadata: metadata}, nil
 }
 
@@ -144,6 +152,9 @@ func (c *call) publicKey(ctx context.Context, in keyRequest) (*publicKeyAnswer, 
 	}
 	if k.Purpose == audit.PurposeSealing {
 		return nil, kms.Refuse(gateway.Unsupported, "key %s is symmetric", k.Name)
+	}
+	if !k.Enabled() {
+		return nil, kms.Refuse(refusal.KeyDisabled, "key %s is %s", k.Name, k.Newest().ShownState())
 	}
 	can, err := capabilitiesOf(k)
 	if err != nil {

@@ -87,6 +87,9 @@ func (c *call) verify(ctx context.Context, in verifyRequest) (*verifyAnswer, err
 	if err != nil {
 		return nil, err
 	}
+	if err := checkLength("Signature", in.Signature, maxCiphertext); err != nil {
+		return nil, err
+	}
 	if in.DryRun {
 		return nil, kms.ErrDryRun
 	}

@@ -37,7 +37,8 @@ type Backend struct {
 	Signer   *signing.Signer
 	Machines Machines
 	Refused  func(audit.Refusal)
-	Timeout  time.Duration // clients retry by themselves, so an early error serves them better than a late answer
+	Ready    func(context.Context) error // the verdict of /readyz
+	Timeout  time.Duration               // clients retry by themselves, so an early error serves them better than a late answer
 	Log      *slog.Logger
 }
 
@@ -55,12 +56,21 @@ type Failure struct {
 	Name   string
 }
 
+// Answer returns what is sent as JSON, with the status 200 unless it is a [WithStatus]. It does not write to w.
+type Answer func(w http.ResponseWriter, r *http.Request) (any, error)
+
+// WithStatus is an answer that chooses its status.
+type WithStatus struct {
+	Status int
+	Body   any
+}
+
 // Protocol describes a face.
 type Protocol struct {
 	Name        string
 	ContentType string
 	IDHeader    string // that repeats the ID of the request, if any
-	Answer      func(r *http.Request, body []byte) (any, error)
+	Answer      Answer
 	Failures    map[refusal.Code]Failure // a missing code is reported as refusal.Invalid
 	ErrorBody   func(name, message string) any
 }
@@ -70,15 +80,19 @@ func (b *Backend) Handler(p Protocol) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		h := w.Header()
 		status := http.StatusOK
-		answer, err := b.answer(w, r, p)
+		answer, err := p.Answer(w, r)
+		if own, ok := answer.(WithStatus); ok {
+			status = own.Status
+			answer = own.Body
+		}
 		if err != nil {
-			code, message := b.explain(r, p.Name, h.Get("X-Request-Id"), err)
+			code, message := b.explain(r, p.Name, RequestID(w), err)
 			failure := cmp.Or(p.Failures[code], p.Failures[refusal.Invalid])
 			status = failure.Status
 			answer = p.ErrorBody(failure.Name, problem.PrintableText(message))
 		}
 		if p.IDHeader != "" {
-			h.Set(p.IDHeader, h.Get("X-Request-Id"))
+			h.Set(p.IDHeader, RequestID(w))
 		}
 		h.Set("Content-Type", p.ContentType)
 		h.Set("Cache-Control", "no-store")
@@ -89,14 +103,20 @@ func (b *Backend) Handler(p Protocol) http.Handler {
 	})
 }
 
-func (b *Backend) answer(w http.ResponseWriter, r *http.Request, p Protocol) (any, error) {
-	body, err := io.ReadAll(http.MaxBytesReader(w, r.Body, web.BodyBytes))
-	if err != nil {
-		return nil, kms.Refuse(refusal.Invalid, "the body is incomplete, or longer than %d bytes", web.BodyBytes)
+// RequestID returns the ID under which the log has a request.
+func RequestID(w http.ResponseWriter) string { return w.Header().Get("X-Request-Id") }
+
+// WithBody reads a body of ordinary size, as a signature over it requires, and then gives answer the time of one request.
+func (b *Backend) WithBody(answer func(r *http.Request, body []byte) (any, error)) Answer {
+	return func(w http.ResponseWriter, r *http.Request) (any, error) {
+		body, err := io.ReadAll(http.MaxBytesReader(w, r.Body, web.BodyBytes))
+		if err != nil {
+			return nil, kms.Refuse(refusal.Invalid, "the body is incomplete, or longer than %d bytes", web.BodyBytes)
+		}
+		ctx, cancel := context.WithTimeout(r.Context(), b.Timeout)
+		defer cancel()
+		return answer(r.WithContext(ctx), body)
 	}
-	ctx, cancel := context.WithTimeout(r.Context(), b.Timeout)
-	defer cancel()
-	return p.Answer(r.WithContext(ctx), body)
 }
 
 // explain returns what the client is told, and tells log and ledger.
@@ -137,7 +157,8 @@ func Caller(r *http.Request, p admin.Principal) kms.Caller {
 
 // ErrCredentials is the one answer to an unknown, expired or revoked access key and to a wrong signature.
 var ErrCredentials = kms.Refuse(Unauthenticated,
-	"the signature does not match a valid access key; chancery machine aws-key prints ID and secret")
+	"the signature does not match a valid access key: the ID or secret is wrong, the machine's token has expired or was revoked, "+
+		"or the key aws-access was generated after they were printed; chancery machine aws-key prints them again")
 
 // BySignature authenticates a request by AWS Signature Version 4, and returns the region that it was signed for.
 func (b *Backend) BySignature(
@@ -162,6 +183,7 @@ func (b *Backend) BySignature(
 }
 
 // Decode reads a JSON object and ignores unknown members, which newer clients add. Its error quotes no value.
+// A refusal from a member's own decoder continues a sentence that begins with the member's name.
 func Decode(body []byte, into any) error {
 	if len(body) == 0 {
 		return nil
@@ -169,6 +191,9 @@ func Decode(body []byte, into any) error {
 	err := json.Unmarshal(body, into)
 	if semantic, ok := errors.AsType[*json.SemanticError](err); ok {
 		for member := range semantic.JSONPointer.Tokens() {
+			if refused := refusal.As(semantic.Err); refused != nil {
+				return kms.Refuse(refusal.Invalid, "%s %s", problem.Quote(member), refused.Detail)
+			}
 			return kms.Refuse(refusal.Invalid, "%s has the wrong type, or is not valid base64", problem.Quote(member))
 		}
 	}
@@ -176,6 +201,18 @@ func Decode(body []byte, into any) error {
 		return kms.Refuse(refusal.Invalid, "the body is not a JSON object in UTF-8, or repeats a member")
 	}
 	return nil
+}
+
+// Latest returns the version that a key's description names: the one that seals, or the newest if none does.
+func (b *Backend) Latest(ctx context.Context, k *kms.Key) (kms.Version, error) {
+	if k.Purpose != audit.PurposeSealing {
+		return k.Newest(), nil
+	}
+	current, err := b.Sealing.Current(ctx, k)
+	if refusal.Is(err, refusal.WrongState) {
+		return k.Newest(), nil
+	}
+	return current, err
 }
 
 // Digest returns the algorithm of a digest key, and what it signs for an input.

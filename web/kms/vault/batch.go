@@ -1,7 +1,9 @@
 package vault
 
 import (
+	"bytes"
 	"context"
+	"encoding/json/jsontext"
 
 	"golang.org/x/sync/errgroup"
 
@@ -11,47 +13,67 @@ import (
 	"chancery/web/kms/gateway"
 )
 
+const maxItems = 1000
+
 // batchItem is a request or an answer in a batch. The answer repeats the reference of its request.
 type batchItem[T any] struct {
-	Members   T      `json:",embed"`
-	Reference string `json:"reference"`
+	Members   T    `json:",embed"`
+	Reference text `json:"reference"`
 }
 
 // batchRequest is one request, or a batch of them.
 type batchRequest[Request any] struct {
 	batchItem[Request]
-	Batch []batchItem[Request] `json:"batch_input"`
+	Batch       jsontext.Value `json:"batch_input"`
+	PartialCode number         `json:"partial_failure_response_code"`
+	Unknown     jsontext.Value `json:",embed"`
 }
 
 type batchAnswer[Answer any] struct {
 	Results []batchItem[*Answer] `json:"batch_results"`
 }
 
+// operation answers one item. Members that hold for a whole batch are read from all; without a batch, the two are the same.
+type operation[Request, Answer any] func(c *call, ctx context.Context, all, item Request) (*Answer, error)
+
 // each does an operation for a request, or for each item of its batch. A batch succeeds or fails as a whole.
-func each[Request, Answer any](
-	ctx context.Context, key string, body []byte, do func(ctx context.Context, key string, in Request) (*Answer, error),
-) (any, error) {
-	var in batchRequest[Request]
-	if err := gateway.Decode(body, &in); err != nil {
+func each[Request, Answer any](do operation[Request, Answer]) func(*call, context.Context) (any, error) {
+	return func(c *call, ctx context.Context) (any, error) {
+		var in batchRequest[Request]
+		if err := gateway.Decode(c.body, &in); err != nil {
+			return nil, err
+		}
+		c.warnOfUnknown(in.Unknown)
+		if in.Batch == nil || in.Batch.Kind() == 'n' {
+			return do(c, ctx, in.Members, in.Members)
+		}
+		out, err := do.batch(c, in)
+		if refused := refusal.As(err); refused != nil && in.PartialCode != 0 {
+			return nil, kms.Refuse(refused.Code,
+				"%s; partial_failure_response_code is not supported: a batch fails as a whole", refused.Detail)
+		}
+		return out, err
+	}
+}
+
+func (do operation[Request, Answer]) batch(c *call, in batchRequest[Request]) (*batchAnswer[Answer], error) {
+	items, err := readItems[Request](in.Batch)
+	if err != nil {
 		return nil, err
 	}
-	if in.Batch == nil {
-		return do(ctx, key, in.Members)
-	}
-	if len(in.Batch) > 1000 {
-		return nil, kms.Refuse(refusal.Invalid, "batch_input has more than 1000 items")
-	}
-	results := make([]batchItem[*Answer], len(in.Batch))
-	var g errgroup.Group
+	results := make([]batchItem[*Answer], len(items))
+	g, running := errgroup.WithContext(c.untimed)
 	g.SetLimit(audit.MaxUses)
-	for i, item := range in.Batch {
+	for i, item := range items {
 		g.Go(func() error {
-			out, err := do(ctx, key, item.Members)
-			if refused := refusal.As(err); refused != nil {
-				return kms.Refuse(refused.Code, "batch_input[%d]: %s", i, refused.Detail)
-			}
-			if err != nil {
+			if err := running.Err(); err != nil { // no answer will be sent, so the key is not used further
 				return err
+			}
+			ctx, cancel := context.WithTimeout(c.untimed, c.Timeout)
+			defer cancel()
+			out, err := do(c, ctx, in.Members, item.Members)
+			if err != nil {
+				return atItem(i, err)
 			}
 			results[i] = batchItem[*Answer]{Members: out, Reference: item.Reference}
 			return nil
@@ -60,5 +82,40 @@ func each[Request, Answer any](
 	if err := g.Wait(); err != nil {
 		return nil, err
 	}
-	return batchAnswer[Answer]{Results: results}, nil
+	return &batchAnswer[Answer]{Results: results}, nil
+}
+
+// readItems reads them one by one, because a body can hold millions of empty ones.
+func readItems[Request any](list jsontext.Value) ([]batchItem[Request], error) {
+	if list.Kind() != '[' {
+		return nil, kms.Refuse(refusal.Invalid, "batch_input must be a list of objects")
+	}
+	d := jsontext.NewDecoder(bytes.NewBuffer(list))
+	if _, err := d.ReadToken(); err != nil {
+		return nil, err
+	}
+	var items []batchItem[Request]
+	for d.PeekKind() != ']' {
+		if len(items) == maxItems {
+			return nil, kms.Refuse(refusal.Invalid, "batch_input has more than %d items", maxItems)
+		}
+		object, err := d.ReadValue()
+		if err != nil {
+			return nil, err
+		}
+		var item batchItem[Request]
+		if err := gateway.Decode(object, &item); err != nil {
+			return nil, atItem(len(items), err)
+		}
+		items = append(items, item)
+	}
+	return items, nil
+}
+
+// atItem has a refusal name its item. Other errors stay as they are.
+func atItem(i int, err error) error {
+	if refused := refusal.As(err); refused != nil {
+		return kms.Refuse(refused.Code, "batch_input[%d]: %s", i, refused.Detail)
+	}
+	return err
 }

@@ -10,26 +10,20 @@ import (
 	"chancery/kms"
 )
 
-// tuneAnswer repeats its data at the top level, as Vault does. MariaDB reads it there.
-type tuneAnswer struct {
-	mountSettings
-	Data mountSettings `json:"data"`
+type mountSettings struct {
+	Options mountOptions `json:"options"`
 }
 
-type mountSettings struct {
-	Options struct {
-		Version string `json:"version"`
-	} `json:"options"`
+type mountOptions struct {
+	Version string `json:"version"`
 }
 
 // tune describes the key-value engine of a key.
-func (c *call) tune(ctx context.Context, key string) (*tuneAnswer, error) {
-	if _, err := c.Sealing.Key(ctx, c.caller.Principal, key); err != nil {
+func (c *call) tune(ctx context.Context) (any, error) {
+	if _, err := c.Sealing.Key(ctx, c.caller.Principal, c.key); err != nil {
 		return nil, err
 	}
-	var settings mountSettings
-	settings.Options.Version = "2"
-	return &tuneAnswer{mountSettings: settings, Data: settings}, nil
+	return mountSettings{Options: mountOptions{Version: "2"}}, nil
 }
 
 type secretAnswer struct {
@@ -42,12 +36,12 @@ type secretAnswer struct {
 }
 
 // derivedKey answers as MariaDB's hashicorp_key_management plugin expects: with the key itself, in hex.
-func (c *call) derivedKey(ctx context.Context, key, name, version string) (*secretAnswer, error) {
-	number, err := strconv.ParseUint(cmp.Or(version, "0"), 10, 31)
+func (c *call) derivedKey(ctx context.Context) (any, error) {
+	version, err := strconv.ParseUint(cmp.Or(c.query.Get("version"), "0"), 10, 31)
 	if err != nil {
 		return nil, kms.Refuse(refusal.Invalid, "version must be a number")
 	}
-	r, err := c.Sealing.DeriveKey(ctx, c.caller, key, int(number), name)
+	r, err := c.Sealing.DeriveKey(ctx, c.caller, c.key, int(version), c.detail)
 	if err != nil {
 		return nil, err
 	}

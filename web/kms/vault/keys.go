@@ -1,30 +1,41 @@
 package vault
 
 import (
+	"cmp"
 	"context"
 	"crypto/ecdsa"
 	"crypto/rsa"
+	"encoding/json/jsontext"
 	"encoding/pem"
 	"strconv"
 	"time"
 
 	"chancery/audit"
 	"chancery/hsmstore/protocol/keyalg"
+	"chancery/internal/refusal"
 	"chancery/kms"
+	"chancery/web/kms/gateway"
 )
 
 type listAnswer struct {
 	Keys []string `json:"keys"`
 }
 
-func (c *call) list(ctx context.Context) (*listAnswer, error) {
+// list takes the parameters after and limit, with which OpenBao's clients page.
+func (c *call) list(ctx context.Context) (any, error) {
+	limit, err := strconv.Atoi(cmp.Or(c.query.Get("limit"), "0"))
+	if err != nil {
+		return nil, kms.Refuse(refusal.Invalid, "limit must be a whole number")
+	}
 	keys, err := c.Sealing.Keys(ctx, c.caller.Principal)
 	if err != nil {
 		return nil, err
 	}
 	var out listAnswer
 	for _, k := range keys {
-		out.Keys = append(out.Keys, k.Name)
+		if k.Name > c.query.Get("after") && (limit <= 0 || len(out.Keys) < limit) {
+			out.Keys = append(out.Keys, k.Name)
+		}
 	}
 	return &out, nil
 }
@@ -36,11 +47,15 @@ type keyAnswer struct {
 	LatestVersion        int         `json:"latest_version"`
 	MinDecryptionVersion int         `json:"min_decryption_version"`
 	MinEncryptionVersion int         `json:"min_encryption_version"`
+	MinAvailableVersion  int         `json:"min_available_version"`
+	AutoRotatePeriod     int         `json:"auto_rotate_period"`
+	SupportsDerivation   bool        `json:"supports_derivation"`
 	SupportsEncryption   bool        `json:"supports_encryption"`
 	SupportsDecryption   bool        `json:"supports_decryption"`
 	SupportsSigning      bool        `json:"supports_signing"`
 	Derived              bool        `json:"derived"`
 	Exportable           bool        `json:"exportable"`
+	PlaintextBackup      bool        `json:"allow_plaintext_backup"`
 	DeletionAllowed      bool        `json:"deletion_allowed"`
 }
 
@@ -48,6 +63,8 @@ type publicVersion struct {
 	Algorithm string    `json:"name"`
 	Created   time.Time `json:"creation_time"`
 	PublicKey string    `json:"public_key"`
+	Chain     string    `json:"certificate_chain"`
+	Hybrid    string    `json:"hybrid_public_key"`
 }
 
 // typeNames returns Vault's names for the type of a key, and for the algorithm of its versions.
@@ -64,8 +81,13 @@ func typeNames(k *kms.Key) (keyType, algorithm string) {
 	return "aes256-gcm96", k.Newest().Algorithm()
 }
 
-func (c *call) describe(ctx context.Context, key string) (*keyAnswer, error) {
-	k, err := c.Sealing.Key(ctx, c.caller.Principal, key)
+// describe leaves out versions that wait for their backup: clients take the latest for the one that encrypts.
+func (c *call) describe(ctx context.Context) (any, error) {
+	k, err := c.Sealing.Key(ctx, c.caller.Principal, c.key)
+	if err != nil {
+		return nil, err
+	}
+	latest, err := c.Latest(ctx, k)
 	if err != nil {
 		return nil, err
 	}
@@ -73,6 +95,9 @@ func (c *call) describe(ctx context.Context, key string) (*keyAnswer, error) {
 	seals := k.Purpose == audit.PurposeSealing
 	versions := map[int]any{}
 	for _, v := range k.Versions() {
+		if v.Number > latest.Number {
+			break
+		}
 		created, err := c.Sealing.Created(ctx, v)
 		if err != nil {
 			return nil, err
@@ -86,7 +111,49 @@ func (c *call) describe(ctx context.Context, key string) (*keyAnswer, error) {
 	}
 	return &keyAnswer{
 		Name: k.Name, Type: keyType, Versions: versions,
-		LatestVersion: k.Newest().Number, MinDecryptionVersion: max(1, k.Policy.OldestVersion),
+		LatestVersion: latest.Number, MinDecryptionVersion: max(1, k.Policy.OldestVersion),
+		SupportsDerivation: seals,
 		SupportsEncryption: seals, SupportsDecryption: seals, SupportsSigning: k.Purpose == audit.PurposeDigest,
 	}, nil
+}
+
+var errManaged = kms.Refuse(refusal.Denied, "officers manage keys here: chancery key generate, chancery sealing rotate")
+
+type createRequest struct {
+	Type            text           `json:"type"`
+	Convergent      flag           `json:"convergent_encryption"`
+	Exportable      flag           `json:"exportable"`
+	PlaintextBackup flag           `json:"allow_plaintext_backup"`
+	AutoRotate      text           `json:"auto_rotate_period"`
+	Derived         harmless       `json:"derived"` // a context is always bound
+	Context         harmless       `json:"context"`
+	Size            harmless       `json:"key_size"` // of an HMAC key
+	Unknown         jsontext.Value `json:",embed"`
+}
+
+// ensure answers a request to create a key that exists, which programs send at each start. As in Vault, it changes nothing. The
+// program would rely on the properties that it names, so the key must have them.
+func (c *call) ensure(ctx context.Context) (any, error) {
+	k, err := c.Sealing.Key(ctx, c.caller.Principal, c.key)
+	if refusal.Is(err, refusal.NoSuchItem) {
+		return nil, errManaged
+	}
+	if err != nil {
+		return nil, err
+	}
+	var in createRequest
+	if err := gateway.Decode(c.body, &in); err != nil {
+		return nil, err
+	}
+	c.warnOfUnknown(in.Unknown)
+	keyType, _ := typeNames(k)
+	switch {
+	case in.Type != "" && string(in.Type) != keyType:
+		return nil, kms.Refuse(refusal.Invalid, "key %s exists, with the type %s", k.Name, keyType)
+	case bool(in.Convergent):
+		return nil, errConvergent
+	case bool(in.Exportable), bool(in.PlaintextBackup), isPeriod(string(in.AutoRotate)):
+		return nil, kms.Refuse(refusal.Invalid, "exportable, allow_plaintext_backup and auto_rotate_period are not supported")
+	}
+	return c.describe(ctx)
 }

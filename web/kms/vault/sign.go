@@ -3,10 +3,14 @@ package vault
 import (
 	"cmp"
 	"context"
+	"crypto/rsa"
+	"encoding/asn1"
 	"encoding/base64"
+	"math/big"
 	"strconv"
 	"strings"
 
+	"chancery/audit"
 	"chancery/hsmstore/protocol/keyalg"
 	"chancery/internal/refusal"
 	"chancery/kms"
@@ -16,14 +20,145 @@ import (
 // signaturePrefix names the one version that a digest key has.
 const signaturePrefix = "vault:v1:"
 
-var paddings = map[keyalg.Scheme]string{keyalg.SchemePKCS1: "pkcs1v15", keyalg.SchemePSS: "pss"}
+var paddings = map[keyalg.Scheme]text{keyalg.SchemePKCS1: "pkcs1v15", keyalg.SchemePSS: "pss"}
+
+// signingMembers are those that sign and verify share. All but the input hold for a whole batch.
+type signingMembers struct {
+	Input      encoded  `json:"input"`
+	Prehashed  flag     `json:"prehashed"`
+	Hash       text     `json:"hash_algorithm"`
+	OldHash    text     `json:"algorithm"`
+	Padding    text     `json:"signature_algorithm"`
+	Marshaling text     `json:"marshaling_algorithm"`
+	SaltLength text     `json:"salt_length"`
+	Context    harmless `json:"context"`           // for derived Ed25519 keys
+	EdContext  harmless `json:"signature_context"` // for Ed25519ctx and Ed25519ph
+}
+
+// signing is a request that fits its key.
+type signing struct {
+	key    *kms.Key
+	alg    *keyalg.Algorithm
+	digest []byte
+	salt   int // as in [rsa.PSSOptions]
+	jws    bool
+}
+
+// prepare checks a request against its key. A hash in the path overrides that in the body.
+func (c *call) prepare(ctx context.Context, in signingMembers, input encoded) (*signing, error) {
+	k, err := c.Sealing.Key(ctx, c.caller.Principal, c.key)
+	if err != nil {
+		return nil, err
+	}
+	if err := checkHash(k, cmp.Or(text(c.detail), in.Hash, in.OldHash, "sha2-256")); err != nil {
+		return nil, err
+	}
+	alg, digest, err := gateway.Digest(k, input, bool(in.Prehashed))
+	if err != nil {
+		return nil, err
+	}
+	salt, err := saltLength(in.SaltLength)
+	if err != nil {
+		return nil, err
+	}
+	padding := paddings[alg.Scheme]
+	switch {
+	case input == nil:
+		return nil, kms.Refuse(refusal.Invalid, "give input in base64")
+	case in.Marshaling != "" && in.Marshaling != "asn1" && in.Marshaling != "jws":
+		return nil, kms.Refuse(refusal.Invalid, "marshaling_algorithm must be asn1 or jws")
+	case padding != "" && cmp.Or(in.Padding, "pss") != padding:
+		return nil, kms.Refuse(refusal.Invalid, "the signature_algorithm of key %s is %s", k.Name, padding)
+	}
+	return &signing{key: k, alg: alg, digest: digest, salt: salt, jws: in.Marshaling == "jws"}, nil
+}
+
+// checkHash leaves keys that sign no digests to [gateway.Digest].
+func checkHash(k *kms.Key, asked text) error {
+	hash := k.Newest().Hash()
+	if k.Purpose != audit.PurposeDigest || hash == 0 {
+		return nil
+	}
+	if name := "sha2-" + strconv.Itoa(8*hash.Size()); string(asked) != name {
+		return kms.Refuse(refusal.Invalid,
+			"the hash_algorithm of key %s is %s; it is chosen when a key is generated, as by --algorithm P-384-SHA256", k.Name, name)
+	}
+	return nil
+}
+
+func saltLength(t text) (int, error) {
+	switch strings.ToLower(string(t)) {
+	case "", "auto":
+		return rsa.PSSSaltLengthAuto, nil
+	case "hash":
+		return rsa.PSSSaltLengthEqualsHash, nil
+	}
+	n, err := strconv.ParseInt(string(t), 10, 16)
+	if err != nil {
+		return 0, errSalt
+	}
+	if n < rsa.PSSSaltLengthEqualsHash {
+		return 0, errSalt
+	}
+	return int(n), nil
+}
+
+var errSalt = kms.Refuse(refusal.Invalid, "salt_length must be auto, hash or a number of bytes")
+
+// pair is an ECDSA signature in ASN.1 (RFC 3279 §2.2.3).
+type pair struct{ R, S *big.Int }
+
+// halfSize is that of R and S in a JWS signature (RFC 7518 §3.4).
+func (s *signing) halfSize() int { return (s.alg.Curve.Params().BitSize + 7) / 8 }
+
+func (s *signing) encode(signature []byte) (string, error) {
+	if !s.jws {
+		return base64.StdEncoding.EncodeToString(signature), nil
+	}
+	if s.alg.Scheme == keyalg.SchemeECDSA {
+		var p pair
+		if _, err := asn1.Unmarshal(signature, &p); err != nil {
+			return "", err
+		}
+		signature = make([]byte, 2*s.halfSize())
+		p.R.FillBytes(signature[:s.halfSize()])
+		p.S.FillBytes(signature[s.halfSize():])
+	}
+	return base64.RawURLEncoding.EncodeToString(signature), nil
+}
+
+// decode is the inverse of encode.
+func (s *signing) decode(encoded string) (signature []byte, ok bool) {
+	encoding := base64.StdEncoding
+	if s.jws {
+		encoding = base64.RawURLEncoding
+	}
+	signature, err := encoding.DecodeString(encoded)
+	if err != nil {
+		return nil, false
+	}
+	if !s.jws || s.alg.Scheme != keyalg.SchemeECDSA {
+		return signature, true
+	}
+	half := s.halfSize()
+	if len(signature) != 2*half {
+		return nil, false
+	}
+	signature, err = asn1.Marshal(pair{R: new(big.Int).SetBytes(signature[:half]), S: new(big.Int).SetBytes(signature[half:])})
+	return signature, err == nil
+}
+
+func (s *signing) verifies(signature []byte) bool {
+	public := s.key.Newest().Public()
+	if key, ok := public.(*rsa.PublicKey); ok && s.alg.Scheme == keyalg.SchemePSS { // Vault may have signed with an imported key
+		return rsa.VerifyPSS(key, s.alg.Hash, s.digest, signature, &rsa.PSSOptions{SaltLength: s.salt}) == nil
+	}
+	return s.alg.Verify(public, s.digest, signature)
+}
 
 type signRequest struct {
-	Input      []byte `json:"input"`
-	Prehashed  scalar `json:"prehashed"`
-	Hash       string `json:"hash_algorithm"`
-	Padding    string `json:"signature_algorithm"`
-	Marshaling string `json:"marshaling_algorithm"`
+	signingMembers
+	Version number `json:"key_version"`
 }
 
 type signAnswer struct {
@@ -31,68 +166,48 @@ type signAnswer struct {
 	Version   int    `json:"key_version"`
 }
 
-// digest checks a request against its key, and returns what that key signs for it. A hash in the path overrides that in the body.
-func (in signRequest) digest(k *kms.Key, hashInPath string) (*keyalg.Algorithm, []byte, error) {
-	alg, digest, err := gateway.Digest(k, in.Input, in.Prehashed == "true")
-	if err != nil {
-		return nil, nil, err
-	}
-	hash := "sha2-" + strconv.Itoa(8*alg.Hash.Size())
-	padding := paddings[alg.Scheme]
-	switch {
-	case in.Input == nil || cmp.Or(in.Marshaling, "asn1") != "asn1":
-		return nil, nil, kms.Refuse(refusal.Invalid, "give one input in base64; the only marshaling_algorithm is asn1")
-	case cmp.Or(hashInPath, in.Hash, "sha2-256") != hash:
-		return nil, nil, kms.Refuse(refusal.Invalid, "the hash_algorithm of key %s is %s", k.Name, hash)
-	case padding != "" && cmp.Or(in.Padding, "pss") != padding:
-		return nil, nil, kms.Refuse(refusal.Invalid, "the signature_algorithm of key %s is %s", k.Name, padding)
-	}
-	return alg, digest, nil
-}
-
-func (c *call) sign(ctx context.Context, key, hashInPath string, body []byte) (*signAnswer, error) {
-	k, err := c.Sealing.Key(ctx, c.caller.Principal, key)
+func (c *call) sign(ctx context.Context, all, in signRequest) (*signAnswer, error) {
+	s, err := c.prepare(ctx, all.signingMembers, in.Input)
 	if err != nil {
 		return nil, err
 	}
-	var in signRequest
-	if err := gateway.Decode(body, &in); err != nil {
-		return nil, err
+	if all.Version != 0 && all.Version != 1 {
+		return nil, kms.Refuse(refusal.Invalid, "key_version: key %s has only version 1", s.key.Name)
 	}
-	_, digest, err := in.digest(k, hashInPath)
+	if s.alg.Scheme == keyalg.SchemePSS && s.salt > 0 && s.salt != s.alg.Hash.Size() {
+		return nil, kms.Refuse(refusal.Invalid, "the salt_length of key %s is that of its hash, %d", s.key.Name, s.alg.Hash.Size())
+	}
+	signature, err := c.Sign(ctx, c.caller, s.key, s.digest)
 	if err != nil {
 		return nil, err
 	}
-	signature, err := c.Sign(ctx, c.caller, k, digest)
+	written, err := s.encode(signature)
 	if err != nil {
 		return nil, err
 	}
-	return &signAnswer{Signature: signaturePrefix + base64.StdEncoding.EncodeToString(signature), Version: 1}, nil
+	return &signAnswer{Signature: signaturePrefix + written, Version: 1}, nil
 }
 
 type verifyRequest struct {
-	signRequest
-	Signature string `json:"signature"`
+	signingMembers
+	Signature text     `json:"signature"`
+	HMAC      harmless `json:"hmac"` // a signature takes precedence
+	CMAC      harmless `json:"cmac"`
+	MACLength harmless `json:"mac_length"`
 }
 
 type verifyAnswer struct {
 	Valid bool `json:"valid"`
 }
 
-func (c *call) verify(ctx context.Context, key, hashInPath string, body []byte) (*verifyAnswer, error) {
-	k, err := c.Sealing.Key(ctx, c.caller.Principal, key)
+func (c *call) verify(ctx context.Context, all, in verifyRequest) (*verifyAnswer, error) {
+	if in.Signature == "" {
+		return nil, kms.Refuse(refusal.Invalid, "give a signature; hmac and cmac are not supported")
+	}
+	s, err := c.prepare(ctx, all.signingMembers, in.Input)
 	if err != nil {
 		return nil, err
 	}
-	var in verifyRequest
-	if err := gateway.Decode(body, &in); err != nil {
-		return nil, err
-	}
-	alg, digest, err := in.digest(k, hashInPath)
-	if err != nil {
-		return nil, err
-	}
-	signature, err := base64.StdEncoding.DecodeString(strings.TrimPrefix(in.Signature, signaturePrefix))
-	wellFormed := err == nil
-	return &verifyAnswer{Valid: wellFormed && alg.Verify(k.Newest().Public(), digest, signature)}, nil
+	signature, wellFormed := s.decode(strings.TrimPrefix(string(in.Signature), signaturePrefix))
+	return &verifyAnswer{Valid: wellFormed && s.verifies(signature)}, nil
 }

@@ -1,50 +1,59 @@
 package vault
 
 import (
-	"bytes"
+	"cmp"
 	"context"
-	"strconv"
 
 	"chancery/internal/refusal"
 	"chancery/kms"
 	"chancery/kms/blob"
 )
 
-// scalar is a number or boolean as text. Vault's command line sends them as strings.
-type scalar string
-
-func (s *scalar) UnmarshalJSON(b []byte) error {
-	if string(b) != "null" {
-		*s = scalar(bytes.Trim(b, `"`))
-	}
-	return nil
-}
-
 // bindingMembers are what a ciphertext is bound to.
 type bindingMembers struct {
-	Context        []byte `json:"context"`
-	AssociatedData []byte `json:"associated_data"`
+	Context        encoded `json:"context"`
+	AssociatedData encoded `json:"associated_data"`
 }
 
 func (m bindingMembers) binding() blob.Binding { return blob.VaultBinding(m.Context, m.AssociatedData) }
 
-// withVersion returns the caller of a request that encrypts. Its key_version may name only the current version.
-func (c *call) withVersion(version scalar) kms.Caller {
+// sealingMembers are those of every request that encrypts.
+type sealingMembers struct {
+	Version number `json:"key_version"`
+	Nonce   text   `json:"nonce"`
+}
+
+// sealer returns the caller of a request that encrypts. Its key_version may name only the current version.
+func (c *call) sealer(in sealingMembers, padding text) (kms.Caller, error) {
+	if in.Nonce != "" {
+		return kms.Caller{}, kms.Refuse(refusal.Invalid, "a nonce is not allowed; the server chooses it")
+	}
+	if padding != "" {
+		return kms.Caller{}, errPadding
+	}
 	caller := c.caller
 	caller.CheckVersion = func(current int) error {
-		if version != "" && version != "0" && string(version) != strconv.Itoa(current) {
+		if in.Version != 0 && int(in.Version) != current {
 			return kms.Refuse(refusal.Invalid, "key_version: only the current version, %d, encrypts", current)
 		}
 		return nil
 	}
-	return caller
+	return caller, nil
 }
+
+var (
+	errPadding    = kms.Refuse(refusal.Invalid, "a padding scheme is for RSA, and transit/ encrypts only with sealing keys")
+	errConvergent = kms.Refuse(refusal.Invalid, "convergent_encryption is not supported: equal plaintexts never give equal ciphertexts")
+)
 
 type encryptRequest struct {
 	bindingMembers
-	Plaintext []byte `json:"plaintext"`
-	Nonce     string `json:"nonce"`
-	Version   scalar `json:"key_version"`
+	sealingMembers
+	Plaintext  encoded  `json:"plaintext"`
+	Padding    text     `json:"padding_scheme"`
+	Convergent flag     `json:"convergent_encryption"`
+	Type       harmless `json:"type"` // of a key that the request would create
+	IV         harmless `json:"iv"`   // for CBC
 }
 
 // ciphertextAnswer is that of encrypt, rewrap and datakey/wrapped.
@@ -57,36 +66,53 @@ func newCiphertextAnswer(r kms.Result) *ciphertextAnswer {
 	return &ciphertextAnswer{Ciphertext: blob.VaultText(r.Ciphertext), Version: r.Version}
 }
 
-func (c *call) encrypt(ctx context.Context, key string, in encryptRequest) (*ciphertextAnswer, error) {
-	if in.Plaintext == nil || in.Nonce != "" {
-		return nil, kms.Refuse(refusal.Invalid, "give plaintext in base64, and no nonce")
+func (c *call) encrypt(ctx context.Context, all, in encryptRequest) (*ciphertextAnswer, error) {
+	if all.Convergent || in.Convergent {
+		return nil, errConvergent
 	}
-	r, err := c.Sealing.Seal(ctx, c.withVersion(in.Version), key, in.Plaintext, in.binding())
+	if in.Plaintext == nil {
+		return nil, kms.Refuse(refusal.Invalid, "give plaintext in base64")
+	}
+	caller, err := c.sealer(in.sealingMembers, in.Padding)
+	if err != nil {
+		return nil, err
+	}
+	r, err := c.Sealing.Seal(ctx, caller, c.key, in.Plaintext, in.binding())
 	if err != nil {
 		return nil, err
 	}
 	return newCiphertextAnswer(r), nil
 }
 
-type decryptRequest struct {
+// openingMembers are those of every request that decrypts.
+type openingMembers struct {
 	bindingMembers
-	Ciphertext string `json:"ciphertext"`
+	Ciphertext text `json:"ciphertext"`
 }
 
-type decryptAnswer struct {
-	Plaintext []byte `json:"plaintext"`
-}
-
-func (in decryptRequest) toOpen(key string) kms.Sealed {
-	sealed, ok := blob.FromText(in.Ciphertext)
+func (in openingMembers) toOpen(key string) kms.Sealed {
+	sealed, ok := blob.FromText(lineBreaks.Replace(string(in.Ciphertext)))
 	if !ok {
 		sealed = nil // package kms words the refusal
 	}
 	return kms.Sealed{Key: key, Blob: sealed, Binding: in.binding()}
 }
 
-func (c *call) decrypt(ctx context.Context, key string, in decryptRequest) (*decryptAnswer, error) {
-	r, err := c.Sealing.Open(ctx, c.caller, in.toOpen(key))
+type decryptRequest struct {
+	openingMembers
+	Padding text     `json:"padding_scheme"`
+	Nonce   harmless `json:"nonce"` // a ciphertext has its own
+}
+
+type decryptAnswer struct {
+	Plaintext []byte `json:"plaintext"`
+}
+
+func (c *call) decrypt(ctx context.Context, _, in decryptRequest) (*decryptAnswer, error) {
+	if in.Padding != "" {
+		return nil, errPadding
+	}
+	r, err := c.Sealing.Open(ctx, c.caller, in.toOpen(c.key))
 	if err != nil {
 		return nil, err
 	}
@@ -94,12 +120,18 @@ func (c *call) decrypt(ctx context.Context, key string, in decryptRequest) (*dec
 }
 
 type rewrapRequest struct {
-	decryptRequest
-	Version scalar `json:"key_version"`
+	openingMembers
+	sealingMembers
+	OldPadding text `json:"decrypt_padding_scheme"`
+	NewPadding text `json:"encrypt_padding_scheme"`
 }
 
-func (c *call) rewrap(ctx context.Context, key string, in rewrapRequest) (*ciphertextAnswer, error) {
-	r, err := c.Sealing.Reseal(ctx, c.withVersion(in.Version), in.toOpen(key), key, in.binding())
+func (c *call) rewrap(ctx context.Context, _, in rewrapRequest) (*ciphertextAnswer, error) {
+	caller, err := c.sealer(in.sealingMembers, cmp.Or(in.OldPadding, in.NewPadding))
+	if err != nil {
+		return nil, err
+	}
+	r, err := c.Sealing.Reseal(ctx, caller, in.toOpen(c.key), c.key, in.binding())
 	if err != nil {
 		return nil, err
 	}
@@ -108,8 +140,9 @@ func (c *call) rewrap(ctx context.Context, key string, in rewrapRequest) (*ciphe
 
 type dataKeyRequest struct {
 	bindingMembers
-	Bits    scalar `json:"bits"`
-	Version scalar `json:"key_version"`
+	sealingMembers
+	Bits    *number `json:"bits"`
+	Padding text    `json:"padding_scheme"`
 }
 
 type dataKeyAnswer struct {
@@ -117,27 +150,31 @@ type dataKeyAnswer struct {
 	Plaintext []byte `json:"plaintext"`
 }
 
-// dataKeySizes are in bytes, by the bits of a request.
-var dataKeySizes = map[scalar]int{"": 32, "128": 16, "256": 32, "512": 64}
-
-func (c *call) dataKey(ctx context.Context, key string, in dataKeyRequest, reveal bool) (kms.Result, error) {
-	size, ok := dataKeySizes[in.Bits]
-	if !ok {
+func (c *call) dataKey(ctx context.Context, in dataKeyRequest, reveal bool) (kms.Result, error) {
+	bits := 256
+	if in.Bits != nil {
+		bits = int(*in.Bits)
+	}
+	if bits != 128 && bits != 256 && bits != 512 {
 		return kms.Result{}, kms.Refuse(refusal.Invalid, "bits must be 128, 256 or 512")
 	}
-	return c.Sealing.DataKey(ctx, c.withVersion(in.Version), key, kms.RandomKey(size), reveal, in.binding())
+	caller, err := c.sealer(in.sealingMembers, in.Padding)
+	if err != nil {
+		return kms.Result{}, err
+	}
+	return c.Sealing.DataKey(ctx, caller, c.key, kms.RandomKey(bits/8), reveal, in.binding())
 }
 
-func (c *call) plaintextDataKey(ctx context.Context, key string, in dataKeyRequest) (*dataKeyAnswer, error) {
-	r, err := c.dataKey(ctx, key, in, true)
+func (c *call) plaintextDataKey(ctx context.Context, _, in dataKeyRequest) (*dataKeyAnswer, error) {
+	r, err := c.dataKey(ctx, in, true)
 	if err != nil {
 		return nil, err
 	}
 	return &dataKeyAnswer{ciphertextAnswer: *newCiphertextAnswer(r), Plaintext: r.Plaintext}, nil
 }
 
-func (c *call) wrappedDataKey(ctx context.Context, key string, in dataKeyRequest) (*ciphertextAnswer, error) {
-	r, err := c.dataKey(ctx, key, in, false)
+func (c *call) wrappedDataKey(ctx context.Context, _, in dataKeyRequest) (*ciphertextAnswer, error) {
+	r, err := c.dataKey(ctx, in, false)
 	if err != nil {
 		return nil, err
 	}

@@ -1,9 +1,15 @@
 package vault_test
 
 import (
+	"crypto/ecdsa"
+	"crypto/sha256"
+	"encoding/base64"
+	"errors"
 	"fmt"
+	"math/big"
 	"net/http/httptest"
 	"os"
+	"slices"
 	"strings"
 	"testing"
 
@@ -21,20 +27,25 @@ func TestMain(m *testing.M) {
 
 type client struct {
 	*kmstest.Gateway
-	t     *testing.T
-	token string
+	t       *testing.T
+	token   string
+	headers map[string]string
 }
 
 func newClient(t *testing.T, keys ...hsmstore.KeySpec) *client {
 	t.Parallel()
-	return &client{kmstest.NewGateway(t, keys...), t, "app"}
+	return &client{Gateway: kmstest.NewGateway(t, keys...), t: t, token: "app"}
 }
 
 func (c *client) send(method, path, body string) kmstest.Answer {
 	c.t.Helper()
 	r := httptest.NewRequest(method, vault.Prefix+path, strings.NewReader(body))
 	r.Header.Set("X-Vault-Token", c.token)
-	return kmstest.Serve(c.t, vault.Handler(c.Backend), r)
+	for name, value := range c.headers {
+		r.Header.Set(name, value)
+	}
+	return kmstest.Serve(c.t, vault.Handler(c.Backend), r).
+		Without("request_id", "lease_id", "renewable", "lease_duration", "wrap_info", "warnings", "auth", "mount_type")
 }
 
 func (c *client) read(path string) kmstest.Answer { return c.send("GET", path, "") }
@@ -79,7 +90,7 @@ func TestBatches(t *testing.T) {
 			{"ciphertext": "*", "key_version": 1, "reference": ""}]}}`)
 	c.write("encrypt/orders", `{"batch_input": []}`).Is(200, `{"data": {"batch_results": []}}`)
 	c.write("encrypt/orders", `{"batch_input": [{"plaintext": "aGk="}, {}]}`).
-		Is(400, `{"errors": ["batch_input[1]: give plaintext in base64, and no nonce"]}`)
+		Is(400, `{"errors": ["batch_input[1]: give plaintext in base64"]}`)
 	c.write("encrypt/missing", `{"batch_input": [{"plaintext": "aGk="}]}`).
 		Is(404, `{"errors": ["batch_input[0]: there is no such key, or you have no role for it; chancery sealing list shows yours"]}`)
 	c.write("encrypt/orders", `{"batch_input": [%s{}]}`, strings.Repeat("{},", 1000)).
@@ -91,7 +102,7 @@ func TestAWrongKeyVersionUsesNeitherKeyNorQuota(t *testing.T) {
 	c.SetPolicies(kmstest.Policy("orders", `{"vendor_backup": true, "per_hour": 2}`))
 	sealed := c.write("encrypt/orders", `{"plaintext": "aGk=", "key_version": 0}`).Is(200, ciphertext).Text("data.ciphertext")
 	for _, path := range []string{"encrypt", "rewrap", "datakey/plaintext", "datakey/wrapped"} {
-		for _, version := range []string{`2`, `"2"`, `"one"`} {
+		for _, version := range []string{`2`, `"2"`, `-1`} {
 			c.write(path+"/orders", `{"plaintext": "aGk=", "ciphertext": %q, "key_version": %s}`, sealed, version).
 				Is(400, `{"errors": ["key_version: only the current version, 1, encrypts"]}`)
 		}
@@ -110,23 +121,23 @@ func TestSignAndVerify(t *testing.T) {
 	c.write("verify/tokens", `{"input": "aG8=", "signature": %q}`, signature).Is(200, `{"data": {"valid": false}}`)
 	c.write("verify/tokens", `{"input": "aGk=", "signature": "?"}`).Is(200, `{"data": {"valid": false}}`)
 	c.write("sign/tokens/sha2-384", `{"input": "aGk="}`).Is(400, failure)
-	c.write("sign/tokens", `{"input": "aGk=", "marshaling_algorithm": "jws"}`).Is(400, failure)
+	c.write("sign/tokens", `{"input": "aGk=", "marshaling_algorithm": "raw"}`).Is(400, failure)
 	c.write("sign/tokens", `{"input": "aGk=", "prehashed": true}`).Is(400, failure)
-	c.write("sign/missing", `{"input": 1}`).Is(404, failure)
+	c.write("sign/missing", `{"input": "aGk="}`).Is(404, failure)
 }
 
 func TestDescribeAndList(t *testing.T) {
 	c := newClient(t, kmstest.SealingKey("orders"), kmstest.DigestKey("tokens"))
 	const same = `"latest_version": 1, "min_decryption_version": 1, "min_encryption_version": 0, "derived": false, "exportable": false,
-		"deletion_allowed": false`
+		"deletion_allowed": false, "min_available_version": 0, "auto_rotate_period": 0, "allow_plaintext_backup": false`
 	c.read("transit/keys").Is(200, `{"data": {"keys": ["orders", "tokens"]}}`)
 	c.read("transit/keys/orders").Is(200, `{"data": {"name": "orders", "type": "aes256-gcm96", "keys": {"1": "*"},
-		"supports_encryption": true, "supports_decryption": true, "supports_signing": false, `+same+`}}`)
+		"supports_encryption": true, "supports_decryption": true, "supports_signing": false, "supports_derivation": true, `+same+`}}`)
 	c.read("transit/keys/tokens").Is(200, `{"data": {"name": "tokens", "type": "ecdsa-p256",
-		"keys": {"1": {"name": "P-256", "creation_time": "*", "public_key": "*"}},
-		"supports_encryption": false, "supports_decryption": false, "supports_signing": true, `+same+`}}`)
-	c.token = "writer"
-	c.read("auth/token/lookup-self").Is(200, `{"data": {"display_name": "writer", "renewable": false, "ttl": 0, "policies": ["sealer"]}}`)
+		"keys": {"1": {"name": "P-256", "creation_time": "*", "public_key": "*", "certificate_chain": "", "hybrid_public_key": ""}},
+		"supports_encryption": false, "supports_decryption": false, "supports_signing": true, "supports_derivation": false, `+same+`}}`)
+	c.send("LIST", "transit/keys?limit=1", "").Is(200, `{"data": {"keys": ["orders"]}}`)
+	c.read("transit/keys?list=true&after=orders").Is(200, `{"data": {"keys": ["tokens"]}}`)
 }
 
 func TestDerivedKeys(t *testing.T) {
@@ -152,7 +163,7 @@ func TestRefusals(t *testing.T) {
 		{"writer", "GET", "orders/data/1", "", 403},
 		{"app", "POST", "transit/keys/orders/rotate", "", 403},
 		{"app", "DELETE", "transit/keys/orders", "", 403},
-		{"app", "GET", "transit/encrypt/orders", "", 404},
+		{"app", "GET", "transit/encrypt/orders", "", 405},
 		{"app", "POST", "transit/datakey/other/orders", "", 404},
 		{"app", "GET", "sys/mounts/missing/tune", "", 404},
 		{"app", "POST", "transit/encrypt/orders", `{"plaintext": "aGk=", "nonce": "aGk="}`, 400},
@@ -162,7 +173,102 @@ func TestRefusals(t *testing.T) {
 		{"app", "POST", "transit/sign/orders", `{"input": "aGk="}`, 400},
 	} {
 		t.Run(row.method+" "+row.path, func(t *testing.T) {
-			(&client{c.Gateway, t, row.token}).send(row.method, row.path, row.body).Is(row.status, failure)
+			(&client{Gateway: c.Gateway, t: t, token: row.token}).send(row.method, row.path, row.body).Is(row.status, failure)
 		})
+	}
+}
+
+func TestAVersionThatWaitsForItsBackupIsNotTheLatest(t *testing.T) {
+	c := newClient(t, kmstest.SealingKey("orders"), kmstest.SealingKey("orders.v2"))
+	c.read("transit/keys/orders").Has(200, "data.latest_version", 2.0)
+	c.read("orders/data/1?version=1").Text("data.data.data") // a version that was used counts as backed up
+	c.SetPolicies()
+	key := c.read("transit/keys/orders")
+	key.Has(200, "data.latest_version", 1.0)
+	key.Has(200, "data.keys.2", nil)
+	c.write("encrypt/orders", `{"plaintext": "aGk=", "key_version": 1}`).Is(200, ciphertext)
+}
+
+func TestTheDefaultHashIsSHA256ForEveryCurve(t *testing.T) {
+	usual, short := kmstest.DigestKey("usual"), kmstest.DigestKey("short")
+	usual.Algorithm = "P-384"
+	short.Algorithm = "P-384-SHA256"
+	c := newClient(t, usual, short)
+	c.write("sign/short", `{"input": "aGk="}`).Has(200, "data.key_version", 1.0)
+	c.write("sign/short", `{"input": "aGk=", "key_version": 2}`).Is(400, failure)
+	c.write("sign/usual", `{"input": "aGk="}`).Is(400, failure)
+	c.write("sign/usual", `{"input": "aGk=", "hash_algorithm": "sha2-384"}`).Has(200, "data.key_version", 1.0)
+}
+
+func TestAJWSSignatureIsTwoHalves(t *testing.T) {
+	c := newClient(t, kmstest.DigestKey("tokens"))
+	key := c.HSM.AllKeys()[slices.IndexFunc(c.HSM.AllKeys(), func(k *hsmstore.Key) bool { return k.Name() == "tokens" })]
+	digest := sha256.Sum256([]byte("hi"))
+	for _, prehashed := range []string{`true`, `1`, `"1"`, `"t"`, `"True"`} {
+		written := c.write("sign/tokens", `{"input": %q, "prehashed": %s, "marshaling_algorithm": "jws"}`,
+			base64.StdEncoding.EncodeToString(digest[:]), prehashed).Text("data.signature")
+		halves, err := base64.RawURLEncoding.DecodeString(strings.TrimPrefix(written, "vault:v1:"))
+		if err != nil || len(halves) != 64 {
+			t.Fatalf("the signature is %s", written)
+		}
+		r, s := new(big.Int).SetBytes(halves[:32]), new(big.Int).SetBytes(halves[32:])
+		if !ecdsa.Verify(key.Public().(*ecdsa.PublicKey), digest[:], r, s) {
+			t.Errorf("with prehashed %s, something else is signed", prehashed)
+		}
+	}
+	c.write("sign/tokens", `{"input": "aGk=", "prehashed": "yes"}`).Is(400, `{"errors": ["\"prehashed\" must be true or false"]}`)
+}
+
+func TestWhatIsNotDoneIsRefusedBeforeTheKeyIsUsed(t *testing.T) {
+	c := newClient(t, kmstest.SealingKey("orders"))
+	c.write("encrypt/orders", `{"plaintext": "aGk=", "convergent_encryption": "1"}`).Is(400, failure)
+	c.write("encrypt/orders", `{"batch_input": [{"plaintext": "aGk="}], "convergent_encryption": true}`).Is(400, failure)
+	c.write("encrypt/orders", `{"batch_input": [{"plaintext": "aGk="}, {"plaintext": "?"}]}`).
+		Is(400, `{"errors": ["batch_input[1]: \"plaintext\" is not valid base64"]}`)
+	c.write("datakey/plaintext/orders", `{"nonce": "aGk="}`).Is(400, failure)
+	for _, ttl := range []string{"60", "5m", "1d", "soon"} {
+		c.headers = map[string]string{"X-Vault-Wrap-TTL": ttl}
+		c.write("datakey/plaintext/orders", "").Is(400, failure)
+	}
+	if n := c.SealIntents(t); n != 0 {
+		t.Errorf("the ledger has %d intents", n)
+	}
+}
+
+func TestTheLargestBatchThatEncryptsAlsoDecrypts(t *testing.T) {
+	c := newClient(t, kmstest.SealingKey("orders"))
+	const items, limit = 256, 8 << 20
+	batch := func(item string) string { return `{"batch_input":[` + strings.Repeat(item+",", items-1) + item + `]}` }
+	plaintext := strings.Repeat("A", limit/items-20)
+	body := batch(`{"plaintext":"` + plaintext + `"}`)
+	body += strings.Repeat(" ", limit-len(body))
+	c.write("encrypt/orders", "%s ", body).Is(400, `{"errors": ["the body is incomplete, or longer than 8388608 bytes"]}`)
+	sealed := c.write("encrypt/orders", "%s", body).Text("data.batch_results.255.ciphertext")
+	opened := c.write("decrypt/orders", "%s", batch(`{"ciphertext":"`+sealed+`"}`)).Text("data.batch_results.255.plaintext")
+	if opened != plaintext {
+		t.Error("it opens as something else")
+	}
+}
+
+func TestTheServerIsSealedWhileItIsNotReady(t *testing.T) {
+	c := newClient(t)
+	c.token = ""
+	for query, status := range map[string]int{"": 200, "?sealedcode=299": 200, "?activecode=201": 201} {
+		c.read("sys/health"+query).Has(status, "sealed", false)
+	}
+	c.read("sys/health?activecode=99").Is(400, failure)
+	c.read("sys/seal-status").Has(200, "sealed", false)
+	c.NotReady = errors.New("the ledger is closed")
+	c.read("sys/health").Has(503, "sealed", true)
+	c.read("sys/health?sealedcode=299").Has(299, "sealed", true)
+	c.read("sys/seal-status").Has(200, "sealed", true)
+}
+
+func TestLookUpGivesTheTokenAndItsEnd(t *testing.T) {
+	answer := newClient(t).read("auth/token/lookup-self")
+	answer.Has(200, "data.id", "app")
+	answer.Has(200, "data.creation_ttl", 3600.0)
+	if ttl, _ := answer.At("data.ttl").(float64); ttl < 3000 || ttl > 3600 {
+		t.Errorf("a token of one hour has the ttl %v", ttl)
 	}
 }

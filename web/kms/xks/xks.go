@@ -9,6 +9,7 @@ import (
 	"context"
 	"crypto/sha256"
 	"encoding/binary"
+	"fmt"
 	"net/http"
 	"regexp"
 	"slices"
@@ -84,7 +85,7 @@ type proxy struct {
 // Handler serves all key stores.
 func Handler(b *gateway.Backend, members func() []hsmstore.MemberStatus) http.Handler {
 	return b.Handler(gateway.Protocol{
-		Name: "xks", ContentType: "application/json", Failures: failures, Answer: proxy{b, members}.answer,
+		Name: "xks", ContentType: "application/json", Failures: failures, Answer: b.WithBody(proxy{b, members}.answer),
 		ErrorBody: func(name, message string) any {
 			return errorAnswer{Name: name, Message: message[:min(len(message), 511)]} // it is ASCII
 		},
@@ -124,7 +125,6 @@ func (p proxy) answer(r *http.Request, body []byte) (any, error) {
 	if r.Method != http.MethodPost {
 		return nil, kms.Refuse(badMethod, "use POST; load balancers can GET /readyz")
 	}
-	ctx := r.Context()
 	storeName, key, operation := path[1], path[2], path[3]
 	caller, store, err := p.authenticate(r, body, storeName)
 	if err != nil {
@@ -134,11 +134,22 @@ func (p proxy) answer(r *http.Request, body []byte) (any, error) {
 	if err := gateway.Decode(body, &in); err != nil {
 		return nil, err
 	}
+	answer, err := p.serve(r.Context(), caller, store, key, operation, &in)
+	if refusal.Is(err, refusal.Denied, refusal.WrongUsage) { // the specification's section Logging asks for this
+		m := in.Request
+		p.Log.Warn("xks denied", "kmsRequestId", refusal.Clip(m.ID), "store", store.Name, "key", key, "why", err,
+			"awsPrincipalArn", m.Principal, "kmsKeyArn", m.Key, "kmsViaService", m.Service) // check has bounded them
+	}
+	return answer, err
+}
+
+// serve does an operation for an authenticated request. That of a health check is "".
+func (p proxy) serve(ctx context.Context, caller kms.Caller, store *kms.Store, key, operation string, in *request) (any, error) {
 	if err := in.check(store, operation); err != nil {
 		return nil, err
 	}
 	if operation == "" {
-		return p.health(), nil
+		return p.health(ctx)
 	}
 	k, err := p.storeKey(ctx, caller, store, key)
 	if err != nil {
@@ -156,9 +167,9 @@ func (p proxy) answer(r *http.Request, body []byte) (any, error) {
 	case !slices.Contains(usage, strings.ToUpper(operation)):
 		return nil, kms.Refuse(refusal.WrongUsage, "the machine of this key store has no role to %s with key %s", operation, key)
 	case operation == "encrypt":
-		return p.encrypt(ctx, caller, k, &in)
+		return p.encrypt(ctx, caller, k, in)
 	}
-	return p.decrypt(ctx, caller, k, &in)
+	return p.decrypt(ctx, caller, k, in)
 }
 
 var errNoKey = kms.Refuse(refusal.NoSuchItem, "the key store has no such key, or its machine has no role for it")
@@ -215,10 +226,19 @@ func (in *request) check(store *kms.Store, operation string) error {
 		return kms.Refuse(refusal.Invalid, "requestMetadata needs awsPrincipalArn and kmsKeyArn, of at most 2048 characters")
 	case usesKey && in.Algorithm != "AES_GCM":
 		return kms.Refuse(refusal.Invalid, "encryptionAlgorithm must be AES_GCM")
-	case !store.Principals.Match(m.Principal), usesKey && (!store.KeyARNs.Match(m.Key) || !store.Services.Match(m.Service)):
-		return kms.Refuse(refusal.Denied, "the policy of the key store does not allow this principal, KMS key or service")
+	case !store.Principals.Match(m.Principal):
+		return notListed("principals", m.Principal)
+	case usesKey && !store.KeyARNs.Match(m.Key):
+		return notListed("key_arns", m.Key)
+	case usesKey && !store.Services.Match(m.Service):
+		return notListed("via_services", m.Service)
 	}
 	return nil
+}
+
+func notListed(list, value string) error {
+	return kms.Refuse(refusal.Denied, "the list %s in the policy of the key store does not allow %s", list,
+		cmp.Or(value, "a call that comes through no service"))
 }
 
 // logUse links a request in CloudTrail to a ciphertext in the ledger.
@@ -293,8 +313,11 @@ type memberHealth struct {
 	Status string `json:"healthStatus"`
 }
 
-// health reports the members' states, which rest on their probe keys. It uses no key of a customer.
-func (p proxy) health() healthAnswer {
+// health fails unless the server could encrypt now. The members' states rest on their probe keys; it uses no key of a customer.
+func (p proxy) health(ctx context.Context) (*healthAnswer, error) {
+	if err := p.Ready(ctx); err != nil {
+		return nil, fmt.Errorf("%w: the server is not ready: %w", hsmstore.ErrUnavailable, err)
+	}
 	var members []memberHealth
 	for _, m := range p.members() {
 		if m.Role != hsmstore.RoleAll || len(members) == 10 {
@@ -306,5 +329,5 @@ func (p proxy) health() healthAnswer {
 		}
 		members = append(members, memberHealth{ID: m.Name, Model: cmp.Or(m.Model, "PKCS #11"), Status: status})
 	}
-	return healthAnswer{FleetSize: 1, Vendor: "Chancery", Model: "Chancery XKS 1.0.3", EKMVendor: "Chancery", Members: members}
+	return &healthAnswer{FleetSize: 1, Vendor: "Chancery", Model: "Chancery XKS 1.0.3", EKMVendor: "Chancery", Members: members}, nil
 }

@@ -2,7 +2,9 @@ package xks_test
 
 import (
 	"crypto/sha256"
+	"errors"
 	"fmt"
+	"log/slog"
 	"net/http"
 	"net/http/httptest"
 	"os"
@@ -103,6 +105,26 @@ func TestHealthAndMetadata(t *testing.T) {
 	c.machine = "writer"
 	c.post("/keys/orders/metadata", "").Is(200, `{"keySpec": "AES_256", "keyUsage": ["ENCRYPT"], "keyStatus": "DISABLED"}`)
 	c.post("/keys/orders/encrypt", `, "plaintext": "aGk="`).Is(400, failure, "InvalidState")
+}
+
+func TestHealthFailsWhileTheServerIsNotReady(t *testing.T) {
+	c := newClient(t)
+	c.NotReady = errors.New("the ledger is closed")
+	c.post("/health", "").Is(503, failure, "DependencyTimeout")
+}
+
+func TestADenialSaysWhoWasRefusedAndWhy(t *testing.T) {
+	c := newClient(t)
+	var log strings.Builder
+	c.Backend.Log = slog.New(slog.NewTextHandler(&log, nil))
+	c.principal = "s3.amazonaws.com"
+	c.post("/keys/orders/encrypt", `, "plaintext": "aGk="`).
+		Has(403, "errorMessage", "the list principals in the policy of the key store does not allow s3.amazonaws.com")
+	for _, want := range []string{"kmsRequestId=1", "key=orders", "awsPrincipalArn=s3.amazonaws.com", "kmsKeyArn=arn:key", "principals"} {
+		if !strings.Contains(log.String(), want) {
+			t.Errorf("the log lacks %s: %s", want, &log)
+		}
+	}
 }
 
 func TestRefusals(t *testing.T) {

@@ -1,0 +1,186 @@
+package interop
+
+import "strings"
+
+// vaultRequest goes to both servers. In its body, $CIPHERTEXT and $SIGNATURE are the last that the same server has returned, and
+// $BARE is that ciphertext without its prefix.
+type vaultRequest struct {
+	line   string // method and path; without a method, it is a PUT below transit/
+	body   string
+	header string
+	// differs names the row of the manual that lists how the answers differ. If their statuses are equal, at names the members.
+	differs, at string
+}
+
+const (
+	noToken    = "X-Vault-Token: "
+	hi         = `{"plaintext": "aGk="}`
+	input      = `{"input": "aGk="}`
+	vaultFails = "some bad requests, such as a repeated member"
+	// digestOfHi is the SHA-256 of that input.
+	digestOfHi = "j0NDRmSPa5bfid2pAcUXaxCm2Dlh3TwayItZstwyeqQ="
+)
+
+func batchOf(n int, item string) string {
+	return `{"batch_input": [` + strings.Repeat(item+",", n-1) + item + `]}`
+}
+
+var vaultRequestsWithoutKeys = []vaultRequest{
+	{line: "LIST transit/keys", differs: "listing when there are no keys"},
+}
+
+// vaultRequests find the keys orders (symmetric, at version 2), release (P-256) and pss (RSA).
+var vaultRequests = []vaultRequest{
+	// Before the first use.
+	{line: "GET sys/health", header: noToken},
+	{line: "HEAD sys/health", header: noToken},
+	{line: "GET sys/health?standbyok=true&sealedcode=299&activecode=204", header: noToken},
+	{line: "GET sys/health?activecode=x"},
+	{line: "POST sys/health"},
+	{line: "GET sys/init", header: noToken},
+	{line: "GET sys/leader", header: noToken},
+	{line: "GET sys/seal-status", header: noToken, differs: "`sys/seal-status`", at: "n storage_type t type"},
+	{line: "GET auth/token/lookup-self"},
+	{line: "POST auth/token/lookup-self"},
+	{line: "PUT auth/token/renew-self"},
+	{line: "POST auth/token/create", body: `{}`, differs: "`auth/token/create`"},
+	{line: "POST auth/approle/login", body: `{"role_id": "app"}`, header: noToken, differs: "a login, such as `auth/approle/login`"},
+	{line: "GET transit/keys/orders", header: noToken},
+	{line: "GET transit/keys/orders", header: "X-Vault-Token: other"},
+
+	// Keys.
+	{line: "LIST transit/keys"},
+	{line: "LIST transit/keys/"},
+	{line: "GET transit/keys?list=true"},
+	{line: "GET transit/keys?list=x"},
+	{line: "GET transit/keys?list=true&limit=1", differs: "a list with `limit` or `after`", at: "data.keys warnings"},
+	{line: "GET transit/keys", differs: "`GET transit/keys` without `list=true`"},
+	{line: "LIST transit/keys/orders"},
+	{line: "GET transit/keys/missing"},
+	{line: "GET transit/keys/orders", differs: "reading a key, or creating one that exists", at: "data.imported_key"},
+	{line: "GET transit/keys/release", differs: "reading a key, or creating one that exists", at: "data.imported_key"},
+	{line: "keys/orders", differs: "reading a key, or creating one that exists", at: "data.imported_key"},
+	{line: "keys/orders", body: `{"type": "aes256-gcm96", "derived": "true", "exportable": false, "auto_rotate_period": 0}`,
+		differs: "reading a key, or creating one that exists", at: "data.imported_key"},
+	{line: "keys/orders", body: `{"type": "ecdsa-p256"}`, differs: "creating a key that exists, with other properties"},
+	{line: "keys/orders", body: `{"exportable": true}`, differs: "creating a key that exists, with other properties"},
+	{line: "keys/new", differs: "creating, rotating or configuring a key"},
+	{line: "keys/new/rotate", differs: "creating, rotating or configuring a key"},
+	{line: "keys/orders/config", body: `{"min_decryption_version": 1}`, differs: "creating, rotating or configuring a key"},
+	{line: "encrypt/newer", body: hi, differs: "`encrypt` with a key that does not exist"},
+	{line: "datakey/wrapped/missing", differs: "other operations with a key that does not exist"},
+	{line: "sign/missing", body: input, differs: "other operations with a key that does not exist"},
+
+	// Paths, headers and forms of the body.
+	{line: "GET transit/encrypt/orders"},
+	{line: "nothing"},
+	{line: "GET nothing/at/all"},
+	{line: "hmac/orders", body: input, differs: "`hmac`, `hash`, `random`, `sys/mounts`, and all other paths"},
+	{line: "hash", body: input, differs: "`hmac`, `hash`, `random`, `sys/mounts`, and all other paths"},
+	{line: "random", differs: "`hmac`, `hash`, `random`, `sys/mounts`, and all other paths"},
+	{line: "GET sys/mounts", differs: "`hmac`, `hash`, `random`, `sys/mounts`, and all other paths"},
+	{line: "PUT sops/encrypt/orders", body: hi, differs: "a transit mount with another name"},
+	{line: "encrypt/orders", body: hi, header: "X-Vault-Wrap-TTL: 60s", differs: "`X-Vault-Wrap-TTL`"},
+	{line: "encrypt/orders", body: hi, header: "X-Vault-Wrap-TTL: 0"},
+	{line: "encrypt/orders", body: hi, header: "X-Vault-Namespace: root"},
+	{line: "encrypt/orders", body: hi, header: "X-Vault-Namespace: team", differs: "`X-Vault-Namespace`", at: "warnings"},
+	{line: "encrypt/orders", body: hi, header: "X-Vault-MFA: totp:1"},
+	{line: "encrypt/orders", body: hi, header: "X-Vault-Policy-Override: true"},
+	{line: "encrypt/orders", body: "plaintext=aGk%3D&key_version=2", header: "Content-Type: application/x-www-form-urlencoded"},
+	{line: "encrypt/orders", body: hi, header: "Content-Type: application/x-www-form-urlencoded"},
+	{line: "encrypt/orders", body: `[1]`},
+	{line: "encrypt/orders", body: `{"plaintext": "aGk=", "plaintext": ""}`, differs: vaultFails},
+	{line: "encrypt/orders", body: `{"plaintext": "aGk=", "plain": 1, "asociated_data": "YQ=="}`},
+
+	// Encrypting and decrypting.
+	{line: "encrypt/orders", body: `{}`},
+	{line: "encrypt/orders", body: `{"Plaintext": "aGk="}`},
+	{line: "encrypt/orders", body: `{"plaintext": "aGk"}`},
+	{line: "encrypt/orders", body: `{"plaintext": "aG k="}`},
+	{line: "encrypt/orders", body: `{"plaintext": ["aGk="]}`},
+	{line: "encrypt/orders", body: `{"plaintext": "aGk=", "context": "?"}`},
+	{line: "encrypt/orders", body: `{"plaintext": "aGk=", "nonce": "AAAAAAAAAAAAAAAA"}`},
+	{line: "encrypt/orders", body: `{"plaintext": "aGk=", "padding_scheme": "oaep"}`},
+	{line: "encrypt/orders", body: `{"plaintext": "aGk=", "key_version": 3}`},
+	{line: "encrypt/orders", body: `{"plaintext": "aGk=", "key_version": "two"}`},
+	{line: "encrypt/orders", body: `{"plaintext": "aGk=", "key_version": 1}`, differs: "a `key_version` before the latest"},
+	{line: "encrypt/orders", body: `{"plaintext": "aGk=", "convergent_encryption": true}`, differs: "`convergent_encryption`"},
+	{line: "encrypt/orders", body: `{"plaintext": "` + strings.Repeat("A", 44000) + `"}`, differs: "a plaintext above 32 KiB"},
+	{line: "encrypt/release", body: hi},
+	{line: "encrypt/pss", body: hi, differs: "encrypting with an RSA key"},
+	{line: "encrypt/orders", body: `{"plaintext": null}`},
+	{line: "decrypt/orders", body: `{"ciphertext": "$CIPHERTEXT"}`},
+	{line: "encrypt/orders", body: `{"plaintext": 1234, "key_version": "2", "nonce": "", "convergent_encryption": "", "batch_input": null,
+		"type": "aes256-gcm96", "iv": "AAAAAAAAAAAAAAAAAAAAAA=="}`},
+	{line: "decrypt/orders", body: `{"ciphertext": "$CIPHERTEXT", "nonce": "AAAAAAAAAAAAAAAA"}`},
+	{line: "encrypt/orders", body: `{"plaintext": "aG\r\nk=\n", "context": "YQ==\n", "associated_data": "Yg==\n"}`},
+	{line: "decrypt/orders", body: `{"ciphertext": "$CIPHERTEXT\r\n", "context": "YQ==", "associated_data": "Yg=="}`},
+	{line: "decrypt/orders", body: `{"ciphertext": "$CIPHERTEXT", "context": "YQ=="}`},
+	{line: "decrypt/orders", body: `{"ciphertext": "$CIPHERTEXT", "associated_data": "Yg=="}`,
+		differs: "decrypting with another `context`"},
+	{line: "rewrap/orders", body: `{"ciphertext": "$CIPHERTEXT", "context": "YQ==", "associated_data": "Yg=="}`,
+		differs: "`rewrap` with `associated_data`"},
+	{line: "encrypt/orders", body: hi},
+	{line: "rewrap/orders", body: `{"ciphertext": "$CIPHERTEXT\n", "key_version": 2}`},
+	{line: "rewrap/orders", body: `{"ciphertext": "$CIPHERTEXT", "encrypt_padding_scheme": "oaep"}`},
+	{line: "decrypt/orders", body: `{"ciphertext": "$CIPHERTEXT"}`},
+	{line: "decrypt/orders", body: `{"ciphertext": "$CIPHERTEXT", "padding_scheme": "oaep"}`},
+	{line: "decrypt/orders", body: `{"ciphertext": " $CIPHERTEXT"}`},
+	{line: "decrypt/orders", body: `{"ciphertext": "$BARE"}`, differs: "a ciphertext without `vault:v1:`"},
+	{line: "decrypt/orders", body: `{}`},
+	{line: "datakey/plaintext/orders", body: `{"bits": "128"}`},
+	{line: "datakey/wrapped/orders"},
+	{line: "datakey/wrapped/orders", body: `{"bits": 0}`},
+	{line: "datakey/wrapped/orders", body: `{"padding_scheme": "oaep"}`},
+	{line: "datakey/wrapped/orders", body: `{"associated_data": "YQ=="}`, differs: "`datakey` with `associated_data`", at: "warnings"},
+	{line: "datakey/wrapped/orders", body: `{"nonce": "AAAAAAAAAAAAAAAA"}`, differs: vaultFails},
+
+	// Batches.
+	{line: "datakey/wrapped/orders", body: batchOf(1, `{}`), differs: "`datakey` with `batch_input`",
+		at: "data.batch_results data.ciphertext data.key_version warnings"},
+	{line: "encrypt/orders", body: `{"batch_input": "aGk="}`, differs: vaultFails},
+	{line: "encrypt/orders", body: `{"key_version": 7, "associated_data": "YQ==", "batch_input": [` + hi + `]}`},
+	{line: "decrypt/orders", body: `{"ciphertext": "$CIPHERTEXT"}`},
+	{line: "encrypt/orders", body: `{"plaintext": "", "batch_input": [{"plaintext": "aGk=\n", "reference": "first"}, {"plaintext": ""}]}`},
+	{line: "encrypt/orders", body: `{"partial_failure_response_code": 207, "batch_input": [` + hi + `]}`},
+	{line: "encrypt/orders", body: batchOf(1000, `{"plaintext": "`+strings.Repeat("A", 136)+`"}`)},
+	{line: "rewrap/orders", body: batchOf(2, `{"ciphertext": "$CIPHERTEXT"}`)},
+	{line: "decrypt/orders", body: batchOf(1000, `{"ciphertext": "$CIPHERTEXT"}`)},
+	{line: "encrypt/orders", body: batchOf(1001, hi), differs: "more than 1,000 items, or a body above 8 MiB"},
+	{line: "encrypt/orders", body: hi + strings.Repeat(" ", 8<<20), differs: "more than 1,000 items, or a body above 8 MiB"},
+	{line: "encrypt/orders", body: `{"batch_input": []}`, differs: "an empty `batch_input`"},
+	{line: "encrypt/orders", body: `{"partial_failure_response_code": 207, "batch_input": [` + hi + `, {"plaintext": "?"}]}`,
+		differs: "a batch with a bad item, and `partial_failure_response_code=207`"},
+
+	// Signing and verifying.
+	{line: "sign/orders", body: input},
+	{line: "sign/release", body: `{"input": "aGk=", "key_version": 2}`, differs: vaultFails},
+	{line: "sign/release", body: `{}`, differs: "`sign` without `input`"},
+	{line: "sign/release", body: `{"input": "aGk=", "prehashed": "yes"}`},
+	{line: "sign/release", body: `{"input": "aGk=", "marshaling_algorithm": "raw"}`},
+	{line: "sign/release", body: `{"input": "aGk=", "salt_length": "long"}`},
+	{line: "sign/release/sha2-384", body: input, differs: "another hash, padding or salt length than the key's"},
+	{line: "sign/release", body: `{"input": "aGk=", "hash_algorithm": "sha2-512"}`,
+		differs: "another hash, padding or salt length than the key's"},
+	{line: "sign/pss", body: `{"input": "aGk=", "signature_algorithm": "pkcs1v15"}`,
+		differs: "another hash, padding or salt length than the key's"},
+	{line: "sign/pss", body: `{"input": "aGk=", "salt_length": 20}`, differs: "another hash, padding or salt length than the key's"},
+	{line: "sign/release", body: `{"input": "aGk=", "algorithm": "sha2-384"}`, differs: "another hash under the old name `algorithm`"},
+	{line: "sign/release", body: `{"input": "` + digestOfHi + `\n", "prehashed": "True", "key_version": "1", "context": "YQ=="}`},
+	{line: "verify/release", body: `{"input": "aGk=", "signature": "$SIGNATURE\n"}`},
+	{line: "verify/release/sha2-256", body: `{"input": "` + digestOfHi + `", "prehashed": 1, "signature": "$SIGNATURE"}`},
+	{line: "verify/release", body: `{"input": "aG8=", "signature": "$SIGNATURE"}`},
+	{line: "verify/release", body: input},
+	{line: "verify/release", body: `{"input": "aGk=", "signature": "$SIGNATURE", "hmac": "vault:v1:aGk="}`},
+	{line: "verify/release", body: `{"input": "aGk=", "signature": "vault:v1:?"}`, differs: "`verify` of a malformed signature"},
+	{line: "sign/release", body: `{"marshaling_algorithm": "jws", "batch_input": [{"input": "aGk=", "reference": "one"}]}`},
+	{line: "verify/release", body: `{"marshaling_algorithm": "jws", "batch_input": [{"input": "aGk=", "signature": "$SIGNATURE"},
+		{"input": "aG8=", "signature": "$SIGNATURE", "reference": "other"}]}`},
+	{line: "sign/pss", body: `{"input": "aGk=", "salt_length": "hash", "marshaling_algorithm": "jws"}`},
+	{line: "verify/pss", body: `{"input": "aGk=", "signature": "$SIGNATURE", "salt_length": 32, "marshaling_algorithm": "jws"}`},
+	{line: "verify/pss", body: `{"input": "aGk=", "signature": "$SIGNATURE", "salt_length": 20, "marshaling_algorithm": "jws"}`},
+	{line: "sign/pss", body: input},
+	{line: "verify/pss", body: `{"input": "aGk=", "signature": "$SIGNATURE"}`},
+	{line: "verify/pss", body: `{"input": "aGk=", "signature": "$SIGNATURE", "salt_length": "hash"}`,
+		differs: "signing with `salt_length=auto`, the default", at: "data.valid"},
+}

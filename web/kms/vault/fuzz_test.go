@@ -1,0 +1,30 @@
+package vault
+
+import (
+	"context"
+	"testing"
+	"time"
+
+	"chancery/internal/refusal"
+	"chancery/web/kms/gateway"
+)
+
+// Whatever a body is, it is answered or refused, and never counts as a fault of the server.
+func FuzzBody(f *testing.F) {
+	f.Add([]byte(`{"plaintext": "aG\nk=", "key_version": "1", "convergent_encryption": "False", "other": [1], "context": null}`))
+	f.Add([]byte(`{"batch_input": [{"plaintext": 1234, "reference": 7}, null], "partial_failure_response_code": 207}`))
+	f.Add([]byte(`{"batch_input": [[]]}`))
+	f.Add([]byte(`plaintext=aGk%3D&nonce=`))
+	answer := each(func(*call, context.Context, encryptRequest, encryptRequest) (*ciphertextAnswer, error) {
+		return &ciphertextAnswer{}, nil
+	})
+	f.Fuzz(func(t *testing.T, body []byte) {
+		if object, err := formAsJSON(body); err == nil && formStart.Match(body) {
+			body = object
+		}
+		c := &call{Backend: &gateway.Backend{Timeout: time.Minute}, body: body, untimed: t.Context()}
+		if _, err := answer(c, t.Context()); err != nil && !refusal.Is(err, refusal.Invalid) {
+			t.Errorf("%q: %v", body, err)
+		}
+	})
+}

@@ -1,0 +1,117 @@
+package vault
+
+import (
+	"bytes"
+	"cmp"
+	"encoding/base64"
+	"encoding/json/jsontext"
+	"encoding/json/v2"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"chancery/internal/refusal"
+	"chancery/kms"
+)
+
+// Vault converts between strings, numbers and booleans, and its command line sends them all as strings. The types of this file
+// read members as it does.
+
+// text is a string, or a number or boolean as it was written.
+type text string
+
+func (t *text) UnmarshalJSON(b []byte) error {
+	switch jsontext.Value(b).Kind() {
+	case '"':
+		return json.Unmarshal(b, (*string)(t))
+	case '{', '[':
+		return kms.Refuse(refusal.Invalid, "must be a single value")
+	case 'n':
+		return nil
+	}
+	*t = text(b)
+	return nil
+}
+
+// encoded is bytes in base64, which may have line breaks. It is nil only if the member is missing.
+type encoded []byte
+
+func (e *encoded) UnmarshalJSON(b []byte) error {
+	var t text
+	if err := t.UnmarshalJSON(b); err != nil {
+		return err
+	}
+	decoded, err := base64.StdEncoding.DecodeString(string(t))
+	if err != nil {
+		return kms.Refuse(refusal.Invalid, "is not valid base64")
+	}
+	*e = decoded
+	return nil
+}
+
+// flag is true for true, 1, "t", "True" and the like.
+type flag bool
+
+func (f *flag) UnmarshalJSON(b []byte) error {
+	var t text
+	if err := t.UnmarshalJSON(b); err != nil {
+		return err
+	}
+	value, err := strconv.ParseBool(cmp.Or(string(t), "false"))
+	if err != nil {
+		return kms.Refuse(refusal.Invalid, "must be true or false")
+	}
+	*f = flag(value)
+	return nil
+}
+
+// number is a whole number.
+type number int
+
+func (n *number) UnmarshalJSON(b []byte) error {
+	var t text
+	if err := t.UnmarshalJSON(b); err != nil {
+		return err
+	}
+	value, err := strconv.ParseInt(cmp.Or(string(t), "0"), 0, 32)
+	if err != nil {
+		return kms.Refuse(refusal.Invalid, "must be a whole number")
+	}
+	*n = number(value)
+	return nil
+}
+
+// harmless is a member that Vault knows, and has no use for with the kinds of keys that exist here.
+type harmless = jsontext.Value
+
+// isPeriod reports whether a duration is given and is not zero.
+func isPeriod(duration string) bool {
+	if duration == "" {
+		return false
+	}
+	d, err := time.ParseDuration(duration)
+	if err != nil {
+		return true
+	}
+	return d != 0
+}
+
+var lineBreaks = strings.NewReplacer("\r", "", "\n", "")
+
+// warnOfUnknown names the members of an object that the operation does not have, in the words of Vault, which ignores them too.
+func (c *call) warnOfUnknown(object jsontext.Value) {
+	const maxNames = 20
+	var names []string
+	d := jsontext.NewDecoder(bytes.NewReader(object))
+	_, err := d.ReadToken()
+	for err == nil && d.PeekKind() == '"' && len(names) < maxNames {
+		name, _ := d.ReadToken() // the object has been decoded before
+		names = append(names, refusal.Clip(name.String()))
+		err = d.SkipValue()
+	}
+	if names != nil {
+		slices.Sort(names)
+		c.warnings = append(c.warnings, "Endpoint ignored these unrecognized parameters: ["+strings.Join(names, " ")+"]")
+	}
+}
