@@ -90,7 +90,7 @@ var vaultRequests = []vaultRequest{
 	{line: "encrypt/orders", body: hi, header: "Content-Type: application/x-www-form-urlencoded"},
 	{line: "encrypt/orders", body: `[1]`},
 	{line: "encrypt/orders", body: `{"plaintext": "aGk=", "plaintext": ""}`, differs: vaultFails},
-	{line: "encrypt/orders", body: `{"plaintext": "aGk=", "plain": 1, "asociated_data": "YQ=="}`},
+	{line: "encrypt/orders", body: `{"plaintext": "aGk=", "plain": 1, "aad": "YQ=="}`},
 
 	// Encrypting and decrypting.
 	{line: "encrypt/orders", body: `{}`},

@@ -1,6 +1,7 @@
 package vault_test
 
 import (
+	"context"
 	"crypto/ecdsa"
 	"crypto/sha256"
 	"encoding/base64"
@@ -12,6 +13,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"chancery/hsmstore"
 	"chancery/hsmstore/worker"
@@ -271,4 +273,28 @@ func TestLookUpGivesTheTokenAndItsEnd(t *testing.T) {
 	if ttl, _ := answer.At("data.ttl").(float64); ttl < 3000 || ttl > 3600 {
 		t.Errorf("a token of one hour has the ttl %v", ttl)
 	}
+}
+
+func TestLargeBodiesShareABudgetUntilTheirRequestsEnd(t *testing.T) {
+	c := newClient(t)
+	handler := vault.Handler(c.Backend)
+	large := strings.Repeat(" ", 8<<20)
+	send := func(ctx context.Context, token, body string) kmstest.Answer {
+		r := httptest.NewRequestWithContext(ctx, "POST", vault.Prefix+"auth/token/lookup-self", strings.NewReader(body))
+		r.Header.Set("X-Vault-Token", token)
+		return kmstest.Serve(t, handler, r)
+	}
+	inProgress, end := context.WithCancel(t.Context())
+	defer end()
+	for range 8 {
+		send(inProgress, "stranger", large).Is(403, failure) // which takes no room
+		send(inProgress, "app", large).Has(200, "data.id", "app")
+	}
+	send(t.Context(), "app", "{}").Has(200, "data.id", "app")
+	patience := c.Backend.Timeout
+	c.Backend.Timeout = time.Millisecond
+	send(t.Context(), "app", large).Is(503, failure)
+	c.Backend.Timeout = patience
+	end()
+	send(t.Context(), "app", large).Has(200, "data.id", "app")
 }
