@@ -14,6 +14,7 @@ import (
 	"math/big"
 	"net/url"
 	"runtime"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -267,7 +268,7 @@ func TestAttack_CA_07(t *testing.T) {
 	for _, name := range []string{"", "1.2.3", "1.2.3.4.5", "01.2.3.4", "::ffff:192.0.2.1", "fe80::1%eth0", "::1 ", "a.lab", "1.2.3.4/24"} {
 		h.Refuses(t, name, func() error { _, err := san.Parse(san.IP, name); return err }, refusal.BadName)
 	}
-	h.Refuses(t, "kind", func() error { _, err := san.Parse("upn", "a@b"); return err }, refusal.BadName)
+	h.Refuses(t, "kind", func() error { _, err := san.Parse("x400", "a@b"); return err }, refusal.BadName)
 }
 
 func TestAttack_CA_08(t *testing.T) {
@@ -347,7 +348,7 @@ func TestAttack_CA_09(t *testing.T) {
 			t.Errorf("%s: %v", what, err)
 			continue
 		}
-		if c := parseTBS(t, p.TBS()); len(c.Subject.Names) != 0 {
+		if c := parseTBS(t, p.TBS()); !slices.Contains([]string{"CN=ok.lab", "CN=192.0.2.1"}, c.Subject.String()) != (what == "empty") {
 			t.Errorf("%s: subject %v", what, c.Subject)
 		}
 	}

@@ -44,7 +44,9 @@ func TestRootSignsNoRequests(t *testing.T) {
 // Names that replace the CSR's each appear once, and the CN is one of them.
 func TestNamesInstead(t *testing.T) {
 	h := home(t)
-	defer h.Authority.SwapProfile("tls-client", func(p *certprofile.Spec) { p.Subject.Take = []string{"CN"} })()
+	defer h.Authority.SwapProfile("tls-client", func(p *certprofile.Spec) {
+		p.Subject = certprofile.SubjectSpec{Take: []string{"CN"}}
+	})()
 	name := san.Name{Kind: san.DNS, Value: "b.lab"}
 	r := ca.Request{Profile: "tls-client",
 		CSR: csrtest.Good("a.lab"), Names: []san.Name{name, name}, OverrideNames: true, Requester: "test"}
@@ -104,7 +106,8 @@ func TestRenewalSaysNothingNew(t *testing.T) {
 	h := home(t)
 	id := asn1.ObjectIdentifier{1, 3, 6, 1, 4, 1, 99999, 9}
 	defer h.Authority.SwapProfile("tls-client", func(p *certprofile.Spec) {
-		p.Subject.Take, p.Names.Kinds, p.Names.Min, p.CSRExtensions = []string{"CN"}, []san.Kind{san.Email}, new(int), []string{id.String()}
+		p.Subject = certprofile.SubjectSpec{Take: []string{"CN"}}
+		p.Names.Kinds, p.Names.Min, p.CSRExtensions = []san.Kind{san.Email}, new(int), []string{id.String()}
 	})()
 	with := func(cn, value string, mail ...string) []byte {
 		return csrtest.WithSubject(pkix.Name{CommonName: cn}, x509.CertificateRequest{

@@ -13,6 +13,7 @@ import (
 	"chancery/audit"
 	"chancery/ca/certprofile"
 	"chancery/hsmstore"
+	"chancery/internal/dn"
 	"chancery/internal/refusal"
 )
 
@@ -22,7 +23,7 @@ var foreignCertificates = []audit.Purpose{audit.PurposeIssuer, audit.PurposeCode
 // CreateCSR creates a CSR (PKCS #10, RFC 2986) with which another CA can certify a key. It is DER and holds only a subject. For
 // an issuer's key that is the subject it is bound to, whatever the argument says. Like every signature, this one is made
 // under an intent.
-func (a *Authority) CreateCSR(ctx context.Context, keyName string, subject map[string]string, requester string) ([]byte, error) {
+func (a *Authority) CreateCSR(ctx context.Context, keyName string, subject dn.Name, requester string) ([]byte, error) {
 	key, err := a.cfg.Keys.Key(keyName)
 	if err != nil {
 		return nil, err
@@ -33,7 +34,7 @@ func (a *Authority) CreateCSR(ctx context.Context, keyName string, subject map[s
 	}
 	name := key.Subject()
 	if key.Purpose() != audit.PurposeIssuer {
-		if subject["CN"] == "" {
+		if subject.CommonName() == "" {
 			return nil, refusal.New(refusal.BadName, "subject",
 				"the CSR for key %s needs a subject with a common name, like O=Corp,CN=Corp Releases", key.Name())
 		}

@@ -61,7 +61,7 @@ func (p *Prepared) encode() error {
 		}
 	}
 	p.lint, err = certprofile.LintCertificate(certpath.WithPlainNames(der, p.issuer.adoption != nil, p.givenSubject), p.profile.LintSet)
-	return err
+	return p.lintRefusal(err)
 }
 
 // assembleUnsigned assembles tbs as it will be after signing, but under a signature that never verifies.

@@ -19,6 +19,7 @@ import (
 	"chancery/ca/certprofile"
 	"chancery/ca/san"
 	"chancery/hsmstore"
+	"chancery/internal/dn"
 	"chancery/internal/refusal"
 )
 
@@ -57,7 +58,7 @@ func (p *Prepared) NotBefore() time.Time { return p.tmpl.NotBefore }
 func (p *Prepared) NotAfter() time.Time { return p.tmpl.NotAfter }
 
 // Prepare decides whether and how a request becomes a certificate. Nothing is
-// written and no HSM is called. Errors: a [*refusal.Error], or a defect of ours (lint).
+// written and no HSM is called. Errors: a [*refusal.Error], or those of the database.
 func (a *Authority) Prepare(ctx context.Context, r Request) (*Prepared, error) {
 	// 1. The profile.
 	prof, err := a.Registry.profileFor(ctx, r.Profile, certprofile.Requests)
@@ -75,6 +76,9 @@ func (a *Authority) Prepare(ctx context.Context, r Request) (*Prepared, error) {
 	}
 	p, err := a.decide(ctx, prof, r)
 	if err != nil {
+		return nil, err
+	}
+	if err := p.checkEntitled(); err != nil {
 		return nil, err
 	}
 	// The officers' grant is spent last, so that a refusal costs no vote.
@@ -121,31 +125,23 @@ func (a *Authority) decideOn(
 	if err := a.checkNoAccount(ctx, req.PublicKey, r); err != nil {
 		return nil, err
 	}
-	var err error
 	// 3. The names: exactly those that the requester is entitled to, and the profile allows.
 	if r.Renews != nil {
 		r.Names = append([]san.Name{}, san.Of(r.Renews)...) // an empty list allows no names
 	}
-	if r.OverrideNames {
-		if err := req.Rename(r.Names, prof); err != nil {
-			return nil, err
-		}
-	} else if r.Names != nil {
-		if !sameNames(req.Names, r.Names) {
-			return nil, refusal.New(refusal.BadCSR, "csr.subjectAltName", "the request asks for %s, but must ask for exactly %s",
-				list(req.Names), list(r.Names))
-		}
-		req.Names = slices.Clone(r.Names)
-	}
-	names := req.Names
-	if err := prof.CheckNamesOf(names); err != nil {
+	names, err := namesFor(prof, req, r)
+	if err != nil {
 		return nil, err
 	}
-	p := &Prepared{issuer: is, profile: prof, pub: req.PublicKey, names: names, req: r, asked: req.Requested(names)}
+	p := &Prepared{issuer: is, profile: prof, pub: req.PublicKey, req: r, asked: req.Requested(names)}
+	p.names = append(names, prof.FixedAccounts()...)
 	// 4. The subject. A renewal must not change it.
-	asked, extensions := req.Subject, req.Extensions
+	asked, extensions := req.AskedSubject(), req.Extensions
 	if r.Renews != nil {
-		asked, extensions = r.Renews.Subject, r.Renews.Extensions
+		extensions = r.Renews.Extensions
+		if asked, err = dn.FromDER(r.Renews.RawSubject); err != nil {
+			return nil, err
+		}
 		if p.renewedLife, err = a.lifeOf(ctx, r.Renews); err != nil {
 			return nil, err
 		}
@@ -158,10 +154,14 @@ func (a *Authority) decideOn(
 				"the certificate would have a different subject from the one that it renews; ask for the same, or for a new certificate")
 		}
 	} else {
-		subject, err = prof.SubjectOf(asked)
+		subject, err = prof.SubjectOf(asked, names)
 	}
 	if err != nil {
 		return nil, err
+	}
+	if subject == nil && !slices.ContainsFunc(names, func(n san.Name) bool { return n.Kind != san.SID }) {
+		return nil, refusal.New(refusal.BadCSR, "csr",
+			"the certificate would name nobody; ask for a name, or a subject that profile %s takes", prof.Name)
 	}
 	// 5. Validity and all else that the profile decides, within what the issuer may sign.
 	if err := a.fill(p, req.RawSubjectPublicKeyInfo); err != nil {
@@ -169,11 +169,66 @@ func (a *Authority) decideOn(
 	}
 	p.tmpl.RawSubject = subject
 	p.profile.CopiedExtensions(p.tmpl, extensions)
-	if err := a.Registry.checkIssuer(is, p.tmpl, names); err != nil {
+	err = a.Registry.checkIssuer(is, p.tmpl, names)
+	if refused := refusal.As(err); refused != nil && refused.Field == "csr.subject" && prof.CommonNameIsOptional() {
+		// Name constraints can forbid a CN that the certificate does as well without.
+		if p.tmpl.RawSubject, err = prof.SubjectOf(asked.Filter(func(a dn.Attribute) bool { return a.Type != dn.CN }), names); err != nil {
+			return nil, err
+		}
+		err = a.Registry.checkIssuer(is, p.tmpl, names)
+	}
+	if err != nil {
 		return nil, err
 	}
+	p.tmpl.ExtraExtensions = append(p.tmpl.ExtraExtensions, san.AccountExtensions(names, p.tmpl.RawSubject == nil)...)
 	// 6. to 8. Serial, TBS bytes, lint.
 	return p, p.encode()
+}
+
+// namesFor returns the names that a request gets.
+func namesFor(prof *certprofile.Profile, req *certprofile.CSR, r Request) ([]san.Name, error) {
+	switch {
+	case r.OverrideNames:
+		if err := req.Rename(r.Names, prof); err != nil {
+			return nil, err
+		}
+	case r.Names != nil:
+		for _, n := range r.Names {
+			if n.IsAccount() { // few programs can write one into a request
+				req.Add(n)
+			}
+		}
+		if r.Renews == nil && prof.Subject.CommonName == certprofile.AnyText { // the requester proved names, and nothing else
+			if err := req.ReadCommonName(); err != nil {
+				return nil, err
+			}
+		}
+		if !sameNames(req.Names, r.Names) {
+			return nil, refusal.New(refusal.BadCSR, "csr.subjectAltName", "the request asks for %s, but must ask for exactly %s",
+				list(req.Names), list(r.Names))
+		}
+		req.Names = r.Names
+	}
+	names := slices.DeleteFunc(slices.Clone(req.Names), func(n san.Name) bool { return slices.Contains(prof.FixedAccounts(), n) })
+	return names, prof.CheckNamesOf(names)
+}
+
+// checkEntitled refuses a UPN or SID that nobody vouches for: its holder logs on as that account, and a role that issues
+// certificates does not mean that much.
+func (p *Prepared) checkEntitled() error {
+	r, prof := p.req, p.profile
+	vouched := r.Names != nil && !r.OverrideNames
+	if vouched || prof.Approval || r.Requester == admin.AdminToken || prof.Entitles(r.Requester) {
+		return nil
+	}
+	for _, n := range p.names {
+		if n.IsAccount() && !slices.Contains(prof.FixedAccounts(), n) {
+			return refusal.New(refusal.BadName, "csr.subjectAltName",
+				"%s may not choose the account %q; officers can add the requester to names.entitled of profile %s, or set its approval",
+				r.Requester, refusal.Clip(n.Value), prof.Name)
+		}
+	}
+	return nil
 }
 
 // checkKeyUse refuses keys that are used for something else. A key of the cluster that signs caller-supplied data is the

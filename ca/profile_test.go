@@ -12,8 +12,10 @@ import (
 	"strings"
 	"testing"
 
+	"chancery/admin"
 	"chancery/ca"
 	"chancery/ca/certprofile"
+	"chancery/ca/csr"
 	"chancery/ca/internal/csrtest"
 	"chancery/internal/refusal"
 )
@@ -35,8 +37,14 @@ func TestShippedProfiles(t *testing.T) {
 		},
 		"document-signing": {Subject: pkix.Name{CommonName: "Zoë Müller"}, EmailAddresses: []string{"zoe@lab.internal"}},
 		"smime":            {Subject: pkix.Name{CommonName: "Zoë Müller"}, EmailAddresses: []string{"zoe@lab.internal"}},
+		"person":           {Subject: pkix.Name{CommonName: "Zoë Müller", Organization: []string{"Lab"}}},
+		"vpn":              {Subject: pkix.Name{CommonName: "laptop 7"}},
+		"wifi":             {Subject: pkix.Name{CommonName: "zoe"}, DNSNames: []string{"a.lab"}},
+		"service":          {Subject: pkix.Name{CommonName: "app"}, DNSNames: []string{"a.lab"}},
+		"smartcard-logon":  must(csr.Template("upn:zoe@lab.internal sid:S-1-5-21-1-2-3-4", nil)),
 		"time-stamping":    {Subject: pkix.Name{CommonName: "Time-stamps"}},
 	}
+	names["smartcard-logon"].Subject.CommonName = "Zoë"
 	keys := map[certprofile.KeyAlgorithm]any{
 		"P-256": csrtest.ECKey(), "P-384": must(ecdsa.GenerateKey(elliptic.P384(), rand.Reader)), "RSA-2048": csrtest.RSAKey(),
 		"RSA-3072": must(rsa.GenerateKey(rand.Reader, 3072)),
@@ -58,7 +66,7 @@ func TestShippedProfiles(t *testing.T) {
 				continue
 			}
 			prep, err := h.Authority.Prepare(t.Context(),
-				ca.Request{Profile: p.Name, CSR: must(x509.CreateCertificateRequest(rand.Reader, r, key)), Requester: "test"})
+				ca.Request{Profile: p.Name, CSR: must(x509.CreateCertificateRequest(rand.Reader, r, key)), Requester: admin.AdminToken})
 			if err != nil {
 				t.Errorf("%s %s: %v", p.Name, alg, err)
 				continue

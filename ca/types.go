@@ -15,8 +15,8 @@ import (
 type Request struct {
 	Profile            string            // name of a profile, e.g. "tls-server"
 	Issuer             string            // name of the signing issuer; "": the profile's first, or the default
-	CSR                []byte            // PKCS#10 DER (RFC 2986); only the public key and the names are used
-	Names              []san.Name        // what the requester is entitled to; nil: the CSR's own names. The CSR must ask for exactly these
+	CSR                []byte            // PKCS#10 DER (RFC 2986); the profile says what is used of it
+	Names              []san.Name        // vouched for; nil: the CSR's own. It must ask for exactly these, but may omit accounts
 	OverrideNames      bool              // Names appear in the certificate whatever the CSR asks for: a registration officer says so
 	Renews             *x509.Certificate // certificate of this CA that its holder renews: names, subject and lifetime are kept; nil: none
 	Requester          string            // pseudonym, recorded in the ledger: "acme:<account>", "api:admin-token", "machine:<name>/<owner>"

@@ -108,15 +108,14 @@ func oddColumn(r certificateRow, c *x509.Certificate) string {
 	}
 	var have, want []string
 	for _, n := range splitNames(r.Names) {
-		if n.Kind == san.DNS || n.Kind == san.IP {
+		if n.Kind == san.DNS || n.Kind == san.IP || n.Kind == san.UPN {
 			have = append(have, n.String())
 		}
 	}
-	for _, n := range c.DNSNames {
-		want = append(want, san.Name{Kind: san.DNS, Value: n}.String())
-	}
-	for _, ip := range c.IPAddresses {
-		want = append(want, san.Name{Kind: san.IP, Value: ip.String()}.String())
+	for _, n := range san.Of(c) {
+		if n.Kind == san.DNS || n.Kind == san.IP || n.Kind == san.UPN {
+			want = append(want, n.String())
+		}
 	}
 	slices.Sort(have)
 	slices.Sort(want)

@@ -25,9 +25,6 @@ var (
 	oidEmailAddress    = asn1.ObjectIdentifier{1, 2, 840, 113549, 1, 9, 1}
 )
 
-// upn is the kind of a user principal name, which is an otherName.
-const upn san.Kind = "upn"
-
 // readSubtrees reads the name constraints that crypto/x509 passes over. Forms that nothing issued here can have, such as
 // x400Address, constrain nothing (RFC 5280 §4.2.1.10).
 func (c *CA) readSubtrees(value cryptobyte.String) error {
@@ -113,9 +110,9 @@ func (c *CA) refuses(n san.Name) string {
 		if why := c.unmatchable(n.Value); why != "" {
 			return why
 		}
-	case n.Kind == upn && c.limitsOtherNames:
+	case n.Kind == san.UPN && c.limitsOtherNames:
 		return "they limit other names, which OpenSSL cannot compare and so rejects"
-	case n.Kind == upn && c.Own: // officers who limit a CA to a domain do not mean to leave out its users
+	case n.Kind == san.UPN && c.Own: // officers who limit a CA to a domain do not mean to leave out its users
 		return c.Names.Refuses(mailbox(n.Value))
 	}
 	return c.Names.Refuses(n)

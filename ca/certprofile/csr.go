@@ -15,6 +15,7 @@ import (
 	"chancery/audit"
 	"chancery/ca/san"
 	"chancery/internal/certfile"
+	"chancery/internal/dn"
 	"chancery/internal/refusal"
 )
 
@@ -54,7 +55,11 @@ func RequestedNames(der []byte) ([]string, error) {
 		return nil, err
 	}
 	out := []string{}
-	if s := r.Subject.String(); len(s) > maxSubject {
+	s := r.Subject.String()
+	if asked := c.AskedSubject(); len(asked.Values(dn.CN)) > 1 || len(asked.Values("serialNumber")) > 1 { // s has only the last
+		s = asked.String()
+	}
+	if len(s) > maxSubject {
 		return nil, refusal.New(refusal.BadCSR, "csr.subject",
 			"it has more than %d bytes, which is the limit; leave out what is not needed", maxSubject)
 	} else if s != "" {
@@ -70,12 +75,11 @@ func RequestedNames(der []byte) ([]string, error) {
 // from a collision between requests that the key's holder signs.
 var proofs = []x509.SignatureAlgorithm{
 	x509.ECDSAWithSHA256, x509.ECDSAWithSHA384, x509.ECDSAWithSHA512, x509.SHA256WithRSA, x509.SHA384WithRSA, x509.SHA512WithRSA,
-	x509.SHA256WithRSAPSS, x509.SHA384WithRSAPSS, x509.SHA512WithRSAPSS, x509.SHA1WithRSA, x509.ECDSAWithSHA1,
+	x509.SHA256WithRSAPSS, x509.SHA384WithRSAPSS, x509.SHA512WithRSAPSS, x509.SHA1WithRSA, x509.ECDSAWithSHA1, x509.PureEd25519,
 }
 
-// ParseCSR reads a PKCS #10 request (RFC 2986) strictly. Subject fields other than
-// a CN that repeats a name are dropped, as clients fill them with all sorts of text;
-// extensions outside a short list are refused rather than silently left out.
+// ParseCSR reads a PKCS #10 request (RFC 2986) strictly. Attributes of the subject that the profile does not take are
+// ignored, as clients fill them with all sorts of text ([LeftOut] names them); extensions outside a short list are refused.
 func ParseCSR(der []byte, p *Profile) (*CSR, error) {
 	r, err := readCSR(der, p)
 	if err != nil {
@@ -107,10 +111,40 @@ func ParseCSR(der []byte, p *Profile) (*CSR, error) {
 	if err := c.ReadNames(); err != nil {
 		return nil, err
 	}
+	if err := c.readMailboxes(p); err != nil {
+		return nil, err
+	}
 	if p.FreeCommonName() {
 		return c, nil
 	}
 	return c, c.ReadCommonName()
+}
+
+// AskedSubject returns the subject of the request, with its CN written as the name that it repeats.
+func (c *CSR) AskedSubject() dn.Name {
+	asked, _ := dn.FromDER(c.RawSubject) // crypto/x509 has read it
+	if c.Subject.CommonName == "" {
+		return asked
+	}
+	return asked.WithCommonName(c.Subject.CommonName)
+}
+
+// readMailboxes makes names of the addresses that the subject will have: mail programs trust them alike, so the same rules must
+// apply (RFC 5280 §4.1.2.6).
+func (c *CSR) readMailboxes(p *Profile) error {
+	if !p.Takes(dn.Email) {
+		return nil
+	}
+	for _, address := range c.AskedSubject().Values(dn.Email) {
+		n, err := san.Parse(san.Email, address)
+		if err != nil {
+			return refusal.New(refusal.BadCSR, "csr.subject."+dn.Email, "%s", refusal.As(err).Detail)
+		}
+		if p.allowsKind(san.Email) {
+			c.Add(n)
+		}
+	}
+	return nil
 }
 
 // readCSR parses the request. It checks syntax only.
@@ -153,40 +187,28 @@ func parseProblem(err error) string {
 	return why
 }
 
-// ReadNames collects the subject alternative names in canonical form, each once, in
-// the order dNSName, iPAddress, rfc822Name, URI.
+// ReadNames collects the names in canonical form, each once, in the order dNSName, iPAddress, rfc822Name, URI, UPN, SID.
 func (c *CSR) ReadNames() error {
-	if n := len(c.DNSNames) + len(c.IPAddresses) + len(c.EmailAddresses) + len(c.URIs); n > maxNames {
+	accounts, err := san.Accounts(c.Extensions)
+	if err != nil {
+		return asCSR(err)
+	}
+	written := append(san.Of(&x509.Certificate{
+		DNSNames: c.DNSNames, IPAddresses: c.IPAddresses, EmailAddresses: c.EmailAddresses, URIs: c.URIs,
+	}), accounts...)
+	if len(written) > maxNames {
 		return refusal.New(refusal.BadCSR, "csr.subjectAltName", "it asks for %d names, at most %d are allowed in one certificate",
-			n, maxNames)
+			len(written), maxNames)
 	}
-	for _, d := range c.DNSNames {
-		n, err := san.Parse(san.DNS, d)
+	for _, w := range written {
+		if sid, ok := strings.CutPrefix(w.Value, san.SIDInURI); ok && w.Kind == san.URI {
+			w = san.Name{Kind: san.SID, Value: sid}
+		}
+		n, err := san.ParsePrivate(w.Kind, w.Value)
 		if err != nil {
 			return asCSR(err)
 		}
-		c.add(n)
-	}
-	for _, ip := range c.IPAddresses {
-		n, err := san.Parse(san.IP, ip.String())
-		if err != nil {
-			return asCSR(err)
-		}
-		c.add(n)
-	}
-	for _, e := range c.EmailAddresses {
-		n, err := san.Parse(san.Email, e)
-		if err != nil {
-			return asCSR(err)
-		}
-		c.add(n)
-	}
-	for _, u := range c.URIs {
-		n, err := san.Parse(san.URI, u.String())
-		if err != nil {
-			return asCSR(err)
-		}
-		c.add(n)
+		c.Add(n)
 	}
 	return nil
 }
@@ -214,29 +236,26 @@ func (c *CSR) ReadCommonName() error {
 	case len(cn) > maxCommonName:
 		return refusal.New(refusal.BadCSR, field, "it has %d characters, at most %d are allowed; leave it out", len(cn), maxCommonName)
 	}
-	n, err := san.Parse(san.DNS, cn)
-	if err != nil {
-		if n, err = san.Parse(san.IP, cn); err != nil {
-			return refusal.New(refusal.BadCSR, field, "it is not a valid name; leave it out or repeat one of the subject alternative names")
+	if n, err := san.ParsePrivate(san.DNS, cn); err == nil && len(c.Names) == 0 {
+		c.Add(n) // old clients put their only name here (RFC 8555 §7.4)
+	}
+	n, repeats := nameIn(c.Names, cn)
+	if !repeats {
+		return refusal.New(refusal.BadCSR, field,
+			"%q is not among the subject alternative names; repeat one of them, or use a profile that takes any text there, such as person",
+			refusal.Clip(cn))
+	}
+	for i, a := range c.Subject.Names {
+		if a.Type.Equal(oidCommonName) {
+			c.Subject.Names[i].Value = n.Value // as the subject alternative name is written
 		}
 	}
-	if len(c.Names) == 0 && n.Kind == san.DNS {
-		c.add(n) // old clients put their only name here (RFC 8555 §7.4)
-	}
-	if slices.Contains(c.Names, n) {
-		for i, a := range c.Subject.Names {
-			if a.Type.Equal(oidCommonName) {
-				c.Subject.Names[i].Value = n.Value // as the subject alternative name is written
-			}
-		}
-		c.Subject.CommonName = n.Value
-		return nil
-	}
-	return refusal.New(refusal.BadCSR, field, "%q is not among the subject alternative names; leave it out or repeat one of them",
-		refusal.Clip(cn))
+	c.Subject.CommonName = n.Value
+	return nil
 }
 
-// Rename replaces the names of the request. A CN that gets into the certificate must be one of them.
+// Rename replaces the names of the request. A CN that gets into the certificate must be one of them; under
+// [MatchingName] another is left out.
 func (c *CSR) Rename(names []san.Name, p *Profile) error {
 	if len(names) > maxNames {
 		return refusal.New(refusal.BadCSR, "csr.subjectAltName", "%d names are requested, at most %d are allowed in one certificate",
@@ -244,15 +263,16 @@ func (c *CSR) Rename(names []san.Name, p *Profile) error {
 	}
 	c.Names = nil
 	for _, n := range names {
-		c.add(n)
+		c.Add(n)
 	}
-	if p.FreeCommonName() || p.Template == "" && !slices.Contains(p.Subject.Take, "CN") {
+	if p.FreeCommonName() || p.Template == "" && (!p.Takes(dn.CN) || p.Subject.CommonName == MatchingName) {
 		return nil
 	}
 	return c.ReadCommonName()
 }
 
-func (c *CSR) add(n san.Name) {
+// Add gives the request a name that it does not have yet.
+func (c *CSR) Add(n san.Name) {
 	if !slices.Contains(c.Names, n) {
 		c.Names = append(c.Names, n)
 	}
@@ -269,7 +289,7 @@ func asCSR(err error) error {
 // allowed extensions are understood, and everything else is refused.
 func CheckExtension(id asn1.ObjectIdentifier, value []byte, p *Profile) error {
 	switch {
-	case slices.ContainsFunc(p.Copies, id.Equal):
+	case slices.ContainsFunc(p.Copies, id.Equal), id.Equal(san.OIDSIDExtension): // a SID is checked with the names
 		return nil
 	case id.Equal(OIDSAN):
 		return onlyKnownSANs(value)
@@ -387,13 +407,15 @@ func eachOnce(exts cryptobyte.String) error {
 	return nil
 }
 
-// knownSANs are the tags of rfc822Name, dNSName, uniformResourceIdentifier and iPAddress
+// knownSANs are the tags of otherName, rfc822Name, dNSName, uniformResourceIdentifier and iPAddress
 // (RFC 5280 §4.2.1.6).
 var knownSANs = []cbasn1.Tag{
+	cbasn1.Tag(0).ContextSpecific().Constructed(),
 	cbasn1.Tag(1).ContextSpecific(), cbasn1.Tag(2).ContextSpecific(), cbasn1.Tag(6).ContextSpecific(), cbasn1.Tag(7).ContextSpecific(),
 }
 
-// onlyKnownSANs refuses kinds of names that crypto/x509 silently ignores (otherName, directoryName, registeredID …).
+// onlyKnownSANs refuses kinds of names that crypto/x509 silently ignores (directoryName, registeredID …); [san.Accounts] checks
+// each otherName.
 func onlyKnownSANs(value []byte) error {
 	in := cryptobyte.String(value)
 	var names cryptobyte.String
@@ -405,7 +427,7 @@ func onlyKnownSANs(value []byte) error {
 		var tag cbasn1.Tag
 		if !names.ReadAnyASN1(&v, &tag) || !slices.Contains(knownSANs, tag) {
 			return refusal.New(refusal.BadCSR, "csr.subjectAltName",
-				"it contains a kind of name that is not allowed; allowed: dNSName, iPAddress, rfc822Name, uniformResourceIdentifier")
+				"it contains a kind of name that is not allowed; allowed: dNSName, iPAddress, rfc822Name, uniformResourceIdentifier, UPN")
 		}
 	}
 	return nil

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"chancery/ca/san"
+	"chancery/internal/dn"
 	"chancery/internal/plaintext"
 	"chancery/internal/refusal"
 )
@@ -42,7 +43,7 @@ func RequestFor(cert *x509.Certificate, prof *Profile) (*CSR, error) {
 		URIs:                    cert.URIs,
 	}
 	for _, e := range cert.Extensions {
-		if !e.Id.Equal(OIDSAN) && !slices.ContainsFunc(prof.Copies, e.Id.Equal) {
+		if !e.Id.Equal(OIDSAN) && !e.Id.Equal(san.OIDSIDExtension) && !slices.ContainsFunc(prof.Copies, e.Id.Equal) {
 			continue
 		}
 		if err := CheckExtension(e.Id, e.Value, prof); err != nil {
@@ -64,7 +65,7 @@ func Differences(was, would *x509.Certificate) (out []Difference) {
 			out = append(out, Difference{member, plaintext.Clip(a, 300), plaintext.Clip(b, 300)})
 		}
 	}
-	add("subject", was.Subject.String(), would.Subject.String())
+	add("subject", dn.Text(was.RawSubject), dn.Text(would.RawSubject))
 	add("names", sortedNames(was), sortedNames(would))
 	add("validity", days(was), days(would))
 	add("key_usage", usageNames(was.KeyUsage), usageNames(would.KeyUsage))

@@ -88,10 +88,10 @@ func (p *Profile) AddExtensions(t *x509.Certificate) error {
 	return nil
 }
 
-// CopiedExtensions adds the extensions that the profile copies unchanged from requests.
+// CopiedExtensions adds the extensions that the profile copies unchanged from requests. A SID is a name instead.
 func (p *Profile) CopiedExtensions(t *x509.Certificate, asked []pkix.Extension) {
 	for _, e := range asked {
-		if slices.ContainsFunc(p.Copies, e.Id.Equal) {
+		if slices.ContainsFunc(p.Copies, e.Id.Equal) && !e.Id.Equal(san.OIDSIDExtension) {
 			t.ExtraExtensions = append(t.ExtraExtensions, pkix.Extension{Id: e.Id, Value: e.Value})
 		}
 	}

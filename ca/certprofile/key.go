@@ -14,6 +14,8 @@ import (
 	"slices"
 	"strings"
 
+	"filippo.io/edwards25519"
+
 	"chancery/internal/refusal"
 )
 
@@ -48,6 +50,21 @@ func CheckKey(field string, pub crypto.PublicKey, allowed []KeyAlgorithm) error 
 		return CheckPoint(field, k)
 	case *rsa.PublicKey:
 		return checkRSA(field, k)
+	case ed25519.PublicKey:
+		return checkEdwards(field, k)
+	}
+	return nil
+}
+
+// checkEdwards refuses the points of small order, for which anyone can sign.
+func checkEdwards(field string, k ed25519.PublicKey) error {
+	point, err := new(edwards25519.Point).SetBytes(k)
+	if err != nil {
+		return refusal.New(refusal.BadPublicKey, field, "the public point is not on its curve (SP 800-56A §5.6.2.3.3)")
+	}
+	if point.MultByCofactor(point).Equal(edwards25519.NewIdentityPoint()) == 1 {
+		return refusal.New(refusal.BadPublicKey, field,
+			"the private key is so small that anyone can find it; generate a new key with other software")
 	}
 	return nil
 }
@@ -79,6 +96,10 @@ var smallPrimes = func() *big.Int {
 	return p
 }()
 
+func hasSmallFactor(n *big.Int) bool {
+	return new(big.Int).GCD(nil, nil, n, smallPrimes).Cmp(big.NewInt(1)) != 0
+}
+
 // fermatRounds finds factors that are closer together than about 2^(bits/4) (CVE-2022-26320).
 const fermatRounds = 100
 
@@ -87,7 +108,7 @@ func checkRSA(field string, k *rsa.PublicKey) error {
 	if k.E < 65537 || k.E&1 == 0 {
 		return bad("the RSA exponent must be odd and at least 65537")
 	}
-	if k.N.Bit(0) == 0 || new(big.Int).GCD(nil, nil, k.N, smallPrimes).Cmp(big.NewInt(1)) != 0 {
+	if k.N.Bit(0) == 0 || hasSmallFactor(k.N) {
 		return bad("the RSA modulus has a small factor; generate a new key")
 	}
 	if fermat(k.N) {

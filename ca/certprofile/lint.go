@@ -14,6 +14,7 @@ import (
 	"github.com/zmap/zlint/v3"
 	"github.com/zmap/zlint/v3/lint"
 
+	"chancery/internal/plaintext"
 	"chancery/internal/refusal"
 )
 
@@ -27,10 +28,37 @@ var (
 		"e_cert_issued_by_compromised_emudhra_ca", "e_ext_san_uri_host_not_fqdn_or_ip", "e_rsa_fermat_factorization",
 		"e_ecdsa_small_private_key",
 	}
-	lintAdded = []string{
-		"e_subject_common_name_not_exactly_from_san", "e_sub_cert_key_usage_cert_sign_bit_set", "e_underscore_not_permissible_in_dnsname",
-	}
+	lintAdded = []string{lintCommonName, "e_sub_cert_key_usage_cert_sign_bit_set", lintUnderscore}
 )
+
+const (
+	lintCommonName = "e_subject_common_name_not_exactly_from_san"
+	lintUnderscore = "e_underscore_not_permissible_in_dnsname"
+)
+
+// Findings are the errors and warnings of lints.
+type Findings struct {
+	found []string // each a name and its details
+}
+
+func (f *Findings) Error() string { return "lint: " + strings.Join(f.found, "; ") }
+
+// String names the first few; details may quote the request.
+func (f *Findings) String() string {
+	var out []string
+	for _, text := range f.found[:min(len(f.found), 3)] {
+		out = append(out, plaintext.Clip(text, 120))
+	}
+	return strings.Join(out, ", ")
+}
+
+// Cure says what to change.
+func (f *Findings) Cure() string {
+	if strings.HasPrefix(f.String(), lintCommonName) {
+		return "repeat a host name in the CN, or have officers set subject.common_name to any, or name the lint in lints.skip"
+	}
+	return "change what a lint objects to, or have officers name it in the profile's lints.skip"
+}
 
 // LintSet is a selection of lints and its name in the evidence: version and sources of zlint, what was left out and added by
 // name, and a digest of all names.
@@ -85,12 +113,11 @@ type LintReport struct {
 	Notices       []string // names; anything worse is not signed
 }
 
-// LintCertificate runs the lints over a certificate that has a placeholder signature. Any error or warning is a defect of
-// ours, not of the requester.
+// LintCertificate runs the lints over a certificate that has a placeholder signature. The error is [*Findings].
 func LintCertificate(der []byte, set *LintSet) (LintReport, error) {
 	c, err := zx.ParseCertificate(der)
 	if err != nil {
-		return LintReport{}, fmt.Errorf("lint: parsing: %w", err)
+		return LintReport{}, &Findings{[]string{"parsing (" + err.Error() + ")"}} // an extension that the profile adds or copies
 	}
 	config := set.GetConfiguration()
 	return findings(func(yield func(string, *lint.LintResult) bool) {
@@ -158,7 +185,7 @@ func findings(results iter.Seq2[string, *lint.LintResult]) (rep LintReport, err 
 	slices.Sort(rep.Notices)
 	if len(found) > 0 {
 		slices.Sort(found)
-		return rep, fmt.Errorf("lint: %s", strings.Join(found, "; "))
+		return rep, &Findings{found}
 	}
 	return rep, nil
 }

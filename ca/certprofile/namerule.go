@@ -21,8 +21,11 @@ import (
 //	ip:N         the addresses of a network
 //	email:D      mailboxes at host D; email:.D at hosts below it; email:A@D that one
 //	uri:D        URIs at host D; uri:.D at hosts below it; uri:S://D/P those that begin so
+//	uri:urn:P    URNs that begin so
+//	upn:D        as email:, in any case
+//	sid:S        that SID, and those of the domain S
 //
-// The last form cannot appear in a certificate; profiles may use it.
+// Rules for the beginning of a URI and for accounts cannot appear in a certificate; profiles may use them.
 type NameRule struct {
 	Kind  san.Kind
 	Value string // canonical
@@ -36,7 +39,10 @@ func ParseNameRule(s string) (NameRule, error) {
 	bad := func(want string) (NameRule, error) {
 		return NameRule{}, fmt.Errorf("%q is not a valid name rule: %s", refusal.Clip(s), want)
 	}
-	domain := func(s string) bool { _, err := san.DNSName(s); return err == nil && !strings.HasPrefix(s, "*.") }
+	domain := func(s string) bool {
+		_, err := san.ParsePrivate(san.DNS, s)
+		return err == nil && !strings.HasPrefix(s, "*.")
+	}
 	switch r.Kind {
 	case san.DNS:
 		if r.Value = strings.ToLower(value); !domain(strings.TrimPrefix(r.Value, ".")) {
@@ -51,9 +57,15 @@ func ParseNameRule(s string) (NameRule, error) {
 			return bad("write a network, e.g. ip:10.0.0.0/8")
 		}
 		r.Value, r.net = p.String(), p
-	case san.Email:
+	case san.SID:
+		n, err := san.Parse(san.SID, value)
+		if err != nil {
+			return bad("write the SID of a domain or of an account, e.g. sid:S-1-5-21-1-2-3")
+		}
+		r.Value = n.Value
+	case san.Email, san.UPN:
 		if strings.Contains(value, "@") {
-			n, err := san.Parse(san.Email, value)
+			n, err := san.Parse(r.Kind, value)
 			if err != nil {
 				return bad("write a mailbox, a host or a domain with a leading dot, e.g. email:lab.internal")
 			}
@@ -64,8 +76,8 @@ func ParseNameRule(s string) (NameRule, error) {
 			return bad("write a mailbox, a host or a domain with a leading dot, e.g. email:lab.internal")
 		}
 	case san.URI:
-		if strings.Contains(value, "://") {
-			n, err := san.Parse(san.URI, value)
+		if strings.Contains(value, ":") {
+			n, err := san.ParsePrivate(san.URI, value)
 			if err != nil {
 				return bad("write the beginning of a URI, e.g. uri:spiffe://lab.internal/build")
 			}
@@ -76,7 +88,7 @@ func ParseNameRule(s string) (NameRule, error) {
 			return bad("write a host, a domain with a leading dot, or the beginning of a URI")
 		}
 	default:
-		return bad("it must begin with dns:, ip:, email: or uri:")
+		return bad("it must begin with dns:, ip:, email:, uri:, upn: or sid:")
 	}
 	return r, nil
 }
@@ -102,11 +114,17 @@ func (r NameRule) Holds(n san.Name) bool {
 		return below(n.Value, r.Value)
 	case san.IP:
 		return r.net.Contains(n.Addr())
-	case san.Email:
+	case san.SID:
+		return n.Value == r.Value || strings.HasPrefix(n.Value, r.Value+"-")
+	case san.Email, san.UPN:
 		if strings.Contains(r.Value, "@") {
-			return n.Value == r.Value
+			return n.Value == r.Value || n.Kind == san.UPN && strings.EqualFold(n.Value, r.Value)
 		}
 		return atHost(n.Value[strings.LastIndexByte(n.Value, '@')+1:], r.Value)
+	}
+	if n.IsURN() { // without regard to case, so that another spelling avoids no rule
+		return strings.HasPrefix(r.Value, "urn:") &&
+			strings.HasPrefix(strings.ToLower(n.Value)+":", strings.ToLower(strings.TrimSuffix(r.Value, ":"))+":")
 	}
 	if strings.Contains(r.Value, "://") {
 		rest, begins := strings.CutPrefix(n.Value, r.Value)
@@ -210,7 +228,10 @@ func (c *Constraints) check() error {
 		return errors.New("name_constraints: it needs permit or deny")
 	}
 	for _, r := range slices.Concat(c.Permit, c.Deny) {
-		if strings.Contains(r.Value, "://") {
+		if r.Kind == san.UPN || r.Kind == san.SID {
+			return fmt.Errorf("name_constraints: %s: limit accounts in the profiles that allow them", r)
+		}
+		if r.Kind == san.URI && strings.Contains(r.Value, ":") {
 			return fmt.Errorf("name_constraints: %s: a certificate can only name hosts of URIs (RFC 5280 §4.2.1.10)", r)
 		}
 	}
@@ -224,6 +245,9 @@ type NamesSpec struct {
 	Min       *int       `json:"min,omitzero"` // default: 1 if there are kinds
 	Max       int        `json:"max,omitzero"` // default and maximum: 100
 	Constraints
+	Underscores *bool    `json:"underscores,omitzero"` // in hosts; see [NamesSpec.allowsPrivate]
+	URNs        *bool    `json:"urns,omitzero"`        // among the URIs; likewise
+	Entitled    []string `json:"entitled,omitzero"`    // requesters who may choose UPNs and SIDs: "machine:mdm/*"
 }
 
 func (s *NamesSpec) check() error {
@@ -269,11 +293,13 @@ func (p *Profile) CheckNamesOf(names []san.Name) error {
 	for _, n := range names {
 		why, code := "", refusal.BadName
 		switch {
-		case !slices.Contains(p.Names.Kinds, n.Kind):
+		case !p.allowsKind(n.Kind):
 			code = refusal.BadCSR
 			why = fmt.Sprintf("it allows no names of kind %s, only %v", n.Kind, p.Names.Kinds)
 		case n.Wildcard() && !p.Names.Wildcards:
 			why = "it allows no wildcards"
+		case n.Kind == san.SID: // it goes with other names, so only its own rules limit it
+			why = p.Names.refusesByKind(n)
 		default:
 			why = p.Names.Refuses(n)
 		}
@@ -286,5 +312,5 @@ func (p *Profile) CheckNamesOf(names []san.Name) error {
 			}
 		}
 	}
-	return nil
+	return p.checkPrivateNames(names)
 }

@@ -18,6 +18,8 @@ import (
 	"time"
 
 	"chancery/audit"
+	"chancery/ca/san"
+	"chancery/internal/dn"
 	"chancery/internal/jsondoc"
 	"chancery/internal/refusal"
 	"chancery/templates"
@@ -114,6 +116,7 @@ type Profile struct {
 	Name string
 	Spec
 
+	subject  subjectRules
 	usage    x509.KeyUsage
 	EKU      []x509.ExtKeyUsage
 	OtherEKU []asn1.ObjectIdentifier // usages that crypto/x509 has no name for
@@ -137,7 +140,7 @@ func Read(name string, text []byte) (*Profile, error) {
 func New(name string, s Spec) (*Profile, error) {
 	p := &Profile{Name: name, Spec: s}
 	for _, check := range []func() error{
-		p.checkWho, p.checkKeys, p.checkTimes, p.checkUsage, p.Subject.check, p.checkNames, p.checkExtensions, p.checkCA,
+		p.checkWho, p.checkKeys, p.checkTimes, p.checkUsage, p.checkSubject, p.checkNames, p.checkExtensions, p.checkCA,
 		p.checkTemplate, p.checkLints,
 	} {
 		if err := check(); err != nil {
@@ -182,11 +185,17 @@ func (p *Profile) checkWho() (err error) {
 			return fmt.Errorf("issuers: %q is not a valid issuer name", refusal.Clip(i))
 		}
 	}
-	for _, r := range p.Requesters {
+	if err := checkRequesters("names.entitled", p.Names.Entitled); err != nil {
+		return err
+	}
+	return checkRequesters("requesters", p.Requesters)
+}
+
+func checkRequesters(member string, patterns []string) error {
+	for _, r := range patterns {
 		if body := strings.TrimSuffix(r, "*"); strings.Contains(body, "*") || r == "" || len(r) > 256 {
-			return fmt.Errorf(
-				"requesters: %q is not a name, or a prefix followed by one *; use e.g. acme:* or machine:build/*",
-				refusal.Clip(r))
+			return fmt.Errorf("%s: %w", member,
+				fmt.Errorf("%q is not a name, or a prefix followed by one *; use e.g. acme:* or machine:build/*", refusal.Clip(r)))
 		}
 	}
 	return nil
@@ -347,8 +356,30 @@ func (p *Profile) checkCA() error {
 
 // checkLints selects the lints. An unknown name is an error, because that check would silently never run.
 func (p *Profile) checkLints() (err error) {
-	p.LintSet, err = lintsWith(p.Lints)
+	lints := p.Lints
+	lints.Skip = slices.Concat(lints.Skip, p.lintsOverruled())
+	p.LintSet, err = lintsWith(lints)
 	return err
+}
+
+// lintsOverruled names the lints that forbid what other members of the profile allow.
+func (p *Profile) lintsOverruled() (out []string) {
+	onlyHosts := !slices.ContainsFunc(p.Names.Kinds, func(k san.Kind) bool { return k != san.DNS && k != san.IP })
+	if rule := p.Subject.CommonName; rule == AnyText || rule == MatchingName && !onlyHosts && p.Template == "" {
+		out = append(out, lintCommonName)
+	}
+	if p.Names.allowsPrivate(p.Names.Underscores) {
+		out = append(out, lintUnderscore, "e_rfc_dnsname_underscore_in_sld", "w_rfc_dnsname_underscore_in_trd")
+	}
+	if !p.allowsKind(san.Email) && (p.Takes(dn.Email) || len(p.Subject.Fixed.Values(dn.Email)) > 0) {
+		out = append(out, "e_subj_email_not_in_san")
+	}
+	return slices.DeleteFunc(out, func(name string) bool { return slices.Contains(p.Lints.Add, name) })
+}
+
+// forServers reports whether TLS clients accept the profile's certificates from a server.
+func (p *Profile) forServers() bool {
+	return len(p.ExtKeyUsage) == 0 || slices.Contains(p.EKU, x509.ExtKeyUsageServerAuth) || slices.Contains(p.EKU, x509.ExtKeyUsageAny)
 }
 
 // MaxPathLen returns the path length as crypto/x509 reads it back: -1 for none.
@@ -411,10 +442,7 @@ func (p *Profile) Digest() [32]byte { return p.digest }
 
 // MayAsk reports whether a requester is among those of the profile.
 func (p *Profile) MayAsk(requester string) bool {
-	return len(p.Requesters) == 0 || slices.ContainsFunc(p.Requesters, func(pattern string) bool {
-		prefix, rest := strings.CutSuffix(pattern, "*")
-		return rest && strings.HasPrefix(requester, prefix) || pattern == requester
-	})
+	return len(p.Requesters) == 0 || slices.ContainsFunc(p.Requesters, func(pattern string) bool { return matches(pattern, requester) })
 }
 
 func ValidIssuerName(s string) bool {

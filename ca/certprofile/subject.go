@@ -1,219 +1,243 @@
 package certprofile
 
 import (
-	"crypto/x509"
-	"crypto/x509/pkix"
-	"encoding/asn1"
 	"errors"
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
-	"unicode"
-	"unicode/utf8"
-
-	"golang.org/x/text/unicode/norm"
 
 	"chancery/ca/san"
+	"chancery/internal/dn"
 	"chancery/internal/refusal"
 )
 
-// SubjectSpec says what appears in the subject (RFC 5280 §4.1.2.6). Attributes have their usual
-// short names: C, ST, L, STREET, postalCode, O, OU, CN, GN, SN, title, UID, serialNumber.
+// SubjectSpec says what appears in the subject (RFC 5280 §4.1.2.6). Attributes are named as [dn.TypeNamed] reads them.
 type SubjectSpec struct {
-	Take    []string          `json:"take,omitzero"`    // from the request, if present
-	Require []string          `json:"require,omitzero"` // of those
-	Fixed   map[string]string `json:"fixed,omitzero"`   // whatever the request says
+	Take       []string       `json:"take,omitzero"`    // from the request, if present
+	Require    []string       `json:"require,omitzero"` // of those
+	Fixed      dn.Name        `json:"fixed,omitzero"`   // whatever the request says
+	CommonName CommonNameRule `json:"common_name,omitzero"`
+	Order      string         `json:"order,omitzero"`  // "request": always as requested; see [Profile.keepsOrder]
+	Permit     []string       `json:"permit,omitzero"` // "CN=app-*": once a type has a rule, its values must match one
+	Deny       []string       `json:"deny,omitzero"`   // "O=system:*", in any case
 }
 
-// attribute is a kind of subject attribute.
-type attribute struct {
-	name string
-	id   asn1.ObjectIdentifier
-	max  int // characters, RFC 5280 appendix A.1
+// CommonNameRule says which CN a request may have. Either value takes it from the request. Without one, a CN must repeat a
+// name if the profile allows hosts, and is any text otherwise.
+type CommonNameRule string
+
+// The rules for a CN.
+const (
+	MatchingName CommonNameRule = "name" // it repeats one of the certificate's names
+	AnyText      CommonNameRule = "any"
+)
+
+const orderOfRequest = "request"
+
+// maxAttributes bounds what is taken from the subject of a request.
+const maxAttributes = 32
+
+// subjectRules is a checked [SubjectSpec], with one name for each type.
+type subjectRules struct {
+	take, require []string
+	permit, deny  dn.Name
 }
 
-// attributes in the order in which they appear in a subject, the most general first.
-var attributes = []attribute{
-	{"C", asn1.ObjectIdentifier{2, 5, 4, 6}, 2},
-	{"ST", asn1.ObjectIdentifier{2, 5, 4, 8}, 128},
-	{"L", asn1.ObjectIdentifier{2, 5, 4, 7}, 128},
-	{"STREET", asn1.ObjectIdentifier{2, 5, 4, 9}, 128},
-	{"postalCode", asn1.ObjectIdentifier{2, 5, 4, 17}, 40},
-	{"O", asn1.ObjectIdentifier{2, 5, 4, 10}, 64},
-	{"OU", asn1.ObjectIdentifier{2, 5, 4, 11}, 64},
-	{"CN", oidCommonName, maxCommonName},
-	{"GN", asn1.ObjectIdentifier{2, 5, 4, 42}, 64},
-	{"SN", asn1.ObjectIdentifier{2, 5, 4, 4}, 64},
-	{"title", asn1.ObjectIdentifier{2, 5, 4, 12}, 64},
-	{"UID", asn1.ObjectIdentifier{0, 9, 2342, 19200300, 100, 1, 1}, 64},
-	{"serialNumber", asn1.ObjectIdentifier{2, 5, 4, 5}, 64},
-}
-
-func attributeNamed(name string) (attribute, error) {
-	i := slices.IndexFunc(attributes, func(a attribute) bool { return a.name == name })
-	if i < 0 {
-		var all []string
-		for _, a := range attributes {
-			all = append(all, a.name)
-		}
-		return attribute{}, fmt.Errorf("%q is not a supported subject attribute; allowed: %s", refusal.Clip(name), strings.Join(all, ", "))
+func (p *Profile) checkSubject() (err error) {
+	s, r := &p.Subject, &p.subject
+	if r.take, err = typesNamed(s.Take); err != nil {
+		return err
 	}
-	return attributes[i], nil
-}
-
-func (s *SubjectSpec) check() error {
-	for _, name := range slices.Concat(s.Take, s.Require, slices.Sorted(maps.Keys(s.Fixed))) {
-		if _, err := attributeNamed(name); err != nil {
+	if r.require, err = typesNamed(s.Require); err != nil {
+		return err
+	}
+	switch s.CommonName {
+	case "":
+	case MatchingName, AnyText:
+		if !p.Takes(dn.CN) {
+			r.take = append(r.take, dn.CN)
+		}
+	default:
+		return fmt.Errorf("subject.common_name: %q is unknown; allowed: name, any", refusal.Clip(string(s.CommonName)))
+	}
+	if s.Order != "" && s.Order != orderOfRequest {
+		return fmt.Errorf("subject.order: %q is unknown; allowed: request", refusal.Clip(s.Order))
+	}
+	for _, name := range r.require {
+		if !p.Takes(name) {
+			return fmt.Errorf("subject.require: %s is not among the attributes taken from requests (take)", name)
+		}
+	}
+	for _, a := range s.Fixed {
+		if _, err := dn.TypeNamed(a.Type); err != nil {
 			return fmt.Errorf("subject: %w", err)
 		}
-	}
-	for _, r := range s.Require {
-		if !slices.Contains(s.Take, r) {
-			return fmt.Errorf("subject.require: %s is not among the attributes taken from requests (take)", r)
+		if why := a.Problem(); why != "" {
+			return fmt.Errorf("subject.fixed.%s: %s", a.Type, why)
+		}
+		if p.Takes(a.Type) && (a.Type != dn.CN || slices.Contains(s.Take, dn.CN)) {
+			return fmt.Errorf("subject: %s is both fixed and taken from requests", a.Type)
+		}
+		if a.Type == dn.CN { // it replaces the request's in a copy of a built-in profile
+			r.take = slices.DeleteFunc(r.take, func(name string) bool { return name == dn.CN })
 		}
 	}
-	for name, value := range s.Fixed {
-		a, _ := attributeNamed(name) // checked above
-		if why := a.valueProblem(value); why != "" {
-			return fmt.Errorf("subject.fixed.%s: %s", name, why)
-		}
-		if slices.Contains(s.Take, name) {
-			return fmt.Errorf("subject: %s is both fixed and taken from requests", name)
-		}
+	if r.permit, err = p.valueRules(s.Permit); err != nil {
+		return err
 	}
-	return nil
+	r.deny, err = p.valueRules(s.Deny)
+	return err
 }
 
-// valueProblem says why a text cannot be the value of an attribute, or "".
-func (a attribute) valueProblem(s string) string {
-	switch {
-	case s == "" || !utf8.ValidString(s) || utf8.RuneCountInString(s) > a.max:
-		return fmt.Sprintf("it must have 1 to %d characters in UTF-8", a.max)
-	case strings.TrimSpace(s) != s || !norm.NFC.IsNormalString(s):
-		return "it has leading or trailing spaces, or is not in normalization form C"
-	case strings.ContainsFunc(s, func(r rune) bool {
-		return r != ' ' && !unicode.IsGraphic(r) || unicode.In(r, unicode.Cf, unicode.Zl, unicode.Zp)
-	}):
-		return "it has invisible characters or characters that change the text direction"
-	case a.name == "C" && strings.ContainsFunc(s, func(r rune) bool { return r < 'A' || r > 'Z' }):
-		return "it must be two capital letters (ISO 3166-1)"
-	}
-	return ""
-}
-
-// SubjectOf builds the subject of a certificate from what was asked for, and its DER; that is empty if there are no
-// attributes, as for most servers.
-func (p *Profile) SubjectOf(asked pkix.Name) (der []byte, err error) {
-	values := map[string][]string{}
-	for name, v := range p.Subject.Fixed {
-		values[name] = []string{v}
-	}
-	for _, name := range p.Subject.Take {
-		a, err := attributeNamed(name)
-		if err != nil {
-			return nil, err
-		}
-		for _, have := range asked.Names {
-			if !have.Type.Equal(a.id) {
-				continue
-			}
-			v, ok := have.Value.(string)
-			if why := a.valueProblem(v); !ok || why != "" {
-				return nil, refusal.New(refusal.BadCSR, "csr.subject."+name, "%q cannot be used in a certificate: %s", refusal.Clip(v), why)
-			}
-			values[name] = append(values[name], v)
-		}
-		if len(values[name]) > 4 || len(values[name]) > 1 && name != "OU" {
-			return nil, refusal.New(refusal.BadCSR, "csr.subject."+name, "there are %d of them; send one", len(values[name]))
-		}
-	}
-	for _, name := range p.Subject.Require {
-		if len(values[name]) == 0 {
-			return nil, refusal.New(refusal.BadCSR, "csr.subject."+name, "it is missing; profile %s needs %s in the subject",
-				p.Name, strings.Join(p.Subject.Require, ", "))
-		}
-	}
-	return encodeSubject(values)
-}
-
-// SubjectDER makes the subject of a CA from attributes by their short names, as {"O": "Lab", "CN":
-// "Lab Root"}. The error names the attribute and what is allowed.
-func SubjectDER(attributes map[string]string) ([]byte, error) {
-	if attributes["CN"] == "" {
-		return nil, errors.New("subject: a CA needs a CN")
-	}
-	return EncodeSubject(attributes)
-}
-
-// SubjectAttributes returns the attributes of a subject by their short names; of repeated ones, the last.
-func SubjectAttributes(subject pkix.Name) map[string]string {
-	out := map[string]string{}
-	for _, have := range subject.Names {
-		if i := slices.IndexFunc(attributes, func(a attribute) bool { return a.id.Equal(have.Type) }); i >= 0 {
-			out[attributes[i].name] = fmt.Sprint(have.Value)
-		}
-	}
-	return out
-}
-
-// EncodeSubject is [SubjectDER] for any subject.
-func EncodeSubject(attributes map[string]string) ([]byte, error) {
-	values := map[string][]string{}
-	for name, v := range attributes {
-		a, err := attributeNamed(name)
+func typesNamed(names []string) (out []string, err error) {
+	for _, name := range names {
+		known, err := dn.TypeNamed(name)
 		if err != nil {
 			return nil, fmt.Errorf("subject: %w", err)
 		}
-		if why := a.valueProblem(v); why != "" {
-			return nil, fmt.Errorf("subject.%s: %s", name, why)
-		}
-		values[name] = []string{v}
-	}
-	return encodeSubject(values)
-}
-
-// SubjectOf is the inverse of [SubjectDER]: the attributes of a CA's subject by their short names.
-func SubjectOf(c *x509.Certificate) (map[string]string, error) {
-	out := map[string]string{}
-	for _, v := range c.Subject.Names {
-		i := slices.IndexFunc(attributes, func(a attribute) bool { return a.id.Equal(v.Type) })
-		text, ok := v.Value.(string)
-		if i < 0 || !ok || out[attributes[i].name] != "" {
-			return nil, fmt.Errorf("subject %s: it has an attribute twice, or one that is unknown (%s)", c.Subject, v.Type)
-		}
-		out[attributes[i].name] = text
+		out = append(out, known)
 	}
 	return out, nil
 }
 
-func encodeSubject(values map[string][]string) ([]byte, error) {
-	var seq pkix.RDNSequence
-	for _, a := range attributes {
-		for _, v := range values[a.name] {
-			seq = append(seq, pkix.RelativeDistinguishedNameSET{{Type: a.id, Value: v}})
+func (p *Profile) valueRules(texts []string) (out dn.Name, err error) {
+	for _, text := range texts {
+		name, pattern, _ := strings.Cut(text, "=")
+		name, _ = dn.TypeNamed(name) // the profile takes no type ""
+		if !p.Takes(name) || pattern == "" || strings.Contains(strings.TrimSuffix(pattern, "*"), "*") {
+			return nil, fmt.Errorf("subject: the rule %q needs an attribute that is taken from requests and a value, as CN=app or CN=app-*",
+				refusal.Clip(text))
 		}
+		out = append(out, dn.Attribute{Type: name, Value: pattern})
 	}
-	if len(seq) == 0 {
-		return nil, nil
-	}
-	der, err := asn1.Marshal(seq)
-	if err != nil {
-		return nil, fmt.Errorf("encoding the subject: %w", err)
-	}
-	return der, nil
+	return out, nil
 }
 
-// FreeCommonName reports whether the CN of requests may be any text: where certificates name
-// hosts, it can only repeat one of them (CA/Browser Forum BR §7.1.4.2.2 a).
+// Taken lists the types of attributes that come from requests.
+func (p *Profile) Taken() []string { return p.subject.take }
+
+// Takes reports whether attributes of a type come from requests.
+func (p *Profile) Takes(typ string) bool { return slices.Contains(p.subject.take, typ) }
+
+// FreeCommonName reports whether the CN of requests may be any text. Unless the profile says so, one that names hosts can only
+// repeat a name there (CA/Browser Forum BR §7.1.4.2.2 a).
 func (p *Profile) FreeCommonName() bool {
+	if p.Subject.CommonName != "" {
+		return p.Subject.CommonName == AnyText
+	}
 	return !slices.Contains(p.Names.Kinds, san.DNS) && !slices.Contains(p.Names.Kinds, san.IP)
 }
 
-// AttributeNames lists the short names of the attributes that a subject can have.
-func AttributeNames() (out []string) {
-	for _, a := range attributes {
-		out = append(out, a.name)
+// CommonNameIsOptional reports whether the CN only repeats a name, and may be left out.
+func (p *Profile) CommonNameIsOptional() bool {
+	return p.Subject.CommonName == MatchingName && p.Template == "" && !slices.Contains(p.subject.require, dn.CN)
+}
+
+// SubjectOf builds the DER of a certificate's subject from what was asked for and its checked names; nil if it is empty.
+func (p *Profile) SubjectOf(asked dn.Name, names []san.Name) ([]byte, error) {
+	taken := asked.Filter(func(a dn.Attribute) bool { return p.Takes(a.Type) })
+	if p.Subject.CommonName != "" {
+		taken = p.withCommonName(taken, names)
 	}
-	return out
+	if len(taken) > maxAttributes {
+		return nil, refusal.New(refusal.BadCSR, "csr.subject", "it has %d attributes, at most %d are allowed", len(taken), maxAttributes)
+	}
+	for _, a := range taken {
+		if err := p.checkAttribute(a); err != nil {
+			return nil, err
+		}
+	}
+	for _, name := range p.subject.require {
+		if len(taken.Values(name)) == 0 {
+			return nil, refusal.New(refusal.BadCSR, "csr.subject."+name, "it is missing; profile %s needs %s in the subject",
+				p.Name, strings.Join(p.Subject.Require, ", "))
+		}
+	}
+	if !p.keepsOrder(taken) {
+		taken = taken.Sorted()
+	}
+	return taken.Merge(p.Subject.Fixed).DER()
+}
+
+// withCommonName leaves out a CN that is empty or, if it must, repeats no name. The first name that fits stands in for a
+// required one.
+func (p *Profile) withCommonName(taken dn.Name, names []san.Name) dn.Name {
+	taken = taken.Filter(func(a dn.Attribute) bool {
+		_, matches := nameIn(names, a.Value)
+		return a.Type != dn.CN || a.Value != "" && (matches || p.FreeCommonName())
+	})
+	fits := slices.IndexFunc(names, func(n san.Name) bool { return n.Kind != san.SID && len(n.Value) <= maxCommonName })
+	if fits >= 0 && taken.CommonName() == "" && slices.Contains(p.subject.require, dn.CN) {
+		return taken.WithCommonName(names[fits].Value)
+	}
+	return taken
+}
+
+// keepsOrder reports whether attributes stay in the order of the request. They do, except where release 0.2.0 would have
+// issued the certificate too: servers that know a client by its whole name must get the same one after an upgrade.
+func (p *Profile) keepsOrder(taken dn.Name) bool {
+	if p.Subject.Order == orderOfRequest || slices.ContainsFunc(p.subject.take, func(name string) bool { return !dn.Classic(name) }) {
+		return true
+	}
+	return len(taken.Values("OU")) > 4 || taken.Filter(func(a dn.Attribute) bool { return a.Type != "OU" }).Repeats()
+}
+
+func (p *Profile) checkAttribute(a dn.Attribute) error {
+	field := "csr.subject." + a.Type
+	if why := a.Problem(); why != "" {
+		return refusal.New(refusal.BadCSR, field, "%q cannot be used in a certificate: %s", refusal.Clip(a.Value), why)
+	}
+	if why := p.refusesAttribute(a); why != "" {
+		return refusal.New(refusal.BadName, field, "profile %s does not allow %q: %s", p.Name, refusal.Clip(a.Value), why)
+	}
+	return nil
+}
+
+// refusesAttribute returns the rule that refuses an attribute, or "".
+func (p *Profile) refusesAttribute(a dn.Attribute) string {
+	for _, pattern := range p.subject.deny.Values(a.Type) {
+		if matches(strings.ToLower(pattern), strings.ToLower(a.Value)) {
+			return "the rule deny " + (a.Type + "=" + pattern)
+		}
+	}
+	permitted := p.subject.permit.Values(a.Type)
+	if len(permitted) > 0 && !slices.ContainsFunc(permitted, func(pattern string) bool { return matches(pattern, a.Value) }) {
+		return "no rule permits it; permitted: " + refusal.Clip(strings.Join(permitted, ", "))
+	}
+	if a.Type != dn.CN || p.Subject.CommonName != AnyText {
+		return ""
+	}
+	// Clients take a server's CN for its host if it has no DNS names, so the rules for hosts must not be avoided that way.
+	n, err := san.Typed(strings.TrimSuffix(a.Value, "."))
+	if err != nil || n.Kind == san.DNS && (!p.forServers() || !strings.Contains(n.Value, ".")) {
+		return ""
+	}
+	if n.Wildcard() && !p.Names.Wildcards {
+		return "it allows no wildcards"
+	}
+	return p.Names.refusesByKind(n)
+}
+
+// matches reports whether a text is the pattern, or begins as one that ends in * does.
+func matches(pattern, text string) bool {
+	prefix, open := strings.CutSuffix(pattern, "*")
+	return open && strings.HasPrefix(text, prefix) || pattern == text
+}
+
+// nameIn finds the name that a CN repeats.
+func nameIn(names []san.Name, cn string) (san.Name, bool) {
+	for _, kind := range san.Kinds {
+		if n, err := san.ParsePrivate(kind, cn); err == nil && slices.Contains(names, n) {
+			return n, true
+		}
+	}
+	return san.Name{}, false
+}
+
+// SubjectDER makes the subject of a CA. The error names the attribute and what is allowed.
+func SubjectDER(subject dn.Name) ([]byte, error) {
+	if subject.CommonName() == "" {
+		return nil, errors.New("subject: a CA needs a CN")
+	}
+	return subject.DER()
 }

@@ -15,6 +15,7 @@ import (
 
 	"chancery/audit"
 	"chancery/ca/san"
+	"chancery/internal/dn"
 	"chancery/internal/jsondoc"
 	"chancery/internal/refusal"
 )
@@ -119,9 +120,21 @@ func (p *Profile) render(cn string, names []san.Name) (out rendered, err error) 
 // ApplyTemplate returns the profile as its template changes it for one request: another profile, validated like any other,
 // whose subject is that of the template.
 func (p *Profile) ApplyTemplate(cn string, names []san.Name) (*Profile, []byte, error) {
+	q, subject, err := p.applyTemplate(cn, names)
+	if err != nil && refusal.As(err) == nil {
+		err = refusal.New(refusal.BadCSR, "csr", "the template of profile %s fails for this request: %s",
+			p.Name, audit.Text(err.Error(), 300))
+	}
+	return q, subject, err
+}
+
+func (p *Profile) applyTemplate(cn string, names []san.Name) (*Profile, []byte, error) {
 	r, err := p.render(cn, names)
 	if err != nil {
 		return nil, nil, err
+	}
+	if slices.ContainsFunc(r.Extensions, Extension.isSID) {
+		return nil, nil, errors.New("a template cannot write a SID; allow the kind sid instead")
 	}
 	s := p.Spec
 	s.Template = ""
@@ -140,21 +153,19 @@ func (p *Profile) ApplyTemplate(cn string, names []san.Name) (*Profile, []byte, 
 		return nil, nil, fmt.Errorf("template: its output: %w", err)
 	}
 	q.digest = p.digest
-	values := map[string][]string{}
-	for name, v := range r.Subject {
-		a, err := attributeNamed(templateAttributes[name])
-		if err != nil {
-			return nil, nil, err
-		}
-		for _, text := range v {
-			if why := a.valueProblem(text); why != "" && text != "" {
-				return nil, nil, refusal.New(refusal.BadCSR, "csr.subject."+a.name, "%q cannot be used in a certificate: %s",
-					refusal.Clip(text), why)
-			} else if text != "" {
-				values[a.name] = append(values[a.name], text)
+	var subject dn.Name
+	for name, values := range r.Subject {
+		for _, text := range values {
+			if text != "" {
+				subject = append(subject, dn.Attribute{Type: templateAttributes[name], Value: text})
 			}
 		}
 	}
-	subject, err := encodeSubject(values)
-	return q, subject, err
+	for _, a := range subject {
+		if err := q.checkAttribute(a); err != nil {
+			return nil, nil, err
+		}
+	}
+	der, err := subject.Sorted().DER()
+	return q, der, err
 }

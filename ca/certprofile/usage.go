@@ -101,6 +101,7 @@ var extUsages = map[string]asn1.ObjectIdentifier{
 	"emailProtection": {1, 3, 6, 1, 5, 5, 7, 3, 4},
 	"timeStamping":    {1, 3, 6, 1, 5, 5, 7, 3, 8},
 	"OCSPSigning":     {1, 3, 6, 1, 5, 5, 7, 3, 9},
+	"smartcardLogon":  {1, 3, 6, 1, 4, 1, 311, 20, 2, 2},
 	"documentSigning": {1, 3, 6, 1, 5, 5, 7, 3, 36},
 }
 

@@ -4,37 +4,27 @@ package csr
 import (
 	"crypto"
 	"crypto/ecdsa"
+	"crypto/ed25519"
 	"crypto/elliptic"
 	"crypto/rand"
 	"crypto/rsa"
 	"crypto/x509"
 	"encoding/asn1"
 	"fmt"
-	"maps"
-	"net"
 	"net/url"
 	"slices"
 	"strings"
 	"unicode"
 
-	"chancery/ca/certprofile"
 	"chancery/ca/san"
+	"chancery/internal/dn"
 	"chancery/internal/refusal"
 )
 
-// Names reads names that are separated by spaces, commas or line breaks, and tells their kinds from their form.
+// Names reads names that are separated by spaces, commas or line breaks, each as [san.Typed] does.
 func Names(text string) (out []san.Name, err error) {
 	for word := range strings.FieldsFuncSeq(text, func(r rune) bool { return unicode.IsSpace(r) || r == ',' || r == '、' }) {
-		kind, value := san.DNS, word
-		switch {
-		case net.ParseIP(word) != nil:
-			kind, value = san.IP, net.ParseIP(word).String()
-		case strings.Contains(word, "://") || strings.HasPrefix(word, "urn:"):
-			kind = san.URI
-		case strings.Contains(word, "@"):
-			kind = san.Email
-		}
-		n, err := san.Parse(kind, value)
+		n, err := san.Typed(word)
 		if err != nil {
 			return nil, refusal.New(refusal.BadName, "names", "%q is not a valid name: %v", refusal.Clip(word), err)
 		}
@@ -45,9 +35,9 @@ func Names(text string) (out []san.Name, err error) {
 	return out, nil
 }
 
-// Template returns the request for names as [Names] reads them. subject has attributes by their short names, and may be empty.
+// Template returns the request for names as [Names] reads them. subject may be empty.
 // The CN defaults to the first name, for profiles that take one.
-func Template(names string, subject map[string]string) (*x509.CertificateRequest, error) {
+func Template(names string, subject dn.Name) (*x509.CertificateRequest, error) {
 	all, err := Names(names)
 	if err != nil {
 		return nil, err
@@ -69,19 +59,16 @@ func Template(names string, subject map[string]string) (*x509.CertificateRequest
 			t.URIs = append(t.URIs, u)
 		}
 	}
-	attributes := map[string]string{}
-	if len(t.DNSNames) > 0 && len(t.DNSNames[0]) <= 64 { // ub-common-name, RFC 5280 appendix A.1
-		attributes["CN"] = t.DNSNames[0]
+	if subject.Values(dn.CN) == nil && len(t.DNSNames) > 0 && len(t.DNSNames[0]) <= 64 { // ub-common-name, RFC 5280 appendix A.1
+		subject = subject.WithCommonName(t.DNSNames[0])
 	}
-	maps.Copy(attributes, subject)
-	if len(all)+len(attributes) == 0 {
+	if len(all)+len(subject) == 0 {
 		return nil, refusal.New(refusal.BadName, "names", "give at least one name, or a subject")
 	}
-	if len(attributes) > 0 {
-		if t.RawSubject, err = certprofile.EncodeSubject(attributes); err != nil {
-			return nil, refusal.New(refusal.BadName, "subject", "%v", err)
-		}
+	if t.RawSubject, err = subject.DER(); err != nil {
+		return nil, refusal.New(refusal.BadName, "subject", "%v", err)
 	}
+	t.ExtraExtensions = san.AccountExtensions(all, len(subject) == 0)
 	return t, nil
 }
 
@@ -117,8 +104,15 @@ func Info(t *x509.CertificateRequest, spki []byte) ([]byte, error) {
 // KeyTypes are the keys that both [GenerateKey] and browsers can generate, as profiles name them.
 var KeyTypes = []string{"P-256", "P-384", "P-521", "RSA-2048", "RSA-3072", "RSA-4096"}
 
-// GenerateKey generates a software key of one of the [KeyTypes].
+// Ed25519 is a type of key that the console does not generate.
+const Ed25519 = "Ed25519"
+
+// GenerateKey generates a software key of one of the [KeyTypes], or [Ed25519].
 func GenerateKey(kind string) (crypto.Signer, error) {
+	if kind == Ed25519 {
+		_, key, err := ed25519.GenerateKey(rand.Reader)
+		return key, err
+	}
 	if curve := map[string]elliptic.Curve{
 		"P-256": elliptic.P256(),
 		"P-384": elliptic.P384(),
@@ -129,5 +123,5 @@ func GenerateKey(kind string) (crypto.Signer, error) {
 	if size := map[string]int{"RSA-2048": 2048, "RSA-3072": 3072, "RSA-4096": 4096}[kind]; size != 0 {
 		return rsa.GenerateKey(rand.Reader, size)
 	}
-	return nil, fmt.Errorf("key type %q is unknown; allowed: %s", refusal.Clip(kind), strings.Join(KeyTypes, ", "))
+	return nil, fmt.Errorf("key type %q is unknown; allowed: %s", refusal.Clip(kind), strings.Join(KeyTypes, ", ")+", "+Ed25519)
 }

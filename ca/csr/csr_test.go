@@ -9,12 +9,13 @@ import (
 	"testing"
 
 	"chancery/ca/csr"
+	"chancery/internal/dn"
 	"chancery/internal/refusal"
 )
 
 func TestInfoIsWhatTheKeyWouldSign(t *testing.T) {
 	tmpl, err := csr.Template("WWW.example.test, 10.0.0.1\nFD00::1 a@example.test spiffe://lab/db www.example.test",
-		map[string]string{"O": "Lab"})
+		dn.Name{{Type: "O", Value: "Lab"}})
 	key, keyErr := csr.GenerateKey("P-384")
 	if err := errors.Join(err, keyErr); err != nil {
 		t.Fatal(err)

@@ -44,7 +44,7 @@ var usualPorts = map[string]string{"http": "80", "https": "443"}
 
 // uri checks a uniformResourceIdentifier (RFC 5280 §4.2.1.6): absolute, with a host, in ASCII. Dot segments, user names and
 // fragments are refused, as parsers disagree about them; so is a comma, which separates names in lists.
-func uri(s string) (Name, error) {
+func uri(s string, underscores bool) (Name, error) {
 	bad := func(why string) (Name, error) {
 		return Name{}, refusal.New(refusal.BadName, "name", "%q is not a URI that a certificate can have: %s", refusal.Clip(s), why)
 	}
@@ -65,7 +65,7 @@ func uri(s string) (Name, error) {
 		if a.Zone() != "" {
 			return bad("its host is an address with a zone")
 		}
-	} else if h, err := DNSName(host); err != nil || strings.HasPrefix(h, "*.") {
+	} else if h, err := dnsName(host, underscores); err != nil || strings.HasPrefix(h, "*.") {
 		return bad("its host is neither an ASCII DNS name nor an IP address")
 	}
 	for part := range strings.SplitSeq(u.EscapedPath(), "/") {

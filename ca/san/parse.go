@@ -24,7 +24,11 @@ func Parse(kind Kind, s string) (Name, error) {
 	case Email:
 		return mailbox(s)
 	case URI:
-		return uri(s)
+		return uri(s, false)
+	case UPN:
+		return upn(s)
+	case SID:
+		return sid(s)
 	case IP:
 		a, err := netip.ParseAddr(s)
 		if err != nil || a.Zone() != "" {
@@ -36,7 +40,7 @@ func Parse(kind Kind, s string) (Name, error) {
 		}
 		return Name{IP, a.String()}, nil
 	}
-	return Name{}, refusal.New(refusal.BadName, "name", "kind %q is unknown; allowed: dns, ip, email, uri", refusal.Clip(string(kind)))
+	return Name{}, refusal.New(refusal.BadName, "name", "kind %q is unknown; allowed: %v", refusal.Clip(string(kind)), Kinds)
 }
 
 // isNumber reports whether programs treat a label as part of an IPv4 address: digits, or 0x followed by any hexadecimal
@@ -49,7 +53,10 @@ func isNumber(label string) bool {
 	return label != "" && strings.Trim(label, digits) == ""
 }
 
-func DNSName(s string) (string, error) {
+// DNSName is [Parse] for a host.
+func DNSName(s string) (string, error) { return dnsName(s, false) }
+
+func dnsName(s string, underscores bool) (string, error) {
 	bad := func(why string) (string, error) {
 		return "", refusal.New(refusal.BadName, "name", "%q is not a DNS name: %s", refusal.Clip(s), why)
 	}
@@ -62,7 +69,7 @@ func DNSName(s string) (string, error) {
 		switch {
 		case 'A' <= c && c <= 'Z':
 			c += 'a' - 'A'
-		case 'a' <= c && c <= 'z', '0' <= c && c <= '9', c == '-', c == '.':
+		case 'a' <= c && c <= 'z', '0' <= c && c <= '9', c == '-', c == '.', c == '_' && underscores:
 		case c == '*' && i == 0 && strings.HasPrefix(s, "*."):
 		case c >= 0x80:
 			return bad("write it as A-labels (xn--…), not as Unicode (RFC 5280 §7.2)")

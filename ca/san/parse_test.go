@@ -1,6 +1,9 @@
 package san_test
 
 import (
+	"crypto/x509/pkix"
+	"slices"
+	"strings"
 	"testing"
 
 	"chancery/ca/san"
@@ -18,4 +21,41 @@ func TestNamesThatAreAddresses(t *testing.T) {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
+}
+
+// A name reads back the same from its text and, if it is an account, from its extension. It never has a comma, which separates
+// stored names.
+func FuzzTyped(f *testing.F) {
+	for _, text := range []string{"upn:pc$@Corp.lab", "sid:s-1-5-21-1", "URN:a:B", "db_1.lab", "::1", "a@b.lab", "dns://a.lab/x"} {
+		f.Add(text)
+	}
+	f.Fuzz(func(t *testing.T, text string) {
+		n, err := san.Typed(text)
+		if err != nil {
+			return
+		}
+		if again, _ := san.Typed(n.String()); again != n || strings.Contains(n.Value, ",") {
+			t.Errorf("%q: %v became %v", text, n, again)
+		}
+		read, err := san.Accounts(san.AccountExtensions([]san.Name{n}, true))
+		if err != nil {
+			t.Fatal(err)
+		}
+		if slices.Contains(read, n) != n.IsAccount() {
+			t.Errorf("%v became %v", n, read)
+		}
+	})
+}
+
+func FuzzAccounts(f *testing.F) {
+	seeds := san.AccountExtensions([]san.Name{{Kind: san.UPN, Value: "a@b.lab"}, {Kind: san.SID, Value: "S-1-5-7"}}, false)
+	f.Add(seeds[0].Value, seeds[1].Value)
+	f.Fuzz(func(t *testing.T, names, sid []byte) {
+		read, _ := san.Accounts([]pkix.Extension{{Id: seeds[0].Id, Value: names}, {Id: seeds[1].Id, Value: sid}})
+		for _, n := range read {
+			if again, _ := san.Parse(n.Kind, n.Value); again != n || !n.IsAccount() {
+				t.Errorf("%v is not a canonical account", n)
+			}
+		}
+	})
 }

@@ -16,9 +16,11 @@ const (
 	IP    Kind = "ip"
 	Email Kind = "email" // rfc822Name
 	URI   Kind = "uri"   // uniformResourceIdentifier
+	UPN   Kind = "upn"   // user principal name of Active Directory, an otherName
+	SID   Kind = "sid"   // security identifier of such an account; it has an extension of its own
 )
 
-var Kinds = []Kind{DNS, IP, Email, URI}
+var Kinds = []Kind{DNS, IP, Email, URI, UPN, SID}
 
 // Name is one subject alternative name in canonical form: lower-case A-labels without a trailing dot, the shortest text of an
 // address, a mailbox with its host in lower case, a URI with scheme and host in lower case. [Parse] produces it.
@@ -46,5 +48,6 @@ func Of(c *x509.Certificate) (out []Name) {
 	for _, u := range c.URIs {
 		out = append(out, Name{Kind: URI, Value: u.String()})
 	}
-	return out
+	accounts, _ := Accounts(c.Extensions) // other CAs write other kinds too
+	return append(out, accounts...)
 }

@@ -15,6 +15,7 @@ type CertificateDetail struct {
 	Chain       string           `json:"chain"`                 // PEM, nearest first, without the root
 	Receipt     *signapi.Receipt `json:"receipt,omitempty"`
 	Warnings    []string         `json:"warnings,omitempty"`
+	LeftOut     []string         `json:"left_out,omitempty"` // what the request asked for and it lacks; only in the answer to that
 }
 
 // Summary is a certificate in a list.
@@ -72,6 +73,8 @@ type CertificateRequest struct {
 	Expires     time.Time   `json:"expires"`
 	Reason      string      `json:"reason,omitempty"`
 	Certificate string      `json:"certificate,omitempty"` // URL, once issued
+	Warnings    []string    `json:"warnings,omitempty"`    // only in the answer to the request, like LeftOut
+	LeftOut     []string    `json:"left_out,omitempty"`
 }
 
 // Expiry is the response to GET /api/v1/certificates/expiry.

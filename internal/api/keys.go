@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"chancery/hsmstore"
+	"chancery/internal/dn"
 )
 
 // Key is a key in responses.
@@ -54,7 +55,7 @@ type ImportRequest struct {
 
 // CSRRequest is the body of POST /api/v1/keys/{name}/certificate-request.
 type CSRRequest struct {
-	Subject map[string]string `json:"subject"`
+	Subject dn.Name `json:"subject"`
 }
 
 // CSR is the response to POST /api/v1/keys/{name}/certificate-request.

@@ -40,7 +40,8 @@ type PreviewRequest struct {
 type Preview struct {
 	Certificate string   `json:"certificate"` // PEM, under a signature that never verifies
 	Issuer      string   `json:"issuer"`
-	Notices     []string `json:"notices"` // of the lints
+	Notices     []string `json:"notices"`            // of the lints
+	LeftOut     []string `json:"left_out,omitempty"` // what the request asks for and the certificate lacks
 }
 
 // ShadowRequest is the body of POST /api/v1/profiles/{name}/shadow.

@@ -56,7 +56,8 @@ func policyActs(s *server) acts.Policies {
 	route := func(p *certprofile.Profile, issuer string) (ca.Route, error) {
 		return s.authority.Registry.Route(p, issuer)
 	}
-	return acts.Policies{Book: s.policies, HasIssuer: hasIssuer, Route: route, Sealing: s.sealer, ACMENames: acmeNames(s)}
+	try := func(ctx context.Context, p *certprofile.Profile) error { return s.authority.TryProfile(ctx, p) }
+	return acts.Policies{Book: s.policies, HasIssuer: hasIssuer, Route: route, Try: try, Sealing: s.sealer, ACMENames: acmeNames(s)}
 }
 
 func acmeNames(s *server) acme.Names {

@@ -19,6 +19,7 @@ type Policies struct {
 	Book      *policy.Book
 	HasIssuer func(name string) bool
 	Route     func(p *certprofile.Profile, issuer string) (ca.Route, error)
+	Try       func(ctx context.Context, p *certprofile.Profile) error // see [ca.Authority.TryProfile]
 	Sealing   *kms.Service
 	ACMENames acme.Names // of the default provisioner, until officers define it
 }

@@ -3,6 +3,7 @@ package acts
 import (
 	"context"
 	"encoding/json/v2"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -54,7 +55,28 @@ func (a Policies) checkChange(parameters []byte) ([]string, error) {
 	if err := a.checkReferences(set, p.Changes); err != nil {
 		return nil, err
 	}
+	for _, c := range p.Changes {
+		if err := a.tryProfile(c); err != nil {
+			return nil, fmt.Errorf("%s %s: %w", c.Kind, c.Name, err)
+		}
+	}
 	return acts, a.checkProvisioners(set, p.Changes)
+}
+
+// tryProfile refuses a profile whose certificates the lints would stop.
+func (a Policies) tryProfile(c policy.Change) error {
+	if c.Kind != ca.ProfilePolicy || c.Document == nil {
+		return nil
+	}
+	profile, err := certprofile.Read(c.Name, c.Document)
+	if err != nil {
+		return err
+	}
+	err = a.Try(context.Background(), profile)
+	if refused := refusal.As(err); refused != nil {
+		return errors.New(refused.Detail)
+	}
+	return err
 }
 
 func (a Policies) checkReferences(set *policy.Set, changes []policy.Change) error {

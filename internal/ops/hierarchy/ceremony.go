@@ -18,6 +18,7 @@ import (
 	"chancery/admin/policy"
 	"chancery/audit"
 	"chancery/ca"
+	"chancery/internal/dn"
 	"chancery/internal/exit"
 	"chancery/internal/jsondoc"
 	"chancery/internal/ops/acts"
@@ -46,14 +47,14 @@ type Step struct {
 // The shapes of the steps, as the file has them.
 type (
 	caStep struct { // root, intermediate
-		Name      string            `yaml:"name"`
-		Subject   map[string]string `yaml:"subject"`
-		Algorithm string            `yaml:"algorithm"`
-		Profile   string            `yaml:"profile"`
-		Members   []string          `yaml:"members"`
-		Issuer    string            `yaml:"issuer"` // of an intermediate: who signs
-		Permit    []string          `yaml:"permit"`
-		Deny      []string          `yaml:"deny"`
+		Name      string   `yaml:"name"`
+		Subject   dn.Name  `yaml:"subject"`
+		Algorithm string   `yaml:"algorithm"`
+		Profile   string   `yaml:"profile"`
+		Members   []string `yaml:"members"`
+		Issuer    string   `yaml:"issuer"` // of an intermediate: who signs
+		Permit    []string `yaml:"permit"`
+		Deny      []string `yaml:"deny"`
 	}
 	crossStep struct {
 		By      string `yaml:"by"`
@@ -317,7 +318,7 @@ func (c *Ceremony) ForRehearsal(h *Snapshot) *Ceremony {
 		made[name] = true
 		var s Step
 		s.Kind = "root"
-		s.setIssuer(caStep{Name: name, Subject: map[string]string{"CN": "Stand-in for " + name}}, name, "root", "P-384")
+		s.setIssuer(caStep{Name: name, Subject: dn.Name{{Type: dn.CN, Value: "Stand-in for " + name}}}, name, "root", "P-384")
 		out.Steps = append(out.Steps, s)
 	}
 	for _, s := range c.Steps {

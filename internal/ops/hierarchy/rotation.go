@@ -20,6 +20,7 @@ import (
 	"chancery/ca/certprofile"
 	"chancery/hsmstore"
 	"chancery/internal/api"
+	"chancery/internal/dn"
 	"chancery/internal/exit"
 	"chancery/internal/plaintext"
 )
@@ -212,14 +213,14 @@ func successorStep(h *Snapshot, policies []api.Policy, old api.Issuer, to, commo
 	if err != nil {
 		return s, err
 	}
-	subject, err := certprofile.SubjectOf(cert)
+	subject, err := dn.FromDER(cert.RawSubject)
 	if err != nil {
 		return s, err
 	}
-	subject["CN"] = commonName
 	if commonName == "" {
-		subject["CN"] = numbered(cert.Subject.CommonName, " ")
+		commonName = numbered(cert.Subject.CommonName, " ")
 	}
+	subject = subject.WithCommonName(commonName)
 	p := caStep{Name: to, Issuer: h.parentFor(old), Subject: subject, Permit: PermittedNames(cert), Deny: ExcludedNames(cert)}
 	switch {
 	case old.Parent == old.Name:

@@ -60,14 +60,14 @@ func TestRotationSteps(t *testing.T) {
 	}
 	first := steps(policies, old)
 	if p := first.Steps[0].Act.Parameters.(admin.IssuerParameters); states(first) != "next later later later" ||
-		p.Subject["CN"] != "Lab Issuing 2" || p.Algorithm != "P-384" || p.Profile != "issuing" || len(p.Permit) != 1 ||
+		p.Subject.CommonName() != "Lab Issuing 2" || p.Algorithm != "P-384" || p.Profile != "issuing" || len(p.Permit) != 1 ||
 		p.Permit[0] != "dns:.lab.internal" {
 		t.Errorf("at first: %s, %+v", states(first), p)
 	}
 	fallen := next
 	fallen.Revoked = true
 	if r := steps(policies, old, fallen); r.New != "issuing-3" ||
-		r.Steps[0].Act.Parameters.(admin.IssuerParameters).Subject["CN"] != "Lab Issuing 3" {
+		r.Steps[0].Act.Parameters.(admin.IssuerParameters).Subject.CommonName() != "Lab Issuing 3" {
 		t.Errorf("a revoked issuer is to take over: %+v", r)
 	}
 	second := steps(policies, old, next)

@@ -94,7 +94,7 @@ func TestASuccessorMustBeWhatTheRequestSays(t *testing.T) {
 	for what, change := range map[string]func(*acts.RotationParameters){
 		"":                func(*acts.RotationParameters) {},
 		"revoked":         func(*acts.RotationParameters) { h.Issuers[1].Revoked = true },
-		"another subject": func(p *acts.RotationParameters) { p.Issuer.Subject["CN"] = "harmless" },
+		"another subject": func(p *acts.RotationParameters) { p.Issuer.Subject = p.Issuer.Subject.WithCommonName("harmless") },
 		"cross-signed":    func(p *acts.RotationParameters) { p.CrossSign = true },
 	} {
 		h.Issuers[1] = next

@@ -74,7 +74,7 @@ func (o *owners) targetsFor(names []san.Name) (out []string) {
 				}
 			}
 			continue
-		case san.Email:
+		case san.Email, san.UPN:
 			_, host, _ := strings.Cut(value, "@")
 			out = append(out, o.mail[strings.ToLower(host)]...)
 			continue

@@ -17,6 +17,7 @@ import (
 	"chancery/hsmstore/drift"
 	"chancery/hsmstore/protocol"
 	"chancery/internal/api"
+	"chancery/internal/dn"
 	"chancery/internal/ops/health"
 	"chancery/internal/ops/hierarchy"
 	"chancery/internal/refusal"
@@ -262,7 +263,7 @@ func (fakeHierarchy) Rotation(_ context.Context, issuer string) ([]hierarchy.Rot
 	return []hierarchy.RotationStep{
 		{
 			What: "new issuer issuing-2 under root", State: "next", Action: admin.MakeIssuer, Parameters: admin.IssuerParameters{
-				Name: "issuing-2", Parent: "root", Profile: "issuing", Subject: map[string]string{"CN": "x"}, Algorithm: "P-256",
+				Name: "issuing-2", Parent: "root", Profile: "issuing", Subject: dn.Name{{Type: dn.CN, Value: "x"}}, Algorithm: "P-256",
 			},
 		}, {What: "the last certificate of issuing ends", State: "later", When: Start.AddDate(0, 3, 0)},
 	}, nil

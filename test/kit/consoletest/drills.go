@@ -11,6 +11,7 @@ import (
 	"chancery/acme"
 	"chancery/admin"
 	"chancery/ca"
+	"chancery/internal/dn"
 	"chancery/internal/ops/hierarchy"
 	"chancery/internal/refusal"
 )
@@ -51,7 +52,7 @@ func (f *FakeDrills) Replacement(_ context.Context, issuer string) (*hierarchy.R
 	if next.What == "" {
 		next = hierarchy.RotationStep{
 			What: "new issuer issuing-2 under root", State: "next", Action: admin.MakeIssuer, Parameters: admin.IssuerParameters{
-				Name: "issuing-2", Parent: "root", Profile: "issuing", Subject: map[string]string{"CN": "x"}, Algorithm: "P-256",
+				Name: "issuing-2", Parent: "root", Profile: "issuing", Subject: dn.Name{{Type: dn.CN, Value: "x"}}, Algorithm: "P-256",
 			},
 		}
 	}

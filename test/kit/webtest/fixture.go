@@ -42,6 +42,7 @@ import (
 	"chancery/hsmstore/gather"
 	"chancery/hsmstore/protocol"
 	"chancery/internal/api"
+	"chancery/internal/dn"
 	"chancery/internal/ops/health"
 	"chancery/internal/refusal"
 	"chancery/signing"
@@ -363,7 +364,7 @@ func (f *FakeCA) ImportCertificates(_ context.Context, r adopt.ImportRequest) (r
 	return res, f.Fail
 }
 
-func (f *FakeCA) CreateCSR(context.Context, string, map[string]string, string) ([]byte, error) {
+func (f *FakeCA) CreateCSR(context.Context, string, dn.Name, string) ([]byte, error) {
 	return PKI().CSR, f.Fail
 }
 

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"maps"
 	"net/http"
 	"net/netip"
 	"slices"
@@ -15,6 +14,7 @@ import (
 	"chancery/ca/certprofile"
 	"chancery/hsmstore/hsmconfig"
 	"chancery/internal/certfile"
+	"chancery/internal/dn"
 	"chancery/web/console/kit"
 )
 
@@ -38,10 +38,10 @@ func (pg *Pages) wizardStep(w http.ResponseWriter, r *kit.Request) error {
 	field := func(name string) string { return strings.TrimSpace(r.Fields.Get(name)) }
 	p := admin.IssuerParameters{
 		Name: field("name"), Parent: field("parent"), Profile: field("profile"), Algorithm: field("algorithm"),
-		Subject: map[string]string{"CN": field("CN"), "O": field("O"), "C": strings.ToUpper(field("C"))},
+		Subject: dn.FromMap(map[string]string{"CN": field("CN"), "O": field("O"), "C": strings.ToUpper(field("C"))}),
 		Permit:  nameRules(field("permit")), Deny: nameRules(field("deny")),
 	}
-	maps.DeleteFunc(p.Subject, func(_, value string) bool { return value == "" })
+	p.Subject = p.Subject.Filter(func(a dn.Attribute) bool { return a.Value != "" })
 	all, err := pg.Issuers(r.Context())
 	if err != nil {
 		return err

@@ -13,6 +13,7 @@ import (
 	"chancery/admin"
 	"chancery/ca"
 	"chancery/internal/certfile"
+	"chancery/internal/dn"
 	"chancery/web/console/kit"
 	"chancery/web/console/urls"
 )
@@ -112,7 +113,7 @@ func newCertificateData(v *kit.View, c *ca.Certificate) (certificateData, error)
 	sum, spki := sha256.Sum256(c.DER), sha256.Sum256(x.RawSubjectPublicKeyInfo)
 	d := certificateData{
 		Row:       newRow(v, c),
-		Subject:   kit.Untrusted(x.Subject.String()),
+		Subject:   kit.Untrusted(dn.Text(x.RawSubject)),
 		NotBefore: v.Timestamp(c.NotBefore),
 		Key:       kit.KeyType(x.PublicKey),
 		Signature: x.SignatureAlgorithm.String(),

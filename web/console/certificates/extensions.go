@@ -7,7 +7,9 @@ import (
 	"fmt"
 	"net"
 	"slices"
+	"strings"
 
+	"chancery/ca/san"
 	"chancery/web/console/kit"
 )
 
@@ -130,6 +132,11 @@ func altNames(x *x509.Certificate) (out []string) {
 	}
 	for _, n := range x.URIs {
 		out = append(out, "uniformResourceIdentifier: "+n.String())
+	}
+	for _, n := range san.Of(x) {
+		if n.IsAccount() {
+			out = append(out, strings.ToUpper(string(n.Kind))+": "+n.Value)
+		}
 	}
 	return out
 }

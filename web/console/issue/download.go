@@ -32,6 +32,9 @@ func newKeyData(hash [32]byte, name string) keyData {
 	return keyData{hex.EncodeToString(hash[:]), cmp.Or(name[:min(len(name), 64)], "certificate")}
 }
 
+// listOfParts matches the parts of [certprofile.Omissions], and no sentence that a link could put on the page.
+var listOfParts = regexp.MustCompile(`^(?:(?:[A-Za-z]{1,24}|[0-9.]{3,64})(?:,|$))+$`)
+
 type downloadData struct {
 	certificates.Row
 	keyData
@@ -39,6 +42,7 @@ type downloadData struct {
 	Chain     string // PEM
 	Unsaved   bool   // its key was generated in the user's browser and never downloaded
 	Unrevoked string // serial of the certificate that it replaces, if revoking that failed
+	LeftOut   string // parts of its request
 	Again     formData
 }
 
@@ -61,6 +65,9 @@ func (pg *Pages) downloadPage(w http.ResponseWriter, r *kit.Request) error {
 	d.Unsaved = slices.ContainsFunc(d.Again.Unsaved, func(row certificates.Row) bool { return row.Serial == c.Serial })
 	if serial := r.URL.Query().Get("unrevoked"); urls.IsSerial(serial) {
 		d.Unrevoked = serial
+	}
+	if parts := r.URL.Query().Get("left-out"); listOfParts.MatchString(parts) {
+		d.LeftOut = strings.ReplaceAll(parts, ",", ", ")
 	}
 	return bundle.Show(w, http.StatusOK, "download", v.With(d))
 }

@@ -14,6 +14,8 @@ import (
 	"chancery/ca/certprofile"
 	"chancery/ca/certsearch"
 	"chancery/ca/csr"
+	"chancery/internal/dn"
+	"chancery/internal/refusal"
 	"chancery/web/console/certificates"
 	"chancery/web/console/kit"
 	"chancery/web/console/urls"
@@ -31,10 +33,14 @@ const (
 // subjectField precedes the short name of an attribute in the form.
 const subjectField = "subject."
 
+// ownFields are the types of attributes that have a field of their own.
+var ownFields = slices.DeleteFunc(dn.Types(), func(typ string) bool { return !dn.Classic(typ) })
+
 // formValues are what the user has filled in, or what the form begins with.
 type formValues struct {
 	Profile, Issuer, Names, KeyType, CSR, Reason string
-	Subject                                      map[string]string
+	Subject                                      map[string]string // one value for each type
+	Whole                                        string            // a distinguished name, for what those cannot say
 	Revoke                                       bool
 }
 
@@ -42,9 +48,9 @@ func readValues(r *kit.Request) formValues {
 	field := func(name string) string { return strings.TrimSpace(r.Fields.Get(name)) }
 	values := formValues{
 		Profile: field("profile"), Issuer: field("issuer"), Names: field("names"), KeyType: field("key_type"), CSR: field("csr"),
-		Reason: field("reason"), Revoke: field("revoke") == "yes", Subject: map[string]string{},
+		Reason: field("reason"), Revoke: field("revoke") == "yes", Subject: map[string]string{}, Whole: field("subject"),
 	}
-	for _, name := range certprofile.AttributeNames() {
+	for _, name := range ownFields {
 		if value := field(subjectField + name); value != "" {
 			values.Subject[name] = value
 		}
@@ -52,20 +58,42 @@ func readValues(r *kit.Request) formValues {
 	return values
 }
 
+// template returns the request that the form describes.
+func (values formValues) template() (*x509.CertificateRequest, error) {
+	whole, err := dn.Parse(values.Whole)
+	if err != nil {
+		return nil, refusal.New(refusal.BadName, "subject", "%v", err)
+	}
+	return csr.Template(values.Names, whole.Merge(dn.FromMap(values.Subject)))
+}
+
 // valuesOf fills the form from an earlier certificate.
 func valuesOf(c *ca.Certificate, x *x509.Certificate) formValues {
 	var names []string
 	for _, n := range c.Names {
-		names = append(names, n.Value)
+		names = append(names, n.Typed())
 	}
-	return formValues{
+	values := formValues{
 		Profile: c.Profile,
 		Issuer:  c.Issuer,
 		Names:   strings.Join(names, "\n"),
-		Subject: certprofile.SubjectAttributes(x.Subject),
+		Subject: map[string]string{},
 		Revoke:  true,
 		KeyType: strings.NewReplacer("ECDSA ", "", "RSA ", "RSA-").Replace(kit.KeyType(x.PublicKey)),
 	}
+	subject, _ := dn.FromDER(x.RawSubject) // crypto/x509 has read it
+	for _, a := range subject {
+		if slices.Contains(ownFields, a.Type) {
+			values.Subject[a.Type] = a.Value
+		}
+	}
+	if !slices.Equal(dn.FromMap(values.Subject), subject) {
+		values.Subject, values.Whole = nil, subject.Slashed()
+	}
+	if len(subject) == 1 && len(names) > 0 && subject.CommonName() == names[0] && len(x.DNSNames) > 0 {
+		values.Subject = nil // the default, which follows the names if they are changed
+	}
+	return values
 }
 
 // profileChoice is a profile with its meaning. Script reads the lists, separated by spaces, to offer only what it allows.
@@ -137,11 +165,15 @@ func (pg *Pages) newForm(r *kit.Request, v *kit.View, m mode, values formValues,
 			continue
 		}
 		offered = append(offered, usable...)
-		attributes = append(attributes, p.Subject.Take...)
+		typed := p.Taken()
+		if p.Subject.CommonName == certprofile.MatchingName { // it is the first name
+			typed = slices.DeleteFunc(slices.Clone(typed), func(typ string) bool { return typ == dn.CN })
+		}
+		attributes = append(attributes, typed...)
 		choice := profileChoice{
 			Name: p.Name, About: v.ProfileDescription(p.Description), Validity: v.Duration(p.Validity.Std()), Approval: p.Approval,
 			Chosen: p.Name == values.Profile, Named: len(p.Names.Kinds) > 0, Keys: strings.Trim(fmt.Sprint(p.Keys), "[]"),
-			Subject: strings.Join(p.Subject.Take, " "), Issuers: strings.Join(usable, " "),
+			Subject: strings.Join(typed, " "), Issuers: strings.Join(usable, " "),
 		}
 		if choice.Chosen {
 			d.Profiles = slices.Insert(d.Profiles, 0, choice)
@@ -153,7 +185,7 @@ func (pg *Pages) newForm(r *kit.Request, v *kit.View, m mode, values formValues,
 	slices.Sort(offered)
 	d.Issuers = kit.Choices(slices.Compact(offered), d.Issuer)
 	d.KeyTypes = kit.Choices(csr.KeyTypes, values.KeyType)
-	for _, name := range certprofile.AttributeNames() {
+	for _, name := range ownFields {
 		if slices.Contains(attributes, name) {
 			d.Attributes = append(d.Attributes, attributeField{name, v.Label("attribute.", name), values.Subject[name]})
 		}

@@ -10,6 +10,7 @@ import (
 	"fmt"
 	"net/http"
 	"slices"
+	"strings"
 
 	"chancery/admin"
 	"chancery/audit"
@@ -35,7 +36,7 @@ func (pg *Pages) requestInfo(w http.ResponseWriter, r *kit.Request) error {
 		Info []byte `json:"info"`
 	}
 	values := readValues(r)
-	if t, err := csr.Template(values.Names, values.Subject); err == nil {
+	if t, err := values.template(); err == nil {
 		if answer.Info, err = csr.Info(t, spki); err != nil {
 			return err
 		}
@@ -52,7 +53,7 @@ func readRequest(r *kit.Request, values formValues) ([]byte, error) {
 	text := cmp.Or(values.CSR, r.Fields.Get("generated"))
 	switch {
 	case text == "":
-		if _, err := csr.Template(values.Names, values.Subject); err != nil {
+		if _, err := values.template(); err != nil {
 			return nil, err
 		}
 		return nil, refusal.New(refusal.BadCSR, "", "%s", r.Lang.Text("issue.noKey"))
@@ -117,17 +118,22 @@ func (pg *Pages) issueOrAsk(w http.ResponseWriter, r *kit.Request, values formVa
 	if err != nil {
 		return err
 	}
-	to := urls.Issue.Download(c.Serial)
+	var unrevoked string
+	var parts []string
+	for _, o := range certprofile.LeftOut(der, c.DER) {
+		parts = append(parts, o.Part)
+	}
 	if values.Revoke && mayRevoke(r, earlier) {
 		err := pg.Revoke(ctx, ca.RevokeRequest{
 			Issuer: earlier.Issuer, Serial: earlier.Serial, Reason: ca.Superseded, Requester: req.Requester, Client: req.Client,
 		})
 		if err != nil && !refusal.Is(err, refusal.AlreadyRevoked) { // the new key must still be downloaded
 			r.Site.Log.Error("a reissued certificate could not be revoked", "id", r.ID, "serial", earlier.Serial, "err", err)
-			to = to.With("unrevoked", earlier.Serial)
+			unrevoked = earlier.Serial
 		}
 	}
-	return kit.Redirect(w, to)
+	leftOut := strings.Join(slices.Compact(parts), ",")
+	return kit.Redirect(w, urls.Issue.Download(c.Serial).With("left-out", leftOut, "unrevoked", unrevoked))
 }
 
 // checkRequest refuses what the user may not ask for. If officers must approve, it also refuses what could not be issued.

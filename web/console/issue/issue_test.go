@@ -18,10 +18,11 @@ var (
 )
 
 const (
-	newPath      = "certificates/new"
-	renewPath    = "certificates/" + earlierSerial + "/renew"
-	reissuePath  = "certificates/" + earlierSerial + "/reissue"
-	downloadPath = "certificates/" + newSerial + "/download"
+	newPath        = "certificates/new"
+	renewPath      = "certificates/" + earlierSerial + "/renew"
+	reissuePath    = "certificates/" + earlierSerial + "/reissue"
+	downloadPath   = "certificates/" + newSerial + "/download"
+	afterIssuePath = downloadPath + "?left-out=email" // the fixture's certificate lacks the name of the request
 )
 
 func TestFormOffersOnlyWhatTheUserMayIssue(t *testing.T) {
@@ -45,7 +46,7 @@ func TestIssuerOutsideTheRoleIsForbidden(t *testing.T) {
 
 func TestPastedRequestIsNotAKeyOfTheBrowser(t *testing.T) {
 	f := newFixture(t)
-	f.post(newPath, "profile", "mtls", "csr", requestPEM).leadsTo(downloadPath)
+	f.post(newPath, "profile", "mtls", "csr", requestPEM).leadsTo(afterIssuePath)
 	if len(f.keys) != 0 {
 		t.Errorf("noted %v", f.keys)
 	}
@@ -53,7 +54,7 @@ func TestPastedRequestIsNotAKeyOfTheBrowser(t *testing.T) {
 
 func TestGeneratedKeyIsNotedUntilItIsSaved(t *testing.T) {
 	f := newFixture(t)
-	f.post(newPath, "profile", "mtls", "generated", requestPEM).leadsTo(downloadPath)
+	f.post(newPath, "profile", "mtls", "generated", requestPEM).leadsTo(afterIssuePath)
 	if len(f.keys) != 1 || f.keys[0].Settled {
 		t.Fatalf("noted %v, want one unsaved key", f.keys)
 	}
@@ -82,7 +83,7 @@ func TestOnlyAReissueRevokes(t *testing.T) {
 	f := newFixture(t)
 	f.post(newPath, "profile", "mtls", "csr", requestPEM, "revoke", "yes").has(400)
 	f.post(renewPath, "profile", "mtls", "csr", requestPEM, "revoke", "yes").has(400)
-	f.post(reissuePath, "profile", "mtls", "csr", requestPEM, "revoke", "yes").leadsTo(downloadPath)
+	f.post(reissuePath, "profile", "mtls", "csr", requestPEM, "revoke", "yes").leadsTo(afterIssuePath)
 	if len(f.revoked) != 1 || f.revoked[0].Serial != earlierSerial || f.revoked[0].Reason != ca.Superseded {
 		t.Errorf("revoked %+v, want %s as superseded", f.revoked, earlierSerial)
 	}
@@ -91,7 +92,7 @@ func TestOnlyAReissueRevokes(t *testing.T) {
 func TestFailedRevocationStillLeadsToTheDownload(t *testing.T) {
 	f := newFixture(t)
 	f.revokeErr = errors.New("the database is unavailable")
-	f.post(reissuePath, "profile", "mtls", "csr", requestPEM, "revoke", "yes").leadsTo(downloadPath + "?unrevoked=" + earlierSerial)
+	f.post(reissuePath, "profile", "mtls", "csr", requestPEM, "revoke", "yes").leadsTo(afterIssuePath + "&unrevoked=" + earlierSerial)
 	f.get(downloadPath+"?unrevoked="+earlierSerial).has(200, "/certificates/"+earlierSerial+"/revoke")
 }
 
@@ -114,4 +115,9 @@ func TestOnlyItsRequesterFollowsARequest(t *testing.T) {
 	f.get("certificate-requests/" + requestID).leadsTo(downloadPath)
 	f.request.Asked.Requester = "officer:ada"
 	f.get("certificate-requests/" + requestID).has(404)
+}
+
+func TestDownloadNamesWhatWasLeftOut(t *testing.T) {
+	f := newFixture(t)
+	f.get(downloadPath+"?left-out=O,extKeyUsage").has(200, "left out by the profile: O, extKeyUsage")
 }

@@ -57,8 +57,8 @@ type Pages struct {
 // Table returns what the face adds to the console.
 func (pg *Pages) Table() kit.Table {
 	const may = admin.IssueCertificates
-	fields := []string{"once", "profile", "issuer", "names", "key_type", "csr", "generated", "spki", "revoke", "reason"}
-	for _, name := range certprofile.AttributeNames() {
+	fields := []string{"once", "profile", "issuer", "names", "key_type", "csr", "generated", "spki", "revoke", "reason", "subject"}
+	for _, name := range ownFields {
 		fields = append(fields, subjectField+name)
 	}
 	form := func(path string, m mode) kit.Route {

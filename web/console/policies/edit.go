@@ -16,6 +16,7 @@ import (
 	"chancery/ca/certprofile"
 	"chancery/ca/csr"
 	"chancery/internal/certfile"
+	"chancery/internal/dn"
 	"chancery/internal/refusal"
 	"chancery/kms"
 	"chancery/web/console/certificates"
@@ -47,6 +48,7 @@ type previewData struct {
 	Fine     bool            // it can be used; without a certificate that is all there is to say
 	Warnings []kit.Untrusted // whom it affects
 	Subject  kit.Untrusted
+	LeftOut  kit.Untrusted
 	Issuer   kit.Untrusted
 	From     kit.Timestamp
 	Until    kit.Timestamp
@@ -269,7 +271,7 @@ func (pg *Pages) previewProfile(ctx context.Context, v *kit.View, d editData, te
 	}
 	out := &previewData{
 		Fine:    true,
-		Subject: kit.Untrusted(cmp.Or(x.Subject.String(), "–")),
+		Subject: kit.Untrusted(cmp.Or(dn.Text(x.RawSubject), "–")),
 		Issuer:  kit.Untrusted(p.Issuer),
 		From:    v.Timestamp(x.NotBefore),
 		Until:   v.Timestamp(x.NotAfter),
@@ -277,6 +279,7 @@ func (pg *Pages) previewProfile(ctx context.Context, v *kit.View, d editData, te
 		Parts:   certificates.Extensions(x),
 		Text:    string(certfile.PEM(p.DER)),
 	}
+	out.LeftOut = kit.Untrusted(strings.Join(certprofile.LeftOut(request, p.DER).Texts(), ", "))
 	for _, n := range p.Notices {
 		out.Lints = append(out.Lints, kit.Untrusted(n))
 	}

@@ -6,8 +6,6 @@ import (
 	"encoding/json/v2"
 	"errors"
 	"net/http"
-	"net/netip"
-	"strings"
 
 	"github.com/cloudflare/cfssl/auth"
 	"github.com/cloudflare/cfssl/info"
@@ -16,6 +14,7 @@ import (
 	"chancery/admin"
 	"chancery/audit"
 	"chancery/ca"
+	"chancery/ca/certprofile"
 	"chancery/ca/san"
 	"chancery/web"
 	"chancery/web/problem"
@@ -115,15 +114,7 @@ func (s *Issuance) cfsslIssue(c web.Context, who admin.Principal, requester stri
 		hosts = append(hosts, signer.SplitHosts(body.Host)...)
 	}
 	for _, h := range hosts {
-		kind := san.DNS
-		if _, err := netip.ParseAddr(h); err == nil {
-			kind = san.IP
-		} else if strings.Contains(h, "://") {
-			kind = san.URI
-		} else if strings.Contains(h, "@") {
-			kind = san.Email
-		}
-		n, err := san.Parse(kind, h)
+		n, err := san.Typed(h)
 		if err != nil {
 			return err
 		}
@@ -136,8 +127,9 @@ func (s *Issuance) cfsslIssue(c web.Context, who admin.Principal, requester stri
 		return err
 	}
 	return cfsslOK(c, struct { // cfssl's own server makes a map here
-		Certificate string `json:"certificate"`
-	}{web.PEMText(issued.DER)})
+		Certificate string   `json:"certificate"`
+		LeftOut     []string `json:"left_out,omitempty"`
+	}{web.PEMText(issued.DER), certprofile.LeftOut(r.CSR, issued.DER).Texts()})
 }
 
 // cfsslVerifies reports whether a request was authenticated with a key, as cfssl's own server decides.

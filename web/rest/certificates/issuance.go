@@ -84,7 +84,16 @@ func (s *Issuance) issue(c web.Context) error {
 		return err
 	}
 	c.Response().Header().Set("Location", s.certificateURL(issued.Serial))
-	return web.WriteJSON(c, http.StatusCreated, certificateOf(issued))
+	return web.WriteJSON(c, http.StatusCreated, answerTo(csr, issued))
+}
+
+// answerTo is a new certificate, with what its request asked for in vain.
+func answerTo(csr []byte, issued *ca.Certificate) api.CertificateDetail {
+	left := certprofile.LeftOut(csr, issued.DER)
+	out := certificateOf(issued)
+	out.LeftOut = left.Texts()
+	out.Warnings = append(out.Warnings, left.Warnings(issued.Profile)...)
+	return out
 }
 
 // issueFor issues a certificate, the same one if the request is repeated with its Idempotency-Key.
@@ -130,7 +139,11 @@ func (s *Issuance) askOfficers(ctx context.Context, c web.Context, r ca.Request,
 		return err
 	}
 	c.Response().Header().Set("Location", s.site.Base+"/api/v1/certificate-requests/"+url.PathEscape(a.ID))
-	return web.WriteJSON(c, http.StatusAccepted, requestOf(a))
+	left := certprofile.LeftOut(r.CSR, p.DER)
+	out := requestOf(a)
+	out.LeftOut = left.Texts()
+	out.Warnings = left.Warnings(r.Profile)
+	return web.WriteJSON(c, http.StatusAccepted, out)
 }
 
 // certificateRequest handles GET /api/v1/certificate-requests/{id}, for the requester.

@@ -52,5 +52,5 @@ func (s *Issuance) renew(c web.Context) error {
 		return err
 	}
 	c.Response().Header().Set("Location", s.certificateURL(issued.Serial))
-	return web.WriteJSON(c, http.StatusCreated, certificateOf(issued))
+	return web.WriteJSON(c, http.StatusCreated, answerTo(csr, issued))
 }

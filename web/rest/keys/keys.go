@@ -12,6 +12,7 @@ import (
 	"chancery/admin"
 	"chancery/hsmstore"
 	"chancery/internal/api"
+	"chancery/internal/dn"
 	"chancery/internal/plaintext"
 	"chancery/web"
 	"chancery/web/problem"
@@ -70,7 +71,7 @@ type Imports interface {
 // Authority is the part of the CA that these routes use.
 type Authority interface {
 	// CreateCSR creates the DER CSR with which an issuer's key asks another CA for a certificate.
-	CreateCSR(ctx context.Context, key string, subject map[string]string, requester string) ([]byte, error)
+	CreateCSR(ctx context.Context, key string, subject dn.Name, requester string) ([]byte, error)
 }
 
 // listKeys handles GET /api/v1/keys.

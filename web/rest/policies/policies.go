@@ -157,6 +157,7 @@ func (s *Face) previewProfile(c web.Context) error {
 		return err
 	}
 	out := api.Preview{Certificate: web.PEMText(p.DER), Issuer: p.Issuer, Notices: p.Notices}
+	out.LeftOut = certprofile.LeftOut(csr, p.DER).Texts()
 	if out.Notices == nil {
 		out.Notices = []string{}
 	}

@@ -26,6 +26,7 @@ import (
 	"chancery/cmd/internal/cli/command"
 	"chancery/internal/api"
 	"chancery/internal/certfile"
+	"chancery/internal/dn"
 	"chancery/internal/exit"
 	"chancery/internal/ops/hierarchy"
 	"chancery/internal/plaintext"
@@ -50,7 +51,7 @@ func Command() *cobra.Command {
 func caRequestCommand() *cobra.Command {
 	var r client.Remote
 	var out string
-	var subject map[string]string
+	var subject dn.Name
 	c := &cobra.Command{
 		Use:   "csr KEY [--out FILE]",
 		Short: "Create a CSR for another CA to sign",
@@ -76,7 +77,7 @@ func caRequestCommand() *cobra.Command {
 	}
 	r.Flags(c)
 	command.OutOrStdoutFlag(c, &out, "file for the request, PEM; default standard output")
-	c.Flags().StringToStringVar(&subject, "subject", nil,
+	c.Flags().Var(dn.Flag{Name: &subject}, "subject",
 		"subject for a key that signs code, documents or time-stamps; an issuer's key has its own")
 	command.CompleteArg(c, client.KeyNames(func(k api.Key) bool { return k.Purpose == audit.PurposeIssuer.String() }))
 	return command.Needs(c, admin.ManageKeys)

@@ -16,6 +16,7 @@ import (
 	"net/url"
 	"os"
 	"path"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"text/tabwriter"
@@ -31,6 +32,7 @@ import (
 	"chancery/cmd/internal/cli/command"
 	"chancery/internal/api"
 	"chancery/internal/certfile"
+	"chancery/internal/dn"
 	"chancery/internal/exit"
 	"chancery/internal/plaintext"
 	"chancery/internal/safefile"
@@ -41,7 +43,7 @@ import (
 type issuance struct {
 	client.View
 	ask                       api.IssueRequest
-	subject                   map[string]string
+	subject                   dn.Name
 	keyType, keyFile, csrFile string
 	out, request              string
 	passwordFile, encryption  string
@@ -59,22 +61,24 @@ func certIssue() *cobra.Command {
 			"collect the certificate later with --request.",
 		Example: "  chancery cert issue www.example.internal 10.0.0.5 --out www\n" +
 			"  chancery cert issue jane@example.com --profile smime --subject 'CN=Jane Doe' --out jane --p12-password-file password.txt\n" +
+			"  chancery cert issue upn:jane@corp.example sid:S-1-5-21-1-2-3-1104 --profile smartcard-logon --out jane\n" +
 			"  chancery cert issue --csr printer.csr --out printer",
 	}
 	is.Flags(c)
+	keyTypes := append(slices.Clone(csr.KeyTypes), csr.Ed25519)
 	f := c.Flags()
 	f.StringVar(&is.ask.Profile, "profile", "tls-server", "certificate profile")
 	f.StringVar(&is.ask.Issuer, "issuer", "", "issuing CA; default: the profile's")
 	f.StringVar(&is.ask.Reason, "reason", "", "justification for the officers, if the profile needs approval")
-	f.StringToStringVar(&is.subject, "subject", nil, "subject attributes, e.g. O=Corp,CN=Jane; the profile says which are used")
-	f.StringVar(&is.keyType, "key-type", "P-256", "type of the new key: "+strings.Join(csr.KeyTypes, ", "))
+	f.Var(dn.Flag{Name: &is.subject}, "subject", "as O=Corp,CN=Jane or /DC=test/DC=corp/CN=Jane; the profile says which parts are used")
+	f.StringVar(&is.keyType, "key-type", "P-256", "type of the new key: "+strings.Join(keyTypes, ", "))
 	f.StringVar(&is.keyFile, "key", "", "use this private key (PEM) instead of a new one")
 	f.StringVar(&is.csrFile, "csr", "", "use this certificate request instead of names and a key")
 	command.OutFlag(c, &is.out, "path of the files to write, without extension")
 	f.StringVar(&is.request, "request", "", "collect the certificate of this approved request")
 	f.StringVar(&is.passwordFile, "p12-password-file", "", "also write PKCS#12, with the password in this file")
 	f.StringVar(&is.encryption, "p12-encryption", "compatible", "compatible (3DES) or modern (AES-256)")
-	command.CompleteFlag(c, "key-type", command.FixedWords(csr.KeyTypes...))
+	command.CompleteFlag(c, "key-type", command.FixedWords(keyTypes...))
 	command.CompleteFlag(c, "p12-encryption", command.FixedWords("compatible", "modern"))
 	return command.Needs(c, admin.IssueCertificates, admin.ReadCertificates)
 }
@@ -119,7 +123,9 @@ func (is *issuance) run(c *cobra.Command, names []string) error {
 			fmt.Fprintf(w, "PKCS#12\t%s.p12\n", is.out)
 		}
 		for _, text := range issued.Warnings {
-			fmt.Fprintf(c.ErrOrStderr(), "warning: %s\n", plaintext.Visible(text))
+			if is.request != "" { // otherwise the answer to the request had them
+				fmt.Fprintf(c.ErrOrStderr(), "warning: %s\n", plaintext.Visible(text))
+			}
 		}
 	})
 }
@@ -244,6 +250,9 @@ func (is *issuance) issuedSerial(c *cobra.Command, raw json.RawMessage) (string,
 	}
 	if err := json.Unmarshal(raw, &answer); err != nil {
 		return "", err
+	}
+	for _, text := range answer.Warnings {
+		fmt.Fprintf(c.ErrOrStderr(), "warning: %s\n", plaintext.Visible(text))
 	}
 	if answer.Serial != "" {
 		return answer.Serial, nil

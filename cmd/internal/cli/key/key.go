@@ -25,6 +25,7 @@ import (
 	"chancery/hsmstore/protocol/keyalg"
 	"chancery/internal/api"
 	"chancery/internal/certfile"
+	"chancery/internal/dn"
 	"chancery/internal/exit"
 	"chancery/internal/ops/acts"
 	"chancery/internal/plaintext"
@@ -109,7 +110,7 @@ func keyGenerateCommand() *cobra.Command {
 	g.Flags(c)
 	c.Flags().StringVar(&p.Purpose, "purpose", "document",
 		"permanent purpose: document, code, openpgp, digest, timestamp, ocsp, secret, sealing, decrypt; issuer with --subject")
-	c.Flags().StringToStringVar(&p.Subject, "subject", nil,
+	c.Flags().Var(dn.Flag{Name: &p.Subject}, "subject",
 		"subject of an issuer whose certificate another CA signs (chancery ca csr): O=Lab,CN=Lab CA")
 	c.Flags().StringVar(&p.Algorithm, "algorithm", "P-256", keyalg.Choices())
 	c.Flags().StringSliceVar(&p.Members, "members", nil, "HSM members that should hold it; default all")

@@ -21,11 +21,13 @@ import (
 	"chancery/admin/policy"
 	"chancery/ca"
 	"chancery/ca/certprofile"
+	"chancery/ca/san"
 	"chancery/cmd/internal/cli/approve"
 	"chancery/cmd/internal/cli/client"
 	"chancery/cmd/internal/cli/command"
 	"chancery/internal/api"
 	"chancery/internal/certfile"
+	"chancery/internal/dn"
 	"chancery/internal/exit"
 	"chancery/internal/jsondoc"
 	"chancery/internal/plaintext"
@@ -205,7 +207,7 @@ func profilePreviewCommand() *cobra.Command {
 			if err := json.Unmarshal(raw, &p); err != nil {
 				return fmt.Errorf("reading the server's response: %w", err)
 			}
-			return showCertificate(c, p.Certificate, p.Issuer, p.Notices)
+			return showCertificate(c, p)
 		},
 	}
 	r.Flags(c)
@@ -231,8 +233,8 @@ func readRequest(path string) (string, error) {
 }
 
 // showCertificate prints what a certificate says, and the certificate.
-func showCertificate(c *cobra.Command, text, issuer string, notices []string) error {
-	block, _ := pem.Decode([]byte(text))
+func showCertificate(c *cobra.Command, p api.Preview) error {
+	block, _ := pem.Decode([]byte(p.Certificate))
 	if block == nil {
 		return errors.New("the server's response holds no certificate")
 	}
@@ -242,18 +244,13 @@ func showCertificate(c *cobra.Command, text, issuer string, notices []string) er
 	}
 	w := tabwriter.NewWriter(c.OutOrStdout(), 0, 8, 2, ' ', 0)
 	var names []string
-	names = append(names, cert.DNSNames...)
-	for _, ip := range cert.IPAddresses {
-		names = append(names, ip.String())
+	for _, n := range san.Of(cert) {
+		names = append(names, n.Typed())
 	}
-	names = append(names, cert.EmailAddresses...)
-	for _, u := range cert.URIs {
-		names = append(names, u.String())
-	}
-	for _, line := range [][2]string{{"issuer", issuer}, {"subject", cert.Subject.String()}, {"names", strings.Join(names, " ")},
+	for _, line := range [][2]string{{"issuer", p.Issuer}, {"subject", dn.Text(cert.RawSubject)}, {"names", strings.Join(names, " ")},
 		{"valid", cert.NotBefore.Format(time.RFC3339) + " to " + cert.NotAfter.Format(time.RFC3339) + ", inclusive"},
 		{"CRL", strings.Join(cert.CRLDistributionPoints, " ")}, {"OCSP", strings.Join(cert.OCSPServer, " ")},
-		{"lint notices", strings.Join(notices, " ")}} {
+		{"left out", strings.Join(p.LeftOut, ", ")}, {"lint notices", strings.Join(p.Notices, " ")}} {
 		if line[1] != "" {
 			fmt.Fprintf(w, "%s\t%s\n", line[0], plaintext.Visible(line[1]))
 		}

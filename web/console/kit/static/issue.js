@@ -14,6 +14,7 @@
     if (!profile) return;
     const shown = { names: own && profile.named === 'true', key: own, approval: profile.approval === 'true' };
     shown.revoke = !shown.approval;
+    shown.subject = own && profile.subject !== '';
     for (const part of form.querySelectorAll('[data-part], [data-attribute]')) {
       part.hidden = !(shown[part.dataset.part] ?? (own && profile.subject.split(' ').includes(part.dataset.attribute)));
       part.querySelector('[name]').disabled = part.hidden;

@@ -1,0 +1,70 @@
+package certprofile
+
+import (
+	"crypto/x509/pkix"
+	"encoding/asn1"
+	"slices"
+
+	"chancery/ca/san"
+	"chancery/internal/refusal"
+)
+
+// Entitles reports whether officers let a requester choose UPNs and SIDs.
+func (p *Profile) Entitles(requester string) bool {
+	return slices.ContainsFunc(p.Names.Entitled, func(pattern string) bool { return matches(pattern, requester) })
+}
+
+// allowsKind reports whether certificates may have names of a kind. To copy the extension of a SID is to allow that kind, with
+// all checks of a name.
+func (p *Profile) allowsKind(k san.Kind) bool {
+	return slices.Contains(p.Names.Kinds, k) || k == san.SID && slices.ContainsFunc(p.Copies, san.OIDSIDExtension.Equal)
+}
+
+// FixedAccounts returns the SID that officers wrote among the extensions of every certificate, if any.
+func (p *Profile) FixedAccounts() []san.Name {
+	at := slices.IndexFunc(p.Extensions, Extension.isSID)
+	if at < 0 {
+		return nil
+	}
+	names, _ := san.Accounts([]pkix.Extension{{Id: san.OIDSIDExtension, Value: p.Extensions[at].Value}}) // anything else names nobody
+	return names
+}
+
+func (e Extension) isSID() bool { return asn1.ObjectIdentifier(e.ID).Equal(san.OIDSIDExtension) }
+
+// refusesByKind is [Constraints.Refuses] with only the rules for the name's kind.
+func (s *NamesSpec) refusesByKind(n san.Name) string {
+	permit := slices.DeleteFunc(slices.Clone(s.Permit), func(r NameRule) bool { return r.Kind != n.Kind })
+	return (&Constraints{Permit: permit, Deny: s.Deny}).Refuses(n)
+}
+
+// allowsPrivate returns a switch for names that only private networks have. A profile for accounts of a directory is for such
+// a network, so there the default is on.
+func (s *NamesSpec) allowsPrivate(set *bool) bool {
+	if set != nil {
+		return *set
+	}
+	return slices.Contains(s.Kinds, san.UPN) || slices.Contains(s.Kinds, san.SID)
+}
+
+// checkPrivateNames refuses URNs and underscores that the profile does not allow, and a second SID.
+func (p *Profile) checkPrivateNames(names []san.Name) error {
+	hasSID := slices.ContainsFunc(p.Extensions, Extension.isSID)
+	for _, n := range names {
+		var member string
+		switch {
+		case n.IsURN() && !p.Names.allowsPrivate(p.Names.URNs):
+			member = "names.urns"
+		case n.HasUnderscore() && !p.Names.allowsPrivate(p.Names.Underscores):
+			member = "names.underscores"
+		case n.Kind == san.SID && hasSID:
+			return refusal.New(refusal.BadCSR, "csr.subjectAltName", "a certificate can have only one SID")
+		}
+		if member != "" {
+			return refusal.New(refusal.BadCSR, "csr.subjectAltName", "profile %s allows %q only if officers set its %s to true",
+				p.Name, refusal.Clip(n.Value), member)
+		}
+		hasSID = hasSID || n.Kind == san.SID
+	}
+	return nil
+}

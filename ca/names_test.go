@@ -1,0 +1,233 @@
+package ca_test
+
+import (
+	"crypto/ed25519"
+	"crypto/rand"
+	"crypto/x509"
+	"crypto/x509/pkix"
+	"encoding/asn1"
+	"encoding/base64"
+	"fmt"
+	"net/url"
+	"slices"
+	"strings"
+	"testing"
+
+	"chancery/admin"
+	"chancery/ca"
+	"chancery/ca/certprofile"
+	"chancery/ca/csr"
+	"chancery/ca/internal/csrtest"
+	"chancery/ca/san"
+	"chancery/internal/dn"
+	"chancery/internal/refusal"
+)
+
+const aSID = "S-1-5-21-1-2-3-1104"
+
+// typed returns the request that the command line makes.
+func typed(names, subject string) []byte {
+	return must(csr.Sample(must(csr.Template(names, must(dn.Parse(subject))))))
+}
+
+// draft returns a profile for clients with more members.
+func draft(members string) []byte {
+	return []byte(`{"keys": ["P-256", "Ed25519"], "validity": "30d", "key_usage": ["digitalSignature"], ` + members + `}`)
+}
+
+const forClients = `"ext_key_usage": ["clientAuth"], `
+
+func subjectOf(c *x509.Certificate) string { return must(dn.FromDER(c.RawSubject)).Slashed() }
+
+func TestSubjectsAndNames(t *testing.T) {
+	h := home(t)
+	const dns = `"names": {"kinds": ["dns", "uri"]`
+	for _, c := range []struct{ members, names, subject, want, leftOut, refused string }{
+		{members: `"subject": {"take": ["O", "CN"]}`, subject: "/O=b/O=a/CN=j", want: "/O=b/O=a/CN=j"},
+		{members: `"subject": {"take": ["O", "CN"]}`, subject: "/CN=j/L=x/O=a", want: "/O=a/CN=j", leftOut: "L=x order=request"},
+		{members: `"subject": {"take": ["O", "CN"], "order": "request"}`, subject: "/CN=j/O=a", want: "/CN=j/O=a"},
+		{members: `"subject": {"take": ["dc", "CN"]}`, subject: "CN=j,CN=Users,DC=b,DC=a", want: "/DC=a/DC=b/CN=Users/CN=j"},
+		{members: `"subject": {"take": ["CN"], "fixed": "DC=a,DC=b,OU=c"}`, subject: "CN=j", want: "/DC=a/DC=b/OU=c/CN=j"},
+		{members: `"subject": {"take": ["1.2.3", "E", "CN"]}`, subject: "/1.2.3=x+CN=j/E=a@b", want: "/1.2.3=x+CN=j/emailAddress=a@b"},
+		{
+			members: `"subject": {"take": ["E"]}, "names": {"kinds": ["email"], "permit": ["email:a.lab"]}`,
+			names:   "j@a.lab", subject: "E=j@b.lab", refused: "no rule permits",
+		},
+		{members: `"subject": {"take": ["CN"], "permit": ["CN=app-*"]}`, subject: "/CN=postgres/CN=app-1", refused: "app-*"},
+		{members: `"subject": {"take": ["O"], "deny": ["O=system:*"]}`, subject: "/O=a/O=System:masters", refused: "deny O=system:*"},
+		{members: `"subject": {"take": ["O"]}`, subject: "CN=j", refused: "would name nobody"},
+		{members: dns + `}`, names: "a.lab", leftOut: "CN=a.lab"},
+		{members: `"subject": {"common_name": "name"}, ` + dns + `}`, names: "a.lab", subject: "CN=A.lab", want: "/CN=a.lab"},
+		{members: `"subject": {"common_name": "name"}, ` + dns + `}`, names: "a.lab", subject: "CN=J D", refused: "use a profile"},
+		{members: `"subject": {"common_name": "any", "require": ["CN"]}, "names": {"kinds": ["email"]}`, names: "j@a", want: "/CN=j@a"},
+		{members: dns + `}`, names: "db_1.lab", refused: "names.underscores"},
+		{members: dns + `}`, names: "spiffe://a_b.lab/x", refused: "names.underscores"},
+		{members: dns + `}`, names: "urn:a:B", refused: "names.urns"},
+		{members: `"names": {"kinds": ["uri", "upn"], "urns": false}`, names: "urn:a:B", refused: "names.urns"},
+		{members: dns + `, "underscores": true}`, names: "_a.b_c.d_e spiffe://a_b.lab/x", leftOut: "CN=_a.b_c.d_e"},
+		{members: dns + `, "urns": true, "permit": ["uri:urn:a"]}`, names: "urn:a:B%20c"},
+		{members: dns + `, "urns": true, "permit": ["uri:urn:a"]}`, names: "urn:ab:c", refused: "no rule permits"},
+		{members: dns + `, "urns": true, "deny": ["uri:urn:a:b"]}`, names: "URN:A:B", refused: "deny"},
+		{members: `"names": {"kinds": ["upn", "sid"], "permit": ["upn:a.lab"]}`, names: "upn:zoë@A.lab sid:" + aSID},
+		{members: `"names": {"kinds": ["upn"], "deny": ["upn:admin@a.lab"]}`, names: "upn:Admin@a.lab", refused: "deny"},
+		{members: `"names": {"kinds": ["upn", "sid"], "permit": ["sid:S-1-5-21-1-2-33"]}`, names: "sid:" + aSID, refused: "no rule"},
+		{members: `"names": {"kinds": ["upn", "sid"]}`, names: "upn:j@a.lab sid:S-1-5-7 sid:" + aSID, refused: "only one SID"},
+		{members: `"subject": {"take": ["CN"]}`, subject: "CN=A &amp; B", refused: "e_subj_contains_html_entities"},
+	} {
+		what := fmt.Sprint(c)
+		r := ca.Request{CSR: typed(c.names, c.subject)}
+		p, err := h.Authority.Preview(t.Context(), "draft", draft(forClients+c.members), r)
+		if c.refused != "" {
+			if refusal.As(err) == nil || !strings.Contains(err.Error(), c.refused) {
+				t.Errorf("%s: %v", what, err)
+			}
+			continue
+		}
+		if err != nil {
+			t.Errorf("%s: %v", what, err)
+			continue
+		}
+		got := must(x509.ParseCertificate(p.DER))
+		left := strings.Join(certprofile.LeftOut(r.CSR, p.DER).Texts(), " ")
+		if subjectOf(got) != c.want || left != c.leftOut || !slices.Equal(san.Of(got), must(csr.Names(c.names))) {
+			t.Errorf("%s: subject %q, names %v, left out %q", what, subjectOf(got), san.Of(got), left)
+		}
+	}
+}
+
+// Profiles that officers approved under release 0.2.0 are named by these digests in its ledgers.
+func TestDigestsOfEarlierProfiles(t *testing.T) {
+	p := must(certprofile.Read("web", []byte(`{"keys": ["P-256"], "validity": "30d", "key_usage": ["digitalSignature"],
+		"subject": {"take": ["CN"], "fixed": {"O": "A & B", "C": "DE", "OU": "x"}},
+		"names": {"kinds": ["dns"], "permit": ["dns:a.lab"]}}`)))
+	if got := fmt.Sprintf("%x", p.Digest()); got != "8039d67f2df912921c783319bee4a7657bf2702cae9f7fb3cda8de342d5c8d05" {
+		t.Errorf("digest %s", got)
+	}
+}
+
+// A CN that is any text gets nobody past the rules for names, or past what they proved.
+func TestFreeCommonNameOfServers(t *testing.T) {
+	h := home(t)
+	defer h.Authority.SwapProfile("service", func(p *certprofile.Spec) {
+		p.Names.Permit = []certprofile.NameRule{must(certprofile.ParseNameRule("dns:a.lab"))}
+	})()
+	for _, cn := range []string{"bank.example", "bank.example.", "*.a.lab", "system:node:a"} {
+		h.Refuses(t, cn, h.asks(ca.Request{Profile: "service", CSR: typed("", "CN="+cn)}), refusal.BadName)
+	}
+	proved := must(csr.Names("db.a.lab"))
+	for _, subject := range []string{"CN=postgres", "/CN=postgres/CN=db.a.lab"} {
+		h.Refuses(t, subject, h.asks(ca.Request{Profile: "service", CSR: typed("db.a.lab", subject), Names: proved}), refusal.BadCSR)
+	}
+	if err := h.asks(ca.Request{Profile: "service", CSR: typed("db.a.lab", "CN=postgres")})(); err != nil {
+		t.Error(err)
+	}
+}
+
+// Names given instead of the request's were accepted with any CN before the built-in profiles kept it.
+func TestOtherNamesDropTheCommonName(t *testing.T) {
+	r := ca.Request{Profile: "tls-server", CSR: typed("a.lab", ""), Names: must(csr.Names("b.lab")), OverrideNames: true}
+	if c := parseTBS(t, must(home(t).Authority.Prepare(t.Context(), r)).TBS()); subjectOf(c) != "" {
+		t.Errorf("subject %s", c.Subject)
+	}
+}
+
+func TestNobodyWritesThemselvesAnAccount(t *testing.T) {
+	h := home(t)
+	const requester = "machine:web/admin-token"
+	sid := san.AccountExtensions(must(csr.Names("sid:"+aSID)), false)[0]
+	inURI := csrtest.WithSubject(pkix.Name{CommonName: "j"},
+		x509.CertificateRequest{URIs: []*url.URL{must(url.Parse(san.SIDInURI + aSID))}})
+	for what, r := range map[string]ca.Request{
+		"UPN":          {CSR: typed("upn:j@a.lab", "CN=j")},
+		"SID":          {CSR: typed("sid:"+aSID, "CN=j")},
+		"SID as a URI": {CSR: inURI},
+		"other names":  {CSR: typed("", "CN=j"), Names: must(csr.Names("upn:j@a.lab")), OverrideNames: true},
+		"proved host":  {CSR: typed("a.lab upn:j@a.lab", ""), Names: must(csr.Names("a.lab"))},
+		"renewal":      {CSR: typed("sid:"+aSID, "CN=j"), Renews: &x509.Certificate{}},
+	} {
+		r.Profile, r.Requester = "wifi", requester
+		h.Refuses(t, what, h.asks(r), refusal.BadName, refusal.BadCSR)
+	}
+	for what, c := range map[string]struct {
+		change func(*certprofile.Spec)
+		names  string
+	}{
+		"no such kind": {func(*certprofile.Spec) {}, "a.lab sid:" + aSID},
+		"copied":       {func(p *certprofile.Spec) { p.CSRExtensions = []string{sid.Id.String()} }, "a.lab sid:" + aSID},
+		"any requester": {func(p *certprofile.Spec) {
+			p.Requesters, p.Names.Kinds = []string{"*"}, []san.Kind{san.UPN}
+		}, "upn:j@a.lab"},
+		"template": {func(p *certprofile.Spec) {
+			p.Template = fmt.Sprintf(`{"extensions": [{"id": "%s", "value": "%s"}]}`, sid.Id, base64.StdEncoding.EncodeToString(sid.Value))
+		}, "a.lab"},
+	} {
+		restore := h.Authority.SwapProfile("tls-client", c.change)
+		r := ca.Request{Profile: "tls-client", CSR: typed(c.names, ""), Requester: requester}
+		h.Refuses(t, what, h.asks(r), refusal.BadName, refusal.BadCSR)
+		restore()
+	}
+}
+
+func TestEntitledAccountsAreKeptAndRenewed(t *testing.T) {
+	h := home(t)
+	defer h.Authority.SwapProfile("smartcard-logon", func(p *certprofile.Spec) { p.Names.Entitled = []string{"machine:mdm/*"} })()
+	const subject = "/DC=lab/DC=a/OU=Users/CN=j@a.lab"
+	accounts := must(csr.Names("upn:j@a.lab sid:" + aSID))
+	asking := typed("upn:j@a.lab sid:"+aSID, subject)
+	for what, r := range map[string]ca.Request{
+		"entitled":    {CSR: asking, Requester: "machine:mdm/admin-token"},
+		"admin token": {CSR: asking, Requester: admin.AdminToken},
+		"vouched for": {CSR: typed("", subject), Names: accounts, Requester: "test"},
+	} {
+		r.Profile = "smartcard-logon"
+		issued := must(h.Authority.Issue(t.Context(), must(h.Authority.Prepare(t.Context(), r)), ca.Projections{}))
+		if stored := must(h.Authority.Inventory.CertificateByDER(t.Context(), issued.DER)); !slices.Equal(stored.Names, accounts) {
+			t.Errorf("%s: stored with %v", what, stored.Names)
+		}
+		r = ca.Request{Profile: r.Profile, CSR: typed("", "CN=admin"), Renews: must(x509.ParseCertificate(issued.DER))}
+		c := parseTBS(t, must(h.Authority.Prepare(t.Context(), r)).TBS())
+		if !slices.Equal(san.Of(c), accounts) || subjectOf(c) != subject {
+			t.Errorf("%s: renewed as %s with %v", what, subjectOf(c), san.Of(c))
+		}
+	}
+}
+
+func TestEd25519Keys(t *testing.T) {
+	h := home(t)
+	defer h.Authority.SwapProfile("tls-server", func(p *certprofile.Spec) { p.Keys = []certprofile.KeyAlgorithm{"Ed25519"} })()
+	der := must(x509.CreateCertificateRequest(rand.Reader, must(csr.Template("a.lab", nil)), must(csr.GenerateKey(csr.Ed25519))))
+	if c := must(x509.ParseCertificate(h.Issue(t, h.Authority, der).DER)); c.PublicKeyAlgorithm != x509.Ed25519 {
+		t.Errorf("the key is %s", c.PublicKeyAlgorithm)
+	}
+	identity := append([]byte{1}, make([]byte, ed25519.PublicKeySize-1)...)
+	weak := csrtest.WithKey(csrtest.OtherSPKI(identity, asn1.ObjectIdentifier{1, 3, 101, 112}))
+	h.Refuses(t, "a point of small order", func() error { return h.Prepare(weak) }, refusal.BadPublicKey)
+}
+
+func TestLintsAreFoundBeforeTheVote(t *testing.T) {
+	h := home(t)
+	for _, p := range certprofile.Builtin() {
+		if err := h.Authority.TryProfile(t.Context(), p); err != nil {
+			t.Errorf("%s: %v", p.Name, err)
+		}
+	}
+	const server, commonName = `"ext_key_usage": ["serverAuth"], `, "e_subject_common_name_not_exactly_from_san"
+	const ownKeys = `"certifies": ["cluster-keys"], "key_purpose": "code", `
+	for members, lint := range map[string]string{
+		server + `"subject": {"take": ["CN"]}`:                                            commonName,
+		server + `"subject": {"take": ["CN"]}, "names": {"kinds": ["uri"]}`:               commonName,
+		server + `"subject": {"fixed": {"CN": "Web"}}, "names": {"kinds": ["dns"]}`:       commonName,
+		server + `"subject": {"common_name": "any"}`:                                      "",
+		server + `"subject": {"take": ["CN"]}, "lints": {"skip": ["` + commonName + `"]}`: "",
+		`"subject": {"take": ["CN"], "fixed": {"serialNumber": "a_b"}}`:                   "e_subject_dn_serial_number",
+		ownKeys + `"ext_key_usage": ["any"], "ext_key_usage_critical": true`:              "w_eku_critical",
+	} {
+		err := h.Authority.TryProfile(t.Context(), must(certprofile.Read("draft", draft(members))))
+		if lint == "" && err == nil {
+			continue
+		}
+		if r := refusal.As(err); lint == "" || r == nil || !strings.Contains(r.Detail, lint) || !strings.Contains(r.Detail, "lints.skip") {
+			t.Errorf("%s: %v", members, err)
+		}
+	}
+}

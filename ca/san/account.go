@@ -1,0 +1,169 @@
+package san
+
+import (
+	"crypto/x509/pkix"
+	"encoding/asn1"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"unicode"
+	"unicode/utf8"
+
+	"golang.org/x/crypto/cryptobyte"
+	cbasn1 "golang.org/x/crypto/cryptobyte/asn1"
+	"golang.org/x/text/unicode/norm"
+
+	"chancery/internal/refusal"
+)
+
+// Where certificates name an account of Active Directory. The SID has an extension of its own, which is a list of general
+// names too ([MS-WCCE] §2.2.2.7.7.4).
+var (
+	oidSAN          = asn1.ObjectIdentifier{2, 5, 29, 17}
+	oidUPN          = asn1.ObjectIdentifier{1, 3, 6, 1, 4, 1, 311, 20, 2, 3}
+	OIDSIDExtension = asn1.ObjectIdentifier{1, 3, 6, 1, 4, 1, 311, 25, 2}
+	oidSID          = asn1.ObjectIdentifier{1, 3, 6, 1, 4, 1, 311, 25, 2, 1}
+)
+
+// SIDInURI precedes a SID where a request has it as a URI, as those of Intune do.
+const SIDInURI = "tag:microsoft.com,2022-09-14:sid:"
+
+// tagOtherName is that of an otherName, and of the value in it (RFC 5280 §4.2.1.6).
+var tagOtherName = cbasn1.Tag(0).ContextSpecific().Constructed()
+
+// IsAccount reports whether the holder of the name logs on as an account of a directory.
+func (n Name) IsAccount() bool { return n.Kind == UPN || n.Kind == SID }
+
+// upn checks a user principal name. Its domain is lower-cased.
+func upn(s string) (Name, error) {
+	bad := refusal.New(refusal.BadName, "name", "%q is not a user principal name; write it like jane@corp.example", refusal.Clip(s))
+	user, domain, _ := strings.Cut(s, "@")
+	odd := func(r rune) bool {
+		return !unicode.In(r, unicode.L, unicode.M, unicode.Nd) && !strings.ContainsRune("'.-_!#^~$&", r)
+	}
+	if user == "" || utf8.RuneCountInString(user) > 256 || strings.ContainsFunc(user, odd) || !norm.NFC.IsNormalString(user) {
+		return Name{}, bad
+	}
+	domain, err := dnsName(domain, true)
+	if err != nil {
+		return Name{}, bad
+	}
+	if strings.HasPrefix(domain, "*.") {
+		return Name{}, bad
+	}
+	return Name{UPN, user + "@" + domain}, nil
+}
+
+// sidText is the text of a security identifier ([MS-DTYP] §2.4.2.1), without the leading zeros that would spell it twice.
+var sidText = regexp.MustCompile(`^[Ss]-1(-(0|[1-9][0-9]*)){2,16}$`)
+
+func sid(s string) (Name, error) {
+	tooLarge := func(part string) bool {
+		_, err := strconv.ParseUint(part, 10, 32)
+		return err != nil
+	}
+	if !sidText.MatchString(s) || slices.ContainsFunc(strings.Split(s, "-")[1:], tooLarge) {
+		return Name{}, refusal.New(refusal.BadName, "name", "%q is not a security identifier; write it like S-1-5-21-1-2-3-1104",
+			refusal.Clip(s))
+	}
+	return Name{SID, strings.ToUpper(s)}, nil
+}
+
+// Accounts returns the UPNs and the SID in extensions. An error says that there is an otherName that is neither, or that is
+// malformed; the others are still returned.
+func Accounts(extensions []pkix.Extension) (out []Name, err error) {
+	for _, e := range extensions {
+		inSAN := e.Id.Equal(oidSAN)
+		if !inSAN && !e.Id.Equal(OIDSIDExtension) {
+			continue
+		}
+		in := cryptobyte.String(e.Value)
+		var names cryptobyte.String
+		if !in.ReadASN1(&names, cbasn1.SEQUENCE) || !inSAN && names.Empty() {
+			err = errOtherName()
+		}
+		for !names.Empty() {
+			var body cryptobyte.String
+			var tag cbasn1.Tag
+			if !names.ReadAnyASN1(&body, &tag) || !inSAN && tag != tagOtherName {
+				err = errOtherName()
+				break
+			}
+			if tag != tagOtherName {
+				continue
+			}
+			if n, refused := readOtherName(body, inSAN); refused != nil {
+				err = refused
+			} else {
+				out = append(out, n)
+			}
+		}
+	}
+	return out, err
+}
+
+func errOtherName() error {
+	return refusal.New(refusal.BadName, "name", "it has an otherName that is neither a UPN in UTF-8 nor, in its own extension, a SID")
+}
+
+func readOtherName(body cryptobyte.String, inSAN bool) (Name, error) {
+	kind, want, tag := SID, oidSID, cbasn1.OCTET_STRING
+	if inSAN {
+		kind, want, tag = UPN, oidUPN, cbasn1.UTF8String
+	}
+	var id asn1.ObjectIdentifier
+	var value, text cryptobyte.String
+	if !body.ReadASN1ObjectIdentifier(&id) || !id.Equal(want) || !body.ReadASN1(&value, tagOtherName) || !body.Empty() ||
+		!value.ReadASN1(&text, tag) || !value.Empty() {
+		return Name{}, errOtherName()
+	}
+	return Parse(kind, string(text))
+}
+
+// AccountExtensions returns what crypto/x509 cannot write: the extension of a SID and, if there is a UPN, a subjectAltName
+// with all other names. That is critical if the subject is empty (RFC 5280 §4.2.1.6).
+func AccountExtensions(names []Name, emptySubject bool) (out []pkix.Extension) {
+	isSID := func(n Name) bool { return n.Kind == SID }
+	if slices.ContainsFunc(names, func(n Name) bool { return n.Kind == UPN }) {
+		value := generalNames(slices.DeleteFunc(slices.Clone(names), isSID))
+		out = append(out, pkix.Extension{Id: oidSAN, Critical: emptySubject, Value: value})
+	}
+	if slices.ContainsFunc(names, isSID) {
+		value := generalNames(slices.DeleteFunc(slices.Clone(names), func(n Name) bool { return !isSID(n) }))
+		out = append(out, pkix.Extension{Id: OIDSIDExtension, Value: value})
+	}
+	return out
+}
+
+func generalNames(names []Name) []byte {
+	add := func(b *cryptobyte.Builder, tag cbasn1.Tag, value []byte) {
+		b.AddASN1(tag, func(b *cryptobyte.Builder) { b.AddBytes(value) })
+	}
+	other := func(b *cryptobyte.Builder, id asn1.ObjectIdentifier, tag cbasn1.Tag, value string) {
+		b.AddASN1(tagOtherName, func(b *cryptobyte.Builder) {
+			b.AddASN1ObjectIdentifier(id)
+			b.AddASN1(tagOtherName, func(b *cryptobyte.Builder) { add(b, tag, []byte(value)) })
+		})
+	}
+	var b cryptobyte.Builder
+	b.AddASN1(cbasn1.SEQUENCE, func(b *cryptobyte.Builder) {
+		for _, n := range names {
+			switch n.Kind {
+			case Email:
+				add(b, cbasn1.Tag(1).ContextSpecific(), []byte(n.Value))
+			case DNS:
+				add(b, cbasn1.Tag(2).ContextSpecific(), []byte(n.Value))
+			case URI:
+				add(b, cbasn1.Tag(6).ContextSpecific(), []byte(n.Value))
+			case IP:
+				add(b, cbasn1.Tag(7).ContextSpecific(), n.Addr().AsSlice())
+			case UPN:
+				other(b, oidUPN, cbasn1.UTF8String, n.Value)
+			case SID:
+				other(b, oidSID, cbasn1.OCTET_STRING, n.Value)
+			}
+		}
+	})
+	return b.BytesOrPanic() // only a bad OID fails
+}
