@@ -76,6 +76,10 @@ if [ "$what" = all ]; then
 	ls /usr/lib/*/pkcs11/p11-kit-client.so >/dev/null 2>&1 || need="$need p11-kit-modules"
 	ls /usr/lib/*/engines-3/pkcs11.so >/dev/null 2>&1 || need="$need libengine-pkcs11-openssl"
 	have nginx nginx-light
+	have openvpn openvpn # what follows logs in with certificates
+	have ip iproute2
+	have freeradius freeradius
+	have eapol_test eapoltest
 	if [ "${VERSION_CODENAME:-}" = bookworm ]; then have promtool prometheus; else wished promtool promtool; fi
 	have jq jq # what follows uses the server as a KMS
 	[ -e /usr/lib/mysql/plugin/hashicorp_key_management.so ] || wish="$wish mariadb-plugin-hashicorp-key-management"
@@ -119,7 +123,7 @@ if ! command -v apt-get >/dev/null 2>&1; then
 fi
 echo "installing:$need$wish${backports:+, from bookworm-backports:$backports} (with ${sudo:-root} apt-get)"
 apt="$sudo env DEBIAN_FRONTEND=noninteractive apt-get" # sudo drops our variables
-for web in caddy nginx knot mariadb prometheus; do # their services would take ports 80, 53, 3306 and 9090; systemctl unmask restores them
+for web in caddy nginx knot mariadb prometheus openvpn freeradius; do # their services would take ports; systemctl unmask restores them
 	case "$need$wish " in
 	*" $web"*)
 		$sudo mkdir -p /etc/systemd/system
