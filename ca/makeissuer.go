@@ -75,8 +75,11 @@ func (a *Authority) MayMakeIssuer(ctx context.Context, spec IssuerSpec, algorith
 	if err != nil {
 		return err
 	}
-	if err := prof.CheckAlgorithm(spec.Profile, algorithm); err != nil || prof.SelfSigned {
+	if err := prof.CheckAlgorithm(spec.Profile, algorithm); err != nil {
 		return err
+	}
+	if prof.SelfSigned {
+		return a.tryRoot(prof, spec.RawSubject)
 	}
 	p := &Prepared{profile: prof, becomes: &spec}
 	if p.issuer, err = a.Registry.issuerFor(prof, spec.Parent); err != nil {

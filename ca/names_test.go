@@ -176,7 +176,7 @@ func TestEntitledAccountsAreKeptAndRenewed(t *testing.T) {
 	asking := typed("upn:j@a.lab sid:"+aSID, subject)
 	for what, r := range map[string]ca.Request{
 		"entitled":    {CSR: asking, Requester: "machine:mdm/admin-token"},
-		"admin token": {CSR: asking, Requester: admin.AdminToken},
+		"admin token": {CSR: asking, Requester: "api:" + admin.AdminToken},
 		"vouched for": {CSR: typed("", subject), Names: accounts, Requester: "test"},
 	} {
 		r.Profile = "smartcard-logon"
@@ -229,5 +229,28 @@ func TestLintsAreFoundBeforeTheVote(t *testing.T) {
 		if r := refusal.As(err); lint == "" || r == nil || !strings.Contains(r.Detail, lint) || !strings.Contains(r.Detail, "lints.skip") {
 			t.Errorf("%s: %v", members, err)
 		}
+	}
+}
+
+func TestSubjectsOfCAsAreTriedBeforeTheVote(t *testing.T) {
+	h := home(t)
+	for parent, profile := range map[string]string{"new": "root", "root": "issuing"} {
+		try := func(subject string) error {
+			spec := ca.IssuerSpec{Name: "new", Parent: parent, Profile: profile, RawSubject: must(must(dn.Parse(subject)).DER())}
+			return h.Authority.MayMakeIssuer(t.Context(), spec, "P-384")
+		}
+		if err := try("E=pki@corp.test,CN=CA,OU=a,OU=b,DC=corp,DC=test"); err != nil {
+			t.Errorf("%s: %v", profile, err)
+		}
+		h.Refuses(t, profile, func() error { return try("CN=CA,serialNumber=a_b") }, refusal.BadProfile)
+	}
+}
+
+// OpenSSL reads such a CN as a host, which the issuer's name constraints do not permit.
+func TestConstraintsDropAnOptionalCommonName(t *testing.T) {
+	r := ca.Request{Profile: "tls-server", Issuer: "limited", CSR: typed("10.20.0.1", "CN=10.20.0.1")}
+	p := must(home(t).Authority.Preview(t.Context(), r.Profile, nil, r))
+	if left := certprofile.LeftOut(r.CSR, p.DER).Texts(); !slices.Equal(left, []string{"CN=10.20.0.1"}) {
+		t.Errorf("left out: %q", left)
 	}
 }

@@ -218,7 +218,7 @@ func namesFor(prof *certprofile.Profile, req *certprofile.CSR, r Request) ([]san
 func (p *Prepared) checkEntitled() error {
 	r, prof := p.req, p.profile
 	vouched := r.Names != nil && !r.OverrideNames
-	if vouched || prof.Approval || r.Requester == admin.AdminToken || prof.Entitles(r.Requester) {
+	if vouched || prof.Approval || r.Requester == "api:"+admin.AdminToken || prof.Entitles(r.Requester) {
 		return nil
 	}
 	for _, n := range p.names {

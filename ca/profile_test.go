@@ -12,7 +12,6 @@ import (
 	"strings"
 	"testing"
 
-	"chancery/admin"
 	"chancery/ca"
 	"chancery/ca/certprofile"
 	"chancery/ca/csr"
@@ -66,7 +65,7 @@ func TestShippedProfiles(t *testing.T) {
 				continue
 			}
 			prep, err := h.Authority.Prepare(t.Context(),
-				ca.Request{Profile: p.Name, CSR: must(x509.CreateCertificateRequest(rand.Reader, r, key)), Requester: admin.AdminToken})
+				ca.Request{Profile: p.Name, CSR: must(x509.CreateCertificateRequest(rand.Reader, r, key)), Requester: "api:admin-token"})
 			if err != nil {
 				t.Errorf("%s %s: %v", p.Name, alg, err)
 				continue

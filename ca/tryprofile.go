@@ -2,6 +2,8 @@ package ca
 
 import (
 	"context"
+	"crypto"
+	"crypto/x509"
 	"errors"
 
 	"chancery/ca/certprofile"
@@ -21,12 +23,16 @@ func (a *Authority) TryProfile(ctx context.Context, prof *certprofile.Profile) e
 	if err != nil {
 		return err
 	}
+	subject, err := dn.Name{{Type: "C", Value: "DE"}, {Type: "O", Value: "Sample"}, {Type: dn.CN, Value: "Sample"}}.DER()
+	if err != nil {
+		return err
+	}
 	var tripped *certprofile.Findings
 	for _, sample := range samples {
 		if prof.For(certprofile.Requests) {
 			_, err = a.decideOn(ctx, prof, is, sample, Request{})
 		} else {
-			err = a.tryOwnKey(prof, is, sample)
+			err = a.tryOwnKey(prof, is, sample.PublicKey, subject)
 		}
 		if err == nil {
 			return nil
@@ -45,23 +51,32 @@ func (a *Authority) TryProfile(ctx context.Context, prof *certprofile.Profile) e
 	return refusal.New(refusal.BadProfile, "lints", "its certificates would fail these lints: %s; %s", tripped.String(), tripped.Cure())
 }
 
-// tryOwnKey encodes a certificate for a key of the cluster or of a CA.
-func (a *Authority) tryOwnKey(prof *certprofile.Profile, is *issuer, sample *certprofile.CSR) error {
-	p := &Prepared{issuer: is, profile: prof, pub: sample.PublicKey}
+// tryRoot refuses a root whose certificate would trip a lint. The key of the default issuer stands in, if there is one.
+func (a *Authority) tryRoot(prof *certprofile.Profile, subject []byte) error {
+	is, err := a.Registry.issuer("")
+	if err != nil {
+		return nil
+	}
+	return a.tryOwnKey(prof, is, nil, subject)
+}
+
+// tryOwnKey encodes a certificate for a key of the cluster or of a CA; a root gets the key of is. Nothing is signed.
+func (a *Authority) tryOwnKey(prof *certprofile.Profile, is *issuer, pub crypto.PublicKey, subject []byte) error {
+	p := &Prepared{issuer: is, profile: prof, pub: pub}
 	if prof.SelfSigned {
 		p.issuer, p.pub = &issuer{key: is.key}, is.key.Public()
 	}
-	err := a.fill(p, sample.RawSubjectPublicKeyInfo)
+	spki, err := x509.MarshalPKIXPublicKey(p.pub)
 	if err != nil {
+		return err
+	}
+	if err := a.fill(p, spki); err != nil {
 		return err
 	}
 	if prof.SelfSigned {
 		p.tmpl.AuthorityKeyId = p.tmpl.SubjectKeyId
 	}
-	subject := dn.Name{{Type: "C", Value: "DE"}, {Type: "O", Value: "Sample"}, {Type: dn.CN, Value: "Sample"}}
-	if p.tmpl.RawSubject, err = subject.DER(); err != nil {
-		return err
-	}
+	p.tmpl.RawSubject = subject
 	return p.encode()
 }
 

@@ -371,7 +371,7 @@ func (p *Profile) lintsOverruled() (out []string) {
 	if p.Names.allowsPrivate(p.Names.Underscores) {
 		out = append(out, lintUnderscore, "e_rfc_dnsname_underscore_in_sld", "w_rfc_dnsname_underscore_in_trd")
 	}
-	if !p.allowsKind(san.Email) && (p.Takes(dn.Email) || len(p.Subject.Fixed.Values(dn.Email)) > 0) {
+	if !p.allowsKind(san.Email) && (p.IsCA() || p.Takes(dn.Email) || len(p.Subject.Fixed.Values(dn.Email)) > 0) {
 		out = append(out, "e_subj_email_not_in_san")
 	}
 	return slices.DeleteFunc(out, func(name string) bool { return slices.Contains(p.Lints.Add, name) })

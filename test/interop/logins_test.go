@@ -159,7 +159,7 @@ func postgreSQL(l login) {
 
 func smartCard(l login) {
 	l.expect(l.shell(0, `openssl verify -purpose sslclient -CAfile root.pem -untrusted jane-card.pem jane-card.pem
-		openssl x509 -in jane-card.pem -noout -text -nameopt compat`),
+		openssl x509 -in jane-card.pem -noout -text -subject -nameopt compat`),
 		"/DC=example/DC=corp/CN=Users/CN=Jane Doe", "UPN:", "jane@corp.example", "Smartcard", "S-1-5-21-1-2-3-1104")
 	l.expect(l.shell(0, "chancery cert issue --profile vpn --subject O=Corp,CN=jane --out more --json"), "parts of the request out: O=Corp")
 }

@@ -19,7 +19,7 @@ import (
 )
 
 // wizardFields are the answers of all steps. Each page carries them all, so nothing is stored before the request is signed.
-var wizardFields = []string{"step", "name", "parent", "CN", "O", "C", "profile", "algorithm", "permit", "deny", "reason"}
+var wizardFields = []string{"step", "name", "parent", "CN", "O", "C", "subject", "profile", "algorithm", "permit", "deny", "reason"}
 
 type wizardData struct {
 	Step                          string // identity, key or limits
@@ -46,8 +46,10 @@ func (pg *Pages) wizardStep(w http.ResponseWriter, r *kit.Request) error {
 	if err != nil {
 		return err
 	}
+	more, unread := dn.Parse(field("subject"))
+	p.Subject = more.Merge(p.Subject)
 	_, problem := certprofile.SubjectDER(p.Subject)
-	problem = cmp.Or(hsmconfig.CheckName("name", p.Name), problem)
+	problem = cmp.Or(hsmconfig.CheckName("name", p.Name), unread, problem)
 	if slices.ContainsFunc(all, func(i ca.IssuerInfo) bool { return i.Name == p.Name }) {
 		problem = errors.New(r.Lang.Text("newca.taken", p.Name))
 	}
