@@ -178,7 +178,8 @@ func (p *cfsslProfile) spec(def *cfsslProfile) (s Spec, notes []string, err erro
 		if len(s.KeyUsage) == 0 {
 			s.KeyUsage = []string{"digitalSignature"}
 		}
-		s.Names = NamesSpec{Kinds: san.Kinds, Wildcards: true}
+		s.Names = NamesSpec{Kinds: []san.Kind{san.DNS, san.IP, san.Email, san.URI}, Wildcards: true}
+		s.Subject.CommonName = MatchingName
 		s.CSRExtKeyUsage = []string{"serverAuth", "clientAuth"}
 		for _, u := range s.ExtKeyUsage {
 			if !slices.Contains(s.CSRExtKeyUsage, u) {

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"chancery/ca/certprofile"
+	"chancery/ca/san"
 )
 
 // The profiles of a cfssl configuration become ours; what has no counterpart is reported, and nothing that the configuration
@@ -40,6 +41,9 @@ func TestImportCFSSL(t *testing.T) {
 	}
 	if p := all["ca"].PathLen; p == nil || *p != 0 {
 		t.Errorf("path length %v", p)
+	}
+	if p := all["default"]; !p.Takes("CN") || p.CheckNamesOf([]san.Name{{Kind: san.UPN, Value: "a@b.example"}}) == nil {
+		t.Errorf("subject %v, names %v", p.Subject, p.Names.Kinds)
 	}
 	told := strings.Join(notes, "\n")
 	for _, want := range []string{

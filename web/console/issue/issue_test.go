@@ -1,6 +1,8 @@
 package issue_test
 
 import (
+	"crypto/x509"
+	"encoding/base64"
 	"encoding/hex"
 	"encoding/json/v2"
 	"encoding/pem"
@@ -10,6 +12,7 @@ import (
 	"chancery/admin"
 	"chancery/ca"
 	"chancery/ca/csr"
+	"chancery/internal/dn"
 )
 
 var (
@@ -120,4 +123,13 @@ func TestOnlyItsRequesterFollowsARequest(t *testing.T) {
 func TestDownloadNamesWhatWasLeftOut(t *testing.T) {
 	f := newFixture(t)
 	f.get(downloadPath+"?left-out=O,extKeyUsage").has(200, "left out by the profile: O, extKeyUsage")
+}
+
+func TestWholeNameAndFieldsMakeOneSubject(t *testing.T) {
+	f := newFixture(t)
+	spki := must(x509.ParseCertificateRequest(requestDER)).RawSubjectPublicKeyInfo
+	want := must(csr.Info(must(csr.Template("", must(dn.Parse("/DC=test/DC=corp/OU=Staff/CN=Jane")))), spki))
+	f.post(newPath+"/info", "spki", base64.StdEncoding.EncodeToString(spki), "subject", "OU=Staff,DC=corp,DC=test", "subject.CN", "Jane").
+		has(200, base64.StdEncoding.EncodeToString(want))
+	f.post(newPath, "profile", "person", "subject", "CM=Jane").has(422, "is not a supported subject attribute", `value="CM=Jane"`)
 }
