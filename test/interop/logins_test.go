@@ -81,26 +81,32 @@ func TestLogins(t *testing.T) {
 
 // Both ends are in one namespace, so the packet is for an address behind the server, whose interface counts it.
 func openVPN(l login) {
-	l.write("server.conf", l.block("vpn-server"))
-	l.write("client.conf", strings.Replace(l.block("vpn-client"), "remote vpn.corp.example", "remote 127.0.0.1", 1))
-	server, client := "--dev tun0", "--dev tun1"
+	server := l.block("vpn-server")
+	client := strings.Replace(l.block("vpn-client"), "remote vpn.corp.example", "remote 127.0.0.1", 1)
 	packet := `ip route add 10.9.0.1 dev tun1 src 10.8.0.2
 		until ip -s link show tun0 | awk 'rx { exit !($2 > 0) } /RX:/ { rx = 1 }'; do
-		bash -c 'echo hello >/dev/udp/10.9.0.1/9'; sleep 0.05; done`
+			bash -c 'echo hello >/dev/udp/10.9.0.1/9'; sleep 0.05
+		done`
 	if tun, err := os.OpenFile("/dev/net/tun", os.O_RDWR, 0); err != nil {
 		l.Logf("the ends connect, but carry no packet: %v", err)
-		server = "--dev null --dev-type tun --ifconfig-noexec --route-noexec"
-		client, packet = server, ""
+		server = strings.NewReplacer("dev tun", "dev null", "server 10.8.0.0 255.255.255.0", "tls-server").Replace(server)
+		client = strings.NewReplacer("dev tun", "dev null", "client\n", "tls-client\n").Replace(client)
+		packet = ""
 	} else {
 		tun.Close()
 	}
-	l.expect(loopback.Run(l.T, loopback.Script{Dir: l.dir, Text: fmt.Sprintf(`
-		start() { end=$1; shift; : >$end.log
-			openvpn --config $end.conf --disable-dco --verb 3 "$@" | tee $end.log &
-			until grep -q 'Initialization Sequence Completed' $end.log; do kill -0 $!; sleep 0.05; done; }
-		start server %s
-		start client --nobind %s
-		%s`, server, client, packet)}), "[Jane Doe] Peer Connection Initiated", "VERIFY X509NAME OK")
+	l.write("server.conf", server)
+	l.write("client.conf", client)
+	l.expect(loopback.Run(l.T, loopback.Script{Dir: l.dir, Text: `
+		trap 'cat server.log client.log' EXIT
+		: >server.log; : >client.log
+		logs() { until grep -q "$2" $1.log; do kill -0 $!; sleep 0.05; done; }
+		openvpn --config server.conf --disable-dco --verb 3 >server.log &
+		logs server 'link remote'
+		openvpn --config client.conf --disable-dco --verb 3 --nobind --tls-exit >client.log &
+		logs client 'Initialization Sequence Completed'
+		logs server 'Peer Connection Initiated'
+		` + packet}), "[Jane Doe] Peer Connection Initiated", "VERIFY X509NAME OK")
 }
 
 func freeRADIUS(l login) {
@@ -133,7 +139,8 @@ func freeRADIUS(l login) {
 	l.write("own.conf", l.block("wifi-client"))
 	l.write("other.conf", strings.Replace(l.block("wifi-client"), `identity="laptop7"`, `identity="laptop8"`, 1))
 	l.expect(loopback.Run(l.T, loopback.Script{Dir: l.dir, Text: `
-		: >log; freeradius -X -d "$PWD" | tee log &
+		trap 'cat log' EXIT
+		: >log; freeradius -X -d "$PWD" >log &
 		until grep -q 'Ready to process requests' log; do kill -0 $!; sleep 0.05; done
 		for name in own other; do echo "$name name: $(eapol_test -c $name.conf -s secret -t 60 | tail -n 1)"; done`,
 	}), "own name: SUCCESS", "other name: FAILURE")
