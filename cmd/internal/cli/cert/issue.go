@@ -47,6 +47,7 @@ type issuance struct {
 	keyType, keyFile, csrFile string
 	out, request              string
 	passwordFile, encryption  string
+	warnings                  []string // of the server
 }
 
 // pkcs12Encoders are the values of --p12-encryption.
@@ -104,6 +105,7 @@ func (is *issuance) run(c *cobra.Command, names []string) error {
 	if err != nil {
 		return err
 	}
+	defer is.printWarnings(c) // last, for scripts that read the first line of both streams
 	serial, err := is.issuedSerial(c, raw)
 	if err != nil {
 		return err
@@ -122,12 +124,16 @@ func (is *issuance) run(c *cobra.Command, names []string) error {
 		if password != "" {
 			fmt.Fprintf(w, "PKCS#12\t%s.p12\n", is.out)
 		}
-		for _, text := range issued.Warnings {
-			if is.request != "" { // otherwise the answer to the request had them
-				fmt.Fprintf(c.ErrOrStderr(), "warning: %s\n", plaintext.Visible(text))
-			}
+		if is.request != "" { // otherwise the answer to the request had them
+			is.warnings = issued.Warnings
 		}
 	})
+}
+
+func (is *issuance) printWarnings(c *cobra.Command) {
+	for _, text := range is.warnings {
+		fmt.Fprintf(c.ErrOrStderr(), "warning: %s\n", plaintext.Visible(text))
+	}
 }
 
 func (is *issuance) checkFlags(names []string) error {
@@ -251,9 +257,7 @@ func (is *issuance) issuedSerial(c *cobra.Command, raw json.RawMessage) (string,
 	if err := json.Unmarshal(raw, &answer); err != nil {
 		return "", err
 	}
-	for _, text := range answer.Warnings {
-		fmt.Fprintf(c.ErrOrStderr(), "warning: %s\n", plaintext.Visible(text))
-	}
+	is.warnings = answer.Warnings
 	if answer.Serial != "" {
 		return answer.Serial, nil
 	}
