@@ -17,6 +17,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"chancery/internal/certfile"
+	"chancery/internal/egress"
 	"chancery/internal/exit"
 	"chancery/internal/textfile"
 )
@@ -89,7 +90,7 @@ func (s *server) connect() error {
 	s.token = strings.TrimSpace(s.token)
 	s.client = &http.Client{
 		Timeout:   time.Minute,
-		Transport: &http.Transport{Proxy: http.ProxyFromEnvironment, TLSClientConfig: config, ForceAttemptHTTP2: true},
+		Transport: egress.ByEnvironment(&http.Transport{TLSClientConfig: config, ForceAttemptHTTP2: true}),
 		// A redirect could send the token to another place, or to the same one without TLS. The API has none.
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 	}

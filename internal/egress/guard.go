@@ -9,6 +9,7 @@ import (
 	"net"
 	"net/http"
 	"net/netip"
+	"net/url"
 	"strconv"
 	"time"
 )
@@ -21,6 +22,7 @@ type Guard struct {
 	Policy
 	Cure  string         // human-readable advice for a forbidden address
 	Roots *x509.CertPool // trusted TLS roots; nil: the system's
+	Proxy ProxyFunc      // for [Guard.Client]; nil: none
 
 	// Lookup and Dial resolve and connect; nil means the system's. A test replaces them, so that no bug in the guard reaches
 	// an address.
@@ -45,22 +47,16 @@ func (g *Guard) DialContext(ctx context.Context, network, address string) (net.C
 	if err != nil {
 		return nil, fmt.Errorf("port %q is not a number from 1 to 65535", portText)
 	}
-	lookup, dial := g.Lookup, g.Dial
-	if lookup == nil {
-		lookup = net.DefaultResolver.LookupNetIP
-	}
+	dial := g.Dial
 	if dial == nil {
 		dial = new(net.Dialer).DialContext
 	}
-	list, err := lookup(ctx, "ip", host)
+	list, err := g.lookup(ctx, host)
 	if err != nil {
 		return nil, err
 	}
-	for i, a := range list {
-		list[i] = a.Unmap()
-		if why := g.Forbidden(netip.AddrPortFrom(list[i], uint16(port))); why != "" {
-			return nil, fmt.Errorf("%w: %s is %s, one of the %s%s", ErrForbidden, host, list[i], why, g.Cure)
-		}
+	if err := g.check(host, list, uint16(port)); err != nil {
+		return nil, err
 	}
 	list = list[:min(len(list), maxTargets)]
 	var conn net.Conn
@@ -69,7 +65,7 @@ func (g *Guard) DialContext(ctx context.Context, network, address string) (net.C
 		if i < len(list)-1 {
 			try, cancel = context.WithTimeout(ctx, tryTime)
 		}
-		conn, err = dial(try, network, netip.AddrPortFrom(a, uint16(port)).String())
+		conn, err = dial(try, network, netip.AddrPortFrom(a.Unmap(), uint16(port)).String())
 		cancel()
 		if err == nil {
 			return conn, nil
@@ -78,26 +74,49 @@ func (g *Guard) DialContext(ctx context.Context, network, address string) (net.C
 	return nil, err
 }
 
+func (g *Guard) lookup(ctx context.Context, host string) ([]netip.Addr, error) {
+	if g.Lookup != nil {
+		return g.Lookup(ctx, "ip", host)
+	}
+	return net.DefaultResolver.LookupNetIP(ctx, "ip", host)
+}
+
+func (g *Guard) check(host string, list []netip.Addr, port uint16) error {
+	for _, a := range list {
+		if why := g.Forbidden(netip.AddrPortFrom(a.Unmap(), port)); why != "" {
+			return fmt.Errorf("%w: %s is %s, one of the %s%s", ErrForbidden, host, a.Unmap(), why, g.Cure)
+		}
+	}
+	return nil
+}
+
 // TLS returns the configuration for verifying the peer.
 func (g *Guard) TLS(host string) *tls.Config {
 	return &tls.Config{ServerName: host, RootCAs: g.Roots, MinVersion: tls.VersionTLS12}
 }
 
-// Client makes an HTTP client that connects through the guard alone: no proxy from the environment, no redirects, no response
-// that takes longer than timeout.
+// Client makes an HTTP client that connects through the guard alone: no redirects, no response that takes longer than timeout.
 func (g *Guard) Client(timeout time.Duration) *http.Client {
-	return &http.Client{
+	direct := &http.Transport{
+		DialContext:            g.DialContext,
+		TLSClientConfig:        g.TLS(""),
+		TLSHandshakeTimeout:    timeout,
+		ForceAttemptHTTP2:      true,
+		MaxResponseHeaderBytes: 64 << 10,
+		DisableCompression:     true,
+		MaxIdleConnsPerHost:    2,
+		IdleConnTimeout:        30 * time.Second,
+	}
+	client := &http.Client{
 		Timeout:       timeout,
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
-		Transport: &http.Transport{
-			DialContext:            g.DialContext,
-			TLSClientConfig:        g.TLS(""),
-			TLSHandshakeTimeout:    timeout,
-			ForceAttemptHTTP2:      true,
-			MaxResponseHeaderBytes: 64 << 10,
-			DisableCompression:     true,
-			MaxIdleConnsPerHost:    2,
-			IdleConnTimeout:        30 * time.Second,
-		},
+		Transport:     direct,
 	}
+	if g.Proxy != nil {
+		through := direct.Clone()
+		through.DialContext = g.dialProxy
+		choose := func(r *http.Request) (*url.URL, error) { return g.Proxy(r.URL) }
+		client.Transport = router{g, direct, withProxy(through, choose, "check the settings under proxy, or list the host in proxy.direct")}
+	}
+	return client
 }

@@ -54,6 +54,7 @@ type Config struct {
 	// How many certificates from a search one person may revoke at once: 100 (default); -1: unlimited. More need the
 	// officers' approval.
 	RevokeAlone int           `yaml:"revoke_alone,omitempty"`
+	Proxy       ProxyConfig   `yaml:"proxy,omitempty"`
 	Notices     NoticesConfig `yaml:"notices,omitempty"`
 	Signing     SigningConfig `yaml:"signing,omitempty"`
 	Sealing     SealingConfig `yaml:"sealing,omitempty"`

@@ -56,6 +56,9 @@ func (c *Config) Guard(key string, allow []string, dev bool, own []string) (*egr
 	if g.Allow, err = networksAt(key, allow); err != nil {
 		return nil, err
 	}
+	if g.Proxy, err = c.Proxy.choice(); err != nil {
+		return nil, err
+	}
 	for _, s := range own {
 		l, err := egress.ParseListener(s)
 		if err != nil {

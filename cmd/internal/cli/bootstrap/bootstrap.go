@@ -23,6 +23,7 @@ import (
 
 	"chancery/cmd/internal/cli/command"
 	"chancery/internal/certfile"
+	"chancery/internal/egress"
 	"chancery/internal/exit"
 	"chancery/internal/plaintext"
 	"chancery/internal/safefile"
@@ -140,7 +141,7 @@ func fetchRoots(ctx context.Context, base string) ([]byte, error) {
 	}
 	client := &http.Client{
 		Timeout:   30 * time.Second,
-		Transport: &http.Transport{Proxy: http.ProxyFromEnvironment, TLSClientConfig: &tls.Config{InsecureSkipVerify: true}},
+		Transport: egress.ByEnvironment(&http.Transport{TLSClientConfig: &tls.Config{InsecureSkipVerify: true}}),
 	}
 	resp, err := client.Do(req)
 	if err != nil {

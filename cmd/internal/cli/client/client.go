@@ -27,6 +27,7 @@ import (
 	"chancery/cmd/internal/config"
 	"chancery/internal/api"
 	"chancery/internal/certfile"
+	"chancery/internal/egress"
 	"chancery/internal/exit"
 	"chancery/internal/interrupt"
 	"chancery/internal/textfile"
@@ -40,9 +41,9 @@ type Remote struct {
 	as, asKey                     string  // an officer and CLI key, instead of a token
 	Officer, OfficerKey           *string // the officer who votes or asks; also authenticates if there is no token
 
-	Slow           bool            // the response may take minutes, and be long
-	keptTransport  *http.Transport // for a command that keeps sending requests, from several goroutines; nil: a new one each time
-	IdempotencyKey string          // the Idempotency-Key, or ""
+	Slow           bool              // the response may take minutes, and be long
+	keptTransport  http.RoundTripper // for a command that keeps sending requests, from several goroutines; nil: a new one each time
+	IdempotencyKey string            // the Idempotency-Key, or ""
 }
 
 // How long a response may be, in bytes. A manifest holds the CRLs in base64 and is sent in base64 once more: a CRL of a
@@ -103,7 +104,8 @@ func (r *Remote) resolve() error {
 	return nil
 }
 
-func (r *Remote) pool() (*x509.CertPool, error) { return rootPool(r.Roots) }
+// Pool reads the roots that the command trusts.
+func (r *Remote) Pool() (*x509.CertPool, error) { return rootPool(r.Roots) }
 
 func rootPool(path string) (*x509.CertPool, error) {
 	b, err := command.ReadFile(path)
@@ -172,20 +174,22 @@ func (r *Remote) KeepConnections() error {
 }
 
 // CloseIdleConnections makes the next request connect again. It is for use after [Remote.KeepConnections].
-func (r *Remote) CloseIdleConnections() { r.keptTransport.CloseIdleConnections() }
+func (r *Remote) CloseIdleConnections() {
+	(&http.Client{Transport: r.keptTransport}).CloseIdleConnections()
+}
 
 // transport trusts the given roots, and presents the client certificate if there is one.
-func (r *Remote) transport() (*http.Transport, error) {
+func (r *Remote) transport() (http.RoundTripper, error) {
 	if r.keptTransport != nil {
 		return r.keptTransport, nil
 	}
-	pool, err := r.pool()
+	pool, err := r.Pool()
 	if err != nil {
 		return nil, err
 	}
 	t := &http.Transport{TLSClientConfig: &tls.Config{RootCAs: pool}, MaxIdleConnsPerHost: 64, IdleConnTimeout: time.Minute}
 	if r.ClientCert == "" {
-		return t, nil
+		return egress.ByEnvironment(t), nil
 	}
 	load := func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { // reloaded for each connection, as it may be renewed
 		pair, err := certfile.LoadKeyPair(r.ClientCert, r.ClientKey)
@@ -195,7 +199,7 @@ func (r *Remote) transport() (*http.Transport, error) {
 		return nil, exit.Errorf(exit.Auth, "client certificate: %w", err)
 	}
 	t.TLSClientConfig.GetClientCertificate = load
-	return t, nil
+	return egress.ByEnvironment(t), nil
 }
 
 // Send sends a request to the API. It returns only successful responses; the caller closes the body.
@@ -253,6 +257,9 @@ func (r *Remote) Send(ctx context.Context, method, path string, body []byte) (*h
 		return nil, fmt.Errorf("contacting %s: %w; check --roots and the clock; "+
 			"a server that no issuer can certify logs which file to give as --roots",
 			r.Server, unverified.Err)
+	}
+	if proxy, ok := errors.AsType[*egress.ProxyError](err); ok {
+		return nil, fmt.Errorf("contacting %s: %w", r.Server, proxy)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("contacting %s: %w; is the server running?", r.Server, exit.RootCause(err))

@@ -1,0 +1,83 @@
+package egress_test
+
+import (
+	"context"
+	"errors"
+	"io"
+	"net"
+	"net/http"
+	"net/http/httptest"
+	"net/netip"
+	"net/url"
+	"strings"
+	"testing"
+	"time"
+
+	"chancery/internal/egress"
+)
+
+// The address rules hold behind a proxy, and the proxy's own address is open to nothing else.
+func TestAttack_WEB_20_BehindProxy(t *testing.T) {
+	asked := make(chan string, 1)
+	proxy := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		asked <- r.Host
+		switch {
+		case r.Host == "guarded.example":
+			w.WriteHeader(http.StatusProxyAuthRequired)
+		case r.Method == http.MethodConnect:
+			w.WriteHeader(http.StatusForbidden)
+		}
+		_, _ = io.WriteString(w, "from the proxy")
+	}))
+	defer proxy.Close()
+	at := proxy.Listener.Addr().String()
+	g, dialled := watched(t, egress.Policy{Listen: []netip.AddrPort{netip.MustParseAddrPort("10.0.0.1:443")}}, proxy.Listener.Addr())
+	g.Lookup = func(_ context.Context, _, host string) ([]netip.Addr, error) {
+		known := map[string]string{
+			"127.0.0.1": host, "inside.example": "10.0.0.2", "trick.example": "169.254.169.254", "ca.example": "10.0.0.1",
+		}
+		if a, ok := known[host]; ok {
+			return []netip.Addr{netip.MustParseAddr(a)}, nil
+		}
+		return nil, &net.DNSError{Name: host, IsNotFound: true}
+	}
+	g.Proxy = func(u *url.URL) (*url.URL, error) {
+		if u.Host == at {
+			return nil, nil
+		}
+		return url.Parse("http://ca:secret@" + at)
+	}
+	get := func(address string) error {
+		resp, err := g.Client(time.Minute).Get(address)
+		if err == nil {
+			resp.Body.Close()
+		}
+		return err
+	}
+	for _, host := range []string{
+		"trick.example", "ca.example", "169.254.169.254", "[fd00:ec2::254]", "[::ffff:127.0.0.1]", "2852039166", "0xA9FEA9FE", "127.1",
+		"0177.0.0.1", "127.0.0.1.", "LocalHost.", "a.localhost", "Metadata.Google.Internal.", "ｌｏｃａｌｈｏｓｔ", at,
+	} {
+		if err := get("https://" + host); !errors.Is(err, egress.ErrForbidden) || len(*dialled) > 0 {
+			t.Fatalf("ATTACK WORKED: %s: %v, connections to %v", host, err, *dialled)
+		}
+	}
+	for address, want := range map[string]string{
+		"http://outside.example":  "",
+		"http://inside.example":   "",
+		"https://outside.example": "does not connect to outside.example:443: 403 Forbidden; check the settings under proxy",
+		"http://guarded.example":  "it needs a user name and password",
+	} {
+		err := get(address)
+		if (err == nil) != (want == "") || err != nil && (!strings.Contains(err.Error(), want) || strings.Contains(err.Error(), "secret")) {
+			t.Errorf("%s: %v", address, err)
+		}
+		if host := <-asked; !strings.Contains(address+":443", host) {
+			t.Errorf("%s: the proxy was asked for %s", address, host)
+		}
+	}
+	proxy.Close()
+	if err := get("https://outside.example"); err == nil || !strings.Contains(err.Error(), "no connection through the proxy "+at) {
+		t.Errorf("without the proxy: %v", err)
+	}
+}
