@@ -6,7 +6,7 @@ import (
 	"sync"
 )
 
-// Limits on validations in this process. One takes up to 10 s if its target is a black hole, so nobody may occupy every slot.
+// Limits on validations in this process. One takes 10 to 30 s if its target is a black hole, so nobody may occupy every slot.
 const (
 	maxRunning        = 256
 	maxRunningAccount = 32

@@ -18,7 +18,13 @@ type Syslog struct {
 
 	mu   sync.Mutex
 	conn net.Conn
-	rest time.Time // after a failure, no retry before this time
+	dial chan dialled // a connection that is still being made
+	rest time.Time    // after a failure, no retry before this time
+}
+
+type dialled struct {
+	conn net.Conn
+	err  error
 }
 
 const (
@@ -85,8 +91,7 @@ func (s *Syslog) Send(c Checkpoint) error {
 // write writes one message, on a new connection if there is none.
 func (s *Syslog) write(text string) (err error) {
 	if s.conn == nil {
-		if s.conn, err = net.DialTimeout(s.network, s.addr, syslogTime); err != nil {
-			s.conn = nil
+		if s.conn, err = s.connect(); err != nil {
 			return err
 		}
 	}
@@ -98,6 +103,24 @@ func (s *Syslog) write(text string) (err error) {
 		s.conn = nil
 	}
 	return err
+}
+
+// connect waits briefly for a connection. A slow resolver needs longer, so the attempt goes on, and a later message uses it.
+func (s *Syslog) connect() (net.Conn, error) {
+	if s.dial == nil {
+		s.dial = make(chan dialled, 1)
+		go func(out chan<- dialled) {
+			conn, err := net.DialTimeout(s.network, s.addr, syslogRest/2)
+			out <- dialled{conn, err}
+		}(s.dial)
+	}
+	select {
+	case d := <-s.dial:
+		s.dial = nil
+		return d.conn, d.err
+	case <-time.After(syslogTime):
+		return nil, os.ErrDeadlineExceeded
+	}
 }
 
 // syslogValue quotes a PARAM-VALUE (RFC 5424 §6.3.3).

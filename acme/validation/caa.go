@@ -4,7 +4,6 @@ import (
 	"context"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/miekg/dns"
 )
@@ -21,9 +20,8 @@ type CAAQuery struct {
 
 // CheckCAA climbs from the domain up to the first one with CAA records. It fails closed.
 func (v *Validator) CheckCAA(ctx context.Context, q CAAQuery) Report {
-	ctx, cancel := context.WithTimeout(ctx, v.timeout)
-	defer cancel()
-	a := &attempt{Validator: v, Task: Task{Host: q.Domain}, began: time.Now()}
+	ctx, a, end := v.begin(ctx, Task{Host: q.Domain})
+	defer end()
 	return Report{Failure: a.caa(ctx, q), Steps: a.steps}
 }
 

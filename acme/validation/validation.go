@@ -46,7 +46,7 @@ type Config struct {
 	// LocalhostToLoopback lets localhost and names below it be ordered, and
 	// resolves them to 127.0.0.1: dev only.
 	LocalhostToLoopback bool
-	Timeout             time.Duration // of one validation as a whole; 0: 10 s, which is also the maximum
+	Timeout             time.Duration // for the host, and for each DNS query; 0: 10 s, which is also the maximum
 }
 
 // Task is one challenge whose response is in place.
@@ -130,6 +130,7 @@ func New(c Config) (*Validator, error) {
 	if v.timeout <= 0 || v.timeout > maxTime {
 		v.timeout = maxTime
 	}
+	r.patience = v.timeout
 	for _, s := range c.DenyAddrs {
 		l, err := egress.ParseListener(s)
 		if err != nil {
@@ -151,9 +152,8 @@ func (v *Validator) Unreachable(a netip.Addr) string {
 // Validate checks one challenge, within the configured timeout. A transient failure (a connection refused, a name server that
 // does not answer) is retried.
 func (v *Validator) Validate(ctx context.Context, t Task) Report {
-	ctx, cancel := context.WithTimeout(ctx, v.timeout)
-	defer cancel()
-	a := &attempt{Validator: v, Task: t, began: time.Now()}
+	ctx, a, end := v.begin(ctx, t)
+	defer end()
 	methods := map[Method]func(context.Context) *Failure{
 		HTTP01:       a.http01,
 		DNS01:        a.dns01,
@@ -168,7 +168,7 @@ func (v *Validator) Validate(ctx context.Context, t Task) Report {
 	for try := 0; ; try++ {
 		f := check(ctx)
 		switch {
-		case f == nil || ctx.Err() == nil:
+		case f == nil || ctx.Err() == nil || f.Kind == DNS && last == nil:
 		case last != nil: // timed out during a retry
 			f = last
 		default:
@@ -194,6 +194,28 @@ type attempt struct {
 	began      time.Time
 	steps      []Step
 	redirected bool
+	clock      *time.Timer   // ends the attempt when the host has had its time
+	resolving  time.Duration // spent on name servers so far
+}
+
+// begin starts an attempt. The host has the timeout for itself; slow name servers can make it three times as long in all.
+func (v *Validator) begin(ctx context.Context, t Task) (_ context.Context, a *attempt, end func()) {
+	ctx, cancel := context.WithTimeout(ctx, 3*v.timeout)
+	a = &attempt{Validator: v, Task: t, began: time.Now(), clock: time.AfterFunc(v.timeout, cancel)}
+	return ctx, a, func() {
+		a.clock.Stop()
+		cancel()
+	}
+}
+
+// pause stops the host's clock while name servers are asked.
+func (a *attempt) pause() (resume func()) {
+	a.clock.Stop()
+	from := time.Now()
+	return func() {
+		a.resolving += time.Since(from)
+		a.clock.Reset(time.Until(a.began.Add(a.timeout + a.resolving)))
+	}
 }
 
 // digest returns the hash of the key authorization that dns-01 and tls-alpn-01 expect.
@@ -216,7 +238,7 @@ func (v *Validator) In(z Zone) *Validator {
 	w := *v
 	w.networks = z.Networks
 	if len(z.Resolvers) > 0 {
-		w.resolver = &resolver{servers: z.Resolvers, localhost: v.localhost}
+		w.resolver = &resolver{servers: z.Resolvers, patience: v.patience, localhost: v.localhost}
 	}
 	return &w
 }

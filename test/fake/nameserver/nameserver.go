@@ -17,14 +17,16 @@ import (
 // Server answers on 127.0.0.1, by UDP and TCP. A name that nobody has set has the address
 // 127.0.0.1, and no other records.
 type Server struct {
-	Addr string // host:port
+	Addr  string // host:port
+	ended <-chan struct{}
 
 	mu      sync.Mutex
-	records map[string][]dns.RR // by lower-case name with the last dot
-	fault   map[string]int      // response codes
-	turns   map[string][]string // addresses, one answer after the other
-	asked   map[string]int      // by "name TYPE", without the last dot
-	late    dns.RR              // see AddLate
+	records map[string][]dns.RR      // by lower-case name with the last dot
+	fault   map[string]int           // response codes
+	turns   map[string][]string      // addresses, one answer after the other
+	asked   map[string]int           // by "name TYPE", without the last dot
+	delay   map[uint16]time.Duration // see Delay
+	late    dns.RR                   // see AddLate
 }
 
 // TSIG is the key (RFC 8945, hmac-sha256) of those who sign their updates. Others may
@@ -47,7 +49,7 @@ func New(t testing.TB) *Server {
 			pc.Close()
 		}
 	}
-	s.Addr = pc.LocalAddr().String()
+	s.Addr, s.ended = pc.LocalAddr().String(), t.Context().Done()
 	accept := func(h dns.Header) dns.MsgAcceptAction {
 		if h.Bits>>11&0xf == dns.OpcodeUpdate {
 			return dns.MsgAccept
@@ -82,6 +84,13 @@ func (s *Server) Set(name string, addrs ...string) {
 		}
 		s.records[name] = append(s.records[name], address(name, a))
 	}
+}
+
+// Delay makes the answers to queries of some types late.
+func (s *Server) Delay(byType map[uint16]time.Duration) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.delay = byType
 }
 
 // Turns gives a name another address with each A query; the last one stays.
@@ -158,7 +167,15 @@ func (s *Server) ServeDNS(w dns.ResponseWriter, q *dns.Msg) {
 			s.late = nil
 		}
 	}
+	delay := s.delay[q.Question[0].Qtype]
 	s.mu.Unlock()
+	if delay > 0 {
+		select {
+		case <-time.After(delay):
+		case <-s.ended:
+			return
+		}
+	}
 	if _, udp := w.RemoteAddr().(*net.UDPAddr); udp {
 		size := dns.MinMsgSize
 		if o := q.IsEdns0(); o != nil {
