@@ -3,6 +3,7 @@ package certprofile
 import (
 	"crypto/x509"
 	"encoding/asn1"
+	"errors"
 	"fmt"
 	"maps"
 	"net/url"
@@ -33,6 +34,9 @@ func parseOID(s string) (asn1.ObjectIdentifier, error) {
 	var id asn1.ObjectIdentifier
 	for part := range strings.SplitSeq(s, ".") {
 		n, err := strconv.ParseUint(part, 10, 31)
+		if errors.Is(err, strconv.ErrRange) {
+			return nil, fmt.Errorf("%q has a number above 2147483647, which many programs refuse in an OID", refusal.Clip(s))
+		}
 		if err != nil || strconv.FormatUint(n, 10) != part || len(id) == 32 {
 			return nil, bad
 		}

@@ -83,7 +83,9 @@ func (s *server) newEdge(ctx context.Context, f *services, pages http.Handler) (
 		&backups.Face{Backups: s.backups(), BackupCandidate: tokens.recipientParameters},
 		&signingrest.Signing{Board: f.board, Keys: s.files, Signer: s.files, Refused: s.ledger.Refused},
 		&signingrest.Verification{Spool: s.files, Examiner: s.examiner()},
-		&signingrest.Timestamps{TSA: f.tsa, TSARate: s.cfg.Signing.StampsPerSecond()},
+		&signingrest.Timestamps{
+			TSA: f.tsa, Earlier: earlierStampPolicies(s.cfg.Signing.TSAPolicy, s.ledger.ID()), TSARate: s.cfg.Signing.StampsPerSecond(),
+		},
 		&sealingrest.Face{Service: s.sealer},
 		&gateway.Root{Handler: aws.Handler(backend)},
 		&web.Mount{Prefix: vault.Prefix, Handler: vault.Handler(backend), Methods: []string{vault.MethodList}},

@@ -13,6 +13,7 @@ import (
 	"chancery/admin"
 	"chancery/admin/oidc"
 	"chancery/ca"
+	"chancery/ca/certprofile"
 	"chancery/internal/exit"
 	"chancery/signing"
 	"chancery/signing/examine"
@@ -26,6 +27,9 @@ func (s *server) stamping() (*signing.Authority, signing.Stamping, error) {
 	policy, err := s.stampPolicy()
 	if err != nil {
 		return nil, signing.Stamping{}, err
+	}
+	if new(certprofile.OID).UnmarshalText([]byte(policy.String())) != nil {
+		s.log.Warn("signing.tsa_policy has a number above 2147483647, so programs in Go cannot read the timestamps")
 	}
 	cfg := signing.AuthorityConfig{Keys: s.hsm, CA: s.authority, Ledger: s.ledger, Policy: policy, Synchronized: synchronized}
 	if s.dev { // whose machine often has no time service
@@ -67,16 +71,32 @@ func (s *server) workloads(ctx context.Context) (*oidc.Workloads, error) {
 	return out, nil
 }
 
-// stampPolicy returns the configured policy, or a UUID of the ledger below 2.25, which needs no registration (ITU-T X.667
-// §7).
+// stampPolicy returns the configured policy, or else the ledger's UUID below the arc that Microsoft keeps for self-made
+// identifiers (learn.microsoft.com, "Obtaining an Object Identifier from Microsoft"). It is cut into small numbers, as
+// readers need not take an arc above 2^28 (RFC 5280 appendix B), and Go's take none above 2^31.
 func (s *server) stampPolicy() (x509.OID, error) {
 	if text := s.cfg.Signing.TSAPolicy; text != "" {
 		return x509.ParseOID(text)
 	}
-	id := s.ledger.ID()
-	uuid := id[:16]
-	uuid[6], uuid[8] = uuid[6]&0x0f|0x80, uuid[8]&0x3f|0x80 // version 8, RFC 9562 §5.8
-	return x509.ParseOID("2.25." + new(big.Int).SetBytes(uuid).String())
+	arcs, rest := []uint64{1, 2, 840, 113556, 1, 8000, 2554}, uuidOf(s.ledger.ID())
+	for _, octets := range []int{2, 2, 2, 2, 2, 3, 3} {
+		arcs, rest = append(arcs, new(big.Int).SetBytes(rest[:octets]).Uint64()), rest[octets:]
+	}
+	return x509.OIDFromInts(arcs)
+}
+
+// earlierStampPolicies returns the default of release 0.2.0, for clients that ask for it: the UUID below 2.25 (ITU-T X.667 §7).
+func earlierStampPolicies(configured string, ledger [32]byte) []x509.OID {
+	policy, err := x509.ParseOID("2.25." + new(big.Int).SetBytes(uuidOf(ledger)).String())
+	if err != nil || configured != "" {
+		return nil
+	}
+	return []x509.OID{policy}
+}
+
+func uuidOf(id [32]byte) []byte {
+	id[6], id[8] = id[6]&0x0f|0x80, id[8]&0x3f|0x80 // version 8, RFC 9562 §5.8
+	return id[:16]
 }
 
 // synchronized asks the kernel whether a time service is synchronizing the clock (adjtimex(2)).

@@ -4,6 +4,7 @@ package timestamp
 
 import (
 	"crypto"
+	"crypto/x509"
 	"encoding/asn1"
 	"errors"
 	"math/big"
@@ -28,6 +29,7 @@ type Imprint struct {
 // Request asks for a time-stamp (RFC 3161 §2.4.1).
 type Request struct {
 	Imprint      Imprint
-	Nonce        *big.Int // nil: none
-	Certificates bool     // the token must include them
+	Policy       *x509.OID // nil: the authority's default; set by [ReadRequest]
+	Nonce        *big.Int  // nil: none
+	Certificates bool      // the token must include them
 }

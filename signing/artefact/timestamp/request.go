@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"math/big"
+	"slices"
 
 	"golang.org/x/crypto/cryptobyte"
 	tag "golang.org/x/crypto/cryptobyte/asn1"
@@ -16,8 +17,9 @@ import (
 // maxRequest bounds a TimeStampReq in bytes: digest, policy and nonce are short.
 const maxRequest = 4096
 
-// ReadRequest reads a TimeStampReq (RFC 3161 §2.4.1) for an authority with the given policy. Errors: *Refusal.
-func ReadRequest(der []byte, policy x509.OID) (Request, error) {
+// ReadRequest reads a TimeStampReq (RFC 3161 §2.4.1) for an authority with the given policies, the default first.
+// Errors: *Refusal.
+func ReadRequest(der []byte, policies ...x509.OID) (Request, error) {
 	bad := func(f Failure, format string, args ...any) (Request, error) {
 		return Request{}, &Refusal{f, fmt.Sprintf(format, args...)}
 	}
@@ -49,9 +51,10 @@ func ReadRequest(der []byte, policy x509.OID) (Request, error) {
 	}
 	if body.PeekASN1Tag(tag.OBJECT_IDENTIFIER) {
 		var asked cryptobyte.String
-		own, err := policy.MarshalBinary()
-		if !body.ReadASN1(&asked, tag.OBJECT_IDENTIFIER) || err != nil || string(asked) != string(own) {
-			return bad(OtherPolicy, "policy %s is the only one supported; omit reqPolicy", policy)
+		r.Policy = new(x509.OID)
+		if !body.ReadASN1(&asked, tag.OBJECT_IDENTIFIER) || r.Policy.UnmarshalBinary(asked) != nil ||
+			!slices.ContainsFunc(policies, r.Policy.Equal) {
+			return bad(OtherPolicy, "policy %s is the only one supported; omit reqPolicy", policies[0])
 		}
 	}
 	if body.PeekASN1Tag(tag.INTEGER) {

@@ -40,6 +40,9 @@ func (r *Refusal) Error() string { return r.Detail }
 
 // Info encodes what a token says (TSTInfo, RFC 3161 §2.4.2), with a serial of its own.
 func Info(policy x509.OID, r Request, at time.Time) ([]byte, error) {
+	if r.Policy != nil {
+		policy = *r.Policy
+	}
 	oid, err := policy.MarshalBinary()
 	if err != nil {
 		return nil, fmt.Errorf("encoding the policy: %w", err)

@@ -1,6 +1,7 @@
 package signing
 
 import (
+	"crypto/x509"
 	"errors"
 	"io"
 	"net/http"
@@ -16,7 +17,8 @@ import (
 // Timestamps is the RFC 3161 endpoint.
 type Timestamps struct {
 	TSA     TSA
-	TSARate int // time-stamps per second, for all anonymous clients together
+	Earlier []x509.OID // policies that a request may still ask for
+	TSARate int        // time-stamps per second, for all anonymous clients together
 
 	stamps ratelimit.Budget
 }
@@ -44,7 +46,7 @@ func (s *Timestamps) stamp(c web.Context) error {
 	if err != nil {
 		return problem.New(problem.MalformedRequest, "the body could not be read completely; send it again, with the right Content-Length")
 	}
-	ask, err := timestamp.ReadRequest(body, s.TSA.Policy())
+	ask, err := timestamp.ReadRequest(body, append([]x509.OID{s.TSA.Policy()}, s.Earlier...)...)
 	var refusal *timestamp.Refusal
 	if errors.As(err, &refusal) {
 		answer, err := refusal.Response()
