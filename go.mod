@@ -4,6 +4,9 @@ go 1.27.0
 
 toolchain go1.27.4
 
+// Appliances and old CAs have certificates with negative serials, which OpenSSL reads.
+godebug x509negativeserial=1
+
 require (
 	filippo.io/bigmod v0.1.0
 	filippo.io/edwards25519 v1.2.0

@@ -1,12 +1,12 @@
 package ca
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"crypto/x509"
 	"errors"
 	"fmt"
+	"math/big"
 	"slices"
 	"strings"
 	"time"
@@ -210,7 +210,7 @@ func (rev *Revoker) writeRevocation(ctx context.Context, r revocation, c *Stored
 // revokePresented revokes a certificate that has no row here, by its own bytes: see [Registry.issuerOfUnrecorded].
 func (rev *Revoker) revokePresented(ctx context.Context, r revocation, der []byte) error {
 	cert, err := certfile.Parse(der)
-	if err != nil || !bytes.Equal(cert.SerialNumber.Bytes(), r.serial) || rev.registry.issuerOfUnrecorded(cert) != r.is {
+	if err != nil || cert.SerialNumber.Cmp(new(big.Int).SetBytes(r.serial)) != 0 || rev.registry.issuerOfUnrecorded(cert) != r.is {
 		return refusal.New(refusal.NotFound, "certificate", "issuer %s has no currently valid certificate %x that matches this one",
 			r.is.name, r.serial)
 	}

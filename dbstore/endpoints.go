@@ -9,15 +9,15 @@ import (
 )
 
 func (w *caWriter) putEndpoints(p endpoint.Put) error {
-	statement := "UPDATE endpoint SET checked = ?, der = ?, problem = ? WHERE address = ? AND name = ?"
+	statement := "UPDATE endpoint SET checked = ?, der = ?, chain = ?, problem = ? WHERE address = ? AND name = ?"
 	if p.NewList {
 		if _, err := w.tx.exec("DELETE FROM endpoint"); err != nil {
 			return err
 		}
-		statement = "INSERT INTO endpoint (checked, der, problem, address, name) VALUES (?, ?, ?, ?, ?)"
+		statement = "INSERT INTO endpoint (checked, der, chain, problem, address, name) VALUES (?, ?, ?, ?, ?, ?)"
 	}
 	for _, r := range p.Results {
-		if _, err := w.tx.exec(statement, r.At.Unix(), r.DER, r.Problem, r.Address, r.Name); err != nil {
+		if _, err := w.tx.exec(statement, r.At.Unix(), r.DER, r.Chain, r.Problem, r.Address, r.Name); err != nil {
 			return err
 		}
 	}
@@ -29,10 +29,10 @@ func (s *InventoryReader) Endpoints(ctx context.Context) (out []endpoint.Result,
 	err = s.each(ctx, func(rows *sql.Rows) error {
 		var r endpoint.Result
 		var at int64
-		err := rows.Scan(&r.Address, &r.Name, &at, &r.DER, &r.Problem)
+		err := rows.Scan(&r.Address, &r.Name, &at, &r.DER, &r.Chain, &r.Problem)
 		r.At = time.Unix(at, 0).UTC()
 		out = append(out, r)
 		return err
-	}, "SELECT address, name, checked, der, problem FROM endpoint ORDER BY address, name")
+	}, "SELECT address, name, checked, der, chain, problem FROM endpoint ORDER BY address, name")
 	return out, err
 }

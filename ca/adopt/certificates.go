@@ -131,7 +131,7 @@ func (s *Service) checkCertificate(ctx context.Context, key signer, c *ca.Foreig
 	}
 	if c.DER != nil {
 		cert, err := certfile.Parse(c.DER)
-		if err != nil {
+		if err != nil || cert.SerialNumber.Sign() < 0 {
 			return bad("certificate", "it cannot be read as a certificate (RFC 5280 §4.1)")
 		}
 		serial := cert.SerialNumber.Bytes()

@@ -24,6 +24,7 @@ type Result struct {
 	Endpoint
 	At      time.Time
 	DER     []byte // its own certificate; nil: see Problem
+	Chain   []byte // all that it sent, its own first, DER after DER; nil: not known
 	Problem string
 }
 
@@ -52,10 +53,12 @@ func Check(ctx context.Context, dial Dial, list []Endpoint) []Result {
 	g.SetLimit(parallel)
 	for i, e := range list {
 		g.Go(func() error {
-			der, err := presented(ctx, dial, e)
-			out[i] = Result{Endpoint: e, At: time.Now(), DER: der}
-			if der == nil {
+			chain, err := presented(ctx, dial, e)
+			out[i] = Result{Endpoint: e, At: time.Now(), Chain: joined(chain)}
+			if len(chain) == 0 {
 				out[i].Problem = audit.Text(fmt.Sprint(err), 250)
+			} else {
+				out[i].DER = chain[0].Raw
 			}
 			return nil
 		})
@@ -64,8 +67,8 @@ func Check(ctx context.Context, dial Dial, list []Endpoint) []Result {
 	return out
 }
 
-// presented returns the certificate even if the handshake then fails, as it does where a client certificate is required.
-func presented(ctx context.Context, dial Dial, e Endpoint) (der []byte, err error) {
+// presented returns the certificates even if the handshake then fails, as it does where a client certificate is required.
+func presented(ctx context.Context, dial Dial, e Endpoint) (chain []*x509.Certificate, err error) {
 	ctx, cancel := context.WithTimeout(ctx, checkTimeout)
 	defer cancel()
 	conn, err := dial(ctx, "tcp", e.Address)
@@ -78,13 +81,13 @@ func presented(ctx context.Context, dial Dial, e Endpoint) (der []byte, err erro
 		cfg.CipherSuites = append(cfg.CipherSuites, suite.ID)
 	}
 	cfg.VerifyConnection = func(state tls.ConnectionState) error {
-		der = state.PeerCertificates[0].Raw
+		chain = state.PeerCertificates
 		return nil
 	}
 	client := tls.Client(conn, cfg)
 	defer client.Close()
 	err = client.HandshakeContext(ctx)
-	return der, err
+	return chain, err
 }
 
 // Status is the most urgent thing to say about an endpoint.
@@ -97,13 +100,14 @@ const (
 	Expired     Status = "expired"
 	NotYetValid Status = "not-yet-valid"
 	WrongName   Status = "wrong-name"
-	Outdated    Status = "outdated" // a renewal exists but has not been installed
+	Incomplete  Status = "incomplete-chain" // ours, without the CA certificates that clients need
+	Outdated    Status = "outdated"         // a renewal exists but has not been installed
 	Expiring    Status = "expiring"
 	Good        Status = "good"
 )
 
 // Statuses lists them all.
-var Statuses = []Status{Unreachable, Revoked, Expired, NotYetValid, WrongName, Outdated, Expiring, Good}
+var Statuses = []Status{Unreachable, Revoked, Expired, NotYetValid, WrongName, Incomplete, Outdated, Expiring, Good}
 
 // Broken reports whether clients fail now.
 func (s Status) Broken() bool { return s != Outdated && s != Expiring && s != Good }
@@ -112,6 +116,7 @@ func (s Status) Broken() bool { return s != Outdated && s != Expiring && s != Go
 type Record struct {
 	Ours, Revoked, Renewed bool
 	Requester              string
+	Issuers                [][]byte // the chain that belongs to it, without the root
 }
 
 // Finding is a result with what it means.
@@ -120,10 +125,11 @@ type Finding struct {
 	Record
 	Status      Status
 	Certificate *x509.Certificate // empty if unreachable
+	Missing     *x509.Certificate // the CA that an incomplete chain lacks
 }
 
 // Assess judges results, and sorts them: unreachable endpoints first, then by expiry.
-func Assess(results []Result, now time.Time, find func(*x509.Certificate) (Record, error)) ([]Finding, error) {
+func Assess(results []Result, now time.Time, roots *x509.CertPool, find func(*x509.Certificate) (Record, error)) ([]Finding, error) {
 	out := make([]Finding, len(results))
 	for i, r := range results {
 		f := Finding{Result: r, Status: Unreachable, Certificate: &x509.Certificate{}}
@@ -132,6 +138,9 @@ func Assess(results []Result, now time.Time, find func(*x509.Certificate) (Recor
 				return nil, err
 			}
 			f.Certificate = x
+			if f.Ours {
+				f.Missing = f.lacks(now, roots)
+			}
 			f.Status = f.status(now)
 		}
 		out[i] = f
@@ -150,6 +159,8 @@ func (f Finding) status(now time.Time) Status {
 		return NotYetValid
 	case x.VerifyHostname(f.ServerName()) != nil:
 		return WrongName
+	case f.Missing != nil:
+		return Incomplete
 	case f.Renewed && !strings.HasPrefix(f.Requester, "server:"): // each node has its own under the same name, and renews it itself
 		return Outdated
 	case (&ca.Certificate{NotBefore: x.NotBefore, NotAfter: x.NotAfter}).Is(certsearch.Expiring, now):

@@ -85,7 +85,7 @@ func TestCheck(t *testing.T) {
 		endpoint.Revoked:     {got[0], during, endpoint.Record{Revoked: true, Renewed: true}},
 		endpoint.Outdated:    {got[0], during, endpoint.Record{Renewed: true}},
 	} {
-		found, err := endpoint.Assess([]endpoint.Result{c.result}, c.now,
+		found, err := endpoint.Assess([]endpoint.Result{c.result}, c.now, nil,
 			func(*x509.Certificate) (endpoint.Record, error) { return c.record, nil })
 		if err != nil || found[0].Status != want {
 			t.Errorf("want %s: %v, %v", want, found, err)

@@ -108,7 +108,7 @@ func TestParse(t *testing.T) {
 		t.Error("x is a certificate")
 	}
 	negative := bytes.Replace(der, []byte{2, 2, 0x12, 0x34}, []byte{2, 2, 0xff, 0x34}, 1)
-	if _, err := certfile.Parse(negative); err == nil || !certfile.HasNegativeSerial(negative) || certfile.HasNegativeSerial(der) ||
+	if _, err := certfile.Parse(negative); err != nil || !certfile.HasNegativeSerial(negative) || certfile.HasNegativeSerial(der) ||
 		certfile.Identify(negative) != "serial -cc" {
 		t.Errorf("%v, %s", err, certfile.Identify(negative))
 	}

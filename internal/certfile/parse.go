@@ -175,8 +175,36 @@ func Identify(der []byte) string {
 	return fmt.Sprintf("serial %s%x", sign, new(big.Int).Abs(t.Serial))
 }
 
-// HasNegativeSerial reports whether a certificate cannot be read because its serial is negative.
+// HasNegativeSerial reports whether a certificate has a serial that no CRL can name. Its octets are those of another serial.
 func HasNegativeSerial(der []byte) bool {
 	t, err := parseTBSStart(der)
 	return err == nil && t.Serial.Sign() <= 0
+}
+
+// PoolOf makes a pool of the certificates that can be read.
+func PoolOf(ders [][]byte) *x509.CertPool {
+	pool := x509.NewCertPool()
+	for _, der := range ders {
+		if cert, err := x509.ParseCertificate(der); err == nil {
+			pool.AddCert(cert)
+		}
+	}
+	return pool
+}
+
+// CommonName returns that of a certificate's subject; "" if it has none, or cannot be read.
+func CommonName(der []byte) string {
+	t, err := parseTBSStart(der)
+	var rdns pkix.RDNSequence
+	if err == nil {
+		_, err = asn1.Unmarshal(t.Subject.FullBytes, &rdns)
+	}
+	if err != nil { // strings of the wrong type need the slow way
+		if c, err := Parse(der); err == nil {
+			return c.Subject.CommonName
+		}
+	}
+	var name pkix.Name
+	name.FillFromRDNSequence(&rdns)
+	return name.CommonName
 }

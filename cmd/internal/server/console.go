@@ -99,7 +99,7 @@ func (s *server) consoleFaces(f *services, views certificates.SavedViews) []cons
 		},
 		&endpoints.Pages{
 			Results: s.db.Inventory().Endpoints, Certificate: s.authority.Inventory.CertificateByDER, Write: s.ledger.Write,
-			Append: s.ledger.Append, Dial: s.outbound.endpoints.DialContext,
+			Append: s.ledger.Append, Dial: s.outbound.endpoints.DialContext, Roots: s.authority.Registry.Roots,
 		},
 		&acme.Pages{Records: s.db.ACME(), Office: f.acmeServer.Office},
 		&members.Pages{

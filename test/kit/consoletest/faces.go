@@ -103,6 +103,7 @@ func (f *Fixture) Faces(b Backend, open *kit.Sessions) []console.Face {
 		},
 		&endpoints.Pages{
 			Results: f.endpoints, Certificate: f.CA.CertificateByDER, Write: catalog.Write, Dial: noNetwork,
+			Roots: func() [][]byte { return nil },
 			Append: func(context.Context, audit.Entry, ...audit.Projection) (audit.Appended, error) {
 				return audit.Appended{}, f.LedgerErr
 			},

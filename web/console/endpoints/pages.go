@@ -16,6 +16,7 @@ import (
 	"chancery/audit"
 	"chancery/ca"
 	"chancery/ca/endpoint"
+	"chancery/internal/certfile"
 	"chancery/internal/refusal"
 	"chancery/web/console/kit"
 	"chancery/web/console/urls"
@@ -32,6 +33,7 @@ type Pages struct {
 	Results func(ctx context.Context) ([]endpoint.Result, error)
 	// Certificate finds a certificate by its bytes, or refuses with refusal.NotFound.
 	Certificate func(ctx context.Context, der []byte) (*ca.Certificate, error)
+	Roots       func() [][]byte
 	Write       func(ctx context.Context, p ...audit.Projection) error
 	Append      func(ctx context.Context, e audit.Entry, p ...audit.Projection) (audit.Appended, error)
 	Dial        endpoint.Dial // must refuse the addresses that the server may not reach
@@ -59,10 +61,10 @@ func (pg *Pages) Table() kit.Table {
 }
 
 type row struct {
-	Endpoint, Names, Issuer, Problem kit.Untrusted
-	State                            kit.Badge
-	Serial                           string // if it is ours
-	NotAfter                         kit.Timestamp
+	Endpoint, Names, Issuer, Problem, Missing kit.Untrusted
+	State                                     kit.Badge
+	Serial                                    string // if it is ours
+	NotAfter                                  kit.Timestamp
 }
 
 type listData struct {
@@ -77,7 +79,8 @@ func (pg *Pages) list(w http.ResponseWriter, r *kit.Request) error {
 		return err
 	}
 	v := r.View("endpoints", "endpoints.title", nil)
-	found, err := endpoint.Assess(results, v.Now, func(x *x509.Certificate) (endpoint.Record, error) {
+	roots := certfile.PoolOf(pg.Roots())
+	found, err := endpoint.Assess(results, v.Now, roots, func(x *x509.Certificate) (endpoint.Record, error) {
 		c, err := pg.Certificate(r.Context(), x.Raw)
 		if refusal.Is(err, refusal.NotFound) {
 			return endpoint.Record{}, nil
@@ -85,7 +88,9 @@ func (pg *Pages) list(w http.ResponseWriter, r *kit.Request) error {
 		if err != nil {
 			return endpoint.Record{}, err
 		}
-		return endpoint.Record{Ours: true, Revoked: c.Revoked != nil || c.Cut, Renewed: c.Renewed, Requester: c.Requester}, nil
+		return endpoint.Record{
+			Ours: true, Revoked: c.Revoked != nil || c.Cut, Renewed: c.Renewed, Requester: c.Requester, Issuers: c.Chain,
+		}, nil
 	})
 	if err != nil {
 		return err
@@ -109,6 +114,9 @@ func newRow(v *kit.View, f endpoint.Finding) row {
 		Endpoint: kit.Untrusted(f.String()), Names: kit.Untrusted(strings.Join(f.Names(), ", ")), Problem: kit.Untrusted(f.Problem),
 		Issuer: kit.Untrusted(f.Certificate.Issuer.String()), NotAfter: v.Timestamp(f.Certificate.NotAfter),
 		State: v.Badge(tone, "endpoint."+string(f.Status)),
+	}
+	if f.Status == endpoint.Incomplete {
+		out.Missing = kit.Untrusted(f.Missing.Subject.String())
 	}
 	if f.Ours {
 		out.Serial = hex.EncodeToString(f.Certificate.SerialNumber.Bytes())

@@ -5,6 +5,7 @@ import (
 	"crypto/x509"
 	"encoding/hex"
 	"encoding/json"
+	"encoding/pem"
 	"fmt"
 	"net"
 	"net/url"
@@ -65,7 +66,11 @@ func certLook() *cobra.Command {
 			if err := v.API.KeepConnections(); err != nil {
 				return err
 			}
-			found, err := endpoint.Assess(endpoint.Check(c.Context(), new(net.Dialer).DialContext, list), time.Now(),
+			roots, err := v.API.Pool()
+			if err != nil {
+				return err
+			}
+			found, err := endpoint.Assess(endpoint.Check(c.Context(), new(net.Dialer).DialContext, list), time.Now(), roots,
 				func(x *x509.Certificate) (endpoint.Record, error) { return findRecord(c, &v, x) })
 			if err := cmp.Or(interrupt.Err(c.Context()), err); err != nil {
 				return err
@@ -97,6 +102,9 @@ func findRecord(c *cobra.Command, v *client.View, x *x509.Certificate) (r endpoi
 	}
 	if known.Certificate == string(certfile.PEM(x.Raw)) {
 		r = endpoint.Record{Ours: true, Revoked: known.Revoked != nil, Renewed: known.RenewedBy != nil, Requester: known.Requester}
+		for block, rest := pem.Decode([]byte(known.Chain)); block != nil; block, rest = pem.Decode(rest) {
+			r.Issuers = append(r.Issuers, block.Bytes)
+		}
 	}
 	return r, nil
 }
@@ -108,6 +116,12 @@ func printFindings(c *cobra.Command, v *client.View, found []endpoint.Finding) e
 		if f.Status != endpoint.Unreachable {
 			x := f.Certificate
 			r.Serial, r.Issuer, r.NotAfter = hex.EncodeToString(x.SerialNumber.Bytes()), x.Issuer.String(), x.NotAfter
+			if x.SerialNumber.Sign() < 0 {
+				r.Serial = "-" + r.Serial
+			}
+		}
+		if f.Status == endpoint.Incomplete {
+			r.Problem = "it sends no valid certificate of " + f.Missing.Subject.String() + "; install the certificate with its chain"
 		}
 		reports = append(reports, r)
 		if f.Status.Broken() {
@@ -127,6 +141,8 @@ func printFindings(c *cobra.Command, v *client.View, found []endpoint.Finding) e
 			}
 			if r.Status == endpoint.Unreachable {
 				ours, ends, what = "-", "-", r.Problem
+			} else if r.Problem != "" {
+				what = strings.Join(r.Names, " ") + ": " + r.Problem
 			}
 			fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\n", r.Endpoint, r.Status, ours, ends, plaintext.Visible(what))
 		}

@@ -66,6 +66,8 @@ func certificatesToRevoke(path string) (leaves []*x509.Certificate, unreadable e
 		switch {
 		case err != nil:
 			unreadable = errors.Join(unreadable, fmt.Errorf("%s: certificate %d cannot be read: %w", path, i+1, err))
+		case cert.SerialNumber.Sign() < 0 && !cert.IsCA:
+			unreadable = errors.Join(unreadable, fmt.Errorf("%s: certificate %d has a negative serial, which no CRL can name", path, i+1))
 		case cert.IsCA, cert.Version == 1 && bytes.Equal(cert.RawSubject, cert.RawIssuer): // such a root has no extensions
 			authorities = append(authorities, cert)
 		default:

@@ -1,0 +1,6 @@
+-- +goose Up
+-- All certificates that the endpoint sent, DER, one after the other. NULL if they are not known.
+ALTER TABLE endpoint ADD COLUMN chain BLOB;
+
+-- +goose Down
+ALTER TABLE endpoint DROP COLUMN chain;
