@@ -4,6 +4,9 @@ import (
 	"context"
 	"crypto/tls"
 	"crypto/x509"
+	"errors"
+	"net"
+	"net/http"
 	"sync"
 	"time"
 
@@ -39,28 +42,87 @@ func (a *anchors) currentPool(ctx context.Context, authority Registry) (*x509.Ce
 			ders = append(ders, i.DER)
 		}
 	}
-	pool := x509.NewCertPool()
-	for _, der := range ders {
-		if cert, err := certfile.Parse(der); err == nil {
-			pool.AddCert(cert)
-		}
+	a.pool, a.at = certfile.PoolOf(ders), time.Now()
+	return a.pool, nil
+}
+
+// peer is what the handshake of one connection found out.
+type peer struct {
+	certificate *x509.Certificate     // chains to an anchor, for some use and at some time
+	chains      [][]*x509.Certificate // nil unless it is valid now, and for TLS clients
+}
+
+type peerKey struct{}
+
+// verify lets in every certificate of this CA. Those that the TLS library would refuse, as they have expired or are for servers,
+// identify nobody, but can renew themselves or be told in words why not.
+func (p *peer) verify(sent []*x509.Certificate, pool *x509.CertPool) (err error) {
+	leaf := sent[0]
+	how := x509.VerifyOptions{Roots: pool, Intermediates: x509.NewCertPool(), KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth}}
+	for _, c := range sent[1:] {
+		how.Intermediates.AddCert(c)
 	}
-	a.pool, a.at = pool, time.Now()
-	return pool, nil
+	if p.chains, err = leaf.Verify(how); err != nil {
+		how.KeyUsages = []x509.ExtKeyUsage{x509.ExtKeyUsageAny}
+		if time.Now().After(leaf.NotAfter) {
+			how.CurrentTime = leaf.NotAfter
+		}
+		_, err = leaf.Verify(how)
+	}
+	if err == nil {
+		p.certificate = leaf
+	}
+	return err
+}
+
+// Presented returns the certificate of this CA whose key the client of the admin listener has, or nil. It may have expired,
+// be revoked, or be for another use; forClients is false if it was not a valid client certificate at the handshake.
+func Presented(c Context) (cert *x509.Certificate, forClients bool) {
+	r := c.Request()
+	if r.TLS != nil && len(r.TLS.VerifiedChains) > 0 {
+		return r.TLS.VerifiedChains[0][0], true
+	}
+	if p, ok := r.Context().Value(peerKey{}).(*peer); ok {
+		return p.certificate, false
+	}
+	return nil, false
+}
+
+// adminServer serves the admin listener.
+func (s *Server) adminServer(ctx context.Context) *http.Server {
+	srv := s.server(ctx, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if p, ok := r.Context().Value(peerKey{}).(*peer); ok && r.TLS != nil {
+			state := *r.TLS // shared by the connection's requests
+			state.VerifiedChains = p.chains
+			r = r.WithContext(r.Context())
+			r.TLS = &state
+		}
+		s.admin.ServeHTTP(w, r)
+	}))
+	srv.ConnContext = func(ctx context.Context, _ net.Conn) context.Context {
+		return context.WithValue(ctx, peerKey{}, new(peer))
+	}
+	srv.TLSConfig = s.clientTLS()
+	return srv
 }
 
 // clientTLS requires a client certificate that chains to an anchor.
 func (s *Server) clientTLS() *tls.Config {
 	c := tlsConfig(s.cfg.GetCertificate)
 	c.MinVersion, c.CipherSuites = tls.VersionTLS13, nil
-	c.ClientAuth, c.ClientCAs, c.SessionTicketsDisabled = tls.RequireAndVerifyClientCert, x509.NewCertPool(), true
+	c.ClientAuth, c.ClientCAs, c.SessionTicketsDisabled = tls.RequireAnyClientCert, x509.NewCertPool(), true
 	c.GetConfigForClient = func(hello *tls.ClientHelloInfo) (*tls.Config, error) {
 		pool, err := s.anchors.currentPool(hello.Context(), s.cfg.Registry)
 		if err != nil {
 			s.site.Log.Error("no client certificate can be accepted", "err", err)
 			return nil, err
 		}
+		p, ok := hello.Context().Value(peerKey{}).(*peer)
+		if !ok {
+			return nil, errors.New("web: a connection that the admin listener did not accept")
+		}
 		one := c.Clone()
+		one.VerifyConnection = func(state tls.ConnectionState) error { return p.verify(state.PeerCertificates, pool) }
 		one.ClientCAs, one.GetConfigForClient = pool, nil
 		return one, nil
 	}

@@ -186,8 +186,7 @@ func (s *Server) Run(ctx context.Context, l Listeners) error {
 	go func() { failed <- secure.ServeTLS(limited(l.HTTPS, connections, perAddress), "", "") }()
 	go func() { failed <- plain.Serve(limited(l.HTTP, connections, perAddress)) }()
 	if l.Admin != nil {
-		inner := s.server(ctx, s.admin)
-		inner.TLSConfig = s.clientTLS()
+		inner := s.adminServer(ctx)
 		servers = append(servers, inner)
 		go func() { failed <- inner.ServeTLS(limited(l.Admin, connections, perAddress), "", "") }()
 	}

@@ -1,8 +1,11 @@
 package certificates
 
 import (
+	"crypto/x509"
 	"errors"
 	"net/http"
+	"slices"
+	"strings"
 	"time"
 
 	"chancery/audit"
@@ -29,11 +32,10 @@ func (s *Issuance) renew(c web.Context) error {
 	none := problem.New(problem.Unauthorized,
 		"renewal needs the certificate itself as client certificate: it must be from this CA and currently valid, and neither it nor its "+
 			"issuer may be revoked")
-	t := c.Request().TLS
-	if t == nil || len(t.VerifiedChains) == 0 {
+	cert, forClients := web.Presented(c)
+	if cert == nil {
 		return none
 	}
-	cert := t.VerifiedChains[0][0]
 	old, err := s.Inventory.CertificateByDER(ctx, cert.Raw)
 	var declined *refusal.Error
 	if now := time.Now(); errors.As(err, &declined) || err == nil &&
@@ -42,6 +44,11 @@ func (s *Issuance) renew(c web.Context) error {
 	}
 	if err != nil {
 		return err
+	}
+	if !forClients {
+		if err := mayRenewAsServer(cert, old.Requester); err != nil {
+			return err
+		}
 	}
 	requester := "renewal:" + old.Serial
 	issued, err := s.issueFor(ctx, c,
@@ -53,4 +60,18 @@ func (s *Issuance) renew(c web.Context) error {
 	}
 	c.Response().Header().Set("Location", s.certificateURL(issued.Serial))
 	return web.WriteJSON(c, http.StatusCreated, answerTo(csr, issued))
+}
+
+// mayRenewAsServer says whether a certificate that is not for TLS clients renews itself. An ACME client has to prove its names
+// again, and a key for signing or mail must not outlive the decision to certify it.
+func mayRenewAsServer(cert *x509.Certificate, requester string) error {
+	switch {
+	case !slices.Contains(cert.ExtKeyUsage, x509.ExtKeyUsageServerAuth):
+		return problem.New(problem.Unauthorized, "only certificates for TLS servers or clients renew themselves; request a new one")
+	case strings.HasPrefix(requester, "acme:"):
+		return problem.New(problem.Unauthorized, "this certificate was issued through ACME; renew it with its ACME client")
+	case strings.HasPrefix(requester, "server:"):
+		return problem.New(problem.Unauthorized, "this is the CA server's own certificate, which it renews itself")
+	}
+	return nil
 }
