@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"chancery/ca"
+	"chancery/internal/certfile"
 	"chancery/internal/plaintext"
 )
 
@@ -21,6 +22,7 @@ func NewCSV(w io.Writer) *CSV {
 	// stays in its buffer
 	_ = t.w.Write([]string{
 		"serial", "issuer", "profile", "names", "requester", "not_before", "not_after", "renewed", "revoked_at", "revocation_reason",
+		"common_name",
 	})
 	return t
 }
@@ -37,7 +39,7 @@ func (t *CSV) Add(c *ca.Certificate) error {
 	}
 	cells := []string{
 		c.Serial, c.Issuer, c.Profile, strings.Join(names, " "), c.Requester, c.NotBefore.UTC().Format(time.RFC3339),
-		c.NotAfter.UTC().Format(time.RFC3339), strconv.FormatBool(c.Renewed), at, reason,
+		c.NotAfter.UTC().Format(time.RFC3339), strconv.FormatBool(c.Renewed), at, reason, certfile.CommonName(c.DER),
 	}
 	for i := range cells {
 		cells[i] = plaintext.EscapeFormula(cells[i])

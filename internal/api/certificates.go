@@ -20,15 +20,16 @@ type CertificateDetail struct {
 
 // Summary is a certificate in a list.
 type Summary struct {
-	Serial    string      `json:"serial"`
-	Issuer    string      `json:"issuer"`
-	Profile   string      `json:"profile"`
-	Names     []Name      `json:"names"`
-	Requester string      `json:"requester"`
-	NotBefore time.Time   `json:"not_before,omitzero"`
-	NotAfter  time.Time   `json:"not_after"`
-	Revoked   *Revocation `json:"revoked"` // null while good
-	Renewed   bool        `json:"renewed"` // a later certificate has the same names and profile
+	Serial     string      `json:"serial"`
+	Issuer     string      `json:"issuer"`
+	Profile    string      `json:"profile"`
+	Names      []Name      `json:"names"`
+	CommonName string      `json:"common_name,omitempty"`
+	Requester  string      `json:"requester"`
+	NotBefore  time.Time   `json:"not_before,omitzero"`
+	NotAfter   time.Time   `json:"not_after"`
+	Revoked    *Revocation `json:"revoked"` // null while good
+	Renewed    bool        `json:"renewed"` // a later certificate has the same names and profile
 	// Foreign: issued before its issuer was adopted, so there is no receipt. For some, only serial and expiry are known.
 	Foreign bool `json:"foreign,omitempty"`
 }

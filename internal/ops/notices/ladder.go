@@ -108,7 +108,7 @@ func (s *Service) remind(ctx context.Context, r *Reminder) error {
 // expiryNotice returns a certificate's reminder, for all who should have it.
 func (s *Service) expiryNotice(c ca.StoredCertificate, r *Reminder, now time.Time) []audit.Projection {
 	serial := fmt.Sprintf("%x", c.Serial)
-	name := nameOf(c.Names, serial)
+	name := nameOf(c.PutCertificate)
 	n := Notice{Type: r.Event, Time: now, Data: Data{Subject: name,
 		Text: fmt.Sprintf("The certificate %s for %s expires at %s, in %s, and there is no newer one for the same names.",
 			serial, name, c.NotAfter.UTC().Format(time.RFC3339), roughDuration(c.NotAfter.Sub(now))),

@@ -1,6 +1,7 @@
 package notices
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/json"
@@ -14,7 +15,7 @@ import (
 
 	"chancery/audit"
 	"chancery/ca"
-	"chancery/ca/san"
+	"chancery/internal/certfile"
 	"chancery/internal/ops/jobs"
 )
 
@@ -141,7 +142,7 @@ func (s *Service) Issued(c ca.PutCertificate) []audit.Projection {
 	if len(targets) == 0 {
 		return nil
 	}
-	n := Notice{Type: Issued, Time: s.cfg.Now(), Data: Data{Subject: nameOf(c.Names, fmt.Sprintf("%x", c.Serial)),
+	n := Notice{Type: Issued, Time: s.cfg.Now(), Data: Data{Subject: nameOf(c),
 		Cure: "If nobody on your team requested it, have it revoked and find out who did."}}
 	n.Data.Text = fmt.Sprintf("The certificate %x for %s was issued to %s (profile %s), valid until %s.",
 		c.Serial, n.Data.Subject, c.Requester, c.Profile, c.NotAfter.UTC().Format(time.RFC3339))
@@ -169,14 +170,15 @@ func (s *Service) toCertificate(targets []string, n Notice, c ca.PutCertificate,
 	return s.jobsFor(targets, n, fmt.Sprintf("%x", c.Serial), fmt.Sprintf("%s/%x/%x", occasion, c.Issuer[:8], c.Serial))
 }
 
-func nameOf(names []san.Name, serial string) string {
-	switch len(names) {
+// nameOf says whose certificate it is.
+func nameOf(c ca.PutCertificate) string {
+	switch len(c.Names) {
 	case 0:
-		return serial
+		return cmp.Or(certfile.CommonName(c.DER), fmt.Sprintf("%x", c.Serial))
 	case 1:
-		return names[0].Value
+		return c.Names[0].Value
 	}
-	return fmt.Sprintf("%s and %d more", names[0].Value, len(names)-1)
+	return fmt.Sprintf("%s and %d more", c.Names[0].Value, len(c.Names)-1)
 }
 
 // GaveUp returns what commits when a job of any kind fails permanently. A failure to report a failure is not itself reported.

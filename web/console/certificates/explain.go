@@ -43,10 +43,10 @@ func (pg *Pages) explainRevocation(ctx context.Context, v *kit.View, parameters 
 	first := list.Certificates[:min(len(list.Certificates), 10)]
 	for _, place := range first {
 		serial, name := place[strings.LastIndexByte(place, '/')+1:], ""
-		if f, err := pg.Inventory.Certificate(ctx, serial); err == nil && len(f.Names) > 0 {
-			name = kit.Sanitize(f.Names[0].Value, 100) + " "
+		if f, err := pg.Inventory.Certificate(ctx, serial); err == nil {
+			name = kit.Sanitize(string(newRow(v, f).Name), 100) + " "
 		}
-		v.AddRows(&e, "certificate.title", name+serial)
+		v.AddRows(&e, "certificate.title", strings.TrimSpace(name+serial))
 	}
 	if more := len(list.Certificates) - len(first); more > 0 {
 		v.AddRows(&e, "bulk.further", fmt.Sprint(more))

@@ -52,8 +52,8 @@ func newRow(v *kit.View, c *ca.Certificate) Row {
 	}
 	if len(c.Names) > 0 {
 		row.Name, row.More = kit.Untrusted(c.Names[0].Value), len(c.Names)-1
-	} else if x, err := certfile.Parse(c.DER); err == nil {
-		row.Name = kit.Untrusted(x.Subject.CommonName)
+	} else {
+		row.Name = kit.Untrusted(certfile.CommonName(c.DER))
 	}
 	return row
 }

@@ -16,6 +16,7 @@ import (
 	"chancery/ca"
 	"chancery/ca/certprofile"
 	"chancery/internal/api"
+	"chancery/internal/certfile"
 	"chancery/signing/signapi"
 	"chancery/web"
 )
@@ -132,15 +133,16 @@ func resourceOf(c *ca.Certificate) admin.Resource {
 
 func summaryOf(c *ca.Certificate) api.Summary {
 	s := api.Summary{
-		Serial:    c.Serial,
-		Issuer:    c.Issuer,
-		Profile:   c.Profile,
-		Requester: c.Requester,
-		NotBefore: c.NotBefore.UTC(),
-		NotAfter:  c.NotAfter.UTC(),
-		Names:     web.NamesOf(c.Names),
-		Renewed:   c.Renewed,
-		Foreign:   c.Predecessor,
+		Serial:     c.Serial,
+		Issuer:     c.Issuer,
+		Profile:    c.Profile,
+		Requester:  c.Requester,
+		NotBefore:  c.NotBefore.UTC(),
+		NotAfter:   c.NotAfter.UTC(),
+		Names:      web.NamesOf(c.Names),
+		CommonName: certfile.CommonName(c.DER),
+		Renewed:    c.Renewed,
+		Foreign:    c.Predecessor,
 	}
 	if c.Revoked != nil {
 		s.Revoked = &api.Revocation{Reason: c.Revoked.Reason.String(), At: c.Revoked.At.UTC()}

@@ -70,7 +70,7 @@ func certListCommand() *cobra.Command {
 				for _, f := range list.Certificates {
 					fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\n",
 						plaintext.Visible(f.Serial), plaintext.Visible(certificateState(&api.CertificateDetail{Summary: f})),
-						f.NotAfter.UTC().Format(time.RFC3339), plaintext.Visible(f.Profile), plaintext.Visible(client.JoinNames(f.Names)))
+						f.NotAfter.UTC().Format(time.RFC3339), plaintext.Visible(f.Profile), plaintext.Visible(client.Whose(f)))
 				}
 			}); err != nil || !more || v.JSON {
 				return err
@@ -119,7 +119,7 @@ func certShowCommand() *cobra.Command {
 					from = f.NotBefore.UTC().Format(time.RFC3339)
 				}
 				for _, line := range [][2]string{
-					{"serial", f.Serial}, {"state", certificateState(&f)}, {"names", client.JoinNames(f.Names)}, {"issuer", f.Issuer},
+					{"serial", f.Serial}, {"state", certificateState(&f)}, {"names", client.Whose(f.Summary)}, {"issuer", f.Issuer},
 					{"profile", f.Profile}, {"requester", f.Requester},
 					{"valid from", from}, {"valid until", f.NotAfter.UTC().Format(time.RFC3339)}, {"renews", *cmp.Or(f.Renews, none)},
 					{"renewed by", *cmp.Or(f.RenewedBy, none)},

@@ -31,7 +31,7 @@ func newestSerials(ctx context.Context, c *cobra.Command) (out []string) {
 		return nil
 	}
 	for _, f := range list.Certificates {
-		out = append(out, command.Described(f.Serial, client.JoinNames(f.Names)))
+		out = append(out, command.Described(f.Serial, client.Whose(f)))
 	}
 	return out
 }

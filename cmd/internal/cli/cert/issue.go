@@ -24,7 +24,6 @@ import (
 
 	"github.com/spf13/cobra"
 	"go.step.sm/crypto/pemutil"
-	"software.sslmate.com/src/go-pkcs12"
 
 	"chancery/admin"
 	"chancery/ca/csr"
@@ -49,9 +48,6 @@ type issuance struct {
 	passwordFile, encryption  string
 	warnings                  []string // of the server
 }
-
-// pkcs12Encoders are the values of --p12-encryption.
-var pkcs12Encoders = map[string]*pkcs12.Encoder{"compatible": pkcs12.LegacyDES.WithIterations(2048), "modern": pkcs12.Modern2023}
 
 func certIssue() *cobra.Command {
 	var is issuance
@@ -141,7 +137,7 @@ func (is *issuance) checkFlags(names []string) error {
 	switch {
 	case is.out == "":
 		return errors.New("--out is missing; --out www writes www.key and www.pem")
-	case pkcs12Encoders[is.encryption] == nil:
+	case pkcs12Schemes[is.encryption] == nil:
 		return errors.New("--p12-encryption must be compatible or modern")
 	case is.csrFile != "" && (named || is.keyFile != "" || is.passwordFile != ""):
 		return errors.New("--csr has its own names and key; leave out names, --subject, --key and --p12-password-file")
@@ -295,7 +291,7 @@ func (is *issuance) save(ctx context.Context, serial string, key crypto.Signer, 
 	if password == "" {
 		return nil
 	}
-	archive, err := pkcs12Encoders[is.encryption].Encode(key, chain[0], chain[1:], password)
+	archive, err := pkcs12Schemes[is.encryption].encode(key, chain, password)
 	if err != nil {
 		return err
 	}

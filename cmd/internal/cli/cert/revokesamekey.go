@@ -50,7 +50,7 @@ func printSameKey(w io.Writer, list []api.Summary) {
 	for _, f := range list {
 		fmt.Fprintf(w, "  %s  %s  until %s  %s\n",
 			plaintext.Visible(f.Serial), plaintext.Visible(f.Issuer), f.NotAfter.UTC().Format(time.DateOnly),
-			plaintext.Visible(client.JoinNames(f.Names)))
+			plaintext.Visible(client.Whose(f)))
 	}
 }
 

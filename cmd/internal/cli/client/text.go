@@ -2,6 +2,7 @@ package client
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 
 	"chancery/hsmstore"
@@ -16,6 +17,15 @@ func JoinNames(names []api.Name) string {
 		out = append(out, n.Value)
 	}
 	return strings.Join(out, " ")
+}
+
+// Whose returns the names of a certificate, led by its common name unless that is one of them.
+func Whose(c api.Summary) string {
+	names := c.Names
+	if c.CommonName != "" && !slices.ContainsFunc(names, func(n api.Name) bool { return strings.EqualFold(n.Value, c.CommonName) }) {
+		names = append([]api.Name{{Value: c.CommonName}}, names...)
+	}
+	return JoinNames(names)
 }
 
 // PlainSerial reads a serial in any notation and returns it in the API's form.
