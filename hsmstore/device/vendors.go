@@ -15,6 +15,10 @@ type Vendor struct {
 	NoRSA   string  // what to do if RSA keys cannot be generated
 	// PairsPerProcess is set for a module that keeps even destroyed keys loaded until it is finalized.
 	PairsPerProcess int
+	// HMACKeyGen is the mechanism that generates HMAC-SHA-256 keys, on a device that computes no HMAC with a generic secret.
+	HMACKeyGen uint
+	// ThrottlesAsDeviceError is set for a module that reports an exceeded quota as CKR_DEVICE_ERROR.
+	ThrottlesAsDeviceError bool
 
 	// Catalogue is set for a module that takes no templates.
 	Catalogue *Catalogue
@@ -43,16 +47,20 @@ var known = []Vendor{
 		Hints: Profile{
 			Kind: "YubiHSM 2", Login: "four hex digits of the authentication key's ID, then its password", SO: "none",
 			NewKeys: AfterRestart, TokenObjectsOnly: true, Sessions: 16, Objects: 256,
+			Lacks: []string{keyalg.AES256, "RSA-OAEP-2048", "RSA-OAEP-3072", "RSA-OAEP-4096"}, // the module has neither CMAC nor raw RSA
 		},
 	},
 	{
 		words: []string{"tpm2_pkcs11"}, Service: "tpm2-abrmd", PairsPerProcess: 10, // two objects each; seen with 1.9
-		// 1.9 encodes P-521 points wrongly, and then cannot read them itself.
-		Hints: Profile{Kind: "TPM 2.0", NewKeys: AfterRestart, TokenObjectsOnly: true, Objects: 27, Lacks: []string{"P-521"}},
+		// 1.9 encodes P-521 points wrongly, and then cannot read them itself. It generates no HMAC keys.
+		Hints: Profile{
+			Kind: "TPM 2.0", NewKeys: AfterRestart, TokenObjectsOnly: true, Objects: 27, Lacks: []string{"P-521", keyalg.HMAC256},
+		},
 	},
 	{
 		words: []string{"ncipher", "cknfast"}, Service: "the hardserver",
-		Hints: Profile{Kind: "Entrust nShield", Login: "the passphrase of the softcard or card set"},
+		HMACKeyGen: 0xDE436997, // CKM_NC_SHA256_HMAC_KEY_GEN of the vendor's pkcs11extra.h
+		Hints:      Profile{Kind: "Entrust nShield", Login: "the passphrase of the softcard or card set"},
 	},
 	{
 		words: []string{"luna", "libcryptoki2"},
@@ -64,6 +72,7 @@ var known = []Vendor{
 		Hints: Profile{
 			Kind: "Google Cloud KMS", Login: "any text", SO: "none", NewKeys: AfterRestart, TokenObjectsOnly: true, NameLength: packedName,
 		},
+		ThrottlesAsDeviceError: true, // as every failed call: kmsp11/provider.cc
 		// CKA_KMS_ALGORITHM and its values, from kmsp11/kmsp11.h of GoogleCloudPlatform/kms-integrations
 		Catalogue: &Catalogue{Attribute: 0x8001E101, Algorithms: map[string]uint{
 			"P-256": 12, "P-384": 13, "RSA-2048": 5, "RSA-3072": 6, "RSA-4096": 7, "RSA-4096-SHA512": 16,

@@ -39,7 +39,7 @@ func qualify(p *site.OnDevices, verdict string, lines []string) {
 	t.Helper()
 	report, path := filepath.Join(p.Dir, "report.md"), filepath.Join(p.Dir, "profile.json")
 	out, code := program.Run(t, nil, p.Bin, "hsm", "qualify", "--config", p.Config, "--member", "one", "--out", report, "--profile", path,
-		"--algorithms", "P-384,P-521,Ed25519,RSA-2048,AES-256", "--timeout", "2m")
+		"--algorithms", "P-384,P-521,Ed25519,RSA-2048,AES-256,HMAC-256", "--timeout", "2m")
 	if b, err := os.ReadFile(report); err != nil || !strings.Contains(string(b), verdict) {
 		t.Errorf("hsm qualify: %d %v\n%s\n%s", code, err, out, b)
 	}
@@ -59,6 +59,34 @@ func qualify(p *site.OnDevices, verdict string, lines []string) {
 	if out := program.Must(t, nil, p.Bin, "doctor", "--config", p.Config, "--timeout", "2m"); !strings.Contains(out,
 		" 0 private and secret keys") {
 		t.Errorf("the qualification left keys behind:\n%s", out)
+	}
+}
+
+// encryption seals a file and derives an AWS credential, or is refused before the vote.
+func encryption(p *site.OnDevices, possible bool) {
+	if !possible {
+		p.Says(1, "the device has no HMAC-256 keys", "key", "generate", "orders", "--purpose", "sealing")
+		return
+	}
+	p.Act("key", "generate", "orders", "--purpose", "sealing", "--members", "one")
+	p.Act("key", "generate", "aws-access", "--purpose", "secret", "--members", "one")
+	at := func(name string) string { return filepath.Join(p.Dir, name) }
+	p.Run(0, "machine", "new-token", "app", "--role", "sealer,key=orders", "--role", "opener,key=orders", "--out", at("app.token"))
+	if err := os.MkdirAll(at("policies/sealing"), 0o700); err != nil {
+		p.T.Fatal(err)
+	}
+	site.SecretFile(p.T, at("policies/sealing"), "orders.json", `{"vendor_backup": true, "openers": ["machine:app/admin-token"]}`)
+	p.Act("apply", "-f", at("policies"))
+	asApp := func(args ...string) string {
+		args = append(args, "--server", p.S.URL(""), "--roots", at("root.pem"), "--token-file", at("app.token"))
+		return program.Must(p.T, nil, p.Bin, args...)
+	}
+	asApp("seal", site.SecretFile(p.T, p.Dir, "order", "two crates"), "--key", "orders")
+	if out := asApp("open", at("order.sealed"), "--out", "-"); !strings.Contains(out, "two crates") {
+		p.T.Errorf("opened: %s", out)
+	}
+	if out := asApp("machine", "aws-key"); !strings.Contains(out, "CHANCERY") {
+		p.T.Errorf("the access key: %s", out)
 	}
 }
 
@@ -106,6 +134,14 @@ func badDays(p *site.OnDevices) {
 		ctl.SetInvisible(0)
 		ctl.FailSign(pkcs11.CKR_FUNCTION_FAILED, 5)
 		p.Certificate("throttled")
+		if once(p, hsmstore.Up).Profile.Kind == "Google Cloud KMS" { // its code for an exceeded quota
+			before := p.S.Workers()
+			ctl.FailSign(pkcs11.CKR_DEVICE_ERROR, 5)
+			p.Certificate("over-quota")
+			if after := p.S.Workers(); !slices.Equal(before, after) {
+				p.T.Errorf("the worker was restarted: %v, then %v", before, after)
+			}
+		}
 	}
 	ctl.SetAbsent(true)
 	if m := once(p, hsmstore.Down); m.Why == "" || !strings.Contains(m.Cure, "chancery doctor --member one") {

@@ -6,6 +6,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -46,6 +47,9 @@ var devices = []struct {
 	{"without a serial number", site.AsNative, nameless, []string{"serial: none", "ivs: caller"}, ""},
 }
 
+// cannotSeal are those that hold no encryption keys.
+var cannotSeal = []string{"google", "tpm"}
+
 func yubiProfile(ignores string) []string {
 	return []string{
 		"refuses_private: ALLOWED_MECHANISMS, WRAP_WITH_TRUSTED", "refuses_public: SUBJECT", "ignores: " + ignores, "sessions: 16",
@@ -69,6 +73,7 @@ func TestDevices(t *testing.T) {
 			if got := p.Key("root").Attributes[0].GivenUp; strings.Join(got, ", ") != d.givenUp {
 				t.Errorf("the root's key gave up %q, want %q", got, d.givenUp)
 			}
+			encryption(p, !slices.Contains(cannotSeal, d.name))
 			newAndLostKeys(p)
 			badDays(p)
 			secondKind(p)

@@ -25,7 +25,7 @@ static CK_BBOOL yes = CK_TRUE, no = CK_FALSE;
 // An attribute table has one letter for each kind of key: private and public EC, private and public RSA, AES.
 //   .  may be given or read     t  only true is taken    r  is set by the HSM alone
 //   -  is not supported         s  is secret
-enum kind { EC_PRIVATE, EC_PUBLIC, RSA_PRIVATE, RSA_PUBLIC, AES, NO_KEY };
+enum kind { EC_PRIVATE, EC_PUBLIC, RSA_PRIVATE, RSA_PUBLIC, AES, NO_KEY, GENERIC };
 
 struct attribute {
 	CK_ATTRIBUTE_TYPE type;
@@ -66,6 +66,14 @@ static const struct attribute attributes[] = {
 	{ CKA_MODIFIABLE, ".....", ".....", ".-.-.", ".....", 't' }, // last: SoftHSM takes nothing after it
 };
 
+// letter reads a table. The column of generic secrets is that of AES keys, without the uses of a cipher.
+static char letter(const struct attribute *a, const char *row, enum kind k)
+{
+	if (k != GENERIC)
+		return row[k];
+	return a->type == CKA_ENCRYPT || a->type == CKA_DECRYPT || a->type == CKA_WRAP || a->type == CKA_UNWRAP ? '-' : row[AES];
+}
+
 static const CK_MECHANISM_TYPE mechanisms[] = {
 	CKM_RSA_PKCS_KEY_PAIR_GEN, CKM_EC_KEY_PAIR_GEN, CKM_AES_KEY_GEN, CKM_GENERIC_SECRET_KEY_GEN,
 	CKM_RSA_PKCS, CKM_RSA_PKCS_PSS, CKM_SHA256_RSA_PKCS, CKM_SHA256_RSA_PKCS_PSS, CKM_ECDSA, CKM_ECDSA_SHA256, CKM_SHA256_HMAC, CKM_AES_CMAC,
@@ -93,7 +101,7 @@ static enum kind kind_of(CK_ULONG class, CK_ULONG type)
 	switch (class) {
 	case CKO_PRIVATE_KEY: return type == CKK_RSA ? RSA_PRIVATE : EC_PRIVATE;
 	case CKO_PUBLIC_KEY: return type == CKK_RSA ? RSA_PUBLIC : EC_PUBLIC;
-	case CKO_SECRET_KEY: return AES;
+	case CKO_SECRET_KEY: return type == CKK_GENERIC_SECRET ? GENERIC : AES;
 	}
 	return NO_KEY;
 }
@@ -106,7 +114,7 @@ static char rule(const struct attribute *a, enum column c, enum kind k)
 		return '-';
 	if (a->type == CKA_MODIFIABLE && getenv("CLOUDHSM_MODIFIABLE") != NULL)
 		return 't';
-	return (c == GENERATE ? a->generate : c == IMPORT ? a->import : a->unwrap)[k];
+	return letter(a, c == GENERATE ? a->generate : c == IMPORT ? a->import : a->unwrap, k);
 }
 
 // complete judges a template and adds the defaults of the guide. full has room for all of them.
@@ -131,7 +139,7 @@ static CK_RV complete(enum column c, enum kind k, const CK_ATTRIBUTE *t, CK_ULON
 		const struct attribute *a = &attributes[i];
 		if (given[i] != NULL)
 			full[(*len)++] = *given[i];
-		else if (a->otherwise != 0 && strchr(".t", rule(a, c, k)) != NULL)
+		else if (a->otherwise != 0 && strchr(".t", rule(a, c, k == GENERIC ? AES : k)) != NULL) // SoftHSM's would be true
 			full[(*len)++] = (CK_ATTRIBUTE){ a->type, a->otherwise == 't' ? &yes : &no, 1 };
 	}
 	return CKR_OK;
@@ -151,7 +159,7 @@ static CK_RV generate_key_pair(CK_SESSION_HANDLE s, CK_MECHANISM_PTR m, CK_ATTRI
 static CK_RV generate_key(CK_SESSION_HANDLE s, CK_MECHANISM_PTR m, CK_ATTRIBUTE_PTR t, CK_ULONG n, CK_OBJECT_HANDLE_PTR h)
 {
 	CK_ATTRIBUTE a[LENGTH(attributes)];
-	CK_RV rv = complete(GENERATE, AES, t, n, a, &n);
+	CK_RV rv = complete(GENERATE, m->mechanism == CKM_GENERIC_SECRET_KEY_GEN ? GENERIC : AES, t, n, a, &n);
 	return rv != CKR_OK ? rv : real->C_GenerateKey(s, m, a, n, h);
 }
 
@@ -180,7 +188,7 @@ static CK_RV get_attribute_value(CK_SESSION_HANDLE s, CK_OBJECT_HANDLE h, CK_ATT
 	CK_RV all = CKR_OK;
 	for (CK_ULONG i = 0; i < n; i++) {
 		const struct attribute *a = find(t[i].type);
-		char may = a == NULL ? '-' : a->read[kind_of(class, type)];
+		char may = a == NULL ? '-' : letter(a, a->read, kind_of(class, type));
 		CK_RV rv = may == 's' ? CKR_ATTRIBUTE_SENSITIVE : CKR_ATTRIBUTE_TYPE_INVALID;
 		if (may == '.')
 			rv = real->C_GetAttributeValue(s, h, &t[i], 1);

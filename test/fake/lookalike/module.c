@@ -136,6 +136,45 @@ static CK_RV generate_key_pair(CK_SESSION_HANDLE s, CK_MECHANISM_PTR m, CK_ATTRI
 	return real->C_GenerateKeyPair(s, m, pub.a, pub.n, priv.a, priv.n, hpub, hpriv);
 }
 
+// hmac_key makes a key of the type CKK_SHA256_HMAC, which SoftHSM can hold but not generate.
+static CK_RV hmac_key(CK_SESSION_HANDLE s, struct template *t, CK_OBJECT_HANDLE_PTR h)
+{
+	CK_ATTRIBUTE *type = find(t, CKA_KEY_TYPE);
+	if (type == NULL || find(t, CKA_CLASS) == NULL)
+		return CKR_TEMPLATE_INCOMPLETE;
+	if (*(CK_ULONG *)type->pValue != CKK_SHA256_HMAC)
+		return CKR_ATTRIBUTE_VALUE_INVALID;
+	if (is("yubihsm") && (find(t, CKA_VALUE_LEN) || find(t, CKA_WRAP_WITH_TRUSTED) || find(t, CKA_ALLOWED_MECHANISMS)))
+		return CKR_ATTRIBUTE_TYPE_INVALID;
+	if (is("yubihsm") && says(t, CKA_TOKEN, no))
+		return CKR_ATTRIBUTE_VALUE_INVALID;
+	ignore(t, CKA_VALUE_LEN);
+	CK_BYTE value[32];
+	CK_ATTRIBUTE whole[LENGTH(t->a) + 1] = { { CKA_VALUE, value, sizeof value } };
+	memcpy(whole + 1, t->a, t->n * sizeof *t->a);
+	CK_RV rv = real->C_GenerateRandom(s, value, sizeof value);
+	return rv != CKR_OK ? rv : real->C_CreateObject(s, whole, t->n + 1, h);
+}
+
+static CK_RV generate_key(CK_SESSION_HANDLE s, CK_MECHANISM_PTR m, CK_ATTRIBUTE_PTR a, CK_ULONG n, CK_OBJECT_HANDLE_PTR h)
+{
+	struct template t = copy(a, n);
+	if (is("nshield") ? m->mechanism == 0xDE436997 : is("yubihsm") && m->mechanism == CKM_GENERIC_SECRET_KEY_GEN)
+		return hmac_key(s, &t, h);
+	return real->C_GenerateKey(s, m, a, n, h);
+}
+
+static CK_RV sign_init(CK_SESSION_HANDLE s, CK_MECHANISM_PTR m, CK_OBJECT_HANDLE h)
+{
+	if (is("yubihsm") && (m->mechanism == CKM_AES_CMAC || m->mechanism == CKM_RSA_X_509))
+		return CKR_MECHANISM_INVALID;
+	CK_KEY_TYPE type;
+	CK_ATTRIBUTE what = { CKA_KEY_TYPE, &type, sizeof type };
+	if (is("nshield") && m->mechanism == CKM_SHA256_HMAC && real->C_GetAttributeValue(s, h, &what, 1) == CKR_OK && type != CKK_SHA256_HMAC)
+		return CKR_KEY_TYPE_INCONSISTENT;
+	return real->C_SignInit(s, m, h);
+}
+
 static CK_RV create_object(CK_SESSION_HANDLE s, CK_ATTRIBUTE_PTR a, CK_ULONG n, CK_OBJECT_HANDLE_PTR h)
 {
 	struct template t = copy(a, n);
@@ -171,6 +210,8 @@ __attribute__((constructor)) static void load(void)
 		return;
 	ours = *real;
 	ours.C_GenerateKeyPair = generate_key_pair;
+	ours.C_GenerateKey = generate_key;
+	ours.C_SignInit = sign_init;
 	ours.C_CreateObject = create_object;
 	ours.C_GetMechanismInfo = get_mechanism_info;
 	ours.C_Login = login;

@@ -1,6 +1,6 @@
 // Package yubihsm plays a YubiHSM 2 behind its connector, so that tests can run Yubico's own PKCS#11 module. It follows Yubico's
-// "YubiHSM Command Reference", for elliptic curves and opaque objects only. It has the device's 16 sessions, which expire after
-// 30 idle seconds. It enforces neither capabilities nor domains.
+// "YubiHSM Command Reference", for elliptic curves, HMAC-SHA-256 and opaque objects only. It has the device's 16 sessions,
+// which expire after 30 idle seconds. It enforces neither capabilities nor domains.
 package yubihsm
 
 import (
@@ -9,6 +9,7 @@ import (
 	"crypto/ecdsa"
 	"crypto/ed25519"
 	"crypto/elliptic"
+	"crypto/hmac"
 	"crypto/pbkdf2"
 	"crypto/rand"
 	"crypto/sha256"
@@ -38,9 +39,11 @@ const (
 	listObjects         = 0x48
 	objectInfo          = 0x4e
 	getRandom           = 0x51
+	signHMAC            = 0x53
 	getPublicKey        = 0x54
 	signECDSA           = 0x56
 	deleteObject        = 0x58
+	generateHMACKey     = 0x5a
 	signEdDSA           = 0x6a
 )
 
@@ -55,13 +58,15 @@ const (
 	objectExists         = 17
 )
 
-// Types of objects, and the algorithm that is not in curves.
+// Types of objects, and the algorithms that are not in curves.
 const (
 	opaque            = 1
 	authenticationKey = 2
 	asymmetricKey     = 3
+	hmacKey           = 5
 
-	edwards = 46
+	hmacSHA256 = 20
+	edwards    = 46
 )
 
 var curves = map[byte]elliptic.Curve{12: elliptic.P256(), 13: elliptic.P384(), 14: elliptic.P521()}
@@ -72,7 +77,7 @@ type name [3]byte
 type object struct {
 	label, domains, capabilities []byte
 	algorithm                    byte
-	value                        []byte // of a key: its public half
+	value                        []byte // of a key pair: its public half
 	key                          crypto.Signer
 }
 
@@ -119,7 +124,7 @@ func (d *device) receive(message []byte) []byte {
 	switch command, data := message[0], message[3:]; command {
 	case deviceInfo: // version, serial number, size and use of the log, algorithms
 		return reply(command, []byte{2, 2, 0}, []byte{0, 0x73, 0x21, 0x05}, []byte{62, 0},
-			[]byte{12, 13, 14, 23, 30, 38, 43, 44, 45, edwards})
+			[]byte{12, 13, 14, hmacSHA256, 23, 30, 38, 43, 44, 45, edwards})
 	case createSession:
 		id := slices.IndexFunc(d.sessions[:], func(c *channel) bool { return c == nil || time.Since(c.used) > 30*time.Second })
 		if id < 0 {
@@ -163,12 +168,14 @@ func (d *device) execute(session, command byte, data []byte) []byte {
 			}
 		}
 		return reply(command, list)
-	case putOpaque, generateKey:
+	case putOpaque, generateKey, generateHMACKey:
 		return d.create(command, data)
 	case objectInfo, deleteObject:
 		return d.use(command, name(data), nil)
 	case getOpaque:
 		return d.use(command, name{data[0], data[1], opaque}, nil)
+	case signHMAC:
+		return d.use(command, name{data[0], data[1], hmacKey}, data[2:])
 	case getPublicKey, signECDSA, signEdDSA:
 		return d.use(command, name{data[0], data[1], asymmetricKey}, data[2:])
 	}
@@ -201,6 +208,8 @@ func (d *device) create(command byte, data []byte) []byte {
 	switch {
 	case command == putOpaque:
 		n[2] = opaque
+	case command == generateHMACKey && o.algorithm == hmacSHA256:
+		n[2], o.value = hmacKey, random(sha256.BlockSize)
 	case o.algorithm == edwards:
 		key := ed25519.NewKeyFromSeed(random(ed25519.SeedSize))
 		o.key, o.value = key, key[ed25519.SeedSize:]
@@ -231,6 +240,10 @@ func (d *device) use(command byte, n name, data []byte) []byte {
 		return reply(command)
 	case getOpaque:
 		return reply(command, o.value)
+	case signHMAC:
+		mac := hmac.New(sha256.New, o.value)
+		mac.Write(data)
+		return reply(command, mac.Sum(nil))
 	case getPublicKey:
 		return reply(command, []byte{o.algorithm}, o.value)
 	}

@@ -79,7 +79,7 @@ func sealingKeys(c *cobra.Command, r *client.Remote) kms.Descriptions {
 }
 
 // defaultAlgorithms are those of the purposes that the default of --algorithm does not suit.
-var defaultAlgorithms = map[string]string{"sealing": keyalg.HMAC256, "decrypt": "RSA-OAEP-3072"}
+var defaultAlgorithms = map[string]string{"sealing": keyalg.HMAC256, "secret": keyalg.HMAC256, "decrypt": "RSA-OAEP-3072"}
 
 func keyGenerateCommand() *cobra.Command {
 	var g approve.Request

@@ -61,10 +61,12 @@ func (c *ceremony) generateKey(o protocol.KeyObject) (protocol.CreatedKey, error
 	if err != nil {
 		return protocol.CreatedKey{}, err
 	}
+	var created protocol.CreatedKey
 	if alg.Symmetric() {
-		return t.GenerateMACKey(o, alg)
+		created, err = t.GenerateMACKey(o, alg, c.open.Weak, c.retryThrottled)
+	} else {
+		created, err = t.GeneratePair(o, alg, c.open.Weak, c.retryThrottled)
 	}
-	created, err := t.GeneratePair(o, alg, c.open.Weak, c.retryThrottled)
 	if err == nil && created.Unbound {
 		err = c.bind(created, o)
 	}

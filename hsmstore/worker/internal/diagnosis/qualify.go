@@ -74,7 +74,7 @@ func (q *qualifier) mechanismFacts() {
 
 // algorithms generates a key of each kind and signs with it.
 func (q *qualifier) algorithms() {
-	names := keyalg.Names()
+	names := append(keyalg.Names(), keyalg.HMAC256)
 	if len(q.req.Algorithms) > 0 {
 		names = append(q.req.Algorithms, keyalg.Probe)
 	}

@@ -1,6 +1,7 @@
 package keyops
 
 import (
+	"cmp"
 	"crypto/rand"
 	"errors"
 	"fmt"
@@ -12,6 +13,7 @@ import (
 
 	"chancery/hsmstore/protocol"
 	"chancery/hsmstore/protocol/keyalg"
+	"chancery/hsmstore/worker/internal/token"
 )
 
 // Devices differ in what a template may say, whatever the standard allows. There is no list of vendors here: the ceremony
@@ -123,7 +125,7 @@ func StrictTemplates(o protocol.KeyObject, alg *keyalg.Algorithm) Templates {
 func (f form) apply(strict Templates) (lean Templates, without []string) {
 	for _, a := range strict.Private {
 		if slices.Contains(f.private, a.Type) {
-			without = append(without, optional[a.Type])
+			without = append(without, cmp.Or(optional[a.Type], token.AttributeNames[a.Type]))
 		} else {
 			lean.Private = append(lean.Private, a)
 		}
@@ -145,6 +147,23 @@ func (t Templates) extractable() bool {
 	})
 }
 
+// cipherUses are what CloudHSM refuses in the template of an HMAC key, even as false (User Guide, "PKCS #11 library attributes
+// tables for Client SDK 5", column Generic Secret).
+var cipherUses = []uint{pkcs11.CKA_ENCRYPT, pkcs11.CKA_DECRYPT, pkcs11.CKA_WRAP, pkcs11.CKA_UNWRAP}
+
+// ladderFor returns the forms that are left to try for a key. A secret key has each also without cipherUses, which must still
+// read back as false.
+func (fs *Forms) ladderFor(strict Templates) (out []form) {
+	secret := slices.ContainsFunc(strict.Private, func(a *pkcs11.Attribute) bool { return a.Type == pkcs11.CKA_ENCRYPT })
+	for _, f := range fs.ladder()[fs.form:] {
+		out = append(out, f)
+		if secret {
+			out = append(out, form{private: slices.Concat(f.private, cipherUses)})
+		}
+	}
+	return out
+}
+
 // RefusesTemplate reports whether a return code is about the template (PKCS#11 v2.40 §5.1.6).
 func RefusesTemplate(err error) bool {
 	for _, rv := range []pkcs11.Error{
@@ -162,7 +181,7 @@ func RefusesTemplate(err error) bool {
 // the device's answer to the strictest one.
 func (fs *Forms) WithStrictestForm(strict Templates, make func(Templates) error) (without []string, err error) {
 	tried := map[string]bool{}
-	for _, f := range fs.ladder()[fs.form:] {
+	for _, f := range fs.ladderFor(strict) {
 		lean, without := f.apply(strict)
 		what := fmt.Sprint(without, len(lean.Public))
 		if tried[what] || strict.extractable() &&

@@ -145,55 +145,6 @@ func CheckNames(o protocol.KeyObject, id, label []byte) error {
 	return nil
 }
 
-// GenerateMACKey generates an AES key.
-func (t *Token) GenerateMACKey(o protocol.KeyObject, alg *keyalg.Algorithm) (protocol.CreatedKey, error) {
-	var h pkcs11.ObjectHandle
-	strict := Templates{Private: WithMechanism(SecretTemplate(o.ID, o.Label(), o.Replicable), alg)}
-	without, err := t.Forms().WithStrictestForm(strict, func(k Templates) (err error) {
-		h, err = t.GenerateSecretFor(alg, k.Private)
-		return err
-	})
-	if err != nil {
-		return protocol.CreatedKey{}, token.Classify("generating the key", err)
-	}
-	created := protocol.CreatedKey{ID: o.ID}
-	v, err := t.CheckValueOf(h, alg)
-	if err == nil {
-		created.SPKI, err = keyalg.MarshalPublic(v)
-	}
-	if err == nil {
-		created.Attributes, err = t.Snapshot(h)
-	}
-	if err == nil {
-		err = errors.Join(CheckSnapshot(created.Attributes, o.Replicable, without...), t.CheckOnlyMAC(h, alg))
-		created.Attributes = append(created.Attributes, protocol.LeftOut(without)...)
-	}
-	if err != nil {
-		_ = t.Module.DestroyObject(t.Session, h)
-		return protocol.CreatedKey{}, fmt.Errorf("reading the new key: %w", err)
-	}
-	return created, nil
-}
-
-// GenerateSecret generates an AES-256 key; CKA_VALUE_LEN goes before the last attribute.
-func (t *Token) GenerateSecret(template []*pkcs11.Attribute) (pkcs11.ObjectHandle, error) {
-	return t.generateSecret(pkcs11.CKM_AES_KEY_GEN, template)
-}
-
-// GenerateSecretFor is GenerateSecret for any symmetric algorithm.
-func (t *Token) GenerateSecretFor(alg *keyalg.Algorithm, template []*pkcs11.Attribute) (pkcs11.ObjectHandle, error) {
-	if alg.Scheme == keyalg.SchemeHMAC {
-		return t.generateSecret(pkcs11.CKM_GENERIC_SECRET_KEY_GEN, template)
-	}
-	return t.GenerateSecret(template)
-}
-
-func (t *Token) generateSecret(mechanism uint, template []*pkcs11.Attribute) (pkcs11.ObjectHandle, error) {
-	last := len(template) - 1
-	whole := append(append(append([]*pkcs11.Attribute{}, template[:last]...), token.Attr(pkcs11.CKA_VALUE_LEN, 32)), template[last])
-	return t.Module.GenerateKey(t.Session, token.Mechanism(mechanism, nil), whole)
-}
-
 // IsUnbound reports whether a new key's object lacks the issuer's name, or can be changed.
 func (t *Token) IsUnbound(h pkcs11.ObjectHandle, o protocol.KeyObject, snapshot []string) (bool, error) {
 	if slices.Contains(snapshot, protocol.Modifiable) || len(o.Subject) == 0 {

@@ -98,7 +98,7 @@ func (t *Token) statedProfile(info pkcs11.TokenInfo) device.Profile {
 	}
 	// Sizes are in bits (PKCS#11 v2.40 §2.3.5); a smaller number than any curve's is in another unit and says nothing.
 	ec, err := t.Module.GetMechanismInfo(t.Slot, Mechanism(pkcs11.CKM_EC_KEY_PAIR_GEN, nil))
-	for _, a := range keyalg.All {
+	for _, a := range slices.Concat(keyalg.All, keyalg.Special) {
 		tooLarge := err == nil && a.Curve != nil && ec.MaxKeySize >= 256 && ec.MaxKeySize < uint(a.Curve.Params().BitSize&^63)
 		if c := t.Vendor.Catalogue; tooLarge || c != nil && c.Algorithms[a.Name] == 0 {
 			p.Lacks = append(p.Lacks, a.Name)

@@ -149,5 +149,5 @@ func (t *Token) Lags(rv pkcs11.Error) bool {
 			rv, _ = ReturnCode(err)
 		}
 	}
-	return Throttled(rv)
+	return Throttled(rv) || rv == pkcs11.CKR_DEVICE_ERROR && t.Vendor.ThrottlesAsDeviceError
 }

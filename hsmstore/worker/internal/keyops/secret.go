@@ -1,0 +1,107 @@
+package keyops
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/miekg/pkcs11"
+
+	"chancery/hsmstore/protocol"
+	"chancery/hsmstore/protocol/keyalg"
+	"chancery/hsmstore/worker/internal/token"
+)
+
+// GenerateMACKey generates an AES or HMAC key. weak and withRetries are as for [Token.GeneratePair].
+func (t *Token) GenerateMACKey(
+	o protocol.KeyObject, alg *keyalg.Algorithm, weak bool, withRetries func(func() error) error,
+) (protocol.CreatedKey, error) {
+	var key Pair
+	var without []string
+	var err error
+	generate := func(k Templates) (err error) {
+		key.Private, err = t.GenerateSecretFor(alg, k.Private)
+		return err
+	}
+	if weak {
+		err = RetryWrite(func() error { return generate(Templates{Private: WeakCopyTemplate(o.ID, o.Label(), keyalg.HMACCheck{})}) })
+	} else {
+		strict := Templates{Private: WithMechanism(SecretTemplate(o.ID, o.Label(), o.Replicable), alg)}
+		without, err = t.Forms().WithStrictestForm(strict, generate)
+	}
+	if err != nil {
+		return protocol.CreatedKey{}, token.Classify("generating the "+alg.Name+" key", err)
+	}
+	var created protocol.CreatedKey
+	if err := withRetries(func() (err error) {
+		created, err = t.readBackSecret(key.Private, o, alg, weak, without)
+		return err
+	}); err != nil {
+		key.Destroy(t)
+		return protocol.CreatedKey{}, fmt.Errorf("reading the new key: %w", err)
+	}
+	return created, nil
+}
+
+// readBackSecret checks what a new secret key has become. without is what its template left out.
+func (t *Token) readBackSecret(
+	h pkcs11.ObjectHandle, o protocol.KeyObject, alg *keyalg.Algorithm, weak bool, without []string,
+) (protocol.CreatedKey, error) {
+	created := protocol.CreatedKey{ID: o.ID}
+	check, err := t.CheckValueOf(h, alg)
+	if err != nil {
+		return created, err
+	}
+	if created.SPKI, err = keyalg.MarshalPublic(check); err != nil {
+		return created, err
+	}
+	if created.Attributes, err = t.Snapshot(h); err != nil {
+		return created, err
+	}
+	v, err := t.Attributes(h, pkcs11.CKA_ID, pkcs11.CKA_LABEL)
+	if err != nil {
+		return created, err
+	}
+	created.Unbound = slices.Contains(created.Attributes, protocol.Modifiable)
+	if err := CheckNames(o, v[pkcs11.CKA_ID], v[pkcs11.CKA_LABEL]); err != nil {
+		return created, err
+	}
+	if weak {
+		return created, nil
+	}
+	if t.Native && !o.Replicable {
+		without = append(without, t.NotKept(created.Attributes)...)
+	}
+	err = errors.Join(CheckSnapshot(created.Attributes, o.Replicable, without...), t.CheckOnlyMAC(h, alg))
+	created.Attributes = append(created.Attributes, protocol.LeftOut(slices.Compact(slices.Sorted(slices.Values(without))))...)
+	return created, err
+}
+
+var length256 = token.Attr(pkcs11.CKA_VALUE_LEN, 32)
+
+// GenerateSecret generates an AES-256 key.
+func (t *Token) GenerateSecret(template []*pkcs11.Attribute) (pkcs11.ObjectHandle, error) {
+	return t.generateSecret(pkcs11.CKM_AES_KEY_GEN, template, length256)
+}
+
+// GenerateSecretFor is GenerateSecret for any symmetric algorithm. An HMAC key is a generic secret where the device allows it.
+// Yubico's module 2.6 wants to be told the hash, which then decides the length.
+func (t *Token) GenerateSecretFor(alg *keyalg.Algorithm, template []*pkcs11.Attribute) (pkcs11.ObjectHandle, error) {
+	class, forSHA256 := token.Attr(pkcs11.CKA_CLASS, pkcs11.CKO_SECRET_KEY), token.Attr(pkcs11.CKA_KEY_TYPE, pkcs11.CKK_SHA256_HMAC)
+	switch {
+	case alg.Scheme != keyalg.SchemeHMAC:
+		return t.GenerateSecret(template)
+	case t.Vendor.HMACKeyGen != 0:
+		return t.generateSecret(t.Vendor.HMACKeyGen, template, class, forSHA256, length256)
+	}
+	h, err := t.generateSecret(pkcs11.CKM_GENERIC_SECRET_KEY_GEN, template, length256)
+	if errors.Is(err, pkcs11.Error(pkcs11.CKR_TEMPLATE_INCOMPLETE)) {
+		return t.generateSecret(pkcs11.CKM_GENERIC_SECRET_KEY_GEN, template, class, forSHA256)
+	}
+	return h, err
+}
+
+// generateSecret puts more attributes before the template's last one, which stays the last (template.go).
+func (t *Token) generateSecret(mechanism uint, template []*pkcs11.Attribute, more ...*pkcs11.Attribute) (pkcs11.ObjectHandle, error) {
+	return t.Module.GenerateKey(t.Session, token.Mechanism(mechanism, nil), slices.Insert(slices.Clone(template), len(template)-1, more...))
+}
