@@ -49,7 +49,7 @@ func (p KeySpec) validate() error {
 		return fmt.Errorf("key %s: %w", p.Name, err)
 	}
 	if p.Algorithm != keyalg.HMAC256 && (p.Purpose == audit.PurposeSecret) != (p.Algorithm == keyalg.AES256) {
-		return fmt.Errorf("key %s: the purpose secret needs %s or %s, and %[2]s serves no other purpose", p.Name, keyalg.AES256, keyalg.HMAC256)
+		return fmt.Errorf("key %s: the purpose secret needs %s or %s, and %[2]s serves no other", p.Name, keyalg.AES256, keyalg.HMAC256)
 	}
 	if (p.Purpose == audit.PurposeIssuer) != (len(p.Subject) > 0) {
 		return fmt.Errorf("key %s: issuer keys have a subject, no others do", p.Name)

@@ -81,7 +81,7 @@ var length256 = token.Attr(pkcs11.CKA_VALUE_LEN, 32)
 
 // GenerateSecret generates an AES-256 key.
 func (t *Token) GenerateSecret(template []*pkcs11.Attribute) (pkcs11.ObjectHandle, error) {
-	return t.generateSecret(pkcs11.CKM_AES_KEY_GEN, template, length256)
+	return generateSecret(t, pkcs11.CKM_AES_KEY_GEN, template, length256)
 }
 
 // GenerateSecretFor is GenerateSecret for any symmetric algorithm. An HMAC key is a generic secret where the device allows it.
@@ -92,16 +92,16 @@ func (t *Token) GenerateSecretFor(alg *keyalg.Algorithm, template []*pkcs11.Attr
 	case alg.Scheme != keyalg.SchemeHMAC:
 		return t.GenerateSecret(template)
 	case t.Vendor.HMACKeyGen != 0:
-		return t.generateSecret(t.Vendor.HMACKeyGen, template, class, forSHA256, length256)
+		return generateSecret(t, t.Vendor.HMACKeyGen, template, class, forSHA256, length256)
 	}
-	h, err := t.generateSecret(pkcs11.CKM_GENERIC_SECRET_KEY_GEN, template, length256)
+	h, err := generateSecret(t, pkcs11.CKM_GENERIC_SECRET_KEY_GEN, template, length256)
 	if errors.Is(err, pkcs11.Error(pkcs11.CKR_TEMPLATE_INCOMPLETE)) {
-		return t.generateSecret(pkcs11.CKM_GENERIC_SECRET_KEY_GEN, template, class, forSHA256)
+		return generateSecret(t, pkcs11.CKM_GENERIC_SECRET_KEY_GEN, template, class, forSHA256)
 	}
 	return h, err
 }
 
 // generateSecret puts more attributes before the template's last one, which stays the last (template.go).
-func (t *Token) generateSecret(mechanism uint, template []*pkcs11.Attribute, more ...*pkcs11.Attribute) (pkcs11.ObjectHandle, error) {
+func generateSecret(t *Token, mechanism uint, template []*pkcs11.Attribute, more ...*pkcs11.Attribute) (pkcs11.ObjectHandle, error) {
 	return t.Module.GenerateKey(t.Session, token.Mechanism(mechanism, nil), slices.Insert(slices.Clone(template), len(template)-1, more...))
 }
