@@ -26,7 +26,7 @@ func joined(chain []*x509.Certificate) (out []byte) {
 // lacks returns the first CA of our chain that the endpoint does not send in a valid certificate; nil if clients can do
 // without, as the certificates that it sends lead to a root in another way.
 func (f Finding) lacks(now time.Time, roots *x509.CertPool) *x509.Certificate {
-	sent, err := x509.ParseCertificates(f.Chain)
+	sent, err := certfile.ParseAll(f.Chain)
 	if err != nil || len(sent) == 0 {
 		return nil
 	}

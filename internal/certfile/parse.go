@@ -185,7 +185,7 @@ func HasNegativeSerial(der []byte) bool {
 func PoolOf(ders [][]byte) *x509.CertPool {
 	pool := x509.NewCertPool()
 	for _, der := range ders {
-		if cert, err := x509.ParseCertificate(der); err == nil {
+		if cert, err := Parse(der); err == nil {
 			pool.AddCert(cert)
 		}
 	}
@@ -195,14 +195,12 @@ func PoolOf(ders [][]byte) *x509.CertPool {
 // CommonName returns that of a certificate's subject; "" if it has none, or cannot be read.
 func CommonName(der []byte) string {
 	t, err := parseTBSStart(der)
-	var rdns pkix.RDNSequence
-	if err == nil {
-		_, err = asn1.Unmarshal(t.Subject.FullBytes, &rdns)
+	if err != nil {
+		return ""
 	}
-	if err != nil { // strings of the wrong type need the slow way
-		if c, err := Parse(der); err == nil {
-			return c.Subject.CommonName
-		}
+	rdns, err := ParseName(t.Subject.FullBytes)
+	if err != nil {
+		return ""
 	}
 	var name pkix.Name
 	name.FillFromRDNSequence(&rdns)
