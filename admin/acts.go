@@ -56,11 +56,37 @@ func SignRootAct(name string) string { return act("sign-root", name) }
 // SignCAAct allows the certificate of one subordinate CA.
 func SignCAAct(issuer, name string) string { return act("sign-ca", issuer, name) }
 
+// Act allows the certificate of a CA whose key is elsewhere. It begins as [SignCAAct] does, so verifiers of all releases accept it.
+func (p SubordinateParameters) Act() string {
+	words := []string{"sign-ca", p.Issuer, p.Name, "csr", hexHash(sha256.Sum256(p.CSR)), "profile", p.Profile}
+	words = append(words, "path-len", strconv.Itoa(p.PathLen))
+	for _, limit := range [][2]string{{"for", p.Validity}, {"permit", strings.Join(p.Permit, ",")}, {"deny", strings.Join(p.Deny, ",")}} {
+		if len(limit[1]) > maxAct/4 { // officers read it in the parameters
+			limit[1] = "sha256:" + hexHash(sha256.Sum256([]byte(limit[1])))
+		}
+		if limit[1] != "" {
+			words = append(words, limit[:]...)
+		}
+	}
+	return act(words...)
+}
+
 // CrossSignAct allows issuer by to sign one more certificate for the name and key of issuer of.
 func CrossSignAct(by, of string) string { return act("cross-sign", by, of) }
 
 // RevokeIssuerAct allows the certificate of an issuer to be revoked, for a CRLReason.
 func RevokeIssuerAct(name, cause string) string { return act("revoke-issuer", name, cause) }
+
+// Acts returns one act for each certificate that is revoked.
+func (p RevokeIssuerParameters) Acts() (acts []string) {
+	if len(p.Serials) == 0 {
+		return []string{RevokeIssuerAct(p.Name, p.Cause)}
+	}
+	for _, serial := range p.Serials {
+		acts = append(acts, act("revoke-issuer", p.Name, p.Cause, serial))
+	}
+	return acts
+}
 
 // RevokeManyAct allows many certificates to be revoked, for a CRLReason. digest identifies them.
 func RevokeManyAct(number int, digest [32]byte, cause string) string {

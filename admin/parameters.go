@@ -33,6 +33,7 @@ const (
 	ChangePolicy     = "change-policy"           // profiles, issuers' settings, provisioners come into force: policy.Parameters
 	MakeIssuer       = "make-issuer"             // a CA with its key and certificate: [IssuerParameters]
 	CrossSign        = "cross-sign"              // one more certificate of a CA, by another: [CrossParameters]
+	SignSubordinate  = "sign-subordinate"        // the certificate of a CA whose key is elsewhere: [SubordinateParameters]
 	RevokeIssuer     = "revoke-issuer"           // the certificate of a CA is revoked: [RevokeIssuerParameters]
 	RotateIssuer     = "rotate-issuer"           // a successor takes the place of a CA: acts.RotationParameters
 	RenewMachines    = "renew-machines"          // programs keep their access for longer: [RenewMachinesParameters]
@@ -249,11 +250,26 @@ type CrossParameters struct {
 	Profile string `json:"profile"` // e.g. intermediate
 }
 
+// SubordinateParameters are the parameters of [SignSubordinate].
+type SubordinateParameters struct {
+	Why
+	Name     string   `json:"name"`   // in lists; one that exists is renewed
+	Issuer   string   `json:"issuer"` // that signs
+	Profile  string   `json:"profile"`
+	CSR      []byte   `json:"csr"`               // DER
+	PathLen  int      `json:"path_len"`          // levels of CAs allowed below it, in place of the profile's
+	Validity string   `json:"validity,omitzero"` // as 2y or 90d; "": the profile's, which is also the most
+	Permit   []string `json:"permit,omitempty"`  // name constraints, as dns:lab.internal
+	Deny     []string `json:"deny,omitempty"`
+}
+
 // RevokeIssuerParameters are the parameters of [RevokeIssuer].
 type RevokeIssuerParameters struct {
 	Why
 	Name  string `json:"name"`  // the issuer; it signs nothing but CRLs from then on
 	Cause string `json:"cause"` // CRLReason (RFC 5280 §5.3.1), e.g. cessationOfOperation
+
+	Serials []string `json:"serials,omitempty"` // only for a CA whose key is elsewhere: which of its certificates, in lower-case hex
 }
 
 // RevokeManyParameters are the parameters of [RevokeMany]: what a search found.

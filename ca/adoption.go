@@ -93,6 +93,8 @@ type PutRestoredIssuer struct {
 	Until     time.Time // up to when the predecessor's certificates may be in them
 	Adoption  *Adoption // nil: it was created in the predecessor ledger
 	Cross     []CrossCertificate
+
+	Subordinates []PutSubordinate
 }
 
 // PutRenewedIssuer commits with the OpIssuerRenew entry: an issuer gets a new certificate, and the previous one joins its

@@ -93,6 +93,9 @@ func (a *Authority) finish(ctx context.Context, op *hsmstore.Operation, p *Prepa
 	if p.crosses != "" {
 		projections = append(projections, PutCrossCertificate{Of: row.SPKI, By: p.issuer.name, DER: der})
 	}
+	if p.subordinate != "" {
+		projections = append(projections, PutSubordinate{Issuer: p.issuer.spki, Name: p.subordinate, DER: der})
+	}
 	done, err := op.Commit(ctx, audit.Done{Artefact: sha256.Sum256(der)}, projections...)
 	if errors.Is(err, ErrKeyBlocked) {
 		return nil, refusal.New(refusal.BadPublicKey, "csr.subjectPublicKeyInfo",

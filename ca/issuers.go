@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"chancery/audit"
@@ -27,7 +28,8 @@ type IssuerInfo struct {
 	Last              bool
 	Unusable          string // why it signs only CRLs; "": its constraints can be applied
 	Cross             []CrossCertificate
-	OCSP              string // name of the key that answers OCSP requests; "": it does not answer
+	Subordinates      []Subordinate // that it has signed
+	OCSP              string        // name of the key that answers OCSP requests; "": it does not answer
 }
 
 // IsRoot reports whether its certificate is self-signed.
@@ -36,6 +38,10 @@ func (i IssuerInfo) IsRoot() bool { return i.Parent == i.Name && i.ExternalParen
 // Issuers lists all issuers by name.
 func (reg *Registry) Issuers(ctx context.Context) ([]IssuerInfo, error) {
 	standard, err := reg.defaultIssuer(ctx)
+	if err != nil {
+		return nil, err
+	}
+	below, err := reg.Subordinates(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -55,6 +61,7 @@ func (reg *Registry) Issuers(ctx context.Context) ([]IssuerInfo, error) {
 			info.ExternalParent = i.cert.Issuer.String()
 			info.Above = i.adoption.Above
 		}
+		info.Subordinates = slices.DeleteFunc(slices.Clone(below), func(s Subordinate) bool { return s.Parent != i.name })
 		info.Ends = reg.chainEnd(i)
 		info.Successor = i.settings().Successor
 		info.Last = i.settings().Last

@@ -43,6 +43,7 @@ type Prepared struct {
 	lint    certprofile.LintReport
 	spent   atomic.Bool
 
+	subordinate  string        // name of the CA, whose key is elsewhere, that gets it
 	givenSubject bool          // its subject is that of another CA, byte for byte
 	fullLife     time.Duration // what life would be if the issuer lasted; 0: it is not shortened
 	renewedLife  time.Duration // of the certificate that it renews; 0: none
@@ -115,9 +116,8 @@ func (a *Authority) decide(ctx context.Context, prof *certprofile.Profile, r Req
 func (a *Authority) decideOn(
 	ctx context.Context, prof *certprofile.Profile, is *issuer, req *certprofile.CSR, r Request,
 ) (*Prepared, error) {
-	if is.settings().Closed {
-		return nil, refusal.New(refusal.BadProfile, "issuer",
-			"issuer %s is closed: it issues no more certificates; leave the issuer out, or name another one", is.name)
+	if err := is.checkOpen(); err != nil {
+		return nil, err
 	}
 	if err := a.checkKeyUse(ctx, prof, req.SPKI); err != nil {
 		return nil, err

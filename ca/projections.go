@@ -117,6 +117,8 @@ type IssuerRecord struct {
 	CRLNumber uint64 // last number assigned to an intent, of any shard
 	Adoption  *Adoption
 	Cross     []CrossCertificate
+
+	Subordinates []PutSubordinate // that it has signed, oldest first
 }
 
 // CRLKey names a CRL.

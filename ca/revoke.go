@@ -217,25 +217,31 @@ func (rev *Revoker) revokePresented(ctx context.Context, r revocation, der []byt
 	if err := checkReason(r.reason, false); err != nil { // issuerOfUnrecorded never matches a CA certificate
 		return err
 	}
+	return rev.revokeWithoutRow(ctx, r, cert)
+}
+
+// revokeWithoutRow revokes a certificate that is known to be the issuer's, and has no row here.
+func (rev *Revoker) revokeWithoutRow(ctx context.Context, r revocation, cert *x509.Certificate) error {
 	r.shard = r.is.shardOf(cert)
 	if rev.cfg.Predecessor == "" {
 		return rev.revokeUnrecorded(ctx, r, cert)
 	}
 	at := rev.cfg.wholeSecond()
-	put, err := NewPutForeign(r.is.spki, ForeignCertificate{Serial: r.serial, NotAfter: cert.NotAfter, DER: der})
+	put, err := NewPutForeign(r.is.spki, ForeignCertificate{Serial: r.serial, NotAfter: cert.NotAfter, DER: cert.Raw})
 	if err != nil {
 		return err
 	}
 	rows := []audit.Projection{put,
 		CarryRevocation{Issuer: r.is.spki, Serial: r.serial, Shard: r.shard, Reason: r.reason, At: at, NotAfter: cert.NotAfter}}
 	spki := hashOfSPKI(cert)
-	if r.reason == KeyCompromise {
+	blocks := r.reason == KeyCompromise && !cert.IsCA
+	if blocks {
 		rows = append(rows, BlockKey{SPKI: spki, Reason: r.reason.String(), At: at})
 	}
 	_, err = rev.cfg.Ledger.Append(ctx, r.event(at, func(f *audit.Fields) {
 		f.Text(audit.TagSource, rev.cfg.Predecessor)
 		f.Uint64(audit.TagNotAfter, uint64(cert.NotAfter.Unix()))
-		if r.reason == KeyCompromise {
+		if blocks {
 			f.Hash(audit.TagBlocked, spki)
 		}
 	}), rows...)

@@ -4,28 +4,30 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"chancery/admin"
 	"chancery/audit"
 	"chancery/internal/refusal"
 )
 
+// reasonForCA reads a reason for which the certificate of a CA can be revoked.
+func reasonForCA(cause string) (Reason, error) {
+	at := slices.IndexFunc(revocable, func(r Reason) bool { return r.String() == cause })
+	if at < 0 {
+		return 0, refusal.New(refusal.BadReason, "cause", "%q is not a reason code; chancery ca revoke --help lists them",
+			refusal.Clip(cause))
+	}
+	return revocable[at], checkReason(revocable[at], true)
+}
+
 // revocableIssuer finds an issuer whose certificate can be revoked, and who signed it.
 func (rev *Revoker) revocableIssuer(name, cause string) (is, by *issuer, reason Reason, err error) {
 	if is, err = rev.registry.issuer(name); err != nil {
 		return nil, nil, 0, err
 	}
-	reason = -1 // not a valid reason
-	for _, r := range revocable {
-		if r.String() == cause {
-			reason = r
-		}
-	}
-	err = checkReason(reason, true)
+	reason, err = reasonForCA(cause)
 	switch {
-	case reason < 0:
-		return nil, nil, 0, refusal.New(refusal.BadReason, "cause", "%q is not a reason code; chancery ca revoke --help lists them",
-			refusal.Clip(cause))
 	case err != nil:
 		return nil, nil, 0, err
 	case is.signedElsewhere():

@@ -56,6 +56,14 @@ func (i *issuer) checkDirect(p *certprofile.Profile) error {
 	return nil
 }
 
+func (i *issuer) checkOpen() error {
+	if i.settings().Closed {
+		return refusal.New(refusal.BadProfile, "issuer",
+			"issuer %s is closed: it issues no more certificates; leave the issuer out, or name another one", i.name)
+	}
+	return nil
+}
+
 // above returns an issuer and all above it, nearest first.
 func (reg *Registry) above(is *issuer) (chain []*issuer) {
 	for !is.root() {

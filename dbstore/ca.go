@@ -39,6 +39,8 @@ func (w *caWriter) applyCA(p audit.Projection, at *audit.StoredLeaf) (handled bo
 		err = w.putOnce(p, at)
 	case ca.PutCrossCertificate:
 		err = w.putCross(p.Of, ca.CrossCertificate{By: p.By, DER: p.DER}, int64(at.Index))
+	case ca.PutSubordinate:
+		err = w.putSubordinate(p, int64(at.Index))
 	case ca.PutIssuer:
 		if _, err = w.tx.exec("DELETE FROM issuer_pending WHERE name = ?", p.Name); err == nil {
 			err = w.putIssuer(p, 0, time.Unix(0, 0), time.Unix(0, 0))
@@ -225,7 +227,33 @@ func (s *CAReader) Issuers(ctx context.Context) ([]ca.IssuerRecord, error) {
 	if err == nil {
 		err = s.adoptions(ctx, out)
 	}
+	if err == nil {
+		err = s.subordinates(ctx, out)
+	}
 	return out, err
+}
+
+// subordinates gives each issuer the certificates of CAs whose keys are elsewhere.
+func (s *CAReader) subordinates(ctx context.Context, issuers []ca.IssuerRecord) error {
+	return s.each(ctx, func(r *sql.Rows) error {
+		var by []byte
+		var row ca.PutSubordinate
+		if err := r.Scan(&by, &row.Name, &row.DER); err != nil {
+			return err
+		}
+		copy(row.Issuer[:], by)
+		for i := range issuers {
+			if issuers[i].SPKI == row.Issuer {
+				issuers[i].Subordinates = append(issuers[i].Subordinates, row)
+			}
+		}
+		return nil
+	}, "SELECT issuer, name, der FROM subordinate ORDER BY leaf")
+}
+
+func (w *caWriter) putSubordinate(p ca.PutSubordinate, place int64) error {
+	_, err := w.tx.exec("INSERT INTO subordinate (leaf, issuer, name, der) VALUES (?, ?, ?, ?)", place, p.Issuer[:], p.Name, p.DER)
+	return err
 }
 
 // PendingIssuers implements [ca.Storage].

@@ -101,7 +101,7 @@ func (k cache) forget(p audit.Projection) {
 		ca.BlockKey, ca.UnblockKey, ca.PutCrossCertificate, ca.PutForeign, ca.PutInventory, ca.PutOnce,
 		ca.PutPendingIssuer, ca.ReserveSerial, ca.PutCertificate, ca.PutIssuer, ca.RevokeSerial, ca.ReleaseSerial,
 		ca.BeginCRL, ca.PutCRL, ca.PutSetting, ca.RaiseCRLs, ca.LoseSerial, ca.PutRenewedIssuer, ca.PutReport,
-		ca.PutRestoredIssuer, ca.CarryRevocation,
+		ca.PutRestoredIssuer, ca.CarryRevocation, ca.PutSubordinate,
 		catalog.PutNote, catalog.Dismiss, catalog.PutBrowserKey,
 		endpoint.Put,
 		gather.Spend,

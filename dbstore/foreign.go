@@ -38,8 +38,14 @@ func (w *caWriter) renewIssuer(p ca.PutRenewedIssuer, at *audit.StoredLeaf) erro
 	return w.putCross(p.Issuer, p.Was, int64(at.Index))
 }
 
-// putRestoredCross stores cross-certificates that share the entry of their issuer. They get places below all entries.
+// putRestoredCross stores the certificates of CAs that share the entry of an issuer. They get places below all entries.
 func (w *caWriter) putRestoredCross(p ca.PutRestoredIssuer, at *audit.StoredLeaf) error {
+	for n, s := range p.Subordinates {
+		s.Issuer = p.SPKI
+		if err := w.putSubordinate(s, firstForeign+int64(at.Index)<<16+int64(n)); err != nil {
+			return err
+		}
+	}
 	for n, c := range p.Cross {
 		if err := w.putCross(p.SPKI, c, firstForeign+int64(at.Index)<<16+int64(n)); err != nil {
 			return err

@@ -100,6 +100,9 @@ func (s *Service) Adoptable(ctx context.Context, in Issuer) (*x509.Certificate, 
 	if err != nil {
 		return nil, err
 	}
+	if err := s.registry.CheckNoSubordinate(ctx, in.Name); err != nil {
+		return nil, err
+	}
 	have, err := s.storage.Issuers.ForeignRevocations(ctx, hashOfSPKI(cert))
 	if err != nil {
 		return nil, fmt.Errorf("counting the revocations of issuer %s: %w", in.Name, err)

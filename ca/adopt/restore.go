@@ -33,6 +33,7 @@ type RestoredIssuer struct {
 	Shards                map[uint64][]byte // the newest CRLs of the shards from 1 on that were still renewed
 	Adoption              *ca.Adoption      // nil: it was created there
 	Cross                 []ca.CrossCertificate
+	Subordinates          []ca.PutSubordinate // without Issuer
 
 	// Revoked, if not nil, replaces the entries of the CRLs. Each has Serial, Shard, Reason and At.
 	Revoked []ca.CarryRevocation
@@ -63,6 +64,15 @@ func (r RestoredIssuer) Check(parent *x509.Certificate) (map[uint64]*x509.Revoca
 		other, err := certfile.Parse(c.DER)
 		if err != nil || !bytes.Equal(other.RawSubjectPublicKeyInfo, cert.RawSubjectPublicKeyInfo) {
 			return nil, fmt.Errorf("issuer %s: one of its cross-certificates is not for its key", r.Name)
+		}
+	}
+	for _, s := range r.Subordinates {
+		below, err := certfile.Parse(s.DER)
+		if err == nil {
+			err = below.CheckSignatureFrom(cert)
+		}
+		if err != nil {
+			return nil, fmt.Errorf("issuer %s: the certificate of its subordinate CA %s: %w", r.Name, refusal.Clip(s.Name), err)
 		}
 	}
 	if r.CRLNumber >= 1<<62 {
@@ -144,6 +154,8 @@ func RestoreIssuers(ctx context.Context, ledger *audit.Ledger, from Predecessor,
 			Until:     cert.NotAfter,
 			Adoption:  r.Adoption,
 			Cross:     r.Cross,
+
+			Subordinates: r.Subordinates,
 		}
 		shards := slices.Sorted(maps.Keys(crls))
 		for _, shard := range shards {

@@ -81,22 +81,9 @@ var proofs = []x509.SignatureAlgorithm{
 // ParseCSR reads a PKCS #10 request (RFC 2986) strictly. Attributes of the subject that the profile does not take are
 // ignored, as clients fill them with all sorts of text ([LeftOut] names them); extensions outside a short list are refused.
 func ParseCSR(der []byte, p *Profile) (*CSR, error) {
-	r, err := readCSR(der, p)
+	r, err := provenCSR(der, p)
 	if err != nil {
 		return nil, err
-	}
-	if err := CheckKey("csr.subjectPublicKeyInfo", r.PublicKey, p.Keys); err != nil {
-		return nil, err
-	}
-	if spki, err := x509.MarshalPKIXPublicKey(r.PublicKey); err != nil || !bytes.Equal(spki, r.RawSubjectPublicKeyInfo) {
-		return nil, refusal.New(refusal.BadPublicKey, "csr.subjectPublicKeyInfo", "the key is not encoded as RFC 3279 and RFC 5480 require")
-	}
-	if !slices.Contains(proofs, r.SignatureAlgorithm) {
-		return nil, refusal.New(refusal.BadCSR, "csr.signatureAlgorithm",
-			"sign the request with ECDSA or RSA and SHA-256, SHA-384 or SHA-512")
-	}
-	if err := r.CheckSignature(); err != nil {
-		return nil, refusal.New(refusal.BadCSR, "csr.signature", "the request is not signed by the key that it carries (RFC 2986 §4.2)")
 	}
 	for _, e := range r.Extensions {
 		if at, wrong := StrictDER(e.Value); wrong != "" {
@@ -145,6 +132,28 @@ func (c *CSR) readMailboxes(p *Profile) error {
 		}
 	}
 	return nil
+}
+
+// provenCSR reads a request whose key the profile allows, and whose signature proves its possession.
+func provenCSR(der []byte, p *Profile) (*x509.CertificateRequest, error) {
+	r, err := readCSR(der, p)
+	if err != nil {
+		return nil, err
+	}
+	if err := CheckKey("csr.subjectPublicKeyInfo", r.PublicKey, p.Keys); err != nil {
+		return nil, err
+	}
+	if spki, err := x509.MarshalPKIXPublicKey(r.PublicKey); err != nil || !bytes.Equal(spki, r.RawSubjectPublicKeyInfo) {
+		return nil, refusal.New(refusal.BadPublicKey, "csr.subjectPublicKeyInfo", "the key is not encoded as RFC 3279 and RFC 5480 require")
+	}
+	if !slices.Contains(proofs, r.SignatureAlgorithm) {
+		return nil, refusal.New(refusal.BadCSR, "csr.signatureAlgorithm",
+			"sign the request with ECDSA or RSA and SHA-256, SHA-384 or SHA-512")
+	}
+	if err := r.CheckSignature(); err != nil {
+		return nil, refusal.New(refusal.BadCSR, "csr.signature", "the request is not signed by the key that it carries (RFC 2986 §4.2)")
+	}
+	return r, nil
 }
 
 // readCSR parses the request. It checks syntax only.

@@ -32,6 +32,23 @@ type Issuer struct {
 
 	ExternalParent string `json:"external_parent,omitempty"` // subject of the CA elsewhere that signed its certificate
 	ExternalChain  string `json:"external_chain,omitempty"`  // the certificates above it then, PEM, with the root
+
+	Subordinates []Subordinate `json:"subordinates,omitempty"` // that it has signed
+}
+
+// Subordinate is a certificate of a CA whose key is elsewhere.
+type Subordinate struct {
+	Name        string    `json:"name"`
+	Subject     string    `json:"subject"`
+	Serial      string    `json:"serial"`
+	NotBefore   time.Time `json:"not_before"`
+	NotAfter    time.Time `json:"not_after"`
+	PathLen     int       `json:"path_len"`
+	Permit      []string  `json:"permit,omitempty"`
+	Deny        []string  `json:"deny,omitempty"`
+	Revoked     bool      `json:"revoked"`
+	Renewed     bool      `json:"renewed"`     // another certificate of that name is not revoked, and ends later
+	Certificate string    `json:"certificate"` // PEM
 }
 
 // IsRoot reports whether its certificate is self-signed.

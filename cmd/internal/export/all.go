@@ -110,6 +110,10 @@ func (l *fullExport) issuer(ctx context.Context, i ca.IssuerRecord) error {
 	for n, c := range i.Cross {
 		files[fmt.Sprintf("cross-%d.pem", n+1)] = certfile.PEM(append([][]byte{c.DER}, c.Above...)...)
 	}
+	for _, s := range i.Subordinates {
+		file := "subordinate-" + s.Name + ".pem"
+		files[file] = append(certfile.PEM(s.DER), files[file]...)
+	}
 	list, err := l.st.CA().CRLs(ctx, i.SPKI)
 	if err != nil {
 		return err
@@ -364,6 +368,7 @@ machines.
 issuers/NAME/
   certificate.pem     the issuer's certificate
   chain.pem           its chain, including the root; empty for a root
+  subordinate-*.pem   its certificates for a CA whose key is elsewhere, newest first
   cross-N.pem         its cross-certificates and previous certificates
   index.txt           everything it has issued and revoked, in the format of openssl ca
   crlnumber           the next CRL number, hex

@@ -25,7 +25,7 @@ func (s *server) newBoard(ctx context.Context) (*admin.Board, error) {
 	if err := s.announceRosters(ctx, rosters); err != nil {
 		return nil, err
 	}
-	issuers := acts.Issuers{HSM: s.hsm, Authority: s.authority, Adoptions: s.adoptions, Log: s.log}
+	issuers := acts.Issuers{HSM: s.hsm, Authority: s.authority, Adoptions: s.adoptions, Log: s.log, PublicURL: s.cfg.PublicURL}
 	var board *admin.Board
 	actions := acts.Table(
 		acts.Keys{HSM: s.hsm, Authority: s.authority, InUse: s.keyInUse, OlderNodes: s.db.OlderNodes},

@@ -99,7 +99,7 @@ func collectReport(g gauges, r *health.Report) {
 	for _, e := range r.Ends { // earliest first
 		labels := [2]string{string(e.Kind), ""}
 		switch e.Kind {
-		case health.EndOfIssuer, health.EndOfRoot, health.EndOfCRL, health.EndOfResponder: // issuers are few
+		case health.EndOfIssuer, health.EndOfRoot, health.EndOfSubordinate, health.EndOfCRL, health.EndOfResponder: // issuers are few
 			labels[1] = e.Name
 		}
 		if !seen[labels] {

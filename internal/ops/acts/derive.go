@@ -65,7 +65,10 @@ func Derive(action string, parameters []byte) ([]string, error) {
 		return crossActs(parameters)
 	case admin.RevokeIssuer:
 		p, err := DecodeParameters[admin.RevokeIssuerParameters](parameters)
-		return []string{admin.RevokeIssuerAct(p.Name, p.Cause)}, err
+		return p.Acts(), err
+	case admin.SignSubordinate:
+		p, err := DecodeParameters[admin.SubordinateParameters](parameters)
+		return []string{p.Act()}, err
 	case admin.RevokeMany:
 		p, err := DecodeParameters[admin.RevokeManyParameters](parameters)
 		if err != nil {

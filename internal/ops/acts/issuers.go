@@ -14,6 +14,7 @@ import (
 	"chancery/ca"
 	"chancery/ca/adopt"
 	"chancery/hsmstore"
+	"chancery/internal/refusal"
 )
 
 // Issuers creates, cross-signs, adopts and revokes CAs.
@@ -22,15 +23,17 @@ type Issuers struct {
 	Authority *ca.Authority
 	Adoptions *adopt.Service
 	Log       *slog.Logger
+	PublicURL string // base of the link to an issued certificate
 }
 
 // Actions implements [Group].
 func (a Issuers) Actions() map[string]admin.Action {
 	return map[string]admin.Action{
-		admin.MakeIssuer:   {Acts: a.checkMakeIssuer, Execute: a.makeIssuer, Obstacle: a.readyToMake},
-		admin.CrossSign:    {Acts: a.checkCrossSign, Execute: a.crossSign, Obstacle: obstacle(a.readyToCrossSign)},
-		admin.AdoptIssuer:  {Acts: a.checkAdoptIssuer, Execute: a.adoptIssuer},
-		admin.RevokeIssuer: {Acts: a.checkRevokeIssuer, Execute: a.revokeIssuer},
+		admin.MakeIssuer:      {Acts: a.checkMakeIssuer, Execute: a.makeIssuer, Obstacle: a.readyToMake},
+		admin.CrossSign:       {Acts: a.checkCrossSign, Execute: a.crossSign, Obstacle: obstacle(a.readyToCrossSign)},
+		admin.SignSubordinate: {Acts: a.checkSubordinate, Execute: a.signSubordinate, Obstacle: obstacle(a.readyToSignSubordinate)},
+		admin.AdoptIssuer:     {Acts: a.checkAdoptIssuer, Execute: a.adoptIssuer},
+		admin.RevokeIssuer:    {Acts: a.checkRevokeIssuer, Execute: a.revokeIssuer},
 	}
 }
 
@@ -124,6 +127,35 @@ func (a Issuers) crossSign(ctx context.Context, g *admin.Grant, parameters []byt
 	return a.issueCA(ctx, prepared)
 }
 
+// checkSubordinate lets the request wait for an offline parent.
+func (a Issuers) checkSubordinate(parameters []byte) ([]string, error) {
+	p, err := DecodeParameters[admin.SubordinateParameters](parameters)
+	if err != nil {
+		return nil, err
+	}
+	if err := lacksOnlyGrant(a.Authority.PrepareSubordinate(context.Background(), nil, p)); err != nil {
+		return nil, err
+	}
+	return []string{p.Act()}, nil
+}
+
+func (a Issuers) signSubordinate(ctx context.Context, g *admin.Grant, parameters []byte) (any, error) {
+	p, err := DecodeParameters[admin.SubordinateParameters](parameters)
+	if err != nil {
+		return nil, err
+	}
+	prepared, err := a.Authority.PrepareSubordinate(ctx, g, p)
+	if err != nil {
+		return nil, err
+	}
+	result, err := a.issueCA(ctx, prepared)
+	if err != nil {
+		return nil, err
+	}
+	result["certificate"] = a.PublicURL + "/api/v1/certificates/" + prepared.Serial()
+	return result, nil
+}
+
 // checkAdoptIssuer refuses a request that is bound to fail, before any officer is asked.
 func (a Issuers) checkAdoptIssuer(parameters []byte) ([]string, error) {
 	spec, err := adoptedIssuer(parameters)
@@ -159,16 +191,28 @@ func (a Issuers) checkRevokeIssuer(parameters []byte) ([]string, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := a.Authority.Revoker.MayRevokeIssuer(p.Name, p.Cause); err != nil {
+	ctx := context.Background()
+	switch {
+	case len(p.Serials) > 0:
+		err = lacksOnlyGrant(nil, a.Authority.Revoker.RevokeSubordinate(ctx, nil, p))
+	case refusal.Is(a.Authority.Registry.CheckNoSubordinate(ctx, p.Name), refusal.BadProfile):
+		err = refusal.New(refusal.BadProfile, "serials", "the key of %s is elsewhere; name its certificates by their serials", p.Name)
+	default:
+		err = a.Authority.Revoker.MayRevokeIssuer(p.Name, p.Cause)
+	}
+	if err != nil {
 		return nil, err
 	}
-	return Derive(admin.RevokeIssuer, parameters)
+	return p.Acts(), nil
 }
 
 func (a Issuers) revokeIssuer(ctx context.Context, g *admin.Grant, parameters []byte) (any, error) {
 	p, err := DecodeParameters[admin.RevokeIssuerParameters](parameters)
 	if err != nil {
 		return nil, err
+	}
+	if len(p.Serials) > 0 {
+		return map[string]string{"revoked": p.Name}, a.Authority.Revoker.RevokeSubordinate(ctx, g, p)
 	}
 	return map[string]string{"revoked": p.Name}, a.Authority.Revoker.RevokeIssuer(ctx, g, p.Name, p.Cause)
 }
@@ -194,7 +238,7 @@ func (a Issuers) requireActive(issuer string) error {
 	return nil
 }
 
-func (a Issuers) issueCA(ctx context.Context, p *ca.Prepared) (any, error) {
+func (a Issuers) issueCA(ctx context.Context, p *ca.Prepared) (map[string]any, error) {
 	c, err := a.Authority.Issue(ctx, p, ca.Projections{})
 	if err != nil {
 		return nil, err

@@ -38,22 +38,8 @@ func issuerPlan(parameters []byte) (p admin.IssuerParameters, key hsmstore.KeySp
 	}
 	key = hsmstore.KeySpec{Name: p.Name, Purpose: audit.PurposeIssuer, Algorithm: p.Algorithm, Subject: subject, Members: p.Members}
 	spec = ca.IssuerSpec{Name: p.Name, Profile: p.Profile, KeyName: p.Name, RawSubject: subject, Parent: p.Parent}
-	if len(p.Permit)+len(p.Deny) > 0 {
-		spec.Limits = &certprofile.Constraints{}
-		for _, l := range []struct {
-			texts []string
-			into  *[]certprofile.NameRule
-		}{{p.Permit, &spec.Limits.Permit}, {p.Deny, &spec.Limits.Deny}} {
-			for _, t := range l.texts {
-				r, err := certprofile.ParseNameRule(t)
-				if err != nil {
-					return p, key, spec, err
-				}
-				*l.into = append(*l.into, r)
-			}
-		}
-	}
-	return p, key, spec, nil
+	spec.Limits, err = certprofile.ParseConstraints(p.Permit, p.Deny)
+	return p, key, spec, err
 }
 
 // IssuerAct returns the act that allows the certificate of a root or an intermediate to be signed.

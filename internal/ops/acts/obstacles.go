@@ -86,6 +86,10 @@ func (a Issuers) readyToCrossSign(_ context.Context, _ admin.Effort, p admin.Cro
 	return a.readyToSign(p.By)
 }
 
+func (a Issuers) readyToSignSubordinate(_ context.Context, _ admin.Effort, p admin.SubordinateParameters) error {
+	return a.readyToSign(p.Issuer)
+}
+
 func (a Issuers) readyToMake(ctx context.Context, effort admin.Effort, parameters []byte) error {
 	p, key, _, err := issuerPlan(parameters)
 	if err != nil {

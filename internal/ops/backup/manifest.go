@@ -95,6 +95,14 @@ type manifestIssuer struct {
 	Revoked []manifestRevocation `json:"revoked,omitzero"` // if not nil, it replaces the entries of the CRLs
 
 	Cross []manifestCross `json:"cross_certificates,omitempty"`
+
+	Subordinates []manifestSubordinate `json:"subordinates,omitempty"` // that it has signed
+}
+
+// manifestSubordinate is a certificate of a CA whose key is elsewhere.
+type manifestSubordinate struct {
+	Name        string `json:"name"`
+	Certificate []byte `json:"certificate"`
 }
 
 // manifestCross is a ca.CrossCertificate.
@@ -266,6 +274,9 @@ func (m *Manifest) decodeContents() error {
 		}
 		for _, c := range i.Cross {
 			r.Cross = append(r.Cross, ca.CrossCertificate{By: c.By, DER: c.Certificate, Above: c.Above})
+		}
+		for _, s := range i.Subordinates {
+			r.Subordinates = append(r.Subordinates, ca.PutSubordinate{Name: s.Name, DER: s.Certificate})
 		}
 		if i.Adopted {
 			r.Adoption = &ca.Adoption{Above: i.Above, Points: i.Points}

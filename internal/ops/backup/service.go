@@ -221,6 +221,9 @@ func (s Rows) manifestIssuers(ctx context.Context) ([]manifestIssuer, error) {
 				for _, c := range r.Cross {
 					i.Cross = append(i.Cross, manifestCross{By: c.By, Certificate: c.DER, Above: c.Above})
 				}
+				for _, below := range r.Subordinates {
+					i.Subordinates = append(i.Subordinates, manifestSubordinate{Name: below.Name, Certificate: below.DER})
+				}
 				if d := r.Adoption; d != nil {
 					i.Adopted, i.Above, i.Points = true, d.Above, d.Points
 				}

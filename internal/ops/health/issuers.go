@@ -16,6 +16,8 @@ var (
 	RouteBroken    = &Kind{Name: "policy-unusable", Job: Certificates, Event: notices.IssuanceStopped}
 	IssuerShortens = &Kind{Name: "issuer-shortens", Job: Certificates, Event: notices.IssuerShortening}
 	IssuerEnds     = &Kind{Name: "issuer-ends", Job: Certificates, Event: notices.IssuerExpiring}
+
+	SubordinateEnds = &Kind{Name: "subordinate-ends", Job: Certificates, Event: notices.IssuerExpiring}
 )
 
 func (r Route) name() string {
@@ -192,6 +194,30 @@ func (j *judge) issuerEnds() {
 			f.Kind, f.Affects = IssuerEnds, all
 			f.Text = say("Clients reject all certificates of %s from %s, the end of its chain", i.Name, date(i.NotAfter))
 			j.add(f)
+		}
+	}
+}
+
+// subordinateEnds announces the end of each CA whose key is elsewhere, until it is renewed or revoked. Only its owner can renew it,
+// so one that lasts long is announced 90 days ahead.
+func (j *judge) subordinateEnds() {
+	for n := range j.Issuers {
+		cut := slices.ContainsFunc(j.chainOf(&j.Issuers[n]), func(up *Issuer) bool { return up.Revoked })
+		for _, s := range j.Issuers[n].Subordinates {
+			ends := s.Cert.NotAfter
+			if cut || s.Revoked != nil || s.Renewed || j.within(-Horizon, ends) {
+				continue
+			}
+			j.addEnd(End{Kind: EndOfSubordinate, Name: s.Name, At: ends})
+			if !j.within(min(3*Horizon, ends.Sub(s.Cert.NotBefore)/3), ends) {
+				continue
+			}
+			renew := "chancery ca sign " + s.Name + " --csr FILE"
+			j.add(Finding{
+				Kind: SubordinateEnds, Severity: Warning, Subject: s.Name, Ends: ends,
+				Text: say("Clients reject all certificates of %s from %s, the end of its chain", s.Name, date(ends)),
+				Cure: say("Have its owner create a request, or revoke it if it is no longer used: %s", renew),
+			})
 		}
 	}
 }

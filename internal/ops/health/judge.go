@@ -13,7 +13,7 @@ import (
 // checks are all that is judged.
 var checks = []func(*judge){
 	(*judge).readiness, (*judge).alarms, (*judge).clock, (*judge).disks, (*judge).members,
-	(*judge).issuance, (*judge).unusableIssuers, (*judge).issuerEnds, (*judge).successors,
+	(*judge).issuance, (*judge).unusableIssuers, (*judge).issuerEnds, (*judge).subordinateEnds, (*judge).successors,
 	(*judge).crls, (*judge).responders, (*judge).deliveries,
 	(*judge).quotas, (*judge).keys, (*judge).encryptionKeys, (*judge).keyCertificates,
 	(*judge).restore,

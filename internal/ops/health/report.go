@@ -76,14 +76,15 @@ type EndKind string
 
 // What has an end.
 const (
-	EndOfIssuer     EndKind = "issuer"
-	EndOfRoot       EndKind = "root"
-	EndOfCRL        EndKind = "crl"
-	EndOfResponder  EndKind = "ocsp-responder"
-	EndOfSigning    EndKind = "signing-certificate"
-	EndOfTimestamps EndKind = "timestamp-certificate"
-	EndOfHTTPS      EndKind = "https-certificate"
-	EndOfCredential EndKind = "credential"
+	EndOfIssuer      EndKind = "issuer"
+	EndOfRoot        EndKind = "root"
+	EndOfSubordinate EndKind = "subordinate-ca"
+	EndOfCRL         EndKind = "crl"
+	EndOfResponder   EndKind = "ocsp-responder"
+	EndOfSigning     EndKind = "signing-certificate"
+	EndOfTimestamps  EndKind = "timestamp-certificate"
+	EndOfHTTPS       EndKind = "https-certificate"
+	EndOfCredential  EndKind = "credential"
 )
 
 // End is the date of something in use.

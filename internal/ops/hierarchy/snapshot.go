@@ -38,6 +38,8 @@ func (h *Snapshot) OfflineMembers(s *Step) (out []api.Member) {
 		names, signer = p.Issuer.Members, p.Issuer.Parent
 	case admin.CrossParameters:
 		signer = p.By
+	case admin.SubordinateParameters:
+		signer = p.Issuer
 	}
 	if i, ok := h.Issuer(signer); ok {
 		for _, k := range h.Keys {

@@ -73,7 +73,7 @@ var Kinds = []Kind{
 	{
 		What: "CAs", Recovery: Returns, Restore: Returns,
 		Ops:  ops{audit.OpIssuerAdopt, audit.OpIssuerRenew},
-		Rows: rows{ca.PutIssuer{}, ca.PutRestoredIssuer{}, ca.PutRenewedIssuer{}, ca.PutCrossCertificate{}},
+		Rows: rows{ca.PutIssuer{}, ca.PutRestoredIssuer{}, ca.PutRenewedIssuer{}, ca.PutCrossCertificate{}, ca.PutSubordinate{}},
 	},
 	{
 		What: "revocations and blocked keys", Recovery: Returns, Restore: Returns,
@@ -211,6 +211,7 @@ var journaled = []rowFormat{
 	rowAs[ca.ReserveSerial]("serial"),
 	rowAs[ca.PutIssuer]("issuer"),
 	rowAs[ca.PutCrossCertificate]("cross-certificate"),
+	rowAs[ca.PutSubordinate]("subordinate"),
 	rowAs[admin.RevokeMachine]("machine-revoked"),
 	rowAs[admin.CloseEnrolment]("enrolment-closed"),
 	rowAs[acme.RevokeBinding]("binding-revoked"),

@@ -34,6 +34,10 @@ func (r *run) certificate(q *request, intent, done *entry) (c change, reserved [
 	if cross, ok := rowOf[ca.PutCrossCertificate](done); ok && !isNew {
 		der = cross.DER
 	}
+	outside, isSubordinate := rowOf[ca.PutSubordinate](done)
+	if isSubordinate {
+		der = outside.DER
+	}
 	signer, err := r.keyOf(intent)
 	if err != nil {
 		return c, nil, err
@@ -61,9 +65,12 @@ func (r *run) certificate(q *request, intent, done *entry) (c change, reserved [
 	row.Shard, _ = intent.Uint(audit.TagShard)
 	reserved = rows{ca.ReserveSerial{Issuer: row.Issuer, Serial: row.Serial, Shard: row.Shard, NotAfter: row.NotAfter,
 		Evidence: serial.Evidence}}
-	if isNew {
+	switch {
+	case isSubordinate:
+		c, err = r.subordinate(q, row)
+	case isNew:
 		c, err = r.newIssuer(q, made.Name, row)
-	} else {
+	default:
 		c, err = r.crossCertificate(q, row)
 	}
 	c.rows = append(rows{row}, c.rows...)
@@ -135,6 +142,27 @@ func (r *run) crossCertificate(q *request, cert ca.PutCertificate) (change, erro
 	return change{
 		rows: rows{ca.PutCrossCertificate{Of: of.SPKI, By: by.Name, DER: cert.DER}},
 		says: fmt.Sprintf("the cross-certificate of CA %s by %s", of.Name, by.Name),
+		then: func(uint64) { r.keepsSerial(cert) },
+	}, nil
+}
+
+// subordinate takes the name of a CA whose key is elsewhere from what the officers signed.
+func (r *run) subordinate(q *request, cert ca.PutCertificate) (change, error) {
+	p, err := acts.DecodeParameters[admin.SubordinateParameters](q.Parameters)
+	if err != nil {
+		return change{}, errMismatch
+	}
+	csr, err := certfile.ParseRequest(p.CSR)
+	if err != nil {
+		return change{}, errMismatch
+	}
+	by := r.issuer(cert.Issuer)
+	if by == nil || by.Name != p.Issuer || !q.allows(p.Act()) || sha256.Sum256(csr.RawSubjectPublicKeyInfo) != cert.SPKI {
+		return change{}, errMismatch
+	}
+	return change{
+		rows: rows{ca.PutSubordinate{Issuer: by.SPKI, Name: p.Name, DER: cert.DER}},
+		says: fmt.Sprintf("the certificate of the subordinate CA %s by %s", p.Name, by.Name),
 		then: func(uint64) { r.keepsSerial(cert) },
 	}, nil
 }

@@ -75,7 +75,7 @@ func lasts(leaf *audit.Leaf, projections []audit.Projection) bool {
 	case audit.KindDone:
 		return slices.ContainsFunc(projections, func(p audit.Projection) bool {
 			switch p.(type) {
-			case record.SetKeyState, record.KeyCopied, ca.PutIssuer, ca.PutCrossCertificate:
+			case record.SetKeyState, record.KeyCopied, ca.PutIssuer, ca.PutCrossCertificate, ca.PutSubordinate:
 				return true
 			}
 			return false

@@ -109,6 +109,8 @@ func (f *FakeCA) Prepare(_ context.Context, r ca.Request) (*ca.Prepared, error) 
 	return &ca.Prepared{}, nil
 }
 
+func (*FakeCA) ProfileOfCAs(context.Context, string) *certprofile.Profile { return nil }
+
 func (f *FakeCA) IssuerFor(_ context.Context, profile, issuer string) string {
 	if profile == "code" { // it has an issuer of its own
 		return cmp.Or(issuer, "code-ca")

@@ -65,6 +65,8 @@ func (pg *Pages) Table() kit.Table {
 		Routes: []kit.Route{
 			{Path: "/console/cas", Permission: admin.ReadCertificates, Get: pg.tree},
 			{Path: "/console/cas/new", Permission: admin.Propose, Get: pg.wizardPage, Post: pg.wizardStep, Fields: wizardFields},
+			{Path: "/console/cas/sign", Permission: admin.Propose, Get: pg.signPage, Post: pg.sign, Fields: signFields},
+			{Path: "/console/cas/{name}/renew", Permission: admin.Propose, Get: pg.renewPage},
 			{
 				Path: "/console/cas/{name}/revoke", Permission: admin.Propose,
 				Get: pg.revokeCAPage, Post: pg.revokeCA, Fields: []string{"cause", "reason"},
@@ -96,7 +98,7 @@ func (pg *Pages) Table() kit.Table {
 			AnyOf: []admin.Permission{admin.ReadCertificates}, To: urls.CAs.List(),
 		}},
 		Topics:     []kit.Topic{{Name: "drills", Permission: admin.ReadCertificates, State: pg.drillsState}},
-		Explainers: map[string]kit.Explainer{admin.AdoptIssuer: explainAdoption},
+		Explainers: map[string]kit.Explainer{admin.AdoptIssuer: explainAdoption, admin.SignSubordinate: explainSubordinate},
 		English:    phrases,
 	}
 }

@@ -48,9 +48,27 @@ func newRotationRow(v *kit.View, s hierarchy.RotationStep) rotationRow {
 	return rotationRow{translate(v, s.What), v.Badge(tones[s.State], "rotate."+s.State), v.Timestamp(s.When)}
 }
 
+// revocationOf returns what revokes the CA that the path names: for one whose key is elsewhere, all its certificates in force.
+func (pg *Pages) revocationOf(r *kit.Request) (admin.RevokeIssuerParameters, error) {
+	p := admin.RevokeIssuerParameters{Name: r.PathValue("name")}
+	all, err := pg.findSubordinate(r)
+	if err != nil {
+		return p, err
+	}
+	for _, s := range all {
+		if s.Revoked == nil && r.Site.Now().Before(s.Cert.NotAfter) {
+			p.Serials = append(p.Serials, s.Serial())
+		}
+	}
+	if len(p.Serials) == 0 {
+		_, _, err = pg.findIssuer(r)
+	}
+	return p, err
+}
+
 // revokeCAPage is GET /console/cas/{name}/revoke.
 func (pg *Pages) revokeCAPage(w http.ResponseWriter, r *kit.Request) error {
-	i, _, err := pg.findIssuer(r)
+	i, err := pg.revocationOf(r)
 	if err != nil {
 		return err
 	}
@@ -67,11 +85,12 @@ func (pg *Pages) revokeCAPage(w http.ResponseWriter, r *kit.Request) error {
 
 // revokeCA is POST /console/cas/{name}/revoke: it drafts the proposal.
 func (pg *Pages) revokeCA(w http.ResponseWriter, r *kit.Request) error {
-	i, _, err := pg.findIssuer(r)
+	p, err := pg.revocationOf(r)
 	if err != nil {
 		return err
 	}
-	return pg.Drafts.Show(w, r, "cas", admin.RevokeIssuer, admin.RevokeIssuerParameters{Name: i.Name, Cause: r.Fields.Get("cause")})
+	p.Cause = r.Fields.Get("cause")
+	return pg.Drafts.Show(w, r, "cas", admin.RevokeIssuer, p)
 }
 
 // crossSignPage is GET /console/cas/{name}/cross-sign.

@@ -28,6 +28,8 @@ type caRow struct {
 	Depth    int
 	Children []caRow
 
+	Subordinates []subordinateRow
+
 	Key      kit.Untrusted
 	KeyTo    urls.Path       // "": the user may not see it
 	Place    []kit.Untrusted // members that hold the key
@@ -118,6 +120,7 @@ func (pg *Pages) caRow(ctx context.Context, v *kit.View, i ca.IssuerInfo, hsmKey
 		}
 	}
 	row.caLimits = limitsOf(v, cert)
+	row.Subordinates = subordinateRows(v, i.Subordinates)
 	crl, err := pg.CRL(ctx, i.Name, 0, false)
 	switch {
 	case err != nil:

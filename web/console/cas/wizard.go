@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
-	"net/netip"
 	"slices"
 	"strings"
 
@@ -39,7 +38,7 @@ func (pg *Pages) wizardStep(w http.ResponseWriter, r *kit.Request) error {
 	p := admin.IssuerParameters{
 		Name: field("name"), Parent: field("parent"), Profile: field("profile"), Algorithm: field("algorithm"),
 		Subject: dn.FromMap(map[string]string{"CN": field("CN"), "O": field("O"), "C": strings.ToUpper(field("C"))}),
-		Permit:  nameRules(field("permit")), Deny: nameRules(field("deny")),
+		Permit:  certprofile.SplitRules(field("permit")), Deny: certprofile.SplitRules(field("deny")),
 	}
 	p.Subject = p.Subject.Filter(func(a dn.Attribute) bool { return a.Value != "" })
 	all, err := pg.Issuers(r.Context())
@@ -66,19 +65,6 @@ func (pg *Pages) wizardStep(w http.ResponseWriter, r *kit.Request) error {
 	return err
 }
 
-// nameRules reads name constraints. Domains and networks need no kind before them.
-func nameRules(text string) []string {
-	rules := strings.Fields(strings.ReplaceAll(text, ",", " "))
-	for i, rule := range rules {
-		if _, err := netip.ParsePrefix(rule); err == nil {
-			rules[i] = "ip:" + rule
-		} else if !strings.Contains(rule, ":") {
-			rules[i] = "dns:" + rule
-		}
-	}
-	return rules
-}
-
 func (pg *Pages) showWizard(w http.ResponseWriter, r *kit.Request, step string, problem error) error {
 	issuers, err := pg.Issuers(r.Context())
 	if err != nil {
@@ -93,20 +79,33 @@ func (pg *Pages) showWizard(w http.ResponseWriter, r *kit.Request, step string, 
 	for _, name := range wizardFields {
 		d.Values[name] = r.Fields.Get(name)
 	}
-	for _, i := range issuers {
-		if x, err := certfile.Parse(i.DER); err == nil && !x.MaxPathLenZero && !i.Revoked && !i.Closed {
-			d.Parents = append(d.Parents, kit.Choices([]string{i.Name}, d.Values["parent"])...)
-		}
-	}
-	for _, p := range profiles {
-		if p.For(certprofile.Issuers) && !p.SelfSigned {
-			text := fmt.Sprintf("%s (%s)", v.ProfileDescription(p.Description), v.Duration(p.Validity.Std()))
-			d.Profiles = append(d.Profiles, kit.Choice{Value: p.Name, Text: text, Chosen: p.Name == cmp.Or(d.Values["profile"], "issuing")})
-		}
-	}
+	d.Parents = parentChoices(issuers, d.Values["parent"])
+	profiles = slices.DeleteFunc(slices.Clone(profiles), func(p *certprofile.Profile) bool { return p.Name == ca.SubordinateProfile })
+	d.Profiles = profileChoices(v, profiles, cmp.Or(d.Values["profile"], "issuing"))
 	d.Algorithms = kit.Choices([]string{"P-256", "P-384", "RSA-3072", "RSA-4096"}, d.Values["algorithm"])
 	if problem != nil {
 		d.Problem, status = kit.Verbatim(problem.Error()), http.StatusUnprocessableEntity
 	}
 	return bundle.Show(w, status, "newca", v.With(d))
+}
+
+// parentChoices are the CAs that may sign another.
+func parentChoices(issuers []ca.IssuerInfo, chosen string) (out []kit.Choice) {
+	for _, i := range issuers {
+		if x, err := certfile.Parse(i.DER); err == nil && !x.MaxPathLenZero && !i.Revoked && !i.Closed {
+			out = append(out, kit.Choices([]string{i.Name}, chosen)...)
+		}
+	}
+	return out
+}
+
+// profileChoices are the profiles of CAs below another.
+func profileChoices(v *kit.View, profiles []*certprofile.Profile, chosen string) (out []kit.Choice) {
+	for _, p := range profiles {
+		if p.For(certprofile.Issuers) && !p.SelfSigned {
+			text := fmt.Sprintf("%s (%s)", v.ProfileDescription(p.Description), v.Duration(p.Validity.Std()))
+			out = append(out, kit.Choice{Value: p.Name, Text: text, Chosen: p.Name == chosen})
+		}
+	}
+	return out
 }

@@ -117,6 +117,7 @@ type caURLs struct{}
 
 func (caURLs) List() Path                { return join("cas") }
 func (caURLs) New() Path                 { return join("cas", "new") }
+func (caURLs) Sign() Path                { return join("cas", "sign") }
 func (caURLs) Act(act, name string) Path { return joinNamed("cas", name, act) }
 
 // Drill is a part of the page about a compromised issuer.

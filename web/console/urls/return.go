@@ -59,7 +59,7 @@ var returnPages = []returnPage{
 	page("keys:*", "keys/*", isHSMName),
 	page("keys:* *", "keys/*/*", isHSMName, oneOf("disable", "enable", "destroy")),
 	page("cas", "cas"),
-	page("cas:* *", "cas/*/*", isHSMName, oneOf("rotate", "cross-sign", "revoke", "drill", "waves")),
+	page("cas:* *", "cas/*/*", isHSMName, oneOf("rotate", "renew", "cross-sign", "revoke", "drill", "waves")),
 	page("report:*", "reports/*", isIndex),
 	page("backups", "backups"),
 	page("signing", "signing"),

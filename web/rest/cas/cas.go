@@ -12,6 +12,8 @@ import (
 	"chancery/admin"
 	"chancery/ca"
 	"chancery/ca/adopt"
+	"chancery/ca/certpath"
+	"chancery/ca/certprofile"
 	"chancery/internal/api"
 	"chancery/internal/certfile"
 	"chancery/internal/ops/hierarchy"
@@ -116,6 +118,9 @@ func (s *Face) issuers(c web.Context) error {
 		}
 		one.ExternalParent = i.ExternalParent
 		one.ExternalChain = string(certfile.PEM(i.Above...))
+		for _, below := range i.Subordinates {
+			one.Subordinates = append(one.Subordinates, subordinateOf(below))
+		}
 		for _, x := range i.Cross {
 			by := x.By
 			if by == "" { // an external CA
@@ -130,6 +135,23 @@ func (s *Face) issuers(c web.Context) error {
 		out.Issuers = append(out.Issuers, one)
 	}
 	return web.WriteJSON(c, http.StatusOK, out)
+}
+
+func subordinateOf(s ca.Subordinate) api.Subordinate {
+	permit, deny := certprofile.WithoutImplied(certpath.Rules(s.Cert))
+	return api.Subordinate{
+		Name:        s.Name,
+		Subject:     s.Cert.Subject.String(),
+		Serial:      s.Serial(),
+		NotBefore:   s.Cert.NotBefore.UTC(),
+		NotAfter:    s.Cert.NotAfter.UTC(),
+		PathLen:     s.Cert.MaxPathLen,
+		Permit:      permit,
+		Deny:        deny,
+		Revoked:     s.Revoked != nil,
+		Renewed:     s.Renewed,
+		Certificate: web.PEMText(s.Cert.Raw),
+	}
 }
 
 // importCertificates handles POST /api/v1/issuers/{name}/foreign-certificates. It is safe to repeat.

@@ -90,6 +90,8 @@ type Registry interface {
 	IssuerFor(ctx context.Context, profile, issuer string) string
 	// Profile returns the active request profile of that name. Errors: *refusal.Error.
 	Profile(ctx context.Context, name string) (*certprofile.Profile, error)
+	// ProfileOfCAs returns the active profile of that name if it is for CAs, or nil.
+	ProfileOfCAs(ctx context.Context, name string) *certprofile.Profile
 	// IssuerCertificate returns the certificate of an issuer, DER.
 	IssuerCertificate(name string) ([]byte, error)
 }

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"net/http"
 	"net/url"
+	"slices"
 
 	"chancery/admin"
 	"chancery/audit"
@@ -77,6 +78,11 @@ func (s *Issuance) issue(c web.Context) error {
 		Evidence:  audit.Evidence{{Name: "request", Value: "POST /api/v1/certificates by " + web.Requester(c)}},
 	}
 	issued, err := s.issueFor(ctx, c, req)
+	if refusal.Is(err, refusal.BadProfile) {
+		if profile := s.Registry.ProfileOfCAs(ctx, req.Profile); profile != nil {
+			return s.askForCA(ctx, c, req, profile, body.Reason)
+		}
+	}
 	if refusal.Is(err, refusal.NeedsApproval) {
 		return s.askOfficers(ctx, c, req, body.Reason)
 	}
@@ -116,10 +122,8 @@ func (s *Issuance) issueFor(ctx context.Context, c web.Context, r ca.Request) (*
 // askOfficers has the officers decide on a certificate, once it is sure that nothing but their approval is missing. The
 // response is 202 with where to ask what became of it.
 func (s *Issuance) askOfficers(ctx context.Context, c web.Context, r ca.Request, reason string) error {
-	if !r.NotBefore.IsZero() || !r.NotAfter.IsZero() {
-		return problem.New(problem.BadValidity,
-			"officers must approve certificates of profile %s, which may take days; leave not_before and not_after out",
-			problem.Quote(r.Profile)).At("/not_after", "")
+	if err := requireNoTimes(r); err != nil {
+		return err
 	}
 	p, err := s.Authority.Preview(ctx, r.Profile, nil, r)
 	if err != nil {
@@ -129,12 +133,39 @@ func (s *Issuance) askOfficers(ctx context.Context, c web.Context, r ca.Request,
 	if ask.Asked, err = certprofile.RequestedNames(r.CSR); err != nil {
 		return err
 	}
+	return s.propose(ctx, c, admin.IssueCertificate, ask)
+}
+
+// askForCA has the officers decide on a CA whose key is elsewhere, with the limits of its profile and a name from its subject.
+func (s *Issuance) askForCA(ctx context.Context, c web.Context, r ca.Request, profile *certprofile.Profile, reason string) error {
+	if err := web.Require(c, admin.Propose, admin.Resource{}); err != nil {
+		return err
+	}
+	if err := requireNoTimes(r); err != nil {
+		return err
+	}
+	return s.propose(ctx, c, admin.SignSubordinate, admin.SubordinateParameters{
+		Why: admin.Why{Reason: reason}, Name: certprofile.NameForCA(r.CSR), Issuer: r.Issuer, Profile: r.Profile, CSR: r.CSR,
+		PathLen: max(0, profile.MaxPathLen()),
+	})
+}
+
+func requireNoTimes(r ca.Request) error {
+	if !r.NotBefore.IsZero() || !r.NotAfter.IsZero() {
+		return problem.New(problem.BadValidity,
+			"officers must approve certificates of profile %s, which may take days; leave not_before and not_after out",
+			problem.Quote(r.Profile)).At("/not_after", "")
+	}
+	return nil
+}
+
+func (s *Issuance) propose(ctx context.Context, c web.Context, action string, ask any) error {
 	j, err := json.Marshal(ask)
 	if err != nil {
 		return fmt.Errorf("encoding the request for the officers: %w", err)
 	}
 	a, err := s.Board.Propose(ctx,
-		admin.Ask{Action: admin.IssueCertificate, Parameters: j, Requester: web.Principal(c).Requester(), Vouched: true})
+		admin.Ask{Action: action, Parameters: j, Requester: web.Principal(c).Requester(), Vouched: true})
 	if err != nil {
 		return err
 	}
@@ -152,7 +183,8 @@ func (s *Issuance) certificateRequest(c web.Context) error {
 	if err != nil {
 		return err
 	}
-	if a.Asked.Action != admin.IssueCertificate && a.Asked.Action != admin.RevokeMany || a.Asked.Requester != web.Principal(c).Requester() {
+	actions := []string{admin.IssueCertificate, admin.SignSubordinate, admin.RevokeMany}
+	if !slices.Contains(actions, a.Asked.Action) || a.Asked.Requester != web.Principal(c).Requester() {
 		return problem.New(problem.NotFound, "you have no request %s", problem.Quote(a.ID)).At("", "id")
 	}
 	return web.WriteJSON(c, http.StatusOK, requestOf(a))

@@ -5,6 +5,7 @@ package approve
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
@@ -26,6 +27,7 @@ import (
 
 	"chancery/admin"
 	"chancery/audit"
+	"chancery/ca/certprofile"
 	"chancery/cmd/internal/cli/client"
 	"chancery/cmd/internal/cli/command"
 	"chancery/internal/api"
@@ -341,6 +343,11 @@ func (a *Proposal) print(w io.Writer, p admin.Proposal) error {
 			return err
 		}
 	}
+	if p.Action == admin.SignSubordinate {
+		if err := a.printSubordinate(&b); err != nil {
+			return err
+		}
+	}
 	for _, v := range a.Votes {
 		fmt.Fprintf(&b, "vote       %s by %s, ledger entry %d\n", plaintext.Visible(v.Decision), plaintext.Visible(v.Officer), v.Leaf)
 	}
@@ -401,6 +408,30 @@ func (a *Proposal) printIssuer(b *bytes.Buffer) error {
 			"  only names %s\n  no names   %s\n", plaintext.Visible(cert.Subject.String()), plaintext.Visible(cert.Issuer.String()),
 		cert.NotBefore.Format(time.RFC3339), cert.NotAfter.Format(time.RFC3339), below, list(hierarchy.PermittedNames(cert)),
 		list(hierarchy.ExcludedNames(cert)))
+	return nil
+}
+
+// printSubordinate shows who a CA with a key elsewhere is, and what it will be able to sign.
+func (a *Proposal) printSubordinate(b *bytes.Buffer) error {
+	p, err := acts.DecodeParameters[admin.SubordinateParameters](a.Parameters)
+	if err != nil {
+		return exit.With(exit.Verify, err)
+	}
+	asked, err := certprofile.RequestedNames(p.CSR)
+	if err != nil {
+		return exit.Errorf(exit.Verify, "its request cannot be read: %w; do not sign, and tell the other officers", err)
+	}
+	r, err := certfile.ParseRequest(p.CSR)
+	if err != nil {
+		return exit.With(exit.Verify, err)
+	}
+	line := func(format string, args ...any) { fmt.Fprintln(b, plaintext.Visible(fmt.Sprintf(format, args...))) }
+	line("a CA whose key is elsewhere; what it signs will not be in the ledger")
+	line("  subject    %s", strings.Join(asked, "; "))
+	line("  its key    SHA-256 %x", sha256.Sum256(r.RawSubjectPublicKeyInfo))
+	line("  CAs below  %d", p.PathLen)
+	line("  only names %s", cmp.Or(strings.Join(p.Permit, ", "), "ANY NAME that its profile and the CAs above it allow"))
+	line("  no names   %s", orNone(strings.Join(p.Deny, ", ")))
 	return nil
 }
 

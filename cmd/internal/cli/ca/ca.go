@@ -8,7 +8,9 @@ import (
 	"encoding/hex"
 	"encoding/json"
 	"encoding/pem"
+	"errors"
 	"fmt"
+	"io"
 	"net/url"
 	"slices"
 	"strings"
@@ -31,6 +33,7 @@ import (
 	"chancery/internal/ops/hierarchy"
 	"chancery/internal/plaintext"
 	"chancery/internal/safefile"
+	"chancery/internal/serial"
 )
 
 // Command returns chancery ca.
@@ -44,7 +47,7 @@ func Command() *cobra.Command {
 			"  chancery ca adopt corp --cert ca.pem --crl crl.pem\n  chancery ca import-certificates corp --from openssl /etc/pki/CA",
 	}
 	c.AddCommand(caListCommand(), caShowCommand(), caRequestCommand(), caAdoptCommand(), caImportCommand(), caCertificatesCommand(),
-		caImportCRLCommand(), caShadowCommand(), caRotateCommand(), caDrillCommand(), caRevokeCommand())
+		caImportCRLCommand(), caShadowCommand(), caRotateCommand(), caDrillCommand(), caRevokeCommand(), caSignCommand())
 	return c
 }
 
@@ -274,6 +277,12 @@ func caListCommand() *cobra.Command {
 				for _, i := range h.Issuers {
 					fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\n", plaintext.Visible(i.Name), plaintext.Visible(signedBy(&i)), issuerState(&i),
 						cmp.Or(i.ChainEnds, i.NotAfter).Format(time.RFC3339), plaintext.Visible(i.Subject))
+					for _, s := range i.Subordinates {
+						if !s.Renewed || time.Now().Before(s.NotAfter) {
+							fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\n", plaintext.Visible(s.Name), plaintext.Visible(i.Name),
+								subordinateState(s), s.NotAfter.Format(time.RFC3339), plaintext.Visible(s.Subject))
+						}
+					}
 				}
 			})
 		},
@@ -284,53 +293,99 @@ func caListCommand() *cobra.Command {
 
 func caShowCommand() *cobra.Command {
 	var v client.View
+	var out string
 	c := &cobra.Command{
 		Use:     "show NAME",
 		Short:   "Show a CA and its certificate",
-		Example: "  chancery ca show issuing\n  chancery ca show issuing --json",
+		Example: "  chancery ca show issuing\n  chancery ca show issuing --json\n  chancery ca show mesh --out mesh.pem",
 		RunE: func(c *cobra.Command, args []string) error {
 			name, err := command.OneName(c, args)
 			if err != nil {
 				return err
 			}
-			var all struct{ Issuers []json.RawMessage }
-			if err := v.API.Get(c.Context(), "/api/v1/issuers", &all); err != nil {
+			var answer json.RawMessage
+			if err := v.API.Get(c.Context(), "/api/v1/issuers", &answer); err != nil {
 				return err
 			}
-			var i api.Issuer
-			at := slices.IndexFunc(all.Issuers, func(raw json.RawMessage) bool {
-				i = api.Issuer{}
-				return json.Unmarshal(raw, &i) == nil && i.Name == name
-			})
-			if at < 0 {
+			var h hierarchy.Snapshot
+			var raw struct{ Issuers []json.RawMessage }
+			if err := errors.Join(json.Unmarshal(answer, &h), json.Unmarshal(answer, &raw)); err != nil {
+				return fmt.Errorf("reading the server's response: %w", err)
+			}
+			if at := slices.IndexFunc(h.Issuers, func(i api.Issuer) bool { return i.Name == name }); at >= 0 {
+				if err := writeChain(out, &h, "", name); err != nil {
+					return err
+				}
+				return v.Print(c, raw.Issuers[at], &h.Issuers[at], func(w *tabwriter.Writer) { printIssuer(w, &h.Issuers[at]) })
+			}
+			all := subordinatesNamed(&h, name)
+			if len(all) == 0 {
 				return exit.Errorf(exit.Failure, "there is no CA %s; chancery ca list shows all", plaintext.Visible(name))
 			}
-			return v.Print(c, all.Issuers[at], &i, func(w *tabwriter.Writer) {
-				for _, line := range [][2]string{
-					{"name", i.Name}, {"state", issuerState(&i)}, {"signed by", signedBy(&i)}, {"subject", i.Subject},
-					{"serial", i.Serial}, {"SHA-256", i.SHA256}, {"key", i.Key}, {"valid until", i.NotAfter.Format(time.RFC3339)},
-					{"OCSP key", i.OCSPKey},
-				} {
-					if line[1] != "" {
-						fmt.Fprintf(w, "%s\t%s\n", line[0], plaintext.Visible(line[1]))
-					}
-				}
-				for _, x := range i.Cross {
-					fmt.Fprintf(w, "cross-certificate by\t%s\n", plaintext.Visible(x.By))
-				}
-				for line := range strings.Lines(i.Certificate) {
-					fmt.Fprintln(w, plaintext.Visible(strings.TrimSpace(line)))
-				}
-			})
+			if err := writeChain(out, &h, all[0].Certificate, all[0].Parent); err != nil {
+				return err
+			}
+			current, err := json.Marshal(all[0])
+			if err != nil {
+				return err
+			}
+			return v.Print(c, current, &all[0], func(w *tabwriter.Writer) { printSubordinate(w, all) })
 		},
 	}
 	v.Flags(c)
+	command.OutFlag(c, &out, "also write its certificate and all above it, with the root, to this file")
 	return command.Needs(c, admin.ReadCertificates)
+}
+
+// writeChain writes a PEM text, and after it the certificates from an issuer up to the root. Without a file it does nothing.
+func writeChain(file string, h *hierarchy.Snapshot, text, issuer string) error {
+	if file == "" {
+		return nil
+	}
+	for range h.Issuers {
+		i, ok := h.Issuer(issuer)
+		if !ok {
+			break
+		}
+		text += i.Certificate
+		if i.Parent == i.Name {
+			return safefile.Write(file, []byte(text+i.ExternalChain), 0o644)
+		}
+		issuer = i.Parent
+	}
+	return exit.Errorf(exit.Failure, "your role does not show CA %s, which is in its chain", plaintext.Visible(issuer))
+}
+
+func printIssuer(w io.Writer, i *api.Issuer) {
+	for _, line := range [][2]string{
+		{"name", i.Name}, {"state", issuerState(i)}, {"signed by", signedBy(i)}, {"subject", i.Subject}, {"serial", i.Serial},
+		{"SHA-256", i.SHA256}, {"key", i.Key}, {"valid until", i.NotAfter.Format(time.RFC3339)}, {"OCSP key", i.OCSPKey},
+	} {
+		if line[1] != "" {
+			fmt.Fprintf(w, "%s\t%s\n", line[0], plaintext.Visible(line[1]))
+		}
+	}
+	for _, x := range i.Cross {
+		fmt.Fprintf(w, "cross-certificate by\t%s\n", plaintext.Visible(x.By))
+	}
+	for _, s := range i.Subordinates {
+		if !s.Renewed {
+			fmt.Fprintf(w, "subordinate CA\t%s, %s\n", plaintext.Visible(s.Name), subordinateState(s))
+		}
+	}
+	printPEM(w, i.Certificate)
+}
+
+func printPEM(w io.Writer, text string) {
+	for line := range strings.Lines(text) {
+		fmt.Fprintln(w, plaintext.Visible(strings.TrimSpace(line)))
+	}
 }
 
 func caRevokeCommand() *cobra.Command {
 	var g approve.Request
 	var cause string
+	var serials []string
 	c := &cobra.Command{
 		Use: "revoke ISSUER --cause CODE", Short: "Ask the officers to revoke the certificate of an issuer",
 		Long: "From then on it signs nothing but its CRLs, and nobody trusts what it has issued. " +
@@ -346,10 +401,25 @@ func caRevokeCommand() *cobra.Command {
 				return exit.Errorf(exit.Usage, "--cause is needed, such as cACompromise or cessationOfOperation; see %s --help",
 					c.CommandPath())
 			}
-			return g.Run(c, admin.RevokeIssuer, admin.RevokeIssuerParameters{Name: name, Cause: cause})
+			p := admin.RevokeIssuerParameters{Name: name, Cause: cause}
+			for _, text := range serials {
+				n, err := serial.Parse(text)
+				if err != nil {
+					return exit.Errorf(exit.Usage, "--serial: %w", err)
+				}
+				p.Serials = append(p.Serials, hex.EncodeToString(n.Octets))
+			}
+			var h hierarchy.Snapshot
+			if len(serials) == 0 && g.API.Get(c.Context(), "/api/v1/issuers", &h) == nil { // else the server says what is missing
+				if p.Serials, err = serialsToRevoke(&h, name); err != nil {
+					return err
+				}
+			}
+			return g.Run(c, admin.RevokeIssuer, p)
 		},
 	}
 	g.Flags(c)
+	c.Flags().StringSliceVar(&serials, "serial", nil, "of a CA whose key is elsewhere: only these certificates; default: all")
 	c.Flags().StringVar(&cause, "cause", "",
 		"reason code for the CRL: keyCompromise, cACompromise, affiliationChanged, superseded, cessationOfOperation, "+
 			"privilegeWithdrawn, unspecified")

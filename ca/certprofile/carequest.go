@@ -1,0 +1,142 @@
+package certprofile
+
+import (
+	"cmp"
+	"crypto/sha256"
+	"crypto/x509/pkix"
+	"encoding/asn1"
+	"encoding/hex"
+	"net/netip"
+	"slices"
+	"strings"
+
+	"chancery/ca/san"
+	"chancery/internal/certfile"
+	"chancery/internal/refusal"
+)
+
+// CARequest is the request of a CA whose key is elsewhere.
+type CARequest struct {
+	*CSR
+	KeyID       []byte // the subject key identifier that it asks for, by which it may know its own certificate; nil: none
+	Constrained bool   // it asks for name constraints
+}
+
+// ParseCARequest is [ParseCSR] for the request of a CA. Its subject is not examined: the CA has chosen it, and needs it back byte
+// for byte. Products ask for all sorts of extensions; the profile and the officers decide on those.
+func ParseCARequest(der []byte, p *Profile) (*CARequest, error) {
+	r, err := provenCSR(der, p)
+	if err != nil {
+		return nil, err
+	}
+	if len(r.Subject.Names) == 0 {
+		return nil, refusal.New(refusal.BadCSR, "csr.subject", "it is empty, and a CA needs a name; create the request with a subject")
+	}
+	if _, err := RequestedNames(der); err != nil { // officers must be able to read all of it
+		return nil, err
+	}
+	c := &CARequest{CSR: &CSR{CertificateRequest: r, SPKI: sha256.Sum256(r.RawSubjectPublicKeyInfo)}}
+	for _, e := range r.Extensions {
+		if err := c.readExtension(e, p); err != nil {
+			return nil, err
+		}
+	}
+	if err := c.ReadNames(); err != nil {
+		return nil, err
+	}
+	ordinary := []san.Kind{san.DNS, san.IP, san.Email, san.URI}
+	if at := slices.IndexFunc(c.Names, func(n san.Name) bool { return !slices.Contains(ordinary, n.Kind) }); at >= 0 {
+		return nil, refusal.New(refusal.BadCSR, "csr.subjectAltName", "a CA cannot have the name %s; leave it out", c.Names[at])
+	}
+	return c, nil
+}
+
+// maxKeyID bounds a subject key identifier in bytes.
+const maxKeyID = 64
+
+func (c *CARequest) readExtension(e pkix.Extension, p *Profile) error {
+	switch {
+	case e.Id.Equal(OIDSAN):
+		return CheckExtension(e.Id, e.Value, p)
+	case e.Id.Equal(oidNameConstraints):
+		c.Constrained = true
+	case e.Id.Equal(OIDBasicConstraints) && slices.Contains(noCA, string(e.Value)):
+		return refusal.New(refusal.BadCSR, "csr.basicConstraints", "it asks for an end-entity certificate; use the request of the CA")
+	case e.Id.Equal(OIDSKI):
+		if _, err := asn1.Unmarshal(e.Value, &c.KeyID); err != nil {
+			return refusal.New(refusal.BadCSR, "csr.subjectKeyIdentifier", "it must be an OCTET STRING of at most %d bytes", maxKeyID)
+		}
+		if len(c.KeyID) > maxKeyID {
+			return refusal.New(refusal.BadCSR, "csr.subjectKeyIdentifier", "it must be an OCTET STRING of at most %d bytes", maxKeyID)
+		}
+	case slices.ContainsFunc(p.Copies, e.Id.Equal):
+		if at, wrong := StrictDER(e.Value); wrong != "" {
+			return refusal.New(refusal.BadCSR, "csr.extensions", "extension %s is not DER (X.690): %s, at byte %d of its value",
+				e.Id, wrong, at)
+		}
+	}
+	return nil
+}
+
+// NameForCA suggests a name for the CA of a request, from its common name or else its organization: Mesh CA gives mesh-ca.
+func NameForCA(csr []byte) string {
+	r, err := certfile.ParseRequest(csr)
+	if err != nil {
+		return "subordinate"
+	}
+	text := strings.ToLower(cmp.Or(r.Subject.CommonName, strings.Join(r.Subject.Organization, " ")))
+	name := strings.Join(strings.FieldsFunc(text, func(c rune) bool { return (c < 'a' || c > 'z') && (c < '0' || c > '9') }), "-")
+	if name == "" {
+		sum := sha256.Sum256(r.RawSubject)
+		return "ca-" + hex.EncodeToString(sum[:4])
+	}
+	return name[:min(len(name), 64)]
+}
+
+// SplitRules reads name constraints as people type them, with spaces or commas between. Domains and networks need no kind.
+func SplitRules(text string) []string {
+	rules := strings.Fields(strings.ReplaceAll(text, ",", " "))
+	for i, rule := range rules {
+		if _, err := netip.ParsePrefix(rule); err == nil {
+			rules[i] = "ip:" + rule
+		} else if kind, value, found := strings.Cut(rule, ":"); found {
+			rules[i] = strings.ToLower(kind) + ":" + value
+		} else {
+			rules[i] = "dns:" + rule
+		}
+	}
+	return rules
+}
+
+// ParseConstraints reads lists of rules; nil if both are empty.
+func ParseConstraints(permit, deny []string) (*Constraints, error) {
+	var rules []NameRule
+	for _, text := range slices.Concat(permit, deny) {
+		r, err := ParseNameRule(text)
+		if err != nil {
+			return nil, err
+		}
+		rules = append(rules, r)
+	}
+	if rules == nil {
+		return nil, nil
+	}
+	c := &Constraints{} // an empty list stays nil, for the digest of the profile
+	c.Permit = append(c.Permit, rules[:len(permit)]...)
+	c.Deny = append(c.Deny, rules[len(permit):]...)
+	return c, nil
+}
+
+// WithoutImplied returns the rules of a certificate without those that [Constraints.Constrain] adds to close other kinds of names.
+func WithoutImplied(permit, deny []string) ([]string, []string) {
+	given := slices.DeleteFunc(slices.Clone(permit), func(rule string) bool { return strings.HasSuffix(rule, ":"+Nowhere) })
+	if len(given) == 0 {
+		return permit, deny
+	}
+	implied := func(rule string) bool {
+		v6 := rule == "ip:::/0"
+		sameFamily := func(p string) bool { return strings.HasPrefix(p, "ip:") && strings.Contains(p[len("ip:"):], ":") == v6 }
+		return (v6 || rule == "ip:0.0.0.0/0") && !slices.ContainsFunc(given, sameFamily)
+	}
+	return given, slices.DeleteFunc(slices.Clone(deny), implied)
+}

@@ -1,0 +1,248 @@
+package ca
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"crypto/x509"
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"slices"
+
+	"chancery/admin"
+	"chancery/audit"
+	"chancery/ca/certpath"
+	"chancery/ca/certprofile"
+	"chancery/internal/certfile"
+	"chancery/internal/refusal"
+)
+
+// SubordinateProfile is the shipped profile for CAs whose keys are elsewhere.
+const SubordinateProfile = "subordinate"
+
+// PutSubordinate commits with the done entry of the certificate of a CA whose key is elsewhere.
+type PutSubordinate struct {
+	Issuer [32]byte // SHA-256 of the SPKI of the issuer that signed it
+	Name   string
+	DER    []byte
+}
+
+// Projection marks the type as audit.Projection; dbstore applies it.
+func (PutSubordinate) Projection() {}
+
+// Subordinate is a certificate of a CA whose key is elsewhere. What that CA signs is not in the ledger.
+type Subordinate struct {
+	Name, Parent string
+	Cert         *x509.Certificate
+	Revoked      *Revocation
+	Renewed      bool // another certificate of that name is not revoked, and ends later
+}
+
+// Serial returns the serial in lower-case hex.
+func (s Subordinate) Serial() string { return hex.EncodeToString(s.Cert.SerialNumber.Bytes()) }
+
+// Subordinates lists the certificates of CAs whose keys are elsewhere, those that end first at the front.
+func (reg *Registry) Subordinates(ctx context.Context) (all []Subordinate, err error) {
+	recs, err := reg.cfg.Storage.Issuers.Issuers(ctx)
+	if err != nil {
+		return nil, fmt.Errorf("reading issuers: %w", err)
+	}
+	for _, r := range recs {
+		for _, row := range r.Subordinates {
+			cert, err := certfile.Parse(row.DER)
+			if err != nil {
+				reg.cfg.Log.Error("the certificate of a subordinate CA cannot be read", "name", row.Name, "err", err)
+				continue
+			}
+			state, err := reg.cfg.Storage.Certificates.SerialState(ctx, r.SPKI, cert.SerialNumber.Bytes())
+			if err != nil {
+				return nil, fmt.Errorf("checking whether CA %s is revoked: %w", row.Name, err)
+			}
+			all = append(all, Subordinate{Name: row.Name, Parent: r.Name, Cert: cert, Revoked: state.Revoked})
+		}
+	}
+	slices.SortStableFunc(all, func(a, b Subordinate) int { return a.Cert.NotAfter.Compare(b.Cert.NotAfter) })
+	for n, s := range all {
+		all[n].Renewed = slices.ContainsFunc(all[n+1:], func(next Subordinate) bool { return next.Name == s.Name && next.Revoked == nil })
+	}
+	return all, nil
+}
+
+// CheckNoSubordinate refuses, for an issuer, the name of a CA whose key is elsewhere.
+func (reg *Registry) CheckNoSubordinate(ctx context.Context, name string) error {
+	all, err := reg.Subordinates(ctx)
+	if slices.ContainsFunc(all, func(s Subordinate) bool { return s.Name == name }) {
+		return refusal.New(refusal.BadProfile, "name", "a CA whose key is elsewhere has the name %s; choose another", name)
+	}
+	return err
+}
+
+// PrepareSubordinate is Prepare for a CA whose key is elsewhere. The grant must allow the act; it is spent last.
+func (a *Authority) PrepareSubordinate(ctx context.Context, g *admin.Grant, r admin.SubordinateParameters) (*Prepared, error) {
+	prof, err := a.subordinateProfile(ctx, r)
+	if err != nil {
+		return nil, err
+	}
+	is, err := a.Registry.issuerFor(prof, r.Issuer)
+	if err != nil {
+		return nil, err
+	}
+	if err := is.checkOpen(); err != nil {
+		return nil, err
+	}
+	req, err := certprofile.ParseCARequest(r.CSR, prof)
+	if err != nil {
+		return nil, err
+	}
+	if req.Constrained && prof.Constraints == nil {
+		return nil, refusal.New(refusal.BadCSR, "csr.nameConstraints",
+			"it asks for name constraints, which are not copied; give them as permit and deny, for the officers to see")
+	}
+	if err := a.checkSubordinate(ctx, r, prof, is, req); err != nil {
+		return nil, err
+	}
+	p := &Prepared{
+		issuer: is, profile: prof, pub: req.PublicKey, names: req.Names, subordinate: r.Name, givenSubject: true, grant: g.Hash(),
+		req: Request{Profile: prof.Name, CSR: r.CSR, Requester: "ceremony",
+			Evidence: audit.Evidence{{Name: "request", Value: "a CA whose key is elsewhere, by the grant of the intent"}}},
+	}
+	if err := a.fill(p, req.RawSubjectPublicKeyInfo); err != nil {
+		return nil, err
+	}
+	p.tmpl.RawSubject = req.RawSubject
+	if len(req.KeyID) > 0 {
+		p.tmpl.SubjectKeyId = req.KeyID
+	}
+	prof.CopiedExtensions(p.tmpl, req.Extensions)
+	if err := a.Registry.checkIssuer(is, p.tmpl, p.names); err != nil {
+		return nil, err
+	}
+	if err := p.encode(); err != nil {
+		return nil, err
+	}
+	if err := g.Spend(r.Act()); err != nil {
+		return nil, fmt.Errorf("signing CA %s: %w", r.Name, err)
+	}
+	return p, nil
+}
+
+// subordinateProfile returns the profile with the limits of one request.
+func (a *Authority) subordinateProfile(ctx context.Context, r admin.SubordinateParameters) (*certprofile.Profile, error) {
+	prof, err := a.Registry.profileFor(ctx, r.Profile, certprofile.Issuers)
+	if err != nil {
+		return nil, err
+	}
+	if prof.SelfSigned {
+		return nil, refusal.New(refusal.BadProfile, "profile",
+			"profile root is for self-signed issuers, the other profiles for subordinate ones")
+	}
+	spec := prof.Spec
+	spec.PathLen = &r.PathLen
+	if r.Validity != "" {
+		if spec.Validity, err = certprofile.ParseDuration(r.Validity); err != nil {
+			return nil, refusal.New(refusal.BadValidity, "validity", "%v", err)
+		}
+	}
+	if spec.Validity > prof.Validity {
+		return nil, refusal.New(refusal.BadValidity, "validity", "profile %s allows at most %s", prof.Name, prof.Validity)
+	}
+	if prof, err = certprofile.New(prof.Name, spec); err != nil {
+		return nil, refusal.New(refusal.BadProfile, "limits", "%v", err)
+	}
+	limits, err := certprofile.ParseConstraints(r.Permit, r.Deny)
+	if err != nil {
+		return nil, refusal.New(refusal.BadProfile, "limits", "%v", err)
+	}
+	return prof.WithLimits(limits)
+}
+
+// checkSubordinate checks the name, subject, key and path length of such a CA against the CAs that exist.
+func (a *Authority) checkSubordinate(
+	ctx context.Context, r admin.SubordinateParameters, prof *certprofile.Profile, is *issuer, req *certprofile.CARequest,
+) error {
+	switch {
+	case r.Issuer == "":
+		return refusal.New(refusal.BadProfile, "issuer", "name the CA that signs it; chancery ca list shows all")
+	case !certprofile.ValidIssuerName(r.Name):
+		return refusal.New(refusal.BadProfile, "name",
+			"an issuer's name appears in URLs: 1 to 64 letters, digits, hyphens, underscores and dots, beginning with a letter or digit")
+	case a.Registry.HasIssuer(r.Name):
+		return refusal.New(refusal.BadProfile, "name", "issuer %s exists", r.Name)
+	}
+	path, err := a.Registry.path(is)
+	if err != nil {
+		return err
+	}
+	if err := path.AllowsLevels(1 + r.PathLen); err != nil {
+		return err
+	}
+	// With the name of a CA above it, it would escape path lengths and name constraints (RFC 5280 §6.1.4 l); with that of any
+	// CA here, it could sign that one's CRLs (§6.3.3 f).
+	for _, other := range append(a.Registry.all(), a.Registry.top(is).externalChain...) {
+		if certpath.SameName(req.RawSubject, other.cert.RawSubject) {
+			return refusal.New(refusal.BadCSR, "csr.subject", "it is the subject of CA %s; create the request with another", other.name)
+		}
+	}
+	earlier, err := a.Registry.Subordinates(ctx)
+	if err != nil {
+		return err
+	}
+	for _, s := range earlier {
+		stolen := s.Revoked != nil && (s.Revoked.Reason == KeyCompromise || s.Revoked.Reason == CACompromise)
+		if stolen && bytes.Equal(s.Cert.RawSubjectPublicKeyInfo, req.RawSubjectPublicKeyInfo) {
+			return refusal.New(refusal.BadPublicKey, "csr.subjectPublicKeyInfo",
+				"CA %s was revoked because this key was compromised; create the request with a new key", s.Name)
+		}
+	}
+	return a.checkKeyUse(ctx, prof, req.SPKI)
+}
+
+// RevokeSubordinate revokes certificates of a CA whose key is elsewhere. The grant is first used after all checks.
+func (rev *Revoker) RevokeSubordinate(ctx context.Context, g *admin.Grant, r admin.RevokeIssuerParameters) error {
+	reason, err := reasonForCA(r.Cause)
+	if err != nil {
+		return err
+	}
+	all, err := rev.registry.Subordinates(ctx)
+	if err != nil {
+		return err
+	}
+	var chosen []Subordinate
+	var parents []*issuer
+	for n, serial := range r.Serials {
+		at := slices.IndexFunc(all, func(s Subordinate) bool { return s.Name == r.Name && s.Serial() == serial })
+		if at < 0 {
+			return refusal.New(refusal.NotFound, "serials", "CA %s has no certificate %s; chancery ca show lists them",
+				refusal.Clip(r.Name), refusal.Clip(serial))
+		}
+		by, err := rev.registry.issuer(all[at].Parent)
+		if err != nil {
+			return err
+		}
+		if all[at].Revoked != nil || slices.Contains(r.Serials[:n], serial) {
+			return rev.alreadyRevoked(by, serial)
+		}
+		chosen = append(chosen, all[at])
+		parents = append(parents, by)
+	}
+	acts := r.Acts()
+	var unpublished error
+	for n, s := range chosen {
+		if err := g.Spend(acts[n]); err != nil {
+			return fmt.Errorf("revoking CA %s: %w", r.Name, err)
+		}
+		w := revocation{is: parents[n], serial: s.Cert.SerialNumber.Bytes(), reason: reason, requester: "officers", grant: g.Hash()}
+		stored, err := rev.cfg.Storage.Certificates.Certificate(ctx, w.is.spki, w.serial)
+		if errors.Is(err, audit.ErrNotFound) { // the ledger before a restore has it
+			err = rev.revokeWithoutRow(ctx, w, s.Cert)
+		} else if err == nil {
+			err = rev.revokeStored(ctx, w, stored)
+		}
+		if err != nil {
+			return fmt.Errorf("revoking CA %s: %w", r.Name, err)
+		}
+		unpublished = cmp.Or(rev.publish(w.is), unpublished)
+	}
+	return unpublished
+}

@@ -1,0 +1,11 @@
+-- +goose Up
+-- Certificates of CAs whose keys are elsewhere.
+CREATE TABLE subordinate (
+  leaf    BIGINT NOT NULL PRIMARY KEY,
+  issuer  BYTEA  NOT NULL,               -- SHA-256 of the SPKI of the issuer that signed it
+  name    TEXT   NOT NULL,
+  der     BYTEA  NOT NULL
+);
+
+-- +goose Down
+DROP TABLE subordinate;

@@ -1,0 +1,168 @@
+package cas
+
+import (
+	"cmp"
+	"context"
+	"crypto/sha256"
+	"encoding/json/v2"
+	"errors"
+	"net/http"
+	"slices"
+	"strconv"
+	"strings"
+
+	"chancery/admin"
+	"chancery/ca"
+	"chancery/ca/certpath"
+	"chancery/ca/certprofile"
+	"chancery/internal/certfile"
+	"chancery/web/console/kit"
+	"chancery/web/console/urls"
+)
+
+// subordinateRow is a certificate of a CA whose key is elsewhere, in the tree.
+type subordinateRow struct {
+	Name, Subject kit.Untrusted
+	State         kit.Badge
+	Until         kit.Timestamp
+	To            urls.Path // its certificate
+	Acts          []kit.ActionLink
+	caLimits
+}
+
+func subordinateRows(v *kit.View, all []ca.Subordinate) (rows []subordinateRow) {
+	for _, s := range all {
+		expired := v.Now.After(s.Cert.NotAfter)
+		if expired && s.Renewed {
+			continue
+		}
+		row := subordinateRow{
+			Name:     kit.Untrusted(s.Name),
+			Subject:  kit.Untrusted(s.Cert.Subject.String()),
+			State:    v.Badge("ok", "state.valid"),
+			Until:    v.Timestamp(s.Cert.NotAfter),
+			To:       urls.Certificates.Search("serial:0x"+s.Serial(), 0),
+			caLimits: limitsOf(v, s.Cert),
+		}
+		switch {
+		case s.Revoked != nil:
+			row.State = v.Badge("bad", "state.revoked")
+		case expired:
+			row.State = v.Badge("idle", "state.expired")
+		case s.Renewed:
+			row.State = v.Badge("idle", "subordinate.renewed")
+		}
+		if v.MayOn(admin.Propose, admin.Resource{}) && !s.Renewed {
+			row.Acts = append(row.Acts, kit.ActionLink{Text: v.Lang.Text("subordinate.renew"), To: urls.CAs.Act("renew", s.Name)})
+			if s.Revoked == nil && !expired {
+				row.Acts = append(row.Acts,
+					kit.ActionLink{Text: v.Lang.Text("revoke-ca.button"), To: urls.CAs.Act("revoke", s.Name), Danger: true})
+			}
+		}
+		rows = append(rows, row)
+	}
+	return rows
+}
+
+// findSubordinate returns the certificates of the CA, whose key is elsewhere, that the path names: those that end first at the front.
+func (pg *Pages) findSubordinate(r *kit.Request) (found []ca.Subordinate, err error) {
+	all, err := pg.Issuers(r.Context())
+	for _, i := range all {
+		found = append(found, i.Subordinates...)
+	}
+	found = slices.DeleteFunc(found, func(s ca.Subordinate) bool { return s.Name != r.PathValue("name") })
+	slices.SortStableFunc(found, func(a, b ca.Subordinate) int { return a.Cert.NotAfter.Compare(b.Cert.NotAfter) })
+	return found, err
+}
+
+var signFields = []string{"name", "parent", "profile", "csr", "path_len", "validity", "permit", "deny", "reason"}
+
+// signPage is GET /console/cas/sign.
+func (pg *Pages) signPage(w http.ResponseWriter, r *kit.Request) error {
+	return pg.showSign(w, r, map[string]string{"path_len": "0"}, nil)
+}
+
+// renewPage is GET /console/cas/{name}/renew: the same form, with the limits that the CA has.
+func (pg *Pages) renewPage(w http.ResponseWriter, r *kit.Request) error {
+	all, err := pg.findSubordinate(r)
+	if err != nil {
+		return err
+	}
+	if len(all) == 0 {
+		return kit.Failure{Status: http.StatusNotFound, Text: "error.noCA"}
+	}
+	was := all[len(all)-1]
+	if at := slices.IndexFunc(all, func(s ca.Subordinate) bool { return s.Revoked == nil && !s.Renewed }); at >= 0 {
+		was = all[at]
+	}
+	permit, deny := certprofile.WithoutImplied(certpath.Rules(was.Cert))
+	return pg.showSign(w, r, map[string]string{
+		"name": was.Name, "parent": was.Parent, "path_len": strconv.Itoa(was.Cert.MaxPathLen),
+		"permit": strings.Join(permit, " "), "deny": strings.Join(deny, " "),
+	}, nil)
+}
+
+// sign is POST /console/cas/sign: it drafts the proposal.
+func (pg *Pages) sign(w http.ResponseWriter, r *kit.Request) error {
+	values := map[string]string{}
+	for _, name := range signFields {
+		values[name] = strings.TrimSpace(r.Fields.Get(name))
+	}
+	csr, err := certfile.Request([]byte(values["csr"]))
+	if err != nil {
+		delete(values, "csr") // it may be a private key
+		return pg.showSign(w, r, values, errors.New("csr: "+err.Error()))
+	}
+	pathLen, err := strconv.Atoi(values["path_len"])
+	if err != nil {
+		return pg.showSign(w, r, values, errors.New(r.Lang.Text("subordinate.pathLen")))
+	}
+	err = pg.Drafts.Show(w, r, "cas", admin.SignSubordinate, admin.SubordinateParameters{
+		Name: values["name"], Issuer: values["parent"], Profile: values["profile"], CSR: csr, PathLen: pathLen,
+		Validity: values["validity"], Permit: certprofile.SplitRules(values["permit"]), Deny: certprofile.SplitRules(values["deny"]),
+	})
+	if f := kit.AsFailure(err); f.Status == http.StatusUnprocessableEntity {
+		return pg.showSign(w, r, values, errors.New(string(f.Detail)))
+	}
+	return err
+}
+
+func (pg *Pages) showSign(w http.ResponseWriter, r *kit.Request, values map[string]string, problem error) error {
+	issuers, err := pg.Issuers(r.Context())
+	if err != nil {
+		return err
+	}
+	profiles, err := pg.Profiles(r.Context())
+	if err != nil {
+		return err
+	}
+	v := r.View("cas", "subordinate.title", nil)
+	d := wizardData{
+		Values:   values,
+		Parents:  parentChoices(issuers, values["parent"]),
+		Profiles: profileChoices(v, profiles, cmp.Or(values["profile"], ca.SubordinateProfile)),
+	}
+	status := http.StatusOK
+	if problem != nil {
+		d.Problem = kit.Verbatim(problem.Error())
+		status = http.StatusUnprocessableEntity
+	}
+	return bundle.Show(w, status, "sign", v.With(d))
+}
+
+func explainSubordinate(_ context.Context, v *kit.View, parameters []byte) ([]kit.Explanation, error) {
+	var p admin.SubordinateParameters
+	if json.Unmarshal(parameters, &p) != nil {
+		return nil, nil
+	}
+	asked, _ := certprofile.RequestedNames(p.CSR) // the server has refused a request that cannot be read
+	e := kit.Explanation{Title: v.Lang.Text("subordinate.outside")}
+	v.AddRows(&e, "col.name", p.Name, "certificate.subject", strings.Join(asked, "; "), "certificate.issuer", p.Issuer,
+		"col.profile", p.Profile, "subordinate.validity", p.Validity, "ca.pathLen", strconv.Itoa(p.PathLen),
+		"ca.permitted", cmp.Or(strings.Join(p.Permit, ", "), v.Lang.Text("subordinate.anyName")), "ca.excluded", strings.Join(p.Deny, ", "))
+	if r, err := certfile.ParseRequest(p.CSR); err == nil {
+		sum := sha256.Sum256(r.RawSubjectPublicKeyInfo)
+		v.AddRows(&e, "certificate.key", kit.KeyType(r.PublicKey)+", SHA-256 "+kit.Fingerprint(sum[:]))
+	}
+	return []kit.Explanation{e}, nil
+}
