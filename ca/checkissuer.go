@@ -11,7 +11,8 @@ import (
 
 // checkIssuer refuses what the issuer's own certificate and those above it do not cover (RFC 5280 §6.1).
 func (reg *Registry) checkIssuer(is *issuer, tmpl *x509.Certificate, names []san.Name) error {
-	now, start, end := reg.cfg.Now(), reg.chainStart(is), reg.chainEnd(is)
+	chain := reg.above(is)
+	now, start, end := reg.cfg.Now(), chainStart(chain), reg.chainEnd(is)
 	switch {
 	case now.Before(start) || now.After(end):
 		return refusal.New(refusal.IssuerUnavailable, "issuer", "the issuer's certificate is valid from %s to %s only",
@@ -33,7 +34,7 @@ func (reg *Registry) checkIssuer(is *issuer, tmpl *x509.Certificate, names []san
 	if err := path.Allows(tmpl, names); err != nil {
 		return err
 	}
-	for _, up := range reg.above(is) {
+	for _, up := range chain {
 		if up.revoked.Load() {
 			return refusal.New(refusal.IssuerUnavailable, "issuer", "the certificate of issuer %s is revoked", up.name)
 		}

@@ -41,7 +41,7 @@ func (reg *Registry) Issuers(ctx context.Context) ([]IssuerInfo, error) {
 	if err != nil {
 		return nil, err
 	}
-	below, err := reg.Subordinates(ctx)
+	below, err := reg.cfg.subordinates(ctx)
 	if err != nil {
 		return nil, err
 	}

@@ -127,7 +127,7 @@ func (a *Authority) issuerProfile(ctx context.Context, spec IssuerSpec) (*certpr
 	if err := a.cfg.Keyless.CheckName(spec.Name, nil); err != nil {
 		return nil, err
 	}
-	return prof, a.Registry.CheckNoSubordinate(ctx, spec.Name)
+	return prof, CheckNoSubordinate(ctx, a.cfg.Storage.Issuers, spec.Name)
 }
 
 // checkSpec checks the description of an issuer against profiles and keys. The name that the key is bound to must be the one

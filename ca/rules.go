@@ -185,12 +185,6 @@ func (reg *Registry) Profile(ctx context.Context, name string) (*certprofile.Pro
 	return reg.profileFor(ctx, name, certprofile.Requests)
 }
 
-// ProfileOfCAs returns the active profile of that name if it is for CAs, or nil.
-func (reg *Registry) ProfileOfCAs(ctx context.Context, name string) *certprofile.Profile {
-	p, _ := reg.profileFor(ctx, name, certprofile.Issuers)
-	return p
-}
-
 // profileFor finds the profile in force that certifies such keys.
 func (reg *Registry) profileFor(ctx context.Context, name string, what certprofile.Subject) (*certprofile.Profile, error) {
 	r, err := reg.rules(ctx)

@@ -42,9 +42,9 @@ type Subordinate struct {
 // Serial returns the serial in lower-case hex.
 func (s Subordinate) Serial() string { return hex.EncodeToString(s.Cert.SerialNumber.Bytes()) }
 
-// Subordinates lists the certificates of CAs whose keys are elsewhere, those that end first at the front.
-func (reg *Registry) Subordinates(ctx context.Context) (all []Subordinate, err error) {
-	recs, err := reg.cfg.Storage.Issuers.Issuers(ctx)
+// subordinates lists the certificates of CAs whose keys are elsewhere, those that end first at the front.
+func (c *Config) subordinates(ctx context.Context) (all []Subordinate, err error) {
+	recs, err := c.Storage.Issuers.Issuers(ctx)
 	if err != nil {
 		return nil, fmt.Errorf("reading issuers: %w", err)
 	}
@@ -52,10 +52,10 @@ func (reg *Registry) Subordinates(ctx context.Context) (all []Subordinate, err e
 		for _, row := range r.Subordinates {
 			cert, err := certfile.Parse(row.DER)
 			if err != nil {
-				reg.cfg.Log.Error("the certificate of a subordinate CA cannot be read", "name", row.Name, "err", err)
+				c.Log.Error("the certificate of a subordinate CA cannot be read", "name", row.Name, "err", err)
 				continue
 			}
-			state, err := reg.cfg.Storage.Certificates.SerialState(ctx, r.SPKI, cert.SerialNumber.Bytes())
+			state, err := c.Storage.Certificates.SerialState(ctx, r.SPKI, cert.SerialNumber.Bytes())
 			if err != nil {
 				return nil, fmt.Errorf("checking whether CA %s is revoked: %w", row.Name, err)
 			}
@@ -70,12 +70,23 @@ func (reg *Registry) Subordinates(ctx context.Context) (all []Subordinate, err e
 }
 
 // CheckNoSubordinate refuses, for an issuer, the name of a CA whose key is elsewhere.
-func (reg *Registry) CheckNoSubordinate(ctx context.Context, name string) error {
-	all, err := reg.Subordinates(ctx)
-	if slices.ContainsFunc(all, func(s Subordinate) bool { return s.Name == name }) {
-		return refusal.New(refusal.BadProfile, "name", "a CA whose key is elsewhere has the name %s; choose another", name)
+func CheckNoSubordinate(ctx context.Context, rows IssuerRows, name string) error {
+	recs, err := rows.Issuers(ctx)
+	if err != nil {
+		return fmt.Errorf("reading issuers: %w", err)
 	}
-	return err
+	for _, r := range recs {
+		if slices.ContainsFunc(r.Subordinates, func(s PutSubordinate) bool { return s.Name == name }) {
+			return refusal.New(refusal.BadProfile, "name", "a CA whose key is elsewhere has the name %s; choose another", name)
+		}
+	}
+	return nil
+}
+
+// ProfileOfCAs returns the active profile of that name if it is for CAs, or nil.
+func (a *Authority) ProfileOfCAs(ctx context.Context, name string) *certprofile.Profile {
+	p, _ := a.Registry.profileFor(ctx, name, certprofile.Issuers)
+	return p
 }
 
 // PrepareSubordinate is Prepare for a CA whose key is elsewhere. The grant must allow the act; it is spent last.
@@ -184,7 +195,7 @@ func (a *Authority) checkSubordinate(
 			return refusal.New(refusal.BadCSR, "csr.subject", "it is the subject of CA %s; create the request with another", other.name)
 		}
 	}
-	earlier, err := a.Registry.Subordinates(ctx)
+	earlier, err := a.cfg.subordinates(ctx)
 	if err != nil {
 		return err
 	}
@@ -204,7 +215,7 @@ func (rev *Revoker) RevokeSubordinate(ctx context.Context, g *admin.Grant, r adm
 	if err != nil {
 		return err
 	}
-	all, err := rev.registry.Subordinates(ctx)
+	all, err := rev.cfg.subordinates(ctx)
 	if err != nil {
 		return err
 	}

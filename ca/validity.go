@@ -22,7 +22,7 @@ func (a *Authority) validity(p *Prepared) (from time.Time, err error) {
 	}
 	from = now.Add(-time.Duration(p.profile.Backdate)).Truncate(time.Second)
 	if p.issuer != nil && p.issuer.cert != nil {
-		if start := a.Registry.chainStart(p.issuer); from.Before(start) {
+		if start := chainStart(a.Registry.above(p.issuer)); from.Before(start) {
 			from = start
 		}
 	}
@@ -75,10 +75,10 @@ func (reg *Registry) chainEnd(i *issuer) time.Time {
 	return end
 }
 
-// chainStart returns when the last certificate of an issuer's chain becomes valid. A root that was signed again may be younger than
-// the CAs below it.
-func (reg *Registry) chainStart(i *issuer) (start time.Time) {
-	for _, up := range reg.above(i) {
+// chainStart returns when the last certificate of a chain becomes valid. A root that was signed again may be younger than the
+// CAs below it.
+func chainStart(chain []*issuer) (start time.Time) {
+	for _, up := range chain {
 		if up.cert.NotBefore.After(start) {
 			start = up.cert.NotBefore
 		}

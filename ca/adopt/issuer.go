@@ -100,7 +100,7 @@ func (s *Service) Adoptable(ctx context.Context, in Issuer) (*x509.Certificate, 
 	if err != nil {
 		return nil, err
 	}
-	if err := s.registry.CheckNoSubordinate(ctx, in.Name); err != nil {
+	if err := ca.CheckNoSubordinate(ctx, s.storage.Issuers, in.Name); err != nil {
 		return nil, err
 	}
 	have, err := s.storage.Issuers.ForeignRevocations(ctx, hashOfSPKI(cert))

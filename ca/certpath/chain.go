@@ -1,8 +1,7 @@
 // Package certpath judges certification paths as verifiers do (RFC 5280 §6.1), and not by this CA's rules for new certificates.
 //
 // [Check] accepts the chain of another CA, however old its habits. [Path.Allows] refuses a certificate that would not verify under
-// its chain. Where OpenSSL, GnuTLS, NSS, Java and Go differ about a new certificate, the strictest decides. The package has no keys
-// and no state.
+// its chain. Where OpenSSL and Go differ about a new certificate, the stricter one decides. The package has no keys and no state.
 package certpath
 
 import (
@@ -13,6 +12,7 @@ import (
 	"time"
 
 	"chancery/ca/certprofile"
+	"chancery/internal/certfile"
 	"chancery/internal/refusal"
 )
 
@@ -106,7 +106,7 @@ func checkLink(cert, up *x509.Certificate) error {
 	case err != nil && !SameName(cert.RawIssuer, up.RawSubject):
 		return refusal.New(refusal.BadProfile, "chain", "%s is issued by %s, but %s follows it; give the chain nearest first",
 			nameOf(cert), refusal.Clip(cert.Issuer.String()), nameOf(up))
-	case slices.Contains(broken, cert.SignatureAlgorithm):
+	case certfile.HasBrokenSignature(cert):
 		return refusal.New(refusal.BadProfile, "chain",
 			"%s is signed with %s, which clients accept only for a root's own signature; have %s sign it again with SHA-256",
 			nameOf(cert), cert.SignatureAlgorithm, nameOf(up))
@@ -121,9 +121,6 @@ func checkLink(cert, up *x509.Certificate) error {
 	}
 	return nil
 }
-
-// broken are the algorithms whose hash has known collisions.
-var broken = []x509.SignatureAlgorithm{x509.MD2WithRSA, x509.MD5WithRSA, x509.SHA1WithRSA, x509.DSAWithSHA1, x509.ECDSAWithSHA1}
 
 // CannotCheck reports whether an error of crypto/x509 says that a signature was not examined, and not that it is wrong.
 func CannotCheck(err error) bool {

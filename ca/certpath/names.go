@@ -148,6 +148,9 @@ var (
 // OpenSSL does so for two or more labels. Java does so for one, for addresses, and in CA certificates; GnuTLS and NSS for any text
 // in a server's certificate. Only OpenSSL's reading applies under a CA that was created here, whose clients have names like "alice".
 func (c *CA) hostsIn(cn string, cert *x509.Certificate, names []san.Name) (out []san.Name) {
+	if cert.IsCA && cert.Raw != nil { // a CA that exists, like CORP-CA, is not refused for what only Java reads into its name
+		return nil
+	}
 	lacks := func(k san.Kind) bool {
 		return !slices.ContainsFunc(names, func(n san.Name) bool { return n.Kind == k })
 	}

@@ -139,6 +139,10 @@ func (l *lives) endsAreAnnouncedAndCured() {
 	for _, one := range l.things {
 		if one.ends != never && one.ends != byDesign {
 			cure := strings.Fields(l.finding(one.kind, one.ends))
+			if one.renew != nil {
+				one.renew()
+				continue
+			}
 			l.Approve(cure[slices.Index(cure, "sign")+1])
 		}
 	}
@@ -155,7 +159,7 @@ func TestTheLifeOfEveryThing(t *testing.T) {
 	t.Parallel()
 	c := pgcluster.New(t)
 	l := &lives{past: newPast(t, c.Database(), 2)}
-	l.things = slices.Concat(l.keyThings(), l.policyThings(), l.accessThings())
+	l.things = slices.Concat(l.keyThings(), l.policyThings(), l.accessThings(), []thing{l.subordinateThing()})
 	l.isComplete()
 	for _, one := range l.things {
 		one.create("kept")
@@ -203,5 +207,17 @@ func TestTheLifeOfEveryThing(t *testing.T) {
 			l.expect("after a restore", on, one, "gone", false)
 		})
 	}
+	l.checks = append(l.checks, l.subordinatesStayRevocable)
 	l.restore("--manifest", manifest)
+}
+
+// subordinatesStayRevocable revokes a CA whose certificates only the previous ledger recorded.
+func (l *lives) subordinatesStayRevocable(on *site.KMS) {
+	id := on.Asked("ca", "revoke", "mesh-kept", "--cause", "keyCompromise")
+	for _, officer := range []string{"officer-1", "officer-2"} {
+		on.Command(0, "approve", "sign", id, "--officer", officer, "--key", filepath.Join(l.Dir, "officers", officer+".pem"))
+	}
+	var revoked api.Subordinate
+	l.Check(json.Unmarshal([]byte(site.LastObject(on.Command(0, "ca", "show", "mesh-kept", "--json"))), &revoked))
+	await.Until(l.T, "the CA is on the CRL", func() bool { return on.OnCRL("root", revoked.Serial) })
 }

@@ -14,6 +14,7 @@ import (
 	v4 "github.com/aws/aws-sdk-go-v2/aws/signer/v4"
 	"golang.org/x/crypto/acme"
 
+	"chancery/internal/api"
 	"chancery/internal/certfile"
 	"chancery/test/kit/program"
 	"chancery/test/kit/site"
@@ -29,6 +30,7 @@ type thing struct {
 
 	doomed   []string // 1. a request that cannot work; nil: officers are never asked about this kind
 	ends     string   // 2. the finding that announces the end of "kept"; or never, or byDesign
+	renew    func()   // 2. its cure; nil: a vote on the request that the finding names
 	stop     func()   // 3. stops "gone"
 	missed   string   // 3. the finding then; or unmissed
 	restored bool     // 4. a restore brings it back; otherwise it says so
@@ -150,6 +152,38 @@ func (p *past) keyThings() []thing {
 		stop:   func() { p.Command(0, "hsm", "fence", "beta", "--reason", "looks odd") },
 		missed: "hsm-down beta", exported: "hsms.jsonl",
 	}}
+}
+
+// subordinateThing is a CA whose key is elsewhere. Both are renewed in the time that a recovery has to bring back.
+func (p *past) subordinateThing() thing {
+	serials, replaced := map[string]string{}, ""
+	_, csr := caRequest(p.T, "Mesh")
+	sign := func(name string) {
+		serials[name] = p.Decided("ca", "sign", "mesh-"+name, "--csr", csr, "--issuer", "root", "--validity", "360d")["serial"].(string)
+	}
+	return thing{
+		kind: "subordinate CA", covers: []string{"CAs"}, create: sign,
+		works: func(on *site.KMS, name string) error {
+			out, _ := on.Try("ca", "show", "mesh-"+name, "--json")
+			var now api.Subordinate
+			if err := json.Unmarshal([]byte(site.LastObject(out)), &now); err != nil {
+				return err
+			}
+			if now.Serial == replaced || now.Revoked || on.OnCRL("root", now.Serial) || on.Now().After(now.NotAfter) {
+				return errors.New(out)
+			}
+			return nil
+		},
+		doomed: []string{"ca", "sign", "deep", "--csr", csr, "--issuer", "issuing"},
+		ends:   "subordinate-ends mesh-kept", renew: func() { sign("kept") },
+		stop: func() {
+			replaced = serials["kept"]
+			sign("kept")
+			sign("gone")
+			p.Decided("ca", "revoke", "mesh-gone", "--cause", "superseded")
+		},
+		missed: unmissed, restored: true, exported: "issuers/root/subordinate-mesh-gone.pem",
+	}
 }
 
 func (p *past) policyThings() []thing {

@@ -49,6 +49,7 @@ func pagePaths(f *Fixture) []string {
 		"/console/keys/live", "/console/keys/issuing", "/console/keys/release-signing", "/console/keys/issuing/disable",
 		"/console/keys/issuing/destroy", "/console/keys/adopt", "/console/backups",
 		"/console/cas", "/console/cas/issuing/revoke", "/console/cas/issuing/cross-sign", "/console/cas/issuing/rotate",
+		"/console/cas/sign", "/console/cas/mesh/renew", "/console/cas/mesh/revoke",
 		"/console/cas/issuing/drill", "/console/cas/issuing/drill/live", "/console/cas/issuing/waves", "/console/reports/7",
 		"/console/ledger/find", "/console/ledger/find?key=issuing&outcome=done", "/console/ledger/find?member=hsm-a&op=key-generate",
 		"/console/ledger/find?certificate=zz", "/console/ledger/find?before=90&actor=acme",

@@ -14,7 +14,6 @@ import (
 	"chancery/ca"
 	"chancery/ca/adopt"
 	"chancery/hsmstore"
-	"chancery/internal/refusal"
 )
 
 // Issuers creates, cross-signs, adopts and revokes CAs.
@@ -191,14 +190,10 @@ func (a Issuers) checkRevokeIssuer(parameters []byte) ([]string, error) {
 	if err != nil {
 		return nil, err
 	}
-	ctx := context.Background()
-	switch {
-	case len(p.Serials) > 0:
-		err = lacksOnlyGrant(nil, a.Authority.Revoker.RevokeSubordinate(ctx, nil, p))
-	case refusal.Is(a.Authority.Registry.CheckNoSubordinate(ctx, p.Name), refusal.BadProfile):
-		err = refusal.New(refusal.BadProfile, "serials", "the key of %s is elsewhere; name its certificates by their serials", p.Name)
-	default:
-		err = a.Authority.Revoker.MayRevokeIssuer(p.Name, p.Cause)
+	if len(p.Serials) > 0 {
+		err = lacksOnlyGrant(nil, a.Authority.Revoker.RevokeSubordinate(context.Background(), nil, p))
+	} else {
+		err = a.Authority.Revoker.MayRevokeIssuer(context.Background(), p.Name, p.Cause)
 	}
 	if err != nil {
 		return nil, err

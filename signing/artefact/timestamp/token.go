@@ -13,6 +13,7 @@ import (
 	"golang.org/x/crypto/cryptobyte"
 	tag "golang.org/x/crypto/cryptobyte/asn1"
 
+	"chancery/internal/certfile"
 	"chancery/signing/artefact"
 	"chancery/signing/artefact/cms"
 )
@@ -105,15 +106,10 @@ func (t *Token) Trust(roots *x509.CertPool) ([]*x509.Certificate, error) {
 		!slices.ContainsFunc(own.Extensions, func(e pkix.Extension) bool { return e.Id.Equal(extKeyUsage) && e.Critical }) {
 		return nil, fmt.Errorf("%w: %s is not a time-stamping authority", ErrUntrusted, own.Subject)
 	}
-	intermediates := x509.NewCertPool()
-	for _, c := range t.Chain[1:] {
-		intermediates.AddCert(c)
-	}
-	chains, err := own.Verify(x509.VerifyOptions{
-		Roots:         roots,
-		Intermediates: intermediates,
-		CurrentTime:   t.Time,
-		KeyUsages:     []x509.ExtKeyUsage{x509.ExtKeyUsageTimeStamping},
+	chains, err := certfile.Verify(own, t.Chain[1:], x509.VerifyOptions{
+		Roots:       roots,
+		CurrentTime: t.Time,
+		KeyUsages:   []x509.ExtKeyUsage{x509.ExtKeyUsageTimeStamping},
 	})
 	if err != nil {
 		return nil, fmt.Errorf("%w: the time-stamping authority: %w", ErrUntrusted, err)

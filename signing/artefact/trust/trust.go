@@ -14,6 +14,7 @@ import (
 	"strings"
 	"time"
 
+	"chancery/internal/certfile"
 	"chancery/signing/artefact"
 	"chancery/signing/artefact/cms"
 	"chancery/signing/artefact/formats"
@@ -269,15 +270,10 @@ func (a Anchors) judgeChain(v *Verdict, code bool, chain []*x509.Certificate) er
 	case v.StampedBy == "": // what a signer claims proves nothing about a certificate that has expired
 		at = a.Now
 	}
-	others := x509.NewCertPool()
-	for _, c := range slices.Concat(chain[1:], a.Between, a.Signer) {
-		others.AddCert(c)
-	}
-	chains, err := own.Verify(x509.VerifyOptions{
-		Roots:         a.Roots,
-		Intermediates: others,
-		CurrentTime:   at,
-		KeyUsages:     []x509.ExtKeyUsage{x509.ExtKeyUsageAny},
+	chains, err := certfile.Verify(own, slices.Concat(chain[1:], a.Between, a.Signer), x509.VerifyOptions{
+		Roots:       a.Roots,
+		CurrentTime: at,
+		KeyUsages:   []x509.ExtKeyUsage{x509.ExtKeyUsageAny},
 	})
 	var invalid x509.CertificateInvalidError
 	if errors.As(err, &invalid) && invalid.Reason == x509.Expired && v.StampedBy == "" {

@@ -248,7 +248,10 @@ func (fakeHierarchy) Issuers(context.Context) ([]ca.IssuerInfo, error) {
 		{
 			Name: "issuing", Parent: "root", Key: "issuing", DER: cert.Raw, Entry: 3, Default: true, OCSP: "ocsp-issuing",
 			Cross: []ca.CrossCertificate{{By: "root"}, {}},
-		}, {Name: "root", Parent: "root", Key: "root", DER: cert.Raw},
+		}, {
+			Name: "root", Parent: "root", Key: "root", DER: cert.Raw,
+			Subordinates: []ca.Subordinate{{Name: "mesh", Parent: "root", Cert: cert}},
+		},
 	}, nil
 }
 

@@ -38,6 +38,7 @@ var returnPages = []returnPage{
 	page("own-account", "account"),
 	page("own-passkey", "account/passkey"),
 	page("new-ca", "cas/new"),
+	page("sign-ca", "cas/sign"),
 	page("hold:*", "certificates/*/hold", IsSerial),
 	page("release:*", "certificates/*/release", IsSerial),
 	page("orders", "acme/orders"),

@@ -80,6 +80,8 @@ type Authority interface {
 	IssueOnce(ctx context.Context, r ca.Request, o ca.Once) (*ca.Certificate, error)
 	// Issue returns a certificate only once it is durable and in the ledger.
 	Issue(ctx context.Context, p *ca.Prepared, with ca.Projections) (*ca.Certificate, error)
+	// ProfileOfCAs returns the active profile of that name if it is for CAs, or nil.
+	ProfileOfCAs(ctx context.Context, name string) *certprofile.Profile
 	// Preview decides as Prepare does, even under a profile that is not in force, and stores nothing.
 	Preview(ctx context.Context, profile string, json []byte, r ca.Request) (*ca.Preview, error)
 }
@@ -90,8 +92,6 @@ type Registry interface {
 	IssuerFor(ctx context.Context, profile, issuer string) string
 	// Profile returns the active request profile of that name. Errors: *refusal.Error.
 	Profile(ctx context.Context, name string) (*certprofile.Profile, error)
-	// ProfileOfCAs returns the active profile of that name if it is for CAs, or nil.
-	ProfileOfCAs(ctx context.Context, name string) *certprofile.Profile
 	// IssuerCertificate returns the certificate of an issuer, DER.
 	IssuerCertificate(name string) ([]byte, error)
 }

@@ -79,7 +79,7 @@ func (s *Issuance) issue(c web.Context) error {
 	}
 	issued, err := s.issueFor(ctx, c, req)
 	if refusal.Is(err, refusal.BadProfile) {
-		if profile := s.Registry.ProfileOfCAs(ctx, req.Profile); profile != nil {
+		if profile := s.Authority.ProfileOfCAs(ctx, req.Profile); profile != nil {
 			return s.askForCA(ctx, c, req, profile, body.Reason)
 		}
 	}
@@ -133,7 +133,14 @@ func (s *Issuance) askOfficers(ctx context.Context, c web.Context, r ca.Request,
 	if ask.Asked, err = certprofile.RequestedNames(r.CSR); err != nil {
 		return err
 	}
-	return s.propose(ctx, c, admin.IssueCertificate, ask)
+	out, err := s.propose(ctx, c, admin.IssueCertificate, ask)
+	if err != nil {
+		return err
+	}
+	left := certprofile.LeftOut(r.CSR, p.DER)
+	out.LeftOut = left.Texts()
+	out.Warnings = left.Warnings(r.Profile)
+	return web.WriteJSON(c, http.StatusAccepted, out)
 }
 
 // askForCA has the officers decide on a CA whose key is elsewhere, with the limits of its profile and a name from its subject.
@@ -144,10 +151,14 @@ func (s *Issuance) askForCA(ctx context.Context, c web.Context, r ca.Request, pr
 	if err := requireNoTimes(r); err != nil {
 		return err
 	}
-	return s.propose(ctx, c, admin.SignSubordinate, admin.SubordinateParameters{
+	out, err := s.propose(ctx, c, admin.SignSubordinate, admin.SubordinateParameters{
 		Why: admin.Why{Reason: reason}, Name: certprofile.NameForCA(r.CSR), Issuer: r.Issuer, Profile: r.Profile, CSR: r.CSR,
 		PathLen: max(0, profile.MaxPathLen()),
 	})
+	if err != nil {
+		return err
+	}
+	return web.WriteJSON(c, http.StatusAccepted, out)
 }
 
 func requireNoTimes(r ca.Request) error {
@@ -159,22 +170,18 @@ func requireNoTimes(r ca.Request) error {
 	return nil
 }
 
-func (s *Issuance) propose(ctx context.Context, c web.Context, action string, ask any) error {
+// propose asks the officers, and says in the response's Location where to ask what became of it.
+func (s *Issuance) propose(ctx context.Context, c web.Context, action string, ask any) (out api.CertificateRequest, err error) {
 	j, err := json.Marshal(ask)
 	if err != nil {
-		return fmt.Errorf("encoding the request for the officers: %w", err)
+		return out, fmt.Errorf("encoding the request for the officers: %w", err)
 	}
-	a, err := s.Board.Propose(ctx,
-		admin.Ask{Action: action, Parameters: j, Requester: web.Principal(c).Requester(), Vouched: true})
+	a, err := s.Board.Propose(ctx, admin.Ask{Action: action, Parameters: j, Requester: web.Principal(c).Requester(), Vouched: true})
 	if err != nil {
-		return err
+		return out, err
 	}
 	c.Response().Header().Set("Location", s.site.Base+"/api/v1/certificate-requests/"+url.PathEscape(a.ID))
-	left := certprofile.LeftOut(r.CSR, p.DER)
-	out := requestOf(a)
-	out.LeftOut = left.Texts()
-	out.Warnings = left.Warnings(r.Profile)
-	return web.WriteJSON(c, http.StatusAccepted, out)
+	return requestOf(a), nil
 }
 
 // certificateRequest handles GET /api/v1/certificate-requests/{id}, for the requester.

@@ -276,7 +276,11 @@ func (is *issuance) save(ctx context.Context, serial string, key crypto.Signer, 
 	if err != nil {
 		return err
 	}
-	chain, err := pemutil.ParseCertificateBundle([]byte(text))
+	ders, err := certfile.Certificates([]byte(text))
+	if err != nil {
+		return err
+	}
+	chain, err := certfile.ParseAll(bytes.Join(ders, nil))
 	if err != nil {
 		return err
 	}
