@@ -253,7 +253,7 @@ func (reg *Registry) chainRevoked(is *issuer) bool {
 // another CA whose issuer was adopted, or this one in a period lost to a database rollback. The signature shows it. CA
 // certificates and expired ones are not matched.
 func (reg *Registry) issuerOfUnrecorded(c *x509.Certificate) *issuer {
-	if c.IsCA || c.NotAfter.Before(reg.cfg.Now()) {
+	if c.IsCA || c.NotAfter.Before(reg.cfg.Now()) || c.SerialNumber.Sign() < 0 { // our CRLs would list the positive serial
 		return nil
 	}
 	return reg.issuerOf(c)

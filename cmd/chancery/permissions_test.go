@@ -73,6 +73,7 @@ var arguments = map[string]string{
 	"ca adopt": "c --cert CERT --crl CRL", "ca revoke": "c --cause superseded", "ca rotate": "issuing", "ca drill": "issuing",
 	"ca csr": "c", "ca import": "c --cert CERT", "ca import-certificates": "c --from pem CERT", "ca import-crl": "c CRL",
 	"ca shadow":               "--profile web --from pem CERT",
+	"ca sign":                 "mesh --csr REQUEST --issuer root",
 	"machine add-certificate": "ci --cert PUB --role signer", "machine new-token": "ci --role signer",
 	"machine renew":  "ci",
 	"machine revoke": "4f2a9c07d1e35b68 --reason x",

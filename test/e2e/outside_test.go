@@ -26,12 +26,12 @@ func caRequest(t testing.TB, name string) (key, csr string) {
 	return key, csr
 }
 
-// A root of version 1 that signed itself with SHA-1, with the serial 0, an underscore in a PrintableString and a CRL of version 1.
+// A root of version 1 that signed itself with SHA-1, with a negative serial, an underscore in a PrintableString and a CRL of version 1.
 func newAncientCA(t testing.TB) *oldCA {
 	old := newOldCA(t, "unused")
 	key := newECDSA(t)
 	write(t, old.dir, "ca.key", pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: must1(x509.MarshalPKCS8PrivateKey(key))}))
-	write(t, old.dir, "ca.pem", certfile.PEM(catest.Version1Root(key, x509.ECDSAWithSHA1, 0, "corp_ca")))
+	write(t, old.dir, "ca.pem", certfile.PEM(catest.Version1Root(key, x509.ECDSAWithSHA1, -5, "corp_ca")))
 	write(t, old.dir, "v1.cnf", fmt.Appendf(nil, "[ca]\ndefault_ca=d\n[d]\ndatabase=%s\ndefault_md=sha1\n", old.in("index.txt")))
 	program.Must(t, nil, "openssl", "ca", "-config", old.in("v1.cnf"), "-gencrl", "-crldays", "1", "-cert", old.in("ca.pem"),
 		"-keyfile", old.in("ca.key"), "-out", old.in("crl.pem"))
@@ -84,8 +84,10 @@ func TestChainsOfOthers(whole *testing.T) {
 
 	key, csr := caRequest(t, "Mesh CA")
 	t.Step("officers see the limits of a CA whose key is elsewhere, and clients apply them", func() {
-		id := s.Asked("ca", "sign", "mesh", "--csr", csr, "--issuer", "root", "--permit", "mesh.test,URI:cluster.local")
-		says(s.Command(0, "approve", "show", id), "CN=Mesh CA,O=Corp", "CAs below  0", "only names dns:mesh.test, uri:cluster.local")
+		id := s.Asked("ca", "sign", "mesh", "--csr", csr, "--issuer", "root", "--permit", "mesh.test,URI:cluster.local",
+			"--reason", "ticket 4711")
+		says(s.Command(0, "approve", "show", id), "CN=Mesh CA,O=Corp", "ticket 4711", "CAs below  0",
+			"only names dns:mesh.test, uri:cluster.local")
 		s.Approve(id)
 		s.Command(0, "ca", "show", "mesh", "--out", file)
 		for name, verdict := range map[string]string{"a.mesh.test": ": OK", "a.else.test": "permitted subtree violation"} {

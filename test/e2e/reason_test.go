@@ -22,6 +22,7 @@ import (
 // reasonTestedIn names the commands that need more than a new CA has, and the test that gives each a reason.
 var reasonTestedIn = map[string]string{
 	"key adopt": "TestHSMLife", "key import": "TestHSMLife", "ca adopt": "TestAdoptCA", "ca import": "TestAdoptCA",
+	"ca sign":        "TestChainsOfOthers",
 	"officer accept": "TestReasonReachesTheOfficers of cmd/chancery; the server takes it as it takes officer add",
 	"ceremony run":   "it refuses one",
 }

@@ -423,5 +423,5 @@ func caRevokeCommand() *cobra.Command {
 	c.Flags().StringVar(&cause, "cause", "",
 		"reason code for the CRL: keyCompromise, cACompromise, affiliationChanged, superseded, cessationOfOperation, "+
 			"privilegeWithdrawn, unspecified")
-	return command.Needs(c, admin.ReadApprovals, admin.Propose)
+	return command.Needs(c, admin.ReadCertificates, admin.ReadApprovals, admin.Propose)
 }
