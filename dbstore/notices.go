@@ -75,7 +75,8 @@ func (s *Store) LastReminderScan(ctx context.Context, reminder string) (time.Tim
 }
 
 // DueForReminder implements [notices.Storage]. The index on not_after bounds what is read; the
-// successor is looked for only where the time has come.
+// successor is looked for only where the time has come. A certificate without names counts if it has a common name and is not
+// of one of our own keys, which health watches; its successor is the inventory's.
 func (s *Store) DueForReminder(ctx context.Context, q notices.ReminderQuery, fn func(ca.StoredCertificate) error) error {
 	maxLead, from, to := int64(q.MaxLead/time.Second), q.From.Unix(), q.To.Unix()
 	requester := "%"
@@ -87,19 +88,20 @@ func (s *Store) DueForReminder(ctx context.Context, q notices.ReminderQuery, fn 
 		var names string
 		var notBefore, notAfter int64
 		c := ca.StoredCertificate{}
-		if err := rows.Scan(&issuer, &serial, &c.Profile, &c.Requester, &names, &notBefore, &notAfter); err != nil {
+		if err := rows.Scan(&issuer, &serial, &c.Profile, &c.Requester, &names, &notBefore, &notAfter, &c.DER); err != nil {
 			return err
 		}
 		copy(c.Issuer[:], issuer)
 		c.Serial, c.Names, c.NotBefore, c.NotAfter = serial, splitNames(names), time.Unix(notBefore, 0).UTC(), time.Unix(notAfter, 0).UTC()
 		return fn(c)
-	}, `SELECT issuer, serial, profile, requester, names, not_before, not_after FROM (
+	}, `SELECT issuer, serial, profile, requester, names, not_before, not_after, CASE WHEN names = '' THEN der END FROM (
 			SELECT *, not_after - CASE WHEN (not_after - not_before) * ? / ? < ? THEN (not_after - not_before) * ? / ? ELSE ? END AS due
 			FROM certificate WHERE not_after > ? AND not_after <= ? AND not_after - not_before >= ? AND requester LIKE ?) c
-		WHERE due > ? AND due <= ? AND names <> ''
+		WHERE due > ? AND due <= ? AND (names <> '' OR requester <> 'ceremony' AND requester NOT LIKE 'key:%'
+			AND EXISTS (SELECT 1 FROM inventory i WHERE i.done = c.done AND i.cn <> '' AND i.successor IS NULL))
 		AND NOT EXISTS (SELECT 1 FROM revocation r WHERE r.issuer = c.issuer AND r.serial = c.serial)
 		AND NOT EXISTS (SELECT 1 FROM certificate n LEFT JOIN revocation r ON r.issuer = n.issuer AND r.serial = n.serial
-			WHERE n.names = c.names AND n.profile = c.profile AND n.not_after > c.not_after AND r.serial IS NULL)`,
+			WHERE c.names <> '' AND n.names = c.names AND n.profile = c.profile AND n.not_after > c.not_after AND r.serial IS NULL)`,
 		q.Share.Num, q.Share.Den, maxLead, q.Share.Num, q.Share.Den, maxLead, from, to+maxLead, int64(q.Shortest/time.Second), requester,
 		from, to)
 }

@@ -2,10 +2,14 @@ package notices_test
 
 import (
 	"context"
+	"crypto/ed25519"
 	"crypto/sha256"
+	"crypto/x509"
+	"crypto/x509/pkix"
 	"errors"
 	"fmt"
 	"log/slog"
+	"math/big"
 	"os"
 	"slices"
 	"strings"
@@ -122,6 +126,7 @@ func (i *inbox) take() []string {
 
 // fixture is a database with two nodes that look at the same things.
 type fixture struct {
+	listed uint64 // done entry of the newest certificate in the inventory
 	t      *testing.T
 	now    time.Time
 	wrong  []notices.Trouble
@@ -228,6 +233,43 @@ func (r *fixture) certificate(name, requester string, life, left time.Duration) 
 		r.t.Fatal(err)
 	}
 	return serial
+}
+
+// person records a certificate that has only a common name, and expires after some time.
+func (r *fixture) person(name, requester string, left time.Duration) {
+	r.t.Helper()
+	r.serial++
+	key := ed25519.NewKeyFromSeed(make([]byte, ed25519.SeedSize))
+	x := &x509.Certificate{SerialNumber: big.NewInt(int64(r.serial)), Subject: pkix.Name{CommonName: name}}
+	der, err := x509.CreateCertificate(nil, x, x, key.Public(), key)
+	serial, end := []byte{r.serial}, r.now.Add(left)
+	o, berr := r.ledger.Begin(r.t.Context(), audit.Intent{Op: audit.OpCertificate}, ca.ReserveSerial{Serial: serial, NotAfter: end})
+	if err := errors.Join(err, berr); err != nil {
+		r.t.Fatal(err)
+	}
+	done, err := r.ledger.Done(r.t.Context(), o, audit.Done{}, ca.PutCertificate{
+		Serial: serial, Intent: o.Index, Profile: "vpn", Requester: requester, NotBefore: end.AddDate(-1, 0, 0), NotAfter: end, DER: der,
+	})
+	if err == nil {
+		row := ca.InventoryRow{Done: done.Index, Serial: serial, CN: name, NotAfter: end, Chain: ca.Lineage("vpn", nil, []byte(name))}
+		err = r.ledger.Write(r.t.Context(), ca.PutInventory{After: r.listed, Rows: []ca.InventoryRow{row}})
+	}
+	if err != nil {
+		r.t.Fatal(err)
+	}
+	r.listed = done.Index
+}
+
+// The certificate of a VPN user has only a common name.
+func TestRemindersWithoutNames(t *testing.T) {
+	const day = 24 * time.Hour
+	r := newRoom(t)
+	r.person("jane", "api:x", 40*day)
+	r.person("joe", "api:x", 40*day)
+	r.person("joe", "api:x", 365*day)
+	r.person("release", "key:release", 40*day)
+	r.look(0)
+	r.look(11*day, "certificate.expiring jane false")
 }
 
 // Each reminder comes once, whichever node checks; none comes for a certificate that has a successor, is revoked, or is too

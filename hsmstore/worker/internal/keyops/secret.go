@@ -24,7 +24,9 @@ func (t *Token) GenerateMACKey(
 		return err
 	}
 	if weak {
-		err = RetryWrite(func() error { return generate(Templates{Private: WeakCopyTemplate(o.ID, o.Label(), keyalg.HMACCheck{})}) })
+		err = RetryWrite(func() error {
+			return generate(Templates{Private: WeakCopyTemplate(o.ID, o.Label(), keyalg.HMACCheck{})})
+		})
 	} else {
 		strict := Templates{Private: WithMechanism(SecretTemplate(o.ID, o.Label(), o.Replicable), alg)}
 		without, err = t.Forms().WithStrictestForm(strict, generate)
