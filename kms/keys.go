@@ -211,7 +211,8 @@ func (s *Service) KeyByID(ctx context.Context, p admin.Principal, id blob.KeyID)
 	if k := c.keys[id]; k != nil && k.visibleTo(p) {
 		return k, nil
 	}
-	return nil, Refuse(refusal.NoSuchItem, "there is no such key, or you have no role for it; chancery sealing list shows yours")
+	return nil, Refuse(refusal.NoSuchItem,
+		"there is no such key of the purpose sealing, decrypt or digest, or you have no role for it; chancery sealing list shows yours")
 }
 
 // Created returns when a version came into this ledger.

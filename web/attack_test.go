@@ -340,6 +340,10 @@ func TestAttack_WEB_14_RequestsUnderWay(t *testing.T) {
 	if m := Decode(t, w); w.Code != 503 || m["type"] != "urn:ietf:params:acme:error:rateLimited" || w.Header().Get("Retry-After") != "1" {
 		t.Errorf("%d %s", w.Code, w.Body)
 	}
+	w = from("[2001:db8::ffff]:9", "/v1/transit/keys")
+	if w.Code != 503 || !strings.HasPrefix(w.Body.String(), `{"errors":["too many requests`) {
+		t.Errorf("on Vault's paths: %d %s", w.Code, w.Body)
+	}
 	for _, other := range []string{"[2001:db8:0:1::1]:9", "203.0.113.9:9", "127.0.0.1:9"} {
 		if w := from(other, "/acme/directory"); w.Code != 200 {
 			t.Errorf("%s: %d", other, w.Code)

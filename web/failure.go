@@ -51,13 +51,19 @@ func (s *Server) fail(err error, c Context) {
 	}
 	var b []byte
 	var encErr error
-	if t, ok := acmeTypes[k.Slug]; ok && strings.HasPrefix(c.Request().URL.Path, "/acme/") {
+	contentType := "application/problem+json"
+	path := c.Request().URL.Path
+	switch t, ok := acmeTypes[k.Slug]; {
+	case ok && strings.HasPrefix(path, "/acme/"):
 		b, encErr = json.Marshal(map[string]any{"type": t, "status": k.Status, "detail": p.Detail, "instance": p.Instance})
-	} else {
+	case k.Status >= 500 && strings.HasPrefix(path, "/v1/"): // Vault's clients know only its form
+		contentType = "application/json"
+		b, encErr = json.Marshal(map[string][]string{"errors": {p.Detail}})
+	default:
 		b, encErr = json.Marshal(p)
 	}
 	if encErr == nil {
-		encErr = c.Blob(k.Status, "application/problem+json", append(b, '\n'))
+		encErr = c.Blob(k.Status, contentType, append(b, '\n'))
 	}
 	if encErr != nil {
 		s.site.Log.Debug("response not sent", "id", RequestID(c), "err", encErr)

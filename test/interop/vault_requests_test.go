@@ -17,6 +17,10 @@ const (
 	hi         = `{"plaintext": "aGk="}`
 	input      = `{"input": "aGk="}`
 	vaultFails = "some bad requests, such as a repeated member"
+
+	ignoredInBatch = "other members beside `batch_input` that belong in its items, and unknown members in an item"
+	ownSignature   = "a signing item with another hash, padding, marshaling or `key_version` than its batch"
+
 	// digestOfHi is the SHA-256 of that input.
 	digestOfHi = "j0NDRmSPa5bfid2pAcUXaxCm2Dlh3TwayItZstwyeqQ="
 )
@@ -64,6 +68,7 @@ var vaultRequests = []vaultRequest{
 		differs: "reading a key, or creating one that exists", at: "data.imported_key"},
 	{line: "keys/orders", body: `{"type": "ecdsa-p256"}`, differs: "creating a key that exists, with other properties"},
 	{line: "keys/orders", body: `{"exportable": true}`, differs: "creating a key that exists, with other properties"},
+	{line: "keys/orders", body: `{"key_size": 64}`},
 	{line: "keys/new", differs: "creating, rotating or configuring a key"},
 	{line: "keys/new/rotate", differs: "creating, rotating or configuring a key"},
 	{line: "keys/orders/config", body: `{"min_decryption_version": 1}`, differs: "creating, rotating or configuring a key"},
@@ -139,8 +144,12 @@ var vaultRequests = []vaultRequest{
 	{line: "datakey/wrapped/orders", body: batchOf(1, `{}`), differs: "`datakey` with `batch_input`",
 		at: "data.batch_results data.ciphertext data.key_version warnings"},
 	{line: "encrypt/orders", body: `{"batch_input": "aGk="}`, differs: vaultFails},
-	{line: "encrypt/orders", body: `{"key_version": 7, "associated_data": "YQ==", "batch_input": [` + hi + `]}`},
-	{line: "decrypt/orders", body: `{"ciphertext": "$CIPHERTEXT"}`},
+	{line: "encrypt/orders", body: `{"associated_data": "YQ==", "batch_input": [` + hi + `]}`,
+		differs: "`context`, `associated_data` or `bits` beside `batch_input`, and not in every item"},
+	{line: "encrypt/orders", body: batchOf(1, `{"plaintext": "aGk=", "contxt": "YQ=="}`), differs: ignoredInBatch, at: "warnings"},
+	{line: "encrypt/orders", body: `{"key_version": 7, "batch_input": [` + hi + `]}`, differs: ignoredInBatch, at: "warnings"},
+	{line: "decrypt/orders", body: `{"context": "YQ==", "batch_input": [{"ciphertext": "$CIPHERTEXT"}]}`,
+		differs: ignoredInBatch, at: "warnings"},
 	{line: "encrypt/orders", body: `{"plaintext": "", "batch_input": [{"plaintext": "aGk=\n", "reference": "first"}, {"plaintext": ""}]}`},
 	{line: "encrypt/orders", body: `{"partial_failure_response_code": 207, "batch_input": [` + hi + `]}`},
 	{line: "encrypt/orders", body: batchOf(1000, `{"plaintext": "`+strings.Repeat("A", 136)+`"}`)},
@@ -159,6 +168,12 @@ var vaultRequests = []vaultRequest{
 	{line: "sign/release", body: `{"input": "aGk=", "prehashed": "yes"}`},
 	{line: "sign/release", body: `{"input": "aGk=", "marshaling_algorithm": "raw"}`},
 	{line: "sign/release", body: `{"input": "aGk=", "salt_length": "long"}`},
+	{line: "sign/release", body: `{"input": "aGk=", "prehashed": true}`,
+		differs: "`prehashed` with an input that is not as long as the hash"},
+	{line: "sign/release", body: batchOf(1, `{"input": "aGk=", "hash_algorithm": "sha2-512"}`), differs: ownSignature},
+	{line: "sign/release", body: batchOf(1, `{"input": "aGk=", "key_version": "4"}`), differs: ownSignature},
+	{line: "sign/release", body: batchOf(1, `{"input": "aGk=", "hash_algorithm": "sha2-256"}`)},
+	{line: "sign/release", body: batchOf(1, `{"input": "`+digestOfHi+`", "prehashed": true}`), differs: vaultFails},
 	{line: "sign/release/sha2-384", body: input, differs: "another hash, padding or salt length than the key's"},
 	{line: "sign/release", body: `{"input": "aGk=", "hash_algorithm": "sha2-512"}`,
 		differs: "another hash, padding or salt length than the key's"},

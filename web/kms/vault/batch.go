@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"context"
 	"encoding/json/jsontext"
+	"slices"
+	"strings"
 
 	"golang.org/x/sync/errgroup"
 
@@ -29,6 +31,36 @@ type batchRequest[Request any] struct {
 	Unknown     jsontext.Value `json:",embed"`
 }
 
+// layout says where the members of a batch belong. Those that are not shared belong in the items.
+type layout struct {
+	shared []string // hold for the whole batch
+	// decisive members change the result, so a batch is refused if it has one beside an item that lacks it.
+	decisive []string
+}
+
+var (
+	sealingLayout = layout{decisive: []string{"context", "associated_data", "bits", "nonce", "padding_scheme", "encrypt_padding_scheme"}}
+	openingLayout = layout{} // what Vault's clients have encrypted with a misplaced context must stay readable
+	signingLayout = layout{shared: []string{
+		"prehashed", "hash_algorithm", "algorithm", "signature_algorithm", "marshaling_algorithm", "salt_length", "key_version",
+	}}
+)
+
+// checkBeside looks at the members beside batch_input, most of which Vault drops in silence.
+func checkBeside[Request any](c *call, l layout, all Request, items []batchItem[Request]) error {
+	ignored := slices.DeleteFunc(givenMembers(all), func(name string) bool { return slices.Contains(l.shared, name) })
+	for _, name := range ignored {
+		lacks := func(item batchItem[Request]) bool { return !slices.Contains(givenMembers(item.Members), name) }
+		if slices.Contains(l.decisive, name) && slices.ContainsFunc(items, lacks) {
+			return kms.Refuse(refusal.Invalid, "%s beside batch_input does not apply to the items; give it in each of them", name)
+		}
+	}
+	if len(ignored) > 0 {
+		c.warnings = append(c.warnings, "Endpoint ignored these parameters beside batch_input: ["+strings.Join(ignored, " ")+"]")
+	}
+	return nil
+}
+
 type batchAnswer[Answer any] struct {
 	Results []batchItem[*Answer] `json:"batch_results"`
 }
@@ -37,17 +69,17 @@ type batchAnswer[Answer any] struct {
 type operation[Request, Answer any] func(c *call, ctx context.Context, all, item Request) (*Answer, error)
 
 // each does an operation for a request, or for each item of its batch. A batch succeeds or fails as a whole.
-func each[Request, Answer any](do operation[Request, Answer]) func(*call, context.Context) (any, error) {
+func each[Request, Answer any](do operation[Request, Answer], l layout) func(*call, context.Context) (any, error) {
 	return func(c *call, ctx context.Context) (any, error) {
 		var in batchRequest[Request]
 		if err := gateway.Decode(c.body, &in); err != nil {
 			return nil, err
 		}
-		c.warnOfUnknown(in.Unknown)
+		c.warnOfUnknown("", addNames(nil, in.Unknown))
 		if in.Batch == nil || in.Batch.Kind() == 'n' {
 			return do(c, ctx, in.Members, in.Members)
 		}
-		out, err := do.batch(c, in)
+		out, err := do.batch(c, l, in)
 		if refused := refusal.As(err); refused != nil && in.PartialCode != 0 {
 			return nil, kms.Refuse(refused.Code,
 				"%s; partial_failure_response_code is not supported: a batch fails as a whole", refused.Detail)
@@ -56,9 +88,12 @@ func each[Request, Answer any](do operation[Request, Answer]) func(*call, contex
 	}
 }
 
-func (do operation[Request, Answer]) batch(c *call, in batchRequest[Request]) (*batchAnswer[Answer], error) {
-	items, err := readItems[Request](in.Batch)
+func (do operation[Request, Answer]) batch(c *call, l layout, in batchRequest[Request]) (*batchAnswer[Answer], error) {
+	items, err := readItems[Request](c, in.Batch)
 	if err != nil {
+		return nil, err
+	}
+	if err := checkBeside(c, l, in.Members, items); err != nil {
 		return nil, err
 	}
 	results := make([]batchItem[*Answer], len(items))
@@ -86,7 +121,7 @@ func (do operation[Request, Answer]) batch(c *call, in batchRequest[Request]) (*
 }
 
 // readItems reads them one by one, because a body can hold millions of empty ones.
-func readItems[Request any](list jsontext.Value) ([]batchItem[Request], error) {
+func readItems[Request any](c *call, list jsontext.Value) ([]batchItem[Request], error) {
 	if list.Kind() != '[' {
 		return nil, kms.Refuse(refusal.Invalid, "batch_input must be a list of objects")
 	}
@@ -95,6 +130,7 @@ func readItems[Request any](list jsontext.Value) ([]batchItem[Request], error) {
 		return nil, err
 	}
 	var items []batchItem[Request]
+	var unknown []string
 	for d.PeekKind() != ']' {
 		if len(items) == maxItems {
 			return nil, kms.Refuse(refusal.Invalid, "batch_input has more than %d items", maxItems)
@@ -103,12 +139,17 @@ func readItems[Request any](list jsontext.Value) ([]batchItem[Request], error) {
 		if err != nil {
 			return nil, err
 		}
-		var item batchItem[Request]
+		var item struct {
+			batchItem[Request]
+			Unknown jsontext.Value `json:",embed"`
+		}
 		if err := gateway.Decode(object, &item); err != nil {
 			return nil, atItem(len(items), err)
 		}
-		items = append(items, item)
+		items = append(items, item.batchItem)
+		unknown = addNames(unknown, item.Unknown)
 	}
+	c.warnOfUnknown(" in batch_input", unknown)
 	return items, nil
 }
 

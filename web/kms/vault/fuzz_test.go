@@ -17,7 +17,7 @@ func FuzzBody(f *testing.F) {
 	f.Add([]byte(`plaintext=aGk%3D&nonce=`))
 	answer := each(func(*call, context.Context, encryptRequest, encryptRequest) (*ciphertextAnswer, error) {
 		return &ciphertextAnswer{}, nil
-	})
+	}, sealingLayout)
 	f.Fuzz(func(t *testing.T, body []byte) {
 		if object, err := formAsJSON(body); err == nil && formStart.Match(body) {
 			body = object

@@ -127,7 +127,7 @@ type createRequest struct {
 	AutoRotate      text           `json:"auto_rotate_period"`
 	Derived         harmless       `json:"derived"` // a context is always bound
 	Context         harmless       `json:"context"`
-	Size            harmless       `json:"key_size"` // of an HMAC key
+	Size            number         `json:"key_size"` // of an HMAC key
 	Unknown         jsontext.Value `json:",embed"`
 }
 
@@ -145,11 +145,13 @@ func (c *call) ensure(ctx context.Context) (any, error) {
 	if err := gateway.Decode(c.body, &in); err != nil {
 		return nil, err
 	}
-	c.warnOfUnknown(in.Unknown)
+	c.warnOfUnknown("", addNames(nil, in.Unknown))
 	keyType, _ := typeNames(k)
 	switch {
 	case in.Type != "" && string(in.Type) != keyType:
 		return nil, kms.Refuse(refusal.Invalid, "key %s exists, with the type %s", k.Name, keyType)
+	case in.Size != 0:
+		return nil, kms.Refuse(refusal.Invalid, "key_size is for keys of the type hmac; key %s has the type %s", k.Name, keyType)
 	case bool(in.Convergent):
 		return nil, errConvergent
 	case bool(in.Exportable), bool(in.PlaintextBackup), isPeriod(string(in.AutoRotate)):

@@ -6,6 +6,7 @@ import (
 	"encoding/base64"
 	"encoding/json/jsontext"
 	"encoding/json/v2"
+	"reflect"
 	"slices"
 	"strconv"
 	"strings"
@@ -99,19 +100,41 @@ func isPeriod(duration string) bool {
 
 var lineBreaks = strings.NewReplacer("\r", "", "\n", "")
 
-// warnOfUnknown names the members of an object that the operation does not have, in the words of Vault, which ignores them too.
-func (c *call) warnOfUnknown(object jsontext.Value) {
+// givenMembers returns the names of the members of a request that have a value and are not [harmless].
+func givenMembers(request any) (names []string) {
+	v := reflect.ValueOf(request)
+	for _, field := range reflect.VisibleFields(v.Type()) {
+		if field.Anonymous || field.Type == reflect.TypeFor[harmless]() {
+			continue
+		}
+		value := v.FieldByIndex(field.Index)
+		empty := value.IsZero() || value.Kind() == reflect.Slice && value.Len() == 0
+		if !empty {
+			names = append(names, field.Tag.Get("json"))
+		}
+	}
+	return names
+}
+
+// addNames adds the names of an object's members that a list lacks, as far as a warning has room for them.
+func addNames(names []string, object jsontext.Value) []string {
 	const maxNames = 20
-	var names []string
 	d := jsontext.NewDecoder(bytes.NewReader(object))
 	_, err := d.ReadToken()
 	for err == nil && d.PeekKind() == '"' && len(names) < maxNames {
-		name, _ := d.ReadToken() // the object has been decoded before
-		names = append(names, refusal.Clip(name.String()))
+		token, _ := d.ReadToken() // the object has been decoded before
+		if name := refusal.Clip(token.String()); !slices.Contains(names, name) {
+			names = append(names, name)
+		}
 		err = d.SkipValue()
 	}
+	return names
+}
+
+// warnOfUnknown names the members that the operation does not have, in the words of Vault, which ignores them too.
+func (c *call) warnOfUnknown(where string, names []string) {
 	if names != nil {
 		slices.Sort(names)
-		c.warnings = append(c.warnings, "Endpoint ignored these unrecognized parameters: ["+strings.Join(names, " ")+"]")
+		c.warnings = append(c.warnings, "Endpoint ignored these unrecognized parameters"+where+": ["+strings.Join(names, " ")+"]")
 	}
 }

@@ -25,7 +25,7 @@ var paddings = map[keyalg.Scheme]text{keyalg.SchemePKCS1: "pkcs1v15", keyalg.Sch
 // signingMembers are those that sign and verify share. All but the input hold for a whole batch.
 type signingMembers struct {
 	Input      encoded  `json:"input"`
-	Prehashed  flag     `json:"prehashed"`
+	Prehashed  *flag    `json:"prehashed"`
 	Hash       text     `json:"hash_algorithm"`
 	OldHash    text     `json:"algorithm"`
 	Padding    text     `json:"signature_algorithm"`
@@ -33,6 +33,29 @@ type signingMembers struct {
 	SaltLength text     `json:"salt_length"`
 	Context    harmless `json:"context"`           // for derived Ed25519 keys
 	EdContext  harmless `json:"signature_context"` // for Ed25519ctx and Ed25519ph
+}
+
+func (m signingMembers) prehashed() bool { return m.Prehashed != nil && bool(*m.Prehashed) }
+
+// checkItem refuses an item that asks for another signature than its batch, which has the given hash.
+func (m signingMembers) checkItem(item signingMembers, hash text) error {
+	differs := func(own, shared, inForce text) bool { return own != "" && own != shared && own != inForce }
+	var name string
+	switch {
+	case item.Prehashed != nil && item.prehashed() != m.prehashed():
+		name = "prehashed"
+	case differs(item.Hash, m.Hash, hash), differs(item.OldHash, m.OldHash, hash):
+		name = "hash_algorithm"
+	case differs(item.Padding, m.Padding, cmp.Or(m.Padding, "pss")):
+		name = "signature_algorithm"
+	case differs(item.Marshaling, m.Marshaling, cmp.Or(m.Marshaling, "asn1")):
+		name = "marshaling_algorithm"
+	case differs(item.SaltLength, m.SaltLength, cmp.Or(m.SaltLength, "auto")):
+		name = "salt_length"
+	default:
+		return nil
+	}
+	return kms.Refuse(refusal.Invalid, "%s holds for the whole batch; give it beside batch_input", name)
 }
 
 // signing is a request that fits its key.
@@ -45,15 +68,19 @@ type signing struct {
 }
 
 // prepare checks a request against its key. A hash in the path overrides that in the body.
-func (c *call) prepare(ctx context.Context, in signingMembers, input encoded) (*signing, error) {
+func (c *call) prepare(ctx context.Context, in, item signingMembers) (*signing, error) {
 	k, err := c.Sealing.Key(ctx, c.caller.Principal, c.key)
 	if err != nil {
 		return nil, err
 	}
-	if err := checkHash(k, cmp.Or(text(c.detail), in.Hash, in.OldHash, "sha2-256")); err != nil {
+	hash := cmp.Or(text(c.detail), in.Hash, in.OldHash, "sha2-256")
+	if err := in.checkItem(item, hash); err != nil {
 		return nil, err
 	}
-	alg, digest, err := gateway.Digest(k, input, bool(in.Prehashed))
+	if err := checkHash(k, hash); err != nil {
+		return nil, err
+	}
+	alg, digest, err := gateway.Digest(k, item.Input, in.prehashed())
 	if err != nil {
 		return nil, err
 	}
@@ -63,7 +90,7 @@ func (c *call) prepare(ctx context.Context, in signingMembers, input encoded) (*
 	}
 	padding := paddings[alg.Scheme]
 	switch {
-	case input == nil:
+	case item.Input == nil:
 		return nil, kms.Refuse(refusal.Invalid, "give input in base64")
 	case in.Marshaling != "" && in.Marshaling != "asn1" && in.Marshaling != "jws":
 		return nil, kms.Refuse(refusal.Invalid, "marshaling_algorithm must be asn1 or jws")
@@ -167,11 +194,11 @@ type signAnswer struct {
 }
 
 func (c *call) sign(ctx context.Context, all, in signRequest) (*signAnswer, error) {
-	s, err := c.prepare(ctx, all.signingMembers, in.Input)
+	s, err := c.prepare(ctx, all.signingMembers, in.signingMembers)
 	if err != nil {
 		return nil, err
 	}
-	if all.Version != 0 && all.Version != 1 {
+	if min(all.Version, in.Version) < 0 || max(all.Version, in.Version) > 1 {
 		return nil, kms.Refuse(refusal.Invalid, "key_version: key %s has only version 1", s.key.Name)
 	}
 	if s.alg.Scheme == keyalg.SchemePSS && s.salt > 0 && s.salt != s.alg.Hash.Size() {
@@ -204,7 +231,7 @@ func (c *call) verify(ctx context.Context, all, in verifyRequest) (*verifyAnswer
 	if in.Signature == "" {
 		return nil, kms.Refuse(refusal.Invalid, "give a signature; hmac and cmac are not supported")
 	}
-	s, err := c.prepare(ctx, all.signingMembers, in.Input)
+	s, err := c.prepare(ctx, all.signingMembers, in.signingMembers)
 	if err != nil {
 		return nil, err
 	}

@@ -94,9 +94,54 @@ func TestBatches(t *testing.T) {
 	c.write("encrypt/orders", `{"batch_input": [{"plaintext": "aGk="}, {}]}`).
 		Is(400, `{"errors": ["batch_input[1]: give plaintext in base64"]}`)
 	c.write("encrypt/missing", `{"batch_input": [{"plaintext": "aGk="}]}`).
-		Is(404, `{"errors": ["batch_input[0]: there is no such key, or you have no role for it; chancery sealing list shows yours"]}`)
+		Is(404, `{"errors": ["batch_input[0]: there is no such key of the purpose sealing, decrypt or digest, `+
+			`or you have no role for it; chancery sealing list shows yours"]}`)
 	c.write("encrypt/orders", `{"batch_input": [%s{}]}`, strings.Repeat("{},", 1000)).
 		Is(400, `{"errors": ["batch_input has more than 1000 items"]}`)
+}
+
+func TestABatchRefusesMisplacedMembersThatChangeTheResult(t *testing.T) {
+	c := newClient(t, kmstest.SealingKey("orders"), kmstest.DigestKey("tokens"))
+	for name, value := range map[string]string{
+		"prehashed": `true`, "hash_algorithm": `"sha2-512"`, "signature_algorithm": `"pkcs1v15"`, "marshaling_algorithm": `"jws"`,
+		"salt_length": `20`,
+	} {
+		for _, path := range []string{"sign/tokens", "verify/tokens"} {
+			c.write(path, `{"batch_input": [{"input": "aGk=", "signature": "aGk=", %q: %s}]}`, name, value).
+				Is(400, `{"errors": ["batch_input[0]: %s holds for the whole batch; give it beside batch_input"]}`, name)
+		}
+	}
+	digest := base64.StdEncoding.EncodeToString(make([]byte, 32))
+	c.write("sign/tokens", `{"prehashed": true, "batch_input": [{"input": %q, "prehashed": false}]}`, digest).Is(400, failure)
+	c.write("sign/tokens", `{"batch_input": [{"input": "aGk=", "key_version": 4}]}`).Is(400, failure)
+	c.write("sign/tokens", `{"batch_input": [{"input": "aGk=", "key_version": 1, "hash_algorithm": "sha2-256", "prehashed": false}]}`).
+		Has(200, "data.batch_results.0.key_version", 1.0)
+	for _, path := range []string{"encrypt", "rewrap", "datakey/plaintext", "datakey/wrapped"} {
+		for _, name := range []string{"context", "associated_data"} {
+			c.write(path+"/orders", `{%q: "YQ==", "batch_input": [{"plaintext": "", %[1]q: "YQ=="}, {"plaintext": ""}]}`, name).
+				Is(400, `{"errors": ["%s beside batch_input does not apply to the items; give it in each of them"]}`, name)
+		}
+	}
+	c.write("datakey/wrapped/orders", `{"bits": 512, "batch_input": [{}]}`).Is(400, failure)
+	if n := c.SealIntents(t); n != 0 {
+		t.Errorf("the ledger has %d intents", n)
+	}
+}
+
+func TestABatchWarnsOfTheMembersThatItIgnores(t *testing.T) {
+	c := newClient(t, kmstest.SealingKey("orders"))
+	sealed := c.write("encrypt/orders", `{"plaintext": "aGk="}`).Text("data.ciphertext")
+	for _, row := range []struct{ path, beside, item, warning string }{
+		{"encrypt", `"context": ""`, `"plaintext": "", "contxt": "YQ=="`, "unrecognized parameters in batch_input: [contxt]"},
+		{"encrypt", `"context": "YQ==", "key_version": 9`, `"plaintext": "", "context": "YQ=="`,
+			"parameters beside batch_input: [context key_version]"},
+		{"decrypt", `"context": "YQ=="`, `"ciphertext": "` + sealed + `"`, "parameters beside batch_input: [context]"},
+	} {
+		body := fmt.Sprintf(`{%s, "batch_input": [{%s}, {%[2]s}]}`, row.beside, row.item)
+		r := httptest.NewRequest("PUT", vault.Prefix+"transit/"+row.path+"/orders", strings.NewReader(body))
+		r.Header.Set("X-Vault-Token", c.token)
+		kmstest.Serve(t, vault.Handler(c.Backend), r).Has(200, "warnings.0", "Endpoint ignored these "+row.warning)
+	}
 }
 
 func TestAWrongKeyVersionUsesNeitherKeyNorQuota(t *testing.T) {
