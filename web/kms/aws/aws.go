@@ -17,11 +17,14 @@ import (
 )
 
 const (
-	maxMessage    = 4096
-	maxCiphertext = 6144
-	symmetric     = "SYMMETRIC_DEFAULT"
+	maxMessage     = 4096
+	maxCiphertext  = 6144
+	maxGrantTokens = 10
+	maxGrantToken  = 8192
+	symmetric      = "SYMMETRIC_DEFAULT"
 
 	badSignature refusal.Code = "bad-signature"
+	badMarker    refusal.Code = "bad-marker"
 	noKeyStore   refusal.Code = "no-key-store"
 )
 
@@ -37,6 +40,7 @@ var failures = map[refusal.Code]gateway.Failure{
 	refusal.QuotaSpent:      {Status: 400, Name: "ThrottlingException"},
 	refusal.DryRun:          {Status: 400, Name: "DryRunOperationException"},
 	badSignature:            {Status: 400, Name: "KMSInvalidSignatureException"},
+	badMarker:               {Status: 400, Name: "InvalidMarkerException"},
 	noKeyStore:              {Status: 400, Name: "CustomKeyStoreNotFoundException"},
 	gateway.Unauthenticated: {Status: 400, Name: "InvalidSignatureException"},
 	gateway.Unsupported:     {Status: 400, Name: "UnsupportedOperationException"},
@@ -58,12 +62,23 @@ type call struct {
 	ignoresCiphertext bool
 }
 
-// common is part of every request, so that no operation can overlook these members. GrantTokens is not among them:
-// a grant can only add permissions, and there are none.
+// common is part of every request, so that no operation can overlook these members.
 type common struct {
 	DryRun          bool
 	DryRunModifiers []string
 	Recipient       *jsontext.Value
+	GrantTokens     []string // only their form is checked: a grant can only add permissions, and there are none
+}
+
+func (c common) check() error {
+	if c.Recipient != nil { // ignoring it would send in the clear what was meant for an enclave
+		return kms.Refuse(refusal.Invalid, "Recipient is not supported")
+	}
+	tooLong := func(token string) bool { return len(token) > maxGrantToken }
+	if len(c.GrantTokens) > maxGrantTokens || slices.ContainsFunc(c.GrantTokens, tooLong) {
+		return kms.Refuse(refusal.Invalid, "GrantTokens can have %d tokens of up to %d characters", maxGrantTokens, maxGrantToken)
+	}
+	return nil
 }
 
 func (c common) commonMembers() common { return c }
@@ -80,8 +95,8 @@ func typed[Request request, Answer any](do func(*call, context.Context, Request)
 		if err := gateway.Decode(body, &in); err != nil {
 			return nil, err
 		}
-		if in.commonMembers().Recipient != nil { // ignoring it would send in the clear what was meant for an enclave
-			return nil, kms.Refuse(refusal.Invalid, "Recipient is not supported")
+		if err := in.commonMembers().check(); err != nil {
+			return nil, err
 		}
 		c.caller.DryRun = in.commonMembers().DryRun
 		for _, modifier := range in.commonMembers().DryRunModifiers {

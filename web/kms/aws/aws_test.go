@@ -57,6 +57,8 @@ func TestEncryptDecryptAndReEncrypt(t *testing.T) {
 		Is(200, `{"KeyId": %q, "CiphertextBlob": "*", "EncryptionAlgorithm": "SYMMETRIC_DEFAULT"}`, arn("orders")).Text("CiphertextBlob")
 	const opened = `{"KeyId": %q, "KeyMaterialId": "*", "Plaintext": "aGk=", "EncryptionAlgorithm": "SYMMETRIC_DEFAULT"}`
 	c.call("Decrypt", `{"CiphertextBlob": %q, "EncryptionContext": {"a": "b"}}`, sealed).Is(200, opened, arn("orders"))
+	c.call("Decrypt", `{"CiphertextBlob": %q, "EncryptionContext": {"a": "b"}, "KeyId": "", "GrantTokens": [""]}`, sealed).
+		Is(200, opened, arn("orders"))
 	c.call("Decrypt", `{"CiphertextBlob": %q}`, sealed).Is(400, failure, "InvalidCiphertext")
 	c.call("Decrypt", `{"CiphertextBlob": %q, "KeyId": "alias/archive"}`, sealed).Is(400, failure, "IncorrectKey")
 
@@ -113,7 +115,13 @@ func TestRSA(t *testing.T) {
 	c.call("Encrypt", `{`+oaep+`, "Plaintext": "aGk=", "EncryptionContext": {"a": "b"}}`).Is(400, failure, "Validation")
 	c.call("Encrypt", `{`+oaep+`, "Plaintext": "aGk=", "DryRun": true}`).Is(400, failure, "DryRunOperation")
 	c.call("Decrypt", `{`+oaep+`, "CiphertextBlob": %q, "DryRun": true}`, sealed).Is(400, failure, "DryRunOperation")
-	c.call("Encrypt", `{"KeyId": "inbox", "Plaintext": "aGk="}`).Is(400, failure, "InvalidKeyUsage")
+	for _, operation := range []string{"Encrypt", "Decrypt"} {
+		refused := c.call(operation, `{"KeyId": "inbox", "Plaintext": "aGk=", "CiphertextBlob": %q}`, sealed).
+			Is(400, failure, "InvalidKeyUsage")
+		if message := refused.Text("message"); !strings.Contains(message, "EncryptionAlgorithm RSAES_OAEP_SHA_256") {
+			t.Errorf("%s does not name the cure: %s", operation, message)
+		}
+	}
 	c.call("GetPublicKey", `{"KeyId": "inbox"}`).Is(200, `{"KeyId": %q, "PublicKey": "*", "KeySpec": "RSA_2048",
 		"CustomerMasterKeySpec": "RSA_2048", "KeyUsage": "ENCRYPT_DECRYPT",
 		"EncryptionAlgorithms": ["RSAES_OAEP_SHA_1", "RSAES_OAEP_SHA_256"]}`, arn("inbox"))
@@ -165,7 +173,8 @@ func TestDescribeAndList(t *testing.T) {
 	c.call("ListKeys", `{"Limit": 1}`).Is(200, `{"Keys": [{"KeyId": "*", "KeyArn": %q}], "Truncated": true, "NextMarker": "orders"}`,
 		arn("archive"))
 	c.call("ListKeys", `{"Marker": "orders"}`).Is(200, `{"Keys": [{"KeyId": %q, "KeyArn": "*"}], "Truncated": false}`, id)
-	c.call("ListKeys", `{"Marker": "z"}`).Is(200, `{"Keys": [], "Truncated": false}`)
+	c.call("ListKeys", `{"Marker": "junk"}`).Is(400, failure, "InvalidMarker")
+	c.call("ListKeys", `{"Marker": "", "Limit": null}`).Has(200, "Keys.1.KeyId", id)
 	c.call("ListAliases", `{"KeyId": "orders"}`).Is(200, `{"Truncated": false, "Aliases": [{"AliasName": "alias/orders",
 		"AliasArn": "arn:aws:kms:eu-west-1:000000000000:alias/orders", "TargetKeyId": %q}]}`, id)
 
@@ -244,6 +253,14 @@ func TestRefusals(t *testing.T) {
 		{"app", "GenerateDataKey", `{"KeyId": "orders", "KeySpec": "AES_256", "NumberOfBytes": 32}`, "Validation", "kms:invalid"},
 		{"app", "GenerateDataKeyPair", `{"KeyId": "orders", "KeyPairSpec": "SM2"}`, "Validation", "kms:invalid"},
 		{"app", "GenerateRandom", `{"NumberOfBytes": 1025}`, "Validation", "kms:invalid"},
+		{"app", "GenerateDataKey", `{"KeyId": "orders", "KeySpec": "AES_256", "NumberOfBytes": 0}`, "Validation", "kms:invalid"},
+		{"app", "GenerateDataKey", `{"KeyId": "orders", "NumberOfBytes": 0}`, "Validation", "kms:invalid"},
+		{"app", "DescribeKey", `{"KeyId": "arn:aws:s3:us-east-1:1:alias/orders"}`, "NotFound", "kms:not-found"},
+		{"app", "DescribeKey", `{"KeyId": "other:orders"}`, "NotFound", "kms:not-found"},
+		{"app", "DescribeKey", `{"KeyId": "orders", "GrantTokens": [` + strings.Repeat(`"a",`, 10) + `"a"]}`, "Validation", "kms:invalid"},
+		{"app", "ListGrants", `{"KeyId": "orders", "Marker": "orders"}`, "InvalidMarker", "kms:bad-marker"},
+		{"app", "ListResourceTags", `{"KeyId": "orders", "Limit": 0}`, "Validation", "kms:invalid"},
+		{"app", "ListKeys", `{"Limit": 0}`, "Validation", "kms:invalid"},
 		{"app", "ListKeys", `{"Limit": 1001}`, "Validation", "kms:invalid"},
 	} {
 		c.machine = row.machine

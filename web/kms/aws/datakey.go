@@ -22,7 +22,7 @@ type dataKeyRequest struct {
 	Key     string            `json:"KeyId"`
 	Context map[string]string `json:"EncryptionContext"`
 	Spec    string            `json:"KeySpec"`
-	Size    int               `json:"NumberOfBytes"`
+	Size    *int              `json:"NumberOfBytes"`
 }
 
 type dataKeyAnswer struct {
@@ -34,11 +34,11 @@ type dataKeyAnswer struct {
 
 func (in dataKeyRequest) size() (int, error) {
 	switch {
-	case in.Spec == "" && in.Size != 0:
-		return in.Size, nil
-	case in.Spec == "AES_128" && in.Size == 0:
+	case in.Spec == "" && in.Size != nil:
+		return *in.Size, nil
+	case in.Spec == "AES_128" && in.Size == nil:
 		return 16, nil
-	case in.Spec == "AES_256" && in.Size == 0:
+	case in.Spec == "AES_256" && in.Size == nil:
 		return 32, nil
 	}
 	return 0, kms.Refuse(refusal.Invalid, "give either NumberOfBytes, or a KeySpec of AES_128 or AES_256")
@@ -57,7 +57,7 @@ func (c *call) generateKey(ctx context.Context, in dataKeyRequest, reveal bool) 
 	if err != nil {
 		return nil, err
 	}
-	k, err := c.key(ctx, in.Key)
+	k, err := c.symmetricKey(ctx, in.Key)
 	if err != nil {
 		return nil, err
 	}
@@ -96,7 +96,7 @@ func (c *call) dataKeyPairWithoutPlaintext(ctx context.Context, in keyPairReques
 func (c *call) generatePair(ctx context.Context, in keyPairRequest, reveal bool) (*keyPairAnswer, error) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 30*time.Second) // finding primes can take seconds
 	defer cancel()
-	k, err := c.key(ctx, in.Key)
+	k, err := c.symmetricKey(ctx, in.Key)
 	if err != nil {
 		return nil, err
 	}

@@ -44,7 +44,7 @@ func (c *call) encrypt(ctx context.Context, in encryptRequest) (*encryptAnswer, 
 	if hash, ok := oaepHashes[in.Algorithm]; ok {
 		return c.encryptRSA(ctx, in, hash)
 	}
-	k, err := c.key(ctx, in.Key)
+	k, err := c.symmetricKey(ctx, in.Key)
 	if err != nil {
 		return nil, err
 	}
@@ -150,7 +150,7 @@ func (c *call) decryptRSA(ctx context.Context, in decryptRequest, hash crypto.Ha
 func (c *call) toOpen(ctx context.Context, in decryptRequest) (kms.Sealed, error) {
 	sealed := kms.Sealed{Blob: in.Ciphertext, Binding: blob.Binding{Context: in.Context}}
 	if in.Key != "" || c.ignoresCiphertext {
-		k, err := c.key(ctx, in.Key)
+		k, err := c.symmetricKey(ctx, in.Key)
 		if err != nil {
 			return kms.Sealed{}, err
 		}
@@ -196,7 +196,7 @@ func (c *call) reEncrypt(ctx context.Context, in reEncryptRequest) (*reEncryptAn
 	if err != nil {
 		return nil, err
 	}
-	to, err := c.key(ctx, in.DestinationKey)
+	to, err := c.symmetricKey(ctx, in.DestinationKey)
 	if err != nil {
 		return nil, err
 	}

@@ -1,9 +1,10 @@
 package aws
 
 import (
-	"cmp"
 	"context"
+	"crypto/rsa"
 	"maps"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -20,16 +21,34 @@ import (
 // account is in every ARN, because clients match ARNs against patterns.
 const account = "000000000000"
 
+var arnPattern = regexp.MustCompile(`^arn:[^:]+:kms:[^:]*:[^:]*:(key|alias)/[^:]+$`)
+
 // key finds a key by its ID, alias or the ARN of either. A key's alias is its name. Region and account do not matter.
 func (c *call) key(ctx context.Context, reference string) (*kms.Key, error) {
 	if reference == "" {
 		return nil, kms.Refuse(refusal.Invalid, "the key is missing; give alias/NAME, a key ID or an ARN")
+	}
+	if strings.Contains(reference, ":") && !arnPattern.MatchString(reference) {
+		return nil, kms.Refuse(refusal.NoSuchItem, "the ARN is not that of a key; write arn:aws:kms:REGION:ACCOUNT:key/ID, or alias/NAME")
 	}
 	resource := reference[strings.LastIndexByte(reference, ':')+1:]
 	if id, err := uuid.Parse(strings.TrimPrefix(resource, "key/")); err == nil {
 		return c.Sealing.KeyByID(ctx, c.caller.Principal, blob.KeyID(id))
 	}
 	return c.Sealing.Key(ctx, c.caller.Principal, strings.TrimPrefix(resource, "alias/"))
+}
+
+// symmetricKey finds the key of a request that names no RSA algorithm.
+func (c *call) symmetricKey(ctx context.Context, reference string) (*kms.Key, error) {
+	k, err := c.key(ctx, reference)
+	if err != nil {
+		return nil, err
+	}
+	if _, isRSA := k.Newest().Public().(*rsa.PublicKey); isRSA && k.Purpose == audit.PurposeDecrypt {
+		return nil, kms.Refuse(refusal.WrongUsage,
+			"key %s is an RSA key, which Encrypt and Decrypt use with the EncryptionAlgorithm RSAES_OAEP_SHA_256 or _SHA_1", k.Name)
+	}
+	return k, nil
 }
 
 // arn returns a key's ARN. If the client gave one it gets the same back, which the Encryption SDK insists on.
@@ -163,13 +182,25 @@ func (c *call) publicKey(ctx context.Context, in keyRequest) (*publicKeyAnswer, 
 	return &publicKeyAnswer{capabilities: can, Key: c.arn(in.Key, k.ID), Public: k.Newest().SPKI()}, nil
 }
 
-// listRequest is that of ListKeys and ListAliases.
+// listRequest is that of the operations that list.
 type listRequest struct {
 	common
 	Key    string `json:"KeyId"` // if set, only this one
-	Limit  int    `json:"Limit"`
+	Limit  *int   `json:"Limit"`
 	Marker string `json:"Marker"`
 }
+
+func (in listRequest) limit() (int, error) {
+	if in.Limit == nil {
+		return 100, nil
+	}
+	if *in.Limit < 1 || *in.Limit > 1000 {
+		return 0, kms.Refuse(refusal.Invalid, "Limit must be 1 to 1000")
+	}
+	return *in.Limit, nil
+}
+
+var errMarker = kms.Refuse(badMarker, "Marker is not a NextMarker of this list; begin again without it")
 
 // continuation says whether a list has a next page, and where that begins.
 type continuation struct {
@@ -190,11 +221,18 @@ func (c *call) page(ctx context.Context, in listRequest) ([]*kms.Key, continuati
 		}
 		keys = []*kms.Key{k}
 	}
-	if in.Limit < 0 || in.Limit > 1000 {
-		return nil, continuation{}, kms.Refuse(refusal.Invalid, "Limit must be 1 to 1000")
+	limit, err := in.limit()
+	if err != nil {
+		return nil, continuation{}, err
 	}
-	keys = slices.DeleteFunc(keys, func(k *kms.Key) bool { return k.Name < in.Marker })
-	if limit := cmp.Or(in.Limit, 100); len(keys) > limit {
+	if in.Marker != "" {
+		first := slices.IndexFunc(keys, func(k *kms.Key) bool { return k.Name == in.Marker })
+		if first < 0 {
+			return nil, continuation{}, errMarker
+		}
+		keys = keys[first:]
+	}
+	if len(keys) > limit {
 		return keys[:limit], continuation{Truncated: true, NextMarker: keys[limit].Name}, nil
 	}
 	return keys, continuation{}, nil
