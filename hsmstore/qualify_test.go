@@ -72,7 +72,7 @@ func TestQualifySoftHSM(t *testing.T) {
 	if q.Verdict != doctor.VerdictWrap {
 		t.Errorf("%s: %v", q.Verdict, q.Why)
 	}
-	if len(q.Facts.Algorithms) != len(keyalg.Names()) ||
+	if len(q.Facts.Algorithms) != len(keyalg.Names())+1 || // and HMAC-256
 		slices.ContainsFunc(q.Facts.Algorithms, func(a protocol.AlgorithmFacts) bool { return !a.OK || a.Generate == 0 || a.Sign == 0 }) {
 		t.Errorf("algorithms: %+v", q.Facts.Algorithms)
 	}

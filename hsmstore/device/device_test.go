@@ -41,6 +41,10 @@ func TestProfileLimits(t *testing.T) {
 	if err := p.CheckKey("root", "RSA-3072"); err != nil {
 		t.Errorf("a name of 4 characters with an algorithm that the device has is refused: %v", err)
 	}
+	noSealing := device.Profile{Lacks: []string{"HMAC-256"}}
+	if err := noSealing.CheckKey("orders", "HMAC-256"); err == nil || strings.Contains(err.Error(), "another algorithm") {
+		t.Errorf("sealing has one algorithm: %v", err)
+	}
 	if p.CheckKey("issuing", "P-256") == nil {
 		t.Error("a name of 7 characters is accepted with name_length 4")
 	}

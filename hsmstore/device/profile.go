@@ -114,6 +114,8 @@ func (p Profile) Has(algorithm string) bool {
 // CheckKey reports why the device could not hold a key.
 func (p Profile) CheckKey(name, algorithm string) error {
 	switch {
+	case !p.Has(algorithm) && algorithm == keyalg.HMAC256:
+		return errors.New("the device has no HMAC-256 keys, so it cannot hold encryption keys; choose another member")
 	case !p.Has(algorithm):
 		return fmt.Errorf("the device has no %s keys; choose another algorithm or member", algorithm)
 	case p.NameLength > 0 && len(name) > p.NameLength:

@@ -45,7 +45,7 @@ type Options struct {
 	ForceLogin bool               // even when one more wrong PIN would lock the token
 	Timeout    time.Duration      // of one call; 0: 10 s
 
-	Algorithms []string // that [Qualify] tries besides P-256; none: the common ones
+	Algorithms []string // that [Qualify] tries besides P-256 and HMAC-256; none: the common ones
 	Survey     bool     // [Qualify] also makes a profile, for which it stores throwaway keys on the token
 
 	Progress func(what string) // called before each call into the module; may be nil

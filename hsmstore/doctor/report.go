@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"chancery/hsmstore/protocol"
+	"chancery/hsmstore/protocol/keyalg"
 )
 
 // Markdown renders the report.
@@ -21,6 +22,7 @@ func (q *Qualification) Markdown() string {
 	for _, row := range [][2]string{
 		{"date", q.At.Format(time.RFC3339)}, {"module", q.Module}, {"token", t.Label}, {"serial number", t.Serial},
 		{"manufacturer", t.Manufacturer}, {"model, firmware", t.Model + " " + t.Firmware}, {"flags", t.Flags},
+		{"encryption keys", q.EncryptionKeys()},
 	} {
 		line("| %s | %s |", row[0], cell(row[1]))
 	}
@@ -78,6 +80,20 @@ func (q *Qualification) Markdown() string {
 		}
 	}
 	return b.String()
+}
+
+// EncryptionKeys says whether the device can hold the keys of the purpose sealing.
+func (q *Qualification) EncryptionKeys() string {
+	for _, a := range q.Facts.Algorithms {
+		switch {
+		case a.Name != keyalg.HMAC256:
+		case a.OK:
+			return "yes (HMAC-256)"
+		default:
+			return "no: sealing needs HMAC-256"
+		}
+	}
+	return "not tested"
 }
 
 func (q *Qualification) wrappingMarkdown(line func(string, ...any)) {

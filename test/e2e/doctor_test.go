@@ -161,7 +161,7 @@ func TestQualify(t *testing.T) {
 		"--json")...)
 	var q doctor.Qualification
 	if err := json.Unmarshal([]byte(out), &q); err != nil || q.Verdict != doctor.VerdictWrap ||
-		len(q.Facts.Algorithms) != len(keyalg.Names()) {
+		len(q.Facts.Algorithms) != len(keyalg.Names())+1 { // and HMAC-256
 		t.Errorf("%v: %s", err, out)
 	}
 	b, err := os.ReadFile(report)
@@ -178,12 +178,22 @@ func TestQualify(t *testing.T) {
 			t.Errorf("%s is in the output (%v)", name, err)
 		}
 	}
+	if !strings.Contains(string(b), "| encryption keys | yes") {
+		t.Error("the report does not say that the token holds encryption keys")
+	}
+	profile := filepath.Join(home, "profile.json")
 	for _, tc := range []struct {
 		args []string
 		want int
 		says string
 	}{
 		{append(args, "--out", report), 2, "exists"}, // a report is never lost
+		{append(args, "--profile", report), 2, "not a device profile"},
+		{append(args, "--profile", filepath.Join(home, "pin")), 2, "not a device profile"},
+		{append(args, "--profile", home), 2, "not a device profile"},
+		{append(args, "--profile", profile, "--out", home+"/./profile.json"), 2, "the same file"},
+		{append(args, "--profile", profile, "--algorithms", "P-256"), 0, "encryption keys: yes"},
+		{append(args, "--profile", profile, "--module", "/nowhere.so"), 6, "encryption keys: not tested"}, // it could be replaced
 		{args, 2, "--out"},
 		{append(args, "--json", "--env", "nothing"), 2, "KEY=VALUE"},
 		{[]string{"hsm", "qualify", "--module", m.Module, "--token", m.TokenLabel, "--pin", "4711", "--json"}, 2, "file:PATH"},

@@ -3,6 +3,7 @@ package local
 import (
 	"errors"
 	"fmt"
+	"io/fs"
 	"os"
 	"path/filepath"
 	"slices"
@@ -15,6 +16,7 @@ import (
 	"chancery/cmd/internal/cli/command"
 	"chancery/cmd/internal/config"
 	"chancery/hsmstore"
+	"chancery/hsmstore/device"
 	"chancery/hsmstore/doctor"
 	"chancery/hsmstore/protocol/keyalg"
 	"chancery/internal/exit"
@@ -47,8 +49,8 @@ func hsmQualifyCommand() *cobra.Command {
 	f.BoolVar(&q.json, "json", false, "print all facts as JSON")
 	f.StringVar(&q.member, "member", "", "take module, token and PINs from this entry of hsm.members")
 	f.StringVar(&q.config, "config", config.InstalledFile, "configuration file, with --member")
-	f.StringVar(&q.profile, "profile", "", "file for the device's profile; an earlier one is replaced")
-	f.StringSliceVar(&q.algorithms, "algorithms", nil, "try only these and P-256, for a device where keys are slow or cost money")
+	f.StringVar(&q.profile, "profile", "", "file for the device's profile; it replaces an earlier profile, and no other file")
+	f.StringSliceVar(&q.algorithms, "algorithms", nil, "try only these, P-256 and HMAC-256, where keys are slow or cost money")
 	command.CompleteFlag(c, "member", configuredMembers)
 	command.CompleteFlag(c, "algorithms", command.FixedWords(keyalg.Names()...))
 	command.CompleteFlag(c, "pin", command.FixedWords("file:", "env:", "credential:"))
@@ -127,10 +129,47 @@ func (q *qualify) checkFlags() error {
 			return usage(fmt.Errorf("--algorithms: %w", err))
 		}
 	}
+	if err := checkReplaceable(q.profile); err != nil {
+		return usage(fmt.Errorf("--profile: %w", err))
+	}
 	if q.member == "" {
 		return q.fromFlags()
 	}
 	return nil
+}
+
+// checkReplaceable accepts a file that is missing, empty or a profile. Its error quotes nothing of a file, which may hold a PIN.
+func checkReplaceable(path string) error {
+	const maxProfile = 1 << 20
+	info, err := os.Stat(path)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	other := fmt.Errorf("%s exists and is not a device profile; choose another name, or remove it", path)
+	if !info.Mode().IsRegular() || info.Size() > maxProfile {
+		return other
+	}
+	if info.Size() == 0 {
+		return nil
+	}
+	text, err := os.ReadFile(path)
+	if err != nil {
+		return err
+	}
+	if _, err := device.Parse(text); err != nil {
+		return other
+	}
+	return nil
+}
+
+// profileIsReport reports whether --profile leads to the file of --out, which exists by now.
+func (q *qualify) profileIsReport() bool {
+	profile, errProfile := os.Stat(q.profile)
+	report, errReport := os.Stat(q.out)
+	return errors.Join(errProfile, errReport) == nil && os.SameFile(profile, report)
 }
 
 // writeProfile replaces the profile's file, if a profile was asked for and the device answered.
@@ -158,6 +197,9 @@ func (q *qualify) run(c *cobra.Command) (err error) {
 			return usage(fmt.Errorf("--out: %w", err))
 		}
 		defer func() { err = errors.Join(err, report.Close()) }()
+		if q.profileIsReport() {
+			return usage(errors.Join(errors.New("--profile and --out name the same file; give each its own"), os.Remove(q.out)))
+		}
 	}
 	if q.member != "" {
 		if err := q.fromConfig(); err != nil {
@@ -183,6 +225,7 @@ func (q *qualify) run(c *cobra.Command) (err error) {
 		}
 	} else {
 		printSteps(c.OutOrStdout(), r.Diagnosis.Steps)
+		fmt.Fprintln(c.OutOrStdout(), "encryption keys:", r.EncryptionKeys())
 		summary := fmt.Sprintf("%s; %d weaknesses", r.Verdict, len(r.Weaknesses))
 		if q.out != "" {
 			summary += "; report in " + q.out

@@ -76,7 +76,7 @@ func (q *qualifier) mechanismFacts() {
 func (q *qualifier) algorithms() {
 	names := append(keyalg.Names(), keyalg.HMAC256)
 	if len(q.req.Algorithms) > 0 {
-		names = append(q.req.Algorithms, keyalg.Probe)
+		names = append(q.req.Algorithms, keyalg.Probe, keyalg.HMAC256)
 	}
 	for _, alg := range slices.Concat(keyalg.All, keyalg.Special, keyalg.Variants) {
 		if !slices.Contains(names, alg.Name) {
