@@ -47,6 +47,7 @@ type issuance struct {
 	out, request              string
 	passwordFile, encryption  string
 	warnings                  []string // of the server
+	fileWarnings              []string // about PKCS #12
 }
 
 func certIssue() *cobra.Command {
@@ -73,7 +74,7 @@ func certIssue() *cobra.Command {
 	f.StringVar(&is.csrFile, "csr", "", "use this certificate request instead of names and a key")
 	command.OutFlag(c, &is.out, "path of the files to write, without extension")
 	f.StringVar(&is.request, "request", "", "collect the certificate of this approved request")
-	f.StringVar(&is.passwordFile, "p12-password-file", "", "also write PKCS#12, with the password in this file")
+	f.StringVar(&is.passwordFile, "p12-password-file", "", "also write PKCS#12, with the password in the first line of this file")
 	f.StringVar(&is.encryption, "p12-encryption", "compatible", "compatible (3DES) or modern (AES-256)")
 	command.CompleteFlag(c, "key-type", command.FixedWords(keyTypes...))
 	command.CompleteFlag(c, "p12-encryption", command.FixedWords("compatible", "modern"))
@@ -109,6 +110,9 @@ func (is *issuance) run(c *cobra.Command, names []string) error {
 	if err := is.save(c.Context(), serial, key, password); err != nil {
 		return fmt.Errorf("certificate %s was issued but not saved: %w", plaintext.Visible(serial), err)
 	}
+	if password == "" {
+		is.warnOfNoPKCS12(c.Flags().Changed("p12-encryption"))
+	}
 	var issued api.CertificateDetail
 	return is.Show(c, "/api/v1/certificates/"+url.PathEscape(serial), &issued, func(w *tabwriter.Writer) {
 		fmt.Fprintf(w, "serial\t%s\nnames\t%s\nvalid until\t%s\ncertificate\t%s.pem\n",
@@ -127,8 +131,22 @@ func (is *issuance) run(c *cobra.Command, names []string) error {
 }
 
 func (is *issuance) printWarnings(c *cobra.Command) {
-	for _, text := range is.warnings {
+	for _, text := range slices.Concat(is.warnings, is.fileWarnings) {
 		fmt.Fprintf(c.ErrOrStderr(), "warning: %s\n", plaintext.Visible(text))
+	}
+}
+
+func (is *issuance) warnf(format string, args ...any) {
+	is.fileWarnings = append(is.fileWarnings, fmt.Sprintf(format, args...))
+}
+
+// warnOfNoPKCS12 speaks up if there are signs that such a file was expected.
+func (is *issuance) warnOfNoPKCS12(encryptionGiven bool) {
+	if encryptionGiven {
+		is.warnf("--p12-encryption has no effect without --p12-password-file; no PKCS#12 file was written")
+	}
+	if _, err := os.Stat(is.out + ".p12"); err == nil {
+		is.warnf("%s.p12 was not updated and lacks the new certificate; --p12-password-file writes it again", is.out)
 	}
 }
 
@@ -160,9 +178,16 @@ func (is *issuance) password() (string, error) {
 	if err != nil {
 		return "", err
 	}
-	password := strings.TrimRight(string(textfile.Text(b)), "\r\n")
+	password, rest, _ := strings.Cut(string(textfile.Text(b)), "\n")
+	password = strings.TrimRight(password, "\r")
 	if password == "" {
-		return "", exit.Errorf(exit.Usage, "--p12-password-file %s is empty", is.passwordFile)
+		return "", exit.Errorf(exit.Usage, "the first line of --p12-password-file %s is empty", is.passwordFile)
+	}
+	if strings.Trim(rest, "\r\n") != "" {
+		is.warnf("%s has several lines; the password is the first", is.passwordFile)
+	}
+	if strings.ContainsFunc(password, func(r rune) bool { return r < ' ' || r > '~' }) {
+		is.warnf("the password has characters other than printable ASCII, so Java and keytool cannot open %s.p12", is.out)
 	}
 	return password, nil
 }

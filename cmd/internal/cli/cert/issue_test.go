@@ -52,3 +52,39 @@ func TestIssueKeepsKeyOfLostAnswer(t *testing.T) {
 		})
 	}
 }
+
+func TestThePasswordIsTheFirstLine(t *testing.T) {
+	for _, c := range []struct{ file, password, warning string }{
+		{"two words \r\n\r\n", "two words ", ""},
+		{"first\r\nsecond\r\n", "first", "several lines"},
+		{"grün\n", "grün", "keytool"},
+		{"\nsecond\n", "", ""},
+	} {
+		is := issuance{passwordFile: t.TempDir() + "/password"}
+		if err := os.WriteFile(is.passwordFile, []byte(c.file), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		password, err := is.password()
+		if password != c.password || (err != nil) != (c.password == "") {
+			t.Errorf("%q gives %q, %v", c.file, password, err)
+		}
+		if said := strings.Join(is.fileWarnings, "\n"); !strings.Contains(said, c.warning) || (said == "") != (c.warning == "") {
+			t.Errorf("%q warns %q", c.file, said)
+		}
+	}
+}
+
+func TestWarningsWhenNoPKCS12IsWritten(t *testing.T) {
+	is := issuance{out: t.TempDir() + "/www"}
+	is.warnOfNoPKCS12(false)
+	if is.fileWarnings != nil {
+		t.Errorf("without a reason: %q", is.fileWarnings)
+	}
+	if err := os.WriteFile(is.out+".p12", nil, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	is.warnOfNoPKCS12(true)
+	if said := strings.Join(is.fileWarnings, "\n"); !strings.Contains(said, "no effect") || !strings.Contains(said, "was not updated") {
+		t.Errorf("it warns %q", said)
+	}
+}
