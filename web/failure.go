@@ -21,6 +21,9 @@ func (s *Server) fail(err error, c Context) {
 	p := *problem.For(err)
 	if he, ok := errors.AsType[*echo.HTTPError](err); ok && p.Slug == problem.Internal {
 		p = *ofStatus(he.Code)
+		if he.Code == http.StatusNotFound && c.Request().URL.Path == "/api/v1/renew" {
+			p.Detail = "renewal is served on the listener for client certificates, listen.admin, and not here"
+		}
 	}
 	s.countRefusal(c, err, p.Slug)
 	if errors.Is(err, audit.ErrUnavailable) || errors.Is(err, hsmstore.ErrUnavailable) || errors.Is(err, errStalled) {

@@ -62,7 +62,7 @@ func ask(ctx context.Context, server string, m *dns.Msg) reply {
 	in, err := exchange(ctx, server, m)
 	switch {
 	case err != nil:
-		out.err, out.silent = fmt.Errorf("no answer to the %s query", dns.TypeToString[out.qtype]), true
+		out.err, out.silent = fmt.Errorf("no answer in time to the %s query", dns.TypeToString[out.qtype]), true
 	case in.Rcode == dns.RcodeSuccess || in.Rcode == dns.RcodeNameError:
 		out.msg = in
 	default:

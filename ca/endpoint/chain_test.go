@@ -17,6 +17,7 @@ import (
 )
 
 func TestChains(t *testing.T) {
+	const year, forClients = 365 * 24 * time.Hour, 300 * 24 * time.Hour
 	now := time.Now()
 	key := func(name string) ed25519.PrivateKey {
 		return ed25519.NewKeyFromSeed(bytes.Repeat([]byte(name), 32)[:32])
@@ -26,13 +27,15 @@ func TestChains(t *testing.T) {
 			SerialNumber: big.NewInt(0x1234), Subject: pkix.Name{CommonName: name}, NotBefore: now.Add(-time.Hour), NotAfter: now.Add(life),
 			IsCA: name != "leaf", BasicConstraintsValid: true, DNSNames: []string{"a.lab"},
 		}
+		if life == forClients {
+			c.ExtKeyUsage = []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth}
+		}
 		der, err := x509.CreateCertificate(nil, c, &x509.Certificate{Subject: pkix.Name{CommonName: by}}, key(name).Public(), key(by))
 		if err != nil {
 			t.Fatal(err)
 		}
 		return der
 	}
-	const year = 365 * 24 * time.Hour
 	root, issuer, leaf := sign("root", "root", year), sign("issuer", "root", year), sign("leaf", "issuer", year)
 	cross, stale := sign("root", "old root", year), sign("issuer", "root", -time.Minute)
 	negative := bytes.Replace(leaf, []byte{2, 2, 0x12, 0x34}, []byte{2, 2, 0xff, 0x34}, 1)
@@ -46,6 +49,7 @@ func TestChains(t *testing.T) {
 		"an expired issuer":             {[][]byte{leaf, stale}, [][]byte{issuer}, [][]byte{root}, endpoint.Incomplete},
 		"without the cross-certificate": {[][]byte{leaf, issuer}, [][]byte{issuer, cross}, [][]byte{root}, endpoint.Good},
 		"a root that is not given":      {[][]byte{leaf, issuer}, [][]byte{issuer}, nil, endpoint.Good},
+		"a client's":                    {[][]byte{sign("leaf", "issuer", forClients)}, nil, nil, endpoint.WrongPurpose},
 		"an appliance's own":            {[][]byte{negative}, nil, [][]byte{root}, endpoint.Good},
 	} {
 		s := httptest.NewUnstartedServer(nil)

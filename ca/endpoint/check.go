@@ -95,19 +95,20 @@ type Status string
 
 // The statuses, most urgent first.
 const (
-	Unreachable Status = "unreachable"
-	Revoked     Status = "revoked"
-	Expired     Status = "expired"
-	NotYetValid Status = "not-yet-valid"
-	WrongName   Status = "wrong-name"
-	Incomplete  Status = "incomplete-chain" // ours, without the CA certificates that clients need
-	Outdated    Status = "outdated"         // a renewal exists but has not been installed
-	Expiring    Status = "expiring"
-	Good        Status = "good"
+	Unreachable  Status = "unreachable"
+	Revoked      Status = "revoked"
+	Expired      Status = "expired"
+	NotYetValid  Status = "not-yet-valid"
+	WrongName    Status = "wrong-name"
+	WrongPurpose Status = "wrong-purpose"    // it is not for TLS servers
+	Incomplete   Status = "incomplete-chain" // ours, without the CA certificates that clients need
+	Outdated     Status = "outdated"         // a renewal exists but has not been installed
+	Expiring     Status = "expiring"
+	Good         Status = "good"
 )
 
 // Statuses lists them all.
-var Statuses = []Status{Unreachable, Revoked, Expired, NotYetValid, WrongName, Incomplete, Outdated, Expiring, Good}
+var Statuses = []Status{Unreachable, Revoked, Expired, NotYetValid, WrongName, WrongPurpose, Incomplete, Outdated, Expiring, Good}
 
 // Broken reports whether clients fail now.
 func (s Status) Broken() bool { return s != Outdated && s != Expiring && s != Good }
@@ -159,6 +160,8 @@ func (f Finding) status(now time.Time) Status {
 		return NotYetValid
 	case x.VerifyHostname(f.ServerName()) != nil:
 		return WrongName
+	case !forServers(x):
+		return WrongPurpose
 	case f.Missing != nil:
 		return Incomplete
 	case f.Renewed && !strings.HasPrefix(f.Requester, "server:"): // each node has its own under the same name, and renews it itself
@@ -167,6 +170,11 @@ func (f Finding) status(now time.Time) Status {
 		return Expiring
 	}
 	return Good
+}
+
+func forServers(x *x509.Certificate) bool {
+	return len(x.ExtKeyUsage)+len(x.UnknownExtKeyUsage) == 0 ||
+		slices.Contains(x.ExtKeyUsage, x509.ExtKeyUsageServerAuth) || slices.Contains(x.ExtKeyUsage, x509.ExtKeyUsageAny)
 }
 
 // Names lists the certificate's alternative names, or else its subject.

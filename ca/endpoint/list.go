@@ -88,7 +88,7 @@ func parseLine(words []string) (e Endpoint, ok bool) {
 }
 
 func hostName(s string) (string, bool) {
-	n, err := san.Parse(san.DNS, s)
+	n, err := san.Parse(san.DNS, strings.TrimSuffix(s, "."))
 	return n.Value, err == nil && !n.Wildcard()
 }
 

@@ -9,7 +9,6 @@ import (
 	"net"
 	"net/http"
 	"net/netip"
-	"net/url"
 	"strconv"
 	"time"
 )
@@ -115,8 +114,8 @@ func (g *Guard) Client(timeout time.Duration) *http.Client {
 	if g.Proxy != nil {
 		through := direct.Clone()
 		through.DialContext = g.dialProxy
-		choose := func(r *http.Request) (*url.URL, error) { return g.Proxy(r.URL) }
-		client.Transport = router{g, direct, withProxy(through, choose, "check the settings under proxy, or list the host in proxy.direct")}
+		const cure = "check the settings under proxy, or list the host in proxy.direct"
+		client.Transport = router{g, direct, withProxy(through, g.Proxy, cure)}
 	}
 	return client
 }

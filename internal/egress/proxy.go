@@ -23,20 +23,15 @@ type ProxyError struct{ text string }
 
 func (e *ProxyError) Error() string { return e.text }
 
-// ByEnvironment makes the transport of a command follow HTTPS_PROXY, HTTP_PROXY and NO_PROXY.
-func ByEnvironment(t *http.Transport) http.RoundTripper {
-	return withProxy(t, http.ProxyFromEnvironment, "check HTTPS_PROXY and HTTP_PROXY, or list the host in NO_PROXY")
-}
-
 // proxied is a transport that reports the failures of its proxy as [ProxyError].
 type proxied struct {
 	*http.Transport
 	cure string
 }
 
-func withProxy(t *http.Transport, choose func(*http.Request) (*url.URL, error), cure string) proxied {
+func withProxy(t *http.Transport, choose ProxyFunc, cure string) proxied {
 	out := proxied{t, cure}
-	t.Proxy = choose
+	t.Proxy = func(r *http.Request) (*url.URL, error) { return choose(r.URL) }
 	t.OnProxyConnectResponse = func(_ context.Context, proxy *url.URL, connect *http.Request, answer *http.Response) error {
 		if answer.StatusCode == http.StatusOK {
 			return nil

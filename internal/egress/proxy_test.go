@@ -81,3 +81,22 @@ func TestAttack_WEB_20_BehindProxy(t *testing.T) {
 		t.Errorf("without the proxy: %v", err)
 	}
 }
+
+func TestEnvironment(t *testing.T) {
+	t.Setenv("NO_PROXY", "inside.example")
+	t.Setenv("https_proxy", "")
+	t.Setenv("no_proxy", "")
+	for value, want := range map[string]string{
+		"proxy:3128\r": "proxy:3128", "http://ca:a%40b@proxy:3128/": "proxy:3128",
+		"http://ca:50%x@proxy": "", "http://ca:p@ss/w#rd@proxy": "",
+	} {
+		t.Setenv("HTTPS_PROXY", value)
+		proxy, err := egress.Environment()(&url.URL{Scheme: "https", Host: "outside.example"})
+		if (err != nil) != (want == "") || err == nil && proxy.Host != want {
+			t.Errorf("%q: %v, %v", value, proxy, err)
+		}
+		if proxy, err := egress.Environment()(&url.URL{Scheme: "https", Host: "inside.example"}); proxy != nil || err != nil {
+			t.Errorf("%q, for a host in NO_PROXY: %v, %v", value, proxy, err)
+		}
+	}
+}

@@ -23,6 +23,7 @@ import (
 	v4 "github.com/aws/aws-sdk-go-v2/aws/signer/v4"
 
 	"chancery/internal/certfile"
+	"chancery/internal/egress"
 	"chancery/internal/plaintext"
 	"chancery/kms/blob"
 )
@@ -64,7 +65,7 @@ func newEndpoint(address, roots string, credentials ...string) (endpoint, error)
 	}
 	return endpoint{strings.TrimSuffix(os.Getenv(address), "/"), &http.Client{
 		Timeout:       time.Minute,
-		Transport:     &http.Transport{TLSClientConfig: config, Proxy: http.ProxyFromEnvironment, MaxIdleConnsPerHost: 16},
+		Transport:     egress.ByEnvironment(&http.Transport{TLSClientConfig: config, MaxIdleConnsPerHost: 16}),
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }, // it could leak a plaintext
 	}}, nil
 }

@@ -88,7 +88,8 @@ var sentinels = []struct {
 	{signing.ErrClock, Unavailable, "the clock of the time-stamping authority is in doubt, so nothing is time-stamped; tell the operator"},
 	{signing.ErrNoStamps, Unavailable, "there is no key for time-stamps here; ask without one, or have the officers generate one"},
 	{signing.ErrStamping, Unavailable,
-		"the time-stamping authority of this key is not issuing time-stamps at the moment; try again later"},
+		"the time-stamping authority of this key is not issuing time-stamps at the moment; try again later; " +
+			"the server's log has the cause"},
 	{audit.ErrIntentClosed, Unavailable, "this node stalled, and another one ended the request; nothing was released; try again"},
 	{audit.ErrConflict, Conflict, "the object was changed by another request in the meantime; fetch it and decide again"},
 	{audit.ErrNotFound, NotFound, "there is no such object"},

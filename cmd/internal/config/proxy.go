@@ -1,10 +1,12 @@
 package config
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"net/url"
 	"slices"
+	"strconv"
 	"strings"
 
 	"golang.org/x/net/http/httpproxy"
@@ -22,11 +24,10 @@ type ProxyConfig struct {
 
 // choice returns the typed form; nil if there is no proxy.
 func (p ProxyConfig) choice() (egress.ProxyFunc, error) {
-	rules, err := p.rules()
-	if err != nil || rules == nil {
+	choose, err := p.hosts()
+	if err != nil || choose == nil {
 		return nil, err
 	}
-	choose := rules.ProxyFunc()
 	if p.Username == "" && p.Password == "" {
 		return choose, nil
 	}
@@ -50,29 +51,24 @@ func (p ProxyConfig) choice() (egress.ProxyFunc, error) {
 	}, nil
 }
 
-// rules says which hosts have which proxy; nil: none has any.
-func (p ProxyConfig) rules() (*httpproxy.Config, error) {
-	rules := httpproxy.FromEnvironment()
+// hosts says which hosts have which proxy; nil: none has any.
+func (p ProxyConfig) hosts() (egress.ProxyFunc, error) {
+	for i, entry := range p.Direct {
+		if strings.ContainsAny(entry, " \t,;|") || strings.Contains(entry, "://") || strings.LastIndex(entry, "*") > 0 {
+			return nil, fmt.Errorf("proxy.direct[%d]: %q is not one domain, address or network such as 10.0.0.0/8", i, entry)
+		}
+	}
 	switch p.URL {
 	case "none":
 		return nil, nil
 	case "":
-	default:
-		if err := checkProxyURL(p.URL); err != nil {
-			return nil, fmt.Errorf("proxy.url: %w", err)
-		}
-		rules = &httpproxy.Config{HTTPProxy: p.URL, HTTPSProxy: p.URL}
+		return egress.Environment(p.Direct...), nil
 	}
-	for i, entry := range p.Direct {
-		if strings.ContainsAny(entry, " \t;|") || strings.Contains(entry, "://") || strings.LastIndex(entry, "*") > 0 {
-			return nil, fmt.Errorf("proxy.direct[%d]: %q is not a domain, an address or a network such as 10.0.0.0/8", i, entry)
-		}
-		rules.NoProxy += "," + entry
+	if err := checkProxyURL(p.URL); err != nil {
+		return nil, fmt.Errorf("proxy.url: %w", err)
 	}
-	if rules.HTTPProxy == "" && rules.HTTPSProxy == "" {
-		return nil, nil
-	}
-	return rules, nil
+	rules := httpproxy.Config{HTTPProxy: p.URL, HTTPSProxy: p.URL, NoProxy: strings.Join(p.Direct, ",")}
+	return rules.ProxyFunc(), nil
 }
 
 // checkProxyURL does not quote the text, which may hold a password.
@@ -85,6 +81,9 @@ func checkProxyURL(text string) error {
 		return errors.New("it must look like http://proxy.example:3128 (or https, socks5), or be none")
 	case strings.Trim(u.Path, "/") != "" || u.RawQuery != "":
 		return errors.New("it has a path; give the proxy itself, as automatic configuration (PAC) is not supported")
+	}
+	if _, err := strconv.ParseUint(cmp.Or(u.Port(), "80"), 10, 16); err != nil {
+		return errors.New("its port is above 65535")
 	}
 	return nil
 }

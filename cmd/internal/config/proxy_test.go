@@ -23,6 +23,8 @@ func TestProxy(t *testing.T) {
 		{"{url: 'http://p:1', direct: ['*.CORP', 10.0.0.0/8]}", "wiki.corp", "<nil>"},
 		{"{url: 'http://p:1', direct: ['*.CORP', 10.0.0.0/8]}", "10.1.2.3", "<nil>"},
 		{"{url: 'http://p:1', username: ca, password: 'env:WORD'}", "chat.example", "http://ca:a%40b@p:1"},
+		{"{url: 'http://p:99999'}", "", "above 65535"},
+		{"{url: 'http://p:1', username: ca, password: word}", "", "must say where the secret is"},
 		{"{url: 'p:3128'}", "", "proxy.url: it must look like"},
 		{"{url: 'http://ca:word@p:1'}", "", "proxy.url: give the credentials as"},
 		{"{url: 'http://wpad/proxy.pac'}", "", "(PAC) is not supported"},

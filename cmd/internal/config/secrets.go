@@ -13,6 +13,9 @@ import (
 // Secret names where a PIN is read from; the PIN itself never appears in a configuration file.
 func Secret(s string) (hsmconfig.Secret, error) {
 	kind, rest, _ := strings.Cut(s, ":")
+	if s != "" && kind == s { // not quoted: it is probably the secret
+		return nil, errors.New("it must say where the secret is, not hold it; allowed: file:PATH, env:NAME, credential:NAME")
+	}
 	if rest == "" {
 		return nil, errors.New("it is missing; allowed: file:PATH, env:NAME, credential:NAME")
 	}
