@@ -124,6 +124,27 @@ func TestFreeCommonNameOfServers(t *testing.T) {
 }
 
 // Names given instead of the request's were accepted with any CN before the built-in profiles kept it.
+func TestPartialWildcardAsCommonName(t *testing.T) {
+	h := home(t)
+	r := ca.Request{Profile: "service", CSR: typed("", "CN=w*.bank.test"), Requester: "api:test"}
+	if _, err := h.Authority.Prepare(t.Context(), r); err == nil || !strings.Contains(err.Error(), "take it for a wildcard") {
+		t.Error(err)
+	}
+}
+
+// Some tools write _ into a PrintableString.
+func TestLooseSubjectIsKept(t *testing.T) {
+	loose := asn1.RawValue{Tag: asn1.TagPrintableString, Bytes: []byte("My_Corp")}
+	subject := must(asn1.Marshal(pkix.RDNSequence{{{Type: []int{2, 5, 4, 10}, Value: loose}}, {{Type: []int{2, 5, 4, 3}, Value: "jane"}}}))
+	csr := csrtest.WithSubject(pkix.Name{}, x509.CertificateRequest{RawSubject: subject})
+	h := home(t)
+	p := must(h.Authority.Prepare(t.Context(), ca.Request{Profile: "person", CSR: csr, Requester: "api:test"}))
+	issued := must(h.Authority.Issue(t.Context(), p, ca.Projections{}))
+	if got := subjectOf(must(x509.ParseCertificate(issued.DER))); got != "/O=My_Corp/CN=jane" {
+		t.Error(got)
+	}
+}
+
 func TestOtherNamesDropTheCommonName(t *testing.T) {
 	r := ca.Request{Profile: "tls-server", CSR: typed("a.lab", ""), Names: must(csr.Names("b.lab")), OverrideNames: true}
 	if c := parseTBS(t, must(home(t).Authority.Prepare(t.Context(), r)).TBS()); subjectOf(c) != "" {

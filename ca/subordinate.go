@@ -110,6 +110,9 @@ func (a *Authority) PrepareSubordinate(ctx context.Context, g *admin.Grant, r ad
 		return nil, refusal.New(refusal.BadCSR, "csr.nameConstraints",
 			"it asks for name constraints, which are not copied; give them as permit and deny, for the officers to see")
 	}
+	if err := req.CheckWithin(prof.Constraints); err != nil {
+		return nil, err
+	}
 	if err := a.checkSubordinate(ctx, r, prof, is, req); err != nil {
 		return nil, err
 	}

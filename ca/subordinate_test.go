@@ -49,7 +49,8 @@ func TestRequestsOfOtherCAs(t *testing.T) {
 		"a wrong string type": {RawSubject: name(asn1.TagPrintableString, "FW_01 "), SignatureAlgorithm: x509.SHA1WithRSA},
 	} {
 		last = meshRequest(must(x509.CreateCertificateRequest(rand.Reader, &r, key)))
-		last.PathLen, last.Validity, last.Permit, last.Deny = 1, "30d", []string{"dns:corp.test"}, []string{"dns:x.corp.test"}
+		last.PathLen, last.Validity = 1, "30d"
+		last.Permit, last.Deny = []string{"dns:corp.test", "uri:corp.test"}, []string{"dns:x.corp.test"}
 		p, err := h.Authority.PrepareSubordinate(t.Context(), grantOf(last.Act()), last)
 		if err != nil {
 			t.Fatalf("%s: %v", about, err)
@@ -115,6 +116,17 @@ func TestSubordinatesThatAreRefused(t *testing.T) {
 		"end-entity":            func(r *request) { r.CSR = asking(csrtest.Ext(csrtest.OIDBasic, []byte{0x30, 0})) },
 		"are not copied":        func(r *request) { r.CSR = asking(csrtest.NameConstraints("+dns:corp.test")) },
 		"not signed by the key": func(r *request) { r.CSR[len(r.CSR)-1] ^= 1 },
+		"own name www.bank.test": func(r *request) {
+			r.CSR = csrtest.WithSubject(mesh, x509.CertificateRequest{DNSNames: []string{"www.bank.test"}})
+			r.Permit = []string{"dns:a.test"}
+		},
+		"own name w*.bank.test": func(r *request) {
+			r.CSR = csrtest.WithSubject(pkix.Name{CommonName: "w*.bank.test"}, x509.CertificateRequest{})
+			r.Deny = []string{"dns:www.bank.test"}
+		},
+		"control characters": func(r *request) {
+			r.CSR = csrtest.WithSubject(pkix.Name{CommonName: "Mesh CA\t"}, x509.CertificateRequest{})
+		},
 		"subject of CA root": func(r *request) {
 			r.CSR = csrtest.WithSubject(pkix.Name{Organization: []string{"TEST"}, CommonName: "test  root ca"}, x509.CertificateRequest{})
 		},

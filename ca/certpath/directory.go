@@ -28,6 +28,7 @@ func parseName(der []byte) (directoryName, error) {
 		der = []byte(emptyName)
 	}
 	rdns, err := certfile.ParseName(der)
+	rdns = slices.DeleteFunc(rdns, func(rdn pkix.RelativeDistinguishedNameSET) bool { return len(rdn) == 0 }) // as OpenSSL does
 	return directoryName{der, rdns}, err
 }
 
@@ -39,8 +40,8 @@ func (n directoryName) within(base directoryName) bool {
 		func(a, b pkix.RelativeDistinguishedNameSET) bool { return slices.Equal(canonical(a), canonical(b)) })
 }
 
-// canonical returns the attributes of an RDN as OpenSSL compares them: without regard to string type, runs of spaces, and the case
-// of ASCII letters.
+// canonical returns the attributes of an RDN as OpenSSL compares them: without regard to string type, runs of white space, and the
+// case of ASCII letters.
 func canonical(rdn pkix.RelativeDistinguishedNameSET) (out []string) {
 	lower := func(r rune) rune {
 		if 'A' <= r && r <= 'Z' {
@@ -49,7 +50,7 @@ func canonical(rdn pkix.RelativeDistinguishedNameSET) (out []string) {
 		return r
 	}
 	for _, a := range rdn {
-		words := strings.FieldsFunc(fmt.Sprint(a.Value), func(r rune) bool { return r == ' ' })
+		words := strings.FieldsFunc(fmt.Sprint(a.Value), func(r rune) bool { return strings.ContainsRune(" \t\r\n\v\f", r) })
 		out = append(out, a.Type.String()+"="+strings.Map(lower, strings.Join(words, " ")))
 	}
 	slices.Sort(out)

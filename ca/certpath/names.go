@@ -159,7 +159,8 @@ func (c *CA) hostsIn(cn string, cert *x509.Certificate, names []san.Name) (out [
 	}
 	anyUse := len(cert.ExtKeyUsage)+len(cert.UnknownExtKeyUsage) == 0
 	server := !cert.IsCA && (anyUse || slices.Contains(cert.ExtKeyUsage, x509.ExtKeyUsageServerAuth))
-	isHost := !cert.IsCA && opensslHost.MatchString(cn) || !c.Own && (server || javaHost.MatchString(cn))
+	pattern := server && strings.Contains(cn, "*")
+	isHost := pattern || !cert.IsCA && opensslHost.MatchString(cn) || !c.Own && (server || javaHost.MatchString(cn))
 	if isHost && lacks(san.DNS) {
 		out = append(out, san.Name{Kind: san.DNS, Value: strings.ToLower(cn)})
 	}

@@ -9,9 +9,11 @@ import (
 	"net/netip"
 	"slices"
 	"strings"
+	"unicode"
 
 	"chancery/ca/san"
 	"chancery/internal/certfile"
+	"chancery/internal/dn"
 	"chancery/internal/refusal"
 )
 
@@ -31,6 +33,12 @@ func ParseCARequest(der []byte, p *Profile) (*CARequest, error) {
 	}
 	if len(r.Subject.Names) == 0 {
 		return nil, refusal.New(refusal.BadCSR, "csr.subject", "it is empty, and a CA needs a name; create the request with a subject")
+	}
+	subject, err := dn.FromDER(r.RawSubject)
+	unreadable := func(a dn.Attribute) bool { return a.Value == "" || strings.ContainsFunc(a.Value, unicode.IsControl) }
+	if err != nil || slices.ContainsFunc(subject, unreadable) {
+		return nil, refusal.New(refusal.BadCSR, "csr.subject",
+			"an attribute is empty or has control characters, so officers could not read it")
 	}
 	if _, err := RequestedNames(der); err != nil { // officers must be able to read all of it
 		return nil, err
@@ -139,4 +147,26 @@ func WithoutImplied(permit, deny []string) ([]string, []string) {
 		return (v6 || rule == "ip:0.0.0.0/0") && !slices.ContainsFunc(given, sameFamily)
 	}
 	return given, slices.DeleteFunc(slices.Clone(deny), implied)
+}
+
+// CheckWithin refuses a request whose own names are outside the constraints that the CA gets. These bind only what it issues, and
+// clients accept its own certificate from a server.
+func (c *CARequest) CheckWithin(limits *Constraints) error {
+	names := c.Names
+	for _, cn := range c.AskedSubject().Values(dn.CN) {
+		if len(c.DNSNames) == 0 && strings.Contains(cn, ".") && !strings.Contains(cn, " ") {
+			names = append(slices.Clip(names), san.Name{Kind: san.DNS, Value: strings.ToLower(strings.TrimSuffix(cn, "."))})
+		}
+	}
+	for _, n := range names {
+		why := limits.Refuses(n)
+		if limits != nil && !n.Wildcard() && strings.Contains(n.Value, "*") {
+			why = "clients would take it for a wildcard"
+		}
+		if why != "" {
+			return refusal.New(refusal.BadName, "csr", "the CA's own name %s is outside its limits (%s); permit it, or choose another",
+				refusal.Clip(n.Value), why)
+		}
+	}
+	return nil
 }

@@ -209,6 +209,9 @@ func (p *Profile) refusesAttribute(a dn.Attribute) string {
 	}
 	// Clients take a server's CN for its host if it has no DNS names, so the rules for hosts must not be avoided that way.
 	n, err := san.Typed(strings.TrimSuffix(a.Value, "."))
+	if p.forServers() && strings.Contains(a.Value, "*") && !n.Wildcard() { // OpenSSL matches w*.example with www.example
+		return "clients would take it for a wildcard"
+	}
 	if err != nil || n.Kind == san.DNS && (!p.forServers() || !strings.Contains(n.Value, ".")) {
 		return ""
 	}

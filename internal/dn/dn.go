@@ -8,6 +8,8 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+
+	"chancery/internal/certfile"
 )
 
 // Attribute is one type and value.
@@ -35,13 +37,13 @@ func FromMap(values map[string]string) Name {
 	return n.Sorted()
 }
 
-// FromDER reads a Name. A value that is not a string is empty.
+// FromDER reads a Name, as leniently as certificates and requests are read. A value that is not a string is empty.
 func FromDER(der []byte) (Name, error) {
 	if len(der) == 0 {
 		return nil, nil
 	}
-	var sequence pkix.RDNSequence
-	if _, err := asn1.Unmarshal(der, &sequence); err != nil {
+	sequence, err := certfile.ParseName(der)
+	if err != nil {
 		return nil, fmt.Errorf("reading a distinguished name: %w", err)
 	}
 	var n Name

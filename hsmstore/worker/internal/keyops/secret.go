@@ -1,6 +1,7 @@
 package keyops
 
 import (
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"slices"
@@ -60,9 +61,12 @@ func (t *Token) readBackSecret(
 	if created.Attributes, err = t.Snapshot(h); err != nil {
 		return created, err
 	}
-	v, err := t.Attributes(h, pkcs11.CKA_ID, pkcs11.CKA_LABEL)
+	v, err := t.Attributes(h, pkcs11.CKA_ID, pkcs11.CKA_LABEL, pkcs11.CKA_VALUE_LEN)
 	if err != nil {
 		return created, err
+	}
+	if size := v[pkcs11.CKA_VALUE_LEN]; len(size) == token.ULongSize && binary.NativeEndian.Uint64(size) < 32 {
+		return created, errors.New("the device made a key of fewer than 256 bits")
 	}
 	created.Unbound = slices.Contains(created.Attributes, protocol.Modifiable)
 	if err := CheckNames(o, v[pkcs11.CKA_ID], v[pkcs11.CKA_LABEL]); err != nil {
