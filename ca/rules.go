@@ -125,8 +125,10 @@ func (reg *Registry) rules(ctx context.Context) (*rules, error) {
 func (reg *Registry) readRules(set *policy.Set) *rules {
 	r := &rules{set: set, profiles: maps.Clone(certprofile.Builtin()), unread: map[string]error{}}
 	if set != nil {
-		r.guardLogins()
-		for _, d := range set.Kind(ProfilePolicy) {
+		for _, d := range WithBuiltinProfiles(set.Kind(ProfilePolicy)) {
+			if d.Version == 0 && !slices.Contains(loginProfiles, d.Name) { // parsed already
+				continue
+			}
 			p, err := certprofile.Read(d.Name, d.JSON)
 			if err != nil {
 				reg.cfg.Log.Error("a profile in force cannot be read by this version", "profile", d.Name, "version", d.Version, "err", err)
@@ -147,28 +149,6 @@ func (reg *Registry) readRules(set *policy.Set) *rules {
 		}
 	}
 	return r
-}
-
-// loginProfiles came after release 0.2.0. They give what tls-client and mtls give, and more.
-var loginProfiles = []string{"person", "service", "smartcard-logon", "vpn", "wifi"}
-
-// guardLogins keeps built-in profiles from undoing what officers decided. Where they have their own version of tls-client or
-// mtls, each certificate of the login profiles needs their approval, until they activate their own version of that too.
-func (r *rules) guardLogins() {
-	limited := func(d policy.Document) bool { return d.Name == "tls-client" || d.Name == "mtls" }
-	if !slices.ContainsFunc(r.set.Kind(ProfilePolicy), limited) {
-		return
-	}
-	for _, name := range loginProfiles {
-		spec := r.profiles[name].Spec
-		spec.Approval = true
-		guarded, err := certprofile.New(name, spec)
-		r.profiles[name] = guarded
-		if err != nil {
-			delete(r.profiles, name)
-			r.unread[name] = err
-		}
-	}
 }
 
 // replaceRules gives each issuer its settings and puts r into force, unless another caller has replaced was.

@@ -116,6 +116,16 @@ func TestCompanyNetwork(t *testing.T) {
 			t.Error("the earlier default, and no other policy, must be served on request")
 		}
 	})
+	t.Run("built-in profiles do not undo the officers' limits", func(t *testing.T) {
+		s.Command(0, "cert", "issue", "--profile", "service", "www.bank.test", "--out", at("before"))
+		s.PutInForce(map[string]string{"profiles/mtls": `{"keys": ["P-256"], "validity": "30d", "key_usage": ["digitalSignature"],
+			"names": {"kinds": ["dns"], "permit": ["dns:corp.test"]}, "ext_key_usage": ["serverAuth", "clientAuth"]}`})
+		s.Command(5, "cert", "issue", "--profile", "service", "www.bank.test", "--out", at("after"))
+		s.PutInForce(map[string]string{
+			"profiles/service": strings.Replace(s.Command(0, "profile", "show", "service"), `"approval": true`, `"approval": false`, 1),
+		})
+		s.Command(0, "cert", "issue", "--profile", "service", "www.bank.test", "--out", at("opened"))
+	})
 	t.Run("lists say whose certificate it is", func(t *testing.T) {
 		s.PutInForce(map[string]string{"profiles/laptops": `{"keys": ["P-256"], "validity": "30d", "subject": {"take": ["CN"]},
 			"key_usage": ["digitalSignature"], "ext_key_usage": ["clientAuth"]}`})

@@ -9,13 +9,10 @@ import (
 	"fmt"
 	"io"
 	"net/url"
-	"slices"
 	"strings"
 	"time"
 
-	"chancery/admin/policy"
 	"chancery/ca"
-	"chancery/ca/certprofile"
 	"chancery/dbstore"
 	"chancery/internal/certfile"
 )
@@ -319,12 +316,7 @@ func (l *fullExport) policies(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	for _, p := range certprofile.Shipped() {
-		replaced := slices.ContainsFunc(active, func(d policy.Document) bool { return d.Kind == ca.ProfilePolicy && d.Name == p.Name })
-		if !replaced {
-			active = append(active, policy.Document{Kind: ca.ProfilePolicy, Name: p.Name, JSON: p.JSON})
-		}
-	}
+	active = ca.WithBuiltinProfiles(active)
 	for _, d := range active {
 		if err := l.x.json("policies/"+url.PathEscape(d.Kind)+"/"+url.PathEscape(d.Name)+".json", json.RawMessage(d.JSON)); err != nil {
 			return err

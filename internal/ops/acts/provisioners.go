@@ -4,6 +4,7 @@ import (
 	"encoding/json/v2"
 	"fmt"
 	"reflect"
+	"slices"
 
 	"chancery/acme"
 	"chancery/admin/policy"
@@ -99,15 +100,14 @@ func (a Policies) checkProfile(set *policy.Set, p *acme.Provisioner, name string
 		}
 		return a.Route(profile, issuer)
 	}
-	profile := certprofile.Builtin()[name]
-	if d, ok := set.Find(ca.ProfilePolicy, name); ok {
-		var err error
-		if profile, err = certprofile.Read(name, d.JSON); err != nil {
-			return err
-		}
-	}
-	if profile == nil {
+	profiles := ca.WithBuiltinProfiles(set.Kind(ca.ProfilePolicy))
+	at := slices.IndexFunc(profiles, func(d policy.Document) bool { return d.Name == name })
+	if at < 0 {
 		return fmt.Errorf("there is no profile %q", name)
+	}
+	profile, err := certprofile.Read(name, profiles[at].JSON)
+	if err != nil {
+		return err
 	}
 	issuer, err := p.Route(profile, route)
 	if err != nil {

@@ -9,7 +9,6 @@ import (
 
 	"chancery/admin/policy"
 	"chancery/ca"
-	"chancery/ca/certprofile"
 	"chancery/hsmstore"
 	"chancery/internal/api"
 	"chancery/internal/certfile"
@@ -101,13 +100,8 @@ func (c Planner) policies(ctx context.Context) (now []api.Policy, err error) {
 	if err != nil {
 		return nil, err
 	}
-	for _, d := range set.All() {
-		now = append(now, api.Policy{Kind: d.Kind, Name: d.Name, Document: json.RawMessage(d.JSON)})
-	}
-	for _, p := range certprofile.Shipped() {
-		if _, replaced := set.Find(ca.ProfilePolicy, p.Name); !replaced {
-			now = append(now, api.Policy{Kind: ca.ProfilePolicy, Name: p.Name, State: policy.Active, Document: json.RawMessage(p.JSON)})
-		}
+	for _, d := range ca.WithBuiltinProfiles(set.All()) {
+		now = append(now, api.Policy{Kind: d.Kind, Name: d.Name, State: d.State, Document: json.RawMessage(d.JSON)})
 	}
 	return now, nil
 }

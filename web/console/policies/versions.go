@@ -10,7 +10,6 @@ import (
 
 	"chancery/admin/policy"
 	"chancery/ca"
-	"chancery/ca/certprofile"
 	"chancery/kms"
 	"chancery/signing"
 	"chancery/web/console/kit"
@@ -40,12 +39,7 @@ func (pg *Pages) inForce(ctx context.Context) ([]policy.Document, error) {
 	if err != nil {
 		return nil, err
 	}
-	all := set.All()
-	for _, p := range certprofile.Shipped() {
-		if _, replaced := set.Find(ca.ProfilePolicy, p.Name); !replaced {
-			all = append(all, policy.Document{Kind: ca.ProfilePolicy, Name: p.Name, State: policy.Active, JSON: p.JSON})
-		}
-	}
+	all := ca.WithBuiltinProfiles(set.All())
 	slices.SortStableFunc(all, func(a, b policy.Document) int { return cmp.Compare(a.Name, b.Name) })
 	return all, nil
 }
@@ -150,9 +144,12 @@ func (pg *Pages) versions(ctx context.Context, kind, name string) ([]policy.Docu
 	if err != nil {
 		return nil, err
 	}
-	for _, p := range certprofile.Shipped() {
-		if kind == ca.ProfilePolicy && p.Name == name {
-			d := policy.Document{Kind: kind, Name: name, State: policy.Active, JSON: p.JSON}
+	set, err := pg.Policies.InForce(ctx)
+	if err != nil {
+		return nil, err
+	}
+	for _, d := range ca.BuiltinProfiles(set.All()) {
+		if kind == d.Kind && name == d.Name {
 			if slices.ContainsFunc(found, func(d policy.Document) bool { return d.State == policy.Active }) {
 				d.State = policy.Replaced
 			}

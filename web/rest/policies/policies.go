@@ -55,16 +55,11 @@ type Authority interface {
 }
 
 func documentOf(d policy.Document) api.Policy {
-	return api.Policy{
-		Kind:     d.Kind,
-		Name:     d.Name,
-		Version:  d.Version,
-		State:    d.State,
-		Author:   d.Author,
-		Made:     &d.Made,
-		Leaf:     d.Leaf,
-		Document: d.JSON,
+	out := api.Policy{Kind: d.Kind, Name: d.Name, Version: d.Version, State: d.State, Author: d.Author, Leaf: d.Leaf, Document: d.JSON}
+	if d.Version > 0 { // not built in
+		out.Made = &d.Made
 	}
+	return out
 }
 
 // policies handles GET /api/v1/policies: all policies in force, including built-in ones.
@@ -74,13 +69,8 @@ func (s *Face) policies(c web.Context) error {
 		return err
 	}
 	out := api.PolicyList{Policies: []api.Policy{}}
-	for _, d := range set.All() {
+	for _, d := range ca.WithBuiltinProfiles(set.All()) {
 		out.Policies = append(out.Policies, documentOf(d))
-	}
-	for _, p := range certprofile.Shipped() {
-		if _, replaced := set.Find(ca.ProfilePolicy, p.Name); !replaced {
-			out.Policies = append(out.Policies, api.Policy{Kind: ca.ProfilePolicy, Name: p.Name, State: policy.Active, Document: p.JSON})
-		}
 	}
 	return web.WriteJSON(c, http.StatusOK, out)
 }
@@ -96,9 +86,13 @@ func (s *Face) policyVersions(c web.Context) error {
 	for _, d := range found {
 		out.Policies = append(out.Policies, documentOf(d))
 	}
-	for _, p := range certprofile.Shipped() {
-		if kind == ca.ProfilePolicy && p.Name == name {
-			out.Policies = append(out.Policies, api.Policy{Kind: kind, Name: name, State: policy.Active, Document: p.JSON})
+	set, err := s.Book.InForce(c.Request().Context())
+	if err != nil {
+		return err
+	}
+	for _, d := range ca.BuiltinProfiles(set.All()) {
+		if kind == d.Kind && name == d.Name {
+			out.Policies = append(out.Policies, documentOf(d))
 			if len(found) > 0 && found[0].State != policy.Retired {
 				out.Policies[len(found)].State = policy.Replaced
 			}
