@@ -95,6 +95,9 @@ func (a *Authority) PrepareSubordinate(ctx context.Context, g *admin.Grant, r ad
 	if err != nil {
 		return nil, err
 	}
+	if err := a.checkKeyIsHere(ctx, r.Issuer); err != nil {
+		return nil, err
+	}
 	is, err := a.Registry.issuerFor(prof, r.Issuer)
 	if err != nil {
 		return nil, err
@@ -139,6 +142,18 @@ func (a *Authority) PrepareSubordinate(ctx context.Context, g *admin.Grant, r ad
 		return nil, fmt.Errorf("signing CA %s: %w", r.Name, err)
 	}
 	return p, nil
+}
+
+// checkKeyIsHere refuses a CA whose key is elsewhere as the issuer of another.
+func (a *Authority) checkKeyIsHere(ctx context.Context, name string) error {
+	all, err := a.cfg.subordinates(ctx)
+	if err != nil {
+		return err
+	}
+	if slices.ContainsFunc(all, func(s Subordinate) bool { return s.Name == name }) {
+		return refusal.New(refusal.BadProfile, "issuer", "the key of %s is elsewhere, so it cannot sign here; name another issuer", name)
+	}
+	return nil
 }
 
 // subordinateProfile returns the profile with the limits of one request.
@@ -191,6 +206,9 @@ func (a *Authority) checkSubordinate(
 	if err := path.AllowsLevels(1 + r.PathLen); err != nil {
 		return err
 	}
+	if err := path.AllowsRules(r.Permit); err != nil {
+		return err
+	}
 	// With the name of a CA above it, it would escape path lengths and name constraints (RFC 5280 §6.1.4 l); with that of any
 	// CA here, it could sign that one's CRLs (§6.3.3 f).
 	for _, other := range append(a.Registry.all(), a.Registry.top(is).externalChain...) {
@@ -198,18 +216,32 @@ func (a *Authority) checkSubordinate(
 			return refusal.New(refusal.BadCSR, "csr.subject", "it is the subject of CA %s; create the request with another", other.name)
 		}
 	}
+	if err := a.checkSubordinateKey(ctx, r.Name, req.RawSubjectPublicKeyInfo); err != nil {
+		return err
+	}
+	return a.checkKeyUse(ctx, prof, req.SPKI)
+}
+
+// checkSubordinateKey keeps a key to one name, so that revoking that name reaches all certificates of the key.
+func (a *Authority) checkSubordinateKey(ctx context.Context, name string, spki []byte) error {
 	earlier, err := a.cfg.subordinates(ctx)
 	if err != nil {
 		return err
 	}
 	for _, s := range earlier {
-		stolen := s.Revoked != nil && (s.Revoked.Reason == KeyCompromise || s.Revoked.Reason == CACompromise)
-		if stolen && bytes.Equal(s.Cert.RawSubjectPublicKeyInfo, req.RawSubjectPublicKeyInfo) {
+		if !bytes.Equal(s.Cert.RawSubjectPublicKeyInfo, spki) {
+			continue
+		}
+		if s.Revoked != nil && (s.Revoked.Reason == KeyCompromise || s.Revoked.Reason == CACompromise) {
 			return refusal.New(refusal.BadPublicKey, "csr.subjectPublicKeyInfo",
 				"CA %s was revoked because this key was compromised; create the request with a new key", s.Name)
 		}
+		if s.Name != name && s.Revoked == nil && !a.cfg.Now().After(s.Cert.NotAfter) {
+			return refusal.New(refusal.BadPublicKey, "csr.subjectPublicKeyInfo",
+				"it is the key of CA %s; renew that CA under its name, or create the request with a new key", s.Name)
+		}
 	}
-	return a.checkKeyUse(ctx, prof, req.SPKI)
+	return nil
 }
 
 // RevokeSubordinate revokes certificates of a CA whose key is elsewhere. The grant is first used after all checks.

@@ -73,6 +73,17 @@ func TestRequestsOfOtherCAs(t *testing.T) {
 		t.Errorf("with other limits than the officers signed: %v", err)
 	}
 
+	for want, change := range map[string]func(*admin.SubordinateParameters){
+		"it is the key of CA mesh": func(r *admin.SubordinateParameters) { r.Name = "Mesh" },
+		"key of mesh is elsewhere": func(r *admin.SubordinateParameters) { r.Name, r.Issuer = "deep", "mesh" },
+	} {
+		r := last
+		change(&r)
+		if _, err := h.Authority.PrepareSubordinate(t.Context(), nil, r); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("want %q: %v", want, err)
+		}
+	}
+
 	revocation := admin.RevokeIssuerParameters{Name: "mesh", Cause: "cACompromise"}
 	issuers := must(h.Authority.Registry.Issuers(t.Context()))
 	for n, s := range issuers[slices.IndexFunc(issuers, ca.IssuerInfo.IsRoot)].Subordinates {

@@ -88,6 +88,22 @@ func (p Path) AllowsLevels(levels int) error {
 	return nil
 }
 
+// AllowsRules refuses names to be permitted to a CA below the first, if it could never use them.
+func (p Path) AllowsRules(permit []string) error {
+	for _, text := range permit {
+		rule, err := certprofile.ParseNameRule(text)
+		if err != nil {
+			return refusal.New(refusal.BadProfile, "limits", "%v", err)
+		}
+		for _, c := range p {
+			if why := c.Names.RefusesAll(rule); why != "" {
+				return refusal.New(refusal.BadName, "permit", "the name constraints of issuer %s do not allow %q: %s", c.Name, text, why)
+			}
+		}
+	}
+	return nil
+}
+
 // checkNesting refuses a path in which a CA is outside the path length or the name constraints of those above it.
 func (p Path) checkNesting() error {
 	err := p.AllowsLevels(0)

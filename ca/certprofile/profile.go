@@ -464,10 +464,14 @@ func (p *Profile) WithLimits(more *Constraints) (*Profile, error) {
 	s := p.Spec
 	both := *more
 	if s.Constraints != nil { // two permit lists cannot be merged into one
-		if len(s.Constraints.Permit) > 0 && len(more.Permit) > 0 {
+		own := s.Constraints.Permit
+		if len(own) > 0 && slices.ContainsFunc(more.Permit, func(r NameRule) bool { return !r.withinAny(own) }) {
 			return nil, refusal.New(refusal.BadProfile, "limits", "profile %s permits names of its own; leave permit out", p.Name)
 		}
-		both.Permit, both.Deny = slices.Concat(both.Permit, s.Constraints.Permit), slices.Concat(both.Deny, s.Constraints.Deny)
+		if len(both.Permit) == 0 {
+			both.Permit = slices.Clone(own)
+		}
+		both.Deny = slices.Concat(both.Deny, s.Constraints.Deny)
 	}
 	s.Constraints = &both
 	q, err := New(p.Name, s)

@@ -7,6 +7,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -96,6 +97,17 @@ func TestChainsOfOthers(whole *testing.T) {
 			out, _ := exec.Command("openssl", "verify", "-CAfile", ourRoot, "-untrusted", file, leaf).CombinedOutput()
 			says(string(out), verdict)
 		}
+	})
+
+	t.Step("slips at a renewal are refused, and wider limits are pointed out", func() {
+		says(s.Command(1, "ca", "sign", "mash", "--csr", csr, "--issuer", "root"), "it is the key of CA mesh")
+		for _, flag := range []string{"--permit", "--deny", "--validity"} {
+			says(s.Command(2, "ca", "sign", "mesh", "--csr", csr, flag, ""), flag+" has an empty value")
+		}
+		wider := s.Command(5, "ca", "sign", "mesh", "--csr", csr, "--permit", "mesh.test,else.test", "--path-len", "1")
+		says(wider, "more names in dns:else.test\n", "path length 1 instead of 0")
+		id := regexp.MustCompile(`(\w+) waits for`).FindStringSubmatch(wider)[1]
+		says(s.Command(0, "approve", "show", id), "wider than the last certificate of mesh")
 	})
 
 	t.Step("a renewal keeps its limits, and a revocation takes all its certificates", func() {

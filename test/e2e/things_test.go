@@ -159,6 +159,7 @@ func (p *past) subordinateThing() thing {
 	serials, replaced := map[string]string{}, ""
 	_, csr := caRequest(p.T, "Mesh")
 	sign := func(name string) {
+		_, csr := caRequest(p.T, "Mesh")
 		serials[name] = p.Decided("ca", "sign", "mesh-"+name, "--csr", csr, "--issuer", "root", "--validity", "360d")["serial"].(string)
 	}
 	return thing{

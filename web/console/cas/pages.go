@@ -98,7 +98,7 @@ func (pg *Pages) Table() kit.Table {
 			AnyOf: []admin.Permission{admin.ReadCertificates}, To: urls.CAs.List(),
 		}},
 		Topics:     []kit.Topic{{Name: "drills", Permission: admin.ReadCertificates, State: pg.drillsState}},
-		Explainers: map[string]kit.Explainer{admin.AdoptIssuer: explainAdoption, admin.SignSubordinate: explainSubordinate},
+		Explainers: map[string]kit.Explainer{admin.AdoptIssuer: explainAdoption, admin.SignSubordinate: pg.explainSubordinate},
 		English:    phrases,
 	}
 }

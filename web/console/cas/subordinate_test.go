@@ -30,6 +30,9 @@ func TestSigningAnotherCA(t *testing.T) {
 			t.Errorf("%d: the draft lacks %q", status, want)
 		}
 	}
+	if !strings.Contains(page, "wider limits than") {
+		t.Error("the draft does not warn of the greater path length")
+	}
 	status, page = post("-----BEGIN PRIVATE KEY-----\nc2VjcmV0\n-----END PRIVATE KEY-----")
 	if status != 422 || strings.Contains(page, "c2VjcmV0") || !strings.Contains(page, "mesh.test 10.0.0.0/8") {
 		t.Errorf("a private key: %d\n%s", status, page)

@@ -8,12 +8,15 @@ import (
 	"io"
 	"net/http"
 	"slices"
+	"strings"
 
 	"chancery/admin"
 	"chancery/admin/policy"
+	"chancery/ca/certprofile"
 	"chancery/cmd/internal/cli/client"
 	"chancery/cmd/internal/cli/command"
 	"chancery/internal/api"
+	"chancery/internal/ops/hierarchy"
 	"chancery/internal/plaintext"
 )
 
@@ -45,12 +48,43 @@ func (a *Proposal) warn(ctx context.Context, w io.Writer, r *client.Remote) {
 		fmt.Fprintln(w, "warning    no backup manifest can have a key with named members, so it seals only if its policy has "+
 			"vendor_backup: true")
 	}
+	var below admin.SubordinateParameters
+	if a.Action == admin.SignSubordinate && a.State == admin.Pending && json.Unmarshal(a.Parameters, &below) == nil {
+		warnOfWiderLimits(ctx, w, r, below)
+	}
 	var p policy.Parameters
 	if a.Action != admin.ChangePolicy || a.State != admin.Pending || a.Obsolete != "" || json.Unmarshal(a.Parameters, &p) != nil {
 		return
 	}
 	if err := PlanPolicies(ctx, w, r, p.Changes); err != nil {
 		fmt.Fprintf(w, "warning    %s\n", plaintext.Visible(err.Error()))
+	}
+}
+
+// warnOfWiderLimits tells what the renewal of a CA whose key is elsewhere allows beyond its last certificate.
+func warnOfWiderLimits(ctx context.Context, w io.Writer, r *client.Remote, p admin.SubordinateParameters) {
+	say := func(format string, args ...any) {
+		fmt.Fprintf(w, "warning    %s\n", plaintext.Visible(fmt.Sprintf(format, args...)))
+	}
+	var h hierarchy.Snapshot
+	if err := r.Get(ctx, "/api/v1/issuers", &h); err != nil {
+		say("its limits were not compared with those of an earlier certificate: %v", err)
+		return
+	}
+	was, parent := h.LastSigned(p.Name)
+	if parent == "" {
+		return
+	}
+	asked := certprofile.Limits{PathLen: p.PathLen, Permit: p.Permit, Deny: p.Deny}
+	wider := asked.Beyond(certprofile.Limits{PathLen: was.PathLen, Permit: was.Permit, Deny: was.Deny})
+	if wider.AnyName {
+		say("wider than the last certificate of %s: no longer limited to %s", p.Name, strings.Join(was.Permit, ", "))
+	}
+	if len(wider.Names) > 0 {
+		say("wider than the last certificate of %s: more names in %s", p.Name, strings.Join(wider.Names, ", "))
+	}
+	if wider.Levels {
+		say("wider than the last certificate of %s: path length %d instead of %d", p.Name, p.PathLen, was.PathLen)
 	}
 }
 

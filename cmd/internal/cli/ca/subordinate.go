@@ -115,8 +115,8 @@ func caSignCommand() *cobra.Command {
 	f.StringVar(&s.p.Profile, "profile", ca.SubordinateProfile, "certificate profile")
 	f.IntVar(&s.p.PathLen, "path-len", 0, "levels of CAs allowed below it")
 	f.StringVar(&s.p.Validity, "validity", "", "how long it is valid, e.g. 1y or 90d; default: as long as the profile allows")
-	f.StringSliceVar(&s.permit, "permit", nil, "the only names that it may certify: dns:DOMAIN, ip:NETWORK, email:HOST, uri:HOST")
-	f.StringSliceVar(&s.deny, "deny", nil, "names that it may not certify, written as for --permit")
+	f.StringArrayVar(&s.permit, "permit", nil, "the only names that it may certify: dns:DOMAIN, ip:NETWORK, email:HOST, uri:HOST")
+	f.StringArrayVar(&s.deny, "deny", nil, "names that it may not certify, written as for --permit")
 	return command.Needs(c, admin.ReadCertificates, admin.ReadApprovals, admin.Propose)
 }
 
@@ -136,12 +136,15 @@ func (s *signing) run(c *cobra.Command, args []string) (err error) {
 	}
 	s.p.Permit = certprofile.SplitRules(strings.Join(s.permit, " "))
 	s.p.Deny = certprofile.SplitRules(strings.Join(s.deny, " "))
+	if err := cmp.Or(checkRules("permit", s.permit), checkRules("deny", s.deny), checkNotEmpty(c)); err != nil {
+		return err
+	}
 	var h hierarchy.Snapshot
 	if err := s.g.API.Get(c.Context(), "/api/v1/issuers", &h); err != nil {
 		return err
 	}
-	if all := subordinatesNamed(&h, s.p.Name); len(all) > 0 {
-		s.keepLimits(c, all[0])
+	if was, parent := h.LastSigned(s.p.Name); parent != "" {
+		s.keepLimits(c, subordinate{was, parent})
 	}
 	if s.p.Issuer == "" {
 		return exit.Errorf(exit.Usage, "--issuer is needed: the CA that signs it; chancery ca list shows all")
@@ -151,6 +154,24 @@ func (s *signing) run(c *cobra.Command, args []string) (err error) {
 		fmt.Fprintf(c.OutOrStdout(), "Once it is signed: %s ca show %s --out %[2]s.pem\n", command.Program(), plaintext.Visible(s.p.Name))
 	}
 	return err
+}
+
+// checkRules refuses an empty value, as an unset shell variable gives, which would lift a limit.
+func checkRules(flag string, values []string) error {
+	if slices.ContainsFunc(values, func(v string) bool { return len(certprofile.SplitRules(v)) == 0 }) {
+		return exit.Errorf(exit.Usage, "--%s has an empty value; give names, or leave it out, which at a renewal keeps them", flag)
+	}
+	return nil
+}
+
+// checkNotEmpty refuses empty values that would stand for a default.
+func checkNotEmpty(c *cobra.Command) error {
+	for _, name := range []string{"issuer", "profile", "validity"} {
+		if f := c.Flags().Lookup(name); f.Changed && strings.TrimSpace(f.Value.String()) == "" {
+			return exit.Errorf(exit.Usage, "--%s has an empty value; give one, or leave it out", name)
+		}
+	}
+	return nil
 }
 
 // keepLimits lets a renewal widen nothing by omission.

@@ -1,0 +1,78 @@
+package certprofile
+
+import (
+	"slices"
+	"strings"
+
+	"chancery/ca/san"
+)
+
+// within reports whether all names of a certificate's rule are in another. Two such rules are nested, or have no name in common.
+func (r NameRule) within(outer NameRule) bool {
+	switch {
+	case r.Kind != outer.Kind:
+		return false
+	case r.Kind == san.IP:
+		return outer.net.Bits() <= r.net.Bits() && outer.net.Contains(r.net.Addr())
+	case r.Kind == san.DNS:
+		return below(r.Value, outer.Value)
+	}
+	return outer.Value == "" || r.Value == outer.Value || atHost(r.Value[strings.LastIndexByte(r.Value, '@')+1:], outer.Value)
+}
+
+func (r NameRule) withinAny(rules []NameRule) bool { return slices.ContainsFunc(rules, r.within) }
+
+// RefusesAll returns the rule by which the constraints of a certificate refuse every name of r, or "".
+func (c *Constraints) RefusesAll(r NameRule) string {
+	if c == nil {
+		return ""
+	}
+	if at := slices.IndexFunc(c.Deny, r.within); at >= 0 {
+		return "the rule deny " + c.Deny[at].String()
+	}
+	permit := slices.DeleteFunc(slices.Clone(c.Permit), func(p NameRule) bool { return p.Kind != r.Kind })
+	if len(permit) > 0 && !slices.ContainsFunc(permit, func(p NameRule) bool { return r.within(p) || p.within(r) }) {
+		return "no rule permits it; permitted: " + listRules(permit)
+	}
+	return ""
+}
+
+// Limits are what officers allow a CA whose key is elsewhere.
+type Limits struct {
+	PathLen      int
+	Permit, Deny []string
+}
+
+// Widening is what a CA's next certificate allows beyond the previous one.
+type Widening struct {
+	Levels  bool     // more levels of CAs below it
+	AnyName bool     // it no longer has permitted names
+	Names   []string // rules that are newly permitted, or no longer denied
+}
+
+// Beyond compares limits with earlier ones. Rules that cannot be read count as absent: they are refused elsewhere.
+func (l Limits) Beyond(was Limits) Widening {
+	permit, deny, permitted := readRules(l.Permit), readRules(l.Deny), readRules(was.Permit)
+	w := Widening{Levels: l.PathLen > was.PathLen, AnyName: len(permitted) > 0 && len(permit) == 0}
+	for _, r := range permit {
+		if len(permitted) > 0 && !r.withinAny(permitted) {
+			w.Names = append(w.Names, r.String())
+		}
+	}
+	now := Constraints{Permit: permit, Deny: deny}
+	for _, r := range readRules(was.Deny) {
+		if now.RefusesAll(r) == "" {
+			w.Names = append(w.Names, r.String())
+		}
+	}
+	return w
+}
+
+func readRules(texts []string) (rules []NameRule) {
+	for _, text := range texts {
+		if r, err := ParseNameRule(text); err == nil {
+			rules = append(rules, r)
+		}
+	}
+	return rules
+}
