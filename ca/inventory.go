@@ -84,7 +84,7 @@ func inventoryRow(s *StoredCertificate) (InventoryRow, error) {
 		Serial:    s.Serial,
 		Profile:   s.Profile,
 		Requester: s.Requester,
-		CN:        strings.ToLower(strings.ToValidUTF8(strings.ReplaceAll(c.Subject.CommonName, "\x00", ""), "")),
+		CN:        strings.ToLower(strings.ToValidUTF8(strings.ReplaceAll(certfile.CommonNames(c.Subject), "\x00", ""), "")),
 		Names:     nameText(s.Names),
 		NotAfter:  s.NotAfter,
 		Due:       RenewalDue(s.NotBefore, s.NotAfter),

@@ -37,7 +37,7 @@ func (c *Certificate) matches(t *certsearch.Term, now time.Time) bool {
 		cn := ""
 		if t.Key != certsearch.BySAN {
 			if x, err := certfile.Parse(c.DER); err == nil {
-				cn = strings.ToLower(x.Subject.CommonName)
+				cn = strings.ToLower(certfile.CommonNames(x.Subject))
 			}
 		}
 		return t.Key != certsearch.BySAN && strings.Contains(cn, t.Text) || t.Key != certsearch.ByCN &&

@@ -16,9 +16,11 @@ import (
 	"chancery/admin"
 	"chancery/ca"
 	"chancery/ca/certprofile"
+	"chancery/ca/certsearch"
 	"chancery/ca/csr"
 	"chancery/ca/internal/csrtest"
 	"chancery/ca/san"
+	"chancery/internal/certfile"
 	"chancery/internal/dn"
 	"chancery/internal/refusal"
 )
@@ -68,7 +70,12 @@ func TestSubjectsAndNames(t *testing.T) {
 		{members: dns + `, "urns": true, "permit": ["uri:urn:a"]}`, names: "urn:a:B%20c"},
 		{members: dns + `, "urns": true, "permit": ["uri:urn:a"]}`, names: "urn:ab:c", refused: "no rule permits"},
 		{members: dns + `, "urns": true, "deny": ["uri:urn:a:b"]}`, names: "URN:A:B", refused: "deny"},
-		{members: `"names": {"kinds": ["upn", "sid"], "permit": ["upn:a.lab"]}`, names: "upn:zoë@A.lab sid:" + aSID},
+		{members: `"names": {"kinds": ["upn", "sid"], "permit": ["upn:a.lab", "sid:S-1-5-21-1-2-3"]}`, names: "upn:zoë@A.lab sid:" + aSID},
+		{members: `"names": {"kinds": ["upn", "sid"], "permit": ["upn:a.lab"]}`, names: "upn:j@a.lab sid:" + aSID, refused: "no rule"},
+		{
+			members: dns + `, "permit": ["dns:a.lab"]}, "csr_extensions": ["1.3.6.1.4.1.311.25.2"]`,
+			names:   "a.lab sid:" + aSID, leftOut: "CN=a.lab",
+		},
 		{members: `"names": {"kinds": ["upn"], "deny": ["upn:admin@a.lab"]}`, names: "upn:Admin@a.lab", refused: "deny"},
 		{members: `"names": {"kinds": ["upn", "sid"], "permit": ["sid:S-1-5-21-1-2-33"]}`, names: "sid:" + aSID, refused: "no rule"},
 		{members: `"names": {"kinds": ["upn", "sid"]}`, names: "upn:j@a.lab sid:S-1-5-7 sid:" + aSID, refused: "only one SID"},
@@ -111,7 +118,7 @@ func TestFreeCommonNameOfServers(t *testing.T) {
 	defer h.Authority.SwapProfile("service", func(p *certprofile.Spec) {
 		p.Names.Permit = []certprofile.NameRule{must(certprofile.ParseNameRule("dns:a.lab"))}
 	})()
-	for _, cn := range []string{"bank.example", "bank.example.", "*.a.lab", "system:node:a"} {
+	for _, cn := range []string{"bank.example", "bank.example.", "*.a.lab", "system:node:a", "w*.a.lab", "ab--c.bank.example"} {
 		h.Refuses(t, cn, h.asks(ca.Request{Profile: "service", CSR: typed("", "CN="+cn)}), refusal.BadName)
 	}
 	proved := must(csr.Names("db.a.lab"))
@@ -120,6 +127,68 @@ func TestFreeCommonNameOfServers(t *testing.T) {
 	}
 	if err := h.asks(ca.Request{Profile: "service", CSR: typed("db.a.lab", "CN=postgres")})(); err != nil {
 		t.Error(err)
+	}
+}
+
+func TestAddressesAsCommonNames(t *testing.T) {
+	h := home(t)
+	const server = `"ext_key_usage": ["serverAuth"], "subject": {"common_name": "any"}, "names": {"min": 0, `
+	for rules, allowed := range map[string]bool{
+		`"kinds": ["dns", "ip"], "permit": ["dns:a.lab"]}`:    false,
+		`"kinds": ["dns", "ip"], "deny": ["ip:127.0.0.0/8"]}`: false,
+		`"kinds": ["dns"]}`:                            false,
+		`"kinds": ["ip"], "permit": ["ip:127.0.0.1"]}`: true,
+	} {
+		for _, cn := range []string{"127.0.0.1", "127.1", "0x7f000001", "[::ffff:127.0.0.1]"} {
+			_, err := h.Authority.Preview(t.Context(), "draft", draft(server+rules), ca.Request{CSR: typed("", "CN="+cn)})
+			if allowed && err != nil || !allowed && !strings.Contains(fmt.Sprint(err), "as the address 127.0.0.1") {
+				t.Errorf("%s under %s: %v", cn, rules, err)
+			}
+		}
+	}
+	r := ca.Request{Profile: "service", Issuer: "limited", CSR: typed("", "CN=::1")}
+	h.Refuses(t, "outside the name constraints", h.asks(r), refusal.BadName)
+}
+
+func TestSlipsAreRefusedWithTheirCure(t *testing.T) {
+	h := home(t)
+	const inDirectory = "CN=jane,CN=Users,DC=corp,DC=example"
+	for _, c := range []struct {
+		ca.Request
+		want string
+	}{
+		{ca.Request{Profile: "vpn", CSR: typed("", inDirectory)}, "takes one"},
+		{ca.Request{Profile: "wifi", CSR: typed("", "/CN=a+CN=b")}, "takes one"},
+		{ca.Request{Profile: "service", CSR: typed("", "/CN=postgres/CN=jane")}, "takes one"},
+		{ca.Request{Profile: "wifi", CSR: typed(aSID, "")}, "write sid:"},
+		{ca.Request{Profile: "person", CSR: typed("sid:"+aSID, "")}, "cannot stand in"},
+		{ca.Request{Profile: "person", CSR: typed(strings.Repeat("j", 60)+"@a.lab", "")}, "more than 64"},
+		{ca.Request{Profile: "vpn", CSR: typed("a.lab", ""), Renews: &x509.Certificate{}}, "leave the names out"},
+	} {
+		if err := h.asks(c.Request)(); refusal.As(err) == nil || !strings.Contains(err.Error(), c.want) {
+			t.Errorf("%s, want %q: %v", c.Profile, c.want, err)
+		}
+	}
+	_, err := certprofile.Read("draft", draft(forClients+`"names": {"kinds": ["upn"], "entitled": ["machine:ro"]}`))
+	if !strings.Contains(fmt.Sprint(err), "creator") {
+		t.Errorf("a machine without its creator: %v", err)
+	}
+	if why := (dn.Attribute{Type: "C", Value: "Germany"}).Problem(); !strings.Contains(why, "such as DE") {
+		t.Errorf("a country's name: %s", why)
+	}
+}
+
+func TestEveryCommonNameIsShownAndFound(t *testing.T) {
+	h := home(t)
+	r := ca.Request{Profile: "person", CSR: typed("", "/CN=postgres/CN=jane"), Requester: "test"}
+	issued := must(h.Authority.Issue(t.Context(), must(h.Authority.Prepare(t.Context(), r)), ca.Projections{}))
+	if got := certfile.CommonName(issued.DER); got != "postgres, jane" {
+		t.Errorf("shown as %q", got)
+	}
+	for _, text := range []string{"postgres", "cn:jane"} {
+		if q := (ca.Query{Terms: must(certsearch.Parse(text, issued.NotBefore))}); !q.Matches(issued) {
+			t.Errorf("%s does not find it", text)
+		}
 	}
 }
 

@@ -203,6 +203,11 @@ func namesFor(prof *certprofile.Profile, req *certprofile.CSR, r Request) ([]san
 				return nil, err
 			}
 		}
+		if r.Renews != nil && len(r.Names) == 0 && len(req.Names) > 0 {
+			return nil, refusal.New(refusal.BadCSR, "csr.subjectAltName",
+				"the request asks for %s, but the certificate that it renews has only a subject; leave the names out, or ask for a new one",
+				list(req.Names))
+		}
 		if !sameNames(req.Names, r.Names) {
 			return nil, refusal.New(refusal.BadCSR, "csr.subjectAltName", "the request asks for %s, but must ask for exactly %s",
 				list(req.Names), list(r.Names))

@@ -146,7 +146,8 @@ var (
 
 // hostsIn returns the names that verifiers read into a common name if the certificate has no alternative name of their kind.
 // OpenSSL does so for two or more labels. Java does so for one, for addresses, and in CA certificates; GnuTLS and NSS for any text
-// in a server's certificate. Only OpenSSL's reading applies under a CA that was created here, whose clients have names like "alice".
+// in a server's certificate. Under a CA that was created here, whose clients have names like "alice" or "20240001", only OpenSSL's
+// reading applies, and curl's of a server's address.
 func (c *CA) hostsIn(cn string, cert *x509.Certificate, names []san.Name) (out []san.Name) {
 	if cert.IsCA && cert.Raw != nil { // a CA that exists, like CORP-CA, is not refused for what only Java reads into its name
 		return nil
@@ -154,11 +155,11 @@ func (c *CA) hostsIn(cn string, cert *x509.Certificate, names []san.Name) (out [
 	lacks := func(k san.Kind) bool {
 		return !slices.ContainsFunc(names, func(n san.Name) bool { return n.Kind == k })
 	}
-	if addr, err := netip.ParseAddr(cn); err == nil && lacks(san.IP) && !c.Own {
-		out = append(out, san.Name{Kind: san.IP, Value: addr.String()})
-	}
 	anyUse := len(cert.ExtKeyUsage)+len(cert.UnknownExtKeyUsage) == 0
 	server := !cert.IsCA && (anyUse || slices.Contains(cert.ExtKeyUsage, x509.ExtKeyUsageServerAuth))
+	if addr, ok := san.AddressIn(cn); ok && strings.ContainsAny(cn, ".:") && lacks(san.IP) && (server || !c.Own) {
+		out = append(out, addr)
+	}
 	pattern := server && strings.Contains(cn, "*")
 	isHost := pattern || !cert.IsCA && opensslHost.MatchString(cn) || !c.Own && (server || javaHost.MatchString(cn))
 	if isHost && lacks(san.DNS) {

@@ -4,6 +4,7 @@ import (
 	"crypto/x509/pkix"
 	"encoding/asn1"
 	"slices"
+	"strings"
 
 	"chancery/ca/san"
 	"chancery/internal/refusal"
@@ -31,6 +32,12 @@ func (p *Profile) FixedAccounts() []san.Name {
 }
 
 func (e Extension) isSID() bool { return asn1.ObjectIdentifier(e.ID).Equal(san.OIDSIDExtension) }
+
+// readsAsSID reports whether a host is a SID that was typed without its kind.
+func readsAsSID(host san.Name) bool {
+	_, err := san.Parse(san.SID, strings.ToUpper(host.Value))
+	return err == nil
+}
 
 // refusesByKind is [Constraints.Refuses] with only the rules for the name's kind.
 func (s *NamesSpec) refusesByKind(n san.Name) string {

@@ -262,6 +262,12 @@ func (s *NamesSpec) check() error {
 	if s.Max < 1 || s.Max > maxNames || s.Min != nil && (*s.Min < 0 || *s.Min > s.Max) {
 		return fmt.Errorf("names: min and max must be between 0 and %d", maxNames)
 	}
+	for _, who := range s.Entitled {
+		if strings.HasPrefix(who, "machine:") && !strings.ContainsAny(who, "/*") {
+			return fmt.Errorf("names.entitled: %q lacks the machine's creator; add /officer:NAME, /admin-token, or /* for any",
+				refusal.Clip(who))
+		}
+	}
 	for _, r := range slices.Concat(s.Permit, s.Deny) {
 		if !slices.Contains(s.Kinds, r.Kind) {
 			return fmt.Errorf("names: the rule %s is for a kind of name that the profile does not allow", r)
@@ -298,8 +304,9 @@ func (p *Profile) CheckNamesOf(names []san.Name) error {
 			why = fmt.Sprintf("it allows no names of kind %s, only %v", n.Kind, p.Names.Kinds)
 		case n.Wildcard() && !p.Names.Wildcards:
 			why = "it allows no wildcards"
-		case n.Kind == san.SID: // it goes with other names, so only its own rules limit it
-			why = p.Names.refusesByKind(n)
+		case !slices.Contains(p.Names.Kinds, n.Kind): // a SID that csr_extensions copies, for which there can be no rule
+		case n.Kind == san.DNS && slices.Contains(p.Names.Kinds, san.SID) && readsAsSID(n):
+			why = "it is a SID, not a host; write sid: before it"
 		default:
 			why = p.Names.Refuses(n)
 		}

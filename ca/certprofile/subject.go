@@ -3,6 +3,7 @@ package certprofile
 import (
 	"errors"
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -147,16 +148,34 @@ func (p *Profile) SubjectOf(asked dn.Name, names []san.Name) ([]byte, error) {
 			return nil, err
 		}
 	}
-	for _, name := range p.subject.require {
-		if len(taken.Values(name)) == 0 {
-			return nil, refusal.New(refusal.BadCSR, "csr.subject."+name, "it is missing; profile %s needs %s in the subject",
-				p.Name, strings.Join(p.Subject.Require, ", "))
-		}
+	if len(taken) > 1 && slices.Equal(p.subject.take, []string{dn.CN}) { // servers disagree on which of them counts
+		return nil, refusal.New(refusal.BadCSR, "csr.subject."+dn.CN,
+			"there are %d of them, and profile %s takes one; give only the holder's, or use a profile for directory names, such as person",
+			len(taken), p.Name)
+	}
+	if err := p.checkRequired(taken, names); err != nil {
+		return nil, err
 	}
 	if !p.keepsOrder(taken) {
 		taken = taken.Sorted()
 	}
 	return taken.Merge(p.Subject.Fixed).DER()
+}
+
+func (p *Profile) checkRequired(taken dn.Name, names []san.Name) error {
+	for _, name := range p.subject.require {
+		if len(taken.Values(name)) > 0 {
+			continue
+		}
+		if name == dn.CN && p.Subject.CommonName == AnyText && len(names) > 0 {
+			return refusal.New(refusal.BadCSR, "csr.subject."+name,
+				"it is missing, and a SID or a name of more than %d characters cannot stand in for it; add a subject such as CN=Jane Doe",
+				maxCommonName)
+		}
+		return refusal.New(refusal.BadCSR, "csr.subject."+name, "it is missing; profile %s needs %s in the subject",
+			p.Name, strings.Join(p.Subject.Require, ", "))
+	}
+	return nil
 }
 
 // withCommonName leaves out a CN that is empty or, if it must, repeats no name. The first name that fits stands in for a
@@ -207,18 +226,43 @@ func (p *Profile) refusesAttribute(a dn.Attribute) string {
 	if a.Type != dn.CN || p.Subject.CommonName != AnyText {
 		return ""
 	}
-	// Clients take a server's CN for its host if it has no DNS names, so the rules for hosts must not be avoided that way.
 	n, err := san.Typed(strings.TrimSuffix(a.Value, "."))
-	if p.forServers() && strings.Contains(a.Value, "*") && !n.Wildcard() { // OpenSSL matches w*.example with www.example
-		return "clients would take it for a wildcard"
-	}
-	if err != nil || n.Kind == san.DNS && (!p.forServers() || !strings.Contains(n.Value, ".")) {
+	isHost := err != nil || n.Kind == san.DNS || n.Kind == san.IP
+	switch {
+	case isHost && p.forServers():
+		return p.refusesAsHost(a.Value)
+	case err != nil, n.Kind == san.DNS:
 		return ""
 	}
-	if n.Wildcard() && !p.Names.Wildcards {
-		return "it allows no wildcards"
-	}
 	return p.Names.refusesByKind(n)
+}
+
+// dotted matches what clients can compare with a host of several labels, valid or not.
+var dotted = regexp.MustCompile(`^[\w*-]+(\.[\w*-]*)+$`)
+
+// refusesAsHost returns the rule that refuses the CN of a server, or "". Clients take it for the host or address if the
+// certificate has no such names, so the rules for names must not be avoided that way.
+func (p *Profile) refusesAsHost(cn string) string {
+	if n, ok := san.AddressIn(cn); ok {
+		why := p.Names.Refuses(n)
+		if len(p.Names.Kinds) > 0 && !p.allowsKind(san.IP) {
+			why = fmt.Sprintf("it allows no names of kind %s, only %v", n.Kind, p.Names.Kinds)
+		}
+		if why == "" {
+			return ""
+		}
+		return fmt.Sprintf("clients read it as the address %s: %s", n.Value, why)
+	}
+	host := strings.ToLower(strings.TrimSuffix(cn, "."))
+	switch {
+	case !dotted.MatchString(host):
+		return ""
+	case strings.Contains(host, "*") && !p.Names.Wildcards:
+		return "it allows no wildcards"
+	case strings.Contains(strings.TrimPrefix(host, "*."), "*"):
+		return "a wildcard must be the whole first label"
+	}
+	return p.Names.Refuses(san.Name{Kind: san.DNS, Value: host})
 }
 
 // matches reports whether a text is the pattern, or begins as one that ends in * does.

@@ -107,9 +107,9 @@ var KeyTypes = []string{"P-256", "P-384", "P-521", "RSA-2048", "RSA-3072", "RSA-
 // Ed25519 is a type of key that the console does not generate.
 const Ed25519 = "Ed25519"
 
-// GenerateKey generates a software key of one of the [KeyTypes], or [Ed25519].
+// GenerateKey generates a software key of one of the [KeyTypes], or [Ed25519], in any letter case.
 func GenerateKey(kind string) (crypto.Signer, error) {
-	if kind == Ed25519 {
+	if strings.EqualFold(kind, Ed25519) {
 		_, key, err := ed25519.GenerateKey(rand.Reader)
 		return key, err
 	}
@@ -117,10 +117,10 @@ func GenerateKey(kind string) (crypto.Signer, error) {
 		"P-256": elliptic.P256(),
 		"P-384": elliptic.P384(),
 		"P-521": elliptic.P521(),
-	}[kind]; curve != nil {
+	}[strings.ToUpper(kind)]; curve != nil {
 		return ecdsa.GenerateKey(curve, rand.Reader)
 	}
-	if size := map[string]int{"RSA-2048": 2048, "RSA-3072": 3072, "RSA-4096": 4096}[kind]; size != 0 {
+	if size := map[string]int{"RSA-2048": 2048, "RSA-3072": 3072, "RSA-4096": 4096}[strings.ToUpper(kind)]; size != 0 {
 		return rsa.GenerateKey(rand.Reader, size)
 	}
 	return nil, fmt.Errorf("key type %q is unknown; allowed: %s", refusal.Clip(kind), strings.Join(KeyTypes, ", ")+", "+Ed25519)

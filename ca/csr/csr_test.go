@@ -52,3 +52,11 @@ func FuzzTemplate(f *testing.F) {
 		}
 	})
 }
+
+func TestKeyTypesInAnyCase(t *testing.T) {
+	for _, kind := range []string{"ed25519", "ED25519", "p-256", "rsa-2048"} {
+		if _, err := csr.GenerateKey(kind); err != nil {
+			t.Error(err)
+		}
+	}
+}

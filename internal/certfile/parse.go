@@ -192,7 +192,7 @@ func PoolOf(ders [][]byte) *x509.CertPool {
 	return pool
 }
 
-// CommonName returns that of a certificate's subject; "" if it has none, or cannot be read.
+// CommonName returns the [CommonNames] of a certificate's subject; "" if it has none, or cannot be read.
 func CommonName(der []byte) string {
 	t, err := parseTBSStart(der)
 	if err != nil {
@@ -204,5 +204,16 @@ func CommonName(der []byte) string {
 	}
 	var name pkix.Name
 	name.FillFromRDNSequence(&rdns)
-	return name.CommonName
+	return CommonNames(name)
+}
+
+// CommonNames lists every CN of a parsed name, in its order and with commas: some servers read the first, others the last.
+func CommonNames(name pkix.Name) string {
+	var all []string
+	for _, a := range name.Names {
+		if text, ok := a.Value.(string); ok && a.Type.Equal(asn1.ObjectIdentifier{2, 5, 4, 3}) {
+			all = append(all, text)
+		}
+	}
+	return strings.Join(all, ", ")
 }

@@ -142,6 +142,8 @@ func (a Attribute) Problem() string {
 	}
 	s := a.Value
 	switch {
+	case t.name == "C" && (s == "" || len(s) > t.max || strings.ContainsFunc(s, func(r rune) bool { return r < 'A' || r > 'Z' })):
+		return "it must be two capital letters (ISO 3166-1), such as DE"
 	case s == "" || !utf8.ValidString(s) || utf8.RuneCountInString(s) > t.max:
 		return fmt.Sprintf("it must have 1 to %d characters in UTF-8", t.max)
 	case strings.TrimSpace(s) != s || !norm.NFC.IsNormalString(s):
@@ -150,8 +152,6 @@ func (a Attribute) Problem() string {
 		return r != ' ' && !unicode.IsGraphic(r) || unicode.In(r, unicode.Cf, unicode.Zl, unicode.Zp)
 	}):
 		return "it has invisible characters or characters that change the text direction"
-	case t.name == "C" && strings.ContainsFunc(s, func(r rune) bool { return r < 'A' || r > 'Z' }):
-		return "it must be two capital letters (ISO 3166-1)"
 	case t.ia5 && strings.ContainsFunc(s, func(r rune) bool { return r > '~' }):
 		return "it must be in ASCII"
 	case t.name == "dnQualifier" && strings.ContainsFunc(s, func(r rune) bool { return !printable(r) }):

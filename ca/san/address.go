@@ -1,0 +1,41 @@
+package san
+
+import (
+	"encoding/binary"
+	"net/netip"
+	"strconv"
+	"strings"
+)
+
+// AddressIn returns the address that clients can read into a text such as a common name, in any spelling: in brackets, with a
+// zone or a trailing dot, IPv4 in IPv6 form, or as inet_aton(3) reads it (127.1, 0x7f.0.0.01). A small number alone is not one.
+func AddressIn(text string) (Name, bool) {
+	text = strings.TrimSuffix(strings.ToLower(text), ".")
+	if a, err := netip.ParseAddr(strings.Trim(text, "[]")); err == nil {
+		return Name{IP, a.WithZone("").Unmap().String()}, true
+	}
+	parts := strings.Split(text, ".")
+	if len(parts) > 4 {
+		return Name{}, false
+	}
+	var value uint64
+	for i, part := range parts {
+		bits := 8
+		if i == len(parts)-1 { // the last part fills the rest
+			bits = 32 - 8*i
+		}
+		n, err := strconv.ParseUint(part, 0, bits)
+		if err != nil {
+			return Name{}, false
+		}
+		if !isNumber(part) { // Go also reads 0b1 and 1_0
+			return Name{}, false
+		}
+		value = value<<bits | n
+	}
+	if len(parts) == 1 && value < 1<<24 {
+		return Name{}, false
+	}
+	octets := binary.BigEndian.AppendUint64(nil, value)
+	return Name{IP, netip.AddrFrom4([4]byte(octets[4:])).String()}, true
+}
