@@ -19,6 +19,7 @@ import (
 
 	"chancery/ca/san"
 	"chancery/internal/certfile"
+	"chancery/internal/dn"
 	"chancery/internal/plaintext"
 	"chancery/internal/refusal"
 	"chancery/internal/serial"
@@ -87,9 +88,10 @@ type Error struct {
 // searchFaults are the possible errors; each has an example.
 var searchFaults = map[string]string{
 	"key": "there is no search key %s; allowed: cn, san, serial, issuer, state, expires, acct, profile, key, owner; " +
-		"put text that contains a colon in quotes",
-	"empty": "%s has nothing to search for; use e.g. san:www.example.org",
-	"quote": "the quote in %s is not closed; use e.g. cn:\"Jane Doe\"",
+		"put text that contains : or = in quotes",
+	"subject": "%s is part of a subject, of which only the common name can be searched; use e.g. cn:\"Jane Doe\"",
+	"empty":   "%s has nothing to search for; use e.g. san:www.example.org",
+	"quote":   "the quote in %s is not closed; use e.g. cn:\"Jane Doe\"",
 	"serial": "%s is not a serial; write its hex digits, with or without colons, e.g. serial:4f:2a:9c, or a prefix followed by *: " +
 		"serial:4f2a*",
 	"state":   "%s is not a state; allowed: good, revoked, held, expired, expiring, overdue, lapsed; e.g. state:overdue",
@@ -124,9 +126,9 @@ const (
 	maxSerials = 100
 )
 
-// Parse reads what a person types to find certificates. Words are substrings of names; key:value searches another
-// field; a leading minus means "not"; quotes group words; all terms must match. A pasted PEM, or a serial in any usual form,
-// finds what it belongs to. The error is a [*Error].
+// Parse reads what a person types to find certificates. Words are substrings of names; key:value or key=value searches
+// another field; a leading minus means "not"; quotes group words; all terms must match. A pasted PEM, or a serial in any usual
+// form, finds what it belongs to. The error is a [*Error].
 func Parse(text string, now time.Time) ([]Term, error) {
 	if len(text) > MaxLength {
 		return nil, unsearchable("long", "")
@@ -184,7 +186,7 @@ func splitSearch(text string) (out []searchWord, err error) {
 				end = i
 				break
 			}
-			if r == ':' && key < 0 && !w.quoted {
+			if (r == ':' || r == '=') && key < 0 && !w.quoted {
 				key = value.Len()
 			}
 			value.WriteRune(r)
@@ -206,9 +208,25 @@ func splitSearch(text string) (out []searchWord, err error) {
 	return out, nil
 }
 
-// isKey reports whether the text before a colon is meant as a key: letters only.
+// isKey reports whether the text before : or = is meant as a key: letters only.
 func isKey(s string) bool {
 	return !strings.ContainsFunc(s, func(r rune) bool { return (r < 'a' || r > 'z') && (r < 'A' || r > 'Z') })
+}
+
+var (
+	quotedText = regexp.MustCompile(`"[^"]*"`)
+	attribute  = regexp.MustCompile(`(^-?|[,/+])([A-Za-z]+)=`)
+)
+
+// inSubject reports whether a word has, outside quotes, an attribute of a subject other than a leading CN.
+func inSubject(word string) bool {
+	for _, m := range attribute.FindAllStringSubmatch(quotedText.ReplaceAllString(word, "_"), -1) {
+		leadingKey := strings.Trim(m[1], "-") == "" && slices.Contains(Keys, Key(strings.ToLower(m[2])))
+		if _, err := dn.TypeNamed(m[2]); err == nil && !leadingKey {
+			return true
+		}
+	}
+	return word == "=" // CN = Jane, as OpenSSL prints it
 }
 
 func isAddress(s string) bool { _, err := netip.ParseAddr(s); return err == nil }
@@ -216,6 +234,12 @@ func isAddress(s string) bool { _, err := netip.ParseAddr(s); return err == nil 
 func (w searchWord) term(now time.Time) (t Term, err error) {
 	t = Term{Not: w.not, Key: Key(w.key), Text: w.value}
 	bad := func(fault string) (Term, error) { return t, unsearchable(fault, w.whole) }
+	if slices.Contains(san.Kinds, san.Kind(w.key)) { // as names are typed for a request
+		t.Key = BySAN
+	}
+	if !slices.Contains([]Key{BySAN, ByAccount, ByOwner}, t.Key) && inSubject(w.whole) {
+		return bad("subject")
+	}
 	if t.Key != ByName && !slices.Contains(Keys, t.Key) {
 		return bad("key")
 	}

@@ -28,6 +28,11 @@ func TestParseSearch(t *testing.T) {
 		"日本.example":                   {{Text: "日本.example", ASCII: "xn--wgv71a.example"}},
 		`CN:"Jane Doe"`:                {{Key: certsearch.ByCN, Text: "jane doe", ASCII: "jane doe"}},
 		`-san:x`:                       {{Not: true, Key: certsearch.BySAN, Text: "x", ASCII: "x"}},
+		`CN="Jane Doe"`:                {{Key: certsearch.ByCN, Text: "jane doe", ASCII: "jane doe"}},
+		`cn:"a,O=b"`:                   {{Key: certsearch.ByCN, Text: "a,o=b", ASCII: "a,o=b"}},
+		"profile=person -state=good":   {{Key: certsearch.ByProfile, Text: "person"}, {Not: true, Key: certsearch.ByState, Text: "good"}},
+		"UPN:Jane@a":                   {{Key: certsearch.BySAN, Text: "jane@a", ASCII: "jane@a"}},
+		"sid:S-1-5-7":                  {{Key: certsearch.BySAN, Text: "s-1-5-7", ASCII: "s-1-5-7"}},
 		"2001:db8::1":                  {name("2001:db8::1")},
 		"fe80::1":                      {name("fe80::1")},
 		"dead:beef::1":                 {name("dead:beef::1")},
@@ -63,7 +68,8 @@ func TestParseSearch(t *testing.T) {
 		"expires:99999999d": "expires", "key:ab": "keyhash",
 		"-----BEGIN CERTIFICATE-----MIIB": "pem", "-----BEGIN EC PRIVATE KEY-----": "secret", strings.Repeat("a ", 13): "long",
 		strings.Repeat("a", 9000): "long", "a\x00b": "text", "a\xffb": "text", "profile:a\x00b": "text", "acct:a\x00b": "text",
-		"issuer:\x00": "text",
+		"issuer:\x00": "text", "CN=Kim,OU=Legal,DC=corp": "subject", "CN=Kim Lee, OU=Legal": "subject", "/CN=Kim": "subject",
+		"CN = Kim": "subject", "O=Corp": "subject", "status=good": "key",
 	} {
 		_, err := certsearch.Parse(in, searchNow)
 		var e *certsearch.Error

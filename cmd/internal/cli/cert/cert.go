@@ -21,6 +21,8 @@ import (
 	"chancery/cmd/internal/cli/client"
 	"chancery/cmd/internal/cli/command"
 	"chancery/internal/api"
+	"chancery/internal/certfile"
+	"chancery/internal/dn"
 	"chancery/internal/exit"
 	"chancery/internal/plaintext"
 	"chancery/internal/safefile"
@@ -119,8 +121,8 @@ func certShowCommand() *cobra.Command {
 					from = f.NotBefore.UTC().Format(time.RFC3339)
 				}
 				for _, line := range [][2]string{
-					{"serial", f.Serial}, {"state", certificateState(&f)}, {"names", client.Whose(f.Summary)}, {"issuer", f.Issuer},
-					{"profile", f.Profile}, {"requester", f.Requester},
+					{"serial", f.Serial}, {"state", certificateState(&f)}, {"subject", subjectIn(f.Certificate)},
+					{"names", client.Whose(f.Summary)}, {"issuer", f.Issuer}, {"profile", f.Profile}, {"requester", f.Requester},
 					{"valid from", from}, {"valid until", f.NotAfter.UTC().Format(time.RFC3339)}, {"renews", *cmp.Or(f.Renews, none)},
 					{"renewed by", *cmp.Or(f.RenewedBy, none)},
 					{"ledger", ledger},
@@ -138,6 +140,19 @@ func certShowCommand() *cobra.Command {
 	v.Flags(c)
 	command.CompleteArg(c, newestSerials)
 	return command.Needs(c, admin.ReadCertificates)
+}
+
+// subjectIn returns the subject of a certificate in PEM; "" for one that is known by its serial number alone.
+func subjectIn(text string) string {
+	ders, err := certfile.Certificates([]byte(text))
+	if err != nil {
+		return ""
+	}
+	c, err := certfile.Parse(ders[0])
+	if err != nil {
+		return ""
+	}
+	return dn.Text(c.RawSubject)
 }
 
 // The formats of an export: of many certificates, and of one.

@@ -16,6 +16,7 @@ import (
 	"net/url"
 	"os"
 	"path"
+	"regexp"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -26,6 +27,8 @@ import (
 	"go.step.sm/crypto/pemutil"
 
 	"chancery/admin"
+	"chancery/admin/policy"
+	"chancery/ca/certprofile"
 	"chancery/ca/csr"
 	"chancery/cmd/internal/cli/client"
 	"chancery/cmd/internal/cli/command"
@@ -85,6 +88,10 @@ func (is *issuance) run(c *cobra.Command, names []string) error {
 	if err := is.checkFlags(names); err != nil {
 		return exit.With(exit.Usage, err)
 	}
+	if at := slices.IndexFunc(names, spacedWords.MatchString); at >= 0 && is.takesAnyCommonName(c.Context()) {
+		return exit.Errorf(exit.Usage, "%q would become several host names; for a person or device write --subject %q, "+
+			"and give each host as an argument of its own", names[at], "CN="+names[at])
+	}
 	password, err := is.password()
 	if err != nil {
 		return err
@@ -128,6 +135,22 @@ func (is *issuance) run(c *cobra.Command, names []string) error {
 			is.warnings = issued.Warnings
 		}
 	})
+}
+
+// spacedWords matches a text like "Jane Doe", as opposed to a list of full host names or addresses.
+var spacedWords = regexp.MustCompile(`^\s*[^\s.:@,]+,?\s+\S`)
+
+// takesAnyCommonName reports whether the profile knows its holders by a CN that is any text. Under other profiles, one argument
+// may list several hosts. For a caller who may not read policies, the built-in profile of that name decides.
+func (is *issuance) takesAnyCommonName(ctx context.Context) bool {
+	prof := certprofile.Builtin()[is.ask.Profile]
+	var list api.PolicyList
+	if err := is.API.Get(ctx, "/api/v1/policies/profile/"+url.PathEscape(is.ask.Profile), &list); err == nil {
+		if at := slices.IndexFunc(list.Policies, func(p api.Policy) bool { return p.State == policy.Active }); at >= 0 {
+			prof, _ = certprofile.Read(is.ask.Profile, list.Policies[at].Document) // a newer server's may be unreadable
+		}
+	}
+	return prof != nil && prof.Subject.CommonName == certprofile.AnyText
 }
 
 func (is *issuance) printWarnings(c *cobra.Command) {

@@ -5,16 +5,17 @@ import (
 	"slices"
 	"strings"
 
+	"chancery/ca/san"
 	"chancery/hsmstore"
 	"chancery/internal/api"
 	"chancery/internal/serial"
 )
 
-// JoinNames lists the names of a certificate on one line.
+// JoinNames lists the names of a certificate on one line. Accounts have their kind, since a UPN looks like an email address.
 func JoinNames(names []api.Name) string {
 	var out []string
 	for _, n := range names {
-		out = append(out, n.Value)
+		out = append(out, san.Name{Kind: san.Kind(n.Type), Value: n.Value}.Typed())
 	}
 	return strings.Join(out, " ")
 }
