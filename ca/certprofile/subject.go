@@ -227,6 +227,9 @@ func (p *Profile) refusesAttribute(a dn.Attribute) string {
 		return ""
 	}
 	n, err := san.Typed(strings.TrimSuffix(a.Value, "."))
+	if p.forServers() && strings.Contains(a.Value, "*") && !n.Wildcard() { // OpenSSL matches w*.example with www.example
+		return "clients would take it for a wildcard"
+	}
 	isHost := err != nil || n.Kind == san.DNS || n.Kind == san.IP
 	switch {
 	case isHost && p.forServers():
@@ -259,8 +262,6 @@ func (p *Profile) refusesAsHost(cn string) string {
 		return ""
 	case strings.Contains(host, "*") && !p.Names.Wildcards:
 		return "it allows no wildcards"
-	case strings.Contains(strings.TrimPrefix(host, "*."), "*"):
-		return "a wildcard must be the whole first label"
 	}
 	return p.Names.Refuses(san.Name{Kind: san.DNS, Value: host})
 }

@@ -31,7 +31,8 @@ func TestSubjectsAsPeopleTypeThem(whole *testing.T) {
 	fresh := func() string { return filepath.Join(t.TempDir(), "new") }
 
 	t.Step("every CN is shown and found", func() {
-		out := says(0, "upn:j@a.lab", "issue", "upn:j@a.lab", "--profile", "person", "--subject", "/O=a/CN=postgres/CN=jane", "--out", fresh())
+		const subject = "/O=a/CN=postgres/CN=jane"
+		out := says(0, "upn:j@a.lab", "issue", "upn:j@a.lab", "--profile", "person", "--subject", subject, "--out", fresh())
 		says(0, "CN=jane,CN=postgres,O=a", "show", strings.Fields(out)[1])
 		for _, search := range []string{"postgres", "CN=Jane", "upn:j@a.lab"} {
 			says(0, "postgres, jane upn:j@a.lab", "list", search)
