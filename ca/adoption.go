@@ -11,6 +11,7 @@ import (
 	"chancery/audit"
 	"chancery/ca/certpath"
 	"chancery/internal/certfile"
+	"chancery/internal/dn"
 	"chancery/internal/refusal"
 )
 
@@ -35,7 +36,7 @@ func (d *Adoption) parseChain() (out []*issuer, err error) {
 		if err != nil {
 			return nil, fmt.Errorf("a certificate above it: %w", err)
 		}
-		up := &issuer{name: cert.Subject.String(), cert: cert}
+		up := &issuer{name: dn.Text(cert.RawSubject), cert: cert}
 		up.limits, up.unusable = certpath.Read(up.name, cert)
 		out = append(out, up)
 	}

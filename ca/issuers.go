@@ -18,6 +18,7 @@ type IssuerInfo struct {
 	DER               []byte   // its certificate
 	Entry             uint64   // done entry of its certificate; 0: from a predecessor ledger
 	Default           bool     // it signs requests that name no issuer
+	Adopted           bool     // another CA program made its certificate; even as a root it signs requests
 	Revoked, Halted   bool
 	Lost              bool      // its key was lost with the HSMs
 	Closed            bool      // it issues no more certificates
@@ -53,6 +54,7 @@ func (reg *Registry) Issuers(ctx context.Context) ([]IssuerInfo, error) {
 			Key:     i.key.Name(),
 			DER:     i.cert.Raw,
 			Default: i.name == standard,
+			Adopted: i.adoption != nil,
 			Revoked: i.revoked.Load(),
 			Halted:  i.wrong.any(),
 			Lost:    i.key.Lost(),

@@ -14,6 +14,7 @@ import (
 	"chancery/ca"
 	"chancery/ca/certpath"
 	"chancery/internal/certfile"
+	"chancery/internal/dn"
 	"chancery/internal/refusal"
 )
 
@@ -138,7 +139,7 @@ func (s *Service) checkCertificate(ctx context.Context, key signer, c *ca.Foreig
 		over := &x509.Certificate{PublicKey: key.public}
 		switch unsigned := over.CheckSignature(cert.SignatureAlgorithm, cert.RawTBSCertificate, cert.Signature); {
 		case !bytes.Equal(cert.RawIssuer, key.subject):
-			return bad("certificate", "another CA issued it: %s", refusal.Clip(cert.Issuer.String()))
+			return bad("certificate", "another CA issued it: %s", refusal.Clip(dn.Text(cert.RawIssuer)))
 		case certpath.CannotCheck(unsigned):
 			return bad("certificate", "its signature has an algorithm that is no longer secure, or unknown (%s); for such a certificate, "+
 				"give only the serial and expiry", cert.SignatureAlgorithm)

@@ -13,6 +13,7 @@ import (
 
 	"chancery/ca/certprofile"
 	"chancery/internal/certfile"
+	"chancery/internal/dn"
 	"chancery/internal/refusal"
 )
 
@@ -35,7 +36,7 @@ func Check(cert *x509.Certificate, above []*x509.Certificate, now time.Time) err
 		if err := checkCA(field, c, now); err != nil {
 			return err
 		}
-		limits, err := Read(c.Subject.String(), c)
+		limits, err := Read(dn.Text(c.RawSubject), c)
 		if err != nil {
 			return refusal.New(refusal.BadProfile, field, "an issuer cannot work with it: %v", err)
 		}
@@ -95,7 +96,7 @@ func CheckSignatures(cert *x509.Certificate, above []*x509.Certificate) error {
 	if !IsRoot(cert) {
 		return refusal.New(refusal.BadProfile, "chain",
 			"it does not end with a root; add the certificate of %s, which signed %s, and any above it",
-			refusal.Clip(cert.Issuer.String()), nameOf(cert))
+			refusal.Clip(dn.Text(cert.RawIssuer)), nameOf(cert))
 	}
 	return nil
 }
@@ -105,7 +106,7 @@ func checkLink(cert, up *x509.Certificate) error {
 	switch {
 	case err != nil && !SameName(cert.RawIssuer, up.RawSubject):
 		return refusal.New(refusal.BadProfile, "chain", "%s is issued by %s, but %s follows it; give the chain nearest first",
-			nameOf(cert), refusal.Clip(cert.Issuer.String()), nameOf(up))
+			nameOf(cert), refusal.Clip(dn.Text(cert.RawIssuer)), nameOf(up))
 	case certfile.HasBrokenSignature(cert):
 		return refusal.New(refusal.BadProfile, "chain",
 			"%s is signed with %s, which clients accept only for a root's own signature; have %s sign it again with SHA-256",
@@ -184,7 +185,7 @@ func CheckCRL(l *x509.RevocationList, issuer *x509.Certificate) error {
 	case err == nil:
 		return nil
 	case !SameName(l.RawIssuer, issuer.RawSubject):
-		return refusal.New(refusal.BadCSR, "crl", "it is not a CRL from this issuer, but from %s", refusal.Clip(l.Issuer.String()))
+		return refusal.New(refusal.BadCSR, "crl", "it is not a CRL from this issuer, but from %s", refusal.Clip(dn.Text(l.RawIssuer)))
 	case CannotCheck(err):
 		return refusal.New(refusal.BadCSR, "crl",
 			"its signature has an algorithm that cannot be checked here, such as MD5; have the old CA sign a CRL with SHA-256")
@@ -203,4 +204,4 @@ func Complete(c *x509.Certificate) {
 	}
 }
 
-func nameOf(c *x509.Certificate) string { return refusal.Clip(c.Subject.String()) }
+func nameOf(c *x509.Certificate) string { return refusal.Clip(dn.Text(c.RawSubject)) }

@@ -104,6 +104,7 @@ func TestChainsOfOthers(whole *testing.T) {
 		for _, flag := range []string{"--permit", "--deny", "--validity"} {
 			says(s.Command(2, "ca", "sign", "mesh", "--csr", csr, flag, ""), flag+" has an empty value")
 		}
+		says(s.Command(1, "ca", "rotate", "mesh"), "the key of mesh is elsewhere")
 		wider := s.Command(5, "ca", "sign", "mesh", "--csr", csr, "--permit", "mesh.test,else.test", "--path-len", "1")
 		says(wider, "more names in dns:else.test\n", "path length 1 instead of 0")
 		id := regexp.MustCompile(`(\w+) waits for`).FindStringSubmatch(wider)[1]

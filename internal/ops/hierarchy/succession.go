@@ -157,6 +157,10 @@ func widening(old *x509.Certificate, next admin.IssuerParameters, policies []api
 
 func (h *Snapshot) find(name string) (api.Issuer, *x509.Certificate, error) {
 	i, ok := h.Issuer(name)
+	if _, parent := h.LastSigned(name); parent != "" {
+		return i, nil, fmt.Errorf("the key of %s is elsewhere; create a request there, and renew it: chancery ca sign %[1]s --csr FILE",
+			plaintext.Visible(name))
+	}
 	if !ok {
 		return i, nil, fmt.Errorf("there is no CA %s; chancery ca list shows all", plaintext.Visible(name))
 	}

@@ -14,6 +14,7 @@ import (
 
 	"chancery/admin"
 	"chancery/audit"
+	"chancery/internal/dn"
 	"chancery/internal/plaintext"
 )
 
@@ -143,7 +144,7 @@ func (s *TranscriptStep) verify(w io.Writer, ledger audit.LedgerID, t *Transcrip
 		return errors.New("the certificate is not the one that its entry records")
 	}
 	fmt.Fprintf(w, "certificate   %s\n              SHA-256 %x\n              until %s, entry %d\n",
-		plaintext.Visible(cert.Subject.String()), sum, cert.NotAfter.UTC().Format(time.RFC3339), issued.Index)
+		plaintext.Visible(dn.Text(cert.RawSubject)), sum, cert.NotAfter.UTC().Format(time.RFC3339), issued.Index)
 	return nil
 }
 

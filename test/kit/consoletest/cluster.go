@@ -247,7 +247,7 @@ func (fakeHierarchy) Issuers(context.Context) ([]ca.IssuerInfo, error) {
 	return []ca.IssuerInfo{
 		{
 			Name: "issuing", Parent: "root", Key: "issuing", DER: cert.Raw, Entry: 3, Default: true, OCSP: "ocsp-issuing",
-			Cross: []ca.CrossCertificate{{By: "root"}, {}},
+			Cross: []ca.CrossCertificate{{By: "root"}, {}}, Ends: cert.NotAfter.Add(-time.Hour),
 		}, {
 			Name: "root", Parent: "root", Key: "root", DER: cert.Raw,
 			Subordinates: []ca.Subordinate{{Name: "mesh", Parent: "root", Cert: cert}},

@@ -10,6 +10,7 @@ import (
 
 	"chancery/admin"
 	"chancery/internal/certfile"
+	"chancery/internal/dn"
 	"chancery/web/console/kit"
 )
 
@@ -27,13 +28,13 @@ func explainAdoption(_ context.Context, v *kit.View, parameters []byte) ([]kit.E
 		e.Title = v.Lang.Text("issuer.renewed")
 	}
 	sum := sha256.Sum256(x.Raw)
-	v.AddRows(&e, "col.name", p.Name, "certificate.subject", x.Subject.String(), "certificate.issuer", x.Issuer.String(),
+	v.AddRows(&e, "col.name", p.Name, "certificate.subject", dn.Text(x.RawSubject), "certificate.issuer", dn.Text(x.RawIssuer),
 		"col.serial", hex.EncodeToString(x.SerialNumber.Bytes()),
 		"certificate.notBefore", v.Timestamp(x.NotBefore).String(), "certificate.notAfter", v.Timestamp(x.NotAfter).String(),
 		"certificate.key", kit.KeyType(x.PublicKey)+", "+kit.Sanitize(p.Key, 64), "issuer.sha256", kit.Fingerprint(sum[:]))
 	for _, der := range p.Chain {
 		if up, err := certfile.Parse(der); err == nil {
-			v.AddRows(&e, "issuer.above", up.Subject.String())
+			v.AddRows(&e, "issuer.above", dn.Text(up.RawSubject))
 		}
 	}
 	if !p.Renews {

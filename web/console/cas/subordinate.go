@@ -16,6 +16,7 @@ import (
 	"chancery/ca/certpath"
 	"chancery/ca/certprofile"
 	"chancery/internal/certfile"
+	"chancery/internal/dn"
 	"chancery/web/console/kit"
 	"chancery/web/console/urls"
 )
@@ -38,7 +39,7 @@ func subordinateRows(v *kit.View, all []ca.Subordinate) (rows []subordinateRow) 
 		}
 		row := subordinateRow{
 			Name:     kit.Untrusted(s.Name),
-			Subject:  kit.Untrusted(s.Cert.Subject.String()),
+			Subject:  kit.Untrusted(dn.Text(s.Cert.RawSubject)),
 			State:    v.Badge("ok", "state.valid"),
 			Until:    v.Timestamp(s.Cert.NotAfter),
 			To:       urls.Certificates.Search("serial:0x"+s.Serial(), 0),

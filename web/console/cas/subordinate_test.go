@@ -41,3 +41,10 @@ func TestSigningAnotherCA(t *testing.T) {
 		t.Error("the tree lacks the CA whose key is elsewhere")
 	}
 }
+
+func TestTreeShowsAnEarlierEndOfTheChain(t *testing.T) {
+	page := Filled(t).SignedIn(t).Get("/console/cas").Body.String()
+	if n := strings.Count(page, "Chain valid until"); n != 1 {
+		t.Errorf("%d CAs have an end of the chain, want 1", n)
+	}
+}

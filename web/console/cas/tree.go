@@ -14,6 +14,7 @@ import (
 	"chancery/ca/certpath"
 	"chancery/hsmstore"
 	"chancery/internal/certfile"
+	"chancery/internal/dn"
 	"chancery/web/console/keys"
 	"chancery/web/console/kit"
 	"chancery/web/console/urls"
@@ -30,12 +31,13 @@ type caRow struct {
 
 	Subordinates []subordinateRow
 
-	Key      kit.Untrusted
-	KeyTo    urls.Path       // "": the user may not see it
-	Place    []kit.Untrusted // members that hold the key
-	KeyState kit.Badge
-	Until    kit.Timestamp
-	Lived    int // percent of its validity
+	Key       kit.Untrusted
+	KeyTo     urls.Path       // "": the user may not see it
+	Place     []kit.Untrusted // members that hold the key
+	KeyState  kit.Badge
+	Until     kit.Timestamp
+	ChainEnds *kit.Timestamp // if a CA above it ends earlier
+	Lived     int            // percent of its validity
 	caLimits
 	CRL       kit.Badge
 	CRLNext   kit.Timestamp
@@ -93,14 +95,19 @@ func (pg *Pages) caRow(ctx context.Context, v *kit.View, i ca.IssuerInfo, hsmKey
 	}
 	row = caRow{
 		Name:     kit.Untrusted(i.Name),
-		Subject:  kit.Untrusted(cert.Subject.String()),
-		External: kit.Untrusted(i.ExternalParent),
+		Subject:  kit.Untrusted(dn.Text(cert.RawSubject)),
 		State:    caState(v, i, cert),
 		Key:      kit.Untrusted(i.Key),
 		KeyState: v.Badge("bad", "key.away"),
 		Until:    v.Timestamp(cert.NotAfter),
 		Entry:    i.Entry,
 		Issued:   urls.Certificates.Search("issuer:"+i.Name, 0),
+	}
+	if i.ExternalParent != "" {
+		row.External = kit.Untrusted(dn.Text(cert.RawIssuer))
+	}
+	if !i.Ends.IsZero() && i.Ends.Before(cert.NotAfter) {
+		row.ChainEnds = new(v.Timestamp(i.Ends))
 	}
 	if whole := cert.NotAfter.Sub(cert.NotBefore); whole > 0 {
 		row.Lived = min(100, max(0, int(100*v.Now.Sub(cert.NotBefore).Seconds()/whole.Seconds())))
@@ -173,7 +180,7 @@ func caState(v *kit.View, i ca.IssuerInfo, cert *x509.Certificate) kit.Badge {
 		return v.Badge("bad", "key.lost")
 	case i.Halted || i.Unusable != "":
 		return v.Badge("bad", "ca.halted")
-	case v.Now.After(cert.NotAfter):
+	case v.Now.After(cmp.Or(i.Ends, cert.NotAfter)):
 		return v.Badge("idle", "state.expired")
 	case i.Closed:
 		return v.Badge("idle", "ca.closed")

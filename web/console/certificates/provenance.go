@@ -11,6 +11,7 @@ import (
 	"chancery/audit"
 	"chancery/ca"
 	"chancery/internal/certfile"
+	"chancery/internal/dn"
 	"chancery/web/console/kit"
 	"chancery/web/console/ledger"
 	"chancery/web/console/urls"
@@ -28,7 +29,7 @@ func chainRows(v *kit.View, c *ca.Certificate) (out []chainRow) {
 	for _, der := range c.Chain {
 		if x, err := certfile.Parse(der); err == nil {
 			serial := hex.EncodeToString(x.SerialNumber.Bytes())
-			out = append(out, chainRow{kit.Untrusted(x.Subject.String()), v.Timestamp(x.NotAfter), serial, "serial:" + serial})
+			out = append(out, chainRow{kit.Untrusted(dn.Text(x.RawSubject)), v.Timestamp(x.NotAfter), serial, "serial:" + serial})
 		}
 	}
 	return out

@@ -108,7 +108,9 @@ func (*fixture) Profiles(context.Context) (out []*certprofile.Profile, _ error) 
 }
 
 func (*fixture) Issuers(context.Context) ([]ca.IssuerInfo, error) {
-	return []ca.IssuerInfo{{Name: "issuing", Parent: "root"}, {Name: "root", Parent: "root"}}, nil
+	return []ca.IssuerInfo{
+		{Name: "issuing", Parent: "root"}, {Name: "root", Parent: "root"}, {Name: "old", Parent: "old", Adopted: true},
+	}, nil
 }
 
 func (*fixture) IssuerFor(_ context.Context, _, issuer string) string {

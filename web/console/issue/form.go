@@ -74,7 +74,7 @@ func valuesOf(c *ca.Certificate, x *x509.Certificate) formValues {
 		names = append(names, n.Typed())
 	}
 	values := formValues{
-		Profile: c.Profile,
+		Profile: cmp.Or(c.Profile, "tls-server"), // an imported certificate has none
 		Issuer:  c.Issuer,
 		Names:   strings.Join(names, "\n"),
 		Subject: map[string]string{},
@@ -136,7 +136,7 @@ func (pg *Pages) usableIssuers(r *kit.Request, p *certprofile.Profile, all []ca.
 		switch {
 		case i.Name == defaultIssuer:
 			out = slices.Insert(out, 0, i.Name)
-		case slices.Contains(p.Issuers, i.Name) || len(p.Issuers) == 0 && !i.IsRoot():
+		case slices.Contains(p.Issuers, i.Name) || len(p.Issuers) == 0 && (!i.IsRoot() || i.Adopted):
 			out = append(out, i.Name)
 		}
 	}

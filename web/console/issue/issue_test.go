@@ -32,6 +32,14 @@ func TestFormOffersOnlyWhatTheUserMayIssue(t *testing.T) {
 	newFixture(t).get(newPath).has(200, "Web servers and other TLS services", "needs approval").lacks(`value="root"`)
 }
 
+func TestFormOffersRootsThatWereTakenOver(t *testing.T) {
+	f := newFixture(t)
+	f.roster.Officers[0].Roles = []admin.Assignment{{Role: admin.RegistrationOfficer}}
+	for _, path := range []string{newPath, renewPath} {
+		f.get(path).has(200, `value="old"`, `data-issuers="issuing old"`, `id="issue"`).lacks(`value="root"`)
+	}
+}
+
 func TestRefusedFormComesBackFilledIn(t *testing.T) {
 	f := newFixture(t)
 	f.post(newPath, "profile", "mtls", "names", "good.example a..b").has(422, "is not a valid name", ">good.example a..b</textarea>")

@@ -16,6 +16,7 @@ import (
 	"chancery/ca/certprofile"
 	"chancery/internal/api"
 	"chancery/internal/certfile"
+	"chancery/internal/dn"
 	"chancery/internal/ops/hierarchy"
 	"chancery/internal/serial"
 	"chancery/web"
@@ -141,7 +142,7 @@ func subordinateOf(s ca.Subordinate) api.Subordinate {
 	permit, deny := certprofile.WithoutImplied(certpath.Rules(s.Cert))
 	return api.Subordinate{
 		Name:        s.Name,
-		Subject:     s.Cert.Subject.String(),
+		Subject:     dn.Text(s.Cert.RawSubject),
 		Serial:      s.Serial(),
 		NotBefore:   s.Cert.NotBefore.UTC(),
 		NotAfter:    s.Cert.NotAfter.UTC(),

@@ -32,6 +32,7 @@ import (
 	"chancery/cmd/internal/cli/command"
 	"chancery/internal/api"
 	"chancery/internal/certfile"
+	"chancery/internal/dn"
 	"chancery/internal/exit"
 	"chancery/internal/interrupt"
 	"chancery/internal/ops/acts"
@@ -405,7 +406,7 @@ func (a *Proposal) printIssuer(b *bytes.Buffer) error {
 	list := func(rules []string) string { return orNone(strings.Join(rules, ", ")) }
 	fmt.Fprintf(b,
 		"the certificate of the issuer\n  subject    %s\n  signed by  %s\n  valid      %s to %s\n  CAs below  %s\n"+
-			"  only names %s\n  no names   %s\n", plaintext.Visible(cert.Subject.String()), plaintext.Visible(cert.Issuer.String()),
+			"  only names %s\n  no names   %s\n", plaintext.Visible(dn.Text(cert.RawSubject)), plaintext.Visible(dn.Text(cert.RawIssuer)),
 		cert.NotBefore.Format(time.RFC3339), cert.NotAfter.Format(time.RFC3339), below, list(hierarchy.PermittedNames(cert)),
 		list(hierarchy.ExcludedNames(cert)))
 	return nil

@@ -23,6 +23,7 @@ import (
 
 	"chancery/cmd/internal/cli/command"
 	"chancery/internal/certfile"
+	"chancery/internal/dn"
 	"chancery/internal/egress"
 	"chancery/internal/exit"
 	"chancery/internal/plaintext"
@@ -105,7 +106,7 @@ func (b *bootstrap) run(c *cobra.Command) error {
 	}
 	for _, r := range roots {
 		fmt.Fprintf(c.ErrOrStderr(), "%s, valid until %s: the fingerprint matches\n",
-			plaintext.Visible(r.Subject.String()), r.NotAfter.Format(time.DateOnly))
+			plaintext.Visible(dn.Text(r.RawSubject)), r.NotAfter.Format(time.DateOnly))
 		if b.out == "" && !b.install {
 			if _, err := c.OutOrStdout().Write(certfile.PEM(r.Raw)); err != nil {
 				return err

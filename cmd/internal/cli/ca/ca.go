@@ -22,6 +22,7 @@ import (
 	"chancery/admin"
 	"chancery/audit"
 	"chancery/ca/certpath"
+	"chancery/ca/certprofile"
 	"chancery/ca/oldca"
 	"chancery/cmd/internal/cli/approve"
 	"chancery/cmd/internal/cli/client"
@@ -237,11 +238,16 @@ func readCertificates(flag, path string) (out []*x509.Certificate, err error) {
 	return out, nil
 }
 
-func signedBy(i *api.Issuer) string {
-	if i.ExternalParent != "" {
-		return i.ExternalParent + " (external)"
+// namesOf returns the subject of an issuer and the CA that signed it, as people read them.
+func namesOf(i *api.Issuer) (subject, signedBy string) {
+	subject, external := i.Subject, i.ExternalParent
+	if cert, err := hierarchy.ParseCertificate(i.Certificate); err == nil {
+		subject, external = dn.Text(cert.RawSubject), dn.Text(cert.RawIssuer)
 	}
-	return i.Parent
+	if i.ExternalParent != "" {
+		return subject, external + " (external)"
+	}
+	return subject, i.Parent
 }
 
 func issuerState(i *api.Issuer) string {
@@ -275,8 +281,9 @@ func caListCommand() *cobra.Command {
 			return v.Show(c, "/api/v1/issuers", &h, func(w *tabwriter.Writer) {
 				fmt.Fprintln(w, "NAME\tSIGNED BY\tSTATE\tEXPIRES\tSUBJECT")
 				for _, i := range h.Issuers {
-					fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\n", plaintext.Visible(i.Name), plaintext.Visible(signedBy(&i)), issuerState(&i),
-						cmp.Or(i.ChainEnds, i.NotAfter).Format(time.RFC3339), plaintext.Visible(i.Subject))
+					subject, signedBy := namesOf(&i)
+					fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\n", plaintext.Visible(i.Name), plaintext.Visible(signedBy), issuerState(&i),
+						cmp.Or(i.ChainEnds, i.NotAfter).Format(time.RFC3339), plaintext.Visible(subject))
 					for _, s := range i.Subordinates {
 						if !s.Renewed || time.Now().Before(s.NotAfter) {
 							fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\n", plaintext.Visible(s.Name), plaintext.Visible(i.Name),
@@ -357,9 +364,19 @@ func writeChain(file string, h *hierarchy.Snapshot, text, issuer string) error {
 }
 
 func printIssuer(w io.Writer, i *api.Issuer) {
+	subject, signedBy := namesOf(i)
+	chainEnds := ""
+	if !i.ChainEnds.IsZero() && i.ChainEnds.Before(i.NotAfter) {
+		chainEnds = i.ChainEnds.Format(time.RFC3339) + ", when a CA above it expires"
+	}
+	var permit, deny []string
+	if cert, err := hierarchy.ParseCertificate(i.Certificate); err == nil {
+		permit, deny = certprofile.WithoutImplied(certpath.Rules(cert))
+	}
 	for _, line := range [][2]string{
-		{"name", i.Name}, {"state", issuerState(i)}, {"signed by", signedBy(i)}, {"subject", i.Subject}, {"serial", i.Serial},
-		{"SHA-256", i.SHA256}, {"key", i.Key}, {"valid until", i.NotAfter.Format(time.RFC3339)}, {"OCSP key", i.OCSPKey},
+		{"name", i.Name}, {"state", issuerState(i)}, {"signed by", signedBy}, {"subject", subject}, {"serial", i.Serial},
+		{"SHA-256", i.SHA256}, {"key", i.Key}, {"valid until", i.NotAfter.Format(time.RFC3339)}, {"chain ends", chainEnds},
+		{"only names", strings.Join(permit, ", ")}, {"no names", strings.Join(deny, ", ")}, {"OCSP key", i.OCSPKey},
 	} {
 		if line[1] != "" {
 			fmt.Fprintf(w, "%s\t%s\n", line[0], plaintext.Visible(line[1]))

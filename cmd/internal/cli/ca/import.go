@@ -24,6 +24,7 @@ import (
 	"chancery/dbstore"
 	"chancery/internal/api"
 	"chancery/internal/certfile"
+	"chancery/internal/dn"
 	"chancery/internal/exit"
 	"chancery/internal/ops/hierarchy"
 	"chancery/internal/plaintext"
@@ -469,7 +470,7 @@ func importCRLs(c *cobra.Command, r *client.Remote, issuer, path string, dry boo
 				own = l.RawIssuer
 			}
 			if !bytes.Equal(l.RawIssuer, own) {
-				fmt.Fprintf(c.ErrOrStderr(), "%s: skipped a CRL of %s\n", plaintext.Visible(path), plaintext.Visible(l.Issuer.String()))
+				fmt.Fprintf(c.ErrOrStderr(), "%s: skipped a CRL of %s\n", plaintext.Visible(path), plaintext.Visible(dn.Text(l.RawIssuer)))
 				continue
 			}
 		}
