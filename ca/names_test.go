@@ -118,7 +118,9 @@ func TestFreeCommonNameOfServers(t *testing.T) {
 	defer h.Authority.SwapProfile("service", func(p *certprofile.Spec) {
 		p.Names.Permit = []certprofile.NameRule{must(certprofile.ParseNameRule("dns:a.lab"))}
 	})()
-	for _, cn := range []string{"bank.example", "bank.example.", "*.a.lab", "system:node:a", "ab--c.bank.example"} {
+	for _, cn := range []string{
+		"bank.example", "bank.example.", "bank。example", "bücher.example", "*.a.lab", "system:node:a", "ab--c.bank.example",
+	} {
 		h.Refuses(t, cn, h.asks(ca.Request{Profile: "service", CSR: typed("", "CN="+cn)}), refusal.BadName)
 	}
 	proved := must(csr.Names("db.a.lab"))

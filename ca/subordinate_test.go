@@ -135,6 +135,10 @@ func TestSubordinatesThatAreRefused(t *testing.T) {
 			r.CSR = csrtest.WithSubject(pkix.Name{CommonName: "w*.bank.test"}, x509.CertificateRequest{})
 			r.Deny = []string{"dns:www.bank.test"}
 		},
+		"own name 10.0.0.5": func(r *request) {
+			r.CSR = csrtest.WithSubject(pkix.Name{CommonName: "10.0.0.5"}, x509.CertificateRequest{})
+			r.Deny = []string{"ip:10.0.0.0/8"}
+		},
 		"control characters": func(r *request) {
 			r.CSR = csrtest.WithSubject(pkix.Name{CommonName: "Mesh CA\t"}, x509.CertificateRequest{})
 		},

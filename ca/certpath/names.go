@@ -157,6 +157,9 @@ func (c *CA) hostsIn(cn string, cert *x509.Certificate, names []san.Name) (out [
 	}
 	anyUse := len(cert.ExtKeyUsage)+len(cert.UnknownExtKeyUsage) == 0
 	server := !cert.IsCA && (anyUse || slices.Contains(cert.ExtKeyUsage, x509.ExtKeyUsageServerAuth))
+	if server {
+		cn = san.AsHost(cn)
+	}
 	if addr, ok := san.AddressIn(cn); ok && strings.ContainsAny(cn, ".:") && lacks(san.IP) && (server || !c.Own) {
 		out = append(out, addr)
 	}

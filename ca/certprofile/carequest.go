@@ -154,7 +154,10 @@ func WithoutImplied(permit, deny []string) ([]string, []string) {
 func (c *CARequest) CheckWithin(limits *Constraints) error {
 	names := c.Names
 	for _, cn := range c.AskedSubject().Values(dn.CN) {
-		if len(c.DNSNames) == 0 && strings.Contains(cn, ".") && !strings.Contains(cn, " ") {
+		cn = san.AsHost(cn)
+		if addr, ok := san.AddressIn(cn); ok && strings.ContainsAny(cn, ".:") {
+			names = append(slices.Clip(names), addr)
+		} else if len(c.DNSNames) == 0 && strings.Contains(cn, ".") && !strings.Contains(cn, " ") {
 			names = append(slices.Clip(names), san.Name{Kind: san.DNS, Value: strings.ToLower(strings.TrimSuffix(cn, "."))})
 		}
 	}

@@ -227,13 +227,13 @@ func (p *Profile) refusesAttribute(a dn.Attribute) string {
 		return ""
 	}
 	n, err := san.Typed(strings.TrimSuffix(a.Value, "."))
-	if p.forServers() && strings.Contains(a.Value, "*") && !n.Wildcard() { // OpenSSL matches w*.example with www.example
+	if p.forServers() && strings.Contains(san.AsHost(a.Value), "*") && !n.Wildcard() { // OpenSSL matches w*.example with www.example
 		return "clients would take it for a wildcard"
 	}
 	isHost := err != nil || n.Kind == san.DNS || n.Kind == san.IP
 	switch {
 	case isHost && p.forServers():
-		return p.refusesAsHost(a.Value)
+		return p.refusesAsHost(san.AsHost(a.Value))
 	case err != nil, n.Kind == san.DNS:
 		return ""
 	}

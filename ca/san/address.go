@@ -5,6 +5,8 @@ import (
 	"net/netip"
 	"strconv"
 	"strings"
+
+	"golang.org/x/net/idna"
 )
 
 // AddressIn returns the address that clients can read into a text such as a common name, in any spelling: in brackets, with a
@@ -38,4 +40,16 @@ func AddressIn(text string) (Name, bool) {
 	}
 	octets := binary.BigEndian.AppendUint64(nil, value)
 	return Name{IP, netip.AddrFrom4([4]byte(octets[4:])).String()}, true
+}
+
+var idnaAsJava = idna.New(idna.MapForLookup(), idna.Transitional(true), idna.StrictDomainName(false))
+
+// AsHost returns a common name as Java compares it with a host (sun.security.util.HostnameChecker): in ASCII by IDNA2003, which
+// also makes dots of U+3002 and its like. Text with a space is returned as it is.
+func AsHost(text string) string {
+	if strings.Contains(text, " ") || !strings.ContainsFunc(text, func(r rune) bool { return r > '~' }) {
+		return text
+	}
+	host, _ := idnaAsJava.ToASCII(text) // with an error it maps as much as it can, and Java is less strict
+	return host
 }

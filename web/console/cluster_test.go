@@ -60,7 +60,7 @@ func TestMemberActs(t *testing.T) {
 		"/console/hsm/hsm-b/remove": "remove-member", "/console/hsm/hsm-d/join": "probe-hsm-d",
 		"/console/keys/issuing/destroy": "spki_sha256", "/console/keys/issuing/repair": "repair-key", "/console/backups/far/ask": "ab12",
 		"/console/cas/issuing/revoke": "revoke-issuer", "/console/cas/issuing/cross-sign": "cross-sign",
-		"/console/cas/mesh/revoke": "serials",
+		"/console/cas/mesh/revoke":       "serials",
 		"/console/cas/issuing/rotate":    "Rotation of issuer issuing, step 1 of 2",
 		"/console/cas/issuing/drill/ask": "The key of issuer issuing is compromised: new issuer",
 	} {

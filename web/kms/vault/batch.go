@@ -40,7 +40,9 @@ type layout struct {
 
 var (
 	sealingLayout = layout{decisive: []string{"context", "associated_data", "bits", "nonce", "padding_scheme", "encrypt_padding_scheme"}}
-	openingLayout = layout{} // what Vault's clients have encrypted with a misplaced context must stay readable
+	// what Vault's clients have encrypted with a misplaced context must stay readable
+	openingLayout = layout{}
+	rewrapLayout  = layout{decisive: []string{"nonce", "encrypt_padding_scheme"}} // it keeps the binding that exists
 	signingLayout = layout{shared: []string{
 		"prehashed", "hash_algorithm", "algorithm", "signature_algorithm", "marshaling_algorithm", "salt_length", "key_version",
 	}}

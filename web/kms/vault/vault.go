@@ -181,7 +181,7 @@ var (
 var routes = []route{
 	{methods: write, pattern: "transit/encrypt/*", do: each((*call).encrypt, sealingLayout)},
 	{methods: write, pattern: "transit/decrypt/*", do: each((*call).decrypt, openingLayout), maxBody: maxCiphertexts},
-	{methods: write, pattern: "transit/rewrap/*", do: each((*call).rewrap, sealingLayout), maxBody: maxCiphertexts},
+	{methods: write, pattern: "transit/rewrap/*", do: each((*call).rewrap, rewrapLayout), maxBody: maxCiphertexts},
 	{methods: write, pattern: "transit/datakey/plaintext/*", do: each((*call).plaintextDataKey, sealingLayout)},
 	{methods: write, pattern: "transit/datakey/wrapped/*", do: each((*call).wrappedDataKey, sealingLayout)},
 	{methods: write, pattern: "transit/sign/*", do: each((*call).sign, signingLayout)},

@@ -116,7 +116,7 @@ func TestABatchRefusesMisplacedMembersThatChangeTheResult(t *testing.T) {
 	c.write("sign/tokens", `{"batch_input": [{"input": "aGk=", "key_version": 4}]}`).Is(400, failure)
 	c.write("sign/tokens", `{"batch_input": [{"input": "aGk=", "key_version": 1, "hash_algorithm": "sha2-256", "prehashed": false}]}`).
 		Has(200, "data.batch_results.0.key_version", 1.0)
-	for _, path := range []string{"encrypt", "rewrap", "datakey/plaintext", "datakey/wrapped"} {
+	for _, path := range []string{"encrypt", "datakey/plaintext", "datakey/wrapped"} {
 		for _, name := range []string{"context", "associated_data"} {
 			c.write(path+"/orders", `{%q: "YQ==", "batch_input": [{"plaintext": "", %[1]q: "YQ=="}, {"plaintext": ""}]}`, name).
 				Is(400, `{"errors": ["%s beside batch_input does not apply to the items; give it in each of them"]}`, name)
