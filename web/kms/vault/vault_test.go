@@ -136,6 +136,7 @@ func TestABatchWarnsOfTheMembersThatItIgnores(t *testing.T) {
 		{"encrypt", `"context": "YQ==", "key_version": 9`, `"plaintext": "", "context": "YQ=="`,
 			"parameters beside batch_input: [context key_version]"},
 		{"decrypt", `"context": "YQ=="`, `"ciphertext": "` + sealed + `"`, "parameters beside batch_input: [context]"},
+		{"rewrap", `"context": "YQ=="`, `"ciphertext": "` + sealed + `"`, "parameters beside batch_input: [context]"},
 	} {
 		body := fmt.Sprintf(`{%s, "batch_input": [{%s}, {%[2]s}]}`, row.beside, row.item)
 		r := httptest.NewRequest("PUT", vault.Prefix+"transit/"+row.path+"/orders", strings.NewReader(body))
