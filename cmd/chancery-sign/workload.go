@@ -11,6 +11,7 @@ import (
 	"strings"
 	"time"
 
+	"chancery/internal/egress"
 	"chancery/internal/exit"
 )
 
@@ -74,7 +75,7 @@ func (s *server) idToken(ctx context.Context) (string, error) {
 	}
 	req.Header.Set("Authorization", "Bearer "+os.Getenv("ACTIONS_ID_TOKEN_REQUEST_TOKEN"))
 	var answer struct{ Value string }
-	resp, err := http.DefaultClient.Do(req) // a different server, so our roots do not apply
+	resp, err := egress.PublicClient().Do(req) // a different server, so our roots do not apply
 	if err == nil {
 		err = read(resp, &answer)
 	}

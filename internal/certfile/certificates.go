@@ -114,14 +114,8 @@ func Pool(b []byte) *x509.CertPool {
 	if err != nil {
 		return nil
 	}
-	pool, some := x509.NewCertPool(), false
-	for _, der := range all {
-		if c, err := Parse(der); err == nil { // one that cannot be read is no reason to reject the rest
-			pool.AddCert(c)
-			some = true
-		}
-	}
-	if !some {
+	pool := PoolOf(all)
+	if pool.Equal(x509.NewCertPool()) {
 		return nil
 	}
 	return pool

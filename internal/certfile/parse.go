@@ -181,7 +181,7 @@ func HasNegativeSerial(der []byte) bool {
 	return err == nil && t.Serial.Sign() <= 0
 }
 
-// PoolOf makes a pool of the certificates that can be read.
+// PoolOf makes a pool of the certificates that can be read: one that cannot is no reason to reject the rest.
 func PoolOf(ders [][]byte) *x509.CertPool {
 	pool := x509.NewCertPool()
 	for _, der := range ders {

@@ -95,6 +95,15 @@ func TestEnvironment(t *testing.T) {
 		if (err != nil) != (want == "") || err == nil && proxy.Host != want {
 			t.Errorf("%q: %v, %v", value, proxy, err)
 		}
+		if want == "" { // refused before anything is resolved
+			resp, err := egress.PublicClient().Get("https://ci.localhost")
+			if err == nil {
+				resp.Body.Close()
+			}
+			if _, ok := errors.AsType[*egress.ProxyError](err); !ok {
+				t.Errorf("%q, for a request: %v", value, err)
+			}
+		}
 		if proxy, err := egress.Environment()(&url.URL{Scheme: "https", Host: "inside.example"}); proxy != nil || err != nil {
 			t.Errorf("%q, for a host in NO_PROXY: %v, %v", value, proxy, err)
 		}

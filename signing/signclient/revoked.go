@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"chancery/internal/certfile"
+	"chancery/internal/egress"
 	"chancery/signing/artefact/pdf"
 )
 
@@ -69,7 +70,7 @@ func (l *crlCache) fetch(url string, issuer *x509.Certificate) (*x509.Revocation
 	if err != nil {
 		return nil, err
 	}
-	resp, err := http.DefaultClient.Do(req)
+	resp, err := egress.PublicClient().Do(req)
 	if err != nil {
 		return nil, err
 	}
