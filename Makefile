@@ -53,9 +53,13 @@ test-all: test
 test-rest: deps-all bin/node bin/foreign bin/foreign-kms
 	@PATH="$$PATH:$(CURDIR)/bin/foreign/bin:$(CURDIR)/bin/foreign-kms/bin" go run ./test/tiers rest
 
+# With -trimpath all checkouts share one build cache, yet the files that cgo generates hold the full path of their source, and the linter
+# opens it. A compiler flag that has no effect in a module, -D, gives this checkout its own cache entries for the packages with cgo.
+CHECKOUT = $(firstword $(shell pwd -P | cksum))
+CGO_APART = $$(go list -f '{{if .CgoFiles}}"-gcflags={{.ImportPath}}=-dwarf=false -D=$(CHECKOUT)"{{end}}' $(PKGS))
 check: deps-run $(GOLANGCI) $(ACTIONLINT) vulncheck
 	go mod verify
-	$(GOLANGCI) run $(PKGS)
+	GOFLAGS="$$GOFLAGS $(CGO_APART)" $(GOLANGCI) run $(PKGS)
 	$(ACTIONLINT) .github/workflows/*.yml
 
 vulncheck: $(GOVULNCHECK)
