@@ -132,12 +132,14 @@ func (s *Service) checkCertificate(ctx context.Context, key signer, c *ca.Foreig
 	}
 	if c.DER != nil {
 		cert, err := certfile.Parse(c.DER)
-		if err != nil || cert.SerialNumber.Sign() < 0 {
+		if err != nil {
 			return bad("certificate", "it cannot be read as a certificate (RFC 5280 §4.1)")
 		}
 		serial := cert.SerialNumber.Bytes()
 		over := &x509.Certificate{PublicKey: key.public}
 		switch unsigned := over.CheckSignature(cert.SignatureAlgorithm, cert.RawTBSCertificate, cert.Signature); {
+		case cert.SerialNumber.Sign() < 0:
+			return bad("serial", "it must be positive and at most 20 bytes (RFC 5280 §4.1.2.2)")
 		case !bytes.Equal(cert.RawIssuer, key.subject):
 			return bad("certificate", "another CA issued it: %s", refusal.Clip(dn.Text(cert.RawIssuer)))
 		case certpath.CannotCheck(unsigned):
@@ -145,8 +147,6 @@ func (s *Service) checkCertificate(ctx context.Context, key signer, c *ca.Foreig
 				"give only the serial and expiry", cert.SignatureAlgorithm)
 		case unsigned != nil:
 			return bad("certificate", "it is not signed by key %s", key.keyName)
-		case cert.SerialNumber.Sign() < 0:
-			return bad("serial", "it must be positive and at most 20 bytes (RFC 5280 §4.1.2.2)")
 		case len(c.Serial) > 0 && !bytes.Equal(c.Serial, serial):
 			return bad("serial", "the certificate has a different one: %x", serial)
 		}

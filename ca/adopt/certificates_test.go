@@ -1,8 +1,10 @@
 package adopt_test
 
 import (
+	"bytes"
 	"context"
 	"crypto/x509"
+	"strings"
 	"testing"
 	"time"
 
@@ -52,6 +54,13 @@ func TestImportCertificates(t *testing.T) {
 			t.Errorf("what was issued here: %+v %v", res, err)
 		}
 	})
+	negative := bytes.Replace(c.DER, serial, append([]byte{0x80}, serial[1:]...), 1)
+	res, err = h.Adoptions.ImportCertificates(t.Context(), adopt.ImportRequest{
+		Issuer: "issuing", Requester: "test", Certificates: []ca.ForeignCertificate{{DER: negative}},
+	})
+	if err != nil || len(res.Refused) != 1 || !strings.Contains(res.Refused[0].Why.Error(), "must be positive") {
+		t.Errorf("a negative serial: %+v %v", res, err)
+	}
 	h.Refuses(t, "no issuer", func() error {
 		_, err := h.Adoptions.ImportCertificates(context.Background(), adopt.ImportRequest{Issuer: "nobody"})
 		return err
