@@ -52,10 +52,14 @@ func (rev *Revoker) revocableIssuer(name, cause string) (is, by *issuer, reason 
 
 // MayRevokeIssuer reports why [Revoker.RevokeIssuer] would refuse, apart from the grant.
 func (rev *Revoker) MayRevokeIssuer(ctx context.Context, name, cause string) error {
-	if refusal.Is(CheckNoSubordinate(ctx, rev.cfg.Storage.Issuers, name), refusal.BadProfile) {
+	elsewhere, err := isSubordinate(ctx, rev.cfg.Storage.Issuers, name)
+	if err != nil {
+		return err
+	}
+	if elsewhere {
 		return refusal.New(refusal.BadProfile, "serials", "the key of %s is elsewhere; name its certificates by their serials", name)
 	}
-	_, _, _, err := rev.revocableIssuer(name, cause)
+	_, _, _, err = rev.revocableIssuer(name, cause)
 	return err
 }
 

@@ -69,16 +69,24 @@ func (c *Config) subordinates(ctx context.Context) (all []Subordinate, err error
 	return all, nil
 }
 
-// CheckNoSubordinate refuses, for an issuer, the name of a CA whose key is elsewhere.
-func CheckNoSubordinate(ctx context.Context, rows IssuerRows, name string) error {
+// isSubordinate reports whether a name is that of a CA whose key is elsewhere.
+func isSubordinate(ctx context.Context, rows IssuerRows, name string) (bool, error) {
 	recs, err := rows.Issuers(ctx)
 	if err != nil {
-		return fmt.Errorf("reading issuers: %w", err)
+		return false, fmt.Errorf("reading issuers: %w", err)
 	}
-	for _, r := range recs {
-		if slices.ContainsFunc(r.Subordinates, func(s PutSubordinate) bool { return s.Name == name }) {
-			return refusal.New(refusal.BadProfile, "name", "a CA whose key is elsewhere has the name %s; choose another", name)
-		}
+	named := func(s PutSubordinate) bool { return s.Name == name }
+	return slices.ContainsFunc(recs, func(r IssuerRecord) bool { return slices.ContainsFunc(r.Subordinates, named) }), nil
+}
+
+// CheckNoSubordinate refuses, for an issuer, the name of a CA whose key is elsewhere.
+func CheckNoSubordinate(ctx context.Context, rows IssuerRows, name string) error {
+	elsewhere, err := isSubordinate(ctx, rows, name)
+	if err != nil {
+		return err
+	}
+	if elsewhere {
+		return refusal.New(refusal.BadProfile, "name", "a CA whose key is elsewhere has the name %s; choose another", name)
 	}
 	return nil
 }
@@ -146,11 +154,11 @@ func (a *Authority) PrepareSubordinate(ctx context.Context, g *admin.Grant, r ad
 
 // checkKeyIsHere refuses a CA whose key is elsewhere as the issuer of another.
 func (a *Authority) checkKeyIsHere(ctx context.Context, name string) error {
-	all, err := a.cfg.subordinates(ctx)
+	elsewhere, err := isSubordinate(ctx, a.cfg.Storage.Issuers, name)
 	if err != nil {
 		return err
 	}
-	if slices.ContainsFunc(all, func(s Subordinate) bool { return s.Name == name }) {
+	if elsewhere {
 		return refusal.New(refusal.BadProfile, "issuer", "the key of %s is elsewhere, so it cannot sign here; name another issuer", name)
 	}
 	return nil

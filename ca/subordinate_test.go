@@ -85,6 +85,10 @@ func TestRequestsOfOtherCAs(t *testing.T) {
 	}
 
 	revocation := admin.RevokeIssuerParameters{Name: "mesh", Cause: "cACompromise"}
+	err := h.Authority.Revoker.MayRevokeIssuer(t.Context(), revocation.Name, revocation.Cause)
+	if err == nil || !strings.Contains(err.Error(), "by their serials") {
+		t.Errorf("without serials: %v", err)
+	}
 	issuers := must(h.Authority.Registry.Issuers(t.Context()))
 	for n, s := range issuers[slices.IndexFunc(issuers, ca.IssuerInfo.IsRoot)].Subordinates {
 		revocation.Serials = append(revocation.Serials, s.Serial())
