@@ -182,6 +182,7 @@ func comesBack(s *site.Site, ledger string) {
 	if isOver(s) {
 		return
 	}
+	of = append(of, "--old-manifest-ok") // it is as old as the release
 	request := filepath.Join(s.T.TempDir(), "request.json")
 	said := program.Must(s.T, nil, program.Chancery, append([]string{"hsm", "restore", "--request", request}, of...)...)
 	if strings.Contains(s.ReadFile(found[0]), "{\n  \"version\": 1,") != strings.Contains(said, "manifests of version 1 lack") {
