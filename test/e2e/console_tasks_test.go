@@ -32,7 +32,7 @@ func compromisedKey(t *testing.T, s *site.Site, b *site.Browser, base string) {
 		}
 	}
 	public := pem.EncodeToMemory(&pem.Block{Type: "PUBLIC KEY", Bytes: must1(x509.MarshalPKIXPublicKey(&key.PublicKey))})
-	b.Do(chromedp.Navigate(base), browse.Shown("#sign-out"))
+	b.Do(chromedp.Navigate(base), browse.Shown("#who"))
 	k := b.Task("find and revoke by compromised key")
 	k.Step(browse.Click(`a[data-go="c"]`), browse.Shown("#q"))
 	k.Step(site.Enter("#q", string(public)), browse.Shown(`#results [data-rows="2"]`))
@@ -44,7 +44,7 @@ func compromisedKey(t *testing.T, s *site.Site, b *site.Browser, base string) {
 
 // failedOrder: someone asks why a certificate did not come. An order of ACME has failed before.
 func failedOrder(b *site.Browser, base string) {
-	b.Do(chromedp.Navigate(base), browse.Shown("#sign-out"))
+	b.Do(chromedp.Navigate(base), browse.Shown("#who"))
 	k := b.Task("explain a failed order")
 	k.Step(browse.Click(`a[data-go="e"]`), browse.Shown("#orders"))
 	k.Step(browse.Click("#orders tbody a"), browse.Shown("#remedy"))

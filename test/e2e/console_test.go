@@ -73,7 +73,7 @@ func TestConsole(t *testing.T) {
 		"approvals", "officers", "machines", "acme/orders", "acme/accounts", "acme/bindings", "hsm/add", "keys/root", "backups", "cas",
 		"cas/issuing/rotate", "ledger/find",
 	} {
-		b.Do(chromedp.Navigate(base+page), browse.Shown("#sign-out"))
+		b.Do(chromedp.Navigate(base+page), browse.Shown("#who"))
 	}
 	b.Clean()
 }
@@ -145,7 +145,7 @@ func TestQuorumInBrowsers(t *testing.T) {
 	})
 	bob.Do(chromedp.Navigate(base+"approvals"), browse.Shown("#sign-in"))
 	bob.Do(browse.Click("#sign-in"), browse.Shown("#problem"))
-	alice.Do(chromedp.Navigate(base+"officers"), browse.Shown("#sign-out"))
+	alice.Do(chromedp.Navigate(base+"officers"), browse.Shown("#who"))
 	s.AuditVerify()
 	alice.Clean()
 }

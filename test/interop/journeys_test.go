@@ -199,8 +199,10 @@ func closedTab(d *site.Desk) {
 	click(d, "#issue", "#save-p12")
 	lost := d.Text("#serial")
 	d.Open("keys")
+	click(d, "#who", "#sign-out")
 	click(d, "#sign-out", "#unsaved-keys")
 	click(d, "#unsaved-keys a", "#save-p12")
+	click(d, "#who", "#sign-out")
 	click(d, "#sign-out", "#unsaved-keys")
 	click(d, "#unsaved-keys .danger", "#sign-in") // empties the tab's storage, as closing it does
 	click(d, "#sign-in", "#live")

@@ -82,7 +82,10 @@ var answers = []struct{ page, fill, button, shows string }{
 	{"/console/cas/new", `document.getElementById('name').value = document.getElementById('cn').value = 'lab'`, "#to-key", "#to-limits"},
 	{"/console/certificates?q=vpn", ``, ".tick-all", ".selection"},
 	{"/console/acme/accounts", `document.querySelector('.tick-all').click()`, ".selection button", "#ticked"},
-	{"/console/keys", `sessionStorage.setItem('unsaved ada x', '/console/')`, "#sign-out", "#unsaved-keys"},
+	{
+		"/console/keys", `sessionStorage.setItem('unsaved ada x', '/console/'); document.querySelector('.own').open = true`,
+		"#sign-out", "#unsaved-keys",
+	},
 	{"/console/backups", ``, "button[data-verify]", "#checks"},
 	{"/console/acme/orders/" + ACMEID, ``, "button.test", "#tested"},
 }

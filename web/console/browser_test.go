@@ -316,13 +316,14 @@ func TestBrowser(t *testing.T) {
 		tb := newTab(t, browser, "ja,en;q=0.5")
 		call(t, tb.ctx, emulation.SetScriptExecutionDisabled, emulation.SetScriptExecutionDisabledParams{Value: true})
 		tb.do(t, chromedp.Navigate(base+"/console/sign-in"), chromedp.WaitVisible("noscript p"),
-			chromedp.Navigate(base+"/test/session?as=ada"), chromedp.WaitVisible("#sign-out"))
+			chromedp.Navigate(base+"/test/session?as=ada"), chromedp.WaitVisible("#who"))
 		if h1 := get(t, tb, chromedp.Text("h1")); h1 != "概要" {
 			t.Errorf("heading %q", h1)
 		}
 		tb.do(t, chromedp.Navigate(base+"/console/certificates"), chromedp.SendKeys("#q", "registry"), chromedp.Click(".search button"),
 			chromedp.WaitVisible(`#results [data-rows="11"], #results [data-rows="12"]`),
-			chromedp.Click(`.lang [value=en]`), chromedp.WaitVisible(`html[lang=en]`), chromedp.Click("#sign-out"),
+			chromedp.Click("#who"), chromedp.Click(`.lang [value=en]`), chromedp.WaitVisible(`html[lang=en]`),
+			chromedp.Click("#who"), chromedp.Click("#sign-out"),
 			chromedp.WaitVisible("#sign-in"))
 		tb.clean(t)
 	})

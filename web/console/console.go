@@ -70,7 +70,7 @@ type Console struct {
 	feed        *feed
 }
 
-// New builds a console from its faces, which appear in the menu in the order given.
+// New builds a console from its faces.
 func New(cfg Config, faces ...Face) (*Console, error) {
 	if err := checkDependencies(reflect.ValueOf(cfg)); err != nil {
 		return nil, err
@@ -110,6 +110,7 @@ func (c *Console) table() kit.Table {
 			{Path: "/console", Permission: kit.Public, NoSession: true, Get: home},
 			{Path: "/console/static/{file}", Permission: kit.Public, NoSession: true, Get: kit.ServeAsset},
 			{Path: "/console/language", Permission: kit.Public, Post: kit.SetLanguage, Fields: []string{"lang", "to"}},
+			{Path: "/console/theme", Permission: kit.Public, Post: kit.SetTheme, Fields: []string{"theme", "to"}},
 			{Path: "/console/jump", Permission: kit.SignedIn, Get: c.jump},
 			{Path: "/console/events", Permission: kit.SignedIn, Polled: true, Stream: true, Get: c.events},
 		},

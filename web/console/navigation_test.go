@@ -118,3 +118,18 @@ func TestDangerousActsLookAlike(t *testing.T) {
 	}
 	Lacks(t, v.Get("/console/cas").Body.String(), "/root/revoke")
 }
+
+// The menu is grouped, counts what awaits the user's vote, and keeps the chosen colours.
+func TestMenu(t *testing.T) {
+	f := Filled(t)
+	f.Board.Put("officer:bob", admin.GenerateKey, `{"name":"k"}`, "x")
+	v := f.As(t, "ada")
+	page := Has(t, v.Get("/console/settings"), 200, `Approvals <span class="count">`, `data-theme="system"`)
+	if !regexp.MustCompile(`(?s)Overview.*Approvals.*"group">Keys.*"group">Certificates.*Authorities.*"group">Infrastructure.*HSMs.*` +
+		`"group">Organisation.*People.*Service accounts.*Audit log`).MatchString(page) {
+		t.Error("the menu is out of order")
+	}
+	Has(t, v.Post("/console/theme", "theme", "pink", "to", ""), 400)
+	Has(t, v.Post("/console/theme", "theme", "dark", "to", "settings"), 303)
+	Has(t, v.Get("/console/settings"), 200, `data-theme="dark"`)
+}

@@ -51,7 +51,7 @@ func (tb *tab) enrol(t *testing.T, link string) string {
 func (tb *tab) enter(t *testing.T, base string) {
 	t.Helper()
 	tb.open(t, base+"/console/")
-	tb.do(t, browse.Click("#sign-in"), browse.Shown("#sign-out"))
+	tb.do(t, browse.Click("#sign-in"), browse.Shown("#who"))
 }
 
 // Someone makes two passkeys by a link, the officers put them on the roster, and from then on that person signs in, steps up
@@ -83,7 +83,7 @@ func TestBrowserEnrolment(t *testing.T) {
 	if who := get(t, tb, browse.Text("#who")); who != "ada" {
 		t.Errorf("signed in as %q", who)
 	}
-	tb.do(t, browse.Click("#sign-out"), browse.Shown("#sign-in"))
+	tb.do(t, browse.Click("#who"), browse.Click("#sign-out"), browse.Shown("#sign-in"))
 	tb.open(t, h.base+"/console/officers")
 	tb.do(t, browse.Click("#sign-in"), browse.Shown("#roster"))
 	if at := get(t, tb, chromedp.Location()); at != h.base+"/console/officers" {

@@ -73,7 +73,7 @@ func (s *server) shell(page landing.Page) kit.Shell {
 	return shell
 }
 
-// consoleFaces lists the parts of the console in the order of its menu.
+// consoleFaces lists the parts of the console.
 func (s *server) consoleFaces(f *services, views certificates.SavedViews) []console.Face {
 	drafts := &approvals.Drafts{Board: f.board, Acts: acts.Derive}
 	catalog := &catalog.Catalog{Storage: s.db.Inventory(), Describe: s.authority.Inventory.Describe, Write: s.ledger.Write}

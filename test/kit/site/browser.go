@@ -92,7 +92,7 @@ func (b *Browser) enrol(link string) (proposal string) {
 
 func (b *Browser) SignIn(base string) {
 	b.T.Helper()
-	b.Do(chromedp.Navigate(base+"sign-in"), browse.Click("#sign-in"), browse.Shown("#sign-out"))
+	b.Do(chromedp.Navigate(base+"sign-in"), browse.Click("#sign-in"), browse.Shown("#who"))
 }
 
 // Admitted enrols someone and has the two officers of dev approve.

@@ -89,7 +89,7 @@ func (pg *Pages) inbox(w http.ResponseWriter, r *kit.Request) error {
 		}
 	}
 	for _, name := range tabs {
-		t := kit.Tab{Name: name, Text: v.Lang.Text("approvals." + name), Current: name == d.Tab}
+		t := kit.Tab{Name: name, To: urls.Approvals.Tab(name), Text: v.Lang.Text("approvals." + name), Current: name == d.Tab}
 		if name == tabWaiting {
 			t.Count = waiting
 		}
@@ -110,6 +110,20 @@ func AwaitsVote(s *kit.Session, a *admin.Approval, now time.Time) bool {
 	return a.State == admin.Pending && now.Before(a.Expires) && a.Asked.Roster == s.Roster.Digest() && s.Principal.MaySome(admin.Vote) &&
 		s.Roster.Votes(s.Officer) && !isRequester(s, a) &&
 		!slices.ContainsFunc(a.Votes, func(v admin.VoteRecord) bool { return v.Officer == s.Officer.Name })
+}
+
+// countWaiting counts the requests that await the user's vote.
+func (pg *Pages) countWaiting(ctx context.Context, v *kit.View) (n int, err error) {
+	if !v.Session.Principal.MaySome(admin.Vote) {
+		return 0, nil
+	}
+	all, err := pg.Board.List(ctx, admin.Pending)
+	for _, a := range all {
+		if AwaitsVote(v.Session, a, v.Now) {
+			n++
+		}
+	}
+	return n, err
 }
 
 var stateTones = map[admin.State]string{

@@ -59,7 +59,7 @@ func (pg *Pages) Table() kit.Table {
 		},
 		Menu: []kit.MenuItem{{
 			Page: "approvals", Text: "nav.approvals", Icon: "approval", Shortcut: "a",
-			AnyOf: []admin.Permission{admin.ReadApprovals}, To: urls.Approvals.Inbox(),
+			AnyOf: []admin.Permission{admin.ReadApprovals}, To: urls.Approvals.Inbox(), Count: pg.countWaiting,
 		}},
 		FindByID: pg.findByID,
 	}

@@ -124,11 +124,6 @@ func newRow(v *kit.View, f endpoint.Finding) row {
 	return out
 }
 
-type editData struct {
-	List    string
-	Problem kit.Untrusted
-}
-
 // editPage is GET /console/endpoints/edit.
 func (pg *Pages) editPage(w http.ResponseWriter, r *kit.Request) error {
 	results, err := pg.Results(r.Context())
@@ -139,7 +134,7 @@ func (pg *Pages) editPage(w http.ResponseWriter, r *kit.Request) error {
 	for _, one := range results {
 		fmt.Fprintln(&list, one.Endpoint)
 	}
-	return bundle.Show(w, http.StatusOK, "edit", r.View("endpoints", "endpoints.edit", editData{List: list.String()}))
+	return bundle.Show(w, http.StatusOK, "edit", r.View("endpoints", "endpoints.edit", list.String()))
 }
 
 // edit is POST of the same path: it replaces the list and checks it.
@@ -149,8 +144,9 @@ func (pg *Pages) edit(w http.ResponseWriter, r *kit.Request) error {
 	}
 	list, err := endpoint.Parse([]byte(r.Fields.Get("list")))
 	if err != nil {
-		d := editData{r.Fields.Get("list"), kit.Untrusted(err.Error())}
-		return bundle.Show(w, http.StatusUnprocessableEntity, "edit", r.View("endpoints", "endpoints.edit", d))
+		v := r.View("endpoints", "endpoints.edit", r.Fields.Get("list"))
+		v.Reject("list", v.Lang.Message(err.Error()))
+		return bundle.Show(w, http.StatusUnprocessableEntity, "edit", v)
 	}
 	return pg.check(w, r, list, true)
 }

@@ -29,13 +29,15 @@ func (v *View) Badge(tone, key string, args ...any) Badge {
 	return Badge{Tone: tone, Icon: tone, Text: v.Lang.Text(key, args...)}
 }
 
-// Timestamp is a time, for <time>.
+// Timestamp is a time, for <time>. Lists show it on one line with {{template "when" .X}}: "25 Mar 2027 · in 90 days", and the exact time
+// on focus, tap or hover. Detail pages use {{template "time" .X}}, the exact time with UTC beside it, and {{template "ago" .X}}.
 type Timestamp struct {
 	ISO    string
 	Text   string // in UTC
 	Local  string // in the user's zone; "" if that is the same
 	Beside string // UTC, without the date if Local has the same
-	Ago    string // how far from now, in words
+	Day    string // in the user's zone and language; with the time of day if that is near
+	Ago    string // how far from now, in words; clear it where nothing counts down
 }
 
 // Timestamp formats a time; the zero time is empty.
@@ -46,6 +48,10 @@ func (v *View) Timestamp(t time.Time) Timestamp {
 	t = t.UTC()
 	out := Timestamp{ISO: t.Format(time.RFC3339), Text: UTC(t), Ago: v.relativeTime(t)}
 	local := t.In(v.Zone)
+	out.Day = local.Format(v.Lang.Text("layout.date"))
+	if t.Sub(v.Now).Abs() < 48*time.Hour {
+		out.Day = v.ShortDate(local) + local.Format(" 15:04")
+	}
 	if _, offset := local.Zone(); offset != 0 {
 		out.Local, out.Beside = local.Format("2006-01-02 15:04:05 MST"), t.Format("15:04 MST")
 		if local.Day() != t.Day() {
@@ -54,6 +60,9 @@ func (v *View) Timestamp(t time.Time) Timestamp {
 	}
 	return out
 }
+
+// ShortDate is the day and month of t, in t's own zone: "25 Mar".
+func (v *View) ShortDate(t time.Time) string { return t.Format(v.Lang.Text("layout.day")) }
 
 // String is the time for places without markup.
 func (t Timestamp) String() string {
@@ -75,20 +84,21 @@ func (v *View) relativeTime(t time.Time) string {
 	return v.Lang.Text(key, v.Duration(d))
 }
 
-// Duration says roughly how long something lasts: "3 days".
+// Duration says roughly how long something lasts, rounded to the nearest unit: a 90-day certificate of a minute ago has "90 days" left.
 func (v *View) Duration(d time.Duration) string {
-	unit, n := "second", int(d/time.Second)
+	const day = 24 * time.Hour
+	name, unit := "second", time.Second
 	switch {
-	case d >= 2*365*24*time.Hour:
-		unit, n = "year", int(d/(365*24*time.Hour))
-	case d >= 48*time.Hour:
-		unit, n = "day", int(d/(24*time.Hour))
-	case d >= 2*time.Hour:
-		unit, n = "hour", int(d/time.Hour)
-	case d >= 2*time.Minute:
-		unit, n = "minute", int(d/time.Minute)
+	case d.Round(day) >= 2*365*day:
+		name, unit = "year", 365*day+day/4
+	case d.Round(time.Hour) >= 2*day:
+		name, unit = "day", day
+	case d.Round(time.Minute) >= 2*time.Hour:
+		name, unit = "hour", time.Hour
+	case d.Round(time.Second) >= 2*time.Minute:
+		name, unit = "minute", time.Minute
 	}
-	return v.Lang.Text("time."+unit, n)
+	return v.Lang.Text("time."+name, int(math.Round(float64(d)/float64(unit))))
 }
 
 // Thousands writes a number with a separator, as both languages do.

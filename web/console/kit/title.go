@@ -49,6 +49,24 @@ func Person(requester string) string {
 	return strings.TrimPrefix(requester, admin.OfficerRequester(""))
 }
 
+// Requester says in words who a requester of the ledger is: "machine:shop/officer:admin" is "shop (created by admin)".
+func (v *View) Requester(requester string) Untrusted {
+	kind, name, _ := strings.Cut(requester, ":")
+	switch {
+	case kind == "officer":
+		return Untrusted(name)
+	case kind == "machine":
+		name, owner, owned := strings.Cut(name, "/")
+		if owned {
+			return Untrusted(v.Lang.Text("requester.owned", name, string(v.Requester(owner))))
+		}
+		return Untrusted(v.Lang.Text("requester.service", name))
+	case requester == "ceremony", requester == admin.AdminToken:
+		return Untrusted(v.Lang.Text("requester." + requester))
+	}
+	return Untrusted(requester)
+}
+
 // shippedDescriptions maps the descriptions of the built-in profiles to their names.
 var shippedDescriptions = sync.OnceValue(func() map[string]string {
 	names := map[string]string{}

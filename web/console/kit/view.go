@@ -27,12 +27,16 @@ type View struct {
 	DecidedAt uint64
 	Session   *Session
 	Site      *Site
+
+	request  *Request
+	rejected []FieldError
 }
 
 // View starts the view of a page. page names the current menu item, and title is the key of a text.
 func (r *Request) View(page, title string, data any) *View {
 	v := &View{Lang: r.Lang, Page: page, Here: urls.ReturnTo(r.URL), Data: data, Now: r.Site.Now(), Session: r.Session, Site: r.Site}
 	v.Zone, v.Posted = r.Zone(), r.Method == http.MethodPost
+	v.request = r
 	if r.Session != nil {
 		v.SignedIn, v.Form, v.Who = true, r.Session.Form, Untrusted(r.Session.Principal.Name)
 	}

@@ -32,8 +32,10 @@ type Fact struct {
 
 // ActionLink leads to the page of an act.
 type ActionLink struct {
+	ID     string // of its element; may be empty
 	Text   string
 	To     urls.Path
+	Main   bool
 	Danger bool
 }
 
@@ -43,9 +45,10 @@ type Choice struct {
 	Chosen      bool
 }
 
-// Tab is one tab above a list.
+// Tab is one of the tabs below a page's header: {{template "tabs" (.With .Data.Tabs)}}.
 type Tab struct {
-	Name    string
+	Name    string // its element has the ID tab-NAME
+	To      urls.Path
 	Text    string
 	Count   int // 0: not shown
 	Current bool

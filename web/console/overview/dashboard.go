@@ -29,7 +29,7 @@ type dashboardData struct {
 	Waiting int // requests awaiting the user's vote
 	Ledger  ledger.Summary
 	Newest  []certificates.Row
-	Weeks   []weekBar
+	Weeks   kit.Chart
 }
 
 // dashboard is GET /console/.
@@ -45,7 +45,7 @@ func (pg *Pages) dashboard(w http.ResponseWriter, r *kit.Request) error {
 			return err
 		}
 		d.Newest = certificates.Rows(v, found.Certificates)
-		if d.Weeks, err = pg.expiryBars(r.Context(), v); err != nil {
+		if d.Weeks, err = pg.expiryChart(r.Context(), v); err != nil {
 			return err
 		}
 	}

@@ -67,6 +67,7 @@ func (consoleURLs) Static(file string) Path { return join("static", file) }
 // Events is the stream for topics, separated by spaces.
 func (consoleURLs) Events(topics string) Path { return join("events").With("on", topics) }
 func (consoleURLs) Language() Path            { return join("language") }
+func (consoleURLs) Theme() Path               { return join("theme") }
 func (consoleURLs) Jump() Path                { return join("jump") }
 
 type signInURLs struct{}

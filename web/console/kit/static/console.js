@@ -17,7 +17,7 @@ htmx.registerExtension('chancery', {
 const copier = document.getElementById('copier')?.content.firstElementChild;
 function ready(within) {
   for (const b of within.querySelectorAll('button.copy[disabled]')) b.disabled = !navigator.clipboard;
-  for (const t of within.querySelectorAll('time[datetime]:not([title])')) t.title = new Date(t.dateTime).toLocaleString(document.documentElement.lang, { dateStyle: 'medium', timeStyle: 'long' });
+  for (const t of within.querySelectorAll('time[datetime]:not([title], [data-exact])')) t.title = new Date(t.dateTime).toLocaleString(document.documentElement.lang, { dateStyle: 'medium', timeStyle: 'long' });
   if (copier && navigator.clipboard) for (const c of within.querySelectorAll('dd > code:only-child, dd > a:only-child:has(> code)')) c.after(copier.cloneNode(true));
 }
 
@@ -99,6 +99,9 @@ document.cookie = `__Host-chancery-browser-zone=${Intl.DateTimeFormat().resolved
 
 document.getElementById('zones')?.append(...['UTC', ...Intl.supportedValuesOf('timeZone')].map(name => new Option(name)));
 document.getElementById('menu')?.addEventListener('click', e => { e.target.ariaExpanded = e.target.ariaExpanded !== 'true'; });
+const accountMenu = document.querySelector('details.own');
+document.addEventListener('click', e => { if (accountMenu && !accountMenu.contains(e.target)) accountMenu.open = false; });
+accountMenu?.addEventListener('keydown', e => { if (e.key === 'Escape') accountMenu.open = false; });
 const printButton = document.getElementById('print');
 if (printButton) {
   printButton.disabled = false;

@@ -1,5 +1,6 @@
-// Tables: one that does not fit drops its minor columns, then becomes cards. A complete list (data-list) shows its length and
-// sorts by any column. Tick boxes enable the buttons of their form.
+// Tables: a list (class "rows", or data-list) has one line a row, but for cells of the class "wrap", and truncates its longest cells
+// to fit. A table that still does not fit becomes cards. A complete list (data-list) shows its length and sorts by any column.
+// Tick boxes enable the buttons of their form.
 'use strict';
 
 {
@@ -12,10 +13,15 @@
     const style = getComputedStyle(table.parentElement);
     const room = () => table.parentElement.clientWidth - parseFloat(style.paddingLeft) - parseFloat(style.paddingRight);
     const phone = innerWidth < 600 && headsOf(table).length > 2;
-    for (const how of phone ? ['cards'] : ['whole', 'tight', 'cards']) {
-      table.dataset.fit = how;
-      if (how === 'cards' || table.offsetWidth <= room() + 1) break;
+    const fits = () => table.offsetWidth <= room() + 1;
+    table.dataset.fit = 'whole';
+    for (const rem of phone ? [] : table.matches('[data-list], .rows') ? [40, 28, 22, 18, 15, 13, 11, 9.5, 8, 7] : [40]) {
+      table.style.setProperty('--cut', rem + 'rem');
+      if (!fits()) continue;
+      for (const cell of table.querySelectorAll('tbody :is(th, td)')) if (cell.scrollWidth > cell.clientWidth) cell.title = cell.textContent.trim();
+      return;
     }
+    table.dataset.fit = 'cards';
   };
 
   const sort = table => {

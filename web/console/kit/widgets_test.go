@@ -1,0 +1,66 @@
+package kit
+
+import (
+	"net/http/httptest"
+	"slices"
+	"testing"
+	"time"
+)
+
+func englishView(t *testing.T, now time.Time) *View {
+	t.Helper()
+	site := &Site{Now: func() time.Time { return now }}
+	if err := site.Add(Table{Bundle: shared}); err != nil {
+		t.Fatal(err)
+	}
+	r := httptest.NewRequest("GET", "/console/", nil)
+	return (&Request{Request: r, Site: site, Lang: site.Language(r)}).View("", "nav", nil)
+}
+
+func TestTimesAreRoundedToTheNearestUnit(t *testing.T) {
+	const day = 24 * time.Hour
+	now := time.Date(2026, 12, 25, 22, 30, 0, 0, time.UTC)
+	v := englishView(t, now)
+	for d, want := range map[time.Duration]string{
+		90*day - time.Minute:     "25 Mar 2027 in 90 days",
+		5*365*day - time.Hour:    "24 Dec 2031 in 5 years",
+		2*365*day - time.Hour:    "24 Dec 2028 in 2 years",
+		365*day - time.Minute:    "25 Dec 2027 in 365 days",
+		day - time.Minute:        "26 Dec 22:29 in 24 hours",
+		-2*day + time.Minute:     "23 Dec 22:31 2 days ago",
+		-2*time.Minute + 1000000: "25 Dec 22:28 2 minutes ago",
+	} {
+		if got := v.Timestamp(now.Add(d)); got.Day+" "+got.Ago != want {
+			t.Errorf("%v: %s %s, want %s", d, got.Day, got.Ago, want)
+		}
+	}
+}
+
+func TestRequestersInWords(t *testing.T) {
+	v := englishView(t, time.Time{})
+	for requester, want := range map[string]Untrusted{
+		"officer:ada": "ada", "machine:shop/officer:admin": "shop (created by admin)", "machine:ada": "ada (service account)",
+		"oidc:ada": "oidc:ada", "officer:ceremony": "ceremony",
+	} {
+		if got := v.Requester(requester); got != want {
+			t.Errorf("%s: %s, want %s", requester, got, want)
+		}
+	}
+}
+
+func TestChartAxes(t *testing.T) {
+	c := NewChart("", []Bar{{Label: "Mon", Value: 1}, {Label: "Tue"}, {Label: "Wed", Value: 3000, Alert: 1000}})
+	if want := []chartTick{{"100.00%", "0"}, {"50.00%", "2k"}, {"0.00%", "4k"}}; !slices.Equal(c.Values, want) {
+		t.Errorf("values %v", c.Values)
+	}
+	if len(c.Times) != 3 || c.Times[1] != (chartTick{"50.00%", "Tue"}) {
+		t.Errorf("times %v", c.Times)
+	}
+	low, high := c.Columns[0], c.Columns[1]
+	if low.Height != "2.00%" || high.Height != "75.00%" || high.AlertHeight != "25.00%" || high.Text != "Wed: 3,000" {
+		t.Errorf("columns %v", c.Columns)
+	}
+	if empty := NewChart("", nil); len(empty.Values) != 3 {
+		t.Errorf("an empty chart: %v", empty)
+	}
+}
