@@ -150,6 +150,7 @@ func (s *Server) whoami(c Context) error {
 		Requester:   Requester(c),
 		Roles:       RoleTexts(p.Assignments),
 		Permissions: []admin.Permission{},
+		Expires:     p.Expires,
 	}
 	for _, perm := range admin.Permissions() {
 		if p.MaySome(perm) {

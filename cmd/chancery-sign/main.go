@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"chancery/cmd/internal/cmdline"
+	"chancery/cmd/internal/login"
 	"chancery/internal/exit"
 	"chancery/signing/signclient"
 )
@@ -41,7 +42,9 @@ func root() *cobra.Command {
 		return exit.Errorf(exit.Usage, "%w; see %s --help", err, c.CommandPath())
 	})
 	s.flags(c)
-	c.AddCommand(signclient.SignCommand(s, ""), signclient.VerifyCommand(func() string { return s.root }), signclient.PolicyCommand(s),
+	c.AddCommand(signclient.SignCommand(s, ""), signclient.VerifyCommand(s.TrustedRoots), signclient.PolicyCommand(s),
 		signclient.ManualCommand(), cmdline.VersionCommand())
+	logins := login.Commands{Send: send}
+	c.AddCommand(logins.Login(), logins.Logout(), logins.Contexts(), login.Whoami(s.get))
 	return c
 }

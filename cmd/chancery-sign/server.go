@@ -10,22 +10,22 @@ import (
 	"io"
 	"net/http"
 	"net/url"
-	"os"
 	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 
-	"chancery/internal/certfile"
-	"chancery/internal/egress"
+	"chancery/cmd/internal/cmdline"
+	"chancery/cmd/internal/connection"
+	"chancery/cmd/internal/login"
 	"chancery/internal/exit"
-	"chancery/internal/textfile"
 )
 
-// server is how the program reaches a Chancery server, by flags or the environment.
+// server is how the program reaches a Chancery server.
 type server struct {
-	url, token, tokenFile, root, cert, key string
-	client                                 *http.Client // made for the first request
+	connection.Target
+	client *http.Client // made for the first request
+	token  string
 
 	vouched   bool      // the token was exchanged for a CI system's ID token
 	exchanged time.Time // when it was obtained
@@ -33,64 +33,62 @@ type server struct {
 
 func (s *server) flags(c *cobra.Command) {
 	f := c.PersistentFlags()
-	f.StringVar(&s.url, "url", os.Getenv("CHANCERY_URL"), "base URL of the server, e.g. https://ca.example (CHANCERY_URL)")
-	f.StringVar(&s.token, "token", "", "API token; prefer CHANCERY_TOKEN or --token-file, which other users of the machine cannot see")
-	f.StringVar(&s.tokenFile, "token-file", os.Getenv("CHANCERY_TOKEN_FILE"), "file that holds the API token (CHANCERY_TOKEN_FILE)")
-	f.StringVar(&s.root, "root", os.Getenv("CHANCERY_ROOT"),
-		"PEM file of the trusted roots (CHANCERY_ROOT); default: those of the system, where chancery bootstrap --install puts them")
-	f.StringVar(&s.cert, "client-cert", os.Getenv("CHANCERY_CLIENT_CERT"),
-		"PEM file of a client certificate with its chain, instead of a token (CHANCERY_CLIENT_CERT)")
-	f.StringVar(&s.key, "client-key", os.Getenv("CHANCERY_CLIENT_KEY"), "PEM file of its private key (CHANCERY_CLIENT_KEY)")
+	s.Flags(f)
+	f.StringVar(&s.Token, "token", "", "an API `TOKEN`; prefer CHANCERY_TOKEN or --token-file, which other users of the machine cannot see")
+	cmdline.MarkConnection(f, "token")
+	cmdline.Alias(f, "url", "server")
+	cmdline.Alias(f, "root", "roots")
+	_ = c.RegisterFlagCompletionFunc("context", login.CompleteNames) // the flag exists
 }
 
-func usage(format string, args ...any) error {
-	return exit.Errorf(exit.Usage, format, args...)
+// get is a [login.Getter].
+func (s *server) get(ctx context.Context, path string) (connection.Target, *http.Response, error) {
+	resp, err := s.Send(ctx, http.MethodGet, path, "", nil)
+	return s.Target, resp, err
 }
 
-// connect validates the server settings and creates the client.
+// send is a [login.Sender].
+func send(ctx context.Context, to connection.Target, method, path string, body []byte) (*http.Response, error) {
+	s := server{Target: to}
+	if err := s.open(); err != nil {
+		return nil, err
+	}
+	return s.Send(ctx, method, path, "", body)
+}
+
+// connect decides on the server and the credential, and creates the client.
 func (s *server) connect() error {
-	if u, err := url.Parse(s.url); err != nil || u.Scheme != "https" || u.Host == "" {
-		return usage("--url or CHANCERY_URL must be the base URL of the server, like https://ca.example, not %q", s.url)
+	err := s.Resolve(connection.Habits{Vouched: hasIDToken(), MixVariables: true})
+	if errors.Is(err, connection.ErrNoServer) {
+		return exit.With(exit.Usage, err)
 	}
-	config := &tls.Config{}
-	if s.root != "" {
-		text, err := os.ReadFile(s.root)
-		if err != nil {
-			return fmt.Errorf("trusted roots: %w", err)
-		}
-		if config.RootCAs = certfile.Pool(text); config.RootCAs == nil {
-			return fmt.Errorf("trusted roots: %s contains no PEM certificate", s.root)
-		}
+	if err != nil {
+		return err
 	}
-	if s.token == "" {
-		s.token = os.Getenv("CHANCERY_TOKEN")
+	if u, err := url.Parse(s.Server); err != nil || u.Scheme != "https" || u.Host == "" {
+		return exit.Errorf(exit.Usage, "--server or CHANCERY_URL must be the URL of the server, like https://ca.example, not %q", s.Server)
 	}
-	switch {
-	case (s.cert == "") != (s.key == ""):
-		return usage("--client-cert and --client-key must be given together")
-	case s.cert != "":
-		pair, err := certfile.LoadKeyPair(s.cert, s.key)
-		if err != nil {
-			return exit.Errorf(exit.Auth, "client certificate: %w", err)
-		}
-		config.Certificates, s.token = []tls.Certificate{pair}, ""
-	case s.token == "" && s.tokenFile == "" && !hasIDToken():
-		return usage(
-			"the server requires authentication: CHANCERY_TOKEN, --token-file, --client-cert with --client-key, " +
-				"or CHANCERY_ID_TOKEN of a CI system")
-	case s.token == "" && s.tokenFile == "":
-		s.vouched = true
-	case s.token == "":
-		text, err := os.ReadFile(s.tokenFile)
-		if err != nil {
-			return exit.Errorf(exit.Auth, "API token: %w", err)
-		}
-		s.token = string(textfile.Text(text))
+	s.vouched = s.Credential == connection.Credential{}
+	if s.vouched && !hasIDToken() {
+		return fmt.Errorf("%w; a CI system can set CHANCERY_ID_TOKEN", s.NoCredential())
 	}
-	s.token = strings.TrimSpace(s.token)
+	return s.open()
+}
+
+func (s *server) open() error {
+	if s.As != "" {
+		return exit.Errorf(exit.Usage, "the context %s has an officer's CLI key, which only chancery can use; run chancery sign", s.Context)
+	}
+	transport, err := s.Transport()
+	if err != nil {
+		return err
+	}
+	if s.token, err = s.Bearer(); err != nil {
+		return err
+	}
 	s.client = &http.Client{
 		Timeout:   time.Minute,
-		Transport: egress.ByEnvironment(&http.Transport{TLSClientConfig: config, ForceAttemptHTTP2: true}),
+		Transport: transport,
 		// A redirect could send the token to another place, or to the same one without TLS. The API has none.
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 	}
@@ -128,7 +126,7 @@ func (s *server) Send(ctx context.Context, method, path, id string, body []byte)
 
 // sendOnce sends a request; later indicates that a retry may succeed.
 func (s *server) sendOnce(ctx context.Context, method, path, id string, body []byte) (resp *http.Response, later bool, err error) {
-	req, err := http.NewRequestWithContext(ctx, method, strings.TrimSuffix(s.url, "/")+path, bytes.NewReader(body))
+	req, err := http.NewRequestWithContext(ctx, method, strings.TrimSuffix(s.Server, "/")+path, bytes.NewReader(body))
 	if err != nil {
 		return nil, false, err
 	}
@@ -147,8 +145,8 @@ func (s *server) sendOnce(ctx context.Context, method, path, id string, body []b
 		var untrusted *tls.CertificateVerificationError
 		if errors.As(err, &untrusted) {
 			return nil, false, fmt.Errorf(
-				"%s presents a certificate that is not trusted: %w; give its root with --root, or install it with chancery bootstrap",
-				s.url, untrusted.Err)
+				"%s presents a certificate that is not trusted: %w; give its root with --roots, or with chancery-sign login --fingerprint",
+				s.Server, untrusted.Err)
 		}
 		return nil, true, fmt.Errorf("contacting the server: %w", err)
 	}
@@ -156,6 +154,9 @@ func (s *server) sendOnce(ctx context.Context, method, path, id string, body []b
 		return resp, false, nil
 	}
 	defer resp.Body.Close()
+	if resp.StatusCode == http.StatusUnauthorized {
+		return nil, false, s.Unauthorized(refusal(resp))
+	}
 	later = resp.StatusCode == http.StatusBadGateway || resp.StatusCode == http.StatusServiceUnavailable ||
 		resp.StatusCode == http.StatusGatewayTimeout
 	return nil, later, refusal(resp)

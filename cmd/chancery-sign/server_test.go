@@ -26,7 +26,7 @@ func TestAttack_RedirectGetsToken(t *testing.T) {
 	if err := os.WriteFile(root, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: front.Certificate().Raw}), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	s := &server{url: front.URL, token: "secret", root: root}
+	s := &server{Server: front.URL, Token: "secret", Roots: root}
 	_, err := s.Send(t.Context(), http.MethodPost, "/api/v1/sign/attributes", "x", []byte("{}"))
 	if asked {
 		t.Error("ATTACK WORKED: the request went on to another server, without TLS")

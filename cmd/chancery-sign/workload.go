@@ -40,7 +40,7 @@ func (s *server) exchange(ctx context.Context) error {
 		"subject_token_type": {"urn:ietf:params:oauth:token-type:jwt"},
 		"subject_token":      {id},
 	}
-	req, err := http.NewRequestWithContext(ctx, http.MethodPost, strings.TrimSuffix(s.url, "/")+"/api/v1/token",
+	req, err := http.NewRequestWithContext(ctx, http.MethodPost, strings.TrimSuffix(s.Server, "/")+"/api/v1/token",
 		strings.NewReader(form.Encode()))
 	if err != nil {
 		return err
@@ -64,7 +64,7 @@ func (s *server) idToken(ctx context.Context) (string, error) {
 	}
 	audience := os.Getenv("CHANCERY_AUDIENCE")
 	if audience == "" {
-		audience = strings.TrimSuffix(s.url, "/")
+		audience = strings.TrimSuffix(s.Server, "/")
 	}
 	query := from.Query()
 	query.Set("audience", audience)

@@ -39,7 +39,8 @@ type Whoami struct {
 	Name        string              `json:"name"`
 	Requester   string              `json:"requester"` // as the ledger names it
 	Roles       []string            `json:"roles"`
-	Permissions []admin.Permission  `json:"permissions"` // on at least one resource
+	Permissions []admin.Permission  `json:"permissions"`      // on at least one resource
+	Expires     time.Time           `json:"expires,omitzero"` // of an API token or a client certificate's access
 }
 
 // TokenRequest is the body of POST /api/v1/token, as a form or as JSON.

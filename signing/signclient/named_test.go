@@ -82,7 +82,7 @@ func TestSignedFileOrNone(t *testing.T) {
 				t.Errorf("written: %q, want %q (%s)", got, c.written, said)
 			}
 			if c.code == 0 && !strings.Contains(strings.Join(c.flags, " "), "--out") { // in the file, or beside it by its usual name
-				if code, said := command(t, signclient.VerifyCommand(func() string { return root }), path, "--offline"); code != 0 {
+				if code, said := command(t, signclient.VerifyCommand(named(root)), path, "--offline"); code != 0 {
 					t.Errorf("verify: %d %s", code, said)
 				}
 			}

@@ -135,7 +135,7 @@ func TestServerIsChecked(t *testing.T) {
 				t.Errorf("mode %v, %v", info.Mode(), err)
 			}
 			root := own.RootFile(t)
-			verify := func() *cobra.Command { return signclient.VerifyCommand(func() string { return root }) }
+			verify := func() *cobra.Command { return signclient.VerifyCommand(named(root)) }
 			if code, said := command(t, verify(), path, "--offline"); code != 0 || !strings.Contains(said, "Test Signer") {
 				t.Errorf("verify: %d %s", code, said)
 			}
@@ -187,7 +187,7 @@ func TestInstallers(t *testing.T) {
 				t.Errorf("%s: %d %s", name, code, said)
 			}
 		}
-		if code, said := command(t, signclient.VerifyCommand(func() string { return root }), path, "--offline"); code != 0 ||
+		if code, said := command(t, signclient.VerifyCommand(named(root)), path, "--offline"); code != 0 ||
 			strings.Count(said, "OK") != 1 {
 			t.Errorf("%s: verify: %d %s", name, code, said)
 		}
@@ -215,7 +215,9 @@ func TestSignToStandardOutput(t *testing.T) {
 		t.Fatal(err)
 	}
 	root := own.RootFile(t)
-	if code, said := command(t, signclient.VerifyCommand(func() string { return root }), "notes", "--offline"); code != 0 {
+	if code, said := command(t, signclient.VerifyCommand(named(root)), "notes", "--offline"); code != 0 {
 		t.Errorf("what was piped is not the signature: %s", said)
 	}
 }
+
+func named(roots string) func() (string, error) { return func() (string, error) { return roots, nil } }

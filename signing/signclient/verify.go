@@ -26,7 +26,7 @@ type verifyOptions struct {
 
 // VerifyCommand is `verify FILE`, which needs no server. roots names the file of trusted roots that is used without --trust;
 // "": those of the system.
-func VerifyCommand(roots func() string) *cobra.Command {
+func VerifyCommand(roots func() (string, error)) *cobra.Command {
 	var v verifyOptions
 	c := &cobra.Command{
 		Use: "verify FILE", Short: "Check the signatures of a file, without the server",
@@ -41,7 +41,10 @@ func VerifyCommand(roots func() string) *cobra.Command {
 			}
 			v.path = args[0]
 			if v.trust == "" {
-				v.trust = roots()
+				var err error
+				if v.trust, err = roots(); err != nil {
+					return err
+				}
 			}
 			return v.run(c)
 		},

@@ -82,7 +82,7 @@ func TestDocsPathsAndTargets(t *testing.T) {
 
 // Flags that are mentioned without their command. Whole command lines are checked by the tests of the three programs.
 func TestDocsLoneFlags(t *testing.T) {
-	flags := manual.Flags(manual.Read(t, "docs/commands.md"))
+	flags := manual.Flags(manual.Read(t, "docs/commands.md") + manual.Read(t, "docs/cli.md"))
 	for page, text := range manual.Pages(t) {
 		if path.Dir(page) == "docs/clients" {
 			continue // about the flags of other programs

@@ -10,6 +10,7 @@ import (
 	"chancery/cmd/internal/cli/ca"
 	"chancery/cmd/internal/cli/ceremony"
 	"chancery/cmd/internal/cli/cert"
+	"chancery/cmd/internal/cli/client"
 	"chancery/cmd/internal/cli/command"
 	"chancery/cmd/internal/cli/hsm"
 	"chancery/cmd/internal/cli/key"
@@ -31,8 +32,9 @@ func AddCommands(root *cobra.Command) {
 	auditGroup := audit.Command()
 	auditGroup.AddCommand(local.AuditCommands()...)
 	root.AddCommand(local.Commands()...)
+	root.AddCommand(client.LoginCommands()...)
 	root.AddCommand(
-		officer.Command(), machine.Command(), machine.WhoamiCommand(), approve.Command(),
+		officer.Command(), machine.Command(), approve.Command(),
 		hsmGroup, key.Command(), cert.Command(), acme.Command(),
 		profile.Command(), profile.ApplyCommand(), ceremony.Command(), ca.Command(), bootstrap.Command(),
 		status.Command(), notices.Command(), auditGroup,

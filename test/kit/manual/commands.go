@@ -13,6 +13,8 @@ import (
 
 const (
 	reference   = "docs/commands.md"
+	guide       = "docs/cli.md"
+	connection  = "client" // stands for all connection flags
 	flagPattern = "(?:^|[ `[])--([a-z][a-z0-9-]*)"
 )
 
@@ -42,21 +44,21 @@ func Flags(text string) []string { return Find(flagPattern, text) }
 func checkReference(t *testing.T, root *cobra.Command) {
 	t.Helper()
 	text := Read(t, reference)
-	shared := strings.Join(Find("(?m)^\\| (`--[^|]*)", text), " ")
+	shared := Flags(strings.Join(Find("(?m)^\\| (`--[^|]*)", Read(t, guide)), " "))
 	documented := map[string][]string{}
 	for _, row := range Find("(?m)^\\| `("+root.Name()+"[ `].*) \\|$", text) {
 		name, _, _ := strings.Cut(row, "`")
-		documented[name] = Flags(strings.ReplaceAll(row[strings.LastIndex(row, "|"):], "*client*", shared))
+		documented[name] = Flags(strings.ReplaceAll(row[strings.LastIndex(row, "|"):], "*client*", " --"+connection))
 	}
 	var names []string
 	var walk func(c *cobra.Command)
 	walk = func(c *cobra.Command) {
-		if c.Hidden {
+		if c.Hidden || c.Name() == "completion" {
 			return
 		}
-		if !c.HasSubCommands() || c.Runnable() && len(flagsOf(c)) > 0 {
+		if !c.HasSubCommands() || c.Runnable() && len(flagsOf(t, c, shared)) > 0 {
 			names = append(names, c.CommandPath())
-			Compare(t, reference+", flags of "+c.CommandPath(), documented[c.CommandPath()], flagsOf(c))
+			Compare(t, reference+", flags of "+c.CommandPath(), documented[c.CommandPath()], flagsOf(t, c, shared))
 		}
 		for _, sub := range c.Commands() {
 			walk(sub)
@@ -95,8 +97,19 @@ func subcommand(c *cobra.Command, name string) *cobra.Command {
 	return nil
 }
 
-func flagsOf(c *cobra.Command) (names []string) {
-	add := func(f *pflag.Flag) { names = append(names, f.Name) }
+// flagsOf returns the flags that the help shows. Those of the connection count as one, and must be among shared.
+func flagsOf(t *testing.T, c *cobra.Command, shared []string) (names []string) {
+	add := func(f *pflag.Flag) {
+		switch {
+		case f.Hidden:
+		case f.Annotations["chancery.connection"] == nil:
+			names = append(names, f.Name)
+		case !slices.Contains(shared, f.Name):
+			t.Errorf("%s lacks the connection flag --%s", guide, f.Name)
+		case !slices.Contains(names, connection):
+			names = append(names, connection)
+		}
+	}
 	c.LocalFlags().VisitAll(add)
 	c.InheritedFlags().VisitAll(add)
 	return names

@@ -166,6 +166,9 @@ func approveVote(use string, d admin.Decision) *cobra.Command {
 			if err != nil {
 				return err
 			}
+			if officer == "" && key == "" && r.Resolve() == nil {
+				officer, key = r.Signer()
+			}
 			if officer == "" || key == "" {
 				return exit.Errorf(exit.Usage, "--officer NAME and --key FILE are needed: who votes, with which key")
 			}

@@ -70,6 +70,9 @@ func (g *Request) Run(c *cobra.Command, action string, parameters any) error {
 		return exit.Errorf(exit.Usage, "--lifetime %s must be 1s to %s", g.Lifetime, admin.MaxLifetime)
 	}
 	body := map[string]any{"action": action, "parameters": json.RawMessage(canonical)}
+	if err := g.API.Resolve(); err != nil {
+		return err
+	}
 	if g.officer == "" && g.key == "" {
 		g.officer, g.key = g.API.Signer() // an officer who authenticates with a key also asks with it
 	}

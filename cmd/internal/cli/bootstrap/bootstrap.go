@@ -3,28 +3,22 @@ package bootstrap
 
 import (
 	"bytes"
-	"context"
 	"crypto/sha256"
-	"crypto/tls"
 	"crypto/x509"
-	"encoding/hex"
 	"errors"
 	"fmt"
-	"io"
-	"net/http"
-	"net/url"
 	"os"
 	"os/exec"
 	"path/filepath"
-	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"chancery/cmd/internal/cli/command"
+	"chancery/cmd/internal/cmdline"
+	"chancery/cmd/internal/connection"
 	"chancery/internal/certfile"
 	"chancery/internal/dn"
-	"chancery/internal/egress"
 	"chancery/internal/exit"
 	"chancery/internal/plaintext"
 	"chancery/internal/safefile"
@@ -42,18 +36,19 @@ var stores = []struct{ dir, command string }{
 func Command() *cobra.Command {
 	var b bootstrap
 	c := &cobra.Command{
-		Use:   "bootstrap --url URL --fingerprint SHA256 [--install]",
+		Use:   "bootstrap --server URL --fingerprint SHA256 [--install]",
 		Short: "Fetch the root certificate, verify its fingerprint, and trust it on this machine",
 		Long: "Only the certificate whose SHA-256 fingerprint is the given one is accepted, so the connection needs no protection: " +
 			"get the\nfingerprint from somebody you trust, not from the server. While a root is being replaced, " +
 			"give --fingerprint for each.",
-		Example: "  chancery bootstrap --url http://ca.example:8080 --fingerprint AB:CD:… --install\n" +
+		Example: "  chancery bootstrap --server http://ca.example:8080 --fingerprint AB:CD:… --install\n" +
 			"  chancery bootstrap --fingerprint AB:CD:… --uninstall",
 		Args: command.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error { return b.run(c) },
 	}
 	f := c.Flags()
-	f.StringVar(&b.url, "url", "", "base URL of the server, http or https")
+	f.StringVar(&b.url, "server", "", "`URL` of the server, http or https")
+	cmdline.Alias(f, "url", "server")
 	f.StringSliceVar(&b.fingerprints, "fingerprint", nil, "SHA-256 of the root certificate, hex, with or without colons")
 	command.OutOrStdoutFlag(c, &b.out, "file for the root, PEM; default standard output, unless it is installed")
 	f.BoolVar(&b.install, "install", false, "add it to the system trust store")
@@ -69,13 +64,9 @@ type bootstrap struct {
 }
 
 func (b *bootstrap) run(c *cobra.Command) error {
-	wanted := map[[32]byte]bool{}
-	for _, text := range b.fingerprints {
-		h, err := readFingerprint(text)
-		if err != nil {
-			return exit.With(exit.Usage, err)
-		}
-		wanted[h] = true
+	wanted, err := connection.ParseFingerprints(b.fingerprints)
+	if err != nil {
+		return err
 	}
 	switch {
 	case len(wanted) == 0:
@@ -85,15 +76,11 @@ func (b *bootstrap) run(c *cobra.Command) error {
 	case b.uninstall:
 		return b.change(c, wanted, nil)
 	case b.url == "":
-		return exit.Errorf(exit.Usage, "--url is needed, e.g. http://ca.example:8080")
+		return exit.Errorf(exit.Usage, "--server is needed, e.g. http://ca.example:8080")
 	}
-	text, err := fetchRoots(c.Context(), b.url)
+	roots, err := connection.FetchRoots(c.Context(), b.url, wanted)
 	if err != nil {
 		return err
-	}
-	roots, err := pickRoots(text, wanted)
-	if err != nil {
-		return exit.With(exit.Verify, err)
 	}
 	if b.out != "" {
 		var all bytes.Buffer
@@ -117,76 +104,6 @@ func (b *bootstrap) run(c *cobra.Command) error {
 		return nil
 	}
 	return b.change(c, wanted, roots)
-}
-
-func readFingerprint(text string) (h [32]byte, err error) {
-	b, err := hex.DecodeString(strings.NewReplacer(":", "", " ", "").Replace(text))
-	if err != nil || len(b) != len(h) {
-		return h, fmt.Errorf("--fingerprint %.100q must be 64 hex digits, with or without colons: the SHA-256 of the certificate", text)
-	}
-	return [32]byte(b), nil
-}
-
-// maxRoots bounds /roots.pem in bytes.
-const maxRoots = 1 << 20
-
-// fetchRoots gets /roots.pem. Nobody vouches for the server yet: what it sends is trusted only if the fingerprint matches.
-func fetchRoots(ctx context.Context, base string) ([]byte, error) {
-	u, err := url.Parse(base)
-	if err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Host == "" {
-		return nil, exit.Errorf(exit.Usage, "--url %q must look like http://ca.example:8080", base)
-	}
-	req, err := http.NewRequestWithContext(ctx, http.MethodGet, u.JoinPath("roots.pem").String(), nil)
-	if err != nil {
-		return nil, err
-	}
-	client := &http.Client{
-		Timeout:   30 * time.Second,
-		Transport: egress.ByEnvironment(&http.Transport{TLSClientConfig: &tls.Config{InsecureSkipVerify: true}}),
-	}
-	resp, err := client.Do(req)
-	if err != nil {
-		return nil, fmt.Errorf("asking %s: %w", base, exit.RootCause(err))
-	}
-	defer resp.Body.Close()
-	text, err := io.ReadAll(io.LimitReader(resp.Body, maxRoots))
-	if err == nil && resp.StatusCode != http.StatusOK {
-		err = errors.New(resp.Status)
-	}
-	if err != nil {
-		return nil, fmt.Errorf("asking %s: %w", req.URL, err)
-	}
-	return text, nil
-}
-
-// pickRoots selects the roots with the wanted fingerprints, all of them, and nothing else.
-func pickRoots(text []byte, wanted map[[32]byte]bool) (out []*x509.Certificate, err error) {
-	seen := map[[32]byte]bool{}
-	all, err := certfile.Certificates(text)
-	if err != nil {
-		return nil, fmt.Errorf("the server's answer: %w", err)
-	}
-	for _, der := range all {
-		h := sha256.Sum256(der)
-		if !wanted[h] || seen[h] {
-			continue
-		}
-		cert, err := certfile.Parse(der)
-		if err != nil {
-			return nil, fmt.Errorf("the certificate with that fingerprint cannot be read: %w", err)
-		}
-		if cert.Version >= 3 && !cert.IsCA || !bytes.Equal(cert.RawIssuer, cert.RawSubject) { // version 1 has no extensions
-			return nil, errors.New("the certificate with that fingerprint is not a root; ask for the root's")
-		}
-		seen[h] = true
-		out = append(out, cert)
-	}
-	if len(out) < len(wanted) {
-		return nil, fmt.Errorf(
-			"the server has no root for %d of the fingerprints; nothing was accepted. Is it the right server, and the right fingerprint?",
-			len(wanted)-len(out))
-	}
-	return out, nil
 }
 
 // change adds roots to the system trust store, or removes those with the given fingerprints.

@@ -4,10 +4,10 @@ package client
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/rand"
 	"crypto/tls"
-	"crypto/x509"
 	"encoding/base64"
 	"encoding/json"
 	"errors"
@@ -24,22 +24,22 @@ import (
 
 	"chancery/admin"
 	"chancery/cmd/internal/cli/command"
+	"chancery/cmd/internal/cmdline"
 	"chancery/cmd/internal/config"
+	"chancery/cmd/internal/connection"
+	"chancery/cmd/internal/login"
 	"chancery/internal/api"
-	"chancery/internal/certfile"
 	"chancery/internal/egress"
 	"chancery/internal/exit"
 	"chancery/internal/interrupt"
-	"chancery/internal/textfile"
 	"chancery/web/problem"
 )
 
 // Remote says how a command reaches the running server.
 type Remote struct {
-	Dir, Server, TokenFile, Roots string
-	ClientCert, ClientKey         string  // instead of a token, on the admin listener
-	as, asKey                     string  // an officer and CLI key, instead of a token
-	Officer, OfficerKey           *string // the officer who votes or asks; also authenticates if there is no token
+	connection.Target
+	Dir                 string  // of chancery dev; after [Remote.Resolve], "" unless it is in use
+	Officer, OfficerKey *string // the officer who votes or asks; also authenticates if there is no token
 
 	Slow           bool              // the response may take minutes, and be long
 	keptTransport  http.RoundTripper // for a command that keeps sending requests, from several goroutines; nil: a new one each time
@@ -62,61 +62,64 @@ func (r *Remote) longestAnswer() int64 {
 
 // Flags adds the flags that name the server and the credentials.
 func (r *Remote) Flags(c *cobra.Command) {
-	c.Flags().StringVar(&r.Dir, "dir", "./data", "chancery dev folder; supplies the server, token and roots")
-	c.Flags().StringVar(&r.Server, "server", "", "base URL of the server, e.g. https://ca.example; instead of --dir")
-	c.Flags().StringVar(&r.TokenFile, "token-file", "", "file that holds the API token; with --server")
-	c.Flags().StringVar(&r.ClientCert, "client-cert", "",
-		"PEM file of a client certificate with its chain, for listen.admin; with --server and --client-key, instead of a token")
-	c.Flags().StringVar(&r.ClientKey, "client-key", "", "PEM file of its private key")
-	c.Flags().StringVar(&r.as, "as", "", "authenticate as this officer, with --as-key, instead of a token")
-	c.Flags().StringVar(&r.asKey, "as-key", "", "file containing that officer's private key (0600)")
-	c.Flags().StringVar(&r.Roots, "roots", "", "PEM file of the trusted roots; with --server")
+	f := c.Flags()
+	r.Target.Flags(f)
+	f.StringVar(&r.Dir, "dir", "", "`FOLDER` of chancery dev, with its server, token and roots; default "+command.DevDir+" if it exists")
+	f.StringVar(&r.As, "as", "", "authenticate as the officer of this `NAME`, with --as-key")
+	f.StringVar(&r.AsKey, "as-key", "", "`FILE` with that officer's CLI key (0600)")
+	cmdline.MarkConnection(f, "dir", "as", "as-key")
+	_ = c.RegisterFlagCompletionFunc("context", login.CompleteNames) // the flag exists
 }
 
-// resolve fills in values from the chancery dev folder.
-func (r *Remote) resolve() error {
-	if r.Server == "" {
-		cfg, err := config.Load(filepath.Join(r.Dir, "chancery.yaml"), "")
-		if errors.Is(err, fs.ErrNotExist) {
-			return fmt.Errorf("%w; name the server with --server, --roots and --token-file, or the folder of chancery dev with --dir", err)
-		}
-		if err != nil {
-			return err
-		}
-		r.Server = cfg.PublicURL
-		if r.TokenFile == "" {
-			r.TokenFile = filepath.Join(r.Dir, "admin.token")
-		}
-		if r.Roots == "" {
-			r.Roots = filepath.Join(r.Dir, "root.pem")
-		}
+// Resolve decides on the server and the credential, once. Sending does it too.
+func (r *Remote) Resolve() error {
+	if r.Source != "" {
+		return nil
 	}
-	if (r.ClientCert == "") != (r.ClientKey == "") {
-		return exit.Errorf(exit.Usage, "--client-cert and --client-key must be used together")
+	if r.Dir != "" && r.Context != "" {
+		return exit.Errorf(exit.Usage, "--context and --dir both name a server; give one of them")
 	}
-	if (r.as == "") != (r.asKey == "") {
-		return exit.Errorf(exit.Usage, "--as and --as-key must be used together")
+	if r.Dir == "" && !r.Named() && command.HasDevDir() {
+		r.Dir = command.DevDir
 	}
-	if name, _ := r.Signer(); r.Roots == "" || r.TokenFile == "" && r.ClientCert == "" && name == "" {
-		return exit.Errorf(exit.Usage,
-			"--server needs --roots, and one of --token-file, --client-cert with --client-key, --as with --as-key")
+	if r.Server == "" && r.Dir != "" {
+		return r.useDevDir()
 	}
+	r.Dir = ""
+	officer, _ := r.Signer()
+	target := r.Target
+	if err := target.Resolve(connection.Habits{Vouched: officer != ""}); err != nil {
+		return err
+	}
+	if officer == "" && target.Credential == (connection.Credential{}) {
+		return target.NoCredential()
+	}
+	r.Target = target
 	return nil
 }
 
-// Pool reads the roots that the command trusts.
-func (r *Remote) Pool() (*x509.CertPool, error) { return rootPool(r.Roots) }
-
-func rootPool(path string) (*x509.CertPool, error) {
-	b, err := command.ReadFile(path)
+func (r *Remote) useDevDir() error {
+	cfg, err := config.Load(filepath.Join(r.Dir, "chancery.yaml"), "")
+	if errors.Is(err, fs.ErrNotExist) {
+		return fmt.Errorf("%w; --dir names the folder of chancery dev; for any other server, use chancery login", err)
+	}
 	if err != nil {
-		return nil, fmt.Errorf("trusted roots: %w", err)
+		return err
 	}
-	pool := certfile.Pool(b)
-	if pool == nil {
-		return nil, fmt.Errorf("trusted roots: %s holds no PEM certificate", path)
+	if err := r.Check(); err != nil {
+		return err
 	}
-	return pool, nil
+	r.Server = cfg.PublicURL
+	r.TokenFile = cmp.Or(r.TokenFile, filepath.Join(r.Dir, "admin.token"))
+	r.Roots = cmp.Or(r.Roots, filepath.Join(r.Dir, "root.pem"))
+	r.Source = "development folder " + r.Dir
+	return nil
+}
+
+// Send is a [login.Sender].
+func Send(ctx context.Context, to connection.Target, method, path string, body []byte) (*http.Response, error) {
+	r := Remote{Target: to}
+	return r.Send(ctx, method, path, body)
 }
 
 // Post sends JSON to the API and decodes the response. A problem document (RFC 9457) becomes one line.
@@ -166,7 +169,7 @@ func (r *Remote) call(ctx context.Context, method, path string, body []byte, int
 
 // KeepConnections keeps connections for the requests that follow.
 func (r *Remote) KeepConnections() error {
-	err := r.resolve()
+	err := r.Resolve()
 	if err == nil {
 		r.keptTransport, err = r.transport()
 	}
@@ -178,33 +181,16 @@ func (r *Remote) CloseIdleConnections() {
 	(&http.Client{Transport: r.keptTransport}).CloseIdleConnections()
 }
 
-// transport trusts the given roots, and presents the client certificate if there is one.
 func (r *Remote) transport() (http.RoundTripper, error) {
 	if r.keptTransport != nil {
 		return r.keptTransport, nil
 	}
-	pool, err := r.Pool()
-	if err != nil {
-		return nil, err
-	}
-	t := &http.Transport{TLSClientConfig: &tls.Config{RootCAs: pool}, MaxIdleConnsPerHost: 64, IdleConnTimeout: time.Minute}
-	if r.ClientCert == "" {
-		return egress.ByEnvironment(t), nil
-	}
-	load := func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { // reloaded for each connection, as it may be renewed
-		pair, err := certfile.LoadKeyPair(r.ClientCert, r.ClientKey)
-		return &pair, err
-	}
-	if _, err := load(nil); err != nil {
-		return nil, exit.Errorf(exit.Auth, "client certificate: %w", err)
-	}
-	t.TLSClientConfig.GetClientCertificate = load
-	return egress.ByEnvironment(t), nil
+	return r.Transport()
 }
 
 // Send sends a request to the API. It returns only successful responses; the caller closes the body.
 func (r *Remote) Send(ctx context.Context, method, path string, body []byte) (*http.Response, error) {
-	if err := r.resolve(); err != nil {
+	if err := r.Resolve(); err != nil {
 		return nil, err
 	}
 	if err := command.Intercept(ctx, method, path, body); err != nil {
@@ -214,13 +200,9 @@ func (r *Remote) Send(ctx context.Context, method, path string, body []byte) (*h
 	if err != nil {
 		return nil, err
 	}
-	authorization := ""
-	if name, _ := r.Signer(); r.ClientCert == "" && name == "" {
-		token, err := command.ReadFile(r.TokenFile)
-		if err != nil {
-			return nil, exit.Errorf(exit.Auth, "API token: %w", err)
-		}
-		authorization = "Bearer " + strings.TrimSpace(string(textfile.Text(token)))
+	token, err := r.Bearer()
+	if err != nil {
+		return nil, err
 	}
 	req, err := http.NewRequestWithContext(ctx, method, strings.TrimSuffix(r.Server, "/")+path, bytes.NewReader(body))
 	if err != nil {
@@ -239,9 +221,8 @@ func (r *Remote) Send(ctx context.Context, method, path string, body []byte) (*h
 		if err := r.sign(req, body, name, file); err != nil {
 			return nil, err
 		}
-	}
-	if authorization != "" {
-		req.Header.Set("Authorization", authorization)
+	} else if token != "" {
+		req.Header.Set("Authorization", "Bearer "+token)
 	}
 	timeout := time.Minute
 	if r.Slow {
@@ -254,7 +235,7 @@ func (r *Remote) Send(ctx context.Context, method, path string, body []byte) (*h
 		return nil, interrupt.Err(ctx)
 	}
 	if unverified, ok := errors.AsType[*tls.CertificateVerificationError](err); ok {
-		return nil, fmt.Errorf("contacting %s: %w; check --roots and the clock; "+
+		return nil, fmt.Errorf("contacting %s: %w; check the clock, and give the root with --roots or chancery login --fingerprint; "+
 			"a server that no issuer can certify logs which file to give as --roots",
 			r.Server, unverified.Err)
 	}
@@ -271,6 +252,9 @@ func (r *Remote) Send(ctx context.Context, method, path string, body []byte) (*h
 	answer, err := io.ReadAll(io.LimitReader(resp.Body, r.longestAnswer()))
 	if err != nil {
 		return nil, fmt.Errorf("asking %s: %w", r.Server, err)
+	}
+	if resp.StatusCode == http.StatusUnauthorized {
+		return nil, r.Unauthorized(errorOf(resp, answer))
 	}
 	return nil, errorOf(resp, answer)
 }
@@ -320,10 +304,10 @@ func (e StatusError) Error() string { return e.text }
 // Signer returns the officer as whom a command authenticates, if it has no token: named by --as and --as-key, or by the flags
 // with which the officer votes or asks.
 func (r *Remote) Signer() (name, file string) {
-	if r.as != "" || r.asKey != "" {
-		return r.as, r.asKey
+	if r.As != "" || r.AsKey != "" {
+		return r.As, r.AsKey
 	}
-	if r.TokenFile == "" && r.ClientCert == "" && r.Officer != nil && r.OfficerKey != nil {
+	if r.Credential == (connection.Credential{}) && r.Officer != nil && r.OfficerKey != nil {
 		return *r.Officer, *r.OfficerKey
 	}
 	return "", ""

@@ -20,7 +20,7 @@ func FetchForCompletion(ctx context.Context, c *cobra.Command, path string, into
 		}
 		return ""
 	}
-	r := Remote{Dir: flag("dir"), Server: flag("server"), TokenFile: flag("token-file"), Roots: flag("roots")}
+	r := Remote{Dir: flag("dir"), Context: flag("context"), Server: flag("server"), TokenFile: flag("token-file"), Roots: flag("roots")}
 	return r.Get(ctx, path, into) == nil
 }
 

@@ -105,8 +105,10 @@ func LocalConfig(c *cobra.Command) *config.Config {
 			return cfg
 		}
 	}
-	if cfg, err := config.Load(config.InstalledFile, ""); err == nil {
-		return cfg
+	for _, path := range []string{filepath.Join(DevDir, "chancery.yaml"), config.InstalledFile} {
+		if cfg, err := config.Load(path, ""); err == nil {
+			return cfg
+		}
 	}
 	return &config.Config{}
 }

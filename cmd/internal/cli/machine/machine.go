@@ -1,4 +1,4 @@
-// Package machine is chancery machine and chancery whoami: the access of programs to the API.
+// Package machine is chancery machine: the access of programs to the API.
 package machine
 
 import (
@@ -237,35 +237,6 @@ func machineRevoke() *cobra.Command {
 	r.Flags(c)
 	c.Flags().StringVar(&reason, "reason", "", "the reason, recorded in the ledger")
 	return command.Needs(c, admin.ManageMachines)
-}
-
-// WhoamiCommand returns chancery whoami.
-func WhoamiCommand() *cobra.Command {
-	var r client.Remote
-	var asJSON bool
-	c := &cobra.Command{
-		Use: "whoami", Short: "Show your identity and permissions on the server", Args: command.NoArgs,
-		RunE: func(c *cobra.Command, _ []string) error {
-			var raw json.RawMessage
-			if err := r.Get(c.Context(), "/api/v1/whoami", &raw); err != nil {
-				return err
-			}
-			if asJSON {
-				return command.PrintJSON(c.OutOrStdout(), raw)
-			}
-			var who api.Whoami
-			if err := json.Unmarshal(raw, &who); err != nil {
-				return fmt.Errorf("reading the server's response: %w", err)
-			}
-			_, err := fmt.Fprintf(c.OutOrStdout(), "%s\nroles        %s\npermissions  %s\n",
-				plaintext.Visible(who.Requester), plaintext.Visible(strings.Join(who.Roles, " ")),
-				plaintext.Visible(command.JoinPermissions(who.Permissions, " ")))
-			return err
-		},
-	}
-	r.Flags(c)
-	c.Flags().BoolVar(&asJSON, "json", false, "print the server's response")
-	return command.NeedsNone(c, "asks the server for the caller's identity; open to any authenticated caller")
 }
 
 func machineAWSKey() *cobra.Command {

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 
 	"chancery/admin"
 	"chancery/cmd/internal/cli/client"
@@ -74,6 +75,28 @@ func convertFile(c *cobra.Command, file, out string, convert func(io.Writer, io.
 	})
 }
 
+// encryptionContextFlag adds --encryption-context. It was released as --context, which takes NAME=VALUE as before: the name of
+// a stored login has no equals sign.
+func encryptionContextFlag(c *cobra.Command, into *map[string]string, usage string) {
+	c.Flags().StringToStringVar(into, "encryption-context", nil, usage)
+	f := c.Flags().Lookup("context")
+	f.Value = eitherContext{Value: f.Value, pairs: c.Flags().Lookup("encryption-context").Value}
+}
+
+type eitherContext struct {
+	pflag.Value
+	pairs pflag.Value
+}
+
+func (e eitherContext) Type() string { return e.pairs.Type() }
+
+func (e eitherContext) Set(text string) error {
+	if strings.Contains(text, "=") {
+		return e.pairs.Set(text)
+	}
+	return e.Value.Set(text)
+}
+
 // SealCommand returns chancery seal.
 func SealCommand() *cobra.Command {
 	var r client.Remote
@@ -102,7 +125,7 @@ func SealCommand() *cobra.Command {
 	}
 	r.Flags(c)
 	c.Flags().StringVar(&q.Key, "key", "", "the sealing key")
-	c.Flags().StringToStringVar(&q.Context, "context", nil, "NAME=VALUE,…: recorded with each use, and readable in the sealed file")
+	encryptionContextFlag(c, &q.Context, "`NAME=VALUE,…` that is recorded with each use, and readable in the encrypted file")
 	c.Flags().StringVar(&out, "out", "", "new file, or - for standard output; default FILE"+sealedEnding)
 	command.CompleteFlag(c, "key", sealingNames)
 	return command.Needs(c, admin.SealData)

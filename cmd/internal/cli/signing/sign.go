@@ -3,7 +3,9 @@ package signing
 
 import (
 	"context"
+	"errors"
 	"net/http"
+	"os"
 	"path/filepath"
 
 	"github.com/spf13/cobra"
@@ -13,6 +15,7 @@ import (
 	"chancery/cmd/internal/cli/client"
 	"chancery/cmd/internal/cli/command"
 	"chancery/cmd/internal/config"
+	"chancery/cmd/internal/connection"
 	"chancery/internal/api"
 	"chancery/signing/signclient"
 )
@@ -22,6 +25,9 @@ type signServer struct{ client.Remote }
 
 // Send implements signclient.Server.
 func (s *signServer) Send(ctx context.Context, method, path, id string, body []byte) (*http.Response, error) {
+	if err := s.Resolve(); err != nil {
+		return nil, err
+	}
 	r := s.Remote
 	r.IdempotencyKey = id
 	return r.Send(ctx, method, path, body)
@@ -38,15 +44,24 @@ func SignCommand() *cobra.Command {
 
 // VerifyCommand returns chancery verify.
 func VerifyCommand() *cobra.Command {
-	var roots, dir string
-	c := signclient.VerifyCommand(func() string {
-		if roots == "" {
-			roots = filepath.Join(dir, "root.pem")
+	var t connection.Target
+	var dir string
+	c := signclient.VerifyCommand(func() (string, error) {
+		if _, err := os.Stat(command.DevDir + "/root.pem"); err == nil && dir == "" && !t.Named() {
+			dir = command.DevDir
 		}
-		return roots
+		if t.Roots == "" && dir != "" {
+			return filepath.Join(dir, "root.pem"), nil
+		}
+		roots, err := t.TrustedRoots()
+		if err == nil && roots == "" { // as released, the system's roots are not trusted unasked
+			err = errors.New("trusted roots: there are none; give --roots FILE, or log in with chancery login URL --fingerprint SHA256")
+		}
+		return roots, err
 	})
-	c.Flags().StringVar(&roots, "roots", "", "the same as --trust; default DIR/root.pem")
-	c.Flags().StringVar(&dir, "dir", "./data", "chancery dev folder")
+	c.Flags().StringVar(&t.Roots, "roots", "", "PEM `FILE` of the trusted roots (CHANCERY_ROOT); default: those of the context")
+	c.Flags().StringVar(&t.Context, "context", "", "`NAME` of the stored login whose roots are trusted; default: the current one")
+	c.Flags().StringVar(&dir, "dir", "", "`FOLDER` of chancery dev whose root is trusted; default "+command.DevDir+" if it exists")
 	return command.NeedsNone(c, "verifies a file")
 }
 

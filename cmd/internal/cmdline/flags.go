@@ -1,0 +1,45 @@
+package cmdline
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+
+	"github.com/spf13/pflag"
+)
+
+// Name returns the name of this program, for messages that say what to run.
+func Name() string {
+	if strings.HasPrefix(filepath.Base(os.Args[0]), "chancery-sign") {
+		return "chancery-sign"
+	}
+	return "chancery"
+}
+
+const connectionKey = "chancery.connection"
+
+// MarkConnection marks flags as those that name a server or a credential. The help lists them apart.
+func MarkConnection(flags *pflag.FlagSet, names ...string) {
+	for _, name := range names {
+		flags.Lookup(name).Annotations = map[string][]string{connectionKey: {"true"}}
+	}
+}
+
+// Alias keeps the released name of a flag working. The help does not show it.
+func Alias(flags *pflag.FlagSet, released, name string) {
+	f := flags.Lookup(name)
+	flags.AddFlag(&pflag.Flag{
+		Name: released, Usage: "the same as --" + name, Value: alias{f.Value, f},
+		DefValue: f.DefValue, NoOptDefVal: f.NoOptDefVal, Hidden: true,
+	})
+}
+
+type alias struct {
+	pflag.Value
+	of *pflag.Flag
+}
+
+func (a alias) Set(text string) error {
+	a.of.Changed = true
+	return a.Value.Set(text)
+}

@@ -1,0 +1,134 @@
+package login
+
+import (
+	"fmt"
+	"text/tabwriter"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"chancery/cmd/internal/cmdline"
+	"chancery/cmd/internal/connection"
+	"chancery/internal/exit"
+	"chancery/internal/plaintext"
+)
+
+// Contexts returns the group of commands context.
+func (cs Commands) Contexts() *cobra.Command {
+	c := &cobra.Command{Use: "context", Short: "List stored logins, and switch between them", PersistentPreRunE: refuseInherited}
+	use := &cobra.Command{
+		Use: "use NAME", Short: "Make a stored login the current one", Example: "  context use ca.example",
+		Args: cobra.ExactArgs(1), ValidArgsFunction: CompleteNames, RunE: cs.use,
+	}
+	token := &cobra.Command{
+		Use: "token [URL]", Short: "Print the API token of the current context, or of a server's",
+		Example: "  context token https://ca.example", Args: cobra.MaximumNArgs(1),
+		RunE: printOf("API token", func(stored *connection.Context) string { return stored.Token }),
+	}
+	roots := &cobra.Command{
+		Use: "roots [URL]", Short: "Print the path of the roots of the current context, or of a server's",
+		Example: "  context roots https://ca.example", Args: cobra.MaximumNArgs(1),
+		RunE: printOf("roots of its own", (*connection.Context).RootsFile),
+	}
+	c.AddCommand(listCommand(), use, token, roots)
+	return c
+}
+
+func (cs Commands) use(c *cobra.Command, args []string) error {
+	stored, err := connection.Load(args[0])
+	if err != nil {
+		return err
+	}
+	if err := stored.Use(); err != nil {
+		return err
+	}
+	fmt.Fprintf(c.OutOrStdout(), "The current context is %s: %s at %s.\n", stored.Name, plaintext.Visible(stored.Identity), stored.Server)
+	cs.noteOverrides(c, stored)
+	return nil
+}
+
+// printOf prints a part of a context for other programs. Given a URL, it never prints that of another server.
+func printOf(what string, part func(*connection.Context) string) func(*cobra.Command, []string) error {
+	return func(c *cobra.Command, args []string) error {
+		stored, err := ofServer(args)
+		if err != nil {
+			return err
+		}
+		if part(stored) == "" {
+			return fmt.Errorf("the context %s has no %s", stored.Name, what)
+		}
+		_, err = fmt.Fprintln(c.OutOrStdout(), part(stored))
+		return err
+	}
+}
+
+func ofServer(args []string) (*connection.Context, error) {
+	if len(args) == 0 {
+		return named("")
+	}
+	server, err := connection.ParseServer(args[0])
+	if err != nil {
+		return nil, err
+	}
+	stored, err := connection.ForServer(server)
+	if err == nil && stored == nil {
+		err = exit.Errorf(exit.Usage, "you are not logged in to %s; run: %s login %[1]s --fingerprint SHA256", server, cmdline.Name())
+	}
+	return stored, err
+}
+
+// listed is a context without its credential.
+type listed struct {
+	Name     string    `json:"name"`
+	Current  bool      `json:"current"`
+	Server   string    `json:"server"`
+	Identity string    `json:"identity"`
+	Expires  time.Time `json:"expires,omitzero"`
+}
+
+func listCommand() *cobra.Command {
+	var asJSON bool
+	c := &cobra.Command{Use: "list", Short: "List stored logins", Example: "  context list", Args: cobra.NoArgs}
+	c.RunE = func(c *cobra.Command, _ []string) error {
+		all, err := connection.List()
+		if err != nil {
+			return err
+		}
+		var rows []listed
+		for _, one := range all {
+			rows = append(rows, listed{one.Name, one.Name == connection.CurrentName(), one.Server, one.Identity, one.Expires})
+		}
+		if asJSON {
+			return printJSON(c, map[string][]listed{"contexts": rows})
+		}
+		if len(rows) == 0 {
+			fmt.Fprintf(c.ErrOrStderr(), "There are no contexts; see %s login --help\n", cmdline.Name())
+			return nil
+		}
+		w := tabwriter.NewWriter(c.OutOrStdout(), 0, 8, 2, ' ', 0)
+		fmt.Fprintln(w, "NAME\tCURRENT\tSERVER\tLOGGED IN AS\tEXPIRES")
+		for _, row := range rows {
+			current := ""
+			if row.Current {
+				current = "*"
+			}
+			expires := "-"
+			if !row.Expires.IsZero() {
+				expires = row.Expires.UTC().Format(time.RFC3339)
+			}
+			fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\n", row.Name, current, row.Server, plaintext.Visible(row.Identity), expires)
+		}
+		return w.Flush()
+	}
+	c.Flags().BoolVar(&asJSON, "json", false, "print the list as JSON")
+	return c
+}
+
+// CompleteNames offers the names of the contexts to a shell.
+func CompleteNames(*cobra.Command, []string, string) (names []string, _ cobra.ShellCompDirective) {
+	all, _ := connection.List()
+	for _, one := range all {
+		names = append(names, one.Name+"\t"+one.Server)
+	}
+	return names, cobra.ShellCompDirectiveNoFileComp
+}

@@ -1,0 +1,284 @@
+// Package login has the commands that chancery and chancery-sign share for stored logins: login, logout, context and whoami.
+package login
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"os"
+	"path/filepath"
+	"strings"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+	"golang.org/x/term"
+
+	"chancery/cmd/internal/cmdline"
+	"chancery/cmd/internal/connection"
+	"chancery/internal/certfile"
+	"chancery/internal/exit"
+	"chancery/internal/interrupt"
+	"chancery/internal/plaintext"
+)
+
+// Sender sends a request to a resolved target, which may lack a credential. It returns only successful responses.
+type Sender func(ctx context.Context, to connection.Target, method, path string, body []byte) (*http.Response, error)
+
+// Commands builds the commands for one program.
+type Commands struct {
+	Send        Sender
+	OfficerKeys bool        // Send can authenticate with an officer's CLI key
+	HasDevDir   func() bool // reports whether a development folder comes before the current context; may be nil
+}
+
+// attempt is one run of login.
+type attempt struct {
+	Commands
+	connection.Target
+	fingerprints []string
+}
+
+// Login returns the command login.
+func (cs Commands) Login() *cobra.Command {
+	a := attempt{Commands: cs}
+	c := &cobra.Command{
+		Use: "login [URL] --fingerprint SHA256", Short: "Log in to a server, and make it the default of all commands",
+		Long: "Stores the server, its root certificate and your credential as a named context. Get the root's fingerprint from\n" +
+			"somebody you trust. Without URL, it logs in to the current context again.",
+		Example: "  login https://ca.example --fingerprint AB:CD:… --token-file token.txt\n" +
+			"  login https://test.example --roots root.pem --token-file - --context test",
+		Args: cobra.MaximumNArgs(1), PreRunE: refuseInherited, RunE: a.run,
+	}
+	f := c.Flags()
+	f.StringSliceVar(&a.fingerprints, "fingerprint", nil, "`SHA256` of the root certificate; repeat it while a root is being replaced")
+	f.StringVar(&a.Roots, "roots", "", "PEM `FILE` of the roots, instead of --fingerprint; default: those stored before, or the system's")
+	f.StringVar(&a.Context, "context", "", "`NAME` for this login; default: the server's host")
+	f.StringVar(&a.TokenFile, "token-file", "", "log in with the API token in this `FILE`, or - for standard input")
+	f.StringVar(&a.ClientCert, "client-cert", "", "log in to listen.admin with the client certificate in this PEM `FILE`")
+	f.StringVar(&a.ClientKey, "client-key", "", "PEM `FILE` of its private key")
+	if cs.OfficerKeys {
+		f.StringVar(&a.As, "as", "", "log in as the officer of this `NAME`, with a CLI key; it also signs your requests and votes")
+		f.StringVar(&a.AsKey, "as-key", "", "`FILE` with that key (0600)")
+	}
+	c.MarkFlagsMutuallyExclusive("fingerprint", "roots")
+	return c
+}
+
+// refuseInherited refuses the connection flags that all commands of chancery-sign inherit, where they would have no effect.
+func refuseInherited(c *cobra.Command, _ []string) (err error) {
+	c.InheritedFlags().VisitAll(func(f *pflag.Flag) {
+		if f.Changed {
+			err = exit.Errorf(exit.Usage, "%s does not take --%s; see %[1]s --help", c.CommandPath(), f.Name)
+		}
+	})
+	return err
+}
+
+func (a *attempt) run(c *cobra.Command, args []string) error {
+	if err := a.checkCredential(); err != nil {
+		return err
+	}
+	previous, err := a.chooseContext(args)
+	if err != nil {
+		return err
+	}
+	if _, err := connection.Prepare(); err != nil {
+		return err
+	}
+	if a.RootsPEM, err = a.chooseRoots(c.Context(), previous); err != nil {
+		return err
+	}
+	a.Source = "login"
+	if err := a.getCredential(c); err != nil {
+		return err
+	}
+	who, err := a.identify(c.Context(), a.Target)
+	if err != nil {
+		return err
+	}
+	stored := connection.Context{Name: a.Context, Server: a.Server, Credential: a.Credential, Identity: who.String(), Expires: who.Expires}
+	if err := stored.Save(a.RootsPEM); err != nil {
+		return err
+	}
+	if err := stored.Use(); err != nil {
+		return err
+	}
+	fmt.Fprintf(c.OutOrStdout(), "Logged in to %s as %s%s. The current context is %s.\n",
+		a.Server, plaintext.Visible(stored.Identity), until(stored.Expires), stored.Name)
+	a.noteOverrides(c, &stored)
+	return nil
+}
+
+func (a *attempt) checkCredential() error {
+	given := 0
+	for _, flag := range []string{a.TokenFile, a.ClientCert, a.As} {
+		if flag != "" {
+			given++
+		}
+	}
+	if given > 1 {
+		return exit.Errorf(exit.Usage, "give one credential: a token, a client certificate or a CLI key")
+	}
+	return a.Check()
+}
+
+// chooseContext sets the name and the server. It returns the context that will be replaced, if that is for the same server.
+func (a *attempt) chooseContext(args []string) (previous *connection.Context, err error) {
+	if len(args) == 0 {
+		if previous, err = named(a.Context); err != nil {
+			return nil, fmt.Errorf("give the URL of the server: %w", err)
+		}
+		a.Context = previous.Name
+		a.Server = previous.Server
+		return previous, nil
+	}
+	if a.Server, err = connection.ParseServer(args[0]); err != nil {
+		return nil, err
+	}
+	if a.Context, err = connection.ParseName(cmp.Or(a.Context, connection.DefaultName(a.Server))); err != nil {
+		return nil, err
+	}
+	if previous, _ = connection.Load(a.Context); previous != nil && previous.Server != a.Server {
+		return nil, exit.Errorf(exit.Usage, "the context %s is for %s; choose another name with --context, or log out of it first",
+			a.Context, previous.Server)
+	}
+	return previous, nil
+}
+
+// chooseRoots returns the roots to store, as PEM; nil stands for those of the system.
+func (a *attempt) chooseRoots(ctx context.Context, previous *connection.Context) ([]byte, error) {
+	if len(a.fingerprints) > 0 {
+		wanted, err := connection.ParseFingerprints(a.fingerprints)
+		if err != nil {
+			return nil, err
+		}
+		roots, err := connection.FetchRoots(ctx, a.Server, wanted)
+		var text []byte
+		for _, root := range roots {
+			text = append(text, certfile.PEM(root.Raw)...)
+		}
+		return text, err
+	}
+	if previous == nil {
+		previous, _ = connection.ForServer(a.Server)
+	}
+	if previous != nil {
+		a.Roots = cmp.Or(a.Roots, previous.RootsFile())
+	}
+	if a.Roots == "" {
+		return nil, nil
+	}
+	text, err := connection.ReadFile(a.Roots)
+	if err != nil {
+		return nil, fmt.Errorf("trusted roots: %w", err)
+	}
+	roots, err := certfile.Certificates(text)
+	if err != nil {
+		return nil, fmt.Errorf("trusted roots: %s: %w", a.Roots, err)
+	}
+	return certfile.PEM(roots...), nil
+}
+
+// getCredential reads the token, and makes the paths of other credentials work from any folder.
+func (a *attempt) getCredential(c *cobra.Command) (err error) {
+	for _, path := range []*string{&a.ClientCert, &a.ClientKey, &a.AsKey} {
+		if *path == "" {
+			continue
+		}
+		if *path, err = filepath.Abs(*path); err != nil {
+			return err
+		}
+	}
+	switch {
+	case a.TokenFile == "-":
+		a.Token, err = readToken(c)
+	case a.TokenFile != "":
+		a.Token, err = a.Bearer()
+	case a.Credential == connection.Credential{}:
+		err = exit.Errorf(exit.Usage, "give a credential, such as --token-file FILE; see %s --help", c.CommandPath())
+	}
+	a.TokenFile = ""
+	return err
+}
+
+// readToken reads standard input. A terminal is asked for one line, which it does not show.
+func readToken(c *cobra.Command) (string, error) {
+	in := c.InOrStdin()
+	read := func() ([]byte, error) { return io.ReadAll(io.LimitReader(in, 1<<20)) }
+	if f, ok := in.(*os.File); ok && term.IsTerminal(int(f.Fd())) {
+		fd := int(f.Fd())
+		state, err := term.GetState(fd)
+		if err != nil {
+			return "", err
+		}
+		defer func() { _ = term.Restore(fd, state) }() // also after Ctrl-C
+		defer fmt.Fprintln(c.ErrOrStderr())
+		fmt.Fprint(c.ErrOrStderr(), "Paste the API token: ")
+		read = func() ([]byte, error) { return term.ReadPassword(fd) }
+	}
+	text, err := interrupt.Call(c.Context(), read)
+	if err != nil {
+		return "", fmt.Errorf("reading the API token: %w", err)
+	}
+	return connection.ParseToken(text)
+}
+
+// noteOverrides says what would keep commands from using the current context.
+func (cs Commands) noteOverrides(c *cobra.Command, current *connection.Context) {
+	var first string
+	name := strings.ToLower(os.Getenv(connection.ContextVariable))
+	server, _ := connection.ParseServer(os.Getenv(connection.ServerVariable))
+	switch {
+	case name == current.Name:
+		return
+	case name != "":
+		first = connection.ContextVariable
+	case cs.HasDevDir != nil && cs.HasDevDir():
+		first = "the development folder ./data"
+	case os.Getenv(connection.ServerVariable) != "" && server != current.Server:
+		first = connection.ServerVariable
+	default:
+		first = connection.CredentialVariable()
+	}
+	if first != "" {
+		fmt.Fprintf(c.ErrOrStderr(), "Note: here %s comes first. To use this context, set %s=%s or give --context.\n",
+			first, connection.ContextVariable, current.Name)
+	}
+}
+
+// named returns the context of that name; for "", that of CHANCERY_CONTEXT or the current one.
+func named(name string) (*connection.Context, error) {
+	name = cmp.Or(name, os.Getenv(connection.ContextVariable), connection.CurrentName())
+	if name == "" {
+		return nil, exit.With(exit.Usage, errors.New("there is no current context; see "+cmdline.Name()+" login --help"))
+	}
+	return connection.Load(name)
+}
+
+// Logout returns the command logout.
+func (cs Commands) Logout() *cobra.Command {
+	var name string
+	c := &cobra.Command{
+		Use: "logout", Short: "Forget a stored login",
+		Long:    "Removes the context from this machine. An API token stays valid until it is revoked or expires.",
+		Example: "  logout\n  logout --context test",
+		Args:    cobra.NoArgs, PreRunE: refuseInherited,
+		RunE: func(c *cobra.Command, _ []string) error {
+			stored, err := named(name)
+			if err != nil {
+				return err
+			}
+			if err := stored.Remove(); err != nil {
+				return err
+			}
+			_, err = fmt.Fprintf(c.OutOrStdout(), "Logged out of %s. The context %s is removed.\n", stored.Server, stored.Name)
+			return err
+		},
+	}
+	c.Flags().StringVar(&name, "context", "", "`NAME` of the login; default: the current one")
+	_ = c.RegisterFlagCompletionFunc("context", CompleteNames) // the flag exists
+	return c
+}

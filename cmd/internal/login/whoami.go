@@ -1,0 +1,97 @@
+package login
+
+import (
+	"context"
+	"encoding/json/jsontext"
+	"encoding/json/v2"
+	"fmt"
+	"io"
+	"net/http"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"chancery/cmd/internal/connection"
+	"chancery/internal/plaintext"
+)
+
+const whoamiPath = "/api/v1/whoami"
+
+// identity is the response of [whoamiPath]. Package api has the type too, but chancery-sign is built without the server's code.
+type identity struct {
+	Requester   string    `json:"requester"`
+	Roles       []string  `json:"roles"`
+	Permissions []string  `json:"permissions"`
+	Expires     time.Time `json:"expires"`
+}
+
+func (who identity) String() string { return plaintext.Requester(who.Requester) }
+
+func (cs Commands) identify(ctx context.Context, to connection.Target) (who identity, err error) {
+	resp, err := cs.Send(ctx, to, http.MethodGet, whoamiPath, nil)
+	if err != nil {
+		return who, err
+	}
+	err = decode(resp, &who)
+	return who, err
+}
+
+func decode(resp *http.Response, into any) error {
+	defer resp.Body.Close()
+	if err := json.UnmarshalRead(io.LimitReader(resp.Body, 1<<20), into); err != nil {
+		return fmt.Errorf("reading the server's response: %w", err)
+	}
+	return nil
+}
+
+func until(expires time.Time) string {
+	if expires.IsZero() {
+		return ""
+	}
+	return ", until " + expires.UTC().Format(time.RFC3339)
+}
+
+// Getter sends a GET request as the flags of a command say, and returns where it went.
+type Getter func(ctx context.Context, path string) (connection.Target, *http.Response, error)
+
+// Whoami returns the command whoami.
+func Whoami(get Getter) *cobra.Command {
+	var asJSON bool
+	c := &cobra.Command{
+		Use: "whoami", Short: "Show who you are, on which server, and what you may do", Args: cobra.NoArgs,
+		Example: "  whoami\n  whoami --context test --json",
+		RunE: func(c *cobra.Command, _ []string) error {
+			to, resp, err := get(c.Context(), whoamiPath)
+			if err != nil {
+				return err
+			}
+			var raw jsontext.Value
+			if err := decode(resp, &raw); err != nil {
+				return err
+			}
+			if asJSON {
+				return printJSON(c, raw)
+			}
+			var who identity
+			if err := json.Unmarshal(raw, &who); err != nil {
+				return fmt.Errorf("reading the server's response: %w", err)
+			}
+			_, err = fmt.Fprintf(c.OutOrStdout(), "%s\nroles        %s\npermissions  %s\nserver       %s (%s)%s\n",
+				plaintext.Visible(who.Requester), plaintext.Visible(strings.Join(who.Roles, " ")),
+				plaintext.Visible(strings.Join(who.Permissions, " ")), to.Server, to.Source, until(who.Expires))
+			return err
+		},
+	}
+	c.Flags().BoolVar(&asJSON, "json", false, "print the server's response")
+	return c
+}
+
+func printJSON(c *cobra.Command, v any) error {
+	text, err := json.Marshal(v, jsontext.WithIndent("  "))
+	if err != nil {
+		return err
+	}
+	_, err = fmt.Fprintf(c.OutOrStdout(), "%s\n", text)
+	return err
+}
