@@ -299,6 +299,7 @@ type Ballot struct {
 	Passkey   []byte // ID of the credential that signed; nil: the officer's CLI key
 	Decision  Decision
 	Signature []byte // of the CLI key, see [VoteText], or an encoded [Assertion]
+	Reason    string // of a rejection. The ledger records it with the vote, but the signature does not cover it.
 }
 
 // Vote records an officer's vote, which is final, and creates the grant once the quorum is reached; [Board.Run] carries it
@@ -321,6 +322,7 @@ func (b *Board) Vote(ctx context.Context, id string, v Ballot) (*Approval, error
 	fields.Hash(audit.TagOfficer, sha256.Sum256(key))
 	fields.Uint8(audit.TagDecision, uint8(v.Decision))
 	fields.Bytes(audit.TagVote, v.Signature)
+	fields.Text(audit.TagReason, v.Reason)
 	_, err = b.cfg.Ledger.Append(ctx, audit.Event(audit.OpVote, fields),
 		PutVote{Proposal: rec.Hash, Officer: o.Name, SPKI: key, Decision: v.Decision, Signature: v.Signature, At: b.cfg.Now()})
 	switch {
@@ -348,6 +350,10 @@ func (b *Board) mayVote(f inForce, rec Record, v Ballot) (o Officer, key []byte,
 	switch {
 	case v.Decision != Approve && v.Decision != Reject:
 		return o, nil, refusal.New(refusal.BadProposal, "decision", "a vote must be approve or reject")
+	case v.Reason != "" && v.Decision != Reject:
+		return o, nil, refusal.New(refusal.BadProposal, "reason", "only a rejection has a reason")
+	case audit.Text(v.Reason, maxReason) != v.Reason:
+		return o, nil, refusal.New(refusal.BadProposal, "reason", "reason must be plain text of at most %d bytes", maxReason)
 	case rec.State != Pending:
 		return o, nil, refusal.New(refusal.Closed, "", "the proposal is %s; voting is closed", rec.State)
 	case p.Ledger != b.cfg.Ledger.ID():
@@ -534,6 +540,8 @@ type Approval struct {
 	WaitsFor string
 	// Obsolete is why a pending proposal can no longer work, or "". Only [Board.Show] sets it.
 	Obsolete string
+	// Objections are the reasons of rejections, by officer. Only [Board.Show] sets them.
+	Objections map[string]string
 }
 
 func (b *Board) approval(ctx context.Context, effort Effort, rec Record, votes []VoteRecord) (*Approval, error) {
@@ -558,6 +566,9 @@ func (b *Board) Show(ctx context.Context, id string) (*Approval, error) {
 	}
 	a, err := b.approval(ctx, Recall, rec, votes)
 	if err != nil {
+		return nil, err
+	}
+	if a.Objections, err = b.objections(ctx, votes); err != nil {
 		return nil, err
 	}
 	recheck := b.cfg.Actions[a.Asked.Action].Recheck

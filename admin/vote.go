@@ -2,6 +2,7 @@ package admin
 
 import (
 	"bytes"
+	"context"
 	"crypto/ecdsa"
 	"crypto/rand"
 	"crypto/sha256"
@@ -110,6 +111,23 @@ func (r Roster) verifyBallot(o Officer, passkey []byte, d Decision, proposal, si
 		return nil, fmt.Errorf("officer %s has no CLI key", o.Name)
 	}
 	return spki, r.VerifyVote(o, spki, d, proposal, signature)
+}
+
+// objections reads the reasons of rejections from their ledger entries.
+func (b *Board) objections(ctx context.Context, votes []VoteRecord) (map[string]string, error) {
+	reasons := map[string]string{}
+	for _, v := range votes {
+		if v.Decision != Reject {
+			continue
+		}
+		entry, err := b.cfg.Ledger.Leaf(ctx, v.Leaf)
+		if err != nil {
+			return nil, fmt.Errorf("reading the vote of %s: %w", v.Officer, err)
+		}
+		reason, _ := entry.Get(audit.TagReason)
+		reasons[v.Officer] = string(reason)
+	}
+	return reasons, nil
 }
 
 // decidingVotes returns the earliest approvals that together reach the quorum, if any.

@@ -34,7 +34,8 @@ type Vote struct {
 	Officer   string `json:"officer"`
 	Decision  string `json:"decision"`
 	Signature []byte `json:"signature"`
-	Leaf      uint64 `json:"leaf"` // index in the ledger
+	Leaf      uint64 `json:"leaf"`             // index in the ledger
+	Reason    string `json:"reason,omitempty"` // of a rejection; not in lists
 }
 
 // ApprovalList is the response to GET /api/v1/approvals.
@@ -69,6 +70,7 @@ type ProposalRequest struct {
 // VoteRequest is the body of POST /api/v1/approvals/{id}/votes.
 type VoteRequest struct {
 	Officer   string `json:"officer"`
-	Decision  string `json:"decision"`  // approve or reject
-	Signature []byte `json:"signature"` // ECDSA P-256, DER
+	Decision  string `json:"decision"`         // approve or reject
+	Signature []byte `json:"signature"`        // ECDSA P-256, DER
+	Reason    string `json:"reason,omitempty"` // of a rejection
 }

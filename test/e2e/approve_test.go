@@ -102,8 +102,9 @@ func TestApprove(whole *testing.T) {
 		cli(1, append([]string{"approve", "sign", id}, key("officer-2")...)...)
 		cli(1, "key", "generate", "contracts")
 		other := propose("other")
-		cli(0, append([]string{"approve", "reject", other}, key("officer-2")...)...)
-		if out := cli(0, "approve", "show", other); !strings.Contains(out, ", rejected") {
+		cli(0, append([]string{"approve", "reject", other, "--reason", "use the old key"}, key("officer-2")...)...)
+		if out := cli(0, "approve", "show", other); !strings.Contains(out, ", rejected") ||
+			!strings.Contains(out, "because: use the old key") {
 			t.Errorf("after a rejection:\n%s", out)
 		}
 		third = propose("third")

@@ -155,7 +155,7 @@ func NewRow(v *kit.View, a *admin.Approval) Row {
 	return Row{
 		ID:        a.ID,
 		Title:     v.RequestTitle(a.Asked.Action, a.Parameters),
-		Requester: kit.Untrusted(a.Asked.Requester),
+		Requester: v.Requester(a.Asked.Requester),
 		State:     proposalState(v, a),
 		Votes:     fmt.Sprintf("%d / %d", approved, a.Quorum),
 		Approvers: voters(a, admin.Approve),

@@ -49,11 +49,12 @@ func (pg *Pages) Table() kit.Table {
 			{Path: "/console/approvals/export", Permission: admin.ReadApprovals, Get: pg.export},
 			{Path: "/console/approvals/ask", Permission: admin.Propose, Post: pg.submit, MaxForm: kit.LongForm, Fields: SubmitFields},
 			{Path: "/console/approvals/{id}", Permission: admin.ReadApprovals, Get: pg.proposal},
+			{Path: "/console/approvals/{id}/live", Permission: admin.ReadApprovals, Polled: true, Get: pg.proposalLive},
 			{Path: "/console/approvals/{id}/proposal.bin", Permission: admin.ReadApprovals, Get: pg.proposalBytes},
 			{Path: "/console/approvals/{id}/parameters.json", Permission: admin.ReadApprovals, Get: pg.proposalParameters},
 			{
 				Path: "/console/approvals/{id}/vote", Permission: admin.Vote,
-				Post: pg.vote, Fields: []string{"decision", "digest", "fingerprint", "assertion"},
+				Post: pg.vote, Fields: []string{"decision", "digest", "fingerprint", "assertion", "reason"},
 			},
 			{Path: "/console/approvals/{id}/cancel", Permission: admin.CancelApprovals, StepUp: true, Get: pg.cancelPage, Post: pg.cancel},
 		},

@@ -22,6 +22,7 @@ type changeRow struct {
 	What          kit.Untrusted
 	Name          kit.Verbatim // of a parameter
 	Before, After kit.Verbatim
+	Nested        bool // After is JSON or encoded
 }
 
 // voteRow is a vote as its page shows it.
@@ -30,6 +31,7 @@ type voteRow struct {
 	Decision kit.Badge
 	Key      string // kind of key
 	Label    kit.Untrusted
+	Reason   kit.Verbatim
 	At       kit.Timestamp
 	Leaf     uint64
 }
@@ -45,6 +47,8 @@ type requirementRow struct {
 type proposalData struct {
 	ID          string // "" while it is only drafted
 	Title       string
+	Wish        string
+	Why         kit.Verbatim // the requester's reason
 	Action      kit.Verbatim
 	Requester   kit.Verbatim
 	Acts        []kit.Verbatim
@@ -63,6 +67,10 @@ type proposalData struct {
 	Credentials string // the user's, in hex, separated by spaces
 
 	State         kit.Badge
+	Stage         admin.State
+	Open          bool         // it can still change
+	Outcome       *kit.Outcome // once it is done
+	Buttons       []kit.ActionLink
 	WaitsFor      kit.Untrusted // besides votes
 	Obsolete      kit.Untrusted // why it can no longer work
 	Decided       kit.Timestamp
@@ -80,7 +88,6 @@ type proposalData struct {
 	Reason        kit.Untrusted
 	Own           bool
 	MayVote       bool
-	MayCancel     bool
 	Voted         bool
 	Outdated      bool // the roster changed since
 	Problem       string
@@ -91,6 +98,8 @@ type proposalData struct {
 func describeProposal(v *kit.View, h admin.History, p admin.Proposal, raw, parameters []byte) proposalData {
 	d := proposalData{
 		Title:       v.RequestTitle(p.Action, parameters),
+		Wish:        wish(v, p, parameters),
+		Why:         kit.Verbatim(readTopic(parameters).Reason),
 		Action:      kit.Verbatim(p.Action),
 		Requester:   kit.Verbatim(p.Requester),
 		From:        v.Timestamp(p.NotBefore),
@@ -138,7 +147,10 @@ func parameterRows(v *kit.View, parameters []byte) (out []changeRow) {
 				text = strings.Join(list, ", ")
 			}
 		}
-		out = append(out, changeRow{What: kit.Untrusted(v.Label("parameter.", name)), Name: kit.Verbatim(name), After: kit.Verbatim(text)})
+		nested := strings.HasPrefix(text, "[{") || p[name].Kind() == '{' || name == "csr" || name == "certificate"
+		out = append(out, changeRow{
+			What: kit.Untrusted(v.Label("parameter.", name)), Name: kit.Verbatim(name), After: kit.Verbatim(text), Nested: nested,
+		})
 	}
 	return out
 }
@@ -179,49 +191,87 @@ func (pg *Pages) proposal(w http.ResponseWriter, r *kit.Request) error {
 	return pg.showProposal(w, r, http.StatusOK, "")
 }
 
+// proposalLive is GET /console/approvals/{id}/live: the votes so far. The rest of the page, with what the user is typing, is loaded
+// again only when the request has changed its state.
+func (pg *Pages) proposalLive(w http.ResponseWriter, r *kit.Request) error {
+	a, err := pg.Board.Show(r.Context(), r.PathValue("id"))
+	if err != nil {
+		return err
+	}
+	if shown := r.URL.Query().Get("state"); shown != "" && shown != string(a.State) {
+		return kit.RedirectPage(w, r, urls.Approvals.Show(a.ID))
+	}
+	v := r.View("approvals", "proposal.title", nil)
+	if v.Data, err = pg.describeProgress(r.Context(), v, a); err != nil {
+		return err
+	}
+	return bundle.ShowBlock(w, http.StatusOK, "proposal", "progress", v)
+}
+
 func (pg *Pages) showProposal(w http.ResponseWriter, r *kit.Request, status int, problem string) error {
 	ctx := r.Context()
 	a, err := pg.Board.Show(ctx, r.PathValue("id"))
 	if err != nil {
 		return err
 	}
-	h, err := pg.Board.Rosters(ctx)
+	v := r.View("approvals", "proposal.title", nil)
+	v.DecidedAt = decisionEntry(a)
+	d, err := pg.describeProgress(ctx, v, a)
 	if err != nil {
 		return err
 	}
-	v := r.View("approvals", "proposal.title", nil)
-	d := describeProposal(v, h, a.Asked, a.Proposal, a.Parameters)
 	decided, err := pg.decisionTime(ctx, a)
 	if err != nil {
 		return err
 	}
-	v.DecidedAt, d.Decided, d.Applied = decisionEntry(a), v.Timestamp(decided), a.State == admin.Done
-	d.Approvers, d.Rejecters = voters(a, admin.Approve), voters(a, admin.Reject)
+	d.Problem = problem
+	d.Decided = v.Timestamp(decided)
 	if d.Words, err = v.Explain(ctx, a.Asked.Action, a.Parameters); err != nil {
 		return err
 	}
-	v.SetEquivalent("approve show "+a.ID, "/api/v1/approvals/"+a.ID)
-	d.WaitsFor = kit.Untrusted(a.WaitsFor)
-	d.Obsolete = kit.Untrusted(a.Obsolete)
-	s := r.Session
-	d.ID, d.State, d.Leaf, d.EndLeaf, d.Result, d.Reason, d.Problem = a.ID, proposalState(v, a), a.Leaf, a.EndLeaf, kit.Verbatim(a.Result),
-		kit.Untrusted(a.Reason), problem
+	if d.Applied {
+		made, err := outcome(ctx, v, a)
+		if err != nil {
+			return err
+		}
+		d.Outcome = &made
+	}
+	who := r.Session.Principal
 	if res := new(acts.Revoked); a.Asked.Action == admin.RevokeMany && json.Unmarshal(a.Result, res) == nil {
 		d.Exposed = res.SameKey
-		if s.Principal.MaySome(admin.RevokeCertificates) {
+		if who.MaySome(admin.RevokeCertificates) {
 			d.RevokeExposed = urls.Certificates.RevokeSearch(res.Search)
 		}
 	}
-	d.Own, d.MayVote = isRequester(s, a), AwaitsVote(s, a, r.Site.Now())
-	d.Pending = a.State == admin.Pending
-	d.MayCancel = d.Own && d.Pending && s.Principal.MaySome(admin.CancelApprovals)
-	now := h.Current()
+	if d.Own && d.Pending && who.MaySome(admin.CancelApprovals) {
+		cancel := kit.ActionLink{ID: "cancel", Text: v.Lang.Text("cancelProposal.link"), To: urls.Approvals.Cancel(a.ID), Danger: true}
+		d.Buttons = append(d.Buttons, cancel)
+	}
+	v.SetEquivalent("approve show "+a.ID, "/api/v1/approvals/"+a.ID)
+	v.Data = d
+	return bundle.Show(w, status, "proposal", v)
+}
+
+// describeProgress describes a request with its votes, and what the user can do about it.
+func (pg *Pages) describeProgress(ctx context.Context, v *kit.View, a *admin.Approval) (proposalData, error) {
+	h, err := pg.Board.Rosters(ctx)
+	if err != nil {
+		return proposalData{}, err
+	}
+	s, now := v.Session, h.Current()
+	d := describeProposal(v, h, a.Asked, a.Proposal, a.Parameters)
+	d.ID = a.ID
+	d.State, d.Stage = proposalState(v, a), a.State
+	d.Pending, d.Applied = a.State == admin.Pending, a.State == admin.Done
+	d.Open = d.Pending || a.State == admin.Approved
+	d.Leaf, d.EndLeaf = a.Leaf, a.EndLeaf
+	d.Result, d.Reason = kit.Verbatim(a.Result), kit.Untrusted(a.Reason)
+	d.Approvers, d.Rejecters = voters(a, admin.Approve), voters(a, admin.Reject)
+	d.WaitsFor, d.Obsolete = kit.Untrusted(a.WaitsFor), kit.Untrusted(a.Obsolete)
+	d.Own, d.MayVote = isRequester(s, a), AwaitsVote(s, a, v.Now)
+	d.Voted = slices.ContainsFunc(a.Votes, func(v admin.VoteRecord) bool { return v.Officer == s.Officer.Name })
 	d.Outdated = d.Pending && a.Asked.Roster != now.Digest()
 	roster, known := rosterByDigest(h, a.Asked.Roster)
-	if d.Votes, err = pg.voteRows(ctx, v, roster, a.Votes); err != nil {
-		return err
-	}
-	d.Voted = slices.ContainsFunc(a.Votes, func(v admin.VoteRecord) bool { return v.Officer == s.Officer.Name })
 	if known {
 		d.Needs = requirementRows(v, roster, a.Votes)
 	}
@@ -232,8 +282,8 @@ func (pg *Pages) showProposal(w http.ResponseWriter, r *kit.Request, status int,
 			}
 		}
 	}
-	v.Data = d
-	return bundle.Show(w, status, "proposal", v)
+	d.Votes, err = pg.voteRows(ctx, v, roster, a)
+	return d, err
 }
 
 // rosterByDigest finds the roster of a digest.
@@ -255,13 +305,14 @@ func byCLI(r admin.Roster, v admin.VoteRecord) bool {
 	return ok && o.SPKI != nil && bytes.Equal(o.SPKI, v.SPKI)
 }
 
-func (pg *Pages) voteRows(ctx context.Context, v *kit.View, roster admin.Roster, votes []admin.VoteRecord) (out []voteRow, err error) {
-	for _, vote := range votes {
+func (pg *Pages) voteRows(ctx context.Context, v *kit.View, roster admin.Roster, a *admin.Approval) (out []voteRow, err error) {
+	for _, vote := range a.Votes {
 		row := voteRow{
 			Officer:  kit.Untrusted(vote.Officer),
 			Decision: v.Badge("ok", "vote.approve"),
 			Key:      v.Lang.Text("key.passkey"),
 			Leaf:     vote.Leaf,
+			Reason:   kit.Verbatim(a.Objections[vote.Officer]),
 		}
 		if vote.Decision != admin.Approve {
 			row.Decision = v.Badge("bad", "vote.reject")
@@ -304,7 +355,7 @@ func requirementRows(v *kit.View, r admin.Roster, votes []admin.VoteRecord) (out
 		}
 		out = append(out, requirementRow{text, have, want, state})
 	}
-	add(v.Lang.Text("need.quorum"), len(names), r.Quorum)
+	add(v.Lang.Text("col.votes"), len(names), r.Quorum)
 	if r.CLI > 0 {
 		add(v.Lang.Text("need.cli"), cli, r.CLI)
 	}

@@ -76,3 +76,23 @@ func TestObsoleteRequestPromisesNothing(t *testing.T) {
 	page := Has(t, f.As(t, "cyd").Get("/console/approvals/"+a.ID), 200, "can no longer work", "its twin has run")
 	Lacks(t, page, "its token is away")
 }
+
+// The page begins with the decision, follows the votes, and ends with what was made.
+func TestRequestFromWishToOutcome(t *testing.T) {
+	f := Filled(t)
+	a := f.Board.Put("machine:shop/officer:bob", admin.GenerateKey, `{"name":"billing","purpose":"sealing","reason":"Invoices"}`, "x")
+	v, path := f.As(t, "ada"), "/console/approvals/"+a.ID
+	page := Has(t, v.Get(path), 200, "shop (created by bob) wants to create the encryption key billing.", "<q>Invoices</q>",
+		"Approvals: 0 of 2", path+"/live?state=pending")
+	if strings.Index(page, `id="reject"`) > strings.Index(page, `id="what"`) {
+		t.Error("the buttons are below the details")
+	}
+	a.Votes = []admin.VoteRecord{{Officer: "cyd", Decision: admin.Reject, Leaf: 5}, {Officer: "eve", Decision: admin.Approve, Leaf: 6}}
+	a.Objections = map[string]string{"cyd": "<b>wrong name"}
+	Lacks(t, Has(t, v.Get(path+"/live?state=pending"), 200, "Approvals: 1 of 2", "<q>&lt;b&gt;wrong name</q>"), "<form")
+	a.State = admin.Done
+	if to := v.Get(path+"/live?state=pending", Header("HX-Request", "true")).Header().Get("HX-Redirect"); to != path {
+		t.Errorf("an open page is sent to %q", to)
+	}
+	Lacks(t, Has(t, v.Get(path), 200, "The key billing was created.", `href="/console/keys/billing">Open billing`), "/live?")
+}

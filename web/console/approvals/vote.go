@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/hex"
 	"net/http"
+	"strings"
 
 	"chancery/admin"
 	"chancery/web/console/kit"
@@ -35,8 +36,11 @@ func (pg *Pages) vote(w http.ResponseWriter, r *kit.Request) error {
 		r.Site.Log.Warn("a vote could not be read", "id", r.ID, "officer", r.Session.Officer.Name, "err", err)
 		return pg.showProposal(w, r, http.StatusUnprocessableEntity, "signin.wrong")
 	}
-	if _, err := pg.Board.Vote(ctx, a.ID,
-		admin.Ballot{Officer: r.Session.Officer.Name, Passkey: credential, Decision: decision, Signature: assertion.Encode()}); err != nil {
+	ballot := admin.Ballot{
+		Officer: r.Session.Officer.Name, Passkey: credential, Decision: decision, Signature: assertion.Encode(),
+		Reason: strings.TrimSpace(r.Fields.Get("reason")),
+	}
+	if _, err := pg.Board.Vote(ctx, a.ID, ballot); err != nil {
 		return err
 	}
 	r.Site.Log.Info("vote", "id", r.ID, "officer", r.Session.Officer.Name, "proposal", a.ID, "decision", decision, "remote", r.Addr())

@@ -1,6 +1,10 @@
 package kit
 
-import "context"
+import (
+	"context"
+
+	"chancery/admin"
+)
 
 // People cannot read some parameters: a certificate, a statement about a file, the text of a profile. These are explained
 // above the signed data. The explanation comes from the server; officers who do not trust it can check the parameters below
@@ -12,6 +16,8 @@ type Explanation struct {
 	Rows  []Row
 	Diff  []DiffLine
 	Same  bool // nothing would change
+	// Affects says in whole sentences whom the request would stop or change. It is shown beside the buttons that decide.
+	Affects []Verbatim
 }
 
 // Row is one line of an [Explanation].
@@ -46,3 +52,16 @@ func (v *View) Explain(ctx context.Context, action string, parameters []byte) ([
 	}
 	return nil, nil
 }
+
+// Outcome is what a request has done, in words, with buttons that lead to what it made.
+type Outcome struct {
+	Text  string
+	Links []ActionLink
+	Lines []Snippet // to paste
+}
+
+// Reporter describes a request that is done. A face lists it in [Table].Reporters to replace the request page's own words.
+type Reporter func(ctx context.Context, v *View, a *admin.Approval) (Outcome, error)
+
+// Reporter returns the one for an action, or nil.
+func (s *Site) Reporter(action string) Reporter { return s.reporters[action] }

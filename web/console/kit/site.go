@@ -20,6 +20,7 @@ type Site struct {
 	unlisted   []MenuItem
 	texts      map[string]map[string]string // by language and key
 	explainers map[string]Explainer
+	reporters  map[string]Reporter
 }
 
 // Add loads what a face contributes, so that a broken template stops the server from starting. It must not be called once
@@ -28,9 +29,11 @@ func (s *Site) Add(t Table) error {
 	if s.texts == nil {
 		s.texts = map[string]map[string]string{English: {}, Japanese: {}}
 		s.explainers = map[string]Explainer{}
+		s.reporters = map[string]Reporter{}
 	}
 	s.menu, s.unlisted = append(s.menu, t.Menu...), append(s.unlisted, t.Unlisted...)
 	maps.Copy(s.explainers, t.Explainers)
+	maps.Copy(s.reporters, t.Reporters)
 	maps.Copy(s.texts[English], t.English)
 	for _, b := range append([]*Bundle{t.Bundle}, t.Bundle.uses...) {
 		loaded, err := b.load()

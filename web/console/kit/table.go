@@ -24,6 +24,7 @@ type Table struct {
 	FindByID   Finder
 	FindByName Finder
 	Explainers map[string]Explainer // by the action of a request to the officers
+	Reporters  map[string]Reporter  // likewise
 	English    map[string]string    // texts whose English wording belongs to a lower package
 }
 

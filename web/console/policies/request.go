@@ -109,7 +109,9 @@ func (pg *Pages) explainRequest(ctx context.Context, v *kit.View, parameters []b
 		return nil, err
 	}
 	for _, w := range append(plan.Warnings, plan.Problem) {
-		v.AddRows(&out[0], "policy.warning", v.Lang.Message(string(w)))
+		if w != "" {
+			out[0].Affects = append(out[0].Affects, kit.Verbatim(v.Lang.Message(string(w))))
+		}
 	}
 	return out, nil
 }

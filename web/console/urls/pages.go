@@ -256,6 +256,19 @@ func (policiesURLs) Request(kind, name string) Path { return join("policies", ki
 func (policiesURLs) Edit(kind, name string) Path    { return join("policies", kind, name, "edit") }
 func (policiesURLs) Preview(kind, name string) Path { return join("policies", kind, name, "preview") }
 
+// Governed is the page of the thing that a policy governs.
+func (policiesURLs) Governed(kind, name string) Path {
+	switch kind {
+	case "signing", "sealing":
+		return Keys.Show(name)
+	case "xks":
+		return Sealing.Store(name)
+	case "issuer", "server":
+		return CAs.List()
+	}
+	return Policies.Show(kind, name)
+}
+
 // Version is one version of a policy; 0 is the built-in one.
 func (policiesURLs) Version(kind, name string, version uint64) Path {
 	return Policies.Show(kind, name).With("version", number(version))
@@ -283,6 +296,11 @@ func (approvalsURLs) Bytes(id string) Path      { return join("approvals", id, "
 func (approvalsURLs) Parameters(id string) Path { return join("approvals", id, "parameters.json") }
 func (approvalsURLs) Vote(id string) Path       { return join("approvals", id, "vote") }
 func (approvalsURLs) Cancel(id string) Path     { return join("approvals", id, "cancel") }
+
+// Live is the part of a request's page that changes, for a page that shows the request in a state.
+func (approvalsURLs) Live(id string, state admin.State) Path {
+	return join("approvals", id, "live").With("state", string(state))
+}
 
 // History lists the requests of a period, below a ledger entry.
 func (approvalsURLs) History(from, to string, below uint64) Path {

@@ -103,7 +103,9 @@ func approvalOf(a *admin.Approval) api.Approval {
 		Approve:    "chancery approve sign " + a.ID + " --officer NAME --key FILE",
 	}
 	for _, v := range a.Votes {
-		out.Votes = append(out.Votes, api.Vote{Officer: v.Officer, Decision: v.Decision.String(), Signature: v.Signature, Leaf: v.Leaf})
+		out.Votes = append(out.Votes, api.Vote{
+			Officer: v.Officer, Decision: v.Decision.String(), Signature: v.Signature, Leaf: v.Leaf, Reason: a.Objections[v.Officer],
+		})
 	}
 	if a.Grant != ([32]byte{}) {
 		out.Grant = hex.EncodeToString(a.Grant[:])
@@ -161,7 +163,8 @@ func (s *Face) vote(c web.Context) error {
 	}
 	ctx, cancel := web.Detach(c)
 	defer cancel()
-	a, err := s.Board.Vote(ctx, web.Param(c, "id", ""), admin.Ballot{Officer: body.Officer, Decision: d, Signature: body.Signature})
+	ballot := admin.Ballot{Officer: body.Officer, Decision: d, Signature: body.Signature, Reason: body.Reason}
+	a, err := s.Board.Vote(ctx, web.Param(c, "id", ""), ballot)
 	if err != nil {
 		return err
 	}

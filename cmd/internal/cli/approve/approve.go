@@ -152,7 +152,7 @@ func approveVote(use string, d admin.Decision) *cobra.Command {
 	var r client.Remote
 	var officer, key string
 	var yes, wait, asJSON bool
-	var file string
+	var file, reason string
 	c := &cobra.Command{
 		Use:   use + " ID --officer NAME --key FILE",
 		Short: map[admin.Decision]string{admin.Approve: "Approve a request", admin.Reject: "Reject a request"}[d],
@@ -196,7 +196,7 @@ func approveVote(use string, d admin.Decision) *cobra.Command {
 				return err
 			}
 			var answer json.RawMessage
-			body := map[string]any{"officer": officer, "decision": d.String(), "signature": sig}
+			body := api.VoteRequest{Officer: officer, Decision: d.String(), Signature: sig, Reason: reason}
 			if err := r.Post(c.Context(), "/api/v1/approvals/"+url.PathEscape(id)+"/votes", body, &answer); err != nil {
 				return err
 			}
@@ -226,6 +226,8 @@ func approveVote(use string, d admin.Decision) *cobra.Command {
 			"instead of ID: a request of hsm restore, hsm replace or audit recover, which is signed without a server")
 		c.Flags().BoolVar(&wait, "wait", false, "wait until the request is approved and carried out; exit code 1 if it fails")
 		c.MarkFlagsMutuallyExclusive("file", "wait")
+	} else {
+		c.Flags().StringVar(&reason, "reason", "", "why you reject it, for the requester and the audit log")
 	}
 	c.Flags().BoolVar(&asJSON, "json", false, "print the server's response")
 	command.CompleteArg(c, requestIDs(string(admin.Pending)))
@@ -354,6 +356,9 @@ func (a *Proposal) print(w io.Writer, p admin.Proposal) error {
 	}
 	for _, v := range a.Votes {
 		fmt.Fprintf(&b, "vote       %s by %s, ledger entry %d\n", plaintext.Visible(v.Decision), plaintext.Visible(v.Officer), v.Leaf)
+		if v.Reason != "" {
+			fmt.Fprintf(&b, "           because: %s\n", plaintext.Visible(v.Reason))
+		}
 	}
 	fmt.Fprintf(&b, "approvals  %d of %d\n", approvalCount(a.Votes), a.Quorum)
 	if a.Obsolete != "" {

@@ -1,0 +1,110 @@
+package approvals
+
+import (
+	"cmp"
+	"context"
+	"encoding/json/v2"
+	"strings"
+
+	"chancery/admin"
+	"chancery/web/console/kit"
+	"chancery/web/console/urls"
+)
+
+// A request is told in two sentences, the texts "wish.ACTION" (who wants what, about which thing) and "outcome.ACTION" (about which
+// thing). An action without them gets general ones.
+
+// topic are the members of parameters and results that say what a request is about.
+type topic struct {
+	Name      string   `json:"name"`
+	Key       string   `json:"key"`
+	Member    string   `json:"member"`
+	Recipient string   `json:"recipient"`
+	Of        string   `json:"of"`
+	Purpose   string   `json:"purpose"`
+	Serial    string   `json:"serial"`
+	Number    uint64   `json:"number"`
+	Revoked   uint64   `json:"revoked"`
+	Asked     []string `json:"asked"`
+	Reason    string   `json:"reason"`
+	Changes   []struct {
+		Kind string `json:"kind"`
+		Name string `json:"name"`
+	} `json:"changes"`
+}
+
+// readTopic reads as far as the members have these types. The page shows the whole document anyway.
+func readTopic(document []byte) (t topic) {
+	_ = json.Unmarshal(document, &t)
+	return t
+}
+
+// thing names what the request is about; "" if it has no name.
+func (t topic) thing() string {
+	var others []string
+	for _, c := range t.Changes {
+		others = append(others, c.Name)
+	}
+	if t.Number > 0 {
+		others = append(others, kit.Thousands(t.Number))
+	}
+	list := strings.Join(append(others, t.Asked...), ", ")
+	return kit.Sanitize(cmp.Or(t.Name, t.Key, t.Member, t.Recipient, t.Of, list), 120)
+}
+
+// wish says who wants what: "admin wants to create the encryption key billing."
+func wish(v *kit.View, p admin.Proposal, parameters []byte) string {
+	t, who := readTopic(parameters), v.Requester(p.Requester).String()
+	for _, key := range []string{"wish." + p.Action + "." + t.Purpose, "wish." + p.Action} {
+		if v.Lang.Has(key) && t.thing() != "" {
+			return v.Lang.Text(key, who, t.thing())
+		}
+	}
+	return v.Lang.Text("wish.other", who, v.RequestTitle(p.Action, parameters))
+}
+
+// outcome says what a request that is done has made, and leads there.
+func outcome(ctx context.Context, v *kit.View, a *admin.Approval) (kit.Outcome, error) {
+	if report := v.Site.Reporter(a.Asked.Action); report != nil {
+		return report(ctx, v, a)
+	}
+	t, result := readTopic(a.Parameters), readTopic(a.Result)
+	if a.Asked.Action == admin.RevokeMany {
+		t.Number = result.Revoked
+	}
+	out := kit.Outcome{Text: v.Lang.Text("outcome.other")}
+	if key := "outcome." + a.Asked.Action; v.Lang.Has(key) && t.thing() != "" {
+		out.Text = v.Lang.Text(key, t.thing())
+	}
+	link := func(p admin.Permission, name string, to urls.Path) {
+		if v.MayOn(p, admin.Resource{}) {
+			text := v.Lang.Text("outcome.open", kit.Sanitize(name, 64))
+			out.Links = append(out.Links, kit.ActionLink{Text: text, To: to, Main: len(out.Links) == 0})
+		}
+	}
+	switch a.Asked.Action {
+	case admin.GenerateKey, admin.ImportKey, admin.AdoptKey, admin.RepairKey, admin.DestroyKey, admin.SignFile:
+		link(admin.ReadKeys, t.thing(), urls.Keys.Show(t.thing()))
+	case admin.AddMember, admin.SplitSOPIN:
+		link(admin.ReadHSM, t.thing(), urls.Members.Show(t.thing()))
+	case admin.RemoveMember:
+		link(admin.ReadHSM, v.Lang.Text("nav.hsm"), urls.Members.List())
+	case admin.BackupRecipient, admin.RemoveRecipient, admin.Backup:
+		link(admin.ReadBackups, v.Lang.Text("nav.backups"), urls.Backups.List())
+	case admin.MakeIssuer, admin.RotateIssuer, admin.CrossSign, admin.SignSubordinate, admin.RevokeIssuer, admin.AdoptIssuer:
+		link(admin.ReadCertificates, v.Lang.Text("nav.cas"), urls.CAs.List())
+	case admin.ChangeRoster:
+		link(admin.ReadOfficers, v.Lang.Text("nav.officers"), urls.Officers.List())
+	case admin.RenewMachines:
+		link(admin.ReadMachines, v.Lang.Text("nav.machines"), urls.Machines.List())
+	case admin.IssueCertificate:
+		link(admin.ReadCertificates, t.thing(), urls.Certificates.Show(result.Serial))
+	case admin.RevokeMany:
+		link(admin.ReadCertificates, v.Lang.Text("nav.certificates"), urls.Certificates.Search("state:revoked", 0))
+	case admin.ChangePolicy:
+		for _, c := range t.Changes {
+			link(admin.ReadPolicies, c.Name, urls.Policies.Governed(c.Kind, c.Name))
+		}
+	}
+	return out, nil
+}
