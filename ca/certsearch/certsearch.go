@@ -278,7 +278,11 @@ func (w searchWord) term(now time.Time) (t Term, err error) {
 		}
 		t.Octets, t.Decimal = n.Octets, n.Decimal
 	case ByState:
-		if t.Text = strings.ToLower(w.value); !slices.Contains(States, State(t.Text)) {
+		t.Text = strings.ToLower(w.value)
+		if t.Text == "valid" { // as lists call it
+			t.Text = string(Good)
+		}
+		if !slices.Contains(States, State(t.Text)) {
 			return bad("state")
 		}
 	case ByExpiry:

@@ -92,12 +92,15 @@ func hostName(s string) (string, bool) {
 	return n.Value, err == nil && !n.Wildcard()
 }
 
+// unchecked is the problem of an endpoint that was just listed.
+const unchecked = "not checked yet"
+
 // Replace returns the ledger entry and the projection with which someone replaces the list. Like the names in a certificate
 // request, the list is only committed to.
 func Replace(list []Endpoint, by string, now time.Time) (audit.Entry, Put) {
 	put, lines := Put{NewList: true}, make([]string, len(list))
 	for i, e := range list {
-		put.Results, lines[i] = append(put.Results, Result{Endpoint: e, At: now, Problem: "not checked yet"}), e.String()
+		put.Results, lines[i] = append(put.Results, Result{Endpoint: e, At: now, Problem: unchecked}), e.String()
 	}
 	var f audit.Fields
 	f.Text(audit.TagRequester, by)

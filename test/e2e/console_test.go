@@ -69,7 +69,7 @@ func TestConsole(t *testing.T) {
 	fleetByOfficers(t, s, b, base)
 	provenInBrowser(t, s, b, cert)
 	for _, page := range []string{
-		"", "welcome", "policies", "policies/profile/tls-server", "signing/document", "settings", "verify", "hsm", "keys", "ledger",
+		"", "welcome", "profiles", "policies/profile/tls-server", "signing/document", "settings", "verify", "hsm", "keys", "ledger",
 		"approvals", "officers", "machines", "acme/orders", "acme/accounts", "acme/bindings", "hsm/add", "keys/root", "backups", "cas",
 		"cas/issuing/rotate", "ledger/find",
 	} {

@@ -283,7 +283,7 @@ func expiredInTheNight(d *site.Desk) {
 	}
 	follow := func(name string) {
 		d.Open("")
-		d.JS(`[...document.querySelectorAll('.notices a')].find(a => a.text.includes('` + name + `')).click()`)
+		d.JS(`[...document.querySelectorAll('.notices li')].find(e => e.innerText.includes('` + name + `')).lastChild.click()`)
 		d.Do(browse.Shown("#lapsed"))
 	}
 	worries(2)

@@ -29,5 +29,5 @@ func TestOwnPage(t *testing.T) {
 	Has(t, post("", "lang", "en", "zone", "Mars/Base"), 422)
 	Has(t, post("", "lang", "ja", "zone", "Pacific/Honolulu"), 303)
 	Has(t, v.Get("/console/account"), 200, `2026-11-24 23:30:00 HST</time> <span class="utc">2026-11-25 09:30 UTC`, "マイアカウント")
-	Has(t, v.Get("/console/policies"), 200, "メールの署名と暗号化")
+	Has(t, v.Get("/console/profiles"), 200, "メールの署名と暗号化")
 }

@@ -59,7 +59,8 @@ func pagePaths(f *Fixture) []string {
 		"/console/acme/problems/" + ACMEID,
 		"/console/jump", "/console/jump?q=vpn", "/console/jump?q=zzzz", "/console/welcome", "/console/certificates/revoke?q=vpn",
 		"/console/certificates/revoke?q=zzz", "/console/certificates/revoke?q=state:bad",
-		"/console/policies", "/console/policies/new", "/console/policies/new?kind=profile&name=a+b", "/console/policies/profile/tls-server",
+		"/console/profiles", "/console/acme/provisioners", "/console/policies/provisioner/default", "/console/policies/xks/aws/edit",
+		"/console/policies/new", "/console/policies/new?kind=profile&name=a+b", "/console/policies/profile/tls-server",
 		"/console/policies/signing/release-signing", "/console/policies/profile/tls-server/edit", "/console/policies/issuer/issuing/edit",
 		"/console/signing", "/console/signing?before=11", "/console/signing/release-signing", "/console/signing/contracts",
 		"/console/verify", "/console/settings",
@@ -139,7 +140,7 @@ func TestEveryPageInBothLanguages(t *testing.T) {
 		}
 		for _, p := range []string{
 			"/console/", "/console/hsm", "/console/keys", "/console/certificates", "/console/ledger", "/console/approvals",
-			"/console/officers", "/console/machines", "/console/policies", "/console/signing", "/console/settings", "/console/welcome",
+			"/console/officers", "/console/machines", "/console/profiles", "/console/signing", "/console/settings", "/console/welcome",
 			"/console/ledger/find",
 		} {
 			check(e, p, 200)

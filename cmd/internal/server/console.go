@@ -85,7 +85,7 @@ func (s *server) consoleFaces(f *services, views certificates.SavedViews) []cons
 	}
 	return []console.Face{
 		&overview.Pages{
-			Cluster: s.hsm, Activity: activity, Certificates: s.authority.Inventory, Board: f.board, Ledger: entries,
+			Cluster: s.hsm, Certificates: s.authority.Inventory, Board: f.board,
 			Orders: s.db.ACME().ACMESearchOrders, Health: s.health, Catalog: catalog, Enrolments: f.enrolments.List,
 			ACMEDirectory: s.cfg.PublicURL + "/acme/directory",
 		},
@@ -97,10 +97,7 @@ func (s *server) consoleFaces(f *services, views certificates.SavedViews) []cons
 			Registry: s.authority.Registry, Authority: s.authority, Certificate: s.authority.Inventory.Certificate,
 			Revoke: s.authority.Revoker.Revoke, Request: f.board.Show, Catalog: catalog, Drafts: drafts,
 		},
-		&endpoints.Pages{
-			Results: s.db.Inventory().Endpoints, Certificate: s.authority.Inventory.CertificateByDER, Write: s.ledger.Write,
-			Append: s.ledger.Append, Dial: s.outbound.endpoints.DialContext, Roots: s.authority.Registry.Roots,
-		},
+		&endpoints.Pages{Watcher: s.outbound.watcher, Append: s.ledger.Append},
 		&acme.Pages{Records: s.db.ACME(), Office: f.acmeServer.Office},
 		&members.Pages{
 			Cluster: s.hsm, Membership: s.hsm.Membership, Custody: s.hsm.Custody, Drift: s.hsm.Drift, Tokens: s.tokens(),
@@ -119,7 +116,10 @@ func (s *server) consoleFaces(f *services, views certificates.SavedViews) []cons
 		&backups.Pages{Backups: s.hsm.Backups, Health: s.health.Report, Manifest: s.backups().Manifest, Ledger: entries, Drafts: drafts},
 		&signingpages.Pages{Signer: s.files, Examine: s.examineUpload(), Policies: s.policies.InForce, Requests: f.board.List},
 		&sealingpages.Pages{Service: s.sealer, Proof: s.ledgerView().freshUseBundle, NewToken: f.machines.NewToken},
-		&policies.Pages{Policies: s.policies, Preview: s.authority.Preview, Plan: policyActs(s).Plan, Drafts: drafts},
+		&policies.Pages{
+			Policies: s.policies, Preview: s.authority.Preview, Plan: policyActs(s).Plan, Drafts: drafts,
+			Issuers: s.authority.Registry.Issuers, Keys: s.hsm.Keys, Machines: f.machines.List,
+		},
 		&ledger.Pages{Ledger: entries, Members: s.hsm.Members, Replacement: s.ledgerView().replacement},
 		&approvals.Pages{Board: f.board, Expiring: s.db.Admin().ProposalsExpiring, Drafts: drafts, Ledger: entries},
 		&officers.Pages{Ledger: entries, Rosters: f.board.Rosters, Enrolments: f.enrolments, Drafts: drafts},

@@ -12,6 +12,7 @@ import (
 
 	"chancery/audit"
 	"chancery/ca"
+	"chancery/ca/endpoint"
 	"chancery/internal/egress"
 	"chancery/internal/ops/backup"
 	"chancery/internal/ops/jobs"
@@ -28,7 +29,8 @@ type outbound struct {
 	copies  *backup.Copies
 	stamps  *egress.Guard // for external time-stamping authorities
 
-	endpoints *egress.Guard // for the TLS endpoints that administrators list
+	endpoints *egress.Guard     // for the TLS endpoints that administrators list
+	watcher   *endpoint.Watcher // checks them; made once there is a CA
 
 	guards []*egress.Guard
 	roots  *x509.CertPool // the system's and ours: a receiver may have a certificate of this CA
@@ -187,4 +189,11 @@ func (s *server) crlGroups(ctx context.Context) (out []string, err error) {
 		}
 	}
 	return out, nil
+}
+
+func newEndpointWatcher(s *server) *endpoint.Watcher {
+	return &endpoint.Watcher{
+		Results: s.db.Inventory().Endpoints, Certificate: s.authority.Inventory.CertificateByDER, Roots: s.authority.Registry.Roots,
+		Write: s.ledger.Write, Dial: s.outbound.endpoints.DialContext,
+	}
 }

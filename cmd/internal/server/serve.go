@@ -146,6 +146,7 @@ func (s *server) serve(ctx context.Context, l listeners, page landing.Page, read
 		s.sweeper.Run,
 		s.outbound.jobs.Run,
 		s.outbound.notices.Run,
+		func(ctx context.Context) error { return s.outbound.watcher.Run(ctx, s.log) },
 		f.own.run,
 		s.successors.Run,
 		s.clock.run,
@@ -229,6 +230,7 @@ func (s *server) newServices(ctx context.Context, l listeners, page landing.Page
 	if err := s.successors.Check(ctx); err != nil { // before the first client asks how things stand
 		s.log.Warn("requests for successors are not prepared yet", "err", err)
 	}
+	s.outbound.watcher = newEndpointWatcher(s)
 	s.health = newHealth(s, own, s.machines(board))
 	records := hierarchy.Records{Head: s.ledger.Head, Search: s.db.Searched(), Leaves: s.db.Leaves, Window: s.db.ACME().ACMEWindow}
 	return &services{

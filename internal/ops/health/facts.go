@@ -7,6 +7,7 @@ import (
 	"chancery/admin"
 	"chancery/audit/verify"
 	"chancery/ca"
+	"chancery/ca/endpoint"
 	"chancery/ca/keyless"
 	"chancery/hsmstore"
 	"chancery/hsmstore/drift"
@@ -39,8 +40,9 @@ type Live struct {
 	Keys            []hsmstore.KeyInfo
 	Drift           []drift.Finding
 	Copies          []backup.CopyState
-	UnwrittenBackup error             // why the daily manifest was not written
-	Unusable        map[string]error  // issuers that sign no certificates on this node
+	UnwrittenBackup error            // why the daily manifest was not written
+	Unusable        map[string]error // issuers that sign no certificates on this node
+	BrokenEndpoints []endpoint.Finding
 	Needs           []successors.Need // what is near its end, with the request for it
 	ClockJump       string            // how the clock jumped within the last hour; "": it did not
 	ClockMismatch   string            // how it differs from the database server's; "": it does not

@@ -17,7 +17,7 @@ var checks = []func(*judge){
 	(*judge).crls, (*judge).responders, (*judge).deliveries,
 	(*judge).quotas, (*judge).keys, (*judge).encryptionKeys, (*judge).keyCertificates,
 	(*judge).restore,
-	(*judge).https, (*judge).credentials,
+	(*judge).https, (*judge).credentials, (*judge).endpoints,
 	(*judge).qualifySummaries,
 }
 

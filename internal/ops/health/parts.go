@@ -15,6 +15,7 @@ import (
 	"chancery/audit/verify"
 	"chancery/ca"
 	"chancery/ca/certprofile"
+	"chancery/ca/endpoint"
 	"chancery/ca/keyless"
 	"chancery/hsmstore"
 	"chancery/hsmstore/gather"
@@ -41,6 +42,7 @@ type Parts struct {
 	Sealer    *kms.Service
 	Copies    *backup.Copies
 	Keyless   keyless.Issuers
+	Endpoints *endpoint.Watcher
 
 	Rows     Rows
 	Entries  audit.FindStorage
@@ -87,6 +89,7 @@ func (p *Parts) Live(all bool) Live {
 	l.OwnCertificate = p.HTTPS()
 	l.Unusable = p.Authority.Registry.Unusable()
 	l.Needs = p.Needs()
+	l.BrokenEndpoints = p.Endpoints.Broken()
 	l.ClockJump, l.ClockMismatch = p.Clock()
 	if drift, ok := p.HSM.Drift.LastDrift(); ok {
 		l.Drift = drift.Findings

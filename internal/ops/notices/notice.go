@@ -30,6 +30,7 @@ const (
 	BackupIncomplete Event = "backup.incomplete"
 	ServerProblem    Event = "server.problem"
 	MachineStopped   Event = "machine.stopped"
+	EndpointBroken   Event = "endpoint.broken"
 	JobFailed        Event = "job.failed"
 	Decided          Event = "signing.decided"
 	Test             Event = "test"
@@ -39,7 +40,7 @@ const (
 var Events = []Event{
 	Issued, Expiring, Overdue, Expired, CRLOld, OCSPOld, BackupOld, HSMMember, LedgerAlarm, JobFailed, Decided, MachineExpiring,
 	IssuanceStopped, IssuerShortening, IssuerExpiring, KeyStopped, KeyExpiring, BackupIncomplete, ServerProblem, SuccessorDue,
-	MachineStopped,
+	MachineStopped, EndpointBroken,
 }
 
 // OnDemand are the events that a target gets only if it asks for them.

@@ -8,6 +8,7 @@ import (
 
 	"chancery/admin"
 	"chancery/audit"
+	"chancery/ca/endpoint"
 	"chancery/hsmstore"
 	"chancery/internal/ops/notices"
 	"chancery/test/fake/fakesealing"
@@ -88,7 +89,7 @@ func (f *Fixture) Faces(b Backend, open *kit.Sessions) []console.Face {
 			Record: b.Session, Refused: b.Refused, Now: b.Now,
 		},
 		&overview.Pages{
-			Cluster: f.Cluster, Activity: activity, Certificates: b.Certificates, Board: b.Board, Ledger: b.Ledger,
+			Cluster: f.Cluster, Certificates: b.Certificates, Board: b.Board,
 			Orders: f.Office.ACMESearchOrders, Health: fakeHealth{f}, Catalog: catalog, Enrolments: b.Enrolments.List,
 			ACMEDirectory: b.ACMEDirectory,
 		},
@@ -102,8 +103,10 @@ func (f *Fixture) Faces(b Backend, open *kit.Sessions) []console.Face {
 			Catalog: catalog, Drafts: drafts,
 		},
 		&endpoints.Pages{
-			Results: f.endpoints, Certificate: f.CA.CertificateByDER, Write: catalog.Write, Dial: noNetwork,
-			Roots: func() [][]byte { return nil },
+			Watcher: &endpoint.Watcher{
+				Results: f.endpoints, Certificate: f.CA.CertificateByDER, Write: catalog.Write, Dial: noNetwork,
+				Roots: func() [][]byte { return nil },
+			},
 			Append: func(context.Context, audit.Entry, ...audit.Projection) (audit.Appended, error) {
 				return audit.Appended{}, f.LedgerErr
 			},
@@ -128,7 +131,10 @@ func (f *Fixture) Faces(b Backend, open *kit.Sessions) []console.Face {
 		},
 		&signing.Pages{Signer: f.Signer, Examine: examined, Policies: f.Policies.InForce, Requests: b.Board.List},
 		sealingPages(),
-		&policies.Pages{Policies: f.Policies, Preview: f.CA.Preview, Plan: fakesealing.Service{}.Plan, Drafts: drafts},
+		&policies.Pages{
+			Policies: f.Policies, Preview: f.CA.Preview, Plan: fakesealing.Service{}.Plan, Drafts: drafts,
+			Issuers: fakeHierarchy{}.Issuers, Keys: f.Cluster.Keys, Machines: b.Machines.List,
+		},
 		&ledger.Pages{Ledger: b.Ledger, Members: f.Cluster.Members, Replacement: func(context.Context) ([]byte, error) { return nil, nil }},
 		&approvals.Pages{Board: b.Board, Expiring: b.Expiring, Drafts: drafts, Ledger: b.Ledger},
 		&officers.Pages{Ledger: b.Ledger, Rosters: b.Board.Rosters, Enrolments: b.Enrolments, Drafts: drafts},

@@ -61,7 +61,7 @@ func (pg *Pages) account(w http.ResponseWriter, r *kit.Request) error {
 		accountRow
 		Refused []refusedRow
 	}{newAccountRow(v, a), refusedRows(v, refused)}
-	return bundle.Show(w, http.StatusOK, "account", v)
+	return Bundle.Show(w, http.StatusOK, "account", v)
 }
 
 // deactivatePage is GET /console/acme/accounts/{id}/deactivate.

@@ -34,7 +34,7 @@ func newBindingRow(v *kit.View, b acme.Binding) bindingRow {
 		Group:       kit.Untrusted(b.Group),
 		Reusable:    b.Reusable,
 		Accounts:    b.Accounts,
-		Creator:     kit.Untrusted(b.Creator),
+		Creator:     v.Requester(b.Creator),
 		Expires:     v.Timestamp(b.Expires),
 	}
 	switch {
@@ -68,7 +68,7 @@ type newBindingData struct {
 
 // newBindingPage is GET /console/acme/bindings/new.
 func (pg *Pages) newBindingPage(w http.ResponseWriter, r *kit.Request) error {
-	return bundle.Show(w, http.StatusOK,
+	return Bundle.Show(w, http.StatusOK,
 		"newbinding", r.View("acme", "newbinding.title", newBindingData{Provisioner: acme.DefaultProvisioner, Days: "7"}))
 }
 
@@ -114,7 +114,7 @@ func (pg *Pages) newBinding(w http.ResponseWriter, r *kit.Request) error {
 	}
 	v.SetEquivalent("acme eab list", "/api/v1/acme/eab")
 	v.Data = d
-	return bundle.Show(w, status, "newbinding", v)
+	return Bundle.Show(w, status, "newbinding", v)
 }
 
 // revokeBindingPage is GET /console/acme/bindings/{id}/revoke. The key is not looked up: the page needs only its ID.

@@ -57,5 +57,5 @@ func (pg *Pages) testChallenge(w http.ResponseWriter, r *kit.Request) error {
 		d.Fault, d.Remedy = kit.Sanitize(report.Failure.Detail, detailRunes), remedyText(v, acme.RemedyFor(report.Failure))
 	}
 	v.Data = d
-	return bundle.Show(w, http.StatusOK, "test", v)
+	return Bundle.Show(w, http.StatusOK, "test", v)
 }

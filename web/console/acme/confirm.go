@@ -20,7 +20,7 @@ type endData struct {
 }
 
 func (pg *Pages) showEnd(w http.ResponseWriter, r *kit.Request, d endData) error {
-	return bundle.Show(w, http.StatusOK, "end", r.View("acme", d.Act+".title", d))
+	return Bundle.Show(w, http.StatusOK, "end", r.View("acme", d.Act+".title", d))
 }
 
 // endAccess deactivates or revokes what the path names.

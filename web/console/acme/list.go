@@ -41,5 +41,5 @@ func showList[T, R any](
 		v.SetEquivalent("acme account list", "/api/v1/acme/accounts")
 	}
 	v.Data = d
-	return bundle.Show(w, http.StatusOK, name, v)
+	return Bundle.Show(w, http.StatusOK, name, v)
 }

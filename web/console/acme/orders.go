@@ -117,7 +117,7 @@ func (pg *Pages) orders(w http.ResponseWriter, r *kit.Request) error {
 	}
 	v.SetEquivalent("acme order list", "/api/v1/acme/orders")
 	v.Data = d
-	return bundle.Show(w, http.StatusOK, "orders", v)
+	return Bundle.Show(w, http.StatusOK, "orders", v)
 }
 
 type authzRow struct {
@@ -173,5 +173,5 @@ func (pg *Pages) order(w http.ResponseWriter, r *kit.Request) error {
 	}
 	v.SetEquivalent("acme order show", "/api/v1/acme/orders/"+t.Order.ID, t.Order.ID)
 	v.Data = d
-	return bundle.Show(w, http.StatusOK, "order", v)
+	return Bundle.Show(w, http.StatusOK, "order", v)
 }

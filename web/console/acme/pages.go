@@ -17,7 +17,8 @@ import (
 //go:embed *.html texts.*.json
 var files embed.FS
 
-var bundle = kit.NewBundle(files)
+// Bundle has the tabs, which the list of provisioners shares.
+var Bundle = kit.NewBundle(files)
 
 // Records reads what the ACME server has stored.
 type Records interface {
@@ -49,7 +50,7 @@ type Pages struct {
 // Table returns what the face adds to the console.
 func (pg *Pages) Table() kit.Table {
 	return kit.Table{
-		Bundle: bundle,
+		Bundle: Bundle,
 		Routes: []kit.Route{
 			{Path: "/console/acme/orders", Permission: admin.ReadCertificates, Unscoped: true, Get: pg.orders},
 			{Path: "/console/acme/orders/{id}", Permission: admin.ReadCertificates, Unscoped: true, Get: pg.order},

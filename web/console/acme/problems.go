@@ -99,5 +99,5 @@ func (pg *Pages) problem(w http.ResponseWriter, r *kit.Request) error {
 	default:
 		v.Data = newRefusedRow(v, i)
 	}
-	return bundle.Show(w, status, "problem", v)
+	return Bundle.Show(w, status, "problem", v)
 }

@@ -18,11 +18,12 @@ import (
 // The tabs of the inbox.
 const (
 	tabWaiting = "waiting" // for the user's vote
+	tabPending = "pending" // for anyone's vote
 	tabMine    = "mine"    // submitted by the user
 	tabHistory = "history" // all, newest first
 )
 
-var tabs = []string{tabWaiting, tabMine, tabHistory}
+var tabs = []string{tabWaiting, tabPending, tabMine, tabHistory}
 
 // approvalsData is what the inbox shows.
 type approvalsData struct {
@@ -79,7 +80,7 @@ func (pg *Pages) inbox(w http.ResponseWriter, r *kit.Request) error {
 		if waits {
 			waiting++
 		}
-		if d.Tab == tabWaiting && waits || d.Tab == tabMine && mine {
+		if d.Tab == tabWaiting && waits || d.Tab == tabMine && mine || d.Tab == tabPending {
 			d.Rows = append(d.Rows, NewRow(v, a))
 		}
 	}

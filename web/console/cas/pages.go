@@ -64,6 +64,7 @@ func (pg *Pages) Table() kit.Table {
 		Bundle: bundle,
 		Routes: []kit.Route{
 			{Path: "/console/cas", Permission: admin.ReadCertificates, Get: pg.tree},
+			{Path: "/console/cas/{name}/certificate.pem", Permission: admin.ReadCertificates, Get: pg.certificate},
 			{Path: "/console/cas/new", Permission: admin.Propose, Get: pg.wizardPage, Post: pg.wizardStep, Fields: wizardFields},
 			{Path: "/console/cas/sign", Permission: admin.Propose, Get: pg.signPage, Post: pg.sign, Fields: signFields},
 			{Path: "/console/cas/{name}/renew", Permission: admin.Propose, Get: pg.renewPage},

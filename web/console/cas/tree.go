@@ -47,6 +47,10 @@ type caRow struct {
 	Entry     uint64
 	Acts      []kit.ActionLink
 	Issued    urls.Path
+	Download  urls.Path
+	CRLURL    string
+	Settings  urls.Path // of CRLs and OCSP; "": the user may not see them
+	OCSPOn    urls.Path // turns OCSP on; "": it is on, or the user may not
 }
 
 // tree is GET /console/cas: the tree of all CAs.
@@ -102,6 +106,14 @@ func (pg *Pages) caRow(ctx context.Context, v *kit.View, i ca.IssuerInfo, hsmKey
 		Until:    v.Timestamp(cert.NotAfter),
 		Entry:    i.Entry,
 		Issued:   urls.Certificates.Search("issuer:"+i.Name, 0),
+	}
+	row.Download = urls.CAs.Certificate(i.Name)
+	row.CRLURL = v.Site.Shell.HTTPURL + "/crl/" + ca.CRLPath(i.Name, 0, false)
+	if v.MayOn(admin.ReadPolicies, admin.Resource{}) {
+		row.Settings = urls.Policies.Show(ca.IssuerPolicy, i.Name)
+	}
+	if i.OCSP == "" && !i.Revoked && v.MayOn(admin.WritePolicies, admin.Resource{}) {
+		row.OCSPOn = urls.Policies.Edit(ca.IssuerPolicy, i.Name).With("ocsp", "on")
 	}
 	if i.ExternalParent != "" {
 		row.External = kit.Untrusted(dn.Text(cert.RawIssuer))
@@ -170,6 +182,20 @@ func (pg *Pages) caRow(ctx context.Context, v *kit.View, i ca.IssuerInfo, hsmKey
 		}
 	}
 	return row, nil
+}
+
+// certificate is GET /console/cas/{name}/certificate.pem.
+func (pg *Pages) certificate(w http.ResponseWriter, r *kit.Request) error {
+	all, err := pg.Issuers(r.Context())
+	if err != nil {
+		return err
+	}
+	for _, i := range all {
+		if i.Name == r.PathValue("name") && r.Session.Principal.May(admin.ReadCertificates, admin.Resource{Issuer: i.Name}) {
+			return kit.Download(w, "application/x-pem-file", i.Name+".pem", certfile.PEM(i.DER))
+		}
+	}
+	return kit.ErrNotFound
 }
 
 func caState(v *kit.View, i ca.IssuerInfo, cert *x509.Certificate) kit.Badge {

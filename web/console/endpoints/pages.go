@@ -4,20 +4,16 @@ package endpoints
 
 import (
 	"context"
-	"crypto/x509"
 	"embed"
 	"encoding/hex"
+	"errors"
 	"fmt"
 	"net/http"
 	"strings"
-	"sync"
 
 	"chancery/admin"
 	"chancery/audit"
-	"chancery/ca"
 	"chancery/ca/endpoint"
-	"chancery/internal/certfile"
-	"chancery/internal/refusal"
 	"chancery/web/console/kit"
 	"chancery/web/console/urls"
 )
@@ -29,16 +25,8 @@ var bundle = kit.NewBundle(files)
 
 // Pages is this face of the console.
 type Pages struct {
-	// Results returns the list with its last results.
-	Results func(ctx context.Context) ([]endpoint.Result, error)
-	// Certificate finds a certificate by its bytes, or refuses with refusal.NotFound.
-	Certificate func(ctx context.Context, der []byte) (*ca.Certificate, error)
-	Roots       func() [][]byte
-	Write       func(ctx context.Context, p ...audit.Projection) error
-	Append      func(ctx context.Context, e audit.Entry, p ...audit.Projection) (audit.Appended, error)
-	Dial        endpoint.Dial // must refuse the addresses that the server may not reach
-
-	checking sync.Mutex
+	Watcher *endpoint.Watcher
+	Append  func(ctx context.Context, e audit.Entry, p ...audit.Projection) (audit.Appended, error)
 }
 
 // Table returns what the face adds to the console.
@@ -51,7 +39,7 @@ func (pg *Pages) Table() kit.Table {
 				Path: "/console/endpoints/edit", Permission: admin.WritePolicies, StepUp: true,
 				Get: pg.editPage, Post: pg.edit, Fields: []string{"list"}, MaxForm: kit.LongForm,
 			},
-			{Path: "/console/endpoints/check", Permission: admin.WritePolicies, Post: pg.checkAgain},
+			{Path: "/console/endpoints/check", Permission: admin.WritePolicies, Post: pg.check},
 		},
 		Menu: []kit.MenuItem{{
 			Page: "endpoints", Text: "nav.endpoints", Icon: "search", Shortcut: "u",
@@ -74,24 +62,8 @@ type listData struct {
 
 // list is GET /console/endpoints.
 func (pg *Pages) list(w http.ResponseWriter, r *kit.Request) error {
-	results, err := pg.Results(r.Context())
-	if err != nil {
-		return err
-	}
 	v := r.View("endpoints", "endpoints.title", nil)
-	roots := certfile.PoolOf(pg.Roots())
-	found, err := endpoint.Assess(results, v.Now, roots, func(x *x509.Certificate) (endpoint.Record, error) {
-		c, err := pg.Certificate(r.Context(), x.Raw)
-		if refusal.Is(err, refusal.NotFound) {
-			return endpoint.Record{}, nil
-		}
-		if err != nil {
-			return endpoint.Record{}, err
-		}
-		return endpoint.Record{
-			Ours: true, Revoked: c.Revoked != nil || c.Cut, Renewed: c.Renewed, Requester: c.Requester, Issuers: c.Chain,
-		}, nil
-	})
+	found, err := pg.Watcher.Findings(r.Context(), v.Now)
 	if err != nil {
 		return err
 	}
@@ -126,7 +98,7 @@ func newRow(v *kit.View, f endpoint.Finding) row {
 
 // editPage is GET /console/endpoints/edit.
 func (pg *Pages) editPage(w http.ResponseWriter, r *kit.Request) error {
-	results, err := pg.Results(r.Context())
+	results, err := pg.Watcher.Results(r.Context())
 	if err != nil {
 		return err
 	}
@@ -148,37 +120,19 @@ func (pg *Pages) edit(w http.ResponseWriter, r *kit.Request) error {
 		v.Reject("list", v.Lang.Message(err.Error()))
 		return bundle.Show(w, http.StatusUnprocessableEntity, "edit", v)
 	}
-	return pg.check(w, r, list, true)
-}
-
-// checkAgain is POST /console/endpoints/check.
-func (pg *Pages) checkAgain(w http.ResponseWriter, r *kit.Request) error {
-	results, err := pg.Results(r.Context())
-	if err != nil {
+	entry, put := endpoint.Replace(list, r.Session.Principal.Requester(), r.Site.Now())
+	if _, err := pg.Append(r.Context(), entry, put); err != nil { // recorded before the first connection
 		return err
 	}
-	var list []endpoint.Endpoint
-	for _, one := range results {
-		list = append(list, one.Endpoint)
-	}
-	return pg.check(w, r, list, false)
+	return pg.check(w, r)
 }
 
-func (pg *Pages) check(w http.ResponseWriter, r *kit.Request, list []endpoint.Endpoint, isNew bool) error {
-	if !pg.checking.TryLock() {
-		return kit.Failure{Status: http.StatusConflict, Text: "error.checking"}
-	}
-	defer pg.checking.Unlock()
+// check is POST /console/endpoints/check. If a check is running already, the list shows its results soon.
+func (pg *Pages) check(w http.ResponseWriter, r *kit.Request) error {
 	ctx, cancel := r.DetachSlow(w)
 	defer cancel()
-	r.Site.Log.Info("checking endpoints", "id", r.ID, "by", r.Session.Principal.Requester(), "endpoints", len(list), "new_list", isNew)
-	if isNew { // recorded before the first connection
-		entry, put := endpoint.Replace(list, r.Session.Principal.Requester(), r.Site.Now())
-		if _, err := pg.Append(ctx, entry, put); err != nil {
-			return err
-		}
-	}
-	if err := pg.Write(ctx, endpoint.Put{Results: endpoint.Check(ctx, pg.Dial, list)}); err != nil {
+	r.Site.Log.Info("checking endpoints", "id", r.ID, "by", r.Session.Principal.Requester())
+	if err := pg.Watcher.Check(ctx); err != nil && !errors.Is(err, endpoint.ErrChecking) {
 		return err
 	}
 	return kit.Redirect(w, urls.Endpoints.List())

@@ -85,36 +85,6 @@ func windowStart(all []sample) int {
 	return from
 }
 
-// Throughput is what all members together did in the last minute.
-type Throughput struct {
-	Rate string // signatures per second; "": not known yet
-	P99  string // 99th percentile of latency; "": no signatures
-}
-
-// Throughput adds up all members.
-func (p *Activity) Throughput() (b Throughput) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	var rate float64
-	var did hsmstore.MemberStats
-	for _, all := range p.members {
-		from := windowStart(all)
-		if from == len(all)-1 {
-			continue
-		}
-		r, d := between(all[from], all[len(all)-1])
-		rate += r
-		for i, n := range d.Latency {
-			did.Latency[i] += n
-		}
-		b.Rate = kit.ShortNumber(rate)
-	}
-	if did.Count() > 0 {
-		b.P99 = milliseconds(did.Quantile(.99))
-	}
-	return b
-}
-
 func newFigures(v *kit.View, all []sample) figures {
 	f := figures{Rate: "–", P50: "–", P99: "–", Failures: "0", Missed: "0"}
 	if len(all) == 0 {

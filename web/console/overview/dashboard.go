@@ -3,31 +3,23 @@ package overview
 import (
 	"context"
 	"net/http"
-	"time"
 
 	"chancery/admin"
 	"chancery/ca"
-	"chancery/hsmstore"
 	"chancery/internal/ops/health"
 	"chancery/web/console/approvals"
 	"chancery/web/console/certificates"
 	"chancery/web/console/kit"
-	"chancery/web/console/ledger"
-	"chancery/web/console/members"
 )
 
 // newestShown is how many certificates the dashboard shows.
-const newestShown = 8
+const newestShown = 5
 
 // dashboardData is what the dashboard shows.
 type dashboardData struct {
+	Status  kit.Badge // answers "is all well?"
+	Figures []figure
 	Notices []notice
-	Members []members.Row
-	Up      int
-	Now     members.Throughput
-	Keys    int // that the user may see
-	Waiting int // requests awaiting the user's vote
-	Ledger  ledger.Summary
 	Newest  []certificates.Row
 	Weeks   kit.Chart
 }
@@ -64,40 +56,35 @@ func (pg *Pages) dashboardLive(w http.ResponseWriter, r *kit.Request) error {
 	return bundle.ShowBlock(w, http.StatusOK, "dashboard", "live", v)
 }
 
-func (pg *Pages) dashboardData(ctx context.Context, v *kit.View, report *health.Report) (dashboardData, error) {
-	all, keys := pg.Cluster.Members(), pg.Cluster.Keys()
-	d := dashboardData{Members: members.Rows(v, all, keys), Now: pg.Activity.Throughput()}
-	for _, k := range keys {
-		if v.MayOn(admin.ReadKeys, admin.Resource{Key: k.Name}) {
-			d.Keys++
+func (pg *Pages) dashboardData(ctx context.Context, v *kit.View, report *health.Report) (d dashboardData, err error) {
+	var pending []*admin.Approval
+	if v.Session.Principal.MaySome(admin.ReadApprovals) {
+		if pending, err = pg.Board.List(ctx, admin.Pending); err != nil {
+			return d, err
 		}
 	}
-	for _, m := range all {
-		if m.State == hsmstore.Up {
-			d.Up++
+	waiting := 0
+	for _, a := range pending {
+		if approvals.AwaitsVote(v.Session, a, v.Now) {
+			waiting++
 		}
 	}
-	var err error
-	if d.Waiting, err = pg.countWaiting(ctx, v.Session, v.Now); err != nil {
+	if d.Notices, err = pg.notices(ctx, v, report, waiting); err != nil {
 		return d, err
 	}
-	if d.Notices, err = pg.notices(ctx, v, report, d.Waiting); err != nil {
-		return d, err
-	}
-	d.Ledger, err = pg.Ledger.Summary(ctx, v)
+	d.Status = status(v, d.Notices)
+	d.Figures, err = pg.figures(ctx, v, report, len(pending))
 	return d, err
 }
 
-// countWaiting counts the requests that await the user's vote.
-func (pg *Pages) countWaiting(ctx context.Context, s *kit.Session, now time.Time) (n int, err error) {
-	if !s.Principal.MaySome(admin.Vote) {
-		return 0, nil
+// status sums up notices, which are sorted worst first.
+func status(v *kit.View, all []notice) kit.Badge {
+	if len(all) == 0 {
+		return v.Badge("ok", "status.ok")
 	}
-	all, err := pg.Board.List(ctx, admin.Pending)
-	for _, a := range all {
-		if approvals.AwaitsVote(s, a, now) {
-			n++
-		}
+	tone := all[0].State.Tone
+	if len(all) == 1 {
+		return v.Badge(tone, "status."+tone+".one")
 	}
-	return n, err
+	return v.Badge(tone, "status."+tone, len(all))
 }

@@ -1,10 +1,8 @@
 package overview_test
 
 import (
-	"regexp"
 	"strings"
 	"testing"
-	"time"
 
 	"chancery/admin"
 	"chancery/audit"
@@ -27,7 +25,7 @@ func TestOverview(t *testing.T) {
 		`href="/console/certificates?q=state%3Aoverdue"`, `href="/console/approvals"`, `<div class="plot">`,
 		"expires%3A2026-11-25..2026-12-01+state%3Agood")
 	if strings.Index(page, "is fenced") > strings.Index(page, "overdue for renewal") ||
-		strings.Index(page, `id="attention"`) > strings.Index(page, `class="tiles"`) {
+		strings.Index(page, `id="status" data-tone="bad"`) > strings.Index(page, `class="tiles"`) {
 		t.Error("the worst does not stand first")
 	}
 	if strings.Count(page, "hsm-c is") != 1 {
@@ -38,18 +36,14 @@ func TestOverview(t *testing.T) {
 		!strings.Contains(dan, "Requests for certificates may fail") {
 		t.Error("a registration officer sees what is not theirs, or not what is")
 	}
-	// How much is signed now is of the last minute.
-	if !regexp.MustCompile(`<b id="signatures">[1-9][0-9.]*<small> /s`).MatchString(page) {
-		t.Error("no signatures, though there were some")
+	Has(t, v.Get("/console/live"), 200, "Something is wrong", `id="figure-valid"`, `id="figure-expiring"`, `id="figure-backup"`,
+		`<b id="figure-approvals">2</b>`)
+	if strings.Contains(page, "certbot") {
+		t.Error("a CA with certificates is told how to get the first")
 	}
-	for range 3 {
-		f.Advance(30 * time.Second)
-		f.Refresh()
-	}
-	Has(t, v.Get("/console/live"), 200, `<b id="signatures">0<small> /s</small></b>`)
 }
 
-// WEB-06: someone who may see one key is not told how many there are.
+// WEB-06: someone who may see one key is told nothing about the others.
 func TestAttack_WEB_06_Count(t *testing.T) {
 	f := Filled(t)
 	f.Keys = append(f.Keys, hsmstore.KeyInfo{
@@ -60,10 +54,6 @@ func TestAttack_WEB_06_Count(t *testing.T) {
 	})
 	v := f.As(t, "eve")
 	for _, path := range []string{"/console/", "/console/live"} {
-		body := v.Get(path).Body.String()
-		m := regexp.MustCompile(`(?s)href="/console/keys"><span class="label">[^<]*</span><b>([^<]*)</b>`).FindStringSubmatch(body)
-		if m == nil || m[1] != "1" {
-			t.Errorf("ATTACK WORKED: %s shows the number of all keys: %q", path, m)
-		}
+		Lacks(t, Has(t, v.Get(path), 200), `id="figure-valid"`, `id="figure-backup"`, "issuing")
 	}
 }

@@ -14,7 +14,8 @@ import (
 // notice is something that needs attention, with a link to where it is dealt with.
 type notice struct {
 	State   kit.Badge
-	To      urls.Path
+	To      urls.Path // "": there is no button
+	Button  string    // key of its text; "": a general one
 	Affects kit.Untrusted
 	Cure    kit.Untrusted
 }
@@ -23,7 +24,7 @@ type notice struct {
 func (pg *Pages) notices(ctx context.Context, v *kit.View, report *health.Report, waiting int) ([]notice, error) {
 	all := healthNotices(v, report)
 	if waiting > 0 {
-		all = append(all, notice{State: v.Badge("warn", "notice.approvals", waiting), To: urls.Approvals.Inbox()})
+		all = append(all, notice{State: v.Badge("warn", "notice.approvals", waiting), To: urls.Approvals.Inbox(), Button: "notice.vote"})
 	}
 	for _, find := range []func(context.Context, *kit.View) ([]notice, error){
 		pg.lapsedNotices, pg.unsavedKeyNotices, pg.enrolmentNotices, pg.overdueNotices, pg.failedOrderNotices,
@@ -35,7 +36,7 @@ func (pg *Pages) notices(ctx context.Context, v *kit.View, report *health.Report
 		all = append(all, found...)
 	}
 	if len(v.Session.Officer.Passkeys) == 1 {
-		all = append(all, notice{State: v.Badge("warn", "notice.onePasskey"), To: urls.Account.Page()})
+		all = append(all, notice{State: v.Badge("warn", "notice.onePasskey"), To: urls.Account.Page(), Button: "notice.addPasskey"})
 	}
 	slices.SortStableFunc(all, func(a, b notice) int { return strings.Compare(a.State.Tone, b.State.Tone) }) // bad, then warn
 	return all, nil
@@ -45,7 +46,7 @@ func (pg *Pages) notices(ctx context.Context, v *kit.View, report *health.Report
 func healthNotices(v *kit.View, report *health.Report) (out []notice) {
 	if !v.MayOn(admin.ReadSettings, admin.Resource{}) {
 		if report.State(health.Certificates) == health.Broken {
-			out = append(out, notice{State: v.Badge("bad", "notice.cannotIssue"), To: urls.Overview.Page()})
+			out = append(out, notice{State: v.Badge("bad", "notice.cannotIssue")})
 		}
 		return out
 	}
@@ -54,7 +55,12 @@ func healthNotices(v *kit.View, report *health.Report) (out []notice) {
 		if f.Severity == health.Broken || f.Kind == health.HSMDown || f.Kind == health.LedgerAlarm { // these need someone now
 			tone = "bad"
 		}
+		button := ""
+		if f.Kind.Job == health.Restore {
+			button = "notice.backUp"
+		}
 		out = append(out, notice{
+			Button:  button,
 			State:   kit.Badge{Tone: tone, Icon: tone, Text: kit.Sanitize(v.Lang.Message(f.Text), kit.MaxRunes)},
 			To:      placeOf(f),
 			Affects: kit.Untrusted(strings.Join(f.Affects, ", ")),
@@ -66,13 +72,20 @@ func healthNotices(v *kit.View, report *health.Report) (out []notice) {
 
 // placeOf returns the page on which a finding is dealt with.
 func placeOf(f health.Finding) urls.Path {
+	if f.Subject == "more" && f.Kind.Job == health.Keys {
+		return urls.Keys.List()
+	}
 	switch f.Kind {
 	case health.HSMDown, health.HSMIdle, health.NoHSM, health.KeyDrift:
 		return urls.Members.List()
 	case health.LedgerAlarm, health.LedgerClosed:
 		return urls.Ledger.List()
 	case health.RouteBroken:
-		return urls.Policies.List()
+		return urls.Policies.Profiles()
+	case health.EndpointBroken:
+		return urls.Endpoints.List()
+	case health.KeyStopped, health.KeyAway, health.KeyCertificate, health.QuotaSpent:
+		return urls.Keys.Show(f.Subject)
 	case health.CredentialEnds, health.Ownerless:
 		return urls.Machines.List()
 	}

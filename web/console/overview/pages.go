@@ -15,15 +15,13 @@ import (
 	"chancery/internal/ops/health"
 	"chancery/web/console/certificates"
 	"chancery/web/console/kit"
-	"chancery/web/console/ledger"
-	"chancery/web/console/members"
 	"chancery/web/console/urls"
 )
 
 //go:embed *.html texts.*.json
 var files embed.FS
 
-var bundle = kit.NewBundle(files, certificates.Bundle, ledger.Bundle, members.Bundle)
+var bundle = kit.NewBundle(files, certificates.Bundle)
 
 // Cluster is the current state of the HSM cluster; *hsmstore.Store is one.
 type Cluster interface {
@@ -55,12 +53,10 @@ type Health interface {
 // Pages is this face of the console.
 type Pages struct {
 	Cluster      Cluster
-	Activity     *members.Activity
 	Certificates Inventory
 	Catalog      *catalog.Catalog
 	Enrolments   func(ctx context.Context) ([]admin.Enrolment, error)
 	Board        Board
-	Ledger       *ledger.Reader
 	// Orders lists ACME orders, newest first.
 	Orders func(ctx context.Context, f acme.OrderFilter, after acme.Cursor, limit int) ([]acme.Order, error)
 	Health Health

@@ -56,7 +56,9 @@ func (pg *Pages) unsavedKeyNotices(ctx context.Context, v *kit.View) (out []noti
 	}
 	found, err := pg.Catalog.UnsavedKeys(ctx, v.Session.Principal.Requester(), v.Now)
 	for _, row := range certificates.Rows(v, found) {
-		out = append(out, notice{State: v.Badge("warn", "certificate.unsaved", row.Name), To: urls.Issue.Download(row.Serial)})
+		out = append(out, notice{
+			State: v.Badge("warn", "certificate.unsaved", row.Name), To: urls.Issue.Download(row.Serial), Button: "notice.download",
+		})
 	}
 	return out, err
 }

@@ -17,7 +17,8 @@ func diffLines(before, after string) []kit.DiffLine {
 	if before == after {
 		return nil
 	}
-	a, b := strings.Split(before, "\n"), strings.Split(after, "\n")
+	isBreak := func(r rune) bool { return r == '\n' }
+	a, b := strings.FieldsFunc(before, isBreak), strings.FieldsFunc(after, isBreak) // an empty text has no line
 	var all []kit.DiffLine
 	gone := func(s string) { all = append(all, kit.DiffLine{Class: "gone", Mark: "−", Text: kit.Snippet(s)}) }
 	added := func(s string) { all = append(all, kit.DiffLine{Class: "new", Mark: "+", Text: kit.Snippet(s)}) }

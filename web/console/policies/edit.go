@@ -30,7 +30,7 @@ var policyFields = append(formFields(), "document", "test", "act", "reason", "vi
 // editData is the page on which a policy is written.
 type editData struct {
 	Kind, Name string
-	Title      string
+	Home       home
 	Text       string
 	Test       string // names, or a request in PEM
 	Known      bool   // it has a version already
@@ -58,28 +58,32 @@ type previewData struct {
 	Text     string // PEM
 }
 
-// newPolicyData is the page that asks for kind and name.
+// newPolicyData is the page that asks for a name.
 type newPolicyData struct {
-	Kinds   []kit.Choice
-	Kind    string
-	Name    string
-	Problem bool
+	Kind, Name string
+	Home       home
 }
 
 // newPolicyPage is GET /console/policies/new. Its form is submitted to the same URL, which then redirects to the editor.
 func (pg *Pages) newPolicyPage(w http.ResponseWriter, r *kit.Request) error {
-	v := r.View("policies", "newpolicy.title", nil)
 	q := r.URL.Query()
-	d := newPolicyData{Kind: q.Get("kind"), Name: strings.TrimSpace(q.Get("name"))}
-	for _, k := range policyKinds {
-		d.Kinds = append(d.Kinds, kit.Choice{Value: k.kind, Text: policyKind(v, k.kind)})
-		if k.kind == d.Kind && urls.IsName(d.Name) {
-			return kit.Redirect(w, urls.Policies.Edit(d.Kind, d.Name))
-		}
+	kind, name := cmp.Or(q.Get("kind"), ca.ProfilePolicy), strings.TrimSpace(q.Get("name"))
+	if forms[kind] == nil {
+		return kit.ErrNotFound
 	}
-	d.Problem, d.Name = q.Has("name"), kit.Sanitize(d.Name, 64)
-	v.Data = d
-	return bundle.Show(w, http.StatusOK, "newpolicy", v)
+	if urls.IsName(name) {
+		return kit.Redirect(w, urls.Policies.Edit(kind, name))
+	}
+	if !r.Lang.Has("newpolicy." + kind) { // the others begin on the page of their key or CA
+		return kit.Redirect(w, urls.Policies.Governed(kind, ""))
+	}
+	v := r.View("", "newpolicy."+kind, nil)
+	d := newPolicyData{Kind: kind, Name: kit.Sanitize(name, 64), Home: homeOf(v, kind, "")}
+	v.Page = d.Home.Page
+	if q.Has("name") {
+		v.Reject("name", v.Lang.Text("newpolicy.badName"))
+	}
+	return bundle.Show(w, http.StatusOK, "newpolicy", v.With(d))
 }
 
 // editPolicyPage is GET /console/policies/{kind}/{name}/edit: it begins with the version that is named, else
@@ -108,6 +112,14 @@ func (pg *Pages) editPolicyPage(w http.ResponseWriter, r *kit.Request) error {
 			return err
 		}
 	}
+	if kind == ca.IssuerPolicy && r.URL.Query().Get("ocsp") == "on" {
+		object := parseObject(d.Text)
+		if object == nil {
+			return kit.ErrNotFound
+		}
+		setMember(object, "ocsp.enabled", true)
+		d.Text = objectText(object)
+	}
 	return pg.showEditor(w, r, http.StatusOK, d)
 }
 
@@ -124,15 +136,19 @@ func (pg *Pages) retiring(ctx context.Context, key string, oldest int) (string, 
 }
 
 func (pg *Pages) showEditor(w http.ResponseWriter, r *kit.Request, status int, d editData) error {
-	v := r.View("policies", "editpolicy.title", nil)
 	d.Kind, d.Name = r.PathValue("kind"), r.PathValue("name")
-	d.Title, d.Profile = policyKind(v, d.Kind), d.Kind == ca.ProfilePolicy
+	v := policyView(r, d.Kind, d.Name)
+	d.Home, d.Profile = homeOf(v, d.Kind, d.Name), d.Kind == ca.ProfilePolicy
+	existing, err := pg.existing(r.Context(), v)
+	if err != nil {
+		return err
+	}
 	found, err := pg.versions(r.Context(), d.Kind, d.Name)
 	if err != nil {
 		return err
 	}
 	object := parseObject(d.Text)
-	d.Known, d.Fields, d.AsForm = len(found) > 0, newFields(v, d.Kind, object), d.AsForm && object != nil
+	d.Known, d.Fields, d.AsForm = len(found) > 0, newFields(v, d.Kind, object, existing), d.AsForm && object != nil
 	if d.Preview == nil {
 		if d.Preview, err = pg.preview(r.Context(), v, d); err != nil {
 			return err
@@ -178,7 +194,7 @@ func (pg *Pages) previewPolicy(w http.ResponseWriter, r *kit.Request) error {
 	if !r.Partial {
 		return pg.showEditor(w, r, http.StatusOK, d)
 	}
-	v := r.View("policies", "editpolicy.title", nil)
+	v := r.View("policies", "policy.title", nil)
 	d.Kind, d.Name = r.PathValue("kind"), r.PathValue("name")
 	var err error
 	if d.Preview, err = pg.preview(r.Context(), v, d); err != nil {

@@ -271,7 +271,7 @@ func applyForm(kind, document string, fields url.Values) string {
 	}
 	for _, m := range forms[kind] {
 		current := m.current(object)
-		if entered := m.entered(fields, current); !slices.Equal(entered, current) {
+		if entered := m.entered(fields, current); !slices.Equal(entered, current) && !slices.Equal(entered, m.shown(object)) {
 			setMember(object, m.Path, m.encode(entered))
 		}
 	}
@@ -283,21 +283,57 @@ func objectText(object map[string]any) string {
 	return indentJSON(b)
 }
 
+// allByDefault are the tick boxes of which none means all. The form shows them ticked.
+var allByDefault = []string{"challenges", "hashes", "hours.days"}
+
+// shown is current, with the ticks that an absent member stands for.
+func (m member) shown(object map[string]any) []string {
+	current := m.current(object)
+	if current == nil && slices.Contains(allByDefault, m.Path) {
+		return strings.Fields(m.Values)
+	}
+	return current
+}
+
 // field is a member as the form shows it.
 type field struct {
 	member
 	Label, Value string
+	Hint         string // what an empty field means
 	Options      []kit.Choice
 	Others       kit.Untrusted // values that have no tick box
+	Existing     []kit.Choice  // things that script offers as tick boxes for the lines
+	Closed       bool          // nothing else can be entered
 }
 
-func newFields(v *kit.View, kind string, object map[string]any) (out []field) {
+func newFields(v *kit.View, kind string, object map[string]any, existing map[source][]string) (out []field) {
 	for _, m := range forms[kind] {
-		current, options := m.current(object), strings.Fields(m.Values)
+		current, options := m.shown(object), strings.Fields(m.Values)
 		f := field{member: m, Label: v.Lang.Text("field." + kind + "." + m.Path), Value: strings.Join(current, "\n")}
+		if key := "hint." + kind + "." + m.Path; v.Lang.Has(key) {
+			f.Hint = v.Lang.Text(key)
+		}
 		f.Options = kit.Choices(options, current...)
+		s := sources[kind+" "+m.Path]
+		f.offer(v, s, existing[s], current)
 		f.Others = kit.Untrusted(strings.Join(slices.DeleteFunc(current, func(s string) bool { return slices.Contains(options, s) }), ", "))
 		out = append(out, f)
+	}
+	return out
+}
+
+// settings are the members of a policy that its form has, in words.
+func settings(v *kit.View, kind string, document []byte) (out []kit.Row) {
+	object := parseObject(string(document))
+	for _, m := range forms[kind] {
+		value := strings.Join(m.current(object), ", ")
+		if value == "" {
+			continue
+		}
+		if m.Control == flag {
+			value = v.Lang.Text("yes")
+		}
+		out = append(out, kit.Row{Name: v.Lang.Text("field." + kind + "." + m.Path), Value: kit.Verbatim(value)})
 	}
 	return out
 }

@@ -1,5 +1,6 @@
-// Package policies is the console's view of profiles, provisioners and other policies: their versions and differences, and an
-// editor with a preview. A draft has no effect until the officers activate it.
+// Package policies is the console's lists of profiles and provisioners, and the pages of any policy: its versions and
+// differences, and an editor with a preview. Other faces lead to the policies of their things, and these pages lead back there.
+// A draft has no effect until the officers activate it.
 package policies
 
 import (
@@ -9,6 +10,8 @@ import (
 	"chancery/admin"
 	"chancery/admin/policy"
 	"chancery/ca"
+	"chancery/hsmstore"
+	acmepages "chancery/web/console/acme"
 	"chancery/web/console/approvals"
 	"chancery/web/console/kit"
 	"chancery/web/console/urls"
@@ -17,7 +20,7 @@ import (
 //go:embed *.html texts.*.json
 var files embed.FS
 
-var bundle = kit.NewBundle(files)
+var bundle = kit.NewBundle(files, acmepages.Bundle)
 
 // Book keeps the policies; *policy.Book is one. Errors are refusals and those of the ledger.
 type Book interface {
@@ -38,6 +41,11 @@ type Pages struct {
 	// Plan checks changes as a request for them would be checked, and says whom they affect.
 	Plan   func(ctx context.Context, by admin.Principal, changes []policy.Change) (warnings []string, err error)
 	Drafts *approvals.Drafts
+
+	// What forms offer to choose from:
+	Issuers  func(ctx context.Context) ([]ca.IssuerInfo, error)
+	Keys     func() []hsmstore.KeyInfo
+	Machines func(ctx context.Context) ([]admin.Machine, error)
 }
 
 // Table returns what the face adds to the console.
@@ -45,7 +53,9 @@ func (pg *Pages) Table() kit.Table {
 	return kit.Table{
 		Bundle: bundle,
 		Routes: []kit.Route{
-			{Path: "/console/policies", Permission: admin.ReadPolicies, Get: pg.list},
+			{Path: "/console/policies", Permission: admin.ReadPolicies, Get: toProfiles},
+			{Path: "/console/profiles", Permission: admin.ReadPolicies, Get: pg.profiles},
+			{Path: "/console/acme/provisioners", Permission: admin.ReadPolicies, Get: pg.provisioners},
 			{Path: "/console/policies/new", Permission: admin.WritePolicies, Get: pg.newPolicyPage},
 			{Path: "/console/policies/{kind}/{name}", Permission: admin.ReadPolicies, Get: pg.policyPage},
 			{
@@ -63,10 +73,10 @@ func (pg *Pages) Table() kit.Table {
 		},
 		Menu: []kit.MenuItem{{
 			Page: "policies", Text: "nav.policies", Icon: "policy", Shortcut: "p",
-			AnyOf: []admin.Permission{admin.ReadPolicies}, To: urls.Policies.List(),
+			AnyOf: []admin.Permission{admin.ReadPolicies}, To: urls.Policies.Profiles(),
 		}},
 		Unlisted: []kit.MenuItem{
-			{Text: "newpolicy.title", AnyOf: []admin.Permission{admin.WritePolicies}, To: urls.Policies.New()},
+			{Text: "provisioners.title", AnyOf: []admin.Permission{admin.ReadPolicies}, To: urls.Policies.Provisioners()},
 		},
 		FindByName: pg.findByName,
 		Explainers: map[string]kit.Explainer{admin.ChangePolicy: pg.explainRequest, admin.RotateIssuer: pg.explainChange},

@@ -60,8 +60,7 @@ func TestPolicyPages(t *testing.T) {
 		t.Fatalf("draft: %d %s %+v", w.Code, w.Header().Get("Location"), f.Policies.Docs)
 	}
 	Has(t, v.Get(path+"?version=1"), 200, `<span class="gone">`, `<span class="new">`, `30d`, `id="activate"`)
-	Has(t, v.Get("/console/policies"), 200, "version 1 in draft", "Web servers and other TLS services",
-		`href="/console/policies/signing/release-signing"`)
+	Has(t, v.Get("/console/profiles"), 200, "version 1 in draft", "Web servers and other TLS services")
 	for _, w := range []*httptest.ResponseRecorder{
 		write("ask", shorter), v.Post(path+"/ask", "form_token", token, "version", "1", "act", "activate", "reason", "shorter lives"),
 	} {
@@ -118,4 +117,32 @@ func TestPolicyAsYAML(t *testing.T) {
 	Has(t, try(""), 200, `id="accepted"`, `name="f.validity" value="12d"`, `value="form" hidden checked`)
 	Has(t, try("aproval: true"), 200, "did you mean approval")
 	Has(t, try("approval:"), 200, `id="refused"`, `value="text" hidden checked`)
+}
+
+// Each policy is reached from, and leads back to, what it governs.
+func TestPoliciesBelongToTheirThings(t *testing.T) {
+	f := Filled(t)
+	v := f.As(t, "ada")
+	if to := v.Get("/console/policies").Header().Get("Location"); to != "/console/profiles" {
+		t.Errorf("the old address leads to %q", to)
+	}
+	Has(t, v.Get("/console/acme/provisioners"), 200, "/acme/directory</code>", `href="/console/policies/provisioner/default"`)
+	Has(t, v.Get("/console/policies/provisioner/default"), 200, `id="directory"`, "the defaults apply")
+	Has(t, v.Get("/console/policies/signing/release-signing"), 200, `<a href="/console/keys/release-signing">`)
+	Has(t, v.Get("/console/cas"), 200, `href="/console/policies/issuer/issuing`)
+	Has(t, v.Get("/console/sealing"), 200, `href="/console/policies/new?kind=xks"`, `href="/console/policies/xks/aws`)
+}
+
+// A new policy sets nothing, offers what exists, and shows what an absent member means.
+func TestNewPolicyOffersWhatExists(t *testing.T) {
+	f := Busy(t)
+	v := f.As(t, "ada")
+	const path = "/console/policies/provisioner/lab"
+	Has(t, v.Get(path+"/edit"), 200, `<select id="f.profile"`, `<option value="tls-server">`, `<option value="issuing">`,
+		`name="f.challenges.dns-01" value="true" checked`, ">{}</textarea>")
+	review := Has(t, v.Post(path+"/edit", "form_token", f.FormTokenOf(v), "view", "form", "document", "{}", "act", "ask",
+		"f.profile", "mtls", "f.challenges.http-01", "true", "f.challenges.dns-01", "true", "f.challenges.tls-alpn-01", "true"),
+		200, `<span class="new">`)
+	Lacks(t, review, `<span class="gone">`, "dns-01")
+	Has(t, v.Get("/console/policies/sealing/orders/edit"), 200, `data-lines="f.openers"`, `value="machine:builder`)
 }

@@ -54,7 +54,8 @@ func (pg *Pages) draftPolicy(w http.ResponseWriter, r *kit.Request, change polic
 	if err != nil {
 		return kit.InvalidRequest(err)
 	}
-	return pg.Drafts.ShowEncoded(w, r, "policies", admin.ChangePolicy, []string{change.Act()}, parameters)
+	page := policyView(r, change.Kind, change.Name).Page
+	return pg.Drafts.ShowEncoded(w, r, page, admin.ChangePolicy, []string{change.Act()}, parameters)
 }
 
 // refusalText tells the user why a document is invalid. It returns "" for any other error.
@@ -73,7 +74,7 @@ func (pg *Pages) explainChange(ctx context.Context, v *kit.View, parameters []by
 		return nil, nil
 	}
 	for _, change := range p.Changes {
-		e := kit.Explanation{Title: policyKind(v, change.Kind) + " " + kit.Sanitize(change.Name, 64)}
+		e := kit.Explanation{Title: heading(v, change.Kind, change.Name)}
 		before, err := pg.textBefore(ctx, change, v.DecidedAt)
 		if err != nil {
 			return nil, err

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strconv"
 
+	"chancery/acme"
 	"chancery/admin/policy"
 	"chancery/ca"
 	"chancery/kms"
@@ -19,16 +20,17 @@ import (
 // provisionerPolicy is the kind of policy that says what ACME clients get.
 const provisionerPolicy = "provisioner"
 
-// policyKinds are the kinds in the order of the pages, each with an example to begin with.
+// policyKinds are the kinds, each with what a new one begins with. All but a profile govern something that may be in use, and
+// so begin empty.
 var policyKinds = []struct{ kind, example string }{
 	{ca.ProfilePolicy, `{"description": "Servers that speak TLS", "keys": ["P-256"], "validity": "90d", "names": {"kinds": ["dns"]}, ` +
 		`"key_usage": ["digitalSignature"], "ext_key_usage": ["serverAuth"]}`},
-	{provisionerPolicy, `{"profile": "tls-server", "names": {"permit": ["example.internal"]}}`},
-	{signing.PolicyKind, `{"formats": ["cms"], "requesters": ["machine:*"], "approval": true}`},
-	{kms.PolicyKind, `{}`}, // an example would lock out the programs that use the key,
+	{provisionerPolicy, `{}`},
+	{signing.PolicyKind, `{}`},
+	{kms.PolicyKind, `{}`},
 	{kms.StoreKind, `{}`},
-	{ca.IssuerPolicy, `{"crl": {"validity": "1d"}}`},
-	{ca.ServerPolicy, `{"issuer": "issuing"}`},
+	{ca.IssuerPolicy, `{}`},
+	{ca.ServerPolicy, `{}`},
 }
 
 func policyKind(v *kit.View, kind string) string { return v.Label("policy.", kind) }
@@ -76,7 +78,7 @@ func newPolicyRow(v *kit.View, d policy.Document) policyRow {
 		Name:    d.Name,
 		Version: d.Version,
 		State:   v.Badge(policyTones[d.State], "policy.state."+string(d.State)),
-		Author:  kit.Untrusted(d.Author),
+		Author:  v.Requester(d.Author),
 		Made:    v.Timestamp(d.Made),
 		Leaf:    d.Leaf,
 	}
@@ -89,50 +91,6 @@ func newPolicyRow(v *kit.View, d policy.Document) policyRow {
 		row.About = v.ProfileDescription(cmp.Or(said.Description, said.Profile, said.Issuer))
 	}
 	return row
-}
-
-// policyGroup is a kind with its policies.
-type policyGroup struct {
-	Kind, Title, Lead string
-	Rows              []policyRow
-}
-
-// list is GET /console/policies.
-func (pg *Pages) list(w http.ResponseWriter, r *kit.Request) error {
-	ctx := r.Context()
-	v := r.View("policies", "policies.title", nil)
-	all, err := pg.inForce(ctx)
-	if err != nil {
-		return err
-	}
-	var out []policyGroup
-	for _, k := range policyKinds {
-		g := policyGroup{Kind: k.kind, Title: policyKind(v, k.kind), Lead: v.Lang.Text("policy.lead." + k.kind)}
-		for _, d := range all {
-			if d.Kind == k.kind {
-				g.Rows = append(g.Rows, newPolicyRow(v, d))
-			}
-		}
-		newest, err := pg.Policies.Versions(ctx, k.kind, "")
-		if err != nil {
-			return err
-		}
-		for _, d := range newest {
-			if d.State != policy.Draft {
-				continue
-			}
-			at := slices.IndexFunc(g.Rows, func(row policyRow) bool { return row.Name == d.Name })
-			if at < 0 {
-				g.Rows = append(g.Rows, newPolicyRow(v, d))
-			} else {
-				g.Rows[at].Draft = d.Version
-			}
-		}
-		out = append(out, g)
-	}
-	v.SetEquivalent("profile list", "/api/v1/policies")
-	v.Data = out
-	return bundle.Show(w, http.StatusOK, "policies", v)
 }
 
 // versions are those of one policy, newest first, with the built-in one.
@@ -162,7 +120,12 @@ func (pg *Pages) versions(ctx context.Context, kind, name string) ([]policy.Docu
 // policyData is what the page of a policy shows.
 type policyData struct {
 	Kind, Name string
-	Title      string // of the kind
+	Home       home
+	Directory  string // of a provisioner
+	Settings   []kit.Row
+	Empty      bool // it sets nothing
+	More       bool // it sets members that Settings lacks
+	Edit       urls.Path
 	Versions   []policyRow
 	Shown      policyRow
 	Text       kit.Snippet // JSON
@@ -180,19 +143,23 @@ func (pg *Pages) policyPage(w http.ResponseWriter, r *kit.Request) error {
 		return err
 	}
 	if len(found) == 0 {
-		return kit.ErrNotFound
+		if kind == ca.ProfilePolicy || kind == kms.StoreKind || kind == provisionerPolicy && name != acme.DefaultProvisioner {
+			return kit.ErrNotFound // these exist only through their policy
+		}
+		found = []policy.Document{implied(kind, name)}
 	}
-	v := r.View("policies", "policy.title", nil)
+	v := policyView(r, kind, name)
 	at, err := findVersion(found, r.URL.Query().Get("version"))
 	if err != nil {
 		return err
 	}
 	d := policyData{
-		Kind:   kind,
-		Name:   name,
-		Title:  policyKind(v, kind),
-		Text:   kit.Snippet(indentJSON(found[at].JSON)),
-		Active: found[at].State == policy.Active,
+		Kind:     kind,
+		Name:     name,
+		Home:     homeOf(v, kind, name),
+		Settings: settings(v, kind, found[at].JSON),
+		Text:     kit.Snippet(indentJSON(found[at].JSON)),
+		Active:   found[at].State == policy.Active,
 	}
 	for i, one := range found {
 		row := newPolicyRow(v, one)
@@ -201,6 +168,9 @@ func (pg *Pages) policyPage(w http.ResponseWriter, r *kit.Request) error {
 		d.Retire = d.Retire || one.State == policy.Active && one.Version > 0
 	}
 	d.Shown = d.Versions[at]
+	d.Empty = len(parseObject(string(d.Text))) == 0
+	d.More = kind != ca.ProfilePolicy && applyForm(kind, string(d.Text), nil) != "{}"
+	d.Edit = urls.Policies.EditVersion(kind, name, d.Shown.Version)
 	before, err := pg.activeText(ctx, kind, name)
 	if err != nil {
 		return err
@@ -215,13 +185,25 @@ func (pg *Pages) policyPage(w http.ResponseWriter, r *kit.Request) error {
 	if before != nil {
 		d.Diff = diffLines(indentJSON(before), indentJSON(found[at].JSON))
 	}
+	if kind == provisionerPolicy {
+		d.Directory = acme.DirectoryURL(r.Site.PublicURL, name)
+	}
 	command := ""
 	if kind == ca.ProfilePolicy {
 		command = "profile show " + name
 	}
-	v.SetEquivalent(command, "/api/v1/policies/"+kind+"/"+name)
+	if found[at].Version > 0 || kind == ca.ProfilePolicy {
+		v.SetEquivalent(command, "/api/v1/policies/"+kind+"/"+name)
+	}
 	v.Data = d
 	return bundle.Show(w, http.StatusOK, "policy", v)
+}
+
+// policyView starts a page about one policy.
+func policyView(r *kit.Request, kind, name string) *kit.View {
+	v := r.View("", "policy.title", nil)
+	v.Page, v.Title = homeOf(v, kind, name).Page, heading(v, kind, name)
+	return v
 }
 
 // findVersion finds the version that a query names; without one, the one in force, or the newest.

@@ -121,6 +121,8 @@ func (caURLs) New() Path                 { return join("cas", "new") }
 func (caURLs) Sign() Path                { return join("cas", "sign") }
 func (caURLs) Act(act, name string) Path { return joinNamed("cas", name, act) }
 
+func (caURLs) Certificate(name string) Path { return joinNamed("cas", name, "certificate.pem") }
+
 // Drill is a part of the page about a compromised issuer.
 func (caURLs) Drill(part, name string) Path { return joinNamed("cas", name, "drill", part) }
 func (caURLs) Report(entry uint64) Path     { return join("reports", number(entry)) }
@@ -249,7 +251,9 @@ func (signingURLs) Page(before uint64) Path { return Signing.List().With("before
 
 type policiesURLs struct{}
 
-func (policiesURLs) List() Path                     { return join("policies") }
+func (policiesURLs) Profiles() Path                 { return join("profiles") }
+func (policiesURLs) Provisioners() Path             { return join("acme", "provisioners") }
+func (policiesURLs) NewOf(kind string) Path         { return Policies.New().With("kind", kind) }
 func (policiesURLs) New() Path                      { return join("policies", "new") }
 func (policiesURLs) Show(kind, name string) Path    { return join("policies", kind, name) }
 func (policiesURLs) Request(kind, name string) Path { return join("policies", kind, name, "ask") }
@@ -262,7 +266,7 @@ func (policiesURLs) Governed(kind, name string) Path {
 	case "signing", "sealing":
 		return Keys.Show(name)
 	case "xks":
-		return Sealing.Store(name)
+		return Sealing.List()
 	case "issuer", "server":
 		return CAs.List()
 	}

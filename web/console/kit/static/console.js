@@ -108,6 +108,14 @@ if (printButton) {
   printButton.addEventListener('click', () => print());
 }
 
+// Tick boxes in a data-lines element add and remove the lines of the text area with that ID.
+document.addEventListener('input', e => {
+  const boxes = e.target.closest('[data-lines]'), area = boxes ? document.getElementById(boxes.dataset.lines) : e.target;
+  const lines = area.value.split('\n').map(line => line.trim()).filter(line => line && (!boxes || line !== e.target.value));
+  if (boxes) area.value = [...lines, ...e.target.checked ? [e.target.value] : []].join('\n');
+  else for (const box of document.querySelectorAll(`[data-lines="${CSS.escape(area.id)}"] input`)) box.checked = lines.includes(box.value);
+}, true);
+
 // Signing out empties the tab's storage. If issue.js keeps a key there that was never downloaded, the user is asked first.
 const signOut = document.getElementById('sign-out')?.form, unsavedKeys = document.getElementById('unsaved-keys');
 signOut?.addEventListener('submit', e => {

@@ -1,0 +1,152 @@
+package policies
+
+import (
+	"context"
+	"net/http"
+	"slices"
+	"strings"
+
+	"chancery/acme"
+	"chancery/admin"
+	"chancery/admin/policy"
+	"chancery/ca"
+	"chancery/ca/certprofile"
+	"chancery/kms"
+	"chancery/signing"
+	"chancery/web/console/kit"
+	"chancery/web/console/urls"
+)
+
+// toProfiles is GET /console/policies, which once listed all kinds.
+func toProfiles(w http.ResponseWriter, _ *kit.Request) error {
+	return kit.Redirect(w, urls.Policies.Profiles())
+}
+
+// listed is a profile or provisioner in its list.
+type listed struct {
+	policyRow
+	Validity  kit.Untrusted
+	Directory string
+	Profile   kit.Untrusted
+	Names     kit.Untrusted
+	EAB       bool
+
+	json []byte
+}
+
+// listOf returns the policies of a kind that are in force or drafted.
+func (pg *Pages) listOf(ctx context.Context, v *kit.View, kind string) (rows []listed, err error) {
+	all, err := pg.inForce(ctx)
+	if err != nil {
+		return nil, err
+	}
+	for _, d := range all {
+		if d.Kind == kind {
+			rows = append(rows, listed{policyRow: newPolicyRow(v, d), json: d.JSON})
+		}
+	}
+	newest, err := pg.Policies.Versions(ctx, kind, "")
+	if err != nil {
+		return nil, err
+	}
+	for _, d := range newest {
+		if d.State != policy.Draft {
+			continue
+		}
+		if at := slices.IndexFunc(rows, func(row listed) bool { return row.Name == d.Name }); at >= 0 {
+			rows[at].Draft = d.Version
+		} else {
+			rows = append(rows, listed{policyRow: newPolicyRow(v, d), json: d.JSON})
+		}
+	}
+	return rows, nil
+}
+
+// profiles is GET /console/profiles.
+func (pg *Pages) profiles(w http.ResponseWriter, r *kit.Request) error {
+	v := r.View("policies", "nav.policies", nil)
+	rows, err := pg.listOf(r.Context(), v, ca.ProfilePolicy)
+	if err != nil {
+		return err
+	}
+	for i, row := range rows {
+		validity, _ := parseObject(string(row.json))["validity"].(string)
+		rows[i].Validity = kit.Untrusted(validity)
+	}
+	v.SetEquivalent("profile list", "/api/v1/policies")
+	return bundle.Show(w, http.StatusOK, "profiles", v.With(rows))
+}
+
+// provisioners is GET /console/acme/provisioners.
+func (pg *Pages) provisioners(w http.ResponseWriter, r *kit.Request) error {
+	v := r.View("acme", "provisioners.title", nil)
+	rows, err := pg.listOf(r.Context(), v, provisionerPolicy)
+	if err != nil {
+		return err
+	}
+	if !slices.ContainsFunc(rows, func(row listed) bool { return row.Name == acme.DefaultProvisioner }) {
+		d := implied(provisionerPolicy, acme.DefaultProvisioner)
+		rows = slices.Insert(rows, 0, listed{policyRow: newPolicyRow(v, d), json: d.JSON})
+	}
+	for i := range rows {
+		row := &rows[i]
+		row.Directory = acme.DirectoryURL(r.Site.PublicURL, row.Name)
+		if p, err := acme.ReadProvisioner(row.Name, row.json); err == nil { // else its page says what is wrong
+			row.Profile = kit.Untrusted(strings.Join(p.Offered(), ", "))
+			row.Names = kit.Untrusted(strings.Join(p.Names.Permit, ", "))
+			row.EAB = p.ExternalAccount
+		}
+	}
+	v.SetEquivalent("", "/api/v1/policies")
+	return bundle.Show(w, http.StatusOK, "provisioners", v.With(rows))
+}
+
+// implied is the policy of a thing for which officers have activated none.
+func implied(kind, name string) policy.Document {
+	return policy.Document{Kind: kind, Name: name, State: policy.Active, JSON: []byte("{}")}
+}
+
+// home is where the pages of a policy belong: the menu item, and the way back to the thing that it governs.
+type home struct {
+	Page   string
+	Crumbs []kit.ActionLink
+}
+
+func homeOf(v *kit.View, kind, name string) home {
+	at := func(page, title string, p admin.Permission, to urls.Path) home {
+		h := home{Page: page}
+		if v.Session.Principal.MaySome(p) {
+			h.Crumbs = []kit.ActionLink{{Text: v.Lang.Text(title), To: to}}
+		}
+		return h
+	}
+	switch kind {
+	case provisionerPolicy:
+		return at("acme", "provisioners.title", admin.ReadPolicies, urls.Policies.Provisioners())
+	case signing.PolicyKind, kms.PolicyKind:
+		h := at("keys", "nav.keys", admin.ReadKeys, urls.Keys.List())
+		if v.MayOn(admin.ReadKeys, admin.Resource{Key: name}) {
+			h.Crumbs = append(h.Crumbs, kit.ActionLink{Text: name, To: urls.Policies.Governed(kind, name)})
+		}
+		return h
+	case kms.StoreKind:
+		return at("sealing", "nav.sealing", admin.ReadKeys, urls.Sealing.List())
+	case ca.IssuerPolicy, ca.ServerPolicy:
+		return at("cas", "nav.cas", admin.ReadCertificates, urls.CAs.List())
+	}
+	return at("policies", "nav.policies", admin.ReadPolicies, urls.Policies.Profiles())
+}
+
+// heading names a policy: "Profile tls-server", "Who may use orders".
+func heading(v *kit.View, kind, name string) string {
+	if !v.Lang.Has("policy.of." + kind) {
+		return policyKind(v, kind)
+	}
+	return v.Lang.Text("policy.of."+kind, kit.Sanitize(name, 64))
+}
+
+// forRequests reports whether a profile certifies the keys of clients.
+func forRequests(d policy.Document) bool {
+	spec, err := certprofile.Read(d.Name, d.JSON)
+	return err == nil && spec.For(certprofile.Requests) && !spec.IsCA()
+}
