@@ -232,7 +232,9 @@ type Principal struct {
 	Assignments []Assignment
 	Owner       string            // of a machine: the requester who made it
 	Created     time.Time         // of a machine
-	Expires     time.Time         // of a machine
+	Expires     time.Time         // of a machine or a login
+	Login       string            // the ID of a person's login at the command line, or ""
+	Stale       bool              // that login was not confirmed a moment ago
 	Claims      map[string]string // of a workload: its token's claims
 }
 
@@ -265,6 +267,13 @@ var never = map[PrincipalKind][]Permission{
 	ByMachine: {ManageOfficers, ManageMachines},
 }
 
+// barred reports whether the way in which the principal authenticated rules out a permission. A login at the command line never
+// votes, and grants access, which would outlast it, only while it is fresh.
+func (p Principal) barred(perm Permission) bool {
+	grants := perm == ManageOfficers || perm == ManageMachines
+	return slices.Contains(never[p.Kind], perm) || p.Login != "" && perm == Vote || p.Stale && grants
+}
+
 // May reports whether the principal has a permission on a resource.
 func (p Principal) May(perm Permission, on Resource) bool {
 	return p.anyAssignment(perm, func(a Assignment) bool { return a.allows(perm, on) })
@@ -283,7 +292,7 @@ func (p Principal) Reach(perm Permission) (on []Resource, everything bool) {
 		return nil, true
 	}
 	for _, a := range p.Assignments {
-		if a.allowsAny(perm) && !slices.Contains(never[p.Kind], perm) {
+		if a.allowsAny(perm) && !p.barred(perm) {
 			on = append(on, Resource{Issuer: a.Issuer, Profile: a.Profile, Key: a.Key})
 		}
 	}
@@ -294,7 +303,7 @@ func (p Principal) anyAssignment(perm Permission, gives func(Assignment) bool) b
 	if p.Kind == ByAdminToken {
 		return perm.Known()
 	}
-	return !slices.Contains(never[p.Kind], perm) && slices.ContainsFunc(p.Assignments, gives)
+	return !p.barred(perm) && slices.ContainsFunc(p.Assignments, gives)
 }
 
 // isAdministrator reports whether the principal is an unrestricted administrator.
@@ -319,6 +328,18 @@ func (p Principal) Requester() string {
 	}
 	return "nobody"
 }
+
+// Proposer is the requester of what the principal asks the officers for without signing it. Only a signature may name an
+// officer, so a login at the command line asks as a machine of that officer, who then has no vote. No real machine has its name.
+func (p Principal) Proposer() string {
+	if p.Kind == ByOfficer && p.Login != "" {
+		return "machine:@cli/" + p.Requester()
+	}
+	return p.Requester()
+}
+
+// MustSign reports whether the principal can ask the officers only with a signature.
+func (p Principal) MustSign() bool { return p.Kind == ByOfficer && p.Login == "" }
 
 // asksAs reports whether a requester, as [Principal.Requester] writes it, is this officer or a machine of that officer: the
 // requester has no vote.

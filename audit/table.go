@@ -64,7 +64,7 @@ const (
 	OpDeactivate   Op = 53 // that ended
 	OpErase        Op = 48 // personal values of entries were erased
 	OpRefusals     Op = 49 // how often policy or authentication refused, per kind and minute
-	OpSession      Op = 50 // someone signed in at the console, or out
+	OpSession      Op = 50 // someone signed in or out, at the console or the command line
 	OpRelease      Op = 60 // the hold of a certificate ended, RFC 5280 §5.3.1
 	OpKeyBlock     Op = 61 // a public key gets no more certificates
 	OpKeyUnblock   Op = 62 // the block was lifted

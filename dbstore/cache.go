@@ -3,6 +3,7 @@ package dbstore
 import (
 	"chancery/acme"
 	"chancery/admin"
+	"chancery/admin/logins"
 	"chancery/admin/policy"
 	"chancery/admin/sessions"
 	"chancery/audit"
@@ -113,7 +114,7 @@ func (k cache) forget(p audit.Projection) {
 		record.Orphaned, record.PutShares,
 		responder.BeginBatch, responder.Drop, responder.PutBatch,
 		sessions.Put, sessions.Rotate, sessions.Touch, sessions.Close, sessions.Spend, sessions.PutView,
-		sessions.DropView,
+		sessions.DropView, logins.Put, logins.Confirm, logins.End,
 		signing.Begin, signing.PutSignature:
 		// These change no cached row, or only those that their statements note in [changes].
 	default:

@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"chancery/admin"
+	"chancery/admin/logins"
 	"chancery/web/problem"
 )
 
@@ -61,6 +62,16 @@ func (s *Server) authorized(needs admin.Permission, next Handler) Handler {
 
 // Forbidden is the problem for an authenticated caller who lacks a permission.
 func Forbidden(p admin.Principal, needs admin.Permission) error {
+	atConsole := p
+	atConsole.Login = ""
+	atConsole.Stale = false
+	if !p.MaySome(needs) && atConsole.MaySome(needs) {
+		if needs == admin.Vote {
+			return problem.New(problem.Forbidden, "a command-line login cannot vote; vote in the console, or with a CLI key")
+		}
+		return problem.New(problem.Forbidden,
+			"granting and withdrawing access needs a login from the last %.0f minutes; run chancery login", logins.FreshTime.Minutes())
+	}
 	var roles []string
 	for _, r := range needs.Roles() {
 		roles = append(roles, string(r))

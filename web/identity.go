@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"chancery/admin"
+	"chancery/admin/logins"
 	"chancery/ca"
 	"chancery/internal/api"
 	"chancery/internal/refusal"
@@ -21,6 +22,12 @@ import (
 type Workloads interface {
 	// Principal returns the holder of such a token, or admin.ErrUnknownMachine.
 	Principal(token string) (admin.Principal, error)
+}
+
+// Logins are the people who are logged in at the command line.
+type Logins interface {
+	// Principal returns the holder of such a token, or logins.ErrUnknown.
+	Principal(ctx context.Context, token string) (admin.Principal, error)
 }
 
 // Machines are the programs that have access to the API.
@@ -87,6 +94,13 @@ func (s *Server) authenticate(c Context) (admin.Principal, error) {
 		}
 		return admin.Principal{Kind: admin.ByAdminToken}, nil
 	}
+	if logins.IsToken(token) {
+		p, err := s.cfg.Logins.Principal(c.Request().Context(), token)
+		if errors.Is(err, logins.ErrUnknown) {
+			err = problem.New(problem.Unauthorized, "this login has expired or was revoked, or your roles or passkeys have changed")
+		}
+		return p, err
+	}
 	if admin.IsPass(token) {
 		p, err := s.cfg.Workloads.Principal(token)
 		if err != nil {
@@ -150,6 +164,7 @@ func (s *Server) whoami(c Context) error {
 		Requester:   Requester(c),
 		Roles:       RoleTexts(p.Assignments),
 		Permissions: []admin.Permission{},
+		Login:       p.Login,
 		Expires:     p.Expires,
 	}
 	for _, perm := range admin.Permissions() {

@@ -28,6 +28,7 @@ type Config struct {
 	Board     Board
 	Machines  Machines
 	Workloads Workloads
+	Logins    Logins
 	// AdminToken compares a token with the stored hash in constant time.
 	AdminToken func(token string) bool
 	// TokenOver reports whether the admin token is refused: someone has better access.

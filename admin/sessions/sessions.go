@@ -4,8 +4,11 @@ package sessions
 
 import (
 	"crypto/sha256"
+	"encoding/json/v2"
+	"fmt"
 	"time"
 
+	"chancery/admin"
 	"chancery/audit"
 )
 
@@ -46,6 +49,15 @@ type Session struct {
 // Ended reports whether the session has expired.
 func (s Session) Ended(now time.Time) bool {
 	return now.Sub(s.Seen) >= IdleTimeout || now.Sub(s.Created) >= MaxAge
+}
+
+// EntryDigest covers an officer's entry on the roster and the relying party. A session ends when it changes.
+func EntryDigest(r admin.Roster, o admin.Officer) ([32]byte, error) {
+	b, err := json.Marshal(o, json.Deterministic(true))
+	if err != nil {
+		return [32]byte{}, fmt.Errorf("the entry of officer %s: %w", o.Name, err)
+	}
+	return audit.Digest("console-entry", append([]byte(r.RPID+"\n"), b...)), nil
 }
 
 // Put stores a session in place of the browser's previous one (zero: none). Ended sessions are removed. If there are too many,

@@ -40,7 +40,8 @@ type Whoami struct {
 	Requester   string              `json:"requester"` // as the ledger names it
 	Roles       []string            `json:"roles"`
 	Permissions []admin.Permission  `json:"permissions"`      // on at least one resource
-	Expires     time.Time           `json:"expires,omitzero"` // of an API token or a client certificate's access
+	Expires     time.Time           `json:"expires,omitzero"` // of the credential
+	Login       string              `json:"login,omitempty"`  // the ID of a person's login at the command line
 }
 
 // TokenRequest is the body of POST /api/v1/token, as a form or as JSON.

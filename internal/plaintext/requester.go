@@ -16,6 +16,9 @@ func Requester(notation string) string {
 		return notation
 	}
 	name, owner, owned := strings.Cut(name, "/")
+	if name == "@cli" {
+		return Requester(owner) + " (command line)"
+	}
 	if !owned {
 		return name
 	}

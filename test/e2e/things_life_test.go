@@ -115,6 +115,19 @@ func (l *lives) allAreExported() {
 	}
 }
 
+func (l *lives) fleetingThingsAreMadeAgain() {
+	for _, one := range l.things {
+		if !one.fleeting {
+			continue
+		}
+		if gone := recovery.GoneInRecovery(); !slices.Contains(gone, one.covers[0]) {
+			l.T.Errorf("%s: a recovery does not say that it is lost: %q", one.kind, gone)
+		}
+		l.expect("after a recovery", l.KMS, one, "kept", false)
+		one.create("kept")
+	}
+}
+
 // theClockJumps has everything used while the clock is a year ahead. Whether that works does not matter.
 func (l *lives) theClockJumps() {
 	l.setClocks(350 * day)
@@ -159,7 +172,7 @@ func TestTheLifeOfEveryThing(t *testing.T) {
 	t.Parallel()
 	c := pgcluster.New(t)
 	l := &lives{past: newPast(t, c.Database(), 2)}
-	l.things = slices.Concat(l.keyThings(), l.policyThings(), l.accessThings(), []thing{l.subordinateThing()})
+	l.things = slices.Concat(l.keyThings(), l.policyThings(), l.accessThings(), []thing{l.subordinateThing(), l.loginThing(c)})
 	l.isComplete()
 	for _, one := range l.things {
 		one.create("kept")
@@ -188,6 +201,7 @@ func TestTheLifeOfEveryThing(t *testing.T) {
 	}
 	c.Restore(l.DatabaseURL, backup)
 	l.recover()
+	l.fleetingThingsAreMadeAgain()
 	l.onlyGoneIsStopped("after a recovery")
 	manifest := l.manifest()
 

@@ -34,6 +34,7 @@ type thing struct {
 	stop     func()   // 3. stops "gone"
 	missed   string   // 3. the finding then; or unmissed
 	restored bool     // 4. a restore brings it back; otherwise it says so
+	fleeting bool     // 4. a recovery ends it too, and says so
 	exported string   // 7. the file of the export that names "gone"
 	id       map[string]string
 }

@@ -52,13 +52,17 @@ func pastedLines(d *site.Desk) {
 	write(d.T, dir, "FILE", []byte("# a file to sign, and a list of endpoints\n"+d.S.HTTPS+" localhost\n"))
 	write(d.T, dir, "entry-1.proof.json", []byte(d.Fetch("ledger/1/proof.json")))
 	paste := func(line string) (string, int) {
-		return program.Run(d.T, []string{"HOME=" + dir, "PATH=" + dir + "/tools:" + os.Getenv("PATH")}, "sh", "-c", "cd && "+line)
+		env := []string{"HOME=" + dir, "XDG_CONFIG_HOME=", "PATH=" + dir + "/tools:" + os.Getenv("PATH")}
+		return program.Run(d.T, env, "sh", "-c", "cd && "+line)
 	}
 	disruptive := regexp.MustCompile(` (hsm (drain|fence|remove)|key (disable|destroy)) `)
 	ran := 0
 	for line := range strings.SplitSeq(d.Script(snippetsScript), "\x00") {
 		if !regexp.MustCompile(`^('?/|chancery|curl |certbot |lego |[A-Z_]+=)`).MatchString(line) {
 			continue
+		}
+		if strings.Contains(line, "chancery login ") && !strings.Contains(line, "--token-file") {
+			continue // it waits for a person; see TestLoginInTheBrowser
 		}
 		if disruptive.MatchString(line) {
 			line += " --dry-run"
@@ -79,8 +83,10 @@ func pastedLines(d *site.Desk) {
 	shell := kit.Shell{
 		URL: d.S.URL(""), HTTPURL: strings.TrimSuffix(d.Base, "/console/"), RootSHA256: kit.Fingerprint(root[:]), BinDir: bin,
 	}
-	for _, line := range append(shell.Setup(), shell.Command("cert list", "-state:revoked"), shell.Curl("/api/v1/officers"),
-		shell.SignClient("policy explain document")) {
+	for _, line := range []kit.Snippet{
+		shell.Login() + " --token-file -", shell.Command("cert list", "-state:revoked"), shell.Curl("/api/v1/officers"),
+		shell.SignClient("policy explain document"), shell.Local("logout"),
+	} {
 		if out, code := paste("export no_proxy='*' && " + string(line) + " < " +
 			kit.ShellQuote(filepath.Join(d.S.Dir, "admin.token"))); code != 0 {
 			d.T.Errorf("%s\nexit code %d: %.600s", line, code, out)

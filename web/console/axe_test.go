@@ -86,6 +86,7 @@ var answers = []struct{ page, fill, button, shows string }{
 		"/console/keys", `sessionStorage.setItem('unsaved ada x', '/console/'); document.querySelector('.own').open = true`,
 		"#sign-out", "#unsaved-keys",
 	},
+	{"/console/cli", `document.getElementById('code').value = 'BCDF-GHJK'`, "#continue", "#device"},
 	{"/console/backups", ``, "button[data-verify]", "#checks"},
 	{"/console/acme/orders/" + ACMEID, ``, "button.test", "#tested"},
 }

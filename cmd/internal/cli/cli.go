@@ -15,6 +15,7 @@ import (
 	"chancery/cmd/internal/cli/hsm"
 	"chancery/cmd/internal/cli/key"
 	"chancery/cmd/internal/cli/local"
+	"chancery/cmd/internal/cli/logins"
 	"chancery/cmd/internal/cli/machine"
 	"chancery/cmd/internal/cli/notices"
 	"chancery/cmd/internal/cli/officer"
@@ -34,7 +35,7 @@ func AddCommands(root *cobra.Command) {
 	root.AddCommand(local.Commands()...)
 	root.AddCommand(client.LoginCommands()...)
 	root.AddCommand(
-		officer.Command(), machine.Command(), approve.Command(),
+		officer.Command(), logins.Command(), machine.Command(), approve.Command(),
 		hsmGroup, key.Command(), cert.Command(), acme.Command(),
 		profile.Command(), profile.ApplyCommand(), ceremony.Command(), ca.Command(), bootstrap.Command(),
 		status.Command(), notices.Command(), auditGroup,

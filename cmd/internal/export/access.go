@@ -11,6 +11,8 @@ import (
 
 	"chancery/acme"
 	"chancery/admin"
+	"chancery/admin/logins"
+	"chancery/dbstore"
 	"chancery/hsmstore"
 )
 
@@ -38,6 +40,13 @@ type (
 		Created time.Time         `json:"created"`
 		Expires time.Time         `json:"expires"`
 		Revoked time.Time         `json:"revoked,omitzero"`
+	}
+	exportedLogin struct {
+		ID      string    `json:"id"`
+		Kind    string    `json:"kind"`
+		Person  string    `json:"person"`
+		Created time.Time `json:"created"`
+		Expires time.Time `json:"expires"`
 	}
 	exportedBinding struct {
 		ID          string    `json:"kid"`
@@ -96,6 +105,16 @@ func (l *fullExport) credentials(ctx context.Context) error {
 	}
 	err = writeLines(l.x, "service-accounts.jsonl", machines, func(m admin.Machine) exportedMachine {
 		return exportedMachine{RenewedMachine: m.Renewed(), Kind: m.Kind, Created: m.Created, Expires: m.Expires, Revoked: m.Revoked}
+	})
+	if err != nil {
+		return err
+	}
+	people, err := dbstore.Logins{Store: l.st}.Confirmed(ctx)
+	if err != nil {
+		return err
+	}
+	err = writeLines(l.x, "logins.jsonl", people, func(one logins.Login) exportedLogin {
+		return exportedLogin{ID: one.ID, Kind: one.Kind, Person: one.Subject, Created: one.Created, Expires: one.Expires}
 	})
 	if err != nil {
 		return err

@@ -39,6 +39,7 @@ type attempt struct {
 	Commands
 	connection.Target
 	fingerprints []string
+	noBrowser    bool
 }
 
 // Login returns the command login.
@@ -47,8 +48,10 @@ func (cs Commands) Login() *cobra.Command {
 	c := &cobra.Command{
 		Use: "login [URL] --fingerprint SHA256", Short: "Log in to a server, and make it the default of all commands",
 		Long: "Stores the server, its root certificate and your credential as a named context. Get the root's fingerprint from\n" +
-			"somebody you trust. Without URL, it logs in to the current context again.",
-		Example: "  login https://ca.example --fingerprint AB:CD:… --token-file token.txt\n" +
+			"somebody you trust. Without URL, it logs in to the current context again.\n\n" +
+			"People get a link and a code, and confirm in a browser on any device. Programs give --token-file.",
+		Example: "  login https://ca.example --fingerprint AB:CD:…\n" +
+			"  login https://ca.example --fingerprint AB:CD:… --token-file token.txt\n" +
 			"  login https://test.example --roots root.pem --token-file - --context test",
 		Args: cobra.MaximumNArgs(1), PreRunE: refuseInherited, RunE: a.run,
 	}
@@ -59,6 +62,7 @@ func (cs Commands) Login() *cobra.Command {
 	f.StringVar(&a.TokenFile, "token-file", "", "log in with the API token in this `FILE`, or - for standard input")
 	f.StringVar(&a.ClientCert, "client-cert", "", "log in to listen.admin with the client certificate in this PEM `FILE`")
 	f.StringVar(&a.ClientKey, "client-key", "", "PEM `FILE` of its private key")
+	f.BoolVar(&a.noBrowser, "no-browser", false, "only print the link; do not open it")
 	if cs.OfficerKeys {
 		f.StringVar(&a.As, "as", "", "log in as the officer of this `NAME`, with a CLI key; it also signs your requests and votes")
 		f.StringVar(&a.AsKey, "as-key", "", "`FILE` with that key (0600)")
@@ -109,6 +113,10 @@ func (a *attempt) run(c *cobra.Command, args []string) error {
 	fmt.Fprintf(c.OutOrStdout(), "Logged in to %s as %s%s. The current context is %s.\n",
 		a.Server, plaintext.Visible(stored.Identity), until(stored.Expires), stored.Name)
 	a.noteOverrides(c, &stored)
+	if previous != nil && previous.Token != stored.Token {
+		previous.Pinned = stored.Pinned
+		_ = a.endAtServer(c.Context(), previous) // nobody has its token any more, and it expires
+	}
 	return nil
 }
 
@@ -198,7 +206,7 @@ func (a *attempt) getCredential(c *cobra.Command) (err error) {
 	case a.TokenFile != "":
 		a.Token, err = a.Bearer()
 	case a.Credential == connection.Credential{}:
-		err = exit.Errorf(exit.Usage, "give a credential, such as --token-file FILE; see %s --help", c.CommandPath())
+		a.Token, err = a.inBrowser(c)
 	}
 	a.TokenFile = ""
 	return err
@@ -262,8 +270,8 @@ func named(name string) (*connection.Context, error) {
 func (cs Commands) Logout() *cobra.Command {
 	var name string
 	c := &cobra.Command{
-		Use: "logout", Short: "Forget a stored login",
-		Long:    "Removes the context from this machine. An API token stays valid until it is revoked or expires.",
+		Use: "logout", Short: "Log out of a server",
+		Long:    "Removes the context, and revokes a login that you confirmed in the browser. An API token stays valid.",
 		Example: "  logout\n  logout --context test",
 		Args:    cobra.NoArgs, PreRunE: refuseInherited,
 		RunE: func(c *cobra.Command, _ []string) error {
@@ -271,8 +279,12 @@ func (cs Commands) Logout() *cobra.Command {
 			if err != nil {
 				return err
 			}
+			unrevoked := cs.endAtServer(c.Context(), stored)
 			if err := stored.Remove(); err != nil {
 				return err
+			}
+			if unrevoked != nil {
+				return fmt.Errorf("the context is removed, but its login stays valid%s: %w", until(stored.Expires), unrevoked)
 			}
 			_, err = fmt.Fprintf(c.OutOrStdout(), "Logged out of %s. The context %s is removed.\n", stored.Server, stored.Name)
 			return err

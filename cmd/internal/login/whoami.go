@@ -23,6 +23,7 @@ type identity struct {
 	Requester   string    `json:"requester"`
 	Roles       []string  `json:"roles"`
 	Permissions []string  `json:"permissions"`
+	Login       string    `json:"login"`
 	Expires     time.Time `json:"expires"`
 }
 

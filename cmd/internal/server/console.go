@@ -24,6 +24,7 @@ import (
 	"chancery/web/console/keys"
 	"chancery/web/console/kit"
 	"chancery/web/console/ledger"
+	"chancery/web/console/logins"
 	"chancery/web/console/machines"
 	"chancery/web/console/members"
 	"chancery/web/console/officers"
@@ -53,6 +54,7 @@ func (s *server) newConsole(ctx context.Context, f *services) (*console.Console,
 	}
 	if provider != nil { // a nil pointer in an interface would count as a provider
 		sessions.Provider, entrance.Provider = provider, provider
+		f.logins.Provider = provider
 	}
 	cfg := console.Config{Sessions: sessions, PublicURL: s.cfg.PublicURL, Shell: s.shell(f.landing), Dev: s.dev, Log: s.log}
 	return console.New(cfg, append(s.consoleFaces(f, store), entrance)...)
@@ -125,6 +127,7 @@ func (s *server) consoleFaces(f *services, views certificates.SavedViews) []cons
 		&officers.Pages{Ledger: entries, Rosters: f.board.Rosters, Enrolments: f.enrolments, Drafts: drafts},
 		&machines.Pages{Machines: f.machines},
 		&settings.Pages{Service: s.service(), Health: s.health.Report, Targets: s.cfg.NoticeSummaries()},
+		&logins.Pages{Logins: f.logins, Refused: s.ledger.Refused},
 		&account.Pages{Board: f.board, Enrolments: f.enrolments, Drafts: drafts},
 	}
 }

@@ -23,6 +23,7 @@ import (
 	"chancery/web/rest/certificates"
 	"chancery/web/rest/keys"
 	"chancery/web/rest/ledger"
+	"chancery/web/rest/logins"
 	"chancery/web/rest/machines"
 	"chancery/web/rest/members"
 	"chancery/web/rest/officers"
@@ -48,7 +49,7 @@ func (s *server) newEdge(ctx context.Context, f *services, pages http.Handler) (
 	}
 	cfg := web.Config{
 		Registry: s.authority.Registry, Inventory: s.authority.Inventory, Board: f.board, Machines: f.machines, Workloads: workloads,
-		Lineage:    s.authority.Registry,
+		Logins: f.logins, Lineage: s.authority.Registry,
 		AdminToken: tokenOK, TokenOver: s.adminTokenRefused(f.board), Ready: s.health.ready, Findings: s.health.public,
 		Refused:   s.ledger.Refused,
 		PublicURL: s.cfg.PublicURL, PublicHTTPURL: s.cfg.PublicHTTPURL, Dev: s.dev, Log: s.log, GetCertificate: f.own.get,
@@ -99,6 +100,7 @@ func (s *server) newEdge(ctx context.Context, f *services, pages http.Handler) (
 		&approvals.Face{Board: f.board},
 		&officers.Face{Board: f.board, Enrolments: f.enrolments},
 		&machines.Face{Inventory: s.authority.Inventory, Machines: f.machines, Workloads: workloads},
+		&logins.Face{Logins: f.logins},
 		&settings.Face{TestNotice: s.outbound.notices.Try, Settings: s.service().Settings, Status: s.health.status},
 		&repository.Face{Registry: s.authority.Registry, Publisher: s.authority.Publisher, Responder: f.ocsp, Keyless: s.keyless},
 		&landing.Face{Landing: f.landing},

@@ -6,15 +6,18 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+	"time"
 
 	"golang.org/x/sync/errgroup"
 
 	"chancery/acme"
 	"chancery/admin"
+	"chancery/admin/logins"
 	"chancery/audit"
 	"chancery/ca"
 	"chancery/ca/responder"
 	"chancery/cmd/internal/config"
+	"chancery/dbstore"
 	"chancery/internal/exit"
 	"chancery/internal/ops/backup"
 	"chancery/internal/ops/hierarchy"
@@ -195,6 +198,7 @@ type services struct {
 	board      *admin.Board
 	enrolments *admin.Enrolments
 	machines   *admin.Machines
+	logins     *logins.Service
 	planner    hierarchy.Planner
 	drills     *hierarchy.Drills
 }
@@ -237,6 +241,7 @@ func (s *server) newServices(ctx context.Context, l listeners, page landing.Page
 		ocsp:    responder.New(responder.Config{CA: s.authority, Keys: s.hsm, Ledger: s.ledger, Storage: s.db.CA(), Log: s.log}),
 		landing: page, acmeServer: acmeServer, own: own, tsa: tsa,
 		board: board, enrolments: s.enrolments(board), machines: s.machines(board),
+		logins:  &logins.Service{Ledger: s.ledger, Storage: dbstore.Logins{Store: s.db}, Rosters: board.Rosters, Now: time.Now},
 		planner: planner, drills: hierarchy.NewDrills(planner, records, s.log),
 	}, nil
 }

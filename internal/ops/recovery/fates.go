@@ -3,6 +3,7 @@ package recovery
 import (
 	"chancery/acme"
 	"chancery/admin"
+	"chancery/admin/logins"
 	"chancery/admin/policy"
 	"chancery/admin/sessions"
 	"chancery/audit"
@@ -123,6 +124,7 @@ var Kinds = []Kind{
 		Rows: rows{sessions.Put{}, sessions.Rotate{}, sessions.Touch{}, sessions.Close{}, sessions.Spend{}, sessions.PutView{},
 			sessions.DropView{}},
 	},
+	{What: "command-line logins", Recovery: Gone, Restore: Gone, Rows: rows{logins.Put{}, logins.Confirm{}, logins.End{}}},
 	{
 		What: "drafts of policies, reports and watched endpoints", Recovery: Gone, Restore: Gone,
 		Ops:  ops{audit.OpReport, audit.OpEndpoints},

@@ -24,6 +24,7 @@ import (
 	"chancery/web/console/keys"
 	"chancery/web/console/kit"
 	"chancery/web/console/ledger"
+	loginpages "chancery/web/console/logins"
 	"chancery/web/console/machines"
 	"chancery/web/console/members"
 	"chancery/web/console/officers"
@@ -143,6 +144,7 @@ func (f *Fixture) Faces(b Backend, open *kit.Sessions) []console.Face {
 			{Name: "ops", To: "hooks.corp.example", Events: notices.Events[1:5]},
 			{Name: "pay", Mail: true, To: "pay@corp.example", Names: []string{"pay.corp.example"}},
 		}},
+		&loginpages.Pages{Logins: f.Logins, Refused: b.Refused},
 		&account.Pages{Board: b.Board, Enrolments: b.Enrolments, Drafts: drafts},
 	}
 }

@@ -33,6 +33,7 @@ import (
 	"golang.org/x/mod/sumdb/tlog"
 
 	"chancery/admin"
+	"chancery/admin/logins"
 	"chancery/admin/sessions"
 	"chancery/audit"
 	"chancery/ca"
@@ -40,6 +41,7 @@ import (
 	"chancery/hsmstore"
 	"chancery/internal/ops/health"
 	"chancery/internal/refusal"
+	"chancery/test/fake/fakelogins"
 	"chancery/web/console"
 	"chancery/web/console/kit"
 	"chancery/web/console/ledger"
@@ -295,6 +297,7 @@ type Fixture struct {
 	Sessions   *FakeSessions
 	Enrolments *fakeEnrolments
 	Machines   *fakeMachines
+	Logins     *logins.Service
 	Office     *fakeOffice
 	Cluster    *fakeCluster
 	Recorded   []audit.Session
@@ -352,6 +355,8 @@ func NewFixture(t testing.TB, edit ...func(*Fixture, *Backend)) *Fixture {
 			Rows: map[sessions.ID]sessions.Session{}, spent: map[[32]byte]bool{},
 		}, Enrolments: &fakeEnrolments{}, Machines: &fakeMachines{}, Office: &fakeOffice{},
 	}
+	f.Logins = fakelogins.New(f.Board.Rosters, f.Clock)
+	fakelogins.Fill(f.Logins, "4f2a9c07d1e35b68")
 	f.Cluster = &fakeCluster{f: f, stats: map[string]hsmstore.MemberStats{}}
 	cfg := Backend{
 		Drills:       &FakeDrills{},
@@ -650,7 +655,7 @@ func (f *Fixture) Session(t testing.TB, board signin.Board, into kit.SessionStor
 		t.Fatal(err)
 	}
 	o, ok := h.Current().Officer(officer)
-	entry, err := kit.EntryDigest(h.Current(), o)
+	entry, err := sessions.EntryDigest(h.Current(), o)
 	if err != nil || !ok {
 		t.Fatalf("officer %s: %v", officer, err)
 	}

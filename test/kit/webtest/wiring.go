@@ -5,11 +5,13 @@ import (
 	"crypto/tls"
 	"log/slog"
 	"net/http"
+	"time"
 
 	"chancery/admin"
 	"chancery/audit"
 	"chancery/internal/api"
 	"chancery/signing/examine"
+	"chancery/test/fake/fakelogins"
 	"chancery/test/fake/fakesealing"
 	"chancery/web"
 	"chancery/web/kms/gateway"
@@ -22,6 +24,7 @@ import (
 	"chancery/web/rest/certificates"
 	"chancery/web/rest/keys"
 	"chancery/web/rest/ledger"
+	"chancery/web/rest/logins"
 	"chancery/web/rest/machines"
 	"chancery/web/rest/members"
 	"chancery/web/rest/officers"
@@ -110,10 +113,12 @@ func role[Role any](fake any) Role {
 
 // NewServer wires the parts as the real server does.
 func (p Parts) NewServer() (*web.Server, error) {
+	terminals := fakelogins.New(func(ctx context.Context) (admin.History, error) { return p.Approvals.Rosters(ctx) }, time.Now)
+	fakelogins.Fill(terminals, ApprovalID)
 	cfg := web.Config{
 		Registry:  role[web.Registry](p.CA),
 		Inventory: role[web.Inventory](p.CA),
-		Board:     p.Approvals, Machines: p.Machines, Workloads: p.Workloads,
+		Board:     p.Approvals, Machines: p.Machines, Workloads: p.Workloads, Logins: terminals,
 		AdminToken: p.AdminToken, TokenOver: p.TokenOver, Ready: p.Ready, Findings: p.Findings, Refused: p.Refused,
 		PublicURL: p.PublicURL, PublicHTTPURL: p.PublicHTTPURL, Dev: p.Dev, Log: p.Log, GetCertificate: p.GetCertificate,
 	}
@@ -172,6 +177,7 @@ func (p Parts) NewServer() (*web.Server, error) {
 		},
 		&approvals.Face{Board: p.Approvals},
 		&officers.Face{Board: p.Approvals, Enrolments: p.Officers},
+		&logins.Face{Logins: terminals},
 		&machines.Face{Inventory: role[machines.Inventory](p.CA), Machines: p.Machines, Workloads: p.Workloads},
 		&settings.Face{TestNotice: p.TestNotice, Settings: p.Settings, Status: p.Status},
 		&repository.Face{

@@ -80,7 +80,7 @@ func newFixture(t *testing.T) *fixture {
 }
 
 func (f *fixture) Session(context.Context, sessions.ID) (sessions.Session, error) {
-	entry, err := kit.EntryDigest(f.roster, f.roster.Officers[0])
+	entry, err := sessions.EntryDigest(f.roster, f.roster.Officers[0])
 	now := time.Now()
 	return sessions.Session{
 		Kind: sessions.Officer, Subject: "dan", Entry: entry, Created: now, Seen: now, Authenticated: now, Form: "token",

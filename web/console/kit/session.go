@@ -61,15 +61,6 @@ func randomHex() string {
 	return hex.EncodeToString(b[:])
 }
 
-// EntryDigest covers an officer's entry on the roster and the relying party. A session ends when it changes.
-func EntryDigest(r admin.Roster, o admin.Officer) ([32]byte, error) {
-	b, err := json.Marshal(o, json.Deterministic(true))
-	if err != nil {
-		return [32]byte{}, fmt.Errorf("the entry of officer %s: %w", o.Name, err)
-	}
-	return audit.Digest("console-entry", append([]byte(r.RPID+"\n"), b...)), nil
-}
-
 // Find returns the session of a request, or nil. Polling passes touch = false, so that an open page does not keep an absent
 // user signed in. An officer who left the roster, or whose entry changed, is signed out.
 func (m *Sessions) Find(r *Request, touch bool) (*Session, error) {
@@ -125,7 +116,7 @@ func (m *Sessions) identify(ctx context.Context, s *Session) (bool, error) {
 	if s.Officer, ok = s.Roster.Officer(s.Subject); !ok {
 		return false, nil
 	}
-	digest, err := EntryDigest(s.Roster, s.Officer)
+	digest, err := sessions.EntryDigest(s.Roster, s.Officer)
 	s.Principal = s.Roster.Principal(s.Officer).Following(m.Lineage)
 	return digest == s.Entry, err
 }
@@ -138,7 +129,7 @@ func (s *Session) IsFresh(now time.Time) bool { return now.Sub(s.Authenticated) 
 func (m *Sessions) OpenForOfficer(
 	ctx context.Context, w http.ResponseWriter, r *Request, roster admin.Roster, o admin.Officer, credential []byte, op audit.OpID,
 ) error {
-	entry, err := EntryDigest(roster, o)
+	entry, err := sessions.EntryDigest(roster, o)
 	if err != nil {
 		return err
 	}

@@ -18,7 +18,7 @@ type Shell struct {
 	BinDir      string // the folder of the programs; "": they are on the PATH
 }
 
-// profileDir is where [Shell.Setup] keeps the root, the token and CLI keys.
+// profileDir is where officers keep their CLI keys, beside the contexts of chancery login.
 const profileDir = "~/.config/chancery"
 
 // Program returns the word that starts one of Chancery's programs.
@@ -32,20 +32,32 @@ func (s Shell) file(name string) string {
 }
 
 // Roots returns the word that names the file of trusted roots.
-func (s Shell) Roots() string { return s.file("root.pem") }
-
-func (s Shell) token() string {
+func (s Shell) Roots() string {
 	if s.DevDir != "" {
-		return s.file("admin.token")
+		return s.file("root.pem")
 	}
-	return s.file("token")
+	return `"$(` + s.ofContext("roots") + `)"`
 }
 
+// ofContext returns the command that prints a part of this server's context, and never of another's.
+func (s Shell) ofContext(part string) string {
+	return string(s.Local("context " + part + " " + ShellQuote(s.URL)))
+}
+
+// printToken returns the command that prints the API token.
+func (s Shell) printToken() string {
+	if s.DevDir != "" {
+		return "cat " + s.file("admin.token")
+	}
+	return s.ofContext("token")
+}
+
+// serverFlags names the development folder, so that a line for it never reaches the server of a context.
 func (s Shell) serverFlags() string {
 	if s.DevDir != "" {
 		return " --dir " + ShellQuote(s.DevDir)
 	}
-	return " --server " + ShellQuote(s.URL) + " --roots " + s.Roots()
+	return ""
 }
 
 // Local returns a chancery command that needs no server. args are already quoted.
@@ -55,9 +67,6 @@ func (s Shell) Local(args string) Snippet { return Snippet(s.Program("chancery")
 // with a minus sign.
 func (s Shell) Command(args string, operands ...string) Snippet {
 	flags := s.serverFlags()
-	if s.DevDir == "" {
-		flags += " --token-file " + s.token()
-	}
 	words, dashed := "", false
 	for _, o := range operands {
 		if o != "" {
@@ -77,8 +86,10 @@ func (s Shell) AsOfficer(args, officer string) Snippet {
 
 // SignClient returns a chancery-sign command.
 func (s Shell) SignClient(args string) Snippet {
-	return Snippet(s.Program("chancery-sign") + " " + args + " --url " + ShellQuote(s.URL) + " --root " + s.Roots() +
-		" --token-file " + s.token())
+	if s.DevDir != "" {
+		args += " --server " + ShellQuote(s.URL) + " --roots " + s.Roots() + " --token-file " + s.file("admin.token")
+	}
+	return Snippet(s.Program("chancery-sign") + " " + args)
 }
 
 // Curl returns the line that reads a path of the API.
@@ -87,26 +98,32 @@ func (s Shell) Curl(path string) Snippet {
 	if s.DevDir != "" { // a proxy cannot reach this machine's localhost
 		direct = " --noproxy '*'"
 	}
-	return Snippet("curl --fail-with-body" + direct + " --cacert " + s.Roots() + ` -H "Authorization: Bearer $(cat ` + s.token() + `)" ` +
+	return Snippet("curl --fail-with-body" + direct + " --cacert " + s.Roots() + ` -H "Authorization: Bearer $(` + s.printToken() + `)" ` +
 		ShellQuote(strings.TrimSuffix(s.URL, "/")+path))
 }
 
 // Bootstrap returns the line that fetches the root into a file, which is already quoted.
 func (s Shell) Bootstrap(file string) Snippet {
-	return s.Local("bootstrap --url " + strings.TrimSuffix(s.HTTPURL, "/") + " --fingerprint " +
+	return s.Local("bootstrap --server " + strings.TrimSuffix(s.HTTPURL, "/") + " --fingerprint " +
 		s.RootSHA256 + " --out " + file)
 }
 
-// Setup returns the lines that prepare a machine for the others; none in development. The token is read from the terminal, so
-// that it stays out of the shell's history.
+// Login returns the line with which a person logs in through the browser.
+func (s Shell) Login() Snippet {
+	return s.Local("login " + ShellQuote(s.URL) + " --fingerprint " + s.RootSHA256)
+}
+
+// LoginAs returns the line with which an officer logs in with a CLI key.
+func (s Shell) LoginAs(officer string) Snippet {
+	return s.Login() + Snippet(" --as "+ShellQuote(officer)+" --as-key "+s.file("officers/"+officer+".pem"))
+}
+
+// Setup returns the lines that prepare a machine for the others; none in development.
 func (s Shell) Setup() []Snippet {
 	if s.DevDir != "" {
 		return nil
 	}
-	return []Snippet{
-		"mkdir -p " + profileDir + "/officers && " + s.Bootstrap(s.Roots()),
-		Snippet("(umask 077 && printf 'API token: ' && head -n 1 > " + s.token() + ")"),
-	}
+	return []Snippet{s.Login()}
 }
 
 // ClientRoot returns the file in which ACME clients find the root, not quoted.

@@ -57,6 +57,9 @@ func (v *View) Requester(requester string) Untrusted {
 		return Untrusted(name)
 	case kind == "machine":
 		name, owner, owned := strings.Cut(name, "/")
+		if name == "@cli" { // see admin.Principal.Proposer
+			return Untrusted(v.Lang.Text("requester.cli", string(v.Requester(owner))))
+		}
 		if owned {
 			return Untrusted(v.Lang.Text("requester.owned", name, string(v.Requester(owner))))
 		}

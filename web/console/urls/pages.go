@@ -28,6 +28,7 @@ var (
 	Issue        issueURLs
 	Endpoints    endpointsURLs
 	Account      accountURLs
+	Logins       loginsURLs
 )
 
 // All is how templates reach them: {{url.Keys.Show .Name}}.
@@ -52,6 +53,7 @@ type All struct {
 	Issue        issueURLs
 	Endpoints    endpointsURLs
 	Account      accountURLs
+	Logins       loginsURLs
 }
 
 type overviewURLs struct{}

@@ -84,6 +84,8 @@ var returnPages = []returnPage{
 	page("invite", "officers/invite"),
 	page("quorum", "officers/quorum"),
 	page("withdraw:*", "officers/enrolments/*/withdraw", IsID),
+	page("cli", "cli"),
+	page("logins", "logins"),
 	page("machines", "machines"),
 	page("new-machine", "machines/new"),
 	page("revoke-machine:*", "machines/*/revoke", IsID),

@@ -74,7 +74,7 @@ func (s *Face) propose(c web.Context, action string, parameters any, by api.Aske
 	ctx, cancel := web.Detach(c)
 	defer cancel()
 	a, err := s.Board.Propose(ctx, admin.Ask{Action: action, Parameters: j, Lifetime: time.Duration(by.Lifetime) * time.Second,
-		Officer: by.Officer, Proposal: by.Proposal, Signature: by.Signature, Requester: web.Principal(c).Requester()})
+		Officer: by.Officer, Proposal: by.Proposal, Signature: by.Signature, Requester: web.Principal(c).Proposer()})
 	if err != nil {
 		return err
 	}

@@ -176,7 +176,7 @@ func (s *Issuance) propose(ctx context.Context, c web.Context, action string, as
 	if err != nil {
 		return out, fmt.Errorf("encoding the request for the officers: %w", err)
 	}
-	a, err := s.Board.Propose(ctx, admin.Ask{Action: action, Parameters: j, Requester: web.Principal(c).Requester(), Vouched: true})
+	a, err := s.Board.Propose(ctx, admin.Ask{Action: action, Parameters: j, Requester: web.Principal(c).Proposer(), Vouched: true})
 	if err != nil {
 		return out, err
 	}
@@ -191,7 +191,7 @@ func (s *Issuance) certificateRequest(c web.Context) error {
 		return err
 	}
 	actions := []string{admin.IssueCertificate, admin.SignSubordinate, admin.RevokeMany}
-	if !slices.Contains(actions, a.Asked.Action) || a.Asked.Requester != web.Principal(c).Requester() {
+	if !slices.Contains(actions, a.Asked.Action) || a.Asked.Requester != web.Principal(c).Proposer() {
 		return problem.New(problem.NotFound, "you have no request %s", problem.Quote(a.ID)).At("", "id")
 	}
 	return web.WriteJSON(c, http.StatusOK, requestOf(a))

@@ -288,7 +288,7 @@ func (s *Revocation) revokeMany(c web.Context) error {
 		found, err = ca.Choose(counting, s.Inventory.Certificates, body.Query, q, maxChosen, ask.May)
 		needsOfficers := s.RevokeAlone > 0 && found.Number > s.RevokeAlone
 		if err == nil && !found.More && needsOfficers && body.SameKey {
-			if web.Principal(c).Kind == admin.ByOfficer {
+			if web.Principal(c).MustSign() {
 				return problem.New(problem.NeedsOfficers,
 					"revoking %d certificates needs the officers' approval, and an officer's own request cannot include same_key; "+
 						"send it with a token, or revoke by key (--of-key)", found.Number).At("/same_key", "")
@@ -369,13 +369,13 @@ func restrictToCounted(ask ca.BulkRequest, found *ca.Chosen) func(*ca.Certificat
 
 // askToRevoke has the officers decide on the certificates that a search finds.
 func (s *Revocation) askToRevoke(ctx context.Context, c web.Context, p admin.RevokeManyParameters, found ca.Chosen) error {
-	if web.Principal(c).Kind == admin.ByOfficer {
+	if web.Principal(c).MustSign() {
 		return problem.New(problem.NeedsOfficers,
 			"revoking %d certificates needs the officers' approval; an officer must sign their own request, "+
 				"so submit it at %s/console/certificates/revoke?q=%s", found.Number, s.site.Base, url.QueryEscape(p.Search)).
 			At("/query", "")
 	}
-	if err := s.Board.Room(ctx, web.Principal(c).Requester()); err != nil { // the list is recorded permanently
+	if err := s.Board.Room(ctx, web.Principal(c).Proposer()); err != nil { // the list is recorded permanently
 		return err
 	}
 	if err := s.Selections.KeepChosen(ctx, &found, &p, web.Requester(c), web.ClientAddress(c)); err != nil {
@@ -385,7 +385,7 @@ func (s *Revocation) askToRevoke(ctx context.Context, c web.Context, p admin.Rev
 	if err != nil {
 		return fmt.Errorf("encoding the request for the officers: %w", err)
 	}
-	a, err := s.Board.Propose(ctx, admin.Ask{Action: admin.RevokeMany, Parameters: j, Requester: web.Principal(c).Requester()})
+	a, err := s.Board.Propose(ctx, admin.Ask{Action: admin.RevokeMany, Parameters: j, Requester: web.Principal(c).Proposer()})
 	if err != nil {
 		return err
 	}

@@ -200,7 +200,7 @@ func (s *Signing) askToSign(ctx context.Context, c web.Context, o signing.Order,
 	if err != nil {
 		return fmt.Errorf("encoding the request for the officers: %w", err)
 	}
-	a, err := s.Board.Propose(ctx, admin.Ask{Action: admin.SignFile, Parameters: j, Requester: web.Principal(c).Requester(), Vouched: true})
+	a, err := s.Board.Propose(ctx, admin.Ask{Action: admin.SignFile, Parameters: j, Requester: web.Principal(c).Proposer(), Vouched: true})
 	if err != nil {
 		return err
 	}
@@ -231,7 +231,7 @@ func (s *Signing) signingRequest(c web.Context) error {
 	if err != nil {
 		return err
 	}
-	if a.Asked.Action != admin.SignFile || a.Asked.Requester != web.Principal(c).Requester() {
+	if a.Asked.Action != admin.SignFile || a.Asked.Requester != web.Principal(c).Proposer() {
 		return missing
 	}
 	out := signapi.Pending{ID: a.ID, State: string(a.State), Expires: a.Asked.Expires, Reason: a.Reason}

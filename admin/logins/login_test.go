@@ -1,0 +1,52 @@
+package logins_test
+
+import (
+	"context"
+	"errors"
+	"testing"
+	"time"
+
+	"chancery/admin"
+	"chancery/admin/logins"
+	"chancery/admin/sessions"
+	"chancery/test/fake/fakelogins"
+)
+
+func FuzzParseCode(f *testing.F) {
+	for _, typed := range []string{"BCDF-GHJK", " bcdf ghjk\r\n", "\ufeffbcdfghjk", "ｂｃｄｆーＧＨＪＫ"} {
+		if got := logins.ParseCode(typed); got != "BCDF-GHJK" {
+			f.Errorf("%q is read as %q", typed, got)
+		}
+		f.Add(typed)
+	}
+	f.Fuzz(func(t *testing.T, typed string) {
+		if code := logins.ParseCode(typed); logins.ParseCode(code) != code {
+			t.Errorf("%q is read as %q, which is not a code", typed, code)
+		}
+	})
+}
+
+type provider [32]byte
+
+func (p provider) Fingerprint() [32]byte { return p }
+
+func TestSingleSignOn(t *testing.T) {
+	s := fakelogins.New(func(context.Context) (admin.History, error) { return admin.History{}, nil }, time.Now)
+	s.Provider = provider{1}
+	one, err := s.Ask(t.Context(), logins.DigestOf("chl_x"), "", "")
+	if err != nil {
+		t.Fatal(err)
+	}
+	by := sessions.Session{Kind: sessions.OIDC, Subject: "eve", Entry: provider{1}, Roles: `[{"role": "administrator"}]`}
+	if err := s.Confirm(t.Context(), one, by); err != nil {
+		t.Fatal(err)
+	}
+	who, err := s.Principal(t.Context(), "chl_x")
+	if who.Requester() != "oidc:eve" || !who.MaySome(admin.ReadKeys) || who.MaySome(admin.Propose) || who.MaySome(admin.ManageMachines) {
+		t.Errorf("the terminal is %+v, %v", who, err)
+	}
+	s.Provider = provider{2}
+	if _, err := s.Principal(t.Context(), "chl_x"); !errors.Is(err, logins.ErrUnknown) {
+		t.Errorf("after the provider's settings have changed: %v", err)
+	}
+}

@@ -1,0 +1,231 @@
+package logins
+
+import (
+	"context"
+	"encoding/hex"
+	"encoding/json/v2"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"chancery/admin"
+	"chancery/admin/sessions"
+	"chancery/audit"
+	"chancery/internal/refusal"
+)
+
+// Service opens, recognises and ends logins, on any node.
+type Service struct {
+	Ledger  admin.EnrolmentLedger
+	Storage Storage
+	Rosters func(ctx context.Context) (admin.History, error)
+	// Provider is the OpenID provider, if there is one. Logins that were confirmed under other settings have ended.
+	Provider interface{ Fingerprint() [32]byte } `optional:"true"`
+	Now      func() time.Time
+}
+
+// ErrUnknown is returned for a token or code that is not valid, whatever the reason.
+var ErrUnknown = errors.New("there is no such login, or it has ended")
+
+// maxDevice is the longest name of a terminal, in bytes.
+const maxDevice = 100
+
+// Ask stores the wish of a terminal to log in. Anyone can call it, so the caller limits the rate.
+func (s *Service) Ask(ctx context.Context, token Digest, device, address string) (Login, error) {
+	now := s.Now().UTC().Truncate(time.Second)
+	one := Login{
+		Op: audit.NewOpID(), Token: token, Code: newCode(), Device: audit.Text(device, maxDevice), Address: address,
+		Created: now, Expires: now.Add(CodeLife),
+	}
+	id := audit.Digest("login", one.Op[:])
+	one.ID = hex.EncodeToString(id[:8])
+	err := s.Ledger.Write(ctx, Put{one})
+	if errors.Is(err, audit.ErrExists) {
+		return one, refusal.New(refusal.Closed, "", "this login was already started; start a new one")
+	}
+	return one, err
+}
+
+func (s *Service) valid(one Login, err error) (Login, error) {
+	switch {
+	case errors.Is(err, audit.ErrNotFound):
+		return Login{}, ErrUnknown
+	case err != nil:
+		return Login{}, fmt.Errorf("reading a login: %w", err)
+	case !one.validAt(s.Now()):
+		return Login{}, ErrUnknown
+	}
+	return one, nil
+}
+
+// Find returns the login of a token, waiting or confirmed, or [ErrUnknown].
+func (s *Service) Find(ctx context.Context, token string) (Login, error) {
+	if !IsToken(token) {
+		return Login{}, ErrUnknown
+	}
+	return s.valid(s.Storage.ByToken(ctx, DigestOf(token)))
+}
+
+// Waiting returns the login whose code a person typed, or [ErrUnknown].
+func (s *Service) Waiting(ctx context.Context, typed string) (Login, error) {
+	code := ParseCode(typed)
+	if code == "" {
+		return Login{}, ErrUnknown
+	}
+	return s.valid(s.Storage.ByCode(ctx, code))
+}
+
+// Confirm gives a waiting login to the person of a console session. Errors: [ErrUnknown], *refusal.Error, and the ledger's.
+func (s *Service) Confirm(ctx context.Context, one Login, by sessions.Session) error {
+	one.Person = Person{Kind: by.Kind, Subject: by.Subject, Entry: by.Entry, Roles: by.Roles}
+	who, err := s.principal(ctx, one)
+	if err != nil {
+		return err
+	}
+	own, err := s.list(ctx, func(a Active) bool { return a.Requester == who.Requester() })
+	if err != nil {
+		return err
+	}
+	if len(own) >= MaxPerPerson {
+		return refusal.New(refusal.Closed, "", "you already have %d command-line logins; revoke one first", MaxPerPerson)
+	}
+	one.Created = s.Now().UTC().Truncate(time.Second)
+	one.Expires = one.Created.Add(Life)
+	_, err = s.Ledger.Append(ctx, one.event(who.Requester(), "signed in at the command line", ""), Confirm{one})
+	if errors.Is(err, audit.ErrConflict) {
+		return ErrUnknown
+	}
+	return err
+}
+
+// Deny ends a login that waits. Errors: [ErrUnknown], and the ledger's.
+func (s *Service) Deny(ctx context.Context, one Login, by admin.Principal) error {
+	_, err := s.Ledger.Append(ctx, one.event(by.Requester(), "denied a command-line login", ""), End{ID: one.ID, Code: one.Code})
+	if errors.Is(err, audit.ErrConflict) {
+		return ErrUnknown
+	}
+	return err
+}
+
+func (l Login) event(requester, outcome, reason string) audit.Entry {
+	var f audit.Fields
+	f.Text(audit.TagRequester, requester)
+	f.Text(audit.TagOutcome, outcome)
+	f.Text(audit.TagReason, reason)
+	e := audit.Event(audit.OpSession, f)
+	e.ID = l.Op
+	e.Private = []audit.Private{{Tag: audit.TagAddress, Value: l.Address}}
+	return e
+}
+
+// Principal returns the person who holds a token, with their roles of this moment, or [ErrUnknown].
+func (s *Service) Principal(ctx context.Context, token string) (admin.Principal, error) {
+	one, err := s.Find(ctx, token)
+	if err != nil {
+		return admin.Principal{}, err
+	}
+	who, err := s.principal(ctx, one)
+	if err != nil {
+		return admin.Principal{}, err
+	}
+	who.Login = one.ID
+	who.Expires = one.Expires
+	who.Stale = s.Now().Sub(one.Created) >= FreshTime
+	return who, nil
+}
+
+func (s *Service) principal(ctx context.Context, one Login) (admin.Principal, error) {
+	switch one.Kind {
+	case sessions.Officer:
+		return s.officer(ctx, one.Person)
+	case sessions.OIDC:
+		if s.Provider == nil || s.Provider.Fingerprint() != one.Entry {
+			break
+		}
+		who := admin.Principal{Kind: admin.ByOIDC, Name: one.Subject}
+		if err := json.Unmarshal([]byte(one.Roles), &who.Assignments); err != nil {
+			return admin.Principal{}, fmt.Errorf("reading the roles of a login: %w", err)
+		}
+		return who, nil
+	}
+	return admin.Principal{}, ErrUnknown
+}
+
+func (s *Service) officer(ctx context.Context, p Person) (admin.Principal, error) {
+	history, err := s.Rosters(ctx)
+	if err != nil {
+		return admin.Principal{}, err
+	}
+	roster := history.Current()
+	o, listed := roster.Officer(p.Subject)
+	entry, err := sessions.EntryDigest(roster, o)
+	if err != nil {
+		return admin.Principal{}, err
+	}
+	if !listed || entry != p.Entry {
+		return admin.Principal{}, ErrUnknown
+	}
+	return roster.Principal(o), nil
+}
+
+// Active is a login that works.
+type Active struct {
+	Login
+	Requester string // its person
+}
+
+// RevocableBy reports whether the login is the principal's own, or the principal manages people.
+func (a Active) RevocableBy(p admin.Principal) bool {
+	return a.Requester == p.Requester() || p.May(admin.ManageOfficers, admin.Resource{})
+}
+
+// List returns a principal's own logins, newest first, and those of others if it may see who the people are.
+func (s *Service) List(ctx context.Context, by admin.Principal) ([]Active, error) {
+	return s.list(ctx, func(a Active) bool {
+		return a.Requester == by.Requester() || by.May(admin.ReadOfficers, admin.Resource{})
+	})
+}
+
+func (s *Service) list(ctx context.Context, wanted func(Active) bool) (out []Active, err error) {
+	all, err := s.Storage.Confirmed(ctx)
+	if err != nil {
+		return nil, fmt.Errorf("listing logins: %w", err)
+	}
+	for _, one := range all {
+		who, err := s.principal(ctx, one)
+		if err != nil && !errors.Is(err, ErrUnknown) {
+			return nil, err
+		}
+		if a := (Active{one, who.Requester()}); err == nil && one.validAt(s.Now()) && wanted(a) {
+			out = append(out, a)
+		}
+	}
+	return out, nil
+}
+
+// Revoke ends a login at once. Errors: *refusal.Error, and the ledger's.
+func (s *Service) Revoke(ctx context.Context, by admin.Principal, id string) error {
+	all, err := s.List(ctx, by)
+	if err != nil {
+		return err
+	}
+	missing := refusal.New(refusal.NoSuchItem, "id", "there is no command-line login with this ID")
+	i := slices.IndexFunc(all, func(a Active) bool { return a.ID == id })
+	if i < 0 {
+		return missing
+	}
+	one := all[i]
+	if !one.RevocableBy(by) {
+		return refusal.New(refusal.NotAllowed, "id", "only its holder, or an administrator who has just logged in, can revoke a login")
+	}
+	reason := ""
+	if by.Login != id {
+		reason = "revoked by " + by.Requester()
+	}
+	_, err = s.Ledger.Append(ctx, one.event(one.Requester, "signed out at the command line", reason), End{ID: id})
+	if errors.Is(err, audit.ErrConflict) {
+		return missing
+	}
+	return err
+}

@@ -1,0 +1,63 @@
+// Package logins is chancery logins: the terminals at which people are logged in.
+package logins
+
+import (
+	"fmt"
+	"net/url"
+	"text/tabwriter"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"chancery/cmd/internal/cli/client"
+	"chancery/cmd/internal/cli/command"
+	"chancery/internal/api"
+	"chancery/internal/plaintext"
+)
+
+// Command returns chancery logins.
+func Command() *cobra.Command {
+	c := &cobra.Command{Use: "logins", Short: "List and revoke people's command-line logins"}
+	c.AddCommand(listCommand(), revokeCommand())
+	return c
+}
+
+func listCommand() *cobra.Command {
+	var v client.View
+	c := &cobra.Command{
+		Use: "list", Short: "List your logins, and everyone's if you may see the people", Args: command.NoArgs,
+		Example: "  chancery logins list",
+	}
+	c.RunE = func(c *cobra.Command, _ []string) error {
+		var list api.LoginList
+		return v.Show(c, "/api/v1/logins", &list, func(w *tabwriter.Writer) {
+			fmt.Fprintln(w, "PERSON\tTERMINAL\tADDRESS\tEXPIRES\tID")
+			for _, one := range list.Logins {
+				if one.Current {
+					one.Device += " (this one)"
+				}
+				fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\n", plaintext.Visible(plaintext.Requester(one.Requester)), plaintext.Visible(one.Device),
+					plaintext.Visible(one.Address), one.Expires.UTC().Format(time.RFC3339), plaintext.Visible(one.ID))
+			}
+		})
+	}
+	v.Flags(c)
+	return command.NeedsNone(c, "anyone may see their own logins")
+}
+
+func revokeCommand() *cobra.Command {
+	var r client.Remote
+	c := &cobra.Command{
+		Use: "revoke ID", Short: "End a login at once: your own, or anyone's if you are an administrator", Args: cobra.ExactArgs(1),
+		Example: "  chancery logins revoke 4f2a9c07d1e35b68",
+	}
+	c.RunE = func(c *cobra.Command, args []string) error {
+		if err := r.Post(c.Context(), "/api/v1/logins/"+url.PathEscape(args[0])+"/revoke", struct{}{}, &struct{}{}); err != nil {
+			return err
+		}
+		_, err := fmt.Fprintf(c.OutOrStdout(), "%s: revoked\n", plaintext.Visible(args[0]))
+		return err
+	}
+	r.Flags(c)
+	return command.NeedsNone(c, "anyone may end their own logins")
+}

@@ -1,0 +1,151 @@
+package login
+
+import (
+	"context"
+	"crypto/rand"
+	"crypto/sha256"
+	"encoding/hex"
+	"encoding/json/v2"
+	"fmt"
+	"net/http"
+	"net/url"
+	"os"
+	"os/exec"
+	"os/user"
+	"runtime"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+	"golang.org/x/term"
+
+	"chancery/cmd/internal/connection"
+	"chancery/internal/exit"
+	"chancery/internal/interrupt"
+	"chancery/internal/plaintext"
+)
+
+// The server's side of this file is package admin/logins.
+const (
+	loginsPath  = "/api/v1/logins"
+	tokenPrefix = "chl_"
+	pollEvery   = time.Second
+	// maxFailures is how many polls in a row may fail, as they do while a node restarts.
+	maxFailures = 30
+)
+
+// invitation is what the server tells the terminal to show.
+type invitation struct {
+	URL       string `json:"url"`
+	Code      string `json:"code"`
+	ExpiresIn int    `json:"expires_in"`
+}
+
+func (cs Commands) post(ctx context.Context, to connection.Target, path string, body map[string]string, into any) error {
+	text, err := json.Marshal(body)
+	if err != nil {
+		return err
+	}
+	resp, err := cs.Send(ctx, to, http.MethodPost, path, text)
+	if err != nil {
+		return err
+	}
+	return decode(resp, into)
+}
+
+// inBrowser generates a token, and returns it once the person has confirmed its code in the console.
+func (a *attempt) inBrowser(c *cobra.Command) (string, error) {
+	var secret [32]byte
+	rand.Read(secret[:]) // never fails
+	token := tokenPrefix + hex.EncodeToString(secret[:])
+	digest := sha256.Sum256([]byte(token))
+	var shown invitation
+	ask := map[string]string{"token_sha256": hex.EncodeToString(digest[:]), "device": deviceName()}
+	if err := a.post(c.Context(), a.Target, loginsPath, ask, &shown); err != nil {
+		return "", err
+	}
+	fmt.Fprintf(c.ErrOrStderr(), "Open this page, on any device:  %s\nEnter this code:                %s\n\n"+
+		"Waiting up to %d minutes for you to confirm. A program logs in with --token-file instead.\n",
+		plaintext.Visible(shown.URL), plaintext.Visible(shown.Code), shown.ExpiresIn/60)
+	if !a.noBrowser {
+		openBrowser(shown.URL, a.Server)
+	}
+	return token, a.awaitConfirmation(c.Context(), token)
+}
+
+func (a *attempt) awaitConfirmation(ctx context.Context, token string) error {
+	for failures := 0; ; {
+		select {
+		case <-ctx.Done():
+			return interrupt.Err(ctx)
+		case <-time.After(pollEvery):
+		}
+		var answer struct {
+			State string `json:"state"`
+		}
+		err := a.post(ctx, a.Target, loginsPath+"/poll", map[string]string{"token": token}, &answer)
+		switch {
+		case err != nil && failures < maxFailures:
+			failures++
+		case err != nil:
+			return err
+		case answer.State == "waiting":
+			failures = 0
+		case answer.State == "confirmed":
+			return nil
+		default:
+			return exit.Errorf(exit.Auth, "the login was denied, or its code has expired")
+		}
+	}
+}
+
+// deviceName helps the person to recognise this terminal.
+func deviceName() string {
+	name, _ := os.Hostname()
+	if u, err := user.Current(); err == nil {
+		name = u.Username + "@" + name
+	}
+	return strings.ToValidUTF8(name, "?")
+}
+
+// openBrowser tries to show the server's page to a person at this machine's own screen. The link is printed anyway.
+func openBrowser(link, server string) {
+	own, _ := url.Parse(server) // ParseServer made it
+	u, err := url.Parse(link)
+	if err != nil {
+		return
+	}
+	isPage := (u.Scheme == "https" || u.Scheme == "http") && u.Hostname() == own.Hostname()
+	if !isPage || !term.IsTerminal(int(os.Stderr.Fd())) || os.Getenv("SSH_CONNECTION") != "" {
+		return
+	}
+	page := u.Scheme + "://" + u.Host + "/console/cli" // nothing else that the server chose reaches another program
+	var opener *exec.Cmd
+	switch {
+	case runtime.GOOS == "darwin":
+		opener = exec.Command("open", page)
+	case runtime.GOOS == "windows":
+		opener = exec.Command("rundll32", "url.dll,FileProtocolHandler", page)
+	case os.Getenv("DISPLAY") != "" || os.Getenv("WAYLAND_DISPLAY") != "":
+		opener = exec.Command("xdg-open", page)
+	default:
+		return
+	}
+	_ = opener.Start()
+}
+
+// endAtServer revokes the login of a context, if a person confirmed it in the browser and it still works.
+func (cs Commands) endAtServer(ctx context.Context, stored *connection.Context) error {
+	if !strings.HasPrefix(stored.Token, tokenPrefix) {
+		return nil
+	}
+	to := connection.Target{Server: stored.Server, Roots: stored.RootsFile(), Credential: stored.Credential, Source: "logout"}
+	who, err := cs.identify(ctx, to)
+	if err == nil {
+		err = cs.post(ctx, to, loginsPath+"/"+url.PathEscape(who.Login)+"/revoke", map[string]string{}, &struct{}{})
+	}
+	if exit.Code(err) == exit.Auth { // it has ended already
+		return nil
+	}
+	return err
+}

@@ -1,0 +1,7 @@
+package urls
+
+type loginsURLs struct{}
+
+// Code is short because people type it.
+func (loginsURLs) Code() Path { return join("cli") }
+func (loginsURLs) List() Path { return join("logins") }
