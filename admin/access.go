@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"chancery/audit"
+	"chancery/internal/plaintext"
 )
 
 // Permission is one thing that someone may do. Each route of the API and the console and each command that calls a server has
@@ -59,6 +60,15 @@ const (
 
 // Roles lists all roles.
 var Roles = []Role{Administrator, CryptoOfficer, RegistrationOfficer, Signer, Sealer, Opener, Auditor}
+
+// RoleWords lists all roles for people.
+func RoleWords() string {
+	var words []string
+	for _, r := range Roles {
+		words = append(words, plaintext.Roles([]string{string(r)}))
+	}
+	return strings.Join(words, ", ")
+}
 
 // dimension is something that a permission can be limited to.
 type dimension uint8
@@ -163,7 +173,7 @@ func (a Assignment) String() string {
 // ParseAssignment reads a role with its limits: "registration-officer,issuer=issuing,profile=tls-server".
 func ParseAssignment(s string) (a Assignment, err error) {
 	role, rest, limited := strings.Cut(s, ",")
-	a.Role = Role(role)
+	a.Role = Role(plaintext.StoredRole(role))
 	for limited {
 		var field string
 		field, rest, limited = strings.Cut(rest, ",")
@@ -181,7 +191,7 @@ func ParseAssignment(s string) (a Assignment, err error) {
 // Check checks that the role exists and accepts these limits.
 func (a Assignment) Check() error {
 	if !slices.Contains(Roles, a.Role) {
-		return fmt.Errorf("there is no role %q; allowed: %v", audit.Text(string(a.Role), 64), Roles)
+		return fmt.Errorf("there is no role %q; allowed: %v", audit.Text(string(a.Role), 64), RoleWords())
 	}
 	for _, limit := range []string{a.Issuer, a.Profile, a.Key} {
 		if audit.Text(limit, 128) != limit || strings.ContainsAny(limit, ",=") {

@@ -6,6 +6,7 @@ import (
 
 	"chancery/admin"
 	"chancery/admin/logins"
+	"chancery/internal/plaintext"
 	"chancery/web/problem"
 )
 
@@ -74,7 +75,7 @@ func Forbidden(p admin.Principal, needs admin.Permission) error {
 	}
 	var roles []string
 	for _, r := range needs.Roles() {
-		roles = append(roles, string(r))
+		roles = append(roles, plaintext.Roles([]string{string(r)}))
 	}
 	return problem.New(problem.Forbidden, "%s lacks the permission %s here; roles that have it: %s",
 		p.Requester(), needs, strings.Join(roles, ", "))

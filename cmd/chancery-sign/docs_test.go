@@ -7,3 +7,5 @@ import (
 )
 
 func TestDocsCommands(t *testing.T) { manual.CheckCommands(t, root()) }
+
+func TestEveryCommandHasAnExample(t *testing.T) { manual.CheckExamples(t, root) }

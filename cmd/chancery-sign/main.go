@@ -36,15 +36,16 @@ func root() *cobra.Command {
 		Long: "Sign files with keys in a Chancery server's HSMs, and check signatures. Files stay on this machine: " +
 			"only digests leave it.\n\n" +
 			"Exit codes: 0 ok, 1 error, 2 usage, 4 authentication, 5 waits for approval, 7 verification failed.",
+		Example: "  chancery-sign login https://ca.example --fingerprint AB:CD:… --token-file token.txt\n" +
+			"  chancery-sign sign setup.exe --key release --timestamp",
 		SilenceUsage: true, SilenceErrors: true, Version: cmdline.Version(version),
 	}
-	c.SetFlagErrorFunc(func(c *cobra.Command, err error) error {
-		return exit.Errorf(exit.Usage, "%w; see %s --help", err, c.CommandPath())
-	})
 	s.flags(c)
 	c.AddCommand(signclient.SignCommand(s, ""), signclient.VerifyCommand(s.TrustedRoots), signclient.PolicyCommand(s),
 		signclient.ManualCommand(), cmdline.VersionCommand())
 	logins := login.Commands{Send: send}
 	c.AddCommand(logins.Login(), logins.Logout(), logins.Contexts(), login.Whoami(s.get))
+	cmdline.Finish(c, cmdline.Group{Title: "Start here", Names: "login sign verify"},
+		cmdline.Group{Title: "Your access", Names: "whoami policy context logout"})
 	return c
 }

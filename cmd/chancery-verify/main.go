@@ -51,7 +51,12 @@ Or verifies the proof bundle of one entry, from the console or the API: that a s
 checkpoint contains it, and that it records each FILE.
 
 Exit code 0: all is well. 7: a promise is broken; the first bad entry is named. 1: it cannot be read.
-`
+
+Examples:
+  chancery-verify --ledger 4f2a… --signatures ledger-export
+  chancery-verify --ledger 4f2a… proof.json www.pem
+
+Flags:`
 
 type settings struct {
 	asJSON        bool
@@ -222,7 +227,9 @@ func (s settings) prove() (p check.Proven, err error) {
 // bundleAround completes a bare tlog-proof, which a receipt links to, with the entry 0 of another bundle.
 func (s settings) bundleAround(proof []byte) ([]byte, error) {
 	if s.keysFrom == "" {
-		return nil, errors.New("a bare tlog-proof does not contain the ledger's keys; add --keys-from with any proof bundle of this ledger")
+		return nil, errors.New("a bare tlog-proof does not contain the ledger's keys; for a certificate, fetch its URL with " +
+			".json at the end; " +
+			"or add --keys-from with any proof bundle of this ledger")
 	}
 	b, err := readFile(s.keysFrom, check.MaxProof)
 	if err != nil {

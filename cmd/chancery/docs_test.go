@@ -15,6 +15,8 @@ import (
 
 func TestDocsCommands(t *testing.T) { manual.CheckCommands(t, root()) }
 
+func TestEveryCommandHasAnExample(t *testing.T) { manual.CheckExamples(t, root) }
+
 // settingNames lists the settings of a section, such as hsm.members.pin.
 func settingNames(section reflect.Type, prefix string) (names []string) {
 	for _, field := range reflect.VisibleFields(section) {

@@ -40,13 +40,14 @@ func main() {
 func root() *cobra.Command {
 	c := &cobra.Command{
 		Use: "chancery", Short: "A private certificate authority whose keys live in a cluster of HSMs",
+		Example: "  chancery dev                                             # try it: a complete CA in ./data\n" +
+			"  chancery login https://ca.example --fingerprint AB:CD:…  # use a running server\n" +
+			"  chancery cert issue www.example.internal --out www",
 		SilenceUsage: true, SilenceErrors: true, Version: cmdline.Version(version),
 	}
-	c.SetFlagErrorFunc(func(c *cobra.Command, err error) error {
-		return exit.Errorf(exit.Usage, "%w; see %s --help", err, c.CommandPath())
-	})
 	cli.AddCommands(c)
 	c.AddCommand(command.NeedsNone(cmdline.VersionCommand(), "it asks no server"))
+	cmdline.Finish(c, cli.Groups...)
 	return c
 }
 

@@ -35,6 +35,44 @@ func TestMistypedCommandFails(t *testing.T) {
 	})
 }
 
+func TestSuggestions(t *testing.T) {
+	for line, want := range map[string]string{
+		"certs":                     `unknown command "certs" (did you mean cert?); see chancery --help`,
+		"key disabel k":             "(did you mean disable?); see chancery key --help",
+		"acme order ls":             "(did you mean list?)",
+		"machin list":               "(did you mean service-account?)",
+		"cert list --limt 3":        "(did you mean --limit?); see chancery cert list --help",
+		"cert list -json":           "(did you mean --json?)",
+		"context use":               "see chancery context use --help",
+		"cert list --sort shoesize": "allowed: newest",
+	} {
+		refuses(t, exit.Usage, want, strings.Fields(line)...)
+	}
+}
+
+func TestHelp(t *testing.T) {
+	help := func(args ...string) string {
+		var out strings.Builder
+		c := root()
+		c.SetOut(&out)
+		if err := cmdline.Execute(t.Context(), c, append(args, "--help")); err != nil {
+			t.Fatal(err)
+		}
+		return out.String()
+	}
+	first := help()
+	_, more, _ := strings.Cut(first, "More:\n")
+	more, _, _ = strings.Cut(more, "\n\n")
+	if !strings.Contains(first, "Start here:\n  dev ") || strings.Count(more, "\n") != 1 { // completion and version
+		t.Errorf("give each command its place in cli.Groups:\n%s", first)
+	}
+	own, connection, _ := strings.Cut(help("seal"), "Connection flags")
+	if strings.Contains(own, "--server") || !strings.Contains(connection, "--server") || strings.Contains(connection, "--as") ||
+		!strings.Contains(own, "Examples:\n  chancery encrypt ") {
+		t.Errorf("%s%s", own, connection)
+	}
+}
+
 func TestSurplusArgumentsAreRefused(t *testing.T) {
 	server := newRecordingServer(t)
 	eachCommand(t, root(), func(t *testing.T, path string, c *cobra.Command) {
@@ -52,7 +90,7 @@ func TestSurplusArgumentsAreRefused(t *testing.T) {
 
 // --out - is standard output, or is refused. It never names a file.
 func TestDashIsNoFile(t *testing.T) {
-	streams := []string{"seal", "open", "reseal", "sign"} // they compare the value themselves
+	streams := []string{"encrypt", "decrypt", "reencrypt", "sign"} // they compare the value themselves
 	eachCommand(t, root(), func(t *testing.T, path string, c *cobra.Command) {
 		out := c.Flags().Lookup("out")
 		if out != nil && !slices.Contains(streams, path) && out.Value.Set("-") == nil && out.Value.String() == "-" {

@@ -1,6 +1,9 @@
 package plaintext
 
-import "strings"
+import (
+	"cmp"
+	"strings"
+)
 
 // Requester puts the ledger's notation for a caller into words: machine:shop/officer:ada is "shop (created by ada)".
 func Requester(notation string) string {
@@ -23,4 +26,27 @@ func Requester(notation string) string {
 		return name
 	}
 	return name + " (created by " + Requester(owner) + ")"
+}
+
+// roleWords has the names that people see for the roles that are stored as sealer and opener.
+var roleWords = map[string]string{"sealer": "encrypt", "opener": "decrypt"}
+
+// Roles lists stored roles as people write them: "sealer,key=orders" is "encrypt,key=orders".
+func Roles(stored []string) string {
+	var words []string
+	for _, text := range stored {
+		role, _, _ := strings.Cut(text, ",")
+		words = append(words, cmp.Or(roleWords[role], role)+text[len(role):])
+	}
+	return strings.Join(words, " ")
+}
+
+// StoredRole returns the stored name of a role that a person wrote.
+func StoredRole(word string) string {
+	for stored, shown := range roleWords {
+		if shown == word {
+			return stored
+		}
+	}
+	return word
 }

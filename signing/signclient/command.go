@@ -43,7 +43,7 @@ func SignCommand(s Server, defaultKey string) *cobra.Command {
 		Example: "  sign setup.exe --key release --timestamp\n" +
 			"  sign contract.pdf --key document --field reason=Approved --out signed.pdf\n" +
 			"  sign deed.pdf --key document --level B-LTA\n  sign notes.txt --key release --format ssh --field namespace=file\n" +
-			"  sign app.jar --key release --wait-approval --reason \"release 1.4\"",
+			"  sign app.jar --key release --wait --reason \"release 1.4\"",
 		RunE: func(c *cobra.Command, args []string) error {
 			if len(args) != 1 {
 				return usage("give one FILE; see %s --help", c.CommandPath())
@@ -86,7 +86,9 @@ func SignCommand(s Server, defaultKey string) *cobra.Command {
 	f.StringVar(&w.out, "out", "", "file to write, or - for standard output; for the default see above")
 	f.StringToStringVar(&w.fields, "field", nil,
 		"`name=value` option of the format, e.g. reason=Approved for pdf; may be given more than once")
-	f.BoolVar(&w.wait, "wait-approval", false, "wait until the officers have decided")
+	f.BoolVar(&w.wait, "wait", false, "wait until the officers have decided")
+	f.BoolVar(&w.wait, "wait-approval", false, "the released name of --wait")
+	f.Lookup("wait-approval").Hidden = true
 	f.StringVar(&w.reason, "reason", "", "reason shown to the officers")
 	f.StringVar(&request, "request", "", "`ID@TIME` of a request that officers have since approved")
 	f.BoolVar(&w.dry, "dry-run", false, "only ask the server whether it would sign; nothing is written")

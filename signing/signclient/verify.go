@@ -33,7 +33,7 @@ func VerifyCommand(roots func() (string, error)) *cobra.Command {
 		Long: "Every signature in FILE, or its detached signature (FILE.p7s, FILE.asc, FILE.sig …), must be valid and chain to a trusted " +
 			"root.\nRevocation is checked against the CRL that the signer's certificate names; an unreachable CRL is reported but is not " +
 			"an\nerror. Exit code 7: a signature is invalid, or there is none.",
-		Example: "  verify setup.exe --trust root.pem\n  verify notes.txt --sig notes.txt.p7s --trust root.pem --offline\n" +
+		Example: "  verify setup.exe --roots root.pem\n  verify notes.txt --sig notes.txt.p7s --roots root.pem --offline\n" +
 			"  verify app.deb --keyring packages.asc",
 		RunE: func(c *cobra.Command, args []string) error {
 			if len(args) != 1 {
@@ -52,7 +52,8 @@ func VerifyCommand(roots func() (string, error)) *cobra.Command {
 	f := c.Flags()
 	f.StringVar(&v.sig, "sig", "", "signature file, if the signature is not embedded in FILE")
 	f.StringVar(&v.format, "format", "", "format of the signature; default: detect from FILE or the signature")
-	f.StringVar(&v.trust, "trust", "", "PEM file of the trusted roots")
+	f.StringVar(&v.trust, "trust", "", "the released name of --roots, which each program adds")
+	f.Lookup("trust").Hidden = true
 	f.StringVar(&v.keyring, "keyring", "", "file of trusted OpenPGP keys, as gpg --export writes it")
 	f.StringVar(&v.signer, "signer", "",
 		"PEM file of the expected signer's certificate and chain, for signatures that carry none (ssh, dsse)")

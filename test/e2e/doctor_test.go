@@ -53,7 +53,7 @@ func TestDoctor(whole *testing.T) {
 	}
 
 	t.Step("a running CA is healthy", func() {
-		if out := runDoctor(0, "--dir", s.Dir); !strings.Contains(out, "✓ key root") || !strings.Contains(out, "HSM member beta") ||
+		if out := runDoctor(0, "--dir", s.Dir); !strings.Contains(out, "✓ key root") || !strings.Contains(out, "HSM beta") ||
 			strings.Contains(out, "✗") {
 			t.Errorf("beside the server:\n%s", out)
 		}
@@ -81,7 +81,7 @@ func TestDoctor(whole *testing.T) {
 		}
 		out := runDoctor(6, "--dir", s.Dir)
 		for _, want := range []string{
-			"✗ login", "C_Login: CKR_PIN_INCORRECT", "used one try", "cause:", "next:", "HSM member beta", "✓ signature",
+			"✗ login", "C_Login: CKR_PIN_INCORRECT", "used one try", "cause:", "next:", "HSM beta", "✓ signature",
 		} {
 			if !strings.Contains(out, want) {
 				t.Errorf("%q is missing:\n%s", want, out)

@@ -410,7 +410,7 @@ func TestSealingSurvives(t *testing.T) {
 	app.Opens(first)
 	app.Opens(second)
 	app.Seals(2)
-	if out := n.Command(1, "sealing", "pending", "orders"); !strings.Contains(out, "may lack what was sealed before") {
+	if out := n.Command(1, "sealing", "pending", "orders"); !strings.Contains(out, "may lack what was encrypted before") {
 		t.Errorf("what a restored key has sealed: %s", out)
 	}
 	n.AuditVerify()

@@ -164,7 +164,7 @@ func TestCompletionOfNames(t *testing.T) {
 		c = exec.Command(script, "-qec", program.Chancery+" hsm verify --dir "+s.Dir, typescript)
 		c.Env = append(os.Environ(), "TERM=xterm")
 		out, err = c.CombinedOutput()
-		if text := string(out); err != nil || !strings.Contains(text, "\r\x1b[Kchecking every key on every member … 0s") ||
+		if text := string(out); err != nil || !strings.Contains(text, "\r\x1b[Kchecking every key on every HSM … 0s") ||
 			!strings.Contains(text, "\r\x1b[Klooked at") {
 			t.Errorf("hsm verify on a terminal: %v\n%q", err, out)
 		}

@@ -1,7 +1,6 @@
 package released
 
 import (
-	"strings"
 	"testing"
 
 	"github.com/spf13/cobra"
@@ -14,7 +13,7 @@ func CheckCommands(t *testing.T, file string, root *cobra.Command) {
 	root.InitDefaultHelpCmd()
 	root.InitDefaultCompletionCmd()
 	now := map[string][]string{}
-	walk(root, now)
+	walk(root, root.Name(), now)
 	Flags(file).Check(t, now)
 }
 
@@ -23,7 +22,7 @@ func Flags(file string) List {
 	return List{File: file, Thing: "the command `%s`", Part: "the flag %s of `%s`"}
 }
 
-func walk(c *cobra.Command, into map[string][]string) {
+func walk(c *cobra.Command, path string, into map[string][]string) {
 	c.InitDefaultHelpFlag()
 	c.InitDefaultVersionFlag()
 	flags := []string{}
@@ -39,11 +38,10 @@ func walk(c *cobra.Command, into map[string][]string) {
 	}
 	c.Flags().VisitAll(add)
 	c.InheritedFlags().VisitAll(add)
-	into[c.CommandPath()] = flags
-	for _, alias := range c.Aliases {
-		into[strings.TrimSuffix(c.CommandPath(), c.Name())+alias] = flags
-	}
+	into[path] = flags
 	for _, sub := range c.Commands() {
-		walk(sub, into)
+		for _, name := range append([]string{sub.Name()}, sub.Aliases...) {
+			walk(sub, path+" "+name, into)
+		}
 	}
 }

@@ -67,7 +67,7 @@ func TestBrowserEnrolment(t *testing.T) {
 	}
 	id := tb.enrol(t, h.invite("ada", AllRoles(admin.Auditor)...))
 	page := get(t, tb, browse.Text("main"))
-	if !strings.Contains(page, "chancery approve sign "+id+" --officer officer-1 --key ~/.config/chancery/officers/officer-1.pem") {
+	if !strings.Contains(page, "chancery approve sign "+id+" --officer officer-1 --officer-key ~/.config/chancery/officers/officer-1.pem") {
 		t.Errorf("the page does not say how to approve:\n%s", page)
 	}
 	a := Must(h.board.Show(t.Context(), id))

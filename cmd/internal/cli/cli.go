@@ -23,8 +23,19 @@ import (
 	"chancery/cmd/internal/cli/sealing"
 	"chancery/cmd/internal/cli/signing"
 	"chancery/cmd/internal/cli/status"
+	"chancery/cmd/internal/cmdline"
 	"chancery/signing/signclient"
 )
+
+// Groups arranges the first help.
+var Groups = []cmdline.Group{
+	{Title: "Start here", Names: "dev login status connect"},
+	{Title: "Keys, encryption and signing", Names: "key encrypt decrypt reencrypt encryption sign verify"},
+	{Title: "Certificates", Names: "cert ca profile acme bootstrap"},
+	{Title: "Approvals and access", Names: "approve policy apply people service-account logins whoami context logout"},
+	{Title: "Running a server", Names: "init serve config doctor hsm ceremony audit notices export"},
+	{Title: "For other programs", Names: "agent agent-relay kms-plugin"},
+}
 
 // AddCommands adds all commands to the root command.
 func AddCommands(root *cobra.Command) {
@@ -32,6 +43,9 @@ func AddCommands(root *cobra.Command) {
 	hsmGroup.AddCommand(local.HSMCommands()...)
 	auditGroup := audit.Command()
 	auditGroup.AddCommand(local.AuditCommands()...)
+	policyGroup := signing.PolicyCommand()
+	policyGroup.Short = "List and show policies, and explain what a signing key may sign"
+	policyGroup.AddCommand(profile.PolicyCommands()...)
 	root.AddCommand(local.Commands()...)
 	root.AddCommand(client.LoginCommands()...)
 	root.AddCommand(
@@ -39,9 +53,8 @@ func AddCommands(root *cobra.Command) {
 		hsmGroup, key.Command(), cert.Command(), acme.Command(),
 		profile.Command(), profile.ApplyCommand(), ceremony.Command(), ca.Command(), bootstrap.Command(),
 		status.Command(), notices.Command(), auditGroup,
-		signing.SignCommand(), signing.VerifyCommand(), signing.PolicyCommand(), signing.AgentCommand(), signing.AgentRelayCommand(),
+		signing.SignCommand(), signing.VerifyCommand(), policyGroup, signing.AgentCommand(), signing.AgentRelayCommand(),
 		sealing.SealCommand(), sealing.OpenCommand(), sealing.ResealCommand(), sealing.Command(), sealing.KMSPluginCommand(),
 		command.NeedsNone(signclient.ManualCommand(), "writes files of this program"),
 	)
-	root.Commands() // sorts them, and with them the suggestions for a misspelt command
 }

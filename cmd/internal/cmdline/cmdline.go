@@ -1,10 +1,10 @@
-// Package cmdline has what the command lines of chancery and chancery-sign share: usage errors, signals, and the version.
+// Package cmdline has what the command lines of chancery and chancery-sign share: the help, usage errors, tables, signals, and the
+// version.
 package cmdline
 
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"os"
 	"os/signal"
 	"strings"
@@ -32,10 +32,13 @@ func Execute(ctx context.Context, root *cobra.Command, args []string) error {
 	root.SetArgs(args)
 	ran, err := root.ExecuteContextC(ctx)
 	// The errors of cobra have no types, so its checks are repeated to learn whether they failed.
-	if err != nil && cmp.Or(ran.ValidateArgs(ran.Flags().Args()), ran.ValidateFlagGroups()) != nil {
-		return exit.With(exit.Usage, err)
+	if err == nil || cmp.Or(ran.ValidateArgs(ran.Flags().Args()), ran.ValidateFlagGroups()) == nil {
+		return err
 	}
-	return err
+	if exit.Code(err) == exit.Usage {
+		return err
+	}
+	return exit.Errorf(exit.Usage, "%w; see %s --help", err, ran.CommandPath())
 }
 
 // refuseUnknownCommand fails for a word that is not a command of its group. Cobra would print the group's help, and succeed.
@@ -56,12 +59,7 @@ func refuseUnknownCommand(root *cobra.Command, args []string) error {
 	if !found {
 		return nil
 	}
-	hint := ""
-	group.SuggestionsMinimumDistance = 2
-	if near := group.SuggestionsFor(word); len(near) > 0 && word != "" {
-		hint = fmt.Sprintf(" (did you mean %s?)", strings.Join(near, " or "))
-	}
-	return exit.Errorf(exit.Usage, "unknown command %q%s; see %s --help", word, hint, group.CommandPath())
+	return exit.Errorf(exit.Usage, "unknown command %q%s; see %s --help", word, suggestCommand(group, word), group.CommandPath())
 }
 
 // firstWord returns the first argument that is neither a flag nor its value.

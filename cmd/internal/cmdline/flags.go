@@ -34,6 +34,16 @@ func Alias(flags *pflag.FlagSet, released, name string) {
 	})
 }
 
+// AliasesOf returns the released names of a flag.
+func AliasesOf(flags *pflag.FlagSet, name string) (released []string) {
+	flags.VisitAll(func(f *pflag.Flag) {
+		if a, ok := f.Value.(alias); ok && a.of.Name == name {
+			released = append(released, f.Name)
+		}
+	})
+	return released
+}
+
 type alias struct {
 	pflag.Value
 	of *pflag.Flag

@@ -25,7 +25,7 @@ func Version(linked string) string {
 
 // VersionCommand returns the command that prints the version of its root.
 func VersionCommand() *cobra.Command {
-	c := &cobra.Command{Use: "version", Short: "Print the version of this program", Args: cobra.NoArgs}
+	c := &cobra.Command{Use: "version", Short: "Print the version of this program", Example: "  version", Args: cobra.NoArgs}
 	c.RunE = func(c *cobra.Command, _ []string) error {
 		_, err := fmt.Fprintf(c.OutOrStdout(), "%s version %s\nbuilt with %s for %s/%s\n",
 			c.Root().Name(), c.Root().Version, runtime.Version(), runtime.GOOS, runtime.GOARCH)

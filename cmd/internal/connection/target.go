@@ -41,7 +41,7 @@ func (c Credential) Check() error {
 		return exit.Errorf(exit.Usage, "--client-cert and --client-key must be used together")
 	}
 	if (c.As == "") != (c.AsKey == "") {
-		return exit.Errorf(exit.Usage, "--as and --as-key must be used together")
+		return exit.Errorf(exit.Usage, "--officer and --officer-key must be used together")
 	}
 	return nil
 }

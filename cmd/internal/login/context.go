@@ -2,7 +2,6 @@ package login
 
 import (
 	"fmt"
-	"text/tabwriter"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -105,7 +104,7 @@ func listCommand() *cobra.Command {
 			fmt.Fprintf(c.ErrOrStderr(), "There are no contexts; see %s login --help\n", cmdline.Name())
 			return nil
 		}
-		w := tabwriter.NewWriter(c.OutOrStdout(), 0, 8, 2, ' ', 0)
+		w := cmdline.NewTable(c.OutOrStdout())
 		fmt.Fprintln(w, "NAME\tCURRENT\tSERVER\tLOGGED IN AS\tEXPIRES")
 		for _, row := range rows {
 			current := ""

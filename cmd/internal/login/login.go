@@ -64,8 +64,8 @@ func (cs Commands) Login() *cobra.Command {
 	f.StringVar(&a.ClientKey, "client-key", "", "PEM `FILE` of its private key")
 	f.BoolVar(&a.noBrowser, "no-browser", false, "only print the link; do not open it")
 	if cs.OfficerKeys {
-		f.StringVar(&a.As, "as", "", "log in as the officer of this `NAME`, with a CLI key; it also signs your requests and votes")
-		f.StringVar(&a.AsKey, "as-key", "", "`FILE` with that key (0600)")
+		f.StringVar(&a.As, "officer", "", "log in as the officer of this `NAME`, with a CLI key; it also signs your requests and votes")
+		f.StringVar(&a.AsKey, "officer-key", "", "`FILE` with that key (0600)")
 	}
 	c.MarkFlagsMutuallyExclusive("fingerprint", "roots")
 	return c

@@ -79,7 +79,7 @@ func Whoami(get Getter) *cobra.Command {
 				return fmt.Errorf("reading the server's response: %w", err)
 			}
 			_, err = fmt.Fprintf(c.OutOrStdout(), "%s\nroles        %s\npermissions  %s\nserver       %s (%s)%s\n",
-				plaintext.Visible(who.Requester), plaintext.Visible(strings.Join(who.Roles, " ")),
+				plaintext.Visible(who.Requester), plaintext.Visible(plaintext.Roles(who.Roles)),
 				plaintext.Visible(strings.Join(who.Permissions, " ")), to.Server, to.Source, until(who.Expires))
 			return err
 		},

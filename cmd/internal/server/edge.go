@@ -9,6 +9,7 @@ import (
 
 	"chancery/ca"
 	"chancery/ca/adopt"
+	"chancery/ca/catalog"
 	"chancery/web"
 	"chancery/web/kms/aws"
 	"chancery/web/kms/gateway"
@@ -54,6 +55,7 @@ func (s *server) newEdge(ctx context.Context, f *services, pages http.Handler) (
 		Refused:   s.ledger.Refused,
 		PublicURL: s.cfg.PublicURL, PublicHTTPURL: s.cfg.PublicHTTPURL, Dev: s.dev, Log: s.log, GetCertificate: f.own.get,
 	}
+	sorted := &catalog.Catalog{Storage: s.db.Inventory(), Describe: s.authority.Inventory.Describe}
 	tokens, view := s.tokens(), s.ledgerView()
 	backend := &gateway.Backend{Sealing: s.sealer, Signer: s.files, Machines: f.machines, Refused: s.ledger.Refused,
 		Timeout: s.cfg.Sealing.RequestTime(), Log: s.log}
@@ -64,7 +66,7 @@ func (s *server) newEdge(ctx context.Context, f *services, pages http.Handler) (
 			Registry: s.authority.Registry, Inventory: s.authority.Inventory, Authority: s.authority,
 			Board: f.board, Machines: f.machines, CfsslAuth: s.cfg.CfsslAuth,
 		},
-		&certificates.Search{Inventory: s.authority.Inventory},
+		&certificates.Search{Inventory: s.authority.Inventory, Sorted: sorted.Sorted},
 		&certificates.Revocation{
 			Inventory: s.authority.Inventory, Revoker: s.authority.Revoker, Selections: s.authority.Revoker,
 			Board: f.board, RevokeAlone: s.cfg.RevokeAloneLimit(),
@@ -95,7 +97,7 @@ func (s *server) newEdge(ctx context.Context, f *services, pages http.Handler) (
 		&ledger.Face{
 			Checkpoint: s.checkpoint.Latest, Proof: view.proof, LeafProof: view.leafProof,
 			Tile: s.checkpoint.PublishedTile, Entries: s.checkpoint.PublishedEntries, Find: view.find,
-			Bundle: view.bundle, UseBundle: view.useBundle, Erase: s.ledger.Erase,
+			Bundle: view.bundle, PublicBundle: view.publicBundle, UseBundle: view.useBundle, Erase: s.ledger.Erase,
 		},
 		&approvals.Face{Board: f.board},
 		&officers.Face{Board: f.board, Enrolments: f.enrolments},

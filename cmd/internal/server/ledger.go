@@ -110,11 +110,7 @@ func (v ledgerView) bundleWith(ctx context.Context, index uint64, use *audit.Use
 	if err != nil {
 		return nil, err
 	}
-	zero, err := v.ledger.Leaf(ctx, 0)
-	if err != nil {
-		return nil, err
-	}
-	genesis, err := zero.Encode()
+	genesis, err := v.genesis(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -123,6 +119,29 @@ func (v ledgerView) bundleWith(ctx context.Context, index uint64, use *audit.Use
 		return nil, err
 	}
 	return b.Encode()
+}
+
+// publicBundle returns the proof of a certificate with entry 0, which has the ledger's keys and only a digest of the roster. A
+// replacement of HSMs names the officers, so it is left out.
+func (v ledgerView) publicBundle(ctx context.Context, serial string) ([]byte, error) {
+	proof, err := v.proof(ctx, serial)
+	if err != nil {
+		return nil, err
+	}
+	genesis, err := v.genesis(ctx)
+	if err != nil {
+		return nil, err
+	}
+	b := audit.Bundle{Genesis: genesis, Proof: string(proof)}
+	return b.Encode()
+}
+
+func (v ledgerView) genesis(ctx context.Context) ([]byte, error) {
+	zero, err := v.ledger.Leaf(ctx, 0)
+	if err != nil {
+		return nil, err
+	}
+	return zero.Encode()
 }
 
 // replacement returns the JSON of the newest [admin.Replacement], or nil.

@@ -32,7 +32,7 @@ func CheckCommands(t *testing.T, root *cobra.Command) {
 				line = root.Name() + " " + line
 			}
 			for _, m := range call.FindAllStringSubmatch(line, -1) {
-				checkCall(t, page, root, m[1])
+				checkCall(t, page, root, m[1], false)
 			}
 		}
 	}
@@ -68,21 +68,22 @@ func checkReference(t *testing.T, root *cobra.Command) {
 	Compare(t, reference, slices.Collect(maps.Keys(documented)), names)
 }
 
-func checkCall(t *testing.T, page string, c *cobra.Command, args string) {
+// checkCall checks the names in a command line. With current, released names that the help no longer shows are errors too.
+func checkCall(t *testing.T, page string, c *cobra.Command, args string, current bool) {
 	t.Helper()
 	for word := range strings.FieldsSeq(args) {
 		if !c.HasSubCommands() || word[0] < 'a' || word[0] > 'z' {
 			break
 		}
 		sub := subcommand(c, word)
-		if sub == nil {
+		if sub == nil || current && sub.Name() != word {
 			t.Errorf("%s: %s has no command %q", page, c.CommandPath(), word)
 			return
 		}
 		c = sub
 	}
 	for _, name := range Flags(args) {
-		if name != "help" && c.Flag(name) == nil {
+		if name != "help" && (c.Flag(name) == nil || current && c.Flag(name).Hidden) {
 			t.Errorf("%s: %s has no flag --%s", page, c.CommandPath(), name)
 		}
 	}
@@ -90,7 +91,7 @@ func checkCall(t *testing.T, page string, c *cobra.Command, args string) {
 
 func subcommand(c *cobra.Command, name string) *cobra.Command {
 	for _, sub := range c.Commands() {
-		if sub.Name() == name {
+		if sub.Name() == name || sub.HasAlias(name) {
 			return sub
 		}
 	}

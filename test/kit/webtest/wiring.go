@@ -9,6 +9,8 @@ import (
 
 	"chancery/admin"
 	"chancery/audit"
+	"chancery/ca"
+	"chancery/ca/catalog"
 	"chancery/internal/api"
 	"chancery/signing/examine"
 	"chancery/test/fake/fakelogins"
@@ -131,7 +133,10 @@ func (p Parts) NewServer() (*web.Server, error) {
 			Authority: role[certificates.Authority](p.CA),
 			Board:     p.Approvals, Machines: p.Machines, CfsslAuth: p.CfsslAuth,
 		},
-		&certificates.Search{Inventory: role[certificates.Inventory](p.CA)},
+		&certificates.Search{
+			Inventory: role[certificates.Inventory](p.CA),
+			Sorted:    func(context.Context, ca.Query, catalog.Order) (ca.Page, error) { return ca.Page{}, catalog.ErrTooMany },
+		},
 		&certificates.Revocation{
 			Inventory: role[certificates.Inventory](p.CA), Revoker: role[certificates.Revoker](p.CA), Selections: p.Drills,
 			Board: p.Approvals, RevokeAlone: p.RevokeAlone,
@@ -172,7 +177,8 @@ func (p Parts) NewServer() (*web.Server, error) {
 		&ledger.Face{
 			Checkpoint: p.Checkpoint, Proof: p.Proof, LeafProof: p.LeafProof,
 			Tile: p.Tile, Entries: p.Entries, Find: p.Find,
-			Bundle: p.Bundle, Erase: p.Erase,
+			PublicBundle: func(ctx context.Context, _ string) ([]byte, error) { return p.Bundle(ctx, 7) },
+			Bundle:       p.Bundle, Erase: p.Erase,
 			UseBundle: func(ctx context.Context, done uint64, _ int) ([]byte, error) { return p.Bundle(ctx, done) },
 		},
 		&approvals.Face{Board: p.Approvals},

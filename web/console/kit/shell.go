@@ -81,7 +81,7 @@ func (s Shell) Command(args string, operands ...string) Snippet {
 
 // AsOfficer returns a chancery command that an officer signs with a CLI key.
 func (s Shell) AsOfficer(args, officer string) Snippet {
-	return s.Local(args + " --officer " + ShellQuote(officer) + " --key " + s.file("officers/"+officer+".pem") + s.serverFlags())
+	return s.Local(args + " --officer " + ShellQuote(officer) + " --officer-key " + s.file("officers/"+officer+".pem") + s.serverFlags())
 }
 
 // SignClient returns a chancery-sign command.
@@ -115,7 +115,7 @@ func (s Shell) Login() Snippet {
 
 // LoginAs returns the line with which an officer logs in with a CLI key.
 func (s Shell) LoginAs(officer string) Snippet {
-	return s.Login() + Snippet(" --as "+ShellQuote(officer)+" --as-key "+s.file("officers/"+officer+".pem"))
+	return s.Login() + Snippet(" --officer "+ShellQuote(officer)+" --officer-key "+s.file("officers/"+officer+".pem"))
 }
 
 // Setup returns the lines that prepare a machine for the others; none in development.

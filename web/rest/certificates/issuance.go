@@ -55,7 +55,7 @@ func (s *Issuance) issue(c web.Context) error {
 		return err
 	}
 	if body.Profile == "" {
-		return problem.New(problem.BadProfile, "profile is missing; e.g. tls-server; GET /api/v1/policies lists all").At("/profile", "")
+		return problem.New(problem.BadProfile, "profile is missing; e.g. tls-server; chancery profile list shows all").At("/profile", "")
 	}
 	body.Issuer = s.Registry.IssuerFor(c.Request().Context(), body.Profile, body.Issuer) // the profile may have its own
 	if err := web.Require(c, admin.IssueCertificates, admin.Resource{Issuer: body.Issuer, Profile: body.Profile}); err != nil {

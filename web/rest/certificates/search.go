@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"net/http"
 	"net/url"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -25,6 +26,8 @@ import (
 // Search finds, shows and exports certificates.
 type Search struct {
 	Inventory Inventory
+	// Sorted finds a page in another order than newest first. Errors: catalog.ErrTooMany.
+	Sorted func(ctx context.Context, q ca.Query, o catalog.Order) (ca.Page, error)
 
 	site web.Site
 }
@@ -79,13 +82,13 @@ func (s *Search) evidence(c web.Context) error {
 	return web.WriteJSON(c, http.StatusOK, out)
 }
 
-// list handles GET /api/v1/certificates: keyset pages, newest first (RFC 8288 for the link).
+// list handles GET /api/v1/certificates: keyset pages, by default newest first (RFC 8288 for the link).
 func (s *Search) list(c web.Context) error {
-	q, search, err := readQuery(c, "limit", "before", "name", "q")
+	q, search, err := readQuery(c, "limit", "before", "name", "q", "sort")
 	if err != nil {
 		return err
 	}
-	found, err := s.Inventory.Certificates(c.Request().Context(), q)
+	found, err := s.page(c.Request().Context(), q, catalog.Order(search.Get("sort")))
 	if err != nil {
 		return err
 	}
@@ -100,6 +103,18 @@ func (s *Search) list(c web.Context) error {
 		c.Response().Header().Set("Link", "<"+p.Next+`>; rel="next"`)
 	}
 	return web.WriteJSON(c, http.StatusOK, p)
+}
+
+func (s *Search) page(ctx context.Context, q ca.Query, order catalog.Order) (ca.Page, error) {
+	if order == "" {
+		return s.Inventory.Certificates(ctx, q)
+	}
+	found, err := s.Sorted(ctx, q, order)
+	if errors.Is(err, catalog.ErrTooMany) {
+		err = problem.New(problem.BadParameter, "more than %d certificates match, too many to sort that way; narrow the search",
+			catalog.MaxSorted).At("", "sort")
+	}
+	return found, err
 }
 
 // readQuery parses the search, scoped to what the caller may read. search is its text, for the link to the next page.
@@ -129,6 +144,11 @@ func readQuery(c web.Context, allowed ...string) (q ca.Query, search url.Values,
 			v = strings.ToLower(v)
 			search.Set(key, v)
 			q.Terms = append(q.Terms, certsearch.Term{Key: certsearch.BySAN, Text: v, ASCII: v})
+		case "sort":
+			if !slices.Contains(catalog.Orders, catalog.Order(v)) {
+				return q, nil, problem.New(problem.BadParameter, "sort must be expires, -expires or name").At("", key)
+			}
+			search.Set(key, v)
 		case "q":
 			search.Set(key, v)
 			terms, err := certsearch.Parse(v, q.At)

@@ -203,7 +203,7 @@ func (s *Face) requireMember(member string) error {
 	if slices.ContainsFunc(s.Cluster.Members(), func(m hsmstore.MemberStatus) bool { return m.Name == member }) {
 		return nil
 	}
-	return problem.New(problem.BadProposal, "member: there is no HSM member %s; GET /api/v1/hsm/members lists them", problem.Quote(member)).
+	return problem.New(problem.BadProposal, "member: there is no HSM member %s; chancery hsm list shows them", problem.Quote(member)).
 		At("/member", "")
 }
 
@@ -215,7 +215,7 @@ func (s *Face) key(c web.Context, name string) (hsmstore.KeyInfo, error) {
 			return k, nil
 		}
 	}
-	return hsmstore.KeyInfo{}, problem.New(problem.NotFound, "there is no key %s; GET /api/v1/keys lists them", problem.Quote(name)).
+	return hsmstore.KeyInfo{}, problem.New(problem.NotFound, "there is no key %s; chancery key list shows them", problem.Quote(name)).
 		At("", "name")
 }
 

@@ -24,6 +24,8 @@ type Face struct {
 	// Checkpoint is the newest signed checkpoint (C2SP tlog-checkpoint);
 	// audit.ErrNotFound before the first.
 	Checkpoint func(ctx context.Context) (string, error)
+	// PublicBundle is Proof with entry 0, as JSON.
+	PublicBundle func(ctx context.Context, serial string) ([]byte, error)
 	// Proof is the inclusion proof of a certificate's done entry (C2SP tlog-proof), or ErrProofPending while no checkpoint
 	// covers it, or a *refusal.Error.
 	Proof func(ctx context.Context, serial string) ([]byte, error)
@@ -50,6 +52,7 @@ func (s *Face) Routes(site web.Site) []web.Route {
 	s.site = site
 	return []web.Route{
 		web.Get("/api/v1/certificates/{serial}/proof", web.Public, s.proof),
+		web.Get("/api/v1/certificates/{serial}/proof.json", web.Public, s.publicBundle),
 		web.Get("/api/v1/ledger/entries", admin.ReadLedger, s.findEntries),
 		web.Post("/api/v1/ledger/erase", admin.EraseLedger, s.erase),
 		web.Get("/ledger/checkpoint", web.Public, s.checkpoint),
@@ -198,6 +201,15 @@ func (s *Face) proof(c web.Context) error {
 		return err
 	}
 	return web.ServeBytes(c, "text/plain; charset=utf-8", text, time.Time{}, 0)
+}
+
+// publicBundle handles GET /api/v1/certificates/{serial}/proof.json.
+func (s *Face) publicBundle(c web.Context) error {
+	text, err := s.PublicBundle(c.Request().Context(), web.Param(c, "serial", ""))
+	if err != nil {
+		return err
+	}
+	return web.ServeBytes(c, "application/json", text, time.Time{}, 0)
 }
 
 // leafProof handles GET /ledger/proof/{index}: the proof of any entry, for callers who may see the ledger.

@@ -99,7 +99,7 @@ func (s *Face) policyVersions(c web.Context) error {
 		}
 	}
 	if len(out.Policies) == 0 {
-		return problem.New(problem.NotFound, "there is no %s %s; GET /api/v1/policies lists them", problem.Quote(kind), problem.Quote(name))
+		return problem.New(problem.NotFound, "there is no %s %s; chancery policy list shows them", problem.Quote(kind), problem.Quote(name))
 	}
 	return web.WriteJSON(c, http.StatusOK, out)
 }

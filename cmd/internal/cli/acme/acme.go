@@ -5,9 +5,9 @@ import (
 	"cmp"
 	"encoding/json"
 	"fmt"
+	"io"
 	"net/url"
 	"strings"
-	"text/tabwriter"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -17,6 +17,7 @@ import (
 	"chancery/admin"
 	"chancery/cmd/internal/cli/client"
 	"chancery/cmd/internal/cli/command"
+	"chancery/cmd/internal/cmdline"
 	"chancery/internal/api"
 	"chancery/internal/exit"
 	"chancery/internal/plaintext"
@@ -58,7 +59,7 @@ func orderList() *cobra.Command {
 	ask := map[string]*string{"status": new(string), "account": new(string), "name": new(string)}
 	c := &cobra.Command{
 		Use: "list", Short: "Find orders, newest first", Args: command.NoArgs,
-		Example: "  chancery acme order list --status invalid\n  chancery acme order list --name www.lab.example",
+		Example: "  chancery acme order list --state invalid\n  chancery acme order list --name www.lab.example",
 		RunE: func(c *cobra.Command, _ []string) error {
 			q := url.Values{}
 			for name, value := range ask {
@@ -67,21 +68,22 @@ func orderList() *cobra.Command {
 				}
 			}
 			var list api.ACMEOrderList
-			return v.List(c, "/api/v1/acme/orders", q, "orders", limit, &list, func(w *tabwriter.Writer) {
-				fmt.Fprintln(w, "ORDER\tSTATUS\tMADE\tNAMES\tPROBLEM")
+			return v.List(c, "/api/v1/acme/orders", q, "orders", limit, &list, func(w io.Writer) {
+				fmt.Fprintln(w, "NAMES\tSTATE\tCREATED\tORDER\tPROBLEM")
 				for _, o := range list.Orders {
 					problem := ""
 					if o.Problem != nil {
 						problem = problemText(o.Problem)
 					}
-					fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\n", plaintext.Visible(o.ID), o.Status, o.Created.UTC().Format(time.RFC3339),
-						plaintext.Visible(client.JoinNames(o.Names)), plaintext.Visible(problem))
+					fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\n", plaintext.Visible(client.JoinNames(o.Names)), o.Status,
+						o.Created.UTC().Format(time.RFC3339), plaintext.Visible(o.ID), plaintext.Visible(problem))
 				}
 			})
 		},
 	}
 	v.Flags(c)
-	c.Flags().StringVar(ask["status"], "status", "", "pending, ready, processing, valid or invalid: failed or expired")
+	c.Flags().StringVar(ask["status"], "state", "", "pending, ready, processing, valid or invalid: failed or expired")
+	cmdline.Alias(c.Flags(), "status", "state")
 	c.Flags().StringVar(ask["account"], "account", "", "id of an account")
 	c.Flags().StringVar(ask["name"], "name", "", "a name, whole")
 	c.Flags().IntVar(&limit, "limit", limit, "maximum number of results")
@@ -113,7 +115,7 @@ func orderShow() *cobra.Command {
 
 func showOrder(c *cobra.Command, v *client.View, id string) error {
 	var t api.ACMETimeline
-	return v.Show(c, "/api/v1/acme/orders/"+url.PathEscape(id), &t, func(w *tabwriter.Writer) { printTimeline(w, &t) })
+	return v.Show(c, "/api/v1/acme/orders/"+url.PathEscape(id), &t, func(w io.Writer) { printTimeline(w, &t) })
 }
 
 // showRefused shows the order of a request that was refused or, if it had none, the request.
@@ -129,19 +131,19 @@ func showRefused(c *cobra.Command, v *client.View, id string) error {
 	if r.Order != "" {
 		return showOrder(c, v, r.Order)
 	}
-	return v.Print(c, raw, &r, func(w *tabwriter.Writer) {
+	return v.Print(c, raw, &r, func(w io.Writer) {
 		printIncident(w, &r)
 		fmt.Fprintf(w, "what to do\t%s\n", plaintext.Visible(r.Remedy))
 	})
 }
 
-func printIncident(w *tabwriter.Writer, r *api.ACMEIncident) {
+func printIncident(w io.Writer, r *api.ACMEIncident) {
 	fmt.Fprintf(w, "refused\t%s: %s from %s (%s)\n\t%s\n",
 		r.At.UTC().Format(time.RFC3339), plaintext.Visible(r.Path), plaintext.Visible(r.Client), plaintext.Visible(r.Agent),
 		plaintext.Visible(problemText(r.Problem)))
 }
 
-func printTimeline(w *tabwriter.Writer, t *api.ACMETimeline) {
+func printTimeline(w io.Writer, t *api.ACMETimeline) {
 	lines := [][2]string{
 		{"order", t.Order.ID}, {"status", string(t.Order.Status)}, {"names", client.JoinNames(t.Order.Names)},
 		{"made", t.Order.Created.UTC().Format(time.RFC3339)}, {"expires", t.Order.Expires.UTC().Format(time.RFC3339)},
@@ -179,7 +181,7 @@ func printTimeline(w *tabwriter.Writer, t *api.ACMETimeline) {
 	}
 }
 
-func printTrace[S validation.Step | stepView](w *tabwriter.Writer, steps []S) {
+func printTrace[S validation.Step | stepView](w io.Writer, steps []S) {
 	for _, step := range steps {
 		s := validation.Step(step)
 		fmt.Fprintf(w, "    %s\t%s %s: %s\n",
@@ -239,7 +241,7 @@ func testOrder(c *cobra.Command, v *client.View, id string) error {
 		return err
 	}
 	bad := 0
-	err = v.Print(c, raw, &all, func(w *tabwriter.Writer) {
+	err = v.Print(c, raw, &all, func(w io.Writer) {
 		for _, one := range all {
 			result := "proved"
 			if !one.Proved {
@@ -280,11 +282,12 @@ func accountList() *cobra.Command {
 		Use: "list", Short: "List accounts, newest first", Args: command.NoArgs, Example: "  chancery acme account list --limit 500",
 		RunE: func(c *cobra.Command, _ []string) error {
 			var list api.ACMEAccountList
-			return v.List(c, "/api/v1/acme/accounts", url.Values{}, "accounts", limit, &list, func(w *tabwriter.Writer) {
-				fmt.Fprintln(w, "ACCOUNT\tSTATUS\tMADE\tPROVISIONER\tGROUP\tCONTACT")
+			return v.List(c, "/api/v1/acme/accounts", url.Values{}, "accounts", limit, &list, func(w io.Writer) {
+				fmt.Fprintln(w, "CONTACT\tSTATE\tCREATED\tPROVISIONER\tGROUP\tACCOUNT")
 				for _, a := range list.Accounts {
-					fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%s\n", plaintext.Visible(a.ID), a.Status, a.Created.UTC().Format(time.RFC3339),
-						plaintext.Visible(a.Provisioner), plaintext.Visible(a.Group), plaintext.Visible(strings.Join(a.Contact, " ")))
+					contact := cmp.Or(strings.ReplaceAll(strings.Join(a.Contact, ", "), "mailto:", ""), "-")
+					fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%s\n", plaintext.Visible(contact), a.Status, a.Created.UTC().Format(time.RFC3339),
+						plaintext.Visible(a.Provisioner), plaintext.Visible(a.Group), plaintext.Visible(a.ID))
 				}
 			})
 		},
@@ -306,7 +309,7 @@ func accountShow() *cobra.Command {
 				return err
 			}
 			var a api.ACMEAccountDetail
-			return v.Show(c, "/api/v1/acme/accounts/"+url.PathEscape(id), &a, func(w *tabwriter.Writer) {
+			return v.Show(c, "/api/v1/acme/accounts/"+url.PathEscape(id), &a, func(w io.Writer) {
 				for _, l := range [][2]string{
 					{"account", a.Account.ID}, {"status", string(a.Account.Status)}, {"contact", strings.Join(a.Account.Contact, " ")},
 					{"made", a.Account.Created.UTC().Format(time.RFC3339)},
@@ -397,7 +400,7 @@ func eabCreate() *cobra.Command {
 				return err
 			}
 			var b api.Binding
-			return v.Print(c, raw, &b, func(w *tabwriter.Writer) {
+			return v.Print(c, raw, &b, func(w io.Writer) {
 				fmt.Fprintf(w, "kid\t%s\nkey\t%s\nuntil\t%s\n",
 					plaintext.Visible(b.KID), plaintext.Visible(b.Key), b.Expires.UTC().Format(time.RFC3339))
 				for _, line := range acme.ClientLines(b.Directory, b.KID, b.Key) {
@@ -422,12 +425,12 @@ func eabList() *cobra.Command {
 		Use: "list", Short: "List external account keys, newest first", Args: command.NoArgs, Example: "  chancery acme eab list",
 		RunE: func(c *cobra.Command, _ []string) error {
 			var list api.BindingList
-			return v.List(c, "/api/v1/acme/eab", url.Values{}, "bindings", limit, &list, func(w *tabwriter.Writer) {
-				fmt.Fprintln(w, "KID\tSTATE\tEXPIRES\tPROVISIONER\tGROUP\tACCOUNTS\tLABEL")
+			return v.List(c, "/api/v1/acme/eab", url.Values{}, "bindings", limit, &list, func(w io.Writer) {
+				fmt.Fprintln(w, "LABEL\tSTATE\tEXPIRES\tPROVISIONER\tGROUP\tACCOUNTS\tKID")
 				for _, b := range list.Bindings {
 					fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%d\t%s\n",
-						plaintext.Visible(b.KID), bindingState(&b), b.Expires.UTC().Format(time.RFC3339),
-						plaintext.Visible(b.Provisioner), plaintext.Visible(b.Group), b.Accounts, plaintext.Visible(b.Label))
+						plaintext.Visible(b.Label), bindingState(&b), b.Expires.UTC().Format(time.RFC3339),
+						plaintext.Visible(b.Provisioner), plaintext.Visible(b.Group), b.Accounts, plaintext.Visible(b.KID))
 				}
 			})
 		},
@@ -494,7 +497,7 @@ func renewEarly() *cobra.Command {
 				return err
 			}
 			var out api.RenewalsResult
-			return v.Print(c, raw, &out, func(w *tabwriter.Writer) {
+			return v.Print(c, raw, &out, func(w io.Writer) {
 				which := "all certificates of " + issuer
 				if out.Certificates != nil {
 					which = fmt.Sprint(*out.Certificates, " certificates")

@@ -19,10 +19,10 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"text/tabwriter"
 	"time"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 	"golang.org/x/sys/unix"
 
 	"chancery/admin"
@@ -30,6 +30,7 @@ import (
 	"chancery/ca/certprofile"
 	"chancery/cmd/internal/cli/client"
 	"chancery/cmd/internal/cli/command"
+	"chancery/cmd/internal/cmdline"
 	"chancery/internal/api"
 	"chancery/internal/certfile"
 	"chancery/internal/dn"
@@ -49,9 +50,9 @@ type Proposal struct {
 // Command returns chancery approve.
 func Command() *cobra.Command {
 	c := &cobra.Command{
-		Use: "approve", Short: "Review and vote on requests for sensitive acts",
-		Long: "A new key, a new HSM member, a backup and the like wait until enough officers have signed exactly what will be\n" +
-			"done. Each signs on their own machine with the key from chancery officer new.",
+		Use: "approve", Short: "Review requests, and vote on them",
+		Long: "A new key, a new HSM, a backup and the like wait until enough officers have signed exactly what will be\n" +
+			"done. Each signs on their own machine with the key from chancery people new-key.",
 	}
 	c.AddCommand(approveList(), approveShow(), approveVote("sign", admin.Approve), approveVote("reject", admin.Reject), approveCancel())
 	return c
@@ -63,6 +64,7 @@ func approveList() *cobra.Command {
 	var asJSON bool
 	c := &cobra.Command{
 		Use: "list", Short: "List requests awaiting approval", Args: command.NoArgs,
+		Example: "  chancery approve list\n  chancery approve list --state all --json",
 		RunE: func(c *cobra.Command, _ []string) error {
 			path := "/api/v1/approvals"
 			if state != "all" {
@@ -79,12 +81,12 @@ func approveList() *cobra.Command {
 			if err := json.Unmarshal(answer, &list); err != nil {
 				return fmt.Errorf("reading the server's response: %w", err)
 			}
-			w := tabwriter.NewWriter(c.OutOrStdout(), 0, 8, 2, ' ', 0)
-			fmt.Fprintln(w, "ID\tSTATE\tAPPROVALS\tEXPIRES\tASKED BY\tACTS")
+			w := cmdline.NewTable(c.OutOrStdout())
+			fmt.Fprintln(w, "REQUEST\tSTATE\tAPPROVALS\tEXPIRES\tREQUESTED BY\tID")
 			for _, a := range list.Approvals {
 				fmt.Fprintf(w, "%s\t%s\t%d of %d\t%s\t%s\t%s\n",
-					plaintext.Visible(a.ID), plaintext.Visible(string(a.State)), approvalCount(a.Votes), a.Quorum,
-					a.Expires.UTC().Format(time.RFC3339), plaintext.Visible(a.Requester), plaintext.Visible(strings.Join(a.Acts, "; ")))
+					plaintext.Visible(summary(a)), plaintext.Visible(string(a.State)), approvalCount(a.Votes), a.Quorum,
+					a.Expires.UTC().Format(time.RFC3339), plaintext.Visible(plaintext.Requester(a.Requester)), plaintext.Visible(a.ID))
 			}
 			if err := w.Flush(); err != nil {
 				return err
@@ -119,6 +121,7 @@ func approveShow() *cobra.Command {
 	var asJSON bool
 	c := &cobra.Command{
 		Use: "show ID", Short: "Show one request, recomputed from its bytes",
+		Example: "  chancery approve show 4f2a9c07d1e35b68",
 		RunE: func(c *cobra.Command, args []string) error {
 			id, err := oneID(c, args)
 			if err != nil {
@@ -154,8 +157,9 @@ func approveVote(use string, d admin.Decision) *cobra.Command {
 	var yes, wait, asJSON bool
 	var file, reason string
 	c := &cobra.Command{
-		Use:   use + " ID --officer NAME --key FILE",
-		Short: map[admin.Decision]string{admin.Approve: "Approve a request", admin.Reject: "Reject a request"}[d],
+		Use:     use + " ID [--officer NAME --officer-key FILE]",
+		Short:   map[admin.Decision]string{admin.Approve: "Approve a request", admin.Reject: "Reject a request"}[d],
+		Example: "  chancery approve " + use + " 4f2a9c07d1e35b68 --officer ada --officer-key ada.pem",
 		Long: "Shows what the request would do, recomputed from its bytes, asks for confirmation on a terminal, " +
 			"and signs with the officer's\nkey. The private key stays on this machine. A vote is final.",
 		RunE: func(c *cobra.Command, args []string) error {
@@ -166,11 +170,10 @@ func approveVote(use string, d admin.Decision) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			if officer == "" && key == "" && r.Resolve() == nil {
-				officer, key = r.Signer()
-			}
+			FindKey(&r, &officer, &key)
 			if officer == "" || key == "" {
-				return exit.Errorf(exit.Usage, "--officer NAME and --key FILE are needed: who votes, with which key")
+				return exit.Errorf(exit.Usage,
+					"vote in the console, or give --officer NAME and --officer-key FILE, here or to chancery login")
 			}
 			k, err := admin.LoadOfficerKey(officer, key)
 			if err != nil {
@@ -188,7 +191,7 @@ func approveVote(use string, d admin.Decision) *cobra.Command {
 				return err
 			}
 			a.warn(c.Context(), c.ErrOrStderr(), &r)
-			if !yes && !confirmed(c, d) {
+			if !yes && !confirmed(c, d, p.Action) {
 				return errors.New("nothing was signed")
 			}
 			sig, err := k.SignVote(d, a.Proposal)
@@ -238,6 +241,7 @@ func approveCancel() *cobra.Command {
 	var r client.Remote
 	c := &cobra.Command{
 		Use: "cancel ID", Short: "Withdraw a pending request",
+		Example: "  chancery approve cancel 4f2a9c07d1e35b68",
 		RunE: func(c *cobra.Command, args []string) error {
 			id, err := oneID(c, args)
 			if err != nil {
@@ -256,10 +260,14 @@ func approveCancel() *cobra.Command {
 	return command.Needs(c, admin.CancelApprovals)
 }
 
-// OfficerFlags adds --officer and --key.
+// OfficerFlags has --officer and --officer-key, which [client.Remote.Flags] added, name who signs. They then authenticate only
+// where there is no token. The key's flag was released as --key.
 func OfficerFlags(c *cobra.Command, officer, key *string) {
-	c.Flags().StringVar(officer, "officer", "", "name of the officer, as on the roster")
-	c.Flags().StringVar(key, "key", "", "file containing the officer's private key (0600)")
+	own := pflag.NewFlagSet("", pflag.ContinueOnError)
+	own.StringVar(officer, "officer", "", "`NAME` of the officer who signs; default: that of the context")
+	own.StringVar(key, "officer-key", "", "`FILE` with that officer's CLI key (0600); a development folder has its own")
+	own.VisitAll(func(f *pflag.Flag) { *c.Flags().Lookup(f.Name) = *f })
+	cmdline.Alias(c.Flags(), "key", "officer-key")
 	command.CompleteFlag(c, "officer", officerNames)
 }
 
@@ -314,7 +322,7 @@ func (a *Proposal) check(id string) (admin.Proposal, error) {
 // print shows a checked proposal to a person.
 func (a *Proposal) print(w io.Writer, p admin.Proposal) error {
 	var b bytes.Buffer
-	fmt.Fprintf(&b, "proposal   %s, %s\naction     %s\n", a.ID, plaintext.Visible(string(a.State)), plaintext.Visible(p.Action))
+	fmt.Fprintf(&b, "request    %s, %s\naction     %s\n", a.ID, plaintext.Visible(string(a.State)), plaintext.Visible(p.Action))
 	if !slices.Contains(signedInFiles, p.Action) { // nobody authenticates to write a file
 		fmt.Fprintf(&b, "asked by   %s\n", plaintext.Visible(p.Requester))
 	}
@@ -504,7 +512,7 @@ func orNone(s string) string {
 }
 
 // confirmed asks on a terminal; without one, running the command counts as confirmation.
-func confirmed(c *cobra.Command, d admin.Decision) bool {
+func confirmed(c *cobra.Command, d admin.Decision, action string) bool {
 	in, ok := c.InOrStdin().(*os.File)
 	if !ok {
 		return true
@@ -512,10 +520,21 @@ func confirmed(c *cobra.Command, d admin.Decision) bool {
 	if _, err := unix.IoctlGetTermios(int(in.Fd()), unix.TCGETS); err != nil {
 		return true
 	}
-	fmt.Fprintf(c.ErrOrStderr(), "Sign to %s this? Type yes: ", d)
+	prompt := "Sign to %s this? [y/N] "
+	if needsWholeYes(d, action) {
+		prompt = "Sign to %s this? It cannot be undone. Type yes: "
+	}
+	fmt.Fprintf(c.ErrOrStderr(), prompt, d)
 	var answer string
 	_, err := fmt.Fscanln(interrupt.Reader(c.Context(), in), &answer)
-	return err == nil && answer == "yes"
+	answer = strings.ToLower(answer)
+	return err == nil && (answer == "yes" || answer == "y" && !needsWholeYes(d, action))
+}
+
+// needsWholeYes reports whether a vote is for something that cannot be undone, where one letter is typed too easily.
+func needsWholeYes(d admin.Decision, action string) bool {
+	final := []string{admin.DestroyKey, admin.ExportKey, admin.RemoveMember, admin.RevokeIssuer, admin.RevokeMany, admin.RetireCluster}
+	return d == admin.Approve && slices.Contains(slices.Concat(final, signedInFiles), action)
 }
 
 // signedInFiles are the actions for which no server can run.
@@ -525,7 +544,7 @@ var signedInFiles = []string{admin.Restore, admin.RecoverLedger, admin.ReplaceHS
 // the votes: their position in the file stands for the entry index.
 func signWarrantFile(c *cobra.Command, args []string, file, officer, key string, yes bool) error {
 	if len(args) > 0 || officer == "" || key == "" {
-		return exit.Errorf(exit.Usage, "with --file give --officer NAME and --key FILE, and no ID")
+		return exit.Errorf(exit.Usage, "with --file give --officer NAME and --officer-key FILE, and no ID")
 	}
 	k, err := admin.LoadOfficerKey(officer, key)
 	if err != nil {
@@ -572,7 +591,7 @@ func signWarrantFile(c *cobra.Command, args []string, file, officer, key string,
 	if err := a.print(c.ErrOrStderr(), p); err != nil {
 		return err
 	}
-	if !yes && !confirmed(c, admin.Approve) {
+	if !yes && !confirmed(c, admin.Approve, p.Action) {
 		return errors.New("nothing was signed")
 	}
 	sig, err := k.SignVote(admin.Approve, w.Warrant.Proposal)

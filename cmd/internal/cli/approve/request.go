@@ -73,9 +73,7 @@ func (g *Request) Run(c *cobra.Command, action string, parameters any) error {
 	if err := g.API.Resolve(); err != nil {
 		return err
 	}
-	if g.officer == "" && g.key == "" {
-		g.officer, g.key = g.API.Signer() // an officer who authenticates with a key also asks with it
-	}
+	FindKey(&g.API, &g.officer, &g.key) // an officer who authenticates with a key also asks with it
 	if g.officer != "" || g.key != "" {
 		proposal, sig, err := g.sign(c.Context(), action, list, canonical)
 		if err != nil {
@@ -104,8 +102,8 @@ func (g *Request) Run(c *cobra.Command, action string, parameters any) error {
 	if !g.Warned {
 		a.warn(c.Context(), c.ErrOrStderr(), &g.API)
 	}
-	hint := fmt.Sprintf("%s waits for %d officers, until %s. Each of them:\n\n  %s approve sign %s --officer NAME --key FILE\n\n",
-		a.ID, a.Quorum, a.Expires.UTC().Format(time.RFC3339), command.Program(), a.ID) + a.waitNote()
+	hint := fmt.Sprintf("%s waits for %d officers, until %s. ", a.ID, a.Quorum, a.Expires.UTC().Format(time.RFC3339)) +
+		votingHint(&g.API, &a) + a.waitNote()
 	switch {
 	case g.Wait:
 		fmt.Fprint(c.ErrOrStderr(), hint)
@@ -123,7 +121,7 @@ func (g *Request) Run(c *cobra.Command, action string, parameters any) error {
 // sign makes the proposal of an officer who asks.
 func (g *Request) sign(ctx context.Context, action string, acts []string, canonical []byte) (proposal, sig []byte, err error) {
 	if g.officer == "" || g.key == "" {
-		return nil, nil, exit.Errorf(exit.Usage, "--officer NAME and --key FILE must be used together")
+		return nil, nil, exit.Errorf(exit.Usage, "--officer NAME and --officer-key FILE must be used together")
 	}
 	k, err := admin.LoadOfficerKey(g.officer, g.key)
 	if err != nil {
@@ -200,7 +198,7 @@ func (g *Request) stage(ctx context.Context, a *Proposal) string {
 	}
 	var list api.Ceremonies
 	if err := g.API.Get(ctx, "/api/v1/hsm/ceremonies", &list); err == nil && len(list.Ceremonies) > 0 {
-		return "member " + list.Ceremonies[0].Member + " waits for " + client.WaitsFor(list.Ceremonies[0])
+		return "HSM " + list.Ceremonies[0].Member + " waits for " + client.WaitsFor(list.Ceremonies[0])
 	}
 	return "runs"
 }

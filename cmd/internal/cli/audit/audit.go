@@ -29,6 +29,7 @@ func auditEraseCommand() *cobra.Command {
 	var value, reason string
 	c := &cobra.Command{
 		Use: "erase (--entry N | --value TEXT) --reason TEXT", Short: "Erase personal data permanently",
+		Example: "  chancery audit erase --value ada@example.org --reason \"request to be forgotten\"",
 		Long: "Has the running server erase the personal values behind the commitments of an entry, or of every entry that holds a " +
 			"value:\na client's address, a name, or an attribute of a subject, matched in full, ignoring case. Entries, proofs and\n" +
 			"certificates stay as they are. The erasure is an entry of its own, with the reason: do not repeat the value there.",

@@ -14,7 +14,6 @@ import (
 	"net/url"
 	"slices"
 	"strings"
-	"text/tabwriter"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -104,8 +103,9 @@ func (a *adoption) flags(c *cobra.Command) {
 func caAdoptCommand() *cobra.Command {
 	var a adoption
 	c := &cobra.Command{
-		Use:   "adopt NAME --cert FILE --crl FILE [--chain FILE]",
-		Short: "Ask the officers to adopt an existing CA with its certificate and CRL",
+		Use:     "adopt NAME --cert FILE --crl FILE [--chain FILE]",
+		Short:   "Ask the officers to adopt an existing CA with its certificate and CRL",
+		Example: "  chancery ca adopt corp --cert corp.pem --crl corp.crl --chain root.pem",
 		Long: "Its key must be in the cluster (chancery key adopt or key import). First all entries of its last CRL are imported;\n" +
 			"then the officers decide. Its CRLs continue above that number, with those entries. Stop the old CA first: what it revokes\n" +
 			"or issues later must be imported with ca import-certificates.",
@@ -273,12 +273,13 @@ func issuerState(i *api.Issuer) string {
 func caListCommand() *cobra.Command {
 	var v client.View
 	c := &cobra.Command{
-		Use:   "list",
-		Short: "List the CAs that this server signs with",
-		Args:  command.NoArgs,
+		Use:     "list",
+		Short:   "List the CAs that this server signs with",
+		Example: "  chancery ca list",
+		Args:    command.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			var h hierarchy.Snapshot
-			return v.Show(c, "/api/v1/issuers", &h, func(w *tabwriter.Writer) {
+			return v.Show(c, "/api/v1/issuers", &h, func(w io.Writer) {
 				fmt.Fprintln(w, "NAME\tSIGNED BY\tSTATE\tEXPIRES\tSUBJECT")
 				for _, i := range h.Issuers {
 					subject, signedBy := namesOf(&i)
@@ -323,7 +324,7 @@ func caShowCommand() *cobra.Command {
 				if err := writeChain(out, &h, "", name); err != nil {
 					return err
 				}
-				return v.Print(c, raw.Issuers[at], &h.Issuers[at], func(w *tabwriter.Writer) { printIssuer(w, &h.Issuers[at]) })
+				return v.Print(c, raw.Issuers[at], &h.Issuers[at], func(w io.Writer) { printIssuer(w, &h.Issuers[at]) })
 			}
 			all := subordinatesNamed(&h, name)
 			if len(all) == 0 {
@@ -336,7 +337,7 @@ func caShowCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return v.Print(c, current, &all[0], func(w *tabwriter.Writer) { printSubordinate(w, all) })
+			return v.Print(c, current, &all[0], func(w io.Writer) { printSubordinate(w, all) })
 		},
 	}
 	v.Flags(c)
@@ -406,7 +407,7 @@ func caRevokeCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use: "revoke ISSUER --cause CODE", Short: "Ask the officers to revoke the certificate of an issuer",
 		Long: "From then on it signs nothing but its CRLs, and nobody trusts what it has issued. " +
-			"The CA that signed its certificate has to sign a\nCRL: if that key is on an offline HSM member, officers activate it for " +
+			"The CA that signed its certificate has to sign a\nCRL: if that key is on an offline HSM, officers activate it for " +
 			"that (chancery hsm activate).",
 		Example: "  chancery ca revoke issuing --cause cACompromise --reason \"key found in a backup\"",
 		RunE: func(c *cobra.Command, args []string) error {

@@ -299,6 +299,7 @@ func caShadowCommand() *cobra.Command {
 	var asJSON, all bool
 	c := &cobra.Command{
 		Use: "shadow --profile P --from KIND PATH", Short: "Show how a profile would have handled another CA's requests",
+		Example: "  chancery ca shadow --profile tls-server --from openssl /etc/pki/CA",
 		Long: "Each certificate of the old CA is treated as the answer to a request for its key, subject and names. Nothing is signed. " +
 			"Run it\nagain with newer records for as long as both CAs run side by side.\n\n" + fromHelp,
 		RunE: func(c *cobra.Command, args []string) error {

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io"
 	"net/url"
-	"text/tabwriter"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -212,7 +211,7 @@ func caDrillCommand() *cobra.Command {
 				}
 			}
 			var d ca.DrillReport
-			return v.Print(c, json.RawMessage(body), &d, func(w *tabwriter.Writer) { printDrill(w, &d, made.Entry) })
+			return v.Print(c, json.RawMessage(body), &d, func(w io.Writer) { printDrill(w, &d, made.Entry) })
 		},
 	}
 	v.Flags(c)

@@ -51,8 +51,9 @@ func FetchHierarchy(ctx context.Context, r *client.Remote) (*hierarchy.Snapshot,
 func ceremonyPlanCommand() *cobra.Command {
 	var r client.Remote
 	c := &cobra.Command{
-		Use:   "plan FILE",
-		Short: "Show what each step would do, and what is already done",
+		Use:     "plan FILE",
+		Short:   "Show what each step would do, and what is already done",
+		Example: "  chancery ceremony plan lab.yaml",
 		RunE: func(c *cobra.Command, args []string) error {
 			file, err := command.OneFile(c, args)
 			if err != nil {
@@ -79,9 +80,10 @@ func ceremonyRunCommand() *cobra.Command {
 	var leave bool
 	c := &cobra.Command{
 		Use: "run FILE", Short: "Carry out a ceremony with the officers, step by step",
+		Example: "  chancery ceremony run lab.yaml --transcript lab.transcript.json",
 		Long: "Each step waits until enough officers have signed it (chancery approve sign ID). After the last one the transcript\n" +
 			"is written: what was done, who signed it, and the proofs that it is in the ledger. A step whose key is on an offline\n" +
-			"HSM member first waits until officers have given their shares (chancery hsm share NAME); at the end the member is\n" +
+			"HSM first waits until officers have given their shares (chancery hsm share NAME); at the end the HSM is\n" +
 			"inactive again.",
 		RunE: func(c *cobra.Command, args []string) error {
 			file, err := command.OneFile(c, args)
@@ -190,7 +192,7 @@ func deactivateMembers(cmd *cobra.Command, g *approve.Request, c *hierarchy.Cere
 				map[string]any{"reason": "the ceremony " + c.Title + " is over"}, &struct{}{}); err != nil {
 				return err
 			}
-			fmt.Fprintf(cmd.ErrOrStderr(), "offline member %s is inactive again\n", plaintext.Visible(m.Name))
+			fmt.Fprintf(cmd.ErrOrStderr(), "offline HSM %s is inactive again\n", plaintext.Visible(m.Name))
 		}
 	}
 	return nil
@@ -201,6 +203,7 @@ func ceremonyVerifyCommand() *cobra.Command {
 	var replacements command.ReplacementKeys
 	c := &cobra.Command{
 		Use: "verify TRANSCRIPT", Short: "Check a ceremony's transcript without the server, and print it",
+		Example: "  chancery ceremony verify lab.transcript.json",
 		Long: "Checks the officers' signatures, that each step is in the ledger, and that its certificate is the one recorded\n" +
 			"there. Give the id of the ledger, from an independent source, with --ledger; without it the transcript only\n" +
 			"proves that it is consistent.",

@@ -27,7 +27,8 @@ func ceremonyRehearseCommand() *cobra.Command {
 	var keep string
 	c := &cobra.Command{
 		Use: "rehearse FILE", Short: "Carry out a ceremony on scratch tokens, with scratch officers",
-		Long: "Creates a complete CA in a separate folder, with two SoftHSM members and two officers, runs the ceremony there and\n" +
+		Example: "  chancery ceremony rehearse lab.yaml",
+		Long: "Creates a complete CA in a separate folder, with two SoftHSM tokens and two officers, runs the ceremony there and\n" +
 			"verifies its transcript. Stand-ins are created first for issuers that the file expects to exist. Nothing touches\n" +
 			"the real CA or its HSMs.",
 		RunE: func(c *cobra.Command, args []string) error {

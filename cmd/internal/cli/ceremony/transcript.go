@@ -72,7 +72,7 @@ func fetchTranscript(ctx context.Context, r *client.Remote, c *hierarchy.Ceremon
 		t.Steps = append(t.Steps, step)
 	}
 	if _, unsigned := errors.AsType[*note.UnverifiedNoteError](t.Verify(io.Discard, "")); unsigned {
-		return nil, errors.New("it needs a checkpoint signed by a key from entry 0 or a replacement, and no member with one is up " +
+		return nil, errors.New("it needs a checkpoint signed by a key from entry 0 or a replacement, and no HSM with one is up " +
 			"(chancery audit keys)")
 	}
 	return t, nil

@@ -11,13 +11,14 @@ import (
 	"net/url"
 	"slices"
 	"strings"
-	"text/tabwriter"
 	"time"
 
 	"github.com/cloudflare/cfssl/certinfo"
 	"github.com/spf13/cobra"
 
 	"chancery/admin"
+	"chancery/ca/catalog"
+	"chancery/ca/certsearch"
 	"chancery/cmd/internal/cli/client"
 	"chancery/cmd/internal/cli/command"
 	"chancery/internal/api"
@@ -56,23 +57,28 @@ func certificateState(c *api.CertificateDetail) string {
 
 func certListCommand() *cobra.Command {
 	var v client.View
+	var order string
 	limit := 50
 	c := &cobra.Command{
-		Use: "list [SEARCH…]", Short: "Find certificates, newest first", Long: searchHelp,
-		Example: "  chancery cert list vpn.corp\n  chancery cert list state:overdue profile:tls-server\n" +
+		Use: "list [SEARCH…]", Short: "Find certificates", Long: searchHelp,
+		Example: "  chancery cert list vpn.corp\n  chancery cert list state:overdue profile:tls-server --sort name\n" +
 			"  chancery cert list 'expires:<30d' -- -test.example\n  chancery cert list -- \"$(cat server.pem)\"",
 		RunE: func(c *cobra.Command, args []string) error {
-			raw, more, err := v.Pages(c, "/api/v1/certificates", url.Values{"q": {strings.Join(args, " ")}}, "certificates", limit)
+			query, err := searchQuery(strings.Join(args, " "), order, v.JSON)
+			if err != nil {
+				return err
+			}
+			raw, more, err := v.Pages(c, "/api/v1/certificates", query, "certificates", limit)
 			if err != nil {
 				return err
 			}
 			var list api.CertificatePage
-			if err := v.Print(c, raw, &list, func(w *tabwriter.Writer) {
-				fmt.Fprintln(w, "SERIAL\tSTATE\tEXPIRES\tPROFILE\tNAMES")
+			if err := v.Print(c, raw, &list, func(w io.Writer) {
+				fmt.Fprintln(w, "NAMES\tSTATE\tEXPIRES\tPROFILE\tSERIAL")
 				for _, f := range list.Certificates {
 					fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\n",
-						plaintext.Visible(f.Serial), plaintext.Visible(certificateState(&api.CertificateDetail{Summary: f})),
-						f.NotAfter.UTC().Format(time.RFC3339), plaintext.Visible(f.Profile), plaintext.Visible(client.Whose(f)))
+						plaintext.Visible(client.Whose(f)), plaintext.Visible(certificateState(&api.CertificateDetail{Summary: f})),
+						f.NotAfter.UTC().Format(time.RFC3339), plaintext.Visible(f.Profile), plaintext.Visible(f.Serial))
 				}
 			}); err != nil || !more || v.JSON {
 				return err
@@ -83,15 +89,40 @@ func certListCommand() *cobra.Command {
 	}
 	v.Flags(c)
 	c.Flags().IntVar(&limit, "limit", limit, "maximum number of results")
+	c.Flags().StringVar(&order, "sort", "",
+		strings.Join(orders, ", ")+"; default: newest, but a table of a search by expiry begins with what ends first")
+	command.CompleteFlag(c, "sort", command.FixedWords(orders...))
 	command.CompleteArg(c, searchWords)
 	return command.Needs(c, admin.ReadCertificates)
+}
+
+// newest is the order of the API.
+const newest = "newest"
+
+var orders = []string{newest, string(catalog.EndsFirst), string(catalog.EndsLast), string(catalog.ByName)}
+
+// searchQuery returns the parameters of a search. JSON keeps the order that scripts know, unless they ask for another.
+func searchQuery(search, order string, asJSON bool) (url.Values, error) {
+	order = strings.ToLower(order)
+	if order != "" && !slices.Contains(orders, order) {
+		return nil, exit.Errorf(exit.Usage, "--sort %q is unknown; allowed: %s", order, strings.Join(orders, ", "))
+	}
+	if order == "" && !asJSON {
+		terms, _ := certsearch.Parse(search, time.Now()) // the server explains mistakes
+		order = string(catalog.NaturalOrder(terms))
+	}
+	query := url.Values{"q": {search}}
+	if order != "" && order != newest {
+		query.Set("sort", order)
+	}
+	return query, nil
 }
 
 func certShowCommand() *cobra.Command {
 	var v client.View
 	c := &cobra.Command{
 		Use:     "show SERIAL",
-		Short:   "One certificate",
+		Short:   "Show a certificate",
 		Long:    "With --json, certinfo matches the output of cfssl certinfo.",
 		Example: "  chancery cert show 4f2a9c07d1e35b68\n  chancery cert show 4F:2A:9C:07:D1:E3:5B:68 --json",
 		RunE: func(c *cobra.Command, args []string) error {
@@ -110,7 +141,7 @@ func certShowCommand() *cobra.Command {
 				raw = withCertinfo(raw)
 			}
 			var f api.CertificateDetail
-			return v.Print(c, raw, &f, func(w *tabwriter.Writer) {
+			return v.Print(c, raw, &f, func(w io.Writer) {
 				receipt, none := cmp.Or(f.Receipt, &signapi.Receipt{}), new(string)
 				ledger := fmt.Sprintf("entry %d, proof: %s", receipt.Index, receipt.ProofURL)
 				if f.Foreign {
@@ -122,7 +153,8 @@ func certShowCommand() *cobra.Command {
 				}
 				for _, line := range [][2]string{
 					{"serial", f.Serial}, {"state", certificateState(&f)}, {"subject", subjectIn(f.Certificate)},
-					{"names", client.Whose(f.Summary)}, {"issuer", f.Issuer}, {"profile", f.Profile}, {"requester", f.Requester},
+					{"names", client.Whose(f.Summary)}, {"issuer", f.Issuer}, {"profile", f.Profile},
+					{"requester", plaintext.Requester(f.Requester)},
 					{"valid from", from}, {"valid until", f.NotAfter.UTC().Format(time.RFC3339)}, {"renews", *cmp.Or(f.Renews, none)},
 					{"renewed by", *cmp.Or(f.RenewedBy, none)},
 					{"ledger", ledger},

@@ -7,10 +7,10 @@ import (
 	"encoding/json"
 	"encoding/pem"
 	"fmt"
+	"io"
 	"net"
 	"net/url"
 	"strings"
-	"text/tabwriter"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -132,7 +132,7 @@ func printFindings(c *cobra.Command, v *client.View, found []endpoint.Finding) e
 	if err != nil {
 		return err
 	}
-	err = v.Print(c, raw, &struct{}{}, func(w *tabwriter.Writer) {
+	err = v.Print(c, raw, &struct{}{}, func(w io.Writer) {
 		fmt.Fprintln(w, "ENDPOINT\tSTATUS\tOURS\tEXPIRES\tPRESENTS")
 		for _, r := range reports {
 			ours, ends, what := "no", r.NotAfter.Format(time.RFC3339), strings.Join(r.Names, " ")+" from "+r.Issuer

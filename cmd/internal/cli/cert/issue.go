@@ -11,6 +11,7 @@ import (
 	"encoding/pem"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"net/http/httptrace"
 	"net/url"
@@ -20,7 +21,6 @@ import (
 	"slices"
 	"strings"
 	"sync/atomic"
-	"text/tabwriter"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -121,7 +121,7 @@ func (is *issuance) run(c *cobra.Command, names []string) error {
 		is.warnOfNoPKCS12(c.Flags().Changed("p12-encryption"))
 	}
 	var issued api.CertificateDetail
-	return is.Show(c, "/api/v1/certificates/"+url.PathEscape(serial), &issued, func(w *tabwriter.Writer) {
+	return is.Show(c, "/api/v1/certificates/"+url.PathEscape(serial), &issued, func(w io.Writer) {
 		fmt.Fprintf(w, "serial\t%s\nnames\t%s\nvalid until\t%s\ncertificate\t%s.pem\n",
 			plaintext.Visible(issued.Serial), plaintext.Visible(client.JoinNames(issued.Names)),
 			issued.NotAfter.UTC().Format(time.RFC3339), is.out)
@@ -310,7 +310,7 @@ func (is *issuance) issuedSerial(c *cobra.Command, raw json.RawMessage) (string,
 	case admin.Done:
 		return path.Base(answer.Certificate), nil
 	case admin.Pending, admin.Approved:
-		if err := is.Print(c, raw, &answer, func(w *tabwriter.Writer) { fmt.Fprintln(w, id, answer.State) }); err != nil {
+		if err := is.Print(c, raw, &answer, func(w io.Writer) { fmt.Fprintln(w, id, answer.State) }); err != nil {
 			return "", err
 		}
 		return "", exit.Errorf(exit.Pending, "the officers must approve it; then repeat this command with --request %s", id)

@@ -280,8 +280,10 @@ func certRevoke() *cobra.Command {
 func certHold() *cobra.Command {
 	v := revoker{reason: "certificateHold"}
 	c := &cobra.Command{
-		Use: "hold SERIAL|FILE.pem...", Short: "Put certificates on hold", RunE: v.run,
-		Long: "They count as revoked until chancery cert release, or are revoked permanently with chancery cert revoke.",
+		Use: "hold SERIAL|FILE.pem...", Short: "Put certificates on hold",
+		Example: "  chancery cert hold www.pem",
+		RunE:    v.run,
+		Long:    "They count as revoked until chancery cert release, or are revoked permanently with chancery cert revoke.",
 	}
 	v.r.Flags(c)
 	c.Flags().StringVar(&v.list, "list", "", "file with one serial per line; - is standard input")
@@ -292,6 +294,7 @@ func certRelease() *cobra.Command {
 	var r client.Remote
 	c := &cobra.Command{
 		Use: "release SERIAL|FILE.pem...", Short: "Release certificates from hold",
+		Example: "  chancery cert release 4f2a9c07d1e35b68",
 		RunE: func(c *cobra.Command, args []string) error {
 			if len(args) == 0 {
 				return exit.Errorf(exit.Usage, "give at least one SERIAL")
@@ -345,6 +348,7 @@ func keyChanger(c *cobra.Command, ask func(r *client.Remote, c *cobra.Command, k
 func certBlockKey() *cobra.Command {
 	c := keyChanger(&cobra.Command{
 		Use: "block-key KEY --reason TEXT", Short: "Block a public key from being certified",
+		Example: "  chancery cert block-key leaked.pem --reason \"found in a public repository\"",
 		Long: "KEY is the SHA-256 of its SubjectPublicKeyInfo in hex, or a PEM file of the public key, of a certificate or of a\n" +
 			"request. Its existing certificates stay valid; chancery cert revoke --of-key revokes those too.",
 	}, func(r *client.Remote, c *cobra.Command, key, reason string) error {
@@ -361,7 +365,8 @@ func certBlockKey() *cobra.Command {
 func certUnblockKey() *cobra.Command {
 	c := keyChanger(&cobra.Command{
 		Use: "unblock-key KEY --reason TEXT", Short: "Unblock a public key",
-		Long: "KEY is its SHA-256 as chancery cert blocked-keys shows it, or a PEM file.",
+		Example: "  chancery cert unblock-key www.pem --reason \"blocked by mistake\"",
+		Long:    "KEY is its SHA-256 as chancery cert blocked-keys shows it, or a PEM file.",
 	}, func(r *client.Remote, c *cobra.Command, key, reason string) error {
 		hash, err := certsearch.KeyOf(key)
 		if err != nil {
@@ -382,6 +387,7 @@ func certBlockedKeys() *cobra.Command {
 	var r client.Remote
 	c := &cobra.Command{
 		Use: "blocked-keys", Short: "List blocked public keys", Args: command.NoArgs,
+		Example: "  chancery cert blocked-keys",
 		RunE: func(c *cobra.Command, _ []string) error {
 			for path := "/api/v1/blocked-keys"; path != ""; {
 				var page api.BlockedPage

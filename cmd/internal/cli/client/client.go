@@ -65,9 +65,11 @@ func (r *Remote) Flags(c *cobra.Command) {
 	f := c.Flags()
 	r.Target.Flags(f)
 	f.StringVar(&r.Dir, "dir", "", "`FOLDER` of chancery dev, with its server, token and roots; default "+command.DevDir+" if it exists")
-	f.StringVar(&r.As, "as", "", "authenticate as the officer of this `NAME`, with --as-key")
-	f.StringVar(&r.AsKey, "as-key", "", "`FILE` with that officer's CLI key (0600)")
-	cmdline.MarkConnection(f, "dir", "as", "as-key")
+	f.StringVar(&r.As, "officer", "", "authenticate as the officer of this `NAME`, with --officer-key")
+	f.StringVar(&r.AsKey, "officer-key", "", "`FILE` with that officer's CLI key (0600)")
+	cmdline.MarkConnection(f, "dir", "officer", "officer-key")
+	cmdline.Alias(f, "as", "officer")
+	cmdline.Alias(f, "as-key", "officer-key")
 	_ = c.RegisterFlagCompletionFunc("context", login.CompleteNames) // the flag exists
 }
 
@@ -301,8 +303,8 @@ type StatusError struct {
 
 func (e StatusError) Error() string { return e.text }
 
-// Signer returns the officer as whom a command authenticates, if it has no token: named by --as and --as-key, or by the flags
-// with which the officer votes or asks.
+// Signer returns the officer as whom a command authenticates, if it has no token: the one of the connection, or the one
+// who votes or asks.
 func (r *Remote) Signer() (name, file string) {
 	if r.As != "" || r.AsKey != "" {
 		return r.As, r.AsKey

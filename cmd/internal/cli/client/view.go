@@ -4,13 +4,14 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"net/url"
 	"strconv"
-	"text/tabwriter"
 
 	"github.com/spf13/cobra"
 
 	"chancery/cmd/internal/cli/command"
+	"chancery/cmd/internal/cmdline"
 	"chancery/internal/exit"
 )
 
@@ -27,7 +28,7 @@ func (v *View) Flags(c *cobra.Command) {
 }
 
 // Show fetches a response into a value and prints it, as JSON or as a table.
-func (v *View) Show(c *cobra.Command, path string, into any, table func(*tabwriter.Writer)) error {
+func (v *View) Show(c *cobra.Command, path string, into any, table func(io.Writer)) error {
 	var raw json.RawMessage
 	if err := v.API.Get(c.Context(), path, &raw); err != nil {
 		return err
@@ -36,14 +37,14 @@ func (v *View) Show(c *cobra.Command, path string, into any, table func(*tabwrit
 }
 
 // Print prints a response as JSON, or decodes it into a value and prints the table.
-func (v *View) Print(c *cobra.Command, raw json.RawMessage, into any, table func(*tabwriter.Writer)) error {
+func (v *View) Print(c *cobra.Command, raw json.RawMessage, into any, table func(io.Writer)) error {
 	if v.JSON {
 		return command.PrintJSON(c.OutOrStdout(), raw)
 	}
 	if err := json.Unmarshal(raw, into); err != nil {
 		return fmt.Errorf("reading the server's response: %w", err)
 	}
-	w := tabwriter.NewWriter(c.OutOrStdout(), 0, 8, 2, ' ', 0)
+	w := cmdline.NewTable(c.OutOrStdout())
 	table(w)
 	return w.Flush()
 }
@@ -82,7 +83,7 @@ func (v *View) Pages(c *cobra.Command, path string, q url.Values, member string,
 }
 
 // List prints what [View.Pages] reads.
-func (v *View) List(c *cobra.Command, path string, q url.Values, member string, limit int, into any, table func(*tabwriter.Writer)) error {
+func (v *View) List(c *cobra.Command, path string, q url.Values, member string, limit int, into any, table func(io.Writer)) error {
 	raw, more, err := v.Pages(c, path, q, member, limit)
 	if err != nil {
 		return err

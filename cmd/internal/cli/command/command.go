@@ -94,7 +94,7 @@ func ReadPublicKey(file string) ([]byte, error) {
 	}
 	der, err := certfile.OnlyBlock(b, "PUBLIC KEY")
 	if err != nil {
-		return nil, fmt.Errorf("%s: %w; chancery officer new generates one", file, err)
+		return nil, fmt.Errorf("%s: %w; chancery people new-key generates one", file, err)
 	}
 	return der, nil
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"chancery/cmd/internal/cmdline"
 	"chancery/cmd/internal/config"
 	"chancery/internal/plaintext"
 )
@@ -34,6 +35,9 @@ func CompleteArg(c *cobra.Command, list Words) {
 
 // CompleteFlag declares what the shell offers for a flag that c already has.
 func CompleteFlag(c *cobra.Command, flag string, list Words) {
+	for _, released := range cmdline.AliasesOf(c.Flags(), flag) {
+		CompleteFlag(c, released, list)
+	}
 	err := c.RegisterFlagCompletionFunc(flag, func(c *cobra.Command, _ []string, typed string) ([]string, cobra.ShellCompDirective) {
 		if strings.HasSuffix(c.Flags().Lookup(flag).Value.Type(), "Slice") {
 			return offerMore(c, list, typed)

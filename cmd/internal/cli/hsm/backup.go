@@ -23,6 +23,9 @@ func hsmBackupCommand() *cobra.Command {
 	var b backupRequest
 	c := &cobra.Command{
 		Use: "backup RECIPIENT", Short: "Wrap keys to a backup token and write the manifest",
+		Example: "  chancery hsm backup far --designate\n" +
+			"  chancery hsm backup far --wait --out backups\n" +
+			"  chancery hsm backup far --verify",
 		Long: "RECIPIENT is one of hsm.backups: a token outside the cluster. --designate asks the officers to make it a\n" +
 			"recipient; from then on every new key is wrapped to it when generated, so it must be reachable with both PINs\n" +
 			"at that time. Without --designate the command asks the officers to wrap the keys that it does not have yet (exit code\n" +
@@ -136,7 +139,8 @@ func hsmRetireCommand() *cobra.Command {
 	var g approve.Request
 	c := &cobra.Command{
 		Use: "retire --reason TEXT", Short: "Ask the officers to retire this cluster because another has taken over its keys",
-		Long: "Every member is fenced permanently: nothing is signed here any more, even after a restart. Do it before the CA\n" +
+		Example: "  chancery hsm retire --reason \"moved to the new cluster\"",
+		Long: "Every HSM is fenced permanently: nothing is signed here any more, even after a restart. Do it before the CA\n" +
 			"that was restored elsewhere goes into service. The keys stay on the tokens: wipe those with the vendor's tools.",
 		Args: command.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {

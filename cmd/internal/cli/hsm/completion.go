@@ -59,7 +59,7 @@ func candidateMembers(ctx context.Context, c *cobra.Command) (out []string) {
 	}
 	for _, m := range command.LocalConfig(c).HSM.Members {
 		if !slices.ContainsFunc(list.Members, func(v api.Member) bool { return v.Name == m.Name }) {
-			out = append(out, command.Described(m.Name, "not a member yet"))
+			out = append(out, command.Described(m.Name, "not an HSM yet"))
 		}
 	}
 	return out

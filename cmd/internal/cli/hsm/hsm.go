@@ -6,9 +6,9 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"net/url"
 	"strings"
-	"text/tabwriter"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -25,15 +25,15 @@ import (
 
 // Command returns chancery hsm.
 func Command() *cobra.Command {
-	c := &cobra.Command{Use: "hsm", Short: "Manage the HSM members of the cluster"}
-	drain := memberAction("drain", "Drain a member for maintenance; operations in progress finish first",
+	c := &cobra.Command{Use: "hsm", Short: "Manage the HSMs and their backups"}
+	drain := memberAction("drain", "Drain an HSM for maintenance; operations in progress finish first",
 		client.MemberNames(hsmstore.Starting, hsmstore.Up, hsmstore.Suspect, hsmstore.Down, hsmstore.Inactive))
-	drain.Flags().Bool("force", false, "even if it is the last member that can sign with some key")
+	drain.Flags().Bool("force", false, "even if it is the last HSM that can sign with some key")
 	c.AddCommand(hsmListCommand(), hsmInfoCommand(), hsmAddCommand(), drain, hsmRemoveCommand(), hsmActivateCommand(),
-		memberAction("deactivate", "Deactivate an offline member now", client.MemberNames(hsmstore.Up)),
-		memberAction("fence", "Fence an untrusted member immediately",
+		memberAction("deactivate", "Deactivate an offline HSM now", client.MemberNames(hsmstore.Up)),
+		memberAction("fence", "Fence an untrusted HSM immediately",
 			client.MemberNames(hsmstore.Starting, hsmstore.Up, hsmstore.Suspect, hsmstore.Down, hsmstore.Out, hsmstore.Inactive)),
-		memberAction("admit", "Return a drained or fenced member to service after verifying each of its keys",
+		memberAction("admit", "Return a drained or fenced HSM to service after verifying each of its keys",
 			client.MemberNames(hsmstore.Out, hsmstore.Fenced)),
 		hsmVerifyCommand(), hsmSplitCommand(), hsmShareCommand(), hsmCeremoniesCommand())
 	c.AddCommand(hsmBackupCommand(), hsmRetireCommand())
@@ -42,7 +42,9 @@ func Command() *cobra.Command {
 
 func memberAction(act, short string, names command.Words) *cobra.Command {
 	var r client.Remote
-	return command.Needs(r.ActCommand(act, "NAME", short, "member", "/api/v1/hsm/members/", names), admin.ManageHSM)
+	c := r.ActCommand(act, "NAME", short, "HSM", "/api/v1/hsm/members/", names)
+	c.Example = "  chancery hsm " + act + ` alpha --reason "ticket 4711"`
+	return command.Needs(c, admin.ManageHSM)
 }
 
 // activationEnd returns when an offline member becomes inactive again.
@@ -67,12 +69,13 @@ func MemberPath(name string) string { return "/api/v1/hsm/members/" + url.PathEs
 func hsmListCommand() *cobra.Command {
 	var v client.View
 	c := &cobra.Command{
-		Use:   "list",
-		Short: "List the HSM members and their states",
-		Args:  command.NoArgs,
+		Use:     "list",
+		Short:   "List the HSMs and their states",
+		Example: "  chancery hsm list",
+		Args:    command.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			var list api.MemberList
-			return v.Show(c, "/api/v1/hsm/members", &list, func(w *tabwriter.Writer) {
+			return v.Show(c, "/api/v1/hsm/members", &list, func(w io.Writer) {
 				fmt.Fprintln(w, "NAME\tSTATE\tSESSIONS\tIN FLIGHT\tSIGNATURES\tKEYS\tSINCE\tWHY")
 				for _, m := range list.Members {
 					fmt.Fprintf(w, "%s\t%s\t%d\t%d\t%d\t%d of %d\t%s\t%s\n",
@@ -89,15 +92,17 @@ func hsmListCommand() *cobra.Command {
 func hsmInfoCommand() *cobra.Command {
 	var v client.View
 	c := &cobra.Command{
-		Use:   "info NAME",
-		Short: "Show a member's token, worker and keys",
+		Use:     "show NAME",
+		Aliases: []string{"info"},
+		Short:   "Show an HSM's token, worker and keys",
+		Example: "  chancery hsm show alpha",
 		RunE: func(c *cobra.Command, args []string) error {
 			name, err := command.OneName(c, args)
 			if err != nil {
 				return err
 			}
 			var m api.Member
-			return v.Show(c, MemberPath(name), &m, func(w *tabwriter.Writer) {
+			return v.Show(c, MemberPath(name), &m, func(w io.Writer) {
 				for _, line := range [][2]string{
 					{"name", m.Name}, {"state", string(m.State)}, {"since", m.Since.Format(time.RFC3339)},
 					{"why", whyState(&m)}, {"token", m.Label}, {"serial number", m.Serial},
@@ -125,8 +130,9 @@ func hsmAddCommand() *cobra.Command {
 	var g approve.Request
 	c := &cobra.Command{
 		Use: "add NAME", Short: "Ask the officers to let a token join the cluster",
-		Long: "Add the member to hsm.members of the server's configuration first; no restart is needed. The server inspects\n" +
-			"its token, and its serial number is part of what the officers sign. When enough have approved, the member\n" +
+		Example: "  chancery hsm add gamma --reason \"third site\" --wait",
+		Long: "Add the HSM to hsm.members of the server's configuration first; no restart is needed. The server inspects\n" +
+			"its token, and its serial number is part of what the officers sign. When enough have approved, the HSM\n" +
 			"joins while the others keep signing.",
 		RunE: func(c *cobra.Command, args []string) error {
 			name, err := command.OneName(c, args)
@@ -151,8 +157,9 @@ func hsmAddCommand() *cobra.Command {
 func hsmRemoveCommand() *cobra.Command {
 	var g approve.Request
 	c := &cobra.Command{
-		Use:   "remove NAME",
-		Short: "Ask the officers to remove a drained or fenced member permanently",
+		Use:     "remove NAME",
+		Short:   "Ask the officers to remove a drained or fenced HSM permanently",
+		Example: "  chancery hsm remove beta --reason \"returned to the vendor\"",
 		RunE: func(c *cobra.Command, args []string) error {
 			name, err := command.OneName(c, args)
 			if err != nil {
@@ -173,13 +180,14 @@ func hsmRemoveCommand() *cobra.Command {
 func hsmVerifyCommand() *cobra.Command {
 	var v client.View
 	c := &cobra.Command{
-		Use:   "verify",
-		Short: "Check every key on every member now; exit code 7 if one differs, 6 if a member is unreachable",
-		Args:  command.NoArgs,
+		Use:     "verify",
+		Short:   "Check every key on every HSM now; exit code 7 if one differs, 6 if an HSM is unreachable",
+		Example: "  chancery hsm verify",
+		Args:    command.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			var raw json.RawMessage
 			p := command.ProgressOf(c)
-			p.Show("checking every key on every member")
+			p.Show("checking every key on every HSM")
 			err := v.API.Post(c.Context(), "/api/v1/hsm/verify", struct{}{}, &raw)
 			p.End()
 			if err != nil {
@@ -189,7 +197,7 @@ func hsmVerifyCommand() *cobra.Command {
 			if err := json.Unmarshal(raw, &d); err != nil {
 				return fmt.Errorf("reading the server's response: %w", err)
 			}
-			err = v.Print(c, raw, &d, func(w *tabwriter.Writer) {
+			err = v.Print(c, raw, &d, func(w io.Writer) {
 				fmt.Fprintf(w, "looked at\t%s\n", plaintext.Visible(strings.Join(d.Asked, ", ")))
 				if len(d.Unasked) > 0 {
 					fmt.Fprintf(w, "not up\t%s\n", plaintext.Visible(strings.Join(d.Unasked, ", ")))
@@ -218,9 +226,10 @@ func hsmSplitCommand() *cobra.Command {
 	var g approve.Request
 	var threshold int
 	c := &cobra.Command{
-		Use: "split-so-pin NAME --threshold M", Short: "Ask the officers to hold a member's SO PIN in shares, M of them needed",
+		Use: "split-so-pin NAME --threshold M", Short: "Ask the officers to hold an HSM's SO PIN in shares, M of them needed",
+		Example: "  chancery hsm split-so-pin alpha --threshold 2",
 		Long: "The ceremony generates a new SO PIN that nobody sees and splits it among the officers. Afterwards write\n" +
-			"so_pin: \"shares:\" for the member and remove its SO PIN file.",
+			"so_pin: \"shares:\" for the HSM and remove its SO PIN file.",
 		RunE: func(c *cobra.Command, args []string) error {
 			name, err := command.OneName(c, args)
 			if err != nil {
@@ -239,13 +248,14 @@ func hsmSplitCommand() *cobra.Command {
 func hsmCeremoniesCommand() *cobra.Command {
 	var v client.View
 	c := &cobra.Command{
-		Use:   "ceremonies",
-		Short: "List ceremonies that are waiting for SO PIN shares or for action at the device",
-		Args:  command.NoArgs,
+		Use:     "ceremonies",
+		Short:   "List ceremonies that are waiting for SO PIN shares or for action at the device",
+		Example: "  chancery hsm ceremonies",
+		Args:    command.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			var list api.Ceremonies
-			return v.Show(c, "/api/v1/hsm/ceremonies", &list, func(w *tabwriter.Writer) {
-				fmt.Fprintln(w, "MEMBER\tUNTIL\tWAITS FOR")
+			return v.Show(c, "/api/v1/hsm/ceremonies", &list, func(w io.Writer) {
+				fmt.Fprintln(w, "HSM\tUNTIL\tWAITS FOR")
 				for _, one := range list.Ceremonies {
 					fmt.Fprintf(w, "%s\t%s\t%s\n",
 						plaintext.Visible(one.Member), one.Expires.UTC().Format(time.RFC3339), plaintext.Visible(client.WaitsFor(one)))
@@ -262,8 +272,9 @@ func hsmShareCommand() *cobra.Command {
 	var officer, key string
 	var longest time.Duration
 	c := &cobra.Command{
-		Use:   "share NAME --officer NAME --key FILE",
-		Short: "Give an officer's share of a PIN to the ceremony or activation waiting for it",
+		Use:     "share NAME --officer NAME --officer-key FILE",
+		Short:   "Give an officer's share of a PIN to the ceremony or activation waiting for it",
+		Example: "  chancery hsm share alpha --officer ada --officer-key ada.pem",
 		Long: "Decrypts the share on this machine with the officer's key, seals it to the ceremony, and sends it. The server\n" +
 			"never has the officer's key. chancery hsm ceremonies shows what is waiting for the share, for how long and why.",
 		RunE: func(c *cobra.Command, args []string) error {
@@ -271,8 +282,9 @@ func hsmShareCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
+			approve.FindKey(&r, &officer, &key)
 			if officer == "" || key == "" {
-				return exit.Errorf(exit.Usage, "give --officer NAME and --key FILE")
+				return exit.Errorf(exit.Usage, "give --officer NAME and --officer-key FILE")
 			}
 			k, err := admin.LoadOfficerKey(officer, key)
 			if err != nil {
@@ -303,9 +315,9 @@ func hsmShareCommand() *cobra.Command {
 				given++
 			}
 			if given == 0 {
-				return fmt.Errorf("no ceremony of member %q waits for shares", name)
+				return fmt.Errorf("no ceremony of HSM %q waits for shares", name)
 			}
-			_, err = fmt.Fprintf(c.OutOrStdout(), "share of officer %s given to %d ceremonies of member %s\n", officer, given, name)
+			_, err = fmt.Fprintf(c.OutOrStdout(), "share of officer %s given to %d ceremonies of HSM %s\n", officer, given, name)
 			return err
 		},
 	}
@@ -313,7 +325,7 @@ func hsmShareCommand() *cobra.Command {
 	approve.OfficerFlags(c, &officer, &key)
 	r.Officer, r.OfficerKey = &officer, &key
 	c.Flags().DurationVar(&longest, "for", DefaultActivation,
-		"the longest activation of an offline member that you agree to; 0: none, the share is for another ceremony")
+		"the longest activation of an offline HSM that you agree to; 0: none, the share is for another ceremony")
 	command.CompleteArg(c, collectingMembers)
 	return command.Needs(c, admin.ReadHSM, admin.Vote)
 }
@@ -336,7 +348,7 @@ func wantsShare(all []hsmstore.Collection, member string, longest time.Duration,
 	}
 	if len(kinds) > 1 {
 		return nil, exit.Errorf(exit.Usage,
-			"an activation of member %s waits for shares, as does another ceremony (chancery hsm ceremonies): "+
+			"an activation of HSM %s waits for shares, as does another ceremony (chancery hsm ceremonies): "+
 				"pass --for DURATION for the activation, --for 0 for the other", plaintext.Visible(member))
 	}
 	return out, nil
@@ -348,11 +360,11 @@ func hsmActivateCommand() *cobra.Command {
 	var lasts time.Duration
 	var leave, asJSON bool
 	c := &cobra.Command{
-		Use: "activate NAME", Short: "Let officers activate an offline member for a limited time",
-		Long: "Waits until enough officers have given their shares, each with chancery hsm share NAME. The member can be used until\n" +
+		Use: "activate NAME", Short: "Let officers activate an offline HSM for a limited time",
+		Long: "Waits until enough officers have given their shares, each with chancery hsm share NAME. The HSM can be used until\n" +
 			"the time is up, until chancery hsm deactivate, or until the server stops. CRLs that are due are signed automatically.",
 		Example: "  chancery hsm activate vault --for 30m --reason \"new issuing CA\"\n" +
-			"  chancery hsm share vault --officer ada --key ada.pem",
+			"  chancery hsm share vault --officer ada --officer-key ada.pem",
 		RunE: func(c *cobra.Command, args []string) error {
 			name, err := command.OneName(c, args)
 			if err != nil {
@@ -378,7 +390,7 @@ func hsmActivateCommand() *cobra.Command {
 	}
 	r.Flags(c)
 	c.Flags().StringVar(&reason, "reason", "", "the reason, recorded in the ledger")
-	c.Flags().DurationVar(&lasts, "for", hsmstore.DefaultActivation, "how long the member can be used")
+	c.Flags().DurationVar(&lasts, "for", hsmstore.DefaultActivation, "how long the HSM can be used")
 	c.Flags().BoolVar(&leave, "no-wait", false, "exit with code 5 as soon as officers can give their shares")
 	c.Flags().BoolVar(&asJSON, "json", false, "print the result as JSON")
 	command.CompleteArg(c, client.MemberNames(hsmstore.Inactive))

@@ -8,10 +8,10 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"net/url"
 	"slices"
 	"strings"
-	"text/tabwriter"
 
 	"github.com/spf13/cobra"
 
@@ -66,7 +66,7 @@ func keyFindCommand() *cobra.Command {
 			list.Keys = slices.DeleteFunc(list.Keys, func(k api.Key) bool { return !f.matches(k) })
 			raw, err := json.Marshal(list)
 			if err == nil {
-				err = v.Print(c, raw, &list, func(w *tabwriter.Writer) { printKeys(w, list, sealingKeys(c, &v.API)) })
+				err = v.Print(c, raw, &list, func(w io.Writer) { printKeys(w, list, sealingKeys(c, &v.API)) })
 			}
 			if err == nil && len(list.Keys) == 0 {
 				err = errors.New("no key matches; chancery key list shows them all")
@@ -116,7 +116,7 @@ func keyAttributesCommand() *cobra.Command {
 				return err
 			}
 			var k api.Key
-			return v.Show(c, "/api/v1/keys/"+url.PathEscape(name), &k, func(w *tabwriter.Writer) {
+			return v.Show(c, "/api/v1/keys/"+url.PathEscape(name), &k, func(w io.Writer) {
 				fmt.Fprintln(w, "MEMBER\tATTRIBUTE\tVALUE")
 				for _, on := range k.Attributes {
 					for _, row := range attributeRows(on) {

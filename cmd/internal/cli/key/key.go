@@ -9,9 +9,9 @@ import (
 	"encoding/json"
 	"encoding/pem"
 	"fmt"
+	"io"
 	"net/url"
 	"strings"
-	"text/tabwriter"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -129,14 +129,14 @@ func keyListCommand() *cobra.Command {
 		Args:  command.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			var list api.KeyList
-			return v.Show(c, "/api/v1/keys", &list, func(w *tabwriter.Writer) { printKeys(w, list, sealingKeys(c, &v.API)) })
+			return v.Show(c, "/api/v1/keys", &list, func(w io.Writer) { printKeys(w, list, sealingKeys(c, &v.API)) })
 		},
 	}
 	v.Flags(c)
 	return command.Needs(c, admin.ReadKeys)
 }
 
-func printKeys(w *tabwriter.Writer, list api.KeyList, sealing kms.Descriptions) {
+func printKeys(w io.Writer, list api.KeyList, sealing kms.Descriptions) {
 	fmt.Fprintln(w, "NAME\tPURPOSE\tALGORITHM\tSTATE\tREADY\tMEMBERS\tSPKI SHA-256")
 	for _, k := range list.Keys {
 		state := cmp.Or(sealing.Idle(k.Name), string(k.State))
@@ -159,7 +159,7 @@ func keyShowCommand() *cobra.Command {
 				return err
 			}
 			var k api.Key
-			return v.Show(c, "/api/v1/keys/"+url.PathEscape(name), &k, func(w *tabwriter.Writer) {
+			return v.Show(c, "/api/v1/keys/"+url.PathEscape(name), &k, func(w io.Writer) {
 				for _, line := range [][2]string{
 					{"name", k.Name}, {"purpose", k.Purpose}, {"algorithm", k.Algorithm}, {"state", string(k.State)},
 					{"SPKI SHA-256", k.SPKI}, {"CKA_ID", k.ID}, {"born on", k.Origin},

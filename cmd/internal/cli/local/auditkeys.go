@@ -26,9 +26,10 @@ func auditKeysCommand() *cobra.Command {
 	var asJSON bool
 	c := &cobra.Command{
 		Use: "keys [--dir DIR | --config FILE]", Short: "Print the keys that sign checkpoints, for others to verify with",
+		Example: "  chancery audit keys",
 		Long: "Prints each checkpoint key as a verifier key of C2SP signed-note, name+ID+key, which tools for transparency\n" +
 			"logs accept: give them to anyone who keeps checkpoints of this ledger. Keys of entry 0 are bound to the ledger's id;\n" +
-			"those of members that joined later are bound to the entry that records their generation, which officers granted. " +
+			"those of HSMs that joined later are bound to the entry that records their generation, which officers granted. " +
 			"One valid line\nis enough to verify a checkpoint; keys that are no longer usable signed older ones.",
 		Args: command.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {

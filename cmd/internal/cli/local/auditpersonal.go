@@ -71,6 +71,7 @@ func auditOpenCommand() *cobra.Command {
 	var asJSON bool
 	c := &cobra.Command{
 		Use: "open --entry N", Short: "Show the personal values that an entry commits to",
+		Example: "  chancery audit open --entry 42",
 		Long: "Reads the database, even while the server is running, and shows the values behind the commitments of an\n" +
 			"entry: client addresses and the names requested for a certificate. Each is checked against its commitment.",
 		Args: command.NoArgs,

@@ -19,8 +19,9 @@ func auditSurplusCommand() *cobra.Command {
 	var files, others []string
 	var skew time.Duration
 	c := &cobra.Command{
-		Use:   "surplus --counts FILE.csv [--counts LATER.csv] [--dir DIR | --config FILE]",
-		Short: "Compare the HSMs' own counts of signatures with the ledger",
+		Use:     "surplus --counts FILE.csv [--counts LATER.csv] [--dir DIR | --config FILE]",
+		Short:   "Compare the HSMs' own counts of signatures with the ledger",
+		Example: "  chancery audit surplus --counts january.csv --counts february.csv",
 		Long: `Checks what an HSM, or its vendor's audit log, says about the use of keys against what the ledger
 records. More signatures than the ledger accounts for mean that the server was bypassed: exit code 7, and the
 key is named. Fewer only produce a note: the counter began later or was reset.

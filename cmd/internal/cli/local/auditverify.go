@@ -24,6 +24,7 @@ func auditVerifyCommand() *cobra.Command {
 	var asJSON bool
 	c := &cobra.Command{
 		Use: "verify [--dir DIR | --config FILE]", Short: "Recompute the ledger's tree and check it against everything signed",
+		Example: "  chancery audit verify",
 		Long: "Reads a snapshot of the database, even while the server is running, and recomputes the Merkle tree\n" +
 			"from its entries; checks tiles, head and every checkpoint's signature; that each intent is closed\n" +
 			"once; that certificates and done entries match one to one; and that officers signed what they\n" +

@@ -36,6 +36,7 @@ func auditWhyCommand() *cobra.Command {
 	var asJSON bool
 	c := &cobra.Command{
 		Use: "why CERT.pem|SERIAL", Short: "Explain why a certificate exists: who asked, on what grounds, who signed, and the proof",
+		Example: "  chancery audit why www.pem",
 		Long: "Finds the entries of a certificate (a file, or its serial) in the ledger, even while the server is running, checks them\n" +
 			"against the certificate, and proves that the newest signed checkpoint contains them. Exit code 7 if one of\n" +
 			"our issuers signed it and no entry records it.",
@@ -302,7 +303,7 @@ func (a *why) approvals(ctx context.Context, st *dbstore.Store, intent audit.Lea
 	if err != nil || found == nil {
 		return err
 	}
-	a.Approvals = []string{fmt.Sprintf("proposal of entry %d, granted by entry %d", found.Leaf, found.GrantLeaf)}
+	a.Approvals = []string{fmt.Sprintf("request of entry %d, granted by entry %d", found.Leaf, found.GrantLeaf)}
 	votes, err := st.Admin().Votes(ctx, found.Hash)
 	for _, v := range votes {
 		if v.Decision == admin.Approve {

@@ -3,11 +3,11 @@ package local
 import (
 	"encoding/json"
 	"fmt"
-	"text/tabwriter"
 
 	"github.com/spf13/cobra"
 
 	"chancery/cmd/internal/cli/command"
+	"chancery/cmd/internal/cmdline"
 	"chancery/cmd/internal/config"
 )
 
@@ -23,7 +23,7 @@ func configShow() *cobra.Command {
 	c := &cobra.Command{
 		Use: "show", Short: "Show each effective value and its source: file and line, or default",
 		Long: "Reads the file as chancery serve does. Secrets are named, never shown. For the values that a running server started " +
-			"with:\nGET /api/v1/settings, or Settings in the console.",
+			"with:\nSettings in the console.",
 		Example: "  chancery config show --config /etc/chancery/chancery.yaml", Args: command.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			cfg, err := config.LoadChecked(file)
@@ -41,7 +41,7 @@ func configShow() *cobra.Command {
 				}
 				return command.PrintJSON(c.OutOrStdout(), b)
 			}
-			w := tabwriter.NewWriter(c.OutOrStdout(), 0, 8, 2, ' ', 0)
+			w := cmdline.NewTable(c.OutOrStdout())
 			for _, v := range values {
 				fmt.Fprintf(w, "%s\t%s\t%s\n", visible(v.Key), visible(v.Value), visible(v.Source))
 			}

@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"chancery/cmd/internal/cli/command"
+	"chancery/cmd/internal/cmdline"
 	"chancery/cmd/internal/config"
 	"chancery/cmd/internal/server"
 	"chancery/dbstore"
@@ -26,7 +27,8 @@ func doctorCommand() *cobra.Command {
 	var d doctorFlags
 	c := &cobra.Command{
 		Use: "doctor [--config FILE | --dir DIR]", Short: "Diagnose HSM problems, call by call",
-		Long: "Checks each configured HSM member: its module file, slots, token, PIN, mechanisms, the\nenrolled keys and one signature. " +
+		Example: "  chancery doctor\n  chancery doctor --hsm alpha --no-login",
+		Long: "Checks each configured HSM: its module file, slots, token, PIN, mechanisms, the\nenrolled keys and one signature. " +
 			"It works with or without a running server, and writes\nnothing. A PIN is tried once; " +
 			"if the token says that one more wrong PIN locks it, only with\n--force-login. Each failure comes with the PKCS#11 function, " +
 			"its return code in words, the likely\ncause and the next command. Run it as the server's user. " +
@@ -35,12 +37,13 @@ func doctorCommand() *cobra.Command {
 		RunE: func(c *cobra.Command, _ []string) error { return d.run(c) },
 	}
 	d.at.flags(c)
-	c.Flags().StringVar(&d.member, "member", "", "this member only")
+	c.Flags().StringVar(&d.member, "hsm", "", "this HSM only")
+	cmdline.Alias(c.Flags(), "member", "hsm")
 	c.Flags().BoolVar(&d.options.NoLogin, "no-login", false, "do not use the PIN")
 	c.Flags().BoolVar(&d.options.ForceLogin, "force-login", false, "try the PIN even if one more wrong one locks the token")
 	c.Flags().DurationVar(&d.options.Timeout, "timeout", 10*time.Second, "how long one call may take")
 	c.Flags().BoolVar(&d.json, "json", false, "print the result as JSON")
-	command.CompleteFlag(c, "member", configuredMembers)
+	command.CompleteFlag(c, "hsm", configuredMembers)
 	return command.NeedsNone(c, "inspects the configuration and tokens of this machine")
 }
 
@@ -80,7 +83,7 @@ func (d *doctorFlags) run(c *cobra.Command) error {
 			fmt.Sprintf("the database cannot be read, so enrolled keys and serial numbers are not compared: %v", err))
 	}
 	if d.member != "" && !slices.ContainsFunc(members, func(m hsmstore.MemberConfig) bool { return m.Name == d.member }) {
-		return exit.Errorf(exit.Usage, "--member %q: hsm.members of %s names no such member", d.member, d.at.name(c))
+		return exit.Errorf(exit.Usage, "--hsm %q: hsm.members of %s names no such HSM", d.member, d.at.name(c))
 	}
 	p := command.ProgressOf(c)
 	defer p.End()
@@ -93,7 +96,7 @@ func (d *doctorFlags) run(c *cobra.Command) error {
 		}
 		o := d.options
 		o.Keys = keys
-		o.Progress = func(what string) { p.Show("HSM member %s: %s", m.Name, what) }
+		o.Progress = func(what string) { p.Show("HSM %s: %s", m.Name, what) }
 		diagnosis := server.Diagnose(c.Context(), m, o, enrolled)
 		out.OK = out.OK && diagnosis.OK
 		out.Members = append(out.Members, diagnosis)
@@ -111,7 +114,7 @@ func (d *doctorFlags) run(c *cobra.Command) error {
 func (d diagnoses) err() error {
 	for _, m := range d.Members {
 		if s, bad := m.Trouble(); bad {
-			return exit.Errorf(exit.HSM, "HSM member %s: %s", m.Member, strings.Join(strings.Fields(s.Name+": "+s.Call+" "+s.Code), " "))
+			return exit.Errorf(exit.HSM, "HSM %s: %s", m.Member, strings.Join(strings.Fields(s.Name+": "+s.Call+" "+s.Code), " "))
 		}
 	}
 	return nil
@@ -144,7 +147,7 @@ func printDiagnoses(w io.Writer, d diagnoses) {
 		fmt.Fprintf(w, "note: %s\n", visible(n))
 	}
 	for _, m := range d.Members {
-		fmt.Fprintf(w, "HSM member %s\n", m.Member)
+		fmt.Fprintf(w, "HSM %s\n", m.Member)
 		printSteps(w, m.Steps)
 		if m.OK { // a running server may have fenced it before the cause was fixed
 			fmt.Fprintf(w, "  if chancery hsm list still shows it as fenced: chancery hsm admit %s\n", visible(m.Member))

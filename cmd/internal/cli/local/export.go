@@ -18,6 +18,7 @@ func auditExportCommand() *cobra.Command {
 	var openings bool
 	c := &cobra.Command{
 		Use: "export [--dir DIR | --config FILE] --out FOLDER", Short: "Write the ledger for chancery-verify, or as lines for a SIEM",
+		Example: "  chancery audit export --out ledger\n  chancery audit export --format jsonl --from 1000 --out -",
 		Long: "Reads a snapshot of the database, even while the server is running, and writes the entries up to the newest\n" +
 			"signed checkpoint to FOLDER in the layout of C2SP tlog-tiles, with certificates, CRLs and officers' public\n" +
 			"keys, so that chancery-verify can check them elsewhere. An export that was interrupted, or an older one, is\n" +
@@ -77,6 +78,7 @@ func exportCommand() *cobra.Command {
 	var all bool
 	c := &cobra.Command{
 		Use: "export --all --out FOLDER", Short: "Export everything needed to migrate to another CA",
+		Example: "  chancery export --all --out everything",
 		Long: "Reads a snapshot of the database, even while the server is running: certificates, CRLs, issuers with the files that " +
 			"openssl ca needs,\nprofiles, ACME accounts, and the ledger with its proofs. " +
 			"README.txt in the folder describes the contents. Keys stay in the HSMs.\nAn export that was interrupted, or an older one, " +

@@ -24,6 +24,7 @@ func initCommand() *cobra.Command {
 	var in initCA
 	c := &cobra.Command{
 		Use: "init --config FILE --officer NAME=FILE.pem --officer NAME=FILE.pem", Short: "Create a production CA (the genesis ceremony)",
+		Example: "  chancery init --config chancery.yaml --officer ada=ada.pem.pub --officer bob=bob.pem.pub",
 		Long: "Runs the ceremony that starts a ledger. The tokens must be initialized with user PIN and SO PIN; so_pin must be\n" +
 			"readable now and removed afterwards. The officers' public keys become the roster: later sensitive acts\n" +
 			"need M of them. If interrupted, run it again to resume.",
@@ -104,7 +105,7 @@ func (in *initCA) run(ctx context.Context) error {
 	if err := cfg.BecomeServiceUser(config.UserPIN, config.SOPIN); err != nil {
 		return err
 	}
-	command.Stderr.Show("the ceremony: generating keys, copying them to every member and verifying them")
+	command.Stderr.Show("the ceremony: generating keys, copying them to every HSM and verifying them")
 	defer command.Stderr.End()
 	options := server.Options{Build: in.build, Log: log, Algorithms: in.algorithms}
 	made, err := server.Init(ctx, cfg, options, roster, sha256.Sum256([]byte(token)), in.administrators)

@@ -14,6 +14,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"chancery/cmd/internal/cli/command"
+	"chancery/cmd/internal/cmdline"
 	"chancery/cmd/internal/config"
 	"chancery/hsmstore"
 	"chancery/hsmstore/device"
@@ -26,13 +27,14 @@ import (
 func hsmQualifyCommand() *cobra.Command {
 	var q qualify
 	c := &cobra.Command{
-		Use:   "qualify (--member NAME | --module PATH --token LABEL --pin file:PATH)",
-		Short: "Find out what an unknown HSM can do, and write a report",
+		Use:     "qualify (--hsm NAME | --module PATH --token LABEL --pin file:PATH)",
+		Short:   "Find out what an unknown HSM can do, and write a report",
+		Example: "  chancery hsm qualify --hsm gamma --config chancery.yaml",
 		Long: "Tests everything from loading the module to signing with every algorithm, probes key protections as an\n" +
 			"attacker with the PIN would, and measures sessions and speed. With --so-pin, it also copies\n" +
 			"throwaway keys by wrapping, end to end. Every object that it creates is destroyed afterwards. The server\n" +
 			"is neither needed nor contacted. Exit code 6 if the HSM is not usable.\n\n" +
-			"--profile also asks the device what it refuses, shows late and limits. Name that file in profile: of the member.",
+			"--profile also asks the device what it refuses, shows late and limits. Name that file in profile: of the HSM.",
 		Args: command.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error { return q.run(c) },
 	}
@@ -47,11 +49,12 @@ func hsmQualifyCommand() *cobra.Command {
 	command.OutFlag(c, &q.out, "file for the report in Markdown; it must not exist")
 	f.DurationVar(&q.timeout, "timeout", 10*time.Second, "how long one call may take; key generation gets twelve times as long")
 	f.BoolVar(&q.json, "json", false, "print all facts as JSON")
-	f.StringVar(&q.member, "member", "", "take module, token and PINs from this entry of hsm.members")
-	f.StringVar(&q.config, "config", config.InstalledFile, "configuration file, with --member")
+	f.StringVar(&q.member, "hsm", "", "take module, token and PINs from this entry of hsm.members")
+	cmdline.Alias(f, "member", "hsm")
+	f.StringVar(&q.config, "config", config.InstalledFile, "configuration file, with --hsm")
 	f.StringVar(&q.profile, "profile", "", "file for the device's profile; it replaces an earlier profile, and no other file")
 	f.StringSliceVar(&q.algorithms, "algorithms", nil, "try only these, P-256 and HMAC-256, where keys are slow or cost money")
-	command.CompleteFlag(c, "member", configuredMembers)
+	command.CompleteFlag(c, "hsm", configuredMembers)
 	command.CompleteFlag(c, "algorithms", command.FixedWords(keyalg.Names()...))
 	command.CompleteFlag(c, "pin", command.FixedWords("file:", "env:", "credential:"))
 	command.CompleteFlag(c, "so-pin", command.FixedWords("file:", "env:", "credential:", config.DevicePIN))
@@ -78,7 +81,7 @@ func (q *qualify) fromConfig() error {
 	}
 	cfg.HSM.Members = slices.DeleteFunc(cfg.HSM.Members, func(m config.MemberConfig) bool { return m.Name != q.member })
 	if len(cfg.HSM.Members) == 0 {
-		return usage(fmt.Errorf("--member %q: hsm.members of %s names no such member", q.member, q.config))
+		return usage(fmt.Errorf("--hsm %q: hsm.members of %s names no such HSM", q.member, q.config))
 	}
 	cfg.HSM.Members[0].Profile = "" // it may be yet to be written
 	if err := cfg.BecomeServiceUser(config.UserPIN, config.SOPIN); err != nil {
@@ -118,9 +121,9 @@ func (q *qualify) fromFlags() (err error) {
 func (q *qualify) checkFlags() error {
 	switch {
 	case q.member != "" && (q.m.Module+q.m.TokenLabel+q.m.Reserved+q.pin+q.soPIN != "" || len(q.m.Env) > 0):
-		return usage(errors.New("--member takes module, token and PINs from the configuration; leave their flags out"))
+		return usage(errors.New("--hsm takes module, token and PINs from the configuration; leave their flags out"))
 	case q.member == "" && (q.m.Module == "" || q.m.TokenLabel == "") || q.timeout <= 0:
-		return usage(errors.New("--module PATH, --token LABEL and a --timeout are needed, or --member; see chancery hsm qualify --help"))
+		return usage(errors.New("--module PATH, --token LABEL and a --timeout are needed, or --hsm; see chancery hsm qualify --help"))
 	case q.out == "" && q.profile == "" && !q.json:
 		return usage(errors.New("--out FILE names where the report goes; or give --json or --profile FILE"))
 	}

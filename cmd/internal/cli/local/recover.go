@@ -26,10 +26,13 @@ func auditRecoverCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "recover [--dir DIR | --config FILE] (--request FILE --reason TEXT [--journal FILE]… | --warrant FILE)",
 		Short: "Continue from a database that lost its newest entries",
+		Example: "  chancery audit recover --request recovery.json --reason \"database restored from last night\"\n" +
+			"  chancery audit recover --warrant recovery.json",
 		Long: "The server refuses to start on a database that is behind the intent journal and anchors. Restore a newer copy if you\n" +
 			"have one. If not, the officers can decide to continue from what is left; that decision is recorded in the ledger\n" +
 			"permanently. With the servers stopped, --request FILE shows what comes back from the journal and what does not, and\n" +
-			"writes the request. A quorum of officers signs it with chancery approve sign --file FILE --officer NAME --key FILE.\n" +
+			"writes the request. A quorum of officers signs it with chancery approve sign --file FILE --officer NAME " +
+			"--officer-key FILE.\n" +
 			"Then --warrant FILE puts back keys, the officers' decisions and withdrawals of access, revokes every certificate of the\n" +
 			"lost time, and lets CRLs and checkpoints resume.\n" +
 			"With several nodes, run it with the same warrant on each before starting any server.",
@@ -132,7 +135,7 @@ func (r *recoverer) checkOfficers(loss audit.Loss, state *recovery.Outcome) erro
 	err = rollback.CheckRosters(members, loss.Ledger, first, state.Rosters)
 	if errors.Is(err, admin.ErrNotGranted) {
 		return exit.Errorf(exit.Verify,
-			"the officers changed in the lost entries, the request lacks that change, and the HSM members follow only the later "+
+			"the officers changed in the lost entries, the request lacks that change, and the HSMs follow only the later "+
 				"officers: %w. Nothing was changed. Make the request on the node that ran last, or name its journal with --journal. "+
 				"If no journal has the change, continue with the keys in a new ledger: chancery hsm restore", err)
 	}

@@ -56,7 +56,7 @@ func (r *recoverer) recover(ctx context.Context) error {
 		if err := a.tellMembers(ctx, state); err != nil {
 			return err
 		}
-		_, err = fmt.Fprintln(r.out, "This recovery was already carried out here; the HSM members were told again.")
+		_, err = fmt.Fprintln(r.out, "This recovery was already carried out here; the HSMs were told again.")
 		return err
 	}
 	// 2. From here on no server starts on this journal until the end is marked.
@@ -331,7 +331,7 @@ func (a *approved) tellMembers(ctx context.Context, state *recovery.Outcome) err
 		return err
 	}
 	first, _ := a.loss.Genesis.Hash(audit.TagRoster)
-	command.Stderr.Show("telling the HSM members to resume checkpoints")
+	command.Stderr.Show("telling the HSMs to resume checkpoints")
 	err = rollback.Record(ctx, members, rollback.Decision{
 		Ledger:  a.loss.Ledger,
 		First:   first,
@@ -343,7 +343,7 @@ func (a *approved) tellMembers(ctx context.Context, state *recovery.Outcome) err
 	command.Stderr.End()
 	if err != nil { // not fatal: the ledger will grow
 		a.log.Warn(
-			"a member will not sign checkpoints until the ledger has grown past what was lost; "+
+			"an HSM will not sign checkpoints until the ledger has grown past what was lost; "+
 				"run this again within two hours when it can be reached", "err", err)
 	}
 	return nil

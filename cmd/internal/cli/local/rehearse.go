@@ -19,8 +19,9 @@ func hsmRehearseCommand() *cobra.Command {
 	var maxAge time.Duration
 	var replacements command.ReplacementKeys
 	c := &cobra.Command{
-		Use:   "rehearse --manifest FILE --ledger ID --config BACKUP-SITE.yaml",
-		Short: "Prove that a backup can be restored, without a server",
+		Use:     "rehearse --manifest FILE --ledger ID --config BACKUP-SITE.yaml",
+		Short:   "Prove that a backup can be restored, without a server",
+		Example: "  chancery hsm rehearse --manifest backups --ledger 4f2a… --config site.yaml",
 		Long: "Verifies the manifest and its proof from their bytes alone, then has the recipient's token (hsm.backups or\n" +
 			"hsm.members of the configuration) unwrap every key as a session object, sign a challenge and discard it;\n" +
 			"and makes sure that none comes out weaker than it was. Needs the token's user PIN only. Exit code 7 if a key\n" +

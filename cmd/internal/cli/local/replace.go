@@ -20,6 +20,7 @@ import (
 	"chancery/audit"
 	"chancery/audit/verify"
 	"chancery/cmd/internal/cli/command"
+	"chancery/cmd/internal/cmdline"
 	"chancery/cmd/internal/config"
 	"chancery/cmd/internal/server"
 	"chancery/dbstore"
@@ -33,18 +34,21 @@ func hsmReplaceCommand() *cobra.Command {
 	var at snapshotFlags
 	var r replacer
 	c := &cobra.Command{
-		Use:   "replace --member NAME --ledger ID [--dir DIR | --config FILE] (--request FILE | --warrant FILE)",
+		Use:   "replace --hsm NAME --ledger ID [--dir DIR | --config FILE] (--request FILE | --warrant FILE)",
 		Short: "Replace lost HSMs with the backup token, and keep the database",
-		Long: "For a CA that has lost every HSM, but not its database. Stop all nodes. In the configuration, delete the lost members\n" +
+		Example: "  chancery hsm replace --hsm far --ledger 4f2a… --request replace.json\n" +
+			"  chancery hsm replace --hsm far --ledger 4f2a… --warrant replace.json",
+		Long: "For a CA that has lost every HSM, but not its database. Stop all nodes. In the configuration, delete the lost HSMs\n" +
 			"and move the backup token from hsm.backups to hsm.members. --request FILE verifies the database, proves the keys on\n" +
 			"the token, generates a checkpoint key there, and writes the request. A quorum of officers signs it with\n" +
-			"chancery approve sign --file FILE --officer NAME --key FILE. Then --warrant FILE unwraps the keys, makes the token a\n" +
+			"chancery approve sign --file FILE --officer NAME --officer-key FILE. Then --warrant FILE unwraps the keys, makes " +
+			"the token a\n" +
 			"member and removes the lost ones. Keys that the token lacks stay lost. If interrupted, run it again.",
 		Args: command.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			r.name = at.name(c)
 			if r.member == "" || r.ledger == "" || (r.request == "") == (r.warrant == "") {
-				return exit.Errorf(exit.Usage, "give --member NAME, --ledger ID, and either --request FILE or --warrant FILE")
+				return exit.Errorf(exit.Usage, "give --hsm NAME, --ledger ID, and either --request FILE or --warrant FILE")
 			}
 			if len(r.ledger) != 64 || strings.Trim(strings.ToLower(r.ledger), "0123456789abcdef") != "" {
 				return exit.Errorf(exit.Usage, "--ledger is the %s", ledgerUsage)
@@ -57,7 +61,8 @@ func hsmReplaceCommand() *cobra.Command {
 		},
 	}
 	at.flags(c)
-	c.Flags().StringVar(&r.member, "member", "", "the backup token's name in hsm.members")
+	c.Flags().StringVar(&r.member, "hsm", "", "the backup token's name in hsm.members")
+	cmdline.Alias(c.Flags(), "member", "hsm")
 	c.Flags().StringVar(&r.ledger, "ledger", "", ledgerUsage)
 	r.flags(c)
 	return command.NeedsNone(c, "works on a database that no server uses, with the officers' warrant")
@@ -239,7 +244,7 @@ func (r *replacer) replace(ctx context.Context) error {
 	}
 	return r.report(p, "is now",
 		"Keep the checkpoint key with the ledger ID: audits, rehearsals and restores now need it as --replacement-key. Start the\n"+
-			"server, add members, designate a new backup token, and back up the database: until then this token has the only copy\n"+
+			"server, add HSMs, designate a new backup token, and back up the database: until then this token has the only copy\n"+
 			"of the keys.")
 }
 
@@ -281,12 +286,12 @@ func (r *replacer) approved() (p admin.ReplaceParameters, err error) {
 func (r *replacer) report(p admin.ReplaceParameters, becomes, next string) error {
 	command.Stderr.End()
 	var b strings.Builder
-	fmt.Fprintf(&b, "The backup token %s member %s with its keys (%d).\n", becomes, p.Member, p.Keys)
+	fmt.Fprintf(&b, "The backup token %s HSM %s with its keys (%d).\n", becomes, p.Member, p.Keys)
 	var lost []string
 	for _, m := range p.Lost {
 		lost = append(lost, fmt.Sprintf("%s (token %s)", m.Name, m.Serial))
 	}
-	writeList(&b, "Lost members", lost)
+	writeList(&b, "Lost HSMs", lost)
 	writeList(&b, "Lost keys, which can never be used again", r.plan.NotBack())
 	fmt.Fprintf(&b, "\nCheckpoint key %x\n\n%s\n", sha256.Sum256(p.Checkpoint.SPKI), next)
 	_, err := io.WriteString(r.out, b.String())

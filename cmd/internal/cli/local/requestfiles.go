@@ -151,6 +151,6 @@ func (r *requestFiles) propose(w acts.WarrantFile, action string, ledger audit.L
 
 // howToSign ends the output of a request.
 func (r *requestFiles) howToSign(roster admin.Roster) string {
-	return fmt.Sprintf("%s waits for %d officers. Each of them:\n\n  %s approve sign --file %s --officer NAME --key FILE",
+	return fmt.Sprintf("%s waits for %d officers. Each of them:\n\n  %s approve sign --file %s --officer NAME --officer-key FILE",
 		r.request, roster.Quorum, command.Program(), plaintext.ShellQuote(r.request))
 }

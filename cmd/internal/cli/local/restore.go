@@ -33,9 +33,11 @@ func hsmRestoreCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "restore --manifest FILE --ledger ID (--request FILE | --config NEW.yaml --warrant FILE)",
 		Short: "Restore the keys of a backup into a new ledger",
+		Example: "  chancery hsm restore --manifest manifest.json --ledger 4f2a… --request restore.json\n" +
+			"  chancery hsm restore --manifest manifest.json --ledger 4f2a… --config new.yaml --warrant restore.json",
 		Long: "First --request FILE writes the request for the old CA's officers; a quorum of them signs it without a\n" +
-			"server: chancery approve sign --file FILE --officer NAME --key FILE. Then --warrant FILE restores: the\n" +
-			"configuration names an empty database and, as the only member, the recipient's token. A new ledger begins whose\n" +
+			"server: chancery approve sign --file FILE --officer NAME --officer-key FILE. Then --warrant FILE restores: the\n" +
+			"configuration names an empty database and, as the only HSM, the recipient's token. A new ledger begins whose\n" +
 			"entry 0 names the last checkpoint of the old one; the keys are unwrapped and verified; the CAs\nkeep their certificates; " +
 			"their CRLs continue in a new number range and list everything on the old CRLs.\n" +
 			"Retire the old cluster first if it still runs: chancery hsm retire. If interrupted, start again with an empty\n" +

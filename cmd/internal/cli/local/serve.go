@@ -15,6 +15,7 @@ func serveCommand() *cobra.Command {
 	var clockRight bool
 	c := &cobra.Command{
 		Use: "serve --config FILE", Short: "Run the CA that chancery init created",
+		Example: "  chancery serve --config /etc/chancery/chancery.yaml",
 		Long: "Serves ACME, the API, CRLs and issuer certificates. It refuses a database without a ledger, a ledger or\n" +
 			"token that chancery dev made, and any SO PIN that it could read: outside a ceremony nobody holds both PINs.",
 		Args: command.NoArgs,
@@ -42,7 +43,8 @@ func devCommand() *cobra.Command {
 	}}
 	c := &cobra.Command{
 		Use: "dev --dir DIR", Short: "Create a complete CA on SoftHSM and SQLite in one folder, and run it",
-		Long: "On the first start everything is created under DIR: two SoftHSM members, keys, root and issuing CA,\n" +
+		Example: "  chancery dev\n  chancery dev --dir /tmp/ca --https 127.0.0.1:9443 --http 127.0.0.1:9080",
+		Long: "On the first start everything is created under DIR: two SoftHSM tokens, keys, root and issuing CA,\n" +
 			"ledger, database. Later starts reuse it. For evaluation and tests only: PINs are stored in DIR and\n" +
 			"ACME validation may reach this machine.",
 		Args: command.NoArgs,

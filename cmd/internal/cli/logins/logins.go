@@ -3,8 +3,8 @@ package logins
 
 import (
 	"fmt"
+	"io"
 	"net/url"
-	"text/tabwriter"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -30,7 +30,7 @@ func listCommand() *cobra.Command {
 	}
 	c.RunE = func(c *cobra.Command, _ []string) error {
 		var list api.LoginList
-		return v.Show(c, "/api/v1/logins", &list, func(w *tabwriter.Writer) {
+		return v.Show(c, "/api/v1/logins", &list, func(w io.Writer) {
 			fmt.Fprintln(w, "PERSON\tTERMINAL\tADDRESS\tEXPIRES\tID")
 			for _, one := range list.Logins {
 				if one.Current {

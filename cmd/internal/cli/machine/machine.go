@@ -1,4 +1,4 @@
-// Package machine is chancery machine: the access of programs to the API.
+// Package machine is chancery service-account: the access of programs to the API.
 package machine
 
 import (
@@ -7,7 +7,6 @@ import (
 	"net/url"
 	"os"
 	"strings"
-	"text/tabwriter"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -16,6 +15,7 @@ import (
 	"chancery/cmd/internal/cli/client"
 	"chancery/cmd/internal/cli/command"
 	"chancery/cmd/internal/cli/officer"
+	"chancery/cmd/internal/cmdline"
 	"chancery/internal/api"
 	"chancery/internal/exit"
 	"chancery/internal/plaintext"
@@ -27,9 +27,9 @@ import (
 // Command returns chancery machine.
 func Command() *cobra.Command {
 	c := &cobra.Command{
-		Use: "machine", Short: "Manage machine access: API tokens and client certificates",
-		Long: "Each machine has roles, an expiry and an owner (its creator). It can do no more than its owner may grant, and its owner\n" +
-			"cannot approve its requests. Machines cannot create machines.",
+		Use: "service-account", Aliases: []string{"machine"}, Short: "Manage the API tokens and client certificates of programs",
+		Long: "Each service account has roles, an expiry and an owner (its creator). It can do no more than its owner may grant,\n" +
+			"and its owner cannot approve its requests. It cannot create other service accounts.",
 	}
 	c.AddCommand(machineNewToken(), machineAddCertificate(), machineList(), machineRenew(), machineRevoke(),
 		machineCfsslKey(), machineAWSKey())
@@ -76,10 +76,12 @@ func machineNewToken() *cobra.Command {
 	var out string
 	c := &cobra.Command{
 		Use: "new-token NAME --role ROLE", Short: "Create an API token",
-		Long: "The token is shown once, or written to a file (0600) with --out. Commands read it with --token-file.",
+		Example: "  chancery service-account new-token ci --role signer,key=release --out ci.token\n" +
+			"  chancery service-account new-token shop --role encrypt,key=orders --role decrypt,key=orders",
+		Long: "The token is shown once, or written to a file (0600) with --out. Programs use it with chancery login --token-file.",
 		RunE: func(c *cobra.Command, args []string) error {
 			if len(args) != 1 {
-				return exit.Errorf(exit.Usage, "give one NAME; see chancery machine new-token --help")
+				return exit.Errorf(exit.Usage, "give one NAME; see chancery service-account new-token --help")
 			}
 			if out != "" { // before the token exists
 				f, err := os.OpenFile(out, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
@@ -97,7 +99,7 @@ func machineNewToken() *cobra.Command {
 			}
 			if out != "" {
 				if err := safefile.Write(out, []byte(one.Token+"\n"), 0o600); err != nil {
-					return fmt.Errorf("the token was created, but cannot be written; revoke it (chancery machine revoke %s): %w",
+					return fmt.Errorf("the token was created, but cannot be written; revoke it (chancery service-account revoke %s): %w",
 						plaintext.Visible(one.ID), err)
 				}
 				_, err = fmt.Fprintf(c.OutOrStdout(), "%s: token of %s in %s, until %s\n",
@@ -125,6 +127,7 @@ func machineAddCertificate() *cobra.Command {
 	var file string
 	c := &cobra.Command{
 		Use: "add-certificate NAME --cert FILE --role ROLE", Short: "Grant access to a client certificate issued by this CA",
+		Example: "  chancery service-account add-certificate deploy --cert deploy.pem --role registration-officer",
 		Long: "The certificate, of profile tls-client, is presented to the admin listener (listen.admin) with --client-cert and " +
 			"--client-key.\nIt is identified by its key and its issuer; a renewed certificate with the same key is accepted too.",
 		RunE: func(c *cobra.Command, args []string) error {
@@ -157,6 +160,7 @@ func machineList() *cobra.Command {
 	var asJSON bool
 	c := &cobra.Command{
 		Use: "list", Short: "List API tokens and client certificates", Args: command.NoArgs,
+		Example: "  chancery service-account list",
 		RunE: func(c *cobra.Command, _ []string) error {
 			var raw json.RawMessage
 			if err := r.Get(c.Context(), "/api/v1/machines", &raw); err != nil {
@@ -169,10 +173,10 @@ func machineList() *cobra.Command {
 			if err := json.Unmarshal(raw, &list); err != nil {
 				return fmt.Errorf("reading the server's response: %w", err)
 			}
-			w := tabwriter.NewWriter(c.OutOrStdout(), 0, 8, 2, ' ', 0)
-			fmt.Fprintln(w, "ID\tNAME\tKIND\tSTATE\tEXPIRES\tLAST USED\tOWNER\tROLES")
+			w := cmdline.NewTable(c.OutOrStdout())
+			fmt.Fprintln(w, "NAME\tSTATE\tROLES\tKIND\tEXPIRES\tLAST USED\tCREATED BY\tID")
 			for _, m := range list.Machines {
-				state, used := "good", "never"
+				state, used := "active", "never"
 				if !m.Expires.After(time.Now()) {
 					state = "expired"
 				}
@@ -183,8 +187,8 @@ func machineList() *cobra.Command {
 					used = m.LastUsed.UTC().Format(time.RFC3339)
 				}
 				fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\n",
-					plaintext.Visible(m.ID), plaintext.Visible(m.Name), plaintext.Visible(string(m.Kind)), state,
-					m.Expires.UTC().Format(time.RFC3339), used, plaintext.Visible(m.Owner), plaintext.Visible(strings.Join(m.Roles, " ")))
+					plaintext.Visible(m.Name), state, plaintext.Visible(plaintext.Roles(m.Roles)), plaintext.Visible(string(m.Kind)),
+					m.Expires.UTC().Format(time.RFC3339), used, plaintext.Visible(plaintext.Requester(m.Owner)), plaintext.Visible(m.ID))
 			}
 			return w.Flush()
 		},
@@ -198,6 +202,7 @@ func machineCfsslKey() *cobra.Command {
 	var file string
 	c := &cobra.Command{
 		Use: "cfssl-key --token-file FILE", Short: "Print the cfssl auth key for an API token", Args: command.NoArgs,
+		Example: "  chancery service-account cfssl-key --token-file ci.token",
 		Long: "Write it into auth_keys of cfssl's configuration (type standard). The server accepts it if its configuration has\n" +
 			"cfssl_auth: true. Unlike the token, the key could be derived by anyone who can read the server's database.",
 		RunE: func(c *cobra.Command, _ []string) error {
@@ -213,7 +218,7 @@ func machineCfsslKey() *cobra.Command {
 			return err
 		},
 	}
-	c.Flags().StringVar(&file, "token-file", "", "file with the token, as chancery machine new-token --out writes it")
+	c.Flags().StringVar(&file, "token-file", "", "file with the token, as chancery service-account new-token --out writes it")
 	return command.NeedsNone(c, "derives a key from a token")
 }
 
@@ -221,10 +226,11 @@ func machineRevoke() *cobra.Command {
 	var r client.Remote
 	var reason string
 	c := &cobra.Command{
-		Use: "revoke ID --reason TEXT", Short: "Revoke a machine's access immediately",
+		Use: "revoke ID --reason TEXT", Short: "Revoke a service account's access immediately",
+		Example: "  chancery service-account revoke 4f2a9c07d1e35b68 --reason leaked",
 		RunE: func(c *cobra.Command, args []string) error {
 			if len(args) != 1 || reason == "" {
-				return exit.Errorf(exit.Usage, "give one ID, as chancery machine list shows it, and --reason")
+				return exit.Errorf(exit.Usage, "give one ID, as chancery service-account list shows it, and --reason")
 			}
 			if err := r.Post(c.Context(), "/api/v1/machines/"+url.PathEscape(args[0])+"/revoke", map[string]string{"reason": reason},
 				&json.RawMessage{}); err != nil {
@@ -244,7 +250,8 @@ func machineAWSKey() *cobra.Command {
 	var store string
 	c := &cobra.Command{
 		Use: "aws-key --token-file FILE", Short: "Print the AWS access key for an API token", Args: command.NoArgs,
-		Long: "The server derives it from the token and its key aws-access. It has the roles of the machine, and ends with it.\n" +
+		Example: "  chancery service-account aws-key --token-file shop.token",
+		Long: "The server derives it from the token and its key aws-access. It has the roles of the token, and ends with it.\n" +
 			"A development server works without that key; generating it there ends the access keys that were printed before.",
 		RunE: func(c *cobra.Command, _ []string) error {
 			var key kms.AccessKey

@@ -18,12 +18,13 @@ func machineRenew() *cobra.Command {
 	var g approve.Request
 	var life time.Duration
 	c := &cobra.Command{
-		Use: "renew NAME|ID...", Short: "Ask the officers to extend the access of machines",
+		Use: "renew NAME|ID...", Short: "Ask the officers to extend the access of service accounts",
+		Example: "  chancery service-account renew ci shop --for 8760h",
 		Long: "The programs keep their credentials and roles, also if these have expired. The server asks for this automatically\n" +
 			"in the last 30 days of a machine that is in use.",
 		RunE: func(c *cobra.Command, args []string) error {
 			if len(args) == 0 {
-				return exit.Errorf(exit.Usage, "give at least one NAME or ID, as chancery machine list shows them")
+				return exit.Errorf(exit.Usage, "give at least one NAME or ID, as chancery service-account list shows them")
 			}
 			var list api.MachineList
 			if err := g.API.Get(c.Context(), "/api/v1/machines", &list); err != nil {
@@ -33,7 +34,8 @@ func machineRenew() *cobra.Command {
 			for _, word := range args {
 				at := slices.IndexFunc(list.Machines, func(m api.Machine) bool { return m.ID == word || m.Name == word }) // the newest
 				if at < 0 {
-					return exit.Errorf(exit.Failure, "there is no machine %s; chancery machine list shows all", plaintext.Visible(word))
+					return exit.Errorf(exit.Failure, "there is no machine %s; chancery service-account "+
+						"list shows all", plaintext.Visible(word))
 				}
 				m := list.Machines[at]
 				p.Machines = append(p.Machines, admin.RenewedMachine{ID: m.ID, Name: m.Name, Owner: m.Owner, Roles: m.Roles})

@@ -25,6 +25,7 @@ func noticesTest() *cobra.Command {
 	var r client.Remote
 	c := &cobra.Command{
 		Use: "test TARGET", Short: "Have the server send a test notice",
+		Example: "  chancery notices test ops",
 		Long: "TARGET is the name of one of notices.targets. The running server sends the notice, with its own settings and\n" +
 			"secrets, once, and reports any error. Exit code 1 if it did not arrive.",
 		RunE: func(c *cobra.Command, args []string) error {

@@ -10,7 +10,6 @@ import (
 	"net/url"
 	"slices"
 	"strings"
-	"text/tabwriter"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -19,6 +18,7 @@ import (
 	"chancery/cmd/internal/cli/approve"
 	"chancery/cmd/internal/cli/client"
 	"chancery/cmd/internal/cli/command"
+	"chancery/cmd/internal/cmdline"
 	"chancery/internal/api"
 	"chancery/internal/exit"
 	"chancery/internal/plaintext"
@@ -29,9 +29,9 @@ import (
 // Command returns chancery officer.
 func Command() *cobra.Command {
 	c := &cobra.Command{
-		Use: "officer", Short: "Manage officers, their roles and the quorum",
-		Long: "The roster lists the officers, their keys and roles, and the quorum. Only the officers on the current roster can\n" +
-			"change it: each command that does so submits a request (chancery approve).",
+		Use: "people", Aliases: []string{"officer"}, Short: "Manage people, their roles and the quorum",
+		Long: "Officers are the people who vote. Only they can change who has access, with which keys and roles, and the quorum:\n" +
+			"each command that does so submits a request (chancery approve).",
 	}
 	c.AddCommand(officerNew(), officerList(), officerInvite(), officerWithdraw(), officerAccept(), officerAdd(), officerRemove(),
 		officerRoles(), officerQuorum(), officerChange())
@@ -42,7 +42,8 @@ func officerList() *cobra.Command {
 	var r client.Remote
 	var asJSON bool
 	c := &cobra.Command{
-		Use: "list", Short: "Show the current roster and open enrolment links", Args: command.NoArgs,
+		Use: "list", Short: "List the people, the quorum and open enrolment links", Args: command.NoArgs,
+		Example: "  chancery people list",
 		RunE: func(c *cobra.Command, _ []string) error {
 			var raw json.RawMessage
 			if err := r.Get(c.Context(), "/api/v1/officers", &raw); err != nil {
@@ -64,34 +65,31 @@ func officerList() *cobra.Command {
 }
 
 func printOfficers(out io.Writer, v *api.OfficerList) error {
-	var b bytes.Buffer
-	fmt.Fprintf(&b, "roster version %d, ledger entry %d, quorum %d\n", v.Version, v.Entry, v.Roster.Quorum)
+	b := cmdline.NewTable(out)
+	fmt.Fprintf(b, "roster version %d, ledger entry %d, quorum %d\n", v.Version, v.Entry, v.Roster.Quorum)
 	if v.Roster.CLI > 0 {
-		fmt.Fprintf(&b, "by CLI keys  %d of the approvals\n", v.Roster.CLI)
+		fmt.Fprintf(b, "by CLI keys  %d of the approvals\n", v.Roster.CLI)
 	}
 	for _, g := range v.Roster.Groups {
-		fmt.Fprintf(&b, "group        %s: %d of %s\n",
+		fmt.Fprintf(b, "group        %s: %d of %s\n",
 			plaintext.Visible(g.Name), g.Quorum, plaintext.Visible(strings.Join(g.Members, ", ")))
 	}
-	w := tabwriter.NewWriter(&b, 0, 8, 2, ' ', 0)
-	fmt.Fprintln(w, "NAME\tVOTES\tCLI KEY\tPASSKEYS\tROLES")
+	fmt.Fprintln(b, "NAME\tVOTES\tCLI KEY\tPASSKEYS\tROLES")
 	for _, o := range v.Roster.Officers {
 		roles := []string{}
 		for _, a := range o.Roles {
 			roles = append(roles, a.String())
 		}
-		fmt.Fprintf(w, "%s\t%s\t%s\t%d\t%s\n", plaintext.Visible(o.Name), yesNo(v.Roster.Votes(o)), yesNo(o.SPKI != nil), len(o.Passkeys),
-			plaintext.Visible(strings.Join(roles, " ")))
+		fmt.Fprintf(b, "%s\t%s\t%s\t%d\t%s\n", plaintext.Visible(o.Name), yesNo(v.Roster.Votes(o)), yesNo(o.SPKI != nil), len(o.Passkeys),
+			plaintext.Visible(plaintext.Roles(roles)))
 	}
-	w.Flush()
 	for _, e := range v.Enrolments {
 		if e.State == admin.EnrolmentOpen && e.Expires.After(time.Now()) {
-			fmt.Fprintf(&b, "enrolment    %s for %s, open until %s\n",
+			fmt.Fprintf(b, "enrolment    %s for %s, open until %s\n",
 				plaintext.Visible(e.ID), plaintext.Visible(e.Name), e.Expires.UTC().Format(time.RFC3339))
 		}
 	}
-	_, err := out.Write(b.Bytes())
-	return err
+	return b.Flush()
 }
 
 func yesNo(b bool) string {
@@ -107,12 +105,13 @@ func officerInvite() *cobra.Command {
 	var lifetime time.Duration
 	var asJSON bool
 	c := &cobra.Command{
-		Use: "invite NAME --role ROLE", Short: "Create a link for an officer to enrol passkeys",
+		Use: "invite NAME --role ROLE", Short: "Create a link with which a person enrols passkeys",
+		Example: "  chancery people invite ada --role administrator --role crypto-officer",
 		Long: "The link works once. The passkeys take effect with a roster that the officers approve. NAME may already be on\n" +
 			"the roster: to add another passkey, or when all were lost; then no role is needed.",
 		RunE: func(c *cobra.Command, args []string) error {
 			if len(args) != 1 {
-				return exit.Errorf(exit.Usage, "give one NAME; see chancery officer invite --help")
+				return exit.Errorf(exit.Usage, "give one NAME; see chancery people invite --help")
 			}
 			if _, err := ParseRoles(roles); err != nil {
 				return err
@@ -149,7 +148,7 @@ func officerInvite() *cobra.Command {
 // RoleFlags adds --role.
 func RoleFlags(c *cobra.Command, roles *[]string) {
 	c.Flags().StringArrayVar(roles, "role", nil,
-		fmt.Sprintf("role (repeatable), one of %v; can be scoped, as in signer,key=release", admin.Roles))
+		"`ROLE` (repeatable): "+admin.RoleWords()+"; it can be limited, as in signer,key=release")
 }
 
 // ParseRoles reads the values of --role.
@@ -168,9 +167,10 @@ func officerWithdraw() *cobra.Command {
 	var r client.Remote
 	c := &cobra.Command{
 		Use: "withdraw ID", Short: "Withdraw an unused enrolment link",
+		Example: "  chancery people withdraw 4f2a9c07d1e35b68",
 		RunE: func(c *cobra.Command, args []string) error {
 			if len(args) != 1 {
-				return exit.Errorf(exit.Usage, "give one ID; chancery officer list shows them")
+				return exit.Errorf(exit.Usage, "give one ID; chancery people list shows them")
 			}
 			var e api.Enrolment
 			if err := r.Post(c.Context(), "/api/v1/enrolments/"+url.PathEscape(args[0])+"/withdraw", struct{}{}, &e); err != nil {
@@ -187,10 +187,11 @@ func officerWithdraw() *cobra.Command {
 func officerAccept() *cobra.Command {
 	var g approve.Request
 	c := &cobra.Command{
-		Use: "accept ID", Short: "Ask the officers to add an enrolment's passkeys to the roster",
+		Use: "accept ID", Short: "Ask the officers to accept the passkeys of an enrolment",
+		Example: "  chancery people accept 4f2a9c07d1e35b68",
 		RunE: func(c *cobra.Command, args []string) error {
 			if len(args) != 1 {
-				return exit.Errorf(exit.Usage, "give one ID; chancery officer list --json shows them")
+				return exit.Errorf(exit.Usage, "give one ID; chancery people list --json shows them")
 			}
 			var e api.Enrolment
 			if err := g.API.Get(c.Context(), "/api/v1/enrolments/"+url.PathEscape(args[0]), &e); err != nil {
@@ -232,7 +233,7 @@ func changeRoster(c *cobra.Command, g *approve.Request, edit func(next *admin.Ro
 func officerIn(r *admin.Roster, name string) (int, error) {
 	i := slices.IndexFunc(r.Officers, func(o admin.Officer) bool { return o.Name == name })
 	if i < 0 {
-		return i, exit.Errorf(exit.Usage, "%s is not on the roster; chancery officer list shows who is", plaintext.Visible(name))
+		return i, exit.Errorf(exit.Usage, "%s is not on the roster; chancery people list shows who is", plaintext.Visible(name))
 	}
 	return i, nil
 }
@@ -242,11 +243,12 @@ func officerAdd() *cobra.Command {
 	var public string
 	var roles []string
 	c := &cobra.Command{
-		Use:   "add NAME --public FILE --role ROLE",
-		Short: "Ask the officers to add an officer with a CLI key, or another CLI key for an officer",
+		Use:     "add NAME --public-key FILE --role ROLE",
+		Short:   "Ask the officers to add a person with a CLI key, or to give a person one",
+		Example: "  chancery people add bob --public-key bob.pem.pub --role crypto-officer",
 		RunE: func(c *cobra.Command, args []string) error {
 			if len(args) != 1 || public == "" {
-				return exit.Errorf(exit.Usage, "give one NAME and --public FILE, the .pub file of chancery officer new")
+				return exit.Errorf(exit.Usage, "give one NAME and --public-key FILE, the .pub file of chancery people new-key")
 			}
 			spki, err := command.ReadPublicKey(public)
 			if err != nil {
@@ -273,7 +275,8 @@ func officerAdd() *cobra.Command {
 		},
 	}
 	g.Flags(c)
-	c.Flags().StringVar(&public, "public", "", "PEM file of the public key (FILE.pub of chancery officer new)")
+	c.Flags().StringVar(&public, "public-key", "", "PEM file of the public key (FILE.pub of chancery people new-key)")
+	cmdline.Alias(c.Flags(), "public", "public-key")
 	RoleFlags(c, &roles)
 	return command.Needs(c, admin.ReadOfficers, admin.ReadApprovals, admin.Propose)
 }
@@ -281,8 +284,9 @@ func officerAdd() *cobra.Command {
 func officerRemove() *cobra.Command {
 	var g approve.Request
 	c := &cobra.Command{
-		Use: "remove NAME", Short: "Ask the officers to remove someone from the roster",
-		Long: "The officer's sessions, machines and pending votes become invalid as soon as the new roster takes effect.",
+		Use: "remove NAME", Short: "Ask the officers to remove a person",
+		Example: "  chancery people remove bob --reason \"left the company\"",
+		Long:    "The officer's sessions, machines and pending votes become invalid as soon as the new roster takes effect.",
 		RunE: func(c *cobra.Command, args []string) error {
 			if len(args) != 1 {
 				return exit.Errorf(exit.Usage, "give one NAME")
@@ -310,6 +314,7 @@ func officerRoles() *cobra.Command {
 	var roles []string
 	c := &cobra.Command{
 		Use: "roles NAME --role ROLE", Short: "Ask the officers to replace someone's roles",
+		Example: "  chancery people roles ada --role auditor",
 		RunE: func(c *cobra.Command, args []string) error {
 			if len(args) != 1 || len(roles) == 0 {
 				return exit.Errorf(exit.Usage, "give one NAME and at least one --role")
@@ -338,6 +343,7 @@ func officerQuorum() *cobra.Command {
 	var groups []string
 	c := &cobra.Command{
 		Use: "quorum --approvals M", Short: "Ask the officers to change the quorum and the groups that must all agree",
+		Example: "  chancery people quorum --approvals 3",
 		Long: "M of all voting officers must approve, and so must the required number from each group. The given groups replace\n" +
 			"the existing ones; --group none removes them.",
 		Args: command.NoArgs,
@@ -394,7 +400,8 @@ func officerChange() *cobra.Command {
 	var file string
 	c := &cobra.Command{
 		Use: "change --file ROSTER.json", Short: "Ask the officers to approve a manually edited roster",
-		Long: "The file holds the roster as chancery officer list --json shows it under \"roster\", with your changes; " +
+		Example: "  chancery people change --file roster.json",
+		Long: "The file holds the roster as chancery people list --json shows it under \"roster\", with your changes; " +
 			"its version is set by\nthis command.",
 		Args: command.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
@@ -426,8 +433,9 @@ func officerChange() *cobra.Command {
 func officerNew() *cobra.Command {
 	var out string
 	n := &cobra.Command{
-		Use: "new NAME --out FILE", Short: "Generate an officer's key on the officer's own machine",
-		Long: "Writes the private key to FILE (0600) and the public key, which chancery init needs, to FILE.pub.",
+		Use: "new-key NAME --out FILE", Aliases: []string{"new"}, Short: "Generate an officer's CLI key on their own machine",
+		Example: "  chancery people new-key bob --out bob.pem",
+		Long:    "Writes the private key to FILE (0600) and the public key, which chancery init needs, to FILE.pub.",
 		RunE: func(c *cobra.Command, args []string) error {
 			if len(args) != 1 || out == "" {
 				return exit.Errorf(exit.Usage, "give one name and --out FILE")

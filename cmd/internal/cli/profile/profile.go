@@ -8,11 +8,11 @@ import (
 	"encoding/pem"
 	"errors"
 	"fmt"
+	"io"
 	"net/url"
 	"os"
 	"path/filepath"
 	"strings"
-	"text/tabwriter"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -25,6 +25,7 @@ import (
 	"chancery/cmd/internal/cli/approve"
 	"chancery/cmd/internal/cli/client"
 	"chancery/cmd/internal/cli/command"
+	"chancery/cmd/internal/cmdline"
 	"chancery/internal/api"
 	"chancery/internal/certfile"
 	"chancery/internal/dn"
@@ -56,12 +57,13 @@ func policyPath(kind, name string) string {
 func profileListCommand() *cobra.Command {
 	var v client.View
 	c := &cobra.Command{
-		Use:   "list",
-		Short: "List the active profiles",
-		Args:  command.NoArgs,
+		Use:     "list",
+		Short:   "List the active profiles",
+		Example: "  chancery profile list",
+		Args:    command.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			var list api.PolicyList
-			return v.Show(c, "/api/v1/policies", &list, func(w *tabwriter.Writer) {
+			return v.Show(c, "/api/v1/policies", &list, func(w io.Writer) {
 				fmt.Fprintln(w, "NAME\tVERSION\tVALIDITY\tKEYS\tDESCRIPTION")
 				for _, p := range list.Policies {
 					if p.Kind != ca.ProfilePolicy {
@@ -71,12 +73,17 @@ func profileListCommand() *cobra.Command {
 					if err := json.Unmarshal(p.Document, &s); err != nil {
 						continue // from a newer version
 					}
-					version := "shipped"
+					var keys []string
+					for _, k := range s.Keys {
+						keys = append(keys, string(k))
+					}
+					version := "built in"
 					if p.Version > 0 {
 						version = fmt.Sprint(p.Version)
 					}
-					fmt.Fprintf(w, "%s\t%s\t%s\t%v\t%s\n",
-						plaintext.Visible(p.Name), version, s.Validity, s.Keys, plaintext.Visible(s.Description))
+					fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\n",
+						plaintext.Visible(p.Name), version, s.Validity,
+						plaintext.Visible(strings.Join(keys, ", ")), plaintext.Visible(s.Description))
 				}
 			})
 		},
@@ -105,17 +112,19 @@ func fetchPolicy(c *cobra.Command, r *client.Remote, kind, name string, version 
 func profileShowCommand() *cobra.Command {
 	var r client.Remote
 	var version uint64
-	c := &cobra.Command{Use: "show NAME", Short: "Print a profile as JSON", RunE: func(c *cobra.Command, args []string) error {
-		name, err := command.OneName(c, args)
-		if err != nil {
-			return err
-		}
-		p, err := fetchPolicy(c, &r, ca.ProfilePolicy, name, version)
-		if err != nil {
-			return err
-		}
-		return command.PrintJSON(c.OutOrStdout(), p.Document)
-	}}
+	c := &cobra.Command{Use: "show NAME", Short: "Print a profile as JSON",
+		Example: "  chancery profile show tls-server > web.json",
+		RunE: func(c *cobra.Command, args []string) error {
+			name, err := command.OneName(c, args)
+			if err != nil {
+				return err
+			}
+			p, err := fetchPolicy(c, &r, ca.ProfilePolicy, name, version)
+			if err != nil {
+				return err
+			}
+			return command.PrintJSON(c.OutOrStdout(), p.Document)
+		}}
 	r.Flags(c)
 	c.Flags().Uint64Var(&version, "version", 0, "an older version or a draft; default: the one in force")
 	command.CompleteArg(c, client.ProfileNames)
@@ -145,8 +154,9 @@ func profileDraftCommand() *cobra.Command {
 	var r client.Remote
 	var file string
 	c := &cobra.Command{
-		Use:   "draft NAME --file FILE",
-		Short: "Save a draft on the server without activating it",
+		Use:     "draft NAME --file FILE",
+		Short:   "Save a draft on the server without activating it",
+		Example: "  chancery profile draft web --file web.json",
 		RunE: func(c *cobra.Command, args []string) error {
 			name, err := command.OneName(c, args)
 			if err != nil {
@@ -242,7 +252,7 @@ func showCertificate(c *cobra.Command, p api.Preview) error {
 	if err != nil {
 		return fmt.Errorf("reading the certificate: %w", err)
 	}
-	w := tabwriter.NewWriter(c.OutOrStdout(), 0, 8, 2, ' ', 0)
+	w := cmdline.NewTable(c.OutOrStdout())
 	var names []string
 	for _, n := range san.Of(cert) {
 		names = append(names, n.Typed())
@@ -267,7 +277,8 @@ func profileActivateCommand() *cobra.Command {
 	var version uint64
 	c := &cobra.Command{
 		Use: "activate NAME", Short: "Ask the officers to activate a profile",
-		Long: "The officers sign the exact text of the profile. Existing certificates are not affected.",
+		Example: "  chancery profile activate web --file web.json --wait",
+		Long:    "The officers sign the exact text of the profile. Existing certificates are not affected.",
 		RunE: func(c *cobra.Command, args []string) error {
 			name, err := command.OneName(c, args)
 			if err != nil {
@@ -306,7 +317,8 @@ func profileRetireCommand() *cobra.Command {
 	var g approve.Request
 	c := &cobra.Command{
 		Use: "retire NAME", Short: "Ask the officers to deactivate a profile",
-		Long: "If a built-in profile has the same name, it applies again.",
+		Example: "  chancery profile retire web --reason \"replaced by tls-server\"",
+		Long:    "If a built-in profile has the same name, it applies again.",
 		RunE: func(c *cobra.Command, args []string) error {
 			name, err := command.OneName(c, args)
 			if err != nil {

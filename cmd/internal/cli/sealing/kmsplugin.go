@@ -33,7 +33,8 @@ func KMSPluginCommand() *cobra.Command {
 	var socket, level string
 	var dry bool
 	c := &cobra.Command{
-		Use: "kms-plugin --key NAME", Short: "Let a Kubernetes API server encrypt its secrets with a sealing key", Args: command.NoArgs,
+		Use: "kms-plugin --key NAME", Short: "Let a Kubernetes API server encrypt its secrets", Args: command.NoArgs,
+		Example: "  chancery kms-plugin --key etcd --socket /run/chancery-kms/kms.sock",
 		Long: "Serves KMS v2 on a unix socket. It starts and keeps running while the server is away. With --client-cert it renews that\n" +
 			"file when half of its lifetime has passed. See docs/kubernetes.md.",
 		RunE: func(c *cobra.Command, _ []string) error {
@@ -61,10 +62,10 @@ func KMSPluginCommand() *cobra.Command {
 		},
 	}
 	k.server.Flags(c)
-	c.Flags().StringVar(&k.key, "key", "", "the sealing key")
+	c.Flags().StringVar(&k.key, "key", "", "the encryption key")
 	c.Flags().StringVar(&socket, "socket", "/run/chancery-kms/kms.sock", "path of the socket; only this user and root can connect")
 	c.Flags().StringVar(&level, "log", "info", "debug, info, warn or error")
-	c.Flags().BoolVar(&dry, "dry-run", false, "seal and open a test value, show the current key ID, and exit")
+	c.Flags().BoolVar(&dry, "dry-run", false, "encrypt and decrypt a test value, show the current key ID, and exit")
 	command.CompleteFlag(c, "log", command.LogLevels)
 	command.CompleteFlag(c, "key", sealingNames)
 	return command.Needs(c, admin.SealData, admin.OpenData)
@@ -99,7 +100,7 @@ func (k *clusterSealer) Status(ctx context.Context) (string, error) {
 			return kubernetesKeyID(key.Name, v.Number, v.Entry), k.checkOpens(ctx)
 		}
 	}
-	return "", fmt.Errorf("key %s is disabled or not backed up; see chancery sealing show %[1]s", k.key)
+	return "", fmt.Errorf("key %s is disabled or not backed up; see chancery encryption show %[1]s", k.key)
 }
 
 // checkOpens makes a round trip each hour, which finds what a list of keys does not show, such as a policy for contexts. Once one

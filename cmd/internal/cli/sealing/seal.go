@@ -25,7 +25,7 @@ const sealedEnding = ".sealed"
 
 func requireKey(key string) error {
 	if key == "" {
-		return exit.Errorf(exit.Usage, "give --key NAME; chancery sealing list shows the keys")
+		return exit.Errorf(exit.Usage, "give --key NAME; chancery encryption list shows the keys")
 	}
 	return nil
 }
@@ -103,9 +103,11 @@ func SealCommand() *cobra.Command {
 	var q api.SealRequest
 	var out string
 	c := &cobra.Command{
-		Use: "seal FILE --key NAME", Short: "Encrypt a file under a sealing key",
+		Use: "encrypt FILE --key NAME", Aliases: []string{"seal"}, Short: "Encrypt a file",
+		Example: "  chancery encrypt report.pdf --key orders\n" +
+			"  chancery encrypt - --key orders --encryption-context app=shop < dump.sql > dump.sealed",
 		Long: "The file stays on this machine: the server gives a data key for it. FILE may be - for standard input.\n" +
-			"If the program that writes to the pipe fails by itself, its output is sealed as far as it came: check its exit code too.",
+			"If the program that writes to the pipe fails, what came so far is encrypted: check its exit code too.",
 		RunE: func(c *cobra.Command, args []string) error {
 			file, err := command.OneFile(c, args)
 			if err = cmp.Or(err, requireKey(q.Key)); err != nil {
@@ -124,7 +126,7 @@ func SealCommand() *cobra.Command {
 		},
 	}
 	r.Flags(c)
-	c.Flags().StringVar(&q.Key, "key", "", "the sealing key")
+	c.Flags().StringVar(&q.Key, "key", "", "the encryption key")
 	encryptionContextFlag(c, &q.Context, "`NAME=VALUE,…` that is recorded with each use, and readable in the encrypted file")
 	c.Flags().StringVar(&out, "out", "", "new file, or - for standard output; default FILE"+sealedEnding)
 	command.CompleteFlag(c, "key", sealingNames)
@@ -136,8 +138,9 @@ func OpenCommand() *cobra.Command {
 	var r client.Remote
 	var out string
 	c := &cobra.Command{
-		Use: "open FILE", Short: "Decrypt a file that chancery seal wrote",
-		Long: "FILE may be - for standard input. Exit code 7 if it was changed; standard output may have got its beginning by then.",
+		Use: "decrypt FILE", Aliases: []string{"open"}, Short: "Decrypt a file that chancery encrypt wrote",
+		Example: "  chancery decrypt report.pdf.sealed\n  chancery decrypt dump.sealed --out -",
+		Long:    "FILE may be - for standard input. Exit code 7 if it was changed; standard output may have got its beginning by then.",
 		RunE: func(c *cobra.Command, args []string) error {
 			file, err := command.OneFile(c, args)
 			if err != nil {

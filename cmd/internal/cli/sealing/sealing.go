@@ -12,7 +12,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"text/tabwriter"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -21,6 +20,7 @@ import (
 	"chancery/cmd/internal/cli/approve"
 	"chancery/cmd/internal/cli/client"
 	"chancery/cmd/internal/cli/command"
+	"chancery/cmd/internal/cmdline"
 	"chancery/hsmstore/protocol/keyalg"
 	"chancery/internal/api"
 	"chancery/internal/plaintext"
@@ -30,7 +30,7 @@ import (
 
 // Command returns chancery sealing.
 func Command() *cobra.Command {
-	c := &cobra.Command{Use: "sealing", Short: "Inspect and rotate keys that encrypt, and trace ciphertexts"}
+	c := &cobra.Command{Use: "encryption", Aliases: []string{"sealing"}, Short: "Inspect encryption keys, and trace ciphertexts"}
 	c.AddCommand(sealingListCommand(), sealingShowCommand(), sealingRotateCommand(), sealingTraceCommand(), sealingPendingCommand())
 	return c
 }
@@ -45,17 +45,18 @@ func findSealingKey(ctx context.Context, r *client.Remote, name string) (kms.Des
 			return k, nil
 		}
 	}
-	return kms.Description{}, cmp.Or(err, fmt.Errorf("there is no sealing key %s that you have a role for", plaintext.Visible(name)))
+	return kms.Description{}, cmp.Or(err, fmt.Errorf("there is no encryption key %s that you have a role for", plaintext.Visible(name)))
 }
 
 func sealingListCommand() *cobra.Command {
 	var v client.View
 	c := &cobra.Command{
-		Use: "list", Short: "List the sealing and decryption keys that you may use or read", Args: command.NoArgs,
+		Use: "list", Short: "List the encryption and decryption keys that you may use or read", Args: command.NoArgs,
+		Example: "  chancery encryption list",
 		RunE: func(c *cobra.Command, _ []string) error {
 			var list api.SealingKeys
-			return v.Show(c, "/api/v1/sealing/keys", &list, func(w *tabwriter.Writer) {
-				fmt.Fprintln(w, "NAME\tALGORITHM\tENABLED\tVERSION\tID")
+			return v.Show(c, "/api/v1/sealing/keys", &list, func(w io.Writer) {
+				fmt.Fprintln(w, "NAME\tALGORITHM\tSTATE\tVERSION\tID")
 				for _, k := range list.Keys {
 					version := strconv.Itoa(k.Current)
 					if k.Current == 0 {
@@ -63,8 +64,12 @@ func sealingListCommand() *cobra.Command {
 					} else if k.Lost() {
 						version += ", lost"
 					}
-					fmt.Fprintf(w, "%s\t%s\t%v\t%s\t%s\n",
-						plaintext.Visible(k.Name), plaintext.Visible(k.Algorithm), k.Enabled, version, plaintext.Visible(k.ID))
+					state := "disabled"
+					if k.Enabled {
+						state = "enabled"
+					}
+					fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\n",
+						plaintext.Visible(k.Name), plaintext.Visible(k.Algorithm), state, version, plaintext.Visible(k.ID))
 				}
 			})
 		},
@@ -75,14 +80,15 @@ func sealingListCommand() *cobra.Command {
 
 func sealingShowCommand() *cobra.Command {
 	var v client.View
-	c := &cobra.Command{Use: "show NAME", Short: "Show the versions of a key and who uses them"}
+	c := &cobra.Command{Use: "show NAME", Short: "Show the versions of a key and who uses them",
+		Example: "  chancery encryption show orders"}
 	c.RunE = func(c *cobra.Command, args []string) error {
 		name, err := command.OneName(c, args)
 		if err != nil {
 			return err
 		}
 		var k kms.Description
-		return v.Show(c, "/api/v1/sealing/keys/"+url.PathEscape(name), &k, func(w *tabwriter.Writer) {
+		return v.Show(c, "/api/v1/sealing/keys/"+url.PathEscape(name), &k, func(w io.Writer) {
 			for _, one := range slices.Backward(k.Versions) {
 				fmt.Fprintf(w, "version %d: key %s, %s, since %s\n",
 					one.Number, plaintext.Visible(one.ClusterKey), plaintext.Visible(one.State),
@@ -92,7 +98,7 @@ func sealingShowCommand() *cobra.Command {
 				}
 				for _, u := range one.Usage {
 					fmt.Fprintf(w, "  %s\t%d\t%s\tlast at %s\n",
-						plaintext.Visible(u.Action), u.Count, plaintext.Visible(u.Requester), u.Last.Format(time.RFC3339))
+						actionWord(u.Action), u.Count, plaintext.Visible(plaintext.Requester(u.Requester)), u.Last.Format(time.RFC3339))
 				}
 			}
 			if k.PublicKey != nil {
@@ -108,8 +114,9 @@ func sealingShowCommand() *cobra.Command {
 func sealingRotateCommand() *cobra.Command {
 	var g approve.Request
 	p := admin.KeyParameters{Purpose: "sealing", Algorithm: keyalg.HMAC256}
-	c := &cobra.Command{Use: "rotate NAME", Short: "Ask the officers for the next version of a sealing key",
-		Long: "The new version seals as soon as a backup manifest has it. Earlier versions keep opening what they sealed."}
+	c := &cobra.Command{Use: "rotate NAME", Short: "Ask the officers for the next version of an encryption key",
+		Example: "  chancery encryption rotate orders --wait",
+		Long:    "The new version seals as soon as a backup manifest has it. Earlier versions keep opening what they sealed."}
 	c.RunE = func(c *cobra.Command, args []string) error {
 		name, err := command.OneName(c, args)
 		if err != nil {
@@ -123,10 +130,16 @@ func sealingRotateCommand() *cobra.Command {
 		return g.Run(c, admin.GenerateKey, p)
 	}
 	g.Flags(c)
-	c.Flags().StringSliceVar(&p.Members, "members", nil, "HSM members that should hold it; default all")
+	c.Flags().StringSliceVar(&p.Members, "hsm", nil, "HSMs that should hold it; default all")
+	cmdline.Alias(c.Flags(), "members", "hsm")
 	command.CompleteArg(c, sealingNames)
-	command.CompleteFlag(c, "members", client.MemberNames())
+	command.CompleteFlag(c, "hsm", client.MemberNames())
 	return command.Needs(c, admin.ReadApprovals, admin.Propose)
+}
+
+// actionWord returns the word that people see for a recorded action.
+func actionWord(action string) string {
+	return plaintext.Visible(strings.NewReplacer("seal", "encrypt", "open", "decrypt").Replace(action))
 }
 
 // printEvents prints all pages of a list; path ends where a parameter can follow. It fails if the server knows the list to be
@@ -137,7 +150,7 @@ func printEvents(c *cobra.Command, v *client.View, path string) (n int, err erro
 		if err := v.API.Get(c.Context(), fmt.Sprint(path, "before=", before), &page); err != nil {
 			return n, err
 		}
-		w := tabwriter.NewWriter(c.OutOrStdout(), 0, 8, 2, ' ', 0)
+		w := cmdline.NewTable(c.OutOrStdout())
 		for _, e := range page.Events {
 			n++
 			if v.JSON {
@@ -145,8 +158,9 @@ func printEvents(c *cobra.Command, v *client.View, path string) (n int, err erro
 				continue
 			}
 			fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\tproof %d/%d\t%s\t%s\n",
-				e.Time.Format(time.RFC3339), plaintext.Visible(e.Action), plaintext.Visible(e.Outcome),
-				plaintext.Visible(e.Requester), plaintext.Visible(e.ClusterKey), e.Done, e.Position, plaintext.Visible(e.Ciphertext),
+				e.Time.Format(time.RFC3339), actionWord(e.Action), plaintext.Visible(e.Outcome),
+				plaintext.Visible(plaintext.Requester(e.Requester)),
+				plaintext.Visible(e.ClusterKey), e.Done, e.Position, plaintext.Visible(e.Ciphertext),
 				plaintext.Visible(strings.Join(e.Note, " ")))
 		}
 		if err := cmp.Or(err, w.Flush()); err != nil {
@@ -158,17 +172,18 @@ func printEvents(c *cobra.Command, v *client.View, path string) (n int, err erro
 		case page.UnknownBefore.IsZero():
 			return n, nil
 		default:
-			return n, fmt.Errorf("the list may lack what was sealed before %s, when the key was restored, imported or adopted, "+
+			return n, fmt.Errorf("the list may lack what was encrypted before %s, when the key was restored, imported or adopted, "+
 				"or the database was recovered. Before you retire the version, look for older ciphertexts in your programs' data, "+
-				"and reseal them", page.UnknownBefore.UTC().Format(time.RFC3339))
+				"and re-encrypt them", page.UnknownBefore.UTC().Format(time.RFC3339))
 		}
 	}
 }
 
 func sealingTraceCommand() *cobra.Command {
 	var v client.View
-	c := &cobra.Command{Use: "trace FILE|CIPHERTEXT|ID", Short: "List everybody who sealed or opened a ciphertext",
-		Long: "Only the IDs of the ciphertexts are sent. GET /ledger/bundle/ENTRY/USE gives the proof of a line."}
+	c := &cobra.Command{Use: "trace FILE|CIPHERTEXT|ID", Short: "List everybody who encrypted or decrypted a ciphertext",
+		Example: "  chancery encryption trace report.pdf.sealed",
+		Long:    "Only the IDs of the ciphertexts are sent. The console has the proof of each line."}
 	c.RunE = func(c *cobra.Command, args []string) error {
 		file, err := command.OneFile(c, args)
 		if err != nil {
@@ -201,8 +216,9 @@ func sealingTraceCommand() *cobra.Command {
 func sealingPendingCommand() *cobra.Command {
 	var v client.View
 	var version int
-	c := &cobra.Command{Use: "pending NAME --version N", Short: "List what a version sealed that has not been resealed",
-		Long: "A ciphertext leaves the list when the server reseals it, whether or not the caller has stored the new one.\n" +
+	c := &cobra.Command{Use: "pending NAME --version N", Short: "List what a version encrypted that has not been encrypted again",
+		Example: "  chancery encryption pending orders --version 1",
+		Long: "A ciphertext leaves the list when the server re-encrypts it, whether or not the caller has stored the new one.\n" +
 			"Exit code 1 if the ledger does not know the whole life of the version, as after a restore."}
 	c.RunE = func(c *cobra.Command, args []string) error {
 		name, err := command.OneName(c, args)

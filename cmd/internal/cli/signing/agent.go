@@ -207,7 +207,8 @@ func AgentRelayCommand() *cobra.Command {
 		Use: "agent-relay", Short: "Keep a PKCS #11 program connected while the agent restarts", Args: command.NoArgs,
 		Long: "p11-kit starts this command for each process of a program. It passes calls to the agent, and waits up to 10 s for one\n" +
 			"that is restarting.",
-		Example: "  export P11_KIT_SERVER_ADDRESS='|/usr/local/bin/chancery agent-relay --socket /run/chancery/agent.sock'",
+		Example: "  # Programs start it themselves, as:\n  chancery agent-relay --socket /run/chancery/agent.sock\n" +
+			"  export P11_KIT_SERVER_ADDRESS='|/usr/local/bin/chancery agent-relay --socket /run/chancery/agent.sock'",
 		RunE: func(c *cobra.Command, _ []string) error {
 			relay := agent.Relay{Dial: func() (io.ReadWriteCloser, error) { return agent.Dial(socket) }, Timeout: agentTimeout}
 			ended := make(chan error, 1)

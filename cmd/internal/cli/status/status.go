@@ -9,7 +9,6 @@ import (
 	"io"
 	"net/http"
 	"strings"
-	"text/tabwriter"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -40,7 +39,7 @@ func Command() *cobra.Command {
 			if err := json.Unmarshal(raw, &s); err != nil {
 				return fmt.Errorf("reading the server's response: %w", err)
 			}
-			if err := v.Print(c, raw, &s, func(w *tabwriter.Writer) { show(w, s) }); err != nil {
+			if err := v.Print(c, raw, &s, func(w io.Writer) { show(w, s) }); err != nil {
 				return err
 			}
 			return verdict(s)

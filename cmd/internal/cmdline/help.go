@@ -1,0 +1,104 @@
+package cmdline
+
+import (
+	"cmp"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+)
+
+// Group is a heading in the first help, with the names of its commands in the order shown.
+type Group struct{ Title, Names string }
+
+// Finish gives a program, which has all its commands, the help and the usage errors that both programs share. Commands that no
+// group names come last.
+func Finish(root *cobra.Command, groups ...Group) {
+	root.SetFlagErrorFunc(flagError)
+	root.SetHelpFunc(func(c *cobra.Command, _ []string) {
+		fmt.Fprintf(c.OutOrStdout(), "%s\n", strings.TrimSpace(cmp.Or(c.Long, c.Short+".")))
+		writeUsage(c.OutOrStdout(), c, groups)
+	})
+	nameProgram(root)
+}
+
+// nameProgram completes the examples of commands that both programs have, which begin with the command.
+func nameProgram(c *cobra.Command) {
+	for _, sub := range c.Commands() {
+		nameProgram(sub)
+	}
+	if path := strings.Fields(c.CommandPath()); len(path) > 1 {
+		short := "\n  " + path[1]
+		c.Example = strings.ReplaceAll("\n"+c.Example, short, "\n  "+path[0]+" "+path[1])[1:]
+	}
+}
+
+func writeUsage(w io.Writer, c *cobra.Command, groups []Group) {
+	section := func(title, text string) {
+		if text != "" {
+			fmt.Fprintf(w, "\n%s:\n%s\n", title, strings.TrimRight(text, "\n"))
+		}
+	}
+	if !c.HasAvailableSubCommands() {
+		own, connection := splitFlags(c)
+		section("Usage", "  "+c.UseLine())
+		section("Examples", c.Example)
+		section("Flags", own.FlagUsagesWrapped(terminalWidth(w)))
+		section("Connection flags (not needed after "+c.Root().Name()+" login)", connection.FlagUsagesWrapped(terminalWidth(w)))
+		return
+	}
+	section("Usage", "  "+c.CommandPath()+" COMMAND [flags]")
+	rest := slices.DeleteFunc(slices.Clone(c.Commands()), func(sub *cobra.Command) bool { return !sub.IsAvailableCommand() })
+	title := "Commands"
+	if c == c.Root() {
+		for _, g := range groups {
+			var named []*cobra.Command
+			for name := range strings.FieldsSeq(g.Names) {
+				if i := slices.IndexFunc(rest, func(sub *cobra.Command) bool { return sub.Name() == name }); i >= 0 {
+					named = append(named, rest[i])
+					rest = slices.Delete(rest, i, i+1)
+				}
+			}
+			section(g.Title, commandList(named))
+		}
+		title = "More"
+	}
+	section(title, commandList(rest))
+	section("Examples", c.Example)
+	fmt.Fprintf(w, "\nRun %s COMMAND --help for examples and flags.\n", c.CommandPath())
+}
+
+func commandList(commands []*cobra.Command) string {
+	var b strings.Builder
+	for _, c := range commands {
+		fmt.Fprintf(&b, "  %-*s  %s\n", c.NamePadding(), c.Name(), c.Short)
+	}
+	return b.String()
+}
+
+// splitFlags separates the flags of a command from those that [MarkConnection] marked.
+func splitFlags(c *cobra.Command) (own, connection *pflag.FlagSet) {
+	own = pflag.NewFlagSet("", pflag.ContinueOnError)
+	connection = pflag.NewFlagSet("", pflag.ContinueOnError)
+	add := func(f *pflag.Flag) {
+		switch {
+		case f.Name == "help":
+		case f.Annotations[connectionKey] == nil:
+			own.AddFlag(f)
+		case !isOffline(c):
+			connection.AddFlag(f)
+		}
+	}
+	c.LocalFlags().VisitAll(add)
+	c.InheritedFlags().VisitAll(add)
+	return own, connection
+}
+
+// isOffline reports whether a command of chancery-sign has no use for the connection flags that it inherits.
+func isOffline(c *cobra.Command) bool {
+	path := strings.Fields(c.CommandPath())
+	return len(path) > 1 && slices.Contains([]string{"login", "logout", "context", "version", "completion", "help"}, path[1])
+}

@@ -1,0 +1,101 @@
+package cmdline
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"chancery/internal/exit"
+)
+
+// habits are the words that other programs have for our commands.
+var habits = map[string]string{
+	"ls": "list", "get": "show", "info": "show", "view": "show", "rm": "remove", "delete": "remove", "auth": "login", "signin": "login",
+	"certificate": "cert", "certificates": "cert", "request": "approve", "requests": "approve", "approvals": "approve", "user": "people",
+}
+
+// suggestCommand returns the hint for a word that is not a command of a group, or "".
+func suggestCommand(group *cobra.Command, word string) string {
+	names := map[string]string{}
+	for _, c := range group.Commands() {
+		if c.Hidden {
+			continue
+		}
+		names[c.Name()] = c.Name()
+		for _, alias := range c.Aliases {
+			names[alias] = c.Name()
+		}
+	}
+	if meant := names[habits[word]]; meant != "" {
+		names[word] = meant
+	}
+	return suggest(word, names)
+}
+
+func flagError(c *cobra.Command, err error) error {
+	hint := ""
+	if unknown, ok := errors.AsType[*pflag.NotExistError](err); ok {
+		names := map[string]string{}
+		c.Flags().VisitAll(func(f *pflag.Flag) {
+			if !f.Hidden {
+				names[f.Name] = "--" + f.Name
+			}
+		})
+		word := unknown.GetSpecifiedName()
+		if letters := unknown.GetSpecifiedShortnames(); letters != "" { // -json for --json
+			word, _, _ = strings.Cut(letters, "=")
+		}
+		hint = suggest(word, names)
+	}
+	return exit.Errorf(exit.Usage, "%w%s; see %s --help", err, hint, c.CommandPath())
+}
+
+// suggest names what is nearest to a word. names leads from each known word to how it is shown.
+func suggest(word string, names map[string]string) string {
+	word = strings.ToLower(word)
+	best := min(2, len(word)/3+1)
+	nearest := map[string]bool{}
+	for name, shown := range names {
+		d := distance(word, name)
+		if len(word) >= 3 && strings.HasPrefix(name, word) {
+			d = min(d, 1)
+		}
+		if d < best {
+			best = d
+			clear(nearest)
+		}
+		if d == best {
+			nearest[shown] = true
+		}
+	}
+	if len(nearest) == 0 {
+		return ""
+	}
+	return fmt.Sprintf(" (did you mean %s?)", strings.Join(slices.Sorted(maps.Keys(nearest)), " or "))
+}
+
+// distance counts the bytes to insert, delete, replace, or swap with their neighbour, to get from a to b.
+func distance(a, b string) int {
+	d := make([][]int, len(a)+1)
+	for i := range d {
+		d[i] = make([]int, len(b)+1)
+		for j := range d[i] {
+			switch {
+			case i == 0 || j == 0:
+				d[i][j] = i + j
+			case a[i-1] == b[j-1]:
+				d[i][j] = d[i-1][j-1]
+			case i > 1 && j > 1 && a[i-1] == b[j-2] && a[i-2] == b[j-1]:
+				d[i][j] = 1 + d[i-2][j-2]
+			default:
+				d[i][j] = 1 + min(d[i-1][j], d[i][j-1], d[i-1][j-1])
+			}
+		}
+	}
+	return d[len(a)][len(b)]
+}

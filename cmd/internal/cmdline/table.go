@@ -1,0 +1,141 @@
+package cmdline
+
+import (
+	"bytes"
+	"io"
+	"os"
+	"slices"
+	"strings"
+	"text/tabwriter"
+	"time"
+	"unicode/utf8"
+
+	"golang.org/x/term"
+)
+
+// Table aligns lines whose cells are separated by tabs. On a terminal, rows below a heading in capitals are shortened to fit;
+// other output is always complete.
+type Table struct {
+	bytes.Buffer
+	out io.Writer
+}
+
+// NewTable returns a table that [Table.Flush] writes to out.
+func NewTable(out io.Writer) *Table { return &Table{out: out} }
+
+// gap is the number of spaces between columns.
+const gap = 2
+
+// Flush writes the table.
+func (t *Table) Flush() error {
+	text := t.String()
+	t.Reset()
+	if width := terminalWidth(t.out); width > 0 {
+		text = fit(text, width, time.Now())
+	}
+	w := tabwriter.NewWriter(t.out, 0, 8, gap, ' ', 0)
+	if _, err := io.WriteString(w, text); err != nil {
+		return err
+	}
+	return w.Flush()
+}
+
+// terminalWidth returns the number of columns, or 0 if w is not a terminal.
+func terminalWidth(w io.Writer) int {
+	f, ok := w.(*os.File)
+	if !ok {
+		return 0
+	}
+	width, _, _ := term.GetSize(int(f.Fd()))
+	return max(0, width)
+}
+
+func fit(text string, width int, now time.Time) string {
+	lines := strings.Split(text, "\n")
+	for first := 0; first < len(lines); first++ {
+		heading := lines[first]
+		tabs := strings.Count(heading, "\t")
+		if tabs == 0 || heading != strings.ToUpper(heading) {
+			continue
+		}
+		var rows grid
+		for _, line := range lines[first:] {
+			if strings.Count(line, "\t") != tabs {
+				break
+			}
+			rows = append(rows, strings.Split(line, "\t"))
+		}
+		rows.shorten(width, now)
+		for i, row := range rows {
+			lines[first+i] = strings.Join(row, "\t")
+		}
+		first += len(rows) - 1
+	}
+	return strings.Join(lines, "\n")
+}
+
+// grid is a heading and its rows.
+type grid [][]string
+
+// pasted are the headings of columns that people copy into commands, and that are therefore never cut.
+var pasted = []string{"NAME", "ID", "SERIAL", "ORDER", "ACCOUNT", "KID"}
+
+// narrowest is the width below which no column is cut.
+const narrowest = 12
+
+// shorten first abbreviates times, and then cuts the widest columns.
+func (g grid) shorten(width int, now time.Time) {
+	if _, total := g.widths(); total <= width {
+		return
+	}
+	for _, row := range g {
+		for i, cell := range row {
+			row[i] = shortTime(cell, now)
+		}
+	}
+	widths, total := g.widths()
+	for ; total > width; total-- {
+		widest := -1
+		for i, w := range widths {
+			if w > narrowest && !slices.Contains(pasted, g[0][i]) && (widest < 0 || w >= widths[widest]) {
+				widest = i
+			}
+		}
+		if widest < 0 {
+			break
+		}
+		widths[widest]--
+	}
+	for _, row := range g {
+		for i, cell := range row {
+			if letters := []rune(cell); len(letters) > widths[i] {
+				row[i] = string(letters[:widths[i]-1]) + "…"
+			}
+		}
+	}
+}
+
+func (g grid) widths() (widths []int, total int) {
+	widths = make([]int, len(g[0]))
+	for _, row := range g {
+		for i, cell := range row {
+			widths[i] = max(widths[i], utf8.RuneCountInString(cell))
+		}
+	}
+	for _, w := range widths {
+		total += w + gap
+	}
+	return widths, total - gap
+}
+
+// shortTime returns the date of a time, or the hour if it is today. Other cells stay as they are.
+func shortTime(cell string, now time.Time) string {
+	t, err := time.Parse(time.RFC3339, cell)
+	if err != nil {
+		return cell
+	}
+	if day := t.UTC().Format(time.DateOnly); day != now.UTC().Format(time.DateOnly) {
+		return day
+	}
+	return t.UTC().Format("15:04 UTC")
+}

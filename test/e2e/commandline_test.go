@@ -1,0 +1,72 @@
+package e2e
+
+import (
+	"io"
+	"net/http"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+
+	"chancery/test/kit/await"
+	"chancery/test/kit/program"
+	"chancery/test/kit/site"
+	"chancery/test/kit/story"
+	"chancery/test/kit/tier"
+)
+
+func TestEverydayCommands(whole *testing.T) {
+	tier.Journey(whole)
+	whole.Parallel()
+	t := story.Of(whole)
+	s := site.New(t)
+	s.Start()
+	matches := func(pattern, out string) {
+		t.Helper()
+		if !regexp.MustCompile(pattern).MatchString(out) {
+			t.Errorf("%s does not match\n%s", pattern, out)
+		}
+	}
+
+	t.Step("the hint of a request approves it as pasted", func() {
+		hint := s.Command(5, "key", "generate", "notes")
+		matches(`\ngenerate key notes document P-256 +pending .* the admin token +\w{16}\n`, s.Command(0, "approve", "list"))
+		out := ""
+		for _, line := range regexp.MustCompile(`.* approve sign .*`).FindAllString(hint, -1) {
+			out = program.Must(t, nil, "sh", "-c", line)
+		}
+		matches("2 of 2 approvals", out)
+	})
+	t.Step("roles have new words, and are stored as released", func() {
+		s.Command(0, "service-account", "new-token", "shop", "--role", "encrypt,key=orders", "--role", "opener")
+		matches(`\nshop +active +encrypt,key=orders decrypt +token`, s.Command(0, "service-account", "list"))
+		matches(`"sealer,key=orders"`, s.Command(0, "machine", "list", "--json"))
+	})
+	t.Step("what ends soon comes first", func() {
+		for _, one := range [][2]string{{"soon", "short-lived"}, {"late", "tls-server"}} {
+			s.Command(0, "cert", "issue", one[0]+".example.org", "--profile", one[1], "--out", filepath.Join(t.TempDir(), "www"))
+		}
+		list := func(args ...string) string { return s.Command(0, append([]string{"cert", "list", "example.org"}, args...)...) }
+		await.Until(t, "both can be sorted", func() bool { return strings.Count(list("--sort", "name"), "example.org") == 2 })
+		matches(`\nsoon.*\nlate`, list("expires:<400d"))
+		matches(`\nlate.*\nsoon`, list("expires:<400d", "--sort", "newest"))
+		matches(`\nlate.*\nsoon`, list("--sort", "-expires"))
+	})
+	t.Step("the public link of a certificate verifies alone", func() {
+		cert := must1(s.Issue(s.Client(), s.Token(), "www.example.org"))
+		var proof []byte
+		await.Until(t, "a checkpoint has the certificate", func() bool {
+			resp := must1(s.Client().Get(s.URL("/api/v1/certificates/" + cert.Serial + "/proof.json")))
+			defer resp.Body.Close()
+			proof = must1(io.ReadAll(resp.Body))
+			return resp.StatusCode == http.StatusOK
+		})
+		file := s.TempFile("proof.json", string(proof))
+		matches("OK", program.Must(t, nil, program.Verifier(t), file, s.TempFile("www.pem", cert.Certificate)))
+	})
+	t.Step("errors name commands", func() {
+		matches("chancery key list", s.Command(1, "key", "show", "nope"))
+		matches("chancery policy list", s.Command(1, "policy", "show", "encryption", "nope"))
+		matches(`\ntls-server +profile +built in`, s.Command(0, "policy", "list"))
+	})
+}
