@@ -36,6 +36,7 @@ const (
 	SignSubordinate  = "sign-subordinate"        // the certificate of a CA whose key is elsewhere: [SubordinateParameters]
 	RevokeIssuer     = "revoke-issuer"           // the certificate of a CA is revoked: [RevokeIssuerParameters]
 	RotateIssuer     = "rotate-issuer"           // a successor takes the place of a CA: acts.RotationParameters
+	RotateKey        = "rotate-key"              // a key gets new versions, or a schedule for them: keylife.Rotation
 	RenewMachines    = "renew-machines"          // programs keep their access for longer: [RenewMachinesParameters]
 	RevokeMany       = "revoke-certificates"     // many certificates are revoked: [RevokeManyParameters]
 	AdoptIssuer      = "adopt-issuer"            // a CA continues here with its key and certificate: [AdoptIssuerParameters]

@@ -15,7 +15,8 @@ import (
 	"chancery/audit"
 	"chancery/ca/certprofile"
 	"chancery/ca/san"
-	"chancery/hsmstore"
+	"chancery/hsmstore/versions"
+	"chancery/internal/certfile"
 	"chancery/internal/refusal"
 )
 
@@ -157,11 +158,42 @@ func (a *Authority) Requested(ctx context.Context, key, profile string) (*Certif
 }
 
 func (a *Authority) certifyKey(ctx context.Context, issuer, key, profile string) (*Certificate, error) {
-	p, err := a.prepareKey(ctx, issuer, key, profile)
+	p, err := a.prepareKey(ctx, issuer, key, profile, nil)
 	if err != nil {
 		return nil, err
 	}
 	return a.Issue(ctx, p, Projections{})
+}
+
+// CertifyLike issues to a key that signs caller-supplied data a certificate with the profile, subject and names of another one: that
+// of an earlier version, which the officers have replaced. It ends no later than that, so that rotating renews nothing.
+func (a *Authority) CertifyLike(ctx context.Context, key string, like *Certificate) (*Certificate, error) {
+	p, err := a.prepareKey(ctx, "", key, like.Profile, like)
+	if err != nil {
+		return nil, err
+	}
+	return a.Issue(ctx, p, Projections{})
+}
+
+// RevokeOfKey revokes the unexpired certificates of a profile that a destroyed key of the cluster has.
+func (a *Authority) RevokeOfKey(ctx context.Context, key [32]byte, profile string) error {
+	for {
+		stored, err := a.cfg.Storage.Keys.CertificateOfKey(ctx, [32]byte{}, key, profile)
+		if errors.Is(err, audit.ErrNotFound) {
+			return nil
+		}
+		if err != nil {
+			return err
+		}
+		c := a.Registry.certificate(stored)
+		if a.cfg.Now().After(c.NotAfter) {
+			return nil
+		}
+		err = a.Revoker.Revoke(ctx, RevokeRequest{Issuer: c.Issuer, Serial: c.Serial, Reason: CessationOfOperation, Requester: "officers"})
+		if err != nil && !refusal.Is(err, refusal.Unpublished) {
+			return err
+		}
+	}
 }
 
 // due reports whether the certificate of a key is to be renewed by an issuer ("": the profile's, or the default): on schedule, or
@@ -186,8 +218,9 @@ func renewAt(c *Certificate) time.Time {
 	return c.NotBefore.Add(c.NotAfter.Sub(c.NotBefore) * 2 / 3)
 }
 
-// prepareKey is Prepare for a key of the cluster: generating it proved possession, and its subject names the key.
-func (a *Authority) prepareKey(ctx context.Context, issuer, name, profile string) (*Prepared, error) {
+// prepareKey is Prepare for a key of the cluster: generating it proved possession, and its subject names the key, or is that
+// of like. All versions of a key have one subject and address, as verifiers pin these.
+func (a *Authority) prepareKey(ctx context.Context, issuer, name, profile string, like *Certificate) (*Prepared, error) {
 	prof, err := a.Registry.profileFor(ctx, profile, certprofile.ClusterKeys)
 	if err != nil {
 		return nil, err
@@ -196,7 +229,7 @@ func (a *Authority) prepareKey(ctx context.Context, issuer, name, profile string
 	if err != nil {
 		return nil, err
 	}
-	if key.Purpose() != prof.Purpose {
+	if key.Purpose() != prof.Purpose && (like == nil || key.Purpose() != audit.PurposeDigest) {
 		return nil, refusal.New(refusal.BadProfile, "profile", "key %s is for %s, profile %s is for keys for %s",
 			name, key.Purpose(), profile, prof.Purpose)
 	}
@@ -210,24 +243,45 @@ func (a *Authority) prepareKey(ctx context.Context, issuer, name, profile string
 	if err != nil {
 		return nil, err
 	}
+	owner := name
+	if a.cfg.Policies != nil {
+		set, err := a.cfg.Policies.InForce(ctx)
+		if err != nil {
+			return nil, err
+		}
+		owner, _ = versions.Owner(set, name, key.Purpose(), key.Algorithm())
+	}
 	p := &Prepared{
 		issuer:  is,
 		profile: prof,
 		pub:     key.Public(),
-		names:   a.addressOf(key),
+		names:   addressOf(a.cfg.API, key.Purpose(), owner),
 		req: Request{Profile: profile, Requester: "key:" + name,
 			Evidence: audit.Evidence{{Name: "request", Value: "certificate of a key of the cluster, whose possession its birth proves"}}},
+	}
+	if like != nil {
+		p.names = like.Names
 	}
 	if err := a.fill(p, key.SPKI()); err != nil {
 		return nil, err
 	}
-	subject, err := a.subjectOfKey(is, keyTitles[prof.Purpose]+", key "+name)
+	subject, err := subjectOfKey(a.Registry, is, keyTitles[prof.Purpose]+", key "+owner)
 	if err != nil {
 		return nil, err
 	}
 	p.tmpl.RawSubject = subject
+	if like != nil {
+		earlier, err := certfile.Parse(like.DER)
+		if err != nil {
+			return nil, err
+		}
+		p.tmpl.RawSubject = earlier.RawSubject
+		if like.NotAfter.Before(p.tmpl.NotAfter) {
+			p.tmpl.NotAfter = like.NotAfter
+		}
+	}
 	err = a.Registry.checkIssuer(is, p.tmpl, p.names)
-	if err != nil && p.names != nil { // an issuer that may not name the address certifies the key without it
+	if err != nil && p.names != nil && like == nil { // an issuer that may not name the address certifies the key without it
 		p.names, p.tmpl.URIs = nil, nil
 		err = a.Registry.checkIssuer(is, p.tmpl, nil)
 	}
@@ -241,8 +295,8 @@ func (a *Authority) prepareKey(ctx context.Context, issuer, name, profile string
 }
 
 // subjectOfKey returns the subject of a key of the cluster: in the issuer's organization, or where name constraints permit it.
-func (a *Authority) subjectOfKey(is *issuer, commonName string) ([]byte, error) {
-	path, err := a.Registry.path(is)
+func subjectOfKey(r *Registry, is *issuer, commonName string) ([]byte, error) {
+	path, err := r.path(is)
 	if err != nil {
 		return nil, err
 	}
@@ -258,11 +312,11 @@ func (a *Authority) subjectOfKey(is *issuer, commonName string) ([]byte, error) 
 
 // addressOf returns the code signer's identity, the key's address in the API: cosign rejects a certificate without an
 // identity.
-func (a *Authority) addressOf(key *hsmstore.Key) []san.Name {
-	if key.Purpose() != audit.PurposeCode {
+func addressOf(api string, purpose audit.Purpose, key string) []san.Name {
+	if purpose != audit.PurposeCode {
 		return nil
 	}
-	n, err := san.Parse(san.URI, a.cfg.API+"/api/v1/keys/"+url.PathEscape(key.Name()))
+	n, err := san.Parse(san.URI, api+"/api/v1/keys/"+url.PathEscape(key))
 	if err != nil {
 		return nil
 	}

@@ -7,6 +7,7 @@ import (
 	"chancery/admin/policy"
 	"chancery/admin/sessions"
 	"chancery/audit"
+	"chancery/audit/activity"
 	"chancery/ca"
 	"chancery/ca/catalog"
 	"chancery/ca/endpoint"
@@ -105,7 +106,7 @@ func (k cache) forget(p audit.Projection) {
 		ca.PutRestoredIssuer, ca.CarryRevocation, ca.PutSubordinate,
 		catalog.PutNote, catalog.Dismiss, catalog.PutBrowserKey,
 		endpoint.Put,
-		gather.Spend,
+		gather.Spend, activity.Put,
 		jobs.Put, jobs.Claim, jobs.Renew, jobs.Finish, jobs.Retry, jobs.GiveUp, jobs.Sweep,
 		notices.PutTrouble, notices.EndTrouble, notices.TouchTrouble, notices.PutReminderScan,
 		policy.Put, policy.Enforce, policy.Reinstate,

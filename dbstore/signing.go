@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"chancery/audit"
+	"chancery/audit/activity"
 	"chancery/hsmstore/gather"
 	"chancery/internal/certfile"
 	"chancery/signing"
@@ -19,6 +20,8 @@ func (t *tx) applySigning(p audit.Projection, at *audit.StoredLeaf) (handled boo
 	switch p := p.(type) {
 	case audit.IndexUses:
 		return true, indexUses(t, p, int64(at.Index))
+	case activity.Put:
+		return true, countUses(t, p)
 	case gather.Spend:
 		return true, spend(t, p)
 	case signing.Begin:

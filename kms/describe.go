@@ -48,11 +48,11 @@ func (d Description) LastUse() (last Usage, found bool) {
 // Descriptions is a list of keys, in which the versions of sealing keys are found by their names in the cluster.
 type Descriptions []Description
 
-// Find returns the sealing key of which a key of the cluster is a version.
+// Find returns the key of which a key of the cluster is a version.
 func (all Descriptions) Find(clusterKey string) (Description, VersionDescription, bool) {
 	for _, d := range all {
 		for _, v := range d.Versions {
-			if v.ClusterKey == clusterKey && d.Purpose == audit.PurposeSealing.String() {
+			if v.ClusterKey == clusterKey {
 				return d, v, true
 			}
 		}
@@ -81,11 +81,15 @@ func (all Descriptions) Idle(clusterKey string) string {
 // NeedsBackup is the state of a version that encrypts nothing until a backup manifest has it.
 const NeedsBackup = "needs-backup"
 
+// Prepared is the state of a version that waits for its turn.
+const Prepared = "prepared"
+
 // VersionDescription is one version. Lists omit its times and uses.
 type VersionDescription struct {
 	Number      int       `json:"version"`
 	ClusterKey  string    `json:"cluster_key"`
-	State       string    `json:"state"` // that of the cluster key, or "retired" or "needs-backup"
+	State       string    `json:"state"` // that of the cluster key, or "retired", "prepared" or "needs-backup"
+	Retired     bool      `json:"-"`     // whatever its state is
 	Entry       uint64    `json:"entry"` // of its generation
 	Created     time.Time `json:"created,omitzero"`
 	Destroyable time.Time `json:"destroyable_from,omitzero"`
@@ -128,6 +132,9 @@ func (s *Service) describe(ctx context.Context, k *Key) (Description, error) {
 	if err != nil && !refusal.Is(err, refusal.WrongState) { // without a backup the current version is 0
 		return Description{}, err
 	}
+	if k.Purpose != audit.PurposeSealing { // its public key is in use, with or without a backup
+		current = k.Newest()
+	}
 	d := Description{Name: k.Name, ID: k.ID.String(), Purpose: k.Purpose.String(), Algorithm: k.Newest().Algorithm(), Enabled: k.Enabled(),
 		Current: current.Number, Governed: k.policyEntry != 0}
 	if k.Purpose == audit.PurposeDecrypt {
@@ -137,11 +144,14 @@ func (s *Service) describe(ctx context.Context, k *Key) (Description, error) {
 		state := v.ShownState()
 		if state == hsmstore.KeyUsable && k.retired(v) {
 			state = Retired
+		} else if state == hsmstore.KeyUsable && k.waits(v) {
+			state = Prepared
 		} else if state == hsmstore.KeyUsable && v.Number > current.Number {
 			state = NeedsBackup
 		}
 		d.Versions = append(d.Versions,
-			VersionDescription{Number: v.Number, ClusterKey: v.Name(), State: string(state), Entry: v.CreationEntry()})
+			VersionDescription{Number: v.Number, ClusterKey: v.Name(), State: string(state), Entry: v.CreationEntry(),
+				Retired: k.retired(v)})
 	}
 	return d, nil
 }

@@ -1,11 +1,10 @@
 package kms
 
 import (
+	"cmp"
 	"context"
 	"maps"
-	"regexp"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
@@ -14,11 +13,12 @@ import (
 	"chancery/audit"
 	"chancery/hsmstore"
 	"chancery/hsmstore/gather"
+	"chancery/hsmstore/versions"
 	"chancery/internal/refusal"
 	"chancery/kms/blob"
 )
 
-// Key is a sealing key with its versions, or a decryption or digest key, which has one.
+// Key is an encryption, decryption or digest key with its versions.
 type Key struct {
 	Name        string
 	ID          blob.KeyID
@@ -27,6 +27,8 @@ type Key struct {
 	versions    []Version // ascending; some may still be being generated
 	policyEntry uint64    // entry that put the policy into force
 	policyErr   error     // the policy cannot be read, so nothing is allowed
+	schedule    versions.Schedule
+	now         func() time.Time
 	dev         bool
 }
 
@@ -50,33 +52,39 @@ func (v Version) isKeyOf(l audit.Leaf) bool {
 	return key == v.SPKIHash()
 }
 
-var versionSuffix = regexp.MustCompile(`^(.+)\.v([2-9]|[1-9][0-9]{1,3})$`)
-
-// VersionName returns the name in the cluster of a version of a sealing key.
-func VersionName(key string, version int) string {
-	if version == 1 {
-		return key
-	}
-	return key + ".v" + strconv.Itoa(version)
-}
-
-func splitName(name string) (key string, version int) {
-	if m := versionSuffix.FindStringSubmatch(name); m != nil {
-		version, _ = strconv.Atoi(m[2]) // at most four digits
-		return m[1], version
-	}
-	return name, 1
-}
+// VersionName returns the name in the cluster of a version of a key.
+func VersionName(key string, version int) string { return versions.Name(key, version) }
 
 // Versions returns the versions that were ever usable, oldest first.
 func (k *Key) Versions() []Version {
 	return slices.DeleteFunc(slices.Clone(k.versions), func(v Version) bool { return v.State() == hsmstore.KeyUnproved })
 }
 
-// Newest returns the newest version that was ever usable.
+// waits reports whether a version is prepared, and its turn has not come.
+func (k *Key) waits(v Version) bool {
+	return k.schedule.Next > 0 && v.Number > k.Policy.OldestVersion && k.schedule.Waits(v.Number, k.now())
+}
+
+// InService returns the versions that verify or decrypt, in the order in which to try them: the newest first, prepared ones last.
+// Those may have been used while the clock was ahead.
+func (k *Key) InService() []Version {
+	var started, prepared []Version
+	for _, v := range slices.Backward(k.versions) {
+		switch {
+		case k.retired(v) || v.ShownState() != hsmstore.KeyUsable:
+		case k.waits(v):
+			prepared = append(prepared, v)
+		default:
+			started = append(started, v)
+		}
+	}
+	return append(started, prepared...)
+}
+
+// Newest returns the newest version that was ever usable, except those that wait for their turn.
 func (k *Key) Newest() Version {
 	for _, v := range slices.Backward(k.versions) {
-		if v.State() != hsmstore.KeyUnproved {
+		if v.State() != hsmstore.KeyUnproved && !k.waits(v) {
 			return v
 		}
 	}
@@ -93,7 +101,10 @@ func (k *Key) Version(number int) (Version, bool) {
 	return Version{}, false
 }
 
-func (k *Key) retired(v Version) bool { return v.Number < k.Policy.OldestVersion }
+func (k *Key) retired(v Version) bool { return v.Number < k.Oldest() }
+
+// Oldest returns the number of the oldest version that is not retired.
+func (k *Key) Oldest() int { return max(1, k.Policy.OldestVersion, k.schedule.Oldest) }
 
 // Enabled reports whether the key works. Disabling any version that is not retired stops all of them, so that one command is
 // enough in an emergency.
@@ -107,7 +118,7 @@ func (k *Key) Enabled() bool {
 		case hsmstore.KeyDisabled:
 			return false
 		case hsmstore.KeyUsable:
-			usable = true
+			usable = usable || !k.waits(v)
 		}
 	}
 	return usable
@@ -134,6 +145,7 @@ type catalogue struct {
 	all         []*Key // also those that a sealing key hides
 	stores      []*Store
 	pepper      *hsmstore.Key // may be nil
+	now         func() time.Time
 	dev         bool
 }
 
@@ -146,14 +158,12 @@ func (s *Service) catalogue(ctx context.Context) (*catalogue, error) {
 	if c := s.current.Load(); c != nil && c.keysVersion == version && c.policies == policies {
 		return c, nil
 	}
-	c := &catalogue{keysVersion: version, policies: policies, keys: map[blob.KeyID]*Key{}, dev: s.cfg.Dev}
+	c := &catalogue{keysVersion: version, policies: policies, keys: map[blob.KeyID]*Key{}, now: s.cfg.Now, dev: s.cfg.Dev}
 	for _, k := range s.cfg.Cluster.AllKeys() {
 		switch k.Purpose() {
-		case audit.PurposeSealing:
-			name, number := splitName(k.Name())
+		case audit.PurposeSealing, audit.PurposeDecrypt, audit.PurposeDigest:
+			name, number := versions.Owner(policies, k.Name(), k.Purpose(), k.Algorithm())
 			c.add(name, Version{number, k})
-		case audit.PurposeDecrypt, audit.PurposeDigest:
-			c.add(k.Name(), Version{1, k})
 		case audit.PurposeSecret:
 			if k.Name() == pepperKey {
 				c.pepper = k
@@ -174,12 +184,20 @@ func (s *Service) catalogue(ctx context.Context) (*catalogue, error) {
 func (c *catalogue) add(name string, v Version) {
 	id := blob.IDOf(name)
 	k := c.keys[id]
+	if k != nil && k.Purpose == audit.PurposeSealing && k.Purpose != v.Purpose() {
+		return
+	}
 	if k == nil || k.Purpose != v.Purpose() {
-		k = &Key{Name: name, ID: id, Purpose: v.Purpose(), dev: c.dev}
+		k = &Key{Name: name, ID: id, Purpose: v.Purpose(), now: c.now, dev: c.dev}
 		if d, ok := c.policies.Find(PolicyKind, name); ok {
 			k.policyEntry = d.Leaf
 			k.Policy, k.policyErr = ReadPolicy(d.JSON)
 		}
+		schedule, err := versions.InForce(c.policies, name)
+		if schedule.Purpose == k.Purpose.String() {
+			k.schedule = schedule
+		}
+		k.policyErr = cmp.Or(k.policyErr, err)
 		c.keys[id] = k
 		c.all = append(c.all, k)
 	}

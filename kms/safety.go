@@ -20,7 +20,7 @@ import (
 // Current returns the version that seals: the newest one that is backed up. A rotation therefore causes no outage.
 func (s *Service) Current(ctx context.Context, k *Key) (Version, error) {
 	for _, v := range slices.Backward(k.versions) {
-		if v.State() == hsmstore.KeyUnproved {
+		if v.State() == hsmstore.KeyUnproved || k.waits(v) {
 			continue
 		}
 		backedUp, err := s.backedUp(ctx, k, v)

@@ -11,12 +11,14 @@ import (
 	"maps"
 	"math/big"
 	"slices"
+	"strings"
 
 	"chancery/admin"
 	"chancery/audit"
 	"chancery/hsmstore"
 	"chancery/hsmstore/gather"
 	"chancery/hsmstore/protocol/keyuse"
+	"chancery/hsmstore/versions"
 	"chancery/internal/refusal"
 	"chancery/kms/blob"
 	"chancery/kms/rsapad"
@@ -339,7 +341,13 @@ func (s *Service) DeriveKey(ctx context.Context, c Caller, key string, version i
 		return Result{}, err
 	}
 	v, ok := k.Version(cmp.Or(version, current.Number))
-	if !ok || version > current.Number {
+	backedUp := ok && v.Number <= current.Number
+	if ok && k.waits(v) { // it may have been in use while the clock was ahead
+		if backedUp, err = s.backedUp(ctx, k, v); err != nil {
+			return Result{}, err
+		}
+	}
+	if !backedUp {
 		return Result{}, Refuse(refusal.NoSuchItem, "key %s has no version %d that is backed up", key, version)
 	}
 	u.version = v
@@ -356,15 +364,57 @@ func (s *Service) DeriveKey(ctx context.Context, c Caller, key string, version i
 }
 
 // Decrypt decrypts with an RSA key: by OAEP, or if oaep is nil by PKCS #1 v1.5, which the key's policy must allow.
+//
+// An RSA ciphertext does not name its version, so OAEP tries each. PKCS #1 v1.5 must not show whether its padding is right, so it uses
+// the newest. With NAME.v1 or NAME.v2 as the key, only that version is used.
 func (s *Service) Decrypt(ctx context.Context, c Caller, key string, ciphertext []byte, oaep *rsa.OAEPOptions) (Result, error) {
-	k, err := s.Key(ctx, c.Principal, key)
+	k, candidates, err := s.decryptionKey(ctx, c.Principal, key)
 	if err != nil {
 		return Result{}, err
 	}
-	u := &use{key: k, version: k.Newest(), caller: c}
 	if err := k.checkAccess(c, audit.PurposeDecrypt, admin.OpenData, nil); err != nil {
 		return Result{}, err
 	}
+	if oaep == nil {
+		candidates = candidates[:1]
+	}
+	var first error
+	for _, v := range candidates {
+		r, err := s.decrypt(ctx, &use{key: k, version: v, caller: c}, ciphertext, oaep)
+		if !refusal.Is(err, refusal.BadCiphertext) {
+			return r, err
+		}
+		first = cmp.Or(first, err)
+	}
+	return Result{}, first
+}
+
+// decryptionKey finds a key with the versions that its name stands for: at least one.
+func (s *Service) decryptionKey(ctx context.Context, p admin.Principal, name string) (*Key, []Version, error) {
+	k, unknown := s.Key(ctx, p, name)
+	if unknown == nil {
+		if all := k.InService(); len(all) > 0 && k.Enabled() {
+			return k, all, nil
+		}
+		return k, []Version{k.Newest()}, nil
+	}
+	key, number := versions.Split(name)
+	if number == 1 {
+		key = strings.TrimSuffix(name, ".v1")
+	}
+	k, err := s.Key(ctx, p, key)
+	if err != nil {
+		return nil, nil, err
+	}
+	v, ok := k.Version(number)
+	if !ok {
+		return nil, nil, unknown
+	}
+	return k, []Version{v}, nil
+}
+
+func (s *Service) decrypt(ctx context.Context, u *use, ciphertext []byte, oaep *rsa.OAEPOptions) (Result, error) {
+	k := u.key
 	if err := u.checkState(); err != nil {
 		return Result{}, err
 	}

@@ -6,8 +6,8 @@
 // derivation is the same for sealing and opening, which is why the ledger can name everybody who opened a ciphertext. It also
 // means that the worker cannot tell the two apart: only the server vouches for the action that the ledger records.
 //
-// Each version of a key is a key of the cluster: NAME, NAME.v2, NAME.v3. So copies, backups and restores need to know nothing of
-// versions.
+// Each version of a key is a key of the cluster: NAME, NAME.v2, NAME.v3; see package versions. So copies, backups and restores need
+// to know nothing of versions.
 //
 // Errors are *[refusal.Error] for the caller's mistakes, else those of the door. None contains a plaintext or a context.
 package kms

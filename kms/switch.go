@@ -2,14 +2,18 @@ package kms
 
 import (
 	"context"
+	"maps"
 	"slices"
+	"strings"
 
+	"chancery/admin"
 	"chancery/audit"
 	"chancery/hsmstore"
+	"chancery/hsmstore/versions"
 	"chancery/kms/blob"
 )
 
-// Switch disables and enables keys of the cluster as people name them. The name of a sealing key is also that of its first version,
+// Switch disables and enables keys of the cluster as people name them. The name of a key is also that of its first version,
 // but anyone who disables it means the key that programs use.
 type Switch struct {
 	*hsmstore.Lifecycle
@@ -19,42 +23,61 @@ type Switch struct {
 // Switch returns a lifecycle that knows the versions of this service's keys.
 func (s *Service) Switch(keys *hsmstore.Lifecycle) Switch { return Switch{Lifecycle: keys, service: s} }
 
-// versionsInService returns the versions of a sealing key that are in a state and not retired, oldest first. For any other name,
-// such as NAME.v2, it returns none.
+// versionsInService returns the versions of a key that are in a state and not retired, oldest first. For any other name, such as
+// NAME.v2, it returns none.
 func (sw Switch) versionsInService(ctx context.Context, name string, state hsmstore.KeyState) (names []string, err error) {
-	isSealing := func(k *hsmstore.Key) bool { return k.Name() == name && k.Purpose() == audit.PurposeSealing }
-	if !slices.ContainsFunc(sw.service.cfg.Cluster.AllKeys(), isSealing) { // stopping other keys must not depend on policies
+	all := sw.service.cfg.Cluster.AllKeys()
+	isLater := func(k *hsmstore.Key) bool { return strings.HasPrefix(k.Name(), name+".v") }
+	if !slices.ContainsFunc(all, isLater) { // stopping other keys must not depend on policies
 		return nil, nil
 	}
 	c, err := sw.service.catalogue(ctx)
 	if err != nil {
 		return nil, err
 	}
-	k := c.keys[blob.IDOf(name)]
-	if k == nil || k.versions[0].Name() != name {
-		return nil, nil
+	schedule, _ := versions.InForce(c.policies, name) // if it cannot be read, none is retired
+	oldest := schedule.Oldest
+	if k := c.keys[blob.IDOf(name)]; k != nil {
+		oldest = k.Oldest()
 	}
-	for _, v := range k.versions {
-		if v.State() == state && !k.retired(v) {
-			names = append(names, v.Name())
+	first := slices.IndexFunc(all, func(k *hsmstore.Key) bool { return k.Name() == name })
+	byNumber := map[int]string{}
+	for _, k := range all {
+		owner, number := versions.Owner(c.policies, k.Name(), k.Purpose(), k.Algorithm())
+		if owner == name && number >= oldest && k.State() == state && (first < 0 || k.Purpose() == all[first].Purpose()) {
+			byNumber[number] = k.Name()
 		}
+	}
+	for _, number := range slices.Sorted(maps.Keys(byNumber)) {
+		names = append(names, byNumber[number])
 	}
 	return names, nil
 }
 
-// Disable stops a key. Of a sealing key it disables the oldest version in service, which stops all; see [Key.Enabled].
+// Disable stops a key. It disables every version in service, so that destroying one of them starts none of the others. Of a sealing
+// key it disables the oldest, which stops all (see [Key.Enabled]) and begins the waiting time of that one alone, and the prepared ones.
 func (sw Switch) Disable(ctx context.Context, name, reason string) error {
 	usable, err := sw.versionsInService(ctx, name, hsmstore.KeyUsable)
 	if err != nil {
 		return err
 	}
-	if len(usable) > 0 {
-		name = usable[0]
+	if len(usable) == 0 {
+		return sw.Lifecycle.Disable(ctx, name, reason)
 	}
-	return sw.Lifecycle.Disable(ctx, name, reason)
+	sealing, _ := sw.service.Key(ctx, admin.Principal{Kind: admin.ByAdminToken}, name) // nil for most other purposes
+	for i, version := range usable {
+		_, number := versions.Split(version)
+		if i > 0 && sealing != nil && sealing.Purpose == audit.PurposeSealing && !sealing.waits(Version{Number: number}) {
+			continue
+		}
+		if err := sw.Lifecycle.Disable(ctx, version, reason); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
-// Enable lets a key work again. Of a sealing key it enables every version in service.
+// Enable lets a key work again. It enables every version in service.
 func (sw Switch) Enable(ctx context.Context, name, reason string) error {
 	disabled, err := sw.versionsInService(ctx, name, hsmstore.KeyDisabled)
 	if err != nil {

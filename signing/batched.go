@@ -51,7 +51,7 @@ func (s *Signer) SignTogether(ctx context.Context, o Order, more [][]byte) ([]ga
 			gather.Use{Message: keyuse.DigestMessage(digest), Action: "sign", Requester: o.Requester, Note: audit.AddressNote(o.Client)})
 	}
 	lane := gather.Lane{Key: p.key, Op: audit.OpDigestBatch,
-		Quota: gather.Quota{Counter: p.key.SPKIHash(), PerHour: p.policy.PerHour, Total: p.policy.Total}}
+		Quota: gather.Quota{Counter: p.versions.Counter, PerHour: p.policy.PerHour, Total: p.policy.Total}}
 	results, err := s.batches.DoTogether(ctx, lane, uses)
 	if errors.Is(err, gather.ErrQuota) {
 		err = p.quotaSpent()

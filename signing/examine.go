@@ -34,18 +34,16 @@ func (s *Signer) proofURL(index uint64) string {
 // exported is left out and logged, so that the others remain usable. A transient error (no HSM answers) is returned along
 // with the available keys.
 func (s *Signer) Keyring(ctx context.Context, requester string) (all []byte, err error) {
-	for _, k := range s.cfg.Keys.Keys() {
-		if k.Purpose != audit.PurposeOpenPGP || k.State != hsmstore.KeyUsable || CanSign(k.Purpose, k.Algorithm) != nil {
-			continue
-		}
-		key, failed := s.unarmoredKey(ctx, k.Name, requester)
+	working, err := s.cfg.Schedules.working(ctx, s.cfg.Keys, s.cfg.Now(), func(p audit.Purpose) bool { return p == audit.PurposeOpenPGP })
+	for _, k := range working {
+		key, failed := s.unarmoredKey(ctx, k.name, requester)
 		switch {
 		case errors.Is(failed, ErrInProgress): // it has signed nothing yet
 		case isTransient(ctx, failed):
 			err = errors.Join(err, failed)
 		case failed != nil:
 			s.cfg.Log.Warn("an OpenPGP key cannot be exported, so nothing that it may have signed can be verified",
-				"key", k.Name, "err", failed)
+				"key", k.name, "err", failed)
 		}
 		all = append(all, key...)
 	}
@@ -58,9 +56,13 @@ func (s *Signer) unarmoredKey(ctx context.Context, name, requester string) ([]by
 	if err != nil {
 		return nil, err
 	}
+	return unarmored(text)
+}
+
+func unarmored(text []byte) ([]byte, error) {
 	block, err := armor.Decode(bytes.NewReader(text))
 	if err != nil {
-		return nil, fmt.Errorf("reading OpenPGP key %s: %w", name, err)
+		return nil, fmt.Errorf("reading an OpenPGP key: %w", err)
 	}
 	return io.ReadAll(block.Body)
 }

@@ -170,10 +170,11 @@ func (s *Signer) identifyOrder(ctx context.Context, o *FileOrder, format string,
 }
 
 func (s *Signer) options(ctx context.Context, o FileOrder, format string) (artefact.Options, error) {
-	key, err := s.cfg.Keys.Key(o.Key)
+	all, err := s.find(ctx, o.Key, o.at)
 	if err != nil {
 		return artefact.Options{}, err
 	}
+	key := all.Current
 	out := artefact.Options{Fields: o.Fields, Now: o.at}
 	if !slices.Contains(formats.Textual, format) {
 		out.Hash = key.Hash()
@@ -186,7 +187,8 @@ func (s *Signer) options(ctx context.Context, o FileOrder, format string) (artef
 		return out, err
 	}
 	var chain []*x509.Certificate
-	if chain, err = s.certificate(ctx, &plan{key: key, policy: policy, order: o.Order, at: o.at}); err == nil && len(chain) > 0 {
+	p := &plan{key: key, versions: all, policy: policy, order: o.Order, at: o.at}
+	if chain, err = s.certificate(ctx, p); err == nil && len(chain) > 0 {
 		out.Signer, out.Chain = chain[0], chain[1:]
 	}
 	return out, err

@@ -5,9 +5,11 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"time"
 
 	"chancery/audit"
 	"chancery/hsmstore"
+	"chancery/hsmstore/versions"
 	"chancery/internal/refusal"
 	"chancery/signing/artefact"
 )
@@ -22,22 +24,25 @@ type KeyView struct {
 	Formats   []string // that it signs, as its policy allows
 	Policy    *Policy
 	Chain     [][]byte // DER, its own certificate first; none for OpenPGP. For digests the one to sign programs with, if there is one
+
+	versions versions.Signing
 }
 
 // List describes all keys that sign files, without their certificates. One whose policy cannot be read signs nothing, and
 // is left out and logged.
 func (s *Signer) List(ctx context.Context) ([]KeyView, error) {
 	var out []KeyView
-	for _, k := range s.cfg.Keys.Keys() {
-		if signs[k.Purpose] == nil || k.State != hsmstore.KeyUsable || CanSign(k.Purpose, k.Algorithm) != nil {
-			continue
-		}
-		v, err := s.view(ctx, k.Name)
+	working, err := s.cfg.Schedules.working(ctx, s.cfg.Keys, s.cfg.Now(), func(p audit.Purpose) bool { return signs[p] != nil })
+	if err != nil {
+		return nil, err
+	}
+	for _, k := range working {
+		v, err := s.view(ctx, k.name)
 		if isTransient(ctx, err) {
 			return nil, err
 		}
 		if err != nil {
-			s.cfg.Log.Warn("a signing key is left out of the list", "key", k.Name, "err", err)
+			s.cfg.Log.Warn("a signing key is left out of the list", "key", k.name, "err", err)
 			continue
 		}
 		out = append(out, *v)
@@ -64,24 +69,23 @@ func (s *Signer) Show(ctx context.Context, name string) (*KeyView, error) {
 	if err != nil || v.Purpose == audit.PurposeOpenPGP {
 		return v, err
 	}
-	key, err := s.cfg.Keys.Key(name)
-	if err != nil {
-		return nil, err
-	}
-	chain, err := s.certificate(ctx, &plan{key: key, policy: v.Policy, order: Order{Key: name}, at: s.cfg.Now()})
+	p := &plan{key: v.versions.Current, versions: v.versions, policy: v.Policy, order: Order{Key: name}, at: s.cfg.Now()}
+	chain, err := s.certificate(ctx, p)
 	v.Chain = raw(chain)
 	return v, err
 }
 
 func (s *Signer) view(ctx context.Context, name string) (*KeyView, error) {
-	key, err := s.cfg.Keys.Key(name)
-	if errors.Is(err, hsmstore.ErrNoKey) && refusal.As(err) == nil || err == nil && signs[key.Purpose()] == nil {
+	all, err := s.find(ctx, name, time.Time{})
+	if errors.Is(err, hsmstore.ErrNoKey) && refusal.As(err) == nil {
 		return nil, fmt.Errorf("%w: %.64q", ErrNoKey, name)
 	}
 	if err != nil {
 		return nil, err
 	}
+	key := all.Current
 	v := &KeyView{Name: name, Purpose: key.Purpose(), Algorithm: key.Algorithm(), SPKI: key.SPKI(), Hash: artefact.HashName(key.Hash())}
+	v.versions = all
 	if v.Policy, err = s.policy(ctx, name); err != nil {
 		return nil, err
 	}

@@ -6,6 +6,7 @@ import (
 	"crypto/sha256"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"chancery/audit"
@@ -55,13 +56,43 @@ func (s *Signer) pgpKey(ctx context.Context, key *hsmstore.Key) (*openpgp.Key, e
 	return openpgp.NewKey(key.Public(), birth.Time)
 }
 
-// OpenPGPKey returns a key for OpenPGP as people import it, armored. Its user id is signed once, and kept. Errors: ErrNoKey,
-// and those of [Signer.Sign].
+// OpenPGPKey returns a key for OpenPGP as people import it, armored: the current version, then the others that are not retired.
+// Prepared ones are among them, so that one import serves for their time too. Errors: ErrNoKey, and those of [Signer.Sign].
 func (s *Signer) OpenPGPKey(ctx context.Context, name, requester string) ([]byte, error) {
-	key, err := s.cfg.Keys.Key(name)
-	if err != nil || key.Purpose() != audit.PurposeOpenPGP {
+	all, err := s.find(ctx, name, time.Time{})
+	if err != nil && !errors.Is(err, hsmstore.ErrNoKey) {
+		return nil, err
+	}
+	if err != nil || all.Current.Purpose() != audit.PurposeOpenPGP {
 		return nil, fmt.Errorf("%w: %.64q", ErrNoKey, name)
 	}
+	var armored [][]byte
+	for _, key := range slices.Concat([]*hsmstore.Key{all.Current}, all.Earlier, all.Prepared) {
+		if key.ShownState() != hsmstore.KeyUsable {
+			continue
+		}
+		one, err := s.openPGPVersion(ctx, name, key, requester)
+		if err != nil {
+			return nil, err
+		}
+		armored = append(armored, one)
+	}
+	if len(armored) == 1 {
+		return armored[0], nil
+	}
+	var packets []byte
+	for _, one := range armored {
+		more, err := unarmored(one)
+		if err != nil {
+			return nil, err
+		}
+		packets = append(packets, more...)
+	}
+	return openpgp.ArmoredKeys(packets), nil
+}
+
+// openPGPVersion returns one version, armored. Its user id is signed once, and kept.
+func (s *Signer) openPGPVersion(ctx context.Context, name string, key *hsmstore.Key, requester string) ([]byte, error) {
 	policy, err := s.policy(ctx, name)
 	if err != nil {
 		return nil, err

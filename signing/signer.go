@@ -12,6 +12,7 @@ import (
 	"fmt"
 	"log/slog"
 	"slices"
+	"strings"
 	"time"
 
 	"chancery/admin"
@@ -20,6 +21,7 @@ import (
 	"chancery/hsmstore"
 	"chancery/hsmstore/gather"
 	"chancery/hsmstore/protocol/keyalg"
+	"chancery/hsmstore/versions"
 	"chancery/internal/refusal"
 	"chancery/signing/artefact"
 	"chancery/signing/artefact/formats"
@@ -34,7 +36,7 @@ var ErrInProgress = errors.New("a request with the same key is in progress")
 
 // Keys finds keys of the cluster.
 type Keys interface {
-	Key(name string) (*hsmstore.Key, error)
+	versions.Cluster
 	Keys() []hsmstore.KeyInfo
 }
 
@@ -44,6 +46,8 @@ type Certifier interface {
 	CertificateFor(ctx context.Context, key, profile string) (*ca.Certificate, error)
 	// Requested returns the newest one that someone has asked for. Errors: audit.ErrNotFound.
 	Requested(ctx context.Context, key, profile string) (*ca.Certificate, error)
+	// CertifyLike issues to a key a certificate with the profile, subject and names of another one.
+	CertifyLike(ctx context.Context, key string, like *ca.Certificate) (*ca.Certificate, error)
 	// Validation returns the CAs above certificates, and CRLs (DER) for them, as far as they belong to this CA.
 	Validation(ctx context.Context, of []*x509.Certificate) (above []*x509.Certificate, lists [][]byte, err error)
 }
@@ -60,16 +64,17 @@ type Storage interface {
 
 // Config is what a [Signer] works with.
 type Config struct {
-	Keys    Keys
-	CA      Certifier
-	Ledger  *audit.Ledger
-	Storage Storage
-	Policy  func(ctx context.Context, key string) (*Policy, error) // in force; nil: none is
-	Stamps  Stamps
-	Spool   *Spool           // for uploaded files
-	API     string           // base of the HTTPS URLs in receipts
-	Now     func() time.Time // nil: time.Now
-	Log     *slog.Logger     // nil: slog.Default()
+	Keys      Keys
+	CA        Certifier
+	Ledger    *audit.Ledger
+	Storage   Storage
+	Policy    func(ctx context.Context, key string) (*Policy, error) // in force; nil: none is
+	Schedules Schedules
+	Stamps    Stamps
+	Spool     *Spool           // for uploaded files
+	API       string           // base of the HTTPS URLs in receipts
+	Now       func() time.Time // nil: time.Now
+	Log       *slog.Logger     // nil: slog.Default()
 }
 
 // Stamps provides time-stamps (RFC 3161) over signatures.
@@ -104,6 +109,8 @@ type Order struct {
 	Requester string            // pseudonym, is recorded in the ledger
 	Client    string            // address of the requester, or ""; the ledger commits to it
 	Claims    map[string]string // of a workload's token
+	// Expect is the SHA-256 of the public key that the caller takes for the current version, in hex; "": any.
+	Expect string
 	// ID names the request: anyone who asks again with it gets the same signature. Zero: a new one.
 	ID [32]byte
 	// Grant is the officers' approval of this order, where the policy requires it.
@@ -225,7 +232,7 @@ func (s *Signer) Sign(ctx context.Context, o Order) (*Signature, error) {
 		return nil, err
 	}
 	// 4. Through the door. The signature is counted and the request stored before the HSM is called.
-	quota := gather.Quota{Counter: plan.key.SPKIHash(), PerHour: plan.policy.PerHour, Total: plan.policy.Total}
+	quota := gather.Quota{Counter: plan.versions.Counter, PerHour: plan.policy.PerHour, Total: plan.policy.Total}
 	var counted audit.Projection = gather.Spend{Quota: quota, Uses: 1, At: plan.at}
 	if repeatable {
 		counted = Begin{ID: o.ID, Order: digest, Key: quota.Counter, At: plan.at, PerHour: quota.PerHour, Total: quota.Total}
@@ -333,13 +340,14 @@ func (s *Signer) requester(ctx context.Context, done uint64) (string, error) {
 
 // plan is an order that the key's policy allows.
 type plan struct {
-	key    *hsmstore.Key
-	policy *Policy
-	frame  artefact.Frame
-	order  Order
-	op     audit.Op
-	at     time.Time
-	stamp  bool
+	key      *hsmstore.Key // the current version
+	versions versions.Signing
+	policy   *Policy
+	frame    artefact.Frame
+	order    Order
+	op       audit.Op
+	at       time.Time
+	stamp    bool
 }
 
 // Check reports whether an order could be signed, and whether officers must approve it first. Nothing is signed. Errors: as
@@ -353,14 +361,21 @@ func (s *Signer) Check(ctx context.Context, o Order) (approval bool, err error) 
 }
 
 func (s *Signer) plan(ctx context.Context, o Order) (*plan, error) {
-	key, err := s.cfg.Keys.Key(o.Key)
-	if err != nil || signs[key.Purpose()] == nil {
+	all, err := s.find(ctx, o.Key, o.at)
+	if errors.Is(err, hsmstore.ErrNoKey) {
 		return nil, fmt.Errorf("%w: %.64q", ErrNoKey, o.Key)
+	}
+	if err != nil {
+		return nil, err
+	}
+	key := all.Current
+	if o.Expect != "" && !strings.EqualFold(o.Expect, fmt.Sprintf("%x", key.SPKIHash())) {
+		return nil, refusal.New(refusal.AgainstPolicy, "/key", "key %s was rotated; read its public key again, or restart the agent", o.Key)
 	}
 	if err := CanSign(key.Purpose(), key.Algorithm()); err != nil {
 		return nil, refusal.New(refusal.AgainstPolicy, "/key", "key %s: %v; have officers generate another one", o.Key, err)
 	}
-	p := &plan{key: key, order: o, at: s.cfg.Now().UTC().Truncate(time.Second), op: audit.OpCode}
+	p := &plan{key: key, versions: all, order: o, at: s.cfg.Now().UTC().Truncate(time.Second), op: audit.OpCode}
 	if !o.at.IsZero() {
 		p.at = o.at
 	}
@@ -480,7 +495,7 @@ func (s *Signer) certificate(ctx context.Context, p *plan) ([]*x509.Certificate,
 		return foreign, err
 	}
 	if p.key.Purpose() == audit.PurposeDigest { // anyone who uses the key asks for its certificates
-		c, err := s.cfg.CA.Requested(ctx, p.order.Key, keyProfiles[audit.PurposeCode])
+		c, err := s.requested(ctx, p)
 		switch {
 		case errors.Is(err, audit.ErrNotFound), err == nil && p.at.After(c.NotAfter):
 			return nil, nil
@@ -489,7 +504,7 @@ func (s *Signer) certificate(ctx context.Context, p *plan) ([]*x509.Certificate,
 		}
 		return s.chains.parse(p.order.Key, c)
 	}
-	c, err := s.cfg.CA.CertificateFor(ctx, p.order.Key, keyProfiles[p.key.Purpose()])
+	c, err := s.cfg.CA.CertificateFor(ctx, p.key.Name(), keyProfiles[p.key.Purpose()])
 	if err != nil {
 		return nil, fmt.Errorf("certificate of key %s: %w", p.order.Key, err)
 	}

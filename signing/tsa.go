@@ -36,10 +36,11 @@ type Authority struct {
 
 // AuthorityConfig is what an [Authority] works with.
 type AuthorityConfig struct {
-	Keys   Keys // any available time-stamping key signs
-	CA     Certifier
-	Ledger *audit.Ledger
-	Policy x509.OID // under which it stamps
+	Keys      Keys // any available time-stamping key signs
+	Schedules Schedules
+	CA        Certifier
+	Ledger    *audit.Ledger
+	Policy    x509.OID // under which it stamps
 	// Clock returns the wall time and a monotonic reading.
 	Clock func() (now time.Time, passed time.Duration)
 	// Synchronized reports why the clock is unreliable, if it is; nil disables the check.
@@ -128,9 +129,14 @@ func (a *Authority) newestEntry(ctx context.Context) (time.Time, error) {
 // Stamp makes a token (RFC 3161 §2.4.2); client is the address of the requester, or "". When it returns nil, the token is in
 // the ledger. Errors: ErrClock, ErrNoStamps, and those of the door.
 func (a *Authority) Stamp(ctx context.Context, r timestamp.Request, requester, client string) ([]byte, error) {
-	err := ErrNoStamps
-	for _, k := range a.cfg.Keys.Keys() {
-		if k.Purpose != audit.PurposeTimestamp || len(k.Ready) == 0 || CanSign(k.Purpose, k.Algorithm) != nil {
+	now, _ := a.cfg.Clock()
+	working, err := a.cfg.Schedules.working(ctx, a.cfg.Keys, now, func(p audit.Purpose) bool { return p == audit.PurposeTimestamp })
+	if err != nil {
+		return nil, err
+	}
+	err = ErrNoStamps
+	for _, k := range working {
+		if len(k.Ready) == 0 {
 			continue
 		}
 		token, failed := a.stampWith(ctx, k.Name, r, requester, client)

@@ -69,6 +69,7 @@ var arguments = map[string]string{
 	"key enable": "k --reason x", "key generate": "k | k --officer ada --key KEY", "key show": "k",
 	"key import": "k --session s --public-key PUB --blob PUB", "key import-session": "--member alpha --out OUT",
 	"key attributes": "k", "key export": "k --to PUB | k --request ID --out OUT", "key verify": "k PUB --signature PUB",
+	"key rotate": "k", "key retire": "k --version 1", "key versions": "k", "key activity": "k",
 	"key repair": "k --member alpha", "hsm retire": "--reason x",
 	"ca adopt": "c --cert CERT --crl CRL", "ca revoke": "c --cause superseded", "ca rotate": "issuing", "ca drill": "issuing",
 	"ca csr": "c", "ca import": "c --cert CERT", "ca import-certificates": "c --from pem CERT", "ca import-crl": "c CRL",
@@ -231,6 +232,8 @@ func newRecordingServer(t *testing.T) *recordingServer {
 	canned["issuers"] = string(must(json.Marshal(map[string]any{
 		"issuers": []any{map[string]any{"name": "issuing", "parent": "root", "certificate": string(certfile.PEM(caCert.Raw))}},
 	})))
+	canned["keys/k/versions"] = `{"name": "k", "purpose": "sealing", "algorithm": "HMAC-256", "current_version": 2,
+		"versions": [{"version": 1, "cluster_key": "k"}, {"version": 2, "cluster_key": "k.v2"}]}`
 	server.answers = canned
 	changed := roster
 	changed.Quorum = 3

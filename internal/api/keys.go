@@ -23,8 +23,27 @@ type Key struct {
 	Description string                      `json:"description"`
 	Uses        uint64                      `json:"uses"`                 // by this node since its start
 	LastUse     time.Time                   `json:"last_use,omitzero"`    // of these
+	Of          KeyVersion                  `json:"version_of,omitzero"`  // in lists
 	PublicKey   []byte                      `json:"public_key,omitempty"` // SPKI DER; of one key
 	Attributes  []hsmstore.MemberAttributes `json:"attributes,omitempty"` // of one key, as the tokens show it now
+}
+
+// KeyVersion says which version of which key a [Key] is.
+type KeyVersion struct {
+	Key      string `json:"key"`
+	KeyState string `json:"key_state"`
+	Version  int    `json:"version"`
+	Current  int    `json:"current_version"`
+}
+
+// RotateRequest is the body of POST /api/v1/keys/{name}/rotate. Without every_days and ahead, the key is rotated now.
+type RotateRequest struct {
+	Now       bool     `json:"now"`
+	EveryDays *int     `json:"every_days"` // 0 ends the schedule
+	Ahead     *int     `json:"ahead"`
+	Members   []string `json:"members"`
+	Reason    string   `json:"reason"`
+	Lifetime  int64    `json:"lifetime"` // as in [AskedBy]
 }
 
 // KeyList is the response to GET /api/v1/keys.

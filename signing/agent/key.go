@@ -13,6 +13,7 @@ import (
 type Key struct {
 	Name         string
 	Public       crypto.PublicKey    // *rsa.PublicKey or *ecdsa.PublicKey
+	SPKI         string              // the server's name for Public, so that no later version signs in its place
 	Hash         crypto.Hash         // of the digests that it signs
 	PSS          bool                // of an RSA key: it signs by RSASSA-PSS only, else by PKCS #1 v1.5 only
 	Decrypts     bool                // of an RSA key: it decrypts, and signs nothing

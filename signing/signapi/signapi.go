@@ -13,8 +13,9 @@ type Key[P any] struct {
 	Name      string   `json:"name"`
 	Purpose   string   `json:"purpose"`
 	Algorithm string   `json:"algorithm"`
-	PublicKey string   `json:"public_key"` // PEM, SubjectPublicKeyInfo
-	Hash      string   `json:"hash"`       // by which files are hashed for it
+	PublicKey string   `json:"public_key"`            // PEM, SubjectPublicKeyInfo
+	SPKI      string   `json:"spki_sha256,omitempty"` // of that, in hex
+	Hash      string   `json:"hash"`                  // by which files are hashed for it
 	Formats   []string `json:"formats"`
 	Policy    P        `json:"policy"`
 	Chain     string   `json:"chain,omitempty"`   // PEM, its certificate first
@@ -70,8 +71,9 @@ type Pending struct {
 // DigestRequest is the body of POST /api/v1/sign/digest and POST /api/v1/sign/timestamp.
 type DigestRequest struct {
 	Key    string `json:"key"`
-	Hash   string `json:"hash"`   // "sha256", "sha384" or "sha512"
-	Digest []byte `json:"digest"` // base64
+	Hash   string `json:"hash"`                  // "sha256", "sha384" or "sha512"
+	Digest []byte `json:"digest"`                // base64
+	SPKI   string `json:"spki_sha256,omitempty"` // as in [Key]; the request is refused if the key was rotated since
 }
 
 // CMSRequest is the body of POST /api/v1/sign/cms.
@@ -125,6 +127,7 @@ type BatchRequest struct {
 	Key     string   `json:"key"`
 	Hash    string   `json:"hash"`
 	Digests [][]byte `json:"digests"`
+	SPKI    string   `json:"spki_sha256,omitempty"` // as in [Key]; the request is refused if the key was rotated since
 }
 
 // Batch answers a [BatchRequest], in the order of its digests. It is shorter if the key's quota ran out among them.

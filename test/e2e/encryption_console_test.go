@@ -59,7 +59,7 @@ func warnsBeforeItStops(d *site.Desk) {
 	d.Contains(d.Fetch("keys/orders.v2"), "Version 2 of the encryption key orders")
 	d.Contains(d.Fetch("keys/orders.v2/disable"), "every version of orders", "machine:app/admin-token used it")
 	d.Open("policies/sealing/orders/edit")
-	d.Do(site.Enter(`[name="f.sealers"]`, "machine:other/*"), browse.Click("#try"), browse.Shown("#preview .problem"))
+	d.Do(site.Enter(`[name="f.sealers"]`, "machine:other/*"), browse.Shown("#preview .problem"))
 	d.Contains(d.Text("#preview"), "machine:app/admin-token would be refused")
 	d.Do(browse.Click("#draft"), browse.Shown("#ask"))
 	d.Contains(d.Text("#main"), "machine:app/admin-token would be refused")

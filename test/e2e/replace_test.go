@@ -325,7 +325,7 @@ func TestP12ReplacementLosesOneVersion(t *testing.T) {
 	p.Command(0, "hsm", "verify")
 	p.says(0, "sealing show orders", lost+", lost")
 	p.says(0, "sealing list", `(?m)^unsaved .* 1, lost`)
-	if out := p.says(1, "status", "chancery sealing rotate unsaved"); strings.Contains(out, "until a backup") {
+	if out := p.says(1, "status", "chancery key rotate unsaved"); strings.Contains(out, "until a backup") {
 		t.Errorf("status asks for a backup of lost keys:\n%s", out)
 	}
 	p.says(1, "key destroy "+lost, "must seal first")
@@ -410,7 +410,7 @@ func TestP12CuresOfALostRoot(t *testing.T) {
 	p.follow(1, "ca rotate root")
 	p.follow(1, "ca rotate issuing --compromised")
 	p.follow(1, "ca rotate issuing --compromised")
-	p.follow(1, "sealing rotate orders")
+	p.follow(1, "key rotate orders")
 	p.follow(0, "key destroy document")
 	p.follow(0, "key destroy orders.v2")
 	p.statusComes(0, func(out string) bool { return !strings.Contains(out, "was lost") })

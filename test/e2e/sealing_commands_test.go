@@ -112,7 +112,7 @@ func TestSealingCommands(whole *testing.T) {
 		app.Fails("Disabled", "Decrypt", site.ToDecrypt(read("new.binary")))
 		s.Command(0, "key", "enable", "orders")
 		app.Opens(read("new.binary"))
-		says(0, "retired", "key", "list")
+		says(0, "retired", "key", "versions", "orders")
 	})
 }
 

@@ -131,6 +131,17 @@ func (p *past) keyThings() []thing {
 		stop:   func() { p.Command(0, "key", "disable", "code-gone", "--reason", "misused") },
 		missed: "key-stopped code-gone", restored: true, exported: "keys.jsonl",
 	}, {
+		kind: "rotated key", covers: []string{"rotation"},
+		create: func(name string) {
+			p.Generate("build-"+name, "code", "P-256")
+			p.Decided("key", "rotate", "build-"+name, "--now", "--every", "180d", "--ahead", "1")
+		},
+		works:  func(on *site.KMS, name string) error { return signs(on, "build-"+name) },
+		doomed: []string{"key", "destroy", "build-kept"},
+		ends:   "rotation-due build-kept", renew: func() { p.Decided("key", "rotate", "build-kept", "--ahead", "1") },
+		stop:   func() { p.Command(0, "key", "disable", "build-gone", "--reason", "misused") },
+		missed: "key-stopped build-gone", restored: true, exported: "policies/rotation/build-gone.json",
+	}, {
 		kind: "encryption key", covers: []string{"keys"},
 		create: func(name string) { p.Generate("data-"+name, "sealing", "HMAC-256") },
 		works:  func(on *site.KMS, name string) error { return encrypts(on, "data-"+name) },

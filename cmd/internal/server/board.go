@@ -26,9 +26,11 @@ func (s *server) newBoard(ctx context.Context) (*admin.Board, error) {
 		return nil, err
 	}
 	issuers := acts.Issuers{HSM: s.hsm, Authority: s.authority, Adoptions: s.adoptions, Log: s.log, PublicURL: s.cfg.PublicURL}
+	keys := acts.Keys{HSM: s.hsm, Authority: s.authority, Life: keyLife(s), InUse: s.keyInUse, OlderNodes: s.db.OlderNodes}
 	var board *admin.Board
 	actions := acts.Table(
-		acts.Keys{HSM: s.hsm, Authority: s.authority, InUse: s.keyInUse, OlderNodes: s.db.OlderNodes},
+		keys,
+		acts.KeyRotations{Keys: keys, Book: s.policies, Signer: s.files, Log: s.log},
 		acts.Members{HSM: s.hsm, Tokens: s.tokens(), Rosters: s.db.Admin().Rosters, DeviceSO: s.cfg.DeviceSO, Log: s.log},
 		acts.Backups{HSM: s.hsm, Tokens: s.tokens(), Ledger: s.ledger, Checkpoints: s.checkpoint},
 		issuers,

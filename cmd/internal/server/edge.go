@@ -78,7 +78,9 @@ func (s *server) newEdge(ctx context.Context, f *services, pages http.Handler) (
 			Membership: s.hsm.Membership, Custody: s.hsm.Custody, Drift: s.hsm.Drift,
 			Cluster: s.hsm, Tokens: tokens, Candidate: tokens.Candidate,
 		},
-		&keys.Face{Authority: s.authority, Lifecycle: s.sealer.Switch(s.hsm.Lifecycle), Imports: s.hsm.Imports, Cluster: s.hsm},
+		&keys.Face{
+			Authority: s.authority, Lifecycle: s.sealer.Switch(s.hsm.Lifecycle), Imports: s.hsm.Imports, Cluster: s.hsm, Life: keyLife(s),
+		},
 		&cas.Face{
 			Registry: s.authority.Registry, Importer: importer{s.adoptions, s.authority.Revoker}, Archive: s.authority.Archive,
 			Drills: f.drills,
@@ -99,7 +101,7 @@ func (s *server) newEdge(ctx context.Context, f *services, pages http.Handler) (
 			Tile: s.checkpoint.PublishedTile, Entries: s.checkpoint.PublishedEntries, Find: view.find,
 			Bundle: view.bundle, PublicBundle: view.publicBundle, UseBundle: view.useBundle, Erase: s.ledger.Erase,
 		},
-		&approvals.Face{Board: f.board},
+		&approvals.Face{Board: f.board, Key: keyLife(s).Find},
 		&officers.Face{Board: f.board, Enrolments: f.enrolments},
 		&machines.Face{Inventory: s.authority.Inventory, Machines: f.machines, Workloads: workloads},
 		&logins.Face{Logins: f.logins},

@@ -140,6 +140,7 @@ func (s *server) serve(ctx context.Context, l listeners, page landing.Page, read
 		s.authority.Publisher.Run,
 		f.ocsp.Run,
 		s.authority.Inventory.RunInventory,
+		useCounter(s).Run,
 		f.drills.Run,
 		f.acmeServer.Run,
 		f.board.Run,
@@ -224,7 +225,7 @@ func (s *server) newServices(ctx context.Context, l listeners, page landing.Page
 	}
 	spool := signing.NewSpool(s.cfg.Signing.Spool, s.cfg.Signing.MaxFileBytes(), filesAtOnce)
 	s.files = signing.New(signing.Config{Keys: s.hsm, CA: s.authority, Ledger: s.ledger, Storage: s.db, Policy: s.signingPolicy,
-		Stamps: stamps, Spool: spool, API: s.cfg.PublicURL})
+		Schedules: s.policies.InForce, Stamps: stamps, Spool: spool, API: s.cfg.PublicURL})
 	board, err := s.newBoard(ctx)
 	if err != nil {
 		return nil, err

@@ -31,7 +31,8 @@ func (s *server) stamping() (*signing.Authority, signing.Stamping, error) {
 	if new(certprofile.OID).UnmarshalText([]byte(policy.String())) != nil {
 		s.log.Warn("signing.tsa_policy has a number above 2147483647, so programs in Go cannot read the timestamps")
 	}
-	cfg := signing.AuthorityConfig{Keys: s.hsm, CA: s.authority, Ledger: s.ledger, Policy: policy, Synchronized: synchronized}
+	cfg := signing.AuthorityConfig{Keys: s.hsm, CA: s.authority, Ledger: s.ledger, Policy: policy, Synchronized: synchronized,
+		Schedules: s.policies.InForce}
 	if s.dev { // whose machine often has no time service
 		cfg.Synchronized = nil
 	}

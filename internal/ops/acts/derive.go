@@ -59,6 +59,8 @@ func Derive(action string, parameters []byte) ([]string, error) {
 		return issuerActs(parameters)
 	case admin.RotateIssuer:
 		return rotationActs(parameters)
+	case admin.RotateKey:
+		return keyRotationActs(parameters)
 	case admin.RenewMachines:
 		return machineActs(parameters)
 	case admin.CrossSign:

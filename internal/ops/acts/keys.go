@@ -13,6 +13,7 @@ import (
 	"chancery/audit"
 	"chancery/ca"
 	"chancery/hsmstore"
+	"chancery/internal/ops/keylife"
 	"chancery/internal/refusal"
 	"chancery/signing"
 )
@@ -21,6 +22,7 @@ import (
 type Keys struct {
 	HSM       *hsmstore.Store
 	Authority *ca.Authority
+	Life      keylife.Service
 	InUse     func(key string) string // why a key must not be destroyed, or ""
 	// OlderNodes counts the running nodes that have an older version than this one.
 	OlderNodes func(context.Context) (int, error)
@@ -46,19 +48,26 @@ func (a Keys) checkGenerateKey(parameters []byte) ([]string, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := mayGenerate(a.HSM, spec); err != nil {
+	if err := a.mayCreate(context.Background(), spec); err != nil {
 		return nil, err
 	}
-	if profile := certificateProfiles[spec.Purpose]; profile != "" {
-		err := a.Authority.MayCertify(context.Background(), profile, spec.Algorithm)
-		if declined := (&refusal.Error{}); errors.As(err, &declined) {
-			return nil, &refusal.Error{Code: refusal.BadProposal, Field: "algorithm", Detail: declined.Detail}
-		}
-		if err != nil {
-			return nil, err
-		}
-	}
 	return Derive(admin.GenerateKey, parameters)
+}
+
+// mayCreate refuses a key that could not be generated, or would get no certificate.
+func (a Keys) mayCreate(ctx context.Context, spec hsmstore.KeySpec) error {
+	if err := mayGenerate(a.HSM, spec); err != nil {
+		return err
+	}
+	profile := certificateProfiles[spec.Purpose]
+	if profile == "" {
+		return nil
+	}
+	err := a.Authority.MayCertify(ctx, profile, spec.Algorithm)
+	if declined := (&refusal.Error{}); errors.As(err, &declined) {
+		return &refusal.Error{Code: refusal.BadProposal, Field: "algorithm", Detail: declined.Detail}
+	}
+	return err
 }
 
 // generateKey carries out admin.GenerateKey.
@@ -169,6 +178,9 @@ func (a Keys) checkDestroyKey(parameters []byte) ([]string, error) {
 	if err := a.HSM.Lifecycle.MayDestroy(p.Name); err != nil {
 		return nil, err
 	}
+	if err := a.sparesOtherVersions(context.Background(), p.Name); err != nil {
+		return nil, err
+	}
 	return Derive(admin.DestroyKey, parameters)
 }
 
@@ -177,7 +189,41 @@ func (a Keys) destroyKey(ctx context.Context, g *admin.Grant, parameters []byte)
 	if err != nil {
 		return nil, err
 	}
-	return a.HSM.Lifecycle.Destroy(ctx, g, p.Name)
+	if err := a.sparesOtherVersions(ctx, p.Name); err != nil {
+		return nil, err
+	}
+	report, err := a.HSM.Lifecycle.Destroy(ctx, g, p.Name)
+	if err != nil {
+		return report, err
+	}
+	if err := a.revokeCertificatesOf(ctx, p.SPKI); err != nil {
+		return report, fmt.Errorf("key %s is destroyed, but a certificate of it is still valid; revoke that: %w", p.Name, err)
+	}
+	return report, nil
+}
+
+// revokeCertificatesOf revokes those with which a destroyed key signed files. That of a timestamping key stays: verifiers would reject
+// every timestamp that it made.
+func (a Keys) revokeCertificatesOf(ctx context.Context, spki string) error {
+	hash, err := spkiHash(spki)
+	if err != nil {
+		return err
+	}
+	for _, purpose := range []audit.Purpose{audit.PurposeCode, audit.PurposeDocument} {
+		if err := a.Authority.RevokeOfKey(ctx, hash, signing.ProfileFor(purpose)); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (a Keys) sparesOtherVersions(ctx context.Context, clusterKey string) error {
+	k, err := a.Life.Find(ctx, clusterKey)
+	if err != nil {
+		return err
+	}
+	v, _ := k.Named(clusterKey)
+	return k.MayDestroy(v)
 }
 
 // requireKey finds a key and checks it against the public key that a proposal names.

@@ -9,6 +9,7 @@ import (
 	"chancery/admin/policy"
 	"chancery/ca"
 	"chancery/ca/certprofile"
+	"chancery/hsmstore/versions"
 	"chancery/internal/refusal"
 	"chancery/kms"
 	"chancery/signing"
@@ -68,13 +69,14 @@ func (a Policies) changePolicy(ctx context.Context, g *admin.Grant, parameters [
 
 // PolicyKinds are what officers can put into force, and how each is read.
 var PolicyKinds = map[string]policy.Check{
-	ca.ProfilePolicy:   ca.CheckProfile,
-	ca.IssuerPolicy:    ca.CheckSettings,
-	ca.ServerPolicy:    ca.CheckServer,
-	signing.PolicyKind: func(_ string, json []byte) error { _, err := signing.ReadPolicy(json); return err },
-	kms.PolicyKind:     func(_ string, json []byte) error { _, err := kms.ReadPolicy(json); return err },
-	kms.StoreKind:      func(name string, json []byte) error { _, err := kms.ReadStore(name, json); return err },
-	ProvisionerPolicy:  func(name string, json []byte) error { _, err := acme.ReadProvisioner(name, json); return err },
+	ca.ProfilePolicy:    ca.CheckProfile,
+	ca.IssuerPolicy:     ca.CheckSettings,
+	ca.ServerPolicy:     ca.CheckServer,
+	signing.PolicyKind:  func(_ string, json []byte) error { _, err := signing.ReadPolicy(json); return err },
+	kms.PolicyKind:      func(_ string, json []byte) error { _, err := kms.ReadPolicy(json); return err },
+	versions.PolicyKind: func(_ string, json []byte) error { _, err := versions.Read(json); return err },
+	kms.StoreKind:       func(name string, json []byte) error { _, err := kms.ReadStore(name, json); return err },
+	ProvisionerPolicy:   func(name string, json []byte) error { _, err := acme.ReadProvisioner(name, json); return err },
 }
 
 // ProvisionerPolicy is the kind of policy that says what ACME clients get.

@@ -11,6 +11,7 @@ import (
 	"chancery/admin/policy"
 	"chancery/ca"
 	"chancery/ca/certprofile"
+	"chancery/hsmstore/versions"
 	"chancery/internal/refusal"
 )
 
@@ -48,6 +49,9 @@ func (a Policies) checkChange(parameters []byte) ([]string, error) {
 		}
 	}
 	for _, c := range p.Changes {
+		if c.Kind == versions.PolicyKind {
+			return nil, fmt.Errorf("the versions of a key change only by a rotation: chancery key rotate %s", c.Name)
+		}
 		if err := a.Sealing.CheckChange(context.Background(), c); err != nil {
 			return nil, fmt.Errorf("%s %s: %w", c.Kind, c.Name, err)
 		}

@@ -77,6 +77,7 @@ type Stored struct {
 	KeyCertificates map[ca.KeyCertificate]time.Time // when the last valid certificate of a key of the cluster ends
 	Supplied        map[string]time.Time            // by key: when the certificate in its signing policy ends
 	Encryption      []EncryptionKey
+	Rotated         []Rotated
 	Quotas          []Quota
 	QuotasFree      time.Time         // the end of the hour for which they were read
 	Recipients      []Recipient       // that are not removed

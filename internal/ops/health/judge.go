@@ -15,7 +15,7 @@ var checks = []func(*judge){
 	(*judge).readiness, (*judge).alarms, (*judge).clock, (*judge).disks, (*judge).members,
 	(*judge).issuance, (*judge).unusableIssuers, (*judge).issuerEnds, (*judge).subordinateEnds, (*judge).successors,
 	(*judge).crls, (*judge).responders, (*judge).deliveries,
-	(*judge).quotas, (*judge).keys, (*judge).encryptionKeys, (*judge).keyCertificates,
+	(*judge).quotas, (*judge).keys, (*judge).encryptionKeys, (*judge).keyCertificates, (*judge).rotations,
 	(*judge).restore,
 	(*judge).https, (*judge).credentials, (*judge).endpoints,
 	(*judge).qualifySummaries,

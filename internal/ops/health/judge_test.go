@@ -265,8 +265,8 @@ func TestCuresOfKeys(t *testing.T) {
 		want, cure string
 	}{
 		{[]int{orders}, func(*facts) {}, "key-stopped orders", "chancery key destroy orders"},
-		{[]int{ordersTwo}, func(*facts) {}, "key-stopped orders.v2", "chancery sealing rotate orders"},
-		{[]int{ordersTwo}, func(f *facts) { f.Encryption[0].Encrypts = false }, "key-stopped orders!", "chancery sealing rotate orders"},
+		{[]int{ordersTwo}, func(*facts) {}, "key-stopped orders.v2", "chancery key rotate orders"},
+		{[]int{ordersTwo}, func(f *facts) { f.Encryption[0].Encrypts = false }, "key-stopped orders!", "chancery key rotate orders"},
 		{[]int{orders}, func(f *facts) { f.Encryption[0].Encrypts, f.Encryption[0].Waiting = false, "orders.v2" },
 			"key-stopped orders!", "chancery hsm backup far --out DIR"},
 		{nil, func(f *facts) { f.Encryption[0].Waiting, f.LeftOut["orders.v2"] = "orders.v2", "confined" },

@@ -3,6 +3,7 @@ package health
 import (
 	"crypto/sha256"
 	"slices"
+	"strings"
 	"time"
 
 	"chancery/audit"
@@ -38,8 +39,12 @@ func (j *judge) keys() {
 	for _, f := range j.report.Findings {
 		spent[f.Subject] = spent[f.Subject] || f.Kind == QuotaSpent
 	}
+	resting := j.resting()
 	ready, total := 0, 0
 	for _, k := range j.Keys {
+		if resting[k.Name] { // retired
+			continue
+		}
 		if k.State == hsmstore.KeyDestroyed || ended[k.Name] || k.Purpose == audit.PurposeProbe || k.Purpose == audit.PurposeCheckpoint {
 			continue
 		}
@@ -92,6 +97,17 @@ func (r *Report) IfDisabled(key string) []Finding {
 		known[f.Text] = true
 	}
 	return slices.DeleteFunc(Judge(&facts).Shown(), func(f Finding) bool { return f.Kind == KeyStopped || known[f.Text] })
+}
+
+// StopsWith is [Report.IfDisabled] in sentences.
+func (r *Report) StopsWith(key string) (out []string) {
+	for _, f := range r.IfDisabled(key) {
+		out = append(out, f.Text)
+		if len(f.Affects) > 0 {
+			out = append(out, say("That affects %s", strings.Join(f.Affects, ", ")))
+		}
+	}
+	return out
 }
 
 // encryptionKeys judges sealing keys with their versions.
@@ -147,7 +163,7 @@ func (j *judge) encryptionKeys() {
 func (j *judge) newVersionCure(k EncryptionKey) string {
 	switch {
 	case k.Waiting == "":
-		return "chancery sealing rotate " + k.Name
+		return "chancery key rotate " + k.Name
 	case j.LeftOut[k.Waiting] != "":
 		return say("No manifest can have %s. Back it up with the vendor's tools, and set vendor_backup: true in its sealing policy: %s",
 			k.Waiting, "chancery apply -f DIR")
@@ -200,8 +216,9 @@ func (j *judge) keyCertificates() {
 		}
 	}
 	renewals := map[string]*obstacle{}
+	resting := j.resting()
 	for _, k := range j.Keys {
-		if k.State != hsmstore.KeyUsable {
+		if _, rests := resting[k.Name]; rests || k.State != hsmstore.KeyUsable {
 			continue
 		}
 		if ends, ok := j.Supplied[k.Name]; ok {

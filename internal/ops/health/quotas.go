@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"chancery/admin"
-	"chancery/hsmstore"
 	"chancery/hsmstore/gather"
+	"chancery/hsmstore/versions"
 	"chancery/signing"
 )
 
@@ -59,12 +59,12 @@ func (p *Parts) limits(ctx context.Context) (all []Quota, err error) {
 		return nil, err
 	}
 	for _, d := range set.Kind(signing.PolicyKind) {
-		key, err := p.HSM.Key(d.Name)
+		key, err := versions.Find(p.HSM, set, d.Name, time.Now())
 		if err != nil { // a policy may precede its key
 			continue
 		}
-		if rules, err := signing.ReadPolicy(d.JSON); err == nil && key.State() == hsmstore.KeyUsable {
-			all = append(all, Quota{Key: d.Name, Quota: gather.Quota{Counter: key.SPKIHash(), PerHour: rules.PerHour, Total: rules.Total}})
+		if rules, err := signing.ReadPolicy(d.JSON); err == nil {
+			all = append(all, Quota{Key: d.Name, Quota: gather.Quota{Counter: key.Counter, PerHour: rules.PerHour, Total: rules.Total}})
 		}
 	}
 	return all, nil

@@ -7,6 +7,7 @@ import (
 	"chancery/admin/policy"
 	"chancery/admin/sessions"
 	"chancery/audit"
+	"chancery/audit/activity"
 	"chancery/ca"
 	"chancery/ca/catalog"
 	"chancery/ca/endpoint"
@@ -111,7 +112,7 @@ var Kinds = []Kind{
 		What: "the audit log of signatures, encryptions and sign-ins", Recovery: Gone, Restore: Gone,
 		Ops: ops{audit.OpCMS, audit.OpTimestamp, audit.OpCode, audit.OpRequest, audit.OpDigest, audit.OpOpenPGP, audit.OpXML,
 			audit.OpSeal, audit.OpDecrypt, audit.OpDigestBatch, audit.OpTimestampBatch, audit.OpSecret, audit.OpSession, audit.OpRefusals},
-		Rows: rows{audit.PutOpenings{}, audit.IndexUses{}, signing.Begin{}, signing.PutSignature{}, record.SeenNonce{}},
+		Rows: rows{audit.PutOpenings{}, audit.IndexUses{}, signing.Begin{}, signing.PutSignature{}, record.SeenNonce{}, activity.Put{}},
 	},
 	{
 		What: "ACME orders, authorizations, contacts and early renewals", Recovery: Gone, Restore: Gone,

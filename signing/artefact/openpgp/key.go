@@ -184,3 +184,6 @@ func printable(s string) bool {
 	}
 	return true
 }
+
+// ArmoredKeys puts the packets of public keys into one block of armor.
+func ArmoredKeys(packets []byte) []byte { return armored(publicKeyBlock, packets) }

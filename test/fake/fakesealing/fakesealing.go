@@ -69,7 +69,7 @@ func (s Service) Show(_ context.Context, p admin.Principal, name string) (kms.De
 	}
 	return kms.Description{Name: "orders", ID: blob.IDOf("orders").String(), Purpose: "sealing", Algorithm: "HMAC-256", Enabled: true,
 		Current: 2, Versions: []kms.VersionDescription{
-			{Number: 1, ClusterKey: "orders", State: "retired", Created: when, Destroyable: when.AddDate(0, 2, 0),
+			{Number: 1, ClusterKey: "orders", State: "retired", Retired: true, Created: when, Destroyable: when.AddDate(0, 2, 0),
 				Usage: []kms.Usage{{Action: kms.ActionOpen, Requester: "machine:app" + s.Text, Count: 4711, Last: when}}},
 			{Number: 2, ClusterKey: "orders.v2", State: "usable", Created: when},
 		}}, nil

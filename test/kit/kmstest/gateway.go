@@ -52,7 +52,7 @@ func NewGateway(t testing.TB, keys ...hsmstore.KeySpec) *Gateway {
 	g.SetPolicies(policies...)
 	g.Backend = &gateway.Backend{
 		Sealing:  g.Service,
-		Signer:   signing.New(signing.Config{Keys: g.HSM, Ledger: g.ledger, Storage: g.db, Policy: g.signingPolicy}),
+		Signer:   signing.New(signing.Config{Keys: g.HSM, Ledger: g.ledger, Storage: g.db, Policy: g.signingPolicy, Schedules: g.inForce}),
 		Machines: machines{},
 		Refused:  func(r audit.Refusal) { g.Refusals = append(g.Refusals, r.Kind) },
 		Ready:    func(context.Context) error { return g.NotReady },

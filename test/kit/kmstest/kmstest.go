@@ -93,11 +93,13 @@ func New(t testing.TB, keys ...hsmstore.KeySpec) *Fixture {
 	check(t, f.HSM.Bootstrap.Genesis(ctx, grant, audit.Genesis{Random: [32]byte{1}, Domain: "ca.example", Acts: acts}, keys...))
 	f.Service = kms.New(kms.Config{
 		Cluster: f.HSM, Ledger: f.ledger, Entries: f.db.Searched(), Storage: f.db.Uses(), Recoveries: f.db.Recoveries,
-		Policies: func(context.Context) (*policy.Set, error) { return f.policies.Load(), nil },
+		Policies: f.inForce,
 		Now:      func() time.Time { return time.Now().Add(f.Ahead) },
 	})
 	return f
 }
+
+func (f *Fixture) inForce(context.Context) (*policy.Set, error) { return f.policies.Load(), nil }
 
 // Policy is the policy of a key.
 func Policy(key, json string) policy.Document {

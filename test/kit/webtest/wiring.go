@@ -11,6 +11,7 @@ import (
 	"chancery/audit"
 	"chancery/ca"
 	"chancery/ca/catalog"
+	"chancery/hsmstore"
 	"chancery/internal/api"
 	"chancery/signing/examine"
 	"chancery/test/fake/fakelogins"
@@ -157,6 +158,7 @@ func (p Parts) NewServer() (*web.Server, error) {
 			Lifecycle: role[keys.Lifecycle](p.HSM),
 			Imports:   role[keys.Imports](p.HSM),
 			Cluster:   role[keys.Cluster](p.HSM),
+			Life:      fakesealing.Life(func() []hsmstore.KeyInfo { return role[keys.Cluster](p.HSM).Keys() }),
 		},
 		&cas.Face{Registry: role[cas.Registry](p.CA), Importer: role[cas.Importer](p.CA), Archive: p.Drills, Drills: p.Drills},
 		&backups.Face{Backups: p.Backup, BackupCandidate: p.BackupCandidate},
@@ -181,7 +183,7 @@ func (p Parts) NewServer() (*web.Server, error) {
 			Bundle:       p.Bundle, Erase: p.Erase,
 			UseBundle: func(ctx context.Context, done uint64, _ int) ([]byte, error) { return p.Bundle(ctx, done) },
 		},
-		&approvals.Face{Board: p.Approvals},
+		&approvals.Face{Board: p.Approvals, Key: fakesealing.AnyKey},
 		&officers.Face{Board: p.Approvals, Enrolments: p.Officers},
 		&logins.Face{Logins: terminals},
 		&machines.Face{Inventory: role[machines.Inventory](p.CA), Machines: p.Machines, Workloads: p.Workloads},

@@ -83,6 +83,9 @@ func needsEntry(file string, parent ast.Node, text string) bool {
 	switch p := parent.(type) {
 	case *ast.CallExpr:
 		called := types.ExprString(p.Fun)
+		if strings.Contains(file, "/keylife/") {
+			return called == "refusal.New" || called == "say" || called == "refuse"
+		}
 		return called == "refusal.New" && !strings.Contains(file, "/signing/") || called == "say" && strings.Contains(file, "/health/")
 	case *ast.KeyValueExpr:
 		return types.ExprString(p.Key) == "Cure" || strings.HasSuffix(file, "drift/drift.go")
@@ -119,7 +122,7 @@ func TestCatalogueFollowsTheSource(t *testing.T) {
 		return nil
 	}
 	const sources = "acme admin ca cmd/internal/server hsmstore internal/dn internal/jsondoc internal/ops/acts " +
-		"internal/ops/hierarchy internal/ops/health internal/yamlfile kms signing web/console"
+		"internal/ops/hierarchy internal/ops/health internal/ops/keylife internal/yamlfile kms signing web/console"
 	for dir := range strings.FieldsSeq(sources) {
 		if err := filepath.WalkDir("../../../"+dir, read); err != nil {
 			t.Fatal(err)

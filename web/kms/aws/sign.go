@@ -60,7 +60,7 @@ func (c *call) sign(ctx context.Context, in signRequest) (*signAnswer, error) {
 	if err != nil {
 		return nil, err
 	}
-	signature, err := c.Sign(ctx, c.caller, k, digest)
+	signature, err := c.Sign(ctx, c.caller, k, k.Newest(), digest)
 	if err != nil {
 		return nil, err
 	}
@@ -93,7 +93,7 @@ func (c *call) verify(ctx context.Context, in verifyRequest) (*verifyAnswer, err
 	if in.DryRun {
 		return nil, kms.ErrDryRun
 	}
-	if !alg.Verify(k.Newest().Public(), digest, in.Signature) {
+	if !slices.ContainsFunc(k.InService(), func(v kms.Version) bool { return alg.Verify(v.Public(), digest, in.Signature) }) {
 		return nil, kms.Refuse(badSignature, "the signature is not valid for this message and key")
 	}
 	return &verifyAnswer{Key: c.arn(in.Key, k.ID), Algorithm: in.Algorithm, Valid: true}, nil

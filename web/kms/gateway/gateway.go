@@ -7,6 +7,7 @@ import (
 	"context"
 	"encoding/json/v2"
 	"errors"
+	"fmt"
 	"io"
 	"log/slog"
 	"net"
@@ -233,13 +234,13 @@ func Digest(k *kms.Key, input []byte, hashed bool) (*keyalg.Algorithm, []byte, e
 	return alg, input, nil
 }
 
-// Sign signs a digest under the key's signing policy.
-func (b *Backend) Sign(ctx context.Context, c kms.Caller, k *kms.Key, digest []byte) ([]byte, error) {
+// Sign signs a digest with the current version of a key, under the key's signing policy.
+func (b *Backend) Sign(ctx context.Context, c kms.Caller, k *kms.Key, current kms.Version, digest []byte) ([]byte, error) {
 	if !k.Allows(c.Principal, admin.SignDocuments) {
 		return nil, kms.Refuse(refusal.Denied, "%s needs the role signer,key=%s", c.Requester(), k.Name)
 	}
 	order := signing.Order{Key: k.Name, Statement: signing.DigestStatement(artefact.HashName(k.Newest().Hash()), digest),
-		Requester: c.Requester(), Client: c.Note.Get("address")}
+		Requester: c.Requester(), Client: c.Note.Get("address"), Expect: fmt.Sprintf("%x", current.SPKIHash())}
 	if c.DryRun {
 		if _, err := b.Signer.Check(ctx, order); err != nil {
 			return nil, signingError(k, err)

@@ -111,13 +111,13 @@ func (c *call) describe(ctx context.Context) (any, error) {
 	}
 	return &keyAnswer{
 		Name: k.Name, Type: keyType, Versions: versions,
-		LatestVersion: latest.Number, MinDecryptionVersion: max(1, k.Policy.OldestVersion),
+		LatestVersion: latest.Number, MinDecryptionVersion: k.Oldest(),
 		SupportsDerivation: seals,
 		SupportsEncryption: seals, SupportsDecryption: seals, SupportsSigning: k.Purpose == audit.PurposeDigest,
 	}, nil
 }
 
-var errManaged = kms.Refuse(refusal.Denied, "officers manage keys here: chancery key generate, chancery sealing rotate")
+var errManaged = kms.Refuse(refusal.Denied, "officers manage keys here: chancery key generate, chancery key rotate")
 
 type createRequest struct {
 	Type            text           `json:"type"`

@@ -17,8 +17,8 @@ import (
 	"chancery/web/kms/gateway"
 )
 
-// signaturePrefix names the one version that a digest key has.
-const signaturePrefix = "vault:v1:"
+// signaturePrefix names the version that made a signature.
+func signaturePrefix(version int) string { return "vault:v" + strconv.Itoa(version) + ":" }
 
 var paddings = map[keyalg.Scheme]text{keyalg.SchemePKCS1: "pkcs1v15", keyalg.SchemePSS: "pss"}
 
@@ -175,8 +175,8 @@ func (s *signing) decode(encoded string) (signature []byte, ok bool) {
 	return signature, err == nil
 }
 
-func (s *signing) verifies(signature []byte) bool {
-	public := s.key.Newest().Public()
+func (s *signing) verifies(v kms.Version, signature []byte) bool {
+	public := v.Public()
 	if key, ok := public.(*rsa.PublicKey); ok && s.alg.Scheme == keyalg.SchemePSS { // Vault may have signed with an imported key
 		return rsa.VerifyPSS(key, s.alg.Hash, s.digest, signature, &rsa.PSSOptions{SaltLength: s.salt}) == nil
 	}
@@ -198,13 +198,16 @@ func (c *call) sign(ctx context.Context, all, in signRequest) (*signAnswer, erro
 	if err != nil {
 		return nil, err
 	}
-	if min(all.Version, in.Version) < 0 || max(all.Version, in.Version) > 1 {
-		return nil, kms.Refuse(refusal.Invalid, "key_version: key %s has only version 1", s.key.Name)
+	current := s.key.Newest()
+	for _, asked := range []number{all.Version, in.Version} {
+		if asked != 0 && int(asked) != current.Number {
+			return nil, kms.Refuse(refusal.Invalid, "key_version: key %s signs only with version %d", s.key.Name, current.Number)
+		}
 	}
 	if s.alg.Scheme == keyalg.SchemePSS && s.salt > 0 && s.salt != s.alg.Hash.Size() {
 		return nil, kms.Refuse(refusal.Invalid, "the salt_length of key %s is that of its hash, %d", s.key.Name, s.alg.Hash.Size())
 	}
-	signature, err := c.Sign(ctx, c.caller, s.key, s.digest)
+	signature, err := c.Sign(ctx, c.caller, s.key, current, s.digest)
 	if err != nil {
 		return nil, err
 	}
@@ -212,7 +215,7 @@ func (c *call) sign(ctx context.Context, all, in signRequest) (*signAnswer, erro
 	if err != nil {
 		return nil, err
 	}
-	return &signAnswer{Signature: signaturePrefix + written, Version: 1}, nil
+	return &signAnswer{Signature: signaturePrefix(current.Number) + written, Version: current.Number}, nil
 }
 
 type verifyRequest struct {
@@ -235,6 +238,11 @@ func (c *call) verify(ctx context.Context, all, in verifyRequest) (*verifyAnswer
 	if err != nil {
 		return nil, err
 	}
-	signature, wellFormed := s.decode(strings.TrimPrefix(string(in.Signature), signaturePrefix))
-	return &verifyAnswer{Valid: wellFormed && s.verifies(signature)}, nil
+	for _, v := range s.key.InService() {
+		signature, wellFormed := s.decode(strings.TrimPrefix(string(in.Signature), signaturePrefix(v.Number)))
+		if wellFormed && s.verifies(v, signature) {
+			return &verifyAnswer{Valid: true}, nil
+		}
+	}
+	return &verifyAnswer{}, nil
 }

@@ -12,6 +12,7 @@ import (
 
 	"chancery/admin"
 	"chancery/internal/api"
+	"chancery/internal/ops/keylife"
 	"chancery/internal/refusal"
 	"chancery/web"
 	"chancery/web/problem"
@@ -20,6 +21,7 @@ import (
 // Face holds what these routes need.
 type Face struct {
 	Board Board
+	Key   func(ctx context.Context, name string) (keylife.Key, error)
 
 	site web.Site
 }
@@ -29,6 +31,7 @@ func (s *Face) Routes(site web.Site) []web.Route {
 	s.site = site
 	return []web.Route{
 		web.Post("/api/v1/keys", admin.Propose, s.proposeKey),
+		web.Post("/api/v1/keys/{name}/rotate", admin.Propose, s.proposeRotation),
 		web.Get("/api/v1/approvals", admin.ReadApprovals, s.approvals),
 		web.Post("/api/v1/approvals", admin.Propose, s.proposeAction),
 		web.Get("/api/v1/approvals/{id}", admin.ReadApprovals, s.approval),
@@ -59,6 +62,25 @@ func (s *Face) proposeKey(c web.Context) error {
 	}
 	return s.propose(c, admin.GenerateKey,
 		admin.KeyParameters{Name: body.Name, Purpose: body.Purpose, Algorithm: body.Algorithm, Members: body.Members}, body.AskedBy)
+}
+
+// proposeRotation handles POST /api/v1/keys/{name}/rotate.
+func (s *Face) proposeRotation(c web.Context) error {
+	var body api.RotateRequest
+	if err := web.ReadJSON(c, &body); err != nil {
+		return err
+	}
+	k, err := s.Key(c.Request().Context(), web.Param(c, "name", ""))
+	if err != nil {
+		return err
+	}
+	now := body.Now || body.EveryDays == nil && body.Ahead == nil
+	plan, err := k.Plan(keylife.Wish{Now: now, EveryDays: body.EveryDays, Ahead: body.Ahead, Members: body.Members})
+	if err != nil {
+		return err
+	}
+	plan.Reason = body.Reason
+	return s.propose(c, admin.RotateKey, plan, api.AskedBy{Lifetime: body.Lifetime})
 }
 
 // propose has an act decided by the officers: every route for a sensitive act ends here. The response is 202 with the

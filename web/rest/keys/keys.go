@@ -2,6 +2,7 @@
 package keys
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
@@ -13,6 +14,7 @@ import (
 	"chancery/hsmstore"
 	"chancery/internal/api"
 	"chancery/internal/dn"
+	"chancery/internal/ops/keylife"
 	"chancery/internal/plaintext"
 	"chancery/web"
 	"chancery/web/problem"
@@ -24,6 +26,7 @@ type Face struct {
 	Lifecycle Lifecycle
 	Imports   Imports
 	Cluster   Cluster
+	Life      keylife.Service
 }
 
 // Routes implements [web.Face].
@@ -34,6 +37,9 @@ func (s *Face) Routes(web.Site) []web.Route {
 		web.Post("/api/v1/keys/import-sessions", admin.ManageHSM, s.openImport),
 		web.Post("/api/v1/keys/import-sessions/close", admin.ManageHSM, s.closeImport),
 		web.Get("/api/v1/keys/{name}", admin.ReadKeys, s.showKey),
+		web.Get("/api/v1/keys/{name}/versions", admin.ReadKeys, s.versions),
+		web.Get("/api/v1/keys/{name}/activity", admin.ReadKeys, s.activity),
+		web.Get("/api/v1/keys/{name}/impact", admin.ReadKeys, s.impact),
 		web.Post("/api/v1/keys/{name}/disable", admin.ManageKeys,
 			s.withExistingKey(web.WithReason(func(ctx context.Context, name, reason string) error {
 				return s.Lifecycle.Disable(ctx, name, reason)
@@ -78,11 +84,20 @@ type Authority interface {
 func (s *Face) listKeys(c web.Context) error {
 	out := api.KeyList{Keys: []api.Key{}}
 	who := web.Principal(c)
-	for _, k := range s.Cluster.Keys() {
-		if who.May(admin.ReadKeys, admin.Resource{Key: k.Name}) {
-			out.Keys = append(out.Keys, keyOf(k))
+	all, err := s.Life.List(c.Request().Context())
+	if err != nil {
+		return err
+	}
+	for _, k := range all {
+		for _, v := range k.Versions {
+			if who.May(admin.ReadKeys, admin.Resource{Key: k.Name}) || who.May(admin.ReadKeys, admin.Resource{Key: v.ClusterKey}) {
+				one := keyOf(v.Info)
+				one.Of = api.KeyVersion{Key: k.Name, KeyState: string(k.State), Version: v.Number, Current: k.Current}
+				out.Keys = append(out.Keys, one)
+			}
 		}
 	}
+	slices.SortFunc(out.Keys, func(a, b api.Key) int { return cmp.Compare(a.Name, b.Name) })
 	return web.WriteJSON(c, http.StatusOK, out)
 }
 

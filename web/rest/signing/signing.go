@@ -79,7 +79,7 @@ func (s *Signing) signDigest(c web.Context) error {
 	if err := web.ReadJSON(c, &body); err != nil {
 		return err
 	}
-	return s.sign(c, signing.Order{Key: body.Key, Statement: signing.DigestStatement(body.Hash, body.Digest)}, "")
+	return s.sign(c, signing.Order{Key: body.Key, Statement: signing.DigestStatement(body.Hash, body.Digest), Expect: body.SPKI}, "")
 }
 
 // signBatched handles POST /api/v1/sign/batched: as signDigest, for digests that share an intent.
@@ -88,7 +88,7 @@ func (s *Signing) signBatched(c web.Context) error {
 	if err := web.ReadJSON(c, &body); err != nil {
 		return err
 	}
-	o, err := s.order(c, signing.Order{Key: body.Key})
+	o, err := s.order(c, signing.Order{Key: body.Key, Expect: body.SPKI})
 	if err != nil {
 		return err
 	}
@@ -355,6 +355,7 @@ func signingKeyOf(v signing.KeyView) signapi.Key[*signing.Policy] {
 		Purpose:   v.Purpose.String(),
 		Algorithm: v.Algorithm,
 		PublicKey: string(pem.EncodeToMemory(&pem.Block{Type: "PUBLIC KEY", Bytes: v.SPKI})),
+		SPKI:      fmt.Sprintf("%x", sha256.Sum256(v.SPKI)),
 		Hash:      v.Hash,
 		Formats:   v.Formats,
 		Policy:    v.Policy,

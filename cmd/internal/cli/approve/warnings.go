@@ -43,6 +43,7 @@ func PlanPolicies(ctx context.Context, w io.Writer, r *client.Remote, changes []
 // warn tells what a pending request would not achieve, or whom its change of policies affects. That is the server's word, and must
 // not keep anyone from voting.
 func (a *Proposal) warn(ctx context.Context, w io.Writer, r *client.Remote) {
+	a.warnOfKey(ctx, w, r)
 	var key admin.KeyParameters
 	if a.Action == admin.GenerateKey && a.State == admin.Pending && json.Unmarshal(a.Parameters, &key) == nil && key.NeedsVendorBackup() {
 		fmt.Fprintln(w, "warning    no backup manifest can have a key with named HSMs, so it seals only if its policy has "+

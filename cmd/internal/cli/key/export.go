@@ -25,8 +25,9 @@ func keyExportCommand() *cobra.Command {
 	var p admin.ExportParameters
 	var to, id, out string
 	c := &cobra.Command{
-		Use:   "export NAME (--to FILE.pem [--wait --out FILE] | --request ID --out FILE)",
-		Short: "Ask the officers to wrap one of your keys to an RSA public key",
+		Use:     "export NAME (--to FILE.pem [--wait --out FILE] | --request ID --out FILE)",
+		Short:   "Ask the officers to wrap one of your keys to an RSA public key",
+		Example: "  chancery key export release --to recipient.pem --wait --out release.wrapped",
 		Long: "The holder of that RSA key can then use the key without the ledger knowing, so keys of issuers, OCSP responders,\n" +
 			"time-stamps and checkpoints are never exported. The ceremony needs a member's SO PIN. With --wait the wrapped key is\n" +
 			"written to --out; otherwise fetch it with --request once the officers have approved.",

@@ -19,6 +19,7 @@ import (
 	"chancery/audit"
 	"chancery/cmd/internal/cli/client"
 	"chancery/cmd/internal/cli/command"
+	"chancery/cmd/internal/cmdline"
 	"chancery/hsmstore"
 	"chancery/hsmstore/protocol/keyalg"
 	"chancery/internal/api"
@@ -48,6 +49,7 @@ func keyFindCommand() *cobra.Command {
 	var public string
 	c := &cobra.Command{
 		Use: "find [TEXT…]", Short: "Find keys by name, identifier, public key or kind",
+		Example: "  chancery key find release\n  chancery key find --public-key signer.pem",
 		Long: "TEXT is part of a name or description, a CKA_LABEL, or at least four hex digits from the start of a CKA_ID or\n" +
 			"of the SHA-256 of a public key. A key must match every flag too. Exit code 1 if none does.",
 		RunE: func(c *cobra.Command, args []string) error {
@@ -66,7 +68,7 @@ func keyFindCommand() *cobra.Command {
 			list.Keys = slices.DeleteFunc(list.Keys, func(k api.Key) bool { return !f.matches(k) })
 			raw, err := json.Marshal(list)
 			if err == nil {
-				err = v.Print(c, raw, &list, func(w io.Writer) { printKeys(w, list, sealingKeys(c, &v.API)) })
+				err = v.Print(c, raw, &list, func(w io.Writer) { printKeys(w, list.Keys) })
 			}
 			if err == nil && len(list.Keys) == 0 {
 				err = errors.New("no key matches; chancery key list shows them all")
@@ -75,16 +77,17 @@ func keyFindCommand() *cobra.Command {
 		},
 	}
 	v.Flags(c)
-	c.Flags().StringVar(&f.purpose, "purpose", "", "keys with this purpose")
+	addPurposeFlag(c, &f.purpose, "", "keys with this purpose")
 	c.Flags().StringVar(&f.algorithm, "algorithm", "", "keys whose algorithm begins like this, such as RSA or P-256")
 	c.Flags().StringVar(&f.state, "state", "", "keys in this state")
-	c.Flags().StringVar(&f.member, "member", "", "keys that this member holds")
+	c.Flags().StringVar(&f.member, "hsm", "", "keys that this HSM holds")
+	cmdline.Alias(c.Flags(), "member", "hsm")
 	c.Flags().StringVar(&public, "public-key", "", "the key of this public key or certificate file")
 	command.CompleteArg(c, client.KeyNames(nil))
 	command.CompleteFlag(c, "purpose", command.FixedWords(append(purposeNames(), audit.PurposeIssuer.String())...))
 	command.CompleteFlag(c, "algorithm", command.FixedWords(keyalg.Names()...))
 	command.CompleteFlag(c, "state", command.FixedWords("usable", "disabled", "quarantined", "destroyed", "lost"))
-	command.CompleteFlag(c, "member", client.MemberNames())
+	command.CompleteFlag(c, "hsm", client.MemberNames())
 	return command.Needs(c, admin.ReadKeys)
 }
 
@@ -109,7 +112,8 @@ func publicKeyIn(flag, path string) ([]byte, error) {
 func keyAttributesCommand() *cobra.Command {
 	var v client.View
 	c := &cobra.Command{
-		Use: "attributes NAME", Short: "Show a key's PKCS#11 attributes as each token has them now",
+		Use: "attributes NAME", Short: "Show a key's PKCS#11 attributes as each HSM has them now",
+		Example: "  chancery key attributes release",
 		RunE: func(c *cobra.Command, args []string) error {
 			name, err := command.OneName(c, args)
 			if err != nil {
@@ -117,7 +121,7 @@ func keyAttributesCommand() *cobra.Command {
 			}
 			var k api.Key
 			return v.Show(c, "/api/v1/keys/"+url.PathEscape(name), &k, func(w io.Writer) {
-				fmt.Fprintln(w, "MEMBER\tATTRIBUTE\tVALUE")
+				fmt.Fprintln(w, "HSM\tATTRIBUTE\tVALUE")
 				for _, on := range k.Attributes {
 					for _, row := range attributeRows(on) {
 						fmt.Fprintf(w, "%s\t%s\t%s\n", plaintext.Visible(on.Member), plaintext.Visible(row[0]), plaintext.Visible(row[1]))

@@ -21,6 +21,7 @@ import (
 	"chancery/cmd/internal/cli/approve"
 	"chancery/cmd/internal/cli/client"
 	"chancery/cmd/internal/cli/command"
+	"chancery/cmd/internal/cmdline"
 	"chancery/hsmstore"
 	"chancery/hsmstore/protocol/keyalg"
 	"chancery/internal/api"
@@ -28,9 +29,9 @@ import (
 	"chancery/internal/dn"
 	"chancery/internal/exit"
 	"chancery/internal/ops/acts"
+	"chancery/internal/ops/keylife"
 	"chancery/internal/plaintext"
 	"chancery/internal/safefile"
-	"chancery/kms"
 )
 
 // Command returns chancery key.
@@ -38,44 +39,55 @@ func Command() *cobra.Command {
 	c := &cobra.Command{Use: "key", Short: "Manage keys in the HSM cluster"}
 	c.AddCommand(keyListCommand(), keyShowCommand(), keyGenerateCommand(), keyAdoptCommand(), keyImportSessionCommand(), keyImportCommand(),
 		keyDestroyCommand(), keyRepairCommand(), keyFindCommand(), keyAttributesCommand(), keyExportCommand(), keyVerifyCommand(),
-		switchCommand("disable", "Disable a key, or all versions of a sealing key; it can be enabled again",
+		RotateCommand(), keyRetireCommand(), keyVersionsCommand(), keyActivityCommand(),
+		switchCommand("disable", "Disable a key with all its versions; it can be enabled again",
 			client.KeyNames(func(k api.Key) bool { return k.State == hsmstore.KeyUsable })),
 		switchCommand("enable", "Re-enable a disabled key",
 			client.KeyNames(func(k api.Key) bool { return k.State == hsmstore.KeyDisabled })),
-		command.Needs(new(client.Remote).ActCommand("describe", "NAME --reason TEXT", "Set a key's description", "key", "/api/v1/keys/",
-			client.KeyNames(nil)), admin.ManageKeys))
+		keyDescribeCommand())
 	return c
 }
 
-// switchCommand returns key disable or key enable. For a version of a sealing key they say whether the key works now.
+func keyDescribeCommand() *cobra.Command {
+	c := new(client.Remote).ActCommand("describe", "NAME --reason TEXT", "Set a key's description", "key", "/api/v1/keys/",
+		client.KeyNames(nil))
+	c.Example = `  chancery key describe release --reason "signs the installers"`
+	return command.Needs(c, admin.ManageKeys)
+}
+
+// switchCommand returns key disable or key enable. Afterwards they say whether a key with several versions works.
 func switchCommand(act, short string, names command.Words) *cobra.Command {
 	var r client.Remote
 	c := r.ActCommand(act, "NAME", short, "key", "/api/v1/keys/", names)
+	c.Example = "  chancery key " + act + ` orders --reason "incident 42"`
+	if act == "disable" {
+		c.Long = "It first says what and whom that stops. With --dry-run it does nothing else."
+		c.Example = "  chancery key disable orders --dry-run\n" + c.Example
+	}
 	run := c.RunE
 	c.RunE = func(c *cobra.Command, args []string) error {
+		if before, err := wholeKey(c, &r, args); err == nil && act == "disable" { // otherwise the act says what is wrong
+			if v, _ := before.Named(args[0]); v.State != keylife.Retired || args[0] == before.Name {
+				approve.PrintImpact(c.Context(), c.ErrOrStderr(), &r, before.Name, keylife.Disable, before.Current)
+			}
+		}
 		if err := run(c, args); err != nil {
 			return err
 		}
-		key, _, ok := sealingKeys(c, &r).Find(args[0])
-		name := plaintext.Visible(key.Name)
+		k, err := wholeKey(c, &r, args)
+		name := plaintext.Visible(k.Name)
 		switch {
-		case ok && !key.Enabled:
+		case err != nil:
+		case k.State == keylife.Disabled && k.Encrypts():
 			fmt.Fprintf(c.OutOrStdout(), "No version of %s encrypts or decrypts until: chancery key enable %[1]s\n", name)
-		case ok && act == "disable":
+		case k.State == keylife.Disabled && len(k.Versions) > 1:
+			fmt.Fprintf(c.OutOrStdout(), "No version of %s signs until: chancery key enable %[1]s\n", name)
+		case k.State == keylife.Usable && act == "disable":
 			fmt.Fprintf(c.OutOrStdout(), "That version was retired, so %s still works. To stop it: chancery key disable %[1]s\n", name)
 		}
 		return nil
 	}
-	return command.Needs(c, admin.ManageKeys)
-}
-
-// sealingKeys adds to what a command says, so it returns none if they cannot be read.
-func sealingKeys(c *cobra.Command, r *client.Remote) kms.Descriptions {
-	var list api.SealingKeys
-	if err := r.Get(c.Context(), "/api/v1/sealing/keys", &list); err != nil {
-		return nil
-	}
-	return list.Keys
+	return command.Needs(c, admin.ManageKeys, admin.ReadKeys)
 }
 
 // defaultAlgorithms are those of the purposes that the default of --algorithm does not suit.
@@ -85,7 +97,9 @@ func keyGenerateCommand() *cobra.Command {
 	var g approve.Request
 	var p admin.KeyParameters
 	c := &cobra.Command{
-		Use: "generate NAME --purpose P --algorithm A", Short: "Ask the officers for a new key",
+		Use: "generate NAME --purpose P [--algorithm A]", Aliases: []string{"create"}, Short: "Ask the officers for a new key",
+		Example: "  chancery key generate orders --purpose encryption --wait\n" +
+			"  chancery key generate release --purpose code --algorithm RSA-3072",
 		Long: "The key is generated when enough officers have approved (chancery approve); until then the command exits with\n" +
 			"code 5. With --officer and --key the requester is that officer, who then cannot approve; otherwise it is the admin token.\n" +
 			"\nDocuments, programs and time-stamps are signed with P-256, P-384, RSA-3072 or RSA-4096, unless their profiles say " +
@@ -108,43 +122,80 @@ func keyGenerateCommand() *cobra.Command {
 		},
 	}
 	g.Flags(c)
-	c.Flags().StringVar(&p.Purpose, "purpose", "document",
-		"permanent purpose: document, code, openpgp, digest, timestamp, ocsp, secret, sealing, decrypt; issuer with --subject")
+	addPurposeFlag(c, &p.Purpose, "document",
+		"permanent purpose: encryption, document, code, openpgp, digest, decrypt, timestamp, ocsp, secret; issuer with --subject")
 	c.Flags().Var(dn.Flag{Name: &p.Subject}, "subject",
 		"subject of an issuer whose certificate another CA signs (chancery ca csr): O=Lab,CN=Lab CA")
 	c.Flags().StringVar(&p.Algorithm, "algorithm", "P-256", keyalg.Choices())
-	c.Flags().StringSliceVar(&p.Members, "members", nil, "HSM members that should hold it; default all")
+	c.Flags().StringSliceVar(&p.Members, "hsm", nil, "HSMs that should hold it; default all")
+	cmdline.Alias(c.Flags(), "members", "hsm")
 	command.CompleteArg(c, command.NoWords)
 	command.CompleteFlag(c, "purpose", command.FixedWords(purposeNames()...))
 	command.CompleteFlag(c, "algorithm", command.FixedWords(acts.KeyAlgorithms...))
-	command.CompleteFlag(c, "members", client.MemberNames())
+	command.CompleteFlag(c, "hsm", client.MemberNames())
 	return command.Needs(c, admin.ReadApprovals, admin.Propose)
 }
 
 func keyListCommand() *cobra.Command {
 	var v client.View
 	c := &cobra.Command{
-		Use:   "list",
-		Short: "List the keys of the cluster",
-		Args:  command.NoArgs,
+		Use:     "list",
+		Short:   "List the keys",
+		Long:    "Each key has one row, that of its current version. --json lists every version.",
+		Example: "  chancery key list",
+		Args:    command.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			var list api.KeyList
-			return v.Show(c, "/api/v1/keys", &list, func(w io.Writer) { printKeys(w, list, sealingKeys(c, &v.API)) })
+			return v.Show(c, "/api/v1/keys", &list, func(w io.Writer) {
+				var current []api.Key
+				for _, k := range list.Keys {
+					if k.Of.Version == k.Of.Current {
+						k.Name = cmp.Or(k.Of.Key, k.Name)
+						current = append(current, k)
+					}
+				}
+				printKeys(w, current)
+			})
 		},
 	}
 	v.Flags(c)
 	return command.Needs(c, admin.ReadKeys)
 }
 
-func printKeys(w io.Writer, list api.KeyList, sealing kms.Descriptions) {
-	fmt.Fprintln(w, "NAME\tPURPOSE\tALGORITHM\tSTATE\tREADY\tMEMBERS\tSPKI SHA-256")
-	for _, k := range list.Keys {
-		state := cmp.Or(sealing.Idle(k.Name), string(k.State))
-		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%d of %d\t%s\t%.16s\n",
-			plaintext.Visible(k.Name), plaintext.Visible(k.Purpose), plaintext.Visible(k.Algorithm),
-			plaintext.Visible(state), len(k.Ready), len(k.Members), plaintext.Visible(strings.Join(k.Members, ",")),
-			plaintext.Visible(k.SPKI))
+func printKeys(w io.Writer, keys []api.Key) {
+	fmt.Fprintln(w, "NAME\tPURPOSE\tALGORITHM\tSTATE\tVERSION\tREADY\tHSMS")
+	for _, k := range keys {
+		state := string(k.State)
+		if k.Of.Version == k.Of.Current {
+			state = cmp.Or(k.Of.KeyState, state)
+		}
+		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%d\t%d of %d\t%s\n",
+			plaintext.Visible(k.Name), plaintext.Visible(cmp.Or(purposeWords[k.Purpose], k.Purpose)), plaintext.Visible(k.Algorithm),
+			plaintext.Visible(state), max(1, k.Of.Version), len(k.Ready), len(k.Members), plaintext.Visible(strings.Join(k.Members, ",")))
 	}
+}
+
+// purposeWords are the words that people see where the ledger has another one.
+var purposeWords = map[string]string{audit.PurposeSealing.String(): encryption}
+
+const encryption = "encryption"
+
+// purposeFlag reads a purpose by either word.
+type purposeFlag struct{ to *string }
+
+func (f purposeFlag) String() string { return *f.to }
+func (purposeFlag) Type() string     { return "string" }
+
+func (f purposeFlag) Set(text string) error {
+	if *f.to = strings.ToLower(text); *f.to == encryption {
+		*f.to = audit.PurposeSealing.String()
+	}
+	return nil
+}
+
+func addPurposeFlag(c *cobra.Command, to *string, initial, usage string) {
+	*to = initial
+	c.Flags().Var(purposeFlag{to}, "purpose", usage)
 }
 
 func keyShowCommand() *cobra.Command {
@@ -152,7 +203,8 @@ func keyShowCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use:     "show NAME",
 		Aliases: []string{"info"},
-		Short:   "Show a key and its current attributes on each token",
+		Short:   "Show a key and its current attributes on each HSM",
+		Example: "  chancery key show release",
 		RunE: func(c *cobra.Command, args []string) error {
 			name, err := command.OneName(c, args)
 			if err != nil {
@@ -162,8 +214,9 @@ func keyShowCommand() *cobra.Command {
 			return v.Show(c, "/api/v1/keys/"+url.PathEscape(name), &k, func(w io.Writer) {
 				for _, line := range [][2]string{
 					{"name", k.Name}, {"purpose", k.Purpose}, {"algorithm", k.Algorithm}, {"state", string(k.State)},
-					{"SPKI SHA-256", k.SPKI}, {"CKA_ID", k.ID}, {"born on", k.Origin},
-					{"birth", fmt.Sprintf("ledger entry %d", k.Birth)}, {"adopted", fmt.Sprint(k.Adopted)}, {"description", k.Description},
+					{"SPKI SHA-256", k.SPKI}, {"CKA_ID", k.ID}, {"created on", k.Origin},
+					{"created in", fmt.Sprintf("ledger entry %d", k.Birth)}, {"adopted", fmt.Sprint(k.Adopted)},
+					{"description", k.Description},
 				} {
 					fmt.Fprintf(w, "%s\t%s\n", line[0], plaintext.Visible(line[1]))
 				}
@@ -191,8 +244,9 @@ func keyShowCommand() *cobra.Command {
 func keyDestroyCommand() *cobra.Command {
 	var g approve.Request
 	c := &cobra.Command{
-		Use:   "destroy NAME",
-		Short: "Ask the officers to destroy every copy of a key",
+		Use:     "destroy NAME",
+		Short:   "Ask the officers to destroy a key, or one version of it",
+		Example: "  chancery key destroy release --reason \"no longer needed\"\n  chancery key destroy orders.v2",
 		RunE: func(c *cobra.Command, args []string) error {
 			name, err := command.OneName(c, args)
 			if err != nil {
@@ -214,8 +268,9 @@ func keyRepairCommand() *cobra.Command {
 	var g approve.Request
 	var member string
 	c := &cobra.Command{
-		Use:   "repair NAME --member MEMBER",
-		Short: "Ask the officers to copy a key again to a member that lost it",
+		Use:     "repair NAME --hsm HSM",
+		Short:   "Ask the officers to copy a key again to an HSM that lost it",
+		Example: "  chancery key repair release --hsm beta",
 		RunE: func(c *cobra.Command, args []string) error {
 			name, err := command.OneName(c, args)
 			if err != nil {
@@ -225,9 +280,10 @@ func keyRepairCommand() *cobra.Command {
 		},
 	}
 	g.Flags(c)
-	c.Flags().StringVar(&member, "member", "", "member whose copy should be replaced")
+	c.Flags().StringVar(&member, "hsm", "", "HSM whose copy should be replaced")
+	cmdline.Alias(c.Flags(), "member", "hsm")
 	command.CompleteArg(c, client.KeyNames(func(k api.Key) bool { return k.State != hsmstore.KeyDestroyed }))
-	command.CompleteFlag(c, "member", client.MemberNames())
+	command.CompleteFlag(c, "hsm", client.MemberNames())
 	return command.Needs(c, admin.ReadApprovals, admin.Propose)
 }
 
@@ -237,8 +293,9 @@ func keyAdoptCommand() *cobra.Command {
 	var subject, attestation string
 	var dry bool
 	c := &cobra.Command{
-		Use:   "adopt NAME --member M (--cka-id HEX | --label TEXT) --purpose P --algorithm A",
-		Short: "Ask the officers to adopt an existing key in place",
+		Use:     "adopt NAME --hsm HSM (--cka-id HEX | --label TEXT) --purpose P --algorithm A",
+		Short:   "Ask the officers to adopt an existing key in place",
+		Example: "  chancery key adopt old --hsm alpha --label \"old key\" --purpose code --algorithm RSA-3072 --dry-run",
 		Long: "Start with --dry-run, which shows the key and where it is weaker than a key generated here. " +
 			"Each weakness must be accepted\nby name (--accept DECRYPT=true) and is part of what the officers sign. " +
 			"Attributes that would expose the key are\nnever accepted.",
@@ -277,17 +334,18 @@ func keyAdoptCommand() *cobra.Command {
 	}
 	g.Flags(c)
 	f := c.Flags()
-	f.StringVar(&p.Member, "member", "", "member whose token holds the key")
+	f.StringVar(&p.Member, "hsm", "", "HSM whose token holds the key")
+	cmdline.Alias(f, "member", "hsm")
 	f.StringVar(&p.CKAID, "cka-id", "", "CKA_ID of the key, hex")
 	f.StringVar(&p.Label, "label", "", "CKA_LABEL of the key")
-	f.StringVar(&p.Purpose, "purpose", "document", "permanent purpose: issuer, document, code, ocsp, timestamp")
+	addPurposeFlag(c, &p.Purpose, "document", "permanent purpose: issuer, document, code, ocsp, timestamp")
 	f.StringVar(&p.Algorithm, "algorithm", "P-256", keyalg.Choices())
 	f.StringSliceVar(&p.AcceptWeak, "accept", nil, "weak attributes that are accepted, e.g. MODIFIABLE=true")
 	f.StringVar(&subject, "certificate", "", "PEM file of the CA's certificate, whose subject an issuer key is bound to")
 	f.StringVar(&attestation, "attestation", "", "file with the vendor's evidence for the key; it is kept in the ledger")
 	f.BoolVar(&dry, "dry-run", false, "only look")
 	command.CompleteArg(c, command.NoWords)
-	command.CompleteFlag(c, "member", client.MemberNames())
+	command.CompleteFlag(c, "hsm", client.MemberNames())
 	command.CompleteFlag(c, "purpose", command.FixedWords(append(purposeNames(), audit.PurposeIssuer.String())...))
 	command.CompleteFlag(c, "algorithm", command.FixedWords(acts.KeyAlgorithms...))
 	command.CompleteFlag(c, "accept", command.FixedWords("MODIFIABLE=true", "DECRYPT=true", "UNWRAP=true", "DERIVE=true"))
@@ -319,8 +377,9 @@ func keyImportSessionCommand() *cobra.Command {
 	var member, out string
 	var end bool
 	c := &cobra.Command{
-		Use:   "import-session (--member M --out FILE.pem | --close)",
-		Short: "Begin an import: get the one-time key to wrap a private key to",
+		Use:     "import-session (--hsm HSM --out FILE.pem | --close)",
+		Short:   "Begin an import: get the one-time key to wrap a private key to",
+		Example: "  chancery key import-session --hsm alpha --out wrap.pem",
 		Long: "The private key, as PKCS #8 DER, is wrapped at its source: RSA-AES is RSA_AES_KEY_WRAP of PKCS#11 (an AES-256 key\n" +
 			"under RSA-OAEP, followed by the private key under that AES key by RFC 5649). The session expires after 15 minutes, " +
 			"or ends with --close; only one can be open at a time.",
@@ -349,10 +408,11 @@ func keyImportSessionCommand() *cobra.Command {
 		},
 	}
 	r.Flags(c)
-	c.Flags().StringVar(&member, "member", "", "member whose token unwraps the key")
+	c.Flags().StringVar(&member, "hsm", "", "HSM whose token unwraps the key")
+	cmdline.Alias(c.Flags(), "member", "hsm")
 	command.OutFlag(c, &out, "file for the wrapping key, PEM")
 	c.Flags().BoolVar(&end, "close", false, "close the open session so that another can start")
-	command.CompleteFlag(c, "member", client.MemberNames())
+	command.CompleteFlag(c, "hsm", client.MemberNames())
 	return command.Needs(c, admin.ManageHSM)
 }
 
@@ -384,8 +444,9 @@ func keyImportCommand() *cobra.Command {
 	var p admin.ImportParameters
 	var blob, public, check, certificate string
 	c := &cobra.Command{
-		Use:   "import NAME --session ID --blob FILE --public-key FILE.pem",
-		Short: "Ask the officers to import a key that was wrapped for an import session",
+		Use:     "import NAME --session ID --blob FILE --public-key FILE.pem",
+		Short:   "Ask the officers to import a key that was wrapped for an import session",
+		Example: "  chancery key import release --session ID --blob key.blob --public-key public.pem --purpose code --algorithm P-256",
 		RunE: func(c *cobra.Command, args []string) error {
 			name, err := command.OneName(c, args)
 			if err != nil {
@@ -411,22 +472,23 @@ func keyImportCommand() *cobra.Command {
 	f.StringVar(&public, "public-key", "", "PEM file of the public key")
 	f.StringVar(&check, "check-value", "", "for a secret key instead: the first 32 hex digits of its MAC over \"chancery/key-check/v1\\n\"")
 	f.StringVar(&p.Mechanism, "mechanism", hsmstore.ImportRSAAES, hsmstore.ImportRSAAES+" or "+hsmstore.ImportRSAOAEP)
-	f.StringVar(&p.Purpose, "purpose", "document", "permanent purpose: issuer, document, code, ocsp, timestamp")
+	addPurposeFlag(c, &p.Purpose, "document", "permanent purpose: issuer, document, code, ocsp, timestamp")
 	f.StringVar(&p.Algorithm, "algorithm", "P-256", keyalg.Choices())
-	f.StringSliceVar(&p.Members, "members", nil, "HSM members that should hold it; default all")
+	f.StringSliceVar(&p.Members, "hsm", nil, "HSMs that should hold it; default all")
+	cmdline.Alias(f, "members", "hsm")
 	f.StringVar(&certificate, "certificate", "", "PEM file of the CA's certificate, whose subject an issuer key is bound to")
 	command.CompleteArg(c, command.NoWords)
 	command.CompleteFlag(c, "session", command.NoWords)
 	command.CompleteFlag(c, "mechanism", command.FixedWords(hsmstore.ImportRSAAES, hsmstore.ImportRSAOAEP))
 	command.CompleteFlag(c, "purpose", command.FixedWords(append(purposeNames(), audit.PurposeIssuer.String())...))
 	command.CompleteFlag(c, "algorithm", command.FixedWords(acts.KeyAlgorithms...))
-	command.CompleteFlag(c, "members", client.MemberNames())
+	command.CompleteFlag(c, "hsm", client.MemberNames())
 	return command.Needs(c, admin.ReadApprovals, admin.Propose)
 }
 
 func purposeNames() (out []string) {
 	for _, p := range acts.KeyPurposes {
-		out = append(out, p.String())
+		out = append(out, cmp.Or(purposeWords[p.String()], p.String()))
 	}
 	return out
 }

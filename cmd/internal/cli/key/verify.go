@@ -5,7 +5,6 @@ import (
 	_ "crypto/sha1" // for signatures that a key made before it came here
 	"fmt"
 	"io"
-	"net/url"
 	"os"
 	"slices"
 	"strings"
@@ -19,10 +18,9 @@ import (
 	"chancery/internal/api"
 	"chancery/internal/exit"
 	"chancery/internal/interrupt"
+	"chancery/internal/ops/keylife"
 	"chancery/internal/plaintext"
 )
-
-// for signatures that a key made before it came here
 
 // verifyHashes are the hashes that a signature may have been made with. The first two never sign here.
 var verifyHashes = []crypto.Hash{crypto.SHA1, crypto.SHA224, crypto.SHA256, crypto.SHA384, crypto.SHA512}
@@ -32,6 +30,7 @@ func keyVerifyCommand() *cobra.Command {
 	var signature, hash string
 	c := &cobra.Command{
 		Use: "verify NAME FILE --signature FILE", Short: "Check a bare RSA or ECDSA signature with a key's public half",
+		Example: "  chancery key verify release setup.exe --signature setup.sig",
 		Long: "FILE is hashed on this machine, and no HSM signs. --hash also takes SHA-1 and SHA-224, for signatures that an imported\n" +
 			"or adopted key made earlier. Exit code 7 if the signature is not valid.",
 		RunE: func(c *cobra.Command, args []string) error {
@@ -47,14 +46,17 @@ func keyVerifyCommand() *cobra.Command {
 				return exit.With(exit.Usage, err)
 			}
 			defer signed.Close()
-			var k api.Key
-			if err := r.Get(c.Context(), "/api/v1/keys/"+url.PathEscape(args[0]), &k); err != nil {
+			var whole keylife.Key
+			if err := r.Get(c.Context(), keyPath(args[0])+"/versions", &whole); err != nil {
 				return err
 			}
-			used, err := verifyBare(k, hash, interrupt.Reader(c.Context(), signed), sig)
-			if err == nil {
-				_, err = fmt.Fprintf(c.OutOrStdout(), "valid: key %s (%s), %v\n",
-					plaintext.Visible(k.Name), plaintext.Visible(string(k.State)), used)
+			for _, v := range slices.Backward(whole.Versions) {
+				if args[0] != whole.Name && args[0] != v.ClusterKey {
+					continue
+				}
+				if err = verifyWith(c, &r, v, hash, signed, sig); exit.Code(err) != exit.Verify {
+					break
+				}
 			}
 			return err
 		},
@@ -65,6 +67,23 @@ func keyVerifyCommand() *cobra.Command {
 	command.CompleteArg(c, client.KeyNames(nil))
 	command.CompleteFlag(c, "hash", command.FixedWords("SHA-1", "SHA-224", "SHA-256", "SHA-384", "SHA-512"))
 	return command.Needs(c, admin.ReadKeys)
+}
+
+// verifyWith checks a signature with one version, and says so if it is valid.
+func verifyWith(c *cobra.Command, r *client.Remote, v keylife.Version, hash string, signed *os.File, sig []byte) error {
+	k := api.Key{Name: v.ClusterKey}
+	if err := r.Get(c.Context(), keyPath(v.ClusterKey), &k); err != nil {
+		return err
+	}
+	used, err := verifyBare(k, hash, interrupt.Reader(c.Context(), signed), sig)
+	if err != nil {
+		if _, pipe := signed.Seek(0, io.SeekStart); pipe != nil && v.Number > 1 { // the next version would see an empty file
+			return exit.Errorf(exit.Usage, "version %d did not sign it; to try earlier ones, give a file instead of a pipe", v.Number)
+		}
+		return err
+	}
+	_, err = fmt.Fprintf(c.OutOrStdout(), "valid: key %s (%s), %v\n", plaintext.Visible(k.Name), plaintext.Visible(string(k.State)), used)
+	return err
 }
 
 // verifyBare checks a signature by the key's scheme with the named hash, and returns that hash.

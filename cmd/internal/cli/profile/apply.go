@@ -23,6 +23,7 @@ import (
 	"chancery/cmd/internal/cli/approve"
 	"chancery/cmd/internal/cli/client"
 	"chancery/cmd/internal/cli/command"
+	"chancery/hsmstore/versions"
 	"chancery/internal/api"
 	"chancery/internal/exit"
 	"chancery/internal/jsondoc"
@@ -189,6 +190,7 @@ func difference(w io.Writer, wanted []policy.Change, now []api.Policy, prune boo
 	}
 	for _, have := range now {
 		if has := slices.ContainsFunc(wanted, func(c policy.Change) bool { return c.Kind == have.Kind && c.Name == have.Name }); prune &&
+			have.Kind != versions.PolicyKind &&
 			!has && have.Version > 0 {
 			fmt.Fprintf(w, "- %s %s\n", plaintext.Visible(have.Kind), plaintext.Visible(have.Name))
 			changes = append(changes, policy.Change{Kind: have.Kind, Name: have.Name})

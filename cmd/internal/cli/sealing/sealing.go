@@ -17,11 +17,10 @@ import (
 	"github.com/spf13/cobra"
 
 	"chancery/admin"
-	"chancery/cmd/internal/cli/approve"
 	"chancery/cmd/internal/cli/client"
 	"chancery/cmd/internal/cli/command"
+	"chancery/cmd/internal/cli/key"
 	"chancery/cmd/internal/cmdline"
-	"chancery/hsmstore/protocol/keyalg"
 	"chancery/internal/api"
 	"chancery/internal/plaintext"
 	"chancery/kms"
@@ -31,7 +30,9 @@ import (
 // Command returns chancery sealing.
 func Command() *cobra.Command {
 	c := &cobra.Command{Use: "encryption", Aliases: []string{"sealing"}, Short: "Inspect encryption keys, and trace ciphertexts"}
-	c.AddCommand(sealingListCommand(), sealingShowCommand(), sealingRotateCommand(), sealingTraceCommand(), sealingPendingCommand())
+	rotate := key.RotateCommand()
+	rotate.Example = "  chancery encryption rotate orders --wait"
+	c.AddCommand(sealingListCommand(), sealingShowCommand(), rotate, sealingTraceCommand(), sealingPendingCommand())
 	return c
 }
 
@@ -109,32 +110,6 @@ func sealingShowCommand() *cobra.Command {
 	v.Flags(c)
 	command.CompleteArg(c, sealingNames)
 	return command.Needs(c, admin.ReadKeys)
-}
-
-func sealingRotateCommand() *cobra.Command {
-	var g approve.Request
-	p := admin.KeyParameters{Purpose: "sealing", Algorithm: keyalg.HMAC256}
-	c := &cobra.Command{Use: "rotate NAME", Short: "Ask the officers for the next version of an encryption key",
-		Example: "  chancery encryption rotate orders --wait",
-		Long:    "The new version seals as soon as a backup manifest has it. Earlier versions keep opening what they sealed."}
-	c.RunE = func(c *cobra.Command, args []string) error {
-		name, err := command.OneName(c, args)
-		if err != nil {
-			return err
-		}
-		k, err := findSealingKey(c.Context(), &g.API, name)
-		if err != nil {
-			return err
-		}
-		p.Name = kms.VersionName(name, k.Versions[len(k.Versions)-1].Number+1)
-		return g.Run(c, admin.GenerateKey, p)
-	}
-	g.Flags(c)
-	c.Flags().StringSliceVar(&p.Members, "hsm", nil, "HSMs that should hold it; default all")
-	cmdline.Alias(c.Flags(), "members", "hsm")
-	command.CompleteArg(c, sealingNames)
-	command.CompleteFlag(c, "hsm", client.MemberNames())
-	return command.Needs(c, admin.ReadApprovals, admin.Propose)
 }
 
 // actionWord returns the word that people see for a recorded action.

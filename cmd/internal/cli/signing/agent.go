@@ -165,7 +165,8 @@ func digestKeys(ctx context.Context, r *client.Remote) (out []agent.Key, err err
 		if err != nil {
 			return nil, fmt.Errorf("key %s: %w", k.Name, err)
 		}
-		out = append(out, agent.Key{Name: k.Name, Public: public, Hash: hash, PSS: strings.HasPrefix(k.Algorithm, "RSA-PSS")})
+		out = append(out,
+			agent.Key{Name: k.Name, Public: public, SPKI: k.SPKI, Hash: hash, PSS: strings.HasPrefix(k.Algorithm, "RSA-PSS")})
 	}
 	return out, nil
 }

@@ -21,14 +21,16 @@ const agentTimeout = 10 * time.Second
 type digests struct {
 	server  *client.Remote
 	batched map[string]*agent.Groups // by key
+	spki    map[string]string        // by key
 }
 
 func newDigests(server *client.Remote, keys []agent.Key, batched []string) *digests {
-	d := &digests{server, map[string]*agent.Groups{}}
+	d := &digests{server, map[string]*agent.Groups{}, map[string]string{}}
 	for _, k := range keys {
+		d.spki[k.Name] = k.SPKI
 		if slices.Contains(batched, k.Name) {
 			d.batched[k.Name] = &agent.Groups{Send: func(ctx context.Context, group [][]byte) ([][]byte, error) {
-				return d.signGroup(ctx, signapi.BatchRequest{Key: k.Name, Hash: artefact.HashName(k.Hash), Digests: group})
+				return d.signGroup(ctx, signapi.BatchRequest{Key: k.Name, Hash: artefact.HashName(k.Hash), Digests: group, SPKI: k.SPKI})
 			}}
 		}
 	}
@@ -40,7 +42,8 @@ func (d *digests) Sign(ctx context.Context, key string, hash crypto.Hash, digest
 		return groups.Sign(ctx, digest)
 	}
 	var answer struct{ Signature []byte }
-	err := d.post(ctx, "/api/v1/sign/digest", signapi.DigestRequest{Key: key, Hash: artefact.HashName(hash), Digest: digest}, &answer)
+	request := signapi.DigestRequest{Key: key, Hash: artefact.HashName(hash), Digest: digest, SPKI: d.spki[key]}
+	err := d.post(ctx, "/api/v1/sign/digest", request, &answer)
 	if err == nil && len(answer.Signature) == 0 { // 202
 		err = fmt.Errorf("%w: officers must approve each signature of key %s, and programs cannot wait for that", agent.ErrRefused, key)
 	}

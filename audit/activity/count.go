@@ -1,0 +1,217 @@
+// Package activity answers who used a key, for what, how often and when.
+//
+// A [Counter] follows the ledger and keeps one row for each key, day (UTC), action and requester. The rows are derived data: no
+// signature waits for them, and a ledger that is older than they are is counted from its start. A report adds the few entries that
+// are not counted yet, so it is exact. Only what was done counts. Self-tests do not, nor operations that failed.
+package activity
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"chancery/audit"
+)
+
+// Count is the uses of one key by one requester, for one action on one day.
+type Count struct {
+	Key [32]byte
+	Day Day
+	Use
+}
+
+// Use is how often a requester did something, with the first and the last time.
+type Use struct {
+	Requester string    `json:"requester"`
+	Action    string    `json:"action"`
+	Count     uint64    `json:"count"`
+	First     time.Time `json:"first"`
+	Last      time.Time `json:"last"`
+}
+
+func (u Use) plus(other Use) Use {
+	if u.Count == 0 {
+		return other
+	}
+	u.Count += other.Count
+	if other.First.Before(u.First) {
+		u.First = other.First
+	}
+	if other.Last.After(u.Last) {
+		u.Last = other.Last
+	}
+	return u
+}
+
+// Put adds the counts of the entries From to To-1. audit.ErrConflict if another node has counted them.
+type Put struct {
+	From, To uint64
+	Counts   []Count
+}
+
+// Projection implements [audit.Projection].
+func (Put) Projection() {}
+
+// Storage reads what [Put] has written.
+type Storage interface {
+	// Counted returns how many entries the rows cover.
+	Counted(ctx context.Context) (uint64, error)
+	// Activity sums the rows of some keys, and returns how many entries they covered at that moment.
+	Activity(ctx context.Context, keys [][32]byte, p Period) (uses []Use, days map[Day]uint64, counted uint64, err error)
+	// LastUse returns the latest time in the rows of a key; zero if it has none.
+	LastUse(ctx context.Context, key [32]byte) (time.Time, error)
+}
+
+// Counter keeps the counts, and reads them.
+type Counter struct {
+	Storage Storage
+	Size    func() uint64 // of the ledger
+	Leaves  func(ctx context.Context, from, to uint64, fn func(index uint64, leaf []byte) error) error
+	Write   func(ctx context.Context, p ...audit.Projection) error
+	Log     *slog.Logger
+}
+
+const (
+	stepEntries = 4096 // counted in one commit
+	fewEntries  = 256  // are left to the reports, so that an idle server writes nothing
+	idlePause   = time.Second
+)
+
+// Run counts until ctx is done. With a backlog it takes a third of one core at most.
+func (c *Counter) Run(ctx context.Context) error {
+	for {
+		begun, pause := time.Now(), idlePause
+		more, err := c.Step(ctx)
+		if more {
+			pause = 2 * time.Since(begun)
+		}
+		if err != nil && ctx.Err() == nil {
+			c.Log.Warn("the uses of keys could not be counted", "err", err)
+			pause = time.Minute
+		}
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-time.After(pause):
+		}
+	}
+}
+
+// Step counts the next entries, and reports whether there are more.
+func (c *Counter) Step(ctx context.Context) (more bool, err error) {
+	size := c.Size()
+	from, err := c.Storage.Counted(ctx)
+	if err != nil {
+		return false, err
+	}
+	if size < from+fewEntries {
+		return false, nil
+	}
+	to := min(size, from+stepEntries)
+	counts, err := c.read(ctx, from, to, func([32]byte) bool { return true })
+	if err != nil {
+		return false, err
+	}
+	if err := c.Write(ctx, Put{From: from, To: to, Counts: counts}); err != nil && !errors.Is(err, audit.ErrConflict) {
+		return false, err
+	}
+	return to < size, nil
+}
+
+// read counts the operations of some keys that the entries from..to-1 complete.
+func (c *Counter) read(ctx context.Context, from, to uint64, wanted func(key [32]byte) bool) ([]Count, error) {
+	intents := map[uint64]audit.Leaf{}
+	var done []audit.Leaf
+	visit := func(index uint64, raw []byte) error {
+		l, err := audit.DecodeLeaf(raw)
+		switch {
+		case err != nil: // the sweeper raises the alarm
+		case l.Kind == audit.KindIntent:
+			intents[index] = l
+		case l.Kind == audit.KindDone && l.Op != audit.OpKeyProof:
+			done = append(done, l)
+		}
+		return nil
+	}
+	if err := c.Leaves(ctx, from, max(from, to), visit); err != nil {
+		return nil, fmt.Errorf("reading the entries from %d on: %w", from, err)
+	}
+	counts := tally{}
+	for _, closing := range done {
+		if closing.Closes < from {
+			if err := c.Leaves(ctx, closing.Closes, closing.Closes+1, visit); err != nil {
+				return nil, fmt.Errorf("reading entry %d: %w", closing.Closes, err)
+			}
+		}
+		intent := intents[closing.Closes]
+		if key, ok := intent.Hash(audit.TagKey); ok && wanted(key) {
+			for _, u := range UsesOf(intent, closing) {
+				counts.add(key, u)
+			}
+		}
+	}
+	return slices.Collect(maps.Values(counts)), nil
+}
+
+// tally has counts under their own values without number and times.
+type tally map[Count]Count
+
+func (t tally) add(key [32]byte, u Use) {
+	id := Count{Key: key, Day: DayOf(u.First), Use: Use{Requester: u.Requester, Action: u.Action}}
+	sum := id
+	sum.Use = t[id].plus(u)
+	t[id] = sum
+}
+
+// ACME stands for all ACME accounts, of which a CA can have one for each certificate.
+const ACME = "acme"
+
+// Refused is the action of a decryption that released nothing, as the ciphertext or its context was wrong.
+const Refused = "decrypt-refused"
+
+// actions are the words for operations that are one use, and for the actions in a list of uses. Others keep their own.
+var actions = map[string]string{
+	"cms": "sign", "code": "sign", "digest": "sign", "openpgp": "sign", "xml": "sign", "stamp": "timestamp", "answer": "ocsp",
+	"request": "certificate-request", "seal": "encrypt", "open": "decrypt", "wrapped-key": "data-key", "reseal-from": "re-encrypt-from",
+	"reseal-to": "re-encrypt-to", "key-export": "derived-key",
+}
+
+// UsesOf returns what an intent stands for, by requester and action. closing may be zero.
+func UsesOf(intent, closing audit.Leaf) (out []Use) {
+	at := intent.Time.UTC().Truncate(time.Second)
+	add := func(requester, action string, n uint64) {
+		if word, ok := actions[action]; ok {
+			action = word
+		}
+		if strings.HasPrefix(requester, ACME+":") {
+			requester = ACME
+		}
+		i := slices.IndexFunc(out, func(u Use) bool { return u.Requester == requester && u.Action == action })
+		if i < 0 {
+			i = len(out)
+			out = append(out, Use{Requester: requester, Action: action, First: at, Last: at})
+		}
+		out[i].Count += n
+	}
+	if !intent.Op.ListsUses() {
+		requester, _ := intent.Get(audit.TagRequester)
+		n, _ := intent.Uint(audit.TagBatch)
+		add(string(requester), intent.Op.String(), max(1, n))
+		return out
+	}
+	listed, _ := intent.Uses() // none if they cannot be read
+	for position, u := range listed.List {
+		switch {
+		case !closing.Withheld(position):
+			add(u.Requester, u.Action, 1)
+		case intent.Op.Confidential():
+			add(u.Requester, Refused, 1)
+		}
+	}
+	return out
+}

@@ -1,0 +1,60 @@
+package approve
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"io"
+	"net/url"
+	"time"
+
+	"chancery/admin"
+	"chancery/cmd/internal/cli/client"
+	"chancery/internal/ops/keylife"
+	"chancery/internal/plaintext"
+)
+
+// PrintImpact tells what and whom it would stop to take a key out of use. version 0 is the one that has the name. In an emergency
+// nothing may keep a key from being stopped, so it reports a failure and goes on.
+func PrintImpact(ctx context.Context, w io.Writer, r *client.Remote, name string, stop keylife.Stop, version int) {
+	const shownUsers = 10
+	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
+	defer cancel()
+	path := fmt.Sprintf("/api/v1/keys/%s/impact?of=%s", url.PathEscape(name), stop)
+	if version > 0 {
+		path += fmt.Sprint("&version=", version)
+	}
+	var impact keylife.Impact
+	if err := r.Get(ctx, path, &impact); err != nil {
+		fmt.Fprintln(w, "warning    the server did not say whom this affects")
+		return
+	}
+	for _, effect := range impact.Effects {
+		fmt.Fprintf(w, "warning    %s\n", plaintext.Visible(effect))
+	}
+	for _, u := range impact.Users[:min(len(impact.Users), shownUsers)] {
+		fmt.Fprintf(w, "warning    %s used it in the last 30 days (uses: %d), last at %s\n",
+			plaintext.Visible(u.Requester), u.Count, u.Last.Format(time.RFC3339))
+	}
+	if more := len(impact.Users) - shownUsers; more > 0 {
+		fmt.Fprintf(w, "warning    more requesters: %d; chancery key activity %s lists all\n", more, plaintext.Visible(name))
+	}
+}
+
+// warnOfKey tells what a pending request does to a key.
+func (a *Proposal) warnOfKey(ctx context.Context, w io.Writer, r *client.Remote) {
+	var p keylife.Rotation // of a destruction it has the name
+	if a.State != admin.Pending || json.Unmarshal(a.Parameters, &p) != nil {
+		return
+	}
+	switch {
+	case a.Action == admin.DestroyKey:
+		PrintImpact(ctx, w, r, p.Name, keylife.Destroy, 0)
+	case a.Action == admin.RotateKey && p.Wish.Retire > 0:
+		PrintImpact(ctx, w, r, p.Name, keylife.Retire, p.Wish.Retire)
+	case a.Action == admin.RotateKey:
+		for _, line := range p.Describe() {
+			fmt.Fprintf(w, "note       %s\n", plaintext.Visible(line))
+		}
+	}
+}

@@ -1,0 +1,103 @@
+package key
+
+import (
+	"cmp"
+	"encoding/csv"
+	"fmt"
+	"io"
+	"net/url"
+	"strconv"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"chancery/admin"
+	"chancery/audit/activity"
+	"chancery/cmd/internal/cli/client"
+	"chancery/cmd/internal/cli/command"
+	"chancery/internal/exit"
+	"chancery/internal/plaintext"
+)
+
+func keyActivityCommand() *cobra.Command {
+	var v client.View
+	var preset, from, to string
+	var asCSV bool
+	c := &cobra.Command{
+		Use: "activity NAME [--period P | --from DATE --to DATE]", Short: "Show who used a key, for what and how often",
+		Long: "It covers all versions of the key. Days are those of UTC. Self-tests and failed operations are not uses.",
+		Example: "  chancery key activity orders --period last-month\n" +
+			"  chancery key activity issuing --from 2026-01-01 --to 2026-03-31 --csv > q1.csv",
+	}
+	c.RunE = func(c *cobra.Command, args []string) error {
+		name, err := command.OneName(c, args)
+		if err != nil {
+			return err
+		}
+		if asCSV && v.JSON {
+			return exit.Errorf(exit.Usage, "give --csv or --json, not both")
+		}
+		if _, err := activity.ParsePeriod(preset, from, to, time.Now()); err != nil {
+			return exit.With(exit.Usage, err)
+		}
+		query := url.Values{}
+		for parameter, value := range map[string]string{"period": preset, "from": from, "to": to} {
+			if value != "" {
+				query.Set(parameter, value)
+			}
+		}
+		var r activity.Report
+		path := keyPath(name) + "/activity?" + query.Encode()
+		if asCSV {
+			if err := v.API.Get(c.Context(), path, &r); err != nil {
+				return err
+			}
+			err = writeUses(c.OutOrStdout(), r)
+		} else {
+			err = v.Show(c, path, &r, func(w io.Writer) { printUses(w, r) })
+		}
+		if r.Uncounted > 0 {
+			return cmp.Or(err, fmt.Errorf("this is incomplete: the server has %d entries of the ledger left to count", r.Uncounted))
+		}
+		return err
+	}
+	v.Flags(c)
+	f := c.Flags()
+	f.StringVar(&preset, "period", "", "today, 7d, 30d, this-month, last-month, 12m or all; default 30d")
+	f.StringVar(&from, "from", "", "first day, such as 2026-01-01")
+	f.StringVar(&to, "to", "", "last day; default today")
+	f.BoolVar(&asCSV, "csv", false, "print CSV")
+	command.CompleteArg(c, client.KeyNames(nil))
+	command.CompleteFlag(c, "period", command.FixedWords(activity.Presets...))
+	command.CompleteFlag(c, "from", command.NoWords)
+	command.CompleteFlag(c, "to", command.NoWords)
+	return command.Needs(c, admin.ReadKeys)
+}
+
+func cells(u activity.Use) []string {
+	return []string{plaintext.Visible(u.Requester), plaintext.Visible(u.Action), strconv.FormatUint(u.Count, 10),
+		u.First.Format(time.RFC3339), u.Last.Format(time.RFC3339)}
+}
+
+func printUses(w io.Writer, r activity.Report) {
+	if len(r.Uses) > 0 {
+		fmt.Fprintln(w, "REQUESTER\tACTION\tUSES\tFIRST\tLAST")
+	}
+	for _, u := range r.Uses {
+		row := cells(u)
+		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\n", row[0], row[1], row[2], row[3], row[4])
+	}
+	fmt.Fprintf(w, "Uses from %s to %s: %d\n", r.From, r.To, r.Total)
+}
+
+func writeUses(w io.Writer, r activity.Report) error {
+	rows := [][]string{{"requester", "action", "uses", "first", "last"}}
+	for _, u := range r.Uses {
+		row := cells(u)
+		for i := range row {
+			row[i] = plaintext.EscapeFormula(row[i])
+		}
+		rows = append(rows, row)
+	}
+	return csv.NewWriter(w).WriteAll(rows)
+}

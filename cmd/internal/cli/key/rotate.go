@@ -1,0 +1,194 @@
+package key
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"net/url"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"chancery/admin"
+	"chancery/ca/certprofile"
+	"chancery/cmd/internal/cli/approve"
+	"chancery/cmd/internal/cli/client"
+	"chancery/cmd/internal/cli/command"
+	"chancery/cmd/internal/cmdline"
+	"chancery/hsmstore"
+	"chancery/internal/api"
+	"chancery/internal/exit"
+	"chancery/internal/ops/keylife"
+	"chancery/internal/plaintext"
+	"chancery/internal/refusal"
+	"chancery/kms"
+)
+
+func keyPath(name string) string { return "/api/v1/keys/" + url.PathEscape(name) }
+
+// wholeKey reads the key that the one argument names, with its versions.
+func wholeKey(c *cobra.Command, r *client.Remote, args []string) (k keylife.Key, err error) {
+	name, err := command.OneName(c, args)
+	if err != nil {
+		return k, err
+	}
+	err = r.Get(c.Context(), keyPath(name)+"/versions", &k)
+	return k, err
+}
+
+// asUsage turns the refusal of a plan into the error of a command.
+func asUsage(err error) error {
+	if r := refusal.As(err); r != nil {
+		return exit.Errorf(exit.Usage, "%s", r.Detail)
+	}
+	return err
+}
+
+// parseEvery reads the period of a schedule, in days; 0: none.
+func parseEvery(text string) (int, error) {
+	const day = 24 * time.Hour
+	text = strings.ToLower(strings.TrimSpace(text))
+	if slices.Contains([]string{"never", "off", "0"}, text) {
+		return 0, nil
+	}
+	d, err := certprofile.ParseDuration(text)
+	if err != nil || time.Duration(d)%day != 0 {
+		return 0, exit.Errorf(exit.Usage, "--every %q must be whole days or years, such as 90d or 1y, or never", text)
+	}
+	return int(time.Duration(d) / day), nil
+}
+
+// RotateCommand returns chancery key rotate.
+func RotateCommand() *cobra.Command {
+	var g approve.Request
+	var wish keylife.Wish
+	var every string
+	var ahead int
+	c := &cobra.Command{
+		Use: "rotate NAME [--every 90d] [--ahead N]", Short: "Ask the officers for the next version of a key, now or on a schedule",
+		Long: "Programs, roles and policies go on using NAME. The new version signs or encrypts; earlier ones still verify or decrypt.\n" +
+			"With --every or --ahead the current version stays, unless you add --now. Prepared versions are generated and wrapped for\n" +
+			"the backup tokens under this one vote, so they need no ceremony and no SO PIN when their turn comes.",
+		Example: "  chancery key rotate release --reason \"yearly change\" --wait\n" +
+			"  chancery key rotate orders --every 90d --ahead 8\n  chancery key rotate orders --every never",
+	}
+	c.RunE = func(c *cobra.Command, args []string) error {
+		if c.Flags().Changed("every") {
+			days, err := parseEvery(every)
+			if err != nil {
+				return err
+			}
+			wish.EveryDays = &days
+		}
+		if c.Flags().Changed("ahead") {
+			wish.Ahead = &ahead
+		}
+		wish.Now = wish.Now || wish.EveryDays == nil && wish.Ahead == nil
+		k, err := wholeKey(c, &g.API, args)
+		if err != nil {
+			return err
+		}
+		plan, err := k.Plan(wish)
+		if err != nil {
+			return asUsage(err)
+		}
+		return g.Run(c, admin.RotateKey, plan)
+	}
+	g.Flags(c)
+	f := c.Flags()
+	f.StringVar(&every, "every", "", "rotate automatically with this period, such as 90d or 1y; never ends the schedule")
+	f.IntVar(&ahead, "ahead", 0, fmt.Sprintf("have this many versions prepared; a new schedule gets %d", keylife.DefaultAhead))
+	f.BoolVar(&wish.Now, "now", false, "with --every or --ahead: also rotate at once")
+	f.StringSliceVar(&wish.Members, "hsm", nil, "HSMs that should hold new versions; default all")
+	cmdline.Alias(f, "members", "hsm")
+	command.CompleteArg(c, client.KeyNames(func(k api.Key) bool { return k.State != hsmstore.KeyDestroyed }))
+	command.CompleteFlag(c, "every", command.FixedWords("30d", "90d", "1y", "never"))
+	command.CompleteFlag(c, "hsm", client.MemberNames())
+	return command.Needs(c, admin.ReadKeys, admin.ReadApprovals, admin.Propose)
+}
+
+func keyRetireCommand() *cobra.Command {
+	var g approve.Request
+	var version int
+	c := &cobra.Command{
+		Use: "retire NAME --version N", Short: "Ask the officers to take old versions of a key out of use",
+		Long:    "The version and all earlier ones no longer decrypt or verify, and can then be destroyed. The key goes on working.",
+		Example: "  chancery key retire orders --version 1 --reason \"all is encrypted again\"",
+	}
+	c.RunE = func(c *cobra.Command, args []string) error {
+		if version < 1 {
+			return exit.Errorf(exit.Usage, "give --version N; chancery key versions NAME lists them")
+		}
+		k, err := wholeKey(c, &g.API, args)
+		if err != nil {
+			return err
+		}
+		document, err := encryptionPolicy(c.Context(), &g.API, k)
+		if err != nil {
+			return err
+		}
+		action, parameters, err := k.Retire(version, document)
+		if err != nil {
+			return asUsage(err)
+		}
+		if k.Encrypts() { // the request of any other key says so itself
+			approve.PrintImpact(c.Context(), c.ErrOrStderr(), &g.API, k.Name, keylife.Retire, version)
+		}
+		return g.Run(c, action, parameters)
+	}
+	g.Flags(c)
+	c.Flags().IntVar(&version, "version", 0, "the newest version to retire")
+	command.CompleteArg(c, client.KeyNames(nil))
+	return command.Needs(c, admin.ReadKeys, admin.ReadPolicies, admin.ReadApprovals, admin.Propose)
+}
+
+// encryptionPolicy returns the one in force for a key, or nil.
+func encryptionPolicy(ctx context.Context, r *client.Remote, k keylife.Key) ([]byte, error) {
+	if !k.Encrypts() {
+		return nil, nil
+	}
+	var list api.PolicyList
+	if err := r.Get(ctx, "/api/v1/policies", &list); err != nil {
+		return nil, err
+	}
+	for _, p := range list.Policies {
+		if p.Kind == kms.PolicyKind && p.Name == k.Name {
+			return p.Document, nil
+		}
+	}
+	return nil, nil
+}
+
+func keyVersionsCommand() *cobra.Command {
+	var v client.View
+	c := &cobra.Command{
+		Use: "versions NAME", Short: "List the versions of a key, with its schedule", Example: "  chancery key versions orders",
+	}
+	c.RunE = func(c *cobra.Command, args []string) error {
+		name, err := command.OneName(c, args)
+		if err != nil {
+			return err
+		}
+		var k keylife.Key
+		return v.Show(c, keyPath(name)+"/versions", &k, func(w io.Writer) {
+			fmt.Fprintln(w, "NAME\tVERSION\tSTATE\tSTARTS\tSPKI SHA-256")
+			for _, one := range k.Versions {
+				starts := "-"
+				if !one.Starts.IsZero() {
+					starts = one.Starts.Format(time.DateOnly)
+				}
+				fmt.Fprintf(w, "%s\t%d\t%s\t%s\t%.16s\n", plaintext.Visible(one.ClusterKey), one.Number,
+					plaintext.Visible(string(one.State)), starts, plaintext.Visible(one.SPKI))
+			}
+			if due, prepared := k.NextRotation(); !due.IsZero() {
+				fmt.Fprintf(w, "\nIt rotates every %d days, next on %s. Prepared versions: %d.\n",
+					k.Schedule.EveryDays, due.Format(time.DateOnly), prepared)
+			}
+		})
+	}
+	v.Flags(c)
+	command.CompleteArg(c, client.KeyNames(nil))
+	return command.Needs(c, admin.ReadKeys)
+}

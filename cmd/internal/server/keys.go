@@ -1,0 +1,23 @@
+package server
+
+import (
+	"context"
+	"time"
+
+	"chancery/audit/activity"
+	"chancery/internal/ops/keylife"
+)
+
+func useCounter(s *server) *activity.Counter {
+	return &activity.Counter{
+		Storage: s.db.Uses(), Size: func() uint64 { return s.ledger.Head().Size }, Leaves: s.db.Leaves, Write: s.ledger.Write, Log: s.log,
+	}
+}
+
+func keyLife(s *server) keylife.Service {
+	ifDisabled := func(ctx context.Context, key string) []string { return s.health.Report(ctx).StopsWith(key) }
+	return keylife.Service{
+		Keys: s.hsm.Keys, Policies: s.policies.InForce, Encryption: s.sealer.List, Activity: useCounter(s), IfDisabled: ifDisabled,
+		Now: time.Now,
+	}
+}

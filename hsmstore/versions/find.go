@@ -1,0 +1,75 @@
+package versions
+
+import (
+	"fmt"
+	"time"
+
+	"chancery/admin/policy"
+	"chancery/hsmstore"
+)
+
+// Cluster has the keys; *hsmstore.Store is one.
+type Cluster interface {
+	Key(name string) (*hsmstore.Key, error)
+	KeyInAnyState(name string) (*hsmstore.Key, error)
+}
+
+// Signing is a key that signs, and works now.
+type Signing struct {
+	Current  *hsmstore.Key
+	Earlier  []*hsmstore.Key // that are not retired, oldest first
+	Prepared []*hsmstore.Key
+	// Counter stands for all versions where uses are limited: the hash of the first one.
+	Counter [32]byte
+}
+
+// Find returns the versions of a key that signs. Disabling any version that is not retired stops the key, and no earlier version
+// stands in for one that cannot sign. The name of a later version is refused: roles and policies are those of the key.
+//
+// Errors: those of [hsmstore.Store.Key].
+func Find(c Cluster, set *policy.Set, name string, now time.Time) (Signing, error) {
+	s, err := InForce(set, name)
+	if err != nil {
+		return Signing{}, err
+	}
+	var out Signing
+	current := name
+	for number := 1; number <= max(1, s.Versions); number++ {
+		k, err := c.KeyInAnyState(Name(name, number))
+		if err != nil { // its ceremony failed, or a restore left it out
+			continue
+		}
+		owner, _ := Owner(set, k.Name(), k.Purpose(), k.Algorithm())
+		if owner != name && number == 1 {
+			return Signing{}, fmt.Errorf("%w: %q is a version of key %s", hsmstore.ErrNoKey, name, owner)
+		}
+		if owner != name || k.State() == hsmstore.KeyUnproved {
+			continue
+		}
+		if out.Counter == [32]byte{} {
+			out.Counter = k.SPKIHash()
+		}
+		switch {
+		case number < s.Oldest:
+		case k.ShownState() == hsmstore.KeyDisabled:
+			_, err := c.Key(k.Name())
+			if err != nil {
+				return Signing{}, err
+			}
+		case s.Waits(number, now):
+			out.Prepared = append(out.Prepared, k)
+		default:
+			out.Earlier = append(out.Earlier, k)
+		}
+	}
+	if last := len(out.Earlier) - 1; last >= 0 {
+		current = out.Earlier[last].Name()
+		out.Earlier = out.Earlier[:last]
+	} else if s.Oldest > 1 {
+		return Signing{}, fmt.Errorf("%w: every version of key %q is retired", hsmstore.ErrNoKey, name)
+	}
+	if out.Current, err = c.Key(current); err != nil {
+		return Signing{}, err
+	}
+	return out, nil
+}

@@ -1,0 +1,98 @@
+package signing
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"chancery/admin/policy"
+	"chancery/audit"
+	"chancery/ca"
+	"chancery/hsmstore"
+	"chancery/hsmstore/versions"
+	"chancery/internal/refusal"
+)
+
+// Schedules returns the policies in force, among which are the schedules of keys. With nil, every key has one version.
+type Schedules func(context.Context) (*policy.Set, error)
+
+func (read Schedules) inForce(ctx context.Context) (*policy.Set, error) {
+	if read == nil {
+		return policy.NewSet(), nil
+	}
+	return read(ctx)
+}
+
+// workingKey is the current version of a key that could sign.
+type workingKey struct {
+	name string // of the key
+	hsmstore.KeyInfo
+}
+
+// working lists the keys of some purposes that are in use, by name.
+func (read Schedules) working(ctx context.Context, keys Keys, now time.Time, wanted func(audit.Purpose) bool) ([]workingKey, error) {
+	set, err := read.inForce(ctx)
+	if err != nil {
+		return nil, err
+	}
+	var out []workingKey
+	for _, k := range keys.Keys() {
+		if !wanted(k.Purpose) || k.State != hsmstore.KeyUsable || CanSign(k.Purpose, k.Algorithm) != nil {
+			continue
+		}
+		name, _ := versions.Owner(set, k.Name, k.Purpose, k.Algorithm)
+		if all, err := versions.Find(keys, set, name, now); err == nil && all.Current.Name() == k.Name {
+			out = append(out, workingKey{name, k})
+		}
+	}
+	slices.SortFunc(out, func(a, b workingKey) int { return cmp.Compare(a.name, b.name) })
+	return out, nil
+}
+
+// find returns the versions of a key that signs files, as of a time; zero: now. Errors: those of [versions.Find].
+func (s *Signer) find(ctx context.Context, name string, at time.Time) (versions.Signing, error) {
+	set, err := s.cfg.Schedules.inForce(ctx)
+	if err != nil {
+		return versions.Signing{}, err
+	}
+	all, err := versions.Find(s.cfg.Keys, set, name, cmp.Or(at, s.cfg.Now()))
+	if err != nil {
+		return versions.Signing{}, err
+	}
+	if signs[all.Current.Purpose()] == nil {
+		return versions.Signing{}, fmt.Errorf("%w: %q signs no files", hsmstore.ErrNoKey, name)
+	}
+	return all, nil
+}
+
+// requested returns the certificate that someone has asked for, for a key that signs digests. A version that never had one gets one
+// like that of an earlier version, while that is valid. Errors: audit.ErrNotFound.
+func (s *Signer) requested(ctx context.Context, p *plan) (*ca.Certificate, error) {
+	profile := keyProfiles[audit.PurposeCode]
+	own, err := s.cfg.CA.Requested(ctx, p.key.Name(), profile)
+	if !errors.Is(err, audit.ErrNotFound) {
+		return own, err
+	}
+	for _, earlier := range slices.Backward(p.versions.Earlier) {
+		like, err := s.cfg.CA.Requested(ctx, earlier.Name(), profile)
+		if errors.Is(err, audit.ErrNotFound) || errors.Is(err, hsmstore.ErrNoKey) {
+			continue
+		}
+		if err != nil {
+			return nil, err
+		}
+		if !p.at.Before(like.NotAfter) || like.Cut {
+			continue
+		}
+		own, err = s.cfg.CA.CertifyLike(ctx, p.key.Name(), like)
+		if refusal.As(err) == nil {
+			return own, err
+		}
+		s.cfg.Log.Warn("a new version of a key gets no certificate", "key", p.key.Name(), "err", err) // it still signs digests
+		break
+	}
+	return nil, audit.ErrNotFound
+}

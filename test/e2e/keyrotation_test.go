@@ -1,0 +1,176 @@
+package e2e
+
+import (
+	"encoding/json"
+	"net/http"
+	"net/url"
+	"path"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"chancery/audit/activity"
+	"chancery/internal/api"
+	"chancery/internal/certfile"
+	"chancery/internal/ops/keylife"
+	"chancery/signing/signapi"
+	"chancery/test/kit/await"
+	"chancery/test/kit/pgcluster"
+	"chancery/test/kit/site"
+	"chancery/test/kit/story"
+	"chancery/test/kit/tier"
+)
+
+func TestKeysRotate(whole *testing.T) {
+	tier.Real(whole)
+	whole.Parallel()
+	t := story.Of(whole)
+	s := site.New(t)
+	s.UseMovableClock()
+	s.Start()
+	says := func(code int, line string, want ...string) {
+		s.T.Helper()
+		out := s.Command(code, strings.Fields(line)...)
+		for _, text := range want {
+			if !strings.Contains(strings.Join(strings.Fields(out), " "), text) {
+				s.T.Errorf("%s lacks %q:\n%s", line, text, out)
+			}
+		}
+	}
+	decided := func(line string) { s.T.Helper(); s.Decided(strings.Fields(line)...) }
+	key := func(name string) (k keylife.Key) {
+		must1(s.API(s.Client(), s.Token(), "GET", "/api/v1/keys/"+name+"/versions", nil, &k))
+		return k
+	}
+	current := func(name string) keylife.Version { return key(name).InUse() }
+	signingKey := func(name string) (k signapi.Key[json.RawMessage]) {
+		must1(s.API(s.Client(), s.Token(), "GET", "/api/v1/sign/keys/"+name, nil, &k))
+		return k
+	}
+	sealed := filepath.Join(t.TempDir(), "sealed")
+	first, second := s.TempFile("first.txt", "one"), s.TempFile("second.txt", "two")
+
+	t.Step("the new version signs under the name, identity and policy of the key", func() {
+		decided("key generate release --purpose code")
+		s.PutInForce(map[string]string{"signing/release": `{"total": 3}`})
+		says(0, "sign "+first+" --key release")
+		before := signingKey("release")
+		decided("key rotate release")
+		after := signingKey("release")
+		was := must1(certfile.Parse(must1(certfile.Certificates([]byte(before.Chain)))[0]))
+		now := must1(certfile.Parse(must1(certfile.Certificates([]byte(after.Chain)))[0]))
+		if after.SPKI == before.SPKI || after.SPKI != current("release").SPKI || now.Subject.String() != was.Subject.String() ||
+			now.URIs[0].String() != was.URIs[0].String() {
+			t.Errorf("%s %s became %s %s", before.SPKI, was.Subject, after.SPKI, now.Subject)
+		}
+		says(0, "sign "+second+" --key release")
+		if out, code := s.Try("sign", s.TempFile("third.txt", "three"), "--key", "release.v2"); code == 0 {
+			t.Errorf("a version signs past the policy of its key: %s", out)
+		}
+		says(0, "sign "+s.TempFile("third.txt", "three")+" --key release")
+		if out, code := s.Try("sign", s.TempFile("fourth.txt", "four"), "--key", "release"); code == 0 {
+			t.Errorf("the rotation has reset the limit: %s", out)
+		}
+		says(0, "key activity release", "admin-token sign 3")
+		says(0, "key activity issuing --csv", "key:release.v2,certificate,1,")
+	})
+	t.Step("an old version is retired before it is destroyed, which revokes its certificate", func() {
+		if out, _ := s.Try("key", "destroy", "release"); !strings.Contains(out, "retire it") {
+			t.Error(out)
+		}
+		old := "key:" + key("release").Versions[0].SPKI
+		decided("key retire release --version 1")
+		id := s.Asked("key", "destroy", "release")
+		says(0, "approve show "+id, "never signs again", "admin-token used it in the last 30 days (uses: 1)")
+		s.Approve(id)
+		says(0, "cert list "+old, "revoked")
+		says(0, "key list", "release code P-256 usable 2")
+		says(0, "key disable release --reason test", "Nothing is signed with release", "(uses: 3)", "No version of release signs")
+		says(0, "key enable release --reason test")
+	})
+	t.Step("keys without versions say how they are replaced", func() {
+		says(2, "key rotate issuing", "chancery ca rotate issuing")
+		says(2, "key rotate probe-alpha", "chancery hsm add")
+		says(0, "key disable issuing --dry-run", "signs no certificates", "CRL")
+	})
+	t.Step("an OpenPGP key exports its prepared versions", func() {
+		decided("key generate packages --purpose openpgp")
+		one := signingKey("packages").OpenPGP
+		decided("key rotate packages --ahead 1")
+		if two := signingKey("packages").OpenPGP; len(two) < len(one)*3/2 || current("packages").Number != 1 {
+			t.Errorf("%s\n%s", one, two)
+		}
+		decided("key rotate packages")
+		says(0, "sign "+first+" --key packages --format openpgp")
+	})
+	t.Step("an agent with the earlier public key gets no signature", func() {
+		decided("key generate tls --purpose digest")
+		request := signapi.DigestRequest{Key: "tls", Hash: "sha256", Digest: make([]byte, 32), SPKI: signingKey("tls").SPKI}
+		must1(s.API(s.Client(), s.Token(), "POST", "/api/v1/sign/digest", request, &struct{}{}))
+		decided("key rotate tls")
+		if status, _ := s.API(s.Client(), s.Token(), "POST", "/api/v1/sign/digest", request, &struct{}{}); status < http.StatusBadRequest {
+			t.Error(status)
+		}
+	})
+	t.Step("a schedule needs no further vote, and survives a jump of the clock", func() {
+		decided("key generate orders --purpose encryption")
+		decided("key rotate orders --every 20d --ahead 2")
+		policies := t.TempDir()
+		write(t, policies, "signing/release.json", []byte(`{"total":3}`))
+		says(0, "apply --prune -f "+policies, "Nothing to do")
+		turn := func(days, want int) {
+			s.SetClock(time.Now().Add(time.Duration(days) * day))
+			await.Until(t, "the server answers at that time", func() bool { _, code := s.Try("whoami"); return code == 0 })
+			if got := current("orders"); got.Number != want {
+				t.Fatalf("day %d: %+v", days, got)
+			}
+		}
+		turn(19, 1)
+		turn(41, 3)
+		says(0, "seal "+first+" --key orders --out "+sealed)
+		if out, _ := s.Try("status"); !strings.Contains(out, "key rotate orders --ahead") {
+			t.Error(out)
+		}
+		turn(0, 1)
+		says(0, "open "+sealed+" --out -", "one")
+	})
+	t.Step("the ledger verifies, and self-tests are not uses", func() {
+		var r activity.Report
+		must1(s.API(s.Client(), s.Token(), "GET", "/api/v1/keys/document/activity?period=all", nil, &r))
+		if r.Total != 0 {
+			t.Errorf("%+v", r)
+		}
+		s.Stop()
+		s.AuditVerify()
+		s.ExportVerify()
+	})
+}
+
+// Two nodes count each use once, and a database from before the counts existed gets them.
+func TestUsesAreCountedOnce(t *testing.T) {
+	tier.Real(t)
+	t.Parallel()
+	cluster := pgcluster.New(t)
+	database := cluster.Database()
+	s := site.NewOn(t, database)
+	s.Start()
+	s.AnotherNode("second").Start()
+	s.Decided("key", "generate", "orders", "--purpose", "encryption")
+	const uses = 150
+	client, request := s.Client(), api.SealRequest{Key: "orders", Plaintext: []byte("text")}
+	for range uses {
+		must1(s.API(client, s.Token(), "POST", "/api/v1/sealing/seal", request, &struct{}{}))
+	}
+	rows := s.Database().Uses()
+	for _, when := range []string{"as they are made", "after an upgrade"} {
+		await.Until(t, "uses are counted "+when, func() bool { return must1(rows.Counted(t.Context())) > 0 })
+		var r activity.Report
+		must1(s.API(client, s.Token(), "GET", "/api/v1/keys/orders/activity", nil, &r))
+		if r.Total != uses || len(r.Uses) != 1 || r.Uses[0].Count != uses || r.Uses[0].Action != "encrypt" {
+			t.Errorf("%s: %+v", when, r)
+		}
+		cluster.SQL(path.Base(must1(url.Parse(database)).Path),
+			"WITH gone AS (DELETE FROM key_use_day) UPDATE key_use_mark SET counted = 0")
+	}
+}

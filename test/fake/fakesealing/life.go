@@ -1,0 +1,40 @@
+package fakesealing
+
+import (
+	"context"
+	"time"
+
+	"chancery/admin/policy"
+	"chancery/audit/activity"
+	"chancery/hsmstore"
+	"chancery/internal/ops/keylife"
+)
+
+// Life describes some keys, none of which has a schedule. The same two programs use them all.
+func Life(keys func() []hsmstore.KeyInfo) keylife.Service {
+	return keylife.Service{
+		Keys: keys, Encryption: Service{}.List, Activity: Service{}, Now: func() time.Time { return when },
+		Policies:   func(context.Context) (*policy.Set, error) { return policy.NewSet(), nil },
+		IfDisabled: func(context.Context, string) []string { return nil },
+	}
+}
+
+// AnyKey finds an encryption key with one version under every name.
+func AnyKey(_ context.Context, name string) (keylife.Key, error) {
+	return keylife.Key{
+		Name: name, Purpose: "sealing", Algorithm: "HMAC-256", State: keylife.Usable, Current: 1, At: when,
+		Versions: []keylife.Version{{Number: 1, ClusterKey: name, State: keylife.Current}},
+	}, nil
+}
+
+// Report has uses on the last day of every period.
+func (s Service) Report(_ context.Context, _ [][32]byte, p activity.Period) (activity.Report, error) {
+	at := p.To.Time()
+	return activity.Report{Period: p, Total: 4800, Days: []activity.DayCount{{Day: p.To, Count: 4800}}, Uses: []activity.Use{
+		{Requester: "machine:app/officer:ada", Action: "decrypt", Count: 4711, First: at, Last: at},
+		{Requester: "=machine:ci" + s.Text, Action: "sign", Count: 89, First: at, Last: at},
+	}}, nil
+}
+
+// LastUses knows none.
+func (Service) LastUses(context.Context, [][32]byte) (map[[32]byte]time.Time, error) { return nil, nil }
