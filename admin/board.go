@@ -61,8 +61,10 @@ type Config struct {
 	RosterChanged func(ctx context.Context, h History) error
 	// Ended returns projections to commit when a proposal ends, such as notices; it may be nil.
 	Ended func(rec Record, to State, reason string) []audit.Projection
-	Log   *slog.Logger     // nil: slog.Default
-	Now   func() time.Time // nil: time.Now
+	// Proposed may vote on a new proposal before its requester is answered; it may be nil.
+	Proposed func(ctx context.Context, id string)
+	Log      *slog.Logger     // nil: slog.Default
+	Now      func() time.Time // nil: time.Now
 }
 
 // Board is where proposals are made, voted on and carried out. [Board.Run] must run.
@@ -217,6 +219,10 @@ func (b *Board) Propose(ctx context.Context, a Ask) (*Approval, error) {
 		return nil, fmt.Errorf("recording the proposal: %w", err)
 	}
 	rec.Leaf = leaf.Index
+	if b.cfg.Proposed != nil {
+		b.cfg.Proposed(ctx, ProposalID(rec.Hash))
+		return b.Show(ctx, ProposalID(rec.Hash))
+	}
 	return b.approval(ctx, Probe, rec, nil)
 }
 

@@ -272,7 +272,7 @@ func TestBrowserPeople(t *testing.T) {
 		browse.Until(`document.querySelector('form[data-passkey]').dataset.state === 'already'`))
 	// One passkey is a choice that must be made.
 	bob.do(t, browse.Click("#finish"), browse.Shown("#problem"), browse.Click("#alone"),
-		browse.Click("#finish"), browse.Shown("p.done"))
+		browse.Click("#finish"), browse.Shown("#waiting"))
 	bob.refused(t, 422)
 	bob.do(t, chromedp.Navigate(link), browse.Shown("#problem"))
 	bob.refused(t, 404)

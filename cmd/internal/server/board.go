@@ -41,7 +41,10 @@ func (s *server) newBoard(ctx context.Context) (*admin.Board, error) {
 		acts.Signatures{Signer: s.files},
 	)
 
-	board, err = admin.NewBoard(admin.Config{
+	if s.files != nil { // init and restore write no manifests
+		actions = acts.WithManifests(actions, s.hsm, func(ctx context.Context) { saveManifests(ctx, s) })
+	}
+	cfg := admin.Config{
 		Ledger:        s.ledger,
 		Storage:       s.db.Admin(),
 		Rosters:       rosters,
@@ -49,8 +52,29 @@ func (s *server) newBoard(ctx context.Context) (*admin.Board, error) {
 		Ended:         s.proposalEnded,
 		Log:           s.log,
 		Actions:       actions,
-	})
+	}
+	if s.shortcuts != nil && s.shortcuts.approveAll {
+		cfg.Proposed = func(ctx context.Context, id string) { s.shortcuts.approveOrWarn(ctx, id) }
+	}
+	board, err = admin.NewBoard(cfg)
+	if s.shortcuts != nil {
+		s.shortcuts.board = board
+	}
 	return board, err
+}
+
+// saveManifests writes manifests to hsm.backup_dir, if that is set. Health reports the keys that a failure leaves without one.
+func saveManifests(ctx context.Context, s *server) {
+	cfg, err := s.reload()
+	if err != nil {
+		cfg = s.cfg
+	}
+	if cfg.HSM.BackupDir == "" {
+		return
+	}
+	if _, err := s.backups().SaveAll(ctx, cfg.HSM.BackupDir); err != nil {
+		s.log.Error("ALARM: backup failed", "err", err)
+	}
 }
 
 func policyActs(s *server) acts.Policies {

@@ -19,6 +19,7 @@ import (
 	"chancery/web/console/backups"
 	"chancery/web/console/cas"
 	"chancery/web/console/certificates"
+	"chancery/web/console/devmode"
 	"chancery/web/console/endpoints"
 	"chancery/web/console/issue"
 	"chancery/web/console/keys"
@@ -57,7 +58,12 @@ func (s *server) newConsole(ctx context.Context, f *services) (*console.Console,
 		f.logins.Provider = provider
 	}
 	cfg := console.Config{Sessions: sessions, PublicURL: s.cfg.PublicURL, Shell: s.shell(f.landing), Dev: s.dev, Log: s.log}
-	return console.New(cfg, append(s.consoleFaces(f, store), entrance)...)
+	faces := append(s.consoleFaces(f, store), entrance)
+	if s.shortcuts != nil {
+		entrance.Admit = s.shortcuts.admit
+		faces = append(faces, &devmode.Pages{Approve: s.shortcuts.Approve})
+	}
+	return console.New(cfg, faces...)
 }
 
 // shell says where the lines that pages offer for pasting find programs and files.

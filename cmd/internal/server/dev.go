@@ -44,6 +44,7 @@ type DevCA struct {
 	HTTPS, HTTP string                 // addresses to listen on
 	Overlay     string                 // configuration file that overrides the folder's own, or ""
 	CPUProfile  string                 // file for a CPU profile, or ""
+	Approve     bool                   // the development officers approve every request
 	Program     string                 // how the banner spells this program in commands
 	Out         io.Writer              // for the banner
 	FlagGiven   func(flag string) bool // whether the user gave "https" or "http"; nil: neither
@@ -107,7 +108,12 @@ func (d *DevCA) Run(ctx context.Context, o Options) error {
 	if err != nil {
 		return errors.Join(err, s.close())
 	}
-	err = s.serve(ctx, l, page, func() { d.banner(cfg, page, link) })
+	s.shortcuts = &devShortcuts{server: s, approveAll: d.Approve, wantsBackup: make(chan struct{}, 1)}
+	s.shortcuts.devOfficers = devOfficers{dir: d.Dir, log: s.log}
+	err = s.serve(ctx, l, page, func() {
+		s.shortcuts.start(ctx)
+		d.banner(cfg, page, link)
+	})
 	return errors.Join(err, s.close())
 }
 
@@ -152,16 +158,7 @@ func (d *DevCA) writeConfig() (err error) {
 	c.Ledger.Journal = d.path("journal", "intents")
 	c.Ledger.Anchors = []string{"file:" + d.path("journal", "checkpoints")}
 	for _, name := range devMembers {
-		base := d.path("hsm", name)
-		c.HSM.Members = append(c.HSM.Members,
-			config.MemberConfig{
-				Name:   name,
-				Module: softHSM,
-				Token:  config.DevTokenLabel + name,
-				PIN:    "file:" + filepath.Join(base, "pin"),
-				SOPIN:  "file:" + filepath.Join(base, "so-pin"),
-				Env:    map[string]string{"SOFTHSM2_CONF": filepath.Join(base, "softhsm2.conf")},
-			})
+		c.HSM.Members = append(c.HSM.Members, devMember(d.Dir, name))
 	}
 	c.ACME.Validation = config.ValidationConfig{HTTPPort: 5002, TLSPort: 5001, AllowNetworks: []string{"127.0.0.0/8", "::1/128"}}
 	b, err := yaml.Marshal(c)
@@ -170,6 +167,19 @@ func (d *DevCA) writeConfig() (err error) {
 	}
 	head := "# Written once by chancery dev; edit as you like. Keys: docs/configuration.md.\n"
 	return safefile.Write(d.path("chancery.yaml"), append([]byte(head), b...), 0o600)
+}
+
+// devMember returns the settings of a SoftHSM token in a folder of chancery dev.
+func devMember(dir, name string) config.MemberConfig {
+	base := filepath.Join(dir, "hsm", name)
+	return config.MemberConfig{
+		Name:   name,
+		Module: softHSM,
+		Token:  config.DevTokenLabel + name,
+		PIN:    "file:" + filepath.Join(base, "pin"),
+		SOPIN:  "file:" + filepath.Join(base, "so-pin"),
+		Env:    map[string]string{"SOFTHSM2_CONF": filepath.Join(base, "softhsm2.conf")},
+	}
 }
 
 // readdress changes addresses in the configuration, and the URLs that follow from them. Other edits are preserved.
@@ -331,7 +341,7 @@ func removeAll(ctx context.Context, dir string) error {
 // officers generates the two officers' keys on the first start and returns the roster. They vote on later sensitive acts.
 func (d *DevCA) officers() (roster admin.Roster, err error) {
 	roster.Quorum = devQuorum
-	for _, name := range []string{"officer-1", "officer-2"} {
+	for _, name := range devOfficerNames {
 		path := d.path("officers", name+".pem")
 		k, err := admin.LoadOfficerKey(name, path)
 		if errors.Is(err, fs.ErrNotExist) {
@@ -384,7 +394,7 @@ func (d *DevCA) banner(c *config.Config, l landing.Page, link string) {
 		install = "   (certbot is not installed yet)"
 	}
 	fmt.Fprintf(d.Out, `Chancery is ready.
-
+%s
   ACME directory    %s/acme/directory
   Root certificate  %s
   Root SHA-256      %s
@@ -397,30 +407,23 @@ The first certificate, as this user:%s
 
   sudo apt-get install -y certbot
   %s
-%s
-Check the ledger at any time:
+
+Check the audit log at any time:
 
   %s audit verify --dir %s
-`, c.PublicURL, d.path("root.pem"), l.RootFingerprint, c.PublicHTTPURL, c.PublicHTTPURL, d.path("admin.token"), d.Dir, install,
-		l.CertbotLine, d.invitation(link), d.Program, plaintext.ShellQuote(d.Dir))
+`, d.invitation(link), c.PublicURL, d.path("root.pem"), l.RootFingerprint, c.PublicHTTPURL, c.PublicHTTPURL, d.path("admin.token"),
+		d.Dir, install, l.CertbotLine, d.Program, plaintext.ShellQuote(d.Dir))
 }
 
-// invitation tells the first user how to sign in to the console.
-func (d *DevCA) invitation(link string) string {
-	if link == "" {
-		return ""
+// invitation tells the first user how to sign in to the console, and everybody if nothing waits for a vote.
+func (d *DevCA) invitation(link string) (text string) {
+	if link != "" {
+		text = "\nOpen this link to sign in with a new passkey. It works once, within a day:\n\n  " + link + "\n"
 	}
-	at := func(name string) string { return plaintext.ShellQuote(d.path("officers", name+".pem")) }
-	return fmt.Sprintf(`
-You sign in to the console with a passkey. Create the first one with this link, which works once, within a day:
-
-  %s
-
-Then both officers put it on the roster; here you act as both:
-
-  %s approve sign ID --dir %s --officer officer-1 --key %s
-  %s approve sign ID --dir %s --officer officer-2 --key %s
-`, link, d.Program, plaintext.ShellQuote(d.Dir), at("officer-1"), d.Program, plaintext.ShellQuote(d.Dir), at("officer-2"))
+	if d.Approve {
+		text += "\nThe development officers approve every request at once (--approve).\n"
+	}
+	return text
 }
 
 // firstLink returns a link for the first person at the console, while nobody has a passkey; "" when someone has. The secret

@@ -159,6 +159,9 @@ func (s *server) serve(ctx context.Context, l listeners, page landing.Page, read
 	} {
 		g.Go(func() error { return loop(back) })
 	}
+	if s.shortcuts != nil {
+		g.Go(func() error { return s.shortcuts.run(back) })
+	}
 	if l.metrics != nil {
 		g.Go(func() error {
 			return serveMetrics(back, l.metrics, s.log,

@@ -87,6 +87,8 @@ type server struct {
 	planner    hierarchy.Planner
 	health     healthViews // of a serving CA
 
+	shortcuts *devShortcuts // of a serving development CA, else nil
+
 	unwrittenBackup atomic.Pointer[error] // from the daily backup, for health
 
 	stopHSM, stopLedger context.CancelFunc

@@ -29,6 +29,24 @@ func (a Backups) Actions() map[string]admin.Action {
 	}
 }
 
+// WithManifests has save write manifests as the last step of each act that has given the backup tokens more keys. So a new
+// encryption key works when its request is done, and not only after the daily backup.
+func WithManifests(actions map[string]admin.Action, hsm *hsmstore.Store, save func(context.Context)) map[string]admin.Action {
+	for name, action := range actions {
+		execute := action.Execute
+		action.Execute = func(ctx context.Context, g *admin.Grant, parameters []byte) (any, error) {
+			before := len(hsm.Keys())
+			result, err := execute(ctx, g, parameters)
+			if err == nil && (name == admin.Backup || len(hsm.Keys()) > before) {
+				save(ctx)
+			}
+			return result, err
+		}
+		actions[name] = action
+	}
+	return actions
+}
+
 func (a Backups) checkDesignate(parameters []byte) ([]string, error) {
 	p, err := DecodeParameters[admin.RecipientParameters](parameters)
 	if err != nil {

@@ -9,6 +9,7 @@ import (
 	"encoding/json/v2"
 	"errors"
 	"fmt"
+	"os"
 	"time"
 
 	"golang.org/x/mod/sumdb/note"
@@ -61,6 +62,32 @@ func (s *Service) Recipients(ctx context.Context) ([]api.BackupRecipient, error)
 		})
 	}
 	return out, nil
+}
+
+// SaveAll writes a manifest for each recipient into a folder, and returns their paths.
+func (s *Service) SaveAll(ctx context.Context, dir string) (paths []string, err error) {
+	all, err := s.HSM.Backups.Recipients(ctx)
+	if err != nil {
+		return nil, err
+	}
+	for _, r := range all {
+		if r.Removed {
+			continue
+		}
+		if err := os.MkdirAll(dir, 0o700); err != nil {
+			return paths, fmt.Errorf("hsm.backup_dir: %w", err)
+		}
+		m, err := s.Manifest(ctx, r.Name)
+		if err != nil {
+			return paths, fmt.Errorf("recipient %s: %w", r.Name, err)
+		}
+		path, err := Save(dir, m)
+		if err != nil {
+			return paths, fmt.Errorf("recipient %s: %w", r.Name, err)
+		}
+		paths = append(paths, path)
+	}
+	return paths, nil
 }
 
 // Verify has a recipient unwrap each of its keys and sign a challenge with it.

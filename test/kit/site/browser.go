@@ -82,8 +82,9 @@ func ConsoleURL(s *Site) string { return "http://localhost" + port(s.HTTP) + "/c
 // enrol has someone make passkeys with a link in a browser, and returns the proposal that puts them on the roster.
 func (b *Browser) enrol(link string) (proposal string) {
 	b.T.Helper()
-	b.Do(chromedp.Navigate(link), browse.Shown("#invitation"), browse.Click("#make"),
-		browse.Shown(`#passkeys[data-count="1"]`))
+	b.Do(chromedp.Navigate(link), browse.Shown("#as-in-production, #invitation"))
+	b.JS(`document.querySelector('#as-in-production')?.setAttribute('open', '')`)
+	b.Do(browse.Click("#make"), browse.Shown(`#passkeys[data-count="1"]`))
 	b.Authenticator(webauthn.AuthenticatorTransportUsb) // a second one, as an authenticator has one passkey for each account
 	b.Do(browse.Click("#make"), browse.Shown(`#passkeys[data-count="2"]`),
 		browse.Click("#finish"), browse.Shown("#proposal-id"))

@@ -35,6 +35,9 @@ func (s *Site) Add(t Table) error {
 	maps.Copy(s.explainers, t.Explainers)
 	maps.Copy(s.reporters, t.Reporters)
 	maps.Copy(s.texts[English], t.English)
+	if t.Bundle == nil { // the face has no page of its own
+		return nil
+	}
 	for _, b := range append([]*Bundle{t.Bundle}, t.Bundle.uses...) {
 		loaded, err := b.load()
 		if err != nil {

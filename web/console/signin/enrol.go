@@ -28,16 +28,8 @@ type enrolData struct {
 	Problem  string
 	Detail   kit.Untrusted
 	Minutes  int
-	Done     bool
-	Own      bool            // a signed-in user is adding a passkey
-	Proposal *pendingRequest // once the change is asked for
-}
-
-// pendingRequest is a request that waits for the officers, with the lines that sign it.
-type pendingRequest struct {
-	ID          string
-	Fingerprint string
-	Lines       []kit.Snippet
+	Own      bool // a signed-in user is adding a passkey
+	AtOnce   bool // a passkey is enough to sign in; see [Pages.Admit]
 }
 
 // enrolPage is GET /console/enrol.
@@ -65,7 +57,9 @@ func (pg *Pages) findEnrolment(ctx context.Context, w http.ResponseWriter, r *ki
 	if err != nil {
 		return e, enrolData{}, err
 	}
-	return e, pg.newEnrolData(r, secret, e), nil
+	d := pg.newEnrolData(r, secret, e)
+	d.AtOnce, err = pg.admitsAtOnce(ctx, e)
+	return e, d, err
 }
 
 func (pg *Pages) newEnrolData(r *kit.Request, secret string, e admin.Enrolment) enrolData {
@@ -153,6 +147,14 @@ func (pg *Pages) enrolPasskey(w http.ResponseWriter, r *kit.Request) error {
 	if d.Problem != "" {
 		return pg.showEnrol(w, r, d.status(), d)
 	}
+	if _, d, err = pg.addPasskey(ctx, r, e, d); err != nil {
+		return err
+	}
+	return pg.showEnrol(w, r, d.status(), d)
+}
+
+// addPasskey stores the passkey of the form, or sets the problem of the page.
+func (pg *Pages) addPasskey(ctx context.Context, r *kit.Request, e admin.Enrolment, d enrolData) (admin.Enrolment, enrolData, error) {
 	k, err := pg.verifyCreation(ctx, e, r.Fields.Get("assertion"))
 	var refused *refusedPasskey
 	var denial *refusal.Error
@@ -167,11 +169,11 @@ func (pg *Pages) enrolPasskey(w http.ResponseWriter, r *kit.Request) error {
 	case errors.As(err, &denial):
 		d.Problem, d.Detail = "enrol.refused", kit.Untrusted(denial.Detail)
 	case err != nil:
-		return err
+		return e, d, err
 	default:
 		d = pg.newEnrolData(r, d.Secret, e)
 	}
-	return pg.showEnrol(w, r, d.status(), d)
+	return e, d, nil
 }
 
 // verifyCreation verifies a passkey that was made for an enrolment, and spends the challenge.
@@ -221,7 +223,7 @@ func (pg *Pages) enrolFinish(w http.ResponseWriter, r *kit.Request) error {
 		d.Problem = "enrol.oneOnly"
 		return pg.showEnrol(w, r, d.status(), d)
 	}
-	_, proposal, err := pg.Enrolments.Finish(ctx, d.Secret, seen)
+	_, _, err = pg.Enrolments.Finish(ctx, d.Secret, seen)
 	var denial *refusal.Error
 	if errors.As(err, &denial) {
 		d.Problem, d.Detail = "enrol.refused", kit.Untrusted(denial.Detail)
@@ -234,27 +236,57 @@ func (pg *Pages) enrolFinish(w http.ResponseWriter, r *kit.Request) error {
 	if d.Own {
 		return kit.Redirect(w, urls.Account.Page())
 	}
-	d.Secret, d.Done = "", true
-	if proposal != nil {
-		if d.Proposal, err = pg.newPendingRequest(ctx, r.Site.Shell, proposal); err != nil {
-			return err
-		}
-	}
-	return pg.showEnrol(w, r, http.StatusOK, d)
+	return pg.showWaiting(w, r, e)
 }
 
-// newPendingRequest is a request with the command of each officer who may decide with a CLI key.
-func (pg *Pages) newPendingRequest(ctx context.Context, shell kit.Shell, a *admin.Approval) (*pendingRequest, error) {
+// admitsAtOnce reports whether a link is that of the first person on a development server.
+func (pg *Pages) admitsAtOnce(ctx context.Context, e admin.Enrolment) (bool, error) {
+	if pg.Admit == nil || e.By != admin.AdminToken || len(e.Passkeys) > 0 {
+		return false, nil
+	}
 	h, err := pg.Board.Rosters(ctx)
 	if err != nil {
-		return nil, err
+		return false, err
 	}
-	roster := h.Current()
-	out := &pendingRequest{ID: a.ID, Fingerprint: admin.Fingerprint(a.Proposal)}
-	for _, o := range roster.ShareHolders() {
-		if !roster.Asked(a.Asked.Requester, o.Name) {
-			out.Lines = append(out.Lines, shell.AsOfficer("approve sign "+a.ID, o.Name))
-		}
+	return !h.Current().Enrolled(), nil
+}
+
+// enrolAndEnter is POST /console/enrol/enter: it takes a new passkey, has it approved and signs its owner in. Creating the passkey
+// has verified the user as a sign-in does.
+func (pg *Pages) enrolAndEnter(w http.ResponseWriter, r *kit.Request) error {
+	ctx, cancel := r.Detach()
+	defer cancel()
+	e, d, err := pg.findEnrolment(ctx, w, r)
+	if err != nil {
+		return err
 	}
-	return out, nil
+	if d.Problem != "" {
+		return pg.showEnrol(w, r, d.status(), d)
+	}
+	if !d.AtOnce {
+		return kit.ErrNotFound
+	}
+	if e, d, err = pg.addPasskey(ctx, r, e, d); err != nil {
+		return err
+	}
+	if d.Problem != "" {
+		return pg.showEnrol(w, r, d.status(), d)
+	}
+	e, request, err := pg.Enrolments.Finish(ctx, d.Secret, 1)
+	if err != nil {
+		return err
+	}
+	if err := pg.Admit(ctx, request.ID); err != nil {
+		r.Site.Log.Warn("the first person waits for the officers", "id", r.ID, "err", err)
+		return kit.Redirect(w, urls.SignIn.Waiting(pg.ticket(e.ID)))
+	}
+	h, err := pg.Board.Rosters(ctx)
+	if err != nil {
+		return err
+	}
+	o, _, ok := h.Current().ByPasskey(e.Passkeys[0].ID)
+	if !ok {
+		return kit.Redirect(w, urls.SignIn.Waiting(pg.ticket(e.ID)))
+	}
+	return pg.enter(ctx, w, r, h.Current(), o, e.Passkeys[0].ID, urls.Return{})
 }

@@ -24,6 +24,7 @@ var bundle = kit.NewBundle(files)
 type Board interface {
 	Terms(ctx context.Context) (admin.Terms, error)
 	Rosters(ctx context.Context) (admin.History, error)
+	List(ctx context.Context, state admin.State) ([]*admin.Approval, error)
 }
 
 // Enrolments is the part of *admin.Enrolments that an invited person uses.
@@ -33,6 +34,7 @@ type Enrolments interface {
 	AddPasskey(ctx context.Context, secret string, k admin.Passkey) (admin.Enrolment, error)
 	// Finish closes the link with as many passkeys as the user saw, and returns the request if the change is asked for at once.
 	Finish(ctx context.Context, secret string, seen int) (admin.Enrolment, *admin.Approval, error)
+	List(ctx context.Context) ([]admin.Enrolment, error)
 	// RP is the relying party of passkeys, even before the roster has one.
 	RP(ctx context.Context) (rpID string, origins []string, err error)
 }
@@ -49,6 +51,8 @@ type Pages struct {
 	// Refused counts a refused attempt. It neither waits nor fails.
 	Refused func(audit.Refusal)
 	Now     func() time.Time
+	// Admit approves the request that puts the first person on the roster, and waits for it. Only a development server has it.
+	Admit func(ctx context.Context, request string) error `optional:"true"`
 
 	attempts limiter
 }
@@ -73,6 +77,8 @@ func (pg *Pages) Table() kit.Table {
 				Post: pg.enrolPasskey, Fields: []string{"secret", "label", "assertion"},
 			},
 			{Path: "/console/enrol/finish", Permission: kit.Public, Post: pg.enrolFinish, Fields: []string{"secret", "passkeys", "alone"}},
+			{Path: "/console/enrol/enter", Permission: kit.Public, Post: pg.enrolAndEnter, Fields: []string{"secret", "assertion"}},
+			{Path: "/console/enrol/waiting", Permission: kit.Public, Polled: true, Get: pg.waitingPage},
 		},
 	}
 }

@@ -73,8 +73,9 @@ func (pg *Pages) allowAttempt(w http.ResponseWriter, r *kit.Request, kind string
 	return wait, ok
 }
 
-// signIn is POST /console/sign-in. Every passkey that is refused gets the same answer, whether it is known or not. The session
-// is always a new one, whatever cookie came with the request (session fixation).
+// signIn is POST /console/sign-in. Every passkey that is refused gets the same answer, whether it is known or not; only the
+// proven holder of one that waits for approval learns more. The session is always a new one, whatever cookie came with the request
+// (session fixation).
 func (pg *Pages) signIn(w http.ResponseWriter, r *kit.Request) error {
 	to := urls.ParseReturn(r.Fields.Get("to"))
 	if wait, ok := pg.allowAttempt(w, r, "sign-in"); !ok {
@@ -91,6 +92,14 @@ func (pg *Pages) signIn(w http.ResponseWriter, r *kit.Request) error {
 	o, credential, err := pg.verifyAssertion(ctx, toSignIn, r.Fields.Get("assertion"), roster)
 	var refused *refusedPasskey
 	if errors.As(err, &refused) {
+		waiting, err := pg.waitingEnrolment(ctx, h, r.Fields.Get("assertion"))
+		if err != nil {
+			return err
+		}
+		if waiting != "" {
+			pg.attempts.refund("sign-in", r.Addr())
+			return kit.Redirect(w, urls.SignIn.Waiting(pg.ticket(waiting)))
+		}
 		r.Site.Log.Warn("failed sign-in", "id", r.ID, "remote", r.Addr(), "err", refused.error)
 		pg.Refused(audit.Refusal{Kind: "console:sign-in", Detail: "passkey refused", Client: r.ClientAddr()})
 		return pg.showSignIn(w, r, http.StatusUnauthorized, signInData{To: to, Problem: "signin.wrong"})
@@ -99,6 +108,13 @@ func (pg *Pages) signIn(w http.ResponseWriter, r *kit.Request) error {
 	if err != nil {
 		return err
 	}
+	return pg.enter(ctx, w, r, roster, o, credential, to)
+}
+
+// enter records a sign-in and opens its session.
+func (pg *Pages) enter(
+	ctx context.Context, w http.ResponseWriter, r *kit.Request, roster admin.Roster, o admin.Officer, credential []byte, to urls.Return,
+) error {
 	op := audit.NewOpID()
 	if err := pg.Record(ctx, audit.Session{ID: op, Requester: admin.OfficerRequester(o.Name), Client: r.ClientAddr()}); err != nil {
 		return fmt.Errorf("recording a sign-in: %w", err)

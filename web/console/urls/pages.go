@@ -84,6 +84,8 @@ func (signInURLs) Enrol() Path                  { return join("enrol") }
 func (signInURLs) EnrolOptions() Path           { return join("enrol", "options") }
 func (signInURLs) EnrolPasskey() Path           { return join("enrol", "passkey") }
 func (signInURLs) EnrolFinish() Path            { return join("enrol", "finish") }
+func (signInURLs) EnrolAndEnter() Path          { return join("enrol", "enter") }
+func (signInURLs) Waiting(ticket string) Path   { return join("enrol", "waiting").With("ticket", ticket) }
 func (signInURLs) SignOut() Path                { return join("sign-out") }
 
 type membersURLs struct{}
@@ -306,6 +308,11 @@ func (approvalsURLs) Cancel(id string) Path     { return join("approvals", id, "
 // Live is the part of a request's page that changes, for a page that shows the request in a state.
 func (approvalsURLs) Live(id string, state admin.State) Path {
 	return join("approvals", id, "live").With("state", string(state))
+}
+
+// ApproveInDevelopment exists only on a development server.
+func (approvalsURLs) ApproveInDevelopment(id string) Path {
+	return join("approvals", id, "approve-in-development")
 }
 
 // History lists the requests of a period, below a ledger entry.

@@ -105,6 +105,8 @@ func (g *Request) Run(c *cobra.Command, action string, parameters any) error {
 	hint := fmt.Sprintf("%s waits for %d officers, until %s. ", a.ID, a.Quorum, a.Expires.UTC().Format(time.RFC3339)) +
 		votingHint(&g.API, &a) + a.waitNote()
 	switch {
+	case a.State != admin.Pending: // chancery dev --approve has voted
+		return g.Await(c, &a)
 	case g.Wait:
 		fmt.Fprint(c.ErrOrStderr(), hint)
 		return g.Await(c, &a)
@@ -168,6 +170,11 @@ func (g *Request) Await(c *cobra.Command, a *Proposal) error {
 		}
 	}
 	p.End()
+	if raw == nil && g.JSON { // it had ended already
+		if a, raw, err = fetchApproval(c.Context(), &g.API, id); err != nil {
+			return err
+		}
+	}
 	if g.JSON {
 		if err := command.PrintJSON(c.OutOrStdout(), raw); err != nil {
 			return err

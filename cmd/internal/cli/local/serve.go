@@ -64,6 +64,7 @@ func devCommand() *cobra.Command {
 	c.Flags().StringVar(&d.HTTPS, "https", "127.0.0.1:8443", "address of ACME and API; later starts keep it unless they name another one")
 	c.Flags().StringVar(&d.HTTP, "http", "127.0.0.1:8080", "address of CRLs and issuer certificates; likewise")
 	c.Flags().StringVar(&d.Overlay, "config", "", "YAML file that overrides DIR/chancery.yaml")
+	c.Flags().BoolVar(&d.Approve, "approve", false, "approve every request as both development officers, and prepare a backup token")
 	c.Flags().StringVar(&d.CPUProfile, "cpuprofile", "", "write a CPU profile of the running server to this file (make bench)")
 	clockFlag(c, &clockRight)
 	c.Flags().StringVar(&level, "log", "warn", "log level for standard error: debug, info, warn, error")

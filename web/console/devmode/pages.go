@@ -1,0 +1,37 @@
+// Package devmode is the button with which an evaluator approves a request as both development officers. Only a development
+// server has this face.
+package devmode
+
+import (
+	"context"
+	"net/http"
+
+	"chancery/admin"
+	"chancery/web/console/kit"
+	"chancery/web/console/urls"
+)
+
+// Pages is this face of the console.
+type Pages struct {
+	// Approve votes with the officers' keys in the server's folder.
+	Approve func(ctx context.Context, request string) error
+}
+
+// Table returns what the face adds to the console.
+func (pg *Pages) Table() kit.Table {
+	return kit.Table{
+		Routes: []kit.Route{
+			{Path: "/console/approvals/{id}/approve-in-development", Permission: admin.Vote, Post: pg.approve, Fields: []string{"to"}},
+		},
+	}
+}
+
+// approve is POST /console/approvals/{id}/approve-in-development. It leads back to the page that has the button.
+func (pg *Pages) approve(w http.ResponseWriter, r *kit.Request) error {
+	ctx, cancel := r.Detach()
+	defer cancel()
+	if err := pg.Approve(ctx, r.PathValue("id")); err != nil {
+		return err
+	}
+	return kit.Redirect(w, urls.ParseReturn(r.Fields.Get("to")).Path())
+}

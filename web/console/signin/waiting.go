@@ -1,0 +1,134 @@
+package signin
+
+import (
+	"context"
+	"crypto/hmac"
+	"encoding/hex"
+	"encoding/json/v2"
+	"errors"
+	"net/http"
+	"slices"
+	"strings"
+
+	"chancery/admin"
+	"chancery/web/console/kit"
+	"chancery/web/console/officers"
+	"chancery/web/console/urls"
+)
+
+// waitingData is the page of someone whose passkeys are not on the roster yet.
+type waitingData struct {
+	Ticket   string
+	Approved bool
+	Request  *pendingRequest // nil: none is open
+}
+
+// pendingRequest is a request that waits for the officers, with the lines that sign it.
+type pendingRequest struct {
+	ID          string
+	Fingerprint string
+	Have, Want  int // approvals
+	Lines       []kit.Snippet
+}
+
+// ticket lets its holder see how an enrolment stands, and nothing else.
+func (pg *Pages) ticket(enrolment string) string {
+	return enrolment + "-" + hex.EncodeToString(pg.challengeMAC("waiting", []byte(enrolment))[:16])
+}
+
+// waitingPage is GET /console/enrol/waiting. It polls itself until the officers have decided.
+func (pg *Pages) waitingPage(w http.ResponseWriter, r *kit.Request) error {
+	ticket := r.URL.Query().Get("ticket")
+	id, _, _ := strings.Cut(ticket, "-")
+	if !hmac.Equal([]byte(ticket), []byte(pg.ticket(id))) {
+		return kit.ErrNotFound
+	}
+	all, err := pg.Enrolments.List(r.Context())
+	if err != nil {
+		return err
+	}
+	at := slices.IndexFunc(all, func(e admin.Enrolment) bool { return e.ID == id && len(e.Passkeys) > 0 })
+	if at < 0 {
+		return kit.ErrNotFound
+	}
+	return pg.showWaiting(w, r, all[at])
+}
+
+func (pg *Pages) showWaiting(w http.ResponseWriter, r *kit.Request, e admin.Enrolment) error {
+	h, err := pg.Board.Rosters(r.Context())
+	if err != nil {
+		return err
+	}
+	d := waitingData{Ticket: pg.ticket(e.ID), Approved: e.Used(h)}
+	if d.Approved && r.Partial {
+		return kit.RedirectPage(w, r, urls.SignIn.Waiting(d.Ticket))
+	}
+	if d.Request, err = pg.requestFor(r.Context(), r.Site.Shell, h.Current(), e); err != nil {
+		return err
+	}
+	v := r.View("", "waiting.title", d)
+	if r.Partial {
+		return bundle.ShowBlock(w, http.StatusOK, "waiting", "part", v)
+	}
+	return bundle.Show(w, http.StatusOK, "waiting", v)
+}
+
+// requestFor finds the open request that would put an enrolment's passkeys on the roster, or returns nil.
+func (pg *Pages) requestFor(ctx context.Context, shell kit.Shell, roster admin.Roster, e admin.Enrolment) (*pendingRequest, error) {
+	pending, err := pg.Board.List(ctx, admin.Pending)
+	if err != nil {
+		return nil, err
+	}
+	for _, a := range pending {
+		var p admin.RosterParameters
+		if a.Asked.Action != admin.ChangeRoster || json.Unmarshal(a.Parameters, &p) != nil {
+			continue
+		}
+		if _, _, ok := p.Roster.ByPasskey(e.Passkeys[0].ID); !ok {
+			continue
+		}
+		out := &pendingRequest{ID: a.ID, Fingerprint: admin.Fingerprint(a.Proposal), Want: a.Quorum}
+		for _, v := range a.Votes {
+			if v.Decision == admin.Approve {
+				out.Have++
+			}
+		}
+		for _, o := range roster.ShareHolders() {
+			voted := slices.ContainsFunc(a.Votes, func(v admin.VoteRecord) bool { return v.Officer == o.Name })
+			if !voted && !roster.Asked(a.Asked.Requester, o.Name) {
+				out.Lines = append(out.Lines, shell.AsOfficer("approve sign "+a.ID, o.Name))
+			}
+		}
+		return out, nil
+	}
+	return nil, nil
+}
+
+// waitingEnrolment returns the ID of the enrolment whose passkey, which is not on the roster yet, signed an assertion; or "".
+func (pg *Pages) waitingEnrolment(ctx context.Context, h admin.History, response string) (string, error) {
+	all, err := pg.Enrolments.List(ctx)
+	if err != nil {
+		return "", err
+	}
+	all = slices.DeleteFunc(all, func(e admin.Enrolment) bool { return !officers.AwaitsRoster(e, h, pg.Now()) })
+	var waiting admin.Roster
+	if waiting.RPID, waiting.Origins, err = pg.Enrolments.RP(ctx); err != nil {
+		return "", err
+	}
+	for _, e := range all {
+		waiting.Officers = append(waiting.Officers, admin.Officer{Name: e.Name, Passkeys: e.Passkeys})
+	}
+	_, credential, err := pg.verifyAssertion(ctx, toSignIn, response, waiting)
+	if _, refused := errors.AsType[*refusedPasskey](err); refused {
+		return "", nil
+	}
+	if err != nil {
+		return "", err
+	}
+	for _, e := range all {
+		if slices.ContainsFunc(e.Passkeys, func(k admin.Passkey) bool { return hmac.Equal(k.ID, credential) }) {
+			return e.ID, nil
+		}
+	}
+	return "", nil
+}
