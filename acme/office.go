@@ -90,6 +90,18 @@ func (off *Office) NewBinding(ctx context.Context, b Binding) (Binding, error) {
 	return b, nil
 }
 
+// Permitted returns the domains and networks to which the accounts of an external account key are limited; none: they are not.
+func (off *Office) Permitted(ctx context.Context, b Binding) ([]string, error) {
+	d, err := off.dirs.byName(ctx, b.Provisioner)
+	if err != nil {
+		return nil, err
+	}
+	if permit := d.Groups[b.Group].Names.Permit; len(permit) > 0 {
+		return permit, nil
+	}
+	return d.Names.Permit, nil
+}
+
 // ClientLines are commands that register with an external account key, for certbot, and for lego 5.
 func ClientLines(directory, kid, key string) []string {
 	return []string{

@@ -343,10 +343,13 @@ func (p Principal) Requester() string {
 // officer, so a login at the command line asks as a machine of that officer, who then has no vote. No real machine has its name.
 func (p Principal) Proposer() string {
 	if p.Kind == ByOfficer && p.Login != "" {
-		return "machine:@cli/" + p.Requester()
+		return LoginProposer(p.Requester())
 	}
 	return p.Requester()
 }
+
+// LoginProposer returns the [Principal.Proposer] of an officer's login at the command line.
+func LoginProposer(officer string) string { return "machine:@cli/" + officer }
 
 // MustSign reports whether the principal can ask the officers only with a signature.
 func (p Principal) MustSign() bool { return p.Kind == ByOfficer && p.Login == "" }

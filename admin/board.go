@@ -28,6 +28,8 @@ type Action struct {
 	// carried out; the error is for the requester.
 	Acts    func(parameters []byte) ([]string, error)
 	Execute Executor
+	// MayAsk refuses a requester for whom the parameters were not written; it may be nil.
+	MayAsk func(requester string, parameters []byte) error
 	// Obstacle reports what the act lacks now and an operator can supply, such as an SO PIN; it may be nil. Meanwhile the request
 	// stays pending with its votes, until it expires or is cancelled.
 	Obstacle func(ctx context.Context, effort Effort, parameters []byte) error

@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"cmp"
 	"context"
 	"slices"
 
@@ -43,6 +44,11 @@ func (b *Board) checkAsk(f inForce, a Ask) ([]byte, []string, error) {
 	if err := checkReason(parameters); err != nil {
 		return nil, nil, err
 	}
+	if action.MayAsk != nil {
+		if err := action.MayAsk(a.requester(), parameters); err != nil {
+			return nil, nil, refusal.New(refusal.BadProposal, "parameters", "%v", err)
+		}
+	}
 	acts, err := action.Acts(parameters)
 	if r := refusal.As(err); r != nil && r.Code.Source() == refusal.Officers {
 		return nil, nil, r
@@ -54,4 +60,12 @@ func (b *Board) checkAsk(f inForce, a Ask) ([]byte, []string, error) {
 		return nil, nil, err
 	}
 	return parameters, acts, nil
+}
+
+// requester returns who asks, as a proposal names them.
+func (a Ask) requester() string {
+	if a.Officer != "" {
+		return OfficerRequester(a.Officer)
+	}
+	return cmp.Or(a.Requester, AdminToken)
 }

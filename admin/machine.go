@@ -33,7 +33,7 @@ type Machine struct {
 	Kind     MachineKind
 	Secret   [32]byte // SHA-256 of the token's secret, or of the certificate's SPKI
 	Issuer   [32]byte // of a certificate: SHA-256 of the SPKI of its issuer
-	Verifier [32]byte // if not zero, the Subject of a restored token; Secret is random until the token is next presented
+	Verifier [32]byte // if not zero, the Subject of a restored or planned token; Secret is random until the token is next presented
 	Roles    []Assignment
 	Owner    string // requester who made it; it can do no more than they can give
 	Created  time.Time
@@ -315,44 +315,56 @@ func (m *Machines) AddCertificate(
 	return m.put(ctx, by, Machine{Name: name, Kind: MachineCertificate, Secret: spki, Issuer: issuer, Roles: roles}, lifetime)
 }
 
-func (m *Machines) put(ctx context.Context, by Principal, one Machine, lifetime time.Duration) (Machine, error) {
+// mayPut refuses a machine that cannot be created.
+func (m *Machines) mayPut(ctx context.Context, by Principal, one Machine, lifetime time.Duration) error {
 	if !machineName.MatchString(one.Name) {
-		return one, refusal.New(refusal.BadProposal, "name",
+		return refusal.New(refusal.BadProposal, "name",
 			"a machine's name must be 1 to 63 of a-z, 0-9, '.', '_', '-', starting with a letter or digit")
 	}
 	if lifetime < time.Minute || lifetime > MaxMachineLife {
-		return one, refusal.New(refusal.BadProposal, "lifetime", "a machine's access must last 1m to %s", MaxMachineLife)
+		return refusal.New(refusal.BadProposal, "lifetime", "a machine's access must last 1m to %s", MaxMachineLife)
 	}
 	if err := CheckAssignments(one.Roles); err != nil {
-		return one, refusal.New(refusal.BadProposal, "roles", "%v", err)
+		return refusal.New(refusal.BadProposal, "roles", "%v", err)
 	}
 	if len(one.Roles) == 0 || len(one.Roles) > maxRoles {
-		return one, refusal.New(refusal.BadProposal, "roles", "name 1 to %d roles; allowed: %v", maxRoles, Roles)
+		return refusal.New(refusal.BadProposal, "roles", "name 1 to %d roles; allowed: %v", maxRoles, Roles)
 	}
 	for _, a := range one.Roles {
 		if !by.mayGive(a) {
-			return one, refusal.New(refusal.NotAllowed, "roles",
+			return refusal.New(refusal.NotAllowed, "roles",
 				"%s cannot give the role %s to a machine: an administrator can give %v, and their own permissions",
 				by.Requester(), a, machineRoles)
 		}
 	}
-	now := m.now().UTC().Truncate(time.Second)
-	live, err := m.Storage.LiveMachines(ctx, now)
+	live, err := m.Storage.LiveMachines(ctx, m.now())
 	if err != nil {
-		return one, fmt.Errorf("listing machines: %w", err)
+		return fmt.Errorf("listing machines: %w", err)
 	}
 	for _, o := range live {
 		if o.Name == one.Name {
-			return one, refusal.New(refusal.Closed, "name",
+			return refusal.New(refusal.Closed, "name",
 				"machine %s already has access, as %s; choose another name, or revoke that first",
 				o.Name, o.ID)
 		}
 	}
 	if len(live) >= maxMachines {
-		return one, refusal.New(refusal.Closed, "", "%d machines already have access; revoke some", maxMachines)
+		return refusal.New(refusal.Closed, "", "%d machines already have access; revoke some", maxMachines)
 	}
-	one.ID, one.Owner, one.Created, one.Expires = randomHex(8), by.Requester(), now, now.Add(lifetime.Truncate(time.Second))
-	_, err = m.Ledger.Append(ctx, one.event("granted", by, ""), PutMachine{one})
+	return nil
+}
+
+func (m *Machines) put(ctx context.Context, by Principal, one Machine, lifetime time.Duration) (Machine, error) {
+	if err := m.mayPut(ctx, by, one, lifetime); err != nil {
+		return one, err
+	}
+	if one.ID == "" {
+		one.ID = randomHex(8)
+	}
+	one.Owner = by.Requester()
+	one.Created = m.now().UTC().Truncate(time.Second)
+	one.Expires = one.Created.Add(lifetime.Truncate(time.Second))
+	_, err := m.Ledger.Append(ctx, one.event("granted", by, ""), PutMachine{one})
 	if errors.Is(err, audit.ErrExists) {
 		return one, refusal.New(refusal.Closed, "", "the certificate or the name already belongs to another machine; revoke that first")
 	}

@@ -38,6 +38,7 @@ const (
 	RotateIssuer     = "rotate-issuer"           // a successor takes the place of a CA: acts.RotationParameters
 	RotateKey        = "rotate-key"              // a key gets new versions, or a schedule for them: keylife.Rotation
 	RenewMachines    = "renew-machines"          // programs keep their access for longer: [RenewMachinesParameters]
+	ConnectProgram   = "connect-program"         // a program gets a key, a policy and a credential: acts.ConnectParameters
 	RevokeMany       = "revoke-certificates"     // many certificates are revoked: [RevokeManyParameters]
 	AdoptIssuer      = "adopt-issuer"            // a CA continues here with its key and certificate: [AdoptIssuerParameters]
 	IssueCertificate = "issue-certificate"       // one certificate, under a profile that requires approval: [IssueParameters]

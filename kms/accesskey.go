@@ -12,8 +12,8 @@ import (
 // To check an AWS signature the server needs the caller's secret itself. If that followed from the database alone, a stolen dump
 // would open everything. So it also depends on a pepper that the HSMs derive, once for each start.
 
-// pepperKey is the name of the key of purpose secret that the pepper comes from.
-const pepperKey = "aws-access"
+// PepperKey is the name of the key of purpose secret that the pepper comes from.
+const PepperKey = "aws-access"
 
 // Pepper returns what the secrets of AWS access keys depend on. A development server does without the key until it has one.
 func (s *Service) Pepper(ctx context.Context) ([]byte, error) {
@@ -26,13 +26,13 @@ func (s *Service) Pepper(ctx context.Context) ([]byte, error) {
 	case c.pepper == nil || c.pepper.State() != hsmstore.KeyUsable:
 		return nil, Refuse(refusal.Denied,
 			"AWS access keys need the usable key %s: chancery key generate %[1]s --purpose secret --algorithm HMAC-256",
-			pepperKey)
+			PepperKey)
 	}
 	if known, ok := s.peppers.Load(c.pepper); ok {
 		return known.([]byte), nil
 	}
 	// Callers are not authenticated yet: however many come or hang up, the key is used once.
-	derived := s.deriving.DoChan(pepperKey, func() (any, error) {
+	derived := s.deriving.DoChan(PepperKey, func() (any, error) {
 		return s.derivePepper(context.WithoutCancel(ctx), c.pepper)
 	})
 	select {
@@ -42,7 +42,7 @@ func (s *Service) Pepper(ctx context.Context) ([]byte, error) {
 		}
 		return r.Val.([]byte), nil
 	case <-ctx.Done():
-		return nil, fmt.Errorf("%w: waiting for key %s: %w", hsmstore.ErrUnavailable, pepperKey, ctx.Err())
+		return nil, fmt.Errorf("%w: waiting for key %s: %w", hsmstore.ErrUnavailable, PepperKey, ctx.Err())
 	}
 }
 

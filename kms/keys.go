@@ -165,7 +165,7 @@ func (s *Service) catalogue(ctx context.Context) (*catalogue, error) {
 			name, number := versions.Owner(policies, k.Name(), k.Purpose(), k.Algorithm())
 			c.add(name, Version{number, k})
 		case audit.PurposeSecret:
-			if k.Name() == pepperKey {
+			if k.Name() == PepperKey {
 				c.pepper = k
 			}
 		}

@@ -37,6 +37,7 @@ import (
 	"chancery/web/rest/backups"
 	"chancery/web/rest/cas"
 	"chancery/web/rest/certificates"
+	"chancery/web/rest/connect"
 	"chancery/web/rest/keys"
 	"chancery/web/rest/ledger"
 	"chancery/web/rest/machines"
@@ -89,6 +90,7 @@ var arguments = map[string]string{
 	"encryption show": "k", "encryption rotate": "k",
 	"encryption pending": "k", "encryption trace": strings.Repeat("ab", 16),
 	"ceremony plan": "CEREMONY", "ceremony run": "CEREMONY --transcript OUT", "apply": "-f POLICIES",
+	"connect":          "web --for acme --domains web.example",
 	"profile activate": "web --file POLICIES/profiles/web.json | web --version 2", "profile draft": "web --file POLICIES/profiles/web.json",
 	"profile preview": "web --csr REQUEST", "profile retire": "web", "profile show": "web",
 }
@@ -148,6 +150,7 @@ func answers(t *testing.T, roster admin.Roster) (id string, out map[string]strin
 var notAsked = map[string][]admin.Permission{
 	"hsm share": {admin.Vote}, "hsm activate": {admin.ReadHSM}, "ca rotate": {admin.ManageHSM, admin.RevokeCertificates},
 	"ceremony run": {admin.ReadLedger, admin.ReadOfficers, admin.ManageHSM},
+	"connect":      {}, // it needs a plan from the server; TestConnectCommand has one
 	// These need a program at their socket, or another service; TestEncryptionPrograms has both.
 	"agent": {admin.OpenData}, "kms-plugin": {admin.SealData, admin.OpenData}, "reencrypt": {admin.OpenData},
 }
@@ -339,7 +342,7 @@ func TestDryRunChangesNothing(t *testing.T) {
 		}
 		for _, a := range asked {
 			// the server is asked to check only
-			checks := a == "POST /api/v1/keys/inspect" || a == "POST /api/v1/policies/plan" ||
+			checks := a == "POST /api/v1/keys/inspect" || a == "POST /api/v1/policies/plan" || a == "POST /api/v1/connections/plan" ||
 				path == "ca import-certificates" || path == "ca import-crl" || path == "sign"
 			if !strings.HasPrefix(a, "GET ") && !checks {
 				t.Errorf("%s --dry-run asks %s", path, a)
@@ -353,7 +356,7 @@ var routes = web.Routes(
 	&certificates.EarlyRenewal{}, &acmerest.Face{}, &members.Face{}, &keys.Face{},
 	&cas.Face{}, &backups.Face{}, &signingrest.Signing{}, &signingrest.Verification{},
 	&signingrest.Timestamps{}, &policies.Face{}, &ledger.Face{}, &approvals.Face{},
-	&officers.Face{}, &machines.Face{}, &settings.Face{}, &repository.Face{},
+	&officers.Face{}, &machines.Face{}, &connect.Face{}, &settings.Face{}, &repository.Face{},
 	&landing.Face{}, &sealingrest.Face{},
 )
 

@@ -30,7 +30,7 @@ func TestOneLinkAndOnePasskeySignIn(t *testing.T) {
 		manifests, _ := filepath.Glob(filepath.Join(s.Dir, "backups", "*.manifest.json"))
 		return len(manifests) > 0
 	})
-	id := s.Waiting("key", "generate", "orders", "--purpose", "sealing") // commands wait for the officers, as they always did
+	id := s.Asked("key", "generate", "orders", "--purpose", "sealing") // commands wait for the officers, as they always did
 	b.Do(chromedp.Navigate(site.ConsoleURL(s)+"approvals/"+id), browse.Click("#dev-approve"))
 	await.Until(t, "the request is done", func() bool { return strings.Contains(s.Command(0, "approve", "show", id), ", done") })
 	s.Command(0, "seal", s.TempFile("note.txt", "hello"), "--key", "orders")
@@ -45,7 +45,7 @@ func TestDevApprovesEveryRequest(t *testing.T) {
 	t.Parallel()
 	s := site.New(t)
 	s.Start()
-	earlier := s.Waiting("key", "generate", "earlier", "--purpose", "code")
+	earlier := s.Asked("key", "generate", "earlier", "--purpose", "code")
 	s.Stop()
 	s.Args = append(s.Args, "--approve")
 	s.Start()
@@ -58,7 +58,7 @@ func TestDevApprovesEveryRequest(t *testing.T) {
 
 	s.Args = s.Args[:len(s.Args)-1]
 	s.Start()
-	s.Waiting("key", "generate", "later", "--purpose", "code")
+	s.Asked("key", "generate", "later", "--purpose", "code")
 	if out := s.Command(0, "hsm", "backup", "dev-backup", "--verify", "--out", t.TempDir()); !strings.Contains(out, "manifest") {
 		t.Errorf("the backup token lacks keys:\n%s", out)
 	}
@@ -73,7 +73,8 @@ func TestWaitingPasskeyIsToldSo(t *testing.T) {
 	b.Authenticator(webauthn.AuthenticatorTransportInternal)
 	line := site.CommandLine{T: t, S: s}
 	b.Do(chromedp.Navigate(site.LinkIn(t, line.Run(0, "officer", "invite", "ada", "--role", "administrator"))),
-		browse.Click("#make"), browse.Click("#alone"), browse.Click("#finish"), browse.Shown("#waiting"))
+		browse.Click("#as-in-production summary"), browse.Click("#make"),
+		browse.Click("#alone"), browse.Click("#finish"), browse.Shown("#waiting"))
 
 	b.Do(chromedp.Navigate(site.ConsoleURL(s)+"sign-in"), browse.Click("#sign-in"), browse.Shown("#waiting"))
 	id := b.Text("#proposal-id")

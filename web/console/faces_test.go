@@ -20,7 +20,7 @@ func TestFaces(t *testing.T) {
 	f := NewFixture(t)
 	cfg := console.Config{Sessions: &kit.Sessions{Store: f.Sessions, Rosters: f.Board.Rosters}, PublicURL: f.Backend.PublicURL,
 		Now: f.Clock}
-	c, err := console.New(cfg, &machines.Pages{Machines: f.Machines})
+	c, err := console.New(cfg, &machines.Pages{Machines: f.Machines, Keys: f.Cluster.Keys})
 	if err != nil {
 		t.Fatal(err)
 	}

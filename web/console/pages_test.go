@@ -41,7 +41,8 @@ func pagePaths(f *Fixture) []string {
 		fmt.Sprintf("/console/ledger/%d", last-4), "/console/live", "/console/hsm/live",
 		"/console/step-up", "/console/keys/new", "/console/approvals", "/console/approvals?tab=mine", "/console/approvals?tab=history",
 		"/console/officers", "/console/officers/invite", "/console/officers/quorum", "/console/officers/roles?name=bob",
-		"/console/machines", "/console/machines/new",
+		"/console/machines", "/console/machines/new", "/console/connect", "/console/connect?use=signing", "/console/connect?use=acme",
+		"/console/sign", "/console/encrypt", "/console/decrypt",
 		"/console/sealing", "/console/sealing/orders", "/console/sealing/orders/pending", "/console/ciphertexts",
 		"/console/ciphertexts/" + fakesealing.ID, "/console/key-stores/aws",
 		"/console/hsm/hsm-a", "/console/hsm/hsm-c", "/console/hsm/hsm-a/live", "/console/hsm/hsm-b/drain", "/console/hsm/hsm-b/fence",
@@ -250,7 +251,7 @@ func TestTemplateRules(t *testing.T) {
 	urlAttr := regexp.MustCompile(
 		`\s(hx-(?:get|post|put|patch|delete|query|action|push-url|replace-url|boost)|href|src|action|formaction)="((?:\{\{(?:"[^"]*"|` +
 			`[^"}])*\}\}|[^"{])*)"`)
-	built := regexp.MustCompile(`^\{\{(asset|url(\.[A-Z][A-Za-z]*){2})( [.$][A-Za-z.]*| "[a-z.]+"| 0)*\}\}$`)
+	built := regexp.MustCompile(`^\{\{(asset|url(\.[A-Z][A-Za-z]*){2})( [.$][A-Za-z.]*| "[a-z.]*"| 0)*\}\}$`)
 	// Data of continue.html is a Path; html/template cares for href and action, but not for hx-*
 	fixed := map[string]bool{"href #main": true, "hx-replace-url true": true, "href {{.Data}}": true, "href {{.}}": true}
 	fixed["action {{.Data.To}}"], fixed["href {{.Here.Path}}"], fixed["href #without-order"] = true, true, true

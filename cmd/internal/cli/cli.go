@@ -12,6 +12,7 @@ import (
 	"chancery/cmd/internal/cli/cert"
 	"chancery/cmd/internal/cli/client"
 	"chancery/cmd/internal/cli/command"
+	"chancery/cmd/internal/cli/connect"
 	"chancery/cmd/internal/cli/hsm"
 	"chancery/cmd/internal/cli/key"
 	"chancery/cmd/internal/cli/local"
@@ -50,7 +51,7 @@ func AddCommands(root *cobra.Command) {
 	root.AddCommand(client.LoginCommands()...)
 	root.AddCommand(
 		officer.Command(), logins.Command(), machine.Command(), approve.Command(),
-		hsmGroup, key.Command(), cert.Command(), acme.Command(),
+		hsmGroup, key.Command(), cert.Command(), connect.Command(), acme.Command(),
 		profile.Command(), profile.ApplyCommand(), ceremony.Command(), ca.Command(), bootstrap.Command(),
 		status.Command(), notices.Command(), auditGroup,
 		signing.SignCommand(), signing.VerifyCommand(), policyGroup, signing.AgentCommand(), signing.AgentRelayCommand(),

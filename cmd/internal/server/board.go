@@ -28,8 +28,10 @@ func (s *server) newBoard(ctx context.Context) (*admin.Board, error) {
 	issuers := acts.Issuers{HSM: s.hsm, Authority: s.authority, Adoptions: s.adoptions, Log: s.log, PublicURL: s.cfg.PublicURL}
 	keys := acts.Keys{HSM: s.hsm, Authority: s.authority, Life: keyLife(s), InUse: s.keyInUse, OlderNodes: s.db.OlderNodes}
 	var board *admin.Board
+	s.connections = newConnections(s, keys, func() *admin.Machines { return s.machines(board) })
 	actions := acts.Table(
 		keys,
+		s.connections,
 		acts.KeyRotations{Keys: keys, Book: s.policies, Signer: s.files, Log: s.log},
 		acts.Members{HSM: s.hsm, Tokens: s.tokens(), Rosters: s.db.Admin().Rosters, DeviceSO: s.cfg.DeviceSO, Log: s.log},
 		acts.Backups{HSM: s.hsm, Tokens: s.tokens(), Ledger: s.ledger, Checkpoints: s.checkpoint},
@@ -65,16 +67,22 @@ func (s *server) newBoard(ctx context.Context) (*admin.Board, error) {
 
 // saveManifests writes manifests to hsm.backup_dir, if that is set. Health reports the keys that a failure leaves without one.
 func saveManifests(ctx context.Context, s *server) {
-	cfg, err := s.reload()
-	if err != nil {
-		cfg = s.cfg
-	}
-	if cfg.HSM.BackupDir == "" {
+	dir := backupDir(s)
+	if dir == "" {
 		return
 	}
-	if _, err := s.backups().SaveAll(ctx, cfg.HSM.BackupDir); err != nil {
+	if _, err := s.backups().SaveAll(ctx, dir); err != nil {
 		s.log.Error("ALARM: backup failed", "err", err)
 	}
+}
+
+// backupDir returns hsm.backup_dir as the configuration has it now, like the backup tokens.
+func backupDir(s *server) string {
+	cfg, err := s.reload()
+	if err != nil {
+		return s.cfg.HSM.BackupDir
+	}
+	return cfg.HSM.BackupDir
 }
 
 func policyActs(s *server) acts.Policies {

@@ -2,10 +2,13 @@ package server
 
 import (
 	"context"
+	"crypto/sha256"
+	"errors"
 	"os"
 	"path/filepath"
 	"time"
 
+	"chancery/audit"
 	"chancery/ca/catalog"
 	"chancery/dbstore"
 	"chancery/internal/exit"
@@ -19,6 +22,7 @@ import (
 	"chancery/web/console/backups"
 	"chancery/web/console/cas"
 	"chancery/web/console/certificates"
+	"chancery/web/console/connect"
 	"chancery/web/console/devmode"
 	"chancery/web/console/endpoints"
 	"chancery/web/console/issue"
@@ -35,6 +39,7 @@ import (
 	"chancery/web/console/settings"
 	"chancery/web/console/signin"
 	signingpages "chancery/web/console/signing"
+	"chancery/web/console/use"
 	"chancery/web/landing"
 )
 
@@ -95,7 +100,7 @@ func (s *server) consoleFaces(f *services, views certificates.SavedViews) []cons
 		&overview.Pages{
 			Cluster: s.hsm, Certificates: s.authority.Inventory, Board: f.board,
 			Orders: s.db.ACME().ACMESearchOrders, Health: s.health, Catalog: catalog, Enrolments: f.enrolments.List,
-			ACMEDirectory: s.cfg.PublicURL + "/acme/directory",
+			ACMEDirectory: s.cfg.PublicURL + "/acme/directory", First: firstUses(s),
 		},
 		&certificates.Pages{
 			Inventory: s.authority.Inventory, Revoker: s.authority.Revoker, Report: s.authority.Archive.Report, SavedViews: views,
@@ -121,7 +126,10 @@ func (s *server) consoleFaces(f *services, views certificates.SavedViews) []cons
 			Drills: f.drills, Report: s.authority.Archive.Report, Renewals: f.acmeServer.Office,
 			Profiles: s.authority.Registry.Profiles, Keys: s.hsm.Keys, Ledger: entries, Drafts: drafts,
 		},
-		&backups.Pages{Backups: s.hsm.Backups, Health: s.health.Report, Manifest: s.backups().Manifest, Ledger: entries, Drafts: drafts},
+		&backups.Pages{
+			Backups: s.hsm.Backups, Health: s.health.Report, Manifest: s.backups().Manifest, Ledger: entries, Drafts: drafts,
+			Configured: s.tokens().backupNames, Candidate: s.tokens().recipientParameters,
+		},
 		&signingpages.Pages{Signer: s.files, Examine: s.examineUpload(), Policies: s.policies.InForce, Requests: f.board.List},
 		&sealingpages.Pages{Service: s.sealer, Proof: s.ledgerView().freshUseBundle, NewToken: f.machines.NewToken},
 		&policies.Pages{
@@ -131,7 +139,9 @@ func (s *server) consoleFaces(f *services, views certificates.SavedViews) []cons
 		&ledger.Pages{Ledger: entries, Members: s.hsm.Members, Replacement: s.ledgerView().replacement},
 		&approvals.Pages{Board: f.board, Expiring: s.db.Admin().ProposalsExpiring, Drafts: drafts, Ledger: entries},
 		&officers.Pages{Ledger: entries, Rosters: f.board.Rosters, Enrolments: f.enrolments, Drafts: drafts},
-		&machines.Pages{Machines: f.machines},
+		&machines.Pages{Machines: f.machines, Keys: s.hsm.Keys},
+		&connect.Pages{Planner: s.connections, Keys: s.hsm.Keys, Request: f.board.Show, Drafts: drafts},
+		&use.Pages{Signer: s.files, Cipher: s.sealer, Keys: s.hsm.Keys},
 		&settings.Pages{Service: s.service(), Health: s.health.Report, Targets: s.cfg.NoticeSummaries()},
 		&logins.Pages{Logins: f.logins, Refused: s.ledger.Refused},
 		&account.Pages{Board: f.board, Enrolments: f.enrolments, Drafts: drafts},
@@ -149,4 +159,25 @@ func (s *server) examineUpload() signingpages.Examine {
 		defer file.Close()
 		return examiner.File(ctx, requester, file.File, "", detached)
 	}
+}
+
+// firstUses answers the overview's checklist.
+func firstUses(s *server) *overview.FirstUses {
+	signed := func(ctx context.Context) (bool, error) {
+		found, _, err := s.files.Newest(ctx, 0, 1, func(string) bool { return true })
+		return len(found) > 0, err
+	}
+	encrypted := func(ctx context.Context) (bool, error) {
+		for _, k := range s.hsm.Keys() {
+			if k.Purpose != audit.PurposeSealing {
+				continue
+			}
+			_, err := s.db.Uses().LastCreating(ctx, sha256.Sum256(k.SPKI), audit.AllEntries)
+			if !errors.Is(err, audit.ErrNotFound) {
+				return err == nil, err
+			}
+		}
+		return false, nil
+	}
+	return &overview.FirstUses{Signed: signed, Encrypted: encrypted}
 }

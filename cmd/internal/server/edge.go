@@ -22,6 +22,7 @@ import (
 	"chancery/web/rest/backups"
 	"chancery/web/rest/cas"
 	"chancery/web/rest/certificates"
+	"chancery/web/rest/connect"
 	"chancery/web/rest/keys"
 	"chancery/web/rest/ledger"
 	"chancery/web/rest/logins"
@@ -102,6 +103,7 @@ func (s *server) newEdge(ctx context.Context, f *services, pages http.Handler) (
 			Bundle: view.bundle, PublicBundle: view.publicBundle, UseBundle: view.useBundle, Erase: s.ledger.Erase,
 		},
 		&approvals.Face{Board: f.board, Key: keyLife(s).Find},
+		&connect.Face{Service: s.connections, Site: s.shell(f.landing).Site(), Request: f.board.Show},
 		&officers.Face{Board: f.board, Enrolments: f.enrolments},
 		&machines.Face{Inventory: s.authority.Inventory, Machines: f.machines, Workloads: workloads},
 		&logins.Face{Logins: f.logins},

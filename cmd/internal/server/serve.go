@@ -212,6 +212,7 @@ func (s *server) newServices(ctx context.Context, l listeners, page landing.Page
 	if err != nil {
 		return nil, err
 	}
+	s.office = acmeServer.Office
 	if err := s.outbound.trust(s.authority.Registry.Roots(), l); err != nil {
 		return nil, err
 	}

@@ -27,6 +27,7 @@ import (
 	"chancery/dbstore"
 	"chancery/hsmstore"
 	"chancery/internal/ops/acts"
+	"chancery/internal/ops/connect"
 	"chancery/internal/ops/hierarchy"
 	"chancery/internal/ops/recovery"
 	"chancery/internal/ops/successors"
@@ -87,7 +88,9 @@ type server struct {
 	planner    hierarchy.Planner
 	health     healthViews // of a serving CA
 
-	shortcuts *devShortcuts // of a serving development CA, else nil
+	office      *acme.Office
+	connections *connect.Service
+	shortcuts   *devShortcuts // of a serving development CA, else nil
 
 	unwrittenBackup atomic.Pointer[error] // from the daily backup, for health
 

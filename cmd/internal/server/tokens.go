@@ -185,6 +185,18 @@ func (t hsmTokens) Inspect(ctx context.Context, name string) (hsmstore.MemberCon
 			"the ceremony), no restart is needed", hsmstore.ErrNoMember, audit.Text(name, 64))
 }
 
+// backupNames returns the backup tokens that the configuration has now.
+func (t hsmTokens) backupNames() (names []string, err error) {
+	cfg, err := t.reload()
+	if err != nil {
+		return nil, fmt.Errorf("%w: %w", hsmstore.ErrStanding, err)
+	}
+	for _, m := range cfg.HSM.Backups {
+		names = append(names, m.Name)
+	}
+	return names, nil
+}
+
 // backupToken returns where the token of a recipient is now: the configuration is read again, so that a running server finds
 // it.
 func (t hsmTokens) backupToken(name string) (hsmstore.MemberConfig, error) {

@@ -63,6 +63,12 @@ func Derive(action string, parameters []byte) ([]string, error) {
 		return keyRotationActs(parameters)
 	case admin.RenewMachines:
 		return machineActs(parameters)
+	case admin.ConnectProgram:
+		p, err := DecodeParameters[ConnectParameters](parameters)
+		if err != nil {
+			return nil, err
+		}
+		return p.Acts()
 	case admin.CrossSign:
 		return crossActs(parameters)
 	case admin.RevokeIssuer:

@@ -19,6 +19,7 @@ import (
 	"chancery/web/console/backups"
 	"chancery/web/console/cas"
 	"chancery/web/console/certificates"
+	"chancery/web/console/connect"
 	"chancery/web/console/endpoints"
 	"chancery/web/console/issue"
 	"chancery/web/console/keys"
@@ -34,6 +35,7 @@ import (
 	"chancery/web/console/settings"
 	"chancery/web/console/signin"
 	"chancery/web/console/signing"
+	"chancery/web/console/use"
 )
 
 // Backend is what tests replace or set before the console of a fixture is built.
@@ -92,7 +94,7 @@ func (f *Fixture) Faces(b Backend, open *kit.Sessions) []console.Face {
 		&overview.Pages{
 			Cluster: f.Cluster, Certificates: b.Certificates, Board: b.Board,
 			Orders: f.Office.ACMESearchOrders, Health: fakeHealth{f}, Catalog: catalog, Enrolments: b.Enrolments.List,
-			ACMEDirectory: b.ACMEDirectory,
+			ACMEDirectory: b.ACMEDirectory, First: &overview.FirstUses{Signed: yes, Encrypted: yes},
 		},
 		&certificates.Pages{
 			Inventory: b.Certificates, Revoker: revoker, Report: b.Drills.Report, SavedViews: b.Sessions, Ledger: b.Ledger, Drafts: drafts,
@@ -129,6 +131,10 @@ func (f *Fixture) Faces(b Backend, open *kit.Sessions) []console.Face {
 		},
 		&backups.Pages{
 			Backups: fakeBackups{f}, Health: fakeHealth{f}.Report, Manifest: fakeBackups{f}.Manifest, Ledger: b.Ledger, Drafts: drafts,
+			Configured: func() ([]string, error) { return []string{"spare"}, nil },
+			Candidate: func(_ context.Context, name string) (admin.RecipientParameters, error) {
+				return admin.RecipientParameters{Name: name, Serial: "5e71a1"}, nil
+			},
 		},
 		&signing.Pages{Signer: f.Signer, Examine: examined, Policies: f.Policies.InForce, Requests: b.Board.List},
 		sealingPages(),
@@ -139,7 +145,9 @@ func (f *Fixture) Faces(b Backend, open *kit.Sessions) []console.Face {
 		&ledger.Pages{Ledger: b.Ledger, Members: f.Cluster.Members, Replacement: func(context.Context) ([]byte, error) { return nil, nil }},
 		&approvals.Pages{Board: b.Board, Expiring: b.Expiring, Drafts: drafts, Ledger: b.Ledger},
 		&officers.Pages{Ledger: b.Ledger, Rosters: b.Board.Rosters, Enrolments: b.Enrolments, Drafts: drafts},
-		&machines.Pages{Machines: b.Machines},
+		&machines.Pages{Machines: b.Machines, Keys: f.Cluster.Keys},
+		&connect.Pages{Planner: fakesealing.Planner{}, Keys: f.Cluster.Keys, Request: b.Board.Show, Drafts: drafts},
+		&use.Pages{Signer: refusingSigner{f.Signer}, Cipher: fakesealing.Service{}, Keys: f.Cluster.Keys},
 		&settings.Pages{Service: f.Service, Health: fakeHealth{f}.Report, Targets: []notices.TargetSummary{
 			{Name: "ops", To: "hooks.corp.example", Events: notices.Events[1:5]},
 			{Name: "pay", Mail: true, To: "pay@corp.example", Names: []string{"pay.corp.example"}},

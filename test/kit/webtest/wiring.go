@@ -25,6 +25,7 @@ import (
 	"chancery/web/rest/backups"
 	"chancery/web/rest/cas"
 	"chancery/web/rest/certificates"
+	"chancery/web/rest/connect"
 	"chancery/web/rest/keys"
 	"chancery/web/rest/ledger"
 	"chancery/web/rest/logins"
@@ -184,6 +185,7 @@ func (p Parts) NewServer() (*web.Server, error) {
 			UseBundle: func(ctx context.Context, done uint64, _ int) ([]byte, error) { return p.Bundle(ctx, done) },
 		},
 		&approvals.Face{Board: p.Approvals, Key: fakesealing.AnyKey},
+		&connect.Face{Service: fakesealing.Planner{}, Request: fakesealing.Connection},
 		&officers.Face{Board: p.Approvals, Enrolments: p.Officers},
 		&logins.Face{Logins: terminals},
 		&machines.Face{Inventory: role[machines.Inventory](p.CA), Machines: p.Machines, Workloads: p.Workloads},

@@ -63,7 +63,7 @@ type newBindingData struct {
 	Reusable                        bool
 	Problem                         kit.Untrusted
 	KID, Key                        string // once it is made
-	Lines                           []kit.Snippet
+	Panes                           []kit.Pane
 }
 
 // newBindingPage is GET /console/acme/bindings/new.
@@ -105,11 +105,11 @@ func (pg *Pages) newBinding(w http.ResponseWriter, r *kit.Request) error {
 			return err
 		default:
 			d.KID, d.Key = b.ID, base64.RawURLEncoding.EncodeToString(b.Key)
-			directory := acme.DirectoryURL(r.Site.PublicURL, b.Provisioner)
-			d.Lines = []kit.Snippet{
-				r.Site.Shell.Certbot(directory) + kit.Snippet(" --eab-kid="+d.KID+" --eab-hmac-key="+d.Key),
-				r.Site.Shell.Lego(directory) + kit.Snippet(" --eab --eab.kid="+d.KID+" --eab.hmac="+d.Key),
+			domains, err := pg.Office.Permitted(ctx, b)
+			if err != nil { // the key is shown only now, so its lines do with an example
+				r.Site.Log.Warn("the names of a provisioner could not be read", "id", r.ID, "err", err)
 			}
+			d.Panes = v.Panes(r.Site.Shell.Site().ACMELines(b, domains))
 		}
 	}
 	v.SetEquivalent("acme eab list", "/api/v1/acme/eab")

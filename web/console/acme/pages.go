@@ -37,6 +37,7 @@ type Office interface {
 	Try(ctx context.Context, challenge string) (validation.Report, error)
 	// NewBinding returns the key, which is shown only once.
 	NewBinding(ctx context.Context, b acme.Binding) (acme.Binding, error)
+	Permitted(ctx context.Context, b acme.Binding) ([]string, error)
 	RevokeBinding(ctx context.Context, id, by string) error
 	Deactivate(ctx context.Context, account, by string) error
 }

@@ -64,7 +64,7 @@ func TestBindingPages(t *testing.T) {
 		return w.Code, w.Body.String()
 	}
 	if code, body := make("7"); code != 200 || !strings.Contains(body, "c2VjcmV0") ||
-		!strings.Contains(body, "--server https://ca.example:8443/acme/inner/directory -d app.localhost --eab-kid="+ACMEID) {
+		!strings.Contains(body, "/acme/inner/directory&#39; --eab-kid="+ACMEID) || !strings.Contains(body, " -d lab.internal") {
 		t.Errorf("%d %s", code, body)
 	}
 	if body := v.Get(path).Body.String(); strings.Contains(body, "c2VjcmV0") || !strings.Contains(body, path+"/"+ACMEID+"/revoke") {

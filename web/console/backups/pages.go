@@ -34,8 +34,11 @@ type Pages struct {
 	Health  func(ctx context.Context) *health.Report
 	// Manifest records a manifest in the ledger and returns it with its proof.
 	Manifest func(ctx context.Context, name string) (api.BackupManifest, error)
-	Ledger   *ledger.Reader
-	Drafts   *approvals.Drafts
+	// Configured names the tokens of hsm.backups, and Candidate examines one.
+	Configured func() ([]string, error)
+	Candidate  func(ctx context.Context, name string) (admin.RecipientParameters, error)
+	Ledger     *ledger.Reader
+	Drafts     *approvals.Drafts
 }
 
 // Table returns what the face adds to the console.
@@ -47,6 +50,8 @@ func (pg *Pages) Table() kit.Table {
 			{Path: "/console/backups/{name}/verify", Permission: admin.ManageBackups, Post: pg.verifyBackup},
 			{Path: "/console/backups/{name}/manifest", Permission: admin.ManageBackups, Post: pg.downloadManifest},
 			{Path: "/console/backups/{name}/ask", Permission: admin.Propose, Post: pg.askBackup, Fields: []string{"reason"}},
+			{Path: "/console/backups/{name}/designate", Permission: admin.ManageBackups, Post: pg.designate},
+			{Path: "/console/backups/{name}/remove", Permission: admin.Propose, Post: pg.askRemoval},
 		},
 		Menu: []kit.MenuItem{{
 			Page: "backups", Text: "nav.backups", Icon: "box", Shortcut: "b",

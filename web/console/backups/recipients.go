@@ -2,6 +2,7 @@ package backups
 
 import (
 	"context"
+	"encoding/hex"
 	"fmt"
 	"net/http"
 	"slices"
@@ -30,6 +31,7 @@ type recipientRow struct {
 	To         urls.Path // makes a manifest
 	Verify     urls.Path
 	Ask        urls.Path // drafts the request to back up the missing keys
+	Raw        string    // the name, for URLs
 	Rehearse   kit.Snippet
 }
 
@@ -41,6 +43,9 @@ type backupsData struct {
 	Findings   []findingRow
 	Recipients []recipientRow
 	LeftOut    []kit.Fact
+	Candidates []string      // configured, and not designated
+	Unreadable kit.Untrusted // why the configuration cannot be read
+	LedgerID   string
 }
 
 // list is GET /console/backups.
@@ -70,6 +75,18 @@ func (pg *Pages) list(w http.ResponseWriter, r *kit.Request) error {
 		}
 		d.Recipients = append(d.Recipients, row)
 	}
+	configured, err := pg.Configured()
+	if err != nil { // the rest of the page is still true
+		d.Unreadable = kit.Untrusted(err.Error())
+	}
+	d.Candidates = slices.DeleteFunc(configured, func(name string) bool {
+		return slices.ContainsFunc(all, func(r hsmstore.RecipientStatus) bool { return r.Name == name && !r.Removed })
+	})
+	id, err := pg.Ledger.ID(ctx)
+	if err != nil {
+		return err
+	}
+	d.LedgerID = hex.EncodeToString(id[:])
 	for _, name := range facts.Unsaved() {
 		d.LeftOut = append(d.LeftOut, kit.Fact{Label: kit.Sanitize(name, 64), Text: kit.Untrusted(v.Lang.Text("backups.unsaved"))})
 	}
@@ -109,6 +126,7 @@ func (pg *Pages) recipientRow(ctx context.Context, v *kit.View, rec health.Recip
 		Restorable: rec.Restorable(),
 		Verify:     urls.Backups.Verify(rec.Name),
 		Ask:        urls.Backups.Request(rec.Name),
+		Raw:        rec.Name,
 		To:         urls.Backups.Manifest(rec.Name),
 		Rehearse:   v.Site.Shell.Local(fmt.Sprintf("hsm rehearse --manifest . --ledger %x --config site.yaml --out report.md", id[:])),
 	}
@@ -197,18 +215,4 @@ func (pg *Pages) verifyBackup(w http.ResponseWriter, r *kit.Request) error {
 	}
 	v.Data = d
 	return bundle.Show(w, http.StatusOK, "checks", v)
-}
-
-// askBackup is POST /console/backups/{name}/ask: it drafts the request to wrap what is missing.
-func (pg *Pages) askBackup(w http.ResponseWriter, r *kit.Request) error {
-	all, err := pg.Backups.RecipientStatuses(r.Context())
-	if err != nil {
-		return kit.ClusterFailure(err)
-	}
-	for _, rec := range all {
-		if rec.Name == r.PathValue("name") && !rec.Removed {
-			return pg.Drafts.Show(w, r, "backups", admin.Backup, admin.BackupParameters{Recipient: rec.Name, Serial: rec.Serial})
-		}
-	}
-	return kit.ErrNotFound
 }

@@ -211,6 +211,7 @@ func (s *Session) HasFormToken(token string) bool {
 // Close ends the session of a request. The browser drops its cookie even if the store fails.
 func (m *Sessions) Close(ctx context.Context, w http.ResponseWriter, r *Request) error {
 	http.SetCookie(w, sessionCookie("", -1))
+	dropAllTokens(w, r)
 	if err := m.Store.Write(ctx, sessions.Close{ID: r.Session.ID}); err != nil {
 		return fmt.Errorf("ending a session: %w", err)
 	}

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"chancery/admin"
+	"chancery/hsmstore"
 	"chancery/web/console/kit"
 	"chancery/web/console/officers"
 	"chancery/web/console/urls"
@@ -33,6 +34,7 @@ type Registry interface {
 // Pages is this face of the console.
 type Pages struct {
 	Machines Registry
+	Keys     func() []hsmstore.KeyInfo
 }
 
 // Table returns what the face adds to the console.

@@ -10,7 +10,13 @@ import (
 	"time"
 
 	"chancery/admin"
+	"chancery/audit"
+	"chancery/hsmstore"
+	"chancery/internal/api"
+	"chancery/internal/ops/acts"
+	"chancery/internal/ops/connect"
 	"chancery/internal/refusal"
+	"chancery/kms"
 	"chancery/web/console/kit"
 	"chancery/web/console/officers"
 	"chancery/web/console/urls"
@@ -34,7 +40,7 @@ func newMachineRow(v *kit.View, m admin.Machine) machineRow {
 		ID:       m.ID,
 		Name:     kit.Untrusted(m.Name),
 		Kind:     v.Label("machine.", string(m.Kind)),
-		Owner:    kit.Untrusted(m.Owner),
+		Owner:    v.Requester(m.Owner),
 		Created:  v.Timestamp(m.Created),
 		Expires:  v.Timestamp(m.Expires),
 		LastUsed: v.Timestamp(m.LastUsed),
@@ -77,6 +83,7 @@ type newMachineData struct {
 	Problem kit.Untrusted
 	Token   string // once it is made
 	Machine machineRow
+	Panes   []kit.Pane
 }
 
 // newMachinePage is GET /console/machines/new.
@@ -98,6 +105,12 @@ func (pg *Pages) newMachine(w http.ResponseWriter, r *kit.Request) error {
 	if err2 != nil || days < 1 || days > int(admin.MaxMachineLife/(24*time.Hour)) {
 		err = errors.Join(err, errors.New(v.Lang.Text("newmachine.days.wrong", int(admin.MaxMachineLife/(24*time.Hour)))))
 	}
+	for _, role := range roles {
+		if _, exists := pg.key(role.Key); role.Key != "" && !exists {
+			err = errors.Join(err, errors.New(v.Lang.Text("newmachine.noKey", kit.Untrusted(role.Key))))
+			break
+		}
+	}
 	if err == nil {
 		var m admin.Machine
 		d.Token, m, err = pg.Machines.NewToken(ctx, r.Session.Principal, d.Name, roles, time.Duration(days)*24*time.Hour)
@@ -109,6 +122,7 @@ func (pg *Pages) newMachine(w http.ResponseWriter, r *kit.Request) error {
 			err = errors.New(denial.Detail)
 		}
 		d.Machine = newMachineRow(v, m)
+		d.Panes = v.Panes(pg.lines(v, m, d.Token))
 	}
 	status := http.StatusOK
 	if err != nil {
@@ -116,6 +130,37 @@ func (pg *Pages) newMachine(w http.ResponseWriter, r *kit.Request) error {
 	}
 	v.Data = d
 	return bundle.Show(w, status, "newmachine", v)
+}
+
+// key finds any version of a key.
+func (pg *Pages) key(name string) (hsmstore.KeyInfo, bool) {
+	for _, k := range pg.Keys() {
+		if connect.KeyName(k.Name) == name && k.State != hsmstore.KeyDestroyed {
+			return k, true
+		}
+	}
+	return hsmstore.KeyInfo{}, false
+}
+
+// lines returns what connects a new service account: for the key that its roles are about, or else to log in.
+func (pg *Pages) lines(v *kit.View, m admin.Machine, token string) []api.Recipe {
+	_, hasAWS := pg.key(kms.PepperKey)
+	wish := acts.Wish{Name: m.Name, AWS: hasAWS}
+	for _, role := range m.Roles {
+		key, ok := pg.key(role.Key)
+		if !ok || key.Purpose != audit.PurposeSealing && !slices.Contains(connect.SigningPurposes, key.Purpose.String()) {
+			continue
+		}
+		at := slices.IndexFunc(acts.Uses, func(use acts.Use) bool {
+			needs := use.Roles(role.Key)
+			return len(needs) > 0 && !slices.ContainsFunc(needs, func(a admin.Assignment) bool { return !slices.Contains(m.Roles, a) })
+		})
+		if at >= 0 {
+			wish.Use, wish.Key, wish.Purpose = acts.Uses[at], role.Key, key.Purpose.String()
+			break
+		}
+	}
+	return v.Site.Shell.Site().Lines(wish, connect.Credential{Token: token})
 }
 
 // findMachine finds a machine by the ID in the path.

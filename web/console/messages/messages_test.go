@@ -122,7 +122,7 @@ func TestCatalogueFollowsTheSource(t *testing.T) {
 		return nil
 	}
 	const sources = "acme admin ca cmd/internal/server hsmstore internal/dn internal/jsondoc internal/ops/acts " +
-		"internal/ops/hierarchy internal/ops/health internal/ops/keylife internal/yamlfile kms signing web/console"
+		"internal/ops/connect internal/ops/hierarchy internal/ops/health internal/ops/keylife internal/yamlfile kms signing web/console"
 	for dir := range strings.FieldsSeq(sources) {
 		if err := filepath.WalkDir("../../../"+dir, read); err != nil {
 			t.Fatal(err)

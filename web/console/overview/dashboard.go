@@ -22,6 +22,7 @@ type dashboardData struct {
 	Notices []notice
 	Newest  []certificates.Row
 	Weeks   kit.Chart
+	Steps   []firstStep
 }
 
 // dashboard is GET /console/.
@@ -29,6 +30,9 @@ func (pg *Pages) dashboard(w http.ResponseWriter, r *kit.Request) error {
 	v := r.View("dashboard", "dashboard.title", nil)
 	d, err := pg.dashboardData(r.Context(), v, pg.Health.Report(r.Context()))
 	if err != nil {
+		return err
+	}
+	if d.Steps, err = pg.checklist(r); err != nil {
 		return err
 	}
 	if r.Session.Principal.MaySome(admin.ReadCertificates) {

@@ -5,6 +5,7 @@ package overview
 import (
 	"context"
 	"embed"
+	"sync"
 	"time"
 
 	"chancery/acme"
@@ -61,7 +62,11 @@ type Pages struct {
 	Orders func(ctx context.Context, f acme.OrderFilter, after acme.Cursor, limit int) ([]acme.Order, error)
 	Health Health
 
+	First *FirstUses
+
 	ACMEDirectory string // URL
+
+	taken sync.Map // the first steps that are known to be done, by name
 }
 
 // Table returns what the face adds to the console.
@@ -71,6 +76,7 @@ func (pg *Pages) Table() kit.Table {
 		Routes: []kit.Route{
 			{Path: "/console/{$}", Permission: kit.SignedIn, Get: pg.dashboard},
 			{Path: "/console/live", Permission: kit.SignedIn, Polled: true, Get: pg.dashboardLive},
+			{Path: "/console/checklist/dismiss", Permission: kit.SignedIn, Post: pg.dismissChecklist},
 			{Path: "/console/welcome", Permission: kit.SignedIn, Get: pg.welcome},
 		},
 		Menu: []kit.MenuItem{{

@@ -13,17 +13,6 @@ import (
 // The lines for ACME clients are those in docs/clients, which the tests run; a test compares the two. They assume port 80, and
 // are adjusted if the CA validates on another port.
 
-// client is an ACME client with what is to be pasted.
-type client struct {
-	Name  string
-	Parts []clientPart
-}
-
-type clientPart struct {
-	Text string // what to do with the lines
-	Code kit.Snippet
-}
-
 const (
 	caddyFile = `{
 	acme_ca DIRECTORY
@@ -44,7 +33,7 @@ certificatesResolvers:
       email: web@example.internal
       storage: /var/lib/traefik/acme.json
       keyType: EC256
-      certificatesDuration: 720    # hours: the lifetime of your CA's certificates, here 30 days
+      certificatesDuration: 2160   # hours: the lifetime of your CA's certificates, by default 90 days
       httpChallenge: {entryPoint: web}
       caCertificates: [ROOT]
 providers:
@@ -71,7 +60,7 @@ www.example.internal {
 )
 
 // clients are the clients that the page shows.
-func (pg *Pages) clients(v *kit.View) []client {
+func (pg *Pages) clients(v *kit.View) []kit.Pane {
 	shell, host := v.Site.Shell, "www.example.internal"
 	caddy, traefik, caddyDir, traefikDir := caddyFile, traefikFile, "/etc/caddy/", "/etc/traefik/"
 	if shell.DevDir != "" { // an ordinary user, in any folder
@@ -88,14 +77,20 @@ func (pg *Pages) clients(v *kit.View) []client {
 		caddy = strings.Replace(caddy, "{\n", "{\n\thttp_port "+port+"\n", 1)
 		traefik = strings.Replace(traefik, `":80"`, `":`+port+`"`, 1)
 	}
-	file := func(path, text string) clientPart {
-		return clientPart{v.Lang.Text("welcome.file", path), kit.Snippet(fill.Replace(text))}
+	file := func(path, text string) kit.PanePart {
+		return kit.PanePart{Text: v.Lang.Text("welcome.file", path), Code: kit.Snippet(fill.Replace(text))}
 	}
-	return []client{
-		{"certbot", []clientPart{{v.Lang.Text("welcome.shell"), shell.Certbot(pg.ACMEDirectory)}}},
-		{"lego", []clientPart{{v.Lang.Text("welcome.shell"), shell.Lego(pg.ACMEDirectory)}}},
-		{"Caddy", []clientPart{file(caddyDir+"Caddyfile", caddy)}},
-		{"Traefik", []clientPart{file(traefikDir+"traefik.yaml", traefik), file(traefikDir+"routers.yaml", traefikRouters)}},
+	line := func(code kit.Snippet) kit.PanePart {
+		return kit.PanePart{Text: v.Lang.Text("welcome.shell"), Code: code}
+	}
+	pane := func(title string, parts ...kit.PanePart) kit.Pane {
+		return kit.Pane{Client: title, Title: title, Parts: parts}
+	}
+	return []kit.Pane{
+		pane("certbot", line(shell.Certbot(pg.ACMEDirectory))),
+		pane("lego 5", line(shell.Lego(pg.ACMEDirectory))),
+		pane("Caddy", file(caddyDir+"Caddyfile", caddy)),
+		pane("Traefik", file(traefikDir+"traefik.yaml", traefik), file(traefikDir+"routers.yaml", traefikRouters)),
 	}
 }
 
@@ -103,7 +98,7 @@ func (pg *Pages) clients(v *kit.View) []client {
 type welcomeData struct {
 	Directory string
 	Trust     kit.Snippet
-	Clients   []client
+	Clients   []kit.Pane
 	Steps     []welcomeStep
 }
 

@@ -47,14 +47,14 @@ func TestEnrolmentPage(t *testing.T) {
 			t.Errorf("%s: %d", name, w.Code)
 		}
 	}
-	// One passkey is enough only if that is confirmed.
+	// One passkey is enough only if that is confirmed. This one is on the roster already.
 	f.Enrolments.Items[0].Passkeys = []admin.Passkey{Passkeys()["eve"].Passkey}
 	if w := v.Post("/console/enrol/finish", "secret", LinkOfEve, "passkeys", "1"); w.Code != http.StatusUnprocessableEntity ||
 		!strings.Contains(w.Body.String(), "only one passkey") {
 		t.Errorf("one passkey: %d", w.Code)
 	}
 	if w := v.Post("/console/enrol/finish", "secret", LinkOfEve, "passkeys", "1", "alone", "yes"); w.Code != 200 ||
-		!strings.Contains(w.Body.String(), "administrator has requested") {
+		!strings.Contains(w.Body.String(), "Your passkey is approved") {
 		t.Errorf("finishing: %d", w.Code)
 	}
 	// A link that was used and one that never was get one answer.

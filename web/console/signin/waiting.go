@@ -110,7 +110,7 @@ func (pg *Pages) waitingEnrolment(ctx context.Context, h admin.History, response
 	if err != nil {
 		return "", err
 	}
-	all = slices.DeleteFunc(all, func(e admin.Enrolment) bool { return !officers.AwaitsRoster(e, h, pg.Now()) })
+	all = slices.DeleteFunc(slices.Clone(all), func(e admin.Enrolment) bool { return !officers.AwaitsRoster(e, h, pg.Now()) })
 	var waiting admin.Roster
 	if waiting.RPID, waiting.Origins, err = pg.Enrolments.RP(ctx); err != nil {
 		return "", err

@@ -14,6 +14,8 @@ var (
 	Members      membersURLs
 	Keys         keysURLs
 	Backups      backupsURLs
+	Connect      connectURLs
+	Use          useURLs
 	CAs          caURLs
 	Certificates certificatesURLs
 	Officers     officersURLs
@@ -39,6 +41,8 @@ type All struct {
 	Members      membersURLs
 	Keys         keysURLs
 	Backups      backupsURLs
+	Connect      connectURLs
+	Use          useURLs
 	CAs          caURLs
 	Certificates certificatesURLs
 	Officers     officersURLs
@@ -60,6 +64,7 @@ type overviewURLs struct{}
 
 func (overviewURLs) Page() Path    { return root }
 func (overviewURLs) Live() Path    { return join("live") }
+func (overviewURLs) Dismiss() Path { return join("checklist", "dismiss") }
 func (overviewURLs) Welcome() Path { return join("welcome") }
 
 type consoleURLs struct{}
@@ -113,10 +118,12 @@ func (keysURLs) New() Path                 { return join("keys", "new") }
 
 type backupsURLs struct{}
 
-func (backupsURLs) List() Path                { return join("backups") }
-func (backupsURLs) Verify(name string) Path   { return joinNamed("backups", name, "verify") }
-func (backupsURLs) Manifest(name string) Path { return joinNamed("backups", name, "manifest") }
-func (backupsURLs) Request(name string) Path  { return joinNamed("backups", name, "ask") }
+func (backupsURLs) List() Path                 { return join("backups") }
+func (backupsURLs) Verify(name string) Path    { return joinNamed("backups", name, "verify") }
+func (backupsURLs) Manifest(name string) Path  { return joinNamed("backups", name, "manifest") }
+func (backupsURLs) Designate(name string) Path { return joinNamed("backups", name, "designate") }
+func (backupsURLs) Remove(name string) Path    { return joinNamed("backups", name, "remove") }
+func (backupsURLs) Request(name string) Path   { return joinNamed("backups", name, "ask") }
 
 type caURLs struct{}
 

@@ -32,6 +32,7 @@ type Request struct {
 	Warned       bool   // the command has called [PlanPolicies] itself
 
 	Ledger audit.LedgerID        // of the proposal that run has made
+	ID     string                // of that proposal
 	Done   func(*Proposal) error // takes the result in place of printing it; may be nil
 }
 
@@ -39,9 +40,14 @@ const remarkSeparator = "; "
 
 // Flags adds the flags of a command that asks the officers.
 func (g *Request) Flags(c *cobra.Command) {
-	g.API.Flags(c)
+	g.CallerFlags(c)
 	OfficerFlags(c, &g.officer, &g.key)
 	g.API.Officer, g.API.OfficerKey = &g.officer, &g.key
+}
+
+// CallerFlags is Flags for a request that only the caller can make, and not another officer.
+func (g *Request) CallerFlags(c *cobra.Command) {
+	g.API.Flags(c)
 	c.Flags().DurationVar(&g.Lifetime, "lifetime", admin.DefaultLifetime, "how long the request may wait, at most 168h")
 	c.Flags().StringVar(&g.Reason, "reason", "", "the reason; the officers read and sign it")
 	c.Flags().BoolVar(&g.Wait, "wait", false, "wait until the request is approved and carried out")
@@ -98,7 +104,7 @@ func (g *Request) Run(c *cobra.Command, action string, parameters any) error {
 	if !slices.Equal(p.Acts, list) || p.Parameters != admin.ParametersDigest(canonical) {
 		return exit.Errorf(exit.Verify, "the server created request %s for something else; cancel it", plaintext.Visible(a.ID))
 	}
-	g.Ledger = p.Ledger
+	g.Ledger, g.ID = p.Ledger, a.ID
 	if !g.Warned {
 		a.warn(c.Context(), c.ErrOrStderr(), &g.API)
 	}

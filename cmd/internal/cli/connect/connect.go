@@ -1,0 +1,144 @@
+// Package connect is chancery connect: one request that gives a program its key, policy and credential.
+package connect
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"io/fs"
+	"net/url"
+	"os"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"chancery/admin"
+	"chancery/cmd/internal/cli/approve"
+	"chancery/cmd/internal/cli/command"
+	"chancery/internal/api"
+	"chancery/internal/exit"
+	"chancery/internal/ops/acts"
+	"chancery/internal/ops/connect"
+	"chancery/internal/plaintext"
+	"chancery/internal/safefile"
+)
+
+type connection struct {
+	approve.Request
+	wish         acts.Wish
+	use          string
+	out, request string
+}
+
+// Command returns chancery connect.
+func Command() *cobra.Command {
+	var o connection
+	c := &cobra.Command{
+		Use: "connect NAME", Short: "Give a program its key, policy and credential, in one request",
+		Long: "NAME becomes a service account, or for ACME a provisioner. The key is generated and backed up unless it exists, and its\n" +
+			"policy is extended to the program. The API token is written to a file at once, and works when the officers have approved.\n" +
+			"The command ends with the lines to paste for that program.",
+		Example: `  chancery connect shop --key orders --wait
+  chancery connect ci --for signing --key release
+  chancery connect web --for acme --domains web.example.internal --wait
+  chancery connect --request 4f2a9c1b7d3e5a60`,
+		RunE: func(c *cobra.Command, args []string) (err error) {
+			if o.request != "" && len(args) == 0 {
+				return o.printLines(c, o.request)
+			}
+			if o.request != "" {
+				return exit.Errorf(exit.Usage, "--request shows the lines of an earlier request; leave NAME out")
+			}
+			if o.wish.Name, err = command.OneName(c, args); err != nil {
+				return err
+			}
+			return o.ask(c)
+		},
+	}
+	o.CallerFlags(c)
+	f := c.Flags()
+	f.StringVar(&o.use, "for", string(acts.Encryption), "what the program does: encryption, encrypt-only, decrypt-only, signing or acme")
+	f.StringVar(&o.wish.Key, "key", "", "the key to use or to generate; default NAME")
+	f.StringVar(&o.wish.Purpose, "purpose", "", "of a new signing key: code (the default), document or digest")
+	f.StringVar(&o.wish.Algorithm, "algorithm", "", "of a new signing key; default P-256")
+	f.IntVar(&o.wish.Days, "days", 0, "how long the credential is valid; default 365, and 7 for an external account key")
+	f.BoolVar(&o.wish.AWS, "aws", false, "the program uses the AWS KMS API; generates the key aws-access if there is none")
+	f.BoolVar(&o.wish.VendorBackup, "vendor-backup", false, "the HSM's vendor backs the key up, so it needs no backup token")
+	f.StringSliceVar(&o.wish.Domains, "domains", nil, "for ACME: the domains, with their subdomains, and networks that clients may get")
+	f.StringVar(&o.wish.Profile, "profile", "", "for ACME: the certificate profile; default tls-server")
+	f.StringVar(&o.request, "request", "", "print the lines of your earlier request with this `ID` again")
+	command.OutFlag(c, &o.out, "new file for the API token; default NAME.token")
+	command.CompleteFlag(c, "for", command.FixedWords("encryption", "encrypt-only", "decrypt-only", "signing", "acme"))
+	command.CompleteFlag(c, "purpose", command.FixedWords(connect.SigningPurposes...))
+	return command.Needs(c, admin.ReadApprovals, admin.Propose)
+}
+
+func (o *connection) ask(c *cobra.Command) error {
+	o.wish.Use = acts.Use(strings.ToLower(o.use))
+	token := admin.PlanToken()
+	if o.wish.Use != acts.ACME {
+		o.wish.TokenDigest = admin.TokenDigest(token)
+	} else if o.out != "" {
+		return exit.Errorf(exit.Usage, "--out is for an API token, and ACME clients get none")
+	}
+	var p acts.ConnectParameters
+	if err := o.API.Post(command.ChangesNothing(c.Context()), "/api/v1/connections/plan", o.wish, &p); err != nil {
+		return err
+	}
+	if p.TokenDigest != o.wish.TokenDigest {
+		return exit.Errorf(exit.Verify, "the server planned the request for another API token")
+	}
+	dry, _ := c.Flags().GetBool("dry-run")
+	if p.Use != acts.ACME && !dry { // first, so that no request lacks its token
+		o.out = cmp.Or(o.out, strings.ToLower(o.wish.Name)+".token")
+		err := safefile.WriteNew(o.out, []byte(token+"\n"), 0o600)
+		if errors.Is(err, fs.ErrExist) {
+			return exit.Errorf(exit.Usage, "%s exists; remove it, or name another file with --out", o.out)
+		}
+		if err != nil {
+			return fmt.Errorf("--out: %w", err)
+		}
+	}
+	o.Done = func(a *approve.Proposal) error { return o.printLines(c, a.ID) }
+	err := o.Run(c, admin.ConnectProgram, p)
+	if o.ID == "" && p.Use != acts.ACME && !dry {
+		return errors.Join(err, os.Remove(o.out))
+	}
+	if exit.Code(err) == exit.Pending && !o.JSON {
+		again := command.Program() + " connect --request " + o.ID
+		if p.Use != acts.ACME {
+			again += " --out " + plaintext.ShellQuote(o.out)
+			fmt.Fprintf(c.OutOrStdout(), "The API token is in %s, and works once they have approved. ", o.out)
+		}
+		fmt.Fprintf(c.OutOrStdout(), "The lines to paste:\n\n  %s\n\n", again)
+	}
+	return err
+}
+
+func (o *connection) printLines(c *cobra.Command, id string) error {
+	if o.JSON && o.request == "" {
+		return nil // the request has been printed
+	}
+	var setup api.Connection
+	path := "/api/v1/connections/" + url.PathEscape(id)
+	if o.out != "" {
+		path += "?token_file=" + url.QueryEscape(o.out)
+	}
+	if err := o.API.Get(c.Context(), path, &setup); err != nil {
+		return err
+	}
+	if len(setup.Recipes) == 0 {
+		return fmt.Errorf("request %s is not done, or its external account key is used or has expired; see %s approve show %[1]s",
+			plaintext.Visible(id), command.Program())
+	}
+	var text strings.Builder
+	for _, r := range setup.Recipes {
+		fmt.Fprintf(&text, "# %s\n", plaintext.Visible(r.Title))
+		for line := range strings.SplitSeq(r.Lines, "\n") {
+			text.WriteString(plaintext.Visible(line) + "\n")
+		}
+		text.WriteString("\n")
+	}
+	_, err := fmt.Fprint(c.OutOrStdout(), text.String())
+	return err
+}

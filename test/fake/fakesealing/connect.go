@@ -1,0 +1,36 @@
+package fakesealing
+
+import (
+	"cmp"
+	"context"
+
+	"chancery/acme"
+	"chancery/admin"
+	"chancery/internal/ops/acts"
+	"chancery/internal/ops/connect"
+	"chancery/internal/refusal"
+)
+
+// Planner grants every wish that has a name, on a server without keys and policies.
+type Planner struct{}
+
+func (Planner) Plan(_ context.Context, requester string, w acts.Wish) (acts.ConnectParameters, error) {
+	if w.Name == "" {
+		return acts.ConnectParameters{}, refusal.New(refusal.BadProposal, "name", "the name is missing")
+	}
+	w.Key = cmp.Or(w.Key, w.Name)
+	return acts.ConnectParameters{Wish: w, Owner: requester}, nil
+}
+
+func (Planner) HasBackupToken(context.Context) (bool, error) { return false, nil }
+
+func (Planner) UnusedAccountKey(context.Context, connect.Result) (acme.Binding, bool, error) {
+	return acme.Binding{}, false, nil
+}
+
+// Connection returns a pending request of the admin token, under any ID.
+func Connection(_ context.Context, id string) (*admin.Approval, error) {
+	a := &admin.Approval{ID: id, Asked: admin.Proposal{Action: admin.ConnectProgram}}
+	a.State, a.Parameters = admin.Pending, []byte(`{"name": "shop", "use": "encryption", "key": "orders", "owner": "admin-token"}`)
+	return a, nil
+}

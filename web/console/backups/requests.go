@@ -1,0 +1,50 @@
+package backups
+
+import (
+	"net/http"
+
+	"chancery/admin"
+	"chancery/hsmstore"
+	"chancery/web/console/kit"
+)
+
+// designate is POST /console/backups/{name}/designate: it examines a configured token, and drafts the request to use it.
+func (pg *Pages) designate(w http.ResponseWriter, r *kit.Request) error {
+	p, err := pg.Candidate(r.Context(), r.PathValue("name"))
+	if err != nil {
+		return kit.ClusterFailure(err)
+	}
+	return pg.Drafts.Show(w, r, "backups", admin.BackupRecipient, p)
+}
+
+// askBackup is POST /console/backups/{name}/ask: it drafts the request to wrap what is missing.
+func (pg *Pages) askBackup(w http.ResponseWriter, r *kit.Request) error {
+	rec, err := pg.recipient(r)
+	if err != nil {
+		return err
+	}
+	return pg.Drafts.Show(w, r, "backups", admin.Backup, admin.BackupParameters{Recipient: rec.Name, Serial: rec.Serial})
+}
+
+// askRemoval is POST /console/backups/{name}/remove: it drafts the request to send the token no more keys.
+func (pg *Pages) askRemoval(w http.ResponseWriter, r *kit.Request) error {
+	rec, err := pg.recipient(r)
+	if err != nil {
+		return err
+	}
+	return pg.Drafts.Show(w, r, "backups", admin.RemoveRecipient, admin.RecipientParameters{Name: rec.Name, Serial: rec.Serial})
+}
+
+// recipient finds the token in use that the path names.
+func (pg *Pages) recipient(r *kit.Request) (hsmstore.RecipientStatus, error) {
+	all, err := pg.Backups.RecipientStatuses(r.Context())
+	if err != nil {
+		return hsmstore.RecipientStatus{}, kit.ClusterFailure(err)
+	}
+	for _, rec := range all {
+		if rec.Name == r.PathValue("name") && !rec.Removed {
+			return rec, nil
+		}
+	}
+	return hsmstore.RecipientStatus{}, kit.ErrNotFound
+}

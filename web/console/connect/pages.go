@@ -1,0 +1,47 @@
+// Package connect is the console's one form that gives a program its key, policy and credential, and the page with the lines that
+// its operator pastes.
+package connect
+
+import (
+	"context"
+	"embed"
+
+	"chancery/admin"
+	"chancery/hsmstore"
+	"chancery/internal/ops/connect"
+	"chancery/web/console/approvals"
+	"chancery/web/console/kit"
+	"chancery/web/console/urls"
+)
+
+//go:embed *.html texts.*.json
+var files embed.FS
+
+var bundle = kit.NewBundle(files)
+
+// Pages is this face of the console.
+type Pages struct {
+	Planner connect.Planner
+	Keys    func() []hsmstore.KeyInfo
+	Request func(ctx context.Context, id string) (*admin.Approval, error)
+	Drafts  *approvals.Drafts
+}
+
+// Table returns what the face adds to the console.
+func (pg *Pages) Table() kit.Table {
+	return kit.Table{
+		Bundle: bundle,
+		Routes: []kit.Route{
+			{Path: "/console/connect", Permission: admin.Propose, Get: pg.formPage, Post: pg.review, Fields: formFields},
+			{
+				Path: "/console/connect/ask", Permission: admin.Propose,
+				Post: pg.submit, MaxForm: kit.LongForm, Fields: approvals.SubmitFields,
+			},
+			{Path: "/console/connect/{id}", Permission: admin.Propose, PartsPolled: true, Get: pg.setup},
+			{Path: "/console/connect/{id}/saved", Permission: admin.Propose, Post: pg.saved},
+		},
+		Unlisted:   []kit.MenuItem{{Text: "connect.title", AnyOf: []admin.Permission{admin.Propose}, To: urls.Connect.New("", "")}},
+		Explainers: map[string]kit.Explainer{admin.ConnectProgram: explain},
+		Reporters:  map[string]kit.Reporter{admin.ConnectProgram: report},
+	}
+}

@@ -1,0 +1,106 @@
+package connect
+
+import (
+	"context"
+	"net/http"
+
+	"chancery/admin"
+	"chancery/internal/ops/acts"
+	"chancery/internal/ops/connect"
+	"chancery/internal/refusal"
+	"chancery/web/console/kit"
+	"chancery/web/console/urls"
+)
+
+// setupData is the page that follows a request until the program works.
+type setupData struct {
+	acts.ConnectParameters
+	ID         string
+	State      admin.State
+	Have, Want int // approvals
+	Problem    kit.Untrusted
+	Manifests  kit.Untrusted
+	Panes      []kit.Pane
+	Token      string
+	Confirm    bool // the external account key is shown after a step-up
+}
+
+// UseName is the use as a URL takes it.
+func (d setupData) UseName() string { return string(d.Use) }
+
+// Open reports whether the request has yet to end.
+func (d setupData) Open() bool { return d.State == admin.Pending || d.State == admin.Approved }
+
+// setup is GET /console/connect/{id}. Others than the requester are led to the request.
+func (pg *Pages) setup(w http.ResponseWriter, r *kit.Request) error {
+	a, err := pg.Request(r.Context(), r.PathValue("id"))
+	if err != nil {
+		return err
+	}
+	p, result, err := connect.Read(a, r.Session.Principal.Requester())
+	if refusal.Is(err, refusal.NoSuchItem) {
+		return kit.RedirectPage(w, r, urls.Approvals.Show(a.ID))
+	}
+	if err != nil {
+		return err
+	}
+	d := setupData{ConnectParameters: p, ID: a.ID, State: a.State, Want: a.Quorum, Manifests: kit.Untrusted(result.Manifests)}
+	d.Problem = kit.Untrusted(a.Reason + a.Obsolete)
+	if d.Problem == "" {
+		d.Problem = kit.Untrusted(a.WaitsFor)
+	}
+	for _, vote := range a.Votes {
+		if vote.Decision == admin.Approve {
+			d.Have++
+		}
+	}
+	v := r.View("machines", "connect.title", &d)
+	if r.Partial && d.Open() {
+		return bundle.ShowBlock(w, http.StatusOK, "setup", "state", v)
+	}
+	if r.Partial {
+		return kit.RedirectPage(w, r, urls.Connect.Show(a.ID))
+	}
+	site := r.Site.Shell.Site()
+	if d.Token = r.KeptToken(p.TokenDigest); d.Token != "" && (d.Open() || d.State == admin.Done) {
+		d.Panes = v.Panes(site.Lines(p.Wish, connect.Credential{Token: d.Token}))
+	}
+	key, unused, err := pg.Planner.UnusedAccountKey(r.Context(), result)
+	if err != nil {
+		return err
+	}
+	if d.Confirm = unused && !r.Session.IsFresh(v.Now); unused && !d.Confirm {
+		d.Panes = v.Panes(site.ACMELines(key, p.Domains))
+	}
+	return bundle.Show(w, http.StatusOK, "setup", v)
+}
+
+// saved is POST /console/connect/{id}/saved: the browser forgets the token.
+func (pg *Pages) saved(w http.ResponseWriter, r *kit.Request) error {
+	a, err := pg.Request(r.Context(), r.PathValue("id"))
+	if err != nil {
+		return err
+	}
+	p, _, err := connect.Read(a, r.Session.Principal.Requester())
+	if err != nil {
+		return err
+	}
+	kit.DropToken(w, p.TokenDigest)
+	return kit.Redirect(w, urls.Connect.Show(a.ID))
+}
+
+// report tells the page of a request what it has made.
+func report(_ context.Context, v *kit.View, a *admin.Approval) (kit.Outcome, error) {
+	p, err := acts.DecodeParameters[acts.ConnectParameters](a.Parameters)
+	if err != nil {
+		return kit.Outcome{}, err
+	}
+	out := kit.Outcome{Text: v.Lang.Text("connect.done", kit.Untrusted(p.Name))}
+	if p.Owner == v.Session.Principal.Requester() {
+		out.Links = append(out.Links, kit.ActionLink{Text: v.Lang.Text("connect.paste"), To: urls.Connect.Show(a.ID), Main: true})
+	}
+	if p.Key != "" {
+		out.Links = append(out.Links, kit.ActionLink{Text: v.Lang.Text("connect.toKey", kit.Untrusted(p.Key)), To: urls.Keys.Show(p.Key)})
+	}
+	return out, nil
+}

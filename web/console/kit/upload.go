@@ -1,0 +1,73 @@
+package kit
+
+import (
+	"errors"
+	"io"
+	"math"
+	"mime/multipart"
+	"net/http"
+	"slices"
+	"time"
+)
+
+// UploadTime is the time limit of an upload.
+const UploadTime = 15 * time.Minute
+
+// Upload is a form with a file (RFC 7578).
+type Upload struct {
+	Parts map[string][]byte // those before the file
+	File  *multipart.Part   // not read yet, so it is never held in memory
+}
+
+// ReadUpload reads a form up to its part "file", and checks the form token. Before the file may come the parts of these names, each
+// once and together at most that many bytes.
+func ReadUpload(w http.ResponseWriter, r *Request, most int64, names ...string) (Upload, error) {
+	conn := http.NewResponseController(w)
+	_ = conn.SetReadDeadline(time.Now().Add(UploadTime)) // on failure the server's deadline for short forms applies
+	_ = conn.SetWriteDeadline(time.Now().Add(UploadTime))
+	body := &limitedBody{r.Body, most + 64<<10}
+	r.Body = body
+	u := Upload{Parts: map[string][]byte{}}
+	form, err := r.MultipartReader()
+	if err != nil {
+		return u, Failure{Status: http.StatusUnsupportedMediaType, Text: "error.form"}
+	}
+	for u.File == nil {
+		part, err := form.NextPart()
+		if err != nil {
+			return u, ErrBadForm
+		}
+		name := part.FormName()
+		_, twice := u.Parts[name]
+		switch {
+		case name == "file":
+			u.File = part
+		case twice, name != FormToken && !slices.Contains(names, name):
+			return u, ErrBadForm
+		default:
+			if u.Parts[name], err = io.ReadAll(part); err != nil {
+				return u, ErrBadForm
+			}
+		}
+	}
+	if !r.Session.HasFormToken(string(u.Parts[FormToken])) {
+		return u, Failure{Status: http.StatusForbidden, Text: "error.formToken"}
+	}
+	body.left = math.MaxInt64
+	return u, nil
+}
+
+// limitedBody fails after a number of bytes. The preamble of a form and the headers of its parts have no limit of their own.
+type limitedBody struct {
+	io.ReadCloser
+	left int64
+}
+
+func (b *limitedBody) Read(p []byte) (int, error) {
+	if b.left <= 0 {
+		return 0, errors.New("the form is too long")
+	}
+	n, err := b.ReadCloser.Read(p[:min(int64(len(p)), b.left)])
+	b.left -= int64(n)
+	return n, err
+}

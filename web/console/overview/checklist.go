@@ -1,0 +1,99 @@
+package overview
+
+import (
+	"context"
+	"net/http"
+	"slices"
+	"strings"
+
+	"chancery/admin"
+	"chancery/audit"
+	"chancery/ca"
+	"chancery/hsmstore"
+	"chancery/web/console/kit"
+	"chancery/web/console/urls"
+)
+
+// FirstUses reports what has ever been done with this CA.
+type FirstUses struct {
+	Signed, Encrypted func(context.Context) (bool, error)
+}
+
+// firstStep is one item of the checklist for a new CA.
+type firstStep struct {
+	Name string // of its texts and its element
+	Done bool
+	To   urls.Path
+}
+
+// checklistCookie is set in a browser whose user has dismissed the checklist.
+const checklistCookie = kit.CookieName + "-no-checklist"
+
+// checklist returns the first steps that the user may take, until all are done.
+func (pg *Pages) checklist(r *kit.Request) (steps []firstStep, err error) {
+	if len(r.CookiesNamed(checklistCookie)) > 0 {
+		return nil, nil
+	}
+	for _, step := range []struct {
+		name  string
+		needs admin.Permission
+		to    urls.Path
+		done  func(context.Context) (bool, error)
+	}{
+		{"certificate", admin.IssueCertificates, urls.Issue.New(), pg.hasIssued},
+		{"signature", admin.SignDocuments, urls.Use.Sign(""), pg.First.Signed},
+		{"encryption", admin.Propose, urls.Connect.New("", ""), pg.First.Encrypted},
+	} {
+		if !r.Session.Principal.May(step.needs, admin.Resource{}) {
+			continue
+		}
+		_, done := pg.taken.Load(step.name)
+		if !done {
+			if done, err = step.done(r.Context()); err != nil {
+				return nil, err
+			}
+		}
+		if done {
+			pg.taken.Store(step.name, true)
+		}
+		if step.name == "encryption" && pg.canTryEncrypting(r) {
+			step.to = urls.Use.Encrypt("")
+		}
+		steps = append(steps, firstStep{step.name, done, step.to})
+	}
+	if !slices.ContainsFunc(steps, func(s firstStep) bool { return !s.Done }) {
+		return nil, nil
+	}
+	return steps, nil
+}
+
+// canTryEncrypting reports whether there is a key with which the user may encrypt.
+func (pg *Pages) canTryEncrypting(r *kit.Request) bool {
+	return slices.ContainsFunc(pg.Cluster.Keys(), func(k hsmstore.KeyInfo) bool {
+		return k.Purpose == audit.PurposeSealing && r.Session.Principal.May(admin.SealData, admin.Resource{Key: k.Name})
+	})
+}
+
+// hasIssued reports whether anybody has asked for a certificate. The server's own are few.
+func (pg *Pages) hasIssued(ctx context.Context) (bool, error) {
+	found, err := pg.Certificates.Certificates(ctx, ca.Query{Limit: 20})
+	if err != nil {
+		return false, err
+	}
+	for _, c := range found.Certificates {
+		kind, _, _ := strings.Cut(c.Requester, ":")
+		if slices.Contains([]string{"acme", "api", "officer", "machine", "oidc"}, kind) {
+			return true, nil
+		}
+	}
+	return found.Next != 0, nil
+}
+
+// dismissChecklist is POST /console/checklist/dismiss.
+func (pg *Pages) dismissChecklist(w http.ResponseWriter, _ *kit.Request) error {
+	http.SetCookie(w, &http.Cookie{
+		Name: checklistCookie, Value: "1", Path: "/", MaxAge: 400 * 24 * 60 * 60,
+		Secure: true, HttpOnly: true, SameSite: http.SameSiteStrictMode,
+	})
+	return kit.Redirect(w, urls.Overview.Page())
+}

@@ -1,0 +1,136 @@
+package use
+
+import (
+	"encoding/base64"
+	"net/http"
+	"strings"
+	"unicode/utf8"
+
+	"chancery/admin"
+	"chancery/audit"
+	"chancery/internal/refusal"
+	"chancery/kms"
+	"chancery/kms/blob"
+	"chancery/web/console/kit"
+)
+
+// cipherData is the page that encrypts, or the one that decrypts.
+type cipherData struct {
+	Keys       []kit.Choice
+	Result     *kms.Result
+	Ciphertext string
+	Trace      string // the ciphertext's ID
+	Plaintext  kit.Snippet
+	Binary     bool // Plaintext is in base64
+}
+
+func caller(r *kit.Request) kms.Caller {
+	return kms.Caller{Principal: r.Session.Principal, Note: audit.AddressNote(r.ClientAddr())}
+}
+
+// readContext reads NAME=VALUE pairs that commas separate. It notes a mistake on the view.
+func readContext(v *kit.View) (b blob.Binding, ok bool) {
+	for pair := range strings.SplitSeq(v.Sent("context"), ",") {
+		if strings.TrimSpace(pair) == "" {
+			continue
+		}
+		name, value, isPair := strings.Cut(pair, "=")
+		name = strings.TrimSpace(name)
+		if _, twice := b.Context[name]; twice || !isPair || name == "" {
+			v.Reject("context", v.Lang.Text("encrypt.badContext"))
+			return b, false
+		}
+		if b.Context == nil {
+			b.Context = map[string]string{}
+		}
+		b.Context[name] = strings.TrimSpace(value)
+	}
+	return b, true
+}
+
+// encryptPage is GET /console/encrypt.
+func (pg *Pages) encryptPage(w http.ResponseWriter, r *kit.Request) error {
+	return pg.showEncrypt(w, r, r.View("sealing", "encrypt.title", nil), r.URL.Query().Get("key"), cipherData{})
+}
+
+func (pg *Pages) showEncrypt(w http.ResponseWriter, r *kit.Request, v *kit.View, chosen string, d cipherData) error {
+	all, err := pg.Cipher.List(r.Context(), r.Session.Principal)
+	if err != nil {
+		return err
+	}
+	var names []string
+	for _, k := range all {
+		if k.Purpose == audit.PurposeSealing.String() && k.Enabled && v.MayOn(admin.SealData, admin.Resource{Key: k.Name}) {
+			names = append(names, k.Name)
+		}
+	}
+	d.Keys = kit.Choices(names, chosen)
+	v.Data = d
+	return bundle.Show(w, statusOf(r, d), "encrypt", v)
+}
+
+func statusOf(r *kit.Request, d cipherData) int {
+	if r.Method == http.MethodPost && d.Result == nil {
+		return http.StatusUnprocessableEntity
+	}
+	return http.StatusOK
+}
+
+// encrypt is POST /console/encrypt.
+func (pg *Pages) encrypt(w http.ResponseWriter, r *kit.Request) error {
+	ctx, cancel := r.Detach()
+	defer cancel()
+	v, key := r.View("sealing", "encrypt.title", nil), r.Fields.Get("key")
+	binding, ok := readContext(v)
+	if !ok {
+		return pg.showEncrypt(w, r, v, key, cipherData{})
+	}
+	text := strings.ReplaceAll(r.Fields.Get("text"), "\r\n", "\n") // browsers send every line break as CRLF
+	result, err := pg.Cipher.Seal(ctx, caller(r), key, []byte(text), binding)
+	if refused := refusal.As(err); refused != nil {
+		v.Reject("key", v.Lang.Message(refused.Detail))
+		return pg.showEncrypt(w, r, v, key, cipherData{})
+	}
+	if err != nil {
+		return err
+	}
+	header, _ := blob.Parse(result.Ciphertext)
+	return pg.showEncrypt(w, r, v, key, cipherData{Result: &result, Ciphertext: blob.VaultText(result.Ciphertext), Trace: header.ID()})
+}
+
+// decryptPage is GET /console/decrypt.
+func (pg *Pages) decryptPage(w http.ResponseWriter, r *kit.Request) error {
+	return bundle.Show(w, http.StatusOK, "decrypt", r.View("sealing", "decrypt.title", cipherData{}))
+}
+
+// decrypt is POST /console/decrypt.
+func (pg *Pages) decrypt(w http.ResponseWriter, r *kit.Request) error {
+	ctx, cancel := r.Detach()
+	defer cancel()
+	d := &cipherData{Ciphertext: r.Fields.Get("ciphertext")}
+	v := r.View("sealing", "decrypt.title", d)
+	show := func() error { return bundle.Show(w, statusOf(r, *d), "decrypt", v) }
+	sealed, ok := blob.FromText(strings.Trim(strings.Join(strings.Fields(d.Ciphertext), ""), `"'`))
+	if !ok {
+		v.Reject("ciphertext", v.Lang.Text("decrypt.notOurs"))
+		return show()
+	}
+	binding, ok := readContext(v)
+	if !ok {
+		return show()
+	}
+	result, err := pg.Cipher.Open(ctx, caller(r), kms.Sealed{Blob: sealed, Binding: binding})
+	if refused := refusal.As(err); refused != nil {
+		v.Reject("ciphertext", v.Lang.Message(refused.Detail))
+		return show()
+	}
+	if err != nil {
+		return err
+	}
+	header, _ := blob.Parse(sealed)
+	d.Result, d.Trace, d.Plaintext = &result, header.ID(), kit.Snippet(result.Plaintext)
+	if d.Binary = !utf8.Valid(result.Plaintext) || d.Plaintext.String() != string(result.Plaintext); d.Binary {
+		d.Plaintext = kit.Snippet(base64.StdEncoding.EncodeToString(result.Plaintext))
+	}
+	return show()
+}

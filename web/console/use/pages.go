@@ -1,0 +1,64 @@
+// Package use is where people use keys themselves: they sign a file, and try encrypting and decrypting. Roles, policies and the
+// ledger apply as they do to the API.
+package use
+
+import (
+	"context"
+	"embed"
+
+	"chancery/admin"
+	"chancery/hsmstore"
+	"chancery/kms"
+	"chancery/kms/blob"
+	"chancery/signing"
+	"chancery/web/console/kit"
+	"chancery/web/console/urls"
+)
+
+//go:embed *.html texts.*.json
+var files embed.FS
+
+var bundle = kit.NewBundle(files)
+
+// Signer signs uploads; *signing.Signer is one.
+type Signer interface {
+	List(ctx context.Context) ([]signing.KeyView, error)
+	File(ctx context.Context, o signing.FileOrder, u signing.Upload) (*signing.SignedFile, error)
+}
+
+// Cipher encrypts and decrypts; *kms.Service is one.
+type Cipher interface {
+	List(ctx context.Context, p admin.Principal) ([]kms.Description, error)
+	Seal(ctx context.Context, c kms.Caller, key string, plaintext []byte, b blob.Binding) (kms.Result, error)
+	Open(ctx context.Context, c kms.Caller, in kms.Sealed) (kms.Result, error)
+}
+
+// Pages is this face of the console.
+type Pages struct {
+	Signer Signer
+	Cipher Cipher
+	Keys   func() []hsmstore.KeyInfo
+}
+
+// Table returns what the face adds to the console.
+func (pg *Pages) Table() kit.Table {
+	return kit.Table{
+		Bundle: bundle,
+		Routes: []kit.Route{
+			{Path: "/console/sign", Permission: admin.SignDocuments, Get: pg.signPage, Post: pg.sign, Upload: true},
+			{
+				Path: "/console/encrypt", Permission: admin.SealData, MaxForm: kit.LongForm,
+				Get: pg.encryptPage, Post: pg.encrypt, Fields: []string{"key", "text", "context"},
+			},
+			{ // a disclosure cannot be revoked
+				Path: "/console/decrypt", Permission: admin.OpenData, StepUp: true, MaxForm: kit.LongForm,
+				Get: pg.decryptPage, Post: pg.decrypt, Fields: []string{"ciphertext", "context"},
+			},
+		},
+		Unlisted: []kit.MenuItem{
+			{Text: "sign.title", AnyOf: []admin.Permission{admin.SignDocuments}, To: urls.Use.Sign("")},
+			{Text: "encrypt.title", AnyOf: []admin.Permission{admin.SealData}, To: urls.Use.Encrypt("")},
+			{Text: "decrypt.title", AnyOf: []admin.Permission{admin.OpenData}, To: urls.Use.Decrypt()},
+		},
+	}
+}

@@ -1,0 +1,111 @@
+package use
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"io"
+	"mime"
+	"net/http"
+	"slices"
+	"strconv"
+
+	"chancery/admin"
+	"chancery/audit"
+	"chancery/hsmstore"
+	"chancery/internal/refusal"
+	"chancery/signing"
+	"chancery/web/console/kit"
+)
+
+// defaultKey is the key that signs if none is named, as in the API.
+const defaultKey = "document"
+
+type signData struct {
+	Keys   []kit.Choice
+	Stamps bool // this CA has a key for timestamps
+}
+
+// signPage is GET /console/sign.
+func (pg *Pages) signPage(w http.ResponseWriter, r *kit.Request) error {
+	return pg.showSign(w, r, http.StatusOK, r.View("signing", "sign.title", nil), r.URL.Query().Get("key"))
+}
+
+func (pg *Pages) showSign(w http.ResponseWriter, r *kit.Request, status int, v *kit.View, chosen string) error {
+	all, err := pg.Signer.List(r.Context())
+	if err != nil {
+		return err
+	}
+	var names []string
+	for _, k := range all {
+		signsFiles := len(k.Formats) > 1 || len(k.Formats) == 1 && k.Formats[0] != signing.Digest
+		if signsFiles && v.MayOn(admin.SignDocuments, admin.Resource{Key: k.Name}) {
+			names = append(names, k.Name)
+		}
+	}
+	stamps := func(k hsmstore.KeyInfo) bool {
+		return k.Purpose == audit.PurposeTimestamp && k.State == hsmstore.KeyUsable
+	}
+	v.Data = signData{Keys: kit.Choices(names, cmp.Or(chosen, defaultKey)), Stamps: slices.ContainsFunc(pg.Keys(), stamps)}
+	return bundle.Show(w, status, "sign", v)
+}
+
+// sign is POST /console/sign. It answers with the signed file, or with the signature if that is a file of its own.
+func (pg *Pages) sign(w http.ResponseWriter, r *kit.Request) error {
+	form, err := kit.ReadUpload(w, r, 1024, "key", "timestamp")
+	if err != nil {
+		return err
+	}
+	key, name := string(form.Parts["key"]), form.File.FileName()
+	if !r.Session.Principal.May(admin.SignDocuments, admin.Resource{Key: key}) {
+		return r.Forbidden(admin.SignDocuments)
+	}
+	refuse := func(why string) error {
+		_, _ = io.Copy(io.Discard, io.LimitReader(form.File, drained)) // a browser that is still sending may not read the answer
+		if r.Partial {                                                 // for sign.js
+			http.Error(w, kit.Untrusted(why).String(), http.StatusUnprocessableEntity)
+			return nil
+		}
+		v := r.View("signing", "sign.title", nil)
+		v.Reject("file", why)
+		return pg.showSign(w, r, http.StatusUnprocessableEntity, v, key)
+	}
+	if name == "" {
+		return refuse(r.Lang.Text("sign.noFile"))
+	}
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(r.Context()), kit.UploadTime)
+	defer cancel()
+	_, stamp := form.Parts["timestamp"]
+	order := signing.Order{Key: key, Stamp: stamp, Requester: r.Session.Principal.Requester(), Client: r.ClientAddr()}
+	file, err := pg.Signer.File(ctx, signing.FileOrder{Order: order}, signing.Upload{Body: form.File, Size: -1, Name: name})
+	if refused := refusal.As(err); refused != nil {
+		return refuse(r.Lang.Message(refused.Detail))
+	}
+	switch {
+	case errors.Is(err, signing.ErrNoStamps), errors.Is(err, signing.ErrStamping), errors.Is(err, signing.ErrClock):
+		r.Site.Log.Warn("no timestamp for a signature", "id", r.ID, "err", err)
+		return refuse(r.Lang.Text("sign.noTimestamp"))
+	case errors.Is(err, signing.ErrNoKey), errors.Is(err, hsmstore.ErrNoKey):
+		return refuse(r.Lang.Text("sign.noKey", kit.Untrusted(key)))
+	case errors.Is(err, signing.ErrCrowded), errors.Is(err, signing.ErrDiskFull):
+		return kit.Failure{Status: http.StatusServiceUnavailable, Text: "error.busy", RetryAfter: 5}
+	case errors.Is(err, signing.ErrCutOff):
+		return kit.ErrBadForm
+	case err != nil:
+		return err
+	}
+	defer func() { _ = file.Close() }()
+	h := w.Header()
+	h.Set("Content-Type", "application/octet-stream")
+	h.Set("Content-Disposition", mime.FormatMediaType("attachment", map[string]string{"filename": name + file.Ending}))
+	h.Set("Chancery-Ending", file.Ending)
+	h.Set("Chancery-Entry", strconv.FormatUint(file.Receipt.Index, 10))
+	if err := file.Write(w); err != nil {
+		r.Site.Log.Warn("a signed file was not delivered", "id", r.ID, "err", err)
+		panic(http.ErrAbortHandler) // so that the browser does not keep half a file
+	}
+	return nil
+}
+
+// drained is how much of a refused file is still read, in bytes.
+const drained = 64 << 20

@@ -1,0 +1,74 @@
+// Package connect serves the routes around a request to connect a program: what a wish takes, and the lines to paste.
+package connect
+
+import (
+	"context"
+	"net/http"
+
+	"chancery/admin"
+	"chancery/internal/api"
+	"chancery/internal/ops/acts"
+	"chancery/internal/ops/connect"
+	"chancery/web"
+)
+
+// Face holds what these routes need.
+type Face struct {
+	Service connect.Planner
+	Site    connect.Site
+	Request func(ctx context.Context, id string) (*admin.Approval, error)
+}
+
+// Routes implements [web.Face].
+func (s *Face) Routes(web.Site) []web.Route {
+	return []web.Route{
+		web.Post("/api/v1/connections/plan", admin.Propose, s.plan),
+		web.Get("/api/v1/connections/{id}", admin.Propose, s.lines),
+	}
+}
+
+// plan handles POST /api/v1/connections/plan. It stores nothing.
+func (s *Face) plan(c web.Context) error {
+	var wish acts.Wish
+	if err := web.ReadJSON(c, &wish); err != nil {
+		return err
+	}
+	p, err := s.Service.Plan(c.Request().Context(), web.Principal(c).Requester(), wish)
+	if err != nil {
+		return err
+	}
+	return web.WriteJSON(c, http.StatusOK, p)
+}
+
+// lines handles GET /api/v1/connections/{id}, for the requester.
+func (s *Face) lines(c web.Context) error {
+	values, err := web.ReadQuery(c, "token_file")
+	if err != nil {
+		return err
+	}
+	a, err := s.Request(c.Request().Context(), web.Param(c, "id", ""))
+	if err != nil {
+		return err
+	}
+	p, result, err := connect.Read(a, web.Principal(c).Requester())
+	if err != nil {
+		return err
+	}
+	out := api.Connection{Recipes: []api.Recipe{}}
+	if p.Use != acts.ACME {
+		credential := connect.Credential{File: values.Get("token_file")}
+		if credential.File == "" {
+			credential.File = p.Name + ".token"
+		}
+		out.Recipes = s.Site.Lines(p.Wish, credential)
+	}
+	b, unused, err := s.Service.UnusedAccountKey(c.Request().Context(), result)
+	if err != nil {
+		return err
+	}
+	if unused {
+		out.Recipes = s.Site.ACMELines(b, p.Domains)
+	}
+	c.Response().Header().Set("Cache-Control", "no-store")
+	return web.WriteJSON(c, http.StatusOK, out)
+}
