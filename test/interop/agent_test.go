@@ -66,6 +66,7 @@ func TestAgent(t *testing.T) {
 	cli.Approve(nil, "key", "generate", "program", "--purpose", "digest", "--algorithm", "RSA-3072")
 	cli.Approve(nil, "key", "generate", "shop", "--purpose", "digest", "--algorithm", "RSA-PSS-2048")
 	p.Do(strings.TrimSpace(p.Block("token")) + " --role signer,key=shop --dir " + s.Dir)
+	p.Do(p.Block("login"))
 	agent := strings.TrimSpace(p.Block("agent")) + " --allow " + p.Worker + "=shop"
 	log, end := p.Serve(agent, "Programs find it")
 	p.Do(p.Block("environment"))

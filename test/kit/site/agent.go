@@ -66,6 +66,7 @@ func NewPKCS11Page(s *Site) *PKCS11Page {
 		"PATH=" + filepath.Dir(program.Chancery) + ":/usr/sbin:" + os.Getenv("PATH"),
 		"P11_KIT_SERVER_ADDRESS=unix:path=" + dir + "/agent.sock",
 		"PKCS11_MODULE_PATH=" + modules[0],
+		"CHANCERY_CONFIG_DIR=" + t.TempDir(),
 	}
 	p.replace = strings.NewReplacer("/run/chancery", dir, "/etc/chancery/root.pem", filepath.Join(s.Dir, "root.pem"), "/etc/chancery", dir,
 		"/etc/nginx", dir, "https://ca.example.internal", s.URL(""),

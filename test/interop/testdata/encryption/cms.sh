@@ -8,5 +8,5 @@ decrypt --hash-algorithm SHA-1 --mgf MGF1-SHA1
 cmp opened secret
 refused CKR_ decrypt --hash-algorithm SHA256 --mgf MGF1-SHA256
 chancery sealing trace bare > trace
-test "$(grep -c 'decrypt  *done  *machine:aws-2' trace)" = 1
+test "$(grep -c 'decrypt  *done  *aws-2 ' trace)" = 1
 grep 'decrypt  *refused' trace

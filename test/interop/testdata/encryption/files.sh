@@ -2,14 +2,14 @@ head -c 200000 /dev/urandom > report.pdf
 . ./doc.files > trace
 cmp report.pdf copy.pdf
 grep 'data-key  *done .*context.customer=42' trace
-grep 'open  *done .*context.customer=42' trace
+grep 'decrypt  *done .*context.customer=42' trace
 refused exists chancery open report.pdf.sealed
 head -c 150000 report.pdf.sealed > short.sealed
 refused incomplete chancery open short.sealed
 test ! -e short
 LC_ALL=C sed '2s/"42"/"43"/' report.pdf.sealed > other.sealed
 refused 'another context' chancery open other.sealed
-chancery sealing trace other.sealed | grep 'open  *refused .*context.customer=43'
+chancery sealing trace other.sealed | grep 'decrypt  *refused .*context.customer=43'
 chancery seal - --key orders < secret | chancery open - | cmp - secret
 
 # Out to each of the other protocols and in again. This server plays their part too.

@@ -11,5 +11,5 @@ vault server -dev -dev-root-token-id root > vault.log 2>&1 &
 await $! curl -fsS -H 'X-Vault-Token: root' -d '{"type": "transit"}' $VAULT_ADDR/v1/sys/mounts/transit
 vault write -field ciphertext transit/encrypt/old plaintext=aGk= > theirs
 chancery reseal theirs --from vault:transit/old --to orders --out ours
-chancery sealing trace ours | grep 'seal  *done'
+chancery sealing trace ours | grep 'encrypt  *done'
 test "$(vault write -field plaintext transit/decrypt/old ciphertext="$(chancery reseal ours --to vault:old)")" = aGk=
