@@ -1,7 +1,6 @@
 package cmdline
 
 import (
-	"cmp"
 	"fmt"
 	"io"
 	"slices"
@@ -19,7 +18,11 @@ type Group struct{ Title, Names string }
 func Finish(root *cobra.Command, groups ...Group) {
 	root.SetFlagErrorFunc(flagError)
 	root.SetHelpFunc(func(c *cobra.Command, _ []string) {
-		fmt.Fprintf(c.OutOrStdout(), "%s\n", strings.TrimSpace(cmp.Or(c.Long, c.Short+".")))
+		about := c.Long
+		if !strings.HasPrefix(about, c.Short[:min(len(c.Short), 20)]) { // some begin with their own summary
+			about = c.Short + ".\n\n" + about
+		}
+		fmt.Fprintln(c.OutOrStdout(), strings.TrimSpace(about))
 		writeUsage(c.OutOrStdout(), c, groups)
 	})
 	nameProgram(root)

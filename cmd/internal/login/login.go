@@ -112,6 +112,10 @@ func (a *attempt) run(c *cobra.Command, args []string) error {
 	}
 	fmt.Fprintf(c.OutOrStdout(), "Logged in to %s as %s%s. The current context is %s.\n",
 		a.Server, plaintext.Visible(stored.Identity), until(stored.Expires), stored.Name)
+	if previous != nil && previous.Identity != stored.Identity {
+		fmt.Fprintf(c.ErrOrStderr(), "It replaces the login as %s. To keep several, give each a name with --context.\n",
+			plaintext.Visible(previous.Identity))
+	}
 	a.noteOverrides(c, &stored)
 	if previous != nil && previous.Token != stored.Token {
 		previous.Pinned = stored.Pinned

@@ -79,6 +79,7 @@ func convertFile(c *cobra.Command, file, out string, convert func(io.Writer, io.
 // a stored login has no equals sign.
 func encryptionContextFlag(c *cobra.Command, into *map[string]string, usage string) {
 	c.Flags().StringToStringVar(into, "encryption-context", nil, usage)
+	c.Flags().Lookup("encryption-context").DefValue = ""
 	f := c.Flags().Lookup("context")
 	f.Value = eitherContext{Value: f.Value, pairs: c.Flags().Lookup("encryption-context").Value}
 }
@@ -127,7 +128,7 @@ func SealCommand() *cobra.Command {
 	}
 	r.Flags(c)
 	c.Flags().StringVar(&q.Key, "key", "", "the encryption key")
-	encryptionContextFlag(c, &q.Context, "`NAME=VALUE,…` that is recorded with each use, and readable in the encrypted file")
+	encryptionContextFlag(c, &q.Context, "`NAME=VALUE` pairs that are recorded with each use, and readable in the encrypted file")
 	c.Flags().StringVar(&out, "out", "", "new file, or - for standard output; default FILE"+sealedEnding)
 	command.CompleteFlag(c, "key", sealingNames)
 	return command.Needs(c, admin.SealData)
