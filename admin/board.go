@@ -215,7 +215,7 @@ func (b *Board) Propose(ctx context.Context, a Ask) (*Approval, error) {
 	}
 	leaf, err := b.cfg.Ledger.Append(ctx, audit.Event(audit.OpProposal, fields), PutProposal{rec})
 	if errors.Is(err, audit.ErrExists) {
-		return nil, refusal.New(refusal.Closed, "proposal", "this exact proposal was already submitted; make a new one")
+		return nil, refusal.New(refusal.Closed, "proposal", "this exact request was already submitted; make a new one")
 	}
 	if err != nil {
 		return nil, fmt.Errorf("recording the proposal: %w", err)
@@ -236,7 +236,7 @@ func (b *Board) Room(ctx context.Context, requester string) error {
 		return fmt.Errorf("listing proposals: %w", err)
 	}
 	if len(waiting) == maxPending {
-		return refusal.New(refusal.Closed, "", "%d proposals are already waiting for the officers; decide or cancel some", maxPending)
+		return refusal.New(refusal.Closed, "", "%d requests are already waiting for the officers; decide or cancel some", maxPending)
 	}
 	if requester != "" && requester != AdminToken && askedBy(waiting, requester) >= maxAsked {
 		return refusal.New(refusal.Closed, "", "%d requests from %s are already waiting for the officers; let them decide first",
@@ -251,7 +251,7 @@ func (b *Board) proposal(f inForce, a Ask, parameters []byte, acts []string) (p 
 	terms := f.terms(b.cfg.Ledger.ID())
 	if a.Officer == "" {
 		if len(a.Proposal)+len(a.Signature) > 0 {
-			return p, nil, nil, refusal.New(refusal.BadProposal, "officer", "a signed proposal must name its officer")
+			return p, nil, nil, refusal.New(refusal.BadProposal, "officer", "a signed request must name its officer")
 		}
 		if a.Requester == "" {
 			a.Requester = AdminToken
@@ -335,9 +335,9 @@ func (b *Board) Vote(ctx context.Context, id string, v Ballot) (*Approval, error
 		PutVote{Proposal: rec.Hash, Officer: o.Name, SPKI: key, Decision: v.Decision, Signature: v.Signature, At: b.cfg.Now()})
 	switch {
 	case errors.Is(err, audit.ErrExists):
-		return nil, refusal.New(refusal.VoteRefused, "officer", "officer %s has already voted on this proposal; a vote is final", o.Name)
+		return nil, refusal.New(refusal.VoteRefused, "officer", "officer %s has already voted on this request; a vote is final", o.Name)
 	case errors.Is(err, audit.ErrConflict):
-		return nil, refusal.New(refusal.Closed, "", "the proposal was decided in the meantime")
+		return nil, refusal.New(refusal.Closed, "", "the request was decided in the meantime")
 	case err != nil:
 		return nil, fmt.Errorf("recording the vote: %w", err)
 	}
@@ -363,19 +363,19 @@ func (b *Board) mayVote(f inForce, rec Record, v Ballot) (o Officer, key []byte,
 	case audit.Text(v.Reason, maxReason) != v.Reason:
 		return o, nil, refusal.New(refusal.BadProposal, "reason", "reason must be plain text of at most %d bytes", maxReason)
 	case rec.State != Pending:
-		return o, nil, refusal.New(refusal.Closed, "", "the proposal is %s; voting is closed", rec.State)
+		return o, nil, refusal.New(refusal.Closed, "", "the request is %s; voting is closed", rec.State)
 	case p.Ledger != b.cfg.Ledger.ID():
-		return o, nil, refusal.New(refusal.VoteRefused, "", "the proposal belongs to another ledger")
+		return o, nil, refusal.New(refusal.VoteRefused, "", "the request belongs to another ledger")
 	case p.Roster != f.digest:
 		return o, nil, refusal.New(refusal.VoteRefused, "",
-			"the officers or the quorum have changed since the proposal was made; make a new one")
+			"the officers or the quorum have changed since the request was made; make a new one")
 	case p.Policy != f.roster.PolicyDigest():
-		return o, nil, refusal.New(refusal.VoteRefused, "", "the policy has changed since the proposal was made; make a new one")
+		return o, nil, refusal.New(refusal.VoteRefused, "", "the policy has changed since the request was made; make a new one")
 	case now.Before(p.NotBefore):
-		return o, nil, refusal.New(refusal.VoteRefused, "", "the proposal is valid from %s; the server's time is %s",
+		return o, nil, refusal.New(refusal.VoteRefused, "", "the request is valid from %s; the server's time is %s",
 			p.NotBefore.Format(time.RFC3339), now.UTC().Format(time.RFC3339))
 	case !now.Before(p.Expires):
-		return o, nil, refusal.New(refusal.Closed, "", "the proposal expired at %s; make a new one", p.Expires.Format(time.RFC3339))
+		return o, nil, refusal.New(refusal.Closed, "", "the request expired at %s; make a new one", p.Expires.Format(time.RFC3339))
 	case !ok || !f.roster.Votes(o):
 		return o, nil, refusal.New(refusal.VoteRefused, "officer", "%q is not a voting officer of this CA", audit.Text(v.Officer, 64))
 	case asksAs(p.Requester, o.Name):
@@ -518,7 +518,7 @@ func (b *Board) Cancel(ctx context.Context, id string) (*Approval, error) {
 	}
 	err = b.end(ctx, rec, Pending, Cancelled, nil, "")
 	if errors.Is(err, audit.ErrConflict) {
-		return nil, refusal.New(refusal.Closed, "", "the proposal is no longer pending; only pending proposals can be cancelled")
+		return nil, refusal.New(refusal.Closed, "", "the request is no longer pending; only pending requests can be cancelled")
 	}
 	if err != nil {
 		return nil, err
@@ -529,7 +529,7 @@ func (b *Board) Cancel(ctx context.Context, id string) (*Approval, error) {
 func (b *Board) record(ctx context.Context, id string) (Record, error) {
 	rec, err := b.cfg.Storage.Proposal(ctx, id)
 	if errors.Is(err, audit.ErrNotFound) {
-		return rec, refusal.New(refusal.NoSuchItem, "id", "there is no proposal with this id")
+		return rec, refusal.New(refusal.NoSuchItem, "id", "there is no request with this id")
 	}
 	if err == nil && ProposalHash(rec.Proposal) != rec.Hash {
 		err = fmt.Errorf("%w: proposal %s does not match its hash", audit.ErrTampered, id)

@@ -141,7 +141,7 @@ func (m *Machines) ByToken(ctx context.Context, token string) (Principal, error)
 func MACKey(token string) ([]byte, error) {
 	_, secret, ok := strings.Cut(strings.TrimPrefix(token, tokenPrefix), "_")
 	if !ok || !strings.HasPrefix(token, tokenPrefix) || len(secret) != 64 {
-		return nil, errors.New("it is not a machine API token; chancery machine new-token creates one")
+		return nil, errors.New("it is not a machine API token; chancery service-account new-token creates one")
 	}
 	sum := sha256.Sum256([]byte(secret))
 	return macKey(sum), nil

@@ -80,7 +80,7 @@ func (r Roster) VerifyVote(o Officer, spki []byte, d Decision, proposal, signatu
 			err = a.Verify(spki, r.RPID, r.Origins, ApprovalDigest(d, proposal))
 		}
 		if err != nil {
-			return fmt.Errorf("the passkey of officer %s did not sign %q of exactly this proposal: %w", o.Name, d, err)
+			return fmt.Errorf("the passkey of officer %s did not sign %q of exactly this request: %w", o.Name, d, err)
 		}
 		return nil
 	}
@@ -91,7 +91,7 @@ func (r Roster) VerifyVote(o Officer, spki []byte, d Decision, proposal, signatu
 	key, ok := pub.(*ecdsa.PublicKey)
 	sum := sha256.Sum256(VoteText(d, proposal))
 	if !ok || !ecdsa.VerifyASN1(key, sum[:], signature) {
-		return fmt.Errorf("the signature is not by officer %s over %q of exactly this proposal", o.Name, d)
+		return fmt.Errorf("the signature is not by officer %s over %q of exactly this request", o.Name, d)
 	}
 	return nil
 }

@@ -299,7 +299,7 @@ func (cu *Custody) drawPIN(ctx context.Context, auth protocol.Mandate, m *member
 	if n := len(roster.ShareHolders()); n < roster.Quorum {
 		return fmt.Errorf(
 			"%w: the PIN of an offline member is held in shares, of which %d are needed, and %d officers have a CLI key for one; "+
-				"give others one first: chancery officer change", ErrStanding, roster.Quorum, n)
+				"give others one first: chancery people change", ErrStanding, roster.Quorum, n)
 	}
 	cfg := m.cfg
 	cfg.LendPIN = nil

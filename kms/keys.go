@@ -230,7 +230,7 @@ func (s *Service) KeyByID(ctx context.Context, p admin.Principal, id blob.KeyID)
 		return k, nil
 	}
 	return nil, Refuse(refusal.NoSuchItem,
-		"there is no such key of the purpose sealing, decrypt or digest, or you have no role for it; chancery sealing list shows yours")
+		"there is no such key of the purpose sealing, decrypt or digest, or you have no role for it; chancery encryption list shows yours")
 }
 
 // Created returns when a version came into this ledger.

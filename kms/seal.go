@@ -104,7 +104,7 @@ func (s *Service) run(
 	case errors.Is(err, hsmstore.ErrNoKey): // since the check
 		err = cmp.Or(u.checkState(), err)
 	case errors.Is(err, blob.ErrInvalid), errors.Is(err, hsmstore.ErrRefused):
-		err = Refuse(refusal.BadCiphertext, "%v; chancery sealing trace %x shows its uses with their contexts",
+		err = Refuse(refusal.BadCiphertext, "%v; chancery encryption trace %x shows its uses with their contexts",
 			blob.ErrInvalid, keyuse.Subject(lane.Op, message))
 	}
 	if err != nil {
@@ -237,7 +237,7 @@ func (s *Service) prepareOpen(ctx context.Context, c Caller, in Sealed, permissi
 	h, ok := blob.Parse(in.Blob)
 	if !ok || len(in.Blob) < blob.HeaderSize+blob.TagSize {
 		return nil, Refuse(refusal.BadCiphertext,
-			"this is not a ciphertext of Chancery; chancery reseal converts those of AWS KMS and Vault")
+			"this is not a ciphertext of Chancery; chancery reencrypt converts those of AWS KMS and Vault")
 	}
 	if in.Key != "" && blob.IDOf(in.Key) != h.Key {
 		return nil, Refuse(refusal.WrongKey, "the ciphertext was not sealed with key %s", in.Key)

@@ -46,7 +46,7 @@ func (s *Signer) File(ctx context.Context, o FileOrder, u Upload) (*SignedFile, 
 	if v.Policy.Approval {
 		return nil, refusal.New(refusal.NeedsVotes, "key",
 			"officers must approve each signature of key %s, and uploads cannot wait for approval; "+
-				"chancery-sign FILE --key %s --wait-approval asks them and waits", o.Key, o.Key)
+				"chancery-sign FILE --key %s --wait asks them and waits", o.Key, o.Key)
 	}
 	if o.Format != "" && !slices.Contains(v.Formats, o.Format) {
 		return nil, refusal.New(refusal.AgainstPolicy, "format", "key %s signs %v, not %s", o.Key, v.Formats, audit.Text(o.Format, 32))

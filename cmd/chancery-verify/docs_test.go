@@ -14,9 +14,14 @@ import (
 func TestDocsCommands(t *testing.T) {
 	var usage strings.Builder
 	run([]string{"-h"}, io.Discard, &usage)
-	c := &cobra.Command{Use: "chancery-verify", CompletionOptions: cobra.CompletionOptions{DisableDefaultCmd: true}}
-	for _, name := range manual.Find(`(?m)^  -(\S+)`, usage.String()) {
-		c.Flags().String(name, "", "")
+	_, examples, _ := strings.Cut(usage.String(), "Examples:")
+	program := func() *cobra.Command {
+		c := &cobra.Command{Use: "chancery-verify", Example: examples, CompletionOptions: cobra.CompletionOptions{DisableDefaultCmd: true}}
+		for _, name := range manual.Find(`(?m)^  -(\S+)`, usage.String()) {
+			c.Flags().String(name, "", "")
+		}
+		return c
 	}
-	manual.CheckCommands(t, c)
+	manual.CheckCommands(t, program())
+	manual.CheckExamples(t, program)
 }

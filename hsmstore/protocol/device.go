@@ -69,5 +69,5 @@ func Cure(member string, err error) string {
 	case errors.Is(err, ErrModule):
 		what = "repair the PKCS#11 module"
 	}
-	return what + "; the member then returns automatically. For details: chancery doctor --member " + member
+	return what + "; the member then returns automatically. For details: chancery doctor --hsm " + member
 }

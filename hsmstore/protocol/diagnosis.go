@@ -69,12 +69,12 @@ func (s Step) Failed() bool { return !s.OK && !s.Skipped }
 
 // Commands that many codes lead to.
 const (
-	NextDoctor = "chancery doctor --member MEMBER"
+	NextDoctor = "chancery doctor --hsm MEMBER"
 	NextSlots  = "pkcs11-tool --module MODULE --list-token-slots"
-	NextVendor = "check the vendor's log and tools for the state of the HSM, then chancery doctor --member MEMBER"
+	NextVendor = "check the vendor's log and tools for the state of the HSM, then chancery doctor --hsm MEMBER"
 	NextPIN    = "put the right PIN where pin: of member MEMBER points, before starting anything that would retry the wrong one; " +
-		"then chancery doctor --member MEMBER"
-	NextReport = "keep the output of chancery doctor --member MEMBER --json and ask the vendor"
+		"then chancery doctor --hsm MEMBER"
+	NextReport = "keep the output of chancery doctor --hsm MEMBER --json and ask the vendor"
 	NextCopy   = "chancery hsm qualify shows what this HSM offers; choose another algorithm or replication method for it"
 )
 

@@ -23,7 +23,7 @@ const (
 
 // Errors for input that cannot be opened.
 var (
-	ErrFormat  = errors.New("it is not a file that chancery seal wrote")
+	ErrFormat  = errors.New("it is not a file that chancery encrypt wrote")
 	ErrDamaged = errors.New("the file was changed or is incomplete")
 )
 

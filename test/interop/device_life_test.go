@@ -144,7 +144,7 @@ func badDays(p *site.OnDevices) {
 		}
 	}
 	ctl.SetAbsent(true)
-	if m := once(p, hsmstore.Down); m.Why == "" || !strings.Contains(m.Cure, "chancery doctor --member one") {
+	if m := once(p, hsmstore.Down); m.Why == "" || !strings.Contains(m.Cure, "chancery doctor --hsm one") {
 		p.T.Errorf("without its token: %+v", m)
 	}
 	p.Says(6, "not up", "hsm", "verify")

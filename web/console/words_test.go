@@ -28,7 +28,7 @@ func TestMessagesInJapanese(t *testing.T) {
 	v.Lang = "ja"
 	Has(t, v.Get("/console/"), 200, "モジュールを使用できません")
 	for _, page := range []string{"/console/hsm", "/console/hsm/hsm-c"} {
-		Lacks(t, Has(t, v.Get(page), 200, "モジュールを使用できません", "修復してください。その後", "doctor --member hsm-c"), "repair the")
+		Lacks(t, Has(t, v.Get(page), 200, "モジュールを使用できません", "修復してください。その後", "doctor --hsm hsm-c"), "repair the")
 	}
 	token := f.FormTokenOf(v)
 	Has(t, v.Post("/console/certificates/new", "form_token", token, "profile", "mtls", "names", "a..b"), 422, "は有効な名前ではありません")

@@ -46,7 +46,7 @@ func (s *Face) landing(c web.Context) error {
 		RootsURL:        s.site.HTTPBase + "/roots.pem",
 		RootsP7CURL:     s.site.HTTPBase + "/roots.p7c",
 		RootsProfileURL: s.site.HTTPBase + "/roots.mobileconfig",
-		BootstrapLine: cmp.Or(l.Program, "chancery") + " bootstrap --url " + s.site.HTTPBase + " --fingerprint " +
+		BootstrapLine: cmp.Or(l.Program, "chancery") + " bootstrap --server " + s.site.HTTPBase + " --fingerprint " +
 			l.RootFingerprint + " --install",
 		CheckpointURL: s.site.Base + "/ledger/checkpoint",
 		OpenAPIURL:    s.site.Base + "/api/v1/openapi.yaml",

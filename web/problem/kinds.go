@@ -87,8 +87,8 @@ var Kinds = []Kind{
 	{BadStatement, 400, "Bad statement", "The request's description of the file does not match its format, so nothing can be signed.",
 		"chancery sign FILE builds the statement and puts the signature where it belongs. The detail says what is wrong.", 0},
 	{BadCiphertext, 400, "Bad ciphertext", "The ciphertext was changed, or belongs to another key or context.",
-		"Send it unchanged, with the context that it was sealed with. chancery sealing trace shows that context.", 0},
-	{BadProposal, 400, "Bad proposal", "The act submitted for approval is unknown, incomplete or could not be carried out.",
+		"Send it unchanged, with the context that it was sealed with. chancery encryption trace shows that context.", 0},
+	{BadProposal, 400, "Request not accepted", "The request to the officers is unknown, incomplete or could not be carried out.",
 		"The detail says what is allowed; chancery key generate and chancery approve do all of it.", 0},
 	{TokenRefused, 400, "Token refused", "The ID token of the build gives no access: it is malformed, has expired, " +
 		"is for another audience, or its claims match nothing in the configuration.",
@@ -101,10 +101,10 @@ var Kinds = []Kind{
 		"Use this server's own pages, or a program that is not a browser.", 0},
 	{Forbidden, 403, "Not permitted",
 		"The caller is authenticated, but has no role that allows this, or not for this issuer, profile or key.",
-		"GET /api/v1/whoami lists your roles. An administrator can change a machine's roles; the officers can change a person's.", 0},
+		"GET /api/v1/whoami lists your roles. An administrator can replace a service account; the officers can change a person's.", 0},
 	{SigningRefused, 403, "Not signed", "The key's policy forbids this signature because of its format, size, requester or time.",
 		"GET /api/v1/sign/keys/NAME shows the policy. Officers can change it.", 0},
-	{NeedsOfficers, 403, "Officers must approve this", "This act is too sensitive for the admin token alone: " +
+	{NeedsOfficers, 403, "Officers must approve this", "This is too sensitive for the admin token alone: " +
 		"several officers must approve it.", "Propose it with the command line tool (chancery approve --help) and have it approved.", 0},
 	{voteRefused, 403, "Vote refused",
 		"The vote does not count: it is not signed by an officer of this CA over exactly this request, or this officer may not vote on it.",
@@ -124,7 +124,7 @@ var Kinds = []Kind{
 	{approvalClosed, 409, "Closed or already taken",
 		"The request was decided, carried out, cancelled or has expired; too many are waiting; or a machine's name is taken.",
 		"The detail says which. Propose a closed request again if it is still wanted.", 0},
-	{HSMConflict, 409, "Does not fit the state", "The HSM member or key is in a state in which this cannot be done.",
+	{HSMConflict, 409, "Not possible now", "The HSM or key is in a state in which this cannot be done.",
 		"The detail says which state it is in and what is possible; chancery hsm list and chancery key list show all.", 0},
 	{HSMFault, 409, "HSM cannot be used", "The HSM or its module did not do what was asked: no token, a wrong PIN, " +
 		"a module that does not load.", "Operators: chancery doctor names the cause.", 0},
@@ -140,7 +140,7 @@ var Kinds = []Kind{
 		"no HSM or no database is available. No certificate was handed out.", "Repeat the request later; that is safe.", 5},
 	{Busy, 503, "Too busy", "More requests are waiting than the server can queue. Nothing was changed.",
 		"Repeat the request after the time in Retry-After.", 1},
-	{TimedOut, 503, "Took too long", "The server gave up waiting. The act may have been carried out after all.",
+	{TimedOut, 503, "Took too long", "The server gave up waiting. The operation may have been carried out after all.",
 		"Look the object up before you repeat the request.", 5},
 	{NotReady, 503, "Not ready", "The server runs, but a part of it cannot do its work at the moment.",
 		"Operators: chancery doctor names the cause. Clients: wait.", 5},

@@ -81,7 +81,7 @@ func beginInspection(ctx context.Context) (done func(), err error) {
 	}
 }
 
-// Doctor does what chancery doctor --member does, beside the running worker.
+// Doctor does what chancery doctor --hsm does, beside the running worker.
 func (t hsmTokens) Doctor(ctx context.Context, name string) (d doctor.Diagnosis, err error) {
 	done, err := beginInspection(ctx)
 	if err != nil {

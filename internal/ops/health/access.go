@@ -120,7 +120,7 @@ func (j *judge) clientCertificate(m admin.Machine) {
 
 func (j *judge) credentialCure(m admin.Machine) string {
 	vote := j.waitingRequest(func(n successors.Need) bool { return slices.Contains(n.Machines, m.Name) })
-	return cmp.Or(vote, "chancery machine renew "+m.Name)
+	return cmp.Or(vote, "chancery service-account renew "+m.Name)
 }
 
 // ownerless reports a credential that lost its roles when its owner did, until it is revoked or would have ended anyway.
@@ -129,7 +129,7 @@ func (j *judge) ownerless(m admin.Machine) {
 		j.add(Finding{
 			Kind: Ownerless, Severity: Warning, Subject: m.Name,
 			Text: say("The program %s has lost access, because its owner %s may no longer give it", m.Name, m.Owner),
-			Cure: say("Give it a new credential, then: %s", "chancery machine revoke "+m.ID+" --reason TEXT"),
+			Cure: say("Give it a new credential, then: %s", "chancery service-account revoke "+m.ID+" --reason TEXT"),
 		})
 	}
 }

@@ -174,7 +174,7 @@ func (j *judge) disks() {
 func (j *judge) members() {
 	up := 0
 	for _, m := range j.Members {
-		f := Finding{Kind: HSMDown, Severity: Warning, Subject: m.Name, Cure: "chancery doctor --member " + m.Name}
+		f := Finding{Kind: HSMDown, Severity: Warning, Subject: m.Name, Cure: "chancery doctor --hsm " + m.Name}
 		switch m.State {
 		case hsmstore.Up:
 			up++

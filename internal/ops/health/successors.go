@@ -45,7 +45,7 @@ func (j *judge) waitingRequest(matches func(successors.Need) bool) string {
 		return ""
 	}
 	n := j.Needs[at]
-	vote := "chancery approve sign " + n.Request + " --officer NAME --key FILE"
+	vote := "chancery approve sign " + n.Request + " --officer NAME --officer-key FILE"
 	switch {
 	case n.Obstacle == "":
 		return vote

@@ -272,7 +272,7 @@ func planRollover(h *Snapshot, policies []api.Policy, old api.Issuer, to, common
 	}
 	r.add(distribute, over, Step{}, nil)
 	if next, made := h.Issuer(r.New); made {
-		r.Steps[1].Advice = "On each client: chancery bootstrap --url URL --fingerprint " + next.SHA256 + " --install"
+		r.Steps[1].Advice = "On each client: chancery bootstrap --server URL --fingerprint " + next.SHA256 + " --install"
 	}
 	return r, nil
 }

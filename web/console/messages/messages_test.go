@@ -23,7 +23,7 @@ func TestJapanese(t *testing.T) {
 			`bad-name: names: "a..b" は有効な DNS 名ではありません。空のラベルがあるか、末尾がドットです`},
 		{`there is no issuer "x: no such key; {1}"`, `発行者 "x: no such key; {1}" は存在しません`},
 		{"worker ended: exit code 4: PIN was not accepted", "ワーカーが終了しました: 終了コード 4: PIN が拒否されました"},
-		{"reconnect it, then chancery doctor --member a", "再接続して chancery doctor --member a を実行してください"},
+		{"reconnect it, then chancery doctor --hsm a", "再接続して chancery doctor --hsm a を実行してください"},
 	} {
 		if got := Japanese(c[0]); got != c[1] {
 			t.Errorf("%s\ngot  %s\nwant %s", c[0], got, c[1])

@@ -11,7 +11,7 @@ import (
 )
 
 var (
-	errNotRenewable = kms.Refuse(refusal.Invalid, "lease is not renewable; officers extend a token with chancery machine renew")
+	errNotRenewable = kms.Refuse(refusal.Invalid, "lease is not renewable; officers extend a token with chancery service-account renew")
 	errNoChildren   = kms.Refuse(gateway.Unsupported, "tokens have no children here; give Terraform's provider skip_child_token = true")
 )
 

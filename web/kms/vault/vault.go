@@ -102,7 +102,7 @@ func (s *server) answer(w http.ResponseWriter, r *http.Request) (any, error) {
 	segments := strings.Split(path, "/")
 	if segments[0] == "auth" && slices.Contains(segments, "login") {
 		return nil, kms.Refuse(refusal.Invalid,
-			"Chancery has no login methods, whatever the credentials; give the program a token of chancery machine new-token")
+			"Chancery has no login methods, whatever the credentials; give the program a token of chancery service-account new-token")
 	}
 	c, err := s.authenticate(r)
 	if err != nil {

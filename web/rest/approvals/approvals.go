@@ -122,7 +122,7 @@ func approvalOf(a *admin.Approval) api.Approval {
 		Reason:     a.Reason,
 		WaitsFor:   a.WaitsFor,
 		Obsolete:   a.Obsolete,
-		Approve:    "chancery approve sign " + a.ID + " --officer NAME --key FILE",
+		Approve:    "chancery approve sign " + a.ID + " --officer NAME --officer-key FILE",
 	}
 	for _, v := range a.Votes {
 		out.Votes = append(out.Votes, api.Vote{

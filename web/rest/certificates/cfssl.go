@@ -151,7 +151,8 @@ func (s *Issuance) cfsslAuthSign(c web.Context) error {
 	}
 	who, err := s.Machines.ByMACKey(c.Request().Context(), func(key []byte) bool { return cfsslVerifies(key, &body) })
 	if errors.Is(err, admin.ErrUnknownMachine) {
-		return problem.New(problem.Unauthorized, "the auth key gives no access here; chancery machine cfssl-key shows the key for a token").
+		return problem.New(problem.Unauthorized, "the auth key gives no access here; chancery service-account cfssl-key shows the "+
+			"key for a token").
 			At("/token", "")
 	}
 	if err != nil {

@@ -46,7 +46,7 @@ func (a *Proposal) warn(ctx context.Context, w io.Writer, r *client.Remote) {
 	a.warnOfKey(ctx, w, r)
 	var key admin.KeyParameters
 	if a.Action == admin.GenerateKey && a.State == admin.Pending && json.Unmarshal(a.Parameters, &key) == nil && key.NeedsVendorBackup() {
-		fmt.Fprintln(w, "warning    no backup manifest can have a key with named HSMs, so it seals only if its policy has "+
+		fmt.Fprintln(w, "warning    no backup manifest can have a key with named HSMs, so it encrypts only if its policy has "+
 			"vendor_backup: true")
 	}
 	var below admin.SubordinateParameters

@@ -26,7 +26,7 @@ func initCommand() *cobra.Command {
 		Use: "init --config FILE --officer NAME=FILE.pem --officer NAME=FILE.pem", Short: "Create a production CA (the genesis ceremony)",
 		Example: "  chancery init --config chancery.yaml --officer ada=ada.pem.pub --officer bob=bob.pem.pub",
 		Long: "Runs the ceremony that starts a ledger. The tokens must be initialized with user PIN and SO PIN; so_pin must be\n" +
-			"readable now and removed afterwards. The officers' public keys become the roster: later sensitive acts\n" +
+			"readable now and removed afterwards. The officers' public keys become the roster: later sensitive requests\n" +
 			"need M of them. If interrupted, run it again to resume.",
 		Args: command.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
@@ -36,7 +36,7 @@ func initCommand() *cobra.Command {
 	}
 	c.Flags().StringVar(&in.file, "config", config.InstalledFile, "configuration file")
 	c.Flags().StringArrayVar(&in.officers, "officer", nil, "officer's name and public key (PEM), at least two")
-	c.Flags().IntVar(&in.quorum, "quorum", 2, "how many officers a sensitive act needs, 2 to 20")
+	c.Flags().IntVar(&in.quorum, "quorum", 2, "how many officers a request needs, 2 to 20")
 	c.Flags().StringArrayVar(&in.administrators, "administrator", nil,
 		"name of an administrator (repeatable); prints a link for creating a passkey")
 	c.Flags().StringVar(&in.tokenFile, "admin-token", "admin.token", "file for the admin token (0600); created if it does not exist")

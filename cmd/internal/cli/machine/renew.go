@@ -21,7 +21,7 @@ func machineRenew() *cobra.Command {
 		Use: "renew NAME|ID...", Short: "Ask the officers to extend the access of service accounts",
 		Example: "  chancery service-account renew ci shop --for 8760h",
 		Long: "The programs keep their credentials and roles, also if these have expired. The server asks for this automatically\n" +
-			"in the last 30 days of a machine that is in use.",
+			"in the last 30 days of a service account that is in use.",
 		RunE: func(c *cobra.Command, args []string) error {
 			if len(args) == 0 {
 				return exit.Errorf(exit.Usage, "give at least one NAME or ID, as chancery service-account list shows them")
@@ -34,7 +34,7 @@ func machineRenew() *cobra.Command {
 			for _, word := range args {
 				at := slices.IndexFunc(list.Machines, func(m api.Machine) bool { return m.ID == word || m.Name == word }) // the newest
 				if at < 0 {
-					return exit.Errorf(exit.Failure, "there is no machine %s; chancery service-account "+
+					return exit.Errorf(exit.Failure, "there is no service account %s; chancery service-account "+
 						"list shows all", plaintext.Visible(word))
 				}
 				m := list.Machines[at]

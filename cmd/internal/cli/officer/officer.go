@@ -286,7 +286,7 @@ func officerRemove() *cobra.Command {
 	c := &cobra.Command{
 		Use: "remove NAME", Short: "Ask the officers to remove a person",
 		Example: "  chancery people remove bob --reason \"left the company\"",
-		Long:    "The officer's sessions, machines and pending votes become invalid as soon as the new roster takes effect.",
+		Long:    "Their sessions, logins, service accounts and pending votes end as soon as the officers have approved.",
 		RunE: func(c *cobra.Command, args []string) error {
 			if len(args) != 1 {
 				return exit.Errorf(exit.Usage, "give one NAME")

@@ -39,7 +39,7 @@ type resealer struct {
 	dry              bool
 }
 
-// ResealCommand returns chancery reseal.
+// ResealCommand returns chancery reencrypt.
 func ResealCommand() *cobra.Command {
 	var m resealer
 	c := &cobra.Command{
@@ -150,7 +150,7 @@ func (m *resealer) run(c *cobra.Command, file io.Reader) error {
 	return m.resealList(c, in)
 }
 
-// resealFile gives a file of chancery seal a new header.
+// resealFile gives a file of chancery encrypt a new header.
 func (m *resealer) resealFile(ctx context.Context, w io.Writer, in io.Reader) error {
 	if !m.staysHere() {
 		return exit.Errorf(exit.Usage, "a file of chancery encrypt moves only between keys of this server; decrypt it with "+

@@ -183,7 +183,7 @@ func (m *resealer) checkList(in io.Reader) error {
 		return nil
 	})
 	if err == nil && empty {
-		return exit.Errorf(exit.Usage, "the list is empty, so nothing was resealed; give one ciphertext per line")
+		return exit.Errorf(exit.Usage, "the list is empty, so nothing was re-encrypted; give one ciphertext per line")
 	}
 	return err
 }
@@ -203,7 +203,7 @@ func (m *resealer) convertKeepingPart(c *cobra.Command, list io.Reader) error {
 		return errors.Join(err, part.Close(), os.Remove(part.Name()))
 	}
 	if err != nil {
-		kept := fmt.Errorf("%s has the list with %d new ciphertexts; keep it, because sealing pending no longer lists their old ones",
+		kept := fmt.Errorf("%s has the list with %d new ciphertexts; keep it, because encryption pending no longer lists their old ones",
 			part.Name(), converted)
 		return errors.Join(err, part.Sync(), part.Close(), kept)
 	}

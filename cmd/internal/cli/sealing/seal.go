@@ -98,7 +98,7 @@ func (e eitherContext) Set(text string) error {
 	return e.Value.Set(text)
 }
 
-// SealCommand returns chancery seal.
+// SealCommand returns chancery encrypt.
 func SealCommand() *cobra.Command {
 	var r client.Remote
 	var q api.SealRequest
@@ -134,7 +134,7 @@ func SealCommand() *cobra.Command {
 	return command.Needs(c, admin.SealData)
 }
 
-// OpenCommand returns chancery open.
+// OpenCommand returns chancery decrypt.
 func OpenCommand() *cobra.Command {
 	var r client.Remote
 	var out string

@@ -256,7 +256,7 @@ func (e *examiner) token() bool {
 		if err := at.CheckProfile(info); err != nil {
 			e.begin("profile", "C_GetTokenInfo")
 			e.fail("PROFILE", "the device was changed, or profile: names another member's file",
-				"chancery hsm qualify --member MEMBER --profile FILE", "%v", err)
+				"chancery hsm qualify --hsm MEMBER --profile FILE", "%v", err)
 		}
 		return true
 	}
@@ -343,7 +343,7 @@ func (e *examiner) flags() bool {
 		e.fail(code, "the HSM is broken or was tampered with", protocol.NextVendor, "%s", detail)
 	default:
 		e.fail(code, token.Explanations[pkcs11.CKR_PIN_LOCKED].Cause,
-			"make sure that pin: of member MEMBER names the right PIN, then chancery doctor --member MEMBER --force-login", "%s", detail)
+			"make sure that pin: of member MEMBER names the right PIN, then chancery doctor --hsm MEMBER --force-login", "%s", detail)
 		login = e.req.Force
 	}
 	return login
@@ -534,7 +534,7 @@ func (e *examiner) keys() {
 }
 
 func (e *examiner) key(k protocol.NamedKey) {
-	repair := "chancery key repair " + protocol.ShellWord(k.Name) + " --member MEMBER"
+	repair := "chancery key repair " + protocol.ShellWord(k.Name) + " --hsm MEMBER"
 	pub, alg, err := keyalg.ParseSPKI(k.Pin.SPKI, k.Pin.Algorithm)
 	if err != nil {
 		e.fail("DATABASE", "the database was changed by hand", "chancery audit verify", "the database holds no key: %v", err)
