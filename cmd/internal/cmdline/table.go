@@ -65,11 +65,14 @@ func fit(text string, width int, now time.Time) string {
 			}
 			rows = append(rows, strings.Split(line, "\t"))
 		}
-		rows.shorten(width, now)
+		dropped := rows.shorten(width, now)
 		for i, row := range rows {
 			lines[first+i] = strings.Join(row, "\t")
 		}
 		first += len(rows) - 1
+		if len(dropped) > 0 {
+			lines[first] += "\n(no room for " + strings.ToLower(strings.Join(dropped, ", ")) + ")"
+		}
 	}
 	return strings.Join(lines, "\n")
 }
@@ -80,31 +83,35 @@ type grid [][]string
 // pasted are the headings of columns that people copy into commands, and that are therefore never cut.
 var pasted = []string{"NAME", "ID", "SERIAL", "ORDER", "ACCOUNT", "KID"}
 
-// narrowest is the width below which no column is cut.
-const narrowest = 12
+// minor are the headings of columns that give way first.
+var minor = []string{"PROFILE", "REQUESTED BY", "CREATED BY", "LAST USED", "KIND", "SINCE", "SESSIONS", "IN FLIGHT", "GROUP", "ADDRESS"}
 
-// shorten first abbreviates times, and then cuts the widest columns.
-func (g grid) shorten(width int, now time.Time) {
+// The widths below which the first column, and any other, is not cut.
+const (
+	narrowestFirst = 24
+	narrowest      = 12
+)
+
+// shorten abbreviates times, cuts the widest columns, and if that is not enough drops minor ones, whose headings it returns.
+func (g grid) shorten(width int, now time.Time) (dropped []string) {
 	if _, total := g.widths(); total <= width {
-		return
+		return nil
 	}
 	for _, row := range g {
 		for i, cell := range row {
 			row[i] = shortTime(cell, now)
 		}
 	}
-	widths, total := g.widths()
-	for ; total > width; total-- {
-		widest := -1
-		for i, w := range widths {
-			if w > narrowest && !slices.Contains(pasted, g[0][i]) && (widest < 0 || w >= widths[widest]) {
-				widest = i
-			}
+	widths, fits := g.narrowed(width)
+	for column := len(widths) - 1; column > 0 && !fits; column-- {
+		if !slices.Contains(minor, g[0][column]) {
+			continue
 		}
-		if widest < 0 {
-			break
+		dropped = slices.Insert(dropped, 0, g[0][column])
+		for i := range g {
+			g[i] = slices.Delete(g[i], column, column+1)
 		}
-		widths[widest]--
+		widths, fits = g.narrowed(width)
 	}
 	for _, row := range g {
 		for i, cell := range row {
@@ -113,6 +120,26 @@ func (g grid) shorten(width int, now time.Time) {
 			}
 		}
 	}
+	return dropped
+}
+
+// narrowed returns the widths of the columns, as near to a total as they may come.
+func (g grid) narrowed(width int) (widths []int, fits bool) {
+	widths, total := g.widths()
+	for ; total > width; total-- {
+		widest := -1
+		for i, w := range widths {
+			mayCut := (w > narrowestFirst || i > 0 && w > narrowest) && !slices.Contains(pasted, g[0][i])
+			if mayCut && (widest < 0 || w >= widths[widest]) {
+				widest = i
+			}
+		}
+		if widest < 0 {
+			return widths, false
+		}
+		widths[widest]--
+	}
+	return widths, true
 }
 
 func (g grid) widths() (widths []int, total int) {

@@ -40,7 +40,7 @@ func CheckExamples(t *testing.T, newRoot func() *cobra.Command) {
 	t.Helper()
 	var walk func(c *cobra.Command)
 	walk = func(c *cobra.Command) {
-		shown := c.HasSubCommands() || c.Hidden || c.Parent().Name() == "key"
+		shown := c.HasSubCommands() || c.Hidden
 		for _, args := range calls(c.Root().Name(), c.Example) {
 			called, rest, err := newRoot().Find(args)
 			if err == nil {

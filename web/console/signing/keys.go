@@ -184,7 +184,7 @@ func (pg *Pages) signingKey(w http.ResponseWriter, r *kit.Request) error {
 	d := signingKeyData{signingKeyRow: all[at]}
 	line := "sign FILE --key " + kit.ShellQuote(d.Name)
 	if d.Approval {
-		line += " --wait"
+		line += " --wait-approval"
 	}
 	d.Lines = append(d.Lines, v.Site.Shell.SignClient(line))
 	v.SetEquivalent("policy explain "+kit.ShellQuote(d.Name), "/api/v1/sign/keys/"+d.Name)

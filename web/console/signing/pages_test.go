@@ -19,7 +19,7 @@ func TestSigningPages(t *testing.T) {
 	Has(t, v.Get("/console/signing"), 200, "release-signing", "Officers, for each file", "Sign a file: release-signing",
 		`href="/console/approvals/`+a.ID, `href="/console/ledger/11"`)
 	Has(t, v.Get("/console/signing/release-signing"), 200, "machine:ci", "1,200", "08:00–18:00 UTC mon",
-		"--wait", "Token claim ref", `href="/console/policies/signing/release-signing"`)
+		"--wait-approval", "Token claim ref", `href="/console/policies/signing/release-signing"`)
 	Has(t, v.Get("/console/approvals/"+a.ID), 200, "SHA-256 of the file", strings.Repeat("00", 32), "123,456 bytes",
 		"setup", "sha256sum FILE")
 	if w := v.Get("/console/signing/none"); w.Code != 404 {

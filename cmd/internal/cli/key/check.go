@@ -49,7 +49,7 @@ func checkKeyCanWork(ctx context.Context, r *client.Remote, purpose, algorithm s
 	}
 	if len(holders) > 1 {
 		return fmt.Errorf(
-			"an Ed25519 key cannot be copied between HSMs; with --hsm name the one member that is to hold the key, "+
+			"an Ed25519 key cannot be copied between HSMs; with --hsm name the one that is to hold the key, "+
 				"one of %s, or use P-256", strings.Join(holders, ", "))
 	}
 	return nil

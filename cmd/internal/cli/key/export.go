@@ -29,7 +29,7 @@ func keyExportCommand() *cobra.Command {
 		Short:   "Ask the officers to wrap one of your keys to an RSA public key",
 		Example: "  chancery key export release --to recipient.pem --wait --out release.wrapped",
 		Long: "The holder of that RSA key can then use the key without the ledger knowing, so keys of issuers, OCSP responders,\n" +
-			"time-stamps and checkpoints are never exported. The ceremony needs a member's SO PIN. With --wait the wrapped key is\n" +
+			"time-stamps and checkpoints are never exported. The ceremony needs an HSM's SO PIN. With --wait the wrapped key is\n" +
 			"written to --out; otherwise fetch it with --request once the officers have approved.",
 		RunE: func(c *cobra.Command, args []string) (err error) {
 			if p.Name, err = command.OneName(c, args); err != nil {

@@ -101,7 +101,8 @@ func keyGenerateCommand() *cobra.Command {
 		Example: "  chancery key generate orders --purpose encryption --wait\n" +
 			"  chancery key generate release --purpose code --algorithm RSA-3072",
 		Long: "The key is generated when enough officers have approved (chancery approve); until then the command exits with\n" +
-			"code 5. With --officer and --key the requester is that officer, who then cannot approve; otherwise it is the admin token.\n" +
+			"code 5. With --officer and --officer-key the requester is that officer, who then cannot approve; otherwise it is the " +
+			"admin token.\n" +
 			"\nDocuments, programs and time-stamps are signed with P-256, P-384, RSA-3072 or RSA-4096, unless their profiles say " +
 			"otherwise; OpenPGP\nhas no P-521, and RSA-PSS is only for digest and ocsp keys. " +
 			"A key that could never sign is refused immediately.",
@@ -341,7 +342,8 @@ func keyAdoptCommand() *cobra.Command {
 	addPurposeFlag(c, &p.Purpose, "document", "permanent purpose: issuer, document, code, ocsp, timestamp")
 	f.StringVar(&p.Algorithm, "algorithm", "P-256", keyalg.Choices())
 	f.StringSliceVar(&p.AcceptWeak, "accept", nil, "weak attributes that are accepted, e.g. MODIFIABLE=true")
-	f.StringVar(&subject, "certificate", "", "PEM file of the CA's certificate, whose subject an issuer key is bound to")
+	f.StringVar(&subject, "cert", "", "PEM file of the CA's certificate, whose subject an issuer key is bound to")
+	cmdline.Alias(f, "certificate", "cert")
 	f.StringVar(&attestation, "attestation", "", "file with the vendor's evidence for the key; it is kept in the ledger")
 	f.BoolVar(&dry, "dry-run", false, "only look")
 	command.CompleteArg(c, command.NoWords)
@@ -476,7 +478,8 @@ func keyImportCommand() *cobra.Command {
 	f.StringVar(&p.Algorithm, "algorithm", "P-256", keyalg.Choices())
 	f.StringSliceVar(&p.Members, "hsm", nil, "HSMs that should hold it; default all")
 	cmdline.Alias(f, "members", "hsm")
-	f.StringVar(&certificate, "certificate", "", "PEM file of the CA's certificate, whose subject an issuer key is bound to")
+	f.StringVar(&certificate, "cert", "", "PEM file of the CA's certificate, whose subject an issuer key is bound to")
+	cmdline.Alias(f, "certificate", "cert")
 	command.CompleteArg(c, command.NoWords)
 	command.CompleteFlag(c, "session", command.NoWords)
 	command.CompleteFlag(c, "mechanism", command.FixedWords(hsmstore.ImportRSAAES, hsmstore.ImportRSAOAEP))
