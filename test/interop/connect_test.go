@@ -174,6 +174,10 @@ func TestConnectCommand(t *testing.T) {
 
 	paste(t, s, dir, connect("ci", "--for", "signing", "--key", "release")["chancery-sign"])
 	s.Command(0, "verify", filepath.Join(dir, "hello.txt"))
+	out := s.Command(0, "service-account", "new-token", "typo", "--role", "signer,key=relaese")
+	if !strings.Contains(out, "no key relaese") {
+		t.Errorf("a token for a missing key is created silently:\n%s", out)
+	}
 	other := filepath.Join(dir, "other.token")
 	s.Command(0, "service-account", "new-token", "other", "--role", "signer,key=release", "--out", other)
 	if out, code := s.Try("sign", s.TempFile("a.txt", "a"), "--key", "release", "--token-file", other); code == 0 {

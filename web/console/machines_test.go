@@ -1,6 +1,7 @@
 package console_test
 
 import (
+	"net/http/httptest"
 	"slices"
 	"testing"
 
@@ -9,6 +10,16 @@ import (
 	"chancery/web/console/kit"
 	"chancery/web/console/urls"
 )
+
+func TestTokenNeedsItsKey(t *testing.T) {
+	f := Busy(t)
+	v := f.As(t, "ada")
+	create := func(key string) *httptest.ResponseRecorder {
+		return v.Post("/console/machines/new", "form_token", f.FormTokenOf(v), "name", "ci", "days", "7", "limited", "signer,key="+key)
+	}
+	Has(t, create("relaese"), 422, "There is no key relaese")
+	Has(t, create("release-signing"), 200, "chancery-sign login", "--key release-signing")
+}
 
 func TestTickedMachines(t *testing.T) {
 	f := Filled(t)

@@ -20,6 +20,7 @@ type setupData struct {
 	Have, Want int // approvals
 	Problem    kit.Untrusted
 	Manifests  kit.Untrusted
+	Buttons    []kit.ActionLink
 	Panes      []kit.Pane
 	Token      string
 	Confirm    bool // the external account key is shown after a step-up
@@ -61,6 +62,7 @@ func (pg *Pages) setup(w http.ResponseWriter, r *kit.Request) error {
 	if r.Partial {
 		return kit.RedirectPage(w, r, urls.Connect.Show(a.ID))
 	}
+	d.Buttons = []kit.ActionLink{{ID: "request", Text: v.Lang.Text("connect.request"), To: urls.Approvals.Show(a.ID)}}
 	site := r.Site.Shell.Site()
 	if d.Token = r.KeptToken(p.TokenDigest); d.Token != "" && (d.Open() || d.State == admin.Done) {
 		d.Panes = v.Panes(site.Lines(p.Wish, connect.Credential{Token: d.Token}))

@@ -32,8 +32,10 @@ func (pg *Pages) dashboard(w http.ResponseWriter, r *kit.Request) error {
 	if err != nil {
 		return err
 	}
-	if d.Steps, err = pg.checklist(r); err != nil {
-		return err
+	if d.Status.Tone != "bad" { // else the answer to "is all well?" comes first
+		if d.Steps, err = pg.checklist(r); err != nil {
+			return err
+		}
 	}
 	if r.Session.Principal.MaySome(admin.ReadCertificates) {
 		found, err := pg.Certificates.Certificates(r.Context(), ca.Query{Limit: newestShown, Within: ca.Readable(r.Session.Principal)})

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net/url"
 	"os"
+	"slices"
 	"strings"
 	"time"
 
@@ -52,9 +53,11 @@ func (m *machineMaker) flags(c *cobra.Command) {
 }
 
 func (m *machineMaker) make(c *cobra.Command, name, certificate string) (one api.Machine, raw json.RawMessage, err error) {
-	if _, err := officer.ParseRoles(m.roles); err != nil {
+	roles, err := officer.ParseRoles(m.roles)
+	if err != nil {
 		return one, nil, err
 	}
+	m.warnOfMissingKeys(c, roles)
 	if len(m.roles) == 0 {
 		return one, nil, exit.Errorf(exit.Usage, "give at least one --role")
 	}
@@ -69,6 +72,25 @@ func (m *machineMaker) make(c *cobra.Command, name, certificate string) (one api
 		return one, nil, fmt.Errorf("reading the server's response: %w", err)
 	}
 	return one, raw, nil
+}
+
+// warnOfMissingKeys catches a misspelt key. It refuses nothing, because scripts may create the key later.
+func (m *machineMaker) warnOfMissingKeys(c *cobra.Command, roles []admin.Assignment) {
+	var list api.KeyList
+	limited := slices.ContainsFunc(roles, func(a admin.Assignment) bool { return a.Key != "" })
+	if !limited || m.r.Get(c.Context(), "/api/v1/keys", &list) != nil {
+		return
+	}
+	known := map[string]bool{"": true}
+	for _, k := range list.Keys {
+		known[k.Name] = true
+	}
+	for _, a := range roles {
+		if !known[a.Key] {
+			known[a.Key] = true
+			fmt.Fprintf(c.ErrOrStderr(), "warning: there is no key %s yet; check the name, or let chancery connect create both\n", a.Key)
+		}
+	}
 }
 
 func machineNewToken() *cobra.Command {
