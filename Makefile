@@ -34,7 +34,7 @@ clients: deps-go
 # Three tiers of tests, each including the one before: test/tiers and test/kit/tier.
 # Compiling is the largest part of a first run, so C is optimized less, there is no debugging data, and the garbage collector runs
 # less often. The failpoint tag lets tests kill a process between two steps, and shortens transport keys.
-TESTING := quick test test-rest check released
+TESTING := quick test test-rest check released screenshots
 $(TESTING): export CGO_CFLAGS = -O1
 $(TESTING): export GOFLAGS = -trimpath -tags=sqlite_fts5,failpoint -gcflags=all=-dwarf=false
 $(TESTING): export GOGC = 300
@@ -112,7 +112,7 @@ soak: deps-all
 screenshots:
 	@sh deploy/deps.sh screenshots
 	@mkdir -p docs/screenshots
-	CONSOLE_SHOTS=$(CURDIR)/docs/screenshots go test -count=1 -run TestScreenshots ./web/console
+	CONSOLE_SHOTS=$(CURDIR)/docs/screenshots go test -count=1 -run TestScreenshots ./test/e2e
 
 # The PKCS#11 module that plays a failing HSM; the tests build their own copy.
 hsmfault:

@@ -169,7 +169,7 @@ func (p *Policy) permits(o Order, at time.Time) error {
 		return refusal.New(refusal.AgainstPolicy, "/statement/size", "the file has %d bytes; key %s signs files of at most %d",
 			s.Size, o.Key, p.MaxSize)
 	}
-	if !p.knows(o.Requester) {
+	if !p.Admits(o.Requester) {
 		return refusal.New(refusal.AgainstPolicy, "", "key %s does not sign for %s", o.Key, o.Requester)
 	}
 	for name, values := range p.Claims {
@@ -188,7 +188,8 @@ func (p *Policy) permits(o Order, at time.Time) error {
 	return nil
 }
 
-func (p *Policy) knows(requester string) bool {
+// Admits reports whether a requester is among those who may ask.
+func (p *Policy) Admits(requester string) bool {
 	return len(p.Requesters) == 0 || slices.ContainsFunc(p.Requesters, func(r string) bool {
 		begin, open := strings.CutSuffix(r, "*")
 		return r == requester || open && strings.HasPrefix(requester, begin)

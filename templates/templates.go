@@ -38,6 +38,7 @@ func parse(page string) *template.Template {
 
 var (
 	landing      = parse("landing.html")
+	landingJA    = parse("landing.ja.html")
 	problem      = parse("problem.html")
 	problemIndex = parse("problems.html")
 )
@@ -52,6 +53,7 @@ type Page interface {
 type Landing struct {
 	Name          string // of the CA
 	Dev           bool
+	Japanese      bool
 	DirectoryURL  string // of ACME
 	Fingerprint   string // SHA-256 of the root certificate, in hex pairs
 	CertbotLine   string
@@ -82,7 +84,13 @@ type Problem struct {
 // ProblemIndex lists all problem types.
 type ProblemIndex struct{ Problems []Problem }
 
-func (p Landing) Render(w io.Writer) error      { return render(w, landing, p) }
+func (p Landing) Render(w io.Writer) error {
+	if p.Japanese {
+		return render(w, landingJA, p)
+	}
+	return render(w, landing, p)
+}
+
 func (p Problem) Render(w io.Writer) error      { return render(w, problem, p) }
 func (p ProblemIndex) Render(w io.Writer) error { return render(w, problemIndex, p) }
 

@@ -22,9 +22,10 @@ func pages() map[string]templates.Page {
 				{Name: "issuing" + evil, CertificateURL: "http://ca.example/ca/issuing.cer", CRLURL: "http://ca.example/crl/issuing.crl"},
 			},
 		},
-		"empty landing": templates.Landing{},
-		"problem":       templates.Problem{Slug: "bad-csr", Title: "Bad CSR", Status: 400, Meaning: "m" + evil, Cure: "c", Retry: 5},
-		"problem index": templates.ProblemIndex{Problems: []templates.Problem{{Slug: "x" + evil, Title: "t"}}},
+		"Japanese landing": templates.Landing{Japanese: true, Dev: true, Name: evil, Issuers: []templates.Issuer{{Name: evil}}},
+		"empty landing":    templates.Landing{},
+		"problem":          templates.Problem{Slug: "bad-csr", Title: "Bad CSR", Status: 400, Meaning: "m" + evil, Cure: "c", Retry: 5},
+		"problem index":    templates.ProblemIndex{Problems: []templates.Problem{{Slug: "x" + evil, Title: "t"}}},
 	}
 }
 

@@ -69,7 +69,7 @@ func memberInBrowser(t *testing.T, s *site.Site, b *site.Browser) {
 func provenInBrowser(t *testing.T, s *site.Site, b *site.Browser, cert site.Issued) {
 	base := site.ConsoleURL(s)
 	b.Do(chromedp.Navigate(base+"ledger/find?certificate="+cert.Serial+"&outcome=done"), browse.Shown(`table[data-rows="1"]`),
-		browse.Click(`td:nth-child(2) a`), browse.Shown("svg.way"))
+		browse.Click(`td:nth-child(2) a`), browse.Click("#show-way"), browse.Shown("svg.way"))
 	if text := b.Text("#main"); !strings.Contains(text, "matches the signed root") {
 		t.Errorf("the proof:\n%s", text)
 	}

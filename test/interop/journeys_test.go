@@ -420,7 +420,7 @@ func endpoints(d *site.Desk) {
 	d.Contains(look(1), "revoked yes")
 	click(d, "#check", "#endpoints .badge.bad")
 
-	changes := regexp.MustCompile(`(?m)^(\d+),.*Endpoint list changed.*officer:`).
+	changes := regexp.MustCompile(`(?m)^(\d+),.*Endpoint list changed.*Requested by: admin`).
 		FindAllStringSubmatch(d.Fetch("ledger/export?format=csv&op=endpoints"), -1)
 	if len(changes) != 1 {
 		d.T.Fatalf("changes of the list in the ledger: %q", changes)
@@ -450,7 +450,7 @@ func ownPasskeys(d *site.Desk) {
 	click(d, "#make", "#finish")
 	d.PlugIn(1)
 	click(d, "#finish", ".accept")
-	d.Contains(d.Fetch("live"), "is waiting for the roster change")
+	d.Contains(d.Fetch("live"), "is waiting for approval")
 	click(d, ".accept", "#ask")
 	click(d, "#ask", "#pending")
 	d.S.Approve(d.Text(".request"))
@@ -494,7 +494,7 @@ func auditor(d *site.Desk) {
 		d.T.Errorf("a search for one officer finds another:\n%s", votes)
 	}
 	d.Contains(d.Fetch("ledger/export?format=csv&op=events"), "invited audrey", "audrey registered passkeys",
-		"Roster version 1 took effect",
+		"Version 1 of the list of people took effect",
 		"requested Change policies: guarded", "officer-1, officer-2 completed the quorum for", "Done: Create a CA",
 		"created a report on issuer")
 	d.Contains(d.Fetch("officers/export?format=csv"), "audrey,Auditor,No,Passkeys: 2", "Passkeys: 3")

@@ -7,8 +7,6 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"os"
-	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 	"sync"
@@ -278,8 +276,8 @@ func TestBrowser(t *testing.T) {
 	t.Run("live parts", func(t *testing.T) {
 		tb := newTab(t, browser, "en")
 		tb.signIn(t, base)
-		tb.do(t, eval(`document.getElementById('signatures').textContent = 'old'`),
-			browse.Until(`document.getElementById('signatures').textContent !== 'old'`))
+		tb.do(t, eval(`document.getElementById('figure-valid').textContent = 'old'`),
+			browse.Until(`document.getElementById('figure-valid').textContent !== 'old'`))
 		// A session that ended elsewhere sends the open page to the sign-in.
 		tb.do(t, eval(
 			`fetch('/console/sign-out', {method: 'POST', body: new URLSearchParams(new `+
@@ -292,7 +290,7 @@ func TestBrowser(t *testing.T) {
 		tb.signIn(t, base)
 		tb.open(t, base+"/console/hsm")
 		tb.do(t, browse.Until(`document.querySelector('#live').dataset.live === 'on'`))
-		const chart = `document.querySelector('[data-member=hsm-a] .line').getAttribute('d')`
+		const chart = `document.querySelector('[data-member=hsm-a] .plot').innerHTML`
 		tb.do(t, browse.Until("window.before = "+chart))
 		f.Cluster.CountSignatures("hsm-a", 900) // the chart moves without the page being loaded again
 		tb.do(t, browse.Until("window.before && window.before !== "+chart))
@@ -329,57 +327,40 @@ func TestBrowser(t *testing.T) {
 	})
 }
 
-// TestScreenshots writes pictures of all pages to the folder CONSOLE_SHOTS, for visual review. CONSOLE_LOOKS is a pattern for
-// the names of those that are wanted.
-func TestScreenshots(t *testing.T) {
-	dir := os.Getenv("CONSOLE_SHOTS")
-	if dir == "" {
-		t.Skip("CONSOLE_SHOTS names no folder")
-	}
+// A laptop's screen has room for a useful part of the list, with all its columns, also beside a very long name.
+func TestBrowserListIsDense(t *testing.T) {
 	browser := browse.Chromium(t)
-	f, base := serveFilled(t)
-	paths := append(everyPage(t, f), "/console/ledger/find?key=issuing", "/console/nothing")
-	for _, as := range []struct {
-		lang, scheme string
-		width        int64
-	}{
-		{"en", "light", 1280}, {"en", "dark", 1280}, {"en", "light", 390}, {"en", "light", 1920},
-		{"ja", "light", 390}, {"ja", "light", 768}, {"ja", "dark", 1024},
-	} {
-		tb := newTab(t, browser, as.lang)
-		tb.do(t, look(as.scheme, as.width, 800))
-		shot := func(path string) {
-			name := fmt.Sprintf("%s-%s-%s-%d.png", pictureName(path), as.lang, as.scheme, as.width)
-			if !regexp.MustCompile(os.Getenv("CONSOLE_LOOKS")).MatchString(name) {
-				return
-			}
-			tb.open(t, base+path)
-			tb.do(t, chromedp.Func(func(ctx context.Context, tg *chromedp.Target) error {
-				b, err := chromedp.CaptureScreenshot()(ctx, tg)
-				if err != nil {
-					return err
-				}
-				return os.WriteFile(filepath.Join(dir, name), b, 0o644)
-			}))
-			if wide := get(t, tb, chromedp.Evaluate[bool](`document.documentElement.scrollWidth > innerWidth`)); wide {
-				t.Errorf("%s is wider than its window", name)
-			}
-		}
-		shot("/console/sign-in")
-		tb.signIn(t, base)
-		for _, path := range paths {
-			shot(path)
-		}
+	_, base := serveFilled(t)
+	tb := newTab(t, browser, "en")
+	tb.do(t, look("light", 1280, 800))
+	tb.signIn(t, base)
+	tb.open(t, base+"/console/certificates")
+	tb.do(t, eval(`document.querySelector('#results tbody a').append('-long'.repeat(40)); dispatchEvent(new Event('resize'))`))
+	rows := get(t, tb, chromedp.Evaluate[int](
+		`[...document.querySelectorAll('#results tbody tr')].filter(r => r.getBoundingClientRect().bottom <= innerHeight).length`))
+	t.Logf("%d certificates are visible", rows)
+	if rows < 14 {
+		t.Errorf("%d certificates are visible, want 14", rows)
+	}
+	if get(t, tb, chromedp.Evaluate[bool](
+		`[...document.querySelectorAll('#results thead th')].some(th => !th.offsetWidth || th.getBoundingClientRect().right > 1280)`)) {
+		t.Error("a column is dropped or cut off")
 	}
 }
 
-// pictureName makes "certificates-ID-revoke" of a page's path.
-func pictureName(path string) string {
-	name := regexp.MustCompile(`[0-9A-Za-z]{16,}`).ReplaceAllString(strings.TrimPrefix(path, "/console/"), "ID")
-	if name = strings.Trim(regexp.MustCompile(`\W+`).ReplaceAllString(name, "-"), "-"); name == "" {
-		return "overview"
+// A person's name is not taken for two host names without a word.
+func TestBrowserShowsHowNamesAreRead(t *testing.T) {
+	browser := browse.Chromium(t)
+	_, base := serveFilled(t)
+	tb := newTab(t, browser, "en")
+	tb.signIn(t, base)
+	tb.open(t, base+"/console/certificates/new")
+	tb.do(t, browse.Click("#names"), paste("Test User"), browse.Shown("#a-person"))
+	if read := get(t, tb, browse.Text("#read-names")); !strings.Contains(read, "Host: test") || !strings.Contains(read, "Host: user") {
+		t.Errorf("the names are shown as %q", read)
 	}
-	return name
+	tb.do(t, browse.Click("#as-person"),
+		browse.Until(`document.getElementById('subject-CN').value === 'Test User' && document.querySelector('[value=person]').checked`))
 }
 
 func eval(js string) chromedp.Action[chromedp.Void] {

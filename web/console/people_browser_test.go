@@ -188,7 +188,7 @@ func TestAttack_WEB_18_Browser(t *testing.T) {
 	bob.open(t, h.base+"/console/approvals/"+pending)
 	bob.sign(t, "#approve", `#vote-rows[data-votes="1"]`)
 	ada.open(t, h.base+"/console/officers")
-	ada.do(t, browse.Click(`form:has(input[value=bob]) button.danger`), browse.Shown("#changes"))
+	ada.do(t, browse.Click(`a[href$="name=bob"]`), browse.Click("#do-remove"), browse.Shown("#changes"))
 	ada.sign(t, "#ask", "#vote-rows")
 	at := get(t, ada, chromedp.Location())
 	h.approve(at[strings.LastIndex(at, "/")+1:])

@@ -2,9 +2,11 @@ package console_test
 
 import (
 	"bytes"
+	"encoding/json/v2"
 	"fmt"
 	"math"
 	"os"
+	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
@@ -85,5 +87,45 @@ func TestWholeLedgerTableInWords(t *testing.T) {
 	}
 	for _, s := range endpoint.Statuses {
 		wantKey(t, f.Catalogues()["ja"], "endpoint."+string(s))
+	}
+}
+
+// oldWords are those that the console has replaced with the words of the trade.
+var oldWords = map[*regexp.Regexp]string{
+	regexp.MustCompile(`(?i)\b(seal(s|ed|ing|ers?)?|openers?)\b|封印`): "encrypt, decrypt",
+	regexp.MustCompile(`(?i)\bmachines?\b|マシン`):                      "service account; computer",
+	regexp.MustCompile(`(?i)\bmembers?\b|メンバー`):                      "HSM",
+	regexp.MustCompile(`(?i)\broster\b|名簿`):                          "people",
+	regexp.MustCompile(`(?i)\bproposals?\b|\ban act\b`):              "request",
+	regexp.MustCompile(`(?i)\b(born|birth)\b`):                       "created",
+	regexp.MustCompile(`(?i)\btokens?\b`):                            "API token, HSM token",
+}
+
+// namesInTexts are settings, commands and compounds that contain an old word.
+var namesInTexts = regexp.MustCompile(`(?i)hsm\.members|chancery [a-z]+|--[a-z-]+|\b[a-z]+[:,=][^ ]+|(API|HSM|backup|Vault) tokens?`)
+
+// stillOld are the packages whose texts have not been reworded.
+var stillOld = []string{"backups", "connect", "keys", "machines", "sealing", "signin", "signing", "use"}
+
+func TestTextsUseTheWordsOfTheTrade(t *testing.T) {
+	files := append(Must(filepath.Glob("*/texts.*.json")), Must(filepath.Glob("texts.*.json"))...)
+	if len(files) < 40 {
+		t.Fatalf("%d files of texts were found", len(files))
+	}
+	for _, file := range files {
+		if slices.Contains(stillOld, filepath.Dir(file)) {
+			continue
+		}
+		var texts map[string]string
+		if err := json.Unmarshal(Must(os.ReadFile(file)), &texts); err != nil {
+			t.Fatal(err)
+		}
+		for key, text := range texts {
+			for old, better := range oldWords {
+				if word := old.FindString(namesInTexts.ReplaceAllString(text, "")); word != "" {
+					t.Errorf("%s: %s says %q; write: %s", file, key, word, better)
+				}
+			}
+		}
 	}
 }

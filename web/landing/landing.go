@@ -4,6 +4,7 @@ package landing
 import (
 	"cmp"
 	"net/url"
+	"strings"
 
 	"chancery/templates"
 	"chancery/web"
@@ -39,6 +40,7 @@ func (s *Face) landing(c web.Context) error {
 	p := templates.Landing{
 		Name:            l.Name,
 		Dev:             s.site.Dev,
+		Japanese:        strings.HasPrefix(c.Request().Header.Get("Accept-Language"), "ja"), // browsers name the preferred one first
 		DirectoryURL:    dir,
 		Fingerprint:     l.RootFingerprint,
 		CertbotLine:     l.CertbotLine,
@@ -60,6 +62,7 @@ func (s *Face) landing(c web.Context) error {
 			CRLURL:         s.site.HTTPBase + "/crl/" + e + ".crl",
 		})
 	}
+	c.Response().Header().Add("Vary", "Accept-Language")
 	return web.ShowPage(c, p)
 }
 

@@ -111,7 +111,7 @@ func (s *server) consoleFaces(f *services, views certificates.SavedViews) []cons
 			Revoke: s.authority.Revoker.Revoke, Request: f.board.Show, Catalog: catalog, Drafts: drafts,
 		},
 		&endpoints.Pages{Watcher: s.outbound.watcher, Append: s.ledger.Append},
-		&acme.Pages{Records: s.db.ACME(), Office: f.acmeServer.Office},
+		&acme.Pages{Records: s.db.ACME(), Office: f.acmeServer.Office, Policies: s.policies.InForce},
 		&members.Pages{
 			Cluster: s.hsm, Membership: s.hsm.Membership, Custody: s.hsm.Custody, Drift: s.hsm.Drift, Tokens: s.tokens(),
 			Activity: activity, Ledger: entries, Drafts: drafts,

@@ -114,7 +114,7 @@ func (f *Fixture) Faces(b Backend, open *kit.Sessions) []console.Face {
 				return audit.Appended{}, f.LedgerErr
 			},
 		},
-		&acme.Pages{Records: f.Office, Office: f.Office},
+		&acme.Pages{Records: f.Office, Office: f.Office, Policies: f.Policies.InForce},
 		&members.Pages{
 			Cluster: f.Cluster, Membership: f.Cluster, Custody: f.Cluster, Drift: f.Cluster, Tokens: fakeTokens{},
 			Activity: activity, Ledger: b.Ledger, Drafts: drafts,

@@ -1,6 +1,7 @@
 package acme
 
 import (
+	"cmp"
 	"encoding/base64"
 	"errors"
 	"net/http"
@@ -60,6 +61,7 @@ func (pg *Pages) bindings(w http.ResponseWriter, r *kit.Request) error {
 // newBindingData is the page that creates an external account key.
 type newBindingData struct {
 	Label, Provisioner, Group, Days string
+	Provisioners                    []kit.Choice
 	Reusable                        bool
 	Problem                         kit.Untrusted
 	KID, Key                        string // once it is made
@@ -68,8 +70,25 @@ type newBindingData struct {
 
 // newBindingPage is GET /console/acme/bindings/new.
 func (pg *Pages) newBindingPage(w http.ResponseWriter, r *kit.Request) error {
-	return Bundle.Show(w, http.StatusOK,
-		"newbinding", r.View("acme", "newbinding.title", newBindingData{Provisioner: acme.DefaultProvisioner, Days: "7"}))
+	choices, err := pg.provisioners(r, cmp.Or(r.URL.Query().Get("provisioner"), acme.DefaultProvisioner))
+	if err != nil {
+		return err
+	}
+	return Bundle.Show(w, http.StatusOK, "newbinding", r.View("acme", "newbinding.title", newBindingData{Provisioners: choices, Days: "7"}))
+}
+
+func (pg *Pages) provisioners(r *kit.Request, chosen string) ([]kit.Choice, error) {
+	set, err := pg.Policies(r.Context())
+	if err != nil {
+		return nil, err
+	}
+	names := []string{acme.DefaultProvisioner}
+	for _, d := range set.Kind("provisioner") {
+		if d.Name != acme.DefaultProvisioner {
+			names = append(names, d.Name)
+		}
+	}
+	return kit.Choices(names, chosen), nil
 }
 
 // newBinding is POST of the same path. The key is shown only in this response.
@@ -84,6 +103,10 @@ func (pg *Pages) newBinding(w http.ResponseWriter, r *kit.Request) error {
 		Group:       field("group"),
 		Days:        field("days"),
 		Reusable:    r.Fields.Get("reusable") != "",
+	}
+	var err error
+	if d.Provisioners, err = pg.provisioners(r, d.Provisioner); err != nil {
+		return err
 	}
 	status, most := http.StatusOK, int(acme.MaxBindingLife/(24*time.Hour))
 	if days, err := strconv.Atoi(d.Days); err != nil || days < 1 || days > most {

@@ -10,6 +10,7 @@ import (
 	"chancery/acme"
 	"chancery/acme/validation"
 	"chancery/admin"
+	"chancery/admin/policy"
 	"chancery/web/console/kit"
 	"chancery/web/console/urls"
 )
@@ -44,8 +45,9 @@ type Office interface {
 
 // Pages is this face of the console.
 type Pages struct {
-	Records Records
-	Office  Office
+	Records  Records
+	Office   Office
+	Policies func(ctx context.Context) (*policy.Set, error) // those in force
 }
 
 // Table returns what the face adds to the console.

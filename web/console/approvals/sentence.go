@@ -100,7 +100,7 @@ func outcome(ctx context.Context, v *kit.View, a *admin.Approval) (kit.Outcome, 
 	case admin.IssueCertificate:
 		link(admin.ReadCertificates, t.thing(), urls.Certificates.Show(result.Serial))
 	case admin.RevokeMany:
-		link(admin.ReadCertificates, v.Lang.Text("nav.certificates"), urls.Certificates.Search("state:revoked", 0))
+		link(admin.ReadCertificates, v.Lang.Text("nav.certificates"), urls.Certificates.Revoked())
 	case admin.ChangePolicy:
 		for _, c := range t.Changes {
 			link(admin.ReadPolicies, c.Name, urls.Policies.Governed(c.Kind, c.Name))

@@ -123,7 +123,7 @@ func (pg *Pages) reportPage(w http.ResponseWriter, r *kit.Request) error {
 	list := report.Toll.Cases[:min(len(report.Toll.Cases), casesShown)]
 	d.Hidden = len(report.Toll.Cases) - len(list) + report.Toll.More
 	for _, x := range list {
-		row := caseRow{Serial: x.Serial, Who: kit.Untrusted(x.Requester), Why: translate(v, x.Why)}
+		row := caseRow{Serial: x.Serial, Who: v.Requester(x.Requester), Why: translate(v, x.Why)}
 		for _, name := range x.Names {
 			row.Names = append(row.Names, kit.Untrusted(name))
 		}

@@ -55,6 +55,8 @@ type bulkDone struct {
 	SameKey          []Row  // the first of them that the user may revoke
 	Search           string // finds those
 
+	Replace []Row // the first of those that were revoked
+
 	Stopped   *kit.Failure // why it ended early, or nil
 	RequestID string       // under which the log has the cause
 }
@@ -181,6 +183,11 @@ func (pg *Pages) revokeFound(w http.ResponseWriter, r *kit.Request) error {
 		why := kit.AsFailure(err)
 		r.Site.Log.Error("revocation at the console stopped", "id", r.ID, "status", why.Status, "err", err)
 		d.Done.Stopped, d.Done.RequestID, status = &why, r.ID, why.Status
+	}
+	for _, shown := range d.First {
+		if now, err := pg.Inventory.Certificate(ctx, shown.Serial); err == nil && now.Revoked != nil { // the result counts without the list
+			d.Done.Replace = append(d.Done.Replace, newRow(v, now))
+		}
 	}
 	var serials []string
 	for _, other := range res.SameKey {

@@ -54,6 +54,7 @@ type certificateData struct {
 	Reasons       []kit.Choice
 	ChosenNothing bool
 	Shown         string // PEM of a certificate that is not in the database, from the search
+	Together      []Row  // revoked for its key's compromise, if it is not the only one
 	SameKey       []Row  // other valid certificates with its key
 }
 
@@ -185,6 +186,11 @@ func (pg *Pages) certificate(w http.ResponseWriter, r *kit.Request) error {
 	v.SetEquivalent("cert show "+found.Serial, "/api/v1/certificates/"+found.Serial)
 	if x := change(r.URL.Query().Get("done")); x.isApplied(found) {
 		d.Just = x
+	}
+	if d.Just == revoke && found.Revoked.Reason == ca.KeyCompromise {
+		if d.Together, err = pg.revokedWithKey(r.Context(), v, d.SPKI); err != nil {
+			return err
+		}
 	}
 	v.Data = d
 	return Bundle.Show(w, http.StatusOK, "certificate", v)

@@ -19,19 +19,25 @@ import (
 
 // Row is a certificate in a list.
 type Row struct {
-	Serial    string
-	Short     string // beginning of the serial
-	Name      kit.Untrusted
-	More      int // further names
-	State     kit.Badge
-	Profile   kit.Untrusted
-	Requester kit.Untrusted
-	NotAfter  kit.Timestamp
-	Issuer    kit.Untrusted
-	Renewed   bool
-	Reason    string // of its revocation
-	RevokedAt kit.Timestamp
-	Owner     kit.Untrusted // only in search results
+	Serial      string
+	Short       string // beginning of the serial
+	Name        kit.Untrusted
+	More        int // further names
+	State       kit.Badge
+	Profile     kit.Untrusted
+	Requester   kit.Untrusted
+	NotAfter    kit.Timestamp
+	Issuer      kit.Untrusted
+	Renewed     bool
+	Reason      string // of its revocation
+	RevokedAt   kit.Timestamp
+	Replaceable bool          // the user can have a new one issued in its place
+	Owner       kit.Untrusted // only in search results
+}
+
+// isOfOurKey reports whether a certificate names a code-signing key by its address in the API. Its subject says more.
+func isOfOurKey(c *ca.Certificate) bool {
+	return c.Profile == "code-signing" && len(c.Names) == 1 && strings.Contains(c.Names[0].Value, "/api/v1/keys/")
 }
 
 func newRow(v *kit.View, c *ca.Certificate) Row {
@@ -40,17 +46,19 @@ func newRow(v *kit.View, c *ca.Certificate) Row {
 		Short:     c.Serial,
 		State:     stateBadge(v, c),
 		Profile:   kit.Untrusted(c.Profile),
-		Requester: kit.Untrusted(c.Requester),
+		Requester: v.Requester(c.Requester),
 		NotAfter:  v.Timestamp(c.NotAfter),
 	}
 	row.Issuer, row.Renewed = kit.Untrusted(c.Issuer), c.Renewed
 	if c.Revoked != nil {
 		row.Reason, row.RevokedAt = reasonText(v, c.Revoked.Reason), v.Timestamp(c.Revoked.At)
+		row.NotAfter.Ago = "" // its end no longer matters
+		row.Replaceable = len(c.DER) > 0 && v.MayOn(admin.IssueCertificates, admin.Resource{Issuer: c.Issuer, Profile: c.Profile})
 	}
 	if len(row.Short) > 16 {
 		row.Short = row.Short[:16] + "…"
 	}
-	if len(c.Names) > 0 {
+	if len(c.Names) > 0 && !isOfOurKey(c) {
 		row.Name, row.More = kit.Untrusted(c.Names[0].Value), len(c.Names)-1
 	} else {
 		row.Name = kit.Untrusted(certfile.CommonName(c.DER))

@@ -66,7 +66,7 @@ func TestCertificatePage(t *testing.T) {
 	v := f.As(t, "ada")
 	c := f.CA.Certs[40]
 	Has(t, v.Get("/console/certificates/"+c.Serial), 200, "subjectAltName", "dNSName: "+c.Names[0].Value, "Issuing CA G1",
-		`href="/console/acme/orders/`+ACMEID, "w_rsa_key_is_long", "hsm-a ×1", "chancery cert show "+c.Serial,
+		`href="/console/acme/orders/`+ACMEID, "w_rsa_key_is_long", "<dd>hsm-a</dd>", "chancery cert show "+c.Serial,
 		"/api/v1/certificates/"+c.Serial, `href="/console/policies/profile/tls-server"`, "(this one)",
 		f.CA.Certs[20].Serial[:16], f.CA.Certs[60].Serial[:16])
 	f.CA.Lint = ""

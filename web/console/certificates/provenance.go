@@ -40,6 +40,9 @@ type evidenceRow struct {
 	Name  string
 	Value kit.Untrusted
 	To    urls.Path
+
+	Technical bool   // shown on demand
+	Passed    string // how many lints passed, if this row says so
 }
 
 // evidenceRows returns the evidence for an issuance and the lint notices. known is false if nothing was recorded.
@@ -65,6 +68,10 @@ func (pg *Pages) evidenceRows(
 			if name, _, _ := strings.Cut(f.Value, " "); urls.IsName(name) {
 				g.To = urls.Policies.Show(ca.ProfilePolicy, name)
 			}
+		}
+		g.Technical = f.Name == "linter" || f.Name == "lint" || f.Name == "csr-sha256"
+		if n, _, found := strings.Cut(f.Value, " passed,"); found && f.Name == "lint" {
+			g.Passed = n
 		}
 		why = append(why, g)
 	}

@@ -99,6 +99,26 @@ func (pg *Pages) sameKey(ctx context.Context, r *kit.Request, of *ca.Certificate
 	return out, err
 }
 
+// WithSameKey is how many certificates a revocation for key compromise covers.
+func (d certificateData) WithSameKey() int { return len(d.SameKey) + 1 }
+
+// revokedWithKey lists the revoked certificates of a key that would still be valid, if there are several.
+func (pg *Pages) revokedWithKey(ctx context.Context, v *kit.View, spki string) ([]Row, error) {
+	q, err := readableQuery(v, "key:"+spki+" state:revoked")
+	if err != nil {
+		return nil, err
+	}
+	page, err := pg.Inventory.Certificates(ctx, q)
+	if err != nil {
+		return nil, err
+	}
+	found := slices.DeleteFunc(page.Certificates, func(c *ca.Certificate) bool { return c.NotAfter.Before(v.Now) })
+	if len(found) < 2 {
+		return nil, nil
+	}
+	return Rows(v, found), nil
+}
+
 func (pg *Pages) showChange(w http.ResponseWriter, r *kit.Request, status int, x change, found *ca.Certificate, chosenNothing bool) error {
 	if !x.appliesTo(found) {
 		return kit.Redirect(w, urls.Certificates.Show(found.Serial))

@@ -64,6 +64,10 @@ func (v *View) Requester(requester string) Untrusted {
 			return Untrusted(v.Lang.Text("requester.owned", name, string(v.Requester(owner))))
 		}
 		return Untrusted(v.Lang.Text("requester.service", name))
+	case kind == "api" && name == admin.AdminToken:
+		return v.Requester(name)
+	case requester == "crl", requester == "ocsp":
+		return Untrusted(v.Lang.Text("requester.system"))
 	case requester == "ceremony", requester == admin.AdminToken:
 		return Untrusted(v.Lang.Text("requester." + requester))
 	}

@@ -33,6 +33,8 @@ func decodeField(v *kit.View, n names, l audit.Leaf, t audit.Tag, value []byte) 
 		}
 	case audit.TagOfficer:
 		return plain(n.officer(l))
+	case audit.TagRequester:
+		return plain(string(v.Requester(string(value))))
 	case audit.TagVotes:
 		return plain(n.approvers(l))
 	case audit.TagDecision:
@@ -175,5 +177,10 @@ func algorithmText(der []byte) string {
 
 // AttemptsText says which members a closing entry names as signers; attempts is its field audit.TagAttempts.
 func AttemptsText(attempts []byte) string {
-	return groupsText(attempts, 2, func(g [][]byte) string { return fmt.Sprintf("%s ×%d", g[0], bigEndian(g[1])) })
+	return groupsText(attempts, 2, func(g [][]byte) string {
+		if n := bigEndian(g[1]); n != 1 {
+			return fmt.Sprintf("%s (%d)", g[0], n)
+		}
+		return string(g[0])
+	})
 }

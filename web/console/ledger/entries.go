@@ -17,12 +17,11 @@ import (
 
 // ledgerData is what the ledger page shows.
 type ledgerData struct {
-	Head    Summary
-	Rows    []Row
-	Next    uint64 // 0: these are the oldest
-	Newest  bool
-	Index   string // as typed into the search form, if there is no such entry
-	Missing bool
+	Head   Summary
+	Rows   []Row
+	Next   uint64 // 0: these are the oldest
+	Newest bool
+	Index  string // as typed into the search form, if there is no such entry
 }
 
 // list is GET /console/ledger: entries, newest first, or one that is asked for.
@@ -44,7 +43,8 @@ func (pg *Pages) list(w http.ResponseWriter, r *kit.Request) error {
 		if err == nil && n < size {
 			return kit.Redirect(w, urls.Ledger.Entry(n))
 		}
-		d.Index, d.Missing = kit.Sanitize(typed, 40), true
+		d.Index = kit.Sanitize(typed, 40)
+		v.Reject("index", v.Lang.Text("ledger.noIndex"))
 	}
 	var err error
 	if d.Head, err = pg.Ledger.Summary(r.Context(), v); err != nil {
@@ -134,6 +134,15 @@ func (pg *Pages) entry(w http.ResponseWriter, r *kit.Request) error {
 	}
 	if l, err := audit.DecodeLeaf(leaf); err == nil {
 		d.OpID, d.Ledger = hex.EncodeToString(l.ID[:]), hex.EncodeToString(l.Ledger[:])
+		if l.Closes != audit.NoIndex { // the key and the requester are in the intent
+			intent, err := pg.Ledger.Leaf(r.Context(), l.Closes)
+			if err != nil {
+				return err
+			}
+			if in, err := audit.DecodeLeaf(intent); err == nil && in.ID == l.ID {
+				d.Fields = summaryFields(v, n, in)
+			}
+		}
 		for _, f := range l.Fields {
 			d.Fields = append(d.Fields, decodeField(v, n, l, f.Tag, f.Value))
 		}

@@ -18,7 +18,7 @@ func sentence(v *kit.View, n names, index uint64, l audit.Leaf) (text string, ab
 	switch l.Op {
 	case audit.OpProposal:
 		if p, err := admin.DecodeProposal([]byte(field(audit.TagProposal))); err == nil {
-			text = v.Lang.Text("said.requested", kit.Person(p.Requester))
+			text = v.Lang.Text("said.requested", v.Requester(p.Requester))
 			about.Text = cmp.Or(about.Text, kit.Untrusted(v.Label("action.", p.Action)))
 		}
 	case audit.OpVote:
@@ -34,14 +34,14 @@ func sentence(v *kit.View, n names, index uint64, l audit.Leaf) (text string, ab
 		version, _ := l.Uint(audit.TagVersion)
 		text = v.Lang.Text("said.roster", version)
 	case audit.OpReport:
-		who := kit.Person(field(audit.TagRequester))
+		who := v.Requester(field(audit.TagRequester))
 		text, about = v.Lang.Text("said.list", who), kit.Fact{Text: kit.Untrusted(v.Lang.Text("open")), To: urls.CAs.ReportFile(index)}
 		if issuer := field(audit.TagIssuerName); issuer != "" {
 			text, about.To = v.Lang.Text("said.report", who, issuer), urls.CAs.Report(index)
 		}
 	case audit.OpEnrol:
 		subject, _ := l.Hash(audit.TagSubject)
-		who, whom := kit.Person(field(audit.TagRequester)), cmp.Or(n.enrolments()[subject], hex.EncodeToString(subject[:8]))
+		who, whom := v.Requester(field(audit.TagRequester)), cmp.Or(n.enrolments()[subject], hex.EncodeToString(subject[:8]))
 		about = kit.Fact{Text: kit.Untrusted(v.Lang.Text("said.officers")), To: urls.Officers.List()}
 		switch field(audit.TagState) {
 		case admin.EnrolmentDone:

@@ -25,8 +25,8 @@ type sample struct {
 const (
 	// chartSamples are five minutes of samples.
 	chartSamples = 150
-	// smoothingSamples is the number of samples that each point of a chart averages.
-	smoothingSamples = 5
+	// barSamples is the number of samples in each bar of a chart.
+	barSamples = 5
 	// window is the period that rates and latencies cover.
 	window = time.Minute
 )
@@ -100,21 +100,28 @@ func newFigures(v *kit.View, all []sample) figures {
 			f.P50, f.P99 = milliseconds(did.Quantile(.5)), milliseconds(did.Quantile(.99))
 		}
 	}
-	var rates, slow []float64
-	for i := 1; i < len(all); i++ {
-		rate, did := between(all[max(0, i-smoothingSamples)], all[i])
-		rates = append(rates, rate)
-		slow = append(slow, float64(did.Quantile(.99))/float64(time.Millisecond))
+	rates, slow := make([]kit.Bar, chartSamples/barSamples), make([]kit.Bar, chartSamples/barSamples)
+	for i := range rates {
+		back := (len(rates) - 1 - i) * barSamples
+		label := last.at.Add(-time.Duration(back) * kit.PollInterval).In(v.Zone).Format("15:04")
+		rates[i].Label, slow[i].Label = label, label
+		if end := len(all) - 1 - back; end > 0 {
+			rate, did := between(all[max(0, end-barSamples)], all[end])
+			rates[i].Value = rate
+			slow[i].Value = float64(did.Quantile(.99)) / float64(time.Millisecond)
+		}
 	}
 	f.Charts = []chart{
-		drawChart(v.Lang.Text("chart.rate"), f.Rate+" /s", rates, func(top float64) string {
-			return v.Lang.Text("chart.top", kit.ShortNumber(top)+" /s")
-		}),
-		drawChart(v.Lang.Text("chart.slow"), f.P99, slow, func(top float64) string {
-			return v.Lang.Text("chart.top", milliseconds(time.Duration(top*float64(time.Millisecond))))
-		}),
+		{kit.NewChart(v.Lang.Text("chart.rate"), rates), f.Rate + " /s"},
+		{kit.NewChart(v.Lang.Text("chart.slow"), slow), f.P99},
 	}
 	return f
+}
+
+// chart shows the last five minutes of a figure, with its current value.
+type chart struct {
+	kit.Chart
+	Now string
 }
 
 func milliseconds(d time.Duration) string {

@@ -13,7 +13,7 @@ import (
 // weeksAhead is how many weeks the overview looks ahead.
 const weeksAhead = 13
 
-// expiryChart shows the coming weeks, for the certificates that the user may see. What is not renewed a week before its end is coloured.
+// expiryChart shows the coming weeks, for the certificates that the user may see. Those overdue for renewal are coloured.
 func (pg *Pages) expiryChart(ctx context.Context, v *kit.View) (kit.Chart, error) {
 	const week = 7 * 24 * time.Hour
 	today := v.Now.UTC().Truncate(24 * time.Hour)
@@ -23,10 +23,15 @@ func (pg *Pages) expiryChart(ctx context.Context, v *kit.View) (kit.Chart, error
 	}
 	bars := make([]kit.Bar, weeksAhead)
 	for _, n := range counts {
-		i := min(max(0, int(n.Day.Sub(today)/week)), weeksAhead-1)
-		bars[i].Value += float64(n.Certificates)
-		if i == 0 {
-			bars[i].Alert += float64(n.Certificates - n.Renewed)
+		bars[min(max(0, int(n.Day.Sub(today)/week)), weeksAhead-1)].Value += float64(n.Certificates)
+	}
+	overdue, err := pg.overdue(ctx, v)
+	if err != nil {
+		return kit.Chart{}, err
+	}
+	for _, c := range overdue.Certificates {
+		if i := int(c.NotAfter.Sub(today) / week); i >= 0 && i < weeksAhead {
+			bars[i].Alert = min(bars[i].Alert+1, bars[i].Value)
 		}
 	}
 	for i := range bars {

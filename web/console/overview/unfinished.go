@@ -91,18 +91,19 @@ func cappedCount(n int, more bool) string {
 	return strconv.Itoa(n)
 }
 
+// overdue finds the first certificates that are overdue for renewal.
+func (pg *Pages) overdue(ctx context.Context, v *kit.View) (ca.Page, error) {
+	terms := []certsearch.Term{{Key: certsearch.ByState, Text: string(certsearch.Overdue)}}
+	q := ca.Query{Limit: maxCounted + 1, Terms: terms, At: v.Now, Within: ca.Readable(v.Session.Principal)}
+	return pg.Certificates.Certificates(ctx, q)
+}
+
 // overdueNotices counts the certificates that are overdue for renewal.
 func (pg *Pages) overdueNotices(ctx context.Context, v *kit.View) ([]notice, error) {
 	if !v.Session.Principal.MaySome(admin.ReadCertificates) {
 		return nil, nil
 	}
-	const search = "state:overdue"
-	terms, err := certsearch.Parse(search, v.Now)
-	if err != nil {
-		return nil, err
-	}
-	found, err := pg.Certificates.Certificates(ctx,
-		ca.Query{Limit: maxCounted + 1, Terms: terms, At: v.Now, Within: ca.Readable(v.Session.Principal)})
+	found, err := pg.overdue(ctx, v)
 	if err != nil {
 		return nil, err
 	}
@@ -112,7 +113,7 @@ func (pg *Pages) overdueNotices(ctx context.Context, v *kit.View) ([]notice, err
 	return []notice{
 		{
 			State: v.Badge("warn", "notice.overdue", cappedCount(len(found.Certificates), found.Next != 0)),
-			To:    urls.Certificates.Search(search, 0),
+			To:    urls.Certificates.Search("state:overdue", 0),
 		},
 	}, nil
 }

@@ -315,6 +315,13 @@ func (pg *Pages) previewPlan(ctx context.Context, v *kit.View, changes ...policy
 	for _, w := range warnings {
 		out.Warnings = append(out.Warnings, kit.Untrusted(w))
 	}
+	for _, c := range changes {
+		refused, err := pg.refusedSigners(ctx, v, c)
+		if err != nil {
+			return nil, err
+		}
+		out.Warnings = append(out.Warnings, refused...)
+	}
 	return out, nil
 }
 

@@ -1,14 +1,17 @@
 package policies_test
 
 import (
+	"context"
 	"net/http/httptest"
 	"regexp"
 	"strings"
 	"testing"
 
+	"chancery/admin"
 	"chancery/admin/policy"
 	"chancery/ca"
 	. "chancery/test/kit/consoletest"
+	"chancery/web/console/machines"
 )
 
 // A profile is written with a look at the certificate, kept as a draft, compared, and asked for.
@@ -145,4 +148,27 @@ func TestNewPolicyOffersWhatExists(t *testing.T) {
 		200, `<span class="new">`)
 	Lacks(t, review, `<span class="gone">`, "dns-01")
 	Has(t, v.Get("/console/policies/sealing/orders/edit"), 200, `data-lines="f.openers"`, `value="machine:builder`)
+}
+
+func TestSigningPolicySaysWhomItRefuses(t *testing.T) {
+	f := Filled(t, func(_ *Fixture, b *Backend) { b.Machines = signer{b.Machines} })
+	v := f.As(t, "ada")
+	preview := func(requester string) string {
+		return Has(t, v.Post("/console/policies/signing/contracts/preview", "form_token", f.FormTokenOf(v), "view", "text",
+			"document", `{"requesters": ["`+requester+`"]}`), 200, `id="accepted"`)
+	}
+	const warning = "ci (created by ada) could no longer sign with contracts."
+	if !strings.Contains(preview("officer:*"), warning) {
+		t.Error("a service account is shut out without a warning")
+	}
+	Lacks(t, preview("machine:ci/*"), warning)
+}
+
+// signer has one service account, which may sign with any key.
+type signer struct{ machines.Registry }
+
+func (signer) List(context.Context) ([]admin.Machine, error) {
+	return []admin.Machine{
+		{Name: "ci", Owner: "officer:ada", Roles: []admin.Assignment{{Role: admin.Signer}}, Expires: Start.AddDate(1, 0, 0)},
+	}, nil
 }

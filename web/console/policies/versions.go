@@ -9,6 +9,7 @@ import (
 	"strconv"
 
 	"chancery/acme"
+	"chancery/admin"
 	"chancery/admin/policy"
 	"chancery/ca"
 	"chancery/kms"
@@ -123,8 +124,9 @@ type policyData struct {
 	Home       home
 	Directory  string // of a provisioner
 	Settings   []kit.Row
-	Empty      bool // it sets nothing
-	More       bool // it sets members that Settings lacks
+	Empty      bool      // it sets nothing
+	More       bool      // it sets members that Settings lacks
+	NewKey     urls.Path // creates an external account key for a provisioner; "": the user may not
 	Edit       urls.Path
 	Versions   []policyRow
 	Shown      policyRow
@@ -187,6 +189,9 @@ func (pg *Pages) policyPage(w http.ResponseWriter, r *kit.Request) error {
 	}
 	if kind == provisionerPolicy {
 		d.Directory = acme.DirectoryURL(r.Site.PublicURL, name)
+	}
+	if kind == provisionerPolicy && d.Active && v.MayOn(admin.IssueCertificates, admin.Resource{}) {
+		d.NewKey = urls.ACME.NewBinding().With("provisioner", name)
 	}
 	command := ""
 	if kind == ca.ProfilePolicy {

@@ -171,6 +171,7 @@ func (certificatesURLs) Mark(act, q string) Path { return join("certificates", a
 func (certificatesURLs) OfOwner(owner string) Path {
 	return Certificates.Search(`owner:"`+owner+`"`, 0)
 }
+func (certificatesURLs) Revoked() Path            { return Certificates.Search("state:revoked", 0) }
 func (certificatesURLs) OfKey(spki string) Path   { return Certificates.Search("key:"+spki, 0) }
 func (certificatesURLs) OfAccount(id string) Path { return Certificates.Search("acct:"+id, 0) }
 func (certificatesURLs) Show(serial string) Path  { return join("certificates", serial) }

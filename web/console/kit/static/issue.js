@@ -12,6 +12,8 @@
     csr.setCustomValidity(csr.value.includes('PRIVATE KEY') ? byID('csr-file').dataset.secret : '');
     const profile = form.querySelector('[name=profile]:checked')?.dataset, own = !csr.value.trim();
     if (!profile) return;
+    const chosen = form.querySelector('[name=profile]:checked').parentElement;
+    byID('about-profile').textContent = `${chosen.querySelector('.hint').textContent} ${chosen.querySelector('.label').textContent}`;
     const shown = { names: own && profile.named === 'true', key: own, approval: profile.approval === 'true' };
     shown.revoke = !shown.approval;
     shown.subject = own && profile.subject !== '';
@@ -26,7 +28,28 @@
       if (newProfile || !allowed.includes(select.value)) select.value = allowed[0];
     }
   };
+  // showNames shows how the server will read what was typed (san.Typed), so that "Test User" is not taken for one name.
+  const showNames = () => {
+    const typed = form.elements.names.value, list = byID('read-names');
+    const words = typed.split(/[\s,、]+/).filter(word => word);
+    list.replaceChildren(...words.slice(0, 20).map(word => {
+      const kind = /^[\d.]+$|^[\da-f]*:[\da-f]*:[\da-f:.]*$/i.test(word) ? 'ip' : /:\/\/|^urn:/i.test(word) ? 'uri'
+        : word.includes(':') ? '' : word.includes('@') ? 'email' : 'dns';
+      const textContent = kind ? `${list.dataset[kind]}: ${kind === 'dns' ? word.toLowerCase() : word}` : word;
+      return Object.assign(document.createElement('span'), { className: 'attribute', textContent });
+    }));
+    byID('a-person').hidden = !/^(\p{Lu}|\p{Lo})[\p{L}'’-]*([ \u3000][\p{L}'’-]+)+$/u.test(typed.trim());
+    byID('as-person').hidden = !form.querySelector('[name=profile][value=person]');
+  };
   if (form?.elements.csr) {
+    form.addEventListener('input', showNames);
+    showNames();
+    byID('as-person').addEventListener('click', () => {
+      byID('subject-CN').value = form.elements.names.value.trim();
+      form.elements.names.value = '';
+      form.querySelector('[name=profile][value=person]').click();
+      showNames();
+    });
     form.addEventListener('input', adapt);
     byID('csr-file').addEventListener('change', async e => {
       const [file] = e.target.files;
@@ -86,6 +109,11 @@
     byID('save-key').addEventListener('click', () => download('.key', pkcs.pem('PRIVATE KEY', pkcs8)));
     if (page.chain) {
       const password = Object.assign(byID('password'), { value: pkcs.password() });
+      byID('copy-password').addEventListener('click', async e => {
+        await navigator.clipboard.writeText(password.value);
+        e.target.textContent = e.target.dataset.done;
+      });
+      password.addEventListener('input', () => { byID('copy-password').textContent = byID('copy-password').dataset.text; });
       byID('save-p12').addEventListener('click', async () => {
         if (!password.reportValidity()) return;
         download('.p12', await pkcs.pfx(byID('encryption').value, password.value, page.file, pkcs8, pkcs.unpem('CERTIFICATE', page.chain)));

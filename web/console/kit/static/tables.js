@@ -15,8 +15,8 @@
     const phone = innerWidth < 600 && headsOf(table).length > 2;
     const fits = () => table.offsetWidth <= room() + 1;
     table.dataset.fit = 'whole';
-    for (const rem of phone ? [] : table.matches('[data-list], .rows') ? [40, 28, 22, 18, 15, 13, 11, 9.5, 8, 7] : [40]) {
-      table.style.setProperty('--cut', rem + 'rem');
+    for (const rem of phone ? [] : table.matches('[data-list], .rows') ? [64, 48, 40, 36, 32, 28, 25, 22, 20, 18, 16.5, 15, 14, 13, 12, 11, 10, 9, 8, 7, 6, 5] : [40]) {
+      table.style.setProperty('--room', rem + 'rem');
       if (!fits()) continue;
       for (const cell of table.querySelectorAll('tbody :is(th, td)')) if (cell.scrollWidth > cell.clientWidth) cell.title = cell.textContent.trim();
       return;
@@ -37,8 +37,9 @@
 
   const makeList = table => {
     const more = main.querySelector('a[rel=next]'); // sorting one page of several would mislead
-    table.createCaption().textContent = main.dataset.countText.replace('#', table.tBodies[0].rows.length + (more ? '+' : ''));
-    if (more || table.tBodies[0].rows.length < 2) return;
+    const length = table.tBodies[0].rows.length;
+    if (length > 10) table.createCaption().textContent = main.dataset.countText.replace('#', length + (more ? '+' : ''));
+    if (more || length < 2) return;
     headsOf(table).forEach((th, column) => {
       if (th.firstElementChild || table.querySelector(`td:nth-child(${column + 1}) :is(button, .button)`)) return;
       if ([...table.tBodies[0].rows].every(row => !row.cells[column].textContent.trim())) return;
@@ -69,6 +70,7 @@
       for (const cell of cells) {
         cell.toggleAttribute('data-word', /^[!-~]{1,30}( \+\d+)?$/.test(cell.textContent.trim())); // tls-server stays on one line
         if (names[cell.cellIndex]) cell.dataset.label = names[cell.cellIndex];
+        cell.toggleAttribute('data-terse', cell.textContent.trim().length < 4 || /^[\d ,./]+$/.test(cell.textContent)); // it means nothing without its label
         cell.toggleAttribute('data-long', long.has(cell.cellIndex));
       }
       if (table.dataset.list) makeList(table);
