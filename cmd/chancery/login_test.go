@@ -63,7 +63,7 @@ func TestLoginWithToken(t *testing.T) {
 	shop, fingerprint := serveLogin(t, "shop")
 	build, _ := serveLogin(t, "build")
 
-	refuses(t, exit.Failure, "chancery login", "cert", "list")
+	refuses(t, exit.Config, "chancery login", "cert", "list")
 	refuses(t, exit.Verify, "no root", "login", shop, "--fingerprint", strings.Repeat("ab", 32), "--token-file", "-")
 	prints(t, "\ufeffshop\r\n", "as shop (created by ada)", "login", shop+"/console/", "--fingerprint", fingerprint, "--token-file", "-",
 		"--context", "one")
@@ -86,6 +86,6 @@ func TestLoginWithToken(t *testing.T) {
 	prints(t, "", "shop (created by ada)", "context", "list")
 	prints(t, "", "is one", "context", "use", "one")
 	prints(t, "", "Logged out", "logout")
-	refuses(t, exit.Failure, "not logged in", "whoami")
+	refuses(t, exit.Config, "not logged in", "whoami")
 	refuses(t, exit.Usage, "no context one", "whoami", "--context", "one")
 }

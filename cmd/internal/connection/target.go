@@ -139,7 +139,7 @@ func (t *Target) findContext(needsCredential bool) (*Context, error) {
 	if t.Server == "" {
 		current, err := Current()
 		if err == nil && current == nil {
-			err = exit.Errorf(exit.Failure, "%w; run: %s login https://HOST --fingerprint SHA256", ErrNoServer, cmdline.Name())
+			err = exit.Errorf(exit.Config, "%w; run: %s login https://HOST --fingerprint SHA256", ErrNoServer, cmdline.Name())
 		}
 		return current, err
 	}
