@@ -209,7 +209,7 @@ func TestCompletion(t *testing.T) {
 	}
 	out, code := program.Run(t, nil, program.Chancery, "__complete", "hsm", "")
 	for _, word := range []string{
-		"list", "info", "add", "drain", "remove", "fence", "admit", "verify", "split-so-pin", "share", "ceremonies",
+		"list", "show", "add", "drain", "remove", "fence", "admit", "verify", "split-so-pin", "share", "ceremonies",
 	} {
 		if code != 0 || !strings.Contains(out, "\n"+word+"\t") && !strings.HasPrefix(out, word+"\t") {
 			t.Errorf("hsm has no %s: exit code %d\n%s", word, code, out)
