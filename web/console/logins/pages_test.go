@@ -28,7 +28,7 @@ func noAccess(t *testing.T, f *Fixture, when string) {
 	}
 }
 
-func TestConfirmingALogin(t *testing.T) {
+func TestAttack_WEB_24_ConfirmingALogin(t *testing.T) {
 	f := Filled(t)
 	one := ask(t, f)
 	ada := f.As(t, "ada")
@@ -68,7 +68,7 @@ func TestConfirmingALogin(t *testing.T) {
 	noAccess(t, f, "once revoked")
 }
 
-func TestDeniedAndLateCodes(t *testing.T) {
+func TestAttack_WEB_24_DeniedAndLateCodes(t *testing.T) {
 	f := Filled(t)
 	one := ask(t, f)
 	ada := f.As(t, "ada")

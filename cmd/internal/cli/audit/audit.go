@@ -18,7 +18,7 @@ import (
 
 // Command returns chancery audit. Package local adds the commands that read the database.
 func Command() *cobra.Command {
-	c := &cobra.Command{Use: "audit", Short: "Check, export and explain the ledger"}
+	c := &cobra.Command{Use: "audit", Short: "Verify, export and explain the audit log"}
 	c.AddCommand(auditEraseCommand())
 	return c
 }
@@ -61,6 +61,6 @@ func auditEraseCommand() *cobra.Command {
 	r.Flags(c)
 	c.Flags().Uint64Var(&entry, "entry", 0, "index of the entry")
 	c.Flags().StringVar(&value, "value", "", "value to erase wherever it occurs; - reads it from standard input")
-	c.Flags().StringVar(&reason, "reason", "", "why; it is recorded in the ledger permanently")
+	c.Flags().StringVar(&reason, "reason", "", "why; it is recorded in the audit log permanently")
 	return command.Needs(c, admin.EraseLedger)
 }

@@ -187,7 +187,7 @@ func caDrillCommand() *cobra.Command {
 		Use: "drill ISSUER [--out FILE]", Short: "Rehearse an issuer key compromise and report the result",
 		Long: "Prepares the successor of each certificate that the issuer has signed, for the same names and key, with all checks, " +
 			"and signs\nnone of them. The report says how many would renew automatically, who must reapply, what would be refused and by " +
-			"which rule,\nand how long it takes. Its hash is recorded in the ledger: chancery-verify PROOF.json FILE verifies it. " +
+			"which rule,\nand how long it takes. Its hash is recorded in the audit log: chancery-verify PROOF.json FILE verifies it. " +
 			"During a real replacement\n(chancery ca rotate --compromised) it is the evidence of what was done.",
 		Example: "  chancery ca drill issuing --out drill.json\n  chancery ca drill issuing --reason \"yearly exercise\" --json",
 		RunE: func(c *cobra.Command, args []string) error {
@@ -216,7 +216,7 @@ func caDrillCommand() *cobra.Command {
 	}
 	v.Flags(c)
 	command.OutFlag(c, &out, "file for the report, JSON")
-	c.Flags().StringVar(&reason, "reason", "", "the reason, recorded in the ledger and in the report")
+	c.Flags().StringVar(&reason, "reason", "", "the reason, recorded in the audit log and in the report")
 	return command.Needs(c, admin.RevokeCertificates, admin.ReadCertificates)
 }
 

@@ -341,7 +341,7 @@ func keyChanger(c *cobra.Command, ask func(r *client.Remote, c *cobra.Command, k
 		return ask(&r, c, key, reason)
 	}
 	r.Flags(c)
-	c.Flags().StringVar(&reason, "reason", "", "the reason, recorded in the ledger")
+	c.Flags().StringVar(&reason, "reason", "", "the reason, recorded in the audit log")
 	return c
 }
 

@@ -116,7 +116,7 @@ func (r *Remote) ActCommand(act, arguments, short, what, base string, names comm
 		return err
 	}}
 	r.Flags(c)
-	c.Flags().StringVar(&reason, "reason", "", "the reason, recorded in the ledger")
+	c.Flags().StringVar(&reason, "reason", "", "the reason, recorded in the audit log")
 	command.CompleteArg(c, names)
 	return c
 }

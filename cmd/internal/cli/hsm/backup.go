@@ -145,7 +145,7 @@ func hsmRetireCommand() *cobra.Command {
 		Args: command.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			if g.Reason == "" {
-				return exit.Errorf(exit.Usage, "--reason is needed: it is recorded in the ledger")
+				return exit.Errorf(exit.Usage, "--reason is needed: it is recorded in the audit log")
 			}
 			return g.Run(c, admin.RetireCluster, admin.RetireParameters{Reason: g.Reason})
 		},

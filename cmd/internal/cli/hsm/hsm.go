@@ -389,7 +389,7 @@ func hsmActivateCommand() *cobra.Command {
 		},
 	}
 	r.Flags(c)
-	c.Flags().StringVar(&reason, "reason", "", "the reason, recorded in the ledger")
+	c.Flags().StringVar(&reason, "reason", "", "the reason, recorded in the audit log")
 	c.Flags().DurationVar(&lasts, "for", hsmstore.DefaultActivation, "how long the HSM can be used")
 	c.Flags().BoolVar(&leave, "no-wait", false, "exit with code 5 as soon as officers can give their shares")
 	c.Flags().BoolVar(&asJSON, "json", false, "print the result as JSON")

@@ -29,7 +29,7 @@ func auditRecoverCommand() *cobra.Command {
 		Example: "  chancery audit recover --request recovery.json --reason \"database restored from last night\"\n" +
 			"  chancery audit recover --warrant recovery.json",
 		Long: "The server refuses to start on a database that is behind the intent journal and anchors. Restore a newer copy if you\n" +
-			"have one. If not, the officers can decide to continue from what is left; that decision is recorded in the ledger\n" +
+			"have one. If not, the officers can decide to continue from what is left; that decision is recorded in the audit log\n" +
 			"permanently. With the servers stopped, --request FILE shows what comes back from the journal and what does not, and\n" +
 			"writes the request. A quorum of officers signs it with chancery approve sign --file FILE --officer NAME " +
 			"--officer-key FILE.\n" +
@@ -45,7 +45,7 @@ func auditRecoverCommand() *cobra.Command {
 		},
 	}
 	at.flags(c)
-	c.Flags().StringVar(&r.reason, "reason", "", "what happened; the officers sign it and it is recorded in the ledger")
+	c.Flags().StringVar(&r.reason, "reason", "", "what happened; the officers sign it and it is recorded in the audit log")
 	c.Flags().StringArrayVar(&r.others, "journal", nil, "intent journal of another node, with its FILE.decisions beside it; repeatable")
 	r.flags(c)
 	return command.NeedsNone(c, "works on a database that no server uses, with the officers' warrant")

@@ -263,7 +263,7 @@ func machineRevoke() *cobra.Command {
 		},
 	}
 	r.Flags(c)
-	c.Flags().StringVar(&reason, "reason", "", "the reason, recorded in the ledger")
+	c.Flags().StringVar(&reason, "reason", "", "the reason, recorded in the audit log")
 	return command.Needs(c, admin.ManageMachines)
 }
 

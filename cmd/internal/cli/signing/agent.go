@@ -41,7 +41,7 @@ func AgentCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use: "agent", Short: "Let openssl, nginx, jarsigner and other local programs sign with cluster keys through PKCS #11",
 		Long: "Serves a unix socket for Debian's p11-kit-client.so, which programs load as their PKCS #11 module. Each signature\n" +
-			"is made by the server and recorded in the ledger. Only keys with the purpose digest or decrypt are served, " +
+			"is made by the server and recorded in the audit log. Only keys with the purpose digest or decrypt are served, " +
 			"and --allow says to whom; " +
 			"root can\nuse every served key. docs/signing/pkcs11.md has examples for each program.",
 		Example: "  chancery agent --socket /run/chancery/agent.sock --group www-data --allow www-data=web --cert web=/etc/nginx/web.pem",
