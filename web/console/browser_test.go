@@ -157,7 +157,7 @@ func (tb *tab) open(t *testing.T, url string) {
 
 func (tb *tab) signIn(t *testing.T, base string) {
 	t.Helper()
-	tb.do(t, chromedp.Navigate(base+"/test/session?as=ada"), browse.Shown("#jump"))
+	tb.do(t, chromedp.Navigate(base+"/test/session?as=ada"), browse.Until(`!!document.getElementById("jump")`))
 }
 
 // withSessions adds a route for tests to a console: it makes a session without a passkey.

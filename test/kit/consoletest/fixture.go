@@ -356,7 +356,6 @@ func NewFixture(t testing.TB, edit ...func(*Fixture, *Backend)) *Fixture {
 		}, Enrolments: &fakeEnrolments{}, Machines: &fakeMachines{}, Office: &fakeOffice{},
 	}
 	f.Logins = fakelogins.New(f.Board.Rosters, f.Clock)
-	fakelogins.Fill(f.Logins, "4f2a9c07d1e35b68")
 	f.Cluster = &fakeCluster{f: f, stats: map[string]hsmstore.MemberStats{}}
 	cfg := Backend{
 		Drills:       &FakeDrills{},
@@ -783,6 +782,7 @@ func (f *Fixture) FillPath(path string) string {
 // Busy returns a filled console with a request, an invitation and a machine.
 func Busy(t *testing.T, edit ...func(*Fixture, *Backend)) *Fixture {
 	f := Filled(t, edit...)
+	fakelogins.Fill(f.Logins, "4f2a9c07d1e35b68")
 	f.Board.Put("officer:ada", admin.GenerateKey,
 		`{"name":"release","purpose":"code","algorithm":"P-256"}`, admin.GenerateKeyAct("release", "code", "P-256", nil))
 	_, _, _ = f.Enrolments.Open(t.Context(), "fay", nil, "officer:ada", 0)
