@@ -11,12 +11,12 @@ import (
 // Filter selects the operations of a search; zero fields are ignored.
 type Filter struct {
 	Op      Op
-	Events  bool     // no uses of a private key
-	Outcome Kind     // KindDone, KindFailed or KindOrphan: only operations with that outcome
-	Key     [32]byte // SHA-256 of the key's SPKI, DER
-	Member  string   // HSM member that it is about
-	Serial  []byte   // of a certificate
-	Actor   string   // substring of the requester
+	Events  bool       // no uses of a private key
+	Outcome Kind       // KindDone, KindFailed or KindOrphan: only operations with that outcome
+	Keys    [][32]byte // any of them: SHA-256 of the SPKI, DER
+	Member  string     // HSM member that it is about
+	Serial  []byte     // of a certificate
+	Actor   string     // substring of the requester
 	// ActedIn reports whether Actor took part in an entry that has no requester field, such as a vote; it may be nil.
 	ActedIn func(*Leaf) bool
 	Since   time.Time
@@ -63,8 +63,8 @@ func (f *Filter) matches(l *Leaf) bool {
 		!f.Since.IsZero() && l.Time.Before(f.Since) || !f.Until.IsZero() && l.Time.After(f.Until) {
 		return false
 	}
-	if f.Key != [32]byte{} {
-		if key, ok := l.Hash(TagKey); !ok || key != f.Key {
+	if len(f.Keys) > 0 {
+		if key, ok := l.Hash(TagKey); !ok || !slices.Contains(f.Keys, key) {
 			return false
 		}
 	}

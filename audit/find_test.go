@@ -69,7 +69,7 @@ func TestFind(t *testing.T) {
 		want   int
 	}{
 		"everything":    {audit.Filter{}, 1 + rounds + rounds/7},
-		"a key":         {audit.Filter{Key: keys[0]}, rounds / 2},
+		"a key":         {audit.Filter{Keys: keys[:1]}, rounds / 2},
 		"failures":      {audit.Filter{Outcome: audit.KindFailed}, rounds / 10},
 		"a member":      {audit.Filter{Member: "alpha"}, rounds / 7},
 		"an actor":      {audit.Filter{Actor: "ada"}, rounds},

@@ -130,12 +130,12 @@ func (s *Service) storeWarnings(ctx context.Context, p admin.Principal, change p
 	return warnings, nil
 }
 
-// lists reports whether the policy lets a requester do what the ledger records as an action.
-func (k *Key) lists(requester, action string) bool {
-	seals := k.Policy.Sealers.matchRequester(requester)
-	opens := k.Policy.Openers.matchRequester(requester)
-	if k.Policy.Openers == nil && strings.HasPrefix(requester, "machine:") {
-		opens = k.dev
+// Lists reports whether the policy lets a requester do what the ledger records as an action.
+func (p Policy) Lists(requester, action string, dev bool) bool {
+	seals := p.Sealers.matchRequester(requester)
+	opens := p.Openers.matchRequester(requester)
+	if p.Openers == nil && strings.HasPrefix(requester, "machine:") {
+		opens = dev
 	}
 	switch action {
 	case ActionOpen, ActionDecrypt:
@@ -157,7 +157,7 @@ func (s *Service) refusedUsers(ctx context.Context, now, then *Key) (warnings []
 		}
 		for _, u := range usage {
 			used = true
-			if now.lists(u.Requester, u.Action) && !then.lists(u.Requester, u.Action) {
+			if now.Policy.Lists(u.Requester, u.Action, now.dev) && !then.Policy.Lists(u.Requester, u.Action, then.dev) {
 				refused[u.Requester] = refused[u.Requester].plus(u)
 			}
 		}

@@ -69,7 +69,7 @@ func TestConsole(t *testing.T) {
 	fleetByOfficers(t, s, b, base)
 	provenInBrowser(t, s, b, cert)
 	for _, page := range []string{
-		"", "welcome", "profiles", "policies/profile/tls-server", "signing/document", "settings", "verify", "hsm", "keys", "ledger",
+		"", "welcome", "profiles", "policies/profile/tls-server", "keys/document/access", "settings", "verify", "hsm", "keys", "ledger",
 		"approvals", "officers", "machines", "acme/orders", "acme/accounts", "acme/bindings", "hsm/add", "keys/root", "backups", "cas",
 		"cas/issuing/rotate", "ledger/find",
 	} {
@@ -125,7 +125,7 @@ func TestQuorumInBrowsers(t *testing.T) {
 	if out := line.Run(0, "key", "list"); !strings.Contains(out, "contracts") {
 		t.Errorf("%s", out)
 	}
-	alice.Do(chromedp.Navigate(base+"keys/contracts"), browse.Shown(`#copy-rows [data-member="alpha"] .badge.ok`),
+	alice.Do(chromedp.Navigate(base+"keys/contracts/copies"), browse.Shown(`#copy-rows [data-member="alpha"] .badge.ok`),
 		browse.Shown(`#copy-rows [data-member="beta"] .badge.ok`))
 	if rep := s.AuditVerify(); rep.Grants != 4 {
 		t.Errorf("%d grants", rep.Grants)

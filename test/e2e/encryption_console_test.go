@@ -23,8 +23,8 @@ func tracesInConsole(s *site.KMS, app site.KMSClient) {
 	d.SignIn(d.Base)
 	sealed := app.Seals(2)
 	app.Opens(sealed)
-	d.Contains(d.Fetch("sealing"), "/console/sealing/orders", "/console/key-stores/aws")
-	d.Contains(d.Fetch("sealing/orders"), "Version 2", "machine:backup", "Can be destroyed from")
+	d.Contains(d.Fetch("sealing"), "/console/keys/orders", "/console/key-stores/aws")
+	d.Contains(d.Fetch("keys/orders/activity"), "backup (created by", "Decrypt")
 	d.Contains(d.Fetch("sealing/orders/pending?version=2"), blob.Find(sealed)[0])
 
 	warnsBeforeItStops(d)
@@ -56,8 +56,8 @@ func tracesInConsole(s *site.KMS, app site.KMSClient) {
 // warnsBeforeItStops tries the two ordinary actions that can stop a working program, up to their last page.
 func warnsBeforeItStops(d *site.Desk) {
 	d.StayConfirmed()
-	d.Contains(d.Fetch("keys/orders.v2"), "Version 2 of the encryption key orders")
-	d.Contains(d.Fetch("keys/orders.v2/disable"), "every version of orders", "machine:app/admin-token used it")
+	d.Contains(d.Fetch("keys/orders.v2"), `data-version="2"`)
+	d.Contains(d.Fetch("keys/orders.v2/disable"), "Who used it in the last 30 days", "app (created by")
 	d.Open("policies/sealing/orders/edit")
 	d.Do(site.Enter(`[name="f.sealers"]`, "machine:other/*"), browse.Shown("#preview .problem"))
 	d.Contains(d.Text("#preview"), "machine:app/admin-token would be refused")

@@ -23,7 +23,7 @@ import (
 
 // snippetsScript follows the console's links, to one page of each kind, and returns the text of all that can be copied.
 const snippetsScript = `(async () => {
-	const queue = ['/console/', '/console/signing/document', '/console/ledger/1'], kinds = new Set(), found = new Set();
+	const queue = ['/console/', '/console/keys/document', '/console/ledger/1'], kinds = new Set(), found = new Set();
 	const read = async answer => {
 		const text = await answer.text(), plain = s => s.replace(/&#(\d+);/g, (_, n) => String.fromCharCode(n))
 			.replaceAll('&lt;', '<').replaceAll('&gt;', '>').replaceAll('&amp;', '&');

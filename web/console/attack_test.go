@@ -74,7 +74,7 @@ func poisonedPaths(f *Fixture, s string) []string {
 		"/console/certificates/" + c, "/console/certificates/" + c + "/revoke", "/console/ledger", "/console/ledger?" + Form("index", s),
 		"/console/ledger/0", "/console/ledger/1", "/console/live", "/console/hsm/live", "/console/keys/live",
 		"/console/jump?" + Form("q", s), "/console/certificates/revoke?" + Form("q", s), "/console/signing",
-		"/console/signing/release-signing", "/console/settings", "/console/profiles", "/console/policies/profile/poisoned",
+		"/console/settings", "/console/profiles", "/console/policies/profile/poisoned",
 		"/console/policies/profile/poisoned/edit", "/console/welcome",
 		"/console/ledger/find", "/console/ledger/find?" + Form("op", s),
 		"/console/ledger/find?" + Form("key", s, "member", s, "actor", s, "certificate", s, "from", s, "to", s),

@@ -41,7 +41,7 @@ func TestMemberActs(t *testing.T) {
 		t.Errorf("%q", got)
 	}
 	f.Keys[1].Description = strings.Repeat("long text ", 39) + "end"
-	if !strings.Contains(v.Get("/console/keys/issuing").Body.String(), "Not enforced by this device: SIGN_RECOVER, SUBJECT") {
+	if !strings.Contains(v.Get("/console/keys/issuing/copies").Body.String(), "Not enforced by this device: SIGN_RECOVER, SUBJECT") {
 		t.Error("the key's page does not say what was given up")
 	}
 	if !strings.Contains(v.Get("/console/keys/issuing").Body.String(), f.Keys[1].Description) {

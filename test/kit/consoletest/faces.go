@@ -10,6 +10,7 @@ import (
 	"chancery/audit"
 	"chancery/ca/endpoint"
 	"chancery/hsmstore"
+	"chancery/internal/ops/keylife"
 	"chancery/internal/ops/notices"
 	"chancery/test/fake/fakesealing"
 	"chancery/web/console"
@@ -120,9 +121,10 @@ func (f *Fixture) Faces(b Backend, open *kit.Sessions) []console.Face {
 			Activity: activity, Ledger: b.Ledger, Drafts: drafts,
 		},
 		&keys.Pages{
-			Cluster: f.Cluster, Lifecycle: f.Cluster, Issuers: fakeHierarchy{}.Issuers, Ledger: b.Ledger, Drafts: drafts,
-			Purposes: []audit.Purpose{audit.PurposeCode, audit.PurposeDocument}, Algorithms: []string{"P-256", "RSA-3072"},
-			Sealing: fakesealing.Service{}, Health: fakeHealth{f}.Report, Backups: fakeBackups{f}.Holders,
+			Life: f.keyLife(), Cluster: f.Cluster, Lifecycle: f.Cluster, Imports: f.Cluster, Encryption: fakesealing.Service{}.Show,
+			InUse: keyInUse, OpenPGPKey: openPGPKey, Machines: b.Machines.List, Backups: fakeBackups{f}.Holders,
+			Issuers: fakeHierarchy{}.Issuers, Ledger: b.Ledger, Drafts: drafts,
+			Purposes: []audit.Purpose{audit.PurposeCode, audit.PurposeDocument},
 		},
 		&cas.Pages{
 			Issuers: fakeHierarchy{}.Issuers, CRL: fakeHierarchy{}.CRL, Rotation: fakeHierarchy{}.Rotation,
@@ -136,13 +138,16 @@ func (f *Fixture) Faces(b Backend, open *kit.Sessions) []console.Face {
 				return admin.RecipientParameters{Name: name, Serial: "5e71a1"}, nil
 			},
 		},
-		&signing.Pages{Signer: f.Signer, Examine: examined, Policies: f.Policies.InForce, Requests: b.Board.List},
-		sealingPages(),
+		&signing.Pages{Signer: f.Signer, Examine: examined, Life: f.keyLife(), Requests: b.Board.List, Ledger: b.Ledger},
+		sealingPages(f.keyLife()),
 		&policies.Pages{
 			Policies: f.Policies, Preview: f.CA.Preview, Plan: fakesealing.Service{}.Plan, Drafts: drafts,
 			Issuers: fakeHierarchy{}.Issuers, Keys: f.Cluster.Keys, Machines: b.Machines.List,
 		},
-		&ledger.Pages{Ledger: b.Ledger, Members: f.Cluster.Members, Replacement: func(context.Context) ([]byte, error) { return nil, nil }},
+		&ledger.Pages{
+			Ledger: b.Ledger, Keys: f.keyLife().List, Members: f.Cluster.Members,
+			Replacement: func(context.Context) ([]byte, error) { return nil, nil },
+		},
 		&approvals.Pages{Board: b.Board, Expiring: b.Expiring, Drafts: drafts, Ledger: b.Ledger},
 		&officers.Pages{Ledger: b.Ledger, Rosters: b.Board.Rosters, Enrolments: b.Enrolments, Drafts: drafts},
 		&machines.Pages{Machines: b.Machines, Keys: f.Cluster.Keys},
@@ -162,8 +167,9 @@ func (f *Fixture) Challenge(purpose string) []byte {
 	return (&signin.Pages{Secret: f.Backend.Secret, Now: f.Backend.Now}).NewChallenge(purpose)
 }
 
-func sealingPages() *sealing.Pages {
+func sealingPages(life keylife.Service) *sealing.Pages {
 	return &sealing.Pages{
+		Life:    life,
 		Service: fakesealing.Service{Text: "<b>\u202e"},
 		Proof: func(_ context.Context, done uint64, use int) ([]byte, error) {
 			return fmt.Appendf(nil, "[%d, %d]", done, use), nil

@@ -556,6 +556,7 @@ func (f *Fixture) fill() {
 			}, Ready: k.ready,
 		})
 	}
+	f.addPlainKeys()
 	hosts := []string{"api", "vpn", "build-7", "ldap", "mail", "edge-03", "db-primary", "registry", "grafana", "xn--8pvr4u"}
 	for i := range 118 {
 		from := now.Add(-time.Duration(120-i) * 8 * time.Hour)

@@ -41,7 +41,7 @@ func (pg *Pages) showAdopt(w http.ResponseWriter, r *kit.Request, d adoptData) e
 		d.Purposes = append(d.Purposes, kit.Choice{Value: p.String(), Text: v.Label("purpose.", p.String())})
 	}
 	v.Data = d
-	return bundle.Show(w, http.StatusOK, "adopt", v)
+	return Bundle.Show(w, http.StatusOK, "adopt", v)
 }
 
 // adopt is POST /console/keys/adopt: without a name it looks at the key, with one it drafts the proposal.

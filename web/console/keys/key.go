@@ -1,194 +1,306 @@
 package keys
 
 import (
-	"cmp"
 	"context"
-	"encoding/hex"
+	"encoding/pem"
 	"net/http"
 	"slices"
-	"strings"
-	"sync"
-	"time"
 
 	"chancery/admin"
 	"chancery/audit"
+	"chancery/audit/activity"
+	"chancery/ca"
 	"chancery/hsmstore"
-	"chancery/kms"
+	"chancery/internal/ops/keylife"
+	"chancery/internal/refusal"
+	"chancery/kms/blob"
 	"chancery/web/console/kit"
 	"chancery/web/console/ledger"
 	"chancery/web/console/urls"
 )
 
-// copyRow is the copy of a key on one member, as its token shows it now.
-type copyRow struct {
-	Member     kit.Untrusted
-	To         urls.Path
-	State      kit.Badge
-	Why        kit.Untrusted
-	Label      kit.Untrusted // CKA_LABEL
-	Attributes []kit.Untrusted
-	GivenUp    kit.Untrusted // protections that its device did not take
-	Repair     urls.Path     // asks the officers to copy the key there again; "": no reason to
-}
+var errNoKey = kit.Failure{Status: http.StatusNotFound, Text: "error.noKey"}
 
-// keyData is what the page of one key shows.
-type keyData struct {
-	keyRow
-	ID          string       // CKA_ID
-	Description kit.Verbatim // its form sends it back
-	LastUse     kit.Timestamp
-	Uses        usageData
-	Slug        string // its name, for URLs
-	Held        []copyRow
-	Backups     []kit.Untrusted // tokens that have it
-	Unsaved     bool            // it encrypts nothing until a manifest has it
-	Issuers     []kit.Untrusted
-	Signed      urls.Path // certificates that it has signed; "": none
-	Has         urls.Path // certificates of this key
-	Acts        []kit.ActionLink
-	Whole       []kit.ActionLink // the encryption key of which it is a version
-	History     []ledger.Row
-	More        urls.Path
-	MayDescribe bool
-}
-
-// findKey finds the key that the path names, if the user has a permission on it.
-func (pg *Pages) findKey(r *kit.Request, p admin.Permission) (hsmstore.KeyInfo, error) {
+// findKey finds the key that the path names, and the version of that name, if the user has one of some permissions on the key.
+func (pg *Pages) findKey(r *kit.Request, anyOf ...admin.Permission) (keylife.Key, keylife.Version, error) {
 	name := r.PathValue("name")
-	for _, k := range pg.Cluster.Keys() {
-		if k.Name == name && r.Session.Principal.May(p, admin.Resource{Key: name}) {
-			return k, nil
-		}
+	k, err := pg.Life.Find(r.Context(), name)
+	if refusal.Is(err, refusal.NoSuchItem) {
+		err = errNoKey
 	}
-	return hsmstore.KeyInfo{}, kit.Failure{Status: http.StatusNotFound, Text: "error.noKey"}
+	if err != nil {
+		return keylife.Key{}, keylife.Version{}, err
+	}
+	if !slices.ContainsFunc(anyOf, func(p admin.Permission) bool { return r.Session.Principal.May(p, admin.Resource{Key: k.Name}) }) {
+		return keylife.Key{}, keylife.Version{}, errNoKey
+	}
+	version, ok := k.Named(name)
+	if !ok {
+		version = k.InUse()
+	}
+	return k, version, nil
 }
 
-// keyPage is GET /console/keys/{name}.
-func (pg *Pages) keyPage(w http.ResponseWriter, r *kit.Request) error {
-	k, err := pg.findKey(r, admin.ReadKeys)
-	if err != nil {
-		return err
-	}
-	encryption, err := pg.encryptionKeys(r, k)
-	if err != nil {
-		return err
-	}
-	ctx := r.Context()
-	v := r.View("keys", "keys.title", nil)
-	v.Title = kit.Sanitize(k.Name, 64)
-	hash := kit.SPKIHash(k.SPKI)
-	d := keyData{
-		keyRow:      newKeyRow(v, k, encryption),
-		Slug:        k.Name,
-		ID:          hex.EncodeToString(k.ID[:]),
-		Description: kit.Verbatim(k.Description),
-		LastUse:     v.Timestamp(k.LastUse),
-		Has:         urls.Certificates.Search("key:"+hex.EncodeToString(hash[:]), 0),
-		More:        urls.Ledger.Find(urls.LedgerFilter{Key: k.Name}),
-	}
-	if err := pg.addCopiesAndUses(ctx, v, &d, k); err != nil {
-		return err
-	}
-	if v.MayOn(admin.ReadBackups, admin.Resource{}) {
-		tokens, err := pg.Backups(ctx, k.ID)
+// head is what all tabs of a key's page begin with.
+type head struct {
+	Name    kit.Untrusted
+	Slug    string // its name, for URLs
+	State   kit.Badge
+	Acts    []kit.ActionLink
+	Tabs    []kit.Tab
+	Unsaved bool // a version encrypts nothing until a manifest has it
+	Reads   bool // the user may read the key; otherwise only sign with it
+}
+
+// tabs are the parts of the page. Those who only sign with a key see what it is, and its rules.
+var tabs = []struct {
+	name    string
+	signers bool
+}{{"overview", true}, {"versions", false}, {"access", true}, {"activity", false}, {"copies", false}}
+
+// tabContent returns the data of one tab.
+type tabContent func(r *kit.Request, v *kit.View, k keylife.Key, h head) (any, error)
+
+// tab is GET /console/keys/{name} and the tabs below it. The name of a later version leads to its key.
+func (pg *Pages) tab(name string, content tabContent) kit.Handler {
+	return func(w http.ResponseWriter, r *kit.Request) error {
+		k, _, err := pg.findKey(r, admin.ReadKeys, admin.SignDocuments)
 		if err != nil {
 			return err
 		}
-		for _, name := range tokens {
-			d.Backups = append(d.Backups, kit.Untrusted(name))
+		if r.PathValue("name") != k.Name {
+			return kit.Redirect(w, urls.Keys.Tab("versions", k.Name))
+		}
+		v := r.View("keys", "keys.title", nil)
+		v.Title = kit.Sanitize(k.Name, 64)
+		h := head{Name: kit.Untrusted(k.Name), Slug: k.Name, State: Badge(v, k), Reads: may(v, admin.ReadKeys, k)}
+		h.Unsaved = slices.ContainsFunc(k.Versions, func(one keylife.Version) bool { return one.State == keylife.NeedsBackup })
+		for _, t := range tabs {
+			if h.Reads || t.signers && signsFiles(k) {
+				h.Tabs = append(h.Tabs, kit.Tab{
+					Name: t.name, Text: v.Lang.Text("key.tab." + t.name), To: urls.Keys.Tab(t.name, k.Name), Current: t.name == name,
+				})
+			}
+		}
+		if !slices.ContainsFunc(h.Tabs, func(t kit.Tab) bool { return t.Current }) {
+			return errNoKey
+		}
+		if h.Acts, err = pg.headActs(r.Context(), v, k); err != nil {
+			return err
+		}
+		if v.Data, err = content(r, v, k, h); err != nil {
+			return err
+		}
+		return Bundle.Show(w, http.StatusOK, name, v)
+	}
+}
+
+func may(v *kit.View, p admin.Permission, k keylife.Key) bool {
+	return v.MayOn(p, admin.Resource{Key: k.Name})
+}
+
+func signsFiles(k keylife.Key) bool {
+	return k.Is(audit.PurposeDocument, audit.PurposeCode, audit.PurposeOpenPGP, audit.PurposeDigest)
+}
+
+// headActs returns the buttons at the top of the page. The first is the main one.
+func (pg *Pages) headActs(ctx context.Context, v *kit.View, k keylife.Key) (acts []kit.ActionLink, err error) {
+	add := func(id, text string, to urls.Path) {
+		acts = append(acts, kit.ActionLink{ID: id, Text: v.Lang.Text(text), To: to, Main: len(acts) == 0})
+	}
+	if k.State == keylife.Disabled && may(v, admin.ManageKeys, k) {
+		add("enable-key", "enable-key.button", urls.Keys.Act("enable", k.Name))
+	}
+	if !may(v, admin.Propose, k) || k.State == keylife.Destroyed {
+		return acts, nil
+	}
+	if k.MayRotate() == nil {
+		add("rotate-key", "rotate-key.button", urls.Keys.Act("rotate", k.Name))
+	}
+	issuers, err := pg.issuersOf(ctx, k)
+	if len(issuers) > 0 && k.Is(audit.PurposeIssuer) {
+		add("rotate-key", "rotate-key.ca", urls.CAs.Act("rotate", issuers[0].Name))
+	}
+	return acts, err
+}
+
+// issuersOf returns the CAs that sign with a key, or whose OCSP responder does.
+func (pg *Pages) issuersOf(ctx context.Context, k keylife.Key) ([]ca.IssuerInfo, error) {
+	if !k.Is(audit.PurposeIssuer, audit.PurposeOCSP) {
+		return nil, nil
+	}
+	all, err := pg.Issuers(ctx)
+	return slices.DeleteFunc(all, func(i ca.IssuerInfo) bool { return i.Key != k.Name && i.OCSP != k.Name }), err
+}
+
+// overviewData is the first tab.
+type overviewData struct {
+	head
+	Purpose     string
+	Algorithm   kit.Untrusted
+	Version     int // 0: the kind of key has none
+	Rotation    string
+	Created     kit.Timestamp
+	SPKI        string // of the current version, if it has a public key
+	AWSID       string
+	Downloads   []kit.ActionLink
+	Issuers     []kit.Fact
+	Description kit.Verbatim // its form sends it back
+	MayDescribe bool
+	Lines       []kit.Snippet   // that use it
+	Backups     []kit.Untrusted // tokens that still have a destroyed key
+
+	Total   string
+	Users   []useRow
+	LastUse kit.Timestamp
+	Periods []kit.ActionLink
+
+	Ends    []ending
+	History []ledger.Row
+	More    urls.Path
+}
+
+func (pg *Pages) overview(r *kit.Request, v *kit.View, k keylife.Key, h head) (any, error) {
+	ctx, current := r.Context(), k.InUse()
+	d := &overviewData{
+		head: h, Purpose: v.Label("purpose.", k.Purpose), Algorithm: kit.Untrusted(k.Algorithm), MayDescribe: may(v, admin.ManageKeys, k),
+		Description: kit.Verbatim(k.Versions[0].Info.Description), More: urls.Ledger.Find(urls.LedgerFilter{Key: k.Name}),
+	}
+	if k.MayRotate() == nil {
+		d.Version = k.Current
+		d.Rotation = scheduleText(v, k)
+	}
+	if hasPublicKey(k) {
+		d.SPKI = current.SPKI
+		to := urls.Keys.Act("public.pem", current.ClusterKey)
+		d.Downloads = []kit.ActionLink{{ID: "public-key", Text: v.Lang.Text("key.public"), To: to}}
+	}
+	if k.Is(audit.PurposeOpenPGP) && k.State == keylife.Usable {
+		d.Downloads = append(d.Downloads, kit.ActionLink{Text: v.Lang.Text("key.openpgp"), To: urls.Keys.Act("openpgp.asc", k.Name)})
+	}
+	if k.Encrypts() || k.Is(audit.PurposeDigest) {
+		d.AWSID = blob.IDOf(k.Name).String()
+	}
+	created, err := pg.Ledger.Time(ctx, k.Versions[0].Info.CreationEntry)
+	if err != nil {
+		return nil, err
+	}
+	d.Created = v.Timestamp(created)
+	if d.Lines, err = pg.signLines(ctx, v, k); err != nil {
+		return nil, err
+	}
+	if !h.Reads {
+		return d, nil
+	}
+	for _, add := range []func(context.Context, *kit.View, keylife.Key, *overviewData) error{pg.addUses, pg.addRelations, pg.addEnds} {
+		if err := add(ctx, v, k, d); err != nil {
+			return nil, err
 		}
 	}
-	issuers, err := pg.Issuers(ctx)
+	v.SetEquivalent("key show", "", current.ClusterKey)
+	return d, nil
+}
+
+func hasPublicKey(k keylife.Key) bool { return !k.Is(audit.PurposeSealing, audit.PurposeSecret) }
+
+func (pg *Pages) addUses(ctx context.Context, v *kit.View, k keylife.Key, d *overviewData) error {
+	const shownUsers = 3
+	today := activity.DayOf(k.At)
+	report, err := pg.Life.Activity.Report(ctx, k.Hashes(), activity.Period{From: today - 29, To: today})
+	if err != nil {
+		return err
+	}
+	users := report.ByRequester()
+	d.Total = totalText(v, report)
+	d.Users = useRows(v, users[:min(len(users), shownUsers)])
+	d.Periods = periodLinks(v, k, "7d", "last-month", "all")
+	last, err := pg.Life.Activity.LastUses(ctx, k.Hashes())
+	d.LastUse = lastUse(v, k, last)
+	return err
+}
+
+func (pg *Pages) addRelations(ctx context.Context, v *kit.View, k keylife.Key, d *overviewData) error {
+	issuers, err := pg.issuersOf(ctx, k)
 	if err != nil {
 		return err
 	}
 	for _, i := range issuers {
+		fact := kit.Fact{Text: kit.Untrusted(v.Lang.Text("key.answers", i.Name))}
 		if i.Key == k.Name {
-			d.Issuers, d.Signed = append(d.Issuers, kit.Untrusted(i.Name)), urls.Certificates.Search("issuer:"+i.Name, 0)
+			fact = kit.Fact{Text: kit.Untrusted(v.Lang.Text("key.signed", i.Name)), To: urls.Certificates.Search("issuer:"+i.Name, 0)}
 		}
-		if i.OCSP == k.Name {
-			d.Issuers = append(d.Issuers, kit.Untrusted(v.Lang.Text("key.answers", kit.Sanitize(i.Name, 64))))
+		d.Issuers = append(d.Issuers, fact)
+	}
+	if k.State == keylife.Destroyed {
+		if d.Backups, err = pg.backupsOf(ctx, v, k.InUse()); err != nil {
+			return err
 		}
 	}
-	for _, act := range []string{"disable", "enable", "destroy"} {
-		may := admin.ManageKeys
-		if act == "destroy" {
-			may = admin.Propose
-		}
-		if offers(act, k, encryption) && v.MayOn(may, admin.Resource{Key: k.Name}) {
-			d.Acts = append(d.Acts,
-				kit.ActionLink{Text: v.Lang.Text(act + "-key.button"), To: urls.Keys.Act(act, k.Name), Danger: act != "enable"})
-		}
-	}
-	if key, version, ok := encryption.Find(k.Name); ok {
-		d.Unsaved = version.State == kms.NeedsBackup
-		d.Whole = []kit.ActionLink{{Text: v.Lang.Text("key.versionOf", version.Number, key.Name), To: urls.Sealing.Key(key.Name)}}
-	}
-	d.MayDescribe = v.MayOn(admin.ManageKeys, admin.Resource{Key: k.Name})
-	v.SetEquivalent("key show", "", k.Name)
-	v.Data = d
-	return bundle.Show(w, http.StatusOK, "key", v)
-}
-
-// addCopiesAndUses asks the tokens and searches the ledger twice, all at once: in a long ledger each search takes all its time.
-func (pg *Pages) addCopiesAndUses(ctx context.Context, v *kit.View, d *keyData, k hsmstore.KeyInfo) error {
-	var others sync.WaitGroup
-	var copiesErr, usesErr, historyErr error
-	others.Go(func() { d.Held, copiesErr = pg.copyRows(ctx, v, k) })
 	if v.MayOn(admin.ReadLedger, admin.Resource{}) {
-		hash := kit.SPKIHash(k.SPKI)
-		others.Go(func() { d.Uses, usesErr = pg.usage(ctx, v, hash) })
-		d.History, historyErr = pg.Ledger.History(ctx, v, audit.Filter{Key: hash, Events: true})
+		d.History, err = pg.Ledger.History(ctx, v, audit.Filter{Keys: k.Hashes(), Events: true})
 	}
-	others.Wait()
-	if d.LastUse.ISO == "" {
-		d.LastUse = d.Uses.Last
-	}
-	return cmp.Or(copiesErr, usesErr, historyErr)
+	return err
 }
 
-// copyRows asks the tokens what they show of a key.
-func (pg *Pages) copyRows(ctx context.Context, v *kit.View, k hsmstore.KeyInfo) (out []copyRow, err error) {
-	if k.State == hsmstore.KeyDestroyed {
-		return nil, nil
-	}
-	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
-	defer cancel()
-	shows, err := pg.Lifecycle.Attributes(ctx, k.Name)
+// publicKey is GET /console/keys/{name}/public.pem: that of the version with this name in the cluster.
+func (pg *Pages) publicKey(w http.ResponseWriter, r *kit.Request) error {
+	k, version, err := pg.findKey(r, admin.ReadKeys, admin.SignDocuments)
 	if err != nil {
-		return nil, kit.ClusterFailure(err)
+		return err
 	}
-	bad := map[string]string{}
-	for _, m := range pg.Cluster.Members() {
-		bad[m.Name] = m.Bad[k.ID]
+	if !hasPublicKey(k) || !signsFiles(k) && !r.Session.Principal.May(admin.ReadKeys, admin.Resource{Key: k.Name}) {
+		return errNoKey
 	}
-	for _, m := range k.Members {
-		row := copyRow{Member: kit.Untrusted(m), To: urls.Members.Show(m), State: v.Badge("warn", "copy.away"), Why: kit.Untrusted(bad[m])}
-		for _, s := range shows {
-			if s.Member != m {
-				continue
-			}
-			if row.Why == "" {
-				row.Why = kit.Untrusted(s.Err)
-			}
-			row.GivenUp = kit.Untrusted(strings.Join(s.GivenUp, ", "))
-			for _, o := range s.Objects {
-				row.Label = kit.Untrusted(o.Label)
-				for _, a := range o.Attributes {
-					row.Attributes = append(row.Attributes, kit.Untrusted(a))
-				}
-			}
-		}
-		switch {
-		case slices.Contains(k.Ready, m):
-			row.State = v.Badge("ok", "copy.ready")
-		case bad[m] != "":
-			row.State = v.Badge("bad", "copy.bad")
-			if v.MayOn(admin.Propose, admin.Resource{}) {
-				row.Repair = urls.Keys.Repair(k.Name)
-			}
-		}
-		out = append(out, row)
+	block := pem.EncodeToMemory(&pem.Block{Type: "PUBLIC KEY", Bytes: version.Info.SPKI})
+	return kit.Download(w, "application/x-pem-file", version.ClusterKey+".public.pem", block)
+}
+
+// openPGPKey is GET /console/keys/{name}/openpgp.asc.
+func (pg *Pages) openPGPKey(w http.ResponseWriter, r *kit.Request) error {
+	k, _, err := pg.findKey(r, admin.ReadKeys, admin.SignDocuments)
+	if err != nil {
+		return err
 	}
-	return out, nil
+	if !k.Is(audit.PurposeOpenPGP) || k.State != keylife.Usable {
+		return errNoKey
+	}
+	armored, err := pg.OpenPGPKey(r.Context(), k.Name, r.Session.Principal.Requester())
+	if err != nil {
+		return err
+	}
+	return kit.Download(w, "application/pgp-keys", k.Name+".asc", armored)
+}
+
+// stateTones say how states look. The others are bad.
+var stateTones = map[keylife.State]string{
+	keylife.Usable: "ok", keylife.Current: "ok", keylife.Previous: "idle", keylife.Prepared: "idle", keylife.Retired: "idle",
+	keylife.Destroyed: "idle", keylife.NeedsBackup: "warn", keylife.Unproved: "warn",
+}
+
+func stateBadge(v *kit.View, s keylife.State) kit.Badge {
+	if tone, ok := stateTones[s]; ok {
+		return v.Badge(tone, "key.state."+string(s))
+	}
+	return v.Badge("bad", "key.state."+string(s))
+}
+
+// Badge is the one state of a key.
+func Badge(v *kit.View, k keylife.Key) kit.Badge {
+	if k.State != keylife.Usable {
+		return stateBadge(v, k.State)
+	}
+	return StateBadge(v, k.InUse().Info)
+}
+
+// StateBadge is the state of a key of the cluster, with that of its HSMs.
+func StateBadge(v *kit.View, k hsmstore.KeyInfo) kit.Badge {
+	switch state := keylife.State(k.ShownState()); {
+	case state != keylife.Usable:
+		return stateBadge(v, state)
+	case len(k.Ready) == 0:
+		return v.Badge("bad", "key.state.away")
+	case len(k.Ready) < len(k.Members):
+		return v.Badge("warn", "key.state.some", len(k.Ready), len(k.Members))
+	}
+	return stateBadge(v, keylife.Usable)
 }

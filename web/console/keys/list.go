@@ -2,8 +2,6 @@ package keys
 
 import (
 	"context"
-	"crypto/sha256"
-	"encoding/hex"
 	"fmt"
 	"net/http"
 	"slices"
@@ -11,77 +9,61 @@ import (
 	"time"
 
 	"chancery/admin"
-	"chancery/hsmstore"
-	"chancery/kms"
+	"chancery/internal/ops/keylife"
 	"chancery/web/console/kit"
 	"chancery/web/console/urls"
 )
 
-// keyRow is a key as its page shows it.
-type keyRow struct {
-	Name           kit.Untrusted
-	Purpose        string
-	Algorithm      kit.Untrusted
-	SPKI           string
-	State          kit.Badge
-	Copies         []keyCopy
-	Origin         kit.Untrusted // the member
-	GeneratedEntry uint64
-	To             urls.Path
-	LastUse        kit.Timestamp // on this node, since its start
+// Row is a key in a list.
+type Row struct {
+	Name      kit.Untrusted
+	To        urls.Path
+	Purpose   string
+	Algorithm kit.Untrusted
+	State     kit.Badge
+	Version   int
+	Rotates   kit.Timestamp
+	LastUse   kit.Timestamp
 }
 
-type keyCopy struct {
-	Member kit.Untrusted
-	State  kit.Badge
+// Rows lists the wanted keys that the user may read: {{template "keyRows" (.With .Data.Rows)}}.
+func Rows(ctx context.Context, v *kit.View, life keylife.Service, wanted func(keylife.Key) bool) (rows []Row, err error) {
+	all, err := life.List(ctx)
+	if err != nil {
+		return nil, err
+	}
+	all = slices.DeleteFunc(all, func(k keylife.Key) bool { return !may(v, admin.ReadKeys, k) || !wanted(k) })
+	var hashes [][32]byte
+	for _, k := range all {
+		hashes = append(hashes, k.Hashes()...)
+	}
+	last, err := life.Activity.LastUses(ctx, hashes)
+	if err != nil {
+		return nil, err
+	}
+	for _, k := range all {
+		due, _ := k.NextRotation()
+		rows = append(rows, Row{
+			Name: kit.Untrusted(k.Name), To: urls.Keys.Show(k.Name), Purpose: v.Label("purpose.", k.Purpose),
+			Algorithm: kit.Untrusted(k.Algorithm), State: Badge(v, k), Version: k.Current, Rotates: v.Timestamp(due),
+			LastUse: lastUse(v, k, last),
+		})
+	}
+	return rows, nil
 }
 
-func newKeyRow(v *kit.View, k hsmstore.KeyInfo, encryption kms.Descriptions) keyRow {
-	sum := sha256.Sum256(k.SPKI)
-	row := keyRow{
-		Name:           kit.Untrusted(k.Name),
-		Purpose:        v.Label("purpose.", k.Purpose.String()),
-		Algorithm:      kit.Untrusted(k.Algorithm),
-		SPKI:           hex.EncodeToString(sum[:]),
-		State:          StateBadge(v, k),
-		Origin:         kit.Untrusted(k.KeyRecord.Origin),
-		GeneratedEntry: k.CreationEntry,
-		To:             urls.Keys.Show(k.Name),
-		LastUse:        v.Timestamp(k.LastUse),
-	}
-	if _, version, _ := encryption.Find(k.Name); version.State == kms.NeedsBackup && len(k.Ready) > 0 {
-		row.State = v.Badge("warn", "key.needsBackup")
-	}
-	switch encryption.Idle(k.Name) {
-	case kms.Retired:
-		row.State = v.Badge("idle", "key.retired")
-	case kms.Stopped:
-		row.State = v.Badge("bad", "key.stopped")
-	}
-	for _, m := range k.Members {
-		state := v.Badge("warn", "copy.away")
-		if slices.Contains(k.Ready, m) {
-			state = v.Badge("ok", "copy.ready")
-		}
-		row.Copies = append(row.Copies, keyCopy{kit.Untrusted(m), state})
-	}
-	return row
+type listData struct {
+	Rows     []Row
+	Query    kit.Untrusted
+	Internal bool // they are shown
+	Hidden   int
 }
 
-// StateBadge is the current state of a key.
-func StateBadge(v *kit.View, k hsmstore.KeyInfo) kit.Badge {
-	switch {
-	case k.State == hsmstore.KeyUnproved:
-		return v.Badge("warn", "key.unproved")
-	case k.ShownState() != hsmstore.KeyUsable:
-		return v.Badge("bad", "key."+string(k.ShownState()))
-	case len(k.Ready) == 0:
-		return v.Badge("bad", "key.away")
-	case len(k.Ready) < len(k.Members):
-		return v.Badge("warn", "key.some", len(k.Ready), len(k.Members))
-	}
-	return v.Badge("ok", "key.ready")
-}
+// Search is the query for URLs.
+func (d listData) Search() string { return string(d.Query) }
+
+// Other is Internal for the link that shows or hides them.
+func (d listData) Other() bool { return !d.Internal }
 
 // list is GET /console/keys.
 func (pg *Pages) list(w http.ResponseWriter, r *kit.Request) error { return pg.showKeys(w, r, "") }
@@ -91,21 +73,41 @@ func (pg *Pages) listLive(w http.ResponseWriter, r *kit.Request) error {
 	return pg.showKeys(w, r, "live")
 }
 
-func (pg *Pages) showKeys(w http.ResponseWriter, r *kit.Request, block string) error {
+func (pg *Pages) showKeys(w http.ResponseWriter, r *kit.Request, block string) (err error) {
 	v := r.View("keys", "keys.title", nil)
-	keys := pg.Cluster.Keys()
-	encryption, err := pg.encryptionKeys(r, keys...)
+	query, internal := kit.Sanitize(strings.TrimSpace(r.URL.Query().Get("q")), 200), r.URL.Query().Get("internal")
+	d := listData{Query: kit.Untrusted(query), Internal: internal == "yes"}
+	d.Rows, err = Rows(r.Context(), v, pg.Life, func(k keylife.Key) bool {
+		found := matches(v, k, query)
+		if found && k.Internal() && !d.Internal {
+			d.Hidden++
+			return false
+		}
+		return found
+	})
 	if err != nil {
 		return err
 	}
-	var rows []keyRow
-	for _, k := range keys {
-		if v.MayOn(admin.ReadKeys, admin.Resource{Key: k.Name}) {
-			rows = append(rows, newKeyRow(v, k, encryption))
+	v.SetEquivalent("key list", "")
+	v.Data = d
+	return Bundle.ShowBlock(w, http.StatusOK, "keys", block, v)
+}
+
+// matches reports whether each word is in what the list or the description says of a key, or begins the hash of a version.
+func matches(v *kit.View, k keylife.Key, query string) bool {
+	text := strings.ToLower(strings.Join([]string{
+		k.Name, k.Purpose, v.Label("purpose.", k.Purpose), k.Algorithm, Badge(v, k).Text, k.Versions[0].Info.Description,
+	}, " "))
+	for word := range strings.FieldsSeq(strings.ToLower(query)) {
+		digits := strings.ReplaceAll(word, ":", "")
+		names := func(one keylife.Version) bool {
+			return one.ClusterKey == word || len(digits) >= 6 && strings.HasPrefix(one.SPKI, digits)
+		}
+		if !strings.Contains(text, word) && !slices.ContainsFunc(k.Versions, names) {
+			return false
 		}
 	}
-	v.Data = rows
-	return bundle.ShowBlock(w, http.StatusOK, "keys", block, v)
+	return true
 }
 
 func (pg *Pages) keysState(time.Time) string {
@@ -117,11 +119,12 @@ func (pg *Pages) keysState(time.Time) string {
 }
 
 // findByName finds keys for Ctrl-K.
-func (pg *Pages) findByName(_ context.Context, v *kit.View, q string) (out []kit.Hit, _ error) {
-	for _, k := range pg.Cluster.Keys() {
-		if len(out) < kit.MaxHits && kit.Matches(k.Name, q) && v.MayOn(admin.ReadKeys, admin.Resource{Key: k.Name}) {
+func (pg *Pages) findByName(ctx context.Context, v *kit.View, q string) (out []kit.Hit, err error) {
+	all, err := pg.Life.List(ctx)
+	for _, k := range all {
+		if len(out) < kit.MaxHits && kit.Matches(k.Name, q) && may(v, admin.ReadKeys, k) {
 			out = append(out, v.Hit("col.key", k.Name, urls.Keys.Show(k.Name)))
 		}
 	}
-	return out, nil
+	return out, err
 }

@@ -1,6 +1,6 @@
-// Package keys is the console's view of HSM keys: their copies, usage and history; disabling and enabling; and requests to
-// generate, adopt, repair or destroy one. Adopting inspects the key with the PIN of its member, so it needs the permission to
-// manage HSMs as well as the one to submit requests.
+// Package keys is the one page of a key, of whatever kind: its versions, who may use it and who did, its copies, and all that
+// can be done to it. Adopting and importing use the PIN of an HSM, so they need the permission to manage HSMs as well as the one
+// to submit requests.
 package keys
 
 import (
@@ -11,7 +11,8 @@ import (
 	"chancery/audit"
 	"chancery/ca"
 	"chancery/hsmstore"
-	"chancery/internal/ops/health"
+	"chancery/internal/ops/keylife"
+	"chancery/kms"
 	"chancery/web/console/approvals"
 	"chancery/web/console/kit"
 	"chancery/web/console/ledger"
@@ -21,7 +22,8 @@ import (
 //go:embed *.html texts.*.json
 var files embed.FS
 
-var bundle = kit.NewBundle(files, ledger.Bundle)
+// Bundle has the templates and texts of this folder, some of which other faces use.
+var Bundle = kit.NewBundle(files, ledger.Bundle)
 
 // Cluster is the current state of the HSM cluster; *hsmstore.Store is one.
 type Cluster interface {
@@ -39,25 +41,36 @@ type Lifecycle interface {
 	Describe(ctx context.Context, key, text string) error
 }
 
+// Imports is the one import session of the cluster; *hsmstore.Imports is one.
+type Imports interface {
+	OpenImport(ctx context.Context, member string) (hsmstore.ImportTerms, error)
+	CloseImport() error
+}
+
 // Pages is this face of the console.
 type Pages struct {
-	Cluster   Cluster
-	Lifecycle Lifecycle
-	Sealing   Sealing
-	Health    func(ctx context.Context) *health.Report
+	Life       keylife.Service
+	Cluster    Cluster
+	Lifecycle  Lifecycle
+	Imports    Imports
+	Encryption func(ctx context.Context, p admin.Principal, name string) (kms.Description, error)
+	// InUse says why a key of the cluster cannot be destroyed, or returns "".
+	InUse      func(name string) string
+	OpenPGPKey func(ctx context.Context, name, requester string) ([]byte, error)
+	Machines   func(ctx context.Context) ([]admin.Machine, error)
 	// Backups names the backup tokens that have a key, also after it is destroyed here.
-	Backups    func(ctx context.Context, key hsmstore.KeyID) ([]string, error)
-	Issuers    func(ctx context.Context) ([]ca.IssuerInfo, error)
-	Ledger     *ledger.Reader
-	Drafts     *approvals.Drafts
-	Purposes   []audit.Purpose // of keys that officers may request
-	Algorithms []string
+	Backups  func(ctx context.Context, key hsmstore.KeyID) ([]string, error)
+	Issuers  func(ctx context.Context) ([]ca.IssuerInfo, error)
+	Ledger   *ledger.Reader
+	Drafts   *approvals.Drafts
+	Purposes []audit.Purpose // of keys that officers may request
 }
 
 // Table returns what the face adds to the console.
 func (pg *Pages) Table() kit.Table {
+	reason := []string{"reason"}
 	return kit.Table{
-		Bundle: bundle,
+		Bundle: Bundle,
 		Routes: []kit.Route{
 			{Path: "/console/keys", Permission: admin.ReadKeys, Get: pg.list},
 			{
@@ -70,20 +83,52 @@ func (pg *Pages) Table() kit.Table {
 				Get: kit.AlsoRequire(admin.Propose, pg.adoptPage), Post: kit.AlsoRequire(admin.Propose, pg.adopt),
 				Fields: []string{"member", "label", "cka_id", "name", "purpose", "algorithm", "accept", "reason"},
 			},
-			{Path: "/console/keys/{name}", Permission: admin.ReadKeys, Get: pg.keyPage},
-			{Path: "/console/keys/{name}/describe", Permission: admin.ManageKeys, Post: pg.describeKey, Fields: []string{"text"}},
 			{
-				Path: "/console/keys/{name}/destroy", Permission: admin.Propose,
-				Get: pg.keyActPage("destroy", admin.Propose), Post: pg.destroyKey, Fields: []string{"reason"},
+				Path: "/console/keys/import", Permission: admin.ManageHSM,
+				Get: kit.AlsoRequire(admin.Propose, pg.importPage), Post: kit.AlsoRequire(admin.Propose, pg.importKey),
+				Fields: []string{"member", "restart", "session", "hash", "wrapping", "wrapped", "name", "purpose", "reason"},
 			},
+			{Path: "/console/exported-keys/{id}", Permission: admin.ReadApprovals, Get: pg.wrappedKey},
+			// Those who sign with a key see these too. The handlers check the permissions on the key.
+			{Path: "/console/keys/{name}", Permission: kit.SignedIn, Get: pg.tab("overview", pg.overview)},
+			{Path: "/console/keys/{name}/access", Permission: kit.SignedIn, Get: pg.tab("access", pg.access)},
+			{Path: "/console/keys/{name}/public.pem", Permission: kit.SignedIn, Get: pg.publicKey},
+			{Path: "/console/keys/{name}/openpgp.asc", Permission: kit.SignedIn, Get: pg.openPGPKey},
+
+			{Path: "/console/keys/{name}/versions", Permission: admin.ReadKeys, Get: pg.tab("versions", pg.versions)},
+			{Path: "/console/keys/{name}/activity", Permission: admin.ReadKeys, Get: pg.tab("activity", pg.activity)},
+			{Path: "/console/keys/{name}/activity-report", Permission: admin.ReadKeys, Get: pg.activityReport},
+			{Path: "/console/keys/{name}/copies", Permission: admin.ReadKeys, Get: pg.tab("copies", pg.copies)},
+			{Path: "/console/keys/{name}/describe", Permission: admin.ManageKeys, Post: pg.describeKey, Fields: []string{"text"}},
 			{Path: "/console/keys/{name}/repair", Permission: admin.Propose, Post: pg.repairKey, Fields: []string{"member", "reason"}},
 			{
+				Path: "/console/keys/{name}/rotate", Permission: admin.Propose,
+				Get: pg.rotatePage("rotate"), Post: pg.rotate("rotate"), Fields: reason,
+			},
+			{
+				Path: "/console/keys/{name}/schedule", Permission: admin.Propose,
+				Get: pg.rotatePage("schedule"), Post: pg.rotate("schedule"), Fields: []string{"every", "ahead", "now", "reason"},
+			},
+			{
+				Path: "/console/keys/{name}/export", Permission: admin.Propose,
+				Get: pg.exportPage, Post: pg.exportKey, Fields: []string{"recipient", "reason"},
+			},
+			{
+				Path: "/console/keys/{name}/retire", Permission: admin.Propose,
+				Get: pg.stopPage(keylife.Retire, admin.Propose), Post: pg.askToStop(keylife.Retire), Fields: reason,
+			},
+			{
+				Path: "/console/keys/{name}/destroy", Permission: admin.Propose,
+				Get: pg.stopPage(keylife.Destroy, admin.Propose), Post: pg.askToStop(keylife.Destroy), Fields: reason,
+			},
+			{
 				Path: "/console/keys/{name}/disable", Permission: admin.ManageKeys, StepUp: true,
-				Get: pg.keyActPage("disable", admin.ManageKeys), Post: pg.keyAct(pg.Lifecycle.Disable), Fields: []string{"reason"},
+				Get: pg.stopPage(keylife.Disable, admin.ManageKeys), Post: pg.switchKey(keylife.Disable, pg.Lifecycle.Disable),
+				Fields: reason,
 			},
 			{
 				Path: "/console/keys/{name}/enable", Permission: admin.ManageKeys, StepUp: true,
-				Get: pg.keyActPage("enable", admin.ManageKeys), Post: pg.keyAct(pg.Lifecycle.Enable), Fields: []string{"reason"},
+				Get: pg.stopPage(enable, admin.ManageKeys), Post: pg.switchKey(enable, pg.Lifecycle.Enable), Fields: reason,
 			},
 		},
 		Menu: []kit.MenuItem{{
@@ -95,5 +140,7 @@ func (pg *Pages) Table() kit.Table {
 		},
 		Topics:     []kit.Topic{{Name: "keys", Permission: admin.ReadKeys, State: pg.keysState}},
 		FindByName: pg.findByName,
+		Explainers: map[string]kit.Explainer{admin.RotateKey: pg.explainRotation, admin.DestroyKey: pg.explainDestruction},
+		Reporters:  map[string]kit.Reporter{admin.RotateKey: reportRotation, admin.ExportKey: reportExport},
 	}
 }

@@ -15,7 +15,11 @@ import (
 // export is GET /console/ledger/export: everything that a search finds.
 func (pg *Pages) export(w http.ResponseWriter, r *kit.Request) error {
 	v, f := r.View("ledger", "find.report", nil), readFilter(r)
-	filter, problem := pg.parseFilter(v, &f)
+	keys, err := pg.Keys(r.Context())
+	if err != nil {
+		return err
+	}
+	filter, problem := parseFilter(v, &f, keys)
 	if problem != "" {
 		return kit.Redirect(w, urls.Ledger.Find(f))
 	}

@@ -1,6 +1,7 @@
 package ledger
 
 import (
+	"crypto/sha256"
 	"encoding/hex"
 	"fmt"
 	"net/http"
@@ -10,6 +11,7 @@ import (
 	"time"
 
 	"chancery/audit"
+	"chancery/internal/ops/keylife"
 	"chancery/internal/serial"
 	"chancery/web/console/kit"
 	"chancery/web/console/urls"
@@ -22,9 +24,14 @@ type findData struct {
 	Problem                      string // why the filter is invalid
 	Rows                         []foundRow
 	Looked                       string
+	Matches                      string    // how many there are in all; "": not known
+	Counting                     *counting // nil: the count is complete, or not wanted
 	Next                         uint64    // the search continues below it; 0: everything was searched
 	Newest                       urls.Path // "": this is the first page
 }
+
+// counting is where a count of matches continues.
+type counting struct{ Below, Counted uint64 }
 
 // Filter is for templates.
 func (d findData) Filter() urls.LedgerFilter { return d.LedgerFilter }
@@ -57,9 +64,16 @@ func (pg *Pages) search(w http.ResponseWriter, r *kit.Request) error {
 		}
 		d.Newest = urls.Ledger.Find(d.LedgerFilter)
 	}
-	pg.fillChoices(v, &d)
-	filter, problem := pg.parseFilter(v, &d.LedgerFilter)
+	keys, err := pg.Keys(r.Context())
+	if err != nil {
+		return err
+	}
+	pg.fillChoices(v, &d, keys)
+	filter, problem := parseFilter(v, &d.LedgerFilter, keys)
 	d.Problem = problem
+	if problem == "" && r.Partial && q.Has("counted") {
+		return pg.count(w, r, v, d, filter, below)
+	}
 	if problem == "" {
 		begin := time.Now()
 		page, err := pg.Ledger.Find(r.Context(), below, filter, findRows)
@@ -76,6 +90,15 @@ func (pg *Pages) search(w http.ResponseWriter, r *kit.Request) error {
 			d.Rows = append(d.Rows, newFoundRow(v, n, one))
 		}
 		d.Looked, d.Next = kit.Thousands(page.Looked), page.Next
+		switch found := uint64(len(d.Rows)); {
+		case found == 0 || d.LedgerFilter == urls.LedgerFilter{}:
+		case below != audit.NoIndex:
+			d.Counting = &counting{}
+		case d.Next > 0:
+			d.Counting = &counting{Below: d.Next, Counted: found}
+		default:
+			d.Matches = kit.Thousands(found)
+		}
 	}
 	block := ""
 	if r.Partial {
@@ -83,6 +106,28 @@ func (pg *Pages) search(w http.ResponseWriter, r *kit.Request) error {
 	}
 	v.Data = d
 	return Bundle.ShowBlock(w, http.StatusOK, "find", block, v)
+}
+
+// count adds the matches below an entry to those counted so far, for as long as one part may take.
+func (pg *Pages) count(w http.ResponseWriter, r *kit.Request, v *kit.View, d findData, filter audit.Filter, below uint64) error {
+	counted, err := strconv.ParseUint(r.URL.Query().Get("counted"), 10, 63)
+	if err != nil {
+		return kit.ErrBadCursor
+	}
+	for begin := time.Now(); below > 0 && time.Since(begin) < partTime; {
+		page, err := pg.Ledger.Find(r.Context(), below, filter, 2000)
+		if err != nil {
+			return fmt.Errorf("counting entries: %w", err)
+		}
+		counted += uint64(len(page.Found))
+		below = page.Next
+	}
+	d.Matches = kit.Thousands(counted)
+	if below > 0 {
+		d.Counting = &counting{Below: below, Counted: counted}
+	}
+	v.Data = d
+	return Bundle.ShowBlock(w, http.StatusOK, "find", "count", v)
 }
 
 func readFilter(r *kit.Request) (f urls.LedgerFilter) {
@@ -101,7 +146,7 @@ func newFoundRow(v *kit.View, n names, one audit.Found) foundRow {
 }
 
 // fillChoices fills the lists of the form.
-func (pg *Pages) fillChoices(v *kit.View, d *findData) {
+func (pg *Pages) fillChoices(v *kit.View, d *findData, keys []keylife.Key) {
 	for o := range audit.Op(256) {
 		if name := o.String(); !strings.HasPrefix(name, "op(") {
 			d.Ops = append(d.Ops, kit.Choice{Value: name, Text: v.Label("op.", name), Chosen: name == d.Op})
@@ -112,7 +157,7 @@ func (pg *Pages) fillChoices(v *kit.View, d *findData) {
 	for _, k := range outcomes {
 		d.Outcomes = append(d.Outcomes, kit.Choice{Value: k.String(), Text: v.Label("kind.", k.String()), Chosen: k.String() == d.Outcome})
 	}
-	for _, k := range pg.Ledger.Keys() {
+	for _, k := range keys {
 		name := kit.Sanitize(k.Name, 64)
 		d.Keys = append(d.Keys, kit.Choice{Value: name, Text: name, Chosen: name == d.Key})
 	}
@@ -128,7 +173,7 @@ const allEvents = "events"
 var outcomes = []audit.Kind{audit.KindDone, audit.KindFailed, audit.KindOrphan}
 
 // parseFilter converts the form to a filter. If it is invalid, problem is the key of a text.
-func (pg *Pages) parseFilter(v *kit.View, f *urls.LedgerFilter) (out audit.Filter, problem string) {
+func parseFilter(v *kit.View, f *urls.LedgerFilter, keys []keylife.Key) (out audit.Filter, problem string) {
 	out.Member, out.Actor = f.Member, f.Actor
 	if out.Events = f.Op == allEvents; f.Op != "" && !out.Events {
 		if out.Op = audit.ParseOp(f.Op); out.Op == 0 {
@@ -142,15 +187,17 @@ func (pg *Pages) parseFilter(v *kit.View, f *urls.LedgerFilter) (out audit.Filte
 	}
 	if f.Key != "" {
 		b, err := hex.DecodeString(f.Key)
-		for _, k := range pg.Ledger.Keys() {
+		for _, k := range keys {
 			if k.Name == f.Key {
-				out.Key = kit.SPKIHash(k.SPKI)
+				out.Keys = k.Hashes()
+			} else if version, ok := k.Named(f.Key); ok {
+				out.Keys = [][32]byte{version.Hash()}
 			}
 		}
-		if err == nil && len(b) == len(out.Key) {
-			out.Key = [32]byte(b)
+		if err == nil && len(b) == sha256.Size {
+			out.Keys = [][32]byte{[32]byte(b)}
 		}
-		if out.Key == [32]byte{} {
+		if out.Keys == nil {
 			return out, "find.badKey"
 		}
 	}

@@ -8,6 +8,7 @@ import (
 
 	"chancery/admin"
 	"chancery/hsmstore"
+	"chancery/internal/ops/keylife"
 	"chancery/web/console/kit"
 	"chancery/web/console/urls"
 )
@@ -21,6 +22,7 @@ var Bundle = kit.NewBundle(files)
 // Pages is this face of the console.
 type Pages struct {
 	Ledger  *Reader
+	Keys    func(context.Context) ([]keylife.Key, error)
 	Members func() []hsmstore.MemberStatus
 
 	// Replacement returns that member of an [audit.Bundle].

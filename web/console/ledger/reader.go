@@ -12,6 +12,7 @@ import (
 
 	"chancery/admin"
 	"chancery/audit"
+	"chancery/audit/activity"
 	"chancery/hsmstore"
 	"chancery/web/console/kit"
 )
@@ -94,6 +95,26 @@ func (rd *Reader) Time(ctx context.Context, index uint64) (at time.Time, err err
 		return nil
 	})
 	return at, err
+}
+
+// Requester returns who asked for the operation that an entry begins or closes; "" if the ledger does not say.
+func (rd *Reader) Requester(ctx context.Context, v *kit.View, index uint64) (kit.Untrusted, error) {
+	if index >= rd.Head().Size { // another node wrote it just now
+		return "", nil
+	}
+	var l audit.Leaf
+	read := func(_ uint64, raw []byte) error {
+		l, _ = audit.DecodeLeaf(slices.Clone(raw)) // an unreadable one names nobody
+		return nil
+	}
+	err := rd.Entries(ctx, index, index+1, read)
+	if err == nil && l.Kind == audit.KindDone {
+		err = rd.Entries(ctx, l.Closes, l.Closes+1, read)
+	}
+	if uses := activity.UsesOf(l, audit.Leaf{}); err == nil && len(uses) == 1 && uses[0].Requester != "" {
+		return v.Requester(uses[0].Requester), nil
+	}
+	return "", err
 }
 
 // Reader is how the console reads the ledger.

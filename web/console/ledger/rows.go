@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"chancery/audit"
+	"chancery/audit/activity"
 	"chancery/web/console/kit"
 )
 
@@ -79,6 +80,15 @@ func summaryFields(v *kit.View, n names, l audit.Leaf) []kit.Fact {
 			f.Text = f.Text[:16] + "…"
 		}
 		out = append(out, f)
+	}
+	if l.Kind == audit.KindIntent && l.Op.ListsUses() {
+		for _, u := range activity.UsesOf(l, audit.Leaf{}) {
+			text := v.Requester(u.Requester)
+			if u.Count > 1 {
+				text += kit.Untrusted(" ×" + kit.Thousands(u.Count))
+			}
+			out = append(out, kit.Fact{Label: v.Label("use.", u.Action), Text: text})
+		}
 	}
 	return out
 }

@@ -6,67 +6,29 @@ import (
 	"slices"
 
 	"chancery/admin"
+	"chancery/internal/ops/keylife"
 	"chancery/internal/refusal"
 	"chancery/kms"
+	"chancery/web/console/keys"
 	"chancery/web/console/kit"
+	"chancery/web/console/urls"
 )
 
-type keyRow struct {
-	kms.Description
-	State kit.Badge
-	Rows  []versionRow
-}
-
-type versionRow struct {
-	kms.VersionDescription
-	Badge kit.Badge
-	Uses  []usageRow
-}
-
-type usageRow struct {
-	Action, Count string
-	Requester     kit.Untrusted
-	Last          kit.Timestamp
-}
-
-var tones = map[string]string{"usable": "ok", "done": "ok", "needs-backup": "warn", "disabled": "warn", "refused": "bad", "lost": "bad"}
+var tones = map[string]string{"done": "ok", "refused": "bad"}
 
 func badge(v *kit.View, state string) kit.Badge {
 	return v.Badge(cmp.Or(tones[state], "idle"), "sealing.state."+state)
 }
 
-func newKeyRow(v *kit.View, d kms.Description) keyRow {
-	row := keyRow{Description: d, State: badge(v, "usable")}
-	switch {
-	case d.Lost():
-		row.State = badge(v, "lost")
-	case !d.Enabled:
-		row.State = badge(v, "disabled")
-	case d.Current == 0:
-		row.State = badge(v, "needs-backup")
-	}
-	for _, one := range slices.Backward(d.Versions) {
-		version := versionRow{VersionDescription: one, Badge: badge(v, one.State)}
-		for _, u := range one.Usage {
-			version.Uses = append(version.Uses,
-				usageRow{v.Label("sealing.action.", u.Action), kit.Thousands(u.Count), kit.Untrusted(u.Requester), v.Timestamp(u.Last)})
-		}
-		row.Rows = append(row.Rows, version)
-	}
-	return row
-}
-
 // list is GET /console/sealing.
 func (pg *Pages) list(w http.ResponseWriter, r *kit.Request) error {
 	var d struct {
-		Keys   []keyRow
+		Keys   []keys.Row
 		Stores []*kms.Store
 	}
 	v := r.View("sealing", "nav.sealing", &d)
-	keys, err := pg.Service.List(r.Context(), r.Session.Principal)
-	for _, k := range keys {
-		d.Keys = append(d.Keys, newKeyRow(v, k))
-	}
+	var err error
+	d.Keys, err = keys.Rows(r.Context(), v, pg.Life, keylife.Key.Encrypts)
 	if err == nil && v.MayOn(admin.ReadPolicies, admin.Resource{}) {
 		d.Stores, err = pg.Service.Stores(r.Context())
 	}
@@ -74,13 +36,9 @@ func (pg *Pages) list(w http.ResponseWriter, r *kit.Request) error {
 	return show(w, "sealing", v, err)
 }
 
-// key is GET /console/sealing/{name}.
-func (pg *Pages) key(w http.ResponseWriter, r *kit.Request) error {
-	d, err := pg.Service.Show(r.Context(), r.Session.Principal, r.PathValue("name"))
-	v := r.View("sealing", "nav.sealing", nil)
-	v.Data = newKeyRow(v, d)
-	v.SetEquivalent("sealing show "+d.Name, "/api/v1/sealing/keys/"+d.Name)
-	return show(w, "sealingkey", v, err)
+// key is GET /console/sealing/{name}, where the page of an encryption key used to be.
+func key(w http.ResponseWriter, r *kit.Request) error {
+	return kit.Redirect(w, urls.Keys.Show(r.PathValue("name")))
 }
 
 func (pg *Pages) findStore(r *kit.Request) (*kms.Store, error) {

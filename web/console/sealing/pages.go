@@ -1,5 +1,5 @@
-// Package sealing is the console's view of keys that encrypt: their versions and users, the history of a ciphertext, what must
-// be sealed again, and the credentials of external key stores.
+// Package sealing is the console's view of keys that encrypt: their list, the history of a ciphertext, what must be
+// encrypted again, and the credentials of external key stores.
 package sealing
 
 import (
@@ -9,8 +9,10 @@ import (
 	"time"
 
 	"chancery/admin"
+	"chancery/internal/ops/keylife"
 	"chancery/internal/refusal"
 	"chancery/kms"
+	"chancery/web/console/keys"
 	"chancery/web/console/kit"
 	"chancery/web/console/urls"
 )
@@ -18,12 +20,10 @@ import (
 //go:embed *.html texts.*.json
 var files embed.FS
 
-var bundle = kit.NewBundle(files)
+var bundle = kit.NewBundle(files, keys.Bundle)
 
 // Service is what the pages need of *kms.Service.
 type Service interface {
-	List(ctx context.Context, p admin.Principal) ([]kms.Description, error)
-	Show(ctx context.Context, p admin.Principal, name string) (kms.Description, error)
 	History(ctx context.Context, id string, before uint64) (kms.Page, error)
 	Copies(ctx context.Context, id string, history kms.Page) ([]string, error)
 	Pending(ctx context.Context, p admin.Principal, key string, version int, before uint64) (kms.Page, error)
@@ -34,6 +34,7 @@ type Service interface {
 
 // Pages is this face of the console.
 type Pages struct {
+	Life     keylife.Service
 	Service  Service
 	Proof    func(ctx context.Context, done uint64, position int) ([]byte, error)
 	NewToken func(context.Context, admin.Principal, string, []admin.Assignment, time.Duration) (string, admin.Machine, error)
@@ -45,7 +46,7 @@ func (pg *Pages) Table() kit.Table {
 		Bundle: bundle,
 		Routes: []kit.Route{
 			{Path: "/console/sealing", Permission: admin.ReadKeys, Get: pg.list},
-			{Path: "/console/sealing/{name}", Permission: admin.ReadKeys, Get: pg.key},
+			{Path: "/console/sealing/{name}", Permission: admin.ReadKeys, Get: key},
 			{Path: "/console/sealing/{name}/pending", Permission: admin.ReadLedger, Get: pg.pending},
 			{Path: "/console/ciphertexts", Permission: admin.ReadLedger, Get: pg.tracePage, Post: pg.trace, Upload: true},
 			{Path: "/console/ciphertexts/{id}", Permission: admin.ReadLedger, Get: pg.history},

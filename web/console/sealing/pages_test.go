@@ -13,8 +13,7 @@ import (
 
 func TestSealingPages(t *testing.T) {
 	v := Filled(t).SignedIn(t)
-	Has(t, v.Get("/console/sealing"), 200, "/console/sealing/orders", "/console/key-stores/aws")
-	Has(t, v.Get("/console/sealing/orders"), 200, "Version 2", "4,711", "Can be destroyed from", "/orders/pending?version=1")
+	Has(t, v.Get("/console/sealing"), 200, "/console/keys/orders", "/console/key-stores/aws")
 	page := Has(t, v.Get("/console/ciphertexts/"+fakesealing.ID), 200, "context.customer=42", "Did not decrypt",
 		"/uses/1/proof.json?use=0", "ddee00")
 	if strings.Contains(page, "42<b>") || strings.Contains(page, "\u202e") {

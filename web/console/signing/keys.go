@@ -2,18 +2,18 @@ package signing
 
 import (
 	"context"
-	"crypto/sha256"
 	"encoding/hex"
-	"maps"
 	"net/http"
 	"slices"
 	"strconv"
-	"strings"
 
 	"chancery/admin"
+	"chancery/internal/ops/keylife"
 	"chancery/signing"
 	"chancery/web/console/approvals"
+	"chancery/web/console/keys"
 	"chancery/web/console/kit"
+	"chancery/web/console/urls"
 )
 
 // signingKeyRow is a key that signs files.
@@ -22,11 +22,9 @@ type signingKeyRow struct {
 	Purpose   string
 	Algorithm kit.Untrusted
 	Formats   []kit.Untrusted
-	Rules     []kit.Row // its policy in words
+	State     kit.Badge
 	Approval  bool
-	SPKI      string // SHA-256 in hex
-	Signs     bool   // the user may sign with it
-	Governed  bool   // officers have put a policy into force
+	Governed  bool // officers have put a policy into force
 }
 
 // canSeeKey reports whether the user may see a key that signs.
@@ -40,7 +38,11 @@ func (pg *Pages) signingKeyRows(ctx context.Context, v *kit.View) (out []signing
 	if err != nil {
 		return nil, err
 	}
-	set, err := pg.Policies(ctx)
+	set, err := pg.Life.Policies(ctx)
+	if err != nil {
+		return nil, err
+	}
+	lives, err := pg.Life.List(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -52,11 +54,10 @@ func (pg *Pages) signingKeyRows(ctx context.Context, v *kit.View) (out []signing
 			Name:      k.Name,
 			Purpose:   v.Label("purpose.", k.Purpose.String()),
 			Algorithm: kit.Untrusted(k.Algorithm),
-			Rules:     signingRules(v, k.Policy),
-			Signs:     v.MayOn(admin.SignDocuments, admin.Resource{Key: k.Name}),
 		}
-		sum := sha256.Sum256(k.SPKI)
-		row.SPKI = hex.EncodeToString(sum[:])
+		if at := slices.IndexFunc(lives, func(life keylife.Key) bool { return life.Name == k.Name }); at >= 0 {
+			row.State = keys.Badge(v, lives[at])
+		}
 		for _, f := range k.Formats {
 			row.Formats = append(row.Formats, kit.Untrusted(f))
 		}
@@ -67,43 +68,6 @@ func (pg *Pages) signingKeyRows(ctx context.Context, v *kit.View) (out []signing
 	return out, nil
 }
 
-// signingRules are a policy in words.
-func signingRules(v *kit.View, p *signing.Policy) []kit.Row {
-	if p == nil {
-		return nil
-	}
-	var e kit.Explanation
-	number := func(n uint64) string {
-		if n == 0 {
-			return ""
-		}
-		return kit.Thousands(n)
-	}
-	v.AddRows(&e, "rule.hashes", strings.Join(p.Hashes, ", "), "rule.requesters", strings.Join(p.Requesters, ", "),
-		"rule.perHour", number(p.PerHour), "rule.total", number(p.Total))
-	for _, name := range slices.Sorted(maps.Keys(p.Claims)) {
-		e.Rows = append(e.Rows,
-			kit.Row{Name: v.Lang.Text("signfile.claim", kit.Sanitize(name, 64)), Value: kit.Verbatim(strings.Join(p.Claims[name], ", "))})
-	}
-	if h := p.Hours; h != nil {
-		v.AddRows(&e, "rule.hours", strings.TrimSpace(h.From+"–"+h.To+" UTC "+strings.Join(h.Days, ", ")))
-	}
-	if p.MaxSize > 0 {
-		v.AddRows(&e, "rule.maxSize", v.Lang.Text("octets", kit.Thousands(uint64(p.MaxSize))))
-	}
-	if p.Stamp != "" {
-		v.AddRows(&e, "signfile.stamp", v.Lang.Text("rule.stamp."+p.Stamp))
-	}
-	v.AddRows(&e, "rule.userID", p.UserID)
-	if p.Approval {
-		v.AddRows(&e, "rule.approval", v.Lang.Text("rule.approval.yes"))
-	}
-	for i := range e.Rows { // the policy page has the full values
-		e.Rows[i].Value = kit.Verbatim(kit.Sanitize(string(e.Rows[i].Value), kit.MaxRunes))
-	}
-	return e.Rows
-}
-
 // signatureRow is a signature in the list.
 type signatureRow struct {
 	Done   uint64
@@ -111,6 +75,7 @@ type signatureRow struct {
 	Format kit.Untrusted
 	Digest string
 	At     kit.Timestamp
+	By     kit.Untrusted
 }
 
 // signingData is what the page shows.
@@ -145,7 +110,12 @@ func (pg *Pages) list(w http.ResponseWriter, r *kit.Request) error {
 	}
 	d.Next = next
 	for _, m := range made {
-		d.Made = append(d.Made, signatureRow{m.Done, m.Key, kit.Untrusted(m.Format), hex.EncodeToString(m.Digest[:]), v.Timestamp(m.At)})
+		row := signatureRow{Done: m.Done, Key: m.Key, Format: kit.Untrusted(m.Format), Digest: hex.EncodeToString(m.Digest[:])}
+		row.At = v.Timestamp(m.At)
+		if row.By, err = pg.requester(ctx, v, m.Done); err != nil {
+			return err
+		}
+		d.Made = append(d.Made, row)
 	}
 	v.SetEquivalent("", "/api/v1/sign/requests")
 	v.Data = d
@@ -164,30 +134,15 @@ func (pg *Pages) signingRequests(ctx context.Context, v *kit.View) (out []approv
 	return out, err
 }
 
-// signingKeyData is the page of one key.
-type signingKeyData struct {
-	signingKeyRow
-	Lines []kit.Snippet // that sign with it
+// signingKey is GET /console/signing/{name}, where the page of a signing key used to be.
+func signingKey(w http.ResponseWriter, r *kit.Request) error {
+	return kit.Redirect(w, urls.Keys.Show(r.PathValue("name")))
 }
 
-// signingKey is GET /console/signing/{name}.
-func (pg *Pages) signingKey(w http.ResponseWriter, r *kit.Request) error {
-	v := r.View("signing", "signing.key", nil)
-	all, err := pg.signingKeyRows(r.Context(), v)
-	if err != nil {
-		return err
+// requester returns who asked for the signature that an entry closes, if the user may read the ledger.
+func (pg *Pages) requester(ctx context.Context, v *kit.View, done uint64) (kit.Untrusted, error) {
+	if !v.MayOn(admin.ReadLedger, admin.Resource{}) {
+		return "", nil
 	}
-	at := slices.IndexFunc(all, func(k signingKeyRow) bool { return k.Name == r.PathValue("name") })
-	if at < 0 {
-		return kit.ErrNotFound
-	}
-	d := signingKeyData{signingKeyRow: all[at]}
-	line := "sign FILE --key " + kit.ShellQuote(d.Name)
-	if d.Approval {
-		line += " --wait-approval"
-	}
-	d.Lines = append(d.Lines, v.Site.Shell.SignClient(line))
-	v.SetEquivalent("policy explain "+kit.ShellQuote(d.Name), "/api/v1/sign/keys/"+d.Name)
-	v.Data = d
-	return bundle.Show(w, http.StatusOK, "signingkey", v)
+	return pg.Ledger.Requester(ctx, v, done)
 }

@@ -8,9 +8,10 @@ import (
 	"embed"
 
 	"chancery/admin"
-	"chancery/admin/policy"
+	"chancery/internal/ops/keylife"
 	"chancery/signing"
 	"chancery/web/console/kit"
+	"chancery/web/console/ledger"
 	"chancery/web/console/urls"
 )
 
@@ -31,7 +32,8 @@ type Signer interface {
 type Pages struct {
 	Signer   Signer
 	Examine  Examine
-	Policies func(ctx context.Context) (*policy.Set, error) // those in force
+	Life     keylife.Service
+	Ledger   *ledger.Reader
 	Requests func(ctx context.Context, state admin.State) ([]*admin.Approval, error)
 }
 
@@ -41,7 +43,7 @@ func (pg *Pages) Table() kit.Table {
 		Bundle: bundle,
 		Routes: []kit.Route{
 			{Path: "/console/signing", Permission: kit.SignedIn, Get: pg.list},
-			{Path: "/console/signing/{name}", Permission: kit.SignedIn, Get: pg.signingKey},
+			{Path: "/console/signing/{name}", Permission: kit.SignedIn, Get: signingKey},
 			{Path: "/console/verify", Permission: kit.SignedIn, Get: pg.verifyPage, Post: pg.verify, Upload: true},
 		},
 		Menu: []kit.MenuItem{{

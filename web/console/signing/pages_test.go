@@ -15,14 +15,17 @@ import (
 func TestSigningPages(t *testing.T) {
 	f := Filled(t)
 	a := f.AskToSign("machine:ci")
+	f.Policies.Docs[0].JSON = []byte(`{"approval": true, "requesters": ["machine:ci"], "per_hour": 1200,
+		"hours": {"from": "08:00", "to": "18:00", "days": ["mon"]}, "claims": {"ref": ["main"]}}`)
 	v := f.As(t, "ada")
 	Has(t, v.Get("/console/signing"), 200, "release-signing", "Officers, for each file", "Sign a file: release-signing",
 		`href="/console/approvals/`+a.ID, `href="/console/ledger/11"`)
-	Has(t, v.Get("/console/signing/release-signing"), 200, "machine:ci", "1,200", "08:00–18:00 UTC mon",
-		"--wait-approval", "Token claim ref", `href="/console/policies/signing/release-signing"`)
+	Has(t, v.Get("/console/keys/release-signing/access"), 200, "machine:ci", "1,200", "08:00–18:00 UTC mon",
+		"Token claim ref", `href="/console/policies/signing/release-signing"`)
+	Has(t, v.Get("/console/keys/release-signing"), 200, "--wait-approval")
 	Has(t, v.Get("/console/approvals/"+a.ID), 200, "SHA-256 of the file", strings.Repeat("00", 32), "123,456 bytes",
 		"setup", "sha256sum FILE")
-	if w := v.Get("/console/signing/none"); w.Code != 404 {
+	if w := v.Get("/console/keys/none"); w.Code != 404 {
 		t.Errorf("no key: %d", w.Code)
 	}
 	// Someone who signs with one key sees that one; someone who does neither sees none.
@@ -31,6 +34,12 @@ func TestSigningPages(t *testing.T) {
 	})
 	if page := Has(t, f.As(t, "eve").Get("/console/signing"), 200, "contracts"); strings.Contains(page, "release-signing") {
 		t.Error("eve sees the other key")
+	}
+	for path, status := range map[string]int{
+		"contracts": 200, "contracts/access": 200, "contracts/public.pem": 200, "contracts/activity": 403,
+		"release-signing": 404, "release-signing/access": 404, "release-signing/public.pem": 404,
+	} {
+		Has(t, f.As(t, "eve").Get("/console/keys/"+path), status)
 	}
 	if page := f.As(t, "dan").Get("/console/signing").Body.String(); strings.Contains(page, "contracts") ||
 		strings.Contains(page, "release-signing") {

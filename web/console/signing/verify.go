@@ -41,6 +41,8 @@ type verdictRow struct {
 	Notes      []kit.Untrusted
 	Ours       bool
 	Entry      uint64
+	By         kit.Untrusted
+	Recorded   kit.Timestamp
 }
 
 // verifyPage is GET /console/verify.
@@ -71,6 +73,9 @@ func (pg *Pages) showVerify(w http.ResponseWriter, r *kit.Request, status int, d
 			}
 			if s.Ledger != nil {
 				row.Ours, row.Entry = true, s.Ledger.Index
+				if err := pg.addRecord(context.WithoutCancel(r.Context()), v, &row); err != nil {
+					return err
+				}
 			}
 			d.Rows = append(d.Rows, row)
 		}
@@ -78,6 +83,17 @@ func (pg *Pages) showVerify(w http.ResponseWriter, r *kit.Request, status int, d
 	v.Equivalent = []kit.Snippet{v.Site.Shell.Local("verify FILE --roots " + v.Site.Shell.Roots())}
 	v.Data = d
 	return bundle.Show(w, status, "verify", v)
+}
+
+// addRecord adds what the ledger knows of a signature. Not every format has a time of its own.
+func (pg *Pages) addRecord(ctx context.Context, v *kit.View, row *verdictRow) error {
+	at, err := pg.Ledger.Time(ctx, row.Entry)
+	if err != nil {
+		return err
+	}
+	row.Recorded = v.Timestamp(at)
+	row.By, err = pg.requester(ctx, v, row.Entry)
+	return err
 }
 
 // maxDetached is the size limit of a detached signature in bytes, as in the API.

@@ -107,14 +107,45 @@ func (membersURLs) ListLive() Path            { return join("hsm", "live") }
 
 type keysURLs struct{}
 
-func (keysURLs) Show(name string) Path     { return joinNamed("keys", name) }
-func (keysURLs) Act(act, name string) Path { return joinNamed("keys", name, act) }
-func (keysURLs) Describe(name string) Path { return joinNamed("keys", name, "describe") }
-func (keysURLs) Repair(name string) Path   { return joinNamed("keys", name, "repair") }
-func (keysURLs) Adopt() Path               { return join("keys", "adopt") }
-func (keysURLs) ListLive() Path            { return join("keys", "live") }
-func (keysURLs) List() Path                { return join("keys") }
-func (keysURLs) New() Path                 { return join("keys", "new") }
+func (keysURLs) Show(name string) Path      { return joinNamed("keys", name) }
+func (keysURLs) Act(act, name string) Path  { return joinNamed("keys", name, act) }
+func (keysURLs) Describe(name string) Path  { return joinNamed("keys", name, "describe") }
+func (keysURLs) Repair(name string) Path    { return joinNamed("keys", name, "repair") }
+func (keysURLs) Adopt() Path                { return join("keys", "adopt") }
+func (keysURLs) ListLive() Path             { return join("keys", "live") }
+func (keysURLs) List() Path                 { return join("keys") }
+func (keysURLs) New() Path                  { return join("keys", "new") }
+func (keysURLs) Import() Path               { return join("keys", "import") }
+func (keysURLs) NewFor(purpose string) Path { return Keys.New().With("purpose", purpose) }
+
+// Found is the list of the keys that a search finds, and FoundLive the part of it that changes.
+func (keysURLs) Found(q string, internal bool) Path { return keySearch(Keys.List(), q, internal) }
+func (keysURLs) FoundLive(q string, internal bool) Path {
+	return keySearch(Keys.ListLive(), q, internal)
+}
+
+func keySearch(list Path, q string, internal bool) Path {
+	if internal {
+		return list.With("q", q, "internal", "yes")
+	}
+	return list.With("q", q)
+}
+
+// Exported is the wrapped key that a request has exported.
+func (keysURLs) Exported(request string) Path { return join("exported-keys", request) }
+
+// Tab is a part of the page of a key.
+func (keysURLs) Tab(tab, name string) Path {
+	if tab == "overview" {
+		return Keys.Show(name)
+	}
+	return Keys.Act(tab, name)
+}
+
+// Entries is the ledger search for a key between two days.
+func (keysURLs) Entries(name, from, to string) Path {
+	return Ledger.Find(LedgerFilter{Key: name, From: from, To: to})
+}
 
 type backupsURLs struct{}
 
@@ -234,11 +265,19 @@ func (ledgerURLs) Find(f LedgerFilter) Path { return Ledger.FindPage(f, 0) }
 
 // FindPage continues below an entry.
 func (ledgerURLs) FindPage(f LedgerFilter, below uint64) Path {
-	pairs := []string{"before", cursor(below)}
+	return Ledger.findWith(f, "before", cursor(below))
+}
+
+func (ledgerURLs) findWith(f LedgerFilter, pairs ...string) Path {
 	for name, value := range f.Fields() {
 		pairs = append(pairs, name, *value)
 	}
 	return join("ledger", "find").With(pairs...)
+}
+
+// Count continues to count the matches of a search below an entry.
+func (ledgerURLs) Count(f LedgerFilter, below, counted uint64) Path {
+	return Ledger.findWith(f, "before", cursor(below), "counted", number(counted))
 }
 
 // Export is all that a search finds, as a report.
@@ -257,8 +296,6 @@ type signingURLs struct{}
 func (signingURLs) List() Path   { return join("signing") }
 func (signingURLs) Verify() Path { return join("verify") }
 
-// Key is the page of a signing key.
-func (signingURLs) Key(name string) Path    { return join("signing", name) }
 func (signingURLs) Page(before uint64) Path { return Signing.List().With("before", cursor(before)) }
 
 type policiesURLs struct{}

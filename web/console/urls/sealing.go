@@ -7,7 +7,6 @@ import (
 type sealingURLs struct{}
 
 func (sealingURLs) List() Path             { return join("sealing") }
-func (sealingURLs) Key(name string) Path   { return joinNamed("sealing", name) }
 func (sealingURLs) Trace() Path            { return join("ciphertexts") }
 func (sealingURLs) Store(name string) Path { return join("key-stores", name) }
 
@@ -19,11 +18,6 @@ func (sealingURLs) History(id string, before uint64) Path {
 // Pending lists what a version has sealed below an entry.
 func (sealingURLs) Pending(name string, version int, before uint64) Path {
 	return joinNamed("sealing", name, "pending").With("version", strconv.Itoa(version), "before", cursor(before))
-}
-
-// Retire is the editor of a key's policy, set to retire a version and all earlier ones.
-func (sealingURLs) Retire(name string, version int) Path {
-	return Policies.Edit("sealing", name).With("oldest_version", strconv.Itoa(version+1))
 }
 
 // Proof is the proof of one use, for chancery-verify.

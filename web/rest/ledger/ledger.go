@@ -3,6 +3,7 @@ package ledger
 
 import (
 	"context"
+	"crypto/sha256"
 	"encoding/hex"
 	"errors"
 	"fmt"
@@ -96,10 +97,10 @@ func (s *Face) findEntries(c web.Context) error {
 	}
 	if key := asked.Get("key"); key != "" {
 		b, err := hex.DecodeString(key)
-		if err != nil || len(b) != len(f.Key) {
+		if err != nil || len(b) != sha256.Size {
 			return bad("key", "must be the SHA-256 of the key's SPKI, 64 hex digits")
 		}
-		f.Key = [32]byte(b)
+		f.Keys = [][32]byte{[32]byte(b)}
 	}
 	if text := asked.Get("serial"); text != "" {
 		n, err := serial.Parse(text)

@@ -10,7 +10,7 @@ import (
 func TestDisablingNamesWhatStops(t *testing.T) {
 	f := Busy(t)
 	Has(t, f.As(t, "bob").Get("/console/keys/issuing/disable"), 200,
-		"If you disable it: The issuer issuing signs no certificates", "profile tls-server", "No new CRL issuing.crl is signed")
+		"The issuer issuing signs no certificates", "profile tls-server", "No new CRL issuing.crl is signed")
 }
 
 func TestDestroyedKeyNamesItsBackups(t *testing.T) {

@@ -1,0 +1,51 @@
+package consoletest
+
+import (
+	"context"
+
+	"chancery/audit"
+	"chancery/hsmstore"
+	"chancery/internal/ops/keylife"
+	"chancery/test/fake/fakesealing"
+)
+
+func (f *Fixture) keyLife() keylife.Service {
+	life := fakesealing.Life(f.Cluster.Keys)
+	life.Policies = f.Policies.InForce
+	life.Now = f.Clock
+	life.IfDisabled = func(ctx context.Context, key string) []string { return fakeHealth{f}.Report(ctx).StopsWith(key) }
+	return life
+}
+
+func keyInUse(name string) string {
+	if name == "issuing" {
+		return "it is the key of the issuer issuing"
+	}
+	return ""
+}
+
+func openPGPKey(context.Context, string, string) ([]byte, error) {
+	return []byte("-----BEGIN PGP PUBLIC KEY BLOCK-----"), nil
+}
+
+func (c *fakeCluster) OpenImport(context.Context, string) (hsmstore.ImportTerms, error) {
+	return hsmstore.ImportTerms{Session: "0123456789abcdef", Hash: "SHA-256", WrappingKey: []byte("wrapping key")}, nil
+}
+
+func (c *fakeCluster) CloseImport() error { return nil }
+
+// addPlainKeys adds the keys that the fakes of encryption and signing speak of.
+func (f *Fixture) addPlainKeys() {
+	for _, name := range []string{"contracts", "orders", "orders.v2"} {
+		k := f.Keys[1]
+		k.Name = name
+		k.ID = hsmstore.KeyID{byte(len(f.Keys))}
+		k.SPKI = []byte(name)
+		k.Purpose = audit.PurposeDocument
+		if name != "contracts" {
+			k.Purpose = audit.PurposeSealing
+			k.Algorithm = "HMAC-256"
+		}
+		f.Keys = append(f.Keys, k)
+	}
+}

@@ -1,0 +1,224 @@
+package keys
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+
+	"chancery/admin"
+	"chancery/audit"
+	"chancery/internal/ops/keylife"
+	"chancery/kms"
+	"chancery/signing"
+	"chancery/web/console/kit"
+	"chancery/web/console/urls"
+)
+
+// holderRow is someone whose roles allow a use of the key.
+type holderRow struct {
+	Name kit.Untrusted
+	Kind string
+	Uses []kit.Badge // each allowed, or refused by the policy
+	Ends kit.Timestamp
+}
+
+// accessData is the tab that says who may use the key.
+type accessData struct {
+	head
+	Indirect string // who uses a key that nobody calls by name
+	Holders  []holderRow
+	Partial  bool // the user may not see all people and service accounts
+	Rules    []kit.Row
+	NoPolicy string
+	Edit     []kit.ActionLink
+}
+
+// rules is the policy of a key, of either kind.
+type rules struct {
+	kind       string
+	governed   bool
+	signing    *signing.Policy
+	encryption kms.Policy
+}
+
+func (pg *Pages) rulesOf(ctx context.Context, k keylife.Key) (r rules, err error) {
+	set, err := pg.Life.Policies(ctx)
+	if err != nil {
+		return r, err
+	}
+	r = rules{kind: signing.PolicyKind, signing: &signing.Policy{}}
+	if k.Encrypts() {
+		r.kind = kms.PolicyKind
+	}
+	d, ok := set.Find(r.kind, k.Name)
+	switch r.governed = ok; {
+	case ok && k.Encrypts():
+		r.encryption, err = kms.ReadPolicy(d.JSON)
+	case ok:
+		r.signing, err = signing.ReadPolicy(d.JSON)
+	}
+	return r, err
+}
+
+// signLines returns the command that signs with a key, if it signs files.
+func (pg *Pages) signLines(ctx context.Context, v *kit.View, k keylife.Key) ([]kit.Snippet, error) {
+	if !signsFiles(k) || k.Is(audit.PurposeDigest) || k.State != keylife.Usable {
+		return nil, nil
+	}
+	r, err := pg.rulesOf(ctx, k)
+	if err != nil {
+		return nil, err
+	}
+	line := "sign FILE --key " + kit.ShellQuote(k.Name)
+	if k.Is(audit.PurposeOpenPGP) {
+		line += " --format openpgp"
+	}
+	if r.signing.Approval {
+		line += " --wait-approval"
+	}
+	return []kit.Snippet{v.Site.Shell.SignClient(line)}, nil
+}
+
+func (pg *Pages) access(r *kit.Request, v *kit.View, k keylife.Key, h head) (any, error) {
+	d := accessData{head: h}
+	if !signsFiles(k) && !k.Encrypts() {
+		d.Indirect = v.Lang.Text("access.server")
+		if k.Is(audit.PurposeIssuer, audit.PurposeOCSP, audit.PurposeTimestamp) {
+			d.Indirect = v.Lang.Text("access." + k.Purpose)
+		}
+		return d, nil
+	}
+	policy, err := pg.rulesOf(r.Context(), k)
+	if err != nil {
+		return nil, err
+	}
+	d.Rules = policy.inWords(v)
+	if len(d.Rules) == 0 {
+		d.NoPolicy = v.Lang.Text("access.open." + policy.kind)
+	}
+	if v.MayOn(admin.WritePolicies, admin.Resource{}) {
+		text := "access.write"
+		if policy.governed {
+			text = "access.edit"
+		}
+		d.Edit = append(d.Edit, kit.ActionLink{ID: "edit-policy", Text: v.Lang.Text(text), To: urls.Policies.Edit(policy.kind, k.Name)})
+	}
+	if policy.governed && v.MayOn(admin.ReadPolicies, admin.Resource{}) {
+		d.Edit = append(d.Edit, kit.ActionLink{Text: v.Lang.Text("access.history"), To: urls.Policies.Show(policy.kind, k.Name)})
+	}
+	principals, partial, err := pg.principals(r.Context(), v)
+	if err != nil {
+		return nil, err
+	}
+	d.Partial = partial
+	for _, p := range principals {
+		row := holderRow{Name: v.Requester(p.Requester()), Kind: v.Lang.Text("access.person"), Ends: v.Timestamp(p.Expires)}
+		if p.Kind == admin.ByMachine {
+			row.Kind = v.Lang.Text("access.account")
+		}
+		if row.Uses = policy.uses(v, k, p); len(row.Uses) > 0 {
+			d.Holders = append(d.Holders, row)
+		}
+	}
+	return d, nil
+}
+
+// principals returns the people and the working service accounts that the user may see.
+func (pg *Pages) principals(ctx context.Context, v *kit.View) (all []admin.Principal, partial bool, err error) {
+	people, accounts := v.MayOn(admin.ReadOfficers, admin.Resource{}), v.MayOn(admin.ReadMachines, admin.Resource{})
+	if people {
+		history, err := pg.Ledger.Rosters(ctx)
+		if err != nil {
+			return nil, false, err
+		}
+		for _, o := range history.Current().Officers {
+			all = append(all, history.Current().Principal(o))
+		}
+	}
+	if accounts {
+		machines, err := pg.Machines(ctx)
+		if err != nil {
+			return nil, false, err
+		}
+		for _, m := range machines {
+			if m.Revoked.IsZero() && m.Expires.After(v.Now) {
+				all = append(all, admin.Principal{
+					Kind: admin.ByMachine, Name: m.Name, Owner: m.Owner, Assignments: m.Roles, Expires: m.Expires,
+				})
+			}
+		}
+	}
+	return all, !people || !accounts, nil
+}
+
+// uses lists what the roles of a principal allow with a key, and whether the policy agrees.
+func (r rules) uses(v *kit.View, k keylife.Key, p admin.Principal) (out []kit.Badge) {
+	add := func(applies bool, permission admin.Permission, action string, listed bool) {
+		switch {
+		case !applies || !p.May(permission, admin.Resource{Key: k.Name}):
+		case listed:
+			out = append(out, v.Badge("ok", "use."+action))
+		default:
+			out = append(out, v.Badge("bad", "access.refused", v.Lang.Text("use."+action)))
+		}
+	}
+	add(signsFiles(k), admin.SignDocuments, "sign", r.signing.Admits(p.Requester()))
+	add(k.Is(audit.PurposeSealing), admin.SealData, "encrypt", r.encryption.Lists(p.Requester(), kms.ActionSeal, v.Site.Dev))
+	add(k.Encrypts(), admin.OpenData, "decrypt", r.encryption.Lists(p.Requester(), kms.ActionOpen, v.Site.Dev))
+	return out
+}
+
+// inWords returns the rules. The page of the policy has long values in full.
+func (r rules) inWords(v *kit.View) []kit.Row {
+	var e kit.Explanation
+	number := func(n uint64) string {
+		if n == 0 {
+			return ""
+		}
+		return kit.Thousands(n)
+	}
+	list := func(items []string) string { return strings.Join(items, ", ") }
+	p, q := r.signing, r.encryption
+	v.AddRows(&e, "rule.formats", list(p.Formats), "rule.hashes", list(p.Hashes), "rule.requesters", list(p.Requesters),
+		"rule.sealers", list(q.Sealers), "rule.openers", list(q.Openers), "rule.perHour", number(p.PerHour+q.PerHour),
+		"rule.total", number(p.Total), "rule.userID", p.UserID)
+	for _, name := range slices.Sorted(maps.Keys(p.Claims)) {
+		e.Rows = append(e.Rows, kit.Row{Name: v.Lang.Text("rule.claim", kit.Sanitize(name, 64)), Value: kit.Verbatim(list(p.Claims[name]))})
+	}
+	for _, name := range slices.Sorted(maps.Keys(q.Context)) {
+		values := list(q.Context[name])
+		if values == "" {
+			values = v.Lang.Text("rule.anyValue")
+		}
+		e.Rows = append(e.Rows, kit.Row{Name: v.Lang.Text("rule.context", kit.Sanitize(name, 64)), Value: kit.Verbatim(values)})
+	}
+	if h := p.Hours; h != nil {
+		v.AddRows(&e, "rule.hours", strings.TrimSpace(h.From+"–"+h.To+" UTC "+list(h.Days)))
+	}
+	if p.MaxSize > 0 {
+		v.AddRows(&e, "rule.maxSize", v.Lang.Text("octets", kit.Thousands(uint64(p.MaxSize))))
+	}
+	if p.Stamp != "" {
+		v.AddRows(&e, "rule.stamp", v.Lang.Text("rule.stamp."+p.Stamp))
+	}
+	if q.OldestVersion > 1 {
+		v.AddRows(&e, "rule.oldest", strconv.Itoa(q.OldestVersion))
+	}
+	if q.WaitDays > 0 {
+		v.AddRows(&e, "rule.wait", v.Lang.Text("time.day", q.WaitDays))
+	}
+	for _, flag := range []struct {
+		text string
+		set  bool
+	}{{"rule.approval", p.Approval}, {"rule.foreign", p.Certificates != ""}, {"rule.vendor", q.VendorBackup}, {"rule.pkcs1", q.PKCS1}} {
+		if flag.set {
+			v.AddRows(&e, flag.text, v.Lang.Text(flag.text+".yes"))
+		}
+	}
+	for i := range e.Rows {
+		e.Rows[i].Value = kit.Verbatim(kit.Sanitize(string(e.Rows[i].Value), kit.MaxRunes))
+	}
+	return e.Rows
+}

@@ -1,0 +1,176 @@
+package keys
+
+import (
+	"context"
+	"net/http"
+	"strconv"
+
+	"chancery/admin"
+	"chancery/audit/activity"
+	"chancery/internal/ops/keylife"
+	"chancery/web/console/kit"
+	"chancery/web/console/urls"
+)
+
+// useRow is what a requester did.
+type useRow struct {
+	Requester     kit.Untrusted
+	Action, Count string
+	First, Last   kit.Timestamp
+}
+
+func requesterText(v *kit.View, requester string) kit.Untrusted {
+	if key := "user." + requester; v.Lang.Has(key) {
+		return kit.Untrusted(v.Lang.Text(key))
+	}
+	return v.Requester(requester)
+}
+
+func useRows(v *kit.View, uses []activity.Use) (rows []useRow) {
+	for _, u := range uses {
+		row := useRow{
+			Requester: requesterText(v, u.Requester), Action: v.Label("use.", u.Action), Count: kit.Thousands(u.Count),
+			First: v.Timestamp(u.First), Last: v.Timestamp(u.Last),
+		}
+		row.First.Ago = ""
+		rows = append(rows, row)
+	}
+	return rows
+}
+
+func totalText(v *kit.View, r activity.Report) string {
+	if r.Uncounted > 0 {
+		return v.Lang.Text("activity.atLeast", kit.Thousands(r.Total))
+	}
+	return kit.Thousands(r.Total)
+}
+
+func periodLinks(v *kit.View, k keylife.Key, presets ...string) (links []kit.ActionLink) {
+	for _, preset := range presets {
+		links = append(links, kit.ActionLink{
+			ID: "period-" + preset, Text: v.Lang.Text("period." + preset), To: urls.Keys.Tab("activity", k.Name).With("period", preset),
+		})
+	}
+	return links
+}
+
+// activityData is the tab that says who used the key.
+type activityData struct {
+	head
+	Periods   []kit.ActionLink // Main: it is shown
+	From, To  string
+	Total     string
+	Uncounted string
+	Chart     kit.Chart
+	Rows      []useRow
+	Cut       bool // the export has more
+	Export    urls.Path
+}
+
+// shownRows bounds the table of a page.
+const shownRows = 200
+
+func readPeriod(r *kit.Request, k keylife.Key) (activity.Period, error) {
+	q := r.URL.Query()
+	return activity.ParsePeriod(q.Get("period"), q.Get("from"), q.Get("to"), k.At)
+}
+
+func exportURL(k keylife.Key, p activity.Period) urls.Path {
+	return urls.Keys.Act("activity-report", k.Name).With("from", p.From.String(), "to", p.To.String())
+}
+
+func (pg *Pages) activity(r *kit.Request, v *kit.View, k keylife.Key, h head) (any, error) {
+	presets := []string{"today", "7d", "30d", "this-month", "last-month", "12m", "all"}
+	d := activityData{head: h, Periods: periodLinks(v, k, presets...)}
+	period, err := readPeriod(r, k)
+	if err != nil {
+		v.Reject("from", v.Lang.Text("activity.badPeriod"))
+		return d, nil
+	}
+	if q := r.URL.Query(); q.Get("from") == "" && q.Get("to") == "" {
+		for i, preset := range presets {
+			d.Periods[i].Main = preset == q.Get("period") || preset == activity.Presets[0] && q.Get("period") == ""
+		}
+	}
+	report, err := pg.Life.Activity.Report(r.Context(), k.Hashes(), period)
+	if err != nil {
+		return nil, err
+	}
+	if period.From > 0 {
+		d.From = period.From.String()
+	}
+	d.To = period.To.String()
+	d.Total = totalText(v, report)
+	if report.Uncounted > 0 {
+		d.Uncounted = kit.Thousands(report.Uncounted)
+	}
+	if report.Total > 0 {
+		d.Chart = kit.NewChart(v.Lang.Text("activity.chart"), bars(v, report))
+	}
+	d.Rows = useRows(v, report.Uses[:min(len(report.Uses), shownRows)])
+	d.Cut = len(report.Uses) > shownRows
+	d.Export = exportURL(k, period)
+	from := period.From.String()
+	v.SetEquivalent("key activity --from "+from+" --to "+d.To, "/api/v1/keys/"+k.Name+"/activity?from="+from+"&to="+d.To, k.Name)
+	return d, nil
+}
+
+// bars has one bar a day for up to a quarter, and otherwise one a month. A period of more than a year is cut to the days with uses.
+func bars(v *kit.View, r activity.Report) (out []kit.Bar) {
+	const quarter, year = 92, 366
+	from, to := r.From, r.To
+	if to-from > year {
+		from = r.Days[0].Day
+		to = r.Days[len(r.Days)-1].Day
+	}
+	label := func(d activity.Day) string { return v.ShortDate(d.Time()) }
+	if to-from > quarter {
+		label = func(d activity.Day) string { return d.Time().Format(v.Lang.Text("layout.month")) }
+	}
+	counts := map[activity.Day]uint64{}
+	for _, d := range r.Days {
+		counts[d.Day] = d.Count
+	}
+	for day := from; day <= to; day++ {
+		if text := label(day); len(out) == 0 || out[len(out)-1].Label != text {
+			out = append(out, kit.Bar{Label: text})
+		}
+		out[len(out)-1].Value += float64(counts[day])
+	}
+	return out
+}
+
+// activityReport is GET /console/keys/{name}/activity-report: the table as CSV, or to print.
+func (pg *Pages) activityReport(w http.ResponseWriter, r *kit.Request) error {
+	k, _, err := pg.findKey(r, admin.ReadKeys)
+	if err != nil {
+		return err
+	}
+	period, err := readPeriod(r, k)
+	if err != nil {
+		return kit.Failure{Status: http.StatusBadRequest, Text: "activity.badPeriod"}
+	}
+	report, err := pg.Life.Activity.Report(r.Context(), k.Hashes(), period)
+	if err != nil {
+		return err
+	}
+	if report.Uncounted > 0 { // a partial file must not look complete
+		return kit.Failure{Status: http.StatusConflict, Text: "activity.counting"}
+	}
+	v := r.View("keys", "activity.report", nil)
+	return kit.Export(w, r, v, kit.Sheet{
+		URL:     exportURL(k, period),
+		File:    k.Name + "-activity-" + period.To.String(),
+		Filter:  []string{"col.key", k.Name, "period.from", period.From.String(), "period.to", period.To.String(), "period.zone", "UTC"},
+		Columns: []string{"activity.who", "activity.id", "activity.action", "activity.count", "activity.firstUTC", "activity.lastUTC"},
+		Rows: func(_ context.Context, add func(...string) bool) error {
+			for _, u := range report.Uses {
+				if !add(string(requesterText(v, u.Requester)), u.Requester, v.Label("use.", u.Action), strconv.FormatUint(u.Count, 10),
+					kit.SheetTime(u.First), kit.SheetTime(u.Last)) {
+					break
+				}
+			}
+			return nil
+		},
+	})
+}

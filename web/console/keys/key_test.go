@@ -1,0 +1,49 @@
+package keys_test
+
+import (
+	"strings"
+	"testing"
+
+	. "chancery/test/kit/consoletest"
+)
+
+func TestOneKeyHasOnePage(t *testing.T) {
+	v := Filled(t).SignedIn(t)
+	for from, to := range map[string]string{
+		"sealing/orders": "orders", "signing/contracts": "contracts", "keys/orders.v2": "orders/versions",
+		"keys/issuing/rotate": "issuing/versions", "keys/orders.v2/retire": "orders",
+	} {
+		if got := v.Get("/console/" + from).Header().Get("Location"); got != "/console/keys/"+to {
+			t.Errorf("%s leads to %q", from, got)
+		}
+	}
+	Has(t, v.Get("/console/keys/orders"), 200, "Usable", "/console/keys/orders/disable", "/console/keys/orders/rotate", "never exported")
+	Has(t, v.Get("/console/keys/orders/versions"), 200, "Retired", "Current", "/orders/pending?version=1")
+	Has(t, v.Get("/console/keys/issuing"), 200, "/console/cas/issuing/rotate", "A CA needs this key")
+	Has(t, v.Get("/console/keys/contracts/public.pem"), 200, "BEGIN PUBLIC KEY")
+	Has(t, v.Get("/console/keys/orders/public.pem"), 404)
+	if page := Has(t, v.Get("/console/keys?q=ORD"), 200, `data-key="orders"`); strings.Count(page, "data-key=") != 1 {
+		t.Error(page)
+	}
+}
+
+func TestActivity(t *testing.T) {
+	v := Filled(t).SignedIn(t)
+	Has(t, v.Get("/console/keys/orders/activity?from=2026-01-01&to=2026-01-31"), 200, "2026-01-31: 4,800", "4,711", "Decrypt")
+	Has(t, v.Get("/console/keys/orders/activity?from=2026-02-01&to=2026-01-31"), 200, "The period is not valid", `aria-invalid`)
+	Has(t, v.Get("/console/keys/orders/activity-report?period=all&format=csv"), 200, "machine:app/officer:ada,Decrypt,4711", "'=machine:ci")
+}
+
+func TestErrorsStandBesideTheirField(t *testing.T) {
+	f := Filled(t)
+	v := f.As(t, "ada")
+	for _, c := range []struct{ path, field, value, says string }{
+		{"new", "name", "Not A Name", "lower-case"},
+		{"new", "name", "orders", "exists already"},
+		{"new", "name", "import", "Choose another"},
+		{"orders/schedule", "every", "soon", "whole number"},
+		{"contracts/export", "recipient", "my key", "not a public key"},
+	} {
+		Has(t, v.Post("/console/keys/"+c.path, "form_token", f.FormTokenOf(v), c.field, c.value), 422, c.says, c.value, "aria-invalid")
+	}
+}

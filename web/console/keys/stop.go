@@ -1,0 +1,291 @@
+package keys
+
+import (
+	"context"
+	"encoding/json/v2"
+	"net/http"
+	"slices"
+	"strings"
+
+	"chancery/admin"
+	"chancery/audit"
+	"chancery/hsmstore"
+	"chancery/internal/ops/keylife"
+	"chancery/internal/refusal"
+	"chancery/kms"
+	"chancery/web/console/kit"
+	"chancery/web/console/urls"
+)
+
+// enable is the opposite of [keylife.Disable], and has a page like it.
+const enable keylife.Stop = "enable"
+
+// offers reports whether an act makes sense for a version. The name of the first one also stands for the whole key.
+func offers(act keylife.Stop, k keylife.Key, version keylife.Version) bool {
+	inState := func(state hsmstore.KeyState) bool {
+		return slices.ContainsFunc(k.Versions, func(one keylife.Version) bool {
+			meant := one.Number == version.Number || version.Number == k.Versions[0].Number
+			return meant && one.Info.State == state && one.State != keylife.Retired &&
+				(one.State != keylife.Lost || k.Is(audit.PurposeSealing))
+		})
+	}
+	switch act {
+	case keylife.Disable:
+		return !k.Internal() && inState(hsmstore.KeyUsable)
+	case enable:
+		return inState(hsmstore.KeyDisabled)
+	case keylife.Retire:
+		return version.Number < k.Current && version.State != keylife.Retired && version.State != keylife.Destroyed
+	}
+	return version.State != keylife.Destroyed
+}
+
+// ending is a way to take a key out of use or out of the HSMs: its button, or why there is none.
+type ending struct {
+	Title, Text string
+	Acts        []kit.ActionLink
+}
+
+func (pg *Pages) addEnds(ctx context.Context, v *kit.View, k keylife.Key, d *overviewData) error {
+	if k.Internal() || k.State == keylife.Destroyed {
+		return nil
+	}
+	add := func(act, name, obstacle string) {
+		e := ending{Title: v.Lang.Text(act + "-key.name"), Text: obstacle}
+		if obstacle == "" {
+			e.Text = v.Lang.Text(act + "-key.short")
+			e.Acts = []kit.ActionLink{
+				{ID: act + "-key", Text: v.Lang.Text(act + "-key.button"), To: urls.Keys.Act(act, name), Danger: act != "export"},
+			}
+		}
+		d.Ends = append(d.Ends, e)
+	}
+	if may(v, admin.ManageKeys, k) && k.State != keylife.Disabled && offers(keylife.Disable, k, k.Versions[0]) {
+		add("disable", k.Name, "")
+	}
+	if !may(v, admin.Propose, k) {
+		return nil
+	}
+	add("export", k.InUse().ClusterKey, pg.exportObstacle(v, k, k.InUse()))
+	obstacle, err := pg.destroyObstacle(ctx, v, k, k.InUse())
+	add("destroy", k.InUse().ClusterKey, obstacle)
+	return err
+}
+
+// destroyObstacle says why a version cannot be destroyed now, or returns "".
+func (pg *Pages) destroyObstacle(ctx context.Context, v *kit.View, k keylife.Key, version keylife.Version) (string, error) {
+	if k.Internal() {
+		return v.Lang.Text("destroy-key.internal"), nil
+	}
+	if k.MayDestroy(version) != nil {
+		return v.Lang.Text("destroy-key.versions"), nil
+	}
+	why := pg.InUse(version.ClusterKey)
+	switch {
+	case why == "":
+		return "", nil
+	case k.Is(audit.PurposeIssuer, audit.PurposeOCSP):
+		return v.Lang.Text("destroy-key.issuer"), nil
+	case !k.Encrypts():
+		return v.Lang.Message(why), nil
+	}
+	described, err := pg.Encryption(ctx, admin.Principal{Kind: admin.ByAdminToken}, k.Name)
+	if err != nil {
+		return "", err
+	}
+	_, one, _ := kms.Descriptions{described}.Find(version.ClusterKey)
+	switch {
+	case one.Destroyable.IsZero():
+		return v.Lang.Text("destroy-key.unstarted"), nil
+	case one.Destroyable.After(v.Now):
+		return v.Lang.Text("destroy-key.waits", v.Timestamp(one.Destroyable).Day), nil
+	}
+	return v.Lang.Message(why), nil
+}
+
+// stopData is the page on which the user confirms that a key or version stops.
+type stopData struct {
+	Act      string // the texts of the page begin with its name
+	Name     kit.Untrusted
+	Version  int // 0: the whole key
+	To, Back urls.Path
+	Obstacle kit.Untrusted // why it cannot be done now
+	Effects  []kit.Untrusted
+	Users    []useRow
+	More     int // users that are not listed
+	Instead  []kit.ActionLink
+	Asks     bool // the officers decide
+}
+
+// shownUsers bounds the list of those whom a stop affects.
+const shownUsers = 10
+
+// stopPage is GET /console/keys/{name}/disable, enable, retire and destroy.
+func (pg *Pages) stopPage(act keylife.Stop, needs admin.Permission) kit.Handler {
+	return func(w http.ResponseWriter, r *kit.Request) error {
+		k, version, err := pg.findKey(r, needs)
+		if err != nil {
+			return err
+		}
+		if !offers(act, k, version) {
+			return kit.Redirect(w, urls.Keys.Show(k.Name))
+		}
+		return pg.showStop(w, r, r.View("keys", string(act)+"-key.title", nil), act, k, version)
+	}
+}
+
+func (pg *Pages) showStop(w http.ResponseWriter, r *kit.Request, v *kit.View, act keylife.Stop, k keylife.Key, one keylife.Version) error {
+	d := stopData{
+		Act: string(act) + "-key", Name: kit.Untrusted(k.Name), To: urls.Keys.Act(string(act), r.PathValue("name")),
+		Back: urls.Keys.Show(k.Name), Asks: act == keylife.Retire || act == keylife.Destroy,
+	}
+	if d.Asks && len(k.Versions) > 1 {
+		d.Version = one.Number
+	}
+	if act != enable {
+		impact, err := pg.Life.Impact(r.Context(), r.Session.Principal, k, one, act)
+		if err != nil {
+			return err
+		}
+		for _, effect := range impact.Effects {
+			d.Effects = append(d.Effects, kit.Untrusted(v.Lang.Message(effect)))
+		}
+		if may(v, admin.ReadKeys, k) {
+			d.Users = useRows(v, impact.Users[:min(len(impact.Users), shownUsers)])
+			d.More = len(impact.Users) - len(d.Users)
+		}
+	}
+	switch act {
+	case keylife.Destroy:
+		obstacle, err := pg.destroyObstacle(r.Context(), v, k, one)
+		if err != nil {
+			return err
+		}
+		d.Obstacle = kit.Untrusted(obstacle)
+		if obstacle != "" && k.State == keylife.Disabled && one.Info.State == hsmstore.KeyUsable && one.State != keylife.Retired &&
+			may(v, admin.ManageKeys, k) {
+			d.Instead = []kit.ActionLink{{Text: v.Lang.Text("destroy-key.start"), To: urls.Keys.Act("disable", one.ClusterKey)}}
+		}
+	case keylife.Disable:
+		if offers(keylife.Retire, k, one) && may(v, admin.Propose, k) {
+			d.Instead = []kit.ActionLink{{Text: v.Lang.Text("disable-key.retire", one.Number), To: urls.Keys.Act("retire", one.ClusterKey)}}
+		}
+	}
+	if !d.Asks {
+		v.SetEquivalent("key "+string(act)+" "+kit.ShellQuote(r.PathValue("name"))+" --reason maintenance", "")
+	}
+	v.Data = d
+	if v.Posted {
+		return Bundle.Show(w, http.StatusUnprocessableEntity, "stop", v)
+	}
+	return Bundle.Show(w, http.StatusOK, "stop", v)
+}
+
+// switchKey is POST /console/keys/{name}/disable and enable.
+func (pg *Pages) switchKey(act keylife.Stop, do func(ctx context.Context, name, reason string) error) kit.Handler {
+	return func(w http.ResponseWriter, r *kit.Request) error {
+		k, version, err := pg.findKey(r, admin.ManageKeys)
+		if err != nil {
+			return err
+		}
+		reason, err := kit.RequiredReason(r)
+		if v := r.View("keys", string(act)+"-key.title", nil); err != nil && v.RejectFor("reason", err) {
+			return pg.showStop(w, r, v, act, k, version)
+		}
+		ctx, cancel := r.Detach()
+		defer cancel()
+		if err := do(ctx, r.PathValue("name"), reason); err != nil {
+			return kit.ClusterFailure(err)
+		}
+		r.Site.Refresh()
+		return kit.Redirect(w, urls.Keys.Show(k.Name))
+	}
+}
+
+// askToStop is POST /console/keys/{name}/retire and destroy: it drafts the request.
+func (pg *Pages) askToStop(act keylife.Stop) kit.Handler {
+	return func(w http.ResponseWriter, r *kit.Request) error {
+		k, version, err := pg.findKey(r, admin.Propose)
+		if err != nil {
+			return err
+		}
+		if act == keylife.Destroy {
+			err = pg.Drafts.Show(w, r, "keys", admin.DestroyKey, admin.DestroyParameters{Name: version.ClusterKey, SPKI: version.SPKI})
+		} else {
+			err = pg.draftRetirement(w, r, k, version)
+		}
+		if v := r.View("keys", string(act)+"-key.title", nil); err != nil && v.RejectFor("reason", err) {
+			return pg.showStop(w, r, v, act, k, version)
+		}
+		return err
+	}
+}
+
+func (pg *Pages) draftRetirement(w http.ResponseWriter, r *kit.Request, k keylife.Key, version keylife.Version) error {
+	set, err := pg.Life.Policies(r.Context())
+	if err != nil {
+		return err
+	}
+	encryption, _ := set.Find(kms.PolicyKind, k.Name)
+	action, parameters, err := k.Retire(version.Number, encryption.JSON)
+	if err != nil {
+		return err
+	}
+	return pg.Drafts.Show(w, r, "keys", action, parameters)
+}
+
+// describeKey is POST /console/keys/{name}/describe. The description is informational only.
+func (pg *Pages) describeKey(w http.ResponseWriter, r *kit.Request) error {
+	k, _, err := pg.findKey(r, admin.ManageKeys)
+	if err != nil {
+		return err
+	}
+	if err := pg.Lifecycle.Describe(r.Context(), k.Versions[0].ClusterKey, strings.TrimSpace(r.Fields.Get("text"))); err != nil {
+		return kit.ClusterFailure(err)
+	}
+	return kit.Redirect(w, urls.Keys.Show(k.Name))
+}
+
+// explainDestruction tells the officers what and whom a request of [admin.DestroyKey] would stop.
+func (pg *Pages) explainDestruction(ctx context.Context, v *kit.View, parameters []byte) ([]kit.Explanation, error) {
+	var p admin.DestroyParameters
+	if err := json.Unmarshal(parameters, &p); err != nil {
+		return nil, nil
+	}
+	return pg.explainStop(ctx, v, p.Name, keylife.Destroy)
+}
+
+func (pg *Pages) explainStop(ctx context.Context, v *kit.View, clusterKey string, act keylife.Stop) ([]kit.Explanation, error) {
+	k, err := pg.Life.FindFor(ctx, v.Session.Principal, clusterKey)
+	if refusal.Is(err, refusal.NoSuchItem) {
+		return nil, nil
+	}
+	if err != nil {
+		return nil, err
+	}
+	version, _ := k.Named(clusterKey)
+	e := kit.Explanation{Title: v.Lang.Text(string(act) + "-key.title")}
+	v.AddRows(&e, "col.key", k.Name, "col.version", kit.Thousands(uint64(version.Number)), "col.purpose", v.Label("purpose.", k.Purpose))
+	if v.DecidedAt != 0 { // today's users are not those of that time
+		return []kit.Explanation{e}, nil
+	}
+	last, err := pg.Life.Activity.LastUses(ctx, [][32]byte{version.Hash()})
+	if err != nil {
+		return nil, err
+	}
+	v.AddRows(&e, "key.lastUse", v.Timestamp(last[version.Hash()]).String())
+	impact, err := pg.Life.Impact(ctx, v.Session.Principal, k, version, act)
+	if err != nil {
+		return nil, err
+	}
+	for _, effect := range impact.Effects {
+		e.Affects = append(e.Affects, kit.Verbatim(v.Lang.Message(effect)))
+	}
+	for _, u := range useRows(v, impact.Users[:min(len(impact.Users), shownUsers)]) {
+		e.Affects = append(e.Affects, kit.Verbatim(v.Lang.Text("stop.user", string(u.Requester), u.Count, u.Last.Ago)))
+	}
+	if len(impact.Users) == 0 {
+		e.Affects = append(e.Affects, kit.Verbatim(v.Lang.Text("stop.nobody")))
+	}
+	return []kit.Explanation{e}, nil
+}

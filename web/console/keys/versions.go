@@ -1,0 +1,219 @@
+package keys
+
+import (
+	"context"
+	"encoding/json/v2"
+	"net/http"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"golang.org/x/text/width"
+
+	"chancery/admin"
+	"chancery/audit"
+	"chancery/hsmstore/versions"
+	"chancery/internal/ops/keylife"
+	"chancery/internal/refusal"
+	"chancery/web/console/kit"
+	"chancery/web/console/urls"
+)
+
+type versionRow struct {
+	Number           int
+	Name             kit.Untrusted // in the cluster
+	State            kit.Badge
+	Created, LastUse kit.Timestamp
+	Starts           kit.Timestamp
+	Links            []kit.ActionLink
+}
+
+// versionsData is the tab of the versions.
+type versionsData struct {
+	head
+	Rotation string // the schedule in words, or how the key is replaced
+	Schedule []kit.ActionLink
+	Rows     []versionRow
+}
+
+func scheduleText(v *kit.View, k keylife.Key) string {
+	due, prepared := k.NextRotation()
+	switch {
+	case due.IsZero():
+		return v.Lang.Text("rotation.none")
+	case prepared == 0:
+		return v.Lang.Text("rotation.unprepared", k.Schedule.EveryDays, v.Timestamp(due).Day)
+	}
+	return v.Lang.Text("rotation.every", k.Schedule.EveryDays, v.Timestamp(due).Day, prepared)
+}
+
+func (pg *Pages) versions(r *kit.Request, v *kit.View, k keylife.Key, h head) (any, error) {
+	d := versionsData{head: h, Rotation: scheduleText(v, k)}
+	if err := k.MayRotate(); err != nil {
+		d.Rotation = v.Lang.Message(refusal.As(err).Detail)
+	} else if may(v, admin.Propose, k) && k.State != keylife.Destroyed {
+		d.Schedule = []kit.ActionLink{{ID: "schedule", Text: v.Lang.Text("schedule.button"), To: urls.Keys.Act("schedule", k.Name)}}
+	}
+	last, err := pg.Life.Activity.LastUses(r.Context(), k.Hashes())
+	if err != nil {
+		return nil, err
+	}
+	for _, one := range slices.Backward(k.Versions) {
+		created, err := pg.Ledger.Time(r.Context(), one.Info.CreationEntry)
+		if err != nil {
+			return nil, err
+		}
+		d.Rows = append(d.Rows, versionRow{
+			Number: one.Number, Name: kit.Untrusted(one.ClusterKey), State: stateBadge(v, one.State), Created: v.Timestamp(created),
+			LastUse: v.Timestamp(last[one.Hash()]), Starts: v.Timestamp(one.Starts), Links: versionLinks(v, k, one),
+		})
+	}
+	v.SetEquivalent("key versions", "/api/v1/keys/"+k.Name+"/versions", k.Name)
+	return d, nil
+}
+
+func versionLinks(v *kit.View, k keylife.Key, one keylife.Version) (links []kit.ActionLink) {
+	add := func(offered bool, text string, to urls.Path) {
+		if offered {
+			links = append(links, kit.ActionLink{Text: v.Lang.Text(text), To: to})
+		}
+	}
+	asks, several := may(v, admin.Propose, k), len(k.Versions) > 1
+	add(hasPublicKey(k), "version.public", urls.Keys.Act("public.pem", one.ClusterKey))
+	add(k.Is(audit.PurposeSealing) && one.Number < k.Current && v.MayOn(admin.ReadLedger, admin.Resource{}),
+		"version.pending", urls.Sealing.Pending(k.Name, one.Number, 0))
+	add(asks && offers(keylife.Retire, k, one), "retire-key.button", urls.Keys.Act("retire", one.ClusterKey))
+	stopped := k.State != keylife.Usable || one.State == keylife.Retired
+	add(asks && several && stopped && one.State != keylife.Destroyed && k.MayDestroy(one) == nil,
+		"destroy-key.button", urls.Keys.Act("destroy", one.ClusterKey))
+	return links
+}
+
+// rotateData is the form that rotates a key, or sets its schedule.
+type rotateData struct {
+	Name     kit.Untrusted
+	Slug     string
+	Means    []kit.Untrusted
+	Rotation string
+	Every    string // days
+	Ahead    string
+	MaxAhead int
+}
+
+// rotatePage is GET /console/keys/{name}/rotate and schedule.
+func (pg *Pages) rotatePage(page string) kit.Handler {
+	return func(w http.ResponseWriter, r *kit.Request) error {
+		k, _, err := pg.findKey(r, admin.Propose)
+		if err != nil {
+			return err
+		}
+		return showRotate(w, r.View("keys", page+"-key.title", nil), page, k, http.StatusOK)
+	}
+}
+
+func showRotate(w http.ResponseWriter, v *kit.View, page string, k keylife.Key, status int) error {
+	plan, err := k.Plan(keylife.Wish{Now: true})
+	if err != nil { // that tab says how the key is replaced
+		return kit.Redirect(w, urls.Keys.Tab("versions", k.Name))
+	}
+	_, prepared := k.NextRotation()
+	d := rotateData{Name: kit.Untrusted(k.Name), Slug: k.Name, Rotation: scheduleText(v, k), MaxAhead: keylife.MaxAhead}
+	for _, line := range plan.Describe() {
+		d.Means = append(d.Means, kit.Untrusted(v.Lang.Message(line)))
+	}
+	d.Ahead = strconv.Itoa(max(prepared, keylife.DefaultAhead))
+	d.Every = "90"
+	if k.Schedule.EveryDays > 0 {
+		d.Every = strconv.Itoa(k.Schedule.EveryDays)
+	}
+	if v.Posted {
+		d.Every = v.Sent("every")
+		d.Ahead = v.Sent("ahead")
+	}
+	v.Equivalent = []kit.Snippet{v.Site.Shell.Command("key versions", k.Name)}
+	v.Data = d
+	return Bundle.Show(w, status, page, v)
+}
+
+// rotate is POST /console/keys/{name}/rotate and schedule: it drafts the request.
+func (pg *Pages) rotate(page string) kit.Handler {
+	return func(w http.ResponseWriter, r *kit.Request) error {
+		k, _, err := pg.findKey(r, admin.Propose)
+		if err != nil {
+			return err
+		}
+		v := r.View("keys", page+"-key.title", nil)
+		wish, field := keylife.Wish{Now: true}, "reason"
+		if page == "schedule" {
+			field = "every"
+			wish = readSchedule(v)
+			if v.FieldError("every") != nil || v.FieldError("ahead") != nil {
+				return showRotate(w, v, page, k, http.StatusUnprocessableEntity)
+			}
+		}
+		plan, err := k.Plan(wish)
+		if err == nil {
+			err = pg.Drafts.Show(w, r, "keys", admin.RotateKey, plan)
+		}
+		if err != nil && v.RejectFor(field, err) {
+			return showRotate(w, v, page, k, http.StatusUnprocessableEntity)
+		}
+		return err
+	}
+}
+
+// readSchedule reads the form of a schedule. Without a period, it ends the schedule and prepares nothing.
+func readSchedule(v *kit.View) keylife.Wish {
+	number := func(field string, most int) *int {
+		text := strings.TrimSpace(width.Narrow.String(v.Sent(field)))
+		n, err := strconv.Atoi(text)
+		if text != "" && (err != nil || n < 0 || n > most) {
+			v.Reject(field, v.Lang.Text("schedule.range", most))
+		}
+		return &n
+	}
+	wish := keylife.Wish{EveryDays: number("every", versions.MaxDays), Now: v.Sent("now") == "yes"}
+	if ahead := number("ahead", keylife.MaxAhead); *wish.EveryDays > 0 {
+		wish.Ahead = ahead
+	}
+	return wish
+}
+
+// explainRotation says in words what a request of [admin.RotateKey] does.
+func (pg *Pages) explainRotation(ctx context.Context, v *kit.View, parameters []byte) ([]kit.Explanation, error) {
+	var p keylife.Rotation
+	if err := json.Unmarshal(parameters, &p); err != nil {
+		return nil, nil
+	}
+	if p.Wish.Retire > 0 {
+		return pg.explainStop(ctx, v, versions.Name(p.Name, p.Wish.Retire), keylife.Retire)
+	}
+	e := kit.Explanation{Title: v.Lang.Text("rotate-key.title")}
+	v.AddRows(&e, "col.key", p.Name, "col.purpose", v.Label("purpose.", p.Purpose), "tag.18", p.Algorithm)
+	for _, line := range p.Describe() {
+		e.Affects = append(e.Affects, kit.Verbatim(v.Lang.Message(line)))
+	}
+	return []kit.Explanation{e}, nil
+}
+
+// reportRotation describes a rotation that is done.
+func reportRotation(_ context.Context, v *kit.View, a *admin.Approval) (kit.Outcome, error) {
+	var p keylife.Rotation
+	if err := json.Unmarshal(a.Parameters, &p); err != nil {
+		return kit.Outcome{}, err
+	}
+	link := kit.ActionLink{ID: "open-key", Text: v.Lang.Text("rotate-key.toVersions"), To: urls.Keys.Tab("versions", p.Name), Main: true}
+	return kit.Outcome{Text: v.Lang.Text("rotate-key.done", kit.Sanitize(p.Name, 64)), Links: []kit.ActionLink{link}}, nil
+}
+
+// lastUse returns when any version of a key was last used.
+func lastUse(v *kit.View, k keylife.Key, byVersion map[[32]byte]time.Time) kit.Timestamp {
+	var last time.Time
+	for _, hash := range k.Hashes() {
+		if byVersion[hash].After(last) {
+			last = byVersion[hash]
+		}
+	}
+	return v.Timestamp(last)
+}
