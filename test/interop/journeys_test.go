@@ -243,8 +243,11 @@ func stolenKey(d *site.Desk) {
 	k.Step(browse.Click("#revoke"), browse.Shown("#same-key"))
 	d.Contains(d.Text("#same-key"), "stolen0.", "stolen8.")
 	k.Step(site.Enter("#why", "keyCompromise"))
+	d.Contains(d.Text("#do-revoke"), "Revoke 9 certificates")
 	k.Step(browse.Click("#do-revoke"), browse.Shown("#reason"))
 	k.Done(5)
+	d.Contains(d.Text("#together"), "9 certificates with this key are revoked")
+	d.Contains(d.Text("#replacements"), "stolen0.", "stolen8.", "Issue a replacement")
 	click(d, `a[href*="q=key"]`, `[data-rows="9"]`)
 	if n := strings.Count(d.Line().Run(0, "cert", "list", "stolen"), "keyCompromise"); n != 9 {
 		d.T.Errorf("%d of 9 are revoked", n)

@@ -176,6 +176,9 @@ func TestRevocationOfSameKey(t *testing.T) {
 	if got := f.CA.Revocations(); len(got) != 2 || got[0].Serial != twin.Serial || got[1].Serial != c.Serial {
 		t.Errorf("asked for %+v", got)
 	}
+	if !strings.Contains(page, "Revoke 2 certificates") {
+		t.Error("the button counts one")
+	}
 }
 
 // A certificate that the database has lost is found by its PEM, and revoked by it.
