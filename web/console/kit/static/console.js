@@ -54,7 +54,6 @@ let leads = 0; // until when a letter leads to a page
 document.addEventListener('keydown', e => {
   if ((e.ctrlKey || e.metaKey) && !e.altKey && !e.shiftKey && e.key === 'k' && jump) {
     e.preventDefault();
-    document.getElementById('menu').ariaExpanded = 'true'; // a narrow window folds the field away
     into(jump);
     return;
   }
