@@ -48,13 +48,13 @@ func memberInBrowser(t *testing.T, s *site.Site, b *site.Browser) {
 		t.Errorf("with a member drained: %v", err)
 	}
 	act("admit", "drain")
-	becomes(b, `(window.before ??= document.querySelector('.chart .line')?.getAttribute('d')) !== undefined`)
+	becomes(b, `(window.before ??= document.querySelector('.chart .plot')?.innerHTML) !== undefined`)
 	for i := range 6 {
 		if _, err := s.Issue(s.Client(), s.Token(), "chart"+strconv.Itoa(i)+".example.lab"); err != nil {
 			t.Fatal(err)
 		}
 	}
-	becomes(b, `window.before !== document.querySelector('.chart .line').getAttribute('d')`)
+	becomes(b, `window.before !== document.querySelector('.chart .plot').innerHTML`)
 	if text := b.Text("#main"); !strings.Contains(text, "drain in a test") || !strings.Contains(text, "officer:") {
 		t.Errorf("the history does not say why and who:\n%s", text)
 	}

@@ -105,7 +105,7 @@ var oldWords = map[*regexp.Regexp]string{
 var namesInTexts = regexp.MustCompile(`(?i)hsm\.members|chancery [a-z]+|--[a-z-]+|\b[a-z]+[:,=][^ ]+|(API|HSM|backup|Vault) tokens?`)
 
 // stillOld are the packages whose texts have not been reworded.
-var stillOld = []string{"backups", "connect", "keys", "machines", "sealing", "signin", "signing", "use"}
+var stillOld = []string{"backups", "connect", "keys", "sealing", "signin", "signing"}
 
 func TestTextsUseTheWordsOfTheTrade(t *testing.T) {
 	files := append(Must(filepath.Glob("*/texts.*.json")), Must(filepath.Glob("texts.*.json"))...)
