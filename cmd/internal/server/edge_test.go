@@ -14,6 +14,7 @@ import (
 func TestEdgeHasEveryRoute(t *testing.T) {
 	tier.Journey(t)
 	s := startDev(t)
+	s.settings = []string{"chancery.yaml"} // the lines to paste name its folder
 	f, err := s.newServices(t.Context(), listeners{}, landing.Page{})
 	if err != nil {
 		t.Fatal(err)
