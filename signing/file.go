@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"strings"
 	"time"
 
 	"chancery/audit"
@@ -65,6 +66,7 @@ func (s *Signer) File(ctx context.Context, o FileOrder, u Upload) (*SignedFile, 
 }
 
 func (s *Signer) file(ctx context.Context, o FileOrder, name string, file *Spooled) (*SignedFile, error) {
+	o.FileName = name
 	format, err := s.formatOf(ctx, o, name, file)
 	if err != nil {
 		return nil, err
@@ -192,4 +194,26 @@ func (s *Signer) options(ctx context.Context, o FileOrder, format string) (artef
 		out.Signer, out.Chain = chain[0], chain[1:]
 	}
 	return out, err
+}
+
+// fileLine begins the name of an upload in the opening of [audit.TagAsked].
+const fileLine = "file:"
+
+// private returns what the ledger only commits to, so that it can be erased. The name of a file may be about a person.
+func (o Order) private() []audit.Private {
+	list := []audit.Private{{Tag: audit.TagAddress, Value: o.Client}}
+	if o.FileName != "" {
+		list = append(list, audit.Private{Tag: audit.TagAsked, Value: fileLine + audit.Text(o.FileName, 255)})
+	}
+	return list
+}
+
+// FileName returns the name of an upload among the openings of its signature's intent, or "".
+func FileName(openings []audit.Opening) string {
+	for _, o := range openings {
+		if name, ok := strings.CutPrefix(string(o.Value), fileLine); ok && o.Tag == audit.TagAsked {
+			return name
+		}
+	}
+	return ""
 }

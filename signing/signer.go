@@ -108,6 +108,7 @@ type Order struct {
 	Stamp     bool              // with a time-stamp
 	Requester string            // pseudonym, is recorded in the ledger
 	Client    string            // address of the requester, or ""; the ledger commits to it
+	FileName  string            // of an upload, or ""; likewise
 	Claims    map[string]string // of a workload's token
 	// Expect is the SHA-256 of the public key that the caller takes for the current version, in hex; "": any.
 	Expect string
@@ -239,7 +240,7 @@ func (s *Signer) Sign(ctx context.Context, o Order) (*Signature, error) {
 	}
 	op, err := plan.key.Begin(ctx,
 		hsmstore.SignRequest{Op: plan.op, Message: d.message(), Evidence: [32]byte(o.Statement.Artefact), Requester: o.Requester,
-			Class: hsmstore.ClassBulk, Grant: o.Grant.Hash(), Private: []audit.Private{{Tag: audit.TagAddress, Value: o.Client}},
+			Class: hsmstore.ClassBulk, Grant: o.Grant.Hash(), Private: o.private(),
 			Projections: []audit.Projection{counted}})
 	if errors.Is(err, audit.ErrConflict) {
 		if again, rerr := s.earlierSignature(ctx, o.ID, digest); again != nil || rerr != nil { // another request was faster

@@ -265,7 +265,12 @@ func TestKeysInTheBrowser(t *testing.T) {
 	write(t, beside, "notes.txt", []byte("text"))
 	s.Command(0, "verify", filepath.Join(beside, "notes.txt"))
 	click(d, "#entry", "#main")
-	d.Contains(d.Text("#main"), "CMS signature")
+	d.Contains(d.Text("#main"), "CMS signature", "admin")
+	d.Contains(d.Fetch("signing"), "契約 1.pdf", "notes.txt")
+	s.Command(0, "audit", "erase", "--value", "契約 1.pdf", "--reason", "asked for")
+	if strings.Contains(d.Fetch("signing"), "契約") {
+		t.Error("the name of a file outlasts its erasure")
+	}
 
 	d.Open("")
 	d.Do(browse.Shown("#first-signature[data-done=true]"), browse.Shown("#first-certificate[data-done=false]"))

@@ -131,7 +131,10 @@ func (s *server) consoleFaces(f *services, views certificates.SavedViews) []cons
 			Backups: s.hsm.Backups, Health: s.health.Report, Manifest: s.backups().Manifest, Ledger: entries, Drafts: drafts,
 			Configured: s.tokens().backupNames, Candidate: s.tokens().recipientParameters,
 		},
-		&signingpages.Pages{Signer: s.files, Examine: s.examineUpload(), Life: keyLife(s), Requests: f.board.List, Ledger: entries},
+		&signingpages.Pages{
+			Signer: s.files, Examine: s.examineUpload(), Life: keyLife(s), Requests: f.board.List, Ledger: entries,
+			FileName: uploadNames(s),
+		},
 		&sealingpages.Pages{Life: keyLife(s), Service: s.sealer, Proof: s.ledgerView().freshUseBundle, NewToken: f.machines.NewToken},
 		&policies.Pages{
 			Policies: s.policies, Preview: s.authority.Preview, Plan: policyActs(s).Plan, Drafts: drafts,
@@ -181,4 +184,24 @@ func firstUses(s *server) *overview.FirstUses {
 		return false, nil
 	}
 	return &overview.FirstUses{Signed: signed, Encrypted: encrypted}
+}
+
+// uploadNames finds the name of the file that an entry signed, until it is erased.
+func uploadNames(s *server) func(context.Context, uint64) (string, error) {
+	return func(ctx context.Context, done uint64) (name string, err error) {
+		var intent uint64
+		err = s.db.Leaves(ctx, done, done+1, func(_ uint64, raw []byte) error {
+			leaf, err := audit.DecodeLeaf(raw)
+			intent = leaf.Closes
+			return err
+		})
+		if err != nil {
+			return "", err
+		}
+		err = s.db.Openings(ctx, audit.OpeningsAt(intent), func(stored audit.StoredOpenings) error {
+			name = signing.FileName(stored.Openings)
+			return nil
+		})
+		return name, err
+	}
 }

@@ -138,7 +138,7 @@ func (f *Fixture) Faces(b Backend, open *kit.Sessions) []console.Face {
 				return admin.RecipientParameters{Name: name, Serial: "5e71a1"}, nil
 			},
 		},
-		&signing.Pages{Signer: f.Signer, Examine: examined, Life: f.keyLife(), Requests: b.Board.List, Ledger: b.Ledger},
+		&signing.Pages{Signer: f.Signer, Examine: examined, Life: f.keyLife(), Requests: b.Board.List, Ledger: b.Ledger, FileName: noName},
 		sealingPages(f.keyLife()),
 		&policies.Pages{
 			Policies: f.Policies, Preview: f.CA.Preview, Plan: fakesealing.Service{}.Plan, Drafts: drafts,

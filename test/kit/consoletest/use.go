@@ -24,3 +24,5 @@ func yes(context.Context) (bool, error) { return true, nil }
 func (*fakeOffice) Permitted(context.Context, acme.Binding) ([]string, error) {
 	return []string{"10.0.0.0/8", "lab.internal"}, nil
 }
+
+func noName(context.Context, uint64) (string, error) { return "", nil }

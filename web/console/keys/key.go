@@ -111,8 +111,21 @@ func (pg *Pages) headActs(ctx context.Context, v *kit.View, k keylife.Key) (acts
 	if k.State == keylife.Disabled && may(v, admin.ManageKeys, k) {
 		add("enable-key", "enable-key.button", urls.Keys.Act("enable", k.Name))
 	}
+	usable := k.State == keylife.Usable
+	if usable && k.Is(audit.PurposeDocument, audit.PurposeCode, audit.PurposeOpenPGP) && may(v, admin.SignDocuments, k) {
+		add("sign-file", "sign.title", urls.Use.Sign(k.Name))
+	}
+	if usable && k.Is(audit.PurposeSealing) && may(v, admin.SealData, k) {
+		add("try-key", "encrypt.title", urls.Use.Encrypt(k.Name))
+	}
 	if !may(v, admin.Propose, k) || k.State == keylife.Destroyed {
 		return acts, nil
+	}
+	if usable && k.Is(audit.PurposeSealing) {
+		add("connect", "connect.title", urls.Connect.New("", k.Name))
+	}
+	if usable && k.Is(audit.PurposeDocument, audit.PurposeCode, audit.PurposeDigest) {
+		add("connect", "connect.build", urls.Connect.New("signing", k.Name))
 	}
 	if k.MayRotate() == nil {
 		add("rotate-key", "rotate-key.button", urls.Keys.Act("rotate", k.Name))

@@ -76,6 +76,7 @@ type signatureRow struct {
 	Digest string
 	At     kit.Timestamp
 	By     kit.Untrusted
+	File   kit.Untrusted
 }
 
 // signingData is what the page shows.
@@ -114,6 +115,13 @@ func (pg *Pages) list(w http.ResponseWriter, r *kit.Request) error {
 		row.At = v.Timestamp(m.At)
 		if row.By, err = pg.requester(ctx, v, m.Done); err != nil {
 			return err
+		}
+		if v.MayOn(admin.ReadLedger, admin.Resource{}) {
+			name, err := pg.FileName(ctx, m.Done)
+			if err != nil {
+				return err
+			}
+			row.File = kit.Untrusted(name)
 		}
 		d.Made = append(d.Made, row)
 	}

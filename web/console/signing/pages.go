@@ -30,8 +30,10 @@ type Signer interface {
 
 // Pages is this face of the console.
 type Pages struct {
-	Signer   Signer
-	Examine  Examine
+	Signer  Signer
+	Examine Examine
+	// FileName returns the name of the upload that an entry signed, or "".
+	FileName func(ctx context.Context, done uint64) (string, error)
 	Life     keylife.Service
 	Ledger   *ledger.Reader
 	Requests func(ctx context.Context, state admin.State) ([]*admin.Approval, error)

@@ -3,12 +3,7 @@ package signing
 import (
 	"context"
 	"errors"
-	"fmt"
-	"io"
-	"math"
-	"mime/multipart"
 	"net/http"
-	"time"
 
 	"chancery/internal/refusal"
 	"chancery/signing"
@@ -99,47 +94,25 @@ func (pg *Pages) addRecord(ctx context.Context, v *kit.View, row *verdictRow) er
 // maxDetached is the size limit of a detached signature in bytes, as in the API.
 const maxDetached = 4 << 20
 
-// uploadTime is the time limit of an upload.
-const uploadTime = 15 * time.Minute
-
-// verify is POST /console/verify: a form with a file (RFC 7578). Its parts come in the order of the page:
-// the form token, the signature, the file, which is never held in memory.
+// verify is POST /console/verify.
 func (pg *Pages) verify(w http.ResponseWriter, r *kit.Request) error {
-	conn := http.NewResponseController(w)
-	_ = conn.SetReadDeadline(time.Now().Add(uploadTime)) // on failure the server's deadline for short forms applies
-	_ = conn.SetWriteDeadline(time.Now().Add(uploadTime))
-	body := &limitedBody{r.Body, maxDetached + 64<<10} // everything before the file
-	r.Body = body
-	form, err := r.MultipartReader()
+	form, err := kit.ReadUpload(w, r, maxDetached, "signature")
 	if err != nil {
-		return kit.Failure{Status: http.StatusUnsupportedMediaType, Text: "error.form"}
+		return err
 	}
-	bad := kit.ErrBadForm
-	token, err := readSmallPart(form, kit.FormToken, 256)
-	if err != nil {
-		return bad
-	}
-	if !r.Session.HasFormToken(string(token)) {
-		return kit.Failure{Status: http.StatusForbidden, Text: "error.formToken"}
-	}
-	detached, err := readSmallPart(form, "signature", maxDetached)
-	if err != nil {
-		return bad
+	file, detached := form.File, form.Parts["signature"]
+	if len(detached) > maxDetached {
+		return kit.ErrBadForm
 	}
 	if len(detached) == 0 {
 		detached = nil // nobody chose one
 	}
-	file, err := form.NextPart()
-	if err != nil || file.FormName() != "file" {
-		return bad
-	}
-	body.left = math.MaxInt64
 	if file.FileName() == "" {
 		return pg.showVerify(w, r, http.StatusUnprocessableEntity, verifyData{Problem: kit.Untrusted(r.Lang.Text("verify.none"))})
 	}
 	d := verifyData{File: kit.Untrusted(file.FileName())}
 	// the request's own time may be over when the file is there
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(r.Context()), uploadTime)
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(r.Context()), kit.UploadTime)
 	defer cancel()
 	d.Report, err = pg.Examine(ctx, r.Session.Principal.Requester(), signing.Upload{Body: file, Size: -1, Name: file.FileName()}, detached)
 	var denial *refusal.Error
@@ -151,7 +124,7 @@ func (pg *Pages) verify(w http.ResponseWriter, r *kit.Request) error {
 	case errors.Is(err, signing.ErrCrowded), errors.Is(err, signing.ErrDiskFull):
 		return kit.Failure{Status: http.StatusServiceUnavailable, Text: "error.busy", RetryAfter: 5}
 	case errors.Is(err, signing.ErrCutOff):
-		return bad
+		return kit.ErrBadForm
 	case err != nil:
 		return err
 	}
@@ -160,35 +133,4 @@ func (pg *Pages) verify(w http.ResponseWriter, r *kit.Request) error {
 		status = http.StatusUnprocessableEntity
 	}
 	return pg.showVerify(w, r, status, d)
-}
-
-// limitedBody fails after a number of bytes. The preamble of a form and the headers of its parts have no limit of their own.
-type limitedBody struct {
-	io.ReadCloser
-	left int64
-}
-
-func (b *limitedBody) Read(p []byte) (int, error) {
-	if b.left <= 0 {
-		return 0, errors.New("the form is too long")
-	}
-	n, err := b.ReadCloser.Read(p[:min(int64(len(p)), b.left)])
-	b.left -= int64(n)
-	return n, err
-}
-
-// readSmallPart reads the next part of a form, which must have the given name and maximum size.
-func readSmallPart(form *multipart.Reader, name string, most int64) ([]byte, error) {
-	part, err := form.NextPart()
-	if err != nil {
-		return nil, err
-	}
-	if part.FormName() != name {
-		return nil, fmt.Errorf("found part %.32q instead of %s", part.FormName(), name)
-	}
-	b, err := io.ReadAll(io.LimitReader(part, most+1))
-	if err == nil && int64(len(b)) > most {
-		err = fmt.Errorf("the part %s is too long", name)
-	}
-	return b, err
 }
