@@ -60,23 +60,8 @@ func (all Descriptions) Find(clusterKey string) (Description, VersionDescription
 	return Description{}, VersionDescription{}, false
 }
 
-// Why a version does no work although the cluster could use it.
-const (
-	Retired = "retired" // by the key's policy
-	Stopped = "stopped" // another version is disabled
-)
-
-// Idle returns [Retired] or [Stopped] for a usable key of the cluster that is such a version, and "" for any other.
-func (all Descriptions) Idle(clusterKey string) string {
-	key, version, ok := all.Find(clusterKey)
-	switch {
-	case ok && version.State == Retired:
-		return Retired
-	case ok && !key.Enabled && (version.State == string(hsmstore.KeyUsable) || version.State == NeedsBackup):
-		return Stopped
-	}
-	return ""
-}
+// Retired is the state of a version that the policy of its key has taken out of use.
+const Retired = "retired"
 
 // NeedsBackup is the state of a version that encrypts nothing until a backup manifest has it.
 const NeedsBackup = "needs-backup"

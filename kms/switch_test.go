@@ -21,8 +21,8 @@ func TestTheNameOfAKeySwitchesAllItsVersions(t *testing.T) {
 	f.SetPolicies(kmstest.Policy("orders", `{"vendor_backup": true, "oldest_version": 2}`))
 	want(t, "disabling", "", keys.Disable(ctx, "orders", "a leak"))
 	seals("the key was disabled, with version 1 retired", refusal.KeyDisabled)
-	listed := kms.Descriptions(must(f.List(ctx, administrator.Principal)))
-	if listed.Idle("orders") != kms.Retired || listed.Idle("orders.v2") != "" || listed.Idle("orders.v3") != kms.Stopped {
+	listed := must(f.Show(ctx, administrator.Principal, "orders"))
+	if listed.Enabled || listed.Versions[0].State != kms.Retired {
 		t.Errorf("it is listed as %+v", listed)
 	}
 	retire := change(kms.PolicyKind, "orders", `{"vendor_backup": true, "oldest_version": 3}`)

@@ -2,6 +2,8 @@ package ledger_test
 
 import (
 	"context"
+	"html"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -80,5 +82,16 @@ func TestAttack_SearchKeepsSession(t *testing.T) {
 	}
 	if w := v.Get("/console/keys"); w.Code != 303 {
 		t.Errorf("ATTACK WORKED: %d after %v without a person", w.Code, sessions.IdleTimeout*3/2)
+	}
+}
+
+func TestSearchCountsAllMatches(t *testing.T) {
+	v := Filled(t).As(t, "ada")
+	Has(t, v.Get("/console/ledger/find?op=key-generate"), 200, "Matches in the whole ledger: 8<")
+	page := Has(t, v.Get("/console/ledger/find?outcome=done"), 200, "Searching…")
+	next := html.UnescapeString(regexp.MustCompile(`id="count" hx-get="([^"]+)"`).FindStringSubmatch(page)[1])
+	part := v.Get(next, Header("HX-Request", "true"), Header("HX-Request-Type", "partial")).Body.String()
+	if !strings.Contains(part, "Matches in the whole ledger: 119<") {
+		t.Error(part)
 	}
 }

@@ -1,0 +1,135 @@
+package e2e
+
+import (
+	"crypto/rand"
+	"crypto/rsa"
+	"crypto/x509"
+	"encoding/pem"
+	"fmt"
+	"os/exec"
+	"path"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/chromedp/cdproto/webauthn"
+	"github.com/chromedp/chromedp"
+
+	"chancery/test/kit/await"
+	"chancery/test/kit/browse"
+	"chancery/test/kit/site"
+	"chancery/test/kit/story"
+	"chancery/test/kit/tier"
+)
+
+func TestKeyPage(whole *testing.T) {
+	tier.Real(whole)
+	whole.Parallel()
+	t := story.Of(whole)
+	s := site.New(t)
+	s.UseMovableClock()
+	s.Start()
+	d := &site.Desk{Browser: site.NewBrowser(t), S: s, Base: site.ConsoleURL(s)}
+	d.Authenticator(webauthn.AuthenticatorTransportInternal)
+	d.Admitted(d.Line(), site.LinkIn(t, s.Banner))
+	d.SignIn(d.Base)
+	d.Do(chromedp.EmulateViewport(1280, 900))
+	approve := func() (id string) {
+		id = path.Base(d.Script("location.pathname"))
+		d.Open("keys") // the page of a request reloads when it is decided
+		s.Approve(id)
+		return id
+	}
+	ask := func(button string) (id string) {
+		d.Do(browse.Click(button), browse.Shown("#ask"), browse.Click("#ask"), browse.Shown("#vote-rows"))
+		return approve()
+	}
+	text := func(page string, parts ...string) {
+		t.Helper()
+		d.Open(page)
+		d.Contains(d.Text("#main"), parts...)
+	}
+
+	t.Step("the purpose chooses the algorithm", func() {
+		d.Open("sealing")
+		d.Do(browse.Click("#new-key"), browse.Shown("#name"), site.Enter("#name", "orders"))
+		ask("#draft")
+		d.Open("keys/new")
+		d.Do(site.Enter("#name", "release"), browse.Click(`[name="purpose"][value="code"]`),
+			browse.Until(`document.getElementById('algorithm').textContent.includes('P-256')`))
+		ask("#draft")
+		s.Command(0, "sign", s.TempFile("a.txt", "one"), "--key", "release")
+		await.Until(t, "the key is backed up", func() bool {
+			_, code := s.Try("encrypt", s.TempFile("b.txt", "two"), "--key", "orders")
+			return code == 0
+		})
+	})
+	t.Step("a rotation takes three steps", func() {
+		for _, name := range []string{"release", "orders"} {
+			text("keys/" + name)
+			k := d.Task("rotate a key")
+			k.Step(browse.Click("#rotate-key"), browse.Shown("#draft"))
+			k.Step(browse.Click("#draft"), browse.Shown("#ask"))
+			k.Step(browse.Click("#ask"), browse.Shown("#vote-rows"))
+			k.Done(3)
+			text("approvals/"+approve(), "The versions of "+name+" have changed")
+		}
+		d.Open("keys/release/schedule")
+		ask("#draft")
+		text("keys/release/versions", "Every 90 days", "Prepared", "Current", "Previous")
+		text("keys", "release", "orders", "Show internal keys")
+	})
+	t.Step("an earlier version is retired and destroyed", func() {
+		for _, act := range []string{"retire", "destroy"} {
+			d.Open("keys/release/versions")
+			d.Do(browse.Click(`[data-version="1"] a[href$="/`+act+`"]`), browse.Shown("#users"), site.Enter("#reason", "replaced"))
+			ask("#do-act")
+		}
+		text("keys/release/copies?version=1", "No HSM holds this key")
+	})
+	t.Step("a key is exported and another imported", func() {
+		recipient := must1(rsa.GenerateKey(rand.Reader, 2048))
+		public := pem.EncodeToMemory(&pem.Block{Type: "PUBLIC KEY", Bytes: must1(x509.MarshalPKIXPublicKey(recipient.Public()))})
+		d.Open("keys/release")
+		d.Do(browse.Click("#export-key"), browse.Shown("#recipient"), site.Enter("#recipient", string(public)))
+		id := ask("#draft")
+		text("approvals/"+id, "Download the encrypted key")
+		d.Contains(d.Script(fmt.Sprintf("fetch(%q).then(r => r.headers.get('Content-Type'))", d.Base+"exported-keys/"+id)), "octet-stream")
+
+		d.Open("keys")
+		d.Do(browse.Click("#import-key"), browse.Click("#begin"), browse.Shown("#wrapped"))
+		script := exec.CommandContext(t.Context(), "sh", "-c", d.Script("document.querySelector('form pre code').textContent"))
+		script.Dir = t.TempDir()
+		private := must1(x509.MarshalPKCS8PrivateKey(newECDSA(t)))
+		write(t, script.Dir, "key.pem", pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: private}))
+		d.Do(site.Enter("#wrapped", string(must1(script.Output()))), site.Enter("#name", "brought"))
+		ask("#draft")
+		text("keys/brought", "Usable")
+	})
+	t.Step("the ledger names who encrypted, over all versions", func() {
+		text("ledger/find?key=orders", "Generate a data key", "Admin API token", "Matches in the whole ledger")
+		text("keys/issuing/disable", "signs no certificates", "CRL")
+		text("keys/issuing/activity", "Sign a certificate")
+		text("keys/orders/access", "Who may use it")
+		text("keys/orders/copies", "Backup")
+		text("signing", "None: the key has no policy", "Admin API token")
+		if text("certificates?q=release"); strings.Contains(d.Text("#results"), "://") {
+			t.Error("a certificate for code is listed as a URL")
+		}
+	})
+	t.Step("who used it last month takes four steps on a phone", func() {
+		now := time.Now().UTC()
+		s.SetClock(time.Date(now.Year(), now.Month()+1, 3, 12, 0, 0, 0, time.UTC))
+		await.Until(t, "the server answers at that time", func() bool { _, code := s.Try("whoami"); return code == 0 })
+		d.SignIn(d.Base)
+		d.Do(chromedp.EmulateViewport(390, 800))
+		k := d.Task("who used this key last month")
+		k.Step(browse.Click("#menu"))
+		k.Step(browse.Click(`a[data-go="k"]`), browse.Shown(`[data-key="orders"]`))
+		k.Step(browse.Click(`[data-key="orders"] a`), browse.Shown("#period-last-month"))
+		k.Step(browse.Click("#period-last-month"), browse.Shown("#total"))
+		k.Done(4)
+		d.Contains(d.Text("#main"), "Admin API token", "Generate a data key")
+	})
+	d.Clean()
+}
