@@ -50,7 +50,7 @@ func ReadUpload(w http.ResponseWriter, r *Request, most int64, names ...string) 
 			}
 		}
 	}
-	if token := u.Parts[FormToken]; len(token) == 0 || len(token) > 256 {
+	if token, sent := u.Parts[FormToken]; !sent || len(token) > 256 {
 		return u, ErrBadForm
 	}
 	if !r.Session.HasFormToken(string(u.Parts[FormToken])) {
