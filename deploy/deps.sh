@@ -52,6 +52,7 @@ if [ "$what" = all ]; then
 	have acme-tiny acme-tiny
 	[ -e /usr/lib/apache2/modules/mod_md.so ] || need="$need apache2-bin" # the program without the service
 	have caddy caddy
+	[ -x /usr/bin/lego ] || need="$need lego" # version 4, beside the version 5 of test/lego
 	ls /usr/lib/*/libsoftokn3.so >/dev/null 2>&1 || need="$need libnss3" # the second vendor of HSM modules
 	have certtool gnutls-bin
 	have dpkg dpkg

@@ -30,7 +30,7 @@ func TestEverydayCommands(whole *testing.T) {
 
 	t.Step("the hint of a request approves it as pasted", func() {
 		hint := s.Command(5, "key", "generate", "notes")
-		matches(`\ngenerate key notes document P-256 +pending .* the admin token +\w{16}\n`, s.Command(0, "approve", "list"))
+		matches(`\n\w{16} +pending .* the admin token +generate key notes document P-256\n`, s.Command(0, "approve", "list"))
 		out := ""
 		for _, line := range regexp.MustCompile(`.* approve sign .*`).FindAllString(hint, -1) {
 			out = program.Must(t, nil, "sh", "-c", line)
@@ -39,7 +39,7 @@ func TestEverydayCommands(whole *testing.T) {
 	})
 	t.Step("roles have new words, and are stored as released", func() {
 		s.Command(0, "service-account", "new-token", "shop", "--role", "encrypt,key=orders", "--role", "opener")
-		matches(`\nshop +active +encrypt,key=orders decrypt +token`, s.Command(0, "service-account", "list"))
+		matches(`\n\w{16} +shop +token +active .* encrypt,key=orders decrypt\n`, s.Command(0, "service-account", "list"))
 		matches(`"sealer,key=orders"`, s.Command(0, "machine", "list", "--json"))
 	})
 	t.Step("what ends soon comes first", func() {
@@ -48,9 +48,15 @@ func TestEverydayCommands(whole *testing.T) {
 		}
 		list := func(args ...string) string { return s.Command(0, append([]string{"cert", "list", "example.org"}, args...)...) }
 		await.Until(t, "both can be sorted", func() bool { return strings.Count(list("--sort", "name"), "example.org") == 2 })
-		matches(`\nsoon.*\nlate`, list("expires:<400d"))
-		matches(`\nlate.*\nsoon`, list("expires:<400d", "--sort", "newest"))
-		matches(`\nlate.*\nsoon`, list("--sort", "-expires"))
+		matches(` soon.*\n.* late`, list("expires:<400d"))
+		matches(` late.*\n.* soon`, list("expires:<400d", "--sort", "newest"))
+		matches(` late.*\n.* soon`, list("--sort", "-expires"))
+	})
+	t.Step("on a terminal, tables lead with the name", func() {
+		for command, heading := range map[string]string{"cert list": "NAMES", "service-account list": "NAME", "approve list": "REQUEST"} {
+			line := "stty cols 100; " + program.Chancery + " " + command + " --dir " + s.Dir
+			matches(`^`+heading+` `, program.Must(t, nil, "script", "-qec", line, "/dev/null"))
+		}
 	})
 	t.Step("the public link of a certificate verifies alone", func() {
 		cert := must1(s.Issue(s.Client(), s.Token(), "www.example.org"))

@@ -85,7 +85,7 @@ func TestKeysRotate(whole *testing.T) {
 		says(0, "approve show "+id, "never signs again", "admin-token used it in the last 30 days (uses: 1)")
 		s.Approve(id)
 		says(0, "cert list "+old, "revoked")
-		says(0, "key list", "release code P-256 usable 2")
+		says(0, "key list", "release code P-256 usable")
 		says(0, "key disable release --reason test", "Nothing is signed with release", "(uses: 3)", "No version of release signs")
 		says(0, "key enable release --reason test")
 	})

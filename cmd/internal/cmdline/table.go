@@ -14,7 +14,7 @@ import (
 )
 
 // Table aligns lines whose cells are separated by tabs. On a terminal, rows below a heading in capitals are shortened to fit;
-// other output is always complete.
+// other output is always complete, and has its columns in the order of the releases.
 type Table struct {
 	bytes.Buffer
 	out io.Writer
@@ -32,6 +32,8 @@ func (t *Table) Flush() error {
 	t.Reset()
 	if width := terminalWidth(t.out); width > 0 {
 		text = fit(text, width, time.Now())
+	} else {
+		text = inReleasedOrder(text)
 	}
 	w := tabwriter.NewWriter(t.out, 0, 8, gap, ' ', 0)
 	if _, err := io.WriteString(w, text); err != nil {
@@ -84,7 +86,9 @@ type grid [][]string
 var pasted = []string{"NAME", "ID", "SERIAL", "ORDER", "ACCOUNT", "KID"}
 
 // minor are the headings of columns that give way first.
-var minor = []string{"PROFILE", "REQUESTED BY", "CREATED BY", "LAST USED", "KIND", "SINCE", "SESSIONS", "IN FLIGHT", "GROUP", "ADDRESS"}
+var minor = []string{
+	"PROFILE", "REQUESTED BY", "CREATED BY", "LAST USED", "KIND", "SINCE", "SESSIONS", "IN FLIGHT", "GROUP", "ADDRESS", "SPKI SHA-256",
+}
 
 // The widths below which the first column, and any other, is not cut.
 const (
@@ -165,4 +169,32 @@ func shortTime(cell string, now time.Time) string {
 		return day
 	}
 	return t.UTC().Format("15:04 UTC")
+}
+
+// releasedOrder has, by its heading, each table whose columns were released in another order. Scripts count columns.
+var releasedOrder = map[string][]int{
+	"NAMES\tSTATE\tEXPIRES\tPROFILE\tSERIAL":                              {4, 1, 2, 3, 0},
+	"NAMES\tSTATE\tCREATED\tORDER\tPROBLEM":                               {3, 1, 2, 0, 4},
+	"CONTACT\tSTATE\tCREATED\tPROVISIONER\tGROUP\tACCOUNT":                {5, 1, 2, 3, 4, 0},
+	"LABEL\tSTATE\tEXPIRES\tPROVISIONER\tGROUP\tACCOUNTS\tKID":            {6, 1, 2, 3, 4, 5, 0},
+	"REQUEST\tSTATE\tAPPROVALS\tEXPIRES\tREQUESTED BY\tID":                {5, 1, 2, 3, 4, 0},
+	"NAME\tSTATE\tROLES\tKIND\tEXPIRES\tLAST USED\tCREATED BY\tID":        {7, 0, 3, 1, 4, 5, 6, 2},
+	"NAME\tPURPOSE\tALGORITHM\tSTATE\tVERSION\tREADY\tHSMS\tSPKI SHA-256": {0, 1, 2, 3, 5, 6, 7, 4},
+}
+
+func inReleasedOrder(text string) string {
+	lines := strings.Split(text, "\n")
+	order := releasedOrder[lines[0]]
+	for i, line := range lines {
+		cells := strings.Split(line, "\t")
+		if len(cells) != len(order) {
+			break
+		}
+		moved := make([]string, len(cells))
+		for to, from := range order {
+			moved[to] = cells[from]
+		}
+		lines[i] = strings.Join(moved, "\t")
+	}
+	return strings.Join(lines, "\n")
 }

@@ -164,15 +164,16 @@ func keyListCommand() *cobra.Command {
 }
 
 func printKeys(w io.Writer, keys []api.Key) {
-	fmt.Fprintln(w, "NAME\tPURPOSE\tALGORITHM\tSTATE\tVERSION\tREADY\tHSMS")
+	fmt.Fprintln(w, "NAME\tPURPOSE\tALGORITHM\tSTATE\tVERSION\tREADY\tHSMS\tSPKI SHA-256")
 	for _, k := range keys {
 		state := string(k.State)
 		if k.Of.Version == k.Of.Current {
 			state = cmp.Or(k.Of.KeyState, state)
 		}
-		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%d\t%d of %d\t%s\n",
+		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%d\t%d of %d\t%s\t%s\n",
 			plaintext.Visible(k.Name), plaintext.Visible(cmp.Or(purposeWords[k.Purpose], k.Purpose)), plaintext.Visible(k.Algorithm),
-			plaintext.Visible(state), max(1, k.Of.Version), len(k.Ready), len(k.Members), plaintext.Visible(strings.Join(k.Members, ",")))
+			plaintext.Visible(state), max(1, k.Of.Version), len(k.Ready), len(k.Members), plaintext.Visible(strings.Join(k.Members, ",")),
+			plaintext.Visible(k.SPKI))
 	}
 }
 
