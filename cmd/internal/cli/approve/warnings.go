@@ -17,6 +17,7 @@ import (
 	"chancery/cmd/internal/cli/command"
 	"chancery/internal/api"
 	"chancery/internal/ops/hierarchy"
+	"chancery/internal/ops/keylife"
 	"chancery/internal/plaintext"
 )
 
@@ -44,8 +45,7 @@ func PlanPolicies(ctx context.Context, w io.Writer, r *client.Remote, changes []
 // not keep anyone from voting.
 func (a *Proposal) warn(ctx context.Context, w io.Writer, r *client.Remote) {
 	a.warnOfKey(ctx, w, r)
-	var key admin.KeyParameters
-	if a.Action == admin.GenerateKey && a.State == admin.Pending && json.Unmarshal(a.Parameters, &key) == nil && key.NeedsVendorBackup() {
+	if a.State == admin.Pending && a.needsVendorBackup() {
 		fmt.Fprintln(w, "warning    no backup manifest can have a key with named HSMs, so it encrypts only if its policy has "+
 			"vendor_backup: true")
 	}
@@ -100,4 +100,15 @@ func (a *Proposal) waitNote() string {
 	}
 	return fmt.Sprintf("It cannot run yet: %s.\nVotes are kept: once approved, it runs as soon as that is mended, unless it has expired.\n",
 		plaintext.Visible(a.WaitsFor))
+}
+
+func (a *Proposal) needsVendorBackup() bool {
+	var key admin.KeyParameters
+	var rotation keylife.Rotation
+	switch {
+	case a.Action == admin.GenerateKey && json.Unmarshal(a.Parameters, &key) == nil:
+	case a.Action == admin.RotateKey && json.Unmarshal(a.Parameters, &rotation) == nil:
+		key = admin.KeyParameters{Purpose: rotation.Purpose, Members: rotation.Wish.Members}
+	}
+	return key.NeedsVendorBackup()
 }
