@@ -102,10 +102,7 @@ var oldWords = map[*regexp.Regexp]string{
 }
 
 // namesInTexts are settings, commands and compounds that contain an old word.
-var namesInTexts = regexp.MustCompile(`(?i)hsm\.members|chancery [a-z]+|--[a-z-]+|\b[a-z]+[:,=][^ ]+|(API|HSM|backup|Vault) tokens?`)
-
-// stillOld are the packages whose texts have not been reworded.
-var stillOld = []string{"backups", "connect", "keys", "sealing", "signin", "signing"}
+var namesInTexts = regexp.MustCompile(`(?i)hsm\.members|chancery [a-z]+|--[a-z-]+|\b[a-z]+[:,=][^ ]+|(API|HSM|backup|Vault|admin) tokens?`)
 
 func TestTextsUseTheWordsOfTheTrade(t *testing.T) {
 	files := append(Must(filepath.Glob("*/texts.*.json")), Must(filepath.Glob("texts.*.json"))...)
@@ -113,9 +110,6 @@ func TestTextsUseTheWordsOfTheTrade(t *testing.T) {
 		t.Fatalf("%d files of texts were found", len(files))
 	}
 	for _, file := range files {
-		if slices.Contains(stillOld, filepath.Dir(file)) {
-			continue
-		}
 		var texts map[string]string
 		if err := json.Unmarshal(Must(os.ReadFile(file)), &texts); err != nil {
 			t.Fatal(err)

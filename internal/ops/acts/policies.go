@@ -3,6 +3,7 @@ package acts
 import (
 	"context"
 	jsonv1 "encoding/json"
+	"slices"
 
 	"chancery/acme"
 	"chancery/admin"
@@ -52,7 +53,7 @@ func (a Policies) Plan(ctx context.Context, by admin.Principal, changes []policy
 	if err != nil {
 		return nil, err
 	}
-	return append(warnings, a.stoppedProvisioners(now, changes)...), nil
+	return slices.Concat(warnings, a.stoppedProvisioners(now, changes), a.droppedNames(now, changes)), nil
 }
 
 func (a Policies) changePolicy(ctx context.Context, g *admin.Grant, parameters []byte) (any, error) {

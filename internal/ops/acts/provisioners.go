@@ -65,6 +65,23 @@ func (a Policies) stoppedProvisioners(now *policy.Set, changes []policy.Change) 
 	return warnings
 }
 
+// droppedNames warns of a first policy of the default provisioner that lacks the limits of acme.names, which it replaces.
+func (a Policies) droppedNames(now *policy.Set, changes []policy.Change) []string {
+	if _, defined := now.Find(ProvisionerPolicy, acme.DefaultProvisioner); defined {
+		return nil
+	}
+	next := a.provisioner(applied(now, changes), acme.DefaultProvisioner)
+	if next == nil {
+		return nil
+	}
+	denied := func(name string) bool { return slices.Contains(next.Names.Deny, name) }
+	opens := len(a.ACMENames.Permit) > 0 && len(next.Names.Permit) == 0
+	if !opens && !slices.ContainsFunc(a.ACMENames.Deny, func(name string) bool { return !denied(name) }) {
+		return nil
+	}
+	return []string{"the policy of the default provisioner replaces acme.names of the settings, and lacks its limits"}
+}
+
 // provisioner returns one as a set of policies has it, or nil. The default one exists without a policy too.
 func (a Policies) provisioner(set *policy.Set, name string) *acme.Provisioner {
 	d, defined := set.Find(ProvisionerPolicy, name)
