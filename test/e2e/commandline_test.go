@@ -46,7 +46,9 @@ func TestEverydayCommands(whole *testing.T) {
 		for _, one := range [][2]string{{"soon", "short-lived"}, {"late", "tls-server"}} {
 			s.Command(0, "cert", "issue", one[0]+".example.org", "--profile", one[1], "--out", filepath.Join(t.TempDir(), "www"))
 		}
-		list := func(args ...string) string { return s.Command(0, append([]string{"cert", "list", "example.org"}, args...)...) }
+		list := func(args ...string) string {
+			return s.Command(0, append([]string{"cert", "list", "example.org"}, args...)...)
+		}
 		await.Until(t, "both can be sorted", func() bool { return strings.Count(list("--sort", "name"), "example.org") == 2 })
 		matches(` soon.*\n.* late`, list("expires:<400d"))
 		matches(` late.*\n.* soon`, list("expires:<400d", "--sort", "newest"))

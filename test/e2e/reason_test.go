@@ -22,9 +22,9 @@ import (
 // reasonTestedIn names the commands that need more than a new CA has, and the test that gives each a reason.
 var reasonTestedIn = map[string]string{
 	"key adopt": "TestHSMLife", "key import": "TestHSMLife", "ca adopt": "TestAdoptCA", "ca import": "TestAdoptCA",
-	"ca sign":        "TestChainsOfOthers",
-	"officer accept": "TestReasonReachesTheOfficers of cmd/chancery; the server takes it as it takes officer add",
-	"ceremony run":   "it refuses one",
+	"ca sign":       "TestChainsOfOthers",
+	"people accept": "TestReasonReachesTheOfficers of cmd/chancery; the server takes it as it takes people add",
+	"ceremony run":  "it refuses one",
 }
 
 // Every command that asks the officers is carried out with --reason, and the officers have signed that reason.
@@ -57,7 +57,7 @@ func TestEveryRequestTakesAReason(whole *testing.T) {
 		wrapping := must1(x509.MarshalPKIXPublicKey(must1(rsa.GenerateKey(rand.Reader, 2048)).Public()))
 		write(t, dir, "wrap.pem", pem.EncodeToMemory(&pem.Block{Type: "PUBLIC KEY", Bytes: wrapping}))
 		decide(2, "key", "generate", "orders", "--purpose", "sealing")
-		decide(2, "sealing", "rotate", "orders")
+		decide(2, "encryption", "rotate", "orders")
 		decide(2, "key", "generate", "spare", "--purpose", "digest")
 		decide(2, "key", "rotate", "spare")
 		decide(2, "key", "retire", "spare", "--version", "1")
@@ -76,21 +76,21 @@ func TestEveryRequestTakesAReason(whole *testing.T) {
 	})
 	t.Step("machines", func() {
 		s.Command(0, "machine", "new-token", "shop", "--role", "signer")
-		decide(2, "machine", "renew", "shop")
+		decide(2, "service-account", "renew", "shop")
 	})
 	t.Step("officers", func() {
 		public := must1(x509.MarshalPKIXPublicKey(newECDSA(t).Public()))
 		write(t, dir, "dan.pub", pem.EncodeToMemory(&pem.Block{Type: "PUBLIC KEY", Bytes: public}))
-		decide(2, "officer", "add", "dan", "--public", in("dan.pub"), "--role", "signer")
+		decide(2, "people", "add", "dan", "--public", in("dan.pub"), "--role", "signer")
 		var list api.OfficerList
 		if err := json.Unmarshal([]byte(s.Command(0, "officer", "list", "--json")), &list); err != nil {
 			t.Fatal(err)
 		}
 		write(t, dir, "roster.json", must1(json.Marshal(list.Roster)))
-		decide(2, "officer", "roles", "dan", "--role", "auditor")
-		decide(2, "officer", "change", "--file", in("roster.json"))
-		decide(2, "officer", "remove", "dan")
-		decide(2, "officer", "quorum", "--cli-votes", "1")
+		decide(2, "people", "roles", "dan", "--role", "auditor")
+		decide(2, "people", "change", "--file", in("roster.json"))
+		decide(2, "people", "remove", "dan")
+		decide(2, "people", "quorum", "--cli-votes", "1")
 	})
 	t.Step("HSMs", func() {
 		tokens := site.NewBackupToken(t, "gamma") + "  backups:\n" + site.NewBackupToken(t, "far")
