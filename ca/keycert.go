@@ -165,10 +165,22 @@ func (a *Authority) certifyKey(ctx context.Context, issuer, key, profile string)
 	return a.Issue(ctx, p, Projections{})
 }
 
-// CertifyLike issues to a key that signs caller-supplied data a certificate with the profile, subject and names of another one: that
+// CertifyLike issues to a key that signs caller-supplied data a certificate with the issuer, profile, subject and names of another: that
 // of an earlier version, which the officers have replaced. It ends no later than that, so that rotating renews nothing.
+// Errors: audit.ErrNotFound if the key ever had a certificate, so that a revoked one does not come back.
 func (a *Authority) CertifyLike(ctx context.Context, key string, like *Certificate) (*Certificate, error) {
-	p, err := a.prepareKey(ctx, "", key, like.Profile, like)
+	k, err := a.cfg.Keys.Key(key)
+	if err != nil {
+		return nil, err
+	}
+	had, err := a.cfg.Storage.Keys.KeyCertified(ctx, k.SPKIHash())
+	if err != nil {
+		return nil, err
+	}
+	if had {
+		return nil, audit.ErrNotFound
+	}
+	p, err := a.prepareKey(ctx, like.Issuer, key, like.Profile, like)
 	if err != nil {
 		return nil, err
 	}
@@ -278,6 +290,7 @@ func (a *Authority) prepareKey(ctx context.Context, issuer, name, profile string
 		p.tmpl.RawSubject = earlier.RawSubject
 		if like.NotAfter.Before(p.tmpl.NotAfter) {
 			p.tmpl.NotAfter = like.NotAfter
+			p.life = like.NotAfter.Sub(p.tmpl.NotBefore) + time.Second
 		}
 	}
 	err = a.Registry.checkIssuer(is, p.tmpl, p.names)

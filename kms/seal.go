@@ -342,7 +342,14 @@ func (s *Service) DeriveKey(ctx context.Context, c Caller, key string, version i
 	}
 	v, ok := k.Version(cmp.Or(version, current.Number))
 	backedUp := ok && v.Number <= current.Number
-	if ok && k.waits(v) { // it may have been in use while the clock was ahead
+	if ok && k.waits(v) { // only if it was in use while the clock was ahead: a key that is released early outlasts the rotation
+		_, err := s.cfg.Storage.LastCreating(ctx, v.SPKIHash(), audit.AllEntries)
+		if errors.Is(err, audit.ErrNotFound) {
+			return Result{}, Refuse(refusal.NoSuchItem, "version %d of key %s is prepared, and not in use yet", version, key)
+		}
+		if err != nil {
+			return Result{}, err
+		}
 		if backedUp, err = s.backedUp(ctx, k, v); err != nil {
 			return Result{}, err
 		}

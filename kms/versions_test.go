@@ -5,7 +5,9 @@ import (
 	"crypto/rand"
 	"crypto/rsa"
 	"crypto/sha256"
+	"fmt"
 	"testing"
+	"time"
 
 	"chancery/admin/policy"
 	"chancery/hsmstore/versions"
@@ -40,4 +42,21 @@ func TestEveryVersionOfAnRSAKeyDecrypts(t *testing.T) {
 	f.SetPolicies(schedule, kmstest.Policy("mail", `{"openers": ["nobody"]}`))
 	_, err = f.Decrypt(ctx, administrator, "mail.v1", old, oaep)
 	want(t, "a version under the policy of its key", refusal.Denied, err)
+}
+
+func TestPreparedVersionReleasesNoKeyBeforeItsTurn(t *testing.T) {
+	t.Parallel()
+	f, ctx := kmstest.New(t, kmstest.SealingKey("db"), kmstest.SealingKey("db.v2")), t.Context()
+	schedule := fmt.Appendf(nil, `{"purpose": "sealing", "algorithm": "HMAC-256", "versions": 2, "next_version": 2, "next_at": %q,
+		"every_days": 1}`, time.Now().Add(24*time.Hour).UTC().Format(time.RFC3339))
+	f.SetPolicies(policy.Document{Kind: versions.PolicyKind, Name: "db", JSON: schedule}, kmstest.Policy("db", `{"vendor_backup": true}`))
+	_, err := f.DeriveKey(ctx, administrator, "db", 2, "1")
+	want(t, "before its turn", refusal.NoSuchItem, err)
+
+	f.Ahead = 48 * time.Hour
+	ahead := must(f.DeriveKey(ctx, administrator, "db", 0, "1"))
+	f.Ahead = 0
+	if back := must(f.DeriveKey(ctx, administrator, "db", 2, "1")); string(back.Plaintext) != string(ahead.Plaintext) {
+		t.Errorf("what version %d derived while the clock was ahead is lost", ahead.Version)
+	}
 }

@@ -46,7 +46,8 @@ type Certifier interface {
 	CertificateFor(ctx context.Context, key, profile string) (*ca.Certificate, error)
 	// Requested returns the newest one that someone has asked for. Errors: audit.ErrNotFound.
 	Requested(ctx context.Context, key, profile string) (*ca.Certificate, error)
-	// CertifyLike issues to a key a certificate with the profile, subject and names of another one.
+	// CertifyLike issues to a key a certificate with the profile, subject and names of another one. Errors:
+	// audit.ErrNotFound if the key ever had one.
 	CertifyLike(ctx context.Context, key string, like *ca.Certificate) (*ca.Certificate, error)
 	// Validation returns the CAs above certificates, and CRLs (DER) for them, as far as they belong to this CA.
 	Validation(ctx context.Context, of []*x509.Certificate) (above []*x509.Certificate, lists [][]byte, err error)

@@ -55,7 +55,7 @@ type Login struct {
 	Person
 }
 
-// Person is who confirmed a login. The fields are those of a [sessions.Session].
+// Person is who confirmed a login. The fields are those of a [sessions.Session], but see [tenure] for an officer's Entry.
 type Person struct {
 	Kind, Subject string
 	Entry         [32]byte

@@ -50,3 +50,37 @@ func TestSingleSignOn(t *testing.T) {
 		t.Errorf("after the provider's settings have changed: %v", err)
 	}
 }
+
+func TestEndedLoginStaysEnded(t *testing.T) {
+	ada, bob := admin.Officer{Name: "ada"}, admin.Officer{Name: "bob"}
+	history := admin.History{Base: admin.Roster{Officers: []admin.Officer{ada}}}
+	change := func(officers ...admin.Officer) {
+		history.Changes = append(history.Changes, admin.RosterChange{Roster: admin.Roster{Officers: officers}})
+	}
+	s := fakelogins.New(func(context.Context) (admin.History, error) { return history, nil }, time.Now)
+	logIn := func(token string) {
+		one, err := s.Ask(t.Context(), logins.DigestOf(token), "", "")
+		if err != nil {
+			t.Fatal(err)
+		}
+		entry, _ := sessions.EntryDigest(history.Current(), ada)
+		if err := s.Confirm(t.Context(), one, sessions.Session{Kind: sessions.Officer, Subject: "ada", Entry: entry}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	expect := func(when, token string, want error) {
+		if _, err := s.Principal(t.Context(), token); !errors.Is(err, want) {
+			t.Errorf("%s: %v, want %v", when, err, want)
+		}
+	}
+	logIn("chl_old")
+	change(ada, bob)
+	expect("after another person joined", "chl_old", nil)
+	change(bob)
+	expect("after her removal", "chl_old", logins.ErrUnknown)
+	change(ada, bob)
+	expect("after her return", "chl_old", logins.ErrUnknown)
+	logIn("chl_new")
+	change(ada)
+	expect("a login after her return", "chl_new", nil)
+}

@@ -79,6 +79,13 @@ func (s *Service) Waiting(ctx context.Context, typed string) (Login, error) {
 // Confirm gives a waiting login to the person of a console session. Errors: [ErrUnknown], *refusal.Error, and the ledger's.
 func (s *Service) Confirm(ctx context.Context, one Login, by sessions.Session) error {
 	one.Person = Person{Kind: by.Kind, Subject: by.Subject, Entry: by.Entry, Roles: by.Roles}
+	if by.Kind == sessions.Officer {
+		history, err := s.Rosters(ctx)
+		if err != nil {
+			return err
+		}
+		one.Entry = tenure(history, by.Subject, by.Entry)
+	}
 	who, err := s.principal(ctx, one)
 	if err != nil {
 		return err
@@ -163,10 +170,24 @@ func (s *Service) officer(ctx context.Context, p Person) (admin.Principal, error
 	if err != nil {
 		return admin.Principal{}, err
 	}
-	if !listed || entry != p.Entry {
+	if !listed || tenure(history, p.Subject, entry) != p.Entry {
 		return admin.Principal{}, ErrUnknown
 	}
 	return roster.Principal(o), nil
+}
+
+// tenure joins the digest of an officer's entry to the last roster without that entry. So a login that a change has ended stays
+// ended if the officers undo the change.
+func tenure(h admin.History, officer string, entry [32]byte) [32]byte {
+	since := len(h.Changes)
+	for ; since > 0; since-- {
+		before := admin.History{Base: h.Base, Changes: h.Changes[:since-1]}.Current()
+		o, _ := before.Officer(officer)
+		if then, _ := sessions.EntryDigest(before, o); then != entry { // zero after an error
+			break
+		}
+	}
+	return audit.Digest("login-tenure", fmt.Appendf(entry[:], "%d", since))
 }
 
 // Active is a login that works.

@@ -1,7 +1,13 @@
 package e2e
 
 import (
+	"crypto"
+	"crypto/rand"
+	"crypto/x509"
+	"crypto/x509/pkix"
 	"encoding/json"
+	"encoding/pem"
+	"io"
 	"net/http"
 	"net/url"
 	"path"
@@ -21,6 +27,22 @@ import (
 	"chancery/test/kit/story"
 	"chancery/test/kit/tier"
 )
+
+// digestKey signs with a P-256 key of the server.
+type digestKey struct {
+	site   *site.Site
+	name   string
+	public crypto.PublicKey
+}
+
+func (k digestKey) Public() crypto.PublicKey { return k.public }
+
+func (k digestKey) Sign(_ io.Reader, digest []byte, _ crypto.SignerOpts) ([]byte, error) {
+	var made signapi.Signature
+	request := signapi.DigestRequest{Key: k.name, Hash: "sha256", Digest: digest}
+	_, err := k.site.API(k.site.Client(), k.site.Token(), "POST", "/api/v1/sign/digest", request, &made)
+	return made.Signature, err
+}
 
 func TestKeysRotate(whole *testing.T) {
 	tier.Real(whole)
@@ -111,6 +133,26 @@ func TestKeysRotate(whole *testing.T) {
 		decided("key rotate tls")
 		if status, _ := s.API(s.Client(), s.Token(), "POST", "/api/v1/sign/digest", request, &struct{}{}); status < http.StatusBadRequest {
 			t.Error(status)
+		}
+	})
+	t.Step("a new version inherits a certificate once, so that a revocation lasts", func() {
+		decided("key generate modules --purpose digest")
+		public := must1(x509.ParsePKIXPublicKey(must1(certfile.OnlyBlock([]byte(signingKey("modules").PublicKey), "PUBLIC KEY"))))
+		template := &x509.CertificateRequest{Subject: pkix.Name{CommonName: "Modules"}}
+		der := must1(x509.CreateCertificateRequest(rand.Reader, template, digestKey{s, "modules", public}))
+		csr := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE REQUEST", Bytes: der})
+		end := time.Now().Add(100 * day).UTC().Format(time.RFC3339)
+		request := map[string]string{"csr": string(csr), "profile": "code-signing", "not_after": end}
+		must1(s.API(s.Client(), s.Token(), "POST", "/api/v1/certificates", request, &struct{}{}))
+		decided("key rotate modules")
+		chain := signingKey("modules").Chain
+		inherited := must1(certfile.Parse(must1(certfile.Certificates([]byte(chain)))[0]))
+		if inherited.Subject.CommonName != "Modules" || inherited.NotAfter.Format(time.RFC3339) != end {
+			t.Errorf("%s until %s", inherited.Subject, inherited.NotAfter)
+		}
+		says(0, "cert revoke "+serialIn(s.T, s.TempFile("inherited.pem", chain))+" --reason superseded")
+		if chain := signingKey("modules").Chain; chain != "" {
+			t.Errorf("the revoked certificate was issued again:\n%s", chain)
 		}
 	})
 	t.Step("a schedule needs no further vote, and survives a jump of the clock", func() {

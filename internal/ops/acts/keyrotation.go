@@ -85,7 +85,8 @@ func (a KeyRotations) recheck(ctx context.Context, parameters []byte) error {
 	if err != nil {
 		return err
 	}
-	if d, _ := set.Find(signing.PolicyKind, r.Name); len(r.specs) > 0 && !signing.SuppliedUntil(d.JSON).IsZero() {
+	newVersion := len(r.specs) > 0 || r.Wish.Now || r.Wish.EveryDays != nil && *r.Wish.EveryDays > 0 // also a prepared one
+	if d, _ := set.Find(signing.PolicyKind, r.Name); newVersion && !signing.SuppliedUntil(d.JSON).IsZero() {
 		return fmt.Errorf("the certificate of key %s comes from another CA, and would not fit a new version; generate another key, "+
 			"and have that CA certify it", r.Name)
 	}

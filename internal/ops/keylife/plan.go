@@ -5,6 +5,7 @@ import (
 	"encoding/json/v2"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"chancery/admin"
@@ -100,6 +101,8 @@ func (w Wish) check() error {
 		return refuse("every_days", "the period must be 1 to %d days", versions.MaxDays)
 	case w.Ahead != nil && (*w.Ahead < 0 || *w.Ahead > MaxAhead):
 		return refuse("ahead", "one vote prepares at most %d versions", MaxAhead)
+	case w.Retire != 0 && (w.Now || w.EveryDays != nil || w.Ahead != nil || len(w.Members) > 0): // officers are told of one or the other
+		return refuse("retire", "retiring versions and rotating a key are two requests")
 	}
 	return nil
 }
@@ -279,6 +282,9 @@ func (p Rotation) Describe() (out []string) {
 		out = append(out, say("The key rotates every %d days, next on %s", s.EveryDays, s.NextAt.Format(time.DateOnly)))
 	} else if p.Wish.EveryDays != nil {
 		out = append(out, say("The key does not rotate automatically"))
+	}
+	if len(p.Members) > 0 && len(p.Generate) > 0 {
+		out = append(out, say("New versions exist only on these HSMs: %s", strings.Join(p.Members, ", ")))
 	}
 	switch p.Purpose {
 	case audit.PurposeSealing.String():
