@@ -180,7 +180,8 @@ func (a *Authority) CertifyLike(ctx context.Context, key string, like *Certifica
 	if had {
 		return nil, audit.ErrNotFound
 	}
-	p, err := a.prepareKey(ctx, like.Issuer, key, like.Profile, like)
+	line := append([]string{like.Issuer}, a.Registry.Successors(like.Issuer)...)
+	p, err := a.prepareKey(ctx, line[len(line)-1], key, like.Profile, like)
 	if err != nil {
 		return nil, err
 	}
