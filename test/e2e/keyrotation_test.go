@@ -1,6 +1,7 @@
 package e2e
 
 import (
+	"bytes"
 	"crypto"
 	"crypto/rand"
 	"crypto/x509"
@@ -86,6 +87,12 @@ func TestKeysRotate(whole *testing.T) {
 			now.URIs[0].String() != was.URIs[0].String() {
 			t.Errorf("%s %s became %s %s", before.SPKI, was.Subject, after.SPKI, now.Subject)
 		}
+		csr := filepath.Join(t.TempDir(), "release.csr")
+		says(0, "ca csr release --subject CN=Release --out "+csr)
+		block, _ := pem.Decode([]byte(s.ReadFile(csr)))
+		if !bytes.Equal(must1(x509.ParseCertificateRequest(block.Bytes)).RawSubjectPublicKeyInfo, now.RawSubjectPublicKeyInfo) {
+			t.Error("a CSR is for an earlier version")
+		}
 		says(0, "sign "+second+" --key release")
 		if out, code := s.Try("sign", s.TempFile("third.txt", "three"), "--key", "release.v2"); code == 0 {
 			t.Errorf("a version signs past the policy of its key: %s", out)
@@ -108,7 +115,7 @@ func TestKeysRotate(whole *testing.T) {
 		s.Approve(id)
 		says(0, "cert list "+old, "revoked")
 		says(0, "key list", "release code P-256 usable")
-		says(0, "key disable release --reason test", "Nothing is signed with release", "(uses: 3)", "No version of release signs")
+		says(0, "key disable release --reason test", "Nothing is signed with release", "(uses: 4)", "No version of release signs")
 		says(0, "key enable release --reason test")
 	})
 	t.Step("keys without versions say how they are replaced", func() {

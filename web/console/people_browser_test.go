@@ -74,10 +74,11 @@ func TestBrowserEnrolment(t *testing.T) {
 	if got := get(t, tb, browse.Text("#proposal-fingerprint")); got != admin.Fingerprint(a.Proposal) {
 		t.Errorf("fingerprint %s", got)
 	}
-	// Before the officers have decided, the passkey is not registered.
+	// Before the officers have decided, the passkey signs nobody in.
 	tb.open(t, h.base+"/console/")
-	tb.do(t, browse.Click("#sign-in"), browse.Shown("#problem"))
-	tb.refused(t, 401)
+	tb.do(t, browse.Click("#sign-in"), browse.Shown("#waiting"))
+	tb.open(t, h.base+"/console/officers")
+	tb.do(t, browse.Shown("#sign-in"))
 	h.approve(id)
 	tb.enter(t, h.base)
 	if who := get(t, tb, browse.Text("#who")); who != "ada" {

@@ -249,7 +249,8 @@ func (p Rotation) Specs() (specs []hsmstore.KeySpec, err error) {
 // Check refuses a rotation that does not follow from its wish for the key as it is now.
 func (k Key) Check(p Rotation) error {
 	stale := fmt.Errorf("key %s has changed since the rotation was planned; ask again: chancery key rotate %s", k.Name, k.Name)
-	if p.At.After(k.At.Add(time.Hour)) || k.started(p.At) != k.started(k.At) {
+	earliest := k.At.Add(-admin.MaxLifetime - time.Hour) // no request is older
+	if p.At.Before(earliest) || p.At.After(k.At.Add(time.Hour)) || k.started(p.At) != k.started(k.At) {
 		return stale
 	}
 	k.At = p.At
@@ -296,6 +297,9 @@ func (p Rotation) Describe() (out []string) {
 		}
 	case audit.PurposeOpenPGP.String(), audit.PurposeDigest.String(), audit.PurposeDecrypt.String():
 		out = append(out, say("Each version has its own public key, which everyone who keeps a copy needs, PKCS#11 agents included"))
+	}
+	if p.Purpose == audit.PurposeDecrypt.String() {
+		out = append(out, say("With PKCS #1 v1.5 padding, an earlier version decrypts only if the request names it"))
 	}
 	return out
 }

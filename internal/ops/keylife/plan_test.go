@@ -3,6 +3,7 @@ package keylife_test
 import (
 	"strings"
 	"testing"
+	"time"
 
 	"chancery/internal/ops/keylife"
 	"chancery/internal/refusal"
@@ -25,5 +26,21 @@ func TestOfficersAreToldAllThatARotationDoes(t *testing.T) {
 	p, err := k.Plan(keylife.Wish{Now: true, Members: []string{"alpha"}})
 	if told := strings.Join(p.Describe(), "\n"); err != nil || !strings.Contains(told, "only on these HSMs: alpha") {
 		t.Errorf("%s: %v", told, err)
+	}
+}
+
+func TestBackdatedPlanIsRefused(t *testing.T) {
+	k := keylife.Key{Name: "release", Purpose: "code", Algorithm: "P-256", Current: 1, At: time.Date(2030, 1, 1, 0, 0, 0, 0, time.UTC)}
+	k.Versions = []keylife.Version{{Number: 1, State: keylife.Current}}
+	p, err := k.Plan(keylife.Wish{EveryDays: new(90)})
+	if err != nil {
+		t.Fatal(err)
+	}
+	for days, refused := range map[int]bool{7: false, 8: true} {
+		later := k
+		later.At = k.At.AddDate(0, 0, days)
+		if err := later.Check(p); (err != nil) != refused {
+			t.Errorf("after %d days: %v", days, err)
+		}
 	}
 }

@@ -147,14 +147,14 @@ func (pg *Pages) enrolPasskey(w http.ResponseWriter, r *kit.Request) error {
 	if d.Problem != "" {
 		return pg.showEnrol(w, r, d.status(), d)
 	}
-	if _, d, err = pg.addPasskey(ctx, r, e, d); err != nil {
+	if d, err = pg.addPasskey(ctx, r, e, d); err != nil {
 		return err
 	}
 	return pg.showEnrol(w, r, d.status(), d)
 }
 
 // addPasskey stores the passkey of the form, or sets the problem of the page.
-func (pg *Pages) addPasskey(ctx context.Context, r *kit.Request, e admin.Enrolment, d enrolData) (admin.Enrolment, enrolData, error) {
+func (pg *Pages) addPasskey(ctx context.Context, r *kit.Request, e admin.Enrolment, d enrolData) (enrolData, error) {
 	k, err := pg.verifyCreation(ctx, e, r.Fields.Get("assertion"))
 	var refused *refusedPasskey
 	var denial *refusal.Error
@@ -169,11 +169,11 @@ func (pg *Pages) addPasskey(ctx context.Context, r *kit.Request, e admin.Enrolme
 	case errors.As(err, &denial):
 		d.Problem, d.Detail = "enrol.refused", kit.Untrusted(denial.Detail)
 	case err != nil:
-		return e, d, err
+		return d, err
 	default:
 		d = pg.newEnrolData(r, d.Secret, e)
 	}
-	return e, d, nil
+	return d, nil
 }
 
 // verifyCreation verifies a passkey that was made for an enrolment, and spends the challenge.
@@ -266,7 +266,7 @@ func (pg *Pages) enrolAndEnter(w http.ResponseWriter, r *kit.Request) error {
 	if !d.AtOnce {
 		return kit.ErrNotFound
 	}
-	if e, d, err = pg.addPasskey(ctx, r, e, d); err != nil {
+	if d, err = pg.addPasskey(ctx, r, e, d); err != nil {
 		return err
 	}
 	if d.Problem != "" {

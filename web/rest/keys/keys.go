@@ -206,6 +206,13 @@ func (s *Face) certificateRequest(c web.Context) error {
 	}
 	ctx, cancel := web.Detach(c)
 	defer cancel()
+	k, err := s.Life.Find(ctx, name)
+	if err != nil {
+		return err
+	}
+	if k.Name == name { // the certificate must fit the version that signs
+		name = k.InUse().ClusterKey
+	}
 	der, err := s.Authority.CreateCSR(ctx, name, body.Subject, web.Requester(c))
 	if err != nil {
 		return err
