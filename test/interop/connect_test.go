@@ -168,6 +168,7 @@ func TestConnectCommand(t *testing.T) {
 			file = nil
 		}
 		id := s.Asked(append(append([]string{"connect"}, args...), file...)...)
+		s.Command(5, "connect", "--request", id)
 		s.Approve(id)
 		return recipes(s.Command(0, append([]string{"connect", "--request", id}, file...)...))
 	}
@@ -178,6 +179,8 @@ func TestConnectCommand(t *testing.T) {
 	if !strings.Contains(out, "no key relaese") {
 		t.Errorf("a token for a missing key is created silently:\n%s", out)
 	}
+	s.Command(0, "sign", s.TempFile("own.txt", "a"), "--key", "release")
+	paste(t, s, dir, connect("repo", "--purpose", "openpgp")["chancery-sign"])
 	other := filepath.Join(dir, "other.token")
 	s.Command(0, "service-account", "new-token", "other", "--role", "signer,key=release", "--out", other)
 	if out, code := s.Try("sign", s.TempFile("a.txt", "a"), "--key", "release", "--token-file", other); code == 0 {
@@ -224,6 +227,9 @@ func TestConnectCommand(t *testing.T) {
 	if out := s.Command(0, "approve", "show", two); !strings.Contains(out, "has changed since") {
 		t.Errorf("the second request is not called obsolete:\n%s", out)
 	}
+
+	s.Command(0, "approve", "cancel", two)
+	s.Command(1, "connect", "--request", two)
 
 	// The credential belongs to the requester, whatever the parameters say.
 	var shown struct{ Parameters map[string]any }
@@ -290,8 +296,10 @@ func TestKeysInTheBrowser(t *testing.T) {
 	d.Clean()
 
 	d.Open("decrypt")
-	d.Do(site.Enter("#ciphertext", ciphertext), browse.Click("#do-decrypt"), browse.Shown("#ciphertext-error"))
+	d.Do(site.Enter("#ciphertext", ciphertext), browse.Click("#do-decrypt"), browse.Shown("#context-error"))
 	d.Open("sign")
 	d.Do(choose("broken.pdf", "%PDF-1.7\nnothing"), browse.Click("#do-sign"), browse.Shown("#not-signed"))
+	d.Contains(d.Text("#not-signed"), "choose a separate signature")
+	d.Do(browse.Click("#separate"), browse.Click("#do-sign"), browse.Shown("#detached"))
 	s.Settled()
 }

@@ -16,6 +16,7 @@ import (
 	"chancery/hsmstore/protocol/keyalg"
 	"chancery/hsmstore/versions"
 	"chancery/internal/ops/acts"
+	"chancery/internal/ops/keylife"
 	"chancery/internal/refusal"
 	"chancery/kms"
 	"chancery/signing"
@@ -29,7 +30,9 @@ const (
 )
 
 // SigningPurposes are those of the keys that a build can get; the first is the default.
-var SigningPurposes = []string{audit.PurposeCode.String(), audit.PurposeDocument.String(), audit.PurposeDigest.String()}
+var SigningPurposes = []string{
+	audit.PurposeCode.String(), audit.PurposeDocument.String(), audit.PurposeDigest.String(), audit.PurposeOpenPGP.String(),
+}
 
 func refuse(field, format string, args ...any) error {
 	return refusal.New(refusal.BadProposal, field, format, args...)
@@ -117,6 +120,9 @@ func (s *Service) planKey(ctx context.Context, set *policy.Set, p *acts.ConnectP
 	if err := s.findOrGenerate(p); err != nil {
 		return err
 	}
+	if k, err := s.Keys.Life.Find(ctx, p.Key); err == nil && k.State == keylife.Disabled {
+		return refuse("key", "key %s is disabled; enable it first", p.Key)
+	}
 	if p.AWS && !s.Dev && !slices.ContainsFunc(s.Keys.HSM.Keys(), func(k hsmstore.KeyInfo) bool { return k.Name == kms.PepperKey }) {
 		p.Generate = append(p.Generate, kms.PepperKey)
 	}
@@ -150,7 +156,7 @@ func (s *Service) findOrGenerate(p *acts.ConnectParameters) error {
 		purposes, algorithm = []string{audit.PurposeSealing.String()}, keyalg.HMAC256
 	}
 	if p.Purpose != "" && !slices.Contains(purposes, p.Purpose) {
-		return refuse("purpose", "the purpose must be one of %v", purposes)
+		return refuse("purpose", "a key with the purpose %s cannot be connected for %s", refusal.Clip(p.Purpose), p.Use)
 	}
 	existing := slices.DeleteFunc(s.Keys.HSM.Keys(), func(k hsmstore.KeyInfo) bool {
 		return KeyName(k.Name) != p.Key || k.State == hsmstore.KeyUnproved
@@ -199,7 +205,7 @@ func (s *Service) planSigningPolicy(set *policy.Set, p *acts.ConnectParameters) 
 		return refuse("key", "key %s signs only for builds that a CI system vouches for; they need no service account", p.Key)
 	}
 	if len(rules.Requesters) == 0 && slices.Contains(p.Generate, p.Key) {
-		rules.Requesters = []string{admin.OfficerRequester("*"), admin.AdminToken}
+		rules.Requesters = []string{admin.OfficerRequester("*"), "api:" + admin.AdminToken} // as signatures name them
 	}
 	if kms.Patterns(rules.Requesters).Match(account(p)) {
 		return nil

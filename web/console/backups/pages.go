@@ -46,11 +46,11 @@ func (pg *Pages) Table() kit.Table {
 	return kit.Table{
 		Bundle: bundle,
 		Routes: []kit.Route{
-			{Path: "/console/backups", Permission: admin.ReadBackups, Get: pg.list},
+			{Path: "/console/backups", Permission: admin.ReadBackups, PartsPolled: true, Get: pg.list},
 			{Path: "/console/backups/{name}/verify", Permission: admin.ManageBackups, Post: pg.verifyBackup},
 			{Path: "/console/backups/{name}/manifest", Permission: admin.ManageBackups, Post: pg.downloadManifest},
 			{Path: "/console/backups/{name}/ask", Permission: admin.Propose, Post: pg.askBackup, Fields: []string{"reason"}},
-			{Path: "/console/backups/{name}/designate", Permission: admin.ManageBackups, Post: pg.designate},
+			{Path: "/console/backups/{name}/designate", Permission: admin.Propose, Post: pg.designate},
 			{Path: "/console/backups/{name}/remove", Permission: admin.Propose, Post: pg.askRemoval},
 		},
 		Menu: []kit.MenuItem{{

@@ -82,6 +82,11 @@ func (pg *Pages) list(w http.ResponseWriter, r *kit.Request) error {
 	d.Candidates = slices.DeleteFunc(configured, func(name string) bool {
 		return slices.ContainsFunc(all, func(r hsmstore.RecipientStatus) bool { return r.Name == name && !r.Removed })
 	})
+	if len(facts.Recipients) == 0 && len(d.Candidates) > 0 { // the cure is to configure one; the button does the rest
+		for i := range d.Findings {
+			d.Findings[i].Cure = ""
+		}
+	}
 	id, err := pg.Ledger.ID(ctx)
 	if err != nil {
 		return err
@@ -94,6 +99,9 @@ func (pg *Pages) list(w http.ResponseWriter, r *kit.Request) error {
 		d.LeftOut = append(d.LeftOut, kit.Fact{Label: kit.Sanitize(name, 64), Text: kit.Untrusted(facts.LeftOut[name])})
 	}
 	v.Data = d
+	if r.Partial { // a download of the manifest does not reload the page
+		return bundle.ShowBlock(w, http.StatusOK, "backups", "today", v)
+	}
 	return bundle.Show(w, http.StatusOK, "backups", v)
 }
 

@@ -124,7 +124,7 @@ func (pg *Pages) headActs(ctx context.Context, v *kit.View, k keylife.Key) (acts
 	if usable && k.Is(audit.PurposeSealing) {
 		add("connect", "connect.title", urls.Connect.New("", k.Name))
 	}
-	if usable && k.Is(audit.PurposeDocument, audit.PurposeCode, audit.PurposeDigest) {
+	if usable && k.Is(audit.PurposeDocument, audit.PurposeCode, audit.PurposeDigest, audit.PurposeOpenPGP) {
 		add("connect", "connect.build", urls.Connect.New("signing", k.Name))
 	}
 	if k.MayRotate() == nil {

@@ -60,7 +60,7 @@ func (pg *Pages) showEncrypt(w http.ResponseWriter, r *kit.Request, v *kit.View,
 	}
 	var names []string
 	for _, k := range all {
-		if k.Purpose == audit.PurposeSealing.String() && k.Enabled && v.MayOn(admin.SealData, admin.Resource{Key: k.Name}) {
+		if k.Purpose == audit.PurposeSealing.String() && v.MayOn(admin.SealData, admin.Resource{Key: k.Name}) {
 			names = append(names, k.Name)
 		}
 	}
@@ -120,6 +120,10 @@ func (pg *Pages) decrypt(w http.ResponseWriter, r *kit.Request) error {
 		return show()
 	}
 	result, err := pg.Cipher.Open(ctx, caller(r), kms.Sealed{Blob: sealed, Binding: binding})
+	if refusal.Is(err, refusal.BadCiphertext) {
+		v.Reject("context", v.Lang.Text("decrypt.mismatch"))
+		return show()
+	}
 	if refused := refusal.As(err); refused != nil {
 		v.Reject("ciphertext", v.Lang.Message(refused.Detail))
 		return show()

@@ -9,6 +9,7 @@ import (
 	"net/http"
 	"slices"
 	"strconv"
+	"strings"
 
 	"chancery/admin"
 	"chancery/audit"
@@ -52,7 +53,7 @@ func (pg *Pages) showSign(w http.ResponseWriter, r *kit.Request, status int, v *
 
 // sign is POST /console/sign. It answers with the signed file, or with the signature if that is a file of its own.
 func (pg *Pages) sign(w http.ResponseWriter, r *kit.Request) error {
-	form, err := kit.ReadUpload(w, r, 1024, "key", "timestamp")
+	form, err := kit.ReadUpload(w, r, 1024, "key", "timestamp", "detached")
 	if err != nil {
 		return err
 	}
@@ -77,8 +78,15 @@ func (pg *Pages) sign(w http.ResponseWriter, r *kit.Request) error {
 	defer cancel()
 	_, stamp := form.Parts["timestamp"]
 	order := signing.Order{Key: key, Stamp: stamp, Requester: r.Session.Principal.Requester(), Client: r.ClientAddr()}
-	file, err := pg.Signer.File(ctx, signing.FileOrder{Order: order}, signing.Upload{Body: form.File, Size: -1, Name: name})
+	upload := signing.FileOrder{Order: order}
+	if _, detached := form.Parts["detached"]; detached {
+		upload.Format = "cms"
+	}
+	file, err := pg.Signer.File(ctx, upload, signing.Upload{Body: form.File, Size: -1, Name: name})
 	if refused := refusal.As(err); refused != nil {
+		if cause, _, malformed := strings.Cut(refused.Detail, "; format=cms"); malformed { // the cure of the API
+			return refuse(r.Lang.Text("sign.malformed", kit.Untrusted(cause)))
+		}
 		return refuse(r.Lang.Message(refused.Detail))
 	}
 	switch {

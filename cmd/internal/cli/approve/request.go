@@ -155,6 +155,18 @@ func (g *Request) sign(ctx context.Context, action string, acts []string, canoni
 // open reports whether a proposal still waits for votes or for its run.
 func (a *Proposal) open() bool { return a.State == admin.Pending || a.State == admin.Approved }
 
+// Follow treats an earlier request as [Request.Run] treats a new one.
+func (g *Request) Follow(c *cobra.Command, id string) error {
+	a, _, err := fetchApproval(c.Context(), &g.API, id)
+	if err != nil {
+		return err
+	}
+	if a.State == admin.Pending && !g.Wait {
+		return exit.Errorf(exit.Pending, "%s %s", plaintext.Visible(a.ID), g.stage(c.Context(), a))
+	}
+	return g.Await(c, a)
+}
+
 // Await follows a proposal to its end.
 func (g *Request) Await(c *cobra.Command, a *Proposal) error {
 	id := a.ID

@@ -8,11 +8,13 @@ import (
 	"io/fs"
 	"net/url"
 	"os"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
 
 	"chancery/admin"
+	"chancery/audit"
 	"chancery/cmd/internal/cli/approve"
 	"chancery/cmd/internal/cli/command"
 	"chancery/internal/api"
@@ -43,8 +45,9 @@ func Command() *cobra.Command {
   chancery connect web --for acme --domains web.example.internal --wait
   chancery connect --request 4f2a9c1b7d3e5a60`,
 		RunE: func(c *cobra.Command, args []string) (err error) {
+			o.Done = func(a *approve.Proposal) error { return o.printLines(c, a.ID) }
 			if o.request != "" && len(args) == 0 {
-				return o.printLines(c, o.request)
+				return o.Follow(c, o.request)
 			}
 			if o.request != "" {
 				return exit.Errorf(exit.Usage, "--request shows the lines of an earlier request; leave NAME out")
@@ -59,7 +62,7 @@ func Command() *cobra.Command {
 	f := c.Flags()
 	f.StringVar(&o.use, "for", string(acts.Encryption), "what the program does: encryption, encrypt-only, decrypt-only, signing or acme")
 	f.StringVar(&o.wish.Key, "key", "", "the key to use or to generate; default NAME")
-	f.StringVar(&o.wish.Purpose, "purpose", "", "of a new signing key: code (the default), document or digest")
+	f.StringVar(&o.wish.Purpose, "purpose", "", "of a new signing key: code (the default), document, digest or openpgp")
 	f.StringVar(&o.wish.Algorithm, "algorithm", "", "of a new signing key; default P-256")
 	f.IntVar(&o.wish.Days, "days", 0, "how long the credential is valid; default 365, and 7 for an external account key")
 	f.BoolVar(&o.wish.AWS, "aws", false, "the program uses the AWS KMS API; generates the key aws-access if there is none")
@@ -75,6 +78,13 @@ func Command() *cobra.Command {
 
 func (o *connection) ask(c *cobra.Command) error {
 	o.wish.Use = acts.Use(strings.ToLower(o.use))
+	o.wish.Purpose = strings.ToLower(o.wish.Purpose)
+	if o.wish.Purpose == string(acts.Encryption) {
+		o.wish.Purpose = audit.PurposeSealing.String()
+	}
+	if !c.Flags().Changed("for") && slices.Contains(connect.SigningPurposes, o.wish.Purpose) {
+		o.wish.Use = acts.Signing
+	}
 	token := admin.PlanToken()
 	if o.wish.Use != acts.ACME {
 		o.wish.TokenDigest = admin.TokenDigest(token)
@@ -99,7 +109,6 @@ func (o *connection) ask(c *cobra.Command) error {
 			return fmt.Errorf("--out: %w", err)
 		}
 	}
-	o.Done = func(a *approve.Proposal) error { return o.printLines(c, a.ID) }
 	err := o.Run(c, admin.ConnectProgram, p)
 	if o.ID == "" && p.Use != acts.ACME && !dry {
 		return errors.Join(err, os.Remove(o.out))
@@ -110,13 +119,13 @@ func (o *connection) ask(c *cobra.Command) error {
 			again += " --out " + plaintext.ShellQuote(o.out)
 			fmt.Fprintf(c.OutOrStdout(), "The API token is in %s, and works once they have approved. ", o.out)
 		}
-		fmt.Fprintf(c.OutOrStdout(), "The lines to paste:\n\n  %s\n\n", again)
+		fmt.Fprintf(c.OutOrStdout(), "Then this prints the lines to paste:\n\n  %s\n\n", again)
 	}
 	return err
 }
 
 func (o *connection) printLines(c *cobra.Command, id string) error {
-	if o.JSON && o.request == "" {
+	if o.JSON {
 		return nil // the request has been printed
 	}
 	var setup api.Connection
@@ -128,8 +137,8 @@ func (o *connection) printLines(c *cobra.Command, id string) error {
 		return err
 	}
 	if len(setup.Recipes) == 0 {
-		return fmt.Errorf("request %s is not done, or its external account key is used or has expired; see %s approve show %[1]s",
-			plaintext.Visible(id), command.Program())
+		return fmt.Errorf("the external account key of this request is used, revoked or has expired; %s acme eab create makes another",
+			command.Program())
 	}
 	var text strings.Builder
 	for _, r := range setup.Recipes {
