@@ -141,7 +141,7 @@ func (m *Machines) ByToken(ctx context.Context, token string) (Principal, error)
 func MACKey(token string) ([]byte, error) {
 	_, secret, ok := strings.Cut(strings.TrimPrefix(token, tokenPrefix), "_")
 	if !ok || !strings.HasPrefix(token, tokenPrefix) || len(secret) != 64 {
-		return nil, errors.New("it is not a machine API token; chancery service-account new-token creates one")
+		return nil, errors.New("it is not the API token of a service account; chancery service-account new-token creates one")
 	}
 	sum := sha256.Sum256([]byte(secret))
 	return macKey(sum), nil
@@ -319,10 +319,10 @@ func (m *Machines) AddCertificate(
 func (m *Machines) mayPut(ctx context.Context, by Principal, one Machine, lifetime time.Duration) error {
 	if !machineName.MatchString(one.Name) {
 		return refusal.New(refusal.BadProposal, "name",
-			"a machine's name must be 1 to 63 of a-z, 0-9, '.', '_', '-', starting with a letter or digit")
+			"a service account's name must be 1 to 63 of a-z, 0-9, '.', '_', '-', starting with a letter or digit")
 	}
 	if lifetime < time.Minute || lifetime > MaxMachineLife {
-		return refusal.New(refusal.BadProposal, "lifetime", "a machine's access must last 1m to %s", MaxMachineLife)
+		return refusal.New(refusal.BadProposal, "lifetime", "a service account's access must last 1m to %s", MaxMachineLife)
 	}
 	if err := CheckAssignments(one.Roles); err != nil {
 		return refusal.New(refusal.BadProposal, "roles", "%v", err)
@@ -333,7 +333,7 @@ func (m *Machines) mayPut(ctx context.Context, by Principal, one Machine, lifeti
 	for _, a := range one.Roles {
 		if !by.mayGive(a) {
 			return refusal.New(refusal.NotAllowed, "roles",
-				"%s cannot give the role %s to a machine: an administrator can give %v, and their own permissions",
+				"%s cannot give the role %s to a service account: an administrator can give %v, and their own permissions",
 				by.Requester(), a, machineRoles)
 		}
 	}
@@ -344,12 +344,12 @@ func (m *Machines) mayPut(ctx context.Context, by Principal, one Machine, lifeti
 	for _, o := range live {
 		if o.Name == one.Name {
 			return refusal.New(refusal.Closed, "name",
-				"machine %s already has access, as %s; choose another name, or revoke that first",
+				"service account %s already has access, as %s; choose another name, or revoke that first",
 				o.Name, o.ID)
 		}
 	}
 	if len(live) >= maxMachines {
-		return refusal.New(refusal.Closed, "", "%d machines already have access; revoke some", maxMachines)
+		return refusal.New(refusal.Closed, "", "%d service accounts already have access; revoke some", maxMachines)
 	}
 	return nil
 }
@@ -366,7 +366,8 @@ func (m *Machines) put(ctx context.Context, by Principal, one Machine, lifetime 
 	one.Expires = one.Created.Add(lifetime.Truncate(time.Second))
 	_, err := m.Ledger.Append(ctx, one.event("granted", by, ""), PutMachine{one})
 	if errors.Is(err, audit.ErrExists) {
-		return one, refusal.New(refusal.Closed, "", "the certificate or the name already belongs to another machine; revoke that first")
+		return one, refusal.New(refusal.Closed, "",
+			"the certificate or the name already belongs to another service account; revoke that first")
 	}
 	if err != nil {
 		return one, fmt.Errorf("recording a machine: %w", err)
@@ -423,18 +424,18 @@ func (m *Machines) Revoke(ctx context.Context, by Principal, id, reason string) 
 	}
 	one, err := m.Storage.Machine(ctx, id)
 	if errors.Is(err, audit.ErrNotFound) {
-		return refusal.New(refusal.NoSuchItem, "id", "there is no machine with this id")
+		return refusal.New(refusal.NoSuchItem, "id", "there is no service account with this id")
 	}
 	if err != nil {
 		return fmt.Errorf("reading a machine: %w", err)
 	}
 	if !one.RevocableBy(by) {
-		return refusal.New(refusal.NotAllowed, "id", "machine %s belongs to %s; only its owner or an administrator can revoke it",
+		return refusal.New(refusal.NotAllowed, "id", "service account %s belongs to %s; only its owner or an administrator can revoke it",
 			one.Name, one.Owner)
 	}
 	_, err = m.Ledger.Append(ctx, one.event("revoked", by, reason), RevokeMachine{ID: id, At: m.now()})
 	if errors.Is(err, audit.ErrConflict) {
-		return refusal.New(refusal.Closed, "id", "machine %s is already revoked", one.Name)
+		return refusal.New(refusal.Closed, "id", "service account %s is already revoked", one.Name)
 	}
 	if err != nil {
 		return fmt.Errorf("recording the revocation of a machine: %w", err)

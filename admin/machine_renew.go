@@ -98,10 +98,10 @@ func (m *Machines) DueForRenewal(ctx context.Context) (due []Machine, err error)
 func (m *Machines) MayRenew(ctx context.Context, p RenewMachinesParameters) error {
 	now := m.now()
 	if len(p.Machines) == 0 || len(p.Machines) > MaxRenewed {
-		return refusal.New(refusal.BadProposal, "machines", "name 1 to %d machines", MaxRenewed)
+		return refusal.New(refusal.BadProposal, "machines", "name 1 to %d service accounts", MaxRenewed)
 	}
 	if life := p.Until.Sub(now); life < time.Minute || life > MaxMachineLife+maxSkew {
-		return refusal.New(refusal.BadProposal, "until", "a machine's access must last 1m to %s", MaxMachineLife)
+		return refusal.New(refusal.BadProposal, "until", "a service account's access must last 1m to %s", MaxMachineLife)
 	}
 	live, err := m.Storage.LiveMachines(ctx, now)
 	if err != nil {
@@ -113,7 +113,8 @@ func (m *Machines) MayRenew(ctx context.Context, p RenewMachinesParameters) erro
 			return err
 		}
 		if at := slices.IndexFunc(live, func(o Machine) bool { return o.Name == one.Name && o.ID != one.ID }); at >= 0 {
-			return refusal.New(refusal.Closed, "name", "machine %s already has access, as %s; choose another name, or revoke that first",
+			return refusal.New(refusal.Closed, "name",
+				"service account %s already has access, as %s; choose another name, or revoke that first",
 				one.Name, live[at].ID)
 		}
 		live = append(live, one)
@@ -129,18 +130,19 @@ func (m *Machines) renewable(ctx context.Context, asked RenewedMachine, until ti
 	}
 	is := one.Renewed()
 	if err != nil || is.Name != asked.Name || is.Owner != asked.Owner || !slices.Equal(is.Roles, asked.Roles) {
-		return one, refusal.New(refusal.NoSuchItem, "id", "there is no machine with this id")
+		return one, refusal.New(refusal.NoSuchItem, "id", "there is no service account with this id")
 	}
 	roles, err := m.rolesOf(ctx, one)
 	switch {
 	case err != nil:
 		return one, err
 	case !one.Revoked.IsZero():
-		return one, refusal.New(refusal.Closed, "id", "machine %s is already revoked", one.Name)
+		return one, refusal.New(refusal.Closed, "id", "service account %s is already revoked", one.Name)
 	case len(roles) == 0:
-		return one, refusal.New(refusal.Closed, "id", "the owner of machine %s may no longer grant its roles; create a new one", one.Name)
+		return one, refusal.New(refusal.Closed, "id",
+			"the owner of service account %s may no longer grant its roles; create a new one", one.Name)
 	case !until.After(one.Expires):
-		return one, refusal.New(refusal.Closed, "until", "machine %s already has access until %s",
+		return one, refusal.New(refusal.Closed, "until", "service account %s already has access until %s",
 			one.Name, one.Expires.Format(time.RFC3339))
 	}
 	return one, nil

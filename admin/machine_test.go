@@ -109,7 +109,7 @@ func TestMachine(t *testing.T) {
 	if err := m.Revoke(ctx, officer("dan", adm), one.ID, "test"); !refused(err, refusal.Closed, "already revoked") {
 		t.Errorf("revoked twice: %v", err)
 	}
-	if err := m.Revoke(ctx, officer("dan", adm), "0123456789abcdef", "test"); !refused(err, refusal.NoSuchItem, "no machine") {
+	if err := m.Revoke(ctx, officer("dan", adm), "0123456789abcdef", "test"); !refused(err, refusal.NoSuchItem, "no service account") {
 		t.Errorf("one that is not there: %v", err)
 	}
 	if n := r.leaves(audit.OpMachine) - before; n != 2 {

@@ -89,3 +89,29 @@ func TestLoginWithToken(t *testing.T) {
 	refuses(t, exit.Config, "not logged in", "whoami")
 	refuses(t, exit.Usage, "no context one", "whoami", "--context", "one")
 }
+
+func TestLoginWithVariables(t *testing.T) {
+	t.Setenv("CHANCERY_CONFIG_DIR", t.TempDir())
+	shop, fingerprint := serveLogin(t, "shop")
+	other, _ := serveLogin(t, "shop")
+	t.Setenv("CHANCERY_TOKEN", "shop")
+	prints(t, "", "as shop", "login", "--server", shop, "--fingerprint", fingerprint)
+	refuses(t, exit.Usage, "CHANCERY_TOKEN is set", "login")
+	t.Setenv("CHANCERY_URL", other)
+	refuses(t, exit.Usage, "names another server", "login", shop)
+	prints(t, "", "Logged in to "+other, "login", "--fingerprint", fingerprint, "--context", "two")
+	prints(t, "", "shop\n", "context", "token", "two")
+	t.Setenv("CHANCERY_TOKEN", "revoked")
+	refuses(t, exit.Auth, "came from CHANCERY_TOKEN", "whoami")
+	prints(t, "", "CHANCERY_TOKEN is still set", "logout", "two")
+}
+
+func TestProgramsLoginLeavesAPersonsCurrent(t *testing.T) {
+	t.Setenv("CHANCERY_CONFIG_DIR", t.TempDir())
+	shop, fingerprint := serveLogin(t, "shop")
+	person, _ := serveLogin(t, "chl_ada")
+	prints(t, "chl_ada", "context is mine", "login", person, "--fingerprint", fingerprint, "--context", "mine", "--token-file", "-")
+	prints(t, "shop", "context is still mine", "login", shop, "--fingerprint", fingerprint, "--context", "shop", "--token-file", "-")
+	prints(t, "", "(context mine)", "whoami")
+	prints(t, "", "machine:shop", "whoami", "--context", "shop")
+}

@@ -44,6 +44,11 @@ func TestSuggestions(t *testing.T) {
 		"cert list --limt 3":        "(did you mean --limit?); see chancery cert list --help",
 		"cert list -json":           "(did you mean --json?)",
 		"context use":               "see chancery context use --help",
+		"context rm x":              "(did you mean chancery logout NAME?)",
+		"key delete k":              "(did you mean destroy?)",
+		"rotate":                    "key rotate",
+		"whoami x":                  "usage: chancery whoami",
+		"cert list --limit x":       `--limit takes a whole number, not "x"`,
 		"cert list --sort shoesize": "allowed: newest",
 	} {
 		refuses(t, exit.Usage, want, strings.Fields(line)...)
@@ -150,4 +155,21 @@ func TestReasonReachesTheOfficers(t *testing.T) {
 	if err := cmdline.Execute(t.Context(), c, args); err != nil || !strings.Contains(shown.String(), `"reason":"ticket 4711"`) {
 		t.Errorf("%v\n%s", err, &shown)
 	}
+}
+
+func TestErrorsHideTokens(t *testing.T) {
+	token := "chy_4f2a9c07d1e35b68_" + strings.Repeat("ab", 32)
+	refuses(t, exit.Usage, `unknown command "chy_…"`, token)
+	refuses(t, exit.Usage, `unknown command "chl_…"`, "chl_"+strings.Repeat("ab", 32))
+	refuses(t, exit.Auth, "take the name of a file", "login", "https://127.0.0.1:1", "--token-file", token)
+}
+
+func TestEncryptionContext(t *testing.T) {
+	server := newRecordingServer(t)
+	run := func(code int, says, line string) {
+		refuses(t, code, says, append(strings.Fields(line), server.flags...)...)
+	}
+	run(exit.Usage, "two values", "encrypt - --key k --encryption-context c=1 --context c=2")
+	run(exit.Usage, "two values", "encrypt - --key k --encryption-context c=1,c=2")
+	run(exit.Verify, `does not have "c="`, "decrypt testdata/empty.sealed --out - --encryption-context c=")
 }

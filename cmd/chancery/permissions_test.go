@@ -79,7 +79,7 @@ var arguments = map[string]string{
 	"service-account add-certificate": "ci --cert PUB --role signer",
 	"service-account new-token":       "ci --role signer",
 	"service-account renew":           "ci",
-	"service-account revoke":          "4f2a9c07d1e35b68 --reason x",
+	"service-account revoke":          "4f2a9c07d1e35b68 --reason x | ci --reason x",
 	"notices test":                    "ops", "people accept": "4f2a9c07d1e35b68", "people add": "dan --public PUB --role signer",
 	"people change": "--file ROSTER", "people invite": "dan --role signer", "people quorum": "--approvals 3",
 	"people remove": "cyd", "people roles": "cyd --role signer", "people withdraw": "4f2a9c07d1e35b68", "sign": "PUB",

@@ -25,7 +25,15 @@ func Context() (context.Context, context.CancelFunc) {
 }
 
 // Execute runs the command that args name. The errors for an unknown command and for wrong arguments carry [exit.Usage].
+// No error shows a token.
 func Execute(ctx context.Context, root *cobra.Command, args []string) error {
+	if err := execute(ctx, root, args); err != nil {
+		return withoutTokens{err}
+	}
+	return nil
+}
+
+func execute(ctx context.Context, root *cobra.Command, args []string) error {
 	if err := refuseUnknownCommand(root, args); err != nil {
 		return err
 	}
@@ -37,6 +45,9 @@ func Execute(ctx context.Context, root *cobra.Command, args []string) error {
 	}
 	if exit.Code(err) == exit.Usage {
 		return err
+	}
+	if strings.Contains(err.Error(), "arg(s)") || strings.HasPrefix(err.Error(), "unknown command") {
+		return exit.Errorf(exit.Usage, "wrong number of arguments; usage: %s; see %s --help", ran.UseLine(), ran.CommandPath())
 	}
 	return exit.Errorf(exit.Usage, "%w; see %s --help", err, ran.CommandPath())
 }

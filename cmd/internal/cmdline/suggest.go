@@ -1,10 +1,12 @@
 package cmdline
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"maps"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -34,7 +36,49 @@ func suggestCommand(group *cobra.Command, word string) string {
 	if meant := names[habits[word]]; meant != "" {
 		names[word] = meant
 	}
-	return suggest(word, names)
+	if word == "remove" || habits[word] == "remove" {
+		if group.Name() == "context" {
+			return " (did you mean " + group.Root().Name() + " logout NAME?)"
+		}
+		names[word] = cmp.Or(names["remove"], names["destroy"], names["revoke"])
+		maps.DeleteFunc(names, func(_, shown string) bool { return shown == "" })
+	}
+	return cmp.Or(suggest(word, names), suggestBelow(group, word))
+}
+
+// suggestBelow names the commands one level down that have this name, if they are few.
+func suggestBelow(group *cobra.Command, word string) string {
+	var found []string
+	for _, c := range group.Commands() {
+		if slices.ContainsFunc(c.Commands(), func(sub *cobra.Command) bool { return sub.Name() == word && !sub.Hidden }) {
+			found = append(found, c.Name()+" "+word)
+		}
+	}
+	if len(found) == 0 || len(found) > 4 {
+		return ""
+	}
+	return fmt.Sprintf(" (did you mean %s?)", strings.Join(found, " or "))
+}
+
+// inPlainWords rewords the error for a flag's value that strconv could not read.
+func inPlainWords(err error) error {
+	invalid, isValue := errors.AsType[*pflag.InvalidValueError](err)
+	number, isNumber := errors.AsType[*strconv.NumError](err)
+	if !isValue || !isNumber {
+		return err
+	}
+	wanted := "a whole number"
+	switch {
+	case errors.Is(number, strconv.ErrRange):
+		wanted = "a number with fewer digits"
+	case number.Func == "ParseBool":
+		wanted = "true or false"
+	case number.Func == "ParseFloat":
+		wanted = "a number"
+	case number.Func == "ParseUint":
+		wanted = "a whole number from 0"
+	}
+	return fmt.Errorf("--%s takes %s, not %q", invalid.GetFlag().Name, wanted, number.Num)
 }
 
 func flagError(c *cobra.Command, err error) error {
@@ -52,7 +96,7 @@ func flagError(c *cobra.Command, err error) error {
 		}
 		hint = suggest(word, names)
 	}
-	return exit.Errorf(exit.Usage, "%w%s; see %s --help", err, hint, c.CommandPath())
+	return exit.Errorf(exit.Usage, "%w%s; see %s --help", inPlainWords(err), hint, c.CommandPath())
 }
 
 // suggest names what is nearest to a word. names leads from each known word to how it is shown.

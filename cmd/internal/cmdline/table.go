@@ -83,7 +83,7 @@ func fit(text string, width int, now time.Time) string {
 type grid [][]string
 
 // pasted are the headings of columns that people copy into commands, and that are therefore never cut.
-var pasted = []string{"NAME", "ID", "SERIAL", "ORDER", "ACCOUNT", "KID"}
+var pasted = []string{"NAME", "ID", "SERIAL", "ORDER", "ACCOUNT", "KID", "SERVER"}
 
 // minor are the headings of columns that give way first.
 var minor = []string{

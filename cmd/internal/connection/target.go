@@ -35,6 +35,12 @@ type Credential struct {
 	TokenFile  string `json:"-"`
 }
 
+// BrowserTokenPrefix begins the token of a login that a person confirmed in the browser.
+const BrowserTokenPrefix = "chl_"
+
+// FromBrowser reports whether a person confirmed the credential in the browser.
+func (c Credential) FromBrowser() bool { return strings.HasPrefix(c.Token, BrowserTokenPrefix) }
+
 // Check refuses half of a pair.
 func (c Credential) Check() error {
 	if (c.ClientCert == "") != (c.ClientKey == "") {
@@ -60,10 +66,15 @@ type Target struct {
 
 // The variables. They are the same for all programs.
 const (
-	ContextVariable = "CHANCERY_CONTEXT"
-	ServerVariable  = "CHANCERY_URL"
-	rootsVariable   = "CHANCERY_ROOT"
+	ContextVariable   = "CHANCERY_CONTEXT"
+	ServerVariable    = "CHANCERY_URL"
+	TokenVariable     = "CHANCERY_TOKEN"
+	TokenFileVariable = "CHANCERY_TOKEN_FILE"
+	rootsVariable     = "CHANCERY_ROOT"
 )
+
+// LoggingIn is the Source of a target whose credential is being stored or removed.
+const LoggingIn = "login"
 
 // Flags adds the flags that all programs have.
 func (t *Target) Flags(f *pflag.FlagSet) {
@@ -165,8 +176,8 @@ func (t *Target) readVariables(h Habits) {
 	if !h.MixVariables && (h.Vouched || t.Credential != Credential{}) {
 		return
 	}
-	t.Token = cmp.Or(t.Token, os.Getenv("CHANCERY_TOKEN"))
-	t.TokenFile = cmp.Or(t.TokenFile, os.Getenv("CHANCERY_TOKEN_FILE"))
+	t.Token = cmp.Or(t.Token, os.Getenv(TokenVariable))
+	t.TokenFile = cmp.Or(t.TokenFile, os.Getenv(TokenFileVariable))
 	t.ClientCert = cmp.Or(t.ClientCert, os.Getenv("CHANCERY_CLIENT_CERT"))
 	t.ClientKey = cmp.Or(t.ClientKey, os.Getenv("CHANCERY_CLIENT_KEY"))
 }
@@ -202,12 +213,44 @@ func (t *Target) NoCredential() error {
 		t.Server, cmdline.Name())
 }
 
-// Unauthorized adds the cure to the error for a stored credential that the server refuses.
+// Unauthorized adds to the error for a credential that the server refuses where it came from, and the cure for a stored one.
 func (t *Target) Unauthorized(err error) error {
-	if !t.stored {
+	origin := t.origin()
+	switch {
+	case origin == "":
 		return err
+	case t.stored && t.FromBrowser():
+		return fmt.Errorf("%w; the credential came from %s; log in again: %s login --context %s", err, origin, cmdline.Name(), t.Context)
+	case t.stored && t.Token != "":
+		return fmt.Errorf("%w; the credential came from %s; store a valid token: %s login --context %s --token-file FILE",
+			err, origin, cmdline.Name(), t.Context)
 	}
-	return fmt.Errorf("%w; log in again: %s login --context %s", err, cmdline.Name(), t.Context)
+	return fmt.Errorf("%w; the credential came from %s", err, origin)
+}
+
+// origin names the flag, variable, folder or context that gave the credential, or returns "".
+func (t *Target) origin() string {
+	either := func(value, variable, flag string) string {
+		if value == os.Getenv(variable) {
+			return variable
+		}
+		return flag
+	}
+	switch {
+	case t.stored:
+		return "the context " + t.Context
+	case t.Source == LoggingIn:
+		return ""
+	case t.As != "":
+		return "--officer-key"
+	case t.ClientCert != "":
+		return either(t.ClientCert, "CHANCERY_CLIENT_CERT", "--client-cert")
+	case t.Token != "":
+		return either(t.Token, TokenVariable, "--token")
+	case t.TokenFile != "":
+		return either(t.TokenFile, TokenFileVariable, "the file "+t.TokenFile)
+	}
+	return ""
 }
 
 // Bearer returns the API token, or "" if there is none. It is read each time, so that a program that keeps running gets the
@@ -233,6 +276,10 @@ func (t *Target) Bearer() (string, error) {
 		return "", exit.Errorf(exit.Usage, "only login reads a token from standard input; log in, or set CHANCERY_TOKEN")
 	}
 	text, err := ReadFile(t.TokenFile)
+	if err != nil && cmdline.HasToken(t.TokenFile) {
+		return "", exit.Errorf(exit.Auth, "API token: --token-file and %s take the name of a file; put the token itself in %s",
+			TokenFileVariable, TokenVariable)
+	}
 	if err != nil {
 		return "", exit.Errorf(exit.Auth, "API token: %w", err)
 	}
@@ -333,7 +380,7 @@ func ParseServer(text string) (string, error) {
 
 // CredentialVariable names a variable that is set and comes before the credential of the current context, or returns "".
 func CredentialVariable() string {
-	for _, name := range []string{"CHANCERY_CLIENT_CERT", "CHANCERY_TOKEN", "CHANCERY_TOKEN_FILE"} {
+	for _, name := range []string{"CHANCERY_CLIENT_CERT", TokenVariable, TokenFileVariable} {
 		if os.Getenv(name) != "" {
 			return name
 		}

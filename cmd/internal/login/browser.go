@@ -27,9 +27,8 @@ import (
 
 // The server's side of this file is package admin/logins.
 const (
-	loginsPath  = "/api/v1/logins"
-	tokenPrefix = "chl_"
-	pollEvery   = time.Second
+	loginsPath = "/api/v1/logins"
+	pollEvery  = time.Second
 	// maxFailures is how many polls in a row may fail, as they do while a node restarts.
 	maxFailures = 30
 )
@@ -57,7 +56,7 @@ func (cs Commands) post(ctx context.Context, to connection.Target, path string, 
 func (a *attempt) inBrowser(c *cobra.Command) (string, error) {
 	var secret [32]byte
 	rand.Read(secret[:]) // never fails
-	token := tokenPrefix + hex.EncodeToString(secret[:])
+	token := connection.BrowserTokenPrefix + hex.EncodeToString(secret[:])
 	digest := sha256.Sum256([]byte(token))
 	var shown invitation
 	ask := map[string]string{"token_sha256": hex.EncodeToString(digest[:]), "device": deviceName()}
@@ -136,10 +135,10 @@ func openBrowser(link, server string) {
 
 // endAtServer revokes the login of a context, if a person confirmed it in the browser and it still works.
 func (cs Commands) endAtServer(ctx context.Context, stored *connection.Context) error {
-	if !strings.HasPrefix(stored.Token, tokenPrefix) {
+	if !stored.FromBrowser() {
 		return nil
 	}
-	to := connection.Target{Server: stored.Server, Roots: stored.RootsFile(), Credential: stored.Credential, Source: "logout"}
+	to := connection.Target{Server: stored.Server, Roots: stored.RootsFile(), Credential: stored.Credential, Source: connection.LoggingIn}
 	who, err := cs.identify(ctx, to)
 	if err == nil {
 		err = cs.post(ctx, to, loginsPath+"/"+url.PathEscape(who.Login)+"/revoke", map[string]string{}, &struct{}{})

@@ -2,6 +2,7 @@ package login
 
 import (
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -20,12 +21,12 @@ func (cs Commands) Contexts() *cobra.Command {
 		Args: cobra.ExactArgs(1), ValidArgsFunction: CompleteNames, RunE: cs.use,
 	}
 	token := &cobra.Command{
-		Use: "token [URL]", Short: "Print the API token of the current context, or of a server's",
+		Use: "token [NAME|URL]", Short: "Print the API token of a context; default: the current one",
 		Example: "  context token https://ca.example", Args: cobra.MaximumNArgs(1),
 		RunE: printOf("API token", func(stored *connection.Context) string { return stored.Token }),
 	}
 	roots := &cobra.Command{
-		Use: "roots [URL]", Short: "Print the path of the roots of the current context, or of a server's",
+		Use: "roots [NAME|URL]", Short: "Print the path of the roots of a context; default: the current one",
 		Example: "  context roots https://ca.example", Args: cobra.MaximumNArgs(1),
 		RunE: printOf("roots of its own", (*connection.Context).RootsFile),
 	}
@@ -65,12 +66,19 @@ func ofServer(args []string) (*connection.Context, error) {
 	if len(args) == 0 {
 		return named("")
 	}
+	byName, unknown := connection.Load(args[0])
+	if unknown == nil {
+		return byName, nil
+	}
 	server, err := connection.ParseServer(args[0])
 	if err != nil {
 		return nil, err
 	}
 	stored, err := connection.ForServer(server)
 	if err == nil && stored == nil {
+		if !strings.ContainsAny(args[0], ".:") {
+			return nil, unknown
+		}
 		err = exit.Errorf(exit.Usage, "you are not logged in to %s; run: %s login %[1]s --fingerprint SHA256", server, cmdline.Name())
 	}
 	return stored, err

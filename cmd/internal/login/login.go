@@ -48,8 +48,9 @@ func (cs Commands) Login() *cobra.Command {
 	c := &cobra.Command{
 		Use: "login [URL] --fingerprint SHA256", Short: "Log in to a server, and make it the default of all commands",
 		Long: "Stores the server, its root certificate and your credential as a named context. Get the root's fingerprint from\n" +
-			"somebody you trust. Without URL, it logs in to the current context again.\n\n" +
-			"People get a link and a code, and confirm in a browser on any device. Programs give --token-file.",
+			"somebody you trust. Without URL or CHANCERY_URL, it logs in to the current context again.\n\n" +
+			"People get a link and a code, and confirm in a browser on any device. Programs give --token-file,\n" +
+			"or set CHANCERY_TOKEN or CHANCERY_TOKEN_FILE.",
 		Example: "  login https://ca.example --fingerprint AB:CD:…\n" +
 			"  login https://ca.example --fingerprint AB:CD:… --token-file token.txt\n" +
 			"  login https://test.example --roots root.pem --token-file - --context test",
@@ -58,6 +59,7 @@ func (cs Commands) Login() *cobra.Command {
 	f := c.Flags()
 	f.StringSliceVar(&a.fingerprints, "fingerprint", nil, "`SHA256` of the root certificate; repeat it while a root is being replaced")
 	f.StringVar(&a.Roots, "roots", "", "PEM `FILE` of the roots, instead of --fingerprint; default: those stored before, or the system's")
+	f.StringVar(&a.Server, "server", "", "`URL` of the server, instead of the argument (CHANCERY_URL)")
 	f.StringVar(&a.Context, "context", "", "`NAME` for this login; default: the server's host")
 	f.StringVar(&a.TokenFile, "token-file", "", "log in with the API token in this `FILE`, or - for standard input")
 	f.StringVar(&a.ClientCert, "client-cert", "", "log in to listen.admin with the client certificate in this PEM `FILE`")
@@ -85,8 +87,17 @@ func (a *attempt) run(c *cobra.Command, args []string) error {
 	if err := a.checkCredential(); err != nil {
 		return err
 	}
+	if a.Server != "" {
+		args = append(args, a.Server)
+	}
+	if len(args) > 1 {
+		return exit.Errorf(exit.Usage, "give the URL once: as the argument, or with --server")
+	}
 	previous, err := a.chooseContext(args)
 	if err != nil {
+		return err
+	}
+	if err := a.readTokenVariables(c, len(args) > 0); err != nil {
 		return err
 	}
 	if _, err := connection.Prepare(); err != nil {
@@ -95,7 +106,7 @@ func (a *attempt) run(c *cobra.Command, args []string) error {
 	if a.RootsPEM, err = a.chooseRoots(c.Context(), previous); err != nil {
 		return err
 	}
-	a.Source = "login"
+	a.Source = connection.LoggingIn
 	if err := a.getCredential(c); err != nil {
 		return err
 	}
@@ -107,20 +118,68 @@ func (a *attempt) run(c *cobra.Command, args []string) error {
 	if err := stored.Save(a.RootsPEM); err != nil {
 		return err
 	}
-	if err := stored.Use(); err != nil {
+	if err := a.announce(c, &stored, who); err != nil {
 		return err
 	}
-	fmt.Fprintf(c.OutOrStdout(), "Logged in to %s as %s%s. The current context is %s.\n",
-		a.Server, plaintext.Visible(stored.Identity), until(stored.Expires), stored.Name)
 	if previous != nil && previous.Identity != stored.Identity {
 		fmt.Fprintf(c.ErrOrStderr(), "It replaces the login as %s. To keep several, give each a name with --context.\n",
 			plaintext.Visible(previous.Identity))
 	}
-	a.noteOverrides(c, &stored)
 	if previous != nil && previous.Token != stored.Token {
 		previous.Pinned = stored.Pinned
 		_ = a.endAtServer(c.Context(), previous) // nobody has its token any more, and it expires
 	}
+	return nil
+}
+
+// announce makes a stored login the current one, and says so. A program's login that was given a name leaves a person's in place.
+func (a *attempt) announce(c *cobra.Command, stored *connection.Context, who identity) error {
+	done := fmt.Sprintf("Logged in to %s as %s%s.", a.Server, plaintext.Visible(stored.Identity), until(stored.Expires))
+	ofProgram := strings.HasPrefix(who.Requester, "machine:") && !isPersons(stored)
+	current, _ := connection.Current() // one that cannot be read is replaced
+	if ofProgram && c.Flags().Changed("context") && current != nil && isPersons(current) {
+		fmt.Fprintf(c.OutOrStdout(), "%s The current context is still %s.\n"+
+			"To use this login, give --context %s, or run: %s context use %[3]s\n",
+			done, current.Name, stored.Name, cmdline.Name())
+		return nil
+	}
+	if err := stored.Use(); err != nil {
+		return err
+	}
+	fmt.Fprintf(c.OutOrStdout(), "%s The current context is %s.\n", done, stored.Name)
+	a.noteOverrides(c, stored)
+	return nil
+}
+
+func isPersons(stored *connection.Context) bool {
+	return stored.FromBrowser() || stored.As != "" || stored.Identity == plaintext.Requester("admin-token")
+}
+
+// readTokenVariables takes the token from the environment if no flag gives a credential, unless it may be for another server.
+func (a *attempt) readTokenVariables(c *cobra.Command, urlGiven bool) error {
+	token := os.Getenv(connection.TokenVariable)
+	file := os.Getenv(connection.TokenFileVariable)
+	if a.Credential != (connection.Credential{}) || token+file == "" {
+		return nil
+	}
+	name := connection.TokenVariable
+	if token == "" {
+		name = connection.TokenFileVariable
+	}
+	variable := os.Getenv(connection.ServerVariable)
+	meant, _ := connection.ParseServer(variable)
+	switch {
+	case variable != "" && meant != a.Server:
+		return exit.Errorf(exit.Usage, "%s is set, but %s names another server; give --token-file, or unset %[1]s to log in with a browser",
+			name, connection.ServerVariable)
+	case variable == "" && !urlGiven:
+		return exit.Errorf(exit.Usage, "%s is set; give the server's URL to log in with it, or unset it to log in with a browser", name)
+	}
+	a.Token = token
+	if token == "" {
+		a.TokenFile = file
+	}
+	fmt.Fprintf(c.ErrOrStderr(), "Using the token from %s.\n", name)
 	return nil
 }
 
@@ -140,12 +199,19 @@ func (a *attempt) checkCredential() error {
 // chooseContext sets the name and the server. It returns the context that will be replaced, if that is for the same server.
 func (a *attempt) chooseContext(args []string) (previous *connection.Context, err error) {
 	if len(args) == 0 {
-		if previous, err = named(a.Context); err != nil {
+		variable := os.Getenv(connection.ServerVariable)
+		meant, _ := connection.ParseServer(variable)
+		byName := cmp.Or(a.Context, os.Getenv(connection.ContextVariable)) != ""
+		previous, err = named(a.Context)
+		switch {
+		case err == nil && (variable == "" || byName || meant == previous.Server):
+			a.Context = previous.Name
+			a.Server = previous.Server
+			return previous, nil
+		case variable == "":
 			return nil, fmt.Errorf("give the URL of the server: %w", err)
 		}
-		a.Context = previous.Name
-		a.Server = previous.Server
-		return previous, nil
+		args = []string{variable}
 	}
 	if a.Server, err = connection.ParseServer(args[0]); err != nil {
 		return nil, err
@@ -207,7 +273,7 @@ func (a *attempt) getCredential(c *cobra.Command) (err error) {
 	switch {
 	case a.TokenFile == "-":
 		a.Token, err = readToken(c)
-	case a.TokenFile != "":
+	case a.TokenFile != "" || a.Token != "":
 		a.Token, err = a.Bearer()
 	case a.Credential == connection.Credential{}:
 		a.Token, err = a.inBrowser(c)
@@ -274,11 +340,17 @@ func named(name string) (*connection.Context, error) {
 func (cs Commands) Logout() *cobra.Command {
 	var name string
 	c := &cobra.Command{
-		Use: "logout", Short: "Log out of a server",
+		Use: "logout [NAME]", Short: "Log out of a server",
 		Long:    "Removes the context, and revokes a login that you confirmed in the browser. An API token stays valid.",
-		Example: "  logout\n  logout --context test",
-		Args:    cobra.NoArgs, PreRunE: refuseInherited,
-		RunE: func(c *cobra.Command, _ []string) error {
+		Example: "  logout\n  logout test",
+		Args:    cobra.MaximumNArgs(1), ValidArgsFunction: CompleteNames, PreRunE: refuseInherited,
+		RunE: func(c *cobra.Command, args []string) error {
+			if len(args) > 0 {
+				if name != "" || args[0] == "" {
+					return exit.Errorf(exit.Usage, "name one context: as the argument, or with --context")
+				}
+				name = args[0]
+			}
 			stored, err := named(name)
 			if err != nil {
 				return err
@@ -291,6 +363,9 @@ func (cs Commands) Logout() *cobra.Command {
 				return fmt.Errorf("the context is removed, but its login stays valid%s: %w", until(stored.Expires), unrevoked)
 			}
 			_, err = fmt.Fprintf(c.OutOrStdout(), "Logged out of %s. The context %s is removed.\n", stored.Server, stored.Name)
+			if variable := connection.CredentialVariable(); variable != "" {
+				fmt.Fprintf(c.ErrOrStderr(), "Note: %s is still set, and commands use it until you unset it.\n", variable)
+			}
 			return err
 		},
 	}

@@ -69,7 +69,7 @@ func (m FakeMachines) AddCertificate(
 
 func (m FakeMachines) Revoke(_ context.Context, _ admin.Principal, id, _ string) error {
 	if *m.fail == nil && id != ApprovalID {
-		return &refusal.Error{Code: refusal.NoSuchItem, Field: "id", Detail: "there is no machine with this id"}
+		return &refusal.Error{Code: refusal.NoSuchItem, Field: "id", Detail: "there is no service account with this id"}
 	}
 	return *m.fail
 }

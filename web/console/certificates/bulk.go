@@ -105,7 +105,7 @@ func (pg *Pages) countRevocable(ctx context.Context, v *kit.View, r *kit.Request
 	for _, why := range allowedReasons {
 		d.Reasons = append(d.Reasons, kit.Choice{Value: why.String(), Text: reasonText(v, why)})
 	}
-	d.Line = v.Site.Shell.Command("cert revoke --search " + kit.ShellQuote(q) + " --reason superseded")
+	d.Line = v.Site.Shell.Command("cert revoke --search " + kit.ShellQuote(q) + " --cause superseded")
 	return d, err
 }
 

@@ -87,7 +87,7 @@ func (s *Face) makeMachine(c web.Context) error {
 		return err
 	}
 	if body.Lifetime < 0 || body.Lifetime > web.MaxSeconds {
-		return problem.New(problem.BadProposal, "a machine's access must last 1m to %dh; in the API, lifetime is 60 to %d seconds",
+		return problem.New(problem.BadProposal, "a service account's access must last 1m to %dh; in the API, lifetime is 60 to %d seconds",
 			admin.MaxMachineLife/time.Hour, admin.MaxMachineLife/time.Second).At("/lifetime", "")
 	}
 	roles, err := web.ReadRoles(body.Roles)

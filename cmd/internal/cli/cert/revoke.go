@@ -147,7 +147,7 @@ func (v *revoker) run(c *cobra.Command, args []string) error {
 	v.r.Slow = true
 	var sum revocationView
 	if v.same && v.reason != ca.KeyCompromise.String() {
-		return exit.Errorf(exit.Usage, "--same-key requires --reason keyCompromise")
+		return exit.Errorf(exit.Usage, "--same-key requires --cause keyCompromise")
 	}
 	args, paths := files(args)
 	skipped, err := v.revokeFiles(c, paths, &sum)
@@ -265,15 +265,18 @@ func certRevoke() *cobra.Command {
 			"Serials are accepted as openssl, browsers and lists write them. Given a file, the certificate itself is sent: that\n" +
 			"also works for one that the database does not have, as after a restore. Every end-entity certificate in the\n" +
 			"file is revoked; the CA certificates of their chains are not.",
-		Example: "  chancery cert revoke 4F:2A:9C:07:D1:E3:5B:68 --reason superseded\n" +
-			"  chancery cert revoke server.pem --reason keyCompromise --same-key",
+		Example: "  chancery cert revoke 4F:2A:9C:07:D1:E3:5B:68 --cause superseded\n" +
+			"  chancery cert revoke server.pem --cause keyCompromise --same-key",
 		RunE: v.run,
 	}
 	v.flags(c)
 	c.Flags().BoolVar(&v.same, "same-key", false, "with keyCompromise: also revoke all other certificates that have the same keys")
-	c.Flags().StringVar(&v.reason, "reason", "unspecified",
+	c.Flags().StringVar(&v.reason, "cause", "unspecified",
 		"unspecified, keyCompromise, affiliationChanged, superseded, cessationOfOperation, "+
 			"certificateHold or privilegeWithdrawn (RFC 5280 §5.3.1)")
+	c.Flags().StringVar(&v.reason, "reason", "unspecified", "the released name of --cause")
+	c.Flags().Lookup("reason").Hidden = true
+	c.MarkFlagsMutuallyExclusive("cause", "reason") // beside --cause, people mean a text, as for ca revoke
 	return command.Needs(c, admin.RevokeCertificates)
 }
 

@@ -70,9 +70,9 @@ func (v *revoker) offerSameKey(c *cobra.Command, list []api.Summary) error {
 		}
 		serials = append(serials, which)
 	}
-	again := fmt.Sprintf("%s cert revoke --reason keyCompromise %s", command.Program(), strings.Join(serials[:min(len(serials), 5)], " "))
+	again := fmt.Sprintf("%s cert revoke --cause keyCompromise %s", command.Program(), strings.Join(serials[:min(len(serials), 5)], " "))
 	if len(serials) > 5 {
-		again = command.Program() + " cert revoke --reason keyCompromise --of-key CERTIFICATE.pem"
+		again = command.Program() + " cert revoke --cause keyCompromise --of-key CERTIFICATE.pem"
 	}
 	if v.same {
 		return fmt.Errorf("%d certificates with the same key were not revoked: you may not revoke them, or officers must", len(list))

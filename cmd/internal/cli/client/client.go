@@ -15,9 +15,11 @@ import (
 	"io"
 	"io/fs"
 	"net/http"
+	"os"
 	"path"
 	"path/filepath"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -83,6 +85,7 @@ func (r *Remote) Resolve() error {
 	}
 	if r.Dir == "" && !r.Named() && command.HasDevDir() {
 		r.Dir = command.DevDir
+		noteIgnoredVariable()
 	}
 	if r.Server == "" && r.Dir != "" {
 		return r.useDevDir()
@@ -99,6 +102,18 @@ func (r *Remote) Resolve() error {
 	r.Target = target
 	return nil
 }
+
+// noteIgnoredVariable says once that the development folder comes before a variable that is set.
+var noteIgnoredVariable = sync.OnceFunc(func() {
+	name := connection.CredentialVariable()
+	if os.Getenv(connection.ServerVariable) != "" {
+		name = connection.ServerVariable
+	}
+	if name != "" {
+		fmt.Fprintf(os.Stderr, "Note: using the development folder %s, not %s. To use the variables, give --server URL.\n",
+			command.DevDir, name)
+	}
+})
 
 func (r *Remote) useDevDir() error {
 	cfg, err := config.Load(filepath.Join(r.Dir, "chancery.yaml"), "")

@@ -2,10 +2,12 @@
 package machine
 
 import (
+	"context"
 	"encoding/json"
 	"fmt"
 	"net/url"
 	"os"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -248,23 +250,51 @@ func machineRevoke() *cobra.Command {
 	var r client.Remote
 	var reason string
 	c := &cobra.Command{
-		Use: "revoke ID --reason TEXT", Short: "Revoke a service account's access immediately",
-		Example: "  chancery service-account revoke 4f2a9c07d1e35b68 --reason leaked",
+		Use: "revoke NAME|ID --reason TEXT", Short: "Revoke a service account's access immediately",
+		Example: "  chancery service-account revoke shop --reason leaked",
 		RunE: func(c *cobra.Command, args []string) error {
 			if len(args) != 1 || reason == "" {
-				return exit.Errorf(exit.Usage, "give one ID, as chancery service-account list shows it, and --reason")
+				return exit.Errorf(exit.Usage, "give one NAME or ID, as chancery service-account list shows it, and --reason")
 			}
-			if err := r.Post(c.Context(), "/api/v1/machines/"+url.PathEscape(args[0])+"/revoke", map[string]string{"reason": reason},
+			id, err := idToRevoke(c.Context(), &r, args[0])
+			if err != nil {
+				return err
+			}
+			if err := r.Post(c.Context(), "/api/v1/machines/"+url.PathEscape(id)+"/revoke", map[string]string{"reason": reason},
 				&json.RawMessage{}); err != nil {
 				return err
 			}
-			_, err := fmt.Fprintf(c.OutOrStdout(), "%s: revoked\n", plaintext.Visible(args[0]))
+			_, err = fmt.Fprintf(c.OutOrStdout(), "%s: revoked\n", plaintext.Visible(args[0]))
 			return err
 		},
 	}
 	r.Flags(c)
 	c.Flags().StringVar(&reason, "reason", "", "the reason, recorded in the audit log")
-	return command.Needs(c, admin.ManageMachines)
+	return command.Needs(c, admin.ManageMachines, admin.ReadMachines)
+}
+
+var idPattern = regexp.MustCompile(`^[0-9a-f]{16}$`)
+
+// idToRevoke returns the ID for a name or an ID. Of the service accounts with that name it takes the active one, or else the newest.
+func idToRevoke(ctx context.Context, r *client.Remote, word string) (string, error) {
+	if idPattern.MatchString(word) {
+		return word, nil
+	}
+	var list api.MachineList
+	if err := r.Get(ctx, "/api/v1/machines", &list); err != nil {
+		return "", err
+	}
+	named := slices.DeleteFunc(list.Machines, func(m api.Machine) bool { return m.Name != word })
+	active := slices.DeleteFunc(slices.Clone(named), func(m api.Machine) bool { return m.Revoked != nil || !m.Expires.After(time.Now()) })
+	switch {
+	case len(named) == 0:
+		return "", fmt.Errorf("there is no service account %s; chancery service-account list shows all", plaintext.Visible(word))
+	case len(active) > 1:
+		return "", fmt.Errorf("%d service accounts have this name; give an ID from chancery service-account list", len(active))
+	case len(active) == 1:
+		return active[0].ID, nil
+	}
+	return named[0].ID, nil
 }
 
 func machineAWSKey() *cobra.Command {

@@ -2,14 +2,18 @@ package sealing
 
 import (
 	"cmp"
+	"encoding/csv"
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"os"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
+	"golang.org/x/term"
 
 	"chancery/admin"
 	"chancery/cmd/internal/cli/client"
@@ -79,9 +83,50 @@ func convertFile(c *cobra.Command, file, out string, convert func(io.Writer, io.
 // a stored login has no equals sign.
 func encryptionContextFlag(c *cobra.Command, into *map[string]string, usage string) {
 	c.Flags().StringToStringVar(into, "encryption-context", nil, usage)
-	c.Flags().Lookup("encryption-context").DefValue = ""
+	pairs := c.Flags().Lookup("encryption-context")
+	pairs.DefValue = ""
+	pairs.Value = distinctPairs{Value: pairs.Value, seen: map[string]string{}}
 	f := c.Flags().Lookup("context")
-	f.Value = eitherContext{Value: f.Value, pairs: c.Flags().Lookup("encryption-context").Value}
+	f.Value = eitherContext{Value: f.Value, pairs: pairs.Value}
+}
+
+// distinctPairs refuses two values for one name, of which pflag would keep the last.
+type distinctPairs struct {
+	pflag.Value
+	seen map[string]string
+}
+
+func (d distinctPairs) Set(text string) error {
+	if err := d.Value.Set(text); err != nil {
+		return err
+	}
+	pairs := []string{strings.Trim(text, `"`)}
+	if strings.Count(text, "=") > 1 { // as pflag splits it
+		pairs, _ = csv.NewReader(strings.NewReader(text)).Read() // pflag has read it
+	}
+	for _, pair := range pairs {
+		name, value, _ := strings.Cut(pair, "=")
+		if earlier, ok := d.seen[name]; ok && earlier != value {
+			return fmt.Errorf("%q has two values; give each name once", name)
+		}
+		d.seen[name] = value
+	}
+	return nil
+}
+
+// requireContext fails unless a file's context has all the expected pairs. The server refuses a context that was changed.
+func requireContext(actual, expected map[string]string) error {
+	for _, name := range slices.Sorted(maps.Keys(expected)) {
+		if value, ok := actual[name]; !ok || value != expected[name] {
+			return exit.Errorf(exit.Verify, "the file's encryption context does not have %q", name+"="+expected[name])
+		}
+	}
+	return nil
+}
+
+func isTerminal(w io.Writer) bool {
+	f, ok := w.(*os.File)
+	return ok && term.IsTerminal(int(f.Fd()))
 }
 
 type eitherContext struct {
@@ -117,7 +162,11 @@ func SealCommand() *cobra.Command {
 			if out == "" && file != stdio {
 				out = file + sealedEnding
 			}
-			return convertFile(c, file, cmp.Or(out, stdio), func(to io.Writer, from io.Reader) error {
+			out = cmp.Or(out, stdio)
+			if out == stdio && isTerminal(c.OutOrStdout()) {
+				return exit.Errorf(exit.Usage, "the output is binary, and would go to the terminal; redirect it, or give --out FILE")
+			}
+			return convertFile(c, file, out, func(to io.Writer, from io.Reader) error {
 				var key api.Sealed
 				if err := r.Post(c.Context(), "/api/v1/sealing/data-key", q, &key); err != nil {
 					return err
@@ -138,6 +187,7 @@ func SealCommand() *cobra.Command {
 func OpenCommand() *cobra.Command {
 	var r client.Remote
 	var out string
+	var expected map[string]string
 	c := &cobra.Command{
 		Use: "decrypt FILE", Aliases: []string{"open"}, Short: "Decrypt a file that chancery encrypt wrote",
 		Example: "  chancery decrypt report.pdf.sealed\n  chancery decrypt dump.sealed --out -",
@@ -149,6 +199,9 @@ func OpenCommand() *cobra.Command {
 			}
 			err = convertFile(c, file, cmp.Or(out, strings.TrimSuffix(file, sealedEnding)), func(to io.Writer, from io.Reader) error {
 				return envelope.Open(to, from, func(h envelope.Header) ([]byte, error) {
+					if err := requireContext(h.Context, expected); err != nil {
+						return nil, err
+					}
 					var key api.Sealed
 					err := r.Post(c.Context(), "/api/v1/sealing/open", api.SealRequest{Ciphertext: h.Key, Context: h.Context}, &key)
 					return key.Plaintext, err
@@ -161,6 +214,7 @@ func OpenCommand() *cobra.Command {
 		},
 	}
 	r.Flags(c)
+	encryptionContextFlag(c, &expected, "`NAME=VALUE` pairs that the file's context must have; exit code 7 if it lacks one")
 	c.Flags().StringVar(&out, "out", "", "new file, or - for standard output; default FILE without "+sealedEnding)
 	return command.Needs(c, admin.OpenData)
 }
