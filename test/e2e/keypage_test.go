@@ -33,6 +33,7 @@ func TestKeyPage(whole *testing.T) {
 	d.Authenticator(webauthn.AuthenticatorTransportInternal)
 	d.Admitted(d.Line(), site.LinkIn(t, s.Banner))
 	d.SignIn(d.Base)
+	d.StayConfirmed()
 	d.Do(chromedp.EmulateViewport(1280, 900))
 	approve := func() (id string) {
 		id = path.Base(d.Script("location.pathname"))

@@ -211,15 +211,15 @@ func TestUsesAreCountedOnce(t *testing.T) {
 	for range uses {
 		must1(s.API(client, s.Token(), "POST", "/api/v1/sealing/seal", request, &struct{}{}))
 	}
-	rows := s.Database().Uses()
+	sql := func(statement string) string { return cluster.SQL(path.Base(must1(url.Parse(database)).Path), statement) }
+	counted := func() bool { return strings.TrimSpace(sql("SELECT counted > 0 FROM key_use_mark")) == "t" }
 	for _, when := range []string{"as they are made", "after an upgrade"} {
-		await.Until(t, "uses are counted "+when, func() bool { return must1(rows.Counted(t.Context())) > 0 })
+		await.Until(t, "uses are counted "+when, counted)
 		var r activity.Report
 		must1(s.API(client, s.Token(), "GET", "/api/v1/keys/orders/activity", nil, &r))
 		if r.Total != uses || len(r.Uses) != 1 || r.Uses[0].Count != uses || r.Uses[0].Action != "encrypt" {
 			t.Errorf("%s: %+v", when, r)
 		}
-		cluster.SQL(path.Base(must1(url.Parse(database)).Path),
-			"WITH gone AS (DELETE FROM key_use_day) UPDATE key_use_mark SET counted = 0")
+		sql("WITH gone AS (DELETE FROM key_use_day) UPDATE key_use_mark SET counted = 0")
 	}
 }
