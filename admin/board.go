@@ -36,10 +36,16 @@ type Action struct {
 	// Recheck reports why a pending request would be refused if it were made now, as when its twin has run; it may be nil. It
 	// touches no HSM token, and only informs the officers.
 	Recheck func(ctx context.Context, parameters []byte) error
+	// Overtaken reports that a request would undo what was decided after its ledger entry, made; it may be nil. With
+	// [ErrOvertaken] the request is shown as obsolete. With any error it fails if it is approved.
+	Overtaken func(ctx context.Context, made uint64, parameters []byte) error
 }
 
 // ErrUnchecked is the obstacle of a request that needs a PIN which no probe has seen. The next sweep probes it.
 var ErrUnchecked = errors.New("it is checked within ten seconds")
+
+// ErrOvertaken is wrapped by the finding of an [Action.Overtaken].
+var ErrOvertaken = errors.New("this request would undo a later change, so make a new one")
 
 // Effort is how far an [Action.Obstacle] may go to find out.
 type Effort int
@@ -579,11 +585,10 @@ func (b *Board) Show(ctx context.Context, id string) (*Approval, error) {
 	if a.Objections, err = b.objections(ctx, votes); err != nil {
 		return nil, err
 	}
-	recheck := b.cfg.Actions[a.Asked.Action].Recheck
-	if recheck == nil || rec.State != Pending {
+	if rec.State != Pending {
 		return a, nil
 	}
-	why := recheck(ctx, rec.Parameters)
+	why := b.cfg.Actions[a.Asked.Action].obsolete(ctx, rec)
 	if why == nil {
 		return a, nil
 	}
@@ -594,6 +599,19 @@ func (b *Board) Show(ctx context.Context, id string) (*Approval, error) {
 		a.Obsolete = audit.Text(why.Error(), 1000)
 	}
 	return a, nil
+}
+
+// obsolete returns why a pending request can no longer work, or nil.
+func (a Action) obsolete(ctx context.Context, rec Record) error {
+	if a.Overtaken != nil {
+		if err := a.Overtaken(ctx, rec.Leaf, rec.Parameters); errors.Is(err, ErrOvertaken) {
+			return err
+		}
+	}
+	if a.Recheck == nil {
+		return nil
+	}
+	return a.Recheck(ctx, rec.Parameters)
 }
 
 // listed is the maximum number of proposals in a list.

@@ -154,8 +154,14 @@ func (b *Board) carryOut(ctx context.Context, j job) (result any, err error) {
 	} else if j.p.Roster != f.digest {
 		return nil, errors.New("the roster of the officers changed before it was carried out; ask again")
 	}
+	action := b.cfg.Actions[j.p.Action]
+	if action.Overtaken != nil {
+		if err := action.Overtaken(ctx, j.rec.Leaf, j.rec.Parameters); err != nil {
+			return nil, err
+		}
+	}
 	b.cfg.Log.Info("officers approved; acting", "id", ProposalID(j.rec.Hash), "action", j.p.Action)
-	return b.cfg.Actions[j.p.Action].Execute(ctx, j.grant, j.rec.Parameters)
+	return action.Execute(ctx, j.grant, j.rec.Parameters)
 }
 
 // resultTime is how long recording a result may take during shutdown.

@@ -106,7 +106,17 @@ func (s *Service) Warnings(ctx context.Context, p admin.Principal, change policy
 	if err != nil {
 		return nil, err
 	}
-	return slices.Concat(warnings, refused, retired), nil
+	return slices.Concat(warnings, revivedVersions(now, then), refused, retired), nil
+}
+
+// revivedVersions names the versions that a lower oldest_version would bring back.
+func revivedVersions(now, then *Key) (warnings []string) {
+	for _, v := range now.Versions() {
+		if now.retired(v) && !then.retired(v) {
+			warnings = append(warnings, fmt.Sprintf("version %d of key %s is retired now, and would decrypt again", v.Number, now.Name))
+		}
+	}
+	return warnings
 }
 
 func noSuchKey(name string) string {
@@ -203,10 +213,10 @@ func (s *Service) retiredVersions(ctx context.Context, p admin.Principal, now, t
 		switch {
 		case page.Before > 0 || !page.UnknownBefore.IsZero():
 			warnings = append(warnings, fmt.Sprintf(
-				"version %d of key %s would open nothing; ciphertexts that were not resealed: %d, and perhaps more",
+				"version %d of key %s would no longer decrypt; ciphertexts that were not re-encrypted: %d, and perhaps more",
 				v.Number, now.Name, len(page.Events)))
 		case len(page.Events) > 0:
-			warnings = append(warnings, fmt.Sprintf("version %d of key %s would open nothing; ciphertexts that were not resealed: %d",
+			warnings = append(warnings, fmt.Sprintf("version %d of key %s would no longer decrypt; ciphertexts that were not re-encrypted: %d",
 				v.Number, now.Name, len(page.Events)))
 		}
 	}

@@ -29,6 +29,10 @@ func TestTheNameOfAKeySwitchesAllItsVersions(t *testing.T) {
 	if got := strings.Join(must(f.Warnings(ctx, administrator.Principal, retire)), ""); !strings.Contains(got, "would work again") {
 		t.Errorf("retiring the disabled version: %q", got)
 	}
+	revive := change(kms.PolicyKind, "orders", `{"vendor_backup": true}`)
+	if got := strings.Join(must(f.Warnings(ctx, administrator.Principal, revive)), ""); !strings.Contains(got, "would decrypt again") {
+		t.Errorf("lowering oldest_version: %q", got)
+	}
 
 	want(t, "disabling another version", "", keys.Disable(ctx, "orders.v3", "a leak"))
 	want(t, "enabling", "", keys.Enable(ctx, "orders", "false alarm"))

@@ -60,7 +60,7 @@ func TestSealingCommands(whole *testing.T) {
 		write(t, dir, "policies/sealing/orders.json", []byte(`{"oldest_version": 20}`))
 		says(1, "oldest_version 20 would stop key orders", "apply", "-f", in("policies"), "--plan")
 		write(t, dir, "policies/sealing/orders.json", []byte(`{"oldest_version": 2}`))
-		const warning = "ciphertexts that were not resealed: 26"
+		const warning = "ciphertexts that were not re-encrypted: 26"
 		out := s.Command(5, "apply", "-f", in("policies"))
 		if !strings.Contains(out, "oldest_version: 2 (new)") || !strings.Contains(out, warning) {
 			t.Errorf("the requester reads:\n%s", out)

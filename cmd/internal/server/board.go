@@ -91,7 +91,10 @@ func policyActs(s *server) acts.Policies {
 		return s.authority.Registry.Route(p, issuer)
 	}
 	try := func(ctx context.Context, p *certprofile.Profile) error { return s.authority.TryProfile(ctx, p) }
-	return acts.Policies{Book: s.policies, HasIssuer: hasIssuer, Route: route, Try: try, Sealing: s.sealer, ACMENames: acmeNames(s)}
+	return acts.Policies{
+		Book: s.policies, HasIssuer: hasIssuer, Route: route, Try: try, Sealing: s.sealer, ACMENames: acmeNames(s),
+		Requests: s.db.Admin().Proposals,
+	}
 }
 
 func acmeNames(s *server) acme.Names {

@@ -24,12 +24,14 @@ type Policies struct {
 	Try       func(ctx context.Context, p *certprofile.Profile) error // see [ca.Authority.TryProfile]
 	Sealing   *kms.Service
 	ACMENames acme.Names // of the default provisioner, until officers define it
+	// Requests lists the newest requests in a state.
+	Requests func(ctx context.Context, state admin.State, limit int) ([]admin.Record, error)
 }
 
 // Actions implements [Group].
 func (a Policies) Actions() map[string]admin.Action {
 	return map[string]admin.Action{
-		admin.ChangePolicy: {Acts: a.checkChange, Execute: a.changePolicy},
+		admin.ChangePolicy: {Acts: a.checkChange, Execute: a.changePolicy, Overtaken: a.overtaken},
 	}
 }
 

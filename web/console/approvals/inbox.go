@@ -137,7 +137,19 @@ var stateTones = map[admin.State]string{
 	admin.Cancelled: "idle",
 }
 
+// HeldUp reports whether a request has all its votes, and waits for something else, such as an SO PIN.
+func HeldUp(v *kit.View, a *admin.Approval) bool {
+	roster := v.Session.Roster
+	if a.State != admin.Pending || a.WaitsFor == "" || a.Asked.Roster != roster.Digest() {
+		return false
+	}
+	return !slices.ContainsFunc(requirementRows(v, roster, a.Votes), func(r requirementRow) bool { return r.Have < r.Want })
+}
+
 func proposalState(v *kit.View, a *admin.Approval) kit.Badge {
+	if HeldUp(v, a) && a.Obsolete == "" {
+		return v.Badge("warn", "proposal.heldUp")
+	}
 	tone, ok := stateTones[a.State]
 	if !ok {
 		return kit.Badge{Tone: "bad", Icon: "bad", Text: kit.Sanitize(string(a.State), 20)}

@@ -128,6 +128,21 @@ func describeProposal(v *kit.View, h admin.History, p admin.Proposal, raw, param
 	return d
 }
 
+// explain adds the explanations of a request, which may know better than its parameters what it is for.
+func (d *proposalData) explain(ctx context.Context, v *kit.View, action string, parameters []byte) (err error) {
+	if d.Words, err = v.Explain(ctx, action, parameters); err != nil {
+		return err
+	}
+	if len(d.Words) == 1 && d.Words[0].Intent.Kind != "" {
+		d.Title = v.IntentTitle(d.Words[0].Intent)
+		d.Wish = v.IntentWish(d.Words[0].Intent, v.Requester(string(d.Requester)).String())
+	}
+	return nil
+}
+
+// encoded are the parameters, besides nested ones, that an explanation replaces.
+var encoded = []string{"csr", "certificate", "planned_at"}
+
 // parameterRows are the parameters by name: texts as they are, lists of plain words with
 // commas, all else as JSON. Script makes the same of the JSON and compares.
 func parameterRows(v *kit.View, parameters []byte) (out []changeRow) {
@@ -147,7 +162,8 @@ func parameterRows(v *kit.View, parameters []byte) (out []changeRow) {
 				text = strings.Join(list, ", ")
 			}
 		}
-		nested := strings.HasPrefix(text, "[{") || p[name].Kind() == '{' || name == "csr" || name == "certificate"
+		nested := strings.HasPrefix(text, "[{") || p[name].Kind() == '{' || slices.Contains(encoded, name) ||
+			name == "generate" && strings.HasPrefix(text, "[") // numbers of versions
 		out = append(out, changeRow{
 			What: kit.Untrusted(v.Label("parameter.", name)), Name: kit.Verbatim(name), After: kit.Verbatim(text), Nested: nested,
 		})
@@ -226,7 +242,7 @@ func (pg *Pages) showProposal(w http.ResponseWriter, r *kit.Request, status int,
 	}
 	d.Problem = problem
 	d.Decided = v.Timestamp(decided)
-	if d.Words, err = v.Explain(ctx, a.Asked.Action, a.Parameters); err != nil {
+	if err := d.explain(ctx, v, a.Asked.Action, a.Parameters); err != nil {
 		return err
 	}
 	if d.Applied {

@@ -69,6 +69,24 @@ func TestDecidedRevocationOffersTheSameKey(t *testing.T) {
 	Lacks(t, Has(t, f.As(t, "cyd").Get("/console/approvals/"+a.ID), 200, left), offer)
 }
 
+func TestHeadlinesSayWhatIsAsked(t *testing.T) {
+	f := Filled(t)
+	v := f.As(t, "cyd")
+	for wish, says := range map[string]string{
+		`{"now":true}`:                 "ada wants to rotate the key k now.",
+		`{"every_days":90}`:            "on a 90-day schedule.",
+		`{"every_days":90,"now":true}`: "now, and then on a 90-day schedule.",
+		`{"every_days":0}`:             "End the rotation schedule of a key: k",
+		`{"every_days":0,"now":true}`:  "now, and end its schedule.",
+		`{"ahead":2}`:                  "Prepare versions of a key: k",
+	} {
+		a := f.Board.Put("officer:ada", admin.RotateKey, `{"current_version":2,"name":"k","wish":`+wish+`}`, "x")
+		Lacks(t, Has(t, v.Get("/console/approvals/"+a.ID), 200, says), "<dt>current_version", "<dt>wish")
+	}
+	a := f.Board.Put("officer:ada", admin.ChangePolicy, `{"changes":[{"document":{"oldest_version":3},"kind":"sealing","name":"k"}]}`, "x")
+	Has(t, v.Get("/console/approvals/"+a.ID), 200, "Retire versions of a key: k", "the key k up to version 2.")
+}
+
 func TestObsoleteRequestPromisesNothing(t *testing.T) {
 	f := Filled(t)
 	a := f.Board.Put("officer:ada", admin.GenerateKey, `{"name":"k2"}`, "x")

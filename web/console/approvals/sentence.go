@@ -55,6 +55,9 @@ func (t topic) thing() string {
 // wish says who wants what: "admin wants to create the encryption key billing."
 func wish(v *kit.View, p admin.Proposal, parameters []byte) string {
 	t, who := readTopic(parameters), v.Requester(p.Requester).String()
+	if intent := kit.IntentOf(p.Action, parameters); intent.Kind != "" {
+		return v.IntentWish(intent, who)
+	}
 	for _, key := range []string{"wish." + p.Action + "." + t.Purpose, "wish." + p.Action} {
 		if v.Lang.Has(key) && t.thing() != "" {
 			return v.Lang.Text(key, who, t.thing())

@@ -18,6 +18,8 @@ type Explanation struct {
 	Same  bool // nothing would change
 	// Affects says in whole sentences whom the request would stop or change. It is shown beside the buttons that decide.
 	Affects []Verbatim
+	// Intent replaces the headline of a request that has only this explanation.
+	Intent Intent
 }
 
 // Row is one line of an [Explanation].

@@ -11,6 +11,9 @@ import (
 
 // RequestTitle says in words what a request to the officers would do.
 func (v *View) RequestTitle(action string, parameters []byte) string {
+	if intent := IntentOf(action, parameters); intent.Kind != "" {
+		return v.IntentTitle(intent)
+	}
 	title := v.Label("action.", action)
 	var p struct {
 		Name    string   `json:"name"`

@@ -7,7 +7,6 @@ import (
 	"chancery/admin"
 	"chancery/ca"
 	"chancery/internal/ops/health"
-	"chancery/web/console/approvals"
 	"chancery/web/console/certificates"
 	"chancery/web/console/kit"
 )
@@ -69,13 +68,7 @@ func (pg *Pages) dashboardData(ctx context.Context, v *kit.View, report *health.
 			return d, err
 		}
 	}
-	waiting := 0
-	for _, a := range pending {
-		if approvals.AwaitsVote(v.Session, a, v.Now) {
-			waiting++
-		}
-	}
-	if d.Notices, err = pg.notices(ctx, v, report, waiting); err != nil {
+	if d.Notices, err = pg.notices(ctx, v, report, pending); err != nil {
 		return d, err
 	}
 	d.Status = status(v, d.Notices)

@@ -43,6 +43,20 @@ func TestOverview(t *testing.T) {
 	}
 }
 
+func TestOverviewLeadsToWhatIsStuck(t *testing.T) {
+	f := Filled(t)
+	f.Findings = []health.Finding{
+		{Kind: health.IssuerStopped, Severity: health.Broken, Subject: "ca", Text: "stopped", Cure: "chancery key enable k1 --reason TEXT"},
+	}
+	a := f.Board.Put("officer:ada", admin.GenerateKey, `{"name":"k2"}`, "x")
+	a.WaitsFor = "its SO PIN is missing"
+	v := f.As(t, "ada")
+	Lacks(t, Has(t, v.Get("/console/"), 200, `href="/console/keys/k1"`), "Approved, and waiting")
+	a.Votes = []admin.VoteRecord{{Officer: "bob", Decision: admin.Approve, Leaf: 5}, {Officer: "eve", Decision: admin.Approve, Leaf: 6}}
+	Has(t, v.Get("/console/"), 200, "Approved, and waiting: Generate a key: k2", a.WaitsFor, `href="/console/approvals/`+a.ID)
+	Has(t, v.Get("/console/approvals/"+a.ID), 200, "Approved, waiting")
+}
+
 // WEB-06: someone who may see one key is told nothing about the others.
 func TestAttack_WEB_06_Count(t *testing.T) {
 	f := Filled(t)

@@ -2,6 +2,7 @@ package overview
 
 import (
 	"context"
+	"slices"
 	"strconv"
 	"time"
 
@@ -76,7 +77,7 @@ func (pg *Pages) certificateFigure(ctx context.Context, v *kit.View, name, searc
 
 const exactUpTo = 1000
 
-// lastBackup says how old the newest manifest is.
+// lastBackup says how old the newest manifest is, if a backup would bring back every key.
 func lastBackup(v *kit.View, facts *health.Facts) string {
 	var newest time.Time
 	for _, r := range facts.Recipients {
@@ -86,6 +87,9 @@ func lastBackup(v *kit.View, facts *health.Facts) string {
 	}
 	if newest.IsZero() {
 		return v.Lang.Text("tile.never")
+	}
+	if !slices.ContainsFunc(facts.Recipients, health.Recipient.Restorable) {
+		return v.Lang.Text("tile.incomplete")
 	}
 	return v.Timestamp(newest).Ago
 }

@@ -7,6 +7,7 @@ import (
 
 	"chancery/admin"
 	"chancery/internal/ops/health"
+	"chancery/web/console/approvals"
 	"chancery/web/console/kit"
 	"chancery/web/console/urls"
 )
@@ -21,11 +22,8 @@ type notice struct {
 }
 
 // notices lists the findings of the report and what waits for the user, worst first.
-func (pg *Pages) notices(ctx context.Context, v *kit.View, report *health.Report, waiting int) ([]notice, error) {
-	all := healthNotices(v, report)
-	if waiting > 0 {
-		all = append(all, notice{State: v.Badge("warn", "notice.approvals", waiting), To: urls.Approvals.Inbox(), Button: "notice.vote"})
-	}
+func (pg *Pages) notices(ctx context.Context, v *kit.View, report *health.Report, pending []*admin.Approval) ([]notice, error) {
+	all := append(healthNotices(v, report), requestNotices(v, pending)...)
 	for _, find := range []func(context.Context, *kit.View) ([]notice, error){
 		pg.lapsedNotices, pg.unsavedKeyNotices, pg.enrolmentNotices, pg.overdueNotices, pg.failedOrderNotices,
 	} {
@@ -35,11 +33,31 @@ func (pg *Pages) notices(ctx context.Context, v *kit.View, report *health.Report
 		}
 		all = append(all, found...)
 	}
-	if len(v.Session.Officer.Passkeys) == 1 {
+	if len(v.Session.Officer.Passkeys) == 1 && !v.Site.Dev {
 		all = append(all, notice{State: v.Badge("warn", "notice.onePasskey"), To: urls.Account.Page(), Button: "notice.addPasskey"})
 	}
 	slices.SortStableFunc(all, func(a, b notice) int { return strings.Compare(a.State.Tone, b.State.Tone) }) // bad, then warn
 	return all, nil
+}
+
+// requestNotices names the approved requests that cannot run yet, and counts those that await the user's vote.
+func requestNotices(v *kit.View, pending []*admin.Approval) (out []notice) {
+	waiting := 0
+	for _, a := range pending {
+		if approvals.HeldUp(v, a) {
+			out = append(out, notice{
+				State: v.Badge("warn", "notice.heldUp", v.RequestTitle(a.Asked.Action, a.Parameters)),
+				Cure:  kit.Untrusted(a.WaitsFor), To: urls.Approvals.Show(a.ID),
+			})
+		}
+		if approvals.AwaitsVote(v.Session, a, v.Now) {
+			waiting++
+		}
+	}
+	if waiting > 0 {
+		out = append(out, notice{State: v.Badge("warn", "notice.approvals", waiting), To: urls.Approvals.Inbox(), Button: "notice.vote"})
+	}
+	return out
 }
 
 // healthNotices shows the report. Someone who may not read it learns only that requests for certificates may fail.
@@ -72,6 +90,10 @@ func healthNotices(v *kit.View, report *health.Report) (out []notice) {
 
 // placeOf returns the page on which a finding is dealt with.
 func placeOf(f health.Finding) urls.Path {
+	if rest, disabled := strings.CutPrefix(f.Cure, "chancery key enable "); disabled { // whatever that key stops
+		key, _, _ := strings.Cut(rest, " ")
+		return urls.Keys.Show(key)
+	}
 	if f.Subject == "more" && f.Kind.Job == health.Keys {
 		return urls.Keys.List()
 	}

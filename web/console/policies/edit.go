@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"maps"
 	"net/http"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -149,6 +150,9 @@ func (pg *Pages) showEditor(w http.ResponseWriter, r *kit.Request, status int, d
 	}
 	object := parseObject(d.Text)
 	d.Known, d.Fields, d.AsForm = len(found) > 0, newFields(v, d.Kind, object, existing), d.AsForm && object != nil
+	if slices.Contains(existing[encryptionKeys], d.Name) { // padding is for RSA keys
+		d.Fields = slices.DeleteFunc(d.Fields, func(f field) bool { return f.Path == "pkcs1" && f.Value == "" })
+	}
 	if d.Preview == nil {
 		if d.Preview, err = pg.preview(r.Context(), v, d); err != nil {
 			return err
@@ -305,8 +309,12 @@ func (pg *Pages) previewProfile(ctx context.Context, v *kit.View, d editData, te
 // previewPlan shows why a request for changes would be refused, or whom they affect.
 func (pg *Pages) previewPlan(ctx context.Context, v *kit.View, changes ...policy.Change) (*previewData, error) {
 	warnings, err := pg.Plan(ctx, v.Session.Principal, changes)
-	if problem := refusalText(err); problem != "" {
-		return &previewData{Problem: problem}, nil
+	if problem := string(refusalText(err)); problem != "" {
+		problem = strings.TrimPrefix(problem, string(refusal.BadProposal)+": ")
+		if len(changes) == 1 { // the page names it
+			problem = strings.TrimPrefix(problem, changes[0].Kind+" "+changes[0].Name+": ")
+		}
+		return &previewData{Problem: kit.Untrusted(problem)}, nil
 	}
 	if err != nil {
 		return nil, err

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"net/url"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -226,6 +227,9 @@ func (m member) entered(fields url.Values, current []string) (out []string) {
 	return out
 }
 
+// grouped is a number as the console writes it: 1,000.
+var grouped = regexp.MustCompile(`^[1-9][0-9]{0,2}(,[0-9]{3})+$`)
+
 // encode returns the JSON value of texts; nil if there are none. A wrong number stays text, which the policy's reader names.
 func (m member) encode(values []string) any {
 	switch {
@@ -238,7 +242,11 @@ func (m member) encode(values []string) any {
 	case m.Control == flag:
 		return true
 	}
-	if n, err := strconv.ParseInt(values[0], 10, 64); err == nil && m.Control == number {
+	digits := values[0]
+	if grouped.MatchString(digits) {
+		digits = strings.ReplaceAll(digits, ",", "")
+	}
+	if n, err := strconv.ParseInt(digits, 10, 64); err == nil && m.Control == number {
 		return n
 	}
 	return values[0]
@@ -305,6 +313,9 @@ type field struct {
 	Existing     []kit.Choice  // things that script offers as tick boxes for the lines
 	Closed       bool          // nothing else can be entered
 }
+
+// Rows is the height of a list: its lines and an empty one.
+func (f field) Rows() int { return min(strings.Count(f.Value, "\n")+2, 20) }
 
 func newFields(v *kit.View, kind string, object map[string]any, existing map[source][]string) (out []field) {
 	for _, m := range forms[kind] {

@@ -2,12 +2,14 @@ package policies
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	jsonv1 "encoding/json"
 	"encoding/json/v2"
 	"errors"
 	"fmt"
 	"net/http"
+	"reflect"
 	"strings"
 
 	"chancery/admin"
@@ -16,6 +18,7 @@ import (
 	"chancery/ca"
 	"chancery/ca/certprofile"
 	"chancery/internal/refusal"
+	"chancery/kms"
 	"chancery/web/console/kit"
 )
 
@@ -89,10 +92,27 @@ func (pg *Pages) explainChange(ctx context.Context, v *kit.View, parameters []by
 			}
 			e.Diff = diffLines(text, indentJSON(change.Document))
 			e.Same = e.Diff == nil
+			e.Intent = retirement(change, before)
 		}
 		out = append(out, e)
 	}
 	return out, nil
+}
+
+// retirement returns the intent of a change that does nothing but retire versions of an encryption key.
+func retirement(change policy.Change, before []byte) kit.Intent {
+	if change.Kind != kms.PolicyKind {
+		return kit.Intent{}
+	}
+	now, then := parseObject(cmp.Or(string(before), "{}")), parseObject(string(change.Document))
+	was, _ := now["oldest_version"].(float64)
+	oldest, _ := then["oldest_version"].(float64)
+	delete(now, "oldest_version")
+	delete(then, "oldest_version")
+	if oldest <= max(was, 1) || !reflect.DeepEqual(now, then) {
+		return kit.Intent{}
+	}
+	return kit.Intent{Kind: kit.RetireVersions, Key: change.Name, Number: int(oldest) - 1}
 }
 
 // explainRequest is explainChange, and tells officers who have yet to decide whom the changes affect when taken together.

@@ -6,6 +6,7 @@ import (
 	"io"
 	"net/http"
 	"strconv"
+	"strings"
 
 	"chancery/audit"
 	"chancery/kms"
@@ -18,7 +19,8 @@ type eventRow struct {
 	kms.Event
 	State kit.Badge
 	Who   kit.Untrusted
-	Lines []kit.Untrusted
+	From  []kit.Untrusted // what is noted about the requester
+	Lines []kit.Untrusted // the context
 }
 
 // eventsData is the history of the ciphertext ID, or what a version of Key has sealed.
@@ -28,6 +30,7 @@ type eventsData struct {
 	Version       int
 	Rows          []eventRow
 	Copies        []string
+	DataKey       bool // the ciphertext is known to hold one
 	Next          urls.Path
 }
 
@@ -35,8 +38,13 @@ func (d *eventsData) fill(v *kit.View, page kms.Page, next urls.Path) {
 	for _, e := range page.Events {
 		row := eventRow{Event: e, State: badge(v, e.Outcome), Who: kit.Untrusted(e.Requester)}
 		for _, line := range e.Note {
-			row.Lines = append(row.Lines, kit.Untrusted(line))
+			if strings.HasPrefix(line, "context.") {
+				row.Lines = append(row.Lines, kit.Untrusted(line))
+			} else {
+				row.From = append(row.From, kit.Untrusted(strings.TrimPrefix(line, "address=")))
+			}
 		}
+		d.DataKey = d.DataKey || e.Action == kms.ActionDataKey || e.Action == kms.ActionWrappedKey
 		d.Rows = append(d.Rows, row)
 	}
 	if page.Before > 0 {

@@ -57,8 +57,8 @@ func TestVerifyPage(t *testing.T) {
 			{"form_token", "", token}, {"signature", map[bool]string{true: "x.sig"}[signature != ""], signature}, {"file", name, text},
 		}), status, want...)
 	}
-	verify(200, "a.pdf", "good CN=ada", "", `data-valid="true"`, "a.pdf", "All signatures are valid",
-		"CN=ada", `href="/console/ledger/11"`, `href="/console/certificates/4f2a"`, "officer:ada")
+	verify(200, "a.pdf", `good CN=ada\, key k`, "", `data-valid="true"`, "a.pdf", "All signatures are valid",
+		">ada, key k<", `href="/console/ledger/11"`, `href="/console/certificates/4f2a"`, "officer:ada")
 	verify(200, "a.pdf", "bad", "by the TSA", `data-valid="false"`, "Do not trust", "by the TSA")
 	verify(200, "a.pdf", "unsigned", "", "there is no signature in it")
 	verify(422, "a.pdf", strings.Repeat("x", 2000), "", "longer than 1000 octets")

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"net/http"
+	"strings"
 
 	"chancery/internal/refusal"
 	"chancery/signing"
@@ -23,6 +24,8 @@ type verifyData struct {
 	File    kit.Untrusted
 	Report  *examine.Report
 	Rows    []verdictRow
+	// Separate opens the field for a detached signature.
+	Separate bool
 }
 
 type verdictRow struct {
@@ -52,9 +55,9 @@ func (pg *Pages) showVerify(w http.ResponseWriter, r *kit.Request, status int, d
 			row := verdictRow{
 				State:      v.Badge("ok", "verify.holds"),
 				Problem:    kit.Untrusted(s.Problem),
-				Signer:     kit.Untrusted(s.Signer),
+				Signer:     plainName(s.Signer),
 				At:         v.Timestamp(s.Time),
-				StampedBy:  kit.Untrusted(s.StampedBy),
+				StampedBy:  plainName(s.StampedBy),
 				Revocation: v.Label("verify.revocation.", s.Revocation),
 			}
 			if !s.Valid {
@@ -78,6 +81,17 @@ func (pg *Pages) showVerify(w http.ResponseWriter, r *kit.Request, status int, d
 	v.Equivalent = []kit.Snippet{v.Site.Shell.Local("verify FILE --roots " + v.Site.Shell.Roots())}
 	v.Data = d
 	return bundle.Show(w, status, "verify", v)
+}
+
+// plainName shows a subject that is only a common name without the notation of RFC 4514. One that could pass for several attributes
+// keeps it.
+func plainName(subject string) kit.Untrusted {
+	name, ok := strings.CutPrefix(subject, "CN=")
+	name = strings.ReplaceAll(name, `\,`, ",")
+	if !ok || strings.ContainsAny(name, `=\`) {
+		return kit.Untrusted(subject)
+	}
+	return kit.Untrusted(name)
 }
 
 // addRecord adds what the ledger knows of a signature. Not every format has a time of its own.
@@ -127,6 +141,8 @@ func (pg *Pages) verify(w http.ResponseWriter, r *kit.Request) error {
 		return kit.ErrBadForm
 	case err != nil:
 		return err
+	case d.Report.Problem == examine.OnlyASignature:
+		d.Problem, d.Separate = kit.Untrusted(r.Lang.Text("verify.onlySignature")), true
 	}
 	status := http.StatusOK
 	if d.Problem != "" {
