@@ -216,7 +216,8 @@ func (s *Service) retiredVersions(ctx context.Context, p admin.Principal, now, t
 				"version %d of key %s would no longer decrypt; ciphertexts that were not re-encrypted: %d, and perhaps more",
 				v.Number, now.Name, len(page.Events)))
 		case len(page.Events) > 0:
-			warnings = append(warnings, fmt.Sprintf("version %d of key %s would no longer decrypt; ciphertexts that were not re-encrypted: %d",
+			warnings = append(warnings, fmt.Sprintf(
+				"version %d of key %s would no longer decrypt; ciphertexts that were not re-encrypted: %d",
 				v.Number, now.Name, len(page.Events)))
 		}
 	}
