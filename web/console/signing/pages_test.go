@@ -21,7 +21,7 @@ func TestSigningPages(t *testing.T) {
 	Has(t, v.Get("/console/signing"), 200, "release-signing", "Officers, for each file", "Sign a file: release-signing",
 		`href="/console/approvals/`+a.ID, `href="/console/ledger/11"`)
 	Has(t, v.Get("/console/keys/release-signing/access"), 200, "machine:ci", "1,200", "08:00–18:00 UTC mon",
-		"Token claim ref", `href="/console/policies/signing/release-signing"`)
+		"Claim ref", `href="/console/policies/signing/release-signing"`)
 	Has(t, v.Get("/console/keys/release-signing"), 200, "--wait-approval")
 	Has(t, v.Get("/console/approvals/"+a.ID), 200, "SHA-256 of the file", strings.Repeat("00", 32), "123,456 bytes",
 		"setup", "sha256sum FILE")
@@ -57,8 +57,8 @@ func TestVerifyPage(t *testing.T) {
 			{"form_token", "", token}, {"signature", map[bool]string{true: "x.sig"}[signature != ""], signature}, {"file", name, text},
 		}), status, want...)
 	}
-	verify(200, "a.pdf", `good CN=ada\, key k`, "", `data-valid="true"`, "a.pdf", "All signatures are valid",
-		">ada, key k<", `href="/console/ledger/11"`, `href="/console/certificates/4f2a"`, "officer:ada")
+	verify(200, "a.pdf", "good CN=ada", `CN=Stamps\, key k`, `data-valid="true"`, "a.pdf", "All signatures are valid",
+		"CN=ada", ">Stamps, key k<", `href="/console/ledger/11"`, `href="/console/certificates/4f2a"`, "officer:ada")
 	verify(200, "a.pdf", "bad", "by the TSA", `data-valid="false"`, "Do not trust", "by the TSA")
 	verify(200, "a.pdf", "unsigned", "", "there is no signature in it")
 	verify(422, "a.pdf", strings.Repeat("x", 2000), "", "longer than 1000 octets")
