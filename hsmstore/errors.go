@@ -69,6 +69,12 @@ func (e stateError) Unwrap() error {
 	return refusal.New(refusal.WrongState, "", "key %s was lost with its HSMs; chancery status tells an operator the cure", e.name)
 }
 
+// StateIn returns the key that an error refuses for its state, and that state. Both are empty for any other error.
+func StateIn(err error) (name string, state KeyState) {
+	e, _ := errors.AsType[stateError](err)
+	return e.name, e.state
+}
+
 // InactiveError names the offline member that officers must activate first. Nothing was started.
 type InactiveError struct{ Member string }
 

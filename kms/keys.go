@@ -106,6 +106,11 @@ func (k *Key) retired(v Version) bool { return v.Number < k.Oldest() }
 // Oldest returns the number of the oldest version that is not retired.
 func (k *Key) Oldest() int { return max(1, k.Policy.OldestVersion, k.schedule.Oldest) }
 
+// RotationPeriod returns that of the key's schedule, or 0.
+func (k *Key) RotationPeriod() time.Duration {
+	return time.Duration(k.schedule.EveryDays) * 24 * time.Hour
+}
+
 // Enabled reports whether the key works. Disabling any version that is not retired stops all of them, so that one command is
 // enough in an emergency.
 func (k *Key) Enabled() bool {
@@ -217,7 +222,17 @@ func (s *Service) Keys(ctx context.Context, p admin.Principal) ([]*Key, error) {
 
 // Key finds a key by its name.
 func (s *Service) Key(ctx context.Context, p admin.Principal, name string) (*Key, error) {
-	return s.KeyByID(ctx, p, blob.IDOf(name))
+	k, err := s.KeyByID(ctx, p, blob.IDOf(name))
+	if !refusal.Is(err, refusal.NoSuchItem) {
+		return k, err
+	}
+	owner, number := versions.Split(name)
+	if whole, _ := s.KeyByID(ctx, p, blob.IDOf(owner)); whole != nil {
+		if _, ok := whole.Version(number); ok {
+			return nil, Refuse(refusal.NoSuchItem, "%s is a version of key %s; name the key, which chooses the version", name, owner)
+		}
+	}
+	return nil, err
 }
 
 // KeyByID finds a key. The error does not tell a missing key from one that is not the principal's.

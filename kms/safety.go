@@ -132,18 +132,61 @@ func (s *Service) destroyableFrom(ctx context.Context, k *Key, v Version) (time.
 	case k.retired(v):
 		start, err = s.cfg.Ledger.Leaf(ctx, k.policyEntry)
 	case v.State() == hsmstore.KeyDisabled:
-		start, _, err = s.findEvent(ctx, v, func(l audit.Leaf) bool {
-			_, partlyDestroyed := l.Get(audit.TagGrant)
-			return v.isKeyOf(l) && (l.Op == audit.OpKeyState && !partlyDestroyed || l.Op == audit.OpRestore)
-		})
+		start, err = s.disabling(ctx, v)
 	}
 	if err != nil {
 		return time.Time{}, err
 	}
-	if start.Time.IsZero() {
+	since := start.Time
+	if since.IsZero() && k.Purpose == audit.PurposeSealing {
+		if since, err = s.stoppedByAnother(ctx, k, v); err != nil {
+			return time.Time{}, err
+		}
+	}
+	if since.IsZero() {
 		return time.Time{}, nil
 	}
-	return start.Time.AddDate(0, 0, cmp.Or(k.Policy.WaitDays, 30)), nil
+	return since.AddDate(0, 0, cmp.Or(k.Policy.WaitDays, 30)), nil
+}
+
+// disabling returns the entry since which a version is disabled; zero if there is none.
+func (s *Service) disabling(ctx context.Context, v Version) (audit.Leaf, error) {
+	l, _, err := s.findEvent(ctx, v, func(l audit.Leaf) bool {
+		_, partlyDestroyed := l.Get(audit.TagGrant)
+		return v.isKeyOf(l) && (l.Op == audit.OpKeyState && !partlyDestroyed || l.Op == audit.OpRestore)
+	})
+	return l, err
+}
+
+// stoppedByAnother returns since when a version is out of use because another one is disabled (see [Key.Enabled]); zero if it is not.
+// That one may have been retired for a while, during which the key worked, so the time is never before the version's last use.
+func (s *Service) stoppedByAnother(ctx context.Context, k *Key, v Version) (time.Time, error) {
+	at := slices.IndexFunc(k.versions, func(other Version) bool {
+		return other.Number != v.Number && other.State() == hsmstore.KeyDisabled && !k.retired(other)
+	})
+	if at < 0 {
+		return time.Time{}, nil
+	}
+	stop, err := s.disabling(ctx, k.versions[at])
+	if err != nil {
+		return time.Time{}, err
+	}
+	if stop.Time.IsZero() {
+		return time.Time{}, nil
+	}
+	created, err := s.Created(ctx, v)
+	if err != nil {
+		return time.Time{}, err
+	}
+	usage, err := s.cfg.Storage.Usage(ctx, v.SPKIHash(), 1)
+	if err != nil {
+		return time.Time{}, err
+	}
+	times := []time.Time{stop.Time, created}
+	for _, u := range usage {
+		times = append(times, u.Last)
+	}
+	return slices.MaxFunc(times, time.Time.Compare), nil
 }
 
 // CheckDestroy refuses to destroy a key of the cluster on which data may still depend, and says who used it last.

@@ -55,7 +55,7 @@ func (sw Switch) versionsInService(ctx context.Context, name string, state hsmst
 }
 
 // Disable stops a key. It disables every version in service, so that destroying one of them starts none of the others. Of a sealing
-// key it disables the oldest, which stops all (see [Key.Enabled]) and begins the waiting time of that one alone, and the prepared ones.
+// key it disables the oldest, which stops all (see [Key.Enabled]) and begins their waiting time, and the prepared ones.
 func (sw Switch) Disable(ctx context.Context, name, reason string) error {
 	usable, err := sw.versionsInService(ctx, name, hsmstore.KeyUsable)
 	if err != nil {

@@ -25,6 +25,10 @@ func TestTheNameOfAKeySwitchesAllItsVersions(t *testing.T) {
 	if listed.Enabled || listed.Versions[0].State != kms.Retired {
 		t.Errorf("it is listed as %+v", listed)
 	}
+	if listed.Versions[1].Destroyable.IsZero() || listed.Versions[2].Destroyable.IsZero() {
+		t.Errorf("a stopped version has no waiting time: %+v", listed)
+	}
+	want(t, "destroying before the waiting time ends", refusal.WrongState, f.CheckDestroy(ctx, "orders.v3"))
 	retire := change(kms.PolicyKind, "orders", `{"vendor_backup": true, "oldest_version": 3}`)
 	if got := strings.Join(must(f.Warnings(ctx, administrator.Principal, retire)), ""); !strings.Contains(got, "would work again") {
 		t.Errorf("retiring the disabled version: %q", got)
@@ -37,6 +41,12 @@ func TestTheNameOfAKeySwitchesAllItsVersions(t *testing.T) {
 	want(t, "disabling another version", "", keys.Disable(ctx, "orders.v3", "a leak"))
 	want(t, "enabling", "", keys.Enable(ctx, "orders", "false alarm"))
 	seals("the key was enabled", "")
+	if listed = must(f.Show(ctx, administrator.Principal, "orders")); !listed.Versions[2].Destroyable.IsZero() {
+		t.Errorf("the waiting time goes on: %+v", listed)
+	}
+	if _, err := f.Key(ctx, administrator.Principal, "orders.v3"); err == nil || !strings.Contains(err.Error(), "a version of key orders") {
+		t.Errorf("the name of a version: %v", err)
+	}
 
 	f.SetPolicies(kmstest.Policy("orders", string(retire.Document)))
 	want(t, "disabling a retired version", "", keys.Disable(ctx, "orders.v2", "tidying up"))

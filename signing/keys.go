@@ -78,7 +78,7 @@ func (s *Signer) Show(ctx context.Context, name string) (*KeyView, error) {
 func (s *Signer) view(ctx context.Context, name string) (*KeyView, error) {
 	all, err := s.find(ctx, name, time.Time{})
 	if errors.Is(err, hsmstore.ErrNoKey) && refusal.As(err) == nil {
-		return nil, fmt.Errorf("%w: %.64q", ErrNoKey, name)
+		return nil, s.noKey(name, err)
 	}
 	if err != nil {
 		return nil, err

@@ -365,7 +365,7 @@ func (s *Signer) Check(ctx context.Context, o Order) (approval bool, err error) 
 func (s *Signer) plan(ctx context.Context, o Order) (*plan, error) {
 	all, err := s.find(ctx, o.Key, o.at)
 	if errors.Is(err, hsmstore.ErrNoKey) {
-		return nil, fmt.Errorf("%w: %.64q", ErrNoKey, o.Key)
+		return nil, s.noKey(o.Key, err)
 	}
 	if err != nil {
 		return nil, err

@@ -68,6 +68,29 @@ func (s *Signer) find(ctx context.Context, name string, at time.Time) (versions.
 	return all, nil
 }
 
+// StoppedError is [ErrNoKey] for a signing key that exists. It names cause and cure, for those who may use the key.
+type StoppedError string
+
+func (e StoppedError) Error() string { return string(e) }
+func (StoppedError) Unwrap() error   { return ErrNoKey }
+
+// noKey explains an [hsmstore.ErrNoKey] of [Signer.find].
+func (s *Signer) noKey(name string, cause error) error {
+	version, state := hsmstore.StateIn(cause)
+	k, _ := s.cfg.Keys.KeyInAnyState(version) // nil if the cause is not a state
+	switch {
+	case state == "" || k == nil || signs[k.Purpose()] == nil:
+	case state == hsmstore.KeyDisabled:
+		return StoppedError(fmt.Sprintf("key %s is disabled; an operator can start it again: chancery key enable %[1]s", name))
+	case state == hsmstore.KeyDestroyed:
+		return StoppedError(fmt.Sprintf("the current version of key %s is destroyed; use another key, or have officers approve "+
+			"a new version: chancery key rotate %[1]s", name))
+	case state == hsmstore.KeyQuarantined:
+		return StoppedError(fmt.Sprintf("key %s is quarantined; chancery status tells an operator the cure", name))
+	}
+	return fmt.Errorf("%w: %.64q", ErrNoKey, name)
+}
+
 // requested returns the certificate that someone has asked for, for a key that signs digests. A version that never had one gets one
 // like that of an earlier version, while that is valid. Errors: audit.ErrNotFound.
 func (s *Signer) requested(ctx context.Context, p *plan) (*ca.Certificate, error) {

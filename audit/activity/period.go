@@ -3,6 +3,8 @@ package activity
 import (
 	"errors"
 	"fmt"
+	"regexp"
+	"strconv"
 	"strings"
 	"time"
 )
@@ -39,15 +41,15 @@ type Period struct {
 	To   Day `json:"to"`
 }
 
-// Presets are the periods that have names. The first is the default.
+// Presets are the usual periods. The first is the default.
 var Presets = []string{"30d", "today", "7d", "this-month", "last-month", "12m", "all"}
 
-// ParsePeriod reads one of [Presets], or else two dates of which either may be "".
+// ParsePeriod reads a period such as one of [Presets], 90d or 2026-Q4, or else two dates of which either may be "".
 func ParsePeriod(preset, from, to string, now time.Time) (Period, error) {
 	today := DayOf(now)
 	p := Period{To: today}
 	if from == "" && to == "" {
-		return named(strings.ToLower(strings.TrimSpace(preset)), today)
+		return named(strings.Join(strings.Fields(strings.ToLower(preset)), "-"), today)
 	}
 	if preset != "" {
 		return Period{}, errors.New("give a period or dates, not both")
@@ -68,21 +70,57 @@ func ParsePeriod(preset, from, to string, now time.Time) (Period, error) {
 
 func named(preset string, today Day) (Period, error) {
 	month := today.Time().AddDate(0, 0, 1-today.Time().Day())
+	year := month.AddDate(0, 1-int(month.Month()), 0)
+	monday := today - Day(today.Time().Weekday()+6)%7
 	switch preset {
-	case "", "30d":
+	case "":
 		return Period{today - 29, today}, nil
 	case "today":
 		return Period{today, today}, nil
-	case "7d":
-		return Period{today - 6, today}, nil
+	case "yesterday":
+		return Period{today - 1, today - 1}, nil
+	case "this-week":
+		return Period{monday, today}, nil
+	case "last-week":
+		return Period{monday - 7, monday - 1}, nil
 	case "this-month":
 		return Period{DayOf(month), today}, nil
 	case "last-month":
-		return Period{DayOf(month.AddDate(0, -1, 0)), DayOf(month) - 1}, nil
-	case "12m":
-		return Period{DayOf(month.AddDate(0, -11, 0)), today}, nil
+		return months(month.AddDate(0, -1, 0), 1), nil
+	case "this-year":
+		return Period{DayOf(year), today}, nil
+	case "last-year":
+		return months(year.AddDate(-1, 0, 0), 12), nil
 	case "all":
 		return Period{0, today}, nil
 	}
-	return Period{}, fmt.Errorf("%.40q is not a period; allowed: %s", preset, strings.Join(Presets, ", "))
+	if m := recent.FindStringSubmatch(preset); m != nil {
+		n, _ := strconv.Atoi(m[1]) // it has at most four digits
+		from := map[string]Day{
+			"d": today + 1 - Day(n), "w": today + 1 - Day(7*n),
+			"m": DayOf(month.AddDate(0, 1-n, 0)), "y": DayOf(today.Time().AddDate(-n, 0, 1)),
+		}
+		return Period{max(0, from[m[2]]), today}, nil
+	}
+	if m := quarter.FindStringSubmatch(preset); m != nil {
+		start, _ := time.Parse("2006", m[1]) // it has four digits
+		return months(start.AddDate(0, 3*int(m[2][0]-'1'), 0), 3), nil
+	}
+	for layout, length := range map[string]int{"2006": 12, "2006-1": 1} {
+		if start, err := time.Parse(layout, preset); err == nil && start.Unix() >= 0 {
+			return months(start, length), nil
+		}
+	}
+	return Period{}, fmt.Errorf("%.40q is not a period; write it as today, yesterday, 90d, 12m, 1y, last-week, this-month, last-year, "+
+		"2026-12, 2026-Q4 or all, or give dates with --from and --to", preset)
+}
+
+var (
+	recent  = regexp.MustCompile(`^([1-9]\d{0,3})([dwmy])$`)
+	quarter = regexp.MustCompile(`^(2\d{3})-?q([1-4])$`)
+)
+
+// months returns whole months from the first day of one.
+func months(start time.Time, n int) Period {
+	return Period{DayOf(start), DayOf(start.AddDate(0, n, 0)) - 1}
 }

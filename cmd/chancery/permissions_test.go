@@ -237,6 +237,7 @@ func newRecordingServer(t *testing.T) *recordingServer {
 	})))
 	canned["keys/k/versions"] = `{"name": "k", "purpose": "sealing", "algorithm": "HMAC-256", "current_version": 2,
 		"versions": [{"version": 1, "cluster_key": "k"}, {"version": 2, "cluster_key": "k.v2"}]}`
+	canned["keys/k.v2"] = canned["keys/k"]
 	server.answers = canned
 	changed := roster
 	changed.Quorum = 3

@@ -33,6 +33,7 @@ type KeyVersion struct {
 	Key      string `json:"key"`
 	KeyState string `json:"key_state"`
 	Version  int    `json:"version"`
+	State    string `json:"state"` // of this version
 	Current  int    `json:"current_version"`
 }
 

@@ -115,7 +115,14 @@ func TestKeysRotate(whole *testing.T) {
 		s.Approve(id)
 		says(0, "cert list "+old, "revoked")
 		says(0, "key list", "release code P-256 usable")
+		says(0, "key show release", "version 2;", "state usable", current("release").SPKI)
+		says(0, "key show release.v1", "version 1;", "state destroyed")
+		says(2, "key destroy release", "give --version N")
+		says(0, "key destroy release --version 2 --dry-run", "Version 2 of release never signs again", `"release.v2"`)
 		says(0, "key disable release --reason test", "Nothing is signed with release", "(uses: 4)", "No version of release signs")
+		if out, _ := s.Try("sign", s.TempFile("fifth.txt", "five"), "--key", "release"); !strings.Contains(out, "key enable release") {
+			t.Errorf("signing with a disabled key: %s", out)
+		}
 		says(0, "key enable release --reason test")
 	})
 	t.Step("keys without versions say how they are replaced", func() {
@@ -130,6 +137,7 @@ func TestKeysRotate(whole *testing.T) {
 		if two := signingKey("packages").OpenPGP; len(two) < len(one)*3/2 || current("packages").Number != 1 {
 			t.Errorf("%s\n%s", one, two)
 		}
+		says(0, "key find packages --state prepared", "packages.v2 openpgp P-256 prepared")
 		decided("key rotate packages")
 		says(0, "sign "+first+" --key packages --format openpgp")
 	})
@@ -165,6 +173,7 @@ func TestKeysRotate(whole *testing.T) {
 	t.Step("a schedule needs no further vote, and survives a jump of the clock", func() {
 		decided("key generate orders --purpose encryption")
 		decided("key rotate orders --every 20d --ahead 2")
+		says(0, "key rotate orders --every 20d", "Nothing to do")
 		policies := t.TempDir()
 		write(t, policies, "signing/release.json", []byte(`{"total":3}`))
 		says(0, "apply --prune -f "+policies, "Nothing to do")

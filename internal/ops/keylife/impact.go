@@ -2,11 +2,13 @@ package keylife
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"chancery/admin"
 	"chancery/audit"
 	"chancery/audit/activity"
+	"chancery/hsmstore"
 	"chancery/signing"
 )
 
@@ -70,13 +72,31 @@ func effects(k Key, v Version, stop Stop) []string {
 	case stop == Retire && k.Encrypts():
 		return []string{say("What version %d of %s or an earlier one encrypted can no longer be decrypted", v.Number, k.Name)}
 	case stop == Retire:
-		return Rotation{Name: k.Name, Wish: Wish{Retire: v.Number}}.Describe()
+		out := Rotation{Name: k.Name, Wish: Wish{Retire: v.Number}}.Describe()
+		if k.Is(audit.PurposeOpenPGP) {
+			out = append(out, say("People who import the OpenPGP key from then on cannot verify what those versions signed"))
+		}
+		return out
 	case k.Encrypts():
-		return []string{say("What version %d of %s encrypted can never be decrypted again, except after a restore", v.Number, k.Name)}
+		out := []string{say("What version %d of %s encrypted can never be decrypted again, except after a restore", v.Number, k.Name)}
+		if k.stoppedOnlyBy(v) {
+			out = append(out, say("The other versions then work again. To destroy the whole key, destroy this version last"))
+		}
+		return out
 	}
 	out := []string{say("Version %d of %s never signs again", v.Number, k.Name)}
 	if signing.ProfileFor(v.Info.Purpose) != "" && v.Info.Purpose != audit.PurposeTimestamp || k.Is(audit.PurposeDigest) {
 		out = append(out, say("Its certificates for signing are revoked, so only signatures with a timestamp stay valid"))
 	}
 	return out
+}
+
+// stoppedOnlyBy reports whether other versions would work if a disabled one were gone.
+func (k Key) stoppedOnlyBy(v Version) bool {
+	another := func(state hsmstore.KeyState) bool {
+		return slices.ContainsFunc(k.Versions, func(other Version) bool {
+			return other.Number != v.Number && other.State == Disabled && other.Info.State == state
+		})
+	}
+	return v.State == Disabled && v.Info.State == hsmstore.KeyDisabled && another(hsmstore.KeyUsable) && !another(hsmstore.KeyDisabled)
 }

@@ -3,6 +3,7 @@ package keylife
 import (
 	"encoding/json/jsontext"
 	"encoding/json/v2"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -30,6 +31,7 @@ type Wish struct {
 	Ahead     *int     `json:"ahead,omitzero"`      // how many prepared versions there are afterwards, at least
 	Retire    int      `json:"retire,omitzero"`     // this version and all earlier ones
 	Members   []string `json:"members,omitempty"`   // HSMs that are to hold new versions
+	AllHSMs   bool     `json:"all_hsms,omitzero"`   // new versions do not keep the HSMs that were named for the current one
 }
 
 // Rotation is the parameters of [admin.RotateKey]: a wish, and what follows from it for the key as it was at a time.
@@ -100,8 +102,10 @@ func (w Wish) check() error {
 	case w.EveryDays != nil && (*w.EveryDays < 0 || *w.EveryDays > versions.MaxDays):
 		return refuse("every_days", "the period must be 1 to %d days", versions.MaxDays)
 	case w.Ahead != nil && (*w.Ahead < 0 || *w.Ahead > MaxAhead):
-		return refuse("ahead", "one vote prepares at most %d versions", MaxAhead)
-	case w.Retire != 0 && (w.Now || w.EveryDays != nil || w.Ahead != nil || len(w.Members) > 0): // officers are told of one or the other
+		return refuse("ahead", "one vote prepares 0 to %d versions", MaxAhead)
+	case w.AllHSMs && len(w.Members) > 0:
+		return refuse("members", "name some HSMs or ask for all, not both")
+	case w.Retire != 0 && (w.Now || w.EveryDays != nil || w.Ahead != nil || len(w.Members) > 0 || w.AllHSMs): // officers are told of one
 		return refuse("retire", "retiring versions and rotating a key are two requests")
 	}
 	return nil
@@ -117,7 +121,7 @@ func (k Key) Plan(w Wish) (Rotation, error) {
 	}
 	before := k.started(k.At)
 	p := Rotation{Name: k.Name, Wish: w, At: k.At, Purpose: k.Purpose, Algorithm: k.Algorithm, Members: w.Members, Current: before}
-	if v, _ := k.Version(before); len(p.Members) == 0 && !k.Is(audit.PurposeSealing) {
+	if v, _ := k.Version(before); len(p.Members) == 0 && !w.AllHSMs && !k.Is(audit.PurposeSealing) {
 		p.Members = v.Confined
 	}
 	s := k.Schedule
@@ -168,9 +172,42 @@ func (k Key) Plan(w Wish) (Rotation, error) {
 		p.Schedule = s
 	}
 	if len(p.Generate) == 0 && p.Schedule.Versions == 0 {
-		return Rotation{}, refuse("name", "key %s is as you ask already; nothing would change", k.Name)
+		return Rotation{}, unchangedError{refuse("name", "key %s is as you ask already; nothing would change", k.Name)}
+	}
+	if w.AllHSMs && len(p.Generate) == 0 {
+		return Rotation{}, refuse("all_hsms", "this request generates no version, and prepared ones stay on their HSMs; add --ahead")
 	}
 	return p, nil
+}
+
+type unchangedError struct{ error }
+
+func (e unchangedError) Unwrap() error { return e.error }
+
+// IsUnchanged reports whether a plan was refused because its wish is fulfilled already.
+func IsUnchanged(err error) bool { return errors.As(err, new(unchangedError)) }
+
+// BackupAdvice says how a version that waits for its backup comes into use, or returns "".
+func (k Key) BackupAdvice() string {
+	for _, v := range slices.Backward(k.Versions) {
+		switch {
+		case v.State != NeedsBackup:
+		case len(v.Confined) > 0:
+			return say("No backup manifest can have a version on named HSMs, so its policy needs vendor_backup: true")
+		default:
+			return say("Version %d of %s encrypts nothing until a backup manifest has it. "+
+				"Write one with chancery hsm backup TOKEN --out DIR, or under Backups in the console", v.Number, k.Name)
+		}
+	}
+	return ""
+}
+
+// DescribeSchedule says how often a key rotates, and when next.
+func DescribeSchedule(days int, next time.Time) string {
+	if days == 1 {
+		return say("The key rotates every day, next on %s", next.Format(time.DateOnly))
+	}
+	return say("The key rotates every %d days, next on %s", days, next.Format(time.DateOnly))
 }
 
 func (k Key) mayRetire(number, current int) error {
@@ -178,6 +215,8 @@ func (k Key) mayRetire(number, current int) error {
 	switch {
 	case !ok:
 		return refuse("retire", "key %s has no version %d", k.Name, number)
+	case number >= current && number < k.started(k.At) && k.BackupAdvice() != "":
+		return refuse("retire", "%s", k.BackupAdvice())
 	case number >= current:
 		return refuse("retire", "version %d of key %s has no successor in use; rotate the key first, or disable it", number, k.Name)
 	case v.State == Retired || number < k.Schedule.Oldest:
@@ -280,12 +319,18 @@ func (p Rotation) Describe() (out []string) {
 		out = append(out, say("Versions up to %d are generated now, so that they need no ceremony when their turn comes", p.Generate[n-1]))
 	}
 	if s.EveryDays > 0 {
-		out = append(out, say("The key rotates every %d days, next on %s", s.EveryDays, s.NextAt.Format(time.DateOnly)))
+		out = append(out, DescribeSchedule(s.EveryDays, s.NextAt))
 	} else if p.Wish.EveryDays != nil {
 		out = append(out, say("The key does not rotate automatically"))
 	}
 	if len(p.Members) > 0 && len(p.Generate) > 0 {
 		out = append(out, say("New versions exist only on these HSMs: %s", strings.Join(p.Members, ", ")))
+		if p.Purpose != audit.PurposeSealing.String() {
+			out = append(out, say("They have no backup. Later rotations keep these HSMs, unless they are requested with --all-hsms"))
+		}
+	}
+	if p.Wish.AllHSMs {
+		out = append(out, say("New versions are copied to all HSMs and wrapped for the backup tokens"))
 	}
 	switch p.Purpose {
 	case audit.PurposeSealing.String():

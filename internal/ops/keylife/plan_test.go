@@ -44,3 +44,26 @@ func TestBackdatedPlanIsRefused(t *testing.T) {
 		}
 	}
 }
+
+func TestNamedHSMsCarryOverUntilAllAreAskedFor(t *testing.T) {
+	k := keylife.Key{Name: "release", Purpose: "code", Algorithm: "P-256", Current: 1}
+	k.Versions = []keylife.Version{{Number: 1, State: keylife.Current, Confined: []string{"alpha"}}}
+	for all, want := range map[bool]string{false: "They have no backup", true: "copied to all HSMs"} {
+		p, err := k.Plan(keylife.Wish{Now: true, AllHSMs: all})
+		if told := strings.Join(p.Describe(), "\n"); err != nil || !strings.Contains(told, want) || (len(p.Members) == 0) != all {
+			t.Errorf("%v, %s: %v", p.Members, told, err)
+		}
+	}
+	if _, err := k.Plan(keylife.Wish{EveryDays: new(0)}); !keylife.IsUnchanged(err) || !refusal.Is(err, refusal.BadProposal) {
+		t.Errorf("ending a schedule that it does not have: %v", err)
+	}
+}
+
+func TestRetiringNamesTheMissingBackup(t *testing.T) {
+	k := keylife.Key{Name: "orders", Purpose: "sealing", Current: 1, Versions: []keylife.Version{
+		{Number: 1, State: keylife.Current}, {Number: 2, State: keylife.NeedsBackup},
+	}}
+	if _, _, err := k.Retire(1, nil); err == nil || !strings.Contains(err.Error(), "chancery hsm backup") {
+		t.Error(err)
+	}
+}

@@ -160,7 +160,7 @@ func (pg *Pages) activityReport(w http.ResponseWriter, r *kit.Request) error {
 	v := r.View("keys", "activity.report", nil)
 	return kit.Export(w, r, v, kit.Sheet{
 		URL:     exportURL(k, period),
-		File:    k.Name + "-activity-" + period.To.String(),
+		File:    k.Name + "-activity-" + period.From.String() + "-to-" + period.To.String(),
 		Filter:  []string{"col.key", k.Name, "period.from", period.From.String(), "period.to", period.To.String(), "period.zone", "UTC"},
 		Columns: []string{"activity.who", "activity.id", "activity.action", "activity.count", "activity.firstUTC", "activity.lastUTC"},
 		Rows: func(_ context.Context, add func(...string) bool) error {

@@ -151,7 +151,8 @@ type overviewData struct {
 	head
 	Purpose     string
 	Algorithm   kit.Untrusted
-	Version     int // 0: the kind of key has none
+	Derives     bool // the algorithm is not the one that encrypts
+	Version     int  // 0: the kind of key has none
 	Rotation    string
 	Created     kit.Timestamp
 	SPKI        string // of the current version, if it has a public key
@@ -179,6 +180,7 @@ func (pg *Pages) overview(r *kit.Request, v *kit.View, k keylife.Key, h head) (a
 		head: h, Purpose: v.Label("purpose.", k.Purpose), Algorithm: kit.Untrusted(k.Algorithm), MayDescribe: may(v, admin.ManageKeys, k),
 		Description: kit.Verbatim(k.Versions[0].Info.Description), More: urls.Ledger.Find(urls.LedgerFilter{Key: k.Name}),
 	}
+	d.Derives = k.Is(audit.PurposeSealing)
 	if k.MayRotate() == nil {
 		d.Version = k.Current
 		d.Rotation = scheduleText(v, k)

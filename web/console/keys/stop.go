@@ -163,7 +163,7 @@ func (pg *Pages) showStop(w http.ResponseWriter, r *kit.Request, v *kit.View, ac
 		}
 		d.Obstacle = kit.Untrusted(obstacle)
 		if obstacle != "" && k.State == keylife.Disabled && one.Info.State == hsmstore.KeyUsable && one.State != keylife.Retired &&
-			may(v, admin.ManageKeys, k) {
+			!k.Is(audit.PurposeSealing) && may(v, admin.ManageKeys, k) {
 			d.Instead = []kit.ActionLink{{Text: v.Lang.Text("destroy-key.start"), To: urls.Keys.Act("disable", one.ClusterKey)}}
 		}
 	case keylife.Disable:

@@ -130,6 +130,7 @@ type importData struct {
 	Hash     kit.Untrusted
 	Wrapping kit.Verbatim // SPKI in base64
 	Script   kit.Snippet
+	Pasted   kit.Verbatim // what the form sent
 }
 
 // importPurposes are those of the keys that come as a private key in a file. Secret keys and those of CAs need more facts.
@@ -165,6 +166,9 @@ func (pg *Pages) showImport(w http.ResponseWriter, v *kit.View, status int, term
 	for _, p := range importPurposes {
 		d.Purposes = append(d.Purposes,
 			kit.Choice{Value: p.String(), Text: v.Label("purpose.", p.String()), Chosen: p.String() == v.Sent("purpose")})
+	}
+	if pasted := v.Sent("wrapped"); !strings.Contains(pasted, "PRIVATE KEY") { // one that was pasted by mistake goes no further
+		d.Pasted = kit.Verbatim(pasted)
 	}
 	hash := "sha256"
 	if terms.Hash == "SHA-1" {

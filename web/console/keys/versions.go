@@ -42,6 +42,10 @@ func scheduleText(v *kit.View, k keylife.Key) string {
 	switch {
 	case due.IsZero():
 		return v.Lang.Text("rotation.none")
+	case prepared == 0 && k.Schedule.EveryDays == 1:
+		return v.Lang.Text("rotation.dailyUnprepared", v.Timestamp(due).Day)
+	case k.Schedule.EveryDays == 1:
+		return v.Lang.Text("rotation.daily", v.Timestamp(due).Day, prepared)
 	case prepared == 0:
 		return v.Lang.Text("rotation.unprepared", k.Schedule.EveryDays, v.Timestamp(due).Day)
 	}

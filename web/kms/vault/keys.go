@@ -111,7 +111,7 @@ func (c *call) describe(ctx context.Context) (any, error) {
 	}
 	return &keyAnswer{
 		Name: k.Name, Type: keyType, Versions: versions,
-		LatestVersion: latest.Number, MinDecryptionVersion: k.Oldest(),
+		LatestVersion: latest.Number, MinDecryptionVersion: k.Oldest(), AutoRotatePeriod: int(k.RotationPeriod() / time.Second),
 		SupportsDerivation: seals,
 		SupportsEncryption: seals, SupportsDecryption: seals, SupportsSigning: k.Purpose == audit.PurposeDigest,
 	}, nil

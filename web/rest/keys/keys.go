@@ -92,7 +92,9 @@ func (s *Face) listKeys(c web.Context) error {
 		for _, v := range k.Versions {
 			if who.May(admin.ReadKeys, admin.Resource{Key: k.Name}) || who.May(admin.ReadKeys, admin.Resource{Key: v.ClusterKey}) {
 				one := keyOf(v.Info)
-				one.Of = api.KeyVersion{Key: k.Name, KeyState: string(k.State), Version: v.Number, Current: k.Current}
+				one.Of = api.KeyVersion{
+					Key: k.Name, KeyState: string(k.State), Version: v.Number, State: string(v.State), Current: k.Current,
+				}
 				out.Keys = append(out.Keys, one)
 			}
 		}

@@ -172,6 +172,9 @@ func (s *Signing) sign(c web.Context, o signing.Order, reason string) error {
 func (s *Signing) refusedToSign(c web.Context, o signing.Order, err error) error {
 	if errors.Is(err, signing.ErrNoKey) {
 		s.Refused(audit.Refusal{Kind: "api:no-key", Detail: "/key", Client: web.ClientAddress(c)})
+		if stopped, ok := errors.AsType[signing.StoppedError](err); ok {
+			return problem.New(problem.NotFound, "%s", stopped).At("/key", "")
+		}
 		return problem.New(problem.NotFound, "there is no signing key %s; chancery key list shows them", problem.Quote(o.Key)).
 			At("/key", "")
 	}

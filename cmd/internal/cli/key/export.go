@@ -14,6 +14,7 @@ import (
 	"chancery/cmd/internal/cli/command"
 	"chancery/hsmstore"
 	"chancery/hsmstore/protocol"
+	"chancery/hsmstore/versions"
 	"chancery/internal/api"
 	"chancery/internal/exit"
 	"chancery/internal/plaintext"
@@ -30,7 +31,8 @@ func keyExportCommand() *cobra.Command {
 		Example: "  chancery key export release --to recipient.pem --wait --out release.wrapped",
 		Long: "The holder of that RSA key can then use the key without the ledger knowing, so keys of issuers, OCSP responders,\n" +
 			"time-stamps and checkpoints are never exported. The ceremony needs an HSM's SO PIN. With --wait the wrapped key is\n" +
-			"written to --out; otherwise fetch it with --request once the officers have approved.",
+			"written to --out; otherwise fetch it with --request once the officers have approved.\n" +
+			"NAME means the current version; NAME.v1, NAME.v2 and so on mean that one.",
 		RunE: func(c *cobra.Command, args []string) (err error) {
 			if p.Name, err = command.OneName(c, args); err != nil {
 				return err
@@ -53,9 +55,18 @@ func keyExportCommand() *cobra.Command {
 			if p.WrappingKey, err = publicKeyIn("--to", to); err != nil {
 				return err
 			}
-			var k api.Key
-			if err := g.API.Get(c.Context(), "/api/v1/keys/"+url.PathEscape(p.Name), &k); err != nil {
+			t, err := findTarget(c, &g.API, args)
+			if err != nil {
 				return err
+			}
+			p.Name = t.version.ClusterKey
+			var k api.Key
+			if err := g.API.Get(c.Context(), keyPath(p.Name), &k); err != nil {
+				return err
+			}
+			if t.several() {
+				fmt.Fprintf(c.ErrOrStderr(), "note       This request is for version %d of %s (%s)\n",
+					t.version.Number, plaintext.Visible(t.key.Name), plaintext.Visible(string(t.version.State)))
 			}
 			p.SPKI = k.SPKI
 			return g.Run(c, admin.ExportKey, p)
@@ -80,11 +91,16 @@ func saveExport(c *cobra.Command, a *approve.Proposal, name, path string) error 
 	var asked admin.ExportParameters
 	var got protocol.Exported
 	err := errors.Join(json.Unmarshal(a.Parameters, &asked), json.Unmarshal(a.Result, &got))
-	if err != nil || a.Action != admin.ExportKey || asked.Name != name || len(got.Blob) == 0 {
+	owner, number := versions.Split(asked.Name)
+	meant := name == asked.Name || name == owner || name == asked.Name+".v1"
+	if err != nil || a.Action != admin.ExportKey || !meant || len(got.Blob) == 0 {
 		return exit.Errorf(exit.Usage, "request %s holds no export of key %s", plaintext.Visible(a.ID), plaintext.Visible(name))
 	}
 	if err := safefile.Write(path, got.Blob, 0o600); err != nil {
 		return err
+	}
+	if number > 1 && name == owner {
+		fmt.Fprintf(c.ErrOrStderr(), "%s has version %d of %s\n", path, number, plaintext.Visible(owner))
 	}
 	_, err = fmt.Fprintf(c.ErrOrStderr(), "%s: %s, OAEP and MGF1 with %s, empty label\n",
 		path, plaintext.Visible(asked.Mechanism), plaintext.Visible(got.Hash))

@@ -9,7 +9,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"net/url"
 	"slices"
 	"strings"
 
@@ -25,6 +24,7 @@ import (
 	"chancery/internal/api"
 	"chancery/internal/certfile"
 	"chancery/internal/exit"
+	"chancery/internal/ops/keylife"
 	"chancery/internal/plaintext"
 )
 
@@ -38,7 +38,10 @@ func (f keyFilter) matches(k api.Key) bool {
 	named := strings.Contains(k.Name, text) || strings.Contains(strings.ToLower(k.Description), text) ||
 		text == "chancery:"+k.Purpose+":"+k.Name ||
 		len(digits) >= 4 && (strings.HasPrefix(k.SPKI, digits) || strings.HasPrefix(k.ID, digits))
-	return named && is(f.purpose, k.Purpose) && is(f.state, string(k.State)) && is(f.spki, k.SPKI) &&
+	shown := shownState(k)
+	idle := k.State == hsmstore.KeyUsable && (shown == string(keylife.Retired) || shown == string(keylife.Prepared))
+	inState := is(f.state, shown) || is(f.state, string(k.State)) && !idle
+	return named && is(f.purpose, k.Purpose) && inState && is(f.spki, k.SPKI) &&
 		strings.HasPrefix(strings.ToLower(k.Algorithm), strings.ToLower(f.algorithm)) &&
 		(f.member == "" || slices.Contains(k.Members, f.member))
 }
@@ -86,7 +89,7 @@ func keyFindCommand() *cobra.Command {
 	command.CompleteArg(c, client.KeyNames(nil))
 	command.CompleteFlag(c, "purpose", command.FixedWords(append(purposeNames(), audit.PurposeIssuer.String())...))
 	command.CompleteFlag(c, "algorithm", command.FixedWords(keyalg.Names()...))
-	command.CompleteFlag(c, "state", command.FixedWords("usable", "disabled", "quarantined", "destroyed", "lost"))
+	command.CompleteFlag(c, "state", command.FixedWords("usable", "prepared", "retired", "disabled", "quarantined", "destroyed", "lost"))
 	command.CompleteFlag(c, "hsm", client.MemberNames())
 	return command.Needs(c, admin.ReadKeys)
 }
@@ -115,12 +118,12 @@ func keyAttributesCommand() *cobra.Command {
 		Use: "attributes NAME", Short: "Show a key's PKCS#11 attributes as each HSM has them now",
 		Example: "  chancery key attributes release",
 		RunE: func(c *cobra.Command, args []string) error {
-			name, err := command.OneName(c, args)
+			t, err := findTarget(c, &v.API, args)
 			if err != nil {
 				return err
 			}
 			var k api.Key
-			return v.Show(c, "/api/v1/keys/"+url.PathEscape(name), &k, func(w io.Writer) {
+			return v.Show(c, keyPath(t.version.ClusterKey), &k, func(w io.Writer) {
 				fmt.Fprintln(w, "HSM\tATTRIBUTE\tVALUE")
 				for _, on := range k.Attributes {
 					for _, row := range attributeRows(on) {

@@ -10,7 +10,6 @@ import (
 	"encoding/pem"
 	"fmt"
 	"io"
-	"net/url"
 	"strings"
 	"time"
 
@@ -166,15 +165,20 @@ func keyListCommand() *cobra.Command {
 func printKeys(w io.Writer, keys []api.Key) {
 	fmt.Fprintln(w, "NAME\tPURPOSE\tALGORITHM\tSTATE\tVERSION\tREADY\tHSMS\tSPKI SHA-256")
 	for _, k := range keys {
-		state := string(k.State)
-		if k.Of.Version == k.Of.Current {
-			state = cmp.Or(k.Of.KeyState, state)
-		}
+		state := shownState(k)
 		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%d\t%d of %d\t%s\t%s\n",
 			plaintext.Visible(k.Name), plaintext.Visible(cmp.Or(purposeWords[k.Purpose], k.Purpose)), plaintext.Visible(k.Algorithm),
 			plaintext.Visible(state), max(1, k.Of.Version), len(k.Ready), len(k.Members), plaintext.Visible(strings.Join(k.Members, ",")),
 			plaintext.Visible(k.SPKI))
 	}
+}
+
+// shownState is that of the whole key for its current version, and otherwise that of the version.
+func shownState(k api.Key) string {
+	if k.Of.Version == k.Of.Current {
+		return cmp.Or(k.Of.KeyState, string(k.State))
+	}
+	return cmp.Or(k.Of.State, string(k.State))
 }
 
 // purposeWords are the words that people see where the ledger has another one.
@@ -206,16 +210,17 @@ func keyShowCommand() *cobra.Command {
 		Use:     "show NAME",
 		Aliases: []string{"info"},
 		Short:   "Show a key and its current attributes on each HSM",
-		Example: "  chancery key show release",
+		Long:    "NAME shows the key with its current version. NAME.v1, NAME.v2 and so on show that version.",
+		Example: "  chancery key show release\n  chancery key show release.v1",
 		RunE: func(c *cobra.Command, args []string) error {
-			name, err := command.OneName(c, args)
+			t, err := findTarget(c, &v.API, args)
 			if err != nil {
 				return err
 			}
 			var k api.Key
-			return v.Show(c, "/api/v1/keys/"+url.PathEscape(name), &k, func(w io.Writer) {
+			return v.Show(c, keyPath(t.version.ClusterKey), &k, func(w io.Writer) {
+				printIdentity(w, t, k)
 				for _, line := range [][2]string{
-					{"name", k.Name}, {"purpose", k.Purpose}, {"algorithm", k.Algorithm}, {"state", string(k.State)},
 					{"SPKI SHA-256", k.SPKI}, {"CKA_ID", k.ID}, {"created on", k.Origin},
 					{"created in", fmt.Sprintf("ledger entry %d", k.Birth)}, {"adopted", fmt.Sprint(k.Adopted)},
 					{"description", k.Description},
@@ -243,25 +248,71 @@ func keyShowCommand() *cobra.Command {
 	return command.Needs(c, admin.ReadKeys)
 }
 
+// printIdentity writes the first lines of key show. k is the version of t.
+func printIdentity(w io.Writer, t target, k api.Key) {
+	line := func(label, text string) { fmt.Fprintf(w, "%s\t%s\n", label, plaintext.Visible(text)) }
+	name, state := k.Name, string(k.State)
+	if t.several() {
+		name = t.key.Name
+		state = string(t.version.State)
+	}
+	if t.several() && t.bare {
+		state = string(t.key.State)
+	}
+	line("name", name)
+	if t.several() {
+		line("version", fmt.Sprintf("%d; current is %d, and chancery key versions %s lists all", t.version.Number, t.key.Current, name))
+	}
+	line("purpose", k.Purpose)
+	line("algorithm", k.Algorithm)
+	if k.Purpose == audit.PurposeSealing.String() {
+		line("encrypts with", "AES-256-GCM, under keys that the HSM derives from this one")
+	}
+	line("state", state)
+}
+
 func keyDestroyCommand() *cobra.Command {
 	var g approve.Request
+	var number int
 	c := &cobra.Command{
-		Use:     "destroy NAME",
-		Short:   "Ask the officers to destroy a key, or one version of it",
-		Example: "  chancery key destroy release --reason \"no longer needed\"\n  chancery key destroy orders.v2",
+		Use:   "destroy NAME [--version N]",
+		Short: "Ask the officers to destroy a key, or one version of it",
+		Long: "Versions are destroyed one by one: give --version N, or NAME.vN. Without either, NAME means version 1 of an\n" +
+			"encryption key, or a version 1 that is retired. It first says what and whom that stops.",
+		Example: "  chancery key destroy release --reason \"no longer needed\"\n  chancery key destroy orders --version 2",
 		RunE: func(c *cobra.Command, args []string) error {
-			name, err := command.OneName(c, args)
+			if c.Flags().Changed("version") && number < 1 {
+				return exit.Errorf(exit.Usage, "--version must be 1 or more")
+			}
+			t, err := findTarget(c, &g.API, args)
+			if err != nil {
+				return err
+			}
+			v, err := t.toDestroy(number)
 			if err != nil {
 				return err
 			}
 			var k api.Key
-			if err := g.API.Get(c.Context(), "/api/v1/keys/"+url.PathEscape(name), &k); err != nil {
+			if err := g.API.Get(c.Context(), keyPath(v.ClusterKey), &k); err != nil {
 				return err
 			}
-			return g.Run(c, admin.DestroyKey, admin.DestroyParameters{Name: name, SPKI: k.SPKI})
+			name := plaintext.Visible(t.key.Name)
+			if t.several() {
+				fmt.Fprintf(c.ErrOrStderr(), "note       This request is for version %d of %s only\n", v.Number, name)
+			}
+			approve.PrintImpact(c.Context(), c.ErrOrStderr(), &g.API, v.ClusterKey, keylife.Destroy, 0)
+			g.Warned = true
+			if err := g.Run(c, admin.DestroyKey, admin.DestroyParameters{Name: v.ClusterKey, SPKI: k.SPKI}); err != nil {
+				return err
+			}
+			if t.several() && !g.JSON {
+				fmt.Fprintf(c.OutOrStdout(), "Version %d of %s is destroyed. Others: chancery key versions %[2]s\n", v.Number, name)
+			}
+			return nil
 		},
 	}
 	g.Flags(c)
+	c.Flags().IntVar(&number, "version", 0, "the version to destroy")
 	command.CompleteArg(c, client.KeyNames(func(k api.Key) bool { return k.State != hsmstore.KeyDestroyed }))
 	return command.Needs(c, admin.ReadKeys, admin.ReadApprovals, admin.Propose)
 }

@@ -2,6 +2,7 @@ package key
 
 import (
 	"context"
+	"encoding/json"
 	"fmt"
 	"io"
 	"net/url"
@@ -70,7 +71,8 @@ func RotateCommand() *cobra.Command {
 		Use: "rotate NAME [--every 90d] [--ahead N]", Short: "Ask the officers for the next version of a key, now or on a schedule",
 		Long: "Programs, roles and policies go on using NAME. The new version signs or encrypts; earlier ones still verify or decrypt.\n" +
 			"With --every or --ahead the current version stays, unless you add --now. Prepared versions are generated and wrapped for\n" +
-			"the backup tokens under this one vote, so they need no ceremony and no SO PIN when their turn comes.",
+			"the backup tokens under this one vote, so they need no ceremony and no SO PIN when their turn comes.\n" +
+			"Versions made with --hsm have no backup. Except for encryption keys, later rotations keep those HSMs until --all-hsms.",
 		Example: "  chancery key rotate release --reason \"yearly change\" --wait\n" +
 			"  chancery key rotate orders --every 90d --ahead 8\n  chancery key rotate orders --every never",
 	}
@@ -91,9 +93,17 @@ func RotateCommand() *cobra.Command {
 			return err
 		}
 		plan, err := k.Plan(wish)
+		if keylife.IsUnchanged(err) {
+			return reportUnchanged(c.OutOrStdout(), k, g.JSON)
+		}
 		if err != nil {
 			return asUsage(err)
 		}
+		for _, line := range plan.Describe() {
+			fmt.Fprintf(c.ErrOrStderr(), "note       %s\n", plaintext.Visible(line))
+		}
+		g.Warned = true
+		reportRotation(c, &g, k.Name)
 		return g.Run(c, admin.RotateKey, plan)
 	}
 	g.Flags(c)
@@ -101,12 +111,55 @@ func RotateCommand() *cobra.Command {
 	f.StringVar(&every, "every", "", "rotate automatically with this period, such as 90d or 1y; never ends the schedule")
 	f.IntVar(&ahead, "ahead", 0, fmt.Sprintf("have this many versions prepared; a new schedule gets %d", keylife.DefaultAhead))
 	f.BoolVar(&wish.Now, "now", false, "with --every or --ahead: also rotate at once")
-	f.StringSliceVar(&wish.Members, "hsm", nil, "HSMs that should hold new versions; default all")
+	f.StringSliceVar(&wish.Members, "hsm", nil, "HSMs that should hold new versions; default all, or those named for the current one")
+	f.BoolVar(&wish.AllHSMs, "all-hsms", false, "put new versions on all HSMs and into backups, also after a rotation with --hsm")
 	cmdline.Alias(f, "members", "hsm")
 	command.CompleteArg(c, client.KeyNames(func(k api.Key) bool { return k.State != hsmstore.KeyDestroyed }))
 	command.CompleteFlag(c, "every", command.FixedWords("30d", "90d", "1y", "never"))
 	command.CompleteFlag(c, "hsm", client.MemberNames())
 	return command.Needs(c, admin.ReadKeys, admin.ReadApprovals, admin.Propose)
+}
+
+// reportUnchanged lets a script repeat a schedule.
+func reportUnchanged(w io.Writer, k keylife.Key, asJSON bool) error {
+	if !asJSON {
+		_, err := fmt.Fprintf(w, "Nothing to do: key %s is as you ask already.\n", plaintext.Visible(k.Name))
+		return err
+	}
+	raw, err := json.Marshal(k)
+	if err != nil {
+		return err
+	}
+	return command.PrintJSON(w, raw)
+}
+
+// reportRotation has a request end with the state of the key, in words.
+func reportRotation(c *cobra.Command, g *approve.Request, name string) {
+	if g.JSON {
+		return
+	}
+	g.Done = func(a *approve.Proposal) error {
+		w := c.OutOrStdout()
+		fmt.Fprintf(w, "%s: done.\n", plaintext.Visible(a.ID))
+		k, err := wholeKey(c, &g.API, []string{name})
+		if err != nil { // a script must not repeat what was done
+			fmt.Fprintf(c.ErrOrStderr(), "warning    the key could not be read afterwards: %s\n", plaintext.Visible(err.Error()))
+			return nil
+		}
+		fmt.Fprintf(w, "The current version of %s is %d.\n", plaintext.Visible(k.Name), k.Current)
+		printOutlook(w, k)
+		return nil
+	}
+}
+
+// printOutlook says what the next versions of a key wait for.
+func printOutlook(w io.Writer, k keylife.Key) {
+	if advice := k.BackupAdvice(); advice != "" {
+		fmt.Fprintf(w, "%s.\n", plaintext.Visible(advice))
+	}
+	if due, prepared := k.NextRotation(); !due.IsZero() {
+		fmt.Fprintf(w, "%s. Prepared versions: %d.\n", keylife.DescribeSchedule(k.Schedule.EveryDays, due), prepared)
+	}
 }
 
 func keyRetireCommand() *cobra.Command {
@@ -133,8 +186,14 @@ func keyRetireCommand() *cobra.Command {
 		if err != nil {
 			return asUsage(err)
 		}
-		if k.Encrypts() { // the request of any other key says so itself
-			approve.PrintImpact(c.Context(), c.ErrOrStderr(), &g.API, k.Name, keylife.Retire, version)
+		approve.PrintImpact(c.Context(), c.ErrOrStderr(), &g.API, k.Name, keylife.Retire, version)
+		g.Warned = !k.Encrypts() // a change of its policy has warnings of its own
+		if !g.JSON {
+			g.Done = func(a *approve.Proposal) error {
+				_, err := fmt.Fprintf(c.OutOrStdout(), "%s: done. Version %d of %s and all earlier ones are retired.\n",
+					plaintext.Visible(a.ID), version, plaintext.Visible(k.Name))
+				return err
+			}
 		}
 		return g.Run(c, action, parameters)
 	}
@@ -182,10 +241,7 @@ func keyVersionsCommand() *cobra.Command {
 				fmt.Fprintf(w, "%s\t%d\t%s\t%s\t%.16s\n", plaintext.Visible(one.ClusterKey), one.Number,
 					plaintext.Visible(string(one.State)), starts, plaintext.Visible(one.SPKI))
 			}
-			if due, prepared := k.NextRotation(); !due.IsZero() {
-				fmt.Fprintf(w, "\nIt rotates every %d days, next on %s. Prepared versions: %d.\n",
-					k.Schedule.EveryDays, due.Format(time.DateOnly), prepared)
-			}
+			printOutlook(w, k)
 		})
 	}
 	v.Flags(c)

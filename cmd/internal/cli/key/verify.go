@@ -32,7 +32,7 @@ func keyVerifyCommand() *cobra.Command {
 		Use: "verify NAME FILE --signature FILE", Short: "Check a bare RSA or ECDSA signature with a key's public half",
 		Example: "  chancery key verify release setup.exe --signature setup.sig",
 		Long: "FILE is hashed on this machine, and no HSM signs. --hash also takes SHA-1 and SHA-224, for signatures that an imported\n" +
-			"or adopted key made earlier. Exit code 7 if the signature is not valid.",
+			"or adopted key made earlier. Exit code 7 if the signature is not valid, or is that of a retired version.",
 		RunE: func(c *cobra.Command, args []string) error {
 			if len(args) != 2 || signature == "" {
 				return exit.Errorf(exit.Usage, "give NAME, FILE and --signature FILE; see chancery key verify --help")
@@ -54,7 +54,11 @@ func keyVerifyCommand() *cobra.Command {
 				if args[0] != whole.Name && args[0] != v.ClusterKey {
 					continue
 				}
-				if err = verifyWith(c, &r, v, hash, signed, sig); exit.Code(err) != exit.Verify {
+				var used crypto.Hash
+				if used, err = verifyWith(c, &r, v, hash, signed, sig); err == nil {
+					return reportSigner(c.OutOrStdout(), whole, v, used)
+				}
+				if exit.Code(err) != exit.Verify {
 					break
 				}
 			}
@@ -69,21 +73,34 @@ func keyVerifyCommand() *cobra.Command {
 	return command.Needs(c, admin.ReadKeys)
 }
 
-// verifyWith checks a signature with one version, and says so if it is valid.
-func verifyWith(c *cobra.Command, r *client.Remote, v keylife.Version, hash string, signed *os.File, sig []byte) error {
+// reportSigner says which version made a signature, and refuses one that is retired.
+func reportSigner(w io.Writer, k keylife.Key, v keylife.Version, used crypto.Hash) error {
+	name := plaintext.Visible(k.Name)
+	if v.State == keylife.Retired || v.Number < k.Schedule.Oldest {
+		return exit.Errorf(exit.Verify, "version %d of key %s made this signature, but that version is retired", v.Number, name)
+	}
+	state := k.State
+	if len(k.Versions) > 1 {
+		name += fmt.Sprint(", version ", v.Number)
+		state = v.State
+	}
+	_, err := fmt.Fprintf(w, "valid: key %s (%s), %v\n", name, plaintext.Visible(string(state)), used)
+	return err
+}
+
+// verifyWith checks a signature with one version, and returns its hash.
+func verifyWith(c *cobra.Command, r *client.Remote, v keylife.Version, hash string, signed *os.File, sig []byte) (crypto.Hash, error) {
 	k := api.Key{Name: v.ClusterKey}
 	if err := r.Get(c.Context(), keyPath(v.ClusterKey), &k); err != nil {
-		return err
+		return 0, err
 	}
 	used, err := verifyBare(k, hash, interrupt.Reader(c.Context(), signed), sig)
 	if err != nil {
 		if _, pipe := signed.Seek(0, io.SeekStart); pipe != nil && v.Number > 1 { // the next version would see an empty file
-			return exit.Errorf(exit.Usage, "version %d did not sign it; to try earlier ones, give a file instead of a pipe", v.Number)
+			return 0, exit.Errorf(exit.Usage, "version %d did not sign it; to try earlier ones, give a file instead of a pipe", v.Number)
 		}
-		return err
 	}
-	_, err = fmt.Fprintf(c.OutOrStdout(), "valid: key %s (%s), %v\n", plaintext.Visible(k.Name), plaintext.Visible(string(k.State)), used)
-	return err
+	return used, err
 }
 
 // verifyBare checks a signature by the key's scheme with the named hash, and returns that hash.

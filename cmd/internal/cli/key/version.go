@@ -1,0 +1,86 @@
+package key
+
+import (
+	"errors"
+	"net/http"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"chancery/audit"
+	"chancery/cmd/internal/cli/client"
+	"chancery/cmd/internal/cli/command"
+	"chancery/internal/exit"
+	"chancery/internal/ops/keylife"
+	"chancery/internal/plaintext"
+)
+
+// target is the version that an argument means: NAME.vN is that one, and NAME the current one.
+type target struct {
+	key     keylife.Key
+	version keylife.Version
+	bare    bool // the argument names no version
+}
+
+func (t target) several() bool { return len(t.key.Versions) > 1 }
+
+func isNotFound(err error) bool {
+	answer, ok := errors.AsType[client.StatusError](err)
+	return ok && answer.Status == http.StatusNotFound
+}
+
+// findTarget reads the key that the one argument names. A name whose versions the server does not show stands for itself: a role
+// can be limited to one version, and otherwise the next request says what is wrong.
+func findTarget(c *cobra.Command, r *client.Remote, args []string) (target, error) {
+	name, err := command.OneName(c, args)
+	if err != nil {
+		return target{}, err
+	}
+	var k keylife.Key
+	err = r.Get(c.Context(), keyPath(name)+"/versions", &k)
+	if err == nil && name == k.Name {
+		return target{key: k, version: k.InUse(), bare: true}, nil
+	}
+	clusterKey := name
+	if first, ok := strings.CutSuffix(name, ".v1"); ok && isNotFound(err) { // version 1 has the name of its key in the HSMs
+		clusterKey = first
+		err = r.Get(c.Context(), keyPath(first)+"/versions", &k)
+	}
+	if err != nil && !isNotFound(err) {
+		return target{}, err
+	}
+	if v, ok := k.Named(clusterKey); ok && (clusterKey == name || v.Number == 1) {
+		return target{key: k, version: v}, nil
+	}
+	return target{version: keylife.Version{ClusterKey: name}}, nil
+}
+
+// toDestroy returns the version that key destroy means; number is that of --version, or 0. The bare name of a key with several
+// versions means the first only where that cannot be taken for the whole key, and for encryption keys, as scripts rely on it.
+func (t target) toDestroy(number int) (keylife.Version, error) {
+	name := plaintext.Visible(t.key.Name)
+	first, hasFirst := t.key.Version(1)
+	switch {
+	case len(t.key.Versions) == 0 && number == 0:
+		return t.version, nil
+	case len(t.key.Versions) == 0:
+		return t.version, errors.New("there is no such key; chancery key list shows them")
+	case !t.bare && number != 0 && number != t.version.Number:
+		return t.version, exit.Errorf(exit.Usage, "the name is that of version %d, but --version is %d", t.version.Number, number)
+	case !t.bare:
+		return t.version, nil
+	case number != 0:
+		v, ok := t.key.Version(number)
+		if !ok {
+			return v, exit.Errorf(exit.Usage, "key %s has no version %d; chancery key versions %[1]s lists them", name, number)
+		}
+		return v, nil
+	case !hasFirst:
+	case !t.several(), first.State == keylife.Lost, first.State == keylife.Retired && t.key.State != keylife.Disabled:
+		return first, nil
+	case t.key.Is(audit.PurposeSealing) && first.State != keylife.Destroyed:
+		return first, nil
+	}
+	return first, exit.Errorf(exit.Usage, "the versions of key %s are destroyed one by one: give --version N; chancery key versions %[1]s "+
+		"lists them. If the version is in service, first retire it or disable the key", name)
+}
