@@ -220,7 +220,9 @@ func TestUsesAreCountedOnce(t *testing.T) {
 	for range uses {
 		must1(s.API(client, s.Token(), "POST", "/api/v1/sealing/seal", request, &struct{}{}))
 	}
-	sql := func(statement string) string { return cluster.SQL(path.Base(must1(url.Parse(database)).Path), statement) }
+	sql := func(statement string) string {
+		return cluster.SQL(path.Base(must1(url.Parse(database)).Path), statement)
+	}
 	counted := func() bool { return strings.TrimSpace(sql("SELECT counted > 0 FROM key_use_mark")) == "t" }
 	for _, when := range []string{"as they are made", "after an upgrade"} {
 		await.Until(t, "uses are counted "+when, counted)
