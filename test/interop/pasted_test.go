@@ -64,8 +64,8 @@ func pastedLines(d *site.Desk) {
 		if strings.Contains(line, "chancery login ") && !strings.Contains(line, "--token-file") {
 			continue // it waits for a person; see TestLoginInTheBrowser
 		}
-		if strings.Contains(line, " --kid=") { // for lego 4, which distributions have
-			line = strings.Replace(line, " lego ", " /usr/bin/lego ", 1)
+		if strings.Contains(line, " --kid=") { // for lego 4, which distributions have; it cannot read the account that lego 5 has stored
+			line = strings.Replace(line, " lego ", " /usr/bin/lego --path lego4 ", 1)
 		}
 		if disruptive.MatchString(line) {
 			line += " --dry-run"
