@@ -67,10 +67,13 @@ func ofServer(args []string) (*connection.Context, error) {
 		return named("")
 	}
 	byName, unknown := connection.Load(args[0])
-	if unknown == nil {
+	if unknown == nil && !strings.Contains(args[0], ".") { // a word with a dot is a host, whatever a context is called
 		return byName, nil
 	}
 	server, err := connection.ParseServer(args[0])
+	if unknown == nil && err == nil && isAt(byName, server) {
+		return byName, nil
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -82,6 +85,11 @@ func ofServer(args []string) (*connection.Context, error) {
 		err = exit.Errorf(exit.Usage, "you are not logged in to %s; run: %s login %[1]s --fingerprint SHA256", server, cmdline.Name())
 	}
 	return stored, err
+}
+
+// isAt reports whether a context is for the host of a server, on any port.
+func isAt(stored *connection.Context, server string) bool {
+	return stored.Server == server || strings.HasPrefix(stored.Server, server+":")
 }
 
 // listed is a context without its credential.

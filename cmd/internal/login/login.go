@@ -168,7 +168,11 @@ func (a *attempt) readTokenVariables(c *cobra.Command, urlGiven bool) error {
 	}
 	variable := os.Getenv(connection.ServerVariable)
 	meant, _ := connection.ParseServer(variable)
+	current, _ := named("") // without the variable, other commands send the token there
 	switch {
+	case variable == "" && current != nil && current.Server != a.Server:
+		return exit.Errorf(exit.Usage, "%s is set, and may be for %s; give --token-file, or unset %[1]s to log in with a browser",
+			name, current.Server)
 	case variable != "" && meant != a.Server:
 		return exit.Errorf(exit.Usage, "%s is set, but %s names another server; give --token-file, or unset %[1]s to log in with a browser",
 			name, connection.ServerVariable)
