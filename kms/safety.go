@@ -159,7 +159,8 @@ func (s *Service) disabling(ctx context.Context, v Version) (audit.Leaf, error) 
 }
 
 // stoppedByAnother returns since when a version is out of use because another one is disabled (see [Key.Enabled]); zero if it is not.
-// That one may have been retired for a while, during which the key worked, so the time is never before the version's last use.
+// That one may have been retired for a while, during which the key worked, so the time is never before the version's last use,
+// nor before the last change of the policy.
 func (s *Service) stoppedByAnother(ctx context.Context, k *Key, v Version) (time.Time, error) {
 	at := slices.IndexFunc(k.versions, func(other Version) bool {
 		return other.Number != v.Number && other.State() == hsmstore.KeyDisabled && !k.retired(other)
@@ -185,6 +186,13 @@ func (s *Service) stoppedByAnother(ctx context.Context, k *Key, v Version) (time
 	times := []time.Time{stop.Time, created}
 	for _, u := range usage {
 		times = append(times, u.Last)
+	}
+	if k.policyEntry != 0 {
+		changed, err := s.cfg.Ledger.Leaf(ctx, k.policyEntry)
+		if err != nil {
+			return time.Time{}, err
+		}
+		times = append(times, changed.Time)
 	}
 	return slices.MaxFunc(times, time.Time.Compare), nil
 }
