@@ -32,7 +32,7 @@ func keyExportCommand() *cobra.Command {
 		Long: "The holder of that RSA key can then use the key without the ledger knowing, so keys of issuers, OCSP responders,\n" +
 			"time-stamps and checkpoints are never exported. The ceremony needs an HSM's SO PIN. With --wait the wrapped key is\n" +
 			"written to --out; otherwise fetch it with --request once the officers have approved.\n" +
-			"NAME means the current version; NAME.v1, NAME.v2 and so on mean that one.",
+			"NAME means the current version, or version 1 of an encryption key; NAME.v1, NAME.v2 and so on mean that one.",
 		RunE: func(c *cobra.Command, args []string) (err error) {
 			if p.Name, err = command.OneName(c, args); err != nil {
 				return err

@@ -210,7 +210,7 @@ func keyShowCommand() *cobra.Command {
 		Use:     "show NAME",
 		Aliases: []string{"info"},
 		Short:   "Show a key and its current attributes on each HSM",
-		Long:    "NAME shows the key with its current version. NAME.v1, NAME.v2 and so on show that version.",
+		Long:    "NAME shows the current version, or version 1 of an encryption key. NAME.v1, NAME.v2 and so on show that version.",
 		Example: "  chancery key show release\n  chancery key show release.v1",
 		RunE: func(c *cobra.Command, args []string) error {
 			t, err := findTarget(c, &v.API, args)

@@ -15,7 +15,8 @@ import (
 	"chancery/internal/plaintext"
 )
 
-// target is the version that an argument means: NAME.vN is that one, and NAME the current one.
+// target is the version that an argument means: NAME.vN is that one, and NAME the current one. For an encryption key NAME is
+// version 1, as scripts rely on it.
 type target struct {
 	key     keylife.Key
 	version keylife.Version
@@ -39,6 +40,9 @@ func findTarget(c *cobra.Command, r *client.Remote, args []string) (target, erro
 	var k keylife.Key
 	err = r.Get(c.Context(), keyPath(name)+"/versions", &k)
 	if err == nil && name == k.Name {
+		if first, ok := k.Version(1); ok && k.Is(audit.PurposeSealing) {
+			return target{key: k, version: first, bare: true}, nil
+		}
 		return target{key: k, version: k.InUse(), bare: true}, nil
 	}
 	clusterKey := name
