@@ -227,7 +227,7 @@ func (s *Face) requireMember(member string) error {
 	if slices.ContainsFunc(s.Cluster.Members(), func(m hsmstore.MemberStatus) bool { return m.Name == member }) {
 		return nil
 	}
-	return problem.New(problem.BadProposal, "member: there is no HSM member %s; chancery hsm list shows them", problem.Quote(member)).
+	return problem.New(problem.BadProposal, "member: HSM %s does not exist; chancery hsm list shows the HSMs", problem.Quote(member)).
 		At("/member", "")
 }
 

@@ -149,7 +149,7 @@ func (s *Face) showMember(c web.Context) error {
 	name := web.Param(c, "name", "")
 	one := s.members(name)
 	if len(one) != 1 {
-		return problem.New(problem.NotFound, "there is no HSM member %s; chancery hsm list shows them", problem.Quote(name)).
+		return problem.New(problem.NotFound, "HSM %s does not exist; chancery hsm list shows the HSMs", problem.Quote(name)).
 			At("", "name")
 	}
 	return web.WriteJSON(c, http.StatusOK, one[0])
