@@ -21,6 +21,7 @@ import (
 	"chancery/internal/api"
 	"chancery/internal/certfile"
 	"chancery/internal/ops/keylife"
+	"chancery/kms"
 	"chancery/signing/signapi"
 	"chancery/test/kit/await"
 	"chancery/test/kit/pgcluster"
@@ -170,11 +171,29 @@ func TestKeysRotate(whole *testing.T) {
 			t.Errorf("the revoked certificate was issued again:\n%s", chain)
 		}
 	})
+	policies := whole.TempDir()
+	t.Step("the name of an encryption key means version 1, and a new policy restarts the waiting time", func() {
+		decided("key generate cards --purpose encryption")
+		decided("key rotate cards")
+		says(0, "key show cards", "version 1; current is 2")
+		says(0, "key show cards.v2", "version 2; current is 2")
+		says(0, "key disable cards --reason unused")
+		destroyable := func() time.Time { // version 2, which version 1 stops
+			var k kms.Description
+			must1(s.API(s.Client(), s.Token(), "GET", "/api/v1/sealing/keys/cards", nil, &k))
+			return k.Versions[1].Destroyable
+		}
+		before := destroyable()
+		write(t, policies, "sealing/cards.json", []byte(`{"vendor_backup":true}`))
+		decided("apply -f " + policies)
+		if after := destroyable(); before.IsZero() || !after.After(before) {
+			t.Errorf("it could be destroyed from %s, and now from %s", before, after)
+		}
+	})
 	t.Step("a schedule needs no further vote, and survives a jump of the clock", func() {
 		decided("key generate orders --purpose encryption")
 		decided("key rotate orders --every 20d --ahead 2")
 		says(0, "key rotate orders --every 20d", "Nothing to do")
-		policies := t.TempDir()
 		write(t, policies, "signing/release.json", []byte(`{"total":3}`))
 		says(0, "apply --prune -f "+policies, "Nothing to do")
 		turn := func(days, want int) {
