@@ -24,6 +24,7 @@ type approvals struct {
 	inForce   [32]byte              // digest of the roster in force
 	changes   []rosterSeen          // audit.OpRoster leaves
 	made      uint64                // grants of the officers
+	exported  []Export
 	ledger    audit.LedgerID
 	restoring restoring
 	policies  map[[2]string]PolicyRow // in force, by kind and name
@@ -93,6 +94,10 @@ func (a *approvals) event(index uint64, l audit.Leaf) error {
 		}
 		if l.Op == audit.OpPolicy {
 			a.policy(index, l)
+		}
+		if l.Op == audit.OpKeyExport {
+			name, _ := l.Get(audit.TagKeyName)
+			a.exported = append(a.exported, Export{Entry: index, Key: string(name)})
 		}
 		return a.granted(index, l)
 	case audit.OpMemberState, audit.OpMachine:

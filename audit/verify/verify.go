@@ -57,6 +57,13 @@ type Report struct {
 	Recovered    int       `json:"recovered,omitempty"` // times that the officers let the ledger continue from an older database
 	Replaced     int       `json:"replaced,omitempty"`  // times that the officers replaced lost HSMs
 	Succeeds     string    `json:"succeeds,omitempty"`  // id of the ledger that this one was restored from
+	Exported     []Export  `json:"exported,omitempty"`
+}
+
+// Export is the entry by which a key left the HSMs. From then on, the ledger may lack uses of that key.
+type Export struct {
+	Entry uint64 `json:"entry"`
+	Key   string `json:"key"`
 }
 
 // closeWithin is how old an open intent may be, relative to the newest entry, before it counts as never closed.
@@ -464,6 +471,7 @@ func (v *verifier) finish(ctx context.Context) error {
 	err := v.checkRows(ctx)
 	v.report.Succeeds, v.report.Recovered = v.rows.approvals.succeeds, len(v.rows.approvals.recoveries)
 	v.report.Replaced = len(v.rows.approvals.replacements)
+	v.report.Exported = v.rows.approvals.exported
 	if err != nil {
 		return err
 	}

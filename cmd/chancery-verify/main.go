@@ -378,6 +378,9 @@ func show(out io.Writer, r check.Report) {
 	for _, x := range r.Replaced {
 		showReplacement(out, x)
 	}
+	for _, x := range r.Exported {
+		fmt.Fprintf(out, "exported     key %s at entry %d: the ledger does not see what that copy does\n", printable(x.Key), x.Entry)
+	}
 	if r.Backward > 0 {
 		fmt.Fprintf(out, "note         the clock went back %d times; the order of entries is their index\n", r.Backward)
 	}

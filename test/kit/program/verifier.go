@@ -19,7 +19,11 @@ type Verdict struct {
 	Grants, Checkpoints, Evidence, Openings                    uint64
 	Files                                                      []struct{ Index uint64 }
 	Notes                                                      []string
-	Recoveries                                                 []struct{ Entry, Known uint64 }
+	Exported                                                   []struct {
+		Entry uint64
+		Key   string
+	}
+	Recoveries []struct{ Entry, Known uint64 }
 }
 
 // VerifyExport runs chancery-verify and expects an exit code.

@@ -86,6 +86,7 @@ type Report struct {
 	Succeeds     string        `json:"succeeds,omitempty"`
 	Recoveries   []Recovery    `json:"recoveries,omitempty"`
 	Replaced     []Replacement `json:"replacements,omitempty"`
+	Exported     []Export      `json:"exported,omitempty"`
 	Files        []File        `json:"files,omitempty"`
 	Notes        []string      `json:"notes,omitempty"` // what could not be checked
 }
@@ -479,6 +480,7 @@ func (v *verifier) finish() error {
 	r.Intents, r.Done, r.Failed, r.Orphans, r.Certificates, r.Grants, r.Backward = s.Counts.Intents, s.Counts.Done, s.Counts.Failed,
 		s.Counts.Orphans, s.Counts.Certificates, s.Counts.Grants, s.Counts.Backward
 	r.Succeeds, r.Recoveries, r.Replaced = s.Restore.Succeeds, s.Recoveries, s.Replaced
+	r.Exported = s.Exported
 	if v.about.Size != v.newest.size || v.about.Origin != v.notary.origin || v.about.Ledger != r.Ledger {
 		return bad(v.newest.size, "export.json is for %.100q with %d entries, the checkpoint is from another export",
 			v.about.Origin, v.about.Size)

@@ -343,8 +343,11 @@ func (v *verifier) event(index uint64, l *leaf.Leaf) error {
 				return err
 			}
 		}
-	case leaf.OpKeyReplicate, leaf.OpKeyExport, leaf.OpPolicy:
+	case leaf.OpKeyReplicate, leaf.OpPolicy:
 		needs = true
+	case leaf.OpKeyExport:
+		needs = true
+		s.Exported = append(s.Exported, Export{Entry: index, Key: l.Text(leaf.TagKeyName)})
 	case leaf.OpMemberAdd:
 		needs = true
 		delete(s.Members, l.Text(leaf.TagMember))

@@ -40,6 +40,7 @@ type State struct {
 	Restore    restore                   `json:"restore"`
 	Recoveries []Recovery                `json:"recoveries,omitempty"`
 	Replaced   []Replacement             `json:"replacements,omitempty"`
+	Exported   []Export                  `json:"exported,omitempty"`
 	Serials    []byte                    `json:"serials"` // packed
 	Revoked    []byte                    `json:"revoked"` // packed
 
@@ -47,6 +48,12 @@ type State struct {
 	revoked []revocation
 	numbers map[leaf.Hash]uint16 // of Issuers
 	wanted  map[leaf.Hash]bool   // issuers' certificates in the export
+}
+
+// Export is the entry by which a key left the HSMs. From then on, the ledger may lack uses of that key.
+type Export struct {
+	Entry uint64 `json:"entry"`
+	Key   string `json:"key"`
 }
 
 type counts struct {

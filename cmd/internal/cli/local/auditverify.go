@@ -75,6 +75,10 @@ OK
 				fmt.Fprintf(c.OutOrStdout(), "replaced     %d times the officers replaced lost HSMs and named a new checkpoint key\n",
 					rep.Replaced)
 			}
+			for _, x := range rep.Exported {
+				fmt.Fprintf(c.OutOrStdout(), "exported     key %s at entry %d: the ledger does not see what that copy does\n",
+					visible(x.Key), x.Entry)
+			}
 			if rep.Backward > 0 {
 				fmt.Fprintf(c.OutOrStdout(), "note: the clock went back %d times; the order of entries is their index\n", rep.Backward)
 			}
