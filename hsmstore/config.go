@@ -27,6 +27,8 @@ type Config struct {
 	Settle      time.Duration
 	Concurrency int // signatures in flight per member; 0: twice its sessions
 	Queue       int // operations begun and not yet signed; 0: 4,096
+	// ExportCAKeys lets the officers export the keys of issuers, OCSP responders and timestamps.
+	ExportCAKeys bool
 
 	InUse        func(key string) (why string)           // what still needs a key, which then cannot be destroyed; nil or "": nothing
 	Backups      func(key KeyID) []string                // recipients that hold a backup of a key; nil: none

@@ -22,17 +22,17 @@ func (lc *Lifecycle) planExport(p admin.ExportParameters) (q protocol.Export, fr
 	if err != nil {
 		return q, nil, err
 	}
-	q = protocol.Export{Key: k.record().Object(), WrappingKey: p.WrappingKey, Mechanism: p.Mechanism, Hash: p.Hash}
+	q = protocol.Export{Key: k.record().Object(), WrappingKey: p.WrappingKey, Mechanism: p.Mechanism, Hash: p.Hash, CAKeys: lc.exportCAKeys}
 	if _, err := q.Check(); err != nil {
 		return q, nil, err
 	}
 	switch from = lc.cluster.wrappingSource(k); {
 	case !k.usable():
 		err = fmt.Errorf("name: key %s is %s; only a usable key can be exported", k.name, k.State())
-	case lc.inUse != nil && lc.inUse(k.name) != "":
+	case q.Key.Purpose == audit.PurposeSecret && lc.inUse != nil && lc.inUse(k.name) != "":
 		err = fmt.Errorf("name: key %s is the server's own: %s", k.name, lc.inUse(k.name))
 	case from == nil || k.adopted != nil:
-		err = fmt.Errorf("name: no member that is up can wrap key %s; adopted keys and those of native members never leave", k.name)
+		err = fmt.Errorf("name: no HSM that is up can wrap key %s; adopted keys and those of native HSMs never leave", k.name)
 	}
 	return q, from, err
 }

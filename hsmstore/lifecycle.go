@@ -25,6 +25,7 @@ type Lifecycle struct {
 	inUse        func(key string) (why string) // may be nil
 	recipientsOf func(key KeyID) []string      // may be nil
 	copier       *transfer.Copier
+	exportCAKeys bool
 }
 
 // Disable takes a key out of use until [Lifecycle.Enable]: operations in progress may finish, but no new one starts. It is

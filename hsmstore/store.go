@@ -73,7 +73,7 @@ func newStore(ctx context.Context, cfg Config) *Store {
 	s.Lifecycle = &Lifecycle{
 		ledger: s.ledger, log: s.log, keys: s.keys, cluster: s.cluster, mandates: mandates, door: s.door,
 		coordinator: s.coordinator, backups: s.Backups,
-		inUse: cfg.InUse, recipientsOf: cfg.Backups, copier: transfer.NewCopier(cfg.Log),
+		inUse: cfg.InUse, recipientsOf: cfg.Backups, copier: transfer.NewCopier(cfg.Log), exportCAKeys: cfg.ExportCAKeys,
 	}
 	s.Imports = &Imports{
 		ledger: s.ledger, log: s.log, keys: s.keys, cluster: s.cluster, mandates: mandates, door: s.door,

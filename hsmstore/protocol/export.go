@@ -19,9 +19,10 @@ const CmdExport byte = 47
 // Export asks for a key, wrapped to a public key from outside.
 type Export struct {
 	Key         KeyObject `json:"key"`
-	WrappingKey []byte    `json:"wrapping_key"`   // SPKI DER
-	Mechanism   string    `json:"mechanism"`      // ImportRSAAES or ImportRSAOAEP
-	Hash        string    `json:"hash,omitempty"` // one of OAEPHashes; "": the first that works
+	WrappingKey []byte    `json:"wrapping_key"`      // SPKI DER
+	Mechanism   string    `json:"mechanism"`         // ImportRSAAES or ImportRSAOAEP
+	Hash        string    `json:"hash,omitempty"`    // one of OAEPHashes; "": the first that works
+	CAKeys      bool      `json:"ca_keys,omitempty"` // the operator lets the keys of [IsCAPurpose] leave
 }
 
 // Exported is a wrapped key, in the form that an import takes.
@@ -30,8 +31,16 @@ type Exported struct {
 	Hash string `json:"hash"` // of OAEP and MGF1
 }
 
-// exportable are the purposes of people's own keys. Those on which trust in the CA rests never leave its HSMs (P5).
-var exportable = []audit.Purpose{audit.PurposeDocument, audit.PurposeCode, audit.PurposeOpenPGP, audit.PurposeDigest, audit.PurposeSecret}
+// ownPurposes are those of people's own keys. The keys that vouch for the ledger are in neither list, and never leave (P9).
+var ownPurposes = []audit.Purpose{
+	audit.PurposeDocument, audit.PurposeCode, audit.PurposeOpenPGP, audit.PurposeDigest, audit.PurposeSecret, audit.PurposeSealing,
+	audit.PurposeDecrypt,
+}
+
+// IsCAPurpose reports whether everybody who trusts the CA relies on keys of a purpose.
+func IsCAPurpose(p audit.Purpose) bool {
+	return slices.Contains([]audit.Purpose{audit.PurposeIssuer, audit.PurposeOCSP, audit.PurposeTimestamp}, p)
+}
 
 // Act returns the act that a grant must list.
 func (e Export) Act() string {
@@ -46,15 +55,19 @@ func (e Export) Hashes() []OAEPHash {
 // Check refuses what may not be exported, and returns the modulus of the wrapping key. The server calls it before the officers
 // are asked, and the ceremony process again.
 func (e Export) Check() (modulus []byte, err error) {
+	ofCA := IsCAPurpose(e.Key.Purpose)
+	symmetric := e.Key.Purpose == audit.PurposeSecret || e.Key.Purpose == audit.PurposeSealing
 	switch {
-	case !slices.Contains(exportable, e.Key.Purpose):
-		return nil, fmt.Errorf("name: key %s is for %s and never leaves the HSMs; only keys for %v can be exported",
-			e.Key.Name, e.Key.Purpose, exportable)
+	case ofCA && !e.CAKeys:
+		return nil, fmt.Errorf("name: key %s is for %s and never leaves the HSMs, unless the server has hsm.export_ca_keys: true",
+			e.Key.Name, e.Key.Purpose)
+	case !ofCA && !slices.Contains(ownPurposes, e.Key.Purpose):
+		return nil, fmt.Errorf("name: key %s is for %s and never leaves the HSMs", e.Key.Name, e.Key.Purpose)
 	case e.Key.Algorithm == keyalg.Ed25519:
 		return nil, errors.New("name: modules do not wrap Ed25519 keys")
 	case e.Mechanism != ImportRSAAES && e.Mechanism != ImportRSAOAEP:
 		return nil, fmt.Errorf("mechanism: %.40q is unknown; allowed: %s, %s", e.Mechanism, ImportRSAAES, ImportRSAOAEP)
-	case e.Mechanism == ImportRSAOAEP && e.Key.Purpose != audit.PurposeSecret: // PKCS#11 v2.40 §2.1.8
+	case e.Mechanism == ImportRSAOAEP && !symmetric: // PKCS#11 v2.40 §2.1.8
 		return nil, fmt.Errorf("mechanism: %s wraps secret keys only; use %s", ImportRSAOAEP, ImportRSAAES)
 	case len(e.Hashes()) == 0:
 		return nil, fmt.Errorf("hash: %.40q is unknown; allowed: SHA-256, SHA-1", e.Hash)

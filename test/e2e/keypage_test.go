@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"os/exec"
 	"path"
+	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -17,6 +18,7 @@ import (
 
 	"chancery/test/kit/await"
 	"chancery/test/kit/browse"
+	"chancery/test/kit/program"
 	"chancery/test/kit/site"
 	"chancery/test/kit/story"
 	"chancery/test/kit/tier"
@@ -88,7 +90,7 @@ func TestKeyPage(whole *testing.T) {
 		}
 		text("keys/release/copies?version=1", "No HSM holds this key")
 	})
-	t.Step("a key is exported and another imported", func() {
+	t.Step("a key is exported", func() {
 		recipient := must1(rsa.GenerateKey(rand.Reader, 2048))
 		public := pem.EncodeToMemory(&pem.Block{Type: "PUBLIC KEY", Bytes: must1(x509.MarshalPKIXPublicKey(recipient.Public()))})
 		d.Open("keys/release")
@@ -97,15 +99,30 @@ func TestKeyPage(whole *testing.T) {
 		text("approvals/"+id, "Download the encrypted key")
 		d.Contains(d.Script(fmt.Sprintf("fetch(%q).then(r => r.headers.get('Content-Type'))", d.Base+"exported-keys/"+id)), "octet-stream")
 
-		d.Open("keys")
-		d.Do(browse.Click("#import-key"), browse.Click("#begin"), browse.Shown("#wrapped"))
-		script := exec.CommandContext(t.Context(), "sh", "-c", d.Script("document.querySelector('form pre code').textContent"))
-		script.Dir = t.TempDir()
-		private := must1(x509.MarshalPKCS8PrivateKey(newECDSA(t)))
-		write(t, script.Dir, "key.pem", pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: private}))
-		d.Do(site.Enter("#wrapped", string(must1(script.Output()))), site.Enter("#name", "brought"))
-		ask("#draft")
-		text("keys/brought", "Usable")
+		text("keys/release/copies", "A copy was exported")
+		text("keys/orders.v2/export", "can decrypt all that version 2 of orders")
+	})
+	t.Step("keys of each form are imported", func() {
+		dir := t.TempDir()
+		write(t, dir, "key.bin", []byte("thirty-two bytes of the old KMS."))
+		for _, purpose := range []string{"code", "sealing", "issuer"} {
+			program.Must(t, nil, "openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes",
+				"-subj", "/CN=Old CA", "-keyout", filepath.Join(dir, "key.pem"), "-out", filepath.Join(dir, "ca.pem"))
+			d.Open("keys")
+			d.Do(browse.Click("#import-key"), browse.Shown("#begin"))
+			d.Script(fmt.Sprintf("document.getElementById('purpose').value = %q", purpose))
+			d.Do(browse.Click("#begin"), browse.Shown("#wrapped"))
+			script := exec.CommandContext(t.Context(), "sh", "-c", d.Script("document.querySelector('form pre code').textContent"))
+			script.Dir = dir
+			d.Do(site.Enter("#wrapped", string(must1(script.Output()))), site.Enter("#name", "old-"+purpose))
+			text("approvals/"+ask("#draft"), "The key old-"+purpose+" was imported")
+		}
+		text("keys/old-code", "Usable")
+		d.Contains(s.Command(0, "key", "attributes", "old-issuer"), "CN=Old CA")
+		await.Until(t, "the imported key is backed up and encrypts", func() bool {
+			_, code := s.Try("encrypt", s.TempFile("c.txt", "three"), "--key", "old-sealing")
+			return code == 0
+		})
 	})
 	t.Step("the ledger names who encrypted, over all versions", func() {
 		text("ledger/find?key=orders", "Generate a data key", "Admin API token", "Matches in the whole ledger")

@@ -55,7 +55,7 @@ func TestOwnKeys(t *testing.T) {
 		return append([]string{"key", "export", name, "--to", file("wrap.pem")}, more...)
 	}
 	p.Says(1, "never leaves the HSMs", export("issuing")...)
-	p.Says(1, "native members never leave", export("code")...)
+	p.Says(1, "native HSMs never leave", export("code")...)
 	p.Says(5, "has no so_pin", export("mine")...)
 	p.Hsm.More = p.Hsm.Ceremony
 	p.Reconfigure()

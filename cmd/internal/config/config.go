@@ -41,6 +41,8 @@ type Config struct {
 		BackupDir string `yaml:"backup_dir,omitempty"`
 		// Other sites that get each daily manifest.
 		BackupCopies []PublishTargetConfig `yaml:"backup_copies,omitempty"`
+		// The officers may export the keys of issuers, OCSP responders and timestamps.
+		ExportCAKeys bool `yaml:"export_ca_keys,omitempty"`
 	} `yaml:"hsm"`
 	ACME struct {
 		Validation ValidationConfig `yaml:"validation"`

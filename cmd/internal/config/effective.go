@@ -25,6 +25,7 @@ var defaults = map[string]string{
 	"listen.metrics":           "off",
 	"listen.admin":             "off",
 	"hsm.backup_dir":           "off",
+	"hsm.export_ca_keys":       "false",
 	"acme.nonce_secret":        "in the database",
 	"oidc":                     "nobody signs in that way",
 	"cfssl_auth":               "false",

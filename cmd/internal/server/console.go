@@ -119,7 +119,7 @@ func (s *server) consoleFaces(f *services, views certificates.SavedViews) []cons
 		&keys.Pages{
 			Life: keyLife(s), Cluster: s.hsm, Lifecycle: s.sealer.Switch(s.hsm.Lifecycle), Imports: s.hsm.Imports,
 			Encryption: s.sealer.Show, InUse: s.keyInUse, OpenPGPKey: s.files.OpenPGPKey, Machines: f.machines.List,
-			Backups: s.db.Cluster().BackupHolders,
+			Backups: s.db.Cluster().BackupHolders, ExportCAKeys: s.cfg.HSM.ExportCAKeys,
 			Issuers: s.authority.Registry.Issuers, Ledger: entries, Drafts: drafts, Purposes: acts.KeyPurposes,
 		},
 		&cas.Pages{

@@ -199,6 +199,7 @@ func (s *server) open(ctx context.Context) (err error) {
 			Rosters:      s.db.Admin().Rosters,
 			InUse:        s.keyInUse,
 			CeremonyOnly: ceremonyKey,
+			ExportCAKeys: s.cfg.HSM.ExportCAKeys,
 			Backup:       s.db.Cluster(),
 			BackupToken:  s.tokens().backupToken,
 			Reread:       s.tokens().Member,

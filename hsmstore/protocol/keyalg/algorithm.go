@@ -106,6 +106,21 @@ func ByName(name string) (*Algorithm, error) {
 	return nil, fmt.Errorf("algorithm %.64q is unknown; allowed: %s", name, Choices())
 }
 
+// UsualName returns the algorithm that people mean by an RSA or ECDSA public key, or "". Its size is not checked.
+func UsualName(spki []byte, decrypts bool) string {
+	public, _ := ParsePublic(spki) // nil if it is none
+	switch k := public.(type) {
+	case *ecdsa.PublicKey:
+		return k.Params().Name
+	case *rsa.PublicKey:
+		if decrypts {
+			return fmt.Sprint("RSA-OAEP-", k.N.BitLen())
+		}
+		return fmt.Sprint("RSA-", k.N.BitLen())
+	}
+	return ""
+}
+
 // Matches reports whether a public key is of the algorithm. RSA keys fit two: which padding a key signs with was fixed when
 // it was generated.
 func (a *Algorithm) Matches(pub crypto.PublicKey) bool {

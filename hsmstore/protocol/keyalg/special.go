@@ -71,6 +71,21 @@ func (v HMACCheck) verifyMAC(sig []byte) bool {
 	return len(sig) == 2*sha256.Size && subtle.ConstantTimeCompare(sig[sha256.Size:][:MACSize], v[:]) == 1
 }
 
+// CheckValueIn returns the check value that a secret key has in the place of a public key; nil for other keys.
+func CheckValueIn(spki []byte, algorithm string) []byte {
+	public, _, err := ParseSPKI(spki, algorithm)
+	if err != nil {
+		return nil
+	}
+	switch v := public.(type) {
+	case HMACCheck:
+		return v[:]
+	case CheckValue:
+		return v[:]
+	}
+	return nil
+}
+
 // KoblitzKey is a public key on secp256k1 as an uncompressed point. The standard library does not know that curve.
 type KoblitzKey [65]byte
 

@@ -10,9 +10,11 @@ import (
 	"time"
 
 	"chancery/admin"
+	"chancery/audit"
 	"chancery/hsmstore"
 	"chancery/internal/ops/keylife"
 	"chancery/web/console/kit"
+	"chancery/web/console/ledger"
 	"chancery/web/console/urls"
 )
 
@@ -40,6 +42,7 @@ type copiesData struct {
 	Backups   []kit.Untrusted // tokens that have it
 	Backup    kit.Badge
 	BackupWhy string
+	Exports   []ledger.Row
 }
 
 func (pg *Pages) copies(r *kit.Request, v *kit.View, k keylife.Key, h head) (any, error) {
@@ -61,6 +64,12 @@ func (pg *Pages) copies(r *kit.Request, v *kit.View, k keylife.Key, h head) (any
 	}
 	if d.Backups, err = pg.backupsOf(r.Context(), v, shown); err != nil {
 		return nil, err
+	}
+	if v.MayOn(admin.ReadLedger, admin.Resource{}) {
+		exports := audit.Filter{Op: audit.OpKeyExport, Keys: [][32]byte{shown.Hash()}, Events: true}
+		if d.Exports, err = pg.Ledger.History(r.Context(), v, exports); err != nil {
+			return nil, err
+		}
 	}
 	tone, state := "warn", "backup.none"
 	switch {

@@ -1,6 +1,11 @@
 package keys_test
 
 import (
+	"crypto/ecdsa"
+	"crypto/elliptic"
+	"crypto/rand"
+	"crypto/x509"
+	"encoding/pem"
 	"strings"
 	"testing"
 
@@ -17,9 +22,9 @@ func TestOneKeyHasOnePage(t *testing.T) {
 			t.Errorf("%s leads to %q", from, got)
 		}
 	}
-	Has(t, v.Get("/console/keys/orders"), 200, "Usable", "/console/keys/orders/disable", "/console/keys/orders/rotate", "never exported")
+	Has(t, v.Get("/console/keys/orders"), 200, "Usable", "/keys/orders/disable", "/keys/orders/rotate", "/keys/orders.v2/export")
 	Has(t, v.Get("/console/keys/orders/versions"), 200, "Retired", "Current", "/orders/pending?version=1")
-	Has(t, v.Get("/console/keys/issuing"), 200, "/console/cas/issuing/rotate", "A CA needs this key")
+	Has(t, v.Get("/console/keys/issuing"), 200, "/console/cas/issuing/rotate", "A CA needs this key", "hsm.export_ca_keys")
 	Has(t, v.Get("/console/keys/contracts/public.pem"), 200, "BEGIN PUBLIC KEY")
 	Has(t, v.Get("/console/keys/orders/public.pem"), 404)
 	if page := Has(t, v.Get("/console/keys?q=ORD"), 200, `data-key="orders"`); strings.Count(page, "data-key=") != 1 {
@@ -45,5 +50,25 @@ func TestErrorsStandBesideTheirField(t *testing.T) {
 		{"contracts/export", "recipient", "my key", "not a public key"},
 	} {
 		Has(t, v.Post("/console/keys/"+c.path, "form_token", f.FormTokenOf(v), c.field, c.value), 422, c.says, c.value, "aria-invalid")
+	}
+}
+
+func TestImportNamesWhatTheOutputLacks(t *testing.T) {
+	f := Filled(t)
+	v := f.As(t, "ada")
+	const wrapped = "-----BEGIN WRAPPED KEY-----\r\nAAAA\r\n-----END WRAPPED KEY-----\r\n"
+	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
+	if err != nil {
+		t.Fatal(err)
+	}
+	spki, err := x509.MarshalPKIXPublicKey(key.Public())
+	if err != nil {
+		t.Fatal(err)
+	}
+	public := string(pem.EncodeToMemory(&pem.Block{Type: "PUBLIC KEY", Bytes: spki}))
+	for purpose, says := range map[string]string{"sealing": "and the check value", "issuer": "no certificate of this key"} {
+		answer := v.Post("/console/keys/import", "form_token", f.FormTokenOf(v), "session", "s", "name", "old", "purpose", purpose,
+			"wrapped", wrapped+public)
+		Has(t, answer, 422, says, `name="purpose" value="`+purpose+`"`)
 	}
 }

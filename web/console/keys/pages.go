@@ -64,6 +64,8 @@ type Pages struct {
 	Ledger   *ledger.Reader
 	Drafts   *approvals.Drafts
 	Purposes []audit.Purpose // of keys that officers may request
+	// ExportCAKeys is the setting hsm.export_ca_keys.
+	ExportCAKeys bool
 }
 
 // Table returns what the face adds to the console.
@@ -140,7 +142,9 @@ func (pg *Pages) Table() kit.Table {
 		},
 		Topics:     []kit.Topic{{Name: "keys", Permission: admin.ReadKeys, State: pg.keysState}},
 		FindByName: pg.findByName,
-		Explainers: map[string]kit.Explainer{admin.RotateKey: pg.explainRotation, admin.DestroyKey: pg.explainDestruction},
-		Reporters:  map[string]kit.Reporter{admin.RotateKey: reportRotation, admin.ExportKey: reportExport},
+		Explainers: map[string]kit.Explainer{
+			admin.RotateKey: pg.explainRotation, admin.DestroyKey: pg.explainDestruction, admin.ExportKey: pg.explainExport,
+		},
+		Reporters: map[string]kit.Reporter{admin.RotateKey: reportRotation, admin.ExportKey: reportExport, admin.ImportKey: reportImport},
 	}
 }

@@ -70,14 +70,14 @@ func (pg *Pages) versions(r *kit.Request, v *kit.View, k keylife.Key, h head) (a
 		}
 		d.Rows = append(d.Rows, versionRow{
 			Number: one.Number, Name: kit.Untrusted(one.ClusterKey), State: stateBadge(v, one.State), Created: v.Timestamp(created),
-			LastUse: v.Timestamp(last[one.Hash()]), Starts: v.Timestamp(one.Starts), Links: versionLinks(v, k, one),
+			LastUse: v.Timestamp(last[one.Hash()]), Starts: v.Timestamp(one.Starts), Links: pg.versionLinks(v, k, one),
 		})
 	}
 	v.SetEquivalent("key versions", "/api/v1/keys/"+k.Name+"/versions", k.Name)
 	return d, nil
 }
 
-func versionLinks(v *kit.View, k keylife.Key, one keylife.Version) (links []kit.ActionLink) {
+func (pg *Pages) versionLinks(v *kit.View, k keylife.Key, one keylife.Version) (links []kit.ActionLink) {
 	add := func(offered bool, text string, to urls.Path) {
 		if offered {
 			links = append(links, kit.ActionLink{Text: v.Lang.Text(text), To: to})
@@ -87,6 +87,7 @@ func versionLinks(v *kit.View, k keylife.Key, one keylife.Version) (links []kit.
 	add(hasPublicKey(k), "version.public", urls.Keys.Act("public.pem", one.ClusterKey))
 	add(k.Is(audit.PurposeSealing) && one.Number < k.Current && v.MayOn(admin.ReadLedger, admin.Resource{}),
 		"version.pending", urls.Sealing.Pending(k.Name, one.Number, 0))
+	add(asks && several && pg.exportObstacle(v, k, one) == "", "export-key.button", urls.Keys.Act("export", one.ClusterKey))
 	add(asks && offers(keylife.Retire, k, one), "retire-key.button", urls.Keys.Act("retire", one.ClusterKey))
 	stopped := k.State != keylife.Usable || one.State == keylife.Retired
 	add(asks && several && stopped && one.State != keylife.Destroyed && k.MayDestroy(one) == nil,

@@ -43,18 +43,31 @@ func PrintImpact(ctx context.Context, w io.Writer, r *client.Remote, name string
 
 // warnOfKey tells what a pending request does to a key.
 func (a *Proposal) warnOfKey(ctx context.Context, w io.Writer, r *client.Remote) {
-	var p keylife.Rotation // of a destruction it has the name
+	var p keylife.Rotation // of a destruction or an export it has the name
 	if a.State != admin.Pending || json.Unmarshal(a.Parameters, &p) != nil {
 		return
 	}
 	switch {
 	case a.Action == admin.DestroyKey:
 		PrintImpact(ctx, w, r, p.Name, keylife.Destroy, 0)
+	case a.Action == admin.ExportKey:
+		warnOfExport(ctx, w, r, p.Name)
 	case a.Action == admin.RotateKey && p.Wish.Retire > 0:
 		PrintImpact(ctx, w, r, p.Name, keylife.Retire, p.Wish.Retire)
 	case a.Action == admin.RotateKey:
 		for _, line := range p.Describe() {
 			fmt.Fprintf(w, "note       %s\n", plaintext.Visible(line))
 		}
+	}
+}
+
+func warnOfExport(ctx context.Context, w io.Writer, r *client.Remote, clusterKey string) {
+	var k keylife.Key
+	if err := r.Get(ctx, "/api/v1/keys/"+url.PathEscape(clusterKey)+"/versions", &k); err != nil {
+		fmt.Fprintln(w, "warning    the server did not say what this key is for")
+	}
+	version, _ := k.Named(clusterKey) // without it, only what holds for every key is printed
+	for _, effect := range k.IfExported(version) {
+		fmt.Fprintf(w, "warning    %s\n", plaintext.Visible(effect))
 	}
 }

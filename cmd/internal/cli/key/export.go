@@ -29,10 +29,10 @@ func keyExportCommand() *cobra.Command {
 		Use:     "export NAME (--to FILE.pem [--wait --out FILE] | --request ID --out FILE)",
 		Short:   "Ask the officers to wrap one of your keys to an RSA public key",
 		Example: "  chancery key export release --to recipient.pem --wait --out release.wrapped",
-		Long: "The holder of that RSA key can then use the key without the ledger knowing, so keys of issuers, OCSP responders,\n" +
-			"time-stamps and checkpoints are never exported. The ceremony needs an HSM's SO PIN. With --wait the wrapped key is\n" +
-			"written to --out; otherwise fetch it with --request once the officers have approved.\n" +
-			"NAME means the current version, or version 1 of an encryption key; NAME.v1, NAME.v2 and so on mean that one.",
+		Long: "The holder of that RSA key can then use the key without the audit log knowing, so keys of CAs, OCSP responders and\n" +
+			"timestamps need the server's setting hsm.export_ca_keys. The ceremony needs an HSM's SO PIN. With --wait the wrapped key\n" +
+			"is written to --out; otherwise fetch it with --request once the officers have approved.\n" +
+			"NAME means the current version; NAME.v1, NAME.v2 and so on mean that one.",
 		RunE: func(c *cobra.Command, args []string) (err error) {
 			if p.Name, err = command.OneName(c, args); err != nil {
 				return err
@@ -59,6 +59,9 @@ func keyExportCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
+			if t.bare {
+				t.version = t.key.InUse()
+			}
 			p.Name = t.version.ClusterKey
 			var k api.Key
 			if err := g.API.Get(c.Context(), keyPath(p.Name), &k); err != nil {
@@ -75,7 +78,8 @@ func keyExportCommand() *cobra.Command {
 	g.Flags(c)
 	f := c.Flags()
 	f.StringVar(&to, "to", "", "file with the RSA public key or certificate to wrap to")
-	f.StringVar(&p.Mechanism, "mechanism", hsmstore.ImportRSAAES, hsmstore.ImportRSAAES+", or for AES keys also "+hsmstore.ImportRSAOAEP)
+	f.StringVar(&p.Mechanism, "mechanism", hsmstore.ImportRSAAES,
+		hsmstore.ImportRSAAES+", or for secret and encryption keys also "+hsmstore.ImportRSAOAEP)
 	f.StringVar(&p.Hash, "hash", "", "hash of OAEP and MGF1, SHA-256 or SHA-1; default the best that the HSM has")
 	f.StringVar(&id, "request", "", "fetch the result of this request")
 	command.OutFlag(c, &out, "file for the wrapped key")

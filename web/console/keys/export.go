@@ -1,0 +1,144 @@
+package keys
+
+import (
+	"context"
+	"crypto/sha256"
+	"encoding/json/v2"
+	"fmt"
+	"net/http"
+
+	"chancery/admin"
+	"chancery/audit"
+	"chancery/hsmstore"
+	"chancery/hsmstore/protocol"
+	"chancery/hsmstore/protocol/keyalg"
+	"chancery/internal/certfile"
+	"chancery/internal/ops/keylife"
+	"chancery/internal/refusal"
+	"chancery/web/console/kit"
+	"chancery/web/console/urls"
+)
+
+// exportObstacle says why a version cannot be exported, or returns "".
+func (pg *Pages) exportObstacle(v *kit.View, k keylife.Key, version keylife.Version) string {
+	switch {
+	case k.Internal(), k.Is(audit.PurposeSecret) && pg.InUse(version.ClusterKey) != "":
+		return v.Lang.Text("export-key.own")
+	case version.Info.Adopted != nil || k.Algorithm == keyalg.Ed25519:
+		return v.Lang.Text("export-key.confined")
+	case protocol.IsCAPurpose(version.Info.Purpose) && !pg.ExportCAKeys:
+		return v.Lang.Text("export-key.ofCA")
+	case k.State == keylife.Disabled, version.Info.ShownState() != hsmstore.KeyUsable:
+		return v.Lang.Text("export-key.stopped")
+	}
+	return ""
+}
+
+type exportData struct {
+	Name     kit.Untrusted
+	To, Back urls.Path
+	Obstacle string
+	Effects  []kit.Untrusted
+}
+
+// exportPage is GET /console/keys/{name}/export.
+func (pg *Pages) exportPage(w http.ResponseWriter, r *kit.Request) error {
+	k, version, err := pg.findKey(r, admin.Propose)
+	if err != nil {
+		return err
+	}
+	return pg.showExport(w, r.View("keys", "export-key.title", nil), http.StatusOK, k, version)
+}
+
+func (pg *Pages) showExport(w http.ResponseWriter, v *kit.View, status int, k keylife.Key, version keylife.Version) error {
+	d := exportData{
+		Name: kit.Untrusted(version.ClusterKey), To: urls.Keys.Act("export", version.ClusterKey), Back: urls.Keys.Show(k.Name),
+		Obstacle: pg.exportObstacle(v, k, version),
+	}
+	for _, effect := range k.IfExported(version) {
+		d.Effects = append(d.Effects, kit.Untrusted(v.Lang.Message(effect)))
+	}
+	v.Data = d
+	return Bundle.Show(w, status, "export", v)
+}
+
+// exportKey is POST /console/keys/{name}/export: it drafts the request.
+func (pg *Pages) exportKey(w http.ResponseWriter, r *kit.Request) error {
+	k, version, err := pg.findKey(r, admin.Propose)
+	if err != nil {
+		return err
+	}
+	v := r.View("keys", "export-key.title", nil)
+	p := admin.ExportParameters{Name: version.ClusterKey, SPKI: version.SPKI, Mechanism: hsmstore.ImportRSAAES}
+	if p.WrappingKey = publicKeyIn(r.Fields.Get("recipient")); p.WrappingKey == nil {
+		v.Reject("recipient", v.Lang.Text("export-key.badKey"))
+	} else if err := pg.Drafts.Show(w, r, "keys", admin.ExportKey, p); err == nil || !v.RejectFor("recipient", err) {
+		return err
+	}
+	return pg.showExport(w, v, http.StatusUnprocessableEntity, k, version)
+}
+
+// publicKeyIn returns the SPKI DER of a pasted public key or certificate, or nil.
+func publicKeyIn(text string) []byte {
+	if all, err := certfile.Certificates([]byte(text)); err == nil {
+		if c, err := certfile.Parse(all[0]); err == nil {
+			return c.RawSubjectPublicKeyInfo
+		}
+	}
+	der, err := certfile.OnlyBlock([]byte(text), "PUBLIC KEY")
+	if err != nil {
+		return nil
+	}
+	return der
+}
+
+// explainExport tells the officers what the recipient could do.
+func (pg *Pages) explainExport(ctx context.Context, v *kit.View, parameters []byte) ([]kit.Explanation, error) {
+	var p admin.ExportParameters
+	if err := json.Unmarshal(parameters, &p); err != nil {
+		return nil, nil
+	}
+	k, err := pg.Life.FindFor(ctx, v.Session.Principal, p.Name)
+	if refusal.Is(err, refusal.NoSuchItem) {
+		return nil, nil
+	}
+	if err != nil {
+		return nil, err
+	}
+	version, _ := k.Named(p.Name)
+	e := kit.Explanation{Title: v.Lang.Text("export-key.title")}
+	v.AddRows(&e, "col.key", k.Name, "col.version", kit.Thousands(uint64(version.Number)), "col.purpose", v.Label("purpose.", k.Purpose),
+		"export-key.recipientHash", fmt.Sprintf("%x", sha256.Sum256(p.WrappingKey)))
+	for _, effect := range k.IfExported(version) {
+		e.Affects = append(e.Affects, kit.Verbatim(v.Lang.Message(effect)))
+	}
+	return []kit.Explanation{e}, nil
+}
+
+// exported returns what a request has exported; false if it is another one, or not done.
+func exported(a *admin.Approval) (name string, result protocol.Exported, ok bool) {
+	var p admin.ExportParameters
+	ok = a.Asked.Action == admin.ExportKey && json.Unmarshal(a.Parameters, &p) == nil && json.Unmarshal(a.Result, &result) == nil
+	return p.Name, result, ok && len(result.Blob) > 0
+}
+
+// reportExport describes an export that is done.
+func reportExport(_ context.Context, v *kit.View, a *admin.Approval) (kit.Outcome, error) {
+	name, result, _ := exported(a)
+	link := kit.ActionLink{ID: "wrapped-key", Text: v.Lang.Text("export-key.download"), To: urls.Keys.Exported(a.ID), Main: true}
+	text := v.Lang.Text("export-key.done", kit.Sanitize(name, 64), kit.Sanitize(result.Hash, 16))
+	return kit.Outcome{Text: text, Links: []kit.ActionLink{link}}, nil
+}
+
+// wrappedKey is GET /console/exported-keys/{id}. Only the holder of the recipient's private key can open it.
+func (pg *Pages) wrappedKey(w http.ResponseWriter, r *kit.Request) error {
+	a, err := pg.Ledger.Request(r.Context(), r.PathValue("id"))
+	if err != nil {
+		return err
+	}
+	name, result, ok := exported(a)
+	if !ok {
+		return kit.Redirect(w, urls.Approvals.Show(a.ID))
+	}
+	return kit.Download(w, "application/octet-stream", name+".wrapped", result.Blob)
+}

@@ -1,0 +1,135 @@
+package keys
+
+import (
+	"context"
+	"encoding/base64"
+	"encoding/json/v2"
+	"net/http"
+	"slices"
+	"strings"
+
+	"chancery/admin"
+	"chancery/audit"
+	"chancery/hsmstore"
+	"chancery/web/console/kit"
+	"chancery/web/console/urls"
+)
+
+// importData is the page that imports a key. Without a session it offers to begin one.
+type importData struct {
+	Members  []kit.Choice
+	Purposes []kit.Choice
+	Purpose  kit.Choice
+	Run      string // which files the script reads
+	Session  kit.Untrusted
+	Hash     kit.Untrusted
+	Wrapping kit.Verbatim // SPKI in base64
+	Script   kit.Snippet
+	Pasted   kit.Verbatim // what the form sent
+}
+
+// importPurposes are those of the keys that can be created here, and that of a CA.
+func importPurposes() (out []audit.Purpose) {
+	for _, k := range kinds {
+		out = append(out, k.purpose)
+	}
+	return append(out, audit.PurposeIssuer)
+}
+
+// sentPurpose returns the purpose that the form has chosen, or else that of code.
+func sentPurpose(v *kit.View) audit.Purpose {
+	for _, p := range importPurposes() {
+		if p.String() == v.Sent("purpose") {
+			return p
+		}
+	}
+	return audit.PurposeCode
+}
+
+// importPage is GET /console/keys/import.
+func (pg *Pages) importPage(w http.ResponseWriter, r *kit.Request) error {
+	return pg.showImport(w, r.View("keys", "import.title", nil), http.StatusOK, hsmstore.ImportTerms{})
+}
+
+func (pg *Pages) showImport(w http.ResponseWriter, v *kit.View, status int, terms hsmstore.ImportTerms) error {
+	d := importData{Session: kit.Untrusted(terms.Session), Hash: kit.Untrusted(terms.Hash)}
+	for _, m := range pg.Cluster.Members() {
+		if m.State == hsmstore.Up && m.Role == "" {
+			d.Members = append(d.Members, kit.Choices([]string{m.Name}, v.Sent("member"))...)
+		}
+	}
+	purpose := sentPurpose(v)
+	for _, p := range importPurposes() {
+		choice := kit.Choice{Value: p.String(), Text: v.Label("purpose.", p.String()), Chosen: p == purpose}
+		d.Purposes = append(d.Purposes, choice)
+		if choice.Chosen {
+			d.Purpose = choice
+		}
+	}
+	if pasted := v.Sent("wrapped"); !strings.Contains(pasted, "PRIVATE KEY") { // one that was pasted by mistake goes no further
+		d.Pasted = kit.Verbatim(pasted)
+	}
+	d.Wrapping = kit.Verbatim(base64.StdEncoding.EncodeToString(terms.WrappingKey))
+	d.Run = v.Lang.Text(sourceOf(purpose).text)
+	d.Script = kit.Snippet(wrapScript(purpose, terms))
+	v.Data = d
+	return Bundle.Show(w, status, "import", v)
+}
+
+// importKey is POST /console/keys/import: without a session it begins one, and with one it drafts the request.
+func (pg *Pages) importKey(w http.ResponseWriter, r *kit.Request) error {
+	v := r.View("keys", "import.title", nil)
+	if v.Sent("session") == "" {
+		return pg.beginImport(w, r, v)
+	}
+	wrapping, err := base64.StdEncoding.DecodeString(v.Sent("wrapping"))
+	if err != nil {
+		return kit.ErrBadForm
+	}
+	terms := hsmstore.ImportTerms{Session: v.Sent("session"), Hash: v.Sent("hash"), WrappingKey: wrapping}
+	p := admin.ImportParameters{Session: terms.Session, Purpose: v.Sent("purpose"), Mechanism: hsmstore.ImportRSAAES}
+	p.Name = pg.newName(v)
+	if problem := readWrapped(v.Sent("wrapped"), sentPurpose(v), &p); problem != "" {
+		v.Reject("wrapped", v.Lang.Text(problem))
+	}
+	if v.FieldError("name") == nil && v.FieldError("wrapped") == nil {
+		if err := pg.Drafts.Show(w, r, "keys", admin.ImportKey, p); err == nil || !v.RejectFor("wrapped", err) {
+			return err
+		}
+	}
+	return pg.showImport(w, v, http.StatusUnprocessableEntity, terms)
+}
+
+func (pg *Pages) beginImport(w http.ResponseWriter, r *kit.Request, v *kit.View) error {
+	if !slices.ContainsFunc(pg.Cluster.Members(), func(m hsmstore.MemberStatus) bool { return m.Name == v.Sent("member") }) {
+		return kit.ErrBadForm
+	}
+	if v.Sent("restart") == "yes" {
+		if err := pg.Imports.CloseImport(); err != nil {
+			return kit.ClusterFailure(err)
+		}
+	}
+	terms, err := pg.Imports.OpenImport(r.Context(), v.Sent("member"))
+	if err == nil {
+		return pg.showImport(w, v, http.StatusOK, terms)
+	}
+	if err = kit.ClusterFailure(err); !v.RejectFor("member", err) {
+		return err
+	}
+	return pg.showImport(w, v, http.StatusUnprocessableEntity, hsmstore.ImportTerms{})
+}
+
+// reportImport describes an import that is done. The key of a CA is of no use until the CA is adopted.
+func reportImport(_ context.Context, v *kit.View, a *admin.Approval) (kit.Outcome, error) {
+	var p admin.ImportParameters
+	if err := json.Unmarshal(a.Parameters, &p); err != nil {
+		return kit.Outcome{}, err
+	}
+	link := kit.ActionLink{ID: "open-key", Text: v.Lang.Text("import.toKey"), To: urls.Keys.Show(p.Name), Main: true}
+	out := kit.Outcome{Text: v.Lang.Text("import.done", kit.Sanitize(p.Name, 64)), Links: []kit.ActionLink{link}}
+	if p.Purpose == audit.PurposeIssuer.String() {
+		out.Text = v.Lang.Text("import.doneCA", kit.Sanitize(p.Name, 64))
+		out.Lines = []kit.Snippet{v.Site.Shell.Command("ca adopt --cert ca.pem --crl last.crl", p.Name)}
+	}
+	return out, nil
+}
