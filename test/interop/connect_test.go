@@ -272,6 +272,10 @@ func TestKeysInTheBrowser(t *testing.T) {
 	s.Command(0, "verify", filepath.Join(beside, "notes.txt"))
 	click(d, "#entry", "#main")
 	d.Contains(d.Text("#main"), "CMS signature", "admin")
+	signature := []string{filepath.Join(beside, "notes.txt.p7s")}
+	d.Open("verify")
+	d.Do(choose("notes.txt", "text"), chromedp.SetUploadFiles("#signature", signature), browse.Click("#do-verify"),
+		browse.Shown("#report[data-valid=true]"))
 	d.Contains(d.Fetch("signing"), "契約 1.pdf", "notes.txt")
 	s.Command(0, "audit", "erase", "--value", "契約 1.pdf", "--reason", "asked for")
 	if strings.Contains(d.Fetch("signing"), "契約") {
@@ -295,6 +299,9 @@ func TestKeysInTheBrowser(t *testing.T) {
 	await.Until(t, "the checklist is gone", func() bool { return !strings.Contains(d.Fetch(""), `id="checklist"`) })
 	d.Clean()
 
+	d.Open("verify")
+	d.Do(chromedp.SetUploadFiles("#file", signature), browse.Click("#do-verify"), browse.Shown("details[open] #signature"))
+	d.Contains(d.Text("#problem"), "Choose the signed file first")
 	d.Open("decrypt")
 	d.Do(site.Enter("#ciphertext", ciphertext), browse.Click("#do-decrypt"), browse.Shown("#context-error"))
 	d.Open("sign")

@@ -155,13 +155,17 @@ func (s *server) consoleFaces(f *services, views certificates.SavedViews) []cons
 // examineUpload spools an uploaded file to disk and reports on its signatures.
 func (s *server) examineUpload() signingpages.Examine {
 	examiner := s.examiner()
-	return func(ctx context.Context, requester string, u signing.Upload, detached []byte) (*examine.Report, error) {
+	return func(ctx context.Context, requester string, u signing.Upload, detached signingpages.Detached) (*examine.Report, error) {
 		file, err := s.files.Keep(u)
 		if err != nil {
 			return nil, err
 		}
 		defer file.Close()
-		return examiner.File(ctx, requester, file.File, "", detached)
+		signature, err := detached()
+		if err != nil {
+			return nil, err
+		}
+		return examiner.File(ctx, requester, file.File, "", signature)
 	}
 }
 

@@ -212,7 +212,7 @@ func (s *fakeService) TestNotice(_ context.Context, target string) (bool, error)
 }
 
 // examined judges a file by its content: "good" or anything else.
-func examined(ctx context.Context, requester string, u signing.Upload, detached []byte) (*examine.Report, error) {
+func examined(ctx context.Context, requester string, u signing.Upload, signature func() ([]byte, error)) (*examine.Report, error) {
 	b, err := io.ReadAll(io.LimitReader(u.Body, 1001))
 	if ctx.Err() != nil {
 		return nil, ctx.Err()
@@ -222,6 +222,10 @@ func examined(ctx context.Context, requester string, u signing.Upload, detached 
 	}
 	if len(b) > 1000 {
 		return nil, &refusal.Error{Code: refusal.TooLarge, Detail: "the file is longer than 1000 octets"}
+	}
+	detached, err := signature()
+	if err != nil {
+		return nil, err
 	}
 	if bytes.Equal(b, []byte("unsigned")) {
 		return &examine.Report{Problem: "there is no signature in it"}, nil

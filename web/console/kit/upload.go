@@ -17,7 +17,13 @@ const UploadTime = 15 * time.Minute
 type Upload struct {
 	Parts map[string][]byte // those before the file
 	File  *multipart.Part   // not read yet, so it is never held in memory
+
+	form *multipart.Reader
+	body *limitedBody
 }
+
+// partSlack is what a form may have besides the content of its parts, in bytes.
+const partSlack = 64 << 10
 
 // ReadUpload reads a form up to its part "file", and checks the form token. Before the file may come the parts of these names, each
 // once and together at most that many bytes.
@@ -25,7 +31,7 @@ func ReadUpload(w http.ResponseWriter, r *Request, most int64, names ...string) 
 	conn := http.NewResponseController(w)
 	_ = conn.SetReadDeadline(time.Now().Add(UploadTime)) // on failure the server's deadline for short forms applies
 	_ = conn.SetWriteDeadline(time.Now().Add(UploadTime))
-	body := &limitedBody{r.Body, most + 64<<10}
+	body := &limitedBody{r.Body, most + partSlack}
 	r.Body = body
 	u := Upload{Parts: map[string][]byte{}}
 	form, err := r.MultipartReader()
@@ -57,7 +63,39 @@ func ReadUpload(w http.ResponseWriter, r *Request, most int64, names ...string) 
 		return u, Failure{Status: http.StatusForbidden, Text: "error.formToken"}
 	}
 	body.left = math.MaxInt64
+	u.form = form
+	u.body = body
 	return u, nil
+}
+
+// Optional reads the end of the form, once the file has been read, and returns the part of that name, which may come before or
+// after the file. It is nil if the part is missing or empty. Any other part after the file is [ErrBadForm].
+func (u Upload) Optional(name string, most int64) ([]byte, error) {
+	u.body.left = most + partSlack
+	content, seen := u.Parts[name]
+	for {
+		part, err := u.form.NextPart()
+		if err == io.EOF { // a form that is cut off wraps it
+			break
+		}
+		if err != nil {
+			return nil, ErrBadForm
+		}
+		if seen || part.FormName() != name {
+			return nil, ErrBadForm
+		}
+		seen = true
+		if content, err = io.ReadAll(part); err != nil {
+			return nil, ErrBadForm
+		}
+	}
+	switch {
+	case int64(len(content)) > most:
+		return nil, ErrBadForm
+	case len(content) == 0:
+		return nil, nil
+	}
+	return content, nil
 }
 
 // limitedBody fails after a number of bytes. The preamble of a form and the headers of its parts have no limit of their own.

@@ -54,9 +54,16 @@ func TestVerifyPage(t *testing.T) {
 	verify := func(status int, name, text, signature string, want ...string) {
 		t.Helper()
 		Has(t, v.Upload("/console/verify", [][3]string{
-			{"form_token", "", token}, {"signature", map[bool]string{true: "x.sig"}[signature != ""], signature}, {"file", name, text},
+			{"form_token", "", token}, {"file", name, text}, {"signature", map[bool]string{true: "x.sig"}[signature != ""], signature},
 		}), status, want...)
 	}
+	if page := Has(t, v.Get("/console/verify"), 200); strings.Index(page, `id="file"`) > strings.Index(page, `id="signature"`) {
+		t.Error("the optional field comes first")
+	}
+	earlierOrder := [][3]string{{"form_token", "", token}, {"signature", "x.sig", "by the TSA"}, {"file", "a.pdf", "good"}}
+	Has(t, v.Upload("/console/verify", earlierOrder), 200, "by the TSA")
+	verify(200, "a.pdf", "good", strings.Repeat("a", 4<<20))
+	verify(400, "a.pdf", "good", strings.Repeat("a", 4<<20+1))
 	verify(200, "a.pdf", "good CN=ada", `CN=Stamps\, key k`, `data-valid="true"`, "a.pdf", "All signatures are valid",
 		"CN=ada", ">Stamps, key k<", `href="/console/ledger/11"`, `href="/console/certificates/4f2a"`, "officer:ada")
 	verify(200, "a.pdf", "bad", "by the TSA", `data-valid="false"`, "Do not trust", "by the TSA")
@@ -80,11 +87,13 @@ func TestAttack_WEB_02_Upload(t *testing.T) {
 		parts  [][3]string
 		edits  []Edit
 	}{
-		"no token":                  {400, [][3]string{none, file}, nil},
-		"an empty token":            {403, [][3]string{{"form_token", "", ""}, none, file}, nil},
-		"the token of another":      {403, [][3]string{{"form_token", "", f.FormTokenOf(other)}, none, file}, nil},
-		"the token behind the file": {400, [][3]string{file, none, {"form_token", "", token}}, nil},
-		"a part that is not known":  {400, [][3]string{{"form_token", "", token}, none, {"is_admin", "", "1"}, file}, nil},
+		"no token":                   {400, [][3]string{none, file}, nil},
+		"an empty token":             {403, [][3]string{{"form_token", "", ""}, none, file}, nil},
+		"the token of another":       {403, [][3]string{{"form_token", "", f.FormTokenOf(other)}, none, file}, nil},
+		"the token behind the file":  {400, [][3]string{file, none, {"form_token", "", token}}, nil},
+		"a part that is not known":   {400, [][3]string{{"form_token", "", token}, none, {"is_admin", "", "1"}, file}, nil},
+		"such a part after the file": {400, [][3]string{{"form_token", "", token}, file, {"is_admin", "", "1"}}, nil},
+		"two signatures":             {400, [][3]string{{"form_token", "", token}, none, file, none}, nil},
 		"cross-site": {403, [][3]string{{"form_token", "", token}, none, file},
 			[]Edit{Header("Sec-Fetch-Site", "cross-site")}},
 		"as text": {415, [][3]string{{"form_token", "", token}, none, file},
@@ -136,5 +145,20 @@ func TestAttack_WEB_15_Parts(t *testing.T) {
 		if w.Code != 400 || parts.sent > maxBeforeFile {
 			t.Errorf("ATTACK WORKED: parts named %s: %d after %d octets", first, w.Code, parts.sent)
 		}
+	}
+}
+
+func TestSignatureAfterTheFileIsBounded(t *testing.T) {
+	f := Filled(t)
+	v := f.As(t, "ada")
+	const part = "--b\r\nContent-Disposition: form-data; name="
+	head := part + "form_token\r\n\r\n" + f.FormTokenOf(v) + "\r\n" + part + "file; filename=a\r\n\r\ngood\r\n" + part + "signature\r\n\r\n"
+	signature := &again{text: "a"}
+	w := v.Do("POST", "/console/verify", "", Header("Content-Type", "multipart/form-data; boundary=b"), func(r *http.Request) {
+		r.Body = io.NopCloser(io.MultiReader(strings.NewReader(head), signature))
+		r.ContentLength = -1
+	})
+	if w.Code != 400 || signature.sent == 0 || signature.sent > maxBeforeFile {
+		t.Errorf("%d after %d bytes", w.Code, signature.sent)
 	}
 }

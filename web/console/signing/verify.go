@@ -14,9 +14,12 @@ import (
 	"chancery/web/console/urls"
 )
 
-// Examine reads a file and reports on its signatures. detached is a detached signature, or nil. Errors: *refusal.Error,
-// signing.ErrCrowded, ErrDiskFull, ErrCutOff.
-type Examine func(ctx context.Context, requester string, u signing.Upload, detached []byte) (*examine.Report, error)
+// Examine reads a file and reports on its signatures. Errors: *refusal.Error, signing.ErrCrowded, ErrDiskFull, ErrCutOff,
+// and those of detached.
+type Examine func(ctx context.Context, requester string, u signing.Upload, detached Detached) (*examine.Report, error)
+
+// Detached returns a detached signature, or nil. It is called after the file has been read, because it follows that in the form.
+type Detached = func() ([]byte, error)
 
 // verifyData is the page that examines a file.
 type verifyData struct {
@@ -114,13 +117,8 @@ func (pg *Pages) verify(w http.ResponseWriter, r *kit.Request) error {
 	if err != nil {
 		return err
 	}
-	file, detached := form.File, form.Parts["signature"]
-	if len(detached) > maxDetached {
-		return kit.ErrBadForm
-	}
-	if len(detached) == 0 {
-		detached = nil // nobody chose one
-	}
+	file := form.File
+	detached := func() ([]byte, error) { return form.Optional("signature", maxDetached) }
 	if file.FileName() == "" {
 		return pg.showVerify(w, r, http.StatusUnprocessableEntity, verifyData{Problem: kit.Untrusted(r.Lang.Text("verify.none"))})
 	}
