@@ -228,6 +228,9 @@ func (b fakeBackups) Manifest(_ context.Context, name string) (api.BackupManifes
 	if name != "far" {
 		return api.BackupManifest{}, fmt.Errorf("%w: %s", hsmstore.ErrNoRecipient, name)
 	}
+	if b.f.BackupFault != nil {
+		return api.BackupManifest{}, b.f.BackupFault
+	}
 	b.f.Backup.Manifest = health.Entry{Index: 11, At: Start}
 	return api.BackupManifest{Name: "far-1", Manifest: []byte("{}"), Proof: []byte("proof")}, nil
 }
@@ -236,7 +239,7 @@ func (b fakeBackups) VerifyBackup(_ context.Context, name string) ([]hsmstore.Ba
 	if name != "far" {
 		return nil, fmt.Errorf("%w: %s", hsmstore.ErrNoRecipient, name)
 	}
-	return b.f.BackupChecks, nil
+	return b.f.BackupChecks, b.f.BackupFault
 }
 
 // fakeHierarchy has a root and an issuer below it.

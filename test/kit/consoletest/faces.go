@@ -135,7 +135,7 @@ func (f *Fixture) Faces(b Backend, open *kit.Sessions) []console.Face {
 			Backups: fakeBackups{f}, Health: fakeHealth{f}.Report, Manifest: fakeBackups{f}.Manifest, Ledger: b.Ledger, Drafts: drafts,
 			Configured: func() ([]string, error) { return []string{"spare"}, nil },
 			Candidate: func(_ context.Context, name string) (admin.RecipientParameters, error) {
-				return admin.RecipientParameters{Name: name, Serial: "5e71a1"}, nil
+				return admin.RecipientParameters{Name: name, Serial: "5e71a1"}, f.BackupFault
 			},
 		},
 		&signing.Pages{Signer: f.Signer, Examine: examined, Life: f.keyLife(), Requests: b.Board.List, Ledger: b.Ledger, FileName: noName},

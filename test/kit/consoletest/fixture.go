@@ -312,6 +312,7 @@ type Fixture struct {
 	Service      *fakeService
 	Backup       health.Recipient
 	BackupChecks []hsmstore.BackupCheck
+	BackupFault  error              // of whatever opens a backup token
 	Findings     []health.Finding   // besides what follows from Members and Keys
 	written      []audit.Projection // through the catalog
 }

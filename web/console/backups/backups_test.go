@@ -37,3 +37,18 @@ func TestCouldWeRestore(t *testing.T) {
 		t.Error("the page still misses a manifest")
 	}
 }
+
+func TestButtonsSayOnThePageWhatIsMissing(t *testing.T) {
+	f := Busy(t)
+	v := f.As(t, "bob")
+	for fault, cure := range map[error]string{
+		hsmstore.ErrToken: "Connect the right token", hsmstore.ErrPIN: "can lock it", hsmstore.ErrModule: "correct its path",
+	} {
+		f.BackupFault = fault
+		for _, button := range []string{"far/verify", "far/manifest", "spare/designate"} {
+			Has(t, v.Post("/console/backups/"+button, "form_token", f.FormTokenOf(v)), 409,
+				"Could we restore today?", `id="refused"`, fault.Error(), cure)
+		}
+	}
+	Lacks(t, Has(t, v.Get("/console/backups"), 200), `id="refused"`)
+}

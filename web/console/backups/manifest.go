@@ -16,7 +16,7 @@ func (pg *Pages) downloadManifest(w http.ResponseWriter, r *kit.Request) error {
 	defer cancel()
 	m, err := pg.Manifest(ctx, r.PathValue("name"))
 	if err != nil {
-		return kit.ClusterFailure(err)
+		return pg.tokenFailed(w, r, err)
 	}
 	var file bytes.Buffer
 	archive := zip.NewWriter(&file)

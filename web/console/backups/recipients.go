@@ -46,11 +46,17 @@ type backupsData struct {
 	Candidates []string      // configured, and not designated
 	Unreadable kit.Untrusted // why the configuration cannot be read
 	LedgerID   string
+	Refused    *refusal
 }
 
 // list is GET /console/backups.
 func (pg *Pages) list(w http.ResponseWriter, r *kit.Request) error {
-	ctx := r.Context()
+	return pg.show(w, r, http.StatusOK, nil)
+}
+
+func (pg *Pages) show(w http.ResponseWriter, r *kit.Request, status int, refused *refusal) error {
+	ctx, cancel := r.Detach() // a token that does not answer may have used up the request's time
+	defer cancel()
 	all, err := pg.Backups.RecipientStatuses(ctx)
 	if err != nil {
 		return kit.ClusterFailure(err)
@@ -58,14 +64,14 @@ func (pg *Pages) list(w http.ResponseWriter, r *kit.Request) error {
 	report := pg.Health(ctx)
 	facts := report.Facts
 	v := r.View("backups", "backups.title", nil)
-	d := backupsData{Answer: answer(v, facts)}
+	d := backupsData{Answer: answer(v, facts), Refused: refused}
 	for _, f := range report.Shown() {
 		if f.Kind.Job == health.Restore {
 			d.Findings = append(d.Findings, findingRow{kit.Untrusted(f.Text), kit.Untrusted(v.Advice(admin.ManageBackups, f.Cure))})
 		}
 	}
-	for _, status := range all {
-		rec := health.Recipient{RecipientStatus: status}
+	for _, one := range all {
+		rec := health.Recipient{RecipientStatus: one}
 		if at := slices.IndexFunc(facts.Recipients, func(o health.Recipient) bool { return o.Name == rec.Name }); at >= 0 {
 			rec = facts.Recipients[at]
 		}
@@ -102,7 +108,7 @@ func (pg *Pages) list(w http.ResponseWriter, r *kit.Request) error {
 	if r.Partial { // a download of the manifest does not reload the page
 		return bundle.ShowBlock(w, http.StatusOK, "backups", "today", v)
 	}
-	return bundle.Show(w, http.StatusOK, "backups", v)
+	return bundle.Show(w, status, "backups", v)
 }
 
 // answer says whether the keys could be restored today.
@@ -184,7 +190,7 @@ func (pg *Pages) verifyBackup(w http.ResponseWriter, r *kit.Request) error {
 	defer cancel()
 	checks, err := pg.Backups.VerifyBackup(ctx, r.PathValue("name"))
 	if err != nil {
-		return kit.ClusterFailure(err)
+		return pg.tokenFailed(w, r, err)
 	}
 	all, err := pg.Backups.RecipientStatuses(ctx)
 	if err != nil {

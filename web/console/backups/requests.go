@@ -12,9 +12,9 @@ import (
 func (pg *Pages) designate(w http.ResponseWriter, r *kit.Request) error {
 	p, err := pg.Candidate(r.Context(), r.PathValue("name"))
 	if err != nil {
-		return kit.ClusterFailure(err)
+		return pg.tokenFailed(w, r, err)
 	}
-	return pg.Drafts.Show(w, r, "backups", admin.BackupRecipient, p)
+	return pg.draft(w, r, admin.BackupRecipient, p)
 }
 
 // askBackup is POST /console/backups/{name}/ask: it drafts the request to wrap what is missing.
@@ -23,7 +23,7 @@ func (pg *Pages) askBackup(w http.ResponseWriter, r *kit.Request) error {
 	if err != nil {
 		return err
 	}
-	return pg.Drafts.Show(w, r, "backups", admin.Backup, admin.BackupParameters{Recipient: rec.Name, Serial: rec.Serial})
+	return pg.draft(w, r, admin.Backup, admin.BackupParameters{Recipient: rec.Name, Serial: rec.Serial})
 }
 
 // askRemoval is POST /console/backups/{name}/remove: it drafts the request to send the token no more keys.
@@ -32,7 +32,7 @@ func (pg *Pages) askRemoval(w http.ResponseWriter, r *kit.Request) error {
 	if err != nil {
 		return err
 	}
-	return pg.Drafts.Show(w, r, "backups", admin.RemoveRecipient, admin.RecipientParameters{Name: rec.Name, Serial: rec.Serial})
+	return pg.draft(w, r, admin.RemoveRecipient, admin.RecipientParameters{Name: rec.Name, Serial: rec.Serial})
 }
 
 // recipient finds the token in use that the path names.

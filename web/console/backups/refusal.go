@@ -1,0 +1,48 @@
+package backups
+
+import (
+	"errors"
+	"net/http"
+
+	"chancery/hsmstore"
+	"chancery/web/console/kit"
+)
+
+// refusal is why a button of the page did nothing.
+type refusal struct {
+	Name   kit.Untrusted // of the backup token
+	Detail kit.Untrusted
+	Cure   string // the key of a text; "" if the detail has the cure
+}
+
+// refuse shows the page again, with what the user can mend. It returns any other error.
+func (pg *Pages) refuse(w http.ResponseWriter, r *kit.Request, shown, cause error) error {
+	f := kit.AsFailure(shown)
+	if f.Detail == "" || f.Status != http.StatusConflict && f.Status != http.StatusUnprocessableEntity {
+		return shown
+	}
+	why := refusal{Name: kit.Untrusted(r.PathValue("name")), Detail: f.Detail}
+	switch {
+	case errors.Is(cause, hsmstore.ErrToken):
+		why.Cure = "backup.cure.token"
+	case errors.Is(cause, hsmstore.ErrPIN):
+		why.Cure = "backup.cure.pin"
+	case errors.Is(cause, hsmstore.ErrModule):
+		why.Cure = "backup.cure.module"
+	}
+	r.Partial = false
+	return pg.show(w, r, f.Status, &why)
+}
+
+// tokenFailed is refuse for an error of the HSM cluster or of a backup token.
+func (pg *Pages) tokenFailed(w http.ResponseWriter, r *kit.Request, err error) error {
+	return pg.refuse(w, r, kit.ClusterFailure(err), err)
+}
+
+// draft shows a request for signing, or the page with the reason why it cannot be made.
+func (pg *Pages) draft(w http.ResponseWriter, r *kit.Request, action string, parameters any) error {
+	if err := pg.Drafts.Show(w, r, "backups", action, parameters); err != nil {
+		return pg.refuse(w, r, err, err)
+	}
+	return nil
+}
