@@ -277,6 +277,11 @@ var never = map[PrincipalKind][]Permission{
 	ByMachine: {ManageOfficers, ManageMachines},
 }
 
+// NeedsPasskey reports whether single sign-on rules out a permission, so that no role would help.
+func (p Principal) NeedsPasskey(perm Permission) bool {
+	return p.Kind == ByOIDC && p.barred(perm)
+}
+
 // barred reports whether the way in which the principal authenticated rules out a permission. A login at the command line never
 // votes, and grants access, which would outlast it, only while it is fresh.
 func (p Principal) barred(perm Permission) bool {

@@ -63,6 +63,10 @@ func (s *Server) authorized(needs admin.Permission, next Handler) Handler {
 
 // Forbidden is the problem for an authenticated caller who lacks a permission.
 func Forbidden(p admin.Principal, needs admin.Permission) error {
+	if p.NeedsPasskey(needs) {
+		return problem.New(problem.Forbidden, "with single sign-on you cannot submit requests, vote or grant access, whatever your roles; "+
+			"log in with a passkey, or ask an administrator to invite you: chancery people invite NAME")
+	}
 	atConsole := p
 	atConsole.Login = ""
 	atConsole.Stale = false
@@ -85,6 +89,15 @@ func Forbidden(p admin.Principal, needs admin.Permission) error {
 func Require(c Context, needs admin.Permission, on admin.Resource) error {
 	if p := Principal(c); !p.May(needs, on) {
 		return Forbidden(p, needs)
+	}
+	return nil
+}
+
+// RequireRequester guards the requests to officers that need no permission to submit them: a certificate, a signature, a large
+// revocation. A user of single sign-on could be one of the officers who then vote.
+func RequireRequester(c Context) error {
+	if p := Principal(c); p.NeedsPasskey(admin.Propose) {
+		return Forbidden(p, admin.Propose)
 	}
 	return nil
 }

@@ -1,7 +1,6 @@
 package e2e
 
 import (
-	"bufio"
 	"crypto/rand"
 	"crypto/sha256"
 	"encoding/hex"
@@ -9,8 +8,6 @@ import (
 	"io"
 	"net/http"
 	"net/url"
-	"os"
-	"os/exec"
 	"path"
 	"path/filepath"
 	"regexp"
@@ -54,21 +51,11 @@ func TestLoginInTheBrowser(t *testing.T) {
 		return out
 	}
 	login := func(name, button string, args ...string) error {
-		cmd := exec.CommandContext(t.Context(), name, append([]string{"login"}, args...)...)
-		cmd.Env = append(os.Environ(), env...)
-		shown := bufio.NewScanner(must1(cmd.StderrPipe()))
-		if err := cmd.Start(); err != nil {
-			return err
-		}
-		lastWord := func() string {
-			shown.Scan()
-			return shown.Text()[strings.LastIndex(shown.Text(), " ")+1:]
-		}
-		link := lastWord()
+		cmd := site.StartLogin(t, env, name, args...)
 		s.SQL("UPDATE console_session SET stepped = ?", time.Now().Add(time.Hour).UnixMicro()) // or a slow run gets a passkey prompt
 		task := b.Task("log in at the command line")
-		task.Step(chromedp.Navigate(link), browse.Shown("#code"))
-		task.Step(site.Enter("#code", strings.ToLower(lastWord())))
+		task.Step(chromedp.Navigate(cmd.Link), browse.Shown("#code"))
+		task.Step(site.Enter("#code", strings.ToLower(cmd.Code)))
 		task.Step(browse.Click("#continue"), browse.Shown("#device"))
 		task.Step(browse.Click(button), browse.Shown("#decided"))
 		task.Done(4)

@@ -3,6 +3,7 @@ package interop
 import (
 	"bytes"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"os"
 	"os/exec"
@@ -29,13 +30,17 @@ type production struct {
 	t *testing.T
 }
 
-func newProduction(t *testing.T) production {
+// newProduction starts one; settings are further sections of its configuration.
+func newProduction(t *testing.T, settings string, env ...string) production {
 	ca := site.NewOnDevices(t)
+	ca.Env = env
 	ca.Hsm = site.PlainHSM(t, t.TempDir())
 	ca.ConfigureMembers(ca.Hsm.Member("one") + ca.Hsm.Ceremony)
 	ca.Init()
+	ca.Others = settings
 	ca.Start()
-	ca.Others = ca.Hsm.Ceremony + "  backups:\n" + site.NewBackupToken(t, "far") // a server that could read SO PINs does not start
+	// A server that could read SO PINs does not start.
+	ca.Others = ca.Hsm.Ceremony + "  backups:\n" + site.NewBackupToken(t, "far") + settings
 	ca.Reconfigure()
 	d := &site.Desk{Browser: site.NewBrowser(t), S: ca.S, Base: ca.S.URL("/console/"), Downloads: t.TempDir()}
 	must1(chromedp.Call(d.Ctx, security.SetIgnoreCertificateErrors, security.SetIgnoreCertificateErrorsParams{Ignore: true}))
@@ -63,6 +68,21 @@ func (p production) voteOnPage() {
 	p.vote(p.Script(`location.pathname.split('/').pop()`))
 }
 
+// verifyWithoutTheToken takes the backup token away for one verification.
+func (p production) verifyWithoutTheToken() {
+	tokens := regexp.MustCompile(`(?s)backups:.*SOFTHSM2_CONF: (\S+)/softhsm2.conf`).FindStringSubmatch(p.Others)[1] + "/tokens"
+	if err := errors.Join(os.Rename(tokens, tokens+".away"), os.Mkdir(tokens, 0o700)); err != nil {
+		p.t.Fatal(err)
+	}
+	p.Open("backups")
+	p.Do(browse.Click("[data-verify=far]"), browse.Shown("#today"), browse.Shown("#refused"))
+	p.Contains(p.Text("#refused"), "backup token far", "no token with label", "Connect the right backup token")
+	if err := errors.Join(os.Remove(tokens), os.Rename(tokens+".away", tokens)); err != nil {
+		p.t.Fatal(err)
+	}
+	p.Do(browse.Click("[data-verify=far]"), browse.Shown("#checks"))
+}
+
 // paste runs lines on a machine that has only the programs and a way to the server.
 func paste(t *testing.T, s *site.Site, dir, lines string) string {
 	t.Helper()
@@ -76,7 +96,7 @@ func (p production) pane(client string) string {
 
 func TestOneWishOneVote(t *testing.T) {
 	t.Parallel()
-	p := newProduction(t)
+	p := newProduction(t, "")
 
 	p.Open("connect")
 	p.Do(site.Enter("#name", "shop"), browse.Click("#review"), browse.Shown("#vendor_backup-error"))
@@ -95,6 +115,8 @@ func TestOneWishOneVote(t *testing.T) {
 	p.Open("backups")
 	p.JS(`document.querySelector('[data-manifest=far]').click()`)
 	await.Until(t, "the manifest is downloaded", func() bool { return len(must1(filepath.Glob(p.Downloads+"/*.zip"))) == 1 })
+
+	p.verifyWithoutTheToken()
 
 	p.Open("")
 	task := p.Task("from a backup token to a program's first decryption")

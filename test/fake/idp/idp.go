@@ -2,6 +2,7 @@
 package idp
 
 import (
+	"cmp"
 	"crypto/ecdsa"
 	"crypto/elliptic"
 	"crypto/rand"
@@ -33,7 +34,7 @@ type Issuer struct {
 	nonce     string
 	asked     []string // paths
 
-	Now    time.Time
+	Now    time.Time                 // zero: the time of each token
 	Claims map[string]any            // more, or others; nil takes one away
 	Header map[string]any            // of the ID token
 	Sign   func(input string) string // nil: properly
@@ -51,7 +52,12 @@ func must[T any](v T, err error) T {
 func B64(b []byte) string { return base64.RawURLEncoding.EncodeToString(b) }
 
 // New starts a provider for the time of a test.
-func New(t testing.TB) *Issuer {
+func New(t testing.TB) *Issuer { return start(t, httptest.NewServer) }
+
+// NewTLS is [New] with https, which a production server requires.
+func NewTLS(t testing.TB) *Issuer { return start(t, httptest.NewTLSServer) }
+
+func start(t testing.TB, serve func(http.Handler) *httptest.Server) *Issuer {
 	i := &Issuer{
 		Key:   must(ecdsa.GenerateKey(elliptic.P256(), rand.Reader)),
 		Other: must(ecdsa.GenerateKey(elliptic.P256(), rand.Reader)),
@@ -117,7 +123,7 @@ func New(t testing.TB) *Issuer {
 		}
 		answer(w, map[string]any{"access_token": "x", "token_type": "Bearer", "id_token": i.token()})
 	})
-	i.Server = httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+	i.Server = serve(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		i.mu.Lock()
 		i.asked = append(i.asked, r.URL.Path)
 		i.mu.Unlock()
@@ -149,6 +155,7 @@ func (i *Issuer) Token() string {
 }
 
 func (i *Issuer) token() string {
+	now := cmp.Or(i.Now, time.Now())
 	header := map[string]any{"alg": "ES256", "kid": "k1"}
 	maps.Copy(header, i.Header)
 	claims := map[string]any{
@@ -156,9 +163,9 @@ func (i *Issuer) token() string {
 		"aud":       ClientID,
 		"sub":       "u-17",
 		"nonce":     i.nonce,
-		"iat":       i.Now.Unix(),
-		"exp":       i.Now.Add(time.Hour).Unix(),
-		"auth_time": i.Now.Unix(),
+		"iat":       now.Unix(),
+		"exp":       now.Add(time.Hour).Unix(),
+		"auth_time": now.Unix(),
 		"groups":    []string{"pki", "staff"},
 	}
 	maps.Copy(claims, i.Claims)

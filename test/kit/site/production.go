@@ -6,6 +6,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -25,6 +26,7 @@ type Production struct {
 	HTTPS     string
 	HTTP      string
 	Challenge int
+	Env       []string // of the server, besides ours
 }
 
 func (p *Production) Write(name, text string) string {
@@ -77,13 +79,16 @@ func (p *Production) Serve() *Site {
 	}
 	defer l.Close()
 	s.Cmd = exec.Command(p.Bin, "serve", "--config", p.Config)
-	s.Cmd.Env = append(os.Environ(), "NOTIFY_SOCKET="+socket)
+	s.Cmd.Env = slices.Concat(os.Environ(), p.Env, []string{"NOTIFY_SOCKET=" + socket})
 	s.Cmd.Stderr = s.Log.File()
 	if err := s.Cmd.Start(); err != nil {
 		p.T.Fatal(err)
 	}
 	s.Exited = make(chan error, 1)
-	go func(cmd *exec.Cmd, exited chan error) { exited <- cmd.Wait() }(s.Cmd, s.Exited)
+	go func(cmd *exec.Cmd, exited chan error) {
+		exited <- cmd.Wait()
+		l.Close() // a server that refuses to start never says that it is ready
+	}(s.Cmd, s.Exited)
 	p.T.Cleanup(func() {
 		if s.Cmd != nil {
 			s.Stop()

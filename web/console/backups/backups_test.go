@@ -42,7 +42,7 @@ func TestButtonsSayOnThePageWhatIsMissing(t *testing.T) {
 	f := Busy(t)
 	v := f.As(t, "bob")
 	for fault, cure := range map[error]string{
-		hsmstore.ErrToken: "Connect the right token", hsmstore.ErrPIN: "can lock it", hsmstore.ErrModule: "correct its path",
+		hsmstore.ErrToken: "Connect the right backup token", hsmstore.ErrPIN: "can lock it", hsmstore.ErrModule: "correct its path",
 	} {
 		f.BackupFault = fault
 		for _, button := range []string{"far/verify", "far/manifest", "spare/designate"} {

@@ -217,7 +217,7 @@ func TestRevokerWithoutPasskey(t *testing.T) {
 	}
 	shown := HiddenFields(f.As(t, "ada").Get(path + "?q=ldap").Body.String())["shown"]
 	Has(t, v.Post(path, "form_token", HiddenFields(page)["form_token"], "q", "ldap", "shown", shown, "reason", "superseded"), 403,
-		"Your roles do not allow this")
+		"With single sign-on you cannot", "invite you")
 	if len(f.CA.Revocations())+len(f.Board.Proposals) != 0 {
 		t.Error("ATTACK WORKED: something was revoked, or asked for")
 	}

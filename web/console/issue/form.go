@@ -113,6 +113,7 @@ type formData struct {
 	To         urls.Path
 	Once       string // makes a form that is sent twice issue once
 	Profiles   []profileChoice
+	Withheld   string // profiles that need an approval which the user cannot request
 	Issuers    []kit.Choice
 	KeyTypes   []kit.Choice
 	Attributes []attributeField
@@ -124,8 +125,7 @@ type formData struct {
 // usableIssuers lists the issuers with which the user can get a certificate of a profile, the default first.
 func (pg *Pages) usableIssuers(r *kit.Request, p *certprofile.Profile, all []ca.IssuerInfo) (out []string) {
 	who := r.Session.Principal
-	// A user without a passkey could be one of the officers who then vote.
-	if !p.For(certprofile.Requests) || !p.MayAsk(who.Requester()) || p.Approval && who.Kind != admin.ByOfficer {
+	if !p.For(certprofile.Requests) || !p.MayAsk(who.Requester()) {
 		return nil
 	}
 	defaultIssuer := pg.Registry.IssuerFor(r.Context(), p.Name, "")
@@ -158,10 +158,14 @@ func (pg *Pages) newForm(r *kit.Request, v *kit.View, m mode, values formValues,
 	if err != nil {
 		return formData{}, err
 	}
-	var offered, attributes []string
+	var offered, attributes, withheld []string
 	for _, p := range profiles {
 		usable := pg.usableIssuers(r, p, issuers)
 		if len(usable) == 0 {
+			continue
+		}
+		if p.Approval && v.NeedsPasskey() {
+			withheld = append(withheld, p.Name)
 			continue
 		}
 		offered = append(offered, usable...)
@@ -182,6 +186,7 @@ func (pg *Pages) newForm(r *kit.Request, v *kit.View, m mode, values formValues,
 			d.Profiles = append(d.Profiles, choice)
 		}
 	}
+	d.Withheld = strings.Join(withheld, ", ")
 	slices.Sort(offered)
 	d.Issuers = kit.Choices(slices.Compact(offered), d.Issuer)
 	d.KeyTypes = kit.Choices(csr.KeyTypes, values.KeyType)

@@ -72,6 +72,9 @@ func AsFailure(err error) Failure {
 
 // Forbidden says which role would allow what was asked for.
 func (r *Request) Forbidden(p admin.Permission) error {
+	if r.Session != nil && r.Session.Principal.NeedsPasskey(p) {
+		return Failure{Status: http.StatusForbidden, Text: "error.needsPasskey"}
+	}
 	var roles []string
 	for _, role := range RolesWith(p) {
 		roles = append(roles, r.Lang.Text("role."+string(role)))

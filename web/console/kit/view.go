@@ -44,6 +44,11 @@ func (r *Request) View(page, title string, data any) *View {
 	return v
 }
 
+// NeedsPasskey reports whether the user cannot submit requests because they came by single sign-on.
+func (v *View) NeedsPasskey() bool {
+	return v.Session != nil && v.Session.Principal.NeedsPasskey(admin.Propose)
+}
+
 // T is a text of the catalogue. A key that is missing is an error, which a test of all
 // templates in all languages finds.
 func (v *View) T(key string, args ...any) (string, error) { return v.Lang.lookup(key, args...) }

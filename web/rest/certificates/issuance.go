@@ -172,6 +172,9 @@ func requireNoTimes(r ca.Request) error {
 
 // propose asks the officers, and says in the response's Location where to ask what became of it.
 func (s *Issuance) propose(ctx context.Context, c web.Context, action string, ask any) (out api.CertificateRequest, err error) {
+	if err := web.RequireRequester(c); err != nil {
+		return out, err
+	}
 	j, err := json.Marshal(ask)
 	if err != nil {
 		return out, fmt.Errorf("encoding the request for the officers: %w", err)

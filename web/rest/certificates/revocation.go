@@ -375,6 +375,9 @@ func (s *Revocation) askToRevoke(ctx context.Context, c web.Context, p admin.Rev
 				"so submit it at %s/console/certificates/revoke?q=%s", found.Number, s.site.Base, url.QueryEscape(p.Search)).
 			At("/query", "")
 	}
+	if err := web.RequireRequester(c); err != nil {
+		return err
+	}
 	if err := s.Board.Room(ctx, web.Principal(c).Proposer()); err != nil { // the list is recorded permanently
 		return err
 	}

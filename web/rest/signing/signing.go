@@ -183,6 +183,9 @@ func (s *Signing) refusedToSign(c web.Context, o signing.Order, err error) error
 
 // askToSign has the officers decide on an order that has passed every other check.
 func (s *Signing) askToSign(ctx context.Context, c web.Context, o signing.Order, reason string) error {
+	if err := web.RequireRequester(c); err != nil {
+		return err
+	}
 	statement, err := json.Marshal(o.Statement)
 	if err != nil {
 		return fmt.Errorf("encoding the request for the officers: %w", err)
