@@ -228,7 +228,7 @@ func (v *verifier) begin() error {
 		return bad(0, "it begins ledger %s, the state is for %s", g.Ledger, v.s.Ledger)
 	case v.s.Edge.Size > v.newest.size:
 		return bad(v.newest.size, "%d entries were verified before, now the ledger ends here: entries were cut off", v.s.Edge.Size)
-	case whole: // what was verified before must still be a prefix
+	case whole, !v.s.HasExports: // what was verified before must still be a prefix
 		if v.s.Edge.Size > 0 {
 			v.marks = append(v.marks,
 				checkpoint{origin: origin, size: v.s.Edge.Size, root: v.s.Edge.root(), from: "the earlier run", kept: true})

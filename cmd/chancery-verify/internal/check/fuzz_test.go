@@ -243,4 +243,8 @@ func TestSmall(t *testing.T) {
 	if next, _, err := check.Run(f, check.Options{State: again}); err != nil || next.From != r.Size || next.Root != r.Root {
 		t.Errorf("%+v, %v", next, err)
 	}
+	again.HasExports = false
+	if next, _, err := check.Run(f, check.Options{State: again}); err != nil || next.From != 0 {
+		t.Errorf("with a state that lists no exported keys it read from %d: %v", next.From, err)
+	}
 }

@@ -41,8 +41,9 @@ type State struct {
 	Recoveries []Recovery                `json:"recoveries,omitempty"`
 	Replaced   []Replacement             `json:"replacements,omitempty"`
 	Exported   []Export                  `json:"exported,omitempty"`
-	Serials    []byte                    `json:"serials"` // packed
-	Revoked    []byte                    `json:"revoked"` // packed
+	HasExports bool                      `json:"has_exports"` // false: it is from a version that did not keep Exported
+	Serials    []byte                    `json:"serials"`     // packed
+	Revoked    []byte                    `json:"revoked"`     // packed
 
 	serials []serialRecord
 	revoked []revocation
@@ -95,7 +96,7 @@ type openIntent struct {
 }
 
 func newState(origin string, ledger leaf.Hash) *State {
-	s := &State{Version: stateVersion, Origin: origin, Ledger: ledger}
+	s := &State{Version: stateVersion, Origin: origin, Ledger: ledger, HasExports: true}
 	s.make()
 	return s
 }
