@@ -55,10 +55,14 @@ func (a Policies) retiredSince(ctx context.Context, entry uint64, c policy.Chang
 	if err != nil {
 		return false, err
 	}
+	failed, err := a.Requests(ctx, admin.Failed, requestsSearched) // it may have made some of its changes
+	if err != nil {
+		return false, err
+	}
 	retires := func(other policy.Change) bool {
 		return other.Kind == c.Kind && other.Name == c.Name && other.Document == nil
 	}
-	return slices.ContainsFunc(done, func(rec admin.Record) bool {
+	return slices.ContainsFunc(slices.Concat(done, failed), func(rec admin.Record) bool {
 		p, err := policy.ReadParameters(rec.Parameters) // fails for other actions
 		return err == nil && rec.EndLeaf > entry && slices.ContainsFunc(p.Changes, retires)
 	}), nil
