@@ -122,3 +122,16 @@ func (im *Imports) FinishImport(ctx context.Context, grant *admin.Grant, id stri
 	defer i.Close()
 	return i.Finish(ctx, grant, spec)
 }
+
+// WasImported reports whether a key came in from outside, so that somebody may have a copy. A restore forgets this.
+func (im *Imports) WasImported(ctx context.Context, name string) (bool, error) {
+	k, err := im.keys.named(name)
+	if err != nil {
+		return false, err
+	}
+	leaf, err := im.ledger.Leaf(ctx, k.record().CreationEntry)
+	if err != nil {
+		return false, err
+	}
+	return leaf.Op == audit.OpKeyImport, nil
+}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/sha256"
 	"fmt"
+	"slices"
 
 	"chancery/admin"
 	"chancery/audit"
@@ -31,6 +32,10 @@ func (lc *Lifecycle) planExport(p admin.ExportParameters) (q protocol.Export, fr
 		err = fmt.Errorf("name: key %s is %s; only a usable key can be exported", k.name, k.State())
 	case q.Key.Purpose == audit.PurposeSecret && lc.inUse != nil && lc.inUse(k.name) != "":
 		err = fmt.Errorf("name: key %s is the server's own: %s", k.name, lc.inUse(k.name))
+	case slices.ContainsFunc(lc.cluster.list(), func(m *member) bool { return k.isOn(m) && m.cfg.Role == RoleOffline }):
+		err = fmt.Errorf("name: key %s is on an offline HSM, which it never leaves", k.name)
+	case protocol.IsCAPurpose(q.Key.Purpose) && k.record().Confined:
+		err = fmt.Errorf("name: key %s was generated for named HSMs, and never leaves them", k.name)
 	case from == nil || k.adopted != nil:
 		err = fmt.Errorf("name: no HSM that is up can wrap key %s; adopted keys and those of native HSMs never leave", k.name)
 	}
@@ -38,8 +43,11 @@ func (lc *Lifecycle) planExport(p admin.ExportParameters) (q protocol.Export, fr
 }
 
 // Export wraps a key to a public key outside the cluster, and returns the blob once the ledger has recorded it. The key stays
-// usable here. It needs the SO of one member.
-func (lc *Lifecycle) Export(ctx context.Context, grant *admin.Grant, p admin.ExportParameters) (*protocol.Exported, error) {
+// usable here. It needs the SO of one member, whose shares can take minutes to come; so allowed, which has the caller's own
+// conditions, is asked before and after the ceremony.
+func (lc *Lifecycle) Export(
+	ctx context.Context, grant *admin.Grant, p admin.ExportParameters, allowed func() error,
+) (*protocol.Exported, error) {
 	unlock, err := lc.coordinator.lock(ctx, lockTimeout(grant))
 	if err != nil {
 		return nil, err
@@ -47,6 +55,9 @@ func (lc *Lifecycle) Export(ctx context.Context, grant *admin.Grant, p admin.Exp
 	defer unlock()
 	q, from, err := lc.planExport(p)
 	if err != nil {
+		return nil, err
+	}
+	if err := allowed(); err != nil {
 		return nil, err
 	}
 	if err := grant.Spend(q.Act()); err != nil {
@@ -59,6 +70,9 @@ func (lc *Lifecycle) Export(ctx context.Context, grant *admin.Grant, p admin.Exp
 	defer c.End()
 	var out protocol.Exported
 	if err := c.Do(ctx, protocol.CmdExport, q, &out); err != nil {
+		return nil, err
+	}
+	if err := allowed(); err != nil {
 		return nil, err
 	}
 	var f audit.Fields

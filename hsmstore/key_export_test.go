@@ -32,11 +32,12 @@ func TestExportKey(t *testing.T) {
 	to, err := rsa.GenerateKey(rand.Reader, 2048)
 	must(err)
 	p := admin.ExportParameters{Name: "mine", WrappingKey: marshalSPKI(to.Public())}
+	allowed := func() error { return nil }
 	export := func(mechanism string) (first, rest []byte) {
 		t.Helper()
 		p.Mechanism = mechanism
 		act := admin.ExportKeyAct("mine", k.SPKIHash(), sha256.Sum256(p.WrappingKey), mechanism)
-		out, err := f.Store.Lifecycle.Export(t.Context(), granting(act), p)
+		out, err := f.Store.Lifecycle.Export(t.Context(), granting(act), p, allowed)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -68,8 +69,20 @@ func TestExportKey(t *testing.T) {
 		}
 	}
 	elsewhere := granting(admin.ExportKeyAct("mine", k.SPKIHash(), [32]byte{1}, p.Mechanism))
-	if _, err := f.Store.Lifecycle.Export(t.Context(), elsewhere, p); !errors.Is(err, admin.ErrNotGranted) {
+	if _, err := f.Store.Lifecycle.Export(t.Context(), elsewhere, p, allowed); !errors.Is(err, admin.ErrNotGranted) {
 		t.Errorf("to another key than the approved one: %v", err)
+	}
+	asked, disabled := 0, errors.New("disabled during the ceremony")
+	onlyAtFirst := func() error {
+		asked++
+		if asked > 1 {
+			return disabled
+		}
+		return nil
+	}
+	grant := granting(admin.ExportKeyAct("mine", k.SPKIHash(), sha256.Sum256(p.WrappingKey), p.Mechanism))
+	if out, err := f.Store.Lifecycle.Export(t.Context(), grant, p, onlyAtFirst); out != nil || !errors.Is(err, disabled) {
+		t.Errorf("a key that was stopped meanwhile: %v, %v", out, err)
 	}
 	for want, change := range map[string]func(*admin.ExportParameters){
 		"never leaves":     func(p *admin.ExportParameters) { p.Name = "issuing" },

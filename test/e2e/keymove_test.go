@@ -32,7 +32,7 @@ func TestKeysMoveToAnotherServer(whole *testing.T) {
 			t.Errorf("%v does not say %q:\n%s", args, want, out)
 		}
 	}
-	// move returns what an officer is shown before the vote.
+	// move returns what officers are shown before the two votes.
 	move := func(version, name string, flags ...string) (shown string) {
 		t.Helper()
 		session := strings.Fields(to.Command(0, "key", "import-session", "--hsm", "alpha", "--out", in("wrap.pem")))[1]
@@ -40,7 +40,9 @@ func TestKeysMoveToAnotherServer(whole *testing.T) {
 		shown = from.Command(0, "approve", "show", id)
 		from.Approve(id)
 		from.Command(0, "key", "export", version, "--request", id, "--out", in("blob"))
-		to.Decided(append([]string{"key", "import", name, "--session", session, "--blob", in("blob")}, flags...)...)
+		id = to.Asked(append([]string{"key", "import", name, "--session", session, "--blob", in("blob")}, flags...)...)
+		shown += to.Command(0, "approve", "show", id)
+		to.Approve(id)
 		return shown
 	}
 	publicKey := func(name string) string {
@@ -63,7 +65,8 @@ func TestKeysMoveToAnotherServer(whole *testing.T) {
 				t.Fatal("key show has no check value")
 			}
 			shown := move(one.asked, one.name, "--purpose", "encryption", "--check-value", check[1])
-			if !strings.Contains(shown, fmt.Sprintf("can decrypt all that version %d of orders", i+1)) {
+			if !strings.Contains(shown, fmt.Sprintf("can decrypt all that version %d of orders", i+1)) ||
+				strings.Contains(shown, "It becomes version 2 of orders") != (i == 1) {
 				t.Errorf("the officers see:\n%s", shown)
 			}
 			to.Command(0, "decrypt", in(one.text+".sealed"), "--out", in(one.text))
@@ -89,10 +92,15 @@ func TestKeysMoveToAnotherServer(whole *testing.T) {
 		from.Start()
 		cert := filepath.Join(from.Dir, "root.pem")
 		shown := move("root", "former", "--purpose", "issuer", "--public-key", publicKey("root"), "--cert", cert)
-		if !strings.Contains(shown, "can issue certificates as the CA") {
+		if !strings.Contains(shown, "can issue certificates as the CA") || !strings.Contains(shown, "It signs as the CA ") {
 			t.Errorf("the officers see:\n%s", shown)
 		}
 		says(1, "is for checkpoint and never leaves", "key", "export", "checkpoint-alpha", "--to", in("wrap.pem"))
+	})
+	t.Step("a new CA does not take an imported key of its name", func() {
+		if out := to.Command(1, "ca", "rotate", "issuing", "--to", "former"); !strings.Contains(out, "key former was imported") {
+			t.Error(out)
+		}
 	})
 	t.Step("both verifiers name the keys that have left", func() {
 		from.AwaitCheckpoint()

@@ -3,10 +3,8 @@ package acts
 import (
 	"context"
 	"crypto/sha256"
-	"fmt"
 
 	"chancery/admin"
-	"chancery/internal/ops/keylife"
 )
 
 func exportActs(parameters []byte) ([]string, error) {
@@ -29,22 +27,20 @@ func (a Keys) checkExportKey(parameters []byte) ([]string, error) {
 	if err := a.HSM.Lifecycle.MayExport(p); err != nil {
 		return nil, err
 	}
-	if err := a.requireEnabled(context.Background(), p.Name); err != nil {
+	if err := a.mayLeave(context.Background(), p.Name); err != nil {
 		return nil, err
 	}
 	return exportActs(parameters)
 }
 
-// requireEnabled refuses every version of a disabled key: the HSMs know only of the one version that was disabled.
-func (a Keys) requireEnabled(ctx context.Context, clusterKey string) error {
+// mayLeave judges a version as a part of its key, which the HSMs know nothing of.
+func (a Keys) mayLeave(ctx context.Context, clusterKey string) error {
 	k, err := a.Life.Find(ctx, clusterKey)
 	if err != nil {
 		return err
 	}
-	if k.State == keylife.Disabled {
-		return fmt.Errorf("name: key %s is %s; only a usable key can be exported", k.Name, k.State)
-	}
-	return nil
+	version, _ := k.Named(clusterKey) // the caller has found it in the cluster
+	return k.MayExport(version)
 }
 
 // exportKey returns the wrapped key as the request's result, which only the holder of the wrapping key can open.
@@ -53,8 +49,5 @@ func (a Keys) exportKey(ctx context.Context, g *admin.Grant, parameters []byte) 
 	if err != nil {
 		return nil, err
 	}
-	if err := a.requireEnabled(ctx, p.Name); err != nil {
-		return nil, err
-	}
-	return a.HSM.Lifecycle.Export(ctx, g, p)
+	return a.HSM.Lifecycle.Export(ctx, g, p, func() error { return a.mayLeave(ctx, p.Name) })
 }

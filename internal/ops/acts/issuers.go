@@ -1,6 +1,7 @@
 package acts
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
@@ -61,7 +62,7 @@ func (a Issuers) mayMake(parameters []byte) ([]string, error) {
 	}
 	ctx := context.Background()
 	if p.KeyThere {
-		err = lacksOnlyGrant(a.Authority.PrepareIssuer(ctx, nil, spec))
+		err = cmp.Or(a.notImported(ctx, p.Name), lacksOnlyGrant(a.Authority.PrepareIssuer(ctx, nil, spec)))
 	} else if err = a.Authority.MayMakeIssuer(ctx, spec, p.Algorithm); err == nil {
 		err = mayGenerate(a.HSM, key)
 	}
@@ -69,6 +70,19 @@ func (a Issuers) mayMake(parameters []byte) ([]string, error) {
 		return nil, err
 	}
 	return issuerActs(parameters)
+}
+
+// notImported keeps an imported key from being taken for one that an interrupted request generated: the officers, who vote for a
+// new CA, would certify a key of which somebody has a copy.
+func (a Issuers) notImported(ctx context.Context, key string) error {
+	imported, err := a.HSM.Imports.WasImported(ctx, key)
+	if err != nil {
+		return err
+	}
+	if imported {
+		return fmt.Errorf("name: key %s was imported, so somebody may have a copy; give the new CA another name", key)
+	}
+	return nil
 }
 
 // lacksOnlyGrant takes the result of preparing a certificate without a grant. The grant is spent after all other checks, so

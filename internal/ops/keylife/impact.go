@@ -100,23 +100,3 @@ func (k Key) stoppedOnlyBy(v Version) bool {
 	}
 	return v.State == Disabled && v.Info.State == hsmstore.KeyDisabled && another(hsmstore.KeyUsable) && !another(hsmstore.KeyDisabled)
 }
-
-// IfExported says what the recipient of an exported version can do, and what does not go with it.
-func (k Key) IfExported(v Version) []string {
-	var out []string
-	switch {
-	case k.Encrypts():
-		out = append(out, say("The recipient can decrypt all that version %d of %s has encrypted or will encrypt", v.Number, k.Name))
-	case k.Is(audit.PurposeIssuer):
-		out = append(out, say("The recipient can issue certificates as the CA of key %s, and its clients will accept them", k.Name))
-	case k.Is(audit.PurposeOCSP):
-		out = append(out, say("The recipient can answer with key %s that a revoked certificate is good", k.Name))
-	case k.Is(audit.PurposeTimestamp):
-		out = append(out, say("The recipient can sign timestamps for any time with key %s", k.Name))
-	}
-	out = append(out, say("No policy limits the exported copy, the audit log does not see its uses, and it cannot be disabled"))
-	if len(k.Versions) > 1 {
-		out = append(out, say("Only version %d of %s is exported. Each other version needs a request of its own", v.Number, k.Name))
-	}
-	return out
-}

@@ -15,20 +15,22 @@ import (
 	"chancery/internal/certfile"
 	"chancery/internal/ops/keylife"
 	"chancery/internal/refusal"
+	"chancery/kms"
 	"chancery/web/console/kit"
 	"chancery/web/console/urls"
 )
 
 // exportObstacle says why a version cannot be exported, or returns "".
 func (pg *Pages) exportObstacle(v *kit.View, k keylife.Key, version keylife.Version) string {
+	ofCA := protocol.IsCAPurpose(version.Info.Purpose)
 	switch {
-	case k.Internal(), k.Is(audit.PurposeSecret) && pg.InUse(version.ClusterKey) != "":
+	case k.Internal(), k.Is(audit.PurposeSecret) && (k.Name == kms.PepperKey || pg.InUse(version.ClusterKey) != ""):
 		return v.Lang.Text("export-key.own")
-	case version.Info.Adopted != nil || k.Algorithm == keyalg.Ed25519:
+	case version.Info.Adopted != nil, k.Algorithm == keyalg.Ed25519, ofCA && version.Info.Confined:
 		return v.Lang.Text("export-key.confined")
-	case protocol.IsCAPurpose(version.Info.Purpose) && !pg.ExportCAKeys:
+	case ofCA && !pg.ExportCAKeys:
 		return v.Lang.Text("export-key.ofCA")
-	case k.State == keylife.Disabled, version.Info.ShownState() != hsmstore.KeyUsable:
+	case k.MayExport(version) != nil, version.Info.ShownState() != hsmstore.KeyUsable:
 		return v.Lang.Text("export-key.stopped")
 	}
 	return ""

@@ -144,6 +144,7 @@ func (pg *Pages) Table() kit.Table {
 		FindByName: pg.findByName,
 		Explainers: map[string]kit.Explainer{
 			admin.RotateKey: pg.explainRotation, admin.DestroyKey: pg.explainDestruction, admin.ExportKey: pg.explainExport,
+			admin.ImportKey: explainArrival(admin.ImportKey, "import.title"), admin.AdoptKey: explainArrival(admin.AdoptKey, "adopt.title"),
 		},
 		Reporters: map[string]kit.Reporter{admin.RotateKey: reportRotation, admin.ExportKey: reportExport, admin.ImportKey: reportImport},
 	}

@@ -52,6 +52,8 @@ func (a *Proposal) warnOfKey(ctx context.Context, w io.Writer, r *client.Remote)
 		PrintImpact(ctx, w, r, p.Name, keylife.Destroy, 0)
 	case a.Action == admin.ExportKey:
 		warnOfExport(ctx, w, r, p.Name)
+	case a.Action == admin.ImportKey, a.Action == admin.AdoptKey:
+		warnOfArrival(w, a.Action, a.Parameters)
 	case a.Action == admin.RotateKey && p.Wish.Retire > 0:
 		PrintImpact(ctx, w, r, p.Name, keylife.Retire, p.Wish.Retire)
 	case a.Action == admin.RotateKey:
@@ -69,5 +71,15 @@ func warnOfExport(ctx context.Context, w io.Writer, r *client.Remote, clusterKey
 	version, _ := k.Named(clusterKey) // without it, only what holds for every key is printed
 	for _, effect := range k.IfExported(version) {
 		fmt.Fprintf(w, "warning    %s\n", plaintext.Visible(effect))
+	}
+}
+
+func warnOfArrival(w io.Writer, action string, parameters []byte) {
+	var key keylife.Arrival
+	if json.Unmarshal(parameters, &key) != nil {
+		return
+	}
+	for _, line := range key.Describe(action) {
+		fmt.Fprintf(w, "warning    %s\n", plaintext.Visible(line))
 	}
 }

@@ -15,6 +15,9 @@ func (c *ceremony) export(q protocol.Export) (out protocol.Exported, err error) 
 	if err := c.checkGranted(q.Act()); err != nil {
 		return out, err
 	}
+	if err := c.letsKeysLeave(); err != nil {
+		return out, err
+	}
 	modulus, err := q.Check()
 	if err != nil {
 		return out, err

@@ -32,12 +32,8 @@ func (c *ceremony) mayGenerate(o protocol.KeyObject) error {
 // mayCopy checks the grant for a copy: the generation of a key covers its copies and backups, a member that joins gets them
 // all, and so does a backup recipient. No key goes to an offline member, or leaves it.
 func (c *ceremony) mayCopy(w protocol.WrappedKey) error {
-	a, err := account.Read(c.open.Account)
-	if err != nil {
+	if err := c.letsKeysLeave(); err != nil {
 		return err
-	}
-	if protocol.Role(a.Role) == protocol.RoleOffline {
-		return fmt.Errorf("%w: the token has the role %s: its keys are generated there and stay there", admin.ErrNotGranted, a.Role)
 	}
 	if c.mayGenerate(w.Key) == nil {
 		if _, on, named := strings.Cut(w.Key.Act, " on "); named && !slices.Contains(strings.Split(on, ","), w.Target) {
@@ -84,4 +80,16 @@ func (c *ceremony) mayBackUp(recipient string) error {
 func firstWord(act string) string {
 	w, _, _ := strings.Cut(act, " ")
 	return w
+}
+
+// letsKeysLeave refuses the token of an offline HSM.
+func (c *ceremony) letsKeysLeave() error {
+	a, err := account.Read(c.open.Account)
+	if err != nil {
+		return err
+	}
+	if protocol.Role(a.Role) == protocol.RoleOffline {
+		return fmt.Errorf("%w: the token has the role %s: its keys are generated there and stay there", admin.ErrNotGranted, a.Role)
+	}
+	return nil
 }
