@@ -3,6 +3,7 @@ package hsmstore
 import (
 	"context"
 	"crypto/rand"
+	"crypto/rsa"
 	"crypto/sha256"
 	"encoding/json"
 	"errors"
@@ -24,8 +25,8 @@ import (
 // ErrImport is the only error for a blob that does not unwrap to the expected key. It gives no details, so that it cannot
 // serve as a decryption oracle.
 var ErrImport = errors.New(
-	"the blob did not unwrap to the private key of that public key; wrap it to the session's wrapping key with the session's hash, " +
-		"in a new session")
+	"the blob did not unwrap to the key of that public key or check value; check that they and the algorithm belong together, " +
+		"and that a private key is PKCS #8 DER; then wrap it in a new session, with that session's key and hash")
 
 // ErrImportOpen means that another import session is open; only one is allowed.
 var ErrImportOpen = errors.New("another import is open; finish it, or close it with chancery key import-session --close")
@@ -230,6 +231,12 @@ func (i *ImportSession) mayImport(spec ImportSpec) ([]*member, error) {
 	}
 	if alg.Scheme == keyalg.SchemeEdDSA {
 		return nil, fmt.Errorf("key %q: Ed25519 keys are not imported: modules do not unwrap them; generate a new one", spec.Name)
+	}
+	if k, ok := pub.(*rsa.PublicKey); ok && k.E != 65537 {
+		return nil, fmt.Errorf("key %q: its RSA exponent is %d, and only 65537 is supported", spec.Name, k.E)
+	}
+	if err := protocol.CheckWrapped(spec.Blob); err != nil {
+		return nil, fmt.Errorf("blob: %w", err)
 	}
 	if err := i.pair.CheckBlob(spec.Name, spec.Algorithm, pub, spec.Mechanism, spec.Blob); err != nil {
 		return nil, err

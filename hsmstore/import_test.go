@@ -215,6 +215,9 @@ func TestAttack_HSM_09(t *testing.T) {
 			t.Errorf("%s: %v", what, err)
 			continue
 		}
+		if _, err := c.Store.KeyInAnyState(spec.Name); !errors.Is(err, hsmstore.ErrNoKey) {
+			t.Errorf("%s: the name is used up: %v", what, err)
+		}
 		text := strings.ReplaceAll(err.Error(), spec.Name, "NAME")
 		answers[text] = append(answers[text], what)
 		if _, err := i.Finish(ctx, granting(spec.Act()), spec); err == nil || errors.Is(err, hsmstore.ErrImport) {
@@ -258,6 +261,8 @@ func TestImportRefuses(t *testing.T) {
 		Name: "later", Purpose: audit.PurposeOCSP, Algorithm: "RSA-2048", SPKI: marshalSPKI(key.Public()), Mechanism: hsmstore.ImportRSAAES,
 		Blob: wrapFor(t, i, hsmstore.ImportRSAAES, key),
 	}
+	inClear := x509.MarshalPKCS1PrivateKey(key)
+	inClear = append(inClear, make([]byte, 8-len(inClear)%8)...) // as long as a blob can be
 	for what, change := range map[string]func(*hsmstore.ImportSpec){
 		"an RSA key by OAEP alone": func(s *hsmstore.ImportSpec) { s.Mechanism = hsmstore.ImportRSAOAEP },
 		"an unknown mechanism":     func(s *hsmstore.ImportSpec) { s.Mechanism = "PKCS1" },
@@ -266,6 +271,8 @@ func TestImportRefuses(t *testing.T) {
 		"another algorithm":        func(s *hsmstore.ImportSpec) { s.Algorithm = "P-256" },
 		"no members of the kind":   func(s *hsmstore.ImportSpec) { s.Members = []string{"m2"} },
 		"a blob that is too short": func(s *hsmstore.ImportSpec) { s.Blob = s.Blob[:100] },
+		"a key in clear":           func(s *hsmstore.ImportSpec) { s.Blob = inClear },
+		"the exponent 3":           func(s *hsmstore.ImportSpec) { s.SPKI = marshalSPKI(&rsa.PublicKey{N: key.N, E: 3}) },
 		"a checkpoint key":         func(s *hsmstore.ImportSpec) { s.Purpose = audit.PurposeCheckpoint },
 		"an issuer sans subject":   func(s *hsmstore.ImportSpec) { s.Purpose = audit.PurposeIssuer },
 	} {

@@ -135,3 +135,11 @@ func (im *Imports) WasImported(ctx context.Context, name string) (bool, error) {
 	}
 	return leaf.Op == audit.OpKeyImport, nil
 }
+
+// CheckSession reports that a session has ended. Beside other nodes, which may have it, that is not known.
+func (im *Imports) CheckSession(id string) error {
+	if im.coordinator.nodes == nil && im.session(id) == nil {
+		return noImport(id)
+	}
+	return nil
+}

@@ -3,6 +3,7 @@ package hsmstore
 import (
 	"context"
 	"crypto/sha256"
+	"errors"
 	"fmt"
 	"slices"
 
@@ -11,6 +12,9 @@ import (
 	"chancery/hsmstore/internal/process"
 	"chancery/hsmstore/protocol"
 )
+
+// ErrNoWrapper is the refusal of an export that an HSM's return can end.
+var ErrNoWrapper = errors.New("no HSM that is up can wrap it")
 
 // MayExport reports why a key cannot be exported like this, before the officers are asked.
 func (lc *Lifecycle) MayExport(p admin.ExportParameters) error {
@@ -37,7 +41,7 @@ func (lc *Lifecycle) planExport(p admin.ExportParameters) (q protocol.Export, fr
 	case protocol.IsCAPurpose(q.Key.Purpose) && k.record().Confined:
 		err = fmt.Errorf("name: key %s was generated for named HSMs, and never leaves them", k.name)
 	case from == nil || k.adopted != nil:
-		err = fmt.Errorf("name: no HSM that is up can wrap key %s; adopted keys and those of native HSMs never leave", k.name)
+		err = fmt.Errorf("name: key %s: %w; adopted keys and those of native HSMs never leave", k.name, ErrNoWrapper)
 	}
 	return q, from, err
 }

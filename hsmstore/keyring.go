@@ -80,12 +80,16 @@ func (kr *keyring) probeSpec(member string) KeySpec {
 	})
 }
 
-// checkUnused refuses a name, or a public key, that the cluster has.
+// checkUnused refuses a name, or a public key, that the cluster has or had.
 func (kr *keyring) checkUnused(name string, spkiHash [32]byte) error {
 	for _, k := range kr.all() {
-		if k.name == name || k.spkiHash == spkiHash && k.State() != KeyDestroyed {
-			return fmt.Errorf("key %q with SPKI %x is already in the cluster: %w", k.name, k.spkiHash[:8], audit.ErrExists)
+		if k.name != name && k.spkiHash != spkiHash {
+			continue
 		}
+		if k.State() == KeyDestroyed {
+			return fmt.Errorf("key %q was destroyed, and neither its name nor its key can be used again: %w", k.name, audit.ErrExists)
+		}
+		return fmt.Errorf("key %q with SPKI %x is already in the cluster: %w", k.name, k.spkiHash[:8], audit.ErrExists)
 	}
 	return nil
 }

@@ -68,8 +68,8 @@ var arguments = map[string]string{
 	"hsm show":  "alpha", "hsm remove": "alpha", "hsm share": "c1 --officer ada --key KEY", "hsm split-so-pin": "alpha --threshold 2",
 	"key adopt": "k --member alpha --label x", "key describe": "k --reason x", "key destroy": "k", "key disable": "k --reason x",
 	"key enable": "k --reason x", "key generate": "k | k --officer ada --key KEY", "key show": "k",
-	"key import": "k --session s --public-key PUB --blob PUB", "key import-session": "--member alpha --out OUT",
-	"key attributes": "k", "key export": "k --to PUB | k --request ID --out OUT", "key verify": "k PUB --signature PUB",
+	"key import": "k --session s --public-key PUB --blob WRAPPED", "key import-session": "--member alpha --out OUT",
+	"key attributes": "k", "key export": "k.v2 --to PUB | k --request ID --out OUT", "key verify": "k PUB --signature PUB",
 	"key rotate": "k", "key retire": "k --version 1", "key versions": "k", "key activity": "k",
 	"key repair": "k --member alpha", "hsm retire": "--reason x",
 	"ca adopt": "c --cert CERT --crl CRL", "ca revoke": "c --cause superseded", "ca rotate": "issuing", "ca drill": "issuing",
@@ -238,6 +238,7 @@ func newRecordingServer(t *testing.T) *recordingServer {
 	canned["keys/k/versions"] = `{"name": "k", "purpose": "sealing", "algorithm": "HMAC-256", "current_version": 2,
 		"versions": [{"version": 1, "cluster_key": "k"}, {"version": 2, "cluster_key": "k.v2"}]}`
 	canned["keys/k.v2"] = canned["keys/k"]
+	canned["keys/k.v2/versions"] = canned["keys/k/versions"]
 	server.answers = canned
 	changed := roster
 	changed.Quorum = 3
@@ -256,7 +257,7 @@ func newRecordingServer(t *testing.T) *recordingServer {
 			Type: "CERTIFICATE REQUEST", Bytes: must(x509.CreateCertificateRequest(rand.Reader, &x509.CertificateRequest{}, key)),
 		})),
 		"POLICIES", policies, "CEREMONY", file("lab.yaml", []byte("ceremony: Lab\nsteps:\n- root: {name: lab, subject: {CN: Lab Root}}\n")),
-		"OUT", filepath.Join(dir, "out"),
+		"OUT", filepath.Join(dir, "out"), "WRAPPED", file("wrapped", make([]byte, 400)),
 		"CERT", file("old.pem", certfile.PEM(caCert.Raw)), "CRL", file("old.crl", crl),
 		"ROSTER", file("roster", must(json.Marshal(changed))))
 	server.flags = []string{

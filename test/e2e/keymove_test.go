@@ -1,6 +1,10 @@
 package e2e
 
 import (
+	"crypto/rand"
+	"crypto/rsa"
+	"crypto/x509"
+	"encoding/base64"
 	"encoding/json"
 	"encoding/pem"
 	"fmt"
@@ -50,8 +54,8 @@ func TestKeysMoveToAnotherServer(whole *testing.T) {
 		if err := json.Unmarshal([]byte(from.Command(0, "key", "show", name, "--json")), &k); err != nil {
 			t.Fatal(err)
 		}
-		write(t, dir, "public.pem", pem.EncodeToMemory(&pem.Block{Type: "PUBLIC KEY", Bytes: k.PublicKey}))
-		return in("public.pem")
+		write(t, dir, "public.txt", []byte(base64.StdEncoding.EncodeToString(k.PublicKey)+"\r\n"))
+		return in("public.txt")
 	}
 
 	t.Step("each version of an encryption key decrypts there what it encrypted here", func() {
@@ -59,7 +63,7 @@ func TestKeysMoveToAnotherServer(whole *testing.T) {
 		from.Command(0, "encrypt", from.TempFile("a", "one"), "--key", "orders", "--out", in("one.sealed"))
 		from.Decided("key", "rotate", "orders")
 		from.Command(0, "encrypt", from.TempFile("b", "two"), "--key", "orders", "--out", in("two.sealed"))
-		for i, one := range []struct{ asked, name, text string }{{"orders.v1", "orders", "one"}, {"orders", "orders.v2", "two"}} {
+		for i, one := range []struct{ asked, name, text string }{{"orders.v1", "orders", "one"}, {"orders.v2", "orders.v2", "two"}} {
 			check := regexp.MustCompile(`check value +(\w+)`).FindStringSubmatch(from.Command(0, "key", "show", one.name))
 			if check == nil {
 				t.Fatal("key show has no check value")
@@ -75,8 +79,27 @@ func TestKeysMoveToAnotherServer(whole *testing.T) {
 			}
 		}
 	})
+	t.Step("slips are refused before the vote", func() {
+		key := must1(x509.MarshalPKCS8PrivateKey(must1(rsa.GenerateKey(rand.Reader, 2048))))
+		write(t, dir, "key.der", key)
+		write(t, dir, "key.pem", pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: key}))
+		export := []string{"key", "export", "orders.v2", "--to", in("wrap.pem"), "--wait", "--out"}
+		says(2, "such as orders.v2", "key", "export", "orders", "--to", in("wrap.pem"))
+		says(2, "has a private key", append(export, in("key.pem"))...)
+		says(2, "no such file", append(export, in("no/folder"))...)
+		bring := []string{"key", "import", "--session", "none", "--blob"}
+		for _, file := range []string{"key.der", "key.pem"} {
+			says(2, "may be the key itself", append(bring, in(file), "old", "--public-key", publicKey("issuing"))...)
+		}
+		says(2, "does not begin with a certificate of the key", append(bring, in("blob"), "old", "--public-key", publicKey("issuing"),
+			"--purpose", "issuer", "--cert", filepath.Join(from.Dir, "root.pem"))...)
+		says(1, "version 1 is named old,", append(bring, in("blob"), "old.v1", "--purpose", "encryption",
+			"--check-value", strings.Repeat("0", 32))...)
+	})
 	t.Step("no version of a disabled key leaves", func() {
+		pending := from.Asked("key", "export", "orders.v2", "--to", in("wrap.pem"))
 		from.Command(0, "key", "disable", "orders", "--reason", "incident")
+		says(0, "It can no longer work", "approve", "show", pending)
 		for _, version := range []string{"orders.v1", "orders.v2"} {
 			says(1, "only a usable key", "key", "export", version, "--to", in("wrap.pem"))
 		}

@@ -99,6 +99,7 @@ func TestKeyPage(whole *testing.T) {
 		text("approvals/"+id, "Download the encrypted key")
 		d.Contains(d.Script(fmt.Sprintf("fetch(%q).then(r => r.headers.get('Content-Type'))", d.Base+"exported-keys/"+id)), "octet-stream")
 
+		text("keys/release", "A copy was exported")
 		text("keys/release/copies", "A copy was exported")
 		text("keys/orders.v2/export", "can decrypt all that version 2 of orders")
 	})

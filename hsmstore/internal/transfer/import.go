@@ -52,8 +52,10 @@ func (p ImportPair) CheckBlob(key, algorithm string, pub crypto.PublicKey, mecha
 			key, p.modulus-2-2*p.HashSize(), protocol.ImportRSAAES)
 	case mechanism == protocol.ImportRSAOAEP && isAES: // AES-128 would pass: modules do not tell how long what they unwrapped is
 		return fmt.Errorf("key %q: RSA-OAEP does not show how long an AES key is; wrap it with %s", key, protocol.ImportRSAAES)
+	case mechanism == protocol.ImportRSAAES && !isAES && n == p.modulus:
+		return fmt.Errorf("key %q: the blob has the length of RSA-OAEP alone; name that mechanism, or append the AES key wrap", key)
 	case mechanism == protocol.ImportRSAAES && isAES && n != p.modulus+40:
-		return fmt.Errorf("key %q: an AES-256 key wrapped with RSA-AES is %d bytes of RSA-OAEP and 40 of RFC 5649; this has %d",
+		return fmt.Errorf("key %q: a secret key must have 32 bytes, so its RSA-AES blob is %d bytes of RSA-OAEP and 40 more; this has %d",
 			key, p.modulus, n)
 	case mechanism == protocol.ImportRSAOAEP && n != p.modulus:
 		return fmt.Errorf("key %q: an RSA-OAEP blob has %d bytes, this has %d", key, p.modulus, n)

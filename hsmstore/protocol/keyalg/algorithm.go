@@ -106,12 +106,16 @@ func ByName(name string) (*Algorithm, error) {
 	return nil, fmt.Errorf("algorithm %.64q is unknown; allowed: %s", name, Choices())
 }
 
-// UsualName returns the algorithm that people mean by an RSA or ECDSA public key, or "". Its size is not checked.
+// UsualName returns the algorithm that people mean by a public key, or "". Its size is not checked.
 func UsualName(spki []byte, decrypts bool) string {
 	public, _ := ParsePublic(spki) // nil if it is none
 	switch k := public.(type) {
 	case *ecdsa.PublicKey:
 		return k.Params().Name
+	case KoblitzKey:
+		return Secp256k1
+	case ed25519.PublicKey:
+		return Ed25519
 	case *rsa.PublicKey:
 		if decrypts {
 			return fmt.Sprint("RSA-OAEP-", k.N.BitLen())

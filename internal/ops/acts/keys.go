@@ -117,6 +117,9 @@ func (a Keys) checkImportKey(parameters []byte) ([]string, error) {
 	if err != nil {
 		return nil, err
 	}
+	if err := keylife.CheckArrival(spec.Name, spec.Purpose); err != nil {
+		return nil, err
+	}
 	if err := a.HSM.Imports.CheckImport(session, spec); err != nil {
 		return nil, err
 	}

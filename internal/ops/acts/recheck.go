@@ -1,6 +1,7 @@
 package acts
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -34,25 +35,26 @@ func mayPass(err error) bool {
 	if _, inactive := errors.AsType[*hsmstore.InactiveError](err); inactive || refusal.Is(err, refusal.IssuerUnavailable) {
 		return true
 	}
-	passing := []error{hsmstore.ErrUnavailable, audit.ErrUnavailable, audit.ErrBusy, context.Canceled, context.DeadlineExceeded}
+	passing := []error{
+		hsmstore.ErrUnavailable, hsmstore.ErrNoWrapper, audit.ErrUnavailable, audit.ErrBusy, context.Canceled, context.DeadlineExceeded,
+	}
 	return slices.ContainsFunc(passing, func(target error) bool { return errors.Is(err, target) })
 }
 
-// recheckImport does not look for the import session, which only one node has.
 func (a Keys) recheckImport(_ context.Context, parameters []byte) error {
 	p, err := DecodeParameters[admin.ImportParameters](parameters)
 	if err != nil {
 		return err
 	}
-	return nameFree(a.HSM, p.Name)
+	return cmp.Or(nameFree(a.HSM, p.Name), a.HSM.Imports.CheckSession(p.Session))
 }
 
-func (a Keys) recheckExport(_ context.Context, parameters []byte) error {
+func (a Keys) recheckExport(ctx context.Context, parameters []byte) error {
 	p, err := DecodeParameters[admin.ExportParameters](parameters)
 	if err != nil {
 		return err
 	}
-	return a.notDestroyed(p.Name)
+	return cmp.Or(a.notDestroyed(p.Name), a.mayLeave(ctx, p.Name), a.HSM.Lifecycle.MayExport(p))
 }
 
 // recheckDestroy leaves out the waiting time, which takes a search of the ledger.

@@ -1,6 +1,8 @@
 package keylife
 
 import (
+	"regexp"
+
 	"chancery/admin"
 	"chancery/audit"
 	"chancery/hsmstore"
@@ -51,6 +53,17 @@ func (k Key) IfExported(v Version) []string {
 	return out
 }
 
+var likeVersion = regexp.MustCompile(`\.v[0-9]+$`)
+
+// CheckArrival refuses a name under which an encryption key from elsewhere would never find its ciphertexts.
+func CheckArrival(name string, purpose audit.Purpose) error {
+	if _, number := versions.Split(name); purpose == audit.PurposeSealing && number == 1 && likeVersion.MatchString(name) {
+		return refuse("name", "version 1 is named %s, and later ones end in .v2 to .v%d",
+			likeVersion.ReplaceAllString(name, ""), versions.MaxVersion)
+	}
+	return nil
+}
+
 // Arrival is what the parameters of [admin.ImportKey] and [admin.AdoptKey] have in common.
 type Arrival struct {
 	Name    string `json:"name"`
@@ -63,11 +76,18 @@ func (a Arrival) Describe(action string) (out []string) {
 	if action == admin.ImportKey {
 		out = append(out, say("Key %s has been outside the HSMs. Anyone who kept a copy can use it without the audit log", a.Name))
 	}
-	if owner, number := versions.Split(a.Name); number > 1 && a.Purpose == audit.PurposeSealing.String() {
+	switch owner, number := versions.Split(a.Name); {
+	case number == 1:
+	case a.Purpose == audit.PurposeSealing.String():
 		out = append(out, say("It becomes version %d of %s. Unless there is a later version, programs then encrypt with it", number, owner))
+	default:
+		out = append(out, say("It is a key of its own, not a version of %s, and that key cannot be rotated to this name", owner))
 	}
 	if a.Subject != nil {
 		out = append(out, say("It signs as the CA %s", dn.Text(a.Subject)))
+	}
+	if action == admin.ImportKey {
+		out = append(out, say("Votes must come before the import session ends: 15 minutes after it began, or with a restart"))
 	}
 	return out
 }

@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"chancery/admin"
-	"chancery/audit"
 	"chancery/hsmstore"
 	"chancery/internal/ops/keylife"
 	"chancery/web/console/kit"
@@ -65,11 +64,8 @@ func (pg *Pages) copies(r *kit.Request, v *kit.View, k keylife.Key, h head) (any
 	if d.Backups, err = pg.backupsOf(r.Context(), v, shown); err != nil {
 		return nil, err
 	}
-	if v.MayOn(admin.ReadLedger, admin.Resource{}) {
-		exports := audit.Filter{Op: audit.OpKeyExport, Keys: [][32]byte{shown.Hash()}, Events: true}
-		if d.Exports, err = pg.Ledger.History(r.Context(), v, exports); err != nil {
-			return nil, err
-		}
+	if d.Exports, err = pg.exportsOf(r.Context(), v, shown.Hash()); err != nil {
+		return nil, err
 	}
 	tone, state := "warn", "backup.none"
 	switch {

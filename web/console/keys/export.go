@@ -17,6 +17,7 @@ import (
 	"chancery/internal/refusal"
 	"chancery/kms"
 	"chancery/web/console/kit"
+	"chancery/web/console/ledger"
 	"chancery/web/console/urls"
 )
 
@@ -115,6 +116,14 @@ func (pg *Pages) explainExport(ctx context.Context, v *kit.View, parameters []by
 		e.Affects = append(e.Affects, kit.Verbatim(v.Lang.Message(effect)))
 	}
 	return []kit.Explanation{e}, nil
+}
+
+// exportsOf returns the entries by which some versions were exported, if the user may know.
+func (pg *Pages) exportsOf(ctx context.Context, v *kit.View, versions ...[32]byte) ([]ledger.Row, error) {
+	if !v.MayOn(admin.ReadLedger, admin.Resource{}) {
+		return nil, nil
+	}
+	return pg.Ledger.History(ctx, v, audit.Filter{Op: audit.OpKeyExport, Keys: versions, Events: true})
 }
 
 // exported returns what a request has exported; false if it is another one, or not done.

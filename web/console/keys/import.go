@@ -26,7 +26,7 @@ type importData struct {
 	Hash     kit.Untrusted
 	Wrapping kit.Verbatim // SPKI in base64
 	Script   kit.Snippet
-	Pasted   kit.Verbatim // what the form sent
+	Resend   bool // the form shows again what was pasted
 }
 
 // importPurposes are those of the keys that can be created here, and that of a CA.
@@ -67,9 +67,7 @@ func (pg *Pages) showImport(w http.ResponseWriter, v *kit.View, status int, term
 			d.Purpose = choice
 		}
 	}
-	if pasted := v.Sent("wrapped"); !strings.Contains(pasted, "PRIVATE KEY") { // one that was pasted by mistake goes no further
-		d.Pasted = kit.Verbatim(pasted)
-	}
+	d.Resend = !strings.Contains(v.Sent("wrapped"), "PRIVATE KEY") // one that was pasted by mistake goes no further
 	d.Wrapping = kit.Verbatim(base64.StdEncoding.EncodeToString(terms.WrappingKey))
 	d.Run = v.Lang.Text(sourceOf(purpose).text)
 	d.Script = kit.Snippet(wrapScript(purpose, terms))

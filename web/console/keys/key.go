@@ -170,6 +170,7 @@ type overviewData struct {
 	Periods []kit.ActionLink
 
 	Ends    []ending
+	Exports []ledger.Row
 	History []ledger.Row
 	More    urls.Path
 }
@@ -250,6 +251,9 @@ func (pg *Pages) addRelations(ctx context.Context, v *kit.View, k keylife.Key, d
 		if d.Backups, err = pg.backupsOf(ctx, v, k.InUse()); err != nil {
 			return err
 		}
+	}
+	if d.Exports, err = pg.exportsOf(ctx, v, k.Hashes()...); err != nil {
+		return err
 	}
 	if v.MayOn(admin.ReadLedger, admin.Resource{}) {
 		d.History, err = pg.Ledger.History(ctx, v, audit.Filter{Keys: k.Hashes(), Events: true})

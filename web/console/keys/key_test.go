@@ -69,6 +69,6 @@ func TestImportNamesWhatTheOutputLacks(t *testing.T) {
 	for purpose, says := range map[string]string{"sealing": "and the check value", "issuer": "no certificate of this key"} {
 		answer := v.Post("/console/keys/import", "form_token", f.FormTokenOf(v), "session", "s", "name", "old", "purpose", purpose,
 			"wrapped", wrapped+public)
-		Has(t, answer, 422, says, `name="purpose" value="`+purpose+`"`)
+		Has(t, answer, 422, says, `name="purpose" value="`+purpose+`"`, "AAAA\r\n-----END WRAPPED KEY")
 	}
 }

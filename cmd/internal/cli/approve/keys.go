@@ -2,6 +2,7 @@ package approve
 
 import (
 	"context"
+	"crypto/sha256"
 	"encoding/json"
 	"fmt"
 	"io"
@@ -43,7 +44,7 @@ func PrintImpact(ctx context.Context, w io.Writer, r *client.Remote, name string
 
 // warnOfKey tells what a pending request does to a key.
 func (a *Proposal) warnOfKey(ctx context.Context, w io.Writer, r *client.Remote) {
-	var p keylife.Rotation // of a destruction or an export it has the name
+	var p keylife.Rotation // of a destruction it has the name
 	if a.State != admin.Pending || json.Unmarshal(a.Parameters, &p) != nil {
 		return
 	}
@@ -51,7 +52,7 @@ func (a *Proposal) warnOfKey(ctx context.Context, w io.Writer, r *client.Remote)
 	case a.Action == admin.DestroyKey:
 		PrintImpact(ctx, w, r, p.Name, keylife.Destroy, 0)
 	case a.Action == admin.ExportKey:
-		warnOfExport(ctx, w, r, p.Name)
+		warnOfExport(ctx, w, r, a.Parameters)
 	case a.Action == admin.ImportKey, a.Action == admin.AdoptKey:
 		warnOfArrival(w, a.Action, a.Parameters)
 	case a.Action == admin.RotateKey && p.Wish.Retire > 0:
@@ -63,12 +64,17 @@ func (a *Proposal) warnOfKey(ctx context.Context, w io.Writer, r *client.Remote)
 	}
 }
 
-func warnOfExport(ctx context.Context, w io.Writer, r *client.Remote, clusterKey string) {
+func warnOfExport(ctx context.Context, w io.Writer, r *client.Remote, parameters []byte) {
+	var p admin.ExportParameters
+	if json.Unmarshal(parameters, &p) != nil {
+		return
+	}
+	fmt.Fprintf(w, "note       confirm the SHA-256 of the recipient's key with them: %x\n", sha256.Sum256(p.WrappingKey))
 	var k keylife.Key
-	if err := r.Get(ctx, "/api/v1/keys/"+url.PathEscape(clusterKey)+"/versions", &k); err != nil {
+	if err := r.Get(ctx, "/api/v1/keys/"+url.PathEscape(p.Name)+"/versions", &k); err != nil {
 		fmt.Fprintln(w, "warning    the server did not say what this key is for")
 	}
-	version, _ := k.Named(clusterKey) // without it, only what holds for every key is printed
+	version, _ := k.Named(p.Name) // without it, only what holds for every key is printed
 	for _, effect := range k.IfExported(version) {
 		fmt.Fprintf(w, "warning    %s\n", plaintext.Visible(effect))
 	}

@@ -1,14 +1,19 @@
 package key
 
 import (
+	"bytes"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"net/url"
+	"os"
+	"path/filepath"
+	"strings"
 
 	"github.com/spf13/cobra"
 
 	"chancery/admin"
+	"chancery/audit"
 	"chancery/cmd/internal/cli/approve"
 	"chancery/cmd/internal/cli/client"
 	"chancery/cmd/internal/cli/command"
@@ -32,7 +37,7 @@ func keyExportCommand() *cobra.Command {
 		Long: "The holder of that RSA key can then use the key without the audit log knowing, so keys of CAs, OCSP responders and\n" +
 			"timestamps need the server's setting hsm.export_ca_keys. The ceremony needs an HSM's SO PIN. With --wait the wrapped key\n" +
 			"is written to --out; otherwise fetch it with --request once the officers have approved.\n" +
-			"NAME means the current version; NAME.v1, NAME.v2 and so on mean that one.",
+			"NAME means the current version; NAME.v1, NAME.v2 and so on mean that one. A rotated encryption key needs that form.",
 		RunE: func(c *cobra.Command, args []string) (err error) {
 			if p.Name, err = command.OneName(c, args); err != nil {
 				return err
@@ -40,6 +45,11 @@ func keyExportCommand() *cobra.Command {
 			if (to == "") == (id == "") || (out != "") != (g.Wait || id != "") {
 				return exit.Errorf(exit.Usage, "give --to FILE.pem, alone or with --wait --out FILE; or --request ID --out FILE")
 			}
+			if err := checkExportFile(out); err != nil {
+				return err
+			}
+			p.Mechanism = strings.ToUpper(p.Mechanism)
+			p.Hash = strings.NewReplacer("SHA-", "SHA-", "SHA", "SHA-").Replace(strings.ToUpper(p.Hash))
 			g.Done = func(a *approve.Proposal) error { return saveExport(c, a, p.Name, out) }
 			if id != "" {
 				a := new(approve.Proposal)
@@ -59,8 +69,9 @@ func keyExportCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			if t.bare {
-				t.version = t.key.InUse()
+			if t.bare && t.several() && t.key.Is(audit.PurposeSealing) { // key show takes it for version 1, and people for all
+				return exit.Errorf(exit.Usage, "the versions of key %s are exported one by one: name one, such as %[1]s.v%d",
+					plaintext.Visible(t.key.Name), t.key.Current)
 			}
 			p.Name = t.version.ClusterKey
 			var k api.Key
@@ -90,6 +101,21 @@ func keyExportCommand() *cobra.Command {
 	return command.Needs(c, admin.ReadKeys, admin.ReadApprovals, admin.Propose)
 }
 
+// checkExportFile refuses, before the officers are asked, a place that the wrapped key cannot or must not be written to.
+func checkExportFile(path string) error {
+	if _, err := os.Stat(filepath.Dir(path)); err != nil {
+		return exit.Errorf(exit.Usage, "--out: %w", err)
+	}
+	var old []byte
+	if info, err := os.Stat(path); err == nil && info.Mode().IsRegular() {
+		old, _ = command.ReadFile(path) // what cannot be read is not known to be a key
+	}
+	if bytes.Contains(old, []byte("PRIVATE KEY-----")) {
+		return exit.Errorf(exit.Usage, "--out: %s has a private key, which would be lost; name another file", path)
+	}
+	return nil
+}
+
 // saveExport writes the wrapped key of a finished request.
 func saveExport(c *cobra.Command, a *approve.Proposal, name, path string) error {
 	var asked admin.ExportParameters
@@ -101,7 +127,7 @@ func saveExport(c *cobra.Command, a *approve.Proposal, name, path string) error 
 		return exit.Errorf(exit.Usage, "request %s holds no export of key %s", plaintext.Visible(a.ID), plaintext.Visible(name))
 	}
 	if err := safefile.Write(path, got.Blob, 0o600); err != nil {
-		return err
+		return fmt.Errorf("%w; fetch it again with --request %s", err, plaintext.Visible(a.ID))
 	}
 	if number > 1 && name == owner {
 		fmt.Fprintf(c.ErrOrStderr(), "%s has version %d of %s\n", path, number, plaintext.Visible(owner))

@@ -5,6 +5,7 @@ import (
 	"crypto/sha256"
 	"crypto/x509/pkix"
 	"encoding/asn1"
+	"encoding/base64"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -103,6 +104,12 @@ func publicKeyIn(flag, path string) ([]byte, error) {
 	if all, err := certfile.Certificates(b); err == nil {
 		if cert, err := certfile.Parse(all[0]); err == nil {
 			return cert.RawSubjectPublicKeyInfo, nil
+		}
+	}
+	bare, _ := base64.StdEncoding.DecodeString(strings.TrimSpace(string(b))) // as key show prints it
+	for _, der := range [][]byte{b, bare} {
+		if _, err := keyalg.ParsePublic(der); err == nil {
+			return der, nil
 		}
 	}
 	der, err := certfile.OnlyBlock(b, "PUBLIC KEY")

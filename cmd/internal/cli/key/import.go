@@ -1,11 +1,13 @@
-// Package key is chancery key: the keys in the HSMs.
 package key
 
 import (
+	"bytes"
 	"cmp"
+	"crypto/sha256"
 	"encoding/hex"
 	"encoding/pem"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -18,8 +20,8 @@ import (
 	"chancery/cmd/internal/cli/command"
 	"chancery/cmd/internal/cmdline"
 	"chancery/hsmstore"
+	"chancery/hsmstore/protocol"
 	"chancery/hsmstore/protocol/keyalg"
-	"chancery/internal/certfile"
 	"chancery/internal/exit"
 	"chancery/internal/ops/acts"
 	"chancery/internal/plaintext"
@@ -54,10 +56,10 @@ func keyImportSessionCommand() *cobra.Command {
 			}
 			_, err := fmt.Fprintf(c.OutOrStdout(),
 				"session %s until %s\nwrap to %s with %s, OAEP and MGF1 with %s, empty label; then:\n\n"+
-					"  %s key import NAME --session %s --blob FILE --public-key FILE.pem …\n",
+					"  %s key import NAME --session %s --blob FILE --public-key FILE.pem …\n\nSHA-256 of the wrapping key: %x\n",
 				plaintext.Visible(t.Session), t.Expires.Format(time.RFC3339), out, plaintext.Visible(strings.Join(t.Mechanisms, " or ")),
 				plaintext.Visible(t.Hash),
-				command.Program(), plaintext.Visible(t.Session))
+				command.Program(), plaintext.Visible(t.Session), sha256.Sum256(t.WrappingKey))
 			return err
 		},
 	}
@@ -82,21 +84,61 @@ func publicHalf(algorithm, path, check string) ([]byte, error) {
 		}
 		return keyalg.CheckInfo([16]byte(v)), nil
 	}
-	b, err := command.ReadFile(path)
-	if err != nil {
-		return nil, exit.Errorf(exit.Usage, "--public-key: %w", err)
+	if path == "" {
+		return nil, exit.Errorf(exit.Usage, "give --public-key FILE, or --check-value for a secret or encryption key")
 	}
-	der, err := certfile.OnlyBlock(b, "PUBLIC KEY")
-	if err != nil {
-		return nil, exit.Errorf(exit.Usage, "--public-key: %s: %w", path, err)
+	return publicKeyIn("--public-key", path)
+}
+
+// importFiles are the flags of key import that say which key the blob has.
+type importFiles struct{ blob, public, check, certificate string }
+
+// read completes a request from the files, and refuses the slips that would show only after the vote.
+func (f importFiles) read(p *admin.ImportParameters) (err error) {
+	if p.Blob, err = command.ReadFile(f.blob); err != nil {
+		return exit.Errorf(exit.Usage, "--blob: %w", err)
 	}
-	return der, nil
+	if err := protocol.CheckWrapped(p.Blob); err != nil {
+		return exit.Errorf(exit.Usage, "--blob: %s: %w", f.blob, err)
+	}
+	p.Mechanism = strings.ToUpper(p.Mechanism)
+	if f.check != "" {
+		if p.Purpose != audit.PurposeSealing.String() && p.Purpose != audit.PurposeSecret.String() {
+			return exit.Errorf(exit.Usage, "--check-value needs --purpose encryption or --purpose secret")
+		}
+		p.Algorithm = cmp.Or(p.Algorithm, keyalg.HMAC256)
+	}
+	if p.SPKI, err = publicHalf(p.Algorithm, f.public, f.check); err != nil {
+		return err
+	}
+	p.Algorithm = cmp.Or(p.Algorithm, keyalg.UsualName(p.SPKI, p.Purpose == audit.PurposeDecrypt.String()))
+	if p.Algorithm == "" {
+		return exit.Errorf(exit.Usage, "--public-key: %s has neither an ECDSA key nor a plain RSA key; "+
+			"one that is restricted to PSS must be encoded as plain RSA", f.public)
+	}
+	if p.Purpose == audit.PurposeIssuer.String() && f.certificate == "" {
+		return exit.Errorf(exit.Usage, "--purpose issuer needs --cert with the CA's certificate")
+	}
+	if p.Subject, err = subjectOf(f.certificate); err != nil {
+		return err
+	}
+	if f.certificate == "" {
+		return nil
+	}
+	certified, err := publicKeyIn("--cert", f.certificate)
+	if err != nil {
+		return err
+	}
+	if !bytes.Equal(certified, p.SPKI) {
+		return exit.Errorf(exit.Usage, "--cert: %s does not begin with a certificate of the key in %s", f.certificate, f.public)
+	}
+	return nil
 }
 
 func keyImportCommand() *cobra.Command {
 	var g approve.Request
 	var p admin.ImportParameters
-	var blob, public, check, certificate string
+	var files importFiles
 	c := &cobra.Command{
 		Use:     "import NAME --session ID --blob FILE --public-key FILE.pem",
 		Short:   "Ask the officers to import a key that was wrapped for an import session",
@@ -106,17 +148,7 @@ func keyImportCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			if p.Blob, err = command.ReadFile(blob); err != nil {
-				return exit.Errorf(exit.Usage, "--blob: %w", err)
-			}
-			if p.Algorithm == "" && check != "" {
-				p.Algorithm = keyalg.HMAC256
-			}
-			if p.SPKI, err = publicHalf(p.Algorithm, public, check); err != nil {
-				return err
-			}
-			p.Algorithm = cmp.Or(p.Algorithm, keyalg.UsualName(p.SPKI, p.Purpose == audit.PurposeDecrypt.String()), "P-256")
-			if p.Subject, err = subjectOf(certificate); err != nil {
+			if err := files.read(&p); err != nil {
 				return err
 			}
 			p.Name = name
@@ -126,21 +158,27 @@ func keyImportCommand() *cobra.Command {
 	g.Flags(c)
 	f := c.Flags()
 	f.StringVar(&p.Session, "session", "", "import session")
-	f.StringVar(&blob, "blob", "", "file containing the wrapped private key")
-	f.StringVar(&public, "public-key", "", "PEM file of the public key")
-	f.StringVar(&check, "check-value", "", "for a secret key instead: the first 32 hex digits of its MAC over \"chancery/key-check/v1\\n\"")
+	f.StringVar(&files.blob, "blob", "", "file containing the wrapped private key")
+	f.StringVar(&files.public, "public-key", "", "file with the public key, or a certificate of it")
+	f.StringVar(&files.check, "check-value", "",
+		"for a secret key instead: the first 32 hex digits of its MAC over \"chancery/key-check/v1\\n\"")
 	f.StringVar(&p.Mechanism, "mechanism", hsmstore.ImportRSAAES, hsmstore.ImportRSAAES+" or "+hsmstore.ImportRSAOAEP)
-	addPurposeFlag(c, &p.Purpose, "document", "permanent purpose: issuer, document, code, ocsp, timestamp")
+	addPurposeFlag(c, &p.Purpose, "document", "permanent purpose: "+strings.Join(importPurposes(), ", "))
 	f.StringVar(&p.Algorithm, "algorithm", "", keyalg.Choices()+"; default that of the public key, or HMAC-256")
 	f.StringSliceVar(&p.Members, "hsm", nil, "HSMs that should hold it; default all")
 	cmdline.Alias(f, "members", "hsm")
-	f.StringVar(&certificate, "cert", "", "PEM file of the CA's certificate, whose subject an issuer key is bound to")
+	f.StringVar(&files.certificate, "cert", "", "PEM file of the CA's certificate, whose subject an issuer key is bound to")
 	cmdline.Alias(f, "certificate", "cert")
 	command.CompleteArg(c, command.NoWords)
 	command.CompleteFlag(c, "session", command.NoWords)
 	command.CompleteFlag(c, "mechanism", command.FixedWords(hsmstore.ImportRSAAES, hsmstore.ImportRSAOAEP))
-	command.CompleteFlag(c, "purpose", command.FixedWords(append(purposeNames(), audit.PurposeIssuer.String())...))
+	command.CompleteFlag(c, "purpose", command.FixedWords(importPurposes()...))
 	command.CompleteFlag(c, "algorithm", command.FixedWords(acts.KeyAlgorithms...))
 	command.CompleteFlag(c, "hsm", client.MemberNames())
 	return command.Needs(c, admin.ReadApprovals, admin.Propose)
+}
+
+func importPurposes() []string {
+	names := slices.DeleteFunc(purposeNames(), func(name string) bool { return name == audit.PurposeCheckpoint.String() })
+	return append(names, audit.PurposeIssuer.String())
 }

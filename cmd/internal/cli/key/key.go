@@ -391,7 +391,7 @@ func keyAdoptCommand() *cobra.Command {
 	cmdline.Alias(f, "member", "hsm")
 	f.StringVar(&p.CKAID, "cka-id", "", "CKA_ID of the key, hex")
 	f.StringVar(&p.Label, "label", "", "CKA_LABEL of the key")
-	addPurposeFlag(c, &p.Purpose, "document", "permanent purpose, as for key generate, or issuer")
+	addPurposeFlag(c, &p.Purpose, "document", "permanent purpose: issuer, document, code, ocsp, timestamp")
 	f.StringVar(&p.Algorithm, "algorithm", "P-256", keyalg.Choices())
 	f.StringSliceVar(&p.AcceptWeak, "accept", nil, "weak attributes that are accepted, e.g. MODIFIABLE=true")
 	f.StringVar(&subject, "cert", "", "PEM file of the CA's certificate, whose subject an issuer key is bound to")

@@ -124,6 +124,9 @@ func (imp *importer) importKey(q protocol.ImportKey) (protocol.Imported, error) 
 	if err != nil {
 		return protocol.Imported{}, err
 	}
+	if alg.Scheme == keyalg.SchemeECDSA && im.holdsAnotherKey(t, q, alg, pub) {
+		return protocol.Imported{Failed: true}, nil
+	}
 	template := append([]*pkcs11.Attribute{
 		token.Attr(pkcs11.CKA_CLASS, token.KeyClass(alg)), token.Attr(pkcs11.CKA_KEY_TYPE, keyalg.KeyTypeOf(pub)),
 	},
@@ -143,7 +146,7 @@ func (imp *importer) importKey(q protocol.ImportKey) (protocol.Imported, error) 
 	if out.Created.Attributes, err = t.Snapshot(h); err != nil {
 		return protocol.Imported{}, err
 	}
-	if got, err := t.PublicOf(h, alg); err == nil { // RSA keys show it, others are proved later
+	if got, err := t.PublicOf(h, alg); err == nil { // RSA and secret keys show it
 		if k, ok := got.(interface{ Equal(crypto.PublicKey) bool }); !ok || !k.Equal(pub) {
 			_, err := imp.undoImport(struct{}{})
 			return protocol.Imported{Failed: true}, err
@@ -167,6 +170,21 @@ func (imp *importer) importKey(q protocol.ImportKey) (protocol.Imported, error) 
 		im.made = append(im.made, p)
 	}
 	return out, nil
+}
+
+// holdsAnotherKey reports whether a blob has an EC key other than the named one. Such a key does not show its public half, and
+// the proof after the import comes too late: by then the ledger has given the name and the public key away for good. So a
+// throwaway copy, which is not a key of the cluster, signs the check text. On a device that cannot do this, only that proof remains.
+func (im *importState) holdsAnotherKey(t *keyops.Token, q protocol.ImportKey, alg *keyalg.Algorithm, pub crypto.PublicKey) bool {
+	h, _, err := im.unwrap(t, q, keyops.SimplePrivate(
+		token.Attr(pkcs11.CKA_CLASS, pkcs11.CKO_PRIVATE_KEY), token.Attr(pkcs11.CKA_KEY_TYPE, pkcs11.CKK_EC),
+		token.Attr(pkcs11.CKA_EXTRACTABLE, false), token.Attr(pkcs11.CKA_MODIFIABLE, false)))
+	if err != nil {
+		return false
+	}
+	defer (&keyops.Pair{Private: h}).Destroy(t)
+	matches, err := t.SignsWith(h, alg, pub, keyalg.CheckText)
+	return err == nil && !matches
 }
 
 // longestKey returns how long a private key can be under RFC 5649, as PKCS #8 with its public half and some attributes (RFC
