@@ -106,6 +106,9 @@ func (lc *Lifecycle) GenerateKeys(ctx context.Context, grant *admin.Grant, specs
 func (lc *Lifecycle) generate(ctx context.Context, grant *admin.Grant, auth protocol.Mandate, specs []KeySpec) ([]*Key, error) {
 	var wanted []string
 	for _, p := range specs {
+		if err := lc.checkResumable(ctx, p.Name); err != nil {
+			return nil, err
+		}
 		wanted = append(wanted, p.Act())
 	}
 	recipients, err := lc.backups.hooks.Open(ctx, auth.For(wanted...), slices.ContainsFunc(specs, KeySpec.backedUp))
@@ -255,6 +258,9 @@ func (lc *Lifecycle) MayGenerate(spec KeySpec) error {
 	if err := spec.validate(); err != nil {
 		return err
 	}
+	if err := lc.checkResumable(context.Background(), spec.Name); err != nil {
+		return err
+	}
 	_, err := lc.membersFor(spec)
 	return err
 }
@@ -400,4 +406,33 @@ func (lc *Lifecycle) generateOn(
 		}
 	}
 	return created, nil
+}
+
+// WasImported reports whether a key came in from outside, so that somebody may have a copy. A restore forgets this.
+func (lc *Lifecycle) WasImported(ctx context.Context, name string) (bool, error) {
+	k, err := lc.keys.named(name)
+	if err != nil {
+		return false, err
+	}
+	leaf, err := lc.ledger.Leaf(ctx, k.record().CreationEntry)
+	if err != nil {
+		return false, err
+	}
+	return leaf.Op == audit.OpKeyImport, nil
+}
+
+// checkResumable keeps a generation from finishing a key that came from elsewhere, and so passing it off as generated here.
+func (lc *Lifecycle) checkResumable(ctx context.Context, name string) error {
+	old := lc.keys.lookup(name)
+	if old == nil || old.State() != KeyUnproved {
+		return nil
+	}
+	imported, err := lc.WasImported(ctx, name)
+	if err != nil {
+		return err
+	}
+	if imported || old.adopted != nil {
+		return fmt.Errorf("key %q: its import or adoption is unfinished; repeat that, or choose another name: %w", name, audit.ErrExists)
+	}
+	return nil
 }

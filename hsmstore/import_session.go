@@ -1,6 +1,7 @@
 package hsmstore
 
 import (
+	"bytes"
 	"context"
 	"crypto/rand"
 	"crypto/rsa"
@@ -158,6 +159,66 @@ func (i *ImportSession) Finish(ctx context.Context, grant *admin.Grant, spec Imp
 		return nil, fmt.Errorf("key %q: %w", spec.Name, err)
 	}
 	defer i.Close()
+	if auth.Err != nil {
+		return nil, fmt.Errorf("key %q: %w", spec.Name, auth.Err)
+	}
+	var b *pendingKey
+	if old := im.unfinished(spec); old != nil {
+		b, err = im.resume(ctx, grant, old, members)
+	} else {
+		b, err = i.bringIn(ctx, grant, auth, spec, members)
+	}
+	if err != nil {
+		return nil, err
+	}
+	b.backup = recipients.Any() && !b.origin.native()
+	if b.backup || len(b.targets()) > 0 {
+		if err := im.copyAndBackUp(ctx, grant, b, auth, recipients); err != nil {
+			return nil, err
+		}
+	}
+	keys, err := im.lifecycle.prove(ctx, grant, []*pendingKey{b})
+	if err != nil {
+		return nil, err
+	}
+	return keys[0], nil
+}
+
+// unfinished returns the key of a spec if an earlier import has recorded it and then failed, as when an SO PIN did not come.
+func (im *Imports) unfinished(spec ImportSpec) *Key {
+	k := im.keys.lookup(spec.Name)
+	if k == nil || k.State() != KeyUnproved || k.adopted != nil {
+		return nil
+	}
+	rec := k.record()
+	same := bytes.Equal(rec.SPKI, spec.SPKI) && bytes.Equal(rec.Subject, spec.Subject) && rec.Purpose == spec.Purpose &&
+		rec.Algorithm == spec.Algorithm && rec.Confined == (spec.Members != nil)
+	if !same {
+		return nil
+	}
+	return k
+}
+
+// resume continues with the key that is on its first token already. The blob is not needed.
+func (im *Imports) resume(ctx context.Context, grant *admin.Grant, k *Key, members []*member) (*pendingKey, error) {
+	rec := k.record()
+	origin := im.cluster.member(rec.Origin)
+	if !slices.Contains(members, origin) {
+		return nil, fmt.Errorf("key %q: an earlier import left it on %s, which must be one of its HSMs", k.name, rec.Origin)
+	}
+	if err := im.door.proveOn(ctx, grant, k, origin); err != nil {
+		return nil, fmt.Errorf("key %q: %w", k.name, err)
+	}
+	object := rec.Object()
+	object.Replicable = !origin.native()
+	return &pendingKey{spec: KeySpec{Name: k.name}, members: members, origin: origin, object: object, rec: rec}, nil
+}
+
+// bringIn makes the blob a recorded and proved key on the session's member.
+func (i *ImportSession) bringIn(
+	ctx context.Context, grant *admin.Grant, auth protocol.Mandate, spec ImportSpec, members []*member,
+) (_ *pendingKey, err error) {
+	im := i.imports
 	// 1. Unwrap it into the token.
 	o := protocol.KeyObject{
 		Name:       spec.Name,
@@ -168,9 +229,6 @@ func (i *ImportSession) Finish(ctx context.Context, grant *admin.Grant, spec Imp
 		Replicable: !i.member.native(),
 	}
 	rand.Read(o.ID[:])
-	if auth.Err != nil {
-		return nil, fmt.Errorf("key %q: %w", spec.Name, auth.Err)
-	}
 	auth.Account = i.member.cfg.JournalPath + protocol.AccountSuffix
 	var got protocol.Imported
 	if err := i.do(ctx, protocol.CmdImport,
@@ -192,17 +250,7 @@ func (i *ImportSession) Finish(ctx context.Context, grant *admin.Grant, spec Imp
 	if err := i.proveImport(ctx, grant, b); err != nil {
 		return nil, err
 	}
-	// 4. The copies.
-	if b.backup = recipients.Any() && !i.member.native(); b.backup || len(b.targets()) > 0 {
-		if err := im.copyAndBackUp(ctx, grant, b, auth, recipients); err != nil {
-			return nil, err
-		}
-	}
-	keys, err := im.lifecycle.prove(ctx, grant, []*pendingKey{b})
-	if err != nil {
-		return nil, err
-	}
-	return keys[0], nil
+	return b, nil
 }
 
 // do sends a command to the session's process.
@@ -259,6 +307,9 @@ func (i *ImportSession) mayImport(spec ImportSpec) ([]*member, error) {
 	}
 	if err := checkCopyable(k, members); err != nil {
 		return nil, err
+	}
+	if im.unfinished(spec) != nil {
+		return members, nil
 	}
 	return members, im.keys.checkUnused(spec.Name, sha256.Sum256(spec.SPKI))
 }

@@ -17,6 +17,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 
 	"golang.org/x/crypto/ocsp"
@@ -291,5 +292,50 @@ func TestImportRefuses(t *testing.T) {
 	}
 	if _, err := c.Store.Imports.BeginImport(ctx, "m9"); !errors.Is(err, hsmstore.ErrUnavailable) {
 		t.Errorf("no member: %v", err)
+	}
+}
+
+// An import that fails after it is recorded is finished by another import, and never by a request to generate that name.
+func TestUnfinishedImport(t *testing.T) {
+	t.Parallel()
+	c := copyCluster(t)
+	var away atomic.Bool
+	right := c.Members[1].SOPIN
+	c.Members[1].SOPIN = func() (string, error) {
+		if away.Load() {
+			return "", errors.New("no shares")
+		}
+		return right()
+	}
+	c.Start(t)
+	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
+	must(err)
+	spec := hsmstore.ImportSpec{
+		Name: "corp", Purpose: audit.PurposeIssuer, Subject: name("corp"), Algorithm: "P-256", SPKI: marshalSPKI(key.Public()),
+		Mechanism: hsmstore.ImportRSAAES,
+	}
+	bring := func() (*hsmstore.Key, error) {
+		i := c.importing(t)
+		spec.Blob = wrapFor(t, i, spec.Mechanism, key)
+		return i.Finish(t.Context(), granting(spec.Act()), spec)
+	}
+	away.Store(true)
+	if _, err := bring(); err == nil {
+		t.Fatal("it was copied without the SO PIN")
+	}
+	away.Store(false)
+	own := hsmstore.KeySpec{Name: spec.Name, Purpose: spec.Purpose, Subject: spec.Subject, Algorithm: spec.Algorithm}
+	if _, err := c.Store.Lifecycle.GenerateKey(t.Context(), granting(own.Act()), own); !errors.Is(err, audit.ErrExists) {
+		t.Errorf("generating a key of its name: %v", err)
+	}
+	k, err := bring()
+	if err != nil {
+		t.Fatal(err)
+	}
+	if k.State() != hsmstore.KeyUsable || len(k.Members()) != 2 {
+		t.Errorf("it is %s on %v", k.State(), k.Members())
+	}
+	if found := c.verify(t); found != nil {
+		t.Errorf("afterwards: %v", found)
 	}
 }

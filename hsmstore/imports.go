@@ -123,19 +123,6 @@ func (im *Imports) FinishImport(ctx context.Context, grant *admin.Grant, id stri
 	return i.Finish(ctx, grant, spec)
 }
 
-// WasImported reports whether a key came in from outside, so that somebody may have a copy. A restore forgets this.
-func (im *Imports) WasImported(ctx context.Context, name string) (bool, error) {
-	k, err := im.keys.named(name)
-	if err != nil {
-		return false, err
-	}
-	leaf, err := im.ledger.Leaf(ctx, k.record().CreationEntry)
-	if err != nil {
-		return false, err
-	}
-	return leaf.Op == audit.OpKeyImport, nil
-}
-
 // CheckSession reports that a session has ended. Beside other nodes, which may have it, that is not known.
 func (im *Imports) CheckSession(id string) error {
 	if im.coordinator.nodes == nil && im.session(id) == nil {

@@ -47,8 +47,8 @@ func (lc *Lifecycle) planExport(p admin.ExportParameters) (q protocol.Export, fr
 }
 
 // Export wraps a key to a public key outside the cluster, and returns the blob once the ledger has recorded it. The key stays
-// usable here. It needs the SO of one member, whose shares can take minutes to come; so allowed, which has the caller's own
-// conditions, is asked before and after the ceremony.
+// usable here. It needs the SO of one member, whose shares can take minutes to come; so all conditions, and the caller's own in
+// allowed, are checked before and after the ceremony.
 func (lc *Lifecycle) Export(
 	ctx context.Context, grant *admin.Grant, p admin.ExportParameters, allowed func() error,
 ) (*protocol.Exported, error) {
@@ -74,6 +74,9 @@ func (lc *Lifecycle) Export(
 	defer c.End()
 	var out protocol.Exported
 	if err := c.Do(ctx, protocol.CmdExport, q, &out); err != nil {
+		return nil, err
+	}
+	if err := lc.MayExport(p); err != nil && !errors.Is(err, ErrNoWrapper) {
 		return nil, err
 	}
 	if err := allowed(); err != nil {

@@ -91,7 +91,7 @@ func TestKeysMoveToAnotherServer(whole *testing.T) {
 		for _, file := range []string{"key.der", "key.pem"} {
 			says(2, "may be the key itself", append(bring, in(file), "old", "--public-key", publicKey("issuing"))...)
 		}
-		says(2, "does not begin with a certificate of the key", append(bring, in("blob"), "old", "--public-key", publicKey("issuing"),
+		says(1, "certifies another key", append(bring, in("blob"), "old", "--public-key", publicKey("issuing"),
 			"--purpose", "issuer", "--cert", filepath.Join(from.Dir, "root.pem"))...)
 		says(1, "version 1 is named old,", append(bring, in("blob"), "old.v1", "--purpose", "encryption",
 			"--check-value", strings.Repeat("0", 32))...)
@@ -101,7 +101,7 @@ func TestKeysMoveToAnotherServer(whole *testing.T) {
 		from.Command(0, "key", "disable", "orders", "--reason", "incident")
 		says(0, "It can no longer work", "approve", "show", pending)
 		for _, version := range []string{"orders.v1", "orders.v2"} {
-			says(1, "only a usable key", "key", "export", version, "--to", in("wrap.pem"))
+			says(1, "is disabled", "key", "export", version, "--to", in("wrap.pem"))
 		}
 	})
 	t.Step("a decryption key moves", func() {

@@ -75,7 +75,7 @@ func (a Issuers) mayMake(parameters []byte) ([]string, error) {
 // notImported keeps an imported key from being taken for one that an interrupted request generated: the officers, who vote for a
 // new CA, would certify a key of which somebody has a copy.
 func (a Issuers) notImported(ctx context.Context, key string) error {
-	imported, err := a.HSM.Imports.WasImported(ctx, key)
+	imported, err := a.HSM.Lifecycle.WasImported(ctx, key)
 	if err != nil {
 		return err
 	}

@@ -20,7 +20,7 @@ func (k Key) MayExport(v Version) error {
 	case k.Is(audit.PurposeSecret) && k.Name == kms.PepperKey:
 		return refusal.New(refusal.WrongState, "name", "key %s is the server's own: AWS access keys are derived from it", k.Name)
 	case k.State == Disabled, v.State == Disabled, v.Info.State == hsmstore.KeyDisabled:
-		return refusal.New(refusal.WrongState, "name", "key %s is disabled; only a usable key can be exported", k.Name)
+		return refusal.New(refusal.WrongState, "name", "key %s is disabled; it can be exported once it is enabled again", k.Name)
 	}
 	return nil
 }

@@ -7,6 +7,7 @@ import (
 	"encoding/hex"
 	"encoding/pem"
 	"fmt"
+	"io"
 	"slices"
 	"strings"
 	"time"
@@ -94,7 +95,7 @@ func publicHalf(algorithm, path, check string) ([]byte, error) {
 type importFiles struct{ blob, public, check, certificate string }
 
 // read completes a request from the files, and refuses the slips that would show only after the vote.
-func (f importFiles) read(p *admin.ImportParameters) (err error) {
+func (f importFiles) read(warnings io.Writer, p *admin.ImportParameters) (err error) {
 	if p.Blob, err = command.ReadFile(f.blob); err != nil {
 		return exit.Errorf(exit.Usage, "--blob: %w", err)
 	}
@@ -129,8 +130,9 @@ func (f importFiles) read(p *admin.ImportParameters) (err error) {
 	if err != nil {
 		return err
 	}
-	if !bytes.Equal(certified, p.SPKI) {
-		return exit.Errorf(exit.Usage, "--cert: %s does not begin with a certificate of the key in %s", f.certificate, f.public)
+	if !bytes.Equal(certified, p.SPKI) { // as intended where a CA changes its key
+		fmt.Fprintf(warnings, "warning    %s certifies another key, and this one will be bound to its subject for good. "+
+			"If that is the wrong file, cancel the request\n", f.certificate)
 	}
 	return nil
 }
@@ -148,7 +150,7 @@ func keyImportCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			if err := files.read(&p); err != nil {
+			if err := files.read(c.ErrOrStderr(), &p); err != nil {
 				return err
 			}
 			p.Name = name
