@@ -87,7 +87,7 @@ func (k *Key) checkRequester(c Caller, permission admin.Permission) error {
 	// An administrator creates machines alone, and unlike a signature a disclosure cannot be revoked.
 	case permission == admin.OpenData && allowed == nil && c.Kind == admin.ByMachine && !k.dev && !c.InStore:
 		return Refuse(refusal.Denied,
-			"a machine opens only after a vote: list %s under openers in sealing/%s.json, and run chancery apply -f DIR",
+			"a service account decrypts only after a vote: list %s under openers in sealing/%s.json, and run chancery apply -f DIR",
 			c.Requester(), k.Name)
 	}
 	return nil

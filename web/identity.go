@@ -125,7 +125,7 @@ func (s *Server) authenticate(c Context) (admin.Principal, error) {
 func (s *Server) byCertificate(c Context) (admin.Principal, error) {
 	none := problem.New(problem.Unauthorized,
 		"the client certificate gives no access here: it is not a TLS client certificate from this CA, is not currently valid, "+
-			"is revoked, or no machine is bound to it (chancery service-account add-certificate)")
+			"is revoked, or no service account is bound to it (chancery service-account add-certificate)")
 	t := c.Request().TLS
 	if t == nil || len(t.VerifiedChains) == 0 || len(t.VerifiedChains[0]) < 2 {
 		return admin.Principal{}, none

@@ -264,7 +264,7 @@ func (s *NamesSpec) check() error {
 	}
 	for _, who := range s.Entitled {
 		if strings.HasPrefix(who, "machine:") && !strings.ContainsAny(who, "/*") {
-			return fmt.Errorf("names.entitled: %q lacks the machine's creator; add /officer:NAME, /admin-token, or /* for any",
+			return fmt.Errorf("names.entitled: %q lacks the service account's creator; add /officer:NAME, /admin-token, or /* for any",
 				refusal.Clip(who))
 		}
 	}

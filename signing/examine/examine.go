@@ -9,8 +9,6 @@ import (
 	"fmt"
 	"log/slog"
 	"os"
-	"path/filepath"
-	"strings"
 	"time"
 
 	"chancery/audit"
@@ -79,9 +77,6 @@ func (e *Examiner) File(ctx context.Context, requester string, file *os.File, fo
 	found, err := trust.File(file, format, detached, anchors)
 	if errors.Is(err, artefact.ErrUnsigned) || errors.Is(err, artefact.ErrMalformed) {
 		out.Problem = err.Error()
-		if detached == nil && isDetachedSignature(file) {
-			out.Problem = OnlyASignature
-		}
 		return out, nil
 	}
 	if err != nil {
@@ -102,17 +97,6 @@ func (e *Examiner) File(ctx context.Context, requester string, file *os.File, fo
 		out.Signatures = append(out.Signatures, one)
 	}
 	return out, nil
-}
-
-// OnlyASignature is the problem of a detached signature that came without its file.
-const OnlyASignature = "this is a detached signature; give the file that was signed, with this one as its signature"
-
-// isDetachedSignature judges a file in which no signature was found, by its name or its first line.
-func isDetachedSignature(file *os.File) bool {
-	const armour = "-----BEGIN PGP SIGNATURE-----"
-	head := make([]byte, len(armour))
-	n, _ := file.ReadAt(head, 0) // a shorter file has no armour
-	return string(head[:n]) == armour || strings.EqualFold(filepath.Ext(file.Name()), ".p7s")
 }
 
 // anchors returns what this CA trusts: its roots, and what it knows of its certificates.

@@ -122,7 +122,7 @@ var Kinds = []Kind{
 	{Unpublished, 409, "Recorded, but not published", "The key of the certificate's issuer is lost, so no CRL can show the change.",
 		"Have the officers revoke the issuer.", 0},
 	{approvalClosed, 409, "Closed or already taken",
-		"The request was decided, carried out, cancelled or has expired; too many are waiting; or a machine's name is taken.",
+		"The request was decided, carried out, cancelled or has expired; too many are waiting; or a service account's name is taken.",
 		"The detail says which. Propose a closed request again if it is still wanted.", 0},
 	{HSMConflict, 409, "Not possible now", "The HSM or key is in a state in which this cannot be done.",
 		"The detail says which state it is in and what is possible; chancery hsm list and chancery key list show all.", 0},

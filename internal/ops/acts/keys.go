@@ -149,7 +149,7 @@ func (a Keys) checkRepairKey(parameters []byte) ([]string, error) {
 	}
 	for _, k := range a.HSM.Keys() {
 		if k.Name == p.Name && !slices.Contains(k.Members, p.Member) {
-			return nil, fmt.Errorf("member: key %s is not on member %q; its members are %s",
+			return nil, fmt.Errorf("member: key %s is not on HSM %q; its HSMs are %s",
 				p.Name, audit.Text(p.Member, 64), strings.Join(k.Members, ", "))
 		}
 	}
@@ -267,7 +267,7 @@ func mayGenerate(hsm *hsmstore.Store, spec hsmstore.KeySpec) error {
 	}
 	for _, name := range spec.Members {
 		if !slices.ContainsFunc(hsm.Members(), func(m hsmstore.MemberStatus) bool { return m.Name == name }) {
-			return fmt.Errorf("members: there is no HSM member %q", name)
+			return fmt.Errorf("members: there is no HSM %q", name)
 		}
 	}
 	return hsm.Lifecycle.MayGenerate(spec)

@@ -42,7 +42,7 @@ func (a Members) checkAddMember(parameters []byte) ([]string, error) {
 	}
 	now.Why = p.Why // it is not a fact of the token
 	if now != p {
-		return nil, fmt.Errorf("name: the token of member %s is now %s by %s, but the request says %s by %s; ask for it again",
+		return nil, fmt.Errorf("name: the token of HSM %s is now %s by %s, but the request says %s by %s; ask for it again",
 			p.Name, now.Serial, now.Manufacturer, audit.Text(p.Serial, 64), audit.Text(p.Manufacturer, 64))
 	}
 	return Derive(admin.AddMember, parameters)
@@ -85,9 +85,9 @@ func (a Members) checkRemoveMember(parameters []byte) ([]string, error) {
 		switch {
 		case m.Name != p.Name:
 		case m.Serial != p.Serial:
-			return nil, fmt.Errorf("serial: member %s has token %s", m.Name, m.Serial)
+			return nil, fmt.Errorf("serial: HSM %s has token %s", m.Name, m.Serial)
 		case m.State != hsmstore.Out && m.State != hsmstore.Fenced && m.State != hsmstore.Absent:
-			return nil, fmt.Errorf("name: member %s is %s; drain or fence it first", m.Name, m.State)
+			return nil, fmt.Errorf("name: HSM %s is %s; drain or fence it first", m.Name, m.State)
 		default:
 			if err := a.HSM.Membership.MayRemove(p.Name); err != nil {
 				return nil, err
@@ -95,7 +95,7 @@ func (a Members) checkRemoveMember(parameters []byte) ([]string, error) {
 			return Derive(admin.RemoveMember, parameters)
 		}
 	}
-	return nil, fmt.Errorf("name: there is no HSM member %q", audit.Text(p.Name, 64))
+	return nil, fmt.Errorf("name: there is no HSM %q", audit.Text(p.Name, 64))
 }
 
 func (a Members) removeMember(ctx context.Context, g *admin.Grant, parameters []byte) (any, error) {
@@ -121,7 +121,7 @@ func (a Members) checkSplit(parameters []byte) ([]string, error) {
 			p.Threshold, len(holders), admin.MinQuorum, admin.MaxQuorum)
 	}
 	if !slices.ContainsFunc(a.HSM.Members(), func(m hsmstore.MemberStatus) bool { return m.Name == p.Member }) {
-		return nil, fmt.Errorf("member: there is no HSM member %q", audit.Text(p.Member, 64))
+		return nil, fmt.Errorf("member: there is no HSM %q", audit.Text(p.Member, 64))
 	}
 	if a.DeviceSO(p.Member) {
 		return nil, fmt.Errorf(

@@ -86,6 +86,9 @@ func File(f *os.File, format string, detached []byte, a Anchors) (*Report, error
 		a.Now = time.Now()
 	}
 	found, err := of.Signatures(f, detached)
+	if err != nil && detached == nil && format == "" {
+		return nil, explainUnsigned(f, err)
+	}
 	if err != nil {
 		return nil, err
 	}

@@ -70,7 +70,7 @@ func (pg *Pages) list(w http.ResponseWriter, r *kit.Request) error {
 	for _, m := range all {
 		rows = append(rows, newMachineRow(v, m))
 	}
-	v.SetEquivalent("machine list", "/api/v1/machines")
+	v.SetEquivalent("service-account list", "/api/v1/machines")
 	v.Data = rows
 	return bundle.Show(w, http.StatusOK, "machines", v)
 }

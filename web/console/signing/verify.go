@@ -9,6 +9,7 @@ import (
 	"chancery/internal/refusal"
 	"chancery/signing"
 	"chancery/signing/artefact"
+	"chancery/signing/artefact/trust"
 	"chancery/signing/examine"
 	"chancery/web/console/kit"
 	"chancery/web/console/urls"
@@ -139,7 +140,7 @@ func (pg *Pages) verify(w http.ResponseWriter, r *kit.Request) error {
 		return kit.ErrBadForm
 	case err != nil:
 		return err
-	case d.Report.Problem == examine.OnlyASignature:
+	case d.Report.Problem == trust.OnlyASignature:
 		d.Problem, d.Separate = kit.Untrusted(r.Lang.Text("verify.onlySignature")), true
 	}
 	status := http.StatusOK

@@ -158,7 +158,7 @@ func Caller(r *http.Request, p admin.Principal) kms.Caller {
 
 // ErrCredentials is the one answer to an unknown, expired or revoked access key and to a wrong signature.
 var ErrCredentials = kms.Refuse(Unauthenticated,
-	"the signature does not match a valid access key: the ID or secret is wrong, the machine's token has expired or was revoked, "+
+	"the signature does not match a valid access key: the ID or secret is wrong, the API token has expired or was revoked, "+
 		"or the key aws-access was generated after they were printed; chancery service-account aws-key prints them again")
 
 // BySignature authenticates a request by AWS Signature Version 4, and returns the region that it was signed for.

@@ -165,14 +165,14 @@ func (p proxy) serve(ctx context.Context, caller kms.Caller, store *kms.Store, k
 	case operation == "metadata":
 		return describe(k, usage), nil
 	case !slices.Contains(usage, strings.ToUpper(operation)):
-		return nil, kms.Refuse(refusal.WrongUsage, "the machine of this key store has no role to %s with key %s", operation, key)
+		return nil, kms.Refuse(refusal.WrongUsage, "the service account of this key store has no role to %s with key %s", operation, key)
 	case operation == "encrypt":
 		return p.encrypt(ctx, caller, k, in)
 	}
 	return p.decrypt(ctx, caller, k, in)
 }
 
-var errNoKey = kms.Refuse(refusal.NoSuchItem, "the key store has no such key, or its machine has no role for it")
+var errNoKey = kms.Refuse(refusal.NoSuchItem, "the key store has no such key, or its service account has no role for it")
 
 // storeKey finds a sealing key of a store.
 func (p proxy) storeKey(ctx context.Context, c kms.Caller, store *kms.Store, name string) (*kms.Key, error) {

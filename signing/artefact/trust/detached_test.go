@@ -1,0 +1,31 @@
+package trust_test
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"chancery/signing/artefact/trust"
+)
+
+func TestSignatureWithoutItsFile(t *testing.T) {
+	for _, c := range []struct{ name, content, says string }{
+		{"notes.txt.P7S", "\x30\x03\x02\x01\x01", trust.OnlyASignature},
+		{"notes.txt.asc", "-----BEGIN PGP SIGNATURE-----\n\nAAAA\n-----END PGP SIGNATURE-----\n", trust.OnlyASignature},
+		{"notes.txt", "text", "notes.txt.p7s, give that too"},
+	} {
+		path := filepath.Join(t.TempDir(), c.name)
+		if err := os.WriteFile(path, []byte(c.content), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		f, err := os.Open(path)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer f.Close()
+		if _, err := trust.File(f, "", nil, trust.Anchors{}); err == nil || !strings.Contains(err.Error(), c.says) {
+			t.Errorf("%s: %v", c.name, err)
+		}
+	}
+}
