@@ -18,6 +18,10 @@ func (refusingSigner) File(context.Context, signing.FileOrder, signing.Upload) (
 	return nil, signing.ErrNoKey
 }
 
+func (refusingSigner) Show(context.Context, string) (*signing.KeyView, error) {
+	return nil, signing.ErrNoKey
+}
+
 func yes(context.Context) (bool, error) { return true, nil }
 
 // Permitted limits every provisioner to one domain.

@@ -155,7 +155,7 @@ func (pg *Pages) exportVotes(ctx context.Context, v *kit.View, a *admin.Approval
 		return false, fmt.Errorf("reading the parameters of request %s: %w", a.ID, err)
 	}
 	row := func(officer, vote string, at time.Time, entry uint64) bool {
-		return add(a.ID, v.RequestTitle(a.Asked.Action, a.Parameters), why.Reason, kit.Person(a.Asked.Requester), proposalState(v, a).Text,
+		return add(a.ID, v.ListedTitle(a), why.Reason, kit.Person(a.Asked.Requester), proposalState(v, a).Text,
 			officer, vote, kit.SheetTime(at), fmt.Sprint(entry))
 	}
 	if len(a.Votes) == 0 {

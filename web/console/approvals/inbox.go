@@ -167,7 +167,7 @@ func NewRow(v *kit.View, a *admin.Approval) Row {
 	}
 	return Row{
 		ID:        a.ID,
-		Title:     v.RequestTitle(a.Asked.Action, a.Parameters),
+		Title:     v.ListedTitle(a),
 		Requester: v.Requester(a.Asked.Requester),
 		State:     proposalState(v, a),
 		Votes:     fmt.Sprintf("%d / %d", approved, a.Quorum),

@@ -85,6 +85,9 @@ func TestHeadlinesSayWhatIsAsked(t *testing.T) {
 	}
 	a := f.Board.Put("officer:ada", admin.ChangePolicy, `{"changes":[{"document":{"oldest_version":3},"kind":"sealing","name":"k"}]}`, "x")
 	Has(t, v.Get("/console/approvals/"+a.ID), 200, "Retire versions of a key: k", "the key k up to version 2.")
+	f.Board.Put("officer:ada", admin.ChangePolicy,
+		`{"changes":[{"document":{"oldest_version":3,"openers":["*"]},"kind":"sealing","name":"more"}]}`, "y")
+	Has(t, v.Get("/console/approvals?tab=pending"), 200, "Retire versions of a key: k", "Change policies: more")
 }
 
 func TestObsoleteRequestPromisesNothing(t *testing.T) {

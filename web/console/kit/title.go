@@ -1,6 +1,8 @@
 package kit
 
 import (
+	"bytes"
+	"cmp"
 	"encoding/json/v2"
 	"strings"
 	"sync"
@@ -8,6 +10,23 @@ import (
 	"chancery/admin"
 	"chancery/ca/certprofile"
 )
+
+// ListedTitle is [View.RequestTitle] for a request that was submitted. Whether a policy only retires versions of a key depends on the
+// policy that it replaces, so those few requests are explained first.
+func (v *View) ListedTitle(a *admin.Approval) string {
+	if a.Asked.Action == admin.ChangePolicy && bytes.Contains(a.Parameters, []byte(`"oldest_version"`)) {
+		then := *v
+		then.DecidedAt = cmp.Or(a.GrantLeaf, a.EndLeaf)
+		words, err := then.Explain(v.request.Context(), a.Asked.Action, a.Parameters)
+		if err != nil { // the general title is true as well
+			v.Site.Log.Warn("a request could not be explained", "id", v.request.ID, "request", a.ID, "err", err)
+		}
+		if len(words) == 1 && words[0].Intent.Kind != "" {
+			return v.IntentTitle(words[0].Intent)
+		}
+	}
+	return v.RequestTitle(a.Asked.Action, a.Parameters)
+}
 
 // RequestTitle says in words what a request to the officers would do.
 func (v *View) RequestTitle(action string, parameters []byte) string {

@@ -113,6 +113,6 @@ func (n names) requestFact(v *kit.View, l audit.Leaf) kit.Fact {
 	}
 	return kit.Fact{
 		Label: tagName(v, audit.TagProposalHash), To: urls.Approvals.Show(a.ID),
-		Text: kit.Untrusted(v.RequestTitle(a.Asked.Action, a.Parameters)),
+		Text: kit.Untrusted(v.ListedTitle(a)),
 	}
 }

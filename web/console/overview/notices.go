@@ -46,7 +46,7 @@ func requestNotices(v *kit.View, pending []*admin.Approval) (out []notice) {
 	for _, a := range pending {
 		if approvals.HeldUp(v, a) {
 			out = append(out, notice{
-				State: v.Badge("warn", "notice.heldUp", v.RequestTitle(a.Asked.Action, a.Parameters)),
+				State: v.Badge("warn", "notice.heldUp", v.ListedTitle(a)),
 				Cure:  kit.Untrusted(a.WaitsFor), To: urls.Approvals.Show(a.ID),
 			})
 		}

@@ -23,6 +23,7 @@ var bundle = kit.NewBundle(files)
 // Signer signs uploads; *signing.Signer is one.
 type Signer interface {
 	List(ctx context.Context) ([]signing.KeyView, error)
+	Show(ctx context.Context, name string) (*signing.KeyView, error)
 	File(ctx context.Context, o signing.FileOrder, u signing.Upload) (*signing.SignedFile, error)
 }
 

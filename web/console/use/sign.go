@@ -23,8 +23,9 @@ import (
 const defaultKey = "document"
 
 type signData struct {
-	Keys   []kit.Choice
-	Stamps bool // this CA has a key for timestamps
+	Keys    []kit.Choice
+	Stamps  bool          // this CA has a key for timestamps
+	Stopped kit.Untrusted // why the key that was asked for is not offered
 }
 
 // signPage is GET /console/sign.
@@ -47,8 +48,16 @@ func (pg *Pages) showSign(w http.ResponseWriter, r *kit.Request, status int, v *
 	stamps := func(k hsmstore.KeyInfo) bool {
 		return k.Purpose == audit.PurposeTimestamp && k.State == hsmstore.KeyUsable
 	}
-	v.Data = signData{Keys: kit.Choices(names, cmp.Or(chosen, defaultKey)), Stamps: slices.ContainsFunc(pg.Keys(), stamps)}
-	return bundle.Show(w, status, "sign", v)
+	chosen = cmp.Or(chosen, defaultKey)
+	d := signData{Keys: kit.Choices(names, chosen), Stamps: slices.ContainsFunc(pg.Keys(), stamps)}
+	listed := slices.ContainsFunc(all, func(k signing.KeyView) bool { return k.Name == chosen })
+	if !listed && !v.Posted && v.MayOn(admin.SignDocuments, admin.Resource{Key: chosen}) {
+		_, err := pg.Signer.Show(r.Context(), chosen) // any other error leaves the keys that are listed
+		if stopped, ok := errors.AsType[signing.StoppedError](err); ok {
+			d.Stopped = kit.Untrusted(stopped)
+		}
+	}
+	return bundle.Show(w, status, "sign", v.With(d))
 }
 
 // sign is POST /console/sign. It answers with the signed file, or with the signature if that is a file of its own.
@@ -88,6 +97,9 @@ func (pg *Pages) sign(w http.ResponseWriter, r *kit.Request) error {
 			return refuse(r.Lang.Text("sign.malformed", kit.Untrusted(cause)))
 		}
 		return refuse(r.Lang.Message(refused.Detail))
+	}
+	if stopped, ok := errors.AsType[signing.StoppedError](err); ok {
+		return refuse(r.Lang.Message(stopped.Error()))
 	}
 	switch {
 	case errors.Is(err, signing.ErrNoStamps), errors.Is(err, signing.ErrStamping), errors.Is(err, signing.ErrClock):
