@@ -43,6 +43,7 @@ type RotateRequest struct {
 	EveryDays *int     `json:"every_days"` // 0 ends the schedule
 	Ahead     *int     `json:"ahead"`
 	Members   []string `json:"members"`
+	AllHSMs   bool     `json:"all_hsms"`
 	Reason    string   `json:"reason"`
 	Lifetime  int64    `json:"lifetime"` // as in [AskedBy]
 }

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"crypto"
 	"crypto/rand"
+	"crypto/sha256"
 	"crypto/x509"
 	"crypto/x509/pkix"
 	"encoding/json"
@@ -149,6 +150,23 @@ func TestKeysRotate(whole *testing.T) {
 		decided("key rotate tls")
 		if status, _ := s.API(s.Client(), s.Token(), "POST", "/api/v1/sign/digest", request, &struct{}{}); status < http.StatusBadRequest {
 			t.Error(status)
+		}
+	})
+	t.Step("key verify refuses another file, and a retired version", func() {
+		digest := sha256.Sum256([]byte("one"))
+		signature := " --signature " + s.TempFile("one.sig", string(must1(digestKey{site: s, name: "tls"}.Sign(nil, digest[:], nil))))
+		decided("key rotate tls --hsm alpha")
+		says(0, "key verify tls "+first+signature, "version 2")
+		says(7, "key verify tls "+second+signature, "not a signature of key tls")
+		decided("key retire tls --version 2")
+		says(7, "key verify tls "+first+signature, "that version is retired")
+	})
+	t.Step("the API brings a key back to all HSMs", func() {
+		var asked api.Approval
+		must1(s.API(s.Client(), s.Token(), "POST", "/api/v1/keys/tls/rotate", members{"all_hsms": true}, &asked))
+		s.Approve(asked.ID)
+		if k := key("tls"); k.Current != 4 || len(k.Versions[2].Confined) != 1 || len(k.InUse().Confined) != 0 {
+			t.Errorf("%+v", k)
 		}
 	})
 	t.Step("a new version inherits a certificate once, so that a revocation lasts", func() {

@@ -39,6 +39,14 @@ func TestSealingCommands(whole *testing.T) {
 	write(t, dir, "dump", plain)
 	s.Command(0, "seal", in("dump"), "--key", "orders", "--context", "customer=42")
 
+	t.Step("a required context must match", func() {
+		s.Command(0, "decrypt", in("dump.sealed"), "--encryption-context", "customer=42", "--out", in("matching"))
+		if !bytes.Equal(read("matching"), plain) {
+			t.Error("the plaintext differs")
+		}
+		says(7, "customer=43", "decrypt", in("dump.sealed"), "--encryption-context", "customer=43", "--out", in("other"))
+	})
+
 	t.Step("a signal leaves no file", func() {
 		for _, signal := range []syscall.Signal{syscall.SIGINT, syscall.SIGTERM, syscall.SIGHUP, syscall.SIGKILL} {
 			leavesNothing(t, s.Site, signal, plain, "seal", "-", "--key", "orders")

@@ -31,7 +31,7 @@ func TestLoginInProduction(t *testing.T) {
 		t.Fatal(err)
 	}
 	write(t, dir, "provider.pem", certfile.PEM(provider.Certificate().Raw))
-	settings := fmt.Sprintf("oidc:\n  issuer: %s\n  client_id: %s\n  client_secret: file:%s/secret\n"+
+	settings := fmt.Sprintf("revoke_alone: 1\noidc:\n  issuer: %s\n  client_id: %s\n  client_secret: file:%s/secret\n"+
 		"  allow_networks: [127.0.0.0/8]\n  roles:\n    pki: [registration-officer, signer, crypto-officer]\n",
 		provider.URL, idp.ClientID, dir)
 	p := newProduction(t, settings, "SSL_CERT_FILE="+filepath.Join(dir, "provider.pem"))
@@ -87,6 +87,7 @@ func TestLoginInProduction(t *testing.T) {
 	const cure = "log in with a passkey"
 	run(4, cure, "key", "generate", "theirs")
 	run(4, cure, "cert", "issue", "sso.example.lab", "--profile", "guarded", "--out", filepath.Join(dir, "guarded"))
+	run(4, cure, "cert", "revoke", "--search", "example.lab", "--cause", "superseded", "--yes")
 	run(4, cure, "sign", filepath.Join(dir, "secret"))
 	for _, page := range []string{"certificates/new", "approvals", "keys/new"} {
 		p.Contains(p.Fetch(page), "ith single sign-on", "ask an administrator to invite you")

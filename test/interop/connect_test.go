@@ -156,6 +156,15 @@ func TestOneWishOneVote(t *testing.T) {
 	first := fmt.Sprintf("export CHANCERY_URL=%s CHANCERY_ROOT=%s/root.pem CHANCERY_TOKEN=%s\n", p.Desk.S.URL(""), p.Dir, token)
 	paste(t, p.Desk.S, t.TempDir(), first+"echo x | chancery seal - --key shop | chancery open - --out -")
 
+	// The result of a rotation does not claim that a version without a backup is in use.
+	p.Open("keys/shop/rotate")
+	p.Do(browse.Click("#draft"), browse.Click("#ask"))
+	p.voteOnPage()
+	p.Contains(p.Text("#outcome"), "version 2, which encrypts only once it is backed up")
+	rotation := program.Must(t, nil, p.Bin, "approve", "show", p.Script(`location.pathname.split('/').pop()`), "--json", "--as", "bob",
+		"--as-key", filepath.Join(p.Dir, "bob.pem"), "--server", p.Desk.S.URL(""), "--roots", filepath.Join(p.Dir, "root.pem"))
+	p.Contains(strings.Join(strings.Fields(rotation), ""), `"current_version":1,`, `"key":"shop",`, `"needs_backup":2`)
+
 	p.Desk.S.Stop()
 	secret := []byte(token[strings.LastIndex(token, "_")+1:])
 	for _, file := range must1(filepath.Glob(filepath.Join(p.Dir, "chancery.db*"))) {
@@ -295,6 +304,7 @@ func TestKeysInTheBrowser(t *testing.T) {
 	click(d, "#entry", "#main")
 	d.Contains(d.Text("#main"), "CMS signature", "admin")
 	signature := []string{filepath.Join(beside, "notes.txt.p7s")}
+	d.Contains(s.Command(7, "verify", signature[0]), "give the file that was signed")
 	d.Open("verify")
 	d.Do(choose("notes.txt", "text"), chromedp.SetUploadFiles("#signature", signature), browse.Click("#do-verify"),
 		browse.Shown("#report[data-valid=true]"))
@@ -330,5 +340,9 @@ func TestKeysInTheBrowser(t *testing.T) {
 	d.Do(choose("broken.pdf", "%PDF-1.7\nnothing"), browse.Click("#do-sign"), browse.Shown("#not-signed"))
 	d.Contains(d.Text("#not-signed"), "choose a separate signature")
 	d.Do(browse.Click("#separate"), browse.Click("#do-sign"), browse.Shown("#detached"))
+	s.Command(0, "key", "disable", "document", "--reason", "while the form is open")
+	d.Do(browse.Click("#do-sign"), browse.Shown("#not-signed"))
+	d.Contains(d.Text("#not-signed"), "is disabled", "chancery key enable document")
+	d.Contains(d.Fetch("sign"), `id="stopped"`, "chancery key enable document")
 	s.Settled()
 }

@@ -120,6 +120,8 @@ type RotatedKey struct {
 	Key       string   `json:"key"` // that version in the cluster
 	SPKI      string   `json:"spki_sha256"`
 	Generated []string `json:"generated,omitempty"`
+	// NeedsBackup is the version that takes over from the current one once it is backed up; 0: none.
+	NeedsBackup int `json:"needs_backup,omitzero"`
 }
 
 // rotate puts the schedule into force first, so that no new version is ever seen as a key of its own, or before its turn. If the
@@ -135,7 +137,7 @@ func (a KeyRotations) rotate(ctx context.Context, g *admin.Grant, parameters []b
 	if err := a.Book.Activate(ctx, g, r.changes, "officers"); err != nil {
 		return nil, err
 	}
-	result := RotatedKey{Name: r.Name, Version: r.Current, Key: versions.Name(r.Name, r.Current)}
+	result := RotatedKey{Name: r.Name, Version: r.Current}
 	if len(r.specs) > 0 {
 		if _, err := a.Keys.HSM.Lifecycle.GenerateKeys(ctx, g, r.specs...); err != nil {
 			return nil, err
@@ -144,6 +146,15 @@ func (a KeyRotations) rotate(ctx context.Context, g *admin.Grant, parameters []b
 	for _, spec := range r.specs {
 		result.Generated = append(result.Generated, spec.Name)
 	}
+	k, err := a.Keys.Life.Find(ctx, r.Name)
+	if err != nil { // the rotation is done all the same
+		a.Log.Warn("a key could not be read after its rotation", "key", r.Name, "err", err)
+	}
+	if v, _ := k.Version(r.Current); v.State == keylife.NeedsBackup {
+		result.Version = k.Current
+		result.NeedsBackup = r.Current
+	}
+	result.Key = versions.Name(r.Name, result.Version)
 	current, err := a.Keys.HSM.KeyInAnyState(result.Key)
 	if err != nil {
 		return nil, err

@@ -72,3 +72,19 @@ func TestImportNamesWhatTheOutputLacks(t *testing.T) {
 		Has(t, answer, 422, says, `name="purpose" value="`+purpose+`"`, "AAAA\r\n-----END WRAPPED KEY")
 	}
 }
+
+func TestRotationCanLeaveTheNamedHSMs(t *testing.T) {
+	f := Filled(t)
+	v := f.As(t, "ada")
+	Lacks(t, Has(t, v.Get("/console/keys/contracts/rotate"), 200), `name="all_hsms"`)
+	for i := range f.Keys {
+		f.Keys[i].Confined = f.Keys[i].Name == "contracts"
+	}
+	for page, fields := range map[string][]string{"rotate": nil, "schedule": {"every", "90", "ahead", "1"}} {
+		path := "/console/keys/contracts/" + page
+		fields = append(fields, "form_token", f.FormTokenOf(v))
+		Has(t, v.Get(path), 200, `name="all_hsms"`)
+		Has(t, v.Post(path, fields...), 200, "exist only on these HSMs")
+		Lacks(t, Has(t, v.Post(path, append(fields, "all_hsms", "yes")...), 200, "copied to all HSMs"), "exist only on these HSMs")
+	}
+}

@@ -105,11 +105,11 @@ func (pg *Pages) Table() kit.Table {
 			{Path: "/console/keys/{name}/repair", Permission: admin.Propose, Post: pg.repairKey, Fields: []string{"member", "reason"}},
 			{
 				Path: "/console/keys/{name}/rotate", Permission: admin.Propose,
-				Get: pg.rotatePage("rotate"), Post: pg.rotate("rotate"), Fields: reason,
+				Get: pg.rotatePage("rotate"), Post: pg.rotate("rotate"), Fields: []string{"all_hsms", "reason"},
 			},
 			{
 				Path: "/console/keys/{name}/schedule", Permission: admin.Propose,
-				Get: pg.rotatePage("schedule"), Post: pg.rotate("schedule"), Fields: []string{"every", "ahead", "now", "reason"},
+				Get: pg.rotatePage("schedule"), Post: pg.rotate("schedule"), Fields: []string{"every", "ahead", "now", "all_hsms", "reason"},
 			},
 			{
 				Path: "/console/keys/{name}/export", Permission: admin.Propose,

@@ -104,6 +104,7 @@ type rotateData struct {
 	Every    string // days
 	Ahead    string
 	MaxAhead int
+	Confined kit.Untrusted // the HSMs that new versions would stay on; "": all
 }
 
 // rotatePage is GET /console/keys/{name}/rotate and schedule.
@@ -127,6 +128,7 @@ func showRotate(w http.ResponseWriter, v *kit.View, page string, k keylife.Key, 
 	for _, line := range plan.Describe() {
 		d.Means = append(d.Means, kit.Untrusted(v.Lang.Message(line)))
 	}
+	d.Confined = kit.Untrusted(strings.Join(plan.Members, ", "))
 	d.Ahead = strconv.Itoa(max(prepared, keylife.DefaultAhead))
 	d.Every = "90"
 	if k.Schedule.EveryDays > 0 {
@@ -157,6 +159,7 @@ func (pg *Pages) rotate(page string) kit.Handler {
 				return showRotate(w, v, page, k, http.StatusUnprocessableEntity)
 			}
 		}
+		wish.AllHSMs = v.Sent("all_hsms") == "yes"
 		plan, err := k.Plan(wish)
 		if err == nil {
 			err = pg.Drafts.Show(w, r, "keys", admin.RotateKey, plan)
@@ -209,7 +212,14 @@ func reportRotation(_ context.Context, v *kit.View, a *admin.Approval) (kit.Outc
 		return kit.Outcome{}, err
 	}
 	link := kit.ActionLink{ID: "open-key", Text: v.Lang.Text("rotate-key.toVersions"), To: urls.Keys.Tab("versions", p.Name), Main: true}
-	return kit.Outcome{Text: v.Lang.Text("rotate-key.done", kit.Sanitize(p.Name, 64)), Links: []kit.ActionLink{link}}, nil
+	out := kit.Outcome{Text: v.Lang.Text("rotate-key.done", kit.Sanitize(p.Name, 64)), Links: []kit.ActionLink{link}}
+	var result struct {
+		NeedsBackup int `json:"needs_backup"`
+	}
+	if json.Unmarshal(a.Result, &result) == nil && result.NeedsBackup > 0 {
+		out.Text = v.Lang.Text("rotate-key.needsBackup", kit.Sanitize(p.Name, 64), result.NeedsBackup)
+	}
+	return out, nil
 }
 
 // lastUse returns when any version of a key was last used.

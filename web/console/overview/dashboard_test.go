@@ -71,3 +71,14 @@ func TestAttack_WEB_06_Count(t *testing.T) {
 		Lacks(t, Has(t, v.Get(path), 200), `id="figure-valid"`, `id="figure-backup"`, "issuing")
 	}
 }
+
+func TestBackupTileDoesNotHideMissingKeys(t *testing.T) {
+	f := Filled(t)
+	v := f.As(t, "ada")
+	const never, incomplete = `"figure-backup">Never<`, `"figure-backup">Incomplete<`
+	Has(t, v.Get("/console/live"), 200, never)
+	f.Backup.Manifest = health.Entry{Index: 11, At: Start}
+	Has(t, v.Get("/console/live"), 200, incomplete)
+	f.Backup.Missing = nil
+	Lacks(t, Has(t, v.Get("/console/live"), 200, `"figure-backup"`), never, incomplete)
+}

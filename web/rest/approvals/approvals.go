@@ -75,7 +75,7 @@ func (s *Face) proposeRotation(c web.Context) error {
 		return err
 	}
 	now := body.Now || body.EveryDays == nil && body.Ahead == nil
-	plan, err := k.Plan(keylife.Wish{Now: now, EveryDays: body.EveryDays, Ahead: body.Ahead, Members: body.Members})
+	plan, err := k.Plan(keylife.Wish{Now: now, EveryDays: body.EveryDays, Ahead: body.Ahead, Members: body.Members, AllHSMs: body.AllHSMs})
 	if err != nil {
 		return err
 	}
