@@ -87,7 +87,7 @@ func TestLoginInProduction(t *testing.T) {
 	const cure = "log in with a passkey"
 	run(4, cure, "key", "generate", "theirs")
 	run(4, cure, "cert", "issue", "sso.example.lab", "--profile", "guarded", "--out", filepath.Join(dir, "guarded"))
-	run(4, cure, "cert", "revoke", "--search", "example.lab", "--cause", "superseded", "--yes")
+	run(4, cure, "cert", "revoke", "--search", "example.lab", "--cause", "superseded")
 	run(4, cure, "sign", filepath.Join(dir, "secret"))
 	for _, page := range []string{"certificates/new", "approvals", "keys/new"} {
 		p.Contains(p.Fetch(page), "ith single sign-on", "ask an administrator to invite you")

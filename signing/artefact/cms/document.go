@@ -81,7 +81,7 @@ func wholeFileFrame(s artefact.Statement, format string) (artefact.Frame, error)
 // Signatures implements [artefact.Format].
 func (Document) Signatures(f *os.File, detached []byte) ([]artefact.Signature, error) {
 	if detached == nil {
-		return nil, fmt.Errorf("%w: if it has a detached signature, such as %s.p7s, give that too", artefact.ErrUnsigned, f.Name())
+		return nil, fmt.Errorf("%w: if its signature is a separate file, such as %s.p7s, give that too", artefact.ErrUnsigned, f.Name())
 	}
 	signed, err := Parse(detached)
 	if err != nil {
