@@ -109,7 +109,8 @@ func (pg *Pages) Table() kit.Table {
 			},
 			{
 				Path: "/console/keys/{name}/schedule", Permission: admin.Propose,
-				Get: pg.rotatePage("schedule"), Post: pg.rotate("schedule"), Fields: []string{"every", "ahead", "now", "all_hsms", "reason"},
+				Get: pg.rotatePage("schedule"), Post: pg.rotate("schedule"),
+				Fields: []string{"every", "ahead", "now", "all_hsms", "reason"},
 			},
 			{
 				Path: "/console/keys/{name}/export", Permission: admin.Propose,
