@@ -163,7 +163,7 @@ func TestOneWishOneVote(t *testing.T) {
 	p.Contains(p.Text("#outcome"), "version 2, which encrypts only once it is backed up")
 	rotation := program.Must(t, nil, p.Bin, "approve", "show", p.Script(`location.pathname.split('/').pop()`), "--json", "--as", "bob",
 		"--as-key", filepath.Join(p.Dir, "bob.pem"), "--server", p.Desk.S.URL(""), "--roots", filepath.Join(p.Dir, "root.pem"))
-	p.Contains(strings.Join(strings.Fields(rotation), ""), `"current_version":1,`, `"key":"shop",`, `"needs_backup":2`)
+	p.Contains(strings.Join(strings.Fields(rotation), ""), `"current_version":1,`, `"key":"shop.v2",`, `"needs_backup":2`)
 
 	p.Desk.S.Stop()
 	secret := []byte(token[strings.LastIndex(token, "_")+1:])

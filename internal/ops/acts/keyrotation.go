@@ -117,7 +117,7 @@ func (a KeyRotations) ready(ctx context.Context, effort admin.Effort, p keylife.
 type RotatedKey struct {
 	Name      string   `json:"name"`
 	Version   int      `json:"current_version"`
-	Key       string   `json:"key"` // that version in the cluster
+	Key       string   `json:"key"` // the version rotated to, in the cluster; it may still need its backup
 	SPKI      string   `json:"spki_sha256"`
 	Generated []string `json:"generated,omitempty"`
 	// NeedsBackup is the version that takes over from the current one once it is backed up; 0: none.
@@ -137,7 +137,7 @@ func (a KeyRotations) rotate(ctx context.Context, g *admin.Grant, parameters []b
 	if err := a.Book.Activate(ctx, g, r.changes, "officers"); err != nil {
 		return nil, err
 	}
-	result := RotatedKey{Name: r.Name, Version: r.Current}
+	result := RotatedKey{Name: r.Name, Version: r.Current, Key: versions.Name(r.Name, r.Current)}
 	if len(r.specs) > 0 {
 		if _, err := a.Keys.HSM.Lifecycle.GenerateKeys(ctx, g, r.specs...); err != nil {
 			return nil, err
@@ -154,7 +154,6 @@ func (a KeyRotations) rotate(ctx context.Context, g *admin.Grant, parameters []b
 		result.Version = k.Current
 		result.NeedsBackup = r.Current
 	}
-	result.Key = versions.Name(r.Name, result.Version)
 	current, err := a.Keys.HSM.KeyInAnyState(result.Key)
 	if err != nil {
 		return nil, err
