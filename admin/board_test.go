@@ -632,7 +632,7 @@ func TestTamperApprovals(t *testing.T) {
 		"officer removed":        "DELETE FROM officer WHERE name = 'cyd'",
 		"quorum lowered":         "UPDATE roster SET quorum = 1",
 		"signature in the entry": "DROP TRIGGER ledger_leaf_keep_u; UPDATE ledger_leaf SET leaf = substr(leaf, 1, length(leaf) - 1) || " +
-			"x'00' WHERE idx = (SELECT max(leaf) FROM vote)",
+			"CASE WHEN substr(leaf, length(leaf)) = x'00' THEN x'01' ELSE x'00' END WHERE idx = (SELECT max(leaf) FROM vote)",
 	} {
 		t.Run(name, func(t *testing.T) {
 			r := newRoom(t, 2, "ada", "bob", "cyd")
