@@ -105,3 +105,9 @@ func check(t *testing.T, err error) {
 		t.Fatal(err)
 	}
 }
+
+// An import session is on one node, and officers may read its request on another.
+func TestImportSessionOfAnotherNode(t *testing.T) {
+	s, _, _ := offline(t, KeyUsable, StandingActive, nil)
+	check(t, s.Imports.CheckSession("elsewhere"))
+}

@@ -123,13 +123,13 @@ func TestKeyLostByTheDatabaseAlone(t *testing.T) {
 	}
 }
 
-// An import session is on one node, and officers may read its request on another.
-func TestRecheckOfAnImportFromAnotherNode(t *testing.T) {
+// On a single node, a request to import is obsolete once its name is taken or its session has ended.
+func TestRecheckOfAnImport(t *testing.T) {
 	recheck := acts.Table(acts.Keys{HSM: startDev(t).hsm})[admin.ImportKey].Recheck
-	for name, taken := range map[string]bool{"imported": false, "issuing": true} {
-		err := recheck(t.Context(), []byte(`{"name":"`+name+`","purpose":"code","session":"elsewhere"}`))
-		if (err != nil) != taken {
-			t.Errorf("%s: %v", name, err)
+	for name, want := range map[string]string{"imported": "there is no import session", "issuing": "already exists"} {
+		err := recheck(t.Context(), []byte(`{"name":"`+name+`","purpose":"code","session":"ended"}`))
+		if err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%s: %v; want %q", name, err, want)
 		}
 	}
 }
