@@ -145,6 +145,7 @@ func (lc *Lifecycle) generate(ctx context.Context, grant *admin.Grant, auth prot
 		if b.rec.CreationEntry, err = lc.recordGeneration(ctx, grant, b, record.PutKey{KeyRecord: rec}); err != nil {
 			return nil, err
 		}
+		defer lc.keepUnfinished(b)
 	}
 	err = lc.copyToMembers(ctx, sources, auth, pending, func(c copied, b *pendingKey) error {
 		return lc.recordCopy(ctx, grant, c, b, record.KeyCopied{ID: b.rec.ID, Member: c.member.cfg.Name})
@@ -156,6 +157,20 @@ func (lc *Lifecycle) generate(ctx context.Context, grant *admin.Grant, auth prot
 		return nil, err
 	}
 	return lc.prove(ctx, grant, pending)
+}
+
+// keepUnfinished lists a recorded key whose generation ended before its proof, as the next start would, so that another
+// attempt finishes it and does not generate a second one.
+func (lc *Lifecycle) keepUnfinished(b *pendingKey) {
+	if lc.keys.lookup(b.rec.Name) != nil {
+		return
+	}
+	k, err := newKey(lc.door, b.rec)
+	if err != nil {
+		lc.log.Error("unfinished key does not load", "key", b.rec.Name, "err", err)
+		return
+	}
+	lc.keys.put(k)
 }
 
 // prepare checks the specs and spends their acts, before anything happens.

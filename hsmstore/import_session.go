@@ -199,12 +199,29 @@ func (im *Imports) unfinished(spec ImportSpec) *Key {
 	return k
 }
 
+// mayResume refuses to finish a key that was generated here, or to leave a copy on an HSM that the request does not name.
+func (im *Imports) mayResume(k *Key, members []*member) error {
+	imported, err := im.lifecycle.WasImported(context.Background(), k.name)
+	if err != nil {
+		return err
+	}
+	if !imported {
+		return fmt.Errorf("key %q: its generation is unfinished; repeat that, or choose another name: %w", k.name, audit.ErrExists)
+	}
+	for _, holder := range k.Members() {
+		if !slices.Contains(members, im.cluster.member(holder)) {
+			return fmt.Errorf("key %q: an earlier import left it on %s, which must be one of its HSMs", k.name, holder)
+		}
+	}
+	return nil
+}
+
 // resume continues with the key that is on its first token already. The blob is not needed.
 func (im *Imports) resume(ctx context.Context, grant *admin.Grant, k *Key, members []*member) (*pendingKey, error) {
 	rec := k.record()
 	origin := im.cluster.member(rec.Origin)
 	if !slices.Contains(members, origin) {
-		return nil, fmt.Errorf("key %q: an earlier import left it on %s, which must be one of its HSMs", k.name, rec.Origin)
+		return nil, fmt.Errorf("key %q: %s, where its import began, no longer holds it; destroy the key", k.name, rec.Origin)
 	}
 	if err := im.door.proveOn(ctx, grant, k, origin); err != nil {
 		return nil, fmt.Errorf("key %q: %w", k.name, err)
@@ -308,8 +325,8 @@ func (i *ImportSession) mayImport(spec ImportSpec) ([]*member, error) {
 	if err := checkCopyable(k, members); err != nil {
 		return nil, err
 	}
-	if im.unfinished(spec) != nil {
-		return members, nil
+	if old := im.unfinished(spec); old != nil {
+		return members, im.mayResume(old, members)
 	}
 	return members, im.keys.checkUnused(spec.Name, sha256.Sum256(spec.SPKI))
 }

@@ -298,41 +298,107 @@ func TestImportRefuses(t *testing.T) {
 // An import that fails after it is recorded is finished by another import, and never by a request to generate that name.
 func TestUnfinishedImport(t *testing.T) {
 	t.Parallel()
-	c := copyCluster(t)
-	var away atomic.Bool
-	right := c.Members[1].SOPIN
-	c.Members[1].SOPIN = func() (string, error) {
+	c, away := withThirdHSM(t)
+	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
+	must(err)
+	spec := hsmstore.ImportSpec{
+		Name: "corp", Purpose: audit.PurposeIssuer, Subject: name("corp"), Algorithm: "P-256", SPKI: marshalSPKI(key.Public()),
+		Mechanism: hsmstore.ImportRSAAES, Members: []string{"m1", "m2", "m3"},
+	}
+	bring := func(spec hsmstore.ImportSpec) (*hsmstore.Key, error) {
+		i := c.importing(t)
+		defer i.Close()
+		spec.Blob = wrapFor(t, i, spec.Mechanism, key)
+		return i.Finish(t.Context(), granting(spec.Act()), spec)
+	}
+	away.Store(true)
+	if _, err := bring(spec); err == nil {
+		t.Fatal("it was copied without the SO PIN")
+	}
+	away.Store(false)
+	c.halfway(t, spec.Name)
+	own := hsmstore.KeySpec{Name: spec.Name, Purpose: spec.Purpose, Subject: spec.Subject, Algorithm: spec.Algorithm}
+	if _, err := c.Store.Lifecycle.GenerateKey(t.Context(), granting(own.Act()), own); !errors.Is(err, audit.ErrExists) {
+		t.Errorf("generating a key of its name: %v", err)
+	}
+	fewer := spec
+	fewer.Members = []string{"m1", "m3"}
+	if _, err := bring(fewer); err == nil || !strings.Contains(err.Error(), "left it on m2") {
+		t.Errorf("without an HSM that has a copy: %v", err)
+	}
+	k, err := bring(spec)
+	if err != nil {
+		t.Fatal(err)
+	}
+	c.finished(t, k)
+}
+
+// A generation that failed halfway is finished by another one, without a restart, and never by an import.
+func TestUnfinishedGeneration(t *testing.T) {
+	t.Parallel()
+	c, away := withThirdHSM(t)
+	own := hsmstore.KeySpec{Name: "corp", Purpose: audit.PurposeCode, Algorithm: "P-256"}
+	away.Store(true)
+	if _, err := c.Store.Lifecycle.GenerateKey(t.Context(), granting(own.Act()), own); err == nil {
+		t.Fatal("it was copied without the SO PIN")
+	}
+	away.Store(false)
+	first := c.halfway(t, own.Name)
+	other, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
+	must(err)
+	i := c.importing(t)
+	spec := hsmstore.ImportSpec{
+		Name: own.Name, Purpose: own.Purpose, Algorithm: own.Algorithm, SPKI: marshalSPKI(first.Public()),
+		Mechanism: hsmstore.ImportRSAAES, Blob: wrapFor(t, i, hsmstore.ImportRSAAES, other),
+	}
+	if _, err := i.Finish(t.Context(), granting(spec.Act()), spec); !errors.Is(err, audit.ErrExists) {
+		t.Errorf("importing it: %v", err)
+	}
+	i.Close()
+	k, err := c.Store.Lifecycle.GenerateKey(t.Context(), granting(own.Act()), own)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if k.SPKIHash() != first.SPKIHash() {
+		t.Error("a second key was generated")
+	}
+	c.finished(t, k)
+}
+
+// withThirdHSM returns a running cluster of three. While away is set, the SO PIN of the third does not come.
+func withThirdHSM(t *testing.T) (c *cluster, away *atomic.Bool) {
+	t.Helper()
+	c = newCluster(t)
+	away = new(atomic.Bool)
+	m3 := c.NewToken(t, "m3")
+	right := m3.SOPIN
+	m3.SOPIN = func() (string, error) {
 		if away.Load() {
 			return "", errors.New("no shares")
 		}
 		return right()
 	}
-	c.Start(t)
-	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
-	must(err)
-	spec := hsmstore.ImportSpec{
-		Name: "corp", Purpose: audit.PurposeIssuer, Subject: name("corp"), Algorithm: "P-256", SPKI: marshalSPKI(key.Public()),
-		Mechanism: hsmstore.ImportRSAAES,
-	}
-	bring := func() (*hsmstore.Key, error) {
-		i := c.importing(t)
-		spec.Blob = wrapFor(t, i, spec.Mechanism, key)
-		return i.Finish(t.Context(), granting(spec.Act()), spec)
-	}
-	away.Store(true)
-	if _, err := bring(); err == nil {
-		t.Fatal("it was copied without the SO PIN")
-	}
-	away.Store(false)
-	own := hsmstore.KeySpec{Name: spec.Name, Purpose: spec.Purpose, Subject: spec.Subject, Algorithm: spec.Algorithm}
-	if _, err := c.Store.Lifecycle.GenerateKey(t.Context(), granting(own.Act()), own); !errors.Is(err, audit.ErrExists) {
-		t.Errorf("generating a key of its name: %v", err)
-	}
-	k, err := bring()
+	c.join(t, m3)
+	c.await(t, "m3", func(s hsmstore.MemberStatus) bool { return s.State == hsmstore.Up })
+	return c, away
+}
+
+// halfway returns a key that must have reached the first two HSMs.
+func (c *cluster) halfway(t *testing.T, name string) *hsmstore.Key {
+	t.Helper()
+	k, err := c.Store.KeyInAnyState(name)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if k.State() != hsmstore.KeyUsable || len(k.Members()) != 2 {
+	if k.State() != hsmstore.KeyUnproved || !slices.Equal(k.Members(), []string{"m1", "m2"}) {
+		t.Fatalf("after the failure it is %s on %v", k.State(), k.Members())
+	}
+	return k
+}
+
+func (c *cluster) finished(t *testing.T, k *hsmstore.Key) {
+	t.Helper()
+	if k.State() != hsmstore.KeyUsable || len(k.Members()) != 3 {
 		t.Errorf("it is %s on %v", k.State(), k.Members())
 	}
 	if found := c.verify(t); found != nil {

@@ -110,6 +110,10 @@ func (lc *Lifecycle) copyToMembers(
 				return err
 			}
 			b.rec.Members = append(b.rec.Members, c.member.cfg.Name)
+			// If a later step fails, another attempt or a destruction must know of this copy.
+			if k := lc.keys.lookup(b.rec.Name); k != nil && k.id == b.rec.ID {
+				k.setMembers(b.rec.Members)
+			}
 			return nil
 		})
 		if err != nil {
