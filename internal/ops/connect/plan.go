@@ -123,7 +123,8 @@ func (s *Service) planKey(ctx context.Context, set *policy.Set, p *acts.ConnectP
 	if k, err := s.Keys.Life.Find(ctx, p.Key); err == nil && k.State == keylife.Disabled {
 		return refuse("key", "key %s is disabled; enable it first", p.Key)
 	}
-	if p.AWS && !s.Dev && !slices.ContainsFunc(s.Keys.HSM.Keys(), func(k hsmstore.KeyInfo) bool { return k.Name == kms.PepperKey }) {
+	isPepper := func(k hsmstore.KeyInfo) bool { return k.Name == kms.PepperKey && k.State != hsmstore.KeyUnproved }
+	if p.AWS && !s.Dev && !slices.ContainsFunc(s.Keys.HSM.Keys(), isPepper) {
 		p.Generate = append(p.Generate, kms.PepperKey)
 	}
 	keys, err := p.NewKeys()
