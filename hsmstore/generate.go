@@ -106,7 +106,7 @@ func (lc *Lifecycle) GenerateKeys(ctx context.Context, grant *admin.Grant, specs
 func (lc *Lifecycle) generate(ctx context.Context, grant *admin.Grant, auth protocol.Mandate, specs []KeySpec) ([]*Key, error) {
 	var wanted []string
 	for _, p := range specs {
-		if err := lc.checkResumable(ctx, p.Name); err != nil {
+		if err := lc.checkResumable(ctx, p); err != nil {
 			return nil, err
 		}
 		wanted = append(wanted, p.Act())
@@ -273,7 +273,7 @@ func (lc *Lifecycle) MayGenerate(spec KeySpec) error {
 	if err := spec.validate(); err != nil {
 		return err
 	}
-	if err := lc.checkResumable(context.Background(), spec.Name); err != nil {
+	if err := lc.checkResumable(context.Background(), spec); err != nil {
 		return err
 	}
 	_, err := lc.membersFor(spec)
@@ -436,8 +436,10 @@ func (lc *Lifecycle) WasImported(ctx context.Context, name string) (bool, error)
 	return leaf.Op == audit.OpKeyImport, nil
 }
 
-// checkResumable keeps a generation from finishing a key that came from elsewhere, and so passing it off as generated here.
-func (lc *Lifecycle) checkResumable(ctx context.Context, name string) error {
+// checkResumable keeps a generation from finishing a key that came from elsewhere, and so passing it off as generated here,
+// and from leaving a copy on an HSM that the request does not name.
+func (lc *Lifecycle) checkResumable(ctx context.Context, spec KeySpec) error {
+	name := spec.Name
 	old := lc.keys.lookup(name)
 	if old == nil || old.State() != KeyUnproved {
 		return nil
@@ -448,6 +450,24 @@ func (lc *Lifecycle) checkResumable(ctx context.Context, name string) error {
 	}
 	if imported || old.adopted != nil {
 		return fmt.Errorf("key %q: its import or adoption is unfinished; repeat that, or choose another name: %w", name, audit.ErrExists)
+	}
+	members, err := lc.membersFor(spec)
+	if err != nil {
+		return err
+	}
+	if old.confined != (spec.Members != nil) {
+		return fmt.Errorf("key %q: its generation is unfinished; repeat it for the same HSMs, or choose another name: %w",
+			name, audit.ErrExists)
+	}
+	return lc.checkHolders(old, members)
+}
+
+// checkHolders refuses to finish a key for fewer HSMs than it has reached: the other copies would work without a proof.
+func (lc *Lifecycle) checkHolders(k *Key, members []*member) error {
+	for _, holder := range k.Members() {
+		if !slices.Contains(members, lc.cluster.member(holder)) {
+			return fmt.Errorf("key %q: an earlier attempt left it on %s, which must be one of its HSMs", k.name, holder)
+		}
 	}
 	return nil
 }

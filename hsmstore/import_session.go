@@ -208,12 +208,7 @@ func (im *Imports) mayResume(k *Key, members []*member) error {
 	if !imported {
 		return fmt.Errorf("key %q: its generation is unfinished; repeat that, or choose another name: %w", k.name, audit.ErrExists)
 	}
-	for _, holder := range k.Members() {
-		if !slices.Contains(members, im.cluster.member(holder)) {
-			return fmt.Errorf("key %q: an earlier import left it on %s, which must be one of its HSMs", k.name, holder)
-		}
-	}
-	return nil
+	return im.lifecycle.checkHolders(k, members)
 }
 
 // resume continues with the key that is on its first token already. The blob is not needed.

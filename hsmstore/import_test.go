@@ -337,18 +337,28 @@ func TestUnfinishedImport(t *testing.T) {
 func TestUnfinishedGeneration(t *testing.T) {
 	t.Parallel()
 	c, away := withThirdHSM(t)
-	own := hsmstore.KeySpec{Name: "corp", Purpose: audit.PurposeCode, Algorithm: "P-256"}
+	own := hsmstore.KeySpec{Name: "corp", Purpose: audit.PurposeCode, Algorithm: "P-256", Members: []string{"m1", "m2", "m3"}}
 	away.Store(true)
 	if _, err := c.Store.Lifecycle.GenerateKey(t.Context(), granting(own.Act()), own); err == nil {
 		t.Fatal("it was copied without the SO PIN")
 	}
 	away.Store(false)
 	first := c.halfway(t, own.Name)
+	for want, members := range map[string][]string{"left it on m2": {"m1"}, "for the same HSMs": nil} {
+		changed := own
+		changed.Members = members
+		_, err := c.Store.Lifecycle.GenerateKey(t.Context(), granting(changed.Act()), changed)
+		for _, err := range []error{c.Store.Lifecycle.MayGenerate(changed), err} {
+			if err == nil || !strings.Contains(err.Error(), want) {
+				t.Errorf("for %v: %v; want %q", members, err, want)
+			}
+		}
+	}
 	other, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	must(err)
 	i := c.importing(t)
 	spec := hsmstore.ImportSpec{
-		Name: own.Name, Purpose: own.Purpose, Algorithm: own.Algorithm, SPKI: marshalSPKI(first.Public()),
+		Name: own.Name, Purpose: own.Purpose, Algorithm: own.Algorithm, SPKI: marshalSPKI(first.Public()), Members: own.Members,
 		Mechanism: hsmstore.ImportRSAAES, Blob: wrapFor(t, i, hsmstore.ImportRSAAES, other),
 	}
 	if _, err := i.Finish(t.Context(), granting(spec.Act()), spec); !errors.Is(err, audit.ErrExists) {
