@@ -170,10 +170,13 @@ func (r *room) wait(id string, want admin.State) (a *admin.Approval) {
 	return a
 }
 
+// size returns the number of committed entries. The ledger's own head follows a commit, so it can lag behind the rows just read.
+func (r *room) size() uint64 { return must(r.db.Head(r.t.Context())).Size }
+
 // leaves counts the leaves of an operation.
 func (r *room) leaves(op audit.Op) (n int) {
 	r.t.Helper()
-	err := r.db.Leaves(r.t.Context(), 0, r.ledger.Head().Size, func(_ uint64, b []byte) error {
+	err := r.db.Leaves(r.t.Context(), 0, r.size(), func(_ uint64, b []byte) error {
 		l, err := audit.DecodeLeaf(b)
 		if err == nil && l.Op == op {
 			n++

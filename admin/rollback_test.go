@@ -43,7 +43,7 @@ func TestAttack_HSM_11_RosterRolledBack(t *testing.T) {
 					t.Error(err)
 				}
 			}()
-			await.Until(t, "the sweeper has read all", func() bool { return s.State().Swept == r.ledger.Head().Size })
+			await.Until(t, "the sweeper has read all", func() bool { return s.State().Swept == r.size() })
 			if r.ledger.Broken() != nil {
 				t.Fatal(r.ledger.Broken())
 			}

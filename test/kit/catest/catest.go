@@ -360,7 +360,11 @@ func (h *CA) Verify(t testing.TB) verify.Report {
 func (h *CA) Leaves(t testing.TB, from uint64) map[string]int {
 	t.Helper()
 	out := map[string]int{}
-	err := h.DB.Leaves(t.Context(), from, h.Ledger.Head().Size, func(_ uint64, b []byte) error {
+	head, err := h.DB.Head(t.Context()) // the ledger's own head can lag behind rows that a test has awaited
+	if err != nil {
+		t.Fatal(err)
+	}
+	err = h.DB.Leaves(t.Context(), from, head.Size, func(_ uint64, b []byte) error {
 		l, err := audit.DecodeLeaf(b)
 		out[l.Op.String()+" "+l.Kind.String()]++
 		return err
