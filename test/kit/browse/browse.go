@@ -5,7 +5,6 @@ package browse
 
 import (
 	"context"
-	"crypto/rand"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -73,24 +72,13 @@ func Text(selector string) chromedp.Action[string] {
 
 // Click waits until a pointer could press an element, and presses it. If that leaves the page, later actions wait for the next.
 func Click(selector string) chromedp.Action[chromedp.Void] {
-	return chromedp.Func(func(ctx context.Context, tg *chromedp.Target) error {
-		_, err := clickOnce(selector, rand.Text())(ctx, tg)
-		return err
-	})
-}
-
-// clickOnce leaves a mark in window.name, which outlives the page: when the next page comes quickly, the script's answer can be
-// lost, and it is tried again there.
-func clickOnce(selector, mark string) chromedp.Action[chromedp.Void] {
-	return act("clicking "+selector, `if (window.name === `+quote(mark)+`) return true;
-		`+visible(selector)+`
+	return act("clicking "+selector, visible(selector)+`
 		if (e.matches(':disabled')) throw Error('it is disabled');
 		e.scrollIntoView({block: 'center', behavior: 'instant'});
 		const hit = r => e.contains(document.elementFromPoint(r.x + r.width / 2, r.y + r.height / 2));
 		if (![...e.getClientRects()].some(hit)) throw Error('it is covered');
 		let last;
 		for (const type of ['click', 'submit']) addEventListener(type, event => { last = event; }, {once: true});
-		window.name = `+quote(mark)+`;
 		e.focus();
 		e.click();
 		const follows = last?.type === 'submit' ? last.target.method !== 'dialog'
