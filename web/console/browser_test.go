@@ -374,3 +374,44 @@ func eval(js string) chromedp.Action[chromedp.Void] {
 func paste(text string) chromedp.Action[chromedp.Void] {
 	return eval(fmt.Sprintf("document.execCommand('insertText', false, %q)", text))
 }
+
+// A live page whose news would reload it does not cancel a link that the user has just followed.
+func TestBrowserLeavesALivePage(t *testing.T) {
+	browser := browse.Chromium(t)
+	polled := make(chan struct{})
+	mux := http.NewServeMux()
+	mux.Handle("/", withSessions(t, Busy(t, func(f *Fixture, c *Backend) { f.Now, c.Now = time.Now().UTC(), time.Now })))
+	mux.HandleFunc("/test/poll", func(w http.ResponseWriter, _ *http.Request) {
+		select {
+		case polled <- struct{}{}: // only while the link's page is awaited
+			w.Header().Set("HX-Redirect", "/console/?reloaded")
+		default:
+		}
+		w.WriteHeader(http.StatusNoContent)
+	})
+	mux.HandleFunc("/test/slow", func(w http.ResponseWriter, r *http.Request) {
+		for range 3 {
+			select {
+			case <-polled:
+			case <-r.Context().Done():
+				return
+			}
+		}
+		http.Redirect(w, r, "/console/?followed", http.StatusSeeOther)
+	})
+	srv := httptest.NewServer(mux)
+	t.Cleanup(srv.Close)
+	tb := newTab(t, browser, "en")
+	tb.signIn(t, strings.Replace(srv.URL, "127.0.0.1", "localhost", 1))
+	tb.do(t, eval(`{
+		const link = Object.assign(document.createElement('a'), {id: 'slow', href: '/test/slow', textContent: 'slow'});
+		const part = document.createElement('div');
+		part.setAttribute('hx-get', '/test/poll');
+		part.setAttribute('hx-trigger', 'every 50ms');
+		document.getElementById('main').prepend(link, part);
+		htmx.process(part);
+	};0`), browse.Click("#slow"), browse.Until(`location.search !== ''`))
+	if at := get(t, tb, chromedp.Location()); !strings.HasSuffix(at, "?followed") {
+		t.Errorf("the link led to %s", at)
+	}
+}

@@ -133,3 +133,12 @@ unsavedKeys?.querySelector('.danger').addEventListener('click', () => {
 // A page that came from another site continues automatically, so that the browser sends our cookie.
 const follow = document.querySelector('a[data-follow]');
 if (follow) location.replace(follow.href);
+
+// A part that polls may send the browser to another page, which would cancel a link that the user has just followed. The pause
+// is limited because the page stays if the link was a download; the next poll then gets the same answer.
+let leavingUntil = 0;
+addEventListener('beforeunload', () => { leavingUntil = performance.now() + 10000; });
+document.addEventListener('htmx:after:request', e => {
+  const polls = e.target.matches?.('[hx-trigger^="every"]');
+  if (polls && e.detail.ctx.hx.redirect && performance.now() < leavingUntil) e.preventDefault();
+});
