@@ -183,6 +183,9 @@ func TestAttack_WEB_18_Browser(t *testing.T) {
 	if a := h.settled(id, admin.Done); len(a.Votes) != 2 {
 		t.Errorf("%d votes", len(a.Votes))
 	}
+	for _, tb := range tabs { // the pages that are still open show the result without being asked
+		tb.do(t, browse.Shown("#outcome.ok"))
+	}
 
 	// ada asks for another key, bob approves; then the officers remove bob.
 	pending := ask(ada, "nightly")
