@@ -111,6 +111,8 @@ if [ "$what" = all ]; then
 		have dnsmasq dnsmasq-base
 	fi
 	python3 -c 'import botocore' 2>/dev/null || need="$need python3-botocore" # signs requests for S3
+	wished ansible-playbook ansible # these two are clients of Vault
+	/usr/bin/python3 -c 'import hvac' 2>/dev/null || wish="$wish python3-hvac"
 fi
 if [ "$what" = peers ]; then # step-ca links the smart card library
 	have pkg-config pkg-config
