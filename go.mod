@@ -7,6 +7,9 @@ toolchain go1.27.4
 // Appliances and old CAs have certificates with negative serials, which OpenSSL reads.
 godebug x509negativeserial=1
 
+// Other programs are installed there, also while the linter runs.
+ignore ./bin
+
 require (
 	filippo.io/bigmod v0.1.0
 	filippo.io/edwards25519 v1.2.0
