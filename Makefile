@@ -146,7 +146,8 @@ bin/foreign:
 	else echo "no micromamba: the tests with cosign, Traefik, and newer p11-kit and NSS run only where these are in PATH"; fi
 
 # Programs that use the server as their KMS, or as Vault. Vault is under the BUSL; only tests and benchmarks run it.
-KMS_PROGRAMS := awscli=2.36.47 opentofu=1.11.5 kubernetes-server=1.34.3 etcd=3.4.16 seaweedfs=4.18 vault=2.0.1 terraform-provider-vault=5.9.0
+KMS_PROGRAMS := awscli=2.36.47 opentofu=1.11.5 kubernetes-server=1.34.3 etcd=3.4.16 seaweedfs=4.18 vault=2.0.1 \
+	kubernetes-client=1.34.3 terraform-provider-vault=5.9.0
 bin/foreign-kms:
 	@if command -v micromamba >/dev/null; then micromamba create -y -q -p $(CURDIR)/$@ -c conda-forge $(KMS_PROGRAMS) >/dev/null || { rm -rf $@; exit 1; }; \
 	else echo "no micromamba: the tests with $(KMS_PROGRAMS) run only where these are in PATH"; fi

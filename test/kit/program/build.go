@@ -38,6 +38,8 @@ var (
 	verifier = once("chancery-verify", noCgo, "./cmd/chancery-verify")
 	signer   = once("chancery-sign", noCgo, "./cmd/chancery-sign")
 	lego     = once("lego", nil, "-C", "test/lego", "-tags=lego_dnslight,lego_dns_dnsupdate", "github.com/go-acme/lego/v5")
+	// Its thousand packages compile faster unoptimized. The standard library keeps the flags of the Makefile, and so its cache.
+	certManager = once("certmanager", nil, "-C", "test/certmanager", "-gcflags=all=-N -l -dwarf=false", "-gcflags=std=-dwarf=false", ".")
 )
 
 // Racing returns the path of chancery with the race detector.
@@ -63,6 +65,9 @@ func Signer(t testing.TB) string { return built(t, "chancery-sign", signer) }
 
 // Lego returns the path of the ACME client lego.
 func Lego(t testing.TB) string { return built(t, "lego", lego) }
+
+// CertManager returns the path of a program that runs the controllers of cert-manager.
+func CertManager(t testing.TB) string { return built(t, "certmanager", certManager) }
 
 func path(name string) string { return repo.Path("bin", "test", name) }
 
