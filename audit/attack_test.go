@@ -258,6 +258,7 @@ func TestAttack_AUD_10(t *testing.T) {
 
 // A full disk under the tables of a PostgreSQL server.
 func TestAttack_AUD_10_postgres(t *testing.T) {
+	tier.WithoutRace(t)
 	onlySQLite(t) // once is enough
 	c := pgcluster.New(t)
 	small, err := os.MkdirTemp("/tmp", "chancery-pg-full-")

@@ -27,6 +27,7 @@ import (
 	"chancery/ca/internal/csrtest"
 	"chancery/internal/refusal"
 	"chancery/test/kit/catest"
+	"chancery/test/kit/tier"
 )
 
 // chance makes requests at random, from a seed that the test names when it fails.
@@ -283,6 +284,7 @@ func atRandom(t *testing.T, f func(i int, c chance)) (n int) {
 
 // Whatever the CA issues, other people's programs accept, and so does its own standard library.
 func TestVerifiersAgree(t *testing.T) {
+	tier.WithoutRace(t)
 	v := newVerifiers(t)
 	keys := []*ecdsa.PrivateKey{csrtest.ECKey()}
 	for _, c := range []elliptic.Curve{elliptic.P256(), elliptic.P384()} {
@@ -304,6 +306,7 @@ func TestVerifiersAgree(t *testing.T) {
 
 // A hostile request is refused with a reason, or gets a certificate that all verifiers accept.
 func TestVerifiersAgreeOnHostileRequests(t *testing.T) {
+	tier.WithoutRace(t)
 	v := newVerifiers(t)
 	var refused atomic.Int64
 	n := atRandom(t, func(i int, c chance) {

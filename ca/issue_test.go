@@ -123,6 +123,7 @@ func (h *fixture) served(t testing.TB, issuer string, shard uint64) []byte {
 // Every kind of key and name that a profile lets through passes its lints: a lint
 // that fails is a defect of ours, and the requester could do nothing about it.
 func TestAllowedRequestsPassLint(t *testing.T) {
+	tier.WithoutRace(t)
 	h := home(t)
 	names := [][]csrtest.GeneralName{
 		csrtest.DNS("localhost"), csrtest.DNS("a.lab"), csrtest.DNS("*.lab"), csrtest.DNS("a.test", "b.internal", "c.local",

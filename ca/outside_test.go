@@ -27,6 +27,7 @@ import (
 	"chancery/internal/certfile"
 	"chancery/internal/refusal"
 	"chancery/test/kit/catest"
+	"chancery/test/kit/tier"
 )
 
 // outside is a CA whose issuer "outer" gets one chain after another, each from a root and an intermediate of others.
@@ -226,6 +227,7 @@ func (o *outside) askGnuTLSAndNSS(about string, der []byte) {
 
 // For random constraints and requests, whatever is issued verifies, and every other answer is a refusal.
 func TestWhateverIsIssuedVerifies(t *testing.T) {
+	tier.WithoutRace(t)
 	t.Parallel()
 	o := newOutside(t)
 	seed := must(strconv.ParseUint(cmp.Or(os.Getenv("CHANCERY_SEED"), "1"), 10, 64))

@@ -31,6 +31,7 @@ import (
 // Whichever plan the SQL uses, it finds what the terms mean: random searches over random certificates, checked against
 // ca.Query.Matches.
 func TestSearchFindsWhatItMeans(t *testing.T) {
+	tier.WithoutRace(t)
 	tier.Slow(t)
 	dbstore.SmallSearchSteps(t)
 	s, err := dbstore.Open(t.Context(), ready(t))

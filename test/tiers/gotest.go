@@ -46,18 +46,23 @@ func (r *report) goTest(last tier.Name, packages []string, flags ...string) erro
 	return nil
 }
 
-// runDeferred runs those tests of packages that have asked for a tier.
-func (r *report) runDeferred(to tier.Name, packages []string, flags ...string) error {
-	var names []string
-	waiting := map[string]bool{}
-	for _, res := range r.results {
-		if res.Deferred == to && slices.Contains(packages, res.Package) {
-			names = append(names, res.Test)
-			waiting[res.Package] = true
+// runDeferred runs the tests that have asked for a tier: with the flag -race those that need the detector, else the others.
+func (r *report) runDeferred(to tier.Name, packages []pkg, flags ...string) error {
+	names, waiting := r.deferred(to, packages, slices.Contains(flags, "-race"))
+	return r.goTest(to, waiting, append(flags, "-count=1", "-run", "^("+strings.Join(names, "|")+")$")...)
+}
+
+// deferred returns the names and packages of the tests that wait for a tier, with the race detector or without.
+func (r *report) deferred(to tier.Name, packages []pkg, race bool) (names, waiting []string) {
+	for _, p := range packages {
+		for _, res := range r.results {
+			if res.Package == p.path && res.Deferred == to && race == (p.sharesState && !res.Unraced) {
+				names = append(names, res.Test)
+				waiting = append(waiting, p.path)
+			}
 		}
 	}
-	packages = slices.DeleteFunc(slices.Clone(packages), func(p string) bool { return !waiting[p] })
-	return r.goTest(to, packages, append(flags, "-count=1", "-run", "^("+strings.Join(names, "|")+")$")...)
+	return names, slices.Compact(waiting)
 }
 
 // event is a line of go test -json (go doc cmd/test2json).

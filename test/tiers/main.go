@@ -82,21 +82,14 @@ func rest(r *report, packages []pkg) error {
 	if err := json.Unmarshal(text, &r.results); err != nil {
 		return fmt.Errorf("reading %s: %w", saved, err)
 	}
-	var plain, racing []string
-	for _, p := range packages {
-		if p.sharesState {
-			racing = append(racing, p.path)
-		} else {
-			plain = append(plain, p.path)
-		}
-	}
+	racing := slices.DeleteFunc(slices.Clone(packages), func(p pkg) bool { return !p.sharesState })
 	// Tests on real parts also wait, so one more runs than there are cores.
 	crowded := strconv.Itoa(runtime.NumCPU() + 1)
 	err = errors.Join(
-		r.runDeferred(tier.Full, plain, "-p", crowded),
-		r.goTest(tier.Full, racing, "-count=1", "-race", "-p", crowded),
-		r.runDeferred(tier.Solitary, plain, "-p=1", "-parallel=1"),
-		r.runDeferred(tier.Solitary, racing, "-race", "-p=1", "-parallel=1"))
+		r.runDeferred(tier.Full, packages, "-p", crowded),
+		r.goTest(tier.Full, paths(racing), "-count=1", "-race", "-p", crowded),
+		r.runDeferred(tier.Solitary, packages, "-p=1", "-parallel=1"),
+		r.runDeferred(tier.Solitary, packages, "-race", "-p=1", "-parallel=1"))
 	r.printSlowest(20)
 	for _, res := range r.results {
 		if res.Deferred != "" {

@@ -18,6 +18,7 @@ type result struct {
 	Package, Test string
 	Seconds       float64   // of its longest run, or subtest
 	Deferred      tier.Name // the tier that its last run, or a subtest, asked for
+	Unraced       bool      // it has called tier.WithoutRace
 	Passed        bool
 	Failed        bool
 	Cause         string   // how the output of its first failure begins
@@ -50,6 +51,7 @@ var deferral = regexp.MustCompile(tier.Deferred + `(\w+)`)
 func (r *report) end(e event, output string) {
 	res := r.resultOf(e)
 	res.Seconds = max(res.Seconds, e.Elapsed)
+	res.Unraced = res.Unraced || strings.Contains(output, tier.Unraced)
 	switch e.Action {
 	case "pass":
 		res.Passed = res.Passed || e.Test == res.Test
@@ -60,12 +62,17 @@ func (r *report) end(e event, output string) {
 	case "skip":
 		asked := deferral.FindStringSubmatch(output)
 		switch {
-		case asked == nil && !expected(output):
+		case asked == nil && !expected(output) && !onlyUnraced(output):
 			res.Skips = append(res.Skips, output)
 		case asked != nil && res.Deferred != tier.Full: // the full tier comes first, and the test then asks again
 			res.Deferred = tier.Name(asked[1])
 		}
 	}
+}
+
+// onlyUnraced reports whether a test has skipped itself for the race detector, and for no other reason.
+func onlyUnraced(output string) bool {
+	return strings.Contains(output, tier.Unraced+"\n--- SKIP")
 }
 
 // beginning returns the first lines that a test printed. Logs of servers follow, and would push them out of sight.

@@ -61,6 +61,24 @@ func TestDeferredSubtestBringsItsTestBack(t *testing.T) {
 	}
 }
 
+func TestUnracedTestRunsOnceWithoutTheDetector(t *testing.T) {
+	r := &report{out: &strings.Builder{}}
+	feed(t, r, outcome("TestWalk", "skip", tier.Unraced+"\n"+tier.Deferred+"full"), outcome("TestLocks", "skip", tier.Deferred+"full"))
+	for race, want := range map[bool]string{false: "TestWalk", true: "TestLocks"} {
+		if names, _ := r.deferred(tier.Full, []pkg{{path: "p", sharesState: true}}, race); strings.Join(names, " ") != want {
+			t.Errorf("with race=%v run %v, want %s", race, names, want)
+		}
+	}
+	feed(t, r, outcome("TestWalk", "pass", tier.Unraced), outcome("TestWalk", "skip", tier.Unraced+"\n--- SKIP: TestWalk"))
+	if err := r.summarize(true); err != nil {
+		t.Errorf("the skip under the detector gives %v", err)
+	}
+	feed(t, r, outcome("TestWalk", "skip", tier.Unraced+"\ngcc is missing\n--- SKIP: TestWalk"))
+	if r.summarize(true) == nil {
+		t.Error("a skip for another reason passes")
+	}
+}
+
 func TestOutputIsShownForFailuresOnly(t *testing.T) {
 	var out strings.Builder
 	r := &report{out: &out}

@@ -19,6 +19,7 @@ import (
 	"chancery/hsmstore"
 	"chancery/internal/ops/health"
 	. "chancery/test/kit/consoletest"
+	"chancery/test/kit/tier"
 	"chancery/web/console"
 	"chancery/web/console/kit"
 )
@@ -85,6 +86,7 @@ func poisonedPaths(f *Fixture, s string) []string {
 
 // Whatever appears in a name, label, reason or error text, it stays text.
 func TestAttack_WEB_01(t *testing.T) {
+	tier.WithoutRace(t)
 	clean := map[string][]string{}
 	for i, s := range append([]string{"harmless!"}, HostileTexts...) {
 		f := poisoned(t, s)
@@ -442,6 +444,7 @@ func TestAttack_WEB_17(t *testing.T) {
 
 // No page can be framed, and the form revokes what its page showed or nothing.
 func TestAttack_WEB_18(t *testing.T) {
+	tier.WithoutRace(t)
 	f := Filled(t)
 	v := f.SignedIn(t)
 	a, b := f.CA.Certs[0], f.CA.Certs[1]
@@ -476,6 +479,7 @@ func TestAttack_WEB_18(t *testing.T) {
 
 // Names that look like others, turn the line around or never end are shown for what they are.
 func TestAttack_WEB_19(t *testing.T) {
+	tier.WithoutRace(t)
 	for in, want := range map[string]string{
 		"a\u202egro.elpmaxe": `a\u{202e}gro.elpmaxe`, "\u2066x\u2069": `\u{2066}x\u{2069}`, "zero\u200bwidth": `zero\u{200b}width`,
 		"nul\x00": `nul\u{0}`, "tab\tline\n": `tab\u{9}line\u{a}`, "bad\xff": `bad\xff`,

@@ -198,6 +198,7 @@ func serveFilled(t *testing.T) (*Fixture, string) {
 }
 
 func TestBrowser(t *testing.T) {
+	tier.WithoutRace(t)
 	tier.Journey(t)
 	browser := browse.Chromium(t)
 	f, base := serveFilled(t)
@@ -329,6 +330,7 @@ func TestBrowser(t *testing.T) {
 
 // A laptop's screen has room for a useful part of the list, with all its columns, also beside a very long name.
 func TestBrowserListIsDense(t *testing.T) {
+	tier.WithoutRace(t)
 	browser := browse.Chromium(t)
 	_, base := serveFilled(t)
 	tb := newTab(t, browser, "en")
@@ -350,6 +352,7 @@ func TestBrowserListIsDense(t *testing.T) {
 
 // A person's name is not taken for two host names without a word.
 func TestBrowserShowsHowNamesAreRead(t *testing.T) {
+	tier.WithoutRace(t)
 	browser := browse.Chromium(t)
 	_, base := serveFilled(t)
 	tb := newTab(t, browser, "en")

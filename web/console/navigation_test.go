@@ -12,6 +12,7 @@ import (
 	"chancery/ca"
 	"chancery/internal/certfile"
 	. "chancery/test/kit/consoletest"
+	"chancery/test/kit/tier"
 	"chancery/web/console"
 )
 
@@ -68,6 +69,7 @@ func TestMenuKeys(t *testing.T) {
 
 // No page leads a user to one that their roles forbid.
 func TestLinksLeadWhereTheReaderMayGo(t *testing.T) {
+	tier.WithoutRace(t)
 	f := Busy(t)
 	mux, routes := http.NewServeMux(), map[string]console.RouteInfo{}
 	for _, r := range f.Routes() {

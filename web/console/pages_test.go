@@ -21,6 +21,7 @@ import (
 	"chancery/hsmstore"
 	"chancery/test/fake/fakesealing"
 	. "chancery/test/kit/consoletest"
+	"chancery/test/kit/tier"
 	"chancery/web/console"
 	"chancery/web/console/kit"
 )
@@ -114,6 +115,7 @@ func wellFormed(t *testing.T, what, page string) {
 }
 
 func TestEveryPageInBothLanguages(t *testing.T) {
+	tier.WithoutRace(t)
 	for _, lang := range []string{"en", "ja"} {
 		full, empty := Filled(t, func(_ *Fixture, c *Backend) { c.Dev = true }), NewFixture(t)
 		check := func(v *Visitor, path string, want int) {

@@ -57,6 +57,7 @@ func (tb *tab) enter(t *testing.T, base string) {
 // Someone makes two passkeys by a link, the officers put them on the roster, and from then on that person signs in, steps up
 // and signs out.
 func TestBrowserEnrolment(t *testing.T) {
+	tier.WithoutRace(t)
 	tier.Journey(t)
 	browser := browse.Chromium(t)
 	h := newLiveConsole(t)
@@ -119,6 +120,7 @@ func (tb *tab) sign(t *testing.T, button, then string) {
 // others approve, each in their own browser; and an officer who is removed from the roster is signed out, with their pending
 // votes void.
 func TestAttack_WEB_18_Browser(t *testing.T) {
+	tier.WithoutRace(t)
 	browser := browse.Chromium(t)
 	h, tabs := officersEnrolled(t, func() *tab { return newTab(t, browser, "en") }, "ada", "bob", "cyd")
 	ada, bob, cyd := tabs["ada"], tabs["bob"], tabs["cyd"]
@@ -210,6 +212,7 @@ func TestAttack_WEB_18_Browser(t *testing.T) {
 // A dangerous act leads through the passkey when the last one is too long ago, and back;
 // the session has another id then.
 func TestBrowserStepUp(t *testing.T) {
+	tier.WithoutRace(t)
 	tier.Journey(t)
 	browser := browse.Chromium(t)
 	h, tabs := officersEnrolled(t, func() *tab { return newTab(t, browser, "en") }, "ada")
@@ -256,6 +259,7 @@ func (tb *tab) session(t *testing.T, base string) string {
 // An administrator invites someone at the console, that person makes passkeys, the administrator asks for the roster, and
 // officers decide; then roles and quorum change the same way, and a machine gets a token.
 func TestBrowserPeople(t *testing.T) {
+	tier.WithoutRace(t)
 	browser := browse.Chromium(t)
 	h, tabs := officersEnrolled(t, func() *tab { return newTab(t, browser, "en") }, "ada")
 	ada, bob := tabs["ada"], newTab(t, browser, "ja")

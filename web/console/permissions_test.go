@@ -17,6 +17,7 @@ import (
 // WEB-05, WEB-06: every route of the table, with every kind of person: someone who has the permission gets in, nobody else
 // does, and a refusal says which role would do.
 func TestAttack_WEB_06(t *testing.T) {
+	tier.WithoutRace(t)
 	tier.Slow(t)
 	f := Busy(t)
 	h, err := f.Board.Rosters(t.Context())
@@ -175,6 +176,7 @@ func unescaped(to string) string {
 
 // WEB-19: names of people, keys and groups are shown for what they are wherever they appear.
 func TestAttack_WEB_19_People(t *testing.T) {
+	tier.WithoutRace(t)
 	for _, s := range append([]string{"ada\u202egnp", "x\u2066\u2069", "a\u200b"}, HostileTexts...) {
 		f := Busy(t)
 		f.Board.ChangeRoster(func(r *admin.Roster) {
@@ -213,6 +215,7 @@ func TestAttack_WEB_19_People(t *testing.T) {
 // WEB-02, WEB-07 on every form of the table: not from another site, not without the token of
 // this session, not in another encoding, not with a field more or twice, and not by GET.
 func TestAttack_WEB_02_EveryForm(t *testing.T) {
+	tier.WithoutRace(t)
 	tier.Slow(t)
 	f := Busy(t)
 	v := f.As(t, "ada")

@@ -18,6 +18,7 @@ import (
 	"chancery/hsmstore"
 	"chancery/hsmstore/protocol"
 	. "chancery/test/kit/consoletest"
+	"chancery/test/kit/tier"
 )
 
 // What lower packages say is translated too.
@@ -54,6 +55,7 @@ func TestEveryACMEProblemHasARemedy(t *testing.T) {
 
 // Every operation and every field of the ledger's tables has words in both languages.
 func TestWholeLedgerTableInWords(t *testing.T) {
+	tier.WithoutRace(t)
 	f := NewFixture(t)
 	// The ID is fixed: in the hex dump of the entry, random bytes can look like a missing text.
 	leaf := audit.Leaf{Kind: audit.KindEvent, Op: audit.OpConfig, ID: audit.OpID{1}, Time: Start, Closes: audit.NoIndex}
@@ -105,6 +107,7 @@ var oldWords = map[*regexp.Regexp]string{
 var namesInTexts = regexp.MustCompile(`(?i)hsm\.members|chancery [a-z]+|--[a-z-]+|\b[a-z]+[:,=][^ ]+|(API|HSM|backup|Vault|admin) tokens?`)
 
 func TestTextsUseTheWordsOfTheTrade(t *testing.T) {
+	tier.WithoutRace(t)
 	files := append(Must(filepath.Glob("*/texts.*.json")), Must(filepath.Glob("texts.*.json"))...)
 	if len(files) < 40 {
 		t.Fatalf("%d files of texts were found", len(files))
