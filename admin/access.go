@@ -246,6 +246,8 @@ type Principal struct {
 	Login       string            // the ID of a person's login at the command line, or ""
 	Stale       bool              // that login was not confirmed a moment ago
 	Claims      map[string]string // of a workload: its token's claims
+
+	OfOrganisation bool // of a machine: see [Machine.OfOrganisation]
 }
 
 // Lineage knows which issuers took the place of others, as officers decided; ca.Registry is one.
@@ -347,6 +349,9 @@ func (p Principal) Requester() string {
 // Proposer is the requester of what the principal asks the officers for without signing it. Only a signature may name an
 // officer, so a login at the command line asks as a machine of that officer, who then has no vote. No real machine has its name.
 func (p Principal) Proposer() string {
+	if p.OfOrganisation {
+		return organisation
+	}
 	if p.Kind == ByOfficer && p.Login != "" {
 		return LoginProposer(p.Requester())
 	}

@@ -237,6 +237,10 @@ func (b *Board) Propose(ctx context.Context, a Ask) (*Approval, error) {
 // Room returns an error if too many proposals are pending, in total or from a requester who does not sign them ("": an
 // officer). Call it before storing what a proposal needs.
 func (b *Board) Room(ctx context.Context, requester string) error {
+	if requester == organisation {
+		return refusal.New(refusal.NotAllowed, "",
+			"an account of the organisation cannot ask the officers, as any of them might hold its token; use an account that has an owner")
+	}
 	waiting, err := b.cfg.Storage.Proposals(ctx, Pending, maxPending)
 	if err != nil {
 		return fmt.Errorf("listing proposals: %w", err)

@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"cmp"
 	"context"
 	"crypto/hmac"
 	"crypto/sha256"
@@ -26,7 +27,7 @@ const (
 	MachineCertificate MachineKind = "certificate" // a TLS client certificate of this CA (RFC 8446 §4.4.2)
 )
 
-// Machine is a program's access: roles that expire automatically.
+// Machine is one credential of a service account: roles that expire automatically.
 type Machine struct {
 	ID       string // 16 hex digits
 	Name     string // 1 to 63 of a-z, 0-9, '.', '_', '-'
@@ -35,12 +36,38 @@ type Machine struct {
 	Issuer   [32]byte // of a certificate: SHA-256 of the SPKI of its issuer
 	Verifier [32]byte // if not zero, the Subject of a restored or planned token; Secret is random until the token is next presented
 	Roles    []Assignment
-	Owner    string // requester who made it; it can do no more than they can give
-	Created  time.Time
-	Expires  time.Time
+	Owner    string    // requester who made it; until it is adopted, it can do no more than they can give
+	Created  time.Time // of the account
+	Expires  time.Time // of this credential
 	LastUsed time.Time // to the minute; zero: never
 	Revoked  time.Time // zero: not
+
+	Account       string        // see [Machine.AccountID]
+	AccountEnds   time.Time     // see [Machine.End]
+	TokenLife     time.Duration // of each token, if the account renews its own; otherwise 0
+	RenewedItself bool          // the previous token asked for this one, and no person
+	Replaced      time.Time     // when the next credential took its place; zero: this is the current one
+	Adopted       time.Time     // since when the account belongs to the organisation; zero: it does not
 }
+
+// AccountID returns the ID that stays when credentials change: that of the first one.
+func (one Machine) AccountID() string { return cmp.Or(one.Account, one.ID) }
+
+// End returns when the account ends. Only officers can make that later.
+func (one Machine) End() time.Time {
+	if one.AccountEnds.After(one.Expires) {
+		return one.AccountEnds
+	}
+	return one.Expires
+}
+
+// HasAccess reports whether the credential is neither revoked nor expired.
+func (one Machine) HasAccess(now time.Time) bool {
+	return one.Revoked.IsZero() && one.Expires.After(now)
+}
+
+// IsCurrent reports whether this is the credential by which an account with access is listed once.
+func (one Machine) IsCurrent(now time.Time) bool { return one.HasAccess(now) && one.Replaced.IsZero() }
 
 // PutMachine stores a machine with its OpMachine leaf. A certificate that belongs to another unrevoked machine is
 // audit.ErrExists, and so is the name of one that has access.
@@ -48,8 +75,9 @@ type PutMachine struct{ Machine }
 
 // RevokeMachine revokes a machine with its OpMachine leaf; one that is already revoked, or missing, is audit.ErrConflict.
 type RevokeMachine struct {
-	ID string
-	At time.Time
+	ID      string
+	At      time.Time
+	Account bool // ID is an account's, and all its credentials are revoked
 }
 
 // TouchMachine notes a use; it has no leaf.
@@ -74,6 +102,8 @@ func (LearnSecret) Projection()   {}
 type MachineStorage interface {
 	// Machine finds one by its ID, or returns audit.ErrNotFound.
 	Machine(ctx context.Context, id string) (Machine, error)
+	// Credentials lists those of the account that has this ID, or a credential with it; none if there is no such account.
+	Credentials(ctx context.Context, id string) (Credentials, error)
 	// MachineByCertificate finds the one that is not revoked, or returns audit.ErrNotFound.
 	MachineByCertificate(ctx context.Context, issuer, spki [32]byte) (Machine, error)
 	// Machines lists at most limit machines: first those that expire last, then revoked ones, newest first.
@@ -99,7 +129,7 @@ type Machines struct {
 // MaxMachineLife is the longest lifetime of a machine's access.
 const MaxMachineLife = 366 * 24 * time.Hour
 
-// maxMachines limits the machines with access and the length of a list, which omits the oldest beyond that.
+// maxMachines limits the accounts with access. A list has room for two credentials of each, and omits the oldest beyond that.
 const maxMachines = 1000
 
 // ErrUnknownMachine is returned for every invalid credential, whatever is wrong with it.
@@ -190,7 +220,7 @@ func (m *Machines) ByCertificate(ctx context.Context, issuer, spki [32]byte) (Pr
 // principal returns a machine with those of its roles that its owner can still give.
 func (m *Machines) principal(ctx context.Context, one Machine) (Principal, error) {
 	now := m.now()
-	if !one.Revoked.IsZero() || !one.Expires.After(now) {
+	if !one.HasAccess(now) {
 		return Principal{}, ErrUnknownMachine
 	}
 	roles, err := m.rolesOf(ctx, one)
@@ -202,11 +232,15 @@ func (m *Machines) principal(ctx context.Context, one Machine) (Principal, error
 	}
 	m.touch(ctx, one, now)
 	p := Principal{Kind: ByMachine, Name: one.Name, Owner: one.Owner, Assignments: roles, Created: one.Created, Expires: one.Expires}
+	p.OfOrganisation = one.OfOrganisation()
 	return p.Following(m.Lineage), nil
 }
 
 // rolesOf returns those of a machine's roles that its owner can still give.
 func (m *Machines) rolesOf(ctx context.Context, one Machine) (roles []Assignment, err error) {
+	if one.OfOrganisation() {
+		return one.Roles, nil
+	}
 	owner, err := m.owner(ctx, one.Owner)
 	if err != nil {
 		return nil, err
@@ -233,7 +267,7 @@ func (m *Machines) Ownerless(ctx context.Context, all []Machine) (map[string]boo
 			owner = owner.Following(m.Lineage)
 			owners[one.Owner] = owner
 		}
-		if slices.ContainsFunc(one.Roles, func(a Assignment) bool { return !owner.mayGive(a) }) {
+		if !one.OfOrganisation() && slices.ContainsFunc(one.Roles, func(a Assignment) bool { return !owner.mayGive(a) }) {
 			ids[one.ID] = true
 		}
 	}
@@ -301,10 +335,20 @@ var machineName = regexp.MustCompile(`^[a-z0-9][a-z0-9._-]{0,62}$`)
 func (m *Machines) NewToken(
 	ctx context.Context, by Principal, name string, roles []Assignment, lifetime time.Duration,
 ) (token string, one Machine, err error) {
-	secret := randomHex(32)
-	one = Machine{Name: name, Kind: MachineToken, Secret: sha256.Sum256([]byte(secret)), Roles: roles}
+	return m.NewRenewableToken(ctx, by, name, roles, lifetime, 0)
+}
+
+// NewRenewableToken is NewToken for an account whose tokens last tokenLife each, if that is not 0: see [Machines.RenewOwnToken].
+func (m *Machines) NewRenewableToken(
+	ctx context.Context, by Principal, name string, roles []Assignment, lifetime, tokenLife time.Duration,
+) (token string, one Machine, err error) {
+	if err := checkTokenLife(tokenLife); err != nil {
+		return "", one, err
+	}
+	token, one = newTokenCredential()
+	one.Name, one.Roles, one.TokenLife = name, roles, tokenLife
 	one, err = m.put(ctx, by, one, lifetime)
-	return tokenPrefix + one.ID + "_" + secret, one, err
+	return token, one, err
 }
 
 // AddCertificate returns access to a client certificate, identified by the SHA-256 of its issuer's SPKI and of its own.
@@ -348,11 +392,14 @@ func (m *Machines) mayPut(ctx context.Context, by Principal, one Machine, lifeti
 				o.Name, o.ID)
 		}
 	}
+	live = slices.DeleteFunc(live, func(o Machine) bool { return !o.Replaced.IsZero() })
 	if len(live) >= maxMachines {
 		return refusal.New(refusal.Closed, "", "%d service accounts already have access; revoke some", maxMachines)
 	}
 	return nil
 }
+
+var errTaken = refusal.New(refusal.Closed, "", "the certificate or the name already belongs to another service account; revoke that first")
 
 func (m *Machines) put(ctx context.Context, by Principal, one Machine, lifetime time.Duration) (Machine, error) {
 	if err := m.mayPut(ctx, by, one, lifetime); err != nil {
@@ -363,11 +410,10 @@ func (m *Machines) put(ctx context.Context, by Principal, one Machine, lifetime 
 	}
 	one.Owner = by.Requester()
 	one.Created = m.now().UTC().Truncate(time.Second)
-	one.Expires = one.Created.Add(lifetime.Truncate(time.Second))
+	one.endAccountAt(one.Created.Add(lifetime.Truncate(time.Second)), one.Created)
 	_, err := m.Ledger.Append(ctx, one.event("granted", by, ""), PutMachine{one})
 	if errors.Is(err, audit.ErrExists) {
-		return one, refusal.New(refusal.Closed, "",
-			"the certificate or the name already belongs to another service account; revoke that first")
+		return one, errTaken
 	}
 	if err != nil {
 		return one, fmt.Errorf("recording a machine: %w", err)
@@ -403,37 +449,55 @@ func (one Machine) fields(state, by, reason string) (f audit.Fields) {
 		roles = append(roles, []byte(a.String()))
 	}
 	f.List(audit.TagRoles, roles...)
-	f.Uint64(audit.TagExpires, uint64(one.Expires.Unix()))
+	f.Uint64(audit.TagExpires, uint64(one.End().Unix()))
 	return f
 }
 
 // List returns all machines that have access, and former ones, newest first.
 func (m *Machines) List(ctx context.Context) ([]Machine, error) {
-	all, err := m.Storage.Machines(ctx, maxMachines)
+	all, err := m.Storage.Machines(ctx, 2*maxMachines)
 	if err != nil {
 		return nil, fmt.Errorf("listing machines: %w", err)
 	}
-	slices.SortStableFunc(all, func(a, b Machine) int { return b.Created.Compare(a.Created) })
+	slices.SortStableFunc(all, func(a, b Machine) int {
+		return cmp.Or(b.Created.Compare(a.Created), strings.Compare(a.AccountID(), b.AccountID()), a.Replaced.Compare(b.Replaced))
+	})
 	return all, nil
 }
 
-// Revoke ends a machine's access at once. Errors: *refusal.Error, and those of the ledger.
+// Revoke ends all credentials of an account at once, given its ID or that of one of them. Errors: *refusal.Error, and those of the
+// ledger.
 func (m *Machines) Revoke(ctx context.Context, by Principal, id, reason string) error {
-	if audit.Text(reason, 256) != reason || reason == "" {
-		return refusal.New(refusal.BadProposal, "reason", "give a reason, in 1 to 256 bytes of plain text; it is recorded in the ledger")
-	}
-	one, err := m.Storage.Machine(ctx, id)
-	if errors.Is(err, audit.ErrNotFound) {
-		return refusal.New(refusal.NoSuchItem, "id", "there is no service account with this id")
-	}
+	all, err := m.revocable(ctx, by, id, reason)
 	if err != nil {
-		return fmt.Errorf("reading a machine: %w", err)
+		return err
 	}
-	if !one.RevocableBy(by) {
-		return refusal.New(refusal.NotAllowed, "id", "service account %s belongs to %s; only its owner or an administrator can revoke it",
-			one.Name, one.Owner)
+	return m.revoke(ctx, all[0], by, reason, RevokeMachine{ID: all[0].AccountID(), At: m.now(), Account: true})
+}
+
+func (m *Machines) revocable(ctx context.Context, by Principal, id, reason string) (Credentials, error) {
+	if audit.Text(reason, 256) != reason || reason == "" {
+		return nil, refusal.New(refusal.BadProposal, "reason",
+			"give a reason, in 1 to 256 bytes of plain text; it is recorded in the ledger")
 	}
-	_, err = m.Ledger.Append(ctx, one.event("revoked", by, reason), RevokeMachine{ID: id, At: m.now()})
+	all, err := m.credentials(ctx, id)
+	if err != nil {
+		return nil, err
+	}
+	switch one := all[0]; {
+	case one.RevocableBy(by):
+		return all, nil
+	case one.OfOrganisation():
+		return nil, refusal.New(refusal.NotAllowed, "id",
+			"service account %s belongs to the organisation; only an administrator can revoke it", one.Name)
+	default:
+		return nil, refusal.New(refusal.NotAllowed, "id",
+			"service account %s belongs to %s; only its owner or an administrator can revoke it", one.Name, one.Owner)
+	}
+}
+
+func (m *Machines) revoke(ctx context.Context, one Machine, by Principal, reason string, change RevokeMachine) error {
+	_, err := m.Ledger.Append(ctx, one.event("revoked", by, reason), change)
 	if errors.Is(err, audit.ErrConflict) {
 		return refusal.New(refusal.Closed, "id", "service account %s is already revoked", one.Name)
 	}
@@ -445,5 +509,5 @@ func (m *Machines) Revoke(ctx context.Context, by Principal, id, reason string) 
 
 // RevocableBy reports whether someone who manages machines may revoke this one.
 func (one Machine) RevocableBy(p Principal) bool {
-	return p.isAdministrator() || one.Owner == p.Requester()
+	return p.isAdministrator() || !one.OfOrganisation() && one.Owner == p.Requester()
 }

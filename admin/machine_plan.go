@@ -5,14 +5,12 @@ import (
 	"crypto/rand"
 	"crypto/sha256"
 	"encoding/hex"
-	"errors"
 	"fmt"
 	"regexp"
 	"slices"
 	"strings"
 	"time"
 
-	"chancery/audit"
 	"chancery/internal/refusal"
 )
 
@@ -45,18 +43,50 @@ func (p PlannedMachine) Act() string {
 	return act(words...)
 }
 
-// planned returns the machine and its owner, if it can be created.
-func (m *Machines) planned(ctx context.Context, p PlannedMachine) (Machine, Principal, error) {
-	one := Machine{Name: p.Name, Kind: MachineToken, Roles: p.Roles}
-	parts := tokenDigest.FindStringSubmatch(p.Token)
+// CredentialOf returns the credential that recognizes the token with a [TokenDigest]. Errors: *refusal.Error.
+func CredentialOf(digest string) (Machine, error) {
+	one := Machine{Kind: MachineToken}
+	parts := tokenDigest.FindStringSubmatch(digest)
 	if parts != nil {
 		one.ID = parts[1]
 		_, _ = hex.Decode(one.Verifier[:], []byte(parts[2])) // the pattern admits only hex digits
 	}
 	if one.Verifier == [32]byte{} {
-		return one, Principal{}, refusal.New(refusal.BadProposal, "token_digest", "token_digest is not the digest of a new API token")
+		return one, errNotNew
 	}
 	rand.Read(one.Secret[:]) // until the token is first presented
+	return one, nil
+}
+
+var errNotNew = refusal.New(refusal.BadProposal, "token_digest", "token_digest is not the digest of a new API token")
+
+// newCredential is [CredentialOf] for a token whose ID and digest are not in use.
+func (m *Machines) newCredential(ctx context.Context, digest string) (Machine, error) {
+	one, err := CredentialOf(digest)
+	if err != nil {
+		return one, err
+	}
+	all, err := m.List(ctx)
+	if err != nil {
+		return one, err
+	}
+	same, err := m.Storage.Credentials(ctx, one.ID)
+	if err != nil {
+		return one, fmt.Errorf("reading a machine: %w", err)
+	}
+	if len(same) > 0 || slices.ContainsFunc(all, func(o Machine) bool { return o.Subject() == one.Verifier }) {
+		return one, errNotNew
+	}
+	return one, nil
+}
+
+// planned returns the machine and its owner, if it can be created.
+func (m *Machines) planned(ctx context.Context, p PlannedMachine) (Machine, Principal, error) {
+	one, err := m.newCredential(ctx, p.Token)
+	if err != nil {
+		return one, Principal{}, err
+	}
+	one.Name, one.Roles = p.Name, p.Roles
 	owner, err := m.owner(ctx, p.Owner)
 	if err != nil {
 		return one, owner, err
@@ -64,21 +94,7 @@ func (m *Machines) planned(ctx context.Context, p PlannedMachine) (Machine, Prin
 	if owner.Kind == "" {
 		return one, owner, refusal.New(refusal.NotAllowed, "", "only an administrator can create a service account")
 	}
-	if err := m.mayPut(ctx, owner, one, p.Lifetime); err != nil {
-		return one, owner, err
-	}
-	all, err := m.List(ctx)
-	if err != nil {
-		return one, owner, err
-	}
-	_, err = m.Storage.Machine(ctx, one.ID)
-	if err != nil && !errors.Is(err, audit.ErrNotFound) {
-		return one, owner, fmt.Errorf("reading a machine: %w", err)
-	}
-	if err == nil || slices.ContainsFunc(all, func(o Machine) bool { return o.Subject() == one.Verifier }) {
-		return one, owner, refusal.New(refusal.BadProposal, "token_digest", "token_digest is not the digest of a new API token")
-	}
-	return one, owner, nil
+	return one, owner, m.mayPut(ctx, owner, one, p.Lifetime)
 }
 
 // MayCreate refuses a machine that [Machines.Create] would refuse. Errors: *refusal.Error, and those of the storage.

@@ -27,7 +27,8 @@ type RenewedMachine struct {
 	Roles []string `json:"roles"`
 }
 
-// RenewMachine sets a later end with its OpMachine leaf. It is audit.ErrConflict if the machine is revoked or ends later already,
+// RenewMachine gives the account with this ID a later end, with its OpMachine leaf. Its current credential lasts as long, or, if the
+// account renews its own tokens, for one more token's life. It is audit.ErrConflict if the account is revoked or ends later already,
 // or if it had expired and another one has its name.
 type RenewMachine struct {
 	ID          string
@@ -46,7 +47,7 @@ const renewalWindow = 30 * 24 * time.Hour
 
 // Renewed returns the machine as a request for its renewal names it.
 func (one Machine) Renewed() RenewedMachine {
-	r := RenewedMachine{ID: one.ID, Name: one.Name, Owner: one.Owner}
+	r := RenewedMachine{ID: one.AccountID(), Name: one.Name, Owner: one.Owner}
 	for _, a := range one.Roles {
 		r.Roles = append(r.Roles, a.String())
 	}
@@ -56,10 +57,10 @@ func (one Machine) Renewed() RenewedMachine {
 // dueForRenewal reports whether a machine is near its end and still needed. One that may decrypt counts as needed even if it is
 // idle, as it may be the one that restores backups.
 func (one Machine) dueForRenewal(now time.Time) bool {
-	life, left := one.Expires.Sub(one.Created), one.Expires.Sub(now)
+	life, left := one.End().Sub(one.Created), one.End().Sub(now)
 	opens := slices.ContainsFunc(one.Roles, func(a Assignment) bool { return a.Role == Opener })
-	used := one.LastUsed.After(one.Expires.Add(-MaxMachineLife))
-	return life >= renewalWindow && left <= min(renewalWindow, life/3) && (used || opens)
+	used := one.LastUsed.After(one.End().Add(-MaxMachineLife))
+	return one.Replaced.IsZero() && life >= renewalWindow && left <= min(renewalWindow, life/3) && (used || opens)
 }
 
 // DueForRenewal lists the machines whose renewal the server asks for, those that end first at the front.
@@ -89,7 +90,7 @@ func (m *Machines) DueForRenewal(ctx context.Context) (due []Machine, err error)
 			due = append(due, one)
 		}
 	}
-	slices.SortFunc(due, func(a, b Machine) int { return a.Expires.Compare(b.Expires) })
+	slices.SortFunc(due, func(a, b Machine) int { return a.End().Compare(b.End()) })
 	return due, nil
 }
 
@@ -112,7 +113,7 @@ func (m *Machines) MayRenew(ctx context.Context, p RenewMachinesParameters) erro
 		if err != nil {
 			return err
 		}
-		if at := slices.IndexFunc(live, func(o Machine) bool { return o.Name == one.Name && o.ID != one.ID }); at >= 0 {
+		if at := slices.IndexFunc(live, func(o Machine) bool { return o.Name == one.Name && o.AccountID() != one.AccountID() }); at >= 0 {
 			return refusal.New(refusal.Closed, "name",
 				"service account %s already has access, as %s; choose another name, or revoke that first",
 				one.Name, live[at].ID)
@@ -122,28 +123,34 @@ func (m *Machines) MayRenew(ctx context.Context, p RenewMachinesParameters) erro
 	return nil
 }
 
+// described finds the account that a request names, if the request describes it truthfully.
+func (m *Machines) described(ctx context.Context, asked RenewedMachine) (Credentials, error) {
+	all, err := m.credentials(ctx, asked.ID)
+	if err != nil {
+		return nil, err
+	}
+	if is := all[0].Renewed(); is.Name != asked.Name || is.Owner != asked.Owner || !slices.Equal(is.Roles, asked.Roles) {
+		return nil, refusal.New(refusal.NoSuchItem, "id", "there is no service account with this id")
+	}
+	return all, nil
+}
+
 // renewable finds a machine that a renewal would give access until a time.
 func (m *Machines) renewable(ctx context.Context, asked RenewedMachine, until time.Time) (Machine, error) {
-	one, err := m.Storage.Machine(ctx, asked.ID)
-	if err != nil && !errors.Is(err, audit.ErrNotFound) {
-		return one, fmt.Errorf("reading a machine: %w", err)
+	all, err := m.described(ctx, asked)
+	if err != nil {
+		return Machine{}, err
 	}
-	is := one.Renewed()
-	if err != nil || is.Name != asked.Name || is.Owner != asked.Owner || !slices.Equal(is.Roles, asked.Roles) {
-		return one, refusal.New(refusal.NoSuchItem, "id", "there is no service account with this id")
-	}
-	roles, err := m.rolesOf(ctx, one)
-	switch {
-	case err != nil:
-		return one, err
-	case !one.Revoked.IsZero():
+	one := all[0]
+	if !one.Revoked.IsZero() {
 		return one, refusal.New(refusal.Closed, "id", "service account %s is already revoked", one.Name)
-	case len(roles) == 0:
-		return one, refusal.New(refusal.Closed, "id",
-			"the owner of service account %s may no longer grant its roles; create a new one", one.Name)
-	case !until.After(one.Expires):
+	}
+	if err := m.checkOwned(ctx, one); err != nil {
+		return one, err
+	}
+	if !until.After(one.End()) {
 		return one, refusal.New(refusal.Closed, "until", "service account %s already has access until %s",
-			one.Name, one.Expires.Format(time.RFC3339))
+			one.Name, one.End().Format(time.RFC3339))
 	}
 	return one, nil
 }
@@ -178,12 +185,12 @@ func (m *Machines) renew(ctx context.Context, g *Grant, asked RenewedMachine, un
 	if err != nil {
 		return err
 	}
-	if err := g.Spend(RenewMachineAct(one.ID, one.Name, until)); err != nil {
+	if err := g.Spend(RenewMachineAct(asked.ID, one.Name, until)); err != nil {
 		return err
 	}
-	one.Expires = until
+	one.AccountEnds = until
 	f := one.fields("renewed", "officers", "")
 	f.Hash(audit.TagGrant, g.Hash())
-	_, err = m.Ledger.Append(ctx, audit.Event(audit.OpMachine, f), RenewMachine{ID: one.ID, At: m.now(), Expires: until})
+	_, err = m.Ledger.Append(ctx, audit.Event(audit.OpMachine, f), RenewMachine{ID: one.AccountID(), At: m.now(), Expires: until})
 	return err
 }

@@ -38,6 +38,8 @@ const (
 	RotateIssuer     = "rotate-issuer"           // a successor takes the place of a CA: acts.RotationParameters
 	RotateKey        = "rotate-key"              // a key gets new versions, or a schedule for them: keylife.Rotation
 	RenewMachines    = "renew-machines"          // programs keep their access for longer: [RenewMachinesParameters]
+	AdoptAccount     = "adopt-machine"           // a service account belongs to the organisation: [AdoptMachineParameters]
+	RotateAccount    = "rotate-machine"          // such an account gets a new token: [RotateMachineParameters]
 	ConnectProgram   = "connect-program"         // a program gets a key, a policy and a credential: acts.ConnectParameters
 	RevokeMany       = "revoke-certificates"     // many certificates are revoked: [RevokeManyParameters]
 	AdoptIssuer      = "adopt-issuer"            // a CA continues here with its key and certificate: [AdoptIssuerParameters]

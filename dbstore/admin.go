@@ -29,13 +29,18 @@ func (w *adminWriter) applyAdmin(p audit.Projection, at *audit.StoredLeaf) (hand
 	case admin.CloseEnrolment:
 		err = w.closeEnrolment(p, at)
 	case admin.PutMachine:
-		err = w.putMachine(p)
+		err = w.putMachine(p.Machine, p.Created)
 	case admin.RevokeMachine:
-		err = w.tx.cas("UPDATE machine SET revoked = ? WHERE id = ? AND revoked = 0", p.At.Unix(), p.ID)
+		err = w.revokeMachine(p)
 	case admin.RenewMachine:
-		err = w.tx.cas(`UPDATE machine SET expires = ? WHERE id = ? AND revoked = 0 AND expires < ? AND NOT EXISTS
-			(SELECT 1 FROM machine o WHERE o.name = machine.name AND o.id <> machine.id AND o.revoked = 0 AND o.expires > ?)`,
-			p.Expires.Unix(), p.ID, p.Expires.Unix(), p.At.Unix())
+		err = w.renewMachine(p)
+	case admin.RotateMachine:
+		err = w.rotateMachine(p)
+	case admin.RetireCredentials:
+		err = w.retireCredentials(p)
+	case admin.AdoptMachine:
+		err = w.changeAccount("UPDATE machine SET adopted = ? WHERE ? IN (id, account) AND revoked = 0 AND adopted = 0",
+			p.At.Unix(), p.Account)
 	case admin.LearnSecret:
 		_, err = w.tx.exec("UPDATE machine SET secret = ?, verifier = NULL WHERE id = ?", p.Secret[:], p.ID)
 	case admin.TouchMachine:

@@ -82,10 +82,8 @@ func (k cache) forget(p audit.Projection) {
 		k.accounts.Forget(p.ID)
 	case acme.ChangeAccountKey:
 		k.accounts.Forget(p.ID)
-	case admin.RevokeMachine:
-		k.machines.Forget(p.ID)
-	case admin.RenewMachine:
-		k.machines.Forget(p.ID)
+	case admin.RevokeMachine, admin.RenewMachine, admin.RotateMachine, admin.RetireCredentials, admin.AdoptMachine:
+		k.machines.Clear() // they change all credentials of an account
 	case admin.LearnSecret:
 		k.machines.Forget(p.ID)
 	case admin.TouchMachine:

@@ -78,6 +78,8 @@ var arguments = map[string]string{
 	"ca sign":                         "mesh --csr REQUEST --issuer root",
 	"service-account add-certificate": "ci --cert PUB --role signer",
 	"service-account new-token":       "ci --role signer",
+	"service-account adopt":           "ci",
+	"service-account rotate":          "ci",
 	"service-account renew":           "ci",
 	"service-account revoke":          "4f2a9c07d1e35b68 --reason x | ci --reason x",
 	"notices test":                    "ops", "people accept": "4f2a9c07d1e35b68", "people add": "dan --public PUB --role signer",

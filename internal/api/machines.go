@@ -18,6 +18,12 @@ type Machine struct {
 	LastUsed *time.Time        `json:"last_used"`       // to the minute; null: never
 	Revoked  *time.Time        `json:"revoked"`         // null: not
 	Token    string            `json:"token,omitempty"` // only when created
+
+	Account       string     `json:"account"`                 // the ID that stays when the credential is replaced
+	AccountEnds   time.Time  `json:"account_ends"`            // Expires is the end of this credential
+	TokenLifetime int64      `json:"token_lifetime,omitzero"` // seconds, if the account renews its own tokens
+	Replaced      *time.Time `json:"replaced,omitempty"`
+	Organisation  bool       `json:"organisation"`
 }
 
 // MachineList is the response to GET /api/v1/machines.
@@ -31,6 +37,26 @@ type MachineRequest struct {
 	Roles       []string `json:"roles"`       // e.g. "signer,key=release"
 	Lifetime    int64    `json:"lifetime"`    // seconds
 	Certificate string   `json:"certificate"` // PEM, or DER in base64: a client certificate of this CA; "": a token is made
+
+	TokenLifetime int64 `json:"token_lifetime,omitzero"` // seconds; the account renews its own tokens, which last this long
+}
+
+// OwnTokenRequest is the body of POST /api/v1/token/renew.
+type OwnTokenRequest struct {
+	Overlap *int64 `json:"overlap,omitempty"` // seconds for which the old credential keeps working; nil: a day
+}
+
+// RotationRequest is the body of POST /api/v1/machines/{id}/rotate.
+type RotationRequest struct {
+	OwnTokenRequest
+	TokenLifetime int64  `json:"token_lifetime,omitzero"` // as in [MachineRequest]; 0: as before
+	Certificate   string `json:"certificate,omitempty"`   // as in [MachineRequest]
+}
+
+// MachineRevocation is the body of POST /api/v1/machines/{id}/revoke.
+type MachineRevocation struct {
+	Reason   string `json:"reason"`
+	Replaced bool   `json:"replaced,omitzero"` // only the credential that was replaced
 }
 
 // Whoami is the response to GET /api/v1/whoami.

@@ -86,7 +86,7 @@ func (p *past) incidents() []incident {
 	all := []incident{
 		p.rotation, p.rotation, p.rotation, p.decryptKey, p.signingKey, p.importedKey, p.denial, p.newIssuer,
 		p.disabling(), p.destruction(), p.machineRevoked(), p.accountDeactivated(), p.bindingRevoked(), p.compromise(), p.leaving(),
-		p.joining, p.responder, p.secretKey,
+		p.joining, p.responder, p.secretKey, p.tokenRenewedThenRevoked(), p.handOver(),
 	}
 	p.random.Shuffle(len(all), func(i, j int) { all[i], all[j] = all[j], all[i] })
 	return all
@@ -194,6 +194,40 @@ func (p *past) machineRevoked() incident {
 		return func(s *site.KMS) {
 			at(leaked, s).Fails("InvalidSignature", "Encrypt", site.ToEncrypt)
 			at(leaked, s).Fails("403", "transit/encrypt/orders", members{"plaintext": ""})
+		}
+	}
+}
+
+// tokenRenewedThenRevoked revokes an account by a token that an older database does not know.
+func (p *past) tokenRenewedThenRevoked() incident {
+	file := filepath.Join(p.T.TempDir(), "token")
+	p.Command(0, "machine", "new-token", "stolen", "--role", "sealer", "--token-lifetime", "48h", "--out", file)
+	first := p.TempFile("first.token", p.ReadFile(file))
+	return func(on *site.KMS) check {
+		on.Command(0, "machine", "renew-token", "--token-file", file)
+		on.Command(0, "machine", "revoke", strings.Split(p.ReadFile(file), "_")[1], "--reason", "the token leaked")
+		return func(s *site.KMS) {
+			s.Command(4, "whoami", "--token-file", first)
+			s.Command(4, "whoami", "--token-file", file)
+		}
+	}
+}
+
+// handOver has the owner replace a token, and then the officers adopt the account and give it a third.
+func (p *past) handOver() incident {
+	dir := p.T.TempDir()
+	p.Command(0, "machine", "new-token", "ours", "--role", "sealer", "--out", filepath.Join(dir, "1"))
+	return func(on *site.KMS) check {
+		on.Command(0, "machine", "rotate", "ours", "--overlap", "0s", "--out", filepath.Join(dir, "2"))
+		on.Decided("machine", "adopt", "ours")
+		on.Decided("machine", "rotate", "ours", "--overlap", "0s", "--out", filepath.Join(dir, "3"))
+		return func(s *site.KMS) {
+			s.Command(4, "whoami", "--token-file", filepath.Join(dir, "1"))
+			s.Command(4, "whoami", "--token-file", filepath.Join(dir, "2"))
+			s.Command(0, "whoami", "--token-file", filepath.Join(dir, "3"))
+			if list := s.Command(0, "machine", "list"); !strings.Contains(list, "the organisation's") {
+				s.T.Errorf("no account belongs to the organisation:\n%s", list)
+			}
 		}
 	}
 }

@@ -283,6 +283,23 @@ func (p *past) accessThings() []thing {
 		},
 		missed: unmissed, restored: true, exported: "service-accounts.jsonl",
 	}, {
+		kind: "account of the organisation", covers: []string{"service accounts"},
+		create: func(name string) {
+			first := filepath.Join(dir, name+".first")
+			p.Command(0, "machine", "new-token", "our-"+name, "--role", "signer", "--lifetime", "8760h", "--out", first)
+			p.Decided("machine", "adopt", "our-"+name)
+			p.Decided("machine", "rotate", "our-"+name, "--overlap", "0s", "--out", filepath.Join(dir, name+".voted"))
+			p.Command(4, "whoami", "--token-file", first)
+		},
+		works: func(on *site.KMS, name string) error {
+			return try(on, "whoami", "--token-file", filepath.Join(dir, name+".voted"))
+		},
+		doomed: []string{"machine", "adopt", "our-kept"},
+		ends:   "credential-ends our-kept",
+		stop:   func() { p.Command(0, "machine", "revoke", "our-gone", "--reason", "leaked") },
+		missed: unmissed, restored: true, exported: "service-accounts.jsonl",
+		id: map[string]string{"kept": "our-kept", "gone": "our-gone"},
+	}, {
 		kind: "person", covers: []string{"people", "ends of enrolment links"},
 		create: func(name string) {
 			p.Decided("officer", "add", name, "--public", newOfficer(p.Site, name), "--role", "crypto-officer")

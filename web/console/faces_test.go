@@ -8,8 +8,10 @@ import (
 	"strings"
 	"testing"
 
+	"chancery/internal/ops/acts"
 	. "chancery/test/kit/consoletest"
 	"chancery/web/console"
+	"chancery/web/console/approvals"
 	"chancery/web/console/kit"
 	"chancery/web/console/ledger"
 	"chancery/web/console/machines"
@@ -20,7 +22,8 @@ func TestFaces(t *testing.T) {
 	f := NewFixture(t)
 	cfg := console.Config{Sessions: &kit.Sessions{Store: f.Sessions, Rosters: f.Board.Rosters}, PublicURL: f.Backend.PublicURL,
 		Now: f.Clock}
-	c, err := console.New(cfg, &machines.Pages{Machines: f.Machines, Keys: f.Cluster.Keys})
+	drafts := &approvals.Drafts{Board: f.Board, Acts: acts.Derive}
+	c, err := console.New(cfg, &machines.Pages{Machines: f.Machines, Keys: f.Cluster.Keys, Drafts: drafts})
 	if err != nil {
 		t.Fatal(err)
 	}

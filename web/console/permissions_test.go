@@ -160,7 +160,7 @@ func TestAttack_WEB_12_StepUp(t *testing.T) {
 			}
 		}
 	}
-	if n != 31 {
+	if n != 32 {
 		t.Errorf("%d routes are dangerous", n)
 	}
 	if len(f.CA.Revocations())+len(f.Board.Cancelled) != 0 || f.Enrolments.Items[0].State != admin.EnrolmentOpen ||
@@ -192,6 +192,7 @@ func TestAttack_WEB_19_People(t *testing.T) {
 		for _, path := range []string{
 			"/console/approvals?tab=history", "/console/approvals/" + p.ID, "/console/officers", "/console/machines",
 			"/console/officers/enrolments/00112233445566aa/withdraw", "/console/machines/" + f.Machines.Items[0].ID + "/revoke",
+			"/console/machines/" + f.Machines.Items[0].ID + "/rotate", "/console/machines/" + f.Machines.Items[0].ID + "/adopt",
 			"/console/officers/roles?" + Form("name", s),
 		} {
 			w := v.Get(path)

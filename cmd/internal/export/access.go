@@ -40,6 +40,11 @@ type (
 		Created time.Time         `json:"created"`
 		Expires time.Time         `json:"expires"`
 		Revoked time.Time         `json:"revoked,omitzero"`
+
+		Credential  string    `json:"credential"`
+		AccountEnds time.Time `json:"account_ends"`
+		Replaced    time.Time `json:"replaced,omitzero"`
+		Adopted     time.Time `json:"adopted,omitzero"`
 	}
 	exportedLogin struct {
 		ID      string    `json:"id"`
@@ -104,7 +109,10 @@ func (l *fullExport) credentials(ctx context.Context) error {
 		return err
 	}
 	err = writeLines(l.x, "service-accounts.jsonl", machines, func(m admin.Machine) exportedMachine {
-		return exportedMachine{RenewedMachine: m.Renewed(), Kind: m.Kind, Created: m.Created, Expires: m.Expires, Revoked: m.Revoked}
+		return exportedMachine{
+			RenewedMachine: m.Renewed(), Kind: m.Kind, Created: m.Created, Expires: m.Expires, Revoked: m.Revoked,
+			Credential: m.ID, AccountEnds: m.End(), Replaced: m.Replaced, Adopted: m.Adopted,
+		}
 	})
 	if err != nil {
 		return err

@@ -143,7 +143,7 @@ func (s *server) consoleFaces(f *services, views certificates.SavedViews) []cons
 		&ledger.Pages{Ledger: entries, Keys: keyLife(s).List, Members: s.hsm.Members, Replacement: s.ledgerView().replacement},
 		&approvals.Pages{Board: f.board, Expiring: s.db.Admin().ProposalsExpiring, Drafts: drafts, Ledger: entries},
 		&officers.Pages{Ledger: entries, Rosters: f.board.Rosters, Enrolments: f.enrolments, Drafts: drafts},
-		&machines.Pages{Machines: f.machines, Keys: s.hsm.Keys},
+		&machines.Pages{Machines: f.machines, Keys: s.hsm.Keys, Drafts: drafts},
 		&connect.Pages{Planner: s.connections, Keys: s.hsm.Keys, Request: f.board.Show, Drafts: drafts},
 		&use.Pages{Signer: s.files, Cipher: s.sealer, Keys: s.hsm.Keys},
 		&settings.Pages{Service: s.service(), Health: s.health.Report, Targets: s.cfg.NoticeSummaries()},

@@ -105,7 +105,7 @@ func (s *server) newEdge(ctx context.Context, f *services, pages http.Handler) (
 		&approvals.Face{Board: f.board, Key: keyLife(s).Find},
 		&connect.Face{Service: s.connections, Site: s.shell(f.landing).Site(), Request: f.board.Show},
 		&officers.Face{Board: f.board, Enrolments: f.enrolments},
-		&machines.Face{Inventory: s.authority.Inventory, Machines: f.machines, Workloads: workloads},
+		&machines.Face{Inventory: s.authority.Inventory, Machines: f.machines, Rotations: f.machines, Workloads: workloads},
 		&logins.Face{Logins: f.logins},
 		&settings.Face{TestNotice: s.outbound.notices.Try, Settings: s.service().Settings, Status: s.health.status},
 		&repository.Face{Registry: s.authority.Registry, Publisher: s.authority.Publisher, Responder: f.ocsp, Keyless: s.keyless},

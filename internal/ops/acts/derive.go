@@ -63,6 +63,10 @@ func Derive(action string, parameters []byte) ([]string, error) {
 		return keyRotationActs(parameters)
 	case admin.RenewMachines:
 		return machineActs(parameters)
+	case admin.AdoptAccount:
+		return actOf[admin.AdoptMachineParameters](parameters)
+	case admin.RotateAccount:
+		return actOf[admin.RotateMachineParameters](parameters)
 	case admin.ConnectProgram:
 		p, err := DecodeParameters[ConnectParameters](parameters)
 		if err != nil {

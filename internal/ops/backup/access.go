@@ -54,6 +54,12 @@ type manifestMachine struct {
 	Created time.Time          `json:"created"`
 	Expires time.Time          `json:"expires"`
 
+	Account     string    `json:"account,omitempty"`
+	AccountEnds time.Time `json:"account_ends,omitzero"`
+	TokenLife   int64     `json:"token_lifetime_seconds,omitzero"`
+	Replaced    time.Time `json:"replaced,omitzero"`
+	Adopted     time.Time `json:"adopted,omitzero"`
+
 	Digest []byte `json:"digest,omitempty"` // of a token: admin.Machine.Subject
 	Sealed []byte `json:"sealed,omitempty"` // of a token: admin.Machine.Secret, if there is a pepper
 	SPKI   []byte `json:"spki_sha256,omitempty"`
@@ -114,6 +120,10 @@ func (a Access) machines(ctx context.Context, at time.Time) (out []manifestMachi
 	for _, one := range live {
 		m := manifestMachine{
 			ID: one.ID, Name: one.Name, Kind: one.Kind, Roles: one.Roles, Owner: one.Owner, Created: one.Created, Expires: one.Expires,
+			Account: one.Account, TokenLife: int64(one.TokenLife / time.Second), Replaced: one.Replaced, Adopted: one.Adopted,
+		}
+		if one.End().After(one.Expires) {
+			m.AccountEnds = one.End()
 		}
 		if one.Kind == admin.MachineCertificate {
 			m.SPKI, m.Issuer = one.Secret[:], one.Issuer[:]
@@ -210,7 +220,11 @@ func (m *Manifest) RestoreAccounts(ctx context.Context, ledger *audit.Ledger, pe
 }
 
 func (m manifestMachine) restored(seal cipher.AEAD) admin.Machine {
-	one := admin.Machine{ID: m.ID, Name: m.Name, Kind: m.Kind, Roles: m.Roles, Owner: m.Owner, Created: m.Created, Expires: m.Expires}
+	one := admin.Machine{
+		ID: m.ID, Name: m.Name, Kind: m.Kind, Roles: m.Roles, Owner: m.Owner, Created: m.Created, Expires: m.Expires,
+		Account: m.Account, AccountEnds: m.AccountEnds, TokenLife: time.Duration(m.TokenLife) * time.Second, Replaced: m.Replaced,
+		Adopted: m.Adopted,
+	}
 	if m.Kind == admin.MachineCertificate {
 		one.Secret, one.Issuer = [32]byte(m.SPKI), [32]byte(m.Issuer)
 		return one

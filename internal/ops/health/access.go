@@ -15,6 +15,9 @@ var (
 	HTTPSEnds      = &Kind{Name: "https-certificate", Job: Access, Event: notices.ServerProblem, NoticeSubject: "certificate of {node}"}
 	CredentialEnds = &Kind{Name: "credential-ends", Job: Access, Event: notices.MachineExpiring}
 	Ownerless      = &Kind{Name: "credential-ownerless", Job: Access, Event: notices.MachineStopped}
+	Superseded     = &Kind{
+		Name: "credential-replaced", Job: Access, Event: notices.MachineExpiring, NoticeSubject: "old credential of {subject}",
+	}
 
 	ClientCertificate = &Kind{
 		Name: "client-certificate", Job: Access, Event: notices.MachineExpiring, NoticeSubject: "certificate of {subject}",
@@ -63,25 +66,29 @@ func (j *judge) https() {
 func (j *judge) credentials() {
 	newest := map[string]time.Time{}
 	for _, m := range j.Machines {
-		if m.Expires.After(newest[m.Name]) {
+		if m.Replaced.IsZero() && m.Expires.After(newest[m.Name]) {
 			newest[m.Name] = m.Expires
 		}
 	}
 	valid := 0
 	for _, m := range j.Machines {
 		f := Finding{Kind: CredentialEnds, Severity: Warning, Subject: m.Name, Ends: m.Expires, Cure: j.credentialCure(m)}
+		if !m.Replaced.IsZero() {
+			j.superseded(m)
+			continue
+		}
 		if j.Ownerless[m.ID] {
 			j.ownerless(m)
 			continue
 		}
-		life := m.Expires.Sub(m.Created)
+		life := cmp.Or(m.TokenLife, m.Expires.Sub(m.Created))
 		if j.Now.Before(m.Expires) {
 			valid++
 			j.addEnd(End{Kind: EndOfCredential, Name: m.Name, At: m.Expires})
 			j.clientCertificate(m)
 		}
 		switch {
-		case m.Expires.Before(newest[m.Name]), life <= day: // replaced, or made for one task
+		case m.Expires.Before(newest[m.Name]), m.End().Sub(m.Created) <= day: // replaced, or made for one task
 			continue
 		case !j.within(min(Horizon, life/3), m.Expires):
 			continue
@@ -118,7 +125,28 @@ func (j *judge) clientCertificate(m admin.Machine) {
 	})
 }
 
+// superseded reports a program that has not taken up its new credential. If nobody gave it one, somebody else has renewed its token.
+func (j *judge) superseded(old admin.Machine) {
+	at := slices.IndexFunc(j.Machines, func(m admin.Machine) bool { return m.AccountID() == old.AccountID() && m.Replaced.IsZero() })
+	untouched := at < 0 || j.Machines[at].LastUsed.IsZero()
+	halfway := old.Replaced.Add(max(old.Expires.Sub(old.Replaced)/2, time.Minute))
+	forgotten := untouched && !old.LastUsed.IsZero() && j.Now.After(halfway)
+	if !forgotten && !old.LastUsed.After(halfway) {
+		return
+	}
+	j.add(Finding{
+		Kind: Superseded, Severity: Warning, Subject: old.Name, Ends: old.Expires,
+		Text: say("The program %s has not switched to its new credential, and its old one works only until %s",
+			old.Name, date(old.Expires)),
+		Cure: say("Switch it, or revoke the account if you did not ask for the new one. After switching: %s",
+			"chancery service-account revoke "+old.Name+" --replaced --reason TEXT"),
+	})
+}
+
 func (j *judge) credentialCure(m admin.Machine) string {
+	if m.Expires.Before(m.End()) { // it has not renewed its own token
+		return "chancery service-account rotate " + m.Name
+	}
 	vote := j.waitingRequest(func(n successors.Need) bool { return slices.Contains(n.Machines, m.Name) })
 	return cmp.Or(vote, "chancery service-account renew "+m.Name)
 }
@@ -129,7 +157,8 @@ func (j *judge) ownerless(m admin.Machine) {
 		j.add(Finding{
 			Kind: Ownerless, Severity: Warning, Subject: m.Name,
 			Text: say("The program %s has lost access, because its owner %s may no longer give it", m.Name, m.Owner),
-			Cure: say("Give it a new credential, then: %s", "chancery service-account revoke "+m.ID+" --reason TEXT"),
+			Cure: say("Keep it with %s, or give it a new credential, then: %s",
+				"chancery service-account adopt "+m.Name, "chancery service-account revoke "+m.ID+" --reason TEXT"),
 		})
 	}
 }

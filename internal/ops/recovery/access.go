@@ -10,7 +10,6 @@ import (
 	"chancery/admin"
 	"chancery/audit"
 	"chancery/ca"
-	"chancery/internal/ops/acts"
 )
 
 // credential is access that an administrator gave in the lost time. No officer signed for it, so it does not come back.
@@ -28,59 +27,6 @@ func (r *run) reportUnsigned() {
 	if r.lost.StillHeld > 0 {
 		r.notBack("the release of %d certificates; they stay on hold: chancery cert release", r.lost.StillHeld)
 	}
-}
-
-func (r *run) machine(e *entry) (change, error) {
-	if e.has(audit.TagGrant) {
-		return r.renewedMachine(e)
-	}
-	if row, ok := rowOf[admin.PutMachine](e); ok {
-		r.unsigned = append(r.unsigned, credential{row.ID, "service account " + row.Name})
-		return change{}, errNothing
-	}
-	row, _ := rowOf[admin.RevokeMachine](e)
-	r.ended(row.ID)
-	m, err := r.db.Admin.Machine(r.ctx, audit.Text(row.ID, 64))
-	if errors.Is(err, audit.ErrNotFound) {
-		return change{}, errNothing
-	}
-	if err != nil {
-		return change{}, errors.Join(audit.ErrUnavailable, err)
-	}
-	return change{
-		rows:     rows{admin.RevokeMachine{ID: m.ID, At: notBeforeEpoch(e.Time)}},
-		says:     fmt.Sprintf("service account %s (%s) is revoked", m.Name, m.ID),
-		optional: true,
-	}, nil
-}
-
-// renewedMachine repeats a renewal from the parameters that the officers signed.
-func (r *run) renewedMachine(e *entry) (change, error) {
-	q, err := r.granted(e)
-	if err != nil {
-		return change{}, err
-	}
-	p, err := acts.DecodeParameters[admin.RenewMachinesParameters](q.Parameters)
-	if err != nil {
-		return change{}, errMismatch
-	}
-	if until, _ := e.Uint(audit.TagExpires); int64(until) != p.Until.Unix() {
-		return change{}, errMismatch
-	}
-	for _, asked := range p.Machines {
-		m, err := r.db.Admin.Machine(r.ctx, asked.ID)
-		if err != nil && !errors.Is(err, audit.ErrNotFound) {
-			return change{}, errors.Join(audit.ErrUnavailable, err)
-		}
-		if err == nil && m.Subject() == e.digest(audit.TagSubject) && q.allows(admin.RenewMachineAct(m.ID, m.Name, p.Until)) {
-			return change{
-				rows:     rows{admin.RenewMachine{ID: m.ID, At: e.Time, Expires: p.Until}},
-				says:     fmt.Sprintf("service account %s (%s) is renewed until %s", m.Name, m.ID, p.Until.UTC().Format(time.DateOnly)),
-				optional: true,
-			}, nil
-		}
-	}
-	return change{}, errNothing // it was created in the lost time too
 }
 
 // notBeforeEpoch keeps a time from being stored as 0, which means that nothing was revoked.

@@ -85,8 +85,9 @@ var Kinds = []Kind{
 	},
 	{
 		What: "service accounts", Recovery: Returns, Restore: Returns,
-		Ops:  ops{audit.OpMachine},
-		Rows: rows{admin.PutMachine{}, admin.RevokeMachine{}, admin.RenewMachine{}},
+		Ops: ops{audit.OpMachine},
+		Rows: rows{admin.PutMachine{}, admin.RevokeMachine{}, admin.RenewMachine{}, admin.RotateMachine{},
+			admin.RetireCredentials{}, admin.AdoptMachine{}},
 	},
 	{
 		What: "ends of ACME accounts and their keys", Recovery: Returns, Restore: Returns,
@@ -224,5 +225,9 @@ var journaled = []rowFormat{
 	partOf("machine", func(p admin.PutMachine) admin.PutMachine {
 		return admin.PutMachine{Machine: admin.Machine{ID: p.ID, Name: p.Name}}
 	}),
+	partOf("machine-rotated", func(p admin.RotateMachine) admin.RotateMachine {
+		return admin.RotateMachine{To: admin.Machine{ID: p.To.ID}, Retire: p.Retire}
+	}),
+	rowAs[admin.RenewMachine]("machine-renewed"),
 	partOf("binding", func(p acme.PutBinding) acme.PutBinding { return acme.PutBinding{Binding: acme.Binding{ID: p.ID}} }),
 }

@@ -27,7 +27,7 @@ type Database struct {
 		admin.Storage
 		audit.LastingReader
 		ProposalOfGrant(ctx context.Context, grant [32]byte) (id string, err error)
-		Machine(ctx context.Context, id string) (admin.Machine, error)
+		Credentials(ctx context.Context, id string) (admin.Credentials, error)
 	}
 	Cluster interface {
 		Keys(ctx context.Context) ([]record.KeyRecord, error)

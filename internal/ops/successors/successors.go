@@ -212,7 +212,7 @@ func (s *Service) find(ctx context.Context) (needs []Need, err error) {
 	if len(machines) == 0 {
 		return needs, nil
 	}
-	n := Need{Ends: machines[0].Expires, action: admin.RenewMachines}
+	n := Need{Ends: machines[0].End(), action: admin.RenewMachines}
 	p := admin.RenewMachinesParameters{Until: time.Now().UTC().Truncate(time.Second).AddDate(0, 0, 365)}
 	for _, m := range machines[:min(len(machines), admin.MaxRenewed)] {
 		n.Machines = append(n.Machines, m.Name)

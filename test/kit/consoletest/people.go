@@ -341,6 +341,23 @@ func (m *fakeMachines) NewToken(
 	return "chy_" + one.ID + "_secret", one, nil
 }
 
+func (m *fakeMachines) NewRenewableToken(
+	ctx context.Context, by admin.Principal, name string, roles []admin.Assignment, lifetime, _ time.Duration,
+) (string, admin.Machine, error) {
+	return m.NewToken(ctx, by, name, roles, lifetime)
+}
+
+func (m *fakeMachines) RotateToken(_ context.Context, _ admin.Principal, _ string, how admin.Rotation) (string, admin.Machine, error) {
+	if err := how.Check(); err != nil {
+		return "", admin.Machine{}, err
+	}
+	return "chy_next_secret", m.Items[0], nil
+}
+
+func (m *fakeMachines) EndOverlap(context.Context, admin.Principal, string, string) error {
+	return &refusal.Error{Code: refusal.Closed, Detail: "it has no replaced credential"}
+}
+
 func (m *fakeMachines) Revoke(_ context.Context, by admin.Principal, id, reason string) error {
 	for i := range m.Items {
 		if m.Items[i].ID == id {

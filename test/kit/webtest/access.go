@@ -51,8 +51,8 @@ func (m FakeMachines) List(context.Context) ([]admin.Machine, error) {
 	return []admin.Machine{fakeMachine()}, *m.fail
 }
 
-func (m FakeMachines) NewToken(
-	_ context.Context, _ admin.Principal, name string, roles []admin.Assignment, _ time.Duration,
+func (m FakeMachines) NewRenewableToken(
+	_ context.Context, _ admin.Principal, name string, roles []admin.Assignment, _, _ time.Duration,
 ) (string, admin.Machine, error) {
 	one := fakeMachine()
 	one.Name, one.Roles = name, roles
@@ -109,4 +109,22 @@ func (f *Fixture) BodyOf(path string) string {
 		return b
 	}
 	return "{}"
+}
+
+func (m FakeMachines) EndOverlap(ctx context.Context, by admin.Principal, id, reason string) error {
+	return m.Revoke(ctx, by, id, reason)
+}
+
+func (m FakeMachines) RotateToken(ctx context.Context, by admin.Principal, id string, _ admin.Rotation) (string, admin.Machine, error) {
+	return "chy_next", fakeMachine(), m.Revoke(ctx, by, id, "")
+}
+
+func (m FakeMachines) RotateCertificate(
+	ctx context.Context, by admin.Principal, id string, _, _ [32]byte, _ admin.Rotation,
+) (admin.Machine, error) {
+	return fakeMachine(), m.Revoke(ctx, by, id, "")
+}
+
+func (m FakeMachines) RenewOwnToken(context.Context, string, time.Duration) (string, admin.Machine, error) {
+	return "chy_next", fakeMachine(), *m.fail
 }

@@ -188,7 +188,10 @@ func (p Parts) NewServer() (*web.Server, error) {
 		&connect.Face{Service: fakesealing.Planner{}, Request: fakesealing.Connection},
 		&officers.Face{Board: p.Approvals, Enrolments: p.Officers},
 		&logins.Face{Logins: terminals},
-		&machines.Face{Inventory: role[machines.Inventory](p.CA), Machines: p.Machines, Workloads: p.Workloads},
+		&machines.Face{
+			Inventory: role[machines.Inventory](p.CA), Machines: p.Machines, Rotations: role[machines.Rotations](p.Machines),
+			Workloads: p.Workloads,
+		},
 		&settings.Face{TestNotice: p.TestNotice, Settings: p.Settings, Status: p.Status},
 		&repository.Face{
 			Registry:  role[repository.Registry](p.CA),

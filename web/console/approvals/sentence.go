@@ -98,7 +98,7 @@ func outcome(ctx context.Context, v *kit.View, a *admin.Approval) (kit.Outcome, 
 		link(admin.ReadCertificates, v.Lang.Text("nav.cas"), urls.CAs.List())
 	case admin.ChangeRoster:
 		link(admin.ReadOfficers, v.Lang.Text("nav.officers"), urls.Officers.List())
-	case admin.RenewMachines:
+	case admin.RenewMachines, admin.AdoptAccount, admin.RotateAccount:
 		link(admin.ReadMachines, v.Lang.Text("nav.machines"), urls.Machines.List())
 	case admin.IssueCertificate:
 		link(admin.ReadCertificates, t.thing(), urls.Certificates.Show(result.Serial))

@@ -143,7 +143,7 @@ func (pg *Pages) principals(ctx context.Context, v *kit.View) (all []admin.Princ
 			return nil, false, err
 		}
 		for _, m := range machines {
-			if m.Revoked.IsZero() && m.Expires.After(v.Now) {
+			if m.IsCurrent(v.Now) {
 				all = append(all, admin.Principal{
 					Kind: admin.ByMachine, Name: m.Name, Owner: m.Owner, Assignments: m.Roles, Expires: m.Expires,
 				})

@@ -9,6 +9,7 @@ import (
 
 	"chancery/admin"
 	"chancery/hsmstore"
+	"chancery/web/console/approvals"
 	"chancery/web/console/kit"
 	"chancery/web/console/officers"
 	"chancery/web/console/urls"
@@ -23,18 +24,21 @@ var bundle = kit.NewBundle(files, officers.Bundle)
 // *refusal.Error, and the sentinels of audit.
 type Registry interface {
 	List(ctx context.Context) ([]admin.Machine, error)
-	// NewToken makes a token, which is shown only once.
-	NewToken(
-		ctx context.Context, by admin.Principal, name string, roles []admin.Assignment, lifetime time.Duration,
+	// NewRenewableToken and RotateToken make a token, which is shown only once.
+	NewRenewableToken(
+		ctx context.Context, by admin.Principal, name string, roles []admin.Assignment, lifetime, tokenLife time.Duration,
 	) (token string, m admin.Machine, err error)
-	// Revoke ends a machine's access at once.
+	RotateToken(ctx context.Context, by admin.Principal, id string, how admin.Rotation) (token string, m admin.Machine, err error)
+	// Revoke ends an account's access at once, and EndOverlap that of its replaced credential.
 	Revoke(ctx context.Context, by admin.Principal, id, reason string) error
+	EndOverlap(ctx context.Context, by admin.Principal, id, reason string) error
 }
 
 // Pages is this face of the console.
 type Pages struct {
 	Machines Registry
 	Keys     func() []hsmstore.KeyInfo
+	Drafts   *approvals.Drafts
 }
 
 // Table returns what the face adds to the console.
@@ -45,11 +49,19 @@ func (pg *Pages) Table() kit.Table {
 			{Path: "/console/machines", Permission: admin.ReadMachines, Get: pg.list},
 			{
 				Path: "/console/machines/new", Permission: admin.ManageMachines, StepUp: true,
-				Get: pg.newMachinePage, Post: pg.newMachine, Fields: officers.RoleFields("name", "days"),
+				Get: pg.newMachinePage, Post: pg.newMachine, Fields: officers.RoleFields("name", "days", "token_days"),
+			},
+			{
+				Path: "/console/machines/{id}/rotate", Permission: admin.ManageMachines, StepUp: true,
+				Get: pg.rotatePage, Post: pg.rotate, Fields: []string{"overlap", "token_days", "token_digest", "reason"},
+			},
+			{
+				Path: "/console/machines/{id}/adopt", Permission: admin.Propose,
+				Get: pg.adoptPage, Post: pg.adopt, Fields: []string{"reason"},
 			},
 			{
 				Path: "/console/machines/{id}/revoke", Permission: admin.ManageMachines, StepUp: true,
-				Get: pg.revokeMachinePage, Post: pg.revokeMachine, Fields: []string{"reason"},
+				Get: pg.revokeMachinePage, Post: pg.revokeMachine, Fields: []string{"reason", "replaced"},
 			},
 			{
 				Path: "/console/machines/revoke", Permission: admin.ManageMachines, StepUp: true,

@@ -33,6 +33,13 @@ type machineRow struct {
 	LastUsed  kit.Timestamp
 	State     kit.Badge
 	MayRevoke bool
+
+	Account   string        // its ID, which links use, since a credential may be replaced at any time
+	Ends      kit.Timestamp // of an account that renews its own tokens
+	Renews    bool
+	Replaced  bool
+	MayRotate bool
+	MayAdopt  bool
 }
 
 func newMachineRow(v *kit.View, m admin.Machine) machineRow {
@@ -44,6 +51,12 @@ func newMachineRow(v *kit.View, m admin.Machine) machineRow {
 		Created:  v.Timestamp(m.Created),
 		Expires:  v.Timestamp(m.Expires),
 		LastUsed: v.Timestamp(m.LastUsed),
+		Account:  m.AccountID(),
+		Ends:     v.Timestamp(m.End()),
+		Replaced: !m.Replaced.IsZero(),
+	}
+	if m.OfOrganisation() {
+		row.Owner = kit.Untrusted(v.Lang.Text("machine.organisation", row.Owner))
 	}
 	for _, a := range m.Roles {
 		row.Roles = append(row.Roles, v.RoleText(a))
@@ -53,8 +66,19 @@ func newMachineRow(v *kit.View, m admin.Machine) machineRow {
 		row.State = v.Badge("bad", "state.revoked")
 	case !m.Expires.After(v.Now):
 		row.State = v.Badge("idle", "state.expired")
+	case row.Replaced:
+		row.State = v.Badge("warn", "machine.replaced")
 	default:
-		row.State, row.MayRevoke = v.Badge("ok", "state.valid"), m.RevocableBy(v.Session.Principal)
+		row.State = v.Badge("ok", "state.valid")
+	}
+	who := v.Session.Principal
+	row.MayRevoke = m.HasAccess(v.Now) && m.RevocableBy(who)
+	if !row.Replaced && m.Revoked.IsZero() && m.End().After(v.Now) {
+		mayAsk := who.May(admin.Propose, admin.Resource{})
+		row.Renews = m.TokenLife > 0
+		row.MayRevoke = m.RevocableBy(who)
+		row.MayRotate = m.RotatableBy(who) || m.OfOrganisation() && mayAsk
+		row.MayAdopt = !m.OfOrganisation() && mayAsk
 	}
 	return row
 }
@@ -77,13 +101,14 @@ func (pg *Pages) list(w http.ResponseWriter, r *kit.Request) error {
 
 // newMachineData is the page that creates a token.
 type newMachineData struct {
-	Name    string
-	Days    string
-	Roles   officers.RolesForm
-	Problem kit.Untrusted
-	Token   string // once it is made
-	Machine machineRow
-	Panes   []kit.Pane
+	Name      string
+	Days      string
+	TokenDays string
+	Roles     officers.RolesForm
+	Problem   kit.Untrusted
+	Token     string // once it is made
+	Machine   machineRow
+	Panes     []kit.Pane
 }
 
 // newMachinePage is GET /console/machines/new.
@@ -99,6 +124,7 @@ func (pg *Pages) newMachine(w http.ResponseWriter, r *kit.Request) error {
 	defer cancel()
 	v := r.View("machines", "newmachine.title", nil)
 	d := newMachineData{Name: strings.TrimSpace(r.Fields.Get("name")), Days: strings.TrimSpace(r.Fields.Get("days"))}
+	d.TokenDays = r.Fields.Get("token_days")
 	roles, err := officers.ParseRoles(r)
 	d.Roles = officers.NewRolesForm(v, roles)
 	days, err2 := strconv.Atoi(d.Days)
@@ -113,7 +139,8 @@ func (pg *Pages) newMachine(w http.ResponseWriter, r *kit.Request) error {
 	}
 	if err == nil {
 		var m admin.Machine
-		d.Token, m, err = pg.Machines.NewToken(ctx, r.Session.Principal, d.Name, roles, time.Duration(days)*24*time.Hour)
+		d.Token, m, err = pg.Machines.NewRenewableToken(ctx, r.Session.Principal, d.Name, roles,
+			time.Duration(days)*24*time.Hour, duration(d.TokenDays, 24*time.Hour))
 		var denial *refusal.Error
 		if err != nil && !errors.As(err, &denial) {
 			return err
@@ -163,13 +190,13 @@ func (pg *Pages) lines(v *kit.View, m admin.Machine, token string) []api.Recipe 
 	return v.Site.Shell.Site().Lines(wish, connect.Credential{Token: token})
 }
 
-// findMachine finds a machine by the ID in the path.
+// findMachine finds the current credential of the account in the path.
 func (pg *Pages) findMachine(ctx context.Context, r *kit.Request) (admin.Machine, error) {
 	all, err := pg.Machines.List(ctx)
 	if err != nil {
 		return admin.Machine{}, err
 	}
-	i := slices.IndexFunc(all, func(m admin.Machine) bool { return m.ID == r.PathValue("id") })
+	i := slices.IndexFunc(all, func(m admin.Machine) bool { return m.AccountID() == r.PathValue("id") })
 	if i < 0 {
 		return admin.Machine{}, kit.ErrNotFound
 	}
@@ -183,7 +210,17 @@ func (pg *Pages) revokeMachinePage(w http.ResponseWriter, r *kit.Request) error 
 		return err
 	}
 	v := r.View("machines", "revokemachine.title", nil)
-	v.Data = newMachineRow(v, m)
+	all, err := pg.Machines.List(r.Context())
+	if err != nil {
+		return err
+	}
+	overlaps := slices.ContainsFunc(all, func(o admin.Machine) bool {
+		return o.AccountID() == m.AccountID() && o.ID != m.ID && o.Revoked.IsZero()
+	})
+	v.Data = struct {
+		machineRow
+		Overlaps bool
+	}{newMachineRow(v, m), overlaps}
 	return bundle.Show(w, http.StatusOK, "revokemachine", v)
 }
 
@@ -191,7 +228,11 @@ func (pg *Pages) revokeMachinePage(w http.ResponseWriter, r *kit.Request) error 
 func (pg *Pages) revokeMachine(w http.ResponseWriter, r *kit.Request) error {
 	ctx, cancel := r.Detach()
 	defer cancel()
-	if err := pg.Machines.Revoke(ctx, r.Session.Principal, r.PathValue("id"), strings.TrimSpace(r.Fields.Get("reason"))); err != nil {
+	revoke := pg.Machines.Revoke
+	if r.Fields.Get("replaced") != "" {
+		revoke = pg.Machines.EndOverlap
+	}
+	if err := revoke(ctx, r.Session.Principal, r.PathValue("id"), strings.TrimSpace(r.Fields.Get("reason"))); err != nil {
 		return err
 	}
 	return kit.Redirect(w, urls.Machines.List())
@@ -206,7 +247,7 @@ func (pg *Pages) revokeMany(w http.ResponseWriter, r *kit.Request) error {
 	return kit.BulkAct{
 		Page: "machines", Act: "revokemachines", To: urls.Machines.RevokeMany(), Back: urls.Machines.List(), Reason: true,
 		Label: func(_ context.Context, id string) (string, error) {
-			if i := slices.IndexFunc(all, func(m admin.Machine) bool { return m.ID == id }); i >= 0 {
+			if i := slices.IndexFunc(all, func(m admin.Machine) bool { return m.AccountID() == id }); i >= 0 {
 				return all[i].Name, nil
 			}
 			return "", kit.ErrNotFound
@@ -224,7 +265,7 @@ func (pg *Pages) findByName(ctx context.Context, v *kit.View, q string) (out []k
 	}
 	all, err := pg.Machines.List(ctx)
 	for _, m := range all {
-		if len(out) < 2*kit.MaxHits && kit.Matches(m.Name, q) {
+		if len(out) < 2*kit.MaxHits && m.Replaced.IsZero() && kit.Matches(m.Name, q) {
 			out = append(out, v.Hit("nav.machines", m.Name, urls.Machines.List()))
 		}
 	}

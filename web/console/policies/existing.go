@@ -88,7 +88,7 @@ func (pg *Pages) existing(ctx context.Context, v *kit.View) (map[source][]string
 		return nil, err
 	}
 	for _, m := range machines {
-		if m.Revoked.IsZero() && m.Expires.After(v.Now) {
+		if m.IsCurrent(v.Now) {
 			add(machineNames, m.Name)
 			add(requesters, admin.Principal{Kind: admin.ByMachine, Name: m.Name, Owner: m.Owner}.Requester())
 		}

@@ -32,7 +32,7 @@ func (pg *Pages) refusedSigners(ctx context.Context, v *kit.View, c policy.Chang
 	}
 	for _, m := range machines {
 		who := admin.Principal{Kind: admin.ByMachine, Name: m.Name, Owner: m.Owner, Assignments: m.Roles}
-		signs := m.Revoked.IsZero() && m.Expires.After(v.Now) && who.May(admin.SignDocuments, admin.Resource{Key: c.Name})
+		signs := m.IsCurrent(v.Now) && who.May(admin.SignDocuments, admin.Resource{Key: c.Name})
 		if signs && now.Admits(who.Requester()) && !next.Admits(who.Requester()) {
 			out = append(out, kit.Untrusted(v.Lang.Text("policy.refusesSigner", v.Requester(who.Requester()), kit.Sanitize(c.Name, 64))))
 		}

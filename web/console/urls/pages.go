@@ -250,6 +250,8 @@ type machinesURLs struct{}
 func (machinesURLs) List() Path            { return join("machines") }
 func (machinesURLs) New() Path             { return join("machines", "new") }
 func (machinesURLs) Revoke(id string) Path { return join("machines", id, "revoke") }
+func (machinesURLs) Rotate(id string) Path { return join("machines", id, "rotate") }
+func (machinesURLs) Adopt(id string) Path  { return join("machines", id, "adopt") }
 
 type ledgerURLs struct{}
 

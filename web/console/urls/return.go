@@ -96,6 +96,8 @@ var returnPages = []returnPage{
 	page("machines", "machines"),
 	page("new-machine", "machines/new"),
 	page("revoke-machine:*", "machines/*/revoke", IsID),
+	page("rotate-machine:*", "machines/*/rotate", IsID),
+	page("adopt-machine:*", "machines/*/adopt", IsID),
 	page("settings", "settings"),
 	page(ticked+"machines", "machines/revoke"),
 	page(ticked+"accounts", "acme/accounts/deactivate"),

@@ -24,6 +24,7 @@ import (
 type Face struct {
 	Inventory Inventory
 	Machines  Machines
+	Rotations Rotations
 	Workloads Workloads
 
 	site      web.Site
@@ -38,20 +39,30 @@ func (s *Face) Routes(site web.Site) []web.Route {
 		web.Get("/api/v1/machines", admin.ReadMachines, s.machines),
 		web.Post("/api/v1/machines", admin.ManageMachines, s.makeMachine),
 		web.Post("/api/v1/machines/{id}/revoke", admin.ManageMachines, s.revokeMachine),
+		web.Post("/api/v1/machines/{id}/rotate", admin.ManageMachines, s.rotate),
+		web.Post("/api/v1/token/renew", web.Authenticated, s.renewOwnToken),
 	}
 }
 
 // Machines are the programs that have access to the API.
 type Machines interface {
 	List(ctx context.Context) ([]admin.Machine, error)
-	// NewToken returns the token, which is shown only now.
-	NewToken(
-		ctx context.Context, by admin.Principal, name string, roles []admin.Assignment, lifetime time.Duration,
+	// NewRenewableToken returns the token, which is shown only now.
+	NewRenewableToken(
+		ctx context.Context, by admin.Principal, name string, roles []admin.Assignment, lifetime, tokenLife time.Duration,
 	) (token string, m admin.Machine, err error)
 	AddCertificate(
 		ctx context.Context, by admin.Principal, name string, issuer, spki [32]byte, roles []admin.Assignment, lifetime time.Duration,
 	) (admin.Machine, error)
 	Revoke(ctx context.Context, by admin.Principal, id, reason string) error
+}
+
+// Rotations replace the credentials of programs.
+type Rotations interface {
+	EndOverlap(ctx context.Context, by admin.Principal, id, reason string) error
+	RotateToken(ctx context.Context, by admin.Principal, id string, how admin.Rotation) (token string, m admin.Machine, err error)
+	RotateCertificate(ctx context.Context, by admin.Principal, id string, issuer, spki [32]byte, how admin.Rotation) (admin.Machine, error)
+	RenewOwnToken(ctx context.Context, token string, overlap time.Duration) (next string, m admin.Machine, err error)
 }
 
 // Inventory finds certificates that were issued.
@@ -98,13 +109,14 @@ func (s *Face) makeMachine(c web.Context) error {
 	defer cancel()
 	lifetime := time.Duration(body.Lifetime) * time.Second
 	if body.Certificate == "" {
-		token, m, err := s.Machines.NewToken(ctx, web.Principal(c), body.Name, roles, lifetime)
+		token, m, err := s.Machines.NewRenewableToken(ctx, web.Principal(c), body.Name, roles, lifetime, seconds(body.TokenLifetime))
 		if err != nil {
 			return err
 		}
-		out := machineOf(m)
-		out.Token = token
-		return web.WriteJSON(c, http.StatusCreated, out)
+		return writeToken(c, m, token)
+	}
+	if body.TokenLifetime != 0 {
+		return admin.ErrTokenLifeOfCertificate
 	}
 	issuer, spki, err := s.clientKey(ctx, body.Certificate)
 	if err != nil {
@@ -144,13 +156,17 @@ func (s *Face) clientKey(ctx context.Context, text string) (issuer, spki [32]byt
 
 // revokeMachine handles POST /api/v1/machines/{id}/revoke.
 func (s *Face) revokeMachine(c web.Context) error {
-	var body api.ReasonRequest
+	var body api.MachineRevocation
 	if err := web.ReadJSON(c, &body); err != nil {
 		return err
 	}
 	ctx, cancel := web.Detach(c)
 	defer cancel()
-	if err := s.Machines.Revoke(ctx, web.Principal(c), web.Param(c, "id", ""), body.Reason); err != nil {
+	revoke := s.Machines.Revoke
+	if body.Replaced {
+		revoke = s.Rotations.EndOverlap
+	}
+	if err := revoke(ctx, web.Principal(c), web.Param(c, "id", ""), body.Reason); err != nil {
 		return err
 	}
 	return web.WriteJSON(c, http.StatusOK, struct{}{})
@@ -165,6 +181,14 @@ func machineOf(m admin.Machine) api.Machine {
 		Owner:   m.Owner,
 		Created: m.Created,
 		Expires: m.Expires,
+
+		Account:       m.AccountID(),
+		AccountEnds:   m.End(),
+		TokenLifetime: int64(m.TokenLife / time.Second),
+		Organisation:  m.OfOrganisation(),
+	}
+	if !m.Replaced.IsZero() {
+		out.Replaced = &m.Replaced
 	}
 	if !m.LastUsed.IsZero() {
 		out.LastUsed = &m.LastUsed

@@ -2,11 +2,11 @@
 package machine
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
 	"net/url"
-	"os"
 	"regexp"
 	"slices"
 	"strings"
@@ -22,7 +22,6 @@ import (
 	"chancery/internal/api"
 	"chancery/internal/exit"
 	"chancery/internal/plaintext"
-	"chancery/internal/safefile"
 	"chancery/internal/textfile"
 	"chancery/kms"
 )
@@ -35,16 +34,17 @@ func Command() *cobra.Command {
 			"and its owner cannot approve its requests. It cannot create other service accounts.",
 	}
 	c.AddCommand(machineNewToken(), machineAddCertificate(), machineList(), machineRenew(), machineRevoke(),
-		machineCfsslKey(), machineAWSKey())
+		machineRotate(), machineRenewOwn(), machineAdopt(), machineCfsslKey(), machineAWSKey())
 	return c
 }
 
 // machineMaker is what both ways of granting machine access have in common.
 type machineMaker struct {
-	r        client.Remote
-	roles    []string
-	lifetime time.Duration
-	json     bool
+	r         client.Remote
+	roles     []string
+	lifetime  time.Duration
+	tokenLife time.Duration
+	json      bool
 }
 
 func (m *machineMaker) flags(c *cobra.Command) {
@@ -64,6 +64,9 @@ func (m *machineMaker) make(c *cobra.Command, name, certificate string) (one api
 		return one, nil, exit.Errorf(exit.Usage, "give at least one --role")
 	}
 	body := map[string]any{"name": name, "roles": m.roles, "lifetime": int64(m.lifetime / time.Second)}
+	if m.tokenLife != 0 {
+		body["token_lifetime"] = wholeSeconds(m.tokenLife)
+	}
 	if certificate != "" {
 		body["certificate"] = certificate
 	}
@@ -107,41 +110,11 @@ func machineNewToken() *cobra.Command {
 			if len(args) != 1 {
 				return exit.Errorf(exit.Usage, "give one NAME; see chancery service-account new-token --help")
 			}
-			if out != "" { // before the token exists
-				f, err := os.OpenFile(out, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
-				if err != nil {
-					return fmt.Errorf("--out: %w", err)
-				}
-				f.Close()
-			}
-			one, raw, err := m.make(c, args[0], "")
-			if err != nil {
-				if out != "" {
-					os.Remove(out)
-				}
-				return err
-			}
-			if out != "" {
-				if err := safefile.Write(out, []byte(one.Token+"\n"), 0o600); err != nil {
-					return fmt.Errorf("the token was created, but cannot be written; revoke it (chancery service-account revoke %s): %w",
-						plaintext.Visible(one.ID), err)
-				}
-				_, err = fmt.Fprintf(c.OutOrStdout(), "%s: token of %s in %s, until %s\n",
-					plaintext.Visible(one.ID), plaintext.Visible(one.Name), out, one.Expires.UTC().Format(time.RFC3339))
-				return err
-			}
-			if m.json {
-				return command.PrintJSON(c.OutOrStdout(), raw)
-			}
-			_, err = fmt.Fprintf(c.OutOrStdout(), "%s\n", plaintext.Visible(one.Token))
-			if err == nil {
-				_, err = fmt.Fprintf(c.ErrOrStderr(), "%s: token of %s, shown only now, until %s\n",
-					plaintext.Visible(one.ID), plaintext.Visible(one.Name), one.Expires.UTC().Format(time.RFC3339))
-			}
-			return err
+			return deliverToken(c, out, m.json, func() (api.Machine, json.RawMessage, error) { return m.make(c, args[0], "") })
 		},
 	}
 	m.flags(c)
+	tokenLifeFlag(c, &m.tokenLife)
 	command.OutOrStdoutFlag(c, &out, "new file for the token; default standard output")
 	return command.Needs(c, admin.ManageMachines)
 }
@@ -201,6 +174,9 @@ func machineList() *cobra.Command {
 			fmt.Fprintln(w, "NAME\tSTATE\tROLES\tKIND\tEXPIRES\tLAST USED\tCREATED BY\tID")
 			for _, m := range list.Machines {
 				state, used := "active", "never"
+				if m.Replaced != nil {
+					state = "replaced"
+				}
 				if !m.Expires.After(time.Now()) {
 					state = "expired"
 				}
@@ -210,9 +186,16 @@ func machineList() *cobra.Command {
 				if m.LastUsed != nil {
 					used = m.LastUsed.UTC().Format(time.RFC3339)
 				}
+				creator, kind := plaintext.Requester(m.Owner), string(m.Kind)
+				if m.Organisation {
+					creator += " (now the organisation's)"
+				}
+				if m.TokenLifetime > 0 && m.Replaced == nil {
+					kind += ", renews until " + m.AccountEnds.UTC().Format(time.DateOnly)
+				}
 				fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\n",
-					plaintext.Visible(m.Name), state, plaintext.Visible(plaintext.Roles(m.Roles)), plaintext.Visible(string(m.Kind)),
-					m.Expires.UTC().Format(time.RFC3339), used, plaintext.Visible(plaintext.Requester(m.Owner)), plaintext.Visible(m.ID))
+					plaintext.Visible(m.Name), state, plaintext.Visible(plaintext.Roles(m.Roles)), plaintext.Visible(kind),
+					m.Expires.UTC().Format(time.RFC3339), used, plaintext.Visible(creator), plaintext.Visible(m.ID))
 			}
 			return w.Flush()
 		},
@@ -248,53 +231,72 @@ func machineCfsslKey() *cobra.Command {
 
 func machineRevoke() *cobra.Command {
 	var r client.Remote
-	var reason string
+	var body api.MachineRevocation
 	c := &cobra.Command{
 		Use: "revoke NAME|ID --reason TEXT", Short: "Revoke a service account's access immediately",
 		Example: "  chancery service-account revoke shop --reason leaked",
 		RunE: func(c *cobra.Command, args []string) error {
-			if len(args) != 1 || reason == "" {
+			if len(args) != 1 || body.Reason == "" {
 				return exit.Errorf(exit.Usage, "give one NAME or ID, as chancery service-account list shows it, and --reason")
 			}
 			id, err := idToRevoke(c.Context(), &r, args[0])
 			if err != nil {
 				return err
 			}
-			if err := r.Post(c.Context(), "/api/v1/machines/"+url.PathEscape(id)+"/revoke", map[string]string{"reason": reason},
-				&json.RawMessage{}); err != nil {
+			if err := r.Post(c.Context(), "/api/v1/machines/"+url.PathEscape(id)+"/revoke", body, &json.RawMessage{}); err != nil {
 				return err
 			}
-			_, err = fmt.Fprintf(c.OutOrStdout(), "%s: revoked\n", plaintext.Visible(args[0]))
+			done := "revoked"
+			if body.Replaced {
+				done = "its replaced credential is revoked"
+			}
+			_, err = fmt.Fprintf(c.OutOrStdout(), "%s: %s\n", plaintext.Visible(args[0]), done)
 			return err
 		},
 	}
 	r.Flags(c)
-	c.Flags().StringVar(&reason, "reason", "", "the reason, recorded in the audit log")
+	c.Flags().StringVar(&body.Reason, "reason", "", "the reason, recorded in the audit log")
+	c.Flags().BoolVar(&body.Replaced, "replaced", false, "revoke only the credential that was replaced; otherwise all of them end")
 	return command.Needs(c, admin.ManageMachines, admin.ReadMachines)
 }
 
 var idPattern = regexp.MustCompile(`^[0-9a-f]{16}$`)
 
-// idToRevoke returns the ID for a name or an ID. Of the service accounts with that name it takes the active one, or else the newest.
+// idToRevoke returns the ID for a name or an ID.
 func idToRevoke(ctx context.Context, r *client.Remote, word string) (string, error) {
 	if idPattern.MatchString(word) {
 		return word, nil
 	}
+	one, err := findAccount(ctx, r, word)
+	return accountID(one), err
+}
+
+// findAccount finds a service account by its name or an ID. Of those with that name it takes the active one, or else the newest.
+func findAccount(ctx context.Context, r *client.Remote, word string) (api.Machine, error) {
 	var list api.MachineList
 	if err := r.Get(ctx, "/api/v1/machines", &list); err != nil {
-		return "", err
+		return api.Machine{}, err
 	}
-	named := slices.DeleteFunc(list.Machines, func(m api.Machine) bool { return m.Name != word })
+	named := slices.DeleteFunc(list.Machines, func(m api.Machine) bool { return m.Name != word && m.ID != word && m.Account != word })
 	active := slices.DeleteFunc(slices.Clone(named), func(m api.Machine) bool { return m.Revoked != nil || !m.Expires.After(time.Now()) })
+	active = slices.CompactFunc(active, func(a, b api.Machine) bool { return accountID(a) == accountID(b) })
 	switch {
 	case len(named) == 0:
-		return "", fmt.Errorf("there is no service account %s; chancery service-account list shows all", plaintext.Visible(word))
+		return api.Machine{}, fmt.Errorf("there is no service account %s; chancery service-account list shows all", plaintext.Visible(word))
 	case len(active) > 1:
-		return "", fmt.Errorf("%d service accounts have this name; give an ID from chancery service-account list", len(active))
+		return api.Machine{}, fmt.Errorf("%d service accounts have this name; give an ID from chancery service-account list", len(active))
 	case len(active) == 1:
-		return active[0].ID, nil
+		return active[0], nil
 	}
-	return named[0].ID, nil
+	return named[0], nil
+}
+
+// accountID also suits a server of an earlier release, which names no account.
+func accountID(m api.Machine) string { return cmp.Or(m.Account, m.ID) }
+
+// described returns an account as a request to the officers names it.
+func described(m api.Machine) admin.RenewedMachine {
+	return admin.RenewedMachine{ID: accountID(m), Name: m.Name, Owner: m.Owner, Roles: m.Roles}
 }
 
 func machineAWSKey() *cobra.Command {

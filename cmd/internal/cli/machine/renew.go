@@ -37,13 +37,34 @@ func machineRenew() *cobra.Command {
 					return exit.Errorf(exit.Failure, "there is no service account %s; chancery service-account "+
 						"list shows all", plaintext.Visible(word))
 				}
-				m := list.Machines[at]
-				p.Machines = append(p.Machines, admin.RenewedMachine{ID: m.ID, Name: m.Name, Owner: m.Owner, Roles: m.Roles})
+				p.Machines = append(p.Machines, described(list.Machines[at]))
 			}
 			return g.Run(c, admin.RenewMachines, p)
 		},
 	}
 	g.Flags(c)
 	c.Flags().DurationVar(&life, "for", 365*24*time.Hour, "how long the access lasts from now, at most 8784h")
+	return command.Needs(c, admin.ReadMachines, admin.Propose, admin.ReadApprovals)
+}
+
+func machineAdopt() *cobra.Command {
+	var g approve.Request
+	c := &cobra.Command{
+		Use: "adopt NAME|ID", Short: "Ask the officers to give a service account to the organisation",
+		Example: "  chancery service-account adopt shop --reason \"ada is leaving\"",
+		Long: "It then keeps its access when its creator leaves, or gets it back. Its credentials, roles and name in policies stay.\n" +
+			"It can no longer make requests that need approval, and the officers decide when a person gets a new token for it.",
+		RunE: func(c *cobra.Command, args []string) error {
+			if len(args) != 1 {
+				return exit.Errorf(exit.Usage, "give one NAME or ID, as chancery service-account list shows it")
+			}
+			one, err := findAccount(c.Context(), &g.API, args[0])
+			if err != nil {
+				return err
+			}
+			return g.Run(c, admin.AdoptAccount, admin.AdoptMachineParameters{RenewedMachine: described(one)})
+		},
+	}
+	g.Flags(c)
 	return command.Needs(c, admin.ReadMachines, admin.Propose, admin.ReadApprovals)
 }

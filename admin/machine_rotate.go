@@ -1,0 +1,264 @@
+package admin
+
+import (
+	"cmp"
+	"context"
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"time"
+
+	"chancery/audit"
+	"chancery/internal/refusal"
+)
+
+// How long a credential keeps working after it was replaced.
+const (
+	DefaultOverlap = 24 * time.Hour
+	MaxOverlap     = 30 * 24 * time.Hour
+)
+
+// Rotation says how the credential of an account is replaced.
+type Rotation struct {
+	Overlap   time.Duration
+	TokenLife time.Duration // from now on the account renews its own tokens, and each lasts this long; 0: as before
+}
+
+// RetireCredentials ends the credentials of an account at a time, except Keep, which lasts until Ends. It makes none last longer.
+type RetireCredentials struct {
+	Account, Keep string
+	At, Ends      time.Time
+}
+
+// RotateMachine retires the credentials of an account and adds To, with its OpMachine leaf. Only Retire.Keep stays beside To, so
+// the table does not grow. It is audit.ErrConflict if From has changed, and audit.ErrExists as [PutMachine] is.
+type RotateMachine struct {
+	From, To Machine
+	Retire   RetireCredentials
+}
+
+// Projection marks the types as audit.Projection; dbstore applies them.
+func (RetireCredentials) Projection() {}
+func (RotateMachine) Projection()     {}
+
+// Credentials are those of one account, the newest first: one, or two.
+type Credentials []Machine
+
+// Rotated returns the change that puts a credential, of which only the kind, the ID and the secrets count, in the place of the newest.
+func (all Credentials) Rotated(fresh Machine, how Rotation, now time.Time) RotateMachine {
+	now = now.UTC().Truncate(time.Second)
+	from := all[0]
+	to := from
+	to.ID, to.Kind = fresh.ID, fresh.Kind
+	to.Secret, to.Issuer, to.Verifier = fresh.Secret, fresh.Issuer, fresh.Verifier
+	to.LastUsed, to.Replaced = time.Time{}, time.Time{}
+	to.RenewedItself = false
+	to.Account = from.AccountID()
+	to.TokenLife = cmp.Or(how.TokenLife, from.TokenLife)
+	if to.Kind != MachineToken {
+		to.TokenLife = 0
+	}
+	to.endAccountAt(from.End(), now)
+	retire := RetireCredentials{Account: to.Account, Keep: from.ID, At: now, Ends: now.Add(how.Overlap)}
+	if all.newestNeverArrived(now) {
+		retire.Keep = all[1].ID
+	}
+	return RotateMachine{From: from, To: to, Retire: retire}
+}
+
+// newestNeverArrived reports whether the program still depends on the older credential, as after a response that was lost.
+func (all Credentials) newestNeverArrived(now time.Time) bool {
+	return len(all) > 1 && all[0].LastUsed.IsZero() && all[1].HasAccess(now)
+}
+
+// endAccountAt sets the ends of a credential that begins now.
+func (one *Machine) endAccountAt(end, now time.Time) {
+	one.AccountEnds, one.Expires = end, end
+	if own := now.Add(one.TokenLife); one.TokenLife > 0 && own.Before(end) {
+		one.Expires = own
+	}
+}
+
+// credentials finds an account by its ID, or by that of one of its credentials.
+func (m *Machines) credentials(ctx context.Context, id string) (Credentials, error) {
+	all, err := m.Storage.Credentials(ctx, id)
+	if err != nil {
+		return nil, fmt.Errorf("reading a machine: %w", err)
+	}
+	if len(all) == 0 {
+		return nil, refusal.New(refusal.NoSuchItem, "id", "there is no service account with this id")
+	}
+	return all, nil
+}
+
+func newTokenCredential() (token string, one Machine) {
+	secret := randomHex(32)
+	one = Machine{ID: randomHex(8), Kind: MachineToken, Secret: sha256.Sum256([]byte(secret))}
+	return tokenPrefix + one.ID + "_" + secret, one
+}
+
+// RotatableBy reports whether someone may get a new credential of this account without a vote. An administrator may not: policies
+// trust the account's name, and only its owner is barred from approving its requests.
+func (one Machine) RotatableBy(p Principal) bool {
+	return !one.OfOrganisation() && one.Owner == p.Requester() && p.May(ManageMachines, Resource{})
+}
+
+// RotateToken gives the owner of an account a new token for it, which is shown only once. Errors: as for NewToken.
+func (m *Machines) RotateToken(ctx context.Context, by Principal, id string, how Rotation) (string, Machine, error) {
+	token, fresh := newTokenCredential()
+	one, err := m.rotateAsOwner(ctx, by, id, fresh, how)
+	if err != nil {
+		return "", one, err
+	}
+	return token, one, nil
+}
+
+// RotateCertificate is RotateToken for a client certificate, identified as for AddCertificate.
+func (m *Machines) RotateCertificate(ctx context.Context, by Principal, id string, issuer, spki [32]byte, how Rotation) (Machine, error) {
+	return m.rotateAsOwner(ctx, by, id, Machine{ID: randomHex(8), Kind: MachineCertificate, Secret: spki, Issuer: issuer}, how)
+}
+
+func (m *Machines) rotateAsOwner(ctx context.Context, by Principal, id string, fresh Machine, how Rotation) (Machine, error) {
+	all, err := m.credentials(ctx, id)
+	if err != nil {
+		return Machine{}, err
+	}
+	switch one := all[0]; {
+	case one.OfOrganisation():
+		return one, refusal.New(refusal.NotAllowed, "id",
+			"service account %s belongs to the organisation; the officers decide on its new token", one.Name)
+	case !one.RotatableBy(by):
+		return one, refusal.New(refusal.NotAllowed, "id",
+			"service account %s belongs to %s; only its owner can replace its credential", one.Name, one.Owner)
+	case fresh.Kind != MachineToken && how.TokenLife != 0:
+		return one, ErrTokenLifeOfCertificate
+	}
+	if err := m.mayRotate(ctx, all[0], how); err != nil {
+		return Machine{}, err
+	}
+	change := all.Rotated(fresh, how, m.now())
+	return m.rotate(ctx, change, change.To.fields("granted", by.Requester(), change.reason()))
+}
+
+// ErrTokenLifeOfCertificate refuses the wish that a client certificate be renewed like a token.
+var ErrTokenLifeOfCertificate error = refusal.New(refusal.BadProposal, "token_lifetime", "a client certificate has no token lifetime")
+
+// RenewOwnToken exchanges a token for its successor. It takes the token and not a principal, so that nothing derived from a token,
+// such as an AWS access key or a short token, can be turned into one.
+//
+// A thief gains no time by it: the account ends when people said that it would. Nor can two holders both go on: once the
+// successor is in use, its predecessor cannot renew, and ends. Errors: as for ByToken and NewToken.
+func (m *Machines) RenewOwnToken(ctx context.Context, token string, overlap time.Duration) (string, Machine, error) {
+	by, err := m.ByToken(ctx, token)
+	if err != nil {
+		return "", Machine{}, err
+	}
+	id := token[len(tokenPrefix):][:16]
+	all, err := m.credentials(ctx, id)
+	if err != nil {
+		return "", Machine{}, err
+	}
+	one := all[0]
+	isCurrent := one.ID == id && one.Replaced.IsZero()
+	isRetry := all.newestNeverArrived(m.now()) && all[1].ID == id && one.RenewedItself && one.Replaced.IsZero()
+	switch {
+	case one.TokenLife == 0:
+		return "", one, refusal.New(refusal.NotAllowed, "",
+			"service account %s may not renew its own token; its owner can allow it: chancery service-account rotate --token-lifetime",
+			one.Name)
+	case !isCurrent && !isRetry:
+		return "", one, refusal.New(refusal.Closed, "",
+			"this token was already replaced; use the new one, and if you did not ask for it, revoke service account %s", one.Name)
+	}
+	how := Rotation{Overlap: overlap}
+	if err := m.mayRotate(ctx, one, how); err != nil {
+		return "", one, err
+	}
+	next, fresh := newTokenCredential()
+	change := all.Rotated(fresh, how, m.now())
+	change.Retire.Keep = id // also if its use could not be noted
+	change.To.RenewedItself = true
+	one, err = m.rotate(ctx, change, change.To.fields("granted", by.Requester(), change.reason()))
+	if err != nil {
+		return "", one, err
+	}
+	return next, one, nil
+}
+
+func checkTokenLife(life time.Duration) error {
+	if life != 0 && (life < time.Minute || life > MaxMachineLife) {
+		return refusal.New(refusal.BadProposal, "token_lifetime", "a token must last 1m to %s", MaxMachineLife)
+	}
+	return nil
+}
+
+// Check refuses durations that are out of range. Errors: *refusal.Error.
+func (how Rotation) Check() error {
+	if how.Overlap < 0 || how.Overlap > MaxOverlap {
+		return refusal.New(refusal.BadProposal, "overlap", "the overlap must be 0s to %s", MaxOverlap)
+	}
+	return checkTokenLife(how.TokenLife)
+}
+
+func (m *Machines) mayRotate(ctx context.Context, one Machine, how Rotation) error {
+	if err := how.Check(); err != nil {
+		return err
+	}
+	if err := m.checkAlive(one); err != nil {
+		return err
+	}
+	return m.checkOwned(ctx, one)
+}
+
+// checkAlive refuses an account that is revoked or has ended.
+func (m *Machines) checkAlive(one Machine) error {
+	switch {
+	case !one.Revoked.IsZero():
+		return refusal.New(refusal.Closed, "id", "service account %s is already revoked", one.Name)
+	case !one.End().After(m.now()):
+		return refusal.New(refusal.Closed, "id", "service account %s has expired; renew it first", one.Name)
+	}
+	return nil
+}
+
+// checkOwned refuses an account that has lost all its roles with its owner.
+func (m *Machines) checkOwned(ctx context.Context, one Machine) error {
+	roles, err := m.rolesOf(ctx, one)
+	if err != nil {
+		return err
+	}
+	if len(roles) == 0 {
+		return refusal.New(refusal.Closed, "id",
+			"the owner of service account %s may no longer grant its roles; create a new one", one.Name)
+	}
+	return nil
+}
+
+func (c RotateMachine) reason() string {
+	return fmt.Sprintf("credential %s of %s replaces %s", c.To.ID, c.To.Name, c.Retire.Keep)
+}
+
+func (m *Machines) rotate(ctx context.Context, change RotateMachine, f audit.Fields) (Machine, error) {
+	_, err := m.Ledger.Append(ctx, audit.Event(audit.OpMachine, f), change)
+	switch {
+	case errors.Is(err, audit.ErrConflict):
+		return Machine{}, refusal.New(refusal.Closed, "id", "service account %s has just changed; try again", change.To.Name)
+	case errors.Is(err, audit.ErrExists):
+		return Machine{}, errTaken
+	case err != nil:
+		return Machine{}, fmt.Errorf("recording a machine's new credential: %w", err)
+	}
+	return change.To, nil
+}
+
+// EndOverlap revokes the credential that an account's current one has replaced. Errors: as for Revoke.
+func (m *Machines) EndOverlap(ctx context.Context, by Principal, id, reason string) error {
+	all, err := m.revocable(ctx, by, id, reason)
+	if err != nil {
+		return err
+	}
+	if len(all) < 2 || !all[1].Revoked.IsZero() {
+		return refusal.New(refusal.Closed, "id", "service account %s has no replaced credential to revoke", all[0].Name)
+	}
+	return m.revoke(ctx, all[1], by, reason, RevokeMachine{ID: all[1].ID, At: m.now()})
+}
