@@ -81,20 +81,20 @@ released: deps-test
 	CHANCERY_RELEASE=$$(git rev-parse --short=7 HEAD) go test -count=1 -run 'TestReleased|TestRecordRelease' $(PKGS)
 
 # The figures of docs/reference/performance.md, beside step-ca and Vault.
-bench bench-all: export PATH := $(PATH):$(CURDIR)/bin/foreign-kms/bin
-bench: bench-peers bin/foreign-kms
+bench bench-all bench-peers: export PATH := $(PATH):$(CURDIR)/bin/foreign-kms/bin
+bench: bench-peers
 	go test ./test/bench -run '^$$' -bench 'Limits|Signing$$|SignFile|Sealing|OCSP' -benchtime 3s -timeout 30m
 
 # Every part, as ratios to its limit and with its goal: docs/developing/benchmarks.md.
-bench-all: bench-peers bin/foreign-kms
+bench-all: bench-peers
 	@mkdir -p bin
 	go test -run '^$$' -bench . -skip 'Pages|Peers|Growth|Nodes' -benchtime 2s -timeout 30m ./hsmstore ./ca/... ./audit ./test/bench | tee bin/bench.txt
 	go test -run '^$$' -bench Pages -benchtime 1x -timeout 60m ./test/bench | tee -a bin/bench.txt
 	go test -short -run '^$$' -bench Search -benchtime 1s -timeout 30m ./dbstore | tee -a bin/bench.txt
 	go run ./test/ratios bin/bench.txt
 
-# One load against Chancery and step-ca, in turns. ARGS='-rounds 5 -turn 10s' measures for longer.
-bench-peers: deps-all bin/peers/step-ca
+# One load against Chancery and step-ca or Vault, in turns. ARGS='-rounds 5 -turn 10s' measures for longer.
+bench-peers: deps-all bin/peers/step-ca bin/foreign-kms
 	CHANCERY_STEP_CA=$(CURDIR)/bin/peers/step-ca go test ./test/bench -v -run '^$$' -bench Peers -benchtime 1x -timeout 60m $(ARGS)
 
 # The same load beside a million certificates, and on one, two and four nodes.

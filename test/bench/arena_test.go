@@ -120,8 +120,8 @@ const figureCPU = 3
 // aftermath is how long the sweeper and the inventory may take to process the last certificates. That work is counted too.
 const aftermath = 10 * time.Second
 
-// compare gives each contender turns of "ACME" or "API", always for a new name and key. It prints their figures, with the
-// ratios to the first.
+// compare gives each contender turns of "ACME", or of its API under any other name, always for a new name and key. It prints
+// their figures, with the ratios to the first.
 func (a *arena) compare(b *testing.B, way string, clients int, all ...*contender) []figures {
 	loads, before, memory := make([]meter.Load, len(all)), make([]meter.Usage, len(all)), make([]int64, len(all))
 	disk := make([]int64, len(all)) // true only on a quiet machine
@@ -133,10 +133,10 @@ func (a *arena) compare(b *testing.B, way string, clients int, all ...*contender
 			disk[i] -= meter.Disk(os.TempDir())
 			if err := loads[i].Turn(clients, *benchTurn, func(caller int) error {
 				name := "h" + strings.ToLower(rand.Text()[:12]) + ".bench.example"
-				if way == "API" {
-					return c.certificate(caller, name)
+				if way == "ACME" {
+					return a.host.Order(c.accounts[caller], name)
 				}
-				return a.host.Order(c.accounts[caller], name)
+				return c.certificate(caller, name)
 			}); err != nil {
 				b.Fatalf("%s: %v", c.name, err)
 			}

@@ -12,8 +12,8 @@ import (
 	"chancery/test/kit/site"
 )
 
-// BenchmarkPeers compares Chancery with step-ca, each on its embedded database and each on PostgreSQL. CPU, writes and memory
-// include the HSM and the database.
+// BenchmarkPeers compares Chancery with step-ca, each on its embedded database and each on PostgreSQL, and with Vault's PKI
+// engine. CPU, writes and memory include the HSM and the database.
 func BenchmarkPeers(b *testing.B) {
 	b.Run("embedded", func(b *testing.B) {
 		a := newArena(b)
@@ -24,6 +24,7 @@ func BenchmarkPeers(b *testing.B) {
 		peer, pg := a.stepCA("step-ca, PostgreSQL", a.postgres()), a.postgres()
 		a.comparePeers(peer, a.chancery("Chancery, PostgreSQL", pg, a.start(site.NewOn(b, pg.Database()))))
 	})
+	b.Run("vault", compareWithVault)
 }
 
 func (a *arena) comparePeers(peer, ours *contender) {

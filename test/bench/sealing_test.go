@@ -1,15 +1,9 @@
 package bench
 
 import (
-	"context"
-	"crypto/tls"
-	"crypto/x509"
 	"fmt"
 	"io/fs"
 	"math/rand/v2"
-	"net"
-	"net/http"
-	"os"
 	"os/exec"
 	"path/filepath"
 	"strings"
@@ -17,7 +11,6 @@ import (
 	"testing"
 	"time"
 
-	"chancery/test/kit/loopback"
 	"chancery/test/kit/site"
 )
 
@@ -35,7 +28,8 @@ func BenchmarkSealing(b *testing.B) {
 		b.Log("there is no vault to compare with; make bench installs it")
 		return
 	}
-	vault, plain := auditedVault(b), members{"plaintext": site.Plaintext}
+	vault, _ := auditedVault(b, memoryStorage, "vault secrets enable transit")
+	plain := members{"plaintext": site.Plaintext}
 	for _, operation := range []string{"encrypt", "decrypt"} {
 		var rivals []func() error
 		for _, c := range []site.KMSClient{app, vault} {
@@ -58,26 +52,6 @@ func BenchmarkSealing(b *testing.B) {
 
 func caller(c site.KMSClient, operation string, in members) func() error {
 	return func() error { _, err := c.Send(operation, in); return err }
-}
-
-// auditedVault starts a Vault with TLS, keys in memory and an audit log in a file, which it does not sync.
-func auditedVault(b *testing.B) site.KMSClient {
-	dir := b.TempDir()
-	box := loopback.Start(b, loopback.Script{Dir: dir, Text: `export VAULT_CACERT=$PWD/vault-ca.pem VAULT_TOKEN=root
-		export VAULT_ADDR=https://127.0.0.1:8200
-		vault server -dev-tls -dev-tls-cert-dir . -dev-root-token-id root &
-		until vault secrets enable transit; do sleep 1; done
-		vault audit enable file file_path=$PWD/audit.log
-		touch ready; wait`})
-	box.Until("Vault is set up", func() bool { _, err := os.Stat(dir + "/ready"); return err == nil })
-	roots := x509.NewCertPool()
-	if text, err := os.ReadFile(dir + "/vault-ca.pem"); err != nil || !roots.AppendCertsFromPEM(text) {
-		b.Fatal("Vault's root certificate: ", err)
-	}
-	return site.KMSClient{T: b, Base: "https://127.0.0.1:8200", Token: "root", HTTP: &http.Client{Transport: &http.Transport{
-		TLSClientConfig: &tls.Config{RootCAs: roots}, MaxIdleConnsPerHost: 64,
-		DialContext: func(_ context.Context, _, addr string) (net.Conn, error) { return box.Dial(addr) },
-	}}}
 }
 
 // BenchmarkUseSize reports how the database and the journals grow when requests come at a steady rate, which decides how many

@@ -34,28 +34,8 @@ func TestVaultAnswersAsWeDo(t *testing.T) {
 	app := s.Machine("app", "sealer", "opener", "signer")
 	ours := &vaultPeer{t: t, client: app.HTTP, base: app.Base, token: app.Token}
 
-	observed := map[string][2]int{}
-	compare := func(requests []vaultRequest) {
-		for _, r := range requests {
-			theirStatus, theirs := original.send(r)
-			ourStatus, answer := ours.send(r)
-			at := strings.Join(differingMembers("", theirs, answer), " ")
-			same := theirStatus == ourStatus && at == ""
-			if same != (r.differs == "") || theirStatus == ourStatus && at != r.at {
-				t.Errorf("%s %.200s %s: expected difference %q at %q, found %q\nVault:    %d %.600s\nChancery: %d %.600s",
-					r.line, r.body, r.header, r.differs, r.at, at, theirStatus, fmt.Sprint(theirs), ourStatus, fmt.Sprint(answer))
-			}
-			if same {
-				continue
-			}
-			statuses := [2]int{theirStatus, ourStatus}
-			if earlier, ok := observed[r.differs]; ok && earlier != statuses {
-				t.Errorf("%s: the statuses are both %v and %v", r.differs, earlier, statuses)
-			}
-			observed[r.differs] = statuses
-		}
-	}
-	compare(vaultRequestsWithoutKeys)
+	c := comparison{t: t, original: original.send, ours: ours.send, observed: map[string][2]int{}}
+	c.compare(vaultRequestsWithoutKeys)
 	s.Generate("orders", "sealing", "HMAC-256")
 	s.Decided("sealing", "rotate", "orders")
 	s.Generate("release", "digest", "P-256")
@@ -64,10 +44,46 @@ func TestVaultAnswersAsWeDo(t *testing.T) {
 	original.must("keys/orders/rotate", "")
 	original.must("keys/release", `{"type": "ecdsa-p256"}`)
 	original.must("keys/pss", `{"type": "rsa-2048"}`)
-	compare(vaultRequests)
+	c.compare(vaultRequests)
+	c.checkPage("encryption/vault.md")
+}
 
-	listed := listedDifferences(t)
-	for name, statuses := range observed {
+// manyMembers stands for the members that differ where two answers have little in common.
+const manyMembers = "many"
+
+// comparison sends requests to Vault and to Chancery.
+type comparison struct {
+	t              *testing.T
+	original, ours func(vaultRequest) (status int, answer any)
+	observed       map[string][2]int // the statuses of each difference
+}
+
+func (c comparison) compare(requests []vaultRequest) {
+	for _, r := range requests {
+		theirStatus, theirs := c.original(r)
+		ourStatus, answer := c.ours(r)
+		at := strings.Join(differingMembers("", theirs, answer), " ")
+		same := theirStatus == ourStatus && at == ""
+		if same != (r.differs == "") || theirStatus == ourStatus && at != r.at && r.at != manyMembers {
+			c.t.Errorf("%s %.200s %s: expected difference %q at %q, found %q\nVault:    %d %.900s\nChancery: %d %.900s",
+				r.line, r.body, r.header, r.differs, r.at, at, theirStatus, fmt.Sprint(theirs), ourStatus, fmt.Sprint(answer))
+		}
+		if same {
+			continue
+		}
+		statuses := [2]int{theirStatus, ourStatus}
+		if earlier, ok := c.observed[r.differs]; ok && earlier != statuses {
+			c.t.Errorf("%s: the statuses are both %v and %v", r.differs, earlier, statuses)
+		}
+		c.observed[r.differs] = statuses
+	}
+}
+
+// checkPage fails unless a page of the manual lists exactly the observed differences.
+func (c comparison) checkPage(name string) {
+	t := c.t
+	listed := listedDifferences(t, name)
+	for name, statuses := range c.observed {
 		if listed[name] != statuses {
 			t.Errorf("%s: Vault and Chancery answer %v; the manual says %v", name, statuses, listed[name])
 		}
@@ -79,8 +95,8 @@ func TestVaultAnswersAsWeDo(t *testing.T) {
 }
 
 // listedDifferences returns the statuses of Vault and Chancery, by the first column of the manual's table.
-func listedDifferences(t *testing.T) map[string][2]int {
-	page, err := os.ReadFile("../../docs/encryption/vault.md")
+func listedDifferences(t *testing.T, name string) map[string][2]int {
+	page, err := os.ReadFile("../../docs/" + name)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -172,7 +188,8 @@ func (p *vaultPeer) must(line, body string) any {
 
 var returned = regexp.MustCompile(`"(ciphertext|signature)":"([^"]+)"`)
 
-func (p *vaultPeer) send(in vaultRequest) (status int, answer any) {
+// exchange returns the answer to a request, and its body.
+func (p *vaultPeer) exchange(in vaultRequest) (*http.Response, []byte) {
 	p.t.Helper()
 	check := func(err error) {
 		p.t.Helper()
@@ -197,16 +214,24 @@ func (p *vaultPeer) send(in vaultRequest) (status int, answer any) {
 	defer resp.Body.Close()
 	text, err := io.ReadAll(resp.Body)
 	check(err)
+	return resp, text
+}
+
+func (p *vaultPeer) send(in vaultRequest) (status int, answer any) {
+	p.t.Helper()
+	resp, text := p.exchange(in)
 	if len(text) == 0 {
 		return resp.StatusCode, nil
 	}
-	check(json.Unmarshal(text, &answer))
+	if err := json.Unmarshal(text, &answer); err != nil {
+		p.t.Fatalf("%s: %v", in.line, err)
+	}
 	if m := returned.FindStringSubmatch(string(text)); m != nil && m[1] == "ciphertext" {
 		p.ciphertext = m[2]
 	} else if m != nil {
 		p.signature = m[2]
 	}
-	if strings.HasPrefix(path, "transit/datakey/plaintext/") && resp.StatusCode == http.StatusOK { // it is random
+	if strings.HasPrefix(resp.Request.URL.Path, "/v1/transit/datakey/plaintext/") && resp.StatusCode == http.StatusOK { // it is random
 		data := answer.(members)["data"].(members)
 		data["plaintext"] = len(data["plaintext"].(string))
 	}

@@ -47,6 +47,7 @@ type Box struct {
 	t       testing.TB
 	mu      sync.Mutex
 	control *net.UnixConn
+	pid     int
 	log     string
 	ended   chan struct{}
 	err     error
@@ -55,14 +56,19 @@ type Box struct {
 // Run runs a script that must succeed, and returns what it printed.
 func Run(t testing.TB, s Script) string {
 	t.Helper()
-	b := Start(t, s)
+	return Start(t, s).Wait()
+}
+
+// Wait waits for the script, which must succeed, and returns what it printed.
+func (b *Box) Wait() string {
+	b.t.Helper()
 	select {
 	case <-b.ended:
-	case <-await.Context(t).Done():
-		t.Fatal("the script did not end")
+	case <-await.Context(b.t).Done():
+		b.t.Fatal("the script did not end")
 	}
 	if b.err != nil {
-		t.Fatalf("the script failed: %v", b.err)
+		b.t.Fatalf("the script failed: %v", b.err)
 	}
 	return b.Output()
 }
@@ -101,6 +107,7 @@ func Start(t testing.TB, s Script) *Box {
 	if err != nil {
 		t.Skipf("no network namespace can be made here, and the programs must not run without one: %v", err)
 	}
+	b.pid = cmd.Process.Pid
 	go func() { b.err = cmd.Wait(); close(b.ended) }()
 	t.Cleanup(func() {
 		_ = cmd.Process.Kill() // it may have ended
@@ -130,6 +137,9 @@ func namespaces() *syscall.SysProcAttr {
 	}
 	return attr
 }
+
+// PID returns the process that all those of the script descend from.
+func (b *Box) PID() int { return b.pid }
 
 // Output returns what the script has printed so far.
 func (b *Box) Output() string {

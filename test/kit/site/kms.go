@@ -79,8 +79,11 @@ type KMSAnswer struct {
 	Plaintext, CiphertextBlob, Signature, PublicKey []byte
 	PrivateKeyPlaintext, PrivateKeyCiphertextBlob   []byte
 	Data                                            members
-	status                                          int
-	Raw                                             string
+	Auth                                            struct {
+		Token string `json:"client_token"`
+	}
+	status int
+	Raw    string
 }
 
 // Send calls an AWS operation, or a Vault path; that by GET if there is no body.
