@@ -410,7 +410,7 @@ func (m *Machines) put(ctx context.Context, by Principal, one Machine, lifetime 
 	}
 	one.Owner = by.Requester()
 	one.Created = m.now().UTC().Truncate(time.Second)
-	one.endAccountAt(one.Created.Add(lifetime.Truncate(time.Second)), one.Created)
+	one.EndAccountAt(one.Created.Add(lifetime.Truncate(time.Second)), one.Created)
 	_, err := m.Ledger.Append(ctx, one.event("granted", by, ""), PutMachine{one})
 	if errors.Is(err, audit.ErrExists) {
 		return one, errTaken

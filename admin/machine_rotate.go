@@ -37,9 +37,17 @@ type RotateMachine struct {
 	Retire   RetireCredentials
 }
 
+// ReplayRotation is [RotateMachine] for a recovery, which cannot read what it has put back so far. So To gets the end, the adoption and,
+// unless it has one, the token life that the account has by then. It is audit.ErrConflict if the account is revoked.
+type ReplayRotation struct {
+	To     Machine
+	Retire RetireCredentials
+}
+
 // Projection marks the types as audit.Projection; dbstore applies them.
 func (RetireCredentials) Projection() {}
 func (RotateMachine) Projection()     {}
+func (ReplayRotation) Projection()    {}
 
 // Credentials are those of one account, the newest first: one, or two.
 type Credentials []Machine
@@ -58,7 +66,7 @@ func (all Credentials) Rotated(fresh Machine, how Rotation, now time.Time) Rotat
 	if to.Kind != MachineToken {
 		to.TokenLife = 0
 	}
-	to.endAccountAt(from.End(), now)
+	to.EndAccountAt(from.End(), now)
 	retire := RetireCredentials{Account: to.Account, Keep: from.ID, At: now, Ends: now.Add(how.Overlap)}
 	if all.newestNeverArrived(now) {
 		retire.Keep = all[1].ID
@@ -71,8 +79,8 @@ func (all Credentials) newestNeverArrived(now time.Time) bool {
 	return len(all) > 1 && all[0].LastUsed.IsZero() && all[1].HasAccess(now)
 }
 
-// endAccountAt sets the ends of a credential that begins now.
-func (one *Machine) endAccountAt(end, now time.Time) {
+// EndAccountAt sets the ends of a credential that begins now.
+func (one *Machine) EndAccountAt(end, now time.Time) {
 	one.AccountEnds, one.Expires = end, end
 	if own := now.Add(one.TokenLife); one.TokenLife > 0 && own.Before(end) {
 		one.Expires = own

@@ -36,6 +36,8 @@ func (w *adminWriter) applyAdmin(p audit.Projection, at *audit.StoredLeaf) (hand
 		err = w.renewMachine(p)
 	case admin.RotateMachine:
 		err = w.rotateMachine(p)
+	case admin.ReplayRotation:
+		err = w.replayRotation(p)
 	case admin.RetireCredentials:
 		err = w.retireCredentials(p)
 	case admin.AdoptMachine:

@@ -82,7 +82,7 @@ func (k cache) forget(p audit.Projection) {
 		k.accounts.Forget(p.ID)
 	case acme.ChangeAccountKey:
 		k.accounts.Forget(p.ID)
-	case admin.RevokeMachine, admin.RenewMachine, admin.RotateMachine, admin.RetireCredentials, admin.AdoptMachine:
+	case admin.RevokeMachine, admin.RenewMachine, admin.RotateMachine, admin.ReplayRotation, admin.RetireCredentials, admin.AdoptMachine:
 		k.machines.Clear() // they change all credentials of an account
 	case admin.LearnSecret:
 		k.machines.Forget(p.ID)

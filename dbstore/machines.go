@@ -1,9 +1,11 @@
 package dbstore
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
 	"encoding/json/v2"
+	"errors"
 	"fmt"
 	"time"
 
@@ -89,13 +91,34 @@ func (w *adminWriter) rotateMachine(p admin.RotateMachine) error {
 	if err != nil {
 		return err
 	}
-	if _, err := w.tx.exec("DELETE FROM machine WHERE ? IN (id, account) AND id <> ?", p.Retire.Account, p.Retire.Keep); err != nil {
+	return w.replaceCredentials(p.Retire, p.To)
+}
+
+func (w *adminWriter) replayRotation(p admin.ReplayRotation) error {
+	var expires, ends, life, adopted int64
+	err := w.tx.row([]any{&expires, &ends, &life, &adopted},
+		"SELECT expires, account_ends, token_life, adopted FROM machine WHERE ? IN (id, account) AND revoked = 0 "+newestFirst+" LIMIT 1",
+		p.Retire.Account)
+	if errors.Is(err, audit.ErrNotFound) {
+		return audit.ErrConflict
+	}
+	if err != nil {
 		return err
 	}
-	if err := w.retireCredentials(p.Retire); err != nil {
+	p.To.Adopted = timeOrNever(adopted)
+	p.To.TokenLife = cmp.Or(p.To.TokenLife, time.Duration(life)*time.Second)
+	p.To.EndAccountAt(time.Unix(max(expires, ends), 0), p.Retire.At)
+	return w.replaceCredentials(p.Retire, p.To)
+}
+
+func (w *adminWriter) replaceCredentials(old admin.RetireCredentials, next admin.Machine) error {
+	if _, err := w.tx.exec("DELETE FROM machine WHERE ? IN (id, account) AND id <> ?", old.Account, old.Keep); err != nil {
 		return err
 	}
-	return w.putMachine(p.To, p.Retire.At)
+	if err := w.retireCredentials(old); err != nil {
+		return err
+	}
+	return w.putMachine(next, old.At)
 }
 
 func (w *adminWriter) retireCredentials(p admin.RetireCredentials) error {
@@ -130,6 +153,7 @@ const (
 	machineFields = "id, name, kind, secret, issuer, verifier, roles, owner, created, expires, last_used, revoked, " +
 		"account, account_ends, token_life, renewed_itself, replaced, adopted"
 	machineColumns = "SELECT " + machineFields + " FROM machine "
+	newestFirst    = "ORDER BY CASE WHEN replaced = 0 THEN 0 ELSE 1 END, replaced DESC, expires DESC"
 )
 
 func (s *AdminReader) machines(ctx context.Context, query string, args ...any) (out []admin.Machine, err error) {
@@ -178,7 +202,7 @@ func (s *AdminReader) Machine(ctx context.Context, id string) (admin.Machine, er
 // Credentials implements [admin.MachineStorage].
 func (s *AdminReader) Credentials(ctx context.Context, id string) (admin.Credentials, error) {
 	return s.machines(ctx, machineColumns+`WHERE COALESCE((SELECT NULLIF(o.account, '') FROM machine o WHERE o.id = ?), ?) IN (id, account)
-		AND ? <> '' ORDER BY CASE WHEN replaced = 0 THEN 0 ELSE 1 END, replaced DESC, expires DESC`, id, id, id)
+		AND ? <> '' `+newestFirst, id, id, id)
 }
 
 // MachineByCertificate implements [admin.MachineStorage].

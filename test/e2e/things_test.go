@@ -269,20 +269,6 @@ func (p *past) accessThings() []thing {
 	accounts, kids, serials := map[string]*acme.Client{}, map[string]string{}, map[string]string{}
 	bindings := map[string]*acme.ExternalAccountBinding{}
 	return []thing{{
-		kind: "service account", covers: []string{"service accounts"},
-		create: func(name string) {
-			p.Command(0, "machine", "new-token", name, "--role", "signer", "--lifetime", "8760h", "--out", filepath.Join(dir, name))
-		},
-		works: func(on *site.KMS, name string) error {
-			return try(on, "whoami", "--token-file", filepath.Join(dir, name))
-		},
-		doomed: []string{"machine", "renew", "kept", "--for", "1h"},
-		ends:   "credential-ends kept",
-		stop: func() {
-			p.Command(0, "machine", "revoke", strings.Split(p.ReadFile(filepath.Join(dir, "gone")), "_")[1], "--reason", "leaked")
-		},
-		missed: unmissed, restored: true, exported: "service-accounts.jsonl",
-	}, {
 		kind: "account of the organisation", covers: []string{"service accounts"},
 		create: func(name string) {
 			first := filepath.Join(dir, name+".first")
@@ -296,9 +282,24 @@ func (p *past) accessThings() []thing {
 		},
 		doomed: []string{"machine", "adopt", "our-kept"},
 		ends:   "credential-ends our-kept",
+		renew:  func() {}, // the request of the next kind renews all accounts
 		stop:   func() { p.Command(0, "machine", "revoke", "our-gone", "--reason", "leaked") },
 		missed: unmissed, restored: true, exported: "service-accounts.jsonl",
 		id: map[string]string{"kept": "our-kept", "gone": "our-gone"},
+	}, {
+		kind: "service account", covers: []string{"service accounts"},
+		create: func(name string) {
+			p.Command(0, "machine", "new-token", name, "--role", "signer", "--lifetime", "8760h", "--out", filepath.Join(dir, name))
+		},
+		works: func(on *site.KMS, name string) error {
+			return try(on, "whoami", "--token-file", filepath.Join(dir, name))
+		},
+		doomed: []string{"machine", "renew", "kept", "--for", "1h"},
+		ends:   "credential-ends kept",
+		stop: func() {
+			p.Command(0, "machine", "revoke", strings.Split(p.ReadFile(filepath.Join(dir, "gone")), "_")[1], "--reason", "leaked")
+		},
+		missed: unmissed, restored: true, exported: "service-accounts.jsonl",
 	}, {
 		kind: "person", covers: []string{"people", "ends of enrolment links"},
 		create: func(name string) {

@@ -87,7 +87,7 @@ var Kinds = []Kind{
 		What: "service accounts", Recovery: Returns, Restore: Returns,
 		Ops: ops{audit.OpMachine},
 		Rows: rows{admin.PutMachine{}, admin.RevokeMachine{}, admin.RenewMachine{}, admin.RotateMachine{},
-			admin.RetireCredentials{}, admin.AdoptMachine{}},
+			admin.ReplayRotation{}, admin.RetireCredentials{}, admin.AdoptMachine{}},
 	},
 	{
 		What: "ends of ACME accounts and their keys", Recovery: Returns, Restore: Returns,

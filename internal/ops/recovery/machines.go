@@ -3,7 +3,6 @@ package recovery
 import (
 	"errors"
 	"fmt"
-	"slices"
 	"time"
 
 	"chancery/admin"
@@ -23,25 +22,26 @@ func (r *run) machine(e *entry) (change, error) {
 		return r.retiredCredentials(e, row.Retire)
 	}
 	row, _ := rowOf[admin.RevokeMachine](e)
-	what := "a replaced credential of service account"
 	if row.Account {
-		what = "service account"
+		r.ended(row.ID)
+	}
+	c := change{
+		rows:     rows{admin.RevokeMachine{ID: audit.Text(row.ID, 64), At: notBeforeEpoch(e.Time), Account: row.Account}},
+		says:     fmt.Sprintf("credential %s is revoked", row.ID),
+		optional: true,
 	}
 	all, err := r.account(row.ID)
-	if row.Account || errors.Is(err, errNothing) {
-		r.ended(row.ID)
+	if errors.Is(err, errNothing) { // it may be one that came back in this recovery
+		return c, nil
 	}
 	if err != nil {
 		return change{}, err
 	}
-	if all[0].Replaced.IsZero() && all[0].ID == row.ID { // the journal of an earlier release
-		what = "service account"
+	c.says = fmt.Sprintf("credential %s of service account %s is revoked", row.ID, all[0].Name)
+	if row.Account {
+		c.says = fmt.Sprintf("service account %s (%s) is revoked", all[0].Name, row.ID)
 	}
-	return change{
-		rows:     rows{admin.RevokeMachine{ID: row.ID, At: notBeforeEpoch(e.Time), Account: row.Account}},
-		says:     fmt.Sprintf("%s %s (%s) is revoked", what, all[0].Name, row.ID),
-		optional: true,
-	}, nil
+	return c, nil
 }
 
 // account finds the credentials of an account, or returns errNothing: it was created in the lost time too.
@@ -119,13 +119,10 @@ func rotatedMachine(r *run, e *entry, q *request) (change, error) {
 	}
 	// The database does not know which credentials were used in the lost time, so the journal says which one stays.
 	journaled, _ := rowOf[admin.RotateMachine](e)
-	row := all[:1].Rotated(fresh, p.Rotation(), notBeforeEpoch(e.Time))
-	switch at := slices.IndexFunc(all, func(m admin.Machine) bool { return m.ID == journaled.Retire.Keep }); {
-	case at < 0:
-		row.Retire.Ends = row.Retire.At
-	case all[0].LastUsed.IsZero():
-		row.Retire.Keep = all[at].ID
-	}
+	planned := all.Rotated(fresh, p.Rotation(), notBeforeEpoch(e.Time))
+	row := admin.ReplayRotation{To: planned.To, Retire: planned.Retire}
+	row.To.TokenLife = p.Rotation().TokenLife
+	row.Retire.Keep = journaled.Retire.Keep
 	r.ended(row.To.Account)
 	return change{rows: rows{row}, says: fmt.Sprintf("service account %s has the token %s", p.Name, fresh.ID), optional: true}, nil
 }
