@@ -74,6 +74,7 @@ var arguments = map[string]string{
 	"key repair": "k --member alpha", "hsm retire": "--reason x",
 	"ca adopt": "c --cert CERT --crl CRL", "ca revoke": "c --cause superseded", "ca rotate": "issuing", "ca drill": "issuing",
 	"ca csr": "c", "ca import": "c --cert CERT", "ca import-certificates": "c --from pem CERT", "ca import-crl": "c CRL",
+	"ca from-vault":                   "pki --out OUT",
 	"ca shadow":                       "--profile web --from pem CERT",
 	"ca sign":                         "mesh --csr REQUEST --issuer root",
 	"service-account add-certificate": "ci --cert PUB --role signer",
@@ -151,8 +152,9 @@ func answers(t *testing.T, roster admin.Roster) (id string, out map[string]strin
 // and a ceremony's transcript comes after its last step.
 var notAsked = map[string][]admin.Permission{
 	"hsm share": {admin.Vote}, "hsm activate": {admin.ReadHSM}, "ca rotate": {admin.ManageHSM, admin.RevokeCertificates},
-	"ceremony run": {admin.ReadLedger, admin.ReadOfficers, admin.ManageHSM},
-	"connect":      {}, // it needs a plan from the server; TestConnectCommand has one
+	"ceremony run":  {admin.ReadLedger, admin.ReadOfficers, admin.ManageHSM},
+	"connect":       {},                         // it needs a plan from the server; TestConnectCommand has one
+	"ca from-vault": {admin.RevokeCertificates}, // it needs a Vault; TestFromVault has one
 	// These need a program at their socket, or another service; TestEncryptionPrograms has both.
 	"agent": {admin.OpenData}, "kms-plugin": {admin.SealData, admin.OpenData}, "reencrypt": {admin.OpenData},
 }

@@ -47,7 +47,8 @@ func Command() *cobra.Command {
 			"  chancery ca adopt corp --cert ca.pem --crl crl.pem\n  chancery ca import-certificates corp --from openssl /etc/pki/CA",
 	}
 	c.AddCommand(caListCommand(), caShowCommand(), caRequestCommand(), caAdoptCommand(), caImportCommand(), caCertificatesCommand(),
-		caImportCRLCommand(), caShadowCommand(), caRotateCommand(), caDrillCommand(), caRevokeCommand(), caSignCommand())
+		caImportCRLCommand(), caFromVaultCommand(), caShadowCommand(),
+		caRotateCommand(), caDrillCommand(), caRevokeCommand(), caSignCommand())
 	return c
 }
 
