@@ -2,8 +2,11 @@ package console_test
 
 import (
 	"net/http/httptest"
+	"regexp"
 	"slices"
+	"strings"
 	"testing"
+	"time"
 
 	"chancery/admin"
 	. "chancery/test/kit/consoletest"
@@ -19,6 +22,33 @@ func TestTokenNeedsItsKey(t *testing.T) {
 	}
 	Has(t, create("relaese"), 422, "There is no key relaese")
 	Has(t, create("release-signing"), 200, "chancery-sign login", "--key release-signing")
+}
+
+func TestNewTokenAndHandOver(t *testing.T) {
+	f := Filled(t)
+	end := Start.AddDate(1, 0, 0)
+	f.Machines.Items = []admin.Machine{
+		{ID: "a2", Account: "a1", Name: "shop", Owner: "officer:ada", Expires: end, TokenLife: time.Hour},
+		{ID: "a1", Name: "shop", Owner: "officer:ada", Expires: end, Replaced: Start},
+		{ID: "b1", Name: "bobs", Owner: "officer:bob", Expires: end},
+		{ID: "c1", Name: "ours", Owner: "officer:bob", Expires: end, Adopted: Start},
+	}
+	ada := f.As(t, "ada")
+	form := f.FormTokenOf(ada)
+	list := Has(t, ada.Get("/console/machines"), 200, "Replaced", "Account ends", "The organisation", "a1/rotate", "b1/adopt", "c1/rotate")
+	Lacks(t, list, "a2/", "b1/rotate", "c1/adopt")
+	Has(t, ada.Get("/console/machines/a1/revoke"), 200, `name="replaced"`)
+	Has(t, ada.Post("/console/machines/a1/rotate", "form_token", form, "overlap", "999"), 422, "the overlap must be")
+	Has(t, ada.Post("/console/machines/a1/rotate", "form_token", form, "overlap", "24"), 200, "chy_next_secret")
+	Has(t, ada.Post("/console/machines/b1/adopt", "form_token", form), 200, "service account bobs to belong to the organisation")
+
+	page := Has(t, ada.Post("/console/machines/c1/rotate", "form_token", form, "overlap", "2"), 200, "once the officers approve")
+	digest := admin.TokenDigest(regexp.MustCompile(`chy_\w+`).FindString(page))
+	if !strings.Contains(page, `value="`+digest+`"`) {
+		t.Error("the form lacks the digest of the token that is shown")
+	}
+	Has(t, ada.Post("/console/machines/c1/rotate", "form_token", form, "overlap", "2", "token_digest", digest), 200,
+		"new API token of the service account ours", digest, "2h0m0s")
 }
 
 func TestTickedMachines(t *testing.T) {

@@ -6,6 +6,10 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/goccy/go-yaml"
+
+	"chancery/ca/certprofile"
 )
 
 func mountWith(role string) *Mount {
@@ -75,4 +79,28 @@ func TestNamesOfFilesStayDistinctAndInTheirFolder(t *testing.T) {
 		}
 		seen[fit] = true
 	}
+}
+
+// Whatever Vault answers for a role, its drafts can be read.
+func FuzzRole(f *testing.F) {
+	for _, c := range roles {
+		f.Add(fmt.Sprintf(plainRole, c.settings))
+	}
+	f.Fuzz(func(t *testing.T, role string) {
+		m := mountWith(role)
+		files, err := m.Policies(m.DraftRoles(), Destination{Issuer: func(i *Issuer) string { return i.Name }})
+		if err != nil {
+			t.Fatal(err)
+		}
+		for name, text := range files {
+			if strings.HasSuffix(name, ".json") {
+				_, err = certprofile.Read("p", text)
+			} else {
+				_, err = yaml.YAMLToJSON(text)
+			}
+			if err != nil {
+				t.Errorf("%s: %v\n%s", name, err, text)
+			}
+		}
+	})
 }

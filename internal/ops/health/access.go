@@ -72,6 +72,9 @@ func (j *judge) credentials() {
 	}
 	valid := 0
 	for _, m := range j.Machines {
+		if m.IsCurrent(j.Now) && j.within(min(Horizon, m.End().Sub(m.Created)/3), m.End()) { // no new token helps with that
+			m.Expires, m.TokenLife = m.End(), 0
+		}
 		f := Finding{Kind: CredentialEnds, Severity: Warning, Subject: m.Name, Ends: m.Expires, Cure: j.credentialCure(m)}
 		if !m.Replaced.IsZero() {
 			j.superseded(m)
@@ -84,7 +87,7 @@ func (j *judge) credentials() {
 		life := cmp.Or(m.TokenLife, m.Expires.Sub(m.Created))
 		if j.Now.Before(m.Expires) {
 			valid++
-			j.addEnd(End{Kind: EndOfCredential, Name: m.Name, At: m.Expires})
+			j.addEnd(End{Kind: EndOfCredential, Name: m.Name, At: m.End()})
 			j.clientCertificate(m)
 		}
 		switch {

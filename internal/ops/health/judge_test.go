@@ -208,6 +208,30 @@ func TestJudge(t *testing.T) {
 			machine(f, "replaced", 300*day, -day).LastUsed = start
 			machine(f, "replaced", day, 300*day)
 		}, "credential-ends due, credential-ends lapsed"},
+		{"accounts that renew their tokens", func(f *facts) {
+			renewing := func(name string, tokenLeft, accountLeft time.Duration) {
+				m := machine(f, name, 300*day, tokenLeft)
+				m.TokenLife, m.AccountEnds = 7*day, f.Now.Add(accountLeft)
+			}
+			renewing("fresh", 6*day, 60*day)
+			renewing("overdue", 2*day, 60*day)
+			renewing("ending", 6*day, 20*day)
+		}, "credential-ends overdue, credential-ends ending"},
+		{"replaced credentials", func(f *facts) {
+			rotated := func(name string, since, oldUsed, newUsed time.Duration) {
+				old := machine(f, name, 100*day, 4*day-since)
+				old.ID, old.Replaced, old.LastUsed = name, f.Now.Add(-since), f.Now.Add(-oldUsed)
+				next := machine(f, name, 100*day, year)
+				next.Account = name
+				if newUsed > 0 {
+					next.LastUsed = f.Now.Add(-newUsed)
+				}
+			}
+			rotated("switched", 3*day, 60*time.Hour, time.Hour)
+			rotated("switching", day, time.Hour, 0)
+			rotated("forgotten", 3*day, 9*day, 0)
+			rotated("shared", 3*day, time.Hour, time.Hour)
+		}, "credential-replaced forgotten, credential-replaced shared"},
 		{"owner left", func(f *facts) {
 			machine(f, "shop", day, year).ID = "1"
 			f.Ownerless = map[string]bool{"1": true}
