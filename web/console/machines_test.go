@@ -48,7 +48,7 @@ func TestNewTokenAndHandOver(t *testing.T) {
 		t.Error("the form lacks the digest of the token that is shown")
 	}
 	Has(t, ada.Post("/console/machines/c1/rotate", "form_token", form, "overlap", "2", "token_digest", digest), 200,
-		"new API token of the service account ours", digest, "2h0m0s")
+		"new API token of the service account ours", digest, "7200")
 }
 
 func TestTickedMachines(t *testing.T) {
