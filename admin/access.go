@@ -18,6 +18,7 @@ type Permission string
 const (
 	ReadCertificates   Permission = "certificates.read"
 	IssueCertificates  Permission = "certificates.issue"
+	EnrolCertificates  Permission = "certificates.enrol" // at a PKI mount, which must also name the requester
 	RevokeCertificates Permission = "certificates.revoke"
 	SignDocuments      Permission = "documents.sign"
 	SealData           Permission = "data.seal"
@@ -52,6 +53,7 @@ const (
 	Administrator       Role = "administrator"        // people, machines, settings
 	CryptoOfficer       Role = "crypto-officer"       // keys and HSM members; votes
 	RegistrationOfficer Role = "registration-officer" // issues and revokes certificates
+	Enroller            Role = "enroller"             // gets certificates from the PKI mounts that name it
 	Signer              Role = "signer"               // signs documents and code
 	Sealer              Role = "sealer"               // encrypts data
 	Opener              Role = "opener"               // decrypts data
@@ -59,7 +61,7 @@ const (
 )
 
 // Roles lists all roles.
-var Roles = []Role{Administrator, CryptoOfficer, RegistrationOfficer, Signer, Sealer, Opener, Auditor}
+var Roles = []Role{Administrator, CryptoOfficer, RegistrationOfficer, Enroller, Signer, Sealer, Opener, Auditor}
 
 // RoleWords lists all roles for people.
 func RoleWords() string {
@@ -86,6 +88,7 @@ var permissions = map[Permission]struct {
 }{
 	ReadCertificates:   {byIssuer | byProfile, []Role{Administrator, CryptoOfficer, RegistrationOfficer, Auditor}},
 	IssueCertificates:  {byIssuer | byProfile, []Role{RegistrationOfficer}},
+	EnrolCertificates:  {byIssuer | byProfile, []Role{RegistrationOfficer, Enroller}},
 	RevokeCertificates: {byIssuer | byProfile, []Role{RegistrationOfficer}},
 	SignDocuments:      {byKey, []Role{Signer}},
 	SealData:           {byKey, []Role{Sealer}},
@@ -233,6 +236,7 @@ const (
 	ByMachine    PrincipalKind = "machine"     // an API token or a client certificate
 	ByOIDC       PrincipalKind = "oidc"        // a person whom an OpenID provider vouches for; never votes
 	ByWorkload   PrincipalKind = "workload"    // a build for which its CI system vouches; only signs
+	ByLogin      PrincipalKind = "login"       // a pod or job that has a role of a login policy
 )
 
 // Principal is the authenticated caller. The zero value may do nothing.
@@ -247,7 +251,9 @@ type Principal struct {
 	Stale       bool              // that login was not confirmed a moment ago
 	Claims      map[string]string // of a workload: its token's claims
 
-	OfOrganisation bool // of a machine: see [Machine.OfOrganisation]
+	OfOrganisation bool   // of a machine: see [Machine.OfOrganisation]
+	Credential     string // of a machine: the ID of its token or certificate
+	Short          bool   // it presented a short token, which must not lead to a credential that lasts longer
 }
 
 // Lineage knows which issuers took the place of others, as officers decided; ca.Registry is one.
@@ -288,7 +294,7 @@ func (p Principal) NeedsPasskey(perm Permission) bool {
 // votes, and grants access, which would outlast it, only while it is fresh.
 func (p Principal) barred(perm Permission) bool {
 	grants := perm == ManageOfficers || perm == ManageMachines
-	return slices.Contains(never[p.Kind], perm) || p.Login != "" && perm == Vote || p.Stale && grants
+	return slices.Contains(never[p.Kind], perm) || p.Login != "" && perm == Vote || (p.Stale || p.Short) && grants
 }
 
 // May reports whether the principal has a permission on a resource.
@@ -318,7 +324,7 @@ func (p Principal) Reach(perm Permission) (on []Resource, everything bool) {
 
 func (p Principal) anyAssignment(perm Permission, gives func(Assignment) bool) bool {
 	if p.Kind == ByAdminToken {
-		return perm.Known()
+		return perm.Known() && !p.barred(perm)
 	}
 	return !p.barred(perm) && slices.ContainsFunc(p.Assignments, gives)
 }
@@ -342,6 +348,8 @@ func (p Principal) Requester() string {
 		return "machine:" + p.Name
 	case ByOIDC, ByWorkload: // a workload's name begins with the host of its issuer
 		return "oidc:" + p.Name
+	case ByLogin:
+		return "login:" + p.Name
 	}
 	return "nobody"
 }

@@ -233,6 +233,7 @@ func (m *Machines) principal(ctx context.Context, one Machine) (Principal, error
 	m.touch(ctx, one, now)
 	p := Principal{Kind: ByMachine, Name: one.Name, Owner: one.Owner, Assignments: roles, Created: one.Created, Expires: one.Expires}
 	p.OfOrganisation = one.OfOrganisation()
+	p.Credential = one.ID
 	return p.Following(m.Lineage), nil
 }
 
@@ -297,7 +298,7 @@ func (m *Machines) owner(ctx context.Context, requester string) (Principal, erro
 }
 
 // machineRoles are the roles that an administrator can give without having them.
-var machineRoles = []Role{RegistrationOfficer, Signer, Sealer, Opener, Auditor}
+var machineRoles = []Role{RegistrationOfficer, Enroller, Signer, Sealer, Opener, Auditor}
 
 // mayGive reports whether a principal can give a role to a machine: what they can do
 // themselves, and administrators those of [machineRoles].

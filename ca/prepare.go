@@ -58,6 +58,20 @@ func (p *Prepared) NotBefore() time.Time { return p.tmpl.NotBefore }
 // NotAfter returns the last second of validity.
 func (p *Prepared) NotAfter() time.Time { return p.tmpl.NotAfter }
 
+// Identity returns everything by which the certificate would name its holder, except what its profile gives to all.
+func (p *Prepared) Identity() ([]san.Name, dn.Name, error) {
+	names := slices.DeleteFunc(slices.Clone(p.names), func(n san.Name) bool { return slices.Contains(p.profile.FixedAccounts(), n) })
+	if p.tmpl.RawSubject == nil {
+		return names, nil, nil
+	}
+	subject, err := dn.FromDER(p.tmpl.RawSubject)
+	if err != nil {
+		return nil, nil, fmt.Errorf("reading the subject of certificate %s: %w", p.Serial(), err)
+	}
+	chosen := func(a dn.Attribute) bool { return !slices.Contains(p.profile.Subject.Fixed.Values(a.Type), a.Value) }
+	return names, subject.Filter(chosen), nil
+}
+
 // Prepare decides whether and how a request becomes a certificate. Nothing is
 // written and no HSM is called. Errors: a [*refusal.Error], or those of the database.
 func (a *Authority) Prepare(ctx context.Context, r Request) (*Prepared, error) {
@@ -109,6 +123,7 @@ func (a *Authority) decide(ctx context.Context, prof *certprofile.Profile, r Req
 	if err != nil {
 		return nil, err
 	}
+	req.DefaultCommonName(r.CommonName)
 	return a.decideOn(ctx, prof, is, req, r)
 }
 

@@ -82,6 +82,15 @@ func (pub *Publisher) CRLs(ctx context.Context, issuer string, fn func(*Publishe
 	return nil
 }
 
+// OwnCRLs is [Publisher.CRLs] without those of the issuers above.
+func (pub *Publisher) OwnCRLs(ctx context.Context, issuer string) ([]*Published, error) {
+	is, err := pub.registry.issuer(issuer)
+	if err != nil {
+		return nil, err
+	}
+	return pub.cache.ServeAll(ctx, [][32]byte{is.spki})
+}
+
 // followCRLs loads the CRLs of other nodes until ctx is done. It runs apart from issuing, which must not wait for a large read.
 func (pub *Publisher) followCRLs(ctx context.Context) {
 	for more := true; more; more = sleep(ctx, crlTick) == nil {

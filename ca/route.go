@@ -1,6 +1,7 @@
 package ca
 
 import (
+	"context"
 	"crypto/x509"
 	"slices"
 
@@ -81,4 +82,21 @@ func (reg *Registry) above(is *issuer) (chain []*issuer) {
 type KeyCertificate struct {
 	Key, Issuer [32]byte // SHA-256 of the SPKI
 	Profile     string
+}
+
+// ServingIssuer returns the issuer that serves in place of the named one; "" names the default.
+func ServingIssuer(ctx context.Context, reg *Registry, name string) (string, error) {
+	if name == "" {
+		return reg.defaultIssuer(ctx)
+	}
+	return reg.inPlaceOf(name), nil
+}
+
+// PathToRoot returns the certificates from an issuer up to and including its root, without cross-certificates.
+func (reg *Registry) PathToRoot(name string) ([][]byte, error) {
+	is, err := reg.issuer(name)
+	if err != nil {
+		return nil, err
+	}
+	return append(reg.chain(is), reg.top(is).rootCertificate()), nil
 }

@@ -99,6 +99,24 @@ func (a *Authority) ProfileOfCAs(ctx context.Context, name string) *certprofile.
 
 // PrepareSubordinate is Prepare for a CA whose key is elsewhere. The grant must allow the act; it is spent last.
 func (a *Authority) PrepareSubordinate(ctx context.Context, g *admin.Grant, r admin.SubordinateParameters) (*Prepared, error) {
+	if r.Profile == BriefCAProfile {
+		return nil, refusal.New(refusal.BadProfile, "profile", "profile %s is only for sign-intermediate at a PKI mount", r.Profile)
+	}
+	p, err := prepareOutside(ctx, a, r, Request{Requester: "ceremony",
+		Evidence: audit.Evidence{{Name: "request", Value: "a CA whose key is elsewhere, by the grant of the intent"}}})
+	if err != nil {
+		return nil, err
+	}
+	p.subordinate = r.Name
+	p.grant = g.Hash()
+	if err := g.Spend(r.Act()); err != nil {
+		return nil, fmt.Errorf("signing CA %s: %w", r.Name, err)
+	}
+	return p, nil
+}
+
+// prepareOutside decides on the certificate of a CA whose key is elsewhere. Of asked, it uses who asks, the evidence and the end.
+func prepareOutside(ctx context.Context, a *Authority, r admin.SubordinateParameters, asked Request) (*Prepared, error) {
 	prof, err := a.subordinateProfile(ctx, r)
 	if err != nil {
 		return nil, err
@@ -127,11 +145,9 @@ func (a *Authority) PrepareSubordinate(ctx context.Context, g *admin.Grant, r ad
 	if err := a.checkSubordinate(ctx, r, prof, is, req); err != nil {
 		return nil, err
 	}
-	p := &Prepared{
-		issuer: is, profile: prof, pub: req.PublicKey, names: req.Names, subordinate: r.Name, givenSubject: true, grant: g.Hash(),
-		req: Request{Profile: prof.Name, CSR: r.CSR, Requester: "ceremony",
-			Evidence: audit.Evidence{{Name: "request", Value: "a CA whose key is elsewhere, by the grant of the intent"}}},
-	}
+	asked.Profile = prof.Name
+	asked.CSR = r.CSR
+	p := &Prepared{issuer: is, profile: prof, pub: req.PublicKey, names: req.Names, givenSubject: true, req: asked}
 	if err := a.fill(p, req.RawSubjectPublicKeyInfo); err != nil {
 		return nil, err
 	}
@@ -145,9 +161,6 @@ func (a *Authority) PrepareSubordinate(ctx context.Context, g *admin.Grant, r ad
 	}
 	if err := p.encode(); err != nil {
 		return nil, err
-	}
-	if err := g.Spend(r.Act()); err != nil {
-		return nil, fmt.Errorf("signing CA %s: %w", r.Name, err)
 	}
 	return p, nil
 }

@@ -18,12 +18,14 @@ type Request struct {
 	CSR                []byte            // PKCS#10 DER (RFC 2986); the profile says what is used of it
 	Names              []san.Name        // vouched for; nil: the CSR's own. It must ask for exactly these, but may omit accounts
 	OverrideNames      bool              // Names appear in the certificate whatever the CSR asks for: a registration officer says so
+	CommonName         string            // stands in if the CSR has none, and is checked like the CSR's
 	Renews             *x509.Certificate // certificate of this CA that its holder renews: names, subject and lifetime are kept; nil: none
 	Requester          string            // pseudonym, recorded in the ledger: "acme:<account>", "api:admin-token", "machine:<name>/<owner>"
 	Client             string            // address of the requester, or ""; the ledger commits to it
 	AccountKeysChecked bool              // the key was compared with those of ACME accounts by the caller
 
 	NotBefore, NotAfter time.Time    // whole seconds; zero: the profile's
+	EndsBy              time.Time    // instead of NotAfter, for an end that may come earlier if profile or issuer say so
 	Grant               *admin.Grant // for profiles whose certificates officers decide on
 
 	// Evidence is what entitles the requester: how it was asked for, order and

@@ -12,6 +12,10 @@ import (
 	"chancery/internal/refusal"
 )
 
+// briefBackdate is for requests with [Request.EndsBy]. Their certificates may last minutes, and their clients renew after a share of the
+// time from notBefore.
+const briefBackdate = 30 * time.Second
+
 // validity returns the first second of a certificate; p.life becomes its length. Times that a request names must be whole
 // seconds and within the profile's limits.
 func (a *Authority) validity(p *Prepared) (from time.Time, err error) {
@@ -21,10 +25,20 @@ func (a *Authority) validity(p *Prepared) (from time.Time, err error) {
 		p.life = min(p.life, p.renewedLife)
 	}
 	from = now.Add(-time.Duration(p.profile.Backdate)).Truncate(time.Second)
+	if !p.req.EndsBy.IsZero() {
+		from = now.Add(-min(time.Duration(p.profile.Backdate), briefBackdate)).Truncate(time.Second)
+	}
 	if p.issuer != nil && p.issuer.cert != nil {
 		if start := chainStart(a.Registry.above(p.issuer)); from.Before(start) {
 			from = start
 		}
+	}
+	if by := p.req.EndsBy.Truncate(time.Second); !by.IsZero() {
+		if !by.After(from) {
+			return from, refusal.New(refusal.BadValidity, "not_after", "%s is before the start of the certificate",
+				by.UTC().Format(time.RFC3339))
+		}
+		p.life = min(p.life, by.Sub(from)+time.Second)
 	}
 	if at := p.req.NotBefore; !at.IsZero() {
 		if at.Nanosecond() != 0 || at.Before(now.Add(-certprofile.MaxBackdate)) || at.After(now.Add(p.life)) {

@@ -42,6 +42,9 @@ func (t *tx) Apply(p audit.Projection, at *audit.StoredLeaf) error {
 	if ok, err := t.applyLogins(p); ok {
 		return err
 	}
+	if ok, err := t.applyWorkloads(p); ok {
+		return err
+	}
 	if ok, err := t.applyPolicy(p, at); ok {
 		return err
 	}

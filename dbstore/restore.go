@@ -5,6 +5,7 @@ import (
 	"database/sql"
 
 	"chancery/acme"
+	"chancery/admin/workload"
 	"chancery/audit"
 	"chancery/ca"
 )
@@ -56,13 +57,16 @@ func (t *tx) applyRestore(p audit.Projection, at *audit.StoredLeaf) (handled boo
 }
 
 // putRecovery also ends what people and ACME clients may have given up in the lost time without an entry: console sessions,
-// command-line logins and authorizations. All are easy to get again.
+// command-line logins, short tokens and authorizations. All are easy to get again.
 func (t *tx) putRecovery(p audit.PutRecovery, at *audit.StoredLeaf) error {
 	if _, err := t.exec("INSERT INTO ledger_recovery (leaf) VALUES (?)", int64(at.Index)); err != nil {
 		return err
 	}
 	// Checkpoints of a lost tail would conflict with those of the new entries.
 	if _, err := t.exec("DELETE FROM ledger_checkpoint WHERE size > ?", int64(at.Index-p.Replayed)); err != nil {
+		return err
+	}
+	if _, err := t.applyWorkloads(workload.EndAll()); err != nil {
 		return err
 	}
 	for _, query := range []string{

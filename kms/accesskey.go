@@ -46,6 +46,12 @@ func (s *Service) Pepper(ctx context.Context) ([]byte, error) {
 	}
 }
 
+// HasPepper reports whether the key of the pepper is usable.
+func (s *Service) HasPepper(ctx context.Context) bool {
+	c, err := s.catalogue(ctx)
+	return err != nil || c.pepper != nil && c.pepper.State() == hsmstore.KeyUsable // in doubt, [Service.Pepper] has the error
+}
+
 func (s *Service) derivePepper(ctx context.Context, key *hsmstore.Key) ([]byte, error) {
 	if known, ok := s.peppers.Load(key); ok { // another caller has just finished
 		return known.([]byte), nil

@@ -71,7 +71,7 @@ func canMatchRequester(pattern string) bool {
 	if machine, ok := strings.CutPrefix(pattern, "machine:"); ok {
 		return open || strings.Contains(machine, "/") // its creator follows
 	}
-	for _, start := range []string{"machine:", "officer:", "oidc:", admin.AdminToken} {
+	for _, start := range []string{"machine:", "officer:", "oidc:", "login:", admin.AdminToken} {
 		if strings.HasPrefix(pattern, start) || open && strings.HasPrefix(start, prefix) {
 			return true
 		}

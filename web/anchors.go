@@ -7,6 +7,7 @@ import (
 	"errors"
 	"net"
 	"net/http"
+	"strings"
 	"sync"
 	"time"
 
@@ -88,8 +89,20 @@ func Presented(c Context) (cert *x509.Certificate, forClients bool) {
 	return nil, false
 }
 
-// adminServer serves the admin listener.
-func (s *Server) adminServer(ctx context.Context) *http.Server {
+// programsServer serves Vault's API to clients that may have a certificate. The main listener asks for none, as browsers would prompt
+// their users.
+func (s *Server) programsServer(ctx context.Context) *http.Server {
+	return s.peerServer(ctx, tls.RequestClientCert, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if !strings.HasPrefix(r.URL.EscapedPath(), "/v1/") {
+			http.Error(w, "this address serves only /v1/; everything else is at "+s.site.Base, http.StatusNotFound)
+			return
+		}
+		s.https.ServeHTTP(w, r)
+	}))
+}
+
+// peerServer serves a listener that asks for client certificates.
+func (s *Server) peerServer(ctx context.Context, auth tls.ClientAuthType, h http.Handler) *http.Server {
 	srv := s.server(ctx, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if p, ok := r.Context().Value(peerKey{}).(*peer); ok && r.TLS != nil {
 			state := *r.TLS // shared by the connection's requests
@@ -97,20 +110,20 @@ func (s *Server) adminServer(ctx context.Context) *http.Server {
 			r = r.WithContext(r.Context())
 			r.TLS = &state
 		}
-		s.admin.ServeHTTP(w, r)
+		h.ServeHTTP(w, r)
 	}))
 	srv.ConnContext = func(ctx context.Context, _ net.Conn) context.Context {
 		return context.WithValue(ctx, peerKey{}, new(peer))
 	}
-	srv.TLSConfig = s.clientTLS()
+	srv.TLSConfig = s.clientTLS(auth)
 	return srv
 }
 
-// clientTLS requires a client certificate that chains to an anchor.
-func (s *Server) clientTLS() *tls.Config {
+// clientTLS asks for a client certificate that chains to an anchor. If it is not required, another one only identifies nobody.
+func (s *Server) clientTLS(auth tls.ClientAuthType) *tls.Config {
 	c := tlsConfig(s.cfg.GetCertificate)
 	c.MinVersion, c.CipherSuites = tls.VersionTLS13, nil
-	c.ClientAuth, c.ClientCAs, c.SessionTicketsDisabled = tls.RequireAnyClientCert, x509.NewCertPool(), true
+	c.ClientAuth, c.ClientCAs, c.SessionTicketsDisabled = auth, x509.NewCertPool(), true
 	c.GetConfigForClient = func(hello *tls.ClientHelloInfo) (*tls.Config, error) {
 		pool, err := s.anchors.currentPool(hello.Context(), s.cfg.Registry)
 		if err != nil {
@@ -122,7 +135,15 @@ func (s *Server) clientTLS() *tls.Config {
 			return nil, errors.New("web: a connection that the admin listener did not accept")
 		}
 		one := c.Clone()
-		one.VerifyConnection = func(state tls.ConnectionState) error { return p.verify(state.PeerCertificates, pool) }
+		one.VerifyConnection = func(state tls.ConnectionState) error {
+			if len(state.PeerCertificates) == 0 {
+				return nil
+			}
+			if err := p.verify(state.PeerCertificates, pool); err != nil && auth == tls.RequireAnyClientCert {
+				return err
+			}
+			return nil
+		}
 		one.ClientCAs, one.GetConfigForClient = pool, nil
 		return one, nil
 	}

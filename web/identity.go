@@ -5,6 +5,7 @@ import (
 	"crypto/sha256"
 	"crypto/x509"
 	"errors"
+	"fmt"
 	"net/http"
 	"slices"
 	"strings"
@@ -12,16 +13,17 @@ import (
 
 	"chancery/admin"
 	"chancery/admin/logins"
+	"chancery/admin/workload"
 	"chancery/ca"
 	"chancery/internal/api"
 	"chancery/internal/refusal"
 	"chancery/web/problem"
 )
 
-// Workloads are builds that get access because their CI system vouches for them.
+// Workloads are the programs that have logged in.
 type Workloads interface {
-	// Principal returns the holder of such a token, or admin.ErrUnknownMachine.
-	Principal(token string) (admin.Principal, error)
+	// Principal returns the holder of a short token, or a *workload.Denial.
+	Principal(ctx context.Context, token string) (admin.Principal, error)
 }
 
 // Logins are the people who are logged in at the command line.
@@ -67,7 +69,7 @@ func (s *Server) authenticate(c Context) (admin.Principal, error) {
 				"on this listener the client certificate identifies the caller; omit the Authorization header, or send the request to %s",
 				s.site.Base)
 		}
-		return s.byCertificate(c)
+		return s.byCertificate(c.Request())
 	}
 	if len(h) == 0 {
 		return admin.Principal{}, problem.New(problem.Unauthorized,
@@ -101,12 +103,10 @@ func (s *Server) authenticate(c Context) (admin.Principal, error) {
 		}
 		return p, err
 	}
-	if admin.IsPass(token) {
-		p, err := s.cfg.Workloads.Principal(token)
-		if err != nil {
-			err = problem.New(problem.Unauthorized,
-				"this workload token was not issued by this CA, or has expired after %s; get a new one from %s/api/v1/token",
-				admin.PassLife, s.site.Base)
+	if workload.IsToken(token) {
+		p, err := s.cfg.Workloads.Principal(c.Request().Context(), token)
+		if denied, ok := errors.AsType[*workload.Denial](err); ok {
+			err = problem.New(problem.Unauthorized, "%s", denied.Told)
 		}
 		return p, err
 	}
@@ -122,11 +122,11 @@ func (s *Server) authenticate(c Context) (admin.Principal, error) {
 // now and not revoked, and that a machine is bound to. The handshake has verified its chain
 // and that the client has the key; all else is looked up for each request, as a connection
 // may be old.
-func (s *Server) byCertificate(c Context) (admin.Principal, error) {
+func (s *Server) byCertificate(r *http.Request) (admin.Principal, error) {
 	none := problem.New(problem.Unauthorized,
 		"the client certificate gives no access here: it is not a TLS client certificate from this CA, is not currently valid, "+
 			"is revoked, or no service account is bound to it (chancery service-account add-certificate)")
-	t := c.Request().TLS
+	t := r.TLS
 	if t == nil || len(t.VerifiedChains) == 0 || len(t.VerifiedChains[0]) < 2 {
 		return admin.Principal{}, none
 	}
@@ -135,7 +135,7 @@ func (s *Server) byCertificate(c Context) (admin.Principal, error) {
 		!slices.Contains(cert.ExtKeyUsage, x509.ExtKeyUsageClientAuth) || cert.IsCA {
 		return admin.Principal{}, none
 	}
-	ctx := c.Request().Context()
+	ctx := r.Context()
 	var declined *refusal.Error
 	for i, one := range t.VerifiedChains[0] {
 		found, err := s.cfg.Inventory.CertificateByDER(ctx, one.Raw)
@@ -153,6 +153,24 @@ func (s *Server) byCertificate(c Context) (admin.Principal, error) {
 		return p, none
 	}
 	return p, err
+}
+
+// ByCertificate returns the service account of a request's client certificate, for a login. Errors: *workload.Denial, and those of the
+// storage.
+func (s *Server) ByCertificate(r *http.Request) (admin.Principal, *x509.Certificate, error) {
+	if r.TLS == nil || len(r.TLS.PeerCertificates) == 0 {
+		return admin.Principal{}, nil, &workload.Denial{
+			Told: "client certificate must be supplied; the server asks for one only at the address of its setting listen.programs",
+		}
+	}
+	cert := r.TLS.PeerCertificates[0]
+	p, err := s.byCertificate(r)
+	if refused, ok := errors.AsType[*problem.Problem](err); ok {
+		return p, nil, &workload.Denial{
+			Told: refused.Detail, Cause: fmt.Sprintf("the certificate has the serial %x and the issuer %s", cert.SerialNumber, cert.Issuer),
+		}
+	}
+	return p, cert, err
 }
 
 // whoami handles GET /api/v1/whoami.

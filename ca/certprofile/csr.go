@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"crypto/sha256"
 	"crypto/x509"
+	"crypto/x509/pkix"
 	"encoding/asn1"
 	"fmt"
 	"slices"
@@ -114,6 +115,15 @@ func (c *CSR) AskedSubject() dn.Name {
 		return asked
 	}
 	return asked.WithCommonName(c.Subject.CommonName)
+}
+
+// DefaultCommonName gives a CN to a request that has none.
+func (c *CSR) DefaultCommonName(cn string) {
+	if cn == "" || c.Subject.CommonName != "" {
+		return
+	}
+	c.Subject.CommonName = cn
+	c.Subject.Names = append(c.Subject.Names, pkix.AttributeTypeAndValue{Type: oidCommonName, Value: cn})
 }
 
 // readMailboxes makes names of the addresses that the subject will have: mail programs trust them alike, so the same rules must

@@ -1,75 +1,15 @@
 package certprofile
 
 import (
-	"fmt"
-	"strconv"
-	"strings"
 	"time"
 
-	"chancery/internal/refusal"
+	"chancery/internal/period"
 )
 
-// Duration is a span of whole seconds that people write as "90d", "12h" or "1y6h": years of
-// 365 days, days, hours, minutes, seconds, largest first, each once.
-type Duration time.Duration
+// Duration is a span of time in a profile.
+type Duration = period.Duration
 
-// durationUnits, largest first.
-var durationUnits = []struct {
-	name byte
-	unit time.Duration
-}{{'y', 365 * day}, {'d', day}, {'h', time.Hour}, {'m', time.Minute}, {'s', time.Second}}
-
-// maxDuration keeps sums of times within what a certificate can encode.
-const maxDuration = 100 * 365 * day
-
-// ParseDuration reads what [Duration.String] writes.
-func ParseDuration(s string) (Duration, error) {
-	bad := fmt.Errorf("%q is not a duration; use e.g. 90d, 12h or 1y6h (units y, d, h, m, s, largest first, at most 100y)", refusal.Clip(s))
-	var sum time.Duration
-	rest := s
-	for _, u := range durationUnits {
-		i := strings.IndexByte(rest, u.name)
-		if i < 0 {
-			continue
-		}
-		n, err := strconv.ParseUint(rest[:i], 10, 32)
-		if err != nil || time.Duration(n) > maxDuration/u.unit {
-			return 0, bad
-		}
-		sum += time.Duration(n) * u.unit
-		rest = rest[i+1:]
-	}
-	if rest != "" || s == "" || sum > maxDuration {
-		return 0, bad
-	}
-	return Duration(sum), nil
-}
-
-// Std returns the same span for package time.
-func (d Duration) Std() time.Duration { return time.Duration(d) }
-
-func (d Duration) String() string {
-	if d == 0 {
-		return "0s"
-	}
-	var b strings.Builder
-	rest := time.Duration(d)
-	for _, u := range durationUnits {
-		if n := rest / u.unit; n > 0 {
-			fmt.Fprintf(&b, "%d%c", n, u.name)
-			rest -= n * u.unit
-		}
-	}
-	return b.String()
-}
-
-// MarshalText implements [encoding.TextMarshaler].
-func (d Duration) MarshalText() ([]byte, error) { return []byte(d.String()), nil }
-
-// UnmarshalText implements [encoding.TextUnmarshaler].
-func (d *Duration) UnmarshalText(text []byte) (err error) {
-	*d, err = ParseDuration(string(text))
-	return err
-}
+// ParseDuration reads one.
+func ParseDuration(s string) (Duration, error) { return period.Parse(s) }
 
 const day = 24 * time.Hour

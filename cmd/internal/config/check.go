@@ -17,12 +17,13 @@ func (c *Config) Check() error {
 		return exit.Errorf(exit.Config, "config: "+format, args...)
 	}
 	for name, v := range map[string]string{
-		"listen.https":   c.Listen.HTTPS,
-		"listen.http":    c.Listen.HTTP,
-		"listen.metrics": c.Listen.Metrics,
-		"listen.admin":   c.Listen.Admin,
+		"listen.https":    c.Listen.HTTPS,
+		"listen.http":     c.Listen.HTTP,
+		"listen.metrics":  c.Listen.Metrics,
+		"listen.admin":    c.Listen.Admin,
+		"listen.programs": c.Listen.Programs,
 	} {
-		if (name == "listen.metrics" || name == "listen.admin") && v == "" {
+		if name != "listen.https" && name != "listen.http" && v == "" {
 			continue
 		}
 		if _, _, err := net.SplitHostPort(v); err != nil {

@@ -23,6 +23,8 @@ type Config struct {
 		// Prometheus metrics: host:port; empty: off. For monitoring only.
 		Metrics string `yaml:"metrics,omitempty"`
 		Admin   string `yaml:"admin,omitempty"` // the API for client certificates; "": none
+		// Vault's API for programs that log in with a client certificate; "": none.
+		Programs string `yaml:"programs,omitempty"`
 	} `yaml:"listen"`
 	PublicURL string `yaml:"public_url"` // base of all ACME and API URLs
 	// Previous values of public_url that still lead here: the server's certificate names these hosts too.

@@ -2,9 +2,6 @@ package server
 
 import (
 	"context"
-	"crypto/sha256"
-	"crypto/subtle"
-	"fmt"
 	"net/http"
 
 	"chancery/ca"
@@ -37,20 +34,12 @@ import (
 
 // newEdge builds the HTTP edge from the list of its faces.
 func (s *server) newEdge(ctx context.Context, f *services, pages http.Handler) (*web.Server, error) {
-	tokenHash, err := s.db.Setting(ctx, adminTokenSetting)
-	if err != nil {
-		return nil, fmt.Errorf("reading the hash of the admin token: %w", err)
-	}
-	tokenOK := func(token string) bool {
-		sum := sha256.Sum256([]byte(token))
-		return subtle.ConstantTimeCompare(sum[:], tokenHash) == 1
-	}
-	workloads, err := s.workloads(ctx)
+	tokenOK, err := isAdminToken(ctx, s)
 	if err != nil {
 		return nil, err
 	}
 	cfg := web.Config{
-		Registry: s.authority.Registry, Inventory: s.authority.Inventory, Board: f.board, Machines: f.machines, Workloads: workloads,
+		Registry: s.authority.Registry, Inventory: s.authority.Inventory, Board: f.board, Machines: f.machines, Workloads: f.workloads,
 		Logins: f.logins, Lineage: s.authority.Registry,
 		AdminToken: tokenOK, TokenOver: s.adminTokenRefused(f.board), Ready: s.health.ready, Findings: s.health.public,
 		Refused:   s.ledger.Refused,
@@ -59,7 +48,7 @@ func (s *server) newEdge(ctx context.Context, f *services, pages http.Handler) (
 	sorted := &catalog.Catalog{Storage: s.db.Inventory(), Describe: s.authority.Inventory.Describe}
 	tokens, view := s.tokens(), s.ledgerView()
 	backend := &gateway.Backend{Sealing: s.sealer, Signer: s.files, Machines: f.machines, Refused: s.ledger.Refused,
-		Timeout: s.cfg.Sealing.RequestTime(), Log: s.log}
+		Tokens: f.workloads, Mounts: f.mounts, Timeout: s.cfg.Sealing.RequestTime(), Log: s.log}
 	edge, err := web.New(cfg,
 		&web.Mount{Prefix: "/acme/", Handler: f.acmeServer.Handler()},
 		&web.Mount{Prefix: "/console/", Handler: pages, Pages: true},
@@ -105,7 +94,7 @@ func (s *server) newEdge(ctx context.Context, f *services, pages http.Handler) (
 		&approvals.Face{Board: f.board, Key: keyLife(s).Find},
 		&connect.Face{Service: s.connections, Site: s.shell(f.landing).Site(), Request: f.board.Show},
 		&officers.Face{Board: f.board, Enrolments: f.enrolments},
-		&machines.Face{Inventory: s.authority.Inventory, Machines: f.machines, Rotations: f.machines, Workloads: workloads},
+		&machines.Face{Inventory: s.authority.Inventory, Machines: f.machines, Rotations: f.machines, Workloads: f.workloads},
 		&logins.Face{Logins: f.logins},
 		&settings.Face{TestNotice: s.outbound.notices.Try, Settings: s.service().Settings, Status: s.health.status},
 		&repository.Face{Registry: s.authority.Registry, Publisher: s.authority.Publisher, Responder: f.ocsp, Keyless: s.keyless},
@@ -115,6 +104,7 @@ func (s *server) newEdge(ctx context.Context, f *services, pages http.Handler) (
 		return nil, err
 	}
 	backend.Ready = edge.Ready
+	backend.ByCertificate = edge.ByCertificate
 	return edge, nil
 }
 

@@ -13,11 +13,13 @@ import (
 	"chancery/acme"
 	"chancery/admin"
 	"chancery/admin/logins"
+	"chancery/admin/workload"
 	"chancery/audit"
 	"chancery/ca"
 	"chancery/ca/responder"
 	"chancery/cmd/internal/config"
 	"chancery/dbstore"
+	"chancery/enrol"
 	"chancery/internal/exit"
 	"chancery/internal/ops/backup"
 	"chancery/internal/ops/hierarchy"
@@ -185,7 +187,7 @@ func (s *server) serve(ctx context.Context, l listeners, page landing.Page, read
 	g.Go(func() error { return pages.Run(front) })
 	g.Go(func() error {
 		defer stopBack()
-		return edge.Run(front, web.Listeners{HTTPS: l.https, HTTP: l.http, Admin: l.admin})
+		return edge.Run(front, web.Listeners{HTTPS: l.https, HTTP: l.http, Admin: l.admin, Programs: l.programs})
 	})
 	widenHeap()
 	ready()
@@ -203,6 +205,8 @@ type services struct {
 	enrolments *admin.Enrolments
 	machines   *admin.Machines
 	logins     *logins.Service
+	workloads  *workload.Service
+	mounts     *enrol.Service
 	planner    hierarchy.Planner
 	drills     *hierarchy.Drills
 }
@@ -234,6 +238,10 @@ func (s *server) newServices(ctx context.Context, l listeners, page landing.Page
 	if err != nil {
 		return nil, err
 	}
+	workloads, err := newWorkloads(ctx, s, board)
+	if err != nil {
+		return nil, err
+	}
 	planner := s.planner
 	s.successors = successors.New(planner, board, s.machines(board), s.log)
 	if err := s.successors.Check(ctx); err != nil { // before the first client asks how things stand
@@ -246,7 +254,8 @@ func (s *server) newServices(ctx context.Context, l listeners, page landing.Page
 		ocsp:    responder.New(responder.Config{CA: s.authority, Keys: s.hsm, Ledger: s.ledger, Storage: s.db.CA(), Log: s.log}),
 		landing: page, acmeServer: acmeServer, own: own, tsa: tsa,
 		board: board, enrolments: s.enrolments(board), machines: s.machines(board),
-		logins:  &logins.Service{Ledger: s.ledger, Storage: dbstore.Logins{Store: s.db}, Rosters: board.Rosters, Now: time.Now},
+		logins:    &logins.Service{Ledger: s.ledger, Storage: dbstore.Logins{Store: s.db}, Rosters: board.Rosters, Now: time.Now},
+		workloads: workloads, mounts: enrol.New(enrol.Config{CA: s.authority, Policies: s.policies.InForce, Dev: s.dev, Now: time.Now}),
 		planner: planner, drills: hierarchy.NewDrills(planner, records, s.log),
 	}, nil
 }

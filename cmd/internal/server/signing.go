@@ -10,11 +10,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"chancery/admin"
-	"chancery/admin/oidc"
 	"chancery/ca"
 	"chancery/ca/certprofile"
-	"chancery/internal/exit"
 	"chancery/signing"
 	"chancery/signing/examine"
 )
@@ -38,38 +35,6 @@ func (s *server) stamping() (*signing.Authority, signing.Stamping, error) {
 	}
 	own := signing.NewAuthority(cfg)
 	return own, signing.Stamping{Own: own, Client: s.outbound.stamps.Client(20 * time.Second)}, nil
-}
-
-// workloads returns the builds that get tokens.
-func (s *server) workloads(ctx context.Context) (*oidc.Workloads, error) {
-	secret, err := s.setting(ctx, "workload-secret", func() ([]byte, error) { return random(32), nil })
-	if err != nil {
-		return nil, err
-	}
-	var rules, earlier []oidc.Workload
-	for i, w := range s.cfg.Signing.Workloads {
-		one := oidc.Workload{Issuer: w.Issuer, Claims: w.Claims}
-		for _, text := range w.Roles {
-			a, err := admin.ParseAssignment(text)
-			if err != nil {
-				return nil, exit.Errorf(exit.Config, "config: signing.workloads[%d].roles: %w", i, err)
-			}
-			one.Roles = append(one.Roles, a)
-		}
-		audiences := s.cfg.Audiences(w)
-		one.Audience = audiences[0]
-		rules = append(rules, one)
-		for _, old := range audiences[1:] {
-			one.Audience = old
-			earlier = append(earlier, one)
-		}
-	}
-	rules = append(rules, earlier...) // after all others, so that errors name the position in the configuration
-	out, err := oidc.NewWorkloads(rules, admin.Passes{Secret: secret}, s.outbound.stamps.Client(10*time.Second), s.dev)
-	if err != nil {
-		return nil, exit.Errorf(exit.Config, "config: signing.%w", err)
-	}
-	return out, nil
 }
 
 // stampPolicy returns the configured policy, or else the ledger's UUID below the arc that Microsoft keeps for self-made

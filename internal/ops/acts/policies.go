@@ -8,8 +8,10 @@ import (
 	"chancery/acme"
 	"chancery/admin"
 	"chancery/admin/policy"
+	"chancery/admin/workload"
 	"chancery/ca"
 	"chancery/ca/certprofile"
+	"chancery/enrol"
 	"chancery/hsmstore/versions"
 	"chancery/internal/refusal"
 	"chancery/kms"
@@ -23,6 +25,8 @@ type Policies struct {
 	Route     func(p *certprofile.Profile, issuer string) (ca.Route, error)
 	Try       func(ctx context.Context, p *certprofile.Profile) error // see [ca.Authority.TryProfile]
 	Sealing   *kms.Service
+	BriefCAs  func(ca.StandingApproval) error // see [ca.MaySignBriefCAs]
+	Dev       bool
 	ACMENames acme.Names // of the default provisioner, until officers define it
 	// Requests lists the newest requests in a state.
 	Requests func(ctx context.Context, state admin.State, limit int) ([]admin.Record, error)
@@ -55,7 +59,8 @@ func (a Policies) Plan(ctx context.Context, by admin.Principal, changes []policy
 	if err != nil {
 		return nil, err
 	}
-	return slices.Concat(warnings, a.stoppedProvisioners(now, changes), a.droppedNames(now, changes)), nil
+	programs := a.programWarnings(ctx, now, changes)
+	return slices.Concat(warnings, a.stoppedProvisioners(now, changes), a.droppedNames(now, changes), programs), nil
 }
 
 func (a Policies) changePolicy(ctx context.Context, g *admin.Grant, parameters []byte) (any, error) {
@@ -79,6 +84,8 @@ var PolicyKinds = map[string]policy.Check{
 	kms.PolicyKind:      func(_ string, json []byte) error { _, err := kms.ReadPolicy(json); return err },
 	versions.PolicyKind: func(_ string, json []byte) error { _, err := versions.Read(json); return err },
 	kms.StoreKind:       func(name string, json []byte) error { _, err := kms.ReadStore(name, json); return err },
+	workload.PolicyKind: func(name string, json []byte) error { _, err := workload.ReadLogin(name, json); return err },
+	enrol.PolicyKind:    func(name string, json []byte) error { _, err := enrol.ReadMount(name, json); return err },
 	ProvisionerPolicy:   func(name string, json []byte) error { _, err := acme.ReadProvisioner(name, json); return err },
 }
 

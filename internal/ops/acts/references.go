@@ -64,6 +64,9 @@ func (a Policies) checkChange(parameters []byte) ([]string, error) {
 			return nil, fmt.Errorf("%s %s: %w", c.Kind, c.Name, err)
 		}
 	}
+	if err := a.checkPrograms(set, p.Changes); err != nil {
+		return nil, err
+	}
 	return acts, a.checkProvisioners(set, p.Changes)
 }
 

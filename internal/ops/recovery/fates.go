@@ -6,6 +6,7 @@ import (
 	"chancery/admin/logins"
 	"chancery/admin/policy"
 	"chancery/admin/sessions"
+	"chancery/admin/workload"
 	"chancery/audit"
 	"chancery/audit/activity"
 	"chancery/ca"
@@ -127,6 +128,10 @@ var Kinds = []Kind{
 			sessions.DropView{}},
 	},
 	{What: "command-line logins", Recovery: Gone, Restore: Gone, Rows: rows{logins.Put{}, logins.Confirm{}, logins.End{}}},
+	{
+		What: "short tokens of programs, and the list of their refusals", Recovery: Gone, Restore: Gone,
+		Rows: rows{workload.PutState{}, workload.PutRefusal{}},
+	},
 	{
 		What: "drafts of policies, reports and watched endpoints", Recovery: Gone, Restore: Gone,
 		Ops:  ops{audit.OpReport, audit.OpEndpoints},

@@ -20,7 +20,10 @@ import (
 
 	"chancery/admin"
 	"chancery/admin/policy"
+	"chancery/admin/workload"
 	"chancery/audit"
+	"chancery/dbstore"
+	"chancery/enrol"
 	"chancery/hsmstore"
 	"chancery/signing"
 	"chancery/test/kit/await"
@@ -50,7 +53,14 @@ func NewGateway(t testing.TB, keys ...hsmstore.KeySpec) *Gateway {
 		policies = append(policies, Policy(k.Name, OpenPolicy))
 	}
 	g.SetPolicies(policies...)
+	tokens, err := workload.New(workload.Config{
+		Ledger: g.ledger, Storage: dbstore.Workloads{Store: g.db}, Machines: machines{}, Policies: g.inForce, Now: time.Now,
+		Secret: func(context.Context) ([]byte, error) { return make([]byte, 32), nil }, AdminToken: func(string) bool { return false },
+	})
+	check(t, err)
 	g.Backend = &gateway.Backend{
+		Tokens:   tokens,
+		Mounts:   enrol.New(enrol.Config{Policies: g.inForce}),
 		Sealing:  g.Service,
 		Signer:   signing.New(signing.Config{Keys: g.HSM, Ledger: g.ledger, Storage: g.db, Policy: g.signingPolicy, Schedules: g.inForce}),
 		Machines: machines{},
@@ -75,6 +85,7 @@ type machines struct{}
 
 func (machines) ByToken(_ context.Context, name string) (admin.Principal, error) {
 	p := admin.Principal{Kind: admin.ByMachine, Name: name, Assignments: []admin.Assignment{{Role: admin.Sealer}}}
+	p.Credential = name
 	p.Created = time.Now()
 	p.Expires = p.Created.Add(time.Hour)
 	switch name {
@@ -85,6 +96,10 @@ func (machines) ByToken(_ context.Context, name string) (admin.Principal, error)
 		return p, nil
 	}
 	return admin.Principal{}, admin.ErrUnknownMachine
+}
+
+func (m machines) ByID(ctx context.Context, id string) (admin.Principal, error) {
+	return m.ByToken(ctx, id)
 }
 
 func (m machines) ByAccessKey(ctx context.Context, id string, _ []byte, signed func(string) bool) (admin.Principal, error) {

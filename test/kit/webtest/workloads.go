@@ -6,6 +6,7 @@ import (
 
 	"chancery/admin"
 	"chancery/admin/oidc"
+	"chancery/admin/workload"
 )
 
 // ExchangeGrant is the grant type of RFC 8693.
@@ -31,6 +32,6 @@ func (fakeWorkloads) Exchange(_ context.Context, token string) (string, error) {
 	return "", &oidc.TokenError{Claim: "ref", Detail: "ref is wrong"}
 }
 
-func (fakeWorkloads) Principal(string) (admin.Principal, error) {
-	return admin.Principal{}, admin.ErrUnknownMachine
+func (fakeWorkloads) Principal(context.Context, string) (admin.Principal, error) {
+	return admin.Principal{}, &workload.Denial{Told: "the token was not issued by this CA"}
 }

@@ -5,6 +5,7 @@ package gateway
 import (
 	"cmp"
 	"context"
+	"crypto/x509"
 	"encoding/json/v2"
 	"errors"
 	"fmt"
@@ -15,7 +16,9 @@ import (
 	"time"
 
 	"chancery/admin"
+	"chancery/admin/workload"
 	"chancery/audit"
+	"chancery/enrol"
 	"chancery/hsmstore/protocol/keyalg"
 	"chancery/internal/refusal"
 	"chancery/kms"
@@ -28,7 +31,6 @@ import (
 
 // Machines authenticates programs. Errors: admin.ErrUnknownMachine, or those of the storage.
 type Machines interface {
-	ByToken(ctx context.Context, token string) (admin.Principal, error)
 	ByAccessKey(ctx context.Context, id string, pepper []byte, signed func(secret string) bool) (admin.Principal, error)
 }
 
@@ -37,10 +39,14 @@ type Backend struct {
 	Sealing  *kms.Service
 	Signer   *signing.Signer
 	Machines Machines
-	Refused  func(audit.Refusal)
-	Ready    func(context.Context) error // the verdict of /readyz
-	Timeout  time.Duration               // clients retry by themselves, so an early error serves them better than a late answer
-	Log      *slog.Logger
+	Tokens   *workload.Service
+	Mounts   *enrol.Service
+	// ByCertificate returns the service account of a request's client certificate, or a *workload.Denial.
+	ByCertificate func(*http.Request) (admin.Principal, *x509.Certificate, error)
+	Refused       func(audit.Refusal)
+	Ready         func(context.Context) error // the verdict of /readyz
+	Timeout       time.Duration               // clients retry by themselves, so an early error serves them better than a late answer
+	Log           *slog.Logger
 }
 
 // Codes that only these faces use.
@@ -64,6 +70,13 @@ type Answer func(w http.ResponseWriter, r *http.Request) (any, error)
 type WithStatus struct {
 	Status int
 	Body   any
+}
+
+// Raw is an answer that is sent as it is.
+type Raw struct {
+	Status      int
+	ContentType string
+	Body        []byte
 }
 
 // Protocol describes a face.
@@ -97,6 +110,12 @@ func (b *Backend) Handler(p Protocol) http.Handler {
 		}
 		h.Set("Content-Type", p.ContentType)
 		h.Set("Cache-Control", "no-store")
+		if raw, ok := answer.(Raw); ok {
+			h.Set("Content-Type", cmp.Or(raw.ContentType, p.ContentType))
+			w.WriteHeader(raw.Status)
+			_, _ = w.Write(raw.Body) // the client has gone
+			return
+		}
 		w.WriteHeader(status)
 		if err := json.MarshalWrite(w, answer); err != nil {
 			b.Log.Debug("response not sent", "err", err)
@@ -169,6 +188,10 @@ func (b *Backend) BySignature(
 	if err != nil {
 		return c, "", kms.Refuse(Unauthenticated, "%v", err)
 	}
+	if token := r.Header.Get("X-Amz-Security-Token"); workload.IsToken(token) {
+		c, err = b.bySessionToken(r, token, sig.MadeWith(token))
+		return c, sig.Region, err
+	}
 	pepper, err := b.Sealing.Pepper(r.Context())
 	if err != nil {
 		return c, "", err
@@ -181,6 +204,21 @@ func (b *Backend) BySignature(
 		return c, "", err
 	}
 	return Caller(r, p), sig.Region, nil
+}
+
+// bySessionToken authenticates a program that has logged in. Its short token is both its session token and its secret.
+func (b *Backend) bySessionToken(r *http.Request, token string, signed bool) (kms.Caller, error) {
+	if !signed {
+		return kms.Caller{}, kms.Refuse(Unauthenticated, "with a short token as the session token, the secret access key is that token too")
+	}
+	p, err := b.Tokens.Principal(r.Context(), token)
+	if denied, ok := errors.AsType[*workload.Denial](err); ok {
+		return kms.Caller{}, kms.Refuse(Unauthenticated, "%s", denied.Told)
+	}
+	if err != nil {
+		return kms.Caller{}, err
+	}
+	return Caller(r, p), nil
 }
 
 // Decode reads a JSON object and ignores unknown members, which newer clients add. Its error quotes no value.
@@ -240,7 +278,7 @@ func (b *Backend) Sign(ctx context.Context, c kms.Caller, k *kms.Key, current km
 		return nil, kms.Refuse(refusal.Denied, "%s needs the role signer,key=%s", c.Requester(), k.Name)
 	}
 	order := signing.Order{Key: k.Name, Statement: signing.DigestStatement(artefact.HashName(k.Newest().Hash()), digest),
-		Requester: c.Requester(), Client: c.Note.Get("address"), Expect: fmt.Sprintf("%x", current.SPKIHash())}
+		Requester: c.Requester(), Claims: c.Claims, Client: c.Note.Get("address"), Expect: fmt.Sprintf("%x", current.SPKIHash())}
 	if c.DryRun {
 		if _, err := b.Signer.Check(ctx, order); err != nil {
 			return nil, signingError(k, err)

@@ -20,6 +20,8 @@ import (
 // Limits in bytes.
 const (
 	maxBody = 8 << 20
+	// smallBody is for everything but data to encrypt or sign.
+	smallBody = web.BodyBytes - 1
 	// maxCiphertexts leaves room for what each item of a batch grows by, so that what was encrypted or signed in one request is
 	// decrypted or verified in one.
 	maxCiphertexts = maxBody + maxItems<<10
@@ -27,7 +29,7 @@ const (
 	allLargeBodies = 64 << 20
 )
 
-// readBody returns the body of an authenticated request as JSON.
+// readBody returns the body of a request as JSON.
 func (s *server) readBody(w http.ResponseWriter, r *http.Request, limit int64) ([]byte, error) {
 	unreadable := func() error {
 		return kms.Refuse(refusal.Invalid, "the body is incomplete, or longer than %d bytes", limit)

@@ -21,6 +21,9 @@ type mountOptions struct {
 // tune describes the key-value engine of a key.
 func (c *call) tune(ctx context.Context) (any, error) {
 	if _, err := c.Sealing.Key(ctx, c.caller.Principal, c.key); err != nil {
+		if m, _, _ := c.mountOf(ctx, c.key); m != nil {
+			return describeMount(m).Config, nil
+		}
 		return nil, err
 	}
 	return mountSettings{Options: mountOptions{Version: "2"}}, nil

@@ -12,8 +12,10 @@ import (
 	"strings"
 	"time"
 
+	"chancery/internal/period"
 	"chancery/internal/refusal"
 	"chancery/kms"
+	"chancery/web/kms/gateway"
 )
 
 // Vault converts between strings, numbers and booleans, and its command line sends them all as strings. The types of this file
@@ -137,4 +139,72 @@ func (c *call) warnOfUnknown(where string, names []string) {
 		slices.Sort(names)
 		c.warnings = append(c.warnings, "Endpoint ignored these unrecognized parameters"+where+": ["+strings.Join(names, " ")+"]")
 	}
+}
+
+// duration is seconds, or a text like 1h30m or 30d.
+type duration time.Duration
+
+func (d *duration) UnmarshalJSON(b []byte) error {
+	var t text
+	if err := t.UnmarshalJSON(b); err != nil {
+		return err
+	}
+	written := cmp.Or(strings.TrimSpace(string(t)), "0")
+	if _, err := strconv.ParseFloat(written, 64); err == nil {
+		written += "s"
+	}
+	value, err := time.ParseDuration(written)
+	if err != nil {
+		var withDays period.Duration
+		withDays, err = period.Parse(written)
+		value = withDays.Std()
+	}
+	if err != nil || value < 0 || 0 < value && value < time.Second {
+		return kms.Refuse(refusal.Invalid, "must be a number of seconds, or a duration like 72h or 30d")
+	}
+	*d = duration(value.Truncate(time.Second))
+	return nil
+}
+
+// list is a list of strings, or one string. Empty ones are left out.
+type list []string
+
+func (l *list) UnmarshalJSON(b []byte) error {
+	items := make([]text, 1)
+	into := any(&items[0])
+	if jsontext.Value(b).Kind() == '[' {
+		into = &items
+	}
+	if err := json.Unmarshal(b, into); err != nil {
+		return kms.Refuse(refusal.Invalid, "must be a string or a list of strings")
+	}
+	for _, item := range items {
+		if item != "" {
+			*l = append(*l, string(item))
+		}
+	}
+	return nil
+}
+
+// split returns the values of a list in which commas separate them too.
+func (l list) split() (values []string) {
+	for value := range strings.SplitSeq(strings.Join(l, ","), ",") {
+		if value = strings.TrimSpace(value); value != "" {
+			values = append(values, value)
+		}
+	}
+	return values
+}
+
+// decode reads the body of a call, and warns of unknown members.
+func decode[Request any](c *call) (Request, error) {
+	var in struct {
+		Members Request        `json:",embed"`
+		Unknown jsontext.Value `json:",embed"`
+	}
+	if err := gateway.Decode(c.body, &in); err != nil {
+		return in.Members, err
+	}
+	c.warnOfUnknown("", addNames(nil, in.Unknown))
+	return in.Members, nil
 }

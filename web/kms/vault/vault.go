@@ -1,5 +1,5 @@
-// Package vault speaks the parts of the HTTP API of Vault and OpenBao that programs encrypt with: the transit engine, mounted at
-// transit, and for each sealing key a read-only key-value engine of derived keys, mounted at its name.
+// Package vault speaks the parts of the HTTP API of Vault and OpenBao that programs use: logins and tokens, the PKI engine at the
+// mounts that officers define, the transit engine, and for each sealing key a read-only key-value engine of derived keys at its name.
 //
 // What it says of Vault was observed with Vault 2.0. TestVaultAnswersAsWeDo in test/interop compares the two.
 package vault
@@ -17,6 +17,8 @@ import (
 	"golang.org/x/sync/semaphore"
 
 	"chancery/admin"
+	"chancery/admin/workload"
+	"chancery/enrol"
 	"chancery/internal/refusal"
 	"chancery/kms"
 	"chancery/web/kms/gateway"
@@ -49,15 +51,15 @@ type errorAnswer struct {
 
 // envelope is the form of Vault's answers. Some clients require all its members.
 type envelope struct {
-	RequestID     string    `json:"request_id"`
-	LeaseID       string    `json:"lease_id"`
-	Renewable     bool      `json:"renewable"`
-	LeaseDuration int       `json:"lease_duration"`
-	Data          any       `json:"data"`
-	WrapInfo      *struct{} `json:"wrap_info"`
-	Warnings      *[]string `json:"warnings"`
-	Auth          *struct{} `json:"auth"`
-	MountType     string    `json:"mount_type"`
+	RequestID     string      `json:"request_id"`
+	LeaseID       string      `json:"lease_id"`
+	Renewable     bool        `json:"renewable"`
+	LeaseDuration int         `json:"lease_duration"`
+	Data          any         `json:"data"`
+	WrapInfo      *struct{}   `json:"wrap_info"`
+	Warnings      *[]string   `json:"warnings"`
+	Auth          *authAnswer `json:"auth"`
+	MountType     string      `json:"mount_type"`
 
 	Options *mountOptions `json:"options,omitzero"` // Vault repeats the settings of a mount here, where MariaDB reads them
 }
@@ -68,11 +70,21 @@ type server struct {
 	largeBodies *semaphore.Weighted // in bytes
 }
 
-// call is one authenticated request.
+var (
+	noContent = gateway.Raw{Status: http.StatusNoContent}
+	// nothing is Vault's answer for what does not exist in a mount that does. Its clients take only that as absence.
+	nothing = gateway.Raw{Status: http.StatusNotFound, ContentType: "application/json", Body: []byte(`{"errors":[]}`)}
+)
+
+// call is one request.
 type call struct {
 	*gateway.Backend
-	caller kms.Caller
-	token  string
+	caller      kms.Caller
+	token       *workload.Token // nil: it has not authenticated
+	certificate []byte          // of the client, or nil
+	logsIn      bool
+	mount       *enrol.Mount // the PKI mount that it is for, or nil
+	issuer      string       // that its path names
 	// key is the first variable segment of the path, and detail the second, if there is one.
 	key, detail string
 	query       url.Values
@@ -99,47 +111,99 @@ func (s *server) answer(w http.ResponseWriter, r *http.Request) (any, error) {
 		}
 		return status(s, r)
 	}
-	segments := strings.Split(path, "/")
-	if segments[0] == "auth" && slices.Contains(segments, "login") {
-		return nil, kms.Refuse(refusal.Invalid,
-			"Chancery has no login methods, whatever the credentials; give the program a token of chancery service-account new-token")
+	c := &call{Backend: s.Backend, caller: gateway.Caller(r, admin.Principal{}), query: r.URL.Query(), untimed: r.Context()}
+	if r.TLS != nil && len(r.TLS.PeerCertificates) > 0 {
+		c.certificate = r.TLS.PeerCertificates[0].Raw
 	}
-	c, err := s.authenticate(r)
+	data, mountType, err := s.serve(c, w, r, path)
 	if err != nil {
-		return nil, err
+		return nil, c.explain(gateway.RequestID(w), path, err)
 	}
-	if err := c.checkHeaders(r.Header); err != nil {
-		return nil, err
+	if raw, ok := data.(gateway.Raw); ok {
+		return raw, nil
 	}
-	found, err := c.route(r.Method, segments)
-	if err != nil {
-		return nil, err
-	}
-	c.body, err = s.readBody(w, r, cmp.Or(found.maxBody, maxBody))
-	if err != nil {
-		return nil, err
-	}
-	ctx, cancel := context.WithTimeout(r.Context(), s.Timeout)
-	defer cancel()
-	data, err := found.do(c, ctx)
-	if err != nil {
-		return nil, err
-	}
-	return c.wrap(gateway.RequestID(w), found.mountType(), data), nil
+	return c.wrap(gateway.RequestID(w), mountType, data), nil
 }
 
-func (s *server) authenticate(r *http.Request) (*call, error) {
+func (s *server) serve(c *call, w http.ResponseWriter, r *http.Request, path string) (data any, mountType string, err error) {
+	found, err := c.admit(r, path)
+	if err != nil {
+		return nil, "", err
+	}
+	if err := c.checkHeaders(r.Header); err != nil {
+		return nil, "", err
+	}
+	mountType = found.mountType()
+	limit := cmp.Or(found.maxBody, maxBody)
+	if c.mount != nil {
+		mountType = enrol.PKI
+		limit = smallBody
+	}
+	if c.body, err = s.readBody(w, r, limit); err != nil {
+		return nil, "", err
+	}
 	ctx, cancel := context.WithTimeout(r.Context(), s.Timeout)
 	defer cancel()
-	token := cmp.Or(r.Header.Get("X-Vault-Token"), strings.TrimPrefix(r.Header.Get("Authorization"), "Bearer "))
-	p, err := s.Machines.ByToken(ctx, token)
-	if errors.Is(err, admin.ErrUnknownMachine) {
-		return nil, kms.Refuse(gateway.Unauthenticated, "permission denied")
+	data, err = found.do(c, ctx)
+	return data, mountType, err
+}
+
+// admit finds the operation and authenticates the caller. Only a caller with a token learns that a path does not exist.
+func (c *call) admit(r *http.Request, path string) (route, error) {
+	ctx, cancel := context.WithTimeout(r.Context(), c.Timeout)
+	defer cancel()
+	if at, ok := loginPath(path); ok {
+		if !slices.Contains(write, r.Method) {
+			return route{}, kms.Refuse(badMethod, "unsupported operation; this path takes POST, PUT")
+		}
+		c.logsIn = true
+		return route{maxBody: smallBody, do: func(c *call, ctx context.Context) (any, error) { return c.logIn(ctx, r, at) }}, nil
+	}
+	found, unrouted := c.routeByMount(ctx, r.Method, path)
+	if unrouted != nil && refusal.As(unrouted) == nil {
+		return route{}, unrouted
+	}
+	text := cmp.Or(r.Header.Get("X-Vault-Token"), strings.TrimPrefix(r.Header.Get("Authorization"), "Bearer "))
+	if text == "" && found.public {
+		return found, nil
+	}
+	if text == "" {
+		c.mount = nil // there is nothing to explain
+		return route{}, kms.Refuse(refusal.Denied, "permission denied")
+	}
+	token, err := c.Tokens.Authenticate(ctx, text)
+	if _, denied := errors.AsType[*workload.Denial](err); denied && found.public {
+		return found, nil
 	}
 	if err != nil {
-		return nil, err
+		return route{}, err
 	}
-	return &call{Backend: s.Backend, caller: gateway.Caller(r, p), token: token, query: r.URL.Query(), untimed: r.Context()}, nil
+	c.token = token
+	c.caller.Principal = token.Principal
+	return found, unrouted
+}
+
+// loginPath returns the MOUNT of auth/MOUNT/login.
+func loginPath(path string) (string, bool) {
+	below, isAuth := strings.CutPrefix(path, "auth/")
+	at, isLogin := strings.CutSuffix(below, "/login")
+	return at, isAuth && isLogin
+}
+
+func (c *call) routeByMount(ctx context.Context, method, path string) (route, error) {
+	m, rest, err := c.Mounts.Find(ctx, path)
+	switch {
+	case err != nil:
+		return route{}, err
+	case m == nil || strings.HasPrefix(rest, "data/"): // an encryption key may get the name of a mount later
+		return c.route(routes, method, path)
+	case m.Broken != nil:
+		return route{}, kms.Refuse(refusal.Denied, "this node cannot read the policy of mount %s: %v", m.Name, m.Broken)
+	case m.Type == enrol.Transit:
+		return c.route(routes, method, enrol.Transit+"/"+rest)
+	}
+	c.mount = m
+	return c.route(pkiRoutes, method, rest)
 }
 
 // checkHeaders looks at those that change Vault's answer. Its others (MFA, policy override, consistency, forwarding) satisfy
@@ -156,6 +220,10 @@ func (c *call) checkHeaders(h http.Header) error {
 
 func (c *call) wrap(id, mountType string, data any) envelope {
 	out := envelope{RequestID: id, Data: data, MountType: mountType}
+	if auth, ok := data.(*authAnswer); ok {
+		out.Data = nil
+		out.Auth = auth
+	}
 	if c.warnings != nil {
 		out.Warnings = &c.warnings
 	}
@@ -168,14 +236,16 @@ func (c *call) wrap(id, mountType string, data any) envelope {
 // route is one operation.
 type route struct {
 	methods []string
-	pattern string // * is any one segment
+	pattern string // * is any one segment, and a final ** all that remain
 	do      func(*call, context.Context) (any, error)
 	maxBody int64 // 0: the constant
+	public  bool  // it needs no token
 }
 
 var (
-	read  = []string{http.MethodGet}
-	write = []string{http.MethodPost, http.MethodPut}
+	read   = []string{http.MethodGet}
+	write  = []string{http.MethodPost, http.MethodPut}
+	change = []string{http.MethodPost, http.MethodPut, http.MethodPatch, http.MethodDelete}
 )
 
 var routes = []route{
@@ -194,9 +264,17 @@ var routes = []route{
 	{methods: []string{http.MethodDelete}, pattern: "transit/keys/*", do: refuse(errManaged)},
 	{methods: slices.Concat(read, write), pattern: "transit/keys/*/*", do: refuse(errManaged)},
 	{methods: slices.Concat(read, write), pattern: "auth/token/lookup-self", do: (*call).lookUpToken},
-	{methods: write, pattern: "auth/token/renew-self", do: refuse(errNotRenewable)},
-	{methods: write, pattern: "auth/token/create", do: refuse(errNoChildren)},
+	{methods: write, pattern: "auth/token/renew-self", do: (*call).renewToken, maxBody: smallBody},
+	{methods: write, pattern: "auth/token/create", do: (*call).createToken, maxBody: smallBody},
+	{methods: write, pattern: "auth/token/revoke-self", do: (*call).revokeToken, maxBody: smallBody},
+	{methods: read, pattern: "sys/mounts", do: (*call).listMounts},
+	{methods: read, pattern: "sys/internal/ui/mounts/**", do: (*call).findMount},
 	{methods: read, pattern: "sys/mounts/*/tune", do: (*call).tune},
+	{methods: read, pattern: "sys/mounts/**", do: (*call).readMount},
+	{methods: change, pattern: "sys/mounts/**", do: refuse(errByPolicy)},
+	{methods: change, pattern: "sys/auth/**", do: refuse(errByPolicy)},
+	{methods: change, pattern: "sys/policies/**", do: refuse(errByPolicy)},
+	{methods: change, pattern: "auth/*/role/**", do: refuse(errByPolicy)},
 	{methods: read, pattern: "*/data/*", do: (*call).derivedKey},
 }
 
@@ -219,6 +297,8 @@ func (r route) match(path []string) (variables []string, ok bool) {
 		switch {
 		case len(rest) == 0:
 			return nil, false
+		case want == "**":
+			return append(variables, strings.Join(rest, "/")), true
 		case want == "*":
 			variables = append(variables, rest[0])
 		case want != rest[0]:
@@ -230,7 +310,7 @@ func (r route) match(path []string) (variables []string, ok bool) {
 }
 
 // route finds the operation, and notes the variables of its path.
-func (c *call) route(method string, path []string) (route, error) {
+func (c *call) route(table []route, method, path string) (route, error) {
 	if c.query.Get("help") != "" { // Vault then does nothing
 		return route{}, kms.Refuse(gateway.Unsupported, "paths have no help here; docs/encryption/vault.md describes them")
 	}
@@ -244,8 +324,9 @@ func (c *call) route(method string, path []string) (route, error) {
 		}
 	}
 	var allowed []string
-	for _, r := range routes {
-		variables, ok := r.match(path)
+	segments := strings.Split(path, "/")
+	for _, r := range table {
+		variables, ok := r.match(segments)
 		if !ok {
 			continue
 		}
@@ -260,5 +341,5 @@ func (c *call) route(method string, path []string) (route, error) {
 		return route{}, kms.Refuse(badMethod, "unsupported operation; this path takes %s", strings.Join(allowed, ", "))
 	}
 	return route{}, kms.Refuse(gateway.Unsupported,
-		"unsupported path; the only transit mount is transit/, and docs/encryption/vault.md lists what Chancery serves")
+		"unsupported path; vault secrets list shows the mounts, and the manual's pages on Vault's API what is served below them")
 }

@@ -77,6 +77,7 @@ func (s *Issuance) issue(c web.Context) error {
 		NotAfter:  body.NotAfter,
 		Evidence:  audit.Evidence{{Name: "request", Value: "POST /api/v1/certificates by " + web.Requester(c)}},
 	}
+	req.Evidence = append(req.Evidence, web.Principal(c).Evidence()...)
 	issued, err := s.issueFor(ctx, c, req)
 	if refusal.Is(err, refusal.BadProfile) {
 		if profile := s.Authority.ProfileOfCAs(ctx, req.Profile); profile != nil {

@@ -1,6 +1,7 @@
 package certificates
 
 import (
+	"context"
 	"crypto/x509"
 	"errors"
 	"net/http"
@@ -10,6 +11,7 @@ import (
 
 	"chancery/audit"
 	"chancery/ca"
+	"chancery/enrol"
 	"chancery/internal/api"
 	"chancery/internal/refusal"
 	"chancery/web"
@@ -45,6 +47,9 @@ func (s *Issuance) renew(c web.Context) error {
 	if err != nil {
 		return err
 	}
+	if err := s.checkNotByMount(ctx, old); err != nil {
+		return err
+	}
 	if !forClients {
 		if err := mayRenewAsServer(cert, old.Requester); err != nil {
 			return err
@@ -60,6 +65,19 @@ func (s *Issuance) renew(c web.Context) error {
 	}
 	c.Response().Header().Set("Location", s.certificateURL(issued.Serial))
 	return web.WriteJSON(c, http.StatusCreated, answerTo(csr, issued))
+}
+
+// checkNotByMount refuses a certificate that a program got after a login, or under the rules of a mount. By renewing itself it would
+// outlast their withdrawal.
+func (s *Issuance) checkNotByMount(ctx context.Context, old *ca.Certificate) error {
+	evidence, err := s.Inventory.Evidence(ctx, old)
+	if err != nil && !errors.Is(err, audit.ErrNotFound) {
+		return err
+	}
+	if strings.HasPrefix(old.Requester, "login:") || evidence.All(enrol.MountFact) != nil {
+		return problem.New(problem.Unauthorized, "this certificate was issued after a login or at a PKI mount; ask there for the next one")
+	}
+	return nil
 }
 
 // mayRenewAsServer says whether a certificate that is not for TLS clients renews itself. An ACME client has to prove its names

@@ -8,8 +8,8 @@ import (
 	"net/url"
 	"time"
 
-	"chancery/admin"
 	"chancery/admin/oidc"
+	"chancery/admin/workload"
 	"chancery/internal/api"
 	"chancery/web"
 	"chancery/web/problem"
@@ -56,7 +56,7 @@ func (s *Face) token(c web.Context) error {
 		return err
 	}
 	return web.WriteJSON(c, http.StatusOK,
-		api.Token{AccessToken: token, IssuedType: tokenAccess, Type: "Bearer", ExpiresIn: int64(admin.PassLife / time.Second)})
+		api.Token{AccessToken: token, IssuedType: tokenAccess, Type: "Bearer", ExpiresIn: int64(workload.BuildLife / time.Second)})
 }
 
 // readTokenRequest accepts a form, as the RFC specifies, or JSON, like the rest of the API.

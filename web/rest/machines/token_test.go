@@ -7,9 +7,10 @@ import (
 	"testing"
 
 	"chancery/admin"
-	"chancery/admin/oidc"
+	"chancery/admin/workload"
 	"chancery/signing"
 	"chancery/test/fake/idp"
+	"chancery/test/kit/logintest"
 	. "chancery/test/kit/webtest"
 )
 
@@ -28,13 +29,13 @@ func (h heard) Sign(ctx context.Context, o signing.Order) (*signing.Signature, e
 func TestWorkloadSigns(t *testing.T) {
 	i := idp.New(t)
 	i.Claims = map[string]any{"aud": PublicURL, "sub": "repo:example/app", "repository": "example/app"}
-	rules := []oidc.Workload{
+	rules := []workload.Build{
 		{
 			Issuer: i.URL, Audience: PublicURL, Claims: map[string][]string{"repository": {"example/*"}},
 			Roles: []admin.Assignment{{Role: admin.Signer, Key: "document"}},
 		},
 	}
-	w := Must(oidc.NewWorkloads(rules, admin.Passes{Secret: make([]byte, 32)}, nil, true))
+	w := logintest.New(t, rules...).Service
 	var order signing.Order
 	f := NewFixture(t, func(c *Parts) {
 		c.Workloads, c.Files = w, heard{c.Files.(FakeFiles), &order}

@@ -19,10 +19,12 @@ import (
 
 	"chancery/admin"
 	"chancery/admin/policy"
+	"chancery/admin/workload"
 	"chancery/ca"
 	"chancery/cmd/internal/cli/approve"
 	"chancery/cmd/internal/cli/client"
 	"chancery/cmd/internal/cli/command"
+	"chancery/enrol"
 	"chancery/hsmstore/versions"
 	"chancery/internal/api"
 	"chancery/internal/exit"
@@ -43,7 +45,7 @@ func ApplyCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use: "apply -f DIR", Short: "Apply profiles, provisioners and other policies from files",
 		Long: "DIR holds one document per file, JSON or YAML: profiles/NAME.json, issuers/NAME.yaml, provisioners/NAME.yaml,\n" +
-			"signing/KEY.yaml, sealing/KEY.yaml, xks/NAME.yaml, server/server.yaml.\n" +
+			"signing/KEY.yaml, sealing/KEY.yaml, xks/NAME.yaml, logins/NAME.yaml, mounts/NAME.yaml, server/server.yaml.\n" +
 			"Differences from the policies in force are shown field by field.\n" +
 			"Without --plan, all changes go to the officers as one request. Run it again after approval to confirm that " +
 			"nothing is left to do.",
@@ -97,6 +99,8 @@ var policyFolders = map[string]string{
 	"signing":      signing.PolicyKind,
 	"sealing":      kms.PolicyKind,
 	"xks":          kms.StoreKind,
+	"logins":       workload.PolicyKind,
+	"mounts":       enrol.PolicyKind,
 	"server":       ca.ServerPolicy,
 }
 

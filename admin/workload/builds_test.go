@@ -1,4 +1,4 @@
-package oidc_test
+package workload_test
 
 import (
 	"crypto/hmac"
@@ -9,13 +9,23 @@ import (
 	"errors"
 	"strings"
 	"testing"
+	"time"
 
 	"chancery/admin"
 	"chancery/admin/oidc"
+	"chancery/admin/workload"
 	"chancery/test/fake/idp"
+	"chancery/test/kit/logintest"
 )
 
-const audience = "https://ca.example"
+const audience = logintest.Audience
+
+func must[T any](v T, err error) T {
+	if err != nil {
+		panic(err)
+	}
+	return v
+}
 
 var release = []admin.Assignment{{Role: admin.Signer, Key: "release"}}
 
@@ -27,24 +37,24 @@ func job(i *idp.Issuer) {
 	}
 }
 
-func workloads(i *idp.Issuer, more ...oidc.Workload) *oidc.Workloads {
-	rules := append([]oidc.Workload{{Issuer: i.URL, Audience: audience, Roles: release,
+func workloads(t *testing.T, i *idp.Issuer, more ...workload.Build) *workload.Service {
+	rules := append([]workload.Build{{Issuer: i.URL, Audience: audience, Roles: release,
 		Claims: map[string][]string{"repository": {"example/lib", "example/app"}, "ref": {"refs/tags/*"}}}}, more...)
-	return must(oidc.NewWorkloads(rules, admin.Passes{Secret: make([]byte, 32)}, nil, true))
+	return logintest.New(t, rules...).Service
 }
 
 func TestExchange(t *testing.T) {
 	i := idp.New(t)
 	job(i)
-	w := workloads(i, oidc.Workload{
+	w := workloads(t, i, workload.Build{
 		Issuer: i.URL, Audience: audience, Claims: map[string][]string{"protected": {"true"}},
 		Roles: []admin.Assignment{{Role: admin.Signer, Key: "nightly"}},
 	},
-		oidc.Workload{
+		workload.Build{
 			Issuer: i.URL, Audience: audience, Claims: map[string][]string{"repository": {"example/other"}},
 			Roles: []admin.Assignment{{Role: admin.Signer}},
 		})
-	who := must(w.Principal(must(w.Exchange(t.Context(), i.Token()))))
+	who := must(w.Principal(t.Context(), must(w.Exchange(t.Context(), i.Token()))))
 	host := strings.TrimPrefix(i.URL, "http://")
 	if who.Requester() != "oidc:"+host+"/repo:example/app:ref:refs/tags/v1" || who.Claims["ref"] != "refs/tags/v1" ||
 		who.Claims["run_attempt"] != "1" || who.Claims["exp"] != "" {
@@ -81,7 +91,7 @@ func TestAttack_WEB_21_Workloads(t *testing.T) {
 		"another audience":     {func(i *idp.Issuer) { i.Claims["aud"] = "https://registry.example" }, "aud"},
 		"several audiences":    {func(i *idp.Issuer) { i.Claims["aud"] = []string{audience, "https://registry.example"} }, "aud"},
 		"no audience":          {func(i *idp.Issuer) { i.Claims["aud"] = nil }, "aud"},
-		"expired":              {func(i *idp.Issuer) { i.Claims["exp"] = now.Unix() - 1 }, "exp"},
+		"expired":              {func(i *idp.Issuer) { i.Claims["exp"] = time.Now().Unix() - 1 }, "exp"},
 		"never expires":        {func(i *idp.Issuer) { i.Claims["exp"] = nil }, "exp"},
 		"another repository":   {func(i *idp.Issuer) { i.Claims["repository"] = "example/app2" }, "repository"},
 		"a branch":             {func(i *idp.Issuer) { i.Claims["ref"] = "refs/heads/refs/tags/v1" }, "ref"},
@@ -96,7 +106,7 @@ func TestAttack_WEB_21_Workloads(t *testing.T) {
 			i := idp.New(t)
 			job(i)
 			c.spoil(i)
-			pass, err := workloads(i).Exchange(t.Context(), i.Token())
+			pass, err := workloads(t, i).Exchange(t.Context(), i.Token())
 			var spoiled *oidc.TokenError
 			if !errors.As(err, &spoiled) || spoiled.Claim != c.claim || pass != "" {
 				t.Errorf("ATTACK WORKED: %q %v; want the claim %q", pass, err, c.claim)
@@ -112,7 +122,7 @@ func TestAttack_WEB_21_IssuersOfOneHost(t *testing.T) {
 		{"https://ci.example", "a/b"}, {"https://ci.example/a", "b"}, {"https://ci.example/org/1", "x"}, {"https://ci.example/org/2", "x"},
 		{"https://ci.example/org", "1/x"}, {"https://ci.example/", "a/b"},
 	} {
-		name := must(oidc.IssuerName(x[0])) + "/" + x[1]
+		name := must(workload.IssuerName(x[0])) + "/" + x[1]
 		if other, taken := seen[name]; taken {
 			t.Errorf("ATTACK WORKED: %s of %s is called as one of %s: %s", x[1], x[0], other, name)
 		}
@@ -122,11 +132,12 @@ func TestAttack_WEB_21_IssuersOfOneHost(t *testing.T) {
 	i := idp.New(t)
 	job(i)
 	i.Claims["project"] = json.RawMessage("9007199254740993")
-	w := workloads(i, oidc.Workload{
+	w := workloads(t, i, workload.Build{
 		Issuer: i.URL, Audience: audience, Claims: map[string][]string{"project": {"9007199254740992"}},
 		Roles: []admin.Assignment{{Role: admin.Signer, Key: "nightly"}},
 	})
-	if who := must(w.Principal(must(w.Exchange(t.Context(), i.Token())))); who.May(admin.SignDocuments, admin.Resource{Key: "nightly"}) {
+	nightly := admin.Resource{Key: "nightly"}
+	if who := must(w.Principal(t.Context(), must(w.Exchange(t.Context(), i.Token())))); who.May(admin.SignDocuments, nightly) {
 		t.Error("ATTACK WORKED: project …993 is taken for …992")
 	}
 }
@@ -134,7 +145,7 @@ func TestAttack_WEB_21_IssuersOfOneHost(t *testing.T) {
 func TestWorkloadRules(t *testing.T) {
 	i := idp.New(t)
 	claims := map[string][]string{"repository": {"example/app"}}
-	for name, w := range map[string]oidc.Workload{
+	for name, w := range map[string]workload.Build{
 		"no issuer":       {Audience: audience, Claims: claims, Roles: release},
 		"plain http":      {Issuer: "http://ci.example", Audience: audience, Claims: claims, Roles: release},
 		"no audience":     {Issuer: i.URL, Claims: claims, Roles: release},
@@ -145,12 +156,11 @@ func TestWorkloadRules(t *testing.T) {
 			Issuer: i.URL, Audience: audience, Claims: claims, Roles: []admin.Assignment{{Role: admin.RegistrationOfficer}},
 		},
 	} {
-		if _, err := oidc.NewWorkloads([]oidc.Workload{w}, admin.Passes{}, nil, true); err == nil {
+		if _, err := workload.New(workload.Config{Builds: []workload.Build{w}, Loopback: true}); err == nil {
 			t.Errorf("%s: accepted", name)
 		}
 	}
-	away := must(oidc.NewWorkloads([]oidc.Workload{{Issuer: "http://127.0.0.1:1", Audience: audience, Claims: claims, Roles: release}},
-		admin.Passes{}, nil, true))
+	away := logintest.New(t, workload.Build{Issuer: "http://127.0.0.1:1", Audience: audience, Claims: claims, Roles: release})
 	job(i)
 	i.Claims["iss"] = "http://127.0.0.1:1"
 	if _, err := away.Exchange(t.Context(), i.Token()); !errors.Is(err, oidc.ErrAway) {

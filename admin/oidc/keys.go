@@ -1,0 +1,255 @@
+package oidc
+
+import (
+	"context"
+	"crypto/x509"
+	"encoding/json/jsontext"
+	"encoding/json/v2"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"os"
+	"strings"
+	"time"
+
+	"github.com/go-jose/go-jose/v4"
+	"golang.org/x/sync/semaphore"
+
+	"chancery/audit"
+	"chancery/internal/certfile"
+)
+
+// Trust says where the keys of an issuer of workload tokens come from. With neither Keys nor KeysURL, its metadata names them.
+type Trust struct {
+	Issuer     string   `json:"issuer,omitzero"`      // as it names itself in tokens
+	Keys       []string `json:"keys,omitzero"`        // each is PEM, or a JWK set (RFC 7517 §5)
+	KeysURL    string   `json:"keys_url,omitzero"`    // of a JWK set
+	Roots      string   `json:"roots,omitzero"`       // PEM; what its servers' certificates chain to, instead of the system's and ours
+	BearerFile string   `json:"bearer_file,omitzero"` // on the server: a token of that issuer, if strangers may not read its keys
+}
+
+// Check checks what needs no network; loopback allows http on this machine.
+func (t Trust) Check(loopback bool) error {
+	if t.Issuer == "" {
+		return errors.New("issuer is missing: write the claim iss of the tokens")
+	}
+	if t.Roots != "" {
+		if _, err := certfile.Certificates([]byte(t.Roots)); err != nil {
+			return fmt.Errorf("roots: %w", err)
+		}
+	}
+	switch {
+	case len(t.Keys) > 0 && t.KeysURL+t.Roots+t.BearerFile != "":
+		return errors.New("with keys nothing is fetched; leave keys_url, roots and bearer_file out")
+	case len(t.Keys) > 0:
+		_, err := t.pastedKeys()
+		return err
+	case t.KeysURL == "":
+		return checkIssuer(t.Issuer, loopback)
+	}
+	withoutQuery, _, _ := strings.Cut(t.KeysURL, "?")
+	if checkIssuer(withoutQuery, loopback) != nil {
+		return errors.New("keys_url must be an https URL")
+	}
+	return nil
+}
+
+func (t Trust) pastedKeys() (keys []jose.JSONWebKey, err error) {
+	for i, text := range t.Keys {
+		read := pemKeys
+		text = strings.TrimSpace(strings.TrimPrefix(text, "\ufeff"))
+		if strings.HasPrefix(text, "{") {
+			read = keySet
+		}
+		more, err := read([]byte(text))
+		if err != nil {
+			return nil, fmt.Errorf("keys[%d]: %w", i, err)
+		}
+		keys = append(keys, more...)
+	}
+	return keys, nil
+}
+
+var errNoKeys = errors.New("it must be public keys or certificates in PEM, or a JWK set of public keys")
+
+func pemKeys(text []byte) (keys []jose.JSONWebKey, err error) {
+	blocks, err := certfile.Blocks(text)
+	if err != nil || len(blocks) == 0 {
+		return nil, errNoKeys
+	}
+	for _, b := range blocks {
+		var key jose.JSONWebKey
+		if cert, err := x509.ParseCertificate(b.Bytes); err == nil {
+			key.Key = cert.PublicKey
+		} else if key.Key, err = x509.ParsePKIXPublicKey(b.Bytes); err != nil {
+			return nil, errNoKeys
+		}
+		keys = append(keys, key)
+	}
+	return keys, nil
+}
+
+// keySet skips keys of kinds that it does not know (RFC 7517 §5), and refuses a set with a secret.
+func keySet(text []byte) (keys []jose.JSONWebKey, err error) {
+	var set struct {
+		Keys []jsontext.Value `json:"keys"`
+	}
+	if json.Unmarshal(text, &set) != nil {
+		return nil, errNoKeys
+	}
+	for _, raw := range set.Keys {
+		var key jose.JSONWebKey
+		if key.UnmarshalJSON(raw) != nil || key.Use == "enc" {
+			continue
+		}
+		if !key.IsPublic() {
+			return nil, errNoKeys
+		}
+		keys = append(keys, key)
+	}
+	if keys == nil {
+		return nil, errNoKeys
+	}
+	return keys, nil
+}
+
+// How long fetched keys are used.
+const (
+	freshFor   = 5 * time.Minute  // without asking again: a key that the issuer withdraws stops working after that
+	staleFor   = 24 * time.Hour   // while the issuer does not answer
+	fetchPause = 10 * time.Second // between two fetches, as anyone can send a token with an unknown key
+)
+
+// Issuer verifies the tokens of one issuer.
+type Issuer struct {
+	trust    Trust
+	client   *http.Client
+	loopback bool
+
+	turn           *semaphore.Weighted // guards the rest; waiting for it ends with the context
+	keys           []jose.JSONWebKey
+	fetched, tried time.Time
+	failure        error // of the last fetch
+}
+
+// NewIssuer asks nobody yet. client makes an HTTP client for some roots (nil: the usual ones), and may itself be nil.
+func NewIssuer(t Trust, client func(roots *x509.CertPool) *http.Client, loopback bool) (*Issuer, error) {
+	if err := t.Check(loopback); err != nil {
+		return nil, err
+	}
+	i := &Issuer{trust: t, loopback: loopback, turn: semaphore.NewWeighted(1)}
+	var roots *x509.CertPool
+	if t.Roots != "" {
+		roots = certfile.Pool([]byte(t.Roots))
+	}
+	if client != nil {
+		i.client = client(roots)
+	}
+	i.client = limitedClient(i.client)
+	var err error
+	i.keys, err = t.pastedKeys()
+	return i, err
+}
+
+// ErrAway means that an issuer's keys cannot be fetched.
+var ErrAway = errors.New("the keys of the token's issuer cannot be fetched")
+
+// currentKeys fetches the keys if they are old, or if missed says that none of them fits a token.
+func (i *Issuer) currentKeys(ctx context.Context, now time.Time, missed bool) ([]jose.JSONWebKey, error) {
+	if len(i.trust.Keys) > 0 {
+		return i.keys, nil
+	}
+	if err := i.turn.Acquire(ctx, 1); err != nil {
+		return nil, fmt.Errorf("%w: %w", ErrAway, err)
+	}
+	defer i.turn.Release(1)
+	if (missed || now.Sub(i.fetched).Abs() > freshFor) && now.Sub(i.tried).Abs() > fetchPause {
+		i.tried = now
+		var keys []jose.JSONWebKey
+		if keys, i.failure = i.fetch(context.WithoutCancel(ctx)); i.failure == nil { // others depend on the result
+			i.keys = keys
+			i.fetched = now
+		}
+	}
+	if i.failure != nil && now.Sub(i.fetched).Abs() > staleFor {
+		return nil, fmt.Errorf("%w: %w", ErrAway, i.failure)
+	}
+	return i.keys, nil
+}
+
+// fetch takes keys only from where the trust or the issuer's metadata says (OpenID Connect Discovery 1.0 §4), whatever a token names.
+func (i *Issuer) fetch(ctx context.Context) ([]jose.JSONWebKey, error) {
+	metadata := struct {
+		Issuer string `json:"issuer"`
+		Keys   string `json:"jwks_uri"`
+	}{i.trust.Issuer, i.trust.KeysURL}
+	if metadata.Keys == "" {
+		text, err := i.get(ctx, strings.TrimSuffix(i.trust.Issuer, "/")+"/.well-known/openid-configuration")
+		if err != nil {
+			return nil, err
+		}
+		metadata.Issuer = ""
+		if json.Unmarshal(text, &metadata) != nil || metadata.Issuer != i.trust.Issuer {
+			return nil, fmt.Errorf("its metadata names the issuer %q", audit.Text(metadata.Issuer, 200))
+		}
+		if err := requireHTTPS(metadata.Keys, i.loopback); err != nil {
+			return nil, err
+		}
+	}
+	text, err := i.get(ctx, metadata.Keys)
+	if err != nil {
+		return nil, err
+	}
+	keys, err := keySet(text)
+	if err != nil {
+		return nil, fmt.Errorf("%s is not a JWK set of public keys", audit.Text(metadata.Keys, 200))
+	}
+	return keys, nil
+}
+
+func (i *Issuer) get(ctx context.Context, url string) ([]byte, error) {
+	r, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
+	if err != nil {
+		return nil, err
+	}
+	if i.trust.BearerFile != "" {
+		bearer, err := i.bearer()
+		if err != nil {
+			return nil, err
+		}
+		r.Header.Set("Authorization", "Bearer "+bearer)
+	}
+	answer, err := i.client.Do(r)
+	if err != nil {
+		return nil, err
+	}
+	defer answer.Body.Close()
+	if answer.StatusCode != http.StatusOK {
+		return nil, fmt.Errorf("%s answers with the status %d", audit.Text(url, 200), answer.StatusCode)
+	}
+	return io.ReadAll(answer.Body)
+}
+
+// bearer reads the file each time, as Kubernetes replaces it. It must hold a token of this issuer, or a policy could have any file of
+// the server sent away, such as a PIN.
+func (i *Issuer) bearer() (string, error) {
+	name := i.trust.BearerFile
+	errFile := fmt.Errorf("bearer_file %s is not a readable file with a token of %s", name, i.trust.Issuer)
+	info, err := os.Stat(name)
+	if err != nil {
+		return "", errFile
+	}
+	if !info.Mode().IsRegular() || info.Size() > maxToken {
+		return "", errFile
+	}
+	text, err := os.ReadFile(name)
+	if err != nil {
+		return "", errFile
+	}
+	token := strings.TrimSpace(string(text))
+	if issuer, _ := IssuerOf(token); issuer != i.trust.Issuer {
+		return "", errFile
+	}
+	return token, nil
+}

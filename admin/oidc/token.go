@@ -1,0 +1,183 @@
+package oidc
+
+import (
+	"context"
+	"encoding/base64"
+	"encoding/json/jsontext"
+	"encoding/json/v2"
+	"fmt"
+	"maps"
+	"math"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/go-jose/go-jose/v4"
+
+	"chancery/audit"
+)
+
+// Limits on the token of a workload.
+const (
+	maxToken  = 16 << 10
+	maxName   = 255 // of the subject
+	maxClaim  = 256
+	maxClaims = 4 << 10 // of all claims together: they travel in a header with every request
+
+	earlyBy = 5 * time.Minute // how far the issuer's clock may be ahead
+)
+
+// TokenError tells the sender what is wrong with a token. It does not say what was expected, because anyone can send one.
+type TokenError struct {
+	Claim  string // "": the token as a whole
+	Detail string
+}
+
+func (e *TokenError) Error() string { return e.Detail }
+
+// TokenErrorf formats a [TokenError].
+func TokenErrorf(claim, format string, args ...any) error {
+	return &TokenError{claim, fmt.Sprintf(format, args...)}
+}
+
+// IssuerOf reads the issuer of a token without verifying it, only to choose the keys.
+func IssuerOf(token string) (string, error) {
+	parts := strings.Split(token, ".")
+	if len(parts) != 3 || len(token) > maxToken {
+		return "", TokenErrorf("", "it is not a signed JWT of at most %d bytes (RFC 7519): three parts in base64url with dots between them",
+			maxToken)
+	}
+	var says struct {
+		Issuer string `json:"iss"`
+	}
+	payload, err := base64.RawURLEncoding.DecodeString(parts[1])
+	if err == nil {
+		err = json.Unmarshal(payload, &says)
+	}
+	if err != nil {
+		return "", TokenErrorf("", "its claims cannot be read; send the token as the CI system gave it")
+	}
+	return says.Issuer, nil
+}
+
+// Token is the verified token of a workload. Its audience is the caller's to check.
+type Token struct {
+	Subject  string
+	Audience []string
+	claims   claims
+}
+
+// Verify checks the signature, issuer and times of a token. Errors: *TokenError, ErrAway.
+func (i *Issuer) Verify(ctx context.Context, token string, now time.Time) (*Token, error) {
+	issuer, err := IssuerOf(token)
+	if err != nil {
+		return nil, err
+	}
+	if issuer != i.trust.Issuer {
+		return nil, TokenErrorf("iss", "iss is %q, which is not the issuer of this login", audit.Text(issuer, 200))
+	}
+	payload, err := i.signedPayload(ctx, token, now)
+	if err != nil {
+		return nil, err
+	}
+	var c claims
+	if err := json.Unmarshal(payload, &c.all); err != nil {
+		return nil, TokenErrorf("", "its claims cannot be read")
+	}
+	if own := c.duplicateClaim(); own != "" {
+		return nil, TokenErrorf(own, "the token has the claim %s in another spelling too; remove it", own)
+	}
+	if err := c.checkTimes(now); err != nil {
+		return nil, err
+	}
+	t := &Token{Subject: c.text("sub"), Audience: c.texts("aud"), claims: c}
+	if t.Subject == "" || audit.Text(t.Subject, maxName) != t.Subject {
+		return nil, TokenErrorf("sub", "sub must be plain text of 1 to %d bytes", maxName)
+	}
+	return t, nil
+}
+
+func (i *Issuer) signedPayload(ctx context.Context, token string, now time.Time) ([]byte, error) {
+	var allowed []jose.SignatureAlgorithm
+	for _, name := range algorithms {
+		allowed = append(allowed, jose.SignatureAlgorithm(name))
+	}
+	signed, err := jose.ParseSignedCompact(token, allowed)
+	if err != nil {
+		return nil, TokenErrorf("", "the token is not valid: %s", audit.Text(err.Error(), 200))
+	}
+	id := signed.Signatures[0].Header.KeyID
+	for _, missed := range []bool{false, true} {
+		keys, err := i.currentKeys(ctx, now, missed)
+		if err != nil {
+			return nil, err
+		}
+		for _, key := range keys {
+			if id != "" && key.KeyID != "" && key.KeyID != id {
+				continue
+			}
+			if payload, err := signed.Verify(key.Key); err == nil {
+				return payload, nil
+			}
+		}
+	}
+	return nil, TokenErrorf("", "the token is not valid: no key of its issuer made its signature")
+}
+
+func (c claims) checkTimes(now time.Time) error {
+	expires, ends := c.all["exp"].(float64)
+	if !ends {
+		return TokenErrorf("exp", "the token never expires; ask its issuer for one that does")
+	}
+	if expires <= float64(now.Unix()) {
+		return TokenErrorf("exp", "the token expired at %s; ask its issuer for a new one",
+			time.Unix(int64(expires), 0).UTC().Format(time.RFC3339))
+	}
+	if starts, _ := c.all["nbf"].(float64); starts > float64(now.Add(earlyBy).Unix()) {
+		return TokenErrorf("nbf", "the token is not valid yet; compare the clocks of its issuer and of this server")
+	}
+	return nil
+}
+
+// Claim returns a string, integer or boolean claim as text. A name that begins with a slash is a JSON pointer (RFC 6901). Numbers that
+// a float64 cannot hold exactly are refused, because a neighbouring value would match.
+func (t *Token) Claim(name string) (string, bool) {
+	value := t.claims.all[name]
+	if strings.HasPrefix(name, "/") {
+		value = t.claims.all
+		for member := range jsontext.Pointer(name).Tokens() {
+			object, _ := value.(map[string]any)
+			value = object[member]
+		}
+	}
+	switch v := value.(type) {
+	case string:
+		return v, true
+	case bool:
+		return strconv.FormatBool(v), true
+	case float64:
+		if v == math.Trunc(v) && math.Abs(v) < 1<<53 {
+			return strconv.FormatFloat(v, 'f', -1, 64), true
+		}
+	}
+	return "", false
+}
+
+// ForPolicies returns the claims that policies can ask for. What is too long is left out: a policy then does not find it, and refuses.
+func (t *Token) ForPolicies() map[string]string {
+	out := map[string]string{}
+	size := 0
+	for _, name := range slices.Sorted(maps.Keys(t.claims.all)) {
+		value, ok := t.Claim(name)
+		if !ok || len(name)+len(value) > maxClaim || audit.Text(value, maxClaim) != value ||
+			slices.Contains([]string{"iss", "aud", "exp", "iat", "nbf", "jti"}, name) {
+			continue
+		}
+		if size += len(name) + len(value); size > maxClaims {
+			break
+		}
+		out[name] = value
+	}
+	return out
+}

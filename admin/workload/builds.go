@@ -1,0 +1,127 @@
+package workload
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/url"
+	"slices"
+	"strings"
+	"time"
+
+	"chancery/admin"
+	"chancery/admin/oidc"
+	"chancery/audit"
+	"chancery/internal/period"
+)
+
+// Build is a rule of the setting signing.workloads. No officer has approved it, so it can only let builds sign.
+type Build struct {
+	Issuer   string // URL of the CI system, as it names itself in tokens
+	Audience string // the only audience that the token may have
+	Claims   map[string][]string
+	Roles    []admin.Assignment
+}
+
+// BuildLife is how long the token of a [Build] lasts. It cannot be renewed.
+const BuildLife = 10 * time.Minute
+
+func (s *Service) trustBuilders() (err error) {
+	for i, b := range s.cfg.Builds {
+		if s.builders[b.Issuer], err = oidc.NewIssuer(oidc.Trust{Issuer: b.Issuer}, s.cfg.Client, s.cfg.Loopback); err == nil {
+			err = b.check()
+		}
+		if err != nil {
+			return fmt.Errorf("workloads[%d]: %w", i, err)
+		}
+	}
+	return nil
+}
+
+func (b Build) check() error {
+	if b.Audience == "" {
+		return errors.New("audience is missing: tokens for others must not work here")
+	}
+	if err := checkClaims(b.Claims); err != nil {
+		return err
+	}
+	if len(b.Roles) == 0 || slices.ContainsFunc(b.Roles, func(a admin.Assignment) bool { return a.Role != admin.Signer }) {
+		return fmt.Errorf("a workload must have the role %s, for all keys or for one: %[1]s,key=release", admin.Signer)
+	}
+	return admin.CheckAssignments(b.Roles)
+}
+
+// Exchange gives a build a token with the roles of all rules that its ID token matches. The same ID token can be exchanged again until
+// it expires: GitLab gives a job only one, and a job signs more than one file. Errors: *oidc.TokenError, oidc.ErrAway.
+func (s *Service) Exchange(ctx context.Context, token string) (string, error) {
+	issuer, err := oidc.IssuerOf(token)
+	if err != nil {
+		return "", err
+	}
+	builder := s.builders[issuer]
+	if builder == nil {
+		return "", oidc.TokenErrorf("iss", "no workload of the issuer %q gets access here; operators name issuers in signing.workloads",
+			audit.Text(issuer, 200))
+	}
+	t, err := builder.Verify(ctx, token, s.cfg.Now())
+	if err != nil {
+		return "", err
+	}
+	roles, err := s.rolesOfBuild(issuer, t)
+	if err != nil {
+		return "", err
+	}
+	name, err := issuerName(issuer)
+	if err != nil {
+		return "", err
+	}
+	c := content{Kind: admin.ByWorkload, Subject: name + "/" + t.Subject, Roles: roleTexts(roles), Claims: t.ForPolicies()}
+	made, err := s.start(ctx, c, Lifetimes{TTL: period.Duration(BuildLife), MaxTTL: period.Duration(BuildLife)})
+	if err != nil {
+		return "", err
+	}
+	return made.Text, nil
+}
+
+func (s *Service) rolesOfBuild(issuer string, t *oidc.Token) (roles []admin.Assignment, err error) {
+	var closest error
+	for _, b := range s.cfg.Builds {
+		if b.Issuer != issuer {
+			continue
+		}
+		if err := b.admits(t); err != nil {
+			closest = err
+			continue
+		}
+		for _, a := range b.Roles {
+			if !slices.Contains(roles, a) {
+				roles = append(roles, a)
+			}
+		}
+	}
+	if roles == nil {
+		return nil, closest
+	}
+	return roles, nil
+}
+
+func (b Build) admits(t *oidc.Token) error {
+	if !slices.Equal(t.Audience, []string{b.Audience}) { // a token for several audiences could be replayed by any of them
+		return oidc.TokenErrorf("aud", "aud is %s; ask the CI system for a token for %q alone", quoted(t.Audience), b.Audience)
+	}
+	if name, value := unmatchedClaim(b.Claims, t); name != "" {
+		return oidc.TokenErrorf(name, "%s is %q, which gets no access here; operators list the allowed values in signing.workloads",
+			name, value)
+	}
+	return nil
+}
+
+// issuerName returns the issuer in the name of a build. Many CI systems have an issuer for each customer, differing only
+// in the path. Slashes in it are escaped: what follows the first one is the subject, whatever it contains.
+func issuerName(issuer string) (string, error) {
+	u, err := url.Parse(issuer)
+	if err != nil {
+		return "", fmt.Errorf("reading the issuer: %w", err)
+	}
+	return u.Host + strings.ReplaceAll(u.EscapedPath(), "/", "%2F"), nil
+}

@@ -1,0 +1,213 @@
+package workload
+
+import (
+	"cmp"
+	"context"
+	"crypto/x509"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"chancery/admin"
+	"chancery/admin/oidc"
+	"chancery/audit"
+)
+
+// Denial is why a program was refused.
+type Denial struct {
+	Told      string // to the program. It does not say what was expected, because anyone can try
+	Cause     string // for administrators; "": no more is known
+	Requester string // who it is, if that was proved
+}
+
+func (d *Denial) Error() string { return d.Told }
+
+func deny(format string, args ...any) *Denial { return &Denial{Told: fmt.Sprintf(format, args...)} }
+
+func (d *Denial) because(format string, args ...any) *Denial {
+	d.Cause = fmt.Sprintf(format, args...)
+	return d
+}
+
+// Proof is what a program logs in with. Each method reads its own fields.
+type Proof struct {
+	Role, JWT        string
+	RoleID, SecretID string // the name of a service account, and its API token
+	// Client returns the service account of the client certificate, with that certificate, or a *Denial.
+	Client func() (admin.Principal, *x509.Certificate, error)
+}
+
+// LogIn gives a token at the login with that path. Errors: *Denial, oidc.ErrAway, and those of the storage.
+func (s *Service) LogIn(ctx context.Context, path string, p Proof) (*Token, error) {
+	all, err := s.Logins(ctx)
+	if err != nil {
+		return nil, err
+	}
+	at := slices.IndexFunc(all, func(l *Login) bool { return l.Path == path })
+	if at < 0 {
+		var paths []string
+		for _, l := range all {
+			paths = append(paths, l.Path)
+		}
+		return nil, deny("there is no login at auth/%s", audit.Text(path, 200)).because("the logins are at: %s", strings.Join(paths, ", "))
+	}
+	l := all[at]
+	if l.broken != nil {
+		return nil, deny("this server cannot use the login %s", l.Name).because("its policy: %v", l.broken)
+	}
+	prove := s.byJWT
+	switch l.Method {
+	case AppRole:
+		prove = s.byAppRole
+	case Certificate:
+		prove = s.byCertificate
+	}
+	c, err := prove(ctx, l, p)
+	if err != nil {
+		return nil, err
+	}
+	c.Login = l.Name
+	return s.start(ctx, c, l.Lifetime(l.Roles[c.Role]))
+}
+
+func (s *Service) byAppRole(ctx context.Context, _ *Login, p Proof) (content, error) {
+	wrong := deny("invalid role or secret ID: role_id is the name of a service account, and secret_id its API token")
+	who, err := s.cfg.Machines.ByToken(ctx, strings.TrimSpace(p.SecretID))
+	if errors.Is(err, admin.ErrUnknownMachine) {
+		return content{}, wrong.because("secret_id is not an API token, or it has ended, or its owner may no longer grant its roles")
+	}
+	if err != nil {
+		return content{}, err
+	}
+	if who.Name != strings.TrimSpace(p.RoleID) {
+		wrong.Requester = who.Requester()
+		return content{}, wrong.because("secret_id is the API token of %s, but role_id is another name", who.Name)
+	}
+	return contentOf(who), nil
+}
+
+func (s *Service) byCertificate(_ context.Context, _ *Login, p Proof) (content, error) {
+	who, cert, err := p.Client()
+	if err != nil {
+		return content{}, err
+	}
+	if p.Role != "" && p.Role != who.Name {
+		wrong := deny("the client certificate belongs to the service account %s; give that name, or none", who.Name)
+		wrong.Requester = who.Requester()
+		return content{}, wrong
+	}
+	c := contentOf(who)
+	c.Certificate = cert.Raw
+	c.notAfter = min(c.notAfter, cert.NotAfter.Unix())
+	return c, nil
+}
+
+func (s *Service) byJWT(ctx context.Context, l *Login, p Proof) (content, error) {
+	t, err := s.verify(ctx, l, strings.TrimSpace(p.JWT))
+	if err != nil {
+		return content{}, err
+	}
+	c := content{Kind: admin.ByLogin, Role: cmp.Or(p.Role, l.DefaultRole), Subject: t.Subject, Claims: t.ForPolicies()}
+	if l.Method == Kubernetes {
+		if c.Claims, err = podOf(t); err != nil {
+			return content{}, err
+		}
+		c.Subject = c.Claims["namespace"] + "/" + c.Claims["account"]
+	}
+	audiences := l.Audiences
+	if len(audiences) == 0 {
+		audiences = s.cfg.Audiences
+	}
+	r := l.Roles[c.Role]
+	if wrong := l.admits(t, audiences, c); wrong != nil {
+		wrong.Requester = "login:" + l.Name + "/" + audit.Text(c.Role, 64) + "/" + c.Subject
+		return content{}, wrong
+	}
+	c.Terms = r.digest
+	c.Roles = roleTexts(r.assignments)
+	return c, nil
+}
+
+// secretIssuer is the issuer of the tokens that Kubernetes kept in Secrets before version 1.24. They have no end and no audience.
+const secretIssuer = "kubernetes/serviceaccount"
+
+func (s *Service) verify(ctx context.Context, l *Login, token string) (*oidc.Token, error) {
+	if token == "" {
+		return nil, deny("jwt is missing: send the token of the pod or job")
+	}
+	if issuer, _ := oidc.IssuerOf(token); issuer == secretIssuer {
+		return nil, deny("this token from a Secret never expires; use a projected token, or in cert-manager serviceAccountRef")
+	}
+	t, err := l.issuer.Verify(ctx, token, s.cfg.Now())
+	wrong, ok := errors.AsType[*oidc.TokenError](err)
+	switch {
+	case ok && wrong.Claim == "iss":
+		return nil, deny("%s", wrong.Detail).because("login %s has the issuer %q", l.Name, l.Issuer)
+	case ok:
+		return nil, deny("%s", wrong.Detail)
+	}
+	return t, err
+}
+
+// podClaims says where a service account's token has them (kubernetes.io, "Managing Service Accounts").
+var podClaims = map[string]string{
+	"namespace": "namespace", "account": "serviceaccount/name", "pod": "pod/name", "pod_uid": "pod/uid", "node": "node/name",
+}
+
+// PodClaims lists the claims that policies can ask of a pod.
+func PodClaims() []string { return slices.Sorted(maps.Keys(podClaims)) }
+
+func podOf(t *oidc.Token) (map[string]string, error) {
+	claims := map[string]string{}
+	for name, pointer := range podClaims {
+		if value, there := t.Claim("/kubernetes.io/" + pointer); there {
+			claims[name] = audit.Text(value, 253)
+		}
+	}
+	namespace, account := claims["namespace"], claims["account"]
+	plain := func(name string) bool { return kubernetesName.MatchString(name) && !strings.Contains(name, "*") }
+	if !plain(namespace) || !plain(account) || t.Subject != "system:serviceaccount:"+namespace+":"+account {
+		return nil, deny("this is not the token of a Kubernetes service account")
+	}
+	return claims, nil
+}
+
+// admits checks a verified token against the role that it asks for.
+func (l *Login) admits(t *oidc.Token, audiences []string, c content) *Denial {
+	if !slices.ContainsFunc(t.Audience, func(a string) bool { return slices.Contains(audiences, a) }) {
+		return deny("aud is %s, which this login does not accept", quoted(t.Audience)).
+			because("login %s accepts the audiences %s", l.Name, quoted(audiences))
+	}
+	r := l.Roles[c.Role]
+	if r == nil {
+		return deny("invalid role name %q", audit.Text(c.Role, 64)).
+			because("login %s has the roles %s", l.Name, quoted(slices.Sorted(maps.Keys(l.Roles))))
+	}
+	if l.Method == Kubernetes && !Matches(r.Namespaces, c.Claims["namespace"]) {
+		return deny("namespace %s is not authorized for role %s", c.Claims["namespace"], c.Role).
+			because("the role is for the namespaces %s", quoted(r.Namespaces))
+	}
+	if l.Method == Kubernetes && !Matches(r.Accounts, c.Claims["account"]) {
+		return deny("service account %s is not authorized for role %s", c.Claims["account"], c.Role).
+			because("the role is for the service accounts %s", quoted(r.Accounts))
+	}
+	if name, value := unmatchedClaim(r.Claims, t); name != "" {
+		return deny("%s is %q, which is not authorized for role %s", name, value, c.Role).
+			because("the role needs %s to be one of %s", name, quoted(r.Claims[name]))
+	}
+	return nil
+}
+
+// unmatchedClaim returns the first claim that has none of its allowed values, or "".
+func unmatchedClaim(allowed map[string][]string, t *oidc.Token) (name, value string) {
+	for _, name := range slices.Sorted(maps.Keys(allowed)) {
+		if value, there := t.Claim(name); !there || !Matches(allowed[name], value) {
+			return cmp.Or(name, `""`), audit.Text(value, 200)
+		}
+	}
+	return "", ""
+}
+
+func quoted(values []string) string { return audit.Text(fmt.Sprintf("%q", values), 600) }

@@ -1,0 +1,320 @@
+package workload
+
+import (
+	"cmp"
+	"context"
+	"encoding/json/v2"
+	"errors"
+	"fmt"
+	"maps"
+	"regexp"
+	"slices"
+	"strings"
+	"time"
+
+	"chancery/admin"
+	"chancery/admin/oidc"
+	"chancery/admin/policy"
+	"chancery/audit"
+	"chancery/internal/jsondoc"
+	"chancery/internal/period"
+)
+
+// PolicyKind is the kind of a [Login].
+const PolicyKind = "login"
+
+// Method is how a program proves who it is.
+type Method string
+
+// The methods, by Vault's names.
+const (
+	Kubernetes  Method = "kubernetes"
+	JWT         Method = "jwt"
+	AppRole     Method = "approle"
+	Certificate Method = "cert"
+)
+
+// Methods lists all methods.
+var Methods = []Method{Kubernetes, JWT, AppRole, Certificate}
+
+// TakesJWT reports whether an issuer vouches for the program. Otherwise it is a service account.
+func (m Method) TakesJWT() bool { return m == Kubernetes || m == JWT }
+
+// Login is one way for programs to log in.
+type Login struct {
+	Name   string `json:"-"`
+	Entry  uint64 `json:"-"` // that put it into force; 0: it is built in
+	Method Method `json:"method"`
+	Path   string `json:"path,omitzero"` // between /v1/auth/ and /login; default: the name
+	oidc.Trust
+	Audiences   []string         `json:"audiences,omitzero"` // a token must have one of them
+	DefaultRole string           `json:"default_role,omitzero"`
+	Roles       map[string]*Role `json:"roles,omitzero"`
+	Lifetimes                    // for roles that have none
+
+	issuer *oidc.Issuer
+	broken error // this node cannot use it
+}
+
+// Lifetimes limit tokens.
+type Lifetimes struct {
+	TTL    period.Duration `json:"ttl,omitzero"`     // from the login, and from each renewal
+	MaxTTL period.Duration `json:"max_ttl,omitzero"` // from the login, whatever the renewals
+}
+
+// The default is Vault's limit: Vault Agent asks for all its certificates again after each login.
+const (
+	defaultTTL = period.Duration(time.Hour)
+	maxTTL     = period.Duration(24 * time.Hour)
+	maxLife    = period.Duration(32 * 24 * time.Hour)
+)
+
+// or fills in what is missing, from other lifetimes and then from the defaults.
+func (l Lifetimes) or(other Lifetimes) Lifetimes {
+	l.MaxTTL = cmp.Or(l.MaxTTL, other.MaxTTL, maxLife)
+	l.TTL = cmp.Or(l.TTL, min(cmp.Or(other.TTL, defaultTTL), l.MaxTTL))
+	return l
+}
+
+func (l Lifetimes) check() error {
+	switch {
+	case l.TTL > maxTTL:
+		return fmt.Errorf("ttl must be at most %s; programs renew their tokens", maxTTL)
+	case l.MaxTTL > maxLife:
+		return fmt.Errorf("max_ttl must be at most %s; programs then log in again", maxLife)
+	case l.TTL > l.MaxTTL:
+		return errors.New("ttl is longer than max_ttl")
+	}
+	return nil
+}
+
+// Role is which pods or jobs get in, and what they may then do. A * at the end of a value stands for any ending.
+type Role struct {
+	Namespaces []string            `json:"namespaces,omitzero"`
+	Accounts   []string            `json:"service_accounts,omitzero"`
+	Claims     map[string][]string `json:"claims,omitzero"` // each must have one of its values
+	Grants     []string            `json:"grants,omitzero"` // roles of Chancery; default: enroller
+	Lifetimes
+
+	assignments []admin.Assignment
+	digest      []byte // of everything by which a token got in
+}
+
+// Assignments returns what the role grants.
+func (r *Role) Assignments() []admin.Assignment { return slices.Clone(r.assignments) }
+
+var (
+	// A segment never is . or .., which proxies would resolve.
+	validPath = regexp.MustCompile(`^\w[\w.-]{0,63}(/\w[\w.-]{0,63}){0,5}$`)
+	validRole = regexp.MustCompile(`^\w[\w.-]{0,63}$`)
+)
+
+// CheckPath checks the path of a login or a mount.
+func CheckPath(path string) error {
+	if !validPath.MatchString(path) {
+		return errors.New("path must be 1 to 6 names with slashes between them, each of letters, digits, hyphens, underscores and dots")
+	}
+	return nil
+}
+
+// CheckRoleName checks the name of a role of a login or a mount.
+func CheckRoleName(name string) error {
+	if !validRole.MatchString(name) {
+		return errors.New("the name must have 1 to 64 letters, digits, hyphens, underscores and dots")
+	}
+	return nil
+}
+
+// ReadLogin reads the JSON of a login, strictly. It allows http on this machine, which only a development server then uses.
+func ReadLogin(name string, text []byte) (*Login, error) {
+	l := &Login{Name: name}
+	if err := jsondoc.Decode(text, l); err != nil {
+		return nil, err
+	}
+	l.Path = cmp.Or(strings.Trim(l.Path, "/"), name)
+	if err := CheckPath(l.Path); err != nil {
+		return nil, err
+	}
+	if first, _, _ := strings.Cut(l.Path, "/"); first == "token" {
+		return nil, errors.New("the path token is taken; choose another")
+	}
+	if !slices.Contains(Methods, l.Method) {
+		return nil, errors.New("method must be kubernetes, jwt, approle or cert")
+	}
+	if err := l.or(Lifetimes{}).check(); err != nil {
+		return nil, err
+	}
+	if !l.Method.TakesJWT() {
+		if l.Issuer+l.KeysURL+l.Roots+l.BearerFile+l.DefaultRole != "" || len(l.Keys)+len(l.Audiences)+len(l.Roles) > 0 {
+			return nil, fmt.Errorf("the method %s takes only path, ttl and max_ttl: service accounts log in with their own roles", l.Method)
+		}
+		return l, nil
+	}
+	if err := l.checkRoles(); err != nil {
+		return nil, err
+	}
+	if err := l.Check(true); err != nil {
+		return nil, err
+	}
+	return l, nil
+}
+
+func (l *Login) checkRoles() error {
+	switch {
+	case len(l.Roles) == 0:
+		return errors.New("roles must have at least one role")
+	case l.DefaultRole != "" && l.Roles[l.DefaultRole] == nil:
+		return errors.New("default_role is not among the roles")
+	case slices.Contains(l.Audiences, ""):
+		return errors.New("an audience is empty")
+	}
+	for _, name := range slices.Sorted(maps.Keys(l.Roles)) {
+		if err := l.readRole(name, l.Roles[name]); err != nil {
+			return fmt.Errorf("roles.%s: %w", audit.Text(name, 64), err)
+		}
+	}
+	return nil
+}
+
+func (l *Login) readRole(name string, r *Role) error {
+	if err := CheckRoleName(name); err != nil {
+		return err
+	}
+	if r == nil {
+		return errors.New("it is empty")
+	}
+	if err := r.checkBounds(l.Method); err != nil {
+		return err
+	}
+	r.Lifetimes = r.or(l.Lifetimes)
+	if err := r.check(); err != nil {
+		return err
+	}
+	if r.Grants == nil {
+		r.Grants = []string{string(admin.Enroller)}
+	}
+	for _, text := range r.Grants {
+		a, err := admin.ParseAssignment(text)
+		if err != nil {
+			return fmt.Errorf("grants: %w", err)
+		}
+		r.assignments = append(r.assignments, a)
+	}
+	if len(r.assignments) == 0 {
+		return errors.New("grants is empty; to shut the role, remove it")
+	}
+	if err := admin.CheckProgramRoles(r.assignments); err != nil {
+		return fmt.Errorf("grants: %w", err)
+	}
+	terms, err := json.Marshal([]any{l.Method, l.Issuer, l.Audiences, r}, json.Deterministic(true))
+	if err != nil {
+		return err
+	}
+	digest := audit.Digest("login-role", terms)
+	r.digest = digest[:16]
+	return nil
+}
+
+func (r *Role) checkBounds(m Method) error {
+	if m == JWT {
+		if r.Namespaces != nil || r.Accounts != nil {
+			return errors.New("namespaces and service_accounts are for the method kubernetes; use claims")
+		}
+		return checkClaims(r.Claims)
+	}
+	if len(r.Namespaces) == 0 || len(r.Accounts) == 0 {
+		return errors.New(`list namespaces and service_accounts; ["*"] stands for all`)
+	}
+	if slices.ContainsFunc(slices.Concat(r.Namespaces, r.Accounts), func(name string) bool { return !kubernetesName.MatchString(name) }) {
+		return errors.New("namespaces and service_accounts have lower-case names, one in each item, and * only at the end")
+	}
+	if len(r.Claims) == 0 {
+		return nil
+	}
+	return checkClaims(r.Claims)
+}
+
+var kubernetesName = regexp.MustCompile(`^(\*|[a-z0-9][a-z0-9.-]*\*?)$`)
+
+func checkClaims(claims map[string][]string) error {
+	if len(claims) == 0 {
+		return errors.New(
+			"claims is empty: the issuer vouches for everybody who builds there; name your repository, like repository: [example/app]")
+	}
+	for name, values := range claims {
+		if len(values) == 0 || slices.Contains(values, "*") || slices.Contains(values, "") {
+			return fmt.Errorf("claims.%s: list values; * is allowed only at the end of a value, like refs/tags/*", audit.Text(name, 64))
+		}
+	}
+	return nil
+}
+
+// Matches reports whether a value is one of the patterns, or begins as one that ends in * does.
+func Matches(patterns []string, value string) bool {
+	return slices.ContainsFunc(patterns, func(pattern string) bool {
+		prefix, open := strings.CutSuffix(pattern, "*")
+		return value == pattern || open && strings.HasPrefix(value, prefix)
+	})
+}
+
+// LoginsOf reads the logins of a set of policies, and adds those that are built in: they give a service account only what it has.
+func LoginsOf(set *policy.Set) (all []*Login) {
+	for _, d := range set.Kind(PolicyKind) {
+		l, err := ReadLogin(d.Name, d.JSON)
+		if err != nil { // a newer version wrote it
+			l = &Login{Name: d.Name, Path: d.Name, broken: err}
+		}
+		l.Entry = d.Leaf
+		all = append(all, l)
+	}
+	for _, m := range []Method{AppRole, Certificate} {
+		name := string(m)
+		if !slices.ContainsFunc(all, func(l *Login) bool { return l.Name == name || l.Path == name }) {
+			all = append(all, &Login{Name: name, Path: name, Method: m})
+		}
+	}
+	return all
+}
+
+// Logins lists the logins in force. Callers do not change them.
+func (s *Service) Logins(ctx context.Context) ([]*Login, error) {
+	set, err := s.cfg.Policies(ctx)
+	if err != nil {
+		return nil, err
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if set == s.set {
+		return s.logins, nil
+	}
+	all := LoginsOf(set)
+	for i, l := range all {
+		if at := slices.IndexFunc(s.logins, func(old *Login) bool { return old.Name == l.Name && old.Entry == l.Entry }); at >= 0 {
+			all[i] = s.logins[at] // with the keys that it has fetched
+		} else if l.Method.TakesJWT() {
+			l.issuer, l.broken = oidc.NewIssuer(l.Trust, s.cfg.Client, s.cfg.Loopback)
+		}
+	}
+	s.set = set
+	s.logins = all
+	return all, nil
+}
+
+// EndedBy lists the roles whose tokens do not work under other logins.
+func (l *Login) EndedBy(others []*Login) []string {
+	return slices.DeleteFunc(slices.Sorted(maps.Keys(l.Roles)), func(name string) bool {
+		return slices.ContainsFunc(others, func(o *Login) bool { return o.Name == l.Name && o.hasRole(name, l.Roles[name].digest) })
+	})
+}
+
+func (l *Login) hasRole(name string, digest []byte) bool {
+	return l.Roles[name] != nil && slices.Equal(l.Roles[name].digest, digest)
+}
+
+// Lifetime returns the limits of a role's tokens, or with nil of a service account's.
+func (l *Login) Lifetime(r *Role) Lifetimes {
+	if r != nil {
+		return r.Lifetimes
+	}
+	return l.or(Lifetimes{})
+}

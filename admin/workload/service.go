@@ -1,0 +1,86 @@
+// Package workload lets programs log in, and gives them short tokens that every API accepts.
+//
+// A [Login] is a policy: it names a method, and for Kubernetes and other issuers of JWTs the roles that their pods and jobs get. AppRole
+// and client certificates authenticate a service account. The builds of the setting signing.workloads ([Build]) are a further way to the
+// same tokens.
+//
+// A token carries its holder under a MAC, so a login writes nothing. What happens later, a renewal or a revocation, is a row ([State]).
+// Each use reads those rows and looks at the token's origin again: the role in force, the service account, the certificate. So every
+// withdrawal holds on all nodes at once.
+package workload
+
+import (
+	"context"
+	"crypto/x509"
+	"net/http"
+	"sync"
+	"time"
+
+	"chancery/admin"
+	"chancery/admin/oidc"
+	"chancery/admin/policy"
+	"chancery/audit"
+	"chancery/internal/ratelimit"
+)
+
+// Ledger is what the service needs of *audit.Ledger.
+type Ledger interface {
+	Append(ctx context.Context, e audit.Entry, p ...audit.Projection) (audit.Appended, error)
+	Write(ctx context.Context, p ...audit.Projection) error
+}
+
+// Storage reads what the projections have written.
+type Storage interface {
+	// States returns those of the rows that exist, by ID.
+	States(ctx context.Context, ids []string) (map[string]State, error)
+	// Refusals lists those that are kept, newest first.
+	Refusals(ctx context.Context) ([]Refusal, error)
+}
+
+// Machines are the service accounts. Errors: admin.ErrUnknownMachine, or those of the storage.
+type Machines interface {
+	ByToken(ctx context.Context, token string) (admin.Principal, error)
+	ByID(ctx context.Context, id string) (admin.Principal, error)
+}
+
+// Config is what a [Service] works with.
+type Config struct {
+	Ledger   Ledger
+	Storage  Storage
+	Machines Machines
+	Lineage  admin.Lineage
+	Policies func(context.Context) (*policy.Set, error)
+	// Secret returns at least 32 bytes that all nodes share and use for nothing else. Tokens end when it changes.
+	Secret func(context.Context) ([]byte, error)
+	// AdminToken compares a token with the admin token; TokenOver reports whether that is refused by now.
+	AdminToken func(token string) bool
+	TokenOver  func(context.Context) (bool, error)
+	// Trusted reports whether a certificate of this CA is still good.
+	Trusted func(ctx context.Context, der []byte) (bool, error)
+
+	Builds    []Build
+	Audiences []string                                // for logins that name none
+	Client    func(roots *x509.CertPool) *http.Client // to fetch keys
+	Loopback  bool                                    // issuers may use http on this machine
+	Now       func() time.Time
+}
+
+// Service logs programs in.
+type Service struct {
+	cfg      Config
+	builders map[string]*oidc.Issuer // by the issuer's name
+	records  ratelimit.Budget
+
+	mu     sync.Mutex
+	set    *policy.Set
+	logins []*Login // of that set
+}
+
+// New checks the builds. Issuers are asked for their keys when their first token comes.
+func New(cfg Config) (*Service, error) {
+	s := &Service{cfg: cfg, builders: map[string]*oidc.Issuer{}}
+	if err := s.trustBuilders(); err != nil {
+		return nil, err
+	}
+	return s, nil
+}

@@ -1,0 +1,278 @@
+package workload
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"chancery/admin"
+	"chancery/internal/refusal"
+)
+
+// Token is a credential that is valid now: a short token, an API token or the admin token.
+type Token struct {
+	admin.Principal // with the token's own times
+	Text            string
+	Accessor        string        // names a short token without being one
+	Path            string        // of its login, or ""
+	TTL             time.Duration // of a short token, without a renewal
+	Renewable       bool
+	Orphan          bool // it has no parent
+
+	content content
+}
+
+// Authenticate finds the holder of a token of any kind. Errors: *Denial, and those of the storage.
+func (s *Service) Authenticate(ctx context.Context, text string) (*Token, error) {
+	if IsToken(text) {
+		c, err := s.open(ctx, text)
+		if err != nil {
+			return nil, err
+		}
+		return s.check(ctx, text, c)
+	}
+	who, err := s.lasting(ctx, text)
+	if errors.Is(err, admin.ErrUnknownMachine) {
+		return nil, deny("the token is unknown, revoked or expired, or its owner may no longer grant its roles")
+	}
+	if err != nil {
+		return nil, err
+	}
+	return &Token{Principal: who, Text: text, content: contentOf(who)}, nil
+}
+
+func (s *Service) lasting(ctx context.Context, text string) (admin.Principal, error) {
+	if s.cfg.AdminToken(text) {
+		return s.adminToken(ctx)
+	}
+	return s.cfg.Machines.ByToken(ctx, text)
+}
+
+func (s *Service) adminToken(ctx context.Context) (admin.Principal, error) {
+	over, err := s.cfg.TokenOver(ctx)
+	if err != nil {
+		return admin.Principal{}, err
+	}
+	if over {
+		return admin.Principal{}, admin.ErrUnknownMachine
+	}
+	return admin.Principal{Kind: admin.ByAdminToken}, nil
+}
+
+// Principal is [Service.Authenticate] for callers that need no more.
+func (s *Service) Principal(ctx context.Context, text string) (admin.Principal, error) {
+	t, err := s.Authenticate(ctx, text)
+	if err != nil {
+		return admin.Principal{}, err
+	}
+	return t.Principal, nil
+}
+
+// start makes the first token of a chain.
+func (s *Service) start(ctx context.Context, c content, life Lifetimes) (*Token, error) {
+	now := s.cfg.Now().Unix()
+	first := link{ID: rand.Text(), Issued: now, TTL: seconds(life.TTL.Std()), EndsBy: now + seconds(life.MaxTTL.Std())}
+	first.Extends = life.MaxTTL > life.TTL
+	return s.extend(ctx, c, first)
+}
+
+// extend makes the token that adds a link to a chain.
+func (s *Service) extend(ctx context.Context, c content, next link) (*Token, error) {
+	if len(c.Chain) == 0 {
+		states, err := s.cfg.Storage.States(ctx, c.scopes())
+		if err != nil {
+			return nil, fmt.Errorf("reading revocations of tokens: %w", err)
+		}
+		c.Marks = c.marksIn(states)
+	}
+	if c.notAfter != 0 {
+		next.EndsBy = min(next.EndsBy, c.notAfter)
+	}
+	c.Chain = append(slices.Clip(c.Chain), next)
+	text, err := s.seal(ctx, c)
+	if err != nil {
+		return nil, err
+	}
+	return s.check(ctx, text, c)
+}
+
+func seconds(d time.Duration) int64 { return int64(d / time.Second) }
+
+// maxSkew is how far the clock of another node may be ahead, in seconds.
+const maxSkew = 300
+
+// check looks at everything that can have ended a short token.
+func (s *Service) check(ctx context.Context, text string, c content) (*Token, error) {
+	own := c.Chain[len(c.Chain)-1]
+	t := &Token{
+		Text: text, Accessor: own.ID, TTL: time.Duration(own.TTL) * time.Second, Renewable: own.Extends, Orphan: len(c.Chain) == 1,
+		content: c,
+	}
+	ends, err := s.checkState(ctx, c)
+	if err == nil {
+		err = s.checkOrigin(ctx, t)
+	}
+	if denied, ok := errors.AsType[*Denial](err); ok {
+		denied.Requester = c.requester()
+	}
+	if err != nil {
+		return nil, err
+	}
+	t.Short = true
+	t.Created = time.Unix(own.Issued, 0).UTC()
+	t.Expires = time.Unix(ends, 0).UTC()
+	return t, nil
+}
+
+// checkState returns when a token ends, which is when the first of its chain does.
+func (s *Service) checkState(ctx context.Context, c content) (ends int64, err error) {
+	ids := c.scopes()
+	for _, l := range c.Chain {
+		ids = append(ids, l.ID)
+	}
+	states, err := s.cfg.Storage.States(ctx, ids)
+	if err != nil {
+		return 0, fmt.Errorf("reading revocations of tokens: %w", err)
+	}
+	if !bytes.Equal(c.Marks, c.marksIn(states)) {
+		return 0, deny("the token was revoked by an administrator, or by a recovery of the database; log in again")
+	}
+	now := s.cfg.Now().Unix()
+	ends = c.Chain[0].EndsBy
+	for _, l := range c.Chain {
+		state := states[l.ID]
+		if state.Mark == Revoked {
+			return 0, deny("the token, or the one that it was made from, was revoked; log in again")
+		}
+		end := min(max(l.Issued+l.TTL, state.Expires), l.EndsBy)
+		if end > now+l.TTL+maxSkew {
+			return 0, deny("the token was issued or renewed while the server's clock was ahead; log in again")
+		}
+		ends = min(ends, end)
+	}
+	if ends <= now {
+		return 0, deny("the token expired at %s; log in again", time.Unix(ends, 0).UTC().Format(time.RFC3339))
+	}
+	return ends, nil
+}
+
+// checkOrigin gives a token its holder, with those of its roles that the origin still gives.
+func (s *Service) checkOrigin(ctx context.Context, t *Token) (err error) {
+	c := t.content
+	if c.Login != "" {
+		if t.Path, err = s.checkLogin(ctx, c); err != nil {
+			return err
+		}
+	}
+	switch c.Kind {
+	case admin.ByMachine:
+		t.Principal, err = s.cfg.Machines.ByID(ctx, c.Credential)
+		t.Assignments = slices.DeleteFunc(slices.Clone(t.Assignments), func(a admin.Assignment) bool {
+			return !slices.Contains(c.Roles, a.String())
+		})
+	case admin.ByAdminToken:
+		t.Principal, err = s.adminToken(ctx)
+	default:
+		t.Principal, err = c.workload()
+	}
+	if errors.Is(err, admin.ErrUnknownMachine) {
+		return deny("the credential that the token was made from is revoked or expired")
+	}
+	if err != nil {
+		return err
+	}
+	t.Principal = t.Following(s.cfg.Lineage)
+	return s.checkCertificate(ctx, c.Certificate)
+}
+
+func (s *Service) checkLogin(ctx context.Context, c content) (path string, err error) {
+	all, err := s.Logins(ctx)
+	if err != nil {
+		return "", err
+	}
+	for _, l := range all {
+		if l.Name == c.Login && l.broken == nil && (l.hasRole(c.Role, c.Terms) || c.Kind == admin.ByMachine && !l.Method.TakesJWT()) {
+			return l.Path, nil
+		}
+	}
+	return "", deny("officers have changed or removed the login or role that gave the token; log in again")
+}
+
+func (s *Service) checkCertificate(ctx context.Context, der []byte) error {
+	if der == nil {
+		return nil
+	}
+	trusted, err := s.cfg.Trusted(ctx, der)
+	if err != nil {
+		return err
+	}
+	if !trusted {
+		return deny("the certificate with which the token was obtained is revoked")
+	}
+	return nil
+}
+
+func (c content) workload() (admin.Principal, error) {
+	who := admin.Principal{Kind: c.Kind, Name: c.Subject, Claims: c.Claims}
+	if c.Kind == admin.ByLogin {
+		who.Name = c.Login + "/" + c.Role + "/" + c.Subject
+	}
+	for _, text := range c.Roles {
+		a, err := admin.ParseAssignment(text)
+		if err != nil {
+			return admin.Principal{}, admin.ErrUnknownMachine
+		}
+		who.Assignments = append(who.Assignments, a)
+	}
+	if admin.CheckProgramRoles(who.Assignments) != nil || c.Kind != admin.ByLogin && c.Kind != admin.ByWorkload {
+		return admin.Principal{}, admin.ErrUnknownMachine
+	}
+	return who, nil
+}
+
+func (c content) requester() string {
+	if who, err := c.workload(); err == nil {
+		return who.Requester()
+	}
+	return c.Subject
+}
+
+// Child is what is asked of a child token.
+type Child struct {
+	TTL, MaxTTL time.Duration // 0: the parent's
+	Renewable   bool
+	Roles       []string // some of the parent's; nil: all
+}
+
+// maxChain bounds a token with its ancestors.
+const maxChain = 4
+
+// Child makes a token that has no more rights than its parent, and ends with it. Errors: *refusal.Error, and those of the storage.
+func (s *Service) Child(ctx context.Context, parent *Token, asked Child) (*Token, error) {
+	c := parent.content
+	if len(c.Chain) == maxChain {
+		return nil, refusal.New(refusal.Invalid, "", "a token has at most %d ancestors; use one of those", maxChain-1)
+	}
+	if asked.Roles != nil {
+		c.Roles = nil
+		for _, text := range asked.Roles {
+			a, err := admin.ParseAssignment(text)
+			if err != nil || !slices.Contains(parent.Assignments, a) {
+				return nil, refusal.New(refusal.Invalid, "", "child policies must be subset of parent, which has %s",
+					quoted(roleTexts(parent.Assignments)))
+			}
+			if !slices.Contains(c.Roles, a.String()) {
+				c.Roles = append(c.Roles, a.String())
+			}
+		}
+	}
+	now := s.cfg.Now().Unix()
+	life := min(cmp.Or(asked.MaxTTL, maxLife.Std()), maxLife.Std())
+	ttl := min(cmp.Or(asked.TTL, parent.TTL, defaultTTL.Std()), maxTTL.Std(), life)
+	return s.extend(ctx, c, link{ID: rand.Text(), Issued: now, TTL: seconds(ttl), EndsBy: now + seconds(life), Extends: asked.Renewable})
+}

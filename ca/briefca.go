@@ -1,0 +1,56 @@
+package ca
+
+import (
+	"context"
+	"crypto/rand"
+
+	"chancery/admin"
+	"chancery/ca/certprofile"
+	"chancery/internal/refusal"
+)
+
+// BriefCAProfile is the profile of CAs that are signed under a standing approval. They are too many to list among the subordinate CAs,
+// and are found and revoked like ordinary certificates.
+const BriefCAProfile = "short-lived-ca"
+
+// StandingApproval is what officers have approved for all such CAs of a PKI mount.
+type StandingApproval struct {
+	Issuer       string
+	Permit, Deny []string // name constraints
+}
+
+// PrepareBriefCA is Prepare for a CA whose key is elsewhere, which may sign no further CAs. Of r, it uses the CSR, who asks, the evidence
+// and EndsBy. The caller has checked that the approval is in force and names the requester.
+func PrepareBriefCA(ctx context.Context, a *Authority, approval StandingApproval, r Request) (*Prepared, error) {
+	if len(approval.Permit) == 0 || r.EndsBy.IsZero() {
+		return nil, refusal.New(refusal.BadProfile, "limits", "a CA without a vote needs name constraints and an end")
+	}
+	prof, err := a.Registry.profileFor(ctx, BriefCAProfile, certprofile.Issuers)
+	if err != nil {
+		return nil, err
+	}
+	if !prof.MayAsk(r.Requester) {
+		return nil, refusal.New(refusal.BadProfile, "profile", "profile %s is not for this requester; it is for %v",
+			prof.Name, prof.Requesters)
+	}
+	return prepareOutside(ctx, a, admin.SubordinateParameters{
+		Name:   rand.Text(), // that of no other CA, so the key of a subordinate CA is refused
+		Issuer: a.Registry.inPlaceOf(approval.Issuer), Profile: BriefCAProfile, CSR: r.CSR, Permit: approval.Permit, Deny: approval.Deny,
+	}, Request{Requester: r.Requester, Client: r.Client, Evidence: r.Evidence, EndsBy: r.EndsBy})
+}
+
+// MaySignBriefCAs refuses an approval under which no CA could be signed.
+func MaySignBriefCAs(reg *Registry, approval StandingApproval) error {
+	is, err := reg.issuer(approval.Issuer)
+	if err != nil {
+		return err
+	}
+	path, err := reg.path(is)
+	if err != nil {
+		return err
+	}
+	if err := path.AllowsLevels(1); err != nil {
+		return err
+	}
+	return path.AllowsRules(approval.Permit)
+}

@@ -1,0 +1,116 @@
+package server
+
+import (
+	"context"
+	"crypto/hmac"
+	"crypto/sha256"
+	"crypto/subtle"
+	"crypto/x509"
+	"fmt"
+	"net/http"
+	"time"
+
+	"chancery/admin"
+	"chancery/admin/workload"
+	"chancery/dbstore"
+	"chancery/internal/exit"
+	"chancery/internal/refusal"
+)
+
+// isAdminToken returns what compares a token with the admin token, in constant time.
+func isAdminToken(ctx context.Context, s *server) (func(token string) bool, error) {
+	hash, err := s.db.Setting(ctx, adminTokenSetting)
+	if err != nil {
+		return nil, fmt.Errorf("reading the hash of the admin token: %w", err)
+	}
+	return func(token string) bool {
+		sum := sha256.Sum256([]byte(token))
+		return subtle.ConstantTimeCompare(sum[:], hash) == 1
+	}, nil
+}
+
+// newWorkloads returns what logs programs in.
+func newWorkloads(ctx context.Context, s *server, board *admin.Board) (*workload.Service, error) {
+	stored, err := s.setting(ctx, "workload-secret", func() ([]byte, error) { return random(32), nil })
+	if err != nil {
+		return nil, err
+	}
+	builds, err := buildRules(s)
+	if err != nil {
+		return nil, err
+	}
+	adminToken, err := isAdminToken(ctx, s)
+	if err != nil {
+		return nil, err
+	}
+	out, err := workload.New(workload.Config{
+		Ledger: s.ledger, Storage: dbstore.Workloads{Store: s.db}, Machines: s.machines(board), Lineage: s.authority.Registry,
+		Policies: s.policies.InForce, AdminToken: adminToken, TokenOver: s.adminTokenRefused(board),
+		Trusted: func(ctx context.Context, der []byte) (bool, error) { return trusted(ctx, s, der) },
+		Secret:  func(ctx context.Context) ([]byte, error) { return tokenSecret(ctx, s, stored) },
+		Builds:  builds, Audiences: append([]string{s.cfg.PublicURL}, s.cfg.EarlierURLs...),
+		Client:   func(roots *x509.CertPool) *http.Client { return issuerClient(s, roots) },
+		Loopback: s.dev, Now: time.Now,
+	})
+	if err != nil {
+		return nil, exit.Errorf(exit.Config, "config: signing.%w", err)
+	}
+	return out, nil
+}
+
+// tokenSecret also depends on what the HSMs derive, once they have the key for it: a copy of the database then forges no token.
+func tokenSecret(ctx context.Context, s *server, stored []byte) ([]byte, error) {
+	if !s.sealer.HasPepper(ctx) {
+		return stored, nil
+	}
+	pepper, err := s.sealer.Pepper(ctx)
+	if err != nil {
+		return nil, err
+	}
+	h := hmac.New(sha256.New, stored)
+	h.Write(pepper)
+	return h.Sum(nil), nil
+}
+
+func trusted(ctx context.Context, s *server, der []byte) (bool, error) {
+	c, err := s.authority.Inventory.CertificateByDER(ctx, der)
+	if refusal.As(err) != nil {
+		return false, nil
+	}
+	if err != nil {
+		return false, err
+	}
+	return c.Revoked == nil && !c.Cut && !c.Predecessor, nil
+}
+
+// issuerClient fetches the keys of those who vouch for programs.
+func issuerClient(s *server, roots *x509.CertPool) *http.Client {
+	guard := *s.outbound.stamps
+	if roots != nil {
+		guard.Roots = roots
+	}
+	return guard.Client(4 * time.Second)
+}
+
+// buildRules returns the rules of signing.workloads.
+func buildRules(s *server) ([]workload.Build, error) {
+	var rules, earlier []workload.Build
+	for i, w := range s.cfg.Signing.Workloads {
+		one := workload.Build{Issuer: w.Issuer, Claims: w.Claims}
+		for _, text := range w.Roles {
+			a, err := admin.ParseAssignment(text)
+			if err != nil {
+				return nil, exit.Errorf(exit.Config, "config: signing.workloads[%d].roles: %w", i, err)
+			}
+			one.Roles = append(one.Roles, a)
+		}
+		audiences := s.cfg.Audiences(w)
+		one.Audience = audiences[0]
+		rules = append(rules, one)
+		for _, old := range audiences[1:] {
+			one.Audience = old
+			earlier = append(earlier, one)
+		}
+	}
+	return append(rules, earlier...), nil // after all others, so that errors name the position in the configuration
+}

@@ -1,0 +1,301 @@
+package enrol
+
+import (
+	"errors"
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+
+	"chancery/admin"
+	"chancery/admin/workload"
+	"chancery/ca/certprofile"
+	"chancery/ca/san"
+	"chancery/internal/dn"
+	"chancery/internal/refusal"
+)
+
+// rules are the names that a role allows.
+type rules struct {
+	any   bool // whatever the profile allows
+	named []rule
+}
+
+// rule is a network, or a pattern for one kind of name or attribute. In a pattern, * is any text within a label or segment, ** is one
+// or more of them, and {claim} is a value that the requester's issuer vouched for.
+type rule struct {
+	kind    string // a kind of name, or the type of an attribute of the subject
+	network certprofile.NameRule
+	parts   []string // literals and the signs above, in order
+}
+
+var (
+	signs = regexp.MustCompile(`\{[^{}]*\}|\*+|[^{}*]+|.`)
+	// A value fills one label or segment, and so can never widen a rule. In a host it must already be in lower case, or two requesters
+	// would get the same name.
+	inHost    = regexp.MustCompile(`^[a-z0-9_]([a-z0-9_-]*[a-z0-9_])?$`)
+	elsewhere = regexp.MustCompile(`^\w[\w.-]*$`)
+	variable  = regexp.MustCompile(`^\{\w+\}$`)
+)
+
+func readRules(texts []string) (all rules, err error) {
+	if slices.Equal(texts, []string{"*"}) {
+		return rules{any: true}, nil
+	}
+	if len(texts) == 0 {
+		return all, errors.New(`names is empty; list rules like dns:*.{namespace}.svc, or write ["*"] for whatever the profile allows`)
+	}
+	for _, text := range texts {
+		r, err := readRule(text)
+		if err != nil {
+			return all, fmt.Errorf("names: %q: %w", refusal.Clip(text), err)
+		}
+		all.named = append(all.named, r)
+	}
+	return all, nil
+}
+
+func readRule(text string) (r rule, err error) {
+	var pattern string
+	r.kind, pattern, _ = strings.Cut(text, ":")
+	switch san.Kind(r.kind) {
+	case san.IP:
+		if r.network, err = certprofile.ParseNameRule(text); err != nil {
+			return r, errors.New("write a network, like ip:10.0.0.0/8")
+		}
+		return r, nil
+	case san.DNS, san.Email, san.URI:
+	case "subject":
+		r.kind, pattern, _ = strings.Cut(pattern, "=")
+		if r.kind, err = dn.TypeNamed(r.kind); err != nil || pattern == "" {
+			return r, errors.New("write an attribute and its value, like subject:CN=app-*")
+		}
+	default:
+		return r, errors.New("a rule begins with dns:, ip:, email:, uri: or subject:, and * stands alone in the list")
+	}
+	r.parts = signs.FindAllString(pattern, -1)
+	if err := r.checkSigns(); err != nil {
+		return r, err
+	}
+	return r, r.checkSample()
+}
+
+func (r rule) isName() bool { return slices.Contains(san.Kinds, san.Kind(r.kind)) }
+
+// inPath reports whether a part of a rule is in the path of a URI.
+func (r rule) inPath(at int) bool {
+	return r.kind == string(san.URI) && strings.Count(strings.Join(r.parts[:at], ""), "/") >= 3
+}
+
+// checkSigns refuses a rule in which a value has no fixed place: with {namespace}-* the namespace a would get the names of a-b.
+func (r rule) checkSigns() error {
+	values, others := 0, 0 // in the current label or segment
+	for at, part := range r.parts {
+		switch {
+		case variable.MatchString(part):
+			values++
+		case part == "*":
+			others++
+		case part == "**":
+			others++
+			if !r.fitsAnyDepth(at) {
+				return errors.New("** must be the first label of a host, the last segment of a path, or the whole value of an attribute")
+			}
+		case strings.ContainsAny(part, "{}*"):
+			return errors.New("the signs of a rule are *, ** and a name in braces, like {namespace}")
+		case strings.ContainsAny(part, r.separators(at+1)):
+			values, others = 0, 0
+		}
+		if values > 0 && values+others > 1 {
+			return errors.New("a name in braces cannot share its label or segment with * or another one, as two requesters could match")
+		}
+	}
+	return nil
+}
+
+// separators are what no value at that place contains.
+func (r rule) separators(at int) string {
+	if r.inPath(at) || !r.isName() {
+		return "/:@ "
+	}
+	return "./:@"
+}
+
+func (r rule) fitsAnyDepth(at int) bool {
+	before, after := strings.Join(r.parts[:at], ""), strings.Join(r.parts[at+1:], "")
+	switch {
+	case !r.isName():
+		return before+after == ""
+	case r.inPath(at):
+		return strings.HasSuffix(before, "/") && after == ""
+	}
+	firstLabel := before == "" && r.kind == string(san.DNS) || strings.HasSuffix(before, "@") || strings.HasSuffix(before, "://")
+	return firstLabel && strings.HasPrefix(after, ".")
+}
+
+// checkSample refuses a rule that no name in canonical form can match.
+func (r rule) checkSample() error {
+	if !r.isName() {
+		return nil
+	}
+	sample := ""
+	for _, part := range r.parts {
+		if strings.ContainsAny(part, "{*") {
+			part = "x"
+		}
+		sample += part
+	}
+	n, err := san.ParsePrivate(san.Kind(r.kind), sample)
+	if err != nil {
+		return fmt.Errorf("it matches no valid name: %s", refusal.As(err).Detail)
+	}
+	if n.Value != sample {
+		return fmt.Errorf("write it as certificates do, like %s", refusal.Clip(n.Value))
+	}
+	return nil
+}
+
+// matches reports whether a text fits the rule, for a requester with these values.
+func (r rule) matches(text string, values map[string]string) bool {
+	expression := ""
+	for at, part := range r.parts {
+		one, ok := r.expressionOf(at, values)
+		if !ok {
+			return false
+		}
+		if one == "" {
+			one = regexp.QuoteMeta(part)
+		}
+		expression += one
+	}
+	matched, _ := regexp.MatchString("^"+expression+"$", text) // an expression that does not compile matches nothing
+	return matched
+}
+
+// expressionOf returns the regular expression for a sign, or "" for a literal. In a path, nothing matches an escape or a dot segment,
+// by which it could stand for another.
+func (r rule) expressionOf(at int, values map[string]string) (expression string, ok bool) {
+	const segment = `[\w~:@=+-][\w~:@=+.-]*`
+	switch part := r.parts[at]; {
+	case variable.MatchString(part):
+		value, form := values[strings.Trim(part, "{}")], inHost
+		if r.inPath(at) || !r.isName() && !strings.Contains(strings.Join(r.parts, ""), ".") && r.kind != dn.CN {
+			form = elsewhere
+		}
+		return regexp.QuoteMeta(value), form.MatchString(value)
+	case part == "**" && !r.isName():
+		return `.+`, true
+	case part == "**" && r.inPath(at):
+		return segment + `(/` + segment + `)*`, true
+	case part == "**":
+		return `[\w*-]+(\.[\w-]+)*`, true
+	case part != "*":
+		return "", true
+	case r.inPath(at):
+		return segment, true
+	case !r.isName():
+		return `[^.*/:@,=]*`, true
+	case r.kind == string(san.Email) && strings.Contains(strings.Join(r.parts[at:], ""), "@"):
+		return `[\w.+-]*`, true
+	}
+	return `[\w*-]*`, true
+}
+
+func (all rules) allowName(n san.Name, values map[string]string) bool {
+	return slices.ContainsFunc(all.named, func(r rule) bool {
+		if n.Kind == san.IP {
+			return r.network.Holds(n)
+		}
+		return r.kind == string(n.Kind) && r.matches(n.Value, values)
+	})
+}
+
+// allowAttribute also allows a common name or mailbox that would be allowed as a name.
+func (all rules) allowAttribute(a dn.Attribute, values map[string]string) bool {
+	if n, err := san.Typed(a.Value); err == nil && (a.Type == dn.CN || a.Type == dn.Email) && strings.EqualFold(n.Value, a.Value) {
+		if all.allowName(n, values) {
+			return true
+		}
+	}
+	asHost := a.Value // clients may read dots into it
+	if a.Type == dn.CN && strings.Count(san.AsHost(a.Value), ".") != strings.Count(a.Value, ".") {
+		asHost = san.AsHost(a.Value)
+	}
+	return slices.ContainsFunc(all.named, func(r rule) bool {
+		return r.kind == a.Type && r.matches(a.Value, values) && r.matches(asHost, values)
+	})
+}
+
+// refused returns the first name or attribute that no rule allows, as a rule would write it, or "".
+func (all rules) refused(names []san.Name, subject dn.Name, values map[string]string) string {
+	if all.any {
+		return ""
+	}
+	for _, n := range names {
+		if !all.allowName(n, values) {
+			return n.String()
+		}
+	}
+	for _, a := range subject {
+		if !all.allowAttribute(a, values) {
+			return "subject:" + a.Type + "=" + a.Value
+		}
+	}
+	return ""
+}
+
+// filledIn returns the rules of a role as they apply to one requester, for people.
+func filledIn(texts []string, values map[string]string) string {
+	return signs.ReplaceAllStringFunc(strings.Join(texts, ", "), func(part string) string {
+		if !variable.MatchString(part) {
+			return part
+		}
+		value, there := values[strings.Trim(part, "{}")]
+		if !there {
+			return strings.TrimSuffix(part, "}") + ": you have none}"
+		}
+		if !inHost.MatchString(value) {
+			return strings.TrimSuffix(part, "}") + ": " + refusal.Clip(value) + " is not one label in lower case}"
+		}
+		return value
+	})
+}
+
+// Variables lists the names in braces that a role's rules use.
+func (r *Role) Variables() (names []string) {
+	for _, one := range r.rules.named {
+		for _, part := range one.parts {
+			if variable.MatchString(part) {
+				names = append(names, strings.Trim(part, "{}"))
+			}
+		}
+	}
+	slices.Sort(names)
+	return slices.Compact(names)
+}
+
+// CheckProfile refuses a profile under which the role, or one of its rules, could not work.
+func (r *Role) CheckProfile(p *certprofile.Profile) error {
+	switch {
+	case !p.For(certprofile.Requests):
+		return fmt.Errorf("profile %s is not for requests", p.Name)
+	case p.Approval:
+		return fmt.Errorf("profile %s needs the officers' approval, for which no client of Vault waits", p.Name)
+	case r.GenerateKey != "" && !slices.Contains(p.Keys, certprofile.KeyAlgorithm(r.GenerateKey)):
+		return fmt.Errorf("profile %s does not allow the key %s", p.Name, r.GenerateKey)
+	}
+	for i, one := range r.rules.named {
+		if one.isName() && !slices.Contains(p.Names.Kinds, san.Kind(one.kind)) || !one.isName() && !p.Takes(one.kind) && p.Template == "" {
+			return fmt.Errorf("profile %s takes no %s from requests, so the rule %s has no effect", p.Name, one.kind, r.Names[i])
+		}
+	}
+	overlaps := func(pattern string) bool {
+		return workload.Matches(p.Requesters, pattern) || slices.ContainsFunc(p.Requesters, func(own string) bool {
+			return workload.Matches([]string{pattern}, own) || own == adminRequester && pattern == admin.AdminToken
+		})
+	}
+	if len(p.Requesters) > 0 && !slices.ContainsFunc(r.Requesters, overlaps) && !slices.Contains(r.Requesters, "nobody") {
+		return fmt.Errorf("profile %s is for none of the role's requesters; it is for %s", p.Name, strings.Join(p.Requesters, ", "))
+	}
+	return nil
+}

@@ -1,0 +1,92 @@
+// Package logintest sets up the logins of programs on a database, with a clock and policies that the test sets.
+package logintest
+
+import (
+	"context"
+	"log/slog"
+	"sync"
+	"testing"
+	"time"
+
+	"chancery/admin"
+	"chancery/admin/policy"
+	"chancery/admin/workload"
+	"chancery/audit"
+	"chancery/dbstore"
+)
+
+// Audience is that of logins which name none.
+const Audience = "https://ca.example"
+
+// Fixture is a service with what it depends on.
+type Fixture struct {
+	*workload.Service
+	Config   workload.Config // of the service, for a second node
+	Ahead    time.Duration   // of its clock
+	Accounts Accounts
+
+	policies *policy.Set
+	entries  uint64
+}
+
+// Accounts are service accounts by their tokens, which are also their IDs.
+type Accounts map[string]admin.Principal
+
+// ByToken implements [workload.Machines].
+func (a Accounts) ByToken(_ context.Context, token string) (admin.Principal, error) {
+	who, ok := a[token]
+	if !ok {
+		return who, admin.ErrUnknownMachine
+	}
+	who.Credential = token
+	return who, nil
+}
+
+// ByID implements [workload.Machines].
+func (a Accounts) ByID(ctx context.Context, id string) (admin.Principal, error) {
+	return a.ByToken(ctx, id)
+}
+
+func check(t testing.TB, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+// New starts a service without policies.
+func New(t testing.TB, builds ...workload.Build) *Fixture {
+	t.Helper()
+	db, err := dbstore.Open(t.Context(), "sqlite:"+t.TempDir()+"/db")
+	check(t, err)
+	ledger, err := audit.Open(t.Context(), db, audit.Options{Node: "n1", Log: slog.New(slog.DiscardHandler)})
+	check(t, err)
+	var running sync.WaitGroup
+	running.Go(func() { _ = ledger.Run(t.Context()) }) // writes report its failure
+	t.Cleanup(func() {
+		running.Wait()
+		check(t, db.Close())
+	})
+	f := &Fixture{Accounts: Accounts{}, policies: policy.NewSet()}
+	start := time.Now()
+	f.Config = workload.Config{
+		Ledger: ledger, Storage: dbstore.Workloads{Store: db}, Machines: f.Accounts, Builds: builds, Audiences: []string{Audience},
+		Policies: func(context.Context) (*policy.Set, error) { return f.policies, nil },
+		Secret:   func(context.Context) ([]byte, error) { return make([]byte, 32), nil },
+		Now:      func() time.Time { return start.Add(f.Ahead) },
+		Loopback: true, AdminToken: func(string) bool { return false },
+	}
+	f.Service, err = workload.New(f.Config)
+	check(t, err)
+	return f
+}
+
+// SetLogins replaces the logins in force by these, in JSON by name.
+func (f *Fixture) SetLogins(logins map[string]string) {
+	var docs []policy.Document
+	for name, text := range logins {
+		f.entries++
+		docs = append(docs, policy.Document{Kind: workload.PolicyKind, Name: name, JSON: []byte(text), Leaf: f.entries})
+	}
+	f.policies = policy.NewSet(docs...)
+}
