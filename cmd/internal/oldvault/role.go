@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"chancery/ca/certprofile"
+	"chancery/enrol"
 	"chancery/internal/dn"
 )
 
@@ -72,7 +73,7 @@ type Role struct {
 
 	names       []string
 	ttl, maxTTL time.Duration
-	generateKey certprofile.KeyAlgorithm
+	generateKey string
 	issuer      *Issuer
 
 	from settings
@@ -117,7 +118,20 @@ func (r *Role) draft(m *Mount) (err error) {
 	if err := r.draftNames(); err != nil {
 		return err
 	}
+	if err := r.checkAsRole(); err != nil {
+		return err
+	}
 	r.Profile, err = certprofile.New("vault-"+fitName(m.Path+"-"+r.Name), r.spec) // the prefix spares the built-in profiles
+	return err
+}
+
+// checkAsRole keeps one role that a mount would refuse from spoiling the draft of all.
+func (r *Role) checkAsRole() error {
+	text, err := json.Marshal(enrol.Mount{Roles: map[string]*enrol.Role{r.Name: {Requesters: []string{"nobody"}, Names: r.names}}})
+	if err != nil {
+		return err
+	}
+	_, err = enrol.ReadMount("draft", text)
 	return err
 }
 
@@ -180,7 +194,11 @@ func (r *Role) draftKeys() {
 		r.note("key_bits=224: the smallest curve is P-256")
 	}
 	if r.from.KeyType != "any" && len(r.spec.Keys) > 0 { // with any, Vault refuses issue too
-		r.generateKey = r.spec.Keys[0]
+		r.generateKey = string(r.spec.Keys[0])
+	}
+	if r.generateKey != "" && !slices.Contains(enrol.GeneratedKeys(), r.generateKey) {
+		r.note("key_bits=%d: the server generates no such keys, so the role only signs CSRs", r.from.KeyBits)
+		r.generateKey = ""
 	}
 }
 

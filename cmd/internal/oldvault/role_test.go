@@ -10,11 +10,12 @@ import (
 	"github.com/goccy/go-yaml"
 
 	"chancery/ca/certprofile"
+	"chancery/enrol"
 )
 
 func mountWith(role string) *Mount {
 	return &Mount{
-		Path: "pki/Team A", TTL: time.Hour, MaxTTL: 24 * time.Hour,
+		Path: "pki/Team_A", TTL: time.Hour, MaxTTL: 24 * time.Hour,
 		Issuers: []*Issuer{{Name: "corp", refs: []string{""}}}, Roles: map[string]jsontext.Value{"web": []byte(role)},
 	}
 }
@@ -45,7 +46,8 @@ var roles = []struct{ settings, names, permit, notes string }{
 		`"allowed_domains": ["a.org"], "allow_bare_domains": true, "email_protection_flag": true`,
 		"dns:a.org email:*@a.org", "[dns:a.org email:a.org]", "",
 	},
-	{`"allow_any_name": true`, "dns:* dns:**.* subject:CN=**", "[]", ""},
+	{`"allow_any_name": true, "allowed_uri_sans": ["spiffe://*"]`,
+		"dns:* dns:**.* subject:CN=** uri:spiffe://* uri:spiffe://*/** uri:spiffe://**.* uri:spiffe://**.*/**", "[]", ""},
 	{
 		`"allow_localhost": true, "use_csr_sans": false, "use_pss": false, "of_next_year": [1]`,
 		"dns:localhost", "[dns:localhost]", "of_next_year=[1] has no counterpart; use_csr_sans=false has no counterpart",
@@ -95,8 +97,8 @@ func FuzzRole(f *testing.F) {
 		for name, text := range files {
 			if strings.HasSuffix(name, ".json") {
 				_, err = certprofile.Read("p", text)
-			} else {
-				_, err = yaml.YAMLToJSON(text)
+			} else if text, err = yaml.YAMLToJSON(text); err == nil {
+				_, err = enrol.ReadMount("m", text)
 			}
 			if err != nil {
 				t.Errorf("%s: %v\n%s", name, err, text)

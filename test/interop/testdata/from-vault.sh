@@ -90,4 +90,15 @@ says "124 certificates in Vault, 0 fetched" c ca from-vault pki --out moved --is
 has "issuer corp: 123 certificates are imported into corp; 1 revocations are new, 1 were known; 0 skipped"
 says "revoked" c cert show "$late"
 has late.example.org
-cat moved/policies/mounts/pki.yaml moved/policies/profiles/vault-pki-web.json
+
+echo "The drafts apply, and Vault's own command works with them"
+decided apply -f moved/policies
+for role in web mesh lab; do c service-account new-token $role --role enroller --out $role.token; done
+ours() { role=$1; shift; VAULT_ADDR=$SERVER VAULT_CACERT=$SITE/root.pem VAULT_TOKEN=$(cat $role.token) vault write -field=certificate pki/issue/$role "$@"; }
+ours web common_name=a.b.example.org ip_sans=10.0.0.1 >web.pem
+openssl verify -CAfile moved/issuers/corp/ca.pem web.pem
+says "C=DE,O=Corp,CN=a.b.example.org" openssl x509 -in web.pem -noout -subject -nameopt sep_comma_plus
+says "Code: 400" ours web common_name=example.org
+says "BEGIN CERTIFICATE" ours mesh common_name=a.b.c uri_sans=spiffe://cluster.local/ns/shop/sa/web
+says "BEGIN CERTIFICATE" ours lab common_name=db-2.lab.example
+says "Code: 400" ours lab common_name=www.lab.example
