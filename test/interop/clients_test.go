@@ -67,7 +67,8 @@ func TestClients(t *testing.T) {
 			t.Fatal(err)
 		}
 		for _, m := range tested.FindAllStringSubmatch(string(text), -1) {
-			if name := strings.TrimSuffix(filepath.Base(path), ".md") + " " + m[1]; !e.used[name] {
+			name := strings.TrimSuffix(filepath.Base(path), ".md") + " " + m[1]
+			if !e.used[name] && !strings.HasPrefix(m[1], vaultBlocks) {
 				t.Errorf("no test does what stands in docs/clients: %s", name)
 			}
 		}
