@@ -9,6 +9,7 @@ import (
 	"slices"
 
 	"chancery/admin/policy"
+	"chancery/admin/workload"
 	"chancery/ca"
 	"chancery/ca/certprofile"
 	"chancery/hsmstore/versions"
@@ -101,7 +102,8 @@ func (a Policies) checkReferences(set *policy.Set, changes []policy.Change) erro
 	}
 	for _, c := range changes {
 		var refs references
-		if c.Document != nil && json.Unmarshal(c.Document, &refs) == nil {
+		// The issuer of a login signs tokens, and is not a CA.
+		if c.Kind != workload.PolicyKind && c.Document != nil && json.Unmarshal(c.Document, &refs) == nil {
 			if err := a.checkExist(refs, missing); err != nil {
 				return fmt.Errorf("%s %s: %w", c.Kind, c.Name, err)
 			}
