@@ -41,11 +41,16 @@ type issuedAnswer struct {
 	Chain       []string `json:"ca_chain,omitempty"`
 	Serial      string   `json:"serial_number"`
 	Expiration  int64    `json:"expiration"`
+	IssuerKey   string   `json:"authority_key_id,omitzero"`
 	Key         string   `json:"private_key,omitzero"`
 	KeyType     string   `json:"private_key_type,omitzero"`
 }
 
 func (l layoutRequest) answer(issued *enrol.Issued) (any, error) {
+	cert, err := x509.ParseCertificate(issued.DER)
+	if err != nil {
+		return nil, fmt.Errorf("reading an issued certificate: %w", err)
+	}
 	out := issuedAnswer{
 		Certificate: l.encode(certfile.Certificate, issued.DER), Issuer: l.encode(certfile.Certificate, issued.Path[0]),
 		Serial: vaultSerial(issued.Serial), Expiration: issued.NotAfter.Unix(),
@@ -55,7 +60,12 @@ func (l layoutRequest) answer(issued *enrol.Issued) (any, error) {
 			out.Chain = append(out.Chain, l.encode(certfile.Certificate, der))
 		}
 	}
-	bundle := append([]string{out.Certificate}, out.Chain[:len(issued.Path)-1]...) // never the root
+	bundle := append([]string{out.Certificate}, out.Chain...)
+	if cert.IsCA { // Vault begins the chain of a CA with that CA
+		out.Chain = bundle
+	} else {
+		out.IssuerKey = vaultSerial(fmt.Sprintf("%x", cert.AuthorityKeyId))
+	}
 	if issued.Key != nil {
 		block, kind, err := l.keyBlock(issued.Key)
 		if err != nil {
