@@ -110,15 +110,16 @@ func pkiValues(jobs *rsa.PrivateKey) map[string]string {
 		digest := sha256.Sum256([]byte(signed))
 		return signed + "." + encode(must1(rsa.SignPKCS1v15(nil, jobs, crypto.SHA256, digest[:])))
 	}
-	www := pkix.Name{CommonName: "www.example.org"}
+	web := pkix.Name{CommonName: "www.example.org"}
+	mesh := pkix.Name{CommonName: "Mesh", Organization: []string{"SPIFFE"}}
 	domain := []*url.URL{{Scheme: "spiffe", Host: "example.org"}}
 	return map[string]string{
-		"CSR":           csr(x509.CertificateRequest{Subject: www, DNSNames: []string{"www.example.org", "api.example.org"}}),
-		"CSR_CN":        csr(x509.CertificateRequest{Subject: www}),
+		"CSR":           csr(x509.CertificateRequest{Subject: web, DNSNames: []string{"www.example.org", "api.example.org"}}),
+		"CSR_CN":        csr(x509.CertificateRequest{Subject: web}),
 		"CSR_SAN":       csr(x509.CertificateRequest{DNSNames: []string{"api.example.org"}, IPAddresses: []net.IP{{10, 0, 0, 1}}}),
 		"CSR_EMPTY":     csr(x509.CertificateRequest{}),
-		"CSR_FOREIGN":   csr(x509.CertificateRequest{Subject: www, DNSNames: []string{"www.example.com"}}),
-		"CSR_CA":        csr(x509.CertificateRequest{Subject: pkix.Name{CommonName: "Mesh", Organization: []string{"SPIFFE"}}, URIs: domain}),
+		"CSR_FOREIGN":   csr(x509.CertificateRequest{Subject: web, DNSNames: []string{"www.example.com"}}),
+		"CSR_CA":        csr(x509.CertificateRequest{Subject: mesh, URIs: domain}),
 		"JWT":           jwt("main", "ca", time.Hour),
 		"JWT_BRANCH":    jwt("branch", "ca", time.Hour),
 		"JWT_ELSEWHERE": jwt("main", "cloud", time.Hour),
