@@ -82,6 +82,7 @@ var tagNames = map[Tag]string{
 	TagNotesRoot:      "notes_root",
 	TagNotesOf:        "notes_of",
 	TagReplays:        "replays",
+	TagTenantKey:      "tenant_key",
 	TagNotes:          "notes",
 	TagResults:        "results",
 	TagWithheld:       "withheld",

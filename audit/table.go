@@ -77,6 +77,7 @@ const (
 	OpMemberDevice Op = 71 // a device with another serial number proved that it holds a member's keys
 	OpEndpoints    Op = 72 // the list of TLS endpoints that the server connects to was replaced
 	OpReplace      Op = 73 // the officers replaced lost HSMs, and named the key that signs checkpoints from here on
+	OpTenantKey    Op = 90 // a tenant key was created, rotated, renamed, configured, stopped or started
 	OpProposal     Op = 16 // a sensitive act was requested
 	OpVote         Op = 17 // an officer approved or rejected a proposal
 	OpGrant        Op = 18 // enough officers approved: the proposal is spent on a grant
@@ -115,6 +116,7 @@ var opNames = map[Op]string{
 	OpMemberDevice: "member-device",
 	OpEndpoints:    "endpoints",
 	OpReplace:      "replacement",
+	OpTenantKey:    "tenant-key",
 	OpKeyDrift:     "key-drift",
 	OpBackup:       "backup",
 	OpRestore:      "restore",
@@ -316,6 +318,7 @@ const (
 	TagWithheld  Tag = 33006 // positions u8, ascending, of the uses that released nothing
 	TagNotesOf   Tag = 33007 // u64: the intent whose remaining notes an erasure keeps
 	TagReplays   Tag = 33008 // u64: the index that the entry had before it was lost, and a recovery put it back
+	TagTenantKey Tag = 33020 // text: the ID of a tenant key and its names, separated by spaces
 )
 
 // shape is what a tag's value must look like.
@@ -415,6 +418,7 @@ var tagShapes = map[Tag]shape{
 	TagNotesRoot:      shapeHash,
 	TagNotesOf:        shapeU64,
 	TagReplays:        shapeU64,
+	TagTenantKey:      shapeText,
 	TagNotes:          shapeHash,
 	TagResults:        shapeBytes,
 	TagWithheld:       shapeBytes,

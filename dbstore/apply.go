@@ -4,6 +4,7 @@ import (
 	"fmt"
 
 	"chancery/audit"
+	"chancery/kms/tenant"
 )
 
 // Apply implements [audit.Tx]: it dispatches to the writer that handles the projection.
@@ -56,6 +57,9 @@ func (t *tx) Apply(p audit.Projection, at *audit.StoredLeaf) error {
 	}
 	if ok, err := t.applyJobs(p); ok {
 		return err
+	}
+	if put, ok := p.(tenant.Put); ok {
+		return t.putTenantKey(put)
 	}
 	return fmt.Errorf("dbstore: no way to store a %T", p)
 }

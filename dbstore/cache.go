@@ -17,6 +17,7 @@ import (
 	"chancery/hsmstore/record"
 	"chancery/internal/ops/jobs"
 	"chancery/internal/ops/notices"
+	"chancery/kms/tenant"
 	"chancery/signing"
 )
 
@@ -104,7 +105,7 @@ func (k cache) forget(p audit.Projection) {
 		ca.PutRestoredIssuer, ca.CarryRevocation, ca.PutSubordinate,
 		catalog.PutNote, catalog.Dismiss, catalog.PutBrowserKey,
 		endpoint.Put,
-		gather.Spend, activity.Put,
+		gather.Spend, activity.Put, tenant.Put,
 		jobs.Put, jobs.Claim, jobs.Renew, jobs.Finish, jobs.Retry, jobs.GiveUp, jobs.Sweep,
 		notices.PutTrouble, notices.EndTrouble, notices.TouchTrouble, notices.PutReminderScan,
 		policy.Put, policy.Enforce, policy.Reinstate,

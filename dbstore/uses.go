@@ -49,7 +49,7 @@ func indexUses(t *tx, p audit.IndexUses, intent int64) error {
 			return err
 		}
 	}
-	return nil
+	return countTenantUses(t, p)
 }
 
 // forever is the hour that counts a key's whole life.

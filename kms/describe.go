@@ -147,7 +147,7 @@ func (s *Service) Show(ctx context.Context, p admin.Principal, name string) (Des
 	if err != nil {
 		return Description{}, err
 	}
-	if k.Purpose == audit.PurposeDigest || !k.Allows(p, admin.ReadKeys) {
+	if k.Purpose == audit.PurposeDigest || k.Tenant != nil || !k.Allows(p, admin.ReadKeys) {
 		return Description{}, Refuse(refusal.NoSuchItem, "there is no such sealing key that you may read")
 	}
 	d, err := s.describe(ctx, k)

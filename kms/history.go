@@ -12,12 +12,17 @@ import (
 
 	"chancery/admin"
 	"chancery/audit"
+	"chancery/audit/activity"
 	"chancery/internal/refusal"
 	"chancery/kms/blob"
+	"chancery/kms/tenant"
 )
 
 // Storage reads the index of uses. It only points into the ledger; what a history says comes from the entries.
 type Storage interface {
+	tenant.Reader
+	// TenantActivity sums the requests to use a tenant key, by requester and action.
+	TenantActivity(ctx context.Context, id blob.KeyID, p activity.Period) ([]activity.Use, error)
 	// IntentsOf returns the intents below an index that may list a subject, newest first.
 	IntentsOf(ctx context.Context, subject int64, below uint64, limit int) ([]uint64, error)
 	// Closing returns the entry that closes an intent. Errors: audit.ErrNotFound.
@@ -32,7 +37,7 @@ type Storage interface {
 }
 
 // CreatingActions are those after which data depends on a version.
-var CreatingActions = []string{ActionSeal, ActionDataKey, ActionWrappedKey, ActionResealTo, ActionKeyExport}
+var CreatingActions = []string{ActionSeal, ActionDataKey, ActionWrappedKey, ActionResealTo, ActionKeyExport, ActionMAC}
 
 // noteRelated names the other ciphertext of a reseal.
 const noteRelated = "related"
@@ -207,6 +212,9 @@ func (s *Service) Copies(ctx context.Context, id string, history Page) ([]string
 func (s *Service) Pending(ctx context.Context, p admin.Principal, key string, version int, before uint64) (Page, error) {
 	k, err := s.Key(ctx, p, key)
 	if err != nil {
+		return Page{}, err
+	}
+	if err := k.checkOfficersKey(); err != nil {
 		return Page{}, err
 	}
 	v, ok := k.Version(version)

@@ -5,8 +5,8 @@ import (
 	"context"
 	"maps"
 	"slices"
-	"strings"
 	"time"
+	"uuid"
 
 	"chancery/admin"
 	"chancery/admin/policy"
@@ -16,17 +16,21 @@ import (
 	"chancery/hsmstore/versions"
 	"chancery/internal/refusal"
 	"chancery/kms/blob"
+	"chancery/kms/tenant"
 )
 
-// Key is an encryption, decryption or digest key with its versions.
+// Key is an encryption, decryption or digest key with its versions. A tenant key has the versions and the policy of its family's key,
+// and its own versions in its record.
 type Key struct {
 	Name        string
 	ID          blob.KeyID
 	Purpose     audit.Purpose
 	Policy      Policy
-	versions    []Version // ascending; some may still be being generated
-	policyEntry uint64    // entry that put the policy into force
-	policyErr   error     // the policy cannot be read, so nothing is allowed
+	Tenant      *tenant.Key // nil: it is a key of the cluster
+	family      *Key        // of a tenant key
+	versions    []Version   // ascending; some may still be being generated
+	policyEntry uint64      // entry that put the policy into force
+	policyErr   error       // the policy cannot be read, so nothing is allowed
 	schedule    versions.Schedule
 	now         func() time.Time
 	dev         bool
@@ -37,7 +41,7 @@ func (k *Key) Quota() gather.Quota {
 	if k.Policy.PerHour == 0 {
 		return gather.Quota{}
 	}
-	return gather.Quota{Counter: audit.Digest("sealing-quota", k.ID[:]), PerHour: k.Policy.PerHour}
+	return gather.Quota{Counter: audit.Digest("sealing-quota", k.governing().ID[:]), PerHour: k.Policy.PerHour}
 }
 
 // Version is one key of the cluster.
@@ -126,12 +130,12 @@ func (k *Key) Enabled() bool {
 			usable = usable || !k.waits(v)
 		}
 	}
-	return usable
+	return usable && (k.Tenant == nil || k.checkTenantState(k.Tenant.Latest()) == nil)
 }
 
 // Allows reports whether a principal has a permission on the key.
 func (k *Key) Allows(p admin.Principal, permission admin.Permission) bool {
-	return p.May(permission, admin.Resource{Key: k.Name})
+	return p.May(permission, admin.Resource{Key: k.governing().Name})
 }
 
 func (k *Key) visibleTo(p admin.Principal) bool {
@@ -147,6 +151,7 @@ type catalogue struct {
 	keysVersion uint64
 	policies    *policy.Set
 	keys        map[blob.KeyID]*Key
+	aliases     map[string]*Key
 	all         []*Key // also those that a sealing key hides
 	stores      []*Store
 	pepper      *hsmstore.Key // may be nil
@@ -173,6 +178,12 @@ func (s *Service) catalogue(ctx context.Context) (*catalogue, error) {
 			if k.Name() == PepperKey {
 				c.pepper = k
 			}
+		}
+	}
+	c.aliases = map[string]*Key{}
+	for _, k := range c.all {
+		for _, alias := range k.Policy.Aliases {
+			c.aliases[alias] = cmp.Or(c.aliases[alias], c.keys[k.ID])
 		}
 	}
 	for _, d := range policies.Kind(StoreKind) {
@@ -210,19 +221,19 @@ func (c *catalogue) add(name string, v Version) {
 	slices.SortFunc(k.versions, func(a, b Version) int { return a.Number - b.Number })
 }
 
-// Keys lists the keys that a principal may use or read, by name.
+// Keys lists the keys of the cluster that a principal may use or read, by name.
 func (s *Service) Keys(ctx context.Context, p admin.Principal) ([]*Key, error) {
 	c, err := s.catalogue(ctx)
 	if err != nil {
 		return nil, err
 	}
-	all := slices.SortedFunc(maps.Values(c.keys), func(a, b *Key) int { return strings.Compare(a.Name, b.Name) })
+	all := slices.SortedFunc(maps.Values(c.keys), byName)
 	return slices.DeleteFunc(all, func(k *Key) bool { return !k.visibleTo(p) }), nil
 }
 
-// Key finds a key by its name.
+// Key finds a key by a name; a tenant key also by its ID.
 func (s *Service) Key(ctx context.Context, p admin.Principal, name string) (*Key, error) {
-	k, err := s.KeyByID(ctx, p, blob.IDOf(name))
+	k, err := keyNamed(ctx, s, p, name)
 	if !refusal.Is(err, refusal.NoSuchItem) {
 		return k, err
 	}
@@ -235,17 +246,44 @@ func (s *Service) Key(ctx context.Context, p admin.Principal, name string) (*Key
 	return nil, err
 }
 
+func keyNamed(ctx context.Context, s *Service, p admin.Principal, name string) (*Key, error) {
+	c, err := s.catalogue(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if k := c.officersKey(name); k != nil {
+		return s.KeyByID(ctx, p, k.ID)
+	}
+	if id, err := uuid.Parse(name); err == nil && blob.KeyID(id).OfTenant() {
+		return s.KeyByID(ctx, p, blob.KeyID(id))
+	}
+	if !nameShape.MatchString(name) {
+		return nil, errNoKey
+	}
+	t, err := s.cfg.Storage.TenantKeyNamed(ctx, name)
+	if err == nil && t.State(s.cfg.Now()) == tenant.Destroyed { // its names are free
+		return nil, errNoKey
+	}
+	return c.found(p, t, err)
+}
+
+var errNoKey = Refuse(refusal.NoSuchItem,
+	"there is no such key of the purpose sealing, decrypt or digest, or you have no role for it; chancery encryption list shows yours")
+
 // KeyByID finds a key. The error does not tell a missing key from one that is not the principal's.
 func (s *Service) KeyByID(ctx context.Context, p admin.Principal, id blob.KeyID) (*Key, error) {
 	c, err := s.catalogue(ctx)
 	if err != nil {
 		return nil, err
 	}
+	if id.OfTenant() {
+		t, err := s.cfg.Storage.TenantKey(ctx, id)
+		return c.found(p, t, err)
+	}
 	if k := c.keys[id]; k != nil && k.visibleTo(p) {
 		return k, nil
 	}
-	return nil, Refuse(refusal.NoSuchItem,
-		"there is no such key of the purpose sealing, decrypt or digest, or you have no role for it; chancery encryption list shows yours")
+	return nil, errNoKey
 }
 
 // Created returns when a version came into this ledger.

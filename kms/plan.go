@@ -45,11 +45,14 @@ func (s *Service) CheckChange(ctx context.Context, change policy.Change) error {
 	if err != nil {
 		return err
 	}
-	for _, pattern := range slices.Concat(then.Policy.Sealers, then.Policy.Openers) {
-		if !canMatchRequester(pattern) && !slices.Contains(slices.Concat(now.Policy.Sealers, now.Policy.Openers), pattern) {
+	for _, pattern := range then.Policy.requesters() {
+		if !canMatchRequester(pattern) && !slices.Contains(now.Policy.requesters(), pattern) {
 			return fmt.Errorf("%q matches no requester; write it as chancery whoami prints it, such as machine:app/officer:ada, "+
 				"or machine:app/* for any creator", refusal.Clip(pattern))
 		}
+	}
+	if err := s.Tenants.checkNames(ctx, now, then); err != nil {
+		return err
 	}
 	if then.Policy.OldestVersion <= 1 {
 		return nil
@@ -106,7 +109,11 @@ func (s *Service) Warnings(ctx context.Context, p admin.Principal, change policy
 	if err != nil {
 		return nil, err
 	}
-	return slices.Concat(warnings, revivedVersions(now, then), refused, retired), nil
+	tenants, err := s.Tenants.affected(ctx, now, then)
+	if err != nil {
+		return nil, err
+	}
+	return slices.Concat(warnings, revivedVersions(now, then), refused, retired, tenants), nil
 }
 
 // revivedVersions names the versions that a lower oldest_version would bring back.

@@ -1,6 +1,7 @@
 package kms
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -47,7 +48,12 @@ type Policy struct {
 	WaitDays      int                 `json:"wait_days,omitzero"`     // before destruction; 0: 30
 	VendorBackup  bool                `json:"vendor_backup,omitzero"` // the officers vouch for a backup outside Chancery
 	PKCS1         bool                `json:"pkcs1,omitzero"`         // a decryption key also accepts PKCS #1 v1.5 padding
+	Aliases       []string            `json:"aliases,omitzero"`       // further names of the key
+	Family        *Family             `json:"family,omitzero"`
 }
+
+// Wait returns the days for which a key must be out of use before it is destroyed.
+func (p Policy) Wait() int { return cmp.Or(p.WaitDays, 30) }
 
 // ReadPolicy reads the JSON of a policy, strictly.
 func ReadPolicy(text []byte) (Policy, error) {
@@ -62,6 +68,14 @@ func ReadPolicy(text []byte) (Policy, error) {
 		return Policy{}, errors.New("wait_days must be 7 to 3650")
 	case p.Sealers != nil && len(p.Sealers) == 0, p.Openers != nil && len(p.Openers) == 0:
 		return Policy{}, errors.New(`sealers and openers cannot be empty; name requesters, or write ["nobody"]`)
+	}
+	for _, alias := range p.Aliases {
+		if err := checkName(alias); err != nil {
+			return Policy{}, errors.New(refusal.As(err).Detail)
+		}
+	}
+	if err := p.Family.check(); err != nil {
+		return Policy{}, err
 	}
 	return p, nil
 }
@@ -98,6 +112,7 @@ func (k *Key) checkAccess(c Caller, purpose audit.Purpose, permission admin.Perm
 	if k.Purpose != purpose {
 		return Refuse(refusal.WrongUsage, "key %s has the purpose %s; this needs one for %s", k.Name, k.Purpose, purpose)
 	}
+	k = k.governing()
 	if err := k.checkRequester(c, permission); err != nil {
 		return err
 	}

@@ -8,7 +8,10 @@ import (
 )
 
 func FuzzPolicies(f *testing.F) {
-	for _, seed := range []string{`{"wait_days": 1}`, `{"openers": []}`, `{"keys": ["a"], "machines": ["a", "b", "c"]}`, `{}`} {
+	for _, seed := range []string{
+		`{"aliases": ["a/B"], "family": {"names": ["t-*"], "creators": ["*"], "only": {"machine:a/*": ["t-a*"]}}}`,
+		`{"wait_days": 1}`, `{"openers": []}`, `{"keys": ["a"], "machines": ["a", "b", "c"]}`, `{}`,
+	} {
 		f.Add([]byte(seed))
 	}
 	f.Fuzz(func(t *testing.T, text []byte) {

@@ -36,7 +36,7 @@ func (s *Service) Current(ctx context.Context, k *Key) (Version, error) {
 	}
 	return Version{}, Refuse(refusal.WrongState,
 		"key %s seals nothing until a backup manifest has it: chancery hsm backup TOKEN --out DIR. If the HSM's vendor backs it up, "+
-			"its sealing policy needs vendor_backup: true", k.Name)
+			"its sealing policy needs vendor_backup: true", k.governing().Name)
 }
 
 // backupState caches the search for a version's backup. Once one is found, the ledger is not searched again. If none was found,
@@ -146,7 +146,7 @@ func (s *Service) destroyableFrom(ctx context.Context, k *Key, v Version) (time.
 	if since.IsZero() {
 		return time.Time{}, nil
 	}
-	return since.AddDate(0, 0, cmp.Or(k.Policy.WaitDays, 30)), nil
+	return since.AddDate(0, 0, k.Policy.Wait()), nil
 }
 
 // disabling returns the entry since which a version is disabled; zero if there is none.

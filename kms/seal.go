@@ -22,6 +22,7 @@ import (
 	"chancery/internal/refusal"
 	"chancery/kms/blob"
 	"chancery/kms/rsapad"
+	"chancery/kms/tenant"
 )
 
 // The actions that the ledger records.
@@ -34,6 +35,8 @@ const (
 	ActionResealTo   = "reseal-to"
 	ActionKeyExport  = "key-export" // the caller got a derived key; what it does with that is not recorded
 	ActionDecrypt    = "decrypt"
+	ActionMAC        = "hmac"
+	ActionVerifyMAC  = "verify-hmac"
 )
 
 // MaxPlaintext bounds a message, in bytes. Anything larger is encrypted by the caller under a data key.
@@ -44,6 +47,7 @@ type Result struct {
 	Plaintext  []byte
 	Ciphertext []byte
 	Key        string
+	KeyID      blob.KeyID
 	Version    int
 	Material   [32]byte // SHA-256 of the version's SPKI, its name in the ledger
 	Generated  uint64   // entry of the version's generation
@@ -63,7 +67,7 @@ type use struct {
 }
 
 func (u *use) checkState() error {
-	k, v := u.key, u.version
+	k, v := u.key.governing(), u.version
 	switch {
 	case v.State() == hsmstore.KeyDestroyed:
 		return Refuse(refusal.WrongState, "version %d of key %s was destroyed", v.Number, k.Name)
@@ -74,7 +78,7 @@ func (u *use) checkState() error {
 	case !k.Enabled():
 		return Refuse(refusal.KeyDisabled, "key %s is disabled; chancery key enable %[1]s lets it work again", k.Name)
 	}
-	return nil
+	return u.key.checkTenantState(int(u.header.Version))
 }
 
 // run takes a use through the door. finish turns the HSM's answer into the value that is returned.
@@ -85,6 +89,9 @@ func (s *Service) run(
 		return gather.Result{}, ErrDryRun
 	}
 	note := u.caller.Note
+	if u.key.Tenant != nil {
+		note = note.With(tenant.NoteName, u.key.ID.String())
+	}
 	for _, name := range slices.Sorted(maps.Keys(u.binding.Context)) {
 		note = note.With("context."+name, u.binding.Context[name])
 	}
@@ -100,7 +107,7 @@ func (s *Service) run(
 	switch {
 	case errors.Is(err, gather.ErrQuota):
 		err = Refuse(refusal.QuotaSpent,
-			"key %s has reached the hourly limit of its policy, %d; try again in the next hour", u.key.Name, lane.Quota.PerHour)
+			"key %s has reached the hourly limit of its policy, %d; try again in the next hour", u.key.governing().Name, lane.Quota.PerHour)
 	case errors.Is(err, hsmstore.ErrNoKey): // since the check
 		err = cmp.Or(u.checkState(), err)
 	case errors.Is(err, blob.ErrInvalid), errors.Is(err, hsmstore.ErrRefused):
@@ -115,10 +122,20 @@ func (s *Service) run(
 
 // result describes a use that is done.
 func (u *use) result(done gather.Result, plaintext, ciphertext []byte) Result {
-	return Result{
-		Plaintext: plaintext, Ciphertext: ciphertext, Key: u.key.Name, Version: u.version.Number, Material: u.version.SPKIHash(),
-		Generated: u.version.CreationEntry(), Done: done.Done, Position: done.Position,
+	r := Result{
+		Plaintext: plaintext, Ciphertext: ciphertext, Key: u.key.Name, KeyID: u.key.ID, Version: u.version.Number,
+		Material: u.version.SPKIHash(), Generated: u.version.CreationEntry(), Done: done.Done, Position: done.Position,
 	}
+	if u.key.Tenant != nil {
+		r.Version = int(u.header.Version)
+		r.Material = u.key.TenantMaterial(r.Version)
+	}
+	return r
+}
+
+// TenantMaterial returns what names a version of a tenant key, as the hash of its SPKI names a version in the HSM.
+func (k *Key) TenantMaterial(version int) [32]byte {
+	return audit.Digest("tenant-version", fmt.Append(k.ID[:], version))
 }
 
 // derivedSize is the length of the derived key in the HSM's answer. The check value follows it.
@@ -132,21 +149,35 @@ func (s *Service) prepareSeal(ctx context.Context, c Caller, key string, b blob.
 	if err := k.checkAccess(c, audit.PurposeSealing, admin.SealData, b.Context); err != nil {
 		return nil, err
 	}
+	if err := k.checkEncrypts(b); err != nil {
+		return nil, err
+	}
+	if k, err = s.Tenants.rotatedIfDue(ctx, c, k); err != nil {
+		return nil, err
+	}
 	v, err := s.Current(ctx, k)
 	if err != nil {
 		return nil, err
 	}
-	header := blob.Header{Key: k.ID, Version: uint16(v.Number), Nonce: blob.NewNonce(s.cfg.Now())}
+	header := k.NewHeader(v)
 	u := &use{key: k, version: v, caller: c, binding: b, header: header}
 	if err := u.checkState(); err != nil {
 		return nil, err
 	}
 	if c.CheckVersion != nil {
-		if err := c.CheckVersion(v.Number); err != nil {
+		if err := c.CheckVersion(int(header.Version)); err != nil {
 			return nil, err
 		}
 	}
 	return u, nil
+}
+
+// NewHeader returns the header of a new ciphertext for which a version in the HSM derives the key.
+func (k *Key) NewHeader(v Version) blob.Header {
+	if k.Tenant != nil {
+		return blob.NewTenantHeader(k.ID, k.Tenant.Latest(), v.Number, k.now())
+	}
+	return blob.Header{Key: k.ID, Version: uint16(v.Number), Nonce: blob.NewNonce(k.now())}
 }
 
 // errDoesNotOpen is a fault of the server, so it must not wrap blob.ErrInvalid.
@@ -228,33 +259,49 @@ type Sealed struct {
 	blob.Binding
 }
 
-func (s *Service) prepareOpen(ctx context.Context, c Caller, in Sealed, permission admin.Permission) (*use, error) {
+// keyToOpen finds the key that a ciphertext names.
+func keyToOpen(ctx context.Context, s *Service, p admin.Principal, in Sealed) (k *Key, h blob.Header, err error) {
 	if in.Key != "" {
-		if _, err := s.Key(ctx, c.Principal, in.Key); err != nil {
-			return nil, err
+		if k, err = s.Key(ctx, p, in.Key); err != nil {
+			return nil, h, err
 		}
 	}
 	h, ok := blob.Parse(in.Blob)
 	if !ok || len(in.Blob) < blob.HeaderSize+blob.TagSize {
-		return nil, Refuse(refusal.BadCiphertext,
+		return nil, h, Refuse(refusal.BadCiphertext,
 			"this is not a ciphertext of Chancery; chancery reencrypt converts those of AWS KMS and Vault")
 	}
-	if in.Key != "" && blob.IDOf(in.Key) != h.Key {
-		return nil, Refuse(refusal.WrongKey, "the ciphertext was not sealed with key %s", in.Key)
+	if k != nil && k.ID == h.Key {
+		return k, h, nil
 	}
-	k, err := s.KeyByID(ctx, c.Principal, h.Key)
-	if refusal.Is(err, refusal.NoSuchItem) {
-		return nil, Refuse(refusal.Denied, "the ciphertext names a key that does not exist, or for which you have no role")
+	k, err = s.KeyByID(ctx, p, h.Key)
+	unknown := refusal.Is(err, refusal.NoSuchItem)
+	switch {
+	case err != nil && !unknown:
+		return nil, h, err
+	case unknown && h.Key.OfTenant():
+		return nil, h, Refuse(refusal.Denied, "the ciphertext names the tenant key %s, which does not exist or is not yours; "+
+			"if a restore lost it, chancery encryption tenant recover brings it back", h.Key)
+	case in.Key != "" && (unknown || k.Tenant == nil || k.Tenant.Former != in.Key):
+		return nil, h, Refuse(refusal.WrongKey, "the ciphertext was not sealed with key %s", in.Key)
+	case unknown:
+		return nil, h, Refuse(refusal.Denied, "the ciphertext names a key that does not exist, or for which you have no role")
 	}
+	return k, h, nil
+}
+
+// prepareOpen accepts a version of a tenant key that its record lacks, as after a restore: only a ciphertext that was made opens.
+func (s *Service) prepareOpen(ctx context.Context, c Caller, in Sealed, permission admin.Permission) (*use, error) {
+	k, h, err := keyToOpen(ctx, s, c.Principal, in)
 	if err != nil {
 		return nil, err
 	}
 	if err := k.checkAccess(c, audit.PurposeSealing, permission, in.Context); err != nil {
 		return nil, err
 	}
-	v, ok := k.Version(int(h.Version))
+	v, ok := k.Version(h.HSMVersion())
 	if !ok {
-		return nil, s.missingVersion(ctx, k, int(h.Version))
+		return nil, s.missingVersion(ctx, k.governing(), h.HSMVersion())
 	}
 	u := &use{key: k, version: v, caller: c, binding: in.Binding, header: h}
 	if err := u.checkState(); err != nil {
@@ -328,6 +375,9 @@ func (s *Service) Reseal(ctx context.Context, c Caller, in Sealed, key string, b
 func (s *Service) DeriveKey(ctx context.Context, c Caller, key string, version int, name string) (Result, error) {
 	k, err := s.Key(ctx, c.Principal, key)
 	if err != nil {
+		return Result{}, err
+	}
+	if err := k.checkOfficersKey(); err != nil {
 		return Result{}, err
 	}
 	u := &use{key: k, caller: c, binding: blob.Binding{Context: map[string]string{"name": name}}}

@@ -9,6 +9,8 @@
 // Each version of a key is a key of the cluster: NAME, NAME.v2, NAME.v3; see package versions. So copies, backups and restores need
 // to know nothing of versions.
 //
+// Below a key whose policy has a [Family], programs create tenant keys, which are records and not keys of the cluster; see package tenant.
+//
 // Errors are *[refusal.Error] for the caller's mistakes, else those of the door. None contains a plaintext or a context.
 package kms
 
@@ -46,11 +48,16 @@ type Config struct {
 	// Recoveries lists the entries at which the ledger went on from an older database, oldest first.
 	Recoveries func(context.Context) ([]uint64, error)
 	Dev        bool
+	// OlderNodes counts the running nodes of an earlier version; it may be nil.
+	OlderNodes func(context.Context) (int, error)
 	Now        func() time.Time
 }
 
 // Service seals and opens.
 type Service struct {
+	Tenants Tenants
+	MACs    MACs
+
 	cfg     Config
 	current atomic.Pointer[catalogue]
 	batches gather.Gatherer
@@ -61,7 +68,12 @@ type Service struct {
 }
 
 // New returns a service.
-func New(cfg Config) *Service { return &Service{cfg: cfg} }
+func New(cfg Config) *Service {
+	s := &Service{cfg: cfg}
+	s.Tenants = Tenants{s}
+	s.MACs = MACs{s}
+	return s
+}
 
 // Caller is who asks.
 type Caller struct {

@@ -7,7 +7,9 @@ import (
 	"fmt"
 
 	"chancery/audit"
+	"chancery/hsmstore"
 	"chancery/hsmstore/gather"
+	"chancery/hsmstore/protocol/keyalg"
 	"chancery/hsmstore/protocol/keyuse"
 	"chancery/internal/refusal"
 	"chancery/signing/artefact"
@@ -63,6 +65,25 @@ func (s *Signer) SignTogether(ctx context.Context, o Order, more [][]byte) ([]ga
 func DigestStatement(hash string, digest []byte) artefact.Statement {
 	sum := sha256.Sum256(digest)
 	return artefact.Statement{Format: Digest, Hash: hash, Digest: digest, Artefact: sum[:]}
+}
+
+// OfMessage returns the order for a message that an Ed25519 key signs whole. Only [Signer.SignBatched] and [Signer.Check] take it.
+func (o Order) OfMessage(message []byte) Order {
+	o.Statement = DigestStatement("", message)
+	o.whole = true
+	return o
+}
+
+// frame builds the data that a key signs for the order.
+func (o Order) frame(key *hsmstore.Key) (artefact.Frame, error) {
+	switch {
+	case key.Algorithm() == keyalg.Ed25519 && !o.whole:
+		return nil, refusal.New(refusal.AgainstPolicy, "/key",
+			"key %s is Ed25519, which signs whole messages: use transit/sign of the Vault API, or Sign of the AWS API", o.Key)
+	case o.whole:
+		return &artefact.Bare{Digest: o.Statement.Digest}, nil
+	}
+	return frameOf(o.Statement)
 }
 
 func (p *plan) quotaSpent() error {

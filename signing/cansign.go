@@ -16,7 +16,9 @@ var algorithms = map[audit.Purpose][]string{
 	audit.PurposeCode:      {"P-256", "P-384", "P-521", "RSA-2048", "RSA-3072", "RSA-4096"},
 	audit.PurposeTimestamp: {"P-256", "P-384", "P-521", "RSA-2048", "RSA-3072", "RSA-4096"},
 	audit.PurposeOpenPGP:   {"P-256", "P-384", "RSA-2048", "RSA-3072", "RSA-4096"},
-	audit.PurposeDigest:    {"P-256", "P-384", "P-521", "RSA-2048", "RSA-3072", "RSA-4096", "RSA-PSS-2048", "RSA-PSS-3072", "RSA-PSS-4096"},
+	audit.PurposeDigest: {
+		"P-256", "P-384", "P-521", "RSA-2048", "RSA-3072", "RSA-4096", "RSA-PSS-2048", "RSA-PSS-3072", "RSA-PSS-4096", keyalg.Ed25519,
+	},
 }
 
 // CanSign reports why a key of a purpose could never sign with an algorithm; nil: it can. Officers should not be asked

@@ -19,7 +19,7 @@ func TestCanSign(t *testing.T) {
 		audit.PurposeCode:      {"RSA-PSS-2048", "RSA-PSS-3072", "RSA-PSS-4096", "Ed25519", "AES-256"},
 		audit.PurposeTimestamp: {"RSA-PSS-2048", "RSA-PSS-3072", "RSA-PSS-4096", "Ed25519", "AES-256"},
 		audit.PurposeOpenPGP:   {"P-521", "RSA-PSS-2048", "RSA-PSS-3072", "RSA-PSS-4096", "Ed25519", "AES-256"},
-		audit.PurposeDigest:    {"Ed25519", "AES-256"},
+		audit.PurposeDigest:    {"AES-256"},
 	}
 	for purpose, bad := range never {
 		refused := map[string]bool{}

@@ -121,6 +121,8 @@ type Order struct {
 	// For an uploaded file: the digest of what was sent, and the time that appears in it.
 	source [32]byte
 	at     time.Time
+
+	whole bool // see [Order.OfMessage]
 }
 
 // Signature is a finished signature.
@@ -392,7 +394,7 @@ func (s *Signer) plan(ctx context.Context, o Order) (*plan, error) {
 	case audit.PurposeDigest:
 		p.op = audit.OpDigest
 	}
-	if p.frame, err = frameOf(o.Statement); err != nil {
+	if p.frame, err = o.frame(key); err != nil {
 		return nil, err
 	}
 	if !slices.Contains(signs[key.Purpose()], o.Statement.Format) {

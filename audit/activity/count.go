@@ -6,6 +6,7 @@
 package activity
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -181,13 +182,14 @@ var actions = map[string]string{
 	"reseal-to": "re-encrypt-to", "key-export": "derived-key",
 }
 
+// Word returns what reports call an operation or an action.
+func Word(action string) string { return cmp.Or(actions[action], action) }
+
 // UsesOf returns what an intent stands for, by requester and action. closing may be zero.
 func UsesOf(intent, closing audit.Leaf) (out []Use) {
 	at := intent.Time.UTC().Truncate(time.Second)
 	add := func(requester, action string, n uint64) {
-		if word, ok := actions[action]; ok {
-			action = word
-		}
+		action = Word(action)
 		if strings.HasPrefix(requester, ACME+":") {
 			requester = ACME
 		}

@@ -43,3 +43,9 @@ type Sealed struct {
 type SealingKeys struct {
 	Keys []kms.Description `json:"keys"`
 }
+
+// TenantKeys is a page of tenant keys.
+type TenantKeys struct {
+	Keys []kms.TenantDescription `json:"keys"`
+	Next string                  `json:"next,omitempty"`
+}

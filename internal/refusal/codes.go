@@ -52,6 +52,7 @@ const (
 	BadCiphertext Code = "bad-ciphertext"
 	KeyDisabled   Code = "disabled"
 	WrongState    Code = "wrong-state" // the version is retired, destroyed, lost, or not backed up
+	NameTaken     Code = "name-taken"  // another key has it
 	DryRun        Code = "dry-run"     // nothing was wrong
 )
 
@@ -76,7 +77,7 @@ func (c Code) Source() Source {
 		return Policies
 	case BadStatement, AgainstPolicy, QuotaSpent, SigningKeyReused, NeedsVotes, TooLarge:
 		return Signing
-	case Invalid, Denied, WrongUsage, WrongKey, BadCiphertext, KeyDisabled, WrongState, DryRun:
+	case Invalid, Denied, WrongUsage, WrongKey, BadCiphertext, KeyDisabled, WrongState, NameTaken, DryRun:
 		return Encryption
 	}
 	return CA

@@ -5,6 +5,9 @@
 //	header = 0xC1 "CHS" ‖ key ID 16 ‖ version u16 ‖ nonce 20
 //
 // The nonce selects a key that encrypts this message alone. So the IV is constant, and no key wears out.
+//
+// The blob of a tenant key has a random key ID. Its nonce has the version of the family's key after the time, and the HSM derives
+// from a hash of the whole header.
 package blob
 
 import (
@@ -47,6 +50,18 @@ func IDOf(name string) KeyID {
 
 func (id KeyID) String() string { return uuid.UUID(id).String() }
 
+// MarshalText writes the ID as a UUID.
+func (id KeyID) MarshalText() ([]byte, error) { return uuid.UUID(id).MarshalText() }
+
+// UnmarshalText reads a UUID.
+func (id *KeyID) UnmarshalText(text []byte) error { return (*uuid.UUID)(id).UnmarshalText(text) }
+
+// NewTenantID returns the ID of a new tenant key, a UUID of version 4. A later key of the same name has another.
+func NewTenantID() KeyID { return KeyID(uuid.NewV4()) }
+
+// OfTenant reports whether the ID is that of a tenant key.
+func (id KeyID) OfTenant() bool { return id[6]>>4 == 4 }
+
 // Header says which key opens a blob.
 type Header struct {
 	Key     KeyID
@@ -59,6 +74,21 @@ func NewNonce(now time.Time) (n keyuse.SealNonce) {
 	binary.BigEndian.PutUint32(n[:], uint32(now.Unix()))
 	rand.Read(n[4:])
 	return n
+}
+
+// NewTenantHeader returns the header for a message under a version of a tenant key and a version of its family's key.
+func NewTenantHeader(key KeyID, version, familyVersion int, now time.Time) Header {
+	h := Header{Key: key, Version: uint16(version), Nonce: NewNonce(now)}
+	binary.BigEndian.PutUint16(h.Nonce[4:], uint16(familyVersion))
+	return h
+}
+
+// HSMVersion returns the version of the key in the HSM that derives the blob's key.
+func (h Header) HSMVersion() int {
+	if h.Key.OfTenant() {
+		return int(binary.BigEndian.Uint16(h.Nonce[4:]))
+	}
+	return int(h.Version)
 }
 
 // Bytes encodes the header.
@@ -75,7 +105,14 @@ func Parse(b []byte) (h Header, ok bool) {
 }
 
 // Message returns the input from which the HSM derives the blob's key.
-func (h Header) Message() []byte { return keyuse.SealMessage(keyuse.DomainMessage, h.Nonce) }
+func (h Header) Message() []byte {
+	nonce := h.Nonce
+	if h.Key.OfTenant() {
+		sum := audit.Digest("tenant-message", h.Bytes())
+		copy(nonce[4:], sum[:]) // the time stays, by which the ledger indexes uses
+	}
+	return keyuse.SealMessage(keyuse.DomainMessage, nonce)
+}
 
 // ID returns the name of the blob in the ledger, in hex. It is the same when the blob is sealed and whenever it is opened.
 func (h Header) ID() string { return hex.EncodeToString(keyuse.Subject(audit.OpSeal, h.Message())) }
@@ -138,4 +175,10 @@ func Open(derived, blob []byte, b Binding) ([]byte, error) {
 func NamedMessage(key KeyID, name string) []byte {
 	sum := audit.Digest("named-key", append(key[:], name...))
 	return keyuse.SealMessage(keyuse.DomainNamed, keyuse.SealNonce(sum[:20]))
+}
+
+// MACMessage returns the input from which the HSM derives the HMAC key of a version of a key.
+func MACMessage(key KeyID, version uint16) []byte {
+	sum := audit.Digest("mac-key", binary.BigEndian.AppendUint16(key[:], version))
+	return keyuse.SealMessage(keyuse.DomainMessage, keyuse.SealNonce(sum[:20]))
 }

@@ -6,6 +6,7 @@ import (
 	"crypto/hmac"
 	"crypto/sha256"
 	"encoding/base64"
+	"encoding/hex"
 	"encoding/json"
 	"os"
 	"slices"
@@ -57,6 +58,23 @@ func TestVectors(t *testing.T) {
 				t.Errorf("found %v in %q", got, container)
 			}
 		}
+	}
+}
+
+// These inputs of the HSM were computed from the same page, in Python. They must never change either.
+func TestVectorOfATenantKey(t *testing.T) {
+	const (
+		header  = "c14348530b7c1d2e3f404a5b8c6d7e8f90a1b2c300036ab13b800002000102030405060708090a0b0c0d"
+		message = "000000016368616e636572792f7365616c2f763100016ab13b80432800359dd3bf0c6c82b3176d96880e00000100"
+		macKey  = "000000016368616e636572792f7365616c2f76310001f7714576041e3214de1bc727ee87b2107346b39300000100"
+	)
+	raw, _ := hex.DecodeString(header)
+	h, _ := blob.Parse(raw)
+	if h.Version != 3 || h.HSMVersion() != 2 || hex.EncodeToString(h.Message()) != message {
+		t.Errorf("%+v gives %x", h, h.Message())
+	}
+	if got := hex.EncodeToString(blob.MACMessage(h.Key, h.Version)); got != macKey {
+		t.Errorf("the HMAC key is derived from %s", got)
 	}
 }
 

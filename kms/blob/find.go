@@ -28,16 +28,29 @@ func Find(data []byte) (ids []string) {
 	if id := strings.ToLower(string(bytes.TrimSpace(data))); IsID(id) {
 		return []string{id}
 	}
+	for _, h := range FindHeaders(data) {
+		if !slices.Contains(ids, h.ID()) {
+			ids = append(ids, h.ID())
+		}
+	}
+	if len(ids) == 0 && slices.Contains([]int{256, 384, 512}, len(data)) { // it may be a bare RSA ciphertext
+		return []string{hex.EncodeToString(keyuse.Subject(audit.OpDecrypt, keyuse.DecryptMessage(data)))}
+	}
+	return ids
+}
+
+// FindHeaders returns the headers that [Find] looks for.
+func FindHeaders(data []byte) (headers []Header) {
 	var search func(data []byte, layers int)
 	search = func(data []byte, layers int) {
-		for rest := data; len(ids) < maxFound; rest = rest[1:] {
+		for rest := data; len(headers) < maxFound; rest = rest[1:] {
 			at := bytes.Index(rest, []byte(magic))
 			if at < 0 {
 				break
 			}
 			rest = rest[at:]
-			if h, ok := Parse(rest); ok && !slices.Contains(ids, h.ID()) {
-				ids = append(ids, h.ID())
+			if h, ok := Parse(rest); ok && !slices.Contains(headers, h) {
+				headers = append(headers, h)
 			}
 		}
 		if layers == 0 {
@@ -50,10 +63,7 @@ func Find(data []byte) (ids []string) {
 		}
 	}
 	search(data, 3)
-	if len(ids) == 0 && slices.Contains([]int{256, 384, 512}, len(data)) { // it may be a bare RSA ciphertext
-		return []string{hex.EncodeToString(keyuse.Subject(audit.OpDecrypt, keyuse.DecryptMessage(data)))}
-	}
-	return ids
+	return headers
 }
 
 // IsID reports whether text has the form of the ID of a blob or of an RSA ciphertext.

@@ -86,6 +86,7 @@ func (p *past) ceremonyOf(name, parent string) []string {
 }
 
 func (p *past) keyThings() []thing {
+	late := "" // a file under a tenant key
 	p.PutInForce(map[string]string{"profiles/brief": `{"certifies": ["issuers"], "keys": ["P-256"], "validity": "400d",
 		"key_usage": ["keyCertSign", "cRLSign"], "path_len": 0}`})
 	p.Approve(p.Waiting("ceremony", "run", // no backup holds its key
@@ -149,6 +150,29 @@ func (p *past) keyThings() []thing {
 		ends:   never,
 		stop:   func() { p.Command(0, "key", "disable", "data-gone", "--reason", "misused") },
 		missed: "key-stopped data-gone", restored: true, exported: "keys.jsonl",
+	}, {
+		kind: "tenant key", covers: []string{"tenant keys"},
+		create: func(name string) {
+			p.Generate("family-"+name, "sealing", "HMAC-256")
+			p.PutInForce(map[string]string{"sealing/family-" + name: `{"family": {"names": ["tenant-` + name + `*"], "creators": ["*"]}}`})
+			p.Command(0, "encryption", "tenant", "create", "tenant-"+name)
+		},
+		works: func(on *site.KMS, name string) error {
+			if name == "kept" && late != "" { // a key from the time that a recovery has to bring back
+				return errors.Join(encrypts(on, "tenant-kept"), try(on, "open", late, "--out", "-"))
+			}
+			return encrypts(on, "tenant-"+name)
+		},
+		doomed: p.applying("sealing/family-kept", `{"family": {"names": ["a*b"], "creators": ["*"]}}`),
+		ends:   never,
+		stop: func() {
+			late = filepath.Join(p.T.TempDir(), "late")
+			p.Command(0, "encryption", "tenant", "create", "tenant-kept-late")
+			p.Command(0, "encryption", "tenant", "rotate", "tenant-kept-late")
+			p.Command(0, "seal", p.TempFile("notes.txt", "text"), "--key", "tenant-kept-late", "--out", late)
+			p.Command(0, "encryption", "tenant", "destroy", "tenant-gone", "--reason", "left")
+		},
+		missed: unmissed, restored: true, exported: "tenant-keys.jsonl",
 	}, {
 		kind: "HSM", covers: []string{"HSMs and backup tokens"}, id: map[string]string{"kept": "alpha", "gone": "beta"},
 		create: func(string) {},

@@ -162,7 +162,7 @@ func TestSignFiles(t *testing.T) {
 		for _, wrong := range [][3]string{
 			{"document", "RSA-2048", "RSA-3072"}, {"document", "RSA-PSS-3072", "RSA-3072"}, {"code", "P-521", "P-384"},
 			{"code", "Ed25519", "P-256"}, {"timestamp", "RSA-2048", "RSA-3072"},
-			{"openpgp", "P-521", "P-384"}, {"openpgp", "RSA-PSS-3072", "RSA-3072"}, {"digest", "Ed25519", "P-256"},
+			{"openpgp", "P-521", "P-384"}, {"openpgp", "RSA-PSS-3072", "RSA-3072"},
 			{"ocsp", "P-521", "P-384"},
 		} {
 			for _, dry := range []string{"--dry-run=false", "--dry-run"} {

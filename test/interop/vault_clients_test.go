@@ -29,7 +29,7 @@ func TestVaultClients(t *testing.T) {
 
 	clients := map[string]func(*testing.T){
 		"command": c.plain("command", "vault"), "ansible": c.plain("ansible", "ansible-playbook"),
-		"hvac": c.hvac, "tofu": c.tofu, "cert-manager": c.certManager,
+		"hvac": c.hvac, "tofu": c.tofu, "tofu-transit": c.tofuTransit, "cert-manager": c.certManager,
 	}
 	var agent sync.WaitGroup // it mostly waits, so it runs beside the others
 	agent.Go(func() { t.Run("agent", c.plain("agent", "vault")) })
@@ -77,13 +77,24 @@ func (c vaultClients) hvac(t *testing.T) {
 	loopback.Run(t, c.script(t, "hvac"))
 }
 
-func (c vaultClients) tofu(t *testing.T) {
+func (c vaultClients) tofu(t *testing.T) { loopback.Run(t, c.script(t, "tofu", vaultProvider(t))) }
+
+func (c vaultClients) tofuTransit(t *testing.T) {
+	providers := vaultProvider(t)
+	needPrograms(t, "vault")
+	c.Generate("customers", "sealing", "HMAC-256")
+	c.apply(t, map[string]string{"sealing/customers": `{family: {names: ["tenant-*"], creators: ["machine:tenants/*"]}}`})
+	loopback.Run(t, c.script(t, "tofu-transit", providers, "TENANTS_TOKEN="+c.Machine("tenants", "sealer,key=customers").Token))
+}
+
+// vaultProvider returns the variable that tells a script where OpenTofu's provider is.
+func vaultProvider(t *testing.T) string {
 	needPrograms(t, "tofu")
 	providers := filepath.Join(must1(exec.LookPath("tofu")), "../../plugins")
 	if _, err := os.Stat(providers + "/registry.terraform.io/hashicorp/vault"); err != nil {
 		t.Skip("there is no provider for Vault beside tofu; remove bin/foreign-kms, and make test-all installs both")
 	}
-	loopback.Run(t, c.script(t, "tofu", "PROVIDERS="+providers))
+	return "PROVIDERS=" + providers
 }
 
 func (c vaultClients) certManager(t *testing.T) {

@@ -2,8 +2,8 @@ package interop
 
 import "strings"
 
-// vaultRequest goes to both servers. In its body, $CIPHERTEXT and $SIGNATURE are the last that the same server has returned, and
-// $BARE is that ciphertext without its prefix.
+// vaultRequest goes to both servers. In its body, $CIPHERTEXT, $SIGNATURE and $HMAC are the last that the same server has returned,
+// and $BARE is that ciphertext without its prefix.
 type vaultRequest struct {
 	line   string // method and path; without a method, it is a PUT below transit/
 	body   string
@@ -21,6 +21,12 @@ const (
 	ignoredInBatch = "other members beside `batch_input` that belong in its items, and unknown members in an item"
 	ownSignature   = "a signing item with another hash, padding, marshaling or `key_version` than its batch"
 
+	readingAKey  = "an answer that describes a key"
+	otherTenant  = "a tenant key that is exportable, rotates more often than weekly, or has another type than `aes256-gcm96` or `hmac`"
+	emptyValues  = "empty values in the results of a batch, such as the `plaintext` of an item that failed"
+	ofDerivedKey = "data.imported_key data.kdf"
+	oneBad       = `"batch_input": [{"ciphertext": "$CIPHERTEXT"}, {"ciphertext": "vault:v1:aGk="}]}`
+
 	// digestOfHi is the SHA-256 of that input.
 	digestOfHi = "j0NDRmSPa5bfid2pAcUXaxCm2Dlh3TwayItZstwyeqQ="
 )
@@ -33,7 +39,7 @@ var vaultRequestsWithoutKeys = []vaultRequest{
 	{line: "LIST transit/keys", differs: "listing when there are no keys"},
 }
 
-// vaultRequests find the keys orders (symmetric, at version 2), release (P-256) and pss (RSA).
+// vaultRequests find the keys orders (symmetric, at version 2, with the family t-*), old, release (P-256), pss (RSA) and edwards.
 var vaultRequests = []vaultRequest{
 	// Before the first use.
 	{line: "GET sys/health", header: noToken},
@@ -61,18 +67,19 @@ var vaultRequests = []vaultRequest{
 	{line: "GET transit/keys", differs: "`GET transit/keys` without `list=true`"},
 	{line: "LIST transit/keys/orders"},
 	{line: "GET transit/keys/missing"},
-	{line: "GET transit/keys/orders", differs: "reading a key, or creating one that exists", at: "data.imported_key"},
-	{line: "GET transit/keys/release", differs: "reading a key, or creating one that exists", at: "data.imported_key"},
-	{line: "keys/orders", differs: "reading a key, or creating one that exists", at: "data.imported_key"},
+	{line: "GET transit/keys/orders", differs: readingAKey, at: "data.imported_key"},
+	{line: "GET transit/keys/release", differs: readingAKey, at: "data.imported_key"},
+	{line: "keys/orders", differs: readingAKey, at: "data.imported_key"},
 	{line: "keys/orders", body: `{"type": "aes256-gcm96", "derived": "true", "exportable": false, "auto_rotate_period": 0}`,
-		differs: "reading a key, or creating one that exists", at: "data.imported_key"},
+		differs: readingAKey, at: "data.imported_key"},
 	{line: "keys/orders", body: `{"type": "ecdsa-p256"}`, differs: "creating a key that exists, with other properties"},
 	{line: "keys/orders", body: `{"exportable": true}`, differs: "creating a key that exists, with other properties"},
 	{line: "keys/orders", body: `{"key_size": 64}`},
-	{line: "keys/new", differs: "creating, rotating or configuring a key"},
-	{line: "keys/new/rotate", differs: "creating, rotating or configuring a key"},
-	{line: "keys/orders/config", body: `{"min_decryption_version": 1}`, differs: "creating, rotating or configuring a key"},
-	{line: "encrypt/newer", body: hi, differs: "`encrypt` with a key that does not exist"},
+	{line: "keys/new", differs: "creating, rotating or configuring a key outside a family"},
+	{line: "keys/old/rotate", differs: "creating, rotating or configuring a key outside a family"},
+	{line: "keys/orders/config", body: `{"min_decryption_version": 1}`,
+		differs: "creating, rotating or configuring a key outside a family"},
+	{line: "encrypt/newer", body: hi, differs: "`encrypt` with a key that does not exist, outside a family"},
 	{line: "datakey/wrapped/missing", differs: "other operations with a key that does not exist"},
 	{line: "sign/missing", body: input, differs: "other operations with a key that does not exist"},
 
@@ -80,10 +87,9 @@ var vaultRequests = []vaultRequest{
 	{line: "GET transit/encrypt/orders"},
 	{line: "nothing"},
 	{line: "GET nothing/at/all"},
-	{line: "hmac/orders", body: input, differs: "`hmac`, `hash`, `random`, `sys/mounts`, and all other paths"},
-	{line: "hash", body: input, differs: "`hmac`, `hash`, `random`, `sys/mounts`, and all other paths"},
-	{line: "random", differs: "`hmac`, `hash`, `random`, `sys/mounts`, and all other paths"},
-	{line: "GET sys/mounts", differs: "`hmac`, `hash`, `random`, `sys/mounts`, and all other paths"},
+	{line: "hash", body: input, differs: "`hash`, `random`, `sys/mounts`, and all other paths"},
+	{line: "random", differs: "`hash`, `random`, `sys/mounts`, and all other paths"},
+	{line: "GET sys/mounts", differs: "`hash`, `random`, `sys/mounts`, and all other paths"},
 	{line: "PUT sops/encrypt/orders", body: hi, differs: "a transit mount with another name"},
 	{line: "encrypt/orders", body: hi, header: "X-Vault-Wrap-TTL: 60s", differs: "`X-Vault-Wrap-TTL`"},
 	{line: "encrypt/orders", body: hi, header: "X-Vault-Wrap-TTL: 0"},
@@ -158,8 +164,54 @@ var vaultRequests = []vaultRequest{
 	{line: "encrypt/orders", body: batchOf(1001, hi), differs: "more than 1,000 items, or a body above 8 MiB"},
 	{line: "encrypt/orders", body: hi + strings.Repeat(" ", 8<<20), differs: "more than 1,000 items, or a body above 8 MiB"},
 	{line: "encrypt/orders", body: `{"batch_input": []}`, differs: "an empty `batch_input`"},
-	{line: "encrypt/orders", body: `{"partial_failure_response_code": 207, "batch_input": [` + hi + `, {"plaintext": "?"}]}`,
-		differs: "a batch with a bad item, and `partial_failure_response_code=207`"},
+	{line: "encrypt/orders", body: `{"partial_failure_response_code": 207, "batch_input": [` + hi + `, {"plaintext": "?"}]}`},
+	{line: "encrypt/orders", body: `{"batch_input": [{"plaintext": "?", "reference": "bad"}, ` + hi + `]}`},
+	{line: "encrypt/orders", body: `{"partial_failure_response_code": 207, "batch_input": [{"plaintext": "?"}]}`},
+	{line: "decrypt/orders", body: `{"partial_failure_response_code": 200, ` + oneBad, differs: emptyValues,
+		at: "data.batch_results.1.plaintext"},
+	{line: "rewrap/orders", body: `{` + oneBad},
+	{line: "rewrap/orders", body: batchOf(1, `{"ciphertext": "x"}`),
+		differs: "`rewrap`, `sign`, `verify` or `hmac` of a batch whose items all fail"},
+
+	// HMACs.
+	{line: "hmac/orders", body: input},
+	{line: "verify/orders", body: `{"input": "aGk=", "hmac": "$HMAC"}`},
+	{line: "verify/orders", body: `{"input": "aG8=", "hmac": "$HMAC"}`},
+	{line: "verify/orders", body: `{"input": "aGk=", "hmac": "aGk="}`},
+	{line: "hmac/orders/sha3-384", body: `{"input": "", "key_version": 1}`},
+	{line: "verify/orders", body: `{"input": "", "hmac": "$HMAC", "hash_algorithm": "sha3-384"}`},
+	{line: "verify/orders", body: `{"input": "", "hmac": "$HMAC", "algorithm": "sha3-384"}`},
+	{line: "verify/orders", body: `{"input": "", "hmac": "$HMAC"}`},
+	{line: "hmac/orders", body: `{}`},
+	{line: "hmac/orders", body: `{"input": "aGk=", "algorithm": "md5"}`},
+	{line: "hmac/orders", body: `{"input": "aGk=", "key_version": 3}`},
+	{line: "hmac/orders", body: `{"batch_input": [{"input": "aGk=", "reference": "one"}, {"input": "?"}]}`,
+		differs: emptyValues, at: "data.batch_results.0.valid data.batch_results.1.valid"},
+	{line: "verify/orders", body: batchOf(2, `{"input": "aGk=", "hmac": "$HMAC"}`)},
+	{line: "hmac/release", body: input, differs: "`hmac` with a signing key"},
+
+	// Tenant keys.
+	{line: "keys/t-1", body: `{"derived": true, "auto_rotate_period": "720h"}`, differs: readingAKey, at: ofDerivedKey},
+	{line: "encrypt/t-1", body: hi},
+	{line: "encrypt/t-1", body: `{"plaintext": "aGk=", "context": "YQ=="}`},
+	{line: "keys/t-1/rotate", differs: readingAKey, at: ofDerivedKey},
+	{line: "decrypt/t-1", body: `{"ciphertext": "$CIPHERTEXT", "context": "YQ=="}`},
+	{line: "keys/t-1/config", body: `{"min_decryption_version": 3}`},
+	{line: "keys/t-1/config", body: `{"min_decryption_version": 2, "min_encryption_version": 1}`},
+	{line: "keys/t-1/config", body: `{"min_decryption_version": 2, "min_encryption_version": 2, "exportable": false}`,
+		differs: readingAKey, at: ofDerivedKey},
+	{line: "decrypt/t-1", body: `{"ciphertext": "$CIPHERTEXT", "context": "YQ=="}`},
+	{line: "DELETE transit/keys/t-1"},
+	{line: "keys/t-1/config", body: `{"deletion_allowed": true}`, differs: readingAKey, at: ofDerivedKey},
+	{line: "DELETE transit/keys/t-1"},
+	{line: "GET transit/keys/t-1"},
+	{line: "encrypt/t-1", body: hi},
+	{line: "keys/t-2", body: `{"type": "hmac", "key_size": 32}`, differs: readingAKey, at: "data.imported_key"},
+	{line: "hmac/t-2", body: input},
+	{line: "encrypt/t-2", body: hi},
+	{line: "keys/t-3", body: `{"type": "ed25519"}`, differs: otherTenant},
+	{line: "keys/t-4", body: `{"exportable": true}`, differs: otherTenant},
+	{line: "keys/t-5", body: `{"auto_rotate_period": "24h"}`, differs: otherTenant},
 
 	// Signing and verifying.
 	{line: "sign/orders", body: input},
@@ -194,6 +246,13 @@ var vaultRequests = []vaultRequest{
 	{line: "sign/pss", body: `{"input": "aGk=", "salt_length": "hash", "marshaling_algorithm": "jws"}`},
 	{line: "verify/pss", body: `{"input": "aGk=", "signature": "$SIGNATURE", "salt_length": 32, "marshaling_algorithm": "jws"}`},
 	{line: "verify/pss", body: `{"input": "aGk=", "signature": "$SIGNATURE", "salt_length": 20, "marshaling_algorithm": "jws"}`},
+	{line: "GET transit/keys/edwards", differs: readingAKey, at: "data.imported_key data.supports_derivation"},
+	{line: "sign/edwards", body: `{"input": "aGk=", "hash_algorithm": "sha2-512"}`},
+	{line: "sign/edwards", body: input},
+	{line: "verify/edwards", body: `{"input": "aGk=", "signature": "$SIGNATURE"}`},
+	{line: "verify/edwards", body: `{"input": "aG8=", "signature": "$SIGNATURE"}`},
+	{line: "sign/edwards", body: `{"marshaling_algorithm": "jws", "batch_input": [{"input": "aGk="}, {"input": "?"}]}`,
+		differs: emptyValues, at: "data.batch_results.1.key_version"},
 	{line: "sign/pss", body: input},
 	{line: "verify/pss", body: `{"input": "aGk=", "signature": "$SIGNATURE"}`},
 	{line: "verify/pss", body: `{"input": "aGk=", "signature": "$SIGNATURE", "salt_length": "hash"}`,

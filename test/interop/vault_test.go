@@ -40,6 +40,11 @@ func TestVaultAnswersAsWeDo(t *testing.T) {
 	s.Decided("sealing", "rotate", "orders")
 	s.Generate("release", "digest", "P-256")
 	s.Generate("pss", "digest", "RSA-PSS-2048")
+	s.Decided("key", "generate", "edwards", "--purpose", "digest", "--algorithm", "Ed25519", "--hsm", "alpha")
+	s.Generate("old", "sealing", "HMAC-256")
+	s.PutInForce(map[string]string{"sealing/orders": `{"family": {"names": ["t-*"], "creators": ["machine:app/*"]}}`})
+	original.must("keys/edwards", `{"type": "ed25519"}`)
+	original.must("keys/old", "")
 	original.must("keys/orders", "")
 	original.must("keys/orders/rotate", "")
 	original.must("keys/release", `{"type": "ecdsa-p256"}`)
@@ -119,7 +124,7 @@ func listedDifferences(t *testing.T, name string) map[string][2]int {
 // ownValue matches the members whose values are each server's own. Only their types are compared.
 var ownValue = regexp.MustCompile(`^(request_id|errors|version|cluster_name|cluster_id|server_time_utc|build_date|data\.keys\.\d|` +
 	`data\.(id|accessor|display_name|policies|ttl|creation_ttl|creation_time|issue_time|expire_time))$|` +
-	`\.(ciphertext|signature|public_key|creation_time)$`)
+	`\.(ciphertext|signature|hmac|error|public_key|creation_time)$`)
 
 // differingMembers returns the paths at which two JSON values differ.
 func differingMembers(path string, a, b any) (paths []string) {
@@ -158,6 +163,7 @@ type vaultPeer struct {
 	client                *http.Client
 	base, token           string
 	ciphertext, signature string
+	hmac                  string
 }
 
 // startVault returns a Vault with two transit mounts. Its token may do anything, and like a machine's it ends.
@@ -170,7 +176,7 @@ func startVault(t *testing.T) *vaultPeer {
 	}}}
 	p.must("POST sys/mounts/transit", `{"type": "transit"}`)
 	p.must("POST sys/mounts/sops", `{"type": "transit"}`)
-	const all = `{ capabilities = ["create", "read", "update", "list"] }`
+	const all = `{ capabilities = ["create", "read", "update", "delete", "list"] }`
 	p.must("PUT sys/policy/all", fmt.Sprintf(`{"policy": %q}`, `path "*" `+all+"\n"+`path "auth/token/lookup-self" `+all))
 	made := p.must("POST auth/token/create", `{"policies": ["all"], "ttl": "24h", "renewable": false}`)
 	p.token = made.(members)["auth"].(members)["client_token"].(string)
@@ -186,7 +192,7 @@ func (p *vaultPeer) must(line, body string) any {
 	return answer
 }
 
-var returned = regexp.MustCompile(`"(ciphertext|signature)":"([^"]+)"`)
+var returned = regexp.MustCompile(`"(ciphertext|signature|hmac)":"([^"]+)"`)
 
 // exchange returns the answer to a request, and its body.
 func (p *vaultPeer) exchange(in vaultRequest) (*http.Response, []byte) {
@@ -202,7 +208,7 @@ func (p *vaultPeer) exchange(in vaultRequest) (*http.Response, []byte) {
 		method, path = http.MethodPut, "transit/"+in.line
 	}
 	bare := p.ciphertext[strings.LastIndexByte(p.ciphertext, ':')+1:]
-	body := strings.NewReplacer("$CIPHERTEXT", p.ciphertext, "$BARE", bare, "$SIGNATURE", p.signature).Replace(in.body)
+	body := strings.NewReplacer("$CIPHERTEXT", p.ciphertext, "$BARE", bare, "$SIGNATURE", p.signature, "$HMAC", p.hmac).Replace(in.body)
 	r, err := http.NewRequestWithContext(p.t.Context(), method, p.base+"/v1/"+path, strings.NewReader(body))
 	check(err)
 	r.Header.Set("X-Vault-Token", p.token)
@@ -228,6 +234,8 @@ func (p *vaultPeer) send(in vaultRequest) (status int, answer any) {
 	}
 	if m := returned.FindStringSubmatch(string(text)); m != nil && m[1] == "ciphertext" {
 		p.ciphertext = m[2]
+	} else if m != nil && m[1] == "hmac" {
+		p.hmac = m[2]
 	} else if m != nil {
 		p.signature = m[2]
 	}

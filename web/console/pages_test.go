@@ -46,6 +46,7 @@ func pagePaths(f *Fixture) []string {
 		"/console/sign", "/console/encrypt", "/console/decrypt",
 		"/console/sealing", "/console/keys/orders", "/console/sealing/orders/pending", "/console/ciphertexts",
 		"/console/ciphertexts/" + fakesealing.ID, "/console/key-stores/aws",
+		"/console/tenant-keys", "/console/tenant-keys/" + fakesealing.TenantID,
 		"/console/hsm/hsm-a", "/console/hsm/hsm-c", "/console/hsm/hsm-a/live", "/console/hsm/hsm-b/drain", "/console/hsm/hsm-b/fence",
 		"/console/hsm/hsm-c/admit", "/console/hsm/hsm-c/remove", "/console/hsm/add", "/console/hsm/hsm-d/join",
 		"/console/keys/live", "/console/keys/issuing", "/console/keys/release-signing", "/console/keys/issuing/disable",

@@ -51,6 +51,7 @@ var refusals = map[refusal.Code]Slug{
 	refusal.BadCiphertext:     BadCiphertext,
 	refusal.KeyDisabled:       HSMConflict,
 	refusal.WrongState:        HSMConflict,
+	refusal.NameTaken:         HSMConflict,
 }
 
 // sentinels translates errors that lower layers wrap, in this order.

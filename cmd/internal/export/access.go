@@ -14,6 +14,7 @@ import (
 	"chancery/admin/logins"
 	"chancery/dbstore"
 	"chancery/hsmstore"
+	"chancery/kms/tenant"
 )
 
 // These lines of a full export say what existed and who had access. They hold no secret, nor the digest of one.
@@ -91,6 +92,14 @@ func (l *fullExport) keys(ctx context.Context) error {
 			HSMs: k.Members, Description: k.Description, Public: string(pem.EncodeToMemory(&pem.Block{Type: "PUBLIC KEY", Bytes: k.SPKI})),
 		}
 	})
+	if err != nil {
+		return err
+	}
+	tenants, err := l.st.Uses().TenantKeys(ctx, "")
+	if err != nil {
+		return err
+	}
+	err = writeLines(l.x, "tenant-keys.jsonl", tenants, func(k tenant.Key) tenant.Key { return k })
 	if err != nil {
 		return err
 	}

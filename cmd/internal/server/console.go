@@ -135,7 +135,10 @@ func (s *server) consoleFaces(f *services, views certificates.SavedViews) []cons
 			Signer: s.files, Examine: s.examineUpload(), Life: keyLife(s), Requests: f.board.List, Ledger: entries,
 			FileName: uploadNames(s),
 		},
-		&sealingpages.Pages{Life: keyLife(s), Service: s.sealer, Proof: s.ledgerView().freshUseBundle, NewToken: f.machines.NewToken},
+		&sealingpages.Pages{
+			Life: keyLife(s), Service: s.sealer, Tenants: s.sealer.Tenants, Proof: s.ledgerView().freshUseBundle,
+			NewToken: f.machines.NewToken,
+		},
 		&policies.Pages{
 			Policies: s.policies, Preview: s.authority.Preview, Plan: policyActs(s).Plan, Drafts: drafts,
 			Issuers: s.authority.Registry.Issuers, Keys: s.hsm.Keys, Machines: f.machines.List,

@@ -11,6 +11,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"time"
 
 	"chancery/admin"
 	"chancery/audit"
@@ -149,6 +150,9 @@ func (s *server) restore(ctx context.Context, m *backup.Manifest, w *admin.Warra
 		return err
 	}
 	if err := m.RestoreAccounts(ctx, s.ledger, s.sealer.Pepper); err != nil {
+		return err
+	}
+	if err := m.RestoreTenants(ctx, s.ledger, time.Now()); err != nil {
 		return err
 	}
 	if err := s.authority.Publisher.FreshCRLs(ctx); err != nil && !errors.Is(err, hsmstore.ErrNoKey) { // a disabled key stays so

@@ -9,7 +9,8 @@ import (
 
 func (s *server) newSealing() *kms.Service {
 	return kms.New(kms.Config{Cluster: s.hsm, Ledger: s.ledger, Entries: s.db.Searched(), Storage: s.db.Uses(),
-		Policies: s.policies.InForce, Recipients: s.hsm.Backups.Recipients, Recoveries: s.db.Recoveries, Dev: s.dev, Now: time.Now})
+		Policies: s.policies.InForce, Recipients: s.hsm.Backups.Recipients, Recoveries: s.db.Recoveries, Dev: s.dev, Now: time.Now,
+		OlderNodes: s.db.OlderNodes})
 }
 
 // protectsData says why data may still depend on a key, or returns "".

@@ -263,6 +263,7 @@ func (s *server) newServices(ctx context.Context, l listeners, page landing.Page
 func (s *server) backups() *backup.Service {
 	access := backup.Access{
 		Policies: s.policies.InForce, Machines: s.db.Admin().LiveMachines, Accounts: s.db.ACME().ACMEAccounts, Pepper: s.sealer.Pepper,
+		Tenants: s.db.Uses(),
 	}
 	return &backup.Service{HSM: s.hsm, Authority: s.authority, Ledger: s.ledger, Checkpoints: s.checkpoint, Keyless: s.keyless,
 		Rows: backup.Rows{Storage: s.db.CA(), Leaves: s.db.Leaves, Rosters: s.db.Admin().Rosters, Access: access}}

@@ -6,6 +6,7 @@ import (
 
 	cbasn1 "golang.org/x/crypto/cryptobyte/asn1"
 
+	"chancery/hsmstore/protocol/keyalg"
 	"chancery/internal/pgptrailer"
 	"chancery/internal/signedtext"
 )
@@ -63,8 +64,19 @@ const digestMagic = "chancery/digest/v1\n"
 // was hashed.
 func DigestMessage(digest []byte) []byte { return append([]byte(digestMagic), digest...) }
 
+// MaxWhole bounds, in bytes, what an Ed25519 key of the purpose digest signs: the caller's message itself (RFC 8032 §5.1.6).
+const MaxWhole = 32 << 10
+
+func (b *Binding) signsWhole() bool {
+	a, err := keyalg.ByName(keyalg.Ed25519)
+	return err == nil && bytes.Equal(b.Identifier, a.Identifier)
+}
+
 func parseDigest(b *Binding, message []byte) (Parsed, error) {
 	digest, ok := bytes.CutPrefix(message, []byte(digestMagic))
+	if ok && b.Hash == 0 && b.signsWhole() && len(digest) > 0 && len(digest) <= MaxWhole {
+		return Parsed{Kind: KindDigest}, nil
+	}
 	if !ok || b.Hash == 0 || len(digest) != b.Hash.Size() {
 		return Parsed{}, fmt.Errorf("a digest of the key's own hash function is expected")
 	}

@@ -21,6 +21,7 @@ import (
 	"chancery/ca/adopt"
 	"chancery/hsmstore/record"
 	"chancery/internal/refusal"
+	"chancery/kms/tenant"
 )
 
 // Access reads who may do what, so that programs go on after a restore.
@@ -29,6 +30,7 @@ type Access struct {
 	Machines func(ctx context.Context, at time.Time) ([]admin.Machine, error)
 	Accounts func(ctx context.Context, after acme.Cursor, limit int) ([]acme.Account, error)
 	Pepper   Pepper
+	Tenants  tenant.Reader
 }
 
 // Pepper returns the secret that the HSMs derive for AWS access keys, or a *refusal.Error if they have no usable key for it.
@@ -91,6 +93,9 @@ func (a Access) write(ctx context.Context, into *Document) error {
 	}
 	if into.Machines, err = a.machines(ctx, into.Made); err != nil {
 		return fmt.Errorf("service accounts for the manifest: %w", err)
+	}
+	if into.Tenants, err = a.Tenants.TenantKeys(ctx, ""); err != nil {
+		return fmt.Errorf("tenant keys for the manifest: %w", err)
 	}
 	for after, more := (acme.Cursor{}), true; more; {
 		page, err := a.Accounts(ctx, after, accountPage)
@@ -247,6 +252,7 @@ func (m *Manifest) Lacks() []string {
 		out = append(out, "policies, service accounts and ACME accounts, which manifests of version 1 lack. Only the built-in policies "+
 			"will be in force: run chancery apply before clients can reach the CA")
 	}
+	out = append(out, m.lackingTenants()...)
 	for _, name := range slices.Sorted(maps.Keys(m.LeftOut)) {
 		if why := m.LeftOut[name]; why != record.LedgersOwn {
 			out = append(out, audit.Text("key "+name+": "+why, 200))

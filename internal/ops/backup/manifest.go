@@ -20,6 +20,7 @@ import (
 	"chancery/hsmstore"
 	"chancery/internal/certfile"
 	"chancery/internal/exit"
+	"chancery/kms/tenant"
 )
 
 // The versions of manifests. This program reads both and writes the second.
@@ -53,6 +54,7 @@ type Document struct {
 	Policies []manifestPolicy  `json:"policies,omitempty"`         // in force
 	Machines []manifestMachine `json:"service_accounts,omitempty"` // with access
 	Accounts []manifestAccount `json:"acme_accounts,omitempty"`
+	Tenants  []tenant.Key      `json:"tenant_keys,omitempty"` // also the destroyed ones
 }
 
 // ManifestRecipient is the token that can unwrap the keys of a manifest.
@@ -315,6 +317,9 @@ func (m *Manifest) decodeContents() error {
 			return fmt.Errorf("blocked key %q is not a SHA-256 in hex", audit.Text(b.Key, 70))
 		}
 		m.BlockedKeys = append(m.BlockedKeys, ca.BlockedKey{SPKI: [32]byte(key), Reason: audit.Text(b.Reason, 200), At: b.At})
+	}
+	if err := m.checkTenants(); err != nil {
+		return err
 	}
 	return m.checkMachines()
 }

@@ -13,6 +13,7 @@
 //     an act of that request. Rows are rebuilt from the entry and the signed parameters. A grant cannot name the public half of
 //     a generated key, so that and the key's label are compared with the HSMs.
 //   - What an administrator widens alone, such as a new service account, is not repeated but reported.
+//   - A tenant key is repeated, since the officers approved its family and its data depends on it.
 //   - The end of a withdrawal, such as enabling a key, is repeated only if the withdrawal was lost too. The result is never wider
 //     than the database was, and anyone who could forge that line could as well delete the withdrawal.
 package recovery

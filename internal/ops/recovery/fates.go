@@ -17,6 +17,7 @@ import (
 	"chancery/hsmstore/record"
 	"chancery/internal/ops/jobs"
 	"chancery/internal/ops/notices"
+	"chancery/kms/tenant"
 	"chancery/signing"
 )
 
@@ -52,6 +53,7 @@ var Kinds = []Kind{
 		Ops:  ops{audit.OpKeyGenerate, audit.OpKeyAdopt, audit.OpKeyImport, audit.OpKeyReplicate, audit.OpKeyState, audit.OpKeyDestroy},
 		Rows: rows{record.PutKey{}, record.KeyCopied{}, record.KeyGone{}, record.SetKeyState{}},
 	},
+	{What: "tenant keys", Recovery: Returns, Restore: Returns, Ops: ops{audit.OpTenantKey}, Rows: rows{tenant.Put{}}},
 	{
 		What: "HSMs and backup tokens", Recovery: Returns, Restore: Gone,
 		Ops: ops{audit.OpMemberAdd, audit.OpMemberState, audit.OpBackup, audit.OpReplace}, // the last is refused
@@ -185,6 +187,7 @@ var replayers = map[audit.Op]func(*run, *entry) (change, error){
 	audit.OpKeyState:     (*run).keyState,
 	audit.OpKeyDestroy:   (*run).keyDestroyed,
 	audit.OpKeyExport:    (*run).keyExported,
+	audit.OpTenantKey:    (*run).tenantKeys,
 	audit.OpMemberAdd:    (*run).newMember,
 	audit.OpMemberState:  (*run).memberState,
 	audit.OpBackup:       (*run).backup,
@@ -213,6 +216,7 @@ var journaled = []rowFormat{
 	rowAs[record.KeyCopied]("key-copied"),
 	rowAs[record.KeyGone]("key-gone"),
 	rowAs[record.SetKeyState]("key-state"),
+	rowAs[tenant.Put]("tenant-key"),
 	rowAs[record.PutMember]("member"),
 	rowAs[record.PutShares]("shares"),
 	rowAs[record.PutRecipient]("recipient"),

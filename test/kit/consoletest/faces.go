@@ -171,6 +171,7 @@ func sealingPages(life keylife.Service) *sealing.Pages {
 	return &sealing.Pages{
 		Life:    life,
 		Service: fakesealing.Service{Text: "<b>\u202e"},
+		Tenants: fakesealing.Tenants{Text: "<b>\u202e"},
 		Proof: func(_ context.Context, done uint64, use int) ([]byte, error) {
 			return fmt.Appendf(nil, "[%d, %d]", done, use), nil
 		},

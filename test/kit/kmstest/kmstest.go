@@ -4,6 +4,7 @@ package kmstest
 
 import (
 	"context"
+	"database/sql"
 	"log/slog"
 	"sync"
 	"sync/atomic"
@@ -28,6 +29,7 @@ type Fixture struct {
 	Ahead time.Duration // of the service's clock
 
 	db       *dbstore.Store
+	dir      string
 	ledger   *audit.Ledger
 	policies atomic.Pointer[policy.Set]
 }
@@ -65,7 +67,7 @@ func New(t testing.TB, keys ...hsmstore.KeySpec) *Fixture {
 	check(t, err)
 	check(t, softhsm.InitToken(ctx, member, member.TokenLabel))
 
-	f := &Fixture{}
+	f := &Fixture{dir: dir}
 	f.SetPolicies()
 	f.db, err = dbstore.Open(ctx, "sqlite:"+dir+"/db")
 	check(t, err)
@@ -109,6 +111,18 @@ func Policy(key, json string) policy.Document {
 // SetPolicies replaces all policies in force.
 func (f *Fixture) SetPolicies(documents ...policy.Document) {
 	f.policies.Store(policy.NewSet(documents...))
+}
+
+// Exec changes the database behind the service's back.
+func Exec(t testing.TB, f *Fixture, statements ...string) {
+	t.Helper()
+	db, err := sql.Open("sqlite3", f.dir+"/db?_busy_timeout=60000")
+	check(t, err)
+	defer db.Close()
+	for _, statement := range statements {
+		_, err := db.ExecContext(t.Context(), statement)
+		check(t, err)
+	}
 }
 
 // SealIntents counts the intents to use a sealing key in the ledger.

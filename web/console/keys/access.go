@@ -206,6 +206,10 @@ func (r rules) inWords(v *kit.View) []kit.Row {
 	if q.OldestVersion > 1 {
 		v.AddRows(&e, "rule.oldest", strconv.Itoa(q.OldestVersion))
 	}
+	v.AddRows(&e, "rule.aliases", list(q.Aliases))
+	if f := q.Family; f != nil {
+		v.AddRows(&e, "rule.tenants", list(f.Names), "rule.creators", list(f.Creators))
+	}
 	if q.WaitDays > 0 {
 		v.AddRows(&e, "rule.wait", v.Lang.Text("time.day", q.WaitDays))
 	}

@@ -28,7 +28,7 @@ var kinds = []kind{
 	{audit.PurposeCode, usual},
 	{audit.PurposeDocument, usual},
 	{audit.PurposeOpenPGP, usual},
-	{audit.PurposeDigest, slices.Concat(usual, []string{"P-521", "RSA-2048", "RSA-PSS-2048", "RSA-PSS-3072", "RSA-PSS-4096"})},
+	{audit.PurposeDigest, slices.Concat(usual, []string{"P-521", "RSA-2048", "RSA-PSS-2048", "RSA-PSS-3072", "RSA-PSS-4096", "Ed25519"})},
 	{audit.PurposeDecrypt, []string{"RSA-OAEP-3072", "RSA-OAEP-2048", "RSA-OAEP-4096"}},
 	{audit.PurposeTimestamp, usual},
 	{audit.PurposeOCSP, usual},

@@ -95,6 +95,11 @@ var forms = map[string][]member{
 		{"wait_days", number, "30"},
 		{"vendor_backup", flag, ""},
 		{"pkcs1", flag, ""},
+		{"aliases", lines, "prod/Orders"},
+		{"family.names", lines, "tenant-*"},
+		{"family.creators", lines, "machine:terraform/*"},
+		{"family.only", pairs, "machine:shop/*=tenant-shop-*"},
+		{"family.max_keys", number, "10000"},
 	},
 	kms.StoreKind: {
 		{"keys", lines, "orders"},

@@ -36,6 +36,7 @@ type Service interface {
 type Pages struct {
 	Life     keylife.Service
 	Service  Service
+	Tenants  Tenants
 	Proof    func(ctx context.Context, done uint64, position int) ([]byte, error)
 	NewToken func(context.Context, admin.Principal, string, []admin.Assignment, time.Duration) (string, admin.Machine, error)
 }
@@ -48,6 +49,10 @@ func (pg *Pages) Table() kit.Table {
 			{Path: "/console/sealing", Permission: admin.ReadKeys, Get: pg.list},
 			{Path: "/console/sealing/{name}", Permission: admin.ReadKeys, Get: key},
 			{Path: "/console/sealing/{name}/pending", Permission: admin.ReadLedger, Get: pg.pending},
+			{Path: "/console/tenant-keys", Permission: admin.ReadKeys, Get: pg.tenantList},
+			{Path: "/console/tenant-keys/{id}", Permission: admin.ReadKeys, Get: pg.tenantPage},
+			{Path: "/console/tenant-keys/{id}/switch", Permission: admin.ManageKeys, StepUp: true, Post: pg.switchTenant,
+				Fields: []string{"act", "reason"}},
 			{Path: "/console/ciphertexts", Permission: admin.ReadLedger, Get: pg.tracePage, Post: pg.trace, Upload: true},
 			{Path: "/console/ciphertexts/{id}", Permission: admin.ReadLedger, Get: pg.history},
 			{Path: "/console/uses/{index}/proof.json", Permission: admin.ReadLedger, Get: pg.proof},
@@ -62,7 +67,10 @@ func (pg *Pages) Table() kit.Table {
 			AnyOf:    []admin.Permission{admin.ReadKeys},
 			To:       urls.Sealing.List(),
 		}},
-		Unlisted: []kit.MenuItem{{Text: "trace.title", AnyOf: []admin.Permission{admin.ReadLedger}, To: urls.Sealing.Trace()}},
+		Unlisted: []kit.MenuItem{
+			{Text: "trace.title", AnyOf: []admin.Permission{admin.ReadLedger}, To: urls.Sealing.Trace()},
+			{Text: "tenant.list", AnyOf: []admin.Permission{admin.ReadKeys}, To: urls.Sealing.Tenants()},
+		},
 	}
 }
 

@@ -11,6 +11,19 @@ import (
 	. "chancery/test/kit/consoletest"
 )
 
+func TestTenantPages(t *testing.T) {
+	v := Filled(t).SignedIn(t)
+	const key = "/console/tenant-keys/" + fakesealing.TenantID
+	Has(t, v.Get("/console/tenant-keys?q=42"), 200, key, "Pending destruction", "after="+fakesealing.TenantID)
+	page := Has(t, v.Get(key+"?period=last-month"), 200, "prod/Orders", "No key material is erased", "Enable the key")
+	if strings.Contains(page, "app<b>") || strings.Contains(page, "\u202e") {
+		t.Error("a program's text is shown as it came")
+	}
+	token := regexp.MustCompile(`name="form_token" value="([^"]+)"`).FindStringSubmatch(page)[1]
+	Has(t, v.Do("POST", key+"/switch", Form("form_token", token, "act", "enable")), 303)
+	Has(t, v.Do("POST", key+"/switch", Form("form_token", token, "act", "destroy")), 400)
+}
+
 func TestSealingPages(t *testing.T) {
 	v := Filled(t).SignedIn(t)
 	Has(t, v.Get("/console/sealing"), 200, "/console/keys/orders", "/console/key-stores/aws")

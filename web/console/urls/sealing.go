@@ -24,3 +24,12 @@ func (sealingURLs) Pending(name string, version int, before uint64) Path {
 func (sealingURLs) Proof(done uint64, position int) Path {
 	return join("uses", number(done), "proof.json").With("use", strconv.Itoa(position))
 }
+
+func (sealingURLs) Tenants() Path               { return join("tenant-keys") }
+func (sealingURLs) Tenant(id string) Path       { return join("tenant-keys", id) }
+func (sealingURLs) SwitchTenant(id string) Path { return join("tenant-keys", id, "switch") }
+
+// TenantsAfter continues the list of the tenant keys that have a text.
+func (sealingURLs) TenantsAfter(text, id string) Path {
+	return join("tenant-keys").With("q", text, "after", id)
+}

@@ -25,6 +25,7 @@ const (
 
 	badSignature refusal.Code = "bad-signature"
 	badMarker    refusal.Code = "bad-marker"
+	badMAC       refusal.Code = "bad-mac"
 	noKeyStore   refusal.Code = "no-key-store"
 )
 
@@ -40,6 +41,8 @@ var failures = map[refusal.Code]gateway.Failure{
 	refusal.QuotaSpent:      {Status: 400, Name: "ThrottlingException"},
 	refusal.DryRun:          {Status: 400, Name: "DryRunOperationException"},
 	badSignature:            {Status: 400, Name: "KMSInvalidSignatureException"},
+	badMAC:                  {Status: 400, Name: "KMSInvalidMacException"},
+	refusal.NameTaken:       {Status: 400, Name: "AlreadyExistsException"},
 	badMarker:               {Status: 400, Name: "InvalidMarkerException"},
 	noKeyStore:              {Status: 400, Name: "CustomKeyStoreNotFoundException"},
 	gateway.Unauthenticated: {Status: 400, Name: "InvalidSignatureException"},
@@ -127,10 +130,27 @@ var operations = map[string]operation{
 	"GetPublicKey":                        typed((*call).publicKey),
 	"Sign":                                typed((*call).sign),
 	"Verify":                              typed((*call).verify),
+	"GenerateMac":                         typed((*call).generateMAC),
+	"VerifyMac":                           typed((*call).verifyMAC),
+	"GetKeyPolicy":                        typed((*call).keyPolicy),
+
+	"CreateKey":            typed((*call).createKey),
+	"CreateAlias":          typed((*call).createAlias),
+	"UpdateAlias":          typed((*call).updateAlias),
+	"DeleteAlias":          typed((*call).deleteAlias),
+	"DisableKey":           typed((*call).disableKey),
+	"EnableKey":            typed((*call).enableKey),
+	"RotateKeyOnDemand":    typed((*call).rotateKey),
+	"ScheduleKeyDeletion":  typed((*call).scheduleDeletion),
+	"CancelKeyDeletion":    typed((*call).cancelDeletion),
+	"UpdateKeyDescription": configuring(setDescription),
+	"TagResource":          configuring(addTags),
+	"UntagResource":        configuring(removeTags),
+	"EnableKeyRotation":    configuring(startRotation),
+	"DisableKeyRotation":   configuring(stopRotation),
 }
 
-var administrative = regexp.MustCompile(`^(Create|Delete|Update|Put|Schedule|Cancel|Enable|Disable|Import|Rotate|Replicate|` +
-	`Tag|Untag|Retire|Revoke|Connect|Disconnect|GetParametersForImport)`)
+var administrative = regexp.MustCompile(`^(Create|Delete|Update|Put|Import|Replicate|Retire|Revoke|Connect|Disconnect|GetParametersFor)`)
 
 // Handler serves the protocol.
 func Handler(b *gateway.Backend) http.Handler {
@@ -149,10 +169,10 @@ func answer(b *gateway.Backend, r *http.Request, body []byte) (any, error) {
 		return nil, err
 	}
 	name := strings.TrimPrefix(r.Header.Get("X-Amz-Target"), "TrentService.")
-	if administrative.MatchString(name) {
+	do, ok := operations[name]
+	if !ok && administrative.MatchString(name) {
 		return nil, kms.Refuse(refusal.Denied, "officers manage keys and policies here: chancery key generate NAME --purpose sealing")
 	}
-	do, ok := operations[name]
 	if !ok {
 		return nil, kms.Refuse(gateway.Unsupported, "X-Amz-Target must name one of %v", slices.Sorted(maps.Keys(operations)))
 	}

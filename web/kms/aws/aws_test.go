@@ -237,11 +237,11 @@ func TestRefusals(t *testing.T) {
 	for _, row := range []struct{ machine, operation, body, exception, counted string }{
 		{"stranger", "ListKeys", `{}`, "InvalidSignature", "kms:unauthenticated"},
 		{"app", "CreateKey", `{}`, "AccessDenied", "kms:denied"},
-		{"app", "TagResource", `{}`, "AccessDenied", "kms:denied"},
+		{"app", "TagResource", `{"KeyId": "orders"}`, "AccessDenied", "kms:denied"},
 		{"app", "RevokeGrant", `{}`, "AccessDenied", "kms:denied"},
 		{"app", "ListGrants", `{"KeyId": "missing"}`, "NotFound", "kms:not-found"},
 		{"app", "GenerateRandom", `{"NumberOfBytes": 1, "CustomKeyStoreId": "cks-1"}`, "CustomKeyStoreNotFound", "kms:no-key-store"},
-		{"app", "GenerateMac", `{}`, "UnsupportedOperation", ""},
+		{"app", "DeriveSharedSecret", `{}`, "UnsupportedOperation", ""},
 		{"app", "GetPublicKey", `{"KeyId": "orders"}`, "UnsupportedOperation", ""},
 		{"app", "Encrypt", `{"KeyId": "missing"}`, "NotFound", "kms:not-found"},
 		{"app", "ListKeys", `{"KeyId": "missing"}`, "NotFound", "kms:not-found"},

@@ -54,7 +54,7 @@ func (c *call) encrypt(ctx context.Context, in encryptRequest) (*encryptAnswer, 
 	if err := checkSymmetric(in.Algorithm); err != nil {
 		return nil, err
 	}
-	r, err := c.Sealing.Seal(ctx, c.caller, k.Name, in.Plaintext, blob.Binding{Context: in.Context})
+	r, err := c.Sealing.Seal(ctx, c.caller, k.Reference(), in.Plaintext, blob.Binding{Context: in.Context})
 	if err != nil {
 		return nil, err
 	}
@@ -127,7 +127,7 @@ func (c *call) decrypt(ctx context.Context, in decryptRequest) (*decryptAnswer, 
 		return nil, err
 	}
 	return &decryptAnswer{
-		Key: c.arn(in.Key, blob.IDOf(r.Key)), Material: materialID(r.Material), Plaintext: r.Plaintext, Algorithm: symmetric,
+		Key: c.arn(in.Key, r.KeyID), Material: materialID(r.Material), Plaintext: r.Plaintext, Algorithm: symmetric,
 	}, nil
 }
 
@@ -154,10 +154,9 @@ func (c *call) toOpen(ctx context.Context, in decryptRequest) (kms.Sealed, error
 		if err != nil {
 			return kms.Sealed{}, err
 		}
-		sealed.Key = k.Name
+		sealed.Key = k.Reference()
 		if c.ignoresCiphertext { // a dry run reads only the header
-			header := blob.Header{Key: k.ID, Version: uint16(k.Newest().Number)}
-			sealed.Blob = append(header.Bytes(), make([]byte, blob.TagSize)...)
+			sealed.Blob = append(k.NewHeader(k.Newest()).Bytes(), make([]byte, blob.TagSize)...)
 		}
 	}
 	if err := checkLength("CiphertextBlob", sealed.Blob, maxCiphertext); err != nil {
@@ -203,7 +202,7 @@ func (c *call) reEncrypt(ctx context.Context, in reEncryptRequest) (*reEncryptAn
 	if err := checkSymmetric(in.DestinationAlgorithm); err != nil {
 		return nil, err
 	}
-	r, err := c.Sealing.Reseal(ctx, c.caller, sealed, to.Name, blob.Binding{Context: in.DestinationContext})
+	r, err := c.Sealing.Reseal(ctx, c.caller, sealed, to.Reference(), blob.Binding{Context: in.DestinationContext})
 	if err != nil {
 		return nil, err
 	}

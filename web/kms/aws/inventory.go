@@ -1,30 +1,57 @@
 package aws
 
-import "context"
+import (
+	"context"
+	"maps"
+	"slices"
 
-// Inventories ask for the tags, the grants and the rotation schedule of each key. Keys have none of these here.
+	"chancery/kms"
+)
 
-func (c *call) checkEmptyList(ctx context.Context, in listRequest) error {
+// Inventories and Terraform ask for the tags, the grants, the policy and the rotation of each key. Tenant keys have tags and a period
+// of rotation. No key has grants, or a policy in the language of AWS.
+
+// keyOfShortList finds the key of a list that always fits on one page.
+func (c *call) keyOfShortList(ctx context.Context, in listRequest) (*kms.Key, error) {
 	if _, err := in.limit(); err != nil {
-		return err
+		return nil, err
 	}
 	if in.Marker != "" {
-		return errMarker
+		return nil, errMarker
 	}
-	_, err := c.key(ctx, in.Key)
-	return err
+	return c.key(ctx, in.Key)
 }
 
 type tagsAnswer struct {
 	continuation
-	Tags []struct{} `json:"Tags"`
+	Tags []tag `json:"Tags"`
 }
 
 func (c *call) listTags(ctx context.Context, in listRequest) (*tagsAnswer, error) {
-	if err := c.checkEmptyList(ctx, in); err != nil {
+	k, err := c.keyOfShortList(ctx, in)
+	if err != nil {
 		return nil, err
 	}
-	return &tagsAnswer{}, nil
+	out := &tagsAnswer{}
+	if k.Tenant == nil {
+		return out, nil
+	}
+	for _, name := range slices.Sorted(maps.Keys(k.Tenant.Tags)) {
+		out.Tags = append(out.Tags, tag{Name: name, Value: k.Tenant.Tags[name]})
+	}
+	return out, nil
+}
+
+type policyAnswer struct {
+	Name   string `json:"PolicyName"`
+	Policy string `json:"Policy"`
+}
+
+func (c *call) keyPolicy(ctx context.Context, in keyRequest) (*policyAnswer, error) {
+	if _, err := c.key(ctx, in.Key); err != nil {
+		return nil, err
+	}
+	return &policyAnswer{Name: "default", Policy: `{"Version":"2012-10-17","Id":"chancery-roles-apply","Statement":[]}`}, nil
 }
 
 type grantsAnswer struct {
@@ -33,7 +60,7 @@ type grantsAnswer struct {
 }
 
 func (c *call) listGrants(ctx context.Context, in listRequest) (*grantsAnswer, error) {
-	if err := c.checkEmptyList(ctx, in); err != nil {
+	if _, err := c.keyOfShortList(ctx, in); err != nil {
 		return nil, err
 	}
 	return &grantsAnswer{}, nil
@@ -42,6 +69,7 @@ func (c *call) listGrants(ctx context.Context, in listRequest) (*grantsAnswer, e
 type rotationAnswer struct {
 	Key       string `json:"KeyId"`
 	Automatic bool   `json:"KeyRotationEnabled"`
+	Days      int64  `json:"RotationPeriodInDays,omitzero"`
 }
 
 func (c *call) rotationStatus(ctx context.Context, in keyRequest) (*rotationAnswer, error) {
@@ -49,5 +77,10 @@ func (c *call) rotationStatus(ctx context.Context, in keyRequest) (*rotationAnsw
 	if err != nil {
 		return nil, err
 	}
-	return &rotationAnswer{Key: c.arn(in.Key, k.ID)}, nil
+	out := &rotationAnswer{Key: c.arn(in.Key, k.ID)}
+	if k.Tenant != nil {
+		out.Days = k.Tenant.RotateAfter / day
+		out.Automatic = out.Days > 0
+	}
+	return out, nil
 }

@@ -15,6 +15,7 @@ import (
 	"chancery/internal/refusal"
 	"chancery/kms"
 	"chancery/kms/blob"
+	"chancery/kms/tenant"
 	"chancery/web/kms/gateway"
 )
 
@@ -23,7 +24,7 @@ const account = "000000000000"
 
 var arnPattern = regexp.MustCompile(`^arn:[^:]+:kms:[^:]*:[^:]*:(key|alias)/[^:]+$`)
 
-// key finds a key by its ID, alias or the ARN of either. A key's alias is its name. Region and account do not matter.
+// key finds a key by its ID, alias or the ARN of either. A key's aliases are its names. Region and account do not matter.
 func (c *call) key(ctx context.Context, reference string) (*kms.Key, error) {
 	if reference == "" {
 		return nil, kms.Refuse(refusal.Invalid, "the key is missing; give alias/NAME, a key ID or an ARN")
@@ -33,9 +34,21 @@ func (c *call) key(ctx context.Context, reference string) (*kms.Key, error) {
 	}
 	resource := reference[strings.LastIndexByte(reference, ':')+1:]
 	if id, err := uuid.Parse(strings.TrimPrefix(resource, "key/")); err == nil {
-		return c.Sealing.KeyByID(ctx, c.caller.Principal, blob.KeyID(id))
+		return c.keyByID(ctx, blob.KeyID(id))
 	}
 	return c.Sealing.Key(ctx, c.caller.Principal, strings.TrimPrefix(resource, "alias/"))
+}
+
+// keyByID does not find a destroyed tenant key, as AWS does not.
+func (c *call) keyByID(ctx context.Context, id blob.KeyID) (*kms.Key, error) {
+	k, err := c.Sealing.KeyByID(ctx, c.caller.Principal, id)
+	if err != nil {
+		return nil, err
+	}
+	if k.Tenant != nil && k.TenantState() == tenant.Destroyed {
+		return nil, kms.Refuse(refusal.NoSuchItem, "key %s was destroyed", id)
+	}
+	return k, nil
 }
 
 // symmetricKey finds the key of a request that names no RSA algorithm.
@@ -70,12 +83,15 @@ type capabilities struct {
 	Usage                string   `json:"KeyUsage"`
 	SigningAlgorithms    []string `json:"SigningAlgorithms,omitzero"`
 	EncryptionAlgorithms []string `json:"EncryptionAlgorithms,omitzero"`
+	MACAlgorithms        []string `json:"MacAlgorithms,omitzero"`
 }
 
 func keySpec(a *keyalg.Algorithm) string {
 	switch {
 	case a.Name == keyalg.Secp256k1:
 		return "ECC_SECG_P256K1"
+	case a.Name == keyalg.Ed25519:
+		return "ECC_NIST_EDWARDS25519"
 	case a.Curve != nil:
 		return "ECC_NIST_P" + strconv.Itoa(a.Curve.Params().BitSize)
 	case a.Bits > 0:
@@ -91,6 +107,8 @@ func capabilitiesOf(k *kms.Key) (capabilities, error) {
 	}
 	out := capabilities{Spec: keySpec(a), DeprecatedSpec: keySpec(a), Usage: "ENCRYPT_DECRYPT"}
 	switch {
+	case k.Tenant != nil && k.Tenant.MACOnly:
+		out = capabilities{Spec: macSpec, DeprecatedSpec: macSpec, Usage: macUsage, MACAlgorithms: []string{macAlgorithm}}
 	case k.Purpose == audit.PurposeDigest:
 		out.Usage = "SIGN_VERIFY"
 		out.SigningAlgorithms = []string{signingAlgorithm(a)}
@@ -125,6 +143,7 @@ type keyMetadata struct {
 	Manager     string `json:"KeyManager"`
 	MultiRegion bool   `json:"MultiRegion"`
 	Material    string `json:"CurrentKeyMaterialId,omitzero"`
+	Deletion    int64  `json:"DeletionDate,omitzero"`
 }
 
 func (c *call) describeKey(ctx context.Context, in keyRequest) (*describeKeyAnswer, error) {
@@ -132,6 +151,12 @@ func (c *call) describeKey(ctx context.Context, in keyRequest) (*describeKeyAnsw
 	if err != nil {
 		return nil, err
 	}
+	return c.describe(ctx, in.Key, k)
+}
+
+const pendingDeletion = "PendingDeletion"
+
+func (c *call) describe(ctx context.Context, reference string, k *kms.Key) (*describeKeyAnswer, error) {
 	can, err := capabilitiesOf(k)
 	if err != nil {
 		return nil, err
@@ -142,13 +167,21 @@ func (c *call) describeKey(ctx context.Context, in keyRequest) (*describeKeyAnsw
 		return nil, err
 	}
 	metadata := keyMetadata{
-		capabilities: can, ID: k.ID.String(), ARN: c.arn(in.Key, k.ID), Account: account, Created: created.Unix(),
+		capabilities: can, ID: k.ID.String(), ARN: c.arn(reference, k.ID), Account: account, Created: created.Unix(),
 		Enabled: k.Enabled(), State: "Disabled", Description: first.Description(), Origin: "AWS_KMS", Manager: "CUSTOMER",
 	}
 	if metadata.Enabled {
 		metadata.State = "Enabled"
 	}
-	if k.Purpose == audit.PurposeSealing {
+	if t := k.Tenant; t != nil {
+		metadata.Created = t.Created(1).Unix()
+		metadata.Description = t.Description
+		metadata.Material = materialID(k.TenantMaterial(t.Latest()))
+		if !t.DestroyAt.IsZero() {
+			metadata.State = pendingDeletion
+			metadata.Deletion = t.DestroyAt.Unix()
+		}
+	} else if k.Purpose == audit.PurposeSealing {
 		latest, err := c.Latest(ctx, k)
 		if err != nil {
 			return nil, err
@@ -208,34 +241,35 @@ type continuation struct {
 	NextMarker string `json:"NextMarker,omitzero"`
 }
 
-// page returns the keys that a request to list asks for.
-func (c *call) page(ctx context.Context, in listRequest) ([]*kms.Key, continuation, error) {
-	keys, err := c.Sealing.Keys(ctx, c.caller.Principal)
+// listed returns the keys that a request to list is about.
+func (c *call) listed(ctx context.Context, in listRequest) ([]*kms.Key, error) {
+	if in.Key == "" {
+		return c.Sealing.Tenants.WithOfficersKeys(ctx, c.caller.Principal)
+	}
+	k, err := c.key(ctx, in.Key)
 	if err != nil {
-		return nil, continuation{}, err
+		return nil, err
 	}
-	if in.Key != "" {
-		k, err := c.key(ctx, in.Key)
-		if err != nil {
-			return nil, continuation{}, err
-		}
-		keys = []*kms.Key{k}
-	}
+	return []*kms.Key{k}, nil
+}
+
+// page returns the part of a list that a request asks for. An item's marker is unique.
+func page[T any](in listRequest, items []T, marker func(T) string) ([]T, continuation, error) {
 	limit, err := in.limit()
 	if err != nil {
 		return nil, continuation{}, err
 	}
 	if in.Marker != "" {
-		first := slices.IndexFunc(keys, func(k *kms.Key) bool { return k.Name == in.Marker })
+		first := slices.IndexFunc(items, func(item T) bool { return marker(item) == in.Marker })
 		if first < 0 {
 			return nil, continuation{}, errMarker
 		}
-		keys = keys[first:]
+		items = items[first:]
 	}
-	if len(keys) > limit {
-		return keys[:limit], continuation{Truncated: true, NextMarker: keys[limit].Name}, nil
+	if len(items) > limit {
+		return items[:limit], continuation{Truncated: true, NextMarker: marker(items[limit])}, nil
 	}
-	return keys, continuation{}, nil
+	return items, continuation{}, nil
 }
 
 type listKeysAnswer struct {
@@ -249,7 +283,11 @@ type listedKey struct {
 }
 
 func (c *call) listKeys(ctx context.Context, in listRequest) (*listKeysAnswer, error) {
-	keys, next, err := c.page(ctx, in)
+	all, err := c.listed(ctx, in)
+	if err != nil {
+		return nil, err
+	}
+	keys, next, err := page(in, all, (*kms.Key).Reference)
 	if err != nil {
 		return nil, err
 	}
@@ -272,14 +310,19 @@ type listedAlias struct {
 }
 
 func (c *call) listAliases(ctx context.Context, in listRequest) (*listAliasesAnswer, error) {
-	keys, next, err := c.page(ctx, in)
+	keys, err := c.listed(ctx, in)
 	if err != nil {
 		return nil, err
 	}
-	out := &listAliasesAnswer{continuation: next}
+	var all []listedAlias
 	for _, k := range keys {
-		alias := "alias/" + k.Name
-		out.Aliases = append(out.Aliases, listedAlias{Name: alias, ARN: c.ownARN(alias), Target: k.ID.String()})
+		for _, name := range k.Names() {
+			all = append(all, listedAlias{Name: "alias/" + name, ARN: c.ownARN("alias/" + name), Target: k.ID.String()})
+		}
 	}
-	return out, nil
+	aliases, next, err := page(in, all, func(a listedAlias) string { return strings.TrimPrefix(a.Name, "alias/") })
+	if err != nil {
+		return nil, err
+	}
+	return &listAliasesAnswer{continuation: next, Aliases: aliases}, nil
 }

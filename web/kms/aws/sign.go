@@ -16,6 +16,9 @@ var schemeNames = map[keyalg.Scheme]string{
 }
 
 func signingAlgorithm(a *keyalg.Algorithm) string {
+	if a.Scheme == keyalg.SchemeEdDSA {
+		return "ED25519_SHA_512"
+	}
 	return schemeNames[a.Scheme] + "_" + strings.ReplaceAll(a.Hash.String(), "-", "_")
 }
 

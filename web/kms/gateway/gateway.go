@@ -20,6 +20,7 @@ import (
 	"chancery/audit"
 	"chancery/enrol"
 	"chancery/hsmstore/protocol/keyalg"
+	"chancery/hsmstore/protocol/keyuse"
 	"chancery/internal/refusal"
 	"chancery/kms"
 	"chancery/signing"
@@ -260,10 +261,13 @@ func Digest(k *kms.Key, input []byte, hashed bool) (*keyalg.Algorithm, []byte, e
 	switch {
 	case err != nil:
 		return nil, nil, err
-	case k.Purpose != audit.PurposeDigest || alg.Hash == 0:
+	case k.Purpose != audit.PurposeDigest:
 		return nil, nil, kms.Refuse(refusal.WrongUsage, "key %s does not sign digests", k.Name)
 	case !k.Enabled():
 		return nil, nil, kms.Refuse(refusal.KeyDisabled, "key %s is %s", k.Name, k.Newest().ShownState())
+	case alg.Scheme == keyalg.SchemeEdDSA && (hashed || len(input) == 0 || len(input) > keyuse.MaxWhole):
+		return nil, nil, kms.Refuse(refusal.Invalid,
+			"key %s signs a whole message of 1 to %d bytes, and no digest", k.Name, keyuse.MaxWhole)
 	case !hashed:
 		return alg, alg.Digest(input), nil
 	case len(input) != alg.Hash.Size():
@@ -279,6 +283,9 @@ func (b *Backend) Sign(ctx context.Context, c kms.Caller, k *kms.Key, current km
 	}
 	order := signing.Order{Key: k.Name, Statement: signing.DigestStatement(artefact.HashName(k.Newest().Hash()), digest),
 		Requester: c.Requester(), Claims: c.Claims, Client: c.Note.Get("address"), Expect: fmt.Sprintf("%x", current.SPKIHash())}
+	if current.Algorithm() == keyalg.Ed25519 {
+		order = order.OfMessage(digest)
+	}
 	if c.DryRun {
 		if _, err := b.Signer.Check(ctx, order); err != nil {
 			return nil, signingError(k, err)

@@ -2,9 +2,11 @@ package vault
 
 import (
 	"context"
+	"encoding/json/v2"
 	"testing"
 	"time"
 
+	"chancery/audit"
 	"chancery/internal/refusal"
 	"chancery/web/kms/gateway"
 )
@@ -22,9 +24,24 @@ func FuzzBody(f *testing.F) {
 		if object, err := formAsJSON(body); err == nil && formStart.Match(body) {
 			body = object
 		}
-		c := &call{Backend: &gateway.Backend{Timeout: time.Minute}, body: body, untimed: t.Context()}
+		c := &call{Backend: &gateway.Backend{Timeout: time.Minute, Refused: func(audit.Refusal) {}}, body: body, untimed: t.Context()}
 		if _, err := answer(c, t.Context()); err != nil && !refusal.Is(err, refusal.Invalid) {
 			t.Errorf("%q: %v", body, err)
+		}
+	})
+}
+
+func FuzzPeriodAndHMAC(f *testing.F) {
+	for _, seed := range []string{`"30d"`, `"-1h"`, `3600`, `vault:v1:aGk=`, `vault:v01:`} {
+		f.Add(seed)
+	}
+	f.Fuzz(func(t *testing.T, text string) {
+		var p interval
+		if err := json.Unmarshal([]byte(text), &p); err == nil && p < 0 {
+			t.Errorf("%s is %d seconds", text, p)
+		}
+		if version, _, ok := readMAC(text); ok && version < 1 {
+			t.Errorf("%s has the version %d", text, version)
 		}
 	})
 }

@@ -4,7 +4,9 @@ import (
 	"cmp"
 	"context"
 	"crypto/ecdsa"
+	"crypto/ed25519"
 	"crypto/rsa"
+	"encoding/base64"
 	"encoding/json/jsontext"
 	"encoding/pem"
 	"strconv"
@@ -27,14 +29,14 @@ func (c *call) list(ctx context.Context) (any, error) {
 	if err != nil {
 		return nil, kms.Refuse(refusal.Invalid, "limit must be a whole number")
 	}
-	keys, err := c.Sealing.Keys(ctx, c.caller.Principal)
+	keys, err := c.Sealing.Tenants.WithOfficersKeys(ctx, c.caller.Principal)
 	if err != nil {
 		return nil, err
 	}
 	var out listAnswer
-	for _, k := range keys {
-		if k.Name > c.query.Get("after") && (limit <= 0 || len(out.Keys) < limit) {
-			out.Keys = append(out.Keys, k.Name)
+	for _, name := range pathNames(keys) {
+		if name > c.query.Get("after") && (limit <= 0 || len(out.Keys) < limit) {
+			out.Keys = append(out.Keys, name)
 		}
 	}
 	return &out, nil
@@ -43,7 +45,7 @@ func (c *call) list(ctx context.Context) (any, error) {
 type keyAnswer struct {
 	Name                 string      `json:"name"`
 	Type                 string      `json:"type"`
-	Versions             map[int]any `json:"keys"` // a publicVersion; for a sealing key, the Unix time of its creation
+	Versions             map[int]any `json:"keys,omitzero"` // a publicVersion; for a sealing key, the Unix time of its creation
 	LatestVersion        int         `json:"latest_version"`
 	MinDecryptionVersion int         `json:"min_decryption_version"`
 	MinEncryptionVersion int         `json:"min_encryption_version"`
@@ -57,6 +59,8 @@ type keyAnswer struct {
 	Exportable           bool        `json:"exportable"`
 	PlaintextBackup      bool        `json:"allow_plaintext_backup"`
 	DeletionAllowed      bool        `json:"deletion_allowed"`
+	Size                 int         `json:"key_size,omitzero"`              // of an HMAC key
+	Convergent           *bool       `json:"convergent_encryption,omitzero"` // of a derived key
 }
 
 type publicVersion struct {
@@ -69,7 +73,12 @@ type publicVersion struct {
 
 // typeNames returns Vault's names for the type of a key, and for the algorithm of its versions.
 func typeNames(k *kms.Key) (keyType, algorithm string) {
+	if k.Tenant != nil && k.Tenant.MACOnly {
+		return typeHMAC, k.Newest().Algorithm()
+	}
 	switch public := k.Newest().Public().(type) {
+	case ed25519.PublicKey:
+		return "ed25519", "ed25519"
 	case *ecdsa.PublicKey:
 		return "ecdsa-p" + strconv.Itoa(public.Params().BitSize), public.Params().Name
 	case *rsa.PublicKey:
@@ -78,7 +87,7 @@ func typeNames(k *kms.Key) (keyType, algorithm string) {
 	case keyalg.KoblitzKey:
 		return "ecdsa-secp256k1", k.Newest().Algorithm()
 	}
-	return "aes256-gcm96", k.Newest().Algorithm()
+	return typeAES, k.Newest().Algorithm()
 }
 
 // describe leaves out versions that wait for their backup: clients take the latest for the one that encrypts.
@@ -86,6 +95,11 @@ func (c *call) describe(ctx context.Context) (any, error) {
 	k, err := c.Sealing.Key(ctx, c.caller.Principal, c.key)
 	if err != nil {
 		return nil, err
+	}
+	if k.Tenant != nil {
+		out := describeTenant(k)
+		out.Name = c.key
+		return out, nil
 	}
 	latest, err := c.Latest(ctx, k)
 	if err != nil {
@@ -106,56 +120,74 @@ func (c *call) describe(ctx context.Context) (any, error) {
 			versions[v.Number] = created.Unix()
 			continue
 		}
-		public := pem.EncodeToMemory(&pem.Block{Type: "PUBLIC KEY", Bytes: v.SPKI()})
-		versions[v.Number] = publicVersion{Algorithm: algorithm, Created: created, PublicKey: string(public)}
+		versions[v.Number] = publicVersion{Algorithm: algorithm, Created: created, PublicKey: publicText(v)}
 	}
 	return &keyAnswer{
-		Name: k.Name, Type: keyType, Versions: versions,
+		Name: c.key, Type: keyType, Versions: versions,
 		LatestVersion: latest.Number, MinDecryptionVersion: k.Oldest(), AutoRotatePeriod: int(k.RotationPeriod() / time.Second),
 		SupportsDerivation: seals,
 		SupportsEncryption: seals, SupportsDecryption: seals, SupportsSigning: k.Purpose == audit.PurposeDigest,
 	}, nil
 }
 
-var errManaged = kms.Refuse(refusal.Denied, "officers manage keys here: chancery key generate, chancery key rotate")
+// publicText writes a public key as Vault does: in PEM, except for Ed25519.
+func publicText(v kms.Version) string {
+	if raw, ok := v.Public().(ed25519.PublicKey); ok {
+		return base64.StdEncoding.EncodeToString(raw)
+	}
+	return string(pem.EncodeToMemory(&pem.Block{Type: "PUBLIC KEY", Bytes: v.SPKI()}))
+}
+
+var errManaged = kms.Refuse(refusal.Denied, "of the operations on a key, programs have rotate and config; officers do the rest")
 
 type createRequest struct {
 	Type            text           `json:"type"`
 	Convergent      flag           `json:"convergent_encryption"`
 	Exportable      flag           `json:"exportable"`
 	PlaintextBackup flag           `json:"allow_plaintext_backup"`
-	AutoRotate      text           `json:"auto_rotate_period"`
-	Derived         harmless       `json:"derived"` // a context is always bound
+	AutoRotate      interval       `json:"auto_rotate_period"`
+	Derived         flag           `json:"derived"` // a context is always bound; with this, a tenant key requires one
 	Context         harmless       `json:"context"`
 	Size            number         `json:"key_size"` // of an HMAC key
 	Unknown         jsontext.Value `json:",embed"`
 }
 
-// ensure answers a request to create a key that exists, which programs send at each start. As in Vault, it changes nothing. The
-// program would rely on the properties that it names, so the key must have them.
+// ensure creates a tenant key. If the key exists, as at each later start of a program, it changes nothing, as in Vault. The program
+// would rely on the properties that it names, so the key must have them.
 func (c *call) ensure(ctx context.Context) (any, error) {
-	k, err := c.Sealing.Key(ctx, c.caller.Principal, c.key)
-	if refusal.Is(err, refusal.NoSuchItem) {
-		return nil, errManaged
-	}
-	if err != nil {
-		return nil, err
-	}
 	var in createRequest
 	if err := gateway.Decode(c.body, &in); err != nil {
 		return nil, err
 	}
 	c.warnOfUnknown("", addNames(nil, in.Unknown))
+	switch {
+	case bool(in.Convergent):
+		return nil, errConvergent
+	case bool(in.Exportable), bool(in.PlaintextBackup):
+		return nil, errExportable
+	}
+	k, err := c.Sealing.Key(ctx, c.caller.Principal, c.key)
+	if refusal.Is(err, refusal.NoSuchItem) {
+		if err := createTenant(ctx, c, in); err != nil {
+			return nil, err
+		}
+		k, err = c.Sealing.Key(ctx, c.caller.Principal, c.key)
+	}
+	if err != nil {
+		return nil, err
+	}
 	keyType, _ := typeNames(k)
+	rotation := interval(k.RotationPeriod() / time.Second)
+	if k.Tenant != nil {
+		rotation = interval(k.Tenant.RotateAfter)
+	}
 	switch {
 	case in.Type != "" && string(in.Type) != keyType:
 		return nil, kms.Refuse(refusal.Invalid, "key %s exists, with the type %s", k.Name, keyType)
-	case in.Size != 0:
-		return nil, kms.Refuse(refusal.Invalid, "key_size is for keys of the type hmac; key %s has the type %s", k.Name, keyType)
-	case bool(in.Convergent):
-		return nil, errConvergent
-	case bool(in.Exportable), bool(in.PlaintextBackup), isPeriod(string(in.AutoRotate)):
-		return nil, kms.Refuse(refusal.Invalid, "exportable, allow_plaintext_backup and auto_rotate_period are not supported")
+	case in.Size != 0 && (keyType != typeHMAC || in.Size != 32):
+		return nil, kms.Refuse(refusal.Invalid, "key_size is for keys of the type hmac, and must be 32")
+	case in.AutoRotate != 0 && in.AutoRotate != rotation:
+		return nil, kms.Refuse(refusal.Invalid, "key %s exists, with another auto_rotate_period", k.Name)
 	}
 	return c.describe(ctx)
 }

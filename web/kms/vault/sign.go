@@ -32,7 +32,7 @@ type signingMembers struct {
 	Marshaling text     `json:"marshaling_algorithm"`
 	SaltLength text     `json:"salt_length"`
 	Context    harmless `json:"context"`           // for derived Ed25519 keys
-	EdContext  harmless `json:"signature_context"` // for Ed25519ctx and Ed25519ph
+	EdContext  text     `json:"signature_context"` // for Ed25519ctx and Ed25519ph
 }
 
 func (m signingMembers) prehashed() bool { return m.Prehashed != nil && bool(*m.Prehashed) }
@@ -92,6 +92,8 @@ func (c *call) prepare(ctx context.Context, in, item signingMembers) (*signing, 
 	switch {
 	case item.Input == nil:
 		return nil, kms.Refuse(refusal.Invalid, "give input in base64")
+	case alg.Scheme == keyalg.SchemeEdDSA && cmp.Or(in.EdContext, item.EdContext) != "":
+		return nil, kms.Refuse(refusal.Invalid, "signature_context is not supported: key %s signs with plain Ed25519", k.Name)
 	case in.Marshaling != "" && in.Marshaling != "asn1" && in.Marshaling != "jws":
 		return nil, kms.Refuse(refusal.Invalid, "marshaling_algorithm must be asn1 or jws")
 	case padding != "" && cmp.Or(in.Padding, "pss") != padding:
@@ -103,6 +105,9 @@ func (c *call) prepare(ctx context.Context, in, item signingMembers) (*signing, 
 // checkHash leaves keys that sign no digests to [gateway.Digest].
 func checkHash(k *kms.Key, asked text) error {
 	hash := k.Newest().Hash()
+	if k.Newest().Algorithm() == keyalg.Ed25519 && asked != "sha2-256" && asked != "none" { // the first is the default
+		return kms.Refuse(refusal.Invalid, "key %s signs with plain Ed25519; leave hash_algorithm out", k.Name)
+	}
 	if k.Purpose != audit.PurposeDigest || hash == 0 {
 		return nil
 	}
@@ -221,7 +226,7 @@ func (c *call) sign(ctx context.Context, all, in signRequest) (*signAnswer, erro
 type verifyRequest struct {
 	signingMembers
 	Signature text     `json:"signature"`
-	HMAC      harmless `json:"hmac"` // a signature takes precedence
+	HMAC      text     `json:"hmac"` // a signature takes precedence
 	CMAC      harmless `json:"cmac"`
 	MACLength harmless `json:"mac_length"`
 }
@@ -231,8 +236,11 @@ type verifyAnswer struct {
 }
 
 func (c *call) verify(ctx context.Context, all, in verifyRequest) (*verifyAnswer, error) {
+	if in.Signature == "" && in.HMAC != "" {
+		return verifyHMAC(ctx, c, all, in)
+	}
 	if in.Signature == "" {
-		return nil, kms.Refuse(refusal.Invalid, "give a signature; hmac and cmac are not supported")
+		return nil, kms.Refuse(refusal.Invalid, "give a signature or an hmac; cmac is not supported")
 	}
 	s, err := c.prepare(ctx, all.signingMembers, in.signingMembers)
 	if err != nil {

@@ -249,11 +249,13 @@ var (
 )
 
 var routes = []route{
-	{methods: write, pattern: "transit/encrypt/*", do: each((*call).encrypt, sealingLayout)},
+	{methods: write, pattern: "transit/encrypt/*", do: creating(each((*call).encrypt, encryptLayout))},
 	{methods: write, pattern: "transit/decrypt/*", do: each((*call).decrypt, openingLayout), maxBody: maxCiphertexts},
 	{methods: write, pattern: "transit/rewrap/*", do: each((*call).rewrap, rewrapLayout), maxBody: maxCiphertexts},
 	{methods: write, pattern: "transit/datakey/plaintext/*", do: each((*call).plaintextDataKey, sealingLayout)},
 	{methods: write, pattern: "transit/datakey/wrapped/*", do: each((*call).wrappedDataKey, sealingLayout)},
+	{methods: write, pattern: "transit/hmac/*", do: each((*call).hmac, hmacLayout)},
+	{methods: write, pattern: "transit/hmac/*/*", do: each((*call).hmac, hmacLayout)},
 	{methods: write, pattern: "transit/sign/*", do: each((*call).sign, signingLayout)},
 	{methods: write, pattern: "transit/sign/*/*", do: each((*call).sign, signingLayout)},
 	{methods: write, pattern: "transit/verify/*", do: each((*call).verify, signingLayout), maxBody: maxCiphertexts},
@@ -261,7 +263,9 @@ var routes = []route{
 	{methods: []string{MethodList, http.MethodGet}, pattern: "transit/keys", do: (*call).list},
 	{methods: read, pattern: "transit/keys/*", do: (*call).describe},
 	{methods: write, pattern: "transit/keys/*", do: (*call).ensure},
-	{methods: []string{http.MethodDelete}, pattern: "transit/keys/*", do: refuse(errManaged)},
+	{methods: []string{http.MethodDelete}, pattern: "transit/keys/*", do: (*call).destroy},
+	{methods: write, pattern: "transit/keys/*/rotate", do: (*call).rotate},
+	{methods: write, pattern: "transit/keys/*/config", do: (*call).configure},
 	{methods: slices.Concat(read, write), pattern: "transit/keys/*/*", do: refuse(errManaged)},
 	{methods: slices.Concat(read, write), pattern: "auth/token/lookup-self", do: (*call).lookUpToken},
 	{methods: write, pattern: "auth/token/renew-self", do: (*call).renewToken, maxBody: smallBody},

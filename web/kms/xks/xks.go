@@ -183,7 +183,7 @@ func (p proxy) storeKey(ctx context.Context, c kms.Caller, store *kms.Store, nam
 	if err != nil {
 		return nil, err
 	}
-	if !slices.Contains(store.Keys, name) || k.Purpose != audit.PurposeSealing {
+	if !slices.Contains(store.Keys, name) || k.Purpose != audit.PurposeSealing || k.Tenant != nil {
 		return nil, errNoKey
 	}
 	return k, nil

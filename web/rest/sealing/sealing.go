@@ -35,11 +35,14 @@ type Service interface {
 }
 
 // Face holds what these routes need.
-type Face struct{ Service Service }
+type Face struct {
+	Service Service
+	Tenants Tenants
+}
 
 // Routes implements [web.Face].
 func (s *Face) Routes(web.Site) []web.Route {
-	return []web.Route{
+	return append([]web.Route{
 		web.Post("/api/v1/sealing/seal", admin.SealData, keyHandler(admin.SealData, s.seal)),
 		web.Post("/api/v1/sealing/data-key", admin.SealData, keyHandler(admin.SealData, s.dataKey)),
 		web.Post("/api/v1/sealing/reseal", admin.SealData, keyHandler(admin.SealData, s.reseal)),
@@ -50,7 +53,7 @@ func (s *Face) Routes(web.Site) []web.Route {
 		web.Get("/api/v1/sealing/keys/{name}", admin.ReadKeys, s.show),
 		web.Get("/api/v1/sealing/keys/{name}/pending", admin.ReadLedger, s.pending),
 		web.Get("/api/v1/sealing/ciphertexts/{id}", admin.ReadLedger, s.history),
-	}
+	}, s.tenantRoutes()...)
 }
 
 // keyRequest is a body that may name a key.
@@ -67,7 +70,7 @@ func keyHandler[Body keyRequest](needs admin.Permission, do func(context.Context
 		r, err := do(c.Request().Context(),
 			kms.Caller{Principal: web.Principal(c), Note: audit.AddressNote(web.ClientAddress(c))}, body)
 		if err != nil {
-			if body.KeyName() == "" || refusal.Is(err, refusal.NoSuchItem, refusal.Denied) {
+			if body.KeyName() == "" || refusal.Is(err, refusal.NoSuchItem, refusal.Denied, refusal.KeyDisabled, refusal.WrongState) {
 				return err
 			}
 			return cmp.Or(web.Require(c, needs, admin.Resource{Key: body.KeyName()}), err)

@@ -55,6 +55,7 @@ const (
 	OpMemberDevice Op = 71
 	OpEndpoints    Op = 72
 	OpReplace      Op = 73
+	OpTenantKey    Op = 90
 	OpKeyDrift     Op = 36
 	OpBackup       Op = 37
 	OpRestore      Op = 38
@@ -122,6 +123,7 @@ var ops = map[Op]struct {
 	OpMemberDevice: {"member-device", 0},
 	OpEndpoints:    {"endpoints", 0},
 	OpReplace:      {"replacement", 0},
+	OpTenantKey:    {"tenant-key", 0},
 	OpKeyDrift:     {"key-drift", 0},
 	OpBackup:       {"backup", 0},
 	OpRestore:      {"restore", 0},
@@ -286,6 +288,7 @@ const (
 	TagWithheld       Tag = 33006
 	TagNotesOf        Tag = 33007
 	TagReplays        Tag = 33008
+	TagTenantKey      Tag = 33020
 )
 
 // Committed reports whether a value is a commitment: H("commit", ledger_id ‖ op_id ‖ tag ‖ salt ‖ value).
@@ -389,6 +392,7 @@ var shapes = map[Tag]shape{
 	TagNotesRoot:      hash,
 	TagNotesOf:        u64,
 	TagReplays:        u64,
+	TagTenantKey:      text,
 	TagNotes:          hash,
 	TagResults:        octets,
 	TagWithheld:       octets,

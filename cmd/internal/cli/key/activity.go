@@ -52,7 +52,7 @@ func keyActivityCommand() *cobra.Command {
 			if err := v.API.Get(c.Context(), path, &r); err != nil {
 				return err
 			}
-			err = writeUses(c.OutOrStdout(), r)
+			err = WriteUses(c.OutOrStdout(), r.Uses)
 		} else {
 			err = v.Show(c, path, &r, func(w io.Writer) { printUses(w, r) })
 		}
@@ -91,9 +91,10 @@ func printUses(w io.Writer, r activity.Report) {
 	fmt.Fprintf(w, "Uses from %s to %s: %d\n", r.From, r.To, r.Total)
 }
 
-func writeUses(w io.Writer, r activity.Report) error {
+// WriteUses prints uses as CSV.
+func WriteUses(w io.Writer, uses []activity.Use) error {
 	rows := [][]string{{"requester", "action", "uses", "first", "last"}}
-	for _, u := range r.Uses {
+	for _, u := range uses {
 		row := cells(u)
 		for i := range row {
 			row[i] = plaintext.EscapeFormula(row[i])

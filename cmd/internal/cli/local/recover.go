@@ -119,7 +119,7 @@ func (r *recoverer) openLedger(ctx context.Context, shared bool) (err error) {
 	if err != nil {
 		return err
 	}
-	left := recovery.Database{Ledger: r.db, Admin: r.db.Admin(), Cluster: r.db.Cluster(), CA: r.db.CA()}
+	left := recovery.Database{Ledger: r.db, Admin: r.db.Admin(), Cluster: r.db.Cluster(), CA: r.db.CA(), Tenants: r.db.Uses()}
 	r.replayer, err = recovery.NewReplayer(ctx, left, r.ledger)
 	return err
 }

@@ -32,7 +32,7 @@ func Command() *cobra.Command {
 	c := &cobra.Command{Use: "encryption", Aliases: []string{"sealing"}, Short: "Inspect encryption keys, and trace ciphertexts"}
 	rotate := key.RotateCommand()
 	rotate.Example = "  chancery encryption rotate orders --wait"
-	c.AddCommand(sealingListCommand(), sealingShowCommand(), rotate, sealingTraceCommand(), sealingPendingCommand())
+	c.AddCommand(sealingListCommand(), sealingShowCommand(), rotate, sealingTraceCommand(), sealingPendingCommand(), tenantCommand())
 	return c
 }
 

@@ -1,0 +1,24 @@
+package backup
+
+import (
+	"testing"
+	"time"
+
+	"chancery/kms/blob"
+	"chancery/kms/tenant"
+)
+
+func TestARestoreNeitherRevivesNorEndsATenantKey(t *testing.T) {
+	made := time.Date(2026, 12, 1, 0, 0, 0, 0, time.UTC)
+	now := made.AddDate(0, 1, 0)
+	key := func(destroyAt time.Time) tenant.Key {
+		return tenant.Key{ID: blob.NewTenantID(), Names: []string{"t-1"}, Versions: []tenant.Version{{Family: 1}}, DestroyAt: destroyAt}
+	}
+	m := &Manifest{Document: Document{Made: made, Tenants: []tenant.Key{key(made), key(time.Time{}), key(made.Add(time.Hour))}}}
+	restored := m.restoredTenants(now)
+	for i, want := range []tenant.State{tenant.Destroyed, tenant.Enabled, tenant.Doomed} {
+		if k := restored[i]; k.State(now) != want || (len(k.Names) == 1) != (want == tenant.Enabled) {
+			t.Errorf("key %d is %s with the names %v", i, k.State(now), k.Names)
+		}
+	}
+}

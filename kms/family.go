@@ -1,0 +1,244 @@
+package kms
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+	"uuid"
+
+	"chancery/admin"
+	"chancery/audit"
+	"chancery/internal/refusal"
+	"chancery/kms/blob"
+	"chancery/kms/tenant"
+)
+
+// Family is the part of a key's policy that lets programs create tenant keys below it.
+type Family struct {
+	Names    Patterns `json:"names"`
+	Creators Patterns `json:"creators"` // requesters, who also rotate, configure, disable and destroy
+	// Only keeps the requesters that match a pattern to some of the names. One that matches several must satisfy them all.
+	Only    map[string]Patterns `json:"only,omitzero"`
+	MaxKeys int                 `json:"max_keys,omitzero"` // that are not destroyed; 0: defaultMaxKeys
+}
+
+const (
+	defaultMaxKeys = 10_000
+	largestFamily  = 100_000
+)
+
+// nameShape has the characters of Vault's key names and of AWS's aliases, without the colon, which separates the parts of an ARN.
+var nameShape = regexp.MustCompile(`^\w[\w./-]{0,249}$`)
+
+func checkName(name string) error {
+	if _, err := uuid.Parse(name); err == nil || !nameShape.MatchString(name) || strings.HasPrefix(name, "aws/") {
+		return Refuse(refusal.Invalid,
+			"%q cannot be a key's name: use up to 250 letters, digits and _ . / -; not a UUID, and not aws/…", refusal.Clip(name))
+	}
+	return nil
+}
+
+func (f *Family) check() error {
+	switch {
+	case f == nil:
+		return nil
+	case len(f.Names) == 0 || len(f.Creators) == 0:
+		return errors.New(`a family needs names and creators; write ["*"] for all names, or ["nobody"] for no creator`)
+	case f.MaxKeys < 0 || f.MaxKeys > largestFamily:
+		return fmt.Errorf("max_keys of a family must be 1 to %d", largestFamily)
+	}
+	all := slices.Clone(f.Names)
+	for requester, names := range f.Only {
+		if len(names) == 0 {
+			return fmt.Errorf("only must list at least one name for %q", refusal.Clip(requester))
+		}
+		all = append(all, names...)
+	}
+	for _, pattern := range all {
+		if pattern != "*" && !nameShape.MatchString(strings.TrimSuffix(pattern, "*")) {
+			return fmt.Errorf("%q matches no key's name; a * can only come at the end", refusal.Clip(pattern))
+		}
+	}
+	return nil
+}
+
+// Limit returns how many keys the family may have.
+func (f *Family) Limit() int { return cmp.Or(f.MaxKeys, defaultMaxKeys) }
+
+// reaches reports whether [Family.Only] leaves a name to a requester.
+func (f *Family) reaches(requester, name string) bool {
+	for pattern, names := range f.Only {
+		if (Patterns{pattern}).matchRequester(requester) && !names.Match(name) {
+			return false
+		}
+	}
+	return true
+}
+
+// reachesKey reports whether [Family.Only] leaves a key to a requester. A key without any name is its creator's.
+func (f *Family) reachesKey(requester string, t *tenant.Key) bool {
+	switch {
+	case len(t.Names) > 0:
+		return slices.ContainsFunc(t.Names, func(name string) bool { return f.reaches(requester, name) })
+	case t.Former != "":
+		return f.reaches(requester, t.Former)
+	}
+	return t.Creator == requester || f.reaches(requester, "")
+}
+
+// tenantKey returns a tenant key under the versions and the policy of its family's key.
+func (k *Key) tenantKey(t tenant.Key) *Key {
+	below := *k
+	below.Name = t.Name()
+	below.ID = t.ID
+	below.Tenant = &t
+	below.family = k
+	return &below
+}
+
+// governing returns the key whose roles and policy apply.
+func (k *Key) governing() *Key { return cmp.Or(k.family, k) }
+
+// Reference returns what finds exactly this key again, even if its name is given to another meanwhile.
+func (k *Key) Reference() string {
+	if k.Tenant != nil {
+		return k.ID.String()
+	}
+	return k.Name
+}
+
+// Names returns all names of the key. A tenant key may have none.
+func (k *Key) Names() []string {
+	if k.Tenant != nil {
+		return k.Tenant.Names
+	}
+	return slices.Concat([]string{k.Name}, k.Policy.Aliases)
+}
+
+// TenantState returns the state of a tenant key.
+func (k *Key) TenantState() tenant.State { return k.Tenant.State(k.now()) }
+
+// tenantKey returns the key of a record, or nil if the principal may not see it.
+func (c *catalogue) tenantKey(p admin.Principal, t tenant.Key) *Key {
+	family := c.keys[blob.IDOf(t.Family)]
+	if family == nil || family.Purpose != audit.PurposeSealing || !family.visibleTo(p) {
+		return nil
+	}
+	if f := family.Policy.Family; f != nil && !f.reachesKey(p.Requester(), &t) {
+		return nil
+	}
+	return family.tenantKey(t)
+}
+
+// found turns the result of reading a record into that of looking for a key.
+func (c *catalogue) found(p admin.Principal, t tenant.Key, err error) (*Key, error) {
+	if errors.Is(err, audit.ErrNotFound) {
+		return nil, errNoKey
+	}
+	if err != nil {
+		return nil, err
+	}
+	if k := c.tenantKey(p, t); k != nil {
+		return k, nil
+	}
+	return nil, errNoKey
+}
+
+// officersKey finds a key of the cluster by its name or an alias. These come before the names that programs choose.
+func (c *catalogue) officersKey(name string) *Key {
+	return cmp.Or(c.keys[blob.IDOf(name)], c.aliases[name])
+}
+
+// Keys lists the tenant keys that a principal may use or read, by name: those of one family, or for "" of all.
+func (ts Tenants) Keys(ctx context.Context, p admin.Principal, family string) ([]*Key, error) {
+	c, err := ts.service.catalogue(ctx)
+	if err != nil {
+		return nil, err
+	}
+	var keys []*Key
+	for _, above := range c.keys {
+		if above.Purpose != audit.PurposeSealing || family != "" && above.Name != family || !above.visibleTo(p) {
+			continue
+		}
+		records, err := ts.service.cfg.Storage.TenantKeys(ctx, above.Name)
+		if err != nil {
+			return nil, err
+		}
+		for _, t := range records {
+			if k := c.tenantKey(p, t); k != nil {
+				keys = append(keys, k)
+			}
+		}
+	}
+	slices.SortFunc(keys, byName)
+	return keys, nil
+}
+
+func byName(a, b *Key) int { return strings.Compare(a.Name, b.Name) }
+
+// WithOfficersKeys lists what [Service.Keys] does, and the tenant keys that are not destroyed.
+func (ts Tenants) WithOfficersKeys(ctx context.Context, p admin.Principal) ([]*Key, error) {
+	keys, err := ts.service.Keys(ctx, p)
+	if err != nil {
+		return nil, err
+	}
+	below, err := ts.Keys(ctx, p, "")
+	if err != nil {
+		return nil, err
+	}
+	below = slices.DeleteFunc(below, func(k *Key) bool { return k.TenantState() == tenant.Destroyed })
+	return slices.SortedFunc(slices.Values(append(keys, below...)), byName), nil
+}
+
+func errNoFamily(family string) error {
+	return Refuse(refusal.Denied, "the policy of key %s has no family, so its tenant keys are stopped", family)
+}
+
+// checkTenantState refuses the use of a version of a tenant key that is stopped. Other keys pass.
+func (k *Key) checkTenantState(version int) error {
+	if k.Tenant == nil {
+		return nil
+	}
+	if k.Policy.Family == nil {
+		return errNoFamily(k.family.Name)
+	}
+	switch k.TenantState() {
+	case tenant.Destroyed:
+		return Refuse(refusal.WrongState, "key %s was destroyed", k.Name)
+	case tenant.Doomed:
+		return Refuse(refusal.WrongState, "key %s waits for its destruction; until %s, chancery encryption tenant enable %s brings it back",
+			k.Name, k.Tenant.DestroyAt.Format("2006-01-02"), k.ID)
+	case tenant.Disabled:
+		return Refuse(refusal.KeyDisabled, "key %s is disabled; chancery encryption tenant enable %[1]s lets it work again", k.Name)
+	}
+	if version < k.Tenant.Oldest {
+		return Refuse(refusal.WrongState, "version %d of key %s is retired by its min_decryption_version", version, k.Name)
+	}
+	return nil
+}
+
+// checkEncrypts refuses a tenant key that is not for this message. Other keys pass.
+func (k *Key) checkEncrypts(b blob.Binding) error {
+	switch {
+	case k.Tenant == nil:
+		return nil
+	case k.Tenant.MACOnly:
+		return Refuse(refusal.WrongUsage, "key %s is for HMACs, and does not encrypt", k.Name)
+	case k.Tenant.NeedsContext && len(b.Context) == 0:
+		return Refuse(refusal.Invalid, "key %s was created as derived, so each use needs a context", k.Name)
+	}
+	return nil
+}
+
+// checkOfficersKey refuses a tenant key where only a key of the cluster will do.
+func (k *Key) checkOfficersKey() error {
+	if k.Tenant != nil {
+		return Refuse(refusal.WrongUsage, "%s is a tenant key; this needs a key that the officers generated, such as %s",
+			k.Name, k.family.Name)
+	}
+	return nil
+}

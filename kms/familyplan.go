@@ -1,0 +1,88 @@
+package kms
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"chancery/admin"
+	"chancery/audit"
+	"chancery/internal/refusal"
+	"chancery/kms/tenant"
+)
+
+// requesters returns all patterns of requesters in the policy.
+func (p Policy) requesters() []string {
+	all := slices.Concat(p.Sealers, p.Openers)
+	if p.Family == nil {
+		return all
+	}
+	return slices.Concat(all, p.Family.Creators, slices.Sorted(maps.Keys(p.Family.Only)))
+}
+
+// checkNames refuses a family or an alias that could not work.
+func (ts Tenants) checkNames(ctx context.Context, now, then *Key) error {
+	if then.Policy.Family == nil && then.Policy.Aliases == nil {
+		return nil
+	}
+	if then.Policy.Family != nil && len(now.versions) > 0 && now.Purpose != audit.PurposeSealing {
+		return fmt.Errorf("key %s has the purpose %s; a family needs an encryption key", now.Name, now.Purpose)
+	}
+	for _, alias := range then.Policy.Aliases {
+		other, err := keyNamed(ctx, ts.service, admin.Principal{Kind: admin.ByAdminToken}, alias)
+		if err != nil && !refusal.Is(err, refusal.NoSuchItem) {
+			return err
+		}
+		if other != nil && !slices.Contains(now.Policy.Aliases, alias) {
+			return fmt.Errorf("the alias %s is a name of key %s already", alias, other.Reference())
+		}
+	}
+	if ts.service.cfg.OlderNodes == nil {
+		return nil
+	}
+	older, err := ts.service.cfg.OlderNodes(ctx)
+	if err != nil {
+		return err
+	}
+	if older > 0 {
+		return errors.New("nodes of an earlier version are running, which would stop a key with a family or aliases; upgrade them first")
+	}
+	return nil
+}
+
+// affected says what a change of policy means for the tenant keys of a family.
+func (ts Tenants) affected(ctx context.Context, now, then *Key) (warnings []string, err error) {
+	was, f := now.Policy.Family, then.Policy.Family
+	if f != nil && (was == nil || !slices.Equal(was.Creators, f.Creators) || !slices.Equal(was.Names, f.Names)) {
+		warnings = append(warnings, fmt.Sprintf("without a vote, %s could create up to %d keys named %s, and destroy them after %d days",
+			strings.Join(f.Creators, ", "), f.Limit(), strings.Join(f.Names, ", "), then.Policy.Wait()))
+	}
+	records, err := ts.service.cfg.Storage.TenantKeys(ctx, now.Name)
+	if err != nil {
+		return nil, err
+	}
+	records = slices.DeleteFunc(records, func(t tenant.Key) bool { return t.State(ts.service.cfg.Now()) != tenant.Enabled })
+	switch {
+	case len(records) == 0:
+	case was != nil && f == nil:
+		warnings = append(warnings, fmt.Sprintf("the tenant keys of %s would stop: %d", now.Name, len(records)))
+	case was == nil && f != nil:
+		warnings = append(warnings, fmt.Sprintf("the tenant keys of %s would work again: %d", now.Name, len(records)))
+	case was != nil:
+		for _, requester := range slices.Sorted(maps.Keys(f.Only)) {
+			lost := 0
+			for _, t := range records {
+				if was.reachesKey(requester, &t) && !f.reachesKey(requester, &t) {
+					lost++
+				}
+			}
+			if lost > 0 {
+				warnings = append(warnings, fmt.Sprintf("tenant keys that %s could no longer use: %d", requester, lost))
+			}
+		}
+	}
+	return warnings, nil
+}

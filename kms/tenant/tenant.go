@@ -1,0 +1,176 @@
+// Package tenant is the record of a tenant key: a key that a program created in a family that the officers approved.
+//
+// A record holds no secret. The HSM derives each message's key from the family's key, the tenant key's ID and its version, and a
+// ciphertext names all three. So losing a record loses no data, and destroying a tenant key erases no key material: it is the
+// record that makes the server refuse. Records are therefore never deleted.
+package tenant
+
+import (
+	"context"
+	"encoding/json/v2"
+	"slices"
+	"strings"
+	"time"
+
+	"chancery/audit"
+	"chancery/kms/blob"
+)
+
+// Key is a tenant key. Its JSON is in the database, the decision journal, manifests and exports, so members keep their names.
+type Key struct {
+	ID       blob.KeyID `json:"id"`
+	Family   string     `json:"family"`
+	Revision uint64     `json:"revision"` // from 1; each change adds one
+	Creator  string     `json:"creator"`  // as the ledger names requesters
+	Names    []string   `json:"names"`
+	// Former is a name under which the key made ciphertexts, and which it has given up. Under it the key still decrypts.
+	Former  string `json:"former_name,omitzero"`
+	MACOnly bool   `json:"mac_only,omitzero"` // it does not encrypt
+
+	Versions []Version `json:"versions"`                // version 1 first
+	Oldest   int       `json:"oldest_version,omitzero"` // earlier ones are retired
+
+	Disabled  bool      `json:"disabled,omitzero"`
+	Held      bool      `json:"held,omitzero"`       // disabled by a crypto officer, so no program enables it
+	DestroyAt time.Time `json:"destroy_at,omitzero"` // until then it is disabled, and can be enabled
+
+	Settings
+}
+
+// Version is a version of a tenant key.
+type Version struct {
+	Created int64 `json:"created"` // seconds since 1970
+	// Family is the version of the family's key from which its HMACs are derived. Ciphertexts name their own.
+	Family int `json:"family_version"`
+}
+
+// Settings are what programs set and read back.
+type Settings struct {
+	Description string            `json:"description,omitzero"`
+	Tags        map[string]string `json:"tags,omitempty"`
+	RotateAfter int64             `json:"rotate_after,omitzero"` // seconds; 0: only on request
+	// These three are Vault's.
+	NeedsContext    bool `json:"derived,omitzero"`
+	DeletionAllowed bool `json:"deletion_allowed,omitzero"`
+	OldestSealing   int  `json:"min_encryption_version,omitzero"`
+}
+
+// State says whether a key works.
+type State string
+
+// The states.
+const (
+	Enabled   State = "enabled"
+	Disabled  State = "disabled"
+	Doomed    State = "pending-destruction"
+	Destroyed State = "destroyed"
+)
+
+// State returns the key's own state at a time. That of its family can stop it too.
+func (k Key) State(now time.Time) State {
+	switch {
+	case k.DestroyAt.IsZero() && k.Disabled:
+		return Disabled
+	case k.DestroyAt.IsZero():
+		return Enabled
+	case now.Before(k.DestroyAt):
+		return Doomed
+	}
+	return Destroyed
+}
+
+// Name returns what people call the key: its first name, or else its ID.
+func (k Key) Name() string {
+	if len(k.Names) == 0 {
+		return k.ID.String()
+	}
+	return k.Names[0]
+}
+
+// GiveUp makes one of the key's names its former one.
+func (k *Key) GiveUp(name string) {
+	k.Names = slices.DeleteFunc(slices.Clone(k.Names), func(other string) bool { return other == name })
+	k.Former = name
+}
+
+// Latest returns the number of the version that encrypts.
+func (k Key) Latest() int { return len(k.Versions) }
+
+// Created returns when a version was created.
+func (k Key) Created(version int) time.Time { return time.Unix(k.Versions[version-1].Created, 0).UTC() }
+
+// Sound reports whether a record that comes from a file can be used.
+func (k Key) Sound() bool {
+	return k.ID.OfTenant() && k.Family != "" && k.Revision > 0 && len(k.Versions) > 0
+}
+
+// Put stores a revision of a key with its entry. Errors: audit.ErrConflict unless the previous revision is the stored one;
+// audit.ErrExists if a key that is not destroyed has one of its names; audit.ErrConflict if the family is full.
+type Put struct {
+	Key   Key
+	At    time.Time
+	Limit int `json:"-"` // on the keys of the family that are not destroyed; 0: none
+}
+
+// Projection implements [audit.Projection].
+func (Put) Projection() {}
+
+// Event is what an entry says has happened.
+type Event string
+
+// The events.
+const (
+	Created   Event = "created"
+	Rotated   Event = "rotated"
+	Changed   Event = "changed"
+	Renamed   Event = "renamed"
+	Stopped   Event = "disabled"
+	Started   Event = "enabled"
+	Scheduled Event = "destruction-scheduled"
+	Cancelled Event = "destruction-cancelled"
+	Recovered Event = "recovered" // from a ciphertext
+	Restored  Event = "restored"  // from a manifest
+)
+
+// Digest is what an entry says of the records that commit with it.
+func Digest(puts []Put) [32]byte {
+	var text []byte
+	for _, p := range puts {
+		one, _ := json.Marshal(p.Key, json.Deterministic(true)) // it was read from JSON
+		text = append(text, one...)
+	}
+	return audit.Digest("tenant-keys", text)
+}
+
+// Entry returns the entry for one or more records, with their projections. It names the last of them.
+func Entry(event Event, requester, reason string, puts ...Put) (audit.Entry, []audit.Projection) {
+	k := puts[len(puts)-1].Key
+	var f audit.Fields
+	f.Text(audit.TagKeyName, k.Family)
+	f.Text(audit.TagTenantKey, strings.Join(slices.Concat([]string{k.ID.String()}, k.Names), " "))
+	f.Text(audit.TagState, string(event))
+	f.Text(audit.TagRequester, requester)
+	f.Text(audit.TagReason, reason)
+	f.Hash(audit.TagSubject, Digest(puts))
+	if !k.DestroyAt.IsZero() {
+		f.Uint64(audit.TagExpires, uint64(k.DestroyAt.Unix()))
+	}
+	var rows []audit.Projection
+	for _, p := range puts {
+		rows = append(rows, p)
+	}
+	return audit.Event(audit.OpTenantKey, f), rows
+}
+
+// NoteName begins the line of a use's note that has the ID of its tenant key.
+const NoteName = "tenant-key"
+
+// Reader reads records. It keeps none, so a change holds on all nodes at once.
+type Reader interface {
+	// TenantKey finds a key. Errors: audit.ErrNotFound.
+	TenantKey(ctx context.Context, id blob.KeyID) (Key, error)
+	// TenantKeyNamed finds the key that has a name. Errors: audit.ErrNotFound.
+	TenantKeyNamed(ctx context.Context, name string) (Key, error)
+	// TenantKeys lists the keys of a family, or for "" of all, by ID.
+	TenantKeys(ctx context.Context, family string) ([]Key, error)
+}

@@ -1,0 +1,249 @@
+package kms_test
+
+import (
+	"crypto/sha256"
+	"fmt"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"chancery/admin"
+	"chancery/admin/policy"
+	"chancery/audit/activity"
+	"chancery/internal/refusal"
+	"chancery/kms"
+	"chancery/kms/blob"
+	"chancery/kms/tenant"
+	"chancery/test/kit/kmstest"
+)
+
+const (
+	familyPolicy = `{"vendor_backup": true, "openers": ["machine:*"], "wait_days": 7, "aliases": ["t-all"], %s
+		"family": {"names": ["t-*"], "creators": ["machine:maker", "machine:shop"], "only": {"machine:shop": ["t-shop-*"]}, "max_keys": 3}}`
+	week = 7 * 24 * time.Hour
+)
+
+func program(name, key string) kms.Caller {
+	roles := []admin.Assignment{{Role: admin.Sealer, Key: key}, {Role: admin.Opener, Key: key}}
+	return kms.Caller{Principal: admin.Principal{Kind: admin.ByMachine, Name: name, Assignments: roles}}
+}
+
+var (
+	maker, confined, user = program("maker", "customers"), program("shop", "customers"), program("user", "customers")
+
+	cryptoOfficer = kms.Caller{
+		Principal: admin.Principal{Kind: admin.ByOfficer, Name: "ada", Assignments: []admin.Assignment{{Role: admin.CryptoOfficer}}},
+	}
+)
+
+type family struct {
+	*kmstest.Fixture
+	t *testing.T
+}
+
+func newFamily(t *testing.T) family {
+	t.Parallel()
+	f := family{kmstest.New(t, kmstest.SealingKey("customers"), kmstest.SealingKey("customers.v2"), kmstest.SealingKey("t-officers")), t}
+	f.SetPolicies(kmstest.Policy("customers", fmt.Sprintf(familyPolicy, "")))
+	return f
+}
+
+// is fails unless an error is the refusal with a code; "": unless there is none.
+func (f family) is(code refusal.Code, err error) {
+	f.t.Helper()
+	if code == "" && err != nil || code != "" && !refusal.Is(err, code) {
+		f.t.Fatalf("got %v, want the refusal %q", err, code)
+	}
+}
+
+func errOf[T any](_ T, err error) error { return err }
+
+func (f family) create(c kms.Caller, name string) *kms.Key {
+	f.t.Helper()
+	k, err := f.Tenants.Create(f.t.Context(), c, kms.NewTenant{Name: name})
+	f.is("", err)
+	return k
+}
+
+func (f family) seal(c kms.Caller, key string) []byte {
+	f.t.Helper()
+	r, err := f.Seal(f.t.Context(), c, key, []byte("hi"), blob.Binding{})
+	f.is("", err)
+	return r.Ciphertext
+}
+
+func (f family) open(c kms.Caller, key string, sealed []byte) error {
+	r, err := f.Open(f.t.Context(), c, kms.Sealed{Key: key, Blob: sealed})
+	if err == nil && string(r.Plaintext) != "hi" {
+		return fmt.Errorf("it opens as %q", r.Plaintext)
+	}
+	return err
+}
+
+func TestAFamilyBoundsWhoCreatesWhat(t *testing.T) {
+	f, ctx := newFamily(t), t.Context()
+	for _, row := range []struct {
+		who  kms.Caller
+		name string
+		code refusal.Code
+	}{
+		{user, "t-1", refusal.Denied}, {program("maker", "other"), "t-1", refusal.Denied}, {cryptoOfficer, "t-1", refusal.Denied},
+		{maker, "other", refusal.Denied}, {confined, "t-1", refusal.Denied}, {maker, "t-a:b", refusal.Invalid},
+		{maker, "t-officers", refusal.NameTaken}, {maker, "t-all", refusal.NameTaken},
+		{maker, "t-1", ""}, {maker, "t-1", refusal.NameTaken}, {confined, "t-shop-1", ""}, {maker, "t-EU/2", ""},
+		{maker, "t-3", refusal.Denied},
+	} {
+		f.is(row.code, errOf(f.Tenants.Create(ctx, row.who, kms.NewTenant{Name: row.name})))
+	}
+	f.is(refusal.Denied, errOf(f.Tenants.Rotate(ctx, user, "t-1")))
+	f.is(refusal.Denied, errOf(f.Tenants.Rotate(ctx, maker, "customers")))
+	f.is(refusal.WrongUsage, errOf(f.DeriveKey(ctx, maker, "t-1", 0, "1")))
+}
+
+func TestAProgramThatIsKeptToSomeNamesReachesNoOtherKey(t *testing.T) {
+	f, ctx := newFamily(t), t.Context()
+	other, nameless, own := f.create(maker, "t-1"), f.create(maker, ""), f.create(confined, "")
+	for _, k := range []*kms.Key{other, nameless} {
+		sealed := f.seal(user, k.Reference())
+		f.is(refusal.Denied, f.open(confined, "", sealed))
+		f.is(refusal.Denied, f.open(confined, own.Reference(), sealed))
+		f.is(refusal.NoSuchItem, f.open(confined, k.Name, sealed))
+		f.is(refusal.NoSuchItem, f.Tenants.AddName(ctx, confined, k.Reference(), "t-shop-1"))
+		f.is(refusal.Denied, errOf(f.Reseal(ctx, confined, kms.Sealed{Blob: sealed}, own.Reference(), blob.Binding{})))
+		copy(sealed[4:], own.ID[:])
+		f.is(refusal.BadCiphertext, f.open(confined, "", sealed))
+	}
+	f.is(refusal.Denied, f.Tenants.AddName(ctx, confined, own.Reference(), "t-2"))
+	f.is(refusal.NoSuchItem, f.Tenants.MoveName(ctx, confined, "t-1", own.Reference()))
+	if keys, err := f.Tenants.Keys(ctx, confined.Principal, ""); err != nil || len(keys) != 1 {
+		t.Errorf("it lists %d keys: %v", len(keys), err)
+	}
+}
+
+func TestATenantKeyHasItsOwnVersionsStateAndActivity(t *testing.T) {
+	f, ctx := newFamily(t), t.Context()
+	f.create(maker, "t-1")
+	f.create(maker, "t-2")
+	first, beside := f.seal(user, "t-1"), f.seal(user, "t-2")
+	f.is(refusal.WrongKey, f.open(user, "t-2", first))
+	f.is(refusal.WrongKey, f.open(user, "t-all", first))
+	f.is("", errOf(f.Tenants.Rotate(ctx, maker, "t-1")))
+	second := f.seal(user, "t-1")
+	if h, _ := blob.Parse(first); h.Version != 1 || h.HSMVersion() != 2 || !strings.HasPrefix(blob.VaultText(second), "vault:v2:") {
+		t.Errorf("the first header is %+v, the second ciphertext %s", h, blob.VaultText(second))
+	}
+	f.is("", f.open(user, "t-1", first))
+	f.is("", errOf(f.Tenants.Configure(ctx, maker, "t-1", func(_ *tenant.Settings, oldest *int) { *oldest = 2 })))
+	f.is(refusal.WrongState, f.open(user, "t-1", first))
+
+	f.is("", errOf(f.Tenants.Disable(ctx, cryptoOfficer, "t-1", "misused")))
+	f.is(refusal.KeyDisabled, f.open(user, "t-1", second))
+	f.is(refusal.Denied, errOf(f.Tenants.Enable(ctx, maker, "t-1", "", true)))
+	f.is(refusal.Denied, f.Tenants.RemoveName(ctx, maker, "t-1"))
+	f.is("", f.open(user, "t-2", beside))
+	f.is("", errOf(f.Tenants.Enable(ctx, cryptoOfficer, "t-1", "", true)))
+	f.is("", f.open(user, "", second))
+
+	shown, err := f.Tenants.Show(ctx, cryptoOfficer.Principal, "t-1", activity.Period{To: activity.DayOf(time.Now()) + 1})
+	f.is("", err)
+	if len(shown.Uses) != 2 || shown.Uses[0].Action != "decrypt" || shown.Uses[0].Count != 2 || shown.Uses[1].Count != 2 {
+		t.Errorf("its uses are %+v", shown.Uses)
+	}
+	history, err := f.History(ctx, blob.Find(second)[0], 0)
+	if err != nil || len(history.Events) != 2 {
+		t.Errorf("the trace of a ciphertext has %d events: %v", len(history.Events), err)
+	}
+
+	without := policy.Change{Kind: kms.PolicyKind, Name: "customers", Document: []byte(kmstest.OpenPolicy)}
+	if warnings, _ := f.Warnings(ctx, cryptoOfficer.Principal, without); !strings.Contains(fmt.Sprint(warnings), "would stop: 2") {
+		t.Errorf("the officers read %q", warnings)
+	}
+	f.SetPolicies(kmstest.Policy("customers", kmstest.OpenPolicy))
+	f.is(refusal.Denied, f.open(confined, "t-2", beside))
+}
+
+func TestDestructionWaitsAndThenIsFinal(t *testing.T) {
+	f, ctx := newFamily(t), t.Context()
+	k := f.create(maker, "t-1")
+	sealed := f.seal(user, "t-1")
+	destroy := func() { f.is("", errOf(f.Tenants.Destroy(ctx, maker, "t-1", kms.Destruction{}))) }
+	destroy()
+	f.is(refusal.WrongState, f.open(user, "t-1", sealed))
+	f.is(refusal.NameTaken, errOf(f.Tenants.Create(ctx, maker, kms.NewTenant{Name: "t-1"})))
+	f.Ahead = week - time.Minute
+	f.is("", errOf(f.Tenants.Enable(ctx, cryptoOfficer, "t-1", "", true)))
+	f.is("", f.open(user, "t-1", sealed))
+
+	destroy()
+	f.Ahead += week + time.Minute
+	f.is(refusal.WrongState, errOf(f.Tenants.Enable(ctx, cryptoOfficer, k.Reference(), "", true)))
+	f.is(refusal.WrongState, errOf(f.Tenants.Recover(ctx, cryptoOfficer, kms.LostTenant{Family: "customers", Ciphertext: sealed})))
+	f.create(maker, "t-1")
+	f.is(refusal.WrongKey, f.open(user, "t-1", sealed))
+	f.is(refusal.WrongState, f.open(user, "", sealed))
+
+	f.Ahead = 0 // the clock had jumped: nothing is lost, although the name is taken
+	f.is("", errOf(f.Tenants.Enable(ctx, cryptoOfficer, k.Reference(), "", true)))
+	f.is("", f.open(user, "t-1", sealed))
+}
+
+func TestAKeyWithoutARecordComesBackFromACiphertext(t *testing.T) {
+	f, ctx := newFamily(t), t.Context()
+	f.create(maker, "t-1")
+	sealed := f.seal(user, "t-1")
+	f.is("", errOf(f.Tenants.Rotate(ctx, maker, "t-1")))
+	newer := f.seal(user, "t-1")
+	kmstest.Exec(t, f.Fixture, "DELETE FROM tenant_name", "DELETE FROM tenant_key")
+	f.is(refusal.Denied, f.open(user, "", sealed))
+	f.create(maker, "t-1") // as its program does at its next start
+	meanwhile := f.seal(user, "t-1")
+
+	lost := kms.LostTenant{Family: "customers", Name: "t-1", Ciphertext: sealed[:blob.HeaderSize]}
+	f.is(refusal.Denied, errOf(f.Tenants.Recover(ctx, maker, lost)))
+	f.is("", errOf(f.Tenants.Recover(ctx, cryptoOfficer, lost)))
+	for _, one := range [][]byte{sealed, newer, meanwhile} {
+		f.is("", f.open(user, "t-1", one))
+	}
+}
+
+func TestConcurrentRotationsAreAllKeptAndAPeriodRotatesOnce(t *testing.T) {
+	f, ctx := newFamily(t), t.Context()
+	_, err := f.Tenants.Create(ctx, maker, kms.NewTenant{Name: "t-1", Settings: tenant.Settings{RotateAfter: int64(week / time.Second)}})
+	f.is("", err)
+	together := func(do func() error) {
+		var all sync.WaitGroup
+		for range 8 {
+			all.Go(func() {
+				if err := do(); err != nil {
+					t.Error(err)
+				}
+			})
+		}
+		all.Wait()
+	}
+	together(func() error { return errOf(f.Tenants.Rotate(ctx, maker, "t-1")) })
+	f.Ahead = week + time.Minute
+	together(func() error { return errOf(f.Seal(ctx, user, "t-1", nil, blob.Binding{})) })
+	if h, _ := blob.Parse(f.seal(user, "t-1")); h.Version != 10 {
+		t.Errorf("version %d encrypts", h.Version)
+	}
+}
+
+func TestEachVersionOfEachKeyHasItsOwnHMAC(t *testing.T) {
+	f, ctx := newFamily(t), t.Context()
+	f.create(maker, "t-1")
+	f.create(maker, "t-2")
+	f.is("", errOf(f.Tenants.Rotate(ctx, maker, "t-1")))
+	seen := map[string]bool{}
+	for _, in := range []kms.MAC{{Key: "customers", Version: 1}, {Key: "customers"}, {Key: "t-1", Version: 1}, {Key: "t-1"}, {Key: "t-2"}} {
+		in.Hash = sha256.New
+		mac, _, err := f.MACs.Generate(ctx, user, in)
+		f.is("", err)
+		valid, err := f.MACs.Verify(ctx, user, in, mac)
+		if err != nil || !valid || seen[string(mac)] {
+			t.Errorf("%s, version %d: valid %v, repeated %v, %v", in.Key, in.Version, valid, seen[string(mac)], err)
+		}
+		seen[string(mac)] = true
+	}
+}

@@ -1,0 +1,158 @@
+package kms
+
+import (
+	"context"
+	"slices"
+	"strings"
+	"time"
+
+	"chancery/admin"
+	"chancery/audit/activity"
+	"chancery/internal/refusal"
+	"chancery/kms/tenant"
+)
+
+// TenantDescription is a tenant key as the API and the console show it.
+type TenantDescription struct {
+	ID          string            `json:"id"`
+	Name        string            `json:"name"` // its first, or its former one, or its ID
+	Names       []string          `json:"names"`
+	Family      string            `json:"family"`
+	State       tenant.State      `json:"state"`
+	Stopped     bool              `json:"family_stopped,omitzero"` // its family's key is disabled, or has no family any more
+	Held        bool              `json:"held,omitzero"`
+	MACOnly     bool              `json:"hmac_only,omitzero"`
+	Creator     string            `json:"creator"`
+	Description string            `json:"description,omitzero"`
+	Tags        map[string]string `json:"tags,omitempty"`
+	Versions    []time.Time       `json:"versions"` // when each was created, from version 1
+	Oldest      int               `json:"oldest_version"`
+	RotateAfter int64             `json:"rotate_after,omitzero"` // seconds
+	DestroyAt   time.Time         `json:"destroy_at,omitzero"`
+	Uses        []activity.Use    `json:"uses,omitempty"` // lists omit them
+}
+
+func (k *Key) shownName() string {
+	if len(k.Tenant.Names) == 0 && k.Tenant.Former != "" {
+		return k.Tenant.Former
+	}
+	return k.Name
+}
+
+func (k *Key) describeTenant() TenantDescription {
+	t := k.Tenant
+	d := TenantDescription{
+		ID: t.ID.String(), Name: k.shownName(), Names: append([]string{}, t.Names...), Family: t.Family, State: k.TenantState(),
+		Stopped: !k.family.Enabled() || k.Policy.Family == nil, Held: t.Held, MACOnly: t.MACOnly, Creator: t.Creator,
+		Description: t.Description, Tags: t.Tags, Oldest: max(1, t.Oldest), RotateAfter: t.RotateAfter, DestroyAt: t.DestroyAt,
+	}
+	for i := range t.Versions {
+		d.Versions = append(d.Versions, t.Created(i+1))
+	}
+	return d
+}
+
+// TenantQuery selects a page of tenant keys.
+type TenantQuery struct {
+	Family string // "": all
+	Text   string // part of a name or of the ID
+	After  string // the ID of the last key of the previous page
+	Limit  int
+}
+
+// List describes the tenant keys that a principal may use or read, by name, and reports whether there are more.
+func (ts Tenants) List(ctx context.Context, p admin.Principal, q TenantQuery) (page []TenantDescription, more bool, err error) {
+	keys, err := ts.Keys(ctx, p, q.Family)
+	if err != nil {
+		return nil, false, err
+	}
+	slices.SortStableFunc(keys, func(a, b *Key) int { return strings.Compare(a.shownName(), b.shownName()) })
+	keys = keys[1+slices.IndexFunc(keys, func(k *Key) bool { return k.Reference() == q.After }):]
+	for _, k := range keys {
+		if !strings.Contains(strings.Join(slices.Concat(k.Names(), []string{k.Tenant.Former, k.Reference()}), " "), q.Text) {
+			continue
+		}
+		if len(page) == q.Limit {
+			return page, true, nil
+		}
+		page = append(page, k.describeTenant())
+	}
+	return page, false, nil
+}
+
+// Show describes one tenant key with the requests to use it in a period. It needs the permission to read its family's key.
+func (ts Tenants) Show(ctx context.Context, p admin.Principal, key string, period activity.Period) (TenantDescription, error) {
+	k, err := ts.service.Key(ctx, p, key)
+	if err != nil && !refusal.Is(err, refusal.NoSuchItem) {
+		return TenantDescription{}, err
+	}
+	if k == nil || k.Tenant == nil || !k.Allows(p, admin.ReadKeys) {
+		return TenantDescription{}, Refuse(refusal.NoSuchItem,
+			"there is no such tenant key that you may read; name a deleted key by its ID, which chancery encryption tenant list shows")
+	}
+	d := k.describeTenant()
+	if d.Uses, err = ts.service.cfg.Storage.TenantActivity(ctx, k.ID, period); err != nil {
+		return TenantDescription{}, err
+	}
+	for i, u := range d.Uses {
+		d.Uses[i].Action = activity.Word(u.Action)
+	}
+	return d, nil
+}
+
+// TenantAct is something that people do to a tenant key.
+type TenantAct string
+
+// The acts.
+const (
+	CreateAct  TenantAct = "create"
+	RotateAct  TenantAct = "rotate"
+	DestroyAct TenantAct = "destroy"
+	DisableAct TenantAct = "disable"
+	EnableAct  TenantAct = "enable"
+	RecoverAct TenantAct = "recover"
+)
+
+// Permission returns what the API and the console ask for. The family's policy must also list those who need only the role encrypt.
+func (a TenantAct) Permission() admin.Permission {
+	if a == CreateAct || a == RotateAct || a == DestroyAct {
+		return admin.SealData
+	}
+	return admin.ManageKeys
+}
+
+// TenantRequest has the parameters of an act.
+type TenantRequest struct {
+	Key        string `json:"key"`                 // a name; or an ID, if the key exists
+	Family     string `json:"family,omitzero"`     // to create or recover
+	MACOnly    bool   `json:"hmac_only,omitzero"`  // to create
+	Ciphertext []byte `json:"ciphertext,omitzero"` // to recover
+	Reason     string `json:"reason,omitzero"`
+}
+
+// Do does an act, and describes the key afterwards.
+func (ts Tenants) Do(ctx context.Context, c Caller, act TenantAct, in TenantRequest) (TenantDescription, error) {
+	k, err := ts.act(ctx, c, act, in)
+	if err != nil {
+		return TenantDescription{}, err
+	}
+	return k.describeTenant(), nil
+}
+
+func (ts Tenants) act(ctx context.Context, c Caller, act TenantAct, in TenantRequest) (*Key, error) {
+	switch act {
+	case CreateAct:
+		return ts.Create(ctx, c, NewTenant{Family: in.Family, Name: in.Key, MACOnly: in.MACOnly})
+	case RotateAct:
+		return ts.Rotate(ctx, c, in.Key)
+	case DestroyAct:
+		return ts.Destroy(ctx, c, in.Key, Destruction{Reason: in.Reason})
+	case DisableAct:
+		return ts.Disable(ctx, c, in.Key, in.Reason)
+	case EnableAct:
+		return ts.Enable(ctx, c, in.Key, in.Reason, true)
+	case RecoverAct:
+		return ts.Recover(ctx, c, LostTenant{Family: in.Family, Name: in.Key, Ciphertext: in.Ciphertext, Reason: in.Reason})
+	}
+	return nil, Refuse(refusal.Invalid, "there is no such act")
+}
