@@ -134,7 +134,7 @@ func everyClient(s *site.KMS) map[string]func() error {
 		_, err := s.API(client, token, method, path, body, nil)
 		return err
 	}
-	app := s.Machine("app", "sealer", "opener", "signer")
+	app := s.Machine("app", "sealer", "opener", "signer", "enroller")
 	account, challenges := s.AcmeClient(), site.NewResponder(s.T, s.Challenge)
 	status := ocspRequest(must1(s.Issue(client, token, "status.example.lab")))
 	session := s.SignedInCookie()
@@ -174,7 +174,8 @@ func everyClient(s *site.KMS) map[string]func() error {
 			_, err := app.Send("transit/encrypt/orders", members{"batch_input": []members{{"plaintext": "aGk="}, {"plaintext": ""}}})
 			return err
 		},
-		"XKS": func() error { return xksEncrypt(app) },
+		"logins and PKI mounts": func() error { return signAfterLogin(app) },
+		"XKS":                   func() error { return xksEncrypt(app) },
 		"console": func() (err error) {
 			for _, page := range []string{"", "certificates", "keys/orders", "ledger"} {
 				err = errors.Join(err, exchange(withoutRedirects, "GET", site.ConsoleURL(s.Site)+page, nil,
@@ -212,6 +213,19 @@ func ocspRequest(c site.Issued) []byte {
 		return must1(x509.ParseCertificate(block.Bytes))
 	}
 	return must1(ocsp.CreateRequest(first(c.Certificate), first(c.Chain), nil))
+}
+
+func signAfterLogin(app site.KMSClient) error {
+	login, err := app.Send("auth/approle/login", members{"role_id": "app", "secret_id": app.Token})
+	if err != nil {
+		return err
+	}
+	app.Token = login.Auth.Token
+	if _, err := app.Send("pki/sign/default", members{"csr": must1(site.NewCSR("pod.example.lab"))}); err != nil {
+		return err
+	}
+	_, err = app.Send("auth/token/renew-self", members{})
+	return err
 }
 
 func xksEncrypt(app site.KMSClient) error {
