@@ -1,7 +1,6 @@
 package dbstore
 
 import (
-	"cmp"
 	"context"
 	"database/sql"
 	"encoding/json/v2"
@@ -106,7 +105,9 @@ func (w *adminWriter) replayRotation(p admin.ReplayRotation) error {
 		return err
 	}
 	p.To.Adopted = timeOrNever(adopted)
-	p.To.TokenLife = cmp.Or(p.To.TokenLife, time.Duration(life)*time.Second)
+	if p.To.TokenLife == 0 {
+		p.To.TokenLife = time.Duration(life) * time.Second
+	}
 	p.To.EndAccountAt(time.Unix(max(expires, ends), 0), p.Retire.At)
 	return w.replaceCredentials(p.Retire, p.To)
 }
