@@ -11,6 +11,7 @@ import (
 	"net/http"
 	"os"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/go-jose/go-jose/v4"
@@ -127,10 +128,11 @@ type Issuer struct {
 	client   *http.Client
 	loopback bool
 
+	failure atomic.Pointer[error] // of the last fetch; nil: it succeeded
+
 	turn           *semaphore.Weighted // guards the rest; waiting for it ends with the context
 	keys           []jose.JSONWebKey
 	fetched, tried time.Time
-	failure        error // of the last fetch
 }
 
 // NewIssuer asks nobody yet. client makes an HTTP client for some roots (nil: the usual ones), and may itself be nil.
@@ -166,16 +168,31 @@ func (i *Issuer) currentKeys(ctx context.Context, now time.Time, missed bool) ([
 	defer i.turn.Release(1)
 	if (missed || now.Sub(i.fetched).Abs() > freshFor) && now.Sub(i.tried).Abs() > fetchPause {
 		i.tried = now
-		var keys []jose.JSONWebKey
-		if keys, i.failure = i.fetch(context.WithoutCancel(ctx)); i.failure == nil { // others depend on the result
+		keys, err := i.fetch(context.WithoutCancel(ctx)) // others depend on the result
+		if err != nil {
+			i.failure.Store(&err)
+		} else {
+			i.failure.Store(nil)
 			i.keys = keys
 			i.fetched = now
 		}
 	}
-	if i.failure != nil && now.Sub(i.fetched).Abs() > staleFor {
-		return nil, fmt.Errorf("%w: %w", ErrAway, i.failure)
+	if failure := i.failure.Load(); failure != nil && now.Sub(i.fetched).Abs() > staleFor {
+		return nil, fmt.Errorf("%w: %w", ErrAway, *failure)
 	}
 	return i.keys, nil
+}
+
+// Failure returns why the last fetch failed, or nil. It does not wait, and starts a fetch if one is due.
+func (i *Issuer) Failure(ctx context.Context, now time.Time) error {
+	if len(i.trust.Keys) > 0 {
+		return nil
+	}
+	go func() { _, _ = i.currentKeys(context.WithoutCancel(ctx), now, false) }() // the next call reports the result
+	if failure := i.failure.Load(); failure != nil {
+		return *failure
+	}
+	return nil
 }
 
 // fetch takes keys only from where the trust or the issuer's metadata says (OpenID Connect Discovery 1.0 §4), whatever a token names.

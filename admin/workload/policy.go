@@ -300,6 +300,26 @@ func (s *Service) Logins(ctx context.Context) ([]*Login, error) {
 	return all, nil
 }
 
+// Failures returns why logins refuse every program on this node, by their names. It asks issuers for keys that are due, so that a
+// mistake shows before the first program comes, and a cure without one.
+func (s *Service) Failures(ctx context.Context) (map[string]error, error) {
+	all, err := s.Logins(ctx)
+	if err != nil {
+		return nil, err
+	}
+	failures := map[string]error{}
+	for _, l := range all {
+		why := l.broken
+		if why == nil && l.issuer != nil {
+			why = l.issuer.Failure(ctx, s.cfg.Now())
+		}
+		if why != nil {
+			failures[l.Name] = why
+		}
+	}
+	return failures, nil
+}
+
 // EndedBy lists the roles whose tokens do not work under other logins.
 func (l *Login) EndedBy(others []*Login) []string {
 	return slices.DeleteFunc(slices.Sorted(maps.Keys(l.Roles)), func(name string) bool {

@@ -6,6 +6,7 @@ import (
 	"chancery/cmd/internal/cli/acme"
 	"chancery/cmd/internal/cli/approve"
 	"chancery/cmd/internal/cli/audit"
+	"chancery/cmd/internal/cli/auth"
 	"chancery/cmd/internal/cli/bootstrap"
 	"chancery/cmd/internal/cli/ca"
 	"chancery/cmd/internal/cli/ceremony"
@@ -33,7 +34,7 @@ var Groups = []cmdline.Group{
 	{Title: "Start here", Names: "dev login status connect"},
 	{Title: "Keys, encryption and signing", Names: "key encrypt decrypt reencrypt encryption sign verify"},
 	{Title: "Certificates", Names: "cert ca profile acme bootstrap"},
-	{Title: "Approvals and access", Names: "approve policy apply people service-account logins whoami context logout"},
+	{Title: "Approvals and access", Names: "approve policy apply people service-account auth logins whoami context logout"},
 	{Title: "Running a server", Names: "init serve config doctor hsm ceremony audit notices export"},
 	{Title: "For other programs", Names: "agent agent-relay kms-plugin"},
 }
@@ -50,7 +51,7 @@ func AddCommands(root *cobra.Command) {
 	root.AddCommand(local.Commands()...)
 	root.AddCommand(client.LoginCommands()...)
 	root.AddCommand(
-		officer.Command(), logins.Command(), machine.Command(), approve.Command(),
+		officer.Command(), logins.Command(), auth.Command(), machine.Command(), approve.Command(),
 		hsmGroup, key.Command(), cert.Command(), connect.Command(), acme.Command(),
 		profile.Command(), profile.ApplyCommand(), ceremony.Command(), ca.Command(), bootstrap.Command(),
 		status.Command(), notices.Command(), auditGroup,

@@ -35,6 +35,7 @@ import (
 	"chancery/web/console/officers"
 	"chancery/web/console/overview"
 	"chancery/web/console/policies"
+	"chancery/web/console/programs"
 	sealingpages "chancery/web/console/sealing"
 	"chancery/web/console/settings"
 	"chancery/web/console/signin"
@@ -150,6 +151,7 @@ func (s *server) consoleFaces(f *services, views certificates.SavedViews) []cons
 		&connect.Pages{Planner: s.connections, Keys: s.hsm.Keys, Request: f.board.Show, Drafts: drafts},
 		&use.Pages{Signer: s.files, Cipher: s.sealer, Keys: s.hsm.Keys},
 		&settings.Pages{Service: s.service(), Health: s.health.Report, Targets: s.cfg.NoticeSummaries()},
+		&programs.Pages{Workloads: f.workloads, Mounts: f.mounts.Mounts},
 		&logins.Pages{Logins: f.logins, Refused: s.ledger.Refused},
 		&account.Pages{Board: f.board, Enrolments: f.enrolments, Drafts: drafts},
 	}

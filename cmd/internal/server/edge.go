@@ -16,6 +16,7 @@ import (
 	"chancery/web/repository"
 	acmerest "chancery/web/rest/acme"
 	"chancery/web/rest/approvals"
+	"chancery/web/rest/auth"
 	"chancery/web/rest/backups"
 	"chancery/web/rest/cas"
 	"chancery/web/rest/certificates"
@@ -95,6 +96,7 @@ func (s *server) newEdge(ctx context.Context, f *services, pages http.Handler) (
 		&connect.Face{Service: s.connections, Site: s.shell(f.landing).Site(), Request: f.board.Show},
 		&officers.Face{Board: f.board, Enrolments: f.enrolments},
 		&machines.Face{Inventory: s.authority.Inventory, Machines: f.machines, Rotations: f.machines, Workloads: f.workloads},
+		&auth.Face{Workloads: f.workloads, Mounts: f.mounts.Mounts},
 		&logins.Face{Logins: f.logins},
 		&settings.Face{TestNotice: s.outbound.notices.Try, Settings: s.service().Settings, Status: s.health.status},
 		&repository.Face{Registry: s.authority.Registry, Publisher: s.authority.Publisher, Responder: f.ocsp, Keyless: s.keyless},

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"chancery/admin"
+	"chancery/admin/workload"
 	"chancery/cmd/internal/config"
 	"chancery/internal/api"
 	"chancery/internal/ops/health"
@@ -13,14 +14,14 @@ import (
 	"chancery/web/problem"
 )
 
-func newHealth(s *server, own *ownCert, machines *admin.Machines) healthViews {
+func newHealth(s *server, own *ownCert, machines *admin.Machines, workloads *workload.Service) healthViews {
 	parts := &health.Parts{
 		Node: s.cfg.NodeID, Started: s.started, Ledger: s.ledger, Sweeper: s.sweeper, HSM: s.hsm, Authority: s.authority,
 		Policies: s.policies, Sealer: s.sealer, Copies: s.outbound.copies, Keyless: s.keyless,
 		Rows: s.db.CA(), Entries: s.db, Jobs: s.db, Machines: machines, Orders: s.db.ACME().ACMESearchOrders,
 		Disks: disksOf(s.cfg), BackupDir: s.cfg.HSM.BackupDir, UnwrittenBackup: &s.unwrittenBackup,
 		HTTPS: own.state, Needs: s.successors.Needs, Clock: s.clock.doubts,
-		ACMENames: acmeNames(s), Endpoints: s.outbound.watcher,
+		ACMENames: acmeNames(s), Endpoints: s.outbound.watcher, Logins: workloads.Failures,
 	}
 	if !s.dev { // whose machine often has no time service
 		parts.Synchronized = synchronized

@@ -248,7 +248,7 @@ func (s *server) newServices(ctx context.Context, l listeners, page landing.Page
 		s.log.Warn("requests for successors are not prepared yet", "err", err)
 	}
 	s.outbound.watcher = newEndpointWatcher(s)
-	s.health = newHealth(s, own, s.machines(board))
+	s.health = newHealth(s, own, s.machines(board), workloads)
 	records := hierarchy.Records{Head: s.ledger.Head, Search: s.db.Searched(), Leaves: s.db.Leaves, Window: s.db.ACME().ACMEWindow}
 	return &services{
 		ocsp:    responder.New(responder.Config{CA: s.authority, Keys: s.hsm, Ledger: s.ledger, Storage: s.db.CA(), Log: s.log}),

@@ -84,6 +84,7 @@ type Stored struct {
 	LeftOut         map[string]string // keys that no backup can hold, and why
 	Machines        []admin.Machine   // not revoked, and not expired for longer than the horizon
 	Ownerless       map[string]bool   // IDs of those whose owner may no longer give their roles
+	Logins          map[string]error  // of programs: those that fail, by name
 	Retried         []jobs.Job        // CRL uploads and notices that keep failing
 }
 
@@ -103,6 +104,7 @@ type Issuer struct {
 type Route struct {
 	Profile     string
 	Provisioner string // "": the profile itself
+	Mount       string // a role of a PKI mount, in words, in place of a provisioner
 	Issuer      string
 	Validity    time.Duration
 	Requests    bool  // it certifies CSRs

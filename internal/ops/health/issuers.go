@@ -21,6 +21,9 @@ var (
 )
 
 func (r Route) name() string {
+	if r.Mount != "" {
+		return r.Mount
+	}
 	if r.Provisioner != "" {
 		return "provisioner " + r.Provisioner
 	}
@@ -31,7 +34,7 @@ func (r Route) name() string {
 // as smime under an issuer for TLS. Nor is the default provisioner, which cannot be removed, once its profile excludes ACME and no
 // client is left to renew.
 func (r Route) setUp() bool {
-	return (r.Provisioner != "" || r.Requests) && (r.Err == nil || !r.Shipped || r.InUse)
+	return (r.Provisioner+r.Mount != "" || r.Requests) && (r.Err == nil || !r.Shipped || r.InUse)
 }
 
 // chainOf returns an issuer and the local ones above it.
@@ -93,7 +96,7 @@ func (j *judge) issuance() {
 			continue
 		}
 		o := j.issuerObstacle(r.Issuer)
-		if o == nil || o.offline && r.Provisioner == "" { // people can wait for officers, ACME clients cannot
+		if o == nil || o.offline && r.Provisioner+r.Mount == "" { // people can wait for officers, programs cannot
 			continue
 		}
 		works[name] = false
@@ -113,6 +116,7 @@ func (j *judge) issuance() {
 			})
 		}
 	}
+	j.logins()
 	working := 0
 	for _, ok := range works {
 		if ok {
@@ -224,7 +228,7 @@ func (j *judge) subordinateEnds() {
 
 // routeObstacle returns why the keys of the cluster get no certificates of a profile, or nil. issuer may be "".
 func (j *judge) routeObstacle(profile, issuer string) *obstacle {
-	at := slices.IndexFunc(j.Routes, func(r Route) bool { return r.Profile == profile && r.Provisioner == "" })
+	at := slices.IndexFunc(j.Routes, func(r Route) bool { return r.Profile == profile && r.Provisioner+r.Mount == "" })
 	if at < 0 {
 		return nil // the database has not been read yet
 	}

@@ -48,6 +48,7 @@ type Parts struct {
 	Entries  audit.FindStorage
 	Jobs     jobs.Storage
 	Machines *admin.Machines
+	Logins   func(ctx context.Context) (map[string]error, error) // see [workload.Service.Failures]
 	Orders   func(ctx context.Context, f acme.OrderFilter, after acme.Cursor, limit int) ([]acme.Order, error)
 
 	Disks        []Disk
@@ -200,6 +201,9 @@ func (p *Parts) readRoutes(ctx context.Context, s *Stored) error {
 		if byName[d.Name] == nil {
 			s.Routes = append(s.Routes, Route{Profile: d.Name, Requests: true, Err: ca.CheckProfile(d.Name, d.JSON)})
 		}
+	}
+	if err := p.readPrograms(ctx, s, set, byName); err != nil {
+		return err
 	}
 	provisioners := set.Kind(acts.ProvisionerPolicy)
 	_, defined := set.Find(acts.ProvisionerPolicy, acme.DefaultProvisioner)

@@ -12,6 +12,7 @@ import (
 	"chancery/hsmstore"
 	"chancery/internal/ops/keylife"
 	"chancery/internal/ops/notices"
+	"chancery/test/fake/fakeprograms"
 	"chancery/test/fake/fakesealing"
 	"chancery/web/console"
 	"chancery/web/console/account"
@@ -32,6 +33,7 @@ import (
 	"chancery/web/console/officers"
 	"chancery/web/console/overview"
 	"chancery/web/console/policies"
+	"chancery/web/console/programs"
 	"chancery/web/console/sealing"
 	"chancery/web/console/settings"
 	"chancery/web/console/signin"
@@ -157,6 +159,7 @@ func (f *Fixture) Faces(b Backend, open *kit.Sessions) []console.Face {
 			{Name: "ops", To: "hooks.corp.example", Events: notices.Events[1:5]},
 			{Name: "pay", Mail: true, To: "pay@corp.example", Names: []string{"pay.corp.example"}},
 		}},
+		&programs.Pages{Workloads: fakeprograms.Programs{}, Mounts: fakeprograms.Programs{}.Mounts},
 		&loginpages.Pages{Logins: f.Logins, Refused: b.Refused},
 		&account.Pages{Board: b.Board, Enrolments: b.Enrolments, Drafts: drafts},
 	}

@@ -15,6 +15,7 @@ import (
 	"chancery/internal/api"
 	"chancery/signing/examine"
 	"chancery/test/fake/fakelogins"
+	"chancery/test/fake/fakeprograms"
 	"chancery/test/fake/fakesealing"
 	"chancery/web"
 	"chancery/web/kms/gateway"
@@ -22,6 +23,7 @@ import (
 	"chancery/web/repository"
 	acmerest "chancery/web/rest/acme"
 	"chancery/web/rest/approvals"
+	"chancery/web/rest/auth"
 	"chancery/web/rest/backups"
 	"chancery/web/rest/cas"
 	"chancery/web/rest/certificates"
@@ -187,6 +189,7 @@ func (p Parts) NewServer() (*web.Server, error) {
 		&approvals.Face{Board: p.Approvals, Key: fakesealing.AnyKey},
 		&connect.Face{Service: fakesealing.Planner{}, Request: fakesealing.Connection},
 		&officers.Face{Board: p.Approvals, Enrolments: p.Officers},
+		&auth.Face{Workloads: fakeprograms.Programs{}, Mounts: fakeprograms.Programs{}.Mounts},
 		&logins.Face{Logins: terminals},
 		&machines.Face{
 			Inventory: role[machines.Inventory](p.CA), Machines: p.Machines, Rotations: role[machines.Rotations](p.Machines),

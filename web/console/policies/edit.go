@@ -150,6 +150,7 @@ func (pg *Pages) showEditor(w http.ResponseWriter, r *kit.Request, status int, d
 	}
 	object := parseObject(d.Text)
 	d.Known, d.Fields, d.AsForm = len(found) > 0, newFields(v, d.Kind, object, existing), d.AsForm && object != nil
+	d.AsForm = d.AsForm && len(d.Fields) > 0
 	if slices.Contains(existing[encryptionKeys], d.Name) { // padding is for RSA keys
 		d.Fields = slices.DeleteFunc(d.Fields, func(f field) bool { return f.Path == "pkcs1" && f.Value == "" })
 	}

@@ -11,8 +11,10 @@ import (
 	"strconv"
 	"strings"
 
+	"chancery/admin/workload"
 	"chancery/ca"
 	"chancery/ca/csr"
+	"chancery/enrol"
 	"chancery/internal/jsondoc"
 	"chancery/internal/refusal"
 	"chancery/internal/yamlfile"
@@ -119,6 +121,9 @@ var forms = map[string][]member{
 		{"closed", flag, ""},
 	},
 	ca.ServerPolicy: {{"issuer", oneLine, "issuing"}},
+	// These are mostly roles, of any number and name, and are edited as text.
+	workload.PolicyKind: {},
+	enrol.PolicyKind:    {},
 }
 
 // Name is the member's name in the form. Each tick box has its option after it.

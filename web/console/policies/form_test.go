@@ -41,6 +41,9 @@ func FuzzUntouchedFormChangesNothing(f *testing.F) {
 // Every field sets a member that the policy's own reader knows, with a value that it accepts.
 func TestFormsMatchTheirPolicies(t *testing.T) {
 	for kind, members := range forms {
+		if len(members) == 0 {
+			continue
+		}
 		fields := url.Values{}
 		for _, m := range members {
 			fields.Set(m.Name(), strings.Fields(m.Values + " 5")[0])

@@ -9,8 +9,10 @@ import (
 	"chancery/acme"
 	"chancery/admin"
 	"chancery/admin/policy"
+	"chancery/admin/workload"
 	"chancery/ca"
 	"chancery/ca/certprofile"
+	"chancery/enrol"
 	"chancery/kms"
 	"chancery/signing"
 	"chancery/web/console/kit"
@@ -129,6 +131,8 @@ func homeOf(v *kit.View, kind, name string) home {
 			h.Crumbs = append(h.Crumbs, kit.ActionLink{Text: name, To: urls.Policies.Governed(kind, name)})
 		}
 		return h
+	case workload.PolicyKind, enrol.PolicyKind:
+		return at("auth", "nav.auth", admin.ReadPolicies, urls.Auth.List())
 	case kms.StoreKind:
 		return at("sealing", "nav.sealing", admin.ReadKeys, urls.Sealing.List())
 	case ca.IssuerPolicy, ca.ServerPolicy:

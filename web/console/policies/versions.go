@@ -11,7 +11,9 @@ import (
 	"chancery/acme"
 	"chancery/admin"
 	"chancery/admin/policy"
+	"chancery/admin/workload"
 	"chancery/ca"
+	"chancery/enrol"
 	"chancery/kms"
 	"chancery/signing"
 	"chancery/web/console/kit"
@@ -21,8 +23,8 @@ import (
 // provisionerPolicy is the kind of policy that says what ACME clients get.
 const provisionerPolicy = "provisioner"
 
-// policyKinds are the kinds, each with what a new one begins with. All but a profile govern something that may be in use, and
-// so begin empty.
+// policyKinds are the kinds, each with what a new one begins with. Those that govern something that may be in use begin
+// empty.
 var policyKinds = []struct{ kind, example string }{
 	{ca.ProfilePolicy, `{"description": "Servers that speak TLS", "keys": ["P-256"], "validity": "90d", "names": {"kinds": ["dns"]}, ` +
 		`"key_usage": ["digitalSignature"], "ext_key_usage": ["serverAuth"]}`},
@@ -30,6 +32,10 @@ var policyKinds = []struct{ kind, example string }{
 	{signing.PolicyKind, `{}`},
 	{kms.PolicyKind, `{}`},
 	{kms.StoreKind, `{}`},
+	{workload.PolicyKind, `{"method": "kubernetes", "issuer": "https://cluster.example", "roles": {"web": ` +
+		`{"namespaces": ["shop"], "service_accounts": ["*"], "grants": ["enroller"], "ttl": "1h"}}}`},
+	{enrol.PolicyKind, `{"roles": {"web": {"profile": "workload", "requesters": ["login:k8s/web/*"], ` +
+		`"names": ["dns:*.{namespace}.svc"], "max_ttl": "30d"}}}`},
 	{ca.IssuerPolicy, `{}`},
 	{ca.ServerPolicy, `{}`},
 }
@@ -145,7 +151,8 @@ func (pg *Pages) policyPage(w http.ResponseWriter, r *kit.Request) error {
 		return err
 	}
 	if len(found) == 0 {
-		if kind == ca.ProfilePolicy || kind == kms.StoreKind || kind == provisionerPolicy && name != acme.DefaultProvisioner {
+		standsAlone := []string{ca.ProfilePolicy, kms.StoreKind, workload.PolicyKind, enrol.PolicyKind}
+		if slices.Contains(standsAlone, kind) || kind == provisionerPolicy && name != acme.DefaultProvisioner {
 			return kit.ErrNotFound // these exist only through their policy
 		}
 		found = []policy.Document{implied(kind, name)}

@@ -31,6 +31,7 @@ var (
 	Endpoints    endpointsURLs
 	Account      accountURLs
 	Logins       loginsURLs
+	Auth         authURLs
 )
 
 // All is how templates reach them: {{url.Keys.Show .Name}}.
@@ -58,6 +59,7 @@ type All struct {
 	Endpoints    endpointsURLs
 	Account      accountURLs
 	Logins       loginsURLs
+	Auth         authURLs
 }
 
 type overviewURLs struct{}

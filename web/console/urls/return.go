@@ -93,6 +93,7 @@ var returnPages = []returnPage{
 	page("withdraw:*", "officers/enrolments/*/withdraw", IsID),
 	page("cli", "cli"),
 	page("logins", "logins"),
+	page("auth", "auth"),
 	page("machines", "machines"),
 	page("new-machine", "machines/new"),
 	page("revoke-machine:*", "machines/*/revoke", IsID),

@@ -1,0 +1,142 @@
+// Package auth is chancery auth: how programs log in, and why they were refused.
+package auth
+
+import (
+	"cmp"
+	"encoding/json/v2"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"chancery/admin"
+	"chancery/admin/workload"
+	"chancery/cmd/internal/cli/client"
+	"chancery/cmd/internal/cli/command"
+	"chancery/internal/api"
+	"chancery/internal/exit"
+	"chancery/internal/plaintext"
+)
+
+// Command returns chancery auth.
+func Command() *cobra.Command {
+	c := &cobra.Command{Use: "auth", Short: "Log a program in; see logins, PKI mounts and why programs were refused"}
+	c.AddCommand(listCommand(), refusalsCommand(), revokeCommand(), tokenCommand())
+	return c
+}
+
+// row writes the cells of a table, which may have come from anyone.
+func row(w io.Writer, cells ...string) {
+	for i, cell := range cells {
+		cells[i] = cmp.Or(plaintext.Visible(cell), "-")
+	}
+	fmt.Fprintln(w, strings.Join(cells, "\t"))
+}
+
+func policyOf(kind, name string, builtIn bool) string {
+	if builtIn {
+		return "built in"
+	}
+	return kind + " " + name
+}
+
+func listCommand() *cobra.Command {
+	var v client.View
+	c := &cobra.Command{
+		Use: "list", Short: "List the logins of programs and the mounts of Vault's API", Args: command.NoArgs,
+		Example: "  chancery auth list",
+	}
+	c.RunE = func(c *cobra.Command, _ []string) error {
+		var all api.Auth
+		return v.Show(c, "/api/v1/auth", &all, func(w io.Writer) {
+			row(w, "PATH", "TYPE", "POLICY", "ROLES", "ISSUER")
+			for _, l := range all.Logins {
+				row(w, "auth/"+l.Path, string(l.Method), policyOf("login", l.Name, l.BuiltIn), strings.Join(l.Roles, ", "), l.Issuer)
+			}
+			for _, m := range all.Mounts {
+				if m.Intermediate {
+					m.Roles = append(m.Roles, "(intermediate)")
+				}
+				row(w, m.Path, m.Type, policyOf("mount", m.Name, m.BuiltIn), strings.Join(m.Roles, ", "), m.Issuer)
+			}
+		})
+	}
+	v.Flags(c)
+	return command.Needs(c, admin.ReadPolicies)
+}
+
+func refusalsCommand() *cobra.Command {
+	var v client.View
+	c := &cobra.Command{
+		Use: "refusals [ID]", Short: "Say why logins, tokens and requests to PKI mounts were refused", Args: cobra.MaximumNArgs(1),
+		Long:    "Lists the newest refusals. With an ID, which is also in the error that the program got, it shows one with its cause.",
+		Example: "  chancery auth refusals\n  chancery auth refusals a5ff3ebc-793d-4e93-aa3d-58f3b4c9509f",
+	}
+	c.RunE = func(c *cobra.Command, args []string) error {
+		if len(args) == 1 {
+			return showRefusal(c, &v, args[0])
+		}
+		var list api.RefusalList
+		return v.Show(c, "/api/v1/auth/refusals", &list, func(w io.Writer) {
+			row(w, "TIME", "ID", "PATH", "REQUESTER", "ANSWER")
+			for _, r := range list.Refusals {
+				row(w, r.At.Format(time.RFC3339), r.ID, r.Path, r.Requester, r.Told)
+			}
+		})
+	}
+	v.Flags(c)
+	return command.Needs(c, admin.ReadMachines)
+}
+
+func showRefusal(c *cobra.Command, v *client.View, id string) error {
+	var list api.RefusalList
+	if err := v.API.Get(c.Context(), "/api/v1/auth/refusals", &list); err != nil {
+		return err
+	}
+	at := slices.IndexFunc(list.Refusals, func(r workload.Refusal) bool { return strings.EqualFold(r.ID, strings.Trim(id, " ()")) })
+	if at < 0 {
+		return fmt.Errorf("there is no refusal %s among the newest %d", plaintext.Visible(id), workload.KeptRefusals)
+	}
+	r := list.Refusals[at]
+	raw, err := json.Marshal(r)
+	if err != nil {
+		return err
+	}
+	return v.Print(c, raw, &r, func(w io.Writer) {
+		row(w, "time", r.At.Format(time.RFC3339))
+		row(w, "path", r.Path)
+		row(w, "requester", r.Requester)
+		row(w, "address", r.Address)
+		row(w, "answer", r.Told)
+		if r.Cause != "" {
+			row(w, "cause", r.Cause)
+		}
+	})
+}
+
+func revokeCommand() *cobra.Command {
+	var r client.Remote
+	var reason string
+	c := &cobra.Command{
+		Use: "revoke SCOPE", Short: "End the short tokens of a login, a role or one requester at once", Args: cobra.ExactArgs(1),
+		Long: "SCOPE is login:LOGIN, login:LOGIN/ROLE, machine:NAME, a whole requester name, or '*' for all short tokens.\n" +
+			"Their holders can log in again. To prevent that, change the login's policy or revoke the service account.",
+		Example: "  chancery auth revoke login:k8s/web/shop/api --reason 'token in a log file'",
+	}
+	c.RunE = func(c *cobra.Command, args []string) error {
+		if reason == "" {
+			return exit.Errorf(exit.Usage, "give --reason; it is recorded in the audit log")
+		}
+		if err := r.Post(c.Context(), "/api/v1/auth/revoke", api.RevokeTokens{Scope: args[0], Reason: reason}, &struct{}{}); err != nil {
+			return err
+		}
+		_, err := fmt.Fprintf(c.OutOrStdout(), "%s: the tokens that it had are revoked; it can log in again\n", plaintext.Visible(args[0]))
+		return err
+	}
+	r.Flags(c)
+	c.Flags().StringVar(&reason, "reason", "", "why; it is recorded in the audit log")
+	return command.Needs(c, admin.ManageMachines)
+}

@@ -1,0 +1,15 @@
+package urls
+
+type authURLs struct{}
+
+// The pages about programs that log in.
+func (authURLs) List() Path     { return join("auth") }
+func (authURLs) Refusals() Path { return join("auth", "refusals") }
+
+// Revoke is the form that ends short tokens; scope may be "".
+func (authURLs) Revoke(scope string) Path { return join("auth", "revoke").With("scope", scope) }
+
+// Certificates lists those of the requesters that begin so.
+func (authURLs) Certificates(requester string) Path {
+	return join("certificates").With("q", "requester:"+requester+"/*")
+}
