@@ -52,7 +52,8 @@ func (c *Certificate) matches(t *certsearch.Term, now time.Time) bool {
 	case certsearch.ByProfile:
 		return c.Profile == t.Text
 	case certsearch.ByAccount:
-		return slices.Contains(t.Requesters(), c.Requester)
+		prefix, open := strings.CutSuffix(t.Text, "*")
+		return open && strings.HasPrefix(c.Requester, prefix) || slices.Contains(t.Requesters(), c.Requester)
 	case certsearch.ByExpiry:
 		return !c.NotAfter.Before(t.From) && (t.Until.IsZero() || c.NotAfter.Before(t.Until))
 	case certsearch.ByKey:

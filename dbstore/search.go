@@ -10,6 +10,7 @@ import (
 	"strconv"
 	"strings"
 	"time"
+	"unicode/utf8"
 
 	"chancery/audit"
 	"chancery/ca"
@@ -422,6 +423,10 @@ func (s *InventoryReader) term(ctx context.Context, t *certsearch.Term, now int6
 		}
 		both("issuer = ?", spki)
 	case certsearch.ByAccount: // usually only one form of a requester is in use
+		if prefix, open := strings.CutSuffix(t.Text, "*"); open {
+			both("substr(requester, 1, ?) = ?", utf8.RuneCountInString(prefix), prefix)
+			break
+		}
 		var args []any
 		for _, r := range t.Requesters() {
 			var done int64

@@ -284,6 +284,9 @@ func (c *CSR) Rename(names []san.Name, p *Profile) error {
 	for _, n := range names {
 		c.Add(n)
 	}
+	if err := c.readMailboxes(p); err != nil {
+		return err
+	}
 	if p.FreeCommonName() || p.Template == "" && (!p.Takes(dn.CN) || p.Subject.CommonName == MatchingName) {
 		return nil
 	}

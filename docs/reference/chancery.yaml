@@ -25,6 +25,8 @@ listen:
   http: 10.0.0.10:80                                # default: 0.0.0.0:80
   # The API for programs that authenticate with a client certificate. See docs/operating/access.md#service-accounts
   admin: 10.0.0.10:9443
+  # Vault's API for programs that log in with a client certificate. See docs/operating/program-logins.md#client-certificates
+  programs: 10.0.0.10:8200
   # Metrics for Prometheus. They need no authentication, so restrict who can reach this address.
   metrics: 127.0.0.1:9190
 
@@ -230,7 +232,7 @@ signing:
       claims: {repository: [example/app], ref: ["refs/tags/*"]}
       # The roles that such a job gets.
       roles: ["signer,key=release"]
-  # Loopback or link-local networks in which CI systems and outside timestamp services may be.
+  # Loopback or link-local networks in which CI systems, the issuers of logins and outside timestamp services may be.
   allow_networks: [127.0.0.0/8]
 
 # Encryption.

@@ -172,7 +172,8 @@ func TestTheLifeOfEveryThing(t *testing.T) {
 	t.Parallel()
 	c := pgcluster.New(t)
 	l := &lives{past: newPast(t, c.Database(), 2)}
-	l.things = slices.Concat(l.keyThings(), l.policyThings(), l.accessThings(), []thing{l.subordinateThing(), l.loginThing(c)})
+	l.things = slices.Concat(l.keyThings(), l.policyThings(), l.accessThings(), l.programThings(),
+		[]thing{l.subordinateThing(), l.loginThing(c)})
 	l.isComplete()
 	for _, one := range l.things {
 		one.create("kept")

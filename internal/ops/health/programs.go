@@ -6,6 +6,7 @@ import (
 	"maps"
 	"slices"
 
+	"chancery/internal/ops/notices"
 	"chancery/admin/policy"
 	"chancery/ca"
 	"chancery/ca/certprofile"
@@ -13,7 +14,7 @@ import (
 )
 
 // LoginFails is about a login of programs.
-var LoginFails = &Kind{Name: "login-fails", Job: Certificates}
+var LoginFails = &Kind{Name: "login-fails", Job: Certificates, Event: notices.IssuanceStopped}
 
 // readPrograms reads the logins, and adds a route for each role of a mount.
 func (p *Parts) readPrograms(ctx context.Context, s *Stored, set *policy.Set, profiles map[string]*certprofile.Profile) (err error) {

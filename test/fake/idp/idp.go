@@ -193,3 +193,13 @@ func Signature(key *ecdsa.PrivateKey, input string) string {
 	s.FillBytes(out[32:])
 	return B64(out)
 }
+
+// Pod returns the claims of a Kubernetes service account's token (kubernetes.io, "Managing Service Accounts"), for [Issuer.Claims].
+func Pod(audience, namespace, account string) map[string]any {
+	return map[string]any{
+		"aud": []string{"vault://" + namespace, audience}, "sub": "system:serviceaccount:" + namespace + ":" + account,
+		"kubernetes.io": map[string]any{
+			"namespace": namespace, "serviceaccount": map[string]any{"name": account}, "pod": map[string]any{"name": account + "-1"},
+		},
+	}
+}

@@ -67,6 +67,7 @@ func New(t testing.TB, builds ...workload.Build) *Fixture {
 		running.Wait()
 		check(t, db.Close())
 	})
+	check(t, ledger.Genesis(t.Context(), audit.Genesis{Random: [32]byte{1}, Dev: true, Domain: "ca.example", Acts: []string{"x"}}))
 	f := &Fixture{Accounts: Accounts{}, policies: policy.NewSet()}
 	start := time.Now()
 	f.Config = workload.Config{

@@ -102,6 +102,8 @@ func placeOf(f health.Finding) urls.Path {
 		return urls.Members.List()
 	case health.LedgerAlarm, health.LedgerClosed:
 		return urls.Ledger.List()
+	case health.LoginFails:
+		return urls.Auth.List()
 	case health.RouteBroken:
 		return urls.Policies.Profiles()
 	case health.EndpointBroken:

@@ -11,5 +11,5 @@ func (authURLs) Revoke(scope string) Path { return join("auth", "revoke").With("
 
 // Certificates lists those of the requesters that begin so.
 func (authURLs) Certificates(requester string) Path {
-	return join("certificates").With("q", "requester:"+requester+"/*")
+	return join("certificates").With("q", "acct:"+requester+"/*")
 }

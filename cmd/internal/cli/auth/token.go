@@ -108,7 +108,7 @@ func proofOf(to *connection.Target, role, jwtFile string, stdin io.Reader) (p pr
 	if err != nil {
 		return p, err
 	}
-	return proof{Role: role, JWT: strings.TrimSpace(string(textfile.Decode(jwt)))}, nil
+	return proof{Role: role, JWT: strings.TrimSpace(string(textfile.Text(jwt)))}, nil
 }
 
 func logIn(ctx context.Context, to *connection.Target, path string, p proof) (answer loginAnswer, err error) {

@@ -1,0 +1,306 @@
+package workload_test
+
+import (
+	"crypto/x509"
+	"encoding/pem"
+	"errors"
+	"fmt"
+	"maps"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"chancery/admin"
+	"chancery/admin/oidc"
+	"chancery/admin/workload"
+	"chancery/test/fake/idp"
+	"chancery/test/kit/logintest"
+)
+
+// cluster is a login of Kubernetes, with the pod api of the namespace shop.
+type cluster struct {
+	*logintest.Fixture
+	t      *testing.T
+	issuer *idp.Issuer
+}
+
+const webRole = `"web": {"namespaces": ["shop", "team-*"], "service_accounts": ["api"], "grants": ["enroller", "encrypt,key=orders"],
+	"ttl": "1h", "max_ttl": "3h"}`
+
+func newCluster(t *testing.T) *cluster {
+	c := &cluster{Fixture: logintest.New(t), t: t, issuer: idp.New(t)}
+	c.issuer.Claims = idp.Pod(audience, "shop", "api")
+	c.setRoles(webRole)
+	return c
+}
+
+func (c *cluster) setRoles(roles string) {
+	c.SetLogins(map[string]string{"k8s": fmt.Sprintf(`{"method": "kubernetes", "issuer": %q, "roles": {%s}}`, c.issuer.URL, roles)})
+}
+
+func (c *cluster) logIn() (*workload.Token, error) {
+	return c.LogIn(c.t.Context(), "k8s", workload.Proof{Role: "web", JWT: c.issuer.Token()})
+}
+
+func (c *cluster) expect(what string, token *workload.Token, works bool) {
+	c.t.Helper()
+	otherNode := must(workload.New(c.Config))
+	_, err := otherNode.Authenticate(c.t.Context(), token.Text)
+	if _, denied := errors.AsType[*workload.Denial](err); err != nil && !denied || denied == works {
+		c.t.Errorf("%s: %v", what, err)
+	}
+}
+
+func TestPodLogsIn(t *testing.T) {
+	c := newCluster(t)
+	who := must(c.Principal(t.Context(), must(c.logIn()).Text))
+	if who.Requester() != "login:k8s/web/shop/api" || !strings.Contains(string(who.Evidence().Record()), "workload pod=api-1\n") {
+		t.Errorf("%+v", who)
+	}
+	for _, p := range admin.Permissions() {
+		if who.May(p, admin.Resource{Key: "orders"}) != (p == admin.EnrolCertificates || p == admin.SealData) {
+			t.Errorf("a pod and %s", p)
+		}
+	}
+}
+
+func TestLoginsThatAreRefused(t *testing.T) {
+	c := newCluster(t)
+	for _, one := range []struct {
+		claims      map[string]any
+		told, cause string
+	}{
+		{idp.Pod(audience, "blog", "api"), "namespace blog", `"team-*"`},
+		{idp.Pod(audience, "shop2", "api"), "namespace shop2", `"shop"`},
+		{idp.Pod(audience, "shop", "other"), "service account other", `"api"`},
+		{idp.Pod(audience, "team-*", "api"), "not the token of a Kubernetes", ""},
+		{idp.Pod(audience, "team-a/api", "api"), "not the token of a Kubernetes", ""},
+		{idp.Pod("https://registry.example", "shop", "api"), "aud is", audience},
+		{map[string]any{"aud": nil}, "aud is []", audience},
+		{map[string]any{"sub": "system:serviceaccount:blog:api"}, "not the token of a Kubernetes", ""},
+		{map[string]any{"iss": "https://other.example"}, "iss is", c.issuer.URL},
+		{map[string]any{"iss": "kubernetes/serviceaccount"}, "serviceAccountRef", ""},
+		{map[string]any{"exp": nil}, "never expires", ""},
+		{map[string]any{"exp": time.Now().Unix() - 60}, "expired", ""},
+		{map[string]any{"nbf": time.Now().Unix() + 3600}, "not valid yet", ""},
+	} {
+		c.issuer.Claims = idp.Pod(audience, "shop", "api")
+		maps.Copy(c.issuer.Claims, one.claims)
+		token, err := c.logIn()
+		denied, ok := errors.AsType[*workload.Denial](err)
+		if !ok || token != nil || !strings.Contains(denied.Told, one.told) || !strings.Contains(denied.Cause, one.cause) {
+			t.Errorf("%v: %+v %v", one.claims, denied, err)
+		} else if one.cause != "" && strings.Contains(denied.Told, one.cause) {
+			t.Errorf("a stranger is told what is expected: %s", denied.Told)
+		}
+	}
+}
+
+func TestSourcesOfKeys(t *testing.T) {
+	c := newCluster(t)
+	public := pem.EncodeToMemory(&pem.Block{Type: "PUBLIC KEY", Bytes: must(x509.MarshalPKIXPublicKey(c.issuer.Key.Public()))})
+	bearer, pin := filepath.Join(t.TempDir(), "token"), filepath.Join(t.TempDir(), "pin")
+	if err := errors.Join(os.WriteFile(bearer, []byte(c.issuer.Token()), 0o600), os.WriteFile(pin, []byte("123456"), 0o600)); err != nil {
+		t.Fatal(err)
+	}
+	for members, want := range map[string]error{
+		fmt.Sprintf(`"keys": [%q]`, "\ufeff"+strings.ReplaceAll(string(public), "\n", "\r\n")): nil,
+		fmt.Sprintf(`"keys_url": "%s/keys", "bearer_file": %q`, c.issuer.URL, bearer):          nil,
+		fmt.Sprintf(`"keys_url": "%s/keys", "bearer_file": %q`, c.issuer.URL, pin):             oidc.ErrAway,
+		fmt.Sprintf(`"keys_url": "%s/none"`, c.issuer.URL):                                     oidc.ErrAway,
+	} {
+		c.SetLogins(map[string]string{
+			"k8s": fmt.Sprintf(`{"method": "kubernetes", "issuer": %q, %s, "roles": {%s}}`, c.issuer.URL, members, webRole),
+		})
+		if _, err := c.logIn(); !errors.Is(err, want) {
+			t.Errorf("%s: %v", members, err)
+		}
+		if failures := must(c.Failures(t.Context())); (failures["k8s"] != nil) != (want != nil) {
+			t.Errorf("%s: health has %v", members, failures)
+		}
+	}
+}
+
+func TestIssuerReplacesItsKey(t *testing.T) {
+	c := newCluster(t)
+	old := c.issuer.Token()
+	must(c.logIn())
+	c.issuer.Key = c.issuer.Other
+	c.Ahead = 11 * time.Second
+	must(c.logIn())
+	if _, err := c.LogIn(t.Context(), "k8s", workload.Proof{Role: "web", JWT: old}); err == nil {
+		t.Error("the key that was withdrawn still works")
+	}
+	c.issuer.Close()
+	c.Ahead = 30 * time.Minute
+	must(c.logIn())
+}
+
+func TestEveryByteOfATokenCounts(t *testing.T) {
+	c := newCluster(t)
+	token := must(c.logIn())
+	for i := range len(token.Text) {
+		bad := []byte(token.Text)
+		bad[i] ^= 1
+		if who, err := c.Principal(t.Context(), string(bad)); err == nil {
+			t.Fatalf("ATTACK WORKED: byte %d changed: %+v", i, who)
+		}
+	}
+}
+
+func TestRenewal(t *testing.T) {
+	c := newCluster(t)
+	idle, token := must(c.logIn()), must(c.logIn())
+	for _, minutes := range []time.Duration{50, 100, 150} {
+		c.Ahead = minutes * time.Minute
+		renewed := must(c.Renew(t.Context(), must(c.Authenticate(t.Context(), token.Text)), 48*time.Hour, nil))
+		if got, want := renewed.Expires.Sub(token.Created), min(c.Ahead+time.Hour, 3*time.Hour); got != want || renewed.Text != token.Text {
+			t.Errorf("after %d minutes it lasts %s, not %s", minutes, got, want)
+		}
+	}
+	c.expect("without a renewal", idle, false)
+	c.expect("renewed", token, true)
+	c.Ahead = 3 * time.Hour
+	c.expect("at max_ttl", token, false)
+}
+
+func TestChildren(t *testing.T) {
+	c := newCluster(t)
+	parent := must(c.logIn())
+	child := must(c.Child(t.Context(), parent, workload.Child{TTL: 20 * time.Hour, Roles: []string{"enroller"}, Renewable: true}))
+	if child.MaySome(admin.SealData) || !child.MaySome(admin.EnrolCertificates) || !child.Expires.Equal(parent.Expires) {
+		t.Errorf("%+v", child)
+	}
+	for _, role := range []string{"encrypt,key=orders", "encrypt", "administrator", "root"} {
+		if _, err := c.Child(t.Context(), child, workload.Child{Roles: []string{role}}); err == nil {
+			t.Errorf("ATTACK WORKED: a grandchild with %s", role)
+		}
+	}
+	grandchild, sibling := must(c.Child(t.Context(), child, workload.Child{})), must(c.Child(t.Context(), parent, workload.Child{}))
+	if grandchild.MaySome(admin.SealData) {
+		t.Error("ATTACK WORKED: a grandchild got back what its parent gave up")
+	}
+	if err := c.Revoke(t.Context(), child); err != nil {
+		t.Fatal(err)
+	}
+	c.expect("the child of a revoked token", grandchild, false)
+	c.expect("its sibling", sibling, true)
+	c.Ahead = 30 * time.Minute
+	if _, err := c.Renew(t.Context(), child, 0, nil); err == nil { // a renewal that was in progress on another node
+		c.expect("renewed after its revocation", child, false)
+	}
+	c.Ahead = time.Hour
+	c.expect("after the end of its parent", sibling, false)
+}
+
+func TestWithdrawal(t *testing.T) {
+	c := newCluster(t)
+	token := must(c.logIn())
+	c.setRoles(webRole + `, "other": {"namespaces": ["blog"], "service_accounts": ["*"]}`)
+	c.expect("after another role was added", token, true)
+	c.setRoles(strings.Replace(webRole, `"shop", `, "", 1))
+	c.expect("after its role has changed", token, false)
+	c.setRoles(webRole)
+	for scope, ends := range map[string]bool{
+		"*": true, "login:k8s": true, "login:k8s/web": true, "login:k8s/web/shop/api": true, "login:k8s/web/shop/db": false,
+		"login:cert": false,
+	} {
+		token := must(c.logIn())
+		if err := c.RevokeScope(t.Context(), admin.Principal{Kind: admin.ByAdminToken}, scope, "leaked"); err != nil {
+			t.Fatal(err)
+		}
+		c.expect(scope, token, !ends)
+	}
+	for _, scope := range []string{"", "k8s", "login:k9s", "login:k8s/wbe", "login:k8s/web/*", "login:k8s/web/shop"} {
+		if c.RevokeScope(t.Context(), admin.Principal{Kind: admin.ByAdminToken}, scope, "leaked") == nil {
+			t.Errorf("%q ends nothing, and was accepted", scope)
+		}
+	}
+}
+
+func TestTheClockJumps(t *testing.T) {
+	c := newCluster(t)
+	c.issuer.Claims["exp"] = time.Now().AddDate(2, 0, 0).Unix()
+	revoked, kept := must(c.logIn()), must(c.logIn())
+	err := c.Revoke(t.Context(), revoked)
+	c.Ahead = 365 * 24 * time.Hour
+	early := must(c.logIn())
+	if err := errors.Join(err, c.Revoke(t.Context(), must(c.logIn()))); err != nil { // which removes rows that seem old
+		t.Fatal(err)
+	}
+	c.Ahead = 0
+	c.expect("issued a year ahead", early, false)
+	c.expect("revoked before", revoked, false)
+	c.expect("issued before", kept, true)
+}
+
+func TestAppRole(t *testing.T) {
+	c := newCluster(t)
+	account := admin.Principal{Kind: admin.ByMachine, Name: "deploy", Owner: "officer:ada", Expires: time.Now().Add(10 * time.Minute),
+		Assignments: []admin.Assignment{{Role: admin.Signer}, {Role: admin.Sealer}}}
+	c.Accounts["secret"] = account
+	for _, p := range []workload.Proof{{RoleID: "deploy"}, {RoleID: "other", SecretID: "secret"}, {SecretID: "secret"}} {
+		if token, err := c.LogIn(t.Context(), "approle", p); err == nil || token != nil {
+			t.Errorf("%+v logs in", p)
+		}
+	}
+	token := must(c.LogIn(t.Context(), "approle", workload.Proof{RoleID: "deploy", SecretID: "secret\n"}))
+	if token.Requester() != account.Requester() || token.Expires.After(account.Expires) {
+		t.Errorf("%+v", token)
+	}
+	if _, err := c.LogIn(t.Context(), "approle", workload.Proof{RoleID: "deploy", SecretID: token.Text}); err == nil {
+		t.Error("ATTACK WORKED: a short token logs in again")
+	}
+	account.Assignments = account.Assignments[:1]
+	c.Accounts["secret"] = account
+	if must(c.Principal(t.Context(), token.Text)).MaySome(admin.SealData) {
+		t.Error("the token keeps a role that its account has lost")
+	}
+	delete(c.Accounts, "secret")
+	c.expect("of a revoked account", token, false)
+}
+
+var badLogins = map[string]string{
+	`{}`:                                     "method must be",
+	`{"method": "approle", "path": "token"}`: "taken",
+	`{"method": "approle", "path": "a/../b"}`:                                                        "path must be",
+	`{"method": "approle", "ttl": "2d"}`:                                                             "at most 1d",
+	`{"method": "approle", "ttl": "2h", "max_ttl": "1h"}`:                                            "longer than",
+	`{"method": "cert", "roles": {"a": {}}}`:                                                         "only path",
+	`{"method": "jwt", "roles": {"a": null}}`:                                                        "empty",
+	`{"method": "jwt", "roles": {"a": {}}}`:                                                          "claims is empty",
+	`{"method": "jwt", "roles": {"a": {"claims": {"sub": ["*"]}}}}`:                                  "list values",
+	`{"method": "jwt", "roles": {"a": {"claims": {"sub": ["x"]}}}}`:                                  "issuer is missing",
+	`{"method": "jwt", "roles": {"a": {"claims": {"sub": ["x"]}, "grants": ["crypto-officer"]}}}`:    "cannot have the role",
+	`{"method": "jwt", "issuer": "x", "keys": ["junk"], "roles": {"a": {"claims": {"sub": ["x"]}}}}`: "keys[0]",
+	`{"method": "kubernetes", "roles": {"a": {"namespaces": ["a"]}}}`:                                "list namespaces",
+	`{"method": "kubernetes", "roles": {"a": {"namespaces": ["a,b"], "service_accounts": ["*"]}}}`:   "one in each item",
+}
+
+func TestLoginsThatCannotWork(t *testing.T) {
+	for text, want := range badLogins {
+		if _, err := workload.ReadLogin("x", []byte(text)); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%s: %v", text, err)
+		}
+	}
+}
+
+func FuzzReadLogin(f *testing.F) {
+	f.Add(`{"method": "kubernetes", "issuer": "https://cluster.example", "roles": {` + webRole + `}}`)
+	for text := range badLogins {
+		f.Add(text)
+	}
+	f.Fuzz(func(t *testing.T, text string) {
+		l, err := workload.ReadLogin("x", []byte(text))
+		if err != nil {
+			return
+		}
+		for name, r := range l.Roles {
+			if life := l.Lifetime(r); life.TTL <= 0 || life.TTL > life.MaxTTL || admin.CheckProgramRoles(r.Assignments()) != nil {
+				t.Errorf("role %s: %+v", name, r)
+			}
+		}
+	})
+}

@@ -1,0 +1,121 @@
+package enrol
+
+import (
+	"strings"
+	"testing"
+
+	"chancery/ca/san"
+	"chancery/internal/dn"
+)
+
+// allows reads a name as a rule is written.
+func allows(t *testing.T, rule, name, namespace string) bool {
+	t.Helper()
+	all, err := readRules([]string{rule})
+	if err != nil {
+		t.Fatal(err)
+	}
+	values := map[string]string{"namespace": namespace}
+	kind, value, _ := strings.Cut(name, ":")
+	if kind == "subject" {
+		typ, value, _ := strings.Cut(value, "=")
+		return all.refused(nil, dn.Name{{Type: typ, Value: value}}, values) == ""
+	}
+	n, err := san.ParsePrivate(san.Kind(kind), value)
+	return err == nil && all.refused([]san.Name{n}, nil, values) == ""
+}
+
+func TestNameRules(t *testing.T) {
+	for _, c := range []struct{ rule, allowed, refused string }{
+		{"dns:example.org", "dns:Example.ORG subject:CN=example.org", "dns:a.example.org dns:exampleXorg uri:https://example.org"},
+		{
+			"dns:*.{namespace}.svc", "dns:api.shop.svc dns:*.shop.svc subject:CN=api.shop.svc",
+			"dns:shop.svc dns:api.blog.svc dns:*.svc dns:a.b.shop.svc dns:api.shop.svc.evil.org dns:api.xshop.svc " +
+				"subject:CN=api.blog.svc subject:O=api.shop.svc subject:CN=dns:api.shop.svc email:a@api.shop.svc",
+		},
+		{"dns:web-*.example.org", "dns:web-1.example.org", "dns:*.example.org dns:web-1.x.example.org"},
+		{"dns:**.example.org", "dns:a.example.org dns:a.b.example.org dns:*.b.example.org", "dns:example.org dns:aexample.org"},
+		{"ip:10.0.0.0/8", "ip:10.1.2.3 subject:CN=10.1.2.3", "ip:11.0.0.1 subject:CN=11.0.0.1 subject:CN=012.0.0.1"},
+		{"email:*@{namespace}.example", "email:a.b@shop.example", "email:a@blog.example email:a@x.shop.example"},
+		{
+			"uri:spiffe://example.org/ns/{namespace}/**", "uri:spiffe://example.org/ns/shop/sa/api",
+			"uri:spiffe://example.org/ns/blog/sa/api uri:spiffe://example.org/ns/shop/../blog/sa/api " +
+				"uri:spiffe://example.org/ns/shop/%2e%2e/blog uri:spiffe://example.org/ns/shop2/a uri:spiffe://example.org/ns/shop/a?b",
+		},
+		{"uri:https://*.example.org/a", "uri:https://x.example.org/a", "uri:https://evil.org/.example.org/a uri:https://e@x.example.org/a"},
+		{"subject:CN=app-*", "subject:CN=app-1", "subject:CN=app-1.blog.svc subject:CN=app-1\u3002blog\u3002svc subject:O=app-1 dns:app-1"},
+		{"subject:O={namespace}", "subject:O=shop", "subject:O=blog subject:OU=shop subject:O=shop2"},
+		{"subject:CN=**", "subject:CN=a.b/c", "subject:O=a"},
+	} {
+		for want, names := range map[bool]string{true: c.allowed, false: c.refused} {
+			for name := range strings.FieldsSeq(names) {
+				if allows(t, c.rule, name, "shop") != want {
+					t.Errorf("%s and %s: want %v", c.rule, name, want)
+				}
+			}
+		}
+	}
+}
+
+// A value that an issuer vouches for never widens a rule.
+func TestValuesStayText(t *testing.T) {
+	for _, value := range []string{"", "*", ".*", "blog|shop", "a.blog", "Blog", "x/../blog", "..", "shop,blog", "b.og"} {
+		for rule, name := range map[string]string{
+			"dns:*.{namespace}.svc":                      "dns:api.blog.svc dns:x.a.blog.svc subject:CN=api.blog.svc",
+			"uri:spiffe://example.org/ns/{namespace}/**": "uri:spiffe://example.org/ns/blog/a uri:spiffe://example.org/ns/x/../blog/a",
+			"subject:CN={namespace}":                     "subject:CN=blog subject:CN=a.blog subject:CN=*",
+		} {
+			for one := range strings.FieldsSeq(name) {
+				if allows(t, rule, one, value) {
+					t.Errorf("ATTACK WORKED: the namespace %q gets %s under %s", value, one, rule)
+				}
+			}
+		}
+	}
+}
+
+const badRules = "example.org dns: dns:Example.org dns:a..b dns:a.**.b dns:{namespace}.** dns:{namespace}-*.svc dns:{a}-{b}.svc " +
+	"dns:{a.svc dns:***.a ip:10.0.0.1/8 uri:spiffe://a/**/b uri:spiffe://a/{a}.{b} subject:XY=a subject:CN= subject:CN={a}-* upn:a@b.org"
+
+func TestRulesThatAreRefused(t *testing.T) {
+	for rule := range strings.FieldsSeq(badRules) {
+		if _, err := readRules([]string{rule}); err == nil {
+			t.Errorf("%s was accepted", rule)
+		}
+	}
+}
+
+// Whatever the rule, a host that it gives by the namespace belongs to one namespace.
+func FuzzRules(f *testing.F) {
+	f.Add("dns:*.{namespace}.svc", "api.shop.svc")
+	for rule := range strings.FieldsSeq(badRules) {
+		f.Add(rule, "a-b-c.svc")
+	}
+	f.Fuzz(func(t *testing.T, rule, host string) {
+		if _, err := readRules([]string{rule}); err != nil || !strings.Contains(rule, "{namespace}") {
+			return
+		}
+		holders := map[string]bool{}
+		for from := range min(len(host), 20) {
+			for to := from; to <= min(len(host), 20); to++ {
+				if allows(t, rule, "dns:"+host, host[from:to]) {
+					holders[host[from:to]] = true
+				}
+			}
+		}
+		if len(holders) > 1 {
+			t.Errorf("%s gives %s to %v", rule, host, holders)
+		}
+	})
+}
+
+func FuzzReadMount(f *testing.F) {
+	f.Add(devMount)
+	f.Add(`{"issuer": "root", "intermediate": {"requesters": ["machine:spire/*"], "permit": ["uri:example.org"]}}`)
+	f.Fuzz(func(t *testing.T, text string) {
+		m, err := ReadMount("pki", []byte(text))
+		if err == nil && m.Intermediate != nil && (m.Intermediate.MaxTTL > maxCALife || len(m.Intermediate.Permit) == 0) {
+			t.Errorf("%+v", m.Intermediate)
+		}
+	})
+}
