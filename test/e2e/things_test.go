@@ -154,7 +154,8 @@ func (p *past) keyThings() []thing {
 		kind: "tenant key", covers: []string{"tenant keys"},
 		create: func(name string) {
 			p.Generate("family-"+name, "sealing", "HMAC-256")
-			p.PutInForce(map[string]string{"sealing/family-" + name: `{"family": {"names": ["tenant-` + name + `*"], "creators": ["*"]}}`})
+			family := `"family": {"names": ["tenant-` + name + `*"], "creators": ["*"]}`
+			p.PutInForce(map[string]string{"sealing/family-" + name: `{"vendor_backup": true, ` + family + `}`}) // the backup comes later
 			p.Command(0, "encryption", "tenant", "create", "tenant-"+name)
 		},
 		works: func(on *site.KMS, name string) error {

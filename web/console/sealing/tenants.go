@@ -82,7 +82,7 @@ type tenantData struct {
 	Act     kms.TenantAct // that the viewer can do; "": none
 }
 
-// tenantPage is GET /console/tenant-keys/{id}.
+// tenantPage is GET /console/tenant-keys/{id}, and of the path of its form, where a confirmation with the passkey returns.
 func (pg *Pages) tenantPage(w http.ResponseWriter, r *kit.Request) error {
 	d := &tenantData{Period: r.URL.Query().Get("period"), Periods: activity.Presets}
 	v := r.View("sealing", "tenant.title", d)

@@ -74,6 +74,8 @@ var returnPages = []returnPage{
 	page("sealing", "sealing"),
 	page("ciphertexts", "ciphertexts"),
 	page("key-store:*", "key-stores/*", isHSMName),
+	page("tenant-key:*", "tenant-keys/*", isHSMName),
+	page("switch-tenant-key:*", "tenant-keys/*/switch", isHSMName),
 	page("signing-key:*", "signing/*", IsName),
 	page("verify", "verify"),
 	page("policies", "profiles"),
