@@ -151,6 +151,9 @@ func (m *Machines) ByToken(ctx context.Context, token string) (Principal, error)
 	if !ok || !strings.HasPrefix(token, tokenPrefix) || len(id) != 16 || len(secret) != 64 {
 		return Principal{}, ErrUnknownMachine
 	}
+	if audit.Text(id, len(id)) != id { // PostgreSQL fails on a NUL, which the JSON of a login can carry
+		return Principal{}, ErrUnknownMachine
+	}
 	one, err := m.Storage.Machine(ctx, id)
 	if err != nil && !errors.Is(err, audit.ErrNotFound) {
 		return Principal{}, fmt.Errorf("reading a machine: %w", err)

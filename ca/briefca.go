@@ -3,8 +3,10 @@ package ca
 import (
 	"context"
 	"crypto/rand"
+	"strings"
 
 	"chancery/admin"
+	"chancery/ca/certpath"
 	"chancery/ca/certprofile"
 	"chancery/internal/refusal"
 )
@@ -33,10 +35,31 @@ func PrepareBriefCA(ctx context.Context, a *Authority, approval StandingApproval
 		return nil, refusal.New(refusal.BadProfile, "profile", "profile %s is not for this requester; it is for %v",
 			prof.Name, prof.Requesters)
 	}
-	return prepareOutside(ctx, a, admin.SubordinateParameters{
+	p, err := prepareOutside(ctx, a, admin.SubordinateParameters{
 		Name:   rand.Text(), // that of no other CA, so the key of a subordinate CA is refused
 		Issuer: a.Registry.inPlaceOf(approval.Issuer), Profile: BriefCAProfile, CSR: r.CSR, Permit: approval.Permit, Deny: approval.Deny,
 	}, Request{Requester: r.Requester, Client: r.Client, Evidence: r.Evidence, EndsBy: r.EndsBy})
+	if err != nil {
+		return nil, err
+	}
+	// With the subject of a CA that officers decided on, it could sign that one's CRLs (RFC 5280 §6.3.3 f).
+	others, err := a.cfg.subordinates(ctx)
+	if err != nil {
+		return nil, err
+	}
+	for _, other := range others {
+		if other.Revoked == nil && !a.cfg.Now().After(other.Cert.NotAfter) && certpath.SameName(p.tmpl.RawSubject, other.Cert.RawSubject) {
+			return nil, refusal.New(refusal.BadCSR, "csr.subject", "it is the subject of CA %s; create the request with another",
+				other.Name)
+		}
+	}
+	return p, nil
+}
+
+// isBriefCA looks at the requester too: in a ceremony, officers can give the same profile to a CA of their own.
+func (c *Certificate) isBriefCA() bool {
+	kind, _, _ := strings.Cut(c.Requester, ":")
+	return c.Profile == BriefCAProfile && (kind == "login" || kind == "machine" || c.Requester == "api:"+admin.AdminToken)
 }
 
 // MaySignBriefCAs refuses an approval under which no CA could be signed.

@@ -242,7 +242,7 @@ func (c *Certificate) EndEntity() error {
 // OfCA reports whether a certificate is a CA certificate (RFC 5280 §4.2.1.9). It is called for thousands at once, so obvious
 // end-entity certificates are not parsed.
 func (c *Certificate) OfCA() (bool, error) {
-	if c.Profile == BriefCAProfile { // no officer decided on it either
+	if c.isBriefCA() { // no officer decided on it either
 		return false, nil
 	}
 	for rest := c.DER; ; {

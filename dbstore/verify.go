@@ -86,6 +86,7 @@ func (s *CAReader) Artefacts(ctx context.Context, from, to uint64, fn func(verif
 		copy(a.Issuer[:], r.Issuer)
 		if c, err := certfile.Parse(r.Der); err == nil {
 			a.TBS, a.CA, a.Odd = hashOf(c.RawTBSCertificate), c.IsCA, oddColumn(r, c)
+			a.Brief = verify.IsBriefCA(c)
 		}
 		return fn(a)
 	},

@@ -195,6 +195,14 @@ func TestChildren(t *testing.T) {
 	c.expect("after the end of its parent", sibling, false)
 }
 
+func TestChildOfTheAdminTokenCannotLookWeaker(t *testing.T) {
+	parent := &workload.Token{Principal: admin.Principal{Kind: admin.ByAdminToken}}
+	if _, err := logintest.New(t).Child(t.Context(), parent, workload.Child{Roles: []string{}}); err == nil ||
+		!strings.Contains(err.Error(), "all its rights") {
+		t.Errorf("a child without roles: %v", err)
+	}
+}
+
 func TestWithdrawal(t *testing.T) {
 	c := newCluster(t)
 	token := must(c.logIn())

@@ -258,6 +258,9 @@ func (s *Service) Child(ctx context.Context, parent *Token, asked Child) (*Token
 	if len(c.Chain) == maxChain {
 		return nil, refusal.New(refusal.Invalid, "", "a token has at most %d ancestors; use one of those", maxChain-1)
 	}
+	if asked.Roles != nil && parent.Kind == admin.ByAdminToken {
+		return nil, refusal.New(refusal.Invalid, "", "a child of the admin token has all its rights; for fewer, create a service account")
+	}
 	if asked.Roles != nil {
 		c.Roles = nil
 		for _, text := range asked.Roles {

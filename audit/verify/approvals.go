@@ -28,6 +28,7 @@ type approvals struct {
 	ledger    audit.LedgerID
 	restoring restoring
 	policies  map[[2]string]PolicyRow // in force, by kind and name
+	mounted   bool                    // a PKI mount has been in force; a request may be under way when it is retired
 
 	recoveries   map[uint64]*audit.Warrant // by index of their leaf
 	replacements []*audit.Warrant

@@ -2,6 +2,11 @@ package verify
 
 import (
 	"context"
+	"crypto/x509"
+	"crypto/x509/pkix"
+	"encoding/asn1"
+	"slices"
+	"time"
 
 	"chancery/audit"
 )
@@ -14,6 +19,7 @@ func (a *approvals) policy(index uint64, l audit.Leaf) {
 		delete(a.policies, name)
 		return
 	}
+	a.mounted = a.mounted || name[0] == "mount"
 	digest, _ := l.Hash(audit.TagSubject)
 	a.policies[name] = PolicyRow{Kind: name[0], Name: name[1], Digest: digest, Leaf: index}
 }
@@ -34,4 +40,11 @@ func (a *approvals) checkPolicies(ctx context.Context, src Source) error {
 		err = violate(0, "the database has %d policies in force, the officers approved %d", n, len(a.policies))
 	}
 	return withPromise("P7", err)
+}
+
+// IsBriefCA reports whether a certificate is all that the standing approval of a PKI mount can give: a CA for at most 31 days, with
+// name constraints and the path length 0.
+func IsBriefCA(c *x509.Certificate) bool {
+	constrains := func(e pkix.Extension) bool { return e.Id.Equal(asn1.ObjectIdentifier{2, 5, 29, 30}) } // RFC 5280 §4.2.1.10
+	return c.IsCA && c.MaxPathLenZero && slices.ContainsFunc(c.Extensions, constrains) && c.NotAfter.Sub(c.NotBefore) <= 31*24*time.Hour
 }

@@ -110,6 +110,7 @@ type Artefact struct {
 	Hash      [32]byte // SHA-256 of the certificate
 	TBS       [32]byte // SHA-256 of its TBSCertificate
 	CA        bool     // it is a CA certificate (RFC 5280 §4.2.1.9)
+	Brief     bool     // of a CA: see [IsBriefCA]
 	Shard     uint64   // of its issuer's certificates
 	Odd       string   // a column that contradicts the certificate itself, or ""
 }

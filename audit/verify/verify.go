@@ -449,7 +449,7 @@ func (v *verifier) certificate(index uint64, l, in audit.Leaf, arts map[uint64]A
 	if a.Odd != "" {
 		return violate(index, "column %s of certificate %x is not what was recorded", a.Odd, a.Serial)
 	}
-	if a.CA {
+	if standing := a.Brief && v.rows.approvals.mounted; a.CA && !standing {
 		if err := v.rows.approvals.signsCA(l.Closes, in); err != nil {
 			return withPromise("P7", err)
 		}

@@ -993,6 +993,14 @@ func TestVerifyCheats(t *testing.T) {
 			_, done := l.record(c, nil, nil)
 			return done
 		}},
+		"a mount's CA": {"", func(l *made) uint64 {
+			briefCA(true, func(*x509.Certificate) {})(l)
+			return none
+		}},
+		"such a CA without a mount": {"did not grant", briefCA(false, func(*x509.Certificate) {})},
+		"a mount's CA for years":    {"did not grant", briefCA(true, func(c *x509.Certificate) { c.NotBefore = time.Unix(0, 0) })},
+		"a mount's CA above others": {"did not grant", briefCA(true, func(c *x509.Certificate) { c.MaxPathLen = 1 })},
+		"a mount's CA for any name": {"did not grant", briefCA(true, func(c *x509.Certificate) { c.PermittedURIDomains = nil })},
 		"a root without officers": {"never made", func(l *made) uint64 {
 			i, _ := l.record(l.certificate(100, l.now.AddDate(0, 1, 0)), func(f *audit.Fields) { f.Hash(audit.TagGrant, [32]byte{6}) }, nil)
 			return i
@@ -1113,6 +1121,41 @@ func TestVerifyCheats(t *testing.T) {
 			}
 			broken(t, index, story.says, "--signatures", dir)
 		})
+	}
+}
+
+// briefCA records a CA without a grant, as a PKI mount signs it.
+func briefCA(mounted bool, change func(*x509.Certificate)) func(l *made) uint64 {
+	return func(l *made) uint64 {
+		if digest := [32]byte{7}; mounted {
+			raw := l.proposal(func(p *admin.Proposal) {
+				p.Acts = []string{"policy mount mesh active " + hex.EncodeToString(digest[:])}
+			})
+			l.propose(raw)
+			_, g := l.grant(raw, l.approve(raw, 0), l.approve(raw, 2))
+			l.event(audit.OpPolicy, func(f *audit.Fields) {
+				f.Hash(audit.TagSubject, digest)
+				f.Hash(audit.TagGrant, g)
+				f.Text(audit.TagState, "active")
+				f.Text(audit.TagPolicyKind, "mount")
+				f.Text(audit.TagPolicyName, "mesh")
+			})
+		}
+		tmpl := &x509.Certificate{
+			SerialNumber: big.NewInt(100), Subject: pkix.Name{CommonName: "Mesh"}, NotBefore: l.now, NotAfter: l.now.AddDate(0, 0, 30),
+			IsCA: true, BasicConstraintsValid: true, MaxPathLenZero: true, PermittedURIDomains: []string{"example.org"},
+		}
+		change(tmpl)
+		der, err := x509.CreateCertificate(rand.Reader, tmpl, l.issuer, &newECDSA(l.t).PublicKey, l.issuerKey)
+		if err != nil {
+			l.t.Fatal(err)
+		}
+		c, err := x509.ParseCertificate(der)
+		if err != nil {
+			l.t.Fatal(err)
+		}
+		_, done := l.record(c, nil, nil)
+		return done
 	}
 }
 

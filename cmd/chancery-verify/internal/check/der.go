@@ -135,10 +135,17 @@ func readSigned(der []byte) (s signed, err error) {
 type certificate struct {
 	signed
 	serial, issuer, subject, spki []byte
-	ends                          int64  // notAfter, seconds since 1970
+	starts, ends                  int64  // notBefore and notAfter, seconds since 1970
 	ca                            bool   // RFC 5280 §4.2.1.9
+	lastCA                        bool   // its path length is 0
+	constrained                   bool   // RFC 5280 §4.2.1.10
 	names                         int    // subject alternative names, RFC 5280 §4.2.1.6
 	shard                         uint64 // that its CRL distribution points name, RFC 5280 §4.2.1.13
+}
+
+// isBriefCA reports whether the certificate is all that the standing approval of a PKI mount can give.
+func (c certificate) isBriefCA() bool {
+	return c.lastCA && c.constrained && c.ends-c.starts <= 31*24*60*60
 }
 
 func readCertificate(der []byte) (c certificate, err error) {
@@ -156,7 +163,7 @@ func readCertificate(der []byte) (c certificate, err error) {
 	_, c.subject = r.next(tagSequence)
 	_, c.spki = r.next(tagSequence)
 	v := reader{b: validity, err: r.err}
-	v.time()
+	c.starts = v.time()
 	c.ends, c.serial = v.time(), serialOf(serial)
 	for _, unique := range []byte{0x81, 0x82} { // issuerUniqueID, subjectUniqueID
 		if r.nextIs(unique) {
@@ -179,6 +186,9 @@ func readCertificate(der []byte) (c certificate, err error) {
 			case "\x55\x1d\x13": // id-ce-basicConstraints
 				b, _ := ext.next(tagSequence)
 				c.ca = bytes.HasPrefix(b, []byte{tagBoolean, 1}) && len(b) > 2 && b[2] != 0
+				c.lastCA = c.ca && bytes.Equal(b[3:], []byte{tagInteger, 1, 0})
+			case "\x55\x1d\x1e": // id-ce-nameConstraints
+				c.constrained = true
 			case "\x55\x1d\x11": // id-ce-subjectAltName
 				names, _ := ext.next(tagSequence)
 				for len(names) > 0 && ext.err == nil {

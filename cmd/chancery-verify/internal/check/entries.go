@@ -299,7 +299,7 @@ func (v *verifier) certificate(index uint64, artefact leaf.Hash, in openIntent, 
 	if v.opt.Signatures && (!ok || !c.verifiedBy(i.cert)) {
 		return bad(index, "its certificate is not signed by its issuer, or the issuer's certificate is not in the export")
 	}
-	if c.ca && !v.s.Grants[in.Grant].signsCA() {
+	if standing := v.s.Mounted && c.isBriefCA(); c.ca && !standing && !v.s.Grants[in.Grant].signsCA() {
 		return bad(index, "it is the certificate of a CA, which the officers did not grant")
 	}
 	v.s.serials[in.at].ends = c.ends
@@ -327,6 +327,9 @@ func (v *verifier) event(index uint64, l *leaf.Leaf) error {
 	needs := false // a grant (P7)
 	if err := s.checkRole(index, l); err != nil {
 		return err
+	}
+	if (l.Op == leaf.OpPolicy || l.Op == leaf.OpRestore) && l.Text(leaf.TagPolicyKind) == "mount" && state != "retired" {
+		s.Mounted = true // both need a grant. It stays so, as a request may be under way when the mount is retired
 	}
 	switch l.Op {
 	case leaf.OpProposal, leaf.OpVote, leaf.OpGrant, leaf.OpGrantResult, leaf.OpProposalEnd:

@@ -37,6 +37,7 @@ type State struct {
 	Offline    map[leaf.Hash]bool        `json:"offline"` // keys of offline members
 	Members    map[string]string         `json:"members"` // the state of members that are not active
 	Retired    bool                      `json:"retired"`
+	Mounted    bool                      `json:"mounted,omitempty"` // a PKI mount has been in force
 	Restore    restore                   `json:"restore"`
 	Recoveries []Recovery                `json:"recoveries,omitempty"`
 	Replaced   []Replacement             `json:"replacements,omitempty"`

@@ -1,0 +1,58 @@
+package ca_test
+
+import (
+	"crypto/ecdsa"
+	"crypto/elliptic"
+	"crypto/rand"
+	"crypto/x509"
+	"crypto/x509/pkix"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"chancery/admin/policy"
+	"chancery/audit/verify"
+	"chancery/ca"
+	"chancery/ca/certprofile"
+	"chancery/internal/certfile"
+	"chancery/test/kit/catest"
+)
+
+func TestBriefCAs(t *testing.T) {
+	t.Parallel()
+	h := catest.New(t)
+	csr := func(name string) []byte {
+		key := must(ecdsa.GenerateKey(elliptic.P256(), rand.Reader))
+		return must(x509.CreateCertificateRequest(rand.Reader, &x509.CertificateRequest{Subject: pkix.Name{CommonName: name}}, key))
+	}
+	brief := func(name string) (*ca.Prepared, error) {
+		return ca.PrepareBriefCA(t.Context(), h.Authority, ca.StandingApproval{Issuer: "root", Permit: []string{"uri:example.org"}},
+			ca.Request{CSR: csr(name), Requester: "login:k8s/spire/spire/server", EndsBy: h.Now().Add(30 * 24 * time.Hour)})
+	}
+	issued := must(h.Authority.Issue(t.Context(), must(brief("SPIRE")), ca.Projections{}))
+	if !verify.IsBriefCA(must(certfile.Parse(issued.DER))) || must(issued.OfCA()) {
+		t.Error("it is taken for a CA that needs a vote")
+	}
+	issued.Requester = "ceremony"
+	if !must(issued.OfCA()) {
+		t.Error("ATTACK WORKED: one person can revoke a CA to which officers gave this profile")
+	}
+
+	r := meshRequest(csr("Plant CA"))
+	voted := must(h.Authority.Issue(t.Context(), must(h.Authority.PrepareSubordinate(t.Context(), grantOf(r.Act()), r)), ca.Projections{}))
+	if verify.IsBriefCA(must(certfile.Parse(voted.DER))) {
+		t.Error("a CA without limits needs no vote")
+	}
+	if _, err := brief("plant ca"); err == nil || !strings.Contains(err.Error(), "subject of CA mesh") {
+		t.Errorf("the subject of another CA: %v", err)
+	}
+}
+
+func TestWorkloadProfileUndoesNoLimit(t *testing.T) {
+	all := ca.BuiltinProfiles([]policy.Document{{Kind: ca.ProfilePolicy, Name: "mtls"}})
+	d := all[slices.IndexFunc(all, func(d policy.Document) bool { return d.Name == "workload" })]
+	if !must(certprofile.Read(d.Name, d.JSON)).Approval {
+		t.Error("ATTACK WORKED: it gives without a vote what the officers' own mtls refuses")
+	}
+}
