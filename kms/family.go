@@ -119,6 +119,12 @@ func (k *Key) Names() []string {
 	return slices.Concat([]string{k.Name}, k.Policy.Aliases)
 }
 
+// precedes reports whether a tenant key has given up a name that another key of its family has now. The readers of
+// another family must not accept what the creators of this one have encrypted.
+func (k *Key) precedes(named *Key, name string) bool {
+	return k.Tenant != nil && k.Tenant.Former == name && named.governing().ID == k.family.ID
+}
+
 // TenantState returns the state of a tenant key.
 func (k *Key) TenantState() tenant.State { return k.Tenant.State(k.now()) }
 

@@ -274,6 +274,7 @@ func keyToOpen(ctx context.Context, s *Service, p admin.Principal, in Sealed) (k
 	if k != nil && k.ID == h.Key {
 		return k, h, nil
 	}
+	named := k
 	k, err = s.KeyByID(ctx, p, h.Key)
 	unknown := refusal.Is(err, refusal.NoSuchItem)
 	switch {
@@ -282,7 +283,7 @@ func keyToOpen(ctx context.Context, s *Service, p admin.Principal, in Sealed) (k
 	case unknown && h.Key.OfTenant():
 		return nil, h, Refuse(refusal.Denied, "the ciphertext names the tenant key %s, which does not exist or is not yours; "+
 			"if a restore lost it, chancery encryption tenant recover brings it back", h.Key)
-	case in.Key != "" && (unknown || k.Tenant == nil || k.Tenant.Former != in.Key):
+	case in.Key != "" && (unknown || !k.precedes(named, in.Key)):
 		return nil, h, Refuse(refusal.WrongKey, "the ciphertext was not sealed with key %s", in.Key)
 	case unknown:
 		return nil, h, Refuse(refusal.Denied, "the ciphertext names a key that does not exist, or for which you have no role")

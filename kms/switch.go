@@ -64,7 +64,8 @@ func (sw Switch) Disable(ctx context.Context, name, reason string) error {
 	if len(usable) == 0 {
 		return sw.Lifecycle.Disable(ctx, name, reason)
 	}
-	sealing, _ := sw.service.Key(ctx, admin.Principal{Kind: admin.ByAdminToken}, name) // nil for most other purposes
+	// It is nil for most other purposes. By name, it could be an alias or a tenant key.
+	sealing, _ := sw.service.KeyByID(ctx, admin.Principal{Kind: admin.ByAdminToken}, blob.IDOf(name))
 	for i, version := range usable {
 		_, number := versions.Split(version)
 		if i > 0 && sealing != nil && sealing.Purpose == audit.PurposeSealing && !sealing.waits(Version{Number: number}) {

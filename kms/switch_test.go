@@ -1,9 +1,14 @@
 package kms_test
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 
+	"chancery/admin/policy"
+	"chancery/audit"
+	"chancery/hsmstore"
+	"chancery/hsmstore/versions"
 	"chancery/internal/refusal"
 	"chancery/kms"
 	"chancery/test/kit/kmstest"
@@ -51,4 +56,21 @@ func TestTheNameOfAKeySwitchesAllItsVersions(t *testing.T) {
 	f.SetPolicies(kmstest.Policy("orders", string(retire.Document)))
 	want(t, "disabling a retired version", "", keys.Disable(ctx, "orders.v2", "tidying up"))
 	seals("a retired version was disabled", "")
+}
+
+func TestASigningKeyIsDisabledWholeAlthoughASealingKeyHasItsName(t *testing.T) {
+	t.Parallel()
+	first := hsmstore.KeySpec{Name: "release", Purpose: audit.PurposeCode, Algorithm: "P-256"}
+	second := first
+	second.Name = "release.v2"
+	f := kmstest.New(t, kmstest.SealingKey("orders"), first, second)
+	schedule := fmt.Appendf(nil, `{"purpose": %q, "algorithm": "P-256", "versions": 2}`, first.Purpose)
+	f.SetPolicies(kmstest.Policy("orders", `{"aliases": ["release"]}`),
+		policy.Document{Kind: versions.PolicyKind, Name: "release", JSON: schedule})
+	want(t, "disabling", "", f.Switch(f.HSM.Lifecycle).Disable(t.Context(), "release", "a leak"))
+	for _, k := range f.HSM.AllKeys() {
+		if k.Purpose() == audit.PurposeCode && k.State() != hsmstore.KeyDisabled {
+			t.Errorf("%s still signs", k.Name())
+		}
+	}
 }

@@ -11,6 +11,7 @@ import (
 
 	"chancery/admin"
 	"chancery/audit"
+	"chancery/hsmstore/versions"
 	"chancery/internal/refusal"
 	"chancery/kms/blob"
 	"chancery/kms/tenant"
@@ -82,7 +83,8 @@ func (ts Tenants) checkFree(c *catalogue, name string) error {
 			return errTaken(name)
 		}
 	}
-	if c.officersKey(name) != nil {
+	owner, _ := versions.Split(name) // the name of a version, also of a future one, must go on meaning that version
+	if c.officersKey(name) != nil || c.keys[blob.IDOf(strings.TrimSuffix(owner, ".v1"))] != nil {
 		return errTaken(name)
 	}
 	return nil
@@ -401,11 +403,13 @@ func (ts Tenants) addName(ctx context.Context, c Caller, k *Key, t *tenant.Key, 
 		return err
 	}
 	switch {
+	case k.heldFrom(c):
+		return errHeld(k)
 	case !k.offers(c.Principal, name):
 		return Refuse(refusal.Denied, "the family %s does not have the name %s for %s", t.Family, name, c.Requester())
 	case slices.Contains(t.Names, name):
 		return errTaken(name)
-	case len(t.Names) == maxTenantNames:
+	case len(t.Names) >= maxTenantNames: // a former name can come back as one more
 		return Refuse(refusal.Invalid, "key %s has %d names, and cannot have more", k.Name, maxTenantNames)
 	}
 	t.Names = append(t.Names, name)

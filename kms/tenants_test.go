@@ -91,6 +91,7 @@ func TestAFamilyBoundsWhoCreatesWhat(t *testing.T) {
 		{user, "t-1", refusal.Denied}, {program("maker", "other"), "t-1", refusal.Denied}, {cryptoOfficer, "t-1", refusal.Denied},
 		{maker, "other", refusal.Denied}, {confined, "t-1", refusal.Denied}, {maker, "t-a:b", refusal.Invalid},
 		{maker, "t-officers", refusal.NameTaken}, {maker, "t-all", refusal.NameTaken},
+		{maker, "t-officers.v1", refusal.NameTaken}, {maker, "t-officers.v2", refusal.NameTaken},
 		{maker, "t-1", ""}, {maker, "t-1", refusal.NameTaken}, {confined, "t-shop-1", ""}, {maker, "t-EU/2", ""},
 		{maker, "t-3", refusal.Denied},
 	} {
@@ -141,6 +142,8 @@ func TestATenantKeyHasItsOwnVersionsStateAndActivity(t *testing.T) {
 	f.is(refusal.KeyDisabled, f.open(user, "t-1", second))
 	f.is(refusal.Denied, errOf(f.Tenants.Enable(ctx, maker, "t-1", "", true)))
 	f.is(refusal.Denied, f.Tenants.RemoveName(ctx, maker, "t-1"))
+	f.is(refusal.Denied, f.Tenants.AddName(ctx, maker, "t-1", "t-shop-1"))
+	f.is(refusal.Denied, f.Tenants.MoveName(ctx, maker, "t-2", "t-1"))
 	f.is("", f.open(user, "t-2", beside))
 	f.is("", errOf(f.Tenants.Enable(ctx, cryptoOfficer, "t-1", "", true)))
 	f.is("", f.open(user, "", second))
@@ -205,6 +208,21 @@ func TestAKeyWithoutARecordComesBackFromACiphertext(t *testing.T) {
 	for _, one := range [][]byte{sealed, newer, meanwhile} {
 		f.is("", f.open(user, "t-1", one))
 	}
+}
+
+func TestAFormerNameHoldsOnlyWithinItsFamily(t *testing.T) {
+	f, ctx := newFamily(t), t.Context()
+	f.SetPolicies(kmstest.Policy("customers", fmt.Sprintf(familyPolicy, "")), kmstest.Policy("t-officers",
+		`{"vendor_backup": true, "openers": ["machine:*"], "family": {"names": ["t-*"], "creators": ["machine:other"]}}`))
+	other, reader := program("other", "t-officers"), program("reader", "")
+	k, err := f.Tenants.Create(ctx, other, kms.NewTenant{Name: "t-1", Settings: tenant.Settings{DeletionAllowed: true}})
+	f.is("", err)
+	foreign := f.seal(other, "t-1")
+	f.is("", errOf(f.Tenants.Destroy(ctx, other, "t-1", kms.Destruction{AsVault: true})))
+	f.create(maker, "t-1")
+	f.is("", errOf(f.Tenants.Enable(ctx, other, k.Reference(), "", true)))
+	f.is("", f.open(reader, "", foreign))
+	f.is(refusal.WrongKey, f.open(reader, "t-1", foreign))
 }
 
 func TestConcurrentRotationsAreAllKeptAndAPeriodRotatesOnce(t *testing.T) {

@@ -172,8 +172,8 @@ type run struct {
 	keys      []*key
 	withdrawn map[string]record.Standing // members that the database does not have as active
 	issuers   []ca.IssuerRecord
-	tenants   map[blob.KeyID]uint64 // the revisions that the pass has written
-	changed   map[[2]string]bool    // policies that were decided after the loss
+	tenants   map[blob.KeyID]tenant.Key // the records that the pass has written
+	changed   map[[2]string]bool        // policies that were decided after the loss
 	unsigned  []credential
 	unclosed  [][32]byte // done entries that failed after their intent was put back
 }
@@ -215,7 +215,7 @@ func (p *Replayer) run(ctx context.Context, tx *audit.Replay, lost *Lost) (*run,
 // load reads the state that the entries are put back on.
 func (r *run) load(events []*entry) (err error) {
 	r.events = events
-	r.tenants = map[blob.KeyID]uint64{}
+	r.tenants = map[blob.KeyID]tenant.Key{}
 	r.changed, r.requests, r.withdrawn = map[[2]string]bool{}, map[[32]byte]*request{}, map[string]record.Standing{}
 	for _, e := range events {
 		if err := r.rules.Admit(e.index, e.Leaf); err != nil {

@@ -27,13 +27,17 @@ func (r *run) tenantKeys(e *entry) (change, error) {
 		if err != nil && !errors.Is(err, audit.ErrNotFound) {
 			return change{}, errors.Join(audit.ErrUnavailable, err)
 		}
+		previous, written := r.tenants[k.ID] // the pass may have cancelled the destruction that the database has
+		if !written {
+			previous = stored
+		}
 		if err == nil {
-			if stored.State(e.Time) == tenant.Destroyed {
+			if previous.State(e.Time) == tenant.Destroyed {
 				return change{}, errMismatch
 			}
 			r.keepWithdrawals(k, stored)
 		}
-		k.Revision = max(stored.Revision, r.tenants[k.ID]) + 1
+		k.Revision = previous.Revision + 1
 		puts[i].At = e.Time
 		c.rows = append(c.rows, puts[i])
 		c.says = fmt.Sprintf("tenant key %s of %s: %s", k.Name(), k.Family, e.text(audit.TagState))
@@ -42,7 +46,7 @@ func (r *run) tenantKeys(e *entry) (change, error) {
 	e.set(audit.TagSubject, digest[:])
 	c.then = func(uint64) {
 		for _, p := range puts {
-			r.tenants[p.Key.ID] = p.Key.Revision
+			r.tenants[p.Key.ID] = p.Key
 		}
 	}
 	return c, nil

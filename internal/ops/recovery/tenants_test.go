@@ -51,3 +51,24 @@ func TestAJournalNeverWidensAStoredTenantKey(t *testing.T) {
 		t.Errorf("a row that its entry does not describe: %v", err)
 	}
 }
+
+func TestChangesAfterACancelledDestructionAreRepeated(t *testing.T) {
+	now := time.Now().UTC().Truncate(time.Second)
+	stored := tenant.Key{ID: blob.NewTenantID(), Family: "customers", Revision: 2, Versions: []tenant.Version{{Family: 1}}, Disabled: true}
+	cancelled, held := stored, stored
+	stored.DestroyAt = now.Add(time.Hour)
+	held.Held = true
+	r := &run{ctx: t.Context(), db: Database{Tenants: oneTenant{key: stored}}, tenants: map[blob.KeyID]tenant.Key{}}
+	for day, k := range []tenant.Key{cancelled, held} {
+		lost, _ := tenant.Entry(tenant.Changed, "", "", tenant.Put{Key: k})
+		leaf := audit.Leaf{Time: now.AddDate(0, 0, day), Fields: lost.Fields.Sorted()}
+		c, err := r.tenantKeys(&entry{Leaf: leaf, rows: rows{tenant.Put{Key: k}}})
+		if err != nil {
+			t.Fatalf("the change of day %d: %v", day, err)
+		}
+		c.then(0)
+	}
+	if k := r.tenants[stored.ID]; !k.Held || k.Revision != 4 {
+		t.Errorf("it comes back as %+v", k)
+	}
+}

@@ -7,6 +7,7 @@ import (
 	"crypto/rsa"
 	"encoding/hex"
 	"math/big"
+	"strings"
 
 	"chancery/audit"
 	"chancery/internal/refusal"
@@ -155,6 +156,10 @@ func (c *call) toOpen(ctx context.Context, in decryptRequest) (kms.Sealed, error
 			return kms.Sealed{}, err
 		}
 		sealed.Key = k.Reference()
+		resource := in.Key[strings.LastIndexByte(in.Key, ':')+1:]
+		if name, ok := strings.CutPrefix(resource, "alias/"); ok && k.Tenant != nil {
+			sealed.Key = name // a recovered key decrypts under its former name
+		}
 		if c.ignoresCiphertext { // a dry run reads only the header
 			sealed.Blob = append(k.NewHeader(k.Newest()).Bytes(), make([]byte, blob.TagSize)...)
 		}

@@ -6,6 +6,8 @@ import (
 	"testing"
 	"time"
 
+	"chancery/admin"
+	"chancery/kms"
 	"chancery/test/kit/kmstest"
 )
 
@@ -66,6 +68,27 @@ func TestTheLifeOfAKeyAndItsAlias(t *testing.T) {
 	c.call("CreateKey", `{"Policy": "{}"}`).Is(400, failure, "Validation")
 	c.call("CreateKey", `{"KeySpec": "RSA_2048"}`).Is(400, failure, "AccessDenied")
 	c.call("CreateKey", `{"Tags": [{"TagKey": "chancery:family", "TagValue": "other"}]}`).Is(400, failure, "AccessDenied")
+}
+
+func TestARecoveredKeyDecryptsUnderItsAlias(t *testing.T) {
+	c := newFamily(t)
+	create := func() string {
+		id := c.call("CreateKey", `{}`).Text("KeyMetadata.KeyId")
+		c.call("CreateAlias", `{"AliasName": "alias/prod/Orders", "TargetKeyId": %q}`, id).Is(200, `{}`)
+		return id
+	}
+	create()
+	sealed := c.call("Encrypt", `{"KeyId": "alias/prod/Orders", "Plaintext": "aGk="}`)
+	kmstest.Exec(t, c.Fixture, "DELETE FROM tenant_name", "DELETE FROM tenant_key")
+	meanwhile := create()
+	officer := admin.Principal{Kind: admin.ByOfficer, Name: "ada", Assignments: []admin.Assignment{{Role: admin.CryptoOfficer}}}
+	lost := kms.LostTenant{Family: "customers", Name: "prod/Orders", Ciphertext: sealed.Bytes("CiphertextBlob")}
+	if _, err := c.Tenants.Recover(t.Context(), kms.Caller{Principal: officer}, lost); err != nil {
+		t.Fatal(err)
+	}
+	const request = `{"KeyId": %q, "CiphertextBlob": %q}`
+	c.call("Decrypt", request, "alias/prod/Orders", sealed.Text("CiphertextBlob")).Has(200, "Plaintext", "aGk=")
+	c.call("Decrypt", request, meanwhile, sealed.Text("CiphertextBlob")).Is(400, failure, "IncorrectKey")
 }
 
 func TestGenerateAndVerifyMac(t *testing.T) {
