@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"chancery/admin"
@@ -21,13 +22,14 @@ import (
 
 // Order asks for a certificate.
 type Order struct {
-	Role       string
-	Issuer     string // that the requester expects; "": any
-	CSR        []byte // DER; nil: the server generates the key
-	CommonName string // stands in if the CSR has none
-	Names      []san.Name
-	TTL        time.Duration // 0: the role's
-	NotAfter   time.Time     // instead of TTL
+	Role          string
+	Issuer        string // that the requester expects; "": any
+	CSR           []byte // DER; nil: the server generates the key
+	CommonName    string // stands in if the CSR has none
+	OnlyInSubject bool   // the common name does not become a name too
+	Names         []san.Name
+	TTL           time.Duration // 0: the role's
+	NotAfter      time.Time     // instead of TTL
 }
 
 // Issued is the answer to an order.
@@ -38,7 +40,7 @@ type Issued struct {
 	Warnings []string
 }
 
-// Issue issues a certificate with exactly the names of the order.
+// Issue issues a certificate with the names of the order, whatever its CSR asks for.
 func (s *Service) Issue(ctx context.Context, c Caller, m *Mount, o Order) (*Issued, error) {
 	r := m.Roles[o.Role]
 	if r == nil {
@@ -70,7 +72,7 @@ func (s *Service) Issue(ctx context.Context, c Caller, m *Mount, o Order) (*Issu
 	request.Profile = r.Profile
 	request.Issuer = m.Issuer
 	request.CommonName = o.CommonName
-	request.Names = o.Names
+	request.Names = s.namesOf(ctx, c, r, o)
 	request.OverrideNames = true
 	out, err := s.issue(ctx, o, cmp.Or(r.TTL, defaultTTL), r.MaxTTL, func(endsBy time.Time) (*ca.Prepared, error) {
 		request.EndsBy = endsBy
@@ -81,6 +83,23 @@ func (s *Service) Issue(ctx context.Context, c Caller, m *Mount, o Order) (*Issu
 	}
 	out.Key = key
 	return out, nil
+}
+
+// namesOf puts the common name before the names of an order, if it is a host, address or mailbox that role and profile allow as such.
+func (s *Service) namesOf(ctx context.Context, c Caller, r *Role, o Order) []san.Name {
+	n, err := san.Typed(o.CommonName)
+	if err != nil || o.OnlyInSubject || !strings.EqualFold(n.Value, o.CommonName) || n.HasUnderscore() {
+		return o.Names
+	}
+	profile, err := s.cfg.CA.Registry.Profile(ctx, r.Profile)
+	if err != nil { // Prepare reports it
+		return o.Names
+	}
+	plain := slices.Contains([]san.Kind{san.DNS, san.IP, san.Email}, n.Kind) && slices.Contains(profile.Names.Kinds, n.Kind)
+	if !plain || r.rules.refused([]san.Name{n}, nil, c.values()) != "" {
+		return o.Names
+	}
+	return append([]san.Name{n}, o.Names...)
 }
 
 func (o Order) checkIssuer(issuer string, m *Mount) error {

@@ -183,12 +183,17 @@ func (i *Issuer) currentKeys(ctx context.Context, now time.Time, missed bool) ([
 	return i.keys, nil
 }
 
-// Failure returns why the last fetch failed, or nil. It does not wait, and starts a fetch if one is due.
+// Failure returns why the last fetch failed, or nil. It starts a fetch if one is due, and waits for that only briefly.
 func (i *Issuer) Failure(ctx context.Context, now time.Time) error {
-	if len(i.trust.Keys) > 0 {
-		return nil
+	done := make(chan struct{})
+	go func() {
+		defer close(done)
+		_, _ = i.currentKeys(context.WithoutCancel(ctx), now, false) // it keeps its failure
+	}()
+	select {
+	case <-done:
+	case <-time.After(time.Second):
 	}
-	go func() { _, _ = i.currentKeys(context.WithoutCancel(ctx), now, false) }() // the next call reports the result
 	if failure := i.failure.Load(); failure != nil {
 		return *failure
 	}

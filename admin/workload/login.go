@@ -181,6 +181,10 @@ func (l *Login) admits(t *oidc.Token, audiences []string, c content) *Denial {
 			because("login %s accepts the audiences %s", l.Name, quoted(audiences))
 	}
 	r := l.Roles[c.Role]
+	if c.Role == "" {
+		return deny("role is missing, and this login has no default_role").
+			because("it has the roles %s", quoted(slices.Sorted(maps.Keys(l.Roles))))
+	}
 	if r == nil {
 		return deny("invalid role name %q", audit.Text(c.Role, 64)).
 			because("login %s has the roles %s", l.Name, quoted(slices.Sorted(maps.Keys(l.Roles))))

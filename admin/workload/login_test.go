@@ -213,7 +213,7 @@ func TestWithdrawal(t *testing.T) {
 	c.setRoles(webRole)
 	for scope, ends := range map[string]bool{
 		"*": true, "login:k8s": true, "login:k8s/web": true, "login:k8s/web/shop/api": true, "login:k8s/web/shop/db": false,
-		"login:cert": false,
+		"login:cert": false, "login:k8s/web/*": true,
 	} {
 		token := must(c.logIn())
 		if err := c.RevokeScope(t.Context(), admin.Principal{Kind: admin.ByAdminToken}, scope, "leaked"); err != nil {
@@ -221,7 +221,7 @@ func TestWithdrawal(t *testing.T) {
 		}
 		c.expect(scope, token, !ends)
 	}
-	for _, scope := range []string{"", "k8s", "login:k9s", "login:k8s/wbe", "login:k8s/web/*", "login:k8s/web/shop"} {
+	for _, scope := range []string{"", "k8s", "login:k9s", "login:k8s/wbe", "login:k8s/w*", "login:k8s/web/shop/*"} {
 		if c.RevokeScope(t.Context(), admin.Principal{Kind: admin.ByAdminToken}, scope, "leaked") == nil {
 			t.Errorf("%q ends nothing, and was accepted", scope)
 		}

@@ -196,7 +196,8 @@ func (l *Login) readRole(name string, r *Role) error {
 	for _, text := range r.Grants {
 		a, err := admin.ParseAssignment(text)
 		if err != nil {
-			return fmt.Errorf("grants: %w", err)
+			return fmt.Errorf("grants: %q is not one of enroller, registration-officer, signer, encrypt, decrypt and auditor, "+
+				"or has a wrong limit; write it like signer,key=release", audit.Text(text, 200))
 		}
 		r.assignments = append(r.assignments, a)
 	}
@@ -325,6 +326,21 @@ func (l *Login) EndedBy(others []*Login) []string {
 	return slices.DeleteFunc(slices.Sorted(maps.Keys(l.Roles)), func(name string) bool {
 		return slices.ContainsFunc(others, func(o *Login) bool { return o.Name == l.Name && o.hasRole(name, l.Roles[name].digest) })
 	})
+}
+
+// Ended returns what keeps the tokens that a change of policies has ended from coming back, should it be undone.
+func Ended(before, after *policy.Set) (rows []audit.Projection) {
+	logins := LoginsOf(after)
+	for _, old := range LoginsOf(before) {
+		if !slices.ContainsFunc(logins, func(l *Login) bool { return l.Name == old.Name && l.Method == old.Method }) {
+			rows = append(rows, endScope("login:"+old.Name))
+			continue
+		}
+		for _, role := range old.EndedBy(logins) {
+			rows = append(rows, endScope("login:"+old.Name+"/"+role))
+		}
+	}
+	return rows
 }
 
 func (l *Login) hasRole(name string, digest []byte) bool {

@@ -48,6 +48,7 @@ type Config struct {
 	Ledger   Ledger
 	Storage  Storage
 	Machines Machines
+	Accounts func(context.Context) ([]admin.Machine, error) // lists them
 	Lineage  admin.Lineage
 	Policies func(context.Context) (*policy.Set, error)
 	// Secret returns at least 32 bytes that all nodes share and use for nothing else. Tokens end when it changes.

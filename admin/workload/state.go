@@ -7,6 +7,7 @@ import (
 	"crypto/rand"
 	"crypto/sha256"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -105,6 +106,7 @@ func (s *Service) RevokeScope(ctx context.Context, by admin.Principal, scope, re
 	if audit.Text(reason, 256) != reason || reason == "" {
 		return refusal.New(refusal.BadProposal, "reason", "give a reason, in 1 to 256 bytes of plain text; it is recorded in the ledger")
 	}
+	scope = strings.TrimSuffix(scope, "/*") // as policies write it
 	if err := s.checkScope(ctx, scope); err != nil {
 		return err
 	}
@@ -126,7 +128,14 @@ func (s *Service) checkScope(ctx context.Context, scope string) error {
 	}
 	kind, rest, _ := strings.Cut(scope, ":")
 	parts := strings.SplitN(rest, "/", 3)
-	known := scope == everything || scope == admin.AdminToken || (kind == "machine" || kind == "oidc") && rest != ""
+	known := scope == everything || scope == admin.AdminToken || kind == "oidc" && rest != ""
+	if kind == "machine" {
+		accounts, err := s.cfg.Accounts(ctx)
+		if err != nil {
+			return err
+		}
+		known = slices.ContainsFunc(accounts, func(m admin.Machine) bool { return rest == m.Name || rest == m.Name+"/"+m.Owner })
+	}
 	for _, l := range all {
 		if kind != "login" || l.Name != parts[0] {
 			continue
@@ -138,7 +147,7 @@ func (s *Service) checkScope(ctx context.Context, scope string) error {
 	}
 	if !known || scope != everything && strings.Contains(scope, "*") || audit.Text(scope, 500) != scope {
 		return refusal.New(refusal.BadProposal, "scope",
-			"name a login that exists (login:NAME), one of its roles (login:NAME/ROLE), a whole requester name, or * for all tokens")
+			"name a login, role or service account that exists (login:NAME/ROLE, machine:NAME), a whole requester name, or *")
 	}
 	return nil
 }

@@ -2,6 +2,7 @@
 package period
 
 import (
+	"encoding/json/v2"
 	"fmt"
 	"strconv"
 	"strings"
@@ -71,6 +72,17 @@ func (d Duration) MarshalText() ([]byte, error) { return []byte(d.String()), nil
 func (d *Duration) UnmarshalText(text []byte) (err error) {
 	*d, err = Parse(string(text))
 	return err
+}
+
+// UnmarshalJSON says what is expected of a number too, which other products read as seconds.
+func (d *Duration) UnmarshalJSON(b []byte) error {
+	text := string(b)
+	if text == "null" {
+		*d = 0
+		return nil
+	}
+	_ = json.Unmarshal(b, &text) // what is not a string is refused as it was written
+	return d.UnmarshalText([]byte(text))
 }
 
 const day = 24 * time.Hour

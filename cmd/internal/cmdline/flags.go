@@ -4,8 +4,11 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"time"
 
 	"github.com/spf13/pflag"
+
+	"chancery/internal/period"
 )
 
 // Name returns the name of this program, for messages that say what to run.
@@ -52,4 +55,31 @@ type alias struct {
 func (a alias) Set(text string) error {
 	a.of.Changed = true
 	return a.Value.Set(text)
+}
+
+// Duration adds a flag for a span of time, which may be written in days too, as in policies.
+func Duration(flags *pflag.FlagSet, into *time.Duration, name string, usual time.Duration, usage string) {
+	*into = usual
+	flags.Var((*duration)(into), name, usage)
+}
+
+type duration time.Duration
+
+func (d *duration) Type() string { return "duration" }
+
+func (d *duration) String() string {
+	if *d == 0 {
+		return "0" // for which the help shows no default
+	}
+	return time.Duration(*d).String()
+}
+
+func (d *duration) Set(text string) error {
+	if value, err := time.ParseDuration(text); err == nil {
+		*d = duration(value)
+		return nil
+	}
+	value, err := period.Parse(text)
+	*d = duration(value)
+	return err
 }

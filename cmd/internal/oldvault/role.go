@@ -152,6 +152,9 @@ func (r *Role) noteOthers(text jsontext.Value) error {
 		}
 		want, hasUsual := usual[name]
 		isEmpty := slices.Contains([]string{"null", "false", "0", `""`, "[]", "{}"}, string(value))
+		if name == "signature_bits" && string(value) == "256" { // Vault fills it in; here the issuer's key decides
+			continue
+		}
 		if drafted[name] == nil && string(value) != want && (hasUsual || !isEmpty) {
 			r.note("%s=%s has no counterpart", name, value)
 		}

@@ -45,6 +45,7 @@ func newWorkloads(ctx context.Context, s *server, board *admin.Board) (*workload
 	}
 	out, err := workload.New(workload.Config{
 		Ledger: s.ledger, Storage: dbstore.Workloads{Store: s.db}, Machines: s.machines(board), Lineage: s.authority.Registry,
+		Accounts: s.machines(board).List,
 		Policies: s.policies.InForce, AdminToken: adminToken, TokenOver: s.adminTokenRefused(board),
 		Trusted: func(ctx context.Context, der []byte) (bool, error) { return trusted(ctx, s, der) },
 		Secret:  func(ctx context.Context) ([]byte, error) { return tokenSecret(ctx, s, stored) },

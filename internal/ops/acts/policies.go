@@ -3,12 +3,14 @@ package acts
 import (
 	"context"
 	jsonv1 "encoding/json"
+	"errors"
 	"slices"
 
 	"chancery/acme"
 	"chancery/admin"
 	"chancery/admin/policy"
 	"chancery/admin/workload"
+	"chancery/audit"
 	"chancery/ca"
 	"chancery/ca/certprofile"
 	"chancery/enrol"
@@ -26,6 +28,7 @@ type Policies struct {
 	Try       func(ctx context.Context, p *certprofile.Profile) error // see [ca.Authority.TryProfile]
 	Sealing   *kms.Service
 	BriefCAs  func(ca.StandingApproval) error // see [ca.MaySignBriefCAs]
+	Write     func(ctx context.Context, rows ...audit.Projection) error
 	Dev       bool
 	ACMENames acme.Names // of the default provisioner, until officers define it
 	// Requests lists the newest requests in a state.
@@ -72,7 +75,12 @@ func (a Policies) changePolicy(ctx context.Context, g *admin.Grant, parameters [
 	for _, c := range p.Changes {
 		done = append(done, c.Kind+" "+c.Name)
 	}
-	return map[string]any{"changed": done}, a.Book.Activate(ctx, g, p.Changes, "officers")
+	before, err := a.Book.InForce(ctx)
+	if err != nil {
+		return nil, err
+	}
+	err = a.Book.Activate(ctx, g, p.Changes, "officers")
+	return map[string]any{"changed": done}, errors.Join(err, a.endTokens(ctx, before)) // some may be in force despite an error
 }
 
 // PolicyKinds are what officers can put into force, and how each is read.

@@ -23,6 +23,19 @@ func isChanged(changes []policy.Change, kind, name string) bool {
 	return slices.ContainsFunc(changes, func(c policy.Change) bool { return c.Kind == kind && c.Name == name })
 }
 
+// endTokens ends for good the short tokens whose roles have changed since some policies were in force.
+func (a Policies) endTokens(ctx context.Context, before *policy.Set) error {
+	now, err := a.Book.InForce(ctx)
+	if err != nil {
+		return err
+	}
+	rows := workload.Ended(before, now)
+	if rows == nil {
+		return nil
+	}
+	return a.Write(ctx, rows...)
+}
+
 // checkPrograms refuses a login or a mount that could never serve a request.
 func (a Policies) checkPrograms(now *policy.Set, changes []policy.Change) error {
 	after := applied(now, changes)

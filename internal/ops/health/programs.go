@@ -6,11 +6,11 @@ import (
 	"maps"
 	"slices"
 
-	"chancery/internal/ops/notices"
 	"chancery/admin/policy"
 	"chancery/ca"
 	"chancery/ca/certprofile"
 	"chancery/enrol"
+	"chancery/internal/ops/notices"
 )
 
 // LoginFails is about a login of programs.
@@ -70,7 +70,7 @@ func (j *judge) logins() {
 		j.add(Finding{
 			Kind: LoginFails, Severity: Broken, Subject: name,
 			Text:   say("The login %s cannot get the keys of its issuer: %s", name, j.Logins[name]),
-			Cure:   say("Correct the policy: %s", "chancery apply -f DIR"),
+			Cure:   say("Check that the issuer answers, and may be reached. Otherwise paste its keys into the login's policy"),
 			Public: "a login of programs cannot get the keys of its issuer",
 		})
 	}

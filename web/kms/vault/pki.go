@@ -89,7 +89,7 @@ func (c *call) order(in orderRequest) (o enrol.Order, err error) {
 	if len(in.OtherNames)+len(in.UserIDs)+len(in.Serial) > 0 {
 		return o, kms.Refuse(refusal.Invalid, "other_sans, user_ids and serial_number are not supported; put them into a CSR")
 	}
-	o = enrol.Order{Role: c.key, Issuer: cmp.Or(c.issuer, string(in.Issuer)), TTL: time.Duration(in.TTL)}
+	o = enrol.Order{Role: c.key, Issuer: cmp.Or(c.issuer, string(in.Issuer)), TTL: time.Duration(in.TTL), OnlyInSubject: bool(in.ExcludeCN)}
 	if o.Issuer == "default" {
 		o.Issuer = ""
 	}
@@ -150,7 +150,7 @@ func (c *call) signCSR(context.Context) (any, error) {
 	if in.CommonName != "" && o.CommonName != string(in.CommonName) {
 		c.warnings = append(c.warnings, "common_name was ignored: the one of the CSR is used")
 	}
-	o.Names = in.withCommonName(o.CommonName, csr.Names)
+	o.Names = csr.Names
 	return c.enrol(c.Mounts.Issue, o, in.layoutRequest)
 }
 
@@ -174,7 +174,7 @@ func (c *call) issue(context.Context) (any, error) {
 	if o.CommonName == "" && names == nil {
 		return nil, kms.Refuse(refusal.Invalid, "common_name is missing; give it, or alt_names, ip_sans or uri_sans")
 	}
-	o.Names = in.withCommonName(o.CommonName, names)
+	o.Names = names
 	return c.enrol(c.Mounts.Issue, o, in.layoutRequest)
 }
 
@@ -203,19 +203,6 @@ func (in orderRequest) names() (names []san.Name, err error) {
 		}
 	}
 	return names, nil
-}
-
-// withCommonName puts a common name that is a host or a mailbox before the names, unless the request says otherwise.
-func (in orderRequest) withCommonName(cn string, names []san.Name) []san.Name {
-	kind := san.DNS
-	if strings.Contains(cn, "@") {
-		kind = san.Email
-	}
-	n, err := san.Parse(kind, cn)
-	if err != nil || in.ExcludeCN {
-		return names
-	}
-	return slices.Insert(names, 0, n)
 }
 
 type intermediateRequest struct {

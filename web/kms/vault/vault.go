@@ -271,6 +271,7 @@ var routes = []route{
 	{methods: write, pattern: "auth/token/renew-self", do: (*call).renewToken, maxBody: smallBody},
 	{methods: write, pattern: "auth/token/create", do: (*call).createToken, maxBody: smallBody},
 	{methods: write, pattern: "auth/token/revoke-self", do: (*call).revokeToken, maxBody: smallBody},
+	{methods: slices.Concat(read, write), pattern: "auth/token/**", do: refuse(errOtherToken)},
 	{methods: read, pattern: "sys/mounts", do: (*call).listMounts},
 	{methods: read, pattern: "sys/internal/ui/mounts/**", do: (*call).findMount},
 	{methods: read, pattern: "sys/mounts/*/tune", do: (*call).tune},

@@ -413,7 +413,7 @@ func eabCreate() *cobra.Command {
 	c.Flags().StringVar(&provisioner, "provisioner", "", "provisioner that it is for; default: the one at /acme/directory")
 	c.Flags().StringVar(&group, "group", "", "group of the provisioner that the accounts belong to")
 	c.Flags().BoolVar(&reusable, "reusable", false, "allow any number of accounts instead of one")
-	c.Flags().DurationVar(&lifetime, "lifetime", lifetime,
+	cmdline.Duration(c.Flags(), &lifetime, "lifetime", lifetime,
 		"how long the key can be used to create accounts, at most 8784h; the accounts do not expire")
 	return command.Needs(c, admin.IssueCertificates)
 }
@@ -512,7 +512,7 @@ func renewEarly() *cobra.Command {
 	c.Flags().StringVar(&issuer, "issuer", "", "all certificates of a CA")
 	c.Flags().IntVar(&waves, "waves", 1, "with --issuer: split the window into this many waves; each certificate is assigned to one")
 	c.Flags().StringVar(&why, "why", "", "URL of a page that explains why")
-	c.Flags().DurationVar(&after, "after", 0, "start of the renewal window, relative to now")
-	c.Flags().DurationVar(&within, "within", 24*time.Hour, "end of the renewal window, relative to now")
+	cmdline.Duration(c.Flags(), &after, "after", 0, "start of the renewal window, relative to now")
+	cmdline.Duration(c.Flags(), &within, "within", 24*time.Hour, "end of the renewal window, relative to now")
 	return command.Needs(c, admin.RevokeCertificates)
 }

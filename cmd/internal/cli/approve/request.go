@@ -15,6 +15,7 @@ import (
 	"chancery/audit"
 	"chancery/cmd/internal/cli/client"
 	"chancery/cmd/internal/cli/command"
+	"chancery/cmd/internal/cmdline"
 	"chancery/internal/api"
 	"chancery/internal/exit"
 	"chancery/internal/ops/acts"
@@ -48,7 +49,7 @@ func (g *Request) Flags(c *cobra.Command) {
 // CallerFlags is Flags for a request that only the caller can make, and not another officer.
 func (g *Request) CallerFlags(c *cobra.Command) {
 	g.API.Flags(c)
-	c.Flags().DurationVar(&g.Lifetime, "lifetime", admin.DefaultLifetime, "how long the request may wait, at most 168h")
+	cmdline.Duration(c.Flags(), &g.Lifetime, "lifetime", admin.DefaultLifetime, "how long the request may wait, at most 168h")
 	c.Flags().StringVar(&g.Reason, "reason", "", "the reason; the officers read and sign it")
 	c.Flags().BoolVar(&g.Wait, "wait", false, "wait until the request is approved and carried out")
 	c.Flags().BoolVar(&g.JSON, "json", false, "print the server's response")

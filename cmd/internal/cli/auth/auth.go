@@ -133,7 +133,7 @@ func revokeCommand() *cobra.Command {
 		if err := r.Post(c.Context(), "/api/v1/auth/revoke", api.RevokeTokens{Scope: args[0], Reason: reason}, &struct{}{}); err != nil {
 			return err
 		}
-		_, err := fmt.Fprintf(c.OutOrStdout(), "%s: the tokens that it had are revoked; it can log in again\n", plaintext.Visible(args[0]))
+		_, err := fmt.Fprintf(c.OutOrStdout(), "Any tokens of exactly %s are revoked. It can log in again.\n", plaintext.Visible(args[0]))
 		return err
 	}
 	r.Flags(c)

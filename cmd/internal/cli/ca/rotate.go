@@ -17,6 +17,7 @@ import (
 	"chancery/cmd/internal/cli/ceremony"
 	"chancery/cmd/internal/cli/client"
 	"chancery/cmd/internal/cli/command"
+	"chancery/cmd/internal/cmdline"
 	"chancery/internal/api"
 	"chancery/internal/ops/hierarchy"
 	"chancery/internal/plaintext"
@@ -98,7 +99,7 @@ func caRotateCommand() *cobra.Command {
 	c.Flags().BoolVar(&oneVote, "one-vote", false, "create the successor and switch to it in one request")
 	c.Flags().BoolVar(&compromised, "compromised", false, "its key is compromised: replace its certificates, and revoke it")
 	c.Flags().IntVar(&w.number, "waves", w.number, "with --compromised: number of waves in which ACME clients renew")
-	c.Flags().DurationVar(&w.every, "every", w.every, "with --compromised: length of each wave")
+	cmdline.Duration(c.Flags(), &w.every, "every", w.every, "with --compromised: length of each wave")
 	c.MarkFlagsMutuallyExclusive("one-vote", "compromised")
 	c.MarkFlagsMutuallyExclusive("to", "compromised") // the server counts what the issuer with the next number has signed
 	return command.Needs(c, admin.ReadCertificates, admin.RevokeCertificates, admin.ReadHSM, admin.ReadKeys, admin.ReadPolicies,

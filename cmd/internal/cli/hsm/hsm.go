@@ -17,6 +17,7 @@ import (
 	"chancery/cmd/internal/cli/approve"
 	"chancery/cmd/internal/cli/client"
 	"chancery/cmd/internal/cli/command"
+	"chancery/cmd/internal/cmdline"
 	"chancery/hsmstore"
 	"chancery/internal/api"
 	"chancery/internal/exit"
@@ -324,7 +325,7 @@ func hsmShareCommand() *cobra.Command {
 	r.Flags(c)
 	approve.OfficerFlags(c, &officer, &key)
 	r.Officer, r.OfficerKey = &officer, &key
-	c.Flags().DurationVar(&longest, "for", DefaultActivation,
+	cmdline.Duration(c.Flags(), &longest, "for", DefaultActivation,
 		"the longest activation of an offline HSM that you agree to; 0: none, the share is for another ceremony")
 	command.CompleteArg(c, collectingMembers)
 	return command.Needs(c, admin.ReadHSM, admin.Vote)
@@ -390,7 +391,7 @@ func hsmActivateCommand() *cobra.Command {
 	}
 	r.Flags(c)
 	c.Flags().StringVar(&reason, "reason", "", "the reason, recorded in the audit log")
-	c.Flags().DurationVar(&lasts, "for", hsmstore.DefaultActivation, "how long the HSM can be used")
+	cmdline.Duration(c.Flags(), &lasts, "for", hsmstore.DefaultActivation, "how long the HSM can be used")
 	c.Flags().BoolVar(&leave, "no-wait", false, "exit with code 5 as soon as officers can give their shares")
 	c.Flags().BoolVar(&asJSON, "json", false, "print the result as JSON")
 	command.CompleteArg(c, client.MemberNames(hsmstore.Inactive))

@@ -9,6 +9,7 @@ import (
 
 	"chancery/audit/verify"
 	"chancery/cmd/internal/cli/command"
+	"chancery/cmd/internal/cmdline"
 	"chancery/cmd/internal/server"
 	"chancery/dbstore"
 	"chancery/internal/exit"
@@ -83,7 +84,7 @@ counted between the two is compared. Signatures in flight when a counter was rea
 	at.flags(c)
 	c.Flags().StringArrayVar(&files, "counts", nil, "`FILE` of counts; give it twice for an earlier and a later one")
 	c.Flags().StringArrayVar(&others, "journal", nil, "journal of a worker of another node (hsm-MEMBER.journal); repeatable")
-	c.Flags().DurationVar(&skew, "skew", 5*time.Second, "how far the HSM's clock may be off")
+	cmdline.Duration(c.Flags(), &skew, "skew", 5*time.Second, "how far the HSM's clock may be off")
 	return command.NeedsNone(c, "reads an HSM's log and the database")
 }
 

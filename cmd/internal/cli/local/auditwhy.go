@@ -26,6 +26,7 @@ import (
 	"chancery/cmd/internal/cli/command"
 	"chancery/cmd/internal/export"
 	"chancery/dbstore"
+	"chancery/enrol"
 	"chancery/internal/certfile"
 	"chancery/internal/exit"
 	"chancery/internal/serial"
@@ -244,7 +245,7 @@ func (a *why) evidence(ctx context.Context, st *dbstore.Store, intent uint64, ke
 	a.Order, a.CSR, a.Linter, a.Lint, a.Notices = one("order"), one("csr-sha256"), one("linter"), one("lint"), facts.All("lint-notice")
 	for _, f := range facts {
 		switch f.Name {
-		case "request", "account", "authorization", "proof":
+		case "request", "account", "authorization", "proof", "workload", "key", enrol.MountFact:
 			a.Rests = append(a.Rests, f.Name+" "+f.Value)
 		}
 	}

@@ -48,7 +48,7 @@ func hsmQualifyCommand() *cobra.Command {
 	f.StringArrayVar(&q.m.Env, "env", nil, "KEY=VALUE for the module, e.g. SOFTHSM2_CONF=…; may be repeated")
 	f.StringVar(&q.m.Reserved, "reserved", "", "pReserved of C_Initialize (NSS)")
 	command.OutFlag(c, &q.out, "file for the report in Markdown; it must not exist")
-	f.DurationVar(&q.timeout, "timeout", 10*time.Second, "how long one call may take; key generation gets twelve times as long")
+	cmdline.Duration(f, &q.timeout, "timeout", 10*time.Second, "how long one call may take; key generation gets twelve times as long")
 	f.BoolVar(&q.json, "json", false, "print all facts as JSON")
 	f.StringVar(&q.member, "hsm", "", "take module, token and PINs from this entry of hsm.members")
 	cmdline.Alias(f, "member", "hsm")

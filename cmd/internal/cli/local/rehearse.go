@@ -8,6 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"chancery/cmd/internal/cli/command"
+	"chancery/cmd/internal/cmdline"
 	"chancery/cmd/internal/config"
 	"chancery/hsmstore"
 	"chancery/internal/exit"
@@ -74,7 +75,7 @@ func hsmRehearseCommand() *cobra.Command {
 		},
 	}
 	c.Flags().StringVar(&manifestFile, "manifest", "", "the manifest, with its proof beside it; or a folder, for the newest one there")
-	c.Flags().DurationVar(&maxAge, "max-age", 0, "exit with code 7 if the manifest is older than this")
+	cmdline.Duration(c.Flags(), &maxAge, "max-age", 0, "exit with code 7 if the manifest is older than this")
 	c.Flags().StringVar(&ledger, "ledger", "", ledgerUsage)
 	replacements.Flag(c)
 	c.Flags().StringVar(&configFile, "config", "", "configuration that names the recipient's token")

@@ -15,6 +15,7 @@ import (
 	"chancery/admin"
 	"chancery/audit"
 	"chancery/cmd/internal/cli/command"
+	"chancery/cmd/internal/cmdline"
 	"chancery/cmd/internal/config"
 	"chancery/cmd/internal/server"
 	"chancery/internal/exit"
@@ -36,7 +37,7 @@ type requestFiles struct {
 
 func (r *requestFiles) flags(c *cobra.Command) {
 	c.Flags().StringVar(&r.request, "request", "", "write the request for the officers to sign to this file")
-	c.Flags().DurationVar(&r.lifetime, "lifetime", admin.DefaultLifetime, "how long the request may be signed and used, at most 168h")
+	cmdline.Duration(c.Flags(), &r.lifetime, "lifetime", admin.DefaultLifetime, "how long the request may be signed and used, at most 168h")
 	c.Flags().StringVar(&r.warrant, "warrant", "", "`FILE` of --request, after the officers have signed it")
 	c.Flags().StringVar(&r.level, "log", "warn", "log level for standard error: debug, info, warn, error")
 	command.CompleteFlag(c, "log", command.LogLevels)

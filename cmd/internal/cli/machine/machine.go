@@ -50,7 +50,7 @@ type machineMaker struct {
 func (m *machineMaker) flags(c *cobra.Command) {
 	m.r.Flags(c)
 	officer.RoleFlags(c, &m.roles)
-	c.Flags().DurationVar(&m.lifetime, "lifetime", 90*24*time.Hour, "how long it is valid, at most 8784h")
+	cmdline.Duration(c.Flags(), &m.lifetime, "lifetime", 90*24*time.Hour, "how long it is valid, at most 8784h")
 	c.Flags().BoolVar(&m.json, "json", false, "print the server's response")
 }
 

@@ -9,6 +9,7 @@ import (
 	"chancery/admin"
 	"chancery/cmd/internal/cli/approve"
 	"chancery/cmd/internal/cli/command"
+	"chancery/cmd/internal/cmdline"
 	"chancery/internal/api"
 	"chancery/internal/exit"
 	"chancery/internal/plaintext"
@@ -43,7 +44,7 @@ func machineRenew() *cobra.Command {
 		},
 	}
 	g.Flags(c)
-	c.Flags().DurationVar(&life, "for", 365*24*time.Hour, "how long the access lasts from now, at most 8784h")
+	cmdline.Duration(c.Flags(), &life, "for", 365*24*time.Hour, "how long the access lasts from now, at most 8784h")
 	return command.Needs(c, admin.ReadMachines, admin.Propose, admin.ReadApprovals)
 }
 

@@ -15,6 +15,7 @@ import (
 	"chancery/cmd/internal/cli/approve"
 	"chancery/cmd/internal/cli/client"
 	"chancery/cmd/internal/cli/command"
+	"chancery/cmd/internal/cmdline"
 	"chancery/internal/api"
 	"chancery/internal/exit"
 	"chancery/internal/plaintext"
@@ -23,11 +24,11 @@ import (
 )
 
 func tokenLifeFlag(c *cobra.Command, life *time.Duration) {
-	c.Flags().DurationVar(life, "token-lifetime", 0, "let the account renew its own tokens, each of which lasts this long")
+	cmdline.Duration(c.Flags(), life, "token-lifetime", 0, "let the account renew its own tokens, each of which lasts this long")
 }
 
 func overlapFlag(c *cobra.Command, overlap *time.Duration) {
-	c.Flags().DurationVar(overlap, "overlap", admin.DefaultOverlap, "how long the old credential keeps working, at most 720h")
+	cmdline.Duration(c.Flags(), overlap, "overlap", admin.DefaultOverlap, "how long the old credential keeps working, at most 720h")
 }
 
 // wholeSeconds rounds up, so that a fraction does not become 0, and keeps what is out of range so.

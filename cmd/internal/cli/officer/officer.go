@@ -140,7 +140,7 @@ func officerInvite() *cobra.Command {
 	}
 	r.Flags(c)
 	RoleFlags(c, &roles)
-	c.Flags().DurationVar(&lifetime, "lifetime", admin.DefaultEnrolment, "how long the link works, at most 168h")
+	cmdline.Duration(c.Flags(), &lifetime, "lifetime", admin.DefaultEnrolment, "how long the link works, at most 168h")
 	c.Flags().BoolVar(&asJSON, "json", false, "print the server's response")
 	return command.Needs(c, admin.ManageOfficers)
 }
