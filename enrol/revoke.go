@@ -17,7 +17,7 @@ func (s *Service) Certificate(ctx context.Context, c Caller, m *Mount, serial st
 		return nil, err
 	}
 	if err != nil || len(found.DER) == 0 || !s.covers(ctx, m, found) && !c.May(admin.ReadCertificates, resourceOf(found)) {
-		return nil, refusal.New(refusal.NotFound, "", "certificate with serial %s not found among those of this mount", refusal.Clip(serial))
+		return nil, refusal.New(refusal.NotFound, "", "certificate with serial %s not found at this mount", refusal.Clip(serial))
 	}
 	if err := found.Unique(); err != nil {
 		return nil, err

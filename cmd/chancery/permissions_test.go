@@ -34,6 +34,7 @@ import (
 	"chancery/web/repository"
 	acmerest "chancery/web/rest/acme"
 	"chancery/web/rest/approvals"
+	"chancery/web/rest/auth"
 	"chancery/web/rest/backups"
 	"chancery/web/rest/cas"
 	"chancery/web/rest/certificates"
@@ -59,7 +60,7 @@ var arguments = map[string]string{
 	"approve sign":   "ID --yes --officer ada --key KEY",
 	"cert block-key": strings.Repeat("ab", 32) + " --reason x", "cert hold": "4f2a", "cert release": "4f2a",
 	"cert revoke": "4f2a | --of-key " + strings.Repeat("ab", 32), "cert unblock-key": strings.Repeat("ab", 32) + " --reason x",
-	"ca show":    "root",
+	"ca show": "root", "auth revoke": "login:k8s --reason x",
 	"cert issue": "--csr REQUEST --out OUT | --request 4f2a --out OUT", "cert look": "ENDPOINTS",
 	"cert show": "4f2a", "cert export": "state:good | 4f2a --format p7c",
 	"audit erase": "--entry 7 --reason x", "hsm activate": "vault", "hsm deactivate": "vault --reason x", "hsm add": "gamma",
@@ -365,7 +366,7 @@ var routes = web.Routes(
 	&certificates.EarlyRenewal{}, &acmerest.Face{}, &members.Face{}, &keys.Face{},
 	&cas.Face{}, &backups.Face{}, &signingrest.Signing{}, &signingrest.Verification{},
 	&signingrest.Timestamps{}, &policies.Face{}, &ledger.Face{}, &approvals.Face{},
-	&officers.Face{}, &machines.Face{}, &connect.Face{}, &settings.Face{}, &repository.Face{},
+	&officers.Face{}, &machines.Face{}, &auth.Face{}, &connect.Face{}, &settings.Face{}, &repository.Face{},
 	&landing.Face{}, &sealingrest.Face{},
 )
 

@@ -68,8 +68,11 @@ func TestFormsMatchTheirPolicies(t *testing.T) {
 // What a new policy begins with can be seen in its form: nobody submits an example unawares.
 func TestExamplesHaveNoHiddenMembers(t *testing.T) {
 	for _, k := range policyKinds {
-		if len(forms[k.kind]) == 0 {
+		if forms[k.kind] == nil {
 			t.Errorf("%s has no form", k.kind)
+		}
+		if len(forms[k.kind]) == 0 { // its editor shows the text
+			continue
 		}
 		if hidden := applyForm(k.kind, k.example, nil); hidden != "{}" {
 			t.Errorf("%s: an emptied form submits %s", k.kind, hidden)

@@ -96,6 +96,8 @@ var returnPages = []returnPage{
 	page("cli", "cli"),
 	page("logins", "logins"),
 	page("auth", "auth"),
+	page("refusals", "auth/refusals"),
+	page("revoke-tokens", "auth/revoke"),
 	page("machines", "machines"),
 	page("new-machine", "machines/new"),
 	page("revoke-machine:*", "machines/*/revoke", IsID),

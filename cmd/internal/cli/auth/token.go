@@ -53,7 +53,7 @@ func tokenCommand() *cobra.Command {
 		Use: "token LOGIN", Short: "Log a program in, and print its short token", Args: cobra.ExactArgs(1),
 		Long: "LOGIN is the path of a login, such as k8s. A pod or job gives --role and --jwt-file. A service account gives its name as\n" +
 			"--role with --token-file at the login approle, or --client-cert and --client-key at the login cert.",
-		Example: "  CHANCERY_TOKEN=$(chancery auth token k8s --role web --jwt-file /var/run/secrets/chancery/token)",
+		Example: "  chancery auth token k8s --role web --jwt-file /var/run/secrets/chancery/token",
 	}
 	c.RunE = func(c *cobra.Command, args []string) error {
 		path := strings.TrimPrefix(strings.Trim(args[0], "/"), "auth/")
