@@ -134,7 +134,11 @@ func (c *catalogue) tenantKey(p admin.Principal, t tenant.Key) *Key {
 	if family == nil || family.Purpose != audit.PurposeSealing || !family.visibleTo(p) {
 		return nil
 	}
-	if f := family.Policy.Family; f != nil && !f.reachesKey(p.Requester(), &t) {
+	f := family.Policy.Family
+	if f != nil && !f.reachesKey(p.Requester(), &t) {
+		return nil
+	}
+	if f == nil && t.Creator != p.Requester() && !family.Allows(p, admin.ReadKeys) { // Family.Only went with the family
 		return nil
 	}
 	return family.tenantKey(t)
@@ -198,6 +202,20 @@ func (ts Tenants) WithOfficersKeys(ctx context.Context, p admin.Principal) ([]*K
 	}
 	below = slices.DeleteFunc(below, func(k *Key) bool { return k.TenantState() == tenant.Destroyed })
 	return slices.SortedFunc(slices.Values(append(keys, below...)), byName), nil
+}
+
+// explainDeleted adds the way back to the error of not finding a name, if the ciphertext's key gave it up and can still be enabled.
+func (ts Tenants) explainDeleted(ctx context.Context, p admin.Principal, in Sealed, err error) error {
+	h, _ := blob.Parse(in.Blob) // without a header, the ID is not a tenant key's
+	if !refusal.Is(err, refusal.NoSuchItem) || !h.Key.OfTenant() {
+		return err
+	}
+	k, _ := ts.service.KeyByID(ctx, p, h.Key)
+	if k == nil || k.Tenant.Former != in.Key || k.TenantState() != tenant.Doomed {
+		return err
+	}
+	return Refuse(refusal.NoSuchItem, "key %s was deleted; until %s, chancery encryption tenant enable %s brings it back",
+		in.Key, k.Tenant.DestroyAt.Format("2006-01-02"), k.ID)
 }
 
 func errNoFamily(family string) error {

@@ -101,6 +101,10 @@ func (s *Service) Warnings(ctx context.Context, p admin.Principal, change policy
 	if then.Enabled() && !now.Enabled() {
 		warnings = append(warnings, fmt.Sprintf("key %s is disabled now, and would work again", now.Name))
 	}
+	stopped, err := s.lostBackup(ctx, now, then)
+	if err != nil {
+		return nil, err
+	}
 	refused, err := s.refusedUsers(ctx, now, then)
 	if err != nil {
 		return nil, err
@@ -113,7 +117,20 @@ func (s *Service) Warnings(ctx context.Context, p admin.Principal, change policy
 	if err != nil {
 		return nil, err
 	}
-	return slices.Concat(warnings, revivedVersions(now, then), refused, retired, tenants), nil
+	return slices.Concat(warnings, stopped, revivedVersions(now, then), refused, retired, tenants), nil
+}
+
+// lostBackup warns of a key that encrypts only because of a vendor_backup that the change drops.
+func (s *Service) lostBackup(ctx context.Context, now, then *Key) ([]string, error) {
+	if now.Purpose != audit.PurposeSealing || !now.Policy.VendorBackup || then.Policy.VendorBackup {
+		return nil, nil
+	}
+	_, err := s.Current(ctx, then)
+	if !refusal.Is(err, refusal.WrongState) {
+		return nil, err
+	}
+	return []string{fmt.Sprintf("key %s would stop encrypting: no backup manifest has it, and the new policy lacks vendor_backup: true",
+		now.Name)}, nil
 }
 
 // revivedVersions names the versions that a lower oldest_version would bring back.

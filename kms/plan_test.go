@@ -72,3 +72,13 @@ func TestAPolicyNamesTheAdminTokenAsWhoamiDoes(t *testing.T) {
 	_, err = f.Seal(t.Context(), shop, "orders", nil, unbound)
 	want(t, "a machine", refusal.Denied, err)
 }
+
+func TestDroppingTheOnlyBackupWarns(t *testing.T) {
+	f := withOrders(t, `{"vendor_backup": true}`)
+	for document, warns := range map[string]bool{`{"wait_days": 14}`: true, `{"wait_days": 14, "vendor_backup": true}`: false} {
+		got := must(f.Warnings(t.Context(), administrator.Principal, change(kms.PolicyKind, "orders", document)))
+		if strings.Contains(strings.Join(got, ""), "key orders would stop encrypting") != warns {
+			t.Errorf("%s: %q", document, got)
+		}
+	}
+}

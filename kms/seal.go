@@ -263,7 +263,7 @@ type Sealed struct {
 func keyToOpen(ctx context.Context, s *Service, p admin.Principal, in Sealed) (k *Key, h blob.Header, err error) {
 	if in.Key != "" {
 		if k, err = s.Key(ctx, p, in.Key); err != nil {
-			return nil, h, err
+			return nil, h, s.Tenants.explainDeleted(ctx, p, in, err)
 		}
 	}
 	h, ok := blob.Parse(in.Blob)
@@ -287,6 +287,10 @@ func keyToOpen(ctx context.Context, s *Service, p admin.Principal, in Sealed) (k
 		return nil, h, Refuse(refusal.WrongKey, "the ciphertext was not sealed with key %s", in.Key)
 	case unknown:
 		return nil, h, Refuse(refusal.Denied, "the ciphertext names a key that does not exist, or for which you have no role")
+	case named != nil && named.Tenant != nil: // stopping the key that has a name stops all that opens under it
+		if err := named.checkTenantState(named.Tenant.Latest()); err != nil {
+			return nil, h, err
+		}
 	}
 	return k, h, nil
 }

@@ -332,7 +332,9 @@ func (ts Tenants) Disable(ctx context.Context, c Caller, key, reason string) (*K
 
 // Enable lets a key work again. With cancel it also takes back its destruction, and a name that it gave up if that is free.
 func (ts Tenants) Enable(ctx context.Context, c Caller, key, reason string, cancel bool) (*Key, error) {
+	var former string
 	edit := func(k *Key, t *tenant.Key) error {
+		former = t.Former
 		if k.heldFrom(c) {
 			return errHeld(k)
 		}
@@ -341,7 +343,11 @@ func (ts Tenants) Enable(ctx context.Context, c Caller, key, reason string, canc
 		t.DestroyAt = time.Time{}
 		return ts.takeFormerName(ctx, t)
 	}
-	return ts.apply(ctx, c, key, change{event: tenant.Started, reason: reason, byOfficer: true, whenDoomed: cancel, edit: edit})
+	k, err := ts.apply(ctx, c, key, change{event: tenant.Started, reason: reason, byOfficer: true, whenDoomed: cancel, edit: edit})
+	if errors.Is(err, audit.ErrExists) { // a key was created meanwhile
+		return nil, errTaken(cmp.Or(former, key))
+	}
+	return k, err
 }
 
 func (ts Tenants) takeFormerName(ctx context.Context, t *tenant.Key) error {
@@ -408,7 +414,7 @@ func (ts Tenants) addName(ctx context.Context, c Caller, k *Key, t *tenant.Key, 
 	case !k.offers(c.Principal, name):
 		return Refuse(refusal.Denied, "the family %s does not have the name %s for %s", t.Family, name, c.Requester())
 	case slices.Contains(t.Names, name):
-		return errTaken(name)
+		return Refuse(refusal.NameTaken, "key %s has the name %s already", t.ID, name)
 	case len(t.Names) >= maxTenantNames: // a former name can come back as one more
 		return Refuse(refusal.Invalid, "key %s has %d names, and cannot have more", k.Name, maxTenantNames)
 	}
@@ -515,6 +521,9 @@ func (ts Tenants) Recover(ctx context.Context, c Caller, in LostTenant) (*Key, e
 		return nil, err
 	}
 	err = ts.record(ctx, c, tenant.Recovered, in.Reason, 0, &t)
+	if errors.Is(err, audit.ErrExists) { // a key was created meanwhile
+		return nil, errTaken(in.Name)
+	}
 	if errors.Is(err, audit.ErrConflict) {
 		return nil, Refuse(refusal.WrongState, "key %s is not lost; chancery encryption tenant show %[1]s has its state", h.Key)
 	}

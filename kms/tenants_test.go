@@ -163,7 +163,12 @@ func TestATenantKeyHasItsOwnVersionsStateAndActivity(t *testing.T) {
 		t.Errorf("the officers read %q", warnings)
 	}
 	f.SetPolicies(kmstest.Policy("customers", kmstest.OpenPolicy))
-	f.is(refusal.Denied, f.open(confined, "t-2", beside))
+	f.is(refusal.Denied, f.open(maker, "t-2", beside))
+	f.is(refusal.NoSuchItem, f.open(confined, "t-2", beside))
+	if keys, err := f.Tenants.Keys(ctx, confined.Principal, ""); err != nil || len(keys) > 0 {
+		t.Errorf("without the family, a confined program lists %d keys: %v", len(keys), err)
+	}
+	f.is("", errOf(f.Tenants.Show(ctx, cryptoOfficer.Principal, "t-2", activity.Period{})))
 }
 
 func TestDestructionWaitsAndThenIsFinal(t *testing.T) {
@@ -263,5 +268,56 @@ func TestEachVersionOfEachKeyHasItsOwnHMAC(t *testing.T) {
 			t.Errorf("%s, version %d: valid %v, repeated %v, %v", in.Key, in.Version, valid, seen[string(mac)], err)
 		}
 		seen[string(mac)] = true
+	}
+}
+
+// deleted creates a key, and deletes it as Vault does. It returns its ID and a ciphertext.
+func (f family) deleted(name string) (id string, sealed []byte) {
+	f.t.Helper()
+	k, err := f.Tenants.Create(f.t.Context(), maker, kms.NewTenant{Name: name, Settings: tenant.Settings{DeletionAllowed: true}})
+	f.is("", err)
+	sealed = f.seal(user, name)
+	f.is("", errOf(f.Tenants.Destroy(f.t.Context(), maker, name, kms.Destruction{AsVault: true})))
+	return k.Reference(), sealed
+}
+
+func TestDisablingANameStopsAllThatOpensUnderIt(t *testing.T) {
+	f, ctx := newFamily(t), t.Context()
+	old, sealed := f.deleted("t-1")
+	if err := f.open(user, "t-1", sealed); !strings.Contains(fmt.Sprint(err), "tenant enable "+old) {
+		t.Errorf("a deleted key says %v", err)
+	}
+	if err := f.open(confined, "t-1", sealed); strings.Contains(fmt.Sprint(err), "deleted") {
+		t.Errorf("a confined program learns %v", err)
+	}
+	f.create(maker, "t-1")
+	f.is("", errOf(f.Tenants.Enable(ctx, cryptoOfficer, old, "", true)))
+	f.is("", f.open(user, "t-1", sealed))
+	f.is("", errOf(f.Tenants.Do(ctx, cryptoOfficer, kms.DisableAct, kms.TenantRequest{Key: "alias/t-1"})))
+	f.is(refusal.KeyDisabled, f.open(user, "t-1", sealed))
+	f.is("", f.open(user, old, sealed))
+	f.is("", errOf(f.Tenants.Show(ctx, cryptoOfficer.Principal, "alias/t-1", activity.Period{})))
+}
+
+func TestBringingAKeyBackCanLoseItsNameToANewOne(t *testing.T) {
+	f, ctx := newFamily(t), t.Context()
+	f.SetPolicies(kmstest.Policy("customers", `{"vendor_backup": true, "family": {"names": ["t-*"], "creators": ["machine:maker"]}}`))
+	for i := range 10 {
+		name := fmt.Sprint("t-", i)
+		old, sealed := f.deleted(name)
+		unknown := blob.NewTenantID()
+		copy(sealed[4:], unknown[:])
+		lost := kms.LostTenant{Family: "customers", Name: name, Ciphertext: sealed}
+		var errs [3]error
+		var racing sync.WaitGroup
+		racing.Go(func() { _, errs[0] = f.Tenants.Create(ctx, maker, kms.NewTenant{Name: name}) })
+		racing.Go(func() { _, errs[1] = f.Tenants.Enable(ctx, cryptoOfficer, old, "", true) })
+		racing.Go(func() { _, errs[2] = f.Tenants.Recover(ctx, cryptoOfficer, lost) })
+		racing.Wait()
+		for _, err := range errs {
+			if err != nil {
+				f.is(refusal.NameTaken, err)
+			}
+		}
 	}
 }

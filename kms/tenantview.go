@@ -80,9 +80,21 @@ func (ts Tenants) List(ctx context.Context, p admin.Principal, q TenantQuery) (p
 	return page, false, nil
 }
 
+// withoutAlias returns the name that AWS writes as alias/NAME, unless a key has the whole as its name.
+func (ts Tenants) withoutAlias(ctx context.Context, p admin.Principal, key string) string {
+	name, isAlias := strings.CutPrefix(key, "alias/")
+	if !isAlias {
+		return key
+	}
+	if _, err := ts.service.Key(ctx, p, key); !refusal.Is(err, refusal.NoSuchItem) {
+		return key
+	}
+	return name
+}
+
 // Show describes one tenant key with the requests to use it in a period. It needs the permission to read its family's key.
 func (ts Tenants) Show(ctx context.Context, p admin.Principal, key string, period activity.Period) (TenantDescription, error) {
-	k, err := ts.service.Key(ctx, p, key)
+	k, err := ts.service.Key(ctx, p, ts.withoutAlias(ctx, p, key))
 	if err != nil && !refusal.Is(err, refusal.NoSuchItem) {
 		return TenantDescription{}, err
 	}
@@ -140,6 +152,9 @@ func (ts Tenants) Do(ctx context.Context, c Caller, act TenantAct, in TenantRequ
 }
 
 func (ts Tenants) act(ctx context.Context, c Caller, act TenantAct, in TenantRequest) (*Key, error) {
+	if act != CreateAct && act != RecoverAct {
+		in.Key = ts.withoutAlias(ctx, c.Principal, in.Key)
+	}
 	switch act {
 	case CreateAct:
 		return ts.Create(ctx, c, NewTenant{Family: in.Family, Name: in.Key, MACOnly: in.MACOnly})

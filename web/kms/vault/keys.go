@@ -138,7 +138,14 @@ func publicText(v kms.Version) string {
 	return string(pem.EncodeToMemory(&pem.Block{Type: "PUBLIC KEY", Bytes: v.SPKI()}))
 }
 
-var errManaged = kms.Refuse(refusal.Denied, "of the operations on a key, programs have rotate and config; officers do the rest")
+// otherOperation refuses what follows a key's name: an operation of Vault's or OpenBao's transit API, or else the rest of the name.
+func (c *call) otherOperation(context.Context) (any, error) {
+	switch c.detail {
+	case "rotate", "config", "trim", "import", "import_version", "csr", "set-certificate", "soft-delete", "soft-delete-restore":
+		return nil, kms.Refuse(refusal.Denied, "of the operations on a key, programs have rotate and config; officers do the rest")
+	}
+	return nil, kms.Refuse(refusal.Invalid, "Vault's paths cannot hold a key's name with a slash; choose another name, or use the key's ID")
+}
 
 type createRequest struct {
 	Type            text           `json:"type"`

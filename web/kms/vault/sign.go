@@ -37,6 +37,10 @@ type signingMembers struct {
 
 func (m signingMembers) prehashed() bool { return m.Prehashed != nil && bool(*m.Prehashed) }
 
+func (m signingMembers) hasContext() bool {
+	return m.Context.Kind() == '"' && string(m.Context) != `""`
+}
+
 // checkItem refuses an item that asks for another signature than its batch, which has the given hash.
 func (m signingMembers) checkItem(item signingMembers, hash text) error {
 	differs := func(own, shared, inForce text) bool { return own != "" && own != shared && own != inForce }
@@ -94,6 +98,8 @@ func (c *call) prepare(ctx context.Context, in, item signingMembers) (*signing, 
 		return nil, kms.Refuse(refusal.Invalid, "give input in base64")
 	case alg.Scheme == keyalg.SchemeEdDSA && cmp.Or(in.EdContext, item.EdContext) != "":
 		return nil, kms.Refuse(refusal.Invalid, "signature_context is not supported: key %s signs with plain Ed25519", k.Name)
+	case alg.Scheme == keyalg.SchemeEdDSA && (in.hasContext() || item.hasContext()):
+		return nil, kms.Refuse(refusal.Invalid, "context is not supported: key %s would sign alike for all contexts", k.Name)
 	case in.Marshaling != "" && in.Marshaling != "asn1" && in.Marshaling != "jws":
 		return nil, kms.Refuse(refusal.Invalid, "marshaling_algorithm must be asn1 or jws")
 	case padding != "" && cmp.Or(in.Padding, "pss") != padding:

@@ -17,6 +17,10 @@ func TestATenantKeyIsCreatedOnFirstUseAndGoneWhenDeleted(t *testing.T) {
 		"family": {"names": ["t-*"], "creators": ["machine:app"]}}`))
 	sealed := c.write("encrypt/t-1", `{"batch_input": [{"plaintext": "aGk="}]}`).Text("data.batch_results.0.ciphertext")
 	c.write("encrypt/other", `{"plaintext": "aGk="}`).Is(404, failure)
+	if says := c.write("keys/prod/x", "").Is(400, failure).Text("errors.0"); !strings.Contains(says, "slash") {
+		t.Errorf("a name with a slash: %s", says)
+	}
+	c.write("keys/t-1/trim", "").Is(403, failure)
 	c.write("keys/t-2", `{"type": "ecdsa-p256"}`).Is(400, failure)
 	c.write("keys/t-2", `{"auto_rotate_period": "1h"}`).Is(400, failure)
 	c.write("keys/t-2", `{"derived": true, "auto_rotate_period": "30d"}`).Has(200, "data.auto_rotate_period", 2592000.0)
@@ -69,4 +73,6 @@ func TestEd25519(t *testing.T) {
 	c.write("verify/tokens", `{"input": %q, "signature": %q}`, input, written).Is(200, `{"data": {"valid": true}}`)
 	c.write("sign/tokens", `{"input": "AAAA%s"}`, input).Is(400, failure)
 	c.write("sign/tokens", `{"input": "aGk=", "signature_context": "aGk="}`).Is(400, failure)
+	c.write("sign/tokens", `{"input": "aGk=", "context": "aGk="}`).Is(400, failure)
+	c.write("sign/tokens", `{"input": "aGk=", "context": ""}`).Has(200, "data.key_version", 1.0)
 }

@@ -266,7 +266,7 @@ var routes = []route{
 	{methods: []string{http.MethodDelete}, pattern: "transit/keys/*", do: (*call).destroy},
 	{methods: write, pattern: "transit/keys/*/rotate", do: (*call).rotate},
 	{methods: write, pattern: "transit/keys/*/config", do: (*call).configure},
-	{methods: slices.Concat(read, write), pattern: "transit/keys/*/*", do: refuse(errManaged)},
+	{methods: slices.Concat(read, write), pattern: "transit/keys/*/*", do: (*call).otherOperation},
 	{methods: slices.Concat(read, write), pattern: "auth/token/lookup-self", do: (*call).lookUpToken},
 	{methods: write, pattern: "auth/token/renew-self", do: (*call).renewToken, maxBody: smallBody},
 	{methods: write, pattern: "auth/token/create", do: (*call).createToken, maxBody: smallBody},

@@ -50,7 +50,7 @@ func keyActivityCommand() *cobra.Command {
 		path := keyPath(name) + "/activity?" + query.Encode()
 		if asCSV {
 			if err := v.API.Get(c.Context(), path, &r); err != nil {
-				return err
+				return withTenantHint(err)
 			}
 			err = WriteUses(c.OutOrStdout(), r.Uses)
 		} else {
@@ -59,7 +59,7 @@ func keyActivityCommand() *cobra.Command {
 		if r.Uncounted > 0 {
 			return cmp.Or(err, fmt.Errorf("this is incomplete: the server has %d entries of the ledger left to count", r.Uncounted))
 		}
-		return err
+		return withTenantHint(err)
 	}
 	v.Flags(c)
 	f := c.Flags()
@@ -102,4 +102,12 @@ func WriteUses(w io.Writer, uses []activity.Use) error {
 		rows = append(rows, row)
 	}
 	return csv.NewWriter(w).WriteAll(rows)
+}
+
+// withTenantHint adds where the uses of a tenant key are, if the server knows no such key of the officers.
+func withTenantHint(err error) error {
+	if !isNotFound(err) {
+		return err
+	}
+	return fmt.Errorf("%w. For a tenant key, use chancery encryption tenant show NAME", err)
 }

@@ -2,8 +2,10 @@ package sealing
 
 import (
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
+	"net/http"
 	"net/url"
 	"strings"
 	"time"
@@ -143,7 +145,7 @@ func tenantActCommand(act kms.TenantAct, short string, request *kms.TenantReques
 		}
 		var raw json.RawMessage
 		if err := v.API.Post(c.Context(), tenantsPath+"/"+string(act), request, &raw); err != nil {
-			return err
+			return withWhoMay(act, err)
 		}
 		var k kms.TenantDescription
 		return v.Print(c, raw, &k, func(w io.Writer) {
@@ -154,6 +156,17 @@ func tenantActCommand(act kms.TenantAct, short string, request *kms.TenantReques
 	v.Flags(c)
 	command.CompleteArg(c, command.NoWords)
 	return command.Needs(c, act.Permission())
+}
+
+// withWhoMay explains the server's refusal of a creator's act to a caller without the role encrypt, such as a crypto officer.
+func withWhoMay(act kms.TenantAct, err error) error {
+	answer, _ := errors.AsType[client.StatusError](err)
+	lacksRole := answer.Status == http.StatusForbidden && strings.Contains(answer.Error(), string(admin.SealData))
+	if !lacksRole {
+		return err
+	}
+	return fmt.Errorf("%w. Only the creators that a family's policy lists may %s its keys; "+
+		"a crypto officer stops one with chancery encryption tenant disable", err, act)
 }
 
 func withReason(act kms.TenantAct, short string) *cobra.Command {
