@@ -287,7 +287,8 @@ func (p *programs) meshGetsANarrowCA() {
 		}
 	}
 	serial := strings.ReplaceAll(a.Data.Serial, ":", "")
-	p.Command(0, "cert", "revoke", serial, "--reason", "superseded")
+	p.Command(0, "cert", "revoke", serial, "--reason", "keyCompromise")
+	p.contains(p.write(400, token, path, ask("spiffe://example.org")).Errors[0], "blocked")
 	await.Until(p.T, "the CA is on the root's CRL", func() bool { return p.OnCRL("root", serial) })
 }
 
