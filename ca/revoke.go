@@ -192,7 +192,7 @@ func (rev *Revoker) writeRevocation(ctx context.Context, r revocation, c *Stored
 	}
 	r.shard = c.Shard
 	rows := []audit.Projection{RevokeSerial{Issuer: r.is.spki, Serial: r.serial, Reason: r.reason, At: at}}
-	blocks := r.reason == KeyCompromise && !cert.IsCA // only officers decide on CA keys
+	blocks := r.reason == KeyCompromise && !cert.IsCA                                       // only officers decide on CA keys
 	if (&Certificate{Profile: c.Profile, Requester: c.Requester, DER: c.DER}).isBriefCA() { // its mount would certify the key again
 		blocks = r.reason == KeyCompromise || r.reason == CACompromise
 	}

@@ -16,6 +16,7 @@ import (
 	"path/filepath"
 	"regexp"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -89,13 +90,14 @@ func loginOf(i *idp.Issuer, namespaces string) string {
 type programs struct {
 	*site.KMS
 	cluster *idp.Issuer
-	port    string
+	port    string // of listen.programs
+	admin   string // of listen.admin
 	http    *http.Client
 }
 
 func newPrograms(t testing.TB) *programs {
-	p := &programs{cluster: idp.New(t), port: ports.Addr(t)}
-	p.KMS = site.NewKMS(t, "", "listen:\n  programs: "+p.port+"\n")
+	p := &programs{cluster: idp.New(t), port: ports.Addr(t), admin: ports.Addr(t)}
+	p.KMS = site.NewKMS(t, "", "listen:\n  programs: "+p.port+"\n  admin: "+p.admin+"\n")
 	p.http = p.Client()
 	p.Generate("orders", "sealing", "HMAC-256")
 	rules := `"requesters": ["login:k8s/web/*"], "max_ttl": "30d", "generate_key": "P-256", "names": ["dns:*.{namespace}.svc",
@@ -154,6 +156,7 @@ func TestProgramsLogInAndEnrol(whole *testing.T) {
 	t.Step("a client certificate logs in", p.certificateLogsIn)
 	t.Step("refusals are explained", p.refusalsAreExplained)
 	t.Step("what cannot work is not put to the vote", p.doomedPolicies)
+	t.Step("a request waits while no HSM answers", p.outageIsRiddenOut)
 	p.AuditVerify()
 }
 
@@ -208,6 +211,11 @@ func (p *programs) namesStayInTheirNamespace() {
 		}
 	}
 	csr := csrOf(p.T, x509.CertificateRequest{DNSNames: []string{"db.blog.svc"}})
+	for _, path := range []string{"pki/k8s/sign/web/../csr", "pki/k8s/sign/web/%2e%2e/csr", "pki/k8s/./sign/csr"} {
+		if writeVault(p.http, p.URL(""), token, path, members{"csr": csr}).Status == 200 { // a proxy may allow only the role web
+			p.T.Errorf("ATTACK WORKED: %s reaches the role csr", path)
+		}
+	}
 	p.write(403, token, "pki/k8s/sign-verbatim", members{"csr": csr})
 	p.write(403, token, "pki/k8s/root/sign-intermediate", members{"csr": csr})
 	p.write(400, token, "pki/k8s/issue/web", members{"common_name": "a.shop.svc", "other_sans": "1.3.6.1.4.1.311.20.2.3;UTF8:a@blog"})
@@ -240,6 +248,7 @@ func (p *programs) lifeOfACertificate() {
 			p.T.Errorf("the generated key is in %s", name)
 		}
 	}
+	p.cannotRenewItself(a)
 	p.write(403, p.logIn("blog", "api"), "pki/k8s/revoke", members{"serial_number": a.Data.Serial})
 	p.write(200, token, "pki/k8s/revoke/", members{"serial_number": a.Data.Serial})
 	p.write(200, token, "pki/k8s/revoke", members{"certificate": a.Data.Certificate})
@@ -248,6 +257,25 @@ func (p *programs) lifeOfACertificate() {
 	if status, _ := p.Get(p.http, "/v1/pki/k8s/cert/"+other.Serial); status != 404 {
 		p.T.Errorf("strangers read a certificate of another profile: %d", status)
 	}
+}
+
+// cannotRenewItself shows that a certificate does not outlast the withdrawal of its requester's access.
+func (p *programs) cannotRenewItself(a vaultAnswer) {
+	config := &tls.Config{RootCAs: certfile.Pool([]byte(p.Read("root.pem"))), ServerName: "localhost"}
+	config.Certificates = []tls.Certificate{must1(tls.X509KeyPair([]byte(a.Data.Certificate), []byte(a.Data.Key)))}
+	client := &http.Client{Transport: &http.Transport{TLSClientConfig: config}}
+	body := must1(json.Marshal(members{"csr": csrOf(p.T, x509.CertificateRequest{DNSNames: a.certificate().DNSNames})}))
+	err := exchange(client, "POST", "https://"+p.admin+"/api/v1/renew", body, http.Header{"Content-Type": {"application/json"}})
+	p.contains(fmt.Sprint(err), "ask there for the next one")
+}
+
+// outageIsRiddenOut matters to cert-manager, which takes any error as final.
+func (p *programs) outageIsRiddenOut() {
+	token := p.logIn("shop", "api")
+	for _, pid := range p.Workers() {
+		p.Check(syscall.Kill(pid, syscall.SIGKILL))
+	}
+	p.write(200, token, "pki/k8s/issue/web", members{"common_name": "api.shop.svc"})
 }
 
 func (p *programs) meshGetsANarrowCA() {
@@ -364,7 +392,8 @@ func (p *programs) refusalsAreExplained() {
 		out, _ := p.Try("status")
 		return strings.Contains(out, "The login away cannot get the keys")
 	})
-	p.write(400, "", "auth/k8s/login", members{"jwt": strings.Repeat("[", 70000)})
+	p.write(400, "", "auth/k8s/login", members{"jwt": strings.Repeat("x", 70000)})
+	p.write(400, "", "auth/k8s/login", members{"jwt": json.RawMessage(strings.Repeat("[", 5000) + strings.Repeat("]", 5000))})
 }
 
 func (p *programs) doomedPolicies() {
