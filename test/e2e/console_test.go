@@ -125,6 +125,9 @@ func TestQuorumInBrowsers(t *testing.T) {
 	if out := line.Run(0, "key", "list"); !strings.Contains(out, "contracts") {
 		t.Errorf("%s", out)
 	}
+	for _, b := range []*site.Browser{alice, bob} { // the request's page reloads once it is done, which would cancel a navigation
+		b.Do(browse.Shown("#progress:not([hx-get])"))
+	}
 	alice.Do(chromedp.Navigate(base+"keys/contracts/copies"), browse.Shown(`#copy-rows [data-member="alpha"] .badge.ok`),
 		browse.Shown(`#copy-rows [data-member="beta"] .badge.ok`))
 	if rep := s.AuditVerify(); rep.Grants != 4 {

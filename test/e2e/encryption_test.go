@@ -148,7 +148,7 @@ func awsErrors(s *site.KMS, app, backup site.KMSClient) {
 	}
 	app.Fails("Validation", "GenerateDataKey", members{"KeyId": "alias/orders", "NumberOfBytes": -1})
 	app.Fails("AccessDenied", "CreateKey", members{})
-	app.Fails("UnsupportedOperation", "GenerateMac", members{})
+	app.Fails("UnsupportedOperation", "DeriveSharedSecret", members{})
 	backup.Fails("AccessDenied", "Decrypt", open)
 	backup.Fails("AccessDenied", "ReEncrypt", members{
 		"CiphertextBlob": sealed, "SourceEncryptionContext": site.EncryptionContext, "DestinationKeyId": "alias/orders",
