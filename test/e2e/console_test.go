@@ -148,7 +148,7 @@ func TestQuorumInBrowsers(t *testing.T) {
 	})
 	bob.Do(chromedp.Navigate(base+"approvals"), browse.Shown("#sign-in"))
 	bob.Do(browse.Click("#sign-in"), browse.Shown("#problem"))
-	alice.Do(chromedp.Navigate(base+"officers"), browse.Shown("#who"))
+	alice.Do(browse.Shown("#progress:not([hx-get])"), chromedp.Navigate(base+"officers"), browse.Shown("#who"))
 	s.AuditVerify()
 	alice.Clean()
 }
