@@ -399,13 +399,13 @@ func (p *programs) refusalsAreExplained() {
 func (p *programs) doomedPolicies() {
 	const role = `"roles": {"a": {"requesters": ["*"], "names": ["*"]`
 	for name, want := range map[string]string{
-		`{"path": "pki/k8s/a", ` + role + `}}}`:                           "overlaps",
-		`{"path": "orders", ` + role + `}}}`:                              "the key orders",
-		`{"path": "sys/a", ` + role + `}}}`:                               "taken",
-		`{"issuer": "root", ` + role + `}}}`:                              "is a root",
-		`{` + role + `, "profile": "none"}}}`:                             "no profile",
-		`{` + role + `, "profile": "vote"}}}`:                             "approval",
-		`{` + role + `, "profile": "wide", "generate_key": "RSA-2048"}}}`: "does not allow the key",
+		`{"path": "pki/k8s/a", ` + role + `}}}`:                                                               "overlaps",
+		`{"path": "orders", ` + role + `}}}`:                                                                  "the key orders",
+		`{"path": "sys/a", ` + role + `}}}`:                                                                   "taken",
+		`{"issuer": "root", ` + role + `}}}`:                                                                  "is a root",
+		`{` + role + `, "profile": "none"}}}`:                                                                 "no profile",
+		`{` + role + `, "profile": "vote"}}}`:                                                                 "approval",
+		`{` + role + `, "profile": "wide", "generate_key": "RSA-2048"}}}`:                                     "does not allow the key",
 		`{"issuer": "issuing", "intermediate": {"requesters": ["machine:a/*"], "permit": ["dns:a.example"]}}`: "intermediate: ",
 		`{"issuer": "root", "intermediate": {"requesters": ["*"], "permit": ["dns:a.example"]}}`:              "must name",
 	} {
