@@ -77,6 +77,8 @@ func TestEveryRequestTakesAReason(whole *testing.T) {
 	t.Step("machines", func() {
 		s.Command(0, "machine", "new-token", "shop", "--role", "signer")
 		decide(2, "service-account", "renew", "shop")
+		decide(2, "service-account", "adopt", "shop")
+		decide(2, "service-account", "rotate", "shop", "--out", in("shop.token"))
 	})
 	t.Step("officers", func() {
 		public := must1(x509.MarshalPKIXPublicKey(newECDSA(t).Public()))

@@ -141,7 +141,8 @@ var pkiRequests = []vaultRequest{
 
 	// CAs of others.
 	{line: "PUT top/root/sign-intermediate", body: `{"csr": "$CSR_CA", "use_csr_values": true, "ttl": "86400", "max_path_length": 0,
-		"permitted_uri_domains": "example.org"}`},
+		"permitted_uri_domains": "example.org"}`,
+		differs: "`sign-intermediate` with those limits", at: "data.ca_chain.0 data.certificate"},
 	{line: "PUT top/root/sign-intermediate", body: `{"csr": "$CSR_CA", "common_name": "Mesh", "organization": "SPIFFE", "country": "",
 		"uri_sans": "spiffe://example.org", "ttl": "86400"}`,
 		differs: "`sign-intermediate` without limits", at: "data.ca_chain.0 data.certificate"}, // as SPIRE does
