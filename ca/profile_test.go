@@ -40,6 +40,7 @@ func TestShippedProfiles(t *testing.T) {
 		"vpn":              {Subject: pkix.Name{CommonName: "laptop 7"}},
 		"wifi":             {Subject: pkix.Name{CommonName: "zoe"}, DNSNames: []string{"a.lab"}},
 		"service":          {Subject: pkix.Name{CommonName: "app"}, DNSNames: []string{"a.lab"}},
+		"workload":         {Subject: pkix.Name{CommonName: "My Service"}, DNSNames: []string{"*.a.lab"}},
 		"smartcard-logon":  must(csr.Template("upn:zoe@lab.internal sid:S-1-5-21-1-2-3-4", nil)),
 		"time-stamping":    {Subject: pkix.Name{CommonName: "Time-stamps"}},
 	}
