@@ -15,7 +15,7 @@ import (
 	"time"
 
 	"github.com/go-jose/go-jose/v4"
-	"golang.org/x/sync/semaphore"
+	"golang.org/x/sync/singleflight"
 
 	"chancery/audit"
 	"chancery/internal/certfile"
@@ -120,6 +120,7 @@ const (
 	freshFor   = 5 * time.Minute  // without asking again: a key that the issuer withdraws stops working after that
 	staleFor   = 24 * time.Hour   // while the issuer does not answer
 	fetchPause = 10 * time.Second // between two fetches, as anyone can send a token with an unknown key
+	patience   = time.Second      // of a caller that can do without the fetch in progress
 )
 
 // Issuer verifies the tokens of one issuer.
@@ -128,11 +129,15 @@ type Issuer struct {
 	client   *http.Client
 	loopback bool
 
-	failure atomic.Pointer[error] // of the last fetch; nil: it succeeded
+	keys     atomic.Pointer[fetchedKeys] // never nil
+	failure  atomic.Pointer[error]       // of the last fetch; nil: it succeeded
+	fetching singleflight.Group
+	tried    time.Time // only the fetch in progress uses it
+}
 
-	turn           *semaphore.Weighted // guards the rest; waiting for it ends with the context
-	keys           []jose.JSONWebKey
-	fetched, tried time.Time
+type fetchedKeys struct {
+	all []jose.JSONWebKey
+	at  time.Time
 }
 
 // NewIssuer asks nobody yet. client makes an HTTP client for some roots (nil: the usual ones), and may itself be nil.
@@ -140,7 +145,7 @@ func NewIssuer(t Trust, client func(roots *x509.CertPool) *http.Client, loopback
 	if err := t.Check(loopback); err != nil {
 		return nil, err
 	}
-	i := &Issuer{trust: t, loopback: loopback, turn: semaphore.NewWeighted(1)}
+	i := &Issuer{trust: t, loopback: loopback}
 	var roots *x509.CertPool
 	if t.Roots != "" {
 		roots = certfile.Pool([]byte(t.Roots))
@@ -149,51 +154,65 @@ func NewIssuer(t Trust, client func(roots *x509.CertPool) *http.Client, loopback
 		i.client = client(roots)
 	}
 	i.client = limitedClient(i.client)
-	var err error
-	i.keys, err = t.pastedKeys()
-	return i, err
+	pasted, err := t.pastedKeys()
+	if err != nil {
+		return nil, err
+	}
+	i.keys.Store(&fetchedKeys{all: pasted})
+	return i, nil
 }
 
 // ErrAway means that an issuer's keys cannot be fetched.
 var ErrAway = errors.New("the keys of the token's issuer cannot be fetched")
 
-// currentKeys fetches the keys if they are old, or if missed says that none of them fits a token.
+// currentKeys fetches the keys if they are old, or if missed says that none of them fits a token. An issuer that hangs does not hold up
+// callers for whom the old keys will do.
 func (i *Issuer) currentKeys(ctx context.Context, now time.Time, missed bool) ([]jose.JSONWebKey, error) {
-	if len(i.trust.Keys) > 0 {
-		return i.keys, nil
+	have := i.keys.Load()
+	age := now.Sub(have.at).Abs()
+	if len(i.trust.Keys) > 0 || !missed && age <= freshFor {
+		return have.all, nil
 	}
-	if err := i.turn.Acquire(ctx, 1); err != nil {
-		return nil, fmt.Errorf("%w: %w", ErrAway, err)
+	var impatient <-chan time.Time
+	if age <= staleFor {
+		impatient = time.After(patience)
 	}
-	defer i.turn.Release(1)
-	if (missed || now.Sub(i.fetched).Abs() > freshFor) && now.Sub(i.tried).Abs() > fetchPause {
-		i.tried = now
-		keys, err := i.fetch(context.WithoutCancel(ctx)) // others depend on the result
-		if err != nil {
-			i.failure.Store(&err)
-		} else {
-			i.failure.Store(nil)
-			i.keys = keys
-			i.fetched = now
-		}
+	done := i.fetching.DoChan("", func() (any, error) {
+		i.refresh(context.WithoutCancel(ctx), now) // others depend on the result
+		return nil, nil
+	})
+	select {
+	case <-done:
+	case <-impatient:
+	case <-ctx.Done():
+		return nil, fmt.Errorf("%w: %w", ErrAway, ctx.Err())
 	}
-	if failure := i.failure.Load(); failure != nil && now.Sub(i.fetched).Abs() > staleFor {
+	have = i.keys.Load()
+	if failure := i.failure.Load(); failure != nil && now.Sub(have.at).Abs() > staleFor {
 		return nil, fmt.Errorf("%w: %w", ErrAway, *failure)
 	}
-	return i.keys, nil
+	return have.all, nil
+}
+
+func (i *Issuer) refresh(ctx context.Context, now time.Time) {
+	if now.Sub(i.tried).Abs() <= fetchPause {
+		return
+	}
+	i.tried = now
+	keys, err := i.fetch(ctx)
+	if err != nil {
+		i.failure.Store(&err)
+		return
+	}
+	i.keys.Store(&fetchedKeys{all: keys, at: now})
+	i.failure.Store(nil)
 }
 
 // Failure returns why the last fetch failed, or nil. It starts a fetch if one is due, and waits for that only briefly.
 func (i *Issuer) Failure(ctx context.Context, now time.Time) error {
-	done := make(chan struct{})
-	go func() {
-		defer close(done)
-		_, _ = i.currentKeys(context.WithoutCancel(ctx), now, false) // it keeps its failure
-	}()
-	select {
-	case <-done:
-	case <-time.After(time.Second):
-	}
+	ctx, cancel := context.WithTimeout(ctx, patience)
+	defer cancel()
+	_, _ = i.currentKeys(ctx, now, false) // it keeps its failure
 	if failure := i.failure.Load(); failure != nil {
 		return *failure
 	}

@@ -6,9 +6,11 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"net/http"
 	"os"
 	"path/filepath"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -16,6 +18,7 @@ import (
 	"chancery/admin/oidc"
 	"chancery/admin/workload"
 	"chancery/test/fake/idp"
+	"chancery/test/kit/await"
 	"chancery/test/kit/logintest"
 )
 
@@ -136,6 +139,37 @@ func TestIssuerReplacesItsKey(t *testing.T) {
 	c.issuer.Close()
 	c.Ahead = 30 * time.Minute
 	must(c.logIn())
+}
+
+// hanging stops answering once it is told to, until the test ends.
+type hanging struct {
+	atomic.Bool
+	end <-chan struct{}
+}
+
+func (h *hanging) RoundTrip(r *http.Request) (*http.Response, error) {
+	if h.Load() {
+		<-h.end
+	}
+	return http.DefaultTransport.RoundTrip(r)
+}
+
+func TestAnIssuerThatHangsStopsNoLogin(t *testing.T) {
+	c := newCluster(t)
+	network := &hanging{end: t.Context().Done()}
+	c.Config.Client = func(*x509.CertPool) *http.Client { return &http.Client{Transport: network} }
+	c.Service = must(workload.New(c.Config))
+	must(c.logIn())
+	network.Store(true)
+	c.Ahead = 30 * time.Minute
+	result := make(chan error, 1)
+	go func() {
+		_, err := c.logIn()
+		result <- err
+	}()
+	if err := await.Receive(t, "the login with the keys that are known", result); err != nil {
+		t.Error(err)
+	}
 }
 
 func TestEveryByteOfATokenCounts(t *testing.T) {
