@@ -2,6 +2,7 @@ package enrol
 
 import (
 	"context"
+	"fmt"
 	"slices"
 
 	"chancery/admin"
@@ -73,6 +74,9 @@ func (s *Service) Revoke(ctx context.Context, c Caller, m *Mount, serial string)
 	}
 	if found, err = s.Certificate(ctx, c, m, serial); err != nil {
 		return nil, err
+	}
+	if found.Revoked == nil {
+		return nil, fmt.Errorf("certificate %s is not recorded as revoked after its revocation", found.Serial)
 	}
 	return found.Revoked, nil
 }
