@@ -24,7 +24,7 @@ type MAC struct {
 	Message []byte
 }
 
-// prepare needs the permission to seal also for a verification, which tells whether an HMAC would be made.
+// prepare needs the permission to seal also for a verification, which reveals whether an HMAC would be made.
 func (ms MACs) prepare(ctx context.Context, c Caller, in MAC) (*use, error) {
 	k, err := ms.service.Key(ctx, c.Principal, in.Key)
 	if err != nil {

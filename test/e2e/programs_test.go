@@ -398,22 +398,22 @@ func (p *programs) refusalsAreExplained() {
 
 func (p *programs) doomedPolicies() {
 	const role = `"roles": {"a": {"requesters": ["*"], "names": ["*"]`
-	for name, want := range map[string]string{
-		`{"path": "pki/k8s/a", ` + role + `}}}`:                                                               "overlaps",
-		`{"path": "orders", ` + role + `}}}`:                                                                  "the key orders",
-		`{"path": "sys/a", ` + role + `}}}`:                                                                   "taken",
-		`{"issuer": "root", ` + role + `}}}`:                                                                  "is a root",
-		`{` + role + `, "profile": "none"}}}`:                                                                 "no profile",
-		`{` + role + `, "profile": "vote"}}}`:                                                                 "approval",
-		`{` + role + `, "profile": "wide", "generate_key": "RSA-2048"}}}`:                                     "does not allow the key",
-		`{"issuer": "issuing", "intermediate": {"requesters": ["machine:a/*"], "permit": ["dns:a.example"]}}`: "intermediate: ",
-		`{"issuer": "root", "intermediate": {"requesters": ["*"], "permit": ["dns:a.example"]}}`:              "must name",
+	for _, c := range []struct{ mount, want string }{
+		{`{"path": "pki/k8s/a", ` + role + `}}}`, "overlaps"},
+		{`{"path": "orders", ` + role + `}}}`, "the key orders"},
+		{`{"path": "sys/a", ` + role + `}}}`, "taken"},
+		{`{"issuer": "root", ` + role + `}}}`, "is a root"},
+		{`{` + role + `, "profile": "none"}}}`, "no profile"},
+		{`{` + role + `, "profile": "vote"}}}`, "approval"},
+		{`{` + role + `, "profile": "wide", "generate_key": "RSA-2048"}}}`, "does not allow the key"},
+		{`{"issuer": "issuing", "intermediate": {"requesters": ["machine:a/*"], "permit": ["dns:a.example"]}}`, "intermediate: "},
+		{`{"issuer": "root", "intermediate": {"requesters": ["*"], "permit": ["dns:a.example"]}}`, "must name"},
 	} {
 		dir := p.T.TempDir()
-		write(p.T, dir, "mounts/odd.json", []byte(name))
+		write(p.T, dir, "mounts/odd.json", []byte(c.mount))
 		write(p.T, dir, "profiles/vote.json", []byte(profileOf(`, "approval": true`)))
-		if out, code := p.Try("apply", "-f", dir); code == 0 || code == 5 || !strings.Contains(out, want) {
-			p.T.Errorf("%s: exit code %d, and no %q in\n%s", name, code, want, out)
+		if out, code := p.Try("apply", "-f", dir); code == 0 || code == 5 || !strings.Contains(out, c.want) {
+			p.T.Errorf("%s: exit code %d, and no %q in\n%s", c.mount, code, c.want, out)
 		}
 	}
 }
