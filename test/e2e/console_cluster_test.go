@@ -32,7 +32,7 @@ func memberInBrowser(t *testing.T, s *site.Site, b *site.Browser) {
 		b.Do(browse.Click(`a[href$="/hsm/beta/`+name+`"]`), browse.Shown("#reason"), chromedp.SendKeys("#reason",
 			name+" in a test"), browse.Click("#do-act"), browse.Shown(`a[href$="/hsm/beta/`+next+`"]`))
 	}
-	b.Do(chromedp.Navigate(base+"hsm/beta"), browse.Shown(`#live[data-live="on"]`))
+	b.Do(browse.Open(base+"hsm/beta"), browse.Shown(`#live[data-live="on"]`))
 	process := workerProcess.FindStringSubmatch(b.Text("#worker"))
 	if process == nil {
 		t.Fatalf("the page shows no worker: %q", b.Text("#worker"))
@@ -68,7 +68,7 @@ func memberInBrowser(t *testing.T, s *site.Site, b *site.Browser) {
 // check the proof that the page gives.
 func provenInBrowser(t *testing.T, s *site.Site, b *site.Browser, cert site.Issued) {
 	base := site.ConsoleURL(s)
-	b.Do(chromedp.Navigate(base+"ledger/find?certificate="+cert.Serial+"&outcome=done"), browse.Shown(`table[data-rows="1"]`),
+	b.Do(browse.Open(base+"ledger/find?certificate="+cert.Serial+"&outcome=done"), browse.Shown(`table[data-rows="1"]`),
 		browse.Click(`td:nth-child(2) a`), browse.Click("#show-way"), browse.Shown("svg.way"))
 	if text := b.Text("#main"); !strings.Contains(text, "matches the signed root") {
 		t.Errorf("the proof:\n%s", text)

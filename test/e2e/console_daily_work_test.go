@@ -28,7 +28,7 @@ func dailyWork(t *testing.T, s *site.Site, b *site.Browser, base string) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	b.Do(chromedp.Navigate(base+"certificates"), browse.Shown("#q"))
+	b.Do(browse.Open(base+"certificates"), browse.Shown("#q"))
 	b.JS(`document.getElementById('q').value = ` + string(text) + `; document.querySelector('.search button').click()`)
 	b.Do(browse.Shown(`#results [data-rows="1"]`), browse.Click("#results tbody a"), browse.Shown("#grounds"))
 	if page := b.Text("#main"); !strings.Contains(page, one.Serial) || !strings.Contains(page, "POST /api/v1/certificates by") ||
@@ -52,12 +52,12 @@ func dailyWork(t *testing.T, s *site.Site, b *site.Browser, base string) {
 	program.VerifyExport(t, 1, dir+"/bare")
 	program.VerifyExport(t, 7, "--keys-from", dir+"/bundle", dir+"/bare", s.Dir+"/root.pem")
 
-	b.Do(chromedp.Navigate(base+"certificates?q=other+state:good"), browse.Shown("#revoke-found"), browse.Click("#revoke-found"),
+	b.Do(browse.Open(base+"certificates?q=other+state:good"), browse.Shown("#revoke-found"), browse.Click("#revoke-found"),
 		browse.Shown("#do-bulk"))
 	b.JS(`document.getElementById('why').value = 'keyCompromise'`)
 	b.Do(browse.Click("#do-bulk"), browse.Shown(`#bulk-done[data-revoked="3"]`))
 
-	b.Do(chromedp.Navigate(base+"policies/signing/document/edit?view=text"), browse.Shown("#draft"))
+	b.Do(browse.Open(base+"policies/signing/document/edit?view=text"), browse.Shown("#draft"))
 	b.JS(`document.getElementById('document').value = '{"approval": true}'`)
 	b.Do(browse.Click("#draft"), browse.Click("#ask"), browse.Shown("#vote-rows"))
 	s.Approve(b.Text("#proposal-id"))
@@ -70,7 +70,7 @@ func dailyWork(t *testing.T, s *site.Site, b *site.Browser, base string) {
 	}, &asked); status != 202 {
 		t.Fatalf("asking for a signature: %d %v", status, err)
 	}
-	b.Do(chromedp.Navigate(base+"signing"), browse.Shown(`#main a[href$="`+asked.ID+`"]`),
+	b.Do(browse.Open(base+"signing"), browse.Shown(`#main a[href$="`+asked.ID+`"]`),
 		browse.Click(`#main a[href$="`+asked.ID+`"]`), browse.Shown(".words"))
 	if words := b.Text(".words"); !strings.Contains(words, "10 bytes") {
 		t.Errorf("the request in words: %s", words)
@@ -78,7 +78,7 @@ func dailyWork(t *testing.T, s *site.Site, b *site.Browser, base string) {
 	b.Do(browse.Click("#approve"), browse.Shown(`#vote-rows[data-votes="1"]`))
 	line.Run(0, append([]string{"approve", "sign", asked.ID}, line.Officer("officer-1")...)...)
 	await.Until(t, "the proposal is done", func() bool { return strings.Contains(line.Run(0, "approve", "show", asked.ID), ", done") })
-	b.Do(chromedp.Navigate(base+"signing"), browse.Shown(`#made`))
+	b.Do(browse.Open(base+"signing"), browse.Shown(`#made`))
 	if page := b.Text("#main"); !strings.Contains(page, "document") {
 		t.Errorf("the signature is not listed: %s", page)
 	}

@@ -8,7 +8,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/chromedp/chromedp"
 	"golang.org/x/crypto/acme"
 
 	"chancery/test/kit/browse"
@@ -48,7 +47,7 @@ func explained(t *testing.T, s *site.Site, b *site.Browser) {
 		"order show": line.Run(0, "acme", "order", "show", o.URI), "order test": line.Run(1, "acme", "order", "test", o.URI),
 	}
 	base := site.ConsoleURL(s) + "acme/"
-	b.Do(chromedp.Navigate(base+"orders"), browse.Shown(`#orders[data-rows="1"]`), browse.Click("#orders tbody a"),
+	b.Do(browse.Open(base+"orders"), browse.Shown(`#orders[data-rows="1"]`), browse.Click("#orders tbody a"),
 		browse.Shown("#remedy"))
 	shown["the order's page"] = b.Text("#main")
 	b.Do(browse.Click("button.test"), browse.Shown("#tested"))

@@ -11,8 +11,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/chromedp/chromedp"
-
 	"chancery/test/kit/browse"
 	"chancery/test/kit/site"
 )
@@ -32,7 +30,7 @@ func compromisedKey(t *testing.T, s *site.Site, b *site.Browser, base string) {
 		}
 	}
 	public := pem.EncodeToMemory(&pem.Block{Type: "PUBLIC KEY", Bytes: must1(x509.MarshalPKIXPublicKey(&key.PublicKey))})
-	b.Do(chromedp.Navigate(base), browse.Shown("#who"))
+	b.Do(browse.Open(base), browse.Shown("#who"))
 	k := b.Task("find and revoke by compromised key")
 	k.Step(browse.Click(`a[data-go="c"]`), browse.Shown("#q"))
 	k.Step(site.Enter("#q", string(public)), browse.Shown(`#results [data-rows="2"]`))
@@ -44,7 +42,7 @@ func compromisedKey(t *testing.T, s *site.Site, b *site.Browser, base string) {
 
 // failedOrder: someone asks why a certificate did not come. An order of ACME has failed before.
 func failedOrder(b *site.Browser, base string) {
-	b.Do(chromedp.Navigate(base), browse.Shown("#who"))
+	b.Do(browse.Open(base), browse.Shown("#who"))
 	k := b.Task("explain a failed order")
 	k.Step(browse.Click(`a[data-go="e"]`), browse.Shown("#orders"))
 	k.Step(browse.Click("#orders tbody a"), browse.Shown("#remedy"))
@@ -70,12 +68,12 @@ func fleetByOfficers(t *testing.T, s *site.Site, b *site.Browser, base string) {
 		t.Errorf("a mistyped search:\n%s", out)
 	}
 	waits, _, _ := strings.Cut(line.Run(5, "cert", "revoke", "--search", "chart", "--reason", "superseded"), "\n")
-	b.Do(chromedp.Navigate(base+"approvals/"+waits), browse.Shown(".words"))
+	b.Do(browse.Open(base+"approvals/"+waits), browse.Shown(".words"))
 	if words := b.Text(".words"); !strings.Contains(words, "chart5.example.lab") {
 		t.Errorf("the request in words: %s", words)
 	}
 	line.Run(0, "approve", "cancel", waits)
-	b.Do(chromedp.Navigate(base+"certificates/revoke?q=chart"), browse.Shown("#officers"), site.Enter("#why", "superseded"),
+	b.Do(browse.Open(base+"certificates/revoke?q=chart"), browse.Shown("#officers"), site.Enter("#why", "superseded"),
 		browse.Click("#draft"), browse.Click("#ask"), browse.Shown("#vote-rows"))
 	id := b.Text("#proposal-id")
 	if _, err := s.Issue(s.Client(), s.Token(), "chart-later.example.lab"); err != nil {
@@ -84,7 +82,7 @@ func fleetByOfficers(t *testing.T, s *site.Site, b *site.Browser, base string) {
 	if result := s.Approve(id); fmt.Sprint(result["revoked"]) != "6" {
 		t.Errorf("officers revoked %v", result)
 	}
-	b.Do(chromedp.Navigate(base+"certificates?q=chart+state:good"), browse.Shown(`#results [data-rows="1"]`))
+	b.Do(browse.Open(base+"certificates?q=chart+state:good"), browse.Shown(`#results [data-rows="1"]`))
 	if text := b.Text("#results"); !strings.Contains(text, "chart-later") {
 		t.Errorf("what is left is not the one that came later: %s", text)
 	}

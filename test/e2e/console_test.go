@@ -45,12 +45,12 @@ func TestConsole(t *testing.T) {
 	b.Admitted(site.CommandLine{T: t, S: s}, site.LinkIn(t, s.Banner))
 	b.SignIn(base)
 	s.SQL("UPDATE console_session SET stepped = ?", time.Now().Add(time.Hour).UnixMicro()) // or a slow run gets a passkey prompt
-	b.Do(chromedp.Navigate(base+"welcome"), browse.Shown("#acme-directory"))               // the first run ends with lines to paste
+	b.Do(browse.Open(base+"welcome"), browse.Shown("#acme-directory"))                     // the first run ends with lines to paste
 	if text := b.Text("#main"); !strings.Contains(text, s.URL("/acme/directory")) || !strings.Contains(text, "certbot certonly") ||
 		!strings.Contains(text, "Traefik") {
 		t.Errorf("the first page does not say how clients begin:\n%s", text)
 	}
-	b.Do(chromedp.Navigate(base+"certificates?q=teapot"), browse.Shown("#results [data-rows=\"1\"]"),
+	b.Do(browse.Open(base+"certificates?q=teapot"), browse.Shown("#results [data-rows=\"1\"]"),
 		browse.Click("#results tbody a"), browse.Shown("#revoke"))
 	b.Do(browse.Click("#revoke"), browse.Shown("#serial"))
 	if serial := b.Text("#serial"); serial != cert.Serial {
@@ -73,7 +73,7 @@ func TestConsole(t *testing.T) {
 		"approvals", "officers", "machines", "acme/orders", "acme/accounts", "acme/bindings", "hsm/add", "keys/root", "backups", "cas",
 		"cas/issuing/rotate", "ledger/find",
 	} {
-		b.Do(chromedp.Navigate(base+page), browse.Shown("#who"))
+		b.Do(browse.Open(base+page), browse.Shown("#who"))
 	}
 	b.Clean()
 }
@@ -101,7 +101,7 @@ func TestQuorumInBrowsers(t *testing.T) {
 	}
 	await.Until(t, "the proposal is done", func() bool { return strings.Contains(line.Run(0, "approve", "show", id), ", done") })
 
-	alice.Do(chromedp.Navigate(base+"keys/new"), browse.Shown("#name"), chromedp.SendKeys("#name", "contracts"),
+	alice.Do(browse.Open(base+"keys/new"), browse.Shown("#name"), chromedp.SendKeys("#name", "contracts"),
 		chromedp.SendKeys("#reason", "contracts of 2027"), browse.Click("#draft"),
 		browse.Click("#ask"), browse.Shown("#vote-rows"))
 	alice.Do(browse.Shown("#own")) // the requester has no vote
@@ -114,7 +114,7 @@ func TestQuorumInBrowsers(t *testing.T) {
 	if !strings.Contains(shown, "reason     contracts of 2027") {
 		t.Errorf("the command line does not show what it is for:\n%s", shown)
 	}
-	bob.Do(chromedp.Navigate(base+"approvals/"+id), chromedp.WaitEnabled("#approve"))
+	bob.Do(browse.Open(base+"approvals/"+id), chromedp.WaitEnabled("#approve"))
 	if print := strings.Join(strings.Fields(bob.Text("#fingerprint")), " "); !strings.Contains(shown, "fingerprint "+print) ||
 		len(print) != 71 {
 		t.Errorf("the browser shows %q, the command line\n%s", print, shown)
@@ -125,10 +125,10 @@ func TestQuorumInBrowsers(t *testing.T) {
 	if out := line.Run(0, "key", "list"); !strings.Contains(out, "contracts") {
 		t.Errorf("%s", out)
 	}
-	for _, b := range []*site.Browser{alice, bob} { // the request's page reloads once it is done, which would cancel a navigation
+	for _, b := range []*site.Browser{alice, bob} { // both pages notice that the request is done
 		b.Do(browse.Shown("#progress:not([hx-get])"))
 	}
-	alice.Do(chromedp.Navigate(base+"keys/contracts/copies"), browse.Shown(`#copy-rows [data-member="alpha"] .badge.ok`),
+	alice.Do(browse.Open(base+"keys/contracts/copies"), browse.Shown(`#copy-rows [data-member="alpha"] .badge.ok`),
 		browse.Shown(`#copy-rows [data-member="beta"] .badge.ok`))
 	if rep := s.AuditVerify(); rep.Grants != 4 {
 		t.Errorf("%d grants", rep.Grants)
@@ -136,19 +136,19 @@ func TestQuorumInBrowsers(t *testing.T) {
 
 	// bob approves one more, then leaves: his session ends, and his vote is void.
 	waits, _, _ := strings.Cut(line.Run(5, "key", "generate", "waits"), " ")
-	bob.Do(chromedp.Navigate(base+"approvals/"+waits), browse.Click("#approve"),
+	bob.Do(browse.Open(base+"approvals/"+waits), browse.Click("#approve"),
 		browse.Shown(`#vote-rows[data-votes="1"]`))
 	leave, _, _ := strings.Cut(line.Run(5, "officer", "remove", "bob"), " ")
-	alice.Do(chromedp.Navigate(base+"approvals/"+leave), browse.Click("#approve"),
+	alice.Do(browse.Open(base+"approvals/"+leave), browse.Click("#approve"),
 		browse.Shown(`#vote-rows[data-votes="1"]`))
 	line.Run(0, append([]string{"approve", "sign", leave}, line.Officer("officer-1")...)...)
 	await.Until(t, "the officer has left", func() bool { return strings.Contains(line.Run(0, "approve", "show", leave), ", done") })
 	await.Until(t, "the proposal of the officer who left is cancelled", func() bool {
 		return strings.Contains(line.Run(0, "approve", "show", waits), ", cancelled")
 	})
-	bob.Do(chromedp.Navigate(base+"approvals"), browse.Shown("#sign-in"))
+	bob.Do(browse.Open(base+"approvals"), browse.Shown("#sign-in"))
 	bob.Do(browse.Click("#sign-in"), browse.Shown("#problem"))
-	alice.Do(browse.Shown("#progress:not([hx-get])"), chromedp.Navigate(base+"officers"), browse.Shown("#who"))
+	alice.Do(browse.Open(base+"officers"), browse.Shown("#who"))
 	s.AuditVerify()
 	alice.Clean()
 }

@@ -6,7 +6,6 @@ import (
 	"testing"
 
 	"github.com/chromedp/cdproto/webauthn"
-	"github.com/chromedp/chromedp"
 
 	"chancery/test/kit/await"
 	"chancery/test/kit/browse"
@@ -22,7 +21,7 @@ func TestOneLinkAndOnePasskeySignIn(t *testing.T) {
 	task.Step()
 	s.Start()
 	link := site.LinkIn(t, s.Banner)
-	task.Step(chromedp.Navigate(link))
+	task.Step(browse.Open(link))
 	task.Step(browse.Click("#enter"), browse.Shown("#who"))
 	task.Done(3)
 
@@ -31,13 +30,13 @@ func TestOneLinkAndOnePasskeySignIn(t *testing.T) {
 		return len(manifests) > 0
 	})
 	id := s.Asked("key", "generate", "orders", "--purpose", "sealing") // commands wait for the officers, as they always did
-	b.Do(chromedp.Navigate(site.ConsoleURL(s)+"approvals/"+id), browse.Click("#dev-approve"))
+	b.Do(browse.Open(site.ConsoleURL(s)+"approvals/"+id), browse.Click("#dev-approve"))
 	await.Until(t, "the request is done", func() bool { return strings.Contains(s.Command(0, "approve", "show", id), ", done") })
 	s.Command(0, "seal", s.TempFile("note.txt", "hello"), "--key", "orders")
 	b.Clean()
 
 	stranger := site.NewBrowser(t)
-	stranger.Do(chromedp.Navigate(link), browse.Shown("#problem"))
+	stranger.Do(browse.Open(link), browse.Shown("#problem"))
 	s.Settled()
 }
 
@@ -72,11 +71,11 @@ func TestWaitingPasskeyIsToldSo(t *testing.T) {
 	b := site.NewBrowser(t)
 	b.Authenticator(webauthn.AuthenticatorTransportInternal)
 	line := site.CommandLine{T: t, S: s}
-	b.Do(chromedp.Navigate(site.LinkIn(t, line.Run(0, "officer", "invite", "ada", "--role", "administrator"))),
+	b.Do(browse.Open(site.LinkIn(t, line.Run(0, "officer", "invite", "ada", "--role", "administrator"))),
 		browse.Click("#as-in-production summary"), browse.Click("#make"),
 		browse.Click("#alone"), browse.Click("#finish"), browse.Shown("#waiting"))
 
-	b.Do(chromedp.Navigate(site.ConsoleURL(s)+"sign-in"), browse.Click("#sign-in"), browse.Shown("#waiting"))
+	b.Do(browse.Open(site.ConsoleURL(s)+"sign-in"), browse.Click("#sign-in"), browse.Shown("#waiting"))
 	id := b.Text("#proposal-id")
 	if page := b.Text("#waiting"); !strings.Contains(page, "0 of 2") || !strings.Contains(page, "approve sign "+id) {
 		t.Errorf("the page says neither how things stand nor what to do:\n%s", page)

@@ -16,7 +16,6 @@ import (
 	"time"
 
 	"github.com/chromedp/cdproto/webauthn"
-	"github.com/chromedp/chromedp"
 
 	"chancery/admin/sessions"
 	"chancery/internal/api"
@@ -54,7 +53,7 @@ func TestLoginInTheBrowser(t *testing.T) {
 		cmd := site.StartLogin(t, env, name, args...)
 		s.SQL("UPDATE console_session SET stepped = ?", time.Now().Add(time.Hour).UnixMicro()) // or a slow run gets a passkey prompt
 		task := b.Task("log in at the command line")
-		task.Step(chromedp.Navigate(cmd.Link), browse.Shown("#code"))
+		task.Step(browse.Open(cmd.Link), browse.Shown("#code"))
 		task.Step(site.Enter("#code", strings.ToLower(cmd.Code)))
 		task.Step(browse.Click("#continue"), browse.Shown("#device"))
 		task.Step(browse.Click(button), browse.Shown("#decided"))

@@ -49,7 +49,7 @@ func TestLoginInProduction(t *testing.T) {
 	login := func(authenticate ...chromedp.Action[chromedp.Void]) {
 		t.Helper()
 		l := site.StartLogin(t, env, p.Bin, s.URL(""), "--roots", filepath.Join(p.Dir, "root.pem"))
-		p.Do(chromedp.Navigate(l.Link))
+		p.Do(browse.Open(l.Link))
 		p.Do(append(authenticate, browse.Shown("#code"))...)
 		p.StayConfirmed()
 		p.Do(site.Enter("#code", l.Code), browse.Click("#continue"), browse.Click("#confirm"), browse.Shown("#decided"))

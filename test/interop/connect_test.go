@@ -48,7 +48,7 @@ func newProduction(t *testing.T, settings string, env ...string) production {
 	d.Authenticator(webauthn.AuthenticatorTransportInternal)
 	p := production{ca, d, t}
 	link := site.LinkIn(t, ca.Run(0, "officer", "invite", "ada", "--role", "administrator", "--role", "crypto-officer"))
-	d.Do(chromedp.Navigate(link), browse.Click("#make"), browse.Click("#alone"), browse.Click("#finish"), browse.Shown("#waiting"))
+	d.Do(browse.Open(link), browse.Click("#make"), browse.Click("#alone"), browse.Click("#finish"), browse.Shown("#waiting"))
 	p.vote(d.Text("#proposal-id"))
 	d.Do(browse.Click("#sign-in"), browse.Shown("#who"))
 	return p
@@ -282,7 +282,7 @@ func TestKeysInTheBrowser(t *testing.T) {
 	d := &site.Desk{Browser: site.NewBrowser(t), S: s, Base: site.ConsoleURL(s), Downloads: t.TempDir()}
 	d.DownloadTo(d.Downloads)
 	d.Authenticator(webauthn.AuthenticatorTransportInternal)
-	d.Do(chromedp.Navigate(site.LinkIn(t, s.Banner)), browse.Click("#enter"), browse.Shown("#who"))
+	d.Do(browse.Open(site.LinkIn(t, s.Banner)), browse.Click("#enter"), browse.Shown("#who"))
 	d.StayConfirmed()
 	choose := func(name, content string) chromedp.Action[chromedp.Void] {
 		return chromedp.SetUploadFiles("#file", []string{s.TempFile(name, content)})

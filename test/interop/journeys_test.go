@@ -47,7 +47,7 @@ func TestJourneys(t *testing.T) {
 	d.Do(chromedp.EmulateViewport(1280, 900))
 	d.Authenticator(webauthn.AuthenticatorTransportInternal)
 	d.Admitted(d.Line(), site.LinkIn(t, s.Banner))
-	d.Do(chromedp.Navigate(strings.TrimSuffix(d.Base, "console/")), browse.Click("#console"), browse.Shown("#sign-in"))
+	d.Do(browse.Open(strings.TrimSuffix(d.Base, "console/")), browse.Click("#console"), browse.Shown("#sign-in"))
 	click(d, "#sign-in", "#live")
 	for _, j := range []struct {
 		name string

@@ -11,10 +11,9 @@ import (
 	"regexp"
 	"strings"
 
-	"github.com/chromedp/chromedp"
-
 	"chancery/internal/certfile"
 	"chancery/test/kit/await"
+	"chancery/test/kit/browse"
 	"chancery/test/kit/ports"
 	"chancery/test/kit/program"
 	"chancery/test/kit/site"
@@ -186,7 +185,7 @@ func pastedShares(d *site.Desk) {
 	d.Line().Approve(nil, "hsm", "split-so-pin", "beta")
 	write(d.T, d.S.Dir, "chancery.yaml",
 		[]byte(strings.Replace(d.S.Read("chancery.yaml"), "file:"+filepath.Join(d.S.Dir, "hsm", "beta", "so-pin"), `"shares:"`, 1)))
-	d.Do(chromedp.Navigate("about:blank")) // a live page would complain of the restart
+	d.Do(browse.Open("about:blank")) // a live page would complain of the restart
 	d.S.Stop()
 	d.S.Start()
 	d.Open("account")

@@ -48,7 +48,7 @@ func newTab(t *testing.T, browser context.Context, lang string) *tab {
 	ctx, stop := chromedp.NewContext(browser, chromedp.WithNewBrowserContext())
 	t.Cleanup(stop)
 	tb := &tab{ctx: ctx}
-	if err := chromedp.Do(ctx, chromedp.Navigate("about:blank")); err != nil { // the tab lives as long as the context of its first act
+	if err := chromedp.Do(ctx, browse.Start()); err != nil { // the tab lives as long as the context of its first act
 		t.Fatal(err)
 	}
 	red := func(format string, args ...any) {
@@ -152,12 +152,12 @@ func look(scheme string, width, height int64) chromedp.Action[chromedp.Void] {
 
 func (tb *tab) open(t *testing.T, url string) {
 	t.Helper()
-	tb.do(t, chromedp.Navigate(url), browse.Shown("#main"))
+	tb.do(t, browse.Open(url), browse.Shown("#main"))
 }
 
 func (tb *tab) signIn(t *testing.T, base string) {
 	t.Helper()
-	tb.do(t, chromedp.Navigate(base+"/test/session?as=ada"), browse.Until(`!!document.getElementById("jump")`))
+	tb.do(t, browse.Open(base+"/test/session?as=ada"), browse.Until(`!!document.getElementById("jump")`))
 }
 
 // withSessions adds a route for tests to a console: it makes a session without a passkey.

@@ -37,7 +37,7 @@ func (tb *tab) enrol(t *testing.T, link string) string {
 		call(t, tb.ctx, webauthn.SetAutomaticPresenceSimulation,
 			webauthn.SetAutomaticPresenceSimulationParams{AuthenticatorID: first, Enabled: yes})
 	}
-	tb.do(t, chromedp.Navigate(link), browse.Shown("#invitation"), chromedp.SendKeys("#label", "phone"),
+	tb.do(t, browse.Open(link), browse.Shown("#invitation"), chromedp.SendKeys("#label", "phone"),
 		browse.Click("#make"), browse.Shown(`#passkeys[data-count="1"]`))
 	tb.authenticator(t, webauthn.AuthenticatorTransportUsb)
 	touchFirst(false) // or it may answer first, that it has a passkey already
@@ -198,7 +198,7 @@ func TestAttack_WEB_18_Browser(t *testing.T) {
 	ada.sign(t, "#ask", "#vote-rows")
 	at := get(t, ada, chromedp.Location())
 	h.approve(at[strings.LastIndex(at, "/")+1:])
-	bob.do(t, chromedp.Navigate(h.base+"/console/approvals"), browse.Shown("#sign-in"),
+	bob.do(t, browse.Open(h.base+"/console/approvals"), browse.Shown("#sign-in"),
 		browse.Click("#sign-in"), browse.Shown("#problem"))
 	bob.refused(t, 401)
 	if a := Must(h.board.Show(t.Context(), pending)); a.State != admin.Cancelled {
@@ -270,7 +270,7 @@ func TestBrowserPeople(t *testing.T) {
 	link := get(t, ada, browse.Text("#link"))
 	// bob's link was not made by the admin token: someone must ask.
 	bob.authenticator(t, webauthn.AuthenticatorTransportInternal)
-	bob.do(t, chromedp.Navigate(link), browse.Shown("#invitation"), browse.Until(`location.hash === ''`),
+	bob.do(t, browse.Open(link), browse.Shown("#invitation"), browse.Until(`location.hash === ''`),
 		browse.Click("#make"), browse.Shown(`#passkeys[data-count="1"]`))
 	if h1 := get(t, bob, browse.Text("h1")); h1 != "パスキーの作成" {
 		t.Errorf("heading %q", h1)
@@ -282,7 +282,7 @@ func TestBrowserPeople(t *testing.T) {
 	bob.do(t, browse.Click("#finish"), browse.Shown("#problem"), browse.Click("#alone"),
 		browse.Click("#finish"), browse.Shown("#waiting"))
 	bob.refused(t, 422)
-	bob.do(t, chromedp.Navigate(link), browse.Shown("#problem"))
+	bob.do(t, browse.Open(link), browse.Shown("#problem"))
 	bob.refused(t, 404)
 
 	signed := func() string {

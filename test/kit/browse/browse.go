@@ -16,10 +16,14 @@ import (
 
 // attempt runs the body of a function until it throws nothing, on a page that has finished loading and is not being left.
 func attempt[T any](what, body string) chromedp.Action[T] {
-	script := chromedp.Evaluate[T](`(() => {
+	return retry(what, chromedp.Evaluate[T](`(() => {
 		if (document.readyState !== 'complete' || window.beingLeft) throw Error('the page is loading');
 		`+body+`
-	})()`, func(p *runtime.EvaluateParams) { p.UserGesture = new(true) })
+	})()`, func(p *runtime.EvaluateParams) { p.UserGesture = new(true) }))
+}
+
+// retry runs a script until it succeeds or the context ends.
+func retry[T any](what string, script chromedp.Action[T]) chromedp.Action[T] {
 	return func(ctx context.Context, tg *chromedp.Target) (T, error) {
 		var last error
 		for pause := 10 * time.Millisecond; ; pause = min(pause*3/2, 200*time.Millisecond) {
@@ -68,6 +72,11 @@ func Shown(selector string) chromedp.Action[chromedp.Void] {
 // Text waits for an element and returns its text as rendered.
 func Text(selector string) chromedp.Action[string] {
 	return attempt[string]("reading "+selector, visible(selector)+"return e.innerText;")
+}
+
+// Read returns the text that an expression gives or promises. It is evaluated again if the page reloads itself meanwhile.
+func Read(expression string) chromedp.Action[string] {
+	return retry("evaluating "+expression, chromedp.Evaluate[string](expression, chromedp.EvalAwaitPromise))
 }
 
 // Click waits until a pointer could press an element, and presses it. If that leaves the page, later actions wait for the next.

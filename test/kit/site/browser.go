@@ -37,7 +37,7 @@ func NewBrowser(t testing.TB) *Browser {
 	ctx, stop := chromedp.NewContext(browse.Chromium(t), chromedp.WithNewBrowserContext())
 	t.Cleanup(stop)
 	b := &Browser{T: t, Ctx: ctx}
-	if err := chromedp.Do(ctx, chromedp.Navigate("about:blank")); err != nil {
+	if err := chromedp.Do(ctx, browse.Start()); err != nil {
 		t.Fatal(err)
 	}
 	err := chromedp.Listen(ctx, func(ev any) {
@@ -69,9 +69,9 @@ func (b *Browser) Script(js string) string {
 	b.T.Helper()
 	ctx, stop := context.WithDeadline(b.Ctx, await.Deadline(b.T))
 	defer stop()
-	out, err := chromedp.Run(ctx, chromedp.Evaluate[string](js, chromedp.EvalAwaitPromise))
+	out, err := chromedp.Run(ctx, browse.Read(js))
 	if err != nil {
-		b.T.Fatalf("browser: %v\n%s", err, js)
+		b.T.Fatalf("browser: %v", err)
 	}
 	return out
 }
@@ -82,7 +82,7 @@ func ConsoleURL(s *Site) string { return "http://localhost" + port(s.HTTP) + "/c
 // enrol has someone make passkeys with a link in a browser, and returns the proposal that puts them on the roster.
 func (b *Browser) enrol(link string) (proposal string) {
 	b.T.Helper()
-	b.Do(chromedp.Navigate(link), browse.Shown("#as-in-production, #invitation"))
+	b.Do(browse.Open(link), browse.Shown("#as-in-production, #invitation"))
 	b.JS(`document.querySelector('#as-in-production')?.setAttribute('open', '')`)
 	b.Do(browse.Click("#make"), browse.Shown(`#passkeys[data-count="1"]`))
 	b.Authenticator(webauthn.AuthenticatorTransportUsb) // a second one, as an authenticator has one passkey for each account
@@ -93,7 +93,7 @@ func (b *Browser) enrol(link string) (proposal string) {
 
 func (b *Browser) SignIn(base string) {
 	b.T.Helper()
-	b.Do(chromedp.Navigate(base+"sign-in"), browse.Click("#sign-in"), browse.Shown("#who"))
+	b.Do(browse.Open(base+"sign-in"), browse.Click("#sign-in"), browse.Shown("#who"))
 }
 
 // Admitted enrols someone and has the two officers of dev approve.

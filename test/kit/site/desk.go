@@ -29,7 +29,7 @@ func (d *Desk) StayConfirmed() {
 
 func (d *Desk) Open(page string) {
 	d.T.Helper()
-	d.Do(chromedp.Navigate(d.Base+page), browse.Shown("#main"))
+	d.Do(browse.Open(d.Base+page), browse.Shown("#main"))
 }
 
 func (d *Desk) Contains(text string, parts ...string) {
