@@ -242,6 +242,9 @@ func (p *programs) lifeOfACertificate() {
 		p.T.Error("an address as the common name is not among the names")
 	}
 	p.contains(p.Command(0, "cert", "list", "acct:login:k8s/web/*", "--json"), serial)
+	await.Until(p.T, "the activity of the issuer's key lists the pod's account", func() bool {
+		return strings.Contains(p.Command(0, "key", "activity", "issuing", "--csv"), "login:k8s/web/shop/api,certificate,")
+	})
 	secret := strings.Split(a.Data.Key, "\n")[1]
 	for _, name := range must1(filepath.Glob(filepath.Join(p.Dir, "chancery.db*"))) {
 		if bytes.Contains(must1(os.ReadFile(name)), []byte(secret)) {
