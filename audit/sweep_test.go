@@ -112,7 +112,7 @@ func TestSweeperFinds(t *testing.T) {
 }
 
 // An intent of this node that nothing closes is an alarm after a while, which ends when it
-// is closed; an old entry without a checkpoint is one, too. Neither closes the ledger.
+// is closed; an entry that stays without a checkpoint is one, too. Neither closes the ledger.
 func TestSweeperWaits(t *testing.T) {
 	t.Parallel()
 	b := newLedger(t)
@@ -131,12 +131,15 @@ func TestSweeperWaits(t *testing.T) {
 		}
 		return n
 	}
-	b.await("no checkpoint", func() bool { return count("P9") == 1 })
-	b.await("it is noticed", func() bool { return s.State().Swept == b.ledger.Head().Size })
-	if count("P1") != 0 {
-		t.Error("an alarm before the intent was given time")
+	for range 3 { // the first reading, and two checks, of which one has ended
+		at := s.State().At
+		b.await("the sweeper reaches the head", func() bool { return s.State().At.After(at) })
+	}
+	if a := s.State().Alarms; len(a) != 0 {
+		t.Errorf("alarms before the intent and the checkpoint were given time: %v", a)
 	}
 	b.ahead.Store(int64(20 * time.Minute))
+	b.await("no checkpoint", func() bool { return count("P9") == 1 })
 	b.await("the open intent", func() bool { return count("P1") == 1 })
 	if a := s.State().Alarms; b.ledger.Broken() != nil {
 		t.Errorf("the ledger is closed because of %v", a)

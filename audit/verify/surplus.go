@@ -54,10 +54,11 @@ func (c *timeline) upTo(t time.Time, with bool) uint64 {
 	return n
 }
 
-func (c *timeline) trim(before time.Time) {
-	c.from = max(c.from, before.Unix())
+// trim moves what happened before a time, or all, into the base.
+func (c *timeline) trim(before time.Time, all bool) {
+	c.from = before.Unix()
 	for sec, v := range c.at {
-		if sec < c.from {
+		if all || sec < c.from {
 			c.base += v
 			delete(c.at, sec)
 		}
@@ -81,8 +82,7 @@ type Tally struct {
 	older map[[32]byte]bool // keys that were used before this ledger knew them
 	nodes map[string]bool   // that had intents
 	lost  map[uint64]lostUse
-	last  time.Time // of the newest entry
-	full  time.Time // trimmed last
+	exact time.Time // the tally has no exact times before this one
 }
 
 // lostUse is an intent that a crash left open: the ledger does not know how often it was tried.
@@ -131,7 +131,7 @@ func ReadTally(ctx context.Context, r audit.Reader, size uint64) (*Tally, error)
 // add counts the next entry.
 func (t *Tally) add(index uint64, l audit.Leaf) {
 	text := func(tag audit.Tag) string { b, _ := l.Get(tag); return string(b) }
-	t.last = l.Time
+	t.follow(l.Time)
 	switch l.Kind {
 	case audit.KindGenesis:
 		list, _ := l.Get(audit.TagCheckpointKeys)
@@ -170,22 +170,27 @@ func (t *Tally) add(index uint64, l audit.Leaf) {
 			t.usesOf("", key).closed.add(l.Time, 1)
 		}
 	}
-	if t.keep > 0 && l.Time.Sub(t.full) > t.keep/8 {
-		t.full = l.Time
-		for _, u := range t.uses {
-			for _, c := range []*timeline{&u.begun, &u.closed, &u.surelyBegun, &u.surelyIn} {
-				c.trim(l.Time.Add(-t.keep))
-			}
-		}
-	}
 }
 
-// trimmed returns the time before which the tally has no exact times.
-func (t *Tally) trimmed() time.Time {
-	if t.full.IsZero() {
-		return t.full
+// follow drops exact times that are too old at the date of a new entry. If the clock went back beyond them, all that is counted
+// belongs to the past, whatever its date: otherwise no reading could be compared until the clock had caught up.
+func (t *Tally) follow(now time.Time) {
+	back := now.Before(t.exact)
+	switch {
+	case t.keep == 0:
+		return
+	case back:
+		t.exact = now
+	case now.Sub(t.exact) > t.keep+t.keep/8:
+		t.exact = now.Add(-t.keep)
+	default:
+		return
 	}
-	return t.full.Add(-t.keep)
+	for _, u := range t.uses {
+		for _, c := range []*timeline{&u.begun, &u.closed, &u.surelyBegun, &u.surelyIn} {
+			c.trim(t.exact, back)
+		}
+	}
 }
 
 func (t *Tally) usesOf(token string, key [32]byte) *uses {
@@ -444,7 +449,7 @@ func (w *surplusWatch) alarms(t *Tally, r CountsReading) []Alarm {
 			span.Count, span.From, e = c.Count-base.Count, base.To, base.earlier
 		} else if !c.From.IsZero() { // a counter that is new here
 			delete(w.bases, u)
-			if c.To.Add(-watchSkew).Before(t.trimmed()) {
+			if c.To.Add(-watchSkew).Before(t.exact) {
 				continue // too old to tell what the ledger had by then: the next reading is the first
 			}
 			from := c

@@ -18,6 +18,10 @@ func signed(key [32]byte, begin time.Time, hours int) *Tally {
 	t := NewTally()
 	t.keep = tallyKeep
 	t.token["alpha"] = "T1"
+	return signedAgain(t, key, begin, hours)
+}
+
+func signedAgain(t *Tally, key [32]byte, begin time.Time, hours int) *Tally {
 	for i := range hours {
 		at := begin.Add(time.Duration(i) * time.Hour)
 		var in, done audit.Fields
@@ -50,6 +54,29 @@ func TestSurplusOfOldReading(t *testing.T) {
 		if a := read(r.count, r.hour); len(a) != r.alarms {
 			t.Errorf("%d by hour %d: %v", r.count, r.hour, a)
 		}
+	}
+}
+
+// Entries that were dated a year ahead neither stop the comparison nor look like a surplus.
+func TestSurplusAfterTheClockRanAhead(t *testing.T) {
+	key, begin := [32]byte{1}, time.Date(2026, 7, 1, 0, 0, 0, 0, time.UTC)
+	tally := signed(key, begin.AddDate(1, 0, 0), 3)
+	w := newSurplusWatch()
+	read := func(count uint64, hour int) []Alarm {
+		at := begin.Add(time.Duration(hour) * time.Hour)
+		signedAgain(tally, key, at, 1)
+		counts := []SignatureCount{{Token: "T1", Key: key, Count: count, From: begin.Add(-time.Hour), To: at.Add(time.Minute)}}
+		return w.alarms(tally, CountsReading{Counts: counts, Witness: noWitness{}})
+	}
+	if a := append(read(4, 0), read(5, 1)...); len(a) != 0 {
+		t.Errorf("as many as are recorded: %v", a)
+	}
+	total := SignatureCount{Token: "T1", Key: key, Count: 5, To: begin.Add(61 * time.Minute)}
+	if c := tally.Compare(total, noWitness{}, watchSkew); c.Surplus {
+		t.Error(c)
+	}
+	if a := read(7, 2); len(a) != 1 {
+		t.Errorf("one more: %v", a)
 	}
 }
 

@@ -98,7 +98,11 @@ type Sweeper struct {
 	surplus      *surplusWatch
 	kept         []*keptFile
 	unread       string // the last error from reading the counts
-	began        time.Time
+	// Entries that are dated by a clock that jumps can look old or new, so waiting times begin when the sweeper notices something.
+	awaited   uint64    // the size that a signed checkpoint must reach
+	awaitedAt time.Time // since when
+	counted   time.Time // the date of the newest entry that counts checkpoints and probes
+	countedAt time.Time // when it was noticed
 
 	mu    sync.Mutex
 	state Sweep
@@ -135,7 +139,6 @@ func NewSweeper(l LiveLedger, src Snapshotter, opt SweepOptions) *Sweeper {
 		seen:   map[crlKey]crlSeen{},
 		old:    map[uint64]time.Time{},
 		now:    l.Options().Now,
-		began:  l.Options().Now(),
 	}
 	if j := l.Options().Journal; j != nil {
 		s.kept = append(s.kept, &keptFile{name: "the intent journal", path: j.Path()})
@@ -532,11 +535,14 @@ func (s *Sweeper) checkOpenIntents() {
 			bad = append(bad, Alarm{Promise: "P1", Index: i, What: "the intent is open and nothing closes it"})
 		}
 	}
-	if last := s.front.counts; now.Sub(last) > countedFor && now.Sub(s.began) > countedFor {
+	if s.countedAt.IsZero() || !s.counted.Equal(s.front.counts) {
+		s.counted, s.countedAt = s.front.counts, now
+	}
+	if now.Sub(s.countedAt) > countedFor {
 		bad = append(bad, Alarm{
 			Promise: "P1",
 			Index:   audit.NoIndex,
-			What:    "no entry counts the checkpoints and probes since " + last.UTC().Format(time.RFC3339),
+			What:    "no entry counts the checkpoints and probes since " + s.counted.UTC().Format(time.RFC3339),
 		})
 	}
 	slices.SortFunc(bad, func(a, b Alarm) int { return strings.Compare(a.String(), b.String()) })
@@ -580,24 +586,21 @@ func (s *Sweeper) checkWitnesses(ctx context.Context, src Source) error {
 			})
 		}
 	}
-	if covered < s.front.edge.Size() {
-		err := src.Ledger.Leaves(ctx, covered, covered+1, func(i uint64, b []byte) error {
-			l, err := audit.DecodeLeaf(b)
-			if age := s.now().Sub(l.Time); err == nil && age > lateFor {
-				bad = append(bad, Alarm{
-					Promise: "P9",
-					Index:   i,
-					What:    "no signed checkpoint covers it and what follows, since " + l.Time.UTC().Format(time.RFC3339),
-				})
-			}
-			return nil
-		})
-		if err != nil {
-			return err
-		}
+	if s.checkpointIsLate(covered, s.front.edge.Size()) {
+		what := "no signed checkpoint covers it and what follows, since " + s.awaitedAt.UTC().Format(time.RFC3339)
+		bad = append(bad, Alarm{Promise: "P9", Index: covered, What: what})
 	}
 	s.replaceAlarms("P9", bad)
 	return nil
+}
+
+// checkpointIsLate reports whether entries that an earlier check saw have waited too long for a signed checkpoint.
+func (s *Sweeper) checkpointIsLate(covered, size uint64) bool {
+	if covered >= s.awaited {
+		s.awaited, s.awaitedAt = size, s.now()
+		return false
+	}
+	return s.now().Sub(s.awaitedAt) >= lateFor
 }
 
 // checkCounts checks the HSMs' signature counts against the ledger.

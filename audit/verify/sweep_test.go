@@ -133,7 +133,6 @@ func TestSweeperOpenOfOthers(t *testing.T) {
 	l := idleLedger{opt: audit.Options{Node: "a", Log: slog.New(slog.DiscardHandler), Now: func() time.Time { return now }}}
 	s := NewSweeper(l, nil, SweepOptions{})
 	s.front = newPass()
-	s.front.counts = now.Add(24 * time.Hour)
 	for i, node := range []string{"a", "b"} {
 		var f audit.Fields
 		f.Text(audit.TagNode, node)
@@ -146,6 +145,48 @@ func TestSweeperOpenOfOthers(t *testing.T) {
 		now = now.Add(step.after)
 		if s.checkOpenIntents(); len(s.state.Alarms) != step.alarms {
 			t.Errorf("after %s more: %v, want %d alarms", step.after, s.state.Alarms, step.alarms)
+		}
+	}
+}
+
+func TestSweeperAwaitsCheckpoints(t *testing.T) {
+	now := time.Now()
+	s := NewSweeper(idleLedger{opt: audit.Options{Now: func() time.Time { return now }}}, nil, SweepOptions{})
+	for _, step := range []struct {
+		what          string
+		after         time.Duration
+		covered, size uint64
+		late          bool
+	}{
+		{"entries from before the start", 0, 5, 10, false},
+		{"they are covered, and new ones wait", time.Hour, 10, 20, false},
+		{"half a minute", 30 * time.Second, 10, 30, false},
+		{"a minute, and only some are covered", 30 * time.Second, 19, 40, true},
+		{"all are covered", time.Second, 40, 40, false},
+		{"the first entry after a quiet hour", time.Hour, 40, 41, false},
+	} {
+		now = now.Add(step.after)
+		if got := s.checkpointIsLate(step.covered, step.size); got != step.late {
+			t.Errorf("%s: late is %t", step.what, got)
+		}
+	}
+}
+
+// The hourly entry may have any date, as it does when the clock has jumped. It must only keep coming.
+func TestSweeperAwaitsHourlyCounts(t *testing.T) {
+	now := time.Now()
+	l := idleLedger{opt: audit.Options{Log: slog.New(slog.DiscardHandler), Now: func() time.Time { return now }}}
+	s := NewSweeper(l, nil, SweepOptions{})
+	s.front = newPass()
+	for _, years := range []int{-1, 1} {
+		for hour := range 8 {
+			now = now.Add(time.Hour)
+			if hour < 5 {
+				s.front.counts = now.AddDate(years, 0, 0)
+			}
+			if s.checkOpenIntents(); (len(s.state.Alarms) == 1) != (hour == 7) {
+				t.Errorf("entries %d years off, hour %d: %v", years, hour, s.state.Alarms)
+			}
 		}
 	}
 }
