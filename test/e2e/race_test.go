@@ -41,6 +41,7 @@ func TestMixedLoadHasNoDataRace(t *testing.T) {
 }
 
 func mixedLoad(t *testing.T, database string) {
+	racing := program.Racing(t) // first, because a build without a cache can outlast the console's session
 	s := site.NewKMS(t, database, "")
 	s.Generate("orders", "sealing", "HMAC-256")
 	s.Generate("tls", "digest", "P-256")
@@ -52,7 +53,7 @@ func mixedLoad(t *testing.T, database string) {
 	clients := everyClient(s)
 	s.Stop()
 
-	s.Program = program.Racing(t)
+	s.Program = racing
 	if !slices.Contains(must1(buildinfo.ReadFile(s.Program)).Settings, debug.BuildSetting{Key: "-race", Value: "true"}) {
 		t.Fatal("the server is built without the race detector")
 	}
