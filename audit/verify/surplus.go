@@ -73,7 +73,8 @@ type uses struct {
 
 // Tally is what the ledger says of the uses of all keys.
 type Tally struct {
-	keep  time.Duration // how long exact times are kept; 0: forever
+	keep  time.Duration    // how long exact times are kept; 0: forever
+	now   func() time.Time // needed with keep
 	open  map[uint64]audit.Leaf
 	uses  map[use]*uses
 	token map[string]string // of a member or backup recipient, by name
@@ -173,16 +174,18 @@ func (t *Tally) add(index uint64, l audit.Leaf) {
 }
 
 // follow drops exact times that are too old at the date of a new entry. If the clock went back beyond them, all that is counted
-// belongs to the past, whatever its date: otherwise no reading could be compared until the clock had caught up.
-func (t *Tally) follow(now time.Time) {
-	back := now.Before(t.exact)
-	switch {
-	case t.keep == 0:
+// belongs to the past, whatever its date: otherwise no reading could be compared until the clock had caught up. An old date
+// alone does not show that, because it may come from a node that was frozen.
+func (t *Tally) follow(date time.Time) {
+	if t.keep == 0 {
 		return
+	}
+	back := date.Before(t.exact) && t.now().Before(t.exact)
+	switch {
 	case back:
-		t.exact = now
-	case now.Sub(t.exact) > t.keep+t.keep/8:
-		t.exact = now.Add(-t.keep)
+		t.exact = date
+	case date.Sub(t.exact) > t.keep+t.keep/8:
+		t.exact = date.Add(-t.keep)
 	default:
 		return
 	}
@@ -213,6 +216,9 @@ func perAttempt(in audit.Leaf) uint64 {
 
 // close adds the attempts of a closed intent.
 func (t *Tally) close(in, l audit.Leaf) {
+	if in.Time.After(l.Time) { // the clock went back meanwhile
+		in.Time = l.Time
+	}
 	key, _ := in.Hash(audit.TagKey)
 	list, _ := l.Get(audit.TagAttempts)
 	as := audit.ParseAttempts(list)

@@ -18,20 +18,21 @@ func signed(key [32]byte, begin time.Time, hours int) *Tally {
 	t := NewTally()
 	t.keep = tallyKeep
 	t.token["alpha"] = "T1"
-	return signedAgain(t, key, begin, hours)
-}
-
-func signedAgain(t *Tally, key [32]byte, begin time.Time, hours int) *Tally {
 	for i := range hours {
 		at := begin.Add(time.Duration(i) * time.Hour)
-		var in, done audit.Fields
-		in.Hash(audit.TagKey, key)
-		in.Uint8(audit.TagPurpose, uint8(audit.PurposeIssuer))
-		done.Bytes(audit.TagAttempts, audit.EncodeAttempts([]audit.Attempt{{Member: "alpha", Count: 1}}))
-		t.add(uint64(2*i+1), audit.Leaf{Kind: audit.KindIntent, Time: at, Closes: audit.NoIndex, Fields: in.Sorted()})
-		t.add(uint64(2*i+2), audit.Leaf{Kind: audit.KindDone, Time: at, Closes: uint64(2*i + 1), Fields: done.Sorted()})
+		t.now = func() time.Time { return at }
+		signOnce(t, key, at, at)
 	}
 	return t
+}
+
+func signOnce(t *Tally, key [32]byte, begun, closed time.Time) {
+	var in, done audit.Fields
+	in.Hash(audit.TagKey, key)
+	in.Uint8(audit.TagPurpose, uint8(audit.PurposeIssuer))
+	done.Bytes(audit.TagAttempts, audit.EncodeAttempts([]audit.Attempt{{Member: "alpha", Count: 1}}))
+	t.add(1, audit.Leaf{Kind: audit.KindIntent, Time: begun, Closes: audit.NoIndex, Fields: in.Sorted()})
+	t.add(2, audit.Leaf{Kind: audit.KindDone, Time: closed, Closes: 1, Fields: done.Sorted()})
 }
 
 // A reading that was old when the server started is no base for the next: the tally does
@@ -60,11 +61,13 @@ func TestSurplusOfOldReading(t *testing.T) {
 // Entries that were dated a year ahead neither stop the comparison nor look like a surplus.
 func TestSurplusAfterTheClockRanAhead(t *testing.T) {
 	key, begin := [32]byte{1}, time.Date(2026, 7, 1, 0, 0, 0, 0, time.UTC)
-	tally := signed(key, begin.AddDate(1, 0, 0), 3)
+	tally := signed(key, begin.AddDate(1, 0, 0), 2)
+	tally.now = func() time.Time { return begin }
+	signOnce(tally, key, begin.AddDate(1, 0, 1), begin) // the clock returns during a signature
 	w := newSurplusWatch()
 	read := func(count uint64, hour int) []Alarm {
 		at := begin.Add(time.Duration(hour) * time.Hour)
-		signedAgain(tally, key, at, 1)
+		signOnce(tally, key, at, at)
 		counts := []SignatureCount{{Token: "T1", Key: key, Count: count, From: begin.Add(-time.Hour), To: at.Add(time.Minute)}}
 		return w.alarms(tally, CountsReading{Counts: counts, Witness: noWitness{}})
 	}
@@ -77,6 +80,19 @@ func TestSurplusAfterTheClockRanAhead(t *testing.T) {
 	}
 	if a := read(7, 2); len(a) != 1 {
 		t.Errorf("one more: %v", a)
+	}
+}
+
+func TestSurplusKeepsTimesAfterAnEntryOfAFrozenNode(t *testing.T) {
+	key, begin := [32]byte{1}, time.Date(2026, 7, 1, 0, 0, 0, 0, time.UTC)
+	tally, w := signed(key, begin, 13), newSurplusWatch()
+	noon := begin.Add(12 * time.Hour)
+	signOnce(tally, [32]byte{2}, begin, begin)
+	for count, to := range []time.Time{noon.Add(-time.Minute), noon.Add(time.Minute)} {
+		counts := []SignatureCount{{Token: "T1", Key: key, Count: uint64(count), From: begin, To: to}}
+		if a := w.alarms(tally, CountsReading{Counts: counts, Witness: noWitness{}}); len(a) != 0 {
+			t.Error(a)
+		}
 	}
 }
 

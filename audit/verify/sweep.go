@@ -396,7 +396,7 @@ func (s *Sweeper) advanceFront(ctx context.Context) (reached bool) {
 		if s.front == nil {
 			s.front, s.tally = newPass(), NewTally()
 			s.front.tally = s.tally
-			s.tally.keep = tallyKeep
+			s.tally.keep, s.tally.now = tallyKeep, s.now
 			if s.surplus == nil { // findings are kept when the front restarts
 				s.surplus = newSurplusWatch()
 			}
