@@ -65,6 +65,7 @@ func (f *Findings) Cure() string {
 type LintSet struct {
 	lint.Registry
 	Name string
+	plan []plannedLint
 }
 
 // lintsWith returns the set with a profile's changes. Sets are cached, because building one takes milliseconds.
@@ -98,8 +99,9 @@ func lintsWith(spec LintSpec) (*LintSet, error) {
 		sources = append(sources, string(s))
 	}
 	sum := sha256.Sum256([]byte(strings.Join(names, "\n")))
-	set := &LintSet{reg, fmt.Sprintf("zlint %s %s without %s with %s set %d %x",
-		zlintVersion(), strings.Join(sources, ","), strings.Join(without, ","), strings.Join(with, ","), len(names), sum[:8])}
+	name := fmt.Sprintf("zlint %s %s without %s with %s set %d %x",
+		zlintVersion(), strings.Join(sources, ","), strings.Join(without, ","), strings.Join(with, ","), len(names), sum[:8])
+	set := &LintSet{Registry: reg, Name: name, plan: planLints(reg)}
 	lintSets.Store(key, set)
 	return set, nil
 }
@@ -121,7 +123,7 @@ func LintCertificate(der []byte, set *LintSet) (LintReport, error) {
 	}
 	config := set.GetConfiguration()
 	return findings(func(yield func(string, *lint.LintResult) bool) {
-		for _, l := range set.CertificateLints().Lints() { // zlint.LintCertificateEx would sort all names and fill a map each time
+		for _, l := range set.plan { // zlint.LintCertificateEx would sort all names and fill a map each time
 			if !yield(l.Name, execute(l, c, config)) {
 				return
 			}
@@ -133,16 +135,21 @@ var notApplicable = &lint.LintResult{Status: lint.NA}
 
 // execute is l.Execute without its allocations and its search of the configuration, which is empty. Lints from other sources
 // have conditions that only l.Execute knows.
-func execute(l *lint.CertificateLint, c *zx.Certificate, config lint.Configuration) (r *lint.LintResult) {
-	if !slices.Contains(lintSources, l.Source) {
+func execute(l plannedLint, c *zx.Certificate, config lint.Configuration) (r *lint.LintResult) {
+	if !l.direct {
 		return l.Execute(c, config)
+	}
+	if l.gate != "" {
+		if _, has := c.ExtensionsMap[l.gate]; !has {
+			return notApplicable
+		}
 	}
 	defer func() {
 		if v := recover(); v != nil {
 			r = &lint.LintResult{Status: lint.Fatal, Details: fmt.Sprint(v)}
 		}
 	}()
-	if rule := l.Lint(); rule.CheckApplies(c) && l.CheckEffective(c) {
+	if rule := l.Lint(); (l.gate != "" || rule.CheckApplies(c)) && l.CheckEffective(c) {
 		return rule.Execute(c)
 	}
 	return notApplicable
