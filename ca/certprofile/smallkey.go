@@ -46,7 +46,9 @@ func newSmallKeys(c *elliptic.CurveParams) *smallKeys {
 	return s
 }
 
-func low(x *big.Int) uint64 { return new(big.Int).And(x, new(big.Int).SetUint64(1<<64-1)).Uint64() }
+var lowBits = new(big.Int).SetUint64(1<<64 - 1)
+
+func low(x *big.Int) uint64 { return new(big.Int).And(x, lowBits).Uint64() }
 
 // add returns p + q for p ≠ -q, on a curve with a = -3 (SEC 1 §2.2.1).
 func (s *smallKeys) add(p, q point) point {
@@ -73,13 +75,39 @@ func (s *smallKeys) isBaby(x *big.Int) bool { _, ok := s.babies[low(x)]; return 
 func hasSmallKey(k *ecdsa.PublicKey, encoded []byte) bool {
 	s, half := smallKeysOn[k.Curve](), 1+len(encoded)/2
 	p := point{new(big.Int).SetBytes(encoded[1:half]), new(big.Int).SetBytes(encoded[half:])}
-	var inverse, slope big.Int
-	for _, q := range s.strides {
-		if inverse.ModInverse(inverse.Sub(q.x, p.x), s.prime) == nil || // p is ±q
-			s.isBaby(s.third(slope.Sub(q.y, p.y).Mul(&slope, &inverse), p, q)) ||
-			s.isBaby(s.third(slope.Add(q.y, p.y).Mul(&slope, &inverse), p, q)) {
+	var runs [giantSteps]big.Int
+	for i, q := range s.strides {
+		runs[i].Sub(q.x, p.x)
+	}
+	if !s.invert(&runs) { // p is a stride, or its negative
+		return true
+	}
+	var slope big.Int
+	for i, q := range s.strides {
+		if s.isBaby(s.third(slope.Sub(q.y, p.y).Mul(&slope, &runs[i]), p, q)) ||
+			s.isBaby(s.third(slope.Add(q.y, p.y).Mul(&slope, &runs[i]), p, q)) {
 			return true
 		}
 	}
 	return s.isBaby(p.x)
+}
+
+// invert replaces each value by its inverse, and reports whether all have one. Inverting is slow, so only their product is
+// inverted: 1/a = b · 1/(ab).
+func (s *smallKeys) invert(values *[giantSteps]big.Int) bool {
+	var before [giantSteps]big.Int // the product of the earlier values
+	product := big.NewInt(1)
+	for i := range values {
+		before[i].Set(product)
+		product.Mul(&before[i], &values[i]).Mod(product, s.prime)
+	}
+	if product.ModInverse(product, s.prime) == nil {
+		return false
+	}
+	for i := len(values) - 1; i >= 0; i-- {
+		inverse := before[i].Mul(&before[i], product)
+		product.Mul(product, &values[i]).Mod(product, s.prime)
+		values[i].Mod(inverse, s.prime)
+	}
+	return true
 }
