@@ -15,6 +15,7 @@ import (
 
 	"chancery/ca/certpath"
 	"chancery/ca/certprofile"
+	"chancery/ca/internal/leaftbs"
 	"chancery/ca/san"
 	"chancery/internal/certfile"
 )
@@ -41,18 +42,21 @@ func (p *Prepared) encode() error {
 	if parent == nil {
 		parent = p.tmpl // a root
 	}
-	p.tbs, err = captureTBS(p.issuer.key.Public(), func(s crypto.Signer) error {
-		_, err := x509.CreateCertificate(rand.Reader, p.tmpl, parent, p.pub, s)
-		return err
-	})
+	spki, err := x509.MarshalPKIXPublicKey(p.pub)
 	if err != nil {
+		return err
+	}
+	if p.tbs, err = p.encodeTBS(parent, spki); err != nil {
 		return err
 	}
 	der, err := p.issuer.assembleUnsigned(p.tbs)
 	if err != nil {
 		return err
 	}
-	if err := p.readBack(der, parent.RawSubject); err != nil {
+	if p.linted, err = certfile.Parse(der); err != nil {
+		return fmt.Errorf("reading back the certificate: %w", err)
+	}
+	if err := p.readBack(p.linted, parent.RawSubject, spki); err != nil {
 		return err
 	}
 	if p.becomes != nil {
@@ -64,6 +68,24 @@ func (p *Prepared) encode() error {
 	return p.lintRefusal(err)
 }
 
+// encodeTBS leaves CAs, which are rare and have many more fields, to crypto/x509.
+func (p *Prepared) encodeTBS(parent *x509.Certificate, spki []byte) ([]byte, error) {
+	if p.tmpl.IsCA {
+		return p.captureTBS(parent)
+	}
+	if err := checkIssuerKey(parent, p.issuer.key); err != nil {
+		return nil, err
+	}
+	return leaftbs.Encode(p.tmpl, parent.RawSubject, spki)
+}
+
+func (p *Prepared) captureTBS(parent *x509.Certificate) ([]byte, error) {
+	return captureTBS(p.issuer.key.Public(), func(s crypto.Signer) error {
+		_, err := x509.CreateCertificate(rand.Reader, p.tmpl, parent, p.pub, s)
+		return err
+	})
+}
+
 // assembleUnsigned assembles tbs as it will be after signing, but under a signature that never verifies.
 func (i *issuer) assembleUnsigned(tbs []byte) ([]byte, error) {
 	sig, err := placeholderSignature(i.key.Public())
@@ -73,16 +95,8 @@ func (i *issuer) assembleUnsigned(tbs []byte) ([]byte, error) {
 	return assemble(tbs, sig)
 }
 
-// readBack reads the certificate back and checks it against what was decided.
-func (p *Prepared) readBack(der, issuerName []byte) error {
-	c, err := certfile.Parse(der)
-	if err != nil {
-		return fmt.Errorf("reading back the certificate: %w", err)
-	}
-	spki, err := x509.MarshalPKIXPublicKey(p.pub)
-	if err != nil {
-		return err
-	}
+// readBack checks what crypto/x509 has read of the certificate against what was decided.
+func (p *Prepared) readBack(c *x509.Certificate, issuerName, spki []byte) error {
 	subject := p.tmpl.RawSubject
 	if len(subject) == 0 {
 		subject = noName

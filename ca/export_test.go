@@ -63,3 +63,25 @@ func Listed(c *Certificate, n int) *Toll {
 	}
 	return d.toll
 }
+
+// PrepareSamples returns those samples of a profile that the default issuer would sign.
+func (a *Authority) PrepareSamples(ctx context.Context, profile string) (out []*Prepared) {
+	prof, err := a.Registry.profileFor(ctx, profile, certprofile.Requests)
+	if err != nil {
+		return nil
+	}
+	is, err := a.Registry.issuerFor(prof, "")
+	if err != nil {
+		return nil
+	}
+	samples, _ := prof.Samples()
+	for _, sample := range samples {
+		if p, err := a.decideOn(ctx, prof, is, sample, Request{}); err == nil {
+			out = append(out, p)
+		}
+	}
+	return out
+}
+
+// TBSByCryptoX509 encodes the template again.
+func (p *Prepared) TBSByCryptoX509() ([]byte, error) { return p.captureTBS(p.issuer.cert) }

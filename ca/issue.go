@@ -9,8 +9,8 @@ import (
 	"fmt"
 
 	"chancery/audit"
+	"chancery/ca/certprofile"
 	"chancery/hsmstore"
-	"chancery/internal/certfile"
 	"chancery/internal/refusal"
 )
 
@@ -65,7 +65,7 @@ func (a *Authority) finish(ctx context.Context, op *hsmstore.Operation, p *Prepa
 	if err != nil {
 		return nil, err
 	}
-	cert, err := certfile.Parse(der)
+	cert, err := parseSigned(der, p.linted)
 	if err != nil {
 		return nil, fmt.Errorf("reading certificate %s: %w", p.Serial(), err)
 	}
@@ -117,6 +117,9 @@ func (a *Authority) finish(ctx context.Context, op *hsmstore.Operation, p *Prepa
 	}
 	c := a.Registry.certificate(&StoredCertificate{PutCertificate: row, Done: done.Index})
 	c.Receipt.Leaf = done.Bytes
+	if p.csr != nil {
+		c.leftOut = func() certprofile.Omissions { return certprofile.LeftOutOf(p.csr, cert) }
+	}
 	return c, nil
 }
 

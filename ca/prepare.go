@@ -33,6 +33,8 @@ type Prepared struct {
 	names   []san.Name
 	life    time.Duration // from notBefore to notAfter, inclusive
 	tbs     []byte
+	linted  *x509.Certificate        // tbs under a placeholder signature; nil after a restart
+	csr     *x509.CertificateRequest // nil unless an end entity asked
 	serial  []byte
 	shard   uint64 // see [CRLKey]
 	req     Request
@@ -148,7 +150,7 @@ func (a *Authority) decideOn(
 	if err != nil {
 		return nil, err
 	}
-	p := &Prepared{issuer: is, profile: prof, pub: req.PublicKey, req: r, asked: req.Requested(names)}
+	p := &Prepared{issuer: is, profile: prof, pub: req.PublicKey, csr: req.CertificateRequest, req: r, asked: req.Requested(names)}
 	p.names = append(names, prof.FixedAccounts()...)
 	// 4. The subject. A renewal must not change it.
 	asked, extensions := req.AskedSubject(), req.Extensions

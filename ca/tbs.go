@@ -6,7 +6,6 @@ import (
 	"crypto/ecdsa"
 	"crypto/rsa"
 	"crypto/x509"
-	"encoding/asn1"
 	"errors"
 	"fmt"
 	"io"
@@ -16,6 +15,7 @@ import (
 	cbasn1 "golang.org/x/crypto/cryptobyte/asn1"
 
 	"chancery/hsmstore"
+	"chancery/internal/certfile"
 )
 
 // capture stands in for the issuer's key while crypto/x509 builds what is to be
@@ -79,13 +79,41 @@ func assemble(tbs, sig []byte) ([]byte, error) {
 	return b.Bytes()
 }
 
+// parseSigned reads a certificate. If it differs from the linted one in its signature alone, its TBS is not parsed again.
+func parseSigned(der []byte, linted *x509.Certificate) (*x509.Certificate, error) {
+	if linted == nil {
+		return certfile.Parse(der)
+	}
+	alg, err := algorithmIn(linted.RawTBSCertificate)
+	if err != nil {
+		return nil, err
+	}
+	signed := *linted
+	signed.Raw = der
+	in := cryptobyte.String(der)
+	var body, tbs, outer cryptobyte.String
+	if !in.ReadASN1(&body, cbasn1.SEQUENCE) || !in.Empty() || !body.ReadASN1Element(&tbs, cbasn1.SEQUENCE) ||
+		!body.ReadASN1Element(&outer, cbasn1.SEQUENCE) || !body.ReadASN1BitStringAsBytes(&signed.Signature) || !body.Empty() {
+		return nil, errors.New("it is not a certificate")
+	}
+	if !bytes.Equal(tbs, linted.RawTBSCertificate) || !bytes.Equal(outer, alg) {
+		return nil, errors.New("it is not what was linted")
+	}
+	return &signed, nil
+}
+
 // placeholderSignature returns a signature that has the shape of those of pub and never verifies, so that what is linted differs from the
 // final certificate in the signature bits alone and is unusable.
 func placeholderSignature(pub crypto.PublicKey) ([]byte, error) {
 	switch k := pub.(type) {
 	case *ecdsa.PublicKey:
 		half := new(big.Int).Rsh(k.Curve.Params().N, 1)
-		return asn1.Marshal(struct{ R, S *big.Int }{half, half})
+		var b cryptobyte.Builder
+		b.AddASN1(cbasn1.SEQUENCE, func(b *cryptobyte.Builder) {
+			b.AddASN1BigInt(half)
+			b.AddASN1BigInt(half)
+		})
+		return b.Bytes()
 	case *rsa.PublicKey:
 		return new(big.Int).Rsh(k.N, 1).FillBytes(make([]byte, k.Size())), nil
 	}
@@ -114,17 +142,22 @@ func signatureAlgorithm(key *hsmstore.Key) (x509.SignatureAlgorithm, crypto.Hash
 // the key: a second verification would cost as much again.
 func checkAssembled(cert, parent *x509.Certificate, key *hsmstore.Key, tbs, sig []byte) error {
 	alg, _, err := signatureAlgorithm(key)
-	same, _ := key.Public().(interface{ Equal(crypto.PublicKey) bool })
 	switch {
 	case err != nil:
 		return err
 	case !bytes.Equal(cert.RawTBSCertificate, tbs) || !bytes.Equal(cert.Signature, sig) || cert.SignatureAlgorithm != alg:
 		return errors.New("it is not what was signed")
-	case !same.Equal(parent.PublicKey):
-		return errors.New("the issuer's certificate has another key")
 	case (parent.Version == 3 || parent.BasicConstraintsValid) && !parent.IsCA,
 		parent.KeyUsage != 0 && parent.KeyUsage&x509.KeyUsageCertSign == 0:
 		return x509.ConstraintViolationError{}
+	}
+	return checkIssuerKey(parent, key)
+}
+
+func checkIssuerKey(parent *x509.Certificate, key *hsmstore.Key) error {
+	same, _ := key.Public().(interface{ Equal(crypto.PublicKey) bool })
+	if !same.Equal(parent.PublicKey) {
+		return errors.New("the issuer's certificate has another key")
 	}
 	return nil
 }

@@ -8,6 +8,7 @@ import (
 
 	"chancery/admin"
 	"chancery/audit"
+	"chancery/ca/certprofile"
 	"chancery/ca/san"
 )
 
@@ -72,6 +73,16 @@ type Certificate struct {
 
 	// Namesakes are other issuers that have a certificate with the same serial; set only for a lookup by serial.
 	Namesakes []string
+
+	leftOut func() certprofile.Omissions // set by Issue, which has request and certificate parsed
+}
+
+// LeftOut returns what the certificate lacks of its request, which is DER.
+func (c *Certificate) LeftOut(request []byte) certprofile.Omissions {
+	if c.leftOut != nil {
+		return c.leftOut()
+	}
+	return certprofile.LeftOut(request, c.DER)
 }
 
 // Warnings returns what the holder of a certificate may not expect.

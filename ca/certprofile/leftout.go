@@ -26,7 +26,7 @@ type Omissions []Omission
 const maxOmissions = 50
 
 // LeftOut compares a certificate with the request that it answers, both DER and both read before.
-func LeftOut(request, certificate []byte) (out Omissions) {
+func LeftOut(request, certificate []byte) Omissions {
 	r, err := certfile.ParseRequest(request)
 	if err != nil {
 		return nil
@@ -35,7 +35,12 @@ func LeftOut(request, certificate []byte) (out Omissions) {
 	if err != nil {
 		return nil
 	}
-	out = attributesLeftOut(r.RawSubject, c.RawSubject)
+	return LeftOutOf(r, c)
+}
+
+// LeftOutOf is [LeftOut] for what is already parsed.
+func LeftOutOf(r *x509.CertificateRequest, c *x509.Certificate) Omissions {
+	out := attributesLeftOut(r.RawSubject, c.RawSubject)
 	asked := &CSR{CertificateRequest: r}
 	if asked.ReadNames() == nil {
 		got := san.Of(c)

@@ -255,7 +255,7 @@ func (c *call) enrol(do enrolment, o enrol.Order, l layoutRequest) (any, error) 
 	}
 	c.warnings = append(c.warnings, issued.Warnings...)
 	if o.CSR != nil {
-		c.warnings = append(c.warnings, certprofile.LeftOut(o.CSR, issued.DER).Warnings(issued.Profile)...)
+		c.warnings = append(c.warnings, issued.LeftOut(o.CSR).Warnings(issued.Profile)...)
 	}
 	return l.answer(issued)
 }

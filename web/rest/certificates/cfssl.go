@@ -14,7 +14,6 @@ import (
 	"chancery/admin"
 	"chancery/audit"
 	"chancery/ca"
-	"chancery/ca/certprofile"
 	"chancery/ca/san"
 	"chancery/web"
 	"chancery/web/problem"
@@ -129,7 +128,7 @@ func (s *Issuance) cfsslIssue(c web.Context, who admin.Principal, requester stri
 	return cfsslOK(c, struct { // cfssl's own server makes a map here
 		Certificate string   `json:"certificate"`
 		LeftOut     []string `json:"left_out,omitempty"`
-	}{web.PEMText(issued.DER), certprofile.LeftOut(r.CSR, issued.DER).Texts()})
+	}{web.PEMText(issued.DER), issued.LeftOut(r.CSR).Texts()})
 }
 
 // cfsslVerifies reports whether a request was authenticated with a key, as cfssl's own server decides.

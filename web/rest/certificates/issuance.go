@@ -96,7 +96,7 @@ func (s *Issuance) issue(c web.Context) error {
 
 // answerTo is a new certificate, with what its request asked for in vain.
 func answerTo(csr []byte, issued *ca.Certificate) api.CertificateDetail {
-	left := certprofile.LeftOut(csr, issued.DER)
+	left := issued.LeftOut(csr)
 	out := certificateOf(issued)
 	out.LeftOut = left.Texts()
 	out.Warnings = append(out.Warnings, left.Warnings(issued.Profile)...)

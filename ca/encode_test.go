@@ -1,0 +1,41 @@
+package ca_test
+
+import (
+	"bytes"
+	"slices"
+	"testing"
+
+	"chancery/ca"
+	"chancery/ca/certprofile"
+	"chancery/ca/internal/csrtest"
+	"chancery/test/kit/catest"
+)
+
+// Our encoder reads only some fields of a template. This fails if a profile comes to set another.
+func TestProfilesEncodeAsCryptoX509(t *testing.T) {
+	h := catest.Shared(t)
+	compared := 0
+	for _, shipped := range certprofile.Shipped() {
+		for _, p := range h.Authority.PrepareSamples(t.Context(), shipped.Name) {
+			want, err := p.TBSByCryptoX509()
+			if err != nil || !bytes.Equal(p.TBS(), want) {
+				t.Errorf("profile %s: %x\ncrypto/x509: %x, %v", shipped.Name, p.TBS(), want, err)
+			}
+			compared++
+		}
+	}
+	if compared < 10 {
+		t.Errorf("only %d certificates were compared", compared)
+	}
+}
+
+// What Issue has kept of its parsing gives the same answer as the bytes.
+func TestLeftOutWithoutParsingAgain(t *testing.T) {
+	h := catest.Shared(t)
+	csr := csrtest.Asking(csrtest.DNS("www.lab.example"), csrtest.Ext(certprofile.OIDKeyUsage, []byte{3, 2, 6, 0xc0})).DER()
+	issued := h.Issue(t, h.Authority, csr)
+	stored := &ca.Certificate{DER: issued.DER}
+	if got, want := issued.LeftOut(csr), stored.LeftOut(csr); len(want) == 0 || !slices.Equal(got, want) {
+		t.Errorf("left out: %v; by the bytes: %v", got, want)
+	}
+}
