@@ -16,7 +16,9 @@ import (
 	"chancery/acme"
 	"chancery/audit"
 	"chancery/ca"
+	"chancery/ca/certsearch"
 	"chancery/dbstore"
+	"chancery/internal/ops/notices"
 	"chancery/migrations"
 )
 
@@ -225,5 +227,53 @@ func TestMigrateFewerPages(t *testing.T) {
 	}
 	if ids, err := s.ACME().ACMEStaleOrders(t.Context(), time.Unix(1, 0), 5); err != nil || len(ids) != 1 {
 		t.Errorf("stale orders: %v, %v", ids, err)
+	}
+}
+
+// Certificates from before two of their indexes were dropped are still found by serial, and their successors still count,
+// whether the inventory has them or not.
+func TestMigrateFewerIndexes(t *testing.T) {
+	url := database(t)
+	db := migratedTo(t, url, 100)
+	issuer := [32]byte{7}
+	exec := func(query string, args ...any) {
+		t.Helper()
+		if _, err := db.ExecContext(t.Context(), query, args...); err != nil {
+			t.Fatal(err)
+		}
+	}
+	exec(`INSERT INTO issuer (name, spki_hash, key_name, parent, der, crl_number) VALUES ('one', $1, 'one', 'one', $1, 0)`, issuer[:])
+	certificates := []struct {
+		name     string
+		notAfter int
+	}{{"listed", 1000}, {"unlisted", 1000}, {"alone", 1000}, {"listed", 9000}, {"unlisted", 9000}}
+	const inInventory = 4
+	for i, c := range certificates {
+		done, serial := i+1, []byte{0xaa, byte(i)}
+		exec(`INSERT INTO certificate (issuer, serial, done, intent, profile, requester, names, not_before, not_after, spki_hash, der)
+			VALUES ($1, $2, $3, $3, 'p', 'r', $4, 0, $5, $1, $1)`, issuer[:], serial, done, "dns:"+c.name, c.notAfter)
+		if done <= inInventory {
+			exec(`INSERT INTO inventory (done, issuer, serial, profile, requester, cn, names, not_after, due, span, chain)
+				VALUES ($1, $2, $3, 'p', 'r', '', $4, $5, 0, 0, $6)`, done, issuer[:], serial, c.name, c.notAfter, []byte(c.name))
+		}
+	}
+	exec("UPDATE inventory_mark SET done = $1", inInventory)
+	s, err := dbstore.Open(t.Context(), url)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer s.Close()
+
+	bySerial := certsearch.Term{Key: certsearch.BySerial, Octets: []byte{0xaa, 2}}
+	found, _, err := s.Inventory().Certificates(t.Context(), ca.Query{Limit: 5, Terms: []certsearch.Term{bySerial}, At: time.Unix(1, 0)})
+	if err != nil || len(found) != 1 || found[0].Done != 3 {
+		t.Errorf("by serial: %+v, %v", found, err)
+	}
+	var due []string
+	q := notices.ReminderQuery{MaxLead: 100 * time.Second, Share: notices.Share{Num: 1, Den: 2},
+		From: time.Unix(0, 0), To: time.Unix(950, 0)}
+	err = s.DueForReminder(t.Context(), q, func(c ca.StoredCertificate) error { due = append(due, c.Names[0].Value); return nil })
+	if err != nil || fmt.Sprint(due) != "[alone]" {
+		t.Errorf("due for a reminder: %v, %v", due, err)
 	}
 }

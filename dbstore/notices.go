@@ -83,6 +83,9 @@ func (s *Store) DueForReminder(ctx context.Context, q notices.ReminderQuery, fn 
 	if q.ACME {
 		requester = "acme:%"
 	}
+	// A successor n is found by its chain in the inventory, or among the few certificates that the inventory does not have yet.
+	const succeeds = `c.names <> '' AND n.names = c.names AND n.profile = c.profile AND n.not_after > c.not_after
+		AND NOT EXISTS (SELECT 1 FROM revocation r WHERE r.issuer = n.issuer AND r.serial = n.serial)`
 	return s.each(ctx, func(rows *sql.Rows) error {
 		var issuer, serial []byte
 		var names string
@@ -100,8 +103,9 @@ func (s *Store) DueForReminder(ctx context.Context, q notices.ReminderQuery, fn 
 		WHERE due > ? AND due <= ? AND (names <> '' OR requester <> 'ceremony' AND requester NOT LIKE 'key:%'
 			AND EXISTS (SELECT 1 FROM inventory i WHERE i.done = c.done AND i.cn <> '' AND i.successor IS NULL))
 		AND NOT EXISTS (SELECT 1 FROM revocation r WHERE r.issuer = c.issuer AND r.serial = c.serial)
-		AND NOT EXISTS (SELECT 1 FROM certificate n LEFT JOIN revocation r ON r.issuer = n.issuer AND r.serial = n.serial
-			WHERE c.names <> '' AND n.names = c.names AND n.profile = c.profile AND n.not_after > c.not_after AND r.serial IS NULL)`,
+		AND NOT EXISTS (SELECT 1 FROM inventory i CROSS JOIN inventory l CROSS JOIN certificate n WHERE i.done = c.done
+			AND l.chain = i.chain AND l.not_after > c.not_after AND n.done = l.done AND `+succeeds+`)
+		AND NOT EXISTS (SELECT 1 FROM certificate n WHERE n.done > (SELECT done FROM inventory_mark WHERE id = 1) AND `+succeeds+`)`,
 		q.Share.Num, q.Share.Den, maxLead, q.Share.Num, q.Share.Den, maxLead, from, to+maxLead, int64(q.Shortest/time.Second), requester,
 		from, to)
 }

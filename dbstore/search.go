@@ -401,8 +401,13 @@ func (s *InventoryReader) term(ctx context.Context, t *certsearch.Term, now int6
 			sql, args = "serial IN (?, ?)", append(args, t.Decimal)
 		}
 		onRow := condition{sql: "i." + strings.ReplaceAll(sql, "AND ", "AND i."), args: args}
+		anyIssuer := "IN (SELECT spki_hash FROM issuer)" // the primary key begins with it
+		if s.name == "postgres" {                        // a join might scan the table
+			anyIssuer = "= ANY (ARRAY(SELECT spki_hash FROM issuer))"
+		}
 		return onRow, condition{
-			sql:  "SELECT done FROM certificate WHERE " + sql + " UNION ALL SELECT done FROM inventory WHERE done < 0 AND " + sql,
+			sql: "SELECT done FROM certificate WHERE issuer " + anyIssuer + " AND " + sql +
+				" UNION ALL SELECT done FROM inventory WHERE done < 0 AND " + sql,
 			args: slices.Concat(args, args),
 		}, nil
 	case certsearch.ByKey:
