@@ -13,6 +13,7 @@ import (
 	"chancery/acme/validation"
 	"chancery/audit"
 	"chancery/ca/san"
+	"chancery/dbstore/live"
 )
 
 type acmeAccountRow struct {
@@ -147,6 +148,9 @@ func (s *ACMEReader) ACMEAccount(ctx context.Context, id string) (acme.Account, 
 
 // ACMEAccountByKey implements [acme.AccountRows].
 func (s *ACMEReader) ACMEAccountByKey(ctx context.Context, provisioner, thumbprint string) (acme.Account, error) {
+	if s.cache.thumbprints.Lacks(thumbprint, live.Column(ctx, s.each, "SELECT thumbprint FROM acme_account")) {
+		return acme.Account{}, audit.ErrNotFound
+	}
 	if provisioner == "" {
 		return s.acmeAccount(ctx, "thumbprint = ?", thumbprint)
 	}

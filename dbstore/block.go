@@ -8,6 +8,7 @@ import (
 
 	"chancery/audit"
 	"chancery/ca"
+	"chancery/dbstore/live"
 )
 
 // blockKey leaves an already blocked key unchanged, so the first reason is kept.
@@ -41,6 +42,9 @@ func blockedKey(scan func(...any) error) (*ca.BlockedKey, error) {
 
 // BlockedKey implements [ca.KeyRows].
 func (s *CAReader) BlockedKey(ctx context.Context, spki [32]byte) (*ca.BlockedKey, error) {
+	if s.cache.blocked.Lacks(string(spki[:]), live.Column(ctx, s.each, "SELECT spki_hash FROM blocked_key")) {
+		return nil, audit.ErrNotFound
+	}
 	return blockedKey(s.rodb.QueryRowContext(s.brief(ctx),
 		"SELECT spki_hash, reason, at, leaf FROM blocked_key WHERE spki_hash = ? AND blocked = 1", spki[:]).Scan)
 }

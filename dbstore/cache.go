@@ -24,12 +24,14 @@ import (
 // cache is what a SQLite store has in memory. On PostgreSQL it is the zero value, which keeps nothing: what one node changes
 // must hold on all others at once.
 type cache struct {
-	orders    *live.Orders
-	accounts  *live.Rows[acme.Account]
-	buckets   *live.Rows[int64]
-	machines  *live.Rows[admin.Machine]
-	roster    *live.Rows[uint64] // its version, under ""
-	unrevoked *live.Rows[int]    // certificates of keys of the cluster, by serialKey
+	orders      *live.Orders
+	accounts    *live.Rows[acme.Account]
+	buckets     *live.Rows[int64]
+	machines    *live.Rows[admin.Machine]
+	roster      *live.Rows[uint64] // its version, under ""
+	unrevoked   *live.Rows[int]    // certificates of keys of the cluster, by serialKey
+	blocked     *live.Filter       // hashes of keys
+	thumbprints *live.Filter       // of accounts
 }
 
 func serialKey(issuer [32]byte, serial []byte) string { return string(issuer[:]) + string(serial) }
@@ -39,12 +41,14 @@ const cachedRows = 2048
 
 func newCache() cache {
 	return cache{
-		orders:    live.NewOrders(cachedRows),
-		accounts:  live.NewRows[acme.Account](cachedRows),
-		buckets:   live.NewRows[int64](cachedRows),
-		machines:  live.NewRows[admin.Machine](cachedRows),
-		roster:    live.NewRows[uint64](1),
-		unrevoked: live.NewRows[int](cachedRows),
+		orders:      live.NewOrders(cachedRows),
+		accounts:    live.NewRows[acme.Account](cachedRows),
+		buckets:     live.NewRows[int64](cachedRows),
+		machines:    live.NewRows[admin.Machine](cachedRows),
+		roster:      live.NewRows[uint64](1),
+		unrevoked:   live.NewRows[int](cachedRows),
+		blocked:     live.NewFilter(),
+		thumbprints: live.NewFilter(),
 	}
 }
 
@@ -83,6 +87,11 @@ func (k cache) forget(p audit.Projection) {
 		k.accounts.Forget(p.ID)
 	case acme.ChangeAccountKey:
 		k.accounts.Forget(p.ID)
+		k.thumbprints.Add(p.Thumbprint)
+	case acme.CreateAccount:
+		k.thumbprints.Add(p.Account.Thumbprint)
+	case ca.BlockKey:
+		k.blocked.Add(string(p.SPKI[:]))
 	case admin.RevokeMachine, admin.RenewMachine, admin.RotateMachine, admin.ReplayRotation, admin.RetireCredentials, admin.AdoptMachine:
 		k.machines.Clear() // they change all credentials of an account
 	case admin.LearnSecret:
@@ -94,12 +103,11 @@ func (k cache) forget(p audit.Projection) {
 	case acme.CreateOrder, acme.ChallengeProcessing, acme.ChallengeValid, acme.ChallengeInvalid, acme.DeactivateAuthz,
 		acme.OrderProcessing, acme.OrderValid, acme.OrderInvalid, acme.PurgeOrders:
 		// [live.Orders] follows these.
-	case acme.PutBinding, acme.RevokeBinding, acme.PutIncident, acme.Spend, acme.CreateAuthz, acme.CreateAccount,
-		acme.SetWindow,
+	case acme.PutBinding, acme.RevokeBinding, acme.PutIncident, acme.Spend, acme.CreateAuthz, acme.SetWindow,
 		admin.PutEnrolment, admin.AddPasskey, admin.CloseEnrolment, admin.PutMachine, admin.PutProposal, admin.PutVote,
 		admin.SpendProposal, admin.EndProposal,
 		audit.KeepNotes, audit.PutOpenings, audit.EraseOpenings, audit.PutLasting, audit.Probe, audit.IndexUses,
-		ca.BlockKey, ca.UnblockKey, ca.PutCrossCertificate, ca.PutForeign, ca.PutInventory, ca.PutOnce,
+		ca.UnblockKey, ca.PutCrossCertificate, ca.PutForeign, ca.PutInventory, ca.PutOnce,
 		ca.PutPendingIssuer, ca.ReserveSerial, ca.PutCertificate, ca.PutIssuer, ca.RevokeSerial, ca.ReleaseSerial,
 		ca.BeginCRL, ca.PutCRL, ca.PutSetting, ca.RaiseCRLs, ca.LoseSerial, ca.PutRenewedIssuer, ca.PutReport,
 		ca.PutRestoredIssuer, ca.CarryRevocation, ca.PutSubordinate,
@@ -129,4 +137,6 @@ func (k cache) clear() {
 	k.machines.Clear()
 	k.roster.Clear()
 	k.unrevoked.Clear()
+	k.blocked.Clear()
+	k.thumbprints.Clear()
 }

@@ -23,6 +23,16 @@ func isCached[V any](rows *live.Rows[V]) bool {
 	return cached
 }
 
+// isLoaded asks a filter and reports whether it knew without its table.
+func isLoaded(f *live.Filter) bool {
+	loaded := true
+	f.Lacks("id", func(func(string)) error {
+		loaded = false
+		return nil
+	})
+	return loaded
+}
+
 // checkCacheAfter fills a cache, commits a projection, and checks that each kind of row is still there, or none.
 func checkCacheAfter(t *testing.T, p audit.Projection, want bool) {
 	t.Helper()
@@ -32,6 +42,7 @@ func checkCacheAfter(t *testing.T, p audit.Projection, want bool) {
 		return map[string]bool{
 			"orders": order, "accounts": isCached(c.accounts), "buckets": isCached(c.buckets),
 			"machines": isCached(c.machines), "roster": isCached(c.roster), "unrevoked": isCached(c.unrevoked),
+			"blocked": isLoaded(c.blocked), "thumbprints": isLoaded(c.thumbprints),
 		}
 	}
 	c.follow(changes{applied: []audit.Projection{acme.CreateOrder{Order: acme.Order{ID: "id"}}}}, nil)

@@ -187,6 +187,9 @@ func TestBlockedKeyRows(t *testing.T) {
 		list[0].Serial[0] != 1 {
 		t.Errorf("with key 1: %+v, %v", list, err)
 	}
+	if _, err := r.store.CA().BlockedKey(t.Context(), [32]byte{1}); !errors.Is(err, audit.ErrNotFound) {
+		t.Errorf("before it is blocked: %v", err)
+	}
 	r.commit(t, nil, ca.BlockKey{SPKI: [32]byte{1}, Reason: "lost", At: r.now})
 	r.commit(t, nil, ca.BlockKey{SPKI: [32]byte{1}, Reason: "again", At: r.now})
 	r.commit(t, nil, ca.ReserveSerial{Issuer: shardIssuer, Serial: []byte{4}, Shard: 1, NotAfter: ends})
