@@ -99,9 +99,9 @@ func openSQLite(ctx context.Context, path string) (*Store, error) {
 	// inside a page that is written anyway is overwritten.
 	// database/sql gives a connection to one goroutine at a time, so SQLite needs no mutex for it.
 	const common = "_synchronous=FULL&_busy_timeout=10000&_foreign_keys=on&_secure_delete=fast&_mutex=no"
-	// Serials and key hashes are random: with a million certificates each goes to a different page of its index. Negative
-	// sizes are KiB; only what is used is allocated.
-	rwdb, err := sql.Open(sqliteWriter, sqliteFile(path)+"?"+common+"&_txlock=immediate&_cache_size=-65536")
+	// Negative sizes are KiB. The caches hold the upper levels of the indexes; larger ones would fill with pages that are
+	// written once, and that the kernel has too.
+	rwdb, err := sql.Open(sqliteWriter, sqliteFile(path)+"?"+common+"&_txlock=immediate&_cache_size=-8192")
 	if err != nil {
 		return nil, fmt.Errorf("database: %w", err)
 	}
@@ -118,7 +118,7 @@ func openSQLite(ctx context.Context, path string) (*Store, error) {
 		s.conn, err = rwdb.Conn(ctx)
 	}
 	if err == nil {
-		err = s.readSQLite(sqliteFile(path) + "?" + common + "&_query_only=on&_cache_size=-16384&_stmt_cache_size=64")
+		err = s.readSQLite(sqliteFile(path) + "?" + common + "&_query_only=on&_cache_size=-4096&_stmt_cache_size=64")
 	}
 	if err != nil {
 		return nil, errors.Join(fmt.Errorf("database %s: %w", path, err), s.Close())

@@ -11,7 +11,7 @@ import (
 // garbageRoom is how much garbage may gather between two collections. Go's default is as much as the live heap, which is so
 // small here that a busy server would collect dozens of times a second. A fixed memory limit would instead collect without
 // pause whenever a large CRL exceeds it.
-const garbageRoom = 64 << 20
+const garbageRoom = 24 << 20
 
 // widenHeap adjusts the collector after each collection, unless the operator has set GOGC. GOMEMLIMIT applies in any case.
 var widenHeap = sync.OnceFunc(func() {

@@ -37,7 +37,7 @@ type Bundle struct {
 }
 
 type parsedBundle struct {
-	pages map[string]*template.Template
+	pages map[string]func() (*template.Template, error)
 	texts map[string]map[string]string // by language and key
 }
 
@@ -53,7 +53,7 @@ func newBundle(folder fs.FS, uses []*Bundle) *Bundle {
 }
 
 func (b *Bundle) parse() (*parsedBundle, error) {
-	out := &parsedBundle{pages: map[string]*template.Template{}, texts: map[string]map[string]string{}}
+	out := &parsedBundle{pages: map[string]func() (*template.Template, error){}, texts: map[string]map[string]string{}}
 	for _, lang := range []string{English, Japanese} {
 		data, err := fs.ReadFile(b.files, "texts."+lang+".json")
 		if err != nil {
@@ -65,34 +65,27 @@ func (b *Bundle) parse() (*parsedBundle, error) {
 		}
 		out.texts[lang] = texts
 	}
-	frame, err := b.parseFrame()
-	if err != nil {
-		return nil, err
-	}
 	names, err := fs.Glob(b.files, "*.html")
 	if err != nil {
 		return nil, err
 	}
 	for _, name := range names {
-		if name == frameFile || name == partsFile {
-			continue
-		}
-		page, err := frame.Clone()
-		if err != nil {
+		if _, err := template.New(name).Funcs(templateFuncs).ParseFS(b.files, name); err != nil {
 			return nil, err
 		}
-		if _, err := page.Option("missingkey=error").ParseFS(b.files, name); err != nil {
-			return nil, err
+		if name != frameFile && name != partsFile {
+			out.pages[strings.TrimSuffix(name, ".html")] = sync.OnceValues(func() (*template.Template, error) { return b.parsePage(name) })
 		}
-		out.pages[strings.TrimSuffix(name, ".html")] = page
 	}
 	return out, nil
 }
 
-// parseFrame parses the frame with all parts that the bundle's pages can use.
-func (b *Bundle) parseFrame() (*template.Template, error) {
-	funcs := template.FuncMap{"url": func() urls.All { return urls.All{} }, "asset": AssetURL}
-	frame, err := template.New(frameFile).Funcs(funcs).ParseFS(files, frameFile)
+var templateFuncs = template.FuncMap{"url": func() urls.All { return urls.All{} }, "asset": AssetURL}
+
+// parsePage parses a page into the frame, with all parts that it can use. Each page has its own copy of these, so only pages
+// that someone opens take memory.
+func (b *Bundle) parsePage(name string) (*template.Template, error) {
+	frame, err := template.New(frameFile).Funcs(templateFuncs).Option("missingkey=error").ParseFS(files, frameFile)
 	if err != nil {
 		return nil, err
 	}
@@ -104,7 +97,7 @@ func (b *Bundle) parseFrame() (*template.Template, error) {
 			return nil, err
 		}
 	}
-	return frame, nil
+	return frame.ParseFS(b.files, name)
 }
 
 // Show renders a page inside the frame.
@@ -118,9 +111,13 @@ func (b *Bundle) ShowBlock(w http.ResponseWriter, status int, page, block string
 	if err != nil {
 		return err
 	}
-	t, ok := loaded.pages[page]
+	parse, ok := loaded.pages[page]
 	if !ok {
 		return fmt.Errorf("there is no page %q", page)
+	}
+	t, err := parse()
+	if err != nil {
+		return err
 	}
 	var body bytes.Buffer
 	if err := t.ExecuteTemplate(&body, cmp.Or(block, frameFile), v); err != nil {
