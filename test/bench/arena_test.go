@@ -115,7 +115,11 @@ func (a *arena) enrol(c *contender, directory string, nodes ...*site.Site) {
 // figures are rate, p50, p99, CPU per call, bytes per call in the page cache and on the device, and memory.
 type figures [7]float64
 
-const figureCPU = 3
+const (
+	figureP99    = 2
+	figureCPU    = 3
+	figureMemory = 6
+)
 
 // aftermath is how long the sweeper and the inventory may take to process the last certificates. That work is counted too.
 const aftermath = 10 * time.Second

@@ -17,7 +17,7 @@ import (
 func BenchmarkPeers(b *testing.B) {
 	b.Run("embedded", func(b *testing.B) {
 		a := newArena(b)
-		a.comparePeers(a.stepCA("step-ca, Badger", nil), a.chancery("Chancery, SQLite", nil, a.start(site.New(b))))
+		printGoals(a.comparePeers(a.stepCA("step-ca, Badger", nil), a.chancery("Chancery, SQLite", nil, a.start(site.New(b)))))
 	})
 	b.Run("postgres", func(b *testing.B) {
 		a := newArena(b)
@@ -27,13 +27,47 @@ func BenchmarkPeers(b *testing.B) {
 	b.Run("vault", compareWithVault)
 }
 
-func (a *arena) comparePeers(peer, ours *contender) {
+// goalClients is the load under which the goals apply.
+const goalClients = 32
+
+// printGoals takes the figures of step-ca and of Chancery, by way.
+func printGoals(measured map[string][]figures) {
+	fmt.Printf("\n%-38s %9s %9s %6s %6s\n", fmt.Sprintf("SQLite, clients: %d", goalClients), "Chancery", "step-ca", "ratio", "goal")
+	for _, goal := range []struct {
+		way, what string
+		figure    int
+		most      float64
+	}{
+		{"API", "CPU ms", figureCPU, 0.7}, {"API", "p99 ms", figureP99, 1}, {"API", "memory MB (PSS, with workers)", figureMemory, 1},
+		{"ACME", "CPU ms", figureCPU, 0.4}, {"ACME", "p99 ms", figureP99, 1}, {"ACME", "memory MB (PSS, with workers)", figureMemory, 1},
+	} {
+		both := measured[goal.way]
+		if both == nil { // -bench has left it out
+			continue
+		}
+		peer := both[0][goal.figure]
+		ours := both[1][goal.figure]
+		verdict := "met"
+		if ours > goal.most*peer {
+			verdict = "MISSED"
+		}
+		fmt.Printf("%-5s %-32s %9.2f %9.2f %6.2f %6.2f %s\n", goal.way, goal.what, ours, peer, ours/peer, goal.most, verdict)
+	}
+}
+
+// comparePeers returns the figures under goalClients, by way.
+func (a *arena) comparePeers(peer, ours *contender) map[string][]figures {
+	measured := map[string][]figures{}
 	workers := func() float64 { return (meter.Of(ours.pids[0]).CPU - meter.Alone(ours.pids[0]).CPU).Seconds() }
 	for _, way := range []string{"ACME", "API"} {
-		for _, clients := range []int{1, 32, mostClients} {
+		for _, clients := range []int{1, goalClients, mostClients} {
 			a.b.Run(fmt.Sprintf("%s/clients=%d", way, clients), func(b *testing.B) {
 				hsm, all := workers(), meter.Of(ours.pids...)
-				cpu := a.compare(b, way, clients, peer, ours)[1][figureCPU]
+				both := a.compare(b, way, clients, peer, ours)
+				if clients == goalClients {
+					measured[way] = both
+				}
+				cpu := both[1][figureCPU]
 				fmt.Printf("HSM workers: %.2f ms of ours\n", cpu*(workers()-hsm)/meter.Of(ours.pids...).Since(all).CPU.Seconds())
 				if way == "API" {
 					alone := certificateCryptography(b)
@@ -42,6 +76,7 @@ func (a *arena) comparePeers(peer, ours *contender) {
 			})
 		}
 	}
+	return measured
 }
 
 // certificateCryptography returns the ms of CPU that no certificate can do without: verifying the request, signing, and

@@ -23,8 +23,13 @@ var Chancery = path("chancery")
 // tags give SQLite its index, and let tests end the process at an audit.Failpoint.
 const tags = "-tags=sqlite_fts5,failpoint"
 
-// BuildChancery builds [Chancery]; with the race detector if CHANCERY_RACE is set.
+// BuildChancery builds [Chancery]; with the race detector if CHANCERY_RACE is set. CHANCERY_PROGRAM names a program to use
+// instead: benchmarks measure the release build.
 func BuildChancery() error {
+	if given := os.Getenv("CHANCERY_PROGRAM"); given != "" {
+		Chancery = given
+		return nil
+	}
 	if os.Getenv("CHANCERY_RACE") != "" {
 		Chancery = path("chancery-race")
 		return racing()
