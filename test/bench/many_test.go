@@ -120,9 +120,7 @@ func newLike(b *testing.B, ctx context.Context, db *dbstore.Store, ledger *audit
 
 // another issues one, as far as ledger and rows go.
 func (l *like) another(ctx context.Context, host string, from, to time.Time) ca.InventoryRow {
-	serial := make([]byte, 16)
-	rand.Read(serial)
-	serial[0] = serial[0]&0x7f | 0x40
+	serial := newSerial()
 	point := must1(must1(ecdsa.GenerateKey(elliptic.P256(), rand.Reader)).PublicKey.Bytes())
 	const clock = "060102150405Z" // RFC 5280 §4.1.2.5.1
 	der := bytes.Clone(l.DER)
@@ -133,22 +131,34 @@ func (l *like) another(ctx context.Context, host string, from, to time.Time) ca.
 		der = bytes.ReplaceAll(der, change[0], change[1])
 	}
 	cert := must1(x509.ParseCertificate(der))
-	in := l.intent
-	in.Serial, in.TBSHash = serial, sha256.Sum256(der[l.tbs:l.end])
-	in.Private = []audit.Private{{Tag: audit.TagAddress, Value: "192.0.2.7"}, {Tag: audit.TagAsked, Value: "dns:" + cert.DNSNames[0]}}
-	opened := must1(l.ledger.Begin(ctx, in,
-		ca.ReserveSerial{Issuer: l.Issuer, Serial: serial, Shard: l.Shard, NotAfter: to, Evidence: l.evidence}))
-	row := ca.PutCertificate{
-		Issuer: l.Issuer, Serial: serial, Shard: l.Shard, Intent: opened.Index, Profile: l.Profile, Requester: l.Requester,
+	return l.commit(ctx, ca.PutCertificate{
+		Issuer: l.Issuer, Serial: serial, Shard: l.Shard, Profile: l.Profile, Requester: l.Requester,
 		Names:     []san.Name{{Kind: san.DNS, Value: cert.DNSNames[0]}},
 		NotBefore: from, NotAfter: to, SPKI: sha256.Sum256(cert.RawSubjectPublicKeyInfo), DER: der,
-	}
-	done := must1(l.ledger.Done(ctx, opened,
-		audit.Done{Signature: sha256.Sum256(cert.Signature), Artefact: sha256.Sum256(der), Attempts: l.attempts}, row))
-	chain := sha256.Sum256([]byte(l.Profile + "\x00" + row.Names[0].String()))
+	}, cert.Signature, ca.Projections{})
+}
+
+func newSerial() []byte {
+	serial := make([]byte, 16)
+	rand.Read(serial)
+	serial[0] = serial[0]&0x7f | 0x40
+	return serial
+}
+
+// commit writes the intent and the done entry of a certificate with one name, and returns its row for the inventory.
+func (l *like) commit(ctx context.Context, row ca.PutCertificate, signature []byte, with ca.Projections) ca.InventoryRow {
+	name := row.Names[0]
+	in := l.intent
+	in.Serial, in.TBSHash = row.Serial, sha256.Sum256(row.DER[l.tbs:l.end])
+	in.Private = []audit.Private{{Tag: audit.TagAddress, Value: "192.0.2.7"}, {Tag: audit.TagAsked, Value: name.String()}}
+	reserve := ca.ReserveSerial{Issuer: l.Issuer, Serial: row.Serial, Shard: l.Shard, NotAfter: row.NotAfter, Evidence: l.evidence}
+	opened := must1(l.ledger.Begin(ctx, in, append([]audit.Projection{reserve}, with.Intent...)...))
+	row.Intent = opened.Index
+	outcome := audit.Done{Signature: sha256.Sum256(signature), Artefact: sha256.Sum256(row.DER), Attempts: l.attempts}
+	done := must1(l.ledger.Done(ctx, opened, outcome, append([]audit.Projection{row}, with.Done...)...))
 	return ca.InventoryRow{
-		Done: done.Index, Issuer: l.Issuer, Serial: serial, Profile: l.Profile, Requester: l.Requester, Names: row.Names[0].Value,
-		NotAfter: to, Due: ca.RenewalDue(from, to), Chain: [16]byte(chain[:16]),
+		Done: done.Index, Issuer: l.Issuer, Serial: row.Serial, Profile: l.Profile, Requester: l.Requester, Names: name.Value,
+		NotAfter: row.NotAfter, Due: ca.RenewalDue(row.NotBefore, row.NotAfter), Chain: ca.Lineage(l.Profile, row.Names, nil),
 	}
 }
 
