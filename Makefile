@@ -8,20 +8,25 @@ VERSION := $(shell sh deploy/version.sh)
 LDFLAGS = -buildid= -X main.version=$(or $(VERSION),$(error these sources have no version))
 PKGS    := ./...
 GOLANGCI := bin/golangci-lint-v2.15.0/golangci-lint
-STEPCA := github.com/smallstep/certificates/cmd/step-ca@v0.30.2
+STEPCA := bin/step-ca-v0.31.0/step-ca
 GOVULNCHECK := bin/govulncheck-v1.9.0/govulncheck
 ACTIONLINT := bin/actionlint-v1.7.12/actionlint
 SBOM := bin/cyclonedx-gomod-v1.10.0/cyclonedx-gomod
 
 .PHONY: run build clients quick test test-all test-rest test-machine check vulncheck released soak screenshots docs hsmfault
-.PHONY: bench bench-all bench-peers bench-growth deps-go deps-run deps-test deps-all install deb dist
+.PHONY: bench bench-all bench-peers bench-growth bench-ledger pgo deps-go deps-run deps-test deps-all install deb dist
 
+# The CPU profile that guides the compiler. With it every package is compiled again, so the builds that tests start do without.
+PROFILE := cmd/chancery/release.pgo
+PGO ?= $(if $(findstring failpoint,$(GOFLAGS)),off,$(PROFILE))
+
+run: PGO = off
 run: deps-run build
 	bin/chancery dev --dir ./data $(ARGS)
 
 # The tags are given here so that no GOFLAGS can bring failpoint, with its short transport keys, into a release.
 build:
-	go build -tags=sqlite_fts5 -ldflags '$(LDFLAGS)' -o bin/chancery ./cmd/chancery
+	go build -tags=sqlite_fts5 -pgo=$(PGO) -ldflags '$(LDFLAGS)' -o bin/chancery ./cmd/chancery
 	CGO_ENABLED=0 go build -ldflags '$(LDFLAGS)' -o bin/chancery-verify ./cmd/chancery-verify
 	CGO_ENABLED=0 go build -ldflags '$(LDFLAGS)' -o bin/chancery-sign ./cmd/chancery-sign
 
@@ -82,28 +87,38 @@ released: deps-test
 
 # The figures of docs/reference/performance.md, beside step-ca and Vault.
 bench bench-all bench-peers: export PATH := $(PATH):$(CURDIR)/bin/foreign-kms/bin
+bench bench-all bench-peers bench-growth bench-ledger pgo: export CHANCERY_PROGRAM = $(CURDIR)/bin/chancery
 bench: bench-peers
 	go test ./test/bench -run '^$$' -bench 'Limits|Signing$$|SignFile|Sealing|OCSP' -benchtime 3s -timeout 30m
 
 # Every part, as ratios to its limit and with its goal: docs/developing/benchmarks.md.
 bench-all: bench-peers
 	@mkdir -p bin
-	go test -run '^$$' -bench . -skip 'Pages|Peers|Growth|Nodes' -benchtime 2s -timeout 30m ./hsmstore ./ca/... ./audit ./test/bench | tee bin/bench.txt
+	go test -run '^$$' -bench . -skip 'Pages|Peers|Growth|Nodes|LedgerLimit' -benchtime 2s -timeout 30m ./hsmstore ./ca/... ./audit ./test/bench | tee bin/bench.txt
 	go test -run '^$$' -bench Pages -benchtime 1x -timeout 60m ./test/bench | tee -a bin/bench.txt
 	go test -short -run '^$$' -bench Search -benchtime 1s -timeout 30m ./dbstore | tee -a bin/bench.txt
 	go run ./test/ratios bin/bench.txt
 
 # One load against Chancery and step-ca or Vault, in turns. ARGS='-rounds 5 -turn 10s' measures for longer.
-bench-peers: deps-all bin/peers/step-ca bin/foreign-kms
-	CHANCERY_STEP_CA=$(CURDIR)/bin/peers/step-ca go test ./test/bench -v -run '^$$' -bench Peers -benchtime 1x -timeout 60m $(ARGS)
+bench-peers: deps-all build $(STEPCA) bin/foreign-kms
+	CHANCERY_STEP_CA=$(CURDIR)/$(STEPCA) go test ./test/bench -v -run '^$$' -bench Peers -benchtime 1x -timeout 60m $(ARGS)
 
 # The same load beside a million certificates, and on one, two and four nodes.
-bench-growth: deps-test
+bench-growth: deps-test build
 	go test ./test/bench -v -run '^$$' -bench 'Growth|Nodes' -benchtime 1x -timeout 90m $(ARGS)
 
-bin/peers/step-ca:
+# Where one ledger on PostgreSQL ends, without clients and HSMs.
+bench-ledger: deps-test build
+	go test ./test/bench -v -run '^$$' -bench LedgerLimit -benchtime 1x -timeout 60m $(ARGS)
+
+# Records $(PROFILE) again.
+pgo: PGO = off
+pgo: deps-test build
+	go test ./test/bench -v -run '^$$' -bench ReleaseProfile -benchtime 1x -pgo-profile -rounds 1 -turn 15s
+
+bin/step-ca-%/step-ca:
 	@sh deploy/deps.sh peers
-	$(INSTALL) $(STEPCA)
+	$(INSTALL) github.com/smallstep/certificates/cmd/step-ca@$*
 
 # Other tests have fixed seeds; each soak draws a new one, which failures print.
 soak: export CHANCERY_SEED ?= $(shell date +%s)
