@@ -84,7 +84,8 @@ func (s *Store) DueForReminder(ctx context.Context, q notices.ReminderQuery, fn 
 		requester = "acme:%"
 	}
 	// A successor n is found by its chain in the inventory, or among the few certificates that the inventory does not have yet.
-	const succeeds = `c.names <> '' AND n.names = c.names AND n.profile = c.profile AND n.not_after > c.not_after
+	// The + 0 and the upper bound of done keep the planners from reading all later certificates for each one that is due.
+	const succeeds = `c.names <> '' AND n.names = c.names AND n.profile = c.profile AND n.not_after + 0 > c.not_after
 		AND NOT EXISTS (SELECT 1 FROM revocation r WHERE r.issuer = n.issuer AND r.serial = n.serial)`
 	return s.each(ctx, func(rows *sql.Rows) error {
 		var issuer, serial []byte
@@ -97,15 +98,17 @@ func (s *Store) DueForReminder(ctx context.Context, q notices.ReminderQuery, fn 
 		copy(c.Issuer[:], issuer)
 		c.Serial, c.Names, c.NotBefore, c.NotAfter = serial, splitNames(names), time.Unix(notBefore, 0).UTC(), time.Unix(notAfter, 0).UTC()
 		return fn(c)
-	}, `SELECT issuer, serial, profile, requester, names, not_before, not_after, CASE WHEN names = '' THEN der END FROM (
+	}, `WITH unlisted AS MATERIALIZED (SELECT issuer, serial, profile, names, not_after FROM certificate
+			WHERE done > (SELECT done FROM inventory_mark WHERE id = 1) AND done <= (SELECT max(done) FROM certificate))
+		SELECT issuer, serial, profile, requester, names, not_before, not_after, CASE WHEN names = '' THEN der END FROM (
 			SELECT *, not_after - CASE WHEN (not_after - not_before) * ? / ? < ? THEN (not_after - not_before) * ? / ? ELSE ? END AS due
 			FROM certificate WHERE not_after > ? AND not_after <= ? AND not_after - not_before >= ? AND requester LIKE ?) c
 		WHERE due > ? AND due <= ? AND (names <> '' OR requester <> 'ceremony' AND requester NOT LIKE 'key:%'
 			AND EXISTS (SELECT 1 FROM inventory i WHERE i.done = c.done AND i.cn <> '' AND i.successor IS NULL))
 		AND NOT EXISTS (SELECT 1 FROM revocation r WHERE r.issuer = c.issuer AND r.serial = c.serial)
-		AND NOT EXISTS (SELECT 1 FROM inventory i CROSS JOIN inventory l CROSS JOIN certificate n WHERE i.done = c.done
-			AND l.chain = i.chain AND l.not_after > c.not_after AND n.done = l.done AND `+succeeds+`)
-		AND NOT EXISTS (SELECT 1 FROM certificate n WHERE n.done > (SELECT done FROM inventory_mark WHERE id = 1) AND `+succeeds+`)`,
+		AND (SELECT count(*) FROM inventory l CROSS JOIN certificate n WHERE n.done = l.done
+			AND l.chain = (SELECT i.chain FROM inventory i WHERE i.done = c.done) AND l.not_after + 0 > c.not_after AND `+succeeds+`) = 0
+		AND NOT EXISTS (SELECT 1 FROM unlisted n WHERE `+succeeds+`)`,
 		q.Share.Num, q.Share.Den, maxLead, q.Share.Num, q.Share.Den, maxLead, from, to+maxLead, int64(q.Shortest/time.Second), requester,
 		from, to)
 }
