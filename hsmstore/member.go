@@ -246,6 +246,7 @@ func (m *member) start(ctx context.Context) (*process.Link, error) {
 	load.Sessions, load.Native = m.cfg.Sessions, m.cfg.Replication == ReplicateNative
 	load.Weak, load.DeviceSettings = m.cfg.WeakUnwrap, m.cfg.Current().DeviceSettings
 	load.Role = m.cfg.Role
+	load.InParts = m.cfg.JournalInParts
 	load.Others = m.cluster.otherSerials(m)
 	load.RetryMillis = int(m.cluster.signTimeout.Milliseconds() * 8 / 10)
 	ctx, cancel := context.WithTimeout(ctx, process.StartTimeout)

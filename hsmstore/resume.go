@@ -77,7 +77,11 @@ func (dr *door) journalledAttempts(spki [32]byte, intent uint64) (tries []audit.
 		if err := uses.Read(map[uint64]bool{intent: true}); err != nil {
 			return nil, 0, err
 		}
-		if n := uses.Under(m.status().Serial, spki, intent); n > 0 {
+		n, known := uses.Under(m.status().Serial, spki, intent)
+		if !known { // it may have been tried
+			n++
+		}
+		if n > 0 {
 			tries = append(tries, audit.Attempt{Member: m.cfg.Name, Count: uint32(n)})
 			sum += n
 		}

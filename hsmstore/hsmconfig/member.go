@@ -31,6 +31,8 @@ type Member struct {
 	// DeviceSO has the vendor's own quorum open the SO role at the device; there is no
 	// SO PIN. The token must show CKF_PROTECTED_AUTHENTICATION_PATH.
 	DeviceSO bool
+	// JournalInParts has the worker close its journal when it is full, so that it can be archived.
+	JournalInParts bool
 
 	protocol.DeviceSettings
 }

@@ -38,9 +38,12 @@ type Kind uint8
 const (
 	KindIntent     Kind = 1 // number is the index of the intent
 	KindCheckpoint Kind = 2 // number is the tree size signed
-	KindProbe      Kind = 3 // number is audit.NoIndex
+	KindProbe      Kind = 3 // number is audit.NoIndex; the further uses are probes that may follow
 	KindRandom     Kind = 4 // sha256 is that of random bytes of the token, seen at a start
 	KindBinding    Kind = 5 // sha256 is the digest of what an adopted key is bound to
+	KindContinues  Kind = 6 // number is that of the records in earlier parts, sha256 the chain of the last of them
+	KindReached    Kind = 7 // number is the [Reach] of the earlier parts
+	KindCounted    Kind = 8 // number is how often they say that the key signed checkpoints and probes
 )
 
 // Record is one use of a key.
@@ -140,8 +143,17 @@ func Unwritten(path string) int64 {
 const Cure = "stop the server, move the file away and keep it as evidence, but leave the .mandates file beside it; " +
 	"the next start begins a new journal"
 
-// Check verifies the chain of a whole journal. A missing one is empty. Errors wrap [ErrDamaged] or are those of the file.
-func Check(path string) error { return NewUses(path).Read(nil) }
+// Check verifies the chain of a journal and of its closed parts. A missing one is empty. Errors wrap [ErrDamaged] or are those of
+// the file.
+func Check(path string) error {
+	parts, _ := Parts(path) // the journal itself says if its folder cannot be read
+	for _, file := range append(parts, path) {
+		if err := NewUses(file).Read(nil); err != nil {
+			return err
+		}
+	}
+	return nil
+}
 
 // Read reads a whole journal and verifies its chain from the head on, as far as it was [Written]. Errors wrap [ErrDamaged] or are
 // those of the file.

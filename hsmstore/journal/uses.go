@@ -17,6 +17,11 @@ type Uses struct {
 	token [32]byte // SHA-256 of the token's serial number
 	uses  map[[32]byte]uint64
 	under map[underIntent]uint64
+
+	before  uint64 // records in earlier parts
+	earlier uint64 // intents below this one may have records there
+	reach   uint64
+	visit   func(Record) // may be nil
 }
 
 type underIntent struct {
@@ -45,6 +50,9 @@ func (u *Uses) Read(lost map[uint64]bool) error {
 	written, err := Written(f, st.Size())
 	if err != nil {
 		return err
+	}
+	if before := Before(f); u.next > 0 && before >= u.before+u.next-1 && before > u.before { // the worker has begun a new part
+		*u = Uses{path: u.path}
 	}
 	size := written * RecordSize
 	if size < int64(u.next)*RecordSize {
@@ -77,9 +85,21 @@ func (u *Uses) add(raw []byte, lost map[uint64]bool) error {
 	case u.next == 0:
 		u.token, u.uses, u.under = r.SHA256, map[[32]byte]uint64{}, map[underIntent]uint64{}
 	case r.Kind == KindCheckpoint || r.Kind == KindProbe:
-		u.uses[r.Key]++
+		u.uses[r.Key] += 1 + uint64(r.More)
 	case r.Kind == KindIntent && lost[r.Number]:
 		u.under[underIntent{r.Key, r.Number}] += 1 + uint64(r.More)
+	case r.Kind == KindContinues:
+		u.before = r.Number
+	case r.Kind == KindReached:
+		u.earlier, u.reach = r.Number, r.Number
+	case r.Kind == KindCounted:
+		u.uses[r.Key] += r.Number
+	}
+	if r.Kind == KindIntent {
+		u.reach = max(u.reach, r.Number+1)
+	}
+	if u.visit != nil {
+		u.visit(r)
 	}
 	u.next, u.chain = u.next+1, r.Chain
 	return nil
@@ -93,10 +113,11 @@ func (u *Uses) Exempt(token string, key [32]byte) (n uint64, known bool) {
 	return u.uses[key], true
 }
 
-// Under reports how often a key was used under an intent that was among lost.
-func (u *Uses) Under(token string, key [32]byte, intent uint64) uint64 {
+// Under reports how often a key was used under an intent that was among lost; known is false if an earlier part may have some of
+// these uses.
+func (u *Uses) Under(token string, key [32]byte, intent uint64) (n uint64, known bool) {
 	if u.token != sha256.Sum256([]byte(token)) {
-		return 0
+		return 0, true
 	}
-	return u.under[underIntent{key, intent}]
+	return u.under[underIntent{key, intent}], intent >= u.earlier
 }

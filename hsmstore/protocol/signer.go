@@ -22,7 +22,8 @@ type LoadRequest struct {
 	Weak        bool        `json:"weak,omitempty"`     // [hsmconfig.Member].WeakUnwrap: attributes are as the module has them
 	Role        Role        `json:"role,omitempty"`     // pinned by the first load
 	Journal     string      `json:"journal,omitempty"`
-	Ledger      string      `json:"ledger,omitempty"` // hex; pinned by the first load that has it
+	InParts     bool        `json:"in_parts,omitempty"` // [hsmconfig.Member].JournalInParts
+	Ledger      string      `json:"ledger,omitempty"`   // hex; pinned by the first load that has it
 	Origin      string      `json:"origin,omitempty"`
 	Keys        []PinnedKey `json:"keys,omitempty"`
 	Probe       KeyID       `json:"probe,omitempty"` // the member's probe key: a token without it is another token

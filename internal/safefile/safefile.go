@@ -89,12 +89,12 @@ func commit(f *os.File, path string, mode fs.FileMode, durable bool) error {
 	if !durable {
 		return nil
 	}
-	return syncFolder(filepath.Dir(path))
+	return SyncFolder(filepath.Dir(path))
 }
 
-// syncFolder makes a rename durable (fsync(2)) wherever the system can: Windows, some network file systems and
+// SyncFolder makes a rename durable (fsync(2)) wherever the system can: Windows, some network file systems and
 // folders that may be written but not read cannot.
-func syncFolder(path string) error {
+func SyncFolder(path string) error {
 	if runtime.GOOS == "windows" {
 		return nil
 	}

@@ -35,5 +35,5 @@ func StreamSecret(path string, fill func(io.Writer) error) error {
 			return err
 		})
 	}
-	return syncFolder(filepath.Dir(path))
+	return SyncFolder(filepath.Dir(path))
 }

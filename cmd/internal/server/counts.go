@@ -96,7 +96,11 @@ func (j *journals) Exempt(token string, key [32]byte) (sum uint64, count int) {
 // Under implements [verify.Witness].
 func (j *journals) Under(token string, key [32]byte, intent uint64) (sum uint64, known bool) {
 	for _, one := range j.workers {
-		sum += one.Under(token, key, intent)
+		n, known := one.Under(token, key, intent)
+		if !known {
+			return 0, false
+		}
+		sum += n
 	}
 	return sum, j.lost[intent]
 }

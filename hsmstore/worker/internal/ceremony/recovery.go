@@ -3,7 +3,6 @@ package ceremony
 import (
 	"encoding/hex"
 	"fmt"
-	"os"
 	"slices"
 	"strings"
 
@@ -32,10 +31,9 @@ func (c *ceremony) recover(r protocol.Recovery) (struct{}, error) {
 		return struct{}{}, nil
 	}
 	path := strings.TrimSuffix(c.open.Account, protocol.AccountSuffix)
-	st, err := os.Stat(path)
+	seq, err := journal.Position(path)
 	if err != nil {
 		return struct{}{}, &protocol.Fault{Code: protocol.ExitJournal, Err: fmt.Errorf("inspecting the worker's journal: %w", err)}
 	}
-	seq := max((st.Size()-journal.Unwritten(path))/journal.RecordSize-1, 0)
 	return struct{}{}, a.Append("recovered %d %d %s", r.Size, seq, nonce)
 }

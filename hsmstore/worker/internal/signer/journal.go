@@ -18,6 +18,12 @@ const journalTail = 4096
 type journalWriter struct {
 	f    *os.File
 	last journal.Record
+
+	path    string
+	before  uint64 // records in closed parts
+	account string // the file of the worker's account if the journal is kept in parts, else ""
+	fullAt  uint64
+	probes  map[[32]byte]probeCredit
 }
 
 // openJournal opens or creates the journal of one token and takes its lock, so that two workers never write one journal. The
@@ -27,7 +33,7 @@ func openJournal(path, serial string) (*journalWriter, error) {
 	if err != nil {
 		return nil, fmt.Errorf("opening worker journal: %w", err)
 	}
-	j := &journalWriter{f: f}
+	j := &journalWriter{f: f, path: path, fullAt: journal.PartRecords, probes: map[[32]byte]probeCredit{}}
 	if err := j.open(path, serial); err != nil {
 		f.Close()
 		return nil, err
@@ -51,6 +57,10 @@ func (j *journalWriter) open(path, serial string) error {
 	if err != nil {
 		return err
 	}
+	if named, err := os.Stat(path); err != nil || !os.SameFile(st, named) {
+		return fmt.Errorf("locking worker journal %s: another worker has replaced it", path)
+	}
+	j.before = journal.Before(j.f)
 	n, err := journal.Written(j.f, st.Size())
 	if err != nil {
 		return err
@@ -122,6 +132,9 @@ func (j *journalWriter) read(from, n int64) ([]journal.Record, error) {
 
 // append writes one record; its Seq and Chain are set here.
 func (j *journalWriter) append(r journal.Record) error {
+	if err := j.closePartIfFull(); err != nil {
+		return fmt.Errorf("closing a part of the worker journal: %w", err)
+	}
 	r.Seq = j.last.Seq + 1
 	b := r.Encode(j.last.Chain)
 	if _, err := j.f.Write(b[:]); err != nil {
@@ -163,9 +176,11 @@ func (j *journalWriter) bind(key, binding [32]byte) (agrees bool, err error) {
 	return true, j.append(journal.Record{Kind: journal.KindBinding, Key: key, SHA256: binding})
 }
 
-// lastCheckpoint finds the newest checkpoint record of a key.
+// lastCheckpoint finds the newest checkpoint record of a key. Its Seq counts the closed parts too.
 func (j *journalWriter) lastCheckpoint(key [32]byte) (journal.Record, bool, error) {
-	return j.newest(journal.KindCheckpoint, key)
+	r, found, err := j.newest(journal.KindCheckpoint, key)
+	r.Seq += j.before
+	return r, found, err
 }
 
 // newest finds the newest record of a kind and key, reading backwards.

@@ -198,7 +198,11 @@ func (w *worker) sign(session pkcs11.SessionHandle, f job) {
 		k.size, k.body = p.Size, rec.SHA256
 	}
 	w.jmu.Lock()
-	err = w.journal.append(rec)
+	if rec.Kind == journal.KindProbe && rec.More == 0 {
+		err = w.journal.appendProbe(rec)
+	} else {
+		err = w.journal.append(rec)
+	}
 	w.jmu.Unlock()
 	if err != nil {
 		w.fail(&protocol.Fault{Code: protocol.ExitJournal, Err: err})

@@ -157,6 +157,10 @@ func (w *worker) open(load protocol.LoadRequest, userPIN string) error {
 		return &protocol.Fault{Code: protocol.ExitGrant, Err: protocol.ErrRetired}
 	}
 	w.journal, err = openJournal(load.Journal, w.serial)
+	if err == nil && load.InParts {
+		w.journal.account = w.account
+		err = w.journal.closePartIfFull() // a large one takes seconds, for which no request should wait
+	}
 	if errors.Is(err, journal.ErrDamaged) {
 		return &protocol.Fault{Code: protocol.ExitDamaged, Err: err}
 	}
@@ -246,7 +250,7 @@ func (w *worker) status() protocol.WorkerStatus {
 		Serial:      w.serial,
 		Label:       w.label,
 		Model:       w.model,
-		JournalSeq:  last.Seq,
+		JournalSeq:  w.journal.before + last.Seq,
 		JournalHead: last.Chain[:],
 		Sessions:    w.pool.size(),
 		Edwards:     w.edwards,

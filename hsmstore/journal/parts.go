@@ -1,0 +1,106 @@
+package journal
+
+import (
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"strings"
+)
+
+// Where history is archived, a worker closes its journal when it is full, and continues in a new file under the same name. After
+// its head, the new file has a [KindContinues] record, and then all that the worker and the readers need of the earlier ones.
+
+// PartRecords is how many records fill a file: 3.9 MB.
+const PartRecords = 32768
+
+const partSuffix = ".part-"
+
+// PartName returns the name of a closed part of a journal, given the number of records in the parts before it.
+func PartName(path string, before uint64) string {
+	return fmt.Sprintf("%s%s%016d", path, partSuffix, before)
+}
+
+// Parts returns the closed parts of a journal, oldest first.
+func Parts(path string) ([]string, error) {
+	files, err := os.ReadDir(filepath.Dir(path))
+	if err != nil {
+		return nil, err
+	}
+	current, _ := os.Stat(path)
+	var parts []string
+	for _, f := range files {
+		if !strings.HasPrefix(f.Name(), filepath.Base(path)+partSuffix) {
+			continue
+		}
+		// A part gets its name just before the journal is replaced.
+		if st, err := f.Info(); err == nil && current != nil && !os.SameFile(st, current) {
+			parts = append(parts, filepath.Join(filepath.Dir(path), f.Name()))
+		}
+	}
+	return parts, nil
+}
+
+// Before returns how many records of a journal, heads aside, are in the parts before a file.
+func Before(f io.ReaderAt) uint64 {
+	var second [RecordSize]byte
+	if _, err := f.ReadAt(second[:], RecordSize); err != nil || Decode(second[:]).Kind != KindContinues {
+		return 0
+	}
+	return Decode(second[:]).Number
+}
+
+// Position returns how many records a journal has had in all its parts, heads aside.
+func Position(path string) (uint64, error) {
+	f, err := os.Open(path)
+	if err != nil {
+		return 0, err
+	}
+	defer f.Close()
+	size, err := f.Seek(0, io.SeekEnd)
+	if err != nil {
+		return 0, err
+	}
+	n, err := Written(f, size)
+	return Before(f) + uint64(max(n-1, 0)), err
+}
+
+// Reach returns the size of the smallest ledger that has all entries which a file is about. It verifies the chain.
+func Reach(path string) (uint64, error) {
+	u := NewUses(path)
+	err := u.Read(nil)
+	return u.reach, err
+}
+
+// Carry returns the records with which the file after this one begins. A recovery gave up the checkpoints up to the
+// position givenUp, and continued from a size.
+func Carry(path string, givenUp, size uint64) ([]Record, error) {
+	const randoms = 64 // of the last starts
+	var random []Record
+	newest := map[Record]Record{} // by kind and key
+	u := NewUses(path)
+	u.visit = func(r Record) {
+		switch {
+		case r.Kind == KindRandom:
+			random = append(random[max(0, len(random)-randoms+1):], r)
+		case r.Kind == KindCheckpoint && u.before+r.Seq <= givenUp:
+			newest[Record{Kind: r.Kind, Key: r.Key}] = Record{Kind: r.Kind, Key: r.Key, Number: size}
+		case r.Kind == KindCheckpoint, r.Kind == KindBinding:
+			newest[Record{Kind: r.Kind, Key: r.Key}] = r
+		}
+	}
+	if err := u.Read(nil); err != nil {
+		return nil, err
+	}
+	out := []Record{{Kind: KindContinues, SHA256: u.chain, Number: u.before + u.next - 1}, {Kind: KindReached, Number: u.reach}}
+	for _, r := range newest {
+		out = append(out, r)
+		if r.Kind == KindCheckpoint { // it will be counted again
+			u.uses[r.Key]--
+		}
+	}
+	for key, n := range u.uses {
+		out = append(out, Record{Kind: KindCounted, Key: key, Number: n})
+	}
+	return append(out, random...), nil
+}

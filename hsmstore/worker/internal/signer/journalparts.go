@@ -1,0 +1,98 @@
+package signer
+
+import (
+	"errors"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"syscall"
+
+	"chancery/hsmstore/journal"
+	"chancery/hsmstore/protocol/account"
+	"chancery/internal/safefile"
+)
+
+// retryPartAfter is after how many further records a part that could not be closed is tried again.
+const retryPartAfter = 4096
+
+// closePartIfFull begins a new file if the journal is kept in parts. If that fails the old file only grows, which does no harm.
+func (j *journalWriter) closePartIfFull() error {
+	if j.account == "" || j.last.Seq < j.fullAt {
+		return nil
+	}
+	next, err := j.nextPart()
+	if err != nil {
+		j.fullAt = j.last.Seq + retryPartAfter
+		return nil
+	}
+	defer os.Remove(next.f.Name())
+	part := journal.PartName(j.path, j.before)
+	if err = os.Remove(part); err == nil || errors.Is(err, fs.ErrNotExist) { // a crash may have left it
+		err = os.Link(j.path, part)
+	}
+	if err == nil {
+		err = os.Rename(next.f.Name(), j.path)
+	}
+	if err != nil {
+		j.fullAt = j.last.Seq + retryPartAfter
+		return next.f.Close()
+	}
+	old := j.f
+	j.before += j.last.Seq
+	j.f, j.last, j.fullAt = next.f, next.last, journal.PartRecords
+	return errors.Join(old.Close(), safefile.SyncFolder(filepath.Dir(j.path)))
+}
+
+// nextPart writes the beginning of the next file under a temporary name, and locks it.
+func (j *journalWriter) nextPart() (*journalWriter, error) {
+	a, err := account.Read(j.account)
+	if err != nil {
+		return nil, err
+	}
+	carried, err := journal.Carry(j.path, a.LastRecovery.Seq, a.LastRecovery.Size)
+	if err != nil {
+		return nil, err
+	}
+	head, err := j.read(0, 1)
+	if err != nil {
+		return nil, err
+	}
+	first := head[0].Encode([32]byte{})
+	text, last := first[:], head[0]
+	for _, r := range carried {
+		r.Seq = last.Seq + 1
+		b := r.Encode(last.Chain)
+		text = append(text, b[:]...)
+		last = journal.Decode(b[:])
+	}
+	f, err := os.OpenFile(j.path+".next", os.O_RDWR|os.O_CREATE|os.O_TRUNC, 0o600)
+	if err != nil {
+		return nil, err
+	}
+	_, err = f.Write(text)
+	if err := errors.Join(err, syscall.Flock(int(f.Fd()), syscall.LOCK_EX|syscall.LOCK_NB), f.Sync(), j.f.Sync()); err != nil {
+		return nil, errors.Join(err, f.Close())
+	}
+	return &journalWriter{f: f, last: last}, nil
+}
+
+// maxProbesAhead is how many probes one record can stand for: about an hour of an idle HSM.
+const maxProbesAhead = 1024
+
+// probeCredit is what the last record of probes with a key has left.
+type probeCredit struct{ left, used uint32 }
+
+// appendProbe records probes in advance, because a record for each would be a gigabyte a year. The journal then counts more probes
+// than were made: at most twice as many, and at most maxProbesAhead more for each start.
+func (j *journalWriter) appendProbe(r journal.Record) error {
+	credit := j.probes[r.Key]
+	if credit.left == 0 {
+		credit.left = min(max(credit.used, 1), maxProbesAhead)
+		r.More = credit.left - 1
+		if err := j.append(r); err != nil {
+			return err
+		}
+	}
+	j.probes[r.Key] = probeCredit{left: credit.left - 1, used: min(credit.used+1, maxProbesAhead)}
+	return nil
+}
