@@ -77,39 +77,39 @@ func ReadAnchor(r io.Reader, origin string, fn func(note string) error) error {
 }
 
 // compareAnchor refuses a ledger that does not continue from the newest anchored checkpoint: one that was truncated, rolled
-// back or rewritten.
-func (l *Ledger) compareAnchor(ctx context.Context) error {
+// back or rewritten. It returns the size of that checkpoint.
+func (l *Ledger) compareAnchor(ctx context.Context) (size uint64, err error) {
 	if l.opt.Anchor == "" {
-		return nil
+		return 0, nil
 	}
 	f, err := os.Open(l.opt.Anchor)
 	if errors.Is(err, os.ErrNotExist) {
-		return nil
+		return 0, nil
 	}
 	if err != nil {
-		return fmt.Errorf("opening the anchor: %w", err)
+		return 0, fmt.Errorf("opening the anchor: %w", err)
 	}
 	defer f.Close()
 	st, err := f.Stat()
 	if err != nil {
-		return err
+		return 0, err
 	}
 	head := l.Head()
 	if head.Size == 0 {
 		if st.Size() > 0 {
-			return fmt.Errorf(
+			return 0, fmt.Errorf(
 				"%w: the database is empty, but %s anchors a ledger: the database was lost. "+
 					"Restore it, or name another anchor for a new ledger", ErrTampered, l.opt.Anchor)
 		}
-		return nil
+		return 0, nil
 	}
 	at, err := l.st.Recoveries(ctx)
 	if err != nil {
-		return fmt.Errorf("reading recoveries: %w", err)
+		return 0, fmt.Errorf("reading recoveries: %w", err)
 	}
 	recs, err := l.verifiedRecoveries(ctx, head, at)
 	if err != nil {
-		return err
+		return 0, err
 	}
 	var newest Checkpoint
 	off := max(st.Size()-anchorTail, 0)
@@ -132,24 +132,24 @@ func (l *Ledger) compareAnchor(ctx context.Context) error {
 		return nil
 	})
 	if err != nil {
-		return err
+		return 0, err
 	}
 	if newest.Size > head.Size {
-		return fmt.Errorf(
+		return 0, fmt.Errorf(
 			"%w: a checkpoint of %d entries is anchored in %s, the database holds %d: it was rolled back. %s. Nothing is signed until then",
 			ErrTampered, newest.Size, l.opt.Anchor, head.Size, rollbackCure)
 	}
 	if newest.Size == 0 {
-		return nil
+		return 0, nil
 	}
 	same, err := l.isPrefix(ctx, head, newest)
 	if err != nil {
-		return err
+		return 0, err
 	}
 	if !same {
-		return fmt.Errorf("%w: the first %d entries are not those of the checkpoint anchored in %s", ErrTampered, newest.Size, l.opt.Anchor)
+		return 0, fmt.Errorf("%w: the first %d entries are not those of the checkpoint anchored in %s", ErrTampered, newest.Size, l.opt.Anchor)
 	}
-	return nil
+	return newest.Size, nil
 }
 
 // SetAsideAnchors takes the checkpoints of more than size entries that are not a prefix of the ledger out of an anchor. The whole

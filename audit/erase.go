@@ -79,6 +79,9 @@ func (l *Ledger) Erase(ctx context.Context, which Selection, reason, requester, 
 		if len(page.whole)+len(page.partly) == 0 {
 			return erased, nil
 		}
+		if err := l.recall(ctx, page); err != nil {
+			return erased, fmt.Errorf("fetching personal values from the archive: %w", err)
+		}
 		n, err := l.erasePage(ctx, page, record)
 		erased += n
 		if errors.Is(err, ErrConflict) && conflicts < 1000 { // someone else erased some of them
@@ -138,6 +141,23 @@ func (l *Ledger) firstPageToErase(ctx context.Context, which Selection) (page to
 		err = nil
 	}
 	return page, err
+}
+
+// recall brings what a page erases into the database. Entries are archived by the tile, so one of each is enough.
+func (l *Ledger) recall(ctx context.Context, page toErase) error {
+	tiles := map[uint64]bool{}
+	for _, r := range page.whole {
+		tiles[r.Index/TileWidth] = true
+	}
+	for _, rest := range page.partly {
+		tiles[rest.index/TileWidth] = true
+	}
+	for n := range tiles {
+		if err := l.st.Recall(ctx, n*TileWidth); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // erasePage returns how many openings it has erased, after an error too.

@@ -36,6 +36,8 @@ type Journal struct {
 
 	grant  [32]byte // of the recovery that this process carries out
 	marked int64    // size of the file before its last mark
+
+	earlier [][]byte // archived pieces, oldest first
 }
 
 type journalRecord struct {
@@ -101,6 +103,8 @@ func (j *Journal) lock() error {
 	for began := time.Now(); ; time.Sleep(10 * time.Millisecond) {
 		err := syscall.Flock(int(j.f.Fd()), syscall.LOCK_EX|syscall.LOCK_NB)
 		switch {
+		case err == nil && !isAt(j.f, j.path): // its holder has trimmed it meanwhile
+			return fmt.Errorf("locking the intent journal %s: it was replaced; is another server using it?", j.path)
 		case err == nil:
 			return nil
 		case !errors.Is(err, syscall.EWOULDBLOCK) || time.Since(began) > journalWait:
@@ -171,8 +175,8 @@ func ReadJournal(r io.Reader, fn func(index uint64, hash tlog.Hash), cut func(si
 	return base, sc.Err()
 }
 
-// compare refuses a database that is older than the journal, or whose newest leaves differ.
-func (j *Journal) compare(ctx context.Context, r Reader, h Head) error {
+// compareSize refuses a database that is older than the journal.
+func (j *Journal) compareSize(h Head) error {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	switch {
@@ -186,6 +190,13 @@ func (j *Journal) compare(ctx context.Context, r Reader, h Head) error {
 				"%s. Nothing is signed until then",
 			ErrTampered, j.path, j.base, h.Size, rollbackCure)
 	}
+	return nil
+}
+
+// compareLeaves refuses a database whose newest leaves differ from the journal's. It skips those below an index.
+func (j *Journal) compareLeaves(ctx context.Context, r Reader, h Head, skip uint64) error {
+	j.mu.Lock()
+	defer j.mu.Unlock()
 	kept := map[uint64]tlog.Hash{}
 	from := h.Size
 	forget := func(size uint64, whole bool) {
@@ -194,7 +205,7 @@ func (j *Journal) compare(ctx context.Context, r Reader, h Head) error {
 	if _, err := ReadJournal(j.tail(), func(i uint64, hash tlog.Hash) { kept[i] = hash; from = min(from, i) }, forget); err != nil {
 		return fmt.Errorf("reading the intent journal %s: %w", j.path, err)
 	}
-	return r.Leaves(ctx, from, h.Size, func(i uint64, leaf []byte) error {
+	return r.Leaves(ctx, max(from, skip), h.Size, func(i uint64, leaf []byte) error {
 		if want, ok := kept[i]; ok && want != LeafHash(leaf) {
 			return fmt.Errorf(
 				"%w: entry %d is not the one that the intent journal %s kept. If a lagging standby was promoted, "+

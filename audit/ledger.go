@@ -23,6 +23,7 @@ type Options struct {
 	// CheckpointKeyEntries are those in which checkpoint keys of members that joined later were generated, as the database has
 	// them: an anchored checkpoint may be signed by such a key alone.
 	CheckpointKeyEntries []uint64
+	Archived             uint64 // entries that are in the archive, as the database has it
 
 	Log     *slog.Logger
 	Now     func() time.Time // nil: time.Now
@@ -40,6 +41,7 @@ type Ledger struct {
 	queue chan *item
 	stop  chan struct{} // closed when Run has ended
 	ended atomic.Bool
+	trims atomic.Uint64
 
 	mu       sync.RWMutex
 	id       LedgerID
@@ -110,12 +112,7 @@ func Open(ctx context.Context, st Storage, opt Options) (*Ledger, error) {
 	if opt.Recover {
 		return l, nil
 	}
-	if opt.Journal != nil {
-		if err := opt.Journal.compare(ctx, st, head); err != nil {
-			return nil, err
-		}
-	}
-	if err := l.compareAnchor(ctx); err != nil {
+	if err := l.compareWitnesses(ctx); err != nil {
 		return nil, err
 	}
 	if opt.Decisions != nil {
@@ -124,6 +121,27 @@ func Open(ctx context.Context, st Storage, opt Options) (*Ledger, error) {
 		}
 	}
 	return l, nil
+}
+
+// compareWitnesses checks the ledger against the intent journal and the anchor. A start reads no archived entries that an anchored
+// checkpoint covers.
+func (l *Ledger) compareWitnesses(ctx context.Context) error {
+	j := l.opt.Journal
+	if j == nil {
+		_, err := l.compareAnchor(ctx)
+		return err
+	}
+	if err := j.compareSize(l.head); err != nil {
+		return err
+	}
+	anchored, wrong := l.compareAnchor(ctx)
+	if wrong != nil { // the journal may know the first entry that differs
+		anchored = l.head.Size
+	}
+	if err := j.compareLeaves(ctx, l.st, l.head, min(anchored, l.opt.Archived)); err != nil {
+		return err
+	}
+	return wrong
 }
 
 func (l *Ledger) readGenesis(ctx context.Context) error {

@@ -134,6 +134,10 @@ func (l *Loss) readJournal(ctx context.Context, r Reader, head Head, j *Journal)
 	if _, err := ReadJournal(j.whole(), func(i uint64, hash tlog.Hash) { kept[i] = hash }, forget); err != nil {
 		return err
 	}
+	first, _ := archivedBefore(j.whole())
+	if first > l.Size {
+		return fmt.Errorf("the intent journal %s lacks the entries from %d to %d, which are archived", j.path, l.Size, first-1)
+	}
 	l.Common, l.Begun = l.Size, j.cut
 	lines := map[uint64][]noted{}
 	var known uint64    // before an incomplete recovery; the losses of a complete one are settled
@@ -190,7 +194,10 @@ func (l *Loss) readJournal(ctx context.Context, r Reader, head Head, j *Journal)
 		return err
 	}
 	l.Known = max(known, l.Size)
-	err := r.Leaves(ctx, 0, head.Size, func(i uint64, b []byte) error {
+	for i := range lines { // a piece may begin before the size that its mark names
+		first = min(first, i)
+	}
+	err := r.Leaves(ctx, first, head.Size, func(i uint64, b []byte) error {
 		h := LeafHash(b)
 		if want, ok := kept[i]; ok && want != h {
 			l.Common = min(l.Common, i)

@@ -78,6 +78,7 @@ const (
 	OpEndpoints    Op = 72 // the list of TLS endpoints that the server connects to was replaced
 	OpReplace      Op = 73 // the officers replaced lost HSMs, and named the key that signs checkpoints from here on
 	OpTenantKey    Op = 90 // a tenant key was created, rotated, renamed, configured, stopped or started
+	OpArchive      Op = 91 // a stretch of the ledger is in the archive; see package archive
 	OpProposal     Op = 16 // a sensitive act was requested
 	OpVote         Op = 17 // an officer approved or rejected a proposal
 	OpGrant        Op = 18 // enough officers approved: the proposal is spent on a grant
@@ -117,6 +118,7 @@ var opNames = map[Op]string{
 	OpEndpoints:    "endpoints",
 	OpReplace:      "replacement",
 	OpTenantKey:    "tenant-key",
+	OpArchive:      "archive",
 	OpKeyDrift:     "key-drift",
 	OpBackup:       "backup",
 	OpRestore:      "restore",

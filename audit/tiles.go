@@ -9,6 +9,18 @@ import (
 	"golang.org/x/mod/sumdb/tlog"
 )
 
+// TilePath returns the path of the n-th tile of a level, or of "entries", with width w (C2SP tlog-tiles).
+func TilePath(level string, n, w uint64) string {
+	name := fmt.Sprintf("%03d", n%1000)
+	for n /= 1000; n > 0; n /= 1000 {
+		name = fmt.Sprintf("x%03d/%s", n%1000, name)
+	}
+	if w < TileWidth {
+		name += fmt.Sprintf(".p/%d", w)
+	}
+	return "tile/" + level + "/" + name
+}
+
 // PublishedTile returns a tile of hashes in the tree of the newest signed checkpoint (C2SP tlog-tiles), w of them from n·256
 // on: 256 for a full tile. A tile outside that tree is ErrNotFound. A tile never changes.
 func (c *Checkpointer) PublishedTile(ctx context.Context, level int, n, w uint64) ([]byte, error) {

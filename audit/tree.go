@@ -50,12 +50,18 @@ func (e *Edge) clone() *Edge {
 }
 
 // Add appends a leaf hash and returns the tiles that it filled.
-func (e *Edge) Add(h tlog.Hash) []Tile {
-	index := e.n
-	e.rng = appendRange(e.rng, e.n, h)
-	e.n++
+func (e *Edge) Add(h tlog.Hash) []Tile { return e.add(0, h) }
+
+// AddTile is Add for all leaves of a full tile, given the hash over them. The size must be a multiple of [TileWidth].
+func (e *Edge) AddTile(root tlog.Hash) []Tile { return e.add(1, root) }
+
+// add appends a hash to the tiles of a level.
+func (e *Edge) add(level int, h tlog.Hash) []Tile {
+	index := e.n >> (8 * level)
+	e.rng = appendRange(e.rng, index, h)
+	e.n += 1 << (8 * level)
 	var full []Tile
-	for level := 0; ; level++ {
+	for ; ; level++ {
 		for len(e.tiles) <= level {
 			e.tiles = append(e.tiles, nil)
 		}
@@ -190,6 +196,20 @@ func hashes(ctx context.Context, r Reader, size uint64) tlog.HashReaderFunc {
 		return out, nil
 	}
 }
+
+// RootAt returns the tree hash of the first n entries of a ledger of a size.
+func RootAt(ctx context.Context, r Reader, size, n uint64) (tlog.Hash, error) {
+	return tlog.TreeHash(int64(n), hashes(ctx, r, size))
+}
+
+// TileRoot returns the hash over the n-th tile of level 0 in a ledger of a size. It reads the tile only if the one above is not
+// full.
+func TileRoot(ctx context.Context, r Reader, size, n uint64) (tlog.Hash, error) {
+	return node(ctx, r, size, 8, n)
+}
+
+// Root returns the hash over a full tile.
+func (t Tile) Root() tlog.Hash { return rootOf(unflatten(t.Data)) }
 
 // Continues reports whether a ledger of size entries continues from a checkpoint, whose signatures it does not check: whether
 // the checkpoint is one of its earlier states.

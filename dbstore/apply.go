@@ -58,6 +58,9 @@ func (t *tx) Apply(p audit.Projection, at *audit.StoredLeaf) error {
 	if ok, err := t.applyJobs(p); ok {
 		return err
 	}
+	if ok, err := t.history().Apply(p, at); ok {
+		return err
+	}
 	if put, ok := p.(tenant.Put); ok {
 		return t.putTenantKey(put)
 	}

@@ -107,8 +107,12 @@ func (w *caWriter) putCertificate(p ca.PutCertificate, at *audit.StoredLeaf) err
 
 func (w *caWriter) revoke(p ca.RevokeSerial, at *audit.StoredLeaf) error {
 	var notAfter, shard int64
-	if err := w.tx.row([]any{&notAfter, &shard}, "SELECT not_after, shard FROM certificate WHERE issuer = ? AND serial = ?",
-		p.Issuer[:], p.Serial); err != nil {
+	err := w.tx.row([]any{&notAfter, &shard}, "SELECT not_after, shard FROM certificate WHERE issuer = ? AND serial = ?",
+		p.Issuer[:], p.Serial)
+	if errors.Is(err, audit.ErrNotFound) {
+		return w.tx.history().Missing(p.Issuer, p.Serial)
+	}
+	if err != nil {
 		return err
 	}
 	return w.putRevocation(p, notAfter, shard, at)
@@ -337,11 +341,19 @@ func (s *CAReader) certificates(ctx context.Context) *gorm.DB {
 // Certificate implements [ca.CertificateRows].
 func (s *CAReader) Certificate(ctx context.Context, issuer [32]byte, serial []byte) (*ca.StoredCertificate, error) {
 	var r certificateRow
-	if err := s.one(ctx, r.fields(), certificateColumns+"WHERE c.issuer = ? AND c.serial = ?", issuer[:], serial); err != nil {
+	err := s.one(ctx, r.fields(), certificateColumns+"WHERE c.issuer = ? AND c.serial = ?", issuer[:], serial)
+	if err == nil {
+		return new(r.stored()), nil
+	}
+	if !errors.Is(err, audit.ErrNotFound) {
 		return nil, err
 	}
-	c := r.stored()
-	return &c, nil
+	left, _, err := s.History().Certificate(ctx, issuer, serial)
+	if err != nil {
+		return nil, err
+	}
+	c, err := asStored(left)
+	return &c, err
 }
 
 // Unrevoked implements [ca.KeyRows].
@@ -444,7 +456,7 @@ func (s *CAReader) KeyCertified(ctx context.Context, spki [32]byte) (bool, error
 	var n int
 	err := s.rodb.QueryRowContext(ctx, "SELECT 1 FROM certificate WHERE spki_hash = ? LIMIT 1", spki[:]).Scan(&n)
 	if err = mapError(err); errors.Is(err, audit.ErrNotFound) {
-		return false, nil
+		return s.History().KeyCertified(ctx, spki)
 	}
 	return err == nil, err
 }

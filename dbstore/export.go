@@ -4,22 +4,10 @@ import (
 	"context"
 	"crypto/sha256"
 	"database/sql"
+	"errors"
 
 	"chancery/audit"
 )
-
-// ExportCertificates calls fn for each certificate whose done entry is below size, in the order of their done entries. fn
-// must not query the store.
-func (s *ExportReader) ExportCertificates(ctx context.Context, size uint64, fn func(done uint64, der []byte) error) error {
-	return s.each(ctx, func(r *sql.Rows) error {
-		var done int64
-		var der []byte
-		if err := r.Scan(&done, &der); err != nil {
-			return err
-		}
-		return fn(uint64(done), der)
-	}, "SELECT done, der FROM certificate WHERE done < ? ORDER BY done", int64(size))
-}
 
 // ExportOrphans calls fn for each intent to sign a certificate that was closed as an orphan below size, with the expiry of
 // that certificate in seconds since 1970.
@@ -39,22 +27,13 @@ func (s *ExportReader) ExportOrphans(ctx context.Context, size uint64, fn func(i
 // if none was kept.
 func (s *CAReader) Evidence(ctx context.Context, issuer [32]byte, serial []byte) (record []byte, err error) {
 	err = s.rodb.QueryRowContext(ctx, "SELECT evidence FROM serial WHERE issuer = ? AND serial = ?", issuer[:], serial).Scan(&record)
+	if errors.Is(err, sql.ErrNoRows) {
+		return s.History().Evidence(ctx, issuer, serial)
+	}
 	if err == nil && record == nil {
 		return nil, audit.ErrNotFound
 	}
 	return record, mapError(err)
-}
-
-// ExportEvidence calls fn for the record of each intent below size, in their order.
-func (s *ExportReader) ExportEvidence(ctx context.Context, size uint64, fn func(intent uint64, record []byte) error) error {
-	return s.each(ctx, func(r *sql.Rows) error {
-		var intent int64
-		var record []byte
-		if err := r.Scan(&intent, &record); err != nil {
-			return err
-		}
-		return fn(uint64(intent), record)
-	}, "SELECT intent, evidence FROM serial WHERE intent < ? AND evidence IS NOT NULL ORDER BY intent", int64(size))
 }
 
 // OrderOfSerial returns the ACME order that led to a certificate, with the SHA-256 of its

@@ -1,10 +1,12 @@
 package dbstore
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
 	"encoding/json"
 	"fmt"
+	"slices"
 	"time"
 
 	"chancery/audit"
@@ -13,7 +15,24 @@ import (
 
 // CertificatesAfter returns certificates whose done entry is above after, in that order, at most limit.
 func (s *ExportReader) CertificatesAfter(ctx context.Context, after uint64, limit int) ([]ca.StoredCertificate, error) {
-	return s.CA().stored(s.CA().certificates(ctx).Where("certificate.done > ?", int64(after)).Order("certificate.done").Limit(limit))
+	page, err := s.CA().stored(s.CA().certificates(ctx).Where("certificate.done > ?", int64(after)).Order("certificate.done").Limit(limit))
+	if err != nil {
+		return nil, err
+	}
+	archived, err := s.History().CertificatesAfter(ctx, after, limit)
+	if err != nil {
+		return nil, err
+	}
+	for _, a := range archived {
+		c, err := asStored(a)
+		if err != nil {
+			return nil, err
+		}
+		page = append(page, c)
+	}
+	slices.SortStableFunc(page, func(a, b ca.StoredCertificate) int { return cmp.Compare(a.Done, b.Done) })
+	page = slices.CompactFunc(page, func(a, b ca.StoredCertificate) bool { return a.Done == b.Done }) // the row knows of a revocation
+	return page[:min(limit, len(page))], nil
 }
 
 // SerialsWithoutCertificate calls fn for each serial of an issuer that has no certificate row here: those of other CAs, of

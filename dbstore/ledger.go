@@ -239,36 +239,44 @@ func (s *Store) Head(ctx context.Context) (audit.Head, error) {
 	return parseHead(size, nodes)
 }
 
-// Leaves implements [audit.Reader].
-func (s *Store) Leaves(ctx context.Context, from, to uint64, fn func(uint64, []byte) error) error {
+// Leaves implements [audit.Reader]. Where the database has a gap, it reads on in the archive.
+func (s *Store) Leaves(ctx context.Context, from, to uint64, fn func(uint64, []byte) error) (err error) {
+	for from != to {
+		if from, err = liveLeaves(ctx, s, from, to, fn); err != nil || from == to {
+			return err
+		}
+		if from, err = s.History().Leaves(ctx, from, to, fn); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// liveLeaves calls fn for the leaves from an index on, and returns the first that the database does not have, or to.
+func liveLeaves(ctx context.Context, s *Store, from, to uint64, fn func(uint64, []byte) error) (next uint64, err error) {
+	if from > to {
+		return 0, fmt.Errorf("%w: leaf %d is missing", audit.ErrTampered, from)
+	}
 	rows, err := s.rodb.QueryContext(ctx, "SELECT idx, leaf FROM ledger_leaf WHERE idx >= ? AND idx < ? ORDER BY idx",
 		int64(from), int64(to))
 	if err != nil {
-		return mapError(err)
+		return 0, mapError(err)
 	}
 	defer rows.Close()
-	next := from
-	for rows.Next() {
+	for next = from; rows.Next(); next++ {
 		var idx int64
 		var leaf sql.RawBytes
 		if err := rows.Scan(&idx, &leaf); err != nil {
-			return mapError(err)
+			return 0, mapError(err)
 		}
 		if uint64(idx) != next {
-			return fmt.Errorf("%w: leaf %d is missing", audit.ErrTampered, next)
+			break
 		}
 		if err := fn(next, append([]byte(nil), leaf...)); err != nil {
-			return err
+			return 0, err
 		}
-		next++
 	}
-	if err := rows.Err(); err != nil {
-		return mapError(err)
-	}
-	if next != to {
-		return fmt.Errorf("%w: leaf %d is missing", audit.ErrTampered, next)
-	}
-	return nil
+	return next, mapError(rows.Err())
 }
 
 // Events implements [audit.FindStorage].
@@ -296,6 +304,9 @@ func (s *Store) Events(ctx context.Context, below uint64, limit int) (out []audi
 func (s *Store) Tile(ctx context.Context, level int, n uint64) ([]byte, error) {
 	var data []byte
 	err := s.rodb.QueryRowContext(ctx, "SELECT data FROM ledger_tile WHERE level = ? AND n = ?", level, int64(n)).Scan(&data)
+	if level == 0 && errors.Is(err, sql.ErrNoRows) {
+		return s.History().Tile(ctx, n)
+	}
 	return data, mapError(err)
 }
 

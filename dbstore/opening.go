@@ -2,13 +2,13 @@ package dbstore
 
 import (
 	"context"
-	"database/sql"
 	"errors"
 	"fmt"
 	"slices"
 	"time"
 
 	"chancery/audit"
+	"chancery/dbstore/history"
 )
 
 func (t *tx) applyOpening(p audit.Projection, at *audit.StoredLeaf) (handled bool, err error) {
@@ -63,6 +63,9 @@ func (t *tx) storeOpenings() error {
 
 // eraseOpenings removes openings from their rows.
 func (t *tx) eraseOpenings(p audit.EraseOpenings) error {
+	if err := t.history().NoteErasure(p.Refs); err != nil {
+		return err
+	}
 	stored, err := t.openingsOf(p.Refs)
 	if err != nil {
 		return err
@@ -81,7 +84,7 @@ func (t *tx) eraseOpenings(p audit.EraseOpenings) error {
 		}
 		if t.s.name != "postgres" {
 			err = t.cas("UPDATE opening SET data = ? WHERE idx = ?", audit.EncodeOpenings(blank), index)
-		} else if rest := unerased(blank); len(rest) == 0 {
+		} else if rest := history.Unerased(blank); len(rest) == 0 {
 			gone = append(gone, index)
 		} else {
 			changed = append(changed, index)
@@ -117,11 +120,6 @@ func blanked(data []byte, refs []audit.OpeningRef) ([]audit.Opening, error) {
 		return nil, fmt.Errorf("%w: openings of entry %d are missing", audit.ErrConflict, refs[0].Index)
 	}
 	return stored, nil
-}
-
-// unerased drops what blanked has overwritten: no opening has tag 0.
-func unerased(os []audit.Opening) []audit.Opening {
-	return slices.DeleteFunc(os, func(o audit.Opening) bool { return o.Tag == 0 })
 }
 
 // eraseTogether uses a single statement, because one per row would cost a round trip each while everybody waits.
@@ -182,32 +180,7 @@ func (t *tx) openingsOf(refs []audit.OpeningRef) (map[int64][]byte, error) {
 
 // Openings implements [audit.Storage].
 func (s *Store) Openings(ctx context.Context, q audit.OpeningQuery, fn func(audit.StoredOpenings) error) error {
-	query, args := "SELECT idx, retain_until, data FROM opening WHERE idx >= ? AND idx < ?", []any{int64(q.From), int64(q.To)}
-	if q.Entry != 0 {
-		query = "SELECT idx, retain_until, data FROM opening WHERE idx IN (?, (SELECT erasure FROM kept_notes WHERE intent = ?))"
-		args = []any{int64(q.Entry), int64(q.Entry)}
-	}
-	if !q.Before.IsZero() {
-		query, args = query+" AND retain_until < ?", append(args, q.Before.Unix())
-	}
-	return s.each(ctx, func(r *sql.Rows) error {
-		var index, until int64
-		var data []byte
-		if err := r.Scan(&index, &until, &data); err != nil {
-			return err
-		}
-		open, err := audit.DecodeOpenings(data)
-		if err != nil {
-			return fmt.Errorf("%w: openings of entry %d: %w", audit.ErrTampered, index, err)
-		}
-		if q.Entry != 0 && uint64(index) != q.Entry { // the erasure's other openings are its own
-			open = slices.DeleteFunc(open, func(o audit.Opening) bool { return o.Tag != audit.TagNotes })
-		}
-		if open = unerased(open); len(open) == 0 {
-			return nil
-		}
-		return fn(audit.StoredOpenings{Index: uint64(index), RetainUntil: time.Unix(until, 0).UTC(), Openings: open})
-	}, query+" ORDER BY idx", args...)
+	return s.History().Openings(ctx, q, fn)
 }
 
 // scrubTries and scrubPause bound how long readers of older snapshots are waited for.

@@ -8,6 +8,7 @@ import (
 	"gorm.io/gorm"
 
 	"chancery/acme"
+	"chancery/audit/archive"
 	"chancery/ca"
 )
 
@@ -18,6 +19,8 @@ type pools struct {
 	rodb  reads
 	rwdb  *sql.DB
 	parts bool // there is an index of substrings of names
+	files *archive.Archive
+	older bool // a snapshot of a database from before there was an archive
 	cache cache
 	usual atomic.Pointer[counted]
 }

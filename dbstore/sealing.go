@@ -3,6 +3,7 @@ package dbstore
 import (
 	"context"
 	"database/sql"
+	"errors"
 	"strings"
 	"time"
 
@@ -11,17 +12,16 @@ import (
 
 // IntentsOf implements [kms.Storage].
 func (r UseReader) IntentsOf(ctx context.Context, subject int64, below uint64, limit int) (out []uint64, err error) {
-	err = r.s.each(ctx, func(rows *sql.Rows) error {
-		out = append(out, 0)
-		return rows.Scan(&out[len(out)-1])
-	}, "SELECT intent FROM key_use WHERE subject = ? AND intent < ? ORDER BY intent DESC LIMIT ?", subject, int64(below), limit)
-	return out, err
+	return r.s.History().IntentsOf(ctx, subject, below, limit)
 }
 
 // Closing implements [kms.Storage].
 func (r UseReader) Closing(ctx context.Context, intent uint64) (index uint64, err error) {
 	err = r.s.rodb.QueryRowContext(ctx, "SELECT idx FROM ledger_leaf WHERE idx > ? AND closes = ? ORDER BY idx LIMIT 1",
 		int64(intent), int64(intent)).Scan(&index)
+	if errors.Is(err, sql.ErrNoRows) {
+		return r.s.History().Closing(ctx, intent)
+	}
 	return index, mapError(err)
 }
 

@@ -79,10 +79,13 @@ func (s *Store) Signature(ctx context.Context, id [32]byte) (*signing.Stored, er
 		return &out, err
 	}
 	err = mapError(s.rodb.QueryRowContext(ctx,
-		`SELECT d.done, d.key_name, d.digest, d.signed_at, d.cms, d.wanted, d.format, d.chain, d.stamped, l.leaf
-		FROM document_signature AS d JOIN ledger_leaf AS l ON l.idx = d.done WHERE d.request = ?`, id[:]).
-		Scan(&done, &out.Key, &digest, &at, &out.Value, &wanted, &out.Format, &chain, &stamped, &out.Leaf))
+		`SELECT d.done, d.key_name, d.digest, d.signed_at, d.cms, d.wanted, d.format, d.chain, d.stamped
+		FROM document_signature AS d WHERE d.request = ?`, id[:]).
+		Scan(&done, &out.Key, &digest, &at, &out.Value, &wanted, &out.Format, &chain, &stamped))
 	if err != nil {
+		return nil, err
+	}
+	if err := s.Leaves(ctx, uint64(done), uint64(done)+1, func(_ uint64, leaf []byte) error { out.Leaf = leaf; return nil }); err != nil {
 		return nil, err
 	}
 	out.Done, out.Digest, out.Order, out.At, out.Stamped = uint64(done), hash32(digest), hash32(wanted), time.Unix(at, 0).

@@ -71,10 +71,24 @@ func Open(ctx context.Context, database string, without ...string) (*Store, erro
 
 // OpenSnapshot opens a database beside a running server: all reads see one snapshot. Nothing is migrated or written.
 func OpenSnapshot(ctx context.Context, database string) (*Store, error) {
+	var s *Store
+	var err error
+	tables := "SELECT count(to_regclass('archive_stretch'))"
 	if kind, path, _ := strings.Cut(database, ":"); kind == "sqlite" {
-		return snapshotSQLite(ctx, path)
+		tables = "SELECT count(*) FROM sqlite_master WHERE name = 'archive_stretch'"
+		s, err = snapshotSQLite(ctx, path)
+	} else {
+		s, err = snapshotPostgres(ctx, database)
 	}
-	return snapshotPostgres(ctx, database)
+	if err != nil {
+		return nil, err
+	}
+	var found int
+	if err := s.one(ctx, []any{&found}, tables); err != nil {
+		return nil, errors.Join(fmt.Errorf("database: %w", err), s.Close())
+	}
+	s.older, s.rodb.pinned = found == 0, true
+	return s, nil
 }
 
 // reads is where queries outside the write transaction go.
@@ -82,6 +96,7 @@ type reads struct {
 	gorm.ConnPool // of the pool, or the one connection of a snapshot
 	db            *sql.DB
 	rebind        func(string) string
+	pinned        bool // to a snapshot
 }
 
 // shouldRetry reports whether a query is to be sent again.
@@ -124,7 +139,7 @@ func (r reads) snapshot(ctx context.Context, fn func(reads) error) error {
 		return mapError(err)
 	}
 	defer tx.Rollback()
-	return fn(reads{ConnPool: tx, db: r.db, rebind: r.rebind})
+	return fn(reads{ConnPool: tx, db: r.db, rebind: r.rebind, pinned: true})
 }
 
 // gormConfig is for reading: gorm neither logs, nor pings, nor wraps in transactions.

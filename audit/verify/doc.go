@@ -14,6 +14,12 @@
 // revocations that a later entry changed stay in memory. The sweeper reads a shard's CRL when something in the
 // shard has changed, and a few others in turn.
 //
+// # The archive
+//
+// [Ledger] reads archived stretches in full. The sweeper passes each in one step, from the entries that stay in the database and
+// the stretch's summary, so it reads no more than the live part. Anyone who can write to the database could invent a summary. So
+// every node compares each one with the archive once, and notes outside the database how far it has got (package archiver).
+//
 // # Which checkpoint keys count
 //
 // The keys of leaf 0 are bound to the ledger's ID. A key generated later needs the officers' grant, and counts

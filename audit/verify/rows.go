@@ -42,6 +42,7 @@ type rows struct {
 	issuers   map[[32]byte]bool           // SHA-256 of issuers' certificates: a done leaf names it
 	cluster   cluster
 	approvals approvals
+	gaps      bool // the entries that are being read are those that stay of an archived stretch, so CRLs are missing between them
 }
 
 // reserved is what an intent says of its serial and its evidence, truncated to 16 bytes each.
@@ -49,6 +50,7 @@ type reserved struct {
 	serial, evidence [16]byte
 	shard            uint64
 	kept             bool // see [audit.Leaf.KeepsEvidence]
+	archived         bool // its row may have left the database
 }
 
 type recordedCRL struct {
@@ -116,7 +118,7 @@ func (r *rows) intent(index uint64, l audit.Leaf) error {
 	if serial, ok := l.Get(audit.TagSerial); ok && l.Op == audit.OpCertificate && r.serials != nil {
 		evidence, _ := l.Hash(audit.TagEvidence)
 		shard, _ := l.Uint(audit.TagShard)
-		r.serials[index] = reserved{serialDigest(issuer, serial), [16]byte(evidence[:16]), shard, l.KeepsEvidence()}
+		r.serials[index] = reserved{serialDigest(issuer, serial), [16]byte(evidence[:16]), shard, l.KeepsEvidence(), false}
 	}
 	if l.Op != audit.OpCRL {
 		return nil
@@ -152,8 +154,9 @@ func (r *rows) crlIntent(index uint64, issuer [32]byte, l audit.Leaf) error {
 	if s.Base != nil {
 		whole := r.made[crlKey{issuer, s.Shard, false}]
 		itself := audit.CRLBase{Number: whole.Number, Covers: whole.Covers}
-		if s.Number != whole.Number || !s.ThisUpdate.Equal(whole.ThisUpdate) || s.Covers != whole.Covers ||
-			*s.Base != itself && (!again || *s.Base != *last.Base) {
+		stray := s.Number != whole.Number || !s.ThisUpdate.Equal(whole.ThisUpdate) || s.Covers != whole.Covers ||
+			*s.Base != itself && (!again || *s.Base != *last.Base)
+		if stray && !r.gaps {
 			return violate(index, "delta CRL %d is not that of complete CRL %d, or continues from another base", s.Number, whole.Number)
 		}
 		r.scopes[k] = s
@@ -164,7 +167,7 @@ func (r *rows) crlIntent(index uint64, issuer [32]byte, l audit.Leaf) error {
 		last = audit.CRLScope{ThisUpdate: of.ThisUpdate}
 	}
 	back := known && !s.ThisUpdate.After(last.ThisUpdate) && !last.ThisUpdate.IsZero() && !last.ThisUpdate.After(l.Time)
-	if known && s.Number <= of.Number || back || s.Covers < last.Covers || s.Covers > index {
+	if known && s.Number <= of.Number || back && !r.gaps || s.Covers < last.Covers || s.Covers > index {
 		return violate(index, "CRL %d goes back before CRL %d, or covers what does not exist yet", s.Number, of.Number)
 	}
 	of.Number = s.Number
@@ -269,7 +272,7 @@ func (r *rows) raised(index uint64, issuer [32]byte, number uint64, this time.Ti
 		if k.issuer != issuer {
 			continue
 		}
-		if this.Before(s.ThisUpdate) {
+		if this.Before(s.ThisUpdate) && !r.gaps {
 			return violate(index, "%s goes back before %s", k, s.ThisUpdate.UTC().Format(time.RFC3339))
 		}
 		s.ThisUpdate = this
@@ -375,8 +378,10 @@ func (r *rows) serialRows(ctx context.Context, src Source) error {
 	if err != nil {
 		return err
 	}
-	for intent := range r.serials {
-		return violate(intent, "the serial that it reserved is not stored: it could be reused")
+	for intent, want := range r.serials {
+		if !want.archived {
+			return violate(intent, "the serial that it reserved is not stored: it could be reused")
+		}
 	}
 	return nil
 }

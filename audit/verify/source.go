@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"chancery/audit"
+	"chancery/audit/archive"
 )
 
 // Source is one snapshot of a stored ledger and of the rows that its entries produced.
@@ -15,7 +16,17 @@ type Source struct {
 	Cluster      ClusterReader
 	Approvals    ApprovalReader
 	Uses         UseReader
-	Ranges       RangeReader // only the sweeper needs it
+	Ranges       RangeReader
+	Archive      ArchiveReader
+}
+
+// ArchiveReader reads what has been archived. StretchAt and Newest return an error that wraps audit.ErrNotFound if there is none.
+type ArchiveReader interface {
+	// StretchAt returns the stretch that has an entry.
+	StretchAt(ctx context.Context, index uint64) (archive.Stretch, error)
+	Newest(ctx context.Context) (archive.Stretch, error)
+	// Contents is [archive.Archive.Read]. The sweeper never calls it.
+	Contents(ctx context.Context, r archive.Record) (*archive.Contents, error)
 }
 
 // Snapshotter is the live database that the sweeper reads.
@@ -29,7 +40,8 @@ type LedgerReader interface {
 	audit.Reader
 	// Recoveries returns the indexes of the audit.OpRecovery leaves that [PutRecovery] noted.
 	Recoveries(ctx context.Context) ([]uint64, error)
-	// StoredLeaves calls fn for the leaves from..to-1 that exist, in order, with their other columns. Node is not filled in.
+	// StoredLeaves calls fn for the leaves from..to-1 that the database has, in order, with their other columns. Node is not
+	// filled in.
 	StoredLeaves(ctx context.Context, from, to uint64, fn func(audit.StoredLeaf) error) error
 	// OpenRows calls fn for each intent that is listed as open.
 	OpenRows(ctx context.Context, fn func(index uint64, node string) error) error
@@ -112,7 +124,8 @@ type Artefact struct {
 	CA        bool     // it is a CA certificate (RFC 5280 §4.2.1.9)
 	Brief     bool     // of a CA: see [IsBriefCA]
 	Shard     uint64   // of its issuer's certificates
-	Odd       string   // a column that contradicts the certificate itself, or ""
+	NotAfter  time.Time
+	Odd       string // a column that contradicts the certificate itself, or ""
 }
 
 // SerialRow is a reserved serial as stored in its row.

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"chancery/audit"
+	"chancery/audit/archive"
 )
 
 // Surplus: an HSM that has signed more often than the ledger records was used outside the server. Each intent stands for
@@ -170,6 +171,33 @@ func (t *Tally) add(index uint64, l audit.Leaf) {
 			t.usesOf("", key).begun.add(l.Time, 1)
 			t.usesOf("", key).closed.add(l.Time, 1)
 		}
+	}
+}
+
+// tokens returns the tokens of the members as they are now. The tally may be nil.
+func (t *Tally) tokens() map[string]string {
+	if t == nil {
+		return nil
+	}
+	return maps.Clone(t.token)
+}
+
+// addArchived counts the entries that have left with a stretch, after those that stay. before are the tokens at its beginning.
+func (t *Tally) addArchived(s archive.Summary, before map[string]string) {
+	if t == nil {
+		return
+	}
+	for _, a := range s.Attempts {
+		token := t.token[a.Member]
+		if earlier, known := before[a.Member]; known && earlier != token {
+			token = "" // it stands for either
+		}
+		u := t.usesOf(cmp.Or(a.Token, token), a.Key)
+		u.begun.base += a.Count
+		u.closed.base += a.Count
+	}
+	for _, node := range s.Nodes {
+		t.nodes[node] = true
 	}
 }
 

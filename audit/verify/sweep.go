@@ -28,6 +28,7 @@ type LiveLedger interface {
 	Options() audit.Options
 	Broken() error
 	Halt(error)
+	Trims() uint64
 }
 
 // CRLs repairs what the sweeper finds wrong with the CRLs. Package ca implements it.
@@ -90,6 +91,8 @@ type Sweeper struct {
 	front, round *verifier // only Run
 	reached      bool      // the front has been at the head
 	tally        *Tally    // of the front
+	archived     uint64    // entries that a pass has found in the archive
+	stretches    uint64    // … and in how many stretches
 	seen         map[crlKey]crlSeen
 	turn         int                  // of the CRLs that are read again
 	old          map[uint64]time.Time // open intents that are too old, and when first noticed
@@ -150,7 +153,7 @@ func NewSweeper(l LiveLedger, src Snapshotter, opt SweepOptions) *Sweeper {
 		s.kept = append(s.kept, &keptFile{name: "the checkpoint anchor", path: l.Options().Anchor})
 	}
 	for _, k := range s.kept {
-		k.isIntact() // a file that is removed before the first sweep must not pass for one that is not there yet
+		k.isIntact(l.Trims) // a file that is removed before the first sweep must not pass for one that is not there yet
 	}
 	return s
 }
@@ -222,6 +225,7 @@ func (s *Sweeper) Run(ctx context.Context) error {
 // full one, more slowly, so that an idle server stays idle.
 func (s *Sweeper) pace() time.Duration {
 	size := s.ledger.Head().Size
+	size = size - min(size, s.archived) + s.stretches*s.opt.Chunk // a stretch takes one step
 	return min(s.opt.Every*time.Duration(min(1+size/10_000, 6)), s.opt.Round/time.Duration(size/s.opt.Chunk+1))
 }
 
@@ -254,6 +258,13 @@ func (v *verifier) feed(ctx context.Context, src Source, limit uint64) (atHead b
 	if err := v.rows.loadIssuers(ctx, src); err != nil {
 		return false, err
 	}
+	stretch, archived, err := v.archivedAt(ctx)
+	if err != nil {
+		return false, err
+	}
+	if archived {
+		return false, v.skim(ctx, stretch)
+	}
 	v.marks = v.marks[:0]
 	if err := v.signedSince(ctx, src); err != nil {
 		return false, err
@@ -268,10 +279,7 @@ func (v *verifier) feed(ctx context.Context, src Source, limit uint64) (atHead b
 		return false, err
 	}
 	slices.SortStableFunc(v.marks, func(a, b mark) int { return cmp.Compare(a.Size, b.Size) })
-	err = src.Ranges.Unreserved(ctx, from, to, func(done uint64, serial []byte) error {
-		return withPromise("P4", violate(done, "serial %x is not reserved for the certificate that has it: it could be reused", serial))
-	})
-	if err != nil {
+	if err := checkReserved(ctx, src, from, to); err != nil {
 		return false, err
 	}
 	if err := v.page(ctx, from, to); err != nil {
@@ -291,6 +299,13 @@ func (v *verifier) feed(ctx context.Context, src Source, limit uint64) (atHead b
 			signed, head.Size)
 	}
 	return true, v.checkHead()
+}
+
+// checkReserved checks that the certificates of the entries from..to-1 have their serials reserved.
+func checkReserved(ctx context.Context, src Source, from, to uint64) error {
+	return src.Ranges.Unreserved(ctx, from, to, func(done uint64, serial []byte) error {
+		return withPromise("P4", violate(done, "serial %x is not reserved for the certificate that has it: it could be reused", serial))
+	})
 }
 
 // unsignedRow is a checkpoint that was not signed yet when it was read.
@@ -369,6 +384,9 @@ func (s *Sweeper) step(ctx context.Context, pass **verifier, limit uint64, atHea
 	case errors.As(err, &bad):
 		s.violated(bad)
 		return false
+	case errors.Is(err, errOvertaken):
+		*pass = nil
+		return false
 	case err != nil:
 		if v.edge.Size() != before || reached {
 			*pass = nil
@@ -378,6 +396,7 @@ func (s *Sweeper) step(ctx context.Context, pass **verifier, limit uint64, atHea
 		}
 		return false
 	}
+	s.archived, s.stretches = max(s.archived, v.archived), max(s.stretches, v.stretches)
 	s.failed = time.Time{}
 	s.clear("sweep")
 	return reached
@@ -555,11 +574,20 @@ type keptFile struct {
 	seen       os.FileInfo
 	size       [2]int64 // at the last two checks: a write truncated after a full disk was visible in at most one of them
 	gone       bool
+	trims      uint64 // at the last check
 }
 
-// isIntact reports whether the file is unchanged apart from appends. A loss is remembered until a restart.
-func (k *keptFile) isIntact() (intact bool) {
+// isIntact reports whether the file is unchanged apart from appends, and from the ledger's own trimming. A loss is remembered
+// until a restart.
+func (k *keptFile) isIntact(trims func() uint64) (intact bool) {
+	before := trims()
 	now, err := os.Stat(k.path)
+	if before%2 == 1 || before != trims() {
+		return !k.gone
+	}
+	if before != k.trims && err == nil {
+		k.trims, k.seen, k.size = before, nil, [2]int64{}
+	}
 	if err != nil && k.seen == nil {
 		return true // not there yet
 	}
@@ -578,7 +606,7 @@ func (s *Sweeper) checkWitnesses(ctx context.Context, src Source) error {
 	}
 	var bad []Alarm
 	for _, k := range s.kept {
-		if !k.isIntact() {
+		if !k.isIntact(s.ledger.Trims) {
 			bad = append(bad, Alarm{
 				Promise: "P9",
 				Index:   audit.NoIndex,

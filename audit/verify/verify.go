@@ -58,6 +58,7 @@ type Report struct {
 	Replaced     int       `json:"replaced,omitempty"`  // times that the officers replaced lost HSMs
 	Succeeds     string    `json:"succeeds,omitempty"`  // id of the ledger that this one was restored from
 	Exported     []Export  `json:"exported,omitempty"`
+	Archived     uint64    `json:"archived,omitempty"` // entries that were read from the archive
 }
 
 // Export is the entry by which a key left the HSMs. From then on, the ledger may lack uses of that key.
@@ -90,6 +91,10 @@ type verifier struct {
 	counts time.Time // of the newest entry that counts exempt signatures
 
 	openings openings
+
+	archived  uint64    // entries below this one were in the archive
+	stretches uint64    // of the archive
+	horizon   time.Time // of the last of them
 
 	unsigned  []unsignedRow     // of the sweeper: the newest checkpoints that had no note
 	recovered []audit.Recovered // as the database lists them; each is found again among the leaves
@@ -149,12 +154,25 @@ func Ledger(ctx context.Context, src Source, journal io.Reader, anchors ...io.Re
 	if err := v.rows.loadIssuers(ctx, src); err != nil {
 		return v.report, err
 	}
-	for from := uint64(0); from < head.Size; from += verifyPage {
-		if err := v.page(ctx, from, min(from+verifyPage, head.Size)); err != nil {
+	for v.edge.Size() < head.Size {
+		if err := v.advance(ctx); err != nil {
 			return v.report, err
 		}
 	}
+	v.report.Archived = v.archived
 	return v.report, v.finish(ctx)
+}
+
+// advance checks the next stretch of the archive, or the next page of the database.
+func (v *verifier) advance(ctx context.Context) error {
+	s, archived, err := v.archivedAt(ctx)
+	if err != nil {
+		return err
+	}
+	if archived {
+		return v.readArchived(ctx, s)
+	}
+	return v.page(ctx, v.edge.Size(), min(v.edge.Size()+verifyPage, v.head.Size))
 }
 
 func (v *verifier) genesis(ctx context.Context) error {
@@ -228,17 +246,20 @@ func (v *verifier) storedCheckpoint(size uint64, body, note string) error {
 func (v *verifier) addNote(note string, anchored bool) error {
 	c, err := v.signers.add(note)
 	if err != nil {
-		var at uint64
-		if _, after, ok := strings.Cut(note, "\n"); ok {
-			size, _, _ := strings.Cut(after, "\n")
-			at, _ = strconv.ParseUint(size, 10, 64)
-		}
-		return violate(at, "its checkpoint is not signed by the ledger's key: %v", err)
+		return violate(sizeOfNote(note), "its checkpoint is not signed by the ledger's key: %v", err)
 	}
 	if c.Size <= v.head.Size {
 		v.report.Signed = max(v.report.Signed, c.Size)
 	}
 	return v.mark(c, anchored)
+}
+
+// sizeOfNote returns the size that a checkpoint claims; 0 if it has none.
+func sizeOfNote(note string) uint64 {
+	_, after, _ := strings.Cut(note, "\n")
+	line, _, _ := strings.Cut(after, "\n")
+	size, _ := strconv.ParseUint(line, 10, 64)
+	return size
 }
 
 func (v *verifier) mark(c audit.Checkpoint, anchored bool) error {
@@ -309,6 +330,24 @@ func (v *verifier) leaf(ctx context.Context, s audit.StoredLeaf, arts map[uint64
 			return err
 		}
 	}
+	if err := v.entry(ctx, s, h, arts); err != nil {
+		return err
+	}
+	for len(v.marks) > 0 && v.marks[0].Size == index+1 {
+		if m := v.marks[0]; v.edge.Head().Root() != m.Root {
+			if !m.anchored || !audit.GaveUp(v.recovered, m.Size) {
+				return violate(v.lastOK, "the entries from here to %d do not hash to the checkpoint that follows them", index)
+			}
+			v.signers.forget(m.Checkpoint)
+		}
+		v.marks, v.lastOK = v.marks[1:], index+1
+	}
+	return nil
+}
+
+// entry checks what an entry with the leaf hash h says, and follows it.
+func (v *verifier) entry(ctx context.Context, s audit.StoredLeaf, h tlog.Hash, arts map[uint64]Artefact) error {
+	index := s.Index
 	l, err := audit.DecodeLeaf(s.Bytes)
 	if err != nil {
 		return violate(index, "%v", err)
@@ -337,15 +376,6 @@ func (v *verifier) leaf(ctx context.Context, s audit.StoredLeaf, arts map[uint64
 	}
 	if v.tally != nil {
 		v.tally.add(index, l)
-	}
-	for len(v.marks) > 0 && v.marks[0].Size == index+1 {
-		if m := v.marks[0]; v.edge.Head().Root() != m.Root {
-			if !m.anchored || !audit.GaveUp(v.recovered, m.Size) {
-				return violate(v.lastOK, "the entries from here to %d do not hash to the checkpoint that follows them", index)
-			}
-			v.signers.forget(m.Checkpoint)
-		}
-		v.marks, v.lastOK = v.marks[1:], index+1
 	}
 	return nil
 }
@@ -433,6 +463,21 @@ func (v *verifier) certificate(index uint64, l, in audit.Leaf, arts map[uint64]A
 		return violate(index, "it records a certificate that is not stored")
 	}
 	delete(arts, index)
+	if err := checkArtefact(index, l, in, a); err != nil {
+		return err
+	}
+	if standing := a.Brief && v.rows.approvals.mounted; a.CA && !standing {
+		if err := v.rows.approvals.signsCA(l.Closes, in); err != nil {
+			return withPromise("P7", err)
+		}
+	}
+	v.rows.certificate(a.Hash)
+	v.report.Certificates++
+	return nil
+}
+
+// checkArtefact checks a certificate against its done entry l and its intent.
+func checkArtefact(index uint64, l, in audit.Leaf, a Artefact) error {
 	artefact, _ := l.Hash(audit.TagArtefact)
 	serial, _ := in.Get(audit.TagSerial)
 	issuer, _ := in.Hash(audit.TagIssuer)
@@ -449,13 +494,6 @@ func (v *verifier) certificate(index uint64, l, in audit.Leaf, arts map[uint64]A
 	if a.Odd != "" {
 		return violate(index, "column %s of certificate %x is not what was recorded", a.Odd, a.Serial)
 	}
-	if standing := a.Brief && v.rows.approvals.mounted; a.CA && !standing {
-		if err := v.rows.approvals.signsCA(l.Closes, in); err != nil {
-			return withPromise("P7", err)
-		}
-	}
-	v.rows.certificate(artefact)
-	v.report.Certificates++
 	return nil
 }
 

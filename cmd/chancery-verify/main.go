@@ -63,6 +63,7 @@ type settings struct {
 	signatures    bool
 	ledger, state string
 	keysFrom      string
+	archive       string
 	trusted       []string
 	replacements  []string
 	folder        string
@@ -90,6 +91,7 @@ func run(args []string, out, errs io.Writer) int {
 	fl.BoolVar(&s.signatures, "signatures", false,
 		"verify the signature of each certificate too, not only that it is the one that was recorded")
 	fl.StringVar(&s.keysFrom, "keys-from", "", "any proof `BUNDLE` of the same ledger, to verify a bare tlog-proof with")
+	fl.StringVar(&s.archive, "archive", "", "`FOLDER` with the archive or a copy of it, for an export that was made with --without-archive")
 	showVersion := fl.Bool("version", false, "print the version and exit")
 	switch err := fl.Parse(args); {
 	case errors.Is(err, flag.ErrHelp):
@@ -208,8 +210,8 @@ func (s settings) proof(out, errs io.Writer) int {
 }
 
 func (s settings) prove() (p check.Proven, err error) {
-	if s.state != "" || s.signatures || len(s.trusted) > 0 {
-		return p, errors.New("--state, --signatures and --trusted-checkpoint are for the folder of an export")
+	if s.state != "" || s.signatures || len(s.trusted) > 0 || s.archive != "" {
+		return p, errors.New("--archive, --state, --signatures and --trusted-checkpoint are for the folder of an export")
 	}
 	b, err := readFile(s.folder, check.MaxProof)
 	if err == nil && bytes.HasPrefix(b, []byte("c2sp.org/tlog-proof")) {
@@ -288,6 +290,11 @@ func verify(s settings) (r check.Report, err error) {
 		return r, err
 	}
 	defer f.Close()
+	if s.archive != "" {
+		if err := f.UseArchive(s.archive); err != nil {
+			return r, err
+		}
+	}
 	r, state, err := check.Run(f, opt)
 	if err != nil || s.state == "" {
 		return r, err

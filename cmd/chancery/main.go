@@ -13,6 +13,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"chancery/audit"
+	"chancery/audit/archive"
 	"chancery/cmd/internal/cli"
 	"chancery/cmd/internal/cli/command"
 	"chancery/cmd/internal/cmdline"
@@ -57,7 +58,7 @@ func exitCode(err error) int {
 	switch {
 	case errors.As(err, &e):
 		return e.Code
-	case errors.As(err, &v), errors.Is(err, audit.ErrTampered):
+	case errors.As(err, &v), errors.Is(err, audit.ErrTampered), archive.IsDamage(err):
 		return exit.Verify
 	case hsmstore.NeedsPerson(err):
 		return exit.HSM

@@ -85,6 +85,9 @@ func (c *Config) Check() error {
 	if _, err := c.Ledger.Retention(); err != nil {
 		return bad("%v", err)
 	}
+	if err := c.Archive.check(); err != nil {
+		return bad("%v", err)
+	}
 	if err := c.Sealing.check(); err != nil {
 		return err
 	}
@@ -99,6 +102,9 @@ func (c *Config) Check() error {
 
 // CheckProduction refuses what only dev may have (P5).
 func (c *Config) CheckProduction() error {
+	if err := c.Archive.checkProduction(); err != nil {
+		return exit.Errorf(exit.Config, "config: %w", err)
+	}
 	for i, m := range slices.Concat(c.HSM.Members, c.HSM.Backups) {
 		at := fmt.Sprintf("config: hsm.members[%d] (%s)", i, m.Name)
 		if n := i - len(c.HSM.Members); n >= 0 {

@@ -33,8 +33,9 @@ type Config struct {
 	NodeID        string   `yaml:"node_id"`
 	Database      string   `yaml:"database"` // sqlite:PATH or postgres://…
 	// PostgreSQL settings that may be off because its storage makes each commit durable: fsync, full_page_writes.
-	DatabaseWithout []string     `yaml:"database_without,omitempty"`
-	Ledger          LedgerConfig `yaml:"ledger"`
+	DatabaseWithout []string      `yaml:"database_without,omitempty"`
+	Ledger          LedgerConfig  `yaml:"ledger"`
+	Archive         ArchiveConfig `yaml:"archive,omitempty"`
 	HSM             struct {
 		Members []MemberConfig `yaml:"members"`
 		// Tokens outside the cluster that keys are wrapped to: designate each, hsm backup --designate.

@@ -113,6 +113,7 @@ func (c *Config) tokens(key string, list []MemberConfig, journal func(name strin
 			DeviceSO:    m.SOPIN == DevicePIN,
 		}
 		h.Replacement = m.ReplacementSerial
+		h.JournalInParts = c.Archive.After != ""
 		if err := m.applyProfile(&h); err != nil {
 			return nil, exit.Errorf(exit.Config, "%s: profile: %w; chancery hsm qualify --profile writes this file", at, err)
 		}

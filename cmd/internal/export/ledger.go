@@ -19,6 +19,7 @@ import (
 
 	"chancery/admin"
 	"chancery/audit"
+	"chancery/audit/archive"
 	"chancery/audit/verify"
 	"chancery/ca"
 	"chancery/dbstore"
@@ -42,9 +43,10 @@ type Snapshot struct {
 	note     string // the newest signed checkpoint
 	Size     uint64 // that it covers
 	head     uint64 // entries in the database
-	older    []string
+	skipped  uint64 // entries that are left to the archive
 
-	WithOpenings bool // personal values too
+	WithOpenings   bool // personal values too
+	WithoutArchive bool
 
 	crls         map[[32]byte]bool // artefact hashes of CRLs' done entries
 	withCRL      map[string]bool   // their names, see [nameOfCRL]
@@ -59,9 +61,11 @@ const checkpointWait = 3 * time.Second
 
 // Open opens a snapshot of the database, if possible one that its newest checkpoint covers: a running server signs one within
 // a second or two.
-func Open(ctx context.Context, database string, progress func(format string, args ...any)) (*Snapshot, error) {
+func Open(
+	ctx context.Context, snapshot func(context.Context) (*dbstore.Store, error), progress func(format string, args ...any),
+) (*Snapshot, error) {
 	for end := time.Now().Add(checkpointWait); ; {
-		st, err := dbstore.OpenSnapshot(ctx, database)
+		st, err := snapshot(ctx)
 		if err != nil {
 			return nil, err
 		}
@@ -104,14 +108,14 @@ func (e *Snapshot) begin(ctx context.Context) error {
 	if e.id, e.Origin, keys, err = CheckpointKeys(ctx, e.st); err != nil {
 		return err
 	}
-	err = e.st.Checkpoints(ctx, func(size uint64, _, note string) error {
-		if note == "" || size > head.Size {
-			return nil
+	archived, err := e.st.History().Size(ctx)
+	if err != nil {
+		return err
+	}
+	err = e.st.CheckpointsBetween(ctx, archived, head.Size, func(size uint64, _, note string) error {
+		if note != "" {
+			e.note, e.Size = note, size
 		}
-		if e.note != "" {
-			e.older = append(e.older, e.note)
-		}
-		e.note, e.Size = note, size
 		return nil
 	})
 	if err != nil || e.note == "" {
@@ -142,6 +146,9 @@ func (e *Snapshot) WriteLedger(ctx context.Context, dir string) error {
 	if err := e.checkFolder(ctx, dir, state.Ledger); err != nil {
 		return err
 	}
+	if e.WithoutArchive {
+		state.Version = 2
+	}
 	x := tree{dir}
 	if err := x.json("chancery/export.json", state); err != nil {
 		return err
@@ -150,8 +157,8 @@ func (e *Snapshot) WriteLedger(ctx context.Context, dir string) error {
 		return err
 	}
 	for _, step := range []func(context.Context, tree) error{
-		e.wantIssuers, e.bundles, e.tiles, e.writeCertificates, e.writeOrphans, e.writeEvidence, e.writeOpenings, e.writeIssuers,
-		e.writeRoster, e.writeCheckpoints,
+		e.wantIssuers, e.skipArchive, e.bundles, e.tiles, e.writeCertificates, e.writeOrphans, e.writeEvidence, e.writeOpenings,
+		e.writeIssuers, e.writeRoster, e.writeCheckpoints,
 	} {
 		if err := step(ctx, x); err != nil {
 			return err
@@ -222,9 +229,28 @@ func (e *Snapshot) wantIssuers(ctx context.Context, _ tree) error {
 	return err
 }
 
+// skipArchive lists the stretches that are left out. The entries of issuers and of the newest CRLs are among those that stay.
+func (e *Snapshot) skipArchive(ctx context.Context, x tree) (err error) {
+	if !e.WithoutArchive {
+		return nil
+	}
+	var list []byte
+	e.skipped, err = e.st.History().EachStretch(ctx, func(s archive.Stretch) error {
+		list = fmt.Appendf(list, "%d %d %x %s\n", s.From, s.To, s.Sums[:], s.Folder)
+		return nil
+	})
+	if err != nil {
+		return err
+	}
+	if err := e.st.StoredLeaves(ctx, 0, e.skipped, func(l audit.StoredLeaf) error { return e.scanEntry(l.Bytes, l.Index) }); err != nil {
+		return err
+	}
+	return x.put("chancery/archived", list)
+}
+
 // bundles writes the entries and the hash tiles of level 0.
 func (e *Snapshot) bundles(ctx context.Context, x tree) error {
-	for n := uint64(0); n*exportWidth < e.Size; n++ {
+	for n := e.skipped / exportWidth; n*exportWidth < e.Size; n++ {
 		w := min(exportWidth, e.Size-n*exportWidth)
 		e.progress("entries: %d of %d (%d %%)", n*exportWidth, e.Size, n*exportWidth*100/e.Size)
 		b, hashes, err := e.bundle(ctx, x, n, w)
@@ -234,10 +260,10 @@ func (e *Snapshot) bundles(ctx context.Context, x tree) error {
 		if err := e.scanBundle(b, n*exportWidth); err != nil {
 			return err
 		}
-		if err := x.put(tilePath("entries", n, w), b); err != nil {
+		if err := x.put(audit.TilePath("entries", n, w), b); err != nil {
 			return err
 		}
-		if err := x.put(tilePath("0", n, w), hashes); err != nil {
+		if err := x.put(audit.TilePath("0", n, w), hashes); err != nil {
 			return err
 		}
 	}
@@ -252,7 +278,7 @@ func (e *Snapshot) bundle(ctx context.Context, x tree, n, w uint64) (b, hashes [
 		if tile, err = e.st.Tile(ctx, 0, n); err != nil {
 			return nil, nil, fmt.Errorf("%w: hash tile 0/%d: %w", audit.ErrTampered, n, err)
 		}
-		if old, err := os.ReadFile(x.path(tilePath("entries", n, w))); err == nil && bytes.Equal(bundleHashes(old), tile) {
+		if old, err := os.ReadFile(x.path(audit.TilePath("entries", n, w))); err == nil && bytes.Equal(bundleHashes(old), tile) {
 			return old, tile, nil
 		}
 	}
@@ -285,34 +311,41 @@ func bundleHashes(b []byte) (out []byte) {
 	return out
 }
 
-// scanBundle finds in a bundle what decides which issuers and CRLs are exported.
 func (e *Snapshot) scanBundle(b []byte, index uint64) error {
 	for ; len(b) > 0; index++ {
 		n := 2 + int(binary.BigEndian.Uint16(b))
-		l, err := audit.DecodeLeaf(b[2:n])
-		if err != nil {
-			return fmt.Errorf("%w: entry %d: %w", audit.ErrTampered, index, err)
+		if err := e.scanEntry(b[2:n], index); err != nil {
+			return err
 		}
 		b = b[n:]
-		artefact, recorded := l.Hash(audit.TagArtefact)
-		if _, issuer := e.issuers[artefact]; issuer && recorded {
-			e.issuers[artefact] = true
-		}
-		if l.Op != audit.OpCRL {
-			continue
-		}
-		if l.Kind == audit.KindIntent {
-			issuer, _ := l.Hash(audit.TagIssuer)
-			shard, _ := l.Uint(audit.TagShard)
-			_, delta := l.Uint(audit.TagBaseNumber)
-			e.intents[index] = nameOfCRL(issuer, shard, delta)
-			continue
-		}
-		if l.Kind == audit.KindDone {
-			e.crls[artefact], e.withCRL[e.intents[l.Closes]] = true, true
-		}
-		delete(e.intents, l.Closes)
 	}
+	return nil
+}
+
+// scanEntry finds in an entry what decides which issuers and CRLs are exported.
+func (e *Snapshot) scanEntry(raw []byte, index uint64) error {
+	l, err := audit.DecodeLeaf(raw)
+	if err != nil {
+		return fmt.Errorf("%w: entry %d: %w", audit.ErrTampered, index, err)
+	}
+	artefact, recorded := l.Hash(audit.TagArtefact)
+	if _, issuer := e.issuers[artefact]; issuer && recorded {
+		e.issuers[artefact] = true
+	}
+	if l.Op != audit.OpCRL {
+		return nil
+	}
+	if l.Kind == audit.KindIntent {
+		issuer, _ := l.Hash(audit.TagIssuer)
+		shard, _ := l.Uint(audit.TagShard)
+		_, delta := l.Uint(audit.TagBaseNumber)
+		e.intents[index] = nameOfCRL(issuer, shard, delta)
+		return nil
+	}
+	if l.Kind == audit.KindDone {
+		e.crls[artefact], e.withCRL[e.intents[l.Closes]] = true, true
+	}
+	delete(e.intents, l.Closes)
 	return nil
 }
 
@@ -326,7 +359,7 @@ func (e *Snapshot) tiles(ctx context.Context, x tree) error {
 			if err != nil {
 				return fmt.Errorf("%w: hash tile %d/%d: %w", audit.ErrTampered, level, n, err)
 			}
-			if err := x.put(tilePath(fmt.Sprint(level), n, w), data); err != nil {
+			if err := x.put(audit.TilePath(fmt.Sprint(level), n, w), data); err != nil {
 				return err
 			}
 		}
@@ -367,7 +400,7 @@ func rootOfTile(b []byte) tlog.Hash {
 
 func (e *Snapshot) writeCertificates(ctx context.Context, x tree) error {
 	return x.stream("chancery/certificates.bin", func(w io.Writer) error {
-		return e.st.Export().ExportCertificates(ctx, e.Size, func(done uint64, der []byte) error {
+		return e.st.History().EachCertificate(ctx, e.skipped, e.Size, func(done uint64, der []byte) error {
 			if e.Certificates++; e.Certificates%1024 == 0 {
 				e.progress("certificates: up to entry %d of %d (%d %%)", done, e.Size, done*100/e.Size)
 			}
@@ -389,7 +422,7 @@ func (e *Snapshot) writeOrphans(ctx context.Context, x tree) error {
 // writeEvidence writes the evidence of the intents to sign certificates.
 func (e *Snapshot) writeEvidence(ctx context.Context, x tree) error {
 	return x.stream("chancery/evidence.bin", func(w io.Writer) error {
-		return e.st.Export().ExportEvidence(ctx, e.Size, func(intent uint64, b []byte) error { return record(w, &intent, b) })
+		return e.st.History().EachEvidence(ctx, e.skipped, e.Size, func(intent uint64, b []byte) error { return record(w, &intent, b) })
 	})
 }
 
@@ -508,14 +541,19 @@ func (e *Snapshot) writeRoster(ctx context.Context, x tree) error {
 	return x.json("chancery/roster.json", out)
 }
 
-func (e *Snapshot) writeCheckpoints(_ context.Context, x tree) error {
+func (e *Snapshot) writeCheckpoints(ctx context.Context, x tree) error {
 	err := x.stream("chancery/checkpoints", func(w io.Writer) error {
-		for _, note := range e.older {
-			if _, err := io.WriteString(w, note+"--\n"); err != nil {
-				return err
+		older := func(size uint64, _, note string) error {
+			if note == "" || size >= e.Size {
+				return nil
 			}
+			_, err := io.WriteString(w, note+"--\n")
+			return err
 		}
-		return nil
+		if e.WithoutArchive {
+			return e.st.CheckpointsBetween(ctx, e.skipped+1, e.Size, older)
+		}
+		return e.st.Checkpoints(ctx, older)
 	})
 	if err != nil {
 		return err

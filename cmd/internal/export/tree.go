@@ -13,23 +13,12 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"chancery/audit"
 	"chancery/internal/safefile"
 )
 
 // exportWidth is the number of entries of a full bundle (C2SP tlog-tiles).
-const exportWidth = 256
-
-// tilePath returns the path of a tile or bundle of width w (C2SP tlog-tiles).
-func tilePath(kind string, n, w uint64) string {
-	name := fmt.Sprintf("%03d", n%1000)
-	for n /= 1000; n > 0; n /= 1000 {
-		name = fmt.Sprintf("x%03d/%s", n%1000, name)
-	}
-	if w < exportWidth {
-		name += fmt.Sprintf(".p/%d", w)
-	}
-	return "tile/" + kind + "/" + name
-}
+const exportWidth = audit.TileWidth
 
 // tree is a folder whose files are never half-written.
 type tree struct{ dir string }
@@ -75,7 +64,7 @@ func (x tree) sync() error {
 // allows: what cannot be removed stays.
 func (x tree) dropPartial(size uint64) {
 	drop := func(kind string, count uint64) {
-		keep := x.path(tilePath(kind, count/exportWidth, count%exportWidth))
+		keep := x.path(audit.TilePath(kind, count/exportWidth, count%exportWidth))
 		_ = filepath.WalkDir(x.path("tile/"+kind), func(path string, d fs.DirEntry, err error) error {
 			if err != nil || !d.IsDir() || !strings.HasSuffix(path, ".p") {
 				return nil

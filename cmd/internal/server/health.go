@@ -21,7 +21,7 @@ func newHealth(s *server, own *ownCert, machines *admin.Machines, workloads *wor
 		Rows: s.db.CA(), Entries: s.db, Jobs: s.db, Machines: machines, Orders: s.db.ACME().ACMESearchOrders,
 		Disks: disksOf(s.cfg), BackupDir: s.cfg.HSM.BackupDir, UnwrittenBackup: &s.unwrittenBackup,
 		HTTPS: own.state, Needs: s.successors.Needs, Clock: s.clock.doubts,
-		ACMENames: acmeNames(s), Endpoints: s.outbound.watcher, Logins: workloads.Failures,
+		ACMENames: acmeNames(s), Endpoints: s.outbound.watcher, Logins: workloads.Failures, Archive: s.archiver.State,
 	}
 	if !s.dev { // whose machine often has no time service
 		parts.Synchronized = synchronized

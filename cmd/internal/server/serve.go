@@ -150,6 +150,7 @@ func (s *server) serve(ctx context.Context, l listeners, page landing.Page, read
 		s.ledger.RunRefusals,
 		s.ledger.RunRetention,
 		s.sweeper.Run,
+		s.archiver.Run,
 		s.outbound.jobs.Run,
 		s.outbound.notices.Run,
 		func(ctx context.Context) error { return s.outbound.watcher.Run(ctx, s.log) },
@@ -169,7 +170,7 @@ func (s *server) serve(ctx context.Context, l listeners, page landing.Page, read
 			return serveMetrics(back, l.metrics, s.log,
 				buildMetric(s.build), hsmMetrics{s.hsm.Stats}, ledgerMetrics{s.sweeper.State}, copyMetrics{s.outbound.copies.States},
 				healthMetrics{s.health.Report, s.outbound.jobs.Counts, s.db.Inventory().Expiry, s.log},
-				trafficMetrics{edge.Traffic, s.authority.Issued})
+				trafficMetrics{edge.Traffic, s.authority.Issued}, archiveMetrics{s.archiver.State})
 		})
 	}
 	g.Go(func() error { // if the ledger stops, so does the server

@@ -27,6 +27,7 @@ import (
 	"chancery/dbstore"
 	"chancery/hsmstore"
 	"chancery/internal/ops/acts"
+	"chancery/internal/ops/archiver"
 	"chancery/internal/ops/connect"
 	"chancery/internal/ops/hierarchy"
 	"chancery/internal/ops/recovery"
@@ -82,6 +83,7 @@ type server struct {
 	keyless    keyless.Issuers
 	checkpoint *audit.Checkpointer
 	sweeper    *verify.Sweeper
+	archiver   *archiver.Archiver
 	outbound   *outbound
 	successors *successors.Service
 	clock      *clockWatch
@@ -100,7 +102,7 @@ type server struct {
 
 // openLedger opens the database, the journals and the ledger, whose sequencer does not run yet.
 func (s *server) openLedger(ctx context.Context) (err error) {
-	if s.db, err = dbstore.Open(ctx, s.cfg.Database, s.cfg.DatabaseWithout...); err != nil {
+	if s.db, err = s.cfg.OpenDatabase(ctx, s.dev); err != nil {
 		return err
 	}
 	if err = s.db.LockNode(ctx, s.cfg.NodeID); err != nil {
@@ -131,8 +133,13 @@ func (s *server) openLedger(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
+	archived, err := s.db.History().Size(ctx)
+	if err != nil {
+		return err
+	}
 	s.ledger, err = audit.Open(ctx, s.db, audit.Options{
 		CheckpointKeyEntries: hsmstore.CheckpointKeyEntries(keys),
+		Archived:             archived,
 		Node:                 s.cfg.NodeID,
 		Build:                s.build,
 		Journal:              s.journal,
@@ -416,7 +423,8 @@ func (s *server) buildCA(ctx context.Context) error {
 	s.authority.FinishIssuers(ctx, pending)
 	s.sweeper = verify.NewSweeper(s.ledger, s.db,
 		verify.SweepOptions{Every: s.cfg.SweepInterval(), CRLs: s.authority.Publisher, Counts: s.countsReader(), Log: s.log})
-	return nil
+	s.archiver, err = newArchiver(s)
+	return err
 }
 
 // setting reads a value that must survive restarts, and creates it on first use.

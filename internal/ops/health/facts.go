@@ -11,6 +11,7 @@ import (
 	"chancery/ca/keyless"
 	"chancery/hsmstore"
 	"chancery/hsmstore/drift"
+	"chancery/internal/ops/archiver"
 	"chancery/internal/ops/backup"
 	"chancery/internal/ops/jobs"
 	"chancery/internal/ops/successors"
@@ -40,6 +41,7 @@ type Live struct {
 	Keys            []hsmstore.KeyInfo
 	Drift           []drift.Finding
 	Copies          []backup.CopyState
+	Archive         archiver.State
 	UnwrittenBackup error            // why the daily manifest was not written
 	Unusable        map[string]error // issuers that sign no certificates on this node
 	BrokenEndpoints []endpoint.Finding

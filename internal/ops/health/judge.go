@@ -16,7 +16,7 @@ var checks = []func(*judge){
 	(*judge).issuance, (*judge).unusableIssuers, (*judge).issuerEnds, (*judge).subordinateEnds, (*judge).successors,
 	(*judge).crls, (*judge).responders, (*judge).deliveries,
 	(*judge).quotas, (*judge).keys, (*judge).encryptionKeys, (*judge).keyCertificates, (*judge).rotations,
-	(*judge).restore,
+	(*judge).restore, (*judge).archive,
 	(*judge).https, (*judge).credentials, (*judge).endpoints,
 	(*judge).qualifySummaries,
 }

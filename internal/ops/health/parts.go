@@ -21,6 +21,7 @@ import (
 	"chancery/hsmstore/gather"
 	"chancery/internal/certfile"
 	"chancery/internal/ops/acts"
+	"chancery/internal/ops/archiver"
 	"chancery/internal/ops/backup"
 	"chancery/internal/ops/jobs"
 	"chancery/internal/ops/notices"
@@ -54,6 +55,7 @@ type Parts struct {
 	Disks        []Disk
 	BackupDir    string
 	HTTPS        func() OwnCertificate
+	Archive      func() archiver.State
 	Needs        func() []successors.Need
 	Clock        func() (jump, mismatch string)
 	ACMENames    acme.Names   // of the default provisioner, until officers define it
@@ -90,6 +92,7 @@ func (p *Parts) Live(all bool) Live {
 	l.OwnCertificate = p.HTTPS()
 	l.Unusable = p.Authority.Registry.Unusable()
 	l.Needs = p.Needs()
+	l.Archive = p.Archive()
 	l.BrokenEndpoints = p.Endpoints.Broken()
 	l.ClockJump, l.ClockMismatch = p.Clock()
 	if drift, ok := p.HSM.Drift.LastDrift(); ok {

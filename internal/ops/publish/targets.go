@@ -63,6 +63,8 @@ type HTTP struct {
 	base   *url.URL
 	sign   func(r *http.Request, body []byte) error
 	client *http.Client
+
+	isBucket bool // it has no folders
 }
 
 // NewHTTP checks the URL. authorize returns the value of the Authorization header each time; nil: none.
@@ -119,7 +121,8 @@ func NewS3(b Bucket, g *egress.Guard) (*HTTP, error) {
 		return nil, errors.New("region and access_key must be set; stores without regions accept us-east-1")
 	}
 	signer := v4.NewSigner(func(o *v4.SignerOptions) { o.DisableURIPathEscaping = true }) // as S3 requires
-	return &HTTP{base: u.JoinPath(b.Name, b.Prefix), client: g.Client(sendTime), sign: func(r *http.Request, body []byte) error {
+	base := u.JoinPath(b.Name, b.Prefix)
+	return &HTTP{base: base, client: g.Client(sendTime), isBucket: true, sign: func(r *http.Request, body []byte) error {
 		secret, err := b.SecretKey()
 		if err != nil {
 			return fmt.Errorf("reading the secret: %w", err)
@@ -139,8 +142,8 @@ func NewS3(b Bucket, g *egress.Guard) (*HTTP, error) {
 	}}, nil
 }
 
-// isCRL tells CRLs from the files of a backup, which no cache should keep.
-func isCRL(at *url.URL) bool { return path.Ext(at.Path) != ".json" && path.Ext(at.Path) != ".proof" }
+// isCRL tells CRLs from the files of a backup or the archive, which no cache should keep.
+func isCRL(at *url.URL) bool { return path.Ext(at.Path) == ".crl" }
 
 func (h *HTTP) do(ctx context.Context, method string, at *url.URL, body []byte) (*http.Response, error) {
 	r, err := http.NewRequestWithContext(ctx, method, at.String(), bytes.NewReader(body))
@@ -168,7 +171,7 @@ func (h *HTTP) do(ctx context.Context, method string, at *url.URL, body []byte) 
 func (h *HTTP) Put(ctx context.Context, f File) error {
 	at := h.at(f.Name)
 	err := h.expectSuccess(ctx, http.MethodPut, at, f.Bytes)
-	if !missingFolder(err) || !strings.Contains(f.Name, "/") {
+	if !missingFolder(err) || !strings.Contains(f.Name, "/") || h.isBucket {
 		return err
 	}
 	if made := h.makeFolder(ctx, at.JoinPath("../")); made != nil {
@@ -205,6 +208,15 @@ type statusError struct {
 func (a *statusError) Error() string {
 	return fmt.Sprintf("it answered %s with status %d (%s)%s", a.method, a.status, http.StatusText(a.status), a.s3ErrorCode)
 }
+
+// Is finds [ErrNothing] and [ErrAbsent] in the answer to a GET.
+func (a *statusError) Is(target error) bool {
+	absent := a.status == http.StatusNotFound && !strings.Contains(a.s3ErrorCode, "NoSuchBucket")
+	return a.method == http.MethodGet && (target == ErrNothing && slices.Contains(unreadable, a.status) || target == ErrAbsent && absent)
+}
+
+// ErrAbsent is an [ErrNothing] of which the target says that the file does not exist.
+var ErrAbsent = errors.New("no such file")
 
 // s3ErrorCode returns what an object store says in the body of an error: its code tells a wrong key from a wrong clock, region or
 // form of the URL (Amazon S3, "Error responses").
@@ -258,11 +270,9 @@ func (h *HTTP) Get(ctx context.Context, name string) ([]byte, error) {
 		return nil, err
 	}
 	defer resp.Body.Close()
-	if slices.Contains(unreadable, resp.StatusCode) {
-		return nil, ErrNothing
+	if resp.StatusCode == http.StatusOK {
+		return io.ReadAll(io.LimitReader(resp.Body, maxFile))
 	}
-	if resp.StatusCode != http.StatusOK {
-		return nil, &statusError{http.MethodGet, resp.StatusCode, ""}
-	}
-	return io.ReadAll(io.LimitReader(resp.Body, maxFile))
+	text, _ := io.ReadAll(io.LimitReader(resp.Body, 64<<10))
+	return nil, &statusError{http.MethodGet, resp.StatusCode, s3ErrorCode(text)}
 }

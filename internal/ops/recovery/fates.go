@@ -9,6 +9,7 @@ import (
 	"chancery/admin/workload"
 	"chancery/audit"
 	"chancery/audit/activity"
+	"chancery/audit/archive"
 	"chancery/ca"
 	"chancery/ca/catalog"
 	"chancery/ca/endpoint"
@@ -117,6 +118,11 @@ var Kinds = []Kind{
 		Ops: ops{audit.OpCMS, audit.OpTimestamp, audit.OpCode, audit.OpRequest, audit.OpDigest, audit.OpOpenPGP, audit.OpXML,
 			audit.OpSeal, audit.OpDecrypt, audit.OpDigestBatch, audit.OpTimestampBatch, audit.OpSecret, audit.OpSession, audit.OpRefusals},
 		Rows: rows{audit.PutOpenings{}, audit.IndexUses{}, signing.Begin{}, signing.PutSignature{}, record.SeenNonce{}, activity.Put{}},
+	},
+	{
+		What: "the list of what is archived", Recovery: Needless, Restore: Needless, Ops: ops{audit.OpArchive},
+		Rows: rows{archive.Claim{}, archive.Put{}, archive.DropEntries{}, archive.DropUses{}, archive.DropSerial{}, archive.DropOrders{},
+			archive.Cleared{}, archive.DropCertificates{}, archive.PutPersonal{}, archive.DropPersonal{}},
 	},
 	{
 		What: "ACME orders, authorizations, contacts and early renewals", Recovery: Gone, Restore: Gone,

@@ -25,7 +25,7 @@ import (
 type Violation struct {
 	Index uint64 `json:"index"` // the first bad entry
 	What  string `json:"what"`
-	File  string `json:"file,omitempty"` // of a file that no entry records; Index is the ledger's size then
+	File  string `json:"file,omitempty"` // of a file that no entry records, or a damaged one of the archive; Index is the ledger's size then
 }
 
 func (v *Violation) Error() string {
@@ -136,6 +136,9 @@ func Run(f *folder.Folder, opt Options) (Report, *State, error) {
 		v.files[file.Hash] = append(v.files[file.Hash], file)
 	}
 	err := v.run()
+	if d := f.Damage(); d != nil {
+		err = &Violation{Index: v.newest.size, File: d.File, What: d.What}
+	}
 	v.report.Files = v.opt.Files
 	return v.report, v.s, err
 }
@@ -147,6 +150,7 @@ func (v *verifier) run() (err error) {
 	if err := v.begin(); err != nil {
 		return err
 	}
+	v.f.SkipBelow(v.s.Edge.Size)
 	if err := v.readWitnesses(); err != nil {
 		return err
 	}

@@ -4,12 +4,14 @@ package folder
 
 import (
 	"bufio"
+	"bytes"
 	"encoding/binary"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
 	"io/fs"
+	"math"
 	"os"
 	"strings"
 )
@@ -33,7 +35,16 @@ const (
 var ErrMissing = fs.ErrNotExist
 
 // Folder is an export.
-type Folder struct{ root *os.Root }
+type Folder struct {
+	root *os.Root
+
+	archive   *Folder // nil: none was named
+	stretches []stretch
+	skip      uint64
+	sumsOf    stretch // the one whose list of files was read last
+	sums      []byte
+	damage    *Damage
+}
 
 // Open opens the folder of an export.
 func Open(path string) (*Folder, error) {
@@ -41,11 +52,16 @@ func Open(path string) (*Folder, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &Folder{root}, nil
+	return &Folder{root: root}, nil
 }
 
 // Close closes the folder.
-func (f *Folder) Close() error { return f.root.Close() }
+func (f *Folder) Close() error {
+	if f.archive != nil {
+		return errors.Join(f.archive.Close(), f.root.Close())
+	}
+	return f.root.Close()
+}
 
 func (f *Folder) open(name string, most int64) (*os.File, error) {
 	st, err := f.root.Stat(name)
@@ -88,11 +104,17 @@ func (f *Folder) About() (a About, err error) {
 	if err = f.json("chancery/export.json", &a); err != nil {
 		return a, err
 	}
-	if a.Version != 1 {
-		return a, fmt.Errorf("export.json: version %d is not known, only 1", a.Version)
+	if a.Version != 1 && a.Version != 2 {
+		return a, fmt.Errorf("export.json: version %d is not known, only 1 and 2", a.Version)
 	}
 	if !a.Complete {
 		return a, errors.New("the export was not finished: run chancery audit export again on this folder")
+	}
+	if a.Version == 2 {
+		return a, f.readStretches()
+	}
+	if f.archive != nil {
+		return a, errors.New("this export is complete, so the archive would not be checked; export with --without-archive")
 	}
 	return a, nil
 }
@@ -187,11 +209,25 @@ func (f *Folder) Checkpoint() (string, error) {
 
 // Notes calls fn for each older signed note.
 func (f *Folder) Notes(fn func(note string) error) error {
-	r, err := f.open("chancery/checkpoints", maxNotes)
+	const name = "chancery/checkpoints"
+	for _, s := range f.stretchesFrom(f.skip) {
+		b, err := f.archived(s, name)
+		if err != nil {
+			return err
+		}
+		if err := eachNote(bytes.NewReader(b), fn); err != nil {
+			return err
+		}
+	}
+	r, err := f.open(name, maxNotes)
 	if err != nil {
 		return err
 	}
 	defer r.Close()
+	return eachNote(r, fn)
+}
+
+func eachNote(r io.Reader, fn func(note string) error) error {
 	var note strings.Builder
 	sc := bufio.NewScanner(r)
 	for sc.Scan() {
@@ -227,7 +263,9 @@ func path(kind string, n, w uint64) string {
 }
 
 // Bundle returns the n-th bundle of entries, w of them.
-func (f *Folder) Bundle(n, w uint64) ([]byte, error) { return f.read(path("entries", n, w), maxBundle) }
+func (f *Folder) Bundle(n, w uint64) ([]byte, error) {
+	return f.readAt(n*Width, path("entries", n, w), maxBundle)
+}
 
 // Next takes the first entry off a bundle.
 func Next(b []byte) (entry, rest []byte, ok bool) {
@@ -241,7 +279,11 @@ func Next(b []byte) (entry, rest []byte, ok bool) {
 // Tile returns the n-th tile of a level, w hashes of 32 bytes.
 func (f *Folder) Tile(level int, n, w uint64) ([]byte, error) {
 	name := path(fmt.Sprint(level), n, w)
-	b, err := f.read(name, Width*hashSize)
+	first := n * Width
+	if level > 0 { // it is never archived
+		first = math.MaxUint64
+	}
+	b, err := f.readAt(first, name, Width*hashSize)
 	if err == nil && uint64(len(b)) != w*hashSize {
 		err = fmt.Errorf("%s has %d bytes, expected %d", name, len(b), w*hashSize)
 	}
@@ -256,11 +298,15 @@ type Records struct {
 	r       *bufio.Reader
 	left    int64 // bytes
 	buf     []byte
+
+	folder  *Folder
+	earlier []stretch // whose records come before those of f
+	size    int64     // of f, until it is its turn
 }
 
 // Certificates are those of chancery/certificates.bin, by the index of their done leaf.
 func (f *Folder) Certificates() (*Records, error) {
-	return f.records("chancery/certificates.bin", true)
+	return f.recordsAcross("chancery/certificates.bin")
 }
 
 // Orphans are, by the index of their intent, the expiry times of certificates that may exist: u64 seconds since 1970 each.
@@ -268,7 +314,7 @@ func (f *Folder) Certificates() (*Records, error) {
 func (f *Folder) Orphans() (*Records, error) { return f.records("chancery/orphans.bin", true) }
 
 // Evidence returns the records of the intents' evidence, by their index; ErrMissing in older exports.
-func (f *Folder) Evidence() (*Records, error) { return f.records("chancery/evidence.bin", true) }
+func (f *Folder) Evidence() (*Records, error) { return f.recordsAcross("chancery/evidence.bin") }
 
 // Openings open commitments of entries, by their index; ErrMissing unless they were asked for.
 func (f *Folder) Openings() (*Records, error) { return f.records("chancery/openings.bin", true) }
@@ -288,11 +334,41 @@ func (f *Folder) records(name string, indexed bool) (*Records, error) {
 	if err != nil {
 		return nil, errors.Join(err, r.Close())
 	}
-	return &Records{name: name, indexed: indexed, f: r, r: bufio.NewReaderSize(r, 1<<18), left: st.Size()}, nil
+	return &Records{name: name, indexed: indexed, f: r, r: bufio.NewReaderSize(r, 1<<18), size: st.Size(), folder: f}, nil
+}
+
+// recordsAcross is records for a file that begins in the archive.
+func (f *Folder) recordsAcross(name string) (*Records, error) {
+	r, err := f.records(name, true)
+	if err != nil {
+		return nil, err
+	}
+	r.earlier = f.stretchesFrom(f.skip)
+	return r, nil
+}
+
+// nextFile continues with the next file that is not empty, if there is one.
+func (r *Records) nextFile() error {
+	for r.left == 0 && len(r.earlier) > 0 {
+		b, err := r.folder.archived(r.earlier[0], r.name)
+		if err != nil {
+			return err
+		}
+		r.r.Reset(bytes.NewReader(b))
+		r.left, r.earlier = int64(len(b)), r.earlier[1:]
+	}
+	if r.left == 0 {
+		r.r.Reset(r.f)
+		r.left, r.size = r.size, 0
+	}
+	return nil
 }
 
 // Next returns the next record, io.EOF after the last. The value is valid until the next call.
 func (r *Records) Next() (index uint64, value []byte, err error) {
+	if err := r.nextFile(); err != nil {
+		return 0, nil, err
+	}
 	if r.left == 0 {
 		return 0, nil, io.EOF
 	}

@@ -56,6 +56,7 @@ const (
 	OpEndpoints    Op = 72
 	OpReplace      Op = 73
 	OpTenantKey    Op = 90
+	OpArchive      Op = 91
 	OpKeyDrift     Op = 36
 	OpBackup       Op = 37
 	OpRestore      Op = 38
@@ -124,6 +125,7 @@ var ops = map[Op]struct {
 	OpEndpoints:    {"endpoints", 0},
 	OpReplace:      {"replacement", 0},
 	OpTenantKey:    {"tenant-key", 0},
+	OpArchive:      {"archive", 0},
 	OpKeyDrift:     {"key-drift", 0},
 	OpBackup:       {"backup", 0},
 	OpRestore:      {"restore", 0},

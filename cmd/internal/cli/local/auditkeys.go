@@ -37,7 +37,7 @@ func auditKeysCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			st, err := dbstore.OpenSnapshot(c.Context(), cfg.Database)
+			st, err := cfg.OpenSnapshot(c.Context())
 			if err != nil {
 				return err
 			}

@@ -83,7 +83,7 @@ func auditOpenCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			st, err := dbstore.OpenSnapshot(c.Context(), cfg.Database)
+			st, err := cfg.OpenSnapshot(c.Context())
 			if err != nil {
 				return err
 			}

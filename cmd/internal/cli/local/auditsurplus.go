@@ -11,7 +11,6 @@ import (
 	"chancery/cmd/internal/cli/command"
 	"chancery/cmd/internal/cmdline"
 	"chancery/cmd/internal/server"
-	"chancery/dbstore"
 	"chancery/internal/exit"
 )
 
@@ -61,7 +60,7 @@ counted between the two is compared. Signatures in flight when a counter was rea
 						files[1], r.Line, files[0])
 				}
 			}
-			st, err := dbstore.OpenSnapshot(c.Context(), cfg.Database)
+			st, err := cfg.OpenSnapshot(c.Context())
 			if err != nil {
 				return err
 			}

@@ -64,6 +64,9 @@ OK
 			if rep.Uses > 0 {
 				fmt.Fprintf(c.OutOrStdout(), "batched      %d uses of keys, each under the root of its intent\n", rep.Uses)
 			}
+			if rep.Archived > 0 {
+				fmt.Fprintf(c.OutOrStdout(), "archived     %d entries were read from the archive, each file with its digest\n", rep.Archived)
+			}
 			if rep.Succeeds != "" {
 				fmt.Fprintf(c.OutOrStdout(), "succeeds     ledger %s: compare with what you know of it\n", rep.Succeeds)
 			}
@@ -126,7 +129,7 @@ func verifiedSnapshot(ctx context.Context, cfg *config.Config, name string) (st 
 		defer f.Close()
 		anchors = append(anchors, f)
 	}
-	if st, err = dbstore.OpenSnapshot(ctx, cfg.Database); err != nil {
+	if st, err = cfg.OpenSnapshot(ctx); err != nil {
 		return nil, rep, err
 	}
 	if rep, err = verify.Ledger(ctx, st.VerifySource(), intents, anchors...); err != nil {

@@ -57,7 +57,7 @@ func auditWhyCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			st, err := dbstore.OpenSnapshot(c.Context(), cfg.Database)
+			st, err := cfg.OpenSnapshot(c.Context())
 			if err != nil {
 				return err
 			}

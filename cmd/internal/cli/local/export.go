@@ -15,7 +15,7 @@ func auditExportCommand() *cobra.Command {
 	var at snapshotFlags
 	var out, format string
 	var from uint64
-	var openings bool
+	var openings, withoutArchive bool
 	c := &cobra.Command{
 		Use: "export [--dir DIR | --config FILE] --out FOLDER", Short: "Export the audit log for chancery-verify, or as lines for a SIEM",
 		Example: "  chancery audit export --out ledger\n  chancery audit export --format jsonl --from 1000 --out -",
@@ -35,6 +35,8 @@ func auditExportCommand() *cobra.Command {
 				return usage("--out FOLDER is needed; see chancery audit export --help")
 			case format != export.FormatTiles && openings:
 				return usage("--with-openings requires --format tiles")
+			case format != export.FormatTiles && withoutArchive:
+				return usage("--without-archive requires --format tiles; lines begin at --from")
 			case format == export.FormatTiles && c.Flags().Changed("from"):
 				return usage("--from requires --format jsonl or syslog; a folder is always complete")
 			}
@@ -45,7 +47,7 @@ func auditExportCommand() *cobra.Command {
 				return err
 			}
 			defer e.Close()
-			e.WithOpenings = openings
+			e.WithOpenings, e.WithoutArchive = openings, withoutArchive
 			if format != export.FormatTiles {
 				if out == "" {
 					p.End()
@@ -67,6 +69,7 @@ func auditExportCommand() *cobra.Command {
 	command.OutOrStdoutFlag(c, &out, "folder to write to; with --format jsonl or syslog: file, default standard output")
 	c.Flags().StringVar(&format, "format", export.FormatTiles, "tiles: a folder for chancery-verify; jsonl or syslog: a line per entry")
 	c.Flags().BoolVar(&openings, "with-openings", false, "export personal values too")
+	c.Flags().BoolVar(&withoutArchive, "without-archive", false, "leave out what is archived; chancery-verify --archive reads it in place")
 	c.Flags().Uint64Var(&from, "from", 0, "first entry, with --format jsonl or syslog")
 	command.CompleteFlag(c, "format", command.FixedWords(export.FormatTiles, export.FormatJSONL, export.FormatSyslog))
 	return command.NeedsNone(c, "reads the database beside the server")

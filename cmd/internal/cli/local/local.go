@@ -68,7 +68,7 @@ func (s *snapshotFlags) export(c *cobra.Command, p *command.Progress) (*export.S
 	if err != nil {
 		return nil, err
 	}
-	e, err := export.Open(c.Context(), cfg.Database, p.Show)
+	e, err := export.Open(c.Context(), cfg.OpenSnapshot, p.Show)
 	if err != nil {
 		return nil, fmt.Errorf("database of %s: %w", s.name(c), err)
 	}

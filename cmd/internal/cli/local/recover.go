@@ -1,6 +1,7 @@
 package local
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -10,6 +11,7 @@ import (
 
 	"chancery/admin"
 	"chancery/audit"
+	"chancery/audit/archive"
 	"chancery/cmd/internal/cli/command"
 	"chancery/cmd/internal/config"
 	"chancery/dbstore"
@@ -76,7 +78,7 @@ func (r *recoverer) run(ctx context.Context, cfg *config.Config) (err error) {
 	if r.anchor, _, err = r.cfg.Anchors(); err != nil {
 		return err
 	}
-	if r.db, err = dbstore.Open(ctx, r.cfg.Database, r.cfg.DatabaseWithout...); err != nil {
+	if r.db, err = r.cfg.OpenDatabase(ctx, true); err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, r.db.Close()) }()
@@ -102,7 +104,25 @@ func (r *recoverer) loss(ctx context.Context, j *audit.Journal, anchor string, a
 	if err != nil {
 		return audit.Loss{}, fmt.Errorf("reading keys: %w", err)
 	}
+	if err := r.extend(ctx, j, at); err != nil {
+		return audit.Loss{}, err
+	}
 	return audit.FindLoss(ctx, r.db, j, anchor, at, hsmstore.CheckpointKeyEntries(keys))
+}
+
+// extend fetches the archived beginning of a journal, as far as the database is older than the rest.
+func (r *recoverer) extend(ctx context.Context, j *audit.Journal, at uint64) error {
+	head, err := r.db.Head(ctx)
+	if err != nil || head.Size == 0 {
+		return err
+	}
+	ledger, _, _, err := audit.CheckpointKeys(ctx, r.db, nil)
+	if err != nil {
+		return err
+	}
+	return j.Extend(min(cmp.Or(at, head.Size), head.Size), func(digest [32]byte) ([]byte, error) {
+		return r.db.History().Files.Piece(ctx, ledger, archive.IntentJournal, digest)
+	})
 }
 
 // openLedger opens the ledger without its sequencer. shared: other nodes may be writing.

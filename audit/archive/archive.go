@@ -1,0 +1,215 @@
+package archive
+
+import (
+	"bytes"
+	"context"
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"io/fs"
+	"maps"
+	"regexp"
+	"slices"
+	"sync"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"chancery/audit"
+)
+
+// Archive writes stretches to a store, and reads them. Whatever it returns has the digest that the stretch's record leads to; all
+// errors of reading are a [*FileError].
+type Archive struct {
+	store Store
+	turns chan struct{} // one for each transfer in progress
+
+	mu       sync.Mutex
+	recent   []cachedFile // oldest first
+	bytes    int
+	suspects []*FileError
+}
+
+type cachedFile struct {
+	name string
+	data []byte
+	at   time.Time
+}
+
+const (
+	transfers   = 8 // at a time
+	cachedBytes = 32 << 20
+	cachedFiles = 1024
+	maxSuspects = 64
+	cachedFor   = time.Minute
+)
+
+// New returns the archive in a store. With nil, every read fails with [ErrNoStore].
+func New(s Store) *Archive { return &Archive{store: s, turns: make(chan struct{}, transfers)} }
+
+// folderName matches [Record.Folder].
+var folderName = regexp.MustCompile(`^[0-9a-f]{16}/[0-9]{12,20}-[0-9a-f]{16}$`)
+
+// Write stores the files of a stretch and returns its record, without horizon and summary. They are not read back yet.
+func (a *Archive) Write(ctx context.Context, ledger audit.LedgerID, c *Contents) (Record, error) {
+	files, err := c.files()
+	if err != nil {
+		return Record{}, err
+	}
+	var sums []byte
+	for _, name := range slices.Sorted(maps.Keys(files)) {
+		sums = fmt.Appendf(sums, "%x  %s\n", sha256.Sum256(files[name]), name) // as sha256sum(1) writes it
+	}
+	r := Record{Version: Version, From: c.From, To: c.To(), Sums: sha256.Sum256(sums)}
+	r.Folder = fmt.Sprintf("%x/%012d-%x", ledger[:8], r.From, r.Sums[:8])
+	g, each := errgroup.WithContext(ctx)
+	g.SetLimit(transfers / 2)
+	for name, data := range files {
+		g.Go(func() error { return a.put(each, r.Folder+"/"+name, data) })
+	}
+	if err := g.Wait(); err != nil {
+		return Record{}, err
+	}
+	return r, a.put(ctx, r.Folder+"/"+sumsFile, sums)
+}
+
+// put stores a file. A store that refuses to write a name twice may have it from an earlier attempt.
+func (a *Archive) put(ctx context.Context, name string, data []byte) error {
+	err := a.store.Put(ctx, name, data)
+	if err == nil {
+		return nil
+	}
+	if have, again := a.store.Get(ctx, name); again == nil && bytes.Equal(have, data) {
+		return nil
+	}
+	return fmt.Errorf("writing %s to the archive: %w", name, err)
+}
+
+// putVerified stores a file, and reads it back.
+func (a *Archive) putVerified(ctx context.Context, f file, data []byte) error {
+	if err := a.put(ctx, f.name, data); err != nil {
+		return err
+	}
+	_, err := a.fetch(ctx, f, hasDigest(sha256.Sum256(data)))
+	return err
+}
+
+// Label notes in the store whose archive it is, unless that is there. It shows that the store works before anything is due.
+func (a *Archive) Label(ctx context.Context, ledger audit.LedgerID, origin string) error {
+	f := file{fmt.Sprintf("%x/ledger.txt", ledger[:8]), "the name of the ledger", audit.NoIndex}
+	text := fmt.Appendf(nil, "%s\n%x\n", origin, ledger[:])
+	if _, err := a.fetch(ctx, f, hasDigest(sha256.Sum256(text))); err == nil {
+		return nil
+	}
+	return a.putVerified(ctx, f, text)
+}
+
+// file is a file of the store, as a [FileError] describes it.
+type file struct {
+	name, holds string
+	from        uint64
+}
+
+func (r Record) file(name string) file { return file{r.Folder + "/" + name, r.String(), r.From} }
+
+func (f file) fails(cause error) *FileError { return &FileError{f.name, f.holds, f.from, cause} }
+
+// damaged remembers a file of a stretch for [Archive.TakeSuspects].
+func (a *Archive) damaged(e *FileError) error {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if e.From != audit.NoIndex && len(a.suspects) < maxSuspects {
+		a.suspects = append(a.suspects, e)
+	}
+	return e
+}
+
+// TakeSuspects returns the files of stretches that readers have found missing or altered since the last call.
+func (a *Archive) TakeSuspects() []*FileError {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	taken := a.suspects
+	a.suspects = nil
+	return taken
+}
+
+// opener checks the bytes of a file, and returns its content.
+type opener func(stored []byte) (content []byte, ok bool)
+
+func hasDigest(want Hash) opener {
+	return func(stored []byte) ([]byte, bool) { return stored, sha256.Sum256(stored) == want }
+}
+
+// fetch reads a file from the store.
+func (a *Archive) fetch(ctx context.Context, f file, open opener) ([]byte, error) {
+	if a == nil || a.store == nil {
+		return nil, f.fails(ErrNoStore)
+	}
+	select {
+	case a.turns <- struct{}{}:
+		defer func() { <-a.turns }()
+	case <-ctx.Done():
+		return nil, ctx.Err()
+	}
+	stored, err := a.store.Get(ctx, f.name)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, a.damaged(f.fails(ErrMissing))
+	}
+	if err != nil {
+		return nil, f.fails(err)
+	}
+	content, ok := open(stored)
+	if !ok {
+		return nil, a.damaged(f.fails(ErrAltered))
+	}
+	return content, nil
+}
+
+// fetchCached is fetch for readers, who need the same few files many times over. They must not change what it returns.
+func (a *Archive) fetchCached(ctx context.Context, f file, open opener) ([]byte, error) {
+	if data, ok := a.cached(f.name); ok {
+		return data, nil
+	}
+	data, err := a.fetch(ctx, f, open)
+	if err != nil {
+		return nil, err
+	}
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.recent = append(a.recent, cachedFile{f.name, data, time.Now()})
+	a.bytes += len(data)
+	for len(a.recent) > 1 && (a.bytes > cachedBytes || len(a.recent) > cachedFiles) {
+		a.dropOldest()
+	}
+	return data, nil
+}
+
+func (a *Archive) cached(name string) ([]byte, bool) {
+	if a == nil {
+		return nil, false
+	}
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	for len(a.recent) > 0 && time.Since(a.recent[0].at) > cachedFor {
+		a.dropOldest()
+	}
+	for _, f := range slices.Backward(a.recent) {
+		if f.name == name {
+			return f.data, true
+		}
+	}
+	return nil, false
+}
+
+func (a *Archive) dropOldest() {
+	a.bytes -= len(a.recent[0].data)
+	a.recent = slices.Delete(a.recent, 0, 1)
+}
+
+// Fresh returns a view of the same store that has read nothing yet.
+func (a *Archive) Fresh() *Archive {
+	if a == nil {
+		return New(nil)
+	}
+	return &Archive{store: a.store, turns: a.turns}
+}

@@ -1,0 +1,115 @@
+package archive
+
+import (
+	"context"
+	"crypto/aes"
+	"crypto/cipher"
+	"crypto/rand"
+	"encoding/binary"
+	"fmt"
+	"time"
+
+	"chancery/audit"
+)
+
+// Place says where the openings of a stretch are. The database stores the numbers.
+type Place uint8
+
+// The places, in the order in which openings move.
+const (
+	InDatabase Place = 0
+	InBoth     Place = 1 // the copy in the archive counts, and the rows are being deleted
+	InArchive  Place = 2
+)
+
+// Key encrypts the openings of one stretch. With the zero value there are none.
+type Key [32]byte
+
+// Personal is the state of the openings of a stretch.
+type Personal struct {
+	Place    Place
+	Key      Key       // unless they are InDatabase
+	Until    time.Time // when the first retention in the copy ends
+	Revision int64     // counts the erasures in the stretch
+}
+
+// file returns the copy that the key encrypts.
+func (k Key) file(r Record) file {
+	name := audit.Digest("archive-personal", k[:])
+	return file{fmt.Sprintf("%s/personal-%x.bin", r.Folder, name[:16]), "personal data of " + r.String(), r.From}
+}
+
+func (k Key) aead() (cipher.AEAD, error) {
+	block, err := aes.NewCipher(k[:])
+	if err != nil {
+		return nil, err
+	}
+	return cipher.NewGCMWithRandomNonce(block)
+}
+
+// WritePersonal stores the openings of a stretch under a new key, and reads them back.
+func (a *Archive) WritePersonal(ctx context.Context, s Stretch, all []audit.StoredOpenings) (Personal, error) {
+	p := Personal{Place: InBoth, Revision: s.Personal.Revision}
+	if len(all) == 0 {
+		return p, nil
+	}
+	values := make([]Indexed, len(all))
+	p.Until = all[0].RetainUntil
+	for i, o := range all {
+		until := binary.BigEndian.AppendUint64(nil, uint64(o.RetainUntil.Unix()))
+		values[i] = Indexed{o.Index, append(until, audit.EncodeOpenings(o.Openings)...)}
+		if o.RetainUntil.Before(p.Until) {
+			p.Until = o.RetainUntil
+		}
+	}
+	rand.Read(p.Key[:])
+	aead, err := p.Key.aead()
+	if err != nil {
+		return Personal{}, err
+	}
+	encrypted := aead.Seal(nil, nil, encodeIndexed(values), []byte(s.Folder))
+	return p, a.putVerified(ctx, p.Key.file(s.Record), encrypted)
+}
+
+// Personal returns the openings of a stretch that are not InDatabase, by entry.
+func (a *Archive) Personal(ctx context.Context, s Stretch) ([]audit.StoredOpenings, error) {
+	key := s.Personal.Key
+	if key == (Key{}) {
+		return nil, nil
+	}
+	aead, err := key.aead()
+	if err != nil {
+		return nil, err
+	}
+	plain, err := a.fetchCached(ctx, key.file(s.Record), func(stored []byte) ([]byte, bool) {
+		plain, err := aead.Open(nil, nil, stored, []byte(s.Folder))
+		return plain, err == nil
+	})
+	if err != nil {
+		return nil, err
+	}
+	all, err := decodePersonal(plain)
+	if err != nil {
+		return nil, key.file(s.Record).fails(fmt.Errorf("%w: %w", audit.ErrTampered, err))
+	}
+	return all, nil
+}
+
+func decodePersonal(b []byte) ([]audit.StoredOpenings, error) {
+	values, err := decodeIndexed(b)
+	if err != nil {
+		return nil, err
+	}
+	all := make([]audit.StoredOpenings, len(values))
+	for i, v := range values {
+		if len(v.Value) < 8 {
+			return nil, errTruncated
+		}
+		all[i].Index = v.Index
+		all[i].RetainUntil = time.Unix(int64(binary.BigEndian.Uint64(v.Value)), 0).UTC()
+		if all[i].Openings, err = audit.DecodeOpenings(v.Value[8:]); err != nil {
+			return nil, err
+		}
+	}
+	return all, nil
+}

@@ -1,0 +1,71 @@
+package archive
+
+import "time"
+
+// The changes to the database by which history leaves it. All but [Put] have no entry, and can be repeated.
+type (
+	// Claim makes a node the one that archives until a time; audit.ErrConflict if another one is.
+	Claim struct {
+		Node       string
+		Now, Until time.Time
+	}
+	// Put adds a stretch; audit.ErrConflict unless it begins where the archive ends.
+	Put struct {
+		From, To uint64
+		Raw      []byte
+	}
+	// DropEntries deletes the archived entries From..To-1 except some, and the checkpoints of these sizes.
+	DropEntries struct {
+		From, To uint64
+		Except   []uint64
+	}
+	// DropUses deletes rows of the index of uses.
+	DropUses struct{ Rows []IndexRow }
+	// DropSerial deletes a serial that was reserved by an intent that failed.
+	DropSerial struct {
+		Issuer [32]byte
+		Serial []byte
+		Intent uint64
+	}
+	// DropOrders deletes finished orders, and their authorizations that expired before a time and that no other order needs.
+	DropOrders struct {
+		IDs    []string
+		Before time.Time
+	}
+	// Cleared notes that all of the above is done for a stretch. With the last stretch of a block, its tiles of level 0 are deleted.
+	Cleared struct{ From, To uint64 }
+	// DropCertificates deletes certificates of one stretch by their done entries, unless they are revoked.
+	DropCertificates struct {
+		Stretch uint64 // its first entry
+		Done    []uint64
+	}
+	// PutPersonal makes the encrypted copy the one that counts; audit.ErrConflict if something was erased since Revision.
+	PutPersonal struct {
+		Stretch uint64
+		Personal
+	}
+	// DropPersonal deletes the openings of entries From..To-1; audit.ErrConflict unless the copy with that key counts.
+	DropPersonal struct {
+		Stretch  uint64
+		Key      Key
+		From, To uint64
+	}
+)
+
+func (Claim) Projection()            {}
+func (Put) Projection()              {}
+func (DropEntries) Projection()      {}
+func (DropUses) Projection()         {}
+func (DropSerial) Projection()       {}
+func (DropOrders) Projection()       {}
+func (Cleared) Projection()          {}
+func (DropCertificates) Projection() {}
+func (PutPersonal) Projection()      {}
+func (DropPersonal) Projection()     {}
+
+// Expired is a certificate in the database that may leave.
+type Expired struct {
+	NotAfter int64 // seconds since 1970
+	Done     uint64
+	Hash     Hash
+}

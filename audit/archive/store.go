@@ -1,0 +1,92 @@
+package archive
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+
+	"chancery/internal/safefile"
+)
+
+// Store holds the files of an archive. Nothing is ever listed, deleted, or replaced by other content.
+type Store interface {
+	// Put returns once the file is durable.
+	Put(ctx context.Context, name string, data []byte) error
+	// Get returns an error that wraps [fs.ErrNotExist] if there is no such file.
+	Get(ctx context.Context, name string) ([]byte, error)
+}
+
+// Folder is a [Store] in a folder. The folder must exist, so that a disk that is not mounted is noticed.
+type Folder string
+
+// Put implements [Store].
+func (d Folder) Put(_ context.Context, name string, data []byte) error {
+	if err := d.exists(); err != nil {
+		return err
+	}
+	if err := d.makeFolder(filepath.Dir(name)); err != nil {
+		return err
+	}
+	return safefile.Write(filepath.Join(string(d), name), data, 0o640)
+}
+
+// Get implements [Store].
+func (d Folder) Get(_ context.Context, name string) ([]byte, error) {
+	if err := d.exists(); err != nil {
+		return nil, err
+	}
+	return os.ReadFile(filepath.Join(string(d), name))
+}
+
+func (d Folder) exists() error {
+	_, err := os.Stat(string(d))
+	if errors.Is(err, fs.ErrNotExist) {
+		return fmt.Errorf("the folder %s does not exist; create or mount it", string(d))
+	}
+	return err
+}
+
+// makeFolder makes a folder and those above it, durably.
+func (d Folder) makeFolder(name string) error {
+	path := filepath.Join(string(d), name)
+	if _, err := os.Stat(path); err == nil || name == "." {
+		return err
+	}
+	if err := d.makeFolder(filepath.Dir(name)); err != nil {
+		return err
+	}
+	if err := os.Mkdir(path, 0o750); err != nil && !errors.Is(err, fs.ErrExist) {
+		return err
+	}
+	return safefile.SyncFolder(filepath.Dir(path))
+}
+
+// ErrUnreadable is wrapped by every [FileError].
+var ErrUnreadable = errors.New("the archive cannot be read")
+
+// The causes of a [FileError] that are not the store's.
+var (
+	ErrMissing = errors.New("it is missing")
+	ErrAltered = errors.New("it was altered")
+	ErrNoStore = errors.New("no archive is configured; set archive.folder or archive.s3")
+)
+
+// FileError names a file of the archive that cannot be used.
+type FileError struct {
+	Name  string
+	Holds string
+	From  uint64 // the first entry of its stretch; audit.NoIndex if it belongs to none
+	Cause error
+}
+
+func (e *FileError) Error() string {
+	return fmt.Sprintf("the archive's file %s (%s): %v", e.Name, e.Holds, e.Cause)
+}
+
+func (e *FileError) Unwrap() []error { return []error{ErrUnreadable, e.Cause} }
+
+// IsDamage reports whether an error says that a file is missing or altered, rather than out of reach.
+func IsDamage(err error) bool { return errors.Is(err, ErrMissing) || errors.Is(err, ErrAltered) }

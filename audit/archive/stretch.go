@@ -1,0 +1,126 @@
+package archive
+
+import (
+	"encoding/hex"
+	"encoding/json"
+	"fmt"
+	"time"
+
+	"chancery/audit"
+)
+
+// Block is the number of entries below one full tile of level 1. No stretch reaches into two blocks.
+const Block = audit.TileWidth * audit.TileWidth
+
+// Hash is a SHA-256 value, in JSON as hex.
+type Hash [32]byte
+
+// MarshalText implements [encoding.TextMarshaler].
+func (h Hash) MarshalText() ([]byte, error) { return hex.AppendEncode(nil, h[:]), nil }
+
+// UnmarshalText implements [encoding.TextUnmarshaler].
+func (h *Hash) UnmarshalText(text []byte) error {
+	if len(text) != hex.EncodedLen(len(h)) {
+		return fmt.Errorf("a digest has %d hex digits, not %d", hex.EncodedLen(len(h)), len(text))
+	}
+	_, err := hex.Decode(h[:], text)
+	return err
+}
+
+// Record is what the entry of a stretch commits to.
+type Record struct {
+	Version int    `json:"version"`
+	From    uint64 `json:"from"`
+	To      uint64 `json:"to"` // the first entry after it
+	Folder  string `json:"folder"`
+	Sums    Hash   `json:"sums"` // of the file that lists the others
+	// Certificates that expired before the day of the Horizon may have left the database. It is no later than the latest
+	// [Summary.Last] so far, and unlike the clock it never goes back.
+	Horizon time.Time `json:"horizon"`
+	Summary Summary   `json:"summary"`
+}
+
+// Version is that of the records that this program writes and reads.
+const Version = 1
+
+// Summary is what the sweeper needs to know of a stretch. It follows from the stretch's contents alone.
+type Summary struct {
+	Last     time.Time  `json:"last"`      // date of the last entry
+	Kept     []uint64   `json:"kept"`      // entries that stay in the database, ascending
+	KeptHash Hash       `json:"kept_hash"` // over their indexes and leaf hashes
+	Expiring []Expiring `json:"expiring"`  // the certificates of the other entries, by ascending day
+	Attempts []Attempts `json:"attempts"`  // of the other entries
+	Nodes    []string   `json:"nodes"`     // that wrote intents
+	Vouching []string   `json:"vouching"`  // signed checkpoints that may be the first to cover a new checkpoint key
+	Subjects []int64    `json:"subjects"`  // the smallest and the largest number in the index of uses, if it has any
+}
+
+// Expiring stands for the certificates of a stretch that expire on one day.
+type Expiring struct {
+	Day  int64 `json:"day"` // see [Day]
+	Hash Hash  `json:"hash"`
+}
+
+// Day returns the number of a day since 1970, in UTC.
+func Day(t time.Time) int64 { return t.Unix() / secondsPerDay }
+
+// DayBegins returns the first moment of the day of a time.
+func DayBegins(t time.Time) time.Time { return time.Unix(Day(t)*secondsPerDay, 0).UTC() }
+
+const secondsPerDay = 24 * 60 * 60
+
+// Attempts says how often an HSM was asked to use a key.
+type Attempts struct {
+	Key    Hash   `json:"key"`
+	Member string `json:"member"`
+	Token  string `json:"token,omitempty"` // its serial number, if the intents name it
+	Count  uint64 `json:"count"`
+}
+
+// Stretch is an archived part of the ledger, as the database has it.
+type Stretch struct {
+	Record
+	Raw      []byte // the record as its entry commits to it
+	Entry    uint64
+	Cleared  bool // what leaves the database with the entries has left
+	Personal Personal
+}
+
+// ParseRecord reads [Stretch.Raw].
+func ParseRecord(raw []byte) (Record, error) {
+	var r Record
+	if err := json.Unmarshal(raw, &r); err != nil {
+		return r, fmt.Errorf("%w: the record of an archived stretch: %w", audit.ErrTampered, err)
+	}
+	if r.Version != Version {
+		return r, fmt.Errorf("%w: the archive has a stretch of version %d; run a newer version of Chancery", audit.ErrSchema, r.Version)
+	}
+	whole := r.From%audit.TileWidth == 0 && r.To%audit.TileWidth == 0
+	if !whole || r.From >= r.To || r.From/Block != (r.To-1)/Block || !folderName.MatchString(r.Folder) {
+		return r, fmt.Errorf("%w: the record of the archived stretch from entry %d is malformed", audit.ErrTampered, r.From)
+	}
+	return r, nil
+}
+
+func (r Record) String() string { return fmt.Sprintf("entries %d to %d", r.From, r.To-1) }
+
+// Announce returns the entry that makes a stretch exist, and the row that commits with it.
+func (r Record) Announce() (audit.Entry, Put, error) {
+	raw, err := json.Marshal(r)
+	if err != nil {
+		return audit.Entry{}, Put{}, err
+	}
+	var f audit.Fields
+	f.Uint64(audit.TagCovers, r.To)
+	f.Uint64(audit.TagCount, r.To-r.From)
+	f.Hash(audit.TagManifest, r.Sums)
+	f.Hash(audit.TagSubject, audit.Digest("archive", raw))
+	return audit.Event(audit.OpArchive, f), Put{From: r.From, To: r.To, Raw: raw}, nil
+}
+
+// AnnouncedBy reports whether an entry commits to the stretch.
+func (s Stretch) AnnouncedBy(l audit.Leaf) bool {
+	digest, _ := l.Hash(audit.TagSubject)
+	sums, _ := l.Hash(audit.TagManifest)
+	return l.Kind == audit.KindEvent && l.Op == audit.OpArchive && digest == audit.Digest("archive", s.Raw) && sums == s.Sums
+}

@@ -1,0 +1,290 @@
+package audit
+
+import (
+	"bufio"
+	"bytes"
+	"crypto/sha256"
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"slices"
+	"strconv"
+	"strings"
+	"syscall"
+
+	"chancery/internal/safefile"
+)
+
+// The intent journal and the anchor lose their beginning once the entries that it is about are archived. The rest is copied to a
+// new file, so that happens only when at least half of the file can go: each byte is then copied once on average.
+
+// PieceKeeper stores a piece of a journal durably, under its SHA-256.
+type PieceKeeper func(piece []byte) error
+
+const (
+	minTrim   = 32 << 10
+	pieceSize = 16 << 20
+
+	// markArchived begins a trimmed intent journal, and each of its pieces but the first: "<size> archived <SHA-256> - -" names the
+	// piece before it, which is about entries below that size.
+	markArchived = "archived"
+)
+
+// Trims returns how often the replacement of the intent journal or the anchor has begun or ended; odd while one is in progress.
+func (l *Ledger) Trims() uint64 { return l.trims.Load() }
+
+// TrimJournal moves the lines about entries below a size out of the intent journal.
+func (l *Ledger) TrimJournal(size uint64, keep PieceKeeper) error {
+	j := l.opt.Journal
+	j.mu.Lock()
+	t := trimming{old: j.f, path: j.path, length: j.size}
+	j.mu.Unlock()
+	if t.old == nil {
+		return nil
+	}
+	defer t.discard()
+	err := t.findCut(func(_, line string) (uint64, bool) {
+		f := strings.Fields(line)
+		if len(f) != 5 || f[1] == markArchived {
+			return 0, false
+		}
+		base, err := strconv.ParseUint(f[0], 10, 63)
+		index, _ := strconv.ParseUint(f[1], 10, 63) // 0 in a mark
+		return max(base, index), err == nil
+	}, size)
+	if err != nil || t.cut == 0 {
+		return err
+	}
+	var mark []byte
+	err = t.eachPiece(func(lines []byte) error {
+		piece := slices.Concat(mark, lines)
+		mark = fmt.Appendf(nil, markLine, size, markArchived, sha256.Sum256(piece))
+		return keep(piece)
+	})
+	if err != nil {
+		return err
+	}
+	if err := t.copyRest(mark); err != nil {
+		return err
+	}
+	l.trims.Add(1)
+	defer l.trims.Add(1)
+	return j.replace(&t)
+}
+
+// replace continues in the trimmed file.
+func (j *Journal) replace(t *trimming) error {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	if j.f != t.old {
+		return fmt.Errorf("%w: the intent journal is closed", ErrUnavailable)
+	}
+	next, err := os.OpenFile(t.next.Name(), os.O_RDWR|os.O_APPEND, 0)
+	if err != nil {
+		return err
+	}
+	if err := syscall.Flock(int(next.Fd()), syscall.LOCK_EX|syscall.LOCK_NB); err != nil {
+		return errors.Join(err, next.Close())
+	}
+	err = t.commit()
+	if !isAt(next, j.path) {
+		return errors.Join(err, next.Close())
+	}
+	t.old.Close()
+	j.f = next
+	if err == nil {
+		err = j.readSize()
+	}
+	if err != nil { // after a power failure the name might lead to the old file
+		return j.giveUp(err)
+	}
+	return nil
+}
+
+// isAt reports whether an open file is the one that has a name.
+func isAt(f *os.File, path string) bool {
+	open, err := f.Stat()
+	if err != nil {
+		return false
+	}
+	named, err := os.Stat(path)
+	return err == nil && os.SameFile(open, named)
+}
+
+// TrimAnchor moves the checkpoints below a size out of the anchor. One that can only be appended to (chattr +a) stays whole.
+func (c *Checkpointer) TrimAnchor(size uint64, keep PieceKeeper) error {
+	old, err := os.OpenFile(c.anchor, os.O_RDWR, 0)
+	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.EPERM) {
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	defer old.Close()
+	t := trimming{old: old, path: c.anchor}
+	defer t.discard()
+	c.mu.Lock()
+	t.length, err = old.Seek(0, io.SeekEnd)
+	c.mu.Unlock()
+	if err != nil {
+		return err
+	}
+	origin := c.ledger.Origin()
+	err = t.findCut(func(before, line string) (uint64, bool) {
+		covers, err := strconv.ParseUint(line, 10, 63)
+		return covers, err == nil && before == origin
+	}, size)
+	if err != nil || t.cut == 0 {
+		return err
+	}
+	t.cut -= int64(len(origin)) + 1
+	if err := t.eachPiece(keep); err != nil {
+		return err
+	}
+	if err := t.copyRest(nil); err != nil {
+		return err
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.ledger.trims.Add(1)
+	defer c.ledger.trims.Add(1)
+	return t.commit()
+}
+
+// trimming is a file of lines that is losing its beginning while it is appended to.
+type trimming struct {
+	old    *os.File
+	path   string
+	length int64 // when the trimming began
+	cut    int64 // where the part that stays begins; 0: nothing is to be done
+	next   *os.File
+}
+
+// findCut finds the first line that is about an entry at or above a size, if it is in the second half of the file. about is also
+// given the line before.
+func (t *trimming) findCut(about func(before, line string) (index uint64, ok bool), size uint64) error {
+	if t.length < 2*minTrim {
+		return nil
+	}
+	scan := func(from int64, stop func(index uint64) bool) (at int64, index uint64, err error) {
+		lines := bufio.NewReader(io.NewSectionReader(t.old, from, t.length-from))
+		for before := ""; ; {
+			line, err := lines.ReadString('\n')
+			if errors.Is(err, io.EOF) {
+				return 0, 0, nil
+			}
+			if err != nil {
+				return 0, 0, err
+			}
+			text := strings.TrimSuffix(line, "\n")
+			if index, ok := about(before, text); ok && stop(index) {
+				return from, index, nil
+			}
+			before = text
+			from += int64(len(line))
+		}
+	}
+	_, middle, err := scan(t.length/2, func(uint64) bool { return true })
+	if err != nil || middle >= size {
+		return err
+	}
+	at, _, err := scan(0, func(index uint64) bool { return index >= size })
+	if at >= t.length/2 {
+		t.cut = at
+	}
+	return err
+}
+
+// eachPiece calls fn for the part that leaves, in whole lines.
+func (t *trimming) eachPiece(fn func([]byte) error) error {
+	for from := int64(0); from < t.cut; {
+		piece := make([]byte, min(t.cut-from, pieceSize))
+		if _, err := t.old.ReadAt(piece, from); err != nil {
+			return err
+		}
+		if end := bytes.LastIndexByte(piece, '\n'); end >= 0 {
+			piece = piece[:end+1]
+		}
+		if err := fn(piece); err != nil {
+			return err
+		}
+		from += int64(len(piece))
+	}
+	return nil
+}
+
+// copyRest begins the new file, while writers continue.
+func (t *trimming) copyRest(first []byte) (err error) {
+	t.next, err = os.OpenFile(t.path+".trimmed", os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
+	if err != nil {
+		return err
+	}
+	if _, err := io.Copy(t.next, io.MultiReader(bytes.NewReader(first), io.NewSectionReader(t.old, t.cut, t.length-t.cut))); err != nil {
+		return err
+	}
+	return t.next.Sync()
+}
+
+// commit adds what has been appended meanwhile, and gives the new file the name of the old one. Writers must wait.
+func (t *trimming) commit() error {
+	if _, err := io.Copy(t.next, io.NewSectionReader(t.old, t.length, AllEntries-t.length)); err != nil {
+		return err
+	}
+	st, err := t.old.Stat()
+	if err != nil {
+		return err
+	}
+	Failpoint("trim-copied")
+	return safefile.Commit(t.next, t.path, st.Mode().Perm())
+}
+
+func (t *trimming) discard() {
+	if t.next != nil {
+		t.next.Close()
+		os.Remove(t.next.Name())
+	}
+}
+
+// archivedBefore reads the first line of an intent journal, or of a piece of one. size is 0 if nothing precedes it.
+func archivedBefore(r io.Reader) (size uint64, piece [32]byte) {
+	line, _ := bufio.NewReader(r).ReadString('\n')
+	f := strings.Fields(line)
+	if len(f) != 5 || f[1] != markArchived {
+		return 0, piece
+	}
+	size, err := strconv.ParseUint(f[0], 10, 63)
+	digest, bad := hex.DecodeString(f[2])
+	if err != nil || bad != nil || len(digest) != len(piece) {
+		return 0, piece
+	}
+	return size, [32]byte(digest)
+}
+
+// Extend fetches the archived pieces of the journal that may be about entries at or above a size, for [FindLoss].
+func (j *Journal) Extend(size uint64, fetch func(digest [32]byte) ([]byte, error)) error {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	for {
+		below, digest := archivedBefore(j.whole())
+		if below <= size {
+			return nil
+		}
+		piece, err := fetch(digest)
+		if err != nil {
+			return fmt.Errorf("the database is older than the intent journal %s, whose beginning is archived: %w", j.path, err)
+		}
+		j.earlier = slices.Insert(j.earlier, 0, piece)
+	}
+}
+
+// whole returns the journal with the pieces that [Journal.Extend] has fetched.
+func (j *Journal) whole() io.Reader {
+	var parts []io.Reader
+	for _, piece := range j.earlier {
+		parts = append(parts, bytes.NewReader(piece))
+	}
+	return io.MultiReader(append(parts, j.journalFile.whole())...)
+}

@@ -1,0 +1,253 @@
+package verify
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"reflect"
+	"slices"
+	"time"
+
+	"chancery/audit"
+	"chancery/audit/archive"
+)
+
+// errOvertaken means that a pass is in the middle of a stretch that has been archived since it began there.
+var errOvertaken = errors.New("the entries that were being read have been archived")
+
+// archivedAt returns the stretch that begins with the next entry, if it is archived.
+func (v *verifier) archivedAt(ctx context.Context) (s archive.Stretch, archived bool, err error) {
+	next := v.edge.Size()
+	s, err = v.src.Archive.StretchAt(ctx, next)
+	switch {
+	case errors.Is(err, audit.ErrNotFound):
+		return s, false, nil
+	case errors.Is(err, audit.ErrTampered):
+		return s, false, violate(next, "%v", err)
+	case err != nil:
+		return s, false, err
+	case next > v.archived:
+		if _, err := v.src.Archive.StretchAt(ctx, v.archived); !errors.Is(err, audit.ErrNotFound) {
+			return s, false, cmp.Or(err, errOvertaken)
+		}
+		return s, false, violate(next, "the database has a record of archived %s, and none of the entries before them", s)
+	case s.From != next || s.Entry < s.To || s.Entry >= v.head.Size:
+		return s, false, violate(next, "the database has a record of archived %s that does not fit the ledger", s)
+	}
+	var entry audit.Leaf
+	err = v.src.Ledger.StoredLeaves(ctx, s.Entry, s.Entry+1, func(l audit.StoredLeaf) error {
+		entry, _ = audit.DecodeLeaf(l.Bytes) // the pass checks it when it gets there
+		return nil
+	})
+	if err != nil {
+		return s, false, err
+	}
+	if !s.AnnouncedBy(entry) {
+		return s, false, violate(s.Entry, "the record of the archived %s is not the one that it commits to", s)
+	}
+	if s.Horizon.Before(v.horizon) || s.Horizon.After(v.horizon) && s.Horizon.After(s.Summary.Last) {
+		return s, false, violate(s.Entry, "it lets certificates leave that had not expired by the date of the archived %s", s)
+	}
+	v.horizon = s.Horizon
+	return s, true, nil
+}
+
+// keptOf checks what the database has of a stretch against its summary, and returns the entries that stay, with their certificates.
+func (v *verifier) keptOf(ctx context.Context, s archive.Stretch) (kept []audit.StoredLeaf, arts map[uint64]Artefact, err error) {
+	stays := func(index uint64) bool { _, found := slices.BinarySearch(s.Summary.Kept, index); return found }
+	var hash keptHash
+	err = v.src.Ledger.StoredLeaves(ctx, s.From, s.To, func(l audit.StoredLeaf) error {
+		switch {
+		case stays(l.Index):
+			kept = append(kept, l)
+			hash.add(l.Index, l.Bytes)
+		case s.Cleared:
+			return violate(l.Index, "the database has a row for it, although it has left for the archive")
+		}
+		return nil
+	})
+	if err != nil {
+		return nil, nil, err
+	}
+	for i, index := range s.Summary.Kept {
+		if i >= len(kept) || kept[i].Index != index {
+			return nil, nil, violate(index, "it is missing")
+		}
+	}
+	if hash.sum() != s.Summary.KeptHash {
+		return nil, nil, violate(s.From, "of the archived %s, one that stays in the database was changed", s)
+	}
+	newest, err := v.src.Archive.Newest(ctx)
+	if err != nil {
+		return nil, nil, err
+	}
+	arts = map[uint64]Artefact{}
+	days := expiringHashes{}
+	err = v.src.Certificates.Artefacts(ctx, s.From, s.To, func(a Artefact) error {
+		if stays(a.Done) {
+			return putUnique(arts, a.Done, a)
+		}
+		if a.Odd != "" {
+			return violate(a.Done, "column %s of certificate %x is not what was recorded", a.Odd, a.Serial)
+		}
+		days.add(a)
+		return nil
+	})
+	if err != nil {
+		return nil, nil, withPromise("P3", err)
+	}
+	if !slices.Equal(unexpired(days.sums(), newest.Horizon), unexpired(s.Summary.Expiring, newest.Horizon)) {
+		return nil, nil, withPromise("P3", violate(s.From, "the certificates in the database are not those of the archived %s", s))
+	}
+	return kept, arts, nil
+}
+
+// unexpired drops the days whose certificates may have left the database.
+func unexpired(days []archive.Expiring, horizon time.Time) []archive.Expiring {
+	return slices.DeleteFunc(slices.Clone(days), func(e archive.Expiring) bool { return e.Day < archive.Day(horizon) })
+}
+
+// skim passes an archived stretch without the archive: the entries that stay and the summary stand in for it. That the summary is
+// true is checked once by each node, with [CheckCopy].
+func (v *verifier) skim(ctx context.Context, s archive.Stretch) error {
+	kept, arts, err := v.keptOf(ctx, s)
+	if err != nil {
+		return err
+	}
+	if err := checkReserved(ctx, v.src, s.From, s.To); err != nil {
+		return err
+	}
+	if err := v.skipTiles(ctx, s); err != nil {
+		return err
+	}
+	tokens := v.tally.tokens()
+	v.rows.gaps, v.src.Uses = true, archivedIndex{} // until the next step, which has its own source
+	for _, l := range kept {
+		if signsRoot(l.Bytes) {
+			if v.rows.approvals.root, err = audit.RootAt(ctx, v.src.Ledger, v.head.Size, l.Index); err != nil {
+				return err
+			}
+		}
+		if err := v.entry(ctx, l, audit.LeafHash(l.Bytes), arts); err != nil {
+			return err
+		}
+	}
+	v.rows.gaps = false
+	for done := range arts {
+		return withPromise("P3", violate(done, "a certificate names it as its done leaf, which it is not"))
+	}
+	if err := v.rows.past.page(ctx, v.src, s.From, s.To); err != nil {
+		return withPromise("P4", err)
+	}
+	v.tally.addArchived(s.Summary, tokens)
+	for _, note := range s.Summary.Vouching {
+		if _, err := v.signers.add(note); err != nil {
+			return violate(s.From, "a checkpoint of the archived %s is not signed by the ledger's key: %v", s, err)
+		}
+	}
+	v.archived = s.To
+	v.stretches++
+	return withPromise("P9", v.signers.checkNotes())
+}
+
+// skipTiles adds the tiles of a stretch to the tree. The checkpoints after it show whether they are right.
+func (v *verifier) skipTiles(ctx context.Context, s archive.Stretch) error {
+	for n := s.From / audit.TileWidth; n < s.To/audit.TileWidth; n++ {
+		root, err := audit.TileRoot(ctx, v.src.Ledger, v.head.Size, n)
+		if errors.Is(err, audit.ErrNotFound) || errors.Is(err, audit.ErrTampered) {
+			return violate(n*audit.TileWidth, "its tile: %v", err)
+		}
+		if err != nil {
+			return err
+		}
+		for _, t := range v.edge.AddTile(root) {
+			if err := v.tile(ctx, t); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// readArchived checks an archived stretch as any other entries, from its copy.
+func (v *verifier) readArchived(ctx context.Context, s archive.Stretch) error {
+	c, err := v.src.Archive.Contents(ctx, s.Record)
+	if err != nil {
+		return err
+	}
+	if err := CheckCopy(ctx, v.src.Ledger, v.head.Size, s.Record, c); err != nil {
+		return err
+	}
+	if err := v.checkKeptRows(ctx, s, c); err != nil {
+		return err
+	}
+	live := v.src
+	defer func() { v.src = live }()
+	copied := copySource{LedgerReader: live.Ledger, CertificateReader: live.Certificates, contents: c}
+	v.src.Ledger, v.src.Certificates, v.src.Uses = copied, copied, archivedIndex{}
+	if err := v.page(ctx, s.From, s.To); err != nil {
+		return err
+	}
+	for intent := s.From; intent < s.To; intent++ {
+		r, reserves := v.rows.serials[intent]
+		if _, stays := slices.BinarySearch(s.Summary.Kept, intent); reserves && !stays {
+			r.archived = true
+			v.rows.serials[intent] = r
+		}
+	}
+	v.archived = s.To
+	v.stretches++
+	return nil
+}
+
+// checkKeptRows checks what the database still has of a stretch, as the sweeper does.
+func (v *verifier) checkKeptRows(ctx context.Context, s archive.Stretch, c *archive.Contents) error {
+	_, arts, err := v.keptOf(ctx, s)
+	if err != nil {
+		return err
+	}
+	for _, cert := range c.Certificates {
+		_, stays := slices.BinarySearch(s.Summary.Kept, cert.Done)
+		if stays && !reflect.DeepEqual(arts[cert.Done], archivedArtefact(cert)) {
+			return withPromise("P3", violate(cert.Done, "the stored certificate %s is missing, or is not the one that was recorded", cert.Serial))
+		}
+	}
+	return checkReserved(ctx, v.src, s.From, s.To)
+}
+
+// copySource serves entries and certificates from the copy of a stretch.
+type copySource struct {
+	LedgerReader
+	CertificateReader
+	contents *archive.Contents
+}
+
+func (s copySource) StoredLeaves(_ context.Context, from, to uint64, fn func(audit.StoredLeaf) error) error {
+	for index := from; index < to; index++ {
+		raw := s.contents.Leaves[index-s.contents.From]
+		l, err := audit.DecodeLeaf(raw)
+		if err != nil {
+			return violate(index, "%v", err)
+		}
+		if err := fn(audit.StoredLeaf{Index: index, Kind: l.Kind, Closes: l.Closes, Bytes: raw}); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (s copySource) Artefacts(_ context.Context, _, _ uint64, fn func(Artefact) error) error {
+	for _, c := range s.contents.Certificates {
+		if err := fn(archivedArtefact(c)); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// archivedIndex is the index of uses of a stretch. It has them all: [archive.Archive.Read] compares it with the entries.
+type archivedIndex struct{}
+
+func (archivedIndex) IndexedUses(_ context.Context, _ uint64, subjects []int64) (int, error) {
+	return len(subjects), nil
+}

@@ -1,0 +1,292 @@
+package verify
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"crypto/sha256"
+	"encoding/binary"
+	"encoding/hex"
+	"encoding/json"
+	"hash"
+	"maps"
+	"slices"
+	"strings"
+
+	"chancery/audit"
+	"chancery/audit/archive"
+	"chancery/internal/certfile"
+)
+
+// The summary of a stretch is part of the format: every later version must compute the same from the same contents.
+
+// stretch is the decoded contents of a stretch.
+type stretch struct {
+	*archive.Contents
+	leaves []audit.Leaf
+	closer map[uint64]uint64 // by intent
+	certs  map[uint64]Artefact
+	kept   map[uint64]bool
+}
+
+func (s *stretch) leaf(index uint64) audit.Leaf { return s.leaves[index-s.From] }
+
+// Summarize checks that the certificates and evidence of a stretch are those that its entries record, and sums it up. It needs
+// to know nothing of other entries. A contradiction is a [*audit.Violation].
+func Summarize(c *archive.Contents) (archive.Summary, error) {
+	s, err := decodeStretch(c)
+	if err != nil {
+		return archive.Summary{}, err
+	}
+	if err := s.checkRecorded(); err != nil {
+		return archive.Summary{}, withPromise("P3", err)
+	}
+	s.chooseKept()
+	sum := archive.Summary{Last: s.leaf(c.To() - 1).Time.UTC(), Kept: slices.Sorted(maps.Keys(s.kept))}
+	var kept keptHash
+	for _, index := range sum.Kept {
+		kept.add(index, c.Leaves[index-c.From])
+	}
+	sum.KeptHash = kept.sum()
+	days := expiringHashes{}
+	for _, cert := range c.Certificates {
+		if !s.kept[cert.Done] {
+			days.add(s.certs[cert.Done])
+		}
+	}
+	sum.Expiring = days.sums()
+	sum.Attempts, sum.Nodes = s.attempts()
+	sum.Vouching = s.vouching()
+	index, err := c.Index()
+	if len(index) > 0 {
+		sum.Subjects = []int64{index[0].Subject, index[len(index)-1].Subject}
+	}
+	return sum, err
+}
+
+func decodeStretch(c *archive.Contents) (*stretch, error) {
+	s := &stretch{Contents: c, closer: map[uint64]uint64{}, certs: map[uint64]Artefact{}, kept: map[uint64]bool{}}
+	for i, raw := range c.Leaves {
+		index := c.From + uint64(i)
+		l, err := audit.DecodeLeaf(raw)
+		if err != nil {
+			return nil, violate(index, "%v", err)
+		}
+		s.leaves = append(s.leaves, l)
+		if l.Closes == audit.NoIndex {
+			continue
+		}
+		_, twice := s.closer[l.Closes]
+		if twice || l.Closes >= index || l.Closes >= c.From && s.leaf(l.Closes).Kind != audit.KindIntent {
+			return nil, withPromise("P1", violate(index, "it closes %d, which is not an open intent", l.Closes))
+		}
+		s.closer[l.Closes] = index
+	}
+	for _, cert := range c.Certificates {
+		if err := putUnique(s.certs, cert.Done, archivedArtefact(cert)); err != nil {
+			return nil, err
+		}
+	}
+	return s, nil
+}
+
+func archivedArtefact(c archive.Certificate) Artefact {
+	a := Artefact{Done: c.Done, Intent: c.Intent, Issuer: c.Issuer, Requester: c.Requester, Hash: sha256.Sum256(c.DER), Odd: "der"}
+	parsed, err := certfile.Parse(c.DER)
+	if err != nil {
+		return a
+	}
+	a.Serial, a.Odd = parsed.SerialNumber.Bytes(), ""
+	if hex.EncodeToString(a.Serial) != c.Serial {
+		a.Odd = "serial"
+	}
+	a.TBS, a.Shard, a.NotAfter = sha256.Sum256(parsed.RawTBSCertificate), audit.ShardOf(parsed), parsed.NotAfter
+	a.CA, a.Brief = parsed.IsCA, IsBriefCA(parsed)
+	return a
+}
+
+// checkRecorded checks certificates and evidence against the entries.
+func (s *stretch) checkRecorded() error {
+	evidence := map[uint64][]byte{}
+	for _, e := range s.Evidence {
+		evidence[e.Index] = e.Value
+	}
+	unclaimed := maps.Clone(s.certs)
+	for i, l := range s.leaves {
+		index := s.From + uint64(i)
+		digest, _ := l.Hash(audit.TagEvidence)
+		if record, there := evidence[index]; (there || l.KeepsEvidence()) && audit.EvidenceDigest(record) != digest {
+			return violate(index, "the evidence that it relies on is missing, or is not what is stored for it")
+		}
+		if l.Kind != audit.KindDone || l.Op != audit.OpCertificate {
+			continue
+		}
+		a, there := unclaimed[index]
+		if artefact, _ := l.Hash(audit.TagArtefact); !there || a.Hash != artefact || a.Intent != l.Closes {
+			return violate(index, "the certificate that it records is missing, or is not what is stored for it")
+		}
+		delete(unclaimed, index)
+		if l.Closes < s.From {
+			continue
+		}
+		if err := checkArtefact(index, l, s.leaf(l.Closes), a); err != nil {
+			return err
+		}
+	}
+	for done := range unclaimed {
+		return violate(done, "a certificate names it as its done leaf, which it is not")
+	}
+	return nil
+}
+
+// chooseKept finds the entries from which the state of the CA follows. An intent and its closing entry stay or leave together.
+func (s *stretch) chooseKept() {
+	keep := func(intent uint64) {
+		s.kept[intent] = true
+		if closer, closed := s.closer[intent]; closed {
+			s.kept[closer] = true
+		}
+	}
+	lastBegun, lastMade := map[crlKey]uint64{}, map[crlKey]uint64{}
+	for i, l := range s.leaves {
+		index := s.From + uint64(i)
+		if l.Kind != audit.KindIntent {
+			housekeeping := l.Op == audit.OpCounts || l.Op == audit.OpRefusals
+			if l.Closes == audit.NoIndex && !housekeeping || l.Closes < s.From {
+				s.kept[index] = true
+			}
+			continue
+		}
+		closer, closed := s.closer[index]
+		_, granted := l.Get(audit.TagGrant)
+		if !closed || granted || s.leaf(closer).Kind == audit.KindOrphan || s.certs[closer].CA {
+			keep(index)
+		}
+		if scope, numbered := scopeOf(l); numbered && l.Op == audit.OpCRL {
+			issuer, _ := l.Hash(audit.TagIssuer)
+			k := crlKey{issuer, scope.Shard, scope.Base != nil}
+			lastBegun[k] = index
+			if closed && s.leaf(closer).Kind == audit.KindDone {
+				lastMade[k] = max(lastMade[k], closer)
+			}
+		}
+	}
+	for _, intent := range lastBegun {
+		keep(intent)
+	}
+	for _, done := range lastMade {
+		keep(s.leaf(done).Closes)
+	}
+}
+
+// attempts counts what the entries that leave have asked of the HSMs, as [Tally.close] does.
+func (s *stretch) attempts() (all []archive.Attempts, nodes []string) {
+	counts := map[archive.Attempts]uint64{}
+	for intent, closer := range s.closer {
+		if s.kept[closer] {
+			continue
+		}
+		in := s.leaf(intent)
+		key, _ := in.Hash(audit.TagKey)
+		token, _ := in.Get(audit.TagMember)
+		list, _ := s.leaf(closer).Get(audit.TagAttempts)
+		for _, a := range audit.ParseAttempts(list) {
+			counts[archive.Attempts{Key: key, Member: a.Member, Token: string(token)}] += uint64(a.Count) * perAttempt(in)
+		}
+		if node, _ := in.Get(audit.TagNode); !slices.Contains(nodes, string(node)) {
+			nodes = append(nodes, string(node))
+		}
+	}
+	for a, n := range counts {
+		a.Count = n
+		all = append(all, a)
+	}
+	slices.SortFunc(all, func(a, b archive.Attempts) int {
+		return cmp.Or(bytes.Compare(a.Key[:], b.Key[:]), cmp.Compare(a.Member, b.Member), cmp.Compare(a.Token, b.Token))
+	})
+	slices.Sort(nodes)
+	return all, nodes
+}
+
+// vouching returns the first checkpoint after each generation of a checkpoint key, and the first of all for a key of an earlier
+// stretch.
+func (s *stretch) vouching() (notes []string) {
+	next := s.From
+	wanted := true
+	for _, note := range s.Checkpoints {
+		for size := min(sizeOfNote(note), s.To()); next < size; next++ {
+			purpose, _ := s.leaf(next).Uint(audit.TagPurpose)
+			wanted = wanted || s.leaf(next).Op == audit.OpKeyGenerate && audit.Purpose(purpose) == audit.PurposeCheckpoint
+		}
+		if wanted {
+			notes = append(notes, note)
+		}
+		wanted = false
+	}
+	return notes
+}
+
+// keptHash is the hash over the entries that stay.
+type keptHash struct{ items []byte }
+
+func (k *keptHash) add(index uint64, leaf []byte) {
+	h := audit.LeafHash(leaf)
+	k.items = append(binary.BigEndian.AppendUint64(k.items, index), h[:]...)
+}
+
+func (k *keptHash) sum() archive.Hash { return audit.Digest("archive-kept", k.items) }
+
+// expiringHashes are the hashes over certificates by the day on which they expire.
+type expiringHashes map[int64]hash.Hash
+
+func (e expiringHashes) add(a Artefact) {
+	day := archive.Day(a.NotAfter)
+	if e[day] == nil {
+		e[day] = sha256.New()
+	}
+	item := binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(nil, a.Done), a.Intent)
+	serial, requester := sha256.Sum256(a.Serial), sha256.Sum256([]byte(audit.Text(a.Requester, 1024)))
+	e[day].Write(slices.Concat(item, a.Issuer[:], a.Hash[:], serial[:], requester[:]))
+}
+
+func (e expiringHashes) sums() (out []archive.Expiring) {
+	for _, day := range slices.Sorted(maps.Keys(e)) {
+		out = append(out, archive.Expiring{Day: day, Hash: archive.Hash(e[day].Sum(nil))})
+	}
+	return out
+}
+
+// CheckCopy checks what was read from the archive against the tree in a ledger of a size, and against the stretch's record.
+func CheckCopy(ctx context.Context, tree audit.Reader, size uint64, r archive.Record, c *archive.Contents) error {
+	for _, t := range c.Tiles() {
+		root, err := audit.TileRoot(ctx, tree, size, t.N)
+		if err != nil {
+			return err
+		}
+		if root != t.Root() {
+			return violate(t.N*audit.TileWidth, "the copy of the %d entries from here on does not hash to the tree", audit.TileWidth)
+		}
+	}
+	sum, err := Summarize(c)
+	if err != nil {
+		return err
+	}
+	have, err := json.Marshal(sum)
+	if err != nil {
+		return err
+	}
+	if want, _ := json.Marshal(r.Summary); !bytes.Equal(have, want) {
+		return violate(r.From, "the summary of the archived %s is not what the archive has", r)
+	}
+	for _, note := range sum.Vouching {
+		origin, _, _ := strings.Cut(note, "\n")
+		ours, err := audit.Continues(ctx, tree, size, origin, note)
+		if err != nil {
+			return err
+		}
+		if !ours {
+			return violate(r.From, "the archived %s have a checkpoint of other entries", r)
+		}
+	}
+	return nil
+}

@@ -1,0 +1,134 @@
+package folder
+
+import (
+	"bytes"
+	"crypto/sha256"
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"os"
+	"sort"
+	"strings"
+)
+
+// An export of version 2 leaves out what is archived. Each line of chancery/archived names a stretch of entries, the digest of its
+// file SHA256SUMS, and its folder in the archive, which has the files of an export for these entries. The digests only serve to name a
+// damaged file: what the files hold is checked like the rest.
+
+type stretch struct {
+	from, to     uint64
+	sums, folder string
+}
+
+// Limits in bytes.
+const (
+	maxStretches = 1 << 30
+	maxArchived  = 256 << 20
+)
+
+// Damage is a file of the archive that is missing or altered.
+type Damage struct {
+	File string
+	What string
+}
+
+func (d *Damage) Error() string { return d.File + ": " + d.What }
+
+// UseArchive reads what the export leaves out from a copy of the archive.
+func (f *Folder) UseArchive(path string) error {
+	root, err := os.OpenRoot(path)
+	if err != nil {
+		return fmt.Errorf("--archive: %w", err)
+	}
+	f.archive = &Folder{root: root}
+	return nil
+}
+
+// readStretches reads chancery/archived.
+func (f *Folder) readStretches() error {
+	if f.archive == nil {
+		return errors.New("this export leaves out what is archived; name a copy of the archive with --archive")
+	}
+	text, err := f.read("chancery/archived", maxStretches)
+	if err != nil {
+		return err
+	}
+	f.stretches, err = parseStretches(string(text))
+	if err != nil || len(f.stretches) == 0 {
+		return err
+	}
+	ledger, _, _ := strings.Cut(f.stretches[0].folder, "/")
+	if _, err := f.archive.root.Stat(ledger); err != nil {
+		return fmt.Errorf("--archive must be the folder that contains %s: %w", ledger, err)
+	}
+	return nil
+}
+
+func parseStretches(text string) (all []stretch, err error) {
+	end := uint64(0)
+	for line := range strings.Lines(text) {
+		var s stretch
+		_, err := fmt.Sscanf(line, "%d %d %s %s\n", &s.from, &s.to, &s.sums, &s.folder)
+		if err != nil || s.from != end || s.to <= s.from || s.to%Width != 0 {
+			return nil, fmt.Errorf("chancery/archived: line %d does not continue the stretches before it", len(all)+1)
+		}
+		all = append(all, s)
+		end = s.to
+	}
+	return all, nil
+}
+
+// SkipBelow says that notes, certificates and evidence of the entries below an index are not needed.
+func (f *Folder) SkipBelow(index uint64) { f.skip = index }
+
+// stretchesFrom returns the stretches from the one that has an entry on.
+func (f *Folder) stretchesFrom(index uint64) []stretch {
+	return f.stretches[sort.Search(len(f.stretches), func(i int) bool { return f.stretches[i].to > index }):]
+}
+
+// readAt reads a file about an entry: from the archive, if the entry is there.
+func (f *Folder) readAt(index uint64, name string, most int64) ([]byte, error) {
+	if rest := f.stretchesFrom(index); len(rest) > 0 {
+		return f.archived(rest[0], name)
+	}
+	return f.read(name, most)
+}
+
+// archived reads a file of a stretch.
+func (f *Folder) archived(s stretch, name string) ([]byte, error) {
+	if f.sumsOf != s {
+		sums, err := f.withDigest(s, "SHA256SUMS", s.sums)
+		if err != nil {
+			return nil, err
+		}
+		f.sumsOf, f.sums = s, sums
+	}
+	for line := range bytes.Lines(f.sums) {
+		if digest, ok := strings.CutSuffix(string(line), "  "+name+"\n"); ok {
+			return f.withDigest(s, name, digest)
+		}
+	}
+	return nil, f.damaged(s, "SHA256SUMS", "does not list "+name)
+}
+
+func (f *Folder) withDigest(s stretch, name, digest string) ([]byte, error) {
+	b, err := f.archive.read(s.folder+"/"+name, maxArchived)
+	if errors.Is(err, ErrMissing) {
+		return nil, f.damaged(s, name, "is missing")
+	}
+	if err != nil {
+		return nil, err
+	}
+	if sum := sha256.Sum256(b); hex.EncodeToString(sum[:]) != digest {
+		return nil, f.damaged(s, name, "was altered")
+	}
+	return b, nil
+}
+
+func (f *Folder) damaged(s stretch, name, how string) error {
+	f.damage = &Damage{File: s.folder + "/" + name, What: fmt.Sprintf("this file of the archive (entries %d to %d) %s", s.from, s.to-1, how)}
+	return f.damage
+}
+
+// Damage returns the file of the archive that could not be read, or nil. It is the cause of whatever failed then.
+func (f *Folder) Damage() *Damage { return f.damage }

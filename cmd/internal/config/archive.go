@@ -1,0 +1,133 @@
+package config
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"path/filepath"
+	"time"
+
+	"chancery/audit/archive"
+	"chancery/dbstore"
+	"chancery/internal/egress"
+	"chancery/internal/ops/publish"
+	"chancery/internal/period"
+)
+
+// ArchiveConfig says where old history goes, and when.
+type ArchiveConfig struct {
+	After         string    `yaml:"after,omitempty"` // how long history stays in the database; empty: nothing more is archived
+	Folder        string    `yaml:"folder,omitempty"`
+	S3            *S3Config `yaml:"s3,omitempty"`
+	AllowNetworks []string  `yaml:"allow_networks,omitempty"` // special-purpose CIDRs allowed for the bucket: loopback, link-local
+}
+
+// Retention returns the typed form of after; 0 if it is not set.
+func (c *ArchiveConfig) Retention() (time.Duration, error) {
+	if c.After == "" {
+		return 0, nil
+	}
+	after, err := period.Parse(c.After)
+	if err != nil {
+		return 0, fmt.Errorf("archive.after: %w", err)
+	}
+	if after <= 0 {
+		return 0, errors.New("archive.after: it must be above zero; leave it out to archive nothing more")
+	}
+	return after.Std(), nil
+}
+
+func (c *ArchiveConfig) check() error {
+	after, err := c.Retention()
+	switch {
+	case err != nil:
+		return err
+	case c.Folder != "" && c.S3 != nil:
+		return errors.New("archive: give either folder or s3")
+	case after > 0 && c.Folder == "" && c.S3 == nil:
+		return errors.New("archive.after: also say where history goes, with archive.folder or archive.s3")
+	case c.Folder != "" && !filepath.IsAbs(c.Folder):
+		return fmt.Errorf("archive.folder: %q must begin with /", c.Folder)
+	}
+	if _, err := networksAt("archive.allow_networks", c.AllowNetworks); err != nil {
+		return err
+	}
+	_, err = c.Open(&egress.Guard{})
+	return err
+}
+
+func (c *ArchiveConfig) checkProduction() error {
+	if after, _ := c.Retention(); after > 0 && after < 24*time.Hour {
+		return fmt.Errorf("archive.after: %s is less than a day; m stands for minutes, so write three months as 90d", c.After)
+	}
+	return nil
+}
+
+// Open returns the archive. Without a folder or bucket, every read of it says so.
+func (c *ArchiveConfig) Open(g *egress.Guard) (*archive.Archive, error) {
+	switch {
+	case c.Folder != "":
+		return archive.New(archive.Folder(c.Folder)), nil
+	case c.S3 == nil:
+		return archive.New(nil), nil
+	}
+	target, err := PublishTargetConfig{S3: c.S3}.target(g)
+	if err != nil {
+		return nil, fmt.Errorf("archive.%w", err)
+	}
+	return archive.New(bucket{target}), nil
+}
+
+// bucket is an [archive.Store].
+type bucket struct{ publish.Target }
+
+func (b bucket) Put(ctx context.Context, name string, data []byte) error {
+	return b.Target.Put(ctx, publish.File{Name: name, Bytes: data})
+}
+
+func (b bucket) Get(ctx context.Context, name string) ([]byte, error) {
+	data, err := b.Target.Get(ctx, name)
+	if errors.Is(err, publish.ErrAbsent) {
+		return nil, fs.ErrNotExist
+	}
+	return data, err
+}
+
+// OpenArchive returns the archive. In dev its bucket may be on this machine.
+func (c *Config) OpenArchive(dev bool) (*archive.Archive, error) {
+	g, err := c.Guard("archive.allow_networks", c.Archive.AllowNetworks, dev, nil)
+	if err != nil {
+		return nil, err
+	}
+	return c.Archive.Open(g)
+}
+
+// OpenDatabase opens the database for writing, with its archive.
+func (c *Config) OpenDatabase(ctx context.Context, dev bool) (*dbstore.Store, error) {
+	files, err := c.OpenArchive(dev)
+	if err != nil {
+		return nil, err
+	}
+	db, err := dbstore.Open(ctx, c.Database, c.DatabaseWithout...)
+	if err != nil {
+		return nil, err
+	}
+	db.UseArchive(files)
+	return db, nil
+}
+
+// OpenSnapshot opens a snapshot of the database, with its archive. An operator's command reaches no more than the operator can, so
+// the bucket may be on this machine.
+func (c *Config) OpenSnapshot(ctx context.Context) (*dbstore.Store, error) {
+	files, err := c.OpenArchive(true)
+	if err != nil {
+		return nil, err
+	}
+	db, err := dbstore.OpenSnapshot(ctx, c.Database)
+	if err != nil {
+		return nil, err
+	}
+	db.UseArchive(files)
+	return db, nil
+}

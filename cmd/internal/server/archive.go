@@ -1,0 +1,45 @@
+package server
+
+import (
+	"github.com/prometheus/client_golang/prometheus"
+
+	"chancery/internal/ops/archiver"
+)
+
+// newArchiver comes after the sweeper.
+func newArchiver(s *server) (*archiver.Archiver, error) {
+	after, err := s.cfg.Archive.Retention()
+	if err != nil {
+		return nil, err
+	}
+	var workers []string
+	for _, m := range s.cfg.HSM.Members {
+		workers = append(workers, s.cfg.WorkerJournal(m.Name))
+	}
+	history := s.db.History()
+	return archiver.New(archiver.Config{
+		After:       after,
+		Files:       history.Files,
+		Storage:     history,
+		Tree:        s.db,
+		Ledger:      s.ledger,
+		Checkpoints: s.checkpoint,
+		Swept:       func() uint64 { return s.sweeper.State().Swept },
+		Checked:     s.cfg.Ledger.Journal + ".archived",
+		Workers:     workers,
+		Log:         s.log,
+	}), nil
+}
+
+// archiveMetrics show how far history is archived.
+type archiveMetrics struct{ state func() archiver.State }
+
+var archivedEntries = prometheus.NewDesc("chancery_archive_entries", "Entries of the audit log that are in the archive.", nil, nil)
+
+// Describe implements prometheus.Collector.
+func (m archiveMetrics) Describe(ch chan<- *prometheus.Desc) { ch <- archivedEntries }
+
+// Collect implements prometheus.Collector.
+func (m archiveMetrics) Collect(ch chan<- prometheus.Metric) {
+	ch <- prometheus.MustNewConstMetric(archivedEntries, prometheus.GaugeValue, float64(m.state().Entries))
+}

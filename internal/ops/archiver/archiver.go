@@ -1,0 +1,208 @@
+// Package archiver moves old history from the database and the journals to the archive, and watches over the archive. Package archive
+// has the format and the design.
+//
+// Every step can be interrupted and repeated. One node at a time writes stretches and deletes rows. Every node checks each stretch
+// once, and trims its own journals only as far as it has checked.
+package archiver
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"chancery/audit"
+	"chancery/audit/archive"
+)
+
+// Storage reads the database.
+type Storage interface {
+	// StretchAt and Newest return an error that wraps audit.ErrNotFound if there is none.
+	StretchAt(ctx context.Context, index uint64) (archive.Stretch, error)
+	Newest(ctx context.Context) (archive.Stretch, error)
+	// Unfinished returns the first stretches of which something has yet to leave the database.
+	Unfinished(ctx context.Context) ([]archive.Stretch, error)
+	// Collect adds to the entries of a stretch what belongs to them, and the orders that had ended by a time.
+	Collect(ctx context.Context, c *archive.Contents, ended time.Time) error
+	// Expired returns the next certificates of the archived entries that expired before a time and may leave.
+	Expired(ctx context.Context, archived uint64, before time.Time, after archive.Expired, limit int) ([]archive.Expired, error)
+	Openings(ctx context.Context, q audit.OpeningQuery, fn func(audit.StoredOpenings) error) error
+}
+
+// Config is what an [Archiver] needs.
+type Config struct {
+	After       time.Duration // how long history stays in the database; 0: nothing more is archived
+	Files       *archive.Archive
+	Storage     Storage
+	Tree        audit.Reader
+	Ledger      *audit.Ledger
+	Checkpoints *audit.Checkpointer
+	Swept       func() uint64 // entries below it were checked by the sweeper
+	Checked     string        // the file in which this node notes how far it has checked the archive
+	Workers     []string      // the journals of this node's workers
+	Log         *slog.Logger
+}
+
+// State is what health and metrics show.
+type State struct {
+	Entries uint64    // in the archive
+	Until   time.Time // the date of the last of them
+	Stopped error     // why the last pass did not finish
+	Damaged []error   // for each stretch that is known to be incomplete, the first file that is missing or altered
+}
+
+// Archiver is the background job.
+type Archiver struct {
+	Config
+	now func() time.Time
+
+	claimed  time.Time // when the claim was last renewed
+	labelled bool
+	pruned   prunedTo
+	checked  uint64    // entries below it are in stretches that this node has checked
+	tried    uint64    // … or has found damaged
+	reread   time.Time // when a stretch was last read again
+
+	mu      sync.Mutex
+	state   State
+	damaged map[uint64]error // by the first entry of the stretch
+}
+
+// New returns an archiver that does nothing until it runs.
+func New(c Config) *Archiver {
+	return &Archiver{Config: c, now: c.Ledger.Options().Now, reread: time.Now(), damaged: map[uint64]error{}}
+}
+
+// State returns the result of the last pass.
+func (a *Archiver) State() State {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	s := a.state
+	for _, from := range slices.Sorted(maps.Keys(a.damaged)) {
+		s.Damaged = append(s.Damaged, a.damaged[from])
+	}
+	return s
+}
+
+// Run makes passes until ctx is done.
+func (a *Archiver) Run(ctx context.Context) error {
+	every := time.Minute
+	if a.After > 0 {
+		every = min(every, a.After/4)
+	}
+	for {
+		err := a.Pass(ctx)
+		if ctx.Err() != nil {
+			return nil
+		}
+		pause := every
+		if err != nil {
+			a.Log.Error("archiving has stopped; it is tried again", "err", err)
+		} else if a.After > 0 && a.Swept() == 0 { // the server has just started
+			pause = min(every, time.Second)
+		}
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-time.After(pause):
+		}
+	}
+}
+
+// Pass does all that is due.
+func (a *Archiver) Pass(ctx context.Context) error {
+	if a.Ledger.Broken() != nil { // what is in the database is evidence now
+		return nil
+	}
+	err := a.watch(ctx)
+	if err == nil {
+		err = a.check(ctx)
+	}
+	for more := a.After > 0; err == nil && more; {
+		more, err = a.advance(ctx)
+		if errors.Is(err, audit.ErrConflict) { // another node is at it, or something was erased meanwhile
+			more, err = false, nil
+		}
+		if err == nil {
+			err = a.check(ctx)
+		}
+		if err == nil {
+			err = a.trimJournals(ctx)
+		}
+		a.report(ctx, err)
+	}
+	if err == nil {
+		err = a.rereadOne(ctx)
+	}
+	a.report(ctx, err)
+	return err
+}
+
+// advance finishes what was begun, and archives the next stretch. It reports whether there was one.
+func (a *Archiver) advance(ctx context.Context) (more bool, err error) {
+	unfinished, err := a.Storage.Unfinished(ctx)
+	if err != nil {
+		return false, err
+	}
+	for _, s := range unfinished {
+		if err := a.finish(ctx, s); err != nil {
+			return false, fmt.Errorf("removing the archived %s from the database: %w", s, err)
+		}
+	}
+	newest, err := a.Storage.Newest(ctx)
+	if err != nil && !errors.Is(err, audit.ErrNotFound) {
+		return false, err
+	}
+	if err := a.prune(ctx, newest); err != nil {
+		return false, fmt.Errorf("removing expired certificates from the database: %w", err)
+	}
+	return a.addStretch(ctx, newest)
+}
+
+func (a *Archiver) report(ctx context.Context, stopped error) {
+	newest, err := a.Storage.Newest(ctx)
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.state.Stopped = stopped
+	if err == nil {
+		a.state.Entries, a.state.Until = newest.To, newest.Summary.Last
+	}
+}
+
+// claimFor is how long other nodes leave the work to one that has stopped doing it.
+const claimFor = 5 * time.Minute
+
+// claim makes this node the one that archives, or returns audit.ErrConflict. It only saves work: every change checks for itself.
+func (a *Archiver) claim(ctx context.Context) error {
+	if time.Since(a.claimed) < claimFor/5 {
+		return nil
+	}
+	now := a.now()
+	if err := a.Ledger.Write(ctx, archive.Claim{Node: a.Ledger.Node(), Now: now, Until: now.Add(claimFor)}); err != nil {
+		return err
+	}
+	a.claimed = time.Now()
+	return nil
+}
+
+// write makes one change, and then leaves the database to others for as long as it took.
+func (a *Archiver) write(ctx context.Context, p ...audit.Projection) error {
+	if err := a.claim(ctx); err != nil {
+		return err
+	}
+	began := time.Now()
+	if err := a.Ledger.Write(ctx, p...); err != nil {
+		return err
+	}
+	audit.Failpoint("archive-deleted")
+	select {
+	case <-time.After(time.Since(began)):
+		return nil
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}

@@ -1,0 +1,188 @@
+package archiver
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"maps"
+	"math/rand/v2"
+	"os"
+	"slices"
+	"time"
+
+	"chancery/audit"
+	"chancery/audit/archive"
+	"chancery/internal/safefile"
+)
+
+// rereadEvery is how often one stretch is read again, to notice damage before somebody needs it.
+const rereadEvery = time.Hour
+
+// check reads the stretches that this node has not checked yet. The sweeper believes their summaries, and anyone who can write to
+// the database could have invented one.
+func (a *Archiver) check(ctx context.Context) error {
+	if a.tried == 0 {
+		if err := a.loadChecked(ctx); err != nil {
+			return err
+		}
+	}
+	for next := a.checked; ; {
+		s, err := a.Storage.StretchAt(ctx, next)
+		if errors.Is(err, audit.ErrNotFound) {
+			return nil
+		}
+		if err != nil {
+			return err
+		}
+		if s.To > a.tried {
+			if err := a.checkStretch(ctx, s); err != nil {
+				return err
+			}
+			a.tried = s.To
+		}
+		if a.isDamaged(s) || a.checked != s.From {
+			next = max(s.To, a.tried)
+			continue
+		}
+		if err := a.noteChecked(s); err != nil {
+			return err
+		}
+		next = s.To
+	}
+}
+
+// watch checks that the store can be used, and reads the stretches again that are or may be damaged.
+func (a *Archiver) watch(ctx context.Context) error {
+	if a.After > 0 && !a.labelled {
+		if err := a.Files.Label(ctx, a.Ledger.ID(), a.Ledger.Origin()); err != nil {
+			return err
+		}
+		a.labelled = true
+	}
+	newest, err := a.Storage.Newest(ctx)
+	if errors.Is(err, audit.ErrNotFound) {
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	if err := a.Files.Present(ctx, newest.Record); err != nil && !archive.IsDamage(err) {
+		return err
+	}
+	for _, suspect := range a.Files.TakeSuspects() {
+		a.noteDamage(suspect.From, suspect)
+	}
+	return a.retryDamaged(ctx)
+}
+
+// checkStretch reads a stretch. A missing or altered file is noted. A copy that is as it was announced, and yet is not what the
+// ledger or its summary say, closes the ledger.
+func (a *Archiver) checkStretch(ctx context.Context, s archive.Stretch) error {
+	err := a.verifyCopy(ctx, s.Record)
+	if err == nil {
+		_, err = a.Files.Fresh().Personal(ctx, s)
+	}
+	var violation *audit.Violation
+	switch {
+	case err == nil || archive.IsDamage(err):
+		a.noteDamage(s.From, err)
+		return nil
+	case errors.As(err, &violation), errors.Is(err, audit.ErrTampered):
+		a.Ledger.Halt(fmt.Errorf("%w: %w", audit.ErrTampered, err))
+	}
+	return err
+}
+
+// noteDamage records what is wrong with a stretch, or with nil that nothing is.
+func (a *Archiver) noteDamage(from uint64, damage error) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if damage == nil {
+		delete(a.damaged, from)
+		return
+	}
+	if a.damaged[from] == nil {
+		a.Log.Error("ALARM: " + damage.Error())
+	}
+	a.damaged[from] = damage
+}
+
+func (a *Archiver) isDamaged(s archive.Stretch) bool {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return a.damaged[s.From] != nil
+}
+
+// retryDamaged reads damaged stretches again, up to the first that still is.
+func (a *Archiver) retryDamaged(ctx context.Context) error {
+	a.mu.Lock()
+	damaged := slices.Sorted(maps.Keys(a.damaged))
+	a.mu.Unlock()
+	for _, from := range damaged {
+		s, err := a.Storage.StretchAt(ctx, from)
+		if err != nil {
+			return err
+		}
+		if err := a.checkStretch(ctx, s); err != nil || a.isDamaged(s) {
+			return err
+		}
+	}
+	return nil
+}
+
+// rereadOne checks a stretch again. It is drawn by lot, so that restarts do not keep any from its turn.
+func (a *Archiver) rereadOne(ctx context.Context) error {
+	if a.checked == 0 || time.Since(a.reread) < rereadEvery {
+		return nil
+	}
+	s, err := a.Storage.StretchAt(ctx, rand.Uint64N(a.checked))
+	if err != nil {
+		return err
+	}
+	if err := a.checkStretch(ctx, s); err != nil {
+		return err
+	}
+	a.reread = time.Now()
+	return nil
+}
+
+// checkedLine is the content of [Config.Checked]: the end of a stretch, and the digest of its record.
+const checkedLine = "%d %x\n"
+
+func (a *Archiver) noteChecked(s archive.Stretch) error {
+	if err := safefile.Write(a.Checked, fmt.Appendf(nil, checkedLine, s.To, audit.Digest("archive", s.Raw)), 0o600); err != nil {
+		return fmt.Errorf("noting how far the archive is checked: %w", err)
+	}
+	a.checked, a.tried = s.To, max(a.tried, s.To)
+	return nil
+}
+
+// loadChecked continues after the stretch that the file names. If the database has another one there, as after a recovery, all are
+// checked again.
+func (a *Archiver) loadChecked(ctx context.Context) error {
+	text, err := os.ReadFile(a.Checked)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	var to uint64
+	var digest []byte
+	if _, err := fmt.Sscanf(string(text), checkedLine, &to, &digest); err != nil || to == 0 {
+		return nil
+	}
+	s, err := a.Storage.StretchAt(ctx, to-1)
+	if errors.Is(err, audit.ErrNotFound) {
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	if want := audit.Digest("archive", s.Raw); string(digest) != string(want[:]) {
+		return nil
+	}
+	a.checked, a.tried = to, to
+	return nil
+}
