@@ -147,7 +147,8 @@ func (l *Ledger) compareAnchor(ctx context.Context) (size uint64, err error) {
 		return 0, err
 	}
 	if !same {
-		return 0, fmt.Errorf("%w: the first %d entries are not those of the checkpoint anchored in %s", ErrTampered, newest.Size, l.opt.Anchor)
+		return 0, fmt.Errorf("%w: the first %d entries are not those of the checkpoint anchored in %s",
+			ErrTampered, newest.Size, l.opt.Anchor)
 	}
 	return newest.Size, nil
 }

@@ -79,7 +79,7 @@ func (l *Ledger) Erase(ctx context.Context, which Selection, reason, requester, 
 		if len(page.whole)+len(page.partly) == 0 {
 			return erased, nil
 		}
-		if err := l.recall(ctx, page); err != nil {
+		if err := page.recall(ctx, l.opt.Recall); err != nil {
 			return erased, fmt.Errorf("fetching personal values from the archive: %w", err)
 		}
 		n, err := l.erasePage(ctx, page, record)
@@ -144,16 +144,19 @@ func (l *Ledger) firstPageToErase(ctx context.Context, which Selection) (page to
 }
 
 // recall brings what a page erases into the database. Entries are archived by the tile, so one of each is enough.
-func (l *Ledger) recall(ctx context.Context, page toErase) error {
+func (p *toErase) recall(ctx context.Context, recall func(context.Context, uint64) error) error {
+	if recall == nil {
+		return nil
+	}
 	tiles := map[uint64]bool{}
-	for _, r := range page.whole {
+	for _, r := range p.whole {
 		tiles[r.Index/TileWidth] = true
 	}
-	for _, rest := range page.partly {
+	for _, rest := range p.partly {
 		tiles[rest.index/TileWidth] = true
 	}
 	for n := range tiles {
-		if err := l.st.Recall(ctx, n*TileWidth); err != nil {
+		if err := recall(ctx, n*TileWidth); err != nil {
 			return err
 		}
 	}

@@ -11,6 +11,7 @@ import (
 	"os"
 	"strconv"
 	"strings"
+	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -38,6 +39,7 @@ type Journal struct {
 	marked int64    // size of the file before its last mark
 
 	earlier [][]byte // archived pieces, oldest first
+	trims   atomic.Uint64
 }
 
 type journalRecord struct {

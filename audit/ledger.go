@@ -24,6 +24,8 @@ type Options struct {
 	// them: an anchored checkpoint may be signed by such a key alone.
 	CheckpointKeyEntries []uint64
 	Archived             uint64 // entries that are in the archive, as the database has it
+	// Recall brings the openings of an entry back from the archive if they are there, so that they can be erased. It may be nil.
+	Recall func(ctx context.Context, index uint64) error
 
 	Log     *slog.Logger
 	Now     func() time.Time // nil: time.Now
@@ -41,7 +43,6 @@ type Ledger struct {
 	queue chan *item
 	stop  chan struct{} // closed when Run has ended
 	ended atomic.Bool
-	trims atomic.Uint64
 
 	mu       sync.RWMutex
 	id       LedgerID
@@ -112,7 +113,7 @@ func Open(ctx context.Context, st Storage, opt Options) (*Ledger, error) {
 	if opt.Recover {
 		return l, nil
 	}
-	if err := l.compareWitnesses(ctx); err != nil {
+	if err := compareWitnesses(ctx, l); err != nil {
 		return nil, err
 	}
 	if opt.Decisions != nil {
@@ -125,7 +126,7 @@ func Open(ctx context.Context, st Storage, opt Options) (*Ledger, error) {
 
 // compareWitnesses checks the ledger against the intent journal and the anchor. A start reads no archived entries that an anchored
 // checkpoint covers.
-func (l *Ledger) compareWitnesses(ctx context.Context) error {
+func compareWitnesses(ctx context.Context, l *Ledger) error {
 	j := l.opt.Journal
 	if j == nil {
 		_, err := l.compareAnchor(ctx)

@@ -28,6 +28,7 @@ import (
 	"golang.org/x/mod/sumdb/tlog"
 
 	"chancery/audit"
+	"chancery/audit/archive"
 	"chancery/audit/verify"
 	"chancery/ca"
 	"chancery/dbstore"
@@ -73,6 +74,7 @@ type bench struct {
 	ended   error                              // what Run returned, after stop
 	log     io.Writer                          // of the ledger; nil: nobody reads it
 	ahead   atomic.Int64                       // nanoseconds that the ledger's clock shows too much
+	files   *archive.Archive // nil: there is none
 	stop    func()
 }
 
@@ -125,11 +127,13 @@ func (b *bench) open() error {
 	if err != nil {
 		return errors.Join(err, db.Close())
 	}
+	db.Archive = b.files
 	st := audit.Storage(db)
 	if b.wrap != nil {
 		st = b.wrap(db)
 	}
 	l, err := audit.Open(ctx, st, audit.Options{Node: "n", Build: "test", Journal: j, Anchor: b.path("anchor"), Log: b.logger(),
+		Archived: must(dbstore.History(db).Size(ctx)), Recall: dbstore.Recaller(db),
 		Now: func() time.Time { return time.Now().Add(time.Duration(b.ahead.Load())) }})
 	if err != nil {
 		return errors.Join(err, j.Close(), db.Close())
@@ -175,6 +179,7 @@ func (b *bench) verify() (verify.Report, error) {
 		b.Fatal(err)
 	}
 	defer db.Close()
+	db.Archive = b.files.Fresh()
 	var journal io.Reader
 	if j, err := os.Open(b.path("journal")); err == nil {
 		defer j.Close()

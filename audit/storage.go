@@ -93,8 +93,6 @@ type Storage interface {
 	// Openings calls fn for the openings of each entry that a query selects, in the order of entries. An error from fn stops
 	// it and is returned.
 	Openings(ctx context.Context, q OpeningQuery, fn func(StoredOpenings) error) error
-	// Recall brings the openings of an entry back from the archive, if they are there, so that they can be erased.
-	Recall(ctx context.Context, index uint64) error
 	// Scrub removes erased values from the database files as far as it can.
 	Scrub(ctx context.Context) error
 }

@@ -33,12 +33,16 @@ const (
 	markArchived = "archived"
 )
 
-// Trims returns how often the replacement of the intent journal or the anchor has begun or ended; odd while one is in progress.
-func (l *Ledger) Trims() uint64 { return l.trims.Load() }
+// Trims returns how often the replacement of the journal or of the anchor has begun or ended; odd while one is in progress.
+func (j *Journal) Trims() uint64 {
+	if j == nil {
+		return 0
+	}
+	return j.trims.Load()
+}
 
-// TrimJournal moves the lines about entries below a size out of the intent journal.
-func (l *Ledger) TrimJournal(size uint64, keep PieceKeeper) error {
-	j := l.opt.Journal
+// Trim moves the lines about entries below a size out of the journal.
+func (j *Journal) Trim(size uint64, keep PieceKeeper) error {
 	j.mu.Lock()
 	t := trimming{old: j.f, path: j.path, length: j.size}
 	j.mu.Unlock()
@@ -70,8 +74,8 @@ func (l *Ledger) TrimJournal(size uint64, keep PieceKeeper) error {
 	if err := t.copyRest(mark); err != nil {
 		return err
 	}
-	l.trims.Add(1)
-	defer l.trims.Add(1)
+	j.trims.Add(1)
+	defer j.trims.Add(1)
 	return j.replace(&t)
 }
 
@@ -149,8 +153,9 @@ func (c *Checkpointer) TrimAnchor(size uint64, keep PieceKeeper) error {
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.ledger.trims.Add(1)
-	defer c.ledger.trims.Add(1)
+	j := c.ledger.opt.Journal
+	j.trims.Add(1)
+	defer j.trims.Add(1)
 	return t.commit()
 }
 

@@ -12,17 +12,16 @@ import (
 	"chancery/internal/certfile"
 )
 
-// UseArchive says where to read what has left the database. It is called before anything is read.
-func (s *Store) UseArchive(a *archive.Archive) { s.files = a }
+// History returns the reader of a database together with its archive.
+func History(s *Store) history.Reader { return historyOf(&s.pools) }
 
-// History returns the reader of the archive.
-func (s *pools) History() history.Reader {
-	r := history.Reader{Each: s.each, Files: s.files, Older: s.older}
+func historyOf(s *pools) history.Reader {
+	r := history.Reader{Each: s.each, Files: s.Archive, Older: s.older}
 	r.Snapshot = func(ctx context.Context, fn func(history.Reader) error) error {
 		if s.rodb.pinned {
 			return fn(r)
 		}
-		return s.rodb.snapshot(ctx, func(snap reads) error { return fn((&pools{rodb: snap, files: s.files}).History()) })
+		return s.rodb.snapshot(ctx, func(snap reads) error { return fn(historyOf(&pools{rodb: snap, Archive: s.Archive})) })
 	}
 	return r
 }
@@ -42,16 +41,20 @@ func (t *tx) history() history.Writer {
 	}
 }
 
-// Recall implements [audit.Storage].
-func (s *Store) Recall(ctx context.Context, index uint64) error {
-	stretch, err := s.History().StretchAt(ctx, index)
+// Recaller returns the value of [audit.Options.Recall].
+func Recaller(s *Store) func(context.Context, uint64) error {
+	return func(ctx context.Context, index uint64) error { return recall(ctx, s, index) }
+}
+
+func recall(ctx context.Context, s *Store, index uint64) error {
+	stretch, err := History(s).StretchAt(ctx, index)
 	if errors.Is(err, audit.ErrNotFound) {
 		return nil
 	}
 	if err != nil || stretch.Personal.Place == archive.InDatabase {
 		return err
 	}
-	all, err := s.files.Personal(ctx, stretch)
+	all, err := s.Archive.Personal(ctx, stretch)
 	if err != nil {
 		return err
 	}

@@ -348,7 +348,7 @@ func (s *CAReader) Certificate(ctx context.Context, issuer [32]byte, serial []by
 	if !errors.Is(err, audit.ErrNotFound) {
 		return nil, err
 	}
-	left, _, err := s.History().Certificate(ctx, issuer, serial)
+	left, _, err := historyOf(s.pools).Certificate(ctx, issuer, serial)
 	if err != nil {
 		return nil, err
 	}
@@ -456,7 +456,7 @@ func (s *CAReader) KeyCertified(ctx context.Context, spki [32]byte) (bool, error
 	var n int
 	err := s.rodb.QueryRowContext(ctx, "SELECT 1 FROM certificate WHERE spki_hash = ? LIMIT 1", spki[:]).Scan(&n)
 	if err = mapError(err); errors.Is(err, audit.ErrNotFound) {
-		return s.History().KeyCertified(ctx, spki)
+		return historyOf(s.pools).KeyCertified(ctx, spki)
 	}
 	return err == nil, err
 }

@@ -28,7 +28,7 @@ func (s *ExportReader) ExportOrphans(ctx context.Context, size uint64, fn func(i
 func (s *CAReader) Evidence(ctx context.Context, issuer [32]byte, serial []byte) (record []byte, err error) {
 	err = s.rodb.QueryRowContext(ctx, "SELECT evidence FROM serial WHERE issuer = ? AND serial = ?", issuer[:], serial).Scan(&record)
 	if errors.Is(err, sql.ErrNoRows) {
-		return s.History().Evidence(ctx, issuer, serial)
+		return historyOf(s.pools).Evidence(ctx, issuer, serial)
 	}
 	if err == nil && record == nil {
 		return nil, audit.ErrNotFound

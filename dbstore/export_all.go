@@ -19,7 +19,7 @@ func (s *ExportReader) CertificatesAfter(ctx context.Context, after uint64, limi
 	if err != nil {
 		return nil, err
 	}
-	archived, err := s.History().CertificatesAfter(ctx, after, limit)
+	archived, err := historyOf(s.pools).CertificatesAfter(ctx, after, limit)
 	if err != nil {
 		return nil, err
 	}

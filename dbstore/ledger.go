@@ -245,7 +245,7 @@ func (s *Store) Leaves(ctx context.Context, from, to uint64, fn func(uint64, []b
 		if from, err = liveLeaves(ctx, s, from, to, fn); err != nil || from == to {
 			return err
 		}
-		if from, err = s.History().Leaves(ctx, from, to, fn); err != nil {
+		if from, err = History(s).Leaves(ctx, from, to, fn); err != nil {
 			return err
 		}
 	}
@@ -305,7 +305,7 @@ func (s *Store) Tile(ctx context.Context, level int, n uint64) ([]byte, error) {
 	var data []byte
 	err := s.rodb.QueryRowContext(ctx, "SELECT data FROM ledger_tile WHERE level = ? AND n = ?", level, int64(n)).Scan(&data)
 	if level == 0 && errors.Is(err, sql.ErrNoRows) {
-		return s.History().Tile(ctx, n)
+		return History(s).Tile(ctx, n)
 	}
 	return data, mapError(err)
 }

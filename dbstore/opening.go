@@ -180,7 +180,7 @@ func (t *tx) openingsOf(refs []audit.OpeningRef) (map[int64][]byte, error) {
 
 // Openings implements [audit.Storage].
 func (s *Store) Openings(ctx context.Context, q audit.OpeningQuery, fn func(audit.StoredOpenings) error) error {
-	return s.History().Openings(ctx, q, fn)
+	return History(s).Openings(ctx, q, fn)
 }
 
 // scrubTries and scrubPause bound how long readers of older snapshots are waited for.

@@ -14,12 +14,13 @@ import (
 
 // pools are the connections for everything outside the write transaction.
 type pools struct {
+	Archive *archive.Archive // where to read what has left the database; it is set before anything is read
+
 	dialect
 	ro    *gorm.DB
 	rodb  reads
 	rwdb  *sql.DB
 	parts bool // there is an index of substrings of names
-	files *archive.Archive
 	older bool // a snapshot of a database from before there was an archive
 	cache cache
 	usual atomic.Pointer[counted]

@@ -12,7 +12,7 @@ import (
 
 // IntentsOf implements [kms.Storage].
 func (r UseReader) IntentsOf(ctx context.Context, subject int64, below uint64, limit int) (out []uint64, err error) {
-	return r.s.History().IntentsOf(ctx, subject, below, limit)
+	return History(r.s).IntentsOf(ctx, subject, below, limit)
 }
 
 // Closing implements [kms.Storage].
@@ -20,7 +20,7 @@ func (r UseReader) Closing(ctx context.Context, intent uint64) (index uint64, er
 	err = r.s.rodb.QueryRowContext(ctx, "SELECT idx FROM ledger_leaf WHERE idx > ? AND closes = ? ORDER BY idx LIMIT 1",
 		int64(intent), int64(intent)).Scan(&index)
 	if errors.Is(err, sql.ErrNoRows) {
-		return r.s.History().Closing(ctx, intent)
+		return History(r.s).Closing(ctx, intent)
 	}
 	return index, mapError(err)
 }

@@ -19,7 +19,7 @@ import (
 // VerifySource returns the readers that a verification of this database needs.
 func (s *Store) VerifySource() verify.Source {
 	return verify.Source{Ledger: s, Certificates: s.CA(), Revocations: s.CA(), Cluster: s.Cluster(), Approvals: s.Admin(),
-		Uses: s.Uses(), Ranges: s, Archive: s.History()}
+		Uses: s.Uses(), Ranges: s, Archive: History(s)}
 }
 
 // StoredLeaves implements [verify.LedgerReader].
@@ -52,11 +52,12 @@ func (s *Store) OpenRows(ctx context.Context, fn func(uint64, string) error) err
 
 // Checkpoints implements [verify.LedgerReader].
 func (s *Store) Checkpoints(ctx context.Context, fn func(size uint64, body, note string) error) error {
-	archived, err := s.History().EachCheckpoint(ctx, fn)
+	archived, err := History(s).EachCheckpoint(ctx, fn)
 	if err != nil {
 		return err
 	}
-	return eachCheckpoint(ctx, s, fn, "SELECT size, body, note FROM ledger_checkpoint WHERE size > ? OR size <= 0 ORDER BY size", int64(archived))
+	return eachCheckpoint(ctx, s, fn, "SELECT size, body, note FROM ledger_checkpoint WHERE size > ? OR size <= 0 ORDER BY size",
+		int64(archived))
 }
 
 func eachCheckpoint(ctx context.Context, s *Store, fn func(size uint64, body, note string) error, query string, args ...any) error {
@@ -226,7 +227,7 @@ func (s *Store) Snapshot(ctx context.Context, fn func(verify.Source) error) erro
 	return s.rodb.snapshot(ctx, func(snap reads) error {
 		ro := s.ro.Session(&gorm.Session{NewDB: true, Context: ctx})
 		ro.Statement.ConnPool = snap
-		return fn((&Store{pools: pools{dialect: s.dialect, ro: ro, rodb: snap, files: s.files}}).VerifySource())
+		return fn((&Store{pools: pools{dialect: s.dialect, ro: ro, rodb: snap, Archive: s.Archive}}).VerifySource())
 	})
 }
 

@@ -36,7 +36,7 @@ type Config struct {
 	BackupToken  func(name string) (MemberConfig, error) // where a recipient's token is now; with Backup
 	Reread       func(name string) (MemberConfig, error) // a member as the configuration file has it now; nil: it never changes
 	Nodes        *Nodes                                  // nil: no other node uses the database
-	CeremonyOnly func(key string) bool                   // keys that sign in ceremonies only, such as a root's: no hourly proof; nil: none
+	CeremonyOnly func(key string) bool                   // keys that sign in ceremonies only, such as a root's: no regular proof; nil: none
 }
 
 func (c *Config) validate() error {

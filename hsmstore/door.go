@@ -32,6 +32,7 @@ type door struct {
 	ceremonyOnly func(key string) bool // may be nil
 
 	begun      atomic.Int64  // operations between Begin and the end of their signature
+	used       atomic.Bool   // one has begun since the last hourly counts
 	ownIntents sync.Map      // index of an intent -> struct{}: this process will close it
 	failovers  atomic.Uint64 // attempts that another attempt followed
 }
@@ -95,6 +96,7 @@ func (k *Key) begin(ctx context.Context, req SignRequest, pinned *member) (*Oper
 		return nil, fmt.Errorf("%w: %d operations are waiting; nothing was started, try again later", ErrBusy, limit)
 	}
 	err := dr.withDiskFull(dr.awaitMember(ctx, &signature{key: k, pinned: pinned}))
+	dr.used.Store(true)
 	if dr.cluster.retired.Load() { // after it is counted: Retire waits for what has begun
 		err = protocol.ErrRetired
 	}

@@ -28,12 +28,22 @@ type DriftChecker struct {
 
 	latest drift.Latest
 	judged atomic.Uint64 // the [Store.KeysVersion] of the last check
+	proved map[keyOnWorker]time.Time // under the coordinator's lock
 }
 
 const (
 	driftFirst    = time.Second
 	driftInterval = time.Hour
+	// proofInterval is how often the periodic check has an intact key sign. Each proof is two entries, which would be most of what an
+	// idle CA writes.
+	proofInterval = 24*time.Hour - driftInterval/2
 )
+
+// keyOnWorker is a key as one worker process has loaded it.
+type keyOnWorker struct {
+	key    KeyID
+	worker *process.Link
+}
 
 // LastDrift returns the result of the last [DriftChecker.Verify]; ok is false before the first.
 func (dc *DriftChecker) LastDrift() (d Drift, ok bool) { return dc.latest.Get() }
@@ -44,7 +54,10 @@ func (dc *DriftChecker) LastDrift() (d Drift, ok bool) { return dc.latest.Get() 
 // the next Verify finds it intact. Members that are not up are left out. When the findings change, a leaf says so.
 //
 // The findings are in the result; an error means that the check could not be made.
-func (dc *DriftChecker) Verify(ctx context.Context) (Drift, error) {
+func (dc *DriftChecker) Verify(ctx context.Context) (Drift, error) { return dc.verify(ctx, 0) }
+
+// verify repeats no challenge that an intact key has passed within a time.
+func (dc *DriftChecker) verify(ctx context.Context, within time.Duration) (Drift, error) {
 	if dc.ledger.ID() == (audit.LedgerID{}) {
 		return Drift{}, fmt.Errorf("%w: there is no ledger yet", ErrUnavailable)
 	}
@@ -54,6 +67,13 @@ func (dc *DriftChecker) Verify(ctx context.Context) (Drift, error) {
 	}
 	defer unlock()
 	dc.judged.Store(dc.keys.puts.Load())
+	recent := map[keyOnWorker]time.Time{}
+	for k, at := range dc.proved {
+		if time.Since(at) < within {
+			recent[k] = at
+		}
+	}
+	dc.proved = recent
 	d := Drift{At: time.Now().UTC(), Findings: []Finding{}}
 	recorded, err := dc.verifyOrigins(ctx, &d)
 	if err != nil {
@@ -136,10 +156,12 @@ func (dc *DriftChecker) verifyMember(ctx context.Context, m *member, l *process.
 			f.Kind, f.Detail = drift.Absent, why
 		case why != "":
 			f.Kind, f.Detail = drift.Changed, why
-		case dc.door.provedHourly(k):
+		case before[k.id] == "" && !dc.proved[keyOnWorker{k.id, l}].IsZero():
+		case dc.door.provedRegularly(k):
 			err := dc.door.proveOn(ctx, nil, k, m)
 			switch {
 			case err == nil:
+				dc.proved[keyOnWorker{k.id, l}] = time.Now()
 			case errors.Is(err, errKeyFault), errors.Is(err, errBadSig), errors.Is(err, ErrRefused):
 				f.Kind, f.Detail = drift.Unproved, err.Error()
 				m.markDrift(k, f.Detail)
@@ -175,7 +197,7 @@ func (dc *DriftChecker) verifyAndLog(ctx context.Context) {
 	if dc.ledger.ID() == (audit.LedgerID{}) {
 		return // genesis is in progress
 	}
-	if _, err := dc.Verify(ctx); err != nil && ctx.Err() == nil {
+	if _, err := dc.verify(ctx, proofInterval); err != nil && ctx.Err() == nil {
 		dc.log.Error("keys could not be verified", "err", err)
 	}
 }

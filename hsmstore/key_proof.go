@@ -116,9 +116,9 @@ func (dr *door) proveOn(ctx context.Context, grant *admin.Grant, k *Key, m *memb
 	return err
 }
 
-// provedHourly reports whether a key is proved hourly: a root signs in ceremonies only, and probe keys are exercised all the
+// provedRegularly reports whether a key is proved regularly: a root signs in ceremonies only, and probe keys are exercised all the
 // time.
-func (dr *door) provedHourly(k *Key) bool {
+func (dr *door) provedRegularly(k *Key) bool {
 	return k.usable() && k.purpose != audit.PurposeProbe && dr.cluster.offlineHolder(k) == nil &&
 		!(dr.ceremonyOnly != nil && dr.ceremonyOnly(k.name))
 }

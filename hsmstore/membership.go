@@ -159,7 +159,7 @@ func (ms *Membership) Admit(ctx context.Context, name, reason string) error {
 func (ms *Membership) proveKeysOn(ctx context.Context, m *member) error {
 	var held []*Key
 	for _, k := range ms.keys.all() {
-		if k.isOn(m) && (ms.door.provedHourly(k) || k.purpose == audit.PurposeProbe && k.usable()) { // a root key signs in ceremonies only
+		if k.isOn(m) && (ms.door.provedRegularly(k) || k.purpose == audit.PurposeProbe && k.usable()) { // a root signs in ceremonies only
 			held = append(held, k)
 		}
 	}

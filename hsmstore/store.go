@@ -274,7 +274,7 @@ func (s *Store) Run(ctx context.Context) error {
 	defer sweep.Stop()
 	check := time.NewTimer(driftFirst)
 	defer check.Stop()
-	for {
+	for skipped := false; ; {
 		select {
 		case <-probes.C:
 			s.probeIdle(ctx)
@@ -283,8 +283,11 @@ func (s *Store) Run(ctx context.Context) error {
 			}
 		case <-sweep.C:
 			s.door.sweep(ctx, sweepAge)
-		case <-hour.C:
-			s.HourlyCounts(ctx)
+		case <-hour.C: // an idle node leaves every second one out; the sweeper waits for 135 minutes
+			skipped = !s.door.used.Swap(false) && !skipped
+			if !skipped {
+				s.HourlyCounts(ctx)
+			}
 		case <-check.C:
 			s.probing.Go(func() { s.Drift.verifyAndLog(ctx) })
 			check.Reset(driftInterval)

@@ -209,7 +209,7 @@ func (v *verifier) checkKeptRows(ctx context.Context, s archive.Stretch, c *arch
 	for _, cert := range c.Certificates {
 		_, stays := slices.BinarySearch(s.Summary.Kept, cert.Done)
 		if stays && !reflect.DeepEqual(arts[cert.Done], archivedArtefact(cert)) {
-			return withPromise("P3", violate(cert.Done, "the stored certificate %s is missing, or is not the one that was recorded", cert.Serial))
+			return withPromise("P3", violate(cert.Done, "the stored certificate %s is missing or was changed", cert.Serial))
 		}
 	}
 	return checkReserved(ctx, v.src, s.From, s.To)

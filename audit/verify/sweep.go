@@ -28,7 +28,6 @@ type LiveLedger interface {
 	Options() audit.Options
 	Broken() error
 	Halt(error)
-	Trims() uint64
 }
 
 // CRLs repairs what the sweeper finds wrong with the CRLs. Package ca implements it.
@@ -153,7 +152,7 @@ func NewSweeper(l LiveLedger, src Snapshotter, opt SweepOptions) *Sweeper {
 		s.kept = append(s.kept, &keptFile{name: "the checkpoint anchor", path: l.Options().Anchor})
 	}
 	for _, k := range s.kept {
-		k.isIntact(l.Trims) // a file that is removed before the first sweep must not pass for one that is not there yet
+		k.isIntact(l.Options().Journal.Trims) // a file that is removed before the first sweep must not pass for one that is not there yet
 	}
 	return s
 }
@@ -606,7 +605,7 @@ func (s *Sweeper) checkWitnesses(ctx context.Context, src Source) error {
 	}
 	var bad []Alarm
 	for _, k := range s.kept {
-		if !k.isIntact(s.ledger.Trims) {
+		if !k.isIntact(s.ledger.Options().Journal.Trims) {
 			bad = append(bad, Alarm{
 				Promise: "P9",
 				Index:   audit.NoIndex,

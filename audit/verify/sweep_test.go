@@ -236,5 +236,4 @@ func (idleLedger) Head() audit.Head         { return audit.Head{} }
 func (l idleLedger) Node() string           { return l.opt.Node }
 func (l idleLedger) Options() audit.Options { return l.opt }
 func (idleLedger) Broken() error            { return nil }
-func (idleLedger) Trims() uint64            { return 0 }
 func (idleLedger) Halt(err error)           { panic(err) }

@@ -74,7 +74,8 @@ func TestDocsSettingsFileIsValidAndComplete(t *testing.T) {
 		t.Fatal(err)
 	}
 	shown := keysOf(document, "")
-	writtenLike := strings.NewReplacer("hsm.backups.", "hsm.members.", "hsm.backup_copies.", "publish.targets.")
+	writtenLike := strings.NewReplacer("hsm.backups.", "hsm.members.", "hsm.backup_copies.", "publish.targets.",
+		"archive.s3.", "publish.targets.s3.")
 	for _, name := range settingNames(reflect.TypeFor[config.Config](), "") {
 		if !slices.Contains(shown, writtenLike.Replace(name)) {
 			t.Errorf("%s lacks the setting %s", settingsFile, name)

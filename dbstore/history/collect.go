@@ -121,8 +121,8 @@ func (r Reader) Expired(ctx context.Context, archived uint64, before time.Time, 
 		out = append(out, e)
 		return nil
 	}, `SELECT i.not_after, i.done, c.der FROM inventory i CROSS JOIN certificate c
-		WHERE c.done = i.done AND (i.not_after, i.done) > (?, ?) AND i.not_after < ? AND c.not_after < ? AND i.done < ? AND i.revoked IS NULL
-			AND NOT EXISTS (SELECT 1 FROM ledger_leaf l WHERE l.idx = i.done)
+		WHERE c.done = i.done AND (i.not_after, i.done) > (?, ?) AND i.not_after < ? AND c.not_after < ? AND i.done < ?
+			AND i.revoked IS NULL AND NOT EXISTS (SELECT 1 FROM ledger_leaf l WHERE l.idx = i.done)
 			AND NOT EXISTS (SELECT 1 FROM hsm_key k WHERE k.spki_hash = c.spki_hash)
 		ORDER BY i.not_after, i.done LIMIT ?`, after.NotAfter, int64(after.Done), before.Unix(), before.Unix(), int64(archived), limit)
 	return out, err

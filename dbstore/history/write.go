@@ -126,7 +126,8 @@ func (w Writer) dropUses(p archive.DropUses) error {
 			subjects = append(subjects, r.Subject)
 			intents = append(intents, int64(r.Intent))
 		}
-		_, err := w.Exec("DELETE FROM key_use WHERE (subject, intent) IN (SELECT * FROM unnest(?::bigint[], ?::bigint[]))", subjects, intents)
+		_, err := w.Exec("DELETE FROM key_use WHERE (subject, intent) IN (SELECT * FROM unnest(?::bigint[], ?::bigint[]))",
+			subjects, intents)
 		return err
 	}
 	for _, r := range p.Rows {

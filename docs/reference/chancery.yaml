@@ -70,6 +70,15 @@ ledger:
   # How long new entries keep personal data, such as client addresses: a whole number with h, d or y, from 1h to 100y.
   retain_personal: 2y                               # default: 7y
 
+# Where old history goes, so that the database stops growing. See docs/operating/archive.md
+archive:
+  # How long history stays in the database: at least 1d. Without it, nothing more is archived.
+  after: 90d
+  # The folder, which must exist. Or, instead, a bucket: s3, written as in publish.targets.
+  folder: /srv/archive/chancery
+  # Loopback or link-local networks in which the bucket may be. See docs/operating/network.md#addresses-that-the-server-may-reach
+  allow_networks: [127.0.0.0/8]
+
 # --- HSMs and backups ---
 
 hsm:

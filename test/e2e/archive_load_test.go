@@ -18,6 +18,7 @@ import (
 
 	"golang.org/x/crypto/acme"
 
+	"chancery/dbstore"
 	"chancery/internal/certfile"
 	"chancery/kms"
 	"chancery/kms/blob"
@@ -28,7 +29,9 @@ import (
 )
 
 // archiveFailpoints are where the archiver dies in turn; at "" it is killed at a random moment.
-var archiveFailpoints = []string{"archive-written:1", "", "archive-announced:1", "archive-deleted:7", "archive-personal:1", "", "trim-copied:1"}
+var archiveFailpoints = []string{
+	"archive-written:1", "", "archive-announced:1", "archive-deleted:7", "archive-personal:1", "", "trim-copied:1",
+}
 
 // samples are some of the results that clients were given.
 type samples struct {
@@ -168,7 +171,7 @@ func (s *samples) moment(orders int) int64 {
 func (a *archiving) liveBytes() (n int64) {
 	db := a.Database()
 	defer db.Close()
-	a.Check(db.History().Each(context.Background(), func(r *sql.Rows) error { return r.Scan(&n) },
+	a.Check(dbstore.History(db).Each(context.Background(), func(r *sql.Rows) error { return r.Scan(&n) },
 		"SELECT (page_count - freelist_count) * page_size FROM pragma_page_count, pragma_freelist_count, pragma_page_size"))
 	return n
 }

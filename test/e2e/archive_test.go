@@ -18,6 +18,7 @@ import (
 	"testing"
 	"time"
 
+	"chancery/dbstore"
 	"chancery/audit"
 	"chancery/internal/api"
 	"chancery/internal/certfile"
@@ -87,7 +88,7 @@ func encrypt(app site.KMSClient, n int, customer string) (ciphertexts []string, 
 func (a *archiving) archived() uint64 {
 	db := a.Database()
 	defer db.Close()
-	return must1(db.History().Size(context.Background()))
+	return must1(dbstore.History(db).Size(context.Background()))
 }
 
 // archiveAll fills the last tile, and waits until all earlier entries have left the database.
@@ -102,7 +103,7 @@ func (a *archiving) archiveAll(app site.KMSClient) {
 	await.Until(a.T, "the entries have left the database", func() bool {
 		db := a.Database()
 		defer db.Close()
-		history := db.History()
+		history := dbstore.History(db)
 		return must1(history.Size(context.Background())) >= size && len(must1(history.Unfinished(context.Background()))) == 0
 	})
 }
@@ -111,7 +112,7 @@ func (a *archiving) count(query string, args ...any) (n int) {
 	a.T.Helper()
 	db := a.Database()
 	defer db.Close()
-	a.Check(db.History().Each(context.Background(), func(r *sql.Rows) error { return r.Scan(&n) }, "SELECT count(*) FROM "+query, args...))
+	a.Check(dbstore.History(db).Each(context.Background(), func(r *sql.Rows) error { return r.Scan(&n) }, "SELECT count(*) FROM "+query, args...))
 	return n
 }
 
@@ -249,7 +250,7 @@ func archiveStory(whole *testing.T, database string) {
 			}
 		}
 		db := a.Database()
-		first := must1(db.History().StretchAt(context.Background(), 0))
+		first := must1(dbstore.History(db).StretchAt(context.Background(), 0))
 		db.Close()
 		a.Command(0, "audit", "erase", "--value", "jane-canary", "--reason", "asked")
 		a.archiveAll(app)
@@ -305,7 +306,8 @@ func archiveStory(whole *testing.T, database string) {
 		a.Stop()
 		a.Check(os.Rename(path, path+".away"))
 		a.Start()
-		if status, _ := a.API(a.Client(), "", "GET", "/api/v1/certificates/"+serial+"/proof.json", nil, nil); status != http.StatusServiceUnavailable {
+		status, _ := a.API(a.Client(), "", "GET", "/api/v1/certificates/"+serial+"/proof.json", nil, nil)
+		if status != http.StatusServiceUnavailable {
 			t.Errorf("the proof from a damaged stretch: status %d", status)
 		}
 		await.Until(t, "health names the file", func() bool { return strings.Contains(a.finding("archive-damaged"), "certificates.bin") })

@@ -69,7 +69,8 @@ var sentinels = []struct {
 	{context.Canceled, TimedOut, "the request was cancelled before it was finished; look the object up before you repeat it"},
 	{audit.ErrSchema, Unavailable, "this node runs a different version of Chancery from the one that migrated the database, " +
 		"and will serve again once it is upgraded; use another node"},
-	{archive.ErrUnreadable, Unavailable, "this is in the archive, which cannot be read at the moment; chancery status tells an operator why"},
+	{archive.ErrUnreadable, Unavailable,
+		"this is in the archive, which cannot be read at the moment; chancery status tells an operator why"},
 	{audit.ErrUnavailable, Unavailable,
 		"the ledger cannot be written at the moment, and without it nothing is signed; try again later"},
 	{audit.ErrTampered, Unavailable,

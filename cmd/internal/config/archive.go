@@ -113,7 +113,7 @@ func (c *Config) OpenDatabase(ctx context.Context, dev bool) (*dbstore.Store, er
 	if err != nil {
 		return nil, err
 	}
-	db.UseArchive(files)
+	db.Archive = files
 	return db, nil
 }
 
@@ -128,6 +128,6 @@ func (c *Config) OpenSnapshot(ctx context.Context) (*dbstore.Store, error) {
 	if err != nil {
 		return nil, err
 	}
-	db.UseArchive(files)
+	db.Archive = files
 	return db, nil
 }

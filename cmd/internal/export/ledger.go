@@ -108,7 +108,7 @@ func (e *Snapshot) begin(ctx context.Context) error {
 	if e.id, e.Origin, keys, err = CheckpointKeys(ctx, e.st); err != nil {
 		return err
 	}
-	archived, err := e.st.History().Size(ctx)
+	archived, err := dbstore.History(e.st).Size(ctx)
 	if err != nil {
 		return err
 	}
@@ -235,7 +235,7 @@ func (e *Snapshot) skipArchive(ctx context.Context, x tree) (err error) {
 		return nil
 	}
 	var list []byte
-	e.skipped, err = e.st.History().EachStretch(ctx, func(s archive.Stretch) error {
+	e.skipped, err = dbstore.History(e.st).EachStretch(ctx, func(s archive.Stretch) error {
 		list = fmt.Appendf(list, "%d %d %x %s\n", s.From, s.To, s.Sums[:], s.Folder)
 		return nil
 	})
@@ -400,7 +400,7 @@ func rootOfTile(b []byte) tlog.Hash {
 
 func (e *Snapshot) writeCertificates(ctx context.Context, x tree) error {
 	return x.stream("chancery/certificates.bin", func(w io.Writer) error {
-		return e.st.History().EachCertificate(ctx, e.skipped, e.Size, func(done uint64, der []byte) error {
+		return dbstore.History(e.st).EachCertificate(ctx, e.skipped, e.Size, func(done uint64, der []byte) error {
 			if e.Certificates++; e.Certificates%1024 == 0 {
 				e.progress("certificates: up to entry %d of %d (%d %%)", done, e.Size, done*100/e.Size)
 			}
@@ -422,7 +422,7 @@ func (e *Snapshot) writeOrphans(ctx context.Context, x tree) error {
 // writeEvidence writes the evidence of the intents to sign certificates.
 func (e *Snapshot) writeEvidence(ctx context.Context, x tree) error {
 	return x.stream("chancery/evidence.bin", func(w io.Writer) error {
-		return e.st.History().EachEvidence(ctx, e.skipped, e.Size, func(intent uint64, b []byte) error { return record(w, &intent, b) })
+		return dbstore.History(e.st).EachEvidence(ctx, e.skipped, e.Size, func(intent uint64, b []byte) error { return record(w, &intent, b) })
 	})
 }
 

@@ -3,6 +3,7 @@ package server
 import (
 	"github.com/prometheus/client_golang/prometheus"
 
+	"chancery/dbstore"
 	"chancery/internal/ops/archiver"
 )
 
@@ -16,7 +17,7 @@ func newArchiver(s *server) (*archiver.Archiver, error) {
 	for _, m := range s.cfg.HSM.Members {
 		workers = append(workers, s.cfg.WorkerJournal(m.Name))
 	}
-	history := s.db.History()
+	history := dbstore.History(s.db)
 	return archiver.New(archiver.Config{
 		After:       after,
 		Files:       history.Files,

@@ -133,13 +133,14 @@ func (s *server) openLedger(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
-	archived, err := s.db.History().Size(ctx)
+	archived, err := dbstore.History(s.db).Size(ctx)
 	if err != nil {
 		return err
 	}
 	s.ledger, err = audit.Open(ctx, s.db, audit.Options{
 		CheckpointKeyEntries: hsmstore.CheckpointKeyEntries(keys),
 		Archived:             archived,
+		Recall:               dbstore.Recaller(s.db),
 		Node:                 s.cfg.NodeID,
 		Build:                s.build,
 		Journal:              s.journal,
@@ -247,7 +248,7 @@ func (s *server) keyInUse(name string) string {
 	return s.protectsData(name)
 }
 
-// ceremonyKey reports whether a key signs only in ceremonies, and so makes no hourly proof.
+// ceremonyKey reports whether a key signs only in ceremonies, and so makes no regular proof.
 func ceremonyKey(name string) bool { return rootKey.MatchString(name) }
 
 // rootKey matches the names of the first root's key and of its successors'.

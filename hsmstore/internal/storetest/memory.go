@@ -86,9 +86,6 @@ func (m *Memory) Openings(context.Context, audit.OpeningQuery, func(audit.Stored
 	return nil
 }
 
-// Recall implements [audit.Storage].
-func (m *Memory) Recall(context.Context, uint64) error { return nil }
-
 // Scrub implements [audit.Storage].
 func (m *Memory) Scrub(context.Context) error { return nil }
 

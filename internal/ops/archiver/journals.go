@@ -20,7 +20,7 @@ func (a *Archiver) trimJournals(ctx context.Context) error {
 	keeper := func(kind string) audit.PieceKeeper {
 		return func(piece []byte) error { return a.Files.WritePiece(ctx, a.Ledger.ID(), kind, piece) }
 	}
-	if err := a.Ledger.TrimJournal(a.checked, keeper(archive.IntentJournal)); err != nil {
+	if err := a.Ledger.Options().Journal.Trim(a.checked, keeper(archive.IntentJournal)); err != nil {
 		return fmt.Errorf("archiving the intent journal: %w", err)
 	}
 	if err := a.Checkpoints.TrimAnchor(a.checked, keeper(archive.Anchor)); err != nil {

@@ -1,9 +1,11 @@
 package health
 
+import "chancery/internal/ops/notices"
+
 // What is wrong with the archive. The CA works without it.
 var (
-	ArchiveStopped = &Kind{Name: "archive", Job: Server}
-	ArchiveDamaged = &Kind{Name: "archive-damaged", Job: Server}
+	ArchiveStopped = &Kind{Name: "archive", Job: Server, Event: notices.ServerProblem}
+	ArchiveDamaged = &Kind{Name: "archive-damaged", Job: Server, Event: notices.ServerProblem}
 )
 
 func (j *judge) archive() {

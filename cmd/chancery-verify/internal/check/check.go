@@ -25,7 +25,7 @@ import (
 type Violation struct {
 	Index uint64 `json:"index"` // the first bad entry
 	What  string `json:"what"`
-	File  string `json:"file,omitempty"` // of a file that no entry records, or a damaged one of the archive; Index is the ledger's size then
+	File  string `json:"file,omitempty"` // that no entry records, or a damaged one of the archive; Index is the ledger's size then
 }
 
 func (v *Violation) Error() string {

@@ -126,7 +126,8 @@ func (f *Folder) withDigest(s stretch, name, digest string) ([]byte, error) {
 }
 
 func (f *Folder) damaged(s stretch, name, how string) error {
-	f.damage = &Damage{File: s.folder + "/" + name, What: fmt.Sprintf("this file of the archive (entries %d to %d) %s", s.from, s.to-1, how)}
+	what := fmt.Sprintf("this file of the archive (entries %d to %d) %s", s.from, s.to-1, how)
+	f.damage = &Damage{File: s.folder + "/" + name, What: what}
 	return f.damage
 }
 

@@ -65,7 +65,7 @@ OK
 				fmt.Fprintf(c.OutOrStdout(), "batched      %d uses of keys, each under the root of its intent\n", rep.Uses)
 			}
 			if rep.Archived > 0 {
-				fmt.Fprintf(c.OutOrStdout(), "archived     %d entries were read from the archive, each file with its digest\n", rep.Archived)
+				fmt.Fprintf(c.OutOrStdout(), "archived     %d entries were read from the archive\n", rep.Archived)
 			}
 			if rep.Succeeds != "" {
 				fmt.Fprintf(c.OutOrStdout(), "succeeds     ledger %s: compare with what you know of it\n", rep.Succeeds)

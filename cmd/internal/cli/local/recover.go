@@ -121,7 +121,7 @@ func (r *recoverer) extend(ctx context.Context, j *audit.Journal, at uint64) err
 		return err
 	}
 	return j.Extend(min(cmp.Or(at, head.Size), head.Size), func(digest [32]byte) ([]byte, error) {
-		return r.db.History().Files.Piece(ctx, ledger, archive.IntentJournal, digest)
+		return dbstore.History(r.db).Files.Piece(ctx, ledger, archive.IntentJournal, digest)
 	})
 }
 

@@ -1,0 +1,350 @@
+package audit_test
+
+import (
+	"bytes"
+	"context"
+	"crypto/sha256"
+	"database/sql"
+	"errors"
+	"io"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"golang.org/x/mod/sumdb/tlog"
+
+	"chancery/dbstore"
+	"chancery/audit"
+	"chancery/audit/archive"
+	"chancery/audit/verify"
+	"chancery/internal/ops/archiver"
+	"chancery/test/kit/tier"
+)
+
+// countedStore is a folder whose reads are counted, and can be made to lie.
+type countedStore struct {
+	archive.Folder
+	reads  atomic.Int64
+	garble atomic.Bool
+	onPut  func(name string)
+}
+
+func (s *countedStore) Get(ctx context.Context, name string) ([]byte, error) {
+	s.reads.Add(1)
+	b, err := s.Folder.Get(ctx, name)
+	if s.garble.Load() && strings.Contains(name, "tile/entries") {
+		return b[:len(b)-1], err
+	}
+	return b, err
+}
+
+func (s *countedStore) Put(ctx context.Context, name string, data []byte) error {
+	if s.onPut != nil {
+		s.onPut(name)
+	}
+	return s.Folder.Put(ctx, name, data)
+}
+
+func (b *bench) withArchive() *countedStore {
+	store := &countedStore{Folder: archive.Folder(b.TempDir())}
+	b.files = archive.New(store)
+	b.db.Archive = b.files
+	return store
+}
+
+// archiver keeps an hour, and takes everything for swept.
+func (b *bench) archiver() *archiver.Archiver {
+	return archiver.New(archiver.Config{
+		After: time.Hour, Files: b.files, Storage: dbstore.History(b.db), Tree: b.db, Ledger: b.ledger, Log: b.logger(),
+		Checkpoints: audit.NewCheckpointer(b.ledger, b.db, b.signer, b.path("anchor")),
+		Swept:       func() uint64 { return b.ledger.Head().Size }, Checked: b.path("checked"),
+	})
+}
+
+// archiveAll lets two hours pass, and archives all full tiles.
+func (b *bench) archiveAll() {
+	b.Helper()
+	b.checkpoint()
+	b.ahead.Add(int64(2 * time.Hour))
+	if err := b.archiver().Pass(context.Background()); err != nil {
+		b.Fatal(err)
+	}
+	b.checkpoint()
+}
+
+func (b *bench) restart() {
+	b.Helper()
+	b.stop()
+	if err := b.open(); err != nil {
+		b.Fatal(err)
+	}
+}
+
+func (b *bench) sweepOnce() error {
+	return verify.NewSweeper(b.ledger, b.db, verify.SweepOptions{}).RunRound(context.Background())
+}
+
+func (b *bench) rows(from string) (n int) {
+	b.Helper()
+	must(0, dbstore.History(b.db).Each(context.Background(), func(r *sql.Rows) error { return r.Scan(&n) }, "SELECT count(*) FROM "+from))
+	return n
+}
+
+func (b *bench) exec(statements string) {
+	raw := must(sql.Open("sqlite3", b.path("x.db")+"?_busy_timeout=300000"))
+	defer raw.Close()
+	must(raw.Exec(statements))
+}
+
+// More than one block, so that tiles leave too.
+func TestAStartReadsNoArchive(t *testing.T) {
+	tier.Slow(t)
+	tier.WithoutRace(t)
+	t.Parallel()
+	b := newLedger(t)
+	store := b.withArchive()
+	newHouse(b)
+	b.fill(archive.Block/2 + 400)
+	b.archiveAll()
+	if leaves, tiles := b.rows("ledger_leaf"), b.rows("ledger_tile"); leaves > 600 || tiles > 5 {
+		t.Errorf("%d entries and %d tiles are left", leaves, tiles)
+	}
+	if size := must(os.Stat(b.path("journal"))).Size(); size > 64<<10 {
+		t.Errorf("the journal still has %d bytes", size)
+	}
+	store.reads.Store(0)
+	b.files = archive.New(store)
+	b.restart()
+	b.fill(10)
+	b.checkpoint()
+	if err := b.sweepOnce(); err != nil {
+		t.Error(err)
+	}
+	size := b.ledger.Head().Size
+	must(audit.Proof(context.Background(), b.db, size-1, size))
+	if n := store.reads.Load(); n > 0 {
+		t.Errorf("a start, a round of the sweeper and a new entry's proof read %d files of the archive", n)
+	}
+	must(0, b.archiver().Pass(context.Background()))
+	if n := store.reads.Load(); n > 2 {
+		t.Errorf("the archiver read %d files although it had checked all", n)
+	}
+	for index := uint64(0); index < size; index += 4099 {
+		leaf := must(must(b.ledger.Leaf(context.Background(), index)).Encode())
+		proof := must(audit.Proof(context.Background(), b.db, index, size))
+		if err := tlog.CheckRecord(proof, int64(size), b.ledger.Head().Root(), int64(index), audit.LeafHash(leaf)); err != nil {
+			t.Errorf("entry %d: %v", index, err)
+		}
+	}
+	if rep, err := b.verify(); err != nil || rep.Archived <= archive.Block || rep.Certificates != 4 {
+		t.Errorf("verify: %+v, %v", rep, err)
+	}
+}
+
+func TestNothingLeavesWithoutAGoodCopy(t *testing.T) {
+	t.Parallel()
+	b := newLedger(t)
+	store := b.withArchive()
+	b.fill(200)
+	b.checkpoint()
+	if must(0, b.archiver().Pass(context.Background())); b.rows("archive_stretch") > 0 {
+		t.Error("young entries were archived")
+	}
+	b.ahead.Store(int64(2 * time.Hour))
+	store.garble.Store(true)
+	a := b.archiver()
+	if err := a.Pass(context.Background()); !errors.Is(err, archive.ErrAltered) || !errors.Is(a.State().Stopped, archive.ErrAltered) {
+		t.Errorf("a store that returns something else: %v", err)
+	}
+	if b.rows("ledger_leaf") != 401 || b.rows("archive_stretch") > 0 {
+		t.Error("entries have left")
+	}
+	store.garble.Store(false)
+	if must(0, a.Pass(context.Background())); a.State().Entries != 256 || a.State().Stopped != nil {
+		t.Errorf("once it works: %+v", a.State())
+	}
+}
+
+// The certificates of the house are valid for a day.
+func TestArchiveAndAClockThatJumps(t *testing.T) {
+	t.Parallel()
+	b := newLedger(t)
+	b.withArchive()
+	newHouse(b).certificate("four.example", nil)
+	b.fill(200)
+	b.checkpoint()
+	b.ahead.Store(int64(365 * 24 * time.Hour))
+	b.fill(300)
+	b.checkpoint()
+	must(0, b.archiver().Pass(context.Background()))
+	b.ahead.Store(0)
+	b.fill(300)
+	b.archiveAll()
+	newest := must(dbstore.History(b.db).Newest(context.Background()))
+	if newest.To != b.ledger.Head().Size/256*256 || newest.Horizon.After(notAfter) {
+		t.Errorf("the archive ends at %d of %d, and lets certificates leave until %s", newest.To, b.ledger.Head().Size, newest.Horizon)
+	}
+	if _, err := b.verify(); errors.Join(err, b.sweepOnce()) != nil || b.rows("certificate") != 5 {
+		t.Errorf("%d certificates; verify: %v; sweeper: %v", b.rows("certificate"), err, b.sweepOnce())
+	}
+}
+
+func TestAnErasureWhileItsStretchIsCopied(t *testing.T) {
+	t.Parallel()
+	b := newLedger(t)
+	store := b.withArchive()
+	erased := b.appended(audit.Private{Tag: audit.TagAddress, Value: "192.0.2.7"})
+	kept := b.appended(audit.Private{Tag: audit.TagAddress, Value: "192.0.2.8"})
+	b.fill(200)
+	store.onPut = func(name string) {
+		if strings.Contains(name, "personal-") {
+			must(b.ledger.Erase(context.Background(), audit.OpeningsOf("192.0.2.7"), "asked", "test", ""))
+		}
+	}
+	b.archiveAll()
+	b.archiveAll()
+	if b.rows("opening WHERE idx < 256") > 0 || len(b.stored(erased.Index)) > 0 || len(b.stored(kept.Index)) != 1 {
+		t.Errorf("%d rows; erased: %v; kept: %v", b.rows("opening"), b.stored(erased.Index), b.stored(kept.Index))
+	}
+	ended := audit.OpeningsBefore(time.Now().Add(8 * 365 * 24 * time.Hour))
+	if n := must(b.ledger.Erase(context.Background(), ended, "ended", "test", "")); n != 1 {
+		t.Errorf("at the end of their retention, %d archived values were erased", n)
+	}
+	if rep, err := b.verify(); err != nil || rep.Erased != 2 || rep.Opened != 0 {
+		t.Errorf("verify: %+v, %v", rep, err)
+	}
+}
+
+// What stays of an archived stretch is guarded as it was before, without the archive.
+func TestAttack_AUD_20(t *testing.T) {
+	onlySQLite(t)
+	const drop = "DROP TRIGGER ledger_leaf_keep_u; DROP TRIGGER ledger_leaf_keep_d; DROP TRIGGER ledger_tile_keep_u;"
+	for name, statements := range map[string]string{
+		"a revocation and its entry are removed": drop +
+			"DELETE FROM ledger_leaf WHERE idx IN (SELECT leaf FROM revocation WHERE serial = x'66');" +
+			"DELETE FROM revocation WHERE serial = x'66'",
+		"a revocation is removed":        "DELETE FROM revocation WHERE serial = x'66'",
+		"an entry that stays is changed": drop + "UPDATE ledger_leaf SET leaf = (SELECT leaf FROM ledger_leaf WHERE idx = 2) WHERE idx = 1",
+		"an entry is put where one has left": "INSERT INTO ledger_leaf (idx, kind, leaf) SELECT 150, kind, leaf FROM ledger_leaf " +
+			"WHERE idx = 1",
+		"a valid certificate is removed": "DELETE FROM certificate WHERE names = 'dns:three.example'",
+		"a certificate is replaced": "UPDATE certificate SET (der, names) = " +
+			"(SELECT der, names FROM certificate WHERE names = 'dns:one.example') WHERE names = 'dns:three.example'",
+		"its requester is changed":  "UPDATE certificate SET requester = 'other' WHERE names = 'dns:three.example'",
+		"its serial is freed":       "DELETE FROM serial WHERE serial = x'68'",
+		"an older policy is back":   "UPDATE policy SET state = 'replaced'; UPDATE policy SET state = 'active' WHERE version = 1",
+		"the record is changed":     `UPDATE archive_stretch SET record = CAST(replace(record, '"nodes":["n"]', '"nodes":[]') AS BLOB)`,
+		"the stretch is forgotten":  "DELETE FROM archive_stretch",
+		"a tile is changed":         drop + "UPDATE ledger_tile SET data = zeroblob(8192) WHERE level = 0 AND n = 0",
+		"a key is no more disabled": "UPDATE hsm_key SET state = 'usable'",
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			b := newLedger(t)
+			b.withArchive()
+			newHouse(b)
+			b.fill(200)
+			b.archiveAll()
+			if _, err := b.verify(); errors.Join(err, b.sweepOnce()) != nil {
+				t.Fatalf("before: %v, %v", err, b.sweepOnce())
+			}
+			b.exec(statements)
+			if _, err := b.verify(); !errors.As(err, new(*audit.Violation)) && !errors.Is(err, audit.ErrTampered) {
+				t.Errorf("verify: %v", err)
+			}
+			if err := b.sweepOnce(); !errors.Is(err, audit.ErrTampered) {
+				t.Errorf("the sweeper: %v", err)
+			}
+		})
+	}
+}
+
+// Somebody who can write to the database announces a stretch whose summary omits a revocation.
+func TestAttack_AUD_20_inventedSummary(t *testing.T) {
+	for _, withFiles := range []bool{true, false} {
+		b := newLedger(t)
+		store := b.withArchive()
+		newHouse(b)
+		b.fill(200)
+		b.checkpoint()
+		ctx := context.Background()
+		c := &archive.Contents{}
+		must(0, b.db.Leaves(ctx, 0, 256, func(_ uint64, leaf []byte) error { c.Leaves = append(c.Leaves, leaf); return nil }))
+		must(0, dbstore.History(b.db).Collect(ctx, c, time.Now()))
+		r := must(b.files.Write(ctx, b.ledger.ID(), c))
+		r.Summary = must(verify.Summarize(c))
+		r.Summary.Kept = slices.DeleteFunc(r.Summary.Kept, func(i uint64) bool { return must(b.ledger.Leaf(ctx, i)).Op == audit.OpRevoke })
+		entry, row, err := r.Announce()
+		must(0, err)
+		must(b.ledger.Append(ctx, entry, row))
+		if !withFiles {
+			must(0, os.RemoveAll(filepath.Join(string(store.Folder), r.Folder)))
+		}
+		a := b.archiver()
+		err = a.Pass(ctx)
+		if closed := b.ledger.Broken() != nil; err == nil || closed != withFiles || !withFiles && len(a.State().Damaged) != 1 {
+			t.Errorf("with its files: %v; the pass: %v; the ledger: %v; %+v", withFiles, err, b.ledger.Broken(), a.State())
+		}
+		if b.rows("ledger_leaf WHERE idx < 256") != 256 {
+			t.Error("entries have left")
+		}
+	}
+}
+
+// The ledger keeps being written, and the sweeper keeps watching the files.
+func TestTrimming(t *testing.T) {
+	t.Parallel()
+	b := newLedger(t)
+	c := audit.NewCheckpointer(b.ledger, b.db, b.signer, b.path("anchor"))
+	for range 400 {
+		b.fill(2)
+		must(0, c.Sign(context.Background()))
+	}
+	s := b.sweeping(verify.SweepOptions{Every: 5 * time.Millisecond})
+	b.await("the sweeper has seen the files", func() bool { return !s.State().Whole.IsZero() })
+	pieces := map[[32]byte][]byte{}
+	for name, trim := range map[string]func(uint64, audit.PieceKeeper) error{"journal": b.journal.Trim, "anchor": c.TrimAnchor} {
+		before := must(os.ReadFile(b.path(name)))
+		if err := trim(256, func([]byte) error { return io.ErrShortWrite }); err != nil {
+			t.Errorf("%s: trimmed although less than half can go: %v", name, err)
+		}
+		err := trim(1280, func([]byte) error { return io.ErrShortWrite })
+		if err == nil || !bytes.Equal(must(os.ReadFile(b.path(name))), before) {
+			t.Errorf("%s: changed although its piece was not kept: %v", name, err)
+		}
+		var left []byte
+		must(0, trim(1280, func(piece []byte) error {
+			pieces[sha256.Sum256(piece)], left = piece, piece
+			b.fill(1)
+			return c.Sign(context.Background())
+		}))
+		after := must(os.ReadFile(b.path(name)))
+		if name == "journal" {
+			_, after, _ = bytes.Cut(after, []byte("\n"))
+		}
+		if whole := append(left, after...); len(left) < len(before)/2 || !bytes.HasPrefix(whole, before) || len(whole) == len(before) {
+			t.Errorf("%s: of %d bytes, %d have left and %d stay", name, len(before), len(left), len(after))
+		}
+	}
+	b.fill(1)
+	must(0, c.Sign(context.Background()))
+	at := time.Now()
+	b.await("the sweeper has looked again", func() bool { return s.State().Whole.After(at) && s.State().At.After(at) })
+	if alarms := s.State().Alarms; len(alarms) > 0 {
+		t.Errorf("alarms: %v", alarms)
+	}
+	if rep, err := b.verify(); err != nil || rep.Journaled < rep.Size-1282 {
+		t.Errorf("verify: %+v, %v", rep, err)
+	}
+	if _, err := audit.FindLoss(context.Background(), b.db, b.journal, "", 100, nil); err == nil {
+		t.Error("a loss was judged without the beginning of the journal")
+	}
+	must(0, b.journal.Extend(100, func(digest [32]byte) ([]byte, error) { return pieces[digest], nil }))
+	must(audit.FindLoss(context.Background(), b.db, b.journal, "", 100, nil))
+	must(0, os.Truncate(b.path("anchor"), 10))
+	b.await("a truncation by others is still an alarm", func() bool { return len(s.State().Alarms) > 0 })
+}
