@@ -17,10 +17,10 @@ import (
 
 	"golang.org/x/mod/sumdb/tlog"
 
-	"chancery/dbstore"
 	"chancery/audit"
 	"chancery/audit/archive"
 	"chancery/audit/verify"
+	"chancery/dbstore"
 	"chancery/internal/ops/archiver"
 	"chancery/test/kit/tier"
 )

@@ -74,7 +74,7 @@ type bench struct {
 	ended   error                              // what Run returned, after stop
 	log     io.Writer                          // of the ledger; nil: nobody reads it
 	ahead   atomic.Int64                       // nanoseconds that the ledger's clock shows too much
-	files   *archive.Archive // nil: there is none
+	files   *archive.Archive                   // nil: there is none
 	stop    func()
 }
 

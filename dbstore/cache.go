@@ -8,6 +8,7 @@ import (
 	"chancery/admin/sessions"
 	"chancery/audit"
 	"chancery/audit/activity"
+	"chancery/audit/archive"
 	"chancery/ca"
 	"chancery/ca/catalog"
 	"chancery/ca/endpoint"
@@ -90,6 +91,8 @@ func (k cache) forget(p audit.Projection) {
 		k.thumbprints.Add(p.Thumbprint)
 	case acme.CreateAccount:
 		k.thumbprints.Add(p.Account.Thumbprint)
+	case archive.DropOrders:
+		k.orders.Clear()
 	case ca.BlockKey:
 		k.blocked.Add(string(p.SPKI[:]))
 	case admin.RevokeMachine, admin.RenewMachine, admin.RotateMachine, admin.ReplayRotation, admin.RetireCredentials, admin.AdoptMachine:
@@ -106,6 +109,8 @@ func (k cache) forget(p audit.Projection) {
 	case acme.PutBinding, acme.RevokeBinding, acme.PutIncident, acme.Spend, acme.CreateAuthz, acme.SetWindow,
 		admin.PutEnrolment, admin.AddPasskey, admin.CloseEnrolment, admin.PutMachine, admin.PutProposal, admin.PutVote,
 		admin.SpendProposal, admin.EndProposal,
+		archive.Claim, archive.Put, archive.DropEntries, archive.DropUses, archive.DropSerial, archive.Cleared,
+		archive.DropCertificates, archive.PutPersonal, archive.DropPersonal,
 		audit.KeepNotes, audit.PutOpenings, audit.EraseOpenings, audit.PutLasting, audit.Probe, audit.IndexUses,
 		ca.UnblockKey, ca.PutCrossCertificate, ca.PutForeign, ca.PutInventory, ca.PutOnce,
 		ca.PutPendingIssuer, ca.ReserveSerial, ca.PutCertificate, ca.PutIssuer, ca.RevokeSerial, ca.ReleaseSerial,

@@ -27,7 +27,7 @@ type DriftChecker struct {
 	coordinator *coordinator
 
 	latest drift.Latest
-	judged atomic.Uint64 // the [Store.KeysVersion] of the last check
+	judged atomic.Uint64             // the [Store.KeysVersion] of the last check
 	proved map[keyOnWorker]time.Time // under the coordinator's lock
 }
 

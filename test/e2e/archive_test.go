@@ -18,8 +18,8 @@ import (
 	"testing"
 	"time"
 
-	"chancery/dbstore"
 	"chancery/audit"
+	"chancery/dbstore"
 	"chancery/internal/api"
 	"chancery/internal/certfile"
 	"chancery/test/kit/await"

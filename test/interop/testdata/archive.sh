@@ -18,6 +18,7 @@ archive:
   s3: {endpoint: "http://127.0.0.1:8333", region: us-east-1, bucket: history, prefix: ca/, access_key: id, secret_key: "env:S3_KEY"}
 END
 export S3_KEY=secret
+unset -f chancery # this CA is not one of the test's sites
 chancery dev --config archive.yaml --log info > ca.log 2>&1 &
 ca=$!
 await $ca grep -q 'audit verify' ca.log
