@@ -219,6 +219,21 @@ func TestAnErasureWhileItsStretchIsCopied(t *testing.T) {
 	}
 }
 
+func TestErasureGoesOnPastDamage(t *testing.T) {
+	t.Parallel()
+	b := newLedger(t)
+	store := b.withArchive()
+	b.appended(audit.Private{Tag: audit.TagAddress, Value: "192.0.2.7"})
+	b.fill(200)
+	b.archiveAll()
+	live := b.appended(audit.Private{Tag: audit.TagAddress, Value: "192.0.2.7"})
+	must(0, os.Remove(must(filepath.Glob(string(store.Folder) + "/*/*/personal-*"))[0]))
+	n, err := b.ledger.Erase(context.Background(), audit.OpeningsOf("192.0.2.7"), "asked", "test", "")
+	if n != 1 || !errors.Is(err, archive.ErrMissing) || len(b.stored(live.Index)) > 0 {
+		t.Errorf("%d were erased: %v", n, err)
+	}
+}
+
 // What stays of an archived stretch is guarded as it was before, without the archive.
 func TestAttack_AUD_20(t *testing.T) {
 	onlySQLite(t)
@@ -234,10 +249,14 @@ func TestAttack_AUD_20(t *testing.T) {
 		"a valid certificate is removed": "DELETE FROM certificate WHERE names = 'dns:three.example'",
 		"a certificate is replaced": "UPDATE certificate SET (der, names) = " +
 			"(SELECT der, names FROM certificate WHERE names = 'dns:one.example') WHERE names = 'dns:three.example'",
-		"its requester is changed":  "UPDATE certificate SET requester = 'other' WHERE names = 'dns:three.example'",
-		"its serial is freed":       "DELETE FROM serial WHERE serial = x'68'",
-		"an older policy is back":   "UPDATE policy SET state = 'replaced'; UPDATE policy SET state = 'active' WHERE version = 1",
-		"the record is changed":     `UPDATE archive_stretch SET record = CAST(replace(record, '"nodes":["n"]', '"nodes":[]') AS BLOB)`,
+		"its requester is changed": "UPDATE certificate SET requester = 'other' WHERE names = 'dns:three.example'",
+		"its serial is freed":      "DELETE FROM serial WHERE serial = x'68'",
+		"an older policy is back":  "UPDATE policy SET state = 'replaced'; UPDATE policy SET state = 'active' WHERE version = 1",
+		"the record is changed":    `UPDATE archive_stretch SET record = CAST(replace(record, '"nodes":["n"]', '"nodes":[]') AS BLOB)`,
+		"a stretch is invented beyond the head": `INSERT INTO archive_stretch SELECT 65536, 65792, entry,
+			CAST(replace(record, '"from":0,"to":256', '"from":65536,"to":65792') AS BLOB), 1, 2, 0, 0 FROM archive_stretch`,
+		"an entry is put into a stretch that is marked as not cleared": "UPDATE archive_stretch SET cleared = 0; " +
+			"INSERT INTO ledger_leaf (idx, kind, leaf) SELECT 150, kind, leaf FROM ledger_leaf WHERE idx = 1",
 		"the stretch is forgotten":  "DELETE FROM archive_stretch",
 		"a tile is changed":         drop + "UPDATE ledger_tile SET data = zeroblob(8192) WHERE level = 0 AND n = 0",
 		"a key is no more disabled": "UPDATE hsm_key SET state = 'usable'",

@@ -1,6 +1,7 @@
 package audit
 
 import (
+	"cmp"
 	"context"
 	"encoding/binary"
 	"errors"
@@ -71,12 +72,17 @@ func (l *Ledger) Erase(ctx context.Context, which Selection, reason, requester, 
 		e.Private = []Private{{TagAddress, client}}
 		return e
 	}
+	var unreadable error // one stretch must not keep the values of all later ones from being erased
+	which.query.Unreadable = func(err error) { unreadable = cmp.Or(unreadable, err) }
 	for conflicts := 0; ; {
 		page, err := l.firstPageToErase(ctx, which)
 		if err != nil {
 			return erased, fmt.Errorf("looking for personal values: %w", err)
 		}
 		if len(page.whole)+len(page.partly) == 0 {
+			if unreadable != nil {
+				return erased, fmt.Errorf("%d personal values were erased, and others may remain in %w", erased, unreadable)
+			}
 			return erased, nil
 		}
 		if err := page.recall(ctx, l.opt.Recall); err != nil {

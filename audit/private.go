@@ -129,6 +129,8 @@ type OpeningQuery struct {
 	From, To uint64 // entries From..To-1
 	Before   time.Time
 	Entry    uint64 // unless 0, replaces From and To; see [OpeningsAt]
+	// Unreadable is told of archived openings that cannot be read, which are then left out. If it is nil, they end the query.
+	Unreadable func(error)
 }
 
 // OpeningsAt selects the openings of one entry. If an erasure keeps the rest of its notes, they come under the erasure's index.

@@ -27,14 +27,15 @@ func TestJournalUses(t *testing.T) {
 		}
 	}
 	u, lost := journal.NewUses(path), map[uint64]bool{7: true}
+	usesUnder := func(token string, intent uint64) uint64 { n, _ := u.Under(token, key, intent); return n }
 	want := func(exempt, under uint64, known bool) {
 		t.Helper()
 		if err := u.Read(lost); err != nil {
 			t.Fatal(err)
 		}
 		n, ok := u.Exempt("T1", key)
-		if n != exempt || ok != known || u.Under("T1", key, 7) != under || u.Under("T1", key, 9) != 0 {
-			t.Errorf("exempt %d (%v), under intent 7 %d; want %d (%v), %d", n, ok, u.Under("T1", key, 7), exempt, known, under)
+		if n != exempt || ok != known || usesUnder("T1", 7) != under || usesUnder("T1", 9) != 0 {
+			t.Errorf("exempt %d (%v), under intent 7 %d; want %d (%v), %d", n, ok, usesUnder("T1", 7), exempt, known, under)
 		}
 	}
 	want(0, 0, false) // no file yet
@@ -46,7 +47,7 @@ func TestJournalUses(t *testing.T) {
 	want(2, 1, true)
 	put(whole)
 	want(2, 2, true)
-	if _, ok := u.Exempt("T2", key); ok || u.Under("T2", key, 7) != 0 {
+	if _, ok := u.Exempt("T2", key); ok || usesUnder("T2", 7) != 0 {
 		t.Error("it speaks for another token")
 	}
 	if n, ok := u.Exempt("T1", other); n != 1 || !ok {

@@ -4,9 +4,12 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"maps"
 	"reflect"
 	"slices"
 	"time"
+
+	"golang.org/x/mod/sumdb/tlog"
 
 	"chancery/audit"
 	"chancery/audit/archive"
@@ -21,7 +24,7 @@ func (v *verifier) archivedAt(ctx context.Context) (s archive.Stretch, archived 
 	s, err = v.src.Archive.StretchAt(ctx, next)
 	switch {
 	case errors.Is(err, audit.ErrNotFound):
-		return s, false, nil
+		return s, false, v.checkArchiveEnds(ctx)
 	case errors.Is(err, audit.ErrTampered):
 		return s, false, violate(next, "%v", err)
 	case err != nil:
@@ -52,10 +55,51 @@ func (v *verifier) archivedAt(ctx context.Context) (s archive.Stretch, archived 
 	return s, true, nil
 }
 
+// checkArchiveEnds checks that no stretch follows the entries that are not archived. No pass would reach such a one, and yet its
+// horizon would count.
+func (v *verifier) checkArchiveEnds(ctx context.Context) error {
+	newest, err := v.src.Archive.Newest(ctx)
+	switch {
+	case errors.Is(err, audit.ErrNotFound):
+		return nil
+	case errors.Is(err, audit.ErrTampered):
+		return violate(v.edge.Size(), "%v", err)
+	case err == nil && newest.To > v.edge.Size():
+		return violate(v.edge.Size(), "the database has a record of archived %s, and none of the entries before them", newest)
+	}
+	return err
+}
+
+// checkLeftovers checks the hashes of entries that have yet to leave the database. Readers prefer them to the archive.
+func (v *verifier) checkLeftovers(ctx context.Context, hashes map[uint64]tlog.Hash) error {
+	var tile audit.Tile
+	for _, index := range slices.Sorted(maps.Keys(hashes)) {
+		if n := index / audit.TileWidth; tile.Data == nil || tile.N != n {
+			data, err := v.src.Ledger.Tile(ctx, 0, n)
+			if err != nil {
+				return err
+			}
+			root, err := audit.TileRoot(ctx, v.src.Ledger, v.head.Size, n)
+			if err != nil {
+				return err
+			}
+			tile = audit.Tile{N: n, Data: data}
+			if len(data) != audit.TileWidth*tlog.HashSize || tile.Root() != root {
+				return violate(index, "its tile does not hash to the tree")
+			}
+		}
+		if hashes[index] != tlog.Hash(tile.Data[index%audit.TileWidth*tlog.HashSize:]) {
+			return violate(index, "it does not have the hash that its tile gives it")
+		}
+	}
+	return nil
+}
+
 // keptOf checks what the database has of a stretch against its summary, and returns the entries that stay, with their certificates.
 func (v *verifier) keptOf(ctx context.Context, s archive.Stretch) (kept []audit.StoredLeaf, arts map[uint64]Artefact, err error) {
 	stays := func(index uint64) bool { _, found := slices.BinarySearch(s.Summary.Kept, index); return found }
 	var hash keptHash
+	leftovers := map[uint64]tlog.Hash{}
 	err = v.src.Ledger.StoredLeaves(ctx, s.From, s.To, func(l audit.StoredLeaf) error {
 		switch {
 		case stays(l.Index):
@@ -63,6 +107,8 @@ func (v *verifier) keptOf(ctx context.Context, s archive.Stretch) (kept []audit.
 			hash.add(l.Index, l.Bytes)
 		case s.Cleared:
 			return violate(l.Index, "the database has a row for it, although it has left for the archive")
+		default:
+			leftovers[l.Index] = audit.LeafHash(l.Bytes)
 		}
 		return nil
 	})
@@ -79,6 +125,12 @@ func (v *verifier) keptOf(ctx context.Context, s archive.Stretch) (kept []audit.
 	}
 	newest, err := v.src.Archive.Newest(ctx)
 	if err != nil {
+		return nil, nil, err
+	}
+	if !s.Cleared && s.To != newest.To {
+		return nil, nil, violate(s.From, "the archived %s are marked as still in the database, although later ones are archived", s)
+	}
+	if err := v.checkLeftovers(ctx, leftovers); err != nil {
 		return nil, nil, err
 	}
 	arts = map[uint64]Artefact{}

@@ -171,6 +171,17 @@ func (s *stretch) chooseKept() {
 			}
 		}
 	}
+	// A start looks at the entry before the generation of each checkpoint key, and that may be the last of a stretch.
+	for index := s.From; index < s.To(); index++ {
+		if index+1 < s.To() && !generatesCheckpointKey(s.leaf(index+1)) {
+			continue
+		}
+		if closes := s.leaf(index).Closes; closes == audit.NoIndex {
+			keep(index)
+		} else if closes >= s.From {
+			keep(closes)
+		}
+	}
 	for _, intent := range lastBegun {
 		keep(intent)
 	}
@@ -208,6 +219,11 @@ func (s *stretch) attempts() (all []archive.Attempts, nodes []string) {
 	return all, nodes
 }
 
+func generatesCheckpointKey(l audit.Leaf) bool {
+	purpose, _ := l.Uint(audit.TagPurpose)
+	return l.Op == audit.OpKeyGenerate && audit.Purpose(purpose) == audit.PurposeCheckpoint
+}
+
 // vouching returns the first checkpoint after each generation of a checkpoint key, and the first of all for a key of an earlier
 // stretch.
 func (s *stretch) vouching() (notes []string) {
@@ -215,8 +231,7 @@ func (s *stretch) vouching() (notes []string) {
 	wanted := true
 	for _, note := range s.Checkpoints {
 		for size := min(sizeOfNote(note), s.To()); next < size; next++ {
-			purpose, _ := s.leaf(next).Uint(audit.TagPurpose)
-			wanted = wanted || s.leaf(next).Op == audit.OpKeyGenerate && audit.Purpose(purpose) == audit.PurposeCheckpoint
+			wanted = wanted || generatesCheckpointKey(s.leaf(next))
 		}
 		if wanted {
 			notes = append(notes, note)

@@ -225,7 +225,11 @@ func (s *Sweeper) Run(ctx context.Context) error {
 func (s *Sweeper) pace() time.Duration {
 	size := s.ledger.Head().Size
 	size = size - min(size, s.archived) + s.stretches*s.opt.Chunk // a stretch takes one step
-	return min(s.opt.Every*time.Duration(min(1+size/10_000, 6)), s.opt.Round/time.Duration(size/s.opt.Chunk+1))
+	round := s.opt.Round
+	if s.archived > 0 { // the live part may be only a day's entries, and the round must outrun the new ones
+		round /= 4
+	}
+	return min(s.opt.Every*time.Duration(min(1+size/10_000, 6)), round/time.Duration(size/s.opt.Chunk+1))
 }
 
 // newPass begins with entry 0. Serials are not kept in memory: the source finds those

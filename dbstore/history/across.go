@@ -119,11 +119,22 @@ func (r Reader) KeyCertified(ctx context.Context, spki [32]byte) (bool, error) {
 	return len(found) > 0, err
 }
 
+// decoding lets one lookup at a time decode the certificates of a stretch: anyone who knows a serial can ask for one.
+var decoding = make(chan struct{}, 1)
+
 // Certificate returns a certificate that has left the database, and its stretch. Errors: audit.ErrNotFound.
 func (r Reader) Certificate(ctx context.Context, issuer [32]byte, serial []byte) (archive.Certificate, archive.Record, error) {
 	traced, err := r.stretches(ctx, "WHERE s.begins IN (SELECT begins FROM archive_trace WHERE hash = ?)", traceOf(issuer[:], serial))
 	if err != nil {
 		return archive.Certificate{}, archive.Record{}, err
+	}
+	if len(traced) > 0 {
+		select {
+		case decoding <- struct{}{}:
+			defer func() { <-decoding }()
+		case <-ctx.Done():
+			return archive.Certificate{}, archive.Record{}, ctx.Err()
+		}
 	}
 	text := hex.EncodeToString(serial)
 	for _, s := range traced {

@@ -81,6 +81,10 @@ func (r Reader) archivedOpenings(ctx context.Context, s archive.Stretch, q audit
 		return nil
 	}
 	all, err := r.Files.Personal(ctx, s)
+	if q.Unreadable != nil && errors.Is(err, archive.ErrUnreadable) {
+		q.Unreadable(err)
+		return nil
+	}
 	if err != nil {
 		return err
 	}

@@ -6,6 +6,7 @@
 package archiver
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -118,10 +119,8 @@ func (a *Archiver) Pass(ctx context.Context) error {
 	if a.Ledger.Broken() != nil { // what is in the database is evidence now
 		return nil
 	}
-	err := a.watch(ctx)
-	if err == nil {
-		err = a.check(ctx)
-	}
+	unusable := a.watch(ctx)
+	err := cmp.Or(unusable, a.check(ctx))
 	for more := a.After > 0; err == nil && more; {
 		more, err = a.advance(ctx)
 		if errors.Is(err, audit.ErrConflict) { // another node is at it, or something was erased meanwhile

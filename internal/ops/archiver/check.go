@@ -88,6 +88,8 @@ func (a *Archiver) checkStretch(ctx context.Context, s archive.Stretch) error {
 	case err == nil || archive.IsDamage(err):
 		a.noteDamage(s.From, err)
 		return nil
+	case errors.Is(err, archive.ErrNoStore): // a node that lacks the setting, or an invented stretch
+		a.noteDamage(s.From, err)
 	case errors.As(err, &violation), errors.Is(err, audit.ErrTampered):
 		a.Ledger.Halt(fmt.Errorf("%w: %w", audit.ErrTampered, err))
 	}
