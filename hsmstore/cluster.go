@@ -19,6 +19,7 @@ import (
 	"chancery/hsmstore/internal/queue"
 	"chancery/hsmstore/internal/shares"
 	"chancery/hsmstore/protocol"
+	"chancery/hsmstore/protocol/pintries"
 	"chancery/hsmstore/record"
 )
 
@@ -36,6 +37,8 @@ type cluster struct {
 	signTimeout time.Duration // see [Config] for these three
 	settle      time.Duration
 	concurrency int
+
+	severalNodes bool // the database can be shared
 
 	members atomic.Pointer[[]*member] // replaced as a whole, so signing takes no lock
 	queue   queue.Queue
@@ -219,8 +222,12 @@ func (cl *cluster) wrappingSource(k *Key) *member {
 	return nil
 }
 
-// bringUp launches a member and waits for the outcome of its first start.
+// bringUp launches a member and waits for the outcome of its first start. People have asked for that, so a PIN that was rejected
+// gets another try.
 func (cl *cluster) bringUp(ctx context.Context, m *member) error {
+	if err := pintries.Forget(m.cfg.JournalPath); err != nil {
+		return err
+	}
 	m.mu.Lock()
 	m.state, m.err, m.badSigs = Starting, nil, 0
 	m.mu.Unlock()

@@ -50,6 +50,7 @@
 //
 // A wrong PIN at startup stops the server (exit code 6) even if other members work, because a supervisor that restarted it
 // would use up the token's PIN attempts ([NeedsPerson]). While the server runs, only that member is fenced.
+// For supervisors that restart it all the same, the worker keeps a record of failed logins: package pintries.
 //
 // # Keys
 //

@@ -3,11 +3,13 @@ package hsmstore
 import (
 	"cmp"
 	"context"
+	"crypto/sha256"
 	"encoding/hex"
 	"errors"
 	"fmt"
 	"log/slog"
 	"maps"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -100,6 +102,7 @@ type member struct {
 	label      string
 	standIn    string // the replacement that this node recorded last; only its supervision uses it
 	starts     uint64
+	accepted   [32]byte // hash of the PIN that the token accepted last; never stored
 	badSigs    int
 	link       *process.Link // nil unless up or suspect
 	head       protocol.WorkerStatus
@@ -223,12 +226,18 @@ func (m *member) start(ctx context.Context) (*process.Link, error) {
 	if err := protocol.CheckModule(m.cfg.Module); err != nil {
 		return nil, err
 	}
+	var source protocol.PINSource
+	if m.cfg.PINSource != nil { // before the PIN is read, so that a correction in between is not taken for the rejected PIN
+		source = m.cfg.PINSource()
+	}
 	secrets, err := m.cfg.Secrets()
 	if err != nil {
 		return nil, err
 	}
+	pin := sha256.Sum256([]byte(strings.Join(secrets, "")))
 	m.mu.Lock()
 	m.starts++
+	accepted := m.accepted == pin
 	serial := m.serial
 	m.mu.Unlock()
 	if n := journal.Unwritten(m.cfg.JournalPath); n > 0 {
@@ -247,12 +256,19 @@ func (m *member) start(ctx context.Context) (*process.Link, error) {
 	load.Weak, load.DeviceSettings = m.cfg.WeakUnwrap, m.cfg.Current().DeviceSettings
 	load.Role = m.cfg.Role
 	load.InParts = m.cfg.JournalInParts
+	load.Member = m.cfg.Name
+	load.PIN = source
+	load.PINAccepted = accepted
+	load.SeveralNodes = m.cluster.severalNodes && m.cfg.Role != RoleOffline
 	load.Others = m.cluster.otherSerials(m)
 	load.RetryMillis = int(m.cluster.signTimeout.Milliseconds() * 8 / 10)
 	ctx, cancel := context.WithTimeout(ctx, process.StartTimeout)
 	defer cancel()
 	err = m.load(ctx, l, load)
 	if err == nil {
+		m.mu.Lock()
+		m.accepted = pin
+		m.mu.Unlock()
 		err = m.firstProbe(l)
 	}
 	if err == nil {

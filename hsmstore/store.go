@@ -51,7 +51,7 @@ func newStore(ctx context.Context, cfg Config) *Store {
 	s.cluster = &cluster{
 		ledger: s.ledger, log: s.log, keys: s.keys, mandates: mandates, shares: collector,
 		configured: cfg.Members, signTimeout: cfg.SignTimeout, settle: cfg.Settle, concurrency: cfg.Concurrency,
-		up: make(chan struct{}), changed: make(chan struct{}, 1), reread: cfg.Reread,
+		up: make(chan struct{}), changed: make(chan struct{}, 1), reread: cfg.Reread, severalNodes: cfg.Nodes != nil,
 	}
 	s.cluster.queue.BulkLimit = s.cluster.bulkSlots
 	s.cluster.running, s.cluster.cancel = context.WithCancel(context.WithoutCancel(ctx))

@@ -34,6 +34,8 @@ type Member struct {
 	// JournalInParts has the worker close its journal when it is full, so that it can be archived.
 	JournalInParts bool
 
+	// PINSource says where PIN would read from now; nil: a rejected PIN is not remembered across starts.
+	PINSource func() protocol.PINSource
 	protocol.DeviceSettings
 }
 

@@ -27,6 +27,17 @@ type LoadRequest struct {
 	Origin      string      `json:"origin,omitempty"`
 	Keys        []PinnedKey `json:"keys,omitempty"`
 	Probe       KeyID       `json:"probe,omitempty"` // the member's probe key: a token without it is another token
+
+	Member       string    `json:"member,omitempty"`
+	PIN          PINSource `json:"pin,omitzero"`
+	PINAccepted  bool      `json:"pin_accepted,omitempty"`  // by this token, since the server was started
+	SeveralNodes bool      `json:"several_nodes,omitempty"` // other servers may log in on this token
+}
+
+// PINSource says where a user PIN was read from, and nothing about the PIN.
+type PINSource struct {
+	Name    string    `json:"name"`             // as the settings have it; "": people give the PIN, and no record of logins is kept
+	Written time.Time `json:"written,omitzero"` // when its file was written; zero: unknown
 }
 
 // LoadReply answers with the keys that cannot be used, by hex id.

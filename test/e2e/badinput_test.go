@@ -147,7 +147,10 @@ func TestHSMsAtTheStart(t *testing.T) {
 	if err := os.WriteFile(pin, []byte("wrong-pin-000000\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	fail(s, 6, "alpha", "PIN")
+	fail(s, 6, "alpha", "CKR_PIN_INCORRECT")
+	fail(s, 6, "alpha", "not tried again", "chancery hsm retry-pin alpha")
+	program.Must(t, nil, program.Chancery, "hsm", "retry-pin", "alpha", "--dir", s.Dir)
+	fail(s, 6, "alpha", "CKR_PIN_INCORRECT")
 	if err := os.WriteFile(pin, []byte(good), 0o600); err != nil {
 		t.Fatal(err)
 	}

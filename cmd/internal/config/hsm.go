@@ -11,6 +11,7 @@ import (
 
 	"chancery/hsmstore"
 	"chancery/hsmstore/device"
+	"chancery/hsmstore/protocol"
 	"chancery/internal/exit"
 )
 
@@ -144,6 +145,7 @@ func (c *Config) tokens(key string, list []MemberConfig, journal func(name strin
 				return nil, exit.Errorf(exit.Config, "%s: pin: %w", at, err)
 			}
 			h.PIN = pin
+			h.PINSource = func() protocol.PINSource { return protocol.PINSource{Name: m.PIN, Written: written(m.PIN)} }
 		}
 		if m.SOPIN != "" && !h.SplitSO && !h.DeviceSO {
 			var err error

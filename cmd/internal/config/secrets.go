@@ -6,6 +6,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"time"
 
 	"chancery/hsmstore/hsmconfig"
 )
@@ -58,6 +59,23 @@ func credentialPath(name string) string {
 func exists(path string) bool {
 	_, err := os.Lstat(path)
 	return err == nil
+}
+
+// written returns when the operator last wrote the file of a secret; zero if that is unknown. The time of a file in
+// CREDENTIALS_DIRECTORY says nothing: systemd makes that copy at each start, and Kubernetes for each pod.
+func written(source string) time.Time {
+	kind, path, _ := strings.Cut(source, ":")
+	switch kind {
+	case "credential":
+		path = filepath.Join(credentialsFolder, path)
+	case "env":
+		return time.Time{}
+	}
+	st, err := os.Stat(path)
+	if err != nil {
+		return time.Time{}
+	}
+	return st.ModTime().UTC()
 }
 
 // readable reports whether this process can read a PIN's source, whatever its file mode.

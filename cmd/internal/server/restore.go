@@ -22,6 +22,7 @@ import (
 	"chancery/dbstore"
 	"chancery/hsmstore"
 	"chancery/hsmstore/protocol"
+	"chancery/hsmstore/protocol/pintries"
 	"chancery/internal/exit"
 	"chancery/internal/ops/backup"
 )
@@ -67,7 +68,8 @@ func absentFiles(cfg *config.Config) []string {
 		paths = append(paths, path)
 	}
 	for _, m := range cfg.HSM.Members {
-		paths = append(paths, cfg.WorkerJournal(m.Name), cfg.WorkerJournal(m.Name)+protocol.AccountSuffix)
+		journal := cfg.WorkerJournal(m.Name)
+		paths = append(paths, journal, journal+protocol.AccountSuffix, pintries.Path(journal))
 	}
 	return slices.DeleteFunc(append(paths, filepath.Dir(cfg.Ledger.Journal)), func(path string) bool {
 		_, err := os.Lstat(path)

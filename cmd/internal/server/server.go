@@ -221,7 +221,7 @@ func (s *server) open(ctx context.Context) (err error) {
 	// every further start would try it again.
 	for _, m := range s.hsm.Members() {
 		if errors.Is(m.Err, hsmstore.ErrPIN) {
-			return fmt.Errorf("HSM member %s: %w; correct the PIN that hsm.members names for it, then start again", m.Name, m.Err)
+			return fmt.Errorf("HSM member %s: %w; hsm.members names its PIN, and docs/operating/rejected-pin.md the steps", m.Name, m.Err)
 		}
 	}
 	return nil

@@ -20,7 +20,7 @@ func Commands() []*cobra.Command {
 
 // HSMCommands returns those that belong below chancery hsm.
 func HSMCommands() []*cobra.Command {
-	return []*cobra.Command{hsmQualifyCommand(), hsmRehearseCommand(), hsmReplaceCommand(), hsmRestoreCommand()}
+	return []*cobra.Command{hsmQualifyCommand(), hsmRehearseCommand(), hsmReplaceCommand(), hsmRestoreCommand(), hsmRetryPINCommand()}
 }
 
 // AuditCommands returns those that belong below chancery audit.

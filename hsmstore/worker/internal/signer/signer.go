@@ -145,12 +145,7 @@ func (w *worker) open(load protocol.LoadRequest, userPIN string) error {
 	if err != nil {
 		return &protocol.Fault{Code: protocol.ExitJournal, Err: err}
 	}
-	if !a.Sealed { // init, a restore or a new member; a CA in service must start with its right PIN
-		if err := token.SpareLastAttempt(info, pkcs11.CKU_USER); err != nil {
-			return err
-		}
-	}
-	if err := t.Login(pkcs11.CKU_USER, userPIN); err != nil {
+	if err := login(t, info, load, userPIN, a.Sealed); err != nil {
 		return err
 	}
 	if a.Retired {

@@ -1,0 +1,108 @@
+// Package pintries keeps a member's failed logins in a file beside its worker's journal, so that a server which is started again
+// and again does not lock the token. The worker writes the file; the server and the command line only remove it.
+//
+// Nothing in the file is derived from a PIN. Whatever could tell a corrected PIN from the rejected one would also let its reader
+// test guesses, and a rejected PIN is often close to the right one, or is the right one of another token. So the file says where
+// the PIN came from, and a PIN counts as corrected when it comes from somewhere else or its file was written again.
+package pintries
+
+import (
+	"bytes"
+	"encoding/json/v2"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"time"
+
+	"chancery/hsmstore/protocol"
+	"chancery/internal/safefile"
+)
+
+const (
+	// maxRejected allows one correction in place. More would let a script that writes the file at each start lock the token.
+	maxRejected = 2
+	// maxUnanswered allows for a power cut or an outage of the HSM during a login, on a token that reports no wrong PIN.
+	maxUnanswered = 3
+	// size is that of a disk sector. The file is overwritten in place, so that a server can start on a full disk.
+	size = 512
+)
+
+// Record is what became of the logins with one source's PIN since the token last accepted it.
+type Record struct {
+	Serial     string    `json:"serial"`
+	Source     string    `json:"source"`
+	Rejected   int       `json:"rejected"`
+	Written    time.Time `json:"written,omitzero"` // when the file of the PIN that was rejected last had been written
+	Unanswered int       `json:"unanswered"`       // logins that began, and whose end nobody saw
+}
+
+// Path returns the file that belongs to a worker's journal.
+func Path(journal string) string { return journal + ".logins" }
+
+// Read returns the record beside a worker's journal. That of another token or another source does not count.
+func Read(journal, serial string, pin protocol.PINSource) (Record, error) {
+	fresh := Record{Serial: serial, Source: pin.Name}
+	b, err := os.ReadFile(Path(journal))
+	if errors.Is(err, fs.ErrNotExist) {
+		return fresh, nil
+	}
+	if err != nil {
+		return Record{}, fmt.Errorf("reading the record of logins: %w", err)
+	}
+	var r Record
+	line, _, _ := bytes.Cut(b, []byte("\n"))
+	if json.Unmarshal(line, &r) != nil { // it may have held a rejection
+		r = fresh
+		r.Unanswered = maxUnanswered
+	}
+	if r.Serial != serial || r.Source != pin.Name {
+		return fresh, nil
+	}
+	return r, nil
+}
+
+// Clean reports whether no login has failed.
+func (r Record) Clean() bool { return r.Rejected == 0 && r.Unanswered == 0 }
+
+// Withheld returns why the PIN must not be tried, or nil. count is what the token reports now. The error wraps [protocol.ErrPIN].
+func (r Record) Withheld(member string, pin protocol.PINSource, count protocol.PINCount) error {
+	rewritten := !pin.Written.IsZero() && !pin.Written.Equal(r.Written)
+	var why error
+	switch {
+	case r.Rejected >= maxRejected, r.Rejected > 0 && !rewritten:
+		why = fmt.Errorf("the token has rejected the PIN in %s, so it is not tried again", r.Source)
+	case r.Unanswered >= maxUnanswered, r.Unanswered > 0 && count.Low:
+		why = fmt.Errorf("a login with the PIN in %s was cut short and may have failed, so it is not tried again", r.Source)
+	default:
+		return nil
+	}
+	return protocol.Faultf(protocol.ExitPIN, "%w: %w; once the PIN is right, store it under a new name, or run chancery hsm retry-pin %s",
+		protocol.ErrPIN, why, member)
+}
+
+// Write makes the record durable.
+func (r Record) Write(journal string) error {
+	b, err := json.Marshal(r)
+	if err != nil {
+		return err
+	}
+	b = append(b, bytes.Repeat([]byte("\n"), max(1, size-len(b)))...)
+	f, err := os.OpenFile(Path(journal), os.O_WRONLY, 0)
+	if errors.Is(err, fs.ErrNotExist) {
+		return safefile.Write(Path(journal), b, 0o600)
+	}
+	if err != nil {
+		return err
+	}
+	_, err = f.Write(b)
+	return errors.Join(err, f.Sync(), f.Close())
+}
+
+// Forget allows another login, as an operator has decided.
+func Forget(journal string) error {
+	if err := os.Remove(Path(journal)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return fmt.Errorf("removing the record of logins: %w", err)
+	}
+	return nil
+}

@@ -1,0 +1,70 @@
+package signer
+
+import (
+	"errors"
+	"fmt"
+
+	"github.com/miekg/pkcs11"
+
+	"chancery/hsmstore/protocol"
+	"chancery/hsmstore/protocol/pintries"
+	"chancery/hsmstore/worker/internal/token"
+)
+
+// login logs the user in, unless that risks locking the token. The attempt is on disk before the token sees the PIN, so no crash
+// can hide it. inService is false during init, a restore and the joining of a new member.
+func login(t *token.Token, info pkcs11.TokenInfo, load protocol.LoadRequest, pin string, inService bool) error {
+	record, err := pintries.Read(load.Journal, t.Serial, load.PIN)
+	if err != nil {
+		return &protocol.Fault{Code: protocol.ExitJournal, Err: err}
+	}
+	count := token.CountWrongPINs(info, pkcs11.CKU_USER)
+	if err := record.Withheld(load.Member, load.PIN, count); err != nil {
+		return err
+	}
+	// A CA in service must start with its right PIN, whatever others have typed. But several nodes have one try each, and the
+	// token's count is all that they know of each other's.
+	if !inService || load.SeveralNodes || !record.Clean() {
+		if err := token.SpareLastAttempt(info, pkcs11.CKU_USER); err != nil {
+			return err
+		}
+	}
+	if load.PIN.Name == "" {
+		return t.Login(pkcs11.CKU_USER, pin)
+	}
+	if !load.PINAccepted { // otherwise a login that hangs is an outage, which may last for any number of tries
+		begun := record
+		begun.Unanswered++
+		if err := writeRecord(begun, load); err != nil {
+			return err
+		}
+	}
+	failure := t.Login(pkcs11.CKU_USER, pin)
+	if failure != nil && !errors.Is(failure, protocol.ErrPIN) && !count.Low && countsWrongPIN(t) { // a vendor's own code for it
+		failure = protocol.Faultf(protocol.ExitPIN, "%w: %w", protocol.ErrPIN, failure)
+	}
+	switch {
+	case failure == nil:
+		record = pintries.Record{Serial: record.Serial, Source: record.Source}
+	case errors.Is(failure, protocol.ErrPIN):
+		record.Rejected++
+		record.Written = load.PIN.Written
+	}
+	err = writeRecord(record, load)
+	if failure != nil { // it outranks an error of the disk, after which the worker would be started again
+		return failure
+	}
+	return err
+}
+
+func countsWrongPIN(t *token.Token) bool {
+	info, err := t.Module.GetTokenInfo(t.Slot)
+	return err == nil && token.CountWrongPINs(info, pkcs11.CKU_USER).Low
+}
+
+func writeRecord(r pintries.Record, load protocol.LoadRequest) error {
+	if err := r.Write(load.Journal); err != nil {
+		return &protocol.Fault{Code: protocol.ExitJournal, Err: fmt.Errorf("writing the record of logins: %w", err)}
+	}
+	return nil
+}
