@@ -14,6 +14,10 @@ public_url: https://ca.example.internal
 # as their audience. See docs/operating/network.md#change-the-public-url
 earlier_urls: [https://pki.example.internal]
 
+# Further DNS names and IP addresses for the server's certificate, such as that of a Kubernetes Service. The API and Vault's API
+# answer under any name; ACME and the console's passkeys work only at public_url.
+server_names: [chancery.pki.svc, 10.0.0.10]
+
 # The base of the CRL and issuer URLs that are written into certificates: http://HOST[:PORT].
 # Without it: the host of public_url and the port of listen.http.
 public_http_url: http://crl.example.internal
@@ -43,6 +47,7 @@ proxy:
 # --- Storage ---
 
 # This server's name in the audit log, at most 64 characters. Servers that share a database each need their own.
+# env:NAME takes it from an environment variable, so that they can share this file.
 node_id: ca-east                                    # default: ca-1
 
 # sqlite:/PATH (without parameters), or postgres://USER@HOST/DATABASE with the password in .pgpass.

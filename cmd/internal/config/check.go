@@ -3,10 +3,12 @@ package config
 import (
 	"fmt"
 	"net"
+	"net/netip"
 	"net/url"
 	"slices"
 	"strings"
 
+	"chancery/ca/san"
 	"chancery/dbstore"
 	"chancery/internal/exit"
 )
@@ -42,6 +44,11 @@ func (c *Config) Check() error {
 		}
 		if err != nil || u.Scheme != want || u.Host == "" || strings.Trim(u.Path, "/") != "" || u.RawQuery != "" {
 			return bad("%s: %q must be %s://host[:port] without a path", name, v, want)
+		}
+	}
+	for i, host := range c.ServerNames {
+		if _, err := HostName(host); err != nil {
+			return bad("server_names[%d]: %q is neither a DNS name nor an IP address; write it without scheme, port or wildcard", i, host)
 		}
 	}
 	switch kind, rest, _ := strings.Cut(c.Database, ":"); {
@@ -98,6 +105,17 @@ func (c *Config) Check() error {
 		return bad("%v", err)
 	}
 	return nil
+}
+
+// HostName returns a DNS name or an IP address of this server as a certificate has it.
+func HostName(host string) (san.Name, error) {
+	if ip, err := netip.ParseAddr(host); err == nil && !ip.IsUnspecified() {
+		return san.Parse(san.IP, host)
+	}
+	if strings.Contains(host, "*") {
+		return san.Name{}, fmt.Errorf("%q is a wildcard", host)
+	}
+	return san.Parse(san.DNS, host)
 }
 
 // CheckProduction refuses what only dev may have (P5).

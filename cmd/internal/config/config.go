@@ -29,9 +29,10 @@ type Config struct {
 	PublicURL string `yaml:"public_url"` // base of all ACME and API URLs
 	// Previous values of public_url that still lead here: the server's certificate names these hosts too.
 	EarlierURLs   []string `yaml:"earlier_urls,omitempty"`
-	PublicHTTPURL string   `yaml:"public_http_url"` // base of the URLs in certificates (AIA, CDP)
-	NodeID        string   `yaml:"node_id"`
-	Database      string   `yaml:"database"` // sqlite:PATH or postgres://…
+	ServerNames   []string `yaml:"server_names,omitempty"` // further DNS names and addresses for the server's certificate
+	PublicHTTPURL string   `yaml:"public_http_url"`        // base of the URLs in certificates (AIA, CDP)
+	NodeID        string   `yaml:"node_id"`                // the file may say env:NAME, which [Load] resolves
+	Database      string   `yaml:"database"`               // sqlite:PATH or postgres://…
 	// PostgreSQL settings that may be off because its storage makes each commit durable: fsync, full_page_writes.
 	DatabaseWithout []string      `yaml:"database_without,omitempty"`
 	Ledger          LedgerConfig  `yaml:"ledger"`

@@ -27,8 +27,7 @@ func Load(path, overlay string) (*Config, error) {
 		return nil, err
 	}
 	if overlay == "" {
-		c.fillDefaults()
-		return c, nil
+		return c.complete()
 	}
 	over, err := readConfig(overlay)
 	if err != nil {
@@ -47,6 +46,17 @@ func Load(path, overlay string) (*Config, error) {
 	}
 	if c, err = parseConfig(overlay, merged); err != nil {
 		return nil, err
+	}
+	return c.complete()
+}
+
+// complete fills in what the file leaves to the environment or to defaults. Replicas that share one file differ only in node_id.
+func (c *Config) complete() (*Config, error) {
+	if variable, ok := strings.CutPrefix(c.NodeID, "env:"); ok {
+		c.NodeID = os.Getenv(variable)
+		if c.NodeID == "" {
+			return nil, exit.Errorf(exit.Config, "config: node_id: the variable %q is empty; set it to this server's name", variable)
+		}
 	}
 	c.fillDefaults()
 	return c, nil

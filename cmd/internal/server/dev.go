@@ -218,10 +218,16 @@ func (d *DevCA) restoreConfig() error {
 // devHost returns how a browser on this machine names an address: passkeys and certificates need a name, not 127.0.0.1.
 func devHost(addr string) string {
 	host, port, _ := net.SplitHostPort(addr)
-	if host == "127.0.0.1" || host == "" || host == "0.0.0.0" {
+	if host == "127.0.0.1" || everyAddress(addr) {
 		host = "localhost"
 	}
 	return net.JoinHostPort(host, port)
+}
+
+// everyAddress reports whether an address to listen on stands for all that this machine has.
+func everyAddress(addr string) bool {
+	host, _, _ := net.SplitHostPort(addr)
+	return host == "" || net.ParseIP(host).IsUnspecified()
 }
 
 // start brings everything up to the point where the listeners may answer.
@@ -413,6 +419,16 @@ Check the audit log at any time:
   %s audit verify --dir %s
 `, d.invitation(link), c.PublicURL, d.path("root.pem"), l.RootFingerprint, c.PublicHTTPURL, c.PublicHTTPURL, d.path("admin.token"),
 		d.Dir, install, l.CertbotLine, d.Program, plaintext.ShellQuote(d.Dir))
+	if everyAddress(c.Listen.HTTPS) {
+		fmt.Fprintf(d.Out, `
+The server listens on every address. If it runs in a container, the files above are in there, and its ports must be published
+under the same numbers. On the host, with a copy of admin.token:
+
+  curl -fsS -o root.pem %s/roots.pem
+  chancery login %s --token-file admin.token --fingerprint %s
+  chancery cert issue demo.localhost --out demo
+`, c.PublicHTTPURL, c.PublicURL, l.RootFingerprint)
+	}
 }
 
 // invitation tells the first user how to sign in to the console, and everybody if nothing waits for a vote.

@@ -224,6 +224,7 @@ func (s *server) ownNames() []san.Name {
 	for _, u := range s.cfg.EarlierURLs {
 		hosts = append(hosts, config.HostOfURL(u))
 	}
+	hosts = append(hosts, s.cfg.ServerNames...)
 	if s.dev {
 		hosts = append(hosts, "localhost", "127.0.0.1")
 	}
@@ -232,13 +233,8 @@ func (s *server) ownNames() []san.Name {
 	}
 	var out []san.Name
 	for _, h := range hosts {
-		n, err := san.Parse(san.DNS, h)
-		if err != nil {
-			if n, err = san.Parse(san.IP, h); err != nil {
-				continue
-			}
-		}
-		if !slices.Contains(out, n) {
+		n, err := config.HostName(h)
+		if err == nil && !slices.Contains(out, n) {
 			out = append(out, n)
 		}
 	}

@@ -1,0 +1,54 @@
+package config
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+)
+
+func loadText(t *testing.T, text string) (*Config, error) {
+	t.Helper()
+	file := filepath.Join(t.TempDir(), "chancery.yaml")
+	if err := os.WriteFile(file, []byte("public_url: https://ca.lab\n"+text), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	return LoadChecked(file)
+}
+
+func TestNodeIDFromTheEnvironment(t *testing.T) {
+	t.Setenv("POD_NAME", "ca-7")
+	if c, err := loadText(t, "node_id: env:POD_NAME"); err != nil || c.NodeID != "ca-7" {
+		t.Errorf("%+v, %v", c, err)
+	}
+	t.Setenv("POD_NAME", "")
+	if _, err := loadText(t, "node_id: env:POD_NAME"); err == nil || !strings.Contains(err.Error(), `"POD_NAME" is empty`) {
+		t.Errorf("an empty variable: %v", err)
+	}
+}
+
+func TestServerNames(t *testing.T) {
+	for name, good := range map[string]bool{
+		"ca.pki.svc": true, "10.0.0.1": true, "2001:db8::1": true,
+		"https://ca.lab": false, "ca.lab:443": false, "*.lab": false, "0.0.0.0": false, "": false,
+	} {
+		if _, err := loadText(t, "server_names: ['"+name+"']"); (err == nil) != good {
+			t.Errorf("%q: %v", name, err)
+		}
+	}
+}
+
+// A copy that a supervisor has just made must not look like a corrected PIN.
+func TestOnlyTheOperatorsOwnFileHasATime(t *testing.T) {
+	dir := t.TempDir()
+	t.Setenv("CREDENTIALS_DIRECTORY", dir)
+	file := filepath.Join(dir, "only-a-copy")
+	if err := os.WriteFile(file, []byte("1234"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	for source, known := range map[string]bool{"file:" + file: true, "credential:only-a-copy": false, "env:" + file: false} {
+		if at := written(source); at.IsZero() == known {
+			t.Errorf("%s: %v", source, at)
+		}
+	}
+}
