@@ -14,7 +14,7 @@ ACTIONLINT := bin/actionlint-v1.7.12/actionlint
 SBOM := bin/cyclonedx-gomod-v1.10.0/cyclonedx-gomod
 
 .PHONY: run build clients quick test test-all test-rest test-machine check vulncheck released soak screenshots docs hsmfault
-.PHONY: bench bench-all bench-peers bench-growth bench-ledger pgo deps-go deps-run deps-test deps-all install deb dist
+.PHONY: bench bench-all bench-peers bench-growth bench-ledger pgo deps-go deps-run deps-test deps-all install deb dist image
 
 # The CPU profile that guides the compiler. With it every package is compiled again, so the builds that tests start do without.
 PROFILE := cmd/chancery/release.pgo
@@ -55,8 +55,8 @@ test-all: test
 
 # What test-all adds to a make test that has just passed. Programs that Debian lacks come from conda-forge, through micromamba;
 # without it their tests run only where the programs are in PATH.
-test-rest: deps-all bin/node bin/foreign bin/foreign-kms
-	@PATH="$$PATH:$(CURDIR)/bin/foreign/bin:$(CURDIR)/bin/foreign-kms/bin" go run ./test/tiers rest
+test-rest: deps-all bin/node bin/foreign bin/foreign-kms bin/foreign-deploy bin/test-base.tar
+	@PATH="$$PATH:$(CURDIR)/bin/foreign/bin:$(CURDIR)/bin/foreign-kms/bin:$(CURDIR)/bin/foreign-deploy/bin" go run ./test/tiers rest
 
 # With -trimpath all checkouts share one build cache, yet the files that cgo generates hold the full path of their source, and the linter
 # opens it. A compiler flag that has no effect in a module, -D, gives this checkout its own cache entries for the packages with cgo.
@@ -167,6 +167,15 @@ bin/foreign-kms:
 	@if command -v micromamba >/dev/null; then micromamba create -y -q -p $(CURDIR)/$@ -c conda-forge $(KMS_PROGRAMS) >/dev/null || { rm -rf $@; exit 1; }; \
 	else echo "no micromamba: the tests with $(KMS_PROGRAMS) run only where these are in PATH"; fi
 
+DEPLOY_PROGRAMS := kubernetes-helm=4.2.0 docker-compose=5.5.1
+bin/foreign-deploy:
+	@if command -v micromamba >/dev/null; then micromamba create -y -q -p $(CURDIR)/$@ -c conda-forge $(DEPLOY_PROGRAMS) >/dev/null || { rm -rf $@; exit 1; }; \
+	else echo "no micromamba: the tests with $(DEPLOY_PROGRAMS) run only where these are in PATH"; fi
+
+# The tests' base of the image is made once. Only root can run them.
+bin/test-base.tar: deploy/image/base.sh | deps-all
+	@[ "$$(id -u)" != 0 ] || sh deploy/image/base.sh $@
+
 bin/node: | deps-all
 	@if command -v npm >/dev/null && node -e 'process.exit(+(parseInt(process.versions.node) < 20))'; then \
 		mkdir -p $@ && cp test/interop/testdata/encryption/package*.json $@ && (cd $@ && npm ci --silent --ignore-scripts --no-audit) || { rm -rf $@; exit 1; }; \
@@ -185,9 +194,15 @@ test-machine: dist
 	test/machine/run.sh trixie sqlite
 	test/machine/run.sh bookworm sqlite archive
 
-deb dist: export SOURCE_DATE_EPOCH ?= $(shell git log -1 --format=%ct 2>/dev/null || date +%s)
+deb dist image: export SOURCE_DATE_EPOCH ?= $(shell git log -1 --format=%ct 2>/dev/null || date +%s)
 deb: deps-run build
 	@sh deploy/deb.sh "$$(sh deploy/version.sh deb)" bin/chancery.deb
+
+# The image of the Dockerfile, without Docker or a registry. Its base is made each time, to have Debian's latest fixes.
+image: deb
+	@sh deploy/deps.sh image
+	sh deploy/image/base.sh bin/base.tar
+	sh deploy/image/build.sh bin/base.tar bin/chancery.deb bin/chancery-image.tar
 
 # Archives, the package, bills of materials and checksums, in dist/.
 dist: deb clients $(SBOM)

@@ -1,5 +1,5 @@
 #!/bin/sh
-# Installs what is missing on Debian or Ubuntu: sh deploy/deps.sh go|run|test|all|dist|peers|screenshots
+# Installs what is missing on Debian or Ubuntu: sh deploy/deps.sh go|run|test|all|dist|image|peers|screenshots
 # go: a Go that can fetch the right one; run: also a C compiler and SoftHSM; test: also what make test starts;
 # all: also the other programs that make test-all compares with.
 set -eu
@@ -45,6 +45,12 @@ if [ "$what" = test ] || [ "$what" = all ]; then
 fi
 if [ "$what" = dist ] || [ "$what" = all ]; then
 	have zip zip
+fi
+if [ "$what" = image ] || [ "$what" = all ]; then
+	have mmdebstrap mmdebstrap
+	have buildah buildah
+	have newuidmap uidmap # both need it without root
+	[ -e /usr/share/keyrings/debian-archive-keyring.gpg ] || need="$need debian-archive-keyring"
 fi
 if [ "$what" = all ]; then
 	have nsupdate bind9-dnsutils

@@ -68,7 +68,10 @@ func TestDocsIndex(t *testing.T) {
 
 // Settings files, units, the API's description and the console's texts name pages too.
 func TestDocsCitationsOutsideGo(t *testing.T) {
-	for _, pattern := range []string{"Makefile", "deploy/chancery.*", "deploy/monitoring/*", "web/openapi.yaml", "web/console/*/*.json"} {
+	for _, pattern := range []string{
+		"Makefile", "Dockerfile", "deploy/chancery.*", "deploy/*/*.yaml", "deploy/chart/templates/*", "deploy/monitoring/*",
+		"web/openapi.yaml", "web/console/*/*.json",
+	} {
 		names, err := fs.Glob(manual.Repository, pattern)
 		if err != nil || len(names) == 0 {
 			t.Fatalf("no file matches %s: %v", pattern, err)

@@ -1,0 +1,7 @@
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  name: {{ .Release.Name }}
+  labels: {{- include "chancery.labels" . | nindent 4 }}
+data:
+  chancery.yaml: | {{- include "chancery.config" . | nindent 4 }}

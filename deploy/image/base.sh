@@ -1,0 +1,16 @@
+#!/bin/sh
+# Makes the image's base from Debian's packages, without a registry: base.sh FILE.tar
+set -eu
+trap 'rm -f "$1.new"' EXIT
+mkdir -p "$(dirname "$1")"
+# With no mirror named, mmdebstrap adds the security updates of a stable release (mmdebstrap(1), DESCRIPTION).
+mmdebstrap --quiet --variant=apt --format=tar --include=ca-certificates,softhsm2,passwd \
+	--dpkgopt=force-unsafe-io \
+	--dpkgopt='path-exclude=/usr/share/man/*' \
+	--dpkgopt='path-exclude=/usr/share/locale/*' \
+	--dpkgopt='path-exclude=/usr/share/doc/*' \
+	--dpkgopt='path-include=/usr/share/doc/*/copyright' \
+	--dpkgopt='path-include=/usr/share/doc/chancery/*' \
+	--customize-hook='rm -f "$1/etc/hostname" "$1/etc/resolv.conf"' \
+	bookworm "$1.new"
+mv "$1.new" "$1"

@@ -1,0 +1,65 @@
+# Types the manual's commands, the files doc.NAME, against an API server, and keeps what it stored after each as NAME.json.
+. "$SCRIPTS/../checks.sh"
+etcd --data-dir etcd --unsafe-no-fsync > etcd.log 2>&1 &
+await $! etcdctl endpoint health
+openssl genrsa -out accounts.key 2048
+echo admin,admin,1,system:masters > tokens.csv
+kube-apiserver --etcd-servers http://127.0.0.1:2379 --cert-dir certs --bind-address 127.0.0.1 --advertise-address 127.0.0.1 \
+	--endpoint-reconciler-type none --token-auth-file tokens.csv --service-cluster-ip-range 10.96.0.0/24 \
+	--service-account-issuer https://kubernetes.default.svc --service-account-key-file accounts.key \
+	--service-account-signing-key-file accounts.key > apiserver.log 2>&1 &
+cat > admin.config <<END
+current-context: it
+contexts: [{name: it, context: {cluster: it, user: it}}]
+clusters: [{name: it, cluster: {server: "https://127.0.0.1:6443", certificate-authority: certs/apiserver.crt}}]
+users: [{name: it, user: {token: admin}}]
+END
+export KUBECONFIG=$PWD/admin.config
+await $! curl -fsSk -H 'Authorization: Bearer admin' https://127.0.0.1:6443/readyz
+set -x
+
+keep() { kubectl -n pki get statefulset,configmap,secret,service -o json > "$1.json"; }
+# create_pod FILE [CHANGE]: the profile is enforced on pods only, which no controller creates here.
+create_pod() {
+	jq '.items[] | select(.kind == "StatefulSet") | .spec as $set | $set.template | .apiVersion = "v1" | .kind = "Pod"
+		| .metadata.name = "pod" | .spec.volumes += [$set.volumeClaimTemplates[].metadata | {name, persistentVolumeClaim: {claimName: .name}}]
+		| '"${2:-.}" "$1" | kubectl -n pki create --dry-run=server -f -
+}
+
+. ./doc.chart-install
+keep waiting
+. ./doc.chart-serve
+keep serving
+kubectl -n pki create serviceaccount default
+create_pod waiting.json
+create_pod serving.json
+refused 'violates PodSecurity' create_pod serving.json 'del(.spec.containers[0].securityContext)'
+
+# The Secret gets a wrong PIN, and then the right one under a new name.
+kubectl -n pki patch secret ca-secrets -p '{"stringData": {"alpha-pin": "4712"}}'
+keep wrong
+kubectl -n pki patch secret ca-secrets -p "{\"stringData\": {\"alpha-pin-2\": \"$(cat alpha-pin)\"}}"
+sed -i 's/credential:alpha-pin/&-2/' values.yaml
+. ./doc.chart-serve
+keep corrected
+
+sed '/database:/d; /replicas:/d' values.yaml > small.yaml
+helm -n pki install small deploy/chart -f small.yaml --set waiting=true
+keep sqlite-waiting
+helm -n pki upgrade small deploy/chart -f small.yaml
+keep sqlite-serving
+
+# With the other branch of each value, no field is unknown to the API server and the pod is still admitted.
+helm -n pki template other deploy/chart -f "$SCRIPTS/other.yaml" | kubectl -n pki create --validate=strict -f -
+kubectl -n pki get statefulset -l app.kubernetes.io/instance=other -o json > other.json
+create_pod other.json
+
+render() { helm template ca deploy/chart -f values.yaml "$@"; }
+refused 'replicaCount' render --set replicaCount=2
+refused 'image is required' render --set image=
+refused 'public_http_url is required' render --set config.public_http_url=
+refused 'remove them from config' render --set config.node_id=ca
+refused 'leave it out for SQLite' render --set config.database=sqlite:/tmp/ca.db
+refused 'has a password' render --set config.database=postgres://ca:secret@db/ca
+refused 'need PostgreSQL' helm template ca deploy/chart -f "$SCRIPTS/other.yaml" --set replicas=2
+refused 'must not be able to read an SO PIN' render --set 'config.hsm.members[0].so_pin=credential:so'
