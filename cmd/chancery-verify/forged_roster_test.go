@@ -20,6 +20,7 @@ import (
 	"chancery/admin"
 	"chancery/audit"
 	"chancery/audit/verify"
+	"chancery/dbstore/history"
 	"chancery/test/kit/program"
 	"chancery/test/kit/tier"
 )
@@ -325,7 +326,7 @@ func (nothingRevoked) CRLBytes(context.Context, [32]byte, uint64, bool) ([]byte,
 }
 
 func (s *rosterSource) VerifySource() verify.Source {
-	return verify.Source{Ledger: s, Certificates: s, Revocations: s, Cluster: s, Approvals: s}
+	return verify.Source{Ledger: s, Certificates: s, Revocations: s, Cluster: s, Approvals: s, Archive: history.Reader{Older: true}}
 }
 
 // madeParameters are the parameters of all proposals of [made.proposal].
