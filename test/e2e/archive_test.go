@@ -112,7 +112,8 @@ func (a *archiving) count(query string, args ...any) (n int) {
 	a.T.Helper()
 	db := a.Database()
 	defer db.Close()
-	a.Check(dbstore.History(db).Each(context.Background(), func(r *sql.Rows) error { return r.Scan(&n) }, "SELECT count(*) FROM "+query, args...))
+	a.Check(dbstore.History(db).Each(context.Background(), func(r *sql.Rows) error { return r.Scan(&n) },
+		"SELECT count(*) FROM "+query, args...))
 	return n
 }
 

@@ -422,7 +422,9 @@ func (e *Snapshot) writeOrphans(ctx context.Context, x tree) error {
 // writeEvidence writes the evidence of the intents to sign certificates.
 func (e *Snapshot) writeEvidence(ctx context.Context, x tree) error {
 	return x.stream("chancery/evidence.bin", func(w io.Writer) error {
-		return dbstore.History(e.st).EachEvidence(ctx, e.skipped, e.Size, func(intent uint64, b []byte) error { return record(w, &intent, b) })
+		return dbstore.History(e.st).EachEvidence(ctx, e.skipped, e.Size, func(intent uint64, b []byte) error {
+			return record(w, &intent, b)
+		})
 	})
 }
 
