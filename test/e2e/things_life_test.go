@@ -85,6 +85,7 @@ func (l *lives) finding(kind, want string) (cure string) {
 
 func (l *lives) setClocks(ahead time.Duration) {
 	for _, n := range l.nodes {
+		n.MayAlarm = `-gone\" ended at` // a CA whose key is disabled renews no CRL, and the sweeper says so after 30 seconds
 		n.SetClock(time.Now().Add(ahead))
 	}
 }

@@ -29,6 +29,7 @@ type Site struct {
 	Program     string   // the server; "": [program.Chancery]
 	OwnGenesis  bool     // the first start creates the CA, and does not copy the template
 	Alarms      bool     // the sweeper is to find something
+	MayAlarm    string   // text of an alarm that has a cause, but comes only if the test runs long enough
 	AuditorArgs []string // for chancery-verify
 
 	Cmd      *exec.Cmd
@@ -69,8 +70,11 @@ func NewOn(t testing.TB, database string) *Site {
 			s.Stop()
 		}
 		if s.Log != nil && !s.Alarms {
-			for _, alarm := range regexp.MustCompile(`"ALARM: (P\d|surplus|sweep): .*`).FindAllString(s.Log.String(), 1) {
-				t.Errorf("the sweeper raised an alarm without a cause: %s", alarm)
+			for _, alarm := range regexp.MustCompile(`"ALARM: (P\d|surplus|sweep): .*`).FindAllString(s.Log.String(), -1) {
+				if s.MayAlarm == "" || !strings.Contains(alarm, s.MayAlarm) {
+					t.Errorf("the sweeper raised an alarm without a cause: %s", alarm)
+					break
+				}
 			}
 		}
 		if t.Failed() && s.Log != nil {
