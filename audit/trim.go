@@ -59,8 +59,11 @@ func (j *Journal) Trim(size uint64, keep PieceKeeper) error {
 		index, _ := strconv.ParseUint(f[1], 10, 63) // 0 in a mark
 		return max(base, index), err == nil
 	}, size)
-	if err != nil || t.cut == 0 {
+	if err != nil {
 		return err
+	}
+	if t.cut == 0 {
+		return nil
 	}
 	var mark []byte
 	err = t.eachPiece(func(lines []byte) error {
@@ -141,8 +144,11 @@ func (c *Checkpointer) TrimAnchor(size uint64, keep PieceKeeper) error {
 		covers, err := strconv.ParseUint(line, 10, 63)
 		return covers, err == nil && before == origin
 	}, size)
-	if err != nil || t.cut == 0 {
+	if err != nil {
 		return err
+	}
+	if t.cut == 0 {
+		return nil
 	}
 	t.cut -= int64(len(origin)) + 1
 	if err := t.eachPiece(keep); err != nil {
@@ -193,8 +199,11 @@ func (t *trimming) findCut(about func(before, line string) (index uint64, ok boo
 		}
 	}
 	_, middle, err := scan(t.length/2, func(uint64) bool { return true })
-	if err != nil || middle >= size {
+	if err != nil {
 		return err
+	}
+	if middle >= size {
+		return nil
 	}
 	at, _, err := scan(0, func(index uint64) bool { return index >= size })
 	if at >= t.length/2 {

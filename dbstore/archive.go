@@ -51,8 +51,11 @@ func recall(ctx context.Context, s *Store, index uint64) error {
 	if errors.Is(err, audit.ErrNotFound) {
 		return nil
 	}
-	if err != nil || stretch.Personal.Place == archive.InDatabase {
+	if err != nil {
 		return err
+	}
+	if stretch.Personal.Place == archive.InDatabase {
+		return nil
 	}
 	all, err := s.Archive.Personal(ctx, stretch)
 	if err != nil {

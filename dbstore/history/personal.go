@@ -106,8 +106,11 @@ func (r Reader) openingsAt(ctx context.Context, q audit.OpeningQuery, fn func(au
 			return err
 		}
 		erasure, err := snap.numbers(ctx, "SELECT erasure FROM kept_notes WHERE intent = ?", int64(q.Entry))
-		if err != nil || len(erasure) == 0 {
+		if err != nil {
 			return err
+		}
+		if len(erasure) == 0 {
+			return nil
 		}
 		kept := audit.OpeningQuery{From: erasure[0], To: erasure[0] + 1, Before: q.Before}
 		return snap.Openings(ctx, kept, func(s audit.StoredOpenings) error { // the erasure's other openings are its own
@@ -168,8 +171,11 @@ func (w Writer) Recall(s archive.Stretch, all []audit.StoredOpenings) error {
 	n, err := w.Exec(`UPDATE archive_stretch SET place = ?, revision = revision + 1 WHERE begins = ? AND place <> ?
 		AND EXISTS (SELECT 1 FROM archive_key k WHERE k.begins = archive_stretch.begins AND k.secret = ?)`,
 		int(archive.InDatabase), int64(s.From), int(archive.InDatabase), s.Personal.Key[:])
-	if err != nil || n == 0 {
+	if err != nil {
 		return err
+	}
+	if n == 0 {
+		return nil
 	}
 	for _, o := range all {
 		_, err := w.Exec("INSERT INTO opening (idx, retain_until, data) VALUES (?, ?, ?) ON CONFLICT DO NOTHING",

@@ -42,8 +42,11 @@ func (a *Archiver) moveParts(path string, keep audit.PieceKeeper) error {
 	}
 	for _, part := range parts {
 		reach, err := journal.Reach(part)
-		if err != nil || reach > a.checked {
+		if err != nil {
 			return err
+		}
+		if reach > a.checked {
+			return nil
 		}
 		if err := keepPart(part, keep); err != nil {
 			return err

@@ -21,8 +21,11 @@ const (
 // addStretch archives the entries after the newest stretch, if enough of them are old, and reports whether it did.
 func (a *Archiver) addStretch(ctx context.Context, newest archive.Stretch) (added bool, err error) {
 	c, err := a.oldEntries(ctx, newest.To)
-	if err != nil || c == nil {
+	if err != nil {
 		return false, err
+	}
+	if c == nil {
+		return false, nil
 	}
 	if err := a.claim(ctx); err != nil {
 		return false, err

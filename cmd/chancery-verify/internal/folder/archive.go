@@ -54,8 +54,11 @@ func (f *Folder) readStretches() error {
 		return err
 	}
 	f.stretches, err = parseStretches(string(text))
-	if err != nil || len(f.stretches) == 0 {
+	if err != nil {
 		return err
+	}
+	if len(f.stretches) == 0 {
+		return nil
 	}
 	ledger, _, _ := strings.Cut(f.stretches[0].folder, "/")
 	if _, err := f.archive.root.Stat(ledger); err != nil {

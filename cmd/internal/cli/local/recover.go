@@ -113,8 +113,11 @@ func (r *recoverer) loss(ctx context.Context, j *audit.Journal, anchor string, a
 // extend fetches the archived beginning of a journal, as far as the database is older than the rest.
 func (r *recoverer) extend(ctx context.Context, j *audit.Journal, at uint64) error {
 	head, err := r.db.Head(ctx)
-	if err != nil || head.Size == 0 {
+	if err != nil {
 		return err
+	}
+	if head.Size == 0 {
+		return nil
 	}
 	ledger, _, _, err := audit.CheckpointKeys(ctx, r.db, nil)
 	if err != nil {
