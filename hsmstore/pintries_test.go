@@ -137,6 +137,48 @@ func TestOutageOfTheHSMIsNotARejection(t *testing.T) {
 	r.start(t)
 }
 
+const vendorsWrongPIN = pkcs11.CKR_VENDOR_DEFINED + 0x21
+
+func TestFailedLoginThatTheTokenCountedIsARejection(t *testing.T) {
+	for name, flag := range map[string]uint{"first": pkcs11.CKF_USER_PIN_COUNT_LOW, "last but one": pkcs11.CKF_USER_PIN_FINAL_TRY} {
+		t.Run(name, func(t *testing.T) {
+			r := newRestarted(t)
+			r.control.FailLogin(pkcs11.CKR_DEVICE_ERROR, hsmfault.Always)
+			r.control.Hang(hsmfault.Login)
+			ended := make(chan error, 1)
+			go func() {
+				_, err := r.Open(t.Context())
+				ended <- err
+			}()
+			await.Until(t, "the login", func() bool { return r.control.Count(hsmfault.Login) == 1 })
+			r.control.AddTokenFlags(flag)
+			r.control.Release()
+			if err := await.Receive(t, "the end of the start", ended); !errors.Is(err, hsmstore.ErrPIN) {
+				t.Error(err)
+			}
+			r.withheld(r.starts(2, 1))
+		})
+	}
+}
+
+// The flags do not show a second wrong PIN, as after another node's try or after retry-pin.
+func TestVendorsCodeIsARejectionOnceTheTokenCountsWrongPINs(t *testing.T) {
+	r := newRestarted(t)
+	r.control.AddTokenFlags(pkcs11.CKF_USER_PIN_COUNT_LOW)
+	r.control.FailLogin(vendorsWrongPIN, hsmfault.Always)
+	r.withheld(r.starts(3, 1))
+}
+
+func TestOutageAfterAnothersWrongPINIsNotARejection(t *testing.T) {
+	r := newRestarted(t)
+	r.control.AddTokenFlags(pkcs11.CKF_USER_PIN_COUNT_LOW)
+	r.control.FailLogin(pkcs11.CKR_DEVICE_ERROR, 1)
+	if _, err := r.Open(t.Context()); !errors.Is(err, hsmstore.ErrUnavailable) {
+		t.Fatal(err)
+	}
+	r.start(t)
+}
+
 func TestAcceptedPINOutlastsCrashesOfTheModule(t *testing.T) {
 	r := newRestarted(t)
 	r.start(t)

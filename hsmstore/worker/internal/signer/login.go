@@ -40,7 +40,7 @@ func login(t *token.Token, info pkcs11.TokenInfo, load protocol.LoadRequest, pin
 		}
 	}
 	failure := t.Login(pkcs11.CKU_USER, pin)
-	if failure != nil && !errors.Is(failure, protocol.ErrPIN) && !count.Low && countsWrongPIN(t) { // a vendor's own code for it
+	if failure != nil && !errors.Is(failure, protocol.ErrPIN) && countedAsWrong(t, count, failure) {
 		failure = protocol.Faultf(protocol.ExitPIN, "%w: %w", protocol.ErrPIN, failure)
 	}
 	switch {
@@ -57,9 +57,19 @@ func login(t *token.Token, info pkcs11.TokenInfo, load protocol.LoadRequest, pin
 	return err
 }
 
-func countsWrongPIN(t *token.Token) bool {
+// countedAsWrong reports whether a failure that does not blame the PIN may have used up an attempt: vendors have codes of their own
+// for a wrong PIN. The flags do not show a further wrong PIN, so once they are set, a code that names no other cause is enough.
+func countedAsWrong(t *token.Token, before protocol.PINCount, failure error) bool {
 	info, err := t.Module.GetTokenInfo(t.Slot)
-	return err == nil && token.CountWrongPINs(info, pkcs11.CKU_USER).Low
+	if err != nil {
+		return false
+	}
+	after := token.CountWrongPINs(info, pkcs11.CKU_USER)
+	if after == (protocol.PINCount{}) {
+		return false
+	}
+	rv, _ := token.ReturnCode(failure)
+	return after != before || rv >= pkcs11.CKR_VENDOR_DEFINED || rv == pkcs11.CKR_GENERAL_ERROR || rv == pkcs11.CKR_FUNCTION_FAILED
 }
 
 func writeRecord(r pintries.Record, load protocol.LoadRequest) error {
