@@ -11,6 +11,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"slices"
 	"strings"
 )
 
@@ -140,17 +141,30 @@ func Unwritten(path string) int64 {
 }
 
 // Cure says what to do about a damaged journal.
-const Cure = "stop the server, move the file away and keep it as evidence, but leave the .mandates file beside it; " +
-	"the next start begins a new journal"
+const Cure = "stop the server, move the file away with all .part- files of that journal and keep them as evidence, " +
+	"but leave the .mandates file; the next start begins a new journal"
 
 // Check verifies the chain of a journal and of its closed parts. A missing one is empty. Errors wrap [ErrDamaged] or are those of
 // the file.
 func Check(path string) error {
+	// Newest first, because the worker closes parts meanwhile, and the oldest leave for the archive.
+	later := NewUses(path)
+	if err := later.Read(nil); err != nil {
+		return err
+	}
 	parts, _ := Parts(path) // the journal itself says if its folder cannot be read
-	for _, file := range append(parts, path) {
-		if err := NewUses(file).Read(nil); err != nil {
+	for _, file := range slices.Backward(parts) {
+		part := NewUses(file)
+		if err := part.Read(nil); err != nil {
 			return err
 		}
+		if part.next == 0 || part.before >= later.before { // archived or closed meanwhile, or left by a journal that was moved away
+			continue
+		}
+		if part.chain != later.continues {
+			return fmt.Errorf("%w: records are missing or were changed between %s and %s", ErrDamaged, file, later.path)
+		}
+		later = part
 	}
 	return nil
 }

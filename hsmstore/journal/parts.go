@@ -42,12 +42,18 @@ func Parts(path string) ([]string, error) {
 }
 
 // Before returns how many records of a journal, heads aside, are in the parts before a file.
-func Before(f io.ReaderAt) uint64 {
+func Before(f io.ReaderAt) uint64 { return continuation(f).Number }
+
+// continuation returns the [KindContinues] record of a file; zero if it is the first.
+func continuation(f io.ReaderAt) Record {
 	var second [RecordSize]byte
-	if _, err := f.ReadAt(second[:], RecordSize); err != nil || Decode(second[:]).Kind != KindContinues {
-		return 0
+	if _, err := f.ReadAt(second[:], RecordSize); err != nil {
+		return Record{}
 	}
-	return Decode(second[:]).Number
+	if r := Decode(second[:]); r.Kind == KindContinues {
+		return r
+	}
+	return Record{}
 }
 
 // Position returns how many records a journal has had in all its parts, heads aside.

@@ -18,10 +18,12 @@ type Uses struct {
 	uses  map[[32]byte]uint64
 	under map[underIntent]uint64
 
-	before  uint64 // records in earlier parts
-	earlier uint64 // intents below this one may have records there
-	reach   uint64
-	visit   func(Record) // may be nil
+	before    uint64   // records in earlier parts
+	continues [32]byte // the chain of the last of them
+	joined    bool     // under includes the previous part
+	earlier   uint64   // intents below this one may have records in parts that were not read
+	reach     uint64
+	visit     func(Record) // may be nil
 }
 
 type underIntent struct {
@@ -32,8 +34,8 @@ type underIntent struct {
 // NewUses returns an empty counter.
 func NewUses(path string) *Uses { return &Uses{path: path} }
 
-// Read reads new records. Uses under an intent are counted only for the intents in lost. A missing journal is empty; one that
-// became shorter, or breaks its chain, wraps [ErrDamaged].
+// Read reads new records. Uses under an intent are counted only for the intents in lost, also in the closed parts that are still
+// here. A missing journal is empty; one that became shorter, or breaks its chain, wraps [ErrDamaged].
 func (u *Uses) Read(lost map[uint64]bool) error {
 	f, err := os.Open(u.path)
 	if errors.Is(err, fs.ErrNotExist) && u.next == 0 {
@@ -43,6 +45,46 @@ func (u *Uses) Read(lost map[uint64]bool) error {
 		return fmt.Errorf("reading worker journal: %w", err)
 	}
 	defer f.Close()
+	if end := Before(f); len(lost) > 0 && end > u.before {
+		parts, err := Parts(u.path)
+		if err != nil {
+			return fmt.Errorf("reading worker journal: %w", err)
+		}
+		for _, part := range parts {
+			if err := u.readPart(part, end, lost); err != nil {
+				return err
+			}
+		}
+	}
+	return u.readFile(f, lost)
+}
+
+// readPart reads a closed part, unless the counter is past it or it begins at the position end or later.
+func (u *Uses) readPart(part string, end uint64, lost map[uint64]bool) error {
+	f, err := os.Open(part)
+	if errors.Is(err, fs.ErrNotExist) { // it was archived meanwhile
+		return nil
+	}
+	if err != nil {
+		return fmt.Errorf("reading worker journal: %w", err)
+	}
+	defer f.Close()
+	if before := Before(f); before < u.before || before >= end {
+		return nil
+	}
+	return u.readFile(f, lost)
+}
+
+// beginPart prepares for a later file. That repeats all counts but those under intents, which are kept if no record is left out.
+func (u *Uses) beginPart(first Record) {
+	if first.SHA256 != u.chain {
+		*u = Uses{path: u.path}
+		return
+	}
+	*u = Uses{path: u.path, joined: true, under: u.under, earlier: u.earlier}
+}
+
+func (u *Uses) readFile(f *os.File, lost map[uint64]bool) error {
 	st, err := f.Stat()
 	if err != nil {
 		return err
@@ -51,20 +93,20 @@ func (u *Uses) Read(lost map[uint64]bool) error {
 	if err != nil {
 		return err
 	}
-	if before := Before(f); u.next > 0 && before >= u.before+u.next-1 && before > u.before { // the worker has begun a new part
-		*u = Uses{path: u.path}
+	if first := continuation(f); u.next > 0 && first.Number >= u.before+u.next-1 && first.Number > u.before {
+		u.beginPart(first)
 	}
 	size := written * RecordSize
 	if size < int64(u.next)*RecordSize {
-		return fmt.Errorf("%w: %s was truncated to %d records, there were %d", ErrDamaged, u.path, size/RecordSize, u.next)
+		return fmt.Errorf("%w: %s was truncated to %d records, there were %d", ErrDamaged, f.Name(), size/RecordSize, u.next)
 	}
 	in := io.NewSectionReader(f, int64(u.next)*RecordSize, size-int64(u.next)*RecordSize)
 	buf := make([]byte, 1024*RecordSize)
 	for {
 		n, err := io.ReadFull(in, buf)
 		for b := buf[:n]; len(b) >= RecordSize; b = b[RecordSize:] {
-			if err := u.add(b[:RecordSize], lost); err != nil {
-				return err
+			if !u.add(b[:RecordSize], lost) {
+				return fmt.Errorf("%w: %s breaks at record %d", ErrDamaged, f.Name(), u.next)
 			}
 		}
 		switch {
@@ -76,22 +118,30 @@ func (u *Uses) Read(lost map[uint64]bool) error {
 	}
 }
 
-func (u *Uses) add(raw []byte, lost map[uint64]bool) error {
+// add counts a record, and reports whether it continues the chain.
+func (u *Uses) add(raw []byte, lost map[uint64]bool) bool {
 	r := Decode(raw)
 	if r.Seq != u.next || r.Chain != chainHash(u.chain, raw[:88]) {
-		return fmt.Errorf("%w: %s breaks at record %d", ErrDamaged, u.path, u.next)
+		return false
 	}
 	switch {
 	case u.next == 0:
-		u.token, u.uses, u.under = r.SHA256, map[[32]byte]uint64{}, map[underIntent]uint64{}
+		u.token = r.SHA256
+		u.uses = map[[32]byte]uint64{}
+		if !u.joined {
+			u.under = map[underIntent]uint64{}
+		}
 	case r.Kind == KindCheckpoint || r.Kind == KindProbe:
 		u.uses[r.Key] += 1 + uint64(r.More)
 	case r.Kind == KindIntent && lost[r.Number]:
 		u.under[underIntent{r.Key, r.Number}] += 1 + uint64(r.More)
 	case r.Kind == KindContinues:
-		u.before = r.Number
+		u.before, u.continues = r.Number, r.SHA256
 	case r.Kind == KindReached:
-		u.earlier, u.reach = r.Number, r.Number
+		u.reach = r.Number
+		if !u.joined {
+			u.earlier = r.Number
+		}
 	case r.Kind == KindCounted:
 		u.uses[r.Key] += r.Number
 	}
@@ -102,7 +152,7 @@ func (u *Uses) add(raw []byte, lost map[uint64]bool) error {
 		u.visit(r)
 	}
 	u.next, u.chain = u.next+1, r.Chain
-	return nil
+	return true
 }
 
 // Exempt reports how often a key was used for checkpoints and probes; known is false if the journal is not that of the token.
@@ -113,8 +163,8 @@ func (u *Uses) Exempt(token string, key [32]byte) (n uint64, known bool) {
 	return u.uses[key], true
 }
 
-// Under reports how often a key was used under an intent that was among lost; known is false if an earlier part may have some of
-// these uses.
+// Under reports how often a key was used under an intent that was among lost; known is false if a part that is no longer here
+// may have some of these uses.
 func (u *Uses) Under(token string, key [32]byte, intent uint64) (n uint64, known bool) {
 	if u.token != sha256.Sum256([]byte(token)) {
 		return 0, true

@@ -57,7 +57,11 @@ func (j *journalWriter) open(path, serial string) error {
 	if err != nil {
 		return err
 	}
-	if named, err := os.Stat(path); err != nil || !os.SameFile(st, named) {
+	named, err := os.Stat(path)
+	if err != nil {
+		return fmt.Errorf("locking worker journal: %w", err)
+	}
+	if !os.SameFile(st, named) {
 		return fmt.Errorf("locking worker journal %s: another worker has replaced it", path)
 	}
 	j.before = journal.Before(j.f)

@@ -20,27 +20,55 @@ func (j *journalWriter) closePartIfFull() error {
 	if j.account == "" || j.last.Seq < j.fullAt {
 		return nil
 	}
-	next, err := j.nextPart()
+	next, err := j.replaceFile()
 	if err != nil {
 		j.fullAt = j.last.Seq + retryPartAfter
 		return nil
-	}
-	defer os.Remove(next.f.Name())
-	part := journal.PartName(j.path, j.before)
-	if err = os.Remove(part); err == nil || errors.Is(err, fs.ErrNotExist) { // a crash may have left it
-		err = os.Link(j.path, part)
-	}
-	if err == nil {
-		err = os.Rename(next.f.Name(), j.path)
-	}
-	if err != nil {
-		j.fullAt = j.last.Seq + retryPartAfter
-		return next.f.Close()
 	}
 	old := j.f
 	j.before += j.last.Seq
 	j.f, j.last, j.fullAt = next.f, next.last, journal.PartRecords
 	return errors.Join(old.Close(), safefile.SyncFolder(filepath.Dir(j.path)))
+}
+
+// replaceFile gives the file the name of a closed part, and the journal's name to the next file.
+func (j *journalWriter) replaceFile() (*journalWriter, error) {
+	part := journal.PartName(j.path, j.before)
+	if err := j.freeName(part); err != nil {
+		return nil, err
+	}
+	next, err := j.nextPart()
+	if err != nil {
+		return nil, err
+	}
+	defer os.Remove(next.f.Name())
+	if err := os.Link(j.path, part); err != nil {
+		return nil, errors.Join(err, next.f.Close())
+	}
+	if err := os.Rename(next.f.Name(), j.path); err != nil {
+		return nil, errors.Join(err, next.f.Close())
+	}
+	return next, nil
+}
+
+// freeName removes the second name that a crash may have left the file. Another file of that name is a part of a journal that was
+// moved away, and stays until it is archived.
+func (j *journalWriter) freeName(part string) error {
+	named, err := os.Stat(part)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	own, err := j.f.Stat()
+	if err != nil {
+		return err
+	}
+	if !os.SameFile(own, named) {
+		return fs.ErrExist
+	}
+	return os.Remove(part)
 }
 
 // nextPart writes the beginning of the next file under a temporary name, and locks it.

@@ -1,6 +1,7 @@
 package signer
 
 import (
+	"errors"
 	"os"
 	"path/filepath"
 	"testing"
@@ -62,8 +63,8 @@ func TestJournalInParts(t *testing.T) {
 	if n, _ := watching.Exempt("s1", checkpoints); n != 2 {
 		t.Errorf("%d checkpoints are counted", n)
 	}
-	if _, known := watching.Under("s1", signer, 5); known {
-		t.Error("the uses of an intent in a closed part are known")
+	if n, known := watching.Under("s1", signer, 5); n != 1 || !known {
+		t.Errorf("the uses of an intent in a closed part: %d, %v", n, known)
 	}
 	if n, known := watching.Under("s1", signer, last); n != 1 || !known {
 		t.Errorf("the uses of the last intent: %d, %v", n, known)
@@ -76,6 +77,120 @@ func TestJournalInParts(t *testing.T) {
 		t.Errorf("the first part reaches %d: %v", reach, err)
 	}
 	check(t, journal.Check(path))
+}
+
+// shortParts begins a journal and closes a part after each list of intents.
+func shortParts(t *testing.T, path string, parts ...[]uint64) *journalWriter {
+	t.Helper()
+	j, err := openJournal(path, "s1")
+	check(t, err)
+	t.Cleanup(func() { j.f.Close() })
+	j.account = path + ".account"
+	for _, intents := range parts {
+		fillPart(t, j, intents...)
+	}
+	return j
+}
+
+func fillPart(t *testing.T, j *journalWriter, intents ...uint64) {
+	t.Helper()
+	for _, intent := range intents {
+		check(t, j.append(journal.Record{Kind: journal.KindIntent, Number: intent}))
+	}
+	j.fullAt = 0
+	check(t, j.closePartIfFull())
+}
+
+func closedParts(t *testing.T, path string) []string {
+	t.Helper()
+	parts, err := journal.Parts(path)
+	check(t, err)
+	return parts
+}
+
+func TestRecordsCannotVanishBetweenParts(t *testing.T) {
+	cut := func(part string) error {
+		st, err := os.Stat(part)
+		if err != nil {
+			return err
+		}
+		return os.Truncate(part, st.Size()-journal.RecordSize)
+	}
+	for name, c := range map[string]struct {
+		change func(part string) error
+		part   int
+		want   error
+	}{
+		"the oldest is archived":  {os.Remove, 0, nil},
+		"the middle one is gone":  {os.Remove, 1, journal.ErrDamaged},
+		"the newest is gone":      {os.Remove, 2, journal.ErrDamaged},
+		"the oldest lost its end": {cut, 0, journal.ErrDamaged},
+		"the newest lost its end": {cut, 2, journal.ErrDamaged},
+	} {
+		t.Run(name, func(t *testing.T) {
+			path := filepath.Join(t.TempDir(), "journal")
+			shortParts(t, path, []uint64{1, 2}, []uint64{3, 4}, []uint64{5, 6})
+			check(t, journal.Check(path))
+			check(t, c.change(closedParts(t, path)[c.part]))
+			if err := journal.Check(path); !errors.Is(err, c.want) {
+				t.Errorf("%v, want %v", err, c.want)
+			}
+		})
+	}
+}
+
+func TestNewJournalKeepsThePartsOfTheOneThatWasMovedAway(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "journal")
+	shortParts(t, path, []uint64{1, 2})
+	check(t, os.Rename(path, path+".damaged"))
+	j := shortParts(t, path, []uint64{8, 9})
+	earlier := journal.PartName(path, 0)
+	if reach, err := journal.Reach(earlier); reach != 3 || err != nil {
+		t.Fatalf("the earlier part reaches %d: %v", reach, err)
+	}
+	check(t, journal.Check(path))
+	check(t, os.Remove(earlier)) // it is archived
+	fillPart(t, j)
+	if reach, err := journal.Reach(earlier); reach != 10 || err != nil {
+		t.Errorf("the new part reaches %d: %v", reach, err)
+	}
+}
+
+func TestPartIsClosedAfterACrashThatLeftItsName(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "journal")
+	j := shortParts(t, path)
+	check(t, os.Link(path, journal.PartName(path, 0)))
+	fillPart(t, j, 1)
+	if parts := closedParts(t, path); len(parts) != 1 {
+		t.Errorf("parts %v", parts)
+	}
+}
+
+// Without the exact number, an intent that a crash left open would excuse all the attempts that it allowed.
+func TestUsesUnderALostIntentAreCountedAcrossParts(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "journal")
+	lost := map[uint64]bool{5: true}
+	want := func(u *journal.Uses, uses uint64, exact bool) {
+		t.Helper()
+		check(t, u.Read(lost))
+		if n, known := u.Under("s1", [32]byte{}, 5); n != uses || known != exact {
+			t.Errorf("%d uses (%v), want %d (%v)", n, known, uses, exact)
+		}
+	}
+	j := shortParts(t, path, []uint64{1, 2})
+	check(t, j.append(journal.Record{Kind: journal.KindIntent, Number: 5}))
+	watching := journal.NewUses(path)
+	want(watching, 1, true)
+	fillPart(t, j, 5, 6)
+	fillPart(t, j, 7, 5)
+	want(watching, 3, true)
+	want(journal.NewUses(path), 3, true)
+	parts := closedParts(t, path)
+	check(t, os.Remove(parts[0]))
+	want(journal.NewUses(path), 3, true)
+	check(t, os.Remove(parts[1]))
+	want(journal.NewUses(path), 1, false)
+	want(watching, 3, true)
 }
 
 // An idle HSM is probed about eight million times a year.

@@ -151,11 +151,7 @@ func (w *worker) open(load protocol.LoadRequest, userPIN string) error {
 	if a.Retired {
 		return &protocol.Fault{Code: protocol.ExitGrant, Err: protocol.ErrRetired}
 	}
-	w.journal, err = openJournal(load.Journal, w.serial)
-	if err == nil && load.InParts {
-		w.journal.account = w.account
-		err = w.journal.closePartIfFull() // a large one takes seconds, for which no request should wait
-	}
+	err = w.openJournal(load)
 	if errors.Is(err, journal.ErrDamaged) {
 		return &protocol.Fault{Code: protocol.ExitDamaged, Err: err}
 	}
@@ -174,6 +170,17 @@ func (w *worker) open(load protocol.LoadRequest, userPIN string) error {
 		return err
 	}
 	return w.startSessions(cmp.Or(load.Sessions, t.Profile.SigningSessions()), info)
+}
+
+func (w *worker) openJournal(load protocol.LoadRequest) (err error) {
+	w.journal, err = openJournal(load.Journal, w.serial)
+	if err != nil {
+		return err
+	}
+	if load.InParts {
+		w.journal.account = w.account
+	}
+	return w.journal.closePartIfFull() // a large one takes seconds, for which no request should wait
 }
 
 // control handles one request other than signing.
