@@ -229,7 +229,9 @@ const secondsOfDay = 24 * 60 * 60
 
 // prefixEnd returns the first byte string after all that begin with b; nil: there is none.
 func prefixEnd(b []byte) []byte {
-	b = bytes.TrimRight(b, "\xff")
+	for len(b) > 0 && b[len(b)-1] == 0xff { // bytes.TrimRight would read them as UTF-8
+		b = b[:len(b)-1]
+	}
 	if len(b) == 0 {
 		return nil
 	}

@@ -283,3 +283,30 @@ func TestAttack_SearchersCrowdOut(t *testing.T) {
 		t.Error("ATTACK WORKED: searches hold more than half of the connections")
 	}
 }
+
+func TestSearchBySerialPrefixFindsNoOthers(t *testing.T) {
+	s, err := dbstore.Open(t.Context(), ready(t))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer s.Close()
+	model := randomCertificates(t, s, rand.New(rand.NewPCG(1, 2)))
+	prefixes := []string{"41ff", "ff", "80"}
+	for _, c := range model[len(model)-20:] {
+		prefixes = append(prefixes, c.Serial[:4])
+	}
+	for _, prefix := range prefixes {
+		terms, err := certsearch.Parse("serial:"+prefix+"*", benchNow)
+		if err != nil {
+			t.Fatal(err)
+		}
+		found, _, err := s.Inventory().Certificates(t.Context(), ca.Query{Limit: 100, Terms: terms, At: benchNow})
+		if err != nil {
+			t.Fatal(err)
+		}
+		want := slices.DeleteFunc(slices.Clone(model), func(c *ca.Certificate) bool { return !strings.HasPrefix(c.Serial, prefix) })
+		if len(found) != len(want) {
+			t.Errorf("%d certificates begin with %s, and %d were found", len(want), prefix, len(found))
+		}
+	}
+}
