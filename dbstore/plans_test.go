@@ -1,0 +1,50 @@
+package dbstore_test
+
+import (
+	"math/rand/v2"
+	"regexp"
+	"strings"
+	"testing"
+
+	"chancery/ca"
+	"chancery/ca/certsearch"
+	"chancery/dbstore"
+	"chancery/internal/ops/notices"
+)
+
+// Certificates have no index by serial alone or by names. What looks for these must not read the table, or all of one issuer.
+func TestCertificatePlans(t *testing.T) {
+	url := ready(t)
+	if !strings.HasPrefix(url, "sqlite:") {
+		t.Skip("the plans of a small table in PostgreSQL say nothing")
+	}
+	dbstore.SmallSearchSteps(t)
+	s, err := dbstore.Open(t.Context(), url)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer s.Close()
+	randomCertificates(t, s, rand.New(rand.NewPCG(1, 2)))
+	var plan string
+	s.Explain(func(step string) { plan += step + "\n" })
+	unbounded := regexp.MustCompile(`SCAN (certificate|inventory|[cil])\b|\(issuer=\?\)`)
+	check := func(what string, err error, want string) {
+		t.Helper()
+		if err != nil {
+			t.Fatalf("%s: %v", what, err)
+		}
+		if unbounded.MatchString(plan) || !strings.Contains(plan, want) {
+			t.Errorf("%s must use %q and scan nothing:\n%s", what, want, plan)
+		}
+		plan = ""
+	}
+	for _, text := range []string{"serial:aabbcc", "serial:aabbcc*", "serial:aabbcc,aabbdd", "serial:123456"} {
+		terms, err := certsearch.Parse(text, benchNow)
+		if err != nil {
+			t.Fatal(err)
+		}
+		_, _, err = s.Inventory().Certificates(t.Context(), ca.Query{Limit: 5, Terms: terms, At: benchNow})
+		check(text, err, "certificate_3 (issuer=? AND serial")
+	}
+	check("reminders", s.DueForReminder(t.Context(), notices.ReminderQuery{}, nil), "inventory_chain (chain=?)")
+}
