@@ -5,7 +5,9 @@ import (
 	"context"
 	"crypto/sha256"
 	"database/sql"
+	"encoding/json"
 	"errors"
+	"fmt"
 	"io"
 	"os"
 	"path/filepath"
@@ -272,12 +274,7 @@ func TestAttack_AUD_20(t *testing.T) {
 				t.Fatalf("before: %v, %v", err, b.sweepOnce())
 			}
 			b.exec(statements)
-			if _, err := b.verify(); !errors.As(err, new(*audit.Violation)) && !errors.Is(err, audit.ErrTampered) {
-				t.Errorf("verify: %v", err)
-			}
-			if err := b.sweepOnce(); !errors.Is(err, audit.ErrTampered) {
-				t.Errorf("the sweeper: %v", err)
-			}
+			b.caught()
 		})
 	}
 }
@@ -311,6 +308,100 @@ func TestAttack_AUD_20_inventedSummary(t *testing.T) {
 		if b.rows("ledger_leaf WHERE idx < 256") != 256 {
 			t.Error("entries have left")
 		}
+	}
+}
+
+// caught fails unless both the verifier and the sweeper find tampering.
+func (b *bench) caught() {
+	b.Helper()
+	if _, err := b.verify(); !errors.As(err, new(*audit.Violation)) && !errors.Is(err, audit.ErrTampered) {
+		b.Errorf("verify: %v", err)
+	}
+	if err := b.sweepOnce(); !errors.Is(err, audit.ErrTampered) {
+		b.Errorf("the sweeper: %v", err)
+	}
+}
+
+// A node has checked the first stretch. Then it gets a second record, whose summary covers up signatures that no entry records.
+func TestAttack_AUD_20_secondRecord(t *testing.T) {
+	onlySQLite(t)
+	for name, claims := range map[string]uint64{"announced as it is": 256, "announced as the next stretch": 512} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			b := newLedger(t)
+			b.withArchive()
+			newHouse(b)
+			b.fill(200)
+			b.archiveAll()
+			r := must(dbstore.History(b.db).Newest(context.Background())).Record
+			r.Summary.Attempts[0].Count += 1000
+			raw := must(json.Marshal(r))
+			var f audit.Fields
+			f.Uint64(audit.TagCovers, claims)
+			f.Uint64(audit.TagCount, 256)
+			f.Hash(audit.TagManifest, r.Sums)
+			f.Hash(audit.TagSubject, audit.Digest("archive", raw))
+			entry := must(b.ledger.Append(context.Background(), audit.Event(audit.OpArchive, f)))
+			b.exec(fmt.Sprintf("UPDATE archive_stretch SET entry = %d, record = x'%x'", entry.Index, raw))
+			b.caught()
+		})
+	}
+}
+
+// A row that begins inside the last stretch passes for the newest one, whose horizon says which certificates may be missing.
+func TestAttack_AUD_20_stretchInsideAnother(t *testing.T) {
+	onlySQLite(t)
+	for _, ends := range []uint64{512, 768} {
+		t.Run(fmt.Sprint(ends), func(t *testing.T) {
+			t.Parallel()
+			b := newLedger(t)
+			b.withArchive()
+			newHouse(b)
+			b.fill(400)
+			b.archiveAll()
+			r := must(dbstore.History(b.db).Newest(context.Background())).Record
+			r.From, r.To = 256, ends
+			r.Horizon = notAfter.AddDate(1, 0, 0)
+			b.exec(fmt.Sprintf("INSERT INTO archive_stretch VALUES (256, %d, 0, x'%x', 1, 2, 0, 0);", ends, must(json.Marshal(r))) +
+				"DELETE FROM certificate WHERE names = 'dns:three.example'")
+			b.caught()
+		})
+	}
+}
+
+// withExpired archives the house, and later entries by whose date its certificates have expired. They are in no inventory, so they stay.
+func withExpired(t *testing.T) *bench {
+	b := newLedger(t)
+	b.withArchive()
+	newHouse(b)
+	b.fill(200)
+	b.archiveAll()
+	b.ahead.Add(int64(72 * time.Hour))
+	b.fill(200)
+	b.archiveAll()
+	return b
+}
+
+// The sweeper cannot check the rows of expired certificates, but a verifier has their copies.
+func TestAttack_AUD_20_expiredCertificate(t *testing.T) {
+	onlySQLite(t)
+	const three = " WHERE names = 'dns:three.example'"
+	for name, statements := range map[string]string{
+		"changed": "UPDATE certificate SET requester = 'other'" + three,
+		"invented": "CREATE TEMP TABLE c AS SELECT * FROM certificate" + three + ";" +
+			"UPDATE c SET done = 150, intent = 149, serial = x'7f';" +
+			"INSERT INTO serial (issuer, serial, intent, not_after) SELECT issuer, serial, intent, not_after FROM c;" +
+			"INSERT INTO certificate SELECT * FROM c",
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			b := withExpired(t)
+			must(b.verify())
+			b.exec(statements)
+			if _, err := b.verify(); !errors.As(err, new(*audit.Violation)) {
+				t.Errorf("verify: %v", err)
+			}
+		})
 	}
 }
 

@@ -4,6 +4,7 @@ import (
 	"encoding/hex"
 	"encoding/json"
 	"fmt"
+	"slices"
 	"time"
 
 	"chancery/audit"
@@ -55,6 +56,12 @@ type Summary struct {
 	Subjects []int64    `json:"subjects"`  // the smallest and the largest number in the index of uses, if it has any
 }
 
+// Keeps reports whether an entry stays in the database.
+func (s Summary) Keeps(index uint64) bool {
+	_, found := slices.BinarySearch(s.Kept, index)
+	return found
+}
+
 // Expiring stands for the certificates of a stretch that expire on one day.
 type Expiring struct {
 	Day  int64 `json:"day"` // see [Day]
@@ -95,7 +102,7 @@ func ParseRecord(raw []byte) (Record, error) {
 	if r.Version != Version {
 		return r, fmt.Errorf("%w: the archive has a stretch of version %d; run a newer version of Chancery", audit.ErrSchema, r.Version)
 	}
-	whole := r.From%audit.TileWidth == 0 && r.To%audit.TileWidth == 0
+	whole := r.From%audit.TileWidth == 0 && r.To%audit.TileWidth == 0 && r.To < audit.AllEntries
 	if !whole || r.From >= r.To || r.From/Block != (r.To-1)/Block || !folderName.MatchString(r.Folder) {
 		return r, fmt.Errorf("%w: the record of the archived stretch from entry %d is malformed", audit.ErrTampered, r.From)
 	}
@@ -118,8 +125,18 @@ func (r Record) Announce() (audit.Entry, Put, error) {
 	return audit.Event(audit.OpArchive, f), Put{From: r.From, To: r.To, Raw: raw}, nil
 }
 
+// Announced returns the first entry of the stretch that an entry of [audit.OpArchive] names, and the first after it.
+func Announced(l audit.Leaf) (from, to uint64) {
+	to, _ = l.Uint(audit.TagCovers)
+	count, _ := l.Uint(audit.TagCount)
+	return to - count, to
+}
+
 // AnnouncedBy reports whether an entry commits to the stretch.
 func (s Stretch) AnnouncedBy(l audit.Leaf) bool {
+	if from, to := Announced(l); from != s.From || to != s.To {
+		return false
+	}
 	digest, _ := l.Hash(audit.TagSubject)
 	sums, _ := l.Hash(audit.TagManifest)
 	return l.Kind == audit.KindEvent && l.Op == audit.OpArchive && digest == audit.Digest("archive", s.Raw) && sums == s.Sums

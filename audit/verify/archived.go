@@ -37,6 +37,9 @@ func (v *verifier) archivedAt(ctx context.Context) (s archive.Stretch, archived 
 	case s.From != next || s.Entry < s.To || s.Entry >= v.head.Size:
 		return s, false, violate(next, "the database has a record of archived %s that does not fit the ledger", s)
 	}
+	if err := v.checkAlone(ctx, s); err != nil {
+		return s, false, err
+	}
 	var entry audit.Leaf
 	err = v.src.Ledger.StoredLeaves(ctx, s.Entry, s.Entry+1, func(l audit.StoredLeaf) error {
 		entry, _ = audit.DecodeLeaf(l.Bytes) // the pass checks it when it gets there
@@ -55,6 +58,32 @@ func (v *verifier) archivedAt(ctx context.Context) (s archive.Stretch, archived 
 	return s, true, nil
 }
 
+// checkAlone checks that no other stretch begins inside one. Passes would step over it, and yet readers would use it.
+func (v *verifier) checkAlone(ctx context.Context, s archive.Stretch) error {
+	last, err := v.src.Archive.StretchAt(ctx, s.To-1)
+	switch {
+	case errors.Is(err, audit.ErrNotFound), errors.Is(err, audit.ErrTampered): // the other one ends earlier, or is malformed
+	case err != nil:
+		return err
+	case last.From == s.From:
+		return nil
+	}
+	return violate(s.From, "the database has a second record for some of the archived %s", s)
+}
+
+// announcement checks that each entry is archived once. A node checks a stretch once, so it would believe a second record of it.
+func (v *verifier) announcement(index uint64, l audit.Leaf) error {
+	if l.Op != audit.OpArchive {
+		return nil
+	}
+	from, to := archive.Announced(l)
+	if from != v.announced || to <= from {
+		return violate(index, "it archives the entries from %d on, but the archive ended at %d", from, v.announced)
+	}
+	v.announced = to
+	return nil
+}
+
 // checkArchiveEnds checks that no stretch follows the entries that are not archived. No pass would reach such a one, and yet its
 // horizon would count.
 func (v *verifier) checkArchiveEnds(ctx context.Context) error {
@@ -64,10 +93,12 @@ func (v *verifier) checkArchiveEnds(ctx context.Context) error {
 		return nil
 	case errors.Is(err, audit.ErrTampered):
 		return violate(v.edge.Size(), "%v", err)
-	case err == nil && newest.To > v.edge.Size():
+	case err != nil:
+		return err
+	case newest.To > v.edge.Size():
 		return violate(v.edge.Size(), "the database has a record of archived %s, and none of the entries before them", newest)
 	}
-	return err
+	return nil
 }
 
 // checkLeftovers checks the hashes of entries that have yet to leave the database. Readers prefer them to the archive.
@@ -95,14 +126,13 @@ func (v *verifier) checkLeftovers(ctx context.Context, hashes map[uint64]tlog.Ha
 	return nil
 }
 
-// keptOf checks what the database has of a stretch against its summary, and returns the entries that stay, with their certificates.
+// keptOf checks what the database has of a stretch against its summary, and returns the entries that stay, and all its certificates.
 func (v *verifier) keptOf(ctx context.Context, s archive.Stretch) (kept []audit.StoredLeaf, arts map[uint64]Artefact, err error) {
-	stays := func(index uint64) bool { _, found := slices.BinarySearch(s.Summary.Kept, index); return found }
 	var hash keptHash
 	leftovers := map[uint64]tlog.Hash{}
 	err = v.src.Ledger.StoredLeaves(ctx, s.From, s.To, func(l audit.StoredLeaf) error {
 		switch {
-		case stays(l.Index):
+		case s.Summary.Keeps(l.Index):
 			kept = append(kept, l)
 			hash.add(l.Index, l.Bytes)
 		case s.Cleared:
@@ -136,8 +166,11 @@ func (v *verifier) keptOf(ctx context.Context, s archive.Stretch) (kept []audit.
 	arts = map[uint64]Artefact{}
 	days := expiringHashes{}
 	err = v.src.Certificates.Artefacts(ctx, s.From, s.To, func(a Artefact) error {
-		if stays(a.Done) {
-			return putUnique(arts, a.Done, a)
+		if err := putUnique(arts, a.Done, a); err != nil {
+			return err
+		}
+		if s.Summary.Keeps(a.Done) {
+			return nil
 		}
 		if a.Odd != "" {
 			return violate(a.Done, "column %s of certificate %x is not what was recorded", a.Odd, a.Serial)
@@ -166,6 +199,7 @@ func (v *verifier) skim(ctx context.Context, s archive.Stretch) error {
 	if err != nil {
 		return err
 	}
+	maps.DeleteFunc(arts, func(done uint64, _ Artefact) bool { return !s.Summary.Keeps(done) })
 	if err := checkReserved(ctx, v.src, s.From, s.To); err != nil {
 		return err
 	}
@@ -242,7 +276,7 @@ func (v *verifier) readArchived(ctx context.Context, s archive.Stretch) error {
 	}
 	for intent := s.From; intent < s.To; intent++ {
 		r, reserves := v.rows.serials[intent]
-		if _, stays := slices.BinarySearch(s.Summary.Kept, intent); reserves && !stays {
+		if reserves && !s.Summary.Keeps(intent) {
 			r.archived = true
 			v.rows.serials[intent] = r
 		}
@@ -252,17 +286,21 @@ func (v *verifier) readArchived(ctx context.Context, s archive.Stretch) error {
 	return nil
 }
 
-// checkKeptRows checks what the database still has of a stretch, as the sweeper does.
+// checkKeptRows checks what the database still has of a stretch, as the sweeper does, and the expired certificates too.
 func (v *verifier) checkKeptRows(ctx context.Context, s archive.Stretch, c *archive.Contents) error {
 	_, arts, err := v.keptOf(ctx, s)
 	if err != nil {
 		return err
 	}
 	for _, cert := range c.Certificates {
-		_, stays := slices.BinarySearch(s.Summary.Kept, cert.Done)
-		if stays && !reflect.DeepEqual(arts[cert.Done], archivedArtefact(cert)) {
+		row, stored := arts[cert.Done]
+		if (stored || s.Summary.Keeps(cert.Done)) && !reflect.DeepEqual(row, archivedArtefact(cert)) {
 			return withPromise("P3", violate(cert.Done, "the stored certificate %s is missing or was changed", cert.Serial))
 		}
+		delete(arts, cert.Done)
+	}
+	for done := range arts {
+		return withPromise("P3", violate(done, "a certificate names it as its done leaf, which it is not"))
 	}
 	return checkReserved(ctx, v.src, s.From, s.To)
 }

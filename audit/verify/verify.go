@@ -95,6 +95,7 @@ type verifier struct {
 	archived  uint64    // entries below this one were in the archive
 	stretches uint64    // of the archive
 	horizon   time.Time // of the last of them
+	announced uint64    // where the archive ends according to the entries so far
 
 	unsigned  []unsignedRow     // of the sweeper: the newest checkpoints that had no note
 	recovered []audit.Recovered // as the database lists them; each is found again among the leaves
@@ -370,6 +371,9 @@ func (v *verifier) entry(ctx context.Context, s audit.StoredLeaf, h tlog.Hash, a
 	}
 	if err := v.trackIntent(index, h, l, arts); err != nil {
 		return withPromise("P1", err)
+	}
+	if err := v.announcement(index, l); err != nil {
+		return err
 	}
 	if l.Op == audit.OpCounts {
 		v.counts = l.Time

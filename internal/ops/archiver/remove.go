@@ -79,7 +79,7 @@ func failedSerials(s archive.Stretch, c *archive.Contents) (out []audit.Projecti
 		if err != nil || l.Kind != audit.KindFailed || l.Op != audit.OpCertificate || l.Closes < c.From {
 			continue
 		}
-		if _, stays := slices.BinarySearch(s.Summary.Kept, l.Closes); stays {
+		if s.Summary.Keeps(l.Closes) {
 			continue
 		}
 		in, _ := audit.DecodeLeaf(c.Leaves[l.Closes-c.From]) // the summary has read them all
