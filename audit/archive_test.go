@@ -311,6 +311,54 @@ func TestAttack_AUD_20_inventedSummary(t *testing.T) {
 	}
 }
 
+// refusingStore is a bucket that does not say whether it has a file.
+type refusingStore struct{ archive.Store }
+
+func (refusingStore) Get(context.Context, string) ([]byte, error) { return nil, os.ErrPermission }
+
+// To a node that has not read it, a real stretch is the same as an invented one.
+func TestAttack_AUD_20_stretchWithoutFiles(t *testing.T) {
+	for name, c := range map[string]struct {
+		store  archive.Store
+		atOnce bool
+	}{
+		"no archive":           {nil, true},
+		"no files":             {archive.Folder(t.TempDir()), true},
+		"a store that refuses": {refusingStore{}, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			b := newLedger(t)
+			b.withArchive()
+			b.fill(200)
+			b.archiveAll()
+			whole := b.files
+			b.files = archive.New(c.store)
+			pass := func(a *archiver.Archiver) (alarm bool) {
+				a.After = 0
+				_ = a.Pass(context.Background())
+				return a.State().Unverified != nil
+			}
+			old, fresh := b.archiver(), b.archiver()
+			fresh.Checked = b.path("checked by another node")
+			if alarm := pass(fresh); alarm != c.atOnce || pass(old) {
+				t.Errorf("at once: %+v; the node that has read it: %+v", fresh.State(), old.State())
+			}
+			b.ahead.Add(int64(16 * time.Minute))
+			if !pass(fresh) || pass(old) || b.ledger.Broken() != nil {
+				t.Errorf("later: %+v; the node that has read it: %+v; the ledger: %v", fresh.State(), old.State(), b.ledger.Broken())
+			}
+			if _, err := b.verify(); err == nil {
+				t.Error("the ledger was verified")
+			}
+			fresh.Files = whole
+			if pass(fresh) {
+				t.Errorf("with the files: %+v", fresh.State())
+			}
+		})
+	}
+}
+
 // caught fails unless both the verifier and the sweeper find tampering.
 func (b *bench) caught() {
 	b.Helper()

@@ -52,8 +52,11 @@ type Config struct {
 type State struct {
 	Entries uint64    // in the archive
 	Until   time.Time // the date of the last of them
+	Horizon time.Time // certificates that expire before it may have left the database
 	Stopped error     // why the last pass did not finish
 	Damaged []error   // for each stretch that is known to be incomplete, the first file that is missing or altered
+	// Unverified says why this node could not check the first stretch that it has never checked, and that may thus be invented.
+	Unverified error
 }
 
 // Archiver is the background job.
@@ -68,14 +71,17 @@ type Archiver struct {
 	tried    uint64    // … or has found damaged
 	reread   time.Time // when a stretch was last read again
 
-	mu      sync.Mutex
-	state   State
-	damaged map[uint64]error // by the first entry of the stretch
+	mu         sync.Mutex
+	state      State
+	damaged    map[uint64]error   // by the first entry of the stretch
+	unverified map[uint64]failure // likewise
 }
 
 // New returns an archiver that does nothing until it runs.
 func New(c Config) *Archiver {
-	return &Archiver{Config: c, now: c.Ledger.Options().Now, reread: time.Now(), damaged: map[uint64]error{}}
+	return &Archiver{
+		Config: c, now: c.Ledger.Options().Now, reread: time.Now(), damaged: map[uint64]error{}, unverified: map[uint64]failure{},
+	}
 }
 
 // State returns the result of the last pass.
@@ -85,6 +91,12 @@ func (a *Archiver) State() State {
 	s := a.state
 	for _, from := range slices.Sorted(maps.Keys(a.damaged)) {
 		s.Damaged = append(s.Damaged, a.damaged[from])
+	}
+	for _, from := range slices.Sorted(maps.Keys(a.unverified)) {
+		if f := a.unverified[from]; f.isAlarming(a.now()) {
+			s.Unverified = f.err
+			break
+		}
 	}
 	return s
 }
@@ -118,6 +130,12 @@ func (a *Archiver) Run(ctx context.Context) error {
 func (a *Archiver) Pass(ctx context.Context) error {
 	if a.Ledger.Broken() != nil { // what is in the database is evidence now
 		return nil
+	}
+	if a.tried == 0 {
+		if err := a.loadChecked(ctx); err != nil {
+			a.report(ctx, err)
+			return err
+		}
 	}
 	unusable := a.watch(ctx)
 	err := cmp.Or(unusable, a.check(ctx))
@@ -169,6 +187,7 @@ func (a *Archiver) report(ctx context.Context, stopped error) {
 	a.state.Stopped = stopped
 	if err == nil {
 		a.state.Entries, a.state.Until = newest.To, newest.Summary.Last
+		a.state.Horizon = archive.DayBegins(newest.Horizon)
 	}
 }
 

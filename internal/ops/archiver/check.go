@@ -1,6 +1,7 @@
 package archiver
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -22,11 +23,6 @@ const rereadEvery = time.Hour
 // check reads the stretches that this node has not checked yet. The sweeper believes their summaries, and anyone who can write to
 // the database could have invented one.
 func (a *Archiver) check(ctx context.Context) error {
-	if a.tried == 0 {
-		if err := a.loadChecked(ctx); err != nil {
-			return err
-		}
-	}
 	for next := a.checked; ; {
 		s, err := a.Storage.StretchAt(ctx, next)
 		if errors.Is(err, audit.ErrNotFound) {
@@ -41,7 +37,7 @@ func (a *Archiver) check(ctx context.Context) error {
 			}
 			a.tried = s.To
 		}
-		if a.isDamaged(s) || a.checked != s.From {
+		if a.isUnverified(s) || a.checked != s.From {
 			next = max(s.To, a.tried)
 			continue
 		}
@@ -80,6 +76,9 @@ func (a *Archiver) watch(ctx context.Context) error {
 // ledger or its summary say, closes the ledger.
 func (a *Archiver) checkStretch(ctx context.Context, s archive.Stretch) error {
 	err := a.verifyCopy(ctx, s.Record)
+	if s.To > a.checked {
+		a.noteUnverified(s, err)
+	}
 	if err == nil {
 		_, err = a.Files.Fresh().Personal(ctx, s)
 	}
@@ -88,12 +87,43 @@ func (a *Archiver) checkStretch(ctx context.Context, s archive.Stretch) error {
 	case err == nil || archive.IsDamage(err):
 		a.noteDamage(s.From, err)
 		return nil
-	case errors.Is(err, archive.ErrNoStore): // a node that lacks the setting, or an invented stretch
+	case errors.Is(err, archive.ErrNoStore): // it does not close the ledger, because nodes get the setting one at a time
 		a.noteDamage(s.From, err)
 	case errors.As(err, &violation), errors.Is(err, audit.ErrTampered):
 		a.Ledger.Halt(fmt.Errorf("%w: %w", audit.ErrTampered, err))
 	}
 	return err
+}
+
+// failure is why a stretch could not be read, and since when.
+type failure struct {
+	err   error
+	since time.Time
+}
+
+// awayFor is how long a store may be out of reach before a stretch that was never checked raises an alarm. It cannot be excused for
+// ever: some buckets refuse a request for a missing file, rather than say that it is missing.
+const awayFor = 15 * time.Minute
+
+func (f failure) isAlarming(now time.Time) bool {
+	return archive.IsDamage(f.err) || errors.Is(f.err, archive.ErrNoStore) || now.Sub(f.since).Abs() >= awayFor
+}
+
+// noteUnverified records why the first check of a stretch has failed, or with nil that it has passed.
+func (a *Archiver) noteUnverified(s archive.Stretch, err error) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if err == nil {
+		delete(a.unverified, s.From)
+		return
+	}
+	a.unverified[s.From] = failure{err, cmp.Or(a.unverified[s.From].since, a.now())}
+}
+
+func (a *Archiver) isUnverified(s archive.Stretch) bool {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return a.unverified[s.From].err != nil
 }
 
 // noteDamage records what is wrong with a stretch, or with nil that nothing is.
@@ -126,8 +156,11 @@ func (a *Archiver) retryDamaged(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		if err := a.checkStretch(ctx, s); err != nil || a.isDamaged(s) {
+		if err := a.checkStretch(ctx, s); err != nil {
 			return err
+		}
+		if a.isDamaged(s) {
+			break
 		}
 	}
 	return nil
@@ -172,7 +205,10 @@ func (a *Archiver) loadChecked(ctx context.Context) error {
 	}
 	var to uint64
 	var digest []byte
-	if _, err := fmt.Sscanf(string(text), checkedLine, &to, &digest); err != nil || to == 0 {
+	if _, err := fmt.Sscanf(string(text), checkedLine, &to, &digest); err != nil {
+		return nil
+	}
+	if to == 0 {
 		return nil
 	}
 	s, err := a.Storage.StretchAt(ctx, to-1)

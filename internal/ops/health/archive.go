@@ -8,7 +8,27 @@ var (
 	ArchiveDamaged = &Kind{Name: "archive-damaged", Job: Server, Event: notices.ServerProblem}
 )
 
+// What may hide tampering with the database.
+var (
+	ArchiveUnverified = &Kind{Name: "archive-unverified", Job: Server, Event: notices.LedgerAlarm, NoticeSubject: "archive at {node}"}
+	ArchiveAhead      = &Kind{Name: "archive-ahead", Job: Server, Event: notices.LedgerAlarm, NoticeSubject: "dates in the archive"}
+)
+
 func (j *judge) archive() {
+	if err := j.Archive.Unverified; err != nil {
+		j.add(Finding{
+			Kind: ArchiveUnverified, Severity: Broken, Subject: "archive",
+			Text: say("Entries may have been removed from the audit log, because this node has never seen their archived copy: %s", err),
+			Cure: say("Give this node the whole archive. If there is none with these entries, somebody has tampered with the database"),
+		})
+	}
+	if horizon := j.Archive.Horizon; horizon.After(j.Now) {
+		j.add(Finding{
+			Kind: ArchiveAhead, Severity: Warning, Subject: "archive",
+			Text: say("Valid certificates that expire before %s may be in the archive, where they cannot be revoked", date(horizon)),
+			Cure: say("If no clock has run ahead that far, somebody has tampered with the database and the archive"),
+		})
+	}
 	if err := j.Archive.Stopped; err != nil {
 		j.add(Finding{
 			Kind: ArchiveStopped, Severity: Warning, Subject: "archive",

@@ -250,6 +250,9 @@ func TestJudge(t *testing.T) {
 			f.Keys = append(f.Keys, key("stamps", audit.PurposeTimestamp))
 		}, "no-timestamps timestamps!, clock-unsynchronized clock"},
 		{"alarm", func(f *facts) { f.Alarms = []verify.Alarm{{Promise: "surplus", Index: audit.NoIndex}} }, "ledger-alarm surplus"},
+		{"stretch never seen", func(f *facts) { f.Archive.Unverified = errors.New("no") }, "archive-unverified archive!"},
+		{"expired certificates archived", func(f *facts) { f.Archive.Horizon = f.Now.Add(-day) }, ""},
+		{"valid certificates archived", func(f *facts) { f.Archive.Horizon = f.Now.Add(day) }, "archive-ahead archive"},
 		{"ledger closed", func(f *facts) { f.Alarms = []verify.Alarm{{Promise: "P9", Index: 3, Closed: true}} },
 			"ledger-closed P9 entry 3!"},
 	} {
