@@ -171,6 +171,22 @@ func TestNothingLeavesWithoutAGoodCopy(t *testing.T) {
 	}
 }
 
+// The sweeper has seen the row before it was changed, and would see it again only after it was changed back.
+func TestACertificateIsNotArchivedUnderOtherNames(t *testing.T) {
+	onlySQLite(t)
+	t.Parallel()
+	b := newLedger(t)
+	b.withArchive()
+	newHouse(b)
+	b.fill(200)
+	b.checkpoint()
+	b.exec("UPDATE certificate SET names = 'dns:other.example' WHERE names = 'dns:three.example'")
+	b.ahead.Store(int64(2 * time.Hour))
+	if err := b.archiver().Pass(context.Background()); !errors.Is(err, audit.ErrTampered) || b.rows("archive_stretch") > 0 {
+		t.Errorf("%d stretches: %v", b.rows("archive_stretch"), err)
+	}
+}
+
 // The certificates of the house are valid for a day.
 func TestArchiveAndAClockThatJumps(t *testing.T) {
 	t.Parallel()

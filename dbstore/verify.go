@@ -6,13 +6,12 @@ import (
 	"crypto/sha256"
 	"crypto/x509"
 	"database/sql"
-	"slices"
 
 	"gorm.io/gorm"
 
 	"chancery/audit"
 	"chancery/audit/verify"
-	"chancery/ca/san"
+	"chancery/dbstore/history"
 	"chancery/internal/certfile"
 )
 
@@ -111,21 +110,7 @@ func oddColumn(r certificateRow, c *x509.Certificate) string {
 		return "spki_hash"
 	case uint64(r.Shard) != audit.ShardOf(c):
 		return "shard"
-	}
-	var have, want []string
-	for _, n := range splitNames(r.Names) {
-		if n.Kind == san.DNS || n.Kind == san.IP || n.Kind == san.UPN {
-			have = append(have, n.String())
-		}
-	}
-	for _, n := range san.Of(c) {
-		if n.Kind == san.DNS || n.Kind == san.IP || n.Kind == san.UPN {
-			want = append(want, n.String())
-		}
-	}
-	slices.Sort(have)
-	slices.Sort(want)
-	if !slices.Equal(have, want) {
+	case !history.NamesAgree(r.Names, c):
 		return "names"
 	}
 	return ""

@@ -3,13 +3,18 @@ package history
 import (
 	"context"
 	"crypto/sha256"
+	"crypto/x509"
 	"database/sql"
 	"encoding/hex"
+	"fmt"
+	"slices"
 	"strings"
 	"time"
 
 	"chancery/audit"
 	"chancery/audit/archive"
+	"chancery/ca/san"
+	"chancery/internal/certfile"
 )
 
 // maxOrders is how many orders go with one stretch: twice as many as it can have certificates, so that a backlog shrinks.
@@ -24,6 +29,13 @@ func (r Reader) Collect(ctx context.Context, c *archive.Contents, ended time.Tim
 		var names string
 		if err := rows.Scan(&cert.Done, &cert.Intent, &issuer, &serial, &cert.Profile, &cert.Requester, &names, &cert.DER); err != nil {
 			return err
+		}
+		parsed, err := certfile.Parse(cert.DER)
+		if err != nil {
+			return fmt.Errorf("%w: the certificate of entry %d: %w", audit.ErrTampered, cert.Done, err)
+		}
+		if !NamesAgree(names, parsed) { // no entry records this column, and the copy is for good
+			return fmt.Errorf("%w: the certificate of entry %d is listed under other names", audit.ErrTampered, cert.Done)
 		}
 		copy(cert.Issuer[:], issuer)
 		cert.Serial = hex.EncodeToString(serial)
@@ -49,12 +61,34 @@ func (r Reader) Collect(ctx context.Context, c *archive.Contents, ended time.Tim
 	return err
 }
 
+// NamesAgree reports whether the column names of a certificate has its host names, addresses and user principal names.
+func NamesAgree(column string, c *x509.Certificate) bool {
+	counts := func(k san.Kind) bool { return k == san.DNS || k == san.IP || k == san.UPN }
+	var have, want []string
+	for part := range strings.SplitSeq(column, ",") {
+		if kind, value, ok := strings.Cut(part, ":"); ok && counts(san.Kind(kind)) {
+			have = append(have, san.Name{Kind: san.Kind(kind), Value: value}.String())
+		}
+	}
+	for _, n := range san.Of(c) {
+		if counts(n.Kind) {
+			want = append(want, n.String())
+		}
+	}
+	slices.Sort(have)
+	slices.Sort(want)
+	return slices.Equal(have, want)
+}
+
 // collectEvidence goes by the entries, because serials have no index by intent.
 func (r Reader) collectEvidence(ctx context.Context, c *archive.Contents) error {
 	for i, raw := range c.Leaves {
 		l, err := audit.DecodeLeaf(raw)
-		if err != nil || l.Kind != audit.KindIntent || l.Op != audit.OpCertificate {
-			continue // an entry that cannot be read is reported with the summary
+		if err != nil {
+			continue // it is reported with the summary
+		}
+		if l.Kind != audit.KindIntent || l.Op != audit.OpCertificate {
+			continue
 		}
 		issuer, _ := l.Get(audit.TagIssuer)
 		serial, _ := l.Get(audit.TagSerial)
