@@ -155,6 +155,9 @@ func (a *Archive) fetch(ctx context.Context, f file, open opener) ([]byte, error
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, a.damaged(f.fails(ErrMissing))
 	}
+	if errors.Is(err, ErrAltered) {
+		return nil, a.damaged(f.fails(err))
+	}
 	if err != nil {
 		return nil, f.fails(err)
 	}

@@ -4,9 +4,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
+	"syscall"
 
 	"chancery/internal/safefile"
 )
@@ -24,9 +26,6 @@ type Folder string
 
 // Put implements [Store].
 func (d Folder) Put(_ context.Context, name string, data []byte) error {
-	if err := d.exists(); err != nil {
-		return err
-	}
 	if err := d.makeFolder(filepath.Dir(name)); err != nil {
 		return err
 	}
@@ -38,8 +37,27 @@ func (d Folder) Get(_ context.Context, name string) ([]byte, error) {
 	if err := d.exists(); err != nil {
 		return nil, err
 	}
-	return os.ReadFile(filepath.Join(string(d), name))
+	f, err := os.OpenFile(filepath.Join(string(d), name), os.O_RDONLY|syscall.O_NONBLOCK, 0) // a pipe would wait for a writer
+	if err != nil {
+		return nil, err
+	}
+	defer f.Close()
+	st, err := f.Stat()
+	if err != nil {
+		return nil, err
+	}
+	if !st.Mode().IsRegular() || st.Size() > maxFile {
+		return nil, ErrAltered
+	}
+	data := make([]byte, st.Size())
+	if _, err := io.ReadFull(f, data); err != nil {
+		return nil, err
+	}
+	return data, nil
 }
+
+// maxFile is the limit of buckets and of chancery-verify too. It keeps anyone who can write to the folder from using up the memory.
+const maxFile = 256 << 20
 
 func (d Folder) exists() error {
 	_, err := os.Stat(string(d))
@@ -51,9 +69,12 @@ func (d Folder) exists() error {
 
 // makeFolder makes a folder and those above it, durably.
 func (d Folder) makeFolder(name string) error {
+	if name == "." {
+		return d.exists()
+	}
 	path := filepath.Join(string(d), name)
-	if _, err := os.Stat(path); err == nil || name == "." {
-		return err
+	if _, err := os.Stat(path); err == nil {
+		return nil
 	}
 	if err := d.makeFolder(filepath.Dir(name)); err != nil {
 		return err
