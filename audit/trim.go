@@ -270,8 +270,14 @@ func archivedBefore(r io.Reader) (size uint64, piece [32]byte) {
 		return 0, piece
 	}
 	size, err := strconv.ParseUint(f[0], 10, 63)
-	digest, bad := hex.DecodeString(f[2])
-	if err != nil || bad != nil || len(digest) != len(piece) {
+	if err != nil {
+		return 0, piece
+	}
+	digest, err := hex.DecodeString(f[2])
+	if err != nil {
+		return 0, piece
+	}
+	if len(digest) != len(piece) {
 		return 0, piece
 	}
 	return size, [32]byte(digest)

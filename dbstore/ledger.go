@@ -242,8 +242,11 @@ func (s *Store) Head(ctx context.Context) (audit.Head, error) {
 // Leaves implements [audit.Reader]. Where the database has a gap, it reads on in the archive.
 func (s *Store) Leaves(ctx context.Context, from, to uint64, fn func(uint64, []byte) error) (err error) {
 	for from != to {
-		if from, err = liveLeaves(ctx, s, from, to, fn); err != nil || from == to {
+		if from, err = liveLeaves(ctx, s, from, to, fn); err != nil {
 			return err
+		}
+		if from == to {
+			break
 		}
 		if from, err = History(s).Leaves(ctx, from, to, fn); err != nil {
 			return err

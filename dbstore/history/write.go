@@ -141,10 +141,13 @@ func (w Writer) dropUses(p archive.DropUses) error {
 func (w Writer) dropOrders(p archive.DropOrders) error {
 	for _, id := range p.IDs {
 		n, err := w.Exec("DELETE FROM acme_order WHERE id = ? AND status = 'valid'", id)
-		if err == nil && n == 1 {
-			err = w.DropAuthorizations(id, p.Before.UnixMicro())
-		}
 		if err != nil {
+			return err
+		}
+		if n == 0 {
+			continue
+		}
+		if err := w.DropAuthorizations(id, p.Before.UnixMicro()); err != nil {
 			return err
 		}
 	}

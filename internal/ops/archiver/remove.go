@@ -76,7 +76,10 @@ func (a *Archiver) clear(ctx context.Context, s archive.Stretch, c *archive.Cont
 func failedSerials(s archive.Stretch, c *archive.Contents) (out []audit.Projection) {
 	for _, raw := range c.Leaves {
 		l, err := audit.DecodeLeaf(raw)
-		if err != nil || l.Kind != audit.KindFailed || l.Op != audit.OpCertificate || l.Closes < c.From {
+		if err != nil {
+			continue
+		}
+		if l.Kind != audit.KindFailed || l.Op != audit.OpCertificate || l.Closes < c.From {
 			continue
 		}
 		if s.Summary.Keeps(l.Closes) {

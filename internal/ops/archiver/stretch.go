@@ -142,8 +142,11 @@ func (a *Archiver) oldEntries(ctx context.Context, from uint64) (*archive.Conten
 func (a *Archiver) dateOf(ctx context.Context, index, end uint64) (time.Time, error) {
 	for step := uint64(1); ; step *= 2 {
 		l, err := a.Ledger.Leaf(ctx, index)
-		if err != nil || !l.Time.After(a.now()) || index == end-1 {
-			return l.Time, err
+		if err != nil {
+			return time.Time{}, err
+		}
+		if !l.Time.After(a.now()) || index == end-1 {
+			return l.Time, nil
 		}
 		index = min(index+step, end-1)
 	}

@@ -71,8 +71,10 @@ func parseStretches(text string) (all []stretch, err error) {
 	end := uint64(0)
 	for line := range strings.Lines(text) {
 		var s stretch
-		_, err := fmt.Sscanf(line, "%d %d %s %s\n", &s.from, &s.to, &s.sums, &s.folder)
-		if err != nil || s.from != end || s.to <= s.from || s.to%Width != 0 {
+		if _, err := fmt.Sscanf(line, "%d %d %s %s\n", &s.from, &s.to, &s.sums, &s.folder); err != nil {
+			return nil, fmt.Errorf("chancery/archived: line %d: %w", len(all)+1, err)
+		}
+		if s.from != end || s.to <= s.from || s.to%Width != 0 {
 			return nil, fmt.Errorf("chancery/archived: line %d does not continue the stretches before it", len(all)+1)
 		}
 		all = append(all, s)
