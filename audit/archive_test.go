@@ -33,10 +33,14 @@ type countedStore struct {
 	reads  atomic.Int64
 	garble atomic.Bool
 	onPut  func(name string)
+	onGet  func()
 }
 
 func (s *countedStore) Get(ctx context.Context, name string) ([]byte, error) {
 	s.reads.Add(1)
+	if s.onGet != nil {
+		s.onGet()
+	}
 	b, err := s.Folder.Get(ctx, name)
 	if s.garble.Load() && strings.Contains(name, "tile/entries") {
 		return b[:len(b)-1], err
@@ -147,6 +151,67 @@ func TestAStartReadsNoArchive(t *testing.T) {
 	}
 }
 
+// A start looks at the entry before the generation of each checkpoint key, which may be in the stretch before.
+func TestAStartFindsCheckpointKeysWithoutTheArchive(t *testing.T) {
+	t.Parallel()
+	b := newLedger(t)
+	b.withArchive()
+	b.fill(100)
+	inside := newLateKey(t).born(t, b.ledger)
+	b.fill(27)
+	first := newLateKey(t).born(t, b.ledger)
+	b.archiveAll()
+	if archived := must(dbstore.History(b.db).Size(t.Context())); first != archived {
+		t.Fatalf("the second key is in entry %d, and the archive ends at %d", first, archived)
+	}
+	b.db.Archive = archive.New(nil)
+	for _, entry := range []uint64{inside, first} {
+		if _, err := audit.Open(t.Context(), b.db, audit.Options{Node: "n", CheckpointKeyEntries: []uint64{entry}}); err != nil {
+			t.Errorf("with the key of entry %d: %v", entry, err)
+		}
+	}
+}
+
+// Anyone may ask for a certificate by its serial, and each lookup decodes all those of its stretch.
+func TestArchivedCertificatesAreLookedUpOneAtATime(t *testing.T) {
+	t.Parallel()
+	b := newLedger(t)
+	store := b.withArchive()
+	h := newHouse(b)
+	b.fill(200)
+	b.archiveAll()
+	serial := []byte{104}
+	done := must(b.db.CA().Certificate(t.Context(), h.spki, serial)).Done
+	must(0, b.ledger.Write(t.Context(), archive.DropCertificates{Done: []uint64{done}}))
+	// lookUp asks for a certificate whose files are in memory, and gives up if it has to wait.
+	lookUp := func(serial []byte) error {
+		ctx, giveUp := context.WithCancel(t.Context())
+		defer giveUp()
+		r := dbstore.History(b.db)
+		each := r.Each
+		r.Each = func(ctx context.Context, fn func(*sql.Rows) error, query string, args ...any) error {
+			defer giveUp()
+			return each(ctx, fn, query, args...)
+		}
+		_, _, err := r.Certificate(ctx, h.spki, serial)
+		return err
+	}
+	must(b.db.CA().Certificate(t.Context(), h.spki, serial))
+	var second, unknown error
+	store.onGet = func() {
+		second = lookUp(serial)
+		unknown = lookUp([]byte{1})
+	}
+	slow := dbstore.History(b.db)
+	slow.Files = slow.Files.Fresh()
+	if c, _, err := slow.Certificate(t.Context(), h.spki, serial); err != nil || c.Done != done {
+		t.Errorf("the first lookup: entry %d, %v", c.Done, err)
+	}
+	if !errors.Is(second, context.Canceled) || !errors.Is(unknown, audit.ErrNotFound) {
+		t.Errorf("meanwhile, a second lookup: %v; one of an unknown serial: %v", second, unknown)
+	}
+}
+
 func TestNothingLeavesWithoutAGoodCopy(t *testing.T) {
 	t.Parallel()
 	b := newLedger(t)
@@ -249,6 +314,30 @@ func TestErasureGoesOnPastDamage(t *testing.T) {
 	n, err := b.ledger.Erase(context.Background(), audit.OpeningsOf("192.0.2.7"), "asked", "test", "")
 	if n != 1 || !errors.Is(err, archive.ErrMissing) || len(b.stored(live.Index)) > 0 {
 		t.Errorf("%d were erased: %v", n, err)
+	}
+}
+
+// The key of a lost file stays, because the file may come back. The manual has a statement that gives it up.
+func TestGivingUpALostFileOfPersonalData(t *testing.T) {
+	onlySQLite(t)
+	t.Parallel()
+	b := newLedger(t)
+	store := b.withArchive()
+	b.appended(audit.Private{Tag: audit.TagAddress, Value: "192.0.2.7"})
+	b.fill(200)
+	b.archiveAll()
+	must(0, os.Remove(must(filepath.Glob(string(store.Folder) + "/*/*/personal-*"))[0]))
+	a := b.archiver()
+	a.Checked = b.path("checked by another node")
+	must(0, a.Pass(t.Context()))
+	if _, err := os.Stat(a.Checked); err != nil || len(a.State().Damaged) != 1 || a.State().Unverified != nil {
+		t.Errorf("the entries are whole: %v, %+v", err, a.State())
+	}
+	b.exec("UPDATE archive_key SET secret = zeroblob(32) WHERE begins = 0")
+	must(b.ledger.Erase(t.Context(), audit.OpeningsOf("192.0.2.7"), "asked", "test", ""))
+	must(0, a.Pass(t.Context()))
+	if _, err := b.verify(); !errors.As(err, new(*audit.Violation)) || len(a.State().Damaged) > 0 {
+		t.Errorf("verify: %v; %+v", err, a.State())
 	}
 }
 

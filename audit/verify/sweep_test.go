@@ -237,3 +237,23 @@ func (l idleLedger) Node() string           { return l.opt.Node }
 func (l idleLedger) Options() audit.Options { return l.opt }
 func (idleLedger) Broken() error            { return nil }
 func (idleLedger) Halt(err error)           { panic(err) }
+
+// sizedLedger has nothing but a size.
+type sizedLedger struct {
+	LiveLedger
+	size uint64
+}
+
+func (l sizedLedger) Head() audit.Head { return audit.Head{Size: l.size} }
+
+// A round that takes as long as entries stay in the database would be overtaken by the archive, and never end.
+func TestARoundOutrunsTheArchive(t *testing.T) {
+	const live, stretches, stretch = 10_000_000, 5000, 16384
+	s := &Sweeper{
+		ledger: sizedLedger{size: stretches*stretch + live}, archived: stretches * stretch, stretches: stretches,
+		opt: SweepOptions{Every: 10 * time.Second, Chunk: 1024, Round: 24 * time.Hour},
+	}
+	if round := s.pace() * (live/1024 + stretches); round > 6*time.Hour || round < 5*time.Hour {
+		t.Errorf("a round takes %s", round)
+	}
+}
