@@ -16,12 +16,14 @@ import (
 // set and in express a state transition in SQL.
 func set(a acme.Arrow) string { return "status = '" + string(a.To) + "'" }
 
+// in hides the column from the planner. The partial indexes of passing states look empty to PostgreSQL, which would read them, with all
+// their dead rows, instead of the primary key.
 func in(a acme.Arrow) string {
 	var list []string
 	for _, s := range a.From {
 		list = append(list, "'"+string(s)+"'")
 	}
-	return "status IN (" + strings.Join(list, ", ") + ")"
+	return "status || '' IN (" + strings.Join(list, ", ") + ")"
 }
 
 // applyACME applies the projections of package acme. Each is a few statements by primary key; the WHERE clauses are the
@@ -49,7 +51,7 @@ func (w *acmeWriter) applyACME(p audit.Projection) (handled bool, err error) {
 		err = w.tx.swap("UPDATE acme_challenge SET "+set(acme.Answered.Challenge)+" WHERE id = ? AND authz = ? AND "+
 			in(acme.Answered.Challenge)+`
 			AND EXISTS (SELECT 1 FROM acme_authz a WHERE a.id = ? AND a.status = 'pending' AND a.expires > ?)
-			AND NOT EXISTS (SELECT 1 FROM acme_challenge c WHERE c.authz = ? AND c.status = 'processing')`,
+			AND NOT EXISTS (SELECT 1 FROM acme_challenge c WHERE c.authz = ? AND c.status || '' = 'processing')`,
 			p.ID, p.Authz, p.Authz, micros(p.Now), p.Authz)
 	case acme.ChallengeValid:
 		err = w.challengeValid(p)

@@ -18,6 +18,7 @@ import (
 	"chancery/audit"
 	"chancery/ca/san"
 	"chancery/dbstore"
+	"chancery/test/kit/await"
 	"chancery/test/kit/pgcluster"
 )
 
@@ -344,12 +345,57 @@ func TestACMEOrderPages(t *testing.T) {
 	}
 }
 
+// readsFewRows checks that a burst of orders costs PostgreSQL a fixed number of rows each, although its statistics are those of a
+// quiet time.
+func (r *acmeFixture) readsFewRows() {
+	const orders = 300
+	account := r.account().ID
+	var steps [4][]audit.Projection
+	for range orders {
+		p := r.newOrder(account, nil, "a.lab")
+		authz, challenge := p.New[0].ID, p.New[0].Challenges[0].ID
+		steps[0] = append(steps[0], p)
+		steps[1] = append(steps[1], acme.ChallengeProcessing{ID: challenge, Authz: authz, Now: r.now},
+			acme.ChallengeValid{ID: challenge, Authz: authz, Validated: r.now, Expires: r.now.Add(time.Hour)})
+		steps[2] = append(steps[2], acme.OrderProcessing{ID: p.Order.ID, Account: account, Serial: p.Order.ID, Now: r.now})
+		steps[3] = append(steps[3], acme.OrderValid{ID: p.Order.ID, Serial: p.Order.ID})
+	}
+	db, err := sql.Open("pgx", r.url)
+	if err != nil {
+		r.t.Fatal(err)
+	}
+	defer db.Close()
+	for _, step := range steps {
+		r.write(nil, step[:len(step)/orders]...)
+	}
+	if _, err := db.Exec("ANALYZE"); err != nil {
+		r.t.Fatal(err)
+	}
+	for _, step := range steps {
+		r.write(nil, step[len(step)/orders:]...)
+	}
+	var updated, read int
+	await.Until(r.t, "the writer has reported its work", func() bool {
+		r.account() // it reports at the end of a transaction
+		err := db.QueryRow(`SELECT (SELECT n_tup_upd FROM pg_stat_user_tables WHERE relname = 'acme_order'),
+			(SELECT sum(pg_stat_get_tuples_returned(oid)) FROM pg_class WHERE relname LIKE 'acme%')`).Scan(&updated, &read)
+		if err != nil {
+			r.t.Fatal(err)
+		}
+		return updated == 3*orders
+	})
+	if read > 50*orders {
+		r.t.Errorf("%d rows were read for each order", read/orders)
+	}
+}
+
 // Every statement of the hot path uses an index, however much data there is.
 func TestACMEPlans(t *testing.T) {
 	r := newACMERoom(t)
 	path, ok := strings.CutPrefix(r.url, "sqlite:")
 	if !ok {
-		t.Skip("the plans of a small table in PostgreSQL say nothing")
+		r.readsFewRows() // the plans of a small table in PostgreSQL say nothing
+		return
 	}
 	db, err := sql.Open("sqlite3", path)
 	if err != nil {

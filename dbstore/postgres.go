@@ -65,7 +65,8 @@ func openPostgres(ctx context.Context, dsn string, without []string) (*Store, er
 
 func (s *Store) openPostgres(ctx context.Context, dsn string) error {
 	var err error
-	if s.rwdb, err = openPool(dsn, fmt.Sprintf("SET idle_in_transaction_session_timeout = %d", idleTime.Milliseconds())); err != nil {
+	idle := fmt.Sprintf("SET idle_in_transaction_session_timeout = %d", idleTime.Milliseconds())
+	if s.rwdb, err = openPool(dsn, idle, byKeys); err != nil {
 		return err
 	}
 	s.rwdb.SetMaxOpenConns(4) // the writing connection, locks; migrations and their lock
@@ -125,6 +126,10 @@ var serverSide = fmt.Sprintf(
 // noJIT disables JIT. These queries take milliseconds, but when the planner guesses wrong it would first compile for half a
 // second.
 const noJIT = "SET jit = off"
+
+// byKeys is for the writer, whose statements all find their rows by a key. A plan that was made while a table was small would scan it
+// under the ledger's lock until the next ANALYZE.
+const byKeys = "SET enable_seqscan = off"
 
 // openPool makes a pool for a URL, which may name several hosts: connections go to the one that accepts writes, so that a
 // promoted standby is found. Each begins with the statements of set.
