@@ -281,7 +281,9 @@ func archiveStory(whole *testing.T, database string) {
 	})
 
 	t.Step("a missing or altered file is named", func() {
-		for _, name := range []string{"tile/entries/000", "chancery/certificates.bin", "chancery/checkpoints", "SHA256SUMS"} {
+		for _, name := range []string{
+			"tile/entries/000", "chancery/certificates.bin", "chancery/checkpoints", "chancery/certificates.jsonl", "SHA256SUMS",
+		} {
 			path := a.file(name)
 			whole := must1(os.ReadFile(path))
 			relative := must1(filepath.Rel(a.folder, path))

@@ -178,6 +178,9 @@ func (v *verifier) run() (err error) {
 			return err
 		}
 	}
+	if err := v.f.CheckIndexes(); err != nil {
+		return err
+	}
 	return v.finish()
 }
 

@@ -116,6 +116,18 @@ func (f *Folder) archived(s stretch, name string) ([]byte, error) {
 	return nil, f.damaged(s, "SHA256SUMS", "does not list "+name)
 }
 
+// CheckIndexes compares the files of the stretches that an export lacks, and so nothing else reads, with their digests.
+func (f *Folder) CheckIndexes() error {
+	for _, s := range f.stretchesFrom(f.skip) {
+		for _, name := range []string{"chancery/certificates.jsonl", "chancery/orders.jsonl", "chancery/uses.bin"} {
+			if _, err := f.archived(s, name); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
 func (f *Folder) withDigest(s stretch, name, digest string) ([]byte, error) {
 	b, err := f.archive.read(s.folder+"/"+name, maxArchived)
 	if errors.Is(err, ErrMissing) {

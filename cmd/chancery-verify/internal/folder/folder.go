@@ -101,7 +101,12 @@ type About struct {
 
 // About reads chancery/export.json.
 func (f *Folder) About() (a About, err error) {
-	if err = f.json("chancery/export.json", &a); err != nil {
+	err = f.json("chancery/export.json", &a)
+	if errors.Is(err, ErrMissing) {
+		return a, errors.New("there is no chancery/export.json: name a folder that chancery audit export has written; " +
+			"an archive is given beside it, with --archive")
+	}
+	if err != nil {
 		return a, err
 	}
 	if a.Version != 1 && a.Version != 2 {
