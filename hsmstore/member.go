@@ -421,7 +421,8 @@ func (m *member) setStateLocked(s State, err error) {
 		}
 		switch s {
 		case Fenced:
-			m.log.Error("HSM member is fenced and needs an operator; once the cause is fixed: chancery hsm admit "+m.cfg.Name, attrs...)
+			m.log.Error("HSM member is fenced and needs an operator; if the server keeps running, fix the cause and run: "+
+				"chancery hsm admit "+m.cfg.Name, attrs...)
 			if m.activation != nil {
 				m.cluster.background(func(ctx context.Context) { _ = m.cluster.deactivate(ctx, m, "it is fenced") })
 			}

@@ -149,7 +149,14 @@ func TestHSMsAtTheStart(t *testing.T) {
 	}
 	fail(s, 6, "alpha", "CKR_PIN_INCORRECT")
 	fail(s, 6, "alpha", "not tried again", "chancery hsm retry-pin alpha")
-	program.Must(t, nil, program.Chancery, "hsm", "retry-pin", "alpha", "--dir", s.Dir)
+	if out := s.Command(0, "doctor", "--no-login", "--dir", s.Dir); !strings.Contains(out, "chancery hsm retry-pin alpha") {
+		t.Errorf("doctor does not name the remembered rejection:\n%s", out)
+	}
+	for _, want := range []string{"tries the PIN of alpha once", "No rejected PIN is recorded"} {
+		if out := program.Must(t, nil, program.Chancery, "hsm", "retry-pin", "alpha", "--dir", s.Dir); !strings.Contains(out, want) {
+			t.Errorf("retry-pin: %s", out)
+		}
+	}
 	fail(s, 6, "alpha", "CKR_PIN_INCORRECT")
 	if err := os.WriteFile(pin, []byte(good), 0o600); err != nil {
 		t.Fatal(err)

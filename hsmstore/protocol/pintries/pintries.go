@@ -50,9 +50,8 @@ func Read(journal, serial string, pin protocol.PINSource) (Record, error) {
 	if err != nil {
 		return Record{}, fmt.Errorf("reading the record of logins: %w", err)
 	}
-	var r Record
-	line, _, _ := bytes.Cut(b, []byte("\n"))
-	if json.Unmarshal(line, &r) != nil { // it may have held a rejection
+	r, ok := parse(b)
+	if !ok { // it may have held a rejection
 		r = fresh
 		r.Unanswered = maxUnanswered
 	}
@@ -60,6 +59,22 @@ func Read(journal, serial string, pin protocol.PINSource) (Record, error) {
 		return fresh, nil
 	}
 	return r, nil
+}
+
+// Failed reports whether the file beside a worker's journal tells of a failed login, with whatever token and source.
+func Failed(journal string) bool {
+	b, err := os.ReadFile(Path(journal))
+	if err != nil {
+		return !errors.Is(err, fs.ErrNotExist)
+	}
+	r, ok := parse(b)
+	return !ok || !r.Clean()
+}
+
+func parse(b []byte) (r Record, ok bool) {
+	line, _, _ := bytes.Cut(b, []byte("\n"))
+	err := json.Unmarshal(line, &r)
+	return r, err == nil
 }
 
 // Clean reports whether no login has failed.

@@ -20,6 +20,7 @@ import (
 	"chancery/hsmstore"
 	"chancery/hsmstore/doctor"
 	"chancery/hsmstore/protocol"
+	"chancery/hsmstore/protocol/pintries"
 	"chancery/internal/exit"
 )
 
@@ -93,6 +94,10 @@ func (d *doctorFlags) run(c *cobra.Command) error {
 		}
 		if c.Context().Err() != nil {
 			return c.Context().Err()
+		}
+		if pintries.Failed(m.JournalPath) {
+			out.Notes = append(out.Notes, fmt.Sprintf("this server remembers a failed login to %s, and may not try the PIN again; "+
+				"once the PIN is right: chancery hsm retry-pin %[1]s", m.Name))
 		}
 		o := d.options
 		o.Keys = keys

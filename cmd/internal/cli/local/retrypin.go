@@ -35,7 +35,14 @@ func hsmRetryPINCommand() *cobra.Command {
 			if err := cfg.BecomeServiceUser(); err != nil {
 				return err
 			}
-			if err := pintries.Forget(cfg.WorkerJournal(name)); err != nil {
+			journal := cfg.WorkerJournal(name)
+			if !pintries.Failed(journal) {
+				_, err = fmt.Fprintf(c.OutOrStdout(), "No rejected PIN is recorded in %s.\n"+
+					"If a server withholds the PIN of %s, run this on its machine, or with its journal's volume.\n",
+					pintries.Path(journal), name)
+				return err
+			}
+			if err := pintries.Forget(journal); err != nil {
 				return err
 			}
 			_, err = fmt.Fprintf(c.OutOrStdout(), "The next start tries the PIN of %s once.\n", name)
