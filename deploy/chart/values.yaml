@@ -2,6 +2,7 @@
 
 # Required: your image with the HSM's module, such as registry.example.internal/chancery-luna:1
 image: ""
+imagePullPolicy: ""
 imagePullSecrets: []
 
 # More than one needs PostgreSQL in config.database.
@@ -28,6 +29,7 @@ listeners:
   metrics: false
 
 # RELEASE: ACME, the API and the console, from pods that are ready.
+# Both Services also take loadBalancerIP, loadBalancerClass and loadBalancerSourceRanges.
 service:
   type: ClusterIP
   port: 443
@@ -61,6 +63,10 @@ sidecars: []
 supplementalGroups: []
 serviceAccountName: ""
 
+# The pods' user and group. With null the platform chooses them, as OpenShift requires.
+user: 65532
+
+podLabels: {}
 podAnnotations: {}
 nodeSelector: {}
 tolerations: []

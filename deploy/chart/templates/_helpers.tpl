@@ -31,7 +31,7 @@ http: 8080
 {{- if or (hasKey $config "listen") (hasKey $config "node_id") (hasKey (default dict $config.ledger) "journal") }}
 {{- fail "the chart sets listen, node_id and ledger.journal; remove them from config" }}
 {{- end }}
-{{- if and (hasKey $config "database") (not (hasPrefix "postgres" (toString $config.database))) }}
+{{- if and $config.database (not (hasPrefix "postgres" (toString $config.database))) }}
 {{- fail "config.database must be a URL of PostgreSQL; leave it out for SQLite" }}
 {{- end }}
 {{- if regexMatch "^[^/]*//[^/@]*:[^/]*@|[?&]password=" (toString $config.database) }}
@@ -40,16 +40,44 @@ http: 8080
 {{- if and (gt (int .Values.replicas) 1) (not $config.database) }}
 {{- fail "several replicas need PostgreSQL in config.database" }}
 {{- end }}
-{{- range concat (default list $config.hsm.members) (default list $config.hsm.backups) }}
-{{- if regexMatch "^(credential|env):" (toString .so_pin) }}
+{{- $hsm := default dict $config.hsm }}
+{{- range concat (default list $hsm.members) (default list $hsm.backups) }}
+{{- if regexMatch "^(credential:|env:|file:/run/chancery-credentials/)" (toString .so_pin) }}
 {{- fail (printf "the server must not be able to read an SO PIN; write so_pin: file:/run/chancery-so-pins/%s-so-pin" .name) }}
 {{- end }}
+{{- include "chancery.checkSecret" (list (printf "pin of %s" .name) .pin) }}
+{{- include "chancery.checkSecret" (list (printf "so_pin of %s" .name) .so_pin) }}
+{{- if contains "pin-value=" (toString .uri) }}
+{{- fail (printf "the uri of %s has a PIN, which would go into a ConfigMap; put it in the Secret" .name) }}
+{{- end }}
+{{- end }}
+{{- $archive := default dict $config.archive }}
+{{- include "chancery.checkSecret" (list "archive.s3.secret_key" (default dict $archive.s3).secret_key) }}
+{{- with $folder := $archive.folder }}
+{{- $lasts := hasPrefix "/var/lib/chancery-journal/" $folder }}
+{{- $lasts = or $lasts (and (not $config.database) (hasPrefix "/var/lib/chancery/" $folder)) }}
+{{- range $.Values.extraVolumeMounts }}
+{{- $lasts = or $lasts (hasPrefix (clean .mountPath) $folder) }}
+{{- end }}
+{{- if not $lasts }}
+{{- fail "config.archive.folder is on no lasting volume; mount one with extraVolumes and extraVolumeMounts" }}
+{{- end }}
+{{- end }}
+{{- end }}
+
+{{/* Takes a list of a setting's name and value. */}}
+{{- define "chancery.checkSecret" -}}
+{{- if and (last .) (not (regexMatch "^((credential|file|env|shares):|device$)" (toString (last .)))) }}
+{{- fail (printf "the %s would go into a ConfigMap; put it in the Secret, and write credential:NAME" (first .)) }}
 {{- end }}
 {{- end }}
 
 {{- define "chancery.config" -}}
 {{- include "chancery.check" . }}
 {{- $config := deepCopy .Values.config }}
+{{- if not $config.database }}
+{{- $_ := unset $config "database" }}
+{{- end }}
 {{- $listen := dict }}
 {{- range $name, $port := include "chancery.ports" . | fromYaml }}
 {{- $_ := set $listen $name (printf ":%v" $port) }}

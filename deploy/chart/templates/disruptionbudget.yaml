@@ -3,6 +3,7 @@ apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:
   name: {{ .Release.Name }}
+  namespace: {{ .Release.Namespace | quote }}
   labels: {{- include "chancery.labels" . | nindent 4 }}
 spec:
   maxUnavailable: 1

@@ -2,10 +2,12 @@ apiVersion: v1
 kind: Service
 metadata:
   name: {{ .Release.Name }}
+  namespace: {{ .Release.Namespace | quote }}
   labels: {{- include "chancery.labels" . | nindent 4 }}
   annotations: {{- toYaml .Values.service.annotations | nindent 4 }}
 spec:
   type: {{ .Values.service.type }}
+  {{- with pick .Values.service "loadBalancerIP" "loadBalancerClass" "loadBalancerSourceRanges" }}{{ toYaml . | nindent 2 }}{{ end }}
   selector: {{- include "chancery.servers" . | nindent 4 }}
   # An ACME client must stay with one node, and limits and the audit log go by the client's address.
   sessionAffinity: ClientIP
@@ -22,10 +24,12 @@ apiVersion: v1
 kind: Service
 metadata:
   name: {{ .Release.Name }}-crl
+  namespace: {{ .Release.Namespace | quote }}
   labels: {{- include "chancery.labels" . | nindent 4 }}
   annotations: {{- toYaml .Values.crlService.annotations | nindent 4 }}
 spec:
   type: {{ .Values.crlService.type }}
+  {{- with pick .Values.crlService "loadBalancerIP" "loadBalancerClass" "loadBalancerSourceRanges" }}{{ toYaml . | nindent 2 }}{{ end }}
   selector: {{- include "chancery.servers" . | nindent 4 }}
   # Without HSMs or the database no pod is ready, yet each still has its CRLs.
   publishNotReadyAddresses: true
@@ -39,6 +43,7 @@ apiVersion: v1
 kind: Service
 metadata:
   name: {{ .Release.Name }}-pods
+  namespace: {{ .Release.Namespace | quote }}
   labels: {{- include "chancery.labels" . | nindent 4 }}
 spec:
   clusterIP: None

@@ -2,6 +2,7 @@ apiVersion: apps/v1
 kind: StatefulSet
 metadata:
   name: {{ .Release.Name }}
+  namespace: {{ .Release.Namespace | quote }}
   labels: {{- include "chancery.labels" . | nindent 4 }}
 spec:
   replicas: {{ .Values.replicas }}
@@ -17,6 +18,7 @@ spec:
     metadata:
       labels: {{- include "chancery.labels" . | nindent 8 }}
         app.kubernetes.io/component: {{ ternary "waiting" "server" .Values.waiting }}
+        {{- with .Values.podLabels }}{{ toYaml . | nindent 8 }}{{ end }}
       annotations:
         checksum/config: {{ include "chancery.config" . | sha256sum | quote }}
         {{- with .Values.podAnnotations }}{{ toYaml . | nindent 8 }}{{ end }}
@@ -26,9 +28,11 @@ spec:
       enableServiceLinks: false
       securityContext:
         runAsNonRoot: true
-        runAsUser: 65532
-        runAsGroup: 65532
-        fsGroup: 65532
+        {{- with .Values.user }}
+        runAsUser: {{ int64 . }}
+        runAsGroup: {{ int64 . }}
+        fsGroup: {{ int64 . }}
+        {{- end }}
         # Otherwise each mount opens every file to the group, and PIN files are then refused.
         fsGroupChangePolicy: OnRootMismatch
         seccompProfile: {type: RuntimeDefault}
@@ -53,6 +57,9 @@ spec:
       containers:
         - name: chancery
           image: {{ required "image is required" .Values.image | quote }}
+          {{- with .Values.imagePullPolicy }}
+          imagePullPolicy: {{ . }}
+          {{- end }}
           {{- if .Values.waiting }}
           # Process 1 gets no signal for which it has no handler (pid_namespaces(7)).
           command: [sh, -c, "trap 'exit 0' TERM; echo waiting; sleep infinity & wait"]
