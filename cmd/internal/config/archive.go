@@ -8,9 +8,12 @@ import (
 	"path/filepath"
 	"time"
 
+	"golang.org/x/sys/unix"
+
 	"chancery/audit/archive"
 	"chancery/dbstore"
 	"chancery/internal/egress"
+	"chancery/internal/exit"
 	"chancery/internal/ops/publish"
 	"chancery/internal/period"
 )
@@ -57,11 +60,29 @@ func (c *ArchiveConfig) check() error {
 	return err
 }
 
-func (c *ArchiveConfig) checkProduction() error {
+// CheckProduction refuses a time that only dev may have.
+func (c *ArchiveConfig) CheckProduction() error {
 	if after, _ := c.Retention(); after > 0 && after < 24*time.Hour {
-		return fmt.Errorf("archive.after: %s is less than a day; m stands for minutes, so write three months as 90d", c.After)
+		return exit.Errorf(exit.Config, "config: archive.after: %s is less than a day; m stands for minutes, so write three months as 90d",
+			c.After)
 	}
 	return nil
+}
+
+// Risk says what is wrong with the folder on this machine, though a server starts with it, or "".
+func (c *ArchiveConfig) Risk() string {
+	if c.Folder == "" {
+		return ""
+	}
+	var disk unix.Statfs_t
+	if err := unix.Statfs(c.Folder, &disk); err != nil {
+		return fmt.Sprintf("archive.folder %q cannot be used: %v", c.Folder, err)
+	}
+	if disk.Type == unix.TMPFS_MAGIC || disk.Type == unix.OVERLAYFS_SUPER_MAGIC {
+		return fmt.Sprintf("archive.folder %q is in memory or in a container's own layer; the only copy of old history would end with it",
+			c.Folder)
+	}
+	return ""
 }
 
 // Open returns the archive. Without a folder or bucket, every read of it says so.

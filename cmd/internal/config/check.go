@@ -120,8 +120,8 @@ func HostName(host string) (san.Name, error) {
 
 // CheckProduction refuses what only dev may have (P5).
 func (c *Config) CheckProduction() error {
-	if err := c.Archive.checkProduction(); err != nil {
-		return exit.Errorf(exit.Config, "config: %w", err)
+	if err := c.Archive.CheckProduction(); err != nil {
+		return err
 	}
 	for i, m := range slices.Concat(c.HSM.Members, c.HSM.Backups) {
 		at := fmt.Sprintf("config: hsm.members[%d] (%s)", i, m.Name)
@@ -132,12 +132,17 @@ func (c *Config) CheckProduction() error {
 			return exit.Errorf(exit.Config, "%s: the SO PIN %s can be read by the server; remove it: it is for ceremonies only",
 				at, m.SOPIN)
 		}
-		if strings.Contains(m.Token, DevTokenLabel) || strings.Contains(m.URI, DevTokenLabel) {
+		if m.OfDev() {
 			return exit.Errorf(exit.Config,
 				"%s: the token was made by chancery dev, which stores the PINs next to it; create one for production", at)
 		}
 	}
 	return nil
+}
+
+// OfDev reports whether chancery dev has made the token.
+func (m MemberConfig) OfDev() bool {
+	return strings.Contains(m.Token, DevTokenLabel) || strings.Contains(m.URI, DevTokenLabel)
 }
 
 // DevTokenLabel is the label prefix of every token that chancery dev makes; serve refuses them.

@@ -13,6 +13,9 @@ func newArchiver(s *server) (*archiver.Archiver, error) {
 	if err != nil {
 		return nil, err
 	}
+	if risk := s.cfg.Archive.Risk(); risk != "" {
+		s.log.Warn(risk)
+	}
 	var workers []string
 	for _, m := range s.cfg.HSM.Members {
 		workers = append(workers, s.cfg.WorkerJournal(m.Name))

@@ -3,6 +3,7 @@ package local
 import (
 	"encoding/json"
 	"fmt"
+	"slices"
 
 	"github.com/spf13/cobra"
 
@@ -60,12 +61,21 @@ func configCheck() *cobra.Command {
 		Example: "  chancery config check --config new.yaml && cp new.yaml /etc/chancery/chancery.yaml", Args: command.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			cfg, err := config.LoadChecked(file)
-			if err == nil {
-				_, err = cfg.Members()
+			if err != nil {
+				return err
 			}
-			if err == nil {
-				_, err = fmt.Fprintf(c.OutOrStdout(), "%s is good\n", file)
+			if _, err := cfg.Members(); err != nil {
+				return err
 			}
+			if !slices.ContainsFunc(cfg.HSM.Members, config.MemberConfig.OfDev) {
+				if err := cfg.Archive.CheckProduction(); err != nil {
+					return err
+				}
+			}
+			if risk := cfg.Archive.Risk(); risk != "" {
+				fmt.Fprintln(c.ErrOrStderr(), "warning:", risk)
+			}
+			_, err = fmt.Fprintf(c.OutOrStdout(), "%s is good\n", file)
 			return err
 		},
 	}
