@@ -20,13 +20,13 @@ func FileSecret(path string) Secret {
 	return func() (string, error) {
 		st, err := os.Stat(path)
 		if err != nil {
-			return "", fmt.Errorf("reading PIN file: %w", err)
+			return "", err
 		}
 		if st.Mode().Perm()&0o077 != 0 {
-			return "", fmt.Errorf("PIN file %s has mode %04o; set it to 0600", path, st.Mode().Perm())
+			return "", fmt.Errorf("the file %s has mode %04o; set it to 0600", path, st.Mode().Perm())
 		}
 		if owner, ok := st.Sys().(*syscall.Stat_t); ok && owner.Uid != 0 && int(owner.Uid) != os.Geteuid() {
-			return "", fmt.Errorf("PIN file %s belongs to %s, who can read and replace it; give it to the user that the server runs as",
+			return "", fmt.Errorf("the file %s belongs to %s, who can read and replace it; give it to the user that the server runs as",
 				path, ownerName(owner.Uid))
 		}
 		return readSecret(path)
@@ -48,12 +48,12 @@ func CredentialSecret(path string) Secret {
 func readSecret(path string) (string, error) {
 	b, err := os.ReadFile(path)
 	if err != nil {
-		return "", fmt.Errorf("reading PIN file: %w", err)
+		return "", err
 	}
 	// a byte order mark comes from an editor and is never part of the PIN
 	pin, _, _ := strings.Cut(strings.TrimPrefix(string(b), "\ufeff"), "\n")
 	if pin = strings.TrimSuffix(pin, "\r"); pin == "" {
-		return "", fmt.Errorf("PIN file %s is empty", path)
+		return "", fmt.Errorf("the file %s is empty", path)
 	}
 	return pin, nil
 }
