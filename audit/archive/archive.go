@@ -10,6 +10,7 @@ import (
 	"maps"
 	"regexp"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -94,9 +95,11 @@ func (a *Archive) putVerified(ctx context.Context, f file, data []byte) error {
 	return err
 }
 
+const labelFile = "ledger.txt"
+
 // Label notes in the store whose archive it is, unless that is there. It shows that the store works before anything is due.
 func (a *Archive) Label(ctx context.Context, ledger audit.LedgerID, origin string) error {
-	f := file{fmt.Sprintf("%x/ledger.txt", ledger[:8]), "the name of the ledger", audit.NoIndex}
+	f := file{fmt.Sprintf("%x/%s", ledger[:8], labelFile), "the name of the ledger", audit.NoIndex}
 	text := fmt.Appendf(nil, "%s\n%x\n", origin, ledger[:])
 	if _, err := a.fetch(ctx, f, hasDigest(sha256.Sum256(text))); err == nil {
 		return nil
@@ -153,7 +156,7 @@ func (a *Archive) fetch(ctx context.Context, f file, open opener) ([]byte, error
 	}
 	stored, err := a.store.Get(ctx, f.name)
 	if errors.Is(err, fs.ErrNotExist) {
-		return nil, a.damaged(f.fails(ErrMissing))
+		return nil, a.damaged(f.fails(a.whyMissing(ctx, f)))
 	}
 	if errors.Is(err, ErrAltered) {
 		return nil, a.damaged(f.fails(err))
@@ -166,6 +169,15 @@ func (a *Archive) fetch(ctx context.Context, f file, open opener) ([]byte, error
 		return nil, a.damaged(f.fails(ErrAltered))
 	}
 	return content, nil
+}
+
+// whyMissing tells the loss of one file from a store that has nothing of the ledger.
+func (a *Archive) whyMissing(ctx context.Context, f file) error {
+	ledger, _, _ := strings.Cut(f.name, "/")
+	if _, err := a.store.Get(ctx, ledger+"/"+labelFile); errors.Is(err, fs.ErrNotExist) {
+		return ErrElsewhere
+	}
+	return ErrMissing
 }
 
 // fetchCached is fetch for readers, who need the same few files many times over. They must not change what it returns.

@@ -93,6 +93,9 @@ var (
 	ErrMissing = errors.New("it is missing")
 	ErrAltered = errors.New("it was altered")
 	ErrNoStore = errors.New("no archive is configured; set archive.folder or archive.s3")
+
+	ErrElsewhere = fmt.Errorf("%w, and so is %s; check that the archive is mounted, and that its folder or prefix is right",
+		ErrMissing, labelFile)
 )
 
 // FileError names a file of the archive that cannot be used.

@@ -325,10 +325,38 @@ func archiveStory(whole *testing.T, database string) {
 		a.Check(a.http01.Order(a.AcmeClient(), a.name()))
 		a.app().Opens(sealed)
 		await.Until(t, "health says so", func() bool { return strings.Contains(a.finding("archive"), "create or mount it") })
+		a.Check(os.Mkdir(a.folder, 0o700)) // a mount point
+		await.Until(t, "health names the cause", func() bool { return strings.Contains(a.finding("archive"), "archive is mounted") })
+		a.later(0)
+		await.Until(t, "so it does after a start", func() bool { return strings.Contains(a.finding("archive"), "archive is mounted") })
+		a.Check(os.Remove(a.folder)) // nothing was written to it
 		a.Check(os.Rename(a.folder+".away", a.folder))
-		await.Until(t, "health is well again", func() bool { return a.finding("archive") == "" })
+		await.Until(t, "health is well again", func() bool { return a.finding("archive")+a.finding("archive-damaged") == "" })
 		a.Settled()
 	})
+}
+
+// config check says beforehand what a server would say about its archive.
+func TestArchiveSettingsAreChecked(t *testing.T) {
+	t.Parallel()
+	s := site.New(t)
+	const hsm = "public_url: https://ca.example\nhsm: {members: [{name: a, module: /m.so, token: %s, pin: 'env:PIN'}]}\n"
+	for _, c := range []struct {
+		token, archive string
+		code           int
+		says           string
+	}{
+		{"ca", "{after: 3m, folder: /}", 3, "three months as 90d"},
+		{"chancery-dev-a", "{after: 3m, folder: /}", 0, "is good"},
+		{"ca", `{after: 90d, folder: "/srv\n"}`, 0, `"/srv\n" cannot be used`},
+		{"ca", "{after: 90d, folder: /dev/shm}", 0, "is in memory"},
+	} {
+		file := s.TempFile("chancery.yaml", fmt.Sprintf(hsm, c.token)+"archive: "+c.archive)
+		out, code := program.Run(t, nil, program.Chancery, "config", "check", "--config", file)
+		if code != c.code || !strings.Contains(out, c.says) {
+			t.Errorf("%s with the token %s: exit code %d: %s", c.archive, c.token, code, out)
+		}
+	}
 }
 
 func filesIn(t testing.TB, dir string) map[string][]byte {

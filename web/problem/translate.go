@@ -64,13 +64,13 @@ var sentinels = []struct {
 	{audit.ErrDiskFull, Unavailable, "a disk of the server is full, so nothing is recorded or signed; tell its operator"},
 	{audit.ErrBusy, Busy, "too many requests are waiting for the ledger; nothing was changed; try again"},
 	{hsmstore.ErrBusy, Busy, "too many requests are waiting for the HSMs; nothing was changed; try again"},
+	{archive.ErrUnreadable, Unavailable, // also if it has not answered in time
+		"this is in the archive, which cannot be read at the moment; chancery status tells an operator why"},
 	{context.DeadlineExceeded, TimedOut,
 		"it was not finished within the time limit and may have been carried out after all; look it up before you repeat the request"},
 	{context.Canceled, TimedOut, "the request was cancelled before it was finished; look the object up before you repeat it"},
 	{audit.ErrSchema, Unavailable, "this node runs a different version of Chancery from the one that migrated the database, " +
 		"and will serve again once it is upgraded; use another node"},
-	{archive.ErrUnreadable, Unavailable,
-		"this is in the archive, which cannot be read at the moment; chancery status tells an operator why"},
 	{audit.ErrUnavailable, Unavailable,
 		"the ledger cannot be written at the moment, and without it nothing is signed; try again later"},
 	{audit.ErrTampered, Unavailable,

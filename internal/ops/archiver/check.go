@@ -50,26 +50,36 @@ func (a *Archiver) check(ctx context.Context) error {
 
 // watch checks that the store can be used, and reads the stretches again that are or may be damaged.
 func (a *Archiver) watch(ctx context.Context) error {
-	if a.After > 0 && !a.labelled {
-		if err := a.Files.Label(ctx, a.Ledger.ID(), a.Ledger.Origin()); err != nil {
-			return err
-		}
-		a.labelled = true
-	}
 	newest, err := a.Storage.Newest(ctx)
 	if errors.Is(err, audit.ErrNotFound) {
-		return nil
+		return a.label(ctx)
 	}
 	if err != nil {
 		return err
 	}
-	if err := a.Files.Present(ctx, newest.Record); err != nil && !archive.IsDamage(err) {
+	err = a.Files.Present(ctx, newest.Record)
+	if errors.Is(err, archive.ErrElsewhere) { // going on here would split the archive
+		return err
+	}
+	if err != nil && !archive.IsDamage(err) {
+		return err
+	}
+	if err := a.label(ctx); err != nil {
 		return err
 	}
 	for _, suspect := range a.Files.TakeSuspects() {
 		a.noteDamage(suspect.From, suspect)
 	}
 	return a.retryDamaged(ctx)
+}
+
+func (a *Archiver) label(ctx context.Context) error {
+	if a.After == 0 || a.labelled {
+		return nil
+	}
+	err := a.Files.Label(ctx, a.Ledger.ID(), a.Ledger.Origin())
+	a.labelled = err == nil
+	return err
 }
 
 // checkStretch reads a stretch. A missing or altered file is noted. A copy that is as it was announced, and yet is not what the
