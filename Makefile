@@ -125,7 +125,8 @@ soak: export CHANCERY_SEED ?= $(shell date +%s)
 soak: deps-all
 	CHANCERY_ALL=1 go test -count=1 -timeout 30m -v -run VerifiersAgree ./ca
 	CHANCERY_ALL=1 go test -count=1 -timeout 60m -v -run ACMEStateMachine ./dbstore
-	CHANCERY_ALL=1 go test -count=1 -timeout 30m -v -run LargeFiles ./test/e2e
+	CHANCERY_ALL=1 go test -count=1 -timeout 30m -v -run 'LargeFiles|IdleCA' ./test/e2e
+	CHANCERY_ORDERS=100000 go test -count=1 -timeout 80m -v -run ArchiveLevelsOff ./test/e2e
 	CHANCERY_KILLS=2500 CHANCERY_RACE=1 go test -count=1 -timeout 80m -v -run 'Crash' ./test/e2e
 
 # The pages of docs/reference that are generated from the programs. One package at a time, as three of them write to the index.

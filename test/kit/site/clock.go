@@ -21,11 +21,22 @@ func (s *Site) UseMovableClock() {
 // SetClock moves the clock, also of a server that runs.
 func (s *Site) SetClock(to time.Time) {
 	s.T.Helper()
-	ahead := time.Until(to).Round(time.Second)
+	s.ahead = time.Until(to).Round(time.Second)
+	s.writeClock()
+}
+
+// Pass lets time pass at once: unlike [Site.SetClock], it also makes the timers of a running server expire.
+func (s *Site) Pass(d time.Duration) {
+	s.ahead += d
+	s.passed += d
+	s.writeClock()
+}
+
+func (s *Site) writeClock() {
 	f := must1(os.OpenFile(s.clockProgram+".clock", os.O_WRONLY|os.O_CREATE, 0o600)) // processes have it mapped: never truncated
 	defer f.Close()
-	must1(f.Write(binary.NativeEndian.AppendUint64(nil, uint64(ahead/time.Second))))
-	s.ahead = ahead
+	seconds := [2]time.Duration{s.ahead / time.Second, s.passed / time.Second}
+	must1(f.Write(must1(binary.Append(nil, binary.NativeEndian, seconds))))
 }
 
 // Now returns the time of the site's clock.

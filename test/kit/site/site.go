@@ -40,6 +40,7 @@ type Site struct {
 
 	clockProgram string        // for the server and commands; "": they have the machine's clock
 	ahead        time.Duration // of their clock
+	passed       time.Duration // the part of it that timers have seen
 }
 
 // New prepares a CA on free ports; nothing is started yet.

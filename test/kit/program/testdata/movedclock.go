@@ -1,6 +1,6 @@
-// This file joins cmd/chancery in the build of program.WithMovableClock. It adds the seconds in the file PROGRAM.clock to the wall
-// clock of every process of that program: server, workers, ceremonies and commands. Go reads the time through a pointer to the
-// vDSO's clock_gettime, so libfaketime has no effect, and the pointer is replaced instead.
+// This file joins cmd/chancery in the build of program.WithMovableClock. It adds the two numbers of seconds in the file
+// PROGRAM.clock to the wall clock and the monotonic clock of every process of that program: server, workers, ceremonies and commands.
+// Go reads the time through a pointer to the vDSO's clock_gettime, so libfaketime has no effect, and the pointer is replaced instead.
 package main
 
 /*
@@ -13,7 +13,9 @@ static volatile int64_t *seconds;
 static int moved_gettime(clockid_t clock, struct timespec *now) {
 	int failed = kernel_gettime(clock, now);
 	if (!failed && clock == CLOCK_REALTIME)
-		now->tv_sec += *seconds;
+		now->tv_sec += seconds[0];
+	if (!failed && clock == CLOCK_MONOTONIC)
+		now->tv_sec += seconds[1];
 	return failed;
 }
 
@@ -44,7 +46,7 @@ func init() {
 		panic(err)
 	}
 	defer f.Close()
-	offset, err := syscall.Mmap(int(f.Fd()), 0, 8, syscall.PROT_READ, syscall.MAP_SHARED)
+	offset, err := syscall.Mmap(int(f.Fd()), 0, 16, syscall.PROT_READ, syscall.MAP_SHARED)
 	if err != nil {
 		panic(err)
 	}
