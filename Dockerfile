@@ -17,9 +17,9 @@ FROM ${PACKAGE} AS package
 FROM ${BASE}
 # A container may lack the user's further groups, so SoftHSM's folders do not rely on the group softhsm.
 RUN --mount=type=bind,from=package,target=/package set -e; \
-    if ! dpkg -s softhsm2 ca-certificates >/dev/null 2>&1; then \
+    if ! dpkg -s softhsm2 ca-certificates sqlite3 >/dev/null 2>&1; then \
         apt-get update; \
-        apt-get install -y --no-install-recommends softhsm2 ca-certificates; \
+        apt-get install -y --no-install-recommends softhsm2 ca-certificates sqlite3; \
         rm -rf /var/lib/apt/lists/*; \
     fi; \
     groupadd --gid 65532 chancery; \

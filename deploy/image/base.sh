@@ -4,7 +4,7 @@ set -eu
 trap 'rm -f "$1.new"' EXIT
 mkdir -p "$(dirname "$1")"
 # With no mirror named, mmdebstrap adds the security updates of a stable release (mmdebstrap(1), DESCRIPTION).
-mmdebstrap --quiet --variant=apt --format=tar --include=ca-certificates,softhsm2,passwd \
+mmdebstrap --quiet --variant=apt --format=tar --include=ca-certificates,softhsm2,sqlite3,passwd \
 	--dpkgopt=force-unsafe-io \
 	--dpkgopt='path-exclude=/usr/share/man/*' \
 	--dpkgopt='path-exclude=/usr/share/locale/*' \

@@ -253,14 +253,18 @@ func (c cluster) create(state, set string, ordinal int) (*container.Pod, *hsmfau
 	return p, control
 }
 
+// kubectlExec defines the one command of kubectl that the manual's blocks use on a pod.
+func kubectlExec(p *container.Pod) string {
+	return `kubectl() { until [ "$1" = -- ]; do shift; done; shift; ` + p.Exec() + ` "$@"; }` + "\n"
+}
+
 // createCA follows the manual in a waiting pod, with a new token.
 func (c cluster) createCA(state, set string) {
 	c.t.Helper()
 	delete(c.kubelet.Claims, "tokens")
 	p, _ := c.create(state, set, 0)
 	p.Until("the pod waits", func() bool { return strings.Contains(p.Output.String(), "waiting") })
-	out := p.Network.Shell(c.dir, "rm -f alice.* bob.*\n"+newOfficers+`
-		kubectl() { until [ "$1" = -- ]; do shift; done; shift; `+p.Exec()+` "$@"; }
+	out := p.Network.Shell(c.dir, "rm -f alice.* bob.*\n"+newOfficers+kubectlExec(p)+`
 		kubectl -- softhsm2-util --init-token --free --label ca-alpha --pin "$(cat alpha-pin)" --so-pin "$(cat alpha-so-pin)"
 		`+c.blocks["chart-init"])
 	write(c.t, c.dir, "root.pem", []byte(out))
@@ -314,11 +318,18 @@ func (c containers) chart(whole *testing.T) {
 	var first, second *container.Pod
 
 	t.Step("it installs under the restricted profile", func() { c.installChart(t, k.dir) })
-	t.Step("one pod serves on SQLite", func() {
+	t.Step("one pod serves on SQLite, which is backed up and put back", func() {
 		k.createCA("sqlite-waiting", "small")
 		only, _ := k.create("sqlite-serving", "small", 0)
 		k.serves(only, "small")
-		only.Stop()
+		only.Network.Shell(k.dir, kubectlExec(only)+c.blocks["chart-backup"])
+		only.Delete()
+		waiting, _ := k.create("sqlite-waiting", "small", 0)
+		waiting.Until("the pod waits", func() bool { return strings.Contains(waiting.Output.String(), "waiting") })
+		waiting.Network.Shell(k.dir, kubectlExec(waiting)+c.blocks["chart-restore"]+`
+			kubectl -- chancery audit recover --request request.json --reason 'an older copy'
+			kubectl -- test -s request.json`)
+		waiting.Delete()
 	})
 	t.Step("two pods serve on PostgreSQL", func() {
 		k.createCA("waiting", "ca")
