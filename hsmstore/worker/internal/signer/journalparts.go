@@ -51,9 +51,16 @@ func (j *journalWriter) replaceFile() (*journalWriter, error) {
 	return next, nil
 }
 
-// freeName removes the second name that a crash may have left the file. Another file of that name is a part of a journal that was
-// moved away, and stays until it is archived.
+// freeName removes the second name that a crash may have left the file. Another file of that name, and any part beside a journal
+// that has closed none, is from a journal that was moved away, and stays until it is archived.
 func (j *journalWriter) freeName(part string) error {
+	parts, err := journal.Parts(j.path)
+	if err != nil {
+		return err
+	}
+	if j.before == 0 && len(parts) > 0 {
+		return fs.ErrExist
+	}
 	named, err := os.Stat(part)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil

@@ -156,6 +156,16 @@ func TestNewJournalKeepsThePartsOfTheOneThatWasMovedAway(t *testing.T) {
 	}
 }
 
+// A later part of the other journal would pass for one of the new journal.
+func TestNewJournalClosesNoPartBesideThoseOfAnother(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "journal")
+	shortParts(t, path, []uint64{1, 2}, []uint64{3})
+	check(t, os.Rename(path, path+".damaged"))
+	check(t, os.Remove(journal.PartName(path, 0))) // it is archived
+	shortParts(t, path, []uint64{6, 7, 8, 9})
+	check(t, journal.Check(path))
+}
+
 func TestPartIsClosedAfterACrashThatLeftItsName(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "journal")
 	j := shortParts(t, path)
