@@ -179,6 +179,15 @@ func TestOutageAfterAnothersWrongPINIsNotARejection(t *testing.T) {
 	r.start(t)
 }
 
+func TestAcceptedPINOutlastsAVagueErrorAfterAnothersWrongPIN(t *testing.T) {
+	r := newRestarted(t)
+	r.control.AddTokenFlags(pkcs11.CKF_USER_PIN_COUNT_LOW)
+	r.start(t)
+	r.control.FailLogin(pkcs11.CKR_FUNCTION_FAILED, 1)
+	must(r.Store.WorkerProcess("m1").Kill())
+	r.await(t, "m1", func(s hsmstore.MemberStatus) bool { return s.State == hsmstore.Up && s.Starts == 3 })
+}
+
 func TestAcceptedPINOutlastsCrashesOfTheModule(t *testing.T) {
 	r := newRestarted(t)
 	r.start(t)
