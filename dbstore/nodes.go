@@ -160,6 +160,10 @@ func (s *Store) connect(ctx context.Context) error {
 		s.disconnect()
 		return err
 	}
+	if _, err := conn.ExecContext(ctx, byKeys); err != nil {
+		s.disconnect()
+		return mapError(err)
+	}
 	if err := s.takeNodeLock(ctx); err != nil {
 		s.disconnect()
 		return err

@@ -65,8 +65,7 @@ func openPostgres(ctx context.Context, dsn string, without []string) (*Store, er
 
 func (s *Store) openPostgres(ctx context.Context, dsn string) error {
 	var err error
-	idle := fmt.Sprintf("SET idle_in_transaction_session_timeout = %d", idleTime.Milliseconds())
-	if s.rwdb, err = openPool(dsn, idle, byKeys); err != nil {
+	if s.rwdb, err = openPool(dsn, fmt.Sprintf("SET idle_in_transaction_session_timeout = %d", idleTime.Milliseconds())); err != nil {
 		return err
 	}
 	s.rwdb.SetMaxOpenConns(4) // the writing connection, locks; migrations and their lock
@@ -127,8 +126,8 @@ var serverSide = fmt.Sprintf(
 // second.
 const noJIT = "SET jit = off"
 
-// byKeys is for the writer, whose statements all find their rows by a key. A plan that was made while a table was small would scan it
-// under the ledger's lock until the next ANALYZE.
+// byKeys is for the writing connection, whose statements all find their rows by a key. A plan that was made while a table was small would
+// scan it under the ledger's lock until the next ANALYZE.
 const byKeys = "SET enable_seqscan = off"
 
 // openPool makes a pool for a URL, which may name several hosts: connections go to the one that accepts writes, so that a
