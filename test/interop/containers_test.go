@@ -327,7 +327,7 @@ func (c containers) chart(whole *testing.T) {
 		waiting, _ := k.create("sqlite-waiting", "small", 0)
 		waiting.Until("the pod waits", func() bool { return strings.Contains(waiting.Output.String(), "waiting") })
 		waiting.Network.Shell(k.dir, kubectlExec(waiting)+c.blocks["chart-restore"]+`
-			kubectl -- chancery audit recover --request request.json --reason 'an older copy'
+			kubectl -- chancery audit recover --config /etc/chancery/chancery.yaml --request request.json --reason 'an older copy'
 			kubectl -- test -s request.json`)
 		waiting.Delete()
 	})

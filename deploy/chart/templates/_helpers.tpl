@@ -54,13 +54,12 @@ http: 8080
 {{- $archive := default dict $config.archive }}
 {{- include "chancery.checkSecret" (list "archive.s3.secret_key" (default dict $archive.s3).secret_key) }}
 {{- with $folder := $archive.folder }}
-{{- $lasts := hasPrefix "/var/lib/chancery-journal/" $folder }}
-{{- $lasts = or $lasts (and (not $config.database) (hasPrefix "/var/lib/chancery/" $folder)) }}
+{{- $lasts := and (not $config.database) (regexMatch "^/var/lib/chancery(-journal)?/" $folder) }}
 {{- range $.Values.extraVolumeMounts }}
 {{- $lasts = or $lasts (hasPrefix (clean .mountPath) $folder) }}
 {{- end }}
 {{- if not $lasts }}
-{{- fail "config.archive.folder is on no lasting volume; mount one with extraVolumes and extraVolumeMounts" }}
+{{- fail "config.archive.folder is on no lasting volume that all pods share; mount one with extraVolumes and extraVolumeMounts" }}
 {{- end }}
 {{- end }}
 {{- end }}

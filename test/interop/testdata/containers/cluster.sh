@@ -68,6 +68,7 @@ refused 'the pin of alpha would go into a ConfigMap' render --set 'config.hsm.me
 refused 'has a PIN' render --set 'config.hsm.members[0].uri=pkcs11:token=ca?pin-value=4711'
 refused 'secret_key would go into a ConfigMap' render --set config.archive.s3.secret_key=secret
 refused 'archive.folder is on no lasting volume' render --set config.archive.folder=/tmp
+refused 'that all pods share' render --set config.archive.folder=/var/lib/chancery-journal/archive
 refused 'server_names' render --set config.server_names=ca.internal
 render --set config.database=null --set replicas=1 | grep -q 'name: sqlite'
 helm lint deploy/chart
