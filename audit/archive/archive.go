@@ -99,12 +99,22 @@ const labelFile = "ledger.txt"
 
 // Label notes in the store whose archive it is, unless that is there. It shows that the store works before anything is due.
 func (a *Archive) Label(ctx context.Context, ledger audit.LedgerID, origin string) error {
-	f := file{fmt.Sprintf("%x/%s", ledger[:8], labelFile), "the name of the ledger", audit.NoIndex}
+	f := labelOf(ledger)
 	text := fmt.Appendf(nil, "%s\n%x\n", origin, ledger[:])
 	if _, err := a.fetch(ctx, f, hasDigest(sha256.Sum256(text))); err == nil {
 		return nil
 	}
 	return a.putVerified(ctx, f, text)
+}
+
+// CheckLabel fails if the store no longer has the file of [Archive.Label], as when a disk is unmounted.
+func (a *Archive) CheckLabel(ctx context.Context, ledger audit.LedgerID) error {
+	_, err := a.fetch(ctx, labelOf(ledger), func([]byte) ([]byte, bool) { return nil, true })
+	return err
+}
+
+func labelOf(ledger audit.LedgerID) file {
+	return file{fmt.Sprintf("%x/%s", ledger[:8], labelFile), "the name of the ledger", audit.NoIndex}
 }
 
 // file is a file of the store, as a [FileError] describes it.

@@ -94,7 +94,7 @@ var (
 	ErrAltered = errors.New("it was altered")
 	ErrNoStore = errors.New("no archive is configured; set archive.folder or archive.s3")
 
-	ErrElsewhere = fmt.Errorf("%w, and so is %s; check that the archive is mounted, and that its folder or prefix is right",
+	ErrElsewhere = fmt.Errorf("%w, and there is no %s; check that the archive is mounted, and that its folder or prefix is right",
 		ErrMissing, labelFile)
 )
 

@@ -336,6 +336,23 @@ func archiveStory(whole *testing.T, database string) {
 	})
 }
 
+// Before the first stretch, only the label tells the archive from its mount point.
+func TestArchiveIsNotBegunInAnEmptyMountPoint(t *testing.T) {
+	t.Parallel()
+	a := newArchiving(t, "")
+	await.Until(t, "the archive has its label", func() bool { return len(must1(filepath.Glob(a.folder+"/*/ledger.txt"))) == 1 })
+	a.Check(os.Rename(a.folder, a.folder+".away"))
+	a.Check(os.Mkdir(a.folder, 0o700))
+	app := a.app()
+	for range audit.TileWidth / 2 {
+		must1(encrypt(app, 1, "filler"))
+	}
+	await.Until(t, "health names the cause", func() bool { return strings.Contains(a.finding("archive"), "archive is mounted") })
+	a.Check(os.Remove(a.folder)) // nothing was written to it
+	a.Check(os.Rename(a.folder+".away", a.folder))
+	a.archiveAll(app)
+}
+
 // config check says beforehand what a server would say about its archive.
 func TestArchiveSettingsAreChecked(t *testing.T) {
 	t.Parallel()
@@ -349,6 +366,7 @@ func TestArchiveSettingsAreChecked(t *testing.T) {
 		{"ca", "{after: 3m, folder: /}", 3, "three months as 90d"},
 		{"chancery-dev-a", "{after: 3m, folder: /}", 0, "is good"},
 		{"ca", `{after: 90d, folder: "/srv\n"}`, 0, `"/srv\n" cannot be used`},
+		{"ca", "{after: 90d, folder: /etc/passwd}", 0, "not a directory"},
 		{"ca", "{after: 90d, folder: /dev/shm}", 0, "is in memory"},
 	} {
 		file := s.TempFile("chancery.yaml", fmt.Sprintf(hsm, c.token)+"archive: "+c.archive)

@@ -75,7 +75,7 @@ func (c *ArchiveConfig) Risk() string {
 		return ""
 	}
 	var disk unix.Statfs_t
-	if err := unix.Statfs(c.Folder, &disk); err != nil {
+	if err := unix.Statfs(c.Folder+"/", &disk); err != nil { // with the slash, a file fails too
 		return fmt.Sprintf("archive.folder %q cannot be used: %v", c.Folder, err)
 	}
 	if disk.Type == unix.TMPFS_MAGIC || disk.Type == unix.OVERLAYFS_SUPER_MAGIC {

@@ -49,6 +49,9 @@ func (a *Archiver) addStretch(ctx context.Context, newest archive.Stretch) (adde
 	if err != nil {
 		return false, err
 	}
+	if err := a.Files.CheckLabel(ctx, a.Ledger.ID()); err != nil {
+		return false, err
+	}
 	r, err := a.Files.Write(ctx, a.Ledger.ID(), c)
 	if err != nil {
 		return false, err
