@@ -10,6 +10,7 @@ import (
 	"fmt"
 	"io/fs"
 	"net/http"
+	"net/url"
 	"os"
 	"path/filepath"
 	"slices"
@@ -17,6 +18,8 @@ import (
 	"sync/atomic"
 	"testing"
 	"time"
+
+	"golang.org/x/crypto/ocsp"
 
 	"chancery/audit"
 	"chancery/dbstore"
@@ -226,6 +229,23 @@ func archiveStory(whole *testing.T, database string) {
 		a.local(0, "export", "--all", "--out", all)
 		if list := a.ReadFile(filepath.Join(all, "certificates", "newest.jsonl")); strings.Count(list, serial) != 1 {
 			t.Errorf("export --all has the archived certificate %d times", strings.Count(list, serial))
+		}
+	})
+
+	t.Step("OCSP no longer knows a certificate that has left", func() {
+		a.Generate("responder", "ocsp", "P-256")
+		a.PutInForce(map[string]string{"issuers/issuing": `{"ocsp": {"enabled": true, "key": "responder"}}`})
+		left := site.Issued{Certificate: a.ReadFile(ordered), Chain: revoked.Chain}
+		for want, c := range map[int]site.Issued{ocsp.Unknown: left, ocsp.Revoked: revoked} {
+			path := "/ocsp/" + url.PathEscape(base64.StdEncoding.EncodeToString(ocspRequest(c)))
+			var answer *ocsp.Response
+			await.Until(t, "the responder answers", func() bool {
+				answer, _ = ocsp.ParseResponse(a.Published(path), nil)
+				return answer != nil
+			})
+			if answer.Status != want {
+				t.Errorf("certificate %x has status %d, want %d", answer.SerialNumber, answer.Status, want)
+			}
 		}
 	})
 
