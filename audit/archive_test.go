@@ -341,6 +341,16 @@ func TestGivingUpALostFileOfPersonalData(t *testing.T) {
 	}
 }
 
+// withOneStretch returns a CA's ledger whose first stretch is archived.
+func withOneStretch(t testing.TB) *bench {
+	b := newLedger(t)
+	b.withArchive()
+	newHouse(b)
+	b.fill(200)
+	b.archiveAll()
+	return b
+}
+
 // What stays of an archived stretch is guarded as it was before, without the archive.
 func TestAttack_AUD_20(t *testing.T) {
 	onlySQLite(t)
@@ -370,11 +380,7 @@ func TestAttack_AUD_20(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			b := newLedger(t)
-			b.withArchive()
-			newHouse(b)
-			b.fill(200)
-			b.archiveAll()
+			b := withOneStretch(t)
 			if _, err := b.verify(); errors.Join(err, b.sweepOnce()) != nil {
 				t.Fatalf("before: %v, %v", err, b.sweepOnce())
 			}
@@ -481,11 +487,7 @@ func TestAttack_AUD_20_secondRecord(t *testing.T) {
 	for name, claims := range map[string]uint64{"announced as it is": 256, "announced as the next stretch": 512} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			b := newLedger(t)
-			b.withArchive()
-			newHouse(b)
-			b.fill(200)
-			b.archiveAll()
+			b := withOneStretch(t)
 			r := must(dbstore.History(b.db).Newest(context.Background())).Record
 			r.Summary.Attempts[0].Count += 1000
 			raw := must(json.Marshal(r))
@@ -524,11 +526,7 @@ func TestAttack_AUD_20_stretchInsideAnother(t *testing.T) {
 
 // withExpired archives the house, and later entries by whose date its certificates have expired. They are in no inventory, so they stay.
 func withExpired(t *testing.T) *bench {
-	b := newLedger(t)
-	b.withArchive()
-	newHouse(b)
-	b.fill(200)
-	b.archiveAll()
+	b := withOneStretch(t)
 	b.ahead.Add(int64(72 * time.Hour))
 	b.fill(200)
 	b.archiveAll()
