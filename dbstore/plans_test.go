@@ -16,7 +16,7 @@ import (
 func TestCertificatePlans(t *testing.T) {
 	url := ready(t)
 	if !strings.HasPrefix(url, "sqlite:") {
-		t.Skip("the plans of a small table in PostgreSQL say nothing")
+		t.Skip("one database suffices: the plans of a small table in PostgreSQL say nothing")
 	}
 	dbstore.SmallSearchSteps(t)
 	s, err := dbstore.Open(t.Context(), url)
