@@ -179,13 +179,18 @@ func TestOutageAfterAnothersWrongPINIsNotARejection(t *testing.T) {
 	r.start(t)
 }
 
-func TestAcceptedPINOutlastsAVagueErrorAfterAnothersWrongPIN(t *testing.T) {
+// The PIN was changed on the token, and another node has already tried the old one.
+func TestVendorsCodeIsARejectionOfAPINThatWasOnceAccepted(t *testing.T) {
 	r := newRestarted(t)
-	r.control.AddTokenFlags(pkcs11.CKF_USER_PIN_COUNT_LOW)
 	r.start(t)
-	r.control.FailLogin(pkcs11.CKR_FUNCTION_FAILED, 1)
+	before := r.control.Count(hsmfault.Login)
+	r.control.AddTokenFlags(pkcs11.CKF_USER_PIN_COUNT_LOW)
+	r.control.FailLogin(vendorsWrongPIN, hsmfault.Always)
 	must(r.Store.WorkerProcess("m1").Kill())
-	r.await(t, "m1", func(s hsmstore.MemberStatus) bool { return s.State == hsmstore.Up && s.Starts == 3 })
+	await.Receive(t, "the end of the supervision", r.Store.SupervisionEnded("m1"))
+	if n := r.control.Count(hsmfault.Login) - before; n != 1 {
+		t.Errorf("the old PIN was tried %d times", n)
+	}
 }
 
 func TestAcceptedPINOutlastsCrashesOfTheModule(t *testing.T) {

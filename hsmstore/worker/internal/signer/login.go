@@ -40,7 +40,7 @@ func login(t *token.Token, info pkcs11.TokenInfo, load protocol.LoadRequest, pin
 		}
 	}
 	failure := t.Login(pkcs11.CKU_USER, pin)
-	if failure != nil && !errors.Is(failure, protocol.ErrPIN) && countedAsWrong(t, count, load.PINAccepted, failure) {
+	if failure != nil && !errors.Is(failure, protocol.ErrPIN) && countedAsWrong(t, count, failure) {
 		failure = protocol.Faultf(protocol.ExitPIN, "%w: %w", protocol.ErrPIN, failure)
 	}
 	switch {
@@ -58,9 +58,9 @@ func login(t *token.Token, info pkcs11.TokenInfo, load protocol.LoadRequest, pin
 }
 
 // countedAsWrong reports whether a failure that does not blame the PIN may have used up an attempt: vendors have codes of their own
-// for a wrong PIN. The flags do not show a further wrong PIN, so once they are set, a code that names no other cause is enough,
-// unless the token has accepted this PIN while the server runs.
-func countedAsWrong(t *token.Token, before protocol.PINCount, accepted bool, failure error) bool {
+// for a wrong PIN. The flags do not show a further wrong PIN, so once they are set, a code that names no other cause is enough.
+// That holds for a PIN that was accepted before too: it may have been changed, and a fenced HSM is easier to mend than a locked one.
+func countedAsWrong(t *token.Token, before protocol.PINCount, failure error) bool {
 	info, err := t.Module.GetTokenInfo(t.Slot)
 	if err != nil {
 		return false
@@ -70,8 +70,7 @@ func countedAsWrong(t *token.Token, before protocol.PINCount, accepted bool, fai
 		return false
 	}
 	rv, _ := token.ReturnCode(failure)
-	vague := rv >= pkcs11.CKR_VENDOR_DEFINED || rv == pkcs11.CKR_GENERAL_ERROR || rv == pkcs11.CKR_FUNCTION_FAILED
-	return after != before || vague && !accepted
+	return after != before || rv >= pkcs11.CKR_VENDOR_DEFINED || rv == pkcs11.CKR_GENERAL_ERROR || rv == pkcs11.CKR_FUNCTION_FAILED
 }
 
 func writeRecord(r pintries.Record, load protocol.LoadRequest) error {
