@@ -55,8 +55,17 @@ http: 8080
 {{- include "chancery.checkSecret" (list "archive.s3.secret_key" (default dict $archive.s3).secret_key) }}
 {{- with $folder := $archive.folder }}
 {{- $lasts := and (not $config.database) (regexMatch "^/var/lib/chancery(-journal)?/" $folder) }}
+{{- $volumes := dict }}
+{{- range $.Values.extraVolumes }}
+{{- $_ := set $volumes .name . }}
+{{- end }}
+{{- $nearest := "" }}
 {{- range $.Values.extraVolumeMounts }}
-{{- $lasts = or $lasts (hasPrefix (clean .mountPath) $folder) }}
+{{- $path := printf "%s/" (clean .mountPath) }}
+{{- if and (hasPrefix $path (printf "%s/" (clean $folder))) (gt (len $path) (len $nearest)) }}
+{{- $nearest = $path }}
+{{- $lasts = omit (default dict (get $volumes .name)) "name" "emptyDir" "ephemeral" "hostPath" }}
+{{- end }}
 {{- end }}
 {{- if not $lasts }}
 {{- fail "config.archive.folder is on no lasting volume that all pods share; mount one with extraVolumes and extraVolumeMounts" }}

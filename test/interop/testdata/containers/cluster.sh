@@ -69,6 +69,10 @@ refused 'has a PIN' render --set 'config.hsm.members[0].uri=pkcs11:token=ca?pin-
 refused 'secret_key would go into a ConfigMap' render --set config.archive.s3.secret_key=secret
 refused 'archive.folder is on no lasting volume' render --set config.archive.folder=/tmp
 refused 'that all pods share' render --set config.archive.folder=/var/lib/chancery-journal/archive
+for folder in /run/vendor/archive /srv/archive-2; do
+	refused 'no lasting volume' helm template ca deploy/chart -f "$SCRIPTS/other.yaml" --set config.archive.folder=$folder
+done
+refused 'no lasting volume' helm template ca deploy/chart -f "$SCRIPTS/other.yaml" --set 'extraVolumeMounts[1].name=journal'
 refused 'server_names' render --set config.server_names=ca.internal
 render --set config.database=null --set replicas=1 | grep -q 'name: sqlite'
 helm lint deploy/chart

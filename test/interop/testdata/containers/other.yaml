@@ -6,7 +6,7 @@ secret: ca-secrets
 config:
   public_url: https://ca.example.internal
   public_http_url: http://crl.example.internal
-  archive: {after: 90d, folder: /run/vendor/archive}
+  archive: {after: 90d, folder: /srv/archive}
   hsm:
     members: [{name: alpha, module: /usr/local/lib/libvendor.so, token: ca-alpha, pin: "credential:alpha-pin"}]
 serviceNameInCertificate: false
@@ -15,8 +15,8 @@ service: {type: LoadBalancer, loadBalancerSourceRanges: [10.0.0.0/8], annotation
 crlService: {type: NodePort}
 journal: {storageClassName: local}
 extraEnv: [{name: TZ, value: UTC}]
-extraVolumes: [{name: socket, emptyDir: {}}]
-extraVolumeMounts: [{name: socket, mountPath: /run/vendor}]
+extraVolumes: [{name: socket, emptyDir: {}}, {name: archive, persistentVolumeClaim: {claimName: archive}}]
+extraVolumeMounts: [{name: socket, mountPath: /run/vendor}, {name: archive, mountPath: /srv/archive}]
 initContainers:
   - {name: prepare, image: vendor, securityContext: {allowPrivilegeEscalation: false, capabilities: {drop: [ALL]}}}
 sidecars:
