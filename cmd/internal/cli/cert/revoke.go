@@ -33,7 +33,8 @@ import (
 // revocationView sums up the responses to one or more revocation requests.
 type revocationView struct {
 	api.BulkResult
-	ID string `json:"id"` // of the proposal, if the officers must decide
+	ID      string `json:"id"` // of the proposal, if the officers must decide
+	refused int    // certificates of files, and files that cannot be read
 }
 
 func (v *revocationView) add(more revocationView) {
@@ -159,6 +160,11 @@ func (v *revoker) run(c *cobra.Command, args []string) error {
 		_, err := fmt.Fprintf(c.OutOrStdout(),
 			"%s\nRevoking this many needs the officers' approval. View the request with: chancery approve show %[1]s\n",
 			plaintext.Visible(sum.ID))
+		if skipped != nil {
+			for line := range strings.SplitSeq(skipped.Error(), "\n") {
+				fmt.Fprintln(c.ErrOrStderr(), plaintext.Visible(line))
+			}
+		}
 		return errors.Join(err, exit.Errorf(exit.Pending, "%s waits for approval", plaintext.Visible(sum.ID)))
 	}
 	for _, f := range sum.Failed {
@@ -168,7 +174,7 @@ func (v *revoker) run(c *cobra.Command, args []string) error {
 		fmt.Fprintln(c.ErrOrStderr(), plaintext.Visible(why))
 	}
 	if _, perr := fmt.Fprintf(c.OutOrStdout(), "%d revoked, %d were already, %d could not be\n",
-		sum.Revoked, sum.Already, len(sum.Failed)); perr != nil {
+		sum.Revoked, sum.Already, len(sum.Failed)+sum.refused); perr != nil {
 		return perr
 	}
 	if err = errors.Join(err, skipped); err != nil {

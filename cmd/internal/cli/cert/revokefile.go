@@ -37,8 +37,8 @@ func files(args []string) (serials, paths []string) {
 func serialsOf(args []string) ([]string, error) {
 	serials, paths := files(args)
 	for _, path := range paths {
-		certs, err := certificatesToRevoke(path)
-		if err != nil {
+		certs, unreadable := certificatesToRevoke(path)
+		if err := errors.Join(unreadable...); err != nil {
 			return nil, err
 		}
 		for _, cert := range certs {
@@ -51,23 +51,23 @@ func serialsOf(args []string) ([]string, error) {
 // certificatesToRevoke returns the end-entity certificates of a file: CA certificates beside them are only their chains. Of a
 // file with CA certificates alone, it returns the first. A certificate that cannot be read is an error, but the others are still
 // returned.
-func certificatesToRevoke(path string) (leaves []*x509.Certificate, unreadable error) {
+func certificatesToRevoke(path string) (leaves []*x509.Certificate, unreadable []error) {
 	b, err := command.ReadLargeFile(path)
 	if err != nil {
-		return nil, err
+		return nil, []error{err}
 	}
 	all, err := certfile.Certificates(b)
 	if err != nil {
-		return nil, fmt.Errorf("%s: %w", path, err)
+		return nil, []error{fmt.Errorf("%s: %w", path, err)}
 	}
 	var authorities []*x509.Certificate
 	for i, der := range all {
 		cert, err := certfile.Parse(der)
 		switch {
 		case err != nil:
-			unreadable = errors.Join(unreadable, fmt.Errorf("%s: certificate %d cannot be read: %w", path, i+1, err))
+			unreadable = append(unreadable, fmt.Errorf("%s: certificate %d cannot be read: %w", path, i+1, err))
 		case cert.SerialNumber.Sign() < 0 && !cert.IsCA:
-			unreadable = errors.Join(unreadable, fmt.Errorf("%s: certificate %d has a negative serial, which no CRL can name", path, i+1))
+			unreadable = append(unreadable, fmt.Errorf("%s: certificate %d has a negative serial, which no CRL can name", path, i+1))
 		case cert.IsCA, cert.Version == 1 && bytes.Equal(cert.RawSubject, cert.RawIssuer): // such a root has no extensions
 			authorities = append(authorities, cert)
 		default:
@@ -85,7 +85,8 @@ func certificatesToRevoke(path string) (leaves []*x509.Certificate, unreadable e
 func (v *revoker) revokeFiles(c *cobra.Command, paths []string, sum *revocationView) (skipped, stop error) {
 	for _, path := range paths {
 		certs, unreadable := certificatesToRevoke(path)
-		skipped = errors.Join(skipped, unreadable)
+		skipped = errors.Join(skipped, errors.Join(unreadable...))
+		sum.refused += len(unreadable)
 		for _, cert := range certs {
 			err := v.revokeCertificate(c, cert, sum)
 			if err == nil {
@@ -96,6 +97,7 @@ func (v *revoker) revokeFiles(c *cobra.Command, paths []string, sum *revocationV
 				return skipped, err
 			}
 			skipped = errors.Join(skipped, err)
+			sum.refused++
 		}
 	}
 	return skipped, nil
