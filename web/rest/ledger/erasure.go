@@ -1,10 +1,12 @@
 package ledger
 
 import (
+	"errors"
 	"net/http"
 	"strings"
 
 	"chancery/audit"
+	"chancery/audit/archive"
 	"chancery/internal/api"
 	"chancery/web"
 	"chancery/web/problem"
@@ -42,6 +44,9 @@ func (s *Face) erase(c web.Context) error {
 	ctx, cancel := web.DetachSlow(c)
 	defer cancel()
 	n, err := s.Erase(ctx, which, body.Reason, web.Requester(c), web.ClientAddress(c))
+	if errors.Is(err, archive.ErrUnreadable) { // the general answer would hide that much was erased, and what is left
+		return problem.New(problem.Unavailable, "%v; erase again when it can be read", err)
+	}
 	if err != nil {
 		return err
 	}
