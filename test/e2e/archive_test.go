@@ -42,7 +42,7 @@ type archiving struct {
 }
 
 // The archiver looks four times in this time, so tests need not wait for it.
-const archiveSettings = "sealing:\n  timeout: 30s\narchive:\n  after: 2s\n  folder: %s\n"
+const archiveSettings = "archive:\n  after: 2s\n  folder: %s\n"
 
 func newArchiving(t testing.TB, database string) *archiving {
 	a := &archiving{KMS: &site.KMS{Site: site.NewOn(t, database)}, folder: t.TempDir()}
@@ -55,7 +55,7 @@ func newArchiving(t testing.TB, database string) *archiving {
 }
 
 func (a *archiving) configure(s *site.Site) {
-	text := s.ReadFile(s.OverlayFile) + "ledger:\n  sweep: 200ms\n" + fmt.Sprintf(archiveSettings, a.folder)
+	text := s.ReadFile(s.OverlayFile) + "ledger:\n  sweep: 200ms\nsealing:\n  timeout: 30s\n" + fmt.Sprintf(archiveSettings, a.folder)
 	a.Check(os.WriteFile(s.OverlayFile, []byte(text), 0o600))
 }
 
@@ -75,7 +75,7 @@ func (a *archiving) app() site.KMSClient {
 	return app
 }
 
-// encrypt returns the ciphertexts of one request, whose contexts name a customer.
+// encrypt returns the ciphertexts of one request, which are bound to a customer.
 func encrypt(app site.KMSClient, n int, customer string) (ciphertexts []string, err error) {
 	item := members{"plaintext": []byte("text"), "associated_data": []byte(customer)}
 	got, err := app.Send("transit/encrypt/orders", members{"batch_input": slices.Repeat([]members{item}, n)})
@@ -147,6 +147,14 @@ func (a *archiving) proves(path string, files ...string) {
 	program.VerifyExport(a.T, 0, append([]string{a.TempFile("proof.json", string(bundle))}, files...)...)
 }
 
+// noted returns what the node has noted about the archive, or "".
+func (a *archiving) noted() string {
+	text, _ := os.ReadFile(a.notes())
+	return string(text)
+}
+
+func (a *archiving) notes() string { return filepath.Join(a.Dir, "journal", "intents.archived") }
+
 // file returns the first file of the archive that has a name.
 func (a *archiving) file(name string) string {
 	return must1(filepath.Glob(filepath.Join(a.folder, "*", "*", name)))[0]
@@ -174,6 +182,7 @@ func archiveStory(whole *testing.T, database string) {
 	revoked := must1(a.Issue(a.Client(), a.Token(), "revoked.example.lab"))
 	sealed := app.Seals(1)
 	app.Opens(sealed)
+	app.Do("Encrypt", site.ButWith(site.ToEncrypt, "EncryptionContext", members{"customer": "customer-17"}))
 	sealedFile := a.TempFile("sealed", base64.StdEncoding.EncodeToString(sealed))
 	why := a.local(0, "audit", "why", ordered)
 	withoutProof := func(text string) string { before, _, _ := strings.Cut(text, "\nproof "); return before }
@@ -221,6 +230,10 @@ func archiveStory(whole *testing.T, database string) {
 		a.proves("/api/v1/certificates/"+serial+"/proof.json", ordered)
 		if out := a.Command(1, "cert", "revoke", serial, "--reason", "superseded"); !strings.Contains(out, "archive") {
 			t.Errorf("revoking it: %s", out)
+		}
+		out := a.Command(1, "cert", "revoke", ordered, a.TempFile("unreadable.pem", "no certificate"))
+		if !strings.Contains(out, "archive") || !strings.Contains(out, "unreadable.pem") || !strings.Contains(out, "2 could not be") {
+			t.Errorf("revoking it by its file: %s", out)
 		}
 		if rep := a.AuditVerify(); rep.Archived < 512 {
 			t.Errorf("%d entries were read from the archive", rep.Archived)
@@ -338,6 +351,34 @@ func archiveStory(whole *testing.T, database string) {
 		await.Until(t, "health is well again", func() bool { return a.finding("archive-damaged") == "" })
 	})
 
+	t.Step("once there are stretches, archiving goes on without the ledger's name", func() {
+		label := must1(filepath.Glob(a.folder + "/*/ledger.txt"))[0]
+		a.Check(os.Rename(label, label+".away"))
+		a.archiveAll(app)
+		a.Check(os.Rename(label+".away", label))
+	})
+
+	t.Step("nothing is written to an outdated copy", func() {
+		db := a.Database()
+		defer db.Close()
+		a.Stop()
+		newest := filepath.Join(a.folder, must1(dbstore.History(db).Newest(context.Background())).Folder)
+		away := filepath.Join(t.TempDir(), "newest")
+		a.Check(os.Rename(newest, away))
+		before := len(filesIn(t, a.folder))
+		a.Start()
+		out, _ := a.Try("audit", "erase", "--value", "customer-17", "--reason", "asked")
+		if !strings.Contains(out, "1 personal values were erased") || !strings.Contains(out, filepath.Base(newest)) {
+			t.Fatalf("an erasure that cannot read the newest stretch: %s", out)
+		}
+		await.Until(t, "archiving stops there", func() bool { return strings.Contains(a.finding("archive"), "removing the archived") })
+		if now := len(filesIn(t, a.folder)); now != before {
+			t.Errorf("it has %d files, and had %d", now, before)
+		}
+		a.Check(os.Rename(away, newest))
+		await.Until(t, "health is well again", func() bool { return a.finding("archive")+a.finding("archive-damaged") == "" })
+	})
+
 	t.Step("the CA starts and works without the archive", func() {
 		a.Stop()
 		a.Check(os.Rename(a.folder, a.folder+".away"))
@@ -360,9 +401,17 @@ func archiveStory(whole *testing.T, database string) {
 func TestArchiveIsNotBegunInAnEmptyMountPoint(t *testing.T) {
 	t.Parallel()
 	a := newArchiving(t, "")
-	await.Until(t, "the archive has its label", func() bool { return len(must1(filepath.Glob(a.folder+"/*/ledger.txt"))) == 1 })
+	await.Until(t, "the archive has its label", func() bool { return strings.HasPrefix(a.noted(), "0 ") })
 	a.Check(os.Rename(a.folder, a.folder+".away"))
 	a.Check(os.Mkdir(a.folder, 0o700))
+	await.Until(t, "health says so at once", func() bool { return strings.Contains(a.finding("archive"), "archive is mounted") })
+	a.Stop()
+	// The note names a stretch that the database lacks, as after an old copy of it was put back.
+	a.Check(os.WriteFile(a.notes(), []byte("256 00\n"+a.noted()), 0o600))
+	a.Start()
+	await.Until(t, "health says so after a start", func() bool { return strings.Contains(a.finding("archive"), "archive is mounted") })
+	a.Check(os.WriteFile(a.notes(), []byte(strings.TrimPrefix(a.noted(), "256 00\n")), 0o600))
+	a.later(0)
 	app := a.app()
 	for range audit.TileWidth / 2 {
 		must1(encrypt(app, 1, "filler"))
@@ -371,6 +420,19 @@ func TestArchiveIsNotBegunInAnEmptyMountPoint(t *testing.T) {
 	a.Check(os.Remove(a.folder)) // nothing was written to it
 	a.Check(os.Rename(a.folder+".away", a.folder))
 	a.archiveAll(app)
+}
+
+func TestAnUnusedArchiveMayBeGivenAnotherPlace(t *testing.T) {
+	t.Parallel()
+	a := newArchiving(t, "")
+	await.Until(t, "the archive has its label", func() bool { return strings.HasPrefix(a.noted(), "0 ") })
+	right := t.TempDir()
+	a.Check(os.WriteFile(a.OverlayFile, []byte(strings.Replace(a.ReadFile(a.OverlayFile), a.folder, right, 1)), 0o600))
+	a.later(0)
+	a.archiveAll(a.app())
+	if len(must1(filepath.Glob(right+"/*/*/SHA256SUMS"))) == 0 {
+		t.Error("the new folder has no stretch")
+	}
 }
 
 // config check says beforehand what a server would say about its archive.

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io/fs"
 	"path/filepath"
+	"strings"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -24,6 +25,14 @@ type ArchiveConfig struct {
 	Folder        string    `yaml:"folder,omitempty"`
 	S3            *S3Config `yaml:"s3,omitempty"`
 	AllowNetworks []string  `yaml:"allow_networks,omitempty"` // special-purpose CIDRs allowed for the bucket: loopback, link-local
+}
+
+// Place names the folder, or the bucket with its prefix.
+func (c *ArchiveConfig) Place() string {
+	if c.S3 == nil {
+		return c.Folder
+	}
+	return strings.Join([]string{c.S3.Endpoint, c.S3.Bucket, c.S3.Prefix}, "/")
 }
 
 // Retention returns the typed form of after; 0 if it is not set.

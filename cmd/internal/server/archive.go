@@ -30,6 +30,7 @@ func newArchiver(s *server) (*archiver.Archiver, error) {
 		Checkpoints: s.checkpoint,
 		Swept:       func() uint64 { return s.sweeper.State().Swept },
 		Checked:     s.cfg.Ledger.Journal + ".archived",
+		Place:       s.cfg.Archive.Place(),
 		Workers:     workers,
 		Log:         s.log,
 	}), nil

@@ -44,6 +44,7 @@ type Config struct {
 	Checkpoints *audit.Checkpointer
 	Swept       func() uint64 // entries below it were checked by the sweeper
 	Checked     string        // the file in which this node notes how far it has checked the archive
+	Place       string        // names the folder or the bucket
 	Workers     []string      // the journals of this node's workers
 	Log         *slog.Logger
 }

@@ -1,6 +1,7 @@
 package archiver
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"errors"
@@ -52,6 +53,9 @@ func (a *Archiver) check(ctx context.Context) error {
 func (a *Archiver) watch(ctx context.Context) error {
 	newest, err := a.Storage.Newest(ctx)
 	if errors.Is(err, audit.ErrNotFound) {
+		if a.labelled {
+			return a.checkStore(ctx)
+		}
 		return a.label(ctx)
 	}
 	if err != nil {
@@ -73,13 +77,58 @@ func (a *Archiver) watch(ctx context.Context) error {
 	return a.retryDamaged(ctx)
 }
 
+// label names the ledger in the store, once for each place. Before the first stretch, only that tells the store from its mount point.
 func (a *Archiver) label(ctx context.Context) error {
 	if a.After == 0 || a.labelled {
 		return nil
 	}
-	err := a.Files.Label(ctx, a.Ledger.ID(), a.Ledger.Origin())
-	a.labelled = err == nil
-	return err
+	if err := a.Files.Label(ctx, a.Ledger.ID(), a.Ledger.Origin()); err != nil {
+		return err
+	}
+	if a.checked == 0 {
+		if err := safefile.Write(a.Checked, a.labelledLine(), 0o600); err != nil {
+			return fmt.Errorf("noting where the archive is: %w", err)
+		}
+	}
+	a.labelled = true
+	return nil
+}
+
+// labelledLine is the last line of [Config.Checked], and the only one before the first stretch.
+func (a *Archiver) labelledLine() []byte {
+	ledger := a.Ledger.ID()
+	return fmt.Appendf(nil, checkedLine, 0, audit.Digest("archive", append(ledger[:], a.Place...)))
+}
+
+// store runs what writes to the store. One that lacks the label or the newest stretch is the wrong one, or is not mounted. That
+// is asked afterwards too, because the caller is about to delete the original.
+func (a *Archiver) store(ctx context.Context, write func() error) error {
+	if err := a.checkStore(ctx); err != nil {
+		return err
+	}
+	if err := write(); err != nil {
+		return err
+	}
+	return a.checkStore(ctx)
+}
+
+// claimStore claims the work, unless the store is the wrong one: other nodes may have the right one.
+func (a *Archiver) claimStore(ctx context.Context) error {
+	if err := a.checkStore(ctx); err != nil {
+		return err
+	}
+	return a.claim(ctx)
+}
+
+func (a *Archiver) checkStore(ctx context.Context) error {
+	newest, err := a.Storage.Newest(ctx)
+	if errors.Is(err, audit.ErrNotFound) {
+		return a.Files.CheckLabel(ctx, a.Ledger.ID())
+	}
+	if err != nil {
+		return err
+	}
+	return a.Files.Present(ctx, newest.Record)
 }
 
 // checkStretch reads a stretch. A missing or altered file is noted. A copy that is as it was announced, and yet is not what the
@@ -192,11 +241,12 @@ func (a *Archiver) rereadOne(ctx context.Context) error {
 	return nil
 }
 
-// checkedLine is the content of [Config.Checked]: the end of a stretch, and the digest of its record.
+// checkedLine is the first line of [Config.Checked]: the end of a stretch, and the digest of its record.
 const checkedLine = "%d %x\n"
 
 func (a *Archiver) noteChecked(s archive.Stretch) error {
-	if err := safefile.Write(a.Checked, fmt.Appendf(nil, checkedLine, s.To, audit.Digest("archive", s.Raw)), 0o600); err != nil {
+	text := fmt.Appendf(nil, checkedLine, s.To, audit.Digest("archive", s.Raw))
+	if err := safefile.Write(a.Checked, append(text, a.labelledLine()...), 0o600); err != nil {
 		return fmt.Errorf("noting how far the archive is checked: %w", err)
 	}
 	a.checked, a.tried = s.To, max(a.tried, s.To)
@@ -218,11 +268,14 @@ func (a *Archiver) loadChecked(ctx context.Context) error {
 	if _, err := fmt.Sscanf(string(text), checkedLine, &to, &digest); err != nil {
 		return nil
 	}
+	labelled := bytes.HasSuffix(text, a.labelledLine())
 	if to == 0 {
+		a.labelled = labelled
 		return nil
 	}
 	s, err := a.Storage.StretchAt(ctx, to-1)
-	if errors.Is(err, audit.ErrNotFound) {
+	if errors.Is(err, audit.ErrNotFound) { // the database was put back, perhaps to before the first stretch
+		a.labelled = labelled
 		return nil
 	}
 	if err != nil {

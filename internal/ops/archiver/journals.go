@@ -18,7 +18,9 @@ func (a *Archiver) trimJournals(ctx context.Context) error {
 		return nil
 	}
 	keeper := func(kind string) audit.PieceKeeper {
-		return func(piece []byte) error { return a.Files.WritePiece(ctx, a.Ledger.ID(), kind, piece) }
+		return func(piece []byte) error {
+			return a.store(ctx, func() error { return a.Files.WritePiece(ctx, a.Ledger.ID(), kind, piece) })
+		}
 	}
 	if err := a.Ledger.Options().Journal.Trim(a.checked, keeper(archive.IntentJournal)); err != nil {
 		return fmt.Errorf("archiving the intent journal: %w", err)

@@ -23,7 +23,7 @@ const (
 
 // finish removes what is left of a stretch in the database.
 func (a *Archiver) finish(ctx context.Context, s archive.Stretch) error {
-	if err := a.claim(ctx); err != nil {
+	if err := a.claimStore(ctx); err != nil {
 		return err
 	}
 	if !s.Cleared {
@@ -112,7 +112,11 @@ func (a *Archiver) movePersonal(ctx context.Context, s archive.Stretch) (err err
 		if err != nil {
 			return err
 		}
-		if s.Personal, err = a.Files.WritePersonal(ctx, s, all); err != nil {
+		err = a.store(ctx, func() (err error) {
+			s.Personal, err = a.Files.WritePersonal(ctx, s, all)
+			return err
+		})
+		if err != nil {
 			return err
 		}
 		audit.Failpoint("archive-personal")

@@ -27,14 +27,8 @@ func (a *Archiver) addStretch(ctx context.Context, newest archive.Stretch) (adde
 	if c == nil {
 		return false, nil
 	}
-	if err := a.claim(ctx); err != nil {
+	if err := a.claimStore(ctx); err != nil {
 		return false, err
-	}
-	// A store that lacks the stretch before is the wrong one, or is not mounted.
-	if newest.To > 0 {
-		if err := a.Files.Present(ctx, newest.Record); err != nil {
-			return false, err
-		}
 	}
 	last, err := audit.DecodeLeaf(c.Leaves[len(c.Leaves)-1])
 	if err != nil {
@@ -49,10 +43,11 @@ func (a *Archiver) addStretch(ctx context.Context, newest archive.Stretch) (adde
 	if err != nil {
 		return false, err
 	}
-	if err := a.Files.CheckLabel(ctx, a.Ledger.ID()); err != nil {
-		return false, err
-	}
-	r, err := a.Files.Write(ctx, a.Ledger.ID(), c)
+	var r archive.Record
+	err = a.store(ctx, func() (err error) {
+		r, err = a.Files.Write(ctx, a.Ledger.ID(), c)
+		return err
+	})
 	if err != nil {
 		return false, err
 	}
