@@ -42,14 +42,14 @@ type (
 	incident func(on *site.KMS) check
 )
 
-func newPast(t *testing.T, database string, nodes int) *past {
+func newPast(t *testing.T, database string, nodes int, more ...string) *past {
 	seed, err := strconv.ParseUint(cmp.Or(os.Getenv("CHANCERY_SEED"), "1"), 10, 64)
 	if err != nil {
 		t.Fatalf("CHANCERY_SEED: %v", err)
 	}
 	t.Logf("CHANCERY_SEED=%d", seed)
 	p := &past{random: rand.New(rand.NewPCG(seed, uint64(nodes))), token: site.NewBackupToken(t, "far"), version: 1}
-	settings := "hsm:\n  backups:\n" + p.token
+	settings := "hsm:\n  backups:\n" + p.token + strings.Join(more, "")
 	p.KMS = site.NewKMS(t, database, settings)
 	p.Decided("hsm", "backup", "far", "--designate")
 	p.Decided("hsm", "backup", "far")

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
@@ -23,7 +24,13 @@ import (
 // lives asks every kind of thing the same questions, on two nodes, so that a new kind cannot forget one.
 type lives struct {
 	*past
-	things []thing
+	things  []thing
+	archive *archiving
+}
+
+// historyLeaves moves all that has happened so far to the archive, so the questions that follow are asked across it.
+func (l *lives) historyLeaves() {
+	l.archive.archiveAll(l.archive.app())
 }
 
 // isComplete fails for a kind that outlasts the database, or a kind of policy, that no thing stands for.
@@ -161,6 +168,7 @@ func (l *lives) endsAreAnnouncedAndCured() {
 		}
 	}
 	travel(420 * day)
+	l.historyLeaves()
 	for _, one := range l.things {
 		if one.ends != byDesign {
 			l.expect("after 420 days", l.KMS, one, "kept", true)
@@ -172,7 +180,8 @@ func TestTheLifeOfEveryThing(t *testing.T) {
 	tier.Slow(t)
 	t.Parallel()
 	c := pgcluster.New(t)
-	l := &lives{past: newPast(t, c.Database(), 2)}
+	l := &lives{past: newPast(t, c.Database(), 2, fmt.Sprintf(archiveSettings, t.TempDir()))}
+	l.archive = &archiving{KMS: l.KMS}
 	l.things = slices.Concat(l.keyThings(), l.policyThings(), l.accessThings(), l.programThings(),
 		[]thing{l.subordinateThing(), l.loginThing(c)})
 	l.isComplete()
@@ -185,6 +194,7 @@ func TestTheLifeOfEveryThing(t *testing.T) {
 		l.expect("at first", l.KMS, one, "gone", true)
 	}
 	l.doomedRequestsAreRefused() // 1
+	l.historyLeaves()            // 8
 	l.allAreExported()           // 7
 
 	backup := filepath.Join(t.TempDir(), "backup")
@@ -195,6 +205,7 @@ func TestTheLifeOfEveryThing(t *testing.T) {
 			l.finding(one.kind, one.missed)
 		}
 	}
+	l.historyLeaves()
 	l.onlyGoneIsStopped("once stopped")
 
 	for _, n := range l.nodes { // 4: the database is put back
