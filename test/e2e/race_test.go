@@ -30,11 +30,13 @@ import (
 	"chancery/test/kit/pgcluster"
 	"chancery/test/kit/program"
 	"chancery/test/kit/site"
+	"chancery/test/kit/tier"
 )
 
 // The assembled server, built with the race detector, serves every kind of client at once, while officers change its keys and
 // policies and an HSM worker dies.
 func TestMixedLoadHasNoDataRace(t *testing.T) {
+	tier.Real(t) // before the racing server is built
 	t.Parallel()
 	t.Run("sqlite", func(t *testing.T) { mixedLoad(t, "") })
 	t.Run("postgres", func(t *testing.T) { mixedLoad(t, pgcluster.New(t).Database()) })
