@@ -62,13 +62,15 @@ test-rest: deps-all bin/node bin/foreign bin/foreign-kms bin/foreign-deploy bin/
 # opens it. A compiler flag that has no effect in a module, -D, gives this checkout its own cache entries for the packages with cgo.
 CHECKOUT = $(firstword $(shell pwd -P | cksum))
 CGO_APART = $$(go list -f '{{if .CgoFiles}}"-gcflags={{.ImportPath}}=-dwarf=false -D=$(CHECKOUT)"{{end}}' $(PKGS))
-check: deps-run $(GOLANGCI) $(ACTIONLINT) vulncheck
+check: deps-run $(GOLANGCI) $(ACTIONLINT)
 	go mod verify
 	GOFLAGS="$$GOFLAGS $(CGO_APART)" $(GOLANGCI) run $(PKGS)
 	$(ACTIONLINT) .github/workflows/*.yml
+	@$(MAKE) --no-print-directory vulncheck
 
+# The tool ignores the tags in GOFLAGS. With this one it sees what is released, and after the linter it finds SQLite compiled.
 vulncheck: $(GOVULNCHECK)
-	sh deploy/vulncheck.sh $(GOVULNCHECK) $(PKGS)
+	sh deploy/vulncheck.sh $(GOVULNCHECK) -tags=sqlite_fts5 $(PKGS)
 
 # go install ignores the toolchain in go.mod, and a tool built with an older Go refuses our code.
 INSTALL = GOTOOLCHAIN=$$(go env GOVERSION) GOBIN=$(CURDIR)/$(@D) go install
