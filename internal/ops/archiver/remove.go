@@ -170,7 +170,7 @@ func (a *Archiver) prune(ctx context.Context, newest archive.Stretch) error {
 
 // pruneStretch deletes those of the certificates that are in the stretch of the first one, and returns the others.
 func (a *Archiver) pruneStretch(ctx context.Context, expired []archive.Expired) (rest []archive.Expired, err error) {
-	if err := a.claim(ctx); err != nil {
+	if err := a.claimStore(ctx); err != nil {
 		return nil, err
 	}
 	s, err := a.Storage.StretchAt(ctx, expired[0].Done)
