@@ -12,6 +12,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"chancery/audit"
@@ -71,13 +72,16 @@ type Config struct {
 	Ended func(rec Record, to State, reason string) []audit.Projection
 	// Proposed may vote on a new proposal before its requester is answered; it may be nil.
 	Proposed func(ctx context.Context, id string)
-	Log      *slog.Logger     // nil: slog.Default
-	Now      func() time.Time // nil: time.Now
+	// AwaitOtherNodes returns when this node knows what others have carried out; it may be nil.
+	AwaitOtherNodes func(ctx context.Context)
+	Log             *slog.Logger     // nil: slog.Default
+	Now             func() time.Time // nil: time.Now
 }
 
 // Board is where proposals are made, voted on and carried out. [Board.Run] must run.
 type Board struct {
-	cfg Config
+	cfg     Config
+	awaited atomic.Uint64 // the end of a request of another node whose effects are known here
 
 	mu     sync.Mutex
 	now    inForce
@@ -99,6 +103,9 @@ func NewBoard(cfg Config) (*Board, error) {
 	}
 	if cfg.Now == nil {
 		cfg.Now = time.Now
+	}
+	if cfg.AwaitOtherNodes == nil {
+		cfg.AwaitOtherNodes = func(context.Context) {}
 	}
 	b := &Board{cfg: cfg, now: inForceOf(cfg.Rosters), made: map[[32]byte]bool{}, queued: make(chan struct{}, 1)}
 	b.cfg.Actions = maps.Clone(cfg.Actions)
@@ -189,7 +196,7 @@ func (b *Board) Propose(ctx context.Context, a Ask) (*Approval, error) {
 	if err != nil {
 		return nil, err
 	}
-	parameters, acts, err := b.checkAsk(f, a)
+	parameters, acts, err := b.checkAsk(ctx, f, a)
 	if err != nil {
 		return nil, err
 	}
@@ -588,6 +595,12 @@ func (b *Board) Show(ctx context.Context, id string) (*Approval, error) {
 	}
 	if a.Objections, err = b.objections(ctx, votes); err != nil {
 		return nil, err
+	}
+	if rec.State == Done && rec.Node != b.cfg.Ledger.Node() && rec.EndLeaf > b.awaited.Load() { // the reader's next step relies on it
+		b.cfg.AwaitOtherNodes(ctx)
+		if ctx.Err() == nil {
+			b.awaited.Store(rec.EndLeaf)
+		}
 	}
 	if rec.State != Pending {
 		return a, nil

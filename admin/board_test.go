@@ -226,6 +226,40 @@ func TestApprove(t *testing.T) {
 	r.verify()
 }
 
+type otherNode struct{ admin.Ledger }
+
+func (otherNode) Node() string { return "other" }
+
+func TestANodeAwaitsWhatAnotherHasCarriedOut(t *testing.T) {
+	r := newRoom(t, 2, "ada", "bob")
+	r.run()
+	waits := 0
+	other := must(admin.NewBoard(admin.Config{
+		Ledger: otherNode{r.ledger}, Storage: r.db.Admin(), Rosters: admin.History{Base: r.roster},
+		Now:             func() time.Time { return time.Unix(r.now.Load(), 0) },
+		Actions:         map[string]admin.Action{testAction: {Acts: testActs, Execute: r.execute}},
+		AwaitOtherNodes: func(context.Context) { waits++ },
+	}))
+	expect := func(when string, want int) {
+		t.Helper()
+		if waits != want {
+			t.Errorf("%s: %d waits, want %d", when, waits, want)
+		}
+	}
+	a := r.propose("k1")
+	must(other.Show(t.Context(), a.ID))
+	expect("while it is pending", 0)
+	if err := errors.Join(r.approve(0, a.ID, a.Proposal), r.approve(1, a.ID, a.Proposal)); err != nil {
+		t.Fatal(err)
+	}
+	r.wait(a.ID, admin.Done)
+	must(other.Show(t.Context(), a.ID))
+	must(other.Show(t.Context(), a.ID))
+	expect("once it is done", 1)
+	must(other.Propose(t.Context(), admin.Ask{Action: testAction, Parameters: []byte(`{"name": "k2"}`)}))
+	expect("before a new request", 2)
+}
+
 // WEB-07: someone who may submit requests cannot request a signature in the name of a build, with claims that no CI system
 // made.
 func TestAttack_WEB_07_ForgedRequester(t *testing.T) {

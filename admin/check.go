@@ -15,7 +15,7 @@ func (b *Board) Check(ctx context.Context, a Ask) error {
 	if err != nil {
 		return err
 	}
-	if _, _, err := b.checkAsk(f, a); err != nil {
+	if _, _, err := b.checkAsk(ctx, f, a); err != nil {
 		return err
 	}
 	if !f.roster.canStillApprove(a.Requester, nil) {
@@ -26,7 +26,8 @@ func (b *Board) Check(ctx context.Context, a Ask) error {
 }
 
 // checkAsk returns the canonical parameters and the acts of a request that could be carried out.
-func (b *Board) checkAsk(f inForce, a Ask) ([]byte, []string, error) {
+func (b *Board) checkAsk(ctx context.Context, f inForce, a Ask) ([]byte, []string, error) {
+	b.cfg.AwaitOtherNodes(ctx)
 	action, ok := b.cfg.Actions[a.Action]
 	if !ok {
 		return nil, nil, refusal.New(refusal.BadProposal, "action", "there is no action %q that officers can approve",

@@ -188,8 +188,8 @@ func (co *coordinator) syncLocked(ctx context.Context) error {
 		return err
 	}
 	for _, r := range keys {
-		if err := co.syncKey(r, was.keys[r.Name]); err != nil {
-			return fmt.Errorf("key %q: %w", r.Name, err)
+		if err := co.syncKey(r, was.keys[r.Name]); err != nil { // as at a start, the other keys and the members go on
+			co.log.Error(unloadableKey, "key", r.Name, "err", err)
 		}
 	}
 	var errs []error
@@ -199,7 +199,8 @@ func (co *coordinator) syncLocked(ctx context.Context) error {
 	co.cluster.resizeQueue()
 	errs = append(errs, co.cluster.reloadKeys(ctx))
 	for _, r := range keys { // some modules show another node's new key only to a new worker
-		if m := co.cluster.member(r.Origin); was.keys[r.Name] == nil && m != nil && m.native() {
+		isNew := was.keys[r.Name] == nil && co.keys.lookup(r.Name) != nil
+		if m := co.cluster.member(r.Origin); isNew && m != nil && m.native() {
 			errs = append(errs, co.cluster.awaitKeysOn(ctx, m, []KeyID{r.ID}))
 		}
 	}
@@ -225,6 +226,8 @@ func (co *coordinator) snapshot() syncSnapshot {
 	}
 	return was
 }
+
+const unloadableKey = "ALARM: a key of the database cannot be loaded and signs nothing"
 
 func (co *coordinator) syncKey(r KeyRecord, was *KeyState) error {
 	k := co.keys.lookup(r.Name)

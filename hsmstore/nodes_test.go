@@ -81,6 +81,41 @@ func TestActWaitsForOtherNodes(t *testing.T) {
 	}
 }
 
+// A key that another node has just proved or enabled is not judged by its earlier state.
+func TestAwaitOtherNodes(t *testing.T) {
+	for here, want := range map[KeyState]KeyState{KeyUnproved: KeyUsable, KeyDisabled: KeyUsable, KeyQuarantined: KeyQuarantined} {
+		reads := 0
+		s, k, _ := offline(t, here, StandingActive, func(*Key, *member) {})
+		rows := s.coordinator.nodes.Rows
+		s.coordinator.nodes.Rows = func(ctx context.Context) ([]KeyRecord, []MemberRecord, error) {
+			if reads++; reads == 3 { // this node follows late
+				<-s.cluster.changed
+				check(t, s.coordinator.sync(ctx))
+			}
+			return rows(ctx)
+		}
+		s.AwaitOtherNodes(t.Context())
+		if k.State() != want || here == want && reads != 1 {
+			t.Errorf("a key that was %s here is %s after %d reads", here, k.State(), reads)
+		}
+	}
+}
+
+func TestAKeyThatCannotBeLoadedHoldsUpNothing(t *testing.T) {
+	s, k, _ := offline(t, KeyDisabled, StandingActive, func(*Key, *member) {})
+	rows, reads := s.coordinator.nodes.Rows, 0
+	s.coordinator.nodes.Rows = func(ctx context.Context) ([]KeyRecord, []MemberRecord, error) {
+		reads++
+		keys, members, err := rows(ctx)
+		return append([]KeyRecord{{Name: "broken", State: KeyUsable}}, keys...), members, err
+	}
+	check(t, s.coordinator.sync(t.Context()))
+	s.AwaitOtherNodes(t.Context())
+	if k.State() != KeyUsable || s.keys.lookup("broken") != nil || reads != 2 {
+		t.Errorf("the key after it is %s; %d reads", k.State(), reads)
+	}
+}
+
 // A member that another node let in comes up when it can, not only if it can at once.
 func TestAdmittedElsewhereAndNotReachable(t *testing.T) {
 	s, k, m := offline(t, KeyDisabled, StandingDrained, func(*Key, *member) {})

@@ -100,7 +100,7 @@ func Open(ctx context.Context, cfg Config) (*Store, error) {
 	for _, r := range cfg.Keys {
 		k, err := newKey(s.door, r)
 		if err != nil {
-			s.coordinator.log.Error("ALARM: a key of the database cannot be loaded and signs nothing", "key", r.Name, "err", err)
+			s.coordinator.log.Error(unloadableKey, "key", r.Name, "err", err)
 			continue
 		}
 		s.keys.put(k)

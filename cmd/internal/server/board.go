@@ -47,13 +47,14 @@ func (s *server) newBoard(ctx context.Context) (*admin.Board, error) {
 		actions = acts.WithManifests(actions, s.hsm, func(ctx context.Context) { saveManifests(ctx, s) })
 	}
 	cfg := admin.Config{
-		Ledger:        s.ledger,
-		Storage:       s.db.Admin(),
-		Rosters:       rosters,
-		RosterChanged: s.hsm.Membership.RosterChanged,
-		Ended:         s.proposalEnded,
-		Log:           s.log,
-		Actions:       actions,
+		Ledger:          s.ledger,
+		Storage:         s.db.Admin(),
+		Rosters:         rosters,
+		RosterChanged:   s.hsm.Membership.RosterChanged,
+		Ended:           s.proposalEnded,
+		AwaitOtherNodes: s.hsm.AwaitOtherNodes,
+		Log:             s.log,
+		Actions:         actions,
 	}
 	if s.shortcuts != nil && s.shortcuts.approveAll {
 		cfg.Proposed = func(ctx context.Context, id string) { s.shortcuts.approveOrWarn(ctx, id) }
