@@ -111,6 +111,44 @@ func TestSweeperFinds(t *testing.T) {
 	}
 }
 
+// When another part of the server notices a change first, the alarm is about the same promise, and the sweeper still names the entry.
+func TestSweeperNamesWhatAnotherNoticed(t *testing.T) {
+	onlySQLite(t)
+	for _, when := range []string{"before the first reading", "after it"} {
+		t.Run(when, func(t *testing.T) {
+			t.Parallel()
+			b := newLedger(t)
+			b.fill(50)
+			b.checkpoint()
+			options := verify.SweepOptions{Every: 20 * time.Millisecond}
+			var s *verify.Sweeper
+			if when == "after it" {
+				s = b.sweeping(options)
+				b.await("all is read twice", func() bool { return !s.State().Whole.IsZero() })
+			}
+			b.ledger.Halt(fmt.Errorf("%w: the tree differs", audit.ErrTampered))
+			if a := verify.NewSweeper(b.ledger, b.db, options).State().Alarms; len(a) != 1 || a[0].Promise != "P9" || !a[0].Closed {
+				t.Errorf("alarms before the entry is known: %+v", a)
+			}
+			raw, err := sql.Open("sqlite3", b.path("x.db")+"?_busy_timeout=300000")
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer raw.Close()
+			if _, err := raw.Exec("DROP TRIGGER ledger_leaf_keep_d; DELETE FROM ledger_leaf WHERE idx = 33"); err != nil {
+				t.Fatal(err)
+			}
+			if s == nil {
+				s = b.sweeping(options)
+			}
+			b.await("the one alarm names the entry", func() bool {
+				a := s.State().Alarms
+				return len(a) == 1 && a[0].Promise == "P9" && a[0].Index == 33 && a[0].Closed
+			})
+		})
+	}
+}
+
 // An intent of this node that nothing closes is an alarm after a while, which ends when it
 // is closed; an entry that stays without a checkpoint is one, too. Neither closes the ledger.
 func TestSweeperWaits(t *testing.T) {

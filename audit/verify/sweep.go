@@ -163,8 +163,12 @@ func (s *Sweeper) State() Sweep {
 	defer s.mu.Unlock()
 	out := s.state
 	out.Alarms = slices.Clone(out.Alarms)
-	if err := s.ledger.Broken(); err != nil && !slices.ContainsFunc(out.Alarms, func(a Alarm) bool { return a.Closed }) {
-		out.Alarms = append(out.Alarms, Alarm{Promise: "P1", Index: audit.NoIndex, What: err.Error(), Closed: true})
+	if err := s.ledger.Broken(); err != nil && !s.hasClosed() {
+		promise := "P1" // nothing can be recorded
+		if errors.Is(err, audit.ErrTampered) {
+			promise = "P9"
+		}
+		out.Alarms = append(out.Alarms, Alarm{Promise: promise, Index: audit.NoIndex, What: err.Error(), Closed: true})
 	}
 	if !s.alive.IsZero() && time.Since(s.alive) > stuckFor { // a database, or a disk, that neither answers nor fails
 		out.Alarms = append(out.Alarms, Alarm{
@@ -405,13 +409,25 @@ func (s *Sweeper) step(ctx context.Context, pass **verifier, limit uint64, atHea
 	return reached
 }
 
-// closedAlready reports whether there is nothing left to find out about the entries.
-func (s *Sweeper) closedAlready() bool { return s.ledger.Broken() != nil }
+// hasClosed reports whether a finding of the sweeper has closed the ledger. Only the sweeper's own goroutine may call it without s.mu.
+func (s *Sweeper) hasClosed() bool {
+	return slices.ContainsFunc(s.state.Alarms, func(a Alarm) bool { return a.Closed })
+}
+
+// hasFinished reports whether there is nothing left to find out about the entries. Others that notice a change, such as the
+// checkpointer, close the ledger without knowing which entry it is in, so the sweeper reads on until it can name it.
+func (s *Sweeper) hasFinished() bool {
+	err := s.ledger.Broken()
+	if errors.Is(err, audit.ErrTampered) && !errors.Is(err, audit.ErrLost) {
+		return s.hasClosed()
+	}
+	return err != nil
+}
 
 // advanceFront moves the front to the head, or by one step if it has not been there yet.
 func (s *Sweeper) advanceFront(ctx context.Context) (reached bool) {
 	for {
-		if s.closedAlready() || ctx.Err() != nil {
+		if s.hasFinished() || ctx.Err() != nil {
 			return false
 		}
 		s.heartbeat()
@@ -444,7 +460,7 @@ func (s *Sweeper) advanceFront(ctx context.Context) (reached bool) {
 
 // advanceRound advances the round by one step.
 func (s *Sweeper) advanceRound(ctx context.Context) {
-	if s.closedAlready() {
+	if s.hasFinished() {
 		return
 	}
 	if s.round == nil {
@@ -490,7 +506,7 @@ func (s *Sweeper) checkCurrent(ctx context.Context) {
 		counts, countsErr = s.opt.Counts(s.tally.Lost())
 	}
 	reached := s.advanceFront(ctx)
-	if s.closedAlready() || !reached {
+	if s.ledger.Broken() != nil || !reached {
 		return
 	}
 	s.checkOpenIntents()

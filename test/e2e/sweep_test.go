@@ -71,11 +71,12 @@ func TestSweeperFindsTampering(t *testing.T) {
 					t.Fatalf("readyz before: %d %s", status, text)
 				}
 				tamper()
-				await.Until(s.T, "/readyz is 503", func() bool { status, _ := s.Get(client, "/readyz"); return status == 503 })
-				if _, text := s.Get(client, "/readyz"); !strings.Contains(text, c.says) || !strings.Contains(text, c.promise) {
-					t.Errorf("readyz: %s", text)
-				}
+				// The checkpointer may close the ledger first, but only the sweeper names the entry.
 				s.Log.Await(t, `msg="ALARM: `+c.promise)
+				await.Until(s.T, "/readyz is 503 and names "+c.promise+" and "+c.says, func() bool {
+					status, text := s.Get(client, "/readyz")
+					return status == 503 && strings.Contains(text, c.says) && strings.Contains(text, c.promise)
+				})
 				await.Until(t, "the metrics show it", func() bool {
 					m := scrape(t, monitor)
 					return m.total("chancery_ledger_violations", "promise", c.promise) >= 1 &&
