@@ -4,7 +4,7 @@ run:
   build-tags: [sqlite_fts5, failpoint]
 linters:
   default: standard # errcheck, govet, ineffassign, staticcheck, unused
-  enable: [bidichk, copyloopvar, gocheckcompilerdirectives, misspell, nolintlint, rowserrcheck, unconvert]
+  enable: [bidichk, copyloopvar, forbidigo, gocheckcompilerdirectives, misspell, nolintlint, rowserrcheck, unconvert]
   settings:
     errcheck:
       exclude-functions:
@@ -19,6 +19,10 @@ linters:
         # Deferred cleanup that the end of the transaction or process does anyway.
         - (*database/sql.Tx).Rollback
         - (*github.com/miekg/pkcs11.Ctx).Finalize
+    forbidigo:
+      forbid:
+        - pattern: '^http\.(DefaultClient|Get|Head|Post|PostForm)$'
+          msg: it never gives up, and tests share its connections. In tests use await.Client
     misspell:
       ignore-rules: [aproval, nmae] # input of the tests of misspelt members
     nolintlint:

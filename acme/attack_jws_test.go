@@ -22,6 +22,7 @@ import (
 	"unicode/utf16"
 
 	"chancery/acme"
+	"chancery/test/kit/await"
 	"chancery/test/kit/tier"
 )
 
@@ -47,7 +48,7 @@ func TestAttack_ACME_01(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	other := &client{h: h, key: rsaKey, http: http.DefaultClient}
+	other := &client{h: h, key: rsaKey, http: await.Client}
 	a := other.post("/acme/new-account", header{}, func(h header) { h["alg"] = "RS256" })
 	if a.status != 201 {
 		t.Fatalf("RS256 account: %d %s", a.status, a.body)

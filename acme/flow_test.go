@@ -11,6 +11,8 @@ import (
 	"testing"
 
 	xacme "golang.org/x/crypto/acme"
+
+	"chancery/test/kit/await"
 )
 
 // The whole journey with the client that half the Go world uses.
@@ -19,7 +21,7 @@ func TestJourneyWithGoClient(t *testing.T) {
 	h := newHouse(t)
 	ctx := t.Context()
 	key := newKey(t)
-	cl := &xacme.Client{Key: key, DirectoryURL: h.url + "/acme/directory"}
+	cl := &xacme.Client{Key: key, DirectoryURL: h.url + "/acme/directory", HTTPClient: await.Client}
 	acct, err := cl.Register(ctx, &xacme.Account{Contact: []string{"mailto:a@example.org"}}, xacme.AcceptTOS)
 	if err != nil {
 		t.Fatal(err)
@@ -103,7 +105,7 @@ func TestDirectoryAndNonce(t *testing.T) {
 		{"GET", "/acme/order/x/finalize/y", 404}, {"DELETE", "/acme/order/x", 405},
 	} {
 		req, _ := http.NewRequest(c.method, h.url+c.path, nil)
-		resp, err := http.DefaultClient.Do(req)
+		resp, err := await.Client.Do(req)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -292,7 +292,7 @@ func newKey(t testing.TB) *ecdsa.PrivateKey {
 	return k
 }
 
-func (h *fixture) client() *client { return &client{h: h, key: newKey(h.t), http: http.DefaultClient} }
+func (h *fixture) client() *client { return &client{h: h, key: newKey(h.t), http: await.Client} }
 
 // member is a client with an account.
 func (h *fixture) member() *client {

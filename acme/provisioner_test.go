@@ -7,6 +7,7 @@ import (
 	xacme "golang.org/x/crypto/acme"
 
 	"chancery/acme"
+	"chancery/test/kit/await"
 )
 
 // Each provisioner has URLs, accounts and names of its own: the same key is another
@@ -24,7 +25,8 @@ func TestProvisioners(t *testing.T) {
 	key := newKey(t)
 	account := func(path string) string {
 		t.Helper()
-		a, err := (&xacme.Client{Key: key, DirectoryURL: h.url + path}).Register(t.Context(), &xacme.Account{}, xacme.AcceptTOS)
+		c := &xacme.Client{Key: key, DirectoryURL: h.url + path, HTTPClient: await.Client}
+		a, err := c.Register(t.Context(), &xacme.Account{}, xacme.AcceptTOS)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -15,6 +15,7 @@ import (
 
 	"chancery/acme"
 	"chancery/ca"
+	"chancery/test/kit/await"
 )
 
 type renewalInfo struct {
@@ -24,7 +25,7 @@ type renewalInfo struct {
 
 func (h *fixture) renewal(id string) (info renewalInfo, status int) {
 	h.t.Helper()
-	resp, err := http.Get(h.url + "/acme/renewal-info/" + id)
+	resp, err := await.Client.Get(h.url + "/acme/renewal-info/" + id)
 	if err != nil {
 		h.t.Fatal(err)
 	}
@@ -247,7 +248,7 @@ func TestAlternateChains(t *testing.T) {
 	}
 	c.post(o.Certificate+"?chain=2", nil).wants(t, 404, "malformed")
 	req, _ := http.NewRequest(http.MethodOptions, h.url+"/acme/new-order", nil)
-	resp, err := http.DefaultClient.Do(req)
+	resp, err := await.Client.Do(req)
 	if err != nil || resp.StatusCode != 204 || resp.Header.Get("Access-Control-Allow-Origin") != "*" ||
 		resp.Header.Get("Access-Control-Allow-Headers") == "" {
 		t.Errorf("%v %+v", err, resp)

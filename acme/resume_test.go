@@ -235,7 +235,7 @@ func TestClientHangsUp(t *testing.T) {
 		strings.NewReader(string(body(sign(c.key, c.header(o.Finalize), body(csrFor(t, "a.lab")))))))
 	req.Header.Set("Content-Type", "application/jose+json")
 	gone := make(chan struct{})
-	go func() { defer close(gone); _, _ = http.DefaultClient.Do(req) }()
+	go func() { defer close(gone); _, _ = await.Client.Do(req) }()
 	<-begun
 	cancel()
 	<-gone

@@ -151,7 +151,7 @@ func (h *hanging) RoundTrip(r *http.Request) (*http.Response, error) {
 	if h.Load() {
 		<-h.end
 	}
-	return http.DefaultTransport.RoundTrip(r)
+	return await.Client.Transport.RoundTrip(r)
 }
 
 func TestAnIssuerThatHangsStopsNoLogin(t *testing.T) {

@@ -3,11 +3,11 @@ package bench
 import (
 	"fmt"
 	"io"
-	"net/http"
 	"strings"
 	"testing"
 	"time"
 
+	"chancery/test/kit/await"
 	"chancery/test/kit/meter"
 	"chancery/test/kit/ports"
 	"chancery/test/kit/site"
@@ -22,7 +22,7 @@ func BenchmarkGrowth(b *testing.B) {
 	a.start(many, "listen:", "  metrics: "+monitor)
 	fmt.Printf("start: %v\n", time.Since(began).Round(time.Millisecond))
 	for range time.Tick(time.Second) {
-		resp := must1(http.Get("http://" + monitor + "/metrics"))
+		resp := must1(await.Client.Get("http://" + monitor + "/metrics"))
 		text := string(must1(io.ReadAll(resp.Body)))
 		resp.Body.Close()
 		if !strings.Contains(text, "swept_age_seconds -1") {

@@ -64,7 +64,7 @@ func BenchmarkOCSP(b *testing.B) {
 		}
 		requests = append(requests, requestFor(b, got))
 	}
-	resp, err := http.Post("http://"+s.HTTP+"/ocsp", "application/ocsp-request", bytes.NewReader(requests[0]))
+	resp, err := await.Client.Post("http://"+s.HTTP+"/ocsp", "application/ocsp-request", bytes.NewReader(requests[0]))
 	if err != nil {
 		b.Fatal(err)
 	}

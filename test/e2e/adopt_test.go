@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"encoding/pem"
 	"fmt"
-	"net/http"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -258,7 +257,7 @@ func TestAdoptCA(whole *testing.T) {
 		cli.Approve(nil, append(adopt, "--reason", "ticket 4711")...)
 		cli.Run(2, "ca", "adopt", "corp", "--cert", old.in("ca.pem")) // without its CRL
 		await.Until(t, "the adopted issuer has a CRL", func() bool {
-			resp, err := http.Get("http://" + s.HTTP + "/crl/corp.crl")
+			resp, err := await.Client.Get("http://" + s.HTTP + "/crl/corp.crl")
 			return err == nil && resp.StatusCode == 200
 		})
 		first = crl()
@@ -315,7 +314,7 @@ func TestAdoptCA(whole *testing.T) {
 		write(t, policies, "issuers/corp.yaml", []byte("crl: {shard_size: 1}\n"))
 		s.Decided("apply", "-f", policies)
 		await.Until(t, "the second shard has a CRL", func() bool {
-			resp, err := http.Get("http://" + s.HTTP + "/crl/corp/1.crl")
+			resp, err := await.Client.Get("http://" + s.HTTP + "/crl/corp/1.crl")
 			return err == nil && resp.StatusCode == 200
 		})
 		await.Until(t, "the first shard's CRL says what it is for", func() bool { _, named := audit.ShardOfCRL(crl()); return named })

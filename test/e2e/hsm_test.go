@@ -280,7 +280,7 @@ type metrics map[string]*dto.MetricFamily
 
 func scrape(t testing.TB, addr string) metrics {
 	t.Helper()
-	resp, err := http.Get("http://" + addr + "/metrics")
+	resp, err := await.Client.Get("http://" + addr + "/metrics")
 	if err != nil {
 		t.Fatal(err)
 	}

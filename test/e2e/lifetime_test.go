@@ -143,7 +143,7 @@ func (l *life) verifies(ders [][]byte) (leaf, issuer *x509.Certificate) {
 }
 
 func (l *life) fetch(req *http.Request) []byte {
-	resp := must1(http.DefaultClient.Do(req))
+	resp := must1(await.Client.Do(req))
 	defer resp.Body.Close()
 	return must1(io.ReadAll(resp.Body))
 }

@@ -7,7 +7,6 @@ import (
 	"encoding/base64"
 	"encoding/json/v2"
 	"io"
-	"net/http"
 	"os"
 	"path/filepath"
 	"slices"
@@ -251,7 +250,7 @@ func TestP12AdoptedCAs(t *testing.T) {
 
 // crlOrNil returns the CRL of an issuer, if it has one yet.
 func (p *past) crlOrNil(issuer string) *x509.RevocationList {
-	resp, err := http.Get("http://" + p.HTTP + "/crl/" + issuer + ".crl")
+	resp, err := await.Client.Get("http://" + p.HTTP + "/crl/" + issuer + ".crl")
 	p.Check(err)
 	defer resp.Body.Close()
 	der, err := io.ReadAll(resp.Body)

@@ -392,7 +392,7 @@ func TestAttack_AUD_17(whole *testing.T) {
 		base := site.ConsoleURL(s)
 		const typed = "canary-typed-as-passkey"
 		secrets["typed"] = typed
-		resp, err := http.PostForm(base+"sign-in", url.Values{"assertion": {typed}, "to": {""}})
+		resp, err := await.Client.PostForm(base+"sign-in", url.Values{"assertion": {typed}, "to": {""}})
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -190,6 +190,7 @@ func everyClient(s *site.KMS) map[string]func() error {
 }
 
 var withoutRedirects = &http.Client{
+	Transport:     await.Client.Transport,
 	Timeout:       await.Patience,
 	CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 }

@@ -49,7 +49,7 @@ func TestBesidePreviousVersion(t *testing.T) {
 	l.End()
 	size := s.AuditVerify().Size
 	await.Until(t, "the old node has checked what the new one wrote", func() bool {
-		_, value, _ := strings.Cut(string(body(must1(http.Get("http://"+monitor+"/metrics")))), "\nchancery_ledger_swept ")
+		_, value, _ := strings.Cut(string(body(must1(await.Client.Get("http://"+monitor+"/metrics")))), "\nchancery_ledger_swept ")
 		var swept uint64
 		_, err := fmt.Sscan(value, &swept)
 		return err == nil && swept >= size || strings.Contains(old.Log.String(), "ALARM")

@@ -26,6 +26,7 @@ import (
 	"chancery/hsmstore"
 	"chancery/internal/ops/health"
 	"chancery/internal/ops/jobs"
+	"chancery/test/kit/await"
 	"chancery/test/released"
 )
 
@@ -168,7 +169,7 @@ func TestServeMetrics(t *testing.T) {
 	}()
 	base := "http://" + l.Addr().String()
 	for path, want := range map[string]int{"/metrics": 200, "/": 404, "/debug/pprof/": 404} {
-		resp, err := http.Get(base + path)
+		resp, err := await.Client.Get(base + path)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -178,7 +179,8 @@ func TestServeMetrics(t *testing.T) {
 			t.Errorf("GET %s: %d\n%s", path, resp.StatusCode, b)
 		}
 	}
-	if resp, err := http.Post(base+"/metrics", "text/plain", http.NoBody); err != nil || resp.StatusCode != http.StatusMethodNotAllowed {
+	resp, err := await.Client.Post(base+"/metrics", "text/plain", http.NoBody)
+	if err != nil || resp.StatusCode != http.StatusMethodNotAllowed {
 		t.Errorf("POST /metrics: %v %v", resp, err)
 	}
 	cancel()
@@ -205,7 +207,7 @@ func TestReleasedMetrics(t *testing.T) {
 			t.Error(err)
 		}
 	}()
-	resp, err := http.Get("http://" + l.Addr().String() + "/metrics")
+	resp, err := await.Client.Get("http://" + l.Addr().String() + "/metrics")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -106,7 +106,7 @@ func (s *Site) Issue(c *http.Client, token, name string) (Issued, error) {
 // Published returns what the plain HTTP listener serves.
 func (s *Site) Published(path string) []byte {
 	s.T.Helper()
-	resp, err := http.Get("http://" + s.HTTP + path)
+	resp, err := await.Client.Get("http://" + s.HTTP + path)
 	if err != nil {
 		s.T.Fatal(err)
 	}
@@ -148,7 +148,7 @@ func Certificate(t testing.TB, path string) *x509.Certificate {
 // CRL fetches the CRL of an issuer over plain HTTP and has openssl verify it.
 func (s *Site) CRL(issuer string) *x509.RevocationList {
 	s.T.Helper()
-	resp, err := http.Get("http://" + s.HTTP + "/crl/" + issuer + ".crl")
+	resp, err := await.Client.Get("http://" + s.HTTP + "/crl/" + issuer + ".crl")
 	if err != nil {
 		s.T.Fatal(err)
 	}
