@@ -263,11 +263,12 @@ func (c *Checkpointer) retry() {
 // ledger.
 func (c *Checkpointer) Sign(ctx context.Context) error {
 	signed, err := c.signAndAnchor(ctx)
-	if (errors.Is(err, ErrTampered) || errors.Is(err, ErrDisk)) && !(c.ledger.opt.Shared && errors.Is(err, ErrLost)) {
-		c.ledger.fence(err)
-	}
-	if err != nil || signed.Size == 0 {
+	if err != nil {
+		c.closeLedgerFor(err)
 		return err
+	}
+	if signed.Size == 0 {
+		return nil
 	}
 	for _, s := range c.logs { // without the lock: a log system may be slow
 		if err := s.Send(signed); err != nil {
@@ -275,6 +276,18 @@ func (c *Checkpointer) Sign(ctx context.Context) error {
 		}
 	}
 	return nil
+}
+
+// closeLedgerFor closes the ledger if the reason why a checkpoint was not signed calls for it.
+func (c *Checkpointer) closeLedgerFor(err error) {
+	switch {
+	case c.ledger.Broken() != nil: // the part that closed it has decided whether the server stays up
+	case errors.Is(err, ErrLost) && c.ledger.opt.Shared: // the sequencer's poll stops the server
+	case errors.Is(err, ErrLost), errors.Is(err, ErrDisk):
+		c.ledger.fence(err)
+	case errors.Is(err, ErrTampered): // as when the sweeper finds it: CRLs are still served, and /readyz says why
+		c.ledger.Halt(err)
+	}
 }
 
 // signAndAnchor writes any pending note to the anchor, signs, and anchors what was signed; a checkpoint of size 0 means that
@@ -364,14 +377,22 @@ func (c *Checkpointer) checkHeadStored(ctx context.Context, head Head) error {
 	if now.Size < head.Size {
 		return Lost(now.Size, head.Size)
 	}
-	root, err := tlog.TreeHash(int64(head.Size), hashes(ctx, c.ledger.st, now.Size))
+	stored := hashes(ctx, c.ledger.st, now.Size)
+	root, err := tlog.TreeHash(int64(head.Size), stored)
 	if err != nil {
 		return fmt.Errorf("computing the tree of %d entries: %w", head.Size, err)
 	}
-	if root != head.Root() {
-		return fmt.Errorf("%w: the first %d entries differ from those that this process knows: %w", ErrTampered, head.Size, ErrLost)
+	if root == head.Root() {
+		return nil
 	}
-	return nil
+	whole, err := tlog.TreeHash(int64(now.Size), stored)
+	if err != nil {
+		return fmt.Errorf("computing the tree of %d entries: %w", now.Size, err)
+	}
+	if whole != now.Root() { // no failover leaves a database that contradicts itself
+		return fmt.Errorf("%w: stored tiles and leaves do not produce the root of head %d", ErrTampered, now.Size)
+	}
+	return fmt.Errorf("%w: the first %d entries differ from those that this process knows: %w", ErrTampered, head.Size, ErrLost)
 }
 
 // vouched reports whether one of the lines makes the checkpoint valid: it is by a key of leaf 0 or of a replacement, or by one

@@ -13,6 +13,7 @@ import (
 	"testing"
 
 	"chancery/audit"
+	"chancery/dbstore"
 )
 
 // severalSigner has lines of other keys beside that of the ledger's.
@@ -192,4 +193,32 @@ func TestCheckpointOfNewKeyWaits(t *testing.T) {
 		t.Fatal(err)
 	}
 	latest(again, true)
+}
+
+// contradicted is a database that has another tree of the same size on record.
+type contradicted struct{ audit.CheckpointStorage }
+
+func (contradicted) PutCheckpoint(context.Context, uint64, string, string) error {
+	return audit.ErrTampered
+}
+
+// Tampering that the checkpointer notices during a write closes the ledger, and does not end the server: it still has CRLs to serve.
+func TestCheckpointerLeavesTheServerUp(t *testing.T) {
+	b := newLedger(t)
+	writing, release := make(chan struct{}), make(chan struct{})
+	b.wrap = func(db *dbstore.Store) audit.Storage { return zombie{db, writing, release} }
+	b.restart()
+	written := make(chan error, 1)
+	go func() { written <- b.ledger.Write(t.Context()) }()
+	<-writing
+	err := audit.NewCheckpointer(b.ledger, contradicted{b.db}, b.signer, "").Sign(t.Context())
+	close(release)
+	<-written
+	if !errors.Is(err, audit.ErrTampered) || b.ledger.Broken() == nil {
+		t.Errorf("Sign: %v; the ledger: %v", err, b.ledger.Broken())
+	}
+	b.stop()
+	if b.ended != nil {
+		t.Errorf("the sequencer ended the server: %v", b.ended)
+	}
 }

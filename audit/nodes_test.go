@@ -2,6 +2,7 @@ package audit_test
 
 import (
 	"context"
+	"database/sql"
 	"errors"
 	"log/slog"
 	"strings"
@@ -11,6 +12,7 @@ import (
 	"time"
 
 	"chancery/audit"
+	"chancery/audit/verify"
 	"chancery/dbstore"
 	"chancery/test/kit/await"
 	"chancery/test/kit/tier"
@@ -278,6 +280,71 @@ func TestForgedForeignEntry(t *testing.T) {
 	a.ended <- err
 	if !errors.Is(err, audit.ErrTampered) || !errors.Is(a.ledger.Broken(), audit.ErrTampered) {
 		t.Errorf("Run ended with %v", err)
+	}
+}
+
+// changeRows runs statements on the PostgreSQL database of b, as somebody with all rights.
+func (b *bench) changeRows(statements string) {
+	raw := must(sql.Open("pgx", b.url))
+	defer raw.Close()
+	must(raw.Exec("GRANT ALL ON ledger_leaf TO CURRENT_USER; ALTER TABLE ledger_leaf DISABLE TRIGGER USER; " + statements))
+}
+
+// A recent entry that was changed is not taken for a failover: the ledger closes.
+func TestCheckpointerFindsTampering(t *testing.T) {
+	for name, change := range map[string]string{
+		"changed": `UPDATE ledger_leaf SET leaf = overlay(leaf placing '\x0102' from 61) WHERE idx = 7`,
+		"removed": "DELETE FROM ledger_leaf WHERE idx = 7",
+	} {
+		t.Run(name, func(t *testing.T) {
+			b, all := nodes(t, "a")
+			a := all[0]
+			a.operations(t, 10, 1)
+			b.changeRows(change)
+			err := audit.NewCheckpointer(a.ledger, a.db, b.signer, "").Sign(t.Context())
+			if !errors.Is(err, audit.ErrTampered) || errors.Is(err, audit.ErrLost) {
+				t.Fatalf("Sign: %v", err)
+			}
+			if _, err := a.ledger.Begin(t.Context(), intent(1)); !errors.Is(err, audit.ErrTampered) {
+				t.Errorf("Begin: %v", err)
+			}
+		})
+	}
+}
+
+// countedSnapshots counts the steps of a sweeper.
+type countedSnapshots struct {
+	*dbstore.Store
+	ended atomic.Int64
+}
+
+func (c *countedSnapshots) Snapshot(ctx context.Context, fn func(verify.Source) error) error {
+	defer c.ended.Add(1)
+	return c.Store.Snapshot(ctx, fn)
+}
+
+// A sweeper that sees the head go back before the sequencer's poll does must not halt the ledger, or the server would stay up.
+func TestSweeperLeavesAFailoverToTheSequencer(t *testing.T) {
+	b, all := nodes(t, "a")
+	a := all[0]
+	b.changeRows("CREATE TABLE standby AS SELECT * FROM ledger_head")
+	a.operations(t, 5, 1)
+	a.stop()             // so that the sweeper is first
+	a.ended <- <-a.ended // for close
+	steps := &countedSnapshots{Store: a.db}
+	s := verify.NewSweeper(a.ledger, steps, verify.SweepOptions{Every: 5 * time.Millisecond})
+	run, stop := context.WithCancel(t.Context())
+	var wg sync.WaitGroup
+	wg.Go(func() { must(0, s.Run(run)) })
+	defer wg.Wait()
+	defer stop()
+	b.await("all is read", func() bool { return s.State().Swept == a.ledger.Head().Size })
+	b.changeRows(`DELETE FROM ledger_leaf WHERE idx >= (SELECT size FROM standby);
+		UPDATE ledger_head SET (size, nodes) = (SELECT size, nodes FROM standby)`)
+	enough := steps.ended.Load() + 6
+	b.await("front and round have seen it", func() bool { return steps.ended.Load() >= enough || a.ledger.Broken() != nil })
+	if err := a.ledger.Broken(); err != nil {
+		t.Errorf("the sweeper closed the ledger: %v", err)
 	}
 }
 

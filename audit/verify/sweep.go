@@ -380,6 +380,7 @@ func signedSize(ctx context.Context, src Source) (uint64, error) {
 func (s *Sweeper) step(ctx context.Context, pass **verifier, limit uint64, atHead func(Source) error) (reached bool) {
 	v := *pass
 	before := v.edge.Size()
+	known := s.ledger.Head().Size // before the snapshot, which therefore has at least so many entries
 	err := s.src.Snapshot(ctx, func(src Source) (err error) {
 		if reached, err = v.feed(ctx, src, limit); err == nil && reached && atHead != nil {
 			err = atHead(src)
@@ -387,6 +388,9 @@ func (s *Sweeper) step(ctx context.Context, pass **verifier, limit uint64, atHea
 		return err
 	})
 	var bad *audit.Violation
+	if errors.As(err, &bad) && s.ledger.Options().Shared && v.head.Size < known {
+		err = audit.Lost(v.head.Size, known) // the sequencer's poll stops the server within a second, and names the failover
+	}
 	switch {
 	case errors.As(err, &bad):
 		s.violated(bad)
