@@ -316,7 +316,7 @@ func (c *Checkpointer) sign(ctx context.Context) (Checkpoint, error) {
 	}
 	origin := c.ledger.Origin()
 	if c.ledger.opt.Shared {
-		if err := c.checkHeadStored(ctx, head); err != nil {
+		if err := CheckHeadStored(ctx, c.ledger.st, head); err != nil {
 			return none, err
 		}
 		if other, err := c.signedElsewhere(ctx, head); err != nil || other.Size > 0 {
@@ -365,34 +365,6 @@ func (c *Checkpointer) sign(ctx context.Context) (Checkpoint, error) {
 	}
 	c.last, c.unanchored = head.Size, signed
 	return opened, nil
-}
-
-// checkHeadStored checks the head that this process knows against the database: after a failover another node may have
-// continued from a point where this node's entries were lost.
-func (c *Checkpointer) checkHeadStored(ctx context.Context, head Head) error {
-	now, err := c.ledger.st.Head(ctx)
-	if err != nil {
-		return fmt.Errorf("reading the head: %w", err)
-	}
-	if now.Size < head.Size {
-		return Lost(now.Size, head.Size)
-	}
-	stored := hashes(ctx, c.ledger.st, now.Size)
-	root, err := tlog.TreeHash(int64(head.Size), stored)
-	if err != nil {
-		return fmt.Errorf("computing the tree of %d entries: %w", head.Size, err)
-	}
-	if root == head.Root() {
-		return nil
-	}
-	whole, err := tlog.TreeHash(int64(now.Size), stored)
-	if err != nil {
-		return fmt.Errorf("computing the tree of %d entries: %w", now.Size, err)
-	}
-	if whole != now.Root() { // no failover leaves a database that contradicts itself
-		return fmt.Errorf("%w: stored tiles and leaves do not produce the root of head %d", ErrTampered, now.Size)
-	}
-	return fmt.Errorf("%w: the first %d entries differ from those that this process knows: %w", ErrTampered, head.Size, ErrLost)
 }
 
 // vouched reports whether one of the lines makes the checkpoint valid: it is by a key of leaf 0 or of a replacement, or by one

@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"slices"
 	"time"
+
+	"golang.org/x/mod/sumdb/tlog"
 )
 
 // Several nodes write one ledger on one PostgreSQL. The lock on the head row orders them: a node that gets it and finds the
@@ -32,6 +34,34 @@ var ErrLost = errors.New("the database lost entries that it had committed, as af
 // to be committed.
 func Lost(has, known uint64) error {
 	return fmt.Errorf("%w: head has size %d, this process knows %d: %w", ErrTampered, has, known, ErrLost)
+}
+
+// CheckHeadStored checks a head that this process knows against the database: after a failover another node may have
+// continued from a point where this node's entries were lost. That error wraps [ErrLost].
+func CheckHeadStored(ctx context.Context, r Reader, head Head) error {
+	now, err := r.Head(ctx)
+	if err != nil {
+		return fmt.Errorf("reading the head: %w", err)
+	}
+	if now.Size < head.Size {
+		return Lost(now.Size, head.Size)
+	}
+	stored := hashes(ctx, r, now.Size)
+	root, err := tlog.TreeHash(int64(head.Size), stored)
+	if err != nil {
+		return fmt.Errorf("computing the tree of %d entries: %w", head.Size, err)
+	}
+	if root == head.Root() {
+		return nil
+	}
+	whole, err := tlog.TreeHash(int64(now.Size), stored)
+	if err != nil {
+		return fmt.Errorf("computing the tree of %d entries: %w", now.Size, err)
+	}
+	if whole != now.Root() { // no failover leaves a database that contradicts itself
+		return fmt.Errorf("%w: stored tiles and leaves do not produce the root of head %d", ErrTampered, now.Size)
+	}
+	return fmt.Errorf("%w: the first %d entries differ from those that this process knows: %w", ErrTampered, head.Size, ErrLost)
 }
 
 // catchUp loads what other nodes have written up to head. Only the sequencer calls it. The new entries must continue from

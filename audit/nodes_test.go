@@ -287,7 +287,9 @@ func TestForgedForeignEntry(t *testing.T) {
 func (b *bench) changeRows(statements string) {
 	raw := must(sql.Open("pgx", b.url))
 	defer raw.Close()
-	must(raw.Exec("GRANT ALL ON ledger_leaf TO CURRENT_USER; ALTER TABLE ledger_leaf DISABLE TRIGGER USER; " + statements))
+	const unlock = "GRANT UPDATE, DELETE ON ledger_leaf TO CURRENT_USER; ALTER TABLE ledger_leaf DISABLE TRIGGER USER; "
+	const lock = "; REVOKE UPDATE, DELETE ON ledger_leaf FROM CURRENT_USER; ALTER TABLE ledger_leaf ENABLE TRIGGER USER"
+	must(raw.Exec(unlock + statements + lock))
 }
 
 // A recent entry that was changed is not taken for a failover: the ledger closes.
@@ -312,39 +314,54 @@ func TestCheckpointerFindsTampering(t *testing.T) {
 	}
 }
 
-// countedSnapshots counts the steps of a sweeper.
+// countedSnapshots counts the steps of a sweeper, and lets a test pause it.
 type countedSnapshots struct {
 	*dbstore.Store
-	ended atomic.Int64
+	paused sync.Mutex
+	ended  atomic.Int64
 }
 
 func (c *countedSnapshots) Snapshot(ctx context.Context, fn func(verify.Source) error) error {
+	c.paused.Lock()
+	defer c.paused.Unlock()
 	defer c.ended.Add(1)
 	return c.Store.Snapshot(ctx, fn)
 }
 
-// A sweeper that sees the head go back before the sequencer's poll does must not halt the ledger, or the server would stay up.
+// A sweeper that sees a failover before the sequencer's poll does must not halt the ledger, or the server would stay up.
 func TestSweeperLeavesAFailoverToTheSequencer(t *testing.T) {
-	b, all := nodes(t, "a")
-	a := all[0]
-	b.changeRows("CREATE TABLE standby AS SELECT * FROM ledger_head")
-	a.operations(t, 5, 1)
-	a.stop()             // so that the sweeper is first
-	a.ended <- <-a.ended // for close
-	steps := &countedSnapshots{Store: a.db}
-	s := verify.NewSweeper(a.ledger, steps, verify.SweepOptions{Every: 5 * time.Millisecond})
-	run, stop := context.WithCancel(t.Context())
-	var wg sync.WaitGroup
-	wg.Go(func() { must(0, s.Run(run)) })
-	defer wg.Wait()
-	defer stop()
-	b.await("all is read", func() bool { return s.State().Swept == a.ledger.Head().Size })
-	b.changeRows(`DELETE FROM ledger_leaf WHERE idx >= (SELECT size FROM standby);
-		UPDATE ledger_head SET (size, nodes) = (SELECT size, nodes FROM standby)`)
-	enough := steps.ended.Load() + 6
-	b.await("front and round have seen it", func() bool { return steps.ended.Load() >= enough || a.ledger.Broken() != nil })
-	if err := a.ledger.Broken(); err != nil {
-		t.Errorf("the sweeper closed the ledger: %v", err)
+	for name, since := range map[string]int{"the head is behind": 0, "another node has written on": 7} {
+		t.Run(name, func(t *testing.T) {
+			b, all := nodes(t, "a")
+			a := all[0]
+			b.changeRows("CREATE TABLE standby AS SELECT * FROM ledger_head")
+			a.operations(t, 5, 1)
+			a.stop()             // so that the sweeper is first
+			a.ended <- <-a.ended // for close
+			steps := &countedSnapshots{Store: a.db}
+			s := verify.NewSweeper(a.ledger, steps, verify.SweepOptions{Every: 5 * time.Millisecond})
+			run, stop := context.WithCancel(t.Context())
+			var wg sync.WaitGroup
+			wg.Go(func() { must(0, s.Run(run)) })
+			defer wg.Wait()
+			defer stop()
+			b.await("all is read", func() bool { return s.State().Swept == a.ledger.Head().Size })
+			steps.paused.Lock()
+			resume := sync.OnceFunc(steps.paused.Unlock)
+			defer resume()
+			b.changeRows(`DELETE FROM ledger_leaf WHERE idx >= (SELECT size FROM standby);
+				UPDATE ledger_head SET (size, nodes) = (SELECT size, nodes FROM standby)`)
+			other := &node{name: "b"}
+			other.open(t, b)
+			t.Cleanup(other.close)
+			other.operations(t, since, 1)
+			enough := steps.ended.Load() + 6
+			resume()
+			b.await("the sweeper has seen it", func() bool { return steps.ended.Load() >= enough || a.ledger.Broken() != nil })
+			if err := a.ledger.Broken(); err != nil {
+				t.Errorf("the sweeper closed the ledger: %v", err)
+			}
+		})
 	}
 }
 

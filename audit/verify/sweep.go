@@ -380,7 +380,6 @@ func signedSize(ctx context.Context, src Source) (uint64, error) {
 func (s *Sweeper) step(ctx context.Context, pass **verifier, limit uint64, atHead func(Source) error) (reached bool) {
 	v := *pass
 	before := v.edge.Size()
-	known := s.ledger.Head().Size // before the snapshot, which therefore has at least so many entries
 	err := s.src.Snapshot(ctx, func(src Source) (err error) {
 		if reached, err = v.feed(ctx, src, limit); err == nil && reached && atHead != nil {
 			err = atHead(src)
@@ -388,12 +387,11 @@ func (s *Sweeper) step(ctx context.Context, pass **verifier, limit uint64, atHea
 		return err
 	})
 	var bad *audit.Violation
-	if errors.As(err, &bad) && s.ledger.Options().Shared && v.head.Size < known {
-		err = audit.Lost(v.head.Size, known) // the sequencer's poll stops the server within a second, and names the failover
-	}
 	switch {
 	case errors.As(err, &bad):
-		s.violated(bad)
+		if closed := s.violated(ctx, bad); !closed {
+			*pass = nil
+		}
 		return false
 	case errors.Is(err, errOvertaken):
 		*pass = nil
@@ -526,7 +524,7 @@ func (s *Sweeper) checkCurrent(ctx context.Context) {
 	})
 	var bad *audit.Violation
 	if errors.As(err, &bad) {
-		s.violated(bad)
+		s.violated(ctx, bad)
 		return
 	}
 	if err != nil && ctx.Err() == nil {
@@ -669,14 +667,24 @@ func (s *Sweeper) checkCounts(r CountsReading, err error) {
 	s.replaceAlarms("surplus", s.surplus.alarms(s.tally, r))
 }
 
-// violated closes the ledger: nothing is signed on top of entries that have changed.
-func (s *Sweeper) violated(v *audit.Violation) {
+// violated closes the ledger: nothing is signed on top of entries that have changed. If a failover has lost entries that this
+// node knows, that is left to the sequencer: it can write nothing, and its poll stops the server within a second and names the cause.
+func (s *Sweeper) violated(ctx context.Context, v *audit.Violation) (closed bool) {
+	if s.ledger.Options().Shared {
+		known := s.ledger.Head() // before the snapshot, which must therefore contain it
+		err := s.src.Snapshot(ctx, func(src Source) error { return audit.CheckHeadStored(ctx, src.Ledger, known) })
+		if errors.Is(err, audit.ErrLost) {
+			s.unreadable(err)
+			return false
+		}
+	}
 	a := Alarm{Promise: v.Promise, Index: v.Index, What: v.What, Closed: true}
 	if a.Promise == "" {
 		a.Promise = "P9"
 	}
 	s.raise(a)
 	s.ledger.Halt(fmt.Errorf("%w: %s", audit.ErrTampered, a))
+	return true
 }
 
 // unreadable raises an alarm when the sweeper has been unable to read for too long.
