@@ -79,6 +79,7 @@ const (
 	OpReplace      Op = 73 // the officers replaced lost HSMs, and named the key that signs checkpoints from here on
 	OpTenantKey    Op = 90 // a tenant key was created, rotated, renamed, configured, stopped or started
 	OpArchive      Op = 91 // a stretch of the ledger is in the archive; see package archive
+	OpInvitation   Op = 92 // a one-time password for a device was created or revoked
 	OpProposal     Op = 16 // a sensitive act was requested
 	OpVote         Op = 17 // an officer approved or rejected a proposal
 	OpGrant        Op = 18 // enough officers approved: the proposal is spent on a grant
@@ -91,6 +92,7 @@ const (
 	OpDigestBatch    Op = 82 // as OpDigest
 	OpTimestampBatch Op = 83 // as OpTimestamp
 	OpOCSPBatch      Op = 84 // as OpOCSP, on demand
+	OpEnvelope       Op = 85 // content keys of SCEP requests were opened, or replies signed
 )
 
 var opNames = map[Op]string{
@@ -119,6 +121,7 @@ var opNames = map[Op]string{
 	OpReplace:      "replacement",
 	OpTenantKey:    "tenant-key",
 	OpArchive:      "archive",
+	OpInvitation:   "invitation",
 	OpKeyDrift:     "key-drift",
 	OpBackup:       "backup",
 	OpRestore:      "restore",
@@ -155,6 +158,7 @@ var opNames = map[Op]string{
 	OpDigestBatch:    "digest-batch",
 	OpTimestampBatch: "timestamp-batch",
 	OpOCSPBatch:      "ocsp-batch",
+	OpEnvelope:       "envelope",
 }
 
 func (o Op) String() string {
@@ -192,10 +196,12 @@ const (
 	PurposeDigest     Purpose = 10 // digests that callers supply
 	PurposeSealing    Purpose = 11 // inputs from which the keys of messages are derived
 	PurposeDecrypt    Purpose = 12 // RSA ciphertexts
+	PurposeEnvelope   Purpose = 13 // content keys of SCEP requests, and the replies to them
 )
 
 var purposeNames = [...]string{
 	"", "issuer", "ocsp", "checkpoint", "code", "document", "timestamp", "probe", "secret", "openpgp", "digest", "sealing", "decrypt",
+	"envelope",
 }
 
 func (p Purpose) String() string {

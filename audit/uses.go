@@ -22,14 +22,16 @@ import (
 const MaxUses = 256
 
 // batchOps maps each operation whose intents list uses to the operation for one such use alone, if there is one.
-var batchOps = map[Op]Op{OpSeal: 0, OpDecrypt: 0, OpDigestBatch: OpDigest, OpTimestampBatch: OpTimestamp, OpOCSPBatch: OpOCSP}
+var batchOps = map[Op]Op{
+	OpSeal: 0, OpDecrypt: 0, OpEnvelope: 0, OpDigestBatch: OpDigest, OpTimestampBatch: OpTimestamp, OpOCSPBatch: OpOCSP,
+}
 
 // ListsUses reports whether the intents of an operation list uses.
 func (o Op) ListsUses() bool { _, ok := batchOps[o]; return ok }
 
 // Confidential reports whether the results of an operation are secrets. Not even their hashes are recorded, and the uses are
 // indexed by subject instead.
-func (o Op) Confidential() bool { return o == OpSeal || o == OpDecrypt }
+func (o Op) Confidential() bool { return o == OpSeal || o == OpDecrypt || o == OpEnvelope }
 
 // SubjectSize returns the length of [Use.Subject] in bytes.
 func (o Op) SubjectSize() int {

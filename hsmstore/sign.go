@@ -65,7 +65,12 @@ func (r *signature) accept(answer []byte) bool {
 		return r.key.alg.Verify(r.key.pub, r.digest, answer)
 	}
 	r.fastest, r.results = protocol.ParseSeveralAnswer(answer)
-	return slices.EqualFunc(r.several, r.results, func(m, sig []byte) bool { return r.key.alg.Verify(r.key.pub, r.key.digest(m), sig) })
+	return slices.EqualFunc(r.several, r.results, func(m, result []byte) bool {
+		if e, ok := keyuse.EnvelopeIn(r.key.purpose, m); ok { // only the worker has the block, and has verified it
+			return len(result) == e.KeySize
+		}
+		return r.key.alg.Verify(r.key.pub, r.key.digest(m), result)
+	})
 }
 
 func (r *signature) add(a audit.Attempt) {

@@ -20,8 +20,8 @@ import (
 	"chancery/hsmstore/protocol/keyuse"
 	"chancery/hsmstore/versions"
 	"chancery/internal/refusal"
+	"chancery/internal/rsapad"
 	"chancery/kms/blob"
-	"chancery/kms/rsapad"
 	"chancery/kms/tenant"
 )
 
@@ -486,8 +486,8 @@ func (s *Service) decrypt(ctx context.Context, u *use, ciphertext []byte, oaep *
 	}
 	number := new(big.Int).SetBytes(ciphertext) // OpenPGP drops leading zeros
 	public, ok := u.version.Public().(*rsa.PublicKey)
-	if !ok || !couldBeCiphertext(number, public) {
-		return Result{}, Refuse(refusal.BadCiphertext, "this is not a ciphertext for key %s", k.Name) // and a module might fail on it
+	if !ok || !rsapad.CouldBeCiphertext(number, public) {
+		return Result{}, Refuse(refusal.BadCiphertext, "this is not a ciphertext for key %s", k.Name)
 	}
 	message := keyuse.DecryptMessage(number.FillBytes(make([]byte, public.Size())))
 	done, err := s.run(ctx, u, ActionDecrypt, message, func(block []byte) ([]byte, error) {
@@ -503,10 +503,4 @@ func (s *Service) decrypt(ctx context.Context, u *use, ciphertext []byte, oaep *
 		return Result{}, err
 	}
 	return u.result(done, done.Value, nil), nil
-}
-
-// couldBeCiphertext reports whether a number is below the modulus, and not so close to zero or to the modulus that no padding gives it.
-func couldBeCiphertext(number *big.Int, public *rsa.PublicKey) bool {
-	distance := new(big.Int).Sub(public.N, number)
-	return distance.Sign() > 0 && distance.BitLen() >= 64 && number.BitLen() >= public.N.BitLen()/2
 }

@@ -26,7 +26,7 @@ const (
 // Special are the algorithms that serve one purpose each. A CA needs none of them, so a device is tested for them only on
 // request. HMAC-256 is the exception to both: it also serves the purpose secret, on devices without CMAC. The list must not be changed.
 //
-// Decryption keys do bare RSA, as a signature by CKM_RSA_X_509, and the padding is removed outside. So they need no CKA_DECRYPT,
+// Keys for decrypt and envelope do bare RSA, as a signature by CKM_RSA_X_509, and the padding is removed outside. So they need no CKA_DECRYPT,
 // which would also open wrapped keys; their result can be verified (P2); and a bad ciphertext is no error of the module, which
 // would end the worker.
 var Special = []*Algorithm{
@@ -44,10 +44,11 @@ var identOAEP = mustHex("300d06092a864886f70d0101073000") // RFC 4055 §4.1
 func CheckPurpose(name, purpose string) error {
 	var fitting []string
 	for _, a := range Special {
-		if a.Name == name && a.Purpose != purpose && (name != HMAC256 || purpose != "secret") {
+		serves := a.Purpose == purpose || a.Scheme == SchemeRawRSA && purpose == "envelope"
+		if a.Name == name && !serves && (name != HMAC256 || purpose != "secret") {
 			return fmt.Errorf("algorithm %s is only for the purpose %s", name, a.Purpose)
 		}
-		if a.Purpose == purpose && a.Scheme != SchemeECDSA {
+		if serves && a.Scheme != SchemeECDSA {
 			fitting = append(fitting, a.Name)
 		}
 	}

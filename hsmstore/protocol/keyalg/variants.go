@@ -85,7 +85,7 @@ func HasOtherHash(name string) bool {
 // Choices describes all algorithms for help texts and errors.
 func Choices() string {
 	return strings.Join(Names(), ", ") + "; also RSA sizes between these in steps of 256, and another hash as in RSA-3072-SHA384; " +
-		"HMAC-256 for encryption and secret, RSA-OAEP-2048, -3072 or -4096 for decrypt, secp256k1 for digest"
+		"HMAC-256 for encryption and secret, RSA-OAEP-2048, -3072 or -4096 for decrypt and envelope, secp256k1 for digest"
 }
 
 // EveryName lists the common algorithms, then the special ones and the variants.

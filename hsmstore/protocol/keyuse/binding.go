@@ -46,8 +46,9 @@ const (
 	KindText    // a text that names its format, such as DSSE
 	KindOpenPGP
 	KindDigest
-	KindSeal    // the input from which the key of a message is derived
-	KindDecrypt // an RSA ciphertext
+	KindSeal     // the input from which the key of a message is derived
+	KindDecrypt  // an RSA ciphertext
+	KindEnvelope // an encrypted content key, or the signed attributes of a SCEP reply
 )
 
 // OpKinds says which kinds of messages an operation may carry. An operation that
@@ -68,6 +69,7 @@ var OpKinds = map[audit.Op]Kind{
 
 	audit.OpSeal:           KindSeal,
 	audit.OpDecrypt:        KindDecrypt,
+	audit.OpEnvelope:       KindEnvelope,
 	audit.OpDigestBatch:    KindDigest,
 	audit.OpTimestampBatch: KindTimestamp,
 	audit.OpOCSPBatch:      KindOCSP,
@@ -95,6 +97,7 @@ var allows = map[audit.Purpose]func(*Binding, []byte) (Parsed, error){
 	audit.PurposeDigest:     parseDigest,
 	audit.PurposeSealing:    parseSeal,
 	audit.PurposeDecrypt:    parseDecrypt,
+	audit.PurposeEnvelope:   parseEnvelope,
 }
 
 // SignsAnything reports whether keys of a purpose may sign at all.
@@ -135,6 +138,9 @@ func DigestToSign(a *keyalg.Algorithm, purpose audit.Purpose, message []byte, su
 		return message[len(digestMagic):]
 	case purpose == audit.PurposeDecrypt && !proof:
 		return message[len(decryptMagic):]
+	case purpose == audit.PurposeEnvelope && bytes.HasPrefix(message, []byte(envelopeMagic)):
+		e, _ := EnvelopeIn(purpose, message) // Parse has refused any other
+		return e.Ciphertext
 	case a.Hash == crypto.SHA256:
 		return sum[:]
 	}

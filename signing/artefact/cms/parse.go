@@ -11,6 +11,7 @@ import (
 	"golang.org/x/crypto/cryptobyte"
 	tag "golang.org/x/crypto/cryptobyte/asn1"
 
+	"chancery/internal/ber"
 	"chancery/internal/certfile"
 	"chancery/signing/artefact"
 )
@@ -23,8 +24,8 @@ func malformed(place string) error {
 // artefact.ErrUnsupported for several signers and obsolete algorithms; ErrNoSigner, together with what was read.
 func Parse(der []byte) (*SignedData, error) {
 	raw, rest := der, cryptobyte.String(der)
-	if indefinite(der) {
-		converted, tail, err := toDER(der, maxDepth)
+	if ber.Indefinite(der) {
+		converted, tail, err := ber.ToDER(der)
 		if err != nil {
 			return nil, malformed(err.Error())
 		}
@@ -114,7 +115,7 @@ func (s *SignedData) readSigner(info cryptobyte.String, certificates []*x509.Cer
 	s.Value = value
 	if signed {
 		// What was signed has the tag of SET OF, whatever its order (§5.4).
-		if s.set, err = element(tag.SET, set); err != nil {
+		if s.set, err = ber.Element(tag.SET, set); err != nil {
 			return err
 		}
 		if s.attributes, err = readAttributes(set); err != nil {

@@ -86,7 +86,7 @@ func (v *verifier) usesDone(index uint64, in openIntent, l *leaf.Leaf) error {
 		return bad(index, "it does not repeat the root of its intent's uses")
 	}
 	results, want := l.Get(leaf.TagResults), 32*in.Batch
-	if l.Op == leaf.OpSeal || l.Op == leaf.OpDecrypt { // their results are secret
+	if l.Op == leaf.OpSeal || l.Op == leaf.OpDecrypt || l.Op == leaf.OpEnvelope { // their results are secret
 		want = 0
 	}
 	if uint64(len(results)) != want {

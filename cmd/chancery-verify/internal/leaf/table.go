@@ -57,6 +57,7 @@ const (
 	OpReplace      Op = 73
 	OpTenantKey    Op = 90
 	OpArchive      Op = 91
+	OpInvitation   Op = 92
 	OpKeyDrift     Op = 36
 	OpBackup       Op = 37
 	OpRestore      Op = 38
@@ -88,6 +89,7 @@ const (
 	OpDigestBatch    Op = 82
 	OpTimestampBatch Op = 83
 	OpOCSPBatch      Op = 84
+	OpEnvelope       Op = 85
 )
 
 // ops has the name of each operation and the purpose that a key must have for it: 0 if
@@ -126,6 +128,7 @@ var ops = map[Op]struct {
 	OpReplace:      {"replacement", 0},
 	OpTenantKey:    {"tenant-key", 0},
 	OpArchive:      {"archive", 0},
+	OpInvitation:   {"invitation", 0},
 	OpKeyDrift:     {"key-drift", 0},
 	OpBackup:       {"backup", 0},
 	OpRestore:      {"restore", 0},
@@ -157,6 +160,7 @@ var ops = map[Op]struct {
 	OpDigestBatch:    {"digest-batch", 10},
 	OpTimestampBatch: {"timestamp-batch", 6},
 	OpOCSPBatch:      {"ocsp-batch", 2},
+	OpEnvelope:       {"envelope", 13},
 }
 
 const any = 255
@@ -176,7 +180,7 @@ func (o Op) SubjectSize() int {
 	switch o {
 	case OpSeal:
 		return 16
-	case OpDecrypt, OpDigestBatch, OpTimestampBatch, OpOCSPBatch:
+	case OpDecrypt, OpDigestBatch, OpTimestampBatch, OpOCSPBatch, OpEnvelope:
 		return 32
 	}
 	return 0

@@ -2,6 +2,7 @@ package signer
 
 import (
 	"bytes"
+	"crypto"
 	"crypto/sha256"
 	"fmt"
 	"slices"
@@ -18,6 +19,7 @@ import (
 	"chancery/hsmstore/protocol/keyalg"
 	"chancery/hsmstore/protocol/keyuse"
 	"chancery/hsmstore/worker/internal/token"
+	"chancery/internal/rsapad"
 )
 
 // workerKey is a key that this worker may use: its handle and what the key was bound to at generation. Handles are the same
@@ -25,6 +27,7 @@ import (
 type workerKey struct {
 	*token.SigningKey
 	binding keyuse.Binding
+	public  crypto.PublicKey
 
 	best time.Duration // shortest time a signature took; guarded by the pool
 
@@ -68,6 +71,7 @@ func (w *worker) findKey(p protocol.PinnedKey) (*workerKey, error) {
 	}
 	k := &workerKey{
 		SigningKey: token.NewSigningKey(h, alg),
+		public:     pub,
 		binding:    keyuse.Binding{Identifier: alg.Identifier, Hash: alg.Hash, SPKIHash: sha256.Sum256(p.SPKI), Serial: w.serial},
 	}
 	if err := w.bind(k, p, slices.Contains(lines, protocol.Modifiable)); err != nil {
@@ -270,8 +274,21 @@ func (w *worker) signAll(
 		if sigs[i], err = k.Alg.EncodeSignature(append(signed[i].Value, check...)); err != nil {
 			sigs[i] = nil // an impossible length: the store counts it as a wrong one
 		}
+		if e, ok := keyuse.EnvelopeIn(k.binding.Purpose, messages[i]); ok {
+			sigs[i] = k.contentKey(e, sigs[i])
+		}
 	}
 	return sigs, fastest, nil
+}
+
+// contentKey returns all that leaves this process of a decrypted block: with the block, the server could decrypt and sign anything.
+// A wrong block gives nil, which the store counts as a wrong signature.
+func (k *workerKey) contentKey(e keyuse.Envelope, block []byte) []byte {
+	defer clear(block)
+	if !k.Alg.Verify(k.public, e.Ciphertext, block) {
+		return nil
+	}
+	return rsapad.ContentKey(block, e.OAEP, e.KeySize)
 }
 
 // needsIntent enforces that only checkpoints and probes are signed without an intent, and these never with one.

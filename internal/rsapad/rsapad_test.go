@@ -9,7 +9,7 @@ import (
 	"math/big"
 	"testing"
 
-	"chancery/kms/rsapad"
+	"chancery/internal/rsapad"
 )
 
 // FuzzBlocks compares with the standard library, on blocks that it padded and on changed ones.

@@ -1,4 +1,5 @@
-package cms
+// Package ber turns BER, which programs write when they stream CMS, into DER.
+package ber
 
 import (
 	"errors"
@@ -12,18 +13,20 @@ const maxDepth = 40
 
 var errBER = errors.New("not valid BER")
 
-// indefinite reports whether an encoding begins with an indefinite length (X.690 §8.1.3.6). Programs that write a signature
+// Indefinite reports whether an encoding begins with an indefinite length (X.690 §8.1.3.6). Programs that write a signature
 // as a stream do so; DER never does.
-func indefinite(b []byte) bool { return len(b) > 1 && b[1] == 0x80 }
+func Indefinite(b []byte) bool { return len(b) > 1 && b[1] == 0x80 }
 
-// toDER returns the first element of BER in DER, and what follows it: lengths become definite, and constructed strings are
+// ToDER returns the first element of BER in DER, and what follows it: lengths become definite, and constructed strings are
 // joined.
+func ToDER(in []byte) (der, rest []byte, err error) { return toDER(in, maxDepth) }
+
 func toDER(in []byte, depth int) (der, rest []byte, err error) {
 	if depth == 0 || len(in) < 2 || in[0]&0x1f == 0x1f { // tags above 30 do not occur in CMS
 		return nil, nil, errBER
 	}
 	t, constructed := tag.Tag(in[0]), in[0]&0x20 != 0
-	open := indefinite(in)
+	open := Indefinite(in)
 	var body []byte
 	if open {
 		body = in[2:]
@@ -34,7 +37,7 @@ func toDER(in []byte, depth int) (der, rest []byte, err error) {
 		if open {
 			return nil, nil, errBER
 		}
-		der, err = element(t, body)
+		der, err = Element(t, body)
 		return der, rest, err
 	}
 	var content []byte
@@ -61,7 +64,7 @@ func toDER(in []byte, depth int) (der, rest []byte, err error) {
 	if t == tag.OCTET_STRING.Constructed() {
 		t = tag.OCTET_STRING
 	}
-	der, err = element(t, content)
+	der, err = Element(t, content)
 	return der, rest, err
 }
 
@@ -84,7 +87,8 @@ func definite(in []byte) (body, rest []byte, err error) {
 	return in[head : head+length], in[head+length:], nil
 }
 
-func element(t tag.Tag, content []byte) ([]byte, error) {
+// Element encodes one element in DER.
+func Element(t tag.Tag, content []byte) ([]byte, error) {
 	var b cryptobyte.Builder
 	b.AddASN1(t, func(b *cryptobyte.Builder) { b.AddBytes(content) })
 	return b.Bytes()
