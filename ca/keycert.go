@@ -2,6 +2,7 @@ package ca
 
 import (
 	"context"
+	"crypto"
 	"crypto/x509/pkix"
 	"encoding/asn1"
 	"errors"
@@ -72,6 +73,26 @@ func (a *Authority) MayCertify(ctx context.Context, profile, algorithm string) e
 
 // certificateFor is CertificateFor by a certain issuer; "": the profile's, or the default.
 func (a *Authority) certificateFor(ctx context.Context, issuer, key, profile string) (*Certificate, error) {
+	k, err := a.cfg.Keys.Key(key)
+	if err != nil {
+		return nil, err
+	}
+	return CertificateOfOwnKey(ctx, a, issuer, k, profile)
+}
+
+// OwnKey is a key of the cluster, or one that the server has generated in software and keeps to itself.
+type OwnKey interface {
+	Name() string
+	Purpose() audit.Purpose
+	Algorithm() string
+	Public() crypto.PublicKey
+	SPKI() []byte
+	SPKIHash() [32]byte
+}
+
+// CertificateOfOwnKey is [Authority.CertificateFor] by a certain issuer, and also for a key in software.
+func CertificateOfOwnKey(ctx context.Context, a *Authority, issuer string, k OwnKey, profile string) (*Certificate, error) {
+	key := k.Name()
 	present, came := a.keyCerts.slotFor(issuer+" "+key+" "+profile), time.Now()
 	if err := present.lock.Acquire(ctx, 1); err != nil {
 		return nil, fmt.Errorf("waiting for the certificate of key %s: %w", key, err)
@@ -88,10 +109,6 @@ func (a *Authority) certificateFor(ctx context.Context, issuer, key, profile str
 			return c, nil
 		}
 		present.Certificate = nil // callers waiting for this check must not use it, even if there is no replacement
-	}
-	k, err := a.cfg.Keys.Key(key)
-	if err != nil {
-		return nil, err
 	}
 	var by [32]byte // any
 	if issuer != "" {
@@ -113,7 +130,7 @@ func (a *Authority) certificateFor(ctx context.Context, issuer, key, profile str
 		}
 	}
 	if c == nil || a.due(ctx, c, issuer, now) || len(c.Chain) == 0 {
-		next, err := a.certifyKey(ctx, issuer, key, profile)
+		next, err := a.certifyKey(ctx, issuer, k, profile)
 		switch {
 		case err == nil:
 			c = next
@@ -157,7 +174,7 @@ func (a *Authority) Requested(ctx context.Context, key, profile string) (*Certif
 	return a.Registry.certificate(stored), nil
 }
 
-func (a *Authority) certifyKey(ctx context.Context, issuer, key, profile string) (*Certificate, error) {
+func (a *Authority) certifyKey(ctx context.Context, issuer string, key OwnKey, profile string) (*Certificate, error) {
 	p, err := a.prepareKey(ctx, issuer, key, profile, nil)
 	if err != nil {
 		return nil, err
@@ -181,7 +198,7 @@ func (a *Authority) CertifyLike(ctx context.Context, key string, like *Certifica
 		return nil, audit.ErrNotFound
 	}
 	line := append([]string{like.Issuer}, a.Registry.Successors(like.Issuer)...)
-	p, err := a.prepareKey(ctx, line[len(line)-1], key, like.Profile, like)
+	p, err := a.prepareKey(ctx, line[len(line)-1], k, like.Profile, like)
 	if err != nil {
 		return nil, err
 	}
@@ -233,12 +250,9 @@ func renewAt(c *Certificate) time.Time {
 
 // prepareKey is Prepare for a key of the cluster: generating it proved possession, and its subject names the key, or is that
 // of like. All versions of a key have one subject and address, as verifiers pin these.
-func (a *Authority) prepareKey(ctx context.Context, issuer, name, profile string, like *Certificate) (*Prepared, error) {
+func (a *Authority) prepareKey(ctx context.Context, issuer string, key OwnKey, profile string, like *Certificate) (*Prepared, error) {
+	name := key.Name()
 	prof, err := a.Registry.profileFor(ctx, profile, certprofile.ClusterKeys)
-	if err != nil {
-		return nil, err
-	}
-	key, err := a.cfg.Keys.Key(name)
 	if err != nil {
 		return nil, err
 	}
@@ -271,6 +285,9 @@ func (a *Authority) prepareKey(ctx context.Context, issuer, name, profile string
 		names:   addressOf(a.cfg.API, key.Purpose(), owner),
 		req: Request{Profile: profile, Requester: "key:" + name,
 			Evidence: audit.Evidence{{Name: "request", Value: "certificate of a key of the cluster, whose possession its birth proves"}}},
+	}
+	if a.cfg.Keys.PurposeOf(key.SPKIHash()) == 0 {
+		p.req.Evidence[0].Value = "certificate of a key that the server generated in software"
 	}
 	if like != nil {
 		p.names = like.Names
@@ -343,4 +360,5 @@ var keyTitles = map[audit.Purpose]string{
 	audit.PurposeDocument:  "Document signing",
 	audit.PurposeTimestamp: "Time-stamping",
 	audit.PurposeOCSP:      "OCSP responder",
+	audit.PurposeEnvelope:  "SCEP",
 }

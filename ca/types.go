@@ -19,6 +19,7 @@ type Request struct {
 	CSR                []byte            // PKCS#10 DER (RFC 2986); the profile says what is used of it
 	Names              []san.Name        // vouched for; nil: the CSR's own. It must ask for exactly these, but may omit accounts
 	OverrideNames      bool              // Names appear in the certificate whatever the CSR asks for: a registration officer says so
+	Vouched            bool              // with OverrideNames: a provisioner that officers approved vouches for them instead
 	CommonName         string            // stands in if the CSR has none, and is checked like the CSR's
 	Renews             *x509.Certificate // certificate of this CA that its holder renews: names, subject and lifetime are kept; nil: none
 	Requester          string            // pseudonym, recorded in the ledger: "acme:<account>", "api:admin-token", "machine:<name>/<owner>"

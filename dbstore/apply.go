@@ -4,6 +4,7 @@ import (
 	"fmt"
 
 	"chancery/audit"
+	"chancery/dbstore/invitations"
 	"chancery/kms/tenant"
 )
 
@@ -61,8 +62,14 @@ func (t *tx) Apply(p audit.Projection, at *audit.StoredLeaf) error {
 	if ok, err := t.history().Apply(p, at); ok {
 		return err
 	}
+	if ok, err := (invitations.Writer{Exec: t.exec, CAS: t.cas}).Apply(p, at); ok {
+		return err
+	}
 	if put, ok := p.(tenant.Put); ok {
 		return t.putTenantKey(put)
 	}
 	return fmt.Errorf("dbstore: no way to store a %T", p)
 }
+
+// Invitations returns the reader of devices' one-time passwords.
+func Invitations(s *Store) invitations.Reader { return invitations.Reader{Each: s.each} }

@@ -14,6 +14,7 @@ import (
 	"chancery/ca/endpoint"
 	"chancery/ca/responder"
 	"chancery/dbstore/live"
+	"chancery/enrol/devices"
 	"chancery/hsmstore/gather"
 	"chancery/hsmstore/record"
 	"chancery/internal/ops/jobs"
@@ -117,7 +118,7 @@ func (k cache) forget(p audit.Projection) {
 		ca.BeginCRL, ca.PutCRL, ca.PutSetting, ca.RaiseCRLs, ca.LoseSerial, ca.PutRenewedIssuer, ca.PutReport,
 		ca.PutRestoredIssuer, ca.CarryRevocation, ca.PutSubordinate,
 		catalog.PutNote, catalog.Dismiss, catalog.PutBrowserKey,
-		endpoint.Put,
+		endpoint.Put, devices.PutInvitation, devices.EndInvitation,
 		gather.Spend, activity.Put, tenant.Put,
 		jobs.Put, jobs.Claim, jobs.Renew, jobs.Finish, jobs.Retry, jobs.GiveUp, jobs.Sweep,
 		notices.PutTrouble, notices.EndTrouble, notices.TouchTrouble, notices.PutReminderScan,

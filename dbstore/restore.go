@@ -57,7 +57,7 @@ func (t *tx) applyRestore(p audit.Projection, at *audit.StoredLeaf) (handled boo
 }
 
 // putRecovery also ends what people and ACME clients may have given up in the lost time without an entry: console sessions,
-// command-line logins, short tokens and authorizations. All are easy to get again.
+// command-line logins, short tokens, invitations and authorizations. All are easy to get again.
 func (t *tx) putRecovery(p audit.PutRecovery, at *audit.StoredLeaf) error {
 	if _, err := t.exec("INSERT INTO ledger_recovery (leaf) VALUES (?)", int64(at.Index)); err != nil {
 		return err
@@ -72,6 +72,7 @@ func (t *tx) putRecovery(p audit.PutRecovery, at *audit.StoredLeaf) error {
 	for _, query := range []string{
 		"DELETE FROM console_session",
 		"DELETE FROM cli_login",
+		"DELETE FROM invitation",
 		"UPDATE acme_challenge SET " + set(acme.GivenUp.Challenge) + " WHERE " + in(acme.GivenUp.Challenge),
 		"UPDATE acme_authz SET " + set(acme.GivenUp.Authz) + " WHERE " + in(acme.GivenUp.Authz),
 		"UPDATE acme_order SET " + set(acme.GivenUp.Order) + " WHERE " + in(acme.GivenUp.Order),

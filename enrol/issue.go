@@ -55,9 +55,9 @@ func (s *Service) Issue(ctx context.Context, c Caller, m *Mount, o Order) (*Issu
 		return nil, err
 	}
 	judge := func(names []san.Name, subject dn.Name) error {
-		if name := r.rules.refused(names, subject, c.values()); name != "" {
+		if name := r.rules.Refused(names, subject, c.values()); name != "" {
 			return refusal.New(refusal.BadName, "", "%s not allowed by this role; %s allows %s",
-				audit.Text(name, 300), what, filledIn(r.Names, c.values()))
+				audit.Text(name, 300), what, r.rules.For(c.values()))
 		}
 		return nil
 	}
@@ -96,7 +96,7 @@ func (s *Service) namesOf(ctx context.Context, c Caller, r *Role, o Order) []san
 		return o.Names
 	}
 	plain := slices.Contains([]san.Kind{san.DNS, san.IP, san.Email}, n.Kind) && slices.Contains(profile.Names.Kinds, n.Kind)
-	if !plain || r.rules.refused([]san.Name{n}, nil, c.values()) != "" {
+	if !plain || r.rules.Refused([]san.Name{n}, nil, c.values()) != "" {
 		return o.Names
 	}
 	return append([]san.Name{n}, o.Names...)

@@ -1,4 +1,4 @@
-// Package enrol gives certificates to programs that have logged in, by the rules of a PKI [Mount].
+// Package enrol gives certificates to programs that have logged in, by the rules of a PKI [Mount]. The packages below it serve devices.
 //
 // ACME proves a name from outside. Here officers say instead which requesters may have which names, and a rule can depend on the
 // requester's namespace and account. Rules are applied to the prepared certificate, so it does not matter where in a request
@@ -14,10 +14,12 @@ import (
 	"strings"
 	"time"
 
+	"chancery/admin"
 	"chancery/admin/policy"
 	"chancery/admin/workload"
 	"chancery/ca"
 	"chancery/ca/certprofile"
+	"chancery/enrol/namerules"
 	"chancery/internal/jsondoc"
 	"chancery/internal/period"
 	"chancery/internal/refusal"
@@ -53,7 +55,7 @@ type Role struct {
 	MaxTTL      period.Duration `json:"max_ttl,omitzero"`      // 0: the profile's validity
 	GenerateKey string          `json:"generate_key,omitzero"` // "": the requester must bring a CSR
 
-	rules rules
+	rules namerules.Rules
 }
 
 // Intermediate is a standing approval of CAs whose keys are elsewhere.
@@ -152,8 +154,35 @@ func (r *Role) check(name string) (err error) {
 	if r.GenerateKey != "" && generators[r.GenerateKey] == nil {
 		return fmt.Errorf("generate_key must be one of %s", strings.Join(GeneratedKeys(), ", "))
 	}
-	r.rules, err = readRules(r.Names)
+	r.rules, err = namerules.Read(r.Names)
 	return err
+}
+
+// Variables lists the names in braces that a role's rules use.
+func (r *Role) Variables() []string { return r.rules.Variables() }
+
+// CheckProfile refuses a profile under which the role, or one of its rules, could not work.
+func (r *Role) CheckProfile(p *certprofile.Profile) error {
+	switch {
+	case !p.For(certprofile.Requests):
+		return fmt.Errorf("profile %s is not for requests", p.Name)
+	case p.Approval:
+		return fmt.Errorf("profile %s needs the officers' approval, for which no client of Vault waits", p.Name)
+	case r.GenerateKey != "" && !slices.Contains(p.Keys, certprofile.KeyAlgorithm(r.GenerateKey)):
+		return fmt.Errorf("profile %s does not allow the key %s", p.Name, r.GenerateKey)
+	}
+	if err := r.rules.CheckProfile(p); err != nil {
+		return err
+	}
+	overlaps := func(pattern string) bool {
+		return workload.Matches(p.Requesters, pattern) || slices.ContainsFunc(p.Requesters, func(own string) bool {
+			return workload.Matches([]string{pattern}, own) || own == adminRequester && pattern == admin.AdminToken
+		})
+	}
+	if len(p.Requesters) > 0 && !slices.ContainsFunc(r.Requesters, overlaps) && !slices.Contains(r.Requesters, "nobody") {
+		return fmt.Errorf("profile %s is for none of the role's requesters; it is for %s", p.Name, strings.Join(p.Requesters, ", "))
+	}
+	return nil
 }
 
 func (i *Intermediate) check() error {

@@ -11,6 +11,7 @@ import (
 	"sync"
 	"time"
 
+	"chancery/enrol/devices"
 	"chancery/internal/certfile"
 )
 
@@ -89,16 +90,25 @@ func Presented(c Context) (cert *x509.Certificate, forClients bool) {
 	return nil, false
 }
 
-// programsServer serves Vault's API to clients that may have a certificate. The main listener asks for none, as browsers would prompt
-// their users.
-func (s *Server) programsServer(ctx context.Context) *http.Server {
-	return s.peerServer(ctx, tls.RequestClientCert, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if !strings.HasPrefix(r.URL.EscapedPath(), "/v1/") {
-			http.Error(w, "this address serves only /v1/; everything else is at "+s.site.Base, http.StatusNotFound)
+// only serves a part of the HTTPS listener to clients that may have a certificate. That listener asks for none, as browsers would
+// prompt their users.
+func (s *Server) only(prefix string) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if !strings.HasPrefix(r.URL.EscapedPath(), prefix) {
+			http.Error(w, "this address serves only "+prefix+"; everything else is at "+s.site.Base, http.StatusNotFound)
 			return
 		}
 		s.https.ServeHTTP(w, r)
-	}))
+	})
+}
+
+// estServer speaks TLS 1.2 too, and takes any client certificate whose key the client has: each provisioner has its own roots.
+func (s *Server) estServer(ctx context.Context) *http.Server {
+	srv := s.server(ctx, s.only(devices.ESTPrefix))
+	srv.TLSConfig = tlsConfig(s.cfg.GetCertificate)
+	srv.TLSConfig.ClientAuth = tls.RequestClientCert
+	srv.TLSConfig.SessionTicketsDisabled = true // a ticket would stand for the certificate that has just been replaced
+	return srv
 }
 
 // peerServer serves a listener that asks for client certificates.

@@ -46,6 +46,7 @@ type Mount struct {
 	Prefix  string // with both slashes: "/acme/"
 	Handler http.Handler
 	Pages   bool     // it serves web pages; see [Site.PageDoors]
+	Plain   bool     // it is on the HTTP listener too
 	Methods []string // that it takes beyond those of HTTP
 }
 
@@ -55,6 +56,9 @@ func (m *Mount) Routes(site Site) []Route {
 	r.moreMethods = m.Methods
 	if m.Pages {
 		r.doors = site.PageDoors()
+	}
+	if m.Plain {
+		r.doors |= DoorHTTP
 	}
 	return []Route{r}
 }

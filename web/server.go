@@ -171,8 +171,8 @@ const (
 	requestsPerAddress = 1024
 )
 
-// Listeners are where a [Server] is served. Admin and Programs may be nil: there is no such listener.
-type Listeners struct{ HTTPS, HTTP, Admin, Programs net.Listener }
+// Listeners are where a [Server] is served. Admin, Programs and EST may be nil: there is no such listener.
+type Listeners struct{ HTTPS, HTTP, Admin, Programs, EST net.Listener }
 
 // Run serves the listeners until ctx is done, then lets requests in flight finish
 // for at most 10 s. It closes the listeners. An error means that a listener failed.
@@ -183,19 +183,18 @@ func (s *Server) Run(ctx context.Context, l Listeners) error {
 	secure, plain := s.server(ctx, s.https), s.server(ctx, s.http)
 	secure.TLSConfig = tlsConfig(s.cfg.GetCertificate)
 	servers := []*http.Server{secure, plain}
-	failed := make(chan error, 4)
+	failed := make(chan error, 5)
 	go func() { failed <- secure.ServeTLS(limited(l.HTTPS, connections, perAddress), "", "") }()
 	go func() { failed <- plain.Serve(limited(l.HTTP, connections, perAddress)) }()
-	if l.Admin != nil {
-		inner := s.peerServer(ctx, tls.RequireAnyClientCert, s.admin)
-		servers = append(servers, inner)
-		go func() { failed <- inner.ServeTLS(limited(l.Admin, connections, perAddress), "", "") }()
+	optional := func(on net.Listener, srv *http.Server) {
+		if on != nil {
+			servers = append(servers, srv)
+			go func() { failed <- srv.ServeTLS(limited(on, connections, perAddress), "", "") }()
+		}
 	}
-	if l.Programs != nil {
-		programs := s.programsServer(ctx)
-		servers = append(servers, programs)
-		go func() { failed <- programs.ServeTLS(limited(l.Programs, connections, perAddress), "", "") }()
-	}
+	optional(l.Admin, s.peerServer(ctx, tls.RequireAnyClientCert, s.admin))
+	optional(l.Programs, s.peerServer(ctx, tls.RequestClientCert, s.only("/v1/")))
+	optional(l.EST, s.estServer(ctx))
 	var err error
 	left := len(servers)
 	select {

@@ -18,6 +18,8 @@ var services = [...]struct {
 	{"api", []string{"/api/", "/ledger/", SignServerPrefix}},
 	{"crl", []string{"/crl/"}},
 	{"vault", []string{"/v1/"}},
+	{"est", []string{"/.well-known/est/"}},
+	{"scep", []string{"/scep/"}},
 	{"xks", []string{"/xks/"}},
 	{"console", []string{"/console/"}},
 	{"probe", []string{"/healthz", "/readyz"}},

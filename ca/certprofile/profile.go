@@ -201,7 +201,9 @@ func checkRequesters(member string, patterns []string) error {
 	return nil
 }
 
-var certifiedPurposes = []audit.Purpose{audit.PurposeCode, audit.PurposeDocument, audit.PurposeTimestamp, audit.PurposeOCSP}
+var certifiedPurposes = []audit.Purpose{
+	audit.PurposeCode, audit.PurposeDocument, audit.PurposeTimestamp, audit.PurposeOCSP, audit.PurposeEnvelope,
+}
 
 // For reports whether the profile certifies such keys.
 func (p *Profile) For(s Subject) bool { return slices.Contains(p.Certifies, s) }

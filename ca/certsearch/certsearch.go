@@ -434,7 +434,7 @@ func searchFile(text string) ([]Term, error) {
 }
 
 // requesterKinds are what a requester begins with, see ca.Request.
-var requesterKinds = []string{"acme:", "api:", "officer:", "machine:", "oidc:", "login:", "server:"}
+var requesterKinds = []string{"acme:", "api:", "officer:", "machine:", "oidc:", "login:", "server:", "est:", "scep:"}
 
 // Requesters returns those that a term of [ByAccount] means.
 func (t *Term) Requesters() []string {

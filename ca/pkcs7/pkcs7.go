@@ -19,7 +19,11 @@ var (
 // CertsOnly puts DER certificates into one file: a SignedData without content and without
 // signers (RFC 5652 §5.1, RFC 8551 §3.8), which Windows and Java import as a chain.
 func CertsOnly(ders ...[]byte) ([]byte, error) {
-	set := slices.SortedFunc(slices.Values(ders), bytes.Compare) // DER orders a SET OF (X.690 §11.6)
+	return InOrder(slices.SortedFunc(slices.Values(ders), bytes.Compare)...) // DER orders a SET OF (X.690 §11.6)
+}
+
+// InOrder is [CertsOnly] for devices that go by the position of a certificate.
+func InOrder(set ...[]byte) ([]byte, error) {
 	var b cryptobyte.Builder
 	b.AddASN1(cbasn1.SEQUENCE, func(b *cryptobyte.Builder) {
 		b.AddASN1ObjectIdentifier(oidSignedData)

@@ -1,4 +1,5 @@
-package enrol
+// Package namerules judges the names of a certificate by rules that officers wrote, which can depend on the requester.
+package namerules
 
 import (
 	"errors"
@@ -7,16 +8,15 @@ import (
 	"slices"
 	"strings"
 
-	"chancery/admin"
-	"chancery/admin/workload"
 	"chancery/ca/certprofile"
 	"chancery/ca/san"
 	"chancery/internal/dn"
 	"chancery/internal/refusal"
 )
 
-// rules are the names that a role allows.
-type rules struct {
+// Rules are the names that a role or provisioner allows. The zero value allows none.
+type Rules struct {
+	texts []string
 	any   bool // whatever the profile allows
 	named []rule
 }
@@ -38,9 +38,11 @@ var (
 	variable  = regexp.MustCompile(`^\{\w+\}$`)
 )
 
-func readRules(texts []string) (all rules, err error) {
+// Read reads rules like dns:*.{namespace}.svc.
+func Read(texts []string) (all Rules, err error) {
+	all.texts = texts
 	if slices.Equal(texts, []string{"*"}) {
-		return rules{any: true}, nil
+		return Rules{texts: texts, any: true}, nil
 	}
 	if len(texts) == 0 {
 		return all, errors.New(`names is empty; list rules like dns:*.{namespace}.svc, or write ["*"] for whatever the profile allows`)
@@ -64,14 +66,14 @@ func readRule(text string) (r rule, err error) {
 			return r, errors.New("write a network, like ip:10.0.0.0/8")
 		}
 		return r, nil
-	case san.DNS, san.Email, san.URI:
+	case san.DNS, san.Email, san.URI, san.UPN, san.SID:
 	case "subject":
 		r.kind, pattern, _ = strings.Cut(pattern, "=")
 		if r.kind, err = dn.TypeNamed(r.kind); err != nil || pattern == "" {
 			return r, errors.New("write an attribute and its value, like subject:CN=app-*")
 		}
 	default:
-		return r, errors.New("a rule begins with dns:, ip:, email:, uri: or subject:, and * stands alone in the list")
+		return r, errors.New("a rule begins with dns:, ip:, email:, uri:, upn:, sid: or subject:, and * stands alone in the list")
 	}
 	r.parts = signs.FindAllString(pattern, -1)
 	if err := r.checkSigns(); err != nil {
@@ -143,6 +145,9 @@ func (r rule) checkSample() error {
 		if strings.ContainsAny(part, "{*") {
 			part = "x"
 		}
+		if part == "x" && r.kind == string(san.SID) {
+			part = "1"
+		}
 		sample += part
 	}
 	n, err := san.ParsePrivate(san.Kind(r.kind), sample)
@@ -195,13 +200,17 @@ func (r rule) expressionOf(at int, values map[string]string) (expression string,
 		return segment, true
 	case !r.isName():
 		return `[^.*/:@,=]*`, true
+	case r.kind == string(san.SID):
+		return `\d*`, true
+	case r.kind == string(san.UPN) && strings.Contains(strings.Join(r.parts[at:], ""), "@"):
+		return `[^@]*`, true
 	case r.kind == string(san.Email) && strings.Contains(strings.Join(r.parts[at:], ""), "@"):
 		return `[\w.+-]*`, true
 	}
 	return `[\w*-]*`, true
 }
 
-func (all rules) allowName(n san.Name, values map[string]string) bool {
+func (all Rules) allowName(n san.Name, values map[string]string) bool {
 	return slices.ContainsFunc(all.named, func(r rule) bool {
 		if n.Kind == san.IP {
 			return r.network.Holds(n)
@@ -211,7 +220,7 @@ func (all rules) allowName(n san.Name, values map[string]string) bool {
 }
 
 // allowAttribute also allows a common name or mailbox that would be allowed as a name.
-func (all rules) allowAttribute(a dn.Attribute, values map[string]string) bool {
+func (all Rules) allowAttribute(a dn.Attribute, values map[string]string) bool {
 	if n, err := san.Typed(a.Value); err == nil && (a.Type == dn.CN || a.Type == dn.Email) && strings.EqualFold(n.Value, a.Value) {
 		if all.allowName(n, values) {
 			return true
@@ -226,8 +235,8 @@ func (all rules) allowAttribute(a dn.Attribute, values map[string]string) bool {
 	})
 }
 
-// refused returns the first name or attribute that no rule allows, as a rule would write it, or "".
-func (all rules) refused(names []san.Name, subject dn.Name, values map[string]string) string {
+// Refused returns the first name or attribute that no rule allows, as a rule would write it, or "".
+func (all Rules) Refused(names []san.Name, subject dn.Name, values map[string]string) string {
 	if all.any {
 		return ""
 	}
@@ -244,9 +253,9 @@ func (all rules) refused(names []san.Name, subject dn.Name, values map[string]st
 	return ""
 }
 
-// filledIn returns the rules of a role as they apply to one requester, for people.
-func filledIn(texts []string, values map[string]string) string {
-	return signs.ReplaceAllStringFunc(strings.Join(texts, ", "), func(part string) string {
+// For returns the rules as they apply to one requester, for people.
+func (all Rules) For(values map[string]string) string {
+	return signs.ReplaceAllStringFunc(strings.Join(all.texts, ", "), func(part string) string {
 		if !variable.MatchString(part) {
 			return part
 		}
@@ -261,9 +270,9 @@ func filledIn(texts []string, values map[string]string) string {
 	})
 }
 
-// Variables lists the names in braces that a role's rules use.
-func (r *Role) Variables() (names []string) {
-	for _, one := range r.rules.named {
+// Variables lists the names in braces that the rules use.
+func (all Rules) Variables() (names []string) {
+	for _, one := range all.named {
 		for _, part := range one.parts {
 			if variable.MatchString(part) {
 				names = append(names, strings.Trim(part, "{}"))
@@ -274,28 +283,12 @@ func (r *Role) Variables() (names []string) {
 	return slices.Compact(names)
 }
 
-// CheckProfile refuses a profile under which the role, or one of its rules, could not work.
-func (r *Role) CheckProfile(p *certprofile.Profile) error {
-	switch {
-	case !p.For(certprofile.Requests):
-		return fmt.Errorf("profile %s is not for requests", p.Name)
-	case p.Approval:
-		return fmt.Errorf("profile %s needs the officers' approval, for which no client of Vault waits", p.Name)
-	case r.GenerateKey != "" && !slices.Contains(p.Keys, certprofile.KeyAlgorithm(r.GenerateKey)):
-		return fmt.Errorf("profile %s does not allow the key %s", p.Name, r.GenerateKey)
-	}
-	for i, one := range r.rules.named {
+// CheckProfile refuses a profile under which one of the rules has no effect.
+func (all Rules) CheckProfile(p *certprofile.Profile) error {
+	for i, one := range all.named {
 		if one.isName() && !slices.Contains(p.Names.Kinds, san.Kind(one.kind)) || !one.isName() && !p.Takes(one.kind) && p.Template == "" {
-			return fmt.Errorf("profile %s takes no %s from requests, so the rule %s has no effect", p.Name, one.kind, r.Names[i])
+			return fmt.Errorf("profile %s takes no %s from requests, so the rule %s has no effect", p.Name, one.kind, all.texts[i])
 		}
-	}
-	overlaps := func(pattern string) bool {
-		return workload.Matches(p.Requesters, pattern) || slices.ContainsFunc(p.Requesters, func(own string) bool {
-			return workload.Matches([]string{pattern}, own) || own == adminRequester && pattern == admin.AdminToken
-		})
-	}
-	if len(p.Requesters) > 0 && !slices.ContainsFunc(r.Requesters, overlaps) && !slices.Contains(r.Requesters, "nobody") {
-		return fmt.Errorf("profile %s is for none of the role's requesters; it is for %s", p.Name, strings.Join(p.Requesters, ", "))
 	}
 	return nil
 }

@@ -1,4 +1,4 @@
-package enrol
+package namerules
 
 import (
 	"strings"
@@ -11,7 +11,7 @@ import (
 // allows reads a name as a rule is written.
 func allows(t *testing.T, rule, name, namespace string) bool {
 	t.Helper()
-	all, err := readRules([]string{rule})
+	all, err := Read([]string{rule})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -19,10 +19,10 @@ func allows(t *testing.T, rule, name, namespace string) bool {
 	kind, value, _ := strings.Cut(name, ":")
 	if kind == "subject" {
 		typ, value, _ := strings.Cut(value, "=")
-		return all.refused(nil, dn.Name{{Type: typ, Value: value}}, values) == ""
+		return all.Refused(nil, dn.Name{{Type: typ, Value: value}}, values) == ""
 	}
 	n, err := san.ParsePrivate(san.Kind(kind), value)
-	return err == nil && all.refused([]san.Name{n}, nil, values) == ""
+	return err == nil && all.Refused([]san.Name{n}, nil, values) == ""
 }
 
 func TestNameRules(t *testing.T) {
@@ -79,7 +79,7 @@ const badRules = "example.org dns: dns:Example.org dns:a..b dns:a.**.b dns:{name
 
 func TestRulesThatAreRefused(t *testing.T) {
 	for rule := range strings.FieldsSeq(badRules) {
-		if _, err := readRules([]string{rule}); err == nil {
+		if _, err := Read([]string{rule}); err == nil {
 			t.Errorf("%s was accepted", rule)
 		}
 	}
@@ -92,7 +92,7 @@ func FuzzRules(f *testing.F) {
 		f.Add(rule, "a-b-c.svc")
 	}
 	f.Fuzz(func(t *testing.T, rule, host string) {
-		if _, err := readRules([]string{rule}); err != nil || !strings.Contains(rule, "{namespace}") {
+		if _, err := Read([]string{rule}); err != nil || !strings.Contains(rule, "{namespace}") {
 			return
 		}
 		holders := map[string]bool{}
@@ -105,17 +105,6 @@ func FuzzRules(f *testing.F) {
 		}
 		if len(holders) > 1 {
 			t.Errorf("%s gives %s to %v", rule, host, holders)
-		}
-	})
-}
-
-func FuzzReadMount(f *testing.F) {
-	f.Add(devMount)
-	f.Add(`{"issuer": "root", "intermediate": {"requesters": ["machine:spire/*"], "permit": ["uri:example.org"]}}`)
-	f.Fuzz(func(t *testing.T, text string) {
-		m, err := ReadMount("pki", []byte(text))
-		if err == nil && m.Intermediate != nil && (m.Intermediate.MaxTTL > maxCALife || len(m.Intermediate.Permit) == 0) {
-			t.Errorf("%+v", m.Intermediate)
 		}
 	})
 }

@@ -132,3 +132,24 @@ func Request(b []byte) (der []byte, err error) {
 	}
 	return der, nil
 }
+
+// RequestAttribute returns the values of a request's first attribute of a type (RFC 2986 §4.1).
+func RequestAttribute(r *x509.CertificateRequest, want asn1.ObjectIdentifier) (values cryptobyte.String, found bool) {
+	in := cryptobyte.String(r.RawTBSCertificateRequest)
+	var info, attributes cryptobyte.String
+	if !in.ReadASN1(&info, cbasn1.SEQUENCE) || !info.SkipASN1(cbasn1.INTEGER) || !info.SkipASN1(cbasn1.SEQUENCE) ||
+		!info.SkipASN1(cbasn1.SEQUENCE) || !info.ReadASN1(&attributes, cbasn1.Tag(0).ContextSpecific().Constructed()) {
+		return nil, false
+	}
+	for {
+		var attribute cryptobyte.String
+		var id asn1.ObjectIdentifier
+		if !attributes.ReadASN1(&attribute, cbasn1.SEQUENCE) || !attribute.ReadASN1ObjectIdentifier(&id) {
+			return nil, false
+		}
+		if id.Equal(want) {
+			attribute.ReadASN1(&values, cbasn1.SET)
+			return values, true
+		}
+	}
+}

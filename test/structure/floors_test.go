@@ -37,7 +37,7 @@ var folders = map[string]string{
 	"dbstore":    "all SQL",
 	"deploy":     "packages and installation",
 	"docs":       "the manual",
-	"enrol":      "enrolment of programs that have logged in: PKI mounts",
+	"enrol":      "enrolment of programs that have logged in, and of devices",
 	"hsmstore":   "the only way to a key",
 	"internal":   "what runs on approval or in the background, and small utilities",
 	"kms":        "encryption",

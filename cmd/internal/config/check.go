@@ -24,6 +24,7 @@ func (c *Config) Check() error {
 		"listen.metrics":  c.Listen.Metrics,
 		"listen.admin":    c.Listen.Admin,
 		"listen.programs": c.Listen.Programs,
+		"listen.est":      c.Listen.EST,
 	} {
 		if name != "listen.https" && name != "listen.http" && v == "" {
 			continue
@@ -33,6 +34,12 @@ func (c *Config) Check() error {
 		}
 	}
 	urls := map[string]string{"public_url": c.PublicURL, "public_http_url": c.PublicHTTPURL}
+	if c.Enrol.ESTURL != "" {
+		urls["enrol.est_url"] = c.Enrol.ESTURL
+	}
+	if err := c.Enrol.check(); err != nil {
+		return bad("%w", err)
+	}
 	for i, v := range c.EarlierURLs {
 		urls[fmt.Sprintf("earlier_urls[%d]", i)] = v
 	}

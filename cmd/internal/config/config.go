@@ -25,6 +25,7 @@ type Config struct {
 		Admin   string `yaml:"admin,omitempty"` // the API for client certificates; "": none
 		// Vault's API for programs that log in with a client certificate; "": none.
 		Programs string `yaml:"programs,omitempty"`
+		EST      string `yaml:"est,omitempty"` // EST with client certificates; "": none
 	} `yaml:"listen"`
 	PublicURL string `yaml:"public_url"` // base of all ACME and API URLs
 	// Previous values of public_url that still lead here: the server's certificate names these hosts too.
@@ -60,6 +61,7 @@ type Config struct {
 	// How many certificates from a search one person may revoke at once: 100 (default); -1: unlimited. More need the
 	// officers' approval.
 	RevokeAlone int           `yaml:"revoke_alone,omitempty"`
+	Enrol       EnrolConfig   `yaml:"enrol,omitempty"`
 	Proxy       ProxyConfig   `yaml:"proxy,omitempty"`
 	Notices     NoticesConfig `yaml:"notices,omitempty"`
 	Signing     SigningConfig `yaml:"signing,omitempty"`

@@ -13,6 +13,7 @@ import (
 	"chancery/admin"
 	"chancery/admin/logins"
 	"chancery/dbstore"
+	"chancery/enrol/devices"
 	"chancery/hsmstore"
 	"chancery/kms/tenant"
 )
@@ -123,6 +124,14 @@ func (l *fullExport) credentials(ctx context.Context) error {
 			Credential: m.ID, AccountEnds: m.End(), Replaced: m.Replaced, Adopted: m.Adopted,
 		}
 	})
+	if err != nil {
+		return err
+	}
+	invitations, err := dbstore.Invitations(l.st).Before(ctx, math.MaxInt64, math.MaxInt32)
+	if err != nil {
+		return err
+	}
+	err = writeLines(l.x, "invitations.jsonl", invitations, func(i devices.Invitation) devices.Invitation { return i })
 	if err != nil {
 		return err
 	}

@@ -371,7 +371,7 @@ certificates/*.jsonl  all certificates, one JSON object per line: PEM, names, pr
 policies/KIND/*.json  the policies in force: profiles, provisioners, settings of issuers, rules for keys
 keys.jsonl            the keys with their CKA_ID and public half, and hsms.jsonl the tokens that hold them
 tenant-keys.jsonl     the keys that programs created in families, also the destroyed ones
-service-accounts.jsonl, logins.jsonl, external-account-keys.jsonl
+service-accounts.jsonl, logins.jsonl, external-account-keys.jsonl, invitations.jsonl
                       who had access, without the secrets; ledger/chancery/roster.json has the officers
 acme-accounts.jsonl   ACME accounts with their public keys (JWK, RFC 7517)
 ledger/               the ledger with its proofs; chancery-verify ledger checks it without this CA

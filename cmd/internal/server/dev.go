@@ -85,6 +85,12 @@ func (d *DevCA) Run(ctx context.Context, o Options) error {
 	if err != nil { // the next start must not reuse an unavailable address
 		return errors.Join(err, d.restoreConfig())
 	}
+	if l.est == nil {
+		if l.est, err = d.listenForEST(cfg.Listen.HTTPS); err != nil {
+			l.close()
+			return err
+		}
+	}
 	defer l.close()
 	s := newServer(cfg, o)
 	s.dev, s.settings = true, []string{d.path("chancery.yaml"), d.Overlay}

@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"regexp"
 	"slices"
+	"sync"
 
 	"github.com/goccy/go-yaml"
 
@@ -22,6 +23,8 @@ import (
 // devBackupToken is the name of the backup token that chancery dev makes.
 const devBackupToken = "dev-backup"
 
+const backupReason = "Development mode prepares its backup token"
+
 // devShortcuts spare an evaluator the ceremonies of production. A production server has none.
 type devShortcuts struct {
 	devOfficers
@@ -29,6 +32,7 @@ type devShortcuts struct {
 	approveAll bool
 	// wantsBackup is signalled by the first sign-in. Scripts that neither sign in nor give --approve find no token.
 	wantsBackup chan struct{}
+	generating  sync.Mutex
 }
 
 // admit puts the first person on the roster.
@@ -99,7 +103,7 @@ func (d *devShortcuts) backUp(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		if err := d.request(ctx, admin.BackupRecipient, token); err != nil {
+		if err := d.request(ctx, admin.BackupRecipient, token, backupReason); err != nil {
 			return err
 		}
 	}
@@ -109,19 +113,33 @@ func (d *devShortcuts) backUp(ctx context.Context) error {
 	}
 	for _, r := range statuses {
 		if r.Name == devBackupToken && !r.Removed && len(r.Missing) > 0 {
-			return d.request(ctx, admin.Backup, admin.BackupParameters{Recipient: r.Name, Serial: r.Serial})
+			return d.request(ctx, admin.Backup, admin.BackupParameters{Recipient: r.Name, Serial: r.Serial}, backupReason)
 		}
 	}
 	return nil
 }
 
+// generateOnce generates a key that a built-in policy names, unless there is or was one of that name. Keys that few trials need are
+// made when they are first used, which keeps the first start short.
+func (d *devShortcuts) generateOnce(ctx context.Context, key admin.KeyParameters) error {
+	if _, err := d.server.hsm.Key(key.Name); err == nil {
+		return nil
+	}
+	d.generating.Lock()
+	defer d.generating.Unlock()
+	if k, err := d.server.hsm.KeyInAnyState(key.Name); err == nil && k.State() != hsmstore.KeyUnproved {
+		return nil
+	}
+	return d.request(ctx, admin.GenerateKey, key, "Development mode generates a key at its first use")
+}
+
 // request has an act approved and carried out.
-func (d *devShortcuts) request(ctx context.Context, action string, parameters any) error {
+func (d *devShortcuts) request(ctx context.Context, action string, parameters any, reason string) error {
 	text, err := json.Marshal(parameters)
 	if err != nil {
 		return err
 	}
-	text, err = admin.WithReason(text, "Development mode prepares its backup token")
+	text, err = admin.WithReason(text, reason)
 	if err != nil {
 		return err
 	}

@@ -7,6 +7,9 @@ import (
 	"chancery/ca"
 	"chancery/ca/adopt"
 	"chancery/ca/catalog"
+	"chancery/enrol/devices"
+	"chancery/enrol/est"
+	"chancery/enrol/scep"
 	"chancery/web"
 	"chancery/web/kms/aws"
 	"chancery/web/kms/gateway"
@@ -21,6 +24,7 @@ import (
 	"chancery/web/rest/cas"
 	"chancery/web/rest/certificates"
 	"chancery/web/rest/connect"
+	enrolrest "chancery/web/rest/enrol"
 	"chancery/web/rest/keys"
 	"chancery/web/rest/ledger"
 	"chancery/web/rest/logins"
@@ -53,6 +57,11 @@ func (s *server) newEdge(ctx context.Context, f *services, pages http.Handler) (
 	edge, err := web.New(cfg,
 		&web.Mount{Prefix: "/acme/", Handler: f.acmeServer.Handler()},
 		&web.Mount{Prefix: "/console/", Handler: pages, Pages: true},
+		&web.Mount{Prefix: devices.ESTPrefix, Handler: &est.Server{Devices: f.devices, Registry: s.authority.Registry}},
+		&web.Mount{Prefix: devices.SCEPPrefix, Plain: true, Handler: &scep.Server{
+			Devices: f.devices, CA: s.authority, Keys: s.hsm, Setting: s.setting, Node: s.cfg.NodeID,
+		}},
+		&enrolrest.Face{Devices: f.devices},
 		&certificates.Issuance{
 			Registry: s.authority.Registry, Inventory: s.authority.Inventory, Authority: s.authority,
 			Board: f.board, Machines: f.machines, CfsslAuth: s.cfg.CfsslAuth,

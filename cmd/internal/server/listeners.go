@@ -10,10 +10,10 @@ import (
 )
 
 // listeners are opened before anything is signed, so that a port in use is reported at once.
-type listeners struct{ https, http, metrics, admin, programs net.Listener } // the last three may be nil
+type listeners struct{ https, http, metrics, admin, programs, est net.Listener } // all but the first two may be nil
 
 func (l listeners) close() {
-	for _, one := range []net.Listener{l.https, l.http, l.metrics, l.admin, l.programs} {
+	for _, one := range []net.Listener{l.https, l.http, l.metrics, l.admin, l.programs, l.est} {
 		if one != nil {
 			one.Close()
 		}
@@ -34,7 +34,7 @@ func listen(cfg *config.Config, httpsSocket, httpSocket *os.File) (l listeners, 
 		into      *net.Listener
 	}{
 		{"listen.metrics", cfg.Listen.Metrics, &l.metrics}, {"listen.admin", cfg.Listen.Admin, &l.admin},
-		{"listen.programs", cfg.Listen.Programs, &l.programs},
+		{"listen.programs", cfg.Listen.Programs, &l.programs}, {"listen.est", cfg.Listen.EST, &l.est},
 	} {
 		if more.addr == "" {
 			continue
@@ -66,7 +66,7 @@ func listenOn(key, addr string, socket *os.File) (net.Listener, error) {
 
 // ownAddresses returns the addresses that an ACME validation must never reach.
 func ownAddresses(l listeners) (out []string) {
-	for _, x := range []net.Listener{l.https, l.http, l.metrics, l.programs} {
+	for _, x := range []net.Listener{l.https, l.http, l.metrics, l.programs, l.est} {
 		if x != nil {
 			out = append(out, x.Addr().String())
 		}

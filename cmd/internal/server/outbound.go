@@ -9,10 +9,12 @@ import (
 	"net/netip"
 	"strconv"
 	"strings"
+	"time"
 
 	"chancery/audit"
 	"chancery/ca"
 	"chancery/ca/endpoint"
+	"chancery/enrol/intune"
 	"chancery/internal/egress"
 	"chancery/internal/ops/backup"
 	"chancery/internal/ops/jobs"
@@ -28,6 +30,7 @@ type outbound struct {
 	publish *publish.Publisher
 	copies  *backup.Copies
 	stamps  *egress.Guard // for external time-stamping authorities
+	intune  *intune.Client
 
 	endpoints *egress.Guard     // for the TLS endpoints that administrators list
 	watcher   *endpoint.Watcher // checks them; made once there is a CA
@@ -81,6 +84,10 @@ func (s *server) buildOutbound() error {
 	if o.stamps, err = guard("signing.allow_networks", s.cfg.Signing.AllowNetworks); err != nil {
 		return err
 	}
+	if g, err = guard("enrol.allow_networks", s.cfg.Enrol.AllowNetworks); err != nil {
+		return err
+	}
+	o.intune = &intune.Client{HTTP: g.Client(10 * time.Second), Secret: s.cfg.Enrol.IntuneSecret, Caller: "Chancery " + s.build}
 	if g, err = guard("publish.allow_networks", s.cfg.Publish.AllowNetworks); err != nil {
 		return err
 	}

@@ -20,6 +20,7 @@ import (
 	"chancery/cmd/internal/config"
 	"chancery/dbstore"
 	"chancery/enrol"
+	"chancery/enrol/devices"
 	"chancery/internal/exit"
 	"chancery/internal/ops/backup"
 	"chancery/internal/ops/hierarchy"
@@ -188,7 +189,7 @@ func (s *server) serve(ctx context.Context, l listeners, page landing.Page, read
 	g.Go(func() error { return pages.Run(front) })
 	g.Go(func() error {
 		defer stopBack()
-		return edge.Run(front, web.Listeners{HTTPS: l.https, HTTP: l.http, Admin: l.admin, Programs: l.programs})
+		return edge.Run(front, web.Listeners{HTTPS: l.https, HTTP: l.http, Admin: l.admin, Programs: l.programs, EST: l.est})
 	})
 	widenHeap()
 	ready()
@@ -208,6 +209,7 @@ type services struct {
 	logins     *logins.Service
 	workloads  *workload.Service
 	mounts     *enrol.Service
+	devices    *devices.Service
 	planner    hierarchy.Planner
 	drills     *hierarchy.Drills
 }
@@ -257,6 +259,7 @@ func (s *server) newServices(ctx context.Context, l listeners, page landing.Page
 		board: board, enrolments: s.enrolments(board), machines: s.machines(board),
 		logins:    &logins.Service{Ledger: s.ledger, Storage: dbstore.Logins{Store: s.db}, Rosters: board.Rosters, Now: time.Now},
 		workloads: workloads, mounts: enrol.New(enrol.Config{CA: s.authority, Policies: s.policies.InForce, Dev: s.dev, Now: time.Now}),
+		devices: newDevices(s, l, s.machines(board), workloads),
 		planner: planner, drills: hierarchy.NewDrills(planner, records, s.log),
 	}, nil
 }

@@ -225,6 +225,9 @@ func (s *server) ownNames() []san.Name {
 		hosts = append(hosts, config.HostOfURL(u))
 	}
 	hosts = append(hosts, s.cfg.ServerNames...)
+	if u := s.cfg.Enrol.ESTURL; u != "" {
+		hosts = append(hosts, config.HostOfURL(u))
+	}
 	if s.dev {
 		hosts = append(hosts, "localhost", "127.0.0.1")
 	}

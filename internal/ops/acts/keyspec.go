@@ -23,7 +23,7 @@ import (
 var (
 	KeyPurposes = []audit.Purpose{
 		audit.PurposeDocument, audit.PurposeCode, audit.PurposeOpenPGP, audit.PurposeDigest, audit.PurposeOCSP, audit.PurposeTimestamp,
-		audit.PurposeSecret, audit.PurposeSealing, audit.PurposeDecrypt, audit.PurposeCheckpoint,
+		audit.PurposeSecret, audit.PurposeSealing, audit.PurposeDecrypt, audit.PurposeEnvelope, audit.PurposeCheckpoint,
 	}
 	KeyAlgorithms = keyalg.EveryName()
 )

@@ -23,9 +23,9 @@ func obstacle[P any](check func(context.Context, admin.Effort, P) error) func(co
 	}
 }
 
-// nodesUpgraded keeps keys that encrypt from nodes of version 0.1, which take the entries of their uses for tampering.
+// nodesUpgraded keeps keys of later purposes from older nodes, which do not know the entries of their uses.
 func (a Keys) nodesUpgraded(ctx context.Context, purpose string) error {
-	if purpose != audit.PurposeSealing.String() && purpose != audit.PurposeDecrypt.String() {
+	if known, _ := audit.ParsePurpose(purpose); known < audit.PurposeSealing { // an unknown one is refused elsewhere
 		return nil
 	}
 	return allUpgraded(ctx, a.OlderNodes)

@@ -14,6 +14,8 @@ import (
 	"chancery/ca"
 	"chancery/ca/certprofile"
 	"chancery/enrol"
+	"chancery/enrol/devices"
+	"chancery/hsmstore"
 	"chancery/hsmstore/versions"
 	"chancery/internal/refusal"
 	"chancery/kms"
@@ -27,6 +29,7 @@ type Policies struct {
 	Route     func(p *certprofile.Profile, issuer string) (ca.Route, error)
 	Try       func(ctx context.Context, p *certprofile.Profile) error // see [ca.Authority.TryProfile]
 	Sealing   *kms.Service
+	Keys      func() []hsmstore.KeyInfo
 	BriefCAs  func(ca.StandingApproval) error // see [ca.MaySignBriefCAs]
 	Write     func(ctx context.Context, rows ...audit.Projection) error
 	Dev       bool
@@ -63,7 +66,8 @@ func (a Policies) Plan(ctx context.Context, by admin.Principal, changes []policy
 		return nil, err
 	}
 	programs := a.programWarnings(ctx, now, changes)
-	return slices.Concat(warnings, a.stoppedProvisioners(now, changes), a.droppedNames(now, changes), programs), nil
+	return slices.Concat(warnings, a.stoppedProvisioners(now, changes), a.droppedNames(now, changes), programs,
+		a.deviceWarnings(now, changes)), nil
 }
 
 func (a Policies) changePolicy(ctx context.Context, g *admin.Grant, parameters []byte) (any, error) {
@@ -94,6 +98,7 @@ var PolicyKinds = map[string]policy.Check{
 	kms.StoreKind:       func(name string, json []byte) error { _, err := kms.ReadStore(name, json); return err },
 	workload.PolicyKind: func(name string, json []byte) error { _, err := workload.ReadLogin(name, json); return err },
 	enrol.PolicyKind:    func(name string, json []byte) error { _, err := enrol.ReadMount(name, json); return err },
+	devices.PolicyKind:  func(name string, json []byte) error { _, err := devices.Read(name, json); return err },
 	ProvisionerPolicy:   func(name string, json []byte) error { _, err := acme.ReadProvisioner(name, json); return err },
 }
 

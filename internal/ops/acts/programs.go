@@ -94,19 +94,24 @@ func withoutCode(err error) error {
 
 // checkRole returns why a role would issue nothing under a set of policies.
 func (a Policies) checkRole(set *policy.Set, m *enrol.Mount, r *enrol.Role) error {
+	return a.checkRoute(set, r.Profile, m.Issuer, r.CheckProfile)
+}
+
+// checkRoute returns why a profile that must fit a policy would issue nothing, by an issuer, under a set of policies.
+func (a Policies) checkRoute(set *policy.Set, name, issuer string, fits func(*certprofile.Profile) error) error {
 	profiles := ca.WithBuiltinProfiles(set.Kind(ca.ProfilePolicy))
-	at := slices.IndexFunc(profiles, func(d policy.Document) bool { return d.Name == r.Profile })
+	at := slices.IndexFunc(profiles, func(d policy.Document) bool { return d.Name == name })
 	if at < 0 {
-		return fmt.Errorf("there is no profile %q; activate it first, or in the same request", refusal.Clip(r.Profile))
+		return fmt.Errorf("there is no profile %q; activate it first, or in the same request", refusal.Clip(name))
 	}
-	profile, err := certprofile.Read(r.Profile, profiles[at].JSON)
+	profile, err := certprofile.Read(name, profiles[at].JSON)
 	if err != nil {
 		return err
 	}
-	if err := r.CheckProfile(profile); err != nil {
+	if err := fits(profile); err != nil {
 		return err
 	}
-	route, err := a.Route(profile, m.Issuer)
+	route, err := a.Route(profile, issuer)
 	if err != nil {
 		return withoutCode(err)
 	}

@@ -106,7 +106,7 @@ type Issuer struct {
 type Route struct {
 	Profile     string
 	Provisioner string // "": the profile itself
-	Mount       string // a role of a PKI mount, in words, in place of a provisioner
+	Mount       string // a role of a PKI mount or a provisioner of devices, in words, in place of one of ACME
 	Issuer      string
 	Validity    time.Duration
 	Requests    bool  // it certifies CSRs

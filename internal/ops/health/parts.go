@@ -17,6 +17,7 @@ import (
 	"chancery/ca/certprofile"
 	"chancery/ca/endpoint"
 	"chancery/ca/keyless"
+	"chancery/enrol/intune"
 	"chancery/hsmstore"
 	"chancery/hsmstore/gather"
 	"chancery/internal/certfile"
@@ -50,6 +51,7 @@ type Parts struct {
 	Jobs     jobs.Storage
 	Machines *admin.Machines
 	Logins   func(ctx context.Context) (map[string]error, error) // see [workload.Service.Failures]
+	Intune   func(context.Context, intune.Settings) error        // logs in to a tenant
 	Orders   func(ctx context.Context, f acme.OrderFilter, after acme.Cursor, limit int) ([]acme.Order, error)
 
 	Disks        []Disk

@@ -5,18 +5,22 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"time"
 
 	"chancery/admin/policy"
+	"chancery/audit"
 	"chancery/ca"
 	"chancery/ca/certprofile"
 	"chancery/enrol"
+	"chancery/enrol/devices"
+	"chancery/enrol/intune"
 	"chancery/internal/ops/notices"
 )
 
 // LoginFails is about a login of programs.
 var LoginFails = &Kind{Name: "login-fails", Job: Certificates, Event: notices.IssuanceStopped}
 
-// readPrograms reads the logins, and adds a route for each role of a mount.
+// readPrograms reads the logins, and adds a route for each role of a mount and each provisioner of devices.
 func (p *Parts) readPrograms(ctx context.Context, s *Stored, set *policy.Set, profiles map[string]*certprofile.Profile) (err error) {
 	if s.Logins, err = p.Logins(ctx); err != nil {
 		return err
@@ -27,7 +31,11 @@ func (p *Parts) readPrograms(ctx context.Context, s *Stored, set *policy.Set, pr
 			s.Routes = append(s.Routes, Route{Mount: "mount " + m.Name, Err: m.Broken})
 		}
 		for _, name := range m.RoleNames() {
-			r := routeOf(ctx, registry, m, m.Roles[name], profiles[m.Roles[name].Profile])
+			role := m.Roles[name]
+			r := routeOf(ctx, registry, m.Issuer, role.Profile, profiles, role.CheckProfile)
+			if role.MaxTTL != 0 {
+				r.Validity = min(r.Validity, role.MaxTTL.Std())
+			}
 			r.Mount = "mount " + m.Name + " role " + name
 			s.Routes = append(s.Routes, r)
 		}
@@ -39,23 +47,66 @@ func (p *Parts) readPrograms(ctx context.Context, s *Stored, set *policy.Set, pr
 			s.Routes = append(s.Routes, r)
 		}
 	}
+	s.Routes = append(s.Routes, p.deviceRoutes(ctx, set, profiles)...)
 	return nil
 }
 
-func routeOf(ctx context.Context, registry *ca.Registry, m *enrol.Mount, role *enrol.Role, profile *certprofile.Profile) Route {
-	r := Route{Profile: role.Profile}
+// intuneWait bounds how long a report waits for a login at Microsoft, which goes on without it.
+const intuneWait = 2 * time.Second
+
+// deviceRoutes returns a route for each provisioner of devices, and another for its SCEP, which can fail alone.
+func (p *Parts) deviceRoutes(ctx context.Context, set *policy.Set, profiles map[string]*certprofile.Profile) (routes []Route) {
+	for _, d := range devices.ProvisionersOf(set, false) {
+		r := Route{Err: d.Broken}
+		if d.Broken == nil {
+			r = routeOf(ctx, p.Authority.Registry, d.Issuer, d.Profile, profiles, d.CheckProfile)
+		}
+		r.Mount = "enrolment " + d.Name
+		if r.Err == nil && d.Serves(devices.SCEP) {
+			if len(d.Protocols) > 1 {
+				routes = append(routes, r)
+				r.Mount += " by SCEP"
+			}
+			r.Err = p.checkSCEP(ctx, d, r.Issuer, profiles[devices.RAProfile])
+		}
+		routes = append(routes, r)
+	}
+	return routes
+}
+
+func (p *Parts) checkSCEP(ctx context.Context, d *devices.Provisioner, issuer string, ofRA *certprofile.Profile) error {
+	if _, err := d.RAKey(p.HSM); err != nil {
+		return err
+	}
+	if ofRA == nil || ofRA.Purpose != audit.PurposeEnvelope {
+		return fmt.Errorf("profile %s must certify keys for %s", devices.RAProfile, audit.PurposeEnvelope)
+	}
+	if _, err := p.Authority.Registry.Route(ofRA, issuer); err != nil || d.Intune == nil {
+		return err
+	}
+	wait, cancel := context.WithTimeout(ctx, intuneWait)
+	defer cancel()
+	if err := p.Intune(wait, *d.Intune); err != nil {
+		return fmt.Errorf("%w: %w", intune.ErrUnavailable, err)
+	}
+	return nil
+}
+
+// routeOf follows a profile, which must fit a policy, to the issuer that signs in the place of the named one.
+func routeOf(
+	ctx context.Context, registry *ca.Registry, issuer, name string,
+	profiles map[string]*certprofile.Profile, fits func(*certprofile.Profile) error,
+) Route {
+	r := Route{Profile: name}
+	profile := profiles[name]
 	if profile == nil {
-		r.Err = fmt.Errorf("there is no profile %q", role.Profile)
+		r.Err = fmt.Errorf("there is no profile %q", name)
 		return r
 	}
 	r.Validity = profile.Validity.Std()
-	if role.MaxTTL != 0 {
-		r.Validity = min(r.Validity, role.MaxTTL.Std())
-	}
-	if r.Err = role.CheckProfile(profile); r.Err != nil {
+	if r.Err = fits(profile); r.Err != nil {
 		return r
 	}
-	issuer := m.Issuer
 	if issuer != "" {
 		issuer, _ = ca.ServingIssuer(ctx, registry, issuer) // it fails only without a name
 	}

@@ -38,7 +38,7 @@ type Impact struct {
 // gets no names of other things.
 func (s Service) Impact(ctx context.Context, by admin.Principal, k Key, v Version, stop Stop) (Impact, error) {
 	out := Impact{Effects: effects(k, v, stop)}
-	if stop != Retire && k.Is(audit.PurposeIssuer, audit.PurposeOCSP, audit.PurposeSecret) {
+	if stop != Retire && k.Is(audit.PurposeIssuer, audit.PurposeOCSP, audit.PurposeSecret, audit.PurposeEnvelope) {
 		others := s.IfDisabled(ctx, v.ClusterKey)
 		if len(others) > 0 && !by.May(admin.ReadSettings, admin.Resource{}) {
 			others = []string{say("Certificates, CRLs or OCSP responses that depend on the key stop too")}

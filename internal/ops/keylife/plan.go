@@ -60,6 +60,8 @@ func (k Key) MayRotate() error {
 	case k.Is(audit.PurposeOCSP):
 		return refuse("name",
 			"key %s answers OCSP requests; generate another one, and name it as ocsp.key in the settings of its CA", k.Name)
+	case k.Is(audit.PurposeEnvelope):
+		return refuse("name", "key %s opens SCEP requests; generate another one, and name it as scep.key in its provisioners", k.Name)
 	case k.Is(audit.PurposeSecret):
 		return refuse("name",
 			"the server derives secrets from key %s, which would all change; generate another key, and name it where this one is named",

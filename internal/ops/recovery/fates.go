@@ -14,6 +14,7 @@ import (
 	"chancery/ca/catalog"
 	"chancery/ca/endpoint"
 	"chancery/ca/responder"
+	"chancery/enrol/devices"
 	"chancery/hsmstore/gather"
 	"chancery/hsmstore/record"
 	"chancery/internal/ops/jobs"
@@ -116,7 +117,8 @@ var Kinds = []Kind{
 	{
 		What: "the audit log of signatures, encryptions and sign-ins", Recovery: Gone, Restore: Gone,
 		Ops: ops{audit.OpCMS, audit.OpTimestamp, audit.OpCode, audit.OpRequest, audit.OpDigest, audit.OpOpenPGP, audit.OpXML,
-			audit.OpSeal, audit.OpDecrypt, audit.OpDigestBatch, audit.OpTimestampBatch, audit.OpSecret, audit.OpSession, audit.OpRefusals},
+			audit.OpSeal, audit.OpDecrypt, audit.OpDigestBatch, audit.OpTimestampBatch, audit.OpSecret, audit.OpSession, audit.OpRefusals,
+			audit.OpEnvelope},
 		Rows: rows{audit.PutOpenings{}, audit.IndexUses{}, signing.Begin{}, signing.PutSignature{}, record.SeenNonce{}, activity.Put{}},
 	},
 	{
@@ -134,6 +136,10 @@ var Kinds = []Kind{
 		What: "console sessions and saved views", Recovery: Gone, Restore: Gone,
 		Rows: rows{sessions.Put{}, sessions.Rotate{}, sessions.Touch{}, sessions.Close{}, sessions.Spend{}, sessions.PutView{},
 			sessions.DropView{}},
+	},
+	{
+		What: "invitations of devices", Recovery: Gone, Restore: Gone,
+		Ops: ops{audit.OpInvitation}, Rows: rows{devices.PutInvitation{}, devices.EndInvitation{}},
 	},
 	{What: "command-line logins", Recovery: Gone, Restore: Gone, Rows: rows{logins.Put{}, logins.Confirm{}, logins.End{}}},
 	{

@@ -11,8 +11,10 @@ import (
 	"chancery/admin"
 	"chancery/admin/workload"
 	"chancery/enrol"
+	"chancery/enrol/devices"
 	"chancery/internal/api"
 	"chancery/web"
+	"chancery/web/problem"
 )
 
 // Workloads logs programs in.
@@ -67,6 +69,13 @@ func (s *Face) refusals(c web.Context) error {
 	all, err := s.Workloads.Refusals(c.Request().Context())
 	if err != nil {
 		return err
+	}
+	switch c.QueryParam("of") {
+	case "":
+	case "devices":
+		all = slices.DeleteFunc(all, func(r workload.Refusal) bool { return !devices.Reported(r) })
+	default:
+		return problem.New(problem.BadParameter, "of must be devices, or be left out")
 	}
 	return web.WriteJSON(c, http.StatusOK, api.RefusalList{Refusals: all})
 }

@@ -12,6 +12,7 @@ import (
 	"chancery/audit"
 	"chancery/ca"
 	"chancery/enrol"
+	"chancery/enrol/devices"
 	"chancery/internal/api"
 	"chancery/internal/refusal"
 	"chancery/web"
@@ -67,8 +68,8 @@ func (s *Issuance) renew(c web.Context) error {
 	return web.WriteJSON(c, http.StatusCreated, answerTo(csr, issued))
 }
 
-// checkNotByMount refuses a certificate that a program got after a login, or under the rules of a mount. By renewing itself it would
-// outlast their withdrawal.
+// checkNotByMount refuses a certificate that a program got after a login, or under the rules of a mount or provisioner. By
+// renewing itself it would outlast their withdrawal.
 func (s *Issuance) checkNotByMount(ctx context.Context, old *ca.Certificate) error {
 	evidence, err := s.Inventory.Evidence(ctx, old)
 	if err != nil && !errors.Is(err, audit.ErrNotFound) {
@@ -76,6 +77,9 @@ func (s *Issuance) checkNotByMount(ctx context.Context, old *ca.Certificate) err
 	}
 	if strings.HasPrefix(old.Requester, "login:") || evidence.All(enrol.MountFact) != nil {
 		return problem.New(problem.Unauthorized, "this certificate was issued after a login or at a PKI mount; ask there for the next one")
+	}
+	if evidence.All(devices.ProvisionerFact) != nil {
+		return problem.New(problem.Unauthorized, "this certificate was issued by EST or SCEP; renew it there")
 	}
 	return nil
 }

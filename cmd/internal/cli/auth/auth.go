@@ -24,7 +24,7 @@ import (
 // Command returns chancery auth.
 func Command() *cobra.Command {
 	c := &cobra.Command{Use: "auth", Short: "Log a program in; see logins, PKI mounts and why programs were refused"}
-	c.AddCommand(listCommand(), refusalsCommand(), revokeCommand(), tokenCommand())
+	c.AddCommand(listCommand(), refusalsOfAll(), revokeCommand(), tokenCommand())
 	return c
 }
 
@@ -68,22 +68,31 @@ func listCommand() *cobra.Command {
 	return command.Needs(c, admin.ReadPolicies)
 }
 
-func refusalsCommand() *cobra.Command {
+func refusalsOfAll() *cobra.Command {
+	return RefusalsCommand("auth", "Say why logins, tokens and requests to PKI mounts were refused", "")
+}
+
+// RefusalsCommand returns the command refusals of a group. It lists those of one kind, or with "" all.
+func RefusalsCommand(group, short, kind string) *cobra.Command {
 	var v client.View
+	path := "/api/v1/auth/refusals"
+	if kind != "" {
+		path += "?of=" + kind
+	}
 	c := &cobra.Command{
-		Use: "refusals [ID]", Short: "Say why logins, tokens and requests to PKI mounts were refused", Args: cobra.MaximumNArgs(1),
-		Long:    "Lists the newest refusals. With an ID, which is also in the error that the program got, it shows one with its cause.",
-		Example: "  chancery auth refusals\n  chancery auth refusals a5ff3ebc-793d-4e93-aa3d-58f3b4c9509f",
+		Use: "refusals [ID]", Short: short, Args: cobra.MaximumNArgs(1),
+		Long:    "Lists the newest refusals. With an ID, which is also in the error that the client got, it shows one with its cause.",
+		Example: fmt.Sprintf("  chancery %s refusals\n  chancery %[1]s refusals a5ff3ebc-793d-4e93-aa3d-58f3b4c9509f", group),
 	}
 	c.RunE = func(c *cobra.Command, args []string) error {
 		if len(args) == 1 {
 			return showRefusal(c, &v, args[0])
 		}
 		var list api.RefusalList
-		return v.Show(c, "/api/v1/auth/refusals", &list, func(w io.Writer) {
+		return v.Show(c, path, &list, func(w io.Writer) {
 			row(w, "TIME", "ID", "PATH", "REQUESTER", "ANSWER")
 			for _, r := range list.Refusals {
-				row(w, r.At.Format(time.RFC3339), r.ID, r.Path, r.Requester, r.Told)
+				row(w, r.At.Format(time.RFC3339), r.ID, r.Path, cmp.Or(r.Requester, r.Address), r.Told)
 			}
 		})
 	}

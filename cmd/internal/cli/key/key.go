@@ -87,7 +87,9 @@ func switchCommand(act, short string, names command.Words) *cobra.Command {
 }
 
 // defaultAlgorithms are those of the purposes that the default of --algorithm does not suit.
-var defaultAlgorithms = map[string]string{"sealing": keyalg.HMAC256, "secret": keyalg.HMAC256, "decrypt": "RSA-OAEP-3072"}
+var defaultAlgorithms = map[string]string{
+	"sealing": keyalg.HMAC256, "secret": keyalg.HMAC256, "decrypt": "RSA-OAEP-3072", "envelope": "RSA-OAEP-2048",
+}
 
 func keyGenerateCommand() *cobra.Command {
 	var g approve.Request

@@ -25,6 +25,7 @@ import (
 	"chancery/cmd/internal/cli/client"
 	"chancery/cmd/internal/cli/command"
 	"chancery/enrol"
+	"chancery/enrol/devices"
 	"chancery/hsmstore/versions"
 	"chancery/internal/api"
 	"chancery/internal/exit"
@@ -101,6 +102,7 @@ var policyFolders = map[string]string{
 	"xks":          kms.StoreKind,
 	"logins":       workload.PolicyKind,
 	"mounts":       enrol.PolicyKind,
+	"enrolments":   devices.PolicyKind,
 	"server":       ca.ServerPolicy,
 }
 

@@ -1,0 +1,34 @@
+package config
+
+import "fmt"
+
+// EnrolConfig is what devices need of the server's settings; the rest is in their provisioners.
+type EnrolConfig struct {
+	ESTURL string `yaml:"est_url,omitempty"` // where listen.est is reached; default: the host of public_url with its port
+	// Client secrets of app registrations, by their client_id: file:PATH, env:NAME, credential:NAME.
+	IntuneSecrets map[string]string `yaml:"intune_secrets,omitempty"`
+	AllowNetworks []string          `yaml:"allow_networks,omitempty"` // special-purpose CIDRs in which Intune is allowed
+}
+
+func (e EnrolConfig) check() error {
+	for id, place := range e.IntuneSecrets {
+		if _, err := Secret(place); err != nil {
+			return fmt.Errorf("enrol.intune_secrets.%s: %w", id, err)
+		}
+	}
+	_, err := networksAt("enrol.allow_networks", e.AllowNetworks)
+	return err
+}
+
+// IntuneSecret reads a client secret as it is now, so that replacing its file needs no restart.
+func (e EnrolConfig) IntuneSecret(clientID string) (string, error) {
+	place, listed := e.IntuneSecrets[clientID]
+	if !listed {
+		return "", fmt.Errorf("the setting enrol.intune_secrets has no secret for client_id %s; add it, and restart the server", clientID)
+	}
+	read, err := Secret(place)
+	if err != nil {
+		return "", err
+	}
+	return read()
+}

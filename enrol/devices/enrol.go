@@ -1,0 +1,169 @@
+package devices
+
+import (
+	"cmp"
+	"context"
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"chancery/audit"
+	"chancery/ca"
+	"chancery/ca/certprofile"
+	"chancery/ca/san"
+	"chancery/internal/certfile"
+	"chancery/internal/dn"
+	"chancery/internal/refusal"
+)
+
+// Request is what a device has sent.
+type Request struct {
+	Provisioner *Provisioner
+	Protocol    Protocol
+	CSR         []byte // DER
+	Address     string
+	// Signed is what the device signed, if an eavesdropper could send it again. A repeated renewal then gets the same certificate.
+	Signed []byte
+}
+
+// Enrol issues the certificate that a request is entitled to.
+func (s *Service) Enrol(ctx context.Context, r Request, e *Entitlement) (*ca.Certificate, error) {
+	request, err := s.requestFor(ctx, r, e)
+	if err != nil {
+		return nil, err
+	}
+	prepared, err := s.cfg.CA.Prepare(ctx, request)
+	if err != nil {
+		return nil, err
+	}
+	var id Identity
+	if id.Names, id.Subject, err = prepared.Identity(); err != nil {
+		return nil, err
+	}
+	if err := e.judge(r.Provisioner, id); err != nil {
+		return nil, err
+	}
+	switch {
+	case e.spends != "":
+		return s.issueAndSpend(ctx, prepared, e.spends)
+	case e.renews != nil && r.Signed != nil:
+		once := ca.Once{Key: audit.Digest("scep", slices.Concat(e.renews.Raw, r.Signed)), Body: sha256.Sum256(r.CSR)}
+		return s.cfg.CA.IssueOnce(ctx, request, once)
+	}
+	return s.cfg.CA.Issue(ctx, prepared, ca.Projections{})
+}
+
+// requestFor says what the CA is asked for. A device gets all names that it is entitled to, as many can write none into a request.
+func (s *Service) requestFor(ctx context.Context, r Request, e *Entitlement) (ca.Request, error) {
+	p := r.Provisioner
+	profile, err := s.cfg.CA.Registry.Profile(ctx, p.Profile)
+	if err != nil {
+		return ca.Request{}, err
+	}
+	asked, err := askedIn(r.CSR, profile)
+	if err != nil {
+		return ca.Request{}, err
+	}
+	request := ca.Request{
+		Profile: p.Profile, Issuer: p.Issuer, CSR: r.CSR, Renews: e.renews,
+		Names: asked.Names, OverrideNames: true, Vouched: e.account == nil,
+		Requester: e.requester(p, r.Protocol), Client: r.Address,
+		Evidence: audit.Evidence{
+			{Name: "request", Value: fmt.Sprintf("%s at provisioner %s of entry %d", strings.ToUpper(string(r.Protocol)), p.Name, p.Entry)},
+			{Name: ProvisionerFact, Value: p.Name},
+			{Name: "proof", Value: e.proof},
+		},
+	}
+	if e.account != nil && len(asked.Names) == 0 {
+		request.Names = e.hostIn(asked.Subject.CommonName(), p, profile)
+	}
+	if e.exactly == nil {
+		return request, nil
+	}
+	if err := e.judgeExactly(asked); err != nil {
+		return ca.Request{}, err
+	}
+	request.Names = e.exactly.Names
+	request.CommonName = e.exactly.Subject.CommonName()
+	return request, nil
+}
+
+// askedIn returns the names and the common name of a request. Its other attributes count only if they get into the certificate.
+func askedIn(der []byte, profile *certprofile.Profile) (Identity, error) {
+	parsed, err := certfile.ParseRequest(der)
+	if err != nil {
+		_, why := certprofile.ParseCSR(der, profile) // which has the better words
+		return Identity{}, cmp.Or(why, err)
+	}
+	csr := &certprofile.CSR{CertificateRequest: parsed}
+	if err := csr.ReadNames(); err != nil {
+		return Identity{}, err
+	}
+	isCommonName := func(a dn.Attribute) bool { return a.Type == dn.CN && a.Value != "" }
+	return Identity{Names: csr.Names, Subject: csr.AskedSubject().Filter(isCommonName)}, nil
+}
+
+// hostIn returns a common name as a name too, if it is a host that a service account may have.
+func (e *Entitlement) hostIn(commonName string, p *Provisioner, profile *certprofile.Profile) []san.Name {
+	host, err := san.Parse(san.DNS, commonName)
+	if err != nil || !strings.Contains(commonName, ".") || !slices.Contains(profile.Names.Kinds, san.DNS) {
+		return nil
+	}
+	id := Identity{Names: []san.Name{host}}
+	if e.judge(p, id) != nil {
+		return nil
+	}
+	return id.Names
+}
+
+// judge refuses an identity beyond the entitlement, or beyond the provisioner's rules.
+func (e *Entitlement) judge(p *Provisioner, id Identity) error {
+	if e.exactly != nil {
+		if err := e.judgeExactly(id); err != nil {
+			return err
+		}
+	}
+	if e.account != nil {
+		rules := p.ServiceAccounts.rules
+		values := map[string]string{"account": e.account.Name}
+		if name := rules.Refused(id.Names, id.beyondNames(), values); name != "" {
+			return refusal.New(refusal.BadName, "names", "service account %s may not have %s; provisioner %s allows it %s",
+				e.account.Name, audit.Text(name, 300), p.Name, rules.For(values))
+		}
+	}
+	return p.judge(id)
+}
+
+func (e *Entitlement) judgeExactly(id Identity) error {
+	name := e.exactly.lacks(id)
+	if name == "" {
+		return nil
+	}
+	return refusal.New(refusal.BadName, "names", "the request asks for %s, but the %s is only for %s; set the device to these names",
+		audit.Text(name, 300), e.way, audit.Text(strings.Join(e.exactly.Texts(), ", "), 400))
+}
+
+func (p *Provisioner) judge(id Identity) error {
+	if name := p.rules.Refused(id.Names, id.beyondNames(), nil); name != "" {
+		return refusal.New(refusal.BadName, "names", "provisioner %s does not allow %s; it allows %s",
+			p.Name, audit.Text(name, 300), p.rules.For(nil))
+	}
+	return nil
+}
+
+// issueAndSpend uses an invitation up together with its certificate, so that a failure of the HSMs costs none.
+func (s *Service) issueAndSpend(ctx context.Context, prepared *ca.Prepared, invitation string) (*ca.Certificate, error) {
+	used := refusal.New(refusal.Denied, "", "invitation %s was used or revoked just now", invitation)
+	if _, busy := s.inUse.LoadOrStore(invitation, true); busy { // the loser would have its certificate signed, and revoked
+		return nil, used
+	}
+	defer s.inUse.Delete(invitation)
+	spend := EndInvitation{ID: invitation, At: s.cfg.Now(), Serial: prepared.Serial()}
+	cert, err := s.cfg.CA.Issue(ctx, prepared, ca.Projections{Done: []audit.Projection{spend}})
+	if errors.Is(err, audit.ErrConflict) {
+		return nil, used
+	}
+	return cert, err
+}

@@ -1,0 +1,119 @@
+package devices
+
+import (
+	"context"
+	"crypto/x509"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"chancery/admin"
+	"chancery/admin/workload"
+	"chancery/audit"
+	"chancery/ca"
+	"chancery/ca/san"
+	"chancery/internal/certfile"
+	"chancery/internal/dn"
+	"chancery/internal/refusal"
+)
+
+// Entitlement is what a device has shown.
+type Entitlement struct {
+	way     Way
+	account *admin.Principal  // in place of a way
+	exactly *Identity         // nil: what the request asks for
+	renews  *x509.Certificate // ByRenewal
+	spends  string            // the ID of an invitation
+	proof   string            // for the evidence
+}
+
+func (e *Entitlement) requester(p *Provisioner, protocol Protocol) string {
+	if e.account != nil {
+		return e.account.Requester()
+	}
+	return p.Requester(protocol, e.way)
+}
+
+// ProvisionerFact names the fact of a certificate's evidence that has its provisioner.
+const ProvisionerFact = "enrolment"
+
+// ByAccount entitles the holder of an API token.
+func (s *Service) ByAccount(ctx context.Context, p *Provisioner, token string) (*Entitlement, error) {
+	var requesters []string
+	if p.ServiceAccounts != nil {
+		requesters = p.ServiceAccounts.Requesters
+	}
+	who, err := s.account(ctx, p, token, "service_accounts", requesters)
+	if err != nil {
+		return nil, err
+	}
+	return &Entitlement{account: &who, proof: "API token " + who.Credential}, nil
+}
+
+// account returns the holder of an API token, if its role allows it and a part of the provisioner lists it.
+func (s *Service) account(ctx context.Context, p *Provisioner, token, part string, requesters []string) (admin.Principal, error) {
+	who, err := s.cfg.Account(ctx, strings.TrimSpace(token))
+	if errors.Is(err, admin.ErrUnknownMachine) {
+		return who, refusal.New(refusal.Denied, "", "the password is neither that of an invitation nor a valid API token")
+	}
+	if err != nil {
+		return who, err
+	}
+	who = who.Following(s.cfg.CA.Registry)
+	if on := s.Resource(ctx, p); !who.May(admin.EnrolCertificates, on) {
+		return who, refusal.New(refusal.NotAllowed, "", "%s lacks the role %s for issuer %s and profile %s",
+			who.Requester(), admin.Enroller, on.Issuer, on.Profile)
+	}
+	if !workload.Matches(requesters, who.Requester()) {
+		return who, refusal.New(refusal.NotAllowed, "", "provisioner %s does not list %s in %s.requesters", p.Name, who.Requester(), part)
+	}
+	return who, nil
+}
+
+// ErrForeign means that this CA did not issue a certificate.
+var ErrForeign = refusal.New(refusal.Denied, "", "renewal needs the old certificate and its key, and this CA did not issue that certificate")
+
+// ByCertificate entitles the device that has proved the key of a certificate, which is DER, to another with the same names.
+// Errors: [ErrForeign], and other refusals.
+func (s *Service) ByCertificate(ctx context.Context, p *Provisioner, der []byte) (*Entitlement, error) {
+	old, err := s.cfg.CA.Inventory.CertificateByDER(ctx, der)
+	if refusal.As(err) != nil {
+		return nil, ErrForeign
+	}
+	if err != nil {
+		return nil, err
+	}
+	evidence, err := s.cfg.CA.Inventory.Evidence(ctx, old)
+	if err != nil && !errors.Is(err, audit.ErrNotFound) {
+		return nil, err
+	}
+	if why := p.whyNoRenewal(old, evidence, s.cfg.Now()); why != "" {
+		return nil, refusal.New(refusal.Denied, "", "certificate %s is not renewed, as %s; enrol again with a new invitation", old.Serial, why)
+	}
+	cert, err := certfile.Parse(der)
+	if err != nil {
+		return nil, err
+	}
+	subject, err := dn.FromDER(cert.RawSubject)
+	if err != nil {
+		return nil, err
+	}
+	id := &Identity{Names: san.Of(cert), Subject: subject}
+	return &Entitlement{way: ByRenewal, exactly: id, renews: cert, proof: fmt.Sprintf("key of certificate %s", old.Serial)}, nil
+}
+
+func (p *Provisioner) whyNoRenewal(old *ca.Certificate, evidence audit.Evidence, now time.Time) string {
+	switch {
+	case !p.Renews():
+		return "provisioner " + p.Name + " has renewal off"
+	case !slices.Equal(evidence.All(ProvisionerFact), []string{p.Name}):
+		return "provisioner " + p.Name + " did not issue it"
+	case old.Revoked != nil || old.Cut:
+		return "it or its issuer is revoked"
+	case now.Before(old.NotBefore) || now.After(old.NotAfter):
+		return "it is not valid now"
+	}
+	return ""
+}

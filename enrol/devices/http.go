@@ -1,0 +1,135 @@
+package devices
+
+import (
+	"context"
+	"errors"
+	"io"
+	"net"
+	"net/http"
+	"strings"
+	"time"
+
+	"chancery/admin/workload"
+	"chancery/audit"
+	"chancery/ca"
+	"chancery/enrol/intune"
+	"chancery/hsmstore"
+	"chancery/internal/refusal"
+)
+
+// Failure is what a device may be told of an error.
+type Failure struct {
+	Status int // of HTTP
+	Text   string
+	ID     string // by which administrators find the cause
+}
+
+var statuses = map[refusal.Code]int{
+	refusal.Denied:            http.StatusUnauthorized,
+	refusal.NotAllowed:        http.StatusForbidden,
+	refusal.BadName:           http.StatusForbidden,
+	refusal.NotFound:          http.StatusNotFound,
+	refusal.WrongUsage:        http.StatusMethodNotAllowed,
+	refusal.TooLarge:          http.StatusRequestEntityTooLarge,
+	refusal.QuotaSpent:        http.StatusTooManyRequests,
+	refusal.KeyDisabled:       http.StatusServiceUnavailable,
+	refusal.WrongState:        http.StatusServiceUnavailable,
+	refusal.IssuerUnavailable: http.StatusServiceUnavailable,
+}
+
+var passing = []error{
+	hsmstore.ErrUnavailable, hsmstore.ErrBusy, audit.ErrUnavailable, audit.ErrBusy, ca.ErrInProgress, intune.ErrUnavailable,
+	context.DeadlineExceeded,
+}
+
+func failureOf(err error) Failure {
+	if r := refusal.As(err); r != nil {
+		f := Failure{Status: http.StatusBadRequest, Text: r.Detail}
+		if status, known := statuses[r.Code]; known {
+			f.Status = status
+		}
+		if r.Code == refusal.BadCSR || r.Code == refusal.BadPublicKey { // their details say "it"
+			f.Text = r.Field + ": " + r.Detail
+		}
+		return f
+	}
+	for _, one := range passing {
+		if errors.Is(err, one) {
+			return Failure{Status: http.StatusServiceUnavailable, Text: "the CA cannot issue at the moment; try again later"}
+		}
+	}
+	return Failure{Status: http.StatusInternalServerError, Text: "the CA failed; its log has the cause"}
+}
+
+// AddressOf returns where a request came from.
+func AddressOf(r *http.Request) string {
+	host, _, _ := net.SplitHostPort(r.RemoteAddr)
+	return host
+}
+
+// Report counts an error, and keeps it for administrators: few devices show why they were refused.
+func (s *Service) Report(w http.ResponseWriter, r *http.Request, protocol Protocol, err error) Failure {
+	f := failureOf(err)
+	f.ID = w.Header().Get("X-Request-Id")
+	kept := workload.Refusal{ID: f.ID, Path: r.URL.Path, Address: AddressOf(r), Told: f.Text}
+	if refused := refusal.As(err); refused != nil {
+		s.cfg.Ledger.Refused(audit.Refusal{Kind: string(protocol) + ":" + string(refused.Code), Detail: refused.Field, Client: kept.Address})
+	} else {
+		kept.Cause = err.Error()
+		s.cfg.Log.Error("a device was not enrolled", "id", f.ID, "err", err)
+	}
+	if _, err := s.cfg.Record(r.Context(), kept); err != nil {
+		s.cfg.Log.Warn("a refusal was not recorded", "id", f.ID, "err", err)
+	}
+	return f
+}
+
+// Reported reports whether a refusal is that of a device.
+func Reported(r workload.Refusal) bool {
+	return strings.HasPrefix(r.Path, ESTPrefix) || strings.HasPrefix(r.Path, SCEPPrefix)
+}
+
+// Write answers with the failure in plain text.
+func (f Failure) Write(w http.ResponseWriter) {
+	switch f.Status {
+	case http.StatusUnauthorized:
+		w.Header().Set("WWW-Authenticate", `Basic realm="chancery"`)
+	case http.StatusTooManyRequests, http.StatusServiceUnavailable:
+		w.Header().Set("Retry-After", "5")
+	}
+	text := f.Text
+	if f.ID != "" {
+		text += " (" + f.ID + ")"
+	}
+	http.Error(w, text, f.Status)
+}
+
+// maxBody bounds a request in bytes.
+const maxBody = 64 << 10
+
+// ReadBody reads the body of a request, however its length is announced. Errors: *refusal.Error.
+func ReadBody(r *http.Request) ([]byte, error) {
+	body, err := io.ReadAll(io.LimitReader(r.Body, maxBody+1))
+	if err != nil {
+		return nil, refusal.New(refusal.Invalid, "", "the request broke off")
+	}
+	if len(body) > maxBody {
+		return nil, refusal.New(refusal.TooLarge, "", "a request has at most %d bytes", maxBody)
+	}
+	return body, nil
+}
+
+// Credential returns the password of Basic authentication with any user name, or a bearer token.
+func Credential(r *http.Request) (secret string, ok bool) {
+	if _, password, ok := r.BasicAuth(); ok {
+		return password, true
+	}
+	scheme, token, _ := strings.Cut(r.Header.Get("Authorization"), " ")
+	return token, strings.EqualFold(scheme, "Bearer")
+}
+
+// Detach gives issuance its own timeout, so that a device that hangs up leaves nothing half done.
+func Detach(r *http.Request) (*http.Request, context.CancelFunc) {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(r.Context()), 30*time.Second)
+	return r.WithContext(ctx), cancel
+}

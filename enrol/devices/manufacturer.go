@@ -1,0 +1,100 @@
+package devices
+
+import (
+	"crypto/sha256"
+	"crypto/x509"
+	"encoding/asn1"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"chancery/admin/workload"
+	"chancery/audit"
+	"chancery/ca/certprofile"
+	"chancery/internal/certfile"
+	"chancery/internal/dn"
+	"chancery/internal/refusal"
+)
+
+// Manufacturer vouches for devices by the certificates that it built into them (IDevID, IEEE 802.1AR).
+type Manufacturer struct {
+	Roots   string    `json:"roots"`   // PEM
+	Serials []string  `json:"serials"` // of the devices that are ours; one may end in *
+	Names   Templates `json:"names"`
+
+	roots *x509.CertPool
+}
+
+func (m *Manufacturer) check() error {
+	if m == nil {
+		return errors.New("it is empty")
+	}
+	ders, err := certfile.Certificates([]byte(m.Roots))
+	if err != nil {
+		return fmt.Errorf("roots: %w", err)
+	}
+	for _, der := range ders {
+		if c, err := certfile.Parse(der); err != nil || !c.IsCA {
+			return errors.New("roots must be certificates of CAs, in PEM")
+		}
+	}
+	m.roots = certfile.PoolOf(ders)
+	starInside := func(s string) bool { return s == "" || strings.Contains(strings.TrimSuffix(s, "*"), "*") }
+	if len(m.Serials) == 0 || slices.ContainsFunc(m.Serials, starInside) {
+		return errors.New("serials must list the serial numbers of your devices, each of which may end in *")
+	}
+	return m.Names.check([]string{"serial"})
+}
+
+// ByManufacturer entitles the device that has proved the key of the first certificate. Errors: *refusal.Error.
+func (s *Service) ByManufacturer(p *Provisioner, sent []*x509.Certificate) (*Entitlement, error) {
+	// The name of a hardware module (RFC 4108 §5) can make this extension critical, and is not used.
+	leaf := *sent[0]
+	isSAN := func(id asn1.ObjectIdentifier) bool { return id.Equal(certprofile.OIDSAN) }
+	leaf.UnhandledCriticalExtensions = slices.DeleteFunc(slices.Clone(leaf.UnhandledCriticalExtensions), isSAN)
+	serial := serialOf(&leaf)
+	why := "the provisioner has no manufacturers"
+	known := false
+	for _, m := range p.Manufacturers {
+		options := x509.VerifyOptions{Roots: m.roots, CurrentTime: s.cfg.Now(), KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageAny}}
+		chains, err := certfile.Verify(&leaf, sent[1:min(len(sent), 8)], options)
+		if err != nil {
+			if !known {
+				why = audit.Text(err.Error(), 300)
+			}
+			continue
+		}
+		known = true
+		if leaf.IsCA || serial == "" || !workload.Matches(m.Serials, serial) {
+			why = fmt.Sprintf("the provisioner does not list the serial number %q of its subject", refusal.Clip(serial))
+			continue
+		}
+		return m.entitle(serial, chains[0])
+	}
+	return nil, refusal.New(refusal.Denied, "", "the client certificate from %s entitles to nothing: %s",
+		audit.Text(leaf.Issuer.String(), 200), why)
+}
+
+func (m *Manufacturer) entitle(serial string, chain []*x509.Certificate) (*Entitlement, error) {
+	id, err := m.Names.Fill(map[string]string{"serial": serial})
+	if err != nil {
+		return nil, err
+	}
+	proof := fmt.Sprintf("manufacturer's certificate %x of device %s, under the root %x",
+		sha256.Sum256(chain[0].Raw), audit.Text(serial, 64), sha256.Sum256(chain[len(chain)-1].Raw))
+	return &Entitlement{way: ByManufacturer, exactly: &id, proof: proof}, nil
+}
+
+// serialOf returns the serial number in a subject (IEEE 802.1AR-2018 §8.6), or "". Cisco writes it as "PID:MODEL SN:SERIAL".
+func serialOf(c *x509.Certificate) string {
+	subject, err := dn.FromDER(c.RawSubject)
+	values := subject.Values("serialNumber")
+	if err != nil || len(values) != 1 {
+		return ""
+	}
+	if _, serial, found := strings.Cut(values[0], " SN:"); found && strings.HasPrefix(values[0], "PID:") {
+		return serial
+	}
+	return values[0]
+}

@@ -1,0 +1,132 @@
+// Package devices gives certificates to devices, whichever protocol they speak; packages est and scep only translate.
+//
+// Officers put a [Provisioner] into force. A device shows that it may have its names by a one-time password, a service account, its
+// manufacturer's certificate, its old certificate, or Intune's word. Each of these checks returns an [Entitlement], which nothing else
+// can make. [Service.Enrol] holds the prepared certificate against that and against the provisioner's rules, so it does not matter
+// where in a request a name came from.
+package devices
+
+import (
+	"context"
+	"log/slog"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"chancery/admin"
+	"chancery/admin/policy"
+	"chancery/admin/workload"
+	"chancery/audit"
+	"chancery/ca"
+	"chancery/enrol/intune"
+	"chancery/internal/refusal"
+)
+
+// Config is what a [Service] works with.
+type Config struct {
+	CA       *ca.Authority
+	Ledger   *audit.Ledger
+	Storage  Storage
+	Policies func(context.Context) (*policy.Set, error)
+	// Account returns the holder of an API token, or admin.ErrUnknownMachine.
+	Account func(ctx context.Context, token string) (admin.Principal, error)
+	// Record keeps a refusal for administrators.
+	Record func(context.Context, workload.Refusal) (bool, error)
+	// OlderNodes counts the running nodes that do not know the entry of an invitation.
+	OlderNodes func(context.Context) (int, error)
+	// PrepareSCEP creates the key of the built-in provisioner if there is none; nil outside development.
+	PrepareSCEP func(context.Context) error
+	Intune      *intune.Client
+
+	ESTBase, SCEPBase string // scheme, host and port
+	Dev               bool
+	Now               func() time.Time
+	Log               *slog.Logger
+}
+
+// Service serves the provisioners in force. Errors are *[refusal.Error] for the caller's mistakes, else those of the CA.
+type Service struct {
+	cfg     Config
+	current atomic.Pointer[provisioners]
+	inUse   sync.Map // IDs of the invitations whose certificates this node is issuing
+}
+
+type provisioners struct {
+	set *policy.Set
+	all []*Provisioner
+}
+
+// New returns a service.
+func New(cfg Config) *Service { return &Service{cfg: cfg} }
+
+// Provisioners lists those in force. Callers do not change them.
+func (s *Service) Provisioners(ctx context.Context) ([]*Provisioner, error) {
+	set, err := s.cfg.Policies(ctx)
+	if err != nil {
+		return nil, err
+	}
+	known := s.current.Load()
+	if known == nil || known.set != set {
+		known = &provisioners{set: set, all: ProvisionersOf(set, s.cfg.Dev)}
+		s.current.Store(known)
+	}
+	return known.all, nil
+}
+
+// Find returns the provisioner of a name, if it has the protocol. An unknown name never stands for the default.
+func (s *Service) Find(ctx context.Context, name string, protocol Protocol) (*Provisioner, error) {
+	all, err := s.Provisioners(ctx)
+	if err != nil {
+		return nil, err
+	}
+	at := slices.IndexFunc(all, func(p *Provisioner) bool { return p.Name == name && p.Serves(protocol) })
+	if at < 0 {
+		return nil, refusal.New(refusal.NotFound, "", "there is no provisioner %q for %s; chancery enrol list shows the URLs",
+			refusal.Clip(name), strings.ToUpper(string(protocol)))
+	}
+	return all[at], nil
+}
+
+// The paths below which the protocols are served.
+const (
+	ESTPrefix  = "/.well-known/est/"
+	SCEPPrefix = "/scep/"
+)
+
+// URL returns where the clients of a protocol reach a provisioner, or "" if it does not serve them.
+func (s *Service) URL(p *Provisioner, protocol Protocol) string {
+	switch {
+	case !p.Serves(protocol):
+		return ""
+	case protocol == SCEP:
+		return s.cfg.SCEPBase + SCEPPrefix + p.Name
+	case p.Name == DefaultName:
+		return s.cfg.ESTBase + strings.TrimSuffix(ESTPrefix, "/")
+	}
+	return s.cfg.ESTBase + ESTPrefix + p.Name
+}
+
+// Issuer returns the issuer that signs for a provisioner now.
+func (s *Service) Issuer(ctx context.Context, p *Provisioner) string {
+	return s.cfg.CA.Registry.IssuerFor(ctx, p.Profile, p.Issuer)
+}
+
+// Path returns the certificates from a provisioner's issuer up to its root.
+func (s *Service) Path(ctx context.Context, p *Provisioner) ([][]byte, error) {
+	return s.cfg.CA.Registry.PathToRoot(s.Issuer(ctx, p))
+}
+
+// Resource returns what a role must cover to act on a provisioner.
+func (s *Service) Resource(ctx context.Context, p *Provisioner) admin.Resource {
+	return admin.Resource{Issuer: s.Issuer(ctx, p), Profile: p.Profile}
+}
+
+// PrepareSCEP gives the built-in provisioner of development its key when that is first needed.
+func (s *Service) PrepareSCEP(ctx context.Context, p *Provisioner) error {
+	if p.Entry != 0 || s.cfg.PrepareSCEP == nil {
+		return nil
+	}
+	return s.cfg.PrepareSCEP(ctx)
+}

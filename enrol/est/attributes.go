@@ -1,0 +1,54 @@
+package est
+
+import (
+	"context"
+	"encoding/asn1"
+	"net/http"
+	"slices"
+
+	"chancery/ca/certprofile"
+	"chancery/enrol/devices"
+)
+
+type attribute struct {
+	Type   asn1.ObjectIdentifier
+	Values []any `asn1:"set"`
+}
+
+var (
+	ecPublicKey   = asn1.ObjectIdentifier{1, 2, 840, 10045, 2, 1}
+	rsaEncryption = asn1.ObjectIdentifier{1, 2, 840, 113549, 1, 1, 1}
+)
+
+// keyHints ask for a kind of key, and for the signature algorithm that goes with it (RFC 7030 §4.5.2, RFC 9908 §3.2).
+var keyHints = map[certprofile.KeyAlgorithm][]any{
+	"P-256":    {attribute{ecPublicKey, []any{asn1.ObjectIdentifier{1, 2, 840, 10045, 3, 1, 7}}}, ecdsaWith(2)},
+	"P-384":    {attribute{ecPublicKey, []any{asn1.ObjectIdentifier{1, 3, 132, 0, 34}}}, ecdsaWith(3)},
+	"P-521":    {attribute{ecPublicKey, []any{asn1.ObjectIdentifier{1, 3, 132, 0, 35}}}, ecdsaWith(4)},
+	"RSA-2048": {attribute{rsaEncryption, []any{2048}}},
+	"RSA-3072": {attribute{rsaEncryption, []any{3072}}},
+	"RSA-4096": {attribute{rsaEncryption, []any{4096}}},
+}
+
+func ecdsaWith(hash int) asn1.ObjectIdentifier {
+	return asn1.ObjectIdentifier{1, 2, 840, 10045, 4, 3, hash}
+}
+
+// attributes names the profile's first key, unless it allows those that devices choose when they are told nothing.
+func (s *Server) attributes(ctx context.Context, w http.ResponseWriter, p *devices.Provisioner) error {
+	profile, err := s.Registry.Profile(ctx, p.Profile)
+	if err != nil {
+		return err
+	}
+	hint := keyHints[profile.Keys[0]]
+	if hint == nil || slices.Contains(profile.Keys, "P-256") && slices.Contains(profile.Keys, "RSA-2048") {
+		w.WriteHeader(http.StatusNoContent)
+		return nil
+	}
+	der, err := asn1.Marshal(hint)
+	if err != nil {
+		return err
+	}
+	write(w, "application/csrattrs", der)
+	return nil
+}
