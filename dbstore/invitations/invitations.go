@@ -28,8 +28,12 @@ func (w Writer) Apply(p audit.Projection, at *audit.StoredLeaf) (handled bool, e
 	return false, nil
 }
 
+// sweptSpan is how far back invitations are removed. While the clock is ahead by more, those that still matter stay.
+const sweptSpan = 150 * 24 * time.Hour
+
 func (w Writer) put(i devices.Invitation, entry uint64) error {
-	if _, err := w.Exec("DELETE FROM invitation WHERE expires < ?", i.Created.Add(-devices.KeptAfterExpiry).Unix()); err != nil {
+	until := i.Created.Add(-devices.KeptAfterExpiry)
+	if _, err := w.Exec("DELETE FROM invitation WHERE expires > ? AND expires < ?", until.Add(-sweptSpan).Unix(), until.Unix()); err != nil {
 		return err
 	}
 	_, err := w.Exec("INSERT INTO invitation ("+columns+") VALUES (?, ?, ?, ?, ?, ?, ?, ?, 0, '')",

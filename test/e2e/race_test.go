@@ -145,7 +145,8 @@ func everyClient(s *site.KMS) map[string]func() error {
 	var orders atomic.Int64
 	plain := "http://" + s.HTTP
 	return map[string]func() error{
-		"ACME": func() error { return challenges.Order(account, fmt.Sprintf("host%d.localhost", orders.Add(1))) },
+		"ACME":    func() error { return challenges.Order(account, fmt.Sprintf("host%d.localhost", orders.Add(1))) },
+		"devices": deviceClients(s),
 		"issuance and revocation": func() error {
 			c, err := s.Issue(client, token, "www.example.lab")
 			if err != nil {
