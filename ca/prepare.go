@@ -11,6 +11,7 @@ import (
 	"net"
 	"net/url"
 	"slices"
+	"strings"
 	"sync/atomic"
 	"time"
 
@@ -211,7 +212,7 @@ func namesFor(prof *certprofile.Profile, req *certprofile.CSR, r Request) ([]san
 		}
 	case r.Names != nil:
 		for _, n := range r.Names {
-			if n.IsAccount() { // few programs can write one into a request
+			if n.IsOtherName() { // few programs can write one into a request
 				req.Add(n)
 			}
 		}
@@ -236,15 +237,23 @@ func namesFor(prof *certprofile.Profile, req *certprofile.CSR, r Request) ([]san
 }
 
 // checkEntitled refuses a UPN or SID that nobody vouches for: its holder logs on as that account, and a role that issues
-// certificates does not mean that much.
+// certificates does not mean that much. For a device only an attestation vouches, which is about one key and so does not
+// carry over to a renewal.
 func (p *Prepared) checkEntitled() error {
 	r, prof := p.req, p.profile
 	vouched := r.Names != nil && !r.OverrideNames
-	if vouched || prof.Approval || r.Requester == "api:"+admin.AdminToken || prof.Entitles(r.Requester) {
+	attested := vouched && r.Renews == nil && strings.HasPrefix(r.Requester, "acme:")
+	if prof.Approval || r.Requester == "api:"+admin.AdminToken || prof.Entitles(r.Requester) {
 		return nil
 	}
 	for _, n := range p.names {
-		if n.IsAccount() && !slices.Contains(prof.FixedAccounts(), n) {
+		if n.Kind == san.Device && !attested {
+			return refusal.New(refusal.BadName, "csr.subjectAltName",
+				"%s may not choose the device %q; it must attest its key by ACME, or officers add the requester "+
+					"to names.entitled of profile %s",
+				r.Requester, n.Value, prof.Name)
+		}
+		if n.IsAccount() && !vouched && !slices.Contains(prof.FixedAccounts(), n) {
 			return refusal.New(refusal.BadName, "csr.subjectAltName",
 				"%s may not choose the account %q; officers can add the requester to names.entitled of profile %s, or set its approval",
 				r.Requester, refusal.Clip(n.Value), prof.Name)

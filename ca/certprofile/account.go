@@ -10,7 +10,7 @@ import (
 	"chancery/internal/refusal"
 )
 
-// Entitles reports whether officers let a requester choose UPNs and SIDs.
+// Entitles reports whether officers let a requester choose UPNs, SIDs and devices.
 func (p *Profile) Entitles(requester string) bool {
 	return slices.ContainsFunc(p.Names.Entitled, func(pattern string) bool { return matches(pattern, requester) })
 }

@@ -206,15 +206,15 @@ func parseProblem(err error) string {
 	return why
 }
 
-// ReadNames collects the names in canonical form, each once, in the order dNSName, iPAddress, rfc822Name, URI, UPN, SID.
+// ReadNames collects the names in canonical form, each once, in the order dNSName, iPAddress, rfc822Name, URI, otherName.
 func (c *CSR) ReadNames() error {
-	accounts, err := san.Accounts(c.Extensions)
+	others, err := san.OtherNames(c.Extensions)
 	if err != nil {
 		return asCSR(err)
 	}
 	written := append(san.Of(&x509.Certificate{
 		DNSNames: c.DNSNames, IPAddresses: c.IPAddresses, EmailAddresses: c.EmailAddresses, URIs: c.URIs,
-	}), accounts...)
+	}), others...)
 	if len(written) > maxNames {
 		return refusal.New(refusal.BadCSR, "csr.subjectAltName", "it asks for %d names, at most %d are allowed in one certificate",
 			len(written), maxNames)
@@ -436,7 +436,7 @@ var knownSANs = []cbasn1.Tag{
 	cbasn1.Tag(1).ContextSpecific(), cbasn1.Tag(2).ContextSpecific(), cbasn1.Tag(6).ContextSpecific(), cbasn1.Tag(7).ContextSpecific(),
 }
 
-// onlyKnownSANs refuses kinds of names that crypto/x509 silently ignores (directoryName, registeredID …); [san.Accounts] checks
+// onlyKnownSANs refuses kinds of names that crypto/x509 silently ignores (directoryName, registeredID …); [san.OtherNames] checks
 // each otherName.
 func onlyKnownSANs(value []byte) error {
 	in := cryptobyte.String(value)

@@ -24,8 +24,9 @@ import (
 //	uri:urn:P    URNs that begin so
 //	upn:D        as email:, in any case
 //	sid:S        that SID, and those of the domain S
+//	device:I     that device; device:I* those whose identifier begins so
 //
-// Rules for the beginning of a URI and for accounts cannot appear in a certificate; profiles may use them.
+// Rules for the beginning of a URI, for accounts and for devices cannot appear in a certificate; profiles may use them.
 type NameRule struct {
 	Kind  san.Kind
 	Value string // canonical
@@ -63,6 +64,10 @@ func ParseNameRule(s string) (NameRule, error) {
 			return bad("write the SID of a domain or of an account, e.g. sid:S-1-5-21-1-2-3")
 		}
 		r.Value = n.Value
+	case san.Device:
+		if _, err := san.Parse(san.Device, strings.TrimSuffix(value, "*")); err != nil {
+			return bad("write a device identifier or its beginning, e.g. device:LAB-*")
+		}
 	case san.Email, san.UPN:
 		if strings.Contains(value, "@") {
 			n, err := san.Parse(r.Kind, value)
@@ -88,7 +93,7 @@ func ParseNameRule(s string) (NameRule, error) {
 			return bad("write a host, a domain with a leading dot, or the beginning of a URI")
 		}
 	default:
-		return bad("it must begin with dns:, ip:, email:, uri:, upn: or sid:")
+		return bad("it must begin with dns:, ip:, email:, uri:, upn:, sid: or device:")
 	}
 	return r, nil
 }
@@ -114,6 +119,8 @@ func (r NameRule) Holds(n san.Name) bool {
 		return below(n.Value, r.Value)
 	case san.IP:
 		return r.net.Contains(n.Addr())
+	case san.Device:
+		return matches(strings.ToLower(r.Value), strings.ToLower(n.Value))
 	case san.SID:
 		return n.Value == r.Value || strings.HasPrefix(n.Value, r.Value+"-")
 	case san.Email, san.UPN:
@@ -231,6 +238,9 @@ func (c *Constraints) check() error {
 		if r.Kind == san.UPN || r.Kind == san.SID {
 			return fmt.Errorf("name_constraints: %s: limit accounts in the profiles that allow them", r)
 		}
+		if r.Kind == san.Device {
+			return fmt.Errorf("name_constraints: %s: limit devices in the profiles that allow them", r)
+		}
 		if r.Kind == san.URI && strings.Contains(r.Value, ":") {
 			return fmt.Errorf("name_constraints: %s: a certificate can only name hosts of URIs (RFC 5280 §4.2.1.10)", r)
 		}
@@ -247,7 +257,7 @@ type NamesSpec struct {
 	Constraints
 	Underscores *bool    `json:"underscores,omitzero"` // in hosts; see [NamesSpec.allowsPrivate]
 	URNs        *bool    `json:"urns,omitzero"`        // among the URIs; likewise
-	Entitled    []string `json:"entitled,omitzero"`    // requesters who may choose UPNs and SIDs: "machine:mdm/*"
+	Entitled    []string `json:"entitled,omitzero"`    // requesters who may choose UPNs, SIDs and devices: "machine:mdm/*"
 }
 
 func (s *NamesSpec) check() error {

@@ -80,7 +80,7 @@ func (p *Profile) sampleSubject(names []san.Name, all bool) (subject dn.Name) {
 
 // sampleName returns a name that the profile's first rule for the kind permits.
 func (p *Profile) sampleName(kind san.Kind) san.Name {
-	value := map[san.Kind]string{san.IP: "192.0.2.1", san.SID: "S-1-5-21-1-2-3-1104"}[kind]
+	value := map[san.Kind]string{san.IP: "192.0.2.1", san.SID: "S-1-5-21-1-2-3-1104", san.Device: "SAMPLE"}[kind]
 	if at := slices.IndexFunc(p.Names.Permit, func(r NameRule) bool { return r.Kind == kind }); at >= 0 {
 		value = p.Names.Permit[at].Value
 	}
@@ -92,6 +92,8 @@ func (p *Profile) sampleName(kind san.Kind) san.Name {
 	switch {
 	case kind == san.IP:
 		value, _, _ = strings.Cut(value, "/")
+	case kind == san.Device:
+		value = strings.TrimSuffix(value, "*")
 	case kind == san.URI && !strings.Contains(value, ":"):
 		value = "spiffe://" + value + "/sample"
 	case (kind == san.Email || kind == san.UPN) && !strings.Contains(value, "@"):

@@ -35,6 +35,9 @@ var tagOtherName = cbasn1.Tag(0).ContextSpecific().Constructed()
 // IsAccount reports whether the holder of the name logs on as an account of a directory.
 func (n Name) IsAccount() bool { return n.Kind == UPN || n.Kind == SID }
 
+// IsOtherName reports whether the name is an account or a device. Nobody gets such a name without someone vouching for it.
+func (n Name) IsOtherName() bool { return n.IsAccount() || n.Kind == Device }
+
 // upn checks a user principal name. Its domain is lower-cased.
 func upn(s string) (Name, error) {
 	bad := refusal.New(refusal.BadName, "name", "%q is not a user principal name; write it like jane@corp.example", refusal.Clip(s))
@@ -70,9 +73,15 @@ func sid(s string) (Name, error) {
 	return Name{SID, strings.ToUpper(s)}, nil
 }
 
-// Accounts returns the UPNs and the SID in extensions. An error says that there is an otherName that is neither, or that is
-// malformed; the others are still returned.
-func Accounts(extensions []pkix.Extension) (out []Name, err error) {
+// Accounts is [OtherNames] without the devices.
+func Accounts(extensions []pkix.Extension) ([]Name, error) {
+	all, err := OtherNames(extensions)
+	return slices.DeleteFunc(all, func(n Name) bool { return !n.IsAccount() }), err
+}
+
+// OtherNames returns the UPNs, the devices and the SID in extensions. An error says that there is an otherName that is none of
+// these, or that is malformed; the others are still returned.
+func OtherNames(extensions []pkix.Extension) (out []Name, err error) {
 	for _, e := range extensions {
 		inSAN := e.Id.Equal(oidSAN)
 		if !inSAN && !e.Id.Equal(OIDSIDExtension) {
@@ -114,18 +123,23 @@ func readOtherName(body cryptobyte.String, inSAN bool) (Name, error) {
 	}
 	var id asn1.ObjectIdentifier
 	var value, text cryptobyte.String
-	if !body.ReadASN1ObjectIdentifier(&id) || !id.Equal(want) || !body.ReadASN1(&value, tagOtherName) || !body.Empty() ||
-		!value.ReadASN1(&text, tag) || !value.Empty() {
+	if !body.ReadASN1ObjectIdentifier(&id) || !body.ReadASN1(&value, tagOtherName) || !body.Empty() {
+		return Name{}, errOtherName()
+	}
+	if inSAN && id.Equal(oidPermanentIdentifier) {
+		return readDevice(value)
+	}
+	if !id.Equal(want) || !value.ReadASN1(&text, tag) || !value.Empty() {
 		return Name{}, errOtherName()
 	}
 	return Parse(kind, string(text))
 }
 
-// AccountExtensions returns what crypto/x509 cannot write: the extension of a SID and, if there is a UPN, a subjectAltName
-// with all other names. That is critical if the subject is empty (RFC 5280 §4.2.1.6).
+// AccountExtensions returns what crypto/x509 cannot write: the extension of a SID and, if there is a UPN or a device, a
+// subjectAltName with all other names. That is critical if the subject is empty (RFC 5280 §4.2.1.6).
 func AccountExtensions(names []Name, emptySubject bool) (out []pkix.Extension) {
 	isSID := func(n Name) bool { return n.Kind == SID }
-	if slices.ContainsFunc(names, func(n Name) bool { return n.Kind == UPN }) {
+	if slices.ContainsFunc(names, func(n Name) bool { return n.Kind == UPN || n.Kind == Device }) {
 		value := generalNames(slices.DeleteFunc(slices.Clone(names), isSID))
 		out = append(out, pkix.Extension{Id: oidSAN, Critical: emptySubject, Value: value})
 	}
@@ -162,6 +176,11 @@ func generalNames(names []Name) []byte {
 				other(b, oidUPN, cbasn1.UTF8String, n.Value)
 			case SID:
 				other(b, oidSID, cbasn1.OCTET_STRING, n.Value)
+			case Device:
+				b.AddASN1(tagOtherName, func(b *cryptobyte.Builder) {
+					b.AddASN1ObjectIdentifier(oidPermanentIdentifier)
+					b.AddASN1(tagOtherName, func(b *cryptobyte.Builder) { addDevice(b, n) })
+				})
 			}
 		}
 	})

@@ -29,6 +29,8 @@ func Parse(kind Kind, s string) (Name, error) {
 		return upn(s)
 	case SID:
 		return sid(s)
+	case Device:
+		return device(s)
 	case IP:
 		a, err := netip.ParseAddr(s)
 		if err != nil || a.Zone() != "" {

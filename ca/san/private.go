@@ -77,7 +77,7 @@ func Typed(s string) (Name, error) {
 
 // Typed returns the shortest text that the function [Typed] reads as this name.
 func (n Name) Typed() string {
-	if n.IsAccount() {
+	if n.IsOtherName() {
 		return n.String()
 	}
 	return n.Value

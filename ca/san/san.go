@@ -18,9 +18,11 @@ const (
 	URI   Kind = "uri"   // uniformResourceIdentifier
 	UPN   Kind = "upn"   // user principal name of Active Directory, an otherName
 	SID   Kind = "sid"   // security identifier of such an account; it has an extension of its own
+
+	Device Kind = "device" // permanentIdentifier of RFC 4043, an otherName
 )
 
-var Kinds = []Kind{DNS, IP, Email, URI, UPN, SID}
+var Kinds = []Kind{DNS, IP, Email, URI, UPN, SID, Device}
 
 // Name is one subject alternative name in canonical form: lower-case A-labels without a trailing dot, the shortest text of an
 // address, a mailbox with its host in lower case, a URI with scheme and host in lower case. [Parse] produces it.
@@ -48,6 +50,6 @@ func Of(c *x509.Certificate) (out []Name) {
 	for _, u := range c.URIs {
 		out = append(out, Name{Kind: URI, Value: u.String()})
 	}
-	accounts, _ := Accounts(c.Extensions) // other CAs write other kinds too
-	return append(out, accounts...)
+	others, _ := OtherNames(c.Extensions) // other CAs write other kinds too
+	return append(out, others...)
 }

@@ -134,7 +134,7 @@ func altNames(x *x509.Certificate) (out []string) {
 		out = append(out, "uniformResourceIdentifier: "+n.String())
 	}
 	for _, n := range san.Of(x) {
-		if n.IsAccount() {
+		if n.IsOtherName() {
 			out = append(out, strings.ToUpper(string(n.Kind))+": "+n.Value)
 		}
 	}
