@@ -10,6 +10,7 @@ import (
 
 	"chancery/acme/validation"
 	"chancery/audit"
+	"chancery/ca/san"
 )
 
 // authzObject is the object of RFC 8555 §7.1.4.
@@ -24,7 +25,7 @@ type authzObject struct {
 
 func (s *Server) authzReply(at directory, a Authz) *reply {
 	obj := authzObject{
-		Identifier: Identifier{Type: string(a.Name.Kind), Value: host(a.Name)},
+		Identifier: identifier(san.Name{Kind: a.Name.Kind, Value: host(a.Name)}),
 		Status:     a.At(s.cfg.Now()),
 		Expires:    timestamp(a.Expires),
 		Wildcard:   a.Name.Wildcard(),

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"chancery/audit"
+	"chancery/ca/san"
 )
 
 // challengeObject is the object of RFC 8555 §7.1.5 and §8. Every one has a token: some clients abandon an order at the first
@@ -63,6 +64,9 @@ func (s *Server) challenge(ctx context.Context, q *request) (*reply, error) {
 	}
 	if !a.awaits(c.ID) {
 		return challengeReply(q.at, c), nil
+	}
+	if a.Name.Kind == san.Device { // device-attest-01 is its only challenge
+		return s.answerAttestation(ctx, q, a, c)
 	}
 	source := sourceOf(q.http)
 	if !s.work.reserve(a.Account, source) {

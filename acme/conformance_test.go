@@ -270,7 +270,7 @@ func TestErrorTypes(t *testing.T) {
 	registered := " accountDoesNotExist alreadyReplaced alreadyRevoked badCSR badNonce badPublicKey badRevocationReason " +
 		"badSignatureAlgorithm caa compound connection dns externalAccountRequired incorrectResponse invalidContact malformed " +
 		"orderNotReady rateLimited rejectedIdentifier serverInternal tls unauthorized unsupportedContact unsupportedIdentifier " +
-		"userActionRequired invalidProfile "
+		"userActionRequired invalidProfile badAttestationStatement "
 	all := regexp.MustCompile(`= errorNS \+ "(\w+)"`).FindAllSubmatch(source, -1)
 	for _, m := range all {
 		if !strings.Contains(registered, " "+string(m[1])+" ") {

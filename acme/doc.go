@@ -19,6 +19,9 @@
 // of names; proof.go decides which challenge can prove what. A name needs no challenge if the officers have pre-approved it
 // in a [Group]; an account's group comes from the external account key ([Binding]) that it was created with.
 //
+// A provisioner with an [Attestation] certifies devices instead of hosts (devices.go). Its one challenge, device-attest-01, is
+// decided within the request that answers it (attestation.go, package attest), and binds the order to the attested key.
+//
 // Anyone who can reach the server may create an account, so resource use is bounded: open orders and their names by an exact
 // count per account ([CreateOrder]), activity per hour or day by buckets (limit.go), and validations per account and per
 // address (dispatch.go). Failed orders are deleted after a while (purge.go). Until then inspect.go reports why they failed.

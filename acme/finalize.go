@@ -255,6 +255,9 @@ func (s *Server) evidence(ctx context.Context, at directory, o Order) (audit.Evi
 				})
 			}
 		}
+		if r := a.attested(); r != nil {
+			e = append(e, attestedFact(i+1, a.Name, r))
+		}
 	}
 	return e, nil
 }
@@ -271,6 +274,9 @@ func (s *Server) checkCSR(ctx context.Context, account *accountKey, o Order, der
 	}
 	if err := s.notAccountKey(ctx, account, r); err != nil {
 		return err
+	}
+	if o.Names[0].Kind == san.Device { // it is the only name
+		return s.checkDeviceCSR(ctx, o, r)
 	}
 	asked, err := csrNames(r)
 	if err != nil {

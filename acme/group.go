@@ -11,7 +11,13 @@ type Group struct {
 	Names Names `json:"names,omitzero"` // the provisioner's limits apply as well
 	// Preapproved are names that need no challenge: domains with their subdomains, and networks.
 	Preapproved []string `json:"preapproved,omitzero"`
+	// Devices are those of the provisioner's [Attestation] that its accounts may order; none: all of them.
+	Devices Devices `json:"devices,omitzero"`
 }
+
+func (g Group) limitsDevices() bool { return len(g.Devices) > 0 }
+
+func (g Group) limitsHosts() bool { return g.Names.limitsHosts() || len(g.Preapproved) > 0 }
 
 // checkGroups validates the groups of a provisioner.
 func (p *Provisioner) checkGroups() error {
@@ -25,6 +31,9 @@ func (p *Provisioner) checkGroups() error {
 		if err := (Names{Permit: g.Preapproved}).check(); err != nil {
 			return fmt.Errorf("group %s: preapproved: %w", name, err)
 		}
+		if err := g.Devices.check("devices"); err != nil {
+			return fmt.Errorf("group %s: %w", name, err)
+		}
 	}
 	return nil
 }
@@ -33,7 +42,13 @@ func (p *Provisioner) checkGroups() error {
 // limits are gone too.
 func (p *Provisioner) permits(a Account, n san.Name) bool {
 	g, ok := p.Groups[a.Group]
-	return (ok || a.Group == "") && p.Names.permits(n) && g.Names.permits(n)
+	if !ok && a.Group != "" {
+		return false
+	}
+	if n.Kind == san.Device {
+		return p.permitsDevice(g, n.Value)
+	}
+	return p.Attestation == nil && p.Names.permits(n) && g.Names.permits(n)
 }
 
 // preapproved reports whether an account needs no challenge for a name.

@@ -170,7 +170,9 @@ var Remedies = map[string]string{
 	"unauthorized": "The challenge response was not found. The steps show where this CA looked; the client must put it there.",
 	"caa": "Add a CAA record that names this CA, or remove those that do not; " +
 		"the CA's names are listed in the provisioner's caa field.",
-	"rejectedIdentifier": "Permit the name in the provisioner's names, or order another.",
+	"rejectedIdentifier": "Permit the name in the provisioner's names, or the device in its attestation.devices; or order another.",
+	"badAttestationStatement": "The device's attestation was not accepted; the problem says why. Correct the device's ACME profile " +
+		"or the provisioner's attestation settings, then let the device order again.",
 	"badCSR": "The client sent a CSR for other names, or with a key that is not allowed. " +
 		"Generate a new key, and order the names that are in the CSR.",
 	"badPublicKey":            "Generate a new key of a type that the profile allows.",

@@ -43,6 +43,10 @@ func (pr *prover) parseNames(q *request, ids []wanted) (names []san.Name, ancest
 		return nil, nil, problem(http.StatusBadRequest, RejectedIdentifier,
 			"the order has %d identifiers; at most %d are allowed in one certificate: split it", len(ids), maxNames)
 	}
+	if len(ids) > 1 && q.at.Attestation != nil {
+		return nil, nil, problem(http.StatusBadRequest, RejectedIdentifier,
+			"this provisioner certifies only devices; order one permanent-identifier and nothing else")
+	}
 	var bad []*Problem
 	ancestors = map[san.Name]string{}
 	for _, id := range ids {
@@ -105,21 +109,37 @@ func safeIdentifier(s string) string {
 
 func rejected(detail string) *Problem { return &Problem{Type: RejectedIdentifier, Detail: detail} }
 
-func (pr *prover) parseName(q *request, id Identifier) (san.Name, *Problem) {
-	kind := san.Kind(id.Type)
-	if kind != san.DNS && kind != san.IP {
-		return san.Name{}, &Problem{Type: UnsupportedIdentifier, Detail: "the type of the identifier is not supported; allowed: dns, ip"}
-	}
-	n, err := san.Parse(kind, id.Value)
-	var r *refusal.Error
-	if errors.As(err, &r) {
+// parseValue reads the value of an identifier.
+func parseValue(kind san.Kind, value string) (san.Name, *Problem) {
+	n, err := san.Parse(kind, value)
+	if r := refusal.As(err); r != nil {
 		return n, rejected(stripMarkup(r.Detail))
 	}
 	if err != nil {
 		return n, rejected("the identifier is not a valid name")
 	}
+	return n, nil
+}
+
+func (pr *prover) parseName(q *request, id Identifier) (san.Name, *Problem) {
+	if q.at.Attestation != nil {
+		return parseDevice(q, id)
+	}
+	if id.Type == permanentIdentifier {
+		return san.Name{}, &Problem{
+			Type:   UnsupportedIdentifier,
+			Detail: "this provisioner certifies no devices; use the directory of one that has attestation",
+		}
+	}
+	kind := san.Kind(id.Type)
+	if kind != san.DNS && kind != san.IP {
+		return san.Name{}, &Problem{Type: UnsupportedIdentifier, Detail: "the type of the identifier is not supported; allowed: dns, ip"}
+	}
+	n, p := parseValue(kind, id.Value)
+	if p != nil {
+		return n, p
+	}
 	granted := q.at.preapproved(q.account, n)
-	var p *Problem
 	switch {
 	case kind == san.DNS:
 		p = pr.checkDomain(q.at.Names, n)
@@ -168,6 +188,8 @@ func public(n san.Name) bool {
 	_, icann := publicsuffix.PublicSuffix(host(n))
 	return icann
 }
+
+func (p Names) limitsHosts() bool { return len(p.Permit) > 0 || len(p.Deny) > 0 || p.PrivateOnly }
 
 func (p Names) permits(n san.Name) bool {
 	if p.PrivateOnly && n.Kind == san.DNS && public(n) {

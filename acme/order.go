@@ -213,6 +213,9 @@ func (p *Provisioner) newAuthz(account string, n san.Name, subdomains bool, now,
 
 // validAuthz finds an authorization of the account that covers a name, by a proof that the provisioner still accepts.
 func (s *Server) validAuthz(ctx context.Context, q *request, n san.Name, until time.Time) (Authz, error) {
+	if n.Kind == san.Device { // an attestation is about one key, under the roots of one provisioner
+		return Authz{}, audit.ErrNotFound
+	}
 	var above []string
 	if q.at.Subdomains && n.Kind == san.DNS {
 		for _, up, more := strings.Cut(n.Value, "."); more; _, up, more = strings.Cut(up, ".") {

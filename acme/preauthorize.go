@@ -7,6 +7,7 @@ import (
 	"net/http"
 
 	"chancery/audit"
+	"chancery/ca/san"
 )
 
 // CreateAuthz stores an authorization that no order asked for, for a valid account. If the account already has Max of these
@@ -43,6 +44,8 @@ func (s *Server) newAuthz(ctx context.Context, q *request) (*reply, error) {
 	case n.Wildcard():
 		return nil, malformed(
 			"a wildcard cannot be authorized before its order (RFC 8555 §7.4.1); with subdomainAuthAllowed its domain can")
+	case n.Kind == san.Device:
+		return nil, problem(http.StatusForbidden, Malformed, "a device is attested for one order only; order the certificate")
 	case q.at.preapproved(q.account, n):
 		return nil, problem(http.StatusForbidden, Malformed, "the account needs no authorization for this name; order the certificate")
 	}

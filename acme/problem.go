@@ -25,6 +25,7 @@ const (
 	AccountDoesNotExist     ProblemType = errorNS + "accountDoesNotExist"
 	AlreadyReplaced         ProblemType = errorNS + "alreadyReplaced" // RFC 9773 §7.4
 	AlreadyRevoked          ProblemType = errorNS + "alreadyRevoked"
+	BadAttestationStatement ProblemType = errorNS + "badAttestationStatement" // draft-ietf-acme-device-attest
 	BadCSR                  ProblemType = errorNS + "badCSR"
 	BadNonce                ProblemType = errorNS + "badNonce"
 	BadPublicKey            ProblemType = errorNS + "badPublicKey"
@@ -73,7 +74,12 @@ type Identifier struct {
 	Value string `json:"value"`
 }
 
-func identifier(n san.Name) Identifier { return Identifier{Type: string(n.Kind), Value: n.Value} }
+func identifier(n san.Name) Identifier {
+	if n.Kind == san.Device {
+		return Identifier{Type: permanentIdentifier, Value: n.Value}
+	}
+	return Identifier{Type: string(n.Kind), Value: n.Value}
+}
 
 func (p *Problem) Error() string {
 	return strings.TrimPrefix(string(p.Type), errorNS) + ": " + p.Detail

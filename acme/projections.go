@@ -3,6 +3,7 @@ package acme
 import (
 	"time"
 
+	"chancery/acme/attest"
 	"chancery/acme/validation"
 )
 
@@ -78,6 +79,7 @@ type ChallengeValid struct {
 	ID        string
 	Authz     string
 	Steps     []validation.Step
+	Attested  *attest.Result // by a device, or nil
 	Validated time.Time
 	Expires   time.Time // new expiry of the authorization
 }

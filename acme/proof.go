@@ -29,6 +29,9 @@ var defaultChallenges = offered[:3]
 
 // allowed returns the challenges that the provisioner accepts.
 func (p *Provisioner) allowed() []validation.Method {
+	if p.Attestation != nil {
+		return []validation.Method{validation.DeviceAttest01}
+	}
 	if len(p.Challenges) == 0 {
 		return defaultChallenges
 	}
@@ -38,6 +41,9 @@ func (p *Provisioner) allowed() []validation.Method {
 // methods returns the challenges that can prove a name with this provisioner: for an address there is no DNS record (RFC 8738
 // §7), and only the owner of a zone speaks for all names in it (RFC 8555 §7.1.3, RFC 9444 §6).
 func (p *Provisioner) methods(n san.Name, subdomains bool) (out []validation.Method) {
+	if n.Kind == san.Device {
+		return []validation.Method{validation.DeviceAttest01}
+	}
 	for _, m := range offered {
 		dns := m == validation.DNS01 || m == validation.DNSAccount01
 		if slices.Contains(p.allowed(), m) && !(dns && n.Kind == san.IP) && (dns || !n.Wildcard() && !subdomains) {
@@ -70,6 +76,14 @@ func (pr *prover) check(ctx context.Context, v PendingValidation) (validation.Re
 		return validation.Report{}, err
 	}
 	method := validation.Method(v.Challenge.Type)
+	if v.Name.Kind == san.Device {
+		return validation.Report{
+			Failure: &validation.Failure{
+				Kind:   validation.BadAttestation,
+				Detail: "an attestation cannot be tested from here, as only the device can make one; let the device order again",
+			},
+		}, nil
+	}
 	if !slices.Contains(at.methods(v.Name, false), method) { // the policy has changed since it was offered
 		return validation.Report{
 			Failure: &validation.Failure{
@@ -117,6 +131,9 @@ func (pr *prover) mayIssue(ctx context.Context, at directory, account Account, o
 		if by := slices.IndexFunc(authzs[i].Challenges, func(c Challenge) bool { return c.Status == Valid }); by >= 0 {
 			proofs[i] = validation.Method(authzs[i].Challenges[by].Type)
 			proven = slices.Contains(at.allowed(), proofs[i]) && (at.Subdomains || authzs[i].Name == n)
+		}
+		if n.Kind == san.Device {
+			proven = at.Attestation.accepts(authzs[i].attested(), n.Value)
 		}
 		if !at.permits(account, n) || !proven {
 			id := identifier(n)

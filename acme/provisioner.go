@@ -34,6 +34,8 @@ type Provisioner struct {
 	Subdomains bool `json:"subdomains,omitzero"`
 	// CAA are this CA's issuer domain names; if set, DNS must let it issue (RFC 8659).
 	CAA []string `json:"caa,omitzero"`
+
+	Attestation *Attestation `json:"attestation,omitzero"`
 }
 
 // resources are the first path segments below a directory, so no provisioner can have one of these names.
@@ -70,7 +72,7 @@ func ReadProvisioner(name string, text []byte) (*Provisioner, error) {
 		return nil, err
 	}
 	for _, m := range p.Challenges {
-		if !slices.Contains(offered, m) {
+		if !slices.Contains(offered, m) && m != validation.DeviceAttest01 {
 			return nil, fmt.Errorf("challenges: %q is unknown; allowed: %q", audit.Text(string(m), 64), offered)
 		}
 	}
@@ -79,7 +81,7 @@ func ReadProvisioner(name string, text []byte) (*Provisioner, error) {
 			return nil, fmt.Errorf("caa: %q is not a lower-case domain name like ca.example", audit.Text(d, 64))
 		}
 	}
-	return p, errors.Join(p.Names.check(), p.checkGroups(), p.Validation.Check())
+	return p, errors.Join(p.Names.check(), p.checkGroups(), p.Validation.Check(), p.checkAttestation())
 }
 
 // profile returns the CA profile for an order, whether or not it names one.

@@ -37,6 +37,9 @@ func (p *Provisioner) Route(profile *certprofile.Profile, find func(*certprofile
 	if err != nil {
 		return route.Issuer, err
 	}
+	if p.Attestation != nil {
+		return route.Issuer, p.Attestation.checkProfile(profile, route.Constraints)
+	}
 	if !p.Names.anyAllowed(profile.Names.Kinds, []*certprofile.Constraints{&profile.Names.Constraints}) {
 		return route.Issuer, fmt.Errorf("profile %s allows none of the provisioner's names", profile.Name)
 	}

@@ -5,6 +5,7 @@ import (
 	"crypto"
 	"time"
 
+	"chancery/acme/attest"
 	"chancery/acme/validation"
 	"chancery/audit"
 	"chancery/ca"
@@ -106,6 +107,7 @@ type Challenge struct {
 	Validated time.Time
 	Error     *Problem
 	Steps     []validation.Step // what the validation did; not for the client
+	Attested  *attest.Result    // of a valid device-attest-01
 }
 
 // Cursor is a position in the list of an account's orders, newest first. The zero Cursor is the beginning.

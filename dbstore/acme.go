@@ -269,9 +269,13 @@ const lastNeeded = `FROM acme_order_authz oa JOIN acme_authz a ON a.id = oa.auth
 	AND NOT EXISTS (SELECT 1 FROM acme_order_authz other WHERE other.authz = oa.authz AND other.order_id <> oa.order_id)`
 
 func (w *acmeWriter) challengeValid(p acme.ChallengeValid) error {
+	attested := ""
+	if p.Attested != nil {
+		attested = toJSON(p.Attested)
+	}
 	if err := w.tx.swap("UPDATE acme_challenge SET "+set(acme.Proved.Challenge)+
-		", validated = ?, steps = ? WHERE id = ? AND authz = ? AND "+
-		in(acme.Proved.Challenge), micros(p.Validated), toJSON(p.Steps), p.ID, p.Authz); err != nil {
+		", validated = ?, steps = ?, attested = ? WHERE id = ? AND authz = ? AND "+
+		in(acme.Proved.Challenge), micros(p.Validated), toJSON(p.Steps), attested, p.ID, p.Authz); err != nil {
 		return err
 	}
 	if err := w.tx.swap("UPDATE acme_authz SET "+set(acme.Proved.Authz)+", expires = ? WHERE id = ? AND "+in(acme.Proved.Authz),
@@ -358,11 +362,12 @@ func toJSON(v any) string {
 	return string(b)
 }
 
-func toProblem(s string) *acme.Problem {
+// fromJSON returns nil for an empty or unreadable column.
+func fromJSON[T any](s string) *T {
 	if s == "" {
 		return nil
 	}
-	p := new(acme.Problem)
+	p := new(T)
 	if json.Unmarshal([]byte(s), p) != nil {
 		return nil
 	}

@@ -29,7 +29,7 @@ func (r acmeIncidentRow) incident() acme.Incident {
 		Path:    r.Path,
 		Client:  r.Client,
 		Agent:   r.Agent,
-		Problem: toProblem(r.Problem),
+		Problem: fromJSON[acme.Problem](r.Problem),
 	}
 }
 
@@ -99,9 +99,10 @@ func (s *ACMEReader) ACMESearchOrders(ctx context.Context, f acme.OrderFilter, a
 	}
 	if f.Name != "" {
 		var names []string
-		for _, kind := range []san.Kind{san.DNS, san.IP} {
+		for _, kind := range []san.Kind{san.DNS, san.IP, san.Device} {
 			names = append(names, san.Name{Kind: kind, Value: f.Name}.String())
 		}
+		names = append(names, san.Name{Kind: san.Device, Value: strings.ToUpper(f.Name)}.String()) // the console lowers its case
 		q = q.Where("id IN (SELECT oa.order_id FROM acme_authz a JOIN acme_order_authz oa ON oa.authz = a.id WHERE a.name IN ?)", names)
 	}
 	var rows []acmeOrderRow

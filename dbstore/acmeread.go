@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"chancery/acme"
+	"chancery/acme/attest"
 	"chancery/acme/validation"
 	"chancery/audit"
 	"chancery/ca/san"
@@ -84,7 +85,7 @@ func (r acmeOrderRow) order() acme.Order {
 		Replaces:    r.Replaces,
 		CSR:         r.CSR,
 		Serial:      r.Serial,
-		Error:       toProblem(r.Error),
+		Error:       fromJSON[acme.Problem](r.Error),
 	}
 }
 
@@ -124,6 +125,7 @@ type acmeChallengeRow struct {
 	Validated int64
 	Error     string
 	Steps     string
+	Attested  string
 }
 
 func (acmeChallengeRow) TableName() string { return "acme_challenge" }
@@ -136,8 +138,9 @@ func (r acmeChallengeRow) challenge() acme.Challenge {
 		Token:     r.Token,
 		Status:    acme.Status(r.Status),
 		Validated: fromMicros(r.Validated),
-		Error:     toProblem(r.Error),
+		Error:     fromJSON[acme.Problem](r.Error),
 		Steps:     toSteps(r.Steps),
+		Attested:  fromJSON[attest.Result](r.Attested),
 	}
 }
 
@@ -278,7 +281,8 @@ func (s *ACMEReader) authzs(ctx context.Context, where string, args ...any) (map
 	err := s.each(s.brief(ctx), func(rows *sql.Rows) error {
 		var r acmeAuthzRow
 		var c acmeChallengeRow
-		if err := rows.Scan(append(r.fields(), &c.ID, &c.Type, &c.Token, &c.Status, &c.Validated, &c.Error, &c.Steps)...); err != nil {
+		fields := append(r.fields(), &c.ID, &c.Type, &c.Token, &c.Status, &c.Validated, &c.Error, &c.Steps, &c.Attested)
+		if err := rows.Scan(fields...); err != nil {
 			return err
 		}
 		a := r.authz()
@@ -290,7 +294,8 @@ func (s *ACMEReader) authzs(ctx context.Context, where string, args ...any) (map
 		out[a.ID] = a
 		return nil
 	}, authzColumns+`, coalesce(c.id, ''), coalesce(c.type, ''), coalesce(c.token, ''), coalesce(c.status, ''), coalesce(c.validated, 0),
-		coalesce(c.error, ''), coalesce(c.steps, '') FROM acme_authz a LEFT JOIN acme_challenge c ON c.authz = a.id WHERE `+where, args...)
+		coalesce(c.error, ''), coalesce(c.steps, ''), coalesce(c.attested, '')
+		FROM acme_authz a LEFT JOIN acme_challenge c ON c.authz = a.id WHERE `+where, args...)
 	return out, err
 }
 

@@ -10,7 +10,7 @@ import (
 // network answer, so it is not for the requester.
 type Step struct {
 	After  int64  `json:"after_us"`        // microseconds since the validation began
-	What   string `json:"what"`            // dns, connect, tls, request, answer, again
+	What   string `json:"what"`            // dns, connect, tls, request, answer, again; of an attestation: root, key, os, device
 	Target string `json:"target,omitzero"` // what was asked: a name and type, an address, a URL; escaped, as a redirect may have chosen it
 	Result string `json:"result,omitzero"` // the result, short and escaped
 }

@@ -29,6 +29,9 @@ const (
 	DNS01        Method = "dns-01"
 	TLSALPN01    Method = "tls-alpn-01"
 	DNSAccount01 Method = "dns-account-01" // draft-ietf-acme-dns-account-label
+
+	// DeviceAttest01 needs no connection: package attest checks it, and a [Validator] refuses it.
+	DeviceAttest01 Method = "device-attest-01"
 )
 
 // Config says how a [Validator] finds and reaches hosts.
@@ -75,6 +78,7 @@ const (
 	IncorrectResponse Kind = "incorrectResponse"
 	Unauthorized      Kind = "unauthorized"
 	CAA               Kind = "caa"
+	BadAttestation    Kind = "badAttestationStatement" // draft-ietf-acme-device-attest
 )
 
 // Failure says why control of a name is not proved, worded for the requester.

@@ -178,6 +178,7 @@ func (a *authz) proved(p acme.ChallengeValid) {
 	asStored(&p.Validated, &p.Expires)
 	c := a.challenge(p.ID)
 	c.Status, c.Validated, c.Steps = acme.Proved.Challenge.To, p.Validated, p.Steps
+	c.Attested = p.Attested
 	a.Status, a.Expires = acme.Proved.Authz.To, p.Expires
 	if !slices.ContainsFunc(a.order.own, func(b *authz) bool { return b.Status != acme.Valid }) {
 		a.order.Status = acme.Proved.Order.To

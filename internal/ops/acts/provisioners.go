@@ -82,6 +82,25 @@ func (a Policies) droppedNames(now *policy.Set, changes []policy.Change) []strin
 	return []string{"the policy of the default provisioner replaces acme.names of the settings, and lacks its limits"}
 }
 
+// admittedDevices says which devices and roots a changed provisioner lets in.
+func (a Policies) admittedDevices(now *policy.Set, changes []policy.Change) (warnings []string) {
+	for _, c := range changes {
+		if c.Kind != ProvisionerPolicy {
+			continue
+		}
+		next, err := acme.ReadProvisioner(c.Name, c.Document)
+		if err != nil || next.Attestation == nil { // one that is removed lets nobody in
+			continue
+		}
+		var earlier *acme.Attestation
+		if old := a.provisioner(now, c.Name); old != nil {
+			earlier = old.Attestation
+		}
+		warnings = append(warnings, next.Attestation.Warnings(c.Name, earlier)...)
+	}
+	return warnings
+}
+
 // provisioner returns one as a set of policies has it, or nil. The default one exists without a policy too.
 func (a Policies) provisioner(set *policy.Set, name string) *acme.Provisioner {
 	d, defined := set.Find(ProvisionerPolicy, name)

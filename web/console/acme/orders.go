@@ -7,6 +7,7 @@ import (
 
 	"chancery/acme"
 	"chancery/admin"
+	"chancery/ca/san"
 	"chancery/web/console/kit"
 )
 
@@ -166,7 +167,7 @@ func (pg *Pages) order(w http.ResponseWriter, r *kit.Request) error {
 				State:   statusBadge(v, ch.Status),
 				Problem: newProblemRow(v, ch.Error),
 				Steps:   stepRows(v, ch.Steps),
-				CanTest: may,
+				CanTest: may && a.Name.Kind != san.Device, // only the device can attest
 			})
 		}
 		d.Authzs = append(d.Authzs, row)

@@ -1,0 +1,49 @@
+package attest
+
+import (
+	"crypto/x509"
+	"encoding/asn1"
+	"errors"
+	"fmt"
+	"math/big"
+
+	"github.com/google/go-tpm/tpm2"
+	"golang.org/x/crypto/cryptobyte"
+)
+
+// akAlgorithms are the signatures of an AK, by their numbers in COSE (RFC 9053 §2.1, RFC 8812 §2). RS1, with SHA-1, is left
+// out: an AK also signs data of its holder, who could make that collide with a certInfo.
+var akAlgorithms = map[int64]x509.SignatureAlgorithm{
+	-7:   x509.ECDSAWithSHA256,
+	-257: x509.SHA256WithRSA,
+}
+
+func (s *tpmStatement) checkSignature(ak *x509.Certificate) error {
+	algorithm, allowed := akAlgorithms[s.Algorithm]
+	if !allowed {
+		return fmt.Errorf("alg %d of the attestation is not supported; use an AK that signs with ES256 (-7) or RS256 (-257)", s.Algorithm)
+	}
+	if err := ak.CheckSignature(algorithm, s.CertInfo, bareSignature(s.Signature)); err != nil {
+		return errors.New("certInfo is not signed by the key of the AK certificate; send the certificate of the AK that certified the key")
+	}
+	return nil
+}
+
+// bareSignature converts a TPMT_SIGNATURE (TPM 2.0 Part 2 §11.3.4), which WebAuthn §8.3 prescribes, to the form of X.509.
+// Anything else is returned unchanged: authenticators send that form already, and go-webauthn expects it.
+func bareSignature(sig []byte) []byte {
+	in := cryptobyte.String(sig)
+	var scheme, hash uint16
+	var first, second cryptobyte.String
+	if !in.ReadUint16(&scheme) || !in.ReadUint16(&hash) || !in.ReadUint16LengthPrefixed(&first) {
+		return sig
+	}
+	switch id := tpm2.TPMAlgID(scheme); {
+	case id == tpm2.TPMAlgRSASSA && in.Empty():
+		return first
+	case id == tpm2.TPMAlgECDSA && in.ReadUint16LengthPrefixed(&second) && in.Empty():
+		der, _ := asn1.Marshal([]*big.Int{new(big.Int).SetBytes(first), new(big.Int).SetBytes(second)}) // integers always encode
+		return der
+	}
+	return sig
+}

@@ -1,0 +1,186 @@
+package acme
+
+import (
+	"context"
+	"crypto/x509"
+	"encoding/asn1"
+	"errors"
+	"fmt"
+	"net/http"
+	"slices"
+	"strings"
+	"time"
+
+	"chancery/acme/attest"
+	"chancery/acme/validation"
+	"chancery/audit"
+	"chancery/ca/certprofile"
+	"chancery/ca/san"
+)
+
+// permanentIdentifier is the type that ACME has for a name of the kind [san.Device].
+const permanentIdentifier = "permanent-identifier"
+
+// parseDevice reads an identifier at a provisioner for devices.
+func parseDevice(q *request, id Identifier) (san.Name, *Problem) {
+	if id.Type != permanentIdentifier {
+		return san.Name{}, &Problem{
+			Type:   UnsupportedIdentifier,
+			Detail: "this provisioner certifies only devices; order one permanent-identifier and nothing else",
+		}
+	}
+	n, p := parseValue(san.Device, id.Value)
+	if p != nil {
+		return n, p
+	}
+	if !q.at.permits(q.account, n) {
+		return n, rejected("the provisioner does not let this device enrol; officers can add it to attestation.devices")
+	}
+	return n, nil
+}
+
+// attestationResponse is the answer to device-attest-01. Error is not in the draft; step-ca (acme/challenge.go) reads it from
+// devices that could not get an attestation.
+type attestationResponse struct {
+	Object string `json:"attObj"`
+	Error  string `json:"error"`
+}
+
+// answerAttestation decides a pending device-attest-01. The proof is in the request, so the challenge's start and result are
+// one commit, and a crash leaves nothing to resume.
+func (s *Server) answerAttestation(ctx context.Context, q *request, a Authz, c Challenge) (*reply, error) {
+	var in attestationResponse
+	if err := q.env.object(&in); err != nil {
+		return nil, err
+	}
+	now := s.cfg.Now()
+	attested, err := in.verify(q, c, now)
+	if err == nil {
+		err = q.at.Attestation.checkDevice(attested, a.Name.Value)
+	}
+	steps := attestationSteps(attested, err)
+	var result audit.Projection = ChallengeValid{
+		ID:        c.ID,
+		Authz:     a.ID,
+		Steps:     steps,
+		Attested:  attested,
+		Validated: now,
+		Expires:   a.Expires,
+	}
+	if err != nil {
+		p := problem(http.StatusBadRequest, BadAttestationStatement, "%s", stripMarkup(err.Error()))
+		cost := s.failureCost(ctx, PendingValidation{Account: a.Account, Provisioner: q.at.name})
+		result = ChallengeInvalid{ID: c.ID, Authz: a.ID, Steps: steps, Error: p, Cost: cost}
+	}
+	err = s.cfg.Ledger.Write(ctx, ChallengeProcessing{ID: c.ID, Authz: a.ID, Now: now}, result)
+	if err != nil && !errors.Is(err, audit.ErrConflict) { // in a conflict, another answer was first
+		return nil, fmt.Errorf("storing the result of an attestation: %w", err)
+	}
+	if _, c, err = s.ownChallenge(ctx, q); err != nil {
+		return nil, err
+	}
+	return challengeReply(q.at, c), nil
+}
+
+func (in attestationResponse) verify(q *request, c Challenge, now time.Time) (*attest.Result, error) {
+	switch {
+	case q.at.Attestation == nil:
+		return nil, errors.New("this provisioner no longer accepts attestations; ask an administrator for another directory")
+	case in.Error != "":
+		return nil, fmt.Errorf("the device could not get an attestation, and reports %s", quote(in.Error))
+	case in.Object == "":
+		return nil, errors.New("the response has no attObj; on Apple devices set Attest and HardwareBound to true")
+	}
+	object, err := decode64("attObj", in.Object)
+	if err != nil {
+		return nil, errors.New("attObj is not base64url without padding; update the client")
+	}
+	asked := attest.Challenge{Token: c.Token, KeyAuthorization: c.Token + "." + q.account.Thumbprint}
+	return attest.Verify(object, q.at.Attestation.Roots, asked, now)
+}
+
+// checkDevice returns why a genuine device does not get the identifier of its order.
+func (a *Attestation) checkDevice(r *attest.Result, ordered string) error {
+	if !slices.Contains(r.Identifiers, ordered) {
+		return fmt.Errorf("the order is for %s, but the attestation is of %s; on Apple devices set ClientIdentifier to the serial number",
+			ordered, r.Identifiers[0])
+	}
+	if !a.accepts(r, ordered) {
+		return errors.New("the device is listed in the provisioner's attestation.deny under another of its identifiers")
+	}
+	return nil
+}
+
+// attestationSteps shows an administrator what was attested, even if it was not enough.
+func attestationSteps(r *attest.Result, err error) []validation.Step {
+	if r == nil {
+		return nil
+	}
+	verdict := "accepted"
+	if err != nil {
+		verdict = "refused"
+	}
+	steps := []validation.Step{
+		{What: "root", Target: string(r.Format), Result: "SHA-256 " + r.Root},
+		{What: "key", Target: "SPKI", Result: "SHA-256 " + r.Key},
+	}
+	if r.OS != "" {
+		steps = append(steps, validation.Step{What: "os", Target: "version", Result: r.OS})
+	}
+	return append(steps, validation.Step{What: "device", Target: strings.Join(r.Identifiers, " "), Result: verdict})
+}
+
+// attestedFact is the evidence of an attestation for the name with a number.
+func attestedFact(number int, n san.Name, r *attest.Result) audit.Fact {
+	text := fmt.Sprintf("name %d attested: device %s, format %s, root SHA-256 %s, key SHA-256 %s", number, n.Value, r.Format, r.Root, r.Key)
+	if r.OS != "" {
+		text += ", OS " + r.OS
+	}
+	return audit.Fact{Name: "proof", Value: text}
+}
+
+// attested returns what the device attested for an authorization, or nil.
+func (a Authz) attested() *attest.Result {
+	for _, c := range a.Challenges {
+		if c.Status == Valid {
+			return c.Attested
+		}
+	}
+	return nil
+}
+
+// Attributes of a subject that relying parties take for the device's name (RFC 4043 §2).
+var (
+	oidCommonName   = asn1.ObjectIdentifier{2, 5, 4, 3}
+	oidSerialNumber = asn1.ObjectIdentifier{2, 5, 4, 5}
+)
+
+// checkDeviceCSR checks that a CSR is for the attested key, and names nothing but the device. It need not name the device: the
+// draft allows that, and Apple's ACME payload has no way to ask for a permanent identifier.
+func (s *Server) checkDeviceCSR(ctx context.Context, o Order, r *x509.CertificateRequest) error {
+	authzs, err := s.cfg.Storage.Orders.ACMEAuthzs(ctx, o.Authzs...)
+	if err != nil {
+		return fmt.Errorf("reading authorizations: %w", err)
+	}
+	key, err := attest.KeyHash(r.PublicKey)
+	if err != nil {
+		return badCSR("%v", err)
+	}
+	if attested := authzs[0].attested(); attested == nil || attested.Key != key {
+		return badCSR("the key of the CSR is not the one that the device attested; sign the CSR with that key")
+	}
+	device := o.Names[0]
+	asked := certprofile.CSR{CertificateRequest: r}
+	if err := asked.ReadNames(); err != nil {
+		return err
+	}
+	if slices.ContainsFunc(asked.Names, func(n san.Name) bool { return n != device }) {
+		return badCSR("the CSR asks for names that the attestation does not prove; leave subjectAltName out")
+	}
+	for _, a := range r.Subject.Names {
+		if (a.Type.Equal(oidCommonName) || a.Type.Equal(oidSerialNumber)) && a.Value != device.Value {
+			return badCSR("commonName and serialNumber in the subject of the CSR must be %s, or left out", device.Value)
+		}
+	}
+	return nil
+}

@@ -1,0 +1,134 @@
+package acme
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"chancery/acme/attest"
+	"chancery/acme/validation"
+	"chancery/ca/certprofile"
+	"chancery/ca/san"
+)
+
+// Attestation makes a provisioner one for devices. It then certifies nothing else.
+type Attestation struct {
+	// Roots are the CAs that vouch for devices, by format. A format without roots is refused.
+	Roots map[attest.Format]attest.Roots `json:"roots"`
+	// Devices may enrol. An attestation alone shows only that a device is genuine, not that it is ours.
+	Devices   Devices `json:"devices,omitzero"`
+	AnyDevice bool    `json:"any_device,omitzero"` // instead of Devices
+	Deny      Devices `json:"deny,omitzero"`       // wins over both
+}
+
+// Devices are identifiers, and beginnings of identifiers followed by *.
+type Devices []string
+
+func (d Devices) check(member string) error {
+	for _, entry := range d {
+		if _, err := san.Parse(san.Device, strings.TrimSuffix(entry, "*")); err != nil {
+			return fmt.Errorf("%s: %s is neither a device identifier like C02XK1JHJG5H nor the beginning of one like LAB-*",
+				member, quote(entry))
+		}
+	}
+	return nil
+}
+
+// has compares without regard to case, so that an entry that was typed differently still shuts a device out.
+func (d Devices) has(id string) bool {
+	return slices.ContainsFunc(d, func(entry string) bool {
+		start, open := strings.CutSuffix(entry, "*")
+		return strings.EqualFold(id, start) || open && len(id) > len(start) && strings.EqualFold(id[:len(start)], start)
+	})
+}
+
+// checkAttestation validates what a provisioner says about devices.
+func (p *Provisioner) checkAttestation() error {
+	groups := slices.Collect(maps.Values(p.Groups))
+	a := p.Attestation
+	if a == nil {
+		if slices.Contains(p.Challenges, validation.DeviceAttest01) || slices.ContainsFunc(groups, Group.limitsDevices) {
+			return errors.New("attestation: device-attest-01 and the devices of a group need it, with roots and devices")
+		}
+		return nil
+	}
+	otherChallenge := slices.ContainsFunc(p.Challenges, func(m validation.Method) bool { return m != validation.DeviceAttest01 })
+	switch {
+	case otherChallenge || p.Names.limitsHosts() || slices.ContainsFunc(groups, Group.limitsHosts):
+		return errors.New("attestation: such a provisioner certifies only devices; move names and other challenges to another one")
+	case len(a.Roots) == 0:
+		return errors.New("attestation.roots: give the roots of apple, of tpm, or of both, in PEM")
+	case a.AnyDevice == (len(a.Devices) > 0):
+		return errors.New("attestation: either list in devices which ones may enrol, or set any_device to true; an attestation " +
+			"shows that a device is genuine, not that it is yours")
+	}
+	for format, roots := range a.Roots {
+		if !slices.Contains(attest.Formats, format) || len(roots.Certificates) == 0 {
+			return fmt.Errorf("attestation.roots: %s is not a supported format, or has no roots; allowed: apple, tpm",
+				quote(string(format)))
+		}
+	}
+	return errors.Join(a.Devices.check("attestation.devices"), a.Deny.check("attestation.deny"))
+}
+
+// permitsDevice reports whether an account of a group may order an identifier.
+func (p *Provisioner) permitsDevice(g Group, id string) bool {
+	a := p.Attestation
+	if a == nil || a.Deny.has(id) {
+		return false
+	}
+	return (a.AnyDevice || a.Devices.has(id)) && (!g.limitsDevices() || g.Devices.has(id))
+}
+
+// accepts reports whether an attestation entitles to an identifier now. A device that is denied by its serial number must not
+// get in by its UDID.
+func (a *Attestation) accepts(r *attest.Result, id string) bool {
+	if a == nil || r == nil {
+		return false
+	}
+	return a.Roots[r.Format].Has(r.Root) && slices.Contains(r.Identifiers, id) && !slices.ContainsFunc(r.Identifiers, a.Deny.has)
+}
+
+// checkProfile returns why no device could get a certificate of a profile, from an issuer with these limits.
+func (a *Attestation) checkProfile(profile *certprofile.Profile, limits []*certprofile.Constraints) error {
+	if !slices.Contains(profile.Names.Kinds, san.Device) || !profile.FreeCommonName() {
+		return fmt.Errorf("profile %s is not for devices; name attested-device, or one with the kind device and subject.common_name any",
+			profile.Name)
+	}
+	isDevice := func(r certprofile.NameRule) bool { return r.Kind == san.Device }
+	for _, c := range append(slices.Clip(limits), &profile.Names.Constraints) {
+		// The constraints of a certificate say nothing about other kinds; those of a profile refuse them.
+		onlyOthers := len(c.Permit) > 0 && !slices.ContainsFunc(c.Permit, isDevice)
+		if onlyOthers && c.Refuses(san.Name{Kind: san.Device, Value: "SAMPLE"}) != "" {
+			return fmt.Errorf("profile %s or its issuer permits only names of other kinds than device", profile.Name)
+		}
+	}
+	return nil
+}
+
+// Warnings says in words whom a provisioner lets in besides devices that are listed one by one, and which roots it newly trusts.
+// earlier is its previous setting, or nil.
+func (a *Attestation) Warnings(provisioner string, earlier *Attestation) (out []string) {
+	if a.AnyDevice {
+		out = append(out, fmt.Sprintf("provisioner %s lets any device enrol that its roots vouch for, whoever owns it; "+
+			"Apple's root vouches for every Apple device in the world", provisioner))
+	}
+	for _, entry := range a.Devices {
+		if start, open := strings.CutSuffix(entry, "*"); open {
+			out = append(out, fmt.Sprintf("provisioner %s lets any device enrol whose identifier begins with %s, whoever owns it",
+				provisioner, start))
+		}
+	}
+	for _, format := range attest.Formats {
+		for _, root := range a.Roots[format].Certificates {
+			if earlier == nil || !earlier.Roots[format].Has(attest.Fingerprint(root)) {
+				out = append(out, fmt.Sprintf("provisioner %s will trust %s to vouch for %s devices until %s; check its SHA-256: %s",
+					provisioner, quote(root.Subject.CommonName), format, root.NotAfter.Format(time.DateOnly), attest.Fingerprint(root)))
+			}
+		}
+	}
+	return out
+}
