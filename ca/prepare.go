@@ -241,7 +241,7 @@ func namesFor(prof *certprofile.Profile, req *certprofile.CSR, r Request) ([]san
 // carry over to a renewal.
 func (p *Prepared) checkEntitled() error {
 	r, prof := p.req, p.profile
-	vouched := r.Names != nil && !r.OverrideNames
+	vouched := r.Names != nil && (!r.OverrideNames || r.Vouched)
 	attested := vouched && r.Renews == nil && strings.HasPrefix(r.Requester, "acme:")
 	if prof.Approval || r.Requester == "api:"+admin.AdminToken || prof.Entitles(r.Requester) {
 		return nil

@@ -156,7 +156,8 @@ func (s *Service) Invite(ctx context.Context, by admin.Principal, w Wish) (Invit
 	if err != nil {
 		return Invited{}, err
 	}
-	if at := slices.IndexFunc(id.Names, san.Name.IsAccount); at >= 0 && by.Kind != admin.ByAdminToken && !profile.Entitles(by.Requester()) {
+	entitled := by.Kind == admin.ByAdminToken || profile.Entitles(by.Requester())
+	if at := slices.IndexFunc(id.Names, san.Name.IsOtherName); at >= 0 && !entitled {
 		return Invited{}, refusal.New(refusal.NotAllowed, "names", "%s may not choose %s; officers can add the requester to names.entitled "+
 			"of profile %s", by.Requester(), id.Names[at], profile.Name)
 	}
