@@ -145,7 +145,7 @@ func (f *fleet) named(want string) func(*x509.Certificate, error) {
 	}
 }
 
-func serialOf(c *x509.Certificate) string { return fmt.Sprintf("%x", c.SerialNumber.Bytes()) }
+func hexSerial(c *x509.Certificate) string { return fmt.Sprintf("%x", c.SerialNumber.Bytes()) }
 
 // manufacturer returns a root in JSON, and what makes its devices' certificates.
 func (f *fleet) manufacturer() (root string, build func(serial string) *x509.Certificate) {
@@ -264,7 +264,7 @@ func TestDevices_NobodyGetsAnothersName(whole *testing.T) {
 	})
 	t.Step("only a good certificate of the same provisioner renews, with its key", func() {
 		revoked := f.enrolled("est", "net", ownHost)
-		f.Command(0, "cert", "revoke", serialOf(revoked), "--reason", "superseded")
+		f.Command(0, "cert", "revoke", hexSerial(revoked), "--reason", "superseded")
 		for _, protocol := range []string{"est", "scep"} {
 			f.refused("did not issue it")(f.enrol(protocol, "default", "", old, device.Named(ownHost)))
 			f.refused("is revoked")(f.enrol(protocol, "net", "", revoked, device.Named(ownHost)))
@@ -305,7 +305,7 @@ func TestDevices_NobodyGetsAnothersName(whole *testing.T) {
 	})
 	t.Step("the audit log says how each got its names, and both verifiers accept it", func() {
 		f.AwaitCheckpoint()
-		if why := f.Command(0, "audit", "why", serialOf(old)); !strings.Contains(why, "password of invitation") {
+		if why := f.Command(0, "audit", "why", hexSerial(old)); !strings.Contains(why, "password of invitation") {
 			t.Errorf("%s", why)
 		}
 		if list := f.Command(0, "cert", "list", "requester:est:net/manufacturer"); strings.Count(list, ownHost) != 1 {
