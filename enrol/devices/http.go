@@ -74,6 +74,7 @@ func (s *Service) Report(w http.ResponseWriter, r *http.Request, protocol Protoc
 	kept := workload.Refusal{ID: f.ID, Path: r.URL.Path, Address: AddressOf(r), Told: f.Text}
 	if refused := refusal.As(err); refused != nil {
 		s.cfg.Ledger.Refused(audit.Refusal{Kind: string(protocol) + ":" + string(refused.Code), Detail: refused.Field, Client: kept.Address})
+		s.cfg.Log.Info("a device was refused", "id", f.ID, "why", f.Text) // not every refusal is kept
 	} else {
 		kept.Cause = err.Error()
 		s.cfg.Log.Error("a device was not enrolled", "id", f.ID, "err", err)

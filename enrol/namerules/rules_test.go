@@ -27,6 +27,8 @@ func allows(t *testing.T, rule, name, namespace string) bool {
 
 func TestNameRules(t *testing.T) {
 	for _, c := range []struct{ rule, allowed, refused string }{
+		{"upn:*@corp.example", "upn:jane.doe@corp.example", "upn:jane@a.corp.example email:jane@corp.example"},
+		{"sid:S-1-5-21-1-2-3-*", "sid:S-1-5-21-1-2-3-1104", "sid:S-1-5-21-1-2-3-4-500 sid:S-1-5-21-1-2-33-500"},
 		{"dns:example.org", "dns:Example.ORG subject:CN=example.org", "dns:a.example.org dns:exampleXorg uri:https://example.org"},
 		{
 			"dns:*.{namespace}.svc", "dns:api.shop.svc dns:*.shop.svc subject:CN=api.shop.svc",
@@ -75,7 +77,7 @@ func TestValuesStayText(t *testing.T) {
 }
 
 const badRules = "example.org dns: dns:Example.org dns:a..b dns:a.**.b dns:{namespace}.** dns:{namespace}-*.svc dns:{a}-{b}.svc " +
-	"dns:{a.svc dns:***.a ip:10.0.0.1/8 uri:spiffe://a/**/b uri:spiffe://a/{a}.{b} subject:XY=a subject:CN= subject:CN={a}-* upn:a@b.org"
+	"dns:{a.svc dns:***.a ip:10.0.0.1/8 uri:spiffe://a/**/b uri:spiffe://a/{a}.{b} subject:XY=a subject:CN= subject:CN={a}-* upn:a"
 
 func TestRulesThatAreRefused(t *testing.T) {
 	for rule := range strings.FieldsSeq(badRules) {

@@ -17,6 +17,7 @@ import (
 	"math/big"
 	"net/http"
 	"net/url"
+	"os"
 	"regexp"
 	"slices"
 	"strings"
@@ -119,18 +120,14 @@ func (f *fleet) refused(want string) func(*x509.Certificate, error) {
 			f.T.Errorf("not refused with %q: %v got %v", want, c.Subject, san.Of(c))
 			return
 		}
-		if _, signed := errors.AsType[*device.Failure](err); !signed && strings.Contains(err.Error(), want) {
-			return
+		told := err.Error()
+		if id := requestID.FindString(told); id != "" {
+			logged := regexp.MustCompile(`"a device was .*` + id + `.*\n`)
+			await.Until(f.T, "the log has the cause", func() bool { return logged.MatchString(f.Log.String()) })
+			told += logged.FindString(f.Log.String())
 		}
-		var list api.RefusalList
-		must1(f.API(f.web, f.Token(), "GET", "/api/v1/auth/refusals?of=devices", nil, &list))
-		for _, r := range list.Refusals {
-			if r.ID == requestID.FindString(err.Error()) && !strings.Contains(r.Told+r.Cause, want) {
-				f.T.Errorf("refused with %q %q, not with %q", r.Told, r.Cause, want)
-			}
-		} // one that is not there came too fast to be kept
-		if !requestID.MatchString(err.Error()) {
-			f.T.Errorf("%v, not %q", err, want)
+		if !strings.Contains(told, want) {
+			f.T.Errorf("refused with %s, not with %q", told, want)
 		}
 	}
 }
@@ -308,7 +305,7 @@ func TestDevices_NobodyGetsAnothersName(whole *testing.T) {
 		if why := f.Command(0, "audit", "why", hexSerial(old)); !strings.Contains(why, "password of invitation") {
 			t.Errorf("%s", why)
 		}
-		if list := f.Command(0, "cert", "list", "requester:est:net/manufacturer"); strings.Count(list, ownHost) != 1 {
+		if list := f.Command(0, "cert", "list", "acct:est:net/manufacturer"); strings.Count(list, ownHost) != 1 {
 			t.Errorf("%s", list)
 		}
 		f.AuditVerify()
@@ -320,8 +317,7 @@ func TestDevices_Protocols(whole *testing.T) {
 	whole.Parallel()
 	t := story.Of(whole)
 	intune := fakeintune.New(t)
-	secret := t.TempDir() + "/secret"
-	write(t, "", secret, []byte(fakeintune.Secret+"\n"))
+	secret := site.SecretFile(t, t.TempDir(), "secret", fakeintune.Secret+"\n")
 	f := newFleet(site.NewKMS(t, "", "enrol:\n  intune_secrets:\n    "+fakeintune.ClientID+": file:"+secret+"\n"))
 	own := "CN=" + ownHost + " [dns:" + ownHost + "]"
 	request := func(provisioner string) []byte {
@@ -345,6 +341,10 @@ func TestDevices_Protocols(whole *testing.T) {
 		f.named("CN="+ownHost+" [dns:"+ownHost+" ip:10.0.0.1]")(must1(device.Certificates(must1(base64.StdEncoding.DecodeString(string(answer)))))[0], nil)
 		if caps := must1(device.Send(f.web, i.SCEPURL+"/cgi-bin/pkiclient.exe?operation=GetCACaps", "", nil)); !strings.Contains(string(caps), "AES") {
 			t.Errorf("%s", caps)
+		}
+		_, err = f.enrol("scep", "default", i.Password, nil, device.Named(ownHost))
+		if why := f.Command(0, "enrol", "refusals", requestID.FindString(fmt.Sprint(err))); !strings.Contains(why, i.ID+" is used") {
+			t.Errorf("%v\n%s", err, why)
 		}
 		f.Generate("fips", "secret", "HMAC-256")
 		f.PutInForce(map[string]string{
@@ -456,7 +456,7 @@ func TestDevices_Protocols(whole *testing.T) {
 	})
 	t.Step("the software key outlasts a restart; status names what stops SCEP", func() {
 		f.Stop()
-		write(t, "", secret, []byte("expired"))
+		f.Check(os.WriteFile(secret, []byte("expired"), 0o600))
 		f.Start()
 		f.enrolled("scep", "fips", ownHost)
 		f.Command(0, "key", "disable", "fips", "--reason", "misused")
