@@ -108,6 +108,8 @@ func (s *Server) estServer(ctx context.Context) *http.Server {
 	srv.TLSConfig = tlsConfig(s.cfg.GetCertificate)
 	srv.TLSConfig.ClientAuth = tls.RequestClientCert
 	srv.TLSConfig.SessionTicketsDisabled = true // a ticket would stand for the certificate that has just been replaced
+	// strongSwan reads a body from at most one more record than its header.
+	srv.TLSConfig.DynamicRecordSizingDisabled = true
 	return srv
 }
 

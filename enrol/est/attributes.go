@@ -1,7 +1,6 @@
 package est
 
 import (
-	"context"
 	"encoding/asn1"
 	"net/http"
 	"slices"
@@ -35,8 +34,8 @@ func ecdsaWith(hash int) asn1.ObjectIdentifier {
 }
 
 // attributes names the profile's first key, unless it allows those that devices choose when they are told nothing.
-func (s *Server) attributes(ctx context.Context, w http.ResponseWriter, p *devices.Provisioner) error {
-	profile, err := s.Registry.Profile(ctx, p.Profile)
+func (s *Server) attributes(w http.ResponseWriter, r *http.Request, p *devices.Provisioner) error {
+	profile, err := s.Registry.Profile(r.Context(), p.Profile)
 	if err != nil {
 		return err
 	}
@@ -49,6 +48,6 @@ func (s *Server) attributes(ctx context.Context, w http.ResponseWriter, p *devic
 	if err != nil {
 		return err
 	}
-	write(w, "application/csrattrs", der)
+	write(w, r, "application/csrattrs", der)
 	return nil
 }

@@ -2,7 +2,6 @@
 package est
 
 import (
-	"context"
 	"crypto/x509"
 	"encoding/base64"
 	"errors"
@@ -65,17 +64,17 @@ func (s *Server) serve(w http.ResponseWriter, r *http.Request) error {
 	}
 	switch operation {
 	case "cacerts":
-		return s.caCertificates(r.Context(), w, p)
+		return s.caCertificates(w, r, p)
 	case "csrattrs":
-		return s.attributes(r.Context(), w, p)
+		return s.attributes(w, r, p)
 	case "simpleenroll":
 		return s.enrol(w, r, p, s.newcomer)
 	}
 	return s.enrol(w, r, p, s.holder)
 }
 
-func (s *Server) caCertificates(ctx context.Context, w http.ResponseWriter, p *devices.Provisioner) error {
-	path, err := s.Devices.Path(ctx, p)
+func (s *Server) caCertificates(w http.ResponseWriter, r *http.Request, p *devices.Provisioner) error {
+	path, err := s.Devices.Path(r.Context(), p)
 	if err != nil {
 		return err
 	}
@@ -83,7 +82,7 @@ func (s *Server) caCertificates(ctx context.Context, w http.ResponseWriter, p *d
 	if err != nil {
 		return err
 	}
-	write(w, "application/pkcs7-mime", der) // Bouncy Castle before 1.69 takes no parameter here
+	write(w, r, "application/pkcs7-mime", der) // Bouncy Castle before 1.69 takes no parameter here
 	return nil
 }
 
@@ -112,7 +111,7 @@ func (s *Server) enrol(w http.ResponseWriter, r *http.Request, p *devices.Provis
 	if err != nil {
 		return err
 	}
-	write(w, "application/pkcs7-mime; smime-type=certs-only", der)
+	write(w, r, "application/pkcs7-mime; smime-type=certs-only", der)
 	return nil
 }
 
@@ -155,14 +154,19 @@ func (s *Server) holder(r *http.Request, p *devices.Provisioner) (*devices.Entit
 }
 
 // write answers in base64 with lines of 64, as libest reads no other. It and Cisco's devices also need the header that RFC 8951 §3
-// has dropped.
-func write(w http.ResponseWriter, contentType string, der []byte) {
+// has dropped. strongSwan cannot skip a line break; it is known by sending neither User-Agent nor Accept, which libest does.
+func write(w http.ResponseWriter, r *http.Request, contentType string, der []byte) {
 	var text []byte
 	for line := range slices.Chunk(der, 48) {
 		text = append(base64.StdEncoding.AppendEncode(text, line), '\n')
 	}
+	if r.UserAgent() == "" && r.Header.Get("Accept") == "" {
+		text = base64.StdEncoding.AppendEncode(nil, der)
+	}
 	w.Header().Set("Content-Type", contentType)
 	w.Header().Set("Content-Transfer-Encoding", "base64")
 	w.Header().Set("Content-Length", strconv.Itoa(len(text))) // small clients cannot read chunks
-	_, _ = w.Write(text)                                      // the client has gone
+	// The header goes first, so that a body of more than 4 KiB is still one TLS record, as strongSwan needs.
+	_ = http.NewResponseController(w).Flush()
+	_, _ = w.Write(text) // the client has gone
 }
