@@ -42,6 +42,7 @@ func TestShippedProfiles(t *testing.T) {
 		"service":          {Subject: pkix.Name{CommonName: "app"}, DNSNames: []string{"a.lab"}},
 		"workload":         {Subject: pkix.Name{CommonName: "My Service"}, DNSNames: []string{"*.a.lab"}},
 		"smartcard-logon":  must(csr.Template("upn:zoe@lab.internal sid:S-1-5-21-1-2-3-4", nil)),
+		"attested-device":  {Subject: pkix.Name{CommonName: "C02XK1JHJG5H"}},
 		"time-stamping":    {Subject: pkix.Name{CommonName: "Time-stamps"}},
 	}
 	names["smartcard-logon"].Subject.CommonName = "Zoë"
@@ -65,8 +66,12 @@ func TestShippedProfiles(t *testing.T) {
 			if key == nil {
 				continue
 			}
-			prep, err := h.Authority.Prepare(t.Context(),
-				ca.Request{Profile: p.Name, CSR: must(x509.CreateCertificateRequest(rand.Reader, r, key)), Requester: "api:admin-token"})
+			der := must(x509.CreateCertificateRequest(rand.Reader, r, key))
+			request := ca.Request{Profile: p.Name, CSR: der, Requester: "api:admin-token"}
+			if p.Name == "attested-device" {
+				request.Requester, request.Names = "acme:account", must(csr.Names("device:"+r.Subject.CommonName))
+			}
+			prep, err := h.Authority.Prepare(t.Context(), request)
 			if err != nil {
 				t.Errorf("%s %s: %v", p.Name, alg, err)
 				continue

@@ -110,7 +110,7 @@ func (c *CA) refuses(n san.Name) string {
 		if why := c.unmatchable(n.Value); why != "" {
 			return why
 		}
-	case n.Kind == san.UPN && c.limitsOtherNames:
+	case (n.Kind == san.UPN || n.Kind == san.Device) && c.limitsOtherNames:
 		return "they limit other names, which OpenSSL cannot compare and so rejects"
 	case n.Kind == san.UPN && c.Own: // officers who limit a CA to a domain do not mean to leave out its users
 		return c.Names.Refuses(mailbox(n.Value))

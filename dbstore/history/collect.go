@@ -61,9 +61,9 @@ func (r Reader) Collect(ctx context.Context, c *archive.Contents, ended time.Tim
 	return err
 }
 
-// NamesAgree reports whether the column names of a certificate has its host names, addresses and user principal names.
+// NamesAgree reports whether the column names of a certificate has its host names, addresses, user principal names and devices.
 func NamesAgree(column string, c *x509.Certificate) bool {
-	counts := func(k san.Kind) bool { return k == san.DNS || k == san.IP || k == san.UPN }
+	counts := func(k san.Kind) bool { return k == san.DNS || k == san.IP || k == san.UPN || k == san.Device }
 	var have, want []string
 	for part := range strings.SplitSeq(column, ",") {
 		if kind, value, ok := strings.Cut(part, ":"); ok && counts(san.Kind(kind)) {

@@ -79,6 +79,7 @@ var walls = []struct{ folder, pkg, why string }{
 	{"ca/certprofile", "hsmstore", "what a certificate may contain is decided without keys"},
 	{"ca/oldca", "hsmstore", "the files of other CAs are parsed without keys"},
 	{"acme/validation", "hsmstore", "what connects to strangers has no keys"},
+	{"acme/attest", "hsmstore", "attestations of strangers are parsed without keys"},
 	{"signing/artefact", "hsmstore", "file formats are parsed without keys"},
 	{"signing/signclient", "hsmstore", "the client runs on build machines, without cgo"},
 	{"signing/agent", "hsmstore", "the agent is a client"},

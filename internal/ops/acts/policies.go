@@ -66,8 +66,8 @@ func (a Policies) Plan(ctx context.Context, by admin.Principal, changes []policy
 		return nil, err
 	}
 	programs := a.programWarnings(ctx, now, changes)
-	return slices.Concat(warnings, a.stoppedProvisioners(now, changes), a.droppedNames(now, changes), programs,
-		a.deviceWarnings(now, changes)), nil
+	warnings = slices.Concat(warnings, a.admittedDevices(now, changes), a.deviceWarnings(now, changes))
+	return slices.Concat(warnings, a.stoppedProvisioners(now, changes), a.droppedNames(now, changes), programs), nil
 }
 
 func (a Policies) changePolicy(ctx context.Context, g *admin.Grant, parameters []byte) (any, error) {
