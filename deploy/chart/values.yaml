@@ -22,9 +22,10 @@ config: {}
 # Add RELEASE.NAMESPACE.svc to the server's certificate. Turn it off if name constraints forbid that name.
 serviceNameInCertificate: true
 
-# listen.admin on port 9443 and listen.programs on 8200, both of the Service RELEASE; metrics on 9190, of RELEASE-pods.
+# listen.admin on port 9443, listen.programs on 8200 and listen.est on 8444, all of the Service RELEASE; metrics on 9190, of RELEASE-pods.
 listeners:
   admin: false
+  est: false
   programs: false
   metrics: false
 

@@ -463,7 +463,7 @@ func TestDevices_Protocols(whole *testing.T) {
 		f.refused("usable key fips")(f.enrol("scep", "fips", "x", nil, device.Named(ownHost)))
 		await.Until(t, "status names both", func() bool {
 			out, _ := f.Try("status")
-			return strings.Contains(out, "usable key fips") && strings.Contains(out, "AADSTS7000215")
+			return strings.Contains(out, "enrolment fips is refused") && strings.Contains(out, "AADSTS7000215")
 		})
 		f.AuditVerify()
 		f.ExportVerify()

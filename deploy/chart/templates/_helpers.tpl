@@ -13,7 +13,7 @@ app.kubernetes.io/component: server
 {{- define "chancery.ports" -}}
 https: 8443
 http: 8080
-{{- range $name, $port := dict "admin" 9443 "programs" 8200 "metrics" 9190 }}
+{{- range $name, $port := dict "admin" 9443 "programs" 8200 "est" 8444 "metrics" 9190 }}
 {{- if get $.Values.listeners $name }}
 {{ $name }}: {{ $port }}
 {{- end }}

@@ -16,7 +16,7 @@ spec:
   {{- end }}
   ports:
     - {name: https, port: {{ .Values.service.port }}, targetPort: https}
-    {{- range $name, $port := pick (include "chancery.ports" . | fromYaml) "admin" "programs" }}
+    {{- range $name, $port := pick (include "chancery.ports" . | fromYaml) "admin" "programs" "est" }}
     - {name: {{ $name }}, port: {{ $port }}, targetPort: {{ $name }}}
     {{- end }}
 ---

@@ -108,6 +108,7 @@ type Route struct {
 	Provisioner string // "": the profile itself
 	Mount       string // a role of a PKI mount or a provisioner of devices, in words, in place of one of ACME
 	Issuer      string
+	Key         string // that it needs besides the issuer's, or ""
 	Validity    time.Duration
 	Requests    bool  // it certifies CSRs
 	Shipped     bool  // the profile or provisioner is as it came with the program

@@ -95,6 +95,15 @@ func (j *judge) issuance() {
 			})
 			continue
 		}
+		if o := j.keyObstacle(r.Key); r.Key != "" && o != nil {
+			works[name] = false
+			j.add(Finding{
+				Kind: RouteBroken, Severity: Broken, Subject: name, Cure: o.cure,
+				Text:   say("Every request to %s is refused: %s", name, o.why),
+				Public: "a profile or provisioner cannot issue certificates",
+			})
+			continue
+		}
 		o := j.issuerObstacle(r.Issuer)
 		if o == nil || o.offline && r.Provisioner+r.Mount == "" { // people can wait for officers, programs cannot
 			continue

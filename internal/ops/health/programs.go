@@ -67,6 +67,7 @@ func (p *Parts) deviceRoutes(ctx context.Context, set *policy.Set, profiles map[
 				routes = append(routes, r)
 				r.Mount += " by SCEP"
 			}
+			r.Key = d.SCEP.Key
 			r.Err = p.checkSCEP(ctx, d, r.Issuer, profiles[devices.RAProfile])
 		}
 		routes = append(routes, r)
@@ -75,7 +76,11 @@ func (p *Parts) deviceRoutes(ctx context.Context, set *policy.Set, profiles map[
 }
 
 func (p *Parts) checkSCEP(ctx context.Context, d *devices.Provisioner, issuer string, ofRA *certprofile.Profile) error {
-	if _, err := d.RAKey(p.HSM); err != nil {
+	key, err := p.HSM.KeyInAnyState(d.SCEP.Key) // its state is judged with those of all keys
+	if err != nil {
+		return fmt.Errorf("there is no key %s; ask for it: chancery key generate %[1]s --purpose envelope", d.SCEP.Key)
+	}
+	if err := d.CheckKeyPurpose(key.Purpose()); err != nil {
 		return err
 	}
 	if ofRA == nil || ofRA.Purpose != audit.PurposeEnvelope {

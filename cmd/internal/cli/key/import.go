@@ -112,7 +112,8 @@ func (f importFiles) read(warnings io.Writer, p *admin.ImportParameters) (err er
 	if p.SPKI, err = publicHalf(p.Algorithm, f.public, f.check); err != nil {
 		return err
 	}
-	p.Algorithm = cmp.Or(p.Algorithm, keyalg.UsualName(p.SPKI, p.Purpose == audit.PurposeDecrypt.String()))
+	decrypts := p.Purpose == audit.PurposeDecrypt.String() || p.Purpose == audit.PurposeEnvelope.String()
+	p.Algorithm = cmp.Or(p.Algorithm, keyalg.UsualName(p.SPKI, decrypts))
 	if p.Algorithm == "" {
 		return exit.Errorf(exit.Usage, "--public-key: %s has neither an ECDSA key nor a plain RSA key; "+
 			"one that is restricted to PSS must be encoded as plain RSA", f.public)
