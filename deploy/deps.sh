@@ -88,6 +88,11 @@ if [ "$what" = all ]; then
 	have ip iproute2
 	have freeradius freeradius
 	have eapol_test eapoltest
+	wished pki strongswan-pki # what follows enrols by EST and SCEP
+	[ -e /usr/lib/ipsec/plugins/libstrongswan-openssl.so ] || wish="$wish libstrongswan-standard-plugins"
+	[ -e /usr/lib/ipsec/plugins/libstrongswan-curl.so ] || wish="$wish libstrongswan-extra-plugins"
+	wished scepclient scep
+	wished getcert certmonger
 	if [ "${VERSION_CODENAME:-}" = bookworm ]; then have promtool prometheus; else wished promtool promtool; fi
 	# What follows uses the server as a KMS.
 	[ -e /usr/lib/mysql/plugin/hashicorp_key_management.so ] || wish="$wish mariadb-plugin-hashicorp-key-management"
@@ -138,7 +143,7 @@ if ! command -v apt-get >/dev/null 2>&1; then
 fi
 echo "installing:$need$wish${backports:+, from bookworm-backports:$backports} (with ${sudo:-root} apt-get)"
 apt="$sudo env DEBIAN_FRONTEND=noninteractive apt-get" # sudo drops our variables
-for web in caddy nginx knot mariadb prometheus openvpn freeradius; do # their services would take ports; systemctl unmask restores them
+for web in caddy nginx knot mariadb prometheus openvpn freeradius certmonger; do # their services would run, or take ports; systemctl unmask restores them
 	case "$need$wish " in
 	*" $web"*)
 		$sudo mkdir -p /etc/systemd/system

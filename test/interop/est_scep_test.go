@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 
 	"chancery/internal/api"
@@ -25,6 +26,7 @@ const wrongPassword = "AAAAAAAAAAAAAAAAAAAAAAAAAA"
 func TestESTAndSCEPClients(t *testing.T) {
 	t.Parallel()
 	s := site.New(t)
+	s.OwnGenesis = true // strongSwan fetches the CRL, which in a copy's HTTPS certificate is at the template's port
 	s.Start()
 	clients := []struct {
 		name, page, host, program, from string
@@ -37,15 +39,18 @@ func TestESTAndSCEPClients(t *testing.T) {
 		{"certmonger", "scep-est-tools", "kiosk", "getcert", "certmonger", certmonger},
 	}
 	var used sync.Map
-	finished := 0
-	for _, c := range clients {
-		t.Run(c.name, func(t *testing.T) {
-			installed(t, c.program, c.from)
-			c.run(newAppliance(t, s, c.page, c.host+".example.internal", &used))
-			finished++
-		})
-	}
-	if finished < len(clients) {
+	var finished atomic.Int64
+	t.Run("clients", func(t *testing.T) {
+		for _, c := range clients {
+			t.Run(c.name, func(t *testing.T) {
+				t.Parallel()
+				installed(t, c.program, c.from)
+				c.run(newAppliance(t, s, c.page, c.host+".example.internal", &used))
+				finished.Add(1)
+			})
+		}
+	})
+	if int(finished.Load()) < len(clients) {
 		return
 	}
 	for _, path := range must1(filepath.Glob(filepath.Join(clientPages, "*.md"))) {
@@ -164,21 +169,24 @@ func scepclient(a *appliance) {
 	a.holds("kiosk.pem", "scep:default/invitation")
 }
 
-// certmonger runs for one script at a time, on a socket of its own in the place of D-Bus.
+// certmonger runs for one script at a time, on a socket of its own in the place of D-Bus. It clears the script's environment.
 func certmonger(a *appliance) {
 	served := func(script string) string {
-		write(a.T, a.dir, "script", []byte(script))
+		write(a.T, a.dir, "script", []byte("cd \"$1\"\nPASSWORD=$2\n"+script+"touch succeeded\n"))
 		return `mkdir -p requests cas local tmp
 export CERTMONGER_REQUESTS_DIR="$PWD/requests" CERTMONGER_CAS_DIR="$PWD/cas" CERTMONGER_LOCAL_CA_DIR="$PWD/local"
 export CERTMONGER_TMPDIR="$PWD/tmp" CERTMONGER_CONFIG_DIR="$PWD" CERTMONGER_SYSTEM_LOCK_FILE="$PWD/lock"
 rm -f succeeded
-certmonger -n -L -c 'sh -e script && touch succeeded'
+certmonger -n -L -c "sh -e $PWD/script $PWD $PASSWORD"
 test -e succeeded
 `
 	}
 	request := a.block("certmonger")
 	a.refused(served(a.block("certmonger-ca")+"trap 'getcert list; getcert stop-tracking -f \"$PWD/ssl/kiosk.pem\"' EXIT\n"+request),
 		"status: CA_REJECTED")
+	if list := a.Command(0, "enrol", "refusals"); strings.Contains(list, "no challenge password") {
+		a.T.Errorf("the password did not arrive:\n%s", list)
+	}
 	a.do(served(request))
 	a.holds("ssl/kiosk.pem", "scep:default/invitation")
 	a.do(served(a.block("certmonger-renew")))
