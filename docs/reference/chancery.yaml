@@ -31,6 +31,8 @@ listen:
   admin: 10.0.0.10:9443
   # Vault's API for programs that log in with a client certificate. See docs/operating/program-logins.md#client-certificates
   programs: 10.0.0.10:8200
+  # EST for devices, which may present a client certificate. Renewal needs it. See docs/certificates/devices.md
+  est: 10.0.0.10:8444
   # Metrics for Prometheus. They need no authentication, so restrict who can reach this address.
   metrics: 127.0.0.1:9190
 
@@ -254,6 +256,16 @@ sealing:
   # After this time, a request to the AWS KMS, Vault or XKS API, or an item of a batch, gets an error that clients retry.
   # From 100ms to 30s.
   timeout: 5s                                       # default: 1900ms
+
+# EST and SCEP. The rules are in provisioners. See docs/certificates/devices.md
+enrol:
+  # Where devices reach listen.est. Without it: the host of public_url, with the port of listen.est.
+  est_url: https://est.example.internal
+  # The client secret of each application that is registered for Intune, by its client_id. Each is a secret.
+  intune_secrets:
+    3f2b8c1e-7a54-4d09-9c66-0b1d5e8a2f47: credential:intune
+  # Loopback or link-local networks in which Intune, or a stand-in for it, may be.
+  allow_networks: [127.0.0.0/8]
 
 # --- People and notices ---
 
