@@ -9,7 +9,7 @@ import (
 )
 
 // loginProfiles give what tls-client and mtls give, and more.
-var loginProfiles = []string{"network-device", "person", "service", "smartcard-logon", "vpn", "wifi", "workload"}
+var loginProfiles = []string{"person", "service", "smartcard-logon", "vpn", "wifi", "workload"}
 
 // BuiltinProfiles returns the profiles that come with the program, as they apply beside the active policies. They must not undo
 // what officers decided: where these have their own tls-client or mtls, each certificate of the login profiles needs approval.

@@ -83,7 +83,7 @@ func (a *Authority) Prepare(ctx context.Context, r Request) (*Prepared, error) {
 	if err != nil {
 		return nil, err
 	}
-	if !prof.MayAsk(r.Requester) {
+	if !prof.MayAsk(r.Requester) && (r.Through == "" || !prof.MayAsk(r.Through)) {
 		return nil, refusal.New(refusal.BadProfile, "profile", "profile %s is not for this requester; it is for %v",
 			prof.Name, prof.Requesters)
 	}

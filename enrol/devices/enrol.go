@@ -24,7 +24,7 @@ type Request struct {
 	Protocol    Protocol
 	CSR         []byte // DER
 	Address     string
-	// Signed is what the device signed, if an eavesdropper could send it again. A repeated renewal then gets the same certificate.
+	// Signed is what the device signed, if anyone could send it again. For a day, a repeated renewal gets the same certificate.
 	Signed []byte
 }
 
@@ -49,7 +49,7 @@ func (s *Service) Enrol(ctx context.Context, r Request, e *Entitlement) (*ca.Cer
 	case e.spends != "":
 		return s.issueAndSpend(ctx, prepared, e.spends)
 	case e.renews != nil && r.Signed != nil:
-		once := ca.Once{Key: audit.Digest("scep", slices.Concat(e.renews.Raw, r.Signed)), Body: sha256.Sum256(r.CSR)}
+		once := ca.Once{Key: audit.Digest("scep", r.Signed), Body: sha256.Sum256(r.CSR)}
 		return s.cfg.CA.IssueOnce(ctx, request, once)
 	}
 	return s.cfg.CA.Issue(ctx, prepared, ca.Projections{})
@@ -75,6 +75,12 @@ func (s *Service) requestFor(ctx context.Context, r Request, e *Entitlement) (ca
 			{Name: ProvisionerFact, Value: p.Name},
 			{Name: "proof", Value: e.proof},
 		},
+	}
+	if e.madeAs != "" {
+		request.Evidence = append(request.Evidence, audit.Fact{Name: madeAsFact, Value: e.madeAs})
+	}
+	if e.account != nil {
+		request.Through = p.Requester(r.Protocol, "account")
 	}
 	if e.account != nil && len(asked.Names) == 0 {
 		request.Names = e.hostIn(asked.Subject.CommonName(), p, profile)

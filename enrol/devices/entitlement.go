@@ -4,7 +4,6 @@ import (
 	"context"
 	"crypto/x509"
 	"errors"
-	"fmt"
 	"slices"
 	"strings"
 	"time"
@@ -27,6 +26,7 @@ type Entitlement struct {
 	renews  *x509.Certificate // ByRenewal
 	spends  string            // the ID of an invitation
 	proof   string            // for the evidence
+	madeAs  string            // see [madeAsFact]
 }
 
 func (e *Entitlement) requester(p *Provisioner, protocol Protocol) string {
@@ -73,10 +73,14 @@ func (s *Service) account(ctx context.Context, p *Provisioner, token, part strin
 }
 
 // ErrForeign means that this CA did not issue a certificate.
-var ErrForeign = refusal.New(refusal.Denied, "", "renewal needs the old certificate and its key, and this CA did not issue that certificate")
+var ErrForeign = refusal.New(refusal.Denied, "",
+	"renewal needs the old certificate and its key, and this CA did not issue that certificate")
+
+// ErrOfAccount means that a service account got a certificate. By renewing itself, it would outlast the account's access.
+var ErrOfAccount = refusal.New(refusal.Denied, "", "a service account got this certificate; send its API token for the next one too")
 
 // ByCertificate entitles the device that has proved the key of a certificate, which is DER, to another with the same names.
-// Errors: [ErrForeign], and other refusals.
+// Errors: [ErrForeign], [ErrOfAccount], and other refusals.
 func (s *Service) ByCertificate(ctx context.Context, p *Provisioner, der []byte) (*Entitlement, error) {
 	old, err := s.cfg.CA.Inventory.CertificateByDER(ctx, der)
 	if refusal.As(err) != nil {
@@ -89,8 +93,13 @@ func (s *Service) ByCertificate(ctx context.Context, p *Provisioner, der []byte)
 	if err != nil && !errors.Is(err, audit.ErrNotFound) {
 		return nil, err
 	}
-	if why := p.whyNoRenewal(old, evidence, s.cfg.Now()); why != "" {
-		return nil, refusal.New(refusal.Denied, "", "certificate %s is not renewed, as %s; enrol again with a new invitation", old.Serial, why)
+	if strings.HasPrefix(old.Requester, "machine:") && evidence.All(ProvisionerFact) != nil {
+		return nil, ErrOfAccount
+	}
+	madeAs := strings.Join(evidence.All(madeAsFact), "")
+	if why := p.whyNoRenewal(old, evidence, madeAs, s.cfg.Now()); why != "" {
+		return nil, refusal.New(refusal.Denied, "", "certificate %s is not renewed, as %s; enrol again with a new invitation",
+			old.Serial, why)
 	}
 	cert, err := certfile.Parse(der)
 	if err != nil {
@@ -101,10 +110,10 @@ func (s *Service) ByCertificate(ctx context.Context, p *Provisioner, der []byte)
 		return nil, err
 	}
 	id := &Identity{Names: san.Of(cert), Subject: subject}
-	return &Entitlement{way: ByRenewal, exactly: id, renews: cert, proof: fmt.Sprintf("key of certificate %s", old.Serial)}, nil
+	return &Entitlement{way: ByRenewal, exactly: id, renews: cert, proof: "key of certificate " + old.Serial, madeAs: madeAs}, nil
 }
 
-func (p *Provisioner) whyNoRenewal(old *ca.Certificate, evidence audit.Evidence, now time.Time) string {
+func (p *Provisioner) whyNoRenewal(old *ca.Certificate, evidence audit.Evidence, madeAs string, now time.Time) string {
 	switch {
 	case !p.Renews():
 		return "provisioner " + p.Name + " has renewal off"
@@ -114,6 +123,8 @@ func (p *Provisioner) whyNoRenewal(old *ca.Certificate, evidence audit.Evidence,
 		return "it or its issuer is revoked"
 	case now.Before(old.NotBefore) || now.After(old.NotAfter):
 		return "it is not valid now"
+	case madeAs != "" && !slices.ContainsFunc(p.Manufacturers, func(m *Manufacturer) bool { return m.lists(madeAs) }):
+		return "provisioner " + p.Name + " no longer lists its device or manufacturer"
 	}
 	return ""
 }

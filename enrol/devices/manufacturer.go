@@ -23,7 +23,21 @@ type Manufacturer struct {
 	Serials []string  `json:"serials"` // of the devices that are ours; one may end in *
 	Names   Templates `json:"names"`
 
-	roots *x509.CertPool
+	roots    *x509.CertPool
+	rootKeys []string
+}
+
+// madeAsFact names the fact of a certificate's evidence that has its device: the key of the manufacturer's root, and the serial number.
+// Renewals pass it on, so that they end when officers strike the device from the list.
+const madeAsFact = "made-as"
+
+func keyOf(root *x509.Certificate) string {
+	return fmt.Sprintf("%x", sha256.Sum256(root.RawSubjectPublicKeyInfo))
+}
+
+func (m *Manufacturer) lists(madeAs string) bool {
+	root, serial, _ := strings.Cut(madeAs, " ")
+	return slices.Contains(m.rootKeys, root) && workload.Matches(m.Serials, serial)
 }
 
 func (m *Manufacturer) check() error {
@@ -35,9 +49,11 @@ func (m *Manufacturer) check() error {
 		return fmt.Errorf("roots: %w", err)
 	}
 	for _, der := range ders {
-		if c, err := certfile.Parse(der); err != nil || !c.IsCA {
+		c, err := certfile.Parse(der)
+		if err != nil || !c.IsCA {
 			return errors.New("roots must be certificates of CAs, in PEM")
 		}
+		m.rootKeys = append(m.rootKeys, keyOf(c))
 	}
 	m.roots = certfile.PoolOf(ders)
 	starInside := func(s string) bool { return s == "" || strings.Contains(strings.TrimSuffix(s, "*"), "*") }
@@ -81,9 +97,9 @@ func (m *Manufacturer) entitle(serial string, chain []*x509.Certificate) (*Entit
 	if err != nil {
 		return nil, err
 	}
-	proof := fmt.Sprintf("manufacturer's certificate %x of device %s, under the root %x",
-		sha256.Sum256(chain[0].Raw), audit.Text(serial, 64), sha256.Sum256(chain[len(chain)-1].Raw))
-	return &Entitlement{way: ByManufacturer, exactly: &id, proof: proof}, nil
+	serial = audit.Text(serial, 128)
+	proof := fmt.Sprintf("manufacturer's certificate %x of device %s", sha256.Sum256(chain[0].Raw), serial)
+	return &Entitlement{way: ByManufacturer, exactly: &id, proof: proof, madeAs: keyOf(chain[len(chain)-1]) + " " + serial}, nil
 }
 
 // serialOf returns the serial number in a subject (IEEE 802.1AR-2018 §8.6), or "". Cisco writes it as "PID:MODEL SN:SERIAL".

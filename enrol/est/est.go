@@ -150,7 +150,11 @@ func (s *Server) holder(r *http.Request, p *devices.Provisioner) (*devices.Entit
 		return nil, refusal.New(refusal.Denied, "", "simplereenroll needs the old certificate as TLS client certificate, "+
 			"for which the server asks only at the address of its setting listen.est; a password is for simpleenroll")
 	}
-	return s.Devices.ByCertificate(r.Context(), p, sent[0].Raw)
+	entitlement, err := s.Devices.ByCertificate(r.Context(), p, sent[0].Raw)
+	if token, given := devices.Credential(r); given && errors.Is(err, devices.ErrOfAccount) {
+		return s.Devices.ByAccount(r.Context(), p, token)
+	}
+	return entitlement, err
 }
 
 // write answers in base64 with lines of 64, as libest reads no other. It and Cisco's devices also need the header that RFC 8951 §3

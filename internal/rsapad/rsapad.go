@@ -73,7 +73,8 @@ func decodePKCS1(block []byte) (start, valid int) {
 }
 
 // ContentKey decodes a block that should hold a key of a size, by OAEP with a hash, or with none by PKCS #1 v1.5. Any other block
-// gives a pseudorandom key (RFC 3218 §2.3.2), so the result shows nothing of the block unless somebody encrypted such a key.
+// gives a pseudorandom key (RFC 3218 §2.3.2). The key must not reach the sender: from millions of related ones, they could tell which
+// are real.
 func ContentKey(block []byte, oaep crypto.Hash, size int) []byte {
 	data := block
 	start, valid := decodePKCS1(block)

@@ -36,7 +36,7 @@ func BenchmarkDevices(b *testing.B) {
 	s.Check(err)
 	name := device.Named("bench.example.lab", "bench.example.lab")
 	csr := device.CSR(key, name, "")
-	asked := map[string]string{"csr": string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE REQUEST", Bytes: csr})), "profile": "network-device"}
+	asked := map[string]string{"csr": string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE REQUEST", Bytes: csr})), "profile": "service"}
 	ways := map[string]func(i api.Invitation) (*x509.Certificate, error){
 		"API": func(api.Invitation) (*x509.Certificate, error) {
 			_, err := s.API(client, token, "POST", "/api/v1/certificates", asked, nil)

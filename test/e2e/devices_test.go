@@ -191,14 +191,12 @@ func TestDevices_NobodyGetsAnothersName(whole *testing.T) {
 	root, build := f.manufacturer()
 	_, forge := f.manufacturer()
 	f.invite("default", ownHost) // which generates the key
-	f.PutInForce(map[string]string{
-		"enrolments/net": `{"protocols": ["est", "scep"], "scep": {"per_second": 10000},
-			"names": ["dns:*.net.example", "upn:*@net.example", "sid:S-1-5-21-1-2-3-*"],
-			"service_accounts": {"requesters": ["machine:a/*"], "names": ["dns:{account}.net.example"]},
-			"manufacturers": [{"roots": ` + root + `, "serials": ["A"], "names": ["dns:{serial}.net.example"]}],
-			"jamf": {"requesters": ["machine:jamf/*"], "names": ["dns:{serial}.net.example"]}}`,
-		"enrolments/once": `{"protocols": ["est"], "names": ["*"], "renewal": false}`,
-	})
+	net := `{"protocols": ["est", "scep"], "scep": {"per_second": 10000},
+		"names": ["dns:*.net.example", "upn:*@net.example", "sid:S-1-5-21-1-2-3-*"],
+		"service_accounts": {"requesters": ["machine:a/*"], "names": ["dns:{account}.net.example"]},
+		"manufacturers": [{"roots": ` + root + `, "serials": ["A"], "names": ["dns:{serial}.net.example"]}],
+		"jamf": {"requesters": ["machine:jamf/*"], "names": ["dns:{serial}.net.example"]}}`
+	f.PutInForce(map[string]string{"enrolments/net": net, "enrolments/once": `{"protocols": ["est"], "names": ["*"], "renewal": false}`})
 	account, stranger, jamf := f.Machine("a", "enroller"), f.Machine("b", "enroller"), f.Machine("jamf", "enroller")
 	webhook := func(token, serial string) (string, error) {
 		event := `{"webhook": {"webhookEvent": "SCEPChallenge"}, "event": {"targetDevice": {"serialNumber": "` + serial + `"}}}`
@@ -310,6 +308,21 @@ func TestDevices_NobodyGetsAnothersName(whole *testing.T) {
 		}
 		f.AuditVerify()
 		f.ExportVerify()
+	})
+	t.Step("renewal does not outlast what entitled the device", func() {
+		csr := device.CSR(f.key, device.Named(ownHost), "")
+		ofAccount := must1(f.enrol("est", "net", account.Token, nil, device.Named(ownHost)))
+		f.named(own)(device.EST(f.holding(f.key, ofAccount), f.estURL("net")+"/simplereenroll", account.Token, csr))
+		made := must1(device.EST(f.holding(f.key, build("A")), f.estURL("net")+"/simpleenroll", "", csr))
+		renewed := must1(f.enrol("est", "net", "", made, device.Named(ownHost)))
+		f.PutInForce(map[string]string{"enrolments/net": strings.Replace(net, `["A"]`, `["B"]`, 1)})
+		for _, protocol := range []string{"est", "scep"} {
+			f.refused("send its API token")(f.enrol(protocol, "net", "", ofAccount, device.Named(ownHost)))
+			f.refused("no longer lists")(f.enrol(protocol, "net", "", renewed, device.Named(ownHost)))
+		}
+		if out, code := f.Try("cert", "issue", ownHost, "--profile", "network-device", "--out", t.TempDir()+"/a"); code == 0 {
+			t.Errorf("the profile serves others than provisioners: %s", out)
+		}
 	})
 }
 

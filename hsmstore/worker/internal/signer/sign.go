@@ -281,7 +281,7 @@ func (w *worker) signAll(
 	return sigs, fastest, nil
 }
 
-// contentKey returns all that leaves this process of a decrypted block: with the block, the server could decrypt and sign anything.
+// contentKey returns all that leaves this process of a decrypted block: with the block, the server could at once decrypt and sign anything.
 // A wrong block gives nil, which the store counts as a wrong signature.
 func (k *workerKey) contentKey(e keyuse.Envelope, block []byte) []byte {
 	defer clear(block)
