@@ -147,6 +147,7 @@ func TestAnswersMatchOpenAPI(t *testing.T) {
 	ok := f.IssueBody()
 	revoke := `{"reason": "keyCompromise"}`
 	const approvals = "/api/v1/approvals"
+	const invitations = "/api/v1/enrol/invitations"
 	const keyBody = `{"name": "k1", "purpose": "code", "algorithm": "P-256", "members": ["alpha"]}`
 	const voteBody = `{"officer": "ada", "decision": "approve", "signature": "MAA="}`
 	foreignBody := `{"source_sha256": "` + strings.Repeat("ab", 32) + `", "certificates": [{"serial": "02"}, {"serial": "01", ` +
@@ -537,6 +538,19 @@ func TestAnswersMatchOpenAPI(t *testing.T) {
 		{"logins of programs", Call{Path: "/api/v1/auth"}, nil, 200, ""},
 		{"their refusals", Call{Path: "/api/v1/auth/refusals"}, nil, 200, ""},
 		{"end of their tokens", Call{Method: post, Path: "/api/v1/auth/revoke", Body: `{"scope":"login:k8s","reason":"x"}`}, nil, 200, ""},
+		{"refusals of devices", Call{Path: "/api/v1/auth/refusals?of=devices"}, nil, 200, ""},
+		{"refusals of nobody", Call{Path: "/api/v1/auth/refusals?of=cats"}, nil, 400, "bad-parameter"},
+		{"provisioners of devices", Call{Path: "/api/v1/enrol"}, nil, 200, ""},
+		{"invitations", Call{Path: invitations + "?limit=2"}, nil, 200, ""},
+		{"invitations from nowhere", Call{Path: invitations + "?before=x"}, nil, 400, "bad-parameter"},
+		{"invite a device", Call{Method: post, Path: invitations, Body: `{"names": ["sw1.net.example"]}`}, nil, 201, ""},
+		{"invite no device", Call{Method: post, Path: invitations, Body: `{"names": []}`}, nil, 400, "bad-name"},
+		{"invite a device forever", Call{Method: post, Path: invitations, Body: `{"names": ["a.example"], "lifetime": 99999999999}`}, nil,
+			400, ""},
+		{"revoke an invitation", Call{Method: post, Path: invitations + "/" + ApprovalID + "/revoke", Body: `{}`}, nil, 200, ""},
+		{"revoke no invitation", Call{Method: post, Path: invitations + "/00/revoke", Body: `{}`}, nil, 404, "not-found"},
+		{"EST", Call{Path: "/.well-known/est/directory", NoToken: true}, nil, 200, ""},
+		{"SCEP", Call{Path: "/scep/directory", Plain: true}, nil, 200, ""},
 		{"logins", Call{Path: "/api/v1/logins"}, nil, 200, ""},
 		{"end of a login", Call{Method: post, Path: "/api/v1/logins/" + ApprovalID + "/revoke", Body: `{}`}, nil, 200, ""},
 		{"end of no login", Call{Method: post, Path: "/api/v1/logins/00/revoke", Body: `{}`}, nil, 404, "not-found"},

@@ -1,4 +1,4 @@
-// Package fakeprograms has logins, a mount and a refusal for the tests of the API and the console.
+// Package fakeprograms has logins, a mount, devices and refusals for the tests of the API and the console.
 package fakeprograms
 
 import (
@@ -33,12 +33,15 @@ func (Programs) Mounts(context.Context) ([]*enrol.Mount, error) {
 	return enrol.MountsOf(policies, false), nil
 }
 
-// Refusals lists one.
+// Refusals lists one of a login, and one of a device.
 func (Programs) Refusals(context.Context) ([]workload.Refusal, error) {
 	return []workload.Refusal{{
 		ID: "a5ff3ebc-793d-4e93-aa3d-58f3b4c9509f", At: time.Now().UTC().Truncate(time.Second), Path: "auth/k8s/login",
 		Requester: "login:k8s/web/blog/api", Address: "192.0.2.7", Told: "namespace blog is not authorized for role web",
 		Cause: `the role is for the namespaces ["shop"]`,
+	}, {
+		ID: "0c1d5e52-41b7-4f0e-9a55-6d2f8a7b3c19", At: time.Now().UTC().Truncate(time.Second), Path: "/scep/network", Address: "192.0.2.8",
+		Told: "invitation 00112233445566ab is used; a password works once, so run chancery enrol invite again",
 	}}, nil
 }
 

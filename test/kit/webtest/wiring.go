@@ -11,6 +11,7 @@ import (
 	"chancery/audit"
 	"chancery/ca"
 	"chancery/ca/catalog"
+	"chancery/enrol/devices"
 	"chancery/hsmstore"
 	"chancery/internal/api"
 	"chancery/signing/examine"
@@ -28,6 +29,7 @@ import (
 	"chancery/web/rest/cas"
 	"chancery/web/rest/certificates"
 	"chancery/web/rest/connect"
+	"chancery/web/rest/enrol"
 	"chancery/web/rest/keys"
 	"chancery/web/rest/ledger"
 	"chancery/web/rest/logins"
@@ -190,6 +192,8 @@ func (p Parts) NewServer() (*web.Server, error) {
 		&connect.Face{Service: fakesealing.Planner{}, Request: fakesealing.Connection},
 		&officers.Face{Board: p.Approvals, Enrolments: p.Officers},
 		&auth.Face{Workloads: fakeprograms.Programs{}, Mounts: fakeprograms.Programs{}.Mounts},
+		&enrol.Face{Devices: fakeprograms.Devices{}},
+		&web.Mount{Prefix: devices.ESTPrefix, Handler: p.ACME}, &web.Mount{Prefix: devices.SCEPPrefix, Handler: p.ACME, Plain: true},
 		&logins.Face{Logins: terminals},
 		&machines.Face{
 			Inventory: role[machines.Inventory](p.CA), Machines: p.Machines, Rotations: role[machines.Rotations](p.Machines),
