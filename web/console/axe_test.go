@@ -89,6 +89,7 @@ var answers = []struct{ page, fill, button, shows string }{
 		"#sign-out", "#unsaved-keys",
 	},
 	{"/console/cli", `document.getElementById('code').value = 'BCDF-GHJK'`, "#continue", "#device"},
+	{"/console/devices/invite", `document.getElementById('names').value = 'sw1.net.example'`, "#invite", "#password"},
 	{"/console/backups", ``, "button[data-verify]", "#checks"},
 	{"/console/acme/orders/" + ACMEID, ``, "button.test", "#tested"},
 }

@@ -160,7 +160,7 @@ func TestAttack_WEB_12_StepUp(t *testing.T) {
 			}
 		}
 	}
-	if n != 34 {
+	if n != 36 {
 		t.Errorf("%d routes are dangerous", n)
 	}
 	if len(f.CA.Revocations())+len(f.Board.Cancelled) != 0 || f.Enrolments.Items[0].State != admin.EnrolmentOpen ||

@@ -22,6 +22,7 @@ import (
 	"chancery/web/console/cas"
 	"chancery/web/console/certificates"
 	"chancery/web/console/connect"
+	"chancery/web/console/devices"
 	"chancery/web/console/endpoints"
 	"chancery/web/console/issue"
 	"chancery/web/console/keys"
@@ -58,6 +59,7 @@ type Backend struct {
 		certificates.SavedViews
 	}
 	Machines machines.Registry
+	Devices  fakeprograms.Devices
 	Provider signin.Provider
 	Ledger   *ledger.Reader
 	Expiring func(context.Context, time.Time, time.Time, uint64, int) ([]string, error)
@@ -160,6 +162,7 @@ func (f *Fixture) Faces(b Backend, open *kit.Sessions) []console.Face {
 			{Name: "pay", Mail: true, To: "pay@corp.example", Names: []string{"pay.corp.example"}},
 		}},
 		&programs.Pages{Workloads: fakeprograms.Programs{}, Mounts: fakeprograms.Programs{}.Mounts},
+		&devices.Pages{Devices: b.Devices},
 		&loginpages.Pages{Logins: f.Logins, Refused: b.Refused},
 		&account.Pages{Board: b.Board, Enrolments: b.Enrolments, Drafts: drafts},
 	}

@@ -30,6 +30,7 @@ var kinds = []kind{
 	{audit.PurposeOpenPGP, usual},
 	{audit.PurposeDigest, slices.Concat(usual, []string{"P-521", "RSA-2048", "RSA-PSS-2048", "RSA-PSS-3072", "RSA-PSS-4096", "Ed25519"})},
 	{audit.PurposeDecrypt, []string{"RSA-OAEP-3072", "RSA-OAEP-2048", "RSA-OAEP-4096"}},
+	{audit.PurposeEnvelope, []string{"RSA-OAEP-2048", "RSA-OAEP-3072", "RSA-OAEP-4096"}}, // not every device takes more than 2048 bits
 	{audit.PurposeTimestamp, usual},
 	{audit.PurposeOCSP, usual},
 	{audit.PurposeSecret, []string{keyalg.HMAC256, keyalg.AES256}},

@@ -85,7 +85,7 @@ func readWrapped(output string, purpose audit.Purpose, p *admin.ImportParameters
 		return ""
 	}
 	p.SPKI = found["PUBLIC KEY"]
-	p.Algorithm = keyalg.UsualName(p.SPKI, purpose == audit.PurposeDecrypt)
+	p.Algorithm = keyalg.UsualName(p.SPKI, purpose == audit.PurposeDecrypt || purpose == audit.PurposeEnvelope)
 	if p.Blob == nil || p.Algorithm == "" {
 		return "import.badOutput"
 	}

@@ -15,6 +15,7 @@ import (
 	"chancery/ca"
 	"chancery/ca/csr"
 	"chancery/enrol"
+	"chancery/enrol/devices"
 	"chancery/internal/jsondoc"
 	"chancery/internal/refusal"
 	"chancery/internal/yamlfile"
@@ -124,6 +125,7 @@ var forms = map[string][]member{
 	// These are mostly roles, of any number and name, and are edited as text.
 	workload.PolicyKind: {},
 	enrol.PolicyKind:    {},
+	devices.PolicyKind:  {},
 }
 
 // Name is the member's name in the form. Each tick box has its option after it.

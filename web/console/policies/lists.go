@@ -13,6 +13,7 @@ import (
 	"chancery/ca"
 	"chancery/ca/certprofile"
 	"chancery/enrol"
+	"chancery/enrol/devices"
 	"chancery/kms"
 	"chancery/signing"
 	"chancery/web/console/kit"
@@ -133,6 +134,8 @@ func homeOf(v *kit.View, kind, name string) home {
 		return h
 	case workload.PolicyKind, enrol.PolicyKind:
 		return at("auth", "nav.auth", admin.ReadPolicies, urls.Auth.List())
+	case devices.PolicyKind:
+		return at("devices", "nav.devices", admin.ReadCertificates, urls.Devices.List())
 	case kms.StoreKind:
 		return at("sealing", "nav.sealing", admin.ReadKeys, urls.Sealing.List())
 	case ca.IssuerPolicy, ca.ServerPolicy:

@@ -14,6 +14,7 @@ import (
 	"chancery/admin/workload"
 	"chancery/ca"
 	"chancery/enrol"
+	"chancery/enrol/devices"
 	"chancery/kms"
 	"chancery/signing"
 	"chancery/web/console/kit"
@@ -36,6 +37,7 @@ var policyKinds = []struct{ kind, example string }{
 		`{"namespaces": ["shop"], "service_accounts": ["*"], "grants": ["enroller"], "ttl": "1h"}}}`},
 	{enrol.PolicyKind, `{"roles": {"web": {"profile": "workload", "requesters": ["login:k8s/web/*"], ` +
 		`"names": ["dns:*.{namespace}.svc"], "max_ttl": "30d"}}}`},
+	{devices.PolicyKind, `{"protocols": ["est", "scep"], "profile": "network-device", "names": ["dns:**.net.example"]}`},
 	{ca.IssuerPolicy, `{}`},
 	{ca.ServerPolicy, `{}`},
 }
@@ -151,7 +153,7 @@ func (pg *Pages) policyPage(w http.ResponseWriter, r *kit.Request) error {
 		return err
 	}
 	if len(found) == 0 {
-		standsAlone := []string{ca.ProfilePolicy, kms.StoreKind, workload.PolicyKind, enrol.PolicyKind}
+		standsAlone := []string{ca.ProfilePolicy, kms.StoreKind, workload.PolicyKind, enrol.PolicyKind, devices.PolicyKind}
 		if slices.Contains(standsAlone, kind) || kind == provisionerPolicy && name != acme.DefaultProvisioner {
 			return kit.ErrNotFound // these exist only through their policy
 		}

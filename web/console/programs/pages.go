@@ -13,6 +13,7 @@ import (
 	"chancery/admin"
 	"chancery/admin/workload"
 	"chancery/enrol"
+	"chancery/enrol/devices"
 	"chancery/internal/refusal"
 	"chancery/web/console/kit"
 	"chancery/web/console/urls"
@@ -158,21 +159,31 @@ type refusalRow struct {
 	ID, Path, Requester, Address, Told, Cause kit.Untrusted
 }
 
+type refusalsData struct {
+	Query     string
+	OfDevices bool
+	Rows      []refusalRow
+}
+
 // shownRefusals bounds the page; a search finds the others.
 const shownRefusals = 100
 
-// refusals is GET /console/auth/refusals.
+// refusals is GET /console/auth/refusals. With of=devices it is a page of the devices.
 func (pg *Pages) refusals(w http.ResponseWriter, r *kit.Request) error {
 	all, err := pg.Workloads.Refusals(r.Context())
 	if err != nil {
 		return err
 	}
-	v := r.View("auth", "refusals.title", nil)
-	v.SetEquivalent("auth refusals", "/api/v1/auth/refusals")
-	d := struct {
-		Query string
-		Rows  []refusalRow
-	}{Query: kit.Sanitize(strings.TrimSpace(r.URL.Query().Get("q")), 200)}
+	d := refusalsData{Query: kit.Sanitize(strings.TrimSpace(r.URL.Query().Get("q")), 200), OfDevices: r.URL.Query().Get("of") == "devices"}
+	var v *kit.View
+	if d.OfDevices {
+		all = slices.DeleteFunc(all, func(one workload.Refusal) bool { return !devices.Reported(one) })
+		v = r.View("devices", "refusals.devices", nil)
+		v.SetEquivalent("enrol refusals", "/api/v1/auth/refusals?of=devices")
+	} else {
+		v = r.View("auth", "refusals.title", nil)
+		v.SetEquivalent("auth refusals", "/api/v1/auth/refusals")
+	}
 	for _, one := range all {
 		text := strings.ToLower(strings.Join([]string{one.ID, one.Path, one.Requester, one.Address, one.Told}, "\n"))
 		if len(d.Rows) < shownRefusals && strings.Contains(text, strings.ToLower(d.Query)) {

@@ -32,6 +32,7 @@ var (
 	Account      accountURLs
 	Logins       loginsURLs
 	Auth         authURLs
+	Devices      devicesURLs
 )
 
 // All is how templates reach them: {{url.Keys.Show .Name}}.
@@ -60,6 +61,7 @@ type All struct {
 	Account      accountURLs
 	Logins       loginsURLs
 	Auth         authURLs
+	Devices      devicesURLs
 }
 
 type overviewURLs struct{}

@@ -1,0 +1,111 @@
+package devices
+
+import (
+	"cmp"
+	"net/http"
+	"strconv"
+	"strings"
+	"time"
+
+	"chancery/enrol/devices"
+	"chancery/internal/refusal"
+	"chancery/web/console/kit"
+	"chancery/web/console/urls"
+)
+
+const (
+	day     = 24 * time.Hour
+	maxDays = int(devices.MaxLifetime / day)
+)
+
+// inviting names the provisioners that take invitations.
+func inviting(all []*devices.Provisioner) (names []string) {
+	for _, p := range all {
+		if p.Broken == nil && p.Intune == nil {
+			names = append(names, p.Name)
+		}
+	}
+	return names
+}
+
+// namesIn splits a field at lines, commas and spaces. A line about the subject can contain the last two.
+func namesIn(field string) (names []string) {
+	for line := range strings.Lines(field) {
+		line = strings.TrimSpace(line)
+		if strings.HasPrefix(line, "subject:") {
+			names = append(names, line)
+			continue
+		}
+		names = append(names, strings.Fields(strings.NewReplacer(",", " ", "、", " ").Replace(line))...)
+	}
+	return names
+}
+
+// invitePage is GET /console/devices/invite.
+func (pg *Pages) invitePage(w http.ResponseWriter, r *kit.Request) error {
+	return pg.showInvite(w, r, http.StatusOK, r.View("devices", "devices.invite", nil))
+}
+
+func (pg *Pages) showInvite(w http.ResponseWriter, r *kit.Request, status int, v *kit.View) error {
+	all, err := pg.Devices.Provisioners(r.Context())
+	if err != nil {
+		return err
+	}
+	v.Data = kit.Choices(inviting(all), cmp.Or(v.Sent("provisioner"), devices.DefaultName))
+	return bundle.Show(w, status, "invitedevice", v)
+}
+
+type invitedData struct {
+	invitationRow
+	Password, ESTURL, SCEPURL string
+}
+
+// invite is POST /console/devices/invite. Only its response has the password.
+func (pg *Pages) invite(w http.ResponseWriter, r *kit.Request) error {
+	v := r.View("devices", "devices.invite", nil)
+	days, err := strconv.Atoi(strings.TrimSpace(v.Sent("days")))
+	if err != nil || days < 1 || days > maxDays {
+		v.Reject("days", v.Lang.Text("devices.invite.badDays", maxDays))
+		return pg.showInvite(w, r, http.StatusUnprocessableEntity, v)
+	}
+	ctx, cancel := r.Detach()
+	defer cancel()
+	wish := devices.Wish{Provisioner: v.Sent("provisioner"), Names: namesIn(v.Sent("names")), Lifetime: time.Duration(days) * day}
+	i, err := pg.Devices.Invite(ctx, r.Session.Principal, wish)
+	if refused := refusal.As(err); refused != nil {
+		field := "names"
+		if refused.Field == "provisioner" || refused.Field == "" {
+			field = "provisioner"
+		}
+		v.Reject(field, v.Lang.Message(refused.Detail))
+		return pg.showInvite(w, r, http.StatusUnprocessableEntity, v)
+	}
+	if err != nil {
+		return err
+	}
+	v.Data = invitedData{invitationRow: newInvitationRow(v, i.Invitation), Password: i.Secret, ESTURL: i.ESTURL, SCEPURL: i.SCEPURL}
+	return bundle.Show(w, http.StatusOK, "inviteddevice", v)
+}
+
+// revokePage is GET /console/devices/invitations/{id}/revoke. The invitation is not looked up: the page needs only its ID.
+func revokePage(w http.ResponseWriter, r *kit.Request) error {
+	id := r.PathValue("id")
+	if !urls.IsID(id) {
+		return kit.ErrNotFound
+	}
+	return bundle.Show(w, http.StatusOK, "revokeinvitation", r.View("devices", "devices.revoke", id))
+}
+
+// revoke is POST of the same path.
+func (pg *Pages) revoke(w http.ResponseWriter, r *kit.Request) error {
+	ctx, cancel := r.Detach()
+	defer cancel()
+	err := pg.Devices.Revoke(ctx, r.Session.Principal, r.PathValue("id"))
+	if refusal.Is(err, refusal.NotFound) { // which would be told as a missing certificate
+		return kit.ErrNotFound
+	}
+	if err != nil {
+		return err
+	}
+	return kit.Redirect(w, urls.Devices.List())
+}

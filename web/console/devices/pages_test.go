@@ -1,0 +1,69 @@
+package devices_test
+
+import (
+	"testing"
+
+	"chancery/test/fake/fakeprograms"
+	. "chancery/test/kit/consoletest"
+)
+
+const invite = "/console/devices/invite"
+
+func TestEachWayLeadsToItsCertificates(t *testing.T) {
+	ada := Filled(t).As(t, "ada")
+	const search = "/console/certificates?q=acct%3Ascep%3Anetwork%2Finvitation"
+	Has(t, ada.Get("/console/devices"), 200, "https://ca.example:8444/.well-known/est/network", "http://ca.example/scep/network",
+		"dns:**.net.example", search+`">SCEP by invitation`, "EST by renewal", "EST by machine:switches/*")
+	Has(t, ada.Get(search), 200)
+	Has(t, ada.Get("/console/policies/enrolment/new/edit"), 200, "network-device")
+}
+
+func TestOnlyOpenInvitationsCanBeRevoked(t *testing.T) {
+	f := Filled(t)
+	ada := f.As(t, "ada")
+	const open, used = "/console/devices/invitations/00112233445566aa/revoke", "/console/devices/invitations/00112233445566ab/revoke"
+	page := Has(t, ada.Get("/console/devices"), 200, "Not used yet", "Used", "Revoked", "Expired", "/console/certificates/4f2a", open)
+	Lacks(t, page, used, "CN=<b>", "\u202e")
+	Lacks(t, Has(t, f.As(t, "cyd").Get("/console/devices"), 200, "gw.net.example"), open, invite)
+	Has(t, ada.Post(open, "form_token", f.FormTokenOf(ada)), 303)
+	Has(t, ada.Post(used, "form_token", f.FormTokenOf(ada)), 409, "already revoked or used")
+	Has(t, ada.Post("/console/devices/invitations/00/revoke", "form_token", f.FormTokenOf(ada)), 404)
+}
+
+func TestOlderInvitations(t *testing.T) {
+	ada := Filled(t).As(t, "ada")
+	Lacks(t, Has(t, ada.Get("/console/devices?before=6"), 200, "old.net.example"), "gw.net.example")
+	Has(t, ada.Get("/console/devices?before=x"), 400)
+}
+
+func TestAnInvitationShowsItsPasswordOnce(t *testing.T) {
+	f := Filled(t)
+	ada := f.As(t, "ada")
+	w := ada.Post(invite, "form_token", f.FormTokenOf(ada), "days", "1", "names", "a.net.example, 10.0.0.2\r\n\r\nsubject:CN=Jane Doe\r\n")
+	Has(t, w, 200, fakeprograms.Password, "dns:a.net.example", "ip:10.0.0.2", "subject:CN=Jane Doe", "/est/network", "/scep/network")
+	if got := w.Header().Get("Cache-Control"); got != "no-store" {
+		t.Errorf("Cache-Control is %q", got)
+	}
+	Lacks(t, Has(t, ada.Get("/console/devices"), 200), fakeprograms.Password)
+}
+
+func TestAMistakeKeepsTheForm(t *testing.T) {
+	f := Filled(t)
+	ada := f.As(t, "ada")
+	form := f.FormTokenOf(ada)
+	Has(t, ada.Post(invite, "form_token", form, "days", "91", "names", "a.net.example"), 422, `id="days-error"`, "a.net.example")
+	ada.Lang = "ja"
+	Has(t, ada.Post(invite, "form_token", form, "days", "1", "names", "subject:x"), 422, `id="names-error"`, "属性ではありません")
+}
+
+func TestRefusalsOfDevicesAlone(t *testing.T) {
+	ada := Filled(t).As(t, "ada")
+	Has(t, ada.Get("/console/devices"), 200, "/console/auth/refusals?of=devices")
+	Lacks(t, Has(t, ada.Get("/console/auth/refusals?of=devices"), 200, "run chancery enrol invite again", `name="of"`), "namespace blog")
+}
+
+func TestWithoutProvisionersThePageSaysHowToBegin(t *testing.T) {
+	ada := Filled(t, func(_ *Fixture, b *Backend) { b.Devices.None = true }).As(t, "ada")
+	Lacks(t, Has(t, ada.Get("/console/devices"), 200, "No device can enrol yet", `id="setup"`), `id="invite-device"`)
+	Has(t, ada.Get(invite), 200, "No provisioner takes invitations", `id="setup"`)
+}
