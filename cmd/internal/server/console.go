@@ -153,7 +153,7 @@ func (s *server) consoleFaces(f *services, views certificates.SavedViews) []cons
 		&use.Pages{Signer: s.files, Cipher: s.sealer, Keys: s.hsm.Keys},
 		&settings.Pages{Service: s.service(), Health: s.health.Report, Targets: s.cfg.NoticeSummaries()},
 		&programs.Pages{Workloads: f.workloads, Mounts: f.mounts.Mounts},
-		&devices.Pages{Devices: f.devices},
+		&devices.Pages{Devices: f.devices, Planner: s.connections, Drafts: drafts},
 		&logins.Pages{Logins: f.logins, Refused: s.ledger.Refused},
 		&account.Pages{Board: f.board, Enrolments: f.enrolments, Drafts: drafts},
 	}

@@ -4,11 +4,13 @@ import (
 	"encoding/json/jsontext"
 	"encoding/json/v2"
 	"fmt"
+	"strings"
 	"time"
 
 	"chancery/admin"
 	"chancery/admin/policy"
 	"chancery/audit"
+	"chancery/enrol/devices"
 	"chancery/hsmstore"
 	"chancery/hsmstore/protocol/keyalg"
 	"chancery/kms"
@@ -25,10 +27,11 @@ const (
 	DecryptOnly Use = "decrypt-only"
 	Signing     Use = "signing"
 	ACME        Use = "acme"
+	Devices     Use = "devices" // they enrol by EST or SCEP, and the request makes no credential
 )
 
 // Uses lists them.
-var Uses = []Use{Encryption, EncryptOnly, DecryptOnly, Signing, ACME}
+var Uses = []Use{Encryption, EncryptOnly, DecryptOnly, Signing, ACME, Devices}
 
 // Roles returns those that a program needs for a use of a key.
 func (u Use) Roles(key string) (list []admin.Assignment) {
@@ -59,6 +62,8 @@ type Wish struct {
 
 	Domains []string `json:"domains,omitempty"` // and networks, for which the provisioner issues
 	Profile string   `json:"profile,omitzero"`
+
+	Provisioner jsontext.Value `json:"provisioner,omitzero"` // for [Devices]: the whole policy
 }
 
 // ConnectParameters are those of [admin.ConnectProgram]: a wish, and what it takes on this server.
@@ -68,12 +73,32 @@ type ConnectParameters struct {
 	Owner    string         `json:"owner"`              // of the credential: the requester
 	Generate []string       `json:"generate,omitempty"` // Key, and the key from which AWS access keys are derived
 	Policy   jsontext.Value `json:"policy,omitzero"`    // of the key or provisioner; none: it stays as it is
+
+	Replaces  uint64 `json:"replaces,omitzero"`  // for [Devices]: the entry that put the provisioner of that name into force
+	Unchanged bool   `json:"unchanged,omitzero"` // that one is as wished
+}
+
+// IsFulfilled reports whether there is nothing to ask for.
+func (p ConnectParameters) IsFulfilled() bool { return p.Unchanged && len(p.Generate) == 0 }
+
+// DeviceProvisioner reads the provisioner of the use [Devices].
+func (p ConnectParameters) DeviceProvisioner() (*devices.Provisioner, error) {
+	return devices.Read(p.Name, p.Provisioner)
+}
+
+// ProtocolNames lists the protocols of a provisioner as people write them.
+func ProtocolNames(p *devices.Provisioner, separator string) string {
+	var names []string
+	for _, protocol := range p.Protocols {
+		names = append(names, strings.ToUpper(string(protocol)))
+	}
+	return strings.Join(names, separator)
 }
 
 // Lifetime returns how long the credential is valid.
 func (p ConnectParameters) Lifetime() time.Duration { return time.Duration(p.Days) * 24 * time.Hour }
 
-// Machine returns the service account, for any use but [ACME].
+// Machine returns the service account, for any use but [ACME] and [Devices].
 func (p ConnectParameters) Machine() admin.PlannedMachine {
 	return admin.PlannedMachine{Name: p.Name, Owner: p.Owner, Token: p.TokenDigest, Roles: p.Use.Roles(p.Key), Lifetime: p.Lifetime()}
 }
@@ -81,6 +106,8 @@ func (p ConnectParameters) Machine() admin.PlannedMachine {
 // Changes returns the policy to put into force, if there is one.
 func (p ConnectParameters) Changes() []policy.Change {
 	switch {
+	case p.Use == Devices && !p.Unchanged:
+		return []policy.Change{{Kind: devices.PolicyKind, Name: p.Name, Document: p.Provisioner}}
 	case p.Policy == nil:
 		return nil
 	case p.Use == ACME:
@@ -140,7 +167,10 @@ func (p ConnectParameters) Acts() (list []string, err error) {
 	for _, c := range p.Changes() {
 		list = append(list, c.Act())
 	}
-	if p.Use == ACME {
+	switch p.Use {
+	case Devices:
+		return list, nil
+	case ACME:
 		return append(list, p.AccountKeyAct()), nil
 	}
 	return append(list, p.Machine().Act()), nil

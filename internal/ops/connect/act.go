@@ -68,8 +68,14 @@ func (s *Service) check(parameters []byte) ([]string, error) {
 	if err != nil {
 		return nil, err
 	}
+	if p.IsFulfilled() {
+		return nil, ErrFulfilled
+	}
 	return p.Acts()
 }
+
+// ErrFulfilled refuses a request that would do nothing.
+var ErrFulfilled = errors.New("the provisioner is already in force like this")
 
 // planned reads parameters, which must be what their wish takes now.
 func (s *Service) planned(ctx context.Context, parameters []byte) (acts.ConnectParameters, error) {
@@ -112,20 +118,17 @@ func (s *Service) connect(ctx context.Context, g *admin.Grant, parameters []byte
 	if err != nil {
 		return nil, err
 	}
+	if p.Use == acts.Devices {
+		return s.connectDevices(ctx, g, p)
+	}
 	if err := s.Policies.Book.Activate(ctx, g, p.Changes(), "officers"); err != nil {
 		return nil, err
 	}
 	if p.Use == acts.ACME {
 		return s.createAccountKey(ctx, g, p)
 	}
-	specs, err := p.KeySpecs()
-	if err != nil {
+	if err := s.generateKeys(ctx, g, p); err != nil {
 		return nil, err
-	}
-	if len(specs) > 0 { // in one ceremony, because a token accepts a warrant only once
-		if _, err := s.Keys.HSM.Lifecycle.GenerateKeys(ctx, g, specs...); err != nil {
-			return nil, err
-		}
 	}
 	if _, err := s.Machines().Create(ctx, g, p.Machine()); err != nil {
 		return nil, err
@@ -137,6 +140,30 @@ func (s *Service) connect(ctx context.Context, g *admin.Grant, parameters []byte
 		}
 	}
 	return result, nil
+}
+
+// generateKeys uses one ceremony, because a token accepts a warrant only once.
+func (s *Service) generateKeys(ctx context.Context, g *admin.Grant, p acts.ConnectParameters) error {
+	specs, err := p.KeySpecs()
+	if err != nil {
+		return err
+	}
+	if len(specs) == 0 {
+		return nil
+	}
+	_, err = s.Keys.HSM.Lifecycle.GenerateKeys(ctx, g, specs...)
+	return err
+}
+
+// connectDevices generates the key first: if that fails, the provisioner that was to be replaced still serves its devices.
+func (s *Service) connectDevices(ctx context.Context, g *admin.Grant, p acts.ConnectParameters) (any, error) {
+	if err := s.generateKeys(ctx, g, p); err != nil {
+		return nil, err
+	}
+	if err := s.Policies.Book.Activate(ctx, g, p.Changes(), "officers"); err != nil {
+		return nil, err
+	}
+	return Result{Key: p.Key, Provisioner: p.Name}, nil
 }
 
 func (s *Service) createAccountKey(ctx context.Context, g *admin.Grant, p acts.ConnectParameters) (any, error) {

@@ -54,9 +54,15 @@ func (s *Service) Plan(ctx context.Context, requester string, w acts.Wish) (acts
 	if err != nil {
 		return p, err
 	}
-	if p.Use == acts.ACME {
+	switch {
+	case p.Use == acts.Devices:
+		p.Name = strings.TrimSpace(w.Name) // it may be that of a policy in force
+		err = s.planDevices(set, &p)
+	case p.Provisioner != nil:
+		err = refuse("use", "a provisioner is for devices only")
+	case p.Use == acts.ACME:
 		err = s.planProvisioner(set, &p)
-	} else {
+	default:
 		err = s.planKey(ctx, set, &p)
 	}
 	return p, err
@@ -127,14 +133,9 @@ func (s *Service) planKey(ctx context.Context, set *policy.Set, p *acts.ConnectP
 	if p.AWS && !s.Dev && !slices.ContainsFunc(s.Keys.HSM.Keys(), isPepper) {
 		p.Generate = append(p.Generate, kms.PepperKey)
 	}
-	keys, err := p.NewKeys()
+	err := s.checkNewKeys(*p)
 	if err != nil {
 		return err
-	}
-	for _, key := range keys {
-		if _, err := s.Keys.Actions()[admin.GenerateKey].Acts(key); err != nil {
-			return refuse("key", "%v", err)
-		}
 	}
 	if p.Use == acts.Signing {
 		err = s.planSigningPolicy(set, p)
@@ -146,6 +147,20 @@ func (s *Service) planKey(ctx context.Context, set *policy.Set, p *acts.ConnectP
 	}
 	if err := s.checkPolicy(*p); err != nil {
 		return refuse("key", "%v", err)
+	}
+	return nil
+}
+
+// checkNewKeys refuses what requests for the keys alone would be refused for.
+func (s *Service) checkNewKeys(p acts.ConnectParameters) error {
+	keys, err := p.NewKeys()
+	if err != nil {
+		return err
+	}
+	for _, key := range keys {
+		if _, err := s.Keys.Actions()[admin.GenerateKey].Acts(key); err != nil {
+			return refuse("key", "%v", err)
+		}
 	}
 	return nil
 }
@@ -294,7 +309,7 @@ func (s *Service) setPolicy(p *acts.ConnectParameters, kind, name string, rules 
 
 // checkPolicy refuses what a request for the policy alone would be refused for.
 func (s *Service) checkPolicy(p acts.ConnectParameters) error {
-	if p.Policy == nil {
+	if p.Changes() == nil {
 		return nil
 	}
 	text, err := json.Marshal(policy.Parameters{Changes: p.Changes()})

@@ -162,7 +162,7 @@ func (f *Fixture) Faces(b Backend, open *kit.Sessions) []console.Face {
 			{Name: "pay", Mail: true, To: "pay@corp.example", Names: []string{"pay.corp.example"}},
 		}},
 		&programs.Pages{Workloads: fakeprograms.Programs{}, Mounts: fakeprograms.Programs{}.Mounts},
-		&devices.Pages{Devices: b.Devices},
+		&devices.Pages{Devices: b.Devices, Planner: fakesealing.Planner{}, Drafts: drafts},
 		&loginpages.Pages{Logins: f.Logins, Refused: b.Refused},
 		&account.Pages{Board: b.Board, Enrolments: b.Enrolments, Drafts: drafts},
 	}

@@ -148,6 +148,23 @@ func explain(ctx context.Context, v *kit.View, parameters []byte) ([]kit.Explana
 	if err != nil {
 		return nil, nil
 	}
+	explainUse := explainProgram
+	if p.Use == acts.Devices {
+		explainUse = explainDevices
+	}
+	e := explainUse(v, p)
+	if p.Changes() == nil {
+		return []kit.Explanation{e}, nil
+	}
+	change, err := json.Marshal(policy.Parameters{Changes: p.Changes()})
+	if err != nil {
+		return nil, err
+	}
+	more, err := v.Explain(ctx, admin.RotateIssuer, change) // the change alone: a warning would be that the key does not exist yet
+	return append([]kit.Explanation{e}, more...), err
+}
+
+func explainProgram(v *kit.View, p acts.ConnectParameters) kit.Explanation {
 	e := kit.Explanation{Title: v.Lang.Text("connect.gets", kit.Sanitize(p.Name, 64))}
 	v.AddRows(&e, "connect.may", v.Label("connect.use.", string(p.Use)), "connect.domains", strings.Join(p.Domains, ", "))
 	if p.Use != acts.ACME {
@@ -168,13 +185,5 @@ func explain(ctx context.Context, v *kit.View, parameters []byte) ([]kit.Explana
 		credential = "connect.accountKey"
 	}
 	v.AddRows(&e, "connect.credential", v.Lang.Text(credential, p.Days, kit.Person(p.Owner)))
-	if p.Policy == nil {
-		return []kit.Explanation{e}, nil
-	}
-	change, err := json.Marshal(policy.Parameters{Changes: p.Changes()})
-	if err != nil {
-		return nil, err
-	}
-	more, err := v.Explain(ctx, admin.RotateIssuer, change) // the change alone: a warning would be that the key does not exist yet
-	return append([]kit.Explanation{e}, more...), err
+	return e
 }

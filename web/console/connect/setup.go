@@ -97,6 +97,9 @@ func report(_ context.Context, v *kit.View, a *admin.Approval) (kit.Outcome, err
 	if err != nil {
 		return kit.Outcome{}, err
 	}
+	if p.Use == acts.Devices {
+		return reportDevices(v, p), nil
+	}
 	out := kit.Outcome{Text: v.Lang.Text("connect.done", kit.Untrusted(p.Name))}
 	if p.Owner == v.Session.Principal.Requester() {
 		out.Links = append(out.Links, kit.ActionLink{Text: v.Lang.Text("connect.paste"), To: urls.Connect.Show(a.ID), Main: true})

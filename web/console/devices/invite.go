@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"chancery/enrol/devices"
+	"chancery/internal/ops/connect"
 	"chancery/internal/refusal"
 	"chancery/web/console/kit"
 	"chancery/web/console/urls"
@@ -24,19 +25,6 @@ func inviting(all []*devices.Provisioner) (names []string) {
 		if p.Broken == nil && p.Intune == nil {
 			names = append(names, p.Name)
 		}
-	}
-	return names
-}
-
-// namesIn splits a field at lines, commas and spaces. A line about the subject can contain the last two.
-func namesIn(field string) (names []string) {
-	for line := range strings.Lines(field) {
-		line = strings.TrimSpace(line)
-		if strings.HasPrefix(line, "subject:") {
-			names = append(names, line)
-			continue
-		}
-		names = append(names, strings.Fields(strings.NewReplacer(",", " ", "、", " ").Replace(line))...)
 	}
 	return names
 }
@@ -70,7 +58,7 @@ func (pg *Pages) invite(w http.ResponseWriter, r *kit.Request) error {
 	}
 	ctx, cancel := r.Detach()
 	defer cancel()
-	wish := devices.Wish{Provisioner: v.Sent("provisioner"), Names: namesIn(v.Sent("names")), Lifetime: time.Duration(days) * day}
+	wish := devices.Wish{Provisioner: v.Sent("provisioner"), Names: connect.Names(v.Sent("names")), Lifetime: time.Duration(days) * day}
 	i, err := pg.Devices.Invite(ctx, r.Session.Principal, wish)
 	if refused := refusal.As(err); refused != nil {
 		field := "names"

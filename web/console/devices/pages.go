@@ -12,6 +12,8 @@ import (
 
 	"chancery/admin"
 	"chancery/enrol/devices"
+	"chancery/internal/ops/connect"
+	"chancery/web/console/approvals"
 	"chancery/web/console/kit"
 	"chancery/web/console/urls"
 )
@@ -33,6 +35,8 @@ type Devices interface {
 // Pages is this face of the console.
 type Pages struct {
 	Devices Devices
+	Planner connect.Planner
+	Drafts  *approvals.Drafts
 }
 
 // Table returns what the face adds to the console.
@@ -41,6 +45,7 @@ func (pg *Pages) Table() kit.Table {
 		Bundle: bundle,
 		Routes: []kit.Route{
 			{Path: "/console/devices", Permission: admin.ReadCertificates, Get: pg.list},
+			{Path: "/console/devices/setup", Permission: admin.Propose, Get: setupPage, Post: pg.setup, Fields: setupFields},
 			{
 				Path: "/console/devices/invite", Permission: admin.IssueCertificates, StepUp: true,
 				Get: pg.invitePage, Post: pg.invite, Fields: []string{"names", "provisioner", "days"},
@@ -55,6 +60,7 @@ func (pg *Pages) Table() kit.Table {
 			AnyOf: []admin.Permission{admin.ReadCertificates}, To: urls.Devices.List(),
 		}},
 		Unlisted: []kit.MenuItem{
+			{Text: "devices.setup", AnyOf: []admin.Permission{admin.Propose}, To: urls.Devices.Setup()},
 			{Text: "devices.invite", AnyOf: []admin.Permission{admin.IssueCertificates}, To: urls.Devices.Invite()},
 			{Text: "refusals.devices", AnyOf: []admin.Permission{admin.ReadMachines}, To: urls.Devices.Refusals()},
 		},

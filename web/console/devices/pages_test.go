@@ -3,6 +3,7 @@ package devices_test
 import (
 	"testing"
 
+	"chancery/admin"
 	"chancery/test/fake/fakeprograms"
 	. "chancery/test/kit/consoletest"
 )
@@ -66,4 +67,25 @@ func TestWithoutProvisionersThePageSaysHowToBegin(t *testing.T) {
 	ada := Filled(t, func(_ *Fixture, b *Backend) { b.Devices.None = true }).As(t, "ada")
 	Lacks(t, Has(t, ada.Get("/console/devices"), 200, "No device can enrol yet", `id="setup"`), `id="invite-device"`)
 	Has(t, ada.Get(invite), 200, "No provisioner takes invitations", `id="setup"`)
+}
+
+func TestSetupDraftsOneRequestInWords(t *testing.T) {
+	f := Filled(t)
+	ada := f.As(t, "ada")
+	form := f.FormTokenOf(ada)
+	const setup = "/console/devices/setup"
+	Has(t, ada.Post(setup, "form_token", form, "name", "", "names", "net.example", "protocols", "est"), 422, `id="name-error"`, "net.example")
+	w := ada.Post(setup, "form_token", form, "name", "lan", "names", "net.example", "protocols", "est,scep", "software_key", "yes")
+	Has(t, w, 200, "Set up the enrolment of devices: lan", "EST, SCEP", "dns:**.net.example", "in the server’s memory")
+}
+
+func TestOfficersReadTheWarningsOfAProvisioner(t *testing.T) {
+	f := Filled(t)
+	request := f.Board.Put("officer:bob", admin.ConnectProgram, `{"name":"lan","use":"devices","owner":"officer:bob","replaces":3,`+
+		`"provisioner":{"protocols":["scep"],"names":["*"],"scep":{"allow_des":true}}}`, "an act")
+	ada := f.As(t, "ada")
+	Has(t, ada.Get("/console/approvals/"+request.ID), 200, "bob wants to let devices enrol", "Any that the profile allows",
+		"It replaces the provisioner lan", "accepts single DES")
+	ada.Lang = "ja"
+	Has(t, ada.Get("/console/approvals/"+request.ID), 200, "プロビジョナー lan はシングル DES")
 }

@@ -20,13 +20,20 @@ const RetireVersions = "retire-versions"
 func IntentOf(action string, parameters []byte) Intent {
 	var p struct {
 		Name string `json:"name"`
+		Use  string `json:"use"`
 		Wish struct {
 			Now       bool `json:"now"`
 			EveryDays *int `json:"every_days"`
 			Retire    int  `json:"retire"`
 		} `json:"wish"`
 	}
-	if action != admin.RotateKey || json.Unmarshal(parameters, &p) != nil {
+	if action != admin.RotateKey && action != admin.ConnectProgram || json.Unmarshal(parameters, &p) != nil {
+		return Intent{}
+	}
+	if action == admin.ConnectProgram && p.Use == "devices" {
+		return Intent{"enrol-devices", p.Name, 0}
+	}
+	if action == admin.ConnectProgram {
 		return Intent{}
 	}
 	w, now := p.Wish, ""

@@ -4,6 +4,7 @@ type devicesURLs struct{}
 
 // The pages about devices that enrol by EST or SCEP.
 func (devicesURLs) List() Path            { return join("devices") }
+func (devicesURLs) Setup() Path           { return join("devices", "setup") }
 func (devicesURLs) Invite() Path          { return join("devices", "invite") }
 func (devicesURLs) Revoke(id string) Path { return join("devices", "invitations", id, "revoke") }
 func (devicesURLs) Refusals() Path        { return Auth.Refusals().With("of", "devices") }

@@ -96,6 +96,7 @@ var returnPages = []returnPage{
 	page("cli", "cli"),
 	page("logins", "logins"),
 	page("devices", "devices"),
+	page("set-up-devices", "devices/setup"),
 	page("invite-device", "devices/invite"),
 	page("revoke-invitation:*", "devices/invitations/*/revoke", IsID),
 	page("auth", "auth"),

@@ -78,6 +78,9 @@ func Command() *cobra.Command {
 
 func (o *connection) ask(c *cobra.Command) error {
 	o.wish.Use = acts.Use(strings.ToLower(o.use))
+	if o.wish.Use == acts.Devices {
+		return exit.Errorf(exit.Usage, "for devices, run %s enrol setup", command.Program())
+	}
 	o.wish.Purpose = strings.ToLower(o.wish.Purpose)
 	if o.wish.Purpose == string(acts.Encryption) {
 		o.wish.Purpose = audit.PurposeSealing.String()

@@ -20,6 +20,7 @@ import (
 	"chancery/enrol/devices"
 	"chancery/internal/api"
 	"chancery/internal/exit"
+	"chancery/internal/ops/connect"
 	"chancery/internal/plaintext"
 )
 
@@ -28,7 +29,7 @@ const invitationsPath = "/api/v1/enrol/invitations"
 // Command returns chancery enrol.
 func Command() *cobra.Command {
 	c := &cobra.Command{Use: "enrol", Aliases: []string{"enroll"}, Short: "Enrol devices by EST and SCEP: invite them, and see why one failed"}
-	c.AddCommand(inviteCommand(), invitationsCommand(), revokeCommand(), listCommand(),
+	c.AddCommand(setupCommand(), inviteCommand(), invitationsCommand(), revokeCommand(), listCommand(),
 		auth.RefusalsCommand("enrol", "Say why devices were refused, and what to do", "devices"))
 	return c
 }
@@ -60,7 +61,7 @@ func inviteCommand() *cobra.Command {
 			return exit.Errorf(exit.Usage, "--lifetime must be at least 1s")
 		}
 		var raw json.RawMessage
-		body := api.InvitationRequest{Names: namesIn(args), Provisioner: provisioner, Lifetime: int64(lifetime / time.Second)}
+		body := api.InvitationRequest{Names: connect.Names(args...), Provisioner: provisioner, Lifetime: int64(lifetime / time.Second)}
 		if err := v.API.Post(c.Context(), invitationsPath, body, &raw); err != nil {
 			return err
 		}
@@ -78,18 +79,6 @@ func inviteCommand() *cobra.Command {
 	c.Flags().StringVar(&provisioner, "provisioner", "", "`NAME` of the provisioner; default: the one named default, or the only one")
 	cmdline.Duration(c.Flags(), &lifetime, "lifetime", lifetime, "how long the password can be used, at most 90d")
 	return command.Needs(c, admin.IssueCertificates)
-}
-
-// namesIn also takes lists with commas, which only the subject can contain.
-func namesIn(args []string) (names []string) {
-	for _, arg := range args {
-		if strings.HasPrefix(arg, "subject:") {
-			names = append(names, arg)
-			continue
-		}
-		names = append(names, strings.FieldsFunc(arg, func(r rune) bool { return r == ',' })...)
-	}
-	return names
 }
 
 func invitationsCommand() *cobra.Command {

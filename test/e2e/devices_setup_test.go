@@ -1,0 +1,115 @@
+package e2e
+
+import (
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"chancery/internal/api"
+	"chancery/test/kit/site"
+	"chancery/test/kit/tier"
+)
+
+// setupSite is a CA on which provisioners of devices are set up.
+type setupSite struct{ *site.KMS }
+
+func newSetupSite(t *testing.T) setupSite {
+	tier.Real(t)
+	t.Parallel()
+	return setupSite{site.NewKMS(t, "", "")}
+}
+
+// says runs a command, and expects its exit code and parts of its output.
+func (s setupSite) says(code int, line string, parts ...string) string {
+	s.T.Helper()
+	out := s.Command(code, strings.Fields(line)...)
+	for _, part := range parts {
+		if !strings.Contains(out, part) {
+			s.T.Errorf("%s does not say %q:\n%s", line, part, out)
+		}
+	}
+	return out
+}
+
+func (s setupSite) ask(line string) (id string) {
+	s.T.Helper()
+	return s.Asked(strings.Fields("enrol setup " + line)...)
+}
+
+// servesSCEP expects that a provisioner sends the certificate of its key.
+func (s setupSite) servesSCEP(name string) {
+	s.T.Helper()
+	if status, body := s.Get(s.Client(), "/scep/"+name+"?operation=GetCACert"); status != 200 {
+		s.T.Errorf("GetCACert of %s: %d %s", name, status, body)
+	}
+}
+
+func TestDeviceSetupTakesOneVote(t *testing.T) {
+	s := newSetupSite(t)
+	const wish = "network --names net.example 10.0.0.0/8"
+	id := s.ask(wish)
+	s.says(0, "approve show "+id, "by EST and SCEP for dns:**.net.example, ip:10.0.0.0/8", "key scep-ra is generated")
+	s.Approve(id)
+	s.says(0, "key show scep-ra", "envelope", "RSA-OAEP-2048")
+	s.servesSCEP("network")
+	s.says(0, "enrol setup "+wish, "Nothing to do", "/.well-known/est/network", "/scep/network", "enrol invite NAME --provisioner network")
+	s.says(0, "enrol invite sw1.net.example 10.0.0.1 --provisioner network", "password")
+	if out, code := s.Try("enrol", "invite", "www.example.org", "--provisioner", "network"); code == 0 {
+		t.Errorf("a name beyond the rules was invited: %s", out)
+	}
+}
+
+func TestDeviceSetupReplacesAProvisioner(t *testing.T) {
+	s := newSetupSite(t)
+	s.Approve(s.ask("network --names net.example --protocols est"))
+	if out, code := s.Try("key", "show", "scep-ra"); code == 0 {
+		t.Errorf("EST alone got a key: %s", out)
+	}
+	older := s.ask("network --names old.example --protocols est")
+	file := s.TempFile("network.yaml", "protocols: [scep]\nnames: ['dns:*.lan.example']\nscep: {allow_des: true}\n")
+	id := s.ask("network --software-key --file " + file)
+	s.says(0, "approve show "+id, "replaces provisioner network", "accepts single DES", "in the server's memory")
+	s.Approve(id)
+	s.says(0, "key show scep-ra", "secret", "HMAC-256")
+	s.servesSCEP("network")
+	s.says(0, "enrol list", "dns:*.lan.example")
+	s.says(0, "approve show "+older, "can no longer work")
+
+	second := s.ask("printers --names print.example")
+	if shown := s.says(0, "approve show "+second); strings.Contains(shown, "generate") {
+		t.Errorf("a key that exists is generated again:\n%s", shown)
+	}
+	s.Approve(second)
+	s.servesSCEP("printers")
+}
+
+func TestDeviceSetupRefusesBeforeTheVote(t *testing.T) {
+	s := newSetupSite(t)
+	for line, why := range map[string]string{
+		"network":                                                   "--names",
+		"network --names 10.0.0.0/33":                               "write a network",
+		"cacerts --names a.example":                                 "operation of EST",
+		"a/b --names a.example":                                     "letters, digits",
+		"network --names a.example --protocols cmp":                 "est, scep or both",
+		"network --names a.example --profile none":                  "none",
+		"network --names a.example --issuer none":                   "none",
+		"network --names a.example --key issuing":                   "name another key",
+		"network --names a.example --protocols est --software-key":  "only SCEP needs a key",
+		"network --names a.example --file x.yaml":                   "leave --names out",
+		"network --file " + filepath.Join(t.TempDir(), "none.yaml"): "none.yaml",
+		"network --file " + s.TempFile("empty.yaml", ""):            "provisioner network",
+		"network --file " + s.TempFile("open.yaml", "names:\n"):     "has no value",
+		"network --file " + s.TempFile("odd.json", `{"nmes": []}`):  "nmes",
+	} {
+		out, code := s.Try(strings.Fields("enrol setup " + line)...)
+		if code == 0 || code == 5 || !strings.Contains(out, why) {
+			t.Errorf("%s: exit code %d, want %q: %s", line, code, why, out)
+		}
+	}
+	var pending api.ApprovalList
+	_, err := s.API(s.Client(), s.Token(), "GET", "/api/v1/approvals?state=pending", nil, &pending)
+	s.Check(err)
+	if len(pending.Approvals) != 0 {
+		t.Errorf("%d requests were made", len(pending.Approvals))
+	}
+}

@@ -1,0 +1,56 @@
+package connect
+
+import (
+	"slices"
+	"strings"
+
+	"chancery/audit"
+	"chancery/internal/ops/acts"
+	"chancery/web/console/kit"
+	"chancery/web/console/urls"
+)
+
+// explainDevices tells the officers what devices get from a provisioner.
+func explainDevices(v *kit.View, p acts.ConnectParameters) kit.Explanation {
+	e := kit.Explanation{Title: v.Lang.Text("connect.devices.get", kit.Sanitize(p.Name, 64))}
+	warn := func(text string) { e.Affects = append(e.Affects, kit.Verbatim(text)) }
+	d, err := p.DeviceProvisioner()
+	if err != nil {
+		warn(v.Lang.Message(err.Error()))
+		return e
+	}
+	names := strings.Join(d.Names, ", ")
+	if slices.Equal(d.Names, []string{"*"}) {
+		names = v.Lang.Text("connect.devices.anyName")
+	}
+	v.AddRows(&e, "devices.protocols", acts.ProtocolNames(d, ", "), "devices.names", names, "col.profile", d.Profile,
+		"devices.issuer", d.Issuer)
+	if d.ServiceAccounts != nil {
+		v.AddRows(&e, "connect.devices.uninvited", strings.Join(d.ServiceAccounts.Requesters, ", "))
+	}
+	if len(d.Manufacturers) > 0 {
+		v.AddRows(&e, "connect.devices.uninvited", v.Lang.Text("connect.devices.manufacturers"))
+	}
+	if len(p.Generate) > 0 {
+		v.AddRows(&e, "connect.key", v.Lang.Text("connect.newKey", p.Key, p.Algorithm))
+	} else if p.Key != "" {
+		v.AddRows(&e, "connect.key", v.Lang.Text("connect.existingKey", p.Key, p.Algorithm))
+	}
+	if p.Purpose == audit.PurposeSecret.String() {
+		warn(v.Lang.Text("connect.devices.softwareKey", p.Key))
+	}
+	if p.Replaces != 0 && !p.Unchanged {
+		warn(v.Lang.Text("connect.devices.replaces", p.Name))
+	}
+	for _, warning := range d.Warnings() {
+		warn(v.Lang.Message(warning))
+	}
+	return e
+}
+
+func reportDevices(v *kit.View, p acts.ConnectParameters) kit.Outcome {
+	return kit.Outcome{
+		Text:  v.Lang.Text("connect.devices.done", kit.Untrusted(p.Name)),
+		Links: []kit.ActionLink{{Text: v.Lang.Text("connect.devices.urls"), To: urls.Devices.List(), Main: true}},
+	}
+}

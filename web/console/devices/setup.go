@@ -1,0 +1,72 @@
+package devices
+
+import (
+	"net/http"
+	"strings"
+
+	"chancery/admin"
+	"chancery/audit"
+	"chancery/internal/ops/acts"
+	"chancery/internal/ops/connect"
+	"chancery/internal/refusal"
+	"chancery/web/console/kit"
+)
+
+var setupFields = []string{"name", "names", "protocols", "profile", "issuer", "key", "software_key", "reason"}
+
+// setupPage is GET /console/devices/setup.
+func setupPage(w http.ResponseWriter, r *kit.Request) error {
+	return showSetup(w, http.StatusOK, r.View("devices", "devices.setup", nil))
+}
+
+func showSetup(w http.ResponseWriter, status int, v *kit.View) error {
+	var protocols []kit.Choice
+	for _, value := range []string{"est,scep", "est", "scep"} {
+		text := strings.ToUpper(strings.ReplaceAll(value, ",", ", "))
+		protocols = append(protocols, kit.Choice{Value: value, Text: text, Chosen: value == v.Sent("protocols")})
+	}
+	return bundle.Show(w, status, "setupdevices", v.With(protocols))
+}
+
+// setup is POST of the same path: it drafts the one request for a provisioner and its key.
+func (pg *Pages) setup(w http.ResponseWriter, r *kit.Request) error {
+	field := func(name string) string { return strings.TrimSpace(r.Fields.Get(name)) }
+	reject := func(field, english string) error {
+		v := r.View("devices", "devices.setup", nil)
+		v.Reject(field, v.Lang.Message(english))
+		return showSetup(w, http.StatusUnprocessableEntity, v)
+	}
+	document, err := connect.DeviceWish{
+		Names: []string{field("names")}, Protocols: strings.Split(field("protocols"), ","),
+		Profile: field("profile"), Issuer: field("issuer"), Key: field("key"),
+	}.Document()
+	if err != nil { // the text is not UTF-8
+		return kit.ErrBadForm
+	}
+	wish := acts.Wish{Name: field("name"), Use: acts.Devices, Provisioner: document}
+	if field("software_key") != "" {
+		wish.Purpose = audit.PurposeSecret.String()
+	}
+	p, err := pg.Planner.Plan(r.Context(), r.Session.Principal.Requester(), wish)
+	if refused := refusal.As(err); refused != nil {
+		return reject(setupFieldOf(refused), refused.Detail)
+	}
+	if err != nil {
+		return err
+	}
+	if p.IsFulfilled() {
+		return reject("name", connect.ErrFulfilled.Error())
+	}
+	return pg.Drafts.Show(w, r, "devices", admin.ConnectProgram, p)
+}
+
+// setupFieldOf returns where a refusal is shown. That of the provisioner as a whole is above the form.
+func setupFieldOf(refused *refusal.Error) string {
+	switch refused.Field {
+	case "name":
+		return "name"
+	case "key", "purpose":
+		return "key"
+	}
+	return "provisioner"
+}
