@@ -544,7 +544,7 @@ func TestAnswersMatchOpenAPI(t *testing.T) {
 		{"invitations", Call{Path: invitations + "?limit=2"}, nil, 200, ""},
 		{"invitations from nowhere", Call{Path: invitations + "?before=x"}, nil, 400, "bad-parameter"},
 		{"invite a device", Call{Method: post, Path: invitations, Body: `{"names": ["sw1.net.example"]}`}, nil, 201, ""},
-		{"invite no device", Call{Method: post, Path: invitations, Body: `{"names": []}`}, nil, 400, "bad-name"},
+		{"invite no device", Call{Method: post, Path: invitations, Body: `{"names": []}`}, nil, 400, "rejected-name"},
 		{"invite a device forever", Call{Method: post, Path: invitations, Body: `{"names": ["a.example"], "lifetime": 99999999999}`}, nil,
 			400, ""},
 		{"revoke an invitation", Call{Method: post, Path: invitations + "/" + ApprovalID + "/revoke", Body: `{}`}, nil, 200, ""},

@@ -25,6 +25,9 @@ var provisioners = policy.NewSet(policy.Document{
 		"service_accounts": {"requesters": ["machine:switches/*"]}}`),
 })
 
+// resource is what a role must cover for them.
+var resource = admin.Resource{Issuer: "issuing", Profile: devices.DefaultProfile}
+
 // Provisioners lists the one.
 func (d Devices) Provisioners(context.Context) ([]*devices.Provisioner, error) {
 	if d.None {
@@ -34,7 +37,7 @@ func (d Devices) Provisioners(context.Context) ([]*devices.Provisioner, error) {
 }
 
 // Issuer is always the same.
-func (Devices) Issuer(context.Context, *devices.Provisioner) string { return "issuing" }
+func (Devices) Issuer(context.Context, *devices.Provisioner) string { return resource.Issuer }
 
 // URL is as the real one.
 func (Devices) URL(p *devices.Provisioner, protocol devices.Protocol) string {
@@ -48,8 +51,11 @@ func invitation(id string, entry uint64, names ...string) devices.Invitation {
 	}
 }
 
-// Invite refuses only what is no name, and too long a lifetime.
-func (d Devices) Invite(_ context.Context, _ admin.Principal, w devices.Wish) (devices.Invited, error) {
+// Invite checks the role, the lifetime and the form of the names.
+func (d Devices) Invite(_ context.Context, by admin.Principal, w devices.Wish) (devices.Invited, error) {
+	if !by.May(admin.IssueCertificates, resource) {
+		return devices.Invited{}, refusal.New(refusal.NotAllowed, "", "%s lacks the role", by.Requester())
+	}
 	if w.Lifetime > devices.MaxLifetime {
 		return devices.Invited{}, refusal.New(refusal.Invalid, "lifetime", "an invitation lasts at most 90d")
 	}
@@ -65,8 +71,10 @@ func (d Devices) Invite(_ context.Context, _ admin.Principal, w devices.Wish) (d
 }
 
 // Invitations lists one that is open, used, revoked and expired.
-func (d Devices) Invitations(_ context.Context, _ admin.Principal, before uint64, limit int) (list []devices.Invitation, next uint64, _ error) {
-	if d.None {
+func (d Devices) Invitations(
+	_ context.Context, by admin.Principal, before uint64, limit int,
+) (list []devices.Invitation, next uint64, _ error) {
+	if d.None || !by.May(admin.ReadCertificates, resource) {
 		return nil, 0, nil
 	}
 	used := invitation("00112233445566ab", 7, "dns:printer.net.example")
@@ -87,9 +95,9 @@ func (d Devices) Invitations(_ context.Context, _ admin.Principal, before uint64
 }
 
 // Revoke accepts any ID except that of the used invitation.
-func (Devices) Revoke(_ context.Context, _ admin.Principal, id string) error {
+func (Devices) Revoke(_ context.Context, by admin.Principal, id string) error {
 	switch {
-	case len(id) != 16:
+	case len(id) != 16 || !by.May(admin.IssueCertificates, resource):
 		return refusal.New(refusal.NotFound, "id", "there is no invitation %q; chancery enrol invitations lists the IDs", id)
 	case id == "00112233445566ab":
 		return refusal.New(refusal.WrongState, "id", "invitation %s is already revoked or used", id)
