@@ -74,7 +74,8 @@ func TestSetupDraftsOneRequestInWords(t *testing.T) {
 	ada := f.As(t, "ada")
 	form := f.FormTokenOf(ada)
 	const setup = "/console/devices/setup"
-	Has(t, ada.Post(setup, "form_token", form, "name", "", "names", "net.example", "protocols", "est"), 422, `id="name-error"`, "net.example")
+	nameless := ada.Post(setup, "form_token", form, "name", "", "names", "lan.example", "protocols", "est")
+	Has(t, nameless, 422, `id="name-error"`, "lan.example")
 	w := ada.Post(setup, "form_token", form, "name", "lan", "names", "net.example", "protocols", "est,scep", "software_key", "yes")
 	Has(t, w, 200, "Set up the enrolment of devices: lan", "EST, SCEP", "dns:**.net.example", "in the server’s memory")
 }

@@ -28,7 +28,9 @@ const invitationsPath = "/api/v1/enrol/invitations"
 
 // Command returns chancery enrol.
 func Command() *cobra.Command {
-	c := &cobra.Command{Use: "enrol", Aliases: []string{"enroll"}, Short: "Enrol devices by EST and SCEP: invite them, and see why one failed"}
+	c := &cobra.Command{
+		Use: "enrol", Aliases: []string{"enroll"}, Short: "Enrol devices by EST and SCEP: invite them, and see why one failed",
+	}
 	c.AddCommand(setupCommand(), inviteCommand(), invitationsCommand(), revokeCommand(), listCommand(),
 		auth.RefusalsCommand("enrol", "Say why devices were refused, and what to do", "devices"))
 	return c
@@ -55,7 +57,8 @@ func inviteCommand() *cobra.Command {
 	}
 	c.RunE = func(c *cobra.Command, args []string) error {
 		if len(args) == 0 {
-			return exit.Errorf(exit.Usage, "give the names of the device, like: %s enrol invite printer.example.internal", command.Program())
+			return exit.Errorf(exit.Usage, "give the names of the device, like: %s enrol invite printer.example.internal",
+				command.Program())
 		}
 		if lifetime < time.Second {
 			return exit.Errorf(exit.Usage, "--lifetime must be at least 1s")

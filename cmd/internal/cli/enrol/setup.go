@@ -35,8 +35,8 @@ func setupCommand() *cobra.Command {
 	var o setup
 	c := &cobra.Command{
 		Use: "setup NAME", Short: "Ask for a provisioner of devices and its SCEP key, in one request",
-		Long: "The provisioner says which names devices may have. It replaces one of that name, with all its settings. For Intune, Jamf,\n" +
-			"service accounts or manufacturers' certificates, write it into a file. The key for SCEP is generated unless it exists.\n" +
+		Long: "The provisioner says which names devices may have. It replaces one of that name, with all its settings. For Intune,\n" +
+			"Jamf, service accounts or manufacturers' certificates, write it into a file. The key for SCEP is generated unless it exists.\n" +
 			"A rule is a domain, which stands for all hosts below it, a network, or a pattern like dns:sw-*.net.example.",
 		Example: "  chancery enrol setup network --names net.example.internal,10.0.0.0/8 --wait\n" +
 			"  chancery enrol setup laptops --file intune.yaml",
@@ -87,7 +87,7 @@ func (o *setup) run(c *cobra.Command, args []string) error {
 	o.Done = func(*approve.Proposal) error { return o.printURLs(c, provisioner) }
 	err = o.Run(c, admin.ConnectProgram, p)
 	if exit.Code(err) == exit.Pending && !o.JSON {
-		fmt.Fprintf(c.OutOrStdout(), "Once they have approved, this shows the URLs for the devices:\n\n  %s enrol list\n\n", command.Program())
+		fmt.Fprintf(c.OutOrStdout(), "Once they have approved, this shows the URLs:\n\n  %s enrol list\n\n", command.Program())
 	}
 	return err
 }
