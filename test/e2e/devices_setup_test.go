@@ -1,11 +1,15 @@
 package e2e
 
 import (
+	"path"
 	"path/filepath"
 	"strings"
 	"testing"
 
+	"github.com/chromedp/cdproto/webauthn"
+
 	"chancery/internal/api"
+	"chancery/test/kit/browse"
 	"chancery/test/kit/site"
 	"chancery/test/kit/tier"
 )
@@ -112,4 +116,34 @@ func TestDeviceSetupRefusesBeforeTheVote(t *testing.T) {
 	if len(pending.Approvals) != 0 {
 		t.Errorf("%d requests were made", len(pending.Approvals))
 	}
+}
+
+func TestDeviceSetupInTheConsole(t *testing.T) {
+	s := newSetupSite(t)
+	d := &site.Desk{Browser: site.NewBrowser(t), S: s.Site, Base: site.ConsoleURL(s.Site)}
+	d.Authenticator(webauthn.AuthenticatorTransportInternal)
+	d.Admitted(d.Line(), site.LinkIn(t, s.Banner))
+	d.SignIn(d.Base)
+	d.StayConfirmed()
+
+	d.Open("devices/setup")
+	d.Do(site.Enter("#name", "default"), site.Enter("#names", "10.0.0.0/33"), browse.Click("#draft"), browse.Shown("#problem"))
+	d.Contains(d.Text("#problem"), "write a network")
+	d.JS(`document.getElementById('names').value = 'net.example'`)
+	d.Do(browse.Click("#draft"), browse.Click("#ask"), browse.Until(`/\/[0-9a-f]{16}$/.test(location.pathname)`))
+	id := path.Base(d.Script("location.pathname"))
+	d.Open("devices") // the page of a request reloads when it is decided
+	d.Contains(d.Fetch("approvals/"+id), "dns:**.net.example", "scep-ra", "RSA-OAEP-2048")
+	s.Approve(id)
+	d.Contains(d.Fetch("approvals/"+id), "Devices can now enrol at default")
+	s.servesSCEP("default")
+
+	d.Open("devices/invite")
+	d.Do(site.Enter("#names", "www.example.org"), browse.Click("#invite"), browse.Shown("#names-error"))
+	d.Contains(d.Text("#names-error"), "it allows dns:**.net.example")
+	d.JS(`document.getElementById('names').value = 'sw1.net.example'`)
+	d.Do(browse.Click("#invite"), browse.Shown("#password"))
+	d.Open("devices")
+	d.Do(browse.Click(`[data-list="invitations"] a.danger`), browse.Click("#revoke"), browse.Shown("#invitations"))
+	s.says(0, "enrol invitations", "sw1.net.example", "revoked")
 }

@@ -123,7 +123,7 @@ func readDocument(path string) ([]byte, error) {
 			return nil, fmt.Errorf("%s: %w", path, err)
 		}
 	}
-	document := []byte(textfile.Text(text))
+	document := textfile.Text(text)
 	if name := jsondoc.MissingValue(document); name != "" {
 		return nil, fmt.Errorf("%s: %s has no value; give it one, or remove the line", path, name)
 	}
