@@ -36,7 +36,7 @@ func setupCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use: "setup NAME", Short: "Ask for a provisioner of devices and its SCEP key, in one request",
 		Long: "The provisioner says which names devices may have. It replaces one of that name, with all its settings. For Intune,\n" +
-			"Jamf, service accounts or manufacturers' certificates, write it into a file. The key for SCEP is generated unless it exists.\n" +
+			"Jamf, service accounts or manufacturers' certificates, write it into a file. SCEP's key is generated unless it exists.\n" +
 			"A rule is a domain, which stands for all hosts below it, a network, or a pattern like dns:sw-*.net.example.",
 		Example: "  chancery enrol setup network --names net.example.internal,10.0.0.0/8 --wait\n" +
 			"  chancery enrol setup laptops --file intune.yaml",
