@@ -39,6 +39,7 @@ import (
 	"chancery/web/rest/cas"
 	"chancery/web/rest/certificates"
 	"chancery/web/rest/connect"
+	"chancery/web/rest/enrol"
 	"chancery/web/rest/keys"
 	"chancery/web/rest/ledger"
 	"chancery/web/rest/machines"
@@ -100,6 +101,7 @@ var arguments = map[string]string{
 	"connect":          "web --for acme --domains web.example",
 	"profile activate": "web --file POLICIES/profiles/web.json | web --version 2", "profile draft": "web --file POLICIES/profiles/web.json",
 	"profile preview": "web --csr REQUEST", "profile retire": "web", "profile show": "web",
+	"enrol invite": "a.example", "enrol revoke": "4f2a9c07d1e35b68", "enrol setup": "network --names net.example",
 }
 
 // aProfile is one that can be read.
@@ -159,6 +161,8 @@ var notAsked = map[string][]admin.Permission{
 	"ceremony run":  {admin.ReadLedger, admin.ReadOfficers, admin.ManageHSM},
 	"connect":       {},                         // it needs a plan from the server; TestConnectCommand has one
 	"ca from-vault": {admin.RevokeCertificates}, // it needs a Vault; TestFromVault has one
+	// It needs a plan from the server too; TestDeviceSetupTakesOneVote has one.
+	"enrol setup": {admin.ReadPolicies},
 	// These need a program at their socket, or another service; TestEncryptionPrograms has both.
 	"agent": {admin.OpenData}, "kms-plugin": {admin.SealData, admin.OpenData}, "reencrypt": {admin.OpenData},
 }
@@ -367,7 +371,7 @@ var routes = web.Routes(
 	&cas.Face{}, &backups.Face{}, &signingrest.Signing{}, &signingrest.Verification{},
 	&signingrest.Timestamps{}, &policies.Face{}, &ledger.Face{}, &approvals.Face{},
 	&officers.Face{}, &machines.Face{}, &auth.Face{}, &connect.Face{}, &settings.Face{}, &repository.Face{},
-	&landing.Face{}, &sealingrest.Face{},
+	&landing.Face{}, &sealingrest.Face{}, &enrol.Face{},
 )
 
 func permissionOf(asked string) (admin.Permission, bool) {

@@ -50,7 +50,7 @@ func (s setupSite) servesSCEP(name string) {
 
 func TestDeviceSetupTakesOneVote(t *testing.T) {
 	s := newSetupSite(t)
-	const wish = "network --names net.example 10.0.0.0/8"
+	const wish = "network --names net.example,10.0.0.0/8"
 	id := s.ask(wish)
 	s.says(0, "approve show "+id, "by EST and SCEP for dns:**.net.example, ip:10.0.0.0/8", "key scep-ra is generated")
 	s.Approve(id)

@@ -44,7 +44,7 @@ func setupCommand() *cobra.Command {
 	}
 	o.CallerFlags(c)
 	f := c.Flags()
-	f.StringArrayVar(&o.wish.Names, "names", nil, "`RULES` for the names that devices may have; '*' for whatever the profile allows")
+	f.StringArrayVar(&o.wish.Names, "names", nil, "`RULES` for the devices' names, with commas; '*' for whatever the profile allows")
 	f.StringSliceVar(&o.wish.Protocols, "protocols", []string{"est", "scep"}, "est, scep or both")
 	f.StringVar(&o.wish.Profile, "profile", "", "the certificate profile; default "+devices.DefaultProfile)
 	f.StringVar(&o.wish.Issuer, "issuer", "", "the CA that signs; default: that of the profile")
@@ -56,10 +56,6 @@ func setupCommand() *cobra.Command {
 }
 
 func (o *setup) run(c *cobra.Command, args []string) error {
-	if len(args) > 1 && len(o.wish.Names) > 0 { // NAME --names a b
-		o.wish.Names = append(o.wish.Names, args[1:]...)
-		args = args[:1]
-	}
 	name, err := command.OneName(c, args)
 	if err != nil {
 		return err
