@@ -23,7 +23,7 @@ type Request struct {
 	CommonName         string            // stands in if the CSR has none, and is checked like the CSR's
 	Renews             *x509.Certificate // certificate of this CA that its holder renews: names, subject and lifetime are kept; nil: none
 	Requester          string            // pseudonym, recorded in the ledger: "acme:<account>", "api:admin-token", "machine:<name>/<owner>"
-	Through            string            // stands in for Requester where a profile lists who may ask: the provisioner that has admitted it; or ""
+	Through            string            // the provisioner that admitted Requester, which a profile may list in its place; or ""
 	Client             string            // address of the requester, or ""; the ledger commits to it
 	AccountKeysChecked bool              // the key was compared with those of ACME accounts by the caller
 

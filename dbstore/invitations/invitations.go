@@ -33,7 +33,8 @@ const sweptSpan = 150 * 24 * time.Hour
 
 func (w Writer) put(i devices.Invitation, entry uint64) error {
 	until := i.Created.Add(-devices.KeptAfterExpiry)
-	if _, err := w.Exec("DELETE FROM invitation WHERE expires > ? AND expires < ?", until.Add(-sweptSpan).Unix(), until.Unix()); err != nil {
+	from := until.Add(-sweptSpan)
+	if _, err := w.Exec("DELETE FROM invitation WHERE expires > ? AND expires < ?", from.Unix(), until.Unix()); err != nil {
 		return err
 	}
 	_, err := w.Exec("INSERT INTO invitation ("+columns+") VALUES (?, ?, ?, ?, ?, ?, ?, ?, 0, '')",

@@ -73,7 +73,8 @@ func (s *Service) Report(w http.ResponseWriter, r *http.Request, protocol Protoc
 	f.ID = w.Header().Get("X-Request-Id")
 	kept := workload.Refusal{ID: f.ID, Path: r.URL.Path, Address: AddressOf(r), Told: f.Text}
 	if refused := refusal.As(err); refused != nil {
-		s.cfg.Ledger.Refused(audit.Refusal{Kind: string(protocol) + ":" + string(refused.Code), Detail: refused.Field, Client: kept.Address})
+		kind := string(protocol) + ":" + string(refused.Code)
+		s.cfg.Ledger.Refused(audit.Refusal{Kind: kind, Detail: refused.Field, Client: kept.Address})
 		s.cfg.Log.Info("a device was refused", "id", f.ID, "why", f.Text) // not every refusal is kept
 	} else {
 		kept.Cause = err.Error()

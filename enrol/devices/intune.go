@@ -52,7 +52,8 @@ func checkSeenByIntune(der []byte) error {
 		return refusal.New(refusal.BadCSR, "csr.extensions", "it has a SID in an extension of its own, which Intune does not check")
 	}
 	if _, old := certfile.RequestAttribute(csr, certfile.OldExtensionRequest); old {
-		return refusal.New(refusal.BadCSR, "csr.attributes", "it has its extensions in Microsoft's old attribute, which Intune may not check")
+		return refusal.New(refusal.BadCSR, "csr.attributes",
+			"it has its extensions in Microsoft's old attribute, which Intune may not check")
 	}
 	return nil
 }

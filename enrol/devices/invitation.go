@@ -158,8 +158,8 @@ func (s *Service) Invite(ctx context.Context, by admin.Principal, w Wish) (Invit
 	}
 	entitled := by.Kind == admin.ByAdminToken || profile.Entitles(by.Requester())
 	if at := slices.IndexFunc(id.Names, san.Name.IsOtherName); at >= 0 && !entitled {
-		return Invited{}, refusal.New(refusal.NotAllowed, "names", "%s may not choose %s; officers can add the requester to names.entitled "+
-			"of profile %s", by.Requester(), id.Names[at], profile.Name)
+		return Invited{}, refusal.New(refusal.NotAllowed, "names",
+			"%s may not choose %s; officers can add the requester to names.entitled of profile %s", by.Requester(), id.Names[at], profile.Name)
 	}
 	return s.invite(ctx, p, id, by.Requester(), cmp.Or(w.Lifetime, DefaultLifetime))
 }
@@ -218,7 +218,8 @@ func (s *Service) invite(ctx context.Context, p *Provisioner, id Identity, by st
 		return Invited{}, err
 	}
 	if older > 0 {
-		return Invited{}, refusal.New(refusal.WrongState, "", "an older version of Chancery runs on %d of the nodes; upgrade or stop them", older)
+		return Invited{}, refusal.New(refusal.WrongState, "",
+			"an older version of Chancery runs on %d of the nodes; upgrade or stop them", older)
 	}
 	if err := s.PrepareSCEP(ctx, p); err != nil {
 		s.cfg.Log.Warn("SCEP has no key yet", "err", err)
@@ -276,7 +277,8 @@ func (s *Service) ByPassword(ctx context.Context, p *Provisioner, password strin
 		return nil, fmt.Errorf("reading the invitation: %w", err)
 	}
 	if i.Provisioner != p.Name || p.Intune != nil {
-		return nil, refusal.New(refusal.Denied, "", "invitation %s is for provisioner %s; use the URL that came with it", i.ID, i.Provisioner)
+		return nil, refusal.New(refusal.Denied, "", "invitation %s is for provisioner %s; use the URL that came with it",
+			i.ID, i.Provisioner)
 	}
 	if state := i.State(s.cfg.Now()); state != Open {
 		return nil, refusal.New(refusal.Denied, "", "invitation %s is %s; a password works once, so run chancery enrol invite again",
@@ -348,7 +350,8 @@ func (s *Service) Revoke(ctx context.Context, by admin.Principal, id string) err
 		return unknown
 	}
 	if i.Serial != "" {
-		return refusal.New(refusal.WrongState, "id", "invitation %s is used; to take its certificate back: chancery cert revoke %s", id, i.Serial)
+		return refusal.New(refusal.WrongState, "id", "invitation %s is used; to take its certificate back: chancery cert revoke %s",
+			id, i.Serial)
 	}
 	_, err = s.cfg.Ledger.Append(ctx, i.event(revoked, by.Requester()), EndInvitation{ID: id, At: s.cfg.Now()})
 	if errors.Is(err, audit.ErrConflict) {

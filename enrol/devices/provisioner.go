@@ -137,7 +137,8 @@ func (p *Provisioner) checkNames() (err error) {
 		return err
 	}
 	if len(p.rules.Variables()) > 0 {
-		return errors.New("names holds for all devices, so it has nothing in braces; that belongs to service_accounts, manufacturers or jamf")
+		return errors.New(
+			"names holds for all devices, so it has nothing in braces; that belongs to service_accounts, manufacturers or jamf")
 	}
 	return nil
 }
@@ -348,7 +349,8 @@ func (p *Provisioner) Warnings() (all []string) {
 	}
 	names := strings.Join(p.Names, ", ")
 	if p.Intune != nil {
-		add("gives %s to whatever the Intune tenant %s confirms, and sends its client secret to %s", names, p.Intune.Tenant, p.Intune.Login())
+		add("gives %s to whatever the Intune tenant %s confirms, and sends its client secret to %s",
+			names, p.Intune.Tenant, p.Intune.Login())
 	}
 	if p.Jamf != nil {
 		add("lets %s choose who gets %s", strings.Join(p.Jamf.Requesters, ", "), strings.Join(p.Jamf.Names, ", "))

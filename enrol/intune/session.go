@@ -102,7 +102,8 @@ func (a *app) login(ctx context.Context, resource string) (*session, error) {
 		return nil, err
 	}
 	form := url.Values{
-		"grant_type": {"client_credentials"}, "client_id": {a.settings.ClientID}, "client_secret": {secret}, "scope": {resource + "/.default"},
+		"grant_type": {"client_credentials"}, "client_id": {a.settings.ClientID}, "client_secret": {secret},
+		"scope": {resource + "/.default"},
 	}
 	var answer struct {
 		Token   string `json:"access_token"`

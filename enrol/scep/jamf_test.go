@@ -21,7 +21,8 @@ func FuzzJamfEvent(f *testing.F) {
 			return
 		}
 		host, user := id.Names[0].Value, id.Names[1].Value
-		if len(id.Texts()) != 2 || strings.Count(host, ".") != 1 || strings.Count(user, "@") != 1 || !strings.HasSuffix(user, "@corp.example") {
+		if len(id.Texts()) != 2 || strings.Count(host, ".") != 1 || strings.Count(user, "@") != 1 ||
+			!strings.HasSuffix(user, "@corp.example") {
 			t.Errorf("%v", id)
 		}
 	})

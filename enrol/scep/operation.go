@@ -67,7 +67,7 @@ func readRequest(r *http.Request) (*message.Request, error) {
 	}
 	if request.Type != message.PKCSReq && request.Type != message.RenewalReq {
 		return nil, refusal.New(refusal.Invalid, "messageType",
-			"messageType %q is not served, only PKCSReq and RenewalReq; no request is left pending, and certificates say where their CRL is",
+			"messageType %q is not served, only PKCSReq and RenewalReq; nothing is left pending, and certificates say where their CRL is",
 			refusal.Clip(request.Type))
 	}
 	return request, nil
@@ -80,7 +80,8 @@ func envelopeOf(request *message.Request, p *devices.Provisioner, ra authority) 
 	}
 	if e.Cipher.IsDES() && !p.SCEP.AllowDES {
 		return nil, refusal.New(refusal.Invalid, "message",
-			"the message is encrypted with single DES; set the device to AES, or have officers set scep.allow_des in provisioner %s", p.Name)
+			"the message is encrypted with single DES; set the device to AES, or have officers set scep.allow_des in provisioner %s",
+			p.Name)
 	}
 	return e, nil
 }

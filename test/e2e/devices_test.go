@@ -75,7 +75,9 @@ func (f *fleet) estURL(provisioner string) string {
 	return "https://localhost:" + strings.TrimSpace(f.Read("est.port")) + "/.well-known/est/" + provisioner
 }
 
-func (f *fleet) scepURL(provisioner string) string { return "http://" + f.HTTP + "/scep/" + provisioner }
+func (f *fleet) scepURL(provisioner string) string {
+	return "http://" + f.HTTP + "/scep/" + provisioner
+}
 
 func (f *fleet) scep(provisioner string) device.SCEP {
 	f.T.Helper()
@@ -208,10 +210,13 @@ func TestDevices_NobodyGetsAnothersName(whole *testing.T) {
 
 	t.Step("in no place of a request, by no way", func() {
 		byPassword := func(protocol, password string, old *x509.Certificate) func(x509.CertificateRequest) (*x509.Certificate, error) {
-			return func(r x509.CertificateRequest) (*x509.Certificate, error) { return f.enrol(protocol, "net", password, old, r) }
+			return func(r x509.CertificateRequest) (*x509.Certificate, error) {
+				return f.enrol(protocol, "net", password, old, r)
+			}
 		}
 		ways := map[string]func(x509.CertificateRequest) (*x509.Certificate, error){
-			"EST invitation": byPassword("est", f.invite("net", ownHost).Password, nil), "EST account": byPassword("est", account.Token, nil),
+			"EST invitation":  byPassword("est", f.invite("net", ownHost).Password, nil),
+			"EST account":     byPassword("est", account.Token, nil),
 			"SCEP invitation": byPassword("scep", f.invite("net", ownHost).Password, nil),
 			"Jamf":            byPassword("scep", must1(webhook(jamf.Token, "A")), nil),
 			"EST renewal":     byPassword("est", "", old), "SCEP renewal": byPassword("scep", "", old),
@@ -266,12 +271,12 @@ func TestDevices_NobodyGetsAnothersName(whole *testing.T) {
 			f.refused("this CA")(f.enrol(protocol, "net", "", forge(ownHost), device.Named(ownHost)))
 		}
 		f.refused("renewal off")(f.enrol("est", "once", "", f.enrolled("est", "once", ownHost), device.Named(ownHost)))
-		thief := device.SCEP{RA: f.ras["net"], Key: must1(rsa.GenerateKey(rand.Reader, 1024)), Cert: old.Raw, Type: "17"} //nolint:gosec // fast
+		thief := device.SCEP{RA: f.ras["net"], Key: must1(rsa.GenerateKey(rand.Reader, 2048)), Cert: old.Raw, Type: "17"}
 		f.refused("is not signed")(thief.Post(f.web, f.scepURL("net"), thief.Message(device.CSR(f.key, device.Named(ownHost), ""))))
 	})
 	t.Step("only listed accounts and devices enrol", func() {
 		f.refused("does not list machine:b")(f.enrol("est", "net", stranger.Token, nil, device.Named(otherHost)))
-		f.refused("not that of an invitation")(f.enrol("scep", "net", strings.ReplaceAll(account.Token, "_", "-"), nil, device.Named(ownHost)))
+		f.refused("not that of an invitation")(f.enrol("scep", "net", account.Token, nil, device.Named(ownHost)))
 		for want, c := range map[string]*x509.Certificate{"serial number": build("B"), "unknown authority": forge("A")} {
 			f.refused(want)(device.EST(f.holding(f.key, c), f.estURL("net")+"/simpleenroll", "", device.CSR(f.key, device.Named(""), "")))
 		}
@@ -280,14 +285,16 @@ func TestDevices_NobodyGetsAnothersName(whole *testing.T) {
 				t.Errorf("the webhook gave %s for %s", password, serial)
 			}
 		}
-		if _, err := device.Send(f.web, f.scepURL("net")+"/jamf", jamf.Token, []byte("{}")); !strings.Contains(fmt.Sprint(err), "HTTPS only") {
+		_, err := device.Send(f.web, f.scepURL("net")+"/jamf", jamf.Token, []byte("{}"))
+		if !strings.Contains(fmt.Sprint(err), "HTTPS only") {
 			t.Errorf("the webhook over HTTP: %v", err)
 		}
 	})
 	t.Step("an invitation is within its provisioner, and within what its creator may have", func() {
 		officer := f.Machine("officer", "registration-officer")
 		for name, want := range map[string]string{"a.other.example": "does not allow", "upn:boss@net.example": "names.entitled"} {
-			_, err := f.API(f.web, officer.Token, "POST", "/api/v1/enrol/invitations", members{"names": []string{name}, "provisioner": "net"}, nil)
+			wish := api.InvitationRequest{Names: []string{name}, Provisioner: "net"}
+			_, err := f.API(f.web, officer.Token, "POST", "/api/v1/enrol/invitations", wish, nil)
 			if !strings.Contains(fmt.Sprint(err), want) {
 				t.Errorf("%s: %v", name, err)
 			}
@@ -345,14 +352,17 @@ func TestDevices_Protocols(whole *testing.T) {
 	t.Step("a new development CA serves both", func() {
 		var i api.Invitation
 		f.Check(json.Unmarshal([]byte(f.Command(0, "enrol", "invite", ownHost+",10.0.0.1", "--json")), &i))
-		text := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE REQUEST", Bytes: device.CSR(newECDSA(t), device.Named(ownHost), "binding")})
+		csr := device.CSR(newECDSA(t), device.Named(ownHost), "a channel binding")
+		text := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE REQUEST", Bytes: csr})
 		answer, err := device.Send(f.holding(nil, nil), i.ESTURL+"/simpleenroll", i.Password, text)
 		f.Check(err)
 		if first, _, _ := strings.Cut(string(answer), "\n"); len(first) != 64 {
 			t.Errorf("the answer is not in lines of 64: %s", answer)
 		}
-		f.named("CN="+ownHost+" [dns:"+ownHost+" ip:10.0.0.1]")(must1(device.Certificates(must1(base64.StdEncoding.DecodeString(string(answer)))))[0], nil)
-		if caps := must1(device.Send(f.web, i.SCEPURL+"/cgi-bin/pkiclient.exe?operation=GetCACaps", "", nil)); !strings.Contains(string(caps), "AES") {
+		issued := must1(device.Certificates(must1(base64.StdEncoding.DecodeString(string(answer)))))
+		f.named("CN="+ownHost+" [dns:"+ownHost+" ip:10.0.0.1]")(issued[0], nil)
+		caps := must1(device.Send(f.web, i.SCEPURL+"/cgi-bin/pkiclient.exe?operation=GetCACaps", "", nil))
+		if !strings.Contains(string(caps), "AES") {
 			t.Errorf("%s", caps)
 		}
 		_, err = f.enrol("scep", "default", i.Password, nil, device.Named(ownHost))
@@ -452,7 +462,8 @@ func TestDevices_Protocols(whole *testing.T) {
 		intune.Expect("jane", true)
 		c, err := f.enrol("scep", "intune", "blob", nil, user)
 		f.named("CN=jane [sid:"+aSID+"]")(c, err)
-		if r := intune.Last("successNotification"); r.Thumbprint != fmt.Sprintf("%X", sha1.Sum(c.Raw)) || !r.Expires.Equal(c.NotAfter) { //nolint:gosec // Intune's
+		thumbprint := fmt.Sprintf("%X", sha1.Sum(c.Raw)) //nolint:gosec // Intune's
+		if r := intune.Last("successNotification"); r.Thumbprint != thumbprint || !r.Expires.Equal(c.NotAfter) {
 			t.Errorf("%+v", r)
 		}
 		f.refused("SubjectNameMismatch")(f.enrol("scep", "intune", "", c, device.Named("john")))
@@ -487,7 +498,8 @@ func TestDevices_Protocols(whole *testing.T) {
 func (p *past) deviceThings() []thing {
 	key := must1(rsa.GenerateKey(rand.Reader, 2048))
 	put := func(name, rule string) {
-		p.PutInForce(map[string]string{"enrolments/" + name: `{"protocols": ["est", "scep"], "names": ["` + rule + `"], "scep": {"key": "ra"}}`})
+		text := `{"protocols": ["est", "scep"], "names": ["` + rule + `"], "scep": {"key": "ra"}}`
+		p.PutInForce(map[string]string{"enrolments/" + name: text})
 	}
 	invitations, ids := map[string]api.Invitation{}, map[string]string{}
 	p.Generate("ra", "envelope", "RSA-OAEP-2048")

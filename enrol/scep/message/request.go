@@ -216,10 +216,10 @@ func signersIn(certificates cryptobyte.String, serial []byte) (all []Signer) {
 
 func readCertificate(der cryptobyte.String) (s Signer, ok bool) {
 	s.DER = der
-	var certificate, tbs, serial, issuer, spki cryptobyte.String
+	var certificate, tbs, serial, issuer, validity, spki cryptobyte.String
 	if !der.ReadASN1(&certificate, tag.SEQUENCE) || !certificate.ReadASN1(&tbs, tag.SEQUENCE) || !tbs.SkipOptionalASN1(context0) ||
 		!tbs.ReadASN1Element(&serial, tag.INTEGER) || !tbs.SkipASN1(tag.SEQUENCE) || !tbs.ReadASN1Element(&issuer, tag.SEQUENCE) ||
-		!tbs.SkipASN1(tag.SEQUENCE) || !tbs.SkipASN1(tag.SEQUENCE) || !tbs.ReadASN1Element(&spki, tag.SEQUENCE) { //nolint:staticcheck // two
+		!tbs.ReadASN1(&validity, tag.SEQUENCE) || !tbs.SkipASN1(tag.SEQUENCE) || !tbs.ReadASN1Element(&spki, tag.SEQUENCE) {
 		return s, false
 	}
 	s.serial = serial

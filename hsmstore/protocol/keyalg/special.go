@@ -26,9 +26,9 @@ const (
 // Special are the algorithms that serve one purpose each. A CA needs none of them, so a device is tested for them only on
 // request. HMAC-256 is the exception to both: it also serves the purpose secret, on devices without CMAC. The list must not be changed.
 //
-// Keys for decrypt and envelope do bare RSA, as a signature by CKM_RSA_X_509, and the padding is removed outside. So they need no CKA_DECRYPT,
-// which would also open wrapped keys; their result can be verified (P2); and a bad ciphertext is no error of the module, which
-// would end the worker.
+// Keys for decrypt and envelope do bare RSA, as a signature by CKM_RSA_X_509, and the padding is removed outside. So they need no
+// CKA_DECRYPT, which would also open wrapped keys; their result can be verified (P2); and a bad ciphertext is no error of the module,
+// which would end the worker.
 var Special = []*Algorithm{
 	{Name: HMAC256, Scheme: SchemeHMAC, Identifier: mustHex("300a06082a864886f70d0209"), Purpose: "sealing"},
 	//nolint:staticcheck // ecdsa.PublicKey needs an elliptic.Curve

@@ -49,7 +49,8 @@ func (a Policies) deviceWarnings(now *policy.Set, changes []policy.Change) (warn
 		if isChanged(changes, devices.PolicyKind, p.Name) {
 			warnings = append(warnings, p.Warnings()...)
 			if _, exists := a.KeyNamed(p.SCEP.Key); p.Serves(devices.SCEP) && !exists {
-				warnings = append(warnings, fmt.Sprintf("provisioner %s serves SCEP once there is a key %s of the purpose envelope", p.Name, p.SCEP.Key))
+				warnings = append(warnings,
+					fmt.Sprintf("provisioner %s serves SCEP once there is a key %s of the purpose envelope", p.Name, p.SCEP.Key))
 			}
 			continue
 		}
