@@ -206,7 +206,7 @@ func TestWhichDevicesMayOrder(t *testing.T) {
 	h, policy := newDeviceHouse(t, forDevices(ourDevices))
 	c := h.member()
 	host := acme.Identifier{Type: "dns", Value: "a.lab"}
-	for _, id := range []string{"STRANGER", "MINE2", "LAB-LOST", "LAB-1,dns:a.lab", ""} {
+	for _, id := range []string{"STRANGER", "MINE2", "LAB-LOST", "LAB-LOST/1.2.3", "LAB-1,dns:a.lab", ""} {
 		c.post("/acme/new-order", identifiers(deviceID(id))).wants(t, 400, "rejectedIdentifier")
 	}
 	c.post("/acme/new-order", identifiers(deviceID("MINE"), host)).wants(t, 400, "rejectedIdentifier")

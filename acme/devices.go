@@ -1,6 +1,7 @@
 package acme
 
 import (
+	"crypto/x509"
 	"errors"
 	"fmt"
 	"maps"
@@ -77,10 +78,27 @@ func (p *Provisioner) checkAttestation() error {
 // permitsDevice reports whether an account of a group may order an identifier.
 func (p *Provisioner) permitsDevice(g Group, id string) bool {
 	a := p.Attestation
-	if a == nil || a.Deny.has(id) {
+	if a == nil || a.denies(id) {
 		return false
 	}
 	return (a.AnyDevice || a.Devices.has(id)) && (!g.limitsDevices() || g.Devices.has(id))
+}
+
+// denies reports whether an identifier is shut out. An entry without an assigner holds for all of them.
+func (a *Attestation) denies(id string) bool {
+	value, _, _ := strings.Cut(id, "/")
+	return a.Deny.has(id) || a.Deny.has(value)
+}
+
+// RootsEnd returns the time from which one of the formats has no valid root.
+func (a *Attestation) RootsEnd() (end time.Time) {
+	for _, roots := range a.Roots {
+		last := slices.MaxFunc(roots.Certificates, func(a, b *x509.Certificate) int { return a.NotAfter.Compare(b.NotAfter) })
+		if end.IsZero() || last.NotAfter.Before(end) {
+			end = last.NotAfter
+		}
+	}
+	return end
 }
 
 // accepts reports whether an attestation entitles to an identifier now. A device that is denied by its serial number must not
@@ -89,7 +107,7 @@ func (a *Attestation) accepts(r *attest.Result, id string) bool {
 	if a == nil || r == nil {
 		return false
 	}
-	return a.Roots[r.Format].Has(r.Root) && slices.Contains(r.Identifiers, id) && !slices.ContainsFunc(r.Identifiers, a.Deny.has)
+	return a.Roots[r.Format].Has(r.Root) && slices.Contains(r.Identifiers, id) && !slices.ContainsFunc(r.Identifiers, a.denies)
 }
 
 // checkProfile returns why no device could get a certificate of a profile, from an issuer with these limits.

@@ -101,6 +101,7 @@ func TestRefusals(t *testing.T) {
 		"none":              {attester.Object("none", nil), `format "none" is not supported`},
 		"no chain":          {chain(), "x5c must have 1 to 5"},
 		"long chain":        {chain(slices.Repeat([][]byte{apple.Root.Raw}, 6)...), "x5c must have 1 to 5"},
+		"one subject twice": {chain(apple.Root.Raw, apple.Root.Raw), "subject of an earlier one"},
 		"no certificate":    {chain([]byte("x")), "cannot be read"},
 		"the root itself":   {chain(apple.Root.Raw), "certificate of a CA"},
 		"root of that name": {attester.New("Apple Test Root").Apple(mac, key.Public()), "no valid chain"},

@@ -107,6 +107,10 @@ func parseChain(x5c [][]byte) (chain []*x509.Certificate, err error) {
 		if key, ok := c.PublicKey.(*rsa.PublicKey); ok && key.N.BitLen() > maxRSABits {
 			return nil, fmt.Errorf("certificate %d of x5c has an RSA key of more than %d bits", i+1, maxRSABits)
 		}
+		// Certificates with one subject can each follow the others, and every order of them would be tried.
+		if slices.ContainsFunc(chain, func(o *x509.Certificate) bool { return bytes.Equal(o.RawSubject, c.RawSubject) }) {
+			return nil, fmt.Errorf("certificate %d of x5c has the subject of an earlier one", i+1)
+		}
 		chain = append(chain, c)
 	}
 	return chain, nil

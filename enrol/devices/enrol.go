@@ -49,7 +49,8 @@ func (s *Service) Enrol(ctx context.Context, r Request, e *Entitlement) (*ca.Cer
 	case e.spends != "":
 		return s.issueAndSpend(ctx, prepared, e.spends)
 	case e.renews != nil && r.Signed != nil:
-		once := ca.Once{Key: audit.Digest("scep", r.Signed), Body: sha256.Sum256(r.CSR)}
+		holder := strings.Join(id.Texts(), "\n") // the signature does not say whose it is
+		once := ca.Once{Key: audit.Digest("scep", slices.Concat(r.Signed, []byte(holder))), Body: sha256.Sum256(r.CSR)}
 		return s.cfg.CA.IssueOnce(ctx, request, once)
 	}
 	return s.cfg.CA.Issue(ctx, prepared, ca.Projections{})

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"chancery/admin/workload"
 	"chancery/audit"
@@ -25,6 +26,7 @@ type Manufacturer struct {
 
 	roots    *x509.CertPool
 	rootKeys []string
+	rootsEnd time.Time // of the last
 }
 
 // madeAsFact names the fact of a certificate's evidence that has its device: the key of the manufacturer's root, and the serial number.
@@ -54,6 +56,9 @@ func (m *Manufacturer) check() error {
 			return errors.New("roots must be certificates of CAs, in PEM")
 		}
 		m.rootKeys = append(m.rootKeys, keyOf(c))
+		if c.NotAfter.After(m.rootsEnd) {
+			m.rootsEnd = c.NotAfter
+		}
 	}
 	m.roots = certfile.PoolOf(ders)
 	starInside := func(s string) bool { return s == "" || strings.Contains(strings.TrimSuffix(s, "*"), "*") }
@@ -61,6 +66,16 @@ func (m *Manufacturer) check() error {
 		return errors.New("serials must list the serial numbers of your devices, each of which may end in *")
 	}
 	return m.Names.check([]string{"serial"})
+}
+
+// RootsEnd returns the time from which one of the manufacturers has no valid root; zero if there are none.
+func (p *Provisioner) RootsEnd() (end time.Time) {
+	for _, m := range p.Manufacturers {
+		if end.IsZero() || m.rootsEnd.Before(end) {
+			end = m.rootsEnd
+		}
+	}
+	return end
 }
 
 // ByManufacturer entitles the device that has proved the key of the first certificate. Errors: *refusal.Error.

@@ -150,7 +150,7 @@ func hexSerial(c *x509.Certificate) string { return fmt.Sprintf("%x", c.SerialNu
 func (f *fleet) manufacturer() (root string, build func(serial string) *x509.Certificate) {
 	key := newECDSA(f.T)
 	ca := &x509.Certificate{
-		SerialNumber: big.NewInt(1), Subject: pkix.Name{CommonName: "Maker"}, NotAfter: time.Now().AddDate(50, 0, 0),
+		SerialNumber: big.NewInt(1), Subject: pkix.Name{CommonName: "Maker"}, NotAfter: time.Now().AddDate(0, 2, 0),
 		IsCA: true, BasicConstraintsValid: true,
 	}
 	der := must1(x509.CreateCertificate(rand.Reader, ca, ca, key.Public(), key))
@@ -315,6 +315,12 @@ func TestDevices_NobodyGetsAnothersName(whole *testing.T) {
 		}
 		f.AuditVerify()
 		f.ExportVerify()
+	})
+	t.Step("the end of a manufacturer's root is announced", func() {
+		await.Until(t, "status has it", func() bool {
+			out, _ := f.Try("status")
+			return strings.Contains(out, "devices of enrolment net ends on")
+		})
 	})
 	t.Step("renewal does not outlast what entitled the device", func() {
 		csr := device.CSR(f.key, device.Named(ownHost), "")

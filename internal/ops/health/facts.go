@@ -110,10 +110,11 @@ type Route struct {
 	Issuer      string
 	Key         string // that it needs besides the issuer's, or ""
 	Validity    time.Duration
-	Requests    bool  // it certifies CSRs
-	Shipped     bool  // the profile or provisioner is as it came with the program
-	InUse       bool  // it is shipped and fails, and certificates that it gave are still valid
-	Err         error // why profile, provisioner and issuer do not fit together
+	RootsEnd    time.Time // of those that vouch for its devices; zero: it has none
+	Requests    bool      // it certifies CSRs
+	Shipped     bool      // the profile or provisioner is as it came with the program
+	InUse       bool      // it is shipped and fails, and certificates that it gave are still valid
+	Err         error     // why profile, provisioner and issuer do not fit together
 }
 
 // EncryptionKey is a sealing key with all its versions.

@@ -126,6 +126,7 @@ func (j *judge) issuance() {
 		}
 	}
 	j.logins()
+	j.deviceRootEnds()
 	working := 0
 	for _, ok := range works {
 		if ok {

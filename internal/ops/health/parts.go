@@ -232,6 +232,9 @@ func (p *Parts) readRoutes(ctx context.Context, s *Stored) error {
 				r.Validity = time.Duration(profile.Validity)
 				r.Issuer, r.Err = provisioner.Route(profile, registry.Route)
 			}
+			if provisioner.Attestation != nil {
+				r.RootsEnd = provisioner.Attestation.RootsEnd()
+			}
 			if r.Shipped && r.Err != nil {
 				if r.InUse, err = p.hasClients(ctx, r); err != nil {
 					return err

@@ -20,6 +20,9 @@ import (
 // LoginFails is about a login of programs.
 var LoginFails = &Kind{Name: "login-fails", Job: Certificates, Event: notices.IssuanceStopped}
 
+// DeviceRootEnds is about the roots that vouch for a provisioner's devices.
+var DeviceRootEnds = &Kind{Name: "device-root-ends", Job: Certificates, Event: notices.IssuerExpiring}
+
 // readPrograms reads the logins, and adds a route for each role of a mount and each provisioner of devices.
 func (p *Parts) readPrograms(ctx context.Context, s *Stored, set *policy.Set, profiles map[string]*certprofile.Profile) (err error) {
 	if s.Logins, err = p.Logins(ctx); err != nil {
@@ -62,10 +65,12 @@ func (p *Parts) deviceRoutes(ctx context.Context, set *policy.Set, profiles map[
 			r = routeOf(ctx, p.Authority.Registry, d.Issuer, d.Profile, profiles, d.CheckProfile)
 		}
 		r.Mount = "enrolment " + d.Name
+		r.RootsEnd = d.RootsEnd()
 		if r.Err == nil && d.Serves(devices.SCEP) {
 			if len(d.Protocols) > 1 {
 				routes = append(routes, r)
 				r.Mount += " by SCEP"
+				r.RootsEnd = time.Time{}
 			}
 			r.Key = d.SCEP.Key
 			r.Err = p.checkSCEP(ctx, d, r.Issuer, profiles[devices.RAProfile])
@@ -129,5 +134,25 @@ func (j *judge) logins() {
 			Cure:   say("Check that the issuer answers, and may be reached. Otherwise paste its keys into the login's policy"),
 			Public: "a login of programs cannot get the keys of its issuer",
 		})
+	}
+}
+
+func (j *judge) deviceRootEnds() {
+	told := map[string]bool{} // a provisioner has a route for each profile
+	for _, r := range j.Routes {
+		if r.RootsEnd.IsZero() || !j.within(3*Horizon, r.RootsEnd) || told[r.name()] {
+			continue
+		}
+		told[r.name()] = true
+		f := Finding{
+			Kind: DeviceRootEnds, Severity: Warning, Subject: r.name(), Ends: r.RootsEnd,
+			Text: say("A root that vouches for the devices of %s ends on %s", r.name(), date(r.RootsEnd)),
+			Cure: say("Add its successor to the policy: %s", "chancery apply -f DIR"),
+		}
+		if j.within(0, r.RootsEnd) {
+			f.Severity = Broken
+			f.Public = "a root that vouches for devices has expired"
+		}
+		j.add(f)
 	}
 }
