@@ -140,7 +140,7 @@ func (t Templates) check(known []string) error {
 	for _, text := range t {
 		kind, _, _ := strings.Cut(text, ":")
 		if !slices.Contains([]string{"dns", "email", "uri", "upn", "subject"}, kind) {
-			return fmt.Errorf("names: %q must begin with dns:, email:, uri:, upn: or subject:", refusal.Clip(text))
+			return fmt.Errorf("names: %q must begin with dns:, email:, uri:, upn: or subject: in lower case", refusal.Clip(text))
 		}
 		for _, sign := range variable.FindAllString(text, -1) {
 			if !slices.Contains(known, strings.Trim(sign, "{}")) {

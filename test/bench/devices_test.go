@@ -42,7 +42,9 @@ func BenchmarkDevices(b *testing.B) {
 			_, err := s.API(client, token, "POST", "/api/v1/certificates", asked, nil)
 			return nil, err
 		},
-		"EST": func(i api.Invitation) (*x509.Certificate, error) { return device.EST(client, i.ESTURL+"/simpleenroll", i.Password, csr) },
+		"EST": func(i api.Invitation) (*x509.Certificate, error) {
+			return device.EST(client, i.ESTURL+"/simpleenroll", i.Password, csr)
+		},
 		"SCEP": func(i api.Invitation) (*x509.Certificate, error) {
 			return scep.Post(client, i.SCEPURL, scep.Message(device.CSR(key, name, i.Password)))
 		},

@@ -104,7 +104,7 @@ func placeOf(f health.Finding) urls.Path {
 		return urls.Ledger.List()
 	case health.LoginFails:
 		return urls.Auth.List()
-	case health.RouteBroken:
+	case health.RouteBroken, health.DeviceRootEnds:
 		return urls.Policies.Profiles()
 	case health.EndpointBroken:
 		return urls.Endpoints.List()
