@@ -24,6 +24,9 @@ func (s *Server) fail(err error, c Context) {
 		if he.Code == http.StatusNotFound && c.Request().URL.Path == "/api/v1/renew" {
 			p.Detail = "renewal is served on the listener for client certificates, listen.admin, and not here"
 		}
+		if he.Code == http.StatusNotFound && c.QueryParam("operation") != "" {
+			p.Detail = "SCEP is served at " + s.site.HTTPBase + "/scep/PROVISIONER; chancery enrol list shows the URLs"
+		}
 	}
 	s.countRefusal(c, err, p.Slug)
 	if errors.Is(err, audit.ErrUnavailable) || errors.Is(err, hsmstore.ErrUnavailable) || errors.Is(err, errStalled) {

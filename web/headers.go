@@ -14,6 +14,7 @@ import (
 
 	"github.com/labstack/echo/v4"
 
+	"chancery/enrol/devices"
 	"chancery/internal/plaintext"
 	"chancery/internal/refusal"
 	"chancery/web/problem"
@@ -163,7 +164,8 @@ func (s *Server) guarded(d Door) echo.MiddlewareFunc {
 			if strings.HasPrefix(r.URL.Path, "/acme/") && d == DoorHTTPS || asksOCSP(r) {
 				return next(c)
 			}
-			if d == DoorHTTP && (strings.HasPrefix(r.URL.Path, "/acme/") || strings.HasPrefix(r.URL.Path, "/api/")) {
+			below := func(prefix string) bool { return strings.HasPrefix(r.URL.Path, prefix) }
+			if d == DoorHTTP && (below("/acme/") || below("/api/") || below(devices.ESTPrefix)) {
 				return problem.New(problem.NotFound,
 					"this is served over HTTPS only, at %s; if you sent a token here, it crossed the network in clear: replace it",
 					s.site.Base)

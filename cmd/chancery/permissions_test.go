@@ -102,6 +102,7 @@ var arguments = map[string]string{
 	"profile activate": "web --file POLICIES/profiles/web.json | web --version 2", "profile draft": "web --file POLICIES/profiles/web.json",
 	"profile preview": "web --csr REQUEST", "profile retire": "web", "profile show": "web",
 	"enrol invite": "a.example", "enrol revoke": "4f2a9c07d1e35b68", "enrol setup": "network --names net.example",
+	"enrol retire": "network",
 }
 
 // aProfile is one that can be read.

@@ -149,7 +149,7 @@ func (e *Entitlement) judgeExactly(id Identity) error {
 		return nil
 	}
 	return refusal.New(refusal.BadName, "names", "the request asks for %s, but the %s is only for %s; set the device to these names",
-		audit.Text(name, 300), e.way, audit.Text(strings.Join(e.exactly.Texts(), ", "), 400))
+		audit.Text(name, 300), audit.Text(e.proof, 200), audit.Text(strings.Join(e.exactly.Texts(), ", "), 400))
 }
 
 func (p *Provisioner) judge(id Identity) error {

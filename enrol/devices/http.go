@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"chancery/admin"
 	"chancery/admin/workload"
 	"chancery/audit"
 	"chancery/ca"
@@ -86,9 +87,17 @@ func (s *Service) Report(w http.ResponseWriter, r *http.Request, protocol Protoc
 	return f
 }
 
-// Reported reports whether a refusal is that of a device.
-func Reported(r workload.Refusal) bool {
-	return strings.HasPrefix(r.Path, ESTPrefix) || strings.HasPrefix(r.Path, SCEPPrefix)
+// RefusalsFor picks those of devices. Whoever invites devices needs them, but not the causes of the server's own failures.
+func RefusalsFor(reader admin.Principal, all []workload.Refusal) (out []workload.Refusal) {
+	for _, r := range all {
+		if !reader.MaySome(admin.ReadMachines) {
+			r.Cause = ""
+		}
+		if strings.HasPrefix(r.Path, ESTPrefix) || strings.HasPrefix(r.Path, SCEPPrefix) {
+			out = append(out, r)
+		}
+	}
+	return out
 }
 
 // Write answers with the failure in plain text.

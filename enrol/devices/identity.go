@@ -37,9 +37,18 @@ func ReadIdentity(texts []string) (id Identity, err error) {
 	return id, nil
 }
 
+var (
+	attributeStart = regexp.MustCompile(`^/?[A-Za-z]+=[^@]*$`)
+	nextAttribute  = regexp.MustCompile(`[,/]\s*[A-Za-z]+=`)
+)
+
 func (id *Identity) add(text string) error {
 	attribute, inSubject := strings.CutPrefix(text, subjectPrefix)
 	if !inSubject {
+		if attributeStart.MatchString(text) || strings.Contains(text, " ") {
+			return refusal.New(refusal.BadName, "names", "%q is not a name; write a part of the subject like subject:CN=Jane Doe",
+				refusal.Clip(text))
+		}
 		n, err := san.Typed(text)
 		if err == nil && !slices.Contains(id.Names, n) {
 			id.Names = append(id.Names, n)
@@ -50,6 +59,9 @@ func (id *Identity) add(text string) error {
 	kind, err := dn.TypeNamed(kind)
 	if err != nil || value == "" {
 		return refusal.New(refusal.BadName, "names", "%q is not an attribute; write it like subject:CN=Jane Doe", refusal.Clip(text))
+	}
+	if nextAttribute.MatchString(value) {
+		return refusal.New(refusal.BadName, "names", "%q has several attributes; give each its own subject:", refusal.Clip(text))
 	}
 	a := dn.Attribute{Type: kind, Value: value}
 	if why := a.Problem(); why != "" {

@@ -11,6 +11,7 @@ import (
 	"math"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -20,6 +21,7 @@ import (
 	"chancery/ca/csr"
 	"chancery/ca/san"
 	"chancery/internal/period"
+	"chancery/internal/plaintext"
 	"chancery/internal/refusal"
 )
 
@@ -48,6 +50,17 @@ func (i Invitation) State(now time.Time) string {
 		return "expired"
 	}
 	return Open
+}
+
+// search returns a word for the shell that finds the certificates of an invitation's device.
+func (i Invitation) search() string {
+	term := "serial:" + i.Serial
+	if id, err := ReadIdentity(i.Names); err == nil && len(id.Names) > 0 {
+		term = "san:" + strconv.Quote(id.Names[0].Value)
+	} else if cn := id.Subject.CommonName(); cn != "" {
+		term = "cn:" + strconv.Quote(cn)
+	}
+	return plaintext.ShellQuote(term + " state:good")
 }
 
 // Open is the state in which an invitation works.
@@ -159,7 +172,8 @@ func (s *Service) Invite(ctx context.Context, by admin.Principal, w Wish) (Invit
 	entitled := by.Kind == admin.ByAdminToken || profile.Entitles(by.Requester())
 	if at := slices.IndexFunc(id.Names, san.Name.IsOtherName); at >= 0 && !entitled {
 		return Invited{}, refusal.New(refusal.NotAllowed, "names",
-			"%s may not choose %s; officers can add the requester to names.entitled of profile %s", by.Requester(), id.Names[at], profile.Name)
+			"%s may not choose %s; officers can add the requester to names.entitled of profile %s",
+			by.Requester(), id.Names[at], profile.Name)
 	}
 	return s.invite(ctx, p, id, by.Requester(), cmp.Or(w.Lifetime, DefaultLifetime))
 }
@@ -281,8 +295,7 @@ func (s *Service) ByPassword(ctx context.Context, p *Provisioner, password strin
 			i.ID, i.Provisioner)
 	}
 	if state := i.State(s.cfg.Now()); state != Open {
-		return nil, refusal.New(refusal.Denied, "", "invitation %s is %s; a password works once, so run chancery enrol invite again",
-			i.ID, state)
+		return nil, refusal.New(refusal.Denied, "", "invitation %s is %s; run chancery enrol invite again", i.ID, state)
 	}
 	leaf, err := s.cfg.Ledger.Leaf(ctx, i.Entry)
 	if err != nil {
@@ -295,7 +308,7 @@ func (s *Service) ByPassword(ctx context.Context, p *Provisioner, password strin
 	if err != nil {
 		return nil, err
 	}
-	proof := fmt.Sprintf("password of invitation %s, created by %s in entry %d", i.ID, i.Inviter, i.Entry)
+	proof := fmt.Sprintf("password of invitation %s (created by %s in entry %d)", i.ID, i.Inviter, i.Entry)
 	return &Entitlement{way: ByInvitation, exactly: &id, spends: i.ID, proof: proof}, nil
 }
 
@@ -350,8 +363,8 @@ func (s *Service) Revoke(ctx context.Context, by admin.Principal, id string) err
 		return unknown
 	}
 	if i.Serial != "" {
-		return refusal.New(refusal.WrongState, "id", "invitation %s is used; to take its certificate back: chancery cert revoke %s",
-			id, i.Serial)
+		return refusal.New(refusal.WrongState, "id",
+			"invitation %s is used; revoke its certificate and all renewals of it, which are among: chancery cert list %s", id, i.search())
 	}
 	_, err = s.cfg.Ledger.Append(ctx, i.event(revoked, by.Requester()), EndInvitation{ID: id, At: s.cfg.Now()})
 	if errors.Is(err, audit.ErrConflict) {

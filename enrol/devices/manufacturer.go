@@ -97,7 +97,11 @@ func (s *Service) ByManufacturer(p *Provisioner, sent []*x509.Certificate) (*Ent
 			continue
 		}
 		known = true
-		if leaf.IsCA || serial == "" || !workload.Matches(m.Serials, serial) {
+		if leaf.IsCA || serial == "" {
+			why = "it must be a device's, with one serialNumber in its subject"
+			continue
+		}
+		if !workload.Matches(m.Serials, serial) {
 			why = fmt.Sprintf("the provisioner does not list the serial number %q of its subject", refusal.Clip(serial))
 			continue
 		}

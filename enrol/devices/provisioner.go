@@ -116,6 +116,11 @@ func (p *Provisioner) Serves(protocol Protocol) bool { return slices.Contains(p.
 // Renews reports whether its certificates renew themselves.
 func (p *Provisioner) Renews() bool { return p.Intune == nil && (p.Renewal == nil || *p.Renewal) }
 
+// TakesClientCertificates reports whether some of its devices prove themselves in the TLS handshake.
+func (p *Provisioner) TakesClientCertificates() bool {
+	return p.Serves(EST) && (p.Renews() || len(p.Manufacturers) > 0)
+}
+
 // estOperations would be ambiguous as labels (RFC 7030 §3.2.2).
 var estOperations = []string{"cacerts", "csrattrs", "simpleenroll", "simplereenroll", "serverkeygen", "fullcmc"}
 

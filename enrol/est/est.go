@@ -26,7 +26,9 @@ type Server struct {
 
 // errNoCredential is no failure: most clients send their password only when they are asked.
 var errNoCredential = refusal.New(refusal.Denied, "",
-	"send the password of an invitation, or an API token, by Basic authentication with any user name")
+	howToAuthenticate+"; a client certificate counts only at the address of the server's setting listen.est")
+
+const howToAuthenticate = "send the password of an invitation, or an API token, by Basic authentication with any user name"
 
 func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	r, cancel := devices.Detach(r)
@@ -131,6 +133,8 @@ func (s *Server) newcomer(r *http.Request, p *devices.Provisioner) (*devices.Ent
 		return s.Devices.ByPassword(r.Context(), p, secret)
 	case given:
 		return s.Devices.ByAccount(r.Context(), p, secret)
+	case r.Header.Get("Authorization") != "":
+		return nil, refusal.New(refusal.Denied, "", "Digest and other schemes are not served; %s", howToAuthenticate)
 	case len(sent) == 0:
 		return nil, errNoCredential
 	}
@@ -139,7 +143,8 @@ func (s *Server) newcomer(r *http.Request, p *devices.Provisioner) (*devices.Ent
 		return entitlement, err
 	}
 	if len(p.Manufacturers) == 0 {
-		return nil, errNoCredential
+		return nil, refusal.New(refusal.Denied, "", "provisioner %s has no manufacturers, so the client certificate entitles to nothing; "+
+			"name another provisioner in the URL, or %s", p.Name, howToAuthenticate)
 	}
 	return s.Devices.ByManufacturer(p, sent)
 }

@@ -117,12 +117,15 @@ func (s *Server) certificates(w http.ResponseWriter, r *http.Request, p *devices
 	return nil
 }
 
+// toStandard mends base64 that a proxy has unescaped, and takes the URL-safe form of MicroMDM's client.
+var toStandard = strings.NewReplacer(" ", "+", "-", "+", "_", "/")
+
 // messageOf returns the message of a PKIOperation. Cisco sends it by GET whatever the capabilities say.
 func messageOf(r *http.Request) ([]byte, error) {
 	if r.Method == http.MethodPost {
 		return devices.ReadBody(r)
 	}
-	text := strings.TrimRight(strings.ReplaceAll(parameter(r, "message"), " ", "+"), "=\r\n")
+	text := strings.TrimRight(toStandard.Replace(parameter(r, "message")), "=\r\n")
 	der, err := base64.RawStdEncoding.DecodeString(text)
 	if err != nil {
 		return nil, refusal.New(refusal.Invalid, "message", "message is not base64")

@@ -292,12 +292,19 @@ func TestDevices_NobodyGetsAnothersName(whole *testing.T) {
 	})
 	t.Step("an invitation is within its provisioner, and within what its creator may have", func() {
 		officer := f.Machine("officer", "registration-officer")
-		for name, want := range map[string]string{"a.other.example": "does not allow", "upn:boss@net.example": "names.entitled"} {
+		for name, want := range map[string]string{
+			"a.other.example": "does not allow", "upn:boss@net.example": "names.entitled",
+			"subject:CN=a,O=Corp": "several attributes", "CN=a": "subject:CN=", "Jane Doe": "subject:CN=",
+		} {
 			wish := api.InvitationRequest{Names: []string{name}, Provisioner: "net"}
 			_, err := f.API(f.web, officer.Token, "POST", "/api/v1/enrol/invitations", wish, nil)
 			if !strings.Contains(fmt.Sprint(err), want) {
 				t.Errorf("%s: %v", name, err)
 			}
+		}
+		var list api.RefusalList
+		if must1(f.API(f.web, officer.Token, "GET", "/api/v1/enrol/refusals", nil, &list)); len(list.Refusals) == 0 {
+			t.Error("who invites sees no refusals")
 		}
 		i := f.invite("net", "upn:jane.doe@net.example", "sid:"+aSID)
 		want := "CN=jane.doe@net.example [upn:jane.doe@net.example sid:" + aSID + "]"
@@ -316,6 +323,19 @@ func TestDevices_NobodyGetsAnothersName(whole *testing.T) {
 		f.AuditVerify()
 		f.ExportVerify()
 	})
+	t.Step("the advice for a lost device finds its renewals too", func() {
+		const lost = "lost.net.example"
+		i := f.invite("net", lost)
+		first := must1(f.enrol("est", "net", i.Password, nil, device.Named(lost)))
+		renewed := must1(f.enrol("est", "net", "", first, device.Named(lost)))
+		advice, _ := f.Try("enrol", "revoke", i.ID)
+		_, search, _ := strings.Cut(advice, "cert list '")
+		search, _, _ = strings.Cut(search, "'")
+		found := f.Command(0, "cert", "list", search)
+		if strings.Count(found, lost) != 2 || !strings.Contains(found, hexSerial(renewed)) {
+			t.Errorf("%s\n%s", advice, found)
+		}
+	})
 	t.Step("the end of a manufacturer's root is announced", func() {
 		await.Until(t, "status has it", func() bool {
 			out, _ := f.Try("status")
@@ -333,6 +353,8 @@ func TestDevices_NobodyGetsAnothersName(whole *testing.T) {
 			f.refused("send its API token")(f.enrol(protocol, "net", "", ofAccount, device.Named(ownHost)))
 			f.refused("no longer lists")(f.enrol(protocol, "net", "", renewed, device.Named(ownHost)))
 		}
+		f.Decided("enrol", "retire", "net")
+		f.refused("no provisioner")(f.enrol("est", "net", "", old, device.Named(ownHost)))
 		if out, code := f.Try("cert", "issue", ownHost, "--profile", "network-device", "--out", t.TempDir()+"/a"); code == 0 {
 			t.Errorf("the profile serves others than provisioners: %s", out)
 		}

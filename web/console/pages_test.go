@@ -43,7 +43,7 @@ func pagePaths(f *Fixture) []string {
 		"/console/step-up", "/console/keys/new", "/console/approvals", "/console/approvals?tab=mine", "/console/approvals?tab=history",
 		"/console/officers", "/console/officers/invite", "/console/officers/quorum", "/console/officers/roles?name=bob",
 		"/console/machines", "/console/machines/new", "/console/connect", "/console/connect?use=signing", "/console/connect?use=acme",
-		"/console/sign", "/console/encrypt", "/console/decrypt", "/console/auth/refusals?of=devices",
+		"/console/sign", "/console/encrypt", "/console/decrypt", "/console/devices/refusals",
 		"/console/sealing", "/console/keys/orders", "/console/sealing/orders/pending", "/console/ciphertexts",
 		"/console/ciphertexts/" + fakesealing.ID, "/console/key-stores/aws",
 		"/console/tenant-keys", "/console/tenant-keys/" + fakesealing.TenantID,

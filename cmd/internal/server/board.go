@@ -94,7 +94,7 @@ func policyActs(s *server) acts.Policies {
 	try := func(ctx context.Context, p *certprofile.Profile) error { return s.authority.TryProfile(ctx, p) }
 	return acts.Policies{
 		Book: s.policies, HasIssuer: hasIssuer, Route: route, Try: try, Sealing: s.sealer, ACMENames: acmeNames(s),
-		Requests: s.db.Admin().Proposals, Dev: s.dev, Write: s.ledger.Write, Keys: s.hsm.Keys,
+		Requests: s.db.Admin().Proposals, Dev: s.dev, Write: s.ledger.Write, Keys: s.hsm.Keys, ESTListener: hasESTListener(s),
 		BriefCAs: func(a ca.StandingApproval) error { return ca.MaySignBriefCAs(s.authority.Registry, a) },
 	}
 }

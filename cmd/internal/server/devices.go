@@ -30,6 +30,8 @@ func newDevices(s *server, l listeners, machines *admin.Machines, workloads *wor
 	return devices.New(cfg)
 }
 
+func hasESTListener(s *server) bool { return s.dev || s.cfg.Listen.EST != "" }
+
 // estBase returns where devices reach EST. Without a listener of its own it is served with the API, where nobody has a certificate.
 func estBase(s *server, l listeners) string {
 	if s.cfg.Enrol.ESTURL != "" {

@@ -22,7 +22,7 @@ func newHealth(s *server, own *ownCert, machines *admin.Machines, workloads *wor
 		Disks: disksOf(s.cfg), BackupDir: s.cfg.HSM.BackupDir, UnwrittenBackup: &s.unwrittenBackup,
 		HTTPS: own.state, Needs: s.successors.Needs, Clock: s.clock.doubts,
 		ACMENames: acmeNames(s), Endpoints: s.outbound.watcher, Logins: workloads.Failures, Archive: s.archiver.State,
-		Intune: s.outbound.intune.Check,
+		Intune: s.outbound.intune.Check, ESTListener: hasESTListener(s),
 	}
 	if !s.dev { // whose machine often has no time service
 		parts.Synchronized = synchronized

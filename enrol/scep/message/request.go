@@ -163,7 +163,8 @@ func (r *Request) readSigner(info, certificates cryptobyte.String) (err error) {
 			return nil
 		}
 	}
-	return errors.New("it is not signed by an RSA key of 1,024 to 8,192 bits whose certificate it carries; SCEP needs RSA on the device")
+	return errors.New("it is not signed by a key whose certificate it carries, with RSA of 1,024 to 8,192 bits and PKCS #1 v1.5 padding; " +
+		"ECDSA and PSS are not served")
 }
 
 func sum(hash crypto.Hash, data []byte) []byte {

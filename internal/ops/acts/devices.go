@@ -48,6 +48,10 @@ func (a Policies) deviceWarnings(now *policy.Set, changes []policy.Change) (warn
 	for _, p := range devices.ProvisionersOf(after, false) {
 		if isChanged(changes, devices.PolicyKind, p.Name) {
 			warnings = append(warnings, p.Warnings()...)
+			if p.TakesClientCertificates() && !a.ESTListener {
+				warnings = append(warnings, fmt.Sprintf(
+					"provisioner %s takes no certificates by EST, so no device renews, until the server has the setting listen.est", p.Name))
+			}
 			if _, exists := a.KeyNamed(p.SCEP.Key); p.Serves(devices.SCEP) && !exists {
 				warnings = append(warnings,
 					fmt.Sprintf("provisioner %s serves SCEP once there is a key %s of the purpose envelope", p.Name, p.SCEP.Key))

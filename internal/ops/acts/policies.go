@@ -24,16 +24,17 @@ import (
 
 // Policies puts policy documents into force.
 type Policies struct {
-	Book      *policy.Book
-	HasIssuer func(name string) bool
-	Route     func(p *certprofile.Profile, issuer string) (ca.Route, error)
-	Try       func(ctx context.Context, p *certprofile.Profile) error // see [ca.Authority.TryProfile]
-	Sealing   *kms.Service
-	Keys      func() []hsmstore.KeyInfo
-	BriefCAs  func(ca.StandingApproval) error // see [ca.MaySignBriefCAs]
-	Write     func(ctx context.Context, rows ...audit.Projection) error
-	Dev       bool
-	ACMENames acme.Names // of the default provisioner, until officers define it
+	Book        *policy.Book
+	HasIssuer   func(name string) bool
+	Route       func(p *certprofile.Profile, issuer string) (ca.Route, error)
+	Try         func(ctx context.Context, p *certprofile.Profile) error // see [ca.Authority.TryProfile]
+	Sealing     *kms.Service
+	Keys        func() []hsmstore.KeyInfo
+	BriefCAs    func(ca.StandingApproval) error // see [ca.MaySignBriefCAs]
+	Write       func(ctx context.Context, rows ...audit.Projection) error
+	Dev         bool
+	ESTListener bool       // this node has one that asks for client certificates
+	ACMENames   acme.Names // of the default provisioner, until officers define it
 	// Requests lists the newest requests in a state.
 	Requests func(ctx context.Context, state admin.State, limit int) ([]admin.Record, error)
 }

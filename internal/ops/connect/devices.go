@@ -142,7 +142,8 @@ func useSCEPKey(provisioner *devices.Provisioner, key hsmstore.KeyInfo, p *acts.
 	purpose := key.Purpose.String()
 	asWished := cmp.Or(p.Purpose, purpose) == purpose && cmp.Or(p.Algorithm, key.Algorithm) == key.Algorithm
 	if !asWished || provisioner.CheckKeyPurpose(key.Purpose) != nil {
-		return refuse("key", "key %s exists with the purpose %s and the algorithm %s; name another key", p.Key, purpose, key.Algorithm)
+		return refuse("key", "key %s exists with the purpose %s and the algorithm %s; name another key (--key)",
+			p.Key, purpose, key.Algorithm)
 	}
 	p.Purpose = purpose
 	p.Algorithm = key.Algorithm

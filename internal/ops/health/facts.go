@@ -111,6 +111,7 @@ type Route struct {
 	Key         string // that it needs besides the issuer's, or ""
 	Validity    time.Duration
 	RootsEnd    time.Time // of those that vouch for its devices; zero: it has none
+	NoListener  bool      // its devices have certificates to show, and this node asks for none
 	Requests    bool      // it certifies CSRs
 	Shipped     bool      // the profile or provisioner is as it came with the program
 	InUse       bool      // it is shipped and fails, and certificates that it gave are still valid

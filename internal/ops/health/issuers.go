@@ -126,7 +126,8 @@ func (j *judge) issuance() {
 		}
 	}
 	j.logins()
-	j.deviceRootEnds()
+	deviceRootEnds(j)
+	missingListeners(j)
 	working := 0
 	for _, ok := range works {
 		if ok {

@@ -46,13 +46,14 @@ type Parts struct {
 	Keyless   keyless.Issuers
 	Endpoints *endpoint.Watcher
 
-	Rows     Rows
-	Entries  audit.FindStorage
-	Jobs     jobs.Storage
-	Machines *admin.Machines
-	Logins   func(ctx context.Context) (map[string]error, error) // see [workload.Service.Failures]
-	Intune   func(context.Context, intune.Settings) error        // logs in to a tenant
-	Orders   func(ctx context.Context, f acme.OrderFilter, after acme.Cursor, limit int) ([]acme.Order, error)
+	Rows        Rows
+	Entries     audit.FindStorage
+	Jobs        jobs.Storage
+	Machines    *admin.Machines
+	Logins      func(ctx context.Context) (map[string]error, error) // see [workload.Service.Failures]
+	Intune      func(context.Context, intune.Settings) error        // logs in to a tenant
+	ESTListener bool                                                // this node has one that asks for client certificates
+	Orders      func(ctx context.Context, f acme.OrderFilter, after acme.Cursor, limit int) ([]acme.Order, error)
 
 	Disks        []Disk
 	BackupDir    string

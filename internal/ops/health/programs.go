@@ -23,6 +23,9 @@ var LoginFails = &Kind{Name: "login-fails", Job: Certificates, Event: notices.Is
 // DeviceRootEnds is about the roots that vouch for a provisioner's devices.
 var DeviceRootEnds = &Kind{Name: "device-root-ends", Job: Certificates, Event: notices.IssuerExpiring}
 
+// NoESTListener is about devices that cannot renew.
+var NoESTListener = &Kind{Name: "no-est-listener", Job: Certificates, Event: notices.IssuanceStopped}
+
 // readPrograms reads the logins, and adds a route for each role of a mount and each provisioner of devices.
 func (p *Parts) readPrograms(ctx context.Context, s *Stored, set *policy.Set, profiles map[string]*certprofile.Profile) (err error) {
 	if s.Logins, err = p.Logins(ctx); err != nil {
@@ -66,11 +69,11 @@ func (p *Parts) deviceRoutes(ctx context.Context, set *policy.Set, profiles map[
 		}
 		r.Mount = "enrolment " + d.Name
 		r.RootsEnd = d.RootsEnd()
+		r.NoListener = d.TakesClientCertificates() && !p.ESTListener
 		if r.Err == nil && d.Serves(devices.SCEP) {
 			if len(d.Protocols) > 1 {
 				routes = append(routes, r)
-				r.Mount += " by SCEP"
-				r.RootsEnd = time.Time{}
+				r = Route{Mount: r.Mount + " by SCEP", Profile: r.Profile, Issuer: r.Issuer, Validity: r.Validity}
 			}
 			r.Key = d.SCEP.Key
 			r.Err = p.checkSCEP(ctx, d, r.Issuer, profiles[devices.RAProfile])
@@ -137,7 +140,7 @@ func (j *judge) logins() {
 	}
 }
 
-func (j *judge) deviceRootEnds() {
+func deviceRootEnds(j *judge) {
 	told := map[string]bool{} // a provisioner has a route for each profile
 	for _, r := range j.Routes {
 		if r.RootsEnd.IsZero() || !j.within(3*Horizon, r.RootsEnd) || told[r.name()] {
@@ -154,5 +157,17 @@ func (j *judge) deviceRootEnds() {
 			f.Public = "a root that vouches for devices has expired"
 		}
 		j.add(f)
+	}
+}
+
+func missingListeners(j *judge) {
+	for _, r := range j.Routes {
+		if r.NoListener {
+			j.add(Finding{
+				Kind: NoESTListener, Severity: Warning, Subject: r.name(),
+				Text: say("The devices of %s cannot show a certificate by EST, so they cannot renew", r.name()),
+				Cure: say("Add the setting listen.est and restart the server"),
+			})
+		}
 	}
 }

@@ -62,7 +62,7 @@ func (pg *Pages) Table() kit.Table {
 		Unlisted: []kit.MenuItem{
 			{Text: "devices.setup", AnyOf: []admin.Permission{admin.Propose}, To: urls.Devices.Setup()},
 			{Text: "devices.invite", AnyOf: []admin.Permission{admin.IssueCertificates}, To: urls.Devices.Invite()},
-			{Text: "refusals.devices", AnyOf: []admin.Permission{admin.ReadMachines}, To: urls.Devices.Refusals()},
+			{Text: "refusals.devices", AnyOf: []admin.Permission{admin.ReadCertificates}, To: urls.Devices.Refusals()},
 		},
 	}
 }

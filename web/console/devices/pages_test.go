@@ -59,8 +59,8 @@ func TestAMistakeKeepsTheForm(t *testing.T) {
 
 func TestRefusalsOfDevicesAlone(t *testing.T) {
 	ada := Filled(t).As(t, "ada")
-	Has(t, ada.Get("/console/devices"), 200, "/console/auth/refusals?of=devices")
-	Lacks(t, Has(t, ada.Get("/console/auth/refusals?of=devices"), 200, "run chancery enrol invite again", `name="of"`), "namespace blog")
+	Has(t, ada.Get("/console/devices"), 200, "/console/devices/refusals")
+	Lacks(t, Has(t, ada.Get("/console/devices/refusals"), 200, "run chancery enrol invite again"), "namespace blog")
 }
 
 func TestWithoutProvisionersThePageSaysHowToBegin(t *testing.T) {

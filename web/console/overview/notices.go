@@ -106,6 +106,8 @@ func placeOf(f health.Finding) urls.Path {
 		return urls.Auth.List()
 	case health.RouteBroken, health.DeviceRootEnds:
 		return urls.Policies.Profiles()
+	case health.NoESTListener:
+		return urls.Settings.Page()
 	case health.EndpointBroken:
 		return urls.Endpoints.List()
 	case health.KeyStopped, health.KeyAway, health.KeyCertificate, health.QuotaSpent:

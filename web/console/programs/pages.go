@@ -44,6 +44,7 @@ func (pg *Pages) Table() kit.Table {
 		Routes: []kit.Route{
 			{Path: "/console/auth", Permission: admin.ReadPolicies, Get: pg.list},
 			{Path: "/console/auth/refusals", Permission: admin.ReadMachines, Get: pg.refusals},
+			{Path: "/console/devices/refusals", Permission: admin.ReadCertificates, Get: pg.refusalsOfDevices},
 			{
 				Path: "/console/auth/revoke", Permission: admin.ManageMachines, StepUp: true,
 				Get: revokePage, Post: pg.revoke, Fields: []string{"scope", "reason"},
@@ -168,18 +169,30 @@ type refusalsData struct {
 // shownRefusals bounds the page; a search finds the others.
 const shownRefusals = 100
 
-// refusals is GET /console/auth/refusals. With of=devices it is a page of the devices.
+// refusals is GET /console/auth/refusals.
 func (pg *Pages) refusals(w http.ResponseWriter, r *kit.Request) error {
+	return pg.showRefusals(w, r, false)
+}
+
+// refusalsOfDevices is GET /console/devices/refusals. They belong to no issuer or profile, so a limited role does not see them.
+func (pg *Pages) refusalsOfDevices(w http.ResponseWriter, r *kit.Request) error {
+	if !r.Session.Principal.May(admin.ReadCertificates, admin.Resource{}) {
+		return kit.ErrNotFound
+	}
+	return pg.showRefusals(w, r, true)
+}
+
+func (pg *Pages) showRefusals(w http.ResponseWriter, r *kit.Request, ofDevices bool) error {
 	all, err := pg.Workloads.Refusals(r.Context())
 	if err != nil {
 		return err
 	}
-	d := refusalsData{Query: kit.Sanitize(strings.TrimSpace(r.URL.Query().Get("q")), 200), OfDevices: r.URL.Query().Get("of") == "devices"}
+	d := refusalsData{Query: kit.Sanitize(strings.TrimSpace(r.URL.Query().Get("q")), 200), OfDevices: ofDevices}
 	var v *kit.View
 	if d.OfDevices {
-		all = slices.DeleteFunc(all, func(one workload.Refusal) bool { return !devices.Reported(one) })
+		all = devices.RefusalsFor(r.Session.Principal, all)
 		v = r.View("devices", "refusals.devices", nil)
-		v.SetEquivalent("enrol refusals", "/api/v1/auth/refusals?of=devices")
+		v.SetEquivalent("enrol refusals", "/api/v1/enrol/refusals")
 	} else {
 		v = r.View("auth", "refusals.title", nil)
 		v.SetEquivalent("auth refusals", "/api/v1/auth/refusals")

@@ -7,7 +7,7 @@ func (devicesURLs) List() Path            { return join("devices") }
 func (devicesURLs) Setup() Path           { return join("devices", "setup") }
 func (devicesURLs) Invite() Path          { return join("devices", "invite") }
 func (devicesURLs) Revoke(id string) Path { return join("devices", "invitations", id, "revoke") }
-func (devicesURLs) Refusals() Path        { return Auth.Refusals().With("of", "devices") }
+func (devicesURLs) Refusals() Path        { return join("devices", "refusals") }
 
 // Before lists the invitations that were created before an entry.
 func (devicesURLs) Before(entry uint64) Path { return join("devices").With("before", cursor(entry)) }

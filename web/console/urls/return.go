@@ -101,6 +101,7 @@ var returnPages = []returnPage{
 	page("revoke-invitation:*", "devices/invitations/*/revoke", IsID),
 	page("auth", "auth"),
 	page("refusals", "auth/refusals"),
+	page("device-refusals", "devices/refusals"),
 	page("revoke-tokens", "auth/revoke"),
 	page("machines", "machines"),
 	page("new-machine", "machines/new"),

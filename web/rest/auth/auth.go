@@ -14,7 +14,6 @@ import (
 	"chancery/enrol/devices"
 	"chancery/internal/api"
 	"chancery/web"
-	"chancery/web/problem"
 )
 
 // Workloads logs programs in.
@@ -35,6 +34,7 @@ func (s *Face) Routes(web.Site) []web.Route {
 	return []web.Route{
 		web.Get("/api/v1/auth", admin.ReadPolicies, s.list),
 		web.Get("/api/v1/auth/refusals", admin.ReadMachines, s.refusals),
+		web.Get("/api/v1/enrol/refusals", admin.ReadCertificates, web.Unlimited(admin.ReadCertificates, s.refusalsOfDevices)),
 		web.Post("/api/v1/auth/revoke", admin.ManageMachines, s.revoke),
 	}
 }
@@ -70,14 +70,16 @@ func (s *Face) refusals(c web.Context) error {
 	if err != nil {
 		return err
 	}
-	switch c.QueryParam("of") {
-	case "":
-	case "devices":
-		all = slices.DeleteFunc(all, func(r workload.Refusal) bool { return !devices.Reported(r) })
-	default:
-		return problem.New(problem.BadParameter, "of must be devices, or be left out")
-	}
 	return web.WriteJSON(c, http.StatusOK, api.RefusalList{Refusals: all})
+}
+
+// refusalsOfDevices handles GET /api/v1/enrol/refusals.
+func (s *Face) refusalsOfDevices(c web.Context) error {
+	all, err := s.Workloads.Refusals(c.Request().Context())
+	if err != nil {
+		return err
+	}
+	return web.WriteJSON(c, http.StatusOK, api.RefusalList{Refusals: devices.RefusalsFor(web.Principal(c), all)})
 }
 
 // revoke handles POST /api/v1/auth/revoke.

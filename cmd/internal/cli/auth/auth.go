@@ -69,16 +69,13 @@ func listCommand() *cobra.Command {
 }
 
 func refusalsOfAll() *cobra.Command {
-	return RefusalsCommand("auth", "Say why logins, tokens and requests to PKI mounts were refused", "")
+	return RefusalsCommand("auth", "Say why logins, tokens and requests to PKI mounts were refused", admin.ReadMachines)
 }
 
-// RefusalsCommand returns the command refusals of a group. It lists those of one kind, or with "" all.
-func RefusalsCommand(group, short, kind string) *cobra.Command {
+// RefusalsCommand returns the command refusals of a group, which has the same name in the API.
+func RefusalsCommand(group, short string, needs admin.Permission) *cobra.Command {
 	var v client.View
-	path := "/api/v1/auth/refusals"
-	if kind != "" {
-		path += "?of=" + kind
-	}
+	path := "/api/v1/" + group + "/refusals"
 	c := &cobra.Command{
 		Use: "refusals [ID]", Short: short, Args: cobra.MaximumNArgs(1),
 		Long:    "Lists the newest refusals. With an ID, which is also in the error that the client got, it shows one with its cause.",
@@ -86,7 +83,7 @@ func RefusalsCommand(group, short, kind string) *cobra.Command {
 	}
 	c.RunE = func(c *cobra.Command, args []string) error {
 		if len(args) == 1 {
-			return showRefusal(c, &v, args[0])
+			return showRefusal(c, &v, path, args[0])
 		}
 		var list api.RefusalList
 		return v.Show(c, path, &list, func(w io.Writer) {
@@ -97,15 +94,16 @@ func RefusalsCommand(group, short, kind string) *cobra.Command {
 		})
 	}
 	v.Flags(c)
-	return command.Needs(c, admin.ReadMachines)
+	return command.Needs(c, needs)
 }
 
-func showRefusal(c *cobra.Command, v *client.View, id string) error {
+func showRefusal(c *cobra.Command, v *client.View, path, id string) error {
 	var list api.RefusalList
-	if err := v.API.Get(c.Context(), "/api/v1/auth/refusals", &list); err != nil {
+	if err := v.API.Get(c.Context(), path, &list); err != nil {
 		return err
 	}
-	at := slices.IndexFunc(list.Refusals, func(r workload.Refusal) bool { return strings.EqualFold(r.ID, strings.Trim(id, " ()")) })
+	start := strings.ToLower(strings.Trim(id, " ()")) // a printer's display may cut the rest off
+	at := slices.IndexFunc(list.Refusals, func(r workload.Refusal) bool { return len(start) >= 8 && strings.HasPrefix(r.ID, start) })
 	if at < 0 {
 		return fmt.Errorf("there is no refusal %s among the newest %d", plaintext.Visible(id), workload.KeptRefusals)
 	}

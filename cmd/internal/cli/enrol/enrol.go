@@ -7,12 +7,15 @@ import (
 	"fmt"
 	"io"
 	"net/url"
+	"slices"
 	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"chancery/admin"
+	"chancery/admin/policy"
+	"chancery/cmd/internal/cli/approve"
 	"chancery/cmd/internal/cli/auth"
 	"chancery/cmd/internal/cli/client"
 	"chancery/cmd/internal/cli/command"
@@ -31,8 +34,8 @@ func Command() *cobra.Command {
 	c := &cobra.Command{
 		Use: "enrol", Aliases: []string{"enroll"}, Short: "Enrol devices by EST and SCEP: invite them, and see why one failed",
 	}
-	c.AddCommand(setupCommand(), inviteCommand(), invitationsCommand(), revokeCommand(), listCommand(),
-		auth.RefusalsCommand("enrol", "Say why devices were refused, and what to do", "devices"))
+	c.AddCommand(setupCommand(), inviteCommand(), invitationsCommand(), revokeCommand(), listCommand(), retireCommand(),
+		auth.RefusalsCommand("enrol", "Say why devices were refused, and what to do", admin.ReadCertificates))
 	return c
 }
 
@@ -63,6 +66,9 @@ func inviteCommand() *cobra.Command {
 		if lifetime < time.Second {
 			return exit.Errorf(exit.Usage, "--lifetime must be at least 1s")
 		}
+		if at := slices.IndexFunc(args, isSpacedWords); at >= 0 {
+			return exit.Errorf(exit.Usage, "a name has no spaces; for a common name write %s", plaintext.ShellQuote("subject:CN="+args[at]))
+		}
 		var raw json.RawMessage
 		body := api.InvitationRequest{Names: connect.Names(args...), Provisioner: provisioner, Lifetime: int64(lifetime / time.Second)}
 		if err := v.API.Post(c.Context(), invitationsPath, body, &raw); err != nil {
@@ -82,6 +88,11 @@ func inviteCommand() *cobra.Command {
 	c.Flags().StringVar(&provisioner, "provisioner", "", "`NAME` of the provisioner; default: the one named default, or the only one")
 	cmdline.Duration(c.Flags(), &lifetime, "lifetime", lifetime, "how long the password can be used, at most 90d")
 	return command.Needs(c, admin.IssueCertificates)
+}
+
+// isSpacedWords reports whether an argument is like "Jane Doe", which is not meant as two hosts.
+func isSpacedWords(arg string) bool {
+	return len(strings.Fields(arg)) > 1 && !strings.ContainsAny(arg, ".:,")
 }
 
 func invitationsCommand() *cobra.Command {
@@ -127,6 +138,24 @@ func revokeCommand() *cobra.Command {
 	}
 	r.Flags(c)
 	return command.Needs(c, admin.IssueCertificates)
+}
+
+func retireCommand() *cobra.Command {
+	var g approve.Request
+	c := &cobra.Command{
+		Use: "retire NAME", Aliases: []string{"remove"}, Short: "Ask the officers to deactivate a provisioner",
+		Long:    "Its devices can then neither enrol nor renew. Their certificates stay valid, and its key stays.",
+		Example: "  chancery enrol retire printers --reason \"all replaced\"",
+	}
+	c.RunE = func(c *cobra.Command, args []string) error {
+		name, err := command.OneName(c, args)
+		if err != nil {
+			return err
+		}
+		return g.Run(c, admin.ChangePolicy, policy.Parameters{Changes: []policy.Change{{Kind: devices.PolicyKind, Name: name}}})
+	}
+	g.Flags(c)
+	return command.Needs(c, admin.ReadApprovals, admin.Propose)
 }
 
 func listCommand() *cobra.Command {
