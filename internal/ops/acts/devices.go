@@ -50,7 +50,8 @@ func (a Policies) deviceWarnings(now *policy.Set, changes []policy.Change) (warn
 			warnings = append(warnings, p.Warnings()...)
 			if p.TakesClientCertificates() && !a.ESTListener {
 				warnings = append(warnings, fmt.Sprintf(
-					"provisioner %s takes no certificates by EST, so no device renews, until the server has the setting listen.est", p.Name))
+					"provisioner %s takes no certificates by EST, so no device renews, until the server has the setting listen.est",
+					p.Name))
 			}
 			if _, exists := a.KeyNamed(p.SCEP.Key); p.Serves(devices.SCEP) && !exists {
 				warnings = append(warnings,
