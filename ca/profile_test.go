@@ -43,6 +43,7 @@ func TestShippedProfiles(t *testing.T) {
 		"workload":         {Subject: pkix.Name{CommonName: "My Service"}, DNSNames: []string{"*.a.lab"}},
 		"smartcard-logon":  must(csr.Template("upn:zoe@lab.internal sid:S-1-5-21-1-2-3-4", nil)),
 		"attested-device":  {Subject: pkix.Name{CommonName: "C02XK1JHJG5H"}},
+		"network-device":   {Subject: pkix.Name{CommonName: "switch 7"}, DNSNames: []string{"a.lab"}},
 		"time-stamping":    {Subject: pkix.Name{CommonName: "Time-stamps"}},
 	}
 	names["smartcard-logon"].Subject.CommonName = "Zoë"
@@ -68,8 +69,11 @@ func TestShippedProfiles(t *testing.T) {
 			}
 			der := must(x509.CreateCertificateRequest(rand.Reader, r, key))
 			request := ca.Request{Profile: p.Name, CSR: der, Requester: "api:admin-token"}
-			if p.Name == "attested-device" {
+			switch p.Name {
+			case "attested-device":
 				request.Requester, request.Names = "acme:account", must(csr.Names("device:"+r.Subject.CommonName))
+			case "network-device":
+				request.Requester = "est:network"
 			}
 			prep, err := h.Authority.Prepare(t.Context(), request)
 			if err != nil {

@@ -68,9 +68,11 @@ func TestEveryRequestTakesAReason(whole *testing.T) {
 	t.Step("policies and CAs", func() {
 		write(t, dir, "web.json", []byte(`{"keys": ["P-256"], "validity": "1d", "key_usage": ["digitalSignature"]}`))
 		write(t, dir, "policies/sealing/orders.json", []byte(`{"per_hour": 10}`))
+		write(t, dir, "policies/enrolments/network.json", []byte(`{"protocols": ["est"], "names": ["*"]}`))
 		decide(1, "apply", "-f", in("policies"))
 		decide(2, "profile", "activate", "web", "--file", in("web.json"))
 		decide(2, "profile", "retire", "web")
+		decide(2, "enrol", "retire", "network")
 		decide(2, "ca", "rotate", "issuing", "--to", "next")
 		decide(2, "ca", "revoke", "next", "--cause", "superseded")
 	})
