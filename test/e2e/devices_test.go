@@ -418,13 +418,24 @@ func TestDevices_Protocols(whole *testing.T) {
 			}
 		}
 		f.refused("at most 65536")(device.EST(f.web, f.estURL("simpleenroll"), "x", make([]byte, 60_000)))
+		for at, hint := range map[string]string{
+			"/.well-known/est/simpleenroll": "crossed the network in clear", "/cgi-bin/pkiclient.exe?operation=GetCACert": "/scep/PROVISIONER",
+		} {
+			if _, err := device.Send(f.web, "http://"+f.HTTP+at, "x", nil); !strings.Contains(fmt.Sprint(err), hint) {
+				t.Errorf("%s: %v", at, err)
+			}
+		}
 		f.refused("serves only")(device.EST(f.web, strings.Replace(f.estURL("whoami"), ".well-known/est", "api/v1", 1), "", nil))
 	})
 	t.Step("SCEP takes odd clients, with a key in the HSMs or in software", func() {
 		for _, provisioner := range []string{"default", "fips"} {
 			for _, d := range []device.SCEP{{}, {OAEP: true}, {BER: true}} {
 				d.RA, d.Key = f.scep(provisioner).RA, f.key
-				unescaped := base64.StdEncoding.EncodeToString(d.Message(request(provisioner)))
+				encoding := base64.StdEncoding
+				if d.OAEP {
+					encoding = base64.URLEncoding
+				}
+				unescaped := encoding.EncodeToString(d.Message(request(provisioner)))
 				reply, err := device.Send(f.web, f.scepURL(provisioner)+"?operation=PKIOperation&message="+unescaped, "", nil)
 				f.Check(err)
 				f.named(own)(d.Read(reply))
