@@ -419,7 +419,8 @@ func TestDevices_Protocols(whole *testing.T) {
 		}
 		f.refused("at most 65536")(device.EST(f.web, f.estURL("simpleenroll"), "x", make([]byte, 60_000)))
 		for at, hint := range map[string]string{
-			"/.well-known/est/simpleenroll": "crossed the network in clear", "/cgi-bin/pkiclient.exe?operation=GetCACert": "/scep/PROVISIONER",
+			"/.well-known/est/simpleenroll":              "crossed the network in clear",
+			"/cgi-bin/pkiclient.exe?operation=GetCACert": "/scep/PROVISIONER",
 		} {
 			if _, err := device.Send(f.web, "http://"+f.HTTP+at, "x", nil); !strings.Contains(fmt.Sprint(err), hint) {
 				t.Errorf("%s: %v", at, err)
