@@ -1,6 +1,7 @@
 package devices
 
 import (
+	"bytes"
 	"crypto/sha256"
 	"crypto/x509"
 	"encoding/asn1"
@@ -85,11 +86,12 @@ func (s *Service) ByManufacturer(p *Provisioner, sent []*x509.Certificate) (*Ent
 	isSAN := func(id asn1.ObjectIdentifier) bool { return id.Equal(certprofile.OIDSAN) }
 	leaf.UnhandledCriticalExtensions = slices.DeleteFunc(slices.Clone(leaf.UnhandledCriticalExtensions), isSAN)
 	serial := serialOf(&leaf)
+	between := intermediates(sent)
 	why := "the provisioner has no manufacturers"
 	known := false
 	for _, m := range p.Manufacturers {
 		options := x509.VerifyOptions{Roots: m.roots, CurrentTime: s.cfg.Now(), KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageAny}}
-		chains, err := certfile.Verify(&leaf, sent[1:min(len(sent), 8)], options)
+		chains, err := certfile.Verify(&leaf, between, options)
 		if err != nil {
 			if !known {
 				why = audit.Text(err.Error(), 300)
@@ -109,6 +111,17 @@ func (s *Service) ByManufacturer(p *Provisioner, sent []*x509.Certificate) (*Ent
 	}
 	return nil, refusal.New(refusal.Denied, "", "the client certificate from %s entitles to nothing: %s",
 		audit.Text(leaf.Issuer.String(), 200), why)
+}
+
+// intermediates returns the first of each subject among the seven certificates after the device's. Certificates with one subject can
+// each follow the others, and every order of them would be tried, for anybody who connects.
+func intermediates(sent []*x509.Certificate) (list []*x509.Certificate) {
+	for _, c := range sent[1:min(len(sent), 8)] {
+		if !slices.ContainsFunc(list, func(o *x509.Certificate) bool { return bytes.Equal(o.RawSubject, c.RawSubject) }) {
+			list = append(list, c)
+		}
+	}
+	return list
 }
 
 func (m *Manufacturer) entitle(serial string, chain []*x509.Certificate) (*Entitlement, error) {
