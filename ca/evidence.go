@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
+	"errors"
 	"fmt"
 
 	"chancery/audit"
@@ -33,6 +34,9 @@ func (p *Prepared) evidence() audit.Evidence {
 	return e
 }
 
+// ErrEvidenceGone is the audit.ErrNotFound of evidence that was kept, as its intent shows.
+var ErrEvidenceGone = fmt.Errorf("%w: its evidence was removed from the database", audit.ErrNotFound)
+
 // Evidence returns what a certificate is based on, checked against the digest in its intent. If none was kept, or another CA
 // issued it, it returns audit.ErrNotFound.
 func (inv *Inventory) Evidence(ctx context.Context, c *Certificate) (audit.Evidence, error) {
@@ -48,7 +52,7 @@ func (inv *Inventory) Evidence(ctx context.Context, c *Certificate) (audit.Evide
 		return nil, err
 	}
 	record, err := inv.cfg.Storage.Certificates.Evidence(ctx, i.spki, serial)
-	if err != nil {
+	if err != nil && !errors.Is(err, audit.ErrNotFound) {
 		return nil, fmt.Errorf("reading the evidence of certificate %s: %w", c.Serial, err)
 	}
 	done, err := inv.cfg.Ledger.Leaf(ctx, c.Done)
@@ -58,6 +62,12 @@ func (inv *Inventory) Evidence(ctx context.Context, c *Certificate) (audit.Evide
 	intent, err := inv.cfg.Ledger.Leaf(ctx, done.Closes)
 	if err != nil {
 		return nil, fmt.Errorf("reading the intent of certificate %s: %w", c.Serial, err)
+	}
+	if record == nil && intent.KeepsEvidence() {
+		return nil, fmt.Errorf("certificate %s: %w", c.Serial, ErrEvidenceGone)
+	}
+	if record == nil {
+		return nil, fmt.Errorf("reading the evidence of certificate %s: %w", c.Serial, audit.ErrNotFound)
 	}
 	if digest, _ := intent.Hash(audit.TagEvidence); digest != audit.EvidenceDigest(record) {
 		return nil, fmt.Errorf("%w: the evidence of certificate %s is not what entry %d commits to",

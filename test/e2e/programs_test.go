@@ -268,8 +268,14 @@ func (p *programs) cannotRenewItself(a vaultAnswer) {
 	config.Certificates = []tls.Certificate{must1(tls.X509KeyPair([]byte(a.Data.Certificate), []byte(a.Data.Key)))}
 	client := &http.Client{Transport: &http.Transport{TLSClientConfig: config}}
 	body := must1(json.Marshal(members{"csr": csrOf(p.T, x509.CertificateRequest{DNSNames: a.certificate().DNSNames})}))
-	err := exchange(client, "POST", "https://"+p.admin+"/api/v1/renew", body, http.Header{"Content-Type": {"application/json"}})
-	p.contains(fmt.Sprint(err), "ask there for the next one")
+	renew := func() string {
+		header := http.Header{"Content-Type": {"application/json"}}
+		return fmt.Sprint(exchange(client, "POST", "https://"+p.admin+"/api/v1/renew", body, header))
+	}
+	p.contains(renew(), "ask there for the next one")
+	p.SQL("CREATE TABLE kept AS SELECT intent, evidence FROM serial; UPDATE serial SET evidence = NULL")
+	p.contains(renew(), "gone from the database")
+	p.SQL("UPDATE serial SET evidence = kept.evidence FROM kept WHERE kept.intent = serial.intent; DROP TABLE kept")
 }
 
 // outageIsRiddenOut matters to cert-manager, which takes any error as final.

@@ -72,6 +72,9 @@ func (s *Issuance) renew(c web.Context) error {
 // renewing itself it would outlast their withdrawal.
 func (s *Issuance) checkNotByMount(ctx context.Context, old *ca.Certificate) error {
 	evidence, err := s.Inventory.Evidence(ctx, old)
+	if errors.Is(err, ca.ErrEvidenceGone) {
+		return problem.New(problem.Unauthorized, "the evidence of this certificate is gone from the database; request a new one")
+	}
 	if err != nil && !errors.Is(err, audit.ErrNotFound) {
 		return err
 	}
