@@ -131,12 +131,12 @@ func (a *Attestation) checkProfile(profile *certprofile.Profile, limits []*certp
 // earlier is its previous setting, or nil.
 func (a *Attestation) Warnings(provisioner string, earlier *Attestation) (out []string) {
 	if a.AnyDevice {
-		out = append(out, fmt.Sprintf("provisioner %s lets any device enrol that its roots vouch for, whoever owns it; "+
+		out = append(out, fmt.Sprintf("provisioner %s lets any device enrol that its roots vouch for, no matter who owns it; "+
 			"Apple's root vouches for every Apple device in the world", provisioner))
 	}
 	for _, entry := range a.Devices {
 		if start, open := strings.CutSuffix(entry, "*"); open {
-			out = append(out, fmt.Sprintf("provisioner %s lets any device enrol whose identifier begins with %s, whoever owns it",
+			out = append(out, fmt.Sprintf("provisioner %s lets any device enrol whose identifier begins with %s, no matter who owns it",
 				provisioner, start))
 		}
 	}

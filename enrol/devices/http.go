@@ -87,7 +87,7 @@ func (s *Service) Report(w http.ResponseWriter, r *http.Request, protocol Protoc
 	return f
 }
 
-// RefusalsFor picks those of devices. Whoever invites devices needs them, but not the causes of the server's own failures.
+// RefusalsFor picks those of devices. Anyone who invites devices needs them, but not the causes of the server's own failures.
 func RefusalsFor(reader admin.Principal, all []workload.Refusal) (out []workload.Refusal) {
 	for _, r := range all {
 		if !reader.MaySome(admin.ReadMachines) {

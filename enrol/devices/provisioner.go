@@ -362,7 +362,7 @@ func (p *Provisioner) Warnings() (all []string) {
 	}
 	for _, m := range p.Manufacturers {
 		if workload.Matches(m.Serials, "") {
-			add("enrols every device that its manufacturer ever made, whoever owns it")
+			add("enrols every device that its manufacturer ever made, no matter who owns it")
 		}
 	}
 	if p.SCEP.AllowDES {

@@ -197,7 +197,7 @@ func (r *Request) readAttributes(in cryptobyte.String, digest []byte) error {
 }
 
 // signersIn returns the certificates with RSA keys, first those with a serial number. The issuer's name is not compared, as clients
-// encode it anew: the signature shows whose key it was.
+// encode it again: the signature shows whose key it was.
 func signersIn(certificates cryptobyte.String, serial []byte) (all []Signer) {
 	for range maxCertificates {
 		var der cryptobyte.String
