@@ -12,6 +12,8 @@ import (
 	"fmt"
 	"sync"
 
+	"golang.org/x/sync/singleflight"
+
 	"chancery/audit"
 	"chancery/enrol/devices"
 	"chancery/hsmstore"
@@ -22,8 +24,8 @@ import (
 // database under a secret that only the HSMs derive. If the database is lost, another key takes its place.
 
 type softwareKeys struct {
-	mu   sync.Mutex
-	keys map[[32]byte]*softwareKey // by the key of the cluster that protects each
+	loading singleflight.Group
+	keys    sync.Map // *softwareKey by the key of the cluster that protects each
 }
 
 type softwareKey struct {
@@ -33,21 +35,20 @@ type softwareKey struct {
 }
 
 func (s *Server) softwareKey(ctx context.Context, protector *hsmstore.Key) (*softwareKey, error) {
-	s.software.mu.Lock()
-	defer s.software.mu.Unlock()
-	id := protector.SPKIHash()
-	if known := s.software.keys[id]; known != nil {
-		return known, nil
-	}
-	k, err := s.loadSoftwareKey(ctx, protector)
-	if err != nil {
-		return nil, fmt.Errorf("loading the software key under key %s: %w", protector.Name(), err)
-	}
-	if s.software.keys == nil {
-		s.software.keys = map[[32]byte]*softwareKey{}
-	}
-	s.software.keys[id] = k
-	return k, nil
+	id := fmt.Sprintf("%x", protector.SPKIHash())
+	k, err, _ := s.software.loading.Do(id, func() (any, error) {
+		if known, ok := s.software.keys.Load(id); ok {
+			return known, nil
+		}
+		k, err := s.loadSoftwareKey(ctx, protector)
+		if err != nil {
+			return nil, fmt.Errorf("loading the software key under key %s: %w", protector.Name(), err)
+		}
+		s.software.keys.Store(id, k)
+		return k, nil
+	})
+	key, _ := k.(*softwareKey) // nil after an error
+	return key, err
 }
 
 func (s *Server) loadSoftwareKey(ctx context.Context, protector *hsmstore.Key) (*softwareKey, error) {
