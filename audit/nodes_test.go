@@ -238,7 +238,11 @@ func TestAbandoned(t *testing.T) {
 		t.Fatalf("a node that lives was taken for dead: %v", left)
 	}
 	a.close()
-	left := found()
+	var left []audit.Left
+	await.Until(t, "the end of node a's session, which PostgreSQL notices a moment after it is closed", func() bool {
+		left = found()
+		return left != nil
+	})
 	if len(left) != 1 || left[0].Node != "a" || len(left[0].Intents) != 1 || left[0].Intents[0].Index != o.Index {
 		t.Fatalf("left open: %v", left)
 	}
