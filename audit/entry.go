@@ -3,6 +3,7 @@ package audit
 import (
 	"context"
 	"encoding/binary"
+	"strconv"
 	"time"
 )
 
@@ -45,6 +46,7 @@ type Intent struct {
 	Issuer      [32]byte // SHA-256 of the issuer's SPKI
 	Serial      []byte
 	Shard       uint64 // of the issuer's certificates that the serial is in
+	SSHSerial   uint64 // in place of Serial, which leads to CRLs
 	Profile     [32]byte
 	Evidence    [32]byte
 	Requester   string
@@ -110,6 +112,9 @@ func (in Intent) entry(node, build string) Entry {
 		}
 	} else {
 		f.Shard(in.Shard)
+	}
+	if in.SSHSerial != 0 {
+		f.Text(TagSSHSerial, strconv.FormatUint(in.SSHSerial, 10))
 	}
 	if in.Batch > 0 {
 		f.Uint64(TagBatch, in.Batch)

@@ -49,7 +49,7 @@ type FindStorage interface {
 // intentOps are the operations that begin with an intent, as a private key is used. All others except genesis are events.
 var intentOps = []Op{
 	OpGenesis, OpCertificate, OpCRL, OpOCSP, OpCMS, OpTimestamp, OpCode, OpKeyProof, OpSecret, OpRequest, OpDigest, OpOpenPGP,
-	OpXML, OpSeal, OpDecrypt, OpDigestBatch, OpTimestampBatch, OpOCSPBatch, OpEnvelope,
+	OpXML, OpSeal, OpDecrypt, OpDigestBatch, OpTimestampBatch, OpOCSPBatch, OpEnvelope, OpSSHUser, OpSSHHost,
 }
 
 // onlyEvents reports whether only events can match, of which there are far fewer.

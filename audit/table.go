@@ -80,6 +80,9 @@ const (
 	OpTenantKey    Op = 90 // a tenant key was created, rotated, renamed, configured, stopped or started
 	OpArchive      Op = 91 // a stretch of the ledger is in the archive; see package archive
 	OpInvitation   Op = 92 // a one-time password for a device was created or revoked
+	OpSSHRevoke    Op = 93 // an SSH certificate, the certificates of a host, or a public key was revoked
+	OpSSHUser      Op = 86 // an SSH certificate of a user (OpenSSH, PROTOCOL.certkeys)
+	OpSSHHost      Op = 87 // an SSH certificate of a host
 	OpProposal     Op = 16 // a sensitive act was requested
 	OpVote         Op = 17 // an officer approved or rejected a proposal
 	OpGrant        Op = 18 // enough officers approved: the proposal is spent on a grant
@@ -122,6 +125,9 @@ var opNames = map[Op]string{
 	OpTenantKey:    "tenant-key",
 	OpArchive:      "archive",
 	OpInvitation:   "invitation",
+	OpSSHUser:      "ssh-user",
+	OpSSHHost:      "ssh-host",
+	OpSSHRevoke:    "ssh-revoke",
 	OpKeyDrift:     "key-drift",
 	OpBackup:       "backup",
 	OpRestore:      "restore",
@@ -197,11 +203,13 @@ const (
 	PurposeSealing    Purpose = 11 // inputs from which the keys of messages are derived
 	PurposeDecrypt    Purpose = 12 // RSA ciphertexts
 	PurposeEnvelope   Purpose = 13 // content keys of SCEP requests, and the replies to them
+	PurposeSSHUser    Purpose = 14 // SSH certificates of users
+	PurposeSSHHost    Purpose = 15 // SSH certificates of hosts
 )
 
 var purposeNames = [...]string{
 	"", "issuer", "ocsp", "checkpoint", "code", "document", "timestamp", "probe", "secret", "openpgp", "digest", "sealing", "decrypt",
-	"envelope",
+	"envelope", "ssh-user", "ssh-host",
 }
 
 func (p Purpose) String() string {
@@ -327,6 +335,10 @@ const (
 	TagNotesOf   Tag = 33007 // u64: the intent whose remaining notes an erasure keeps
 	TagReplays   Tag = 33008 // u64: the index that the entry had before it was lost, and a recovery put it back
 	TagTenantKey Tag = 33020 // text: the ID of a tenant key and its names, separated by spaces
+	TagSSHSerial Tag = 33030 // text: the serial of an SSH certificate, in decimal
+	TagSSHKeyID  Tag = 33031 // text: the key ID that the SSH certificates of one host share
+	TagSSHKey    Tag = 33032 // text: the SHA-256 fingerprint of an SSH key, as ssh-keygen prints it
+	TagSSHCAs    Tag = 33033 // list of SPKI DER: the keys of SSH CAs for which a revocation holds
 )
 
 // shape is what a tag's value must look like.
@@ -427,6 +439,10 @@ var tagShapes = map[Tag]shape{
 	TagNotesOf:        shapeU64,
 	TagReplays:        shapeU64,
 	TagTenantKey:      shapeText,
+	TagSSHSerial:      shapeText,
+	TagSSHKeyID:       shapeText,
+	TagSSHKey:         shapeText,
+	TagSSHCAs:         shapeBytes,
 	TagNotes:          shapeHash,
 	TagResults:        shapeBytes,
 	TagWithheld:       shapeBytes,

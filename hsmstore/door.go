@@ -44,6 +44,7 @@ type SignRequest struct {
 	Issuer      [32]byte // SHA-256 of the issuer's SPKI; zero for an issuer key: its own
 	Serial      []byte   // of the certificate: big-endian, no leading zero; must be the one in Message
 	Shard       uint64   // of the issuer's certificates that the serial is in
+	SSHSerial   uint64   // of an SSH certificate; must be the one in Message
 	Profile     [32]byte
 	Evidence    [32]byte
 	Requester   string
@@ -117,6 +118,7 @@ func (k *Key) begin(ctx context.Context, req SignRequest, pinned *member) (*Oper
 		Issuer:      req.Issuer,
 		Serial:      req.Serial,
 		Shard:       req.Shard,
+		SSHSerial:   req.SSHSerial,
 		Profile:     req.Profile,
 		Evidence:    req.Evidence,
 		Requester:   req.Requester,
@@ -194,10 +196,13 @@ func (k *Key) checkMessage(b *keyuse.Binding, req SignRequest, want keyuse.Kind,
 		return fmt.Errorf("%w: the message is not valid for operation %s", ErrRefused, req.Op)
 	case p.Kind == keyuse.KindCertificate && !bytes.Equal(p.Serial, req.Serial):
 		return fmt.Errorf("%w: serial %x of the request is not the %x of the TBSCertificate", ErrRefused, req.Serial, p.Serial)
+	case p.SSHSerial != req.SSHSerial:
+		return fmt.Errorf("%w: serial %d of the request is not the %d of the SSH certificate", ErrRefused, req.SSHSerial, p.SSHSerial)
 	case p.Kind == keyuse.KindCRL && req.CRL == nil:
 		return fmt.Errorf("%w: a CRL needs its scope", ErrRefused)
 	case k.purpose == audit.PurposeCode && (req.Op == audit.OpCMS || req.Op == audit.OpXML),
-		k.purpose == audit.PurposeDocument && req.Op == audit.OpCode:
+		k.purpose == audit.PurposeDocument && req.Op == audit.OpCode,
+		(k.purpose == audit.PurposeSSHUser) != (req.Op == audit.OpSSHUser) && p.Kind == keyuse.KindSSH:
 		return fmt.Errorf("%w: a %s key cannot perform operation %s", ErrRefused, k.purpose, req.Op)
 	}
 	return nil

@@ -16,10 +16,15 @@ var algorithms = map[audit.Purpose][]string{
 	audit.PurposeCode:      {"P-256", "P-384", "P-521", "RSA-2048", "RSA-3072", "RSA-4096"},
 	audit.PurposeTimestamp: {"P-256", "P-384", "P-521", "RSA-2048", "RSA-3072", "RSA-4096"},
 	audit.PurposeOpenPGP:   {"P-256", "P-384", "RSA-2048", "RSA-3072", "RSA-4096"},
+	audit.PurposeSSHUser:   sshAlgorithms,
+	audit.PurposeSSHHost:   sshAlgorithms,
 	audit.PurposeDigest: {
 		"P-256", "P-384", "P-521", "RSA-2048", "RSA-3072", "RSA-4096", "RSA-PSS-2048", "RSA-PSS-3072", "RSA-PSS-4096", keyalg.Ed25519,
 	},
 }
+
+// sshAlgorithms are those of RFC 5656, RFC 8332 (rsa-sha2-256) and RFC 8709.
+var sshAlgorithms = []string{"P-256", "P-384", "P-521", "RSA-2048", "RSA-3072", "RSA-4096", keyalg.Ed25519}
 
 // CanSign reports why a key of a purpose could never sign with an algorithm; nil: it can. Officers should not be asked
 // for such a key.
@@ -33,6 +38,9 @@ func CanSign(purpose audit.Purpose, algorithm string) error {
 	}
 	if purpose == audit.PurposeOpenPGP && keyalg.HasOtherHash(algorithm) {
 		return fmt.Errorf("algorithm %s: the hash of an OpenPGP key follows from its kind; leave the hash out", algorithm)
+	}
+	if (purpose == audit.PurposeSSHUser || purpose == audit.PurposeSSHHost) && keyalg.HasOtherHash(algorithm) {
+		return fmt.Errorf("algorithm %s: the hash of an SSH CA follows from its kind; leave the hash out", algorithm)
 	}
 	return nil
 }

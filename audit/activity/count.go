@@ -179,7 +179,7 @@ const Refused = "decrypt-refused"
 var actions = map[string]string{
 	"cms": "sign", "code": "sign", "digest": "sign", "openpgp": "sign", "xml": "sign", "stamp": "timestamp", "answer": "ocsp",
 	"request": "certificate-request", "seal": "encrypt", "open": "decrypt", "wrapped-key": "data-key", "reseal-from": "re-encrypt-from",
-	"reseal-to": "re-encrypt-to", "key-export": "derived-key",
+	"reseal-to": "re-encrypt-to", "key-export": "derived-key", "ssh-user": "certificate", "ssh-host": "certificate",
 }
 
 // Word returns what reports call an operation or an action.

@@ -39,7 +39,8 @@ var ownPurposes = []audit.Purpose{
 
 // IsCAPurpose reports whether everybody who trusts the CA relies on keys of a purpose.
 func IsCAPurpose(p audit.Purpose) bool {
-	return slices.Contains([]audit.Purpose{audit.PurposeIssuer, audit.PurposeOCSP, audit.PurposeTimestamp}, p)
+	return slices.Contains(
+		[]audit.Purpose{audit.PurposeIssuer, audit.PurposeOCSP, audit.PurposeTimestamp, audit.PurposeSSHUser, audit.PurposeSSHHost}, p)
 }
 
 // Act returns the act that a grant must list.

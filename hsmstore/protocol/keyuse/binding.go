@@ -9,6 +9,8 @@ import (
 	"crypto"
 	"fmt"
 
+	"golang.org/x/crypto/ssh"
+
 	"chancery/audit"
 	"chancery/hsmstore/protocol"
 	"chancery/hsmstore/protocol/keyalg"
@@ -49,6 +51,7 @@ const (
 	KindSeal     // the input from which the key of a message is derived
 	KindDecrypt  // an RSA ciphertext
 	KindEnvelope // an encrypted content key, or the signed attributes of a SCEP reply
+	KindSSH      // an SSH certificate
 )
 
 // OpKinds says which kinds of messages an operation may carry. An operation that
@@ -66,6 +69,8 @@ var OpKinds = map[audit.Op]Kind{
 	audit.OpDigest:      KindDigest,
 	audit.OpOpenPGP:     KindOpenPGP,
 	audit.OpXML:         KindText,
+	audit.OpSSHUser:     KindSSH,
+	audit.OpSSHHost:     KindSSH,
 
 	audit.OpSeal:           KindSeal,
 	audit.OpDecrypt:        KindDecrypt,
@@ -80,6 +85,8 @@ type Parsed struct {
 	Kind   Kind
 	Serial []byte // of KindCertificate: INTEGER bytes without a leading zero
 	Size   uint64 // of KindCheckpoint
+
+	SSHSerial uint64
 }
 
 // allows is the whole policy: what each purpose may sign besides the key proof.
@@ -98,6 +105,8 @@ var allows = map[audit.Purpose]func(*Binding, []byte) (Parsed, error){
 	audit.PurposeSealing:    parseSeal,
 	audit.PurposeDecrypt:    parseDecrypt,
 	audit.PurposeEnvelope:   parseEnvelope,
+	audit.PurposeSSHUser:    parseSSH(ssh.UserCert),
+	audit.PurposeSSHHost:    parseSSH(ssh.HostCert),
 }
 
 // SignsAnything reports whether keys of a purpose may sign at all.

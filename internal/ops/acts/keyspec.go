@@ -23,7 +23,8 @@ import (
 var (
 	KeyPurposes = []audit.Purpose{
 		audit.PurposeDocument, audit.PurposeCode, audit.PurposeOpenPGP, audit.PurposeDigest, audit.PurposeOCSP, audit.PurposeTimestamp,
-		audit.PurposeSecret, audit.PurposeSealing, audit.PurposeDecrypt, audit.PurposeEnvelope, audit.PurposeCheckpoint,
+		audit.PurposeSecret, audit.PurposeSealing, audit.PurposeDecrypt, audit.PurposeEnvelope, audit.PurposeSSHUser,
+		audit.PurposeSSHHost, audit.PurposeCheckpoint,
 	}
 	KeyAlgorithms = keyalg.EveryName()
 )

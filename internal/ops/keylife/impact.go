@@ -38,7 +38,8 @@ type Impact struct {
 // gets no names of other things.
 func (s Service) Impact(ctx context.Context, by admin.Principal, k Key, v Version, stop Stop) (Impact, error) {
 	out := Impact{Effects: effects(k, v, stop)}
-	if stop != Retire && k.Is(audit.PurposeIssuer, audit.PurposeOCSP, audit.PurposeSecret, audit.PurposeEnvelope) {
+	if stop != Retire && k.Is(audit.PurposeIssuer, audit.PurposeOCSP, audit.PurposeSecret, audit.PurposeEnvelope,
+		audit.PurposeSSHUser, audit.PurposeSSHHost) {
 		others := s.IfDisabled(ctx, v.ClusterKey)
 		if len(others) > 0 && !by.May(admin.ReadSettings, admin.Resource{}) {
 			others = []string{say("Certificates, CRLs or OCSP responses that depend on the key stop too")}
@@ -75,6 +76,9 @@ func effects(k Key, v Version, stop Stop) []string {
 		out := Rotation{Name: k.Name, Wish: Wish{Retire: v.Number}}.Describe()
 		if k.Is(audit.PurposeOpenPGP) {
 			out = append(out, say("People who import the OpenPGP key from then on cannot verify what those versions signed"))
+		}
+		if k.Is(audit.PurposeSSHUser, audit.PurposeSSHHost) {
+			out = append(out, say("Their SSH certificates stop working wherever the CA's keys are fetched again, and do not renew"))
 		}
 		return out
 	case k.Encrypts():

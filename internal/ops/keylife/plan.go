@@ -344,6 +344,8 @@ func (p Rotation) Describe() (out []string) {
 		}
 	case audit.PurposeOpenPGP.String(), audit.PurposeDigest.String(), audit.PurposeDecrypt.String():
 		out = append(out, say("Each version has its own public key, which everyone who keeps a copy needs, PKCS#11 agents included"))
+	case audit.PurposeSSHUser.String(), audit.PurposeSSHHost.String():
+		out = append(out, say("SSH servers and clients must fetch the CA's keys again before a new version takes over"))
 	}
 	if p.Purpose == audit.PurposeDecrypt.String() {
 		out = append(out, say("With PKCS #1 v1.5 padding, an earlier version decrypts only if the request names it"))

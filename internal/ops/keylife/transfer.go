@@ -33,6 +33,8 @@ func (k Key) IfExported(v Version) []string {
 		out = append(out, say("The recipient can decrypt all that version %d of %s has encrypted or will encrypt", v.Number, k.Name))
 	case k.Is(audit.PurposeIssuer):
 		out = append(out, say("The recipient can issue certificates as the CA of key %s, and its clients will accept them", k.Name))
+	case k.Is(audit.PurposeSSHUser, audit.PurposeSSHHost):
+		out = append(out, say("The recipient can issue SSH certificates for any name with key %s", k.Name))
 	case k.Is(audit.PurposeOCSP):
 		out = append(out, say("The recipient can answer with key %s that a revoked certificate is good", k.Name))
 	case k.Is(audit.PurposeTimestamp):

@@ -138,7 +138,7 @@ func actsOf(l *leaf.Leaf) []act {
 // purposes are the names of keys' purposes in acts.
 var purposes = [...]string{
 	"", "issuer", "ocsp", "checkpoint", "code", "document", "timestamp", "probe", "secret", "openpgp", "digest", "sealing", "decrypt",
-	"envelope",
+	"envelope", "ssh-user", "ssh-host",
 }
 
 // allow reports whether the grant is for what an entry does, and uses it.

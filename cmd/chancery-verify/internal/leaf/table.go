@@ -58,6 +58,9 @@ const (
 	OpTenantKey    Op = 90
 	OpArchive      Op = 91
 	OpInvitation   Op = 92
+	OpSSHUser      Op = 86
+	OpSSHHost      Op = 87
+	OpSSHRevoke    Op = 93
 	OpKeyDrift     Op = 36
 	OpBackup       Op = 37
 	OpRestore      Op = 38
@@ -129,6 +132,9 @@ var ops = map[Op]struct {
 	OpTenantKey:    {"tenant-key", 0},
 	OpArchive:      {"archive", 0},
 	OpInvitation:   {"invitation", 0},
+	OpSSHUser:      {"ssh-user", 14},
+	OpSSHHost:      {"ssh-host", 15},
+	OpSSHRevoke:    {"ssh-revoke", 0},
 	OpKeyDrift:     {"key-drift", 0},
 	OpBackup:       {"backup", 0},
 	OpRestore:      {"restore", 0},
@@ -295,6 +301,10 @@ const (
 	TagNotesOf        Tag = 33007
 	TagReplays        Tag = 33008
 	TagTenantKey      Tag = 33020
+	TagSSHSerial      Tag = 33030
+	TagSSHKeyID       Tag = 33031
+	TagSSHKey         Tag = 33032
+	TagSSHCAs         Tag = 33033
 )
 
 // Committed reports whether a value is a commitment: H("commit", ledger_id ‖ op_id ‖ tag ‖ salt ‖ value).
@@ -399,6 +409,10 @@ var shapes = map[Tag]shape{
 	TagNotesOf:        u64,
 	TagReplays:        u64,
 	TagTenantKey:      text,
+	TagSSHSerial:      text,
+	TagSSHKeyID:       text,
+	TagSSHKey:         text,
+	TagSSHCAs:         octets,
 	TagNotes:          hash,
 	TagResults:        octets,
 	TagWithheld:       octets,
