@@ -251,6 +251,9 @@ type Principal struct {
 	Stale       bool              // that login was not confirmed a moment ago
 	Claims      map[string]string // of a workload: its token's claims
 
+	User   string   // of a person with single sign-on: the claim that oidc.username_claim names, or ""
+	Groups []string // … and then those of the person's groups that have a role
+
 	OfOrganisation bool   // of a machine: see [Machine.OfOrganisation]
 	Credential     string // of a machine: the ID of its token or certificate
 	Short          bool   // it presented a short token, which must not lead to a credential that lasts longer

@@ -3,7 +3,6 @@ package logins
 import (
 	"context"
 	"encoding/hex"
-	"encoding/json/v2"
 	"errors"
 	"fmt"
 	"slices"
@@ -150,11 +149,7 @@ func (s *Service) principal(ctx context.Context, one Login) (admin.Principal, er
 		if s.Provider == nil || s.Provider.Fingerprint() != one.Entry {
 			break
 		}
-		who := admin.Principal{Kind: admin.ByOIDC, Name: one.Subject}
-		if err := json.Unmarshal([]byte(one.Roles), &who.Assignments); err != nil {
-			return admin.Principal{}, fmt.Errorf("reading the roles of a login: %w", err)
-		}
-		return who, nil
+		return sessions.SignedOn(one.Subject, one.Roles)
 	}
 	return admin.Principal{}, ErrUnknown
 }

@@ -36,6 +36,7 @@ type Config struct {
 	ClientSecret string
 	RedirectURL  string                        // of our callback, as it is registered there
 	GroupsClaim  string                        // "": groups
+	UserClaim    string                        // the name under which people log in by SSH; "": they cannot
 	Roles        map[string][]admin.Assignment // by group
 	Scopes       []string                      // besides openid
 	Client       *http.Client                  // nil: one with a time limit
@@ -105,6 +106,9 @@ func (p *Provider) Fingerprint() [32]byte {
 	}
 	for _, group := range slices.Sorted(maps.Keys(p.cfg.Roles)) {
 		fmt.Fprintf(&b, "%q %q\n", group, p.cfg.Roles[group])
+	}
+	if p.cfg.UserClaim != "" {
+		fmt.Fprintf(&b, "user %q\n", p.cfg.UserClaim)
 	}
 	return audit.Digest("oidc-settings", []byte(b.String()))
 }
@@ -194,12 +198,14 @@ func (p *Provider) Start(ctx context.Context, now time.Time, fresh bool) (to str
 type Person struct {
 	Subject string // of the ID token; the provider never gives it to someone else
 	Roles   []admin.Assignment
+	User    string // see [admin.Principal]
+	Groups  []string
 	At      time.Time // of the last authentication at the provider (auth_time); zero: unknown
 }
 
 // Principal returns the user at the console.
 func (p Person) Principal() admin.Principal {
-	return admin.Principal{Kind: admin.ByOIDC, Name: p.Subject, Assignments: p.Roles}
+	return admin.Principal{Kind: admin.ByOIDC, Name: p.Subject, Assignments: p.Roles, User: p.User, Groups: p.Groups}
 }
 
 // Finish checks the query of the callback against the flow and fetches the ID token. Errors wrap [ErrRefused], or come from
@@ -268,11 +274,16 @@ func (p *Provider) person(now time.Time, id *oidc.IDToken, more func() (claims, 
 	if at, ok := raw.number("auth_time"); ok && at > 0 && !time.Unix(at, 0).After(now.Add(leeway)) {
 		who.At = time.Unix(at, 0)
 	}
+	more = sync.OnceValues(more)
+	who.User = raw.user(p.cfg.UserClaim, more)
 	groups, err := raw.groups(p.cfg.GroupsClaim, more)
 	if err != nil {
 		return refuse("the groups of %s: %w", id.Subject, err)
 	}
 	for _, group := range groups {
+		if who.User != "" && p.cfg.Roles[group] != nil && !slices.Contains(who.Groups, group) {
+			who.Groups = append(who.Groups, group)
+		}
 		for _, a := range p.cfg.Roles[group] {
 			if !slices.Contains(who.Roles, a) {
 				who.Roles = append(who.Roles, a)
@@ -303,6 +314,22 @@ func (c claims) duplicateClaim() string {
 				return own
 			}
 		}
+	}
+	return ""
+}
+
+// user returns the claim that names a person, or "". An address counts only if the provider does not call it unverified
+// (OpenID Connect Core 1.0 §5.1); Entra does not say.
+func (c claims) user(name string, more func() (claims, error)) string {
+	if name == "" {
+		return ""
+	}
+	if _, there := c.all[name]; !there {
+		c, _ = more() // the person can still do all but SSH
+	}
+	verified, says := c.all["email_verified"]
+	if user := c.text(name); audit.Text(user, maxSubject) == user && (name != "email" || !says || verified == true || verified == "true") {
+		return user
 	}
 	return ""
 }

@@ -78,6 +78,7 @@ type OIDCConfig struct {
 	ClientID     string              `yaml:"client_id"`
 	ClientSecret string              `yaml:"client_secret"` // file:PATH, env:NAME, credential:NAME
 	GroupsClaim  string              `yaml:"groups_claim,omitempty"`
+	UserClaim    string              `yaml:"username_claim,omitempty"`
 	Scopes       []string            `yaml:"scopes,omitempty"`
 	Roles        map[string][]string `yaml:"roles"` // by group
 	// Special-purpose CIDRs (loopback, link-local) in which the provider is allowed.
@@ -118,6 +119,7 @@ func (c *Config) OIDCProvider(dev bool) (*oidc.Provider, error) {
 		ClientID:     o.ClientID,
 		ClientSecret: text,
 		GroupsClaim:  o.GroupsClaim,
+		UserClaim:    o.UserClaim,
 		Scopes:       o.Scopes,
 		Roles:        roles,
 		RedirectURL:  strings.TrimSuffix(c.PublicURL, "/") + "/console/oidc/callback",

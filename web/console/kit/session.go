@@ -5,7 +5,6 @@ import (
 	"crypto/rand"
 	"crypto/subtle"
 	"encoding/hex"
-	"encoding/json/v2"
 	"errors"
 	"fmt"
 	"net/http"
@@ -195,11 +194,11 @@ func (m *Sessions) identifyOIDC(s *Session) (bool, error) {
 	if m.Provider == nil || s.Entry != m.Provider.Fingerprint() {
 		return false, nil
 	}
-	s.Principal = admin.Principal{Kind: admin.ByOIDC, Name: s.Subject}
-	if err := json.Unmarshal([]byte(s.Roles), &s.Principal.Assignments); err != nil {
-		return false, fmt.Errorf("reading the roles of a session: %w", err)
+	who, err := sessions.SignedOn(s.Subject, s.Roles)
+	if err != nil {
+		return false, err
 	}
-	s.Principal = s.Principal.Following(m.Lineage)
+	s.Principal = who.Following(m.Lineage)
 	return true, nil
 }
 

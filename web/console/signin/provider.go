@@ -3,7 +3,6 @@ package signin
 import (
 	"context"
 	"encoding/hex"
-	"encoding/json/v2"
 	"errors"
 	"fmt"
 	"net/http"
@@ -98,9 +97,9 @@ func (pg *Pages) providerCallback(w http.ResponseWriter, r *kit.Request) error {
 	if err := pg.Record(ctx, audit.Session{ID: op, Requester: who.Principal().Requester(), Client: r.ClientAddr()}); err != nil {
 		return fmt.Errorf("recording a sign-in: %w", err)
 	}
-	roles, err := json.Marshal(who.Roles)
+	roles, err := sessions.EncodeRoles(who.Principal())
 	if err != nil {
-		return fmt.Errorf("keeping the roles of a session: %w", err)
+		return err
 	}
 	now := pg.Now()
 	if who.At.After(now) {
@@ -110,7 +109,7 @@ func (pg *Pages) providerCallback(w http.ResponseWriter, r *kit.Request) error {
 		Kind:          sessions.OIDC,
 		Subject:       who.Subject,
 		Credential:    []byte{},
-		Roles:         string(roles),
+		Roles:         roles,
 		Entry:         pg.Provider.Fingerprint(),
 		Authenticated: who.At,
 		Op:            op,
