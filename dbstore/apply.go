@@ -5,6 +5,8 @@ import (
 
 	"chancery/audit"
 	"chancery/dbstore/invitations"
+	"chancery/dbstore/sshcerts"
+	"chancery/enrol/sshca"
 	"chancery/kms/tenant"
 )
 
@@ -65,6 +67,9 @@ func (t *tx) Apply(p audit.Projection, at *audit.StoredLeaf) error {
 	if ok, err := (invitations.Writer{Exec: t.exec, CAS: t.cas}).Apply(p, at); ok {
 		return err
 	}
+	if put, ok := p.(sshca.PutCertificate); ok {
+		return sshcerts.Put(t.exec, put.Certificate)
+	}
 	if put, ok := p.(tenant.Put); ok {
 		return t.putTenantKey(put)
 	}
@@ -73,3 +78,6 @@ func (t *tx) Apply(p audit.Projection, at *audit.StoredLeaf) error {
 
 // Invitations returns the reader of devices' one-time passwords.
 func Invitations(s *Store) invitations.Reader { return invitations.Reader{Each: s.each} }
+
+// SSHCertificates returns the reader of their list.
+func SSHCertificates(s *Store) sshcerts.Reader { return sshcerts.Reader{Each: s.each} }

@@ -15,6 +15,7 @@ import (
 	"chancery/ca/responder"
 	"chancery/dbstore/live"
 	"chancery/enrol/devices"
+	"chancery/enrol/sshca"
 	"chancery/hsmstore/gather"
 	"chancery/hsmstore/record"
 	"chancery/internal/ops/jobs"
@@ -118,7 +119,7 @@ func (k cache) forget(p audit.Projection) {
 		ca.BeginCRL, ca.PutCRL, ca.PutSetting, ca.RaiseCRLs, ca.LoseSerial, ca.PutRenewedIssuer, ca.PutReport,
 		ca.PutRestoredIssuer, ca.CarryRevocation, ca.PutSubordinate,
 		catalog.PutNote, catalog.Dismiss, catalog.PutBrowserKey,
-		endpoint.Put, devices.PutInvitation, devices.EndInvitation,
+		endpoint.Put, devices.PutInvitation, devices.EndInvitation, sshca.PutCertificate,
 		gather.Spend, activity.Put, tenant.Put,
 		jobs.Put, jobs.Claim, jobs.Renew, jobs.Finish, jobs.Retry, jobs.GiveUp, jobs.Sweep,
 		notices.PutTrouble, notices.EndTrouble, notices.TouchTrouble, notices.PutReminderScan,

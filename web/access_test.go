@@ -116,7 +116,7 @@ func TestAttack_WEB_05(t *testing.T) {
 			list := r.Method == "GET" &&
 				(!strings.Contains(r.Path, "{") && strings.HasPrefix(r.Path, "/api/v1/certificates") || r.Path == "/api/v1/keys" ||
 					r.Path == "/api/v1/sign/keys" || r.Path == "/api/v1/sign/requests" || r.Path == "/api/v1/issuers" ||
-					r.Path == "/api/v1/enrol/invitations")
+					r.Path == "/api/v1/enrol/invitations" || r.Path == "/api/v1/ssh/certificates")
 			if r.Path == "/api/v1/revocations" && status == 200 { // it says so of each
 				c.Header = map[string]string{"Authorization": "Bearer " + tok}
 				if body := f.Do(c).Body.String(); strings.Contains(body, `"revoked":0,"already":0`) &&

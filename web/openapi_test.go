@@ -22,10 +22,12 @@ import (
 	"github.com/getkin/kin-openapi/routers/gorillamux"
 
 	"chancery/audit"
+	"chancery/enrol/sshca/sshapi"
 	"chancery/hsmstore"
 	"chancery/internal/refusal"
 	"chancery/signing"
 	"chancery/signing/artefact/timestamp"
+	"chancery/test/fake/fakeprograms"
 	. "chancery/test/kit/webtest"
 )
 
@@ -147,6 +149,10 @@ func TestAnswersMatchOpenAPI(t *testing.T) {
 	ok := f.IssueBody()
 	revoke := `{"reason": "keyCompromise"}`
 	const approvals = "/api/v1/approvals"
+	const sshAPI = "/api/v1/ssh/"
+	hostCertificate := fakeprograms.SSHCertificates()[1]
+	sshKey := `{"public_key": "` + sshapi.Line(hostCertificate.Key) + `"`
+	sshRenewal := `{"certificate": "` + sshapi.Line(hostCertificate) + `", "time": 1, "signature": "AAAAAXgAAAABeA=="}`
 	const invitations = "/api/v1/enrol/invitations"
 	const keyBody = `{"name": "k1", "purpose": "code", "algorithm": "P-256", "members": ["alpha"]}`
 	const voteBody = `{"officer": "ada", "decision": "approve", "signature": "MAA="}`
@@ -548,6 +554,24 @@ func TestAnswersMatchOpenAPI(t *testing.T) {
 			400, ""},
 		{"revoke an invitation", Call{Method: post, Path: invitations + "/" + ApprovalID + "/revoke", Body: `{}`}, nil, 200, ""},
 		{"revoke no invitation", Call{Method: post, Path: invitations + "/00/revoke", Body: `{}`}, nil, 404, "not-found"},
+		{"SSH certificates", Call{Path: sshAPI + "certificates?limit=2&expired=true&ends_within=60"}, nil, 200, ""},
+		{"revoked SSH certificates", Call{Path: sshAPI + "certificates?q=bob"}, nil, 200, ""},
+		{"SSH certificates of no type", Call{Path: sshAPI + "certificates?type=x"}, nil, 400, "bad-parameter"},
+		{"sign an SSH key", Call{Method: post, Path: sshAPI + "certificates", Body: sshKey + "}"}, nil, 201, ""},
+		{"sign no SSH key", Call{Method: post, Path: sshAPI + "certificates", Body: `{"public_key": "x"}`}, nil, 400, ""},
+		{"invite an SSH host", Call{Method: post, Path: sshAPI + "invitations", Body: `{"names": ["a.net.example"]}`}, nil, 201, ""},
+		{"enrol an SSH host", Call{Method: post, Path: sshAPI + "enrol", NoToken: true,
+			Body: sshKey + `, "password": "` + fakeprograms.Password + `"}`}, nil, 201, ""},
+		{"enrol a stranger", Call{Method: post, Path: sshAPI + "enrol", NoToken: true, Body: sshKey + `, "password": "x"}`}, nil, 403, ""},
+		{"renew an SSH host", Call{Method: post, Path: sshAPI + "renew", NoToken: true, Body: sshRenewal}, nil, 201, ""},
+		{"revoke an SSH key", Call{Method: post, Path: sshAPI + "revoke", Body: `{"key": "SHA256:x"}`}, nil, 200, ""},
+		{"revoke two things", Call{Method: post, Path: sshAPI + "revoke", Body: `{"key": "SHA256:x", "serial": "1"}`}, nil, 400, ""},
+		{"SSH roles", Call{Path: sshAPI + "roles"}, nil, 200, ""},
+		{"SSH trust", Call{Path: sshAPI + "trust", NoToken: true}, nil, 200, ""},
+		{"KRL", Call{Path: "/ssh/revoked.krl", NoToken: true}, nil, 200, ""},
+		{"SSH CA of users", Call{Path: "/ssh/default/user_ca.pub", NoToken: true}, nil, 200, ""},
+		{"SSH CA of hosts", Call{Path: "/ssh/default/known_hosts", NoToken: true}, nil, 200, ""},
+		{"no SSH CA", Call{Path: "/ssh/other/known_hosts", NoToken: true}, nil, 404, "not-found"},
 		{"EST", Call{Path: "/.well-known/est/directory", NoToken: true}, nil, 200, ""},
 		{"SCEP", Call{Path: "/scep/directory", Plain: true}, nil, 200, ""},
 		{"logins", Call{Path: "/api/v1/logins"}, nil, 200, ""},

@@ -213,6 +213,19 @@ func (b *Book) Versions(ctx context.Context, kind, name string) ([]Document, err
 	return b.st.PolicyVersions(ctx, kind, name)
 }
 
+// Since returns the entry from which on a name has been in force, if it had been retired before; otherwise 0. What was made under
+// the name before that entry belongs to a policy that officers have ended.
+func (b *Book) Since(ctx context.Context, kind, name string) (entry uint64, err error) {
+	versions, err := b.Versions(ctx, kind, name)
+	for _, d := range versions {
+		if d.State == Retired {
+			return entry, nil
+		}
+		entry = cmp.Or(d.Leaf, entry)
+	}
+	return 0, err
+}
+
 func (b *Book) unknown(kind string) error {
 	var all []string
 	for k := range b.kinds {

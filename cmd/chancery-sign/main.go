@@ -11,6 +11,7 @@ import (
 
 	"chancery/cmd/internal/cmdline"
 	"chancery/cmd/internal/login"
+	"chancery/cmd/internal/sshclient"
 	"chancery/internal/exit"
 	"chancery/signing/signclient"
 )
@@ -43,9 +44,13 @@ func root() *cobra.Command {
 	s.flags(c)
 	c.AddCommand(signclient.SignCommand(s, ""), signclient.VerifyCommand(s.TrustedRoots), signclient.PolicyCommand(s),
 		signclient.ManualCommand(), cmdline.VersionCommand())
+	ssh := &cobra.Command{Use: "ssh", Short: "Get SSH certificates for yourself and for this host"}
+	ssh.AddCommand(sshclient.LoginCommand(s.forSSH), sshclient.SignCommand(s.forSSH), sshclient.SetupCommand(s.forSSH),
+		sshclient.EnrolCommand(s.forSSH), sshclient.RenewCommand(s.forSSH))
+	c.AddCommand(ssh)
 	logins := login.Commands{Send: send}
 	c.AddCommand(logins.Login(), logins.Logout(), logins.Contexts(), login.Whoami(s.get))
-	cmdline.Finish(c, cmdline.Group{Title: "Start here", Names: "login sign verify"},
+	cmdline.Finish(c, cmdline.Group{Title: "Start here", Names: "login sign verify ssh"},
 		cmdline.Group{Title: "Your access", Names: "whoami policy context logout"})
 	return c
 }

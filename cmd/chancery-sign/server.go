@@ -18,6 +18,7 @@ import (
 	"chancery/cmd/internal/cmdline"
 	"chancery/cmd/internal/connection"
 	"chancery/cmd/internal/login"
+	"chancery/cmd/internal/sshclient"
 	"chancery/internal/exit"
 )
 
@@ -27,6 +28,7 @@ type server struct {
 	client *http.Client // made for the first request
 	token  string
 
+	anonymous bool      // the routes are public, so no credential is needed or sent
 	vouched   bool      // the token was exchanged for a CI system's ID token
 	exchanged time.Time // when it was obtained
 }
@@ -47,6 +49,14 @@ func (s *server) get(ctx context.Context, path string) (connection.Target, *http
 	return s.Target, resp, err
 }
 
+// forSSH is a [sshclient.Connect]. The root command has the flags.
+func (s *server) forSSH(_ *cobra.Command, anonymous bool) sshclient.Send {
+	return func(ctx context.Context, method, path string, body []byte) (*http.Response, error) {
+		s.anonymous = anonymous
+		return s.Send(ctx, method, path, "", body)
+	}
+}
+
 // send is a [login.Sender].
 func send(ctx context.Context, to connection.Target, method, path string, body []byte) (*http.Response, error) {
 	s := server{Target: to}
@@ -58,7 +68,7 @@ func send(ctx context.Context, to connection.Target, method, path string, body [
 
 // connect decides on the server and the credential, and creates the client.
 func (s *server) connect() error {
-	err := s.Resolve(connection.Habits{Vouched: hasIDToken(), MixVariables: true})
+	err := s.Resolve(connection.Habits{Vouched: hasIDToken() || s.anonymous, MixVariables: true})
 	if errors.Is(err, connection.ErrNoServer) {
 		return exit.With(exit.Usage, err)
 	}
@@ -67,6 +77,10 @@ func (s *server) connect() error {
 	}
 	if u, err := url.Parse(s.Server); err != nil || u.Scheme != "https" || u.Host == "" {
 		return exit.Errorf(exit.Usage, "--server or CHANCERY_URL must be the URL of the server, like https://ca.example, not %q", s.Server)
+	}
+	if s.anonymous {
+		s.Credential = connection.Credential{}
+		return s.open()
 	}
 	s.vouched = s.Credential == connection.Credential{}
 	if s.vouched && !hasIDToken() {

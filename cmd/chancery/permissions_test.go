@@ -49,6 +49,7 @@ import (
 	sealingrest "chancery/web/rest/sealing"
 	"chancery/web/rest/settings"
 	signingrest "chancery/web/rest/signing"
+	"chancery/web/rest/ssh"
 )
 
 // arguments let each command get as far as its requests; given alternatives, it is run once for each.
@@ -372,7 +373,7 @@ var routes = web.Routes(
 	&cas.Face{}, &backups.Face{}, &signingrest.Signing{}, &signingrest.Verification{},
 	&signingrest.Timestamps{}, &policies.Face{}, &ledger.Face{}, &approvals.Face{},
 	&officers.Face{}, &machines.Face{}, &auth.Face{}, &connect.Face{}, &settings.Face{}, &repository.Face{},
-	&landing.Face{}, &sealingrest.Face{}, &enrol.Face{},
+	&landing.Face{}, &sealingrest.Face{}, &enrol.Face{}, &ssh.Face{},
 )
 
 func permissionOf(asked string) (admin.Permission, bool) {

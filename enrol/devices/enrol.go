@@ -162,15 +162,15 @@ func (p *Provisioner) judge(id Identity) error {
 
 // issueAndSpend uses an invitation up together with its certificate, so that a failure of the HSMs costs none.
 func (s *Service) issueAndSpend(ctx context.Context, prepared *ca.Prepared, invitation string) (*ca.Certificate, error) {
-	used := refusal.New(refusal.Denied, "", "invitation %s was used or revoked just now", invitation)
-	if _, busy := s.inUse.LoadOrStore(invitation, true); busy { // the loser would have its certificate signed, and revoked
-		return nil, used
+	done, err := s.Reserve(invitation)
+	if err != nil {
+		return nil, err
 	}
-	defer s.inUse.Delete(invitation)
+	defer done()
 	spend := EndInvitation{ID: invitation, At: s.cfg.Now(), Serial: prepared.Serial()}
 	cert, err := s.cfg.CA.Issue(ctx, prepared, ca.Projections{Done: []audit.Projection{spend}})
 	if errors.Is(err, audit.ErrConflict) {
-		return nil, used
+		return nil, JustUsed(invitation)
 	}
 	return cert, err
 }

@@ -97,7 +97,15 @@ func (s *Service) ByCertificate(ctx context.Context, p *Provisioner, der []byte)
 		return nil, ErrOfAccount
 	}
 	madeAs := strings.Join(evidence.All(madeAsFact), "")
-	if why := p.whyNoRenewal(old, evidence, madeAs, s.cfg.Now()); why != "" {
+	retired, err := s.retiredSince(ctx, old.Done, PolicyKind, p.Name)
+	if err != nil {
+		return nil, err
+	}
+	why := p.whyNoRenewal(old, evidence, madeAs, s.cfg.Now())
+	if why == "" && retired {
+		why = "the provisioner that issued it was retired"
+	}
+	if why != "" {
 		return nil, refusal.New(refusal.Denied, "", "certificate %s is not renewed, as %s; enrol again with a new invitation",
 			old.Serial, why)
 	}

@@ -87,13 +87,13 @@ func (s *Service) Report(w http.ResponseWriter, r *http.Request, protocol Protoc
 	return f
 }
 
-// RefusalsFor picks those of devices. Anyone who invites devices needs them, but not the causes of the server's own failures.
+// RefusalsFor picks those of devices and of SSH. Anyone who invites devices needs them, but not the causes of the server's own failures.
 func RefusalsFor(reader admin.Principal, all []workload.Refusal) (out []workload.Refusal) {
 	for _, r := range all {
 		if !reader.MaySome(admin.ReadMachines) {
 			r.Cause = ""
 		}
-		if strings.HasPrefix(r.Path, ESTPrefix) || strings.HasPrefix(r.Path, SCEPPrefix) {
+		if strings.HasPrefix(r.Path, ESTPrefix) || strings.HasPrefix(r.Path, SCEPPrefix) || strings.HasPrefix(r.Path, "/api/v1/ssh/") {
 			out = append(out, r)
 		}
 	}

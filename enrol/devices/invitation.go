@@ -52,6 +52,24 @@ func (i Invitation) State(now time.Time) string {
 	return Open
 }
 
+// SSHPrefix begins the provisioner of an invitation for an SSH host, which package sshca serves.
+const SSHPrefix = "ssh:"
+
+// IsForSSH reports whether an invitation is that of an SSH host. Its names are then principals, and its serial is in decimal.
+func (i Invitation) IsForSSH() bool { return strings.HasPrefix(i.Provisioner, SSHPrefix) }
+
+// Proof says for the evidence of a certificate that the invitation was used.
+func (i Invitation) Proof() string {
+	return fmt.Sprintf("password of invitation %s (created by %s in entry %d)", i.ID, i.Inviter, i.Entry)
+}
+
+func (i Invitation) command() string {
+	if i.IsForSSH() {
+		return "chancery ssh invite"
+	}
+	return "chancery enrol invite"
+}
+
 // search returns a word for the shell that finds the certificates of an invitation's device.
 func (i Invitation) search() string {
 	term := "serial:" + i.Serial
@@ -158,9 +176,6 @@ func (s *Service) Invite(ctx context.Context, by admin.Principal, w Wish) (Invit
 	if err := s.checkRole(ctx, by, p); err != nil {
 		return Invited{}, err
 	}
-	if w.Lifetime < 0 || w.Lifetime > MaxLifetime {
-		return Invited{}, refusal.New(refusal.Invalid, "lifetime", "an invitation lasts at most %s", period.Duration(MaxLifetime))
-	}
 	id, err := ReadIdentity(w.Names)
 	if err != nil {
 		return Invited{}, err
@@ -175,7 +190,7 @@ func (s *Service) Invite(ctx context.Context, by admin.Principal, w Wish) (Invit
 			"%s may not choose %s; officers can add the requester to names.entitled of profile %s",
 			by.Requester(), id.Names[at], profile.Name)
 	}
-	return s.invite(ctx, p, id, by.Requester(), cmp.Or(w.Lifetime, DefaultLifetime))
+	return s.invite(ctx, p, id, by.Requester(), w.Lifetime)
 }
 
 func (s *Service) checkRole(ctx context.Context, by admin.Principal, p *Provisioner) error {
@@ -227,6 +242,23 @@ func (s *Service) invite(ctx context.Context, p *Provisioner, id Identity, by st
 	if err := s.tryNames(ctx, p, id); err != nil {
 		return Invited{}, err
 	}
+	if err := s.PrepareSCEP(ctx, p); err != nil {
+		s.cfg.Log.Warn("SCEP has no key yet", "err", err)
+	}
+	invited, err := s.Create(ctx, p.Name, id.Texts(), by, lifetime)
+	if err != nil {
+		return Invited{}, err
+	}
+	invited.ESTURL = s.URL(p, EST)
+	invited.SCEPURL = s.URL(p, SCEP)
+	return invited, nil
+}
+
+// Create records an invitation whose creator and names the caller has judged. A lifetime of 0 is [DefaultLifetime].
+func (s *Service) Create(ctx context.Context, provisioner string, names []string, by string, lifetime time.Duration) (Invited, error) {
+	if lifetime < 0 || lifetime > MaxLifetime {
+		return Invited{}, refusal.New(refusal.Invalid, "lifetime", "an invitation lasts at most %s", period.Duration(MaxLifetime))
+	}
 	older, err := s.cfg.OlderNodes(ctx)
 	if err != nil {
 		return Invited{}, err
@@ -235,21 +267,18 @@ func (s *Service) invite(ctx context.Context, p *Provisioner, id Identity, by st
 		return Invited{}, refusal.New(refusal.WrongState, "",
 			"an older version of Chancery runs on %d of the nodes; upgrade or stop them", older)
 	}
-	if err := s.PrepareSCEP(ctx, p); err != nil {
-		s.cfg.Log.Warn("SCEP has no key yet", "err", err)
-	}
 	password := rand.Text()
 	now := s.cfg.Now().UTC().Truncate(time.Second)
 	i := Invitation{
-		ID: newID(), Password: passwordDigest(password), Provisioner: p.Name, Names: id.Texts(),
-		Inviter: by, Created: now, Expires: now.Add(lifetime).Truncate(time.Second),
+		ID: newID(), Password: passwordDigest(password), Provisioner: provisioner, Names: names,
+		Inviter: by, Created: now, Expires: now.Add(cmp.Or(lifetime, DefaultLifetime)).Truncate(time.Second),
 	}
 	entry, err := s.cfg.Ledger.Append(ctx, i.event(created, by), PutInvitation{i})
 	if err != nil {
 		return Invited{}, fmt.Errorf("recording the invitation: %w", err)
 	}
 	i.Entry = entry.Index
-	return Invited{Invitation: i, Secret: password, ESTURL: s.URL(p, EST), SCEPURL: s.URL(p, SCEP)}, nil
+	return Invited{Invitation: i, Secret: password}, nil
 }
 
 func newID() string {
@@ -281,37 +310,6 @@ func (s *Service) tryNames(ctx context.Context, p *Provisioner, id Identity) err
 	return err
 }
 
-// ByPassword entitles the holder of an invitation's password. Errors: *refusal.Error with the code Denied, and those of the storage.
-func (s *Service) ByPassword(ctx context.Context, p *Provisioner, password string) (*Entitlement, error) {
-	i, err := s.cfg.Storage.ByPassword(ctx, passwordDigest(password))
-	if errors.Is(err, audit.ErrNotFound) {
-		return nil, refusal.New(refusal.Denied, "", "the password is not that of an invitation; check it, or run chancery enrol invite")
-	}
-	if err != nil {
-		return nil, fmt.Errorf("reading the invitation: %w", err)
-	}
-	if i.Provisioner != p.Name || p.Intune != nil {
-		return nil, refusal.New(refusal.Denied, "", "invitation %s is for provisioner %s; use the URL that came with it",
-			i.ID, i.Provisioner)
-	}
-	if state := i.State(s.cfg.Now()); state != Open {
-		return nil, refusal.New(refusal.Denied, "", "invitation %s is %s; run chancery enrol invite again", i.ID, state)
-	}
-	leaf, err := s.cfg.Ledger.Leaf(ctx, i.Entry)
-	if err != nil {
-		return nil, fmt.Errorf("reading the entry of invitation %s: %w", i.ID, err)
-	}
-	if digest, _ := leaf.Hash(audit.TagSubject); leaf.Op != audit.OpInvitation || digest != i.digest() {
-		return nil, fmt.Errorf("%w: invitation %s in the database is not what entry %d created", audit.ErrTampered, i.ID, i.Entry)
-	}
-	id, err := ReadIdentity(i.Names)
-	if err != nil {
-		return nil, err
-	}
-	proof := fmt.Sprintf("password of invitation %s (created by %s in entry %d)", i.ID, i.Inviter, i.Entry)
-	return &Entitlement{way: ByInvitation, exactly: &id, spends: i.ID, proof: proof}, nil
-}
-
 // Invitations lists up to limit invitations before an entry (0: from the newest), leaving out those that a principal may not see.
 // next continues the list, and is 0 at its end.
 func (s *Service) Invitations(
@@ -334,6 +332,9 @@ func (s *Service) Invitations(
 
 // resourceOf returns what a role must cover for an invitation. If its provisioner is gone, only an unlimited role does.
 func (s *Service) resourceOf(ctx context.Context, all []*Provisioner, i Invitation) admin.Resource {
+	if i.IsForSSH() {
+		return s.cfg.SSHResource(ctx, i.Provisioner)
+	}
 	at := slices.IndexFunc(all, func(p *Provisioner) bool { return p.Name == i.Provisioner })
 	if at < 0 {
 		return admin.Resource{}
@@ -361,6 +362,9 @@ func (s *Service) Revoke(ctx context.Context, by admin.Principal, id string) err
 	}
 	if !by.May(admin.IssueCertificates, s.resourceOf(ctx, all, i)) {
 		return unknown
+	}
+	if i.Serial != "" && i.IsForSSH() {
+		return refusal.New(refusal.WrongState, "id", "invitation %s is used; revoke its host: chancery ssh revoke %s", id, i.Serial)
 	}
 	if i.Serial != "" {
 		return refusal.New(refusal.WrongState, "id",

@@ -30,6 +30,10 @@ type Config struct {
 	Ledger   *audit.Ledger
 	Storage  Storage
 	Policies func(context.Context) (*policy.Set, error)
+	// Since is [policy.Book.Since].
+	Since func(ctx context.Context, kind, name string) (uint64, error)
+	// SSHResource returns what a role must cover for the invitations of SSH hosts that have a provisioner.
+	SSHResource func(ctx context.Context, provisioner string) admin.Resource
 	// Account returns the holder of an API token, or admin.ErrUnknownMachine.
 	Account func(ctx context.Context, token string) (admin.Principal, error)
 	// Record keeps a refusal for administrators.

@@ -25,6 +25,7 @@ import (
 	"chancery/cmd/internal/cli/profile"
 	"chancery/cmd/internal/cli/sealing"
 	"chancery/cmd/internal/cli/signing"
+	"chancery/cmd/internal/cli/ssh"
 	"chancery/cmd/internal/cli/status"
 	"chancery/cmd/internal/cmdline"
 	"chancery/signing/signclient"
@@ -34,7 +35,7 @@ import (
 var Groups = []cmdline.Group{
 	{Title: "Start here", Names: "dev login status connect"},
 	{Title: "Keys, encryption and signing", Names: "key encrypt decrypt reencrypt encryption sign verify"},
-	{Title: "Certificates", Names: "cert ca profile acme enrol bootstrap"},
+	{Title: "Certificates", Names: "cert ca profile acme enrol ssh bootstrap"},
 	{Title: "Approvals and access", Names: "approve policy apply people service-account auth logins whoami context logout"},
 	{Title: "Running a server", Names: "init serve config doctor hsm ceremony audit notices export"},
 	{Title: "For other programs", Names: "agent agent-relay kms-plugin"},
@@ -53,7 +54,7 @@ func AddCommands(root *cobra.Command) {
 	root.AddCommand(client.LoginCommands()...)
 	root.AddCommand(
 		officer.Command(), logins.Command(), auth.Command(), machine.Command(), approve.Command(),
-		hsmGroup, key.Command(), cert.Command(), connect.Command(), acme.Command(), enrol.Command(),
+		hsmGroup, key.Command(), cert.Command(), connect.Command(), acme.Command(), enrol.Command(), ssh.Command(),
 		profile.Command(), profile.ApplyCommand(), ceremony.Command(), ca.Command(), bootstrap.Command(),
 		status.Command(), notices.Command(), auditGroup,
 		signing.SignCommand(), signing.VerifyCommand(), policyGroup, signing.AgentCommand(), signing.AgentRelayCommand(),

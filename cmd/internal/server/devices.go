@@ -13,21 +13,36 @@ import (
 	"chancery/audit"
 	"chancery/dbstore"
 	"chancery/enrol/devices"
+	"chancery/enrol/sshca"
 	"chancery/internal/safefile"
 )
 
-func newDevices(s *server, l listeners, machines *admin.Machines, workloads *workload.Service) *devices.Service {
+// newEnrolment returns the services of devices and of SSH, which share their invitations.
+func newEnrolment(s *server, l listeners, machines *admin.Machines, workloads *workload.Service) (*devices.Service, *sshca.Service) {
+	var ssh *sshca.Service
 	cfg := devices.Config{
+		Since: s.policies.Since,
+		SSHResource: func(ctx context.Context, provisioner string) admin.Resource {
+			return ssh.InvitationResource(ctx, provisioner)
+		},
 		CA: s.authority, Ledger: s.ledger, Storage: dbstore.Invitations(s.db), Policies: s.policies.InForce,
 		Account: machines.ByToken, Record: workloads.Record, OlderNodes: s.db.OlderNodes, Intune: s.outbound.intune,
 		ESTBase: strings.TrimSuffix(estBase(s, l), "/"), SCEPBase: strings.TrimSuffix(s.cfg.PublicHTTPURL, "/"),
 		Dev: s.dev, Now: time.Now, Log: s.log,
 	}
+	var generate func(context.Context, admin.KeyParameters) error
 	if s.shortcuts != nil {
+		generate = s.shortcuts.generateOnce
 		key := admin.KeyParameters{Name: devices.DefaultKey, Purpose: audit.PurposeEnvelope.String(), Algorithm: devices.KeyAlgorithm}
-		cfg.PrepareSCEP = func(ctx context.Context) error { return s.shortcuts.generateOnce(ctx, key) }
+		cfg.PrepareSCEP = func(ctx context.Context) error { return generate(ctx, key) }
 	}
-	return devices.New(cfg)
+	invitations := devices.New(cfg)
+	ssh = sshca.New(sshca.Config{
+		Keys: s.hsm, Ledger: s.ledger, Storage: dbstore.SSHCertificates(s.db), Revocations: s.sshRevoked, Invitations: invitations,
+		Policies: s.policies.InForce, BlockedKey: s.db.CA().BlockedKey, Record: workloads.Record, Generate: generate,
+		Dev: s.dev, Now: time.Now, Log: s.log,
+	})
+	return invitations, ssh
 }
 
 func hasESTListener(s *server) bool { return s.dev || s.cfg.Listen.EST != "" }

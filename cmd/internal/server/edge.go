@@ -35,6 +35,7 @@ import (
 	sealingrest "chancery/web/rest/sealing"
 	"chancery/web/rest/settings"
 	signingrest "chancery/web/rest/signing"
+	sshrest "chancery/web/rest/ssh"
 )
 
 // newEdge builds the HTTP edge from the list of its faces.
@@ -62,6 +63,7 @@ func (s *server) newEdge(ctx context.Context, f *services, pages http.Handler) (
 			Devices: f.devices, CA: s.authority, Keys: s.hsm, Setting: s.setting, Node: s.cfg.NodeID,
 		}},
 		&enrolrest.Face{Devices: f.devices},
+		&sshrest.Face{Issuer: f.ssh, Inventory: f.ssh, CAs: f.ssh},
 		&certificates.Issuance{
 			Registry: s.authority.Registry, Inventory: s.authority.Inventory, Authority: s.authority,
 			Board: f.board, Machines: f.machines, CfsslAuth: s.cfg.CfsslAuth,

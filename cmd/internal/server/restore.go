@@ -145,6 +145,11 @@ func (s *server) restore(ctx context.Context, m *backup.Manifest, w *admin.Warra
 	if err := adopt.CarryBlocked(ctx, s.ledger, from, m.BlockedKeys); err != nil {
 		return err
 	}
+	for _, r := range m.SSHRevoked {
+		if err := s.sshRevoked.Add(ctx, r); err != nil {
+			return err
+		}
+	}
 	if err := m.RestorePolicies(ctx, s.ledger, from); err != nil {
 		return err
 	}

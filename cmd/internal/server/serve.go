@@ -21,6 +21,7 @@ import (
 	"chancery/dbstore"
 	"chancery/enrol"
 	"chancery/enrol/devices"
+	"chancery/enrol/sshca"
 	"chancery/internal/exit"
 	"chancery/internal/ops/backup"
 	"chancery/internal/ops/hierarchy"
@@ -210,6 +211,7 @@ type services struct {
 	workloads  *workload.Service
 	mounts     *enrol.Service
 	devices    *devices.Service
+	ssh        *sshca.Service
 	planner    hierarchy.Planner
 	drills     *hierarchy.Drills
 }
@@ -251,6 +253,7 @@ func (s *server) newServices(ctx context.Context, l listeners, page landing.Page
 		s.log.Warn("requests for successors are not prepared yet", "err", err)
 	}
 	s.outbound.watcher = newEndpointWatcher(s)
+	enrolment, ssh := newEnrolment(s, l, s.machines(board), workloads)
 	s.health = newHealth(s, own, s.machines(board), workloads)
 	records := hierarchy.Records{Head: s.ledger.Head, Search: s.db.Searched(), Leaves: s.db.Leaves, Window: s.db.ACME().ACMEWindow}
 	return &services{
@@ -259,7 +262,7 @@ func (s *server) newServices(ctx context.Context, l listeners, page landing.Page
 		board: board, enrolments: s.enrolments(board), machines: s.machines(board),
 		logins:    &logins.Service{Ledger: s.ledger, Storage: dbstore.Logins{Store: s.db}, Rosters: board.Rosters, Now: time.Now},
 		workloads: workloads, mounts: enrol.New(enrol.Config{CA: s.authority, Policies: s.policies.InForce, Dev: s.dev, Now: time.Now}),
-		devices: newDevices(s, l, s.machines(board), workloads),
+		devices: enrolment, ssh: ssh,
 		planner: planner, drills: hierarchy.NewDrills(planner, records, s.log),
 	}, nil
 }
@@ -270,7 +273,8 @@ func (s *server) backups() *backup.Service {
 		Tenants: s.db.Uses(),
 	}
 	return &backup.Service{HSM: s.hsm, Authority: s.authority, Ledger: s.ledger, Checkpoints: s.checkpoint, Keyless: s.keyless,
-		Rows: backup.Rows{Storage: s.db.CA(), Leaves: s.db.Leaves, Rosters: s.db.Admin().Rosters, Access: access}}
+		Rows: backup.Rows{Storage: s.db.CA(), Leaves: s.db.Leaves, Rosters: s.db.Admin().Rosters, Access: access,
+			SSHRevoked: s.sshRevoked.All}}
 }
 
 func (s *server) runBackups(ctx context.Context) error {

@@ -25,6 +25,7 @@ import (
 	"chancery/ca/keyless"
 	"chancery/cmd/internal/config"
 	"chancery/dbstore"
+	"chancery/enrol/sshca"
 	"chancery/hsmstore"
 	"chancery/internal/ops/acts"
 	"chancery/internal/ops/archiver"
@@ -76,6 +77,7 @@ type server struct {
 	ledger     *audit.Ledger
 	hsm        *hsmstore.Store
 	policies   *policy.Book
+	sshRevoked *sshca.Revocations
 	files      *signing.Signer
 	sealer     *kms.Service
 	authority  *ca.Authority
@@ -154,6 +156,7 @@ func (s *server) openLedger(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
+	s.sshRevoked = sshca.NewRevocations(s.ledger, s.db.Events)
 	return s.verifyClock(ctx, time.Now())
 }
 

@@ -1,6 +1,7 @@
 package acts
 
 import (
+	"cmp"
 	"encoding/json/jsontext"
 	"encoding/json/v2"
 	"fmt"
@@ -11,6 +12,7 @@ import (
 	"chancery/admin/policy"
 	"chancery/audit"
 	"chancery/enrol/devices"
+	"chancery/enrol/sshca"
 	"chancery/hsmstore"
 	"chancery/hsmstore/protocol/keyalg"
 	"chancery/kms"
@@ -28,10 +30,16 @@ const (
 	Signing     Use = "signing"
 	ACME        Use = "acme"
 	Devices     Use = "devices" // they enrol by EST or SCEP, and the request makes no credential
+	SSH         Use = "ssh"     // an SSH CA with its keys; no credential either
 )
 
 // Uses lists them.
-var Uses = []Use{Encryption, EncryptOnly, DecryptOnly, Signing, ACME, Devices}
+var Uses = []Use{Encryption, EncryptOnly, DecryptOnly, Signing, ACME, Devices, SSH}
+
+// PolicyKind returns the kind of [Wish.Provisioner], or "" for a use that makes a credential instead.
+func (u Use) PolicyKind() string {
+	return map[Use]string{Devices: devices.PolicyKind, SSH: sshca.PolicyKind}[u]
+}
 
 // Roles returns those that a program needs for a use of a key.
 func (u Use) Roles(key string) (list []admin.Assignment) {
@@ -63,7 +71,7 @@ type Wish struct {
 	Domains []string `json:"domains,omitempty"` // and networks, for which the provisioner issues
 	Profile string   `json:"profile,omitzero"`
 
-	Provisioner jsontext.Value `json:"provisioner,omitzero"` // for [Devices]: the whole policy
+	Provisioner jsontext.Value `json:"provisioner,omitzero"` // for [Devices] and [SSH]: the whole policy
 }
 
 // ConnectParameters are those of [admin.ConnectProgram]: a wish, and what it takes on this server.
@@ -74,7 +82,7 @@ type ConnectParameters struct {
 	Generate []string       `json:"generate,omitempty"` // Key, and the key from which AWS access keys are derived
 	Policy   jsontext.Value `json:"policy,omitzero"`    // of the key or provisioner; none: it stays as it is
 
-	Replaces  uint64 `json:"replaces,omitzero"`  // for [Devices]: the entry that put the provisioner of that name into force
+	Replaces  uint64 `json:"replaces,omitzero"`  // with a Provisioner: the entry that put the one of that name into force
 	Unchanged bool   `json:"unchanged,omitzero"` // that one is as wished
 }
 
@@ -98,7 +106,7 @@ func ProtocolNames(p *devices.Provisioner, separator string) string {
 // Lifetime returns how long the credential is valid.
 func (p ConnectParameters) Lifetime() time.Duration { return time.Duration(p.Days) * 24 * time.Hour }
 
-// Machine returns the service account, for any use but [ACME] and [Devices].
+// Machine returns the service account, for any use but [ACME], [Devices] and [SSH].
 func (p ConnectParameters) Machine() admin.PlannedMachine {
 	return admin.PlannedMachine{Name: p.Name, Owner: p.Owner, Token: p.TokenDigest, Roles: p.Use.Roles(p.Key), Lifetime: p.Lifetime()}
 }
@@ -106,8 +114,8 @@ func (p ConnectParameters) Machine() admin.PlannedMachine {
 // Changes returns the policy to put into force, if there is one.
 func (p ConnectParameters) Changes() []policy.Change {
 	switch {
-	case p.Use == Devices && !p.Unchanged:
-		return []policy.Change{{Kind: devices.PolicyKind, Name: p.Name, Document: p.Provisioner}}
+	case p.Use.PolicyKind() != "" && !p.Unchanged:
+		return []policy.Change{{Kind: p.Use.PolicyKind(), Name: p.Name, Document: p.Provisioner}}
 	case p.Policy == nil:
 		return nil
 	case p.Use == ACME:
@@ -121,9 +129,9 @@ func (p ConnectParameters) Changes() []policy.Change {
 // NewKeys returns the parameters of [admin.GenerateKey] for each key to generate.
 func (p ConnectParameters) NewKeys() (list [][]byte, err error) {
 	for _, name := range p.Generate {
-		key := admin.KeyParameters{Name: name, Purpose: p.Purpose, Algorithm: p.Algorithm}
-		if name != p.Key {
-			key.Purpose, key.Algorithm = audit.PurposeSecret.String(), keyalg.HMAC256
+		key, err := p.newKey(name)
+		if err != nil {
+			return nil, err
 		}
 		text, err := json.Marshal(key)
 		if err != nil {
@@ -132,6 +140,27 @@ func (p ConnectParameters) NewKeys() (list [][]byte, err error) {
 		list = append(list, text)
 	}
 	return list, nil
+}
+
+func (p ConnectParameters) newKey(name string) (admin.KeyParameters, error) {
+	key := admin.KeyParameters{Name: name, Purpose: p.Purpose, Algorithm: p.Algorithm}
+	if p.Use != SSH {
+		if name != p.Key {
+			key.Purpose, key.Algorithm = audit.PurposeSecret.String(), keyalg.HMAC256
+		}
+		return key, nil
+	}
+	c, err := sshca.Read(p.Name, p.Provisioner)
+	if err != nil {
+		return key, err
+	}
+	key.Algorithm = cmp.Or(p.Algorithm, sshca.KeyAlgorithm)
+	for _, s := range c.Signers() {
+		if s.Key == name {
+			key.Purpose = s.Type.Purpose().String()
+		}
+	}
+	return key, nil
 }
 
 // KeySpecs returns the keys to generate.
@@ -168,7 +197,7 @@ func (p ConnectParameters) Acts() (list []string, err error) {
 		list = append(list, c.Act())
 	}
 	switch p.Use {
-	case Devices:
+	case Devices, SSH:
 		return list, nil
 	case ACME:
 		return append(list, p.AccountKeyAct()), nil

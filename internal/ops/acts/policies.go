@@ -15,6 +15,7 @@ import (
 	"chancery/ca/certprofile"
 	"chancery/enrol"
 	"chancery/enrol/devices"
+	"chancery/enrol/sshca"
 	"chancery/hsmstore"
 	"chancery/hsmstore/versions"
 	"chancery/internal/refusal"
@@ -67,7 +68,7 @@ func (a Policies) Plan(ctx context.Context, by admin.Principal, changes []policy
 		return nil, err
 	}
 	programs := a.programWarnings(ctx, now, changes)
-	warnings = slices.Concat(warnings, a.admittedDevices(now, changes), a.deviceWarnings(now, changes))
+	warnings = slices.Concat(warnings, a.admittedDevices(now, changes), a.deviceWarnings(now, changes), a.sshWarnings(now, changes))
 	return slices.Concat(warnings, a.stoppedProvisioners(now, changes), a.droppedNames(now, changes), programs), nil
 }
 
@@ -100,6 +101,7 @@ var PolicyKinds = map[string]policy.Check{
 	workload.PolicyKind: func(name string, json []byte) error { _, err := workload.ReadLogin(name, json); return err },
 	enrol.PolicyKind:    func(name string, json []byte) error { _, err := enrol.ReadMount(name, json); return err },
 	devices.PolicyKind:  func(name string, json []byte) error { _, err := devices.Read(name, json); return err },
+	sshca.PolicyKind:    func(name string, json []byte) error { _, err := sshca.Read(name, json); return err },
 	ProvisionerPolicy:   func(name string, json []byte) error { _, err := acme.ReadProvisioner(name, json); return err },
 }
 

@@ -71,6 +71,9 @@ func (a Policies) checkChange(parameters []byte) ([]string, error) {
 	if err := a.checkDevices(set, p.Changes); err != nil {
 		return nil, err
 	}
+	if err := a.checkSSH(set, p.Changes); err != nil {
+		return nil, err
+	}
 	return acts, a.checkProvisioners(set, p.Changes)
 }
 

@@ -17,6 +17,7 @@ import (
 	"chancery/ca"
 	"chancery/ca/adopt"
 	"chancery/ca/keyless"
+	"chancery/enrol/sshca"
 	"chancery/hsmstore"
 	"chancery/internal/certfile"
 	"chancery/internal/exit"
@@ -55,6 +56,8 @@ type Document struct {
 	Machines []manifestMachine `json:"service_accounts,omitempty"` // with access
 	Accounts []manifestAccount `json:"acme_accounts,omitempty"`
 	Tenants  []tenant.Key      `json:"tenant_keys,omitempty"` // also the destroyed ones
+
+	SSHRevoked []sshca.Revocation `json:"ssh_revocations,omitempty"`
 }
 
 // ManifestRecipient is the token that can unwrap the keys of a manifest.

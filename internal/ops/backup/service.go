@@ -19,6 +19,7 @@ import (
 	"chancery/audit/verify"
 	"chancery/ca"
 	"chancery/ca/keyless"
+	"chancery/enrol/sshca"
 	"chancery/hsmstore"
 	"chancery/hsmstore/protocol"
 	"chancery/internal/api"
@@ -41,6 +42,8 @@ type Rows struct {
 	Leaves  func(ctx context.Context, from, to uint64, fn func(index uint64, leaf []byte) error) error
 	Rosters func(context.Context) (admin.History, error)
 	Access  Access
+	// SSHRevoked is [sshca.Revocations.All].
+	SSHRevoked func(context.Context, time.Time) ([]sshca.Revocation, error)
 }
 
 // Recipients lists the recipients with the keys that each has and lacks.
@@ -228,6 +231,9 @@ func (s Rows) write(ctx context.Context, m *Document) (err error) {
 			m.Blocked = append(m.Blocked, manifestBlocked{hex.EncodeToString(k.SPKI[:]), k.Reason, k.At})
 		}
 		more = len(page) == blockedPage
+	}
+	if m.SSHRevoked, err = s.SSHRevoked(ctx, m.Made); err != nil {
+		return err
 	}
 	return s.Access.write(ctx, m)
 }

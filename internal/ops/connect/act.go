@@ -118,7 +118,7 @@ func (s *Service) connect(ctx context.Context, g *admin.Grant, parameters []byte
 	if err != nil {
 		return nil, err
 	}
-	if p.Use == acts.Devices {
+	if p.Use.PolicyKind() != "" {
 		return s.connectDevices(ctx, g, p)
 	}
 	if err := s.Policies.Book.Activate(ctx, g, p.Changes(), "officers"); err != nil {

@@ -80,19 +80,8 @@ func (s *Service) planDevices(set *policy.Set, p *acts.ConnectParameters) error 
 	if p.TokenDigest+p.Profile != "" || p.Days != 0 || len(p.Domains) > 0 || p.AWS || p.VendorBackup || p.Provisioner == nil {
 		return refuse("use", "for devices, give a name and a provisioner, and at most the purpose of its key")
 	}
-	document, err := s.Policies.Book.Canonical(devices.PolicyKind, p.Name, p.Provisioner)
-	if refused := refusal.As(err); refused != nil && refused.Field == "name" {
-		return refuse("name", "%v", err)
-	} else if refused != nil {
-		return refuse("provisioner", "%s", refused.Detail)
-	}
-	if err != nil {
+	if err := s.planDocument(set, p); err != nil {
 		return err
-	}
-	p.Provisioner = document
-	if now, exists := set.Find(devices.PolicyKind, p.Name); exists {
-		p.Replaces = now.Leaf
-		p.Unchanged = bytes.Equal(now.JSON, document)
 	}
 	provisioner, err := p.DeviceProvisioner()
 	if err != nil {
@@ -103,6 +92,25 @@ func (s *Service) planDevices(set *policy.Set, p *acts.ConnectParameters) error 
 	}
 	if err := s.checkPolicy(*p); err != nil {
 		return refuse("provisioner", "%v", err)
+	}
+	return nil
+}
+
+// planDocument checks the policy of a wish, and compares it with the one in force.
+func (s *Service) planDocument(set *policy.Set, p *acts.ConnectParameters) error {
+	document, err := s.Policies.Book.Canonical(p.Use.PolicyKind(), p.Name, p.Provisioner)
+	if refused := refusal.As(err); refused != nil && refused.Field == "name" {
+		return refuse("name", "%v", err)
+	} else if refused != nil {
+		return refuse("provisioner", "%s", refused.Detail)
+	}
+	if err != nil {
+		return err
+	}
+	p.Provisioner = document
+	if now, exists := set.Find(p.Use.PolicyKind(), p.Name); exists {
+		p.Replaces = now.Leaf
+		p.Unchanged = bytes.Equal(now.JSON, document)
 	}
 	return nil
 }

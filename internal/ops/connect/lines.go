@@ -175,7 +175,7 @@ func Read(a *admin.Approval, requester string) (p acts.ConnectParameters, result
 			return p, result, err
 		}
 	}
-	if p.Owner != requester || p.Use == acts.Devices { // which get no credential
+	if p.Owner != requester || p.Use.PolicyKind() != "" { // there is no credential
 		return p, result, refusal.New(refusal.NoSuchItem, "id", "you have made no request with this id to connect a program")
 	}
 	if a.State == admin.Done {

@@ -58,6 +58,9 @@ func (s *Service) Plan(ctx context.Context, requester string, w acts.Wish) (acts
 	case p.Use == acts.Devices:
 		p.Name = strings.TrimSpace(w.Name) // it may be that of a policy in force
 		err = s.planDevices(set, &p)
+	case p.Use == acts.SSH:
+		p.Name = strings.TrimSpace(w.Name)
+		err = s.planSSH(set, &p)
 	case p.Provisioner != nil:
 		err = refuse("use", "a provisioner is for devices only")
 	case p.Use == acts.ACME:

@@ -10,6 +10,7 @@ import (
 	"chancery/admin"
 	"chancery/audit"
 	"chancery/ca"
+	"chancery/enrol/sshca"
 )
 
 // credential is access that an administrator gave in the lost time. No officer signed for it, so it does not come back.
@@ -88,6 +89,14 @@ func (r *run) block(e *entry) (change, error) {
 	}
 	row := ca.BlockKey{SPKI: spki, Reason: e.text(audit.TagReason), At: e.Time}
 	return change{rows: rows{row}, says: fmt.Sprintf("public key %x… is blocked (%s)", spki[:8], row.Reason)}, nil
+}
+
+func (r *run) sshRevocation(e *entry) (change, error) {
+	revoked, err := sshca.ReadRevocation(e.Leaf)
+	if err != nil {
+		return change{}, err
+	}
+	return change{says: revoked.What() + " is revoked"}, nil
 }
 
 func (r *run) unblock(e *entry) (change, error) {

@@ -15,6 +15,7 @@ import (
 	"chancery/ca/endpoint"
 	"chancery/ca/responder"
 	"chancery/enrol/devices"
+	"chancery/enrol/sshca"
 	"chancery/hsmstore/gather"
 	"chancery/hsmstore/record"
 	"chancery/internal/ops/jobs"
@@ -141,6 +142,11 @@ var Kinds = []Kind{
 		What: "invitations of devices", Recovery: Gone, Restore: Gone,
 		Ops: ops{audit.OpInvitation}, Rows: rows{devices.PutInvitation{}, devices.EndInvitation{}},
 	},
+	{
+		What: "the list of SSH certificates", Recovery: Gone, Restore: Gone,
+		Ops: ops{audit.OpSSHUser, audit.OpSSHHost}, Rows: rows{sshca.PutCertificate{}},
+	},
+	{What: "SSH revocations", Recovery: Returns, Restore: Returns, Ops: ops{audit.OpSSHRevoke}},
 	{What: "command-line logins", Recovery: Gone, Restore: Gone, Rows: rows{logins.Put{}, logins.Confirm{}, logins.End{}}},
 	{
 		What: "short tokens of programs, and the list of their refusals", Recovery: Gone, Restore: Gone,
@@ -210,6 +216,7 @@ var replayers = map[audit.Op]func(*run, *entry) (change, error){
 	audit.OpRelease:      (*run).revocation,
 	audit.OpKeyBlock:     (*run).block,
 	audit.OpKeyUnblock:   (*run).unblock,
+	audit.OpSSHRevoke:    (*run).sshRevocation,
 	audit.OpMachine:      (*run).machine,
 	audit.OpACME:         (*run).acme,
 	audit.OpEnrol:        (*run).enrolment,

@@ -40,6 +40,7 @@ import (
 	sealingrest "chancery/web/rest/sealing"
 	"chancery/web/rest/settings"
 	signingrest "chancery/web/rest/signing"
+	"chancery/web/rest/ssh"
 )
 
 // Parts are the fakes behind the edge and all its faces. A test replaces one before the edge is built.
@@ -193,6 +194,7 @@ func (p Parts) NewServer() (*web.Server, error) {
 		&officers.Face{Board: p.Approvals, Enrolments: p.Officers},
 		&auth.Face{Workloads: fakeprograms.Programs{}, Mounts: fakeprograms.Programs{}.Mounts},
 		&enrol.Face{Devices: fakeprograms.Devices{}},
+		&ssh.Face{Issuer: fakeprograms.SSH{}, Inventory: fakeprograms.SSH{}, CAs: fakeprograms.SSH{}},
 		&web.Mount{Prefix: devices.ESTPrefix, Handler: p.ACME}, &web.Mount{Prefix: devices.SCEPPrefix, Handler: p.ACME, Plain: true},
 		&logins.Face{Logins: terminals},
 		&machines.Face{

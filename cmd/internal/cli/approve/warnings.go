@@ -46,6 +46,7 @@ func PlanPolicies(ctx context.Context, w io.Writer, r *client.Remote, changes []
 func (a *Proposal) warn(ctx context.Context, w io.Writer, r *client.Remote) {
 	a.warnOfKey(ctx, w, r)
 	a.explainDevices(w)
+	a.explainSSH(w)
 	if a.State == admin.Pending && a.needsVendorBackup() {
 		fmt.Fprintln(w, "warning    no backup manifest can have a key with named HSMs, so it encrypts only if its policy has "+
 			"vendor_backup: true")

@@ -43,6 +43,7 @@ type Remote struct {
 	Dir                 string  // of chancery dev; after [Remote.Resolve], "" unless it is in use
 	Officer, OfficerKey *string // the officer who votes or asks; also authenticates if there is no token
 
+	Anonymous      bool              // the routes are public, so no credential is needed or sent
 	Slow           bool              // the response may take minutes, and be long
 	keptTransport  http.RoundTripper // for a command that keeps sending requests, from several goroutines; nil: a new one each time
 	IdempotencyKey string            // the Idempotency-Key, or ""
@@ -93,10 +94,10 @@ func (r *Remote) Resolve() error {
 	r.Dir = ""
 	officer, _ := r.Signer()
 	target := r.Target
-	if err := target.Resolve(connection.Habits{Vouched: officer != ""}); err != nil {
+	if err := target.Resolve(connection.Habits{Vouched: officer != "" || r.Anonymous}); err != nil {
 		return err
 	}
-	if officer == "" && target.Credential == (connection.Credential{}) {
+	if officer == "" && !r.Anonymous && target.Credential == (connection.Credential{}) {
 		return target.NoCredential()
 	}
 	r.Target = target
@@ -217,10 +218,6 @@ func (r *Remote) Send(ctx context.Context, method, path string, body []byte) (*h
 	if err != nil {
 		return nil, err
 	}
-	token, err := r.Bearer()
-	if err != nil {
-		return nil, err
-	}
 	req, err := http.NewRequestWithContext(ctx, method, strings.TrimSuffix(r.Server, "/")+path, bytes.NewReader(body))
 	if err != nil {
 		return nil, exit.Errorf(exit.Usage, "--server %q is not a URL", r.Server)
@@ -234,12 +231,8 @@ func (r *Remote) Send(ctx context.Context, method, path string, body []byte) (*h
 	if r.IdempotencyKey != "" {
 		req.Header.Set("Idempotency-Key", r.IdempotencyKey)
 	}
-	if name, file := r.Signer(); name != "" {
-		if err := r.sign(req, body, name, file); err != nil {
-			return nil, err
-		}
-	} else if token != "" {
-		req.Header.Set("Authorization", "Bearer "+token)
+	if err := r.authenticate(req, body); err != nil {
+		return nil, err
 	}
 	timeout := time.Minute
 	if r.Slow {
@@ -274,6 +267,23 @@ func (r *Remote) Send(ctx context.Context, method, path string, body []byte) (*h
 		return nil, r.Unauthorized(errorOf(resp, answer))
 	}
 	return nil, errorOf(resp, answer)
+}
+
+func (r *Remote) authenticate(req *http.Request, body []byte) error {
+	if r.Anonymous {
+		return nil
+	}
+	token, err := r.Bearer()
+	if err != nil {
+		return err
+	}
+	if name, file := r.Signer(); name != "" {
+		return r.sign(req, body, name, file)
+	}
+	if token != "" {
+		req.Header.Set("Authorization", "Bearer "+token)
+	}
+	return nil
 }
 
 // algorithmField is where a problem document points if a key's algorithm is refused.

@@ -81,6 +81,9 @@ func (o *connection) ask(c *cobra.Command) error {
 	if o.wish.Use == acts.Devices {
 		return exit.Errorf(exit.Usage, "for devices, run %s enrol setup", command.Program())
 	}
+	if o.wish.Use == acts.SSH {
+		return exit.Errorf(exit.Usage, "for SSH, run %s ssh create", command.Program())
+	}
 	o.wish.Purpose = strings.ToLower(o.wish.Purpose)
 	if o.wish.Purpose == string(acts.Encryption) {
 		o.wish.Purpose = audit.PurposeSealing.String()

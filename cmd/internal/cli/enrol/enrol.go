@@ -145,7 +145,7 @@ func retireCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use: "retire NAME", Aliases: []string{"remove"}, Short: "Ask the officers to deactivate a provisioner",
 		Long: "Its devices can then neither enrol nor renew. Their certificates stay valid, and its key stays.\n" +
-			"A later provisioner of the same name takes its open invitations and renews its certificates: to be rid of them, revoke them.",
+			"A later provisioner of the same name takes neither its invitations nor its certificates.",
 		Example: "  chancery enrol retire printers --reason \"all replaced\"",
 	}
 	c.RunE = func(c *cobra.Command, args []string) error {

@@ -3,9 +3,7 @@ package enrol
 import (
 	"fmt"
 	"io"
-	"path/filepath"
 	"slices"
-	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -16,12 +14,9 @@ import (
 	"chancery/enrol/devices"
 	"chancery/internal/api"
 	"chancery/internal/exit"
-	"chancery/internal/jsondoc"
 	"chancery/internal/ops/acts"
 	"chancery/internal/ops/connect"
 	"chancery/internal/plaintext"
-	"chancery/internal/textfile"
-	"chancery/internal/yamlfile"
 )
 
 type setup struct {
@@ -101,27 +96,9 @@ func (o *setup) document(c *cobra.Command) ([]byte, error) {
 			return nil, exit.Errorf(exit.Usage, "--file has the whole provisioner; leave --%s out, and write it into the file", flag)
 		}
 	}
-	document, err := readDocument(o.file)
+	document, err := command.ReadDocument(o.file)
 	if err != nil {
 		return nil, exit.With(exit.Usage, err)
-	}
-	return document, nil
-}
-
-// readDocument reads a file as chancery apply does.
-func readDocument(path string) ([]byte, error) {
-	text, err := command.ReadFile(path)
-	if err != nil {
-		return nil, err
-	}
-	if !strings.EqualFold(filepath.Ext(path), ".json") {
-		if text, err = yamlfile.JSON(text); err != nil {
-			return nil, fmt.Errorf("%s: %w", path, err)
-		}
-	}
-	document := textfile.Text(text)
-	if name := jsondoc.MissingValue(document); name != "" {
-		return nil, fmt.Errorf("%s: %s has no value; give it one, or remove the line", path, name)
 	}
 	return document, nil
 }

@@ -122,7 +122,8 @@ func keyGenerateCommand() *cobra.Command {
 	}
 	g.Flags(c)
 	addPurposeFlag(c, &p.Purpose, "document",
-		"permanent purpose: encryption, document, code, openpgp, digest, decrypt, timestamp, ocsp, secret; issuer with --subject")
+		"permanent purpose: encryption, document, code, openpgp, digest, decrypt, timestamp, ocsp, secret, envelope, ssh-user, ssh-host; "+
+			"issuer with --subject")
 	c.Flags().Var(dn.Flag{Name: &p.Subject}, "subject",
 		"subject of an issuer whose certificate another CA signs (chancery ca csr): O=Lab,CN=Lab CA")
 	c.Flags().StringVar(&p.Algorithm, "algorithm", "P-256", keyalg.Choices())

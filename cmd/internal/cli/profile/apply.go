@@ -26,6 +26,7 @@ import (
 	"chancery/cmd/internal/cli/command"
 	"chancery/enrol"
 	"chancery/enrol/devices"
+	"chancery/enrol/sshca"
 	"chancery/hsmstore/versions"
 	"chancery/internal/api"
 	"chancery/internal/exit"
@@ -103,6 +104,7 @@ var policyFolders = map[string]string{
 	"logins":       workload.PolicyKind,
 	"mounts":       enrol.PolicyKind,
 	"enrolments":   devices.PolicyKind,
+	"ssh":          sshca.PolicyKind,
 	"server":       ca.ServerPolicy,
 }
 

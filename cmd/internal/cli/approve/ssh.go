@@ -1,0 +1,44 @@
+package approve
+
+import (
+	"fmt"
+	"io"
+
+	"chancery/admin"
+	"chancery/enrol/sshca"
+	"chancery/internal/ops/acts"
+	"chancery/internal/plaintext"
+)
+
+// explainSSH says in words what a pending request for an SSH CA does. It reads only what officers sign.
+func (a *Proposal) explainSSH(w io.Writer) {
+	if a.Action != admin.ConnectProgram || a.State != admin.Pending {
+		return
+	}
+	p, err := acts.DecodeParameters[acts.ConnectParameters](a.Parameters)
+	if err != nil || p.Use != acts.SSH {
+		return
+	}
+	say := func(label, format string, args ...any) {
+		fmt.Fprintf(w, "%-10s %s\n", label, plaintext.Visible(fmt.Sprintf(format, args...)))
+	}
+	c, err := sshca.Read(p.Name, p.Provisioner)
+	if err != nil {
+		say("warning", "this version cannot read the SSH CA: %v", err)
+		return
+	}
+	for _, s := range c.Signers() {
+		for _, r := range s.SortedRoles() {
+			say("means", "%s", r.Describe())
+		}
+	}
+	for _, key := range p.Generate {
+		say("means", "key %s is generated", key)
+	}
+	if p.Replaces != 0 && !p.Unchanged {
+		say("warning", "it replaces SSH CA %s of entry %d, of which no role is kept", p.Name, p.Replaces)
+	}
+	for _, warning := range c.Warnings() {
+		say("warning", "%s", warning)
+	}
+}

@@ -1,0 +1,100 @@
+package ssh
+
+import (
+	"cmp"
+	"fmt"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"chancery/admin"
+	"chancery/admin/policy"
+	"chancery/cmd/internal/cli/approve"
+	"chancery/cmd/internal/cli/command"
+	"chancery/enrol/sshca"
+	"chancery/internal/exit"
+	"chancery/internal/ops/acts"
+	"chancery/internal/ops/connect"
+	"chancery/internal/plaintext"
+)
+
+type creation struct {
+	approve.Request
+	wish            connect.SSHWish
+	file, algorithm string
+}
+
+func createCommand() *cobra.Command {
+	var o creation
+	c := &cobra.Command{
+		Use: "create [NAME]", Short: "Ask for an SSH CA and its keys, in one request", Args: cobra.MaximumNArgs(1),
+		Long: "With --users, these people log in under their own names. With --hosts, invited hosts get these names. For other roles,\n" +
+			"write the CA into a file. It replaces the one of that name, which is default unless you give another, and keeps its keys.",
+		Example: "  chancery ssh create --users 'officer:*,group:staff' --domain example.com --hosts example.internal,10.0.0.0/8 --wait\n" +
+			"  chancery ssh create production --file ssh.yaml",
+		RunE: o.run,
+	}
+	o.CallerFlags(c)
+	f := c.Flags()
+	f.StringArrayVar(&o.wish.Users, "users", nil, "`REQUESTERS` with commas, like officer:* or group:staff")
+	f.StringVar(&o.wish.Domain, "domain", "", "the `DOMAIN` of people who sign on with an address; their name is the part before it")
+	f.StringArrayVar(&o.wish.Hosts, "hosts", nil, "`RULES` for the hosts' names, with commas: a domain, a network or a pattern")
+	f.StringVar(&o.algorithm, "algorithm", "", "of new keys: P-256 (default), P-384, P-521, RSA-3072 or RSA-4096")
+	f.StringVarP(&o.file, "file", "f", "", "`FILE` with the whole CA, in JSON or YAML")
+	return command.Needs(c, admin.ReadApprovals, admin.Propose)
+}
+
+func (o *creation) run(c *cobra.Command, args []string) error {
+	name := cmp.Or(strings.Join(args, ""), sshca.DefaultName)
+	document, err := o.document(c)
+	if err != nil {
+		return exit.With(exit.Usage, err)
+	}
+	if _, err := sshca.Read(name, document); err != nil {
+		return exit.Errorf(exit.Usage, "SSH CA %s: %w", name, err)
+	}
+	var p acts.ConnectParameters
+	wish := acts.Wish{Name: name, Use: acts.SSH, Provisioner: document, Algorithm: o.algorithm}
+	if err := o.API.Post(command.ChangesNothing(c.Context()), "/api/v1/connections/plan", wish, &p); err != nil {
+		return err
+	}
+	if p.IsFulfilled() {
+		fmt.Fprintf(c.ErrOrStderr(), "Nothing to do: SSH CA %s is in force like this.\n", plaintext.Visible(name))
+		return nil
+	}
+	err = o.Run(c, admin.ConnectProgram, p)
+	if (err == nil || exit.Code(err) == exit.Pending) && !o.JSON {
+		fmt.Fprintf(c.OutOrStdout(), "Once it is in force, this prints the lines for sshd and ssh:\n\n  %s ssh setup --ca %s\n\n",
+			command.Program(), plaintext.ShellQuote(name))
+	}
+	return err
+}
+
+func (o *creation) document(c *cobra.Command) ([]byte, error) {
+	byFlags := c.Flags().Changed("users") || c.Flags().Changed("hosts") || c.Flags().Changed("domain")
+	if byFlags == (o.file != "") {
+		return nil, exit.Errorf(exit.Usage, "give --users, --hosts or both, like --users 'officer:*' --hosts example.internal; or only --file")
+	}
+	if byFlags {
+		return o.wish.Document()
+	}
+	return command.ReadDocument(o.file)
+}
+
+func retireCommand() *cobra.Command {
+	var g approve.Request
+	c := &cobra.Command{
+		Use: "retire NAME", Short: "Ask the officers to deactivate an SSH CA",
+		Long:    "Nobody can then get or renew its certificates. They stay valid and can be revoked, and its keys stay.",
+		Example: "  chancery ssh retire lab --reason \"closed\"",
+	}
+	c.RunE = func(c *cobra.Command, args []string) error {
+		name, err := command.OneName(c, args)
+		if err != nil {
+			return err
+		}
+		return g.Run(c, admin.ChangePolicy, policy.Parameters{Changes: []policy.Change{{Kind: sshca.PolicyKind, Name: name}}})
+	}
+	g.Flags(c)
+	return command.Needs(c, admin.ReadApprovals, admin.Propose)
+}

@@ -1,0 +1,228 @@
+// Package ssh is chancery ssh. The commands that chancery-sign has too are in package sshclient.
+package ssh
+
+import (
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"io"
+	"net/url"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+	"golang.org/x/crypto/ssh"
+
+	"chancery/admin"
+	"chancery/cmd/internal/cli/auth"
+	"chancery/cmd/internal/cli/client"
+	"chancery/cmd/internal/cli/command"
+	"chancery/cmd/internal/cmdline"
+	"chancery/cmd/internal/sshclient"
+	"chancery/enrol/devices"
+	"chancery/enrol/sshca"
+	"chancery/enrol/sshca/sshapi"
+	"chancery/internal/api"
+	"chancery/internal/exit"
+	"chancery/internal/period"
+	"chancery/internal/plaintext"
+)
+
+// Command returns chancery ssh.
+func Command() *cobra.Command {
+	c := &cobra.Command{Use: "ssh", Short: "Issue and revoke SSH certificates for people and hosts"}
+	refusals := auth.RefusalsCommand("enrol", "Say why people, hosts and devices were refused, and what to do", admin.ReadCertificates)
+	refusals.Example = strings.ReplaceAll(refusals.Example, " enrol ", " ssh ")
+	const public = "its routes are public"
+	c.AddCommand(
+		command.Needs(sshclient.LoginCommand(reach), admin.EnrolCertificates),
+		command.Needs(sshclient.SignCommand(reach), admin.EnrolCertificates),
+		command.NeedsNone(sshclient.SetupCommand(reach), public),
+		command.NeedsNone(sshclient.EnrolCommand(reach), public),
+		command.NeedsNone(sshclient.RenewCommand(reach), public),
+		createCommand(), retireCommand(), rolesCommand(), inviteCommand(), listCommand(), revokeCommand(),
+		refusals)
+	return c
+}
+
+// reach is a [sshclient.Connect].
+func reach(c *cobra.Command, anonymous bool) sshclient.Send {
+	r := &client.Remote{Anonymous: anonymous}
+	r.Flags(c)
+	return r.Send
+}
+
+// row writes the cells of a table, which may have come from anyone.
+func row(w io.Writer, cells ...string) {
+	for i, cell := range cells {
+		cells[i] = cmp.Or(plaintext.Visible(cell), "-")
+	}
+	fmt.Fprintln(w, strings.Join(cells, "\t"))
+}
+
+func rolesCommand() *cobra.Command {
+	var v client.View
+	c := &cobra.Command{
+		Use: "roles", Short: "List the SSH CAs with their roles", Args: command.NoArgs, Example: "  chancery ssh roles",
+		Long: "If you cannot read policies, you see only the roles that you can use.",
+	}
+	c.RunE = func(c *cobra.Command, _ []string) error {
+		var list sshapi.RoleList
+		return v.Show(c, sshapi.RolesPath, &list, func(w io.Writer) {
+			row(w, "CA", "TYPE", "ROLE", "PRINCIPALS", "TTL", "REQUESTERS", "KEY")
+			for _, r := range list.Roles {
+				row(w, r.CA, r.Type, r.Name, strings.Join(r.Principals, ", "), period.Duration(sshca.Seconds(r.TTL)).String(),
+					strings.Join(r.Requesters, ", "), r.Key)
+			}
+		})
+	}
+	v.Flags(c)
+	return command.NeedsNone(c, "open to any authenticated caller")
+}
+
+func inviteCommand() *cobra.Command {
+	var v client.View
+	var body sshapi.InvitationRequest
+	var lifetime time.Duration
+	c := &cobra.Command{
+		Use: "invite HOST…", Short: "Create a one-time password with which a host gets a certificate for these names",
+		Long:    "The password is shown once. chancery enrol invitations lists invitations, and chancery enrol revoke ends one.",
+		Example: "  chancery ssh invite web1.example.internal 10.0.0.7",
+	}
+	c.RunE = func(c *cobra.Command, args []string) error {
+		if len(args) == 0 {
+			return exit.Errorf(exit.Usage, "give the names of the host, like: %s ssh invite web1.example.internal", command.Program())
+		}
+		if lifetime < time.Second {
+			return exit.Errorf(exit.Usage, "--lifetime must be at least 1s")
+		}
+		body.Names = sshclient.Split(args)
+		body.Lifetime = int64(lifetime / time.Second)
+		var raw json.RawMessage
+		if err := v.API.Post(c.Context(), sshapi.InvitationsPath, body, &raw); err != nil {
+			return err
+		}
+		var i api.Invitation
+		return v.Print(c, raw, &i, func(w io.Writer) {
+			row(w, "password", i.Password)
+			row(w, "names", strings.Join(i.Names, ", "))
+			row(w, "until", i.Expires.UTC().Format(time.RFC3339))
+			row(w, "ID", i.ID)
+			row(w, "on the host", "chancery-sign ssh enrol --password "+plaintext.ShellQuote(i.Password)+
+				" --server "+plaintext.ShellQuote(v.API.Server)+" --roots root.pem")
+		})
+	}
+	v.Flags(c)
+	sshclient.CAFlag(c, &body.CA)
+	c.Flags().StringVar(&body.Role, "role", "", "`NAME` of the CA's role; default: the one named default, or the only one that fits")
+	cmdline.Duration(c.Flags(), &lifetime, "lifetime", devices.DefaultLifetime, "how long the password can be used, at most 90d")
+	return command.Needs(c, admin.IssueCertificates)
+}
+
+func listCommand() *cobra.Command {
+	var v client.View
+	var kind string
+	var expired bool
+	var within time.Duration
+	limit := 50
+	c := &cobra.Command{
+		Use: "list [TEXT]", Short: "List SSH certificates, newest first", Args: cobra.MaximumNArgs(1),
+		Long:    "TEXT is a serial, the fingerprint of a key, or part of a principal, key ID or requester.",
+		Example: "  chancery ssh list jane\n  chancery ssh list --type host --ends-within 7d",
+	}
+	c.RunE = func(c *cobra.Command, args []string) error {
+		q := url.Values{"q": args, "expired": {strconv.FormatBool(expired)}}
+		if kind != "" {
+			q.Set("type", strings.ToLower(kind))
+		}
+		if c.Flags().Changed("ends-within") {
+			q.Set("ends_within", strconv.FormatInt(int64(within/time.Second), 10))
+		}
+		var list sshapi.CertificateList
+		return v.List(c, sshapi.CertificatesPath, q, "certificates", limit, &list, func(w io.Writer) {
+			row(w, "SERIAL", "TYPE", "PRINCIPALS", "STATE", "ENDS", "REQUESTER", "ROLE", "KEY")
+			for _, one := range list.Certificates {
+				row(w, one.Serial, one.Type, strings.Join(one.Principals, ", "), one.State, one.NotAfter.UTC().Format(time.RFC3339),
+					plaintext.Requester(one.Requester), one.CA+"/"+one.Role, one.Fingerprint)
+			}
+		})
+	}
+	v.Flags(c)
+	f := c.Flags()
+	f.StringVar(&kind, "type", "", "user or host")
+	f.BoolVar(&expired, "expired", false, "list expired certificates too")
+	cmdline.Duration(f, &within, "ends-within", 0, "only those that end this soon, without hosts that have a newer one")
+	f.IntVar(&limit, "limit", limit, "maximum number of results")
+	command.CompleteFlag(c, "type", command.FixedWords("user", "host"))
+	return command.Needs(c, admin.ReadCertificates)
+}
+
+func revokeCommand() *cobra.Command {
+	var r client.Remote
+	var key, reason string
+	c := &cobra.Command{
+		Use: "revoke SERIAL|FILE…", Short: "Revoke SSH certificates, or a key with all its certificates",
+		Long: "The certificate of an invited host takes all its renewals with it. A revoked key is refused for good, also in\n" +
+			"authorized_keys. Nothing can be undone. Machines learn of it when they next run ssh setup --out.",
+		Example: "  chancery ssh revoke 7342980114563029541 --reason \"left the company\"\n" +
+			"  chancery ssh revoke --key id_ed25519.pub --reason \"laptop stolen\"",
+	}
+	c.RunE = func(c *cobra.Command, args []string) error {
+		requests, err := revocations(args, key)
+		if err != nil {
+			return err
+		}
+		for _, body := range requests {
+			body.Reason = reason
+			var done sshapi.Revocation
+			if err := r.Post(c.Context(), sshapi.RevokePath, body, &done); err != nil {
+				return err
+			}
+			what := cmp.Or(done.Serial, done.Key, "host "+done.KeyID+" with all its renewals")
+			fmt.Fprintf(c.OutOrStdout(), "%s: revoked since %s\n", plaintext.Visible(what), done.At.UTC().Format(time.RFC3339))
+		}
+		return nil
+	}
+	r.Flags(c)
+	c.Flags().StringVar(&key, "key", "", "revoke this `KEY` instead: its fingerprint (SHA256:…), or a file with it or its certificate")
+	c.Flags().StringVar(&reason, "reason", "", "why, for the audit log")
+	return command.Needs(c, admin.RevokeCertificates)
+}
+
+// revocations reads all arguments before anything is revoked.
+func revocations(args []string, key string) (requests []sshapi.RevokeRequest, err error) {
+	if (len(args) == 0) == (key == "") {
+		return nil, exit.Errorf(exit.Usage, "give either certificates, by serial or file, or --key")
+	}
+	if key != "" {
+		fingerprint, err := fingerprintOf(key)
+		return []sshapi.RevokeRequest{{Key: fingerprint}}, err
+	}
+	for _, arg := range args {
+		if _, err := sshca.ParseSerial(arg); err == nil {
+			requests = append(requests, sshapi.RevokeRequest{Serial: arg})
+			continue
+		}
+		cert, err := sshclient.Read(arg, sshapi.ReadCertificate)
+		if err != nil {
+			return nil, fmt.Errorf("%w; an argument is a serial or a certificate's file, and a key goes after --key", err)
+		}
+		requests = append(requests, sshapi.RevokeRequest{Certificate: sshapi.Line(cert)})
+	}
+	return requests, nil
+}
+
+func fingerprintOf(arg string) (string, error) {
+	if strings.HasPrefix(arg, "SHA256:") {
+		return strings.TrimRight(arg, "="), nil
+	}
+	key, err := sshclient.Read(arg, sshapi.Read)
+	if err != nil {
+		return "", err
+	}
+	if cert, ok := key.(*ssh.Certificate); ok {
+		key = cert.Key
+	}
+	return ssh.FingerprintSHA256(key), nil
+}

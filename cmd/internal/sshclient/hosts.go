@@ -1,0 +1,129 @@
+package sshclient
+
+import (
+	"bytes"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"io"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+	"golang.org/x/crypto/ssh"
+
+	"chancery/cmd/internal/cmdline"
+	"chancery/enrol/sshca/sshapi"
+	"chancery/internal/exit"
+	"chancery/internal/textfile"
+)
+
+const usualHostKey = "/etc/ssh/ssh_host_ed25519_key"
+
+// hostKey returns the private key's file, given that of the key, its public half or its certificate.
+func hostKey(args []string) (string, error) {
+	switch len(args) {
+	case 0:
+		return usualHostKey, nil
+	case 1:
+		return strings.TrimSuffix(strings.TrimSuffix(args[0], "-cert.pub"), ".pub"), nil
+	}
+	return "", exit.Errorf(exit.Usage, "give one host key, like %s", usualHostKey)
+}
+
+// EnrolCommand returns ssh enrol.
+func EnrolCommand(connect Connect) *cobra.Command {
+	var o output
+	var password string
+	c := &cobra.Command{
+		Use: "enrol [KEY]", Aliases: []string{"enroll"}, Short: "Get this host's first certificate, with the password of an invitation",
+		Long:    "It needs no login, and writes KEY-cert.pub. KEY is " + usualHostKey + " unless you name another.",
+		Example: example("enrol --password MFRGGZDFMZTWQ2LKNNWG23TPOA --server https://ca.example --roots root.pem"),
+	}
+	send := connect(c, true)
+	c.RunE = func(c *cobra.Command, args []string) error {
+		if password == "" {
+			return exit.Errorf(exit.Usage, "give the --password that chancery ssh invite has printed")
+		}
+		file, err := hostKey(args)
+		if err != nil {
+			return err
+		}
+		key, err := Read(file+".pub", sshapi.ReadKey)
+		if err != nil {
+			return err
+		}
+		if password == "-" {
+			text, err := io.ReadAll(io.LimitReader(textfile.Reader(c.InOrStdin()), 1024))
+			if err != nil {
+				return fmt.Errorf("reading the password: %w", err)
+			}
+			password = string(text)
+		}
+		return o.write(c, send, sshapi.EnrolPath, sshapi.EnrolRequest{Password: password, PublicKey: sshapi.Line(key)}, certificateFile(file))
+	}
+	o.flags(c)
+	c.Flags().StringVar(&password, "password", "", "the one-time `PASSWORD`, or - to read it from standard input")
+	return c
+}
+
+// RenewCommand returns ssh renew.
+func RenewCommand(connect Connect) *cobra.Command {
+	var o output
+	var force bool
+	c := &cobra.Command{
+		Use: "renew [KEY]", Short: "Renew this host's certificate, once half of its time has passed",
+		Long: "Run it several times a day, and reload sshd after it. It needs no login: the host's key signs the request.\n" +
+			"KEY is " + usualHostKey + " unless you name another.",
+		Example: example("renew --server https://ca.example --roots root.pem"),
+	}
+	send := connect(c, true)
+	c.RunE = func(c *cobra.Command, args []string) error {
+		file, err := hostKey(args)
+		if err != nil {
+			return err
+		}
+		old, err := Read(certificateFile(file), sshapi.ReadCertificate)
+		if err != nil {
+			return fmt.Errorf("%w; %s ssh enrol gets the first certificate", err, cmdline.Name())
+		}
+		request, err := proveKey(file, old) // also before it is due, so that a fault shows early
+		if err != nil {
+			return err
+		}
+		if due := time.Unix(int64(old.ValidAfter/2+old.ValidBefore/2), 0); time.Now().Before(due) && !force {
+			fmt.Fprintf(c.ErrOrStderr(), "%s: not due before %s\n", certificateFile(file), due.UTC().Format(time.RFC3339))
+			return nil
+		}
+		return o.write(c, send, sshapi.RenewPath, request, certificateFile(file))
+	}
+	o.flags(c)
+	c.Flags().BoolVar(&force, "force", false, "renew now")
+	return c
+}
+
+func proveKey(file string, old *ssh.Certificate) (none sshapi.RenewRequest, err error) {
+	signer, err := Read(file, func(text []byte) (ssh.Signer, error) {
+		signer, err := ssh.ParsePrivateKey(text)
+		if err != nil {
+			return nil, errors.New("it is not a private key without a passphrase, as hosts have")
+		}
+		return signer, nil
+	})
+	if err != nil {
+		return none, err
+	}
+	if !bytes.Equal(signer.PublicKey().Marshal(), old.Key.Marshal()) {
+		return none, exit.Errorf(exit.Usage, "%s is for another key than %s; a new key needs a new invitation", certificateFile(file), file)
+	}
+	algorithm := ""
+	if old.Key.Type() == ssh.KeyAlgoRSA {
+		algorithm = ssh.KeyAlgoRSASHA256
+	}
+	now := time.Now()
+	proof, err := signer.(ssh.AlgorithmSigner).SignWithAlgorithm(rand.Reader, sshapi.RenewalMessage(old, now), algorithm)
+	if err != nil {
+		return none, fmt.Errorf("signing with %s: %w", file, err)
+	}
+	return sshapi.RenewRequest{Certificate: sshapi.Line(old), Time: now.Unix(), Signature: ssh.Marshal(proof)}, nil
+}

@@ -1,0 +1,153 @@
+package sshclient
+
+import (
+	"bytes"
+	"cmp"
+	"encoding/json/v2"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"net/url"
+	"os"
+	"path/filepath"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"chancery/cmd/internal/cmdline"
+	"chancery/enrol/sshca/sshapi"
+	"chancery/internal/exit"
+	"chancery/internal/plaintext"
+	"chancery/internal/safefile"
+)
+
+// The files of ssh setup --out.
+const (
+	usualFolder    = "/etc/ssh/chancery"
+	userKeysFile   = "user_ca.pub"
+	knownHostsFile = "known_hosts"
+	krlFile        = "revoked.krl"
+)
+
+type setup struct {
+	output
+	send       Send
+	ca, folder string
+	quiet      bool
+}
+
+// SetupCommand returns ssh setup.
+func SetupCommand(connect Connect) *cobra.Command {
+	var s setup
+	c := &cobra.Command{
+		Use: "setup", Short: "Print the lines with which sshd and ssh trust an SSH CA, and fetch its keys and revocations",
+		Long: "It needs no login, and changes no configuration. With --out it writes " + userKeysFile + ", " + knownHostsFile + " and " +
+			krlFile + ".\nRun that every few minutes: revocations reach a machine only this way.",
+		Example: example("setup", "setup --out "+usualFolder+" --quiet --server https://ca.example --roots root.pem"),
+		RunE:    s.run,
+	}
+	s.send = connect(c, true)
+	s.flags(c)
+	CAFlag(c, &s.ca)
+	c.Flags().StringVarP(&s.folder, "out", "o", "", "`FOLDER` for the CA's keys and the list of revocations")
+	c.Flags().BoolVarP(&s.quiet, "quiet", "q", false, "with --out, print nothing")
+	return c
+}
+
+func (s *setup) run(c *cobra.Command, args []string) error {
+	if len(args) > 0 {
+		return exit.Errorf(exit.Usage, "ssh setup takes no arguments; name a CA with --ca, and create one with chancery ssh create")
+	}
+	if s.quiet && s.folder == "" {
+		return exit.Errorf(exit.Usage, "--quiet goes with --out")
+	}
+	folder, err := filepath.Abs(cmp.Or(s.folder, usualFolder))
+	if err != nil {
+		return err
+	}
+	if s.folder != "" { // first, so that revocations arrive also when the CA is retired
+		if err := s.fetchKRL(c, folder); err != nil {
+			return err
+		}
+	}
+	raw, err := s.send.read(c.Context(), http.MethodGet, sshapi.TrustPath+"?"+url.Values{"ca": {s.ca}}.Encode(), nil)
+	if err != nil {
+		return err
+	}
+	var trust sshapi.Trust
+	if err := json.Unmarshal(raw, &trust); err != nil {
+		return fmt.Errorf("reading the response: %w", err)
+	}
+	if s.folder != "" {
+		users := replace(filepath.Join(folder, userKeysFile), asFile(trust.UserKeys))
+		if err := errors.Join(users, replace(filepath.Join(folder, knownHostsFile), asFile(trust.KnownHosts))); err != nil {
+			return err
+		}
+	}
+	if s.json {
+		return printJSON(c, raw)
+	}
+	if !s.quiet {
+		s.printLines(c.OutOrStdout(), trust, folder)
+	}
+	return nil
+}
+
+func (s *setup) fetchKRL(c *cobra.Command, folder string) error {
+	list, err := s.send.read(c.Context(), http.MethodGet, sshapi.KRLPath, nil)
+	if err != nil {
+		return err
+	}
+	if !bytes.HasPrefix(list, []byte("SSHKRL\n\x00")) { // with a file that it cannot read, sshd refuses every key
+		return errors.New("the response is not a list of revocations; is this the address of a Chancery server?")
+	}
+	if err := os.MkdirAll(folder, 0o755); err != nil { //nolint:gosec // every user's ssh reads these files
+		return err
+	}
+	return replace(filepath.Join(folder, krlFile), list)
+}
+
+// replace writes a file unless it has that content.
+func replace(file string, content []byte) error {
+	if old, err := os.ReadFile(file); err == nil && bytes.Equal(old, content) {
+		return nil
+	}
+	return safefile.Write(file, content, 0o644)
+}
+
+func asFile(lines []string) (file []byte) {
+	for _, line := range lines {
+		file = append(file, plaintext.Visible(line)+"\n"...)
+	}
+	return file
+}
+
+func (s *setup) printLines(w io.Writer, trust sshapi.Trust, folder string) {
+	in := func(name string) string { // as the configurations of OpenSSH quote it
+		if file := filepath.Join(folder, name); strings.Contains(file, " ") {
+			return `"` + file + `"`
+		}
+		return filepath.Join(folder, name)
+	}
+	fmt.Fprintf(w, "# Run this on each machine before you add the lines below, and then every few minutes.\n"+
+		"# While the list of revocations is missing, OpenSSH refuses all keys.\n#   %s ssh setup --ca %s --out %s --quiet --server %s\n",
+		cmdline.Name(), plaintext.ShellQuote(trust.CA), plaintext.ShellQuote(folder),
+		plaintext.ShellQuote(strings.TrimSuffix(trust.KRLURL, sshapi.KRLPath)))
+	fmt.Fprint(w, "\n# On servers, in sshd_config, before any Match:\n")
+	if len(trust.UserKeys) > 0 {
+		fmt.Fprintf(w, "TrustedUserCAKeys %s\nRevokedKeys %s\n", in(userKeysFile), in(krlFile))
+	}
+	if len(trust.KnownHosts) > 0 {
+		fmt.Fprintf(w, "HostCertificate %s\n", certificateFile(usualHostKey))
+		fmt.Fprintf(w, "\n# On clients, in ssh_config:\nGlobalKnownHostsFile /etc/ssh/ssh_known_hosts %s\nRevokedHostKeys %s\n",
+			in(knownHostsFile), in(krlFile))
+	}
+	if len(trust.UserKeys) > 0 {
+		fmt.Fprintf(w, "\n# The CA for users, as %s has it:\n%s", userKeysFile, asFile(trust.UserKeys))
+	}
+	if len(trust.KnownHosts) > 0 {
+		fmt.Fprintf(w, "\n# The CA for hosts, as %s has it. Without revocations, ~/.ssh/known_hosts can have it instead:\n%s",
+			knownHostsFile, asFile(trust.KnownHosts))
+	}
+}

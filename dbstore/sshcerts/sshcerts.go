@@ -1,0 +1,103 @@
+// Package sshcerts has the SQL of the list of SSH certificates.
+package sshcerts
+
+import (
+	"context"
+	"database/sql"
+	"fmt"
+	"strings"
+	"time"
+
+	"golang.org/x/crypto/ssh"
+
+	"chancery/audit"
+	"chancery/enrol/sshca"
+)
+
+// sweptSpan is how far back certificates are removed. While the clock is ahead by much more, those that still matter stay.
+const sweptSpan = 150 * 24 * time.Hour
+
+// sweepEvery spares most certificates the statement that removes old ones.
+const sweepEvery = 16
+
+// Put stores a certificate within a transaction.
+func Put(exec func(query string, args ...any) (int64, error), c sshca.Certificate) error {
+	from, until := sshca.Validity(c.Certificate)
+	if old := from.Add(-sshca.KeptAfterEnd); c.Serial%sweepEvery == 0 {
+		const sweep = "DELETE FROM ssh_certificate WHERE serial IN (SELECT serial FROM ssh_certificate WHERE ends > ? AND ends < ? LIMIT 256)"
+		if _, err := exec(sweep, old.Add(-sweptSpan).Unix(), old.Unix()); err != nil {
+			return err
+		}
+	}
+	principals := strings.Join(c.ValidPrincipals, ",")
+	_, err := exec("INSERT INTO ssh_certificate (serial, type, principals, words, fingerprint, ends, "+columns+
+		") VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?)",
+		int64(c.Serial), string(sshca.TypeOf(c.Certificate)), principals, strings.ToLower(principals+" "+c.KeyId+" "+c.Requester),
+		ssh.FingerprintSHA256(c.Key), until.Unix(), c.CA, c.Role, c.Issuer, c.Requester, c.Evidence, int64(c.Entry), c.Marshal())
+	return err
+}
+
+const columns = "ca, role, issuer, requester, evidence, entry, certificate"
+
+// Reader implements [sshca.Storage].
+type Reader struct {
+	Each func(ctx context.Context, fn func(*sql.Rows) error, query string, args ...any) error
+}
+
+// BySerial implements [sshca.Storage].
+func (r Reader) BySerial(ctx context.Context, serial sshca.Serial) (sshca.Certificate, error) {
+	found, err := r.where(ctx, "serial = ?", int64(serial))
+	if err != nil {
+		return sshca.Certificate{}, err
+	}
+	if len(found) == 0 {
+		return sshca.Certificate{}, audit.ErrNotFound
+	}
+	return found[0], nil
+}
+
+var likeSigns = strings.NewReplacer(`\`, `\\`, "%", `\%`, "_", `\_`)
+
+// Find implements [sshca.Storage].
+func (r Reader) Find(ctx context.Context, q sshca.Query) ([]sshca.Certificate, error) {
+	conditions := []string{"entry < ?"}
+	args := []any{int64(q.Before)}
+	add := func(condition string, values ...any) {
+		conditions = append(conditions, condition)
+		args = append(args, values...)
+	}
+	if text := audit.Text(strings.TrimSpace(q.Text), 256); text != "" {
+		serial, _ := sshca.ParseSerial(text) // none has 0
+		add(`(serial = ? OR fingerprint = ? OR words LIKE ? ESCAPE '\')`, int64(serial), text, "%"+likeSigns.Replace(strings.ToLower(text))+"%")
+	}
+	if q.Type != "" {
+		add("type = ?", string(q.Type))
+	}
+	if !q.EndsAfter.IsZero() {
+		add("ends > ?", q.EndsAfter.Unix())
+	}
+	if !q.EndsBefore.IsZero() {
+		add("ends <= ? AND NOT EXISTS (SELECT 1 FROM ssh_certificate n "+
+			"WHERE n.type = 'host' AND c.type = 'host' AND n.principals = c.principals AND n.entry > c.entry)", q.EndsBefore.Unix())
+	}
+	return r.where(ctx, strings.Join(conditions, " AND ")+" ORDER BY entry DESC LIMIT ?", append(args, q.Limit)...)
+}
+
+func (r Reader) where(ctx context.Context, condition string, args ...any) (out []sshca.Certificate, err error) {
+	err = r.Each(ctx, func(rows *sql.Rows) error {
+		var c sshca.Certificate
+		var wire []byte
+		if err := rows.Scan(&c.CA, &c.Role, &c.Issuer, &c.Requester, &c.Evidence, &c.Entry, &wire); err != nil {
+			return err
+		}
+		key, _ := ssh.ParsePublicKey(wire) // nil is not a certificate
+		cert, ok := key.(*ssh.Certificate)
+		if !ok {
+			return fmt.Errorf("%w: the SSH certificate of entry %d cannot be read", audit.ErrTampered, c.Entry)
+		}
+		c.Certificate = cert
+		out = append(out, c)
+		return nil
+	}, "SELECT "+columns+" FROM ssh_certificate c WHERE "+condition, args...)
+	return out, err
+}

@@ -1,0 +1,164 @@
+package sshca
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"math"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"golang.org/x/crypto/ssh"
+
+	"chancery/admin"
+	"chancery/audit"
+	"chancery/internal/refusal"
+)
+
+// Serial is the number of a certificate. OpenSSH writes it in decimal.
+type Serial uint64
+
+func (s Serial) String() string { return strconv.FormatUint(uint64(s), 10) }
+
+// ParseSerial reads a serial. Errors: *refusal.Error.
+func ParseSerial(text string) (Serial, error) {
+	n, err := strconv.ParseUint(strings.TrimSpace(text), 10, 64)
+	if err != nil {
+		return 0, refusal.New(refusal.Invalid, "serial", "%q is not a serial in decimal, as ssh-keygen -L and sshd's log show it",
+			refusal.Clip(text))
+	}
+	return Serial(n), nil
+}
+
+// Certificate is one that this CA issued.
+type Certificate struct {
+	*ssh.Certificate
+	CA, Role  string
+	Issuer    string // the name of the key
+	Requester string
+	Evidence  string      // the record to which its entry commits; see [audit.Evidence]
+	Entry     uint64      // its intent
+	Revoked   *Revocation // set by the service
+}
+
+// TypeOf returns the type of a certificate.
+func TypeOf(cert *ssh.Certificate) Type {
+	if cert.CertType == ssh.HostCert {
+		return Host
+	}
+	return User
+}
+
+// Validity returns when a certificate begins and ends. One of another CA can be valid forever, which here is until the year 9999.
+func Validity(cert *ssh.Certificate) (from, until time.Time) {
+	const last = 253402300799
+	return time.Unix(int64(min(cert.ValidAfter, last)), 0).UTC(), time.Unix(int64(min(cert.ValidBefore, last)), 0).UTC()
+}
+
+func validAt(cert *ssh.Certificate, now time.Time) bool {
+	from, until := Validity(cert)
+	return !now.Before(from) && now.Before(until)
+}
+
+// The states of a certificate.
+const (
+	Good    = "good"
+	Revoked = "revoked"
+	Expired = "expired"
+)
+
+// State says what has become of a certificate.
+func (c Certificate) State(now time.Time) string {
+	switch {
+	case c.Revoked != nil:
+		return Revoked
+	case !validAt(c.Certificate, now):
+		return Expired
+	}
+	return Good
+}
+
+// Resource returns what a role of Chancery must cover to see or revoke it.
+func (c Certificate) Resource() admin.Resource {
+	return admin.Resource{Issuer: c.Issuer, Profile: c.Role}
+}
+
+// KeptAfterEnd is how long a certificate stays in the list, and its revocation in the published one. It is more than a year, so that
+// a clock that is wrong by that much drops nothing that matters.
+const KeptAfterEnd = 400 * 24 * time.Hour
+
+// PutCertificate commits with the signature, and removes those that ended more than [KeptAfterEnd] ago.
+type PutCertificate struct{ Certificate }
+
+// Projection marks the type as audit.Projection; dbstore applies it.
+func (PutCertificate) Projection() {}
+
+// Query selects certificates. What is zero selects all.
+type Query struct {
+	Text       string // a serial, a key's fingerprint, or part of a principal, key ID or requester
+	Type       Type
+	EndsAfter  time.Time
+	EndsBefore time.Time // and no later certificate of a host has the same principals
+	Before     uint64    // an entry
+	Limit      int
+}
+
+// Storage reads certificates.
+type Storage interface {
+	// BySerial returns audit.ErrNotFound if there is none.
+	BySerial(ctx context.Context, serial Serial) (Certificate, error)
+	// Find lists the newest first.
+	Find(ctx context.Context, q Query) ([]Certificate, error)
+}
+
+// List returns a page of certificates, without those that a principal may not see. next is [Query.Before] of the next page, or 0.
+func (s *Service) List(ctx context.Context, by admin.Principal, q Query) (list []Certificate, next uint64, err error) {
+	limit := q.Limit
+	q.Limit++
+	q.Before = cmp.Or(q.Before, math.MaxInt64)
+	if list, err = s.cfg.Storage.Find(ctx, q); err != nil {
+		return nil, 0, err
+	}
+	if len(list) > limit {
+		list = list[:limit]
+		next = list[limit-1].Entry
+	}
+	list = slices.DeleteFunc(list, func(c Certificate) bool { return !by.May(admin.ReadCertificates, c.Resource()) })
+	for i := range list {
+		if list[i].Revoked, err = s.cfg.Revocations.Of(ctx, list[i].Certificate); err != nil {
+			return nil, 0, err
+		}
+	}
+	return list, next, nil
+}
+
+// Get returns a certificate on which a principal has a permission.
+func (s *Service) Get(ctx context.Context, by admin.Principal, needs admin.Permission, serial Serial) (Certificate, error) {
+	c, err := s.cfg.Storage.BySerial(ctx, serial)
+	if errors.Is(err, audit.ErrNotFound) || err == nil && !by.May(needs, c.Resource()) {
+		return Certificate{}, refusal.New(refusal.NotFound, "serial",
+			"there is no SSH certificate %s for you; one from before a recovery or restore is revoked by its file or its key", serial)
+	}
+	if err != nil {
+		return Certificate{}, err
+	}
+	c.Revoked, err = s.cfg.Revocations.Of(ctx, c.Certificate)
+	return c, err
+}
+
+// overdueShare is the part of its life that is left when a host should long have renewed: it does so when half is left.
+const overdueShare = 4
+
+// Overdue lists the certificates of hosts that are in the last quarter of their life, within 30 days of their end, and neither replaced
+// nor revoked. Those that last less than a day are left out: they are meant for hosts that come and go.
+func (s *Service) Overdue(ctx context.Context) ([]Certificate, error) {
+	now := s.cfg.Now()
+	q := Query{Type: Host, EndsAfter: now, EndsBefore: now.AddDate(0, 0, 30), Limit: math.MaxInt32 - 1}
+	list, _, err := s.List(ctx, admin.Principal{Kind: admin.ByAdminToken}, q)
+	return slices.DeleteFunc(list, func(c Certificate) bool {
+		from, until := Validity(c.Certificate)
+		return c.State(now) != Good || until.Sub(from) < 24*time.Hour || until.Sub(now) > until.Sub(from)/overdueShare
+	}), err
+}

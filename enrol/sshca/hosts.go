@@ -1,0 +1,188 @@
+package sshca
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"net/netip"
+	"slices"
+	"strings"
+	"time"
+
+	"golang.org/x/crypto/ssh"
+
+	"chancery/admin"
+	"chancery/audit"
+	"chancery/enrol/devices"
+	"chancery/enrol/sshca/sshapi"
+	"chancery/internal/refusal"
+)
+
+// provisioner returns the name that the invitations of a role have: ssh:CA/ROLE.
+func (r *Role) provisioner() string { return devices.SSHPrefix + r.Signer.CA.Name + "/" + r.Name }
+
+// lineage returns the key ID of an invited host. Renewals keep it, so one line of the revocation list covers them all. No requester
+// begins like it, so no other certificate has such an ID.
+func (r *Role) lineage(invitation string) string { return r.provisioner() + "/" + invitation }
+
+func isLineage(cert *ssh.Certificate) bool {
+	return cert.CertType == ssh.HostCert && strings.HasPrefix(cert.KeyId, devices.SSHPrefix)
+}
+
+// hostRole returns the role that a provisioner or a lineage names.
+func (s *Service) hostRole(ctx context.Context, text string) (*Role, error) {
+	rest, _ := strings.CutPrefix(text, devices.SSHPrefix)
+	parts := strings.Split(rest, "/")
+	all, err := s.CAs(ctx)
+	if err != nil {
+		return nil, err
+	}
+	for _, c := range all {
+		if len(parts) > 1 && c.Name == parts[0] && c.Hosts != nil && c.Hosts.Roles[parts[1]] != nil {
+			return c.Hosts.Roles[parts[1]], nil
+		}
+	}
+	return nil, refusal.New(refusal.Denied, "", "the SSH CA or role of this host is no longer in force; enrol it with a new invitation")
+}
+
+// InvitationResource returns what a role of Chancery must cover for the invitations of a provisioner. If that is gone, only an
+// unlimited role does.
+func (s *Service) InvitationResource(ctx context.Context, provisioner string) admin.Resource {
+	r, err := s.hostRole(ctx, provisioner)
+	if err != nil {
+		return admin.Resource{}
+	}
+	return r.Resource()
+}
+
+// Invite creates the one-time password with which a host gets a certificate for some names.
+func (s *Service) Invite(
+	ctx context.Context, by admin.Principal, signer *Signer, role string, hosts []string, lifetime time.Duration,
+) (devices.Invited, error) {
+	admit := func(r *Role) error {
+		if on := r.Resource(); !by.May(admin.IssueCertificates, on) {
+			return refusal.New(refusal.NotAllowed, "", "%s lacks the role %s for issuer %s and profile %s",
+				by.Requester(), admin.RegistrationOfficer, on.Issuer, on.Profile)
+		}
+		return nil
+	}
+	r, names, err := signer.choose(role, admit, func(r *Role) ([]string, error) { return r.judge(hosts, nil) })
+	if err != nil {
+		return devices.Invited{}, err
+	}
+	set, err := s.policiesFor(ctx, signer)
+	if err != nil {
+		return devices.Invited{}, err
+	}
+	if _, err := signer.CurrentKey(s.cfg.Keys, set, s.cfg.Now()); err != nil {
+		return devices.Invited{}, err
+	}
+	return s.cfg.Invitations.Create(ctx, r.provisioner(), names, by.Requester(), lifetime)
+}
+
+// strangersPerSecond bounds the requests of hosts on each node; a fifth of it can come from one address.
+const strangersPerSecond = 250
+
+func (s *Service) countStranger(address string) error {
+	from, _ := netip.ParseAddr(address) // all without one share a budget
+	if !s.strangers.Take(from, time.Now(), strangersPerSecond) {
+		return refusal.New(refusal.QuotaSpent, "", "too many hosts are asking; try again in a moment")
+	}
+	return nil
+}
+
+// Enrol certifies the key of a host that has the password of an invitation.
+func (s *Service) Enrol(ctx context.Context, address, password string, key ssh.PublicKey) (Certificate, error) {
+	if err := s.countStranger(address); err != nil {
+		return Certificate{}, err
+	}
+	i, err := s.cfg.Invitations.Lookup(ctx, password)
+	if err != nil {
+		return Certificate{}, err
+	}
+	if !i.IsForSSH() {
+		return Certificate{}, refusal.New(refusal.Denied, "", "invitation %s is for EST or SCEP; run chancery ssh invite", i.ID)
+	}
+	r, err := s.hostRole(ctx, i.Provisioner)
+	if err != nil {
+		return Certificate{}, err
+	}
+	if err := s.cfg.Invitations.CheckSameTenure(ctx, i, PolicyKind, r.Signer.CA.Name); err != nil {
+		return Certificate{}, err
+	}
+	names, err := r.judge(i.Names, nil)
+	if err != nil {
+		return Certificate{}, err
+	}
+	done, err := s.cfg.Invitations.Reserve(i.ID)
+	if err != nil {
+		return Certificate{}, err
+	}
+	defer done()
+	issued, err := s.issue(ctx, r, Order{Key: key, Principals: names}, entitlement{
+		requester: r.provisioner() + "/" + string(devices.ByInvitation), address: address, proof: i.Proof(), lineage: r.lineage(i.ID),
+		spend: func(serial Serial) audit.Projection {
+			return devices.EndInvitation{ID: i.ID, At: s.cfg.Now(), Serial: serial.String()}
+		},
+	})
+	if errors.Is(err, audit.ErrConflict) {
+		return Certificate{}, devices.JustUsed(i.ID)
+	}
+	return issued, err
+}
+
+// proofAge is how far the time of a renewal's proof may be from ours. It is as long as certificates are backdated.
+const proofAge = backdate
+
+// Renew gives an invited host another certificate for the same key and names, if its role still allows them.
+func (s *Service) Renew(ctx context.Context, address string, old *ssh.Certificate, at time.Time, proof *ssh.Signature) (Certificate, error) {
+	if err := s.countStranger(address); err != nil {
+		return Certificate{}, err
+	}
+	deny := func(format string, args ...any) (Certificate, error) {
+		return Certificate{}, refusal.New(refusal.Denied, "", format, args...)
+	}
+	if !isLineage(old) {
+		return deny("only the certificate of an invited host renews itself; ask for the next one as for this one")
+	}
+	r, err := s.hostRole(ctx, old.KeyId)
+	if err != nil {
+		return Certificate{}, err
+	}
+	trusted, err := s.Trusted(ctx, r.Signer)
+	if err != nil {
+		return Certificate{}, err
+	}
+	signs := func(key ssh.PublicKey) bool { return bytes.Equal(key.Marshal(), old.SignatureKey.Marshal()) }
+	if !slices.ContainsFunc(trusted, signs) || !isSigned(old) {
+		return deny("no key of SSH CA %s that is in use signed the certificate; enrol again with a new invitation", r.Signer.CA.Name)
+	}
+	now := s.cfg.Now()
+	host := strings.Join(old.ValidPrincipals, ", ")
+	switch {
+	case old.Key.Verify(sshapi.RenewalMessage(old, at), proof) != nil:
+		return deny("the request of %s is not signed by the key of its certificate", host)
+	case now.Sub(at).Abs() > proofAge:
+		return deny("the clock of %s differs from the CA's by more than 5 minutes", host)
+	case !validAt(old, now):
+		return deny("the certificate of %s is not valid now; enrol again with a new invitation", host)
+	case !r.Renews():
+		return deny("role %s has renewal off; enrol %s again with a new invitation", r.Name, host)
+	}
+	if err := s.checkNotRevoked(ctx, old); err != nil {
+		return Certificate{}, err
+	}
+	names, err := r.judge(old.ValidPrincipals, nil)
+	if err != nil {
+		return Certificate{}, err
+	}
+	return s.issue(ctx, r, Order{Key: old.Key, Principals: names}, entitlement{
+		requester: r.provisioner() + "/" + string(devices.ByRenewal), address: address, lineage: old.KeyId,
+		proof: "key of certificate " + Serial(old.Serial).String(),
+	})
+}
+
+// isSigned reports whether the key that a certificate names as its CA has signed it.
+func isSigned(cert *ssh.Certificate) bool {
+	return cert.SignatureKey.Verify(unsigned(cert), cert.Signature) == nil
+}

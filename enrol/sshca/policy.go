@@ -1,0 +1,313 @@
+// Package sshca issues and revokes OpenSSH certificates.
+//
+// Officers put a [CA] into force. It has a key for users and one for hosts, each with roles that say who gets which principals.
+// People and programs ask as themselves ([Service.Sign]). A host spends an invitation once, and then renews with its own key.
+// Renewal needs only the old certificate, and [Revocations] only the ledger, so both outlast the loss of the database.
+package sshca
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"maps"
+	"net/netip"
+	"regexp"
+	"slices"
+	"strings"
+	"time"
+
+	"go.step.sm/crypto/sshutil"
+
+	"chancery/admin"
+	"chancery/admin/policy"
+	"chancery/audit"
+	"chancery/enrol/namerules"
+	"chancery/hsmstore/hsmconfig"
+	"chancery/internal/jsondoc"
+	"chancery/internal/period"
+	"chancery/internal/refusal"
+)
+
+// PolicyKind is the kind of a [CA].
+const PolicyKind = "ssh"
+
+// What a policy, or a request, leaves out.
+const (
+	DefaultName  = "default" // of a CA, and of a role
+	KeyAlgorithm = "P-256"
+	userLifetime = 8 * time.Hour
+	hostLifetime = 30 * 24 * time.Hour
+)
+
+// MaxLifetime bounds every certificate.
+const MaxLifetime = 366 * 24 * time.Hour
+
+// Type is whom a certificate identifies.
+type Type string
+
+// The types.
+const (
+	User Type = "user"
+	Host Type = "host"
+)
+
+// Purpose returns that of the keys which sign certificates of the type.
+func (t Type) Purpose() audit.Purpose {
+	if t == Host {
+		return audit.PurposeSSHHost
+	}
+	return audit.PurposeSSHUser
+}
+
+// CA is a pair of signing keys that servers and clients trust together.
+type CA struct {
+	Name   string `json:"-"`
+	Entry  uint64 `json:"-"` // that put it into force; 0: it is built in
+	Broken error  `json:"-"` // this node cannot read it, so it signs nothing
+
+	Users *Signer `json:"users,omitzero"`
+	Hosts *Signer `json:"hosts,omitzero"`
+
+	digest [32]byte
+}
+
+// Signer is the part of a CA for one type.
+type Signer struct {
+	Key   string           `json:"key,omitzero"`
+	Path  string           `json:"path,omitzero"` // in Vault's API, after /v1/
+	Roles map[string]*Role `json:"roles"`
+
+	Type Type `json:"-"`
+	CA   *CA  `json:"-"`
+}
+
+// Role is who gets which certificates.
+type Role struct {
+	Requesters []string        `json:"requesters,omitzero"` // hosts also come by invitation
+	Principals []string        `json:"principals"`
+	Deny       []string        `json:"deny,omitzero"`
+	TTL        period.Duration `json:"ttl,omitzero"`
+	MaxTTL     period.Duration `json:"max_ttl,omitzero"` // default: ttl
+
+	// For users.
+	Domain        string   `json:"domain,omitzero"`     // of people who sign on with an address: {user} is the part before it
+	Extensions    []string `json:"extensions,omitzero"` // default: those of ssh-keygen
+	ForceCommand  string   `json:"force_command,omitzero"`
+	SourceAddress []string `json:"source_address,omitzero"`
+
+	Renewal *bool `json:"renewal,omitzero"` // of invited hosts; default: true
+
+	Name   string  `json:"-"`
+	Signer *Signer `json:"-"`
+
+	hosts, deniedHosts namerules.Rules
+}
+
+// Read reads the JSON of a CA, strictly, and fills in its defaults.
+func Read(name string, text []byte) (*CA, error) {
+	c := &CA{Name: name, digest: policy.Digest(PolicyKind, name, text)}
+	if err := jsondoc.Decode(text, c); err != nil {
+		return nil, err
+	}
+	if c.Users == nil && c.Hosts == nil {
+		return nil, errors.New("it needs users, hosts or both")
+	}
+	for _, t := range []Type{User, Host} {
+		if s := c.Signer(t); s != nil {
+			s.Type = t
+			s.CA = c
+			if err := s.check(); err != nil {
+				return nil, fmt.Errorf("%ss.%w", t, err)
+			}
+		}
+	}
+	if c.Users != nil && c.Hosts != nil && c.Users.Key == c.Hosts.Key {
+		return nil, errors.New("users and hosts need a key each")
+	}
+	return c, nil
+}
+
+// Signer returns the part for a type, or nil.
+func (c *CA) Signer(t Type) *Signer {
+	if t == Host {
+		return c.Hosts
+	}
+	return c.Users
+}
+
+// Signers lists the parts that it has.
+func (c *CA) Signers() []*Signer {
+	return slices.DeleteFunc([]*Signer{c.Users, c.Hosts}, func(s *Signer) bool { return s == nil })
+}
+
+var (
+	roleName = regexp.MustCompile(`^[A-Za-z0-9][\w.-]{0,63}$`)
+	pathForm = regexp.MustCompile(`^[A-Za-z0-9][\w.-]*(/[A-Za-z0-9][\w.-]*)*$`)
+)
+
+func (s *Signer) check() error {
+	base := "ssh-" + s.CA.Name
+	if s.CA.Name == DefaultName {
+		base = "ssh"
+	}
+	s.Key = cmp.Or(s.Key, strings.ToLower(base)+"-"+string(s.Type))
+	if s.Type == Host {
+		base += "-host"
+	}
+	s.Path = cmp.Or(s.Path, base)
+	if err := hsmconfig.CheckName("key", s.Key); err != nil {
+		return fmt.Errorf("key: %w", err)
+	}
+	first, _, _ := strings.Cut(s.Path, "/")
+	if !pathForm.MatchString(s.Path) || slices.Contains([]string{"sys", "auth", "transit"}, first) {
+		return errors.New("path: write it like ssh-client-signer, outside sys, auth and transit")
+	}
+	if len(s.Roles) == 0 {
+		return errors.New("roles: there is none")
+	}
+	for _, name := range slices.Sorted(maps.Keys(s.Roles)) {
+		r := s.Roles[name]
+		if r == nil || !roleName.MatchString(name) {
+			return fmt.Errorf("roles: %q needs settings, and a name of letters, digits, hyphens, underscores and dots", refusal.Clip(name))
+		}
+		r.Name = name
+		r.Signer = s
+		if err := cmp.Or(r.checkRequesters(), r.checkPrincipals(), r.checkLifetimes(), r.checkOptions()); err != nil {
+			return fmt.Errorf("roles.%s: %w", name, err)
+		}
+	}
+	return nil
+}
+
+// SortedRoles lists the roles by name.
+func (s *Signer) SortedRoles() []*Role {
+	return slices.SortedFunc(maps.Values(s.Roles), func(a, b *Role) int { return strings.Compare(a.Name, b.Name) })
+}
+
+// Resource returns what a role of Chancery must cover: the key counts as the issuer, and this role as the profile.
+func (r *Role) Resource() admin.Resource {
+	return admin.Resource{Issuer: r.Signer.Key, Profile: r.Name}
+}
+
+// Renews reports whether invited hosts renew their certificates.
+func (r *Role) Renews() bool { return r.Signer.Type == Host && (r.Renewal == nil || *r.Renewal) }
+
+// groupPrefix begins a requester that stands for a group at the OpenID provider.
+const groupPrefix = "group:"
+
+func (r *Role) checkRequesters() error {
+	if len(r.Requesters) == 0 && r.Signer.Type == User {
+		return errors.New("requesters is empty; name who may ask, like officer:*, group:staff or machine:deploy/*")
+	}
+	for _, pattern := range r.Requesters {
+		prefix, open := strings.CutSuffix(pattern, "*")
+		kind, name, hasKind := strings.Cut(prefix, ":")
+		fits := map[string]bool{
+			"officer": open || name != "", "oidc": open || name != "", "group": !open && name != "",
+			"machine": open || strings.Contains(name, "/"), "login": open || strings.Count(name, "/") >= 2,
+		}[kind]
+		if !(hasKind && fits || pattern == "*" || pattern == admin.AdminToken) || strings.Contains(prefix, "*") {
+			return fmt.Errorf("requesters: %q matches nobody; write officer:NAME, group:GROUP, oidc:SUBJECT, machine:NAME/* or "+
+				"login:LOGIN/ROLE/*; * is only the end, and not for groups", refusal.Clip(pattern))
+		}
+	}
+	return nil
+}
+
+func (r *Role) checkLifetimes() error {
+	usual := period.Duration(userLifetime)
+	if r.Signer.Type == Host {
+		usual = period.Duration(hostLifetime)
+	}
+	r.TTL = cmp.Or(r.TTL, min(usual, cmp.Or(r.MaxTTL, usual)))
+	r.MaxTTL = cmp.Or(r.MaxTTL, r.TTL)
+	if r.TTL > r.MaxTTL || r.MaxTTL.Std() > MaxLifetime {
+		return errors.New("ttl must be at most max_ttl, and both at most 366d")
+	}
+	return nil
+}
+
+// usualExtensions are those that ssh-keygen gives.
+var usualExtensions = slices.Sorted(maps.Keys(sshutil.DefaultExtensions(sshutil.UserCert)))
+
+func (r *Role) checkOptions() error {
+	if r.Signer.Type == Host {
+		if r.Domain+r.ForceCommand != "" || r.Extensions != nil || r.SourceAddress != nil {
+			return errors.New("domain, extensions, force_command and source_address are for users")
+		}
+		return nil
+	}
+	if r.Renewal != nil {
+		return errors.New("renewal is for hosts; users ask again")
+	}
+	if r.Extensions == nil {
+		r.Extensions = usualExtensions
+	}
+	known := append(slices.Clone(usualExtensions), "no-touch-required")
+	if slices.ContainsFunc(r.Extensions, func(name string) bool { return !slices.Contains(known, name) }) {
+		return fmt.Errorf("extensions: these exist: %s", strings.Join(known, ", "))
+	}
+	if audit.Text(r.ForceCommand, 1024) != r.ForceCommand {
+		return errors.New("force_command must be one line of at most 1024 bytes")
+	}
+	if r.SourceAddress != nil && len(r.SourceAddress) == 0 {
+		return errors.New("source_address is empty; list networks, or leave it out to allow all")
+	}
+	for _, text := range r.SourceAddress {
+		// sshd refuses a certificate in which a network has host bits.
+		if network, err := netip.ParsePrefix(text); err != nil || network != network.Masked() {
+			return fmt.Errorf("source_address: %q is not a network like 10.0.0.0/8 or 192.0.2.7/32", refusal.Clip(text))
+		}
+	}
+	if strings.ContainsAny(r.Domain, "@* ") {
+		return errors.New("domain is what follows the @ of an address, like corp.example")
+	}
+	return nil
+}
+
+// devCA is what a development CA has, until officers define one of that name.
+const devCA = `{"users": {"roles": {"default": {"requesters": ["*"], "principals": ["*", "{user}"], "max_ttl": "1y"}}},
+	"hosts": {"roles": {"default": {"requesters": ["*"], "principals": ["*"], "max_ttl": "1y"}}}}`
+
+// CAsOf reads the CAs of a set of policies.
+func CAsOf(set *policy.Set, dev bool) (all []*CA) {
+	documents := set.Kind(PolicyKind)
+	if _, defined := set.Find(PolicyKind, DefaultName); dev && !defined {
+		documents = append(documents, policy.Document{Name: DefaultName, JSON: []byte(devCA)})
+	}
+	for _, d := range documents {
+		c, err := Read(d.Name, d.JSON)
+		if err != nil { // a newer version wrote it
+			c = &CA{Name: d.Name, Broken: err}
+		}
+		c.Entry = d.Leaf
+		all = append(all, c)
+	}
+	return all
+}
+
+// Describe says who gets what by a role, for officers.
+func (r *Role) Describe() string {
+	who := slices.Clone(r.Requesters)
+	if r.Signer.Type == Host {
+		who = append(who, "invited hosts")
+	}
+	return fmt.Sprintf("role %s gives %s certificates for %s to %s, for up to %s",
+		r.Name, r.Signer.Type, strings.Join(r.Principals, ", "), strings.Join(who, ", "), r.MaxTTL)
+}
+
+// Warnings says what officers should know before they approve a CA.
+func (c *CA) Warnings() (all []string) {
+	for _, s := range c.Signers() {
+		for _, r := range s.SortedRoles() {
+			if s.Type == User && r.allowsUser(root, nil) {
+				all = append(all, fmt.Sprintf("role %s of SSH CA %s lets %s log in as root on every server that trusts it",
+					r.Name, c.Name, strings.Join(r.Requesters, ", ")))
+			}
+			if s.Type == Host && slices.Contains(r.Principals, "*") {
+				all = append(all, fmt.Sprintf("role %s of SSH CA %s certifies hosts of any name", r.Name, c.Name))
+			}
+		}
+	}
+	return all
+}

@@ -1,0 +1,245 @@
+package sshca
+
+import (
+	"errors"
+	"fmt"
+	"net/netip"
+	"path"
+	"regexp"
+	"slices"
+	"strings"
+
+	"chancery/admin"
+	"chancery/admin/workload"
+	"chancery/ca/san"
+	"chancery/enrol/namerules"
+	"chancery/internal/refusal"
+)
+
+// Caller is who asks.
+type Caller struct {
+	admin.Principal
+	Address string
+}
+
+// values are what rules can use: {user} of a person, {account} of a service account, and the claims of a pod or job.
+func (r *Role) values(c Caller) map[string]string {
+	values := map[string]string{}
+	switch c.Kind {
+	case admin.ByMachine:
+		values["account"] = c.Name
+	case admin.ByOfficer:
+		values[userVariable] = c.Name
+	case admin.ByOIDC:
+		user, domain, _ := strings.Cut(c.User, "@")
+		if strings.EqualFold(domain, r.Domain) {
+			values[userVariable] = strings.ToLower(user)
+		}
+	case admin.ByLogin:
+		for name, value := range c.Claims {
+			if name != userVariable {
+				values[name] = value
+			}
+		}
+	}
+	return values
+}
+
+// Lists reports whether a role has a caller among its requesters.
+func (r *Role) Lists(c Caller) bool {
+	inGroup := func(group string) bool { return slices.Contains(r.Requesters, groupPrefix+group) }
+	return workload.Matches(r.Requesters, c.Requester()) || slices.ContainsFunc(c.Groups, inGroup)
+}
+
+const (
+	root          = "root"
+	userVariable  = "user"
+	maxPrincipals = 32
+)
+
+var (
+	// userName is narrower than what OpenSSH takes: nothing in it separates or matches, and it cannot pass for an option.
+	userName = regexp.MustCompile(`^\w[\w.@$+:=-]{0,127}$`)
+	// A value has none of the signs that could make it look like another domain's or group's principal.
+	userValue = regexp.MustCompile(`^\w[\w.-]*$`)
+	variable  = regexp.MustCompile(`\{\w+\}`)
+)
+
+func (r *Role) checkPrincipals() (err error) {
+	if len(r.Principals) == 0 {
+		return errors.New("principals is empty; list rules like {user} for users, or dns:**.corp.example for hosts")
+	}
+	if r.Signer.Type == Host {
+		if r.hosts, err = readHostRules(r.Principals); err == nil && len(r.Deny) > 0 {
+			r.deniedHosts, err = readHostRules(r.Deny)
+		}
+		if err == nil && len(r.deniedHosts.Variables()) > 0 {
+			return errDenyVariable
+		}
+		return err
+	}
+	for _, rule := range slices.Concat(r.Principals, r.Deny) {
+		signs := len(variable.FindAllString(rule, -1))
+		if signs > 0 && signs+strings.Count(rule, "*") > 1 {
+			return fmt.Errorf("%q: a name in braces cannot share a rule with * or another one, as two requesters could match",
+				refusal.Clip(rule))
+		}
+		if !userName.MatchString(strings.ReplaceAll(variable.ReplaceAllString(rule, "x"), "*", "x")) {
+			return fmt.Errorf("%q is not a rule for users; write one name in each, like deploy, app-* or {user}", refusal.Clip(rule))
+		}
+	}
+	if slices.ContainsFunc(r.Deny, variable.MatchString) {
+		return errDenyVariable
+	}
+	return nil
+}
+
+var errDenyVariable = errors.New("deny holds for all requesters, so it has nothing in braces")
+
+func readHostRules(texts []string) (namerules.Rules, error) {
+	for _, text := range texts {
+		if text != "*" && !strings.HasPrefix(text, "dns:") && !strings.HasPrefix(text, "ip:") {
+			return namerules.Rules{}, fmt.Errorf("%q is not a rule for hosts; write dns:**.corp.example or ip:10.0.0.0/8", refusal.Clip(text))
+		}
+	}
+	return namerules.Read(texts)
+}
+
+// filled returns a rule for users with the requester's value in it, or "". Only a rule that spells it out, or a *, gives root.
+func filled(rule string, values map[string]string) string {
+	sign := variable.FindString(rule)
+	if sign == "" {
+		return rule
+	}
+	value := values[strings.Trim(sign, "{}")]
+	rule = strings.Replace(rule, sign, value, 1)
+	if !userValue.MatchString(value) || strings.EqualFold(rule, root) {
+		return ""
+	}
+	return rule
+}
+
+func (r *Role) allowsUser(name string, values map[string]string) bool {
+	matches := func(pattern, text string) bool {
+		matched, _ := path.Match(pattern, text) // * is the only sign that a rule can have
+		return matched
+	}
+	// Some systems ignore the case of a user's name.
+	denies := func(rule string) bool { return matches(strings.ToLower(rule), strings.ToLower(name)) }
+	allows := func(rule string) bool { return matches(filled(rule, values), name) }
+	return userName.MatchString(name) && slices.ContainsFunc(r.Principals, allows) && !slices.ContainsFunc(r.Deny, denies)
+}
+
+// usualPrincipals returns those of a user who names none: what the rules without * give.
+func (r *Role) usualPrincipals(values map[string]string) (names []string) {
+	for _, rule := range r.Principals {
+		if name := filled(rule, values); r.allowsUser(name, values) {
+			names = append(names, name)
+		}
+	}
+	return names
+}
+
+// hostName returns a host in the form in which ssh compares it.
+func hostName(text string) (san.Name, error) {
+	kind := san.DNS
+	if _, err := netip.ParseAddr(text); err == nil {
+		kind = san.IP
+	}
+	name, err := san.ParsePrivate(kind, text)
+	if err != nil || strings.Contains(name.Value, "*") {
+		return name, refusal.New(refusal.BadName, "principals", "%q is not the name or address of one host", refusal.Clip(text))
+	}
+	return name, nil
+}
+
+// judge returns principals as the certificate has them, if the role allows each.
+func (r *Role) judge(asked []string, values map[string]string) (names []string, err error) {
+	if len(asked) == 0 || len(asked) > maxPrincipals {
+		return nil, refusal.New(refusal.BadName, "principals", "name 1 to %d principals; role %s allows %s",
+			maxPrincipals, r.Name, r.rulesFor(values))
+	}
+	for _, text := range asked {
+		allowed := false
+		if r.Signer.Type == Host {
+			name, err := hostName(text)
+			if err != nil {
+				return nil, err
+			}
+			text = name.Value
+			one := []san.Name{name}
+			allowed = r.hosts.Refused(one, nil, values) == "" && r.deniedHosts.Refused(one, nil, nil) != ""
+		} else if userName.MatchString(text) {
+			allowed = r.allowsUser(text, values)
+		} else {
+			return nil, refusal.New(refusal.BadName, "principals",
+				"%q is not the name of one user, which has up to 128 letters, digits and _ . - @ $ + : =", refusal.Clip(text))
+		}
+		if !allowed {
+			return nil, refusal.New(refusal.NotAllowed, "principals", "role %s does not give the principal %s; it allows %s",
+				r.Name, text, r.rulesFor(values))
+		}
+		if !slices.Contains(names, text) {
+			names = append(names, text)
+		}
+	}
+	return names, nil
+}
+
+// rulesFor returns the rules as they apply to one requester, for people.
+func (r *Role) rulesFor(values map[string]string) string {
+	text := r.hosts.For(values)
+	if r.Signer.Type == User {
+		var rules []string
+		for _, rule := range r.Principals {
+			if own := filled(rule, values); own != "" {
+				rule = own
+			} else if strings.Contains(rule, "{"+userVariable+"}") {
+				rule += " (you have none: it needs a person other than root, and with single sign-on an address in the role's domain)"
+			} else {
+				rule += " (you have none)"
+			}
+			rules = append(rules, rule)
+		}
+		text = strings.Join(rules, ", ")
+	}
+	if len(r.Deny) > 0 {
+		text += ", except " + strings.Join(r.Deny, ", ")
+	}
+	return text
+}
+
+// HostPatterns returns the hosts that a signer can certify as patterns of known_hosts, which has none for networks (sshd(8)).
+func (s *Signer) HostPatterns() (patterns []string) {
+	for _, r := range s.SortedRoles() {
+		for _, rule := range r.Principals {
+			kind, value, _ := strings.Cut(rule, ":")
+			switch kind {
+			case "dns":
+				patterns = append(patterns, strings.ReplaceAll(variable.ReplaceAllString(value, "*"), "**", "*"))
+			case "ip":
+				patterns = append(patterns, networkPattern(value))
+			default:
+				return []string{"*"}
+			}
+		}
+	}
+	slices.Sort(patterns)
+	return slices.Compact(patterns)
+}
+
+// networkPattern covers a network of IPv4 with the next larger one that ends at a dot, and one of IPv6 with all addresses.
+func networkPattern(text string) string {
+	network, _ := netip.ParsePrefix(text) // the rule has been read
+	if network.IsSingleIP() {
+		return network.Addr().String()
+	}
+	if !network.Addr().Is4() {
+		return "*:*:*"
+	}
+	bytes := strings.Split(network.Addr().String(), ".")
+	for i := network.Bits() / 8; i < len(bytes); i++ {
+		bytes[i] = "*"
+	}
+	return strings.Join(bytes, ".")
+}

@@ -1,0 +1,128 @@
+package sshca
+
+import (
+	"bytes"
+	"context"
+	"slices"
+	"time"
+
+	"golang.org/x/crypto/ssh"
+
+	"chancery/admin"
+	"chancery/audit"
+	"chancery/hsmstore"
+	"chancery/hsmstore/versions"
+	"chancery/internal/refusal"
+)
+
+// RevokeSerial revokes a certificate of the list. That of an invited host takes all its renewals with it, earlier and later ones.
+func (s *Service) RevokeSerial(ctx context.Context, by admin.Principal, serial Serial, reason string) (Revocation, error) {
+	c, err := s.Get(ctx, by, admin.RevokeCertificates, serial)
+	if err != nil {
+		return Revocation{}, err
+	}
+	return s.revokeCertificate(ctx, by, c.Certificate, reason)
+}
+
+// RevokeCertificate is [Service.RevokeSerial] also for what a key of the cluster signed and the list does not have.
+func (s *Service) RevokeCertificate(ctx context.Context, by admin.Principal, cert *ssh.Certificate, reason string) (Revocation, error) {
+	listed, err := s.Get(ctx, by, admin.RevokeCertificates, Serial(cert.Serial))
+	if err != nil && refusal.As(err) == nil {
+		return Revocation{}, err
+	}
+	if err != nil || !bytes.Equal(listed.Marshal(), cert.Marshal()) {
+		if err := mayRevokeAnything(by); err != nil {
+			return Revocation{}, err
+		}
+	}
+	return s.revokeCertificate(ctx, by, cert, reason)
+}
+
+func mayRevokeAnything(by admin.Principal) error {
+	if !by.May(admin.RevokeCertificates, admin.Resource{}) {
+		return refusal.New(refusal.NotAllowed, "", "%s needs the role %s without limits for this", by.Requester(), admin.RegistrationOfficer)
+	}
+	return nil
+}
+
+// ownKey returns the key of an SSH CA in the cluster that has a fingerprint.
+func (s *Service) ownKey(fingerprint string) (hsmstore.KeyInfo, bool) {
+	for _, k := range s.cfg.Keys.Keys() {
+		if k.Purpose != audit.PurposeSSHUser && k.Purpose != audit.PurposeSSHHost {
+			continue
+		}
+		if key, err := keyOfSPKI(k.SPKI); err == nil && ssh.FingerprintSHA256(key) == fingerprint {
+			return k, true
+		}
+	}
+	return hsmstore.KeyInfo{}, false
+}
+
+func (s *Service) revokeCertificate(ctx context.Context, by admin.Principal, cert *ssh.Certificate, reason string) (Revocation, error) {
+	signer, ours := s.ownKey(ssh.FingerprintSHA256(cert.SignatureKey))
+	if !ours || !isSigned(cert) {
+		return Revocation{}, refusal.New(refusal.NotFound, "certificate", "no SSH CA of this server signed the certificate; revoke its key")
+	}
+	if cert.Serial == 0 {
+		return Revocation{}, refusal.New(refusal.Invalid, "certificate", "no list can name the serial 0; revoke the certificate's key")
+	}
+	r := Revocation{Serial: Serial(cert.Serial), CAs: [][]byte{signer.SPKI}}
+	_, r.Ends = Validity(cert)
+	if isLineage(cert) {
+		r = Revocation{KeyID: cert.KeyId, Ends: s.cfg.Now().Add(MaxLifetime).UTC().Truncate(time.Second)}
+		for _, k := range s.cfg.Keys.Keys() { // its renewals may be of other versions, or of a key that the CA had before
+			if k.Purpose == audit.PurposeSSHHost && k.SPKI != nil {
+				r.CAs = append(r.CAs, k.SPKI)
+			}
+		}
+		slices.SortFunc(r.CAs, bytes.Compare)
+	}
+	return s.revoke(ctx, by, r, reason)
+}
+
+// RevokeKey revokes a public key by its fingerprint, for good: servers refuse it with any certificate or none, and it gets no other.
+// The key of a CA takes all its certificates with it, so a crypto officer must have stopped it first.
+func (s *Service) RevokeKey(ctx context.Context, by admin.Principal, fingerprint, reason string) (Revocation, error) {
+	if err := mayRevokeAnything(by); err != nil {
+		return Revocation{}, err
+	}
+	if _, ok := digestOf(fingerprint); !ok {
+		return Revocation{}, refusal.New(refusal.Invalid, "key", "write the fingerprint as ssh-keygen -l does: SHA256: and 43 characters")
+	}
+	if k, ours := s.ownKey(fingerprint); ours && k.State == hsmstore.KeyUsable {
+		set, err := s.cfg.Policies(ctx)
+		if err != nil {
+			return Revocation{}, err
+		}
+		owner, version := versions.Owner(set, k.Name, k.Purpose, k.Algorithm)
+		schedule, err := versions.InForce(set, owner)
+		if err != nil {
+			return Revocation{}, err
+		}
+		if version >= schedule.Oldest {
+			return Revocation{}, refusal.New(refusal.WrongState, "key",
+				"that is key %s of an SSH CA, and would end all its certificates; to do so, disable or retire it first", k.Name)
+		}
+	}
+	return s.revoke(ctx, by, Revocation{Key: fingerprint}, reason)
+}
+
+// revoke records a revocation, or returns the earlier one of the same thing.
+func (s *Service) revoke(ctx context.Context, by admin.Principal, r Revocation, reason string) (Revocation, error) {
+	earlier, err := s.cfg.Revocations.first(ctx, r.index())
+	if err != nil {
+		return Revocation{}, err
+	}
+	if earlier != nil {
+		return *earlier, nil
+	}
+	r.At = s.cfg.Now().UTC().Truncate(time.Second)
+	r.By = by.Requester()
+	r.Reason = audit.Text(reason, 200)
+	return r, s.cfg.Revocations.Add(ctx, r)
+}
+
+// KRL returns the list of all revocations for OpenSSH.
+func (s *Service) KRL(ctx context.Context) ([]byte, error) {
+	return s.cfg.Revocations.KRL(ctx, s.cfg.Now())
+}

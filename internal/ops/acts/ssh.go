@@ -1,0 +1,73 @@
+package acts
+
+import (
+	"fmt"
+
+	"chancery/admin/policy"
+	"chancery/enrol"
+	"chancery/enrol/sshca"
+	"chancery/hsmstore/versions"
+)
+
+// checkSSH refuses an SSH CA that could never sign, and two things at one path of Vault's API. Keys may come later, or with the same
+// vote.
+func (a Policies) checkSSH(now *policy.Set, changes []policy.Change) error {
+	after := applied(now, changes)
+	type place struct {
+		path, owner string
+		changed     bool
+	}
+	var places []place
+	for _, m := range enrol.MountsOf(after, false) {
+		places = append(places, place{m.Path, "mount " + m.Name, isChanged(changes, enrol.PolicyKind, m.Name)})
+	}
+	for _, c := range sshca.CAsOf(after, false) {
+		changed := isChanged(changes, sshca.PolicyKind, c.Name)
+		for _, s := range c.Signers() {
+			own := place{s.Path, fmt.Sprintf("%ss of SSH CA %s", s.Type, c.Name), changed}
+			for _, other := range places {
+				if (own.changed || other.changed) && enrol.Overlap(own.path, other.path) {
+					return fmt.Errorf("the path %s of the %s overlaps %s of the %s; choose another", own.path, own.owner, other.path, other.owner)
+				}
+			}
+			places = append(places, own)
+			if err := a.checkSSHKey(s); err != nil && changed {
+				return fmt.Errorf("ssh %s: %w", c.Name, err)
+			}
+		}
+	}
+	return nil
+}
+
+func (a Policies) checkSSHKey(s *sshca.Signer) error {
+	if owner, version := versions.Split(s.Key); version > 1 {
+		return fmt.Errorf("%s is the name of a version; name the key %s", s.Key, owner)
+	}
+	if key, exists := a.KeyNamed(s.Key); exists {
+		return withoutCode(s.CheckKeyPurpose(key.Purpose))
+	}
+	return nil
+}
+
+// sshWarnings says what a change means for those who log in by SSH.
+func (a Policies) sshWarnings(now *policy.Set, changes []policy.Change) (warnings []string) {
+	for _, c := range changes {
+		if c.Kind == sshca.PolicyKind && c.Document == nil {
+			warnings = append(warnings,
+				fmt.Sprintf("nobody could get or renew a certificate of SSH CA %s; those that exist stay valid", c.Name))
+		}
+	}
+	for _, c := range sshca.CAsOf(applied(now, changes), false) {
+		if !isChanged(changes, sshca.PolicyKind, c.Name) {
+			continue
+		}
+		warnings = append(warnings, c.Warnings()...)
+		for _, s := range c.Signers() {
+			if _, exists := a.KeyNamed(s.Key); !exists {
+				warnings = append(warnings,
+					fmt.Sprintf("SSH CA %s signs for %ss once there is a key %s of the purpose %s", c.Name, s.Type, s.Key, s.Type.Purpose()))
+			}
+		}
+	}
+	return warnings
+}

@@ -1,0 +1,284 @@
+// Package ssh serves the routes of SSH certificates.
+package ssh
+
+import (
+	"cmp"
+	"context"
+	"net/http"
+	"strconv"
+	"time"
+
+	"golang.org/x/crypto/ssh"
+
+	"chancery/admin"
+	"chancery/admin/workload"
+	"chancery/enrol/devices"
+	"chancery/enrol/sshca"
+	"chancery/enrol/sshca/sshapi"
+	"chancery/internal/api"
+	"chancery/internal/refusal"
+	"chancery/web"
+	"chancery/web/problem"
+)
+
+// Issuer is the part of *sshca.Service that gives certificates.
+type Issuer interface {
+	Signer(ctx context.Context, name string, t sshca.Type) (*sshca.Signer, error)
+	Sign(ctx context.Context, c sshca.Caller, signer *sshca.Signer, o sshca.Order) (sshca.Certificate, error)
+	Invite(ctx context.Context, by admin.Principal, signer *sshca.Signer, role string, hosts []string, lifetime time.Duration) (
+		devices.Invited, error)
+	Enrol(ctx context.Context, address, password string, key ssh.PublicKey) (sshca.Certificate, error)
+	Renew(ctx context.Context, address string, old *ssh.Certificate, at time.Time, proof *ssh.Signature) (sshca.Certificate, error)
+	Report(ctx context.Context, kept workload.Refusal, err error) error
+}
+
+// Inventory is the part of *sshca.Service that lists and revokes them.
+type Inventory interface {
+	List(ctx context.Context, by admin.Principal, q sshca.Query) (list []sshca.Certificate, next uint64, err error)
+	RevokeSerial(ctx context.Context, by admin.Principal, serial sshca.Serial, reason string) (sshca.Revocation, error)
+	RevokeCertificate(ctx context.Context, by admin.Principal, cert *ssh.Certificate, reason string) (sshca.Revocation, error)
+	RevokeKey(ctx context.Context, by admin.Principal, fingerprint, reason string) (sshca.Revocation, error)
+}
+
+// Face holds what these routes need.
+type Face struct {
+	Issuer    Issuer
+	Inventory Inventory
+	CAs       CAs
+
+	base string
+}
+
+// Routes implements [web.Face].
+func (s *Face) Routes(site web.Site) []web.Route {
+	s.base = site.Base
+	return []web.Route{
+		web.Post(sshapi.CertificatesPath, admin.EnrolCertificates, s.issuing(s.sign)),
+		web.Post(sshapi.EnrolPath, web.Public, s.issuing(s.enrol)),
+		web.Post(sshapi.RenewPath, web.Public, s.issuing(s.renew)),
+		web.Post(sshapi.InvitationsPath, admin.IssueCertificates, s.invite),
+		web.Get(sshapi.CertificatesPath, admin.ReadCertificates, s.list),
+		web.Post(sshapi.RevokePath, admin.RevokeCertificates, s.revoke),
+		web.Get(sshapi.RolesPath, web.Authenticated, s.roles),
+		web.Get(sshapi.TrustPath, web.Public, s.trust),
+		web.Get(sshapi.KRLPath, web.Public, s.krl),
+		web.Get("/ssh/{name}/user_ca.pub", web.Public, s.lines(sshca.User)),
+		web.Get("/ssh/{name}/known_hosts", web.Public, s.lines(sshca.Host)),
+	}
+}
+
+// issuing answers with a certificate, or keeps the refusal for administrators.
+func (s *Face) issuing(issue func(context.Context, web.Context) (sshca.Certificate, error)) web.Handler {
+	return func(c web.Context) error {
+		ctx, cancel := web.Detach(c)
+		defer cancel()
+		cert, err := issue(ctx, c)
+		if err != nil {
+			kept := workload.Refusal{ID: web.RequestID(c), Path: c.Request().URL.Path, Address: web.ClientAddress(c)}
+			if who := web.Principal(c); who.Kind != "" {
+				kept.Requester = who.Requester()
+			}
+			return s.Issuer.Report(ctx, kept, err)
+		}
+		return web.WriteJSON(c, http.StatusCreated, shown(cert))
+	}
+}
+
+func readKey(text string) (ssh.PublicKey, error) {
+	key, err := sshapi.ReadKey([]byte(text))
+	if err != nil {
+		return nil, refusal.New(refusal.BadPublicKey, "public_key", "%v", err)
+	}
+	return key, nil
+}
+
+func readCertificate(text string) (*ssh.Certificate, error) {
+	cert, err := sshapi.ReadCertificate([]byte(text))
+	if err != nil {
+		return nil, refusal.New(refusal.Invalid, "/certificate", "certificate: %v", err)
+	}
+	return cert, nil
+}
+
+func readType(text string) (sshca.Type, error) {
+	if t := sshca.Type(text); t == "" || t == sshca.User || t == sshca.Host {
+		return t, nil
+	}
+	return "", refusal.New(refusal.Invalid, "type", "type must be user or host")
+}
+
+// sign handles POST /api/v1/ssh/certificates.
+func (s *Face) sign(ctx context.Context, c web.Context) (none sshca.Certificate, err error) {
+	var body sshapi.SignRequest
+	if err := web.ReadJSON(c, &body); err != nil {
+		return none, err
+	}
+	t, err := readType(body.Type)
+	if err != nil {
+		return none, err
+	}
+	o := sshca.Order{Role: body.Role, Principals: body.Principals, Otherwise: body.Otherwise, Lifetime: sshca.Seconds(body.Lifetime)}
+	if o.Key, err = readKey(body.PublicKey); err != nil {
+		return none, err
+	}
+	signer, err := s.Issuer.Signer(ctx, body.CA, cmp.Or(t, sshca.User))
+	if err != nil {
+		return none, err
+	}
+	return s.Issuer.Sign(ctx, sshca.Caller{Principal: web.Principal(c), Address: web.ClientAddress(c)}, signer, o)
+}
+
+// enrol handles POST /api/v1/ssh/enrol.
+func (s *Face) enrol(ctx context.Context, c web.Context) (none sshca.Certificate, err error) {
+	var body sshapi.EnrolRequest
+	if err := web.ReadJSON(c, &body); err != nil {
+		return none, err
+	}
+	key, err := readKey(body.PublicKey)
+	if err != nil {
+		return none, err
+	}
+	return s.Issuer.Enrol(ctx, web.ClientAddress(c), body.Password, key)
+}
+
+// renew handles POST /api/v1/ssh/renew.
+func (s *Face) renew(ctx context.Context, c web.Context) (none sshca.Certificate, err error) {
+	var body sshapi.RenewRequest
+	if err := web.ReadJSON(c, &body); err != nil {
+		return none, err
+	}
+	old, err := readCertificate(body.Certificate)
+	if err != nil {
+		return none, err
+	}
+	var proof ssh.Signature
+	if ssh.Unmarshal(body.Signature, &proof) != nil {
+		return none, refusal.New(refusal.Invalid, "/signature", "signature is not in the format of SSH (RFC 4253 §6.6)")
+	}
+	return s.Issuer.Renew(ctx, web.ClientAddress(c), old, time.Unix(body.Time, 0), &proof)
+}
+
+// invite handles POST /api/v1/ssh/invitations.
+func (s *Face) invite(c web.Context) error {
+	var body sshapi.InvitationRequest
+	if err := web.ReadJSON(c, &body); err != nil {
+		return err
+	}
+	ctx, cancel := web.Detach(c)
+	defer cancel()
+	signer, err := s.Issuer.Signer(ctx, body.CA, sshca.Host)
+	if err != nil {
+		return err
+	}
+	i, err := s.Issuer.Invite(ctx, web.Principal(c), signer, body.Role, body.Names, sshca.Seconds(body.Lifetime))
+	if err != nil {
+		return err
+	}
+	return web.WriteJSON(c, http.StatusCreated, api.Invitation{
+		ID: i.ID, Provisioner: i.Provisioner, Names: i.Names, State: devices.Open, Inviter: i.Inviter,
+		Created: i.Created, Expires: i.Expires, Password: i.Secret,
+	})
+}
+
+func shown(c sshca.Certificate) sshapi.Certificate {
+	out := sshapi.Certificate{
+		Serial: sshca.Serial(c.Serial).String(), Type: string(sshca.TypeOf(c.Certificate)), Principals: c.ValidPrincipals, KeyID: c.KeyId,
+		Fingerprint: ssh.FingerprintSHA256(c.Key), State: c.State(time.Now()), CA: c.CA, Role: c.Role, Requester: c.Requester,
+		Entry: c.Entry, Evidence: c.Evidence, Certificate: sshapi.Line(c.Certificate),
+	}
+	out.NotBefore, out.NotAfter = sshca.Validity(c.Certificate)
+	if c.Revoked != nil {
+		out.Revocation = shownRevocation(*c.Revoked)
+	}
+	return out
+}
+
+func shownRevocation(r sshca.Revocation) *sshapi.Revocation {
+	out := &sshapi.Revocation{KeyID: r.KeyID, Key: r.Key, At: r.At, By: r.By, Reason: r.Reason}
+	if r.Serial != 0 {
+		out.Serial = r.Serial.String()
+	}
+	return out
+}
+
+// list handles GET /api/v1/ssh/certificates.
+func (s *Face) list(c web.Context) error {
+	query, err := web.ReadQuery(c, "q", "type", "expired", "ends_within", "before", "limit")
+	if err != nil {
+		return err
+	}
+	q := sshca.Query{Text: query.Get("q"), EndsAfter: time.Now()}
+	if q.Type, err = readType(query.Get("type")); err != nil {
+		return err
+	}
+	if q.Limit, err = web.ReadLimit(query); err != nil {
+		return err
+	}
+	if q.Before, err = strconv.ParseUint(cmp.Or(query.Get("before"), "0"), 10, 63); err != nil {
+		return problem.New(problem.BadParameter, "before must be as the member next has it").At("", "before")
+	}
+	if query.Has("ends_within") {
+		seconds, err := strconv.ParseUint(query.Get("ends_within"), 10, 63)
+		if err != nil {
+			return problem.New(problem.BadParameter, "ends_within must be a number of seconds").At("", "ends_within")
+		}
+		q.EndsBefore = q.EndsAfter.Add(sshca.Seconds(int64(seconds)))
+	}
+	expired, err := strconv.ParseBool(cmp.Or(query.Get("expired"), "false"))
+	if err != nil {
+		return problem.New(problem.BadParameter, "expired must be true or false").At("", "expired")
+	}
+	if expired {
+		q.EndsAfter = time.Time{}
+	}
+	list, next, err := s.Inventory.List(c.Request().Context(), web.Principal(c), q)
+	if err != nil {
+		return err
+	}
+	var out sshapi.CertificateList
+	for _, one := range list {
+		out.Certificates = append(out.Certificates, shown(one))
+	}
+	if next != 0 {
+		query.Set("before", strconv.FormatUint(next, 10))
+		out.Next = s.base + sshapi.CertificatesPath + "?" + query.Encode()
+	}
+	return web.WriteJSON(c, http.StatusOK, out)
+}
+
+// revoke handles POST /api/v1/ssh/revoke.
+func (s *Face) revoke(c web.Context) error {
+	var body sshapi.RevokeRequest
+	if err := web.ReadJSON(c, &body); err != nil {
+		return err
+	}
+	ctx, cancel := web.Detach(c)
+	defer cancel()
+	r, err := s.revokeOne(ctx, web.Principal(c), body)
+	if err != nil {
+		return err
+	}
+	return web.WriteJSON(c, http.StatusOK, shownRevocation(r))
+}
+
+func (s *Face) revokeOne(ctx context.Context, by admin.Principal, body sshapi.RevokeRequest) (none sshca.Revocation, err error) {
+	all := body.Serial + body.Certificate + body.Key
+	switch all {
+	case "":
+	case body.Key:
+		return s.Inventory.RevokeKey(ctx, by, body.Key, body.Reason)
+	case body.Serial:
+		serial, err := sshca.ParseSerial(body.Serial)
+		if err != nil {
+			return none, err
+		}
+		return s.Inventory.RevokeSerial(ctx, by, serial, body.Reason)
+	case body.Certificate:
+		cert, err := readCertificate(body.Certificate)
+		if err != nil {
+			return none, err
+		}
+		return s.Inventory.RevokeCertificate(ctx, by, cert, body.Reason)
+	}
+	return none, refusal.New(refusal.Invalid, "/serial", "give exactly one of serial, certificate and key")
+}

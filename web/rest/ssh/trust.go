@@ -1,0 +1,102 @@
+package ssh
+
+import (
+	"context"
+	"net/http"
+	"strings"
+	"time"
+
+	"chancery/admin"
+	"chancery/enrol/sshca"
+	"chancery/enrol/sshca/sshapi"
+	"chancery/web"
+)
+
+// CAs is the part of *sshca.Service that says what to trust.
+type CAs interface {
+	CAs(ctx context.Context) ([]*sshca.CA, error)
+	Find(ctx context.Context, name string) (*sshca.CA, error)
+	TrustLines(ctx context.Context, signer *sshca.Signer) ([]string, error)
+	KRL(ctx context.Context) ([]byte, error)
+}
+
+// roles handles GET /api/v1/ssh/roles. Anyone who cannot read policies sees those that list them.
+func (s *Face) roles(c web.Context) error {
+	all, err := s.CAs.CAs(c.Request().Context())
+	if err != nil {
+		return err
+	}
+	caller := sshca.Caller{Principal: web.Principal(c)}
+	var out sshapi.RoleList
+	for _, ca := range all {
+		for _, signer := range ca.Signers() {
+			for _, r := range signer.SortedRoles() {
+				one := sshapi.Role{
+					CA: ca.Name, Name: r.Name, Type: string(signer.Type), Key: signer.Key, Path: signer.Path,
+					Principals: r.Principals, TTL: int64(r.TTL.Std() / time.Second), MaxTTL: int64(r.MaxTTL.Std() / time.Second),
+				}
+				if caller.May(admin.ReadPolicies, admin.Resource{}) {
+					one.Requesters = r.Requesters
+				} else if !r.Lists(caller) && (signer.Type != sshca.Host || !caller.May(admin.IssueCertificates, r.Resource())) {
+					continue
+				}
+				out.Roles = append(out.Roles, one)
+			}
+		}
+	}
+	return web.WriteJSON(c, http.StatusOK, out)
+}
+
+// trust handles GET /api/v1/ssh/trust.
+func (s *Face) trust(c web.Context) error {
+	query, err := web.ReadQuery(c, "ca")
+	if err != nil {
+		return err
+	}
+	ctx, cancel := web.Detach(c) // development may generate keys
+	defer cancel()
+	ca, err := s.CAs.Find(ctx, query.Get("ca"))
+	if err != nil {
+		return err
+	}
+	out := sshapi.Trust{CA: ca.Name, KRLURL: s.base + sshapi.KRLPath}
+	if ca.Users != nil {
+		out.UserKeysURL = s.base + "/ssh/" + ca.Name + "/user_ca.pub"
+		if out.UserKeys, err = s.CAs.TrustLines(ctx, ca.Users); err != nil {
+			return err
+		}
+	}
+	if ca.Hosts != nil {
+		out.HostsURL = s.base + "/ssh/" + ca.Name + "/known_hosts"
+		if out.KnownHosts, err = s.CAs.TrustLines(ctx, ca.Hosts); err != nil {
+			return err
+		}
+	}
+	return web.WriteJSON(c, http.StatusOK, out)
+}
+
+// lines handles GET /ssh/{name}/user_ca.pub and known_hosts.
+func (s *Face) lines(t sshca.Type) web.Handler {
+	return func(c web.Context) error {
+		ctx, cancel := web.Detach(c)
+		defer cancel()
+		signer, err := s.Issuer.Signer(ctx, web.Param(c, "name", ""), t)
+		if err != nil {
+			return err
+		}
+		lines, err := s.CAs.TrustLines(ctx, signer)
+		if err != nil {
+			return err
+		}
+		return web.ServeBytes(c, "text/plain; charset=utf-8", []byte(strings.Join(lines, "\n")+"\n"), time.Time{}, web.CRLAge)
+	}
+}
+
+// krl handles GET /ssh/revoked.krl. Nothing signs it, so plain HTTP does not serve it.
+func (s *Face) krl(c web.Context) error {
+	list, err := s.CAs.KRL(c.Request().Context())
+	if err != nil {
+		return err
+	}
+	return web.ServeBytes(c, "application/octet-stream", list, time.Time{}, web.CRLAge)
+}
