@@ -95,7 +95,7 @@ func TestSurplusArgumentsAreRefused(t *testing.T) {
 
 // --out - is standard output, or is refused. It never names a file.
 func TestDashIsNoFile(t *testing.T) {
-	streams := []string{"encrypt", "decrypt", "reencrypt", "sign"} // they compare the value themselves
+	streams := []string{"encrypt", "decrypt", "reencrypt", "sign", "ssh sign"} // they compare the value themselves
 	eachCommand(t, root(), func(t *testing.T, path string, c *cobra.Command) {
 		out := c.Flags().Lookup("out")
 		if out != nil && !slices.Contains(streams, path) && out.Value.Set("-") == nil && out.Value.String() == "-" {

@@ -104,6 +104,8 @@ var arguments = map[string]string{
 	"profile preview": "web --csr REQUEST", "profile retire": "web", "profile show": "web",
 	"enrol invite": "a.example", "enrol revoke": "4f2a9c07d1e35b68", "enrol setup": "network --names net.example",
 	"enrol retire": "network",
+	"ssh sign":     "PUB --out -", "ssh login": "--key PUB", "ssh invite": "a.example", "ssh revoke": "7", "ssh retire": "lab",
+	"ssh create": "--hosts lab.example",
 }
 
 // aProfile is one that can be read.
@@ -165,6 +167,7 @@ var notAsked = map[string][]admin.Permission{
 	"ca from-vault": {admin.RevokeCertificates}, // it needs a Vault; TestFromVault has one
 	// It needs a plan from the server too; TestDeviceSetupTakesOneVote has one.
 	"enrol setup": {admin.ReadPolicies},
+	"ssh create":  {},
 	// These need a program at their socket, or another service; TestEncryptionPrograms has both.
 	"agent": {admin.OpenData}, "kms-plugin": {admin.SealData, admin.OpenData}, "reencrypt": {admin.OpenData},
 }

@@ -30,10 +30,11 @@ func Put(exec func(query string, args ...any) (int64, error), c sshca.Certificat
 		}
 	}
 	principals := strings.Join(c.ValidPrincipals, ",")
-	_, err := exec("INSERT INTO ssh_certificate (serial, type, principals, words, fingerprint, ends, "+columns+
-		") VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?)",
+	_, err := exec("INSERT INTO ssh_certificate (serial, type, principals, words, fingerprint, ends, overdue, "+columns+
+		") VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?)",
 		int64(c.Serial), string(sshca.TypeOf(c.Certificate)), principals, strings.ToLower(principals+" "+c.KeyId+" "+c.Requester),
-		ssh.FingerprintSHA256(c.Key), until.Unix(), c.CA, c.Role, c.Issuer, c.Requester, c.Evidence, int64(c.Entry), c.Marshal())
+		ssh.FingerprintSHA256(c.Key), until.Unix(), c.OverdueAt().Unix(),
+		c.CA, c.Role, c.Issuer, c.Requester, c.Evidence, int64(c.Entry), c.Marshal())
 	return err
 }
 
@@ -56,6 +57,9 @@ func (r Reader) BySerial(ctx context.Context, serial sshca.Serial) (sshca.Certif
 	return found[0], nil
 }
 
+const notReplaced = `NOT EXISTS (SELECT 1 FROM ssh_certificate n
+	WHERE n.type = 'host' AND c.type = 'host' AND n.principals = c.principals AND n.entry > c.entry)`
+
 var likeSigns = strings.NewReplacer(`\`, `\\`, "%", `\%`, "_", `\_`)
 
 // Find implements [sshca.Storage].
@@ -77,8 +81,10 @@ func (r Reader) Find(ctx context.Context, q sshca.Query) ([]sshca.Certificate, e
 		add("ends > ?", q.EndsAfter.Unix())
 	}
 	if !q.EndsBefore.IsZero() {
-		add("ends <= ? AND NOT EXISTS (SELECT 1 FROM ssh_certificate n "+
-			"WHERE n.type = 'host' AND c.type = 'host' AND n.principals = c.principals AND n.entry > c.entry)", q.EndsBefore.Unix())
+		add("ends <= ? AND "+notReplaced, q.EndsBefore.Unix())
+	}
+	if !q.OverdueAt.IsZero() {
+		add("overdue <= ? AND "+notReplaced, q.OverdueAt.Unix())
 	}
 	return r.where(ctx, strings.Join(conditions, " AND ")+" ORDER BY entry DESC LIMIT ?", append(args, q.Limit)...)
 }

@@ -14,6 +14,7 @@ import (
 
 	"chancery/admin"
 	"chancery/audit"
+	"chancery/enrol/sshca/sshapi"
 	"chancery/internal/refusal"
 )
 
@@ -85,6 +86,29 @@ func (c Certificate) Resource() admin.Resource {
 	return admin.Resource{Issuer: c.Issuer, Profile: c.Role}
 }
 
+// Shown returns a certificate as the API and exports have it.
+func (c Certificate) Shown(now time.Time) sshapi.Certificate {
+	out := sshapi.Certificate{
+		Serial: Serial(c.Serial).String(), Type: string(TypeOf(c.Certificate)), Principals: c.ValidPrincipals, KeyID: c.KeyId,
+		Fingerprint: ssh.FingerprintSHA256(c.Key), State: c.State(now), CA: c.CA, Role: c.Role, Requester: c.Requester,
+		Entry: c.Entry, Evidence: c.Evidence, Certificate: sshapi.Line(c.Certificate),
+	}
+	out.NotBefore, out.NotAfter = Validity(c.Certificate)
+	if c.Revoked != nil {
+		out.Revocation = c.Revoked.Shown()
+	}
+	return out
+}
+
+// Shown returns a revocation as the API has it.
+func (r Revocation) Shown() *sshapi.Revocation {
+	out := &sshapi.Revocation{KeyID: r.KeyID, Key: r.Key, At: r.At, By: r.By, Reason: r.Reason}
+	if r.Serial != 0 {
+		out.Serial = r.Serial.String()
+	}
+	return out
+}
+
 // KeptAfterEnd is how long a certificate stays in the list, and its revocation in the published one. It is more than a year, so that
 // a clock that is wrong by that much drops nothing that matters.
 const KeptAfterEnd = 400 * 24 * time.Hour
@@ -101,6 +125,7 @@ type Query struct {
 	Type       Type
 	EndsAfter  time.Time
 	EndsBefore time.Time // and no later certificate of a host has the same principals
+	OverdueAt  time.Time // likewise; see [Certificate.OverdueAt]
 	Before     uint64    // an entry
 	Limit      int
 }
@@ -148,17 +173,21 @@ func (s *Service) Get(ctx context.Context, by admin.Principal, needs admin.Permi
 	return c, err
 }
 
-// overdueShare is the part of its life that is left when a host should long have renewed: it does so when half is left.
-const overdueShare = 4
+// OverdueAt returns when a host should long have renewed, which it does halfway: in the last quarter of the certificate's life, and
+// within 30 days of its end. It is the end for users, and for hosts that come and go within a day.
+func (c Certificate) OverdueAt() time.Time {
+	from, until := Validity(c.Certificate)
+	life := until.Sub(from) - backdate
+	if c.CertType != ssh.HostCert || life <= 24*time.Hour {
+		return until
+	}
+	return until.Add(-min(life/4, 30*24*time.Hour))
+}
 
-// Overdue lists the certificates of hosts that are in the last quarter of their life, within 30 days of their end, and neither replaced
-// nor revoked. Those that last less than a day are left out: they are meant for hosts that come and go.
+// Overdue lists the certificates of hosts that are past [Certificate.OverdueAt], and neither replaced, revoked nor expired.
 func (s *Service) Overdue(ctx context.Context) ([]Certificate, error) {
 	now := s.cfg.Now()
-	q := Query{Type: Host, EndsAfter: now, EndsBefore: now.AddDate(0, 0, 30), Limit: math.MaxInt32 - 1}
+	q := Query{Type: Host, EndsAfter: now, OverdueAt: now, Limit: math.MaxInt32 - 1}
 	list, _, err := s.List(ctx, admin.Principal{Kind: admin.ByAdminToken}, q)
-	return slices.DeleteFunc(list, func(c Certificate) bool {
-		from, until := Validity(c.Certificate)
-		return c.State(now) != Good || until.Sub(from) < 24*time.Hour || until.Sub(now) > until.Sub(from)/overdueShare
-	}), err
+	return slices.DeleteFunc(list, func(c Certificate) bool { return c.State(now) != Good }), err
 }

@@ -32,7 +32,8 @@ func (r *Role) values(c Caller) map[string]string {
 		values[userVariable] = c.Name
 	case admin.ByOIDC:
 		user, domain, _ := strings.Cut(c.User, "@")
-		if strings.EqualFold(domain, r.Domain) {
+		// Outside ASCII, other letters have the same lower case: the Kelvin sign would be a k.
+		if userName.MatchString(c.User) && strings.EqualFold(domain, r.Domain) {
 			values[userVariable] = strings.ToLower(user)
 		}
 	case admin.ByLogin:

@@ -151,11 +151,15 @@ type Revocations struct {
 	listed time.Time // when it was made
 }
 
+// RevocationsIn only reads, from a ledger that does not grow.
+func RevocationsIn(events Events) *Revocations {
+	return &Revocations{events: events, reading: semaphore.NewWeighted(1), unread: math.MaxInt64, known: map[revoked]Revocation{}}
+}
+
 // NewRevocations follows a ledger.
 func NewRevocations(ledger *audit.Ledger, events Events) *Revocations {
-	v := &Revocations{
-		ledger: ledger, events: events, reading: semaphore.NewWeighted(1), unread: math.MaxInt64, known: map[revoked]Revocation{},
-	}
+	v := RevocationsIn(events)
+	v.ledger = ledger
 	ledger.OnForeign(func(_ uint64, l audit.Leaf) {
 		if v.note(l) != nil {
 			v.readAgain() // which reports the entry

@@ -61,7 +61,7 @@ func (s *Service) ownKey(fingerprint string) (hsmstore.KeyInfo, bool) {
 func (s *Service) revokeCertificate(ctx context.Context, by admin.Principal, cert *ssh.Certificate, reason string) (Revocation, error) {
 	signer, ours := s.ownKey(ssh.FingerprintSHA256(cert.SignatureKey))
 	if !ours || !isSigned(cert) {
-		return Revocation{}, refusal.New(refusal.NotFound, "certificate", "no SSH CA of this server signed the certificate; revoke its key")
+		return Revocation{}, refusal.New(refusal.NotFound, "certificate", "its signature is not that of an SSH CA here; revoke its key")
 	}
 	if cert.Serial == 0 {
 		return Revocation{}, refusal.New(refusal.Invalid, "certificate", "no list can name the serial 0; revoke the certificate's key")

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"crypto/x509"
+	"errors"
 	"fmt"
 	"log/slog"
 	"slices"
@@ -148,6 +149,32 @@ func (s *Signer) CurrentKey(keys versions.Cluster, set *policy.Set, now time.Tim
 	}
 	return found.Current, s.CheckKeyPurpose(found.Current.Purpose())
 }
+
+// Check returns the name of the key with which a signer signs now, or of the one whose state stops it. err is any other obstacle.
+func (s *Service) Check(ctx context.Context, signer *Signer) (key string, err error) {
+	set, err := s.cfg.Policies(ctx)
+	if err != nil {
+		return "", err
+	}
+	current, err := signer.CurrentKey(s.cfg.Keys, set, s.cfg.Now())
+	if err != nil {
+		if k, _ := s.cfg.Keys.KeyInAnyState(signer.Key); k != nil && k.State() == hsmstore.KeyDisabled {
+			return signer.Key, nil
+		}
+		return "", errors.New(refusal.As(err).Detail)
+	}
+	public, err := ssh.NewPublicKey(current.Public())
+	if err != nil {
+		return "", err
+	}
+	r, err := s.cfg.Revocations.first(ctx, revoked{key: ssh.FingerprintSHA256(public)})
+	if r != nil {
+		return "", errors.New(errCARevoked.Detail)
+	}
+	return current.Name(), err
+}
+
+var errCARevoked = refusal.New(refusal.KeyDisabled, "", "the key of the SSH CA is revoked; replace it with chancery key rotate")
 
 // policiesFor returns what is in force, once the built-in CA of development has its key.
 func (s *Service) policiesFor(ctx context.Context, signer *Signer) (*policy.Set, error) {

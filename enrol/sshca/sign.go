@@ -265,7 +265,7 @@ func (s *Service) checkNotRevoked(ctx context.Context, cert *ssh.Certificate) er
 	case err != nil || r == nil:
 		return err
 	case r.Key == ssh.FingerprintSHA256(cert.SignatureKey):
-		return refusal.New(refusal.KeyDisabled, "", "the key of the SSH CA is revoked; replace it with chancery key rotate")
+		return errCARevoked
 	case r.Key != "":
 		return refusal.New(refusal.BadPublicKey, "public_key", "the key has been revoked since %s; create a new one",
 			r.At.Format(time.RFC3339))

@@ -7,6 +7,7 @@ CREATE TABLE ssh_certificate (
   words       TEXT   NOT NULL, -- principals, key ID and requester, in lower case
   fingerprint TEXT   NOT NULL, -- of its key
   ends        BIGINT NOT NULL, -- seconds since 1970
+  overdue     BIGINT NOT NULL, -- when health says that it should have been renewed
   ca          TEXT   NOT NULL,
   role        TEXT   NOT NULL,
   issuer      TEXT   NOT NULL, -- the name of the CA's key

@@ -11,6 +11,9 @@ import (
 	"testing"
 	"time"
 
+	"golang.org/x/crypto/ssh"
+
+	"chancery/enrol/sshca/sshapi"
 	"chancery/internal/api"
 	"chancery/test/fake/device"
 	"chancery/test/kit/meter"
@@ -26,6 +29,7 @@ func BenchmarkDevices(b *testing.B) {
 	s.PutInForce(map[string]string{
 		"enrolments/default": `{"protocols": ["est", "scep"], "names": ["dns:*.example.lab"], "scep": {"key": "ra", "per_second": 100000}}`,
 	})
+	s.Generate("ssh-user", "ssh-user", "P-256")
 	client, token := s.Client(), s.Token()
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	s.Check(err)
@@ -37,9 +41,16 @@ func BenchmarkDevices(b *testing.B) {
 	name := device.Named("bench.example.lab", "bench.example.lab")
 	csr := device.CSR(key, name, "")
 	asked := map[string]string{"csr": string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE REQUEST", Bytes: csr})), "profile": "service"}
+	sshKey, err := ssh.NewPublicKey(key.Public())
+	s.Check(err)
 	ways := map[string]func(i api.Invitation) (*x509.Certificate, error){
 		"API": func(api.Invitation) (*x509.Certificate, error) {
 			_, err := s.API(client, token, "POST", "/api/v1/certificates", asked, nil)
+			return nil, err
+		},
+		"SSH": func(api.Invitation) (*x509.Certificate, error) {
+			order := sshapi.SignRequest{PublicKey: sshapi.Line(sshKey), Principals: []string{"bench"}}
+			_, err := s.API(client, token, "POST", sshapi.CertificatesPath, order, nil)
 			return nil, err
 		},
 		"EST": func(i api.Invitation) (*x509.Certificate, error) {
@@ -72,7 +83,7 @@ func BenchmarkDevices(b *testing.B) {
 	}
 	b.ReportMetric(0, "ns/op")
 	b.ReportMetric(spent["API"].Seconds()*1000/(turns*each), "API-cpu-ms")
-	for _, way := range []string{"EST", "SCEP"} {
+	for _, way := range []string{"EST", "SCEP", "SSH"} {
 		b.ReportMetric(float64(spent[way])/float64(spent["API"]), way+"/API")
 	}
 }

@@ -353,8 +353,14 @@ func TestDevices_NobodyGetsAnothersName(whole *testing.T) {
 			f.refused("send its API token")(f.enrol(protocol, "net", "", ofAccount, device.Named(ownHost)))
 			f.refused("no longer lists")(f.enrol(protocol, "net", "", renewed, device.Named(ownHost)))
 		}
+		f.named(own)(f.enrol("est", "net", "", old, device.Named(ownHost)))
+		open := f.invite("net", ownHost)
 		f.Decided("enrol", "retire", "net")
 		f.refused("no provisioner")(f.enrol("est", "net", "", old, device.Named(ownHost)))
+		f.PutInForce(map[string]string{"enrolments/net": net})
+		f.refused("was retired")(f.enrol("est", "net", "", old, device.Named(ownHost)))
+		f.refused("was retired")(f.enrol("est", "net", open.Password, nil, device.Named(ownHost)))
+		f.named(own)(f.enrol("est", "net", "", f.enrolled("est", "net", ownHost), device.Named(ownHost)))
 		if out, code := f.Try("cert", "issue", ownHost, "--profile", "network-device", "--out", t.TempDir()+"/a"); code == 0 {
 			t.Errorf("the profile serves others than provisioners: %s", out)
 		}

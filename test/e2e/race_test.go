@@ -147,6 +147,7 @@ func everyClient(s *site.KMS) map[string]func() error {
 	return map[string]func() error{
 		"ACME":    func() error { return challenges.Order(account, fmt.Sprintf("host%d.localhost", orders.Add(1))) },
 		"devices": deviceClients(s),
+		"SSH":     sshClients(s),
 		"issuance and revocation": func() error {
 			c, err := s.Issue(client, token, "www.example.lab")
 			if err != nil {

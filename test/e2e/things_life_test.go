@@ -182,7 +182,7 @@ func TestTheLifeOfEveryThing(t *testing.T) {
 	c := pgcluster.New(t)
 	l := &lives{past: newPast(t, c.Database(), 2, fmt.Sprintf(archiveSettings, t.TempDir()))}
 	l.archive = &archiving{KMS: l.KMS}
-	l.things = slices.Concat(l.keyThings(), l.policyThings(), l.accessThings(), l.programThings(), l.deviceThings(),
+	l.things = slices.Concat(l.keyThings(), l.policyThings(), l.accessThings(), l.programThings(), l.deviceThings(), l.sshThings(),
 		[]thing{l.subordinateThing(), l.loginThing(c)})
 	l.isComplete()
 	for _, one := range l.things {

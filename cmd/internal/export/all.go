@@ -56,7 +56,7 @@ func (l *fullExport) run(ctx context.Context) (err error) {
 	if err := l.indexes(l.issuers, func() error { return errors.Join(l.certificates(ctx), l.foreignCertificates(ctx)) }); err != nil {
 		return err
 	}
-	for _, write := range []func(context.Context) error{l.policies, l.keys, l.credentials} {
+	for _, write := range []func(context.Context) error{l.policies, l.keys, l.credentials, l.ssh} {
 		if err := write(ctx); err != nil {
 			return err
 		}
@@ -374,6 +374,7 @@ tenant-keys.jsonl     the keys that programs created in families, also the destr
 service-accounts.jsonl, logins.jsonl, external-account-keys.jsonl, invitations.jsonl
                       who had access, without the secrets; ledger/chancery/roster.json has the officers
 acme-accounts.jsonl   ACME accounts with their public keys (JWK, RFC 7517)
+ssh/                  the SSH certificates, and their revocations, also as a KRL for sshd
 ledger/               the ledger with its proofs; chancery-verify ledger checks it without this CA
 
 Private keys stay in the HSMs. With the same HSMs, or their vendor's cloning or backup, the next CA uses them in place

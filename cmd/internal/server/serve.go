@@ -254,7 +254,7 @@ func (s *server) newServices(ctx context.Context, l listeners, page landing.Page
 	}
 	s.outbound.watcher = newEndpointWatcher(s)
 	enrolment, ssh := newEnrolment(s, l, s.machines(board), workloads)
-	s.health = newHealth(s, own, s.machines(board), workloads)
+	s.health = newHealth(s, own, s.machines(board), workloads, ssh)
 	records := hierarchy.Records{Head: s.ledger.Head, Search: s.db.Searched(), Leaves: s.db.Leaves, Window: s.db.ACME().ACMEWindow}
 	return &services{
 		ocsp:    responder.New(responder.Config{CA: s.authority, Keys: s.hsm, Ledger: s.ledger, Storage: s.db.CA(), Log: s.log}),

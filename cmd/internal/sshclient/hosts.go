@@ -1,16 +1,19 @@
 package sshclient
 
 import (
+	"bufio"
 	"bytes"
 	"crypto/rand"
 	"errors"
 	"fmt"
 	"io"
+	"os"
 	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 	"golang.org/x/crypto/ssh"
+	"golang.org/x/term"
 
 	"chancery/cmd/internal/cmdline"
 	"chancery/enrol/sshca/sshapi"
@@ -34,17 +37,14 @@ func hostKey(args []string) (string, error) {
 // EnrolCommand returns ssh enrol.
 func EnrolCommand(connect Connect) *cobra.Command {
 	var o output
-	var password string
+	var passwordFile string
 	c := &cobra.Command{
 		Use: "enrol [KEY]", Aliases: []string{"enroll"}, Short: "Get this host's first certificate, with the password of an invitation",
 		Long:    "It needs no login, and writes KEY-cert.pub. KEY is " + usualHostKey + " unless you name another.",
-		Example: example("enrol --password MFRGGZDFMZTWQ2LKNNWG23TPOA --server https://ca.example --roots root.pem"),
+		Example: example("enrol --password-file password.txt --server https://ca.example --roots root.pem"),
 	}
 	send := connect(c, true)
 	c.RunE = func(c *cobra.Command, args []string) error {
-		if password == "" {
-			return exit.Errorf(exit.Usage, "give the --password that chancery ssh invite has printed")
-		}
 		file, err := hostKey(args)
 		if err != nil {
 			return err
@@ -53,18 +53,35 @@ func EnrolCommand(connect Connect) *cobra.Command {
 		if err != nil {
 			return err
 		}
-		if password == "-" {
-			text, err := io.ReadAll(io.LimitReader(textfile.Reader(c.InOrStdin()), 1024))
-			if err != nil {
-				return fmt.Errorf("reading the password: %w", err)
-			}
-			password = string(text)
+		password, err := readPassword(c, passwordFile)
+		if err != nil {
+			return err
 		}
 		return o.write(c, send, sshapi.EnrolPath, sshapi.EnrolRequest{Password: password, PublicKey: sshapi.Line(key)}, certificateFile(file))
 	}
 	o.flags(c)
-	c.Flags().StringVar(&password, "password", "", "the one-time `PASSWORD`, or - to read it from standard input")
+	c.Flags().StringVar(&passwordFile, "password-file", "-", "`FILE` with the one-time password, or - for standard input")
 	return c
+}
+
+// readPassword takes the first line.
+func readPassword(c *cobra.Command, file string) (string, error) {
+	from := c.InOrStdin()
+	if file != "-" {
+		f, err := os.Open(file)
+		if err != nil { // without its name, which may be the password
+			return "", exit.Errorf(exit.Usage, "--password-file takes the name of a file: %w", errors.Unwrap(err))
+		}
+		defer f.Close()
+		from = f
+	} else if term.IsTerminal(int(os.Stdin.Fd())) {
+		fmt.Fprint(c.ErrOrStderr(), "Password of the invitation: ")
+	}
+	lines := bufio.NewScanner(textfile.Lines(io.LimitReader(from, 1024)))
+	if !lines.Scan() || strings.TrimSpace(lines.Text()) == "" {
+		return "", exit.Errorf(exit.Usage, "give the password that chancery ssh invite has printed, on standard input or in --password-file")
+	}
+	return lines.Text(), nil
 }
 
 // RenewCommand returns ssh renew.

@@ -50,7 +50,13 @@ func SetupCommand(connect Connect) *cobra.Command {
 	s.send = connect(c, true)
 	s.flags(c)
 	CAFlag(c, &s.ca)
-	c.Flags().StringVarP(&s.folder, "out", "o", "", "`FOLDER` for the CA's keys and the list of revocations")
+	c.Flags().FuncP("out", "o", "`FOLDER` for the CA's keys and the list of revocations", func(folder string) error {
+		if folder == "-" || folder == "" {
+			return errors.New("name a folder; without --out the lines are printed")
+		}
+		s.folder = folder
+		return nil
+	})
 	c.Flags().BoolVarP(&s.quiet, "quiet", "q", false, "with --out, print nothing")
 	return c
 }

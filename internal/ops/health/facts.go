@@ -87,7 +87,8 @@ type Stored struct {
 	Machines        []admin.Machine   // not revoked, and not expired for longer than the horizon
 	Ownerless       map[string]bool   // IDs of those whose owner may no longer give their roles
 	Logins          map[string]error  // of programs: those that fail, by name
-	Retried         []jobs.Job        // CRL uploads and notices that keep failing
+	SSHOverdue      []SSHHost
+	Retried         []jobs.Job // CRL uploads and notices that keep failing
 }
 
 // Issuer is an issuer with its CRLs.
@@ -110,6 +111,7 @@ type Route struct {
 	Issuer      string
 	Key         string // that it needs besides the issuer's, or ""
 	Validity    time.Duration
+	KeyAlone    bool      // there is no issuer, as with SSH
 	RootsEnd    time.Time // of those that vouch for its devices; zero: it has none
 	NoListener  bool      // its devices have certificates to show, and this node asks for none
 	Requests    bool      // it certifies CSRs

@@ -104,6 +104,9 @@ func (j *judge) issuance() {
 			})
 			continue
 		}
+		if r.KeyAlone {
+			continue
+		}
 		o := j.issuerObstacle(r.Issuer)
 		if o == nil || o.offline && r.Provisioner+r.Mount == "" { // people can wait for officers, programs cannot
 			continue
@@ -128,6 +131,7 @@ func (j *judge) issuance() {
 	j.logins()
 	deviceRootEnds(j)
 	missingListeners(j)
+	overdueSSHHosts(j)
 	working := 0
 	for _, ok := range works {
 		if ok {

@@ -18,6 +18,7 @@ import (
 	"chancery/ca/endpoint"
 	"chancery/ca/keyless"
 	"chancery/enrol/intune"
+	"chancery/enrol/sshca"
 	"chancery/hsmstore"
 	"chancery/hsmstore/gather"
 	"chancery/internal/certfile"
@@ -45,6 +46,7 @@ type Parts struct {
 	Copies    *backup.Copies
 	Keyless   keyless.Issuers
 	Endpoints *endpoint.Watcher
+	SSH       *sshca.Service
 
 	Rows        Rows
 	Entries     audit.FindStorage
@@ -209,6 +211,9 @@ func (p *Parts) readRoutes(ctx context.Context, s *Stored) error {
 		}
 	}
 	if err := p.readPrograms(ctx, s, set, byName); err != nil {
+		return err
+	}
+	if err := p.readSSH(ctx, s); err != nil {
 		return err
 	}
 	provisioners := set.Kind(acts.ProvisionerPolicy)

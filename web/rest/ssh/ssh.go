@@ -80,7 +80,7 @@ func (s *Face) issuing(issue func(context.Context, web.Context) (sshca.Certifica
 			}
 			return s.Issuer.Report(ctx, kept, err)
 		}
-		return web.WriteJSON(c, http.StatusCreated, shown(cert))
+		return web.WriteJSON(c, http.StatusCreated, cert.Shown(time.Now()))
 	}
 }
 
@@ -180,27 +180,6 @@ func (s *Face) invite(c web.Context) error {
 	})
 }
 
-func shown(c sshca.Certificate) sshapi.Certificate {
-	out := sshapi.Certificate{
-		Serial: sshca.Serial(c.Serial).String(), Type: string(sshca.TypeOf(c.Certificate)), Principals: c.ValidPrincipals, KeyID: c.KeyId,
-		Fingerprint: ssh.FingerprintSHA256(c.Key), State: c.State(time.Now()), CA: c.CA, Role: c.Role, Requester: c.Requester,
-		Entry: c.Entry, Evidence: c.Evidence, Certificate: sshapi.Line(c.Certificate),
-	}
-	out.NotBefore, out.NotAfter = sshca.Validity(c.Certificate)
-	if c.Revoked != nil {
-		out.Revocation = shownRevocation(*c.Revoked)
-	}
-	return out
-}
-
-func shownRevocation(r sshca.Revocation) *sshapi.Revocation {
-	out := &sshapi.Revocation{KeyID: r.KeyID, Key: r.Key, At: r.At, By: r.By, Reason: r.Reason}
-	if r.Serial != 0 {
-		out.Serial = r.Serial.String()
-	}
-	return out
-}
-
 // list handles GET /api/v1/ssh/certificates.
 func (s *Face) list(c web.Context) error {
 	query, err := web.ReadQuery(c, "q", "type", "expired", "ends_within", "before", "limit")
@@ -237,7 +216,7 @@ func (s *Face) list(c web.Context) error {
 	}
 	var out sshapi.CertificateList
 	for _, one := range list {
-		out.Certificates = append(out.Certificates, shown(one))
+		out.Certificates = append(out.Certificates, one.Shown(time.Now()))
 	}
 	if next != 0 {
 		query.Set("before", strconv.FormatUint(next, 10))
@@ -258,7 +237,7 @@ func (s *Face) revoke(c web.Context) error {
 	if err != nil {
 		return err
 	}
-	return web.WriteJSON(c, http.StatusOK, shownRevocation(r))
+	return web.WriteJSON(c, http.StatusOK, r.Shown())
 }
 
 func (s *Face) revokeOne(ctx context.Context, by admin.Principal, body sshapi.RevokeRequest) (none sshca.Revocation, err error) {

@@ -109,8 +109,8 @@ func inviteCommand() *cobra.Command {
 			row(w, "names", strings.Join(i.Names, ", "))
 			row(w, "until", i.Expires.UTC().Format(time.RFC3339))
 			row(w, "ID", i.ID)
-			row(w, "on the host", "chancery-sign ssh enrol --password "+plaintext.ShellQuote(i.Password)+
-				" --server "+plaintext.ShellQuote(v.API.Server)+" --roots root.pem")
+			row(w, "on the host", "echo "+plaintext.ShellQuote(i.Password)+
+				" | chancery-sign ssh enrol --server "+plaintext.ShellQuote(v.API.Server)+" --roots root.pem")
 		})
 	}
 	v.Flags(c)

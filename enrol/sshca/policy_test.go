@@ -1,0 +1,114 @@
+package sshca
+
+import (
+	"slices"
+	"strings"
+	"testing"
+
+	"chancery/admin"
+)
+
+func users(settings string) string {
+	return `{"users": {"roles": {"r": {"requesters": ["*"], ` + settings + `}}}}`
+}
+
+func hosts(settings string) string { return `{"hosts": {"roles": {"r": {` + settings + `}}}}` }
+
+var doomed = map[string]string{
+	`{}`: "users, hosts or both", `{"users": {"roles": {}}}`: "there is none", `{"users": {"roles": {"r": null}}}`: "needs settings",
+	`{"users": {"roles": {"r": {"principals": ["a"]}}}}`:                         "requesters is empty",
+	`{"users": {"roles": {"r": {"requesters": ["jane"], "principals": ["a"]}}}}`: "matches nobody",
+	`{"hosts": {"path": "sys/x", "roles": {"r": {"principals": ["*"]}}}}`:        "path",
+	users(`"principals": []`):                                      "principals is empty",
+	users(`"principals": ["a,b"]`):                                 "one name in each",
+	users(`"principals": ["{user}-*"]`):                            "two requesters",
+	users(`"principals": ["*"], "deny": ["{user}"]`):               "nothing in braces",
+	users(`"principals": ["a"], "ttl": "2d", "max_ttl": "1d"`):     "at most max_ttl",
+	users(`"principals": ["a"], "ttl": "2y"`):                      "366d",
+	users(`"principals": ["a"], "extensions": ["permit-x11"]`):     "permit-X11-forwarding",
+	users(`"principals": ["a"], "source_address": ["10.0.0.1/8"]`): "not a network",
+	users(`"principals": ["a"], "source_address": []`):             "is empty",
+	hosts(`"principals": ["corp.example"]`):                        "dns:**.corp.example",
+	hosts(`"principals": ["*"], "force_command": "true"`):          "are for users",
+}
+
+func TestWhatCannotWorkIsRefused(t *testing.T) {
+	for text, want := range doomed {
+		if _, err := Read("ca", []byte(text)); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%s: %v, want %q", text, err, want)
+		}
+	}
+}
+
+func role(t *testing.T, text string) *Role {
+	t.Helper()
+	c, err := Read("ca", []byte(text))
+	if err != nil {
+		t.Fatal(err)
+	}
+	return c.Signers()[0].Roles["r"]
+}
+
+func TestEveryoneGetsTheirOwnName(t *testing.T) {
+	r := role(t, users(`"principals": ["{user}", "ci-{account}", "pod-{namespace}"], "domain": "corp.example", "deny": ["post*"]`))
+	for want, all := range map[string][]admin.Principal{
+		"jane":     {{Kind: admin.ByOfficer, Name: "jane"}, {Kind: admin.ByOIDC, Name: "u-1", User: "Jane@Corp.Example"}},
+		"ci-jane":  {{Kind: admin.ByMachine, Name: "jane"}},
+		"pod-shop": {{Kind: admin.ByLogin, Claims: map[string]string{"namespace": "shop", "user": "jane"}}},
+		"": {
+			{Kind: admin.ByAdminToken}, {Kind: admin.ByOfficer, Name: "root"}, {Kind: admin.ByOfficer, Name: "Postgres"},
+			{Kind: admin.ByOIDC, User: "ROOT@corp.example"}, {Kind: admin.ByOIDC, User: "jane@guest.example"},
+			{Kind: admin.ByOIDC, User: "jane"}, {Kind: admin.ByOIDC, User: "jane@corp.example@guest.example"},
+			{Kind: admin.ByOIDC, User: "*@corp.example"}, {Kind: admin.ByOIDC, User: "a,root@corp.example"},
+			{Kind: admin.ByOIDC, User: "\u212aim@corp.example"}, {Kind: admin.ByOIDC, User: "jane@corp.example."},
+			{Kind: admin.ByLogin, Claims: map[string]string{"namespace": "*"}},
+		},
+	} {
+		for _, who := range all {
+			if got := strings.Join(r.usualPrincipals(r.values(Caller{Principal: who})), ","); got != want {
+				t.Errorf("%+v gets %q, want %q", who, got, want)
+			}
+		}
+	}
+}
+
+func TestHostsAreJudgedAsSSHComparesThem(t *testing.T) {
+	r := role(t, hosts(`"principals": ["dns:**.corp.example", "ip:10.1.0.0/20", "ip:fd00::/8"], "deny": ["dns:ca.corp.example"]`))
+	got, err := r.judge([]string{"Web1.Corp.Example", "web1.corp.example", "10.1.0.7", "FD00:0::1"}, nil)
+	if !slices.Equal(got, []string{"web1.corp.example", "10.1.0.7", "fd00::1"}) {
+		t.Errorf("%q, %v", got, err)
+	}
+	for _, name := range []string{"*.corp.example", "a?.corp.example", "x,a.corp.example", "CA.corp.example", "10.2.0.1", "web1", ""} {
+		if _, err := r.judge([]string{name}, nil); err == nil {
+			t.Errorf("%q is allowed", name)
+		}
+	}
+	if got := r.Signer.HostPatterns(); !slices.Equal(got, []string{"*.corp.example", "*:*:*", "10.1.*.*"}) {
+		t.Errorf("known_hosts gets %q", got)
+	}
+}
+
+func FuzzPolicy(f *testing.F) {
+	for text := range doomed {
+		f.Add(text, "jane")
+	}
+	f.Add(users(`"principals": ["{user}", "a-*"]`), "a-1")
+	f.Add(hosts(`"principals": ["dns:*.{account}.example", "ip:10.0.0.0/8"]`), "10.0.0.1")
+	f.Fuzz(func(t *testing.T, text, name string) {
+		c, err := Read("ca", []byte(text))
+		if err != nil {
+			return
+		}
+		for _, s := range c.Signers() {
+			if s.Type == Host && strings.ContainsAny(strings.Join(s.HostPatterns(), ""), " \t\n,!") {
+				t.Errorf("known_hosts gets %q", s.HostPatterns())
+			}
+			for _, r := range s.Roles {
+				given, _ := r.judge([]string{name}, map[string]string{"user": name})
+				if strings.ContainsAny(strings.Join(given, ""), ",*? \n") {
+					t.Errorf("a certificate gets %q", given)
+				}
+			}
+		}
+	})
+}

@@ -1,0 +1,337 @@
+package e2e
+
+import (
+	"crypto/ed25519"
+	"crypto/rand"
+	"crypto/rsa"
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"net/http/cookiejar"
+	"net/url"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"golang.org/x/crypto/ssh"
+
+	"chancery/enrol/sshca/sshapi"
+	"chancery/internal/api"
+	"chancery/test/fake/device"
+	"chancery/test/fake/idp"
+	"chancery/test/kit/await"
+	"chancery/test/kit/site"
+	"chancery/test/kit/story"
+)
+
+func newSSHKey() ssh.Signer {
+	_, private, _ := ed25519.GenerateKey(nil)
+	return must1(ssh.NewSignerFromKey(private))
+}
+
+// sshDesk asks a server for SSH certificates.
+type sshDesk struct {
+	*site.KMS
+	web *http.Client
+}
+
+func sshAt(on *site.KMS) sshDesk { return sshDesk{on, on.Client()} }
+
+func (d sshDesk) ask(token, path string, body any) (*ssh.Certificate, error) {
+	var got sshapi.Certificate
+	if _, err := d.API(d.web, token, "POST", path, body, &got); err != nil {
+		return nil, err
+	}
+	return sshapi.ReadCertificate([]byte(got.Certificate))
+}
+
+func (d sshDesk) sign(token string, key ssh.PublicKey, r sshapi.SignRequest) (*ssh.Certificate, error) {
+	r.PublicKey = sshapi.Line(key)
+	return d.ask(token, sshapi.CertificatesPath, r)
+}
+
+func (d sshDesk) invite(ca string, names ...string) (i api.Invitation, err error) {
+	_, err = d.API(d.web, d.Token(), "POST", sshapi.InvitationsPath, sshapi.InvitationRequest{CA: ca, Names: names}, &i)
+	return i, err
+}
+
+func (d sshDesk) enrol(password string, key ssh.Signer) (*ssh.Certificate, error) {
+	return d.ask("", sshapi.EnrolPath, sshapi.EnrolRequest{Password: password, PublicKey: sshapi.Line(key.PublicKey())})
+}
+
+func (d sshDesk) enrolled(ca, name string, key ssh.Signer) (*ssh.Certificate, error) {
+	i, err := d.invite(ca, name)
+	if err != nil {
+		return nil, err
+	}
+	return d.enrol(i.Password, key)
+}
+
+func (d sshDesk) renewAt(at time.Time, old *ssh.Certificate, key ssh.Signer) (*ssh.Certificate, error) {
+	proof := ssh.Marshal(must1(key.Sign(rand.Reader, sshapi.RenewalMessage(old, at))))
+	return d.ask("", sshapi.RenewPath, sshapi.RenewRequest{Certificate: sshapi.Line(old), Time: at.Unix(), Signature: proof})
+}
+
+func (d sshDesk) renew(old *ssh.Certificate, key ssh.Signer) (*ssh.Certificate, error) {
+	return d.renewAt(d.Now(), old, key)
+}
+
+func (d sshDesk) refused(want string) func(*ssh.Certificate, error) {
+	return func(_ *ssh.Certificate, err error) {
+		d.T.Helper()
+		if err == nil || !strings.Contains(err.Error(), want) {
+			d.T.Errorf("not refused with %q: %v", want, err)
+		}
+	}
+}
+
+func (d sshDesk) named(want ...string) func(*ssh.Certificate, error) {
+	return func(c *ssh.Certificate, err error) {
+		d.T.Helper()
+		if d.Check(err); !slices.Equal(c.ValidPrincipals, want) {
+			d.T.Errorf("the certificate is for %q, not %q", c.ValidPrincipals, want)
+		}
+	}
+}
+
+// signedOn returns the token of a login at the command line that the provider's user has confirmed.
+func (d sshDesk) signedOn() string {
+	browser := d.Client()
+	browser.Jar = must1(cookiejar.New(nil))
+	read := func(resp *http.Response, err error) string {
+		d.Check(err)
+		defer resp.Body.Close()
+		return string(must1(io.ReadAll(resp.Body)))
+	}
+	field := func(page, name string) []string {
+		return regexp.MustCompile(`name="` + name + `" value="([^"]*)"`).FindStringSubmatch(page)[1:]
+	}
+	token := "chl_" + rand.Text()
+	var code api.LoginCode
+	must1(d.API(d.web, "", "POST", "/api/v1/logins", members{"token_sha256": fmt.Sprintf("%x", sha256.Sum256([]byte(token)))}, &code))
+	read(browser.Get(d.URL("/console/oidc/start")))
+	form := url.Values{"code": {code.Code}, "form_token": field(read(browser.Get(d.URL("/console/cli"))), "form_token")}
+	form["confirm"] = field(read(browser.PostForm(d.URL("/console/cli"), form)), "confirm")
+	read(browser.PostForm(d.URL("/console/cli"), form))
+	return token
+}
+
+const sshPolicy = `{"users": {"roles": {
+		"default": {"requesters": ["oidc:*", "machine:*"], "principals": ["{user}", "ci-{account}"], "domain": "net.example"},
+		"admins": {"requesters": ["group:ops"], "principals": ["root"], "ttl": "1h", "extensions": ["permit-pty"],
+			"source_address": ["10.0.0.0/8"]}}},
+	"hosts": {"roles": {"default": {"requesters": ["machine:a/*"], "principals": ["dns:*.net.example"], "deny": ["dns:b.net.example"]}}}}`
+
+func TestSSH_NobodyGetsAnothersName(whole *testing.T) {
+	whole.Parallel()
+	t := story.Of(whole)
+	provider := idp.New(t)
+	d := sshAt(site.NewKMS(t, "", fmt.Sprintf("oidc:\n  issuer: %s\n  client_id: %s\n  client_secret: file:%s\n  username_claim: email\n"+
+		"  roles: {staff: [enroller], ops: [enroller]}\n", provider.URL, idp.ClientID, site.SecretFile(t, t.TempDir(), "secret", idp.Secret))))
+	person := func(claims map[string]any) string {
+		provider.Claims = claims
+		return d.signedOn()
+	}
+	key := newSSHKey()
+	var jane, account string
+	var host *ssh.Certificate
+
+	t.Step("one vote makes the CA and its keys", func() {
+		id := d.Asked("ssh", "create", "--file", d.TempFile("ssh.json", sshPolicy))
+		if shown := d.Command(0, "approve", "show", id); !strings.Contains(shown, "lets group:ops log in as root") {
+			t.Errorf("%s", shown)
+		}
+		d.Approve(id)
+		jane = person(map[string]any{"email": "Jane@net.example", "groups": []string{"staff", "sales"}})
+		account = d.Machine("a", "enroller").Token
+		host = must1(d.enrolled("", ownHost, key))
+	})
+	t.Step("by no way", func() {
+		asUser := func(token string) func(...string) (*ssh.Certificate, error) {
+			return func(names ...string) (*ssh.Certificate, error) {
+				return d.sign(token, key.PublicKey(), sshapi.SignRequest{Principals: names})
+			}
+		}
+		for own, ask := range map[string]func(...string) (*ssh.Certificate, error){
+			"jane": asUser(jane), "ci-a": asUser(account),
+			ownHost: func(names ...string) (*ssh.Certificate, error) {
+				return d.sign(account, key.PublicKey(), sshapi.SignRequest{Type: "host", Principals: names})
+			},
+			"c.net.example": func(names ...string) (*ssh.Certificate, error) {
+				i, err := d.invite("", names...)
+				if err != nil {
+					return nil, err
+				}
+				return d.enrol(i.Password, key)
+			},
+		} {
+			for _, other := range []string{"root", "john", "ci-b", otherHost, "*", "*.net.example", own + ",root", "", " ", "{user}"} {
+				for _, names := range [][]string{{other}, {own, other}} {
+					if c, err := ask(names...); err == nil {
+						t.Errorf("%s got %q", own, c.ValidPrincipals)
+					}
+				}
+			}
+			d.named(own)(ask(own))
+		}
+		d.named("jane")(d.sign(jane, key.PublicKey(), sshapi.SignRequest{Otherwise: "root"}))
+		d.refused("does not list")(d.sign(jane, key.PublicKey(), sshapi.SignRequest{Role: "admins"}))
+		d.refused("does not list")(d.sign(jane, key.PublicKey(), sshapi.SignRequest{Type: "host", Principals: []string{ownHost}}))
+		d.refused("at most 8h")(d.sign(jane, key.PublicKey(), sshapi.SignRequest{Lifetime: 1 << 62}))
+		d.refused("lacks the role")(d.sign(d.Machine("x", "enroller,issuer=issuing").Token, key.PublicKey(), sshapi.SignRequest{}))
+		unverified := person(map[string]any{"email": "john@net.example", "email_verified": false, "groups": []string{"ops"}})
+		d.refused("no user name")(d.sign(unverified, key.PublicKey(), sshapi.SignRequest{Role: "admins"}))
+	})
+	t.Step("a group gets what its role says", func() {
+		ops := person(map[string]any{"email": "kim@net.example", "groups": []string{"ops"}})
+		c := must1(d.sign(ops, key.PublicKey(), sshapi.SignRequest{Principals: []string{"root"}}))
+		got := fmt.Sprint(c.KeyId, c.ValidPrincipals, c.Extensions, c.CriticalOptions, c.ValidBefore-c.ValidAfter)
+		if got != "oidc:u-17[root] map[permit-pty:] map[source-address:10.0.0.0/8] 3900" {
+			t.Error(got)
+		}
+	})
+	t.Step("a password works once, and for its protocol", func() {
+		i := must1(d.invite("", ownHost))
+		weak := must1(ssh.NewSignerFromKey(must1(rsa.GenerateKey(rand.Reader, 1024)))) //nolint:gosec // it must be refused
+		d.refused("2048")(d.enrol(i.Password, weak))
+		f := newFleet(d.KMS)
+		f.refused("is for provisioner ssh:")(f.enrol("est", "default", i.Password, nil, device.Named(ownHost)))
+		d.refused("is for EST or SCEP")(d.enrol(f.invite("default", ownHost).Password, key))
+		d.named(ownHost)(d.enrol(i.Password, key))
+		d.refused("is used")(d.enrol(i.Password, key))
+		i = must1(d.invite("", ownHost))
+		d.SQL("UPDATE invitation SET names = ? WHERE id = ?", "c.net.example", i.ID)
+		if _, err := d.enrol(i.Password, key); err == nil {
+			t.Error("a row in the database gave a name")
+		}
+	})
+	t.Step("only an invited host renews, with its key", func() {
+		d.named(ownHost)(d.renew(host, key))
+		d.refused("not signed by the key")(d.renew(host, newSSHKey()))
+		d.refused("clock")(d.renewAt(time.Now().Add(-time.Hour), host, key))
+		forged := *host
+		forged.ValidPrincipals = []string{"c.net.example"}
+		d.refused("signed the certificate")(d.renew(&forged, key))
+		d.Check(forged.SignCert(rand.Reader, key))
+		d.refused("signed the certificate")(d.renew(&forged, key))
+		d.refused("not that of an SSH CA")(d.ask(d.Token(), sshapi.RevokePath, sshapi.RevokeRequest{Certificate: sshapi.Line(&forged)}))
+		for _, r := range []sshapi.SignRequest{{}, {Type: "host", Principals: []string{ownHost}}} {
+			d.refused("only the certificate of an invited host")(d.renew(must1(d.sign(account, key.PublicKey(), r)), key))
+		}
+		if why := d.Command(0, "ssh", "refusals"); !strings.Contains(why, "the clock of "+ownHost) {
+			t.Errorf("%s", why)
+		}
+	})
+	t.Step("a revocation reaches all renewals, also of a later key, and needs its role", func() {
+		d.Decided("key", "rotate", "ssh-host", "--now")
+		first := must1(d.enrolled("", "lost.net.example", key))
+		second := must1(d.renew(first, key))
+		if moved := must1(d.renew(host, key)); sshapi.Line(moved.SignatureKey) == sshapi.Line(host.SignatureKey) {
+			t.Error("a renewal is signed by the earlier version")
+		}
+		limited := d.Machine("desk", "registration-officer,issuer=ssh-user").Token
+		for want, r := range map[string]sshapi.RevokeRequest{
+			"no SSH certificate": {Serial: fmt.Sprint(first.Serial)}, "without limits": {Certificate: sshapi.Line(first)},
+			"limits for this": {Key: ssh.FingerprintSHA256(first.Key)},
+		} {
+			d.refused(want)(d.ask(limited, sshapi.RevokePath, r))
+		}
+		ofCA := sshapi.RevokeRequest{Key: ssh.FingerprintSHA256(host.SignatureKey)}
+		d.refused("disable or retire it first")(d.ask(d.Token(), sshapi.RevokePath, ofCA))
+		d.Command(0, "ssh", "revoke", fmt.Sprint(first.Serial))
+		d.refused("has been revoked")(d.renew(second, key))
+		if list := d.Command(0, "ssh", "list", "LOST"); strings.Count(list, " revoked ") != 2 || strings.Contains(list, ownHost) {
+			t.Errorf("%s", list)
+		}
+		d.Decided("key", "retire", "ssh-host", "--version", "1")
+		d.refused("that is in use")(d.renew(host, key))
+		if _, lines := d.Get(d.web, "/ssh/default/known_hosts"); strings.Count(lines, "@cert-authority *.net.example ") != 1 {
+			t.Errorf("%s", lines)
+		}
+	})
+	t.Step("status names a key that stops the CA", func() {
+		d.Command(0, "key", "disable", "ssh-user", "--reason", "misused")
+		d.refused("usable key ssh-user")(d.sign(jane, key.PublicKey(), sshapi.SignRequest{}))
+		await.Until(t, "status has it", func() bool {
+			out, _ := d.Try("status")
+			return strings.Contains(out, "ssh default users is refused: the key ssh-user is disabled")
+		})
+	})
+	t.Step("a name that is used again brings back no invitation", func() {
+		i := must1(d.invite("", ownHost))
+		d.Decided("ssh", "retire", "default")
+		d.PutInForce(map[string]string{"ssh/default": sshPolicy})
+		d.refused("was retired")(d.enrol(i.Password, key))
+	})
+	t.Step("the audit log has serial and requester, and both verifiers accept it", func() {
+		d.AwaitCheckpoint()
+		log := d.Command(0, "audit", "export", "--config", d.OverlayFile, "--format", "jsonl")
+		if line := regexp.MustCompile(fmt.Sprint(".*", host.Serial, ".*")).FindString(log); !strings.Contains(line, "default/invitation") {
+			t.Errorf("the entry of %d is %q", host.Serial, line)
+		}
+		d.AuditVerify()
+		d.ExportVerify()
+	})
+}
+
+// sshThings are an SSH CA, and a host that renews.
+func (p *past) sshThings() []thing {
+	const text = `{"users": {"key": "ssh-people", "roles": {"default": {"requesters": ["*"], "principals": ["jane"]}}},
+		"hosts": {"key": "ssh-hosts", "roles": {"default": {"principals": ["*"], "ttl": "1y"}}}}`
+	key := newSSHKey()
+	held := map[string][]*ssh.Certificate{}
+	return []thing{{
+		kind: "SSH CA", covers: []string{"ssh"},
+		create: func(name string) { p.Decided("ssh", "create", name, "--file", p.TempFile("ssh.json", text)) },
+		works: func(on *site.KMS, name string) error {
+			_, err := sshAt(on).sign(on.Token(), key.PublicKey(), sshapi.SignRequest{CA: name})
+			return err
+		},
+		doomed: p.applying("ssh/odd", strings.Replace(text, "ssh-people", "issuing", 1)),
+		ends:   never,
+		stop:   func() { p.Decided("ssh", "retire", "gone") },
+		missed: unmissed, restored: true, exported: "policies/ssh/gone.json",
+	}, {
+		kind: "SSH host", covers: []string{"SSH revocations"},
+		create: func(name string) {
+			held[name] = append(held[name], must1(sshAt(p.KMS).enrolled("kept", name+".net.example", key)))
+		},
+		works: func(on *site.KMS, name string) (err error) {
+			for _, old := range held[name] {
+				_, failure := sshAt(on).renew(old, key)
+				if failure == nil {
+					return nil
+				}
+				err = errors.Join(err, failure)
+			}
+			return err
+		},
+		ends:   "ssh-host-ends ssh",
+		renew:  func() { held["kept"] = append(held["kept"], must1(sshAt(p.KMS).renew(held["kept"][0], key))) },
+		stop:   func() { p.Command(0, "ssh", "revoke", fmt.Sprint(held["gone"][0].Serial)) },
+		missed: unmissed, restored: true, exported: "ssh/certificates.jsonl",
+	}}
+}
+
+// sshClients enrol, renew, revoke and fetch the list, for the mixed load.
+func sshClients(s *site.KMS) func() error {
+	d, key := sshAt(s), newSSHKey()
+	must1(d.enrolled("", ownHost, key))
+	return func() error {
+		c, err := d.enrolled("", ownHost, key)
+		if err != nil {
+			return err
+		}
+		if _, err := d.renew(c, key); err != nil {
+			return err
+		}
+		if _, err := d.API(d.web, d.Token(), "POST", sshapi.RevokePath, sshapi.RevokeRequest{Serial: fmt.Sprint(c.Serial)}, nil); err != nil {
+			return err
+		}
+		return exchange(d.web, "GET", d.URL(sshapi.KRLPath), nil, nil)
+	}
+}
