@@ -228,6 +228,21 @@ func TestWhichDevicesMayOrder(t *testing.T) {
 	c.post("/acme/new-order", identifiers(acme.Identifier{Type: "device", Value: "MINE"})).wants(t, 400, "unsupportedIdentifier")
 }
 
+func TestDevicesMayBeWrittenAsListsPrintThem(t *testing.T) {
+	t.Parallel()
+	h, _ := newDeviceHouse(t, forDevices(`"devices": ["device:MINE", "Device:LAB-*"], "deny": ["device:LAB-0007"]`))
+	c := h.member()
+	c.orderDevice("MINE")
+	c.orderDevice("LAB-9")
+	c.post("/acme/new-order", identifiers(deviceID("LAB-0007"))).wants(t, 400, "rejectedIdentifier")
+	for _, name := range []string{"LAB-9", "device:LAB-9", "device:lab-9"} {
+		found, err := h.store.ACME().ACMESearchOrders(t.Context(), acme.OrderFilter{Name: name}, acme.Cursor{}, 10)
+		if err != nil || len(found) != 1 {
+			t.Errorf("%s: %d orders, %v", name, len(found), err)
+		}
+	}
+}
+
 func TestPolicyIsCheckedAgainAfterAttestation(t *testing.T) {
 	t.Parallel()
 	h, policy := newDeviceHouse(t, "{}")
@@ -267,6 +282,7 @@ func TestAttestationSettings(t *testing.T) {
 	for text, want := range map[string]string{
 		forDevices(`"deny": ["A"]`):                           "either list in devices",
 		forDevices(`"any_device": true, "devices": ["A"]`):    "either list in devices",
+		forDevices(`"devices": ["device:*"]`):                 "neither a device identifier",
 		forDevices(`"devices": ["*"]`):                        "neither a device identifier",
 		forDevices(`"any_device": true, "deny": ["A*B"]`):     "attestation.deny",
 		also(`"challenges": ["http-01"]`):                     "only devices",

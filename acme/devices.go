@@ -25,12 +25,21 @@ type Attestation struct {
 	Deny      Devices `json:"deny,omitzero"`       // wins over both
 }
 
-// Devices are identifiers, and beginnings of identifiers followed by *.
+// Devices are identifiers, and beginnings of identifiers followed by *. Each may have the prefix device:, as lists print it.
 type Devices []string
+
+// readEntry returns the identifier of an entry of [Devices], or its beginning if the entry is open.
+func readEntry(entry string) (start string, open bool) {
+	if kind, rest, found := strings.Cut(entry, ":"); found && strings.EqualFold(kind, string(san.Device)) {
+		entry = rest
+	}
+	return strings.CutSuffix(entry, "*")
+}
 
 func (d Devices) check(member string) error {
 	for _, entry := range d {
-		if _, err := san.Parse(san.Device, strings.TrimSuffix(entry, "*")); err != nil {
+		start, _ := readEntry(entry)
+		if _, err := san.Parse(san.Device, start); err != nil {
 			return fmt.Errorf("%s: %s is neither a device identifier like C02XK1JHJG5H nor the beginning of one like LAB-*",
 				member, quote(entry))
 		}
@@ -41,7 +50,7 @@ func (d Devices) check(member string) error {
 // has compares without regard to case, so that an entry that was typed differently still shuts a device out.
 func (d Devices) has(id string) bool {
 	return slices.ContainsFunc(d, func(entry string) bool {
-		start, open := strings.CutSuffix(entry, "*")
+		start, open := readEntry(entry)
 		return strings.EqualFold(id, start) || open && len(id) > len(start) && strings.EqualFold(id[:len(start)], start)
 	})
 }
@@ -135,7 +144,7 @@ func (a *Attestation) Warnings(provisioner string, earlier *Attestation) (out []
 			"Apple's root vouches for every Apple device in the world", provisioner))
 	}
 	for _, entry := range a.Devices {
-		if start, open := strings.CutSuffix(entry, "*"); open {
+		if start, open := readEntry(entry); open {
 			out = append(out, fmt.Sprintf("provisioner %s lets any device enrol whose identifier begins with %s, no matter who owns it",
 				provisioner, start))
 		}

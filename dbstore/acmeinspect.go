@@ -99,15 +99,27 @@ func (s *ACMEReader) ACMESearchOrders(ctx context.Context, f acme.OrderFilter, a
 	}
 	if f.Name != "" {
 		var names []string
+		name := withoutKind(f.Name)
 		for _, kind := range []san.Kind{san.DNS, san.IP, san.Device} {
-			names = append(names, san.Name{Kind: kind, Value: f.Name}.String())
+			names = append(names, san.Name{Kind: kind, Value: name}.String())
 		}
-		names = append(names, san.Name{Kind: san.Device, Value: strings.ToUpper(f.Name)}.String()) // the console lowers its case
+		names = append(names, san.Name{Kind: san.Device, Value: strings.ToUpper(name)}.String()) // the console lowers its case
 		q = q.Where("id IN (SELECT oa.order_id FROM acme_authz a JOIN acme_order_authz oa ON oa.authz = a.id WHERE a.name IN ?)", names)
 	}
 	var rows []acmeOrderRow
 	err := afterCursor(q, after, limit).Find(&rows).Error
 	return acmeOrders(rows), mapError(err)
+}
+
+// withoutKind lets a search take a name as lists print it, like device:LAB-7.
+func withoutKind(name string) string {
+	kind, value, _ := strings.Cut(name, ":")
+	switch san.Kind(kind) {
+	case san.DNS, san.IP, san.Device:
+		return value
+	default:
+		return name
+	}
 }
 
 // ACMEAccounts implements [acme.Inspector].
