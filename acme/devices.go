@@ -138,7 +138,7 @@ func (a *Attestation) checkProfile(profile *certprofile.Profile, limits []*certp
 
 // Warnings says in words whom a provisioner lets in besides devices that are listed one by one, and which roots it newly trusts.
 // earlier is its previous setting, or nil.
-func (a *Attestation) Warnings(provisioner string, earlier *Attestation) (out []string) {
+func (a *Attestation) Warnings(provisioner string, earlier *Attestation, now time.Time) (out []string) {
 	if a.AnyDevice {
 		out = append(out, fmt.Sprintf("provisioner %s lets any device enrol that its roots vouch for, no matter who owns it; "+
 			"Apple's root vouches for every Apple device in the world", provisioner))
@@ -151,7 +151,8 @@ func (a *Attestation) Warnings(provisioner string, earlier *Attestation) (out []
 	}
 	for _, format := range attest.Formats {
 		for _, root := range a.Roots[format].Certificates {
-			if earlier == nil || !earlier.Roots[format].Has(attest.Fingerprint(root)) {
+			isNew := earlier == nil || !earlier.Roots[format].Has(attest.Fingerprint(root))
+			if isNew && !now.After(root.NotAfter) {
 				out = append(out, fmt.Sprintf("provisioner %s will trust %s to vouch for %s devices until %s; check its SHA-256: %s",
 					provisioner, quote(root.Subject.CommonName), format, root.NotAfter.Format(time.DateOnly), attest.Fingerprint(root)))
 			}

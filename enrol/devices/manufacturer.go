@@ -26,6 +26,7 @@ type Manufacturer struct {
 	Names   Templates `json:"names"`
 
 	roots    *x509.CertPool
+	rootList []*x509.Certificate
 	rootKeys []string
 	rootsEnd time.Time // of the last
 }
@@ -56,6 +57,7 @@ func (m *Manufacturer) check() error {
 		if err != nil || !c.IsCA {
 			return errors.New("roots must be certificates of CAs, in PEM")
 		}
+		m.rootList = append(m.rootList, c)
 		m.rootKeys = append(m.rootKeys, keyOf(c))
 		if c.NotAfter.After(m.rootsEnd) {
 			m.rootsEnd = c.NotAfter
@@ -67,6 +69,14 @@ func (m *Manufacturer) check() error {
 		return errors.New("serials must list the serial numbers of your devices, each of which may end in *")
 	}
 	return m.Names.check([]string{"serial"})
+}
+
+// Roots returns those of all manufacturers.
+func (p *Provisioner) Roots() (all []*x509.Certificate) {
+	for _, m := range p.Manufacturers {
+		all = append(all, m.rootList...)
+	}
+	return all
 }
 
 // RootsEnd returns the time from which one of the manufacturers has no valid root; zero if there are none.

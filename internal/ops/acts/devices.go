@@ -1,12 +1,15 @@
 package acts
 
 import (
+	"crypto/x509"
 	"fmt"
 	"slices"
+	"time"
 
 	"chancery/admin/policy"
 	"chancery/enrol/devices"
 	"chancery/hsmstore"
+	"chancery/internal/refusal"
 )
 
 // checkDevices refuses a provisioner of devices that could never serve a request. Its key may come later, or with the same vote.
@@ -48,6 +51,7 @@ func (a Policies) deviceWarnings(now *policy.Set, changes []policy.Change) (warn
 	for _, p := range devices.ProvisionersOf(after, false) {
 		if isChanged(changes, devices.PolicyKind, p.Name) {
 			warnings = append(warnings, p.Warnings()...)
+			warnings = append(warnings, unusableRoots(p.Name, p.Roots(), time.Now())...)
 			if p.TakesClientCertificates() && !a.ESTListener {
 				warnings = append(warnings, fmt.Sprintf(
 					"provisioner %s takes no certificates by EST, so no device renews, until the server has the setting listen.est",
@@ -62,6 +66,22 @@ func (a Policies) deviceWarnings(now *policy.Set, changes []policy.Change) (warn
 		err := a.checkRoute(after, p.Profile, p.Issuer, p.CheckProfile)
 		if err != nil && a.checkRoute(now, p.Profile, p.Issuer, p.CheckProfile) == nil {
 			warnings = append(warnings, fmt.Sprintf("provisioner %s would refuse every device: %v", p.Name, err))
+		}
+	}
+	return warnings
+}
+
+// unusableRoots warns of each root of a provisioner that is not valid now.
+func unusableRoots(provisioner string, roots []*x509.Certificate, now time.Time) (warnings []string) {
+	for _, root := range roots {
+		name := refusal.Clip(root.Subject.String())
+		switch {
+		case now.After(root.NotAfter):
+			warnings = append(warnings, fmt.Sprintf("the root %q of provisioner %s has expired, on %s, and vouches for no device",
+				name, provisioner, root.NotAfter.Format(time.DateOnly)))
+		case now.Before(root.NotBefore):
+			warnings = append(warnings, fmt.Sprintf("the root %q of provisioner %s is not valid yet, and vouches for no device before %s",
+				name, provisioner, root.NotBefore.Format(time.RFC3339)))
 		}
 	}
 	return warnings

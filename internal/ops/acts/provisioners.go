@@ -5,8 +5,10 @@ import (
 	"fmt"
 	"reflect"
 	"slices"
+	"time"
 
 	"chancery/acme"
+	"chancery/acme/attest"
 	"chancery/admin/policy"
 	"chancery/ca"
 	"chancery/ca/certprofile"
@@ -96,7 +98,10 @@ func (a Policies) admittedDevices(now *policy.Set, changes []policy.Change) (war
 		if old := a.provisioner(now, c.Name); old != nil {
 			earlier = old.Attestation
 		}
-		warnings = append(warnings, next.Attestation.Warnings(c.Name, earlier)...)
+		warnings = append(warnings, next.Attestation.Warnings(c.Name, earlier, time.Now())...)
+		for _, format := range attest.Formats {
+			warnings = append(warnings, unusableRoots(c.Name, next.Attestation.Roots[format].Certificates, time.Now())...)
+		}
 	}
 	return warnings
 }

@@ -2,6 +2,7 @@ package health_test
 
 import (
 	"slices"
+	"strings"
 	"testing"
 
 	"chancery/hsmstore"
@@ -28,5 +29,25 @@ func TestWhatStopsDevicesIsFound(t *testing.T) {
 		if c.kind == nil && len(all) > 0 || c.kind != nil && (len(all) != 1 || all[0].Kind != c.kind || all[0].Severity != c.severity) {
 			t.Errorf("%s: %+v", name, all)
 		}
+	}
+}
+
+// findingAbout returns what is found about a provisioner of devices.
+func findingAbout(t *testing.T, r health.Route) health.Finding {
+	t.Helper()
+	f := sound(day)
+	r.Mount, r.Issuer = "enrolment net", "issuing"
+	f.Routes = append(f.Routes, r)
+	all := health.Judge(f).Findings
+	at := slices.IndexFunc(all, func(one health.Finding) bool { return one.Subject == r.Mount })
+	if at < 0 {
+		t.Fatalf("nothing is found: %+v", all)
+	}
+	return all[at]
+}
+
+func TestExpiredRootOfDevicesIsCalledExpired(t *testing.T) {
+	if got := findingAbout(t, health.Route{RootsEnd: start}).Text; !strings.Contains(got, "expired on") {
+		t.Error(got)
 	}
 }

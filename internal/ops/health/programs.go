@@ -154,6 +154,7 @@ func deviceRootEnds(j *judge) {
 		}
 		if j.within(0, r.RootsEnd) {
 			f.Severity = Broken
+			f.Text = say("A root that vouches for the devices of %s expired on %s, so they are refused", r.name(), date(r.RootsEnd))
 			f.Public = "a root that vouches for devices has expired"
 		}
 		j.add(f)
