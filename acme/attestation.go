@@ -33,10 +33,15 @@ func parseDevice(q *request, id Identifier) (san.Name, *Problem) {
 	if p != nil {
 		return n, p
 	}
-	if !q.at.permits(q.account, n) {
-		return n, rejected("the provisioner does not let this device enrol; officers can add it to attestation.devices")
+	switch a := q.at.Attestation; {
+	case q.at.permits(q.account, n):
+		return n, nil
+	case a.denies(n.Value):
+		return n, rejected("the device " + n.Value + " is denied; it is listed in the provisioner's attestation.deny")
+	case !a.lists(n.Value):
+		return n, rejected("the provisioner does not let the device " + n.Value + " enrol; officers can add it to attestation.devices")
 	}
-	return n, nil
+	return n, rejected("the group of this account does not include the device " + n.Value + "; officers can add it to the group's devices")
 }
 
 // attestationResponse is the answer to device-attest-01. Error is not in the draft; step-ca (acme/challenge.go) reads it from

@@ -243,6 +243,26 @@ func TestDevicesMayBeWrittenAsListsPrintThem(t *testing.T) {
 	}
 }
 
+func TestRefusedDeviceIsNamedWithItsReason(t *testing.T) {
+	t.Parallel()
+	h, _ := newDeviceHouse(t, `{"groups": {"one": {"devices": ["LAB-1"]}}, `+forDevices(ourDevices)[1:])
+	c := h.client()
+	c.enrol(h.binding(func(b *acme.Binding) { b.Group = "one" }))
+	for id, why := range map[string]string{
+		"STRANGER": "add it to attestation.devices", "LAB-LOST": "is denied", "LAB-2": "group's devices",
+	} {
+		c.post("/acme/new-order", identifiers(deviceID(id))).wants(t, 400, "rejectedIdentifier")
+		found, err := h.store.ACME().ACMERefusals(t.Context(), "", "device:"+strings.ToLower(id), 10)
+		if err != nil || len(found) != 1 {
+			t.Fatalf("%s: %d refusals, %v", id, len(found), err)
+		}
+		detail, remedy := found[0].Problem.Detail, found[0].Remedy()
+		if !strings.Contains(detail, id) || !strings.Contains(detail, why) || remedy.Code != "device-rejectedIdentifier" {
+			t.Errorf("%s: %s; %+v", id, detail, remedy)
+		}
+	}
+}
+
 func TestPolicyIsCheckedAgainAfterAttestation(t *testing.T) {
 	t.Parallel()
 	h, policy := newDeviceHouse(t, "{}")

@@ -90,8 +90,10 @@ func (p *Provisioner) permitsDevice(g Group, id string) bool {
 	if a == nil || a.denies(id) {
 		return false
 	}
-	return (a.AnyDevice || a.Devices.has(id)) && (!g.limitsDevices() || g.Devices.has(id))
+	return a.lists(id) && (!g.limitsDevices() || g.Devices.has(id))
 }
+
+func (a *Attestation) lists(id string) bool { return a.AnyDevice || a.Devices.has(id) }
 
 // denies reports whether an identifier is shut out. An entry without an assigner holds for all of them.
 func (a *Attestation) denies(id string) bool {

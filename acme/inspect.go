@@ -157,7 +157,7 @@ type Remedy struct {
 	Text string // in English
 }
 
-// Remedies are the texts by their codes: the last part of a problem type, or order- and a status.
+// Remedies are the texts by their codes: the last part of a problem type, device- and that part, or order- and a status.
 var Remedies = map[string]string{
 	"connection": "Open port 80 (http-01) or 443 (tls-alpn-01) on the host to this CA, and make sure that the ACME client " +
 		"or web server listens there while the order is open. If the host cannot be reached from here, use dns-01, " +
@@ -170,7 +170,9 @@ var Remedies = map[string]string{
 	"unauthorized": "The challenge response was not found. The steps show where this CA looked; the client must put it there.",
 	"caa": "Add a CAA record that names this CA, or remove those that do not; " +
 		"the CA's names are listed in the provisioner's caa field.",
-	"rejectedIdentifier": "Permit the name in the provisioner's names, or the device in its attestation.devices; or order another.",
+	"rejectedIdentifier": "Permit the name in the provisioner's names, or order another.",
+	"device-rejectedIdentifier": "The problem says what keeps the device out. If it is in attestation.deny, officers have shut it out: " +
+		"find out who has the device before you change that.",
 	"badAttestationStatement": "The device's attestation was not accepted; the problem says why. Correct the device's ACME profile " +
 		"or the provisioner's attestation settings, then let the device order again.",
 	"badCSR": "The client sent a CSR for other names, or with a key that is not allowed. " +
@@ -215,10 +217,19 @@ func (t *Timeline) remedy(now time.Time) Remedy {
 
 func (p *Problem) remedy() Remedy {
 	code := strings.TrimPrefix(string(p.Type), errorNS)
+	if text, ok := Remedies["device-"+code]; ok && p.isAboutDevice() {
+		return Remedy{"device-" + code, text}
+	}
 	if text, ok := Remedies[code]; ok {
 		return Remedy{code, text}
 	}
 	return Remedy{Text: p.Detail}
+}
+
+func (p *Problem) isAboutDevice() bool {
+	return slices.ContainsFunc(p.Subproblems, func(s *Problem) bool {
+		return s.Identifier != nil && s.Identifier.Type == permanentIdentifier
+	})
 }
 
 // Remedy says what to do about a refused request.

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"net/http"
 	"net/netip"
+	"slices"
 	"strings"
 
 	"golang.org/x/net/publicsuffix"
@@ -105,6 +106,15 @@ func safeIdentifier(s string) string {
 		return s
 	}
 	return strings.Trim(quote(s), `"`)
+}
+
+// WithoutKind lets a search take a name as lists print it, like device:LAB-7.
+func WithoutKind(name string) string {
+	kind, value, _ := strings.Cut(name, ":")
+	if slices.Contains([]san.Kind{san.DNS, san.IP, san.Device}, san.Kind(kind)) {
+		return value
+	}
+	return name
 }
 
 func rejected(detail string) *Problem { return &Problem{Type: RejectedIdentifier, Detail: detail} }

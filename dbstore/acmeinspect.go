@@ -99,7 +99,7 @@ func (s *ACMEReader) ACMESearchOrders(ctx context.Context, f acme.OrderFilter, a
 	}
 	if f.Name != "" {
 		var names []string
-		name := withoutKind(f.Name)
+		name := acme.WithoutKind(f.Name)
 		for _, kind := range []san.Kind{san.DNS, san.IP, san.Device} {
 			names = append(names, san.Name{Kind: kind, Value: name}.String())
 		}
@@ -109,17 +109,6 @@ func (s *ACMEReader) ACMESearchOrders(ctx context.Context, f acme.OrderFilter, a
 	var rows []acmeOrderRow
 	err := afterCursor(q, after, limit).Find(&rows).Error
 	return acmeOrders(rows), mapError(err)
-}
-
-// withoutKind lets a search take a name as lists print it, like device:LAB-7.
-func withoutKind(name string) string {
-	kind, value, _ := strings.Cut(name, ":")
-	switch san.Kind(kind) {
-	case san.DNS, san.IP, san.Device:
-		return value
-	default:
-		return name
-	}
 }
 
 // ACMEAccounts implements [acme.Inspector].
@@ -143,8 +132,9 @@ func (s *ACMEReader) ACMEAccounts(ctx context.Context, after acme.Cursor, limit 
 func (s *ACMEReader) ACMERefusals(ctx context.Context, account, name string, limit int) (out []acme.Incident, err error) {
 	var rows []acmeIncidentRow
 	err = s.ro.WithContext(ctx).Raw(`SELECT * FROM (SELECT * FROM acme_incident ORDER BY at DESC LIMIT 5000) x
-		WHERE order_id = '' AND (account = ? OR ? = '') AND problem LIKE ? ESCAPE '!' ORDER BY at DESC LIMIT ?`,
-		account, account, "%"+strings.NewReplacer("!", "!!", "%", "!%", "_", "!_").Replace(name)+"%", limit).Scan(&rows).Error
+		WHERE order_id = '' AND (account = ? OR ? = '') AND lower(problem) LIKE lower(?) ESCAPE '!' ORDER BY at DESC LIMIT ?`,
+		account, account, "%"+strings.NewReplacer("!", "!!", "%", "!%", "_", "!_").Replace(acme.WithoutKind(name))+"%",
+		limit).Scan(&rows).Error
 	for _, r := range rows {
 		out = append(out, r.incident())
 	}

@@ -48,7 +48,9 @@ func (f *fakeOffice) known(id string) error {
 func (f *fakeOffice) ACMEIncident(_ context.Context, id string) (acme.Incident, error) {
 	return acme.Incident{
 		ID: ACMEID, At: Start, Account: ACMEID, Order: ACMEID, Path: f.Text, Client: "192.0.2.7", Agent: f.Text,
-		Problem: &acme.Problem{Type: acme.RateLimited, Detail: "later " + f.Text},
+		Problem: &acme.Problem{Type: acme.RateLimited, Detail: "later " + f.Text, Subproblems: []*acme.Problem{
+			{Identifier: &acme.Identifier{Type: "permanent-identifier", Value: "LAB-0007"}},
+		}},
 	}, f.known(id)
 }
 

@@ -127,3 +127,7 @@ func TestTickedACME(t *testing.T) {
 		t.Errorf("%q", f.Office.Ended)
 	}
 }
+
+func TestRefusedRequestShowsItsIdentifier(t *testing.T) {
+	Has(t, NewFixture(t).SignedIn(t).Get("/console/acme/orders"), 200, "<code>LAB-0007</code>")
+}
