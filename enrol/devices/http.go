@@ -2,7 +2,9 @@ package devices
 
 import (
 	"context"
+	"crypto/x509"
 	"errors"
+	"fmt"
 	"io"
 	"net"
 	"net/http"
@@ -13,8 +15,11 @@ import (
 	"chancery/admin/workload"
 	"chancery/audit"
 	"chancery/ca"
+	"chancery/ca/certprofile"
 	"chancery/enrol/intune"
 	"chancery/hsmstore"
+	"chancery/internal/dn"
+	"chancery/internal/plaintext"
 	"chancery/internal/refusal"
 )
 
@@ -68,15 +73,40 @@ func AddressOf(r *http.Request) string {
 	return host
 }
 
+// requestError is an error with what the device asked for.
+type requestError struct {
+	error
+	asked string
+}
+
+func (e requestError) Unwrap() error { return e.error }
+
+// AboutRequest lets [Service.Report] say which device an error is about. Behind a proxy or NAT, its address does not.
+func AboutRequest(err error, csr *x509.CertificateRequest) error {
+	var asked []string
+	if subject := dn.Text(csr.RawSubject); subject != "" {
+		asked = append(asked, plaintext.Clip(subject, 150))
+	}
+	read := certprofile.CSR{CertificateRequest: csr}
+	_ = read.ReadNames() // those before a malformed one still help
+	for _, n := range read.Names {
+		asked = append(asked, n.String())
+	}
+	return requestError{err, plaintext.Clip(strings.Join(asked, ", "), 300)}
+}
+
 // Report counts an error, and keeps it for administrators: few devices show why they were refused.
 func (s *Service) Report(w http.ResponseWriter, r *http.Request, protocol Protocol, err error) Failure {
 	f := failureOf(err)
 	f.ID = w.Header().Get("X-Request-Id")
 	kept := workload.Refusal{ID: f.ID, Path: r.URL.Path, Address: AddressOf(r), Told: f.Text}
+	if about, ok := errors.AsType[requestError](err); ok && about.asked != "" {
+		kept.Told += fmt.Sprintf("; the request was for %q", about.asked)
+	}
 	if refused := refusal.As(err); refused != nil {
 		kind := string(protocol) + ":" + string(refused.Code)
 		s.cfg.Ledger.Refused(audit.Refusal{Kind: kind, Detail: refused.Field, Client: kept.Address})
-		s.cfg.Log.Info("a device was refused", "id", f.ID, "why", f.Text) // not every refusal is kept
+		s.cfg.Log.Info("a device was refused", "id", f.ID, "why", kept.Told) // not every refusal is kept
 	} else {
 		kept.Cause = err.Error()
 		s.cfg.Log.Error("a device was not enrolled", "id", f.ID, "err", err)

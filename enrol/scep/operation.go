@@ -96,7 +96,7 @@ func (s *Server) answer(
 	asked := devices.Request{Provisioner: p, Protocol: devices.SCEP, CSR: csr.Raw, Address: devices.AddressOf(r), Signed: request.Signed}
 	cert, err := s.enrol(r.Context(), asked, request, message.Challenge(csr))
 	if err != nil {
-		return message.Reply{}, err
+		return message.Reply{}, devices.AboutRequest(err, csr)
 	}
 	certsOnly, err := pkcs7.InOrder(cert.DER) // Junos refuses more
 	if err != nil {

@@ -504,7 +504,10 @@ func TestDevices_Protocols(whole *testing.T) {
 	t.Step("Intune decides on every request, and hears the outcome", func() {
 		user := device.Named("jane")
 		user.URIs = []*url.URL{must1(url.Parse(san.SIDInURI + aSID))}
-		f.refused("SubjectNameMismatch")(f.enrol("scep", "intune", "blob", nil, user))
+		await.Until(t, "a refusal names the device", func() bool { // the previous step has used up the rate at which they are kept
+			f.refused("SubjectNameMismatch")(f.enrol("scep", "intune", "blob", nil, user))
+			return strings.Contains(f.Command(0, "enrol", "refusals"), "CN=jane, sid:"+aSID)
+		})
 		intune.Expect("jane", true)
 		c, err := f.enrol("scep", "intune", "blob", nil, user)
 		f.named("CN=jane [sid:"+aSID+"]")(c, err)
