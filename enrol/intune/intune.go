@@ -71,6 +71,13 @@ func (s Settings) resource() string {
 // ErrUnavailable means that Intune could not be asked.
 var ErrUnavailable = errors.New("Intune cannot be asked") //nolint:staticcheck // a name
 
+// Why Intune could not be asked. With none of these, the tenant lacks a permission or a licence.
+var (
+	ErrSecret = errors.New("reading the client secret")
+	ErrLogin  = errors.New("logging in")
+	ErrOutage = errors.New("the service is out of reach") // it can come with ErrLogin
+)
+
 // Client talks to any number of tenants.
 type Client struct {
 	HTTP   *http.Client
@@ -151,7 +158,7 @@ func (c *Client) post(ctx context.Context, s Settings, action string, b body) er
 	}
 	if answer.Code != "Success" {
 		return refusal.New(refusal.NotAllowed, "", "Intune refused the request with %q: %s",
-			refusal.Clip(answer.Code), audit.Text(answer.Description, 400))
+			refusal.Clip(answer.Code), oneLine(answer.Description, 400))
 	}
 	return nil
 }

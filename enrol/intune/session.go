@@ -61,7 +61,7 @@ func (a *app) session(ctx context.Context) (*session, error) {
 	case r := <-opened:
 		return r.Val.(*session), r.Err
 	case <-ctx.Done():
-		return nil, ctx.Err()
+		return nil, fmt.Errorf("%w: %w", ErrOutage, ctx.Err())
 	}
 }
 
@@ -99,7 +99,7 @@ func (a *app) open(ctx context.Context) (*session, error) {
 func (a *app) login(ctx context.Context, resource string) (*session, error) {
 	secret, err := a.client.Secret(a.settings.ClientID)
 	if err != nil {
-		return nil, err
+		return nil, fmt.Errorf("%w: %w", ErrSecret, err)
 	}
 	form := url.Values{
 		"grant_type": {"client_credentials"}, "client_id": {a.settings.ClientID}, "client_secret": {secret},
@@ -112,7 +112,7 @@ func (a *app) login(ctx context.Context, resource string) (*session, error) {
 	header := http.Header{"Content-Type": {"application/x-www-form-urlencoded"}}
 	at := a.settings.Login() + "/" + a.settings.Tenant + "/oauth2/v2.0/token"
 	if err := a.exchange(ctx, http.MethodPost, at, header, []byte(form.Encode()), &answer); err != nil {
-		return nil, fmt.Errorf("logging in: %w", err)
+		return nil, fmt.Errorf("%w: %w", ErrLogin, err)
 	}
 	lasts := time.Duration(min(answer.Seconds, 3600)) * time.Second
 	return &session{token: answer.Token, until: time.Now().Add(lasts / 2)}, nil
@@ -155,12 +155,12 @@ func (a *app) exchange(ctx context.Context, method, at string, header http.Heade
 	r.Header = header
 	res, err := a.client.HTTP.Do(r)
 	if err != nil {
-		return err
+		return fmt.Errorf("%w: %w", ErrOutage, err)
 	}
 	defer res.Body.Close()
 	text, err := io.ReadAll(io.LimitReader(res.Body, maxAnswer))
 	if err != nil {
-		return err
+		return fmt.Errorf("%w: %w", ErrOutage, err)
 	}
 	if res.StatusCode == http.StatusOK {
 		return json.Unmarshal(text, into)
@@ -169,9 +169,17 @@ func (a *app) exchange(ctx context.Context, method, at string, header http.Heade
 		Description string `json:"error_description"`
 	}
 	_ = json.Unmarshal(text, &problem) // only the login has this form
-	err = fmt.Errorf("%s answers %d: %s", r.URL.Host, res.StatusCode, audit.Text(cmp.Or(problem.Description, string(text)), 300))
+	err = fmt.Errorf("%s answers %d: %s", r.URL.Host, res.StatusCode, oneLine(cmp.Or(problem.Description, string(text)), 300))
 	if res.StatusCode == http.StatusUnauthorized || res.StatusCode == http.StatusForbidden {
 		return fmt.Errorf("%w: %w", errDenied, err)
 	}
+	if res.StatusCode == http.StatusTooManyRequests || res.StatusCode >= http.StatusInternalServerError {
+		return fmt.Errorf("%w: %w", ErrOutage, err)
+	}
 	return err
+}
+
+// oneLine returns at most limit bytes of Microsoft's text, whose lines end in CR LF.
+func oneLine(text string, limit int) string {
+	return audit.Text(strings.Join(strings.Fields(text), " "), limit)
 }

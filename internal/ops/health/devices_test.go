@@ -1,12 +1,19 @@
 package health_test
 
 import (
+	"fmt"
+	"io/fs"
+	"net/http"
+	"net/http/httptest"
 	"slices"
 	"strings"
 	"testing"
 
+	"chancery/enrol/intune"
 	"chancery/hsmstore"
 	"chancery/internal/ops/health"
+	"chancery/test/fake/fakeintune"
+	"chancery/test/kit/await"
 )
 
 func TestWhatStopsDevicesIsFound(t *testing.T) {
@@ -49,5 +56,32 @@ func findingAbout(t *testing.T, r health.Route) health.Finding {
 func TestExpiredRootOfDevicesIsCalledExpired(t *testing.T) {
 	if got := findingAbout(t, health.Route{RootsEnd: start}).Text; !strings.Contains(got, "expired on") {
 		t.Error(got)
+	}
+}
+
+func TestEachFailureOfIntuneHasItsCure(t *testing.T) {
+	entra := fakeintune.New(t).URL
+	answering := func(status int) string {
+		server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(status) }))
+		t.Cleanup(server.Close)
+		return server.URL
+	}
+	for _, c := range []struct {
+		secret       string
+		unread       error
+		login, graph string
+		text, cure   string
+	}{
+		{"", fs.ErrNotExist, entra, entra, "reading the client secret", "Give this node"},
+		{"wrong", nil, entra, entra, "Invalid client secret. Trace ID", "Compare the secret"},
+		{fakeintune.Secret, nil, answering(503), entra, "answers 503", "can reach Microsoft"},
+		{fakeintune.Secret, nil, entra, answering(403), "Application.Read.All", "permissions"},
+	} {
+		client := intune.Client{HTTP: await.Client, Secret: func(string) (string, error) { return c.secret, c.unread }}
+		app := intune.Settings{Tenant: fakeintune.Tenant, ClientID: fakeintune.ClientID, LoginURL: c.login, GraphURL: c.graph}
+		got := findingAbout(t, health.Route{Err: fmt.Errorf("%w: %w", intune.ErrUnavailable, client.Check(t.Context(), app))})
+		if !strings.Contains(got.Text, c.text) || !strings.Contains(got.Cure, c.cure) {
+			t.Errorf("%s: %s", got.Text, got.Cure)
+		}
 	}
 }

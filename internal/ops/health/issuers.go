@@ -90,7 +90,7 @@ func (j *judge) issuance() {
 			j.add(Finding{
 				Kind: RouteBroken, Severity: Broken, Subject: name,
 				Text:   say("Every request to %s is refused: %s", name, r.Err),
-				Cure:   say("Correct the policy: %s", "chancery apply -f DIR"),
+				Cure:   routeCure(r.Err),
 				Public: "a profile or provisioner cannot issue certificates",
 			})
 			continue

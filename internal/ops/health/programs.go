@@ -2,6 +2,7 @@ package health
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -103,6 +104,21 @@ func (p *Parts) checkSCEP(ctx context.Context, d *devices.Provisioner, issuer st
 		return fmt.Errorf("%w: %w", intune.ErrUnavailable, err)
 	}
 	return nil
+}
+
+// routeCure says what to do about the error of a route.
+func routeCure(err error) string {
+	switch {
+	case !errors.Is(err, intune.ErrUnavailable):
+		return say("Correct the policy: %s", "chancery apply -f DIR")
+	case errors.Is(err, intune.ErrSecret):
+		return say("Give this node the application's client secret, in the setting enrol.intune_secrets")
+	case errors.Is(err, intune.ErrOutage):
+		return say("Check that this node can reach Microsoft's services, and that they are up")
+	case errors.Is(err, intune.ErrLogin):
+		return say("Compare the secret in enrol.intune_secrets, and the policy's tenant and client_id, with the application in Entra ID")
+	}
+	return say("In Entra ID, check the application's permissions, an administrator's consent to them, and the licence for Intune")
 }
 
 // routeOf follows a profile, which must fit a policy, to the issuer that signs in the place of the named one.

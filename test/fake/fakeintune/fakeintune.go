@@ -77,7 +77,8 @@ func (s *Server) Last(action string) Report {
 func login(w http.ResponseWriter, r *http.Request) {
 	if r.PostFormValue("grant_type") != "client_credentials" || r.PostFormValue("client_id") != ClientID ||
 		r.PostFormValue("client_secret") != Secret {
-		http.Error(w, `{"error": "invalid_client", "error_description": "AADSTS7000215: Invalid client secret"}`, http.StatusUnauthorized)
+		const why = `{"error": "invalid_client", "error_description": "AADSTS7000215: Invalid client secret.\r\nTrace ID: 1"}`
+		http.Error(w, why, http.StatusUnauthorized)
 		return
 	}
 	fmt.Fprintf(w, `{"token_type": "Bearer", "expires_in": 3599, "access_token": %q}`, r.PostFormValue("scope"))
