@@ -9,6 +9,8 @@ import (
 	"strconv"
 	"strings"
 	"syscall"
+
+	"chancery/internal/textfile"
 )
 
 // Secret gives a PIN when it is needed: it is called for each start of a worker
@@ -50,8 +52,8 @@ func readSecret(path string) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	// a byte order mark comes from an editor and is never part of the PIN
-	pin, _, _ := strings.Cut(strings.TrimPrefix(string(b), "\ufeff"), "\n")
+	// a byte order mark or UTF-16 comes from an editor and is never part of the PIN
+	pin, _, _ := strings.Cut(string(textfile.Text(b)), "\n")
 	if pin = strings.TrimSuffix(pin, "\r"); pin == "" {
 		return "", fmt.Errorf("the file %s is empty", path)
 	}

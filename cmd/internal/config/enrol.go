@@ -1,6 +1,9 @@
 package config
 
-import "fmt"
+import (
+	"fmt"
+	"strings"
+)
 
 // EnrolConfig is what devices need of the server's settings; the rest is in their provisioners.
 type EnrolConfig struct {
@@ -11,7 +14,12 @@ type EnrolConfig struct {
 }
 
 func (e EnrolConfig) check() error {
+	seen := map[string]bool{}
 	for id, place := range e.IntuneSecrets {
+		if seen[strings.ToLower(id)] {
+			return fmt.Errorf("enrol.intune_secrets.%s: it is listed twice, in different case", strings.ToLower(id))
+		}
+		seen[strings.ToLower(id)] = true
 		if _, err := Secret(place); err != nil {
 			return fmt.Errorf("enrol.intune_secrets.%s: %w", id, err)
 		}
@@ -22,13 +30,16 @@ func (e EnrolConfig) check() error {
 
 // IntuneSecret reads a client secret as it is now, so that replacing its file needs no restart.
 func (e EnrolConfig) IntuneSecret(clientID string) (string, error) {
-	place, listed := e.IntuneSecrets[clientID]
-	if !listed {
-		return "", fmt.Errorf("the setting enrol.intune_secrets has no secret for client_id %s; add it, and restart the server", clientID)
+	for id, place := range e.IntuneSecrets {
+		if !strings.EqualFold(id, clientID) { // a GUID (RFC 9562 §4)
+			continue
+		}
+		read, err := Secret(place)
+		if err != nil {
+			return "", err
+		}
+		secret, err := read()
+		return strings.TrimSpace(secret), err // unlike a PIN, a secret of Entra has no spaces
 	}
-	read, err := Secret(place)
-	if err != nil {
-		return "", err
-	}
-	return read()
+	return "", fmt.Errorf("the setting enrol.intune_secrets has no secret for client_id %s; add it, and restart the server", clientID)
 }
