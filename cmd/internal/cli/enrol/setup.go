@@ -128,6 +128,7 @@ func printNextSteps(w io.Writer, p api.DeviceProvisioner, intune bool) {
 	}
 	if intune {
 		fmt.Fprintln(w, "\nEnter this URL in Intune's SCEP certificate profile.")
+		fmt.Fprintln(w, "Android needs HTTPS: there, enter the same path below the server's public_url.")
 		return
 	}
 	fmt.Fprintf(w, "\nThis gives a device its one-time password:\n\n  %s enrol invite NAME --provisioner %s\n",
