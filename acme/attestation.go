@@ -189,3 +189,16 @@ func (s *Server) checkDeviceCSR(ctx context.Context, o Order, r *x509.Certificat
 	}
 	return nil
 }
+
+// withDevice names the device of an order in a refusal of its CSR (RFC 8555 §6.7.1), which then has a remedy for devices.
+func withDevice(err error, o Order) error {
+	p, _ := problemFor(err)
+	if p.Type != BadCSR || o.Names[0].Kind != san.Device {
+		return err
+	}
+	named := *p
+	named.Subproblems = []*Problem{
+		{Type: BadCSR, Detail: p.Detail, Identifier: &Identifier{Type: permanentIdentifier, Value: o.Names[0].Value}},
+	}
+	return &named
+}

@@ -7,6 +7,7 @@ import (
 	"crypto/x509/pkix"
 	"encoding/asn1"
 	"fmt"
+	"path"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -259,6 +260,19 @@ func TestRefusedDeviceIsNamedWithItsReason(t *testing.T) {
 		detail, remedy := found[0].Problem.Detail, found[0].Remedy()
 		if !strings.Contains(detail, id) || !strings.Contains(detail, why) || remedy.Code != "device-rejectedIdentifier" {
 			t.Errorf("%s: %s; %+v", id, detail, remedy)
+		}
+	}
+}
+
+func TestRefusedCSROfADeviceHasItsOwnRemedy(t *testing.T) {
+	t.Parallel()
+	h, _ := newDeviceHouse(t, forDevices(ourDevices))
+	for _, request := range []x509.CertificateRequest{{Subject: pkix.Name{CommonName: "Jane"}}, withOtherName(san.UPN, "j@corp.lab")} {
+		e := h.member().orderDevice("MINE")
+		e.passes(asApple(e, appleCA, "MINE")).finalize(request).wants(t, 400, "badCSR")
+		got, err := h.srv.Office.Inspect(t.Context(), path.Base(e.order.url))
+		if err != nil || got.Order.Status != acme.Ready || !strings.Contains(got.Remedy.Text, "SubjectAltName") {
+			t.Errorf("%+v, %v", got, err)
 		}
 	}
 }

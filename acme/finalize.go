@@ -93,7 +93,7 @@ func (s *Server) finalize(ctx context.Context, q *request) (*reply, error) {
 		return s.orderOr(q.at, o, err)
 	}
 	if err := s.checkCSR(ctx, q.key, o, der); err != nil {
-		return nil, err
+		return nil, withDevice(err, o)
 	}
 	detached, cancel := context.WithTimeout(context.WithoutCancel(ctx), issueTime)
 	defer cancel()
@@ -137,7 +137,7 @@ func (s *Server) finalize(ctx context.Context, q *request) (*reply, error) {
 			s.cfg.Log.Warn("acme: a refused finalization was not counted", "order", o.ID, "err", err)
 		}
 	}
-	return nil, failed
+	return nil, withDevice(failed, o)
 }
 
 // noCSRHelps reports whether the CA refused what the order has fixed: its profile or its names.

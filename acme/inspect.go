@@ -177,6 +177,8 @@ var Remedies = map[string]string{
 		"or the provisioner's attestation settings, then let the device order again.",
 	"badCSR": "The client sent a CSR for other names, or with a key that is not allowed. " +
 		"Generate a new key, and order the names that are in the CSR.",
+	"device-badCSR": "The CSR must be for the attested key, and name nothing but the device. In an Apple profile, set the CN of " +
+		"Subject to the ClientIdentifier or leave it out, and remove SubjectAltName. Then let the device order again.",
 	"badPublicKey":            "Generate a new key of a type that the profile allows.",
 	"orderNotReady":           "The client finalized before all names were validated. Update the client.",
 	"externalAccountRequired": "Create an external account key for the client: chancery acme eab create.",
