@@ -107,6 +107,10 @@ func (in attestationResponse) verify(q *request, c Challenge, now time.Time) (*a
 // checkDevice returns why a genuine device does not get the identifier of its order.
 func (a *Attestation) checkDevice(r *attest.Result, ordered string) error {
 	if !slices.Contains(r.Identifiers, ordered) {
+		if r.Format != attest.Apple {
+			return fmt.Errorf("the order is for %s, but the attestation is of %s; order the permanentIdentifier of the AK certificate",
+				ordered, r.Identifiers[0])
+		}
 		return fmt.Errorf("the order is for %s, but the attestation is of %s; on Apple devices set ClientIdentifier to the serial number",
 			ordered, r.Identifiers[0])
 	}

@@ -143,7 +143,8 @@ func TestNobodyGetsAnothersDevice(t *testing.T) {
 	for _, format := range []struct {
 		attest       attestation
 		root, others *attester.Authority
-	}{{asApple, appleCA, tpmCA}, {asTPM, tpmCA, appleCA}} {
+		advice       string
+	}{{asApple, appleCA, tpmCA, "on Apple devices"}, {asTPM, tpmCA, appleCA, "order the permanentIdentifier"}} {
 		c, owner := h.member(), h.member()
 		theirs := owner.orderDevice("THEIRS")
 		recorded := format.attest(theirs, format.root, "THEIRS")
@@ -158,7 +159,7 @@ func TestNobodyGetsAnothersDevice(t *testing.T) {
 			root          *attester.Authority
 			attested, why string
 		}{
-			{format.root, "MINE", "the attestation is of MINE"},
+			{format.root, "MINE", "the attestation is of MINE; " + format.advice},
 			{format.root, "theirs", "the attestation is of theirs"},
 			{format.others, "THEIRS", "no valid chain"},
 			{attester.New("Apple Test Root"), "THEIRS", "no valid chain"},
