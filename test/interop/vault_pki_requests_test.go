@@ -164,3 +164,49 @@ var pkiRequests = []vaultRequest{
 	{line: "POST sys/mounts/new", body: `{"type": "pki"}`, differs: "creating a mount"},
 	{line: "POST top/root/generate/internal", body: `{"common_name": "New", "key_type": "ec"}`, differs: "creating a role or a CA"},
 }
+
+const (
+	sshKey       = `"public_key": "$SSH_KEY"`
+	sshPasswords = "SSH: `creds`, `lookup` and `verify`"
+)
+
+var sshRequests = []vaultRequest{
+	{line: "PUT ssh/sign/apps", body: `{` + sshKey + `}`},
+	{line: "PUT ssh/sign/apps", body: `{` + sshKey + `, "valid_principals": "deploy, app-1", "ttl": "3h", "cert_type": "user"}`},
+	{line: "PUT ssh/sign/apps", body: `{` + sshKey + `, "valid_principals": "", "key_id": "", "extensions": {}, "critical_options": {}}`},
+	{line: "PUT ssh/sign/apps", body: `{` + sshKey + `, "valid_principals": "root"}`},
+	{line: "PUT ssh/sign/apps", body: `{` + sshKey + `, "ttl": "5h"}`},
+	{line: "PUT ssh/sign/apps", body: `{` + sshKey + `, "cert_type": "host"}`},
+	{line: "PUT ssh/sign/apps", body: `{` + sshKey + `, "key_id": "jane"}`},
+	{line: "PUT ssh/sign/apps", body: `{` + sshKey + `, "unknown": 1}`},
+	{line: "PUT ssh/sign/apps", body: `{` + sshKey + `, "extensions": {"permit-pty": ""}}`},
+	{line: "PUT ssh/sign/apps", body: `{` + sshKey + `, "extensions": "permit-pty"}`},
+	{line: "PUT ssh/sign/apps", body: `{` + sshKey + `, "extensions": {"permit-pty": "", "permit-port-forwarding": ""}}`,
+		differs: "SSH: an extension that the role lacks"},
+	{line: "PUT ssh/sign/apps", body: `{` + sshKey + `, "extensions": {"permit-pty": "no"}}`, differs: "SSH: an extension with a value"},
+	{line: "PUT ssh/sign/apps", body: `{` + sshKey + `, "critical_options": {"force-command": "id"}}`, differs: "SSH: `critical_options`"},
+	{line: "PUT ssh/sign/apps", body: `{"public_key": "no key"}`},
+	{line: "PUT ssh/sign/apps", body: `{}`},
+	{line: "PUT ssh/sign/apps", body: `{` + sshKey + `}`, header: noToken},
+	{line: "PUT ssh/sign/missing", body: `{` + sshKey + `}`},
+	{line: "GET ssh/sign/apps"},
+	{line: "PUT ssh-host/sign/web", body: `{` + sshKey + `, "cert_type": "host", "valid_principals": "www.example.org"}`},
+	{line: "PUT ssh-host/sign/web", body: `{` + sshKey + `, "cert_type": "host", "valid_principals": "www.example.com"}`},
+	{line: "PUT ssh-host/sign/web", body: `{` + sshKey + `, "cert_type": "host"}`},
+	{line: "PUT ssh-host/sign/web", body: `{` + sshKey + `, "valid_principals": "www.example.org"}`},
+
+	{line: "GET ssh/public_key", header: noToken},
+	{line: "GET ssh-host/config/ca"},
+	{line: "GET ssh-host/config/ca", header: noToken},
+	{line: "LIST ssh/roles"},
+	{line: "GET ssh/roles/missing"},
+	{line: "GET ssh/roles/apps", differs: "reading a role", at: manyMembers},
+	{line: "GET sys/mounts/ssh", differs: "reading or listing mounts", at: manyMembers},
+
+	{line: "PUT ssh/issue/apps", body: `{"key_type": "ed25519"}`, differs: "SSH: `issue`"},
+	{line: "PUT ssh/roles/otp", body: `{"key_type": "otp", "default_user": "deploy", "cidr_list": "127.0.0.0/8"}`,
+		differs: "SSH: changing a role or `config/ca`"},
+	{line: "PUT ssh/creds/otp", body: `{"ip": "127.0.0.1"}`, differs: sshPasswords},
+	{line: "PUT ssh/lookup", body: `{"ip": "127.0.0.1"}`, differs: sshPasswords},
+	{line: "DELETE ssh/config/ca", differs: "SSH: changing a role or `config/ca`"},
+}

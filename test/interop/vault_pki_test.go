@@ -23,11 +23,14 @@ import (
 	"testing"
 	"time"
 
+	gossh "golang.org/x/crypto/ssh"
+
+	"chancery/enrol/sshca/sshapi"
 	"chancery/test/kit/site"
 	"chancery/test/kit/tier"
 )
 
-// TestVaultIssuesAsWeDo is TestVaultAnswersAsWeDo for logins, tokens and the PKI engine.
+// TestVaultIssuesAsWeDo is TestVaultAnswersAsWeDo for logins, tokens, and the PKI and SSH engines.
 func TestVaultIssuesAsWeDo(t *testing.T) {
 	tier.Real(t)
 	needPrograms(t, "vault")
@@ -40,10 +43,11 @@ func TestVaultIssuesAsWeDo(t *testing.T) {
 	c := comparison{t: t, original: original.send, ours: ours.send, observed: map[string][2]int{}}
 	c.compare(loginRequests)
 	c.compare(pkiRequests)
+	c.compare(sshRequests)
 	c.checkPage("certificates/vault-differences.md")
 }
 
-// chanceryWithPKI has the mounts pki, with an issuing CA, and top, with the root above it, and the login ci.
+// chanceryWithPKI has the mounts pki, with an issuing CA, and top, with the root above it, the login ci, and an SSH CA.
 func chanceryWithPKI(t *testing.T, jobsPEM []byte, values map[string]string) *pkiPeer {
 	s := site.NewKMS(t, "", "")
 	app := s.Machine("app", "enroller")
@@ -57,6 +61,11 @@ func chanceryWithPKI(t *testing.T, jobsPEM []byte, values map[string]string) *pk
 			"roles": {"job": {"claims": {"sub": ["main"]}, "ttl": "1h", "max_ttl": "4h"}}}`, jobsPEM),
 		"logins/approle": `{"method": "approle", "ttl": "1h", "max_ttl": "4h"}`,
 	})
+	s.Decided("ssh", "create", "--file", s.TempFile("ssh.json", `{
+		"users": {"roles": {
+			"apps": {"requesters": ["machine:app/*"], "principals": ["deploy", "app-*"], "ttl": "2h", "max_ttl": "4h",
+				"extensions": ["permit-pty", "permit-user-rc"]}}},
+		"hosts": {"roles": {"web": {"requesters": ["machine:app/*"], "principals": ["dns:**.example.org"], "ttl": "72h"}}}}`))
 	values["SECRET"] = app.Token
 	return &pkiPeer{&vaultPeer{t: t, client: app.HTTP, base: app.Base, token: app.Token}, values}
 }
@@ -84,6 +93,15 @@ func vaultWithPKI(t *testing.T, jobsPEM []byte, values map[string]string) *pkiPe
 		post("pki/roles/"+role, `{"allowed_domains": "example.org", "allow_subdomains": true, "allowed_uri_sans": "spiffe://example.org/*",
 			"require_cn": false, "key_type": %q, "ttl": "72h", "max_ttl": "30d"}`, key)
 	}
+	for _, mount := range []string{"ssh", "ssh-host"} {
+		post("sys/mounts/"+mount, `{"type": "ssh"}`)
+		post(mount+"/config/ca", `{"key_type": "ec"}`)
+	}
+	post("ssh/roles/apps", `{"key_type": "ca", "allow_user_certificates": true, "allowed_users": "deploy,app-1", "default_user": "deploy",
+		"allowed_extensions": "permit-pty,permit-user-rc", "default_extensions": {"permit-pty": "", "permit-user-rc": ""},
+		"ttl": "2h", "max_ttl": "4h"}`)
+	post("ssh-host/roles/web", `{"key_type": "ca", "allow_host_certificates": true, "allowed_domains": "example.org",
+		"allow_subdomains": true, "ttl": "72h"}`)
 	const tokens = `"token_policies": "all", "token_ttl": "1h", "token_max_ttl": "4h"`
 	post("sys/auth/approle", `{"type": "approle"}`)
 	post("auth/approle/role/app", `{"role_id": "app", `+tokens+`}`)
@@ -95,7 +113,7 @@ func vaultWithPKI(t *testing.T, jobsPEM []byte, values map[string]string) *pkiPe
 	return &pkiPeer{p, values}
 }
 
-// pkiValues returns the CSRs and JWTs that both servers get.
+// pkiValues returns the CSRs, JWTs and keys that both servers get.
 func pkiValues(jobs *rsa.PrivateKey) map[string]string {
 	csr := func(r x509.CertificateRequest) string {
 		der := must1(x509.CreateCertificateRequest(rand.Reader, &r, must1(ecdsa.GenerateKey(elliptic.P256(), rand.Reader))))
@@ -124,6 +142,7 @@ func pkiValues(jobs *rsa.PrivateKey) map[string]string {
 		"JWT_BRANCH":    jwt("branch", "ca", time.Hour),
 		"JWT_ELSEWHERE": jwt("main", "cloud", time.Hour),
 		"JWT_EXPIRED":   jwt("main", "ca", -time.Hour),
+		"SSH_KEY":       string(gossh.MarshalAuthorizedKey(must1(gossh.NewPublicKey(jobs.Public())))),
 		"TOMORROW":      time.Now().Add(24 * time.Hour).UTC().Format(time.RFC3339),
 	}
 }
@@ -162,7 +181,7 @@ func (p *pkiPeer) remember(in vaultRequest, answer any) {
 		p.values["LOGIN"] = auth["client_token"].(string)
 	case auth != nil && strings.HasSuffix(in.line, "/create"):
 		p.values["CHILD"] = auth["client_token"].(string)
-	case data["serial_number"] != nil:
+	case data["certificate"] != nil && data["serial_number"] != nil:
 		p.values["SERIAL"] = data["serial_number"].(string)
 		p.values["HYPHENS"] = strings.ReplaceAll(p.values["SERIAL"], ":", "-")
 		p.values["CERTIFICATE"] = data["certificate"].(string)
@@ -184,6 +203,9 @@ func describe(name string, value any) any {
 	}
 	switch v := value.(type) {
 	case members:
+		if signed, ok := v["signed_key"].(string); ok {
+			v["serial_number"] = v["serial_number"] == fmt.Sprintf("%x", must1(sshapi.ReadCertificate([]byte(signed))).Serial)
+		}
 		for name := range v {
 			v[name] = describe(name, v[name])
 		}
@@ -209,6 +231,9 @@ func describeText(text string) string {
 	if t, err := time.Parse(time.RFC3339, text); err == nil {
 		return fromNow(t)
 	}
+	if key, _, _, _, err := gossh.ParseAuthorizedKey([]byte(text)); err == nil {
+		return strings.Replace(text, sshapi.Line(key), describeSSH(key), 1)
+	}
 	if der, err := base64.StdEncoding.DecodeString(text); err == nil && len(der) > 100 {
 		return "Base64 of " + describeDER(der)
 	}
@@ -217,8 +242,20 @@ func describeText(text string) string {
 	}
 	return pemBlock.ReplaceAllStringFunc(pairsOfHex.ReplaceAllString(text, "a serial"), func(text string) string {
 		block, _ := pem.Decode([]byte(text))
+		if block.Type == "OPENSSH PRIVATE KEY" {
+			return block.Type
+		}
 		return "<" + block.Type + ": " + describeDER(block.Bytes) + ">"
 	})
+}
+
+func describeSSH(key gossh.PublicKey) string {
+	c, ok := key.(*gossh.Certificate)
+	if !ok {
+		return key.Type()
+	}
+	return fmt.Sprintf("%s of type %d for %v, %v, ends %s", c.Type(), c.CertType, slices.Sorted(slices.Values(c.ValidPrincipals)),
+		c.Permissions, fromNow(time.Unix(int64(c.ValidBefore), 0)))
 }
 
 func describeDER(der []byte) string {

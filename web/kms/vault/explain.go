@@ -13,7 +13,7 @@ import (
 	"chancery/web/kms/gateway"
 )
 
-// explain turns a denial into what Vault would answer, and keeps the refusals of logins, tokens and PKI mounts for administrators.
+// explain turns a denial into what Vault would answer, and keeps the refusals of logins, tokens, PKI and SSH for administrators.
 func (c *call) explain(id, path string, err error) error {
 	r := workload.Refusal{ID: id, Path: path, Address: c.caller.Note.Get("address")}
 	if c.token != nil {

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"chancery/audit"
+	"chancery/enrol/sshca"
 	"chancery/internal/refusal"
 	"chancery/web/kms/gateway"
 )
@@ -27,6 +28,20 @@ func FuzzBody(f *testing.F) {
 		c := &call{Backend: &gateway.Backend{Timeout: time.Minute, Refused: func(audit.Refusal) {}}, body: body, untimed: t.Context()}
 		if _, err := answer(c, t.Context()); err != nil && !refusal.Is(err, refusal.Invalid) {
 			t.Errorf("%q: %v", body, err)
+		}
+	})
+}
+
+func FuzzSSHOrder(f *testing.F) {
+	const key = `"public_key": "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIAEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEB jane\n"`
+	f.Add([]byte(`{` + key + `, "valid_principals": "a, b", "ttl": 60, "cert_type": "user", "extensions": {"permit-pty": null}}`))
+	f.Add([]byte(`{` + key + `, "extensions": {}, "critical_options": {}, "key_id": ""}`))
+	f.Add([]byte(`{"public_key": 1, "extensions": {"a": []}, "critical_options": "force-command"}`))
+	f.Fuzz(func(t *testing.T, body []byte) {
+		c := sshCall{call: &call{body: body}, signer: &sshca.Signer{Type: sshca.User}}
+		o, err := c.readOrder()
+		if err != nil && !refusal.Is(err, refusal.Invalid) || err == nil && (o.Key == nil || o.Lifetime < 0) {
+			t.Errorf("%q: %+v, %v", body, o, err)
 		}
 	})
 }

@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"chancery/enrol"
+	"chancery/enrol/sshca"
 	"chancery/internal/refusal"
 	"chancery/kms"
 	"chancery/web/kms/gateway"
@@ -36,7 +37,16 @@ func (c *call) listMounts(ctx context.Context) (any, error) {
 	if err != nil {
 		return nil, err
 	}
+	cas, err := c.SSH.CAs(ctx)
+	if err != nil {
+		return nil, err
+	}
 	out := map[string]mountAnswer{transitMount.Path + "/": describeMount(transitMount)}
+	for _, ca := range cas {
+		for _, signer := range ca.Signers() {
+			out[signer.Path+"/"] = describeMount(sshMount(signer))
+		}
+	}
 	for _, m := range all {
 		out[m.Path+"/"] = describeMount(m)
 	}
@@ -47,7 +57,22 @@ func (c *call) mountOf(ctx context.Context, path string) (*enrol.Mount, string, 
 	if first, rest, _ := strings.Cut(path, "/"); first == transitMount.Path {
 		return transitMount, rest, nil
 	}
-	return c.Mounts.Find(ctx, path)
+	m, _, rest, err := definedMount(ctx, c.Backend, path)
+	return m, rest, err
+}
+
+// definedMount returns the mount of a policy that a path is in, or nil, and its signer if it is for SSH. Officers cannot give two
+// of them one path, but a mount may have that of the SSH CA of development.
+func definedMount(ctx context.Context, b *gateway.Backend, path string) (m *enrol.Mount, signer *sshca.Signer, rest string, err error) {
+	m, rest, err = b.Mounts.Find(ctx, path)
+	if m != nil || err != nil {
+		return m, nil, rest, err
+	}
+	signer, rest, err = b.SSH.AtPath(ctx, path)
+	if signer == nil {
+		return nil, nil, "", err
+	}
+	return sshMount(signer), signer, rest, nil
 }
 
 func (c *call) readMount(ctx context.Context) (any, error) {

@@ -1,5 +1,5 @@
-// Package vault speaks the parts of the HTTP API of Vault and OpenBao that programs use: logins and tokens, the PKI engine at the
-// mounts that officers define, the transit engine, and for each sealing key a read-only key-value engine of derived keys at its name.
+// Package vault speaks the parts of the HTTP API of Vault and OpenBao that programs use: logins and tokens, the PKI and SSH engines at
+// the paths that officers define, the transit engine, and for each sealing key a read-only key-value engine of derived keys at its name.
 //
 // What it says of Vault was observed with Vault 2.0. TestVaultAnswersAsWeDo in test/interop compares the two.
 package vault
@@ -19,6 +19,7 @@ import (
 	"chancery/admin"
 	"chancery/admin/workload"
 	"chancery/enrol"
+	"chancery/enrol/sshca"
 	"chancery/internal/refusal"
 	"chancery/kms"
 	"chancery/web/kms/gateway"
@@ -83,8 +84,9 @@ type call struct {
 	token       *workload.Token // nil: it has not authenticated
 	certificate []byte          // of the client, or nil
 	logsIn      bool
-	mount       *enrol.Mount // the PKI mount that it is for, or nil
-	issuer      string       // that its path names
+	mount       *enrol.Mount  // the PKI or SSH mount that it is for, or nil
+	signer      *sshca.Signer // of an SSH mount
+	issuer      string        // that its path names
 	// key is the first variable segment of the path, and detail the second, if there is one.
 	key, detail string
 	query       url.Values
@@ -136,7 +138,7 @@ func (s *server) serve(c *call, w http.ResponseWriter, r *http.Request, path str
 	mountType = found.mountType()
 	limit := cmp.Or(found.maxBody, maxBody)
 	if c.mount != nil {
-		mountType = enrol.PKI
+		mountType = c.mount.Type
 		limit = smallBody
 	}
 	if c.body, err = s.readBody(w, r, limit); err != nil {
@@ -191,7 +193,7 @@ func loginPath(path string) (string, bool) {
 }
 
 func (c *call) routeByMount(ctx context.Context, method, path string) (route, error) {
-	m, rest, err := c.Mounts.Find(ctx, path)
+	m, signer, rest, err := definedMount(ctx, c.Backend, path)
 	switch {
 	case err != nil:
 		return route{}, err
@@ -203,6 +205,10 @@ func (c *call) routeByMount(ctx context.Context, method, path string) (route, er
 		return c.route(routes, method, enrol.Transit+"/"+rest)
 	}
 	c.mount = m
+	if signer != nil {
+		c.signer = signer
+		return c.route(sshRoutes, method, rest)
+	}
 	return c.route(pkiRoutes, method, rest)
 }
 

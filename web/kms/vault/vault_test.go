@@ -36,7 +36,9 @@ type client struct {
 
 func newClient(t *testing.T, keys ...hsmstore.KeySpec) *client {
 	t.Parallel()
-	return &client{Gateway: kmstest.NewGateway(t, keys...), t: t, token: "app"}
+	c := &client{Gateway: kmstest.NewGateway(t, keys...), t: t, token: "app"}
+	c.setSSHCAs()
+	return c
 }
 
 func (c *client) send(method, path, body string) kmstest.Answer {
