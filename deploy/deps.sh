@@ -80,6 +80,7 @@ if [ "$what" = all ]; then
 	have rpmbuild rpm
 	have debsig-verify debsig-verify
 	have ssh-keygen openssh-client
+	have sshd openssh-server
 	have git git
 	ls /usr/lib/*/pkcs11/p11-kit-client.so >/dev/null 2>&1 || need="$need p11-kit-modules"
 	ls /usr/lib/*/engines-3/pkcs11.so >/dev/null 2>&1 || need="$need libengine-pkcs11-openssl"
@@ -151,6 +152,13 @@ for web in caddy nginx knot mariadb prometheus openvpn freeradius certmonger; do
 		;;
 	esac
 done
+case "$need " in
+*" openssh-server "*) # its service, its socket and its init script all obey this file
+	echo "sshd is installed for the tests only; to use it as a service, remove /etc/ssh/sshd_not_to_be_run"
+	$sudo mkdir -p /etc/ssh
+	$sudo touch /etc/ssh/sshd_not_to_be_run
+	;;
+esac
 $apt update -qq
 for p in $wish; do
 	if apt-cache show "$p" >/dev/null 2>&1; then need="$need $p"; else echo "this distribution has no $p: the tests that want it are skipped"; fi
