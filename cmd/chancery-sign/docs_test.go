@@ -8,7 +8,8 @@ import (
 
 func TestDocsGeneratedCommands(t *testing.T) {
 	manual.GenerateReference(t, root(), manual.Chapter{
-		File: "commands-chancery-sign.md", Title: "The signing client", Names: "login sign verify whoami policy context logout version",
+		File: "commands-chancery-sign.md", Title: "The signing client",
+		Names: "login sign verify ssh whoami policy context logout version",
 	})
 }
 

@@ -24,7 +24,8 @@ const sweepEvery = 16
 func Put(exec func(query string, args ...any) (int64, error), c sshca.Certificate) error {
 	from, until := sshca.Validity(c.Certificate)
 	if old := from.Add(-sshca.KeptAfterEnd); c.Serial%sweepEvery == 0 {
-		const sweep = "DELETE FROM ssh_certificate WHERE serial IN (SELECT serial FROM ssh_certificate WHERE ends > ? AND ends < ? LIMIT 256)"
+		const sweep = "DELETE FROM ssh_certificate WHERE serial IN " +
+			"(SELECT serial FROM ssh_certificate WHERE ends > ? AND ends < ? LIMIT 256)"
 		if _, err := exec(sweep, old.Add(-sweptSpan).Unix(), old.Unix()); err != nil {
 			return err
 		}
@@ -72,7 +73,8 @@ func (r Reader) Find(ctx context.Context, q sshca.Query) ([]sshca.Certificate, e
 	}
 	if text := audit.Text(strings.TrimSpace(q.Text), 256); text != "" {
 		serial, _ := sshca.ParseSerial(text) // none has 0
-		add(`(serial = ? OR fingerprint = ? OR words LIKE ? ESCAPE '\')`, int64(serial), text, "%"+likeSigns.Replace(strings.ToLower(text))+"%")
+		part := "%" + likeSigns.Replace(strings.ToLower(text)) + "%"
+		add(`(serial = ? OR fingerprint = ? OR words LIKE ? ESCAPE '\')`, int64(serial), text, part)
 	}
 	if q.Type != "" {
 		add("type = ?", string(q.Type))

@@ -280,8 +280,8 @@ oidc:
   scopes: [groups]
   # The claim that lists a user's groups.
   groups_claim: groups                              # default: groups
-  # The claim with the name under which a user logs in by SSH. Users must not be able to change it.
-  username_claim: email                             # default: none, so they get no SSH certificates
+  # The claim with the name under which a user logs in by SSH; without it, none does. Users must not be able to change it.
+  username_claim: email
   # The roles that the members of each group get.
   roles:
     pki-desk: [registration-officer]

@@ -123,7 +123,7 @@ func RefusalsFor(reader admin.Principal, all []workload.Refusal) (out []workload
 		if !reader.MaySome(admin.ReadMachines) {
 			r.Cause = ""
 		}
-		if strings.HasPrefix(r.Path, ESTPrefix) || strings.HasPrefix(r.Path, SCEPPrefix) || strings.HasPrefix(r.Path, "/api/v1/ssh/") {
+		if strings.HasPrefix(r.Path, "/") { // see [workload.Refusal]
 			out = append(out, r)
 		}
 	}

@@ -23,9 +23,13 @@ type Serial uint64
 
 func (s Serial) String() string { return strconv.FormatUint(uint64(s), 10) }
 
-// ParseSerial reads a serial. Errors: *refusal.Error.
+// ParseSerial reads a serial, also in Vault's hex after 0x. Errors: *refusal.Error.
 func ParseSerial(text string) (Serial, error) {
-	n, err := strconv.ParseUint(strings.TrimSpace(text), 10, 64)
+	digits, base := strings.TrimSpace(text), 10
+	if hex, ok := strings.CutPrefix(digits, "0x"); ok {
+		digits, base = hex, 16
+	}
+	n, err := strconv.ParseUint(digits, base, 64)
 	if err != nil {
 		return 0, refusal.New(refusal.Invalid, "serial", "%q is not a serial in decimal, as ssh-keygen -L and sshd's log show it",
 			refusal.Clip(text))

@@ -70,11 +70,7 @@ func (s *Service) Invite(
 	if err != nil {
 		return devices.Invited{}, err
 	}
-	set, err := s.policiesFor(ctx, signer)
-	if err != nil {
-		return devices.Invited{}, err
-	}
-	if _, err := signer.CurrentKey(s.cfg.Keys, set, s.cfg.Now()); err != nil {
+	if _, err := s.signingKey(ctx, signer); err != nil {
 		return devices.Invited{}, err
 	}
 	return s.cfg.Invitations.Create(ctx, r.provisioner(), names, by.Requester(), lifetime)
@@ -135,7 +131,9 @@ func (s *Service) Enrol(ctx context.Context, address, password string, key ssh.P
 const proofAge = backdate
 
 // Renew gives an invited host another certificate for the same key and names, if its role still allows them.
-func (s *Service) Renew(ctx context.Context, address string, old *ssh.Certificate, at time.Time, proof *ssh.Signature) (Certificate, error) {
+func (s *Service) Renew(
+	ctx context.Context, address string, old *ssh.Certificate, at time.Time, proof *ssh.Signature,
+) (Certificate, error) {
 	if err := s.countStranger(address); err != nil {
 		return Certificate{}, err
 	}

@@ -100,7 +100,8 @@ var errDenyVariable = errors.New("deny holds for all requesters, so it has nothi
 func readHostRules(texts []string) (namerules.Rules, error) {
 	for _, text := range texts {
 		if text != "*" && !strings.HasPrefix(text, "dns:") && !strings.HasPrefix(text, "ip:") {
-			return namerules.Rules{}, fmt.Errorf("%q is not a rule for hosts; write dns:**.corp.example or ip:10.0.0.0/8", refusal.Clip(text))
+			return namerules.Rules{}, fmt.Errorf("%q is not a rule for hosts; write dns:**.corp.example or ip:10.0.0.0/8",
+				refusal.Clip(text))
 		}
 	}
 	return namerules.Read(texts)

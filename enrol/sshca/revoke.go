@@ -40,7 +40,8 @@ func (s *Service) RevokeCertificate(ctx context.Context, by admin.Principal, cer
 
 func mayRevokeAnything(by admin.Principal) error {
 	if !by.May(admin.RevokeCertificates, admin.Resource{}) {
-		return refusal.New(refusal.NotAllowed, "", "%s needs the role %s without limits for this", by.Requester(), admin.RegistrationOfficer)
+		return refusal.New(refusal.NotAllowed, "", "%s needs the role %s without limits for this",
+			by.Requester(), admin.RegistrationOfficer)
 	}
 	return nil
 }

@@ -187,6 +187,23 @@ func (s *Service) policiesFor(ctx context.Context, signer *Signer) (*policy.Set,
 	return s.cfg.Policies(ctx)
 }
 
+// Current returns the public key with which a signer signs now.
+func (s *Service) Current(ctx context.Context, signer *Signer) (ssh.PublicKey, error) {
+	key, err := s.signingKey(ctx, signer)
+	if err != nil {
+		return nil, err
+	}
+	return ssh.NewPublicKey(key.Public())
+}
+
+func (s *Service) signingKey(ctx context.Context, signer *Signer) (*hsmstore.Key, error) {
+	set, err := s.policiesFor(ctx, signer)
+	if err != nil {
+		return nil, err
+	}
+	return signer.CurrentKey(s.cfg.Keys, set, s.cfg.Now())
+}
+
 // Trusted returns the public keys to trust for a signer, oldest first: the versions of its key that are neither retired nor
 // destroyed. Prepared ones are among them, so that they are known everywhere when their turn comes.
 func (s *Service) Trusted(ctx context.Context, signer *Signer) (keys []ssh.PublicKey, err error) {

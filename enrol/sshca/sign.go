@@ -126,16 +126,11 @@ func (s *Service) issue(ctx context.Context, r *Role, o Order, e entitlement) (C
 	if err := s.checkKey(ctx, o.Key); err != nil {
 		return Certificate{}, err
 	}
-	set, err := s.policiesFor(ctx, r.Signer)
+	key, err := s.signingKey(ctx, r.Signer)
 	if err != nil {
 		return Certificate{}, err
 	}
-	now := s.cfg.Now()
-	key, err := r.Signer.CurrentKey(s.cfg.Keys, set, now)
-	if err != nil {
-		return Certificate{}, err
-	}
-	cert := r.certificate(o, cmp.Or(e.lineage, e.requester), now)
+	cert := r.certificate(o, cmp.Or(e.lineage, e.requester), s.cfg.Now())
 	if cert.SignatureKey, err = ssh.NewPublicKey(key.Public()); err != nil {
 		return Certificate{}, err
 	}

@@ -73,7 +73,7 @@ func TestEveryRequestTakesAReason(whole *testing.T) {
 		decide(2, "profile", "activate", "web", "--file", in("web.json"))
 		decide(2, "profile", "retire", "web")
 		decide(2, "enrol", "retire", "network")
-		decide(2, "ssh", "create", "lab", "--hosts", "lab.example")
+		s.Decided("ssh", "create", "lab", "--hosts", "lab.example", "--reason", "ticket 4711")
 		decide(2, "ssh", "retire", "lab")
 		decide(2, "ca", "rotate", "issuing", "--to", "next")
 		decide(2, "ca", "revoke", "next", "--cause", "superseded")

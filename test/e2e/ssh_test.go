@@ -130,8 +130,9 @@ func TestSSH_NobodyGetsAnothersName(whole *testing.T) {
 	whole.Parallel()
 	t := story.Of(whole)
 	provider := idp.New(t)
+	secret := site.SecretFile(t, t.TempDir(), "secret", idp.Secret)
 	d := sshAt(site.NewKMS(t, "", fmt.Sprintf("oidc:\n  issuer: %s\n  client_id: %s\n  client_secret: file:%s\n  username_claim: email\n"+
-		"  roles: {staff: [enroller], ops: [enroller]}\n", provider.URL, idp.ClientID, site.SecretFile(t, t.TempDir(), "secret", idp.Secret))))
+		"  roles: {staff: [enroller], ops: [enroller]}\n", provider.URL, idp.ClientID, secret)))
 	person := func(claims map[string]any) string {
 		provider.Claims = claims
 		return d.signedOn()
@@ -329,7 +330,8 @@ func sshClients(s *site.KMS) func() error {
 		if _, err := d.renew(c, key); err != nil {
 			return err
 		}
-		if _, err := d.API(d.web, d.Token(), "POST", sshapi.RevokePath, sshapi.RevokeRequest{Serial: fmt.Sprint(c.Serial)}, nil); err != nil {
+		revocation := sshapi.RevokeRequest{Serial: fmt.Sprint(c.Serial)}
+		if _, err := d.API(d.web, d.Token(), "POST", sshapi.RevokePath, revocation, nil); err != nil {
 			return err
 		}
 		return exchange(d.web, "GET", d.URL(sshapi.KRLPath), nil, nil)

@@ -54,8 +54,7 @@ func (s *server) newEdge(ctx context.Context, f *services, pages http.Handler) (
 	sorted := &catalog.Catalog{Storage: s.db.Inventory(), Describe: s.authority.Inventory.Describe}
 	tokens, view := s.tokens(), s.ledgerView()
 	backend := &gateway.Backend{Sealing: s.sealer, Signer: s.files, Machines: f.machines, Refused: s.ledger.Refused,
-		Tokens: f.workloads, Mounts: f.mounts, SSH: f.ssh, Keys: s.hsm, Policies: s.policies.InForce,
-		Timeout: s.cfg.Sealing.RequestTime(), Log: s.log}
+		Tokens: f.workloads, Mounts: f.mounts, SSH: f.ssh, Timeout: s.cfg.Sealing.RequestTime(), Log: s.log}
 	edge, err := web.New(cfg,
 		&web.Mount{Prefix: "/acme/", Handler: f.acmeServer.Handler()},
 		&web.Mount{Prefix: "/console/", Handler: pages, Pages: true},

@@ -57,7 +57,8 @@ func EnrolCommand(connect Connect) *cobra.Command {
 		if err != nil {
 			return err
 		}
-		return o.write(c, send, sshapi.EnrolPath, sshapi.EnrolRequest{Password: password, PublicKey: sshapi.Line(key)}, certificateFile(file))
+		request := sshapi.EnrolRequest{Password: password, PublicKey: sshapi.Line(key)}
+		return o.write(c, send, sshapi.EnrolPath, request, certificateFile(file))
 	}
 	o.flags(c)
 	c.Flags().StringVar(&passwordFile, "password-file", "-", "`FILE` with the one-time password, or - for standard input")
@@ -79,7 +80,8 @@ func readPassword(c *cobra.Command, file string) (string, error) {
 	}
 	lines := bufio.NewScanner(textfile.Lines(io.LimitReader(from, 1024)))
 	if !lines.Scan() || strings.TrimSpace(lines.Text()) == "" {
-		return "", exit.Errorf(exit.Usage, "give the password that chancery ssh invite has printed, on standard input or in --password-file")
+		return "", exit.Errorf(exit.Usage,
+			"give the password that chancery ssh invite has printed, on standard input or in --password-file")
 	}
 	return lines.Text(), nil
 }

@@ -63,8 +63,9 @@ func SignCommand(connect Connect) *cobra.Command {
 	var out string
 	c := &cobra.Command{
 		Use: "sign KEY.pub", Short: "Get a certificate for a public key, and write it to KEY-cert.pub",
-		Long:    "A role of the SSH CA must list you, and allow the principals. A host certificate from here does not renew itself.",
-		Example: example("sign id_ed25519.pub --principal deploy", "sign ssh_host_ed25519_key.pub --host --principal web1.example.internal"),
+		Long: "A role of the SSH CA must list you, and allow the principals. A host certificate from here does not renew itself.",
+		Example: example("sign id_ed25519.pub --principal deploy",
+			"sign ssh_host_ed25519_key.pub --host --principal web1.example.internal"),
 	}
 	c.RunE = func(c *cobra.Command, args []string) error {
 		if len(args) != 1 {

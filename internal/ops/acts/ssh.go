@@ -27,7 +27,8 @@ func (a Policies) checkSSH(now *policy.Set, changes []policy.Change) error {
 			own := place{s.Path, fmt.Sprintf("%ss of SSH CA %s", s.Type, c.Name), changed}
 			for _, other := range places {
 				if (own.changed || other.changed) && enrol.Overlap(own.path, other.path) {
-					return fmt.Errorf("the path %s of the %s overlaps %s of the %s; choose another", own.path, own.owner, other.path, other.owner)
+					return fmt.Errorf("the path %s of the %s overlaps %s of the %s; choose another",
+						own.path, own.owner, other.path, other.owner)
 				}
 			}
 			places = append(places, own)
@@ -65,7 +66,8 @@ func (a Policies) sshWarnings(now *policy.Set, changes []policy.Change) (warning
 		for _, s := range c.Signers() {
 			if _, exists := a.KeyNamed(s.Key); !exists {
 				warnings = append(warnings,
-					fmt.Sprintf("SSH CA %s signs for %ss once there is a key %s of the purpose %s", c.Name, s.Type, s.Key, s.Type.Purpose()))
+					fmt.Sprintf("SSH CA %s signs for %ss once there is a key %s of the purpose %s",
+						c.Name, s.Type, s.Key, s.Type.Purpose()))
 			}
 		}
 	}

@@ -34,7 +34,8 @@ func (w SSHWish) Document() ([]byte, error) {
 
 // planSSH plans an SSH CA, and the keys that it lacks.
 func (s *Service) planSSH(set *policy.Set, p *acts.ConnectParameters) error {
-	if p.Key+p.Purpose+p.TokenDigest+p.Profile != "" || p.Days != 0 || len(p.Domains) > 0 || p.AWS || p.VendorBackup || p.Provisioner == nil {
+	forPrograms := p.Key+p.Purpose+p.TokenDigest+p.Profile != "" || p.Days != 0 || len(p.Domains) > 0 || p.AWS || p.VendorBackup
+	if forPrograms || p.Provisioner == nil {
 		return refuse("use", "for SSH, give a name and a provisioner, and at most the algorithm of its keys")
 	}
 	if err := s.planDocument(set, p); err != nil {

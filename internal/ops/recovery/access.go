@@ -91,7 +91,7 @@ func (r *run) block(e *entry) (change, error) {
 	return change{rows: rows{row}, says: fmt.Sprintf("public key %x… is blocked (%s)", spki[:8], row.Reason)}, nil
 }
 
-func (r *run) sshRevocation(e *entry) (change, error) {
+func sshRevocation(_ *run, e *entry) (change, error) {
 	revoked, err := sshca.ReadRevocation(e.Leaf)
 	if err != nil {
 		return change{}, err

@@ -216,7 +216,7 @@ var replayers = map[audit.Op]func(*run, *entry) (change, error){
 	audit.OpRelease:      (*run).revocation,
 	audit.OpKeyBlock:     (*run).block,
 	audit.OpKeyUnblock:   (*run).unblock,
-	audit.OpSSHRevoke:    (*run).sshRevocation,
+	audit.OpSSHRevoke:    sshRevocation,
 	audit.OpMachine:      (*run).machine,
 	audit.OpACME:         (*run).acme,
 	audit.OpEnrol:        (*run).enrolment,

@@ -16,14 +16,12 @@ import (
 	"time"
 
 	"chancery/admin"
-	"chancery/admin/policy"
 	"chancery/admin/workload"
 	"chancery/audit"
 	"chancery/enrol"
 	"chancery/enrol/sshca"
 	"chancery/hsmstore/protocol/keyalg"
 	"chancery/hsmstore/protocol/keyuse"
-	"chancery/hsmstore/versions"
 	"chancery/internal/refusal"
 	"chancery/kms"
 	"chancery/signing"
@@ -46,8 +44,6 @@ type Backend struct {
 	Tokens   *workload.Service
 	Mounts   *enrol.Service
 	SSH      *sshca.Service
-	Keys     versions.Cluster
-	Policies func(context.Context) (*policy.Set, error)
 	// ByCertificate returns the service account of a request's client certificate, or a *workload.Denial.
 	ByCertificate func(*http.Request) (admin.Principal, *x509.Certificate, error)
 	Refused       func(audit.Refusal)

@@ -16,6 +16,9 @@ import (
 // explain turns a denial into what Vault would answer, and keeps the refusals of logins, tokens, PKI and SSH for administrators.
 func (c *call) explain(id, path string, err error) error {
 	r := workload.Refusal{ID: id, Path: path, Address: c.caller.Note.Get("address")}
+	if c.signer != nil { // by which chancery ssh refusals finds it too
+		r.Path = Prefix + path
+	}
 	if c.token != nil {
 		r.Requester = c.token.Requester()
 	}

@@ -151,18 +151,7 @@ type sshKeyAnswer struct {
 
 // currentKey has only the version that signs now: vault ssh makes one line of known_hosts from it.
 func (c sshCall) currentKey(ctx context.Context) (any, error) {
-	if _, err := c.call.SSH.Trusted(ctx, c.signer); err != nil { // in development, this generates the key
-		return nil, err
-	}
-	set, err := c.call.Policies(ctx)
-	if err != nil {
-		return nil, err
-	}
-	current, err := c.signer.CurrentKey(c.call.Keys, set, time.Now())
-	if err != nil {
-		return nil, err
-	}
-	key, err := ssh.NewPublicKey(current.Public())
+	key, err := c.call.SSH.Current(ctx, c.signer)
 	if err != nil {
 		return nil, err
 	}

@@ -73,7 +73,8 @@ func (o *creation) run(c *cobra.Command, args []string) error {
 func (o *creation) document(c *cobra.Command) ([]byte, error) {
 	byFlags := c.Flags().Changed("users") || c.Flags().Changed("hosts") || c.Flags().Changed("domain")
 	if byFlags == (o.file != "") {
-		return nil, exit.Errorf(exit.Usage, "give --users, --hosts or both, like --users 'officer:*' --hosts example.internal; or only --file")
+		return nil, exit.Errorf(exit.Usage,
+			"give --users, --hosts or both, like --users 'officer:*' --hosts example.internal; or only --file")
 	}
 	if byFlags {
 		return o.wish.Document()
