@@ -63,6 +63,9 @@ func (inv *Inventory) Evidence(ctx context.Context, c *Certificate) (audit.Evide
 	if err != nil {
 		return nil, fmt.Errorf("reading the intent of certificate %s: %w", c.Serial, err)
 	}
+	if made, _ := done.Hash(audit.TagArtefact); c.DER != nil && made != sha256.Sum256(c.DER) { // another entry may keep no evidence
+		return nil, fmt.Errorf("%w: certificate %s is not what entry %d released", audit.ErrTampered, c.Serial, c.Done)
+	}
 	if record == nil && intent.KeepsEvidence() {
 		return nil, fmt.Errorf("certificate %s: %w", c.Serial, ErrEvidenceGone)
 	}

@@ -2,6 +2,7 @@ package ca_test
 
 import (
 	"crypto/sha256"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -51,6 +52,11 @@ func TestEvidence(t *testing.T) {
 	}
 	if read, err := h.Authority.Inventory.Evidence(t.Context(), c); err != nil || !slices.Equal(read, facts) {
 		t.Errorf("the authority reads %v, %v", read, err)
+	}
+	moved := *c // as if its row named the entry of another certificate
+	moved.DER = c.Chain[0]
+	if _, err := h.Authority.Inventory.Evidence(t.Context(), &moved); !errors.Is(err, audit.ErrTampered) {
+		t.Errorf("the entry of another certificate: %v", err)
 	}
 	profile, _ := intent.Hash(audit.TagProfile)
 	for name, want := range map[string]string{

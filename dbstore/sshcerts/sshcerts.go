@@ -76,6 +76,15 @@ func (r Reader) Find(ctx context.Context, q sshca.Query) ([]sshca.Certificate, e
 		part := "%" + likeSigns.Replace(strings.ToLower(text)) + "%"
 		add(`(serial = ? OR fingerprint = ? OR words LIKE ? ESCAPE '\')`, int64(serial), text, part)
 	}
+	if q.Within != nil {
+		var each []string
+		var values []any
+		for _, on := range q.Within {
+			each = append(each, "? IN ('', issuer) AND ? IN ('', role)")
+			values = append(values, on.Issuer, on.Profile)
+		}
+		add("("+strings.Join(each, " OR ")+")", values...)
+	}
 	if q.Type != "" {
 		add("type = ?", string(q.Type))
 	}
@@ -95,17 +104,18 @@ func (r Reader) where(ctx context.Context, condition string, args ...any) (out [
 	err = r.Each(ctx, func(rows *sql.Rows) error {
 		var c sshca.Certificate
 		var wire []byte
-		if err := rows.Scan(&c.CA, &c.Role, &c.Issuer, &c.Requester, &c.Evidence, &c.Entry, &wire); err != nil {
+		var serial uint64
+		if err := rows.Scan(&serial, &c.CA, &c.Role, &c.Issuer, &c.Requester, &c.Evidence, &c.Entry, &wire); err != nil {
 			return err
 		}
 		key, _ := ssh.ParsePublicKey(wire) // nil is not a certificate
 		cert, ok := key.(*ssh.Certificate)
-		if !ok {
-			return fmt.Errorf("%w: the SSH certificate of entry %d cannot be read", audit.ErrTampered, c.Entry)
+		if !ok || cert.Serial != serial { // or revoking it would hit another
+			return fmt.Errorf("%w: the row of SSH certificate %d holds something else", audit.ErrTampered, serial)
 		}
 		c.Certificate = cert
 		out = append(out, c)
 		return nil
-	}, "SELECT "+columns+" FROM ssh_certificate c WHERE "+condition, args...)
+	}, "SELECT serial, "+columns+" FROM ssh_certificate c WHERE "+condition, args...)
 	return out, err
 }

@@ -259,13 +259,8 @@ func (s *Service) Create(ctx context.Context, provisioner string, names []string
 	if lifetime < 0 || lifetime > MaxLifetime {
 		return Invited{}, refusal.New(refusal.Invalid, "lifetime", "an invitation lasts at most %s", period.Duration(MaxLifetime))
 	}
-	older, err := s.cfg.OlderNodes(ctx)
-	if err != nil {
+	if err := s.CheckUpgraded(ctx); err != nil {
 		return Invited{}, err
-	}
-	if older > 0 {
-		return Invited{}, refusal.New(refusal.WrongState, "",
-			"an older version of Chancery runs on %d of the nodes; upgrade or stop them", older)
 	}
 	password := rand.Text()
 	now := s.cfg.Now().UTC().Truncate(time.Second)
@@ -279,6 +274,18 @@ func (s *Service) Create(ctx context.Context, provisioner string, names []string
 	}
 	i.Entry = entry.Index
 	return Invited{Invitation: i, Secret: password}, nil
+}
+
+// CheckUpgraded refuses while nodes run that would not know a new kind of entry.
+func (s *Service) CheckUpgraded(ctx context.Context) error {
+	older, err := s.cfg.OlderNodes(ctx)
+	if err != nil {
+		return err
+	}
+	if older > 0 {
+		return refusal.New(refusal.WrongState, "", "an older version of Chancery runs on %d of the nodes; upgrade or stop them", older)
+	}
+	return nil
 }
 
 func newID() string {

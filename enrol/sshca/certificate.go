@@ -132,6 +132,8 @@ type Query struct {
 	OverdueAt  time.Time // likewise; see [Certificate.OverdueAt]
 	Before     uint64    // an entry
 	Limit      int
+
+	Within []admin.Resource // set by the service; see [admin.Principal.Reach]
 }
 
 // Storage reads certificates.
@@ -144,6 +146,10 @@ type Storage interface {
 
 // List returns a page of certificates, without those that a principal may not see. next is [Query.Before] of the next page, or 0.
 func (s *Service) List(ctx context.Context, by admin.Principal, q Query) (list []Certificate, next uint64, err error) {
+	var everything bool
+	if q.Within, everything = by.Reach(admin.ReadCertificates); q.Within == nil && !everything {
+		return nil, 0, nil
+	}
 	limit := q.Limit
 	q.Limit++
 	q.Before = cmp.Or(q.Before, math.MaxInt64)
@@ -154,7 +160,6 @@ func (s *Service) List(ctx context.Context, by admin.Principal, q Query) (list [
 		list = list[:limit]
 		next = list[limit-1].Entry
 	}
-	list = slices.DeleteFunc(list, func(c Certificate) bool { return !by.May(admin.ReadCertificates, c.Resource()) })
 	for i := range list {
 		if list[i].Revoked, err = s.cfg.Revocations.Of(ctx, list[i].Certificate); err != nil {
 			return nil, 0, err

@@ -4,9 +4,9 @@ import (
 	"bytes"
 	"context"
 	"errors"
-	"net/netip"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"golang.org/x/crypto/ssh"
@@ -76,22 +76,8 @@ func (s *Service) Invite(
 	return s.cfg.Invitations.Create(ctx, r.provisioner(), names, by.Requester(), lifetime)
 }
 
-// strangersPerSecond bounds the requests of hosts on each node; a fifth of it can come from one address.
-const strangersPerSecond = 250
-
-func (s *Service) countStranger(address string) error {
-	from, _ := netip.ParseAddr(address) // all without one share a budget
-	if !s.strangers.Take(from, time.Now(), strangersPerSecond) {
-		return refusal.New(refusal.QuotaSpent, "", "too many hosts are asking; try again in a moment")
-	}
-	return nil
-}
-
 // Enrol certifies the key of a host that has the password of an invitation.
 func (s *Service) Enrol(ctx context.Context, address, password string, key ssh.PublicKey) (Certificate, error) {
-	if err := s.countStranger(address); err != nil {
-		return Certificate{}, err
-	}
 	i, err := s.cfg.Invitations.Lookup(ctx, password)
 	if err != nil {
 		return Certificate{}, err
@@ -134,9 +120,6 @@ const proofAge = backdate
 func (s *Service) Renew(
 	ctx context.Context, address string, old *ssh.Certificate, at time.Time, proof *ssh.Signature,
 ) (Certificate, error) {
-	if err := s.countStranger(address); err != nil {
-		return Certificate{}, err
-	}
 	deny := func(format string, args ...any) (Certificate, error) {
 		return Certificate{}, refusal.New(refusal.Denied, "", format, args...)
 	}
@@ -174,10 +157,35 @@ func (s *Service) Renew(
 	if err != nil {
 		return Certificate{}, err
 	}
+	if !s.renewals.take(old.KeyId, time.Now()) {
+		return Certificate{}, refusal.New(refusal.QuotaSpent, "", "%s has renewed %d times within an hour; try again later",
+			host, renewalsPerHour)
+	}
 	return s.issue(ctx, r, Order{Key: old.Key, Principals: names}, entitlement{
 		requester: r.provisioner() + "/" + string(devices.ByRenewal), address: address, lineage: old.KeyId,
 		proof: "key of certificate " + Serial(old.Serial).String(),
 	})
+}
+
+// renewalsPerHour bounds what one host can make a node sign and store. Strangers cost no signature, and need no limit.
+const renewalsPerHour = 30
+
+// renewalCounts are those of the current hour, by lineage.
+type renewalCounts struct {
+	mu    sync.Mutex
+	since time.Time
+	of    map[string]int
+}
+
+func (c *renewalCounts) take(lineage string, now time.Time) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if now.Sub(c.since).Abs() >= time.Hour {
+		c.since = now
+		c.of = map[string]int{}
+	}
+	c.of[lineage]++
+	return c.of[lineage] <= renewalsPerHour
 }
 
 // isSigned reports whether the key that a certificate names as its CA has signed it.

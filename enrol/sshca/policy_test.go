@@ -73,7 +73,8 @@ func TestEveryoneGetsTheirOwnName(t *testing.T) {
 }
 
 func TestHostsAreJudgedAsSSHComparesThem(t *testing.T) {
-	r := role(t, hosts(`"principals": ["dns:**.corp.example", "ip:10.1.0.0/20", "ip:fd00::/8"], "deny": ["dns:ca.corp.example"]`))
+	r := role(t, hosts(`"principals": ["dns:**.corp.example", "ip:10.1.0.0/20", "ip:fd00::/8", "ip:10.9.0.7"],
+		"deny": ["dns:ca.corp.example"]`))
 	got, err := r.judge([]string{"Web1.Corp.Example", "web1.corp.example", "10.1.0.7", "FD00:0::1"}, nil)
 	if !slices.Equal(got, []string{"web1.corp.example", "10.1.0.7", "fd00::1"}) {
 		t.Errorf("%q, %v", got, err)
@@ -83,7 +84,7 @@ func TestHostsAreJudgedAsSSHComparesThem(t *testing.T) {
 			t.Errorf("%q is allowed", name)
 		}
 	}
-	if got := r.Signer.HostPatterns(); !slices.Equal(got, []string{"*.corp.example", "*:*:*", "10.1.*.*"}) {
+	if got := r.Signer.HostPatterns(); !slices.Equal(got, []string{"*.corp.example", "*:*:*", "10.1.*.*", "10.9.0.7"}) {
 		t.Errorf("known_hosts gets %q", got)
 	}
 }

@@ -232,7 +232,11 @@ func (s *Signer) HostPatterns() (patterns []string) {
 
 // networkPattern covers a network of IPv4 with the next larger one that ends at a dot, and one of IPv6 with all addresses.
 func networkPattern(text string) string {
-	network, _ := netip.ParsePrefix(text) // the rule has been read
+	network, err := netip.ParsePrefix(text)
+	if err != nil { // the rule has been read, so it is one address
+		address, _ := netip.ParseAddr(text)
+		return address.String()
+	}
 	if network.IsSingleIP() {
 		return network.Addr().String()
 	}

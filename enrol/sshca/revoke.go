@@ -3,6 +3,7 @@ package sshca
 import (
 	"bytes"
 	"context"
+	"fmt"
 	"slices"
 	"time"
 
@@ -108,6 +109,9 @@ func (s *Service) RevokeKey(ctx context.Context, by admin.Principal, fingerprint
 	return s.revoke(ctx, by, Revocation{Key: fingerprint}, reason)
 }
 
+// maxReason is in bytes: the 400 characters that the console takes, in any script.
+const maxReason = 1600
+
 // revoke records a revocation, or returns the earlier one of the same thing.
 func (s *Service) revoke(ctx context.Context, by admin.Principal, r Revocation, reason string) (Revocation, error) {
 	earlier, err := s.cfg.Revocations.first(ctx, r.index())
@@ -117,13 +121,19 @@ func (s *Service) revoke(ctx context.Context, by admin.Principal, r Revocation, 
 	if earlier != nil {
 		return *earlier, nil
 	}
+	if err := s.cfg.Invitations.CheckUpgraded(ctx); err != nil { // a key can be revoked before there is a CA
+		return Revocation{}, err
+	}
 	r.At = s.cfg.Now().UTC().Truncate(time.Second)
 	r.By = by.Requester()
-	r.Reason = audit.Text(reason, 200)
+	r.Reason = audit.Text(reason, maxReason)
 	return r, s.cfg.Revocations.Add(ctx, r)
 }
 
-// KRL returns the list of all revocations for OpenSSH.
+// KRL returns the list of all revocations for OpenSSH. A ledger that is closed gives none, so that machines keep theirs.
 func (s *Service) KRL(ctx context.Context) ([]byte, error) {
+	if err := s.cfg.Ledger.Broken(); err != nil {
+		return nil, fmt.Errorf("%w: %w", audit.ErrUnavailable, err)
+	}
 	return s.cfg.Revocations.KRL(ctx, s.cfg.Now())
 }

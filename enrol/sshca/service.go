@@ -23,7 +23,6 @@ import (
 	"chancery/enrol/sshca/sshapi"
 	"chancery/hsmstore"
 	"chancery/hsmstore/versions"
-	"chancery/internal/ratelimit"
 	"chancery/internal/refusal"
 )
 
@@ -55,9 +54,9 @@ type Config struct {
 
 // Service serves the CAs in force. Errors are *[refusal.Error] for the caller's mistakes, else those of the HSMs and the ledger.
 type Service struct {
-	cfg       Config
-	current   atomic.Pointer[inForce]
-	strangers ratelimit.Budget
+	cfg      Config
+	current  atomic.Pointer[inForce]
+	renewals renewalCounts
 }
 
 type inForce struct {

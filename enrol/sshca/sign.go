@@ -216,7 +216,10 @@ func unsigned(cert *ssh.Certificate) []byte {
 	return whole[:len(whole)-4] // the length of the empty signature
 }
 
-const minRSABits, maxRSABits = 2048, 8192
+const (
+	minRSABits, maxRSABits = 2048, 8192
+	maxKeySize             = 4096
+)
 
 // checkKey refuses a key that is weak or blocked.
 func (s *Service) checkKey(ctx context.Context, key ssh.PublicKey) error {
@@ -225,6 +228,9 @@ func (s *Service) checkKey(ctx context.Context, key ssh.PublicKey) error {
 	if !ok || key.Type() == "ssh-dss" {
 		return refusal.New(refusal.BadPublicKey, field, "a key of the type %s is not certified; create one with ssh-keygen -t ed25519",
 			key.Type())
+	}
+	if len(key.Marshal()) > maxKeySize { // that of a FIDO token has a text of any length
+		return refusal.New(refusal.BadPublicKey, field, "the key has more than %d bytes", maxKeySize)
 	}
 	allowed := []certprofile.KeyAlgorithm{"Ed25519", "P-256", "P-384", "P-521"}
 	if k, ok := plain.CryptoPublicKey().(*rsa.PublicKey); ok {

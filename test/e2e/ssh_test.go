@@ -223,6 +223,11 @@ func TestSSH_NobodyGetsAnothersName(whole *testing.T) {
 		for _, r := range []sshapi.SignRequest{{}, {Type: "host", Principals: []string{ownHost}}} {
 			d.refused("only the certificate of an invited host")(d.renew(must1(d.sign(account, key.PublicKey(), r)), key))
 		}
+		eager := must1(d.enrolled("", "eager.net.example", key))
+		for range 30 {
+			must1(d.renew(eager, key))
+		}
+		d.refused("30 times within an hour")(d.renew(eager, key))
 		if why := d.Command(0, "ssh", "refusals"); !strings.Contains(why, "the clock of "+ownHost) {
 			t.Errorf("%s", why)
 		}
@@ -240,6 +245,13 @@ func TestSSH_NobodyGetsAnothersName(whole *testing.T) {
 			"limits for this": {Key: ssh.FingerprintSHA256(first.Key)},
 		} {
 			d.refused(want)(d.ask(limited, sshapi.RevokePath, r))
+		}
+		for text, want := range map[string]int{"lost": 0, "jane": 1} {
+			var list sshapi.CertificateList
+			must1(d.API(d.web, limited, "GET", sshapi.CertificatesPath+"?limit=1&q="+text, nil, &list))
+			if len(list.Certificates) != want || want == 0 && list.Next != "" {
+				t.Errorf("a role for users finds %+v", list)
+			}
 		}
 		ofCA := sshapi.RevokeRequest{Key: ssh.FingerprintSHA256(host.SignatureKey)}
 		d.refused("disable or retire it first")(d.ask(d.Token(), sshapi.RevokePath, ofCA))
@@ -262,6 +274,16 @@ func TestSSH_NobodyGetsAnothersName(whole *testing.T) {
 			return strings.Contains(out, "ssh default users is refused: the key ssh-user is disabled")
 		})
 	})
+	t.Step("a machine stays with its CA", func() {
+		d.Decided("ssh", "create", "lab", "--hosts", "lab.example")
+		folder := t.TempDir()
+		d.Command(0, "ssh", "setup", "--out", folder, "--ca", "lab")
+		d.Command(0, "ssh", "setup", "--out", folder)
+		if lines := d.ReadFile(folder+"/known_hosts") + d.ReadFile(folder+"/user_ca.pub"); strings.Count(lines, "\n") != 1 ||
+			!strings.Contains(lines, "*.lab.example") {
+			t.Error(lines)
+		}
+	})
 	t.Step("a name that is used again brings back no invitation", func() {
 		i := must1(d.invite("", ownHost))
 		d.Decided("ssh", "retire", "default")
@@ -276,6 +298,21 @@ func TestSSH_NobodyGetsAnothersName(whole *testing.T) {
 		}
 		d.AuditVerify()
 		d.ExportVerify()
+	})
+	t.Step("a changed database revokes nobody else, and empties no machine's list", func() {
+		other := must1(d.enrolled("", "other.net.example", key))
+		d.SQL("UPDATE ssh_certificate SET certificate = ? WHERE serial = ?", other.Marshal(), int64(host.Serial))
+		d.Command(1, "ssh", "revoke", fmt.Sprint(host.Serial))
+		must1(d.renew(other, key))
+		d.Stop()
+		d.SQL("DROP TRIGGER ledger_leaf_keep_u")
+		d.SQL("UPDATE ledger_leaf SET kind = 1 WHERE kind = 5 AND instr(leaf, CAST('ssh:default/default/' AS BLOB)) > 0")
+		d.MayAlarm = "."
+		d.Start()
+		await.Until(t, "the list is withheld", func() bool {
+			status, _ := d.Get(d.web, sshapi.KRLPath)
+			return status == http.StatusServiceUnavailable
+		})
 	})
 }
 

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"net/http"
 	"net/url"
 	"os"
@@ -28,6 +29,7 @@ const (
 	userKeysFile   = "user_ca.pub"
 	knownHostsFile = "known_hosts"
 	krlFile        = "revoked.krl"
+	nameFile       = "ca" // without it, a new or retired CA could change which one is the default, and so who may log in
 )
 
 type setup struct {
@@ -43,7 +45,8 @@ func SetupCommand(connect Connect) *cobra.Command {
 	c := &cobra.Command{
 		Use: "setup", Short: "Print the lines with which sshd and ssh trust an SSH CA, and fetch its keys and revocations",
 		Long: "It needs no login, and changes no configuration. With --out it writes " + userKeysFile + ", " + knownHostsFile + " and " +
-			krlFile + ".\nRun that every few minutes: revocations reach a machine only this way.",
+			krlFile + ".\nRun that every few minutes: revocations reach a machine only this way. The folder stays with its CA,\n" +
+			"unless --ca names another.",
 		Example: example("setup", "setup --out "+usualFolder+" --quiet --server https://ca.example --roots root.pem"),
 		RunE:    s.run,
 	}
@@ -76,6 +79,11 @@ func (s *setup) run(c *cobra.Command, args []string) error {
 		if err := s.fetchKRL(c, folder); err != nil {
 			return err
 		}
+		earlier, err := os.ReadFile(filepath.Join(folder, nameFile))
+		if err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return err
+		}
+		s.ca = cmp.Or(s.ca, strings.TrimSpace(string(earlier)))
 	}
 	raw, err := s.send.read(c.Context(), http.MethodGet, sshapi.TrustPath+"?"+url.Values{"ca": {s.ca}}.Encode(), nil)
 	if err != nil {
@@ -86,9 +94,10 @@ func (s *setup) run(c *cobra.Command, args []string) error {
 		return fmt.Errorf("reading the response: %w", err)
 	}
 	if s.folder != "" {
-		users := replace(filepath.Join(folder, userKeysFile), asFile(trust.UserKeys))
-		if err := errors.Join(users, replace(filepath.Join(folder, knownHostsFile), asFile(trust.KnownHosts))); err != nil {
-			return err
+		for name, lines := range map[string][]string{nameFile: {trust.CA}, userKeysFile: trust.UserKeys, knownHostsFile: trust.KnownHosts} {
+			if err := replace(filepath.Join(folder, name), asFile(lines)); err != nil {
+				return err
+			}
 		}
 	}
 	if s.json {
@@ -108,10 +117,22 @@ func (s *setup) fetchKRL(c *cobra.Command, folder string) error {
 	if !bytes.HasPrefix(list, []byte("SSHKRL\n\x00")) { // with a file that it cannot read, sshd refuses every key
 		return errors.New("the response is not a list of revocations; is this the address of a Chancery server?")
 	}
-	if err := os.MkdirAll(folder, 0o755); err != nil { //nolint:gosec // every user's ssh reads these files
+	if err := makeFolder(folder); err != nil {
 		return err
 	}
 	return replace(filepath.Join(folder, krlFile), list)
+}
+
+// makeFolder ignores the umask: the ssh of a user who cannot read the list refuses every host.
+func makeFolder(folder string) error {
+	const forAll = 0o755
+	if _, err := os.Stat(folder); !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	if err := os.MkdirAll(folder, forAll); err != nil {
+		return err
+	}
+	return os.Chmod(folder, forAll)
 }
 
 // replace writes a file unless it has that content.
