@@ -91,6 +91,8 @@ var answers = []struct{ page, fill, button, shows string }{
 	{"/console/cli", `document.getElementById('code').value = 'BCDF-GHJK'`, "#continue", "#device"},
 	{"/console/devices/invite", `document.getElementById('names').value = 'sw1.net.example'`, "#invite", "#password"},
 	{"/console/devices/setup", `document.getElementById('name').value = document.getElementById('names').value = 'lan'`, "#draft", "#ask"},
+	{"/console/ssh/invite", `document.getElementById('names').value = 'web1.net.example'`, "#invite", "#password"},
+	{"/console/ssh/setup", `document.getElementById('users').value = 'officer:*'`, "#draft", "#ask"},
 	{"/console/backups", ``, "button[data-verify]", "#checks"},
 	{"/console/acme/orders/" + ACMEID, ``, "button.test", "#tested"},
 }

@@ -30,6 +30,7 @@ import (
 func pagePaths(f *Fixture) []string {
 	good, revoked := f.CA.Certs[0], f.CA.Certs[7]
 	last := f.Ledger.Head().Size - 1
+	const ssh = "/console/ssh/certificates/500000000000000000" // and one digit: a user's, a host's, a revoked one
 	return []string{
 		"/console/", "/console/hsm", "/console/keys", "/console/certificates", "/console/certificates?q=vpn", "/console/certificates?q=zzz",
 		"/console/certificates?q=state:overdue+-vpn", "/console/certificates?q=state:bad", "/console/certificates?q=issuer:x",
@@ -44,6 +45,8 @@ func pagePaths(f *Fixture) []string {
 		"/console/officers", "/console/officers/invite", "/console/officers/quorum", "/console/officers/roles?name=bob",
 		"/console/machines", "/console/machines/new", "/console/connect", "/console/connect?use=signing", "/console/connect?use=acme",
 		"/console/sign", "/console/encrypt", "/console/decrypt", "/console/devices/refusals",
+		"/console/ssh", "/console/ssh?q=zzz&type=host&soon=yes&expired=yes", "/console/ssh?before=9", "/console/ssh/setup",
+		"/console/ssh/invite", "/console/policies/ssh/new/edit", ssh + "1", ssh + "1/revoke-key", ssh + "2/revoke", ssh + "3",
 		"/console/sealing", "/console/keys/orders", "/console/sealing/orders/pending", "/console/ciphertexts",
 		"/console/ciphertexts/" + fakesealing.ID, "/console/key-stores/aws",
 		"/console/tenant-keys", "/console/tenant-keys/" + fakesealing.TenantID,

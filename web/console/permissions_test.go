@@ -121,6 +121,7 @@ func TestAttack_WEB_05(t *testing.T) {
 	for p, not := range map[string]string{
 		"/console/officers": `id="invite"`, "/console/machines": `id="new-machine"`, "/console/keys": `id="new-key"`,
 		"/console/certificates/" + mine.Serial: `id="revoke"`, "/console/approvals/" + f.Board.Proposals[0].ID: `id="approve"`,
+		"/console/ssh": `id="invite-host"`, f.FillPath("/console/ssh/certificates/{serial}"): `id="revoke`,
 	} {
 		if w := auditor.Get(p); w.Code != 200 || strings.Contains(w.Body.String(), not) {
 			t.Errorf("%s shows an auditor %s, or not at all: %d", p, not, w.Code)
@@ -160,7 +161,7 @@ func TestAttack_WEB_12_StepUp(t *testing.T) {
 			}
 		}
 	}
-	if n != 36 {
+	if n != 39 {
 		t.Errorf("%d routes are dangerous", n)
 	}
 	if len(f.CA.Revocations())+len(f.Board.Cancelled) != 0 || f.Enrolments.Items[0].State != admin.EnrolmentOpen ||

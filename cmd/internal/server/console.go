@@ -41,6 +41,7 @@ import (
 	"chancery/web/console/settings"
 	"chancery/web/console/signin"
 	signingpages "chancery/web/console/signing"
+	sshpages "chancery/web/console/ssh"
 	"chancery/web/console/use"
 	"chancery/web/landing"
 )
@@ -154,6 +155,7 @@ func (s *server) consoleFaces(f *services, views certificates.SavedViews) []cons
 		&settings.Pages{Service: s.service(), Health: s.health.Report, Targets: s.cfg.NoticeSummaries()},
 		&programs.Pages{Workloads: f.workloads, Mounts: f.mounts.Mounts},
 		&devices.Pages{Devices: f.devices, Planner: s.connections, Drafts: drafts},
+		&sshpages.Pages{SSH: f.ssh, Planner: s.connections, Drafts: drafts},
 		&logins.Pages{Logins: f.logins, Refused: s.ledger.Refused},
 		&account.Pages{Board: f.board, Enrolments: f.enrolments, Drafts: drafts},
 	}

@@ -24,7 +24,8 @@ import (
 
 // SSH has one CA, with a certificate of a user, one of a host, and a revoked one.
 type SSH struct {
-	None bool // it has nothing
+	None    bool                // it has nothing
+	Revoked *[]sshca.Revocation // if set, what it is asked to revoke is added
 }
 
 // SSHSerial is that of the user's certificate. The others follow it.
@@ -48,7 +49,8 @@ func SSHCertificates() (all []sshca.Certificate) {
 		c.Evidence = "chancery/evidence/v1\nssh default\nrole default\nproof credential officer\n"
 		c.Certificate = &ssh.Certificate{
 			Key: sshKey.PublicKey(), Serial: uint64(SSHSerial) + uint64(i), CertType: ssh.UserCert, KeyId: c.Requester,
-			ValidPrincipals: []string{principal}, ValidAfter: uint64(sshBegin.Unix()), ValidBefore: uint64(sshBegin.AddDate(79, 0, 0).Unix()),
+			ValidPrincipals: []string{principal},
+			ValidAfter:      uint64(sshBegin.Unix()), ValidBefore: uint64(sshBegin.AddDate(79, 0, 0).Unix()),
 		}
 		switch i {
 		case 1:
@@ -123,7 +125,8 @@ func (SSH) Invite(
 		return devices.Invited{}, err
 	}
 	if len(hosts) == 0 {
-		return devices.Invited{}, refusal.New(refusal.BadName, "principals", "name 1 to 32 principals; role default allows dns:**.net.example")
+		return devices.Invited{}, refusal.New(refusal.BadName, "principals",
+			"name 1 to 32 principals; role default allows dns:**.net.example")
 	}
 	i := invitation("00112233445566af", 10, hosts...)
 	i.Provisioner = "ssh:default/default"
@@ -146,16 +149,23 @@ func (SSH) Renew(context.Context, string, *ssh.Certificate, time.Time, *ssh.Sign
 // Report keeps nothing.
 func (SSH) Report(_ context.Context, _ workload.Refusal, err error) error { return err }
 
-// List selects by role, type and principal.
+// List selects by role, type, end and text.
 func (s SSH) List(_ context.Context, by admin.Principal, q sshca.Query) (list []sshca.Certificate, next uint64, _ error) {
 	list = slices.DeleteFunc(SSHCertificates(), func(c sshca.Certificate) bool {
-		return s.None || !by.May(admin.ReadCertificates, c.Resource()) || c.Entry >= cmp.Or(q.Before, math.MaxInt64) ||
-			!strings.Contains(c.ValidPrincipals[0], q.Text) || q.Type != "" && q.Type != sshca.TypeOf(c.Certificate)
+		return s.None || !by.May(admin.ReadCertificates, c.Resource()) || !selects(q, c)
 	})
 	if len(list) > q.Limit {
 		return list[:q.Limit], list[q.Limit-1].Entry, nil
 	}
 	return list, 0, nil
+}
+
+func selects(q sshca.Query, c sshca.Certificate) bool {
+	_, end := sshca.Validity(c.Certificate)
+	named := strings.Contains(c.ValidPrincipals[0], q.Text) || q.Text == sshca.Serial(c.Serial).String() ||
+		q.Text == ssh.FingerprintSHA256(c.Key)
+	ends := end.After(q.EndsAfter) && (q.EndsBefore.IsZero() || !end.After(q.EndsBefore))
+	return named && ends && c.Entry < cmp.Or(q.Before, math.MaxInt64) && (q.Type == "" || q.Type == sshca.TypeOf(c.Certificate))
 }
 
 // Get finds one of the three.
@@ -171,7 +181,14 @@ func (s SSH) Get(_ context.Context, by admin.Principal, needs admin.Permission, 
 // RevokeSerial changes nothing.
 func (s SSH) RevokeSerial(ctx context.Context, by admin.Principal, serial sshca.Serial, reason string) (sshca.Revocation, error) {
 	_, err := s.Get(ctx, by, admin.RevokeCertificates, serial)
-	return sshca.Revocation{Serial: serial, At: sshBegin, By: by.Requester(), Reason: reason}, err
+	return s.note(sshca.Revocation{Serial: serial, At: sshBegin, By: by.Requester(), Reason: reason}, err)
+}
+
+func (s SSH) note(r sshca.Revocation, err error) (sshca.Revocation, error) {
+	if err == nil && s.Revoked != nil {
+		*s.Revoked = append(*s.Revoked, r)
+	}
+	return r, err
 }
 
 // RevokeCertificate changes nothing.
@@ -180,7 +197,24 @@ func (s SSH) RevokeCertificate(ctx context.Context, by admin.Principal, cert *ss
 }
 
 // RevokeKey changes nothing.
-func (SSH) RevokeKey(_ context.Context, by admin.Principal, fingerprint, reason string) (sshca.Revocation, error) {
+func (s SSH) RevokeKey(_ context.Context, by admin.Principal, fingerprint, reason string) (sshca.Revocation, error) {
 	r := sshca.Revocation{Key: fingerprint, At: sshBegin, By: by.Requester(), Reason: reason}
-	return r, lacksRole(by, admin.RevokeCertificates, admin.Resource{})
+	return s.note(r, lacksRole(by, admin.RevokeCertificates, admin.Resource{}))
+}
+
+// DevicesAndHost is [Devices] with the used invitation of the SSH host on its first page.
+type DevicesAndHost struct{ Devices }
+
+// Invitations lists the host's first.
+func (d DevicesAndHost) Invitations(
+	ctx context.Context, by admin.Principal, before uint64, limit int,
+) ([]devices.Invitation, uint64, error) {
+	list, next, err := d.Devices.Invitations(ctx, by, before, limit)
+	if before != 0 || list == nil {
+		return list, next, err
+	}
+	host := invitation("00112233445566af", 10, "web1.net.example")
+	host.Provisioner = "ssh:default/default"
+	host.Serial = (SSHSerial + 1).String()
+	return slices.Insert(list, 0, host), next, err
 }

@@ -39,6 +39,7 @@ import (
 	"chancery/web/console/settings"
 	"chancery/web/console/signin"
 	"chancery/web/console/signing"
+	"chancery/web/console/ssh"
 	"chancery/web/console/use"
 )
 
@@ -60,6 +61,7 @@ type Backend struct {
 	}
 	Machines machines.Registry
 	Devices  fakeprograms.Devices
+	SSH      fakeprograms.SSH
 	Provider signin.Provider
 	Ledger   *ledger.Reader
 	Expiring func(context.Context, time.Time, time.Time, uint64, int) ([]string, error)
@@ -162,7 +164,8 @@ func (f *Fixture) Faces(b Backend, open *kit.Sessions) []console.Face {
 			{Name: "pay", Mail: true, To: "pay@corp.example", Names: []string{"pay.corp.example"}},
 		}},
 		&programs.Pages{Workloads: fakeprograms.Programs{}, Mounts: fakeprograms.Programs{}.Mounts},
-		&devices.Pages{Devices: b.Devices, Planner: fakesealing.Planner{}, Drafts: drafts},
+		&devices.Pages{Devices: fakeprograms.DevicesAndHost{Devices: b.Devices}, Planner: fakesealing.Planner{}, Drafts: drafts},
+		&ssh.Pages{SSH: b.SSH, Planner: fakesealing.Planner{}, Drafts: drafts},
 		&loginpages.Pages{Logins: f.Logins, Refused: b.Refused},
 		&account.Pages{Board: b.Board, Enrolments: b.Enrolments, Drafts: drafts},
 	}

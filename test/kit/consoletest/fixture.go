@@ -42,6 +42,7 @@ import (
 	"chancery/internal/ops/health"
 	"chancery/internal/refusal"
 	"chancery/test/fake/fakelogins"
+	"chancery/test/fake/fakeprograms"
 	"chancery/web/console"
 	"chancery/web/console/kit"
 	"chancery/web/console/ledger"
@@ -777,7 +778,11 @@ func (f *Fixture) FillPath(path string) string {
 			name = other
 		}
 	}
-	return strings.NewReplacer("{name}", name, "{$}", "", "{serial}", f.CA.Certs[0].Serial,
+	serial := f.CA.Certs[0].Serial
+	if strings.HasPrefix(path, "/console/ssh/") {
+		serial = fakeprograms.SSHSerial.String()
+	}
+	return strings.NewReplacer("{name}", name, "{$}", "", "{serial}", serial,
 		"{index}", "1", "{entry}", "7", "{file}", "x", "{id}", id, "{kind}", "profile", "{target}", "ops").Replace(path)
 }
 

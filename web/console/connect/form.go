@@ -88,6 +88,9 @@ func (pg *Pages) review(w http.ResponseWriter, r *kit.Request) error {
 		Name: field("name"), Use: acts.Use(field("use")), Key: field("key"), Purpose: field("purpose"), Profile: field("profile"),
 		AWS: field("aws") != "", VendorBackup: field("vendor_backup") != "", Domains: connect.Domains(field("domains")),
 	}
+	if wish.Use.PolicyKind() != "" { // these are not programs, and have forms of their own
+		return kit.ErrBadForm
+	}
 	if days := field("days"); days != "" {
 		n, err := strconv.Atoi(days)
 		if err != nil || n == 0 {
@@ -125,7 +128,7 @@ func (pg *Pages) submit(w http.ResponseWriter, r *kit.Request) error {
 	if err != nil {
 		return kit.ErrBadForm
 	}
-	if r.Fields.Get("action") != admin.ConnectProgram { // this route vouches for what it submits
+	if r.Fields.Get("action") != admin.ConnectProgram || p.Use.PolicyKind() != "" { // this route vouches for what it submits
 		return kit.ErrBadForm
 	}
 	if p.Use != acts.ACME {
@@ -149,8 +152,11 @@ func explain(ctx context.Context, v *kit.View, parameters []byte) ([]kit.Explana
 		return nil, nil
 	}
 	explainUse := explainProgram
-	if p.Use == acts.Devices {
+	switch p.Use {
+	case acts.Devices:
 		explainUse = explainDevices
+	case acts.SSH:
+		explainUse = explainSSH
 	}
 	e := explainUse(v, p)
 	if p.Changes() == nil {

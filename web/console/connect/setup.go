@@ -97,8 +97,11 @@ func report(_ context.Context, v *kit.View, a *admin.Approval) (kit.Outcome, err
 	if err != nil {
 		return kit.Outcome{}, err
 	}
-	if p.Use == acts.Devices {
+	switch p.Use {
+	case acts.Devices:
 		return reportDevices(v, p), nil
+	case acts.SSH:
+		return reportSSH(v, p), nil
 	}
 	out := kit.Outcome{Text: v.Lang.Text("connect.done", kit.Untrusted(p.Name))}
 	if p.Owner == v.Session.Principal.Requester() {

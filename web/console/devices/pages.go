@@ -87,7 +87,8 @@ type invitationRow struct {
 	ID, Serial           string
 	Names                []kit.Untrusted
 	State                kit.Badge
-	Open                 bool
+	Open, ForSSH         bool
+	To                   urls.Path // its certificate
 	Provisioner, Inviter kit.Untrusted
 	Expires              kit.Timestamp
 }
@@ -122,8 +123,11 @@ func (pg *Pages) provisionerRow(v *kit.View, p *devices.Provisioner) provisioner
 
 func newInvitationRow(v *kit.View, i devices.Invitation) invitationRow {
 	row := invitationRow{
-		ID: i.ID, Serial: i.Serial, Names: untrusted(i.Names),
+		ID: i.ID, Serial: i.Serial, Names: untrusted(i.Names), ForSSH: i.IsForSSH(), To: urls.Certificates.Show(i.Serial),
 		Provisioner: kit.Untrusted(i.Provisioner), Inviter: v.Requester(i.Inviter), Expires: v.Timestamp(i.Expires),
+	}
+	if i.IsForSSH() {
+		row.To = urls.SSH.Show(i.Serial)
 	}
 	switch state := i.State(v.Now); state {
 	case devices.Open:

@@ -85,7 +85,7 @@ func (pg *Pages) access(r *kit.Request, v *kit.View, k keylife.Key, h head) (any
 	d := accessData{head: h}
 	if !signsFiles(k) && !k.Encrypts() {
 		d.Indirect = v.Lang.Text("access.server")
-		if k.Is(audit.PurposeIssuer, audit.PurposeOCSP, audit.PurposeTimestamp) {
+		if k.Is(audit.PurposeIssuer, audit.PurposeOCSP, audit.PurposeTimestamp, audit.PurposeSSHUser, audit.PurposeSSHHost) {
 			d.Indirect = v.Lang.Text("access." + k.Purpose)
 		}
 		return d, nil

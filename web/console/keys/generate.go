@@ -21,7 +21,10 @@ type kind struct {
 	algorithms []string
 }
 
-var usual = []string{"P-256", "P-384", "RSA-3072", "RSA-4096"}
+var (
+	usual  = []string{"P-256", "P-384", "RSA-3072", "RSA-4096"}
+	forSSH = slices.Concat(usual, []string{"P-521", keyalg.Ed25519})
+)
 
 var kinds = []kind{
 	{audit.PurposeSealing, []string{keyalg.HMAC256}},
@@ -31,6 +34,8 @@ var kinds = []kind{
 	{audit.PurposeDigest, slices.Concat(usual, []string{"P-521", "RSA-2048", "RSA-PSS-2048", "RSA-PSS-3072", "RSA-PSS-4096", "Ed25519"})},
 	{audit.PurposeDecrypt, []string{"RSA-OAEP-3072", "RSA-OAEP-2048", "RSA-OAEP-4096"}},
 	{audit.PurposeEnvelope, []string{"RSA-OAEP-2048", "RSA-OAEP-3072", "RSA-OAEP-4096"}}, // not every device takes more than 2048 bits
+	{audit.PurposeSSHUser, forSSH},
+	{audit.PurposeSSHHost, forSSH},
 	{audit.PurposeTimestamp, usual},
 	{audit.PurposeOCSP, usual},
 	{audit.PurposeSecret, []string{keyalg.HMAC256, keyalg.AES256}},

@@ -33,6 +33,9 @@ func IntentOf(action string, parameters []byte) Intent {
 	if action == admin.ConnectProgram && p.Use == "devices" {
 		return Intent{"enrol-devices", p.Name, 0}
 	}
+	if action == admin.ConnectProgram && p.Use == "ssh" {
+		return Intent{"set-up-ssh", p.Name, 0}
+	}
 	if action == admin.ConnectProgram {
 		return Intent{}
 	}

@@ -28,7 +28,7 @@ var menuLayout = []struct {
 }{
 	{"", []string{"dashboard", "approvals"}},
 	{"group.keys", []string{"keys", "signing", "sealing"}},
-	{"group.certificates", []string{"certificates", "cas", "policies", "acme", "devices", "endpoints"}},
+	{"group.certificates", []string{"certificates", "cas", "policies", "acme", "devices", "ssh", "endpoints"}},
 	{"group.infrastructure", []string{"hsm", "backups"}},
 	{"group.organisation", []string{"officers", "machines", "ledger", "settings"}},
 }

@@ -18,6 +18,7 @@ type Confirmation struct {
 	Danger  bool
 	Command string // arguments of the chancery command that does the same
 
+	IDs      []Fact       // serials or fingerprints, where the name does not tell the thing from others
 	Warnings []string     // what the act means for this thing in particular
 	Instead  []ActionLink // milder acts
 }

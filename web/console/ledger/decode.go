@@ -1,6 +1,7 @@
 package ledger
 
 import (
+	"cmp"
 	"crypto/x509/pkix"
 	"encoding/asn1"
 	"encoding/binary"
@@ -57,6 +58,17 @@ func decodeField(v *kit.View, n names, l audit.Leaf, t audit.Tag, value []byte) 
 			f.To = urls.Certificates.Show(s)
 			return mono(s)
 		}
+	case audit.TagSSHSerial:
+		f.To = urls.SSH.Show(string(value))
+		return mono(string(value))
+	case audit.TagSSHKeyID, audit.TagSSHKey:
+		f.To = urls.SSH.Search(string(value))
+		return mono(string(value))
+	case audit.TagSSHCAs:
+		return plain(listText(value, func(spki []byte) string {
+			h := kit.SPKIHash(spki)
+			return cmp.Or(n.keys[h], "SHA-256 "+hex.EncodeToString(h[:]))
+		}))
 	case audit.TagMode:
 		if m, _ := l.Uint(t); m == audit.ModeDev {
 			return plain(v.Lang.Text("mode.dev"))

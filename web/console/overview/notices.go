@@ -108,6 +108,8 @@ func placeOf(f health.Finding) urls.Path {
 		return urls.Policies.Profiles()
 	case health.NoESTListener:
 		return urls.Settings.Page()
+	case health.SSHHostEnds:
+		return urls.SSH.Find(urls.SSHFilter{Type: "host"}, 0)
 	case health.EndpointBroken:
 		return urls.Endpoints.List()
 	case health.KeyStopped, health.KeyAway, health.KeyCertificate, health.QuotaSpent:

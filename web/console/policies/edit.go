@@ -33,6 +33,7 @@ type editData struct {
 	Kind, Name string
 	Home       home
 	Text       string
+	Hint       string // the key of the text that says where the manual describes it
 	Test       string // names, or a request in PEM
 	Known      bool   // it has a version already
 	Profile    bool   // there is a certificate to look at
@@ -140,6 +141,10 @@ func (pg *Pages) showEditor(w http.ResponseWriter, r *kit.Request, status int, d
 	d.Kind, d.Name = r.PathValue("kind"), r.PathValue("name")
 	v := policyView(r, d.Kind, d.Name)
 	d.Home, d.Profile = homeOf(v, d.Kind, d.Name), d.Kind == ca.ProfilePolicy
+	d.Hint = "editpolicy.hint"
+	if own := d.Hint + "." + d.Kind; v.Lang.Has(own) {
+		d.Hint = own
+	}
 	existing, err := pg.existing(r.Context(), v)
 	if err != nil {
 		return err

@@ -16,6 +16,7 @@ import (
 	"chancery/ca/csr"
 	"chancery/enrol"
 	"chancery/enrol/devices"
+	"chancery/enrol/sshca"
 	"chancery/internal/jsondoc"
 	"chancery/internal/refusal"
 	"chancery/internal/yamlfile"
@@ -126,6 +127,7 @@ var forms = map[string][]member{
 	workload.PolicyKind: {},
 	enrol.PolicyKind:    {},
 	devices.PolicyKind:  {},
+	sshca.PolicyKind:    {},
 }
 
 // Name is the member's name in the form. Each tick box has its option after it.

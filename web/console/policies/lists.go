@@ -14,6 +14,7 @@ import (
 	"chancery/ca/certprofile"
 	"chancery/enrol"
 	"chancery/enrol/devices"
+	"chancery/enrol/sshca"
 	"chancery/kms"
 	"chancery/signing"
 	"chancery/web/console/kit"
@@ -136,6 +137,8 @@ func homeOf(v *kit.View, kind, name string) home {
 		return at("auth", "nav.auth", admin.ReadPolicies, urls.Auth.List())
 	case devices.PolicyKind:
 		return at("devices", "nav.devices", admin.ReadCertificates, urls.Devices.List())
+	case sshca.PolicyKind:
+		return at("ssh", "nav.ssh", admin.ReadCertificates, urls.SSH.List())
 	case kms.StoreKind:
 		return at("sealing", "nav.sealing", admin.ReadKeys, urls.Sealing.List())
 	case ca.IssuerPolicy, ca.ServerPolicy:

@@ -15,6 +15,7 @@ import (
 	"chancery/ca"
 	"chancery/enrol"
 	"chancery/enrol/devices"
+	"chancery/enrol/sshca"
 	"chancery/kms"
 	"chancery/signing"
 	"chancery/web/console/kit"
@@ -38,6 +39,8 @@ var policyKinds = []struct{ kind, example string }{
 	{enrol.PolicyKind, `{"roles": {"web": {"profile": "workload", "requesters": ["login:k8s/web/*"], ` +
 		`"names": ["dns:*.{namespace}.svc"], "max_ttl": "30d"}}}`},
 	{devices.PolicyKind, `{"protocols": ["est", "scep"], "profile": "network-device", "names": ["dns:**.net.example"]}`},
+	{sshca.PolicyKind, `{"users": {"roles": {"default": {"requesters": ["officer:*"], "principals": ["{user}"], "ttl": "8h"}}}, ` +
+		`"hosts": {"roles": {"default": {"principals": ["dns:**.net.example"], "ttl": "30d"}}}}`},
 	{ca.IssuerPolicy, `{}`},
 	{ca.ServerPolicy, `{}`},
 }
@@ -153,7 +156,9 @@ func (pg *Pages) policyPage(w http.ResponseWriter, r *kit.Request) error {
 		return err
 	}
 	if len(found) == 0 {
-		standsAlone := []string{ca.ProfilePolicy, kms.StoreKind, workload.PolicyKind, enrol.PolicyKind, devices.PolicyKind}
+		standsAlone := []string{
+			ca.ProfilePolicy, kms.StoreKind, workload.PolicyKind, enrol.PolicyKind, devices.PolicyKind, sshca.PolicyKind,
+		}
 		if slices.Contains(standsAlone, kind) || kind == provisionerPolicy && name != acme.DefaultProvisioner {
 			return kit.ErrNotFound // these exist only through their policy
 		}

@@ -31,7 +31,7 @@ func IsSerial(s string) bool {
 // isHSMName reports whether s can be the name of a member, key, backup recipient or issuer.
 func isHSMName(s string) bool { return hsmconfig.CheckName("", s) == nil }
 
-// isIndex reports whether s is the index of a ledger entry.
+// isIndex reports whether s is the index of a ledger entry, or the serial of an SSH certificate of ours.
 func isIndex(s string) bool {
 	n, err := strconv.ParseUint(s, 10, 63)
 	return err == nil && number(n) == s

@@ -33,6 +33,7 @@ var (
 	Logins       loginsURLs
 	Auth         authURLs
 	Devices      devicesURLs
+	SSH          sshURLs
 )
 
 // All is how templates reach them: {{url.Keys.Show .Name}}.
@@ -62,6 +63,7 @@ type All struct {
 	Logins       loginsURLs
 	Auth         authURLs
 	Devices      devicesURLs
+	SSH          sshURLs
 }
 
 type overviewURLs struct{}

@@ -1,0 +1,47 @@
+package connect
+
+import (
+	"cmp"
+	"slices"
+
+	"chancery/enrol/sshca"
+	"chancery/internal/ops/acts"
+	"chancery/web/console/kit"
+	"chancery/web/console/urls"
+)
+
+// explainSSH tells the officers who gets what from an SSH CA.
+func explainSSH(v *kit.View, p acts.ConnectParameters) kit.Explanation {
+	e := kit.Explanation{Title: v.Lang.Text("connect.ssh.gives", kit.Sanitize(p.Name, 64))}
+	warn := func(text string) { e.Affects = append(e.Affects, kit.Verbatim(text)) }
+	c, err := sshca.Read(p.Name, p.Provisioner)
+	if err != nil {
+		warn(v.Lang.Message(err.Error()))
+		return e
+	}
+	for _, s := range c.Signers() {
+		for _, r := range s.SortedRoles() {
+			v.AddRows(&e, "ssh.only."+string(s.Type), v.Lang.Message(r.Describe()))
+		}
+		key := v.Lang.Text("connect.ssh.existingKey", s.Key)
+		if slices.Contains(p.Generate, s.Key) {
+			key = v.Lang.Text("connect.newKey", s.Key, cmp.Or(p.Algorithm, sshca.KeyAlgorithm))
+		}
+		v.AddRows(&e, "connect.key", key)
+	}
+	if p.Replaces != 0 && !p.Unchanged {
+		warn(v.Lang.Text("connect.ssh.replaces", p.Name))
+	}
+	for _, warning := range c.Warnings() {
+		warn(v.Lang.Message(warning))
+	}
+	return e
+}
+
+func reportSSH(v *kit.View, p acts.ConnectParameters) kit.Outcome {
+	return kit.Outcome{
+		Text:  v.Lang.Text("connect.ssh.done", kit.Untrusted(p.Name)),
+		Links: []kit.ActionLink{{Text: v.Lang.Text("connect.ssh.show"), To: urls.SSH.List(), Main: true}},
+		Lines: []kit.Snippet{v.Site.Shell.Command("ssh setup --ca " + kit.ShellQuote(p.Name))},
+	}
+}

@@ -1,0 +1,184 @@
+package ssh
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"net/http"
+	"slices"
+	"strings"
+
+	"golang.org/x/crypto/ssh"
+
+	"chancery/admin"
+	"chancery/audit"
+	"chancery/enrol/devices"
+	"chancery/enrol/sshca"
+	"chancery/enrol/sshca/sshapi"
+	"chancery/web/console/kit"
+	"chancery/web/console/urls"
+)
+
+type certificateData struct {
+	row
+	Acts                        []kit.ActionLink
+	Principals, Proofs, Options []kit.Untrusted
+	KeyID, Issuer               kit.Untrusted
+	KeyType, Key, CAKey         string // the last two are fingerprints
+	Entry                       uint64
+	Line                        kit.Snippet
+	Revoked                     *revocation
+}
+
+type revocation struct {
+	What       string
+	At         kit.Timestamp
+	By, Reason kit.Untrusted
+}
+
+// load returns the certificate that the path names, if the user has a permission on it.
+func (pg *Pages) load(ctx context.Context, r *kit.Request, needs admin.Permission) (sshca.Certificate, error) {
+	serial, err := sshca.ParseSerial(r.PathValue("serial"))
+	if err != nil {
+		return sshca.Certificate{}, kit.ErrNotFound
+	}
+	return pg.SSH.Get(ctx, r.Session.Principal, needs, serial)
+}
+
+// certificate is GET /console/ssh/certificates/{serial}.
+func (pg *Pages) certificate(w http.ResponseWriter, r *kit.Request) error {
+	c, err := pg.load(r.Context(), r, admin.ReadCertificates)
+	if err != nil {
+		return err
+	}
+	evidence, err := audit.ParseEvidence([]byte(c.Evidence))
+	if err != nil {
+		return fmt.Errorf("reading the evidence of SSH certificate %d: %w", c.Serial, err)
+	}
+	v := r.View("ssh", "ssh.certificate", nil)
+	d := certificateData{
+		row: newRow(v, c), Acts: actsOn(v, c), Principals: untrusted(c.ValidPrincipals), Proofs: untrusted(evidence.All("proof")),
+		KeyID: kit.Untrusted(c.KeyId), Issuer: kit.Untrusted(c.Issuer), Entry: c.Entry, Line: kit.Snippet(sshapi.Line(c.Certificate)),
+		KeyType: c.Key.Type(), Key: ssh.FingerprintSHA256(c.Key), CAKey: ssh.FingerprintSHA256(c.SignatureKey),
+	}
+	for _, name := range slices.Sorted(maps.Keys(c.CriticalOptions)) {
+		d.Options = append(d.Options, kit.Untrusted(name+" "+c.CriticalOptions[name]))
+	}
+	d.Options = append(d.Options, untrusted(slices.Sorted(maps.Keys(c.Extensions)))...)
+	if gone := c.Revoked; gone != nil {
+		d.Revoked = &revocation{
+			What: v.Lang.Text("ssh.revoked." + revokedPart(c)), At: v.Timestamp(gone.At),
+			By: v.Requester(gone.By), Reason: kit.Untrusted(gone.Reason),
+		}
+	}
+	setEquivalent(v, urls.SSHFilter{Text: d.Serial, Expired: true})
+	return bundle.Show(w, http.StatusOK, "sshcertificate", v.With(d))
+}
+
+// revokedPart says what the revocation that covers a certificate names; "" if there is none.
+func revokedPart(c sshca.Certificate) string {
+	switch {
+	case c.Revoked == nil:
+		return ""
+	case c.Revoked.KeyID != "":
+		return "host"
+	case c.Revoked.Key == "":
+		return "serial"
+	case c.Revoked.Key == ssh.FingerprintSHA256(c.Key):
+		return "key"
+	}
+	return "ca"
+}
+
+func actsOn(v *kit.View, c sshca.Certificate) (acts []kit.ActionLink) {
+	// An expired certificate of an invited host can have renewals, which its revocation ends.
+	if c.Revoked == nil && (c.State(v.Now) == sshca.Good || isOfInvitedHost(c)) && v.MayOn(admin.RevokeCertificates, c.Resource()) {
+		text := v.Lang.Text("revoke.button")
+		acts = append(acts, kit.ActionLink{ID: "revoke", Text: text, To: urls.SSH.Revoke(serialOf(c)), Danger: true})
+	}
+	if revokedPart(c) != "key" && v.MayOn(admin.RevokeCertificates, admin.Resource{}) {
+		text := v.Lang.Text("ssh.revokeKey.button")
+		acts = append(acts, kit.ActionLink{ID: "revoke-key", Text: text, To: urls.SSH.RevokeKey(serialOf(c)), Danger: true})
+	}
+	return acts
+}
+
+func isOfInvitedHost(c sshca.Certificate) bool {
+	return sshca.TypeOf(c.Certificate) == sshca.Host && strings.HasPrefix(c.KeyId, devices.SSHPrefix)
+}
+
+// revokePage is GET /console/ssh/certificates/{serial}/revoke.
+func (pg *Pages) revokePage(w http.ResponseWriter, r *kit.Request) error {
+	c, err := pg.load(r.Context(), r, admin.RevokeCertificates)
+	if err != nil {
+		return err
+	}
+	serial := serialOf(c)
+	if c.Revoked != nil {
+		return kit.Redirect(w, urls.SSH.Show(serial))
+	}
+	ask := confirmation(r, c, "ssh.revoke")
+	ask.To = urls.SSH.Revoke(serial)
+	ask.Command = "ssh revoke " + serial
+	if isOfInvitedHost(c) {
+		ask.Warnings = []string{r.Lang.Text("ssh.revoke.renewals")}
+	}
+	return kit.ShowConfirmation(w, r.View("ssh", ask.Act, ask))
+}
+
+// revokeKeyPage is GET /console/ssh/certificates/{serial}/revoke-key.
+func (pg *Pages) revokeKeyPage(w http.ResponseWriter, r *kit.Request) error {
+	c, err := pg.load(r.Context(), r, admin.RevokeCertificates)
+	if err != nil {
+		return err
+	}
+	if revokedPart(c) == "key" {
+		return kit.Redirect(w, urls.SSH.Show(serialOf(c)))
+	}
+	key := ssh.FingerprintSHA256(c.Key)
+	ask := confirmation(r, c, "ssh.revokeKey")
+	ask.To = urls.SSH.RevokeKey(serialOf(c))
+	ask.Command = "ssh revoke --key " + kit.ShellQuote(key)
+	ask.Instead = []kit.ActionLink{{Text: r.Lang.Text("ssh.ofKey"), To: urls.SSH.Search(key)}}
+	return kit.ShowConfirmation(w, r.View("ssh", ask.Act, ask))
+}
+
+func confirmation(r *kit.Request, c sshca.Certificate, act string) kit.Confirmation {
+	return kit.Confirmation{
+		Act: act, Name: kit.Untrusted(strings.Join(c.ValidPrincipals, ", ")), Back: urls.SSH.Show(serialOf(c)), Danger: true,
+		IDs: []kit.Fact{
+			{Label: r.Lang.Text("col.serial"), Text: kit.Untrusted(serialOf(c))},
+			{Label: r.Lang.Text("certificate.key"), Text: kit.Untrusted(ssh.FingerprintSHA256(c.Key))},
+		},
+	}
+}
+
+// revoking answers the POST of either page.
+func (pg *Pages) revoking(revoke func(context.Context, admin.Principal, sshca.Certificate, string) error) kit.Handler {
+	return func(w http.ResponseWriter, r *kit.Request) error {
+		reason := strings.TrimSpace(r.Fields.Get("reason"))
+		if reason == "" {
+			return kit.Failure{Status: http.StatusUnprocessableEntity, Text: "error.reason"}
+		}
+		ctx, cancel := r.Detach()
+		defer cancel()
+		c, err := pg.load(ctx, r, admin.RevokeCertificates)
+		if err != nil {
+			return err
+		}
+		if err := revoke(ctx, r.Session.Principal, c, reason); err != nil {
+			return err
+		}
+		return kit.Redirect(w, urls.SSH.Show(serialOf(c)))
+	}
+}
+
+func (pg *Pages) revokeSerial(ctx context.Context, by admin.Principal, c sshca.Certificate, reason string) error {
+	_, err := pg.SSH.RevokeSerial(ctx, by, sshca.Serial(c.Serial), reason)
+	return err
+}
+
+func (pg *Pages) revokeKey(ctx context.Context, by admin.Principal, c sshca.Certificate, reason string) error {
+	_, err := pg.SSH.RevokeKey(ctx, by, ssh.FingerprintSHA256(c.Key), reason)
+	return err
+}

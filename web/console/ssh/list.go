@@ -1,0 +1,208 @@
+package ssh
+
+import (
+	"cmp"
+	"context"
+	"net/http"
+	"net/url"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"chancery/admin"
+	"chancery/enrol/sshca"
+	"chancery/enrol/sshca/sshapi"
+	"chancery/web/console/kit"
+	"chancery/web/console/urls"
+)
+
+type listData struct {
+	CAs          []caRow
+	Invites      bool // the user can invite hosts to one of them
+	Filter       urls.SSHFilter
+	Filtered     bool
+	Chips        []kit.Tab
+	Rows         []row
+	Before, Next uint64
+}
+
+type caRow struct {
+	Name            string
+	BuiltIn, Broken bool
+	Roles           []roleRow
+	Setup           kit.Snippet
+}
+
+type roleRow struct {
+	Name, Type, Lasts     string
+	Key                   kit.Untrusted
+	Who, Principals, Deny []kit.Untrusted
+}
+
+func newCARow(v *kit.View, c *sshca.CA) caRow {
+	out := caRow{Name: c.Name, BuiltIn: c.Entry == 0, Broken: c.Broken != nil}
+	out.Setup = v.Site.Shell.Command("ssh setup --ca " + kit.ShellQuote(c.Name))
+	for _, s := range c.Signers() {
+		for _, r := range s.SortedRoles() {
+			role := roleRow{
+				Name: r.Name, Type: v.Lang.Text("ssh.type." + string(s.Type)), Lasts: r.TTL.String(), Key: kit.Untrusted(s.Key),
+				Who: untrusted(r.Requesters), Principals: untrusted(r.Principals), Deny: untrusted(r.Deny),
+			}
+			if r.MaxTTL != r.TTL {
+				role.Lasts = v.Lang.Text("ssh.lastsUpTo", r.TTL.String(), r.MaxTTL.String())
+			}
+			if s.Type == sshca.Host {
+				role.Who = append(role.Who, kit.Untrusted(v.Lang.Text("ssh.invitedHosts")))
+			}
+			out.Roles = append(out.Roles, role)
+		}
+	}
+	return out
+}
+
+// row is a certificate in a list.
+type row struct {
+	Serial, Type        string
+	Name                kit.Untrusted // its principals
+	CA, Role, Requester kit.Untrusted
+	State               kit.Badge
+	From, Until         kit.Timestamp
+}
+
+func newRow(v *kit.View, c sshca.Certificate) row {
+	from, until := sshca.Validity(c.Certificate)
+	out := row{
+		Serial: serialOf(c), Type: v.Lang.Text("ssh.type." + string(sshca.TypeOf(c.Certificate))),
+		Name: kit.Untrusted(strings.Join(c.ValidPrincipals, ", ")), CA: kit.Untrusted(c.CA), Role: kit.Untrusted(c.Role),
+		Requester: v.Requester(c.Requester), From: v.Timestamp(from), Until: v.Timestamp(until),
+	}
+	switch c.State(v.Now) {
+	case sshca.Revoked:
+		out.State = v.Badge("bad", "state.revoked")
+		out.Until.Ago = ""
+	case sshca.Expired:
+		out.State = v.Badge("idle", "state.expired")
+	default:
+		out.State = v.Badge("ok", "state.valid")
+	}
+	return out
+}
+
+func serialOf(c sshca.Certificate) string { return sshca.Serial(c.Serial).String() }
+
+// soonDays is less than the 15 days that a host's usual certificate has left when it is renewed.
+const soonDays = 7
+
+var types = []string{"", string(sshca.User), string(sshca.Host)}
+
+func readFilter(query url.Values) (urls.SSHFilter, error) {
+	f := urls.SSHFilter{
+		Text: kit.Sanitize(strings.TrimSpace(query.Get("q")), kit.MaxRunes), Type: query.Get("type"),
+		Soon: query.Get("soon") != "", Expired: query.Get("expired") != "",
+	}
+	if !slices.Contains(types, f.Type) {
+		return f, kit.ErrBadCursor
+	}
+	return f, nil
+}
+
+func queryOf(f urls.SSHFilter, before uint64, now time.Time) sshca.Query {
+	q := sshca.Query{Text: f.Text, Type: sshca.Type(f.Type), Before: before, Limit: kit.PerPage}
+	if !f.Expired {
+		q.EndsAfter = now
+	}
+	if f.Soon {
+		q.EndsBefore = now.AddDate(0, 0, soonDays)
+	}
+	return q
+}
+
+// chips lead to the filters that differ from f in one thing.
+func chips(v *kit.View, f urls.SSHFilter) (out []kit.Tab) {
+	for _, t := range types {
+		other := f
+		other.Type = t
+		out = append(out, kit.Tab{Text: v.Lang.Text("ssh.only." + cmp.Or(t, "all")), To: urls.SSH.Find(other, 0), Current: t == f.Type})
+	}
+	soon, expired := f, f
+	soon.Soon = !f.Soon
+	expired.Expired = !f.Expired
+	return append(out,
+		kit.Tab{Text: v.Lang.Text("ssh.soon", soonDays), To: urls.SSH.Find(soon, 0), Current: f.Soon},
+		kit.Tab{Text: v.Lang.Text("ssh.withExpired"), To: urls.SSH.Find(expired, 0), Current: f.Expired})
+}
+
+// list is GET /console/ssh.
+func (pg *Pages) list(w http.ResponseWriter, r *kit.Request) error {
+	query := r.URL.Query()
+	f, err := readFilter(query)
+	if err != nil {
+		return err
+	}
+	before, err := strconv.ParseUint(query.Get("before"), 10, 63)
+	if err != nil && query.Has("before") {
+		return kit.ErrBadCursor
+	}
+	cas, err := pg.SSH.CAs(r.Context())
+	if err != nil {
+		return err
+	}
+	v := r.View("ssh", "nav.ssh", nil)
+	found, next, err := pg.SSH.List(r.Context(), r.Session.Principal, queryOf(f, before, v.Now))
+	if err != nil {
+		return err
+	}
+	d := listData{
+		Invites: len(hostRoles(v, cas)) > 0, Filter: f, Filtered: f != urls.SSHFilter{} || before != 0, Chips: chips(v, f),
+		Before: before, Next: next,
+	}
+	for _, c := range cas {
+		d.CAs = append(d.CAs, newCARow(v, c))
+	}
+	for _, c := range found {
+		d.Rows = append(d.Rows, newRow(v, c))
+	}
+	setEquivalent(v, f)
+	return bundle.Show(w, http.StatusOK, "ssh", v.With(d))
+}
+
+func setEquivalent(v *kit.View, f urls.SSHFilter) {
+	command, query := "ssh list", url.Values{}
+	if f.Text != "" {
+		query.Set("q", f.Text)
+	}
+	if f.Type != "" {
+		command += " --type " + f.Type
+		query.Set("type", f.Type)
+	}
+	if f.Soon {
+		command += " --ends-within " + strconv.Itoa(soonDays) + "d"
+		query.Set("ends_within", strconv.Itoa(soonDays*int(day/time.Second)))
+	}
+	if f.Expired {
+		command += " --expired"
+		query.Set("expired", "true")
+	}
+	path := url.URL{Path: sshapi.CertificatesPath, RawQuery: query.Encode()}
+	v.SetEquivalent(command, path.String(), f.Text)
+}
+
+// find answers Ctrl-K. It reads a whole page, as the service then drops what the user's roles do not cover.
+func (pg *Pages) find(ctx context.Context, v *kit.View, q string) (out []kit.Hit, _ error) {
+	if !v.Session.Principal.MaySome(admin.ReadCertificates) {
+		return nil, nil
+	}
+	found, _, err := pg.SSH.List(ctx, v.Session.Principal, sshca.Query{Text: q, Limit: kit.PerPage})
+	if err != nil {
+		return nil, err
+	}
+	for i, c := range found {
+		if i == kit.MaxHits {
+			return append(out, v.Hit("ssh.certificates", v.Lang.Text("jump.all"), urls.SSH.Search(q))), nil
+		}
+		one := newRow(v, c)
+		out = append(out, v.Hit("ssh.certificate", string(one.Name)+" – "+one.State.Text+", "+one.Until.Text, urls.SSH.Show(one.Serial)))
+	}
+	return out, nil
+}

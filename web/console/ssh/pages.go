@@ -1,0 +1,81 @@
+// Package ssh shows the SSH CAs and their certificates, revokes these, and invites hosts. CAs are edited like other policies, package
+// devices lists the invitations, and package programs the refusals.
+package ssh
+
+import (
+	"context"
+	"embed"
+	"time"
+
+	"chancery/admin"
+	"chancery/enrol/devices"
+	"chancery/enrol/sshca"
+	"chancery/internal/ops/connect"
+	"chancery/web/console/approvals"
+	"chancery/web/console/kit"
+	"chancery/web/console/urls"
+)
+
+//go:embed *.html texts.*.json
+var files embed.FS
+
+var bundle = kit.NewBundle(files)
+
+// Service is what *sshca.Service does for administrators. It checks their roles for each certificate and invitation.
+type Service interface {
+	CAs(ctx context.Context) ([]*sshca.CA, error)
+	Signer(ctx context.Context, name string, t sshca.Type) (*sshca.Signer, error)
+	Invite(ctx context.Context, by admin.Principal, signer *sshca.Signer, role string, hosts []string, lifetime time.Duration) (
+		devices.Invited, error)
+	List(ctx context.Context, by admin.Principal, q sshca.Query) (list []sshca.Certificate, next uint64, err error)
+	Get(ctx context.Context, by admin.Principal, needs admin.Permission, serial sshca.Serial) (sshca.Certificate, error)
+	RevokeSerial(ctx context.Context, by admin.Principal, serial sshca.Serial, reason string) (sshca.Revocation, error)
+	RevokeKey(ctx context.Context, by admin.Principal, fingerprint, reason string) (sshca.Revocation, error)
+}
+
+// Pages is this face of the console.
+type Pages struct {
+	SSH     Service
+	Planner connect.Planner
+	Drafts  *approvals.Drafts
+}
+
+// Table returns what the face adds to the console.
+func (pg *Pages) Table() kit.Table {
+	return kit.Table{
+		Bundle: bundle,
+		Routes: []kit.Route{
+			{Path: "/console/ssh", Permission: admin.ReadCertificates, Get: pg.list},
+			{Path: "/console/ssh/setup", Permission: admin.Propose, Get: setupPage, Post: pg.setup, Fields: setupFields},
+			{
+				Path: "/console/ssh/invite", Permission: admin.IssueCertificates, StepUp: true,
+				Get: pg.invitePage, Post: pg.invite, Fields: []string{"names", "role", "days"},
+			},
+			{Path: "/console/ssh/certificates/{serial}", Permission: admin.ReadCertificates, Get: pg.certificate},
+			{
+				Path: "/console/ssh/certificates/{serial}/revoke", Permission: admin.RevokeCertificates, StepUp: true,
+				Get: pg.revokePage, Post: pg.revoking(pg.revokeSerial), Fields: []string{"reason"},
+			},
+			{
+				Path: "/console/ssh/certificates/{serial}/revoke-key", Permission: admin.RevokeCertificates, Unscoped: true, StepUp: true,
+				Get: pg.revokeKeyPage, Post: pg.revoking(pg.revokeKey), Fields: []string{"reason"},
+			},
+		},
+		Menu: []kit.MenuItem{{
+			Page: "ssh", Text: "nav.ssh", Icon: "terminal", Shortcut: "x",
+			AnyOf: []admin.Permission{admin.ReadCertificates}, To: urls.SSH.List(),
+		}},
+		Unlisted: []kit.MenuItem{
+			{Text: "ssh.setup", AnyOf: []admin.Permission{admin.Propose}, To: urls.SSH.Setup()},
+			{Text: "ssh.invite", AnyOf: []admin.Permission{admin.IssueCertificates}, To: urls.SSH.Invite()},
+		},
+		FindByName: pg.find,
+	}
+}
+
+func untrusted(texts []string) (out []kit.Untrusted) {
+	for _, text := range texts {
+		out = append(out, kit.Untrusted(text))
+	}
+	return out
+}
