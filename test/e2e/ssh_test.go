@@ -307,7 +307,7 @@ func TestSSH_NobodyGetsAnothersName(whole *testing.T) {
 		d.Stop()
 		d.SQL("DROP TRIGGER ledger_leaf_keep_u")
 		d.SQL("UPDATE ledger_leaf SET kind = 1 WHERE kind = 5 AND instr(leaf, CAST('ssh:default/default/' AS BLOB)) > 0")
-		d.MayAlarm = "."
+		d.Alarms = true
 		d.Start()
 		await.Until(t, "the list is withheld", func() bool {
 			status, _ := d.Get(d.web, sshapi.KRLPath)

@@ -1,0 +1,41 @@
+package e2e
+
+import (
+	"fmt"
+	"path"
+	"strings"
+	"testing"
+
+	"github.com/chromedp/cdproto/webauthn"
+
+	"chancery/test/kit/browse"
+	"chancery/test/kit/site"
+)
+
+func TestSSHInTheConsole(t *testing.T) {
+	s := newSetupSite(t)
+	d := &site.Desk{Browser: site.NewBrowser(t), S: s.Site, Base: site.ConsoleURL(s.Site)}
+	d.Authenticator(webauthn.AuthenticatorTransportInternal)
+	d.Admitted(d.Line(), site.LinkIn(t, s.Banner))
+	d.SignIn(d.Base)
+	d.StayConfirmed()
+
+	d.Open("ssh/setup")
+	d.Do(site.Enter("#users", "officer:*"), site.Enter("#hosts", "net.example"), browse.Click("#draft"), browse.Click("#ask"),
+		browse.Until(`/\/[0-9a-f]{16}$/.test(location.pathname)`))
+	id := path.Base(d.Script("location.pathname"))
+	d.Open("ssh/invite")
+	s.Approve(id)
+	d.Contains(d.Fetch("approvals/"+id), "ssh setup --ca default")
+
+	d.Do(site.Enter("#names", ownHost), browse.Click("#invite"), browse.Shown("#password"))
+	hosts, key := sshAt(s.KMS), newSSHKey()
+	host := must1(hosts.enrol(strings.TrimSpace(d.Text("#password code")), key))
+	d.Contains(d.Fetch("jump?q="+ownHost), fmt.Sprint(host.Serial))
+
+	d.Open("devices")
+	d.Do(browse.Click(`[data-list="invitations"] td.wrap a`), browse.Click("#revoke"), browse.Shown("#do-act"))
+	d.Do(site.Enter("#reason", "sold"), browse.Click("#do-act"), browse.Shown("#revocation"))
+	hosts.refused("has been revoked")(hosts.renew(host, key))
+	d.Clean()
+}
