@@ -91,7 +91,8 @@ func (s *server) connect() error {
 
 func (s *server) open() error {
 	if s.As != "" {
-		return exit.Errorf(exit.Usage, "the context %s has an officer's CLI key, which only chancery can use; run chancery sign", s.Context)
+		return exit.Errorf(exit.Usage, "the context %s has an officer's CLI key, which only chancery can use; run chancery instead",
+			s.Context)
 	}
 	transport, err := s.Transport()
 	if err != nil {

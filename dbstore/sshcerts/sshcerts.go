@@ -74,7 +74,12 @@ func (r Reader) Find(ctx context.Context, q sshca.Query) ([]sshca.Certificate, e
 	if text := audit.Text(strings.TrimSpace(q.Text), 256); text != "" {
 		serial, _ := sshca.ParseSerial(text) // none has 0
 		part := "%" + likeSigns.Replace(strings.ToLower(text)) + "%"
-		add(`(serial = ? OR fingerprint = ? OR words LIKE ? ESCAPE '\')`, int64(serial), text, part)
+		key := "SHA256:" + strings.TrimPrefix(text, "SHA256:")
+		begun := len(key)
+		if key != text && begun < len("SHA256:")+8 { // a short word would find keys by chance
+			begun = 0
+		}
+		add(`(serial = ? OR substr(fingerprint, 1, ?) = ? OR words LIKE ? ESCAPE '\')`, int64(serial), begun, key, part)
 	}
 	if q.Within != nil {
 		var each []string

@@ -43,9 +43,12 @@ type Certificate struct {
 	CA, Role  string
 	Issuer    string // the name of the key
 	Requester string
-	Evidence  string      // the record to which its entry commits; see [audit.Evidence]
-	Entry     uint64      // its intent
-	Revoked   *Revocation // set by the service
+	Evidence  string // the record to which its entry commits; see [audit.Evidence]
+	Entry     uint64 // its intent
+
+	// The service sets these.
+	Revoked *Revocation
+	Cut     bool // the version of the key that signed it is no longer published
 }
 
 // TypeOf returns the type of a certificate.
@@ -69,9 +72,10 @@ func validAt(cert *ssh.Certificate, now time.Time) bool {
 
 // The states of a certificate.
 const (
-	Good    = "good"
-	Revoked = "revoked"
-	Expired = "expired"
+	Good      = "good"
+	Revoked   = "revoked"
+	Expired   = "expired"
+	Untrusted = "untrusted" // see [Certificate.Cut]
 )
 
 // State says what has become of a certificate.
@@ -81,6 +85,8 @@ func (c Certificate) State(now time.Time) string {
 		return Revoked
 	case !validAt(c.Certificate, now):
 		return Expired
+	case c.Cut:
+		return Untrusted
 	}
 	return Good
 }
@@ -160,12 +166,31 @@ func (s *Service) List(ctx context.Context, by admin.Principal, q Query) (list [
 		list = list[:limit]
 		next = list[limit-1].Entry
 	}
-	for i := range list {
-		if list[i].Revoked, err = s.cfg.Revocations.Of(ctx, list[i].Certificate); err != nil {
-			return nil, 0, err
-		}
+	if err := s.addStates(ctx, list); err != nil {
+		return nil, 0, err
 	}
 	return list, next, nil
+}
+
+func (s *Service) addStates(ctx context.Context, list []Certificate) error {
+	set, err := s.cfg.Policies(ctx)
+	if err != nil {
+		return err
+	}
+	cut := map[string]bool{} // by the fingerprint of the CA's key
+	for i, c := range list {
+		if list[i].Revoked, err = s.cfg.Revocations.Of(ctx, c.Certificate); err != nil {
+			return err
+		}
+		signer := ssh.FingerprintSHA256(c.SignatureKey)
+		if _, known := cut[signer]; !known {
+			key, _ := s.ownKey(signer)
+			_, inUse := isInUse(set, key)
+			cut[signer] = !inUse
+		}
+		list[i].Cut = cut[signer]
+	}
+	return nil
 }
 
 // Get returns a certificate on which a principal has a permission.
@@ -178,8 +203,11 @@ func (s *Service) Get(ctx context.Context, by admin.Principal, needs admin.Permi
 	if err != nil {
 		return Certificate{}, err
 	}
-	c.Revoked, err = s.cfg.Revocations.Of(ctx, c.Certificate)
-	return c, err
+	list := []Certificate{c}
+	if err := s.addStates(ctx, list); err != nil {
+		return Certificate{}, err
+	}
+	return list[0], nil
 }
 
 // OverdueAt returns when a host should long have renewed, which it does halfway: in the last quarter of the certificate's life, and
@@ -198,5 +226,5 @@ func (s *Service) Overdue(ctx context.Context) ([]Certificate, error) {
 	now := s.cfg.Now()
 	q := Query{Type: Host, EndsAfter: now, OverdueAt: now, Limit: math.MaxInt32 - 1}
 	list, _, err := s.List(ctx, admin.Principal{Kind: admin.ByAdminToken}, q)
-	return slices.DeleteFunc(list, func(c Certificate) bool { return c.State(now) != Good }), err
+	return slices.DeleteFunc(list, func(c Certificate) bool { return c.Revoked != nil }), err
 }

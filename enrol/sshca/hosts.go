@@ -116,10 +116,22 @@ func (s *Service) Enrol(ctx context.Context, address, password string, key ssh.P
 // proofAge is how far the time of a renewal's proof may be from ours. It is as long as certificates are backdated.
 const proofAge = backdate
 
+// Renewal is a host's request for its next certificate.
+type Renewal struct {
+	Old   *ssh.Certificate
+	At    time.Time
+	Proof *ssh.Signature // of [sshapi.RenewalMessage]
+	IfDue bool           // only once half of its time has passed, or another version of the CA's key signs
+}
+
+// NotDueError means that a certificate is in order, and need not be renewed before a time.
+type NotDueError struct{ Until time.Time }
+
+func (e NotDueError) Error() string { return "not due before " + e.Until.Format(time.RFC3339) }
+
 // Renew gives an invited host another certificate for the same key and names, if its role still allows them.
-func (s *Service) Renew(
-	ctx context.Context, address string, old *ssh.Certificate, at time.Time, proof *ssh.Signature,
-) (Certificate, error) {
+func (s *Service) Renew(ctx context.Context, address string, asked Renewal) (Certificate, error) {
+	old := asked.Old
 	deny := func(format string, args ...any) (Certificate, error) {
 		return Certificate{}, refusal.New(refusal.Denied, "", format, args...)
 	}
@@ -141,9 +153,9 @@ func (s *Service) Renew(
 	now := s.cfg.Now()
 	host := strings.Join(old.ValidPrincipals, ", ")
 	switch {
-	case old.Key.Verify(sshapi.RenewalMessage(old, at), proof) != nil:
+	case old.Key.Verify(sshapi.RenewalMessage(old, asked.At), asked.Proof) != nil:
 		return deny("the request of %s is not signed by the key of its certificate", host)
-	case now.Sub(at).Abs() > proofAge:
+	case now.Sub(asked.At).Abs() > proofAge:
 		return deny("the clock of %s differs from the CA's by more than 5 minutes", host)
 	case !validAt(old, now):
 		return deny("the certificate of %s is not valid now; enrol again with a new invitation", host)
@@ -156,6 +168,14 @@ func (s *Service) Renew(
 	names, err := r.judge(old.ValidPrincipals, nil)
 	if err != nil {
 		return Certificate{}, err
+	}
+	current, err := s.Current(ctx, r.Signer)
+	if err != nil {
+		return Certificate{}, err
+	}
+	from, until := Validity(old)
+	if half := until.Add(-until.Sub(from) / 2); asked.IfDue && now.Before(half) && signs(current) {
+		return Certificate{}, NotDueError{Until: half}
 	}
 	if !s.renewals.take(old.KeyId, time.Now()) {
 		return Certificate{}, refusal.New(refusal.QuotaSpent, "", "%s has renewed %d times within an hour; try again later",

@@ -109,6 +109,9 @@ func Read(name string, text []byte) (*CA, error) {
 	if err := jsondoc.Decode(text, c); err != nil {
 		return nil, err
 	}
+	if name != strings.ToLower(name) { // as the names of keys are, so two CAs would share theirs
+		return nil, errors.New("the name of an SSH CA is in lower case")
+	}
 	if c.Users == nil && c.Hosts == nil {
 		return nil, errors.New("it needs users, hosts or both")
 	}
@@ -150,7 +153,7 @@ func (s *Signer) check() error {
 	if s.CA.Name == DefaultName {
 		base = "ssh"
 	}
-	s.Key = cmp.Or(s.Key, strings.ToLower(base)+"-"+string(s.Type))
+	s.Key = cmp.Or(s.Key, base+"-"+string(s.Type))
 	if s.Type == Host {
 		base += "-host"
 	}
@@ -294,6 +297,19 @@ func (r *Role) Describe() string {
 	}
 	return fmt.Sprintf("role %s gives %s certificates for %s to %s, for up to %s",
 		r.Name, r.Signer.Type, strings.Join(r.Principals, ", "), strings.Join(who, ", "), r.MaxTTL)
+}
+
+// Limits lists what narrows the certificates of a role, as the policy has it.
+func (r *Role) Limits() (all []string) {
+	for _, setting := range [][2]string{
+		{"deny", strings.Join(r.Deny, ", ")}, {"domain", r.Domain}, {"force_command", r.ForceCommand},
+		{"source_address", strings.Join(r.SourceAddress, ", ")},
+	} {
+		if setting[1] != "" {
+			all = append(all, setting[0]+": "+setting[1])
+		}
+	}
+	return all
 }
 
 // Warnings says what officers should know before they approve a CA.

@@ -15,6 +15,7 @@ func users(settings string) string {
 func hosts(settings string) string { return `{"hosts": {"roles": {"r": {` + settings + `}}}}` }
 
 var doomed = map[string]string{
+	hosts(`"principals": ["dns:{User}.example"]`): "no requester has {User}",
 	`{}`: "users, hosts or both", `{"users": {"roles": {}}}`: "there is none", `{"users": {"roles": {"r": null}}}`: "needs settings",
 	`{"users": {"roles": {"r": {"principals": ["a"]}}}}`:                         "requesters is empty",
 	`{"users": {"roles": {"r": {"requesters": ["jane"], "principals": ["a"]}}}}`: "matches nobody",

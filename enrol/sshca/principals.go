@@ -70,6 +70,9 @@ func (r *Role) checkPrincipals() (err error) {
 	if len(r.Principals) == 0 {
 		return errors.New("principals is empty; list rules like {user} for users, or dns:**.corp.example for hosts")
 	}
+	if err := r.checkVariables(); err != nil {
+		return err
+	}
 	if r.Signer.Type == Host {
 		if r.hosts, err = readHostRules(r.Principals); err == nil && len(r.Deny) > 0 {
 			r.deniedHosts, err = readHostRules(r.Deny)
@@ -91,6 +94,19 @@ func (r *Role) checkPrincipals() (err error) {
 	}
 	if slices.ContainsFunc(r.Deny, variable.MatchString) {
 		return errDenyVariable
+	}
+	return nil
+}
+
+// checkVariables refuses a value that none of the requesters has. Pods and jobs can have any.
+func (r *Role) checkVariables() error {
+	if slices.ContainsFunc(r.Requesters, func(who string) bool { return who == "*" || strings.HasPrefix(who, "login:") }) {
+		return nil
+	}
+	for _, sign := range variable.FindAllString(strings.Join(r.Principals, " "), -1) {
+		if sign != "{"+userVariable+"}" && sign != "{account}" {
+			return fmt.Errorf("principals: no requester has %s; people have the value user, and service accounts the value account", sign)
+		}
 	}
 	return nil
 }

@@ -12,7 +12,6 @@ import (
 	"chancery/admin"
 	"chancery/audit"
 	"chancery/hsmstore"
-	"chancery/hsmstore/versions"
 	"chancery/internal/refusal"
 )
 
@@ -96,12 +95,7 @@ func (s *Service) RevokeKey(ctx context.Context, by admin.Principal, fingerprint
 		if err != nil {
 			return Revocation{}, err
 		}
-		owner, version := versions.Owner(set, k.Name, k.Purpose, k.Algorithm)
-		schedule, err := versions.InForce(set, owner)
-		if err != nil {
-			return Revocation{}, err
-		}
-		if version >= schedule.Oldest {
+		if _, inUse := isInUse(set, k); inUse {
 			return Revocation{}, refusal.New(refusal.WrongState, "key",
 				"that is key %s of an SSH CA, and would end all its certificates; to do so, disable or retire it first", k.Name)
 		}

@@ -157,8 +157,10 @@ func (s *Service) Check(ctx context.Context, signer *Signer) (key string, err er
 	}
 	current, err := signer.CurrentKey(s.cfg.Keys, set, s.cfg.Now())
 	if err != nil {
-		if k, _ := s.cfg.Keys.KeyInAnyState(signer.Key); k != nil && k.State() == hsmstore.KeyDisabled {
-			return signer.Key, nil
+		for _, k := range s.cfg.Keys.Keys() {
+			if owner, inUse := isInUse(set, k); owner == signer.Key && inUse && k.State == hsmstore.KeyDisabled {
+				return k.Name, nil
+			}
 		}
 		return "", errors.New(refusal.As(err).Detail)
 	}
@@ -210,16 +212,13 @@ func (s *Service) Trusted(ctx context.Context, signer *Signer) (keys []ssh.Publi
 	if err != nil {
 		return nil, err
 	}
-	schedule, err := versions.InForce(set, signer.Key)
-	if err != nil {
+	if _, err := versions.InForce(set, signer.Key); err != nil {
 		return nil, err
 	}
 	all := s.cfg.Keys.Keys()
 	slices.SortFunc(all, func(a, b hsmstore.KeyInfo) int { return cmp.Compare(a.CreationEntry, b.CreationEntry) })
 	for _, k := range all {
-		owner, version := versions.Owner(set, k.Name, k.Purpose, k.Algorithm)
-		exists := k.State == hsmstore.KeyUsable || k.State == hsmstore.KeyDisabled
-		if owner != signer.Key || k.Purpose != signer.Type.Purpose() || version < schedule.Oldest || !exists {
+		if owner, inUse := isInUse(set, k); owner != signer.Key || k.Purpose != signer.Type.Purpose() || !inUse {
 			continue
 		}
 		key, err := keyOfSPKI(k.SPKI)
@@ -233,6 +232,13 @@ func (s *Service) Trusted(ctx context.Context, signer *Signer) (keys []ssh.Publi
 			signer.CA.Name, signer.Key, signer.Type.Purpose())
 	}
 	return keys, nil
+}
+
+// isInUse returns the key of which a key of the cluster is a version, and reports whether that version is to be trusted.
+func isInUse(set *policy.Set, k hsmstore.KeyInfo) (owner string, inUse bool) {
+	owner, version := versions.Owner(set, k.Name, k.Purpose, k.Algorithm)
+	schedule, _ := versions.InForce(set, owner) // one that cannot be read retires nothing
+	return owner, version >= schedule.Oldest && (k.State == hsmstore.KeyUsable || k.State == hsmstore.KeyDisabled)
 }
 
 // TrustLines returns the keys to trust as OpenSSH's files have them: TrustedUserCAKeys for users, and known_hosts for hosts.

@@ -5,6 +5,7 @@ import (
 	"crypto/rand"
 	"crypto/rsa"
 	"crypto/sha256"
+	"encoding/pem"
 	"errors"
 	"fmt"
 	"io"
@@ -233,7 +234,29 @@ func TestSSH_NobodyGetsAnothersName(whole *testing.T) {
 		}
 	})
 	t.Step("a revocation reaches all renewals, also of a later key, and needs its role", func() {
+		folder := t.TempDir()
+		onHost := func(code int, says string) {
+			t.Helper()
+			if out := d.Command(code, "ssh", "renew", folder+"/key"); !strings.Contains(out, says) {
+				t.Errorf("no %q in %s", says, out)
+			}
+		}
+		private := newECDSA(t)
+		timely := must1(d.enrolled("", "timely.net.example", must1(ssh.NewSignerFromKey(private))))
+		write(t, folder, "key", pem.EncodeToMemory(must1(ssh.MarshalPrivateKey(private, ""))))
+		write(t, folder, "key-cert.pub", ssh.MarshalAuthorizedKey(timely))
+		onHost(0, "not due")
 		d.Decided("key", "rotate", "ssh-host", "--now")
+		onHost(0, "host certificate for timely")
+		onHost(0, "not due")
+		if out := d.Command(1, "ssh", "revoke", "0x1", fmt.Sprintf("%#x", timely.Serial)); !strings.Contains(out, "1 of 2 are not") {
+			t.Error(out)
+		}
+		onHost(4, "has been revoked")
+		unknown := ssh.FingerprintSHA256(newSSHKey().PublicKey())
+		if out := d.Command(0, "ssh", "revoke", "--key", unknown); !strings.Contains(out, "Warning") {
+			t.Error(out)
+		}
 		first := must1(d.enrolled("", "lost.net.example", key))
 		second := must1(d.renew(first, key))
 		if moved := must1(d.renew(host, key)); sshapi.Line(moved.SignatureKey) == sshapi.Line(host.SignatureKey) {
@@ -262,6 +285,10 @@ func TestSSH_NobodyGetsAnothersName(whole *testing.T) {
 		}
 		d.Decided("key", "retire", "ssh-host", "--version", "1")
 		d.refused("that is in use")(d.renew(host, key))
+		list := d.Command(0, "ssh", "list", ssh.FingerprintSHA256(host.Key)[:17], "--type", "host", "--limit", "99")
+		if !regexp.MustCompile(fmt.Sprint(host.Serial, ".* untrusted ")).MatchString(list) {
+			t.Error(list)
+		}
 		if _, lines := d.Get(d.web, "/ssh/default/known_hosts"); strings.Count(lines, "@cert-authority *.net.example ") != 1 {
 			t.Errorf("%s", lines)
 		}
@@ -282,6 +309,12 @@ func TestSSH_NobodyGetsAnothersName(whole *testing.T) {
 		if lines := d.ReadFile(folder+"/known_hosts") + d.ReadFile(folder+"/user_ca.pub"); strings.Count(lines, "\n") != 1 ||
 			!strings.Contains(lines, "*.lab.example") {
 			t.Error(lines)
+		}
+		d.Decided("ssh", "retire", "lab")
+		before := d.ReadFile(folder + "/revoked.krl")
+		d.Command(0, "ssh", "revoke", "--key", ssh.FingerprintSHA256(newSSHKey().PublicKey()))
+		if out := d.Command(1, "ssh", "setup", "--out", folder); d.ReadFile(folder+"/revoked.krl") == before {
+			t.Errorf("the machine of a retired CA gets no revocations: %s", out)
 		}
 	})
 	t.Step("a name that is used again brings back no invitation", func() {

@@ -91,8 +91,9 @@ func RenewCommand(connect Connect) *cobra.Command {
 	var o output
 	var force bool
 	c := &cobra.Command{
-		Use: "renew [KEY]", Short: "Renew this host's certificate, once half of its time has passed",
-		Long: "Run it several times a day, and reload sshd after it. It needs no login: the host's key signs the request.\n" +
+		Use: "renew [KEY]", Short: "Renew this host's certificate when it is due",
+		Long: "That is once half of its time has passed, or the CA's key has been rotated. Until then it checks that it could.\n" +
+			"Run it several times a day, and reload sshd after it. It needs no login: the host's key signs the request.\n" +
 			"KEY is " + usualHostKey + " unless you name another.",
 		Example: example("renew --server https://ca.example --roots root.pem"),
 	}
@@ -106,14 +107,11 @@ func RenewCommand(connect Connect) *cobra.Command {
 		if err != nil {
 			return fmt.Errorf("%w; %s ssh enrol gets the first certificate", err, cmdline.Name())
 		}
-		request, err := proveKey(file, old) // also before it is due, so that a fault shows early
+		request, err := proveKey(file, old)
 		if err != nil {
 			return err
 		}
-		if due := time.Unix(int64(old.ValidAfter/2+old.ValidBefore/2), 0); time.Now().Before(due) && !force {
-			fmt.Fprintf(c.ErrOrStderr(), "%s: not due before %s\n", certificateFile(file), due.UTC().Format(time.RFC3339))
-			return nil
-		}
+		request.IfDue = !force
 		return o.write(c, send, sshapi.RenewPath, request, certificateFile(file))
 	}
 	o.flags(c)

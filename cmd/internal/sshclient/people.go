@@ -35,6 +35,7 @@ func (o *order) flags(c *cobra.Command, connect Connect) {
 	f.StringArrayVarP(&o.principals, "principal", "n", nil, "`NAME` of an account or host; repeat it, or use commas; default: yours")
 	f.StringVar(&o.request.Role, "role", "", "`NAME` of the CA's role; default: the one named default, or the only one that fits")
 	cmdline.Duration(f, &o.lifetime, "lifetime", 0, "how long the certificate is valid; default: the role's ttl")
+	cmdline.Alias(f, "ttl", "lifetime")
 	CAFlag(c, &o.request.CA)
 }
 

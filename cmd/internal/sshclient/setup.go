@@ -86,6 +86,9 @@ func (s *setup) run(c *cobra.Command, args []string) error {
 		s.ca = cmp.Or(s.ca, strings.TrimSpace(string(earlier)))
 	}
 	raw, err := s.send.read(c.Context(), http.MethodGet, sshapi.TrustPath+"?"+url.Values{"ca": {s.ca}}.Encode(), nil)
+	if err != nil && s.folder != "" {
+		return fmt.Errorf("%s is up to date, but the keys are not: %w", krlFile, err)
+	}
 	if err != nil {
 		return err
 	}
@@ -158,7 +161,8 @@ func (s *setup) printLines(w io.Writer, trust sshapi.Trust, folder string) {
 		return filepath.Join(folder, name)
 	}
 	fmt.Fprintf(w, "# Run this on each machine before you add the lines below, and then every few minutes.\n"+
-		"# While the list of revocations is missing, OpenSSH refuses all keys.\n#   %s ssh setup --ca %s --out %s --quiet --server %s\n",
+		"# While the list of revocations is missing, OpenSSH refuses all keys.\n"+
+		"#   %s ssh setup --ca %s --out %s --quiet --server %s --roots root.pem\n",
 		cmdline.Name(), plaintext.ShellQuote(trust.CA), plaintext.ShellQuote(folder),
 		plaintext.ShellQuote(strings.TrimSuffix(trust.KRLURL, sshapi.KRLPath)))
 	fmt.Fprint(w, "\n# On servers, in sshd_config, before any Match:\n")

@@ -52,6 +52,7 @@ type issued struct {
 	sshapi.Certificate
 	cert *ssh.Certificate
 	raw  jsontext.Value
+	due  time.Time // in place of a certificate; see [sshapi.NotDue]
 }
 
 func (send Send) askForCertificate(ctx context.Context, path string, request any) (got issued, err error) {
@@ -61,6 +62,11 @@ func (send Send) askForCertificate(ctx context.Context, path string, request any
 	}
 	if got.raw, err = send.read(ctx, http.MethodPost, path, body); err != nil {
 		return got, err
+	}
+	var young sshapi.NotDue
+	if path == sshapi.RenewPath && json.Unmarshal(got.raw, &young) == nil && !young.Due.IsZero() {
+		got.due = young.Due
+		return got, nil
 	}
 	if err := json.Unmarshal(got.raw, &got.Certificate); err != nil {
 		return got, fmt.Errorf("reading the response: %w", err)
@@ -101,6 +107,13 @@ func (o output) write(c *cobra.Command, send Send, path string, request any, fil
 	got, err := send.askForCertificate(c.Context(), path, request)
 	if err != nil {
 		return err
+	}
+	if !got.due.IsZero() && o.json {
+		return printJSON(c, got.raw)
+	}
+	if !got.due.IsZero() { // scripts reload sshd if standard output has a line
+		fmt.Fprintf(c.ErrOrStderr(), "%s: not due before %s\n", file, got.due.UTC().Format(time.RFC3339))
+		return nil
 	}
 	if _, err := f.Write(ssh.MarshalAuthorizedKey(got.cert)); err != nil {
 		return err
@@ -146,6 +159,9 @@ func printJSON(c *cobra.Command, raw jsontext.Value) error {
 
 // Read parses a small file.
 func Read[T any](file string, parse func([]byte) (T, error)) (none T, err error) {
+	if file == "-" {
+		return none, exit.Errorf(exit.Usage, "name a file; standard input is /dev/stdin")
+	}
 	f, err := os.Open(file)
 	if err != nil {
 		return none, exit.With(exit.Usage, err)

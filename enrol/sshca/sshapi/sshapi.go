@@ -43,6 +43,12 @@ type RenewRequest struct {
 	Certificate string `json:"certificate"`
 	Time        int64  `json:"time"`      // seconds since 1970
 	Signature   []byte `json:"signature"` // of [RenewalMessage] by the certificate's key (RFC 4253 §6.6)
+	IfDue       bool   `json:"if_due,omitzero"`
+}
+
+// NotDue is the answer to a [RenewRequest] with IfDue whose certificate is in order and young.
+type NotDue struct {
+	Due time.Time `json:"due"`
 }
 
 // RenewalMessage returns what a host signs to renew. In a key exchange its key signs only hashes, which are shorter.
@@ -91,6 +97,8 @@ type Revocation struct {
 	At     time.Time `json:"at"`
 	By     string    `json:"by"`
 	Reason string    `json:"reason,omitzero"`
+	// Unknown, in the answer to the revocation of a key: no certificate in the list has it.
+	Unknown bool `json:"unknown_key,omitzero"`
 }
 
 // InvitationRequest is the body of POST [InvitationsPath].

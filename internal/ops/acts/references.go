@@ -45,6 +45,9 @@ func (a Policies) checkChange(parameters []byte) ([]string, error) {
 	}
 	if c := p.Changes[0]; len(p.Changes) == 1 && c.Document == nil {
 		if _, inForce := set.Find(c.Kind, c.Name); !inForce {
+			if c.Kind != ca.ProfilePolicy {
+				return nil, fmt.Errorf("officers have put no %s %s into force; chancery policy list shows what is", c.Kind, c.Name)
+			}
 			return nil, fmt.Errorf("officers have put no %s %s into force; a built-in profile stays, and is narrowed with requesters",
 				c.Kind, c.Name)
 		}

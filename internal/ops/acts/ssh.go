@@ -21,11 +21,16 @@ func (a Policies) checkSSH(now *policy.Set, changes []policy.Change) error {
 	for _, m := range enrol.MountsOf(after, false) {
 		places = append(places, place{m.Path, "mount " + m.Name, isChanged(changes, enrol.PolicyKind, m.Name)})
 	}
-	for _, c := range sshca.CAsOf(after, false) {
+	mounts := len(places)
+	for _, c := range sshca.CAsOf(after, a.Dev) {
 		changed := isChanged(changes, sshca.PolicyKind, c.Name)
 		for _, s := range c.Signers() {
 			own := place{s.Path, fmt.Sprintf("%ss of SSH CA %s", s.Type, c.Name), changed}
-			for _, other := range places {
+			others := places
+			if _, defined := after.Find(sshca.PolicyKind, c.Name); !defined { // the built-in one gives way to mounts
+				others = places[mounts:]
+			}
+			for _, other := range others {
 				if (own.changed || other.changed) && enrol.Overlap(own.path, other.path) {
 					return fmt.Errorf("the path %s of the %s overlaps %s of the %s; choose another",
 						own.path, own.owner, other.path, other.owner)

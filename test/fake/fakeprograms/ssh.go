@@ -142,7 +142,7 @@ func (SSH) Enrol(_ context.Context, _, password string, _ ssh.PublicKey) (sshca.
 }
 
 // Renew returns the host's certificate.
-func (SSH) Renew(context.Context, string, *ssh.Certificate, time.Time, *ssh.Signature) (sshca.Certificate, error) {
+func (SSH) Renew(context.Context, string, sshca.Renewal) (sshca.Certificate, error) {
 	return SSHCertificates()[1], nil
 }
 

@@ -19,7 +19,8 @@ func CheckCommands(t *testing.T, root *cobra.Command) {
 		for _, line := range Code(text) {
 			// Pages may omit the program's name before a group of commands, as in "hsm verify".
 			first, _, _ := strings.Cut(line, " ")
-			if group := subcommand(root, first); group != nil && group.HasSubCommands() {
+			isOpenSSH := first == "ssh" && strings.Contains(line, "@")
+			if group := subcommand(root, first); group != nil && group.HasSubCommands() && !isOpenSSH {
 				line = root.Name() + " " + line
 			}
 			for _, m := range call.FindAllStringSubmatch(line, -1) {

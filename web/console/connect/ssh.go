@@ -3,6 +3,7 @@ package connect
 import (
 	"cmp"
 	"slices"
+	"strings"
 
 	"chancery/enrol/sshca"
 	"chancery/internal/ops/acts"
@@ -21,7 +22,8 @@ func explainSSH(v *kit.View, p acts.ConnectParameters) kit.Explanation {
 	}
 	for _, s := range c.Signers() {
 		for _, r := range s.SortedRoles() {
-			v.AddRows(&e, "ssh.only."+string(s.Type), v.Lang.Message(r.Describe()))
+			parts := append([]string{v.Lang.Message(r.Describe())}, r.Limits()...)
+			v.AddRows(&e, "ssh.only."+string(s.Type), strings.Join(parts, "; "))
 		}
 		key := v.Lang.Text("connect.ssh.existingKey", s.Key)
 		if slices.Contains(p.Generate, s.Key) {

@@ -83,6 +83,8 @@ func newRow(v *kit.View, c sshca.Certificate) row {
 		out.Until.Ago = ""
 	case sshca.Expired:
 		out.State = v.Badge("idle", "state.expired")
+	case sshca.Untrusted:
+		out.State = v.Badge("bad", "ssh.untrusted")
 	default:
 		out.State = v.Badge("ok", "state.valid")
 	}

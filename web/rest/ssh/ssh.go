@@ -4,6 +4,7 @@ package ssh
 import (
 	"cmp"
 	"context"
+	"errors"
 	"net/http"
 	"strconv"
 	"time"
@@ -28,7 +29,7 @@ type Issuer interface {
 	Invite(ctx context.Context, by admin.Principal, signer *sshca.Signer, role string, hosts []string, lifetime time.Duration) (
 		devices.Invited, error)
 	Enrol(ctx context.Context, address, password string, key ssh.PublicKey) (sshca.Certificate, error)
-	Renew(ctx context.Context, address string, old *ssh.Certificate, at time.Time, proof *ssh.Signature) (sshca.Certificate, error)
+	Renew(ctx context.Context, address string, asked sshca.Renewal) (sshca.Certificate, error)
 	Report(ctx context.Context, kept workload.Refusal, err error) error
 }
 
@@ -73,6 +74,9 @@ func (s *Face) issuing(issue func(context.Context, web.Context) (sshca.Certifica
 		ctx, cancel := web.Detach(c)
 		defer cancel()
 		cert, err := issue(ctx, c)
+		if young, ok := errors.AsType[sshca.NotDueError](err); ok {
+			return web.WriteJSON(c, http.StatusOK, sshapi.NotDue{Due: young.Until})
+		}
 		if err != nil {
 			kept := workload.Refusal{ID: web.RequestID(c), Path: c.Request().URL.Path, Address: web.ClientAddress(c)}
 			if who := web.Principal(c); who.Kind != "" {
@@ -155,7 +159,8 @@ func (s *Face) renew(ctx context.Context, c web.Context) (none sshca.Certificate
 	if ssh.Unmarshal(body.Signature, &proof) != nil {
 		return none, refusal.New(refusal.Invalid, "/signature", "signature is not in the format of SSH (RFC 4253 §6.6)")
 	}
-	return s.Issuer.Renew(ctx, web.ClientAddress(c), old, time.Unix(body.Time, 0), &proof)
+	asked := sshca.Renewal{Old: old, At: time.Unix(body.Time, 0), Proof: &proof, IfDue: body.IfDue}
+	return s.Issuer.Renew(ctx, web.ClientAddress(c), asked)
 }
 
 // invite handles POST /api/v1/ssh/invitations.
@@ -237,7 +242,12 @@ func (s *Face) revoke(c web.Context) error {
 	if err != nil {
 		return err
 	}
-	return web.WriteJSON(c, http.StatusOK, r.Shown())
+	out := r.Shown()
+	if r.Key != "" { // a mistyped fingerprint is as good as any
+		found, _, err := s.Inventory.List(ctx, web.Principal(c), sshca.Query{Text: r.Key, Limit: 1})
+		out.Unknown = err == nil && len(found) == 0
+	}
+	return web.WriteJSON(c, http.StatusOK, out)
 }
 
 func (s *Face) revokeOne(ctx context.Context, by admin.Principal, body sshapi.RevokeRequest) (none sshca.Revocation, err error) {

@@ -3,6 +3,8 @@ package approve
 import (
 	"fmt"
 	"io"
+	"slices"
+	"strings"
 
 	"chancery/admin"
 	"chancery/enrol/sshca"
@@ -29,14 +31,16 @@ func (a *Proposal) explainSSH(w io.Writer) {
 	}
 	for _, s := range c.Signers() {
 		for _, r := range s.SortedRoles() {
-			say("means", "%s", r.Describe())
+			say("means", "%s", strings.Join(append([]string{r.Describe()}, r.Limits()...), "; "))
+		}
+		if slices.Contains(p.Generate, s.Key) {
+			say("means", "key %s is generated", s.Key)
+		} else {
+			say("means", "it signs with the existing key %s, so every machine that trusts this key accepts its certificates", s.Key)
 		}
 	}
-	for _, key := range p.Generate {
-		say("means", "key %s is generated", key)
-	}
 	if p.Replaces != 0 && !p.Unchanged {
-		say("warning", "it replaces SSH CA %s of entry %d, of which no role is kept", p.Name, p.Replaces)
+		say("warning", "it replaces SSH CA %s of entry %d, whose roles end unless they are listed above", p.Name, p.Replaces)
 	}
 	for _, warning := range c.Warnings() {
 		say("warning", "%s", warning)

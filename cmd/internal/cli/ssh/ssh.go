@@ -4,6 +4,7 @@ package ssh
 import (
 	"cmp"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"net/url"
@@ -128,7 +129,7 @@ func listCommand() *cobra.Command {
 	limit := 50
 	c := &cobra.Command{
 		Use: "list [TEXT]", Short: "List SSH certificates, newest first", Args: cobra.MaximumNArgs(1),
-		Long:    "TEXT is a serial, the fingerprint of a key, or part of a principal, key ID or requester.",
+		Long:    "TEXT is a serial, the beginning of a key's fingerprint, or part of a principal, key ID or requester.",
 		Example: "  chancery ssh list jane\n  chancery ssh list --type host --ends-within 7d",
 	}
 	c.RunE = func(c *cobra.Command, args []string) error {
@@ -173,21 +174,35 @@ func revokeCommand() *cobra.Command {
 		if err != nil {
 			return err
 		}
+		var failures []error
 		for _, body := range requests {
 			body.Reason = reason
-			var done sshapi.Revocation
-			if err := r.Post(c.Context(), sshapi.RevokePath, body, &done); err != nil {
-				return err
+			if err := revoke(c, &r, body); err != nil {
+				failures = append(failures, err)
 			}
-			what := cmp.Or(done.Serial, done.Key, "host "+done.KeyID+" with all its renewals")
-			fmt.Fprintf(c.OutOrStdout(), "%s: revoked since %s\n", plaintext.Visible(what), done.At.UTC().Format(time.RFC3339))
 		}
-		return nil
+		if len(failures) > 0 && len(requests) > 1 {
+			return fmt.Errorf("%d of %d are not revoked: %w", len(failures), len(requests), errors.Join(failures...))
+		}
+		return errors.Join(failures...)
 	}
 	r.Flags(c)
 	c.Flags().StringVar(&key, "key", "", "revoke this `KEY` instead: its fingerprint (SHA256:…), or a file with it or its certificate")
 	c.Flags().StringVar(&reason, "reason", "", "why, for the audit log")
 	return command.Needs(c, admin.RevokeCertificates)
+}
+
+func revoke(c *cobra.Command, r *client.Remote, body sshapi.RevokeRequest) error {
+	var done sshapi.Revocation
+	if err := r.Post(c.Context(), sshapi.RevokePath, body, &done); err != nil {
+		return err
+	}
+	what := cmp.Or(done.Serial, done.Key, "host "+done.KeyID+" with all its renewals")
+	fmt.Fprintf(c.OutOrStdout(), "%s: revoked since %s\n", plaintext.Visible(what), done.At.UTC().Format(time.RFC3339))
+	if done.Unknown {
+		fmt.Fprintln(c.ErrOrStderr(), "Warning: no certificate in the list has this key. If one should, check the fingerprint.")
+	}
+	return nil
 }
 
 // revocations reads all arguments before anything is revoked.
@@ -206,7 +221,8 @@ func revocations(args []string, key string) (requests []sshapi.RevokeRequest, er
 		}
 		cert, err := sshclient.Read(arg, sshapi.ReadCertificate)
 		if err != nil {
-			return nil, fmt.Errorf("%w; an argument is a serial or a certificate's file, and a key goes after --key", err)
+			return nil, fmt.Errorf(
+				"give serials, as chancery ssh list NAME shows them, or files of certificates; a key goes after --key: %w", err)
 		}
 		requests = append(requests, sshapi.RevokeRequest{Certificate: sshapi.Line(cert)})
 	}
