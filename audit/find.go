@@ -3,6 +3,7 @@ package audit
 import (
 	"bytes"
 	"context"
+	"encoding/hex"
 	"slices"
 	"strings"
 	"time"
@@ -76,7 +77,9 @@ func (f *Filter) matches(l *Leaf) bool {
 		}
 	}
 	if f.Serial != nil {
-		if serial, _ := l.Get(TagSerial); !bytes.Equal(serial, f.Serial) {
+		serial, _ := l.Get(TagSerial)
+		ofSSH, isSSH := l.Get(TagSSHSerial) // its decimal digits were read as hex
+		if !bytes.Equal(serial, f.Serial) && !(isSSH && string(ofSSH) == strings.TrimLeft(hex.EncodeToString(f.Serial), "0")) {
 			return false
 		}
 	}

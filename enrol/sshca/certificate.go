@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"math"
 	"slices"
 	"strconv"
@@ -202,6 +203,9 @@ func (s *Service) Get(ctx context.Context, by admin.Principal, needs admin.Permi
 	}
 	if err != nil {
 		return Certificate{}, err
+	}
+	if _, ours := s.ownKey(ssh.FingerprintSHA256(c.SignatureKey)); !ours || !isSigned(c.Certificate) { // its key may be revoked next
+		return Certificate{}, fmt.Errorf("%w: no SSH CA here signed what the row of certificate %s holds", audit.ErrTampered, serial)
 	}
 	list := []Certificate{c}
 	if err := s.addStates(ctx, list); err != nil {

@@ -209,7 +209,7 @@ func (r *Role) checkRequesters() error {
 			"officer": open || name != "", "oidc": open || name != "", "group": !open && name != "",
 			"machine": open || strings.Contains(name, "/"), "login": open || strings.Count(name, "/") >= 2,
 		}[kind]
-		if !(hasKind && fits || pattern == "*" || pattern == admin.AdminToken) || strings.Contains(prefix, "*") {
+		if !(hasKind && fits || pattern == "*" || pattern == admin.AdminToken) || strings.ContainsAny(prefix, "*;") {
 			return fmt.Errorf("requesters: %q matches nobody; write officer:NAME, group:GROUP, oidc:SUBJECT, machine:NAME/* or "+
 				"login:LOGIN/ROLE/*; * is only the end, and not for groups", refusal.Clip(pattern))
 		}
@@ -306,8 +306,19 @@ func (r *Role) Limits() (all []string) {
 		{"source_address", strings.Join(r.SourceAddress, ", ")},
 	} {
 		if setting[1] != "" {
-			all = append(all, setting[0]+": "+setting[1])
+			all = append(all, fmt.Sprintf("%s: %q", setting[0], setting[1])) // a command could pose as further limits
 		}
+	}
+	return all
+}
+
+// Lacks says whom a CA does not serve, which matters if it replaces one that did.
+func (c *CA) Lacks() (all []string) {
+	if c.Users == nil {
+		all = append(all, fmt.Sprintf("no user gets a certificate of SSH CA %s, and machines stop trusting those that exist", c.Name))
+	}
+	if c.Hosts == nil {
+		all = append(all, fmt.Sprintf("no host gets a certificate of SSH CA %s, and machines stop trusting those that exist", c.Name))
 	}
 	return all
 }

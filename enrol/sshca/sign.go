@@ -271,8 +271,8 @@ func (s *Service) checkNotRevoked(ctx context.Context, cert *ssh.Certificate) er
 		return refusal.New(refusal.BadPublicKey, "public_key", "the key has been revoked since %s; create a new one",
 			r.At.Format(time.RFC3339))
 	}
-	return refusal.New(refusal.Denied, "", "the certificate has been revoked since %s; enrol again with a new invitation",
-		r.At.Format(time.RFC3339))
+	return refusal.New(refusal.Denied, "", "the certificate of %s has been revoked since %s; enrol again with a new invitation",
+		strings.Join(cert.ValidPrincipals, ", "), r.At.Format(time.RFC3339))
 }
 
 // Seconds reads a lifetime from the API. What would overflow stays too long.

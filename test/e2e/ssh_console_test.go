@@ -3,12 +3,14 @@ package e2e
 import (
 	"fmt"
 	"path"
-	"strings"
 	"testing"
 
 	"github.com/chromedp/cdproto/webauthn"
+	"golang.org/x/crypto/ssh"
 
+	"chancery/enrol/sshca/sshapi"
 	"chancery/test/kit/browse"
+	"chancery/test/kit/program"
 	"chancery/test/kit/site"
 )
 
@@ -29,9 +31,13 @@ func TestSSHInTheConsole(t *testing.T) {
 	d.Contains(d.Fetch("approvals/"+id), "ssh setup --ca default")
 
 	d.Do(site.Enter("#names", ownHost), browse.Click("#invite"), browse.Shown("#password"))
-	hosts, key := sshAt(s.KMS), newSSHKey()
-	host := must1(hosts.enrol(strings.TrimSpace(d.Text("#password code")), key))
+	hosts, key, folder := sshAt(s.KMS), newSSHKey(), t.TempDir()
+	write(t, folder, "key.pub", ssh.MarshalAuthorizedKey(key.PublicKey()))
+	program.Signer(t)
+	program.Must(t, nil, "sh", "-c", d.Text("#enrol code")+" "+folder+"/key")
+	host := must1(sshapi.ReadCertificate([]byte(s.ReadFile(folder + "/key-cert.pub"))))
 	d.Contains(d.Fetch("jump?q="+ownHost), fmt.Sprint(host.Serial))
+	d.Contains(d.Fetch(fmt.Sprint("ledger/find?certificate=", host.Serial)), "ssh:default/default/invitation")
 
 	d.Open("devices")
 	d.Do(browse.Click(`[data-list="invitations"] td.wrap a`), browse.Click("#revoke"), browse.Shown("#do-act"))

@@ -12,6 +12,7 @@ import (
 	"net/http"
 	"net/http/cookiejar"
 	"net/url"
+	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
@@ -309,6 +310,14 @@ func TestSSH_NobodyGetsAnothersName(whole *testing.T) {
 		if lines := d.ReadFile(folder+"/known_hosts") + d.ReadFile(folder+"/user_ca.pub"); strings.Count(lines, "\n") != 1 ||
 			!strings.Contains(lines, "*.lab.example") {
 			t.Error(lines)
+		}
+		d.PutInForce(map[string]string{"ssh/lab": strings.Replace(sshPolicy, `{"users": {`, `{"users": {"key": "later", `, 1)})
+		if out := d.Command(1, "ssh", "setup", "--out", folder); !strings.Contains(d.ReadFile(folder+"/known_hosts"), "*.net.example") {
+			t.Errorf("a missing key for users keeps back the hosts' too: %s", out)
+		}
+		own := filepath.Dir(d.TempFile("known_hosts", "mine"))
+		if d.Command(2, "ssh", "setup", "--out", own); d.ReadFile(own+"/known_hosts") != "mine" {
+			t.Error("a user's known_hosts is replaced")
 		}
 		d.Decided("ssh", "retire", "lab")
 		before := d.ReadFile(folder + "/revoked.krl")

@@ -29,7 +29,7 @@ const (
 	userKeysFile   = "user_ca.pub"
 	knownHostsFile = "known_hosts"
 	krlFile        = "revoked.krl"
-	nameFile       = "ca" // without it, a new or retired CA could change which one is the default, and so who may log in
+	nameFile       = "chancery-ca-name" // without it, another CA could become the default, and change who may log in
 )
 
 type setup struct {
@@ -75,15 +75,15 @@ func (s *setup) run(c *cobra.Command, args []string) error {
 	if err != nil {
 		return err
 	}
-	if s.folder != "" { // first, so that revocations arrive also when the CA is retired
-		if err := s.fetchKRL(c, folder); err != nil {
+	if s.folder != "" {
+		earlier, err := caOf(folder)
+		if err != nil {
 			return err
 		}
-		earlier, err := os.ReadFile(filepath.Join(folder, nameFile))
-		if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		s.ca = cmp.Or(s.ca, earlier)
+		if err := s.fetchKRL(c, folder); err != nil { // first, so that revocations arrive also when the CA is retired
 			return err
 		}
-		s.ca = cmp.Or(s.ca, strings.TrimSpace(string(earlier)))
 	}
 	raw, err := s.send.read(c.Context(), http.MethodGet, sshapi.TrustPath+"?"+url.Values{"ca": {s.ca}}.Encode(), nil)
 	if err != nil && s.folder != "" {
@@ -97,19 +97,49 @@ func (s *setup) run(c *cobra.Command, args []string) error {
 		return fmt.Errorf("reading the response: %w", err)
 	}
 	if s.folder != "" {
-		for name, lines := range map[string][]string{nameFile: {trust.CA}, userKeysFile: trust.UserKeys, knownHostsFile: trust.KnownHosts} {
-			if err := replace(filepath.Join(folder, name), asFile(lines)); err != nil {
-				return err
-			}
+		if err := writeKeys(folder, trust); err != nil {
+			return err
 		}
 	}
-	if s.json {
-		return printJSON(c, raw)
-	}
-	if !s.quiet {
+	switch {
+	case s.json:
+		err = printJSON(c, raw)
+	case !s.quiet:
 		s.printLines(c.OutOrStdout(), trust, folder)
 	}
-	return nil
+	if missing := strings.TrimSpace(trust.UsersProblem + " " + trust.HostsProblem); missing != "" {
+		return errors.New(plaintext.Visible(missing))
+	}
+	return err
+}
+
+// caOf returns the CA for which a folder was written, or "" for a new one. It refuses a folder with files of others, like ~/.ssh.
+func caOf(folder string) (string, error) {
+	name, err := os.ReadFile(filepath.Join(folder, nameFile))
+	if !errors.Is(err, fs.ErrNotExist) {
+		return strings.TrimSpace(string(name)), err
+	}
+	for _, file := range []string{userKeysFile, knownHostsFile} {
+		if info, err := os.Stat(filepath.Join(folder, file)); err == nil && info.Size() > 0 {
+			return "", exit.Errorf(exit.Usage, "%s has a %s that this command did not write; give --out a folder of its own", folder, file)
+		}
+	}
+	return "", nil
+}
+
+// writeKeys leaves the file of a half that has no key now, and still writes the other.
+func writeKeys(folder string, trust sshapi.Trust) error {
+	if err := replace(filepath.Join(folder, nameFile), asFile([]string{trust.CA})); err != nil {
+		return err
+	}
+	var users, hosts error
+	if trust.UsersProblem == "" {
+		users = replace(filepath.Join(folder, userKeysFile), asFile(trust.UserKeys))
+	}
+	if trust.HostsProblem == "" {
+		hosts = replace(filepath.Join(folder, knownHostsFile), asFile(trust.KnownHosts))
+	}
+	return errors.Join(users, hosts)
 }
 
 func (s *setup) fetchKRL(c *cobra.Command, folder string) error {
@@ -132,7 +162,10 @@ func makeFolder(folder string) error {
 	if _, err := os.Stat(folder); !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
-	if err := os.MkdirAll(folder, forAll); err != nil {
+	if err := makeFolder(filepath.Dir(folder)); err != nil {
+		return err
+	}
+	if err := os.Mkdir(folder, forAll); err != nil {
 		return err
 	}
 	return os.Chmod(folder, forAll)

@@ -117,6 +117,10 @@ type Trust struct {
 	UserKeysURL string   `json:"user_keys_url,omitzero"`
 	HostsURL    string   `json:"known_hosts_url,omitzero"`
 	KRLURL      string   `json:"krl_url"`
+
+	// Why one half has no key now. Machines keep what they have of it.
+	UsersProblem string `json:"users_problem,omitzero"`
+	HostsProblem string `json:"hosts_problem,omitzero"`
 }
 
 // Role is a role of a CA.

@@ -63,12 +63,22 @@ func (a Policies) sshWarnings(now *policy.Set, changes []policy.Change) (warning
 				fmt.Sprintf("nobody could get or renew a certificate of SSH CA %s; those that exist stay valid", c.Name))
 		}
 	}
-	for _, c := range sshca.CAsOf(applied(now, changes), false) {
+	all := sshca.CAsOf(applied(now, changes), false)
+	for _, c := range all {
 		if !isChanged(changes, sshca.PolicyKind, c.Name) {
 			continue
 		}
 		warnings = append(warnings, c.Warnings()...)
+		if _, replaces := now.Find(sshca.PolicyKind, c.Name); replaces {
+			warnings = append(warnings, c.Lacks()...)
+		}
 		for _, s := range c.Signers() {
+			for _, other := range all {
+				if twin := other.Signer(s.Type); other != c && twin != nil && twin.Key == s.Key {
+					warnings = append(warnings, fmt.Sprintf("SSH CA %s shares key %s with SSH CA %s, so machines cannot tell them apart",
+						c.Name, s.Key, other.Name))
+				}
+			}
 			if _, exists := a.KeyNamed(s.Key); !exists {
 				warnings = append(warnings,
 					fmt.Sprintf("SSH CA %s signs for %ss once there is a key %s of the purpose %s",

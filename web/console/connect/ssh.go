@@ -33,6 +33,9 @@ func explainSSH(v *kit.View, p acts.ConnectParameters) kit.Explanation {
 	}
 	if p.Replaces != 0 && !p.Unchanged {
 		warn(v.Lang.Text("connect.ssh.replaces", p.Name))
+		for _, lack := range c.Lacks() {
+			warn(v.Lang.Message(lack))
+		}
 	}
 	for _, warning := range c.Warnings() {
 		warn(v.Lang.Message(warning))

@@ -82,8 +82,8 @@ func (pg *Pages) invite(w http.ResponseWriter, r *kit.Request) error {
 	}
 	shell := v.Site.Shell
 	d := invitedData{Password: i.Secret, Roots: shell.ClientRoot(), Names: untrusted(i.Names), Expires: v.Timestamp(i.Expires)}
-	d.Line = kit.Snippet(shell.Program("chancery-sign") + " ssh enrol --password " + kit.ShellQuote(i.Secret) +
-		" --server " + kit.ShellQuote(shell.URL) + " --roots " + kit.ShellQuote(d.Roots))
+	d.Line = kit.Snippet("echo " + kit.ShellQuote(i.Secret) + " | " + shell.Program("chancery-sign") +
+		" ssh enrol --server " + kit.ShellQuote(shell.URL) + " --roots " + kit.ShellQuote(d.Roots))
 	return bundle.Show(w, http.StatusOK, "invitedhost", v.With(d))
 }
 

@@ -115,7 +115,7 @@ func TestAnInvitationShowsItsPasswordOnce(t *testing.T) {
 	f := Filled(t)
 	ada := f.As(t, "ada")
 	w := ada.Post(invite, "form_token", f.FormTokenOf(ada), "days", "1", "role", "default/default", "names", "a.net.example,\r\n10.0.0.2")
-	Has(t, w, 200, "chancery-sign ssh enrol --password "+fakeprograms.Password, "a.net.example<br>10.0.0.2")
+	Has(t, w, 200, fakeprograms.Password+" | chancery-sign ssh enrol --server", "a.net.example<br>10.0.0.2")
 	if got := w.Header().Get("Cache-Control"); got != "no-store" {
 		t.Errorf("Cache-Control is %q", got)
 	}
@@ -151,7 +151,7 @@ func TestOfficersReadTheWarningsOfACA(t *testing.T) {
 		`"provisioner":{"users":{"roles":{"ops":{"requesters":["group:ops"],"principals":["root"]}}}}}`, "an act")
 	ada := f.As(t, "ada")
 	page := Has(t, ada.Get("/console/approvals/"+request.ID), 200, "bob wants to set up the SSH CA lab", "ssh-lab-user, a new key (P-256)",
-		"It replaces the SSH CA lab", "lets group:ops log in as root")
+		"It replaces the SSH CA lab", "no host gets", "lets group:ops log in as root")
 	Lacks(t, page, "API token")
 	ada.Lang = "ja"
 	Has(t, ada.Get("/console/approvals/"+request.ID), 200, "root でログインできます", "証明書を group:ops に発行します")

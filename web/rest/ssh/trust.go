@@ -9,6 +9,7 @@ import (
 	"chancery/admin"
 	"chancery/enrol/sshca"
 	"chancery/enrol/sshca/sshapi"
+	"chancery/internal/refusal"
 	"chancery/web"
 )
 
@@ -62,17 +63,26 @@ func (s *Face) trust(c web.Context) error {
 	out := sshapi.Trust{CA: ca.Name, KRLURL: s.base + sshapi.KRLPath}
 	if ca.Users != nil {
 		out.UserKeysURL = s.base + "/ssh/" + ca.Name + "/user_ca.pub"
-		if out.UserKeys, err = s.CAs.TrustLines(ctx, ca.Users); err != nil {
+		if out.UserKeys, out.UsersProblem, err = s.half(ctx, ca.Users); err != nil {
 			return err
 		}
 	}
 	if ca.Hosts != nil {
 		out.HostsURL = s.base + "/ssh/" + ca.Name + "/known_hosts"
-		if out.KnownHosts, err = s.CAs.TrustLines(ctx, ca.Hosts); err != nil {
+		if out.KnownHosts, out.HostsProblem, err = s.half(ctx, ca.Hosts); err != nil {
 			return err
 		}
 	}
 	return web.WriteJSON(c, http.StatusOK, out)
+}
+
+// half makes no error of a missing key, which must not keep a change of the other half from the machines.
+func (s *Face) half(ctx context.Context, signer *sshca.Signer) (lines []string, problem string, err error) {
+	lines, err = s.CAs.TrustLines(ctx, signer)
+	if refused := refusal.As(err); refused != nil {
+		return nil, refused.Detail, nil
+	}
+	return lines, "", err
 }
 
 // lines handles GET /ssh/{name}/user_ca.pub and known_hosts.

@@ -41,6 +41,9 @@ func (a *Proposal) explainSSH(w io.Writer) {
 	}
 	if p.Replaces != 0 && !p.Unchanged {
 		say("warning", "it replaces SSH CA %s of entry %d, whose roles end unless they are listed above", p.Name, p.Replaces)
+		for _, lack := range c.Lacks() {
+			say("warning", "%s", lack)
+		}
 	}
 	for _, warning := range c.Warnings() {
 		say("warning", "%s", warning)
