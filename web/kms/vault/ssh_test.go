@@ -22,7 +22,7 @@ func (c *client) setSSHCAs(documents ...policy.Document) {
 }
 
 var sshCA = policy.Document{Kind: sshca.PolicyKind, Name: "default", JSON: []byte(`{
-	"users": {"roles": {"apps": {"requesters": ["machine:app/*"], "principals": ["deploy"], "extensions": ["permit-pty"]},
+	"users": {"roles": {"apps": {"requesters": ["machine:app*"], "principals": ["deploy"], "extensions": ["permit-pty"]},
 		"admins": {"requesters": ["officer:*"], "principals": ["root"]}}},
 	"hosts": {"path": "signers/hosts", "roles": {"default": {"principals": ["*"]}}}}`)}
 
