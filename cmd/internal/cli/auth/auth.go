@@ -28,14 +28,6 @@ func Command() *cobra.Command {
 	return c
 }
 
-// row writes the cells of a table, which may have come from anyone.
-func row(w io.Writer, cells ...string) {
-	for i, cell := range cells {
-		cells[i] = cmp.Or(plaintext.Visible(cell), "-")
-	}
-	fmt.Fprintln(w, strings.Join(cells, "\t"))
-}
-
 func policyOf(kind, name string, builtIn bool) string {
 	if builtIn {
 		return "built in"
@@ -52,15 +44,15 @@ func listCommand() *cobra.Command {
 	c.RunE = func(c *cobra.Command, _ []string) error {
 		var all api.Auth
 		return v.Show(c, "/api/v1/auth", &all, func(w io.Writer) {
-			row(w, "PATH", "TYPE", "POLICY", "ROLES", "ISSUER")
+			client.Row(w, "PATH", "TYPE", "POLICY", "ROLES", "ISSUER")
 			for _, l := range all.Logins {
-				row(w, "auth/"+l.Path, string(l.Method), policyOf("login", l.Name, l.BuiltIn), strings.Join(l.Roles, ", "), l.Issuer)
+				client.Row(w, "auth/"+l.Path, string(l.Method), policyOf("login", l.Name, l.BuiltIn), strings.Join(l.Roles, ", "), l.Issuer)
 			}
 			for _, m := range all.Mounts {
 				if m.Intermediate {
 					m.Roles = append(m.Roles, "(intermediate)")
 				}
-				row(w, m.Path, m.Type, policyOf("mount", m.Name, m.BuiltIn), strings.Join(m.Roles, ", "), m.Issuer)
+				client.Row(w, m.Path, m.Type, policyOf("mount", m.Name, m.BuiltIn), strings.Join(m.Roles, ", "), m.Issuer)
 			}
 		})
 	}
@@ -87,9 +79,9 @@ func RefusalsCommand(group, short string, needs admin.Permission) *cobra.Command
 		}
 		var list api.RefusalList
 		return v.Show(c, path, &list, func(w io.Writer) {
-			row(w, "TIME", "ID", "PATH", "REQUESTER", "ANSWER")
+			client.Row(w, "TIME", "ID", "PATH", "REQUESTER", "ANSWER")
 			for _, r := range list.Refusals {
-				row(w, r.At.Format(time.RFC3339), r.ID, r.Path, cmp.Or(r.Requester, r.Address), r.Told)
+				client.Row(w, r.At.Format(time.RFC3339), r.ID, r.Path, cmp.Or(r.Requester, r.Address), r.Told)
 			}
 		})
 	}
@@ -113,13 +105,13 @@ func showRefusal(c *cobra.Command, v *client.View, path, id string) error {
 		return err
 	}
 	return v.Print(c, raw, &r, func(w io.Writer) {
-		row(w, "time", r.At.Format(time.RFC3339))
-		row(w, "path", r.Path)
-		row(w, "requester", r.Requester)
-		row(w, "address", r.Address)
-		row(w, "answer", r.Told)
+		client.Row(w, "time", r.At.Format(time.RFC3339))
+		client.Row(w, "path", r.Path)
+		client.Row(w, "requester", r.Requester)
+		client.Row(w, "address", r.Address)
+		client.Row(w, "answer", r.Told)
 		if r.Cause != "" {
-			row(w, "cause", r.Cause)
+			client.Row(w, "cause", r.Cause)
 		}
 	})
 }

@@ -2,7 +2,6 @@
 package enrol
 
 import (
-	"cmp"
 	"encoding/json"
 	"fmt"
 	"io"
@@ -39,14 +38,6 @@ func Command() *cobra.Command {
 	return c
 }
 
-// row writes the cells of a table, which may have come from anyone.
-func row(w io.Writer, cells ...string) {
-	for i, cell := range cells {
-		cells[i] = cmp.Or(plaintext.Visible(cell), "-")
-	}
-	fmt.Fprintln(w, strings.Join(cells, "\t"))
-}
-
 func inviteCommand() *cobra.Command {
 	var v client.View
 	var provisioner string
@@ -76,12 +67,12 @@ func inviteCommand() *cobra.Command {
 		}
 		var i api.Invitation
 		return v.Print(c, raw, &i, func(w io.Writer) {
-			row(w, "password", i.Password)
-			row(w, "names", strings.Join(i.Names, ", "))
-			row(w, "EST URL", i.ESTURL)
-			row(w, "SCEP URL", i.SCEPURL)
-			row(w, "until", i.Expires.UTC().Format(time.RFC3339))
-			row(w, "ID", i.ID)
+			client.Row(w, "password", i.Password)
+			client.Row(w, "names", strings.Join(i.Names, ", "))
+			client.Row(w, "EST URL", i.ESTURL)
+			client.Row(w, "SCEP URL", i.SCEPURL)
+			client.Row(w, "until", i.Expires.UTC().Format(time.RFC3339))
+			client.Row(w, "ID", i.ID)
 		})
 	}
 	v.Flags(c)
@@ -105,9 +96,9 @@ func invitationsCommand() *cobra.Command {
 	c.RunE = func(c *cobra.Command, _ []string) error {
 		var list api.InvitationList
 		return v.List(c, invitationsPath, url.Values{}, "invitations", limit, &list, func(w io.Writer) {
-			row(w, "NAMES", "STATE", "EXPIRES", "PROVISIONER", "INVITED BY", "ID", "CERTIFICATE")
+			client.Row(w, "NAMES", "STATE", "EXPIRES", "PROVISIONER", "INVITED BY", "ID", "CERTIFICATE")
 			for _, i := range list.Invitations {
-				row(w, strings.Join(i.Names, ", "), i.State, i.Expires.UTC().Format(time.RFC3339), i.Provisioner,
+				client.Row(w, strings.Join(i.Names, ", "), i.State, i.Expires.UTC().Format(time.RFC3339), i.Provisioner,
 					plaintext.Requester(i.Inviter), i.ID, i.Serial)
 			}
 		})
@@ -167,9 +158,9 @@ func listCommand() *cobra.Command {
 	c.RunE = func(c *cobra.Command, _ []string) error {
 		var list api.DeviceProvisionerList
 		return v.Show(c, "/api/v1/enrol", &list, func(w io.Writer) {
-			row(w, "PROVISIONER", "PROFILE", "NAMES", "EST URL", "SCEP URL")
+			client.Row(w, "PROVISIONER", "PROFILE", "NAMES", "EST URL", "SCEP URL")
 			for _, p := range list.Provisioners {
-				row(w, p.Name, p.Profile, strings.Join(p.Names, ", "), p.ESTURL, p.SCEPURL)
+				client.Row(w, p.Name, p.Profile, strings.Join(p.Names, ", "), p.ESTURL, p.SCEPURL)
 			}
 		})
 	}

@@ -54,14 +54,6 @@ func reach(c *cobra.Command, anonymous bool) sshclient.Send {
 	return r.Send
 }
 
-// row writes the cells of a table, which may have come from anyone.
-func row(w io.Writer, cells ...string) {
-	for i, cell := range cells {
-		cells[i] = cmp.Or(plaintext.Visible(cell), "-")
-	}
-	fmt.Fprintln(w, strings.Join(cells, "\t"))
-}
-
 func rolesCommand() *cobra.Command {
 	var v client.View
 	c := &cobra.Command{
@@ -71,9 +63,9 @@ func rolesCommand() *cobra.Command {
 	c.RunE = func(c *cobra.Command, _ []string) error {
 		var list sshapi.RoleList
 		return v.Show(c, sshapi.RolesPath, &list, func(w io.Writer) {
-			row(w, "CA", "TYPE", "ROLE", "PRINCIPALS", "TTL", "REQUESTERS", "KEY")
+			client.Row(w, "CA", "TYPE", "ROLE", "PRINCIPALS", "TTL", "REQUESTERS", "KEY")
 			for _, r := range list.Roles {
-				row(w, r.CA, r.Type, r.Name, strings.Join(r.Principals, ", "), period.Duration(sshca.Seconds(r.TTL)).String(),
+				client.Row(w, r.CA, r.Type, r.Name, strings.Join(r.Principals, ", "), period.Duration(sshca.Seconds(r.TTL)).String(),
 					strings.Join(r.Requesters, ", "), r.Key)
 			}
 		})
@@ -106,11 +98,11 @@ func inviteCommand() *cobra.Command {
 		}
 		var i api.Invitation
 		return v.Print(c, raw, &i, func(w io.Writer) {
-			row(w, "password", i.Password)
-			row(w, "names", strings.Join(i.Names, ", "))
-			row(w, "until", i.Expires.UTC().Format(time.RFC3339))
-			row(w, "ID", i.ID)
-			row(w, "on the host", "echo "+plaintext.ShellQuote(i.Password)+
+			client.Row(w, "password", i.Password)
+			client.Row(w, "names", strings.Join(i.Names, ", "))
+			client.Row(w, "until", i.Expires.UTC().Format(time.RFC3339))
+			client.Row(w, "ID", i.ID)
+			client.Row(w, "on the host", "echo "+plaintext.ShellQuote(i.Password)+
 				" | chancery-sign ssh enrol --server "+plaintext.ShellQuote(v.API.Server)+" --roots root.pem")
 		})
 	}
@@ -142,9 +134,9 @@ func listCommand() *cobra.Command {
 		}
 		var list sshapi.CertificateList
 		return v.List(c, sshapi.CertificatesPath, q, "certificates", limit, &list, func(w io.Writer) {
-			row(w, "SERIAL", "TYPE", "PRINCIPALS", "STATE", "ENDS", "REQUESTER", "ROLE", "KEY")
+			client.Row(w, "SERIAL", "TYPE", "PRINCIPALS", "STATE", "ENDS", "REQUESTER", "ROLE", "KEY")
 			for _, one := range list.Certificates {
-				row(w, one.Serial, one.Type, strings.Join(one.Principals, ", "), one.State, one.NotAfter.UTC().Format(time.RFC3339),
+				client.Row(w, one.Serial, one.Type, strings.Join(one.Principals, ", "), one.State, one.NotAfter.UTC().Format(time.RFC3339),
 					plaintext.Requester(one.Requester), one.CA+"/"+one.Role, one.Fingerprint)
 			}
 		})

@@ -1,0 +1,18 @@
+package client
+
+import (
+	"cmp"
+	"fmt"
+	"io"
+	"strings"
+
+	"chancery/internal/plaintext"
+)
+
+// Row writes the cells of a table, which may have come from anyone.
+func Row(w io.Writer, cells ...string) {
+	for i, cell := range cells {
+		cells[i] = cmp.Or(plaintext.Visible(cell), "-")
+	}
+	fmt.Fprintln(w, strings.Join(cells, "\t"))
+}
