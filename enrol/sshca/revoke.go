@@ -46,10 +46,14 @@ func mayRevokeAnything(by admin.Principal) error {
 	return nil
 }
 
+func isOfSSH(k hsmstore.KeyInfo) bool {
+	return k.Purpose == audit.PurposeSSHUser || k.Purpose == audit.PurposeSSHHost
+}
+
 // ownKey returns the key of an SSH CA in the cluster that has a fingerprint.
 func (s *Service) ownKey(fingerprint string) (hsmstore.KeyInfo, bool) {
 	for _, k := range s.cfg.Keys.Keys() {
-		if k.Purpose != audit.PurposeSSHUser && k.Purpose != audit.PurposeSSHHost {
+		if !isOfSSH(k) {
 			continue
 		}
 		if key, err := keyOfSPKI(k.SPKI); err == nil && ssh.FingerprintSHA256(key) == fingerprint {
@@ -115,8 +119,11 @@ func (s *Service) revoke(ctx context.Context, by admin.Principal, r Revocation, 
 	if earlier != nil {
 		return *earlier, nil
 	}
-	if err := s.cfg.Invitations.CheckUpgraded(ctx); err != nil { // a key can be revoked before there is a CA
-		return Revocation{}, err
+	// Once a key of an SSH CA exists, every node knows these entries, and no later upgrade must hold up a revocation.
+	if !slices.ContainsFunc(s.cfg.Keys.Keys(), isOfSSH) {
+		if err := s.cfg.Invitations.CheckUpgraded(ctx); err != nil {
+			return Revocation{}, err
+		}
 	}
 	r.At = s.cfg.Now().UTC().Truncate(time.Second)
 	r.By = by.Requester()
