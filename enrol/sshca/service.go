@@ -90,11 +90,11 @@ func (s *Service) Find(ctx context.Context, name string) (*CA, error) {
 	at := slices.IndexFunc(all, func(c *CA) bool { return c.Name == cmp.Or(name, DefaultName) || name == "" && len(all) == 1 })
 	switch {
 	case len(all) == 0:
-		return nil, refusal.New(refusal.NotFound, "ca", "there is no SSH CA; ask the officers for one with chancery ssh create")
+		return nil, refusal.New(refusal.NotFound, "ca", "no SSH CA exists; ask the officers for one with chancery ssh create")
 	case at < 0 && name == "":
 		return nil, refusal.New(refusal.Invalid, "ca", "there are several SSH CAs; name one (--ca), as chancery ssh roles lists them")
 	case at < 0:
-		return nil, refusal.New(refusal.NotFound, "ca", "there is no SSH CA %q; chancery ssh roles lists them", refusal.Clip(name))
+		return nil, refusal.New(refusal.NotFound, "ca", "SSH CA %q does not exist; chancery ssh roles lists them", refusal.Clip(name))
 	case all[at].Broken != nil:
 		return nil, refusal.New(refusal.WrongState, "ca", "this node cannot read the policy of SSH CA %s; upgrade it", all[at].Name)
 	}

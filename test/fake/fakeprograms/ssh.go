@@ -80,7 +80,7 @@ func (s SSH) CAs(context.Context) ([]*sshca.CA, error) {
 // Find knows the default one.
 func (s SSH) Find(_ context.Context, name string) (*sshca.CA, error) {
 	if s.None || name != "" && name != sshca.DefaultName {
-		return nil, refusal.New(refusal.NotFound, "ca", "there is no SSH CA %q; chancery ssh roles lists them", name)
+		return nil, refusal.New(refusal.NotFound, "ca", "SSH CA %q does not exist; chancery ssh roles lists them", name)
 	}
 	return sshca.CAsOf(sshPolicies, false)[0], nil
 }
@@ -175,7 +175,7 @@ func (s SSH) Get(_ context.Context, by admin.Principal, needs admin.Permission, 
 			return c, nil
 		}
 	}
-	return sshca.Certificate{}, refusal.New(refusal.NotFound, "serial", "there is no SSH certificate %s for you", serial)
+	return sshca.Certificate{}, refusal.New(refusal.NotFound, "serial", "you cannot see an SSH certificate %s", serial)
 }
 
 // RevokeSerial changes nothing.

@@ -47,7 +47,7 @@ func TestFiltersCombine(t *testing.T) {
 
 func TestWithoutCAsThePageSaysHowToBegin(t *testing.T) {
 	ada := Filled(t, func(_ *Fixture, b *Backend) { b.SSH.None = true }).As(t, "ada")
-	Lacks(t, Has(t, ada.Get(list), 200, "There is no SSH CA yet", `id="setup"`), `id="invite-host"`)
+	Lacks(t, Has(t, ada.Get(list), 200, "No SSH CA exists yet", `id="setup"`), `id="invite-host"`)
 	Has(t, ada.Get(invite), 200, "No SSH CA has a role for hosts", `id="setup"`)
 }
 
