@@ -199,7 +199,7 @@ func (s *Service) Get(ctx context.Context, by admin.Principal, needs admin.Permi
 	c, err := s.cfg.Storage.BySerial(ctx, serial)
 	if errors.Is(err, audit.ErrNotFound) || err == nil && !by.May(needs, c.Resource()) {
 		return Certificate{}, refusal.New(refusal.NotFound, "serial",
-			"you cannot see an SSH certificate %s; one from before a recovery or restore is revoked by its file or its key", serial)
+			"no SSH certificate %s is listed for you; one from before a recovery or restore is revoked by its file or its key", serial)
 	}
 	if err != nil {
 		return Certificate{}, err

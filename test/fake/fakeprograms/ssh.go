@@ -175,7 +175,7 @@ func (s SSH) Get(_ context.Context, by admin.Principal, needs admin.Permission, 
 			return c, nil
 		}
 	}
-	return sshca.Certificate{}, refusal.New(refusal.NotFound, "serial", "you cannot see an SSH certificate %s", serial)
+	return sshca.Certificate{}, refusal.New(refusal.NotFound, "serial", "no SSH certificate %s is listed for you", serial)
 }
 
 // RevokeSerial changes nothing.
