@@ -6,6 +6,7 @@ import (
 	"crypto/ecdsa"
 	"crypto/ed25519"
 	"crypto/elliptic"
+	"crypto/mldsa"
 	"crypto/rsa"
 	"crypto/sha256"
 	"crypto/sha512"
@@ -25,7 +26,7 @@ import (
 type Algorithm struct {
 	Name       string
 	Scheme     Scheme
-	Hash       crypto.Hash    // 0: the message itself is signed (Ed25519, CMAC)
+	Hash       crypto.Hash    // 0: the message itself is signed (Ed25519, ML-DSA, CMAC)
 	Curve      elliptic.Curve // of ECDSA
 	Bits       int            // modulus bits of RSA
 	Identifier []byte         // AlgorithmIdentifier of its signatures, DER (RFC 5280 §4.1.1.2)
@@ -46,6 +47,7 @@ const (
 	SchemeCMAC                     // AES-CMAC; see mac.go
 	SchemeHMAC                     // HMAC-SHA-256; see special.go
 	SchemeRawRSA                   // RSADP, RFC 8017 §5.1.2
+	SchemeMLDSA                    // FIPS 204 §5.2; see mldsa.go
 )
 
 // AlgorithmIdentifiers: RFC 5758 §3.2 (ECDSA, parameters absent), RFC 4055 §5
@@ -61,7 +63,7 @@ var (
 	identEd25519 = mustHex("300506032b6570")
 )
 
-// Ed25519 is the one kind of key that is named in the code.
+// Ed25519 is the name of that algorithm.
 const Ed25519 = "Ed25519"
 
 // All is every common algorithm; variants.go derives further sizes and hashes from them. It must not be changed.
@@ -76,6 +78,9 @@ var All = []*Algorithm{
 	{Name: "RSA-PSS-3072", Scheme: SchemePSS, Hash: crypto.SHA256, Bits: 3072, Identifier: identPSS256},
 	{Name: "RSA-PSS-4096", Scheme: SchemePSS, Hash: crypto.SHA256, Bits: 4096, Identifier: identPSS256},
 	{Name: Ed25519, Scheme: SchemeEdDSA, Identifier: identEd25519},
+	{Name: MLDSA44, Scheme: SchemeMLDSA, Identifier: identMLDSA44},
+	{Name: MLDSA65, Scheme: SchemeMLDSA, Identifier: identMLDSA65},
+	{Name: MLDSA87, Scheme: SchemeMLDSA, Identifier: identMLDSA87},
 	{Name: AES256, Scheme: SchemeCMAC, Identifier: identAES},
 }
 
@@ -116,6 +121,8 @@ func UsualName(spki []byte, decrypts bool) string {
 		return Secp256k1
 	case ed25519.PublicKey:
 		return Ed25519
+	case *mldsa.PublicKey:
+		return k.Parameters().String()
 	case *rsa.PublicKey:
 		if decrypts {
 			return fmt.Sprint("RSA-OAEP-", k.N.BitLen())
@@ -135,6 +142,8 @@ func (a *Algorithm) Matches(pub crypto.PublicKey) bool {
 		return a.Bits == k.N.BitLen()
 	case ed25519.PublicKey:
 		return a.Scheme == SchemeEdDSA
+	case *mldsa.PublicKey:
+		return a.Name == k.Parameters().String()
 	case CheckValue:
 		return a.Scheme == SchemeCMAC
 	case HMACCheck:
@@ -145,7 +154,7 @@ func (a *Algorithm) Matches(pub crypto.PublicKey) bool {
 	return false
 }
 
-// Digest hashes a whole message the way the algorithm does; Ed25519 and CMAC take
+// Digest hashes a whole message the way the algorithm does; Ed25519, ML-DSA and CMAC take
 // the message as it is.
 func (a *Algorithm) Digest(message []byte) []byte {
 	switch a.Hash {
@@ -177,6 +186,8 @@ func (a *Algorithm) Verify(pub crypto.PublicKey, digest, sig []byte) bool {
 		return rsa.VerifyPKCS1v15(k, a.Hash, digest, sig) == nil
 	case ed25519.PublicKey:
 		return ed25519.Verify(k, digest, sig)
+	case *mldsa.PublicKey:
+		return mldsa.Verify(k, digest, sig, nil) == nil
 	case CheckValue:
 		return k.verifyMAC(sig)
 	case HMACCheck:
@@ -218,6 +229,7 @@ func (a *Algorithm) MechanismID() uint {
 		SchemeCMAC:   MechAESCMAC,
 		SchemeHMAC:   mechSHA256HMAC,
 		SchemeRawRSA: mechRSAX509,
+		SchemeMLDSA:  MechMLDSA,
 	}[a.Scheme]
 }
 
@@ -231,6 +243,7 @@ func (a *Algorithm) MechanismName() string {
 		SchemeCMAC:   "CKM_AES_CMAC",
 		SchemeHMAC:   "CKM_SHA256_HMAC",
 		SchemeRawRSA: "CKM_RSA_X_509",
+		SchemeMLDSA:  "CKM_ML_DSA",
 	}[a.Scheme]
 }
 
@@ -379,6 +392,8 @@ func KeyTypeOf(pub crypto.PublicKey) uint {
 		return KeyTypeRSA
 	case ed25519.PublicKey:
 		return KeyTypeEdwards
+	case *mldsa.PublicKey:
+		return KeyTypeMLDSA
 	case CheckValue:
 		return KeyTypeAES
 	case HMACCheck:

@@ -40,7 +40,7 @@ var Special = []*Algorithm{
 
 var identOAEP = mustHex("300d06092a864886f70d0101073000") // RFC 4055 §4.1
 
-// CheckPurpose refuses a special algorithm for another purpose than its own, and any other one for sealing and decryption.
+// CheckPurpose refuses a special algorithm or ML-DSA for another purpose than its own, and any other one for sealing and decryption.
 func CheckPurpose(name, purpose string) error {
 	var fitting []string
 	for _, a := range Special {
@@ -55,7 +55,7 @@ func CheckPurpose(name, purpose string) error {
 	if fitting != nil && !slices.Contains(fitting, name) {
 		return fmt.Errorf("algorithm %.64s cannot serve the purpose %s; allowed: %s", name, purpose, strings.Join(fitting, ", "))
 	}
-	return nil
+	return checkMLDSAPurpose(name, purpose)
 }
 
 // Symmetric reports whether keys of the algorithm are secret keys, with a check value in place of a public half.
