@@ -55,7 +55,7 @@ test-all: test
 
 # What test-all adds to a make test that has just passed. Programs that Debian lacks come from conda-forge, through micromamba;
 # without it their tests run only where the programs are in PATH.
-test-rest: deps-all bin/node bin/foreign bin/foreign-kms bin/foreign-deploy bin/test-base.tar
+test-rest: deps-all bin/node bin/foreign bin/foreign-kms bin/foreign-deploy bin/foreign-pq bin/test-base.tar
 	@PATH="$$PATH:$(CURDIR)/bin/foreign/bin:$(CURDIR)/bin/foreign-kms/bin:$(CURDIR)/bin/foreign-deploy/bin" go run ./test/tiers rest
 
 # With -trimpath all checkouts share one build cache, yet the files that cgo generates hold the full path of their source, and the linter
@@ -90,11 +90,11 @@ released: deps-test
 # The figures of docs/reference/performance.md, beside step-ca and Vault.
 bench bench-all bench-peers: export PATH := $(PATH):$(CURDIR)/bin/foreign-kms/bin
 bench bench-all bench-peers bench-growth bench-ledger pgo: export CHANCERY_PROGRAM = $(CURDIR)/bin/chancery
-bench: bench-peers
+bench: bench-peers bin/foreign-pq
 	go test ./test/bench -run '^$$' -bench 'Limits|Signing$$|SignFile|Sealing|OCSP|Devices' -benchtime 3s -timeout 30m
 
 # Every part, as ratios to its limit and with its goal: docs/developing/benchmarks.md.
-bench-all: bench-peers
+bench-all: bench-peers bin/foreign-pq
 	@mkdir -p bin
 	go test -run '^$$' -bench . -skip 'Pages|Peers|Growth|Nodes|LedgerLimit' -benchtime 2s -timeout 30m ./hsmstore ./ca/... ./audit ./test/bench | tee bin/bench.txt
 	go test -run '^$$' -bench Pages -benchtime 1x -timeout 60m ./test/bench | tee -a bin/bench.txt
@@ -174,6 +174,12 @@ DEPLOY_PROGRAMS := kubernetes-helm=4.2.0 docker-compose=5.5.1
 bin/foreign-deploy:
 	@if command -v micromamba >/dev/null; then micromamba create -y -q -p $(CURDIR)/$@ -c conda-forge $(DEPLOY_PROGRAMS) >/dev/null || { rm -rf $@; exit 1; }; \
 	else echo "no micromamba: the tests with $(DEPLOY_PROGRAMS) run only where these are in PATH"; fi
+
+# An OpenSSL with ML-DSA, for test/fake/pqhsm. It stays out of PATH, as other tests need Debian's. Version 4 has a soname of its own,
+# so it can share a process with the libcrypto.so.3 of SoftHSM.
+bin/foreign-pq:
+	@if command -v micromamba >/dev/null; then micromamba create -y -q -p $(CURDIR)/$@ -c conda-forge openssl=4.0.1 >/dev/null || { rm -rf $@; exit 1; }; \
+	else echo "no micromamba: the tests with ML-DSA keys in an HSM are skipped"; fi
 
 # The tests' base of the image is made once. Only root can run them.
 bin/test-base.tar: deploy/image/base.sh | deps-all

@@ -7,6 +7,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -32,8 +33,8 @@ func Build(t testing.TB) string {
 	return Compile(t, "hsmfault", source)
 }
 
-// Compile is Build for another module of one file.
-func Compile(t testing.TB, name string, source []byte) string {
+// Compile is Build for another module of one file. more are further arguments for gcc, such as libraries.
+func Compile(t testing.TB, name string, source []byte, more ...string) string {
 	t.Helper()
 	tier.Real(t)
 	gcc, err := exec.LookPath("gcc")
@@ -50,7 +51,7 @@ func Compile(t testing.TB, name string, source []byte) string {
 		t.Fatalf("finding the cache folder: %v", err)
 	}
 	key := sha256.New()
-	for _, s := range append([]string{gcc, include, string(source)}, flags...) {
+	for _, s := range slices.Concat([]string{gcc, include, string(source)}, flags, more) {
 		key.Write([]byte(s + "\x00"))
 	}
 	dir := filepath.Join(cache, "chancery-hsmfault", hex.EncodeToString(key.Sum(nil)))
@@ -58,7 +59,7 @@ func Compile(t testing.TB, name string, source []byte) string {
 	if _, err := os.Stat(lib); err == nil {
 		return lib
 	}
-	if err := compile(gcc, include, dir, lib, source); err != nil {
+	if err := compile(gcc, include, dir, lib, source, more); err != nil {
 		t.Fatalf("compiling the PKCS#11 module %s: %v", name, err)
 	}
 	return lib
@@ -73,7 +74,7 @@ func (e *compileError) Error() string { return e.err.Error() + "\n" + string(e.o
 
 // compile makes lib in a folder of its own and renames it, so that tests that run at
 // the same time never load half a library.
-func compile(gcc, include, dir, lib string, source []byte) error {
+func compile(gcc, include, dir, lib string, source []byte, more []string) error {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return err
 	}
@@ -86,7 +87,7 @@ func compile(gcc, include, dir, lib string, source []byte) error {
 	if err := os.WriteFile(src, source, 0o600); err != nil {
 		return err
 	}
-	args := append([]string{"-I", include, "-o", obj, src}, flags...)
+	args := slices.Concat([]string{"-I", include, "-o", obj, src}, flags, more)
 	if out, err := exec.Command(gcc, append(args, "-ldl", "-lpthread")...).CombinedOutput(); err != nil {
 		return &compileError{err, out}
 	}
