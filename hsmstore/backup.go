@@ -2,6 +2,7 @@ package hsmstore
 
 import (
 	"context"
+	"fmt"
 
 	"chancery/admin"
 	"chancery/audit"
@@ -27,6 +28,9 @@ func (bk *Backups) InspectRecipient(ctx context.Context, cfg MemberConfig) (Cand
 		return cand, err
 	}
 	cand.Acts = []string{admin.BackupRecipientAct(cfg.Name, cand.Serial)}
+	if err := bk.CheckDevice(cfg.Name, cand.profile); err != nil {
+		return cand, fmt.Errorf("%w: %w", ErrStanding, err)
+	}
 	return cand, bk.MayDesignate(ctx, cfg.Name, cand.Serial)
 }
 
@@ -88,7 +92,7 @@ func (v backupView) WrappingSource(key string) (keybackup.Member, bool) {
 	return m.forBackup(), true
 }
 
-func (v backupView) Identify(ctx context.Context, cfg MemberConfig) (serial, label string, err error) {
+func (v backupView) Identify(ctx context.Context, cfg MemberConfig) (keybackup.Token, error) {
 	cand, err := v.s.cluster.inspect(ctx, protocol.Mandate{}, cfg)
-	return cand.Serial, cand.Label, err
+	return keybackup.Token{Serial: cand.Serial, Label: cand.Label, Profile: cand.profile}, err
 }

@@ -24,8 +24,8 @@ type KeySpec struct {
 	Purpose   audit.Purpose
 	Algorithm string // see [KeyRecord]
 	Subject   []byte // issuer Name DER (RFC 5280 §4.1.2.4): issuer keys sign under no other name
-	// Members that are to hold it; nil: all whose role allows it. A key on a member with native replication, and a checkpoint
-	// key, is non-extractable and lives only there.
+	// Members that are to hold it; nil: all whose role allows it, and for ML-DSA those of them that have it. A key on a member
+	// with native replication, and a checkpoint key, is non-extractable and lives only there.
 	Members    []string
 	SkipNative bool // without Members: only those to which keys can be copied
 }
@@ -127,6 +127,9 @@ func (lc *Lifecycle) generate(ctx context.Context, grant *admin.Grant, auth prot
 	}
 	for _, b := range pending {
 		b.backup = recipients.Any() && b.spec.backedUp() && !b.origin.native() && !b.origin.cfg.WeakUnwrap
+		if err := recipients.CanHold(b.spec.Name, b.spec.Algorithm); b.backup && err != nil {
+			return nil, err
+		}
 	}
 	auth = auth.For(acts...)
 	sources, err := openSources(ctx, auth, pending)
@@ -247,8 +250,13 @@ func (lc *Lifecycle) checkNameUnused(ctx context.Context, b *pendingKey) error {
 
 // membersFor returns the members that are to hold a key, whatever their state is now.
 func (lc *Lifecycle) membersFor(spec KeySpec) (all []*member, err error) {
+	var without []string
 	for _, m := range lc.cluster.list() {
 		named := slices.Contains(spec.Members, m.cfg.Name)
+		if spec.Members == nil && m.goesWithout(spec.Algorithm) {
+			without = append(without, m.cfg.Name)
+			continue
+		}
 		if named && !m.mayHold(spec.Purpose) {
 			return nil, fmt.Errorf(
 				"key %q: member %s has the role %s and holds no keys for %s; name other members, or none for all that may",
@@ -260,6 +268,10 @@ func (lc *Lifecycle) membersFor(spec KeySpec) (all []*member, err error) {
 			}
 			all = append(all, m)
 		}
+	}
+	if len(all) == 0 && without != nil {
+		return nil, fmt.Errorf("key %q: no HSM that could hold it has %s (it is missing on %s); add one that has it, or choose "+
+			"another algorithm. chancery doctor shows what a device has", spec.Name, spec.Algorithm, strings.Join(without, ", "))
 	}
 	if len(all) == 0 || spec.Members != nil && len(all) != len(spec.Members) {
 		return nil, fmt.Errorf("key %q: its members %v are not all members of the cluster", spec.Name, spec.Members)

@@ -155,6 +155,9 @@ func (i *ImportSession) Finish(ctx context.Context, grant *admin.Grant, spec Imp
 		return nil, err
 	}
 	defer recipients.End()
+	if err := recipients.CanHold(spec.Name, spec.Algorithm); err != nil && !i.member.native() {
+		return nil, err
+	}
 	if err := grant.Spend(spec.Act()); err != nil {
 		return nil, fmt.Errorf("key %q: %w", spec.Name, err)
 	}
@@ -305,6 +308,12 @@ func (i *ImportSession) mayImport(spec ImportSpec) ([]*member, error) {
 	for _, m := range im.cluster.list() {
 		if spec.Members != nil && !slices.Contains(spec.Members, m.cfg.Name) || !m.replicates() || !m.mayHold(spec.Purpose) {
 			continue
+		}
+		if m.goesWithout(spec.Algorithm) && spec.Members == nil && m != i.member {
+			continue
+		}
+		if m.goesWithout(spec.Algorithm) {
+			return nil, fmt.Errorf("key %q: member %s has no %s keys; import it on one that has", spec.Name, m.cfg.Name, spec.Algorithm)
 		}
 		if m.worker() == nil {
 			return nil, fmt.Errorf("%w: key %q: member %s is %s; all members of a new key must be up",

@@ -98,8 +98,8 @@ func TestEveryAlgorithm(t *testing.T) {
 	var specs []hsmstore.KeySpec
 	var acts []string
 	for _, alg := range append(keyalg.Names(), "RSA-PSS-2304-SHA512", "P-256-SHA512", "P-384-SHA256") {
-		if alg == "AES-256" {
-			continue // TestSecretKey
+		if alg == "AES-256" || keyalg.IsMLDSA(alg) {
+			continue // TestSecretKey, TestMLDSA
 		}
 		spec := hsmstore.KeySpec{Name: "every-" + strings.ToLower(alg), Purpose: audit.PurposeOCSP, Algorithm: alg}
 		if alg == "Ed25519" || strings.HasSuffix(alg, "4096") {

@@ -20,6 +20,7 @@ import (
 	"chancery/hsmstore/internal/stats"
 	"chancery/hsmstore/journal"
 	"chancery/hsmstore/protocol"
+	"chancery/hsmstore/protocol/keyalg"
 )
 
 // State is the state of one member.
@@ -581,6 +582,19 @@ func (m *member) awaitIdle(ctx context.Context) error {
 }
 
 func (m *member) mayHold(p audit.Purpose) bool { return m.cfg.Role.MayHold(p) }
+
+// goesWithout reports whether the member is passed over for keys of an algorithm. That is so for ML-DSA only, which devices
+// gain one by one; any other that a member lacks is refused.
+func (m *member) goesWithout(algorithm string) bool {
+	return keyalg.IsMLDSA(algorithm) && !m.status().Profile.Has(algorithm)
+}
+
+// assumeProfile gives a member without a worker the profile that an inspection found.
+func (m *member) assumeProfile(p device.Profile) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.head.Profile = p
+}
 
 func (m *member) hasEdwards() bool {
 	m.mu.Lock()

@@ -37,8 +37,11 @@ func (ms *Membership) Inspect(ctx context.Context, cfg MemberConfig) (Candidate,
 	if err = cmp.Or(err, cfg.CheckNew()); err != nil {
 		return cand, err
 	}
+	ms.inspected.Store(cand.Serial, cand.profile)
 	keys := slices.Clone(cand.Own)
-	for _, k := range ms.missingOn(ms.cluster.newMember(cfg, Out)) {
+	joining := ms.cluster.newMember(cfg, Out)
+	joining.assumeProfile(cand.profile)
+	for _, k := range ms.missingOn(joining) {
 		keys = append(keys, KeySpec{Name: k.name, Algorithm: k.alg.Name})
 	}
 	for _, k := range keys {
@@ -124,6 +127,7 @@ func (ms *Membership) AddMember(ctx context.Context, grant *admin.Grant, cfg Mem
 	if err != nil {
 		return err
 	}
+	m.assumeProfile(cand.profile)
 	if err := grant.Spend(cand.Acts[0]); err != nil {
 		return fmt.Errorf("member %s: %w", cfg.Name, err)
 	}
@@ -229,7 +233,7 @@ func (ms *Membership) missingOn(m *member) (out []*Key) {
 		switch {
 		case k.isOn(m), k.confined, k.adopted != nil, k.purpose == audit.PurposeProbe, k.State() != KeyUsable && k.State() != KeyDisabled:
 		case len(k.Members()) == 0: // it was lost with its HSMs
-		case !m.replicates(), !m.mayHold(k.purpose):
+		case !m.replicates(), !m.mayHold(k.purpose), m.goesWithout(k.alg.Name):
 		case m.native(), k.alg.Scheme == keyalg.SchemeEdDSA, ms.nativeOnly(k): // nothing can be wrapped into it, or out
 		default:
 			out = append(out, k)

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync"
 
 	"chancery/admin"
 	"chancery/audit"
@@ -24,6 +25,8 @@ type Membership struct {
 	custody     *Custody
 	backups     *Backups
 	lifecycle   *Lifecycle
+
+	inspected sync.Map // profiles of the tokens that [Membership.Inspect] has seen, by serial number
 }
 
 // recordActive records that a member is active. If it was fenced concurrently, it records that again, so that the last entry

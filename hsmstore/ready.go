@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"chancery/admin"
+	"chancery/hsmstore/device"
 	"chancery/hsmstore/internal/logins"
 	"chancery/hsmstore/internal/process"
 )
@@ -54,6 +55,11 @@ func (lc *Lifecycle) readyToCopy(ctx context.Context, effort admin.Effort, spec 
 			}
 		}
 	}
+	if origin.forBackup().Wraps {
+		if err := lc.backups.ReadyToHold(ctx, effort, spec.Name, spec.Algorithm, recipients); err != nil {
+			return err
+		}
+	}
 	var needed []*member
 	if len(members) > 1 || len(recipients) > 0 && origin.forBackup().Wraps {
 		needed = slices.DeleteFunc(slices.Clone(members), func(m *member) bool { return m != origin && m.cfg.WeakUnwrap })
@@ -75,7 +81,7 @@ func (im *Imports) ReadyToImport(ctx context.Context, effort admin.Effort, id st
 	if err != nil {
 		return passing(err)
 	}
-	key := KeySpec{Purpose: spec.Purpose, Algorithm: spec.Algorithm, Members: spec.Members}
+	key := KeySpec{Name: spec.Name, Purpose: spec.Purpose, Algorithm: spec.Algorithm, Members: spec.Members}
 	return im.lifecycle.readyToCopy(ctx, effort, key, session.member, members)
 }
 
@@ -131,6 +137,9 @@ func (lc *Lifecycle) ReadyToDestroy(name string) error {
 // ReadyToAdd reports what [Membership.AddMember] lacks, for the token with a serial number.
 func (ms *Membership) ReadyToAdd(ctx context.Context, effort admin.Effort, cfg MemberConfig, serial string) error {
 	joining := &member{cfg: process.Launcher{Member: cfg}}
+	if p, inspected := ms.inspected.Load(serial); inspected {
+		joining.assumeProfile(p.(device.Profile))
+	}
 	var sources []*member
 	for _, k := range ms.missingOn(joining) {
 		from := ms.cluster.wrappingSource(k)

@@ -134,16 +134,20 @@ func testWrapping(ctx context.Context, m hsmconfig.Member, serial string) (w Wra
 		return fail(err)
 	}
 	defer dst.End()
+	profile := src.Token.Profile
 	types := []uint{keyalg.KeyTypeEC, keyalg.KeyTypeRSA, keyalg.KeyTypeAES}
+	if protocol.TestAlgorithm(keyalg.KeyTypeMLDSA, profile, profile) != "" {
+		types = append(types, keyalg.KeyTypeMLDSA)
+	}
 	if err := transfer.ExchangeWrappingKeys(ctx, src, dst, protocol.NewKEKs{Modulus: tr.Modulus, Types: types}); err != nil {
 		return fail(err)
 	}
 	between := protocol.WaysBetween(src.Token.Mechanisms, dst.Token.Mechanisms)
 	for _, typ := range types {
-		j := Journey{Algorithm: protocol.TestAlgorithms[typ]}
+		j := Journey{Algorithm: protocol.TestAlgorithm(typ, profile, profile)}
 		var key protocol.TestKey
 		if err := src.Do(ctx, protocol.CmdWrapTest, protocol.WrapTest{Algorithm: j.Algorithm, Ways: between}, &key); err != nil {
-			if typ != keyalg.KeyTypeAES { // the last one; not every module supports CMACs
+			if typ == keyalg.KeyTypeEC || typ == keyalg.KeyTypeRSA { // the others are optional, and come last
 				return fail(err)
 			}
 			j.Why = err.Error()
@@ -233,7 +237,7 @@ func (q *Qualification) againstWrapping() string {
 	}
 	for _, j := range q.Wrapping.Keys {
 		switch {
-		case j.Way == "":
+		case j.Way == "" && !keyalg.IsMLDSA(j.Algorithm): // see weaknesses
 			return fmt.Sprintf("no wrapping method works for %s: %s", j.Algorithm, j.Why)
 		case j.Weak:
 			return "CKA_UNWRAP_TEMPLATE is ignored"
@@ -261,11 +265,14 @@ func (q *Qualification) weaknesses() {
 		}
 	}
 	for _, a := range q.Facts.Algorithms {
-		if !a.OK {
+		if !a.OK && a.Call != "" { // without a call, the module does not claim to have it
 			add("no keys of this algorithm on this member, and no copies of such keys to it", "%s: %s %s", a.Name, a.Call, a.Detail)
 		}
 	}
 	for _, j := range q.Wrapping.Keys {
+		if j.Way == "" && keyalg.IsMLDSA(j.Algorithm) {
+			add("ML-DSA keys must be confined to this HSM, and get no backup", "no wrapping method works for %s: %s", j.Algorithm, j.Why)
+		}
 		if j.Weak {
 			add("anyone with this member's PIN during a ceremony can read the keys that it is given",
 				"CKA_UNWRAP_TEMPLATE is ignored for %s", j.Algorithm)

@@ -83,7 +83,7 @@ type TokenObject struct {
 	Wrap    bool   `json:"wrap,omitempty"`
 	Decrypt bool   `json:"decrypt,omitempty"`
 
-	KeyType    string   `json:"key_type,omitempty"`   // RSA, EC, Edwards, AES
+	KeyType    string   `json:"key_type,omitempty"`   // RSA, EC, Edwards, ML-DSA, AES
 	Bits       int      `json:"bits,omitempty"`       // of the modulus or of the curve
 	Attributes []string `json:"attributes,omitempty"` // snapshot: SENSITIVE=true …
 	Mechanisms []uint   `json:"mechanisms,omitempty"` // CKA_ALLOWED_MECHANISMS; none: any, or the module does not say

@@ -3,6 +3,7 @@ package protocol
 import (
 	"bytes"
 	"crypto/x509"
+	"crypto/x509/pkix"
 	"encoding/asn1"
 	"errors"
 )
@@ -23,7 +24,12 @@ func CheckWrapped(blob []byte) error {
 	if _, err := asn1.Unmarshal(blob, &first); err != nil {
 		return nil
 	}
-	_, pkcs8 := x509.ParsePKCS8PrivateKey(first.FullBytes)
+	var info struct { // PKCS #8 (RFC 5958 §2) by its shape: crypto/x509 refuses most forms of ML-DSA keys
+		Version   int
+		Algorithm pkix.AlgorithmIdentifier
+		Key       []byte
+	}
+	_, pkcs8 := asn1.Unmarshal(first.FullBytes, &info)
 	_, pkcs1 := x509.ParsePKCS1PrivateKey(first.FullBytes)
 	if pkcs8 == nil || pkcs1 == nil { // EC keys are shorter than any wrapped key
 		return ErrNotWrapped

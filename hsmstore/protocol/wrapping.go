@@ -3,6 +3,7 @@ package protocol
 import (
 	"slices"
 
+	"chancery/hsmstore/device"
 	"chancery/hsmstore/protocol/keyalg"
 )
 
@@ -125,7 +126,19 @@ type WrapTest struct {
 	Ways      []int  `json:"ways"`
 }
 
-// TestAlgorithms are the throwaway keys by key type, the quickest to generate.
-var TestAlgorithms = map[uint]string{
+var testAlgorithms = map[uint]string{
 	keyalg.KeyTypeEC: "P-256", keyalg.KeyTypeRSA: "RSA-2048", keyalg.KeyTypeAES: keyalg.AES256, keyalg.KeyTypeGeneric: keyalg.HMAC256,
+}
+
+// TestAlgorithm returns that of the throwaway key for a key type between two devices, the quickest to generate; "" if there is none.
+func TestAlgorithm(keyType uint, source, target device.Profile) string {
+	if keyType != keyalg.KeyTypeMLDSA {
+		return testAlgorithms[keyType]
+	}
+	for _, name := range keyalg.MLDSA {
+		if source.Has(name) && target.Has(name) {
+			return name
+		}
+	}
+	return ""
 }

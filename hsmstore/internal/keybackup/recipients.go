@@ -1,6 +1,7 @@
 package keybackup
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -106,19 +107,19 @@ func (s *Service) Designate(ctx context.Context, grant *admin.Grant, cfg hsmconf
 		return record.RecipientRecord{}, err
 	}
 	defer unlock()
-	serial, label, err := s.cfg.Cluster.Identify(ctx, cfg)
+	token, err := s.cfg.Cluster.Identify(ctx, cfg)
 	if err != nil {
 		return record.RecipientRecord{}, err
 	}
-	if err := s.MayDesignate(ctx, cfg.Name, serial); err != nil {
+	if err := cmp.Or(s.MayDesignate(ctx, cfg.Name, token.Serial), s.CheckDevice(cfg.Name, token.Profile)); err != nil {
 		return record.RecipientRecord{}, err
 	}
-	act := admin.BackupRecipientAct(cfg.Name, serial)
+	act := admin.BackupRecipientAct(cfg.Name, token.Serial)
 	if err := grant.Spend(act); err != nil {
 		return record.RecipientRecord{}, fmt.Errorf("backup recipient %s: %w", cfg.Name, err)
 	}
 	auth := s.cfg.Mandates.ForGrant(ctx, grant)
-	rec := record.RecipientRecord{Name: cfg.Name, Serial: serial, Label: label}
+	rec := record.RecipientRecord{Name: cfg.Name, Serial: token.Serial, Label: token.Label}
 	if err := s.tryRecipient(ctx, cfg, rec, auth.For(act)); err != nil {
 		return rec, err
 	}

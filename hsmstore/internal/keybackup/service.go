@@ -16,6 +16,7 @@ import (
 
 	"chancery/admin"
 	"chancery/audit"
+	"chancery/hsmstore/device"
 	"chancery/hsmstore/hsmconfig"
 	"chancery/hsmstore/internal/logins"
 	"chancery/hsmstore/internal/mandate"
@@ -35,10 +36,16 @@ type Cluster interface {
 	// WrappingSource returns a member that is up and can wrap the key.
 	WrappingSource(key string) (Member, bool)
 	// Identify looks at a token without its PIN.
-	Identify(ctx context.Context, cfg hsmconfig.Member) (serial, label string, err error)
+	Identify(ctx context.Context, cfg hsmconfig.Member) (Token, error)
 	// KeepIntent keeps the store from closing an open intent as abandoned, until ReleaseIntent.
 	KeepIntent(index uint64)
 	ReleaseIntent(index uint64)
+}
+
+// Token is what a token shows without its PIN.
+type Token struct {
+	Serial, Label string
+	Profile       device.Profile
 }
 
 // Member is a member of the cluster at one moment.
@@ -78,6 +85,7 @@ type Service struct {
 	cfg       Config
 	verifying sync.Mutex // one verification of a whole backup at a time
 	failures  sync.Map   // by the entry that designated a recipient: see [RecipientStatus]
+	profiles  sync.Map   // by serial number: see [Service.ReadyToHold]
 }
 
 // New returns the service, and the hooks into it for the store's own acts.

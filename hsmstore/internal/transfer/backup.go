@@ -126,8 +126,8 @@ func (r *Recipient) DestroyKEKs(log *slog.Logger) {
 // backupWay sends a throwaway key to a recipient and checks that it cannot be unwrapped there with weaker attributes. Unlike
 // between members, this is tested every time, because the KEK stays on the token long-term.
 func backupWay(ctx context.Context, src *process.Ceremony, r *Recipient, keyType uint) (int, error) {
-	alg, ok := protocol.TestAlgorithms[keyType]
-	if !ok {
+	alg := protocol.TestAlgorithm(keyType, src.Token.Profile, r.Proc.Token.Profile)
+	if alg == "" {
 		return 0, fmt.Errorf("keys of type %#x cannot be wrapped", keyType)
 	}
 	between := slices.DeleteFunc(protocol.WaysBetween(src.Token.Mechanisms, r.Proc.Token.Mechanisms),

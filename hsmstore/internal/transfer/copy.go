@@ -180,8 +180,8 @@ func (p *Copier) chooseWay(ctx context.Context, src, dst *process.Ceremony, targ
 	if w, ok := p.cachedWay(pair); ok {
 		return w, nil
 	}
-	alg, ok := protocol.TestAlgorithms[keyType]
-	if !ok {
+	alg := protocol.TestAlgorithm(keyType, src.Token.Profile, dst.Token.Profile)
+	if alg == "" {
 		return 0, fmt.Errorf("keys of type %#x cannot be copied wrapped", keyType)
 	}
 	between := protocol.WaysBetween(src.Token.Mechanisms, dst.Token.Mechanisms)

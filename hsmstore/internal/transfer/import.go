@@ -50,6 +50,8 @@ func (p ImportPair) CheckBlob(key, algorithm string, pub crypto.PublicKey, mecha
 	case mechanism == protocol.ImportRSAOAEP && isRSA:
 		return fmt.Errorf("key %q: an RSA private key does not fit into RSA-OAEP (at most %d bytes); wrap it with %s",
 			key, p.modulus-2-2*p.HashSize(), protocol.ImportRSAAES)
+	case mechanism == protocol.ImportRSAOAEP && keyalg.IsMLDSA(algorithm):
+		return fmt.Errorf("key %q: most forms of an ML-DSA key do not fit into RSA-OAEP; wrap it with %s", key, protocol.ImportRSAAES)
 	case mechanism == protocol.ImportRSAOAEP && isAES: // AES-128 would pass: modules do not tell how long what they unwrapped is
 		return fmt.Errorf("key %q: RSA-OAEP does not show how long an AES key is; wrap it with %s", key, protocol.ImportRSAAES)
 	case mechanism == protocol.ImportRSAAES && !isAES && n == p.modulus:

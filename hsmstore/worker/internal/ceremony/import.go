@@ -3,6 +3,7 @@ package ceremony
 import (
 	"crypto"
 	"crypto/ecdsa"
+	"crypto/mldsa"
 	"crypto/rsa"
 	"crypto/sha256"
 	"crypto/x509"
@@ -124,7 +125,8 @@ func (imp *importer) importKey(q protocol.ImportKey) (protocol.Imported, error) 
 	if err != nil {
 		return protocol.Imported{}, err
 	}
-	if alg.Scheme == keyalg.SchemeECDSA && im.holdsAnotherKey(t, q, alg, pub) {
+	hidesPublic := alg.Scheme == keyalg.SchemeECDSA || alg.Scheme == keyalg.SchemeMLDSA
+	if hidesPublic && im.holdsAnotherKey(t, q, alg, pub) {
 		return protocol.Imported{Failed: true}, nil
 	}
 	template := append([]*pkcs11.Attribute{
@@ -172,12 +174,12 @@ func (imp *importer) importKey(q protocol.ImportKey) (protocol.Imported, error) 
 	return out, nil
 }
 
-// holdsAnotherKey reports whether a blob has an EC key other than the named one. Such a key does not show its public half, and
+// holdsAnotherKey reports whether a blob has another EC or ML-DSA key than the named one. These do not show their public half, and
 // the proof after the import comes too late: by then the ledger has given the name and the public key away for good. So a
 // throwaway copy, which is not a key of the cluster, signs the check text. On a device that cannot do this, only that proof remains.
 func (im *importState) holdsAnotherKey(t *keyops.Token, q protocol.ImportKey, alg *keyalg.Algorithm, pub crypto.PublicKey) bool {
 	h, _, err := im.unwrap(t, q, keyops.SimplePrivate(
-		token.Attr(pkcs11.CKA_CLASS, pkcs11.CKO_PRIVATE_KEY), token.Attr(pkcs11.CKA_KEY_TYPE, pkcs11.CKK_EC),
+		token.Attr(pkcs11.CKA_CLASS, pkcs11.CKO_PRIVATE_KEY), token.Attr(pkcs11.CKA_KEY_TYPE, keyalg.KeyTypeOf(pub)),
 		token.Attr(pkcs11.CKA_EXTRACTABLE, false), token.Attr(pkcs11.CKA_MODIFIABLE, false)))
 	if err != nil {
 		return false
@@ -198,6 +200,8 @@ func longestKey(pub crypto.PublicKey) int {
 		return around + 3*((pub.Params().BitSize+7)/8) + 32
 	case keyalg.KoblitzKey:
 		return around + 3*32 + 32
+	case *mldsa.PublicKey: // the seed, the expanded key (RFC 9881 §6), which is at most 2.1 times the public one, and that
+		return around + mldsa.PrivateKeySize + pub.Parameters().PublicKeySize()*31/10
 	}
 	return around + 32 // an AES-256 key is bare
 }

@@ -19,8 +19,7 @@ import (
 	"chancery/hsmstore/worker/internal/token"
 )
 
-// generate generates keys with crypto11, and then with miekg/pkcs11 the Ed25519 and AES keys, which crypto11 cannot generate
-// as we need them.
+// generate generates keys with crypto11, and then with miekg/pkcs11 those that crypto11 cannot generate as we need them.
 func (c *ceremony) generate(keys []protocol.KeyObject) ([]protocol.CreatedKey, error) {
 	out := make([]protocol.CreatedKey, len(keys))
 	for _, later := range []bool{false, true} {
@@ -43,7 +42,7 @@ func (c *ceremony) generate(keys []protocol.KeyObject) ([]protocol.CreatedKey, e
 	return out, nil
 }
 
-// generateKey generates one key. crypto11 can neither do Ed25519 and AES as we want them nor pass settings to C_Initialize,
+// generateKey generates one key. crypto11 can neither do Ed25519, ML-DSA and AES as we want them nor pass settings to C_Initialize,
 // and always asks for CKA_VERIFY, which some devices refuse.
 func (c *ceremony) generateKey(o protocol.KeyObject) (protocol.CreatedKey, error) {
 	alg, err := keyalg.ByName(o.Algorithm)
@@ -190,5 +189,6 @@ func (c *ceremony) retryThrottled(call func() error) error {
 }
 
 func crypto11Knows(algorithm string) bool {
-	return !slices.Contains([]string{keyalg.Ed25519, keyalg.AES256, keyalg.HMAC256, keyalg.Secp256k1}, algorithm)
+	others := []string{keyalg.Ed25519, keyalg.AES256, keyalg.HMAC256, keyalg.Secp256k1}
+	return !slices.Contains(others, algorithm) && !keyalg.IsMLDSA(algorithm)
 }

@@ -34,16 +34,9 @@ func (wr *wrapper) wrapTest(q protocol.WrapTest) (out protocol.TestKey, err erro
 	if alg.Symmetric() {
 		return wr.wrapSecretTest(t, alg, id, q)
 	}
-	gen := uint(pkcs11.CKM_EC_KEY_PAIR_GEN)
-	public, private := keyops.SessionObject(keyops.PublicTemplate(id, "self-test", nil)),
-		keyops.SessionObject(keyops.PrivateTemplate(id, "self-test", nil, true))
-	if alg.Scheme == keyalg.SchemeECDSA {
-		public = append(public, token.Attr(pkcs11.CKA_EC_PARAMS, alg.ECParams()))
-	} else {
-		gen = pkcs11.CKM_RSA_PKCS_KEY_PAIR_GEN
-		public = append(public, token.Attr(pkcs11.CKA_MODULUS_BITS, alg.Bits),
-			token.Attr(pkcs11.CKA_PUBLIC_EXPONENT, keyalg.PublicExponent))
-	}
+	gen, params := keyops.GenerationMechanism(alg)
+	public := append(keyops.SessionObject(keyops.PublicTemplate(id, "self-test", nil)), params[0]...)
+	private := keyops.SessionObject(keyops.PrivateTemplate(id, "self-test", nil, true))
 	pub, priv, err := t.Module.GenerateKeyPair(t.Session, token.Mechanism(gen, nil), public, private)
 	if err != nil {
 		return out, token.Classify("generating a throwaway key", err)

@@ -475,8 +475,8 @@ func (e *examiner) mechanisms() {
 	if len(protocol.WaysBetween(e.mechs, e.mechs)) == 0 {
 		lacks = append(lacks, "AES key wrap 0x2109, 0x210A, 0x210B and RSA_AES_KEY_WRAP (no copies by wrapping: replication: native)")
 	}
-	if len(e.tok.Profile.Lacks) > 0 {
-		lacks = append(lacks, "by the device's profile, keys of "+strings.Join(e.tok.Profile.Lacks, ", "))
+	if classical := slices.DeleteFunc(slices.Clone(e.tok.Profile.Lacks), keyalg.IsMLDSA); len(classical) > 0 {
+		lacks = append(lacks, "by the device's profile, keys of "+strings.Join(classical, ", "))
 	}
 	if cure := e.tok.Vendor.NoRSA; cure != "" && !slices.Contains(e.mechs, pkcs11.CKM_RSA_PKCS_KEY_PAIR_GEN) {
 		lacks = append(lacks, "for RSA "+cure)
@@ -490,7 +490,19 @@ func (e *examiner) mechanisms() {
 		e.fail(x.Name, x.Cause, x.Next, "%s", what)
 		return
 	}
-	e.ok("%s", what)
+	e.ok("%s; %s", what, e.postQuantum())
+}
+
+// postQuantum says which parameter sets of ML-DSA can be used.
+func (e *examiner) postQuantum() string {
+	sets := slices.DeleteFunc(slices.Clone(keyalg.MLDSA), func(name string) bool { return !e.tok.Profile.Has(name) })
+	switch {
+	case len(sets) > 0:
+		return "post-quantum: " + strings.Join(sets, ", ")
+	case keyalg.HasMLDSA(e.mechs):
+		return "post-quantum: the module lists ML-DSA, but the device's profile rules it out; after an update, qualify it again"
+	}
+	return "post-quantum: no ML-DSA"
 }
 
 // random looks for output that no working source produces (see testRandom).

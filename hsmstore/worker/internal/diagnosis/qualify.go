@@ -82,6 +82,10 @@ func (q *qualifier) algorithms() {
 		if !slices.Contains(names, alg.Name) {
 			continue
 		}
+		if alg.Scheme == keyalg.SchemeMLDSA && !keyalg.HasMLDSA(q.mechs) {
+			q.facts.Algorithms = append(q.facts.Algorithms, protocol.AlgorithmFacts{Name: alg.Name, Detail: "the module lists no CKM_ML_DSA"})
+			continue
+		}
 		if token.KeyClass(alg) == pkcs11.CKO_SECRET_KEY {
 			q.begin("algorithm "+alg.Name, "C_GenerateKey")
 		} else {

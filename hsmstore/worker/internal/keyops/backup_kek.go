@@ -8,6 +8,7 @@ import (
 	"github.com/miekg/pkcs11"
 
 	"chancery/hsmstore/protocol"
+	"chancery/hsmstore/protocol/keyalg"
 	"chancery/hsmstore/worker/internal/token"
 )
 
@@ -20,6 +21,8 @@ func BackupKEKLabel(keyType uint) string {
 		return protocol.BackupLabel + "AES"
 	case pkcs11.CKK_GENERIC_SECRET:
 		return protocol.BackupLabel + "HMAC"
+	case keyalg.KeyTypeMLDSA:
+		return protocol.BackupLabel + "ML-DSA"
 	}
 	return protocol.BackupLabel + "EC"
 }

@@ -18,7 +18,7 @@ const throwAwayPrefix = "throw-away-"
 
 // newPair is C_GenerateKeyPair, in the terms that the module understands.
 func (t *Token) newPair(alg *keyalg.Algorithm, params []*pkcs11.Attribute, k Templates) (p *Pair, err error) {
-	mech, _ := generationMechanism(alg)
+	mech, _ := GenerationMechanism(alg)
 	k.Public = slices.Concat(params, k.Public)
 	if c := t.Vendor.Catalogue; c != nil {
 		if k, err = fromCatalogue(c, alg, k); err != nil {

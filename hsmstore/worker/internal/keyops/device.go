@@ -249,7 +249,7 @@ func (fs *Forms) storeThrowAway(f form, label string) (*Pair, protocol.KeyObject
 	}
 	strict := Templates{WithMechanism(PrivateTemplate(o.ID, label, o.Subject, false), alg), PublicTemplate(o.ID, label, o.Subject)}
 	lean, _ := f.apply(strict)
-	_, params := generationMechanism(alg)
+	_, params := GenerationMechanism(alg)
 	p, err := fs.t.newPair(alg, params[0], lean)
 	return p, o, err
 }

@@ -29,9 +29,9 @@ type Token struct {
 	pairs      int    // requested since the module was initialized
 }
 
-// generationMechanism returns the mechanism that generates keys of an algorithm, with the parameters of its public template:
-// one of them is understood (PKCS#11 §2.1.3, §2.3.5, v3.0 §2.3.5).
-func generationMechanism(a *keyalg.Algorithm) (mech uint, params [][]*pkcs11.Attribute) {
+// GenerationMechanism returns the mechanism that generates keys of an algorithm, with the parameters of its public template:
+// one of them is understood (PKCS#11 §2.1.3, §2.3.5, v3.0 §2.3.5, v3.2 §6.67.4).
+func GenerationMechanism(a *keyalg.Algorithm) (mech uint, params [][]*pkcs11.Attribute) {
 	switch a.Scheme {
 	case keyalg.SchemeECDSA:
 		return pkcs11.CKM_EC_KEY_PAIR_GEN, [][]*pkcs11.Attribute{{token.Attr(pkcs11.CKA_EC_PARAMS, a.ECParams())}}
@@ -39,6 +39,8 @@ func generationMechanism(a *keyalg.Algorithm) (mech uint, params [][]*pkcs11.Att
 		return keyalg.MechEdwardsKeyPairGen, [][]*pkcs11.Attribute{
 			{token.Attr(pkcs11.CKA_EC_PARAMS, keyalg.Edwards25519)}, {token.Attr(pkcs11.CKA_EC_PARAMS, keyalg.Edwards25519OID)},
 		}
+	case keyalg.SchemeMLDSA:
+		return keyalg.MechMLDSAKeyPairGen, [][]*pkcs11.Attribute{{token.Attr(keyalg.AttrParameterSet, a.ParameterSet())}}
 	}
 	return pkcs11.CKM_RSA_PKCS_KEY_PAIR_GEN, [][]*pkcs11.Attribute{
 		{token.Attr(pkcs11.CKA_MODULUS_BITS, a.Bits), token.Attr(pkcs11.CKA_PUBLIC_EXPONENT, keyalg.PublicExponent)},
@@ -53,7 +55,7 @@ func (t *Token) GeneratePair(
 	var pair *Pair
 	var without []string
 	var err error
-	mech, all := generationMechanism(alg)
+	mech, all := GenerationMechanism(alg)
 	for _, params := range all {
 		make := func(k Templates) (err error) {
 			pair, err = t.newPair(alg, params, k)

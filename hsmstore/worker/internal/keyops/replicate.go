@@ -2,6 +2,7 @@ package keyops
 
 import (
 	"crypto"
+	"crypto/mldsa"
 	"crypto/rsa"
 	"fmt"
 
@@ -174,6 +175,8 @@ func publicObject(pub crypto.PublicKey, alg *keyalg.Algorithm, base []*pkcs11.At
 	switch k := pub.(type) {
 	case *rsa.PublicKey:
 		t = append(t, token.Attr(pkcs11.CKA_MODULUS, k.N.Bytes()), token.Attr(pkcs11.CKA_PUBLIC_EXPONENT, keyalg.PublicExponent))
+	case *mldsa.PublicKey:
+		t = append(t, token.Attr(keyalg.AttrParameterSet, alg.ParameterSet()), token.Attr(pkcs11.CKA_VALUE, k.Bytes()))
 	default:
 		point, err := keyalg.ECPoint(k)
 		if err != nil {

@@ -63,7 +63,7 @@ func (t *Token) throwAwayAs(stored bool, alg *keyalg.Algorithm, private []*pkcs1
 		}
 		return p, nil
 	}
-	_, all := generationMechanism(alg)
+	_, all := GenerationMechanism(alg)
 	var err error
 	for _, params := range all {
 		var p *Pair

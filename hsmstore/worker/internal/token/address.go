@@ -2,6 +2,7 @@ package token
 
 import (
 	"cmp"
+	"crypto/mldsa"
 	"errors"
 	"fmt"
 	"slices"
@@ -64,7 +65,35 @@ func (a Address) Find(m *pkcs11.Ctx) (*Token, pkcs11.TokenInfo, error) {
 	} else {
 		t.Profile = t.statedProfile(info)
 	}
+	for _, name := range t.unlistedMLDSA() {
+		if t.Profile.Has(name) {
+			t.Profile.Lacks = append(slices.Clip(t.Profile.Lacks), name)
+		}
+	}
 	return t, info, nil
+}
+
+// unlistedMLDSA returns the parameter sets that the module does not offer. Most have none, and older profiles do not say so.
+func (t *Token) unlistedMLDSA() (out []string) {
+	list, err := t.Module.GetMechanismList(t.Slot)
+	if err != nil {
+		return nil
+	}
+	if !keyalg.HasMLDSA(MechanismNumbers(list)) {
+		return keyalg.MLDSA
+	}
+	// Sizes are those of the public key in bytes (PKCS#11 v3.2 §6.67.4); other numbers are in another unit and say nothing.
+	sizes := []uint{mldsa.MLDSA44PublicKeySize, mldsa.MLDSA65PublicKeySize, mldsa.MLDSA87PublicKeySize}
+	info, err := t.Module.GetMechanismInfo(t.Slot, Mechanism(keyalg.MechMLDSAKeyPairGen, nil))
+	if err != nil || !slices.Contains(sizes, info.MinKeySize) || !slices.Contains(sizes, info.MaxKeySize) {
+		return nil
+	}
+	for i, size := range sizes {
+		if size < info.MinKeySize || size > info.MaxKeySize {
+			out = append(out, keyalg.MLDSA[i])
+		}
+	}
+	return out
 }
 
 // CheckProfile refuses a profile that was written for another kind of device.

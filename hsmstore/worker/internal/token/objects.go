@@ -3,6 +3,7 @@ package token
 import (
 	"crypto"
 	"crypto/ecdsa"
+	"crypto/mldsa"
 	"crypto/rsa"
 	"crypto/x509"
 	"encoding/hex"
@@ -91,6 +92,7 @@ func (t *Token) describe(p protocol.PinnedKey, identify bool) ([]protocol.TokenO
 				pkcs11.CKK_RSA:        "RSA",
 				pkcs11.CKK_EC:         "EC",
 				keyalg.KeyTypeEdwards: "Edwards",
+				keyalg.KeyTypeMLDSA:   "ML-DSA",
 				pkcs11.CKK_AES:        "AES",
 
 				pkcs11.CKK_GENERIC_SECRET: "HMAC",
@@ -141,6 +143,8 @@ func keyBits(pub crypto.PublicKey) int {
 		return k.N.BitLen()
 	case *ecdsa.PublicKey:
 		return k.Curve.Params().BitSize
+	case *mldsa.PublicKey:
+		return 8 * k.Parameters().PublicKeySize()
 	}
 	return 256 // Ed25519
 }

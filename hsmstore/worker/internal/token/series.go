@@ -1,12 +1,15 @@
 package token
 
 import (
+	"crypto/mldsa"
 	"reflect"
 	"slices"
 	"time"
 	"unsafe"
 
 	"github.com/miekg/pkcs11"
+
+	"chancery/hsmstore/protocol/keyalg"
 )
 
 /*
@@ -31,7 +34,6 @@ struct sign_functions {
 struct item {
 	unsigned long input_length, length;
 	int64_t nanoseconds;
-	unsigned char signature[1024];
 };
 
 static int64_t monotonic(void)
@@ -41,9 +43,11 @@ static int64_t monotonic(void)
 	return (int64_t)t.tv_sec * 1000000000 + t.tv_nsec;
 }
 
-// sign_series signs inputs that follow each other, until one fails. It asks for the length of a signature only once.
+// sign_series signs inputs that follow each other, until one fails. Each signature has limit bytes of out.
+// It asks for the length of a signature only once.
 static unsigned long sign_series(struct sign_functions *f, unsigned long session, unsigned long key, unsigned long type,
-	void *parameter, unsigned long parameter_length, unsigned char *in, struct item *items, size_t n, size_t *done)
+	void *parameter, unsigned long parameter_length, unsigned char *in, struct item *items, size_t n, size_t *done,
+	unsigned char *out, unsigned long limit)
 {
 	unsigned long room = 0;
 	for (*done = 0; *done < n; ++*done) {
@@ -53,9 +57,9 @@ static unsigned long sign_series(struct sign_functions *f, unsigned long session
 		unsigned long rv = f->C_SignInit(session, &m, key);
 		if (rv == 0 && *done == 0)
 			rv = f->C_Sign(session, in, it->input_length, NULL, &room);
-		it->length = room < sizeof it->signature ? room : sizeof it->signature;
+		it->length = room < limit ? room : limit;
 		if (rv == 0)
-			rv = f->C_Sign(session, in, it->input_length, it->signature, &it->length);
+			rv = f->C_Sign(session, in, it->input_length, out + *done * limit, &it->length);
 		if (rv != 0)
 			return rv;
 		it->nanoseconds = monotonic() - began;
@@ -98,14 +102,20 @@ func (s Series) Sign(session pkcs11.SessionHandle, k *SigningKey, inputs [][]byt
 	for i, in := range inputs {
 		items[i].input_length = C.ulong(len(in))
 	}
+	limit := 1024
+	if k.Alg.Scheme == keyalg.SchemeMLDSA {
+		limit = mldsa.MLDSA87SignatureSize
+	}
+	signatures := make([]byte, len(inputs)*limit)
 	var done C.size_t
 	parameter := unsafe.Pointer(unsafe.SliceData(m.Parameter))
 	rv := C.sign_series(s.functions, C.ulong(session), C.ulong(k.Handle), C.ulong(m.Mechanism), parameter, C.ulong(len(m.Parameter)),
-		(*C.uchar)(unsafe.SliceData(joined)), unsafe.SliceData(items), C.size_t(len(items)), &done)
+		(*C.uchar)(unsafe.SliceData(joined)), unsafe.SliceData(items), C.size_t(len(items)), &done,
+		(*C.uchar)(unsafe.SliceData(signatures)), C.ulong(limit))
 	out := make([]Signed, done)
 	for i := range out {
-		length := min(uint(items[i].length), uint(len(items[i].signature)))
-		out[i] = Signed{unsafe.Slice((*byte)(&items[i].signature[0]), length), time.Duration(items[i].nanoseconds)}
+		length := min(uint(items[i].length), uint(limit))
+		out[i] = Signed{signatures[i*limit:][:length:length], time.Duration(items[i].nanoseconds)}
 	}
 	if rv != 0 {
 		return out, pkcs11.Error(rv)

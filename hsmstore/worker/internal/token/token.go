@@ -171,6 +171,9 @@ func (t *Token) PublicKey(h pkcs11.ObjectHandle) (crypto.PublicKey, error) {
 		}
 		return &rsa.PublicKey{N: n, E: int(e.Int64())}, nil
 	}
+	if keyType == keyalg.KeyTypeMLDSA {
+		return t.mldsaPublicKey(h)
+	}
 	as, err = t.read(h, pkcs11.CKA_EC_PARAMS, pkcs11.CKA_EC_POINT)
 	if err != nil {
 		return nil, err
@@ -188,6 +191,21 @@ func (t *Token) PublicKey(h pkcs11.ObjectHandle) (crypto.PublicKey, error) {
 		}
 	}
 	return nil, fmt.Errorf("key type %#x with parameters %x is not supported", keyType, as[0].Value)
+}
+
+// mldsaPublicKey reads a public key object. In a private one, CKA_VALUE is the secret (PKCS#11 v3.2 §6.67.3), so it is never asked for.
+func (t *Token) mldsaPublicKey(h pkcs11.ObjectHandle) (crypto.PublicKey, error) {
+	as, err := t.read(h, pkcs11.CKA_CLASS)
+	if err != nil {
+		return nil, err
+	}
+	if nativeUint(as[0].Value) != pkcs11.CKO_PUBLIC_KEY {
+		return nil, errors.New("an ML-DSA private key does not show its public half")
+	}
+	if as, err = t.read(h, pkcs11.CKA_VALUE); err != nil {
+		return nil, err
+	}
+	return keyalg.ParseMLDSA(as[0].Value)
 }
 
 // barePoint reads a CKA_EC_POINT, which is an OCTET STRING by the standard and bare in some modules. The length decides,
