@@ -26,6 +26,7 @@ func LoadKeyPair(certFile, keyFile string) (tls.Certificate, error) {
 	}
 	var key []byte
 	for _, block := range blocks {
+		block.Bytes = SeedOnly(block.Bytes)
 		key = append(key, pem.EncodeToMemory(&block.Block)...)
 	}
 	return tls.X509KeyPair(PEM(chain...), key)
