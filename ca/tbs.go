@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"crypto"
 	"crypto/ecdsa"
+	"crypto/mldsa"
 	"crypto/rsa"
 	"crypto/x509"
 	"errors"
@@ -15,6 +16,7 @@ import (
 	cbasn1 "golang.org/x/crypto/cryptobyte/asn1"
 
 	"chancery/hsmstore"
+	"chancery/hsmstore/protocol/keyalg"
 	"chancery/internal/certfile"
 )
 
@@ -116,6 +118,8 @@ func placeholderSignature(pub crypto.PublicKey) ([]byte, error) {
 		return b.Bytes()
 	case *rsa.PublicKey:
 		return new(big.Int).Rsh(k.N, 1).FillBytes(make([]byte, k.Size())), nil
+	case *mldsa.PublicKey:
+		return make([]byte, k.Parameters().SignatureSize()), nil
 	}
 	return nil, fmt.Errorf("no placeholder signature for %T", pub)
 }
@@ -126,6 +130,10 @@ var signatureAlgorithms = map[crypto.Hash]struct{ ecdsa, rsa x509.SignatureAlgor
 	crypto.SHA512: {x509.ECDSAWithSHA512, x509.SHA512WithRSA},
 }
 
+var mldsaSignatures = map[string]x509.SignatureAlgorithm{
+	keyalg.MLDSA44: x509.MLDSA44, keyalg.MLDSA65: x509.MLDSA65, keyalg.MLDSA87: x509.MLDSA87,
+}
+
 // signatureAlgorithm returns the one that a key signs with.
 func signatureAlgorithm(key *hsmstore.Key) (x509.SignatureAlgorithm, crypto.Hash, error) {
 	pub, hash := key.Public(), key.Hash()
@@ -134,6 +142,8 @@ func signatureAlgorithm(key *hsmstore.Key) (x509.SignatureAlgorithm, crypto.Hash
 		return signatureAlgorithms[hash].ecdsa, hash, nil
 	case *rsa.PublicKey:
 		return signatureAlgorithms[hash].rsa, hash, nil
+	case *mldsa.PublicKey:
+		return mldsaSignatures[key.Algorithm()], hash, nil
 	}
 	return 0, 0, fmt.Errorf("no signature algorithm for %T", pub)
 }

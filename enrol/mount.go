@@ -151,7 +151,7 @@ func (r *Role) check(name string) (err error) {
 	if r.MaxTTL != 0 && r.TTL > r.MaxTTL {
 		return errors.New("ttl is longer than max_ttl")
 	}
-	if r.GenerateKey != "" && generators[r.GenerateKey] == nil {
+	if r.GenerateKey != "" && !slices.Contains(GeneratedKeys(), r.GenerateKey) {
 		return fmt.Errorf("generate_key must be one of %s", strings.Join(GeneratedKeys(), ", "))
 	}
 	r.rules, err = namerules.Read(r.Names)

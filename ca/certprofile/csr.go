@@ -77,6 +77,7 @@ func RequestedNames(der []byte) ([]string, error) {
 var proofs = []x509.SignatureAlgorithm{
 	x509.ECDSAWithSHA256, x509.ECDSAWithSHA384, x509.ECDSAWithSHA512, x509.SHA256WithRSA, x509.SHA384WithRSA, x509.SHA512WithRSA,
 	x509.SHA256WithRSAPSS, x509.SHA384WithRSAPSS, x509.SHA512WithRSAPSS, x509.SHA1WithRSA, x509.ECDSAWithSHA1, x509.PureEd25519,
+	x509.MLDSA44, x509.MLDSA65, x509.MLDSA87,
 }
 
 // ParseCSR reads a PKCS #10 request (RFC 2986) strictly. Attributes of the subject that the profile does not take are

@@ -6,6 +6,7 @@ import (
 	"crypto/ecdsa"
 	"crypto/ed25519"
 	"crypto/elliptic"
+	"crypto/mldsa"
 	"crypto/rsa"
 	"encoding/asn1"
 	"errors"
@@ -28,8 +29,8 @@ func algorithmOf(pub crypto.PublicKey) KeyAlgorithm {
 		return KeyAlgorithm(k.Curve.Params().Name)
 	case *rsa.PublicKey:
 		return KeyAlgorithm(fmt.Sprintf("RSA-%d", k.N.BitLen()))
-	}
-	switch pub.(type) {
+	case *mldsa.PublicKey:
+		return KeyAlgorithm(k.Parameters().String())
 	case ed25519.PublicKey:
 		return "Ed25519"
 	case *ecdh.PublicKey:

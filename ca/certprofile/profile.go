@@ -212,7 +212,7 @@ func (p *Profile) IsCA() bool { return p.For(Issuers) }
 
 var knownKeys = []KeyAlgorithm{
 	"P-256", "P-384", "P-521", "RSA-2048", "RSA-2304", "RSA-2560", "RSA-2816", "RSA-3072", "RSA-3328", "RSA-3584", "RSA-3840",
-	"RSA-4096", "RSA-8192", "Ed25519",
+	"RSA-4096", "RSA-8192", "Ed25519", "ML-DSA-44", "ML-DSA-65", "ML-DSA-87",
 }
 
 func (p *Profile) checkKeys() error {

@@ -2,9 +2,6 @@ package certprofile
 
 import (
 	"crypto"
-	"crypto/ecdsa"
-	"crypto/ed25519"
-	"crypto/elliptic"
 	"crypto/rand"
 	"crypto/rsa"
 	"crypto/sha256"
@@ -16,6 +13,7 @@ import (
 	"strconv"
 	"strings"
 
+	"chancery/ca/csr"
 	"chancery/ca/san"
 	"chancery/internal/dn"
 )
@@ -104,18 +102,17 @@ func (p *Profile) sampleName(kind san.Kind) san.Name {
 
 // sampleKey returns a public key. One for RSA only has the shape, because generating it would take seconds.
 func sampleKey(alg KeyAlgorithm) (crypto.PublicKey, error) {
-	curves := map[KeyAlgorithm]elliptic.Curve{"P-256": elliptic.P256(), "P-384": elliptic.P384(), "P-521": elliptic.P521()}
-	if curve := curves[alg]; curve != nil {
-		key, err := ecdsa.GenerateKey(curve, rand.Reader)
+	size, isRSA := strings.CutPrefix(string(alg), "RSA-")
+	if !isRSA {
+		key, err := csr.GenerateKey(string(alg))
 		if err != nil {
 			return nil, err
 		}
 		return key.Public(), nil
 	}
-	bits, err := strconv.Atoi(strings.TrimPrefix(string(alg), "RSA-"))
+	bits, err := strconv.Atoi(size)
 	if err != nil {
-		pub, _, err := ed25519.GenerateKey(rand.Reader)
-		return pub, err
+		return nil, err
 	}
 	for {
 		b := make([]byte, bits/8)

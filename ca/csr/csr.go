@@ -6,6 +6,7 @@ import (
 	"crypto/ecdsa"
 	"crypto/ed25519"
 	"crypto/elliptic"
+	"crypto/mldsa"
 	"crypto/rand"
 	"crypto/rsa"
 	"crypto/x509"
@@ -107,11 +108,19 @@ var KeyTypes = []string{"P-256", "P-384", "P-521", "RSA-2048", "RSA-3072", "RSA-
 // Ed25519 is a type of key that the console does not generate.
 const Ed25519 = "Ed25519"
 
-// GenerateKey generates a software key of one of the [KeyTypes], or [Ed25519], in any letter case.
+// EveryKeyType lists all that [GenerateKey] can generate.
+var EveryKeyType = slices.Concat(KeyTypes, []string{Ed25519, "ML-DSA-44", "ML-DSA-65", "ML-DSA-87"})
+
+// GenerateKey generates a software key of one of [EveryKeyType], in any letter case.
 func GenerateKey(kind string) (crypto.Signer, error) {
 	if strings.EqualFold(kind, Ed25519) {
 		_, key, err := ed25519.GenerateKey(rand.Reader)
 		return key, err
+	}
+	for _, set := range []mldsa.Parameters{mldsa.MLDSA44(), mldsa.MLDSA65(), mldsa.MLDSA87()} {
+		if strings.EqualFold(kind, set.String()) {
+			return mldsa.GenerateKey(set)
+		}
 	}
 	if curve := map[string]elliptic.Curve{
 		"P-256": elliptic.P256(),
@@ -123,5 +132,5 @@ func GenerateKey(kind string) (crypto.Signer, error) {
 	if size := map[string]int{"RSA-2048": 2048, "RSA-3072": 3072, "RSA-4096": 4096}[strings.ToUpper(kind)]; size != 0 {
 		return rsa.GenerateKey(rand.Reader, size)
 	}
-	return nil, fmt.Errorf("key type %q is unknown; allowed: %s", refusal.Clip(kind), strings.Join(KeyTypes, ", ")+", "+Ed25519)
+	return nil, fmt.Errorf("key type %q is unknown; allowed: %s", refusal.Clip(kind), strings.Join(EveryKeyType, ", "))
 }

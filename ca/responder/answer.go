@@ -139,6 +139,9 @@ func assembleOCSP(tbs, algorithm, sig, responder []byte) ([]byte, error) {
 // readBack has another parser read a response as a client does, with the issuer's certificate alone, and checks it against
 // what was decided. It returns the responder's certificate.
 func (d ocspData) readBack(der []byte, issuer *x509.Certificate) (*x509.Certificate, error) {
+	if r, by := withMLDSAResponder(der); by != nil {
+		return by, d.readBackMLDSA(der, r, by, issuer)
+	}
 	by, err := d.readContent(der, issuer)
 	if err == nil && by == nil {
 		err = errors.New("reading it back: the responder's certificate is missing")

@@ -323,7 +323,7 @@ func (c crl) serials(fn func(serial []byte, free bool)) error {
 	return nil
 }
 
-// algorithms are those that issuers sign with, by the OID (RFC 5758, RFC 4055, RFC 8410).
+// algorithms are those that issuers sign with, by the OID (RFC 5758, RFC 4055, RFC 8410, RFC 9881).
 var algorithms = []struct {
 	oid string
 	alg x509.SignatureAlgorithm
@@ -335,6 +335,9 @@ var algorithms = []struct {
 	{"\x06\x09\x2a\x86\x48\x86\xf7\x0d\x01\x01\x0c", x509.SHA384WithRSA},
 	{"\x06\x09\x2a\x86\x48\x86\xf7\x0d\x01\x01\x0d", x509.SHA512WithRSA},
 	{"\x06\x03\x2b\x65\x70", x509.PureEd25519},
+	{"\x06\x09\x60\x86\x48\x01\x65\x03\x04\x03\x11", x509.MLDSA44},
+	{"\x06\x09\x60\x86\x48\x01\x65\x03\x04\x03\x12", x509.MLDSA65},
+	{"\x06\x09\x60\x86\x48\x01\x65\x03\x04\x03\x13", x509.MLDSA87},
 }
 
 // pss are the hashes that appear in the parameters of RSASSA-PSS.

@@ -66,21 +66,20 @@ func certIssue() *cobra.Command {
 			"  chancery cert issue --csr printer.csr --out printer",
 	}
 	is.Flags(c)
-	keyTypes := append(slices.Clone(csr.KeyTypes), csr.Ed25519)
 	f := c.Flags()
 	f.StringVar(&is.ask.Profile, "profile", "tls-server", "certificate profile")
 	f.StringVar(&is.ask.Issuer, "issuer", "", "issuing CA; default: the profile's")
 	f.StringVar(&is.ask.Reason, "reason", "", "justification for the officers, if the profile needs approval")
 	f.Var(dn.Flag{Name: &is.subject}, "subject",
 		"subject, as O=Corp,CN=Jane or /DC=test/DC=corp/CN=Jane; the profile says which parts are used")
-	f.StringVar(&is.keyType, "key-type", "P-256", "type of the new key: "+strings.Join(keyTypes, ", "))
+	f.StringVar(&is.keyType, "key-type", "P-256", "type of the new key: "+strings.Join(csr.EveryKeyType, ", "))
 	f.StringVar(&is.keyFile, "key", "", "use this private key (PEM) instead of a new one")
 	f.StringVar(&is.csrFile, "csr", "", "use this certificate request instead of names and a key")
 	command.OutFlag(c, &is.out, "path of the files to write, without extension")
 	f.StringVar(&is.request, "request", "", "collect the certificate of this approved request")
 	f.StringVar(&is.passwordFile, "p12-password-file", "", "also write PKCS#12, with the password in the first line of this file")
 	f.StringVar(&is.encryption, "p12-encryption", "compatible", "compatible (3DES) or modern (AES-256)")
-	command.CompleteFlag(c, "key-type", command.FixedWords(keyTypes...))
+	command.CompleteFlag(c, "key-type", command.FixedWords(csr.EveryKeyType...))
 	command.CompleteFlag(c, "p12-encryption", command.FixedWords("compatible", "modern"))
 	return command.Needs(c, admin.IssueCertificates, admin.ReadCertificates)
 }
@@ -234,12 +233,12 @@ func (is *issuance) privateKey() (key crypto.Signer, fresh bool, err error) {
 	}
 	blocks, _ := certfile.Blocks(b) // the message below covers a file that is not PEM
 	for _, block := range blocks {
-		parsed, _ := pemutil.ParseDER(block.Bytes) // other blocks may come first
+		parsed, _ := pemutil.ParseDER(certfile.SeedOnly(block.Bytes)) // other blocks may come first
 		if key, ok := parsed.(crypto.Signer); ok {
 			return key, false, nil
 		}
 	}
-	return nil, false, fmt.Errorf("%s holds no unencrypted private key in PEM", file)
+	return nil, false, fmt.Errorf("%s holds no unencrypted private key in PEM (one for ML-DSA must include its seed)", file)
 }
 
 func (is *issuance) certificateRequest(names []string, key crypto.Signer) ([]byte, error) {
