@@ -1,10 +1,12 @@
 package api
 
 import (
+	"slices"
 	"time"
 
 	"chancery/hsmstore"
 	"chancery/hsmstore/device"
+	"chancery/hsmstore/protocol/keyalg"
 )
 
 // Member is a member in responses.
@@ -70,4 +72,15 @@ type ShareRequest struct {
 	Officer string `json:"officer"`
 	Set     string `json:"set"` // that the share belongs to
 	Box     []byte `json:"box"` // the share, sealed to the ceremony
+}
+
+// Without names the HSMs that lack an ML-DSA algorithm and would otherwise hold a new key of it. named are those of its request.
+func (l MemberList) Without(algorithm string, named []string) (out []string) {
+	for _, m := range l.Members {
+		wanted := slices.Contains(named, m.Name) || len(named) == 0 && m.Role == hsmstore.RoleAll
+		if wanted && keyalg.IsMLDSA(algorithm) && !m.Profile.Has(algorithm) {
+			out = append(out, m.Name)
+		}
+	}
+	return out
 }

@@ -25,7 +25,9 @@ func (s *server) newBoard(ctx context.Context) (*admin.Board, error) {
 	if err := s.announceRosters(ctx, rosters); err != nil {
 		return nil, err
 	}
-	issuers := acts.Issuers{HSM: s.hsm, Authority: s.authority, Adoptions: s.adoptions, Log: s.log, PublicURL: s.cfg.PublicURL}
+	issuers := acts.Issuers{
+		HSM: s.hsm, Authority: s.authority, Adoptions: s.adoptions, Log: s.log, PublicURL: s.cfg.PublicURL, OlderNodes: s.db.OlderNodes,
+	}
 	keys := acts.Keys{HSM: s.hsm, Authority: s.authority, Life: keyLife(s), InUse: s.keyInUse, OlderNodes: s.db.OlderNodes}
 	var board *admin.Board
 	s.connections = newConnections(s, keys, func() *admin.Machines { return s.machines(board) })

@@ -16,7 +16,10 @@ import (
 	"chancery/hsmstore/protocol/keyalg"
 )
 
-var issuerAlgorithms = []string{"P-256", "P-384", "RSA-3072", "RSA-4096"}
+var (
+	classicalIssuers = []string{"P-256", "P-384", "RSA-3072", "RSA-4096"}
+	issuerAlgorithms = slices.Concat(classicalIssuers, keyalg.MLDSA)
+)
 
 // issuerPlan reads the parameters of admin.MakeIssuer.
 func issuerPlan(parameters []byte) (p admin.IssuerParameters, key hsmstore.KeySpec, spec ca.IssuerSpec, err error) {
@@ -90,10 +93,14 @@ func adoptedIssuer(parameters []byte) (adopt.Issuer, error) {
 
 // CheckFirstIssuer refuses an algorithm that the built-in profiles of issuers do not certify.
 func CheckFirstIssuer(algorithm string) error {
+	if keyalg.IsMLDSA(algorithm) {
+		return fmt.Errorf("%s cannot be used for the first issuers, which certify the server itself for browsers; "+
+			"add a post-quantum root afterwards with chancery ceremony run", algorithm)
+	}
 	key, _, _ := strings.Cut(algorithm, "-SHA")
-	if !slices.Contains(issuerAlgorithms, key) || !keyalg.Among(issuerAlgorithms, algorithm) {
+	if !slices.Contains(classicalIssuers, key) || !keyalg.Among(classicalIssuers, algorithm) {
 		return fmt.Errorf("%.64q cannot be used for the first issuers; allowed: %s, and another hash as in RSA-3072-SHA384",
-			algorithm, strings.Join(issuerAlgorithms, ", "))
+			algorithm, strings.Join(classicalIssuers, ", "))
 	}
 	return nil
 }

@@ -7,6 +7,7 @@ import (
 
 	"chancery/admin"
 	"chancery/audit"
+	"chancery/hsmstore/protocol/keyalg"
 	"chancery/internal/refusal"
 )
 
@@ -23,12 +24,13 @@ func obstacle[P any](check func(context.Context, admin.Effort, P) error) func(co
 	}
 }
 
-// nodesUpgraded keeps keys of later purposes from older nodes, which do not know the entries of their uses.
-func (a Keys) nodesUpgraded(ctx context.Context, purpose string) error {
-	if known, _ := audit.ParsePurpose(purpose); known < audit.PurposeSealing { // an unknown one is refused elsewhere
+// nodesUpgraded keeps keys of later purposes and algorithms from older nodes, which know neither them nor the entries of their uses.
+func nodesUpgraded(ctx context.Context, olderNodes func(context.Context) (int, error), purpose, algorithm string) error {
+	known, _ := audit.ParsePurpose(purpose) // an unknown one is refused elsewhere
+	if known < audit.PurposeSealing && !keyalg.IsMLDSA(algorithm) {
 		return nil
 	}
-	return allUpgraded(ctx, a.OlderNodes)
+	return allUpgraded(ctx, olderNodes)
 }
 
 func allUpgraded(ctx context.Context, olderNodes func(context.Context) (int, error)) error {
@@ -47,7 +49,8 @@ func (a Keys) readyToGenerate(ctx context.Context, effort admin.Effort, paramete
 	if err != nil {
 		return nil
 	}
-	return errors.Join(a.nodesUpgraded(ctx, spec.Purpose.String()), a.HSM.Lifecycle.ReadyToGenerate(ctx, effort, spec))
+	nodes := nodesUpgraded(ctx, a.OlderNodes, spec.Purpose.String(), spec.Algorithm)
+	return errors.Join(nodes, a.HSM.Lifecycle.ReadyToGenerate(ctx, effort, spec))
 }
 
 func (a Keys) readyToImport(ctx context.Context, effort admin.Effort, parameters []byte) error {
@@ -55,11 +58,12 @@ func (a Keys) readyToImport(ctx context.Context, effort admin.Effort, parameters
 	if err != nil {
 		return nil
 	}
-	return errors.Join(a.nodesUpgraded(ctx, spec.Purpose.String()), a.HSM.Imports.ReadyToImport(ctx, effort, session, spec))
+	nodes := nodesUpgraded(ctx, a.OlderNodes, spec.Purpose.String(), spec.Algorithm)
+	return errors.Join(nodes, a.HSM.Imports.ReadyToImport(ctx, effort, session, spec))
 }
 
 func (a Keys) readyToAdopt(ctx context.Context, _ admin.Effort, p admin.AdoptParameters) error {
-	return errors.Join(a.nodesUpgraded(ctx, p.Purpose), a.HSM.Lifecycle.ReadyToAdopt(p.Member))
+	return errors.Join(nodesUpgraded(ctx, a.OlderNodes, p.Purpose, p.Algorithm), a.HSM.Lifecycle.ReadyToAdopt(p.Member))
 }
 
 func (a Keys) readyToExport(ctx context.Context, effort admin.Effort, p admin.ExportParameters) error {
@@ -101,7 +105,8 @@ func (a Issuers) readyToMake(ctx context.Context, effort admin.Effort, parameter
 	if p.KeyThere {
 		return nil
 	}
-	return a.HSM.Lifecycle.ReadyToGenerate(ctx, effort, key)
+	nodes := nodesUpgraded(ctx, a.OlderNodes, key.Purpose.String(), key.Algorithm)
+	return errors.Join(nodes, a.HSM.Lifecycle.ReadyToGenerate(ctx, effort, key))
 }
 
 func (a Members) readyToAdd(ctx context.Context, effort admin.Effort, p admin.MemberParameters) error {

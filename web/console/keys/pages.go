@@ -145,7 +145,9 @@ func (pg *Pages) Table() kit.Table {
 		FindByName: pg.findByName,
 		Explainers: map[string]kit.Explainer{
 			admin.RotateKey: pg.explainRotation, admin.DestroyKey: pg.explainDestruction, admin.ExportKey: pg.explainExport,
-			admin.ImportKey: explainArrival(admin.ImportKey, "import.title"), admin.AdoptKey: explainArrival(admin.AdoptKey, "adopt.title"),
+			admin.ImportKey:   pg.withPassedOver(admin.ImportKey, explainArrival(admin.ImportKey, "import.title")),
+			admin.AdoptKey:    explainArrival(admin.AdoptKey, "adopt.title"),
+			admin.GenerateKey: pg.withPassedOver(admin.GenerateKey, nil), admin.MakeIssuer: pg.withPassedOver(admin.MakeIssuer, nil),
 		},
 		Reporters: map[string]kit.Reporter{admin.RotateKey: reportRotation, admin.ExportKey: reportExport, admin.ImportKey: reportImport},
 	}

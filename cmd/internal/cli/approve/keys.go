@@ -11,6 +11,7 @@ import (
 
 	"chancery/admin"
 	"chancery/cmd/internal/cli/client"
+	"chancery/internal/api"
 	"chancery/internal/ops/keylife"
 	"chancery/internal/plaintext"
 )
@@ -48,6 +49,7 @@ func (a *Proposal) warnOfKey(ctx context.Context, w io.Writer, r *client.Remote)
 	if a.State != admin.Pending || json.Unmarshal(a.Parameters, &p) != nil {
 		return
 	}
+	a.warnOfFewerHSMs(ctx, w, r)
 	switch {
 	case a.Action == admin.DestroyKey:
 		PrintImpact(ctx, w, r, p.Name, keylife.Destroy, 0)
@@ -61,6 +63,17 @@ func (a *Proposal) warnOfKey(ctx context.Context, w io.Writer, r *client.Remote)
 		for _, line := range p.Describe() {
 			fmt.Fprintf(w, "note       %s\n", plaintext.Visible(line))
 		}
+	}
+}
+
+// warnOfFewerHSMs names the HSMs that will not hold a new ML-DSA key.
+func (a *Proposal) warnOfFewerHSMs(ctx context.Context, w io.Writer, r *client.Remote) {
+	var cluster api.MemberList
+	if !keylife.MakesMLDSA(a.Action, a.Parameters) || r.Get(ctx, "/api/v1/hsm/members", &cluster) != nil {
+		return
+	}
+	for _, line := range keylife.PassedOver(a.Action, a.Parameters, cluster) {
+		fmt.Fprintf(w, "warning    %s\n", plaintext.Visible(line))
 	}
 }
 

@@ -1,0 +1,37 @@
+package keylife
+
+import (
+	"encoding/json/v2"
+	"slices"
+
+	"chancery/admin"
+	"chancery/hsmstore/protocol/keyalg"
+	"chancery/internal/api"
+)
+
+// MakesMLDSA reports whether a request brings an ML-DSA key into the cluster, so that [PassedOver] may have something to say.
+func MakesMLDSA(action string, parameters []byte) bool {
+	return keyalg.IsMLDSA(newKeyIn(action, parameters).Algorithm)
+}
+
+// PassedOver names the HSMs that get no copy of a request's new key because they lack its algorithm.
+func PassedOver(action string, parameters []byte, cluster api.MemberList) (out []string) {
+	key := newKeyIn(action, parameters)
+	for _, name := range cluster.Without(key.Algorithm, key.Members) {
+		out = append(out, say("HSM %s has no %s: it gets no copy of the key, and cannot take over when the others fail", name, key.Algorithm))
+	}
+	return out
+}
+
+// newKey is what the parameters of several actions have in common.
+type newKey struct {
+	Algorithm string   `json:"algorithm"`
+	Members   []string `json:"members"`
+}
+
+func newKeyIn(action string, parameters []byte) (key newKey) {
+	if slices.Contains([]string{admin.GenerateKey, admin.ImportKey, admin.MakeIssuer}, action) {
+		_ = json.Unmarshal(parameters, &key) // the request was checked when it was made
+	}
+	return key
+}
