@@ -17,9 +17,18 @@ import (
 )
 
 // rootCertificates returns all roots in an order that does not change: while a root is being replaced, the old one and the
-// new one.
-func (s *Face) rootCertificates() ([][]byte, error) {
+// new one. ML-DSA roots come only on request, or if there are no others: an old client may reject a whole file for one of them.
+func (s *Face) rootCertificates(c web.Context) ([][]byte, error) {
 	ders := slices.SortedFunc(slices.Values(s.Registry.Roots()), bytes.Compare)
+	switch include := c.Request().URL.Query().Get("include"); include {
+	case "post-quantum":
+	case "":
+		if classical := slices.DeleteFunc(slices.Clone(ders), certfile.HasMLDSA); len(classical) > 0 {
+			ders = classical
+		}
+	default:
+		return nil, problem.New(problem.BadParameter, "include: %s is unknown; allowed: post-quantum", problem.Quote(include))
+	}
 	if len(ders) == 0 {
 		return nil, problem.New(problem.NotFound, "this CA has no root yet; chancery init creates one")
 	}
@@ -28,7 +37,7 @@ func (s *Face) rootCertificates() ([][]byte, error) {
 
 // roots handles GET /roots.pem.
 func (s *Face) roots(c web.Context) error {
-	ders, err := s.rootCertificates()
+	ders, err := s.rootCertificates(c)
 	if err != nil {
 		return err
 	}
@@ -37,7 +46,7 @@ func (s *Face) roots(c web.Context) error {
 
 // rootsPKCS7 handles GET /roots.p7c (RFC 8551 §3.8), which Windows and Java import.
 func (s *Face) rootsPKCS7(c web.Context) error {
-	ders, err := s.rootCertificates()
+	ders, err := s.rootCertificates(c)
 	if err != nil {
 		return err
 	}
@@ -51,7 +60,7 @@ func (s *Face) rootsPKCS7(c web.Context) error {
 // rootsProfile handles GET /roots.mobileconfig: a configuration profile by which iOS, iPadOS and macOS install the roots
 // (Apple, Device Management, CertificateRoot). It is not signed: anyone who installs it sees that, and compares fingerprints.
 func (s *Face) rootsProfile(c web.Context) error {
-	ders, err := s.rootCertificates()
+	ders, err := s.rootCertificates(c)
 	if err != nil {
 		return err
 	}

@@ -57,7 +57,7 @@ func fetchRoots(ctx context.Context, base string) ([]byte, error) {
 	if err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Host == "" {
 		return nil, exit.Errorf(exit.Usage, "the server %q must look like http://ca.example:8080", base)
 	}
-	req, err := http.NewRequestWithContext(ctx, http.MethodGet, u.JoinPath("roots.pem").String(), nil)
+	req, err := http.NewRequestWithContext(ctx, http.MethodGet, u.JoinPath("roots.pem").String()+"?include=post-quantum", nil)
 	if err != nil {
 		return nil, err
 	}

@@ -273,7 +273,7 @@ func (o *ownCert) hosts() (dns []string, addresses []net.IP) {
 }
 
 // prepare prepares a certificate for the current key, and names its issuer. That is the default one, unless its name constraints
-// exclude the server: then the present issuer stays, or its successor.
+// exclude the server, or its chain has ML-DSA, which would lock out older clients: then the present issuer stays, or its successor.
 func (o *ownCert) prepare(ctx context.Context) (p *ca.Prepared, issuer string, err error) {
 	var tmpl x509.CertificateRequest
 	tmpl.DNSNames, tmpl.IPAddresses = o.hosts()
@@ -283,14 +283,16 @@ func (o *ownCert) prepare(ctx context.Context) (p *ca.Prepared, issuer string, e
 		return nil, "", err
 	}
 	p, err = o.authority.Prepare(ctx, r)
-	if refusal.Is(err, refusal.BadName) {
+	issuer = o.authority.Registry.IssuerFor(ctx, ownProfile, "")
+	chain, _ := o.authority.Registry.PathToRoot(issuer) // without one, Prepare has said why
+	if refusal.Is(err, refusal.BadName) || slices.ContainsFunc(chain, certfile.HasMLDSA) {
 		other := r
 		other.Issuer = o.presentIssuer(ctx)
 		if second, err := o.authority.Prepare(ctx, other); err == nil {
 			return second, o.authority.Registry.IssuerFor(ctx, ownProfile, other.Issuer), nil
 		}
 	}
-	return p, o.authority.Registry.IssuerFor(ctx, ownProfile, ""), err
+	return p, issuer, err
 }
 
 // presentIssuer names the issuer of the stored certificate; if that is unknown, the first one.
