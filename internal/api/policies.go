@@ -22,6 +22,8 @@ type Policy struct {
 // PolicyList holds the policies in force, or the versions of one.
 type PolicyList struct {
 	Policies []Policy `json:"policies"`
+	// DefaultProvisioner is the built-in ACME provisioner as the settings define it, while no policy does.
+	DefaultProvisioner jsontext.Value `json:"default_provisioner,omitempty"`
 }
 
 // DraftRequest is the body of POST /api/v1/policies/{kind}/{name}.

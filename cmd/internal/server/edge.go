@@ -97,7 +97,7 @@ func (s *server) newEdge(ctx context.Context, f *services, pages http.Handler) (
 		&gateway.Root{Handler: aws.Handler(backend)},
 		&web.Mount{Prefix: vault.Prefix, Handler: vault.Handler(backend), Methods: []string{vault.MethodList}},
 		&web.Mount{Prefix: xks.Prefix, Handler: xks.Handler(backend, s.hsm.Members)},
-		&policies.Face{Authority: s.authority, Book: s.policies, Plan: policyActs(s).Plan},
+		&policies.Face{Authority: s.authority, Book: s.policies, ACMENames: acmeNames(s), Plan: policyActs(s).Plan},
 		&ledger.Face{
 			Checkpoint: s.checkpoint.Latest, Proof: view.proof, LeafProof: view.leafProof,
 			Tile: s.checkpoint.PublishedTile, Entries: s.checkpoint.PublishedEntries, Find: view.find,

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"slices"
 	"strings"
 	"text/tabwriter"
 
@@ -18,6 +19,8 @@ import (
 	"chancery/admin/policy"
 	"chancery/audit"
 	"chancery/ca"
+	"chancery/hsmstore/protocol/keyalg"
+	"chancery/internal/api"
 	"chancery/internal/dn"
 	"chancery/internal/exit"
 	"chancery/internal/jsondoc"
@@ -42,7 +45,13 @@ type Step struct {
 	Parameters any
 	// Done reports whether the hierarchy shows the step as carried out, and as what.
 	Done func(*Snapshot) (result string, done bool, err error)
+
+	followsParent bool             // an intermediate without an algorithm: below ML-DSA, it gets [belowMLDSA]
+	acmeProfile   *acmeProfileStep // its parameters follow from the policies
 }
+
+// belowMLDSA is the default algorithm of a CA whose parent has ML-DSA. A classical one would defeat the parent's purpose.
+const belowMLDSA = keyalg.MLDSA65
 
 // The shapes of the steps, as the file has them.
 type (
@@ -77,7 +86,7 @@ type (
 )
 
 // stepKinds are the kinds of steps and how each is read.
-var stepKinds = []string{"root", "intermediate", "cross_certificate", "default_issuer", "ocsp_key", "ocsp_responder"}
+var stepKinds = []string{"root", "intermediate", "cross_certificate", "default_issuer", "ocsp_key", "ocsp_responder", "acme_profile"}
 
 // ReadCeremony reads a ceremony's file. Errors name line, column and what is allowed.
 func ReadCeremony(path string) (*Ceremony, error) {
@@ -119,6 +128,10 @@ func parseCeremony(text []byte) (*Ceremony, error) {
 		if err != nil {
 			return nil, fmt.Errorf("step %d: %w", i+1, err)
 		}
+		if p, ok := step.Parameters.(admin.IssuerParameters); ok && step.followsParent && c.makesWithMLDSA(p.Parent) {
+			p.Algorithm = belowMLDSA
+			step.Parameters = p
+		}
 		c.Steps = append(c.Steps, step)
 	}
 	document, err := yamlfile.JSON(text)
@@ -129,6 +142,14 @@ func parseCeremony(text []byte) (*Ceremony, error) {
 		return nil, fmt.Errorf("%s has no value; give it one, or remove the line", name)
 	}
 	return c, nil
+}
+
+// makesWithMLDSA reports whether a step gives the issuer such a key.
+func (c *Ceremony) makesWithMLDSA(issuer string) bool {
+	return slices.ContainsFunc(c.Steps, func(s Step) bool {
+		p, ok := s.Parameters.(admin.IssuerParameters)
+		return ok && p.Name == issuer && keyalg.IsMLDSA(p.Algorithm)
+	})
 }
 
 func parseStep(one map[string]any) (s Step, err error) {
@@ -164,6 +185,7 @@ func parseStep(one map[string]any) (s Step, err error) {
 			return s, err
 		}
 		s.setIssuer(r, r.Issuer, "issuing", "P-256")
+		s.followsParent = r.Algorithm == ""
 	case "cross_certificate":
 		var r crossStep
 		if err := read(&r); err != nil {
@@ -215,6 +237,14 @@ func parseStep(one map[string]any) (s Step, err error) {
 		s.Done = func(h *Snapshot) (string, bool, error) {
 			i, ok := h.Issuer(r.Issuer)
 			return "", ok && i.OCSPKey == r.Key, nil
+		}
+	case "acme_profile":
+		var r acmeProfileStep
+		if err := read(&r); err != nil {
+			return s, err
+		}
+		if err := s.setACMEProfile(r); err != nil {
+			return s, err
 		}
 	default:
 		return s, fmt.Errorf("%q is not a kind of step; allowed: %s", audit.Text(s.Kind, 64), strings.Join(stepKinds, ", "))
@@ -285,6 +315,7 @@ func (c *Ceremony) WritePlan(w io.Writer, h *Snapshot) error {
 		if done {
 			state = "done"
 		} else {
+			list = append(list, h.withoutMLDSA(s.ParametersFor(h))...)
 			for _, m := range h.OfflineMembers(&s) {
 				list = append(list, "with the offline member "+m.Name+", which officers activate")
 			}
@@ -298,43 +329,36 @@ func (c *Ceremony) WritePlan(w io.Writer, h *Snapshot) error {
 func (s *Step) ParametersFor(h *Snapshot) any {
 	if p, ok := s.Parameters.(admin.IssuerParameters); ok {
 		p.KeyThere = h.hasUsableKey(p.Name, audit.PurposeIssuer)
+		if s.followsParent && h.signsWithMLDSA(p.Parent) {
+			p.Algorithm = belowMLDSA
+		}
 		return p
+	}
+	if s.acmeProfile != nil {
+		if changes, _ := s.acmeProfile.changes(h.Policies); len(changes) > 0 { // Done has reported the error
+			return policy.Parameters{Changes: changes}
+		}
 	}
 	return s.Parameters
 }
 
-// ForRehearsal returns the ceremony as it can be run on the scratch CA: HSM members of the real cluster are absent, and
-// issuers that the file expects become roots of the same name.
-func (c *Ceremony) ForRehearsal(h *Snapshot) *Ceremony {
-	out := &Ceremony{Title: c.Title, Text: c.Text}
-	made := map[string]bool{}
-	for _, i := range h.Issuers {
-		made[i.Name] = true
+// newKeyOf returns algorithm and named HSMs of the key that a step generates, if it does.
+func newKeyOf(parameters any) (algorithm string, members []string) {
+	switch p := parameters.(type) {
+	case admin.IssuerParameters:
+		return p.Algorithm, p.Members
+	case admin.KeyParameters:
+		return p.Algorithm, p.Members
 	}
-	expect := func(name string) {
-		if made[name] {
-			return
-		}
-		made[name] = true
-		var s Step
-		s.Kind = "root"
-		s.setIssuer(caStep{Name: name, Subject: dn.Name{{Type: dn.CN, Value: "Stand-in for " + name}}}, name, "root", "P-384")
-		out.Steps = append(out.Steps, s)
+	return "", nil
+}
+
+// withoutMLDSA names the HSMs that cannot hold the key of a step.
+func (h *Snapshot) withoutMLDSA(parameters any) []string {
+	algorithm, members := newKeyOf(parameters)
+	lacking := api.MemberList{Members: h.Members}.Without(algorithm, members)
+	if lacking == nil {
+		return nil
 	}
-	for _, s := range c.Steps {
-		switch p := s.Parameters.(type) {
-		case admin.IssuerParameters:
-			if p.Parent != p.Name {
-				expect(p.Parent)
-			}
-			p.Members = nil
-			made[p.Name] = true
-			s.Parameters, s.Done = p, func(h *Snapshot) (string, bool, error) { return h.hasIssuer(p) }
-		case admin.CrossParameters:
-			expect(p.By)
-			expect(p.Of)
-		}
-		out.Steps = append(out.Steps, s)
-	}
-	return out
+	return []string{fmt.Sprintf("%s is missing on %s", algorithm, strings.Join(lacking, ", "))}
 }

@@ -14,6 +14,7 @@ import (
 	"chancery/audit"
 	"chancery/ca/certprofile"
 	"chancery/hsmstore"
+	"chancery/hsmstore/protocol/keyalg"
 	"chancery/internal/api"
 	"chancery/internal/certfile"
 	"chancery/internal/ops/acts"
@@ -24,6 +25,8 @@ type Snapshot struct {
 	Issuers []api.Issuer
 	Keys    []api.Key
 	Members []api.Member
+
+	Policies api.PolicyList `json:"-"` // only if [Ceremony.NeedsPolicies]
 }
 
 // OfflineMembers returns the offline members that a step needs: where its key is to be generated, or where the signing key
@@ -63,6 +66,12 @@ func (h *Snapshot) Issuer(name string) (api.Issuer, bool) {
 		return api.Issuer{}, false
 	}
 	return h.Issuers[i], true
+}
+
+// signsWithMLDSA reports whether an issuer's key is of that kind.
+func (h *Snapshot) signsWithMLDSA(issuer string) bool {
+	i, ok := h.Issuer(issuer)
+	return ok && slices.ContainsFunc(h.Keys, func(k api.Key) bool { return k.Name == i.Key && keyalg.IsMLDSA(k.Algorithm) })
 }
 
 // hasIssuer checks an existing issuer against what the ceremony wants: a different one with the same name is a mistake that

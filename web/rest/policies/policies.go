@@ -3,14 +3,17 @@ package policies
 
 import (
 	"context"
+	"encoding/json/v2"
 	"errors"
 	"net/http"
 
+	"chancery/acme"
 	"chancery/admin"
 	"chancery/admin/policy"
 	"chancery/ca"
 	"chancery/ca/certprofile"
 	"chancery/internal/api"
+	"chancery/internal/ops/acts"
 	"chancery/internal/plaintext"
 	"chancery/internal/refusal"
 	"chancery/web"
@@ -21,6 +24,7 @@ import (
 type Face struct {
 	Authority Authority
 	Book      Book
+	ACMENames acme.Names // of the default provisioner, until officers define it
 	// Plan checks changes as a request for them would be checked, and says whom they affect.
 	Plan func(ctx context.Context, by admin.Principal, changes []policy.Change) (warnings []string, err error)
 }
@@ -71,6 +75,11 @@ func (s *Face) policies(c web.Context) error {
 	out := api.PolicyList{Policies: []api.Policy{}}
 	for _, d := range ca.WithBuiltinProfiles(set.All()) {
 		out.Policies = append(out.Policies, documentOf(d))
+	}
+	if _, defined := set.Find(acts.ProvisionerPolicy, acme.DefaultProvisioner); !defined {
+		if out.DefaultProvisioner, err = json.Marshal(acme.Provisioner{Names: s.ACMENames}); err != nil {
+			return err
+		}
 	}
 	return web.WriteJSON(c, http.StatusOK, out)
 }

@@ -48,6 +48,15 @@ func FetchHierarchy(ctx context.Context, r *client.Remote) (*hierarchy.Snapshot,
 	return &h, r.Get(ctx, "/api/v1/keys", &h)
 }
 
+// fetchFor is [FetchHierarchy] with all that the steps of a ceremony depend on.
+func fetchFor(ctx context.Context, r *client.Remote, c *hierarchy.Ceremony) (*hierarchy.Snapshot, error) {
+	h, err := FetchHierarchy(ctx, r)
+	if err != nil || !c.NeedsPolicies() {
+		return h, err
+	}
+	return h, r.Get(ctx, "/api/v1/policies", &h.Policies)
+}
+
 func ceremonyPlanCommand() *cobra.Command {
 	var r client.Remote
 	c := &cobra.Command{
@@ -63,7 +72,7 @@ func ceremonyPlanCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			h, err := FetchHierarchy(c.Context(), &r)
+			h, err := fetchFor(c.Context(), &r, cer)
 			if err != nil {
 				return err
 			}
@@ -71,7 +80,7 @@ func ceremonyPlanCommand() *cobra.Command {
 		},
 	}
 	r.Flags(c)
-	return command.Needs(c, admin.ReadCertificates, admin.ReadKeys, admin.ReadHSM)
+	return command.Needs(c, admin.ReadCertificates, admin.ReadKeys, admin.ReadHSM, admin.ReadPolicies)
 }
 
 func ceremonyRunCommand() *cobra.Command {
@@ -125,13 +134,13 @@ func ceremonyRunCommand() *cobra.Command {
 	c.Flags().BoolVar(&leave, "no-wait", false, "exit with code 5 at each step that waits for the officers; the next run resumes")
 	c.Flags().Var(command.Path(&out), "transcript", "file for the transcript; default: next to FILE")
 	return command.Needs(c, admin.ReadCertificates, admin.ReadKeys, admin.ReadHSM, admin.ManageHSM, admin.ReadApprovals, admin.Propose,
-		admin.ReadLedger, admin.ReadOfficers)
+		admin.ReadLedger, admin.ReadOfficers, admin.ReadPolicies)
 }
 
 // runCeremony carries out what is left of a ceremony. A step that is already pending is not requested again.
 func runCeremony(cmd *cobra.Command, g *approve.Request, c *hierarchy.Ceremony) error {
 	for i, s := range c.Steps {
-		h, err := FetchHierarchy(cmd.Context(), &g.API)
+		h, err := fetchFor(cmd.Context(), &g.API, c)
 		if err != nil {
 			return err
 		}

@@ -82,6 +82,9 @@ func rehearseCeremony(cmd *cobra.Command, dir string, c *hierarchy.Ceremony) err
 		return err
 	}
 	stage := c.ForRehearsal(h)
+	if c.HasMLDSA() {
+		fmt.Fprintln(cmd.ErrOrStderr(), "note: SoftHSM has no ML-DSA, so P-384 keys stand in; chancery ceremony plan checks your HSMs for it")
+	}
 	g := approve.Request{API: r, Lifetime: admin.DefaultLifetime, Wait: true}
 	officers, ended := context.WithCancel(ctx)
 	defer ended()

@@ -46,7 +46,7 @@ func fetchTranscript(ctx context.Context, r *client.Remote, c *hierarchy.Ceremon
 	if err := r.Get(ctx, "/api/v1/approvals?state=done", &list); err != nil {
 		return nil, err
 	}
-	h, err := FetchHierarchy(ctx, r)
+	h, err := fetchFor(ctx, r, c)
 	if err != nil {
 		return nil, err
 	}

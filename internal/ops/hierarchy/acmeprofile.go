@@ -1,0 +1,138 @@
+package hierarchy
+
+import (
+	"cmp"
+	"encoding/json/jsontext"
+	"encoding/json/v2"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+
+	"chancery/acme"
+	"chancery/admin"
+	"chancery/admin/policy"
+	"chancery/ca"
+	"chancery/ca/certprofile"
+	"chancery/internal/api"
+	"chancery/internal/ops/acts"
+)
+
+// acmeProfileStep lets ACME clients choose an issuer: it copies a profile for that issuer, and adds the copy to what a provisioner
+// offers. All other rules of both stay, so its documents follow from those in force.
+type acmeProfileStep struct {
+	Name        string   `yaml:"name"`
+	Issuer      string   `yaml:"issuer"`
+	Provisioner string   `yaml:"provisioner"`
+	Like        string   `yaml:"like"` // default: the provisioner's own profile
+	Keys        []string `yaml:"keys"`
+	Description string   `yaml:"description"`
+}
+
+func (s *Step) setACMEProfile(r acmeProfileStep) error {
+	if r.Name == "" || r.Issuer == "" {
+		return errors.New("acme_profile: give the name of the new profile, and its issuer")
+	}
+	r.Provisioner = cmp.Or(r.Provisioner, acme.DefaultProvisioner)
+	r.Description = cmp.Or(r.Description, "Certificates from "+r.Issuer)
+	s.What = fmt.Sprintf("ACME profile %s from %s, offered by the provisioner %s", r.Name, r.Issuer, r.Provisioner)
+	s.Action = admin.ChangePolicy
+	s.Parameters = policy.Parameters{Changes: []policy.Change{{Kind: ca.ProfilePolicy, Name: r.Name}}} // until the policies are known
+	s.acmeProfile = &r
+	s.Done = func(h *Snapshot) (string, bool, error) {
+		changes, err := r.changes(h.Policies)
+		return "", err == nil && len(changes) == 0, err
+	}
+	return nil
+}
+
+// changes returns what is left to do.
+func (r acmeProfileStep) changes(all api.PolicyList) (out []policy.Change, err error) {
+	text := documentIn(all, acts.ProvisionerPolicy, r.Provisioner)
+	if text == nil && r.Provisioner == acme.DefaultProvisioner {
+		text = all.DefaultProvisioner
+	}
+	if text == nil {
+		return nil, fmt.Errorf("there is no ACME provisioner %s; chancery policy list shows them", r.Provisioner)
+	}
+	p, err := acme.ReadProvisioner(r.Provisioner, text)
+	if err != nil {
+		return nil, err
+	}
+	if p.Issuer != "" && p.Issuer != r.Issuer {
+		return nil, fmt.Errorf("provisioner %s has all its orders signed by %s; first move that from its issuer to the issuers of "+
+			"its profiles, or name another provisioner", r.Provisioner, p.Issuer)
+	}
+	profile, err := r.profile(all, cmp.Or(r.Like, p.Offered()[0]))
+	if err != nil {
+		return nil, err
+	}
+	if profile != nil {
+		out = append(out, policy.Change{Kind: ca.ProfilePolicy, Name: r.Name, Document: profile})
+	}
+	if _, offered := p.Profiles[r.Name]; offered {
+		return out, nil
+	}
+	profiles := map[string]string{r.Name: r.Description}
+	maps.Copy(profiles, p.Profiles)
+	if text, err = withMembers(text, map[string]any{"profiles": profiles}); err != nil {
+		return nil, err
+	}
+	return append(out, policy.Change{Kind: acts.ProvisionerPolicy, Name: r.Provisioner, Document: text}), nil
+}
+
+// profile returns the new profile, or nil if it is in force.
+func (r acmeProfileStep) profile(all api.PolicyList, like string) (jsontext.Value, error) {
+	if text := documentIn(all, ca.ProfilePolicy, r.Name); text != nil {
+		var spec certprofile.Spec
+		if json.Unmarshal(text, &spec) != nil || !slices.Equal(spec.Issuers, []string{r.Issuer}) {
+			return nil, fmt.Errorf("profile %s already exists, and is not for %s alone; give the new one another name", r.Name, r.Issuer)
+		}
+		return nil, nil
+	}
+	text := documentIn(all, ca.ProfilePolicy, like)
+	if text == nil {
+		return nil, fmt.Errorf("like: there is no profile %s; chancery profile list shows them", like)
+	}
+	members := map[string]any{"issuers": []string{r.Issuer}, "description": r.Description}
+	if r.Keys != nil {
+		members["keys"] = r.Keys
+	}
+	return withMembers(text, members)
+}
+
+func documentIn(all api.PolicyList, kind, name string) jsontext.Value {
+	for _, p := range all.Policies {
+		if p.Kind == kind && p.Name == name {
+			return p.Document
+		}
+	}
+	return nil
+}
+
+// withMembers returns a document in which some members are replaced.
+func withMembers(document jsontext.Value, members map[string]any) (jsontext.Value, error) {
+	var old map[string]jsontext.Value
+	if err := json.Unmarshal(document, &old); err != nil {
+		return nil, err
+	}
+	for name, value := range old {
+		if _, replaced := members[name]; !replaced {
+			members[name] = value
+		}
+	}
+	text, err := json.Marshal(members)
+	if err != nil {
+		return nil, err
+	}
+	out := jsontext.Value(text)
+	if err := out.Canonicalize(); err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+// NeedsPolicies reports whether the snapshot must have them.
+func (c *Ceremony) NeedsPolicies() bool {
+	return slices.ContainsFunc(c.Steps, func(s Step) bool { return s.acmeProfile != nil })
+}
