@@ -49,8 +49,9 @@ type Options struct {
 	Signer   *x509.Certificate
 	Chain    []*x509.Certificate // above Signer, for signatures that include them
 	Now      time.Time           // the signing time written into the file; zero: none
-	// Reserve is the space for a signature, in bytes, of formats that fix it beforehand; 0: enough for a chain and a
-	// time-stamp.
+	Stamped  bool                // the signature will get a time-stamp
+	// Reserve is the space for a signature, in bytes, of formats that fix it beforehand; 0: enough for Signer, Chain and, if
+	// Stamped, a time-stamp.
 	Reserve int
 	// Fields are format-specific options, documented with each format, such as "reason" for pdf.
 	Fields map[string]string

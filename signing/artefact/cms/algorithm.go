@@ -3,6 +3,7 @@ package cms
 import (
 	"crypto"
 	"crypto/ecdsa"
+	"crypto/mldsa"
 	"crypto/rsa"
 	"encoding/asn1"
 	"errors"
@@ -41,13 +42,16 @@ func HashOf(oid asn1.ObjectIdentifier) (crypto.Hash, error) {
 	return 0, fmt.Errorf("%w: hash function %v; only SHA-256, SHA-384 and SHA-512 are accepted", artefact.ErrUnsupported, oid)
 }
 
-// scheme is a way of signing a digest.
+// scheme is a way of signing: a digest, or with ML-DSA the message itself.
 type scheme int
 
 const (
 	pkcs1 scheme = iota + 1
 	pss
 	ecdsaASN1
+	mldsa44
+	mldsa65
+	mldsa87
 )
 
 // schemes are the signature algorithms that are accepted. Those that name a hash must name the signer's; the first one of a
@@ -66,6 +70,10 @@ var schemes = []struct {
 	{asn1.ObjectIdentifier{1, 2, 840, 10045, 4, 3, 3}, ecdsaASN1, crypto.SHA384},
 	{asn1.ObjectIdentifier{1, 2, 840, 10045, 4, 3, 4}, ecdsaASN1, crypto.SHA512},
 	{asn1.ObjectIdentifier{1, 2, 840, 10045, 2, 1}, ecdsaASN1, 0}, // id-ecPublicKey, as some tools write
+
+	{asn1.ObjectIdentifier{2, 16, 840, 1, 101, 3, 4, 3, 17}, mldsa44, 0}, // RFC 9882 §2
+	{asn1.ObjectIdentifier{2, 16, 840, 1, 101, 3, 4, 3, 18}, mldsa65, 0},
+	{asn1.ObjectIdentifier{2, 16, 840, 1, 101, 3, 4, 3, 19}, mldsa87, 0},
 }
 
 func schemeOf(oid asn1.ObjectIdentifier, h crypto.Hash) (scheme, error) {
@@ -74,11 +82,11 @@ func schemeOf(oid asn1.ObjectIdentifier, h crypto.Hash) (scheme, error) {
 			return s.scheme, nil
 		}
 	}
-	return 0, fmt.Errorf("%w: signature algorithm %v with %v; RSA and ECDSA are supported, with the hash of the digest",
+	return 0, fmt.Errorf("%w: signature algorithm %v with %v; ML-DSA is supported, and RSA and ECDSA with the hash of the digest",
 		artefact.ErrUnsupported, oid, h)
 }
 
-// schemeFor is how a key of ours signs.
+// schemeFor is how a key of ours signs a digest.
 func schemeFor(pub crypto.PublicKey) (scheme, error) {
 	switch pub.(type) {
 	case *rsa.PublicKey:
@@ -100,7 +108,7 @@ func (s scheme) oid(h crypto.Hash) asn1.ObjectIdentifier {
 
 var errSignature = errors.New("the signature does not verify with its certificate")
 
-// verify checks a signature over a digest.
+// verify checks a signature over a digest. ML-DSA takes the signed attributes in its place, with an empty context (RFC 9882 §3.2).
 func (s scheme) verify(pub crypto.PublicKey, h crypto.Hash, digest, signature []byte) error {
 	ok := false
 	switch key := pub.(type) {
@@ -116,6 +124,8 @@ func (s scheme) verify(pub crypto.PublicKey, h crypto.Hash, digest, signature []
 			s == pss && rsa.VerifyPSS(key, h, digest, signature, nil) == nil
 	case *ecdsa.PublicKey:
 		ok = s == ecdsaASN1 && ecdsa.VerifyASN1(key, digest, signature)
+	case *mldsa.PublicKey:
+		ok = s == mldsaSchemes[key.Parameters()] && mldsa.Verify(key, digest, signature, nil) == nil
 	}
 	if !ok {
 		return errSignature
@@ -124,4 +134,4 @@ func (s scheme) verify(pub crypto.PublicKey, h crypto.Hash, digest, signature []
 }
 
 // IsRSA distinguishes signatures with RSA from those with ECDSA; some formats name files by it.
-func (s *SignedData) IsRSA() bool { return s.scheme != ecdsaASN1 }
+func (s *SignedData) IsRSA() bool { return s.scheme == pkcs1 || s.scheme == pss }

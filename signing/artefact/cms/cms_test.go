@@ -175,6 +175,7 @@ func FuzzParse(f *testing.F) {
 	fr := frame(f, crypto.SHA256, true)
 	fr.Bare = true
 	f.Add(s.CMS(f, fr, crypto.SHA256, true))
+	f.Add(softsigner.New(f, "ML-DSA-44").CMS(f, fr, crypto.SHA256, false))
 	f.Add([]byte{0x30, 0x80, 0x24, 0x80, 0x04, 0x01, 0x00, 0x00, 0x00, 0x00, 0x00})
 	f.Fuzz(func(t *testing.T, b []byte) {
 		signed, err := cms.Parse(b)

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"crypto"
 	"crypto/ecdsa"
+	"crypto/mldsa"
 	"crypto/sha256"
 	"crypto/x509"
 	"encoding/asn1"
@@ -24,8 +25,8 @@ type Draft struct {
 }
 
 // New drafts the signature that a frame describes, for the certificate that appears first in chain. The time is claimed
-// unless it is zero or the frame forbids it. Errors: artefact.ErrStatement if the frame does not fit the hash,
-// artefact.ErrUnsupported for keys other than RSA and ECDSA.
+// unless it is zero or the frame forbids it. Errors: artefact.ErrStatement if the frame does not fit the hash or the hash
+// is too weak for the key, artefact.ErrUnsupported for keys other than RSA, ECDSA and ML-DSA.
 func New(frame *artefact.CMS, hash crypto.Hash, chain []*x509.Certificate, at time.Time) (*Draft, error) {
 	if HashOID(hash) == nil || len(frame.Digest) != hash.Size() {
 		return nil, fmt.Errorf("%w: a digest of %d bytes does not match %v", artefact.ErrStatement, len(frame.Digest), hash)
@@ -33,11 +34,11 @@ func New(frame *artefact.CMS, hash crypto.Hash, chain []*x509.Certificate, at ti
 	if len(chain) == 0 {
 		return nil, fmt.Errorf("%w: a signature needs its signer's certificate", artefact.ErrUnsupported)
 	}
-	scheme, err := schemeFor(chain[0].PublicKey)
+	scheme, err := attributesScheme(chain[0].PublicKey, hash)
 	if err != nil {
 		return nil, err
 	}
-	attributes, err := signedAttributes(frame, chain[0], at)
+	attributes, err := signedAttributes(frame, chain[0], scheme, hash, at)
 	if err != nil {
 		return nil, err
 	}
@@ -51,9 +52,17 @@ func New(frame *artefact.CMS, hash crypto.Hash, chain []*x509.Certificate, at ti
 	}}, nil
 }
 
+// attributesScheme is how a key of ours signs attributes.
+func attributesScheme(pub crypto.PublicKey, hash crypto.Hash) (scheme, error) {
+	if key, ok := pub.(*mldsa.PublicKey); ok {
+		return mldsaSchemes[key.Parameters()], CheckMLDSAHash(key, hash)
+	}
+	return schemeFor(pub)
+}
+
 // signedAttributes are content type and digest (RFC 5652 §11), the certificate, the time, and what
 // the format adds.
-func signedAttributes(frame *artefact.CMS, signer *x509.Certificate, at time.Time) ([]attribute, error) {
+func signedAttributes(frame *artefact.CMS, signer *x509.Certificate, s scheme, hash crypto.Hash, at time.Time) ([]attribute, error) {
 	var all []attribute
 	add := func(oid asn1.ObjectIdentifier, value func(*cryptobyte.Builder)) error {
 		if _, ok := find(all, oid); ok {
@@ -77,6 +86,9 @@ func signedAttributes(frame *artefact.CMS, signer *x509.Certificate, at time.Tim
 	}
 	if err == nil && !at.IsZero() && !frame.NoSigningTime {
 		err = add(oidSigningTime, func(b *cryptobyte.Builder) { addTime(b, at.UTC().Truncate(time.Second)) })
+	}
+	if err == nil && s.isMLDSA() {
+		err = add(oidProtection, func(b *cryptobyte.Builder) { addProtection(b, s, hash) })
 	}
 	for _, a := range frame.Attributes {
 		if err == nil {
@@ -114,7 +126,7 @@ func addRaw(b *cryptobyte.Builder, v asn1.RawValue) {
 	b.AddBytes(der)
 }
 
-// Message returns what the key signs, by the hash given to [New].
+// Message returns what the key signs: by the hash given to [New], or with ML-DSA as it is.
 func (d *Draft) Message() []byte { return slices.Clone(d.signed.set) }
 
 // Signature is a finished signature made by this package.

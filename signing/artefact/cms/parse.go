@@ -112,6 +112,9 @@ func (s *SignedData) readSigner(info cryptobyte.String, certificates []*x509.Cer
 	if s.scheme, err = schemeOf(schemeOID, s.Hash); err != nil {
 		return err
 	}
+	if s.scheme.isMLDSA() && !algorithm.Empty() {
+		return malformed("its algorithm has parameters, which ML-DSA must not have (RFC 9882 §3.3)")
+	}
 	s.Value = value
 	if signed {
 		// What was signed has the tag of SET OF, whatever its order (§5.4).

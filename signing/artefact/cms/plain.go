@@ -39,7 +39,7 @@ func Plain(signer *x509.Certificate, hash crypto.Hash, digest, value []byte) (*S
 
 // PlainValue returns the value of such a signature. Errors: artefact.ErrUnsupported if it covers anything else.
 func (s *SignedData) PlainValue() ([]byte, error) {
-	if s.set != nil || s.Content != nil || !s.ContentType.Equal(OIDData) || s.scheme == pss {
+	if s.set != nil || s.Content != nil || !s.ContentType.Equal(OIDData) || s.scheme == pss || s.scheme.isMLDSA() {
 		return nil, fmt.Errorf(
 			"%w: the signature must be over the digest itself: detached, over data, without signed attributes, "+
 				"by RSA with PKCS #1 v1.5 or ECDSA", artefact.ErrUnsupported)

@@ -41,23 +41,17 @@ func (s *SignedData) verifyWith(frame *artefact.CMS, verify func(crypto.PublicKe
 		}
 	}
 	// 2. The signed attributes are about this content, or the signature covers it directly.
-	digest := frame.Digest
-	if s.set != nil {
-		if err := s.checkAttributes(frame); err != nil {
-			return nil, err
-		}
-		digest = sum(s.Hash, s.set)
-	} else if !frame.Bare || len(digest) != s.Hash.Size() {
-		return nil, tampered("signature has no signed attributes, so that it could be for something else")
+	covered, err := s.covered(frame)
+	if err != nil {
+		return nil, err
 	}
 	// 3. The signature is by the key of its certificate.
 	signer := &Signer{Certificate: s.Chain[0]}
-	if err := verify(signer.Certificate.PublicKey, s.Hash, digest, s.Value); errors.Is(err, errExponent) {
+	if err := verify(signer.Certificate.PublicKey, s.Hash, covered, s.Value); errors.Is(err, errExponent) {
 		return nil, fmt.Errorf("%w: %w", artefact.ErrUnsupported, err)
 	} else if err != nil {
 		return nil, tampered("%w", err)
 	}
-	var err error
 	if signer.Bound, err = s.checkBinding(); err != nil {
 		return nil, err
 	}
@@ -66,6 +60,24 @@ func (s *SignedData) verifyWith(frame *artefact.CMS, verify func(crypto.PublicKe
 	}
 	signer.Stamps = s.Unsigned(stampOf(frame))
 	return signer, nil
+}
+
+// covered returns what the signature value must verify over, once the signed attributes are known to fit the frame.
+func (s *SignedData) covered(frame *artefact.CMS) ([]byte, error) {
+	if s.set == nil {
+		// Without attributes ML-DSA covers the whole content (RFC 9882 §3.2), of which a frame has only the digest.
+		if !frame.Bare || len(frame.Digest) != s.Hash.Size() || s.scheme.isMLDSA() {
+			return nil, tampered("signature has no signed attributes, so that it could be for something else")
+		}
+		return frame.Digest, nil
+	}
+	if err := s.checkAttributes(frame); err != nil {
+		return nil, err
+	}
+	if s.scheme.isMLDSA() {
+		return s.set, s.checkProtection()
+	}
+	return sum(s.Hash, s.set), nil
 }
 
 // singleValue returns the value of a signed attribute that may appear there once, with one value (RFC 5652 §11).

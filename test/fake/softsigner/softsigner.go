@@ -6,6 +6,7 @@ import (
 	"crypto"
 	"crypto/ecdsa"
 	"crypto/elliptic"
+	"crypto/mldsa"
 	"crypto/rand"
 	"crypto/rsa"
 	"crypto/x509"
@@ -25,6 +26,9 @@ import (
 // Algorithms are the keys that every format is tested with.
 var Algorithms = []string{"RSA-2048", "P-256"}
 
+// MLDSA are the keys that sign CMS only.
+var MLDSA = map[string]mldsa.Parameters{"ML-DSA-44": mldsa.MLDSA44(), "ML-DSA-65": mldsa.MLDSA65(), "ML-DSA-87": mldsa.MLDSA87()}
+
 // Signer is a key for code and documents, with a chain of root, issuer and signer.
 type Signer struct {
 	Key   crypto.Signer
@@ -32,14 +36,21 @@ type Signer struct {
 	Root  *x509.Certificate
 	// IssuerKey is that of the signer's issuer.
 	IssuerKey crypto.Signer
+	RootKey   crypto.Signer
 	dir       string
 	stamp     *authority
 }
 
-// New creates keys and certificates for one of [Algorithms].
+// New creates keys and certificates for one of [Algorithms] or [MLDSA].
 func New(t testing.TB, algorithm string) *Signer {
 	t.Helper()
-	rootKey, caKey := key(t, "P-256"), key(t, "P-256") // quickly made
+	return NewUnder(t, algorithm, "P-256") // quickly made
+}
+
+// NewUnder is [New] with the algorithm of the CAs and of the time-stamping authority.
+func NewUnder(t testing.TB, algorithm, above string) *Signer {
+	t.Helper()
+	rootKey, caKey := key(t, above), key(t, above)
 	leafKey := key(t, algorithm)
 	ca := x509.Certificate{IsCA: true, BasicConstraintsValid: true, KeyUsage: x509.KeyUsageCertSign | x509.KeyUsageCRLSign}
 	root := issue(t, ca, "Test Root", rootKey.Public(), nil, rootKey)
@@ -47,8 +58,8 @@ func New(t testing.TB, algorithm string) *Signer {
 	leaf := issue(t, x509.Certificate{KeyUsage: x509.KeyUsageDigitalSignature,
 		ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageCodeSigning, x509.ExtKeyUsageEmailProtection}}, "Test Signer",
 		leafKey.Public(), issuer, caKey)
-	s := &Signer{Key: leafKey, Chain: []*x509.Certificate{leaf, issuer}, Root: root, IssuerKey: caKey, dir: t.TempDir()}
-	s.stamp = newAuthority(t, root, rootKey, s.dir)
+	s := &Signer{Key: leafKey, Chain: []*x509.Certificate{leaf, issuer}, Root: root, IssuerKey: caKey, RootKey: rootKey, dir: t.TempDir()}
+	s.stamp = newAuthority(t, key(t, above), root, rootKey, s.dir)
 	return s
 }
 
@@ -56,7 +67,9 @@ func key(t testing.TB, algorithm string) crypto.Signer {
 	t.Helper()
 	var k crypto.Signer
 	var err error
-	if algorithm == "RSA-2048" {
+	if set, ok := MLDSA[algorithm]; ok {
+		k, err = mldsa.GenerateKey(set)
+	} else if algorithm == "RSA-2048" {
 		k, err = rsa.GenerateKey(rand.Reader, 2048)
 	} else {
 		k, err = ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
@@ -143,11 +156,23 @@ func writePEM(t testing.TB, path, kind string, der []byte) string {
 // CMS signs a frame as the server does, with a time-stamp if wanted.
 func (s *Signer) CMS(t testing.TB, frame artefact.Frame, hash crypto.Hash, stamped bool) []byte {
 	t.Helper()
-	draft, err := cms.New(frame.(*artefact.CMS), hash, s.Chain, time.Now())
+	signed := sign(t, s.Key, s.Chain, frame.(*artefact.CMS), hash)
+	if stamped {
+		signed.Stamp(s.stamp.token(t, signed.Value))
+	}
+	return encode(t, signed)
+}
+
+func sign(t testing.TB, key crypto.Signer, chain []*x509.Certificate, frame *artefact.CMS, hash crypto.Hash) *cms.Signature {
+	t.Helper()
+	draft, err := cms.New(frame, hash, chain, time.Now())
 	if err != nil {
 		t.Fatal(err)
 	}
-	value, err := crypto.SignMessage(s.Key, rand.Reader, draft.Message(), hash)
+	if _, whole := key.(*mldsa.PrivateKey); whole {
+		hash = 0
+	}
+	value, err := crypto.SignMessage(key, rand.Reader, draft.Message(), hash)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -155,9 +180,11 @@ func (s *Signer) CMS(t testing.TB, frame artefact.Frame, hash crypto.Hash, stamp
 	if err != nil {
 		t.Fatal(err)
 	}
-	if stamped {
-		signed.Stamp(s.stamp.token(t, signed.Value))
-	}
+	return signed
+}
+
+func encode(t testing.TB, signed *cms.Signature) []byte {
+	t.Helper()
 	der, err := signed.DER()
 	if err != nil {
 		t.Fatal(err)
@@ -173,7 +200,8 @@ func (s *Signer) Sign(t testing.TB, format artefact.Format, in, out string, o ar
 		t.Fatal(err)
 	}
 	defer f.Close()
-	o.Signer = s.Chain[0]
+	o.Signer, o.Chain = s.Chain[0], s.Chain[1:]
+	o.Stamped = stamped
 	prepared, err := format.Prepare(f, o)
 	if err != nil {
 		t.Fatalf("preparing %s: %v", in, err)

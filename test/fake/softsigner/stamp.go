@@ -2,7 +2,9 @@ package softsigner
 
 import (
 	"crypto"
+	"crypto/mldsa"
 	"crypto/sha256"
+	"crypto/sha512"
 	"crypto/x509"
 	"crypto/x509/pkix"
 	"encoding/asn1"
@@ -10,10 +12,19 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
+	"time"
+
+	"chancery/signing/artefact"
+	"chancery/signing/artefact/timestamp"
 )
 
-// authority stamps the time with openssl, so that the tokens are not our own work either.
-type authority struct{ dir string }
+// authority stamps the time with openssl, so that the tokens are not our own work either. With ML-DSA, which Debian's
+// openssl lacks, it stamps as the server does.
+type authority struct {
+	dir   string
+	key   crypto.Signer
+	chain []*x509.Certificate
+}
 
 const authorityConfig = `[tsa]
 serial = serial
@@ -24,9 +35,8 @@ accuracy = secs:1
 ess_cert_id_alg = sha256
 `
 
-func newAuthority(t testing.TB, root *x509.Certificate, rootKey crypto.Signer, dir string) *authority {
+func newAuthority(t testing.TB, own crypto.Signer, root *x509.Certificate, rootKey crypto.Signer, dir string) *authority {
 	t.Helper()
-	own := key(t, "P-256")
 	timeStamping := asn1.ObjectIdentifier{1, 3, 6, 1, 5, 5, 7, 3, 8}
 	cert := issue(t, x509.Certificate{
 		KeyUsage:        x509.KeyUsageDigitalSignature,
@@ -40,7 +50,7 @@ func newAuthority(t testing.TB, root *x509.Certificate, rootKey crypto.Signer, d
 			t.Fatal(err)
 		}
 	}
-	return &authority{dir}
+	return &authority{dir, own, []*x509.Certificate{cert, root}}
 }
 
 // token stamps a signature's value (RFC 3161).
@@ -53,6 +63,9 @@ func (a *authority) token(t testing.TB, value []byte) []byte {
 // over stamps a SHA-256 digest.
 func (a *authority) over(t testing.TB, digest []byte) []byte {
 	t.Helper()
+	if _, ok := a.key.(*mldsa.PrivateKey); ok {
+		return a.ownToken(t, digest)
+	}
 	Must(t, a.dir, "openssl", "ts", "-query", "-digest", hex.EncodeToString(digest), "-sha256", "-cert", "-out", "query")
 	Must(t, a.dir, "openssl", "ts", "-reply", "-config", "tsa.cnf", "-section", "tsa", "-queryfile", "query", "-signer", "tsa.pem",
 		"-inkey", "tsa.key", "-token_out", "-out", "token")
@@ -61,6 +74,25 @@ func (a *authority) over(t testing.TB, digest []byte) []byte {
 		t.Fatal(err)
 	}
 	return token
+}
+
+func (a *authority) ownToken(t testing.TB, digest []byte) []byte {
+	t.Helper()
+	policy, err := x509.ParseOID("1.2.3.4")
+	if err != nil {
+		t.Fatal(err)
+	}
+	info, err := timestamp.Info(policy, timestamp.Request{Imprint: timestamp.Imprint{Hash: crypto.SHA256, Digest: digest}}, time.Now())
+	if err != nil {
+		t.Fatal(err)
+	}
+	content, err := asn1.Marshal(info)
+	if err != nil {
+		t.Fatal(err)
+	}
+	sum := sha512.Sum512(info)
+	frame := &artefact.CMS{ContentType: timestamp.ContentType, Content: content, Digest: sum[:]}
+	return encode(t, sign(t, a.key, a.chain, frame, crypto.SHA512))
 }
 
 // Token returns a time-stamp over a SHA-256 digest.
