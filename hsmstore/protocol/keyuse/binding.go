@@ -96,7 +96,7 @@ var allows = map[audit.Purpose]func(*Binding, []byte) (Parsed, error){
 	audit.PurposeOCSP:       parseOCSP,
 	audit.PurposeCode:       orRequest(parseCode),
 	audit.PurposeDocument:   orRequest(parseDocument),
-	audit.PurposeTimestamp:  orRequest(func(_ *Binding, m []byte) (Parsed, error) { return parseAttributes(m, oidTSTInfo) }),
+	audit.PurposeTimestamp:  orRequest(func(b *Binding, m []byte) (Parsed, error) { return parseAttributes(b, m, oidTSTInfo) }),
 	audit.PurposeCheckpoint: parseCheckpoint,
 	audit.PurposeProbe:      parseProbe,
 	audit.PurposeSecret:     parseSecret,

@@ -50,7 +50,7 @@ func parseEnvelope(b *Binding, message []byte) (Parsed, error) {
 	if _, ok := EnvelopeIn(b.Purpose, message); ok {
 		return Parsed{Kind: KindEnvelope}, nil
 	}
-	if _, err := parseAttributes(message, oidData); err != nil || !hasAttribute(message, certRep) {
+	if _, err := parseAttributes(b, message, oidData); err != nil || !hasAttribute(message, certRep) {
 		return Parsed{}, errors.New("an encrypted content key is expected, or the signed attributes of a SCEP reply")
 	}
 	return Parsed{Kind: KindEnvelope}, nil

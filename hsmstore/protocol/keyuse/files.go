@@ -12,10 +12,13 @@ import (
 )
 
 // parseCode accepts what code-signing formats sign: CMS signed attributes, or a text whose first bytes name its format.
-// Attributes begin with the tag of a SET, which none of the texts does.
-func parseCode(_ *Binding, message []byte) (Parsed, error) {
+// Attributes begin with the tag of a SET, which none of the texts does. ML-DSA keys sign plain CMS only.
+func parseCode(b *Binding, message []byte) (Parsed, error) {
+	if b.isMLDSA() {
+		return parseAttributes(b, message, oidData)
+	}
 	if bytes.HasPrefix(message, []byte{0x31}) {
-		return parseAttributes(message, oidData, oidIndirectData)
+		return parseAttributes(b, message, oidData, oidIndirectData)
 	}
 	for _, kind := range []string{signedtext.KindDSSE, signedtext.KindSSH, signedtext.KindJWS, signedtext.KindCOSE, signedtext.KindXML} {
 		if signedtext.Check(kind, message) == nil {
@@ -26,11 +29,11 @@ func parseCode(_ *Binding, message []byte) (Parsed, error) {
 }
 
 // parseDocument accepts what document formats sign: CMS signed attributes, or the SignedInfo of an XML signature.
-func parseDocument(_ *Binding, message []byte) (Parsed, error) {
-	if signedtext.Check(signedtext.KindXML, message) == nil {
+func parseDocument(b *Binding, message []byte) (Parsed, error) {
+	if !b.isMLDSA() && signedtext.Check(signedtext.KindXML, message) == nil {
 		return Parsed{Kind: KindText}, nil
 	}
-	return parseAttributes(message, oidData)
+	return parseAttributes(b, message, oidData)
 }
 
 // orRequest additionally lets a key sign a request for its own certificate from another CA. Its name is the other CA's

@@ -178,7 +178,7 @@ var (
 // with contentType and messageDigest once each. contentType must be one of the purpose's own: so no document key can forge a
 // time or sign a program, no time-stamp key can sign a document, and none of them a request of a registration authority (RFC
 // 5272) or other structures.
-func parseAttributes(message []byte, contents ...[]byte) (Parsed, error) {
+func parseAttributes(b *Binding, message []byte, contents ...[]byte) (Parsed, error) {
 	set, ok := sequence(message, cbasn1.SET)
 	if !ok {
 		return Parsed{}, fmt.Errorf("not one DER SET (CMS signed attributes are expected)")
@@ -214,6 +214,11 @@ func parseAttributes(message []byte, contents ...[]byte) (Parsed, error) {
 	}
 	if !slices.ContainsFunc(contents, func(own []byte) bool { return bytes.Equal(own, content) }) {
 		return Parsed{}, fmt.Errorf("signed attributes: contentType is not one that keys of this purpose sign")
+	}
+	if b.isMLDSA() {
+		if err := b.checkMLDSA(message, len(digest)); err != nil {
+			return Parsed{}, err
+		}
 	}
 	if bytes.Equal(content, oidTSTInfo) {
 		return Parsed{Kind: KindTimestamp}, nil
