@@ -171,6 +171,17 @@ func TestTampered(t *testing.T) {
 	}
 }
 
+// Certificates and time-stamps of ML-DSA-87 fit into every kind of file.
+func TestUnderMLDSA(t *testing.T) {
+	s := softsigner.NewUnder(t, "P-256", "ML-DSA-87")
+	for _, f := range samples(t) {
+		found, err := signatures(t, f.format, signed(t, s, f, artefact.Options{}, true))
+		if err != nil || len(found) != 1 || len(found[0].Stamps) != 1 {
+			t.Errorf("%s: %v, %v", f.format.Name(), found, err)
+		}
+	}
+}
+
 func TestUnsigned(t *testing.T) {
 	for _, f := range samples(t) {
 		if _, err := signatures(t, f.format, write(t, f.name, f.data)); !errors.Is(err, artefact.ErrUnsigned) {

@@ -10,7 +10,7 @@ import (
 	"chancery/signing/artefact/cms"
 )
 
-// Format is "pdf". Of [artefact.Options] it supports Hash, Signer, Now and Reserve, and these fields:
+// Format is "pdf". Of [artefact.Options] it supports Hash, Signer, Chain, Now, Stamped and Reserve, and these fields:
 //
 //	field     name of the signature field; it is created if it does not exist
 //	rect      position of a visible signature: x1,y1,x2,y2 in points from the lower left corner of the page as displayed

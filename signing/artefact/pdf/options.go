@@ -12,8 +12,27 @@ import (
 	"chancery/signing/artefact"
 )
 
-// defaultReserve is enough for a certificate chain and a time-stamp with its own chain.
-const defaultReserve = 16 << 10
+// The parts of the default space for a signature, in bytes.
+const (
+	signerRoom = 4 << 10  // all but the certificates and the time-stamp
+	stampRoom  = 32 << 10 // its authority is not known yet, and may sign with ML-DSA-87 and send three such certificates
+	roomStep   = 16 << 10
+)
+
+// defaultReserve is rounded up, so that a repeated request prepares the same bytes after a certificate was renewed.
+func defaultReserve(o artefact.Options) int {
+	size := signerRoom
+	if o.Signer != nil {
+		size += len(o.Signer.Raw)
+	}
+	for _, c := range o.Chain {
+		size += len(c.Raw)
+	}
+	if o.Stamped {
+		size += stampRoom
+	}
+	return (size + roomStep - 1) / roomStep * roomStep
+}
 
 // maxReserve bounds the memory for an increment.
 const maxReserve = 4 << 20
@@ -62,7 +81,7 @@ func readOptions(o artefact.Options) (w options, err error) {
 	}
 	w.reserve, w.dict = o.Reserve, dict{}
 	if w.reserve == 0 {
-		w.reserve = defaultReserve
+		w.reserve = defaultReserve(o)
 	}
 	if w.reserve < 0 || w.reserve > maxReserve {
 		return w, unsupported("the space for a signature must be from 1 to %d bytes, not %d", maxReserve, o.Reserve)

@@ -27,6 +27,7 @@ func PrepareDocumentStamp(f *os.File, o artefact.Options) (artefact.Prepared, er
 			return nil, unsupported("a document time-stamp has no field %.32q, only field", key)
 		}
 	}
+	o.Stamped = true
 	w, err := readOptions(o)
 	if err != nil {
 		return nil, err

@@ -1,0 +1,70 @@
+package pdf_test
+
+import (
+	"context"
+	"crypto"
+	"crypto/rand"
+	"crypto/x509"
+	"math/big"
+	"os"
+	"path/filepath"
+	"testing"
+	"time"
+
+	"chancery/signing/artefact"
+	"chancery/signing/artefact/pdf"
+	"chancery/signing/artefact/trust"
+	"chancery/test/fake/softsigner"
+)
+
+// honest supplies the issuer's CRL and time-stamps.
+type honest struct {
+	*softsigner.Signer
+	t *testing.T
+}
+
+func (h honest) Stamp(_ context.Context, digest []byte) ([]byte, error) {
+	return h.Token(h.t, digest), nil
+}
+
+func (h honest) Validation(context.Context, []*x509.Certificate) (*pdf.Validation, error) {
+	v := &pdf.Validation{}
+	template := &x509.RevocationList{Number: big.NewInt(1), ThisUpdate: time.Now(), NextUpdate: time.Now().Add(time.Hour)}
+	for issuer, key := range map[*x509.Certificate]crypto.Signer{h.Issuer(): h.IssuerKey, h.Root: h.RootKey} {
+		der, err := x509.CreateRevocationList(rand.Reader, template, issuer, key)
+		if err != nil {
+			return nil, err
+		}
+		l, err := x509.ParseRevocationList(der)
+		if err != nil {
+			return nil, err
+		}
+		v.CRLs = append(v.CRLs, l)
+	}
+	return v, nil
+}
+
+// The default space holds the certificates and time-stamps of ML-DSA-87, and the embedded CRLs are verified.
+func TestUnderMLDSA(t *testing.T) {
+	s := softsigner.NewUnder(t, "P-256", "ML-DSA-87")
+	out := filepath.Join(t.TempDir(), "signed.pdf")
+	s.Sign(t, pdf.Format{}, write(t, document(base())), out, artefact.Options{Now: now}, true)
+	scratch := func() (*os.File, error) {
+		f, err := os.CreateTemp(t.TempDir(), "")
+		t.Cleanup(func() { f.Close() })
+		return f, err
+	}
+	f, err := pdf.Extend(t.Context(), open(t, read(t, out)), pdf.LevelLTA, scratch, honest{s, t})
+	if err != nil {
+		t.Fatal(err)
+	}
+	roots := x509.NewCertPool()
+	roots.AddCert(s.Root)
+	r, err := trust.File(f, "pdf", nil, trust.Anchors{Roots: roots})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if !r.Valid || len(r.Signatures) != 2 || r.Signatures[0].Revocation != "good" || r.Signatures[0].StampedBy == "" {
+		t.Errorf("%+v", r)
+	}
+}
