@@ -1,20 +1,27 @@
 package signing
 
 import (
+	"crypto"
+	"crypto/mldsa"
 	"fmt"
 	"strings"
 
 	"chancery/audit"
+	"chancery/hsmstore"
 	"chancery/hsmstore/protocol/keyalg"
+	"chancery/internal/refusal"
+	"chancery/signing/artefact"
+	"chancery/signing/artefact/cms"
+	"chancery/signing/artefact/formats"
 )
 
 // algorithms are those that the signatures of a purpose can be made with, as package hsmstore names them. CMS as
 // package cms writes it has no RSASSA-PSS and no Ed25519; OpenPGP keys have no curve for P-521 that all programs know
 // (RFC 9580 §9.2 leaves it optional). Purposes that are not here sign with every algorithm that their tokens have.
 var algorithms = map[audit.Purpose][]string{
-	audit.PurposeDocument:  {"P-256", "P-384", "P-521", "RSA-2048", "RSA-3072", "RSA-4096"},
-	audit.PurposeCode:      {"P-256", "P-384", "P-521", "RSA-2048", "RSA-3072", "RSA-4096"},
-	audit.PurposeTimestamp: {"P-256", "P-384", "P-521", "RSA-2048", "RSA-3072", "RSA-4096"},
+	audit.PurposeDocument:  cmsAlgorithms,
+	audit.PurposeCode:      cmsAlgorithms,
+	audit.PurposeTimestamp: cmsAlgorithms,
 	audit.PurposeOpenPGP:   {"P-256", "P-384", "RSA-2048", "RSA-3072", "RSA-4096"},
 	audit.PurposeSSHUser:   sshAlgorithms,
 	audit.PurposeSSHHost:   sshAlgorithms,
@@ -22,6 +29,9 @@ var algorithms = map[audit.Purpose][]string{
 		"P-256", "P-384", "P-521", "RSA-2048", "RSA-3072", "RSA-4096", "RSA-PSS-2048", "RSA-PSS-3072", "RSA-PSS-4096", keyalg.Ed25519,
 	},
 }
+
+// cmsAlgorithms are those of RFC 5754 and RFC 9882. [formats.CheckKey] limits the formats of ML-DSA keys.
+var cmsAlgorithms = append([]string{"P-256", "P-384", "P-521", "RSA-2048", "RSA-3072", "RSA-4096"}, keyalg.MLDSA...)
 
 // sshAlgorithms are those of RFC 5656, RFC 8332 (rsa-sha2-256) and RFC 8709.
 var sshAlgorithms = []string{"P-256", "P-384", "P-521", "RSA-2048", "RSA-3072", "RSA-4096", keyalg.Ed25519}
@@ -41,6 +51,35 @@ func CanSign(purpose audit.Purpose, algorithm string) error {
 	}
 	if (purpose == audit.PurposeSSHUser || purpose == audit.PurposeSSHHost) && keyalg.HasOtherHash(algorithm) {
 		return fmt.Errorf("algorithm %s: the hash of an SSH CA follows from its kind; leave the hash out", algorithm)
+	}
+	return nil
+}
+
+// checkFormat refuses a format that the algorithm of a key cannot sign; field is where the request names the format.
+func checkFormat(name string, key *hsmstore.Key, format, field string) error {
+	if err := formats.CheckKey(format, key.Public()); err != nil {
+		return refusal.New(refusal.AgainstPolicy, field, "key %s: %v", name, err)
+	}
+	return nil
+}
+
+// contentHash returns the function by which files and time-stamps are hashed for a key.
+func contentHash(key *hsmstore.Key) crypto.Hash {
+	if keyalg.IsMLDSA(key.Algorithm()) {
+		return cms.MLDSAHash
+	}
+	return key.Hash()
+}
+
+// checkHash refuses a digest by a hash that a key does not sign with. ML-DSA keys take any that is strong enough.
+func checkHash(name string, key *hsmstore.Key, hash crypto.Hash) error {
+	if public, ok := key.Public().(*mldsa.PublicKey); ok {
+		if err := cms.CheckMLDSAHash(public, hash); err != nil {
+			return refusal.New(refusal.BadStatement, "/statement/hash", "key %s: %v", name, err)
+		}
+	} else if hash != key.Hash() {
+		return refusal.New(refusal.BadStatement, "/statement/hash", "key %s signs with %s; hash the file with that",
+			name, artefact.HashName(key.Hash()))
 	}
 	return nil
 }

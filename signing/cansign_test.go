@@ -26,6 +26,9 @@ func TestCanSign(t *testing.T) {
 		for _, algorithm := range bad {
 			refused[algorithm] = true
 		}
+		for _, algorithm := range keyalg.MLDSA {
+			refused[algorithm] = purpose == audit.PurposeOpenPGP || purpose == audit.PurposeDigest
+		}
 		for _, algorithm := range keyalg.Names() {
 			if err := signing.CanSign(purpose, algorithm); (err != nil) != refused[algorithm] {
 				t.Errorf("%s with %s: %v", purpose, algorithm, err)

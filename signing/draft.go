@@ -50,7 +50,7 @@ func (s *Signer) draft(ctx context.Context, p *plan) (draft, error) {
 	if text, ok := p.frame.(*artefact.Text); ok {
 		return &plainDraft{text.Message, chain}, nil
 	}
-	d, err := cms.New(p.frame.(*artefact.CMS), p.key.Hash(), chain, p.at)
+	d, err := cms.New(p.frame.(*artefact.CMS), artefact.Hashes[p.order.Statement.Hash], chain, p.at)
 	if err != nil {
 		return nil, refusal.New(refusal.BadStatement, "/statement", "%v", err)
 	}

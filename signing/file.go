@@ -1,6 +1,7 @@
 package signing
 
 import (
+	"cmp"
 	"context"
 	"crypto/x509"
 	"encoding/json/v2"
@@ -48,6 +49,11 @@ func (s *Signer) File(ctx context.Context, o FileOrder, u Upload) (*SignedFile, 
 		return nil, refusal.New(refusal.NeedsVotes, "key",
 			"officers must approve each signature of key %s, and uploads cannot wait for approval; "+
 				"chancery-sign FILE --key %s --wait asks them and waits", o.Key, o.Key)
+	}
+	if format := cmp.Or(o.Format, formats.Implied(u.Name)); format != "" {
+		if err := checkFormat(o.Key, v.versions.Current, format, "format"); err != nil {
+			return nil, err
+		}
 	}
 	if o.Format != "" && !slices.Contains(v.Formats, o.Format) {
 		return nil, refusal.New(refusal.AgainstPolicy, "format", "key %s signs %v, not %s", o.Key, v.Formats, audit.Text(o.Format, 32))
@@ -177,9 +183,12 @@ func (s *Signer) options(ctx context.Context, o FileOrder, format string) (artef
 		return artefact.Options{}, err
 	}
 	key := all.Current
+	if err := checkFormat(o.Key, key, format, "format"); err != nil { // it may be known only from the content
+		return artefact.Options{}, err
+	}
 	out := artefact.Options{Fields: o.Fields, Now: o.at}
 	if !slices.Contains(formats.Textual, format) {
-		out.Hash = key.Hash()
+		out.Hash = contentHash(key)
 	}
 	if keyProfiles[key.Purpose()] == "" && format != "kmod" {
 		return out, nil
@@ -188,6 +197,7 @@ func (s *Signer) options(ctx context.Context, o FileOrder, format string) (artef
 	if err != nil {
 		return out, err
 	}
+	out.Stamped = o.Stamp || policy.Stamp == "always"
 	var chain []*x509.Certificate
 	p := &plan{key: key, versions: all, policy: policy, order: o.Order, at: o.at}
 	if chain, err = s.certificate(ctx, p); err == nil && len(chain) > 0 {

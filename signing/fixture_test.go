@@ -1,6 +1,7 @@
 package signing_test
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"crypto/x509"
@@ -60,7 +61,7 @@ var built atomic.Bool
 
 var sharedFixture = sync.OnceValues(func() (*fixture, error) {
 	built.Store(true)
-	return build(context.Background())
+	return build(context.Background(), "")
 })
 
 func useFixture(t testing.TB) *fixture {
@@ -73,7 +74,8 @@ func useFixture(t testing.TB) *fixture {
 	return h
 }
 
-func build(ctx context.Context) (_ *fixture, err error) {
+// build creates a fixture on a PKCS#11 module ("": SoftHSM), with more keys than the usual ones.
+func build(ctx context.Context, module string, more ...hsmstore.KeySpec) (_ *fixture, err error) {
 	h := &fixture{policies: map[string]string{}}
 	var undo []func()
 	end := func() {
@@ -95,6 +97,7 @@ func build(ctx context.Context) (_ *fixture, err error) {
 	if err != nil {
 		return nil, err
 	}
+	member.Module = cmp.Or(module, member.Module)
 	if err := softhsm.InitToken(ctx, member, member.TokenLabel); err != nil {
 		return nil, err
 	}
@@ -111,7 +114,7 @@ func build(ctx context.Context) (_ *fixture, err error) {
 		return nil, err
 	}
 	undo = append(undo, func() { h.hsm.Close() }) // without its Run, whose key proofs would be among the entries that tests count
-	if err := h.genesis(ctx, log); err != nil {
+	if err := h.genesis(ctx, log, more); err != nil {
 		return nil, err
 	}
 	began := time.Now()
@@ -150,7 +153,7 @@ func background(run func(context.Context) error) (stop func()) {
 	return func() { cancel(); <-done }
 }
 
-func (h *fixture) genesis(ctx context.Context, log *slog.Logger) error {
+func (h *fixture) genesis(ctx context.Context, log *slog.Logger, more []hsmstore.KeySpec) error {
 	root := ca.IssuerSpec{Name: "root", Profile: "root", KeyName: "root", Parent: "root", Subject: pkix.Name{CommonName: "Test Root CA"}}
 	issuing := ca.IssuerSpec{
 		Name: "issuing", Profile: "issuing", KeyName: "issuing", Parent: "root", Subject: pkix.Name{CommonName: "Test Issuing CA"},
@@ -169,6 +172,7 @@ func (h *fixture) genesis(ctx context.Context, log *slog.Logger) error {
 		{Name: "a-bad-package", Purpose: audit.PurposeOpenPGP, Algorithm: "P-521"},
 		{Name: "b-bad-package", Purpose: audit.PurposeOpenPGP, Algorithm: "RSA-PSS-2048"},
 	}
+	keys = append(keys, more...)
 	acts := append(h.hsm.Bootstrap.GenesisActs(keys...), admin.SignRootAct("root"), admin.SignCAAct("root", "issuing"))
 	for i := range approvedFiles {
 		sum := sha256.Sum256(approved(i))

@@ -12,6 +12,7 @@ import (
 	"chancery/hsmstore/versions"
 	"chancery/internal/refusal"
 	"chancery/signing/artefact"
+	"chancery/signing/artefact/formats"
 )
 
 // KeyView is what a signer needs to know about a key.
@@ -21,7 +22,7 @@ type KeyView struct {
 	Algorithm string
 	SPKI      []byte   // its public key, DER
 	Hash      string   // by which files are hashed for it
-	Formats   []string // that it signs, as its policy allows
+	Formats   []string // that it signs, as its algorithm and its policy allow
 	Policy    *Policy
 	Chain     [][]byte // DER, its own certificate first; none for OpenPGP. For digests the one to sign programs with, if there is one
 
@@ -84,13 +85,14 @@ func (s *Signer) view(ctx context.Context, name string) (*KeyView, error) {
 		return nil, err
 	}
 	key := all.Current
-	v := &KeyView{Name: name, Purpose: key.Purpose(), Algorithm: key.Algorithm(), SPKI: key.SPKI(), Hash: artefact.HashName(key.Hash())}
-	v.versions = all
+	v := &KeyView{Name: name, Purpose: key.Purpose(), Algorithm: key.Algorithm(), SPKI: key.SPKI(), versions: all}
+	v.Hash = artefact.HashName(contentHash(key))
 	if v.Policy, err = s.policy(ctx, name); err != nil {
 		return nil, err
 	}
 	for _, f := range signs[key.Purpose()] {
-		if len(v.Policy.Formats) == 0 || slices.Contains(v.Policy.Formats, f) {
+		allowed := len(v.Policy.Formats) == 0 || slices.Contains(v.Policy.Formats, f)
+		if allowed && formats.CheckKey(f, key.Public()) == nil {
 			v.Formats = append(v.Formats, f)
 		}
 	}

@@ -401,12 +401,16 @@ func (s *Signer) plan(ctx context.Context, o Order) (*plan, error) {
 		return nil, refusal.New(refusal.AgainstPolicy, "/key",
 			"key %s is for %s and does not sign %s; chancery key list shows the available keys", o.Key, key.Purpose(), o.Statement.Format)
 	}
-	if _, isText := p.frame.(*artefact.Text); isText && keyalg.HasOtherHash(key.Algorithm()) {
+	if err := checkFormat(o.Key, key, o.Statement.Format, "/statement/format"); err != nil {
+		return nil, err
+	}
+	if _, isText := p.frame.(*artefact.Text); !isText {
+		if err := checkHash(o.Key, key, artefact.Hashes[o.Statement.Hash]); err != nil {
+			return nil, err
+		}
+	} else if keyalg.HasOtherHash(key.Algorithm()) {
 		return nil, refusal.New(refusal.AgainstPolicy, "/key",
 			"key %s is %s; the format %s needs a key whose algorithm names no hash", o.Key, key.Algorithm(), o.Statement.Format)
-	} else if !isText && artefact.Hashes[o.Statement.Hash] != key.Hash() {
-		return nil, refusal.New(refusal.BadStatement, "/statement/hash", "key %s signs with %s; hash the file with that",
-			o.Key, artefact.HashName(key.Hash()))
 	}
 	if p.policy, err = s.policy(ctx, o.Key); err != nil {
 		return nil, err

@@ -174,13 +174,14 @@ func (a *Authority) stampWith(ctx context.Context, name string, r timestamp.Requ
 	if err != nil {
 		return nil, err
 	}
-	h := key.Hash().New()
+	hash := contentHash(key)
+	h := hash.New()
 	h.Write(info)
 	content, err := asn1.Marshal(info)
 	if err != nil {
 		return nil, err
 	}
-	draft, err := cms.New(&artefact.CMS{ContentType: timestamp.ContentType, Content: content, Digest: h.Sum(nil)}, key.Hash(), chain, at)
+	draft, err := cms.New(&artefact.CMS{ContentType: timestamp.ContentType, Content: content, Digest: h.Sum(nil)}, hash, chain, at)
 	if err != nil {
 		return nil, fmt.Errorf("building a time-stamp: %w", err)
 	}

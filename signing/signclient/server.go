@@ -88,6 +88,17 @@ func (k *key) hash(format string) crypto.Hash {
 	return artefact.Hashes[k.Hash]
 }
 
+// checkFormat refuses a format that the key's algorithm cannot sign.
+func (k *key) checkFormat(format artefact.Format) error {
+	if k.signer == nil {
+		return nil
+	}
+	if err := formats.CheckKey(format.Name(), k.signer.PublicKey); err != nil {
+		return usage("key %s: %v", k.Name, err)
+	}
+	return nil
+}
+
 // pending is a request that officers must approve.
 type pending signapi.Pending
 

@@ -66,6 +66,7 @@ func run(c *cobra.Command, s Server, w options) error {
 		Signer:   k.signer,
 		Chain:    k.above,
 		Now:      w.at,
+		Stamped:  w.timestamp || k.Policy.Stamp == "always",
 		Fields:   w.fields,
 	}
 	done := showProgress(c, "hashing "+filepath.Base(w.path))
@@ -156,7 +157,7 @@ var detachedFormats = []string{"cms", "openpgp"}
 func chooseFormat(f *os.File, k *key, w options) (artefact.Format, error) {
 	if w.format != "auto" {
 		if of := formats.ByName(w.format); of != nil {
-			return of, nil
+			return of, k.checkFormat(of)
 		}
 		return nil, usage("--format %q is unknown; allowed: %v", w.format, formats.Names())
 	}
@@ -166,6 +167,9 @@ func chooseFormat(f *os.File, k *key, w options) (artefact.Format, error) {
 	}
 	if !w.detached && slices.Contains(k.Formats, of.Name()) {
 		return of, nil
+	}
+	if err := k.checkFormat(of); err != nil && !w.detached { // a change of algorithm must not leave a build's files unsigned
+		return nil, err
 	}
 	for _, name := range detachedFormats {
 		if slices.Contains(k.Formats, name) {

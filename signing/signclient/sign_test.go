@@ -3,7 +3,6 @@ package signclient_test
 import (
 	"bytes"
 	"context"
-	"crypto"
 	"encoding/json"
 	"encoding/pem"
 	"errors"
@@ -31,6 +30,7 @@ type server struct {
 	signs  *softsigner.Signer // who signs
 	change func(*artefact.Statement)
 	state  string // of requests: officers decide
+	mldsa  bool   // the key signs CMS only, with SHA-512
 }
 
 func (s *server) Send(_ context.Context, method, path, id string, body []byte) (*http.Response, error) {
@@ -40,6 +40,9 @@ func (s *server) Send(_ context.Context, method, path, id string, body []byte) (
 		chain := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: s.shown.Chain[0].Raw})
 		answer = map[string]any{
 			"name": "release", "hash": "sha256", "formats": []string{"powershell", "msi", "cab", "cms"}, "chain": string(chain),
+		}
+		if s.mldsa {
+			answer = map[string]any{"name": "release", "hash": "sha512", "formats": []string{"cms", "cms-attached"}, "chain": string(chain)}
 		}
 	case strings.HasPrefix(path, "/api/v1/sign/requests/"):
 		answer = map[string]any{"id": "r1", "state": s.state, "reason": "not today"}
@@ -59,7 +62,8 @@ func (s *server) Send(_ context.Context, method, path, id string, body []byte) (
 		if err != nil {
 			return nil, err
 		}
-		status, answer = http.StatusCreated, map[string]any{"signature": s.signs.CMS(s.t, frame, crypto.SHA256, false), "timestamped": true}
+		signature := s.signs.CMS(s.t, frame, artefact.Hashes[order.Statement.Hash], false)
+		status, answer = http.StatusCreated, map[string]any{"signature": signature, "timestamped": true}
 	}
 	text, err := json.Marshal(answer)
 	return &http.Response{StatusCode: status, Body: io.NopCloser(bytes.NewReader(text))}, err

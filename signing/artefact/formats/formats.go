@@ -2,6 +2,9 @@
 package formats
 
 import (
+	"crypto"
+	"crypto/mldsa"
+	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
@@ -64,6 +67,17 @@ func Detect(f *os.File) (artefact.Format, error) {
 
 // Textual are the formats that sign texts, for which the key decides the hash function.
 var Textual = []string{"dsse", "sigstore", "jws", "cose", "ssh", "xml"}
+
+// CheckKey refuses a format that a key's algorithm cannot sign. ML-DSA keys sign CMS only (RFC 9882). The other formats do not
+// define it yet, except JWS and COSE (RFC 9964), for which the HSM would have to take the whole file in one call.
+func CheckKey(format string, key crypto.PublicKey) error {
+	k, ok := key.(*mldsa.PublicKey)
+	if !ok || format == (cms.Document{}).Name() || format == (cms.Attached{}).Name() {
+		return nil
+	}
+	return fmt.Errorf("an %v key cannot sign the format %.32s; use the format cms for a detached signature, or an RSA or ECDSA key",
+		k.Parameters(), format)
+}
 
 // beginnings are the prefixes of detached signature files.
 var beginnings = []struct{ begins, format string }{

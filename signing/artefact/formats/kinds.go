@@ -80,6 +80,9 @@ func extension(name string) string {
 // ImpliesEmbedded reports whether a file name implies an embedded signature.
 func ImpliesEmbedded(name string) bool { _, ok := embeddedByExtension[extension(name)]; return ok }
 
+// Implied returns the name of the format that a file name implies; "": none.
+func Implied(name string) string { return embeddedByExtension[extension(name)] }
+
 // ToSign picks the default format for signing a file. The name takes precedence: a PDF without a PDF header is damaged, and
 // its format reports how, whereas a detached signature could be mistaken for a signed PDF. XML documents get a detached
 // signature, because their readers must be prepared for an embedded one.
@@ -88,7 +91,7 @@ func ToSign(f *os.File) (artefact.Format, error) {
 	if err != nil {
 		return nil, err
 	}
-	if said := ByName(embeddedByExtension[extension(f.Name())]); said != nil {
+	if said := ByName(Implied(f.Name())); said != nil {
 		return said, nil
 	}
 	if of.Name() == (text.XML{}).Name() {
