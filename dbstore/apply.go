@@ -6,6 +6,7 @@ import (
 	"chancery/audit"
 	"chancery/dbstore/invitations"
 	"chancery/dbstore/sshcerts"
+	"chancery/dbstore/validcerts"
 	"chancery/enrol/sshca"
 	"chancery/kms/tenant"
 )
@@ -81,3 +82,6 @@ func Invitations(s *Store) invitations.Reader { return invitations.Reader{Each: 
 
 // SSHCertificates returns the reader of their list.
 func SSHCertificates(s *Store) sshcerts.Reader { return sshcerts.Reader{Each: s.each} }
+
+// ValidCertificates returns the reader of all that are neither expired nor revoked.
+func ValidCertificates(s *Store) validcerts.Reader { return validcerts.Reader{Each: s.each} }

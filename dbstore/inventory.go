@@ -7,7 +7,6 @@ import (
 	"encoding/hex"
 	"math"
 	"math/bits"
-	"strings"
 	"time"
 
 	"chancery/audit"
@@ -180,11 +179,8 @@ func (s *InventoryReader) readResults(ctx context.Context, places []int64) (out 
 	if places = places[here:]; len(places) == 0 {
 		return out, nil
 	}
-	args := make([]any, len(places))
-	for i := range args {
-		args[i] = places[i]
-	}
-	foreign, err := s.CA().foreign(ctx, "i.done IN (?"+strings.Repeat(", ?", len(args)-1)+") ORDER BY i.done DESC", args...)
+	in := inList(places)
+	foreign, err := s.CA().foreign(ctx, "i.done IN "+in.sql+" ORDER BY i.done DESC", in.args...)
 	return append(out, foreign...), err
 }
 
