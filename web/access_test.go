@@ -116,7 +116,8 @@ func TestAttack_WEB_05(t *testing.T) {
 			list := r.Method == "GET" &&
 				(!strings.Contains(r.Path, "{") && strings.HasPrefix(r.Path, "/api/v1/certificates") || r.Path == "/api/v1/keys" ||
 					r.Path == "/api/v1/sign/keys" || r.Path == "/api/v1/sign/requests" || r.Path == "/api/v1/issuers" ||
-					r.Path == "/api/v1/enrol/invitations" || r.Path == "/api/v1/ssh/certificates")
+					r.Path == "/api/v1/enrol/invitations" || r.Path == "/api/v1/ssh/certificates" ||
+					strings.HasPrefix(r.Path, "/api/v1/algorithms"))
 			if r.Path == "/api/v1/revocations" && status == 200 { // it says so of each
 				c.Header = map[string]string{"Authorization": "Bearer " + tok}
 				if body := f.Do(c).Body.String(); strings.Contains(body, `"revoked":0,"already":0`) &&
@@ -131,11 +132,11 @@ func TestAttack_WEB_05(t *testing.T) {
 	}
 	for _, path := range []string{
 		"/api/v1/certificates", "/api/v1/certificates?q=serial:4f2a", "/api/v1/certificates.csv", "/api/v1/certificates.jsonl",
-		"/api/v1/keys", "/api/v1/issuers",
+		"/api/v1/keys", "/api/v1/issuers", "/api/v1/algorithms", "/api/v1/algorithms/cbom",
 	} {
 		for _, tok := range []string{"role:registration-officer,issuer=other", "role:crypto-officer,key=other"} {
 			w := f.Do(Call{Path: path, Header: map[string]string{"Authorization": "Bearer " + tok}})
-			if body := w.Body.String(); w.Code == 200 && (strings.Contains(body, "4f2a") || strings.Contains(body, `"issuing"`)) {
+			if body := w.Body.String(); w.Code == 200 && (strings.Contains(body, "4f2a") || strings.Contains(body, "issuing")) {
 				t.Errorf("ATTACK WORKED: %s with %s lists %s", path, tok, body)
 			}
 		}

@@ -118,6 +118,7 @@ func newChecker(t *testing.T) *checker {
 				return string(b), err
 			})
 	}
+	openapi3filter.RegisterBodyDecoder("application/vnd.cyclonedx+json", openapi3filter.JSONBodyDecoder)
 	router, err := gorillamux.NewRouter(loadOpenAPI(t))
 	if err != nil {
 		t.Fatal(err)
@@ -484,6 +485,8 @@ func TestAnswersMatchOpenAPI(t *testing.T) {
 		{"wrong share", Call{Method: post, Path: "/api/v1/hsm/ceremonies/x/shares", Body: `{"officer": "ada", "set": "y", "box": "MAA="}`},
 			hsmstore.ErrRefused, 409, "hsm-conflict"},
 		{"keys", Call{Path: "/api/v1/keys"}, nil, 200, ""},
+		{"algorithms", Call{Path: "/api/v1/algorithms"}, nil, 200, ""},
+		{"bill of materials", Call{Path: "/api/v1/algorithms/cbom"}, nil, 200, ""},
 		{"one key", Call{Path: "/api/v1/keys/issuing"}, nil, 200, ""},
 		{"no key", Call{Path: "/api/v1/keys/other"}, nil, 404, "not-found"},
 		{"inspect", Call{Method: post, Path: "/api/v1/keys/inspect", Body: `{"member": "alpha", "label": "old"}`}, nil, 200, ""},

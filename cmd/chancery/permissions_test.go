@@ -33,6 +33,7 @@ import (
 	"chancery/web/landing"
 	"chancery/web/repository"
 	acmerest "chancery/web/rest/acme"
+	"chancery/web/rest/algorithms"
 	"chancery/web/rest/approvals"
 	"chancery/web/rest/auth"
 	"chancery/web/rest/backups"
@@ -372,7 +373,7 @@ func TestDryRunChangesNothing(t *testing.T) {
 
 var routes = web.Routes(
 	&certificates.Issuance{}, &certificates.Search{}, &certificates.Revocation{}, &certificates.BlockedKeys{},
-	&certificates.EarlyRenewal{}, &acmerest.Face{}, &members.Face{}, &keys.Face{},
+	&certificates.EarlyRenewal{}, &acmerest.Face{}, &members.Face{}, &keys.Face{}, &algorithms.Face{},
 	&cas.Face{}, &backups.Face{}, &signingrest.Signing{}, &signingrest.Verification{},
 	&signingrest.Timestamps{}, &policies.Face{}, &ledger.Face{}, &approvals.Face{},
 	&officers.Face{}, &machines.Face{}, &auth.Face{}, &connect.Face{}, &settings.Face{}, &repository.Face{},

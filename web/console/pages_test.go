@@ -76,6 +76,7 @@ func pagePaths(f *Fixture) []string {
 		"/console/certificates/" + good.Serial + "/download",
 		"/console/certificates/" + f.CA.Certs[3].Serial, "/console/certificates?q=state:revoked&sort=name", "/console/certificates/dismiss",
 		"/console/certificates/owner?q=vpn", "/console/certificates/export?q=tea", "/console/endpoints", "/console/endpoints/edit",
+		"/console/algorithms",
 		"/console/account", "/console/account/passkey", "/console/cas/new", "/console/ledger/export?op=revoke", "/console/approvals/export",
 		"/console/officers/export", "/console/policies/provisioner/lab/edit", "/console/policies/signing/release-signing/edit",
 		"/console/policies/server/server/edit?view=text",

@@ -4,6 +4,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"chancery/cmd/internal/cli/acme"
+	"chancery/cmd/internal/cli/algorithms"
 	"chancery/cmd/internal/cli/approve"
 	"chancery/cmd/internal/cli/audit"
 	"chancery/cmd/internal/cli/auth"
@@ -35,7 +36,7 @@ import (
 var Groups = []cmdline.Group{
 	{Title: "Start here", Names: "dev login status connect"},
 	{Title: "Keys, encryption and signing", Names: "key encrypt decrypt reencrypt encryption sign verify"},
-	{Title: "Certificates", Names: "cert ca profile acme enrol ssh bootstrap"},
+	{Title: "Certificates", Names: "cert ca profile acme enrol ssh bootstrap algorithms"},
 	{Title: "Approvals and access", Names: "approve policy apply people service-account auth logins whoami context logout"},
 	{Title: "Running a server", Names: "init serve config doctor hsm ceremony audit notices export"},
 	{Title: "For other programs", Names: "agent agent-relay kms-plugin"},
@@ -56,7 +57,7 @@ func AddCommands(root *cobra.Command) {
 		officer.Command(), logins.Command(), auth.Command(), machine.Command(), approve.Command(),
 		hsmGroup, key.Command(), cert.Command(), connect.Command(), acme.Command(), enrol.Command(), ssh.Command(),
 		profile.Command(), profile.ApplyCommand(), ceremony.Command(), ca.Command(), bootstrap.Command(),
-		status.Command(), notices.Command(), auditGroup,
+		status.Command(), algorithms.Command(), notices.Command(), auditGroup,
 		signing.SignCommand(), signing.VerifyCommand(), policyGroup, signing.AgentCommand(), signing.AgentRelayCommand(),
 		sealing.SealCommand(), sealing.OpenCommand(), sealing.ResealCommand(), sealing.Command(), sealing.KMSPluginCommand(),
 		command.NeedsNone(signclient.ManualCommand(), "writes files of this program"),

@@ -18,6 +18,7 @@ import (
 	"chancery/web/console"
 	"chancery/web/console/account"
 	"chancery/web/console/acme"
+	"chancery/web/console/algorithms"
 	"chancery/web/console/approvals"
 	"chancery/web/console/backups"
 	"chancery/web/console/cas"
@@ -114,6 +115,7 @@ func (s *server) consoleFaces(f *services, views certificates.SavedViews) []cons
 			Revoke: s.authority.Revoker.Revoke, Request: f.board.Show, Catalog: catalog, Drafts: drafts,
 		},
 		&endpoints.Pages{Watcher: s.outbound.watcher, Append: s.ledger.Append},
+		&algorithms.Pages{Report: f.algorithms.Report},
 		&acme.Pages{Records: s.db.ACME(), Office: f.acmeServer.Office, Policies: s.policies.InForce},
 		&members.Pages{
 			Cluster: s.hsm, Membership: s.hsm.Membership, Custody: s.hsm.Custody, Drift: s.hsm.Drift, Tokens: s.tokens(),
@@ -128,7 +130,7 @@ func (s *server) consoleFaces(f *services, views certificates.SavedViews) []cons
 		&cas.Pages{
 			Issuers: s.authority.Registry.Issuers, CRL: s.authority.Publisher.CRL, Rotation: f.planner.Rotation,
 			Drills: f.drills, Report: s.authority.Archive.Report, Renewals: f.acmeServer.Office,
-			Profiles: s.authority.Registry.Profiles, Keys: s.hsm.Keys, Ledger: entries, Drafts: drafts,
+			Profiles: s.authority.Registry.Profiles, Keys: s.hsm.Keys, Members: s.hsm.Members, Ledger: entries, Drafts: drafts,
 		},
 		&backups.Pages{
 			Backups: s.hsm.Backups, Health: s.health.Report, Manifest: s.backups().Manifest, Ledger: entries, Drafts: drafts,

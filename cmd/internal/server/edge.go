@@ -18,6 +18,7 @@ import (
 	"chancery/web/landing"
 	"chancery/web/repository"
 	acmerest "chancery/web/rest/acme"
+	"chancery/web/rest/algorithms"
 	"chancery/web/rest/approvals"
 	"chancery/web/rest/auth"
 	"chancery/web/rest/backups"
@@ -87,6 +88,7 @@ func (s *server) newEdge(ctx context.Context, f *services, pages http.Handler) (
 			Registry: s.authority.Registry, Importer: importer{s.adoptions, s.authority.Revoker}, Archive: s.authority.Archive,
 			Drills: f.drills,
 		},
+		&algorithms.Face{Report: f.algorithms.Report},
 		&backups.Face{Backups: s.backups(), BackupCandidate: tokens.recipientParameters},
 		&signingrest.Signing{Board: f.board, Keys: s.files, Signer: s.files, Refused: s.ledger.Refused},
 		&signingrest.Verification{Spool: s.files, Examiner: s.examiner()},

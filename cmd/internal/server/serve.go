@@ -23,6 +23,7 @@ import (
 	"chancery/enrol/devices"
 	"chancery/enrol/sshca"
 	"chancery/internal/exit"
+	"chancery/internal/ops/algorithms"
 	"chancery/internal/ops/backup"
 	"chancery/internal/ops/hierarchy"
 	"chancery/internal/ops/successors"
@@ -214,6 +215,7 @@ type services struct {
 	ssh        *sshca.Service
 	planner    hierarchy.Planner
 	drills     *hierarchy.Drills
+	algorithms *algorithms.Service
 }
 
 func (s *server) newServices(ctx context.Context, l listeners, page landing.Page) (*services, error) {
@@ -264,6 +266,9 @@ func (s *server) newServices(ctx context.Context, l listeners, page landing.Page
 		workloads: workloads, mounts: enrol.New(enrol.Config{CA: s.authority, Policies: s.policies.InForce, Dev: s.dev, Now: time.Now}),
 		devices: enrolment, ssh: ssh,
 		planner: planner, drills: hierarchy.NewDrills(planner, records, s.log),
+		algorithms: &algorithms.Service{
+			Certificates: dbstore.ValidCertificates(s.db), Issuers: s.authority.Registry.Issuers, Keys: keyLife(s).List, Now: time.Now,
+		},
 	}, nil
 }
 

@@ -17,6 +17,7 @@ import (
 	"chancery/web/console"
 	"chancery/web/console/account"
 	"chancery/web/console/acme"
+	"chancery/web/console/algorithms"
 	"chancery/web/console/approvals"
 	"chancery/web/console/backups"
 	"chancery/web/console/cas"
@@ -121,6 +122,7 @@ func (f *Fixture) Faces(b Backend, open *kit.Sessions) []console.Face {
 				return audit.Appended{}, f.LedgerErr
 			},
 		},
+		&algorithms.Pages{Report: f.algorithms},
 		&acme.Pages{Records: f.Office, Office: f.Office, Policies: f.Policies.InForce},
 		&members.Pages{
 			Cluster: f.Cluster, Membership: f.Cluster, Custody: f.Cluster, Drift: f.Cluster, Tokens: fakeTokens{},
@@ -134,8 +136,8 @@ func (f *Fixture) Faces(b Backend, open *kit.Sessions) []console.Face {
 		},
 		&cas.Pages{
 			Issuers: fakeHierarchy{}.Issuers, CRL: fakeHierarchy{}.CRL, Rotation: fakeHierarchy{}.Rotation,
-			Profiles: fakeHierarchy{}.Profiles,
-			Drills:   b.Drills, Report: b.Drills.Report, Renewals: f.Office, Keys: f.Cluster.Keys, Ledger: b.Ledger, Drafts: drafts,
+			Profiles: fakeHierarchy{}.Profiles, Members: f.Cluster.Members,
+			Drills: b.Drills, Report: b.Drills.Report, Renewals: f.Office, Keys: f.Cluster.Keys, Ledger: b.Ledger, Drafts: drafts,
 		},
 		&backups.Pages{
 			Backups: fakeBackups{f}, Health: fakeHealth{f}.Report, Manifest: fakeBackups{f}.Manifest, Ledger: b.Ledger, Drafts: drafts,

@@ -303,6 +303,7 @@ type Fixture struct {
 	Cluster    *fakeCluster
 	Recorded   []audit.Session
 	LedgerErr  error // of the ledger
+	Counting   bool  // the count of algorithms is not done
 	Refused    []audit.Refusal
 	HTTP       http.Handler
 	Backend    Backend

@@ -17,6 +17,7 @@ import (
 	"chancery/ca/catalog"
 	"chancery/ca/certprofile"
 	"chancery/ca/endpoint"
+	"chancery/internal/ops/algorithms"
 )
 
 // fakeCatalog sorts the fixture's certificates. The SQL behind the real one is tested in dbstore, and both together in ./test.
@@ -148,4 +149,22 @@ func (*fakeBoard) Room(context.Context, string) error { return nil }
 
 func (f *fakeOffice) ACMERefusals(ctx context.Context, account, _ string, limit int) ([]acme.Incident, error) {
 	return f.ACMEIncidents(ctx, account, "", limit)
+}
+
+// Walk implements [algorithms.Certificates].
+func (c fakeCatalog) Walk(_ context.Context, now time.Time, fn func(issuer, profile string, notAfter time.Time, der []byte)) error {
+	for _, one := range c.matching(ca.Query{}) {
+		if one.Revoked == nil && !one.NotAfter.Before(now) {
+			fn(one.Issuer, one.Profile, one.NotAfter, one.DER)
+		}
+	}
+	return nil
+}
+
+func (f *Fixture) algorithms(ctx context.Context, who admin.Principal) (*algorithms.Report, error) {
+	if f.Counting {
+		return nil, algorithms.ErrCounting
+	}
+	s := algorithms.Service{Certificates: fakeCatalog{f}, Issuers: fakeHierarchy{}.Issuers, Keys: f.keyLife().List, Now: f.Clock}
+	return s.Report(ctx, who)
 }

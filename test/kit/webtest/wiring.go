@@ -14,6 +14,7 @@ import (
 	"chancery/enrol/devices"
 	"chancery/hsmstore"
 	"chancery/internal/api"
+	"chancery/internal/ops/algorithms"
 	"chancery/signing/examine"
 	"chancery/test/fake/fakelogins"
 	"chancery/test/fake/fakeprograms"
@@ -23,6 +24,7 @@ import (
 	"chancery/web/landing"
 	"chancery/web/repository"
 	acmerest "chancery/web/rest/acme"
+	algorithmsrest "chancery/web/rest/algorithms"
 	"chancery/web/rest/approvals"
 	"chancery/web/rest/auth"
 	"chancery/web/rest/backups"
@@ -167,6 +169,7 @@ func (p Parts) NewServer() (*web.Server, error) {
 			Life:      fakesealing.Life(func() []hsmstore.KeyInfo { return role[keys.Cluster](p.HSM).Keys() }),
 		},
 		&cas.Face{Registry: role[cas.Registry](p.CA), Importer: role[cas.Importer](p.CA), Archive: p.Drills, Drills: p.Drills},
+		&algorithmsrest.Face{Report: algorithmsOf(p).Report},
 		&backups.Face{Backups: p.Backup, BackupCandidate: p.BackupCandidate},
 		&signingrest.Signing{
 			Board:   p.Approvals,
@@ -209,4 +212,20 @@ func (p Parts) NewServer() (*web.Server, error) {
 		},
 		&landing.Face{Landing: p.Landing},
 	)
+}
+
+// oneLeaf is a store with one valid certificate.
+type oneLeaf struct{}
+
+func (oneLeaf) Walk(_ context.Context, now time.Time, fn func(issuer, profile string, notAfter time.Time, der []byte)) error {
+	fn("issuing", "tls-server", now, PKI().Leaf)
+	return nil
+}
+
+func algorithmsOf(p Parts) *algorithms.Service {
+	return &algorithms.Service{
+		Certificates: oneLeaf{}, Now: time.Now,
+		Issuers: func(ctx context.Context) ([]ca.IssuerInfo, error) { return role[cas.Registry](p.CA).Issuers(ctx) },
+		Keys:    fakesealing.Life(func() []hsmstore.KeyInfo { return role[keys.Cluster](p.HSM).Keys() }).List,
+	}
 }

@@ -54,6 +54,7 @@ type Pages struct {
 	Drills   Drills
 	Renewals Renewals
 	Keys     func() []hsmstore.KeyInfo
+	Members  func() []hsmstore.MemberStatus
 	Ledger   *ledger.Reader
 	Drafts   *approvals.Drafts
 }

@@ -9,11 +9,13 @@ import (
 	"strings"
 
 	"chancery/admin"
+	"chancery/audit"
 	"chancery/ca"
 	"chancery/ca/certprofile"
 	"chancery/hsmstore/hsmconfig"
 	"chancery/internal/certfile"
 	"chancery/internal/dn"
+	"chancery/web/console/keys"
 	"chancery/web/console/kit"
 )
 
@@ -82,7 +84,8 @@ func (pg *Pages) showWizard(w http.ResponseWriter, r *kit.Request, step string, 
 	d.Parents = parentChoices(issuers, d.Values["parent"])
 	profiles = slices.DeleteFunc(slices.Clone(profiles), func(p *certprofile.Profile) bool { return p.Name == ca.SubordinateProfile })
 	d.Profiles = profileChoices(v, profiles, cmp.Or(d.Values["profile"], "issuing"))
-	d.Algorithms = kit.Choices([]string{"P-256", "P-384", "RSA-3072", "RSA-4096"}, d.Values["algorithm"])
+	algorithms := append([]string{"P-256", "P-384", "RSA-3072", "RSA-4096"}, keys.PostQuantum(pg.Members(), audit.PurposeIssuer)...)
+	d.Algorithms = kit.Choices(algorithms, d.Values["algorithm"])
 	if problem != nil {
 		d.Problem, status = kit.Verbatim(problem.Error()), http.StatusUnprocessableEntity
 	}

@@ -41,6 +41,19 @@ var kinds = []kind{
 	{audit.PurposeSecret, []string{keyalg.HMAC256, keyalg.AES256}},
 }
 
+// PostQuantum lists the ML-DSA algorithms that serve a purpose, and that some HSM has which would get a new key for it.
+func PostQuantum(members []hsmstore.MemberStatus, purpose audit.Purpose) (out []string) {
+	for _, name := range keyalg.MLDSA {
+		has := func(m hsmstore.MemberStatus) bool {
+			return m.Role != hsmstore.RoleOffline && m.Role.MayHold(purpose) && m.Profile.Has(name)
+		}
+		if keyalg.CheckPurpose(name, purpose.String()) == nil && slices.ContainsFunc(members, has) {
+			out = append(out, name)
+		}
+	}
+	return out
+}
+
 // kindOf returns the kind of a purpose, or else the first.
 func kindOf(purpose string) kind {
 	return kinds[max(0, slices.IndexFunc(kinds, func(k kind) bool { return k.purpose.String() == purpose }))]
@@ -59,12 +72,13 @@ func (pg *Pages) newKeyPage(w http.ResponseWriter, r *kit.Request) error {
 	if r.Partial {
 		block = "algorithms"
 	}
-	v.Data = newKeyForm(v, kindOf(r.URL.Query().Get("purpose")))
+	v.Data = pg.newKeyForm(v, kindOf(r.URL.Query().Get("purpose")))
 	return Bundle.ShowBlock(w, http.StatusOK, "newkey", block, v)
 }
 
-func newKeyForm(v *kit.View, chosen kind) newKeyData {
-	d := newKeyData{Default: chosen.algorithms[0], Algorithms: kit.Choices(chosen.algorithms[1:], v.Sent("algorithm"))}
+func (pg *Pages) newKeyForm(v *kit.View, chosen kind) newKeyData {
+	others := slices.Concat(chosen.algorithms[1:], PostQuantum(pg.Cluster.Members(), chosen.purpose))
+	d := newKeyData{Default: chosen.algorithms[0], Algorithms: kit.Choices(others, v.Sent("algorithm"))}
 	for _, k := range kinds {
 		name := k.purpose.String()
 		d.Purposes = append(d.Purposes, kit.Choice{Value: name, Text: v.Label("purpose.", name), Chosen: k.purpose == chosen.purpose})
@@ -96,7 +110,7 @@ func (pg *Pages) newKey(w http.ResponseWriter, r *kit.Request) error {
 			return err
 		}
 	}
-	v.Data = newKeyForm(v, chosen)
+	v.Data = pg.newKeyForm(v, chosen)
 	return Bundle.Show(w, http.StatusUnprocessableEntity, "newkey", v)
 }
 

@@ -137,7 +137,7 @@ func KeyType(pub any) string {
 	case ed25519.PublicKey:
 		return "Ed25519"
 	case *mldsa.PublicKey:
-		return "ML-DSA"
+		return k.Parameters().String()
 	}
 	return fmt.Sprintf("%T", pub)
 }

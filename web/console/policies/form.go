@@ -17,6 +17,7 @@ import (
 	"chancery/enrol"
 	"chancery/enrol/devices"
 	"chancery/enrol/sshca"
+	"chancery/hsmstore/protocol/keyalg"
 	"chancery/internal/jsondoc"
 	"chancery/internal/refusal"
 	"chancery/internal/yamlfile"
@@ -52,7 +53,7 @@ var forms = map[string][]member{
 	ca.ProfilePolicy: {
 		{"description", oneLine, ""},
 		{"validity", oneLine, "90d"},
-		{"keys", ticks, strings.Join(csr.KeyTypes, " ") + " " + csr.Ed25519},
+		{"keys", ticks, strings.Join(slices.Concat(csr.KeyTypes, []string{csr.Ed25519}, keyalg.MLDSA), " ")},
 		{"names.kinds", ticks, "dns ip email uri upn sid"},
 		{"names.wildcards", flag, ""},
 		{"names.permit", lines, "dns:example.internal"},

@@ -29,6 +29,7 @@ var (
 	ACME         acmeURLs
 	Issue        issueURLs
 	Endpoints    endpointsURLs
+	Algorithms   algorithmsURLs
 	Account      accountURLs
 	Logins       loginsURLs
 	Auth         authURLs
@@ -59,6 +60,7 @@ type All struct {
 	ACME         acmeURLs
 	Issue        issueURLs
 	Endpoints    endpointsURLs
+	Algorithms   algorithmsURLs
 	Account      accountURLs
 	Logins       loginsURLs
 	Auth         authURLs
@@ -193,6 +195,15 @@ func (certificatesURLs) RevokeSearch(q string) Path { return Certificates.Revoke
 // Search is a page of the list: what is searched for, and where it begins.
 func (certificatesURLs) Search(q string, before int64) Path {
 	return join("certificates").With("q", q, "before", cursor(before))
+}
+
+// Valid finds an issuer's valid certificates of a profile; "" is any.
+func (certificatesURLs) Valid(issuer, profile string) Path {
+	q := "state:good issuer:" + issuer
+	if profile != "" {
+		q += " profile:" + profile
+	}
+	return Certificates.Search(q, 0)
 }
 
 // Sorted is Search in a chosen order.
@@ -428,6 +439,11 @@ type endpointsURLs struct{}
 func (endpointsURLs) List() Path  { return join("endpoints") }
 func (endpointsURLs) Edit() Path  { return join("endpoints", "edit") }
 func (endpointsURLs) Check() Path { return join("endpoints", "check") }
+
+type algorithmsURLs struct{}
+
+func (algorithmsURLs) Page() Path { return join("algorithms") }
+func (algorithmsURLs) CBOM() Path { return join("algorithms", "cbom.json") }
 
 type accountURLs struct{}
 

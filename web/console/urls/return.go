@@ -33,6 +33,7 @@ var returnPages = []returnPage{
 	page("new-certificate", "certificates/new"),
 	page("certificate:* *", "certificates/*/*", IsSerial, oneOf("renew", "reissue", "download")),
 	page("certificate-request:*", "certificate-requests/*", IsID),
+	page("algorithms", "algorithms"),
 	page("endpoints", "endpoints"),
 	page("edit-endpoints", "endpoints/edit"),
 	page("own-account", "account"),

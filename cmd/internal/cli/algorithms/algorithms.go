@@ -1,0 +1,92 @@
+// Package algorithms is chancery algorithms.
+package algorithms
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"io"
+	"strconv"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"chancery/admin"
+	"chancery/cmd/internal/cli/client"
+	"chancery/cmd/internal/cli/command"
+	"chancery/internal/ops/algorithms"
+	"chancery/internal/safefile"
+	"chancery/web/problem"
+)
+
+// Command returns chancery algorithms.
+func Command() *cobra.Command {
+	v := client.View{API: client.Remote{Slow: true}}
+	var cbom bool
+	var out string
+	c := &cobra.Command{
+		Use: "algorithms", Short: "Show which algorithms certificates, CAs and keys use", Args: command.NoArgs,
+		Example: "  chancery algorithms\n  chancery algorithms --cbom --out chancery.cdx.json",
+		Long: "Counts the valid certificates, the CAs and the keys in the HSMs that you may read. A certificate is quantum-resistant\n" +
+			"if its key and every signature up to its root are ML-DSA, and partly so if only some of them are.",
+		RunE: func(c *cobra.Command, _ []string) error {
+			path := "/api/v1/algorithms"
+			if cbom {
+				path += "/cbom"
+				v.JSON = true
+			}
+			if out == "" {
+				return show(c, &v, path)
+			}
+			var file bytes.Buffer
+			c.SetOut(&file)
+			if err := show(c, &v, path); err != nil {
+				return err
+			}
+			return safefile.Write(out, file.Bytes(), 0o644)
+		},
+	}
+	v.Flags(c)
+	c.Flags().BoolVar(&cbom, "cbom", false, "print a cryptographic bill of materials (CycloneDX 1.6, JSON)")
+	command.OutOrStdoutFlag(c, &out, "file to write; default standard output")
+	return command.Needs(c, admin.ReadCertificates)
+}
+
+// show asks until the server has finished counting.
+func show(c *cobra.Command, v *client.View, path string) error {
+	var r algorithms.Report
+	for asked := 1; ; asked++ {
+		err := v.Show(c, path, &r, func(w io.Writer) { tables(w, &r) })
+		status, _ := errors.AsType[client.StatusError](err)
+		if status.Kind != problem.Busy || asked == maxAttempts {
+			return err
+		}
+		if asked == 1 {
+			fmt.Fprintln(c.ErrOrStderr(), "the server is counting certificates")
+		}
+		time.Sleep(time.Second)
+	}
+}
+
+// maxAttempts take about 15 minutes.
+const maxAttempts = 300
+
+func tables(w io.Writer, r *algorithms.Report) {
+	fmt.Fprintf(w, "%d of %d valid certificates are quantum-resistant, %d partly\n", r.Resistant, r.Certificates, r.Partly)
+	if !r.LastClassical.IsZero() {
+		fmt.Fprintf(w, "the last one that depends on a classical algorithm expires on %s\n", r.LastClassical.Format(time.DateOnly))
+	}
+	fmt.Fprintln(w, "\nKEY ALGORITHM\tRESISTANT\tCERTIFICATES\tCAS\tHSM KEYS")
+	for _, u := range r.Algorithms {
+		client.Row(w, u.Algorithm, string(u.Resistant), strconv.Itoa(u.Certificates), strconv.Itoa(u.CAs), strconv.Itoa(u.Keys))
+	}
+	fmt.Fprintln(w, "\nISSUER\tPROFILE\tKEY\tSIGNATURE\tRESISTANT\tCERTIFICATES\tLAST EXPIRES")
+	for _, g := range r.Groups {
+		client.Row(w, g.Issuer, g.Profile, g.Key, g.Signature, string(g.Resistant), strconv.Itoa(g.Certificates),
+			g.LastExpiry.Format(time.DateOnly))
+	}
+	fmt.Fprintln(w, "\nCA\tKEY\tSIGNATURE\tRESISTANT\tEXPIRES")
+	for _, c := range r.CAs {
+		client.Row(w, c.Name, c.Key, c.Signature, string(c.Resistant), c.NotAfter.Format(time.DateOnly))
+	}
+}

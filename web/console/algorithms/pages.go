@@ -1,0 +1,83 @@
+// Package algorithms is the console's page of which algorithms are in use, and its bill of materials.
+package algorithms
+
+import (
+	"context"
+	"embed"
+	"errors"
+	"net/http"
+
+	"chancery/admin"
+	"chancery/internal/ops/algorithms"
+	"chancery/web/console/kit"
+	"chancery/web/console/urls"
+)
+
+//go:embed *.html texts.*.json
+var files embed.FS
+
+var bundle = kit.NewBundle(files)
+
+// Pages is this face of the console.
+type Pages struct {
+	Report func(context.Context, admin.Principal) (*algorithms.Report, error)
+}
+
+// Table returns what the face adds to the console.
+func (pg *Pages) Table() kit.Table {
+	return kit.Table{
+		Bundle: bundle,
+		Routes: []kit.Route{
+			{Path: "/console/algorithms", Permission: admin.ReadCertificates, Get: pg.show},
+			{Path: "/console/algorithms/cbom.json", Permission: admin.ReadCertificates, Get: pg.cbom},
+		},
+		Unlisted: []kit.MenuItem{{Text: "nav.algorithms", AnyOf: []admin.Permission{admin.ReadCertificates}, To: urls.Algorithms.Page()}},
+	}
+}
+
+// pageData has no report while the certificates are being counted.
+type pageData struct {
+	*algorithms.Report
+	Badges map[algorithms.Resistance]kit.Badge
+}
+
+// Number formats a count.
+func (pageData) Number(n int) string { return kit.Thousands(uint64(n)) }
+
+// show is GET /console/algorithms.
+func (pg *Pages) show(w http.ResponseWriter, r *kit.Request) error {
+	report, err := pg.Report(r.Context(), r.Session.Principal)
+	if err != nil && !errors.Is(err, algorithms.ErrCounting) {
+		return err
+	}
+	v := r.View("cas", "nav.algorithms", nil)
+	if r.Partial && report != nil { // the count that the page waited for is done
+		return kit.RedirectPage(w, r, urls.Algorithms.Page())
+	}
+	if r.Partial {
+		w.WriteHeader(http.StatusNoContent)
+		return nil
+	}
+	v.SetEquivalent("algorithms", "/api/v1/algorithms")
+	return bundle.Show(w, http.StatusOK, "algorithms", v.With(pageData{report, map[algorithms.Resistance]kit.Badge{
+		algorithms.Yes:    v.Badge("ok", "yes"),
+		algorithms.Partly: v.Badge("warn", "algorithms.partly"),
+		algorithms.No:     v.Badge("idle", "no"),
+	}}))
+}
+
+// cbom is GET /console/algorithms/cbom.json.
+func (pg *Pages) cbom(w http.ResponseWriter, r *kit.Request) error {
+	report, err := pg.Report(r.Context(), r.Session.Principal)
+	if errors.Is(err, algorithms.ErrCounting) {
+		return kit.Redirect(w, urls.Algorithms.Page())
+	}
+	if err != nil {
+		return err
+	}
+	file, err := report.CBOM()
+	if err != nil {
+		return err
+	}
+	return kit.Download(w, algorithms.CBOMType, "chancery.cdx.json", file)
+}
