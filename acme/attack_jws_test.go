@@ -89,7 +89,7 @@ func TestAttack_ACME_01(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			p := c.send(url, req).wants(t, 400, "badSignatureAlgorithm")
-			if fmt.Sprint(p.Algorithms) != "[ES256 ES384 ES512 RS256 PS256 EdDSA]" {
+			if fmt.Sprint(p.Algorithms) != "[ES256 ES384 ES512 RS256 PS256 EdDSA ML-DSA-44 ML-DSA-65 ML-DSA-87]" {
 				t.Errorf("algorithms: %v", p.Algorithms)
 			}
 		})

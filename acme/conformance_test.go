@@ -1,7 +1,9 @@
 package acme_test
 
 import (
+	"crypto"
 	"crypto/ed25519"
+	"crypto/mldsa"
 	"crypto/x509"
 	"crypto/x509/pkix"
 	"encoding/json"
@@ -175,6 +177,32 @@ func TestNewKeyOfAccount(t *testing.T) {
 		if cert.Revoked != nil {
 			t.Errorf("%s was revoked", serial)
 		}
+	}
+}
+
+// The largest request there is changes one ML-DSA-87 key for another. The new key orders, and the old one is refused.
+func TestMLDSAAccount(t *testing.T) {
+	t.Parallel()
+	h := newHouse(t)
+	c := h.member()
+	link := h.url + "/acme/key-change"
+	var previous crypto.Signer
+	for range 2 {
+		next, err := mldsa.GenerateKey(mldsa.MLDSA87())
+		if err != nil {
+			t.Fatal(err)
+		}
+		inner := sign(next, header{"alg": "ML-DSA-87", "url": link, "jwk": jwk(next.Public())},
+			body(header{"account": c.kid, "oldKey": jwk(c.key.Public())}))
+		if a := c.post(link, inner); a.status != 200 {
+			t.Fatalf("%d %s", a.status, a.body)
+		}
+		previous, c.key = c.key, next
+	}
+	c.ready("pq.lab")
+	c.key = previous
+	if a := c.post(c.kid, header{}); a.status < 400 {
+		t.Errorf("the previous key: %d %s", a.status, a.body)
 	}
 }
 

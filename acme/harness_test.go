@@ -7,6 +7,7 @@ import (
 	"crypto/ecdsa"
 	"crypto/ed25519"
 	"crypto/elliptic"
+	"crypto/mldsa"
 	"crypto/rand"
 	"crypto/sha256"
 	"crypto/x509"
@@ -342,6 +343,9 @@ func (c *client) header(url string) map[string]any {
 	if _, ok := c.key.(ed25519.PrivateKey); ok {
 		h["alg"] = "EdDSA"
 	}
+	if k, ok := c.key.(*mldsa.PrivateKey); ok {
+		h["alg"] = k.PublicKey().Parameters().String()
+	}
 	if c.kid != "" {
 		h["kid"] = c.kid
 	} else {
@@ -362,6 +366,10 @@ func sign(key crypto.Signer, header any, payload []byte) map[string]any {
 	switch k := key.(type) {
 	case ed25519.PrivateKey:
 		sig = ed25519.Sign(k, []byte(p+"."+c))
+	case *mldsa.PrivateKey:
+		if sig, err = k.Sign(nil, []byte(p+"."+c), nil); err != nil {
+			panic(err)
+		}
 	case *ecdsa.PrivateKey:
 		r, s, err := ecdsa.Sign(rand.Reader, k, sum[:])
 		if err != nil {

@@ -5,6 +5,7 @@ import (
 	"crypto/ecdsa"
 	"crypto/ed25519"
 	"crypto/elliptic"
+	"crypto/mldsa"
 	"crypto/rsa"
 	"encoding/base64"
 	"encoding/json/v2"
@@ -15,9 +16,9 @@ import (
 	"github.com/go-jose/go-jose/v4"
 )
 
-// algorithms are the signature algorithms of requests (RFC 7518 §3.1, RFC 8037
-// §3.1). RFC 8555 §6.2 forbids none and every MAC.
-var algorithms = []string{"ES256", "ES384", "ES512", "RS256", "PS256", "EdDSA"}
+// algorithms are the signature algorithms of requests (RFC 7518 §3.1, RFC 8037 §3.1, RFC 9964 §5). RFC 8555 §6.2 forbids none
+// and every MAC. lego gives its account the type of key that its certificates have, so it needs ML-DSA here to get one for such a key.
+var algorithms = []string{"ES256", "ES384", "ES512", "RS256", "PS256", "EdDSA", "ML-DSA-44", "ML-DSA-65", "ML-DSA-87"}
 
 func allowed(alg string) bool { return slices.Contains(algorithms, alg) }
 
@@ -39,7 +40,7 @@ func parseKey(raw []byte) (*accountKey, error) {
 	if err := json.Unmarshal(raw, &members); err != nil {
 		return nil, malformed("jwk is not a JSON object (RFC 7517 §4): %s", jsonFault(err))
 	}
-	for _, private := range []string{"d", "p", "q", "dp", "dq", "qi", "k", "oth"} {
+	for _, private := range []string{"d", "p", "q", "dp", "dq", "qi", "k", "oth", "priv"} {
 		if _, there := members[private]; there {
 			return nil, problem(http.StatusBadRequest, BadPublicKey,
 				"jwk contains a private or symmetric key; this key must not be used any more: "+
@@ -67,8 +68,8 @@ func newKey(public crypto.PublicKey) (*accountKey, error) {
 
 func badKey(what string) *Problem {
 	return problem(http.StatusBadRequest, BadPublicKey,
-		"%s; allowed: EC keys on P-256, P-384 and P-521, RSA keys of 2048 to 8192 bits with an odd exponent of at least 65537, and Ed25519",
-		what)
+		"%s; allowed: EC keys on P-256, P-384 and P-521, RSA keys of 2048 to 8192 bits with an odd exponent of at least 65537, "+
+			"Ed25519 and ML-DSA", what)
 }
 
 func strong(public crypto.PublicKey) error {
@@ -87,7 +88,7 @@ func strong(public crypto.PublicKey) error {
 		if k.N.Bit(0) == 0 || k.E < 65537 || k.E%2 == 0 {
 			return badKey("the RSA modulus or exponent of jwk is weak")
 		}
-	case ed25519.PublicKey:
+	case ed25519.PublicKey, *mldsa.PublicKey:
 	default:
 		return badKey("the type of jwk is not allowed")
 	}
@@ -111,6 +112,8 @@ func (k *accountKey) algorithms() []string {
 		return []string{"RS256", "PS256"}
 	case ed25519.PublicKey:
 		return []string{"EdDSA"}
+	case *mldsa.PublicKey:
+		return []string{p.Parameters().String()}
 	}
 	return nil
 }
@@ -146,6 +149,8 @@ func (k *accountKey) verifies(alg string, input, sig []byte) bool {
 		return rsa.VerifyPKCS1v15(p, hash, h.Sum(nil), sig) == nil
 	case ed25519.PublicKey:
 		return ed25519.Verify(p, input, sig)
+	case *mldsa.PublicKey:
+		return mldsa.Verify(p, input, sig, nil) == nil
 	}
 	return false
 }
