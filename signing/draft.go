@@ -3,6 +3,7 @@ package signing
 import (
 	"context"
 	"crypto"
+	"crypto/mldsa"
 	"crypto/sha256"
 	"crypto/x509"
 	"fmt"
@@ -87,7 +88,11 @@ func (d *cmsDraft) finish(value []byte) (der []byte, err error) {
 
 func (d *cmsDraft) stamped(ctx context.Context, from Stamps, url, requester string) ([]byte, error) {
 	over := sha256.Sum256(d.signed.Value)
-	token, err := from.Stamp(ctx, url, timestamp.Imprint{Hash: crypto.SHA256, Digest: over[:]}, requester)
+	r := timestamp.Request{Imprint: timestamp.Imprint{Hash: crypto.SHA256, Digest: over[:]}, Signer: timestamp.OnlyClassical}
+	if _, ok := d.key.(*mldsa.PublicKey); ok {
+		r.Signer = timestamp.PreferMLDSA
+	}
+	token, err := from.Stamp(ctx, url, r, requester)
 	if err != nil {
 		return nil, fmt.Errorf("time-stamping the signature: %w", err)
 	}

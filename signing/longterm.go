@@ -56,7 +56,7 @@ func (s *Signer) StampDocument(ctx context.Context, o Order, over timestamp.Impr
 	if err := v.Policy.permits(o, s.cfg.Now()); err != nil {
 		return nil, err
 	}
-	token, err := s.cfg.Stamps.Stamp(ctx, v.Policy.StampURL, over, o.Requester)
+	token, err := s.cfg.Stamps.Stamp(ctx, v.Policy.StampURL, timestamp.Request{Imprint: over, Signer: timestamp.OnlyClassical}, o.Requester)
 	if err != nil {
 		return nil, fmt.Errorf("time-stamping a document: %w", err)
 	}

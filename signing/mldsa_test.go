@@ -2,6 +2,7 @@ package signing_test
 
 import (
 	"bytes"
+	"crypto"
 	"crypto/mldsa"
 	"errors"
 	"slices"
@@ -54,6 +55,19 @@ func TestMLDSA(t *testing.T) {
 			signing.Upload{Body: strings.NewReader("a file"), Size: -1, Name: "setup.exe"}))
 		if err := errors.Join(file.Write(new(bytes.Buffer)), file.Close()); err != nil {
 			t.Error(err)
+		}
+	})
+
+	t.Run("other signatures keep their classical time-stamps", func(t *testing.T) {
+		for choice, want := range map[timestamp.KeyChoice]bool{
+			timestamp.PreferClassical: false, timestamp.OnlyClassical: false, timestamp.PreferMLDSA: true,
+		} {
+			over := timestamp.Imprint{Hash: crypto.SHA256, Digest: make([]byte, 32)}
+			r := timestamp.Request{Imprint: over, Certificates: true, Signer: choice}
+			stamp := must(timestamp.Read(must(h.tsa.Stamp(t.Context(), r, "tsa", ""))))
+			if _, got := stamp.Chain[0].PublicKey.(*mldsa.PublicKey); got != want {
+				t.Errorf("choice %d: signed by a %T", choice, stamp.Chain[0].PublicKey)
+			}
 		}
 	})
 

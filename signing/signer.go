@@ -80,8 +80,8 @@ type Config struct {
 
 // Stamps provides time-stamps (RFC 3161) over signatures.
 type Stamps interface {
-	// Stamp returns a token over a digest by a hash; url is another authority, "" our own.
-	Stamp(ctx context.Context, url string, over timestamp.Imprint, requester string) ([]byte, error)
+	// Stamp returns a token with its certificates; url is another authority, "" our own.
+	Stamp(ctx context.Context, url string, r timestamp.Request, requester string) ([]byte, error)
 }
 
 // Signer signs files.

@@ -24,8 +24,8 @@ type Stamping struct {
 var ErrStamping = errors.New("the time-stamping authority returned no time-stamp")
 
 // Stamp implements [Stamps].
-func (s Stamping) Stamp(ctx context.Context, url string, over timestamp.Imprint, requester string) ([]byte, error) {
-	r := timestamp.Request{Imprint: over, Certificates: true}
+func (s Stamping) Stamp(ctx context.Context, url string, r timestamp.Request, requester string) ([]byte, error) {
+	r.Certificates = true
 	if url == "" {
 		return s.Own.Stamp(ctx, r, requester, "")
 	}

@@ -8,6 +8,7 @@ import (
 	"encoding/hex"
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -15,6 +16,7 @@ import (
 	"chancery/audit"
 	"chancery/hsmstore"
 	"chancery/hsmstore/gather"
+	"chancery/hsmstore/protocol/keyalg"
 	"chancery/signing/artefact"
 	"chancery/signing/artefact/cms"
 	"chancery/signing/artefact/timestamp"
@@ -135,7 +137,7 @@ func (a *Authority) Stamp(ctx context.Context, r timestamp.Request, requester, c
 		return nil, err
 	}
 	err = ErrNoStamps
-	for _, k := range working {
+	for _, k := range chosen(working, r.Signer) {
 		if len(k.Ready) == 0 {
 			continue
 		}
@@ -151,6 +153,17 @@ func (a *Authority) Stamp(ctx context.Context, r timestamp.Request, requester, c
 		}
 	}
 	return nil, err
+}
+
+// chosen returns the keys of one kind. An outage of these is no reason to use the others.
+func chosen(keys []workingKey, choice timestamp.KeyChoice) []workingKey {
+	wanted := slices.DeleteFunc(slices.Clone(keys), func(k workingKey) bool {
+		return keyalg.IsMLDSA(k.Algorithm) != (choice == timestamp.PreferMLDSA)
+	})
+	if len(wanted) == 0 && choice != timestamp.OnlyClassical {
+		return keys
+	}
+	return wanted
 }
 
 func (a *Authority) stampWith(ctx context.Context, name string, r timestamp.Request, requester, client string) ([]byte, error) {

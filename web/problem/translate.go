@@ -90,7 +90,8 @@ var sentinels = []struct {
 		"there is no room for the file at the moment; nothing was signed; try again later, or use chancery-sign, which sends no files"},
 	{signing.ErrCutOff, MalformedRequest, "the file upload was incomplete; nothing was signed; send it again"},
 	{signing.ErrClock, Unavailable, "the clock of the time-stamping authority is in doubt, so nothing is time-stamped; tell the operator"},
-	{signing.ErrNoStamps, Unavailable, "there is no key for time-stamps here; ask without one, or have the officers generate one"},
+	{signing.ErrNoStamps, Unavailable, "there is no key for time-stamps here (ML-DSA keys stamp only ML-DSA signatures); " +
+		"ask without one, or have the officers generate one"},
 	{signing.ErrStamping, Unavailable,
 		"the time-stamping authority of this key is not issuing time-stamps at the moment; try again later; " +
 			"the server's log has the cause"},

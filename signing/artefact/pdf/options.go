@@ -1,6 +1,7 @@
 package pdf
 
 import (
+	"crypto/x509"
 	"fmt"
 	"maps"
 	"math"
@@ -15,7 +16,7 @@ import (
 // The parts of the default space for a signature, in bytes.
 const (
 	signerRoom = 4 << 10  // all but the certificates and the time-stamp
-	stampRoom  = 32 << 10 // its authority is not known yet, and may sign with ML-DSA-87 and send three such certificates
+	stampRoom  = 32 << 10 // a time-stamp whose chain has three certificates of ML-DSA-87; any other fits beside the signer's
 	roomStep   = 16 << 10
 )
 
@@ -28,7 +29,9 @@ func defaultReserve(o artefact.Options) int {
 	for _, c := range o.Chain {
 		size += len(c.Raw)
 	}
-	if o.Stamped {
+	// The authority's chain is taken to be like the signer's, if there is one.
+	underMLDSA := slices.ContainsFunc(o.Chain, func(c *x509.Certificate) bool { return c.PublicKeyAlgorithm == x509.MLDSA })
+	if o.Stamped && (underMLDSA || o.Signer == nil) {
 		size += stampRoom
 	}
 	return (size + roomStep - 1) / roomStep * roomStep

@@ -32,4 +32,15 @@ type Request struct {
 	Policy       *x509.OID // nil: the authority's default; set by [ReadRequest]
 	Nonce        *big.Int  // nil: none
 	Certificates bool      // the token must include them
+	Signer       KeyChoice // not part of the encoding
 }
+
+// KeyChoice says which of an authority's keys may sign a token. Few programs can check one that ML-DSA signed.
+type KeyChoice int
+
+// The choices.
+const (
+	PreferClassical KeyChoice = iota // ML-DSA only if the authority has no other key
+	OnlyClassical
+	PreferMLDSA // another key only if the authority has none of ML-DSA
+)

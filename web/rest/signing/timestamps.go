@@ -6,6 +6,7 @@ import (
 	"io"
 	"net/http"
 	"net/netip"
+	"strings"
 	"time"
 
 	"chancery/internal/ratelimit"
@@ -57,6 +58,12 @@ func (s *Timestamps) stamp(c web.Context) error {
 	}
 	if err != nil {
 		return err
+	}
+	switch algorithm := r.URL.Query().Get("algorithm"); {
+	case strings.EqualFold(algorithm, "ML-DSA"):
+		ask.Signer = timestamp.PreferMLDSA
+	case algorithm != "":
+		return problem.New(problem.BadParameter, "algorithm: %s is unknown; allowed: ML-DSA", problem.Quote(algorithm))
 	}
 	from, _ := netip.ParseAddr(web.ClientAddress(c)) // those without an address share one budget
 	if !s.stamps.Take(from, time.Now(), s.TSARate) {
