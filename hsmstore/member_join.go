@@ -127,7 +127,6 @@ func (ms *Membership) AddMember(ctx context.Context, grant *admin.Grant, cfg Mem
 	if err != nil {
 		return err
 	}
-	m.assumeProfile(cand.profile)
 	if err := grant.Spend(cand.Acts[0]); err != nil {
 		return fmt.Errorf("member %s: %w", cfg.Name, err)
 	}
@@ -193,6 +192,9 @@ func (ms *Membership) AddMember(ctx context.Context, grant *admin.Grant, cfg Mem
 func (ms *Membership) joiningMember(cfg MemberConfig, cand Candidate) (*member, error) {
 	for _, m := range ms.cluster.list() {
 		st := m.status()
+		if st.State == Out && st.Serial == cand.Serial { // it may have gained ML-DSA, and then lacks those keys
+			m.assumeProfile(cand.profile)
+		}
 		switch {
 		case m.cfg.Name == cfg.Name && m.cfg.Role != cfg.Role:
 			return nil, fmt.Errorf(
@@ -216,6 +218,7 @@ func (ms *Membership) joiningMember(cfg MemberConfig, cand Candidate) (*member, 
 	}
 	cfg.TokenSerial = cand.Serial
 	m := ms.cluster.newMember(cfg, Out)
+	m.assumeProfile(cand.profile)
 	m.sealed.Store(true)
 	return m, nil
 }
@@ -234,6 +237,7 @@ func (ms *Membership) missingOn(m *member) (out []*Key) {
 		case k.isOn(m), k.confined, k.adopted != nil, k.purpose == audit.PurposeProbe, k.State() != KeyUsable && k.State() != KeyDisabled:
 		case len(k.Members()) == 0: // it was lost with its HSMs
 		case !m.replicates(), !m.mayHold(k.purpose), m.goesWithout(k.alg.Name):
+		case keyalg.IsMLDSA(k.alg.Name) && m.status().Profile.Version == 0: // nothing is known of a member that was drained at the start
 		case m.native(), k.alg.Scheme == keyalg.SchemeEdDSA, ms.nativeOnly(k): // nothing can be wrapped into it, or out
 		default:
 			out = append(out, k)

@@ -73,7 +73,9 @@ func TestQualifySoftHSM(t *testing.T) {
 		t.Errorf("%s: %v", q.Verdict, q.Why)
 	}
 	if len(q.Facts.Algorithms) != len(keyalg.Names())+1 || // and HMAC-256
-		slices.ContainsFunc(q.Facts.Algorithms, func(a protocol.AlgorithmFacts) bool { return !a.OK || a.Generate == 0 || a.Sign == 0 }) {
+		slices.ContainsFunc(q.Facts.Algorithms, func(a protocol.AlgorithmFacts) bool {
+			return keyalg.IsMLDSA(a.Name) == (a.OK && a.Generate > 0 && a.Sign > 0) // SoftHSM 2.6 has all others
+		}) {
 		t.Errorf("algorithms: %+v", q.Facts.Algorithms)
 	}
 	for _, c := range q.Facts.Checks {

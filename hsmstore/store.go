@@ -18,6 +18,7 @@ import (
 	"chancery/hsmstore/internal/shares"
 	"chancery/hsmstore/internal/transfer"
 	"chancery/hsmstore/protocol"
+	"chancery/hsmstore/protocol/keyalg"
 )
 
 // Store is the cluster of HSM members with the keys that they hold. It hands out keys and reports status;
@@ -173,22 +174,30 @@ func (s *Store) Members() []MemberStatus {
 }
 
 // Ready reports whether certificates can be signed: with each issuer's key, and with one of the checkpoint keys, on
-// at least one member. Keys of offline members do not count; other keys are in [Store.Idle].
+// at least one member. Keys of offline members do not count. Nor do ML-DSA keys while another issuer's can sign: few members
+// may have them, and their loss must not take a node away from all other clients. Other keys are in [Store.Idle].
 func (s *Store) Ready() bool {
 	if s.cluster.retired.Load() || !s.cluster.anyUp() {
 		return false
 	}
 	checkpoints := false // one is enough
+	someIssuer, missesMLDSA := false, false
 	for _, k := range s.keys.all() {
 		switch {
 		case !k.usable():
 		case k.purpose == audit.PurposeCheckpoint:
 			checkpoints = checkpoints || s.cluster.canSign(k)
-		case k.purpose == audit.PurposeIssuer && !s.cluster.canSign(k) && s.cluster.offlineHolder(k) == nil:
+		case k.purpose != audit.PurposeIssuer:
+		case s.cluster.canSign(k):
+			someIssuer = true
+		case s.cluster.offlineHolder(k) != nil:
+		case keyalg.IsMLDSA(k.alg.Name):
+			missesMLDSA = true
+		default:
 			return false
 		}
 	}
-	return !s.closed.Load() && checkpoints
+	return !s.closed.Load() && checkpoints && (someIssuer || !missesMLDSA)
 }
 
 // Idle returns the names of the keys that no member can use at the moment, though they are usable and certificates are signed

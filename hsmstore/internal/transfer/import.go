@@ -52,6 +52,9 @@ func (p ImportPair) CheckBlob(key, algorithm string, pub crypto.PublicKey, mecha
 			key, p.modulus-2-2*p.HashSize(), protocol.ImportRSAAES)
 	case mechanism == protocol.ImportRSAOAEP && keyalg.IsMLDSA(algorithm):
 		return fmt.Errorf("key %q: most forms of an ML-DSA key do not fit into RSA-OAEP; wrap it with %s", key, protocol.ImportRSAAES)
+	case keyalg.IsMLDSA(algorithm) && slices.Contains(wrappedInPieces, n-p.modulus):
+		return fmt.Errorf("key %q: OpenSSL 3 has wrapped it in two pieces, as it does above 4,096 bytes; write the key with "+
+			"-provparam ml-dsa.output_formats=seed-only, and wrap that", key)
 	case mechanism == protocol.ImportRSAOAEP && isAES: // AES-128 would pass: modules do not tell how long what they unwrapped is
 		return fmt.Errorf("key %q: RSA-OAEP does not show how long an AES key is; wrap it with %s", key, protocol.ImportRSAAES)
 	case mechanism == protocol.ImportRSAAES && !isAES && n == p.modulus:
@@ -67,3 +70,7 @@ func (p ImportPair) CheckBlob(key, algorithm string, pub crypto.PublicKey, mecha
 	}
 	return nil
 }
+
+// wrappedInPieces are the lengths that enc of OpenSSL 3 gives to the forms of ML-DSA keys (RFC 9881 §6) that exceed its buffer:
+// ML-DSA-65 with its seed, and ML-DSA-87 without and with. Each is 8 bytes more than RFC 5649 gives.
+var wrappedInPieces = []int{4120, 4944, 4984}

@@ -28,7 +28,10 @@ type source struct {
 }
 
 const (
-	readPrivate = `openssl pkcs8 -topk8 -nocrypt -in key.pem -outform DER -out "$d/key"`
+	// OpenSSL 3 would wrap more than 4,096 bytes in pieces. Only ML-DSA keys are that long, and their seed is enough.
+	readPrivate = `openssl pkcs8 -topk8 -nocrypt -in key.pem -outform DER -out "$d/key"
+[ $(wc -c < "$d/key") -le 4096 ] || { mv "$d/key" "$d/long"
+  openssl pkcs8 -topk8 -nocrypt -inform DER -in "$d/long" -outform DER -out "$d/key" -provparam ml-dsa.output_formats=seed-only; }`
 	printPublic = `openssl pkey -inform DER -in "$d/key" -pubout`
 	readSecret  = `cp key.bin "$d/key"
 [ $(wc -c < "$d/key") -eq 32 ] || { echo 'key.bin must have 32 bytes; decode hex or base64 first' >&2; exit 1; }`

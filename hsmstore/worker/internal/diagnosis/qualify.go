@@ -83,7 +83,8 @@ func (q *qualifier) algorithms() {
 			continue
 		}
 		if alg.Scheme == keyalg.SchemeMLDSA && !keyalg.HasMLDSA(q.mechs) {
-			q.facts.Algorithms = append(q.facts.Algorithms, protocol.AlgorithmFacts{Name: alg.Name, Detail: "the module lists no CKM_ML_DSA"})
+			unlisted := protocol.AlgorithmFacts{Name: alg.Name, Detail: "the module lists no CKM_ML_DSA"}
+			q.facts.Algorithms = append(q.facts.Algorithms, unlisted)
 			continue
 		}
 		if token.KeyClass(alg) == pkcs11.CKO_SECRET_KEY {

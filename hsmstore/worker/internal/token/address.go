@@ -65,7 +65,7 @@ func (a Address) Find(m *pkcs11.Ctx) (*Token, pkcs11.TokenInfo, error) {
 	} else {
 		t.Profile = t.statedProfile(info)
 	}
-	for _, name := range t.unlistedMLDSA() {
+	for _, name := range unlistedMLDSA(m, slot) {
 		if t.Profile.Has(name) {
 			t.Profile.Lacks = append(slices.Clip(t.Profile.Lacks), name)
 		}
@@ -74,8 +74,8 @@ func (a Address) Find(m *pkcs11.Ctx) (*Token, pkcs11.TokenInfo, error) {
 }
 
 // unlistedMLDSA returns the parameter sets that the module does not offer. Most have none, and older profiles do not say so.
-func (t *Token) unlistedMLDSA() (out []string) {
-	list, err := t.Module.GetMechanismList(t.Slot)
+func unlistedMLDSA(m *pkcs11.Ctx, slot uint) (out []string) {
+	list, err := m.GetMechanismList(slot)
 	if err != nil {
 		return nil
 	}
@@ -84,7 +84,7 @@ func (t *Token) unlistedMLDSA() (out []string) {
 	}
 	// Sizes are those of the public key in bytes (PKCS#11 v3.2 §6.67.4); other numbers are in another unit and say nothing.
 	sizes := []uint{mldsa.MLDSA44PublicKeySize, mldsa.MLDSA65PublicKeySize, mldsa.MLDSA87PublicKeySize}
-	info, err := t.Module.GetMechanismInfo(t.Slot, Mechanism(keyalg.MechMLDSAKeyPairGen, nil))
+	info, err := m.GetMechanismInfo(slot, Mechanism(keyalg.MechMLDSAKeyPairGen, nil))
 	if err != nil || !slices.Contains(sizes, info.MinKeySize) || !slices.Contains(sizes, info.MaxKeySize) {
 		return nil
 	}

@@ -172,7 +172,7 @@ func (t *Token) PublicKey(h pkcs11.ObjectHandle) (crypto.PublicKey, error) {
 		return &rsa.PublicKey{N: n, E: int(e.Int64())}, nil
 	}
 	if keyType == keyalg.KeyTypeMLDSA {
-		return t.mldsaPublicKey(h)
+		return mldsaPublicKey(t, h)
 	}
 	as, err = t.read(h, pkcs11.CKA_EC_PARAMS, pkcs11.CKA_EC_POINT)
 	if err != nil {
@@ -194,7 +194,7 @@ func (t *Token) PublicKey(h pkcs11.ObjectHandle) (crypto.PublicKey, error) {
 }
 
 // mldsaPublicKey reads a public key object. In a private one, CKA_VALUE is the secret (PKCS#11 v3.2 §6.67.3), so it is never asked for.
-func (t *Token) mldsaPublicKey(h pkcs11.ObjectHandle) (crypto.PublicKey, error) {
+func mldsaPublicKey(t *Token, h pkcs11.ObjectHandle) (crypto.PublicKey, error) {
 	as, err := t.read(h, pkcs11.CKA_CLASS)
 	if err != nil {
 		return nil, err
