@@ -127,8 +127,8 @@ func (b *Board) probeUnchecked(ctx context.Context, rec Record) {
 	}
 }
 
-// maxResult is how long the JSON of a result may be.
-const maxResult = 4 << 10
+// maxResult is how long the JSON of a result may be. The longest is an exported ML-DSA-87 key, with 7.5 KB.
+const maxResult = 16 << 10
 
 func (b *Board) execute(ctx context.Context, j job) {
 	result, err := b.carryOut(ctx, j)
