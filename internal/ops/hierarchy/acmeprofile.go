@@ -27,9 +27,11 @@ type acmeProfileStep struct {
 	Like        string   `yaml:"like"` // default: the provisioner's own profile
 	Keys        []string `yaml:"keys"`
 	Description string   `yaml:"description"`
+
+	issuerComes bool // an earlier step creates it
 }
 
-func (s *Step) setACMEProfile(r acmeProfileStep) error {
+func (s *Step) setACMEProfile(r *acmeProfileStep) error {
 	if r.Name == "" || r.Issuer == "" {
 		return errors.New("acme_profile: give the name of the new profile, and its issuer")
 	}
@@ -38,8 +40,11 @@ func (s *Step) setACMEProfile(r acmeProfileStep) error {
 	s.What = fmt.Sprintf("ACME profile %s from %s, offered by the provisioner %s", r.Name, r.Issuer, r.Provisioner)
 	s.Action = admin.ChangePolicy
 	s.Parameters = policy.Parameters{Changes: []policy.Change{{Kind: ca.ProfilePolicy, Name: r.Name}}} // until the policies are known
-	s.acmeProfile = &r
+	s.acmeProfile = r
 	s.Done = func(h *Snapshot) (string, bool, error) {
+		if _, exists := h.Issuer(r.Issuer); !exists && !r.issuerComes {
+			return "", false, fmt.Errorf("there is no issuer %s, and no earlier step creates it", r.Issuer)
+		}
 		changes, err := r.changes(h.Policies)
 		return "", err == nil && len(changes) == 0, err
 	}
@@ -81,24 +86,43 @@ func (r acmeProfileStep) changes(all api.PolicyList) (out []policy.Change, err e
 	return append(out, policy.Change{Kind: acts.ProvisionerPolicy, Name: r.Provisioner, Document: text}), nil
 }
 
-// profile returns the new profile, or nil if it is in force.
+// profile returns the profile as it is to be, or nil if it is in force. Of one that exists, only the keys are changed.
 func (r acmeProfileStep) profile(all api.PolicyList, like string) (jsontext.Value, error) {
-	if text := documentIn(all, ca.ProfilePolicy, r.Name); text != nil {
-		var spec certprofile.Spec
-		if json.Unmarshal(text, &spec) != nil || !slices.Equal(spec.Issuers, []string{r.Issuer}) {
-			return nil, fmt.Errorf("profile %s already exists, and is not for %s alone; give the new one another name", r.Name, r.Issuer)
-		}
-		return nil, nil
-	}
-	text := documentIn(all, ca.ProfilePolicy, like)
-	if text == nil {
-		return nil, fmt.Errorf("like: there is no profile %s; chancery profile list shows them", like)
-	}
-	members := map[string]any{"issuers": []string{r.Issuer}, "description": r.Description}
+	members := map[string]any{}
 	if r.Keys != nil {
 		members["keys"] = r.Keys
 	}
-	return withMembers(text, members)
+	text := documentIn(all, ca.ProfilePolicy, r.Name)
+	if text != nil {
+		var spec struct {
+			Issuers []string `json:"issuers"`
+			Keys    []string `json:"keys"`
+		}
+		if json.Unmarshal(text, &spec) != nil || !slices.Equal(spec.Issuers, []string{r.Issuer}) {
+			return nil, fmt.Errorf("profile %s already exists, and is not for %s alone; give the new one another name", r.Name, r.Issuer)
+		}
+		if r.Keys == nil || slices.Equal(spec.Keys, r.Keys) {
+			return nil, nil
+		}
+	} else {
+		if text = documentIn(all, ca.ProfilePolicy, like); text == nil {
+			return nil, fmt.Errorf("like: there is no profile %s; chancery profile list shows them", like)
+		}
+		members["issuers"] = []string{r.Issuer}
+		members["description"] = r.Description
+	}
+	text, err := withMembers(text, members)
+	if err != nil {
+		return nil, err
+	}
+	profile, err := certprofile.Read(r.Name, text)
+	if err != nil {
+		return nil, err
+	}
+	if !profile.For(certprofile.Requests) {
+		return nil, fmt.Errorf("like: profile %s does not certify requests; name one that does, such as tls-server", like)
+	}
+	return text, nil
 }
 
 func documentIn(all api.PolicyList, kind, name string) jsontext.Value {

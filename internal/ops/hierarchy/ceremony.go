@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"slices"
 	"strings"
 	"text/tabwriter"
 
@@ -128,9 +127,12 @@ func parseCeremony(text []byte) (*Ceremony, error) {
 		if err != nil {
 			return nil, fmt.Errorf("step %d: %w", i+1, err)
 		}
-		if p, ok := step.Parameters.(admin.IssuerParameters); ok && step.followsParent && c.makesWithMLDSA(p.Parent) {
+		if p, ok := step.Parameters.(admin.IssuerParameters); ok && step.followsParent && keyalg.IsMLDSA(c.algorithmOf(p.Parent)) {
 			p.Algorithm = belowMLDSA
 			step.Parameters = p
+		}
+		if r := step.acmeProfile; r != nil {
+			r.issuerComes = c.algorithmOf(r.Issuer) != ""
 		}
 		c.Steps = append(c.Steps, step)
 	}
@@ -144,12 +146,14 @@ func parseCeremony(text []byte) (*Ceremony, error) {
 	return c, nil
 }
 
-// makesWithMLDSA reports whether a step gives the issuer such a key.
-func (c *Ceremony) makesWithMLDSA(issuer string) bool {
-	return slices.ContainsFunc(c.Steps, func(s Step) bool {
-		p, ok := s.Parameters.(admin.IssuerParameters)
-		return ok && p.Name == issuer && keyalg.IsMLDSA(p.Algorithm)
-	})
+// algorithmOf returns that of an issuer which a step creates, or "".
+func (c *Ceremony) algorithmOf(issuer string) string {
+	for _, s := range c.Steps {
+		if p, ok := s.Parameters.(admin.IssuerParameters); ok && p.Name == issuer {
+			return p.Algorithm
+		}
+	}
+	return ""
 }
 
 func parseStep(one map[string]any) (s Step, err error) {
@@ -243,7 +247,7 @@ func parseStep(one map[string]any) (s Step, err error) {
 		if err := read(&r); err != nil {
 			return s, err
 		}
-		if err := s.setACMEProfile(r); err != nil {
+		if err := s.setACMEProfile(&r); err != nil {
 			return s, err
 		}
 	default:
@@ -314,6 +318,9 @@ func (c *Ceremony) WritePlan(w io.Writer, h *Snapshot) error {
 		state := "to do"
 		if done {
 			state = "done"
+			if s.acmeProfile != nil { // its acts followed from policies that are gone
+				list = nil
+			}
 		} else {
 			list = append(list, h.withoutMLDSA(s.ParametersFor(h))...)
 			for _, m := range h.OfflineMembers(&s) {

@@ -45,8 +45,9 @@ func (c *Ceremony) ForRehearsal(h *Snapshot) *Ceremony {
 		if s.acmeProfile != nil { // the scratch CA has only the built-in policies
 			r := *s.acmeProfile
 			r.Provisioner, r.Like = "", ""
+			r.issuerComes = true
 			expect(r.Issuer)
-			_ = s.setACMEProfile(r) // it was accepted before
+			_ = s.setACMEProfile(&r) // it was accepted before
 		}
 		out.Steps = append(out.Steps, s)
 	}

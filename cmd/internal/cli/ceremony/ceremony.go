@@ -6,6 +6,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"io"
 	"os"
 	"strings"
 
@@ -80,7 +81,7 @@ func ceremonyPlanCommand() *cobra.Command {
 		},
 	}
 	r.Flags(c)
-	return command.Needs(c, admin.ReadCertificates, admin.ReadKeys, admin.ReadHSM, admin.ReadPolicies)
+	return command.Needs(c, admin.ReadCertificates, admin.ReadKeys, admin.ReadHSM)
 }
 
 func ceremonyRunCommand() *cobra.Command {
@@ -134,7 +135,7 @@ func ceremonyRunCommand() *cobra.Command {
 	c.Flags().BoolVar(&leave, "no-wait", false, "exit with code 5 at each step that waits for the officers; the next run resumes")
 	c.Flags().Var(command.Path(&out), "transcript", "file for the transcript; default: next to FILE")
 	return command.Needs(c, admin.ReadCertificates, admin.ReadKeys, admin.ReadHSM, admin.ManageHSM, admin.ReadApprovals, admin.Propose,
-		admin.ReadLedger, admin.ReadOfficers, admin.ReadPolicies)
+		admin.ReadLedger, admin.ReadOfficers)
 }
 
 // runCeremony carries out what is left of a ceremony. A step that is already pending is not requested again.
@@ -143,6 +144,11 @@ func runCeremony(cmd *cobra.Command, g *approve.Request, c *hierarchy.Ceremony) 
 		h, err := fetchFor(cmd.Context(), &g.API, c)
 		if err != nil {
 			return err
+		}
+		if i == 0 { // nobody should vote on the first steps of a file whose last cannot work
+			if err := c.WritePlan(io.Discard, h); err != nil {
+				return err
+			}
 		}
 		result, done, err := s.Done(h)
 		if err != nil {

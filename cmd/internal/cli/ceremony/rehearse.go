@@ -83,7 +83,7 @@ func rehearseCeremony(cmd *cobra.Command, dir string, c *hierarchy.Ceremony) err
 	}
 	stage := c.ForRehearsal(h)
 	if c.HasMLDSA() {
-		fmt.Fprintln(cmd.ErrOrStderr(), "note: SoftHSM has no ML-DSA, so P-384 keys stand in; chancery ceremony plan checks your HSMs for it")
+		fmt.Fprintln(cmd.ErrOrStderr(), "note: SoftHSM has no ML-DSA, so P-384 keys stand in; ceremony plan checks your own HSMs")
 	}
 	g := approve.Request{API: r, Lifetime: admin.DefaultLifetime, Wait: true}
 	officers, ended := context.WithCancel(ctx)
