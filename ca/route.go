@@ -13,6 +13,7 @@ import (
 type Route struct {
 	Issuer      string
 	Constraints []*certprofile.Constraints // on names: the issuer's, and those above it
+	MLDSA       bool                       // the issuer or one above it signs with that, which older clients cannot check
 }
 
 // Route finds the issuer that signs for a profile, which need not be in force; issuer may be "". It fails if no request could
@@ -31,6 +32,9 @@ func (reg *Registry) Route(p *certprofile.Profile, issuer string) (Route, error)
 	path, err := reg.path(is)
 	if err != nil {
 		return route, err
+	}
+	for _, up := range reg.above(is) {
+		route.MLDSA = route.MLDSA || up.cert.PublicKeyAlgorithm == x509.MLDSA
 	}
 	for _, up := range path {
 		if up.Names != nil {

@@ -69,6 +69,7 @@ func (a Policies) Plan(ctx context.Context, by admin.Principal, changes []policy
 	}
 	programs := a.programWarnings(ctx, now, changes)
 	warnings = slices.Concat(warnings, a.admittedDevices(now, changes), a.deviceWarnings(now, changes), a.sshWarnings(now, changes))
+	warnings = slices.Concat(warnings, a.escapedConstraints(now, changes), a.defaultsToMLDSA(now, changes))
 	return slices.Concat(warnings, a.stoppedProvisioners(now, changes), a.droppedNames(now, changes), programs), nil
 }
 

@@ -129,9 +129,9 @@ func (a Policies) checkOrders(set *policy.Set, p *acme.Provisioner) error {
 	return nil
 }
 
-// checkProfile is checkOrders for those with one profile.
-func (a Policies) checkProfile(set *policy.Set, p *acme.Provisioner, name string) error {
-	route := func(profile *certprofile.Profile, issuer string) (ca.Route, error) {
+// routesUnder returns [Policies.Route] with the default issuer of a set of policies.
+func (a Policies) routesUnder(set *policy.Set) func(*certprofile.Profile, string) (ca.Route, error) {
+	return func(profile *certprofile.Profile, issuer string) (ca.Route, error) {
 		if d, ok := set.Find(ca.ServerPolicy, ca.ServerPolicy); ok && issuer == "" && len(profile.Issuers) == 0 {
 			var server ca.ServerSettings
 			if err := json.Unmarshal(d.JSON, &server); err != nil {
@@ -141,16 +141,33 @@ func (a Policies) checkProfile(set *policy.Set, p *acme.Provisioner, name string
 		}
 		return a.Route(profile, issuer)
 	}
+}
+
+// routeOf returns the way that a profile takes under a set of policies; issuer may be "".
+func (a Policies) routeOf(set *policy.Set, name, issuer string) (ca.Route, error) {
+	profile, err := profileIn(set, name)
+	if err != nil {
+		return ca.Route{}, err
+	}
+	return a.routesUnder(set)(profile, issuer)
+}
+
+func profileIn(set *policy.Set, name string) (*certprofile.Profile, error) {
 	profiles := ca.WithBuiltinProfiles(set.Kind(ca.ProfilePolicy))
 	at := slices.IndexFunc(profiles, func(d policy.Document) bool { return d.Name == name })
 	if at < 0 {
-		return fmt.Errorf("there is no profile %q", name)
+		return nil, fmt.Errorf("there is no profile %q", name)
 	}
-	profile, err := certprofile.Read(name, profiles[at].JSON)
+	return certprofile.Read(name, profiles[at].JSON)
+}
+
+// checkProfile is checkOrders for those with one profile.
+func (a Policies) checkProfile(set *policy.Set, p *acme.Provisioner, name string) error {
+	profile, err := profileIn(set, name)
 	if err != nil {
 		return err
 	}
-	issuer, err := p.Route(profile, route)
+	issuer, err := p.Route(profile, a.routesUnder(set))
 	if err != nil {
 		return err
 	}

@@ -2,7 +2,6 @@ package keylife
 
 import (
 	"encoding/json/v2"
-	"slices"
 
 	"chancery/admin"
 	"chancery/hsmstore/protocol/keyalg"
@@ -18,7 +17,8 @@ func MakesMLDSA(action string, parameters []byte) bool {
 func PassedOver(action string, parameters []byte, cluster api.MemberList) (out []string) {
 	key := newKeyIn(action, parameters)
 	for _, name := range cluster.Without(key.Algorithm, key.Members) {
-		out = append(out, say("HSM %s has no %s: it gets no copy of the key, and cannot take over when the others fail", name, key.Algorithm))
+		out = append(out, say("HSM %s has no %s: it gets no copy of the key, and cannot take over when the others fail",
+			name, key.Algorithm))
 	}
 	return out
 }
@@ -29,9 +29,26 @@ type newKey struct {
 	Members   []string `json:"members"`
 }
 
+// newKeyIn returns the zero value for a request that makes no key.
 func newKeyIn(action string, parameters []byte) (key newKey) {
-	if slices.Contains([]string{admin.GenerateKey, admin.ImportKey, admin.MakeIssuer}, action) {
-		_ = json.Unmarshal(parameters, &key) // the request was checked when it was made
+	var rotation struct {
+		Generate []int  `json:"generate"` // versions of a key
+		Issuer   newKey `json:"issuer"`   // the successor of an issuer
 	}
-	return key
+	if json.Unmarshal(parameters, &key) != nil {
+		return newKey{}
+	}
+	switch action {
+	case admin.GenerateKey, admin.ImportKey, admin.MakeIssuer:
+		return key
+	case admin.RotateKey:
+		if json.Unmarshal(parameters, &rotation) == nil && len(rotation.Generate) > 0 {
+			return key
+		}
+	case admin.RotateIssuer:
+		if json.Unmarshal(parameters, &rotation) == nil {
+			return rotation.Issuer
+		}
+	}
+	return newKey{}
 }

@@ -117,3 +117,18 @@ func TestRequestFromWishToOutcome(t *testing.T) {
 	}
 	Lacks(t, Has(t, v.Get(path), 200, "The key billing was created.", `href="/console/keys/billing">Open billing`), "/live?")
 }
+
+func TestRequestNamesHSMsWithoutMLDSA(t *testing.T) {
+	f := Busy(t)
+	f.Members[0].Profile.Lacks = []string{"ML-DSA-87"}
+	for algorithm, warned := range map[string]bool{"ML-DSA-87": true, "ML-DSA-65": false} {
+		a := f.Board.Put("admin-token", admin.MakeIssuer,
+			`{"algorithm":"`+algorithm+`","name":"pq","parent":"pq","profile":"root","subject":{"CN":"PQ Root"}}`, "sign-root pq")
+		page := f.SignedIn(t).Get("/console/approvals/" + a.ID).Body.String()
+		named := strings.Contains(page, "HSM "+f.Members[0].Name+" has no "+algorithm)
+		shown, _, _ := strings.Cut(page, `id="signed-data"`)
+		if named != warned || !strings.Contains(shown, "PQ Root") {
+			t.Errorf("%s: the HSM is named: %t; or the subject is hidden", algorithm, named)
+		}
+	}
+}

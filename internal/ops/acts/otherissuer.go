@@ -1,0 +1,61 @@
+package acts
+
+import (
+	"fmt"
+	"reflect"
+	"slices"
+
+	"chancery/admin/policy"
+	"chancery/ca"
+	"chancery/ca/certprofile"
+)
+
+// This file warns of what a change does by sending requests to another issuer.
+
+// escapedConstraints names the profiles that a provisioner newly offers, and whose issuer lacks the name constraints that bind its
+// other orders. Those may be all that limits its names.
+func (a Policies) escapedConstraints(now *policy.Set, changes []policy.Change) (warnings []string) {
+	after := applied(now, changes)
+	for _, c := range changes {
+		old, next := a.provisioner(now, c.Name), a.provisioner(after, c.Name)
+		if c.Kind != ProvisionerPolicy || old == nil || next == nil {
+			continue
+		}
+		usual, err := a.routeOf(now, old.Offered()[0], old.Issuer)
+		if err != nil {
+			continue
+		}
+		for _, profile := range next.Offered() {
+			route, err := a.routeOf(after, profile, next.Issuer)
+			if err == nil && !slices.Contains(old.Offered(), profile) && !keepsConstraints(route, usual) {
+				warnings = append(warnings, fmt.Sprintf("issuer %s lacks the name constraints of %s, so with profile %s "+
+					"the clients of provisioner %s may get names that they are refused now", route.Issuer, usual.Issuer, profile, c.Name))
+			}
+		}
+	}
+	return warnings
+}
+
+func keepsConstraints(route, of ca.Route) bool {
+	for _, wanted := range of.Constraints {
+		if !slices.ContainsFunc(route.Constraints, func(c *certprofile.Constraints) bool { return reflect.DeepEqual(c, wanted) }) {
+			return false
+		}
+	}
+	return true
+}
+
+// defaultsToMLDSA warns of a default issuer whose certificates older clients cannot check.
+func (a Policies) defaultsToMLDSA(now *policy.Set, changes []policy.Change) []string {
+	if !isChanged(changes, ca.ServerPolicy, ca.ServerPolicy) {
+		return nil
+	}
+	plain := &certprofile.Profile{}
+	before, _ := a.routesUnder(now)(plain, "") // without an issuer, neither has ML-DSA
+	after, _ := a.routesUnder(applied(now, changes))(plain, "")
+	if before.MLDSA || !after.MLDSA {
+		return nil
+	}
+	return []string{fmt.Sprintf("clients without ML-DSA cannot check the certificates of %s, which every profile without issuers "+
+		"would get, those for signing keys too", after.Issuer)}
+}
