@@ -53,6 +53,10 @@ func CheckKey(field string, pub crypto.PublicKey, allowed []KeyAlgorithm) error 
 		return checkRSA(field, k)
 	case ed25519.PublicKey:
 		return checkEdwards(field, k)
+	case *mldsa.PublicKey:
+		if t1 := k.Bytes()[32:]; slices.Max(t1) == 0 { // it follows the seed ρ (FIPS 204 §7.2)
+			return refusal.New(refusal.BadPublicKey, field, "anyone can sign for this key; generate a new key with other software")
+		}
 	}
 	return nil
 }

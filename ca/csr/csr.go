@@ -118,7 +118,7 @@ func GenerateKey(kind string) (crypto.Signer, error) {
 		return key, err
 	}
 	for _, set := range []mldsa.Parameters{mldsa.MLDSA44(), mldsa.MLDSA65(), mldsa.MLDSA87()} {
-		if strings.EqualFold(kind, set.String()) {
+		if strings.EqualFold(kind, set.String()) || strings.EqualFold(kind, strings.ReplaceAll(set.String(), "-", "")) { // as lego has it
 			return mldsa.GenerateKey(set)
 		}
 	}

@@ -27,6 +27,14 @@ var keyHints = map[certprofile.KeyAlgorithm][]any{
 	"RSA-2048": {attribute{rsaEncryption, []any{2048}}},
 	"RSA-3072": {attribute{rsaEncryption, []any{3072}}},
 	"RSA-4096": {attribute{rsaEncryption, []any{4096}}},
+
+	"ML-DSA-44": {mldsaSet(17)}, // one OID names both key and signature (RFC 9881 §2)
+	"ML-DSA-65": {mldsaSet(18)},
+	"ML-DSA-87": {mldsaSet(19)},
+}
+
+func mldsaSet(last int) asn1.ObjectIdentifier {
+	return asn1.ObjectIdentifier{2, 16, 840, 1, 101, 3, 4, 3, last}
 }
 
 func ecdsaWith(hash int) asn1.ObjectIdentifier {

@@ -3,6 +3,7 @@ package vault
 import (
 	"crypto"
 	"crypto/ecdsa"
+	"crypto/mldsa"
 	"crypto/rsa"
 	"crypto/x509"
 	"encoding/base64"
@@ -87,6 +88,8 @@ func (l layoutRequest) keyBlock(key crypto.Signer) (block pem.Block, kind string
 	case *rsa.PrivateKey:
 		kind = "rsa"
 		block = pem.Block{Type: "RSA PRIVATE KEY", Bytes: x509.MarshalPKCS1PrivateKey(key)}
+	case *mldsa.PrivateKey:
+		kind = "ml-dsa"
 	case *ecdsa.PrivateKey:
 		kind = "ec"
 		block.Type = "EC PRIVATE KEY"

@@ -238,7 +238,8 @@ func (is *issuance) privateKey() (key crypto.Signer, fresh bool, err error) {
 			return key, false, nil
 		}
 	}
-	return nil, false, fmt.Errorf("%s holds no unencrypted private key in PEM (one for ML-DSA must include its seed)", file)
+	return nil, false, fmt.Errorf("%s holds no unencrypted private key in PEM of a supported type; openssl pkey converts most other "+
+		"forms, but an ML-DSA key without its seed needs --csr", file)
 }
 
 func (is *issuance) certificateRequest(names []string, key crypto.Signer) ([]byte, error) {
