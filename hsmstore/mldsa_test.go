@@ -23,6 +23,7 @@ import (
 	"chancery/hsmstore/doctor"
 	"chancery/hsmstore/protocol"
 	"chancery/hsmstore/protocol/keyalg"
+	"chancery/hsmstore/rollback"
 	"chancery/internal/certfile"
 	"chancery/test/fake/pqhsm"
 	"chancery/test/kit/program"
@@ -62,6 +63,31 @@ func TestMLDSA(t *testing.T) {
 	}
 	if found := c.verify(t); found != nil {
 		t.Errorf("drift: %v", found)
+	}
+}
+
+// For a recovery, a member without the algorithm does not prove that a key never existed.
+func TestMLDSA_FindKeys(t *testing.T) {
+	t.Parallel()
+	c := withMLDSA(t)
+	c.Start(t)
+	spec := hsmstore.KeySpec{Name: "new", Purpose: audit.PurposeOCSP, Algorithm: keyalg.MLDSA44}
+	_, err := c.Store.Lifecycle.GenerateKey(t.Context(), granting(spec.Act()), spec)
+	must(err)
+	keys := slices.DeleteFunc(c.DB.Keys(), func(k hsmstore.KeyRecord) bool { return k.Name != "new" })
+	keys[0].Members = []string{"m1", "m2"}
+	for want, m1 := range map[rollback.Presence]string{
+		rollback.Present: c.Members[0].Module, rollback.Unasked: "/nowhere/module.so", rollback.Absent: "",
+	} {
+		members := slices.Clone(c.Members)
+		members[0].Module = m1
+		if m1 == "" { // another device without it
+			members[0] = c.Members[1]
+			members[0].Name = "m1"
+		}
+		if got := rollback.FindKeys(t.Context(), members, keys)["new"]; got != want {
+			t.Errorf("with m1 as %q: %d, want %d", m1, got, want)
+		}
 	}
 }
 

@@ -168,3 +168,6 @@ type Rate struct {
 	PerSecond float64 `json:"per_second"`
 	Refused   int     `json:"refused,omitempty"` // sessions that were refused or failed
 }
+
+// KeyUnsupported is the code of a [Step] that looked for a key on a device which lacks its algorithm.
+const KeyUnsupported = "KEY_UNSUPPORTED"

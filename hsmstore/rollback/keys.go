@@ -23,6 +23,7 @@ const (
 // FindKeys looks for keys on their members, and returns the answers by name. It changes nothing.
 func FindKeys(ctx context.Context, members []hsmconfig.Member, keys []record.KeyRecord) map[string]Presence {
 	found := map[string]Presence{}
+	unable := map[string]int{} // members that lack the key's algorithm, and so say nothing about the others
 	for _, m := range members {
 		o := doctor.Options{Labels: true, Keys: slices.DeleteFunc(slices.Clone(keys), func(k record.KeyRecord) bool {
 			return found[k.Name] == Present || !slices.Contains(k.Members, m.Name)
@@ -41,6 +42,11 @@ func FindKeys(ctx context.Context, members []hsmconfig.Member, keys []record.Key
 			switch {
 			case i >= 0 && steps[i].OK:
 				found[k.Name] = Present
+			case i >= 0 && steps[i].Code == protocol.KeyUnsupported:
+				unable[k.Name]++
+				if unable[k.Name] == len(k.Members) {
+					found[k.Name] = Absent
+				}
 			case i >= 0 && steps[i].Failed():
 				found[k.Name] = Absent
 			}

@@ -553,6 +553,11 @@ func (e *examiner) key(k protocol.NamedKey) {
 		return
 	}
 	h, err := e.tok.FindPrivate(k.Pin)
+	if errors.Is(err, protocol.ErrAbsent) && keyalg.IsMLDSA(alg.Name) && !e.tok.Profile.Has(alg.Name) {
+		e.fail(protocol.KeyUnsupported, "the module or the firmware was replaced by one without "+alg.Name, "chancery hsm qualify",
+			"the device has no %s keys", alg.Name)
+		return
+	}
 	if errors.Is(err, protocol.ErrAbsent) {
 		e.fail("KEY_ABSENT", "it was deleted on the token, or the token was restored from a backup older than the key", repair, "%v", err)
 		return
