@@ -8,6 +8,7 @@ import (
 
 	"chancery/audit"
 	"chancery/hsmstore"
+	"chancery/hsmstore/protocol/keyalg"
 	"chancery/internal/ops/notices"
 	"chancery/signing"
 )
@@ -34,6 +35,9 @@ func (j *judge) keys() {
 		i := &j.Issuers[n]
 		ended[i.Key] = i.Lost && !j.relied(i)
 		elsewhere[i.Key] = !j.relied(i) || j.keyByName[i.Key] == nil || j.keyByName[i.Key].State != hsmstore.KeyQuarantined
+		if j.relied(i) && unnoticedMLDSA(j, i) {
+			elsewhere[i.Key] = false
+		}
 	}
 	spent := map[string]bool{}
 	for _, f := range j.report.Findings {
@@ -81,6 +85,14 @@ func (j *judge) keys() {
 		})
 	}
 	j.summarize(Keys, "%d of %d keys can be used", ready, total)
+}
+
+// unnoticedMLDSA reports whether no other check would tell that an issuer's key is away: the node stays ready without ML-DSA keys,
+// and issuance judges only the issuers that profiles lead to.
+func unnoticedMLDSA(j *judge, i *Issuer) bool {
+	k := j.keyByName[i.Key]
+	reported := slices.ContainsFunc(j.report.Findings, func(f Finding) bool { return f.Kind == IssuerStopped && f.Subject == i.Name })
+	return k != nil && k.State == hsmstore.KeyUsable && keyalg.IsMLDSA(k.Algorithm) && !reported
 }
 
 // IfDisabled returns what would be found, besides that the key itself is stopped, if it were disabled now.
