@@ -69,8 +69,11 @@ steps:
 - default_issuer: {issuer: bound}
 - acme_profile: {name: free, issuer: issuing}
 `))
-	if !strings.Contains(shown, "issuer issuing lacks the name constraints of bound") {
-		t.Errorf("the officers are not told that clients get more names:\n%s", shown)
+	shown += s.RunCeremony(s.TempFile("back.yaml", "ceremony: Back\nsteps:\n- default_issuer: {issuer: issuing}\n"))
+	for _, profile := range []string{"free", "tls-server"} {
+		if !strings.Contains(shown, "issuer issuing lacks the name constraints of bound, so with profile "+profile) {
+			t.Errorf("the officers are not told that %s gives more names:\n%s", profile, shown)
+		}
 	}
 	for _, group := range []tls.CurveID{tls.X25519MLKEM768, tls.SecP256r1MLKEM768, tls.SecP384r1MLKEM1024} {
 		config := s.Client().Transport.(*http.Transport).TLSClientConfig.Clone()
@@ -155,7 +158,7 @@ func TestPostQuantum(whole *testing.T) {
 		}
 		await.Until(t, "status names the issuer", func() bool {
 			out, _ := s.Try("status")
-			return strings.Contains(out, "pq-issuing") && strings.Contains(out, "BROKEN")
+			return strings.Contains(out, "The issuer pq-issuing signs no") && strings.Contains(out, "need pq-root are refused")
 		})
 		if status, body := s.Get(s.Client(), "/readyz"); status != http.StatusOK {
 			t.Errorf("/readyz: %d %s", status, body)

@@ -12,24 +12,27 @@ import (
 
 // This file warns of what a change does by sending requests to another issuer.
 
-// escapedConstraints names the profiles that a provisioner newly offers, and whose issuer lacks the name constraints that bind its
-// other orders. Those may be all that limits its names.
+// escapedConstraints names the profiles whose orders would go to an issuer without the name constraints that bind them now, or, for
+// a profile that is newly offered, bind the provisioner's usual one. Those may be all that limits its names.
 func (a Policies) escapedConstraints(now *policy.Set, changes []policy.Change) (warnings []string) {
 	after := applied(now, changes)
-	for _, c := range changes {
-		old, next := a.provisioner(now, c.Name), a.provisioner(after, c.Name)
-		if c.Kind != ProvisionerPolicy || old == nil || next == nil {
-			continue
-		}
-		usual, err := a.routeOf(now, old.Offered()[0], old.Issuer)
-		if err != nil {
+	for _, name := range provisionerNames(after) {
+		old, next := a.provisioner(now, name), a.provisioner(after, name)
+		if old == nil || next == nil {
 			continue
 		}
 		for _, profile := range next.Offered() {
-			route, err := a.routeOf(after, profile, next.Issuer)
-			if err == nil && !slices.Contains(old.Offered(), profile) && !keepsConstraints(route, usual) {
+			earlier := old.Offered()[0]
+			if slices.Contains(old.Offered(), profile) {
+				earlier = profile
+			}
+			was, err := a.routeOf(now, earlier, old.Issuer)
+			if err != nil {
+				continue
+			}
+			if route, err := a.routeOf(after, profile, next.Issuer); err == nil && !keepsConstraints(route, was) {
 				warnings = append(warnings, fmt.Sprintf("issuer %s lacks the name constraints of %s, so with profile %s "+
-					"the clients of provisioner %s may get names that they are refused now", route.Issuer, usual.Issuer, profile, c.Name))
+					"the clients of provisioner %s may get names that they are refused now", route.Issuer, was.Issuer, profile, name))
 			}
 		}
 	}

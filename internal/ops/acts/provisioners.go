@@ -44,16 +44,20 @@ func (a Policies) movesBroken(now *policy.Set, name string, next acme.Provisione
 	return reflect.DeepEqual(*old, next) && a.checkOrders(now, old) != nil
 }
 
-// stoppedProvisioners says which orders work now and would fail after a change. That may be meant, so it is not refused.
-func (a Policies) stoppedProvisioners(now *policy.Set, changes []policy.Change) (warnings []string) {
-	after := applied(now, changes)
+func provisionerNames(set *policy.Set) []string {
 	names := []string{acme.DefaultProvisioner}
-	for _, d := range after.Kind(ProvisionerPolicy) {
+	for _, d := range set.Kind(ProvisionerPolicy) {
 		if d.Name != acme.DefaultProvisioner {
 			names = append(names, d.Name)
 		}
 	}
-	for _, name := range names {
+	return names
+}
+
+// stoppedProvisioners says which orders work now and would fail after a change. That may be meant, so it is not refused.
+func (a Policies) stoppedProvisioners(now *policy.Set, changes []policy.Change) (warnings []string) {
+	after := applied(now, changes)
+	for _, name := range provisionerNames(after) {
 		old, next := a.provisioner(now, name), a.provisioner(after, name)
 		if old == nil || next == nil {
 			continue

@@ -28,7 +28,7 @@ type acmeProfileStep struct {
 	Keys        []string `yaml:"keys"`
 	Description string   `yaml:"description"`
 
-	issuerComes bool // an earlier step creates it
+	issuerComes, likeComes bool // an earlier step creates it
 }
 
 func (s *Step) setACMEProfile(r *acmeProfileStep) error {
@@ -44,6 +44,9 @@ func (s *Step) setACMEProfile(r *acmeProfileStep) error {
 	s.Done = func(h *Snapshot) (string, bool, error) {
 		if _, exists := h.Issuer(r.Issuer); !exists && !r.issuerComes {
 			return "", false, fmt.Errorf("there is no issuer %s, and no earlier step creates it", r.Issuer)
+		}
+		if r.likeComes && documentIn(h.Policies, ca.ProfilePolicy, r.Like) == nil {
+			return "", false, nil
 		}
 		changes, err := r.changes(h.Policies)
 		return "", err == nil && len(changes) == 0, err

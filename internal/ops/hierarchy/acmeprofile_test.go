@@ -47,6 +47,13 @@ func TestACMEProfileKeepsTheRulesInForce(t *testing.T) {
 	if len(changes) != 1 || !strings.Contains(string(changes[0].Document), `"keys":["ML-DSA-44"]`) {
 		t.Errorf("other keys: %s", changes)
 	}
+	var plan strings.Builder
+	two := ceremonyOf(t, "- acme_profile: {name: pq, issuer: pq-ca}\n- acme_profile: {name: more, issuer: pq-ca, like: pq}\n")
+	for _, h := range []*Snapshot{h, with(`{"profile":"web","profiles":{"pq":""}}`, made)} {
+		if err := two.WritePlan(&plan, h); err != nil || strings.Contains(plan.String(), "retired") {
+			t.Errorf("%v\n%s", err, &plan)
+		}
+	}
 	for says, h := range map[string]*Snapshot{
 		"there is no issuer pq-ca":         {},
 		"has all its orders signed by old": with(`{"profile":"web","issuer":"old"}`),

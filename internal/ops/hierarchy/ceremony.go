@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"slices"
 	"strings"
 	"text/tabwriter"
 
@@ -133,6 +134,7 @@ func parseCeremony(text []byte) (*Ceremony, error) {
 		}
 		if r := step.acmeProfile; r != nil {
 			r.issuerComes = c.algorithmOf(r.Issuer) != ""
+			r.likeComes = slices.ContainsFunc(c.Steps, func(s Step) bool { return s.acmeProfile != nil && s.acmeProfile.Name == r.Like })
 		}
 		c.Steps = append(c.Steps, step)
 	}
@@ -315,12 +317,12 @@ func (c *Ceremony) WritePlan(w io.Writer, h *Snapshot) error {
 		if err != nil {
 			return err
 		}
+		if r := s.acmeProfile; r != nil && (done || r.likeComes) { // its acts follow from other policies than those in force
+			list = nil
+		}
 		state := "to do"
 		if done {
 			state = "done"
-			if s.acmeProfile != nil { // its acts followed from policies that are gone
-				list = nil
-			}
 		} else {
 			list = append(list, h.withoutMLDSA(s.ParametersFor(h))...)
 			for _, m := range h.OfflineMembers(&s) {

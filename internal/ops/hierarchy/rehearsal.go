@@ -45,7 +45,7 @@ func (c *Ceremony) ForRehearsal(h *Snapshot) *Ceremony {
 		if s.acmeProfile != nil { // the scratch CA has only the built-in policies
 			r := *s.acmeProfile
 			r.Provisioner, r.Like = "", ""
-			r.issuerComes = true
+			r.issuerComes, r.likeComes = true, false
 			expect(r.Issuer)
 			_ = s.setACMEProfile(&r) // it was accepted before
 		}
