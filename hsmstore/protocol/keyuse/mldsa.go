@@ -1,7 +1,6 @@
 package keyuse
 
 import (
-	"bytes"
 	"errors"
 	"fmt"
 	"slices"
@@ -9,18 +8,21 @@ import (
 	"chancery/hsmstore/protocol/keyalg"
 )
 
-// shortestDigests has the least length of messageDigest for each parameter set, in bytes (RFC 9882 §3.3, table 1).
-var shortestDigests = map[string]int{keyalg.MLDSA44: 32, keyalg.MLDSA65: 48, keyalg.MLDSA87: 64}
-
-// shortestDigest returns that of the key; 0 if it is not an ML-DSA key.
-func (b *Binding) shortestDigest() int {
-	for name, size := range shortestDigests {
-		if a, err := keyalg.ByName(name); err == nil && bytes.Equal(b.Identifier, a.Identifier) {
-			return size
+// shortestDigests has the least length of messageDigest in bytes, by the AlgorithmIdentifier of each parameter set (RFC 9882 §3.3,
+// table 1).
+var shortestDigests = func() map[string]int {
+	sizes := map[string]int{keyalg.MLDSA44: 32, keyalg.MLDSA65: 48, keyalg.MLDSA87: 64}
+	out := map[string]int{}
+	for _, a := range keyalg.All {
+		if size, ok := sizes[a.Name]; ok {
+			out[string(a.Identifier)] = size
 		}
 	}
-	return 0
-}
+	return out
+}()
+
+// shortestDigest returns that of the key; 0 if it is not an ML-DSA key.
+func (b *Binding) shortestDigest() int { return shortestDigests[string(b.Identifier)] }
 
 func (b *Binding) isMLDSA() bool { return b.shortestDigest() > 0 }
 
