@@ -61,7 +61,7 @@ func (r acmeProfileStep) changes(all api.PolicyList) (out []policy.Change, err e
 		text = all.DefaultProvisioner
 	}
 	if text == nil {
-		return nil, fmt.Errorf("there is no ACME provisioner %s; chancery policy list shows them", r.Provisioner)
+		return nil, fmt.Errorf("provisioner %s does not exist; chancery policy list shows those that do", r.Provisioner)
 	}
 	p, err := acme.ReadProvisioner(r.Provisioner, text)
 	if err != nil {
