@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"strings"
 
 	"chancery/test/kit/site"
 )
@@ -22,6 +23,10 @@ const (
 type ciphertexts struct {
 	AWS   [][]byte // with kmsContext
 	Vault []string
+
+	// From 0.3.0 on there are tenant keys.
+	Tenant         []string // of each version of tenant-kept
+	DisabledTenant string   // of tenant-stopped
 }
 
 // encryptsInTwoVersions generates an encryption key, rotates it, and leaves what both versions encrypted in the folder.
@@ -40,7 +45,25 @@ func encryptsInTwoVersions(s *site.KMS) {
 		"--token-file", s.TempFile("app.token", app.Token), "--out", filepath.Join(s.Dir, oldReport))
 	s.Decided("sealing", "rotate", "orders")
 	encrypt(2)
+	encryptsForTenants(s, app, &made)
 	s.Check(os.WriteFile(filepath.Join(s.Dir, oldCiphertexts), must1(json.Marshal(made)), 0o600))
+}
+
+// encryptsForTenants approves a family with two tenant keys, of which it rotates one and disables the other.
+func encryptsForTenants(s *site.KMS, app site.KMSClient, made *ciphertexts) {
+	s.T.Helper()
+	s.Generate("customers", "sealing", "HMAC-256")
+	s.PutInForce(map[string]string{"sealing/customers": `{"vendor_backup": true, "family": {"names": ["tenant-*"], "creators": ["*"]}}`})
+	encrypt := func(tenant string) string {
+		return app.Do("transit/encrypt/"+tenant, members{"plaintext": site.Plaintext}).Data["ciphertext"].(string)
+	}
+
+	made.Tenant = append(made.Tenant, encrypt("tenant-kept"))
+	s.Command(0, "encryption", "tenant", "rotate", "tenant-kept")
+	made.Tenant = append(made.Tenant, encrypt("tenant-kept"))
+
+	made.DisabledTenant = encrypt("tenant-stopped")
+	s.Command(0, "encryption", "tenant", "disable", "tenant-stopped", "--reason", "unpaid")
 }
 
 // decryptsOld decrypts what a release left in a folder, with a new credential: that of the release has expired.
@@ -60,10 +83,18 @@ func decryptsOld(s *site.KMS, dir string) {
 	for _, ciphertext := range old.AWS {
 		reader.Opens(ciphertext)
 	}
-	for _, ciphertext := range old.Vault {
-		got := reader.Do("transit/decrypt/orders", members{"ciphertext": ciphertext})
-		if got.Data["plaintext"] != base64.StdEncoding.EncodeToString(site.Plaintext) {
-			s.T.Errorf("%s decrypts as %s", ciphertext, got.Raw)
+	for key, versions := range map[string][]string{"orders": old.Vault, "tenant-kept": old.Tenant} {
+		for _, ciphertext := range versions {
+			got := reader.Do("transit/decrypt/"+key, members{"ciphertext": ciphertext})
+			if got.Data["plaintext"] != base64.StdEncoding.EncodeToString(site.Plaintext) {
+				s.T.Errorf("%s decrypts as %s", ciphertext, got.Raw)
+			}
+		}
+	}
+	if old.DisabledTenant != "" {
+		got, err := reader.Send("transit/decrypt/tenant-stopped", members{"ciphertext": old.DisabledTenant})
+		if err == nil || !strings.Contains(got.Raw, "disabled") {
+			s.T.Errorf("the disabled tenant key answers %s, want a refusal with \"disabled\"", got.Raw)
 		}
 	}
 	report := filepath.Join(s.T.TempDir(), "report.txt")

@@ -240,8 +240,7 @@ func TestRecordRelease(t *testing.T) {
 	}
 	t.Run("folder", func(t *testing.T) {
 		s := site.New(t)
-		s.Start()
-		live(s, site.CommandLine{T: t, S: s})
+		live(s)
 		s.Stop()
 		export := filepath.Join(t.TempDir(), "export")
 		program.Must(t, nil, program.Chancery, "audit", "export", "--dir", s.Dir, "--config", s.OverlayFile, "--out", export)
@@ -263,9 +262,8 @@ func TestRecordRelease(t *testing.T) {
 		if err := os.WriteFile(s.OverlayFile, append(more, "hsm:\n  backups:\n"+backupToken(far)...), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		s.Start()
+		live(s)
 		cli := site.CommandLine{T: t, S: s}
-		live(s, cli)
 		cli.Approve(nil, "hsm", "backup", "far", "--designate")
 		cli.Approve(nil, "hsm", "backup", "far")
 		cli.Run(0, "hsm", "backup", "far", "--out", filepath.Join(s.Dir, "backups"))
@@ -275,9 +273,12 @@ func TestRecordRelease(t *testing.T) {
 	})
 }
 
-// live does a little of what a CA does all day.
-func live(s *site.Site, cli site.CommandLine) {
+// live starts a CA, and does a little of what it does all day.
+func live(s *site.Site) {
 	s.T.Helper()
+	c := newClients(s)
+	s.Start()
+	cli := site.CommandLine{T: s.T, S: s}
 	client, token := s.Client(), s.Token()
 	for i, reason := range []string{"", "superseded", "certificateHold"} {
 		one, err := s.Issue(client, token, fmt.Sprintf("host%d.example", i))
@@ -297,7 +298,9 @@ func live(s *site.Site, cli site.CommandLine) {
 	cli.Run(0, "sign", s.TempFile("contract.txt", "a contract"), "--key", "document")
 	cli.Run(0, "machine", "new-token", "robot", "--role", "registration-officer", "--out", filepath.Join(s.Dir, "robot.token"))
 	s.AcmeClient("mailto:ops@example.com")
-	encryptsInTwoVersions((&site.KMS{Site: s}))
+	encryptsInTwoVersions(c.KMS)
+	c.handOutCredentials()
+	archivesHistory(c.KMS)
 }
 
 // exits are commands whose exit codes scripts rely on, with the server of the folder @DIR@ or without it.

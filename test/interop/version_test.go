@@ -18,11 +18,11 @@ func versionIn(t *testing.T, dir string, args ...string) string {
 	return strings.TrimSpace(out)
 }
 
-// The package sorts after those of both releases, and the programs say the version of the checkout.
+// The package sorts after those of all releases, and the programs say the version of the checkout.
 func TestPackageVersionRises(t *testing.T) {
 	packaged(t)
 	version := strings.TrimSpace(program.Must(t, nil, "dpkg-deb", "-f", repo.Path("bin/chancery.deb"), "Version"))
-	for _, earlier := range []string{"0.1.0~f5f3348", "0.1.0~git20261225235959.ce5275cc", "0.2.0"} {
+	for _, earlier := range []string{"0.1.0~f5f3348", "0.1.0~git20261225235959.ce5275cc", "0.2.0", "0.3.0"} {
 		program.Must(t, nil, "dpkg", "--compare-versions", version, "gt", earlier)
 	}
 	own := versionIn(t, repo.Path())

@@ -88,6 +88,10 @@ func TestDocsCitationsOutsideGo(t *testing.T) {
 
 func TestDocsLength(t *testing.T) {
 	for page, text := range manual.Pages(t) {
+		if page == "CHANGELOG.md" {
+			continue // it grows with every release, and is read one release at a time
+		}
+
 		limit := 220
 		if page == "README.md" {
 			limit = 120
