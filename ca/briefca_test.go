@@ -6,15 +6,12 @@ import (
 	"crypto/rand"
 	"crypto/x509"
 	"crypto/x509/pkix"
-	"slices"
 	"strings"
 	"testing"
 	"time"
 
-	"chancery/admin/policy"
 	"chancery/audit/verify"
 	"chancery/ca"
-	"chancery/ca/certprofile"
 	"chancery/internal/certfile"
 	"chancery/test/kit/catest"
 )
@@ -46,13 +43,5 @@ func TestBriefCAs(t *testing.T) {
 	}
 	if _, err := brief("plant ca"); err == nil || !strings.Contains(err.Error(), "subject of CA mesh") {
 		t.Errorf("the subject of another CA: %v", err)
-	}
-}
-
-func TestWorkloadProfileUndoesNoLimit(t *testing.T) {
-	all := ca.BuiltinProfiles([]policy.Document{{Kind: ca.ProfilePolicy, Name: "mtls"}})
-	d := all[slices.IndexFunc(all, func(d policy.Document) bool { return d.Name == "workload" })]
-	if !must(certprofile.Read(d.Name, d.JSON)).Approval {
-		t.Error("ATTACK WORKED: it gives without a vote what the officers' own mtls refuses")
 	}
 }

@@ -1,6 +1,7 @@
 package ca
 
 import (
+	"crypto/x509"
 	"encoding/json/jsontext"
 	"slices"
 
@@ -8,16 +9,33 @@ import (
 	"chancery/ca/certprofile"
 )
 
-// loginProfiles give what tls-client and mtls give, and more.
-var loginProfiles = []string{"person", "service", "smartcard-logon", "vpn", "wifi", "workload"}
+// clientProfiles are the general profiles for TLS clients. Officers who activate their own version of one have decided who gets
+// client certificates.
+var clientProfiles = []string{"tls-client", "mtls"}
+
+// bypassesClientProfiles reports whether a built-in profile gives client certificates to anyone who may request certificates, as
+// the [clientProfiles] do. One that lists its requesters is reached only through a provisioner, on which officers vote.
+func bypassesClientProfiles(name string) bool {
+	p := certprofile.Builtin()[name]
+	if p == nil || slices.Contains(clientProfiles, name) {
+		return false
+	}
+
+	openToAll := p.For(certprofile.Requests) && len(p.Requesters) == 0
+	// A certificate without extended key usages is good for every use (RFC 5280 §4.2.1.12).
+	anyUse := len(p.ExtKeyUsage) == 0 || slices.Contains(p.EKU, x509.ExtKeyUsageAny)
+	forClients := anyUse || slices.Contains(p.EKU, x509.ExtKeyUsageClientAuth)
+
+	return openToAll && forClients
+}
 
 // BuiltinProfiles returns the profiles that come with the program, as they apply beside the active policies. They must not undo
-// what officers decided: where these have their own tls-client or mtls, each certificate of the login profiles needs approval.
+// what officers decided: where these have their own tls-client or mtls, the other profiles for clients need approval.
 func BuiltinProfiles(active []policy.Document) (out []policy.Document) {
-	limited := hasProfile(active, "tls-client") || hasProfile(active, "mtls")
+	limited := slices.ContainsFunc(clientProfiles, func(name string) bool { return hasProfile(active, name) })
 	for _, p := range certprofile.Shipped() {
 		text := jsontext.Value(p.JSON)
-		if limited && slices.Contains(loginProfiles, p.Name) {
+		if limited && bypassesClientProfiles(p.Name) {
 			text = slices.Concat([]byte(`{"approval":true,`), p.JSON[1:])
 			_ = text.Canonicalize() // only sorts the members
 		}

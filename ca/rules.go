@@ -126,7 +126,7 @@ func (reg *Registry) readRules(set *policy.Set) *rules {
 	r := &rules{set: set, profiles: maps.Clone(certprofile.Builtin()), unread: map[string]error{}}
 	if set != nil {
 		for _, d := range WithBuiltinProfiles(set.Kind(ProfilePolicy)) {
-			if d.Version == 0 && !slices.Contains(loginProfiles, d.Name) { // parsed already
+			if d.Version == 0 && !bypassesClientProfiles(d.Name) { // parsed already
 				continue
 			}
 			p, err := certprofile.Read(d.Name, d.JSON)
