@@ -110,17 +110,26 @@ func (j *judge) credentials() {
 
 // clientCertificate reports a program that has not renewed its certificate, which no vote can do for it.
 func (j *judge) clientCertificate(m admin.Machine) {
+	if m.Kind != admin.MachineCertificate {
+		return
+	}
+
 	var ends time.Time
 	var profile string
 	for c, until := range j.KeyCertificates {
-		if m.Kind == admin.MachineCertificate && c.Key == m.Secret && until.After(ends) {
+		if c.Key == m.Secret && until.After(ends) {
 			ends, profile = until, c.Profile
 		}
 	}
+	if ends.IsZero() { // the database has no unrevoked certificate for its key, so there is no end to announce
+		return
+	}
+
 	at := slices.IndexFunc(j.Routes, func(r Route) bool { return r.Profile == profile })
 	if at < 0 || !ends.Before(m.Expires) || !j.within(min(Horizon, j.Routes[at].Validity/4), ends) {
 		return
 	}
+
 	j.add(Finding{
 		Kind: ClientCertificate, Severity: Warning, Subject: m.Name, Ends: ends,
 		Text: say("The program %s has no valid client certificate from %s on", m.Name, date(ends)),
