@@ -171,10 +171,6 @@ func TestSlipsAreRefusedWithTheirCure(t *testing.T) {
 			t.Errorf("%s, want %q: %v", c.Profile, c.want, err)
 		}
 	}
-	_, err := certprofile.Read("draft", draft(forClients+`"names": {"kinds": ["upn"], "entitled": ["machine:ro"]}`))
-	if !strings.Contains(fmt.Sprint(err), "creator") {
-		t.Errorf("a machine without its creator: %v", err)
-	}
 	if why := (dn.Attribute{Type: "C", Value: "Germany"}).Problem(); !strings.Contains(why, "such as DE") {
 		t.Errorf("a country's name: %s", why)
 	}

@@ -16,6 +16,7 @@ import (
 
 	"chancery/admin"
 	"chancery/admin/policy"
+	"chancery/admin/requesters"
 	"chancery/admin/workload"
 	"chancery/ca"
 	"chancery/ca/certprofile"
@@ -145,8 +146,8 @@ func (r *Role) check(name string) (err error) {
 		return errors.New("it is empty")
 	}
 	r.Profile = cmp.Or(r.Profile, DefaultProfile)
-	if err := checkRequesters(r.Requesters); err != nil {
-		return err
+	if len(r.Requesters) == 0 {
+		return errNoRequesters
 	}
 	if r.MaxTTL != 0 && r.TTL > r.MaxTTL {
 		return errors.New("ttl is longer than max_ttl")
@@ -187,10 +188,9 @@ func (r *Role) CheckProfile(p *certprofile.Profile) error {
 
 func (i *Intermediate) check() error {
 	i.MaxTTL = cmp.Or(i.MaxTTL, defaultCALife)
-	if err := checkRequesters(i.Requesters); err != nil {
-		return err
-	}
 	switch {
+	case len(i.Requesters) == 0:
+		return errNoRequesters
 	case i.Issuer == "":
 		return errors.New("name the issuer, which must allow a CA below it")
 	case slices.ContainsFunc(i.Requesters, func(r string) bool { return strings.HasSuffix(r, "*") && !strings.Contains(r, "/") }):
@@ -212,22 +212,21 @@ func (i *Intermediate) check() error {
 	return err
 }
 
-// checkRequesters refuses a name that no caller of a mount can have.
-func checkRequesters(patterns []string) error {
-	if len(patterns) == 0 {
-		return errors.New(`requesters is empty; name who may ask, like login:k8s/web/* or machine:deploy/*, or write ["nobody"]`)
+var errNoRequesters = errors.New(`requesters is empty; name who may ask, like login:k8s/web/* or machine:deploy/*, or write ["nobody"]`)
+
+// RequesterLists returns the lists that name callers.
+func (m *Mount) RequesterLists() (lists []requesters.List) {
+	callers := []requesters.Kind{
+		requesters.Login, requesters.ServiceAccount, requesters.AdminToken, requesters.APIAdminToken, requesters.Nobody,
 	}
-	for _, pattern := range patterns {
-		prefix, open := strings.CutSuffix(pattern, "*")
-		kind, name, _ := strings.Cut(prefix, ":")
-		fits := slices.Contains([]string{"*", "nobody", "admin-token", adminRequester}, pattern) ||
-			kind == "machine" && (open || strings.Contains(name, "/")) || kind == "login" && (open || strings.Count(name, "/") >= 2)
-		if !fits || strings.Contains(prefix, "*") {
-			return fmt.Errorf("requesters: %q matches nobody; write login:LOGIN/ROLE/*, machine:NAME/* or admin-token; * is only the end",
-				refusal.Clip(pattern))
-		}
+	for _, name := range m.RoleNames() {
+		member := "roles." + name + ".requesters"
+		lists = append(lists, requesters.List{Member: member, Patterns: m.Roles[name].Requesters, Callers: callers})
 	}
-	return nil
+	if m.Intermediate != nil {
+		lists = append(lists, requesters.List{Member: "intermediate.requesters", Patterns: m.Intermediate.Requesters, Callers: callers})
+	}
+	return lists
 }
 
 // devMount is what a development CA has, until officers define a mount at that path.

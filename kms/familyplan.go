@@ -15,15 +15,6 @@ import (
 	"chancery/kms/tenant"
 )
 
-// requesters returns all patterns of requesters in the policy.
-func (p Policy) requesters() []string {
-	all := slices.Concat(p.Sealers, p.Openers)
-	if p.Family == nil {
-		return all
-	}
-	return slices.Concat(all, p.Family.Creators, slices.Sorted(maps.Keys(p.Family.Only)))
-}
-
 // checkNames refuses a family or an alias that could not work.
 func (ts Tenants) checkNames(ctx context.Context, now, then *Key) error {
 	if then.Policy.Family == nil && then.Policy.Aliases == nil {
@@ -90,20 +81,62 @@ func (ts Tenants) affected(ctx context.Context, now, then *Key) (warnings []stri
 		warnings = append(warnings, fmt.Sprintf("the tenant keys of %s would stop: %d", now.Name, len(records)))
 	case was == nil && f != nil:
 		warnings = append(warnings, fmt.Sprintf("the tenant keys of %s would work again: %d", now.Name, len(records)))
-	case was != nil:
-		for _, requester := range slices.Sorted(maps.Keys(f.Only)) {
-			lost := 0
-			for _, t := range records {
-				if was.reachesKey(requester, &t) && !f.reachesKey(requester, &t) {
-					lost++
-				}
-			}
-			if lost > 0 {
-				warnings = append(warnings, fmt.Sprintf("tenant keys that %s could no longer use: %d", requester, lost))
-			}
+	case was != nil && !maps.EqualFunc(was.Only, f.Only, slices.Equal):
+		known, err := ts.knownRequesters(ctx, now, records)
+		if err != nil {
+			return nil, err
 		}
+		warnings = append(warnings, confinements(was, f, known, records)...)
 	}
 	return warnings, nil
+}
+
+// maxKnownUses bounds the pairs of requester and action that are read for each version of a family's key, newest first.
+const maxKnownUses = 200
+
+// knownRequesters lists those who have used a family's key, or have created one of its tenant keys.
+func (ts Tenants) knownRequesters(ctx context.Context, family *Key, records []tenant.Key) ([]string, error) {
+	known := map[string]bool{}
+	for _, t := range records {
+		known[t.Creator] = true
+	}
+
+	for _, v := range family.Versions() {
+		usage, err := ts.service.cfg.Storage.Usage(ctx, v.SPKIHash(), maxKnownUses)
+		if err != nil {
+			return nil, err
+		}
+		for _, u := range usage {
+			known[u.Requester] = true
+		}
+	}
+
+	return slices.Sorted(maps.Keys(known)), nil
+}
+
+// confinements says what known requesters would lose by a change of [Family.Only], and which new patterns match none of them.
+func confinements(was, next *Family, known []string, records []tenant.Key) (warnings []string) {
+	for _, pattern := range slices.Sorted(maps.Keys(next.Only)) {
+		_, inForce := was.Only[pattern]
+		if !inForce && !slices.ContainsFunc(known, Patterns{pattern}.matchRequester) {
+			warnings = append(warnings, fmt.Sprintf(
+				"only: %s matches none of the family's recent users; check it, as a requester that is not listed reaches all", pattern))
+		}
+	}
+
+	for _, requester := range known {
+		lost := 0
+		for _, t := range records {
+			if !next.reachesKey(requester, &t) && was.reachesKey(requester, &t) {
+				lost++
+			}
+		}
+		if lost > 0 {
+			warnings = append(warnings, fmt.Sprintf("tenant keys that %s could no longer use: %d", requester, lost))
+		}
+	}
+
+	return warnings
 }
 
 // objectsBelow names the PKCS #11 objects that depend on a version of their family's key from first to before end.

@@ -35,8 +35,8 @@ func (s *Service) changed(ctx context.Context, change policy.Change) (now, then 
 	return now, &next, nil
 }
 
-// CheckChange refuses a sealing policy that cannot do what its author means: one that retires the version that seals, or names a
-// requester that cannot exist. Policies that are in force are never judged by this.
+// CheckChange refuses a sealing policy that cannot do what its author means: one that retires the version that seals, or has names
+// that cannot work. Policies that are in force are never judged by this.
 func (s *Service) CheckChange(ctx context.Context, change policy.Change) error {
 	if change.Kind != PolicyKind {
 		return nil
@@ -44,12 +44,6 @@ func (s *Service) CheckChange(ctx context.Context, change policy.Change) error {
 	now, then, err := s.changed(ctx, change)
 	if err != nil {
 		return err
-	}
-	for _, pattern := range then.Policy.requesters() {
-		if !canMatchRequester(pattern) && !slices.Contains(now.Policy.requesters(), pattern) {
-			return fmt.Errorf("%q matches no requester; write it as chancery whoami prints it, such as machine:app/officer:ada, "+
-				"or machine:app/* for any creator", refusal.Clip(pattern))
-		}
 	}
 	if err := s.Tenants.checkNames(ctx, now, then); err != nil {
 		return err
@@ -66,20 +60,6 @@ func (s *Service) CheckChange(ctx context.Context, change policy.Change) error {
 			"or stop it with chancery key disable", then.Policy.OldestVersion, then.Name)
 	}
 	return nil
-}
-
-// canMatchRequester reports whether a pattern fits anything that [admin.Principal.Requester] returns.
-func canMatchRequester(pattern string) bool {
-	prefix, open := strings.CutSuffix(pattern, "*")
-	if machine, ok := strings.CutPrefix(pattern, "machine:"); ok {
-		return open || strings.Contains(machine, "/") // its creator follows
-	}
-	for _, start := range []string{"machine:", "officer:", "oidc:", "login:", admin.AdminToken} {
-		if strings.HasPrefix(pattern, start) || open && strings.HasPrefix(start, prefix) {
-			return true
-		}
-	}
-	return pattern == "nobody" || pattern == whoamiOfAdminToken
 }
 
 // Warnings says in words whom a change of a sealing policy or key store affects, as far as the principal may read the keys.

@@ -22,14 +22,10 @@ func change(kind, name, document string) policy.Change {
 func TestAPolicyThatCannotWorkIsRefused(t *testing.T) {
 	t.Parallel()
 	f := kmstest.New(t, kmstest.SealingKey("orders"), kmstest.SealingKey("orders.v2"))
-	f.SetPolicies(kmstest.Policy("orders", `{"sealers": ["in-force"]}`))
 	for document, says := range map[string]string{
 		`{"vendor_backup": true, "oldest_version": 2}`:  "",
 		`{"vendor_backup": true, "oldest_version": 20}`: "oldest_version 20 would stop",
 		`{"oldest_version": 2}`:                         "oldest_version 2 would stop", // it has no backup yet
-		`{"openers": ["app"]}`:                          `"app" matches no requester`,
-		`{"sealers": ["machine:app"]}`:                  `"machine:app" matches no requester`,
-		`{"sealers": ["in-force", "nobody", "*", "mach*", "machine:app/*", "officer:ada", "admin-token", "api:admin-token"]}`: "",
 	} {
 		err := f.CheckChange(t.Context(), change(kms.PolicyKind, "orders", document))
 		if (err == nil) != (says == "") || err != nil && !strings.Contains(err.Error(), says) {

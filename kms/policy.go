@@ -4,10 +4,12 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"maps"
 	"slices"
 	"strings"
 
 	"chancery/admin"
+	"chancery/admin/requesters"
 	"chancery/audit"
 	"chancery/hsmstore/hsmconfig"
 	"chancery/internal/jsondoc"
@@ -51,6 +53,28 @@ type Policy struct {
 	PKCS1         bool                `json:"pkcs1,omitzero"`         // a decryption key also accepts PKCS #1 v1.5 padding
 	Aliases       []string            `json:"aliases,omitzero"`       // further names of the key
 	Family        *Family             `json:"family,omitzero"`
+}
+
+// RequesterLists returns the lists that name callers.
+func (p Policy) RequesterLists() []requesters.List {
+	callers := []requesters.Kind{
+		requesters.ServiceAccount, requesters.Login, requesters.Officer, requesters.SingleSignOn, requesters.AdminToken,
+		requesters.APIAdminToken.Exactly(),
+	}
+	orNobody := append(slices.Clone(callers), requesters.Nobody)
+
+	lists := []requesters.List{
+		{Member: "sealers", Patterns: p.Sealers, Callers: orNobody},
+		{Member: "openers", Patterns: p.Openers, Callers: orNobody},
+	}
+	if p.Family == nil {
+		return lists
+	}
+
+	return append(lists,
+		requesters.List{Member: "family.creators", Patterns: p.Family.Creators, Callers: orNobody},
+		requesters.List{Member: "family.only", Patterns: slices.Sorted(maps.Keys(p.Family.Only)), Callers: callers},
+	)
 }
 
 // Wait returns the days for which a key must be out of use before it is destroyed.

@@ -321,3 +321,22 @@ func TestBringingAKeyBackCanLoseItsNameToANewOne(t *testing.T) {
 		}
 	}
 }
+
+func TestTheWarningOfOnlyCountsWhatRealRequestersLose(t *testing.T) {
+	f := newFamily(t)
+	f.create(maker, "t-1")
+	f.create(maker, "t-2")
+	f.seal(user, "t-1")
+
+	for only, want := range map[string]string{
+		`"machine:us*": ["t-1"]`:  "tenant keys that machine:user could no longer use: 1",
+		`"machine:mak*": ["t-9"]`: "tenant keys that machine:maker could no longer use: 2",
+		`"machine:usr*": ["t-1"]`: "only: machine:usr* matches none of the family's recent users",
+	} {
+		document := strings.Replace(fmt.Sprintf(familyPolicy, ""), `"only": {`, `"only": {`+only+`, `, 1)
+		got := must(f.Warnings(t.Context(), cryptoOfficer.Principal, change(kms.PolicyKind, "customers", document)))
+		if len(got) != 1 || !strings.HasPrefix(got[0], want) {
+			t.Errorf("only %s: got the warnings %q, want %q", only, got, want)
+		}
+	}
+}

@@ -11,6 +11,7 @@ import (
 	"strings"
 	"time"
 
+	"chancery/admin/requesters"
 	"chancery/audit"
 	"chancery/internal/certfile"
 	"chancery/internal/jsondoc"
@@ -27,7 +28,7 @@ const PolicyKind = "signing"
 type Policy struct {
 	Formats []string `json:"formats,omitzero"` // none: those of the key's purpose, except digests
 	Hashes  []string `json:"hashes,omitzero"`  // none: all
-	// Requesters are who may ask, as entries of the ledger name them ("machine:ci", "oidc:…"), or a prefix followed by *.
+	// Requesters are who may ask, as entries of the ledger name them ("machine:ci/*", "oidc:…"), or a prefix followed by *.
 	// None: anyone who has the permission.
 	Requesters []string `json:"requesters,omitzero"`
 	// Claims must all be in the token of a workload, with one of the values each: {"ref": ["refs/heads/main"]}.
@@ -186,6 +187,15 @@ func (p *Policy) permits(o Order, at time.Time) error {
 		return refusal.New(refusal.AgainstPolicy, "/timestamp", "signatures of key %s get no time-stamp; omit timestamp", o.Key)
 	}
 	return nil
+}
+
+// RequesterLists returns the lists that name callers.
+func (p *Policy) RequesterLists() []requesters.List {
+	callers := []requesters.Kind{
+		requesters.ServiceAccount, requesters.Login, requesters.Officer, requesters.SingleSignOn, requesters.APIAdminToken,
+		requesters.AdminToken, requesters.Nobody,
+	}
+	return []requesters.List{{Member: "requesters", Patterns: p.Requesters, Callers: callers}}
 }
 
 // Admits reports whether a requester is among those who may ask.

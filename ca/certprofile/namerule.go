@@ -272,12 +272,6 @@ func (s *NamesSpec) check() error {
 	if s.Max < 1 || s.Max > maxNames || s.Min != nil && (*s.Min < 0 || *s.Min > s.Max) {
 		return fmt.Errorf("names: min and max must be between 0 and %d", maxNames)
 	}
-	for _, who := range s.Entitled {
-		if strings.HasPrefix(who, "machine:") && !strings.ContainsAny(who, "/*") {
-			return fmt.Errorf("names.entitled: %q lacks the service account's creator; add /officer:NAME, /admin-token, or /* for any",
-				refusal.Clip(who))
-		}
-	}
 	for _, r := range slices.Concat(s.Permit, s.Deny) {
 		if !slices.Contains(s.Kinds, r.Kind) {
 			return fmt.Errorf("names: the rule %s is for a kind of name that the profile does not allow", r)

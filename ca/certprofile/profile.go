@@ -17,6 +17,7 @@ import (
 	"sync"
 	"time"
 
+	"chancery/admin/requesters"
 	"chancery/audit"
 	"chancery/ca/san"
 	"chancery/internal/dn"
@@ -185,20 +186,19 @@ func (p *Profile) checkWho() (err error) {
 			return fmt.Errorf("issuers: %q is not a valid issuer name", refusal.Clip(i))
 		}
 	}
-	if err := checkRequesters("names.entitled", p.Names.Entitled); err != nil {
-		return err
-	}
-	return checkRequesters("requesters", p.Requesters)
+	return nil
 }
 
-func checkRequesters(member string, patterns []string) error {
-	for _, r := range patterns {
-		if body := strings.TrimSuffix(r, "*"); strings.Contains(body, "*") || r == "" || len(r) > 256 {
-			return fmt.Errorf("%s: %w", member,
-				fmt.Errorf("%q is not a name, or a prefix followed by one *; use e.g. acme:* or machine:build/*", refusal.Clip(r)))
-		}
+// RequesterLists returns the lists that name callers.
+func (p *Profile) RequesterLists() []requesters.List {
+	callers := []requesters.Kind{
+		requesters.Officer, requesters.ServiceAccount, requesters.Login, requesters.SingleSignOn, requesters.APIAdminToken,
+		requesters.ACMEAccount, requesters.EST, requesters.SCEP, requesters.Renewal, requesters.Server, requesters.Nobody,
 	}
-	return nil
+	return []requesters.List{
+		{Member: "requesters", Patterns: p.Requesters, Callers: callers},
+		{Member: "names.entitled", Patterns: p.Names.Entitled, Callers: callers},
+	}
 }
 
 var certifiedPurposes = []audit.Purpose{

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"chancery/admin/policy"
+	"chancery/admin/requesters"
 	"chancery/admin/workload"
 	"chancery/audit"
 	"chancery/ca/certprofile"
@@ -184,13 +185,19 @@ func checkRequesters(patterns []string) error {
 	if len(patterns) == 0 {
 		return errors.New("requesters is empty; name service accounts, like machine:switches/*")
 	}
-	for _, pattern := range patterns {
-		prefix, open := strings.CutSuffix(pattern, "*")
-		if !strings.HasPrefix(prefix, "machine:") || !open && !strings.Contains(prefix, "/") || strings.Contains(prefix, "*") {
-			return fmt.Errorf("requesters: %q matches no service account; write machine:NAME/*", refusal.Clip(pattern))
-		}
-	}
 	return nil
+}
+
+// RequesterLists returns the lists that name callers.
+func (p *Provisioner) RequesterLists() (lists []requesters.List) {
+	callers := []requesters.Kind{requesters.ServiceAccount}
+	if a := p.ServiceAccounts; a != nil {
+		lists = append(lists, requesters.List{Member: "service_accounts.requesters", Patterns: a.Requesters, Callers: callers})
+	}
+	if p.Jamf != nil {
+		lists = append(lists, requesters.List{Member: "jamf.requesters", Patterns: p.Jamf.Requesters, Callers: callers})
+	}
+	return lists
 }
 
 func (p *Provisioner) checkSCEP() error {

@@ -21,7 +21,6 @@ var mistakes = map[string]string{
 	`"protocols": ["est"], "names": ["*"], "scep": {"allow_des": true}`:                                "add scep",
 	`"protocols": ["scep"], "names": ["*"], "scep": {"send": "all"}`:                                   "scep.send",
 	`"protocols": ["scep"], "names": ["*"], "service_accounts": {"requesters": ["machine:*"]}`:         "add est",
-	`"protocols": ["est"], "names": ["*"], "service_accounts": {"requesters": ["switches"]}`:           "machine:NAME/*",
 	`"protocols": ["est"], "names": ["*"], "manufacturers": [null]`:                                    "empty",
 	`"protocols": ["est"], "names": ["*"], "manufacturers": [{"roots": "x"}]`:                          "roots",
 	`"protocols": ["scep"], "names": ["*"], "jamf": {"requesters": ["machine:*"], "names": ["dns:a"]}`: "the same",

@@ -20,6 +20,7 @@ import (
 
 	"chancery/admin"
 	"chancery/admin/policy"
+	"chancery/admin/requesters"
 	"chancery/audit"
 	"chancery/enrol/namerules"
 	"chancery/hsmstore/hsmconfig"
@@ -202,19 +203,25 @@ func (r *Role) checkRequesters() error {
 	if len(r.Requesters) == 0 && r.Signer.Type == User {
 		return errors.New("requesters is empty; name who may ask, like officer:*, group:staff or machine:deploy/*")
 	}
-	for _, pattern := range r.Requesters {
-		prefix, open := strings.CutSuffix(pattern, "*")
-		kind, name, hasKind := strings.Cut(prefix, ":")
-		fits := map[string]bool{
-			"officer": open || name != "", "oidc": open || name != "", "group": !open && name != "",
-			"machine": open || strings.Contains(name, "/"), "login": open || strings.Count(name, "/") >= 2,
-		}[kind]
-		if !(hasKind && fits || pattern == "*" || pattern == admin.AdminToken) || strings.ContainsAny(prefix, "*;") {
-			return fmt.Errorf("requesters: %q matches nobody; write officer:NAME, group:GROUP, oidc:SUBJECT, machine:NAME/* or "+
-				"login:LOGIN/ROLE/*; * is only the end, and not for groups", refusal.Clip(pattern))
-		}
+	// Officers read a role's limits after a semicolon, so one in a requester could pass for a limit.
+	if slices.ContainsFunc(r.Requesters, func(pattern string) bool { return strings.Contains(pattern, ";") }) {
+		return errors.New("requesters cannot contain a semicolon")
 	}
 	return nil
+}
+
+// RequesterLists returns the lists that name callers.
+func (c *CA) RequesterLists() (lists []requesters.List) {
+	callers := []requesters.Kind{
+		requesters.Officer, requesters.Group, requesters.SingleSignOn, requesters.ServiceAccount, requesters.Login, requesters.AdminToken,
+	}
+	for _, s := range c.Signers() {
+		for _, r := range s.SortedRoles() {
+			member := fmt.Sprintf("%ss.roles.%s.requesters", s.Type, r.Name)
+			lists = append(lists, requesters.List{Member: member, Patterns: r.Requesters, Callers: callers})
+		}
+	}
+	return lists
 }
 
 func (r *Role) checkLifetimes() error {

@@ -143,7 +143,7 @@ func TestHealth(test *testing.T) {
 	t.Step("the built-in provisioner is broken if it has clients, and off if it has none", func() {
 		const profile = `{"keys": ["P-256"], "validity": "9d", "key_usage": ["digitalSignature"], "ext_key_usage": ["serverAuth"], ` +
 			`"names": {"kinds": ["dns", "ip"]}, "requesters": ["api:*", "server:*", "%s"]}`
-		s.PutInForce(map[string]string{"profiles/tls-server": fmt.Sprintf(profile, "acme:default/*")})
+		s.PutInForce(map[string]string{"profiles/tls-server": fmt.Sprintf(profile, "machine:*")})
 		if out := s.Command(0, "status"); !strings.Contains(out, "provisioner default is off: profile tls-server is not for ACME") {
 			t.Errorf("without clients:\n%s", out)
 		}

@@ -60,6 +60,9 @@ func (a Policies) checkChange(parameters []byte) ([]string, error) {
 			return nil, fmt.Errorf("%s %s: %w", c.Kind, c.Name, err)
 		}
 	}
+	if err := checkRequesters(set, p.Changes); err != nil {
+		return nil, err
+	}
 	if err := a.checkReferences(set, p.Changes); err != nil {
 		return nil, err
 	}

@@ -87,6 +87,7 @@ type Stored struct {
 	Machines        []admin.Machine   // not revoked, and not expired for longer than the horizon
 	Ownerless       map[string]bool   // IDs of those whose owner may no longer give their roles
 	Logins          map[string]error  // of programs: those that fail, by name
+	PolicyMistakes  []PolicyMistake
 	SSHOverdue      []SSHHost
 	Retried         []jobs.Job // CRL uploads and notices that keep failing
 }

@@ -17,7 +17,7 @@ var checks = []func(*judge){
 	(*judge).crls, (*judge).responders, (*judge).deliveries,
 	(*judge).quotas, (*judge).keys, (*judge).encryptionKeys, (*judge).keyCertificates, (*judge).rotations,
 	(*judge).restore, (*judge).archive,
-	(*judge).https, (*judge).credentials, (*judge).endpoints,
+	(*judge).https, (*judge).credentials, policyMistakes, (*judge).endpoints,
 	(*judge).qualifySummaries,
 }
 

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"chancery/admin"
+	"chancery/admin/requesters"
 	"chancery/audit"
 	"chancery/audit/verify"
 	"chancery/ca"
@@ -233,6 +234,21 @@ func TestJudge(t *testing.T) {
 			rotated("forgotten", 3*day, 9*day, 0)
 			rotated("shared", 3*day, time.Hour, time.Hour)
 		}, "credential-replaced forgotten, credential-replaced shared"},
+		{"accounts beside routes without a profile", func(f *facts) {
+			f.Routes = append(f.Routes, health.Route{Mount: "ssh default users", KeyAlone: true, Key: "release"})
+			machine(f, "token", day, year)
+			machine(f, "no-certificate", day, year).Kind = admin.MachineCertificate
+		}, ""},
+		{"client certificate not renewed", func(f *facts) {
+			m := machine(f, "shop", day, year)
+			m.Kind = admin.MachineCertificate
+			m.Secret = certificate("shop", "tls-server").Key
+			f.KeyCertificates[certificate("shop", "tls-server")] = f.Now.Add(day)
+		}, "client-certificate shop"},
+		{"pattern that matches nobody", func(f *facts) {
+			mistake := requesters.Mistake{Member: "family.only", Pattern: "login:ci/job", Hint: "login:LOGIN/ROLE/*"}
+			f.PolicyMistakes = []health.PolicyMistake{{Policy: "sealing customers", Mistake: mistake}}
+		}, "matches-nobody sealing customers"},
 		{"owner left", func(f *facts) {
 			machine(f, "shop", day, year).ID = "1"
 			f.Ownerless = map[string]bool{"1": true}

@@ -126,7 +126,7 @@ func (p *Parts) Stored(ctx context.Context) (s Stored, err error) {
 	}
 	for _, read := range []func(context.Context, *Stored) error{
 		p.readIssuers, p.readRoutes, p.readKeyCertificates, p.readRecipients, p.readEncryption, p.readQuotas, p.readRetried,
-		p.readSchedules,
+		p.readSchedules, p.readPolicyMistakes,
 	} {
 		if err := read(ctx, &s); err != nil {
 			return s, err
