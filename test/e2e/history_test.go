@@ -406,21 +406,26 @@ func (p *past) recover() (said string) {
 	return said
 }
 
-// loseDatabase backs the database up at a random point of the history, puts it back at the end, and recovers.
+// loseDatabase backs the database up at a random point of the history, puts it back at the end, and recovers. It does
+// that twice with the same copy, as the second recovery has only what the first one wrote.
 func (p *past) loseDatabase(backUp, putBack func(file string)) {
 	all := p.incidents()
 	point, file := p.random.IntN(len(all)/2), filepath.Join(p.T.TempDir(), "backup")
 	p.happen(all[:point]...)
 	backUp(file)
 	p.happen(append(all[point:], p.fencing)...)
-	for _, n := range p.nodes {
-		n.Stop()
+
+	for range 2 {
+		for _, n := range p.nodes {
+			n.Stop()
+		}
+		putBack(file)
+		p.T.Log(p.recover())
+		for _, n := range p.nodes {
+			p.holds(n)
+		}
 	}
-	putBack(file)
-	p.T.Log(p.recover())
-	for _, n := range p.nodes {
-		p.holds(n)
-	}
+
 	p.Command(0, "hsm", "admit", "beta", "--reason", "it is fine")
 	p.rotation(p.KMS)
 	p.Command(0, "hsm", "verify")

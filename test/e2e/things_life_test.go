@@ -208,14 +208,16 @@ func TestTheLifeOfEveryThing(t *testing.T) {
 	l.historyLeaves()
 	l.onlyGoneIsStopped("once stopped")
 
-	for _, n := range l.nodes { // 4: the database is put back
-		n.Stop()
-		n.UseMovableClock()
+	for _, when := range []string{"after a recovery", "after a second recovery from the same copy"} { // 4: the database is put back
+		for _, n := range l.nodes {
+			n.Stop()
+			n.UseMovableClock()
+		}
+		c.Restore(l.DatabaseURL, backup)
+		l.recover()
+		l.fleetingThingsAreMadeAgain()
+		l.onlyGoneIsStopped(when)
 	}
-	c.Restore(l.DatabaseURL, backup)
-	l.recover()
-	l.fleetingThingsAreMadeAgain()
-	l.onlyGoneIsStopped("after a recovery")
 	manifest := l.manifest()
 
 	l.theClockJumps() // 5

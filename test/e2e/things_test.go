@@ -378,6 +378,21 @@ func (p *past) accessThings() []thing {
 		},
 		missed: unmissed, restored: true, exported: "service-accounts.jsonl",
 	}, {
+		kind: "API token", covers: []string{"service accounts"},
+		create: func(name string) {
+			file := filepath.Join(dir, name+".job")
+			p.Command(0, "machine", "new-token", "job-"+name, "--role", "signer", "--lifetime", "8760h", "--out", file)
+		},
+		works: func(on *site.KMS, name string) error {
+			return try(on, "whoami", "--token-file", filepath.Join(dir, name+".job"))
+		},
+		ends: byDesign,
+		stop: func() {
+			p.Command(0, "machine", "rotate", "job-gone", "--overlap", "0s", "--out", filepath.Join(dir, "successor.job"))
+		},
+		missed: unmissed, restored: true, exported: "service-accounts.jsonl",
+		id: map[string]string{"kept": "job-kept", "gone": "job-gone"},
+	}, {
 		kind: "person", covers: []string{"people", "ends of enrolment links"},
 		create: func(name string) {
 			p.Decided("officer", "add", name, "--public", newOfficer(p.Site, name), "--role", "crypto-officer")

@@ -6,6 +6,9 @@
 // A recovery appends the lost entries again, with their ID and time, before the entry that carries the officers' warrant. Both
 // verifiers therefore judge them like any others, and the root that the officers sign covers them.
 //
+// What a recovery appends is journaled like any other entry, and replaces the lost lines. So each row that a replayer writes must
+// lead the next recovery to the same change; a test asks that of every row.
+//
 // The journal is a file, and proves nothing. So no row is taken from it as it is:
 //
 //   - What narrows access is always repeated, and what ends a key or a member only under a grant for that.

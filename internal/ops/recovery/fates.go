@@ -256,6 +256,12 @@ var journaled = []rowFormat{
 	partOf("machine-rotated", func(p admin.RotateMachine) admin.RotateMachine {
 		return admin.RotateMachine{To: admin.Machine{ID: p.To.ID}, Retire: p.Retire}
 	}),
+	// A recovery repeats a rotation with one of these two rows. The journal gets them as the rotation that they stand for, so that
+	// the next recovery finds what this one found.
+	standingFor("machine-rotated", func(p admin.RetireCredentials) admin.RotateMachine { return admin.RotateMachine{Retire: p} }),
+	standingFor("machine-rotated", func(p admin.ReplayRotation) admin.RotateMachine {
+		return admin.RotateMachine{To: admin.Machine{ID: p.To.ID}, Retire: p.Retire}
+	}),
 	rowAs[admin.RenewMachine]("machine-renewed"),
 	partOf("binding", func(p acme.PutBinding) acme.PutBinding { return acme.PutBinding{Binding: acme.Binding{ID: p.ID}} }),
 }

@@ -23,12 +23,17 @@ type rowFormat struct {
 func rowAs[P audit.Projection](name string) rowFormat { return partOf(name, func(p P) P { return p }) }
 
 func partOf[P audit.Projection](name string, part func(P) P) rowFormat {
+	return standingFor(name, part)
+}
+
+// standingFor journals a row of the type P as one of the type Kept.
+func standingFor[P, Kept audit.Projection](name string, part func(P) Kept) rowFormat {
 	return rowFormat{
 		name: name,
 		of:   reflect.TypeFor[P](),
 		part: func(p audit.Projection) audit.Projection { return part(p.(P)) },
 		decode: func(text []byte) (audit.Projection, error) {
-			var p P
+			var p Kept
 			err := json.Unmarshal(text, &p)
 			return p, err
 		},

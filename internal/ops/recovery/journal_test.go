@@ -2,6 +2,7 @@ package recovery
 
 import (
 	"bytes"
+	"reflect"
 	"strings"
 	"testing"
 	"time"
@@ -10,6 +11,7 @@ import (
 	"chancery/admin"
 	"chancery/audit"
 	"chancery/ca"
+	"chancery/hsmstore/record"
 )
 
 func TestJournalHoldsNoSecrets(t *testing.T) {
@@ -22,6 +24,75 @@ func TestJournalHoldsNoSecrets(t *testing.T) {
 	if err != nil || string(rows) != want {
 		t.Errorf("%s, %v", rows, err)
 	}
+}
+
+// rebuilt are the rows that return in a recovery although the journal does not hold them, and what they are made from.
+var rebuilt = map[string]rows{
+	"the fields of its entry": {record.SetStanding{}, record.RecipientRemoved{}, ca.BlockKey{}, ca.UnblockKey{}},
+	"the parameters that the officers signed": {
+		admin.PutRosterChange{}, admin.AdoptMachine{}, ca.PutRestoredIssuer{}, ca.PutRenewedIssuer{},
+	},
+	"the serial in its entry, see Lost.gatherSerials": {
+		ca.RevokeSerial{}, ca.ReleaseSerial{}, ca.CarryRevocation{}, ca.LoseSerial{}, record.Orphaned{},
+	},
+}
+
+// This holds for the rows that only a recovery writes too: its entries are all that the next recovery has.
+func TestEveryRowThatReturnsIsRecoverable(t *testing.T) {
+	ways := map[reflect.Type]int{}
+	for _, format := range journaled {
+		ways[format.of]++
+	}
+	for _, some := range rebuilt {
+		for _, row := range some {
+			ways[reflect.TypeOf(row)]++
+		}
+	}
+
+	for row := range returning {
+		if ways[row] != 1 {
+			t.Errorf("%v is %d times in journaled and rebuilt, want once: say how a recovery gets it back", row, ways[row])
+		}
+	}
+}
+
+func TestARepeatedRotationIsJournaledAsARotation(t *testing.T) {
+	want := admin.RetireCredentials{Account: "1", Keep: "2", At: time.Unix(5, 0).UTC(), Ends: time.Unix(9, 0).UTC()}
+	for _, written := range (rows{want, admin.ReplayRotation{To: admin.Machine{ID: "3", Secret: [32]byte{1}}, Retire: want}}) {
+		got, _ := rowOf[admin.RotateMachine](throughJournal(t, written))
+		if got.Retire != want || got.To.Secret != [32]byte{} {
+			t.Errorf("a %T comes back as %+v, want %+v and no secret", written, got, want)
+		}
+	}
+}
+
+func TestARotationWithoutItsRowIsReported(t *testing.T) {
+	e := throughJournal(t)
+	e.set(audit.TagReason, []byte("credential 3 of build replaces 2"))
+
+	if _, err := new(run).machine(e); err == nil || !strings.Contains(err.Error(), "of build") {
+		t.Errorf("got %v, want an error that names the account", err)
+	}
+}
+
+// throughJournal returns an entry about a service account as a recovery reads it.
+func throughJournal(t *testing.T, written ...audit.Projection) *entry {
+	t.Helper()
+	leaf := audit.Leaf{Kind: audit.KindEvent, Op: audit.OpMachine, ID: audit.NewOpID(), Time: time.Unix(1, 0), Closes: audit.NoIndex}
+	encoded, err := leaf.Encode()
+	if err != nil {
+		t.Fatal(err)
+	}
+	text, err := Lasting(&leaf, written)
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	e, err := decodeEntry(audit.Lasting{Leaf: encoded, Rows: text})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return e
 }
 
 func TestIssuanceIsNotJournaled(t *testing.T) {

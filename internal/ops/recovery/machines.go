@@ -21,7 +21,10 @@ func (r *run) machine(e *entry) (change, error) {
 	if row, ok := rowOf[admin.RotateMachine](e); ok {
 		return r.retiredCredentials(e, row.Retire)
 	}
-	row, _ := rowOf[admin.RevokeMachine](e)
+	row, ok := rowOf[admin.RevokeMachine](e)
+	if !ok {
+		return change{}, withoutRow(e)
+	}
 	if row.Account {
 		r.ended(row.ID)
 	}
@@ -42,6 +45,12 @@ func (r *run) machine(e *entry) (change, error) {
 		c.says = fmt.Sprintf("service account %s (%s) is revoked", all[0].Name, row.ID)
 	}
 	return c, nil
+}
+
+// withoutRow reports an entry that the journal holds without its change. Release 0.3.0 wrote these when it recovered a rotation.
+// The entry's reason names the account, but nothing says when the old credential was to end.
+func withoutRow(e *entry) error {
+	return fmt.Errorf("an old credential may work again, so rotate its service account; the journal says only: %s", e.text(audit.TagReason))
 }
 
 // account finds the credentials of an account, or returns errNothing: it was created in the lost time too.
