@@ -7,6 +7,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"sync/atomic"
 
 	"chancery/ca/certprofile"
 	"chancery/ca/san"
@@ -27,6 +28,10 @@ type rule struct {
 	kind    string // a kind of name, or the type of an attribute of the subject
 	network certprofile.NameRule
 	parts   []string // literals and the signs above, in order
+
+	literals []string // of the parts, the longest first
+	// compiled is the expression that was last needed. It changes only if the rule has names in braces, and the requester changes.
+	compiled *atomic.Pointer[regexp.Regexp]
 }
 
 var (
@@ -79,6 +84,11 @@ func readRule(text string) (r rule, err error) {
 	if err := r.checkSigns(); err != nil {
 		return r, err
 	}
+
+	r.literals = slices.DeleteFunc(slices.Clone(r.parts), func(part string) bool { return strings.ContainsAny(part, "{*") })
+	slices.SortFunc(r.literals, func(a, b string) int { return len(b) - len(a) })
+	r.compiled = new(atomic.Pointer[regexp.Regexp])
+
 	return r, r.checkSample()
 }
 
@@ -162,19 +172,42 @@ func (r rule) checkSample() error {
 
 // matches reports whether a text fits the rule, for a requester with these values.
 func (r rule) matches(text string, values map[string]string) bool {
-	expression := ""
+	// Most rules are for other names, which this shows at a small part of the cost of an expression.
+	for _, literal := range r.literals {
+		if !strings.Contains(text, literal) {
+			return false
+		}
+	}
+
+	compiled := r.compile(values)
+	return compiled != nil && compiled.MatchString(text)
+}
+
+// compile returns the rule as it applies to a requester with these values, or nil if it allows that requester nothing.
+func (r rule) compile(values map[string]string) *regexp.Regexp {
+	expression := "^"
 	for at, part := range r.parts {
 		one, ok := r.expressionOf(at, values)
 		if !ok {
-			return false
+			return nil
 		}
 		if one == "" {
 			one = regexp.QuoteMeta(part)
 		}
 		expression += one
 	}
-	matched, _ := regexp.MatchString("^"+expression+"$", text) // an expression that does not compile matches nothing
-	return matched
+	expression += "$"
+
+	if last := r.compiled.Load(); last != nil && last.String() == expression {
+		return last
+	}
+
+	compiled, err := regexp.Compile(expression)
+	if err != nil {
+		return nil
+	}
+	r.compiled.Store(compiled)
+	return compiled
 }
 
 // expressionOf returns the regular expression for a sign, or "" for a literal. In a path, nothing matches an escape or a dot segment,

@@ -1,6 +1,7 @@
 package namerules
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 
@@ -109,4 +110,58 @@ func FuzzRules(f *testing.F) {
 			t.Errorf("%s gives %s to %v", rule, host, holders)
 		}
 	})
+}
+
+// manyNames returns 600 rules of a form, and 100 names that only the last of them allows.
+func manyNames(tb testing.TB, form string) (Rules, []san.Name) {
+	var texts []string
+	for i := range 600 {
+		texts = append(texts, fmt.Sprintf(form, i))
+	}
+	all, err := Read(texts)
+	if err != nil {
+		tb.Fatal(err)
+	}
+
+	var names []san.Name
+	for i := range 100 {
+		names = append(names, san.Name{Kind: san.DNS, Value: fmt.Sprintf("x%d.shop.h599.lab.test", i)})
+	}
+	return all, names
+}
+
+var manyForms = []string{"dns:*.shop.h%d.lab.test", "dns:*.{namespace}.h%d.lab.test"}
+
+func BenchmarkManyNamesUnderManyRules(b *testing.B) {
+	for _, form := range manyForms {
+		b.Run(form, func(b *testing.B) {
+			all, names := manyNames(b, form)
+			for b.Loop() {
+				if refused := all.Refused(names, nil, map[string]string{"namespace": "shop"}); refused != "" {
+					b.Fatalf("%s is refused", refused)
+				}
+			}
+		})
+	}
+}
+
+// Compiling one rule takes about a hundred allocations.
+func TestRulesAreNotCompiledForEachName(t *testing.T) {
+	for _, form := range manyForms {
+		all, names := manyNames(t, form)
+		allocations := testing.AllocsPerRun(1, func() { all.Refused(names, nil, map[string]string{"namespace": "shop"}) })
+		if most := float64(40 * len(names)); allocations > most {
+			t.Errorf("%s: %v allocations, want at most %v", form, allocations, most)
+		}
+	}
+}
+
+func TestACompiledRuleServesOnlyItsRequester(t *testing.T) {
+	all, names := manyNames(t, "dns:*.{namespace}.h%d.lab.test")
+	for _, namespace := range []string{"shop", "blog", "shop", "", "x0"} {
+		allowed := all.Refused(names, nil, map[string]string{"namespace": namespace}) == ""
+		if want := namespace == "shop"; allowed != want {
+			t.Errorf("namespace %q: allowed is %v, want %v", namespace, allowed, want)
+		}
+	}
 }
