@@ -136,3 +136,22 @@ func forget(l *site.Load) {
 	defer l.Mu.Unlock()
 	l.Errors = nil
 }
+
+func TestSIGHUPDoesNotStopTheServer(t *testing.T) {
+	t.Parallel()
+	s := site.New(t)
+	s.Start()
+
+	if err := s.Cmd.Process.Signal(syscall.SIGHUP); err != nil {
+		t.Fatal(err)
+	}
+	await.Until(t, "the server logs the signal", func() bool { return strings.Contains(s.Log.String(), "SIGHUP is ignored") })
+	if _, err := s.Issue(s.Client(), s.Token(), "after.example.org"); err != nil {
+		t.Errorf("issuing after SIGHUP: %v", err)
+	}
+
+	s.Stop()
+	if want := `msg=stopping cause="terminated`; !strings.Contains(s.Log.String(), want) {
+		t.Errorf("the log lacks %s:\n%s", want, s.Log)
+	}
+}

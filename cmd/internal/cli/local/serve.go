@@ -1,11 +1,13 @@
 package local
 
 import (
+	"context"
 	"os"
 
 	"github.com/spf13/cobra"
 
 	"chancery/cmd/internal/cli/command"
+	"chancery/cmd/internal/cmdline"
 	"chancery/cmd/internal/config"
 	"chancery/cmd/internal/server"
 )
@@ -24,7 +26,9 @@ func serveCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return server.Serve(c.Context(), file, server.Options{Build: c.Root().Version, Log: log, ClockIsRight: clockRight})
+			return cmdline.Service{Log: log}.Run(c.Context(), func(ctx context.Context) error {
+				return server.Serve(ctx, file, server.Options{Build: c.Root().Version, Log: log, ClockIsRight: clockRight})
+			})
 		},
 	}
 	c.Flags().StringVar(&file, "config", config.InstalledFile, "configuration `FILE`")
@@ -57,7 +61,9 @@ func devCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return d.Run(c.Context(), server.Options{Build: c.Root().Version, Log: log, ClockIsRight: clockRight})
+			return cmdline.Service{Log: log, EndsWithTerminal: true}.Run(c.Context(), func(ctx context.Context) error {
+				return d.Run(ctx, server.Options{Build: c.Root().Version, Log: log, ClockIsRight: clockRight})
+			})
 		},
 	}
 	c.Flags().StringVar(&d.Dir, "dir", "./data", "`FOLDER` that holds everything")

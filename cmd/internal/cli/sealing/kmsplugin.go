@@ -9,6 +9,7 @@ import (
 	"encoding/pem"
 	"errors"
 	"fmt"
+	"io"
 	"log/slog"
 	"sync/atomic"
 	"time"
@@ -18,6 +19,7 @@ import (
 	"chancery/admin"
 	"chancery/cmd/internal/cli/client"
 	"chancery/cmd/internal/cli/command"
+	"chancery/cmd/internal/cmdline"
 	"chancery/internal/api"
 	"chancery/internal/certfile"
 	"chancery/internal/exit"
@@ -49,16 +51,9 @@ func KMSPluginCommand() *cobra.Command {
 				}
 				return err
 			}
-			l, err := agent.Listen(socket, 0o600, -1)
-			if err != nil {
-				return err
-			}
-			defer l.Close()
-			if k.server.ClientCert != "" {
-				go keepCertificate(c.Context(), &k.server, logger)
-			}
-			fmt.Fprintf(c.OutOrStdout(), "Serving unix://%s\n", socket)
-			return (&kmsplugin.Plugin{Keys: &k, Log: logger}).Serve(c.Context(), l)
+			return cmdline.Service{Log: logger}.Run(c.Context(), func(ctx context.Context) error {
+				return k.serve(ctx, c.OutOrStdout(), socket, logger)
+			})
 		},
 	}
 	k.server.Flags(c)
@@ -76,6 +71,22 @@ type clusterSealer struct {
 	server client.Remote
 	key    string
 	opened atomic.Int64 // when it last opened what it had sealed, in Unix seconds; 0: never, or it was refused since
+}
+
+// serve answers on a socket until the context is done.
+func (k *clusterSealer) serve(ctx context.Context, out io.Writer, socket string, logger *slog.Logger) error {
+	l, err := agent.Listen(socket, 0o600, -1)
+	if err != nil {
+		return err
+	}
+	defer l.Close()
+
+	if k.server.ClientCert != "" {
+		go keepCertificate(ctx, &k.server, logger)
+	}
+
+	fmt.Fprintf(out, "Serving unix://%s\n", socket)
+	return (&kmsplugin.Plugin{Keys: k, Log: logger}).Serve(ctx, l)
 }
 
 var kubernetesContext = map[string]string{"kubernetes": "kms-v2"}

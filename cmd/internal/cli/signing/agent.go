@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"log/slog"
 	"slices"
 	"strconv"
 	"strings"
@@ -19,6 +20,7 @@ import (
 	"chancery/audit"
 	"chancery/cmd/internal/cli/client"
 	"chancery/cmd/internal/cli/command"
+	"chancery/cmd/internal/cmdline"
 	"chancery/hsmstore/protocol/keyalg"
 	"chancery/internal/certfile"
 	"chancery/internal/exit"
@@ -50,7 +52,13 @@ func AgentCommand() *cobra.Command {
 		Example: "  chancery agent --socket /run/chancery/agent.sock --group www-data --allow www-data=web --cert web=/etc/nginx/web.pem",
 		Args:    command.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
-			return f.run(c, &r)
+			logger, err := command.NewLog(f.level)
+			if err != nil {
+				return err
+			}
+			return cmdline.Service{Log: logger}.Run(c.Context(), func(ctx context.Context) error {
+				return f.run(ctx, c.OutOrStdout(), &r, logger)
+			})
 		},
 	}
 	r.Flags(c)
@@ -73,11 +81,7 @@ func AgentCommand() *cobra.Command {
 	return command.Needs(c, admin.SignDocuments, admin.OpenData)
 }
 
-func (f *agentFlags) run(c *cobra.Command, r *client.Remote) error {
-	logger, err := command.NewLog(f.level)
-	if err != nil {
-		return err
-	}
+func (f *agentFlags) run(ctx context.Context, out io.Writer, r *client.Remote, logger *slog.Logger) error {
 	access, err := agent.ParseAccess(f.allow)
 	if err == nil && len(f.allow) == 0 {
 		err = errors.New("nobody may use a key; say who, e.g. --allow www-data=web")
@@ -98,21 +102,21 @@ func (f *agentFlags) run(c *cobra.Command, r *client.Remote) error {
 	if err := r.KeepConnections(); err != nil {
 		return err
 	}
-	family, err := f.loadFamily(c.Context(), r, access, logger)
+	family, err := f.loadFamily(ctx, r, access, logger)
 	if err != nil {
 		return err
 	}
 	wanted := slices.DeleteFunc(access.Keys(), func(name string) bool { return name == f.family })
-	keys, err := agentKeys(c.Context(), r, wanted)
+	keys, err := agentKeys(ctx, r, wanted)
 	if err != nil {
 		return fmt.Errorf("%w%s", err, f.familyHint())
 	}
 	if f.dry {
 		if family != nil {
-			fmt.Fprintf(c.OutOrStdout(), "%s  served: true, as a family\n", family.Name)
+			fmt.Fprintf(out, "%s  served: true, as a family\n", family.Name)
 		}
 		for _, k := range keys {
-			fmt.Fprintf(c.OutOrStdout(), "%s  served: %v\n", k.Name, slices.Contains(access.Keys(), k.Name))
+			fmt.Fprintf(out, "%s  served: %v\n", k.Name, slices.Contains(access.Keys(), k.Name))
 		}
 		return nil
 	}
@@ -140,11 +144,11 @@ func (f *agentFlags) run(c *cobra.Command, r *client.Remote) error {
 	if err != nil {
 		return err
 	}
-	fmt.Fprintf(c.OutOrStdout(), "Serving %s\n  %s\nPrograms find it through P11_KIT_SERVER_ADDRESS=unix:path=%[1]s\n",
+	fmt.Fprintf(out, "Serving %s\n  %s\nPrograms find it through P11_KIT_SERVER_ADDRESS=unix:path=%[1]s\n",
 		f.socket, strings.Join(who, "\n  "))
 	a := &agent.Agent{Keys: keys, Access: access, Server: newDigests(r, keys, f.batch), Decrypter: decryptions{r},
 		Family: family, Log: logger}
-	return a.Serve(c.Context(), l)
+	return a.Serve(ctx, l)
 }
 
 // agentKeys asks for digest keys, and for decryption keys if some of the wanted ones are missing. A token needs only the role
@@ -230,6 +234,8 @@ func AgentRelayCommand() *cobra.Command {
 		Example: "  # Programs start it themselves, as:\n  chancery agent-relay --socket /run/chancery/agent.sock\n" +
 			"  export P11_KIT_SERVER_ADDRESS='|/usr/local/bin/chancery agent-relay --socket /run/chancery/agent.sock'",
 		RunE: func(c *cobra.Command, _ []string) error {
+			cmdline.IgnoreHangups() // it ends when its program does, which may take that signal for a reload
+
 			relay := agent.Relay{Dial: func() (io.ReadWriteCloser, error) { return agent.Dial(socket) }, Timeout: agentTimeout,
 				Report: func(err error) { fmt.Fprintf(c.ErrOrStderr(), "chancery agent-relay: %s: %v\n", socket, err) }}
 			ended := make(chan error, 1)
