@@ -75,6 +75,11 @@ func (s *setup) run(c *cobra.Command, args []string) error {
 	if err != nil {
 		return err
 	}
+	if printsLines := !s.quiet && !s.json; printsLines {
+		if err := checkNameable(folder); err != nil {
+			return err
+		}
+	}
 	if s.folder != "" {
 		earlier, err := caOf(folder)
 		if err != nil {
@@ -187,12 +192,8 @@ func asFile(lines []string) (file []byte) {
 }
 
 func (s *setup) printLines(w io.Writer, trust sshapi.Trust, folder string) {
-	in := func(name string) string { // as the configurations of OpenSSH quote it
-		if file := filepath.Join(folder, name); strings.Contains(file, " ") {
-			return `"` + file + `"`
-		}
-		return filepath.Join(folder, name)
-	}
+	in := func(name string) string { return configWord(filepath.Join(folder, name)) }
+
 	fmt.Fprintf(w, "# Run this on each machine before you add the lines below, and then every few minutes.\n"+
 		"# While the list of revocations is missing, OpenSSH refuses all keys.\n"+
 		"#   %s ssh setup --ca %s --out %s --quiet --server %s --roots root.pem\n",
@@ -205,7 +206,10 @@ func (s *setup) printLines(w io.Writer, trust sshapi.Trust, folder string) {
 	if len(trust.KnownHosts) > 0 {
 		fmt.Fprintf(w, "HostCertificate %s\n", certificateFile(usualHostKey))
 		fmt.Fprintf(w, "\n# On clients, in ssh_config:\nGlobalKnownHostsFile /etc/ssh/ssh_known_hosts %s\nRevokedHostKeys %s\n",
-			in(knownHostsFile), in(krlFile))
+			in(knownHostsFile), expandedWord(filepath.Join(folder, krlFile)))
+		if strings.Contains(folder, "%") {
+			fmt.Fprint(w, "# For OpenSSH before 9.4, undo the doubling of the percent signs in RevokedHostKeys.\n")
+		}
 	}
 	if len(trust.UserKeys) > 0 {
 		fmt.Fprintf(w, "\n# The CA for users, as %s has it:\n%s", userKeysFile, asFile(trust.UserKeys))

@@ -149,7 +149,7 @@ func (v *vaultMove) draft() error {
 		}
 	}
 	if len(files) > 0 {
-		v.say("Review the drafts, above all their requesters, then: chancery apply -f %s", folder)
+		v.say("Review the drafts, above all their requesters, then: chancery apply -f %s", plaintext.ShellQuote(folder))
 	}
 	return nil
 }
@@ -170,14 +170,15 @@ func (v *vaultMove) writeDraft(file string, draft []byte) error {
 }
 
 func (v *vaultMove) explainAdoption(i *oldvault.Issuer) {
-	folder := i.Folder(v.out)
-	line := "adopt " + i.Name + " --crl " + filepath.Join(folder, oldvault.CRLFile)
+	file := func(name string) string { return plaintext.ShellQuote(filepath.Join(i.Folder(v.out), name)) }
+
+	line := "adopt " + i.Name + " --crl " + file(oldvault.CRLFile)
 	if i.CRL == nil {
 		line = "import " + i.Name
 	}
-	line += " --cert " + filepath.Join(folder, oldvault.CertificateFile)
+	line += " --cert " + file(oldvault.CertificateFile)
 	if len(i.Chain) > 0 {
-		line += " --chain " + filepath.Join(folder, oldvault.ChainFile)
+		line += " --chain " + file(oldvault.ChainFile)
 	}
 	for _, url := range i.CRLURLs {
 		if i.CRL != nil && plainURL.MatchString(url) {

@@ -126,7 +126,8 @@ func ceremonyRunCommand() *cobra.Command {
 			if err := os.WriteFile(out, append(b, '\n'), 0o644); err != nil {
 				return err
 			}
-			fmt.Fprintf(c.ErrOrStderr(), "transcript: %s; check and print it with %s ceremony verify %s\n", out, command.Program(), out)
+			fmt.Fprintf(c.ErrOrStderr(), "transcript: %s; check and print it with %s ceremony verify %s\n",
+				out, command.Program(), plaintext.ShellQuote(out))
 			return nil
 		},
 	}

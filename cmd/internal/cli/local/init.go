@@ -18,6 +18,7 @@ import (
 	"chancery/internal/certfile"
 	"chancery/internal/exit"
 	"chancery/internal/ops/acts"
+	"chancery/internal/plaintext"
 )
 
 func initCommand() *cobra.Command {
@@ -121,7 +122,7 @@ func (in *initCA) run(ctx context.Context) error {
 	fmt.Fprintf(in.out,
 		"The CA has been created.\n\n  Root SHA-256  %s\n  Ledger ID     %x\n  Admin token   %s\n%s\n"+
 			"Remove the SO PINs from this machine, then run: chancery serve --config %s\n\n%s",
-		server.Fingerprint(made.Root), made.Ledger[:], in.tokenFile, &keys, in.file, certfile.PEM(made.Root))
+		server.Fingerprint(made.Root), made.Ledger[:], in.tokenFile, &keys, plaintext.ShellQuote(in.file), certfile.PEM(made.Root))
 	for i, link := range made.Links {
 		fmt.Fprintf(in.out, "\n%s can create passkeys with this link; it works once, within a day, while the server runs:\n\n  %s\n",
 			visible(in.administrators[i]), link)
