@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"chancery/internal/refusal"
+	"chancery/internal/textfile"
 )
 
 // Roots are the CAs that may vouch for devices in one format. As text they are certificates in PEM.
@@ -21,6 +22,8 @@ type Roots struct{ Certificates []*x509.Certificate }
 
 // UnmarshalText implements [encoding.TextUnmarshaler].
 func (r *Roots) UnmarshalText(text []byte) error {
+	text = textfile.PlainSpaces(text)
+
 	var all []*x509.Certificate
 	for block, rest := pem.Decode(text); block != nil; block, rest = pem.Decode(rest) {
 		c, err := x509.ParseCertificate(block.Bytes)

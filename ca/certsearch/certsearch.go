@@ -23,6 +23,7 @@ import (
 	"chancery/internal/plaintext"
 	"chancery/internal/refusal"
 	"chancery/internal/serial"
+	"chancery/internal/textfile"
 )
 
 // Key is the field that a search term matches.
@@ -411,6 +412,7 @@ func searchPoint(s string, now time.Time) (begin, end time.Time, err error) {
 // searchFile finds what the text of a file belongs to: a certificate, request or public key in PEM, base64 alone, or PKCS #7.
 // Browser input fields drop line breaks or turn them into spaces.
 func searchFile(text string) ([]Term, error) {
+	text = string(textfile.PlainSpaces([]byte(text)))
 	if strings.Contains(text, "PRIVATE KEY-----") {
 		return nil, unsearchable("secret", "")
 	}

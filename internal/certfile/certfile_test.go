@@ -9,6 +9,7 @@ import (
 	"crypto/x509/pkix"
 	"encoding/base64"
 	"encoding/pem"
+	"errors"
 	"io"
 	"math/big"
 	"strings"
@@ -155,4 +156,19 @@ func FuzzObjects(f *testing.F) {
 			_, _ = certfile.Identify(one.Bytes), certfile.HasNegativeSerial(one.Bytes)
 		}
 	})
+}
+
+func TestPEMFromAWebPage(t *testing.T) {
+	der := made(t, "a")
+	pasted := strings.NewReplacer(" ", "\u00a0", "\n", "\u200b\n\u3000").Replace(string(certfile.PEM(der)))
+
+	got, err := certfile.Certificates([]byte(pasted))
+	if err != nil || len(got) != 1 || !bytes.Equal(got[0], der) {
+		t.Errorf("got %d certificates, %v; want the one that was pasted", len(got), err)
+	}
+
+	key := "-----BEGIN\u00a0PRIVATE\u00a0KEY-----\nAAAA\n-----END\u00a0PRIVATE\u00a0KEY-----\n"
+	if _, err := certfile.Request([]byte(key)); !errors.Is(err, certfile.ErrPrivateKey) {
+		t.Errorf("a private key as a request: got %v, want ErrPrivateKey", err)
+	}
 }

@@ -12,7 +12,6 @@ import (
 	cbasn1 "golang.org/x/crypto/cryptobyte/asn1"
 
 	"chancery/internal/plaintext"
-	"chancery/internal/textfile"
 )
 
 // The kinds of PEM blocks that hold certificates (RFC 7468 §5; openssl writes the other two).
@@ -30,7 +29,7 @@ type DER struct {
 // Objects returns what a file holds: PEM blocks of any kind, the certificates and CRLs of a PKCS #7 file, or the one object
 // in a DER or base64 file. A block of a kind that holds neither is returned unchanged. There is always at least one.
 func Objects(b []byte) (out []DER, err error) {
-	text := textfile.Text(b)
+	text := textOf(b)
 	if !isPEM(text) {
 		der := b
 		if one := decodeBareBase64(text); one != nil {

@@ -25,11 +25,14 @@ const (
 	dashes = "-----"
 )
 
+// textOf returns a file as text. One that was copied from a web page may have no-break spaces, even in its BEGIN line.
+func textOf(b []byte) []byte { return textfile.PlainSpaces(textfile.Text(b)) }
+
 // Blocks reads all PEM blocks of a text (RFC 7468), whatever surrounds them. encoding/pem silently skips a block if it does
 // not start at the beginning of a line, as after a byte order mark, or when two files were joined without a line break; here
 // each BEGIN gives a block or an error that names its line.
 func Blocks(b []byte) (out []Block, err error) {
-	text := string(textfile.Text(b))
+	text := string(textOf(b))
 	line := 1
 	for {
 		before, rest, found := strings.Cut(text, begins)

@@ -11,7 +11,6 @@ import (
 	cbasn1 "golang.org/x/crypto/cryptobyte/asn1"
 
 	"chancery/internal/plaintext"
-	"chancery/internal/textfile"
 )
 
 var (
@@ -105,7 +104,7 @@ var ErrPrivateKey = errors.New(
 // Request returns the DER of the one certification request that a file holds, in PEM, DER or base64, whatever text surrounds
 // it.
 func Request(b []byte) (der []byte, err error) {
-	if bytes.Contains(textfile.Text(b), []byte("PRIVATE KEY-----")) {
+	if bytes.Contains(textOf(b), []byte("PRIVATE KEY-----")) {
 		return nil, ErrPrivateKey
 	}
 	all, err := Objects(b)

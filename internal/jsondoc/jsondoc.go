@@ -3,6 +3,7 @@
 package jsondoc
 
 import (
+	"cmp"
 	"encoding/json/jsontext"
 	"encoding/json/v2"
 	"errors"
@@ -13,11 +14,27 @@ import (
 	"strings"
 
 	"chancery/internal/plaintext"
+	"chancery/internal/textfile"
 )
 
 // Decode reads a document into a struct.
 func Decode(text []byte, into any) error {
-	return Explain(json.Unmarshal(text, into, json.RejectUnknownMembers(true)), into)
+	err := json.Unmarshal(text, into, json.RejectUnknownMembers(true))
+	return cmp.Or(invisibleCause(text, err), Explain(err, into))
+}
+
+// CheckSpaces names the invisible character, such as a no-break space, that keeps a text from being JSON. It returns nil for
+// valid JSON, and for other mistakes.
+func CheckSpaces(text []byte) error {
+	return invisibleCause(text, json.Unmarshal(text, new(jsontext.Value)))
+}
+
+func invisibleCause(text []byte, err error) error {
+	var syntax *jsontext.SyntacticError
+	if !errors.As(err, &syntax) || syntax.ByteOffset >= int64(len(text)) {
+		return nil
+	}
+	return textfile.InvisibleAt(text, int(syntax.ByteOffset))
 }
 
 // Explain says in plain words what [json.Unmarshal] found wrong.

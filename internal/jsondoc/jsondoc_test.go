@@ -59,3 +59,25 @@ func FuzzDecode(f *testing.F) {
 		}
 	})
 }
+
+func TestInvisibleSpacesAreNamed(t *testing.T) {
+	for text, want := range map[string]string{
+		"{\n\"approval\":\u00a0true}":  "line 2, column 12: there is a no-break space (U+00A0)",
+		"{\n\u3000\"approval\": true}": "line 2, column 1: there is an unusual space (U+3000)",
+		"{\"approval\": true\u200b}":   "line 1, column 18: there is a zero-width space or mark (U+200B)",
+		"{}\u00a0":                     "line 1, column 3: there is a no-break space",
+	} {
+		var into struct {
+			Approval bool `json:"approval"`
+		}
+		for _, err := range []error{jsondoc.Decode([]byte(text), &into), jsondoc.CheckSpaces([]byte(text))} {
+			if err == nil || !strings.HasPrefix(err.Error(), want) {
+				t.Errorf("%+q: got %v, want %s", text, err, want)
+			}
+		}
+	}
+
+	if err := jsondoc.CheckSpaces([]byte("[\"a\u00a0b\"]")); err != nil {
+		t.Errorf("inside a string: got %v, want nil", err)
+	}
+}

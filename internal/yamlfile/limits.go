@@ -2,8 +2,10 @@ package yamlfile
 
 import (
 	"fmt"
+	"slices"
 
 	"github.com/goccy/go-yaml/ast"
+	"github.com/goccy/go-yaml/token"
 )
 
 const (
@@ -12,41 +14,89 @@ const (
 	valueSize = 100     // bytes of a long string that count as one more value
 )
 
-// tooDeep returns the offset at which brackets, or the dashes of one line, nest lists and maps too deeply, or -1. Nesting by
-// indentation needs a file that grows quadratically with depth.
-func tooDeep(b []byte) int {
-	brackets, dashes, begins := 0, 0, true // begins: nothing but dashes precedes in this line
-	quote := byte(0)
-	for i, c := range b {
-		if quote != 0 {
-			if c == quote && (quote == '\'' || b[i-1] != '\\') || c == '\n' {
-				quote = 0
-			}
+// maxPathBytes bounds the memory of the parser, which stores with each value the path of all keys above it.
+const maxPathBytes = 64 << 20
+
+// checkNesting refuses tokens for which the parser would need too much time or memory: both grow with the square of the depth.
+// It counts on the parser's own tokens, so that no comment, quote or block of text can hide a level.
+func checkNesting(tokens token.Tokens) error {
+	var open nesting
+	longestKey, pathBytes := 0, 0
+	var previous *token.Token
+
+	for _, t := range tokens {
+		if t.Type == token.CommentType {
 			continue
 		}
-		switch c {
-		case '\n':
-			dashes, begins = 0, true
-		case ' ', '\t':
-		case '-', '?':
-			if begins {
-				dashes++
-			}
-		case '[', '{':
-			brackets++
-			begins = false
-		case ']', '}':
-			brackets = max(brackets-1, 0)
-			begins = false
-		case '"', '\'':
-			if i == 0 || b[i-1] == ' ' || b[i-1] == '[' || b[i-1] == '{' || b[i-1] == ',' || b[i-1] == '\n' {
-				quote = c
-			}
-			begins = false
-		default:
-			begins = false
+		if t.Type == token.MappingValueType && previous != nil {
+			longestKey = max(longestKey, len(previous.Value))
 		}
-		if brackets > maxDepth || dashes > maxDepth {
+		open.follow(previous, t)
+		previous = t
+
+		if len(open.levels) > maxDepth {
+			return errTooDeep(t.Position.Line)
+		}
+		pathBytes += len(open.levels) * longestKey
+		if pathBytes > maxPathBytes {
+			return fmt.Errorf("line %d: its keys are too long for so many values", t.Position.Line)
+		}
+	}
+	return nil
+}
+
+func errTooDeep(line int) error {
+	return fmt.Errorf("line %d: lists and maps are nested more than %d deep", line, maxDepth)
+}
+
+// nesting follows the lists and maps that are open at a token.
+type nesting struct {
+	levels     []level
+	nodeColumn int // where the current key or value begins, with its anchor and tag
+}
+
+// level is an open list, map or entry.
+type level struct {
+	openedBy token.Type
+	column   int
+}
+
+func (l level) isBracket() bool {
+	return l.openedBy == token.SequenceStartType || l.openedBy == token.MappingStartType
+}
+
+func (n *nesting) follow(previous, t *token.Token) {
+	if previous == nil || previous.Position.Line != t.Position.Line || previous.Indicator == token.BlockStructureIndicator {
+		n.nodeColumn = t.Position.Column
+	}
+
+	switch t.Type {
+	case token.SequenceStartType, token.MappingStartType:
+		n.levels = append(n.levels, level{openedBy: t.Type})
+
+	case token.SequenceEndType, token.MappingEndType:
+		if bracket := n.lastBracket(); bracket >= 0 {
+			n.levels = n.levels[:bracket]
+		}
+
+	case token.CollectEntryType:
+		if bracket := n.lastBracket(); bracket >= 0 {
+			n.levels = n.levels[:bracket+1]
+		}
+
+	case token.SequenceEntryType, token.MappingKeyType, token.MappingValueType:
+		// Outside brackets, an entry ends those that began in its column or further right.
+		if n.lastBracket() < 0 {
+			n.levels = slices.DeleteFunc(n.levels, func(l level) bool { return l.column >= n.nodeColumn })
+		}
+		n.levels = append(n.levels, level{openedBy: t.Type, column: n.nodeColumn})
+	}
+}
+
+// lastBracket returns the index of the innermost open bracket, or -1.
+func (n *nesting) lastBracket() int {
+	for i, l := range slices.Backward(n.levels) {
+		if l.isBracket() {
 			return i
 		}
 	}
@@ -73,7 +123,7 @@ func (m *valueCounter) values(n ast.Node, depth int) (sum int, err error) {
 	}
 	at := n.GetToken().Position.Line
 	if depth > maxDepth {
-		return 0, fmt.Errorf("line %d: lists and maps are nested more than %d deep", at, maxDepth)
+		return 0, errTooDeep(at)
 	}
 	sum = 1 + len(n.GetToken().Value)/valueSize
 	add := func(some ...ast.Node) {

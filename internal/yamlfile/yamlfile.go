@@ -12,6 +12,7 @@ import (
 
 	"github.com/goccy/go-yaml"
 	"github.com/goccy/go-yaml/ast"
+	"github.com/goccy/go-yaml/lexer"
 	"github.com/goccy/go-yaml/parser"
 
 	"chancery/internal/textfile"
@@ -29,7 +30,7 @@ func Decode(b []byte, into any) error {
 	if len(bytes.TrimSpace(b)) == 0 {
 		return nil
 	}
-	return withPosition(yaml.NewDecoder(bytes.NewReader(b), yaml.Strict(), yaml.DisallowUnknownField()).Decode(into))
+	return withPosition(b, yaml.NewDecoder(bytes.NewReader(b), yaml.Strict(), yaml.DisallowUnknownField()).Decode(into))
 }
 
 // JSON returns the document as JSON; an empty one is null.
@@ -40,7 +41,7 @@ func JSON(b []byte) ([]byte, error) {
 	}
 	var v any
 	if err := yaml.Unmarshal(b, &v); err != nil {
-		return nil, withPosition(err)
+		return nil, withPosition(b, err)
 	}
 	return json.Marshal(v) // yaml.YAMLToJSON escapes strings as Go does, not as JSON
 }
@@ -64,13 +65,18 @@ func safeText(b []byte) ([]byte, *ast.File, error) {
 		return nil, nil, fmt.Errorf("line %d, column %d: there is the control character %#02x; save the file as UTF-8 text",
 			line, column, b[i])
 	}
-	if i := tooDeep(b); i >= 0 { // before the parser, whose time grows with the square of the depth
-		line, _ := lineAndColumn(b, i)
-		return nil, nil, fmt.Errorf("line %d: lists and maps are nested more than %d deep", line, maxDepth)
+
+	tokens := lexer.Tokenize(string(b))
+	if err := checkNesting(tokens); err != nil {
+		return nil, nil, err
 	}
-	file, err := parser.ParseBytes(b, 0)
+	if err := checkSpaces(b, tokens); err != nil {
+		return nil, nil, err
+	}
+
+	file, err := parser.Parse(tokens, 0)
 	if err != nil {
-		return nil, nil, withPosition(err)
+		return nil, nil, withPosition(b, err)
 	}
 	if err := singleDocument(file); err != nil {
 		return nil, nil, err
@@ -98,8 +104,8 @@ func lineAndColumn(b []byte, at int) (line, column int) {
 }
 
 // withPosition is the first line of the decoder's message, "[line:column] what", in words; the lines after it show the file's
-// text, which may hold secrets.
-func withPosition(err error) error {
+// text, which may hold secrets. An invisible character in that line is named too, as it is the likely cause.
+func withPosition(text []byte, err error) error {
 	if err == nil {
 		return nil
 	}
@@ -107,6 +113,9 @@ func withPosition(err error) error {
 	var line, column int
 	if n, _ := fmt.Sscanf(first, "[%d:%d]", &line, &column); n == 2 {
 		_, what, _ := strings.Cut(first, "] ")
+		if invisible := invisibleInLine(text, line); invisible != nil {
+			what += "; " + invisible.Error()
+		}
 		return fmt.Errorf("line %d, column %d: %s", line, column, what)
 	}
 	return errors.New(first)

@@ -105,6 +105,88 @@ func TestSmallFilesTakeNoMemory(t *testing.T) {
 	}
 }
 
+func TestNothingHidesNesting(t *testing.T) {
+	opening, closing := strings.Repeat("[", 90), strings.Repeat("]", 90)
+	for what, line := range map[string]string{
+		"a comment":             opening + " # " + closing,
+		"quotes over two lines": opening + "\"\n " + closing + "\",",
+		"an escaped backslash":  opening + ` "\\", "` + closing + `",`,
+		"quotes after a tab":    opening + "\t'" + closing + "',",
+		"a quote in a word":     `[a 'b, ` + opening,
+	} {
+		file := "a: " + strings.Repeat(" "+line+"\n", 400)
+		if _, err := yamlfile.JSON([]byte(file)); err == nil || !strings.Contains(err.Error(), "nested more than 100") {
+			t.Errorf("%s: got %v, want the limit of nesting", what, err)
+		}
+	}
+}
+
+func TestOnlyRealNestingCounts(t *testing.T) {
+	brackets := strings.Repeat("[", 200)
+	for what, file := range map[string]string{
+		"a comment":        "a: 1 # " + brackets,
+		"a block of text":  "a: |\n  " + brackets + "\n",
+		"a line of dashes": "a: |\n  " + strings.Repeat("-", 200) + "\n",
+		"many entries":     "a:\n" + strings.Repeat("- b: [{c: 1, d: 2}]\n  e: !!str f\n", 500),
+		"one long line":    "a: [" + strings.Repeat("b: 1, ", 500) + "c]",
+	} {
+		if _, err := yamlfile.JSON([]byte(file)); err != nil {
+			t.Errorf("%s: got %v, want it read", what, err)
+		}
+	}
+}
+
+func TestALongKeyAboveManyValuesIsRefused(t *testing.T) {
+	key := strings.Repeat("k", 60_000)
+	for _, file := range []string{key + ": [" + strings.Repeat("1,", 30_000) + "1]", key + ":\n" + strings.Repeat("- 1\n", 30_000)} {
+		if _, err := yamlfile.JSON([]byte(file)); err == nil || !strings.Contains(err.Error(), "keys are too long") {
+			t.Errorf("got %v, want the limit of keys", err)
+		}
+	}
+}
+
+func TestInvisibleSpacesAreNamed(t *testing.T) {
+	places := map[string]string{ // _ stands for the character
+		"a:_1\nb: 2\n":      "line 1, column 3",
+		"a: 1\nb:_\"x\"\n":  "line 2, column 3",
+		"# _\na:\n__b: 1\n": "line 3, column 1",
+		"a:\n  -_x\n":       "line 2, column 4",
+		"a: [x,_y]\n":       "line 1, column 7",
+		"a: Zoë_\n":         "line 1, column 7",
+		"a: x_# comment\n":  "line 1, column 5",
+		"a: _x\n":           "line 1, column 4",
+		"a_: x\n":           "line 1, column 2",
+		"a: 1\n_\nb: 2\n":   "line 2, column 1",
+		"a: |_\n  text\n":   "line 1, column 5",
+		"a: \"x\"_\nb: 2\n": "line 1, column 7",
+		"a: x\n_ y\n":       "line 2, column 1",
+	}
+	for character, name := range map[string]string{
+		"\u00a0": "a no-break space (U+00A0)", "\u202f": "a no-break space (U+202F)", "\u3000": "an unusual space (U+3000)",
+		"\u2003": "an unusual space (U+2003)", "\u200b": "a zero-width space or mark (U+200B)",
+		"\u200e": "a zero-width space or mark (U+200E)", "\ufeff": "a zero-width space or mark (U+FEFF)",
+	} {
+		for file, place := range places {
+			file = strings.ReplaceAll(file, "_", character)
+			want := place + ": there is " + name
+			if _, err := yamlfile.JSON([]byte(file)); err == nil || !strings.Contains(err.Error(), want) {
+				t.Errorf("%+q: got %v, want %s", file, err, want)
+			}
+		}
+	}
+}
+
+func TestInvisibleSpacesInTextAreKept(t *testing.T) {
+	for file, want := range map[string]string{
+		"a: \"\u00a0x\" # \u00a0\n": "\u00a0x", "a: 山田\u3000太郎\n": "山田\u3000太郎", "a: | # text\n  \u00a0x:\u00a0\n": "\u00a0x:\u00a0\n",
+	} {
+		var got struct{ A string }
+		if err := yamlfile.Decode([]byte(file), &got); err != nil || got.A != want {
+			t.Errorf("%+q: got %+q, %v; want %+q", file, got.A, err, want)
+		}
+	}
+}
+
 func deep(n int) string {
 	var b strings.Builder
 	for i := range n {

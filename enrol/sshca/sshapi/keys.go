@@ -23,7 +23,7 @@ func Read(file []byte) (ssh.PublicKey, error) {
 	if len(file) > MaxKeyFile {
 		return nil, fmt.Errorf("it has more than %d bytes, so it is not a public key", MaxKeyFile)
 	}
-	file = textfile.Text(file)
+	file = textfile.PlainSpaces(textfile.Text(file))
 	text := strings.TrimSpace(strings.NewReplacer("\r\n", "\n", "\r", "\n").Replace(string(file)))
 	switch {
 	case strings.Contains(text, "PRIVATE KEY-") || strings.HasPrefix(text, "PuTTY-User-Key-File"):

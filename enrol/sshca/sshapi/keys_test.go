@@ -23,7 +23,8 @@ func inUTF16(text string) string {
 
 var spellings = map[string]string{
 	"with a comment": line + " jane@laptop, her own\n", "BOM and CRLF": "\ufeff" + line + "\r\n", "UTF-16": inUTF16(line + "\r\n"),
-	"below a title": "# Jane\n\n  " + line, "bare": wire + "\n",
+	"from a web page": "\u200bssh-ed25519\u00a0" + wire[:20] + "\u00ad" + wire[20:] + "\u3000jane\n",
+	"below a title":   "# Jane\n\n  " + line, "bare": wire + "\n",
 	"PuTTY": "---- BEGIN SSH2 PUBLIC KEY ----\r\nComment: \"a long \\\r\nname\"\r\n" + wire[:64] + "\r\n" + wire[64:] +
 		"\r\n---- END SSH2 PUBLIC KEY ----\r\n",
 	"PEM": "-----BEGIN PUBLIC KEY-----\nMCowBQYDK2VwAyEAO2onvM62pC1io6jQKm8Nc2UyFXcd4kOmOsBIoYtZ2ik=\n-----END PUBLIC KEY-----\n",

@@ -22,6 +22,9 @@ func ReadDocument(path string) ([]byte, error) {
 		}
 	}
 	document := textfile.Text(text)
+	if err := jsondoc.CheckSpaces(document); err != nil {
+		return nil, fmt.Errorf("%s: %w", path, err)
+	}
 	if name := jsondoc.MissingValue(document); name != "" {
 		return nil, fmt.Errorf("%s: %s has no value; give it one, or remove the line", path, name)
 	}

@@ -3,6 +3,7 @@ package officer
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"encoding/pem"
 	"fmt"
@@ -21,6 +22,7 @@ import (
 	"chancery/cmd/internal/cmdline"
 	"chancery/internal/api"
 	"chancery/internal/exit"
+	"chancery/internal/jsondoc"
 	"chancery/internal/plaintext"
 	"chancery/internal/safefile"
 	"chancery/internal/textfile"
@@ -416,7 +418,7 @@ func officerChange() *cobra.Command {
 			d.DisallowUnknownFields()
 			var wanted admin.Roster
 			if err := d.Decode(&wanted); err != nil {
-				return exit.Errorf(exit.Usage, "%s is not a roster: %w", file, err)
+				return exit.Errorf(exit.Usage, "%s is not a roster: %w", file, cmp.Or(jsondoc.CheckSpaces(textfile.Text(b)), err))
 			}
 			return changeRoster(c, &g, func(next *admin.Roster) error {
 				wanted.Version = next.Version

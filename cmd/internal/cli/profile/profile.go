@@ -3,6 +3,7 @@ package profile
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"encoding/json/jsontext"
 	"encoding/pem"
@@ -138,6 +139,9 @@ func ReadFile(name, file string) (jsontext.Value, error) {
 		return nil, fmt.Errorf("--file: %w", err)
 	}
 	v := jsontext.Value(textfile.Text(b))
+	if err := jsondoc.CheckSpaces(v); err != nil {
+		return nil, exit.Errorf(exit.Usage, "%s: %w", file, err)
+	}
 	if err := v.Canonicalize(); err != nil {
 		return nil, exit.Errorf(exit.Usage, "%s is not valid JSON: %w", file, err)
 	}
@@ -352,7 +356,7 @@ func profileImportCommand() *cobra.Command {
 			}
 			found, notes, err := certprofile.ImportCFSSL(textfile.Text(b))
 			if err != nil {
-				return exit.Errorf(exit.Usage, "%s: %w", args[0], err)
+				return exit.Errorf(exit.Usage, "%s: %w", args[0], cmp.Or(jsondoc.CheckSpaces(textfile.Text(b)), err))
 			}
 			dir := filepath.Join(out, "profiles")
 			if err := os.MkdirAll(dir, 0o755); err != nil {
