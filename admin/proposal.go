@@ -52,11 +52,12 @@ const (
 
 // Limits of a proposal.
 const (
-	maxProposal   = 16 << 10 // bytes; it appears in a leaf
-	maxActs       = 64
-	maxAct        = 1024 // bytes
-	maxText       = 128  // bytes of action and requester
-	maxParameters = 32 << 10
+	maxProposal = 16 << 10 // bytes; it appears in a leaf
+	maxActs     = 64
+	maxAct      = 1024 // bytes
+	maxText     = 128  // bytes of action and requester
+	// MaxParameters bounds the JSON of a request's parameters, in bytes. Only their digest is signed and in the ledger.
+	MaxParameters = 256 << 10
 )
 
 // ErrProposal is wrapped by every refusal of a proposal's bytes.
@@ -190,8 +191,8 @@ func ProposalID(hash [32]byte) string { return hex.EncodeToString(hash[:8]) }
 // CanonicalParameters writes JSON in the one form that is hashed and stored
 // (RFC 8785). A member that is listed twice is refused.
 func CanonicalParameters(j []byte) ([]byte, error) {
-	if len(j) > maxParameters {
-		return nil, fmt.Errorf("parameters: %d bytes, at most %d allowed", len(j), maxParameters)
+	if len(j) > MaxParameters {
+		return nil, fmt.Errorf("parameters: %d bytes, at most %d allowed; ask for fewer changes at once", len(j), MaxParameters)
 	}
 	v := jsontext.Value(bytes.Clone(j))
 	if err := v.Canonicalize(); err != nil {

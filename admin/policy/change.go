@@ -34,7 +34,7 @@ func ReadParameters(parameters []byte) (Parameters, error) {
 		return p, errors.New("changes must be a list of objects with kind, name and document")
 	}
 	if len(p.Changes) == 0 || len(p.Changes) > maxChanges {
-		return p, fmt.Errorf("changes: %d are named, 1 to %d are allowed at once", len(p.Changes), maxChanges)
+		return p, fmt.Errorf("changes: %d are named, 1 to %d are allowed at once; apply them in several steps", len(p.Changes), maxChanges)
 	}
 	seen := map[[2]string]bool{}
 	for _, c := range p.Changes {

@@ -26,6 +26,7 @@ import (
 
 	"chancery/admin"
 	"chancery/audit"
+	"chancery/internal/jsondoc"
 	"chancery/internal/refusal"
 )
 
@@ -239,8 +240,9 @@ func (b *Book) unknown(kind string) error {
 	}
 }
 
-// maxDocument bounds the JSON of a document in bytes: several go into the parameters of one act.
-const maxDocument = 16 << 10
+// maxDocument bounds the canonical JSON of a document in bytes, so that it fits into a request beside other changes. It holds
+// the serial numbers of some 8,000 devices.
+const maxDocument = admin.MaxParameters / 2
 
 // Canonical checks a document and returns its canonical JSON. Errors: *refusal.Error.
 func (b *Book) Canonical(kind, name string, json []byte) ([]byte, error) {
@@ -259,12 +261,8 @@ func canonical(check Check, name string, json []byte) ([]byte, error) {
 			Detail: "it must have 1 to 64 letters, digits, hyphens, underscores and dots, beginning with a letter or digit",
 		}
 	}
-	if len(json) > maxDocument {
-		return nil, &refusal.Error{
-			Code:   refusal.BadDocument,
-			Field:  "document",
-			Detail: fmt.Sprintf("it has %d bytes, at most %d are allowed", len(json), maxDocument),
-		}
+	if err := jsondoc.CheckSpaces(json); err != nil {
+		return nil, &refusal.Error{Code: refusal.BadDocument, Field: "document", Detail: oneLine(err)}
 	}
 	v := jsontext.Value(slices.Clone(json))
 	if err := v.Canonicalize(); err != nil {
@@ -272,6 +270,14 @@ func canonical(check Check, name string, json []byte) ([]byte, error) {
 			Code:   refusal.BadDocument,
 			Field:  "document",
 			Detail: "it is not valid JSON (RFC 8259), or names a member twice: " + oneLine(err),
+		}
+	}
+	if len(v) > maxDocument {
+		return nil, &refusal.Error{
+			Code:  refusal.BadDocument,
+			Field: "document",
+			Detail: fmt.Sprintf("it has %d bytes, at most %d are allowed; divide a long list among several policies, "+
+				"such as a provisioner for each site, and do not shorten it with *", len(v), maxDocument),
 		}
 	}
 	if err := check(name, v); err != nil {

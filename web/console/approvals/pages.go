@@ -47,7 +47,7 @@ func (pg *Pages) Table() kit.Table {
 		Routes: []kit.Route{
 			{Path: "/console/approvals", Permission: admin.ReadApprovals, Get: pg.inbox},
 			{Path: "/console/approvals/export", Permission: admin.ReadApprovals, Get: pg.export},
-			{Path: "/console/approvals/ask", Permission: admin.Propose, Post: pg.submit, MaxForm: kit.LongForm, Fields: SubmitFields},
+			{Path: "/console/approvals/ask", Permission: admin.Propose, Post: pg.submit, MaxForm: kit.PolicyForm, Fields: SubmitFields},
 			{Path: "/console/approvals/{id}", Permission: admin.ReadApprovals, Get: pg.proposal},
 			{Path: "/console/approvals/{id}/live", Permission: admin.ReadApprovals, Polled: true, Get: pg.proposalLive},
 			{Path: "/console/approvals/{id}/proposal.bin", Permission: admin.ReadApprovals, Get: pg.proposalBytes},

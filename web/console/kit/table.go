@@ -57,6 +57,9 @@ type Route struct {
 // LongForm is the MaxForm of routes that carry a request to the officers with its parameters.
 const LongForm = 128 << 10
 
+// PolicyForm is the MaxForm of routes that can carry whole policies. A form's encoding takes up to three bytes for one.
+const PolicyForm = 3 * admin.MaxParameters
+
 // AlsoRequire guards a handler with a second permission, which must not be limited to some resources.
 func AlsoRequire(p admin.Permission, h Handler) Handler {
 	return func(w http.ResponseWriter, r *Request) error {

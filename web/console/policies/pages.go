@@ -64,11 +64,11 @@ func (pg *Pages) Table() kit.Table {
 			},
 			{
 				Path: "/console/policies/{kind}/{name}/edit", Permission: admin.WritePolicies,
-				Get: pg.editPolicyPage, Post: pg.editPolicy, MaxForm: kit.LongForm, Fields: policyFields,
+				Get: pg.editPolicyPage, Post: pg.editPolicy, MaxForm: kit.PolicyForm, Fields: policyFields,
 			},
 			{
 				Path: "/console/policies/{kind}/{name}/preview", Permission: admin.WritePolicies,
-				Post: pg.previewPolicy, MaxForm: kit.LongForm, Fields: policyFields,
+				Post: pg.previewPolicy, MaxForm: kit.PolicyForm, Fields: policyFields,
 			},
 		},
 		Menu: []kit.MenuItem{{

@@ -207,7 +207,7 @@ func (s *Face) cancelApproval(c web.Context) error {
 // proposeAction handles POST /api/v1/approvals: any act that officers decide on.
 func (s *Face) proposeAction(c web.Context) error {
 	var body api.ProposalRequest
-	if err := web.ReadJSON(c, &body); err != nil {
+	if err := web.ReadPolicyJSON(c, &body); err != nil {
 		return err
 	}
 	return s.propose(c, body.Action, body.Parameters, body.AskedBy)

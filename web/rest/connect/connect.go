@@ -30,7 +30,7 @@ func (s *Face) Routes(web.Site) []web.Route {
 // plan handles POST /api/v1/connections/plan. It stores nothing.
 func (s *Face) plan(c web.Context) error {
 	var wish acts.Wish
-	if err := web.ReadJSON(c, &wish); err != nil {
+	if err := web.ReadPolicyJSON(c, &wish); err != nil {
 		return err
 	}
 	p, err := s.Service.Plan(c.Request().Context(), web.Principal(c).Requester(), wish)

@@ -116,7 +116,7 @@ func (s *Face) policyVersions(c web.Context) error {
 // draftPolicy handles POST /api/v1/policies/{kind}/{name}: it puts nothing into force.
 func (s *Face) draftPolicy(c web.Context) error {
 	var body api.DraftRequest
-	if err := web.ReadJSON(c, &body); err != nil {
+	if err := web.ReadPolicyJSON(c, &body); err != nil {
 		return err
 	}
 	ctx, cancel := web.Detach(c)
@@ -131,7 +131,7 @@ func (s *Face) draftPolicy(c web.Context) error {
 // plan handles POST /api/v1/policies/plan: nothing is stored.
 func (s *Face) plan(c web.Context) error {
 	var body api.PlanRequest
-	if err := web.ReadJSON(c, &body); err != nil {
+	if err := web.ReadPolicyJSON(c, &body); err != nil {
 		return err
 	}
 	warnings, err := s.Plan(c.Request().Context(), web.Principal(c), body.Changes)

@@ -53,7 +53,7 @@ type Remote struct {
 // How long a response may be, in bytes. A manifest holds the CRLs in base64 and is sent in base64 once more: a CRL of a
 // million entries, 40 MB, becomes 71 MB.
 const (
-	maxAnswer     = 4 << 20
+	maxAnswer     = 64 << 20 // a list of requests or versions has each policy in full
 	maxSlowAnswer = 256 << 20
 )
 

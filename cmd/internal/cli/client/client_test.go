@@ -28,7 +28,7 @@ func TestLongAnswers(t *testing.T) {
 		}
 	}
 	var answer string
-	if err := r.Get(t.Context(), "/", &answer); err == nil || !strings.Contains(err.Error(), "longer than 4 MiB") {
+	if err := r.Get(t.Context(), "/", &answer); err == nil || !strings.Contains(err.Error(), "longer than 64 MiB") {
 		t.Errorf("%v", err)
 	}
 	r.Slow = true

@@ -154,6 +154,9 @@ func readPolicy(kind, path string) (none policy.Change, _ error) {
 	if len(bytes.TrimSpace(v)) == 0 || string(bytes.TrimSpace(v)) == "null" {
 		return none, fmt.Errorf("%s is empty; write {} for a document with no settings", path)
 	}
+	if err := jsondoc.CheckSpaces(v); err != nil {
+		return none, fmt.Errorf("%s: %w", path, err)
+	}
 	if err := v.Canonicalize(); err != nil {
 		return none, fmt.Errorf("%s: it is not valid JSON: %w", path, err)
 	}
@@ -231,10 +234,53 @@ func changedMembers(before, after []byte) (lines []string, err error) {
 		case y == nil:
 			lines = append(lines, fmt.Sprintf("%s: %s (gone)", name, x))
 		default:
-			lines = append(lines, fmt.Sprintf("%s: %s → %s", name, x, y))
+			more, err := changedValue(name, x, y)
+			if err != nil {
+				return nil, err
+			}
+			lines = append(lines, more...)
 		}
 	}
 	return lines, nil
+}
+
+// maxShownWhole is the size in bytes above which a value is not printed twice, as nobody would find the difference.
+const maxShownWhole = 16 << 10
+
+// changedValue says how a member has changed. Of a long object or list it names only the parts that differ.
+func changedValue(name string, before, after jsontext.Value) (lines []string, err error) {
+	long := max(len(before), len(after)) > maxShownWhole
+	if long && before.Kind() == '{' && after.Kind() == '{' {
+		lines, err = changedMembers(before, after)
+		for i := range lines {
+			lines[i] = name + "." + lines[i]
+		}
+		return lines, err
+	}
+
+	var was, next []string
+	if long && json.Unmarshal(before, &was) == nil && json.Unmarshal(after, &next) == nil {
+		for _, entry := range without(was, next) {
+			lines = append(lines, fmt.Sprintf("%s: %q (gone)", name, entry))
+		}
+		for _, entry := range without(next, was) {
+			lines = append(lines, fmt.Sprintf("%s: %q (new)", name, entry))
+		}
+	}
+	if lines != nil {
+		return lines, nil
+	}
+
+	return []string{fmt.Sprintf("%s: %s → %s", name, before, after)}, nil
+}
+
+// without returns the entries of a list that another one lacks.
+func without(list, other []string) []string {
+	sorted := slices.Sorted(slices.Values(other))
+	return slices.DeleteFunc(slices.Clone(list), func(entry string) bool {
+		_, found := slices.BinarySearch(sorted, entry)
+		return found
+	})
 }
 
 // ocspCosts prints, before officers are asked, how many signatures OCSP will cost the HSM members, next to their current
