@@ -42,7 +42,7 @@ func (t *CSV) Add(c *ca.Certificate) error {
 		c.NotAfter.UTC().Format(time.RFC3339), strconv.FormatBool(c.Renewed), at, reason, certfile.CommonName(c.DER),
 	}
 	for i := range cells {
-		cells[i] = plaintext.EscapeFormula(cells[i])
+		cells[i] = plaintext.Cell(cells[i])
 	}
 	return t.w.Write(cells)
 }

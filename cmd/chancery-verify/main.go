@@ -137,7 +137,7 @@ func run(args []string, out, errs io.Writer) int {
 		if code == exitError {
 			answer.Error = err.Error()
 		}
-		if jerr := json.NewEncoder(out).Encode(answer); jerr != nil {
+		if jerr := printJSON(out, answer); jerr != nil {
 			return exitError
 		}
 		return code
@@ -180,7 +180,7 @@ func (s settings) proof(out, errs io.Writer) int {
 		if code == exitError {
 			answer.Error = err.Error()
 		}
-		if json.NewEncoder(out).Encode(answer) != nil {
+		if printJSON(out, answer) != nil {
 			return exitError
 		}
 		return code
@@ -248,6 +248,26 @@ func (s settings) bundleAround(proof []byte) ([]byte, error) {
 	}
 	bundle["proof"] = string(proof)
 	return json.Marshal(bundle)
+}
+
+// printJSON escapes the characters that would reorder the text on a screen. Their value stays the same (RFC 8259 §7).
+func printJSON(out io.Writer, v any) error {
+	text, err := json.Marshal(v)
+	if err != nil {
+		return err
+	}
+
+	var escaped strings.Builder
+	for _, r := range string(text) {
+		if unicode.Is(unicode.Bidi_Control, r) {
+			fmt.Fprintf(&escaped, `\u%04x`, r)
+		} else {
+			escaped.WriteRune(r)
+		}
+	}
+
+	_, err = fmt.Fprintln(out, escaped.String())
+	return err
 }
 
 // printable keeps text from an export from moving the cursor of a terminal.

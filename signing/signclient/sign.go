@@ -18,6 +18,7 @@ import (
 
 	"chancery/internal/exit"
 	"chancery/internal/interrupt"
+	"chancery/internal/plaintext"
 	"chancery/signing/artefact"
 	"chancery/signing/artefact/formats"
 	"chancery/signing/signapi"
@@ -129,7 +130,7 @@ func run(c *cobra.Command, s Server, w options) error {
 }
 
 func printJSON(c *cobra.Command, v any) error {
-	e := json.NewEncoder(c.OutOrStdout())
+	e := plaintext.NewJSONEncoder(c.OutOrStdout())
 	e.SetIndent("", "  ")
 	return e.Encode(v)
 }

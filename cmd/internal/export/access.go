@@ -3,7 +3,6 @@ package export
 import (
 	"context"
 	"encoding/hex"
-	"encoding/json"
 	"encoding/pem"
 	"io"
 	"math"
@@ -15,6 +14,7 @@ import (
 	"chancery/dbstore"
 	"chancery/enrol/devices"
 	"chancery/hsmstore"
+	"chancery/internal/plaintext"
 	"chancery/kms/tenant"
 )
 
@@ -68,7 +68,7 @@ type (
 // writeLines writes a file with one JSON object for each item.
 func writeLines[T, L any](x tree, name string, items []T, line func(T) L) error {
 	return x.stream(name, func(w io.Writer) error {
-		enc := json.NewEncoder(w)
+		enc := plaintext.NewJSONEncoder(w)
 		for _, item := range items {
 			if err := enc.Encode(line(item)); err != nil {
 				return err

@@ -15,6 +15,7 @@ import (
 	"chancery/ca"
 	"chancery/dbstore"
 	"chancery/internal/certfile"
+	"chancery/internal/plaintext"
 )
 
 // Totals counts what a full export holds. Foreign certificates were issued before their issuer was adopted.
@@ -62,7 +63,7 @@ func (l *fullExport) run(ctx context.Context) (err error) {
 		}
 	}
 	err = l.x.stream("acme-accounts.jsonl", func(w io.Writer) error {
-		enc := json.NewEncoder(w)
+		enc := plaintext.NewJSONEncoder(w)
 		return l.st.Export().ExportAccounts(ctx, func(a dbstore.AccountExport) error { return enc.Encode(a) })
 	})
 	if err == nil {
@@ -209,7 +210,7 @@ func (l *fullExport) certificates(ctx context.Context) error {
 			name = fmt.Sprintf("certificates/%06d.jsonl", part)
 		}
 		err := l.x.stream(name, func(w io.Writer) error {
-			enc := json.NewEncoder(w)
+			enc := plaintext.NewJSONEncoder(w)
 			for _, one := range lines {
 				if err := enc.Encode(one); err != nil {
 					return err
@@ -226,7 +227,7 @@ func (l *fullExport) certificates(ctx context.Context) error {
 // foreignCertificates writes what issuers signed before they were adopted, and serials without a certificate.
 func (l *fullExport) foreignCertificates(ctx context.Context) error {
 	return l.x.stream("certificates/elsewhere.jsonl", func(w io.Writer) error {
-		enc := json.NewEncoder(w)
+		enc := plaintext.NewJSONEncoder(w)
 		return l.st.Export().SerialsWithoutCertificate(ctx, func(issuer [32]byte, c ca.ForeignCertificate) error {
 			if err := l.line(issuer, c); err != nil || c.DER == nil {
 				return err

@@ -8,6 +8,7 @@ import (
 
 	"chancery/dbstore"
 	"chancery/enrol/sshca"
+	"chancery/internal/plaintext"
 )
 
 // ssh writes the list of SSH certificates, and the revocations twice: to be read, and for OpenSSH.
@@ -28,7 +29,7 @@ func (l *fullExport) ssh(ctx context.Context) error {
 		return err
 	}
 	return l.x.stream("ssh/certificates.jsonl", func(w io.Writer) error {
-		return l.sshCertificates(ctx, json.NewEncoder(w), revocations)
+		return l.sshCertificates(ctx, plaintext.NewJSONEncoder(w), revocations)
 	})
 }
 

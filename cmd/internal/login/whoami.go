@@ -93,6 +93,6 @@ func printJSON(c *cobra.Command, v any) error {
 	if err != nil {
 		return err
 	}
-	_, err = fmt.Fprintf(c.OutOrStdout(), "%s\n", text)
+	_, err = fmt.Fprintf(c.OutOrStdout(), "%s\n", plaintext.ShowDirections(string(text)))
 	return err
 }

@@ -153,7 +153,7 @@ func printJSON(c *cobra.Command, raw jsontext.Value) error {
 	if err := raw.Indent(jsontext.WithIndent("  ")); err != nil {
 		return fmt.Errorf("reading the response: %w", err)
 	}
-	_, err := fmt.Fprintf(c.OutOrStdout(), "%s\n", strings.TrimSpace(string(raw)))
+	_, err := fmt.Fprintf(c.OutOrStdout(), "%s\n", plaintext.ShowDirections(strings.TrimSpace(string(raw))))
 	return err
 }
 

@@ -4,6 +4,8 @@ import (
 	"encoding/json"
 	"fmt"
 	"strings"
+
+	"chancery/internal/plaintext"
 )
 
 // Format is the JSON that a webhook's receiver understands.
@@ -20,13 +22,26 @@ const (
 func (f Format) body(n Notice) ([]byte, error) {
 	switch f {
 	case Standard:
-		return json.Marshal(n)
+		return n.standard()
 	case Slack:
 		return json.Marshal(map[string]any{"text": slackText.Replace(n.short()), "mrkdwn": false})
 	case Teams:
 		return json.Marshal(teamsCard(n.short()))
 	}
 	return nil, fmt.Errorf("format %q is not known", f)
+}
+
+// standard returns a notice for a program. The sentences that it may pass on to people show their direction controls. In the
+// other members these are only escaped, so that names keep their values.
+func (n Notice) standard() ([]byte, error) {
+	n.Data.Text = plaintext.ShowDirections(n.Data.Text)
+	n.Data.Cure = plaintext.ShowDirections(n.Data.Cure)
+
+	text, err := json.Marshal(n)
+	if err != nil {
+		return nil, err
+	}
+	return []byte(plaintext.ShowDirections(string(text))), nil
 }
 
 // slackText keeps names from becoming links or mentions of everyone (Slack, "Formatting text for app surfaces").
@@ -64,5 +79,5 @@ func (n Notice) short() string {
 		lines = append(lines, fmt.Sprintf("Serial %s, by %s, valid until %s",
 			c.Serial, c.Issuer, c.NotAfter.Format("2006-01-02 15:04 MST")))
 	}
-	return strings.Join(lines, "\n")
+	return plaintext.ShowDirections(strings.Join(lines, "\n"))
 }

@@ -18,6 +18,7 @@ import (
 
 	"chancery/audit"
 	"chancery/internal/egress"
+	"chancery/internal/plaintext"
 )
 
 // Security is how the connection to a mail server is protected.
@@ -209,9 +210,11 @@ func (m *Mail) message(id string, n Notice) []byte {
 	if n.Data.Over {
 		state = "over: "
 	}
+	subject := plaintext.ShowDirections("[chancery] " + state + string(n.Type) + ": " + n.Data.Subject)
+
 	header("From", m.from.String())
 	header("To", strings.Join(to, ",\r\n "))
-	header("Subject", mime.QEncoding.Encode("utf-8", audit.Text("[chancery] "+state+string(n.Type)+": "+n.Data.Subject, 200)))
+	header("Subject", mime.QEncoding.Encode("utf-8", audit.Text(subject, 200)))
 	header("Date", n.Time.UTC().Format(time.RFC1123Z))
 	header("Message-ID", "<"+id+"@"+domainOf(m.from.Address)+">")
 	header("Auto-Submitted", "auto-generated") // RFC 3834 §5: no auto-replies
@@ -240,5 +243,5 @@ func (n Notice) plain() string {
 			c.NotAfter.Format(time.RFC3339), c.Receipt.Index, c.Receipt.Origin, c.Receipt.ProofURL,
 			strings.ReplaceAll(c.PEM, "\n", "\r\n"))
 	}
-	return b.String()
+	return plaintext.ShowDirections(b.String())
 }

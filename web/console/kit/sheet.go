@@ -92,7 +92,7 @@ func (s Sheet) writeCSV(ctx context.Context, w http.ResponseWriter, header []str
 	add := func(cells ...string) bool {
 		row := make([]string, len(cells))
 		for i, c := range cells {
-			row[i] = plaintext.EscapeFormula(Verbatim(c).String())
+			row[i] = plaintext.Cell(Verbatim(c).String())
 		}
 		return out.Write(row) == nil
 	}

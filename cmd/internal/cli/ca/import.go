@@ -6,7 +6,6 @@ import (
 	"crypto/sha256"
 	"crypto/x509"
 	"encoding/hex"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -425,7 +424,7 @@ func (s *shadowRun) show(one shadowResult) error {
 		}
 	}
 	if s.json {
-		return json.NewEncoder(s.c.OutOrStdout()).Encode(one)
+		return plaintext.NewJSONEncoder(s.c.OutOrStdout()).Encode(one)
 	}
 	_, err := fmt.Fprintf(s.c.OutOrStdout(), "%s  %s  %s\n",
 		plaintext.Visible(one.Serial), plaintext.Visible(one.Where), plaintext.Visible(verdict))

@@ -65,7 +65,7 @@ func PrintJSON(w io.Writer, raw json.RawMessage) error {
 		return fmt.Errorf("reading the server's response: %w", err)
 	}
 	b.WriteByte('\n')
-	_, err := w.Write(b.Bytes())
+	_, err := io.WriteString(w, plaintext.ShowDirections(b.String()))
 	return err
 }
 

@@ -97,7 +97,7 @@ func WriteUses(w io.Writer, uses []activity.Use) error {
 	for _, u := range uses {
 		row := cells(u)
 		for i := range row {
-			row[i] = plaintext.EscapeFormula(row[i])
+			row[i] = plaintext.Cell(row[i])
 		}
 		rows = append(rows, row)
 	}

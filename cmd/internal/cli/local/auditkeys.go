@@ -2,7 +2,6 @@ package local
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
 
 	"github.com/spf13/cobra"
@@ -11,6 +10,7 @@ import (
 	"chancery/cmd/internal/cli/command"
 	"chancery/cmd/internal/export"
 	"chancery/dbstore"
+	"chancery/internal/plaintext"
 )
 
 // checkpointKey is one line of audit keys.
@@ -47,7 +47,7 @@ func auditKeysCommand() *cobra.Command {
 				return fmt.Errorf("ledger of %s: %w", at.name(c), err)
 			}
 			if asJSON {
-				return json.NewEncoder(c.OutOrStdout()).Encode(list)
+				return plaintext.NewJSONEncoder(c.OutOrStdout()).Encode(list)
 			}
 			for _, k := range list {
 				if _, err := fmt.Fprintf(c.OutOrStdout(), "%s  %s, %s, entry %d\n",

@@ -2,7 +2,6 @@ package local
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
 	"io"
 	"strings"
@@ -104,7 +103,7 @@ func auditOpenCommand() *cobra.Command {
 				return err
 			}
 			if asJSON {
-				return json.NewEncoder(c.OutOrStdout()).Encode(values)
+				return plaintext.NewJSONEncoder(c.OutOrStdout()).Encode(values)
 			}
 			return printPersonal(c.OutOrStdout(), entry, l, values)
 		},

@@ -2,7 +2,6 @@ package local
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -17,6 +16,7 @@ import (
 	"chancery/dbstore"
 	"chancery/hsmstore/journal"
 	"chancery/internal/exit"
+	"chancery/internal/plaintext"
 )
 
 func auditVerifyCommand() *cobra.Command {
@@ -47,7 +47,7 @@ func auditVerifyCommand() *cobra.Command {
 				return err
 			}
 			if asJSON {
-				return json.NewEncoder(c.OutOrStdout()).Encode(rep)
+				return plaintext.NewJSONEncoder(c.OutOrStdout()).Encode(rep)
 			}
 			fmt.Fprintf(c.OutOrStdout(), `ledger       %s
 id           %s

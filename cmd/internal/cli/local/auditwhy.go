@@ -7,7 +7,6 @@ import (
 	"crypto/x509"
 	"encoding/binary"
 	"encoding/hex"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -29,6 +28,7 @@ import (
 	"chancery/enrol"
 	"chancery/internal/certfile"
 	"chancery/internal/exit"
+	"chancery/internal/plaintext"
 	"chancery/internal/serial"
 )
 
@@ -72,7 +72,7 @@ func auditWhyCommand() *cobra.Command {
 				return fmt.Errorf("%s: %w", args[0], err)
 			}
 			if asJSON {
-				return json.NewEncoder(c.OutOrStdout()).Encode(a)
+				return plaintext.NewJSONEncoder(c.OutOrStdout()).Encode(a)
 			}
 			return a.print(c.OutOrStdout())
 		},

@@ -2,7 +2,6 @@ package local
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -22,6 +21,7 @@ import (
 	"chancery/hsmstore/protocol"
 	"chancery/hsmstore/protocol/pintries"
 	"chancery/internal/exit"
+	"chancery/internal/plaintext"
 )
 
 func doctorCommand() *cobra.Command {
@@ -179,7 +179,7 @@ func printSteps(w io.Writer, steps []protocol.Step) {
 
 // printValue prints a result of our own as JSON.
 func printValue(w io.Writer, v any) error {
-	e := json.NewEncoder(w)
+	e := plaintext.NewJSONEncoder(w)
 	e.SetIndent("", "  ")
 	return e.Encode(v)
 }

@@ -4,7 +4,6 @@ package sealing
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"encoding/pem"
 	"fmt"
 	"io"
@@ -129,7 +128,7 @@ func printEvents(c *cobra.Command, v *client.View, path string) (n int, err erro
 		for _, e := range page.Events {
 			n++
 			if v.JSON {
-				err = cmp.Or(err, json.NewEncoder(w).Encode(e))
+				err = cmp.Or(err, plaintext.NewJSONEncoder(w).Encode(e))
 				continue
 			}
 			fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\tproof %d/%d\t%s\t%s\n",
