@@ -3,8 +3,10 @@ package yamlfile
 import (
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/goccy/go-yaml/ast"
+	"github.com/goccy/go-yaml/lexer"
 	"github.com/goccy/go-yaml/token"
 )
 
@@ -14,12 +16,51 @@ const (
 	valueSize = 100     // bytes of a long string that count as one more value
 )
 
+// marks are the characters of YAML's syntax (YAML 1.2 §5.3). There is one between any two values.
+const marks = "-?:,[]{}#&*!|>'\"%\n"
+
+// maxMarks bounds the memory of the scanner, which needs some hundred bytes for each token.
+const maxMarks = 100_000
+
+// scan returns the tokens of a text, unless scanning or parsing it would take too much time or memory.
+func scan(text []byte) (token.Tokens, error) {
+	allowed := upToMaxMarks(text)
+
+	tokens := lexer.Tokenize(string(allowed))
+	if err := checkShape(tokens); err != nil {
+		return nil, err
+	}
+
+	if len(allowed) < len(text) {
+		line, _ := lineAndColumn(text, len(allowed))
+		return nil, fmt.Errorf("line %d: it has more than %d line breaks and punctuation marks", line, maxMarks)
+	}
+	return tokens, nil
+}
+
+// upToMaxMarks returns the beginning of a text that has at most [maxMarks]. Those in comments and quotes count too, so none is hidden.
+func upToMaxMarks(text []byte) []byte {
+	count := 0
+	for at, c := range text {
+		if strings.IndexByte(marks, c) >= 0 {
+			count++
+		}
+		if count > maxMarks {
+			return text[:at]
+		}
+	}
+	return text
+}
+
+// maxKeys bounds the time of the parser, which grows with the square of the keys in a map.
+const maxKeys = 5000
+
 // maxPathBytes bounds the memory of the parser, which stores with each value the path of all keys above it.
 const maxPathBytes = 64 << 20
 
-// checkNesting refuses tokens for which the parser would need too much time or memory: both grow with the square of the depth.
+// checkShape refuses tokens for which the parser would need too much time or memory, which grow with the square of the depth.
 // It counts on the parser's own tokens, so that no comment, quote or block of text can hide a level.
-func checkNesting(tokens token.Tokens) error {
+func checkShape(tokens token.Tokens) error {
 	var open nesting
 	longestKey, pathBytes := 0, 0
 	var previous *token.Token
@@ -37,6 +78,10 @@ func checkNesting(tokens token.Tokens) error {
 		if len(open.levels) > maxDepth {
 			return errTooDeep(t.Position.Line)
 		}
+		if open.keys > maxKeys {
+			return fmt.Errorf("line %d: it has more than %d keys; write so large a policy as JSON", t.Position.Line, maxKeys)
+		}
+
 		pathBytes += len(open.levels) * longestKey
 		if pathBytes > maxPathBytes {
 			return fmt.Errorf("line %d: its keys are too long for so many values", t.Position.Line)
@@ -53,6 +98,7 @@ func errTooDeep(line int) error {
 type nesting struct {
 	levels     []level
 	nodeColumn int // where the current key or value begins, with its anchor and tag
+	keys       int // of all maps so far
 }
 
 // level is an open list, map or entry.
@@ -80,9 +126,14 @@ func (n *nesting) follow(previous, t *token.Token) {
 		}
 
 	case token.CollectEntryType:
-		if bracket := n.lastBracket(); bracket >= 0 {
-			n.levels = n.levels[:bracket+1]
+		bracket := n.lastBracket()
+		if bracket < 0 {
+			return
 		}
+		if n.levels[len(n.levels)-1].openedBy == token.MappingStartType { // a key without a colon, as in {a, b}
+			n.keys++
+		}
+		n.levels = n.levels[:bracket+1]
 
 	case token.SequenceEntryType, token.MappingKeyType, token.MappingValueType:
 		// Outside brackets, an entry ends those that began in its column or further right.
@@ -90,6 +141,9 @@ func (n *nesting) follow(previous, t *token.Token) {
 			n.levels = slices.DeleteFunc(n.levels, func(l level) bool { return l.column >= n.nodeColumn })
 		}
 		n.levels = append(n.levels, level{openedBy: t.Type, column: n.nodeColumn})
+		if t.Type != token.SequenceEntryType {
+			n.keys++
+		}
 	}
 }
 

@@ -12,7 +12,6 @@ import (
 
 	"github.com/goccy/go-yaml"
 	"github.com/goccy/go-yaml/ast"
-	"github.com/goccy/go-yaml/lexer"
 	"github.com/goccy/go-yaml/parser"
 
 	"chancery/internal/textfile"
@@ -66,8 +65,8 @@ func safeText(b []byte) ([]byte, *ast.File, error) {
 			line, column, b[i])
 	}
 
-	tokens := lexer.Tokenize(string(b))
-	if err := checkNesting(tokens); err != nil {
+	tokens, err := scan(b)
+	if err != nil {
 		return nil, nil, err
 	}
 	if err := checkSpaces(b, tokens); err != nil {

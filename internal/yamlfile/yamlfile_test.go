@@ -145,6 +145,28 @@ func TestALongKeyAboveManyValuesIsRefused(t *testing.T) {
 	}
 }
 
+func TestWideDocumentsAreBounded(t *testing.T) {
+	var keys strings.Builder
+	for i := range 5001 {
+		fmt.Fprintf(&keys, "k%d: 1\n", i)
+	}
+	for file, want := range map[string]string{
+		keys.String():                                "line 5001: it has more than 5000 keys",
+		"{" + strings.Repeat("k,", 6000) + "}":       "line 1: it has more than 5000 keys",
+		strings.Repeat("-\n", 400_000):               "line 50001: it has more than 100000 line breaks",
+		"a: [" + strings.Repeat("1,", 400_000) + "]": "line 1: it has more than 100000 line breaks",
+	} {
+		if _, err := yamlfile.JSON([]byte(file)); err == nil || !strings.HasPrefix(err.Error(), want) {
+			t.Errorf("%.20q: got %v, want %s", file, err, want)
+		}
+	}
+
+	fleet := "devices:\n" + strings.Repeat("  - \"C02XK1JH1000\" # Jane's laptop, 2nd floor\n", 9000)
+	if _, err := yamlfile.JSON([]byte(fleet)); err != nil {
+		t.Errorf("the longest list that a policy holds: got %v, want it read", err)
+	}
+}
+
 func TestInvisibleSpacesAreNamed(t *testing.T) {
 	places := map[string]string{ // _ stands for the character
 		"a:_1\nb: 2\n":      "line 1, column 3",
