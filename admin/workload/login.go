@@ -20,6 +20,8 @@ type Denial struct {
 	Told      string // to the program. It does not say what was expected, because anyone can try
 	Cause     string // for administrators; "": no more is known
 	Requester string // who it is, if that was proved
+
+	unproved bool // what the token says about its holder may be forged
 }
 
 func (d *Denial) Error() string { return d.Told }

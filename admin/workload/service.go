@@ -4,7 +4,8 @@
 // and client certificates authenticate a service account. The builds of the setting signing.workloads ([Build]) are a further way to the
 // same tokens.
 //
-// A token carries its holder under a MAC, so a login writes nothing. What happens later, a renewal or a revocation, is a row ([State]).
+// A token carries its holder under a MAC. If the key of that MAC comes from the HSMs, a login writes nothing; otherwise it records the
+// token's hash, so that a copy of the database makes no token ([Secret]). A renewal or a revocation is a row too ([State]).
 // Each use reads those rows and looks at the token's origin again: the role in force, the service account, the certificate. So every
 // withdrawal holds on all nodes at once.
 package workload
@@ -51,8 +52,7 @@ type Config struct {
 	Accounts func(context.Context) ([]admin.Machine, error) // lists them
 	Lineage  admin.Lineage
 	Policies func(context.Context) (*policy.Set, error)
-	// Secret returns at least 32 bytes that all nodes share and use for nothing else. Tokens end when it changes.
-	Secret func(context.Context) ([]byte, error)
+	Secret   func(context.Context) (Secret, error)
 	// AdminToken compares a token with the admin token; TokenOver reports whether that is refused by now.
 	AdminToken func(token string) bool
 	TokenOver  func(context.Context) (bool, error)

@@ -20,7 +20,7 @@ import (
 // remembers the marks of its scopes, so a new mark ends those that exist, whatever any clock says.
 type State struct {
 	ID      string
-	Mark    string // of a token: [Revoked] or ""; of a scope: random
+	Mark    string // of a token: [Revoked], its hash (see [Secret.InDatabase]) or ""; of a scope: random
 	Expires int64  // after a renewal, in seconds since 1970
 	Keep    int64  // until when the row matters; 0: always
 }
@@ -74,14 +74,15 @@ func (s *Service) Renew(ctx context.Context, t *Token, increment time.Duration, 
 	if c.Certificate != nil && t.Orphan && !bytes.Equal(c.Certificate, client) {
 		return nil, refusal.New(refusal.Invalid, "", "the token is renewed only with the client certificate of its login; log in again")
 	}
-	own := c.Chain[len(c.Chain)-1]
+	own := c.own()
 	now := s.cfg.Now()
 	wanted := min(now.Add(min(cmp.Or(increment, t.TTL), t.TTL)).Unix(), own.EndsBy)
 	// Clients renew right after their login, and some with every request. A gain of less than a tenth is not worth a row.
 	if gain := wanted - t.Expires.Unix(); gain <= 0 || gain*10 < own.TTL && wanted < own.EndsBy {
 		return t, nil
 	}
-	if err := s.cfg.Ledger.Write(ctx, PutState{State{ID: own.ID, Expires: wanted, Keep: wanted + maxSkew}, now}); err != nil {
+	renewed := State{ID: own.ID, Mark: c.record, Expires: wanted, Keep: wanted + maxSkew}
+	if err := s.cfg.Ledger.Write(ctx, PutState{renewed, now}); err != nil {
 		return nil, fmt.Errorf("recording the renewal of a token: %w", err)
 	}
 	return s.check(ctx, t.Text, c)

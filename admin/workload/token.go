@@ -94,7 +94,7 @@ func (s *Service) extend(ctx context.Context, c content, next link) (*Token, err
 		next.EndsBy = min(next.EndsBy, c.notAfter)
 	}
 	c.Chain = append(slices.Clip(c.Chain), next)
-	text, err := s.seal(ctx, c)
+	text, c, err := s.seal(ctx, c)
 	if err != nil {
 		return nil, err
 	}
@@ -108,7 +108,7 @@ const maxSkew = 300
 
 // check looks at everything that can have ended a short token.
 func (s *Service) check(ctx context.Context, text string, c content) (*Token, error) {
-	own := c.Chain[len(c.Chain)-1]
+	own := c.own()
 	t := &Token{
 		Text: text, Accessor: own.ID, TTL: time.Duration(own.TTL) * time.Second, Renewable: own.Extends, Orphan: len(c.Chain) == 1,
 		content: c,
@@ -117,7 +117,7 @@ func (s *Service) check(ctx context.Context, text string, c content) (*Token, er
 	if err == nil {
 		err = s.checkOrigin(ctx, t)
 	}
-	if denied, ok := errors.AsType[*Denial](err); ok {
+	if denied, ok := errors.AsType[*Denial](err); ok && !denied.unproved {
 		denied.Requester = c.requester()
 	}
 	if err != nil {
@@ -158,10 +158,16 @@ func (s *Service) checkState(ctx context.Context, c content) (ends int64, err er
 	if ends <= now {
 		return 0, deny("the token expired at %s; log in again", time.Unix(ends, 0).UTC().Format(time.RFC3339))
 	}
+
+	// This comes last because the row of a token that has ended is removed, and its holder should learn that it has expired.
+	if c.record != "" && states[c.own().ID].Mark != c.record {
+		return 0, errForeign()
+	}
 	return ends, nil
 }
 
-// checkOrigin gives a token its holder, with those of its roles that the origin still gives.
+// checkOrigin gives a token its holder, with those of its roles that the origin still gives. Only the kinds of tokens that are listed
+// here exist, and each only while the operator has configured its origin.
 func (s *Service) checkOrigin(ctx context.Context, t *Token) (err error) {
 	c := t.content
 	if c.Login != "" {
@@ -169,16 +175,19 @@ func (s *Service) checkOrigin(ctx context.Context, t *Token) (err error) {
 			return err
 		}
 	}
-	switch c.Kind {
-	case admin.ByMachine:
+
+	switch {
+	case c.Kind == admin.ByMachine:
 		t.Principal, err = s.cfg.Machines.ByID(ctx, c.Credential)
-		t.Assignments = slices.DeleteFunc(slices.Clone(t.Assignments), func(a admin.Assignment) bool {
-			return !slices.Contains(c.Roles, a.String())
-		})
-	case admin.ByAdminToken:
+		t.Assignments = c.narrow(t.Assignments)
+	case c.Kind == admin.ByAdminToken:
 		t.Principal, err = s.adminToken(ctx)
-	default:
+	case c.Kind == admin.ByLogin && c.Login != "":
 		t.Principal, err = c.workload()
+	case c.Kind == admin.ByWorkload && s.buildsMayHave(c.Roles):
+		t.Principal, err = c.workload()
+	default:
+		return deny("the server's settings no longer give this token; log in again")
 	}
 	if errors.Is(err, admin.ErrUnknownMachine) {
 		return deny("the credential that the token was made from is revoked or expired")
@@ -186,21 +195,49 @@ func (s *Service) checkOrigin(ctx context.Context, t *Token) (err error) {
 	if err != nil {
 		return err
 	}
+
 	t.Principal = t.Following(s.cfg.Lineage)
 	return s.checkCertificate(ctx, c.Certificate)
 }
 
+// narrow returns those of a service account's roles that the token has.
+func (c content) narrow(roles []admin.Assignment) []admin.Assignment {
+	return slices.DeleteFunc(slices.Clone(roles), func(a admin.Assignment) bool { return !slices.Contains(c.Roles, a.String()) })
+}
+
+// checkLogin returns the path of the login that gave a token, if that would still give it.
 func (s *Service) checkLogin(ctx context.Context, c content) (path string, err error) {
 	all, err := s.Logins(ctx)
 	if err != nil {
 		return "", err
 	}
+
 	for _, l := range all {
-		if l.Name == c.Login && l.broken == nil && (l.hasRole(c.Role, c.Terms) || c.Kind == admin.ByMachine && !l.Method.TakesJWT()) {
+		if l.Name != c.Login || l.broken != nil {
+			continue
+		}
+		byRole := c.Kind == admin.ByLogin && l.hasRole(c.Role, c.Terms) && s.gives(l.Roles[c.Role].assignments, c.Roles)
+		byAccount := c.Kind == admin.ByMachine && !l.Method.TakesJWT()
+		if byRole || byAccount {
 			return l.Path, nil
 		}
 	}
 	return "", deny("officers have changed or removed the login or role that gave the token; log in again")
+}
+
+// buildsMayHave reports whether the setting signing.workloads exists, and gives all of some roles.
+func (s *Service) buildsMayHave(roles []string) bool {
+	var given []admin.Assignment
+	for _, b := range s.cfg.Builds {
+		given = append(given, b.Roles...)
+	}
+	return len(given) > 0 && s.gives(given, roles)
+}
+
+// gives reports whether some assignments include all the roles of a token. A child may name the successor of an issuer.
+func (s *Service) gives(given []admin.Assignment, roles []string) bool {
+	texts := roleTexts(admin.Principal{Assignments: given}.Following(s.cfg.Lineage).Assignments)
+	return !slices.ContainsFunc(roles, func(role string) bool { return !slices.Contains(texts, role) })
 }
 
 func (s *Service) checkCertificate(ctx context.Context, der []byte) error {

@@ -48,7 +48,7 @@ func newWorkloads(ctx context.Context, s *server, board *admin.Board) (*workload
 		Accounts: s.machines(board).List,
 		Policies: s.policies.InForce, AdminToken: adminToken, TokenOver: s.adminTokenRefused(board),
 		Trusted: func(ctx context.Context, der []byte) (bool, error) { return trusted(ctx, s, der) },
-		Secret:  func(ctx context.Context) ([]byte, error) { return tokenSecret(ctx, s, stored) },
+		Secret:  func(ctx context.Context) (workload.Secret, error) { return tokenSecret(ctx, s, stored) },
 		Builds:  builds, Audiences: append([]string{s.cfg.PublicURL}, s.cfg.EarlierURLs...),
 		Client:   func(roots *x509.CertPool) *http.Client { return issuerClient(s, roots) },
 		Loopback: s.dev, Now: time.Now,
@@ -59,18 +59,19 @@ func newWorkloads(ctx context.Context, s *server, board *admin.Board) (*workload
 	return out, nil
 }
 
-// tokenSecret also depends on what the HSMs derive, once they have the key for it: a copy of the database then forges no token.
-func tokenSecret(ctx context.Context, s *server, stored []byte) ([]byte, error) {
+// tokenSecret returns the key of short tokens. It also depends on what the HSMs derive, if they have a usable key for that.
+func tokenSecret(ctx context.Context, s *server, stored []byte) (workload.Secret, error) {
 	if !s.sealer.HasPepper(ctx) {
-		return stored, nil
+		return workload.Secret{Key: stored, InDatabase: true}, nil
 	}
+
 	pepper, err := s.sealer.Pepper(ctx)
 	if err != nil {
-		return nil, err
+		return workload.Secret{}, err
 	}
 	h := hmac.New(sha256.New, stored)
 	h.Write(pepper)
-	return h.Sum(nil), nil
+	return workload.Secret{Key: h.Sum(nil)}, nil
 }
 
 func trusted(ctx context.Context, s *server, der []byte) (bool, error) {

@@ -67,7 +67,7 @@ func (a Policies) Plan(ctx context.Context, by admin.Principal, changes []policy
 	if err != nil {
 		return nil, err
 	}
-	programs := a.programWarnings(ctx, now, changes)
+	programs := a.programWarnings(now, changes)
 	warnings = slices.Concat(warnings, a.admittedDevices(now, changes), a.deviceWarnings(now, changes), a.sshWarnings(now, changes))
 	warnings = slices.Concat(warnings, a.escapedConstraints(now, changes), a.defaultsToMLDSA(now, changes))
 	return slices.Concat(warnings, a.stoppedProvisioners(now, changes), a.droppedNames(now, changes), programs), nil

@@ -16,7 +16,6 @@ import (
 	"chancery/ca/certprofile"
 	"chancery/enrol"
 	"chancery/internal/refusal"
-	"chancery/kms"
 )
 
 func isChanged(changes []policy.Change, kind, name string) bool {
@@ -124,20 +123,13 @@ func (a Policies) checkRoute(set *policy.Set, name, issuer string, fits func(*ce
 }
 
 // programWarnings says whom a change affects, among the programs that log in or ask a mount.
-func (a Policies) programWarnings(ctx context.Context, now *policy.Set, changes []policy.Change) (warnings []string) {
+func (a Policies) programWarnings(now *policy.Set, changes []policy.Change) (warnings []string) {
 	after := applied(now, changes)
 	logins := workload.LoginsOf(after)
 	for _, old := range workload.LoginsOf(now) {
 		for _, role := range old.EndedBy(logins) {
 			warnings = append(warnings, fmt.Sprintf("the tokens of role %s of login %s would end at once", role, old.Name))
 		}
-	}
-	vouched := func(l *workload.Login) bool {
-		return l.Method.TakesJWT() && isChanged(changes, workload.PolicyKind, l.Name)
-	}
-	if !a.Dev && slices.ContainsFunc(logins, vouched) && !a.Sealing.HasPepper(ctx) {
-		warnings = append(warnings, "anyone with a copy of the database could forge short tokens; prevent that with "+
-			"chancery key generate "+kms.PepperKey+" --purpose secret --algorithm HMAC-256")
 	}
 	for _, m := range enrol.MountsOf(after, false) {
 		changed := isChanged(changes, enrol.PolicyKind, m.Name)

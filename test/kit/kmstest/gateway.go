@@ -55,7 +55,8 @@ func NewGateway(t testing.TB, keys ...hsmstore.KeySpec) *Gateway {
 	g.SetPolicies(policies...)
 	tokens, err := workload.New(workload.Config{
 		Ledger: g.ledger, Storage: dbstore.Workloads{Store: g.db}, Machines: machines{}, Policies: g.inForce, Now: time.Now,
-		Secret: func(context.Context) ([]byte, error) { return make([]byte, 32), nil }, AdminToken: func(string) bool { return false },
+		Secret:     func(context.Context) (workload.Secret, error) { return workload.Secret{Key: make([]byte, 32)}, nil },
+		AdminToken: func(string) bool { return false },
 	})
 	check(t, err)
 	g.Backend = &gateway.Backend{

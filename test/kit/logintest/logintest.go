@@ -24,6 +24,7 @@ type Fixture struct {
 	Config   workload.Config // of the service, for a second node
 	Ahead    time.Duration   // of its clock
 	Accounts Accounts
+	Secret   workload.Secret
 
 	policies *policy.Set
 	entries  uint64
@@ -68,12 +69,12 @@ func New(t testing.TB, builds ...workload.Build) *Fixture {
 		check(t, db.Close())
 	})
 	check(t, ledger.Genesis(t.Context(), audit.Genesis{Random: [32]byte{1}, Dev: true, Domain: "ca.example", Acts: []string{"x"}}))
-	f := &Fixture{Accounts: Accounts{}, policies: policy.NewSet()}
+	f := &Fixture{Accounts: Accounts{}, Secret: workload.Secret{Key: make([]byte, 32), InDatabase: true}, policies: policy.NewSet()}
 	start := time.Now()
 	f.Config = workload.Config{
 		Ledger: ledger, Storage: dbstore.Workloads{Store: db}, Machines: f.Accounts, Builds: builds, Audiences: []string{Audience},
 		Policies: func(context.Context) (*policy.Set, error) { return f.policies, nil },
-		Secret:   func(context.Context) ([]byte, error) { return make([]byte, 32), nil },
+		Secret:   func(context.Context) (workload.Secret, error) { return f.Secret, nil },
 		Now:      func() time.Time { return start.Add(f.Ahead) },
 		Loopback: true, AdminToken: func(string) bool { return false },
 	}
