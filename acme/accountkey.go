@@ -3,11 +3,14 @@ package acme
 import (
 	"context"
 	"crypto"
+	"crypto/sha256"
+	"crypto/x509"
 	"errors"
 	"fmt"
 	"net/http"
 
 	"chancery/audit"
+	"chancery/ca/credential"
 )
 
 // HasAccount reports whether a key belongs to an account with any provisioner.
@@ -38,4 +41,18 @@ func (s *Server) notCertified(ctx context.Context, k *accountKey) error {
 			"the key already has a certificate (RFC 8555 §11.1); generate another key for the account")
 	}
 	return nil
+}
+
+// notBlocked refuses an account key that is on the list of stolen keys.
+func (s *Server) notBlocked(ctx context.Context, k *accountKey) error {
+	spki, err := x509.MarshalPKIXPublicKey(k.public)
+	if err != nil {
+		return fmt.Errorf("encoding an account key: %w", err)
+	}
+
+	err = s.cfg.CheckKey(ctx, sha256.Sum256(spki), k.public)
+	if denied, ok := errors.AsType[*credential.Denial](err); ok {
+		return problem(http.StatusUnauthorized, Unauthorized, "the account cannot be used, as %s; register another key", denied.Why)
+	}
+	return err
 }

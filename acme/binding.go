@@ -14,6 +14,7 @@ import (
 	"net/http"
 	"time"
 
+	"chancery/admin"
 	"chancery/audit"
 )
 
@@ -22,11 +23,12 @@ import (
 type Binding struct {
 	ID          string // the kid: 22 base64url characters
 	Provisioner string
-	Key         []byte // MAC key, 32 bytes
-	Label       string // human-readable: who it was given to
-	Group       string // provisioner group, or ""; its accounts get the group's rights
-	Reusable    bool   // for any number of accounts; otherwise for one
-	Creator     string // requester
+	Key         []byte       // MAC key, 32 bytes
+	Label       string       // human-readable: who it was given to
+	Group       string       // provisioner group, or ""; its accounts get the group's rights
+	Reusable    bool         // for any number of accounts; otherwise for one
+	Creator     string       // requester
+	Origin      admin.Origin `json:",omitzero"` // the credential with which Creator created it; zero if officers did, or an earlier release
 	Created     time.Time
 	Expires     time.Time
 	Revoked     time.Time // zero: not
@@ -136,5 +138,29 @@ func (s *Server) checkBinding(ctx context.Context, q *request, text []byte) (Bin
 	case !s.cfg.Now().Before(b.Expires):
 		return refuse("the external account key expired at %s; ask an administrator for another", timestamp(b.Expires))
 	}
+
+	orphaned, err := s.Office.IsOrphaned(ctx, b)
+	if err != nil {
+		return Binding{}, err
+	}
+	if orphaned {
+		return refuse("the external account key ended with the access of its creator; ask an administrator for another")
+	}
 	return b, nil
+}
+
+// IsOrphaned reports whether the creator of an external account key has lost the access with which it was created. It then creates no
+// more accounts; those that exist are unaffected.
+func (off *Office) IsOrphaned(ctx context.Context, b Binding) (bool, error) {
+	creator, err := off.cfg.Creator(ctx, admin.Creator{Requester: b.Creator, Origin: b.Origin, At: b.Created})
+	if errors.Is(err, admin.ErrAccessEnded) {
+		return true, nil
+	}
+	if err != nil {
+		return false, fmt.Errorf("looking for the creator of external account key %s: %w", b.ID, err)
+	}
+
+	// A key that officers approved as part of a request has no origin. Its creator only had to be able to ask them.
+	byRequest := b.Origin.Kind == "" && creator.May(admin.Propose, admin.Resource{})
+	return !creator.May(admin.IssueCertificates, admin.Resource{}) && !byRequest, nil
 }

@@ -32,6 +32,7 @@ import (
 
 	"chancery/acme"
 	"chancery/acme/validation"
+	"chancery/admin"
 	"chancery/audit"
 	"chancery/dbstore"
 	"chancery/test/fake/nameserver"
@@ -90,7 +91,11 @@ func newHouse(t testing.TB, change ...func(*acme.Config)) *fixture {
 	key := sha256.Sum256([]byte("nonce key of the test"))
 	h.cfg = acme.Config{
 		PublicURL: h.url, Authority: h.ca, Ledger: h.ledger, Storage: store.ACMEStorage(), NonceKey: key[:], Now: h.clock.now,
-		Log: slog.New(slog.DiscardHandler),
+		Log:      slog.New(slog.DiscardHandler),
+		CheckKey: func(context.Context, [32]byte, crypto.PublicKey) error { return nil },
+		Creator: func(context.Context, admin.Creator) (admin.Principal, error) {
+			return admin.Principal{Kind: admin.ByAdminToken}, nil
+		},
 		Validation: validation.Config{HTTPPort: h.web.port, Resolvers: []string{h.dns.Addr}, LocalhostToLoopback: true,
 			AllowNetworks: []netip.Prefix{netip.MustParsePrefix("127.0.0.0/8")}},
 	}

@@ -49,6 +49,9 @@ func (s *Server) keyChange(ctx context.Context, q *request) (*reply, error) {
 	if old.thumbprint != q.account.Thumbprint {
 		return nil, malformed("oldKey in the inner payload must be the account's current key (RFC 8555 §7.3.5)")
 	}
+	if err := s.notBlocked(ctx, next); err != nil {
+		return nil, err
+	}
 	if err := s.notCertified(ctx, next); err != nil {
 		return nil, err
 	}

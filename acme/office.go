@@ -50,8 +50,8 @@ func DirectoryURL(publicURL, provisioner string) string {
 	return base + "/directory"
 }
 
-// NewBinding creates an external account key, with Provisioner ("": the default one), Label, Group, Reusable, Creator and
-// Expires as given. The key is both returned and stored, because it is symmetric. Errors: *Problem, and those of the ledger.
+// NewBinding creates an external account key, with Provisioner ("": the default one), Label, Group, Reusable, Creator, Origin
+// and Expires as given. The key is both returned and stored, because it is symmetric. Errors: *Problem, and those of the ledger.
 func (off *Office) NewBinding(ctx context.Context, b Binding) (Binding, error) {
 	if b.Provisioner == "" {
 		b.Provisioner = DefaultProvisioner

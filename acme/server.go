@@ -2,6 +2,7 @@ package acme
 
 import (
 	"context"
+	"crypto"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -12,6 +13,7 @@ import (
 	lru "github.com/hashicorp/golang-lru/v2"
 
 	"chancery/acme/validation"
+	"chancery/admin"
 	"chancery/audit"
 	"chancery/ca"
 )
@@ -26,6 +28,11 @@ type Config struct {
 	Ledger      Ledger
 	Storage     Storage
 	NonceKey    []byte // 32 random bytes, the same on all nodes and after restarts
+
+	// CheckKey is [credential.Checker.CheckKey].
+	CheckKey func(ctx context.Context, spki [32]byte, key crypto.PublicKey) error
+	// Creator returns the creator of an external account key with the roles that it has now, or admin.ErrAccessEnded.
+	Creator func(context.Context, admin.Creator) (admin.Principal, error)
 
 	Names Names
 	// Provisioner returns a provisioner that officers have put into force, or nil; the default one replaces Profile and
@@ -308,6 +315,14 @@ func (s *Server) authenticate(r *http.Request, at directory, want signer) (*requ
 	if !q.byJWK && q.account.Status != Valid { // RFC 8555 §7.3.6: 401
 		return nil, problem(http.StatusUnauthorized, Unauthorized, "the account is %s and cannot be used any more; register another key",
 			q.account.Status)
+	}
+
+	// A blocked key can do one thing: have its own certificates revoked (RFC 8555 §7.6), the only request that takes either form.
+	revokesOwnCertificate := q.byJWK && want != byJWK
+	if !revokesOwnCertificate {
+		if err := s.notBlocked(r.Context(), q.key); err != nil {
+			return nil, err
+		}
 	}
 	return q, nil
 }

@@ -257,6 +257,11 @@ type Principal struct {
 	OfOrganisation bool   // of a machine: see [Machine.OfOrganisation]
 	Credential     string // of a machine: the ID of its token or certificate
 	Short          bool   // it presented a short token, which must not lead to a credential that lasts longer
+
+	// These are its [Origin].
+	Account string      // of a machine: the ID that stays when its credentials change
+	Roster  uint64      // of an officer: the version of the roster
+	Token   *ShortToken // if it presented a short token
 }
 
 // Lineage knows which issuers took the place of others, as officers decided; ca.Registry is one.

@@ -119,8 +119,11 @@ type Machines struct {
 	Board   *Board
 	// TokenOver reports whether the admin token is refused: the machines it created then lose access too.
 	TokenOver func(context.Context) (bool, error)
-	Lineage   Lineage          // nil: no issuer has a successor
-	Now       func() time.Time // nil: time.Now
+	// CheckKey returns an error that wraps [ErrUnknownMachine] if the key (SHA-256 of the SPKI) of an account that was created at a time
+	// gives no access any more; nil: every key does.
+	CheckKey func(ctx context.Context, spki [32]byte, created time.Time) error
+	Lineage  Lineage          // nil: no issuer has a successor
+	Now      func() time.Time // nil: time.Now
 
 	mu      sync.Mutex
 	touched map[string]time.Time
@@ -220,12 +223,27 @@ func (m *Machines) ByCertificate(ctx context.Context, issuer, spki [32]byte) (Pr
 	return Principal{}, ErrUnknownMachine
 }
 
-// principal returns a machine with those of its roles that its owner can still give.
+// principal returns a machine that has presented its credential, and notes the use.
 func (m *Machines) principal(ctx context.Context, one Machine) (Principal, error) {
-	now := m.now()
-	if !one.HasAccess(now) {
+	who, err := m.principalWithoutUse(ctx, one)
+	if err != nil {
+		return Principal{}, err
+	}
+	m.touch(ctx, one, m.now())
+	return who, nil
+}
+
+// principalWithoutUse returns a machine whose credential gives access, with those of its roles that its owner can still give.
+func (m *Machines) principalWithoutUse(ctx context.Context, one Machine) (Principal, error) {
+	if !one.HasAccess(m.now()) {
 		return Principal{}, ErrUnknownMachine
 	}
+	if one.Kind == MachineCertificate && m.CheckKey != nil {
+		if err := m.CheckKey(ctx, one.Secret, one.Created); err != nil {
+			return Principal{}, err
+		}
+	}
+
 	roles, err := m.rolesOf(ctx, one)
 	if err != nil {
 		return Principal{}, err
@@ -233,9 +251,10 @@ func (m *Machines) principal(ctx context.Context, one Machine) (Principal, error
 	if len(roles) == 0 {
 		return Principal{}, ErrUnknownMachine
 	}
-	m.touch(ctx, one, now)
+
 	p := Principal{Kind: ByMachine, Name: one.Name, Owner: one.Owner, Assignments: roles, Created: one.Created, Expires: one.Expires}
 	p.OfOrganisation = one.OfOrganisation()
+	p.Account = one.AccountID()
 	p.Credential = one.ID
 	return p.Following(m.Lineage), nil
 }

@@ -216,7 +216,7 @@ func (r Roster) ShareHolders() []Officer {
 
 // Principal returns the principal of a signed-in officer.
 func (r Roster) Principal(o Officer) Principal {
-	p := Principal{Kind: ByOfficer, Name: o.Name, Assignments: o.Roles}
+	p := Principal{Kind: ByOfficer, Name: o.Name, Assignments: o.Roles, Roster: r.Version}
 	if r.Version == 0 {
 		p.Assignments = []Assignment{{Role: CryptoOfficer}}
 	}

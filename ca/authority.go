@@ -44,6 +44,11 @@ type Config struct {
 	// key is.
 	HasAccount func(ctx context.Context, key crypto.PublicKey) (bool, error)
 
+	// RevokedForSSH returns audit.ErrNotFound unless a key was revoked by its SSH fingerprint; nil: none is.
+	RevokedForSSH func(ctx context.Context, key crypto.PublicKey) (*BlockedKey, error)
+	// RevokeSSH revokes the SSH certificates of some keys (SHA-256 of the SPKI), and returns how many; nil: there are none.
+	RevokeSSH func(ctx context.Context, keys map[[32]byte]bool, requester, reason string) (int, error)
+
 	// CommitWith returns the projections that must commit with a row of this package (PutCertificate, PutCRL), so that no crash
 	// comes between the two. It runs on the request path; nil: nothing.
 	CommitWith func(row audit.Projection) []audit.Projection

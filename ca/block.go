@@ -2,6 +2,7 @@ package ca
 
 import (
 	"context"
+	"crypto"
 	"crypto/sha256"
 	"crypto/x509"
 	"errors"
@@ -50,21 +51,48 @@ type KeyChange struct {
 	Client    string
 }
 
-// checkBlocked refuses a key that is on the list of blocked keys.
-func (a *Authority) checkBlocked(ctx context.Context, field string, spki [32]byte) error {
-	b, err := a.cfg.Storage.Keys.BlockedKey(ctx, spki)
+// BlockedKey looks a key up in the one list of stolen keys, and returns audit.ErrNotFound if it is not there. The list has two parts,
+// because a key is often blocked by a hash alone and neither hash gives the other: X.509 names a key by the SHA-256 of its SPKI, and SSH
+// by its fingerprint. Without the key itself, only the first part is searched.
+func (inv *Inventory) BlockedKey(ctx context.Context, spki [32]byte, key crypto.PublicKey) (*BlockedKey, error) {
+	blocked, err := inv.cfg.Storage.Keys.BlockedKey(ctx, spki)
+	if errors.Is(err, audit.ErrNotFound) && key != nil && inv.cfg.RevokedForSSH != nil {
+		blocked, err = inv.cfg.RevokedForSSH(ctx, key)
+	}
+	if err != nil && !errors.Is(err, audit.ErrNotFound) {
+		return nil, fmt.Errorf("checking the list of blocked keys: %w", err)
+	}
+	return blocked, err
+}
+
+// checkBlocked refuses to certify a key that is blocked.
+func (a *Authority) checkBlocked(ctx context.Context, field string, spki [32]byte, key crypto.PublicKey) error {
+	b, err := a.Inventory.BlockedKey(ctx, spki, key)
 	if errors.Is(err, audit.ErrNotFound) {
 		return nil
 	}
 	if err != nil {
-		return fmt.Errorf("checking the list of blocked keys: %w", err)
+		return err
 	}
 	return refusal.New(refusal.BadPublicKey, field, "the key has been blocked since %s (%s); create a new one",
 		b.At.Format(time.RFC3339), b.Reason)
 }
 
-// BlockKey puts a key on the list of blocked keys: it gets no certificates from now on. Its existing certificates are
-// unaffected; see [Revoker.RevokeKey]. It is safe to repeat.
+// revokeSSH revokes the SSH certificates of keys that are compromised, and returns how many. sshd asks nobody whether a key is
+// blocked, so only its list of revocations stops them.
+func (rev *Revoker) revokeSSH(ctx context.Context, keys map[[32]byte]bool, requester string, reason Reason) (int, error) {
+	if rev.cfg.RevokeSSH == nil {
+		return 0, nil
+	}
+	revoked, err := rev.cfg.RevokeSSH(ctx, keys, requester, reason.String())
+	if err != nil {
+		return revoked, fmt.Errorf("revoking the SSH certificates of the same key: %w", err)
+	}
+	return revoked, nil
+}
+
+// BlockKey puts a key on the list of blocked keys: from now on it gets no certificates and proves nothing here. Its existing
+// certificates are not revoked; see [Revoker.RevokeKey]. It is safe to repeat.
 func (rev *Revoker) BlockKey(ctx context.Context, c KeyChange) error {
 	if rev.registry.isIssuerKey(c.Key) || rev.cfg.Keys.PurposeOf(c.Key) != 0 {
 		return refusal.New(refusal.BadPublicKey, "key", "it is a key of this CA; officers decide on those")

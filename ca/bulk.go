@@ -33,6 +33,8 @@ type BulkResult struct {
 	Revoked int
 	Already int // were already revoked; dates and reasons are unchanged
 	Failed  []BulkFailure
+	// RevokedSSH counts the SSH certificates that were revoked because they have a compromised key.
+	RevokedSSH int
 	// Unpublished says, for each issuer whose key is lost, that no CRL carries its revocations. They count as Revoked or Already.
 	Unpublished []string
 	// SameKey are certificates that are still valid although their key was compromised: those that have the key of
@@ -165,7 +167,7 @@ func (rev *Revoker) RevokeFound(ctx context.Context, r BulkRequest, q Query) (Bu
 	})
 }
 
-// RevokeKey blocks a key and revokes every certificate that has it and is valid.
+// RevokeKey blocks a key and revokes every certificate that has it and is valid, also those for SSH.
 func (rev *Revoker) RevokeKey(ctx context.Context, r BulkRequest, key [32]byte) (BulkResult, error) {
 	if err := checkReason(r.Reason, false); err != nil {
 		return BulkResult{}, err
@@ -174,7 +176,15 @@ func (rev *Revoker) RevokeKey(ctx context.Context, r BulkRequest, key [32]byte) 
 	if err != nil {
 		return BulkResult{}, err
 	}
-	return rev.revokeAll(ctx, r, func(yield func(candidate, error) bool) {
+
+	revokedSSH := 0
+	if r.Reason != CertificateHold { // SSH has no way to release one
+		if revokedSSH, err = rev.revokeSSH(ctx, map[[32]byte]bool{key: true}, r.Requester, r.Reason); err != nil {
+			return BulkResult{RevokedSSH: revokedSSH}, err
+		}
+	}
+
+	result, err := rev.revokeAll(ctx, r, func(yield func(candidate, error) bool) {
 		for after := int64(math.MinInt64); ; {
 			page, err := rev.cfg.Storage.Keys.CertificatesWithKey(ctx, key, rev.cfg.Now(), after, bulkPage)
 			if err != nil {
@@ -193,6 +203,8 @@ func (rev *Revoker) RevokeKey(ctx context.Context, r BulkRequest, key [32]byte) 
 			}
 		}
 	})
+	result.RevokedSSH += revokedSSH
+	return result, err
 }
 
 // candidate is a certificate to be revoked; without cert it must still be looked up.
@@ -262,6 +274,10 @@ func (rev *Revoker) revokeAll(ctx context.Context, r BulkRequest, all iter.Seq2[
 	}
 	running.Wait()
 	if len(b.keys) > 0 {
+		revokedSSH, err := rev.revokeSSH(ctx, b.keys, r.Requester, r.Reason)
+		b.res.RevokedSSH = revokedSSH
+		b.stop = cmp.Or(b.stop, err)
+
 		if r.SameKey && b.stop == nil {
 			b.stop = rev.revokeOthers(ctx, &b, r)
 		}
@@ -297,7 +313,7 @@ func (rev *Revoker) revokeOne(ctx context.Context, r BulkRequest, c *candidate) 
 	if c.stored != nil {
 		return false, rev.revokeListed(ctx, r, c)
 	}
-	return false, rev.Revoke(ctx, RevokeRequest{
+	return false, rev.revokeX509(ctx, RevokeRequest{
 		Issuer:      c.cert.Issuer,
 		Serial:      c.cert.Serial,
 		Reason:      r.Reason,

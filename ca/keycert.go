@@ -263,7 +263,7 @@ func (a *Authority) prepareKey(ctx context.Context, issuer string, key OwnKey, p
 	if err := certprofile.CheckKey("key", key.Public(), prof.Keys); err != nil {
 		return nil, err
 	}
-	if err := a.checkBlocked(ctx, "key", key.SPKIHash()); err != nil {
+	if err := a.checkBlocked(ctx, "key", key.SPKIHash(), key.Public()); err != nil {
 		return nil, err
 	}
 	is, err := a.Registry.issuerFor(prof, issuer)

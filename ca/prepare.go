@@ -137,7 +137,7 @@ func (a *Authority) decideOn(
 	if err := is.checkOpen(); err != nil {
 		return nil, err
 	}
-	if err := a.checkKeyUse(ctx, prof, req.SPKI); err != nil {
+	if err := a.checkKeyUse(ctx, prof, req.SPKI, req.PublicKey); err != nil {
 		return nil, err
 	}
 	if err := a.checkNoAccount(ctx, req.PublicKey, r); err != nil {
@@ -264,12 +264,12 @@ func (p *Prepared) checkEntitled() error {
 
 // checkKeyUse refuses keys that are used for something else. A key of the cluster that signs caller-supplied data is the
 // callers' to use, in a web server for example, and gets certificates like any other.
-func (a *Authority) checkKeyUse(ctx context.Context, prof *certprofile.Profile, spki [32]byte) error {
+func (a *Authority) checkKeyUse(ctx context.Context, prof *certprofile.Profile, spki [32]byte, key crypto.PublicKey) error {
 	const field = "csr.subjectPublicKeyInfo"
 	if purpose := a.cfg.Keys.PurposeOf(spki); a.Registry.isIssuerKey(spki) || purpose != 0 && purpose != audit.PurposeDigest {
 		return refusal.New(refusal.BadPublicKey, field, "the key belongs to this CA; generate a key of your own")
 	}
-	if err := a.checkBlocked(ctx, field, spki); err != nil || !prof.FreshKey {
+	if err := a.checkBlocked(ctx, field, spki, key); err != nil || !prof.FreshKey {
 		return err
 	}
 	used, err := a.cfg.Storage.Keys.KeyCertified(ctx, spki)

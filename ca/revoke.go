@@ -52,9 +52,57 @@ func checkReason(r Reason, isCA bool) error {
 // Revoke records a revocation (RFC 5280 §5.3.1). When it returns nil the revocation is durable; the next CRL, at most seconds
 // later, carries it. A certificate that is already revoked keeps its first date and reason and is refused with
 // AlreadyRevoked, except that keyCompromise replaces any other reason, and that a hold is replaced by any other reason, with
-// the new date. The key of a certificate that is revoked for keyCompromise can no longer be certified.
+// the new date. The key of a certificate that is revoked for keyCompromise is blocked, and its SSH certificates are revoked.
 // The refusal Unpublished means that the revocation is recorded, now or before, and that no CRL can carry it.
 func (rev *Revoker) Revoke(ctx context.Context, r RevokeRequest) error {
+	outcome := rev.revokeX509(ctx, r)
+	recorded := outcome == nil || refusal.Is(outcome, refusal.AlreadyRevoked, refusal.Unpublished)
+	if r.Reason != KeyCompromise || !recorded {
+		return outcome
+	}
+
+	// A repeated request gets here too, and so finishes what a failure has left.
+	key, err := rev.keyOf(ctx, r)
+	if err != nil {
+		return err
+	}
+	if _, err := rev.revokeSSH(ctx, map[[32]byte]bool{key: true}, r.Requester, r.Reason); err != nil {
+		return err
+	}
+	return outcome
+}
+
+// keyOf returns the SHA-256 of the SPKI of a certificate that has just been revoked.
+func (rev *Revoker) keyOf(ctx context.Context, r RevokeRequest) ([32]byte, error) {
+	is, err := rev.registry.issuer(r.Issuer)
+	if err != nil {
+		return [32]byte{}, err
+	}
+	serial, err := parseSerial(r.Serial)
+	if err != nil {
+		return [32]byte{}, err
+	}
+
+	stored, err := rev.cfg.Storage.Certificates.Certificate(ctx, is.spki, serial)
+	if errors.Is(err, audit.ErrNotFound) && r.Certificate != nil {
+		stored, err = &StoredCertificate{DER: r.Certificate}, nil
+	}
+	if errors.Is(err, audit.ErrNotFound) {
+		stored, err = rev.cfg.Storage.Certificates.Foreign(ctx, is.spki, serial)
+	}
+	if err != nil {
+		return [32]byte{}, fmt.Errorf("reading certificate %s after its revocation: %w", r.Serial, err)
+	}
+
+	cert, err := certfile.Parse(stored.DER)
+	if err != nil {
+		return [32]byte{}, fmt.Errorf("reading certificate %s after its revocation: %w", r.Serial, err)
+	}
+	return hashOfSPKI(cert), nil
+}
+
+// revokeX509 is [Revoker.Revoke] without the SSH certificates, which a bulk revocation looks for once, for all its keys.
+func (rev *Revoker) revokeX509(ctx context.Context, r RevokeRequest) error {
 	if err := checkReason(r.Reason, r.Reason == CACompromise); err != nil {
 		return err
 	}

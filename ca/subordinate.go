@@ -240,7 +240,7 @@ func (a *Authority) checkSubordinate(
 	if err := a.checkSubordinateKey(ctx, r.Name, req.RawSubjectPublicKeyInfo); err != nil {
 		return err
 	}
-	return a.checkKeyUse(ctx, prof, req.SPKI)
+	return a.checkKeyUse(ctx, prof, req.SPKI, req.PublicKey)
 }
 
 // checkSubordinateKey keeps a key to one name, so that revoking that name reaches all certificates of the key.

@@ -7,6 +7,7 @@ import (
 	"chancery/dbstore/invitations"
 	"chancery/dbstore/sshcerts"
 	"chancery/dbstore/validcerts"
+	"chancery/dbstore/withdrawals"
 	"chancery/enrol/sshca"
 	"chancery/kms/tenant"
 )
@@ -82,6 +83,9 @@ func Invitations(s *Store) invitations.Reader { return invitations.Reader{Each: 
 
 // SSHCertificates returns the reader of their list.
 func SSHCertificates(s *Store) sshcerts.Reader { return sshcerts.Reader{Each: s.each} }
+
+// Withdrawals returns the reader of revocations by key.
+func Withdrawals(s *Store) withdrawals.Reader { return withdrawals.Reader{Each: s.each} }
 
 // ValidCertificates returns the reader of all that are neither expired nor revoked.
 func ValidCertificates(s *Store) validcerts.Reader { return validcerts.Reader{Each: s.each} }

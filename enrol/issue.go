@@ -13,6 +13,7 @@ import (
 	"chancery/admin"
 	"chancery/audit"
 	"chancery/ca"
+	"chancery/ca/credential"
 	"chancery/ca/san"
 	"chancery/hsmstore"
 	"chancery/internal/dn"
@@ -109,12 +110,12 @@ func (o Order) checkIssuer(issuer string, m *Mount) error {
 	return nil
 }
 
-// MountFact names the fact of a certificate's evidence that has the entry which put its mount into force.
-const MountFact = "mount-entry"
-
 // request says who asks, and on what grounds.
 func (c Caller) request(what string, m *Mount) ca.Request {
-	evidence := audit.Evidence{{Name: "request", Value: what + " by " + c.requester()}, {Name: MountFact, Value: fmt.Sprint(m.Entry)}}
+	evidence := audit.Evidence{
+		{Name: "request", Value: what + " by " + c.requester()},
+		{Name: credential.MountFact, Value: fmt.Sprint(m.Entry)},
+	}
 	return ca.Request{Requester: c.requester(), Client: c.Address, Evidence: append(evidence, c.Evidence()...)}
 }
 

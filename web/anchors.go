@@ -78,16 +78,16 @@ func (p *peer) verify(sent []*x509.Certificate, pool *x509.CertPool) (err error)
 }
 
 // Presented returns the certificate of this CA whose key the client of the admin listener has, or nil. It may have expired,
-// be revoked, or be for another use; forClients is false if it was not a valid client certificate at the handshake.
-func Presented(c Context) (cert *x509.Certificate, forClients bool) {
+// be revoked, or be for another use.
+func Presented(c Context) *x509.Certificate {
 	r := c.Request()
 	if r.TLS != nil && len(r.TLS.VerifiedChains) > 0 {
-		return r.TLS.VerifiedChains[0][0], true
+		return r.TLS.VerifiedChains[0][0]
 	}
 	if p, ok := r.Context().Value(peerKey{}).(*peer); ok {
-		return p.certificate, false
+		return p.certificate
 	}
-	return nil, false
+	return nil
 }
 
 // only serves a part of the HTTPS listener to clients that may have a certificate. That listener asks for none, as browsers would

@@ -7,16 +7,14 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
-	"slices"
 	"strings"
-	"time"
 
 	"chancery/admin"
 	"chancery/admin/logins"
 	"chancery/admin/workload"
 	"chancery/ca"
+	"chancery/ca/credential"
 	"chancery/internal/api"
-	"chancery/internal/refusal"
 	"chancery/web/problem"
 )
 
@@ -45,10 +43,10 @@ type Board interface {
 	Rosters(ctx context.Context) (admin.History, error)
 }
 
-// Inventory finds certificates that were issued.
-type Inventory interface {
-	// CertificateByDER finds a certificate, including one from the predecessor ledger.
-	CertificateByDER(ctx context.Context, der []byte) (*ca.Certificate, error)
+// Credentials decides whether a certificate still proves anything; *credential.Checker is one.
+type Credentials interface {
+	// Check refuses with a *credential.Denial.
+	Check(ctx context.Context, use credential.Use, der []byte, issuers ...[]byte) (*credential.Proof, error)
 }
 
 // Registry knows the issuers and profiles in force.
@@ -118,41 +116,37 @@ func (s *Server) authenticate(c Context) (admin.Principal, error) {
 	return p, err
 }
 
-// byCertificate trusts a client certificate that this CA issued for clients, that is valid
-// now and not revoked, and that a machine is bound to. The handshake has verified its chain
-// and that the client has the key; all else is looked up for each request, as a connection
-// may be old.
+// byCertificate returns the service account that is bound to a request's client certificate. The handshake has verified its chain and
+// that the client has the key. All else is looked up for each request, as a connection may be old.
 func (s *Server) byCertificate(r *http.Request) (admin.Principal, error) {
 	none := problem.New(problem.Unauthorized,
 		"the client certificate gives no access here: it is not a TLS client certificate from this CA, is not currently valid, "+
 			"is revoked, or no service account is bound to it (chancery service-account add-certificate)")
-	t := r.TLS
-	if t == nil || len(t.VerifiedChains) == 0 || len(t.VerifiedChains[0]) < 2 {
+	if r.TLS == nil || len(r.TLS.VerifiedChains) == 0 || len(r.TLS.VerifiedChains[0]) < 2 {
 		return admin.Principal{}, none
 	}
-	cert, issuer := t.VerifiedChains[0][0], t.VerifiedChains[0][1]
-	if now := time.Now(); now.Before(cert.NotBefore) || now.After(cert.NotAfter) ||
-		!slices.Contains(cert.ExtKeyUsage, x509.ExtKeyUsageClientAuth) || cert.IsCA {
-		return admin.Principal{}, none
+
+	who, err := s.accountOf(r.Context(), r.TLS.VerifiedChains[0])
+	if denied, ok := errors.AsType[*credential.Denial](err); ok {
+		return admin.Principal{}, problem.New(problem.Unauthorized, "the client certificate gives no access here: %s", denied.Why)
 	}
-	ctx := r.Context()
-	var declined *refusal.Error
-	for i, one := range t.VerifiedChains[0] {
-		found, err := s.cfg.Inventory.CertificateByDER(ctx, one.Raw)
-		switch {
-		case errors.As(err, &declined) && i > 0: // a root, or an issuer that a restore took over
-		// a predecessor's certificate cannot be known to be good
-		case errors.As(err, &declined), err == nil && (found.Revoked != nil || found.Cut || found.Predecessor):
-			return admin.Principal{}, none
-		case err != nil:
-			return admin.Principal{}, err
-		}
-	}
-	p, err := s.cfg.Machines.ByCertificate(ctx, sha256.Sum256(issuer.RawSubjectPublicKeyInfo), sha256.Sum256(cert.RawSubjectPublicKeyInfo))
 	if errors.Is(err, admin.ErrUnknownMachine) {
-		return p, none
+		return admin.Principal{}, none
 	}
-	return p, err
+	return who, err
+}
+
+func (s *Server) accountOf(ctx context.Context, chain []*x509.Certificate) (admin.Principal, error) {
+	cert, issuer := chain[0], chain[1]
+	var issuers [][]byte
+	for _, one := range chain[1:] {
+		issuers = append(issuers, one.Raw)
+	}
+	if _, err := s.cfg.Credentials.Check(ctx, credential.LogIn, cert.Raw, issuers...); err != nil {
+		return admin.Principal{}, err
+	}
+
+	return s.cfg.Machines.ByCertificate(ctx, sha256.Sum256(issuer.RawSubjectPublicKeyInfo), sha256.Sum256(cert.RawSubjectPublicKeyInfo))
 }
 
 // ByCertificate returns the service account of a request's client certificate, for a login. Errors: *workload.Denial, and those of the

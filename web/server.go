@@ -22,13 +22,13 @@ import (
 
 // Config is what the edge itself needs, mostly to find out who is asking. Every field without a remark must be set.
 type Config struct {
-	Registry  Registry
-	Lineage   admin.Lineage // nil: no issuer has a successor
-	Inventory Inventory
-	Board     Board
-	Machines  Machines
-	Workloads Workloads
-	Logins    Logins
+	Registry    Registry
+	Lineage     admin.Lineage // nil: no issuer has a successor
+	Credentials Credentials
+	Board       Board
+	Machines    Machines
+	Workloads   Workloads
+	Logins      Logins
 	// AdminToken compares a token with the stored hash in constant time.
 	AdminToken func(token string) bool
 	// TokenOver reports whether the admin token is refused: someone has better access.

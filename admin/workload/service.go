@@ -56,7 +56,9 @@ type Config struct {
 	// AdminToken compares a token with the admin token; TokenOver reports whether that is refused by now.
 	AdminToken func(token string) bool
 	TokenOver  func(context.Context) (bool, error)
-	// Trusted reports whether a certificate of this CA is still good.
+	// LastingCreator is [admin.Machines.Creator].
+	LastingCreator func(context.Context, admin.Creator) (admin.Principal, error)
+	// Trusted reports whether a certificate of this CA is still good for a login.
 	Trusted func(ctx context.Context, der []byte) (bool, error)
 
 	Builds    []Build

@@ -124,6 +124,7 @@ func (s *Service) check(ctx context.Context, text string, c content) (*Token, er
 		return nil, err
 	}
 	t.Short = true
+	t.Token = c.origin()
 	t.Created = time.Unix(own.Issued, 0).UTC()
 	t.Expires = time.Unix(ends, 0).UTC()
 	return t, nil
@@ -249,7 +250,7 @@ func (s *Service) checkCertificate(ctx context.Context, der []byte) error {
 		return err
 	}
 	if !trusted {
-		return deny("the certificate with which the token was obtained is revoked")
+		return deny("the certificate with which the token was obtained is revoked, or its key is blocked")
 	}
 	return nil
 }

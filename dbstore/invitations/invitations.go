@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"chancery/admin"
 	"chancery/audit"
 	"chancery/enrol/devices"
 )
@@ -37,12 +38,18 @@ func (w Writer) put(i devices.Invitation, entry uint64) error {
 	if _, err := w.Exec("DELETE FROM invitation WHERE expires > ? AND expires < ?", from.Unix(), until.Unix()); err != nil {
 		return err
 	}
-	_, err := w.Exec("INSERT INTO invitation ("+columns+") VALUES (?, ?, ?, ?, ?, ?, ?, ?, 0, '')",
-		i.ID, i.Password[:], i.Provisioner, strings.Join(i.Names, "\n"), i.Inviter, i.Created.Unix(), i.Expires.Unix(), int64(entry))
+
+	origin, err := i.Origin.Text()
+	if err != nil {
+		return err
+	}
+	_, err = w.Exec("INSERT INTO invitation ("+columns+") VALUES (?, ?, ?, ?, ?, ?, ?, ?, 0, '', ?)",
+		i.ID, i.Password[:], i.Provisioner, strings.Join(i.Names, "\n"), i.Inviter, i.Created.Unix(), i.Expires.Unix(), int64(entry),
+		origin)
 	return err
 }
 
-const columns = "id, password, provisioner, names, inviter, created, expires, entry, ended, serial"
+const columns = "id, password, provisioner, names, inviter, created, expires, entry, ended, serial, origin"
 
 // Reader implements [devices.Storage].
 type Reader struct {
@@ -79,9 +86,16 @@ func (r Reader) where(ctx context.Context, condition string, args ...any) (out [
 	err = r.Each(ctx, func(rows *sql.Rows) error {
 		var i devices.Invitation
 		var password []byte
-		var names string
+		var names, origin string
 		var created, expires, ended int64
-		err := rows.Scan(&i.ID, &password, &i.Provisioner, &names, &i.Inviter, &created, &expires, &i.Entry, &ended, &i.Serial)
+		err := rows.Scan(&i.ID, &password, &i.Provisioner, &names, &i.Inviter, &created, &expires, &i.Entry, &ended, &i.Serial, &origin)
+		if err != nil {
+			return err
+		}
+		if i.Origin, err = admin.ParseOrigin(origin); err != nil {
+			return err
+		}
+
 		copy(i.Password[:], password)
 		i.Names = strings.Split(names, "\n")
 		i.Created = time.Unix(created, 0).UTC()
@@ -90,7 +104,7 @@ func (r Reader) where(ctx context.Context, condition string, args ...any) (out [
 			i.Ended = time.Unix(ended, 0).UTC()
 		}
 		out = append(out, i)
-		return err
+		return nil
 	}, "SELECT "+columns+" FROM invitation WHERE "+condition, args...)
 	return out, err
 }

@@ -12,6 +12,7 @@ import (
 	"chancery/audit"
 	"chancery/ca"
 	"chancery/ca/certprofile"
+	"chancery/ca/credential"
 	"chancery/ca/san"
 	"chancery/internal/certfile"
 	"chancery/internal/dn"
@@ -48,12 +49,39 @@ func (s *Service) Enrol(ctx context.Context, r Request, e *Entitlement) (*ca.Cer
 	switch {
 	case e.spends != "":
 		return s.issueAndSpend(ctx, prepared, e.spends)
-	case e.renews != nil && r.Signed != nil:
-		holder := strings.Join(id.Texts(), "\n") // the signature does not say whose it is
-		once := ca.Once{Key: audit.Digest("scep", slices.Concat(r.Signed, []byte(holder))), Body: sha256.Sum256(r.CSR)}
-		return s.cfg.CA.IssueOnce(ctx, request, once)
+	case e.renews != nil:
+		return s.renew(ctx, r, request, prepared, e.renews, id)
 	}
 	return s.cfg.CA.Issue(ctx, prepared, ca.Projections{})
+}
+
+// renew issues a renewal within the limit of its line.
+func (s *Service) renew(
+	ctx context.Context, r Request, request ca.Request, prepared *ca.Prepared, old *credential.Proof, id Identity,
+) (cert *ca.Certificate, err error) {
+	undo, err := s.cfg.Credentials.CountRenewal(old)
+	if err != nil {
+		return nil, err
+	}
+	defer func() {
+		if err != nil {
+			undo()
+		}
+	}()
+
+	if r.Signed == nil {
+		return s.cfg.CA.Issue(ctx, prepared, ca.Projections{})
+	}
+
+	// Anyone who has seen a signed request can send it again, so a repetition must not use up the device's renewals.
+	holder := strings.Join(id.Texts(), "\n") // the signature does not say whose it is
+	once := ca.Once{Key: audit.Digest("scep", slices.Concat(r.Signed, []byte(holder))), Body: sha256.Sum256(r.CSR)}
+	before := s.cfg.Ledger.Head().Size
+	cert, err = s.cfg.CA.IssueOnce(ctx, request, once)
+	if err == nil && cert.Done < before {
+		undo()
+	}
+	return cert, err
 }
 
 // requestFor says what the CA is asked for. A device gets all names that it is entitled to, as many can write none into a request.
@@ -68,14 +96,18 @@ func (s *Service) requestFor(ctx context.Context, r Request, e *Entitlement) (ca
 		return ca.Request{}, err
 	}
 	request := ca.Request{
-		Profile: p.Profile, Issuer: p.Issuer, CSR: r.CSR, Renews: e.renews,
+		Profile: p.Profile, Issuer: p.Issuer, CSR: r.CSR,
 		Names: asked.Names, OverrideNames: true, Vouched: e.account == nil,
 		Requester: e.requester(p, r.Protocol), Client: r.Address,
 		Evidence: audit.Evidence{
 			{Name: "request", Value: fmt.Sprintf("%s at provisioner %s of entry %d", strings.ToUpper(string(r.Protocol)), p.Name, p.Entry)},
-			{Name: ProvisionerFact, Value: p.Name},
+			{Name: credential.ProvisionerFact, Value: p.Name},
 			{Name: "proof", Value: e.proof},
 		},
+	}
+	if e.renews != nil {
+		request.Renews = e.renews.Certificate
+		request.Evidence = append(request.Evidence, e.renews.Origin.Facts()...)
 	}
 	if e.madeAs != "" {
 		request.Evidence = append(request.Evidence, audit.Fact{Name: madeAsFact, Value: e.madeAs})

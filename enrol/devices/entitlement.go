@@ -2,18 +2,15 @@ package devices
 
 import (
 	"context"
-	"crypto/x509"
 	"errors"
 	"slices"
 	"strings"
-	"time"
 
 	"chancery/admin"
 	"chancery/admin/workload"
 	"chancery/audit"
-	"chancery/ca"
+	"chancery/ca/credential"
 	"chancery/ca/san"
-	"chancery/internal/certfile"
 	"chancery/internal/dn"
 	"chancery/internal/refusal"
 )
@@ -23,7 +20,7 @@ type Entitlement struct {
 	way     Way
 	account *admin.Principal  // in place of a way
 	exactly *Identity         // nil: what the request asks for
-	renews  *x509.Certificate // ByRenewal
+	renews  *credential.Proof // ByRenewal
 	spends  string            // the ID of an invitation
 	proof   string            // for the evidence
 	madeAs  string            // see [madeAsFact]
@@ -35,9 +32,6 @@ func (e *Entitlement) requester(p *Provisioner, protocol Protocol) string {
 	}
 	return p.Requester(protocol, e.way)
 }
-
-// ProvisionerFact names the fact of a certificate's evidence that has its provisioner.
-const ProvisionerFact = "enrolment"
 
 // ByAccount entitles the holder of an API token.
 func (s *Service) ByAccount(ctx context.Context, p *Provisioner, token string) (*Entitlement, error) {
@@ -82,55 +76,59 @@ var ErrOfAccount = refusal.New(refusal.Denied, "", "a service account got this c
 // ByCertificate entitles the device that has proved the key of a certificate, which is DER, to another with the same names.
 // Errors: [ErrForeign], [ErrOfAccount], and other refusals.
 func (s *Service) ByCertificate(ctx context.Context, p *Provisioner, der []byte) (*Entitlement, error) {
-	old, err := s.cfg.CA.Inventory.CertificateByDER(ctx, der)
-	if refusal.As(err) != nil {
-		return nil, ErrForeign
+	proof, err := s.cfg.Credentials.Check(ctx, credential.RenewDevice, der)
+	if denied, ok := errors.AsType[*credential.Denial](err); ok {
+		return nil, p.explain(denied)
 	}
 	if err != nil {
 		return nil, err
 	}
-	evidence, err := s.cfg.CA.Inventory.Evidence(ctx, old)
-	if err != nil && !errors.Is(err, audit.ErrNotFound) {
-		return nil, err
+
+	// The certificate is good. What remains is whether this provisioner still stands behind it.
+	old := proof.Record
+	madeAs := strings.Join(proof.Evidence.All(madeAsFact), "")
+	if why := p.whyNoRenewal(proof.Evidence, madeAs); why != "" {
+		return nil, notRenewed(old.Serial, why)
 	}
-	if strings.HasPrefix(old.Requester, "machine:") && evidence.All(ProvisionerFact) != nil {
-		return nil, ErrOfAccount
-	}
-	madeAs := strings.Join(evidence.All(madeAsFact), "")
 	retired, err := s.retiredSince(ctx, old.Done, PolicyKind, p.Name)
 	if err != nil {
 		return nil, err
 	}
-	why := p.whyNoRenewal(old, evidence, madeAs, s.cfg.Now())
-	if why == "" && retired {
-		why = "the provisioner that issued it was retired"
+	if retired {
+		return nil, notRenewed(old.Serial, "the provisioner that issued it was retired")
 	}
-	if why != "" {
-		return nil, refusal.New(refusal.Denied, "", "certificate %s is not renewed, as %s; enrol again with a new invitation",
-			old.Serial, why)
-	}
-	cert, err := certfile.Parse(der)
+
+	subject, err := dn.FromDER(proof.Certificate.RawSubject)
 	if err != nil {
 		return nil, err
 	}
-	subject, err := dn.FromDER(cert.RawSubject)
-	if err != nil {
-		return nil, err
-	}
-	id := &Identity{Names: san.Of(cert), Subject: subject}
-	return &Entitlement{way: ByRenewal, exactly: id, renews: cert, proof: "key of certificate " + old.Serial, madeAs: madeAs}, nil
+	id := &Identity{Names: san.Of(proof.Certificate), Subject: subject}
+	return &Entitlement{way: ByRenewal, exactly: id, renews: proof, proof: credential.RenewalProof(old.Serial), madeAs: madeAs}, nil
 }
 
-func (p *Provisioner) whyNoRenewal(old *ca.Certificate, evidence audit.Evidence, madeAs string, now time.Time) string {
+// explain turns the denial of a certificate into the refusal of a device.
+func (p *Provisioner) explain(denied *credential.Denial) error {
+	switch {
+	case denied.Foreign:
+		return ErrForeign
+	case denied.Door == credential.DeviceAccount:
+		return ErrOfAccount
+	case denied.Door != "":
+		return notRenewed(denied.Serial, "provisioner "+p.Name+" did not issue it")
+	}
+	return notRenewed(denied.Serial, denied.Why)
+}
+
+func notRenewed(serial, why string) error {
+	return refusal.New(refusal.Denied, "", "certificate %s is not renewed, as %s; enrol again with a new invitation", serial, why)
+}
+
+func (p *Provisioner) whyNoRenewal(evidence audit.Evidence, madeAs string) string {
 	switch {
 	case !p.Renews():
 		return "provisioner " + p.Name + " has renewal off"
-	case !slices.Equal(evidence.All(ProvisionerFact), []string{p.Name}):
+	case !slices.Equal(evidence.All(credential.ProvisionerFact), []string{p.Name}):
 		return "provisioner " + p.Name + " did not issue it"
-	case old.Revoked != nil || old.Cut:
-		return "it or its issuer is revoked"
-	case now.Before(old.NotBefore) || now.After(old.NotAfter):
-		return "it is not valid now"
 	case madeAs != "" && !slices.ContainsFunc(p.Manufacturers, func(m *Manufacturer) bool { return m.lists(madeAs) }):
 		return "provisioner " + p.Name + " no longer lists its device or manufacturer"
 	}

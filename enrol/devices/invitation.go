@@ -11,17 +11,17 @@ import (
 	"math"
 	"regexp"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
 	"chancery/admin"
+	"chancery/admin/workload"
 	"chancery/audit"
 	"chancery/ca"
+	"chancery/ca/credential"
 	"chancery/ca/csr"
 	"chancery/ca/san"
 	"chancery/internal/period"
-	"chancery/internal/plaintext"
 	"chancery/internal/refusal"
 )
 
@@ -37,9 +37,12 @@ type Invitation struct {
 	Entry       uint64    `json:"entry"`
 	Ended       time.Time `json:"ended,omitzero"`  // it was used or revoked
 	Serial      string    `json:"serial,omitzero"` // of the certificate that it gave
+
+	Origin   admin.Origin `json:"origin,omitzero"` // the credential with which Inviter created it
+	Orphaned bool         `json:"-"`               // Inviter could no longer create it; the service sets this
 }
 
-// State says what has become of an invitation: open, used, revoked or expired.
+// State says what has become of an invitation: open, used, revoked, expired, or orphaned.
 func (i Invitation) State(now time.Time) string {
 	switch {
 	case i.Serial != "":
@@ -48,6 +51,8 @@ func (i Invitation) State(now time.Time) string {
 		return "revoked"
 	case !now.Before(i.Expires) || now.Before(i.Created.Add(-time.Hour)): // or the clock was ahead when it was made
 		return "expired"
+	case i.Orphaned:
+		return "orphaned"
 	}
 	return Open
 }
@@ -59,26 +64,13 @@ const SSHPrefix = "ssh:"
 func (i Invitation) IsForSSH() bool { return strings.HasPrefix(i.Provisioner, SSHPrefix) }
 
 // Proof says for the evidence of a certificate that the invitation was used.
-func (i Invitation) Proof() string {
-	return fmt.Sprintf("password of invitation %s (created by %s in entry %d)", i.ID, i.Inviter, i.Entry)
-}
+func (i Invitation) Proof() string { return credential.InvitationProof(i.ID, i.Inviter, i.Entry) }
 
 func (i Invitation) command() string {
 	if i.IsForSSH() {
 		return "chancery ssh invite"
 	}
 	return "chancery enrol invite"
-}
-
-// search returns a word for the shell that finds the certificates of an invitation's device.
-func (i Invitation) search() string {
-	term := "serial:" + i.Serial
-	if id, err := ReadIdentity(i.Names); err == nil && len(id.Names) > 0 {
-		term = "san:" + strconv.Quote(id.Names[0].Value)
-	} else if cn := id.Subject.CommonName(); cn != "" {
-		term = "cn:" + strconv.Quote(cn)
-	}
-	return plaintext.ShellQuote(term + " state:good")
 }
 
 // Open is the state in which an invitation works.
@@ -190,7 +182,7 @@ func (s *Service) Invite(ctx context.Context, by admin.Principal, w Wish) (Invit
 			"%s may not choose %s; officers can add the requester to names.entitled of profile %s",
 			by.Requester(), id.Names[at], profile.Name)
 	}
-	return s.invite(ctx, p, id, by.Requester(), w.Lifetime)
+	return s.invite(ctx, p, id, by, w.Lifetime)
 }
 
 func (s *Service) checkRole(ctx context.Context, by admin.Principal, p *Provisioner) error {
@@ -235,10 +227,10 @@ func (s *Service) InviteForJamf(ctx context.Context, p *Provisioner, token strin
 	if err != nil {
 		return Invited{}, err
 	}
-	return s.invite(ctx, p, id, who.Requester(), DefaultLifetime)
+	return s.invite(ctx, p, id, who, DefaultLifetime)
 }
 
-func (s *Service) invite(ctx context.Context, p *Provisioner, id Identity, by string, lifetime time.Duration) (Invited, error) {
+func (s *Service) invite(ctx context.Context, p *Provisioner, id Identity, by admin.Principal, lifetime time.Duration) (Invited, error) {
 	if err := s.tryNames(ctx, p, id); err != nil {
 		return Invited{}, err
 	}
@@ -255,7 +247,9 @@ func (s *Service) invite(ctx context.Context, p *Provisioner, id Identity, by st
 }
 
 // Create records an invitation whose creator and names the caller has judged. A lifetime of 0 is [DefaultLifetime].
-func (s *Service) Create(ctx context.Context, provisioner string, names []string, by string, lifetime time.Duration) (Invited, error) {
+func (s *Service) Create(
+	ctx context.Context, provisioner string, names []string, by admin.Principal, lifetime time.Duration,
+) (Invited, error) {
 	if lifetime < 0 || lifetime > MaxLifetime {
 		return Invited{}, refusal.New(refusal.Invalid, "lifetime", "an invitation lasts at most %s", period.Duration(MaxLifetime))
 	}
@@ -266,9 +260,10 @@ func (s *Service) Create(ctx context.Context, provisioner string, names []string
 	now := s.cfg.Now().UTC().Truncate(time.Second)
 	i := Invitation{
 		ID: newID(), Password: passwordDigest(password), Provisioner: provisioner, Names: names,
-		Inviter: by, Created: now, Expires: now.Add(cmp.Or(lifetime, DefaultLifetime)).Truncate(time.Second),
+		Inviter: by.Requester(), Origin: by.Origin(),
+		Created: now, Expires: now.Add(cmp.Or(lifetime, DefaultLifetime)).Truncate(time.Second),
 	}
-	entry, err := s.cfg.Ledger.Append(ctx, i.event(created, by), PutInvitation{i})
+	entry, err := s.cfg.Ledger.Append(ctx, i.event(created, i.Inviter), PutInvitation{i})
 	if err != nil {
 		return Invited{}, fmt.Errorf("recording the invitation: %w", err)
 	}
@@ -334,7 +329,41 @@ func (s *Service) Invitations(
 		return nil, 0, err
 	}
 	hidden := func(i Invitation) bool { return !by.May(admin.ReadCertificates, s.resourceOf(ctx, all, i)) }
-	return slices.DeleteFunc(list, hidden), next, nil
+	list = slices.DeleteFunc(list, hidden)
+
+	for at, i := range list {
+		if i.State(s.cfg.Now()) != Open {
+			continue
+		}
+		if list[at].Orphaned, err = s.isOrphaned(ctx, i); err != nil {
+			return nil, 0, err
+		}
+	}
+	return list, next, nil
+}
+
+// isOrphaned reports whether the creator of an invitation has lost the access with which it was created.
+func (s *Service) isOrphaned(ctx context.Context, i Invitation) (bool, error) {
+	creator, err := s.cfg.Creator(ctx, admin.Creator{Requester: i.Inviter, Origin: i.Origin, At: i.Created})
+	if errors.Is(err, admin.ErrAccessEnded) {
+		return true, nil
+	}
+	if err != nil {
+		return false, fmt.Errorf("looking for the creator of invitation %s: %w", i.ID, err)
+	}
+
+	all, err := s.Provisioners(ctx)
+	if err != nil {
+		return false, err
+	}
+	on := s.resourceOf(ctx, all, i)
+
+	// Jamf creates invitations with the weaker role, as an account that the provisioner lists.
+	listsForJamf := func(p *Provisioner) bool {
+		return p.Name == i.Provisioner && p.Jamf != nil && workload.Matches(p.Jamf.Requesters, i.Inviter)
+	}
+	asJamf := slices.ContainsFunc(all, listsForJamf) && creator.May(admin.EnrolCertificates, on)
+	return !creator.May(admin.IssueCertificates, on) && !asJamf, nil
 }
 
 // resourceOf returns what a role must cover for an invitation. If its provisioner is gone, only an unlimited role does.
@@ -375,7 +404,8 @@ func (s *Service) Revoke(ctx context.Context, by admin.Principal, id string) err
 	}
 	if i.Serial != "" {
 		return refusal.New(refusal.WrongState, "id",
-			"invitation %s is used; revoke its certificate and all renewals of it, which are among: chancery cert list %s", id, i.search())
+			"invitation %s is used; revoke its certificate and all renewals of it: chancery trace invitation:%s --revoke --reason TEXT",
+			id, id)
 	}
 	_, err = s.cfg.Ledger.Append(ctx, i.event(revoked, by.Requester()), EndInvitation{ID: id, At: s.cfg.Now()})
 	if errors.Is(err, audit.ErrConflict) {

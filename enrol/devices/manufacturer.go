@@ -2,6 +2,7 @@ package devices
 
 import (
 	"bytes"
+	"context"
 	"crypto/sha256"
 	"crypto/x509"
 	"encoding/asn1"
@@ -14,6 +15,7 @@ import (
 	"chancery/admin/workload"
 	"chancery/audit"
 	"chancery/ca/certprofile"
+	"chancery/ca/credential"
 	"chancery/internal/certfile"
 	"chancery/internal/dn"
 	"chancery/internal/refusal"
@@ -89,8 +91,27 @@ func (p *Provisioner) RootsEnd() (end time.Time) {
 	return end
 }
 
-// ByManufacturer entitles the device that has proved the key of the first certificate. Errors: *refusal.Error.
-func (s *Service) ByManufacturer(p *Provisioner, sent []*x509.Certificate) (*Entitlement, error) {
+// ByManufacturer entitles the device that has proved the key of the first certificate. Errors: *refusal.Error, and those of the
+// storage.
+func (s *Service) ByManufacturer(ctx context.Context, p *Provisioner, sent []*x509.Certificate) (*Entitlement, error) {
+	err := s.cfg.Credentials.CheckKey(ctx, sha256.Sum256(sent[0].RawSubjectPublicKeyInfo), sent[0].PublicKey)
+	if denied, ok := errors.AsType[*credential.Denial](err); ok {
+		return nil, entitlesToNothing(sent[0], denied.Why)
+	}
+	if err != nil {
+		return nil, err
+	}
+
+	return s.byManufacturer(p, sent)
+}
+
+func entitlesToNothing(cert *x509.Certificate, why string) error {
+	return refusal.New(refusal.Denied, "", "the client certificate from %s entitles to nothing: %s",
+		audit.Text(cert.Issuer.String(), 200), why)
+}
+
+// byManufacturer looks for the manufacturer that vouches for a certificate.
+func (s *Service) byManufacturer(p *Provisioner, sent []*x509.Certificate) (*Entitlement, error) {
 	// The name of a hardware module (RFC 4108 §5) can make this extension critical, and is not used.
 	leaf := *sent[0]
 	isSAN := func(id asn1.ObjectIdentifier) bool { return id.Equal(certprofile.OIDSAN) }
@@ -119,8 +140,7 @@ func (s *Service) ByManufacturer(p *Provisioner, sent []*x509.Certificate) (*Ent
 		}
 		return m.entitle(serial, chains[0])
 	}
-	return nil, refusal.New(refusal.Denied, "", "the client certificate from %s entitles to nothing: %s",
-		audit.Text(leaf.Issuer.String(), 200), why)
+	return nil, entitlesToNothing(&leaf, why)
 }
 
 // intermediates returns the first of each subject among the seven certificates after the device's. Certificates with one subject can

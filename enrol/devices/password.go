@@ -28,6 +28,14 @@ func (s *Service) Lookup(ctx context.Context, password string) (Invitation, erro
 	if digest, _ := leaf.Hash(audit.TagSubject); leaf.Op != audit.OpInvitation || digest != i.digest() {
 		return i, fmt.Errorf("%w: invitation %s in the database is not what entry %d created", audit.ErrTampered, i.ID, i.Entry)
 	}
+
+	orphaned, err := s.isOrphaned(ctx, i)
+	if err != nil {
+		return i, err
+	}
+	if orphaned {
+		return i, refusal.New(refusal.Denied, "", "invitation %s ended with the access of its creator; run %s again", i.ID, i.command())
+	}
 	return i, nil
 }
 

@@ -20,22 +20,26 @@ import (
 	"chancery/admin/workload"
 	"chancery/audit"
 	"chancery/ca"
+	"chancery/ca/credential"
 	"chancery/enrol/intune"
 	"chancery/internal/refusal"
 )
 
 // Config is what a [Service] works with.
 type Config struct {
-	CA       *ca.Authority
-	Ledger   *audit.Ledger
-	Storage  Storage
-	Policies func(context.Context) (*policy.Set, error)
+	CA          *ca.Authority
+	Credentials *credential.Checker
+	Ledger      *audit.Ledger
+	Storage     Storage
+	Policies    func(context.Context) (*policy.Set, error)
 	// Since is [policy.Book.Since].
 	Since func(ctx context.Context, kind, name string) (uint64, error)
 	// SSHResource returns what a role must cover for the invitations of SSH hosts that have a provisioner.
 	SSHResource func(ctx context.Context, provisioner string) admin.Resource
 	// Account returns the holder of an API token, or admin.ErrUnknownMachine.
 	Account func(ctx context.Context, token string) (admin.Principal, error)
+	// Creator returns the creator of an invitation with the roles that it has now, or admin.ErrAccessEnded.
+	Creator func(ctx context.Context, c admin.Creator) (admin.Principal, error)
 	// Record keeps a refusal for administrators.
 	Record func(context.Context, workload.Refusal) (bool, error)
 	// OlderNodes counts the running nodes that do not know the entry of an invitation.

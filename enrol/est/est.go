@@ -146,7 +146,7 @@ func (s *Server) newcomer(r *http.Request, p *devices.Provisioner) (*devices.Ent
 		return nil, refusal.New(refusal.Denied, "", "provisioner %s has no manufacturers, so the client certificate entitles to nothing; "+
 			"name another provisioner in the URL, or %s", p.Name, howToAuthenticate)
 	}
-	return s.Devices.ByManufacturer(p, sent)
+	return s.Devices.ByManufacturer(r.Context(), p, sent)
 }
 
 func (s *Server) holder(r *http.Request, p *devices.Provisioner) (*devices.Entitlement, error) {

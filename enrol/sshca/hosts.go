@@ -4,15 +4,16 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"strings"
-	"sync"
 	"time"
 
 	"golang.org/x/crypto/ssh"
 
 	"chancery/admin"
 	"chancery/audit"
+	"chancery/ca/credential"
 	"chancery/enrol/devices"
 	"chancery/enrol/sshca/sshapi"
 	"chancery/internal/refusal"
@@ -73,7 +74,7 @@ func (s *Service) Invite(
 	if _, err := s.signingKey(ctx, signer); err != nil {
 		return devices.Invited{}, err
 	}
-	return s.cfg.Invitations.Create(ctx, r.provisioner(), names, by.Requester(), lifetime)
+	return s.cfg.Invitations.Create(ctx, r.provisioner(), names, by, lifetime)
 }
 
 // Enrol certifies the key of a host that has the password of an invitation.
@@ -165,6 +166,9 @@ func (s *Service) Renew(ctx context.Context, address string, asked Renewal) (Cer
 	if err := s.checkNotRevoked(ctx, old); err != nil {
 		return Certificate{}, err
 	}
+	if err := s.checkNotBlocked(ctx, old.Key); err != nil {
+		return Certificate{}, err
+	}
 	names, err := r.judge(old.ValidPrincipals, nil)
 	if err != nil {
 		return Certificate{}, err
@@ -177,35 +181,67 @@ func (s *Service) Renew(ctx context.Context, address string, asked Renewal) (Cer
 	if half := until.Add(-until.Sub(from) / 2); asked.IfDue && now.Before(half) && signs(current) {
 		return Certificate{}, NotDueError{Until: half}
 	}
-	if !s.renewals.take(old.KeyId, time.Now()) {
+
+	origin, err := s.originOfRenewed(ctx, old)
+	if err != nil {
+		return Certificate{}, err
+	}
+	undo, ok := s.renewals.Take(old.KeyId, credential.RenewalsPerHour, time.Now())
+	if !ok {
 		return Certificate{}, refusal.New(refusal.QuotaSpent, "", "%s has renewed %d times within an hour; try again later",
-			host, renewalsPerHour)
+			host, credential.RenewalsPerHour)
 	}
-	return s.issue(ctx, r, Order{Key: old.Key, Principals: names}, entitlement{
+
+	issued, err := s.issue(ctx, r, Order{Key: old.Key, Principals: names}, entitlement{
 		requester: r.provisioner() + "/" + string(devices.ByRenewal), address: address, lineage: old.KeyId,
-		proof: "key of certificate " + Serial(old.Serial).String(),
+		proof: credential.RenewalProof(Serial(old.Serial).String()), facts: origin.Facts(),
 	})
-}
-
-// renewalsPerHour bounds what one host can make a node sign and store. Strangers cost no signature, and need no limit.
-const renewalsPerHour = 30
-
-// renewalCounts are those of the current hour, by lineage.
-type renewalCounts struct {
-	mu    sync.Mutex
-	since time.Time
-	of    map[string]int
-}
-
-func (c *renewalCounts) take(lineage string, now time.Time) bool {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if now.Sub(c.since).Abs() >= time.Hour {
-		c.since = now
-		c.of = map[string]int{}
+	if err != nil {
+		undo()
 	}
-	c.of[lineage]++
-	return c.of[lineage] <= renewalsPerHour
+	return issued, err
+}
+
+// originOfRenewed returns the origin of a certificate that a host presents. After a recovery it may be missing from the list.
+func (s *Service) originOfRenewed(ctx context.Context, old *ssh.Certificate) (credential.Origin, error) {
+	serial := Serial(old.Serial).String()
+	link, err := s.link(ctx, serial)
+	if errors.Is(err, audit.ErrNotFound) {
+		return credential.Origin{Requester: credential.UnknownRequester, Serial: serial}, nil
+	}
+	if err != nil {
+		return credential.Origin{}, err
+	}
+	return link.Follow(ctx, s.link)
+}
+
+// OriginOf returns where the line of a certificate began.
+func (s *Service) OriginOf(ctx context.Context, c Certificate) (credential.Origin, error) {
+	link, err := linkOf(c)
+	if err != nil {
+		return credential.Origin{}, err
+	}
+	return link.Follow(ctx, s.link)
+}
+
+func (s *Service) link(ctx context.Context, serial string) (credential.Link, error) {
+	number, err := ParseSerial(serial)
+	if err != nil {
+		return credential.Link{}, err
+	}
+	c, err := s.cfg.Storage.BySerial(ctx, number)
+	if err != nil {
+		return credential.Link{}, err
+	}
+	return linkOf(c)
+}
+
+func linkOf(c Certificate) (credential.Link, error) {
+	evidence, err := audit.ParseEvidence([]byte(c.Evidence))
+	if err != nil {
+		return credential.Link{}, fmt.Errorf("reading the evidence of SSH certificate %d: %w", c.Serial, err)
+	}
+	return credential.Link{Serial: Serial(c.Serial).String(), Requester: c.Requester, Entry: c.Entry, Evidence: evidence}, nil
 }
 
 // isSigned reports whether the key that a certificate names as its CA has signed it.

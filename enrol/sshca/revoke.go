@@ -21,7 +21,7 @@ func (s *Service) RevokeSerial(ctx context.Context, by admin.Principal, serial S
 	if err != nil {
 		return Revocation{}, err
 	}
-	return s.revokeCertificate(ctx, by, c.Certificate, reason)
+	return s.revokeCertificate(ctx, by.Requester(), c.Certificate, reason)
 }
 
 // RevokeCertificate is [Service.RevokeSerial] also for what a key of the cluster signed and the list does not have.
@@ -35,7 +35,7 @@ func (s *Service) RevokeCertificate(ctx context.Context, by admin.Principal, cer
 			return Revocation{}, err
 		}
 	}
-	return s.revokeCertificate(ctx, by, cert, reason)
+	return s.revokeCertificate(ctx, by.Requester(), cert, reason)
 }
 
 func mayRevokeAnything(by admin.Principal) error {
@@ -63,7 +63,7 @@ func (s *Service) ownKey(fingerprint string) (hsmstore.KeyInfo, bool) {
 	return hsmstore.KeyInfo{}, false
 }
 
-func (s *Service) revokeCertificate(ctx context.Context, by admin.Principal, cert *ssh.Certificate, reason string) (Revocation, error) {
+func (s *Service) revokeCertificate(ctx context.Context, by string, cert *ssh.Certificate, reason string) (Revocation, error) {
 	signer, ours := s.ownKey(ssh.FingerprintSHA256(cert.SignatureKey))
 	if !ours || !isSigned(cert) {
 		return Revocation{}, refusal.New(refusal.NotFound, "certificate", "its signature is not that of an SSH CA here; revoke its key")
@@ -85,8 +85,8 @@ func (s *Service) revokeCertificate(ctx context.Context, by admin.Principal, cer
 	return s.revoke(ctx, by, r, reason)
 }
 
-// RevokeKey revokes a public key by its fingerprint, for good: servers refuse it with any certificate or none, and it gets no other.
-// The key of a CA takes all its certificates with it, so a crypto officer must have stopped it first.
+// RevokeKey revokes a public key by its fingerprint, for good: servers refuse it with any certificate or none, and it is blocked for
+// X.509 too. The key of a CA takes all its certificates with it, so a crypto officer must have stopped it first.
 func (s *Service) RevokeKey(ctx context.Context, by admin.Principal, fingerprint, reason string) (Revocation, error) {
 	if err := mayRevokeAnything(by); err != nil {
 		return Revocation{}, err
@@ -104,14 +104,14 @@ func (s *Service) RevokeKey(ctx context.Context, by admin.Principal, fingerprint
 				"that is key %s of an SSH CA, and would end all its certificates; to do so, disable or retire it first", k.Name)
 		}
 	}
-	return s.revoke(ctx, by, Revocation{Key: fingerprint}, reason)
+	return s.revoke(ctx, by.Requester(), Revocation{Key: fingerprint}, reason)
 }
 
 // maxReason is in bytes: the 400 characters that the console takes, in any script.
 const maxReason = 1600
 
 // revoke records a revocation, or returns the earlier one of the same thing.
-func (s *Service) revoke(ctx context.Context, by admin.Principal, r Revocation, reason string) (Revocation, error) {
+func (s *Service) revoke(ctx context.Context, by string, r Revocation, reason string) (Revocation, error) {
 	earlier, err := s.cfg.Revocations.first(ctx, r.index())
 	if err != nil {
 		return Revocation{}, err
@@ -126,7 +126,7 @@ func (s *Service) revoke(ctx context.Context, by admin.Principal, r Revocation, 
 		}
 	}
 	r.At = s.cfg.Now().UTC().Truncate(time.Second)
-	r.By = by.Requester()
+	r.By = by
 	r.Reason = audit.Text(reason, maxReason)
 	return r, s.cfg.Revocations.Add(ctx, r)
 }

@@ -23,6 +23,7 @@ import (
 	"chancery/enrol/sshca/sshapi"
 	"chancery/hsmstore"
 	"chancery/hsmstore/versions"
+	"chancery/internal/ratelimit"
 	"chancery/internal/refusal"
 )
 
@@ -56,7 +57,7 @@ type Config struct {
 type Service struct {
 	cfg      Config
 	current  atomic.Pointer[inForce]
-	renewals renewalCounts
+	renewals ratelimit.Hourly // by lineage
 }
 
 type inForce struct {

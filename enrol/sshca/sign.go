@@ -6,7 +6,6 @@ import (
 	"crypto/rand"
 	"crypto/rsa"
 	"crypto/sha256"
-	"crypto/x509"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -70,7 +69,7 @@ func (s *Service) Sign(ctx context.Context, c Caller, signer *Signer, o Order) (
 	}
 	o.Principals = names
 	proof := "credential " + cmp.Or(c.Credential, c.Login, string(c.Kind))
-	return s.issue(ctx, r, o, entitlement{requester: c.Requester(), address: c.Address, proof: proof})
+	return s.issue(ctx, r, o, entitlement{requester: c.Requester(), address: c.Address, proof: proof, facts: c.Evidence()})
 }
 
 // choose returns the role of a name with the principals that it gives. Without a name it takes the default one if that fits, or else
@@ -116,6 +115,7 @@ type entitlement struct {
 	requester, address, proof string
 	lineage                   string                               // the key ID of a host that renews; see [Role.lineage]
 	spend                     func(serial Serial) audit.Projection // commits with the certificate; may be nil
+	facts                     audit.Evidence                       // what else the evidence says
 }
 
 // backdate allows for servers whose clocks are behind.
@@ -137,8 +137,9 @@ func (s *Service) issue(ctx context.Context, r *Role, o Order, e entitlement) (C
 	if err := s.checkNotRevoked(ctx, cert); err != nil {
 		return Certificate{}, err
 	}
-	evidence := audit.Evidence{{Name: "ssh", Value: r.Signer.CA.Name}, {Name: "role", Value: r.Name}, {Name: "proof", Value: e.proof},
-		{Name: "key", Value: ssh.FingerprintSHA256(o.Key)}}.Record()
+	facts := audit.Evidence{{Name: "ssh", Value: r.Signer.CA.Name}, {Name: "role", Value: r.Name}, {Name: "proof", Value: e.proof},
+		{Name: "key", Value: ssh.FingerprintSHA256(o.Key)}}
+	evidence := append(facts, e.facts...).Record()
 	op, err := key.Begin(ctx, hsmstore.SignRequest{
 		Op: r.Signer.Type.op(), Message: unsigned(cert), SSHSerial: cert.Serial, Profile: r.Signer.CA.digest,
 		Evidence: audit.EvidenceDigest(evidence), Requester: e.requester,
@@ -243,11 +244,18 @@ func (s *Service) checkKey(ctx context.Context, key ssh.PublicKey) error {
 	if err := certprofile.CheckKey(field, plain.CryptoPublicKey(), allowed); err != nil {
 		return err
 	}
-	spki, err := x509.MarshalPKIXPublicKey(plain.CryptoPublicKey())
-	if err != nil {
-		return err
+	return s.checkNotBlocked(ctx, key)
+}
+
+// checkNotBlocked refuses a key that was blocked for X.509. [Service.checkNotRevoked] knows the other part of the list.
+func (s *Service) checkNotBlocked(ctx context.Context, key ssh.PublicKey) error {
+	const field = "public_key"
+	spki, ok := SPKIHash(key)
+	if !ok {
+		return fmt.Errorf("a key of the type %s cannot be looked up in the list of blocked keys", key.Type())
 	}
-	blocked, err := s.cfg.BlockedKey(ctx, sha256.Sum256(spki))
+
+	blocked, err := s.cfg.BlockedKey(ctx, spki)
 	if errors.Is(err, audit.ErrNotFound) {
 		return nil
 	}

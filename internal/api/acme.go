@@ -112,8 +112,9 @@ type Binding struct {
 	Creator     string     `json:"creator"`
 	Created     time.Time  `json:"created"`
 	Expires     time.Time  `json:"expires"`
-	Revoked     *time.Time `json:"revoked"`  // null: not
-	Accounts    int        `json:"accounts"` // number created with it
+	Revoked     *time.Time `json:"revoked"`           // null: not
+	Accounts    int        `json:"accounts"`          // number created with it
+	Orphaned    bool       `json:"orphaned,omitzero"` // its creator's access has ended, so it creates no more accounts
 	Key         string     `json:"hmac_key,omitempty"`
 	Directory   string     `json:"directory"`
 }

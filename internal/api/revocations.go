@@ -40,6 +40,8 @@ type BulkResult struct {
 	Failed  []BulkFailure `json:"failed"`
 	SameKey []Summary     `json:"same_key,omitempty"` // still valid, with the key of one that was revoked for key compromise
 
+	RevokedSSH int `json:"revoked_ssh,omitzero"` // SSH certificates that had one of the keys
+
 	Unpublished []string `json:"unpublished,omitempty"` // why no CRL carries some of the revocations, and what to do
 }
 
@@ -58,7 +60,7 @@ type BlockRequest struct {
 
 // BlockedKey is a public key that gets no certificates.
 type BlockedKey struct {
-	Key    string    `json:"key"` // SHA-256 of its SPKI, hex
+	Key    string    `json:"key"` // SHA-256 of its SPKI in hex, or its SSH fingerprint
 	Reason string    `json:"reason"`
 	At     time.Time `json:"at"`
 }
@@ -67,6 +69,8 @@ type BlockedKey struct {
 type BlockedPage struct {
 	Keys []BlockedKey `json:"keys"`
 	Next string       `json:"next,omitempty"` // URL of the next page
+
+	SSHKeys []BlockedKey `json:"ssh_keys,omitempty"` // on the last page: those that were revoked by their SSH fingerprint
 }
 
 // ChangedKey names the key that was blocked or unblocked.

@@ -1,4 +1,4 @@
-// Package ratelimit rate-limits the signatures that anonymous requests can cause.
+// Package ratelimit limits the signatures that requests can cause: those of strangers by the second, and renewals by the hour.
 package ratelimit
 
 import (

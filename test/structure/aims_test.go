@@ -21,7 +21,9 @@ const (
 )
 
 // exceptions names what may be larger, and why.
-var exceptions = map[string]string{}
+var exceptions = map[string]string{
+	"dbstore": "new nouns get packages below it, but the tables that it still has gain columns",
+}
 
 // eachGoFile calls fn with the path and text of every Go file of the repository.
 func eachGoFile(t *testing.T, fn func(name, text string)) {

@@ -7,6 +7,7 @@ import (
 
 	"chancery/acme"
 	"chancery/acme/validation"
+	"chancery/admin"
 	"chancery/admin/policy"
 	"chancery/cmd/internal/config"
 	"chancery/hsmstore"
@@ -39,6 +40,10 @@ func (s *server) newACME(ctx context.Context, l listeners) (*acme.Server, error)
 		Ledger:      s.ledger,
 		Storage:     s.db.ACMEStorage(),
 		NonceKey:    nonceKey,
+		CheckKey:    s.credentials.CheckKey,
+		Creator: func(ctx context.Context, c admin.Creator) (admin.Principal, error) {
+			return s.workloads.Creator(ctx, c)
+		},
 		Log:         s.log,
 		Provisioner: s.provisioners(),
 		Names:       acme.Names{Permit: s.cfg.ACME.Names.Permit, Deny: s.cfg.ACME.Names.Deny},

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"net/url"
+	"time"
 
 	"chancery/acme"
 	"chancery/admin"
@@ -142,6 +143,9 @@ func (s *server) enrolments(board *admin.Board) *admin.Enrolments {
 func (s *server) machines(board *admin.Board) *admin.Machines {
 	return &admin.Machines{
 		Ledger: s.ledger, Storage: s.db.Admin(), Board: board, TokenOver: s.adminTokenRefused(board), Lineage: s.authority.Registry,
+		CheckKey: func(ctx context.Context, spki [32]byte, created time.Time) error {
+			return checkAccountKey(ctx, s, spki, created)
+		},
 	}
 }
 

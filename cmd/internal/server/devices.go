@@ -26,6 +26,7 @@ func newEnrolment(s *server, l listeners, machines *admin.Machines, workloads *w
 			return ssh.InvitationResource(ctx, provisioner)
 		},
 		CA: s.authority, Ledger: s.ledger, Storage: dbstore.Invitations(s.db), Policies: s.policies.InForce,
+		Credentials: s.credentials, Creator: workloads.Creator,
 		Account: machines.ByToken, Record: workloads.Record, OlderNodes: s.db.OlderNodes, Intune: s.outbound.intune,
 		ESTBase: strings.TrimSuffix(estBase(s, l), "/"), SCEPBase: strings.TrimSuffix(s.cfg.PublicHTTPURL, "/"),
 		Dev: s.dev, Now: time.Now, Log: s.log,

@@ -48,7 +48,7 @@ func (s *server) newEdge(ctx context.Context, f *services, pages http.Handler) (
 		return nil, err
 	}
 	cfg := web.Config{
-		Registry: s.authority.Registry, Inventory: s.authority.Inventory, Board: f.board, Machines: f.machines, Workloads: f.workloads,
+		Registry: s.authority.Registry, Credentials: s.credentials, Board: f.board, Machines: f.machines, Workloads: f.workloads,
 		Logins: f.logins, Lineage: s.authority.Registry,
 		AdminToken: tokenOK, TokenOver: s.adminTokenRefused(f.board), Ready: s.health.ready, Findings: s.health.public,
 		Refused:   s.ledger.Refused,
@@ -69,14 +69,14 @@ func (s *server) newEdge(ctx context.Context, f *services, pages http.Handler) (
 		&sshrest.Face{Issuer: f.ssh, Inventory: f.ssh, CAs: f.ssh},
 		&certificates.Issuance{
 			Registry: s.authority.Registry, Inventory: s.authority.Inventory, Authority: s.authority,
-			Board: f.board, Machines: f.machines, CfsslAuth: s.cfg.CfsslAuth,
+			Renewals: s.credentials, Board: f.board, Machines: f.machines, CfsslAuth: s.cfg.CfsslAuth,
 		},
 		&certificates.Search{Inventory: s.authority.Inventory, Sorted: sorted.Sorted},
 		&certificates.Revocation{
 			Inventory: s.authority.Inventory, Revoker: s.authority.Revoker, Selections: s.authority.Revoker,
 			Board: f.board, RevokeAlone: s.cfg.RevokeAloneLimit(),
 		},
-		&certificates.BlockedKeys{Blocklist: s.authority.Revoker},
+		&certificates.BlockedKeys{Blocklist: s.authority.Revoker, SSHRevocations: s.sshRevoked.All},
 		&certificates.EarlyRenewal{Registry: s.authority.Registry, Inventory: s.authority.Inventory, Office: f.acmeServer.Office},
 		&acmerest.Face{Records: s.db.ACME(), Office: f.acmeServer.Office},
 		&members.Face{

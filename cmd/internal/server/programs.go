@@ -6,15 +6,16 @@ import (
 	"crypto/sha256"
 	"crypto/subtle"
 	"crypto/x509"
+	"errors"
 	"fmt"
 	"net/http"
 	"time"
 
 	"chancery/admin"
 	"chancery/admin/workload"
+	"chancery/ca/credential"
 	"chancery/dbstore"
 	"chancery/internal/exit"
-	"chancery/internal/refusal"
 )
 
 // isAdminToken returns what compares a token with the admin token, in constant time.
@@ -45,7 +46,7 @@ func newWorkloads(ctx context.Context, s *server, board *admin.Board) (*workload
 	}
 	out, err := workload.New(workload.Config{
 		Ledger: s.ledger, Storage: dbstore.Workloads{Store: s.db}, Machines: s.machines(board), Lineage: s.authority.Registry,
-		Accounts: s.machines(board).List,
+		Accounts: s.machines(board).List, LastingCreator: s.machines(board).Creator,
 		Policies: s.policies.InForce, AdminToken: adminToken, TokenOver: s.adminTokenRefused(board),
 		Trusted: func(ctx context.Context, der []byte) (bool, error) { return trusted(ctx, s, der) },
 		Secret:  func(ctx context.Context) (workload.Secret, error) { return tokenSecret(ctx, s, stored) },
@@ -74,15 +75,22 @@ func tokenSecret(ctx context.Context, s *server, stored []byte) (workload.Secret
 	return workload.Secret{Key: h.Sum(nil)}, nil
 }
 
+// trusted reports whether the certificate with which a program has logged in would still let it in.
 func trusted(ctx context.Context, s *server, der []byte) (bool, error) {
-	c, err := s.authority.Inventory.CertificateByDER(ctx, der)
-	if refusal.As(err) != nil {
+	_, err := s.credentials.Check(ctx, credential.LogIn, der)
+	if _, denied := errors.AsType[*credential.Denial](err); denied {
 		return false, nil
 	}
-	if err != nil {
-		return false, err
+	return err == nil, err
+}
+
+// checkAccountKey implements [admin.Machines.CheckKey].
+func checkAccountKey(ctx context.Context, s *server, spki [32]byte, created time.Time) error {
+	err := s.credentials.CheckAccountKey(ctx, spki, created)
+	if _, denied := errors.AsType[*credential.Denial](err); denied {
+		return fmt.Errorf("%w: %w", admin.ErrUnknownMachine, err)
 	}
-	return c.Revoked == nil && !c.Cut && !c.Predecessor, nil
+	return err
 }
 
 // issuerClient fetches the keys of those who vouch for programs.

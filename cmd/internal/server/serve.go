@@ -249,6 +249,7 @@ func (s *server) newServices(ctx context.Context, l listeners, page landing.Page
 	if err != nil {
 		return nil, err
 	}
+	s.workloads = workloads
 	planner := s.planner
 	s.successors = successors.New(planner, board, s.machines(board), s.log)
 	if err := s.successors.Check(ctx); err != nil { // before the first client asks how things stand
@@ -256,6 +257,7 @@ func (s *server) newServices(ctx context.Context, l listeners, page landing.Page
 	}
 	s.outbound.watcher = newEndpointWatcher(s)
 	enrolment, ssh := newEnrolment(s, l, s.machines(board), workloads)
+	s.ssh = ssh
 	s.health = newHealth(s, own, s.machines(board), workloads, ssh)
 	records := hierarchy.Records{Head: s.ledger.Head, Search: s.db.Searched(), Leaves: s.db.Leaves, Window: s.db.ACME().ACMEWindow}
 	return &services{

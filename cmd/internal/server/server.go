@@ -18,10 +18,12 @@ import (
 	"chancery/acme"
 	"chancery/admin"
 	"chancery/admin/policy"
+	"chancery/admin/workload"
 	"chancery/audit"
 	"chancery/audit/verify"
 	"chancery/ca"
 	"chancery/ca/adopt"
+	"chancery/ca/credential"
 	"chancery/ca/keyless"
 	"chancery/cmd/internal/config"
 	"chancery/dbstore"
@@ -71,28 +73,31 @@ type server struct {
 	algorithms Algorithms
 	log        *slog.Logger
 
-	db         *dbstore.Store
-	journal    *audit.Journal
-	decisions  *audit.Decisions
-	ledger     *audit.Ledger
-	hsm        *hsmstore.Store
-	policies   *policy.Book
-	sshRevoked *sshca.Revocations
-	files      *signing.Signer
-	sealer     *kms.Service
-	authority  *ca.Authority
-	adoptions  *adopt.Service
-	keyless    keyless.Issuers
-	checkpoint *audit.Checkpointer
-	sweeper    *verify.Sweeper
-	archiver   *archiver.Archiver
-	outbound   *outbound
-	successors *successors.Service
-	clock      *clockWatch
-	planner    hierarchy.Planner
-	health     healthViews // of a serving CA
+	db          *dbstore.Store
+	journal     *audit.Journal
+	decisions   *audit.Decisions
+	ledger      *audit.Ledger
+	hsm         *hsmstore.Store
+	policies    *policy.Book
+	sshRevoked  *sshca.Revocations
+	files       *signing.Signer
+	sealer      *kms.Service
+	authority   *ca.Authority
+	credentials *credential.Checker
+	adoptions   *adopt.Service
+	keyless     keyless.Issuers
+	checkpoint  *audit.Checkpointer
+	sweeper     *verify.Sweeper
+	archiver    *archiver.Archiver
+	outbound    *outbound
+	successors  *successors.Service
+	clock       *clockWatch
+	planner     hierarchy.Planner
+	health      healthViews // of a serving CA
 
 	office      *acme.Office
+	workloads   *workload.Service
+	ssh         *sshca.Service
 	connections *connect.Service
 	shortcuts   *devShortcuts // of a serving development CA, else nil
 
@@ -409,6 +414,13 @@ func (s *server) buildCA(ctx context.Context) error {
 		HasAccount: func(ctx context.Context, key crypto.PublicKey) (bool, error) {
 			return acme.HasAccount(ctx, s.db.ACME(), key)
 		},
+		RevokedForSSH: s.sshRevoked.BlockedKey,
+		RevokeSSH: func(ctx context.Context, keys map[[32]byte]bool, requester, reason string) (int, error) {
+			if s.ssh == nil { // only a serving CA revokes on request
+				return 0, nil
+			}
+			return s.ssh.RevokeWithKeys(ctx, keys, requester, reason)
+		},
 	}
 	s.authority, err = ca.New(ctx, caConfig)
 	if err != nil {
@@ -417,6 +429,7 @@ func (s *server) buildCA(ctx context.Context) error {
 	if _, err := s.authority.Registry.Refresh(ctx); err != nil {
 		return err
 	}
+	s.credentials = &credential.Checker{Inventory: s.authority.Inventory, Withdrawals: dbstore.Withdrawals(s.db).OfKey, Now: time.Now}
 	s.clock = newClockWatch(s.db, s.log)
 	s.planner = hierarchy.Planner{Authority: s.authority, HSM: s.hsm, Policies: s.policies}
 	s.adoptions = adopt.New(s.authority.Registry, caConfig)

@@ -131,3 +131,5 @@ func (f *fakeOffice) Deactivate(_ context.Context, id, by string) error {
 	f.Ended = append(f.Ended, "account "+id+" "+by)
 	return nil
 }
+
+func (f *fakeOffice) IsOrphaned(context.Context, acme.Binding) (bool, error) { return false, nil }

@@ -125,3 +125,6 @@ func (f *FakeOffice) RenewEarly(
 		}
 	}
 }
+
+// IsOrphaned reports false.
+func (f *FakeOffice) IsOrphaned(context.Context, acme.Binding) (bool, error) { return false, nil }

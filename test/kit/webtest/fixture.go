@@ -5,6 +5,7 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"crypto"
 	"crypto/ecdsa"
 	"crypto/elliptic"
 	"crypto/rand"
@@ -951,4 +952,16 @@ func (b fakeBackup) Manifest(context.Context, string) (api.BackupManifest, error
 
 func (b fakeBackup) Verify(context.Context, string) ([]hsmstore.BackupCheck, error) {
 	return []hsmstore.BackupCheck{{Key: "issuing", OK: true}}, *b.fail
+}
+
+// BlockedKey finds a key that BlockKey was given.
+func (f *FakeCA) BlockedKey(_ context.Context, spki [32]byte, _ crypto.PublicKey) (*ca.BlockedKey, error) {
+	f.Mu.Lock()
+	defer f.Mu.Unlock()
+	for _, b := range f.blocked {
+		if b.SPKI == spki {
+			return &b, nil
+		}
+	}
+	return nil, audit.ErrNotFound
 }

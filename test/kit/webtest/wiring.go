@@ -11,7 +11,9 @@ import (
 	"chancery/audit"
 	"chancery/ca"
 	"chancery/ca/catalog"
+	"chancery/ca/credential"
 	"chancery/enrol/devices"
+	"chancery/enrol/sshca"
 	"chancery/hsmstore"
 	"chancery/internal/api"
 	"chancery/internal/ops/algorithms"
@@ -127,10 +129,11 @@ func role[Role any](fake any) Role {
 func (p Parts) NewServer() (*web.Server, error) {
 	terminals := fakelogins.New(func(ctx context.Context) (admin.History, error) { return p.Approvals.Rosters(ctx) }, time.Now)
 	fakelogins.Fill(terminals, ApprovalID)
+	credentials := &credential.Checker{Inventory: role[credential.Inventory](p.CA), Now: time.Now}
 	cfg := web.Config{
-		Registry:  role[web.Registry](p.CA),
-		Inventory: role[web.Inventory](p.CA),
-		Board:     p.Approvals, Machines: p.Machines, Workloads: p.Workloads, Logins: terminals,
+		Registry:    role[web.Registry](p.CA),
+		Credentials: credentials,
+		Board:       p.Approvals, Machines: p.Machines, Workloads: p.Workloads, Logins: terminals,
 		AdminToken: p.AdminToken, TokenOver: p.TokenOver, Ready: p.Ready, Findings: p.Findings, Refused: p.Refused,
 		PublicURL: p.PublicURL, PublicHTTPURL: p.PublicHTTPURL, Dev: p.Dev, Log: p.Log, GetCertificate: p.GetCertificate,
 	}
@@ -141,6 +144,7 @@ func (p Parts) NewServer() (*web.Server, error) {
 			Registry:  role[certificates.Registry](p.CA),
 			Inventory: role[certificates.Inventory](p.CA),
 			Authority: role[certificates.Authority](p.CA),
+			Renewals:  credentials,
 			Board:     p.Approvals, Machines: p.Machines, CfsslAuth: p.CfsslAuth,
 		},
 		&certificates.Search{
@@ -151,7 +155,10 @@ func (p Parts) NewServer() (*web.Server, error) {
 			Inventory: role[certificates.Inventory](p.CA), Revoker: role[certificates.Revoker](p.CA), Selections: p.Drills,
 			Board: p.Approvals, RevokeAlone: p.RevokeAlone,
 		},
-		&certificates.BlockedKeys{Blocklist: role[certificates.Blocklist](p.CA)},
+		&certificates.BlockedKeys{
+			Blocklist:      role[certificates.Blocklist](p.CA),
+			SSHRevocations: func(context.Context, time.Time) ([]sshca.Revocation, error) { return nil, nil },
+		},
 		&certificates.EarlyRenewal{
 			Registry:  role[certificates.Registry](p.CA),
 			Inventory: role[certificates.Inventory](p.CA),

@@ -2,6 +2,7 @@ package acme
 
 import (
 	"cmp"
+	"context"
 	"encoding/base64"
 	"errors"
 	"net/http"
@@ -27,7 +28,29 @@ type bindingRow struct {
 	Expires     kit.Timestamp
 }
 
-func newBindingRow(v *kit.View, b acme.Binding) bindingRow {
+// listedBinding is an external account key, and whether it has ended with its creator's access.
+type listedBinding struct {
+	acme.Binding
+	orphaned bool
+}
+
+func (pg *Pages) listBindings(ctx context.Context, after acme.Cursor, limit int) (list []listedBinding, err error) {
+	found, err := pg.Records.ACMEBindings(ctx, after, limit)
+	if err != nil {
+		return nil, err
+	}
+
+	for _, b := range found {
+		orphaned, err := pg.Office.IsOrphaned(ctx, b)
+		if err != nil {
+			return nil, err
+		}
+		list = append(list, listedBinding{Binding: b, orphaned: orphaned})
+	}
+	return list, nil
+}
+
+func newBindingRow(v *kit.View, b listedBinding) bindingRow {
 	row := bindingRow{
 		ID:          b.ID,
 		Label:       kit.Untrusted(b.Label),
@@ -45,6 +68,8 @@ func newBindingRow(v *kit.View, b acme.Binding) bindingRow {
 		row.State = v.Badge("idle", "state.expired")
 	case !b.Reusable && b.Accounts > 0:
 		row.State = v.Badge("idle", "binding.used")
+	case b.orphaned:
+		row.State, row.Active = v.Badge("idle", "state.orphaned"), true
 	default:
 		row.State, row.Active = v.Badge("ok", "state.valid"), true
 	}
@@ -53,7 +78,7 @@ func newBindingRow(v *kit.View, b acme.Binding) bindingRow {
 
 // bindings is GET /console/acme/bindings.
 func (pg *Pages) bindings(w http.ResponseWriter, r *kit.Request) error {
-	return showList(w, r, "bindings", pg.Records.ACMEBindings, newBindingRow, func(b acme.Binding) acme.Cursor {
+	return showList(w, r, "bindings", pg.listBindings, newBindingRow, func(b listedBinding) acme.Cursor {
 		return acme.Cursor{Created: b.Created, ID: b.ID}
 	})
 }
@@ -118,6 +143,7 @@ func (pg *Pages) newBinding(w http.ResponseWriter, r *kit.Request) error {
 			Group:       d.Group,
 			Reusable:    d.Reusable,
 			Creator:     r.Session.Principal.Requester(),
+			Origin:      r.Session.Principal.Origin(),
 			Expires:     v.Now.Add(time.Duration(days) * 24 * time.Hour),
 		})
 		var refused *acme.Problem

@@ -37,6 +37,7 @@ type Office interface {
 	// Try repeats the validation of a challenge and changes nothing.
 	Try(ctx context.Context, challenge string) (validation.Report, error)
 	// NewBinding returns the key, which is shown only once.
+	IsOrphaned(ctx context.Context, b acme.Binding) (bool, error)
 	NewBinding(ctx context.Context, b acme.Binding) (acme.Binding, error)
 	Permitted(ctx context.Context, b acme.Binding) ([]string, error)
 	RevokeBinding(ctx context.Context, id, by string) error

@@ -64,6 +64,7 @@ type Office interface {
 	Try(ctx context.Context, challenge string) (validation.Report, error)
 	// NewBinding returns the key, which is shown only now.
 	NewBinding(ctx context.Context, b acme.Binding) (acme.Binding, error)
+	IsOrphaned(ctx context.Context, b acme.Binding) (bool, error)
 	RevokeBinding(ctx context.Context, id, by string) error
 	Deactivate(ctx context.Context, account, by string) error
 }
@@ -336,7 +337,11 @@ func (s *Face) bindings(c web.Context) error {
 	out := api.BindingList{Bindings: []api.Binding{}}
 	var last acme.Cursor
 	for _, b := range found {
-		out.Bindings = append(out.Bindings, s.bindingOf(b))
+		one := s.bindingOf(b)
+		if one.Orphaned, err = s.Office.IsOrphaned(c.Request().Context(), b); err != nil {
+			return err
+		}
+		out.Bindings = append(out.Bindings, one)
 		last = acme.Cursor{Created: b.Created, ID: b.ID}
 	}
 	out.Next = s.nextLink(c, l, len(found), last)
@@ -361,6 +366,7 @@ func (s *Face) makeBinding(c web.Context) error {
 		Group:       body.Group,
 		Reusable:    body.Reusable,
 		Creator:     web.Requester(c),
+		Origin:      web.Principal(c).Origin(),
 		Expires:     time.Now().Add(time.Duration(body.Lifetime) * time.Second),
 	})
 	if err != nil {

@@ -23,6 +23,7 @@ import (
 type Issuance struct {
 	Registry  Registry
 	Inventory Inventory
+	Renewals  Renewals
 	Authority Authority
 	Board     Board
 	Machines  Machines

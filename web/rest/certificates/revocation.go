@@ -321,7 +321,9 @@ func (s *Revocation) revokeMany(c web.Context) error {
 			res, err = s.Revoker.RevokeKey(ctx, ask, key)
 		}
 	}
-	out := api.BulkResult{Revoked: res.Revoked, Already: res.Already, Failed: []api.BulkFailure{}, Unpublished: res.Unpublished}
+	out := api.BulkResult{
+		Revoked: res.Revoked, RevokedSSH: res.RevokedSSH, Already: res.Already, Failed: []api.BulkFailure{}, Unpublished: res.Unpublished,
+	}
 	for _, f := range res.Failed {
 		p := problem.For(f.Err)
 		out.Failed = append(out.Failed,

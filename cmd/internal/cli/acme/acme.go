@@ -369,6 +369,8 @@ func bindingState(b *api.Binding) string {
 		return "expired"
 	case b.Accounts > 0 && !b.Reusable:
 		return "used"
+	case b.Orphaned:
+		return "orphaned"
 	}
 	return "valid"
 }

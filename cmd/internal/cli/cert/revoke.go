@@ -21,6 +21,8 @@ import (
 	"chancery/ca/certsearch"
 	"chancery/cmd/internal/cli/client"
 	"chancery/cmd/internal/cli/command"
+	"chancery/enrol/sshca"
+	"chancery/enrol/sshca/sshapi"
 	"chancery/internal/api"
 	"chancery/internal/certfile"
 	"chancery/internal/exit"
@@ -39,6 +41,7 @@ type revocationView struct {
 
 func (v *revocationView) add(more revocationView) {
 	v.ID = more.ID
+	v.RevokedSSH += more.RevokedSSH
 	v.Revoked, v.Already, v.Failed = v.Revoked+more.Revoked, v.Already+more.Already, append(v.Failed, more.Failed...)
 	v.Unpublished = slices.Compact(slices.Sorted(slices.Values(append(v.Unpublished, more.Unpublished...))))
 	for _, c := range more.SameKey {
@@ -69,7 +72,8 @@ func (v *revoker) flags(c *cobra.Command) {
 	c.Flags().StringVar(&v.list, "list", "", "`FILE` with one serial per line; - is standard input")
 	c.Flags().StringVar(&v.found, "search", "", "all certificates that match a search; preview it with chancery cert list")
 	c.Flags().StringVar(&v.key, "of-key", "",
-		"all certificates with this key, which is then blocked: its SHA-256 in hex, or a PEM file of the key, a certificate or a request")
+		"all certificates with this key, which is then blocked: its SHA-256 in hex, "+
+			"or a file of the public key (PEM or SSH), a certificate or a request")
 }
 
 // serials calls fn for each batch of serials of the arguments, or of the list.
@@ -177,6 +181,9 @@ func (v *revoker) run(c *cobra.Command, args []string) error {
 		sum.Revoked, sum.Already, len(sum.Failed)+sum.refused); perr != nil {
 		return perr
 	}
+	if sum.RevokedSSH > 0 {
+		fmt.Fprintf(c.ErrOrStderr(), "SSH certificates with the same key, revoked too: %d\n", sum.RevokedSSH)
+	}
 	if err = errors.Join(err, skipped); err != nil {
 		if stopped, ok := errors.AsType[client.StatusError](err); ok {
 			sum.add(revocationView{SameKey: stopped.SameKey})
@@ -240,6 +247,9 @@ func keyText(s string) (string, error) {
 		return strings.ToLower(s), nil
 	}
 	b, err := command.ReadFile(s)
+	if hash, ok := sshKeyHash(b); ok {
+		return hash, nil
+	}
 	var all []certfile.DER
 	if err == nil {
 		all, err = certfile.Objects(b)
@@ -260,6 +270,16 @@ func keyText(s string) (string, error) {
 	return string(pem.EncodeToMemory(&pem.Block{Type: first.Kind, Bytes: first.Bytes})), nil
 }
 
+// sshKeyHash returns the SHA-256 of the SPKI, in hex, if a file has an SSH public key or certificate.
+func sshKeyHash(file []byte) (hash string, ok bool) {
+	key, err := sshapi.Read(file)
+	if err != nil {
+		return "", false
+	}
+	spki, ok := sshca.SPKIHash(key)
+	return hex.EncodeToString(spki[:]), ok
+}
+
 func certRevoke() *cobra.Command {
 	var v revoker
 	c := &cobra.Command{
@@ -267,7 +287,7 @@ func certRevoke() *cobra.Command {
 		Long: "Revocation is permanent, unless the reason is certificateHold. When the command exits, all revocations are in the ledger; " +
 			"the\nCRLs have them within seconds. Any number of serials can be given with --list. It is safe to repeat: existing\n" +
 			"revocations are unchanged, but keyCompromise replaces another reason, and any reason replaces a hold.\n" +
-			"After keyCompromise the key is blocked, and other certificates that have it are listed.\n" +
+			"After keyCompromise the key is blocked, its SSH certificates are revoked, and its other certificates are listed.\n" +
 			"Serials are accepted as openssl, browsers and lists write them. Given a file, the certificate itself is sent: that\n" +
 			"also works for one that the database does not have, as after a restore. Every end-entity certificate in the\n" +
 			"file is revoked; the CA certificates of their chains are not.",
@@ -359,7 +379,8 @@ func certBlockKey() *cobra.Command {
 		Use: "block-key KEY --reason TEXT", Short: "Block a public key from being certified",
 		Example: "  chancery cert block-key leaked.pem --reason \"found in a public repository\"",
 		Long: "KEY is the SHA-256 of its SubjectPublicKeyInfo in hex, or a PEM file of the public key, of a certificate or of a\n" +
-			"request. Its existing certificates stay valid; chancery cert revoke --of-key revokes those too.",
+			"request. The key then gets no certificate, and is no credential for a renewal or a login. Its existing\n" +
+			"certificates stay valid for others; chancery cert revoke --of-key revokes those too.",
 	}, func(r *client.Remote, c *cobra.Command, key, reason string) error {
 		var out api.ChangedKey
 		if err := r.Post(c.Context(), "/api/v1/blocked-keys", map[string]string{"key": key, "reason": reason}, &out); err != nil {
@@ -403,7 +424,7 @@ func certBlockedKeys() *cobra.Command {
 				if err := r.Get(c.Context(), path, &page); err != nil {
 					return err
 				}
-				for _, k := range page.Keys {
+				for _, k := range slices.Concat(page.Keys, page.SSHKeys) {
 					if _, err := fmt.Fprintf(c.OutOrStdout(), "%s  %s  %s\n",
 						plaintext.Visible(k.Key), k.At.UTC().Format(time.RFC3339), plaintext.Visible(k.Reason)); err != nil {
 						return err

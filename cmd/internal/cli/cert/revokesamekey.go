@@ -1,11 +1,9 @@
 package cert
 
 import (
-	"bufio"
 	"encoding/hex"
 	"fmt"
 	"io"
-	"os"
 	"slices"
 	"strings"
 	"time"
@@ -15,7 +13,6 @@ import (
 	"chancery/cmd/internal/cli/client"
 	"chancery/cmd/internal/cli/command"
 	"chancery/internal/api"
-	"chancery/internal/interrupt"
 	"chancery/internal/plaintext"
 	"chancery/internal/serial"
 )
@@ -77,27 +74,15 @@ func (v *revoker) offerSameKey(c *cobra.Command, list []api.Summary) error {
 	if v.same {
 		return fmt.Errorf("%d certificates with the same key were not revoked: you may not revoke them, or officers must", len(list))
 	}
-	if !atTerminal(c.InOrStdin()) {
+	if !command.AtTerminal(c.InOrStdin()) {
 		_, err := fmt.Fprintf(w, "Revoke them too with --same-key, or: %s\n", again)
 		return err
 	}
-	fmt.Fprint(w, "Revoke them too? [y/N] ")
-	answer, err := bufio.NewReader(interrupt.Reader(c.Context(), c.InOrStdin())).ReadString('\n')
-	if a := strings.ToLower(strings.TrimSpace(answer)); err != nil || a != "y" && a != "yes" {
+	if !command.Confirm(c, "Revoke them too?") {
 		_, err := fmt.Fprintf(w, "They stay valid. Later: %s\n", again)
 		return err
 	}
 	next := *v
 	next.list, next.found, next.key = "", "", ""
 	return next.run(c, serials)
-}
-
-// atTerminal reports whether someone can answer.
-func atTerminal(in io.Reader) bool {
-	f, ok := in.(*os.File)
-	if !ok {
-		return false
-	}
-	info, err := f.Stat()
-	return err == nil && info.Mode()&os.ModeCharDevice != 0 // /dev/null is one too, and answers nothing
 }

@@ -22,10 +22,10 @@ import (
 	"chancery/audit"
 	"chancery/audit/verify"
 	"chancery/ca"
+	"chancery/ca/credential"
 	"chancery/cmd/internal/cli/command"
 	"chancery/cmd/internal/export"
 	"chancery/dbstore"
-	"chancery/enrol"
 	"chancery/internal/certfile"
 	"chancery/internal/exit"
 	"chancery/internal/plaintext"
@@ -245,7 +245,7 @@ func (a *why) evidence(ctx context.Context, st *dbstore.Store, intent uint64, ke
 	a.Order, a.CSR, a.Linter, a.Lint, a.Notices = one("order"), one("csr-sha256"), one("linter"), one("lint"), facts.All("lint-notice")
 	for _, f := range facts {
 		switch f.Name {
-		case "request", "account", "authorization", "proof", "workload", "key", enrol.MountFact:
+		case "request", "account", "authorization", "proof", "workload", "key", credential.MountFact, "first-requester", "invited-by":
 			a.Rests = append(a.Rests, f.Name+" "+f.Value)
 		}
 	}

@@ -191,6 +191,10 @@ func revoke(c *cobra.Command, r *client.Remote, body sshapi.RevokeRequest) error
 	}
 	what := cmp.Or(done.Serial, done.Key, "host "+done.KeyID+" with all its renewals")
 	fmt.Fprintf(c.OutOrStdout(), "%s: revoked since %s\n", plaintext.Visible(what), done.At.UTC().Format(time.RFC3339))
+	if done.Key != "" {
+		fmt.Fprintln(c.ErrOrStderr(), "The key is blocked for X.509 too. If it has such certificates, revoke them: "+
+			"chancery cert revoke --of-key FILE.pub --cause keyCompromise")
+	}
 	if done.Unknown {
 		fmt.Fprintln(c.ErrOrStderr(), "Warning: no certificate in the list has this key. If one should, check the fingerprint.")
 	}

@@ -1,0 +1,156 @@
+package admin
+
+import (
+	"context"
+	"encoding/json/v2"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+)
+
+// An invitation or an external account key is a credential that another credential has made. It carries its origin, and works only
+// while its creator could make it again. Nothing has to be found and revoked when an access ends, so nothing can be missed.
+
+// Origin identifies the access with which something was created. A name alone does not: a service account can be revoked and created
+// again, and a person removed and added again. The zero value knows only the name, as in rows of releases before 0.4.0.
+type Origin struct {
+	Kind    PrincipalKind `json:"kind,omitzero"`
+	Account string        `json:"account,omitzero"` // of a service account: its ID
+	Roster  uint64        `json:"roster,omitzero"`  // of a person on the roster: its version
+	Token   *ShortToken   `json:"token,omitzero"`   // if a short token was presented
+}
+
+// ShortToken is what package workload needs in order to tell whether a token was withdrawn, even after it has expired.
+type ShortToken struct {
+	Login   string   `json:"login,omitzero"`
+	Role    string   `json:"role,omitzero"`
+	Terms   []byte   `json:"terms,omitzero"`
+	Subject string   `json:"subject,omitzero"`
+	Roles   []string `json:"roles,omitzero"`
+	Marks   []byte   `json:"marks"`
+}
+
+// Origin returns what something that the principal creates must carry.
+func (p Principal) Origin() Origin {
+	return Origin{Kind: p.Kind, Account: p.Account, Roster: p.Roster, Token: p.Token}
+}
+
+// Text returns an origin as it is stored: as JSON, or "" if it is not known.
+func (o Origin) Text() (string, error) {
+	if o.Kind == "" {
+		return "", nil
+	}
+	text, err := json.Marshal(o)
+	if err != nil {
+		return "", fmt.Errorf("encoding the origin of a credential: %w", err)
+	}
+	return string(text), nil
+}
+
+// ParseOrigin is the inverse of [Origin.Text].
+func ParseOrigin(text string) (o Origin, err error) {
+	if text == "" {
+		return Origin{}, nil
+	}
+	if err := json.Unmarshal([]byte(text), &o); err != nil {
+		return Origin{}, fmt.Errorf("reading the origin of a credential: %w", err)
+	}
+	return o, nil
+}
+
+// Creator is who created something, and when.
+type Creator struct {
+	Requester string
+	Origin    Origin
+	At        time.Time
+}
+
+// ErrAccessEnded means that a [Creator] no longer has the access that it had.
+var ErrAccessEnded = errors.New("the access of its creator has ended")
+
+// Creator returns a creator with the roles that it has now, if it is the admin token, a person or a service account. Errors:
+// [ErrAccessEnded], and those of the storage.
+func (m *Machines) Creator(ctx context.Context, c Creator) (Principal, error) {
+	kind, name, _ := strings.Cut(c.Requester, ":")
+	switch {
+	case c.Requester == AdminToken || c.Requester == "api:"+AdminToken:
+		return m.adminTokenAsCreator(ctx)
+	case kind == "officer":
+		return m.personAsCreator(ctx, name, c.Origin.Roster)
+	case kind == "machine":
+		return m.accountAsCreator(ctx, c)
+	case kind == "oidc":
+		// The provider names a person's roles only at a sign-in, and never says that somebody has left. So what such a person created
+		// lasts until it expires or is revoked, and this role stands for the one with which it was created.
+		return Principal{Kind: ByOIDC, Name: name, Assignments: []Assignment{{Role: RegistrationOfficer}}}, nil
+	}
+	return Principal{}, ErrAccessEnded
+}
+
+func (m *Machines) adminTokenAsCreator(ctx context.Context) (Principal, error) {
+	token, err := m.owner(ctx, AdminToken)
+	if err != nil {
+		return Principal{}, err
+	}
+	if token.Kind != ByAdminToken {
+		return Principal{}, ErrAccessEnded
+	}
+	return token, nil
+}
+
+// personAsCreator finds a person who has been on every roster since a version; 0 stands for the one in force.
+func (m *Machines) personAsCreator(ctx context.Context, name string, since uint64) (Principal, error) {
+	history, err := m.Board.Rosters(ctx)
+	if err != nil {
+		return Principal{}, err
+	}
+
+	for _, change := range history.Changes {
+		_, listed := change.Roster.Officer(name)
+		if since != 0 && change.Roster.Version > since && !listed {
+			return Principal{}, ErrAccessEnded
+		}
+	}
+
+	roster := history.Current()
+	person, listed := roster.Officer(name)
+	if !listed {
+		return Principal{}, ErrAccessEnded
+	}
+	return roster.Principal(person).Following(m.Lineage), nil
+}
+
+// accountAsCreator finds a service account that has a credential with access. That need not be the one it had: tokens are replaced as a
+// matter of routine.
+func (m *Machines) accountAsCreator(ctx context.Context, c Creator) (Principal, error) {
+	credentials, err := m.credentialsOfCreator(ctx, c)
+	if err != nil {
+		return Principal{}, fmt.Errorf("reading the service account %s: %w", c.Requester, err)
+	}
+
+	for _, one := range credentials {
+		who, err := m.principalWithoutUse(ctx, one)
+		if !errors.Is(err, ErrUnknownMachine) {
+			return who, err
+		}
+	}
+	return Principal{}, ErrAccessEnded
+}
+
+func (m *Machines) credentialsOfCreator(ctx context.Context, c Creator) ([]Machine, error) {
+	if c.Origin.Account != "" {
+		return m.Storage.Credentials(ctx, c.Origin.Account)
+	}
+
+	// Without an ID it is the account of that name, unless that is younger than what it is said to have created.
+	live, err := m.Storage.LiveMachines(ctx, m.now())
+	another := func(one Machine) bool { return one.Requester() != c.Requester || one.Created.After(c.At) }
+	return slices.DeleteFunc(slices.Clone(live), another), err
+}
+
+// Requester returns how entries name the account.
+func (one Machine) Requester() string {
+	return Principal{Kind: ByMachine, Name: one.Name, Owner: one.Owner}.Requester()
+}

@@ -1,0 +1,86 @@
+package admin_test
+
+import (
+	"errors"
+	"testing"
+	"time"
+
+	"chancery/admin"
+)
+
+func creatorOf(who admin.Principal) admin.Creator {
+	return admin.Creator{Requester: who.Requester(), Origin: who.Origin(), At: who.Created}
+}
+
+func wantCreator(t *testing.T, m *admin.Machines, when string, c admin.Creator, want error) {
+	t.Helper()
+	who, err := m.Creator(t.Context(), c)
+	if !errors.Is(err, want) || err == nil && who.Requester() != c.Requester {
+		t.Errorf("%s: Creator(%s) = %s, %v; want %v", when, c.Requester, who.Requester(), err, want)
+	}
+}
+
+func TestAnAccountStaysTheCreatorUntilItIsRevoked(t *testing.T) {
+	r := newRoom(t, 2, "ada", "bob")
+	r.run()
+	ctx := t.Context()
+	dan := officer("dan", role(admin.Administrator))
+	m := r.machines(dan.Assignments...)
+
+	token, account, err := m.NewToken(ctx, dan, "desk", role(admin.RegistrationOfficer), time.Hour)
+	if err != nil {
+		t.Fatal(err)
+	}
+	creator := creatorOf(must(m.ByToken(ctx, token)))
+	byName := admin.Creator{Requester: creator.Requester, At: creator.At} // as earlier releases stored it
+
+	for range 2 { // the second removes the row of the first token
+		next, _, err := m.RotateToken(ctx, dan, account.ID, admin.Rotation{})
+		if err != nil {
+			t.Fatal(err)
+		}
+		must(m.ByToken(ctx, next))
+	}
+	wantCreator(t, m, "after its token was replaced", creator, nil)
+	wantCreator(t, m, "after its token was replaced, by name", byName, nil)
+
+	if err := m.Revoke(ctx, dan, account.ID, "leaked"); err != nil {
+		t.Fatal(err)
+	}
+	r.now.Add(1)
+	if _, _, err := m.NewToken(ctx, dan, "desk", role(admin.RegistrationOfficer), time.Hour); err != nil {
+		t.Fatal(err)
+	}
+	wantCreator(t, m, "after its name was given again", creator, admin.ErrAccessEnded)
+	wantCreator(t, m, "after its name was given again, by name", byName, admin.ErrAccessEnded)
+}
+
+func TestAPersonWhoIsAddedAgainIsAnotherCreator(t *testing.T) {
+	r := newRoom(t, 2, "ada", "bob")
+	r.run()
+	m := r.machines(role(admin.RegistrationOfficer)...)
+	roster := must(r.board.Rosters(t.Context())).Current()
+	dan, _ := roster.Officer("dan")
+	creator := creatorOf(roster.Principal(dan))
+
+	r.roles(role(admin.RegistrationOfficer, admin.Administrator)...)
+	wantCreator(t, m, "with another role", creator, nil)
+	r.roles()
+	wantCreator(t, m, "after leaving", creator, admin.ErrAccessEnded)
+	r.machines(role(admin.RegistrationOfficer)...)
+	wantCreator(t, m, "after the name was given again", creator, admin.ErrAccessEnded)
+}
+
+func FuzzParseOrigin(f *testing.F) {
+	f.Add(`{"kind":"login","token":{"login":"k8s","marks":"AAAA"}}`)
+	f.Fuzz(func(t *testing.T, text string) {
+		origin, err := admin.ParseOrigin(text)
+		if err != nil {
+			return
+		}
+		stored := must(origin.Text())
+		if again, err := admin.ParseOrigin(stored); err != nil || must(again.Text()) != stored {
+			t.Errorf("%q is stored as %q, which reads as %+v, %v", text, stored, again, err)
+		}
+	})
+}

@@ -1,0 +1,296 @@
+// Package credential decides whether a certificate or a key still proves anything. Every door at which a caller authenticates with a key
+// pair asks here, after its protocol has shown that the caller holds the private key.
+//
+// [Checker.Check] is for certificates of this CA. It allows by a list, [allowed]: a certificate that came through a new door is good for
+// no renewal until that door is added there. [Checker.CheckKey] is the part of it that also applies to keys which this CA did not
+// certify, such as those of ACME accounts and of manufacturers' certificates.
+//
+// A certificate that renews itself passes on its [Origin], so that all that descends from a leaked credential can be found.
+package credential
+
+import (
+	"context"
+	"crypto"
+	"crypto/sha256"
+	"crypto/x509"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"chancery/audit"
+	"chancery/ca"
+	"chancery/internal/certfile"
+	"chancery/internal/ratelimit"
+	"chancery/internal/refusal"
+)
+
+// Use is what the holder of a certificate wants to do with it.
+type Use int
+
+// The uses.
+const (
+	LogIn       Use = iota + 1 // as the service account that is bound to its key
+	RenewByAPI                 // at POST /api/v1/renew
+	RenewDevice                // by EST or SCEP
+)
+
+// rule says which certificates are good for a use.
+type rule struct {
+	usages []x509.ExtKeyUsage // it must have one of them; none: any will do
+	doors  []Door             // through which its line must have begun; none: any will do
+	misuse string             // for one without such a usage
+}
+
+// allowed is the list of what a certificate can prove.
+var allowed = map[Use]rule{
+	// An administrator has bound the key to the account, so it does not matter who asked for the certificate.
+	LogIn: {
+		usages: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth},
+		misuse: "it is not a TLS client certificate",
+	},
+
+	// A key for signing or mail must not outlive the decision to certify it. Other doors have rules of their own, such as ACME's
+	// challenges or a mount's roles, which a renewal here would evade.
+	RenewByAPI: {
+		usages: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth, x509.ExtKeyUsageServerAuth},
+		doors:  []Door{Direct},
+		misuse: "only certificates for TLS servers or clients renew themselves; request a new one",
+	},
+
+	RenewDevice: {doors: []Door{Device}},
+}
+
+// Inventory is what the checks read; *ca.Inventory is one.
+type Inventory interface {
+	// Certificate and CertificateByDER refuse with a *refusal.Error if there is none.
+	Certificate(ctx context.Context, serial string) (*ca.Certificate, error)
+	CertificateByDER(ctx context.Context, der []byte) (*ca.Certificate, error)
+	// Evidence returns audit.ErrNotFound if none was kept, and ca.ErrEvidenceGone if it was removed.
+	Evidence(ctx context.Context, c *ca.Certificate) (audit.Evidence, error)
+	// BlockedKey returns audit.ErrNotFound for a key that is not blocked.
+	BlockedKey(ctx context.Context, spki [32]byte, key crypto.PublicKey) (*ca.BlockedKey, error)
+}
+
+// Withdrawal is a certificate that is on hold, or revoked for another reason than that it was superseded.
+type Withdrawal struct {
+	DER    []byte
+	Reason ca.Reason
+}
+
+// Checker judges credentials. A node has one, as it counts renewals.
+type Checker struct {
+	Inventory Inventory
+	// Withdrawals lists those that the certificates of a key (SHA-256 of its SPKI) have had since a time, also if they have expired.
+	Withdrawals func(ctx context.Context, spki [32]byte, since time.Time) ([]Withdrawal, error)
+	Now         func() time.Time
+
+	renewals ratelimit.Hourly
+}
+
+// Proof is a certificate that has passed [Checker.Check].
+type Proof struct {
+	Record      *ca.Certificate
+	Certificate *x509.Certificate
+
+	// These are read only for a renewal.
+	Evidence audit.Evidence
+	Origin   Origin
+}
+
+// Denial says why a credential proves nothing. Its holder has shown the key, and may learn the reason.
+type Denial struct {
+	Why     string // a clause about the credential, such as "it is not valid now"
+	Serial  string // of the certificate, if this CA issued it
+	Foreign bool   // this CA did not issue the certificate
+	Door    Door   // through which it came, if that is the reason
+}
+
+func (d *Denial) Error() string { return d.Why }
+
+// Check decides whether a certificate is good for a use. issuers are the CA certificates by which TLS verified it, if any. All are DER.
+// Nothing is remembered, since a connection can be older than a revocation. Errors: *Denial, and those of the storage.
+func (c *Checker) Check(ctx context.Context, use Use, der []byte, issuers ...[]byte) (*Proof, error) {
+	rule, known := allowed[use]
+	if !known {
+		return nil, fmt.Errorf("checking a certificate for the unknown use %d", use)
+	}
+
+	proof, err := c.find(ctx, der)
+	if err != nil {
+		return nil, err
+	}
+
+	err = c.judge(ctx, rule, proof, issuers)
+	if denied, ok := errors.AsType[*Denial](err); ok {
+		denied.Serial = proof.Record.Serial
+	}
+	if err != nil {
+		return nil, err
+	}
+	return proof, nil
+}
+
+func (c *Checker) find(ctx context.Context, der []byte) (*Proof, error) {
+	record, err := c.Inventory.CertificateByDER(ctx, der)
+	if refusal.As(err) != nil {
+		return nil, &Denial{Why: "this CA did not issue it", Foreign: true}
+	}
+	if err != nil {
+		return nil, fmt.Errorf("looking for a certificate that was presented: %w", err)
+	}
+
+	cert, err := certfile.Parse(der)
+	if err != nil {
+		return nil, fmt.Errorf("reading certificate %s: %w", record.Serial, err)
+	}
+	return &Proof{Record: record, Certificate: cert}, nil
+}
+
+func (c *Checker) judge(ctx context.Context, rule rule, proof *Proof, issuers [][]byte) error {
+	cert := proof.Certificate
+	if err := checkStatus(proof.Record); err != nil {
+		return err
+	}
+	if err := c.checkIssuers(ctx, issuers); err != nil {
+		return err
+	}
+
+	now := c.Now()
+	if now.Before(cert.NotBefore) || now.After(cert.NotAfter) {
+		return &Denial{Why: "it is not valid now"}
+	}
+	if cert.IsCA {
+		return &Denial{Why: "it is the certificate of a CA"}
+	}
+
+	hasUsage := func(usage x509.ExtKeyUsage) bool { return slices.Contains(cert.ExtKeyUsage, usage) }
+	if rule.usages != nil && !slices.ContainsFunc(rule.usages, hasUsage) {
+		return &Denial{Why: rule.misuse}
+	}
+
+	if err := c.CheckKey(ctx, sha256.Sum256(cert.RawSubjectPublicKeyInfo), cert.PublicKey); err != nil {
+		return err
+	}
+
+	if rule.doors == nil {
+		return nil
+	}
+	return c.checkDoor(ctx, rule.doors, proof)
+}
+
+func checkStatus(record *ca.Certificate) error {
+	if record.Revoked != nil || record.Cut {
+		return &Denial{Why: "it or its issuer is revoked"}
+	}
+	if record.Predecessor {
+		return &Denial{Why: "this CA has no record of issuing it, and cannot know that it is good"}
+	}
+	return nil
+}
+
+// checkIssuers refuses a path through a revoked CA certificate. That can be a cross-certificate, of which the end entity's record
+// knows nothing.
+func (c *Checker) checkIssuers(ctx context.Context, issuers [][]byte) error {
+	for _, der := range issuers {
+		record, err := c.Inventory.CertificateByDER(ctx, der)
+		if refusal.As(err) != nil { // a root, or an issuer that a restore took over
+			continue
+		}
+		if err != nil {
+			return fmt.Errorf("looking for an issuer of a certificate that was presented: %w", err)
+		}
+		if err := checkStatus(record); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// checkDoor completes a proof with its evidence and origin, and refuses it unless it came through one of some doors.
+func (c *Checker) checkDoor(ctx context.Context, doors []Door, proof *Proof) (err error) {
+	proof.Evidence, err = c.evidence(ctx, proof.Record)
+	if errors.Is(err, ca.ErrEvidenceGone) {
+		return &Denial{Why: "its evidence is gone from the database; request a new one"}
+	}
+	if err != nil {
+		return err
+	}
+
+	proof.Origin, err = c.follow(ctx, proof.Record, proof.Evidence)
+	if err != nil {
+		return err
+	}
+
+	door := doorOf(proof.Record.Requester, proof.Evidence, proof.Origin)
+	if !slices.Contains(doors, door) {
+		return &Denial{Why: string(door), Door: door}
+	}
+	return nil
+}
+
+// evidence returns that of a certificate, or none for one whose issuance kept none.
+func (c *Checker) evidence(ctx context.Context, record *ca.Certificate) (audit.Evidence, error) {
+	evidence, err := c.Inventory.Evidence(ctx, record)
+	if errors.Is(err, audit.ErrNotFound) && !errors.Is(err, ca.ErrEvidenceGone) {
+		return nil, nil
+	}
+	return evidence, err
+}
+
+// CheckKey refuses a key that is blocked: anyone who stole it holds it too. spki is the SHA-256 of its SubjectPublicKeyInfo. Errors: as for
+// [Checker.Check].
+func (c *Checker) CheckKey(ctx context.Context, spki [32]byte, key crypto.PublicKey) error {
+	blocked, err := c.Inventory.BlockedKey(ctx, spki, key)
+	if errors.Is(err, audit.ErrNotFound) {
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	return &Denial{Why: fmt.Sprintf("its key has been blocked since %s (%s)", blocked.At.UTC().Format(time.RFC3339), blocked.Reason)}
+}
+
+// CheckAccountKey decides whether the key of a service account, created at a time, still gives access. The account is bound to the key,
+// and its holder can have any number of certificates for that. So withdrawing one client certificate ends the access of all, unless it
+// was only superseded. Errors: as for [Checker.Check].
+func (c *Checker) CheckAccountKey(ctx context.Context, spki [32]byte, created time.Time) error {
+	if err := c.CheckKey(ctx, spki, nil); err != nil {
+		return err
+	}
+
+	withdrawals, err := c.Withdrawals(ctx, spki, created)
+	if err != nil {
+		return fmt.Errorf("looking for revoked certificates of a service account's key: %w", err)
+	}
+	for _, w := range withdrawals {
+		cert, err := certfile.Parse(w.DER)
+		if err != nil {
+			return fmt.Errorf("reading a revoked certificate of a service account's key: %w", err)
+		}
+		if slices.Contains(cert.ExtKeyUsage, x509.ExtKeyUsageClientAuth) {
+			return &Denial{Why: fmt.Sprintf("client certificate %x has the same key, and is revoked (%s); the service account needs a "+
+				"new key (chancery service-account rotate)", cert.SerialNumber.Bytes(), w.Reason)}
+		}
+	}
+	return nil
+}
+
+// RenewalsPerHour bounds what the certificates of one line can make a node sign and store. It also keeps a thief from renewing faster
+// than an administrator revokes.
+const RenewalsPerHour = 30
+
+// CountRenewal counts a renewal against the limit of its line. Call undo if no certificate comes of it, so that a client that retries
+// during an outage is not locked out afterwards. Errors: *refusal.Error.
+func (c *Checker) CountRenewal(proof *Proof) (undo func(), err error) {
+	// Clients renew after a half or two thirds of a lifetime, which for the shortest ones is more often than the limit.
+	life := max(proof.Record.NotAfter.Sub(proof.Record.NotBefore), time.Minute)
+	limit := max(RenewalsPerHour, int(4*time.Hour/life))
+
+	undo, ok := c.renewals.Take(proof.Origin.Serial, limit, c.Now())
+	if !ok {
+		return nil, refusal.New(refusal.QuotaSpent, "", "certificate %s and its renewals have renewed %d times within an hour; "+
+			"try again later", proof.Origin.Serial, limit)
+	}
+	return undo, nil
+}

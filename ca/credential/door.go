@@ -1,0 +1,74 @@
+package credential
+
+import (
+	"slices"
+	"strings"
+
+	"chancery/audit"
+)
+
+// Door is the way by which a certificate was issued. Its text tells the holder where to ask for the next one.
+type Door string
+
+// The doors.
+const (
+	Direct        Door = "it was issued to a registration officer; renew it at POST /api/v1/renew"
+	ACME          Door = "it was issued through ACME; renew it with its ACME client"
+	Program       Door = "it was issued after a login or at a PKI mount; ask there for the next one"
+	Device        Door = "it was issued by EST or SCEP; renew it there"
+	DeviceAccount Door = "it was issued by EST or SCEP to a service account; send its API token there for the next one"
+	OwnServer     Door = "it is the CA server's own certificate, which the server renews itself"
+	Unknown       Door = "it was not issued in a way that lets it renew itself; request a new one"
+)
+
+// ProvisionerFact names the fact of a certificate's evidence that has its provisioner of devices.
+const ProvisionerFact = "enrolment"
+
+// MountFact names the fact of a certificate's evidence that has the entry which put its PKI mount into force.
+const MountFact = "mount-entry"
+
+// RenewalPrefix begins the requester of a certificate that renewed itself at the API. The serial of the previous one follows.
+const RenewalPrefix = "renewal:"
+
+// directRequests begin the fact "request" at the doors that a registration officer uses. They are stored with certificates of all
+// releases, so they cannot change.
+var directRequests = []string{"POST /api/v1/certificates by ", "cfssl sign by ", "the console, by ", "by the officers' grant, "}
+
+// directRequesters are the kinds of requesters whose certificates may outlast their access: people and service accounts. A pod or job is
+// not among them, since it can log in again.
+var directRequesters = []string{"api", "admin-token", "officer", "oidc", "machine"}
+
+// doorOf returns the door of a certificate, or for a renewal at the API that of the first one of its line.
+func doorOf(requester string, evidence audit.Evidence, origin Origin) Door {
+	renewed := strings.HasPrefix(requester, RenewalPrefix)
+	if renewed {
+		requester = origin.Requester
+	}
+	kind, _, _ := strings.Cut(requester, ":")
+	byProvisioner := evidence.All(ProvisionerFact) != nil
+
+	switch {
+	case kind == "acme":
+		return ACME
+	case kind == "server":
+		return OwnServer
+	case kind == "login" || evidence.All(MountFact) != nil:
+		return Program
+	case byProvisioner && (kind == "est" || kind == "scep"):
+		return Device
+	case byProvisioner:
+		return DeviceAccount
+	case renewed && requester == UnknownRequester:
+		return Direct
+	case slices.Contains(directRequesters, kind) && (renewed || isDirectRequest(evidence)):
+		return Direct
+	}
+	return Unknown
+}
+
+// isDirectRequest also accepts a certificate without evidence: every other door has always kept some.
+func isDirectRequest(evidence audit.Evidence) bool {
+	request := strings.Join(evidence.All("request"), "")
+	begins := func(prefix string) bool { return strings.HasPrefix(request, prefix) }
+	return len(evidence) == 0 || slices.ContainsFunc(directRequests, begins)
+}

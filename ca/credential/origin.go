@@ -1,0 +1,158 @@
+package credential
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"regexp"
+	"strconv"
+	"strings"
+
+	"chancery/audit"
+	"chancery/ca"
+	"chancery/internal/refusal"
+)
+
+// Origin is where a line of certificates began. Each renewal copies it into its evidence, so it outlasts the first certificate, which
+// may leave for the archive.
+type Origin struct {
+	Requester  string // of the first certificate, or [UnknownRequester]
+	Serial     string // of the first certificate, or of the oldest that is known
+	Inviter    string // who created the invitation that gave it; "": there was none
+	Invitation string // its ID
+	Entry      uint64 // of the invitation, or else of the first certificate
+}
+
+// UnknownRequester stands for the requester of a line that began before release 0.4.0, and whose early certificates are archived.
+const UnknownRequester = "unknown"
+
+// The facts of a renewal's evidence that hold its [Origin].
+const (
+	requesterFact  = "first-requester"
+	serialFact     = "first-certificate"
+	entryFact      = "first-entry"
+	inviterFact    = "invited-by"
+	invitationFact = "invitation"
+)
+
+// Facts returns what the evidence of a renewal must have.
+func (o Origin) Facts() audit.Evidence {
+	facts := audit.Evidence{
+		{Name: requesterFact, Value: o.Requester},
+		{Name: serialFact, Value: o.Serial},
+		{Name: entryFact, Value: strconv.FormatUint(o.Entry, 10)},
+	}
+	if o.Inviter != "" {
+		facts = append(facts, audit.Fact{Name: inviterFact, Value: o.Inviter}, audit.Fact{Name: invitationFact, Value: o.Invitation})
+	}
+	return facts
+}
+
+// InvitationProof returns the fact "proof" of a certificate for which an invitation was used.
+func InvitationProof(id, inviter string, entry uint64) string {
+	return fmt.Sprintf("password of invitation %s (created by %s in entry %d)", id, inviter, entry)
+}
+
+var invitationProof = regexp.MustCompile(`^password of invitation (\w+) \(created by (.+) in entry (\d+)\)$`)
+
+// RenewalProof returns the fact "proof" of a certificate that a device or an SSH host got for its previous one.
+func RenewalProof(serial string) string { return fmt.Sprintf("key of certificate %s", serial) }
+
+// Link is one certificate of a line, for X.509 or SSH.
+type Link struct {
+	Serial    string
+	Requester string
+	Entry     uint64
+	Evidence  audit.Evidence
+}
+
+func (l Link) fact(name string) string { return strings.Join(l.Evidence.All(name), "") }
+
+// previous returns the serial of the certificate that this one renewed, or "".
+func (l Link) previous() string {
+	if serial, renewed := strings.CutPrefix(l.Requester, RenewalPrefix); renewed {
+		return serial
+	}
+	if serial, renewed := strings.CutPrefix(l.fact("proof"), RenewalProof("")); renewed {
+		return serial
+	}
+	return ""
+}
+
+// ownOrigin returns the origin that a certificate states, or that it is. A renewal of a release before 0.4.0 has neither.
+func (l Link) ownOrigin() (origin Origin, ok bool) {
+	if serial := l.fact(serialFact); serial != "" {
+		origin = Origin{Requester: l.fact(requesterFact), Serial: serial, Inviter: l.fact(inviterFact), Invitation: l.fact(invitationFact)}
+		origin.Entry, _ = strconv.ParseUint(l.fact(entryFact), 10, 64) // we wrote it, and the ledger commits to it
+		return origin, true
+	}
+	if l.previous() != "" {
+		return Origin{}, false
+	}
+
+	origin = Origin{Requester: l.Requester, Serial: l.Serial, Entry: l.Entry}
+	if parts := invitationProof.FindStringSubmatch(l.fact("proof")); parts != nil {
+		origin.Invitation = parts[1]
+		origin.Inviter = parts[2]
+		origin.Entry, _ = strconv.ParseUint(parts[3], 10, 64)
+	}
+	return origin, true
+}
+
+// maxLinks bounds the walk along the renewals of earlier releases. It is made once for a line, as its next renewal states the result.
+const maxLinks = 2000
+
+// Follow returns the origin of a certificate. find reads an earlier one of its line, and returns audit.ErrNotFound if that is gone.
+func (l Link) Follow(ctx context.Context, find func(ctx context.Context, serial string) (Link, error)) (Origin, error) {
+	for range maxLinks {
+		if origin, ok := l.ownOrigin(); ok {
+			return origin, nil
+		}
+
+		earlier, err := find(ctx, l.previous())
+		if errors.Is(err, audit.ErrNotFound) {
+			break
+		}
+		if err != nil {
+			return Origin{}, fmt.Errorf("reading certificate %s, which %s renewed: %w", l.previous(), l.Serial, err)
+		}
+		l = earlier
+	}
+
+	// Earlier releases noted the requester of the previous certificate, which is the first requester unless that was a renewal too.
+	origin := Origin{Requester: l.fact(requesterFact), Serial: l.previous(), Entry: l.Entry}
+	if origin.Requester == "" || strings.HasPrefix(origin.Requester, RenewalPrefix) {
+		origin.Requester = UnknownRequester
+	}
+	return origin, nil
+}
+
+// OriginOf returns the origin of any certificate of this CA. Errors: ca.ErrEvidenceGone, and those of the storage.
+func (c *Checker) OriginOf(ctx context.Context, record *ca.Certificate) (Origin, error) {
+	evidence, err := c.evidence(ctx, record)
+	if err != nil {
+		return Origin{}, err
+	}
+	return c.follow(ctx, record, evidence)
+}
+
+func (c *Checker) follow(ctx context.Context, record *ca.Certificate, evidence audit.Evidence) (Origin, error) {
+	return linkOf(record, evidence).Follow(ctx, c.link)
+}
+
+func (c *Checker) link(ctx context.Context, serial string) (Link, error) {
+	record, err := c.Inventory.Certificate(ctx, "0x"+serial)
+	if refusal.As(err) != nil {
+		return Link{}, audit.ErrNotFound
+	}
+	if err != nil {
+		return Link{}, err
+	}
+
+	evidence, err := c.Inventory.Evidence(ctx, record)
+	return linkOf(record, evidence), err
+}
+
+func linkOf(record *ca.Certificate, evidence audit.Evidence) Link {
+	return Link{Serial: record.Serial, Requester: record.Requester, Entry: record.Done, Evidence: evidence}
+}
