@@ -485,6 +485,8 @@ func TestAnswersMatchOpenAPI(t *testing.T) {
 		{"wrong share", Call{Method: post, Path: "/api/v1/hsm/ceremonies/x/shares", Body: `{"officer": "ada", "set": "y", "box": "MAA="}`},
 			hsmstore.ErrRefused, 409, "hsm-conflict"},
 		{"keys", Call{Path: "/api/v1/keys"}, nil, 200, ""},
+		{"descendants", Call{Path: "/api/v1/descendants?of=officer:ada&since=2026-01-02T03:04:05Z"}, nil, 200, ""},
+		{"descendants of nobody", Call{Path: "/api/v1/descendants?of=officer:eve"}, nil, 404, "not-found"},
 		{"algorithms", Call{Path: "/api/v1/algorithms"}, nil, 200, ""},
 		{"bill of materials", Call{Path: "/api/v1/algorithms/cbom"}, nil, 200, ""},
 		{"one key", Call{Path: "/api/v1/keys/issuing"}, nil, 200, ""},

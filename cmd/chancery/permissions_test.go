@@ -40,6 +40,7 @@ import (
 	"chancery/web/rest/cas"
 	"chancery/web/rest/certificates"
 	"chancery/web/rest/connect"
+	"chancery/web/rest/descendants"
 	"chancery/web/rest/enrol"
 	"chancery/web/rest/keys"
 	"chancery/web/rest/ledger"
@@ -374,6 +375,7 @@ func TestDryRunChangesNothing(t *testing.T) {
 var routes = web.Routes(
 	&certificates.Issuance{}, &certificates.Search{}, &certificates.Revocation{}, &certificates.BlockedKeys{},
 	&certificates.EarlyRenewal{}, &acmerest.Face{}, &members.Face{}, &keys.Face{}, &algorithms.Face{},
+	&descendants.Face{},
 	&cas.Face{}, &backups.Face{}, &signingrest.Signing{}, &signingrest.Verification{},
 	&signingrest.Timestamps{}, &policies.Face{}, &ledger.Face{}, &approvals.Face{},
 	&officers.Face{}, &machines.Face{}, &auth.Face{}, &connect.Face{}, &settings.Face{}, &repository.Face{},

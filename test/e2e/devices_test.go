@@ -329,9 +329,9 @@ func TestDevices_NobodyGetsAnothersName(whole *testing.T) {
 		first := must1(f.enrol("est", "net", i.Password, nil, device.Named(lost)))
 		renewed := must1(f.enrol("est", "net", "", first, device.Named(lost)))
 		advice, _ := f.Try("enrol", "revoke", i.ID)
-		_, search, _ := strings.Cut(advice, "cert list '")
-		search, _, _ = strings.Cut(search, "'")
-		found := f.Command(0, "cert", "list", search)
+		_, advised, _ := strings.Cut(advice, "chancery trace ")
+		credential, _, _ := strings.Cut(advised, " ")
+		found := f.Command(0, "trace", credential)
 		if strings.Count(found, lost) != 2 || !strings.Contains(found, hexSerial(renewed)) {
 			t.Errorf("%s\n%s", advice, found)
 		}

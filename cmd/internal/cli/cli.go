@@ -28,6 +28,7 @@ import (
 	"chancery/cmd/internal/cli/signing"
 	"chancery/cmd/internal/cli/ssh"
 	"chancery/cmd/internal/cli/status"
+	"chancery/cmd/internal/cli/trace"
 	"chancery/cmd/internal/cmdline"
 	"chancery/signing/signclient"
 )
@@ -37,7 +38,7 @@ var Groups = []cmdline.Group{
 	{Title: "Start here", Names: "dev login status connect"},
 	{Title: "Keys, encryption and signing", Names: "key encrypt decrypt reencrypt encryption sign verify"},
 	{Title: "Certificates", Names: "cert ca profile acme enrol ssh bootstrap algorithms"},
-	{Title: "Approvals and access", Names: "approve policy apply people service-account auth logins whoami context logout"},
+	{Title: "Approvals and access", Names: "approve policy apply people service-account auth logins trace whoami context logout"},
 	{Title: "Running a server", Names: "init serve config doctor hsm ceremony audit notices export"},
 	{Title: "For other programs", Names: "agent agent-relay kms-plugin"},
 }
@@ -54,7 +55,7 @@ func AddCommands(root *cobra.Command) {
 	root.AddCommand(local.Commands()...)
 	root.AddCommand(client.LoginCommands()...)
 	root.AddCommand(
-		officer.Command(), logins.Command(), auth.Command(), machine.Command(), approve.Command(),
+		officer.Command(), logins.Command(), auth.Command(), machine.Command(), approve.Command(), trace.Command(),
 		hsmGroup, key.Command(), cert.Command(), connect.Command(), acme.Command(), enrol.Command(), ssh.Command(),
 		profile.Command(), profile.ApplyCommand(), ceremony.Command(), ca.Command(), bootstrap.Command(),
 		status.Command(), algorithms.Command(), notices.Command(), auditGroup,

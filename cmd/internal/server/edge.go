@@ -3,13 +3,16 @@ package server
 import (
 	"context"
 	"net/http"
+	"time"
 
 	"chancery/ca"
 	"chancery/ca/adopt"
 	"chancery/ca/catalog"
+	"chancery/dbstore"
 	"chancery/enrol/devices"
 	"chancery/enrol/est"
 	"chancery/enrol/scep"
+	"chancery/internal/ops/descent"
 	"chancery/kms"
 	"chancery/web"
 	"chancery/web/kms/aws"
@@ -27,6 +30,7 @@ import (
 	"chancery/web/rest/certificates"
 	"chancery/web/rest/connect"
 	"chancery/web/rest/contentkeys"
+	"chancery/web/rest/descendants"
 	enrolrest "chancery/web/rest/enrol"
 	"chancery/web/rest/keys"
 	"chancery/web/rest/ledger"
@@ -113,6 +117,7 @@ func (s *server) newEdge(ctx context.Context, f *services, pages http.Handler) (
 		&officers.Face{Board: f.board, Enrolments: f.enrolments},
 		&machines.Face{Inventory: s.authority.Inventory, Machines: f.machines, Rotations: f.machines, Workloads: f.workloads},
 		&auth.Face{Workloads: f.workloads, Mounts: f.mounts.Mounts},
+		&descendants.Face{Find: newDescent(s, f).Find},
 		&logins.Face{Logins: f.logins},
 		&settings.Face{TestNotice: s.outbound.notices.Try, Settings: s.service().Settings, Status: s.health.status},
 		&repository.Face{Registry: s.authority.Registry, Publisher: s.authority.Publisher, Responder: f.ocsp, Keyless: s.keyless},
@@ -124,6 +129,22 @@ func (s *server) newEdge(ctx context.Context, f *services, pages http.Handler) (
 	backend.Ready = edge.Ready
 	backend.ByCertificate = edge.ByCertificate
 	return edge, nil
+}
+
+// newDescent returns what finds the descendants of a credential.
+func newDescent(s *server, f *services) *descent.Service {
+	return &descent.Service{
+		Accounts:     f.machines.List,
+		Rosters:      f.board.Rosters,
+		Invitations:  dbstore.Invitations(s.db),
+		ACME:         s.db.ACME(),
+		Certificates: s.authority.Inventory,
+		Origin:       s.credentials.OriginOf,
+		SSH:          f.ssh,
+		SSHRows:      dbstore.SSHCertificates(s.db),
+		Entry:        s.ledger.Leaf,
+		Now:          time.Now,
+	}
 }
 
 // importer takes the certificates of other CAs to one part, and lost CRLs to another.

@@ -8,6 +8,7 @@ import (
 
 	"chancery/admin"
 	"chancery/enrol/sshca/sshapi"
+	"chancery/internal/api"
 	"chancery/internal/refusal"
 	"chancery/test/fake/fakeprograms"
 )
@@ -131,4 +132,17 @@ func (m FakeMachines) RotateCertificate(
 
 func (m FakeMachines) RenewOwnToken(context.Context, string, time.Duration) (string, admin.Machine, error) {
 	return "chy_next", fakeMachine(), *m.fail
+}
+
+// fakeDescendants finds a service account and a certificate for the one person that it knows.
+func fakeDescendants(_ context.Context, credential string, _ time.Time) (api.Descendants, error) {
+	if credential != "officer:ada" {
+		return api.Descendants{}, refusal.New(refusal.NotFound, "of", "there is no such credential")
+	}
+
+	ends := time.Unix(1790000000, 0).UTC()
+	return api.Descendants{Descendants: []api.Descendant{
+		{Kind: api.ServiceAccountKind, ID: ApprovalID, Names: []string{"ci"}, Through: credential, Expires: ends},
+		{Kind: api.CertificateKind, ID: "4f2a", Names: []string{"www.example.org"}, Through: "renewal of 51", Expires: ends},
+	}}, nil
 }

@@ -34,6 +34,7 @@ import (
 	"chancery/web/rest/certificates"
 	"chancery/web/rest/connect"
 	"chancery/web/rest/contentkeys"
+	"chancery/web/rest/descendants"
 	"chancery/web/rest/enrol"
 	"chancery/web/rest/keys"
 	"chancery/web/rest/ledger"
@@ -177,6 +178,7 @@ func (p Parts) NewServer() (*web.Server, error) {
 			Life:      fakesealing.Life(func() []hsmstore.KeyInfo { return role[keys.Cluster](p.HSM).Keys() }),
 		},
 		&cas.Face{Registry: role[cas.Registry](p.CA), Importer: role[cas.Importer](p.CA), Archive: p.Drills, Drills: p.Drills},
+		&descendants.Face{Find: fakeDescendants},
 		&algorithmsrest.Face{Report: algorithmsOf(p).Report},
 		&backups.Face{Backups: p.Backup, BackupCandidate: p.BackupCandidate},
 		&signingrest.Signing{

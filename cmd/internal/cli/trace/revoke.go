@@ -1,0 +1,186 @@
+package trace
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net/url"
+	"slices"
+
+	"github.com/spf13/cobra"
+
+	"chancery/ca"
+	"chancery/cmd/internal/cli/client"
+	"chancery/cmd/internal/cli/command"
+	"chancery/enrol/sshca/sshapi"
+	"chancery/internal/api"
+	"chancery/internal/exit"
+	"chancery/internal/plaintext"
+)
+
+// maxRounds bounds how often the search is repeated. A thief can renew a certificate between the search and its revocation, but each
+// line of certificates renews only so often.
+const maxRounds = 10
+
+// certificateBatch is how many serials one request takes.
+const certificateBatch = 1000
+
+// revocation is the progress of --revoke.
+type revocation struct {
+	api    *client.Remote
+	reason string
+
+	tried    map[api.DescendantKind]map[string]bool
+	revoked  int
+	failures []error
+}
+
+// revokeAll revokes what was found, and searches again until nothing new turns up.
+func (t *tracer) revokeAll(c *cobra.Command, path string, found api.Descendants) error {
+	if err := t.confirm(c, len(found.Descendants)); err != nil {
+		return err
+	}
+
+	r := revocation{api: &t.view.API, reason: t.reason, tried: map[api.DescendantKind]map[string]bool{}}
+	err := r.untilNoneIsLeft(c.Context(), path, found)
+
+	for _, failure := range r.failures {
+		fmt.Fprintln(c.ErrOrStderr(), plaintext.Visible(failure.Error()))
+	}
+	fmt.Fprintf(c.OutOrStdout(), "%d revoked, %d could not be\n", r.revoked, len(r.failures)+found.HiddenAccounts)
+
+	if err != nil {
+		return fmt.Errorf("%w; completed revocations remain in effect, and the command may be repeated", err)
+	}
+	if len(r.failures) > 0 || found.HiddenAccounts > 0 {
+		return errors.New("not everything is revoked; somebody with the missing roles can repeat the command")
+	}
+	return nil
+}
+
+func (t *tracer) confirm(c *cobra.Command, count int) error {
+	if t.yes || count == 0 {
+		return nil
+	}
+	if !command.AtTerminal(c.InOrStdin()) {
+		return exit.Errorf(exit.Usage, "nothing was revoked; to revoke these %d without a terminal, add --yes", count)
+	}
+	if !command.Confirm(c, fmt.Sprintf("Revoke these %d for good?", count)) {
+		return errors.New("nothing was revoked")
+	}
+	return nil
+}
+
+func (r *revocation) untilNoneIsLeft(ctx context.Context, path string, found api.Descendants) error {
+	for range maxRounds {
+		fresh := r.untried(found.Descendants)
+		if len(fresh) == 0 {
+			return nil
+		}
+		if err := r.revoke(ctx, fresh); err != nil {
+			return err
+		}
+
+		found = api.Descendants{}
+		if err := r.api.Get(ctx, path, &found); err != nil {
+			return fmt.Errorf("looking for what was obtained meanwhile: %w", err)
+		}
+	}
+
+	if len(r.untried(found.Descendants)) == 0 {
+		return nil
+	}
+	return errors.New("new descendants keep appearing, so the credential or one of them is in use; end its access first")
+}
+
+// untried returns the descendants that no earlier round has had, and remembers them.
+func (r *revocation) untried(all []api.Descendant) (fresh []api.Descendant) {
+	for _, d := range all {
+		if r.tried[d.Kind] == nil {
+			r.tried[d.Kind] = map[string]bool{}
+		}
+		if !r.tried[d.Kind][d.ID] {
+			r.tried[d.Kind][d.ID] = true
+			fresh = append(fresh, d)
+		}
+	}
+	return fresh
+}
+
+// revoke goes on after a refusal, so that a missing role for one kind does not leave the others working. Other errors stop it.
+func (r *revocation) revoke(ctx context.Context, all []api.Descendant) error {
+	var serials []string
+	for _, d := range all {
+		if d.Kind == api.CertificateKind {
+			serials = append(serials, "0x"+d.ID)
+			continue
+		}
+
+		err := r.revokeOne(ctx, d)
+		if err != nil && !isRefusal(err) {
+			return err
+		}
+		r.count(string(d.Kind)+" "+d.ID, err)
+	}
+
+	for batch := range slices.Chunk(serials, certificateBatch) {
+		if err := r.revokeCertificates(ctx, batch); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func isRefusal(err error) bool {
+	answer, answered := errors.AsType[client.StatusError](err)
+	return answered && answer.Status < 500
+}
+
+func (r *revocation) count(what string, refused error) {
+	if refused != nil {
+		r.failures = append(r.failures, fmt.Errorf("%s: %w", what, refused))
+		return
+	}
+	r.revoked++
+}
+
+func (r *revocation) revokeOne(ctx context.Context, d api.Descendant) error {
+	id := url.PathEscape(d.ID)
+	switch d.Kind {
+	case api.ServiceAccountKind:
+		return r.api.Post(ctx, "/api/v1/machines/"+id+"/revoke", api.ReasonRequest{Reason: r.reason}, new(json.RawMessage))
+	case api.InvitationKind:
+		return r.api.Post(ctx, "/api/v1/enrol/invitations/"+id+"/revoke", struct{}{}, new(json.RawMessage))
+	case api.AccountKeyKind:
+		return r.api.Post(ctx, "/api/v1/acme/eab/"+id+"/revoke", struct{}{}, new(json.RawMessage))
+	case api.ACMEAccountKind:
+		return r.api.Post(ctx, "/api/v1/acme/accounts/"+id+"/deactivate", struct{}{}, new(json.RawMessage))
+	case api.SSHCertificateKind:
+		return r.api.Post(ctx, sshapi.RevokePath, sshapi.RevokeRequest{Serial: d.ID, Reason: r.reason}, new(json.RawMessage))
+	}
+	return fmt.Errorf("this version of the command cannot revoke a %s", plaintext.Visible(string(d.Kind)))
+}
+
+func (r *revocation) revokeCertificates(ctx context.Context, serials []string) error {
+	var result api.BulkResult
+	err := r.api.Post(ctx, "/api/v1/revocations", api.BulkRequest{Serials: serials, Reason: ca.PrivilegeWithdrawn.String()}, &result)
+	if isRefusal(err) {
+		for _, serial := range serials {
+			r.count("certificate "+serial, err)
+		}
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+
+	r.revoked += result.Revoked + result.Already
+	for _, failed := range result.Failed {
+		r.count("certificate "+failed.Serial, errors.New(failed.Detail))
+	}
+	for _, why := range result.Unpublished {
+		r.failures = append(r.failures, errors.New(why))
+	}
+	return nil
+}

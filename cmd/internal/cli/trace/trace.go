@@ -1,0 +1,143 @@
+// Package trace has the command that shows and revokes all that descends from a credential.
+package trace
+
+import (
+	"fmt"
+	"io"
+	"net/url"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"chancery/admin"
+	"chancery/cmd/internal/cli/client"
+	"chancery/cmd/internal/cli/command"
+	"chancery/cmd/internal/cmdline"
+	"chancery/internal/api"
+	"chancery/internal/exit"
+	"chancery/internal/period"
+	"chancery/internal/plaintext"
+)
+
+// tracer holds the flags of the command.
+type tracer struct {
+	view   client.View
+	since  string
+	revoke bool
+	reason string
+	yes    bool
+}
+
+// Command returns chancery trace.
+func Command() *cobra.Command {
+	var t tracer
+	c := &cobra.Command{
+		Use: "trace CREDENTIAL", Short: "Show or revoke all that was obtained with a credential",
+		Long: "After a leak, this lists what descends from a credential and still works: service accounts, invitations, external\n" +
+			"account keys, ACME accounts, and X.509 and SSH certificates with their renewals. CREDENTIAL is one of:\n\n" +
+			"  machine:NAME   officer:NAME   oidc:SUBJECT   login:NAME/ROLE   admin-token\n" +
+			"  acme:ACCOUNT   eab:KID        invitation:ID  cert:SERIAL       ssh:SERIAL\n\n" +
+			"--revoke ends them all, and cannot be undone. First end the leaked account or token itself, or it can obtain more.",
+		Example: "  chancery trace machine:helpdesk\n" +
+			"  chancery trace machine:helpdesk --since 2027-01-31 --revoke --reason \"token leaked\"",
+		RunE: t.run,
+	}
+	t.view.Flags(c)
+	c.Flags().StringVar(&t.since, "since", "",
+		"only what the credential has obtained since this `TIME`: 2027-01-31 (UTC), 2027-01-31T08:00:00+01:00, or 36h for that long ago")
+	c.Flags().BoolVar(&t.revoke, "revoke", false, "revoke all that is listed")
+	c.Flags().StringVar(&t.reason, "reason", "", "with --revoke: why, for the audit log")
+	c.Flags().BoolVar(&t.yes, "yes", false, "with --revoke: do not ask")
+	return command.Needs(c, admin.ReadCertificates)
+}
+
+func (t *tracer) run(c *cobra.Command, args []string) error {
+	switch {
+	case len(args) != 1:
+		return exit.Errorf(exit.Usage, "give one CREDENTIAL, such as machine:NAME; see chancery trace --help")
+	case t.revoke && strings.TrimSpace(t.reason) == "":
+		return exit.Errorf(exit.Usage, "--revoke needs --reason TEXT")
+	case t.revoke && t.view.JSON:
+		return exit.Errorf(exit.Usage, "--json only lists; run the command again with --revoke and without --json")
+	case !t.revoke && (t.reason != "" || t.yes):
+		return exit.Errorf(exit.Usage, "--reason and --yes are for --revoke")
+	}
+
+	query := url.Values{"of": {args[0]}}
+	if t.since != "" {
+		since, err := parseSince(t.since, time.Now())
+		if err != nil {
+			return err
+		}
+		query.Set("since", since.UTC().Format(time.RFC3339))
+	}
+	path := "/api/v1/descendants?" + query.Encode()
+
+	t.view.API.Slow = true
+	var found api.Descendants
+	err := t.view.Show(c, path, &found, func(w io.Writer) { printRows(w, found.Descendants) })
+	if err != nil || t.view.JSON {
+		return err
+	}
+	printNotes(c.ErrOrStderr(), args[0], found)
+
+	if !t.revoke {
+		return nil
+	}
+	return t.revokeAll(c, path, found)
+}
+
+// parseSince reads a date, a time with its zone, or a duration that is counted back from now.
+func parseSince(text string, now time.Time) (time.Time, error) {
+	if ago, err := period.Parse(text); err == nil && ago > 0 {
+		return now.Add(-ago.Std()), nil
+	}
+
+	for _, layout := range []string{time.DateOnly, time.RFC3339} {
+		since, err := time.Parse(layout, text)
+		if err != nil {
+			continue
+		}
+		if since.After(now) {
+			return time.Time{}, exit.Errorf(exit.Usage, "--since: %s is in the future", since.UTC().Format(time.RFC3339))
+		}
+		return since, nil
+	}
+	return time.Time{}, exit.Errorf(exit.Usage, "--since: write %q as 2027-01-31, 2027-01-31T08:00:00+01:00 or 36h", text)
+}
+
+func printRows(w io.Writer, rows []api.Descendant) {
+	if len(rows) == 0 {
+		return
+	}
+
+	fmt.Fprintln(w, "KIND\tNAMES\tEXPIRES\tTHROUGH\tID")
+	for _, d := range rows {
+		expires := "never"
+		if !d.Expires.IsZero() {
+			expires = d.Expires.UTC().Format(time.RFC3339)
+		}
+		names := plaintext.Clip(strings.Join(d.Names, ", "), 60)
+		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\n",
+			plaintext.Visible(string(d.Kind)), plaintext.Visible(names), expires, plaintext.Visible(d.Through), plaintext.Visible(d.ID))
+	}
+}
+
+// printNotes says what the table does not show.
+func printNotes(w io.Writer, credential string, found api.Descendants) {
+	if len(found.Descendants) == 0 {
+		fmt.Fprintf(w, "Nothing that still works was found for %s.\n", plaintext.Visible(credential))
+	}
+	if found.HiddenAccounts > 0 {
+		fmt.Fprintf(w, "Service accounts that descend from it, and that only an administrator can see and revoke: %d\n",
+			found.HiddenAccounts)
+	}
+
+	if len(found.Untraced) > 0 {
+		fmt.Fprintln(w, "The origin of these renewals is no longer on record, so they may descend from it too. --revoke leaves them:")
+		table := cmdline.NewTable(w)
+		printRows(table, found.Untraced)
+		_ = table.Flush() // nobody can be told that standard error has failed
+	}
+}

@@ -1,0 +1,194 @@
+package descent
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"chancery/admin"
+	"chancery/ca"
+	"chancery/ca/certsearch"
+	"chancery/ca/credential"
+	"chancery/enrol/sshca"
+	"chancery/internal/api"
+	"chancery/internal/certfile"
+)
+
+// indirectRequesters match the certificates whose requester does not say who is behind them: renewals, and those of devices.
+var indirectRequesters = []string{credential.RenewalPrefix + "*", "est:*", "scep:*"}
+
+// findCertificates adds the X.509 certificates that are valid or on hold.
+func (f *search) findCertificates(ctx context.Context) error {
+	if f.sshLine != "" {
+		return nil
+	}
+
+	byACME := map[string]bool{}
+	for _, requester := range f.acmeAccounts {
+		byACME[requester] = true
+	}
+
+	seen := map[uint64]bool{}
+	consider := func(c *ca.Certificate) error {
+		ended := c.Is(certsearch.Revoked, f.now) || c.Is(certsearch.Expired, f.now)
+		if ended || seen[c.Done] {
+			return nil
+		}
+		seen[c.Done] = true
+		return f.considerCertificate(ctx, c, byACME)
+	}
+
+	if err := f.considerFirstOfLine(ctx, consider); err != nil {
+		return err
+	}
+	for _, pattern := range f.patterns() {
+		if err := f.eachOfRequester(ctx, pattern, consider); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// patterns returns the searches by requester that find all candidates.
+func (f *search) patterns() []string {
+	patterns := slices.Clone(f.acmeAccounts)
+	for _, name := range f.requesters {
+		patterns = append(patterns, name, name+"/*")
+		if name == admin.AdminToken {
+			patterns = append(patterns, "api:"+name)
+		}
+	}
+	return append(patterns, indirectRequesters...)
+}
+
+// considerFirstOfLine looks at the one certificate of a line that no search for renewals finds.
+func (f *search) considerFirstOfLine(ctx context.Context, consider func(*ca.Certificate) error) error {
+	if f.line == "" {
+		return nil
+	}
+
+	terms, err := certsearch.Parse("serial:0x"+f.line, f.now)
+	if err != nil {
+		return err
+	}
+	return f.each(ctx, terms, consider)
+}
+
+func (f *search) eachOfRequester(ctx context.Context, pattern string, fn func(*ca.Certificate) error) error {
+	return f.each(ctx, []certsearch.Term{{Key: certsearch.ByAccount, Text: pattern}, {Key: certsearch.ByExpiry, From: f.now}}, fn)
+}
+
+func (f *search) each(ctx context.Context, terms []certsearch.Term, fn func(*ca.Certificate) error) error {
+	q := ca.Query{Terms: terms, At: f.now, Limit: pageSize}
+	for {
+		page, err := f.Certificates.Certificates(ctx, q)
+		if err != nil {
+			return fmt.Errorf("searching certificates: %w", err)
+		}
+
+		for _, c := range page.Certificates {
+			if err := fn(c); err != nil {
+				return err
+			}
+		}
+		if page.Next == 0 {
+			return nil
+		}
+		q.Before = page.Next
+	}
+}
+
+func (f *search) considerCertificate(ctx context.Context, c *ca.Certificate, byACME map[string]bool) error {
+	origin, err := f.originOf(ctx, c)
+	if errors.Is(err, ca.ErrEvidenceGone) {
+		origin = credential.Origin{Requester: credential.UnknownRequester, Serial: c.Serial}
+	} else if err != nil {
+		return err
+	}
+
+	d := api.Descendant{Kind: api.CertificateKind, ID: c.Serial, Names: namesOf(c), Through: through(c.Serial, origin), Expires: c.NotAfter}
+	if origin.Serial == f.line || byACME[origin.Requester] {
+		f.add(d)
+		return nil
+	}
+	return f.addByOrigin(ctx, d, origin)
+}
+
+// originOf reads the evidence only where the requester does not say enough.
+func (f *search) originOf(ctx context.Context, c *ca.Certificate) (credential.Origin, error) {
+	isIndirect := func(pattern string) bool { return strings.HasPrefix(c.Requester, strings.TrimSuffix(pattern, "*")) }
+	if slices.ContainsFunc(indirectRequesters, isIndirect) {
+		return f.Origin(ctx, c)
+	}
+	return credential.Origin{Requester: c.Requester, Serial: c.Serial, Entry: c.Done}, nil
+}
+
+// namesOf returns the names of a certificate, or its subject if it has none.
+func namesOf(c *ca.Certificate) (names []string) {
+	for _, n := range c.Names {
+		names = append(names, n.Value)
+	}
+	if names != nil {
+		return names
+	}
+
+	cert, err := certfile.Parse(c.DER)
+	if err != nil { // its serial identifies it
+		return []string{}
+	}
+	return []string{cert.Subject.String()}
+}
+
+// findSSHCertificates adds the SSH certificates that are valid.
+func (f *search) findSSHCertificates(ctx context.Context) error {
+	if f.line != "" || f.accountKey != "" {
+		return nil
+	}
+
+	return f.SSH.EachValid(ctx, func(c sshca.Certificate) error {
+		origin, err := f.SSH.OriginOf(ctx, c)
+		if err != nil {
+			return err
+		}
+
+		serial := sshca.Serial(c.Serial).String()
+		_, until := sshca.Validity(c.Certificate)
+		d := api.Descendant{
+			Kind: api.SSHCertificateKind, ID: serial, Names: c.ValidPrincipals, Through: through(serial, origin), Expires: until,
+		}
+		if origin.Serial == f.sshLine {
+			f.add(d)
+			return nil
+		}
+		return f.addByOrigin(ctx, d, origin)
+	})
+}
+
+// addByOrigin adds a certificate if its line began with the credential or one of its descendants.
+func (f *search) addByOrigin(ctx context.Context, d api.Descendant, origin credential.Origin) error {
+	switch {
+	case f.invitation != "" && origin.Invitation == f.invitation:
+		f.add(d)
+		return nil
+	case origin.Requester == credential.UnknownRequester:
+		f.result.Untraced = append(f.result.Untraced, d)
+		return nil
+	case !f.descends(origin.Requester) && !f.descends(origin.Inviter):
+		return nil
+	case f.since.IsZero():
+		f.add(d)
+		return nil
+	}
+
+	// A requester can choose when its certificate begins, so the time is taken from the ledger.
+	first, err := f.Entry(ctx, origin.Entry)
+	if err != nil {
+		return fmt.Errorf("reading entry %d, with which the line of certificate %s began: %w", origin.Entry, d.ID, err)
+	}
+	if !first.Time.Before(f.since) {
+		f.add(d)
+	}
+	return nil
+}

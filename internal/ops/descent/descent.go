@@ -1,0 +1,212 @@
+// Package descent finds all that descends from a credential and still works, for the day when the credential has leaked.
+//
+// It stores nothing. Service accounts, invitations and external account keys name their creator, ACME accounts their key, and
+// certificates their requester. A renewal names the start of its line in its evidence ([credential.Origin]), which no index covers, so
+// every valid certificate that may be a renewal is read.
+//
+// It also revokes nothing. Each kind of descendant has its own route for that, with its own permission and its own entry in the ledger.
+package descent
+
+import (
+	"context"
+	"fmt"
+	"math"
+	"slices"
+	"time"
+
+	"chancery/acme"
+	"chancery/admin"
+	"chancery/audit"
+	"chancery/ca"
+	"chancery/ca/credential"
+	"chancery/enrol/devices"
+	"chancery/enrol/sshca"
+	"chancery/internal/api"
+)
+
+// ACMERows reads ACME's accounts and external account keys. Lists have the newest first.
+type ACMERows interface {
+	ACMEAccount(ctx context.Context, id string) (acme.Account, error)
+	ACMEAccounts(ctx context.Context, after acme.Cursor, limit int) ([]acme.Account, error)
+	ACMEBinding(ctx context.Context, id string) (acme.Binding, error)
+	ACMEBindings(ctx context.Context, after acme.Cursor, limit int) ([]acme.Binding, error)
+}
+
+// Service has what a search reads.
+type Service struct {
+	Accounts     func(context.Context) ([]admin.Machine, error)
+	Rosters      func(context.Context) (admin.History, error)
+	Invitations  devices.Storage
+	ACME         ACMERows
+	Certificates *ca.Inventory
+	Origin       func(context.Context, *ca.Certificate) (credential.Origin, error)
+	SSH          *sshca.Service
+	SSHRows      sshca.Storage
+	Entry        func(ctx context.Context, index uint64) (audit.Leaf, error)
+	Now          func() time.Time
+}
+
+// pageSize is how many rows are read at once.
+const pageSize = 500
+
+// search is the state of one call of [Service.Find].
+type search struct {
+	*Service
+	start
+	since time.Time
+	now   time.Time
+
+	// What has been found so far, and has descendants of its own.
+	requesters   []string
+	accountKeys  map[string]bool
+	acmeAccounts []string
+
+	result api.Descendants
+}
+
+// Find lists what descends from the credential that a text names. With a time, it leaves out what the credential had obtained before.
+// Errors: *refusal.Error, and those of the storage.
+func (s *Service) Find(ctx context.Context, text string, since time.Time) (api.Descendants, error) {
+	from, err := s.read(ctx, text)
+	if err != nil {
+		return api.Descendants{}, err
+	}
+
+	f := &search{Service: s, start: from, since: since.Truncate(time.Second), now: s.Now(), accountKeys: map[string]bool{}}
+	f.result.Descendants = []api.Descendant{}
+	if from.requester != "" {
+		f.requesters = []string{from.requester}
+	}
+
+	// Each step can add requesters or keys for the later ones.
+	steps := []func(context.Context) error{
+		f.findServiceAccounts, f.findInvitations, f.findAccountKeys, f.findACMEAccounts, f.findCertificates, f.findSSHCertificates,
+	}
+	for _, step := range steps {
+		if err := step(ctx); err != nil {
+			return api.Descendants{}, err
+		}
+	}
+	return f.result, nil
+}
+
+func (f *search) add(d api.Descendant) {
+	d.Names = append([]string{}, d.Names...)
+	d.Expires = d.Expires.UTC()
+	f.result.Descendants = append(f.result.Descendants, d)
+}
+
+// descends reports whether a requester is the credential or one of its descendants.
+func (f *search) descends(requester string) bool {
+	return slices.ContainsFunc(f.requesters, func(name string) bool { return covers(name, requester) })
+}
+
+// findServiceAccounts adds those of a person, including the ones that have ended: their certificates have not. An account that officers
+// have adopted belongs to the organisation, and no longer to its creator.
+func (f *search) findServiceAccounts(ctx context.Context) error {
+	all, err := f.Accounts(ctx)
+	if err != nil {
+		return err
+	}
+
+	// An owner can also get at an older account, by replacing its credential.
+	obtained := map[string]bool{}
+	for _, m := range all {
+		owned := covers(f.requester, m.Owner) && !m.OfOrganisation()
+		recent := !m.Created.Before(f.since) || !m.Replaced.Before(f.since)
+		if owned && recent {
+			obtained[m.AccountID()] = true
+		}
+	}
+
+	for _, m := range all {
+		if !obtained[m.AccountID()] || !m.Replaced.IsZero() {
+			continue
+		}
+		if !f.descends(m.Requester()) {
+			f.requesters = append(f.requesters, m.Requester())
+		}
+		if m.Revoked.IsZero() && m.End().After(f.now) {
+			f.add(api.Descendant{
+				Kind: api.ServiceAccountKind, ID: m.AccountID(), Names: []string{m.Name}, Through: m.Owner, Expires: m.End(),
+			})
+		}
+	}
+	return nil
+}
+
+// findInvitations adds the open ones. Those that have ended with their creator's access are among them, as a role can be given back.
+func (f *search) findInvitations(ctx context.Context) error {
+	for before := uint64(math.MaxInt64); ; {
+		page, err := f.Invitations.Before(ctx, before, pageSize)
+		if err != nil {
+			return fmt.Errorf("listing invitations: %w", err)
+		}
+
+		for _, i := range page {
+			before = i.Entry
+			descends := i.ID == f.invitation || f.descends(i.Inviter) && !i.Created.Before(f.since)
+			if descends && i.State(f.now) == devices.Open {
+				f.add(api.Descendant{Kind: api.InvitationKind, ID: i.ID, Names: i.Names, Through: i.Inviter, Expires: i.Expires})
+			}
+		}
+		if len(page) < pageSize {
+			return nil
+		}
+	}
+}
+
+// findAccountKeys adds the external account keys that can still create an account.
+func (f *search) findAccountKeys(ctx context.Context) error {
+	for after := (acme.Cursor{}); ; {
+		page, err := f.ACME.ACMEBindings(ctx, after, pageSize)
+		if err != nil {
+			return fmt.Errorf("listing external account keys: %w", err)
+		}
+
+		for _, b := range page {
+			after = acme.Cursor{Created: b.Created, ID: b.ID}
+			descends := b.ID == f.accountKey || f.descends(b.Creator) && !b.Created.Before(f.since)
+			if !descends {
+				continue
+			}
+			f.accountKeys[b.ID] = true
+
+			usable := b.Revoked.IsZero() && b.Expires.After(f.now) && (b.Reusable || b.Accounts == 0)
+			if usable {
+				f.add(api.Descendant{Kind: api.AccountKeyKind, ID: b.ID, Names: []string{b.Label}, Through: b.Creator, Expires: b.Expires})
+			}
+		}
+		if len(page) < pageSize {
+			return nil
+		}
+	}
+}
+
+// findACMEAccounts adds those that were registered with one of the external account keys.
+func (f *search) findACMEAccounts(ctx context.Context) error {
+	if len(f.accountKeys) == 0 {
+		return nil
+	}
+
+	for after := (acme.Cursor{}); ; {
+		page, err := f.ACME.ACMEAccounts(ctx, after, pageSize)
+		if err != nil {
+			return fmt.Errorf("listing ACME accounts: %w", err)
+		}
+
+		for _, a := range page {
+			after = acme.Cursor{Created: a.Created, ID: a.ID}
+			if !f.accountKeys[a.Binding] || a.Created.Before(f.since) {
+				continue
+			}
+			f.acmeAccounts = append(f.acmeAccounts, "acme:"+a.ID)
+			if a.Status == acme.Valid {
+				f.add(api.Descendant{Kind: api.ACMEAccountKind, ID: a.ID, Names: a.Contact, Through: "eab:" + a.Binding})
+			}
+		}
+		if len(page) < pageSize {
+			return nil
+		}
+	}
+}

@@ -1,0 +1,55 @@
+// Package descendants serves the search for all that descends from a credential.
+package descendants
+
+import (
+	"context"
+	"net/http"
+	"slices"
+	"time"
+
+	"chancery/admin"
+	"chancery/internal/api"
+	"chancery/web"
+	"chancery/web/problem"
+)
+
+// Face holds what the route needs.
+type Face struct {
+	Find func(ctx context.Context, credential string, since time.Time) (api.Descendants, error)
+}
+
+// Routes implements [web.Face]. A role that is limited to some certificates would get an incomplete answer, and so gets none.
+func (s *Face) Routes(web.Site) []web.Route {
+	return []web.Route{web.Get("/api/v1/descendants", admin.ReadCertificates, web.Unlimited(admin.ReadCertificates, s.list))}
+}
+
+// list handles GET /api/v1/descendants.
+func (s *Face) list(c web.Context) error {
+	query, err := web.ReadQuery(c, "of", "since")
+	if err != nil {
+		return err
+	}
+	if query.Get("of") == "" {
+		return problem.New(problem.BadParameter, "name the credential in the parameter of, such as of=machine:NAME").At("", "of")
+	}
+	var since time.Time
+	if query.Has("since") {
+		if since, err = time.Parse(time.RFC3339, query.Get("since")); err != nil {
+			return problem.New(problem.BadParameter, "since must be a time such as 2027-01-31T08:00:00Z").At("", "since")
+		}
+	}
+
+	ctx, cancel := web.UntilHangUp(c)
+	defer cancel()
+	found, err := s.Find(ctx, query.Get("of"), since)
+	if err != nil {
+		return err
+	}
+
+	if !web.Principal(c).May(admin.ReadMachines, admin.Resource{}) {
+		all := len(found.Descendants)
+		found.Descendants = slices.DeleteFunc(found.Descendants, func(d api.Descendant) bool { return d.Kind == api.ServiceAccountKind })
+		found.HiddenAccounts = all - len(found.Descendants)
+	}
+	return web.WriteJSON(c, http.StatusOK, found)
+}
