@@ -187,7 +187,7 @@ func (l *leak) wantError(err error, want string) {
 func TestTraceAfterALeak(whole *testing.T) {
 	tier.Real(whole)
 	whole.Parallel()
-	t := story.New(whole)
+	t := story.Of(whole)
 	admin := ports.Addr(t)
 	s := site.NewKMS(t, "", "listen:\n  admin: "+admin+"\n")
 	l := &leak{fleet: newFleet(s), ssh: sshAt(s), admin: admin, responder: site.NewResponder(t, s.Challenge)}
