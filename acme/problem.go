@@ -1,7 +1,6 @@
 package acme
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"net/http"
@@ -9,9 +8,8 @@ import (
 	"strings"
 	"time"
 
-	"chancery/audit"
+	"chancery/ca/answer"
 	"chancery/ca/san"
-	"chancery/hsmstore"
 	"chancery/internal/refusal"
 )
 
@@ -132,36 +130,25 @@ func problemFor(err error) (p *Problem, internal bool) {
 		return limited.problem(), false
 	case errors.As(err, &denial):
 		return refused(denial), false
-	case errors.Is(err, audit.ErrDiskFull):
-		p = problem(http.StatusServiceUnavailable, ServerInternal,
-			"a disk of the server is full, so nothing is recorded or signed; tell its operator")
-		p.retryAfter = retrySoon
-		return p, true
-	case unavailable(err):
-		p = problem(http.StatusServiceUnavailable, ServerInternal,
-			"the server cannot record or sign anything at the moment; nothing was changed; try again later")
-		p.retryAfter = retrySoon
-		return p, true
-	case errors.Is(err, audit.ErrConflict):
-		return problem(http.StatusConflict, Malformed,
-			"the object was changed by another request in the meantime; fetch it and decide again"), false
-	default:
-		return problem(http.StatusInternalServerError, ServerInternal,
-			"the server failed; its log says why; try again later"), true
 	}
+
+	told := answer.For(err)
+	switch {
+	case told.Transient():
+		p = problem(told.Status(), ServerInternal, "%s", told.Message)
+		p.retryAfter = retryAfter(told.Class)
+		return p, true
+	case told.Class == answer.Conflict:
+		return problem(told.Status(), Malformed, "%s", told.Message), false
+	}
+
+	// Handlers say themselves when a client's object does not exist, so a missing row is the server's fault too.
+	return problem(http.StatusInternalServerError, ServerInternal, "the server failed; its log says why; try again later"), true
 }
 
-// unavailable reports whether an error is transient rather than caused by the request.
-func unavailable(err error) bool {
-	for _, target := range []error{
-		audit.ErrUnavailable, audit.ErrSchema, audit.ErrBusy, hsmstore.ErrUnavailable, hsmstore.ErrBusy, hsmstore.ErrClosed,
-		audit.ErrIntentClosed, hsmstore.ErrNoKey, context.DeadlineExceeded, context.Canceled,
-	} {
-		if errors.Is(err, target) {
-			return true
-		}
-	}
-	return false
+// retryAfter is never below retrySoon, because a repetition costs an ACME client several requests.
+func retryAfter(c answer.Class) time.Duration {
+	return max(retrySoon, time.Duration(c.RetryAfter())*time.Second)
 }
 
 // refused translates a refusal of the CA.
@@ -195,7 +182,7 @@ func refused(r *refusal.Error) *Problem {
 		p.Subproblems = []*Problem{{Type: e.t, Detail: stripMarkup(r.Detail), Identifier: &id}}
 	}
 	if e.status == http.StatusServiceUnavailable {
-		p.retryAfter = retrySoon
+		p.retryAfter = retryAfter(answer.Unavailable)
 	}
 	return p
 }

@@ -145,6 +145,28 @@ func CertificateOfOwnKey(ctx context.Context, a *Authority, issuer string, k Own
 	return c, nil
 }
 
+// CheckCertificateOfOwnKey returns the error that [CertificateOfOwnKey] would meet before it signs. It issues nothing.
+func CheckCertificateOfOwnKey(ctx context.Context, a *Authority, issuer string, k OwnKey, profile string) error {
+	is, err := a.Registry.issuer(issuer)
+	if err != nil {
+		return err
+	}
+
+	stored, err := a.cfg.Storage.Keys.CertificateOfKey(ctx, is.spki, k.SPKIHash(), profile)
+	if err != nil && !errors.Is(err, audit.ErrNotFound) {
+		return err
+	}
+	if err == nil {
+		c := a.Registry.certificate(stored)
+		if now := a.cfg.Now(); now.Before(c.NotAfter) && !now.Before(c.NotBefore) && len(c.Chain) > 0 {
+			return nil
+		}
+	}
+
+	_, err = a.prepareKey(ctx, issuer, k, profile, nil)
+	return err
+}
+
 // isUnrevoked reports whether a certificate from a local issuer exists and is not revoked. With whole, no CA above it may be
 // revoked either.
 func (a *Authority) isUnrevoked(ctx context.Context, c *Certificate, whole bool) bool {

@@ -8,17 +8,20 @@ import (
 	"fmt"
 	"slices"
 
+	"chancery/ca/answer"
 	"chancery/ca/csr"
-	"chancery/hsmstore"
 )
 
 // GeneratedKeys lists the values of [Role.GenerateKey].
 func GeneratedKeys() []string { return slices.Sorted(slices.Values(csr.EveryKeyType)) }
 
+var errGenerating = answer.NewError("too many keys are being generated", answer.Busy,
+	"too many keys are being generated; try again, or send a CSR")
+
 // generate makes a key and its CSR, which has no names. An RSA key can take seconds, so only some are made at once.
 func (s *Service) generate(ctx context.Context, kind string) (crypto.Signer, []byte, error) {
 	if err := s.generating.Acquire(ctx, 1); err != nil {
-		return nil, nil, fmt.Errorf("%w: too many keys are being generated", hsmstore.ErrBusy)
+		return nil, nil, errGenerating
 	}
 	defer s.generating.Release(1)
 	key, err := csr.GenerateKey(kind)

@@ -18,6 +18,7 @@ import (
 	"chancery/admin"
 	"chancery/audit"
 	"chancery/ca"
+	"chancery/ca/answer"
 	"chancery/hsmstore"
 	"chancery/hsmstore/gather"
 	"chancery/hsmstore/protocol/keyalg"
@@ -32,7 +33,8 @@ import (
 var ErrNoKey = errors.New("no such signing key")
 
 // ErrInProgress means that a request with the same Idempotency-Key is in progress.
-var ErrInProgress = errors.New("a request with the same key is in progress")
+var ErrInProgress = answer.NewError("a request with the same key is in progress", answer.Busy,
+	"a request with the same Idempotency-Key is in progress; repeat it to get its signature")
 
 // Keys finds keys of the cluster.
 type Keys interface {

@@ -12,14 +12,18 @@ import (
 	"golang.org/x/sys/unix"
 
 	"chancery/audit"
+	"chancery/ca/answer"
 	"chancery/internal/refusal"
 )
 
 // Errors from spooling an upload.
 var (
-	ErrCrowded  = errors.New("the maximum number of files is already being processed")
-	ErrDiskFull = errors.New("the disk for files is full")
-	ErrCutOff   = errors.New("the upload ended early")
+	ErrCrowded = answer.NewError("the maximum number of files is already being processed", answer.Busy,
+		"too many files are being signed or examined; try again")
+	ErrDiskFull = answer.NewError("the disk for files is full", answer.NoRoom,
+		"there is no room for the file at the moment; nothing was signed; try again later, or use chancery-sign, which sends no files")
+	ErrCutOff = answer.NewError("the upload ended early", answer.Incomplete,
+		"the file upload was incomplete; nothing was signed; send it again")
 )
 
 // Spool holds files while they are signed or examined here. They are unlinked, so that none stays behind, whatever ends the

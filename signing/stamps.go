@@ -4,13 +4,13 @@ import (
 	"bytes"
 	"context"
 	"crypto/rand"
-	"errors"
 	"fmt"
 	"io"
 	"math/big"
 	"net/http"
 	"time"
 
+	"chancery/ca/answer"
 	"chancery/signing/artefact/timestamp"
 )
 
@@ -21,7 +21,8 @@ type Stamping struct {
 }
 
 // ErrStamping means that another authority returned no valid time-stamp.
-var ErrStamping = errors.New("the time-stamping authority returned no time-stamp")
+var ErrStamping = answer.NewError("the time-stamping authority returned no time-stamp", answer.Unavailable,
+	"the time-stamping authority of this key is not issuing time-stamps at the moment; try again later; the server's log has the cause")
 
 // Stamp implements [Stamps].
 func (s Stamping) Stamp(ctx context.Context, url string, r timestamp.Request, requester string) ([]byte, error) {

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"chancery/audit"
+	"chancery/ca/answer"
 	"chancery/hsmstore"
 	"chancery/hsmstore/gather"
 	"chancery/hsmstore/protocol/keyalg"
@@ -50,11 +51,14 @@ type AuthorityConfig struct {
 }
 
 // ErrClock means that the clock is unreliable, so nothing is stamped.
-var ErrClock = errors.New("the clock is unreliable")
+var ErrClock = answer.NewError("the clock is unreliable", answer.Unavailable,
+	"the clock of the time-stamping authority is in doubt, so nothing is time-stamped; tell the operator")
 
 // ErrNoStamps means that the cluster has no key for time-stamps.
-var ErrNoStamps = errors.New(
-	"there is no key for time-stamps; officers can generate one: chancery key generate tsa --purpose timestamp --algorithm P-256")
+var ErrNoStamps = answer.NewError(
+	"there is no key for time-stamps; officers can generate one: chancery key generate tsa --purpose timestamp --algorithm P-256",
+	answer.Unavailable,
+	"there is no key for time-stamps here (ML-DSA keys stamp only ML-DSA signatures); ask without one, or have the officers generate one")
 
 // NewAuthority returns a time-stamping authority.
 func NewAuthority(cfg AuthorityConfig) *Authority {

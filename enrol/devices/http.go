@@ -1,6 +1,7 @@
 package devices
 
 import (
+	"cmp"
 	"context"
 	"crypto/x509"
 	"errors"
@@ -8,16 +9,15 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"strconv"
 	"strings"
 	"time"
 
 	"chancery/admin"
 	"chancery/admin/workload"
 	"chancery/audit"
-	"chancery/ca"
+	"chancery/ca/answer"
 	"chancery/ca/certprofile"
-	"chancery/enrol/intune"
-	"chancery/hsmstore"
 	"chancery/internal/dn"
 	"chancery/internal/plaintext"
 	"chancery/internal/refusal"
@@ -25,9 +25,10 @@ import (
 
 // Failure is what a device may be told of an error.
 type Failure struct {
-	Status int // of HTTP
-	Text   string
-	ID     string // by which administrators find the cause
+	Status     int // of HTTP
+	Text       string
+	ID         string // by which administrators find the cause
+	RetryAfter int    // in seconds; 0: waiting does not help
 }
 
 var statuses = map[refusal.Code]int{
@@ -43,28 +44,31 @@ var statuses = map[refusal.Code]int{
 	refusal.IssuerUnavailable: http.StatusServiceUnavailable,
 }
 
-var passing = []error{
-	hsmstore.ErrUnavailable, hsmstore.ErrBusy, audit.ErrUnavailable, audit.ErrBusy, ca.ErrInProgress, intune.ErrUnavailable,
-	context.DeadlineExceeded,
-}
-
+// failureOf puts an error into the terms of EST and SCEP.
 func failureOf(err error) Failure {
 	if r := refusal.As(err); r != nil {
-		f := Failure{Status: http.StatusBadRequest, Text: r.Detail}
-		if status, known := statuses[r.Code]; known {
-			f.Status = status
-		}
-		if r.Code == refusal.BadCSR || r.Code == refusal.BadPublicKey { // their details say "it"
-			f.Text = r.Field + ": " + r.Detail
-		}
-		return f
+		return failureOfRefusal(r)
 	}
-	for _, one := range passing {
-		if errors.Is(err, one) {
-			return Failure{Status: http.StatusServiceUnavailable, Text: "the CA cannot issue at the moment; try again later"}
-		}
+
+	// SCEP signs a final refusal for any status below 500, and none of these errors is the device's fault.
+	told := answer.For(err)
+	if !told.Transient() {
+		return Failure{Status: http.StatusInternalServerError, Text: "the CA failed; its log has the cause"}
 	}
-	return Failure{Status: http.StatusInternalServerError, Text: "the CA failed; its log has the cause"}
+
+	return Failure{Status: told.Status(), Text: told.Message, RetryAfter: told.RetryAfter()}
+}
+
+func failureOfRefusal(r *refusal.Error) Failure {
+	f := Failure{Status: cmp.Or(statuses[r.Code], http.StatusBadRequest), Text: r.Detail}
+	if r.Code == refusal.BadCSR || r.Code == refusal.BadPublicKey { // their details say "it"
+		f.Text = r.Field + ": " + r.Detail
+	}
+	if f.Status == http.StatusTooManyRequests || f.Status == http.StatusServiceUnavailable {
+		f.RetryAfter = answer.Unavailable.RetryAfter()
+	}
+
+	return f
 }
 
 // AddressOf returns where a request came from.
@@ -132,12 +136,13 @@ func RefusalsFor(reader admin.Principal, all []workload.Refusal) (out []workload
 
 // Write answers with the failure in plain text.
 func (f Failure) Write(w http.ResponseWriter) {
-	switch f.Status {
-	case http.StatusUnauthorized:
+	if f.Status == http.StatusUnauthorized {
 		w.Header().Set("WWW-Authenticate", `Basic realm="chancery"`)
-	case http.StatusTooManyRequests, http.StatusServiceUnavailable:
-		w.Header().Set("Retry-After", "5")
 	}
+	if f.RetryAfter > 0 {
+		w.Header().Set("Retry-After", strconv.Itoa(f.RetryAfter))
+	}
+
 	text := f.Text
 	if f.ID != "" {
 		text += " (" + f.ID + ")"

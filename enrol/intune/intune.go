@@ -16,6 +16,7 @@ import (
 	"sync"
 
 	"chancery/audit"
+	"chancery/ca/answer"
 	"chancery/internal/certfile"
 	"chancery/internal/refusal"
 )
@@ -69,7 +70,8 @@ func (s Settings) resource() string {
 }
 
 // ErrUnavailable means that Intune could not be asked.
-var ErrUnavailable = errors.New("Intune cannot be asked") //nolint:staticcheck // a name
+var ErrUnavailable = answer.NewError("Intune cannot be asked", answer.Unavailable,
+	"Intune cannot be asked at the moment; try again later")
 
 // Why Intune could not be asked. With none of these, the tenant lacks a permission or a licence.
 var (

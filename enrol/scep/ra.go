@@ -8,11 +8,13 @@ import (
 
 	"chancery/audit"
 	"chancery/ca"
+	"chancery/ca/answer"
 	"chancery/enrol/devices"
 	"chancery/hsmstore"
 	"chancery/hsmstore/gather"
 	"chancery/hsmstore/protocol/keyuse"
 	"chancery/internal/certfile"
+	"chancery/internal/refusal"
 )
 
 // raKey is the key to which devices encrypt. It certifies nothing.
@@ -47,11 +49,41 @@ func (s *Server) authority(ctx context.Context, p *devices.Provisioner) (ra auth
 	}
 	cert, err := ca.CertificateOfOwnKey(ctx, s.CA, s.Devices.Issuer(ctx, p), ra.key, devices.RAProfile)
 	if err != nil {
-		return ra, fmt.Errorf("certifying key %s: %s", key.Name(), err.Error()) // no refusal of it is the device's fault
+		return ra, uncertified(key.Name(), err)
 	}
 	ra.public = ra.key.Public().(*rsa.PublicKey) // the purpose has no other algorithms
 	ra.certificate, err = certfile.Parse(cert.DER)
 	return ra, err
+}
+
+// errUncertified means that the CA refuses a certificate to the RA's key.
+var errUncertified = answer.NewError("the key of SCEP gets no certificate", answer.Unavailable,
+	"the key to which devices encrypt gets no certificate, so SCEP is out of service; chancery status tells an operator the cure")
+
+// uncertified keeps only the text of a refusal, because the device would otherwise be blamed for it.
+func uncertified(key string, err error) error {
+	if refused := refusal.As(err); refused != nil {
+		return fmt.Errorf("%w: key %s: %s", errUncertified, key, refused.Detail)
+	}
+	return fmt.Errorf("certifying key %s: %w", key, err)
+}
+
+// CheckRA returns the refusal that the RA's key would meet when the next request needs its certificate, or nil. It creates neither a
+// key nor a certificate. Any other error means that the check could not be made.
+func (s *Server) CheckRA(ctx context.Context, p *devices.Provisioner, issuer string) error {
+	key, err := s.Keys.Key(p.SCEP.Key)
+	if err != nil {
+		return err
+	}
+
+	var certified ca.OwnKey = key
+	if key.Purpose() == audit.PurposeSecret {
+		if certified, err = s.existingSoftwareKey(ctx, key); err != nil {
+			return err
+		}
+	}
+
+	return ca.CheckCertificateOfOwnKey(ctx, s.CA, issuer, certified, devices.RAProfile)
 }
 
 // clusterKey has the purpose envelope.

@@ -51,6 +51,21 @@ func (s *Server) softwareKey(ctx context.Context, protector *hsmstore.Key) (*sof
 	return key, err
 }
 
+// existingSoftwareKey is softwareKey, but returns audit.ErrNotFound if no request has made the key yet.
+func (s *Server) existingSoftwareKey(ctx context.Context, protector *hsmstore.Key) (*softwareKey, error) {
+	createNone := func() ([]byte, error) { return nil, audit.ErrNotFound }
+	if _, err := s.Setting(ctx, settingOf(protector), createNone); err != nil {
+		return nil, err
+	}
+
+	return s.softwareKey(ctx, protector)
+}
+
+// settingOf names the setting that holds the key under a protector.
+func settingOf(protector *hsmstore.Key) string {
+	return fmt.Sprintf("scep-key/%x", protector.SPKIHash())
+}
+
 func (s *Server) loadSoftwareKey(ctx context.Context, protector *hsmstore.Key) (*softwareKey, error) {
 	secret, err := protector.Secret(ctx, "scep/ra-key", "node:"+s.Node)
 	if err != nil {
@@ -64,7 +79,7 @@ func (s *Server) loadSoftwareKey(ctx context.Context, protector *hsmstore.Key) (
 	if err != nil {
 		return nil, err
 	}
-	stored, err := s.Setting(ctx, fmt.Sprintf("scep-key/%x", protector.SPKIHash()), func() ([]byte, error) {
+	stored, err := s.Setting(ctx, settingOf(protector), func() ([]byte, error) {
 		private, err := rsa.GenerateKey(rand.Reader, 2048)
 		if err != nil {
 			return nil, err

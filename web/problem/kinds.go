@@ -1,5 +1,7 @@
 package problem
 
+import "chancery/ca/answer"
+
 // Slug is the last part of a problem type's URL.
 type Slug string
 
@@ -139,15 +141,16 @@ var Kinds = []Kind{
 		"Give the operator the instance. Repeating the request may help; a certificate that was not handed out is revoked automatically.",
 		0},
 	{Unavailable, 503, "Temporarily unavailable", "The server cannot sign or record anything at the moment: " +
-		"no HSM or no database is available. No certificate was handed out.", "Repeat the request later; that is safe.", 5},
+		"no HSM or no database is available. No certificate was handed out.", "Repeat the request later; that is safe.",
+		answer.Unavailable.RetryAfter()},
 	{Busy, 503, "Too busy", "More requests are waiting than the server can queue. Nothing was changed.",
-		"Repeat the request after the time in Retry-After.", 1},
+		"Repeat the request after the time in Retry-After.", answer.Busy.RetryAfter()},
 	{TimedOut, 503, "Took too long", "The server gave up waiting. The operation may have been carried out after all.",
-		"Look the object up before you repeat the request.", 5},
+		"Look the object up before you repeat the request.", answer.TimedOut.RetryAfter()},
 	{NotReady, 503, "Not ready", "The server runs, but a part of it cannot do its work at the moment.",
 		"Operators: chancery doctor names the cause. Clients: wait.", 5},
 	{diskFull, 507, "No room for the file", "The disk that holds files while they are signed or examined is full. Nothing was signed.",
-		"Operators: free up space in signing.spool. Clients: chancery-sign signs files locally.", 30},
+		"Operators: free up space in signing.spool. Clients: chancery-sign signs files locally.", answer.NoRoom.RetryAfter()},
 	{proofPending, 503, "Proof not made yet", "The certificate is in the ledger, but no signed checkpoint covers it yet.",
 		"Ask again after the time in Retry-After.", 2},
 }

@@ -2,20 +2,16 @@ package problem
 
 import (
 	"cmp"
-	"context"
 	"errors"
 	"net/http"
 	"strings"
 
 	"chancery/acme"
-	"chancery/audit"
-	"chancery/audit/archive"
-	"chancery/ca"
+	"chancery/ca/answer"
 	"chancery/ca/certsearch"
 	"chancery/hsmstore"
 	"chancery/internal/plaintext"
 	"chancery/internal/refusal"
-	"chancery/signing"
 )
 
 // refusals translates the codes of refusals.
@@ -55,49 +51,15 @@ var refusals = map[refusal.Code]Slug{
 	refusal.NameTaken:         HSMConflict,
 }
 
-// sentinels translates errors that lower layers wrap, in this order.
-var sentinels = []struct {
-	err    error
-	slug   Slug
-	detail string
-}{
-	{audit.ErrDiskFull, Unavailable, "a disk of the server is full, so nothing is recorded or signed; tell its operator"},
-	{audit.ErrBusy, Busy, "too many requests are waiting for the ledger; nothing was changed; try again"},
-	{hsmstore.ErrBusy, Busy, "too many requests are waiting for the HSMs; nothing was changed; try again"},
-	{archive.ErrUnreadable, Unavailable, // also if it has not answered in time
-		"this is in the archive, which cannot be read at the moment; chancery status tells an operator why"},
-	{context.DeadlineExceeded, TimedOut,
-		"it was not finished within the time limit and may have been carried out after all; look it up before you repeat the request"},
-	{context.Canceled, TimedOut, "the request was cancelled before it was finished; look the object up before you repeat it"},
-	{audit.ErrSchema, Unavailable, "this node runs a different version of Chancery from the one that migrated the database, " +
-		"and will serve again once it is upgraded; use another node"},
-	{audit.ErrUnavailable, Unavailable,
-		"the ledger cannot be written at the moment, and without it nothing is signed; try again later"},
-	{audit.ErrTampered, Unavailable,
-		"the ledger is closed until its operator has investigated, and without it nothing is signed; try again later"},
-	{hsmstore.ErrUnavailable, Unavailable, "no HSM can sign at the moment; try again later"},
-	{hsmstore.ErrClosed, Unavailable, "the server is stopping; try again later"},
-	{hsmstore.ErrKeyStopped, Unavailable, "the key that would sign is disabled or quarantined; chancery status tells an operator the cure"},
-	{hsmstore.ErrNoKey, Unavailable, "the issuer's key is not available in the HSMs at the moment; try again later"},
-	{hsmstore.ErrToken, Unavailable, "no HSM can sign at the moment; try again later"},
-	{hsmstore.ErrPIN, Unavailable, "no HSM can sign at the moment; try again later"},
-	{hsmstore.ErrModule, Unavailable, "no HSM can sign at the moment; try again later"},
-	{ErrProofPending, proofPending, "the next checkpoint, due within seconds, will cover this certificate; ask again"},
-	{ca.ErrInProgress, Busy, "a request with the same Idempotency-Key is in progress; repeat it to get its certificate"},
-	{signing.ErrInProgress, Busy, "a request with the same Idempotency-Key is in progress; repeat it to get its signature"},
-	{signing.ErrCrowded, Busy, "too many files are being signed or examined; try again"},
-	{signing.ErrDiskFull, diskFull,
-		"there is no room for the file at the moment; nothing was signed; try again later, or use chancery-sign, which sends no files"},
-	{signing.ErrCutOff, MalformedRequest, "the file upload was incomplete; nothing was signed; send it again"},
-	{signing.ErrClock, Unavailable, "the clock of the time-stamping authority is in doubt, so nothing is time-stamped; tell the operator"},
-	{signing.ErrNoStamps, Unavailable, "there is no key for time-stamps here (ML-DSA keys stamp only ML-DSA signatures); " +
-		"ask without one, or have the officers generate one"},
-	{signing.ErrStamping, Unavailable,
-		"the time-stamping authority of this key is not issuing time-stamps at the moment; try again later; " +
-			"the server's log has the cause"},
-	{audit.ErrIntentClosed, Unavailable, "this node stalled, and another one ended the request; nothing was released; try again"},
-	{audit.ErrConflict, Conflict, "the object was changed by another request in the meantime; fetch it and decide again"},
-	{audit.ErrNotFound, NotFound, "there is no such object"},
+// classes translates the classes of failures.
+var classes = map[answer.Class]Slug{
+	answer.Unavailable: Unavailable,
+	answer.Busy:        Busy,
+	answer.TimedOut:    TimedOut,
+	answer.NoRoom:      diskFull,
+	answer.Incomplete:  MalformedRequest,
+	answer.Conflict:    Conflict,
+	answer.NotFound:    NotFound,
 }
 
 // For turns any error into what the client is told.
@@ -126,11 +88,13 @@ func For(err error) *Problem {
 		p := New(NotReady, "%s", ready.Error())
 		p.Part = ready.Part
 		return p
+	case errors.Is(err, ErrProofPending):
+		return New(proofPending, "the next checkpoint, due within seconds, will cover this certificate; ask again")
 	}
-	for _, s := range sentinels {
-		if errors.Is(err, s.err) {
-			return New(s.slug, "%s", s.detail)
-		}
+
+	told := answer.For(err)
+	if slug, ok := classes[told.Class]; ok {
+		return New(slug, "%s", told.Message)
 	}
 
 	return New(Internal, "the server failed; its log has the cause under this problem's instance; give that instance to the operator")

@@ -11,7 +11,6 @@ import (
 	"chancery/dbstore"
 	"chancery/enrol/devices"
 	"chancery/enrol/est"
-	"chancery/enrol/scep"
 	"chancery/internal/ops/descent"
 	"chancery/kms"
 	"chancery/web"
@@ -66,9 +65,7 @@ func (s *server) newEdge(ctx context.Context, f *services, pages http.Handler) (
 		&web.Mount{Prefix: "/acme/", Handler: f.acmeServer.Handler()},
 		&web.Mount{Prefix: "/console/", Handler: pages, Pages: true},
 		&web.Mount{Prefix: devices.ESTPrefix, Handler: &est.Server{Devices: f.devices, Registry: s.authority.Registry}},
-		&web.Mount{Prefix: devices.SCEPPrefix, Plain: true, Handler: &scep.Server{
-			Devices: f.devices, CA: s.authority, Keys: s.hsm, Setting: s.setting, Node: s.cfg.NodeID,
-		}},
+		&web.Mount{Prefix: devices.SCEPPrefix, Plain: true, Handler: f.scep},
 		&enrolrest.Face{Devices: f.devices},
 		&sshrest.Face{Issuer: f.ssh, Inventory: f.ssh, CAs: f.ssh},
 		&certificates.Issuance{

@@ -8,6 +8,7 @@ import (
 	"chancery/admin"
 	"chancery/admin/workload"
 	"chancery/cmd/internal/config"
+	"chancery/enrol/scep"
 	"chancery/enrol/sshca"
 	"chancery/internal/api"
 	"chancery/internal/ops/health"
@@ -15,7 +16,9 @@ import (
 	"chancery/web/problem"
 )
 
-func newHealth(s *server, own *ownCert, machines *admin.Machines, workloads *workload.Service, ssh *sshca.Service) healthViews {
+func newHealth(
+	s *server, own *ownCert, machines *admin.Machines, workloads *workload.Service, ssh *sshca.Service, scepServer *scep.Server,
+) healthViews {
 	parts := &health.Parts{
 		Node: s.cfg.NodeID, Started: s.started, Ledger: s.ledger, Sweeper: s.sweeper, HSM: s.hsm, Authority: s.authority,
 		Policies: s.policies, Sealer: s.sealer, Copies: s.outbound.copies, Keyless: s.keyless,
@@ -23,7 +26,7 @@ func newHealth(s *server, own *ownCert, machines *admin.Machines, workloads *wor
 		Disks: disksOf(s.cfg), BackupDir: s.cfg.HSM.BackupDir, UnwrittenBackup: &s.unwrittenBackup,
 		HTTPS: own.state, Needs: s.successors.Needs, Clock: s.clock.doubts,
 		ACMENames: acmeNames(s), Endpoints: s.outbound.watcher, Logins: workloads.Failures, Archive: s.archiver.State,
-		Intune: s.outbound.intune.Check, ESTListener: hasESTListener(s), SSH: ssh,
+		Intune: s.outbound.intune.Check, ESTListener: hasESTListener(s), SSH: ssh, SCEP: scepServer.CheckRA, Dev: s.dev,
 	}
 	if !s.dev { // whose machine often has no time service
 		parts.Synchronized = synchronized

@@ -21,6 +21,7 @@ import (
 	"chancery/dbstore"
 	"chancery/enrol"
 	"chancery/enrol/devices"
+	"chancery/enrol/scep"
 	"chancery/enrol/sshca"
 	"chancery/internal/exit"
 	"chancery/internal/ops/algorithms"
@@ -212,6 +213,7 @@ type services struct {
 	workloads  *workload.Service
 	mounts     *enrol.Service
 	devices    *devices.Service
+	scep       *scep.Server
 	ssh        *sshca.Service
 	planner    hierarchy.Planner
 	drills     *hierarchy.Drills
@@ -258,7 +260,8 @@ func (s *server) newServices(ctx context.Context, l listeners, page landing.Page
 	s.outbound.watcher = newEndpointWatcher(s)
 	enrolment, ssh := newEnrolment(s, l, s.machines(board), workloads)
 	s.ssh = ssh
-	s.health = newHealth(s, own, s.machines(board), workloads, ssh)
+	scepServer := &scep.Server{Devices: enrolment, CA: s.authority, Keys: s.hsm, Setting: s.setting, Node: s.cfg.NodeID}
+	s.health = newHealth(s, own, s.machines(board), workloads, ssh, scepServer)
 	records := hierarchy.Records{Head: s.ledger.Head, Search: s.db.Searched(), Leaves: s.db.Leaves, Window: s.db.ACME().ACMEWindow}
 	return &services{
 		ocsp:    responder.New(responder.Config{CA: s.authority, Keys: s.hsm, Ledger: s.ledger, Storage: s.db.CA(), Log: s.log}),
@@ -266,7 +269,7 @@ func (s *server) newServices(ctx context.Context, l listeners, page landing.Page
 		board: board, enrolments: s.enrolments(board), machines: s.machines(board),
 		logins:    &logins.Service{Ledger: s.ledger, Storage: dbstore.Logins{Store: s.db}, Rosters: board.Rosters, Now: time.Now},
 		workloads: workloads, mounts: enrol.New(enrol.Config{CA: s.authority, Policies: s.policies.InForce, Dev: s.dev, Now: time.Now}),
-		devices: enrolment, ssh: ssh,
+		devices: enrolment, scep: scepServer, ssh: ssh,
 		planner: planner, drills: hierarchy.NewDrills(planner, records, s.log),
 		algorithms: &algorithms.Service{
 			Certificates: dbstore.ValidCertificates(s.db), Issuers: s.authority.Registry.Issuers, Keys: keyLife(s).List, Now: time.Now,

@@ -17,6 +17,7 @@ import (
 	"chancery/ca/certprofile"
 	"chancery/ca/endpoint"
 	"chancery/ca/keyless"
+	"chancery/enrol/devices"
 	"chancery/enrol/intune"
 	"chancery/enrol/sshca"
 	"chancery/hsmstore"
@@ -56,6 +57,9 @@ type Parts struct {
 	Intune      func(context.Context, intune.Settings) error        // logs in to a tenant
 	ESTListener bool                                                // this node has one that asks for client certificates
 	Orders      func(ctx context.Context, f acme.OrderFilter, after acme.Cursor, limit int) ([]acme.Order, error)
+
+	SCEP func(ctx context.Context, p *devices.Provisioner, issuer string) error // see scep.Server.CheckRA
+	Dev  bool                                                                   // there is a built-in provisioner of devices
 
 	Disks        []Disk
 	BackupDir    string

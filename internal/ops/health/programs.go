@@ -16,6 +16,7 @@ import (
 	"chancery/enrol/devices"
 	"chancery/enrol/intune"
 	"chancery/internal/ops/notices"
+	"chancery/internal/refusal"
 )
 
 // LoginFails is about a login of programs.
@@ -81,7 +82,40 @@ func (p *Parts) deviceRoutes(ctx context.Context, set *policy.Set, profiles map[
 		}
 		routes = append(routes, r)
 	}
+
+	return append(routes, p.builtInSCEP(ctx, set)...)
+}
+
+// builtInSCEP returns a route for the provisioner of development only if its key gets no certificate. Nobody has set it up, and its
+// key is created with the first request, so nothing else about it is a finding.
+func (p *Parts) builtInSCEP(ctx context.Context, set *policy.Set) (routes []Route) {
+	for _, d := range devices.ProvisionersOf(set, p.Dev) {
+		if d.Entry != 0 {
+			continue
+		}
+
+		issuer := p.Authority.Registry.IssuerFor(ctx, d.Profile, d.Issuer)
+		if err := p.checkRA(ctx, d, issuer); err != nil {
+			routes = append(routes, Route{Mount: "enrolment " + d.Name + " by SCEP", Profile: d.Profile, Issuer: issuer, Err: err})
+		}
+	}
+
 	return routes
+}
+
+// errRAKey means that the key of a provisioner's SCEP must be replaced.
+var errRAKey = errors.New("its key cannot be certified")
+
+// checkRA tries what a request by SCEP does first. A stopped key, a stopped issuer and an outage have their own findings.
+func (p *Parts) checkRA(ctx context.Context, d *devices.Provisioner, issuer string) error {
+	refused := refusal.As(p.SCEP(ctx, d, issuer))
+	switch {
+	case refused == nil, refused.Code == refusal.IssuerUnavailable:
+		return nil
+	case refused.Code == refusal.BadPublicKey:
+		return fmt.Errorf("%w: %s: %s", errRAKey, d.SCEP.Key, refused.Detail)
+	}
+	return refused
 }
 
 func (p *Parts) checkSCEP(ctx context.Context, d *devices.Provisioner, issuer string, ofRA *certprofile.Profile) error {
@@ -95,9 +129,16 @@ func (p *Parts) checkSCEP(ctx context.Context, d *devices.Provisioner, issuer st
 	if ofRA == nil || ofRA.Purpose != audit.PurposeEnvelope {
 		return fmt.Errorf("profile %s must certify keys for %s", devices.RAProfile, audit.PurposeEnvelope)
 	}
-	if _, err := p.Authority.Registry.Route(ofRA, issuer); err != nil || d.Intune == nil {
+	if _, err := p.Authority.Registry.Route(ofRA, issuer); err != nil {
 		return err
 	}
+	if err := p.checkRA(ctx, d, issuer); err != nil {
+		return err
+	}
+	if d.Intune == nil {
+		return nil
+	}
+
 	wait, cancel := context.WithTimeout(ctx, intuneWait)
 	defer cancel()
 	if err := p.Intune(wait, *d.Intune); err != nil {
@@ -109,6 +150,8 @@ func (p *Parts) checkSCEP(ctx context.Context, d *devices.Provisioner, issuer st
 // routeCure says what to do about the error of a route.
 func routeCure(err error) string {
 	switch {
+	case errors.Is(err, errRAKey):
+		return say("Generate another key, and name it as scep.key in the provisioner: %s", "chancery key generate NAME --purpose envelope")
 	case !errors.Is(err, intune.ErrUnavailable):
 		return say("Correct the policy: %s", "chancery apply -f DIR")
 	case errors.Is(err, intune.ErrSecret):

@@ -1,14 +1,15 @@
 package kit
 
 import (
-	"context"
 	"errors"
 	"net/http"
+	"slices"
 	"strconv"
 	"strings"
 
 	"chancery/admin"
 	"chancery/audit"
+	"chancery/ca/answer"
 	"chancery/hsmstore"
 	"chancery/internal/refusal"
 )
@@ -45,7 +46,7 @@ func AsFailure(err error) Failure {
 			}
 			return Failure{Status: http.StatusNotFound, Text: "error.noCertificate"}
 		case refusal.IssuerUnavailable:
-			return Failure{Status: http.StatusServiceUnavailable, Text: "error.busy", RetryAfter: 5}
+			return Failure{Status: http.StatusServiceUnavailable, Text: "error.busy", RetryAfter: answer.Unavailable.RetryAfter()}
 		case refusal.Unpublished:
 			return Failure{Status: http.StatusConflict, Text: "error.unpublished", Detail: Untrusted(denial.Detail)}
 		case refusal.NoSuchItem:
@@ -58,15 +59,25 @@ func AsFailure(err error) Failure {
 			return Failure{Status: http.StatusUnprocessableEntity, Text: "error.board", Detail: Untrusted(denial.Detail)}
 		}
 		return Failure{Status: http.StatusConflict, Text: "error.refused", Detail: Untrusted(denial.Detail)}
-	case errors.Is(err, audit.ErrNotFound):
-		return ErrNotFound
-	case errors.Is(err, audit.ErrDiskFull):
-		return Failure{Status: http.StatusServiceUnavailable, Text: "error.diskFull", RetryAfter: 5}
-	case errors.Is(err, audit.ErrUnavailable), errors.Is(err, audit.ErrSchema), errors.Is(err, audit.ErrBusy),
-		errors.Is(err, audit.ErrIntentClosed),
-		errors.Is(err, hsmstore.ErrUnavailable), errors.Is(err, hsmstore.ErrBusy), errors.Is(err, context.DeadlineExceeded):
-		return Failure{Status: http.StatusServiceUnavailable, Text: "error.busy", RetryAfter: 5}
 	}
+
+	told := answer.For(err)
+	switch {
+	case told.Class == answer.NotFound:
+		return ErrNotFound
+	case told.Class == answer.Incomplete:
+		return ErrBadForm
+	case told.Class == answer.Conflict:
+		return Failure{Status: told.Status(), Text: "error.refused", Detail: Untrusted(told.Message)}
+	case errors.Is(err, audit.ErrDiskFull): // its page says that waiting alone does not help
+		return Failure{Status: told.Status(), Text: "error.diskFull", RetryAfter: told.RetryAfter()}
+	case told.Transient():
+		// Every transient failure has the status 503 here, also a full disk for uploads.
+		return Failure{
+			Status: http.StatusServiceUnavailable, Text: "error.busy", RetryAfter: told.RetryAfter(), Detail: Untrusted(told.Message),
+		}
+	}
+
 	return Failure{Status: http.StatusInternalServerError, Text: "error.internal"}
 }
 
@@ -112,12 +123,17 @@ func Fail(w http.ResponseWriter, r *Request, err error) {
 	}
 }
 
+// clusterErrors are outages to other callers. An administrator who acts on an HSM or a key needs their own words.
+var clusterErrors = []error{hsmstore.ErrUnavailable, hsmstore.ErrNoKey, hsmstore.ErrToken, hsmstore.ErrPIN, hsmstore.ErrModule}
+
 // ClusterFailure shows the user an error of the HSM cluster. These are written for people and include the remedy.
 func ClusterFailure(err error) error {
-	known := AsFailure(err)
-	if known.Status != http.StatusInternalServerError && !errors.Is(err, hsmstore.ErrUnavailable) {
+	unknown := AsFailure(err).Status == http.StatusInternalServerError
+	ofAnHSM := slices.ContainsFunc(clusterErrors, func(known error) bool { return errors.Is(err, known) })
+	if !unknown && !ofAnHSM {
 		return err
 	}
+
 	status := http.StatusConflict
 	if errors.Is(err, hsmstore.ErrNoMember) {
 		status = http.StatusNotFound

@@ -43,7 +43,7 @@ type entry struct {
 
 // catalogue has the most specific entries first.
 var catalogue = sync.OnceValue(func() (all []*entry) {
-	for _, name := range []string{"refusals", "hsm", "acme", "attestation", "health", "keys", "connect", "devices", "ssh"} {
+	for _, name := range []string{"refusals", "answers", "hsm", "acme", "attestation", "health", "keys", "connect", "devices", "ssh"} {
 		var texts map[string]string
 		data, err := files.ReadFile(name + ".ja.json")
 		if err := cmp.Or(err, json.Unmarshal(data, &texts)); err != nil {

@@ -134,10 +134,6 @@ func (pg *Pages) verify(w http.ResponseWriter, r *kit.Request) error {
 		d.Problem = kit.Untrusted(denial.Detail)
 	case errors.Is(err, artefact.ErrUnsupported):
 		d.Problem = kit.Untrusted(err.Error())
-	case errors.Is(err, signing.ErrCrowded), errors.Is(err, signing.ErrDiskFull):
-		return kit.Failure{Status: http.StatusServiceUnavailable, Text: "error.busy", RetryAfter: 5}
-	case errors.Is(err, signing.ErrCutOff):
-		return kit.ErrBadForm
 	case err != nil:
 		return err
 	case d.Report.Problem == trust.OnlyASignature:

@@ -107,10 +107,6 @@ func (pg *Pages) sign(w http.ResponseWriter, r *kit.Request) error {
 		return refuse(r.Lang.Text("sign.noTimestamp"))
 	case errors.Is(err, signing.ErrNoKey), errors.Is(err, hsmstore.ErrNoKey):
 		return refuse(r.Lang.Text("sign.noKey", kit.Untrusted(key)))
-	case errors.Is(err, signing.ErrCrowded), errors.Is(err, signing.ErrDiskFull):
-		return kit.Failure{Status: http.StatusServiceUnavailable, Text: "error.busy", RetryAfter: 5}
-	case errors.Is(err, signing.ErrCutOff):
-		return kit.ErrBadForm
 	case err != nil:
 		return err
 	}

@@ -18,6 +18,7 @@ import (
 	"chancery/admin"
 	"chancery/admin/workload"
 	"chancery/audit"
+	"chancery/ca/answer"
 	"chancery/enrol"
 	"chancery/enrol/sshca"
 	"chancery/hsmstore/protocol/keyalg"
@@ -97,30 +98,30 @@ func (b *Backend) Handler(p Protocol) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		h := w.Header()
 		status := http.StatusOK
-		answer, err := p.Answer(w, r)
-		if own, ok := answer.(WithStatus); ok {
+		body, err := p.Answer(w, r)
+		if own, ok := body.(WithStatus); ok {
 			status = own.Status
-			answer = own.Body
+			body = own.Body
 		}
 		if err != nil {
-			code, message := b.explain(r, p.Name, RequestID(w), err)
+			code, message := b.explain(w, r, p.Name, err)
 			failure := cmp.Or(p.Failures[code], p.Failures[refusal.Invalid])
 			status = failure.Status
-			answer = p.ErrorBody(failure.Name, problem.PrintableText(message))
+			body = p.ErrorBody(failure.Name, problem.PrintableText(message))
 		}
 		if p.IDHeader != "" {
 			h.Set(p.IDHeader, RequestID(w))
 		}
 		h.Set("Content-Type", p.ContentType)
 		h.Set("Cache-Control", "no-store")
-		if raw, ok := answer.(Raw); ok {
+		if raw, ok := body.(Raw); ok {
 			h.Set("Content-Type", cmp.Or(raw.ContentType, p.ContentType))
 			w.WriteHeader(raw.Status)
 			_, _ = w.Write(raw.Body) // the client has gone
 			return
 		}
 		w.WriteHeader(status)
-		if err := json.MarshalWrite(w, answer); err != nil {
+		if err := json.MarshalWrite(w, body); err != nil {
 			b.Log.Debug("response not sent", "err", err)
 		}
 	})
@@ -129,8 +130,8 @@ func (b *Backend) Handler(p Protocol) http.Handler {
 // RequestID returns the ID under which the log has a request.
 func RequestID(w http.ResponseWriter) string { return w.Header().Get("X-Request-Id") }
 
-// WithBody reads a body of ordinary size, as a signature over it requires, and then gives answer the time of one request.
-func (b *Backend) WithBody(answer func(r *http.Request, body []byte) (any, error)) Answer {
+// WithBody reads a body of ordinary size, as a signature over it requires, and then gives serve the time of one request.
+func (b *Backend) WithBody(serve func(r *http.Request, body []byte) (any, error)) Answer {
 	return func(w http.ResponseWriter, r *http.Request) (any, error) {
 		body, err := io.ReadAll(http.MaxBytesReader(w, r.Body, web.BodyBytes))
 		if err != nil {
@@ -138,26 +139,31 @@ func (b *Backend) WithBody(answer func(r *http.Request, body []byte) (any, error
 		}
 		ctx, cancel := context.WithTimeout(r.Context(), b.Timeout)
 		defer cancel()
-		return answer(r.WithContext(ctx), body)
+		return serve(r.WithContext(ctx), body)
 	}
 }
 
-// explain returns what the client is told, and tells log and ledger.
-func (b *Backend) explain(r *http.Request, face, id string, err error) (code refusal.Code, message string) {
+// explain returns what the client is told, sets Retry-After, and tells log and ledger.
+func (b *Backend) explain(w http.ResponseWriter, r *http.Request, face string, err error) (code refusal.Code, message string) {
+	id := RequestID(w)
 	refused := refusal.As(err)
 	if refused == nil {
 		b.Log.Warn("request failed", "id", id, "err", err)
-		if errors.Is(err, audit.ErrDiskFull) {
-			return Unavailable, problem.For(err).Detail
+
+		told := answer.For(err)
+		if !told.Transient() {
+			return Internal, "the server failed; its log has the cause under the ID " + id
 		}
-		if problem.KindOf(problem.For(err).Slug).Status == http.StatusServiceUnavailable {
-			return Unavailable, "the database or the HSMs are unavailable, and no result was released; try again"
-		}
-		return Internal, "the server failed; its log has the cause under the ID " + id
+		told.SetRetryAfter(w.Header())
+		return Unavailable, told.Message
 	}
+
 	code = refused.Code
 	if code.Source() == refusal.Signing && code != refusal.QuotaSpent { // these protocols have one error for all of a key's policy
 		code = refusal.Denied
+	}
+	if code == Unavailable {
+		answer.Unavailable.SetRetryAfter(w.Header())
 	}
 	if code != refusal.DryRun && code != Unsupported {
 		b.Refused(audit.Refusal{Kind: "kms:" + string(code), Detail: face, Client: address(r)})

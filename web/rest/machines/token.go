@@ -49,9 +49,6 @@ func (s *Face) token(c web.Context) error {
 	switch {
 	case errors.As(err, &spoiled):
 		return problem.New(problem.TokenRefused, "%s", spoiled.Detail).At("/subject_token", "")
-	case errors.Is(err, oidc.ErrAway):
-		s.site.Log.Warn("a workload was refused a token", "id", web.RequestID(c), "err", err)
-		return problem.New(problem.Unavailable, "%s; try again later", oidc.ErrAway)
 	case err != nil:
 		return err
 	}
