@@ -124,7 +124,7 @@ func build(ctx context.Context, module string, more ...hsmstore.KeySpec) (_ *fix
 		}})
 	h.signer = signing.New(signing.Config{
 		Keys: h.hsm, CA: h.ca, Ledger: h.ledger, Storage: h.db, Stamps: signing.Stamping{Own: h.tsa}, API: "https://ca.example",
-		Spool: signing.NewSpool("", 1<<20, 4),
+		Spool: signing.NewSpool("", 1<<20),
 		Policy: func(_ context.Context, key string) (*signing.Policy, error) {
 			h.mu.Lock()
 			defer h.mu.Unlock()

@@ -73,7 +73,7 @@ func (l longTermSource) Stamp(ctx context.Context, digest []byte) ([]byte, error
 	return l.StampDocument(ctx, l.order, timestamp.Imprint{Hash: crypto.SHA256, Digest: digest})
 }
 
-// extend raises a signed file to its level. Its scratch files share the first file's spool slot.
+// extend raises a signed file to its level.
 func (s *Signer) extend(ctx context.Context, o FileOrder, out *SignedFile) error {
 	var made []*os.File
 	done := func() (err error) {

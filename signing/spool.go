@@ -18,8 +18,6 @@ import (
 
 // Errors from spooling an upload.
 var (
-	ErrCrowded = answer.NewError("the maximum number of files is already being processed", answer.Busy,
-		"too many files are being signed or examined; try again")
 	ErrDiskFull = answer.NewError("the disk for files is full", answer.NoRoom,
 		"there is no room for the file at the moment; nothing was signed; try again later, or use chancery-sign, which sends no files")
 	ErrCutOff = answer.NewError("the upload ended early", answer.Incomplete,
@@ -27,20 +25,19 @@ var (
 )
 
 // Spool holds files while they are signed or examined here. They are unlinked, so that none stays behind, whatever ends the
-// process.
+// process. The doors limit how many there are, by refusing to read an upload.
 type Spool struct {
-	dir   string
-	most  int64 // bytes of one file
-	slots chan struct{}
-	open  func() (int, error)
+	dir  string
+	most int64 // bytes of one file
+	open func() (int, error)
 }
 
-// NewSpool has room for a number of files, each of at most so many bytes. dir "" is the system's folder for temporary files.
-func NewSpool(dir string, most int64, files int) *Spool {
+// NewSpool takes files of at most so many bytes. dir "" is the system's folder for temporary files.
+func NewSpool(dir string, most int64) *Spool {
 	if dir == "" {
 		dir = os.TempDir()
 	}
-	s := &Spool{dir: dir, most: most, slots: make(chan struct{}, files)}
+	s := &Spool{dir: dir, most: most}
 	s.open = s.createUnlinked
 	return s
 }
@@ -58,7 +55,7 @@ func (s *Spool) createUnlinked() (int, error) {
 	return fd, nil
 }
 
-// scratch creates a scratch file, which shares the slot of a spooled file.
+// scratch creates a scratch file.
 func (s *Spool) scratch() (*os.File, error) {
 	fd, err := s.open()
 	if err != nil {
@@ -76,18 +73,9 @@ type Upload struct {
 }
 
 // Spooled is a file in the spool. Closing it deletes it.
-type Spooled struct {
-	*os.File
-	leave func()
-}
+type Spooled struct{ *os.File }
 
-// Close releases the spool space.
-func (f *Spooled) Close() error {
-	defer f.leave()
-	return f.File.Close()
-}
-
-// Keep spools an upload. Errors: *refusal.Error with TooLong, ErrCrowded, ErrDiskFull, ErrCutOff.
+// Keep spools an upload. Errors: *refusal.Error with TooLarge, ErrDiskFull, ErrCutOff, and the body's own if the server is busy.
 func (s *Spool) Keep(u Upload) (*Spooled, error) {
 	most := s.most
 	if u.Most > 0 {
@@ -96,24 +84,20 @@ func (s *Spool) Keep(u Upload) (*Spooled, error) {
 	if u.Size > most {
 		return nil, tooLong(most)
 	}
-	select {
-	case s.slots <- struct{}{}:
-	default:
-		return nil, ErrCrowded
-	}
 	fd, err := s.open()
 	if err != nil {
-		<-s.slots
 		return nil, full(err)
 	}
 	name := audit.Text(filepath.Base(u.Name), 255)
 	if u.Name == "" {
 		name = "file"
 	}
-	f := &Spooled{os.NewFile(uintptr(fd), name), func() { <-s.slots }}
+	f := &Spooled{os.NewFile(uintptr(fd), name)}
 	from := &source{Reader: io.LimitReader(u.Body, most+1)}
 	n, err := io.Copy(f.File, from)
 	switch {
+	case answer.For(from.err).Class == answer.Busy:
+		err = from.err
 	case from.err != nil:
 		err = fmt.Errorf("%w: %w", ErrCutOff, from.err)
 	case err != nil:

@@ -14,7 +14,7 @@ import (
 // SIG-22, SIG-23: whatever comes in and however it ends, no file has a name, and the space is released.
 func TestAttack_SIG_23_Spool(t *testing.T) {
 	dir := t.TempDir()
-	s := NewSpool(dir, 10, 1)
+	s := NewSpool(dir, 10)
 	empty := func() {
 		t.Helper()
 		if left, err := os.ReadDir(dir); err != nil || len(left) > 0 {
@@ -26,9 +26,6 @@ func TestAttack_SIG_23_Spool(t *testing.T) {
 		t.Fatalf("%v %q", err, f.Name())
 	}
 	empty()
-	if _, err := s.Keep(Upload{Body: strings.NewReader("")}); !errors.Is(err, ErrCrowded) {
-		t.Errorf("a second one: %v", err)
-	}
 	if err := f.Close(); err != nil {
 		t.Error(err)
 	}

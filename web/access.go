@@ -74,6 +74,15 @@ func (s *Server) authorized(needs admin.Permission, next Handler) Handler {
 		if needs != Authenticated && !p.MaySome(needs) {
 			return Forbidden(p, needs)
 		}
+
+		open := s.cfg.Bodies.Open
+		if needs == Authenticated {
+			open = s.cfg.Bodies.OpenWithoutRole
+		}
+		body := open(c.Response().Writer, c.Request(), p)
+		defer body.Close()
+		c.Set(keyBody, body)
+
 		return next(c)
 	}
 }

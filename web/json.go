@@ -14,33 +14,27 @@ import (
 	"strconv"
 	"strings"
 
+	"chancery/web/bodies"
 	"chancery/web/problem"
 )
 
-// The limits of a request body.
-const (
-	BodyBytes = 64 << 10
-	bodyDepth = 16 // a request that changes a provisioner with groups has nine levels
-)
+// bodyDepth bounds the nesting of JSON. A request that changes a provisioner with groups has nine levels.
+const bodyDepth = 16
 
 // ReadJSON reads a request's body into a struct, strictly: RFC 8259 with the restrictions of RFC 7493 (I-JSON), one object,
 // no duplicate members, none that dst does not know. So two parsers cannot interpret it differently.
-func ReadJSON(c Context, dst any) error { return ReadLongJSON(c, dst, BodyBytes) }
+func ReadJSON(c Context, dst any) error { return ReadLongJSON(c, dst, bodies.Small) }
 
 // ReadLongJSON is ReadJSON for requests that carry more than most.
 func ReadLongJSON(c Context, dst any, limit int64) error {
-	r := c.Request()
-	if err := wantJSON(r.Header); err != nil {
+	if err := wantJSON(c.Request().Header); err != nil {
 		return err
 	}
-	body, err := io.ReadAll(http.MaxBytesReader(c.Response().Writer, r.Body, limit))
-	var long *http.MaxBytesError
-	switch {
-	case errors.As(err, &long):
-		return problem.New(problem.TooLarge, "the body is longer than the limit of %d bytes", limit)
-	case err != nil:
-		return problem.New(problem.MalformedRequest, "the body could not be read completely; send it again, with the right Content-Length")
-	case len(bytes.TrimSpace(body)) == 0:
+	body, err := ReadBody(c, limit)
+	if err != nil {
+		return err
+	}
+	if len(bytes.TrimSpace(body)) == 0 {
 		return problem.New(problem.BadJSON, "the body is empty; send a JSON object with the members %s", memberNames(dst))
 	}
 	if err := checkDepth(body); err != nil {
@@ -68,9 +62,9 @@ func wantJSON(h http.Header) error {
 		At("", "Content-Type")
 }
 
-// TooLong returns the problem of a body above [BodyBytes].
+// TooLong returns the problem of a body above [bodies.Small].
 func TooLong() *problem.Problem {
-	return problem.New(problem.TooLarge, "the body is longer than the limit of %d bytes; a CSR needs about 1,000", BodyBytes)
+	return problem.New(problem.TooLarge, "the body is longer than the limit of %d bytes; a CSR needs about 1,000", bodies.Small)
 }
 
 // checkDepth walks the body once without keeping it. It finds syntax errors, too.

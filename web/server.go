@@ -18,6 +18,7 @@ import (
 	"chancery/admin"
 	"chancery/audit"
 	"chancery/internal/api"
+	"chancery/web/bodies"
 )
 
 // Config is what the edge itself needs, mostly to find out who is asking. Every field without a remark must be set.
@@ -29,6 +30,7 @@ type Config struct {
 	Machines    Machines
 	Workloads   Workloads
 	Logins      Logins
+	Bodies      *bodies.Budget
 	// AdminToken compares a token with the stored hash in constant time.
 	AdminToken func(token string) bool
 	// TokenOver reports whether the admin token is refused: someone has better access.

@@ -13,6 +13,7 @@ import (
 
 	"chancery/admin"
 	"chancery/internal/api"
+	"chancery/web/bodies"
 	"chancery/web/problem"
 )
 
@@ -30,7 +31,7 @@ func (s *Server) byOfficer(c Context, text string) (admin.Principal, error) {
 		return admin.Principal{}, none
 	}
 	r := c.Request()
-	body, err := io.ReadAll(http.MaxBytesReader(c.Response().Writer, r.Body, BodyBytes))
+	body, err := bodies.ReadSmall(c.Response().Writer, r)
 	if err != nil {
 		var long *http.MaxBytesError
 		if errors.As(err, &long) {

@@ -6,8 +6,8 @@
 // one noun in one folder, and declares its routes, permissions and menu items in a [kit.Table]. A face that is not passed to
 // [New] does not exist. Package kit has what all faces share, and package urls builds every URL.
 //
-// Every request takes the same steps (serve.go): security headers, the route, the origin and the form of a POST, the session,
-// the form token, the permission, and the step-up for dangerous acts. The handler then answers or returns an error, which
+// Every request takes the same steps (serve.go): security headers, the route, the origin of a POST, the session, the
+// permission, the form and its token, and the step-up for dangerous acts. The handler then answers or returns an error, which
 // [kit.Fail] turns into a page that tells the user what to do; the details go to the log.
 //
 // Four things keep untrusted text harmless. It has its own type, [kit.Untrusted], which escapes control and bidi characters
@@ -34,6 +34,7 @@ import (
 	"slices"
 	"time"
 
+	"chancery/web/bodies"
 	"chancery/web/console/kit"
 	"chancery/web/console/urls"
 )
@@ -46,6 +47,7 @@ var bundle = kit.NewBundle(files)
 // Config is what all faces of a [Console] have in common.
 type Config struct {
 	Sessions  *kit.Sessions
+	Bodies    *bodies.Budget
 	PublicURL string           // https://ca.example:8443, without a path
 	Shell     kit.Shell        // for lines to paste; its URLs default to PublicURL
 	Dev       bool             // marks every page
@@ -63,6 +65,7 @@ type Face interface {
 type Console struct {
 	site        *kit.Site
 	sessions    *kit.Sessions
+	bodies      *bodies.Budget
 	tables      []kit.Table
 	topics      []kit.Topic
 	crossOrigin *http.CrossOriginProtection
@@ -78,7 +81,9 @@ func New(cfg Config, faces ...Face) (*Console, error) {
 	if cfg.Now == nil {
 		cfg.Now = time.Now
 	}
-	c := &Console{sessions: cfg.Sessions, crossOrigin: http.NewCrossOriginProtection(), mux: http.NewServeMux(), feed: newFeed()}
+	c := &Console{
+		sessions: cfg.Sessions, bodies: cfg.Bodies, crossOrigin: http.NewCrossOriginProtection(), mux: http.NewServeMux(), feed: newFeed(),
+	}
 	c.site = &kit.Site{PublicURL: cfg.PublicURL, Dev: cfg.Dev, Log: cmp.Or(cfg.Log, slog.Default()), Now: cfg.Now, Refresh: c.Refresh}
 	c.site.Shell = cfg.Shell
 	c.site.Shell.URL, c.site.Shell.HTTPURL = cmp.Or(cfg.Shell.URL, cfg.PublicURL), cmp.Or(cfg.Shell.HTTPURL, cfg.PublicURL)

@@ -10,6 +10,7 @@ import (
 
 	"chancery/internal/ops/acts"
 	. "chancery/test/kit/consoletest"
+	"chancery/web/bodies"
 	"chancery/web/console"
 	"chancery/web/console/approvals"
 	"chancery/web/console/kit"
@@ -21,7 +22,7 @@ import (
 func TestFaces(t *testing.T) {
 	f := NewFixture(t)
 	cfg := console.Config{Sessions: &kit.Sessions{Store: f.Sessions, Rosters: f.Board.Rosters}, PublicURL: f.Backend.PublicURL,
-		Now: f.Clock}
+		Bodies: bodies.New(bodies.DefaultLimits(1 << 30)), Now: f.Clock}
 	drafts := &approvals.Drafts{Board: f.Board, Acts: acts.Derive}
 	c, err := console.New(cfg, &machines.Pages{Machines: f.Machines, Keys: f.Cluster.Keys, Drafts: drafts})
 	if err != nil {

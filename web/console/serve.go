@@ -3,6 +3,7 @@ package console
 import (
 	"errors"
 	"fmt"
+	"io"
 	"net/http"
 	"path"
 	"runtime/debug"
@@ -10,6 +11,7 @@ import (
 	"uuid"
 
 	"chancery/admin"
+	"chancery/web/bodies"
 	"chancery/web/console/kit"
 	"chancery/web/console/urls"
 )
@@ -74,7 +76,7 @@ func setHeaders(h http.Header, id string) {
 	h.Add("Vary", "Cookie, Accept-Language, HX-Request-Type")
 }
 
-// dispatch checks the method, origin, form, session and permission, and then calls the route's handler.
+// dispatch checks the method, origin, session, permission and form, and then calls the route's handler.
 func (c *Console) dispatch(rt kit.Route, w http.ResponseWriter, r *kit.Request) error {
 	h, err := handlerFor(rt, w, r)
 	if err != nil {
@@ -89,33 +91,63 @@ func (c *Console) dispatch(rt kit.Route, w http.ResponseWriter, r *kit.Request) 
 		if err := c.crossOrigin.Check(r.Request); err != nil {
 			return kit.Failure{Status: http.StatusForbidden, Text: "error.crossOrigin"}
 		}
-		if !rt.Upload {
-			r.Fields, err = kit.ReadForm(w, r.Request, rt)
-		}
-		if err != nil {
-			return err
-		}
 	}
 	if !rt.NoSession {
 		if r.Session, err = c.sessions.Find(r, !rt.Polled && !(rt.PartsPolled && r.Partial)); err != nil {
 			return err
 		}
 	}
+
 	if rt.Permission == kit.Public {
-		return h(w, r)
+		return servePublic(rt, h, w, r)
 	}
+
 	switch {
 	case r.Session == nil:
 		return kit.RedirectPage(w, r, urls.SignIn.Page(urls.ReturnTo(r.URL)))
-	case changes && !rt.Upload && !r.Session.HasFormToken(r.Fields.Get(kit.FormToken)):
-		return kit.Failure{Status: http.StatusForbidden, Text: "error.formToken"}
 	case rt.Permission != kit.SignedIn && !r.Session.Principal.MaySome(rt.Permission),
 		rt.Unscoped && !r.Session.Principal.May(rt.Permission, admin.Resource{}):
 		return r.Forbidden(rt.Permission)
-	case rt.StepUp && !r.Session.IsFresh(c.site.Now()):
+	}
+
+	if changes {
+		r.Content = c.openBody(rt, w, r)
+		defer r.Content.Close()
+	}
+	if changes && !rt.Upload {
+		if r.Fields, err = kit.ReadForm(r, rt, r.Content.ReadAll); err != nil {
+			return err
+		}
+		if !r.Session.HasFormToken(r.Fields.Get(kit.FormToken)) {
+			return kit.Failure{Status: http.StatusForbidden, Text: "error.formToken"}
+		}
+	}
+
+	if rt.StepUp && !r.Session.IsFresh(c.site.Now()) {
 		return kit.RedirectPage(w, r, urls.SignIn.StepUp(urls.ReturnTo(r.URL)))
 	}
 	return h(w, r)
+}
+
+// servePublic calls the handler of a route that needs no session. Its form is small, because nobody could be charged for more.
+func servePublic(rt kit.Route, h kit.Handler, w http.ResponseWriter, r *kit.Request) (err error) {
+	if r.Method == http.MethodPost {
+		readSmall := func(limit int64) ([]byte, error) {
+			return io.ReadAll(http.MaxBytesReader(w, r.Body, min(limit, bodies.Small)))
+		}
+		if r.Fields, err = kit.ReadForm(r, rt, readSmall); err != nil {
+			return err
+		}
+	}
+
+	return h(w, r)
+}
+
+func (c *Console) openBody(rt kit.Route, w http.ResponseWriter, r *kit.Request) *bodies.Body {
+	if rt.Permission == kit.SignedIn {
+		return c.bodies.OpenWithoutRole(w, r.Request, r.Session.Principal)
+	}
+	return c.bodies.Open(w, r.Request, r.Session.Principal)
 }
 
 // handlerFor picks the handler of the method (RFC 9110 §15.5.6).

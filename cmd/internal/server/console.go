@@ -66,7 +66,9 @@ func (s *server) newConsole(ctx context.Context, f *services) (*console.Console,
 		sessions.Provider, entrance.Provider = provider, provider
 		f.logins.Provider = provider
 	}
-	cfg := console.Config{Sessions: sessions, PublicURL: s.cfg.PublicURL, Shell: s.shell(f.landing), Dev: s.dev, Log: s.log}
+	cfg := console.Config{
+		Sessions: sessions, Bodies: f.bodies, PublicURL: s.cfg.PublicURL, Shell: s.shell(f.landing), Dev: s.dev, Log: s.log,
+	}
 	faces := append(s.consoleFaces(f, store), entrance)
 	if s.shortcuts != nil {
 		entrance.Admit = s.shortcuts.admit

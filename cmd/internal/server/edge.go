@@ -52,7 +52,7 @@ func (s *server) newEdge(ctx context.Context, f *services, pages http.Handler) (
 	}
 	cfg := web.Config{
 		Registry: s.authority.Registry, Credentials: s.credentials, Board: f.board, Machines: f.machines, Workloads: f.workloads,
-		Logins: f.logins, Lineage: s.authority.Registry,
+		Logins: f.logins, Lineage: s.authority.Registry, Bodies: f.bodies,
 		AdminToken: tokenOK, TokenOver: s.adminTokenRefused(f.board), Ready: s.health.ready, Findings: s.health.public,
 		Refused:   s.ledger.Refused,
 		PublicURL: s.cfg.PublicURL, PublicHTTPURL: s.cfg.PublicHTTPURL, Dev: s.dev, Log: s.log, GetCertificate: f.own.get,
@@ -60,7 +60,7 @@ func (s *server) newEdge(ctx context.Context, f *services, pages http.Handler) (
 	sorted := &catalog.Catalog{Storage: s.db.Inventory(), Describe: s.authority.Inventory.Describe}
 	tokens, view := s.tokens(), s.ledgerView()
 	backend := &gateway.Backend{Sealing: s.sealer, Signer: s.files, Machines: f.machines, Refused: s.ledger.Refused,
-		Tokens: f.workloads, Mounts: f.mounts, SSH: f.ssh, Timeout: s.cfg.Sealing.RequestTime(), Log: s.log}
+		Tokens: f.workloads, Mounts: f.mounts, SSH: f.ssh, Bodies: f.bodies, Timeout: s.cfg.Sealing.RequestTime(), Log: s.log}
 	edge, err := web.New(cfg,
 		&web.Mount{Prefix: "/acme/", Handler: f.acmeServer.Handler()},
 		&web.Mount{Prefix: "/console/", Handler: pages, Pages: true},

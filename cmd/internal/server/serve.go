@@ -30,6 +30,7 @@ import (
 	"chancery/internal/ops/successors"
 	"chancery/signing"
 	"chancery/web"
+	"chancery/web/bodies"
 	"chancery/web/console/kit"
 	"chancery/web/landing"
 )
@@ -213,6 +214,7 @@ type services struct {
 	workloads  *workload.Service
 	mounts     *enrol.Service
 	devices    *devices.Service
+	bodies     *bodies.Budget
 	scep       *scep.Server
 	ssh        *sshca.Service
 	planner    hierarchy.Planner
@@ -240,7 +242,7 @@ func (s *server) newServices(ctx context.Context, l listeners, page landing.Page
 	if err != nil {
 		return nil, err
 	}
-	spool := signing.NewSpool(s.cfg.Signing.Spool, s.cfg.Signing.MaxFileBytes(), filesAtOnce)
+	spool := signing.NewSpool(s.cfg.Signing.Spool, s.cfg.Signing.MaxFileBytes())
 	s.files = signing.New(signing.Config{Keys: s.hsm, CA: s.authority, Ledger: s.ledger, Storage: s.db, Policy: s.signingPolicy,
 		Schedules: s.policies.InForce, Stamps: stamps, Spool: spool, API: s.cfg.PublicURL})
 	board, err := s.newBoard(ctx)
@@ -270,6 +272,7 @@ func (s *server) newServices(ctx context.Context, l listeners, page landing.Page
 		logins:    &logins.Service{Ledger: s.ledger, Storage: dbstore.Logins{Store: s.db}, Rosters: board.Rosters, Now: time.Now},
 		workloads: workloads, mounts: enrol.New(enrol.Config{CA: s.authority, Policies: s.policies.InForce, Dev: s.dev, Now: time.Now}),
 		devices: enrolment, scep: scepServer, ssh: ssh,
+		bodies:  bodies.New(bodies.DefaultLimits(s.cfg.Signing.MaxFileBytes())),
 		planner: planner, drills: hierarchy.NewDrills(planner, records, s.log),
 		algorithms: &algorithms.Service{
 			Certificates: dbstore.ValidCertificates(s.db), Issuers: s.authority.Registry.Issuers, Keys: keyLife(s).List, Now: time.Now,

@@ -16,9 +16,6 @@ import (
 	"chancery/signing/examine"
 )
 
-// filesAtOnce bounds the files held while they are signed or examined.
-const filesAtOnce = 64
-
 // stamping returns the source of time-stamps for signatures, ours or external.
 func (s *server) stamping() (*signing.Authority, signing.Stamping, error) {
 	policy, err := s.stampPolicy()

@@ -43,6 +43,7 @@ import (
 	"chancery/internal/refusal"
 	"chancery/test/fake/fakelogins"
 	"chancery/test/fake/fakeprograms"
+	"chancery/web/bodies"
 	"chancery/web/console"
 	"chancery/web/console/kit"
 	"chancery/web/console/ledger"
@@ -388,8 +389,10 @@ func NewFixture(t testing.TB, edit ...func(*Fixture, *Backend)) *Fixture {
 	open := &kit.Sessions{Store: cfg.Sessions, Rosters: cfg.Board.Rosters, Provider: cfg.Provider}
 	log := slog.New(slog.NewTextHandler(f.Logged, nil))
 	shell := kit.Shell{HTTPURL: cfg.PublicHTTPURL, RootSHA256: cfg.RootSHA256, CertbotLine: cfg.CertbotLine, HTTP01Port: cfg.HTTP01Port}
-	c, err := console.New(console.Config{Sessions: open, Shell: shell, PublicURL: cfg.PublicURL, Dev: cfg.Dev, Log: log, Now: cfg.Now},
-		f.Faces(cfg, open)...)
+	c, err := console.New(console.Config{
+		Sessions: open, Shell: shell, PublicURL: cfg.PublicURL, Dev: cfg.Dev, Log: log, Now: cfg.Now,
+		Bodies: bodies.New(bodies.DefaultLimits(1 << 30)),
+	}, f.Faces(cfg, open)...)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -27,6 +27,7 @@ import (
 	"chancery/hsmstore"
 	"chancery/signing"
 	"chancery/test/kit/await"
+	"chancery/web/bodies"
 	"chancery/web/kms/gateway"
 )
 
@@ -61,6 +62,7 @@ func NewGateway(t testing.TB, keys ...hsmstore.KeySpec) *Gateway {
 	check(t, err)
 	g.Backend = &gateway.Backend{
 		Tokens:   tokens,
+		Bodies:   bodies.New(bodies.DefaultLimits(1 << 30)),
 		Mounts:   enrol.New(enrol.Config{Policies: g.inForce}),
 		Sealing:  g.Service,
 		Signer:   signing.New(signing.Config{Keys: g.HSM, Ledger: g.ledger, Storage: g.db, Policy: g.signingPolicy, Schedules: g.inForce}),

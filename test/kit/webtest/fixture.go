@@ -777,8 +777,8 @@ func (f FakeFiles) Entry(context.Context, []byte) (uint64, string, error) {
 
 func (f FakeFiles) Keyring(context.Context, string) ([]byte, error) { return nil, f.knows("document") }
 
-// Spool takes small files, two at once.
-var Spool = signing.NewSpool("", 1000, 2)
+// Spool takes small files.
+var Spool = signing.NewSpool("", 1000)
 
 func (f FakeFiles) Validation(context.Context, []*x509.Certificate) (*pdf.Validation, error) {
 	c, err := x509.ParseCertificate(PKI().Leaf)

@@ -22,6 +22,7 @@ import (
 	"chancery/test/fake/fakeprograms"
 	"chancery/test/fake/fakesealing"
 	"chancery/web"
+	"chancery/web/bodies"
 	"chancery/web/kms/gateway"
 	"chancery/web/landing"
 	"chancery/web/repository"
@@ -126,6 +127,12 @@ func role[Role any](fake any) Role {
 	return r
 }
 
+// Budget has room for two files of one caller, and refuses at once.
+var Budget = bodies.Limits{
+	WithRole:    bodies.Size{Memory: 128 << 20, Disk: 1 << 20, Files: 4},
+	WithoutRole: bodies.Size{Memory: 32 << 20, Disk: 1 << 20, Files: 4},
+}
+
 // NewServer wires the parts as the real server does.
 func (p Parts) NewServer() (*web.Server, error) {
 	terminals := fakelogins.New(func(ctx context.Context) (admin.History, error) { return p.Approvals.Rosters(ctx) }, time.Now)
@@ -135,6 +142,7 @@ func (p Parts) NewServer() (*web.Server, error) {
 		Registry:    role[web.Registry](p.CA),
 		Credentials: credentials,
 		Board:       p.Approvals, Machines: p.Machines, Workloads: p.Workloads, Logins: terminals,
+		Bodies:     bodies.New(Budget),
 		AdminToken: p.AdminToken, TokenOver: p.TokenOver, Ready: p.Ready, Findings: p.Findings, Refused: p.Refused,
 		PublicURL: p.PublicURL, PublicHTTPURL: p.PublicHTTPURL, Dev: p.Dev, Log: p.Log, GetCertificate: p.GetCertificate,
 	}

@@ -24,6 +24,7 @@ import (
 	"chancery/ca/certprofile"
 	"chancery/ca/csr"
 	"chancery/ca/san"
+	"chancery/web/bodies"
 	"chancery/web/console"
 	"chancery/web/console/approvals"
 	"chancery/web/console/issue"
@@ -74,6 +75,7 @@ func newFixture(t *testing.T) *fixture {
 	}
 	config := console.Config{
 		Sessions: &kit.Sessions{Store: f, Rosters: rosters}, PublicURL: "https://ca.example", Log: slog.New(slog.DiscardHandler),
+		Bodies: bodies.New(bodies.DefaultLimits(1 << 30)),
 	}
 	f.handler = must(console.New(config, pages)).Handler()
 	return f

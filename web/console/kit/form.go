@@ -1,7 +1,7 @@
 package kit
 
 import (
-	"bytes"
+	"cmp"
 	"errors"
 	"mime"
 	"net/http"
@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"chancery/audit"
+	"chancery/web/bodies"
 )
 
 // formBytes is the default limit for the body of a POST: enough for a passkey response.
@@ -19,25 +20,22 @@ const formBytes = 16 << 10
 const FormToken = "form_token"
 
 // ReadForm reads a form strictly: URL-encoded, in the body only, only the fields that
-// the route takes, each at most once.
-func ReadForm(w http.ResponseWriter, r *http.Request, rt Route) (neturl.Values, error) {
+// the route takes, each at most once. read returns the body, if it has at most limit bytes.
+func ReadForm(r *Request, rt Route, read func(limit int64) ([]byte, error)) (neturl.Values, error) {
 	bad := ErrBadForm
 	if t, _, err := mime.ParseMediaType(r.Header.Get("Content-Type")); err != nil || t != "application/x-www-form-urlencoded" {
 		return nil, Failure{Status: http.StatusUnsupportedMediaType, Text: "error.form"}
 	}
-	limit := rt.MaxForm
-	if limit == 0 {
-		limit = formBytes
+
+	body, err := read(cmp.Or(rt.MaxForm, formBytes))
+	if _, long := errors.AsType[*http.MaxBytesError](err); long {
+		return nil, Failure{Status: http.StatusRequestEntityTooLarge, Text: "error.form"}
 	}
-	var b bytes.Buffer
-	if _, err := b.ReadFrom(http.MaxBytesReader(w, r.Body, limit)); err != nil {
-		var long *http.MaxBytesError
-		if errors.As(err, &long) {
-			return nil, Failure{Status: http.StatusRequestEntityTooLarge, Text: "error.form"}
-		}
-		return nil, bad
+	if err != nil {
+		return nil, UnreadableForm(err)
 	}
-	form, err := neturl.ParseQuery(b.String())
+
+	form, err := neturl.ParseQuery(string(body))
 	if err != nil {
 		return nil, bad
 	}
@@ -47,6 +45,14 @@ func ReadForm(w http.ResponseWriter, r *http.Request, rt Route) (neturl.Values, 
 		}
 	}
 	return form, nil
+}
+
+// UnreadableForm returns what the user is told when reading a form fails: that the server is busy, or else [ErrBadForm].
+func UnreadableForm(err error) error {
+	if bodies.Refused(err) {
+		return err
+	}
+	return ErrBadForm
 }
 
 // RequiredReason returns the reason in the form, prefixed with the requester, for whom the ledger entry has no other field. An

@@ -7,6 +7,8 @@ import (
 	"net/netip"
 	neturl "net/url"
 	"time"
+
+	"chancery/web/bodies"
 )
 
 const (
@@ -24,6 +26,7 @@ type Request struct {
 	Lang    Lang
 	Session *Session      // nil: not signed in
 	Fields  neturl.Values // the form of a POST, checked against the route
+	Content *bodies.Body  // the body of a POST, once its sender is authorized
 	Partial bool          // htmx asks for a part of the page
 
 	unlimited *http.Request // as it was before LimitTime

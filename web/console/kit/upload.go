@@ -8,6 +8,8 @@ import (
 	"net/http"
 	"slices"
 	"time"
+
+	"chancery/signing"
 )
 
 // UploadTime is the time limit of an upload.
@@ -16,7 +18,7 @@ const UploadTime = 15 * time.Minute
 // Upload is a form with a file (RFC 7578).
 type Upload struct {
 	Parts map[string][]byte // those before the file
-	File  *multipart.Part   // not read yet, so it is never held in memory
+	File  signing.Upload    // not read yet, so it is never held in memory
 
 	form *multipart.Reader
 	body *limitedBody
@@ -31,28 +33,28 @@ func ReadUpload(w http.ResponseWriter, r *Request, most int64, names ...string) 
 	conn := http.NewResponseController(w)
 	_ = conn.SetReadDeadline(time.Now().Add(UploadTime)) // on failure the server's deadline for short forms applies
 	_ = conn.SetWriteDeadline(time.Now().Add(UploadTime))
-	body := &limitedBody{r.Body, most + partSlack}
+	body := &limitedBody{r.Content, most + partSlack}
 	r.Body = body
 	u := Upload{Parts: map[string][]byte{}}
 	form, err := r.MultipartReader()
 	if err != nil {
 		return u, Failure{Status: http.StatusUnsupportedMediaType, Text: "error.form"}
 	}
-	for u.File == nil {
+	for u.File.Body == nil {
 		part, err := form.NextPart()
 		if err != nil {
-			return u, ErrBadForm
+			return u, UnreadableForm(err)
 		}
 		name := part.FormName()
 		_, twice := u.Parts[name]
 		switch {
 		case name == "file":
-			u.File = part
+			u.File = signing.Upload{Body: r.Content.File(part, -1), Size: -1, Name: part.FileName()}
 		case twice, name != FormToken && !slices.Contains(names, name):
 			return u, ErrBadForm
 		default:
 			if u.Parts[name], err = io.ReadAll(part); err != nil {
-				return u, ErrBadForm
+				return u, UnreadableForm(err)
 			}
 		}
 	}
@@ -79,14 +81,14 @@ func (u Upload) Optional(name string, most int64) ([]byte, error) {
 			break
 		}
 		if err != nil {
-			return nil, ErrBadForm
+			return nil, UnreadableForm(err)
 		}
 		if seen || part.FormName() != name {
 			return nil, ErrBadForm
 		}
 		seen = true
 		if content, err = io.ReadAll(part); err != nil {
-			return nil, ErrBadForm
+			return nil, UnreadableForm(err)
 		}
 	}
 	switch {

@@ -116,7 +116,7 @@ const maxUpload = 64 << 20
 
 // trace is POST /console/ciphertexts: a form (RFC 7578) with its token, a text and a file.
 func (pg *Pages) trace(w http.ResponseWriter, r *kit.Request) error {
-	r.Body = http.MaxBytesReader(w, r.Body, maxUpload)
+	r.Body = http.MaxBytesReader(w, r.Content, maxUpload)
 	form, err := r.MultipartReader()
 	if err != nil {
 		return kit.Failure{Status: http.StatusUnsupportedMediaType, Text: "error.form"}
@@ -125,19 +125,19 @@ func (pg *Pages) trace(w http.ResponseWriter, r *kit.Request) error {
 	for _, name := range []string{kit.FormToken, "text", "file"} {
 		part, err := form.NextPart()
 		if err != nil || part.FormName() != name {
-			return kit.ErrBadForm
+			return kit.UnreadableForm(err)
 		}
 		head, err := io.ReadAll(io.LimitReader(part, blob.SearchLimit))
 		switch {
 		case err != nil:
-			return kit.ErrBadForm
+			return kit.UnreadableForm(err)
 		case name != kit.FormToken:
 			d.IDs = append(d.IDs, blob.Find(head)...)
 		case !r.Session.HasFormToken(string(head)):
 			return kit.Failure{Status: http.StatusForbidden, Text: "error.formToken"}
 		}
 	}
-	_, _ = io.Copy(io.Discard, r.Body) // a browser reads the answer only after it has sent all
+	r.Content.Discard(maxUpload)
 	if len(d.IDs) == 1 {
 		return kit.Redirect(w, urls.Sealing.History(d.IDs[0], 0))
 	}

@@ -15,7 +15,7 @@ import (
 	"chancery/web/console/urls"
 )
 
-// Examine reads a file and reports on its signatures. Errors: *refusal.Error, signing.ErrCrowded, ErrDiskFull, ErrCutOff,
+// Examine reads a file and reports on its signatures. Errors: *refusal.Error, signing.ErrDiskFull, ErrCutOff,
 // and those of detached.
 type Examine func(ctx context.Context, requester string, u signing.Upload, detached Detached) (*examine.Report, error)
 
@@ -120,14 +120,14 @@ func (pg *Pages) verify(w http.ResponseWriter, r *kit.Request) error {
 	}
 	file := form.File
 	detached := func() ([]byte, error) { return form.Optional("signature", maxDetached) }
-	if file.FileName() == "" {
+	if file.Name == "" {
 		return pg.showVerify(w, r, http.StatusUnprocessableEntity, verifyData{Problem: kit.Untrusted(r.Lang.Text("verify.none"))})
 	}
-	d := verifyData{File: kit.Untrusted(file.FileName())}
+	d := verifyData{File: kit.Untrusted(file.Name)}
 	// the request's own time may be over when the file is there
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(r.Context()), kit.UploadTime)
 	defer cancel()
-	d.Report, err = pg.Examine(ctx, r.Session.Principal.Requester(), signing.Upload{Body: file, Size: -1, Name: file.FileName()}, detached)
+	d.Report, err = pg.Examine(ctx, r.Session.Principal.Requester(), file, detached)
 	var denial *refusal.Error
 	switch {
 	case errors.As(err, &denial):

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"io"
 	"mime"
 	"net/http"
 	"slices"
@@ -66,13 +65,13 @@ func (pg *Pages) sign(w http.ResponseWriter, r *kit.Request) error {
 	if err != nil {
 		return err
 	}
-	key, name := string(form.Parts["key"]), form.File.FileName()
+	key, name := string(form.Parts["key"]), form.File.Name
 	if !r.Session.Principal.May(admin.SignDocuments, admin.Resource{Key: key}) {
 		return r.Forbidden(admin.SignDocuments)
 	}
 	refuse := func(why string) error {
-		_, _ = io.Copy(io.Discard, io.LimitReader(form.File, drained)) // a browser that is still sending may not read the answer
-		if r.Partial {                                                 // for sign.js
+		r.Content.Discard(drained)
+		if r.Partial { // for sign.js
 			http.Error(w, kit.Untrusted(why).String(), http.StatusUnprocessableEntity)
 			return nil
 		}
@@ -91,7 +90,7 @@ func (pg *Pages) sign(w http.ResponseWriter, r *kit.Request) error {
 	if _, detached := form.Parts["detached"]; detached {
 		upload.Format = "cms"
 	}
-	file, err := pg.Signer.File(ctx, upload, signing.Upload{Body: form.File, Size: -1, Name: name})
+	file, err := pg.Signer.File(ctx, upload, form.File)
 	if refused := refusal.As(err); refused != nil {
 		if cause, _, malformed := strings.Cut(refused.Detail, "; format=cms"); malformed { // the cure of the API
 			return refuse(r.Lang.Text("sign.malformed", kit.Untrusted(cause)))

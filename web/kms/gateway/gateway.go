@@ -9,7 +9,6 @@ import (
 	"encoding/json/v2"
 	"errors"
 	"fmt"
-	"io"
 	"log/slog"
 	"net"
 	"net/http"
@@ -28,6 +27,7 @@ import (
 	"chancery/signing"
 	"chancery/signing/artefact"
 	"chancery/web"
+	"chancery/web/bodies"
 	"chancery/web/kms/sigv4"
 	"chancery/web/problem"
 )
@@ -45,6 +45,7 @@ type Backend struct {
 	Tokens   *workload.Service
 	Mounts   *enrol.Service
 	SSH      *sshca.Service
+	Bodies   *bodies.Budget
 	// ByCertificate returns the service account of a request's client certificate, or a *workload.Denial.
 	ByCertificate func(*http.Request) (admin.Principal, *x509.Certificate, error)
 	Refused       func(audit.Refusal)
@@ -133,9 +134,9 @@ func RequestID(w http.ResponseWriter) string { return w.Header().Get("X-Request-
 // WithBody reads a body of ordinary size, as a signature over it requires, and then gives serve the time of one request.
 func (b *Backend) WithBody(serve func(r *http.Request, body []byte) (any, error)) Answer {
 	return func(w http.ResponseWriter, r *http.Request) (any, error) {
-		body, err := io.ReadAll(http.MaxBytesReader(w, r.Body, web.BodyBytes))
+		body, err := bodies.ReadSmall(w, r)
 		if err != nil {
-			return nil, kms.Refuse(refusal.Invalid, "the body is incomplete, or longer than %d bytes", web.BodyBytes)
+			return nil, kms.Refuse(refusal.Invalid, "the body is incomplete, or longer than %d bytes", bodies.Small)
 		}
 		ctx, cancel := context.WithTimeout(r.Context(), b.Timeout)
 		defer cancel()

@@ -2,72 +2,56 @@ package vault
 
 import (
 	"bytes"
-	"context"
+	"cmp"
 	"encoding/json/v2"
-	"fmt"
-	"io"
+	"errors"
 	"net/http"
 	"net/url"
 	"regexp"
+	"slices"
 	"strings"
 
-	"chancery/hsmstore"
+	"chancery/admin"
 	"chancery/internal/refusal"
 	"chancery/kms"
-	"chancery/web"
+	"chancery/web/bodies"
 )
 
-// Limits in bytes.
+// The limits in bytes of the routes that take data to encrypt or sign. All others take [bodies.Small].
 const (
-	maxBody = 8 << 20
-	// smallBody is for everything but data to encrypt or sign.
-	smallBody = web.BodyBytes - 1
+	maxData = 8 << 20
 	// maxCiphertexts leaves room for what each item of a batch grows by, so that what was encrypted or signed in one request is
 	// decrypted or verified in one.
-	maxCiphertexts = maxBody + maxItems<<10
-	// allLargeBodies bounds the bodies above [web.BodyBytes] that are in progress together.
-	allLargeBodies = 64 << 20
+	maxCiphertexts = maxData + maxItems<<10
 )
 
+// keyPermissions are those of which a caller needs one to do anything with a key of the transit engine.
+var keyPermissions = []admin.Permission{admin.SealData, admin.OpenData, admin.SignDocuments, admin.ReadKeys}
+
 // readBody returns the body of a request as JSON.
-func (s *server) readBody(w http.ResponseWriter, r *http.Request, limit int64) ([]byte, error) {
-	unreadable := func() error {
-		return kms.Refuse(refusal.Invalid, "the body is incomplete, or longer than %d bytes", limit)
+func (r route) readBody(request *http.Request, in *bodies.Body, caller admin.Principal) ([]byte, error) {
+	limit := int64(bodies.Small)
+	mayUseKeys := slices.ContainsFunc(keyPermissions, caller.MaySome)
+	if mayUseKeys {
+		limit = cmp.Or(r.maxBody, limit)
 	}
-	in := http.MaxBytesReader(w, r.Body, limit)
-	body, err := io.ReadAll(io.LimitReader(in, web.BodyBytes))
-	if err != nil {
-		return nil, unreadable()
+
+	body, err := in.ReadAll(limit)
+	_, tooLong := errors.AsType[*http.MaxBytesError](err)
+	switch {
+	case bodies.Refused(err):
+		return nil, err
+	case tooLong && r.maxBody > limit:
+		return nil, kms.Refuse(refusal.Denied, "permission denied: %s has no role that may use a key", caller.Requester())
+	case err != nil:
+		return nil, kms.Refuse(refusal.Invalid, "the body is incomplete, or longer than %d bytes", limit)
 	}
-	if len(body) == web.BodyBytes {
-		if err := s.reserve(r, limit); err != nil {
-			return nil, err
-		}
-		body, err = io.ReadAll(io.MultiReader(bytes.NewReader(body), in))
-		if err != nil {
-			return nil, unreadable()
-		}
-	}
+
 	body = bytes.TrimSpace(bytes.TrimPrefix(body, []byte("\ufeff")))
-	if strings.HasPrefix(r.Header.Get("Content-Type"), "application/x-www-form-urlencoded") && formStart.Match(body) {
+	if strings.HasPrefix(request.Header.Get("Content-Type"), "application/x-www-form-urlencoded") && formStart.Match(body) {
 		return formAsJSON(body)
 	}
 	return body, nil
-}
-
-// reserve waits until there is room for a large body. The room is taken until the request ends.
-func (s *server) reserve(r *http.Request, limit int64) error {
-	size := limit
-	if r.ContentLength > 0 {
-		size = min(r.ContentLength, limit)
-	}
-	ctx, cancel := context.WithTimeout(r.Context(), s.Timeout)
-	defer cancel()
-	if err := s.largeBodies.Acquire(ctx, size); err != nil {
-		return fmt.Errorf("%w: too many large requests are in progress", hsmstore.ErrBusy)
-	}
-	context.AfterFunc(r.Context(), func() { s.largeBodies.Release(size) })
-	return nil
 }
 
 // formStart tells a form from JSON, which curl sends under the same Content-Type.

@@ -14,8 +14,6 @@ import (
 	"strconv"
 	"strings"
 
-	"golang.org/x/sync/semaphore"
-
 	"chancery/admin"
 	"chancery/admin/workload"
 	"chancery/enrol"
@@ -68,7 +66,6 @@ type envelope struct {
 // server has what all requests share.
 type server struct {
 	*gateway.Backend
-	largeBodies *semaphore.Weighted // in bytes
 }
 
 var (
@@ -98,7 +95,7 @@ type call struct {
 
 // Handler serves the protocol.
 func Handler(b *gateway.Backend) http.Handler {
-	s := &server{Backend: b, largeBodies: semaphore.NewWeighted(allLargeBodies)}
+	s := &server{Backend: b}
 	return b.Handler(gateway.Protocol{
 		Name: "vault", ContentType: "application/json", Failures: failures, Answer: s.answer,
 		ErrorBody: func(_, message string) any { return errorAnswer{Errors: []string{message}} },
@@ -135,13 +132,18 @@ func (s *server) serve(c *call, w http.ResponseWriter, r *http.Request, path str
 	if err := c.checkHeaders(r.Header); err != nil {
 		return nil, "", err
 	}
+
+	// The room is held until the request ends, because the answer is as large as the body, and its reader may be slow.
+	// The release is arranged only on return, so that it cannot run while the body is in use.
+	in := s.Bodies.Open(w, r, c.caller.Principal)
+	release := func() { _ = in.Close() }
+	defer func() { context.AfterFunc(r.Context(), release) }()
+
 	mountType = found.mountType()
-	limit := cmp.Or(found.maxBody, maxBody)
 	if c.mount != nil {
 		mountType = c.mount.Type
-		limit = smallBody
 	}
-	if c.body, err = s.readBody(w, r, limit); err != nil {
+	if c.body, err = found.readBody(r, in, c.caller.Principal); err != nil {
 		return nil, "", err
 	}
 	ctx, cancel := context.WithTimeout(r.Context(), s.Timeout)
@@ -159,7 +161,7 @@ func (c *call) admit(r *http.Request, path string) (route, error) {
 			return route{}, kms.Refuse(badMethod, "unsupported operation; this path takes POST, PUT")
 		}
 		c.logsIn = true
-		return route{maxBody: smallBody, do: func(c *call, ctx context.Context) (any, error) { return c.logIn(ctx, r, at) }}, nil
+		return route{do: func(c *call, ctx context.Context) (any, error) { return c.logIn(ctx, r, at) }}, nil
 	}
 	found, unrouted := c.routeByMount(ctx, r.Method, path)
 	if unrouted != nil && refusal.As(unrouted) == nil {
@@ -244,7 +246,7 @@ type route struct {
 	methods []string
 	pattern string // * is any one segment, and a final ** all that remain
 	do      func(*call, context.Context) (any, error)
-	maxBody int64 // 0: the constant
+	maxBody int64 // 0: it takes no large body
 	public  bool  // it needs no token
 }
 
@@ -255,15 +257,15 @@ var (
 )
 
 var routes = []route{
-	{methods: write, pattern: "transit/encrypt/*", do: creating(each((*call).encrypt, encryptLayout))},
+	{methods: write, pattern: "transit/encrypt/*", do: creating(each((*call).encrypt, encryptLayout)), maxBody: maxData},
 	{methods: write, pattern: "transit/decrypt/*", do: each((*call).decrypt, openingLayout), maxBody: maxCiphertexts},
 	{methods: write, pattern: "transit/rewrap/*", do: each((*call).rewrap, rewrapLayout), maxBody: maxCiphertexts},
-	{methods: write, pattern: "transit/datakey/plaintext/*", do: each((*call).plaintextDataKey, sealingLayout)},
-	{methods: write, pattern: "transit/datakey/wrapped/*", do: each((*call).wrappedDataKey, sealingLayout)},
-	{methods: write, pattern: "transit/hmac/*", do: each((*call).hmac, hmacLayout)},
-	{methods: write, pattern: "transit/hmac/*/*", do: each((*call).hmac, hmacLayout)},
-	{methods: write, pattern: "transit/sign/*", do: each((*call).sign, signingLayout)},
-	{methods: write, pattern: "transit/sign/*/*", do: each((*call).sign, signingLayout)},
+	{methods: write, pattern: "transit/datakey/plaintext/*", do: each((*call).plaintextDataKey, sealingLayout), maxBody: maxData},
+	{methods: write, pattern: "transit/datakey/wrapped/*", do: each((*call).wrappedDataKey, sealingLayout), maxBody: maxData},
+	{methods: write, pattern: "transit/hmac/*", do: each((*call).hmac, hmacLayout), maxBody: maxData},
+	{methods: write, pattern: "transit/hmac/*/*", do: each((*call).hmac, hmacLayout), maxBody: maxData},
+	{methods: write, pattern: "transit/sign/*", do: each((*call).sign, signingLayout), maxBody: maxData},
+	{methods: write, pattern: "transit/sign/*/*", do: each((*call).sign, signingLayout), maxBody: maxData},
 	{methods: write, pattern: "transit/verify/*", do: each((*call).verify, signingLayout), maxBody: maxCiphertexts},
 	{methods: write, pattern: "transit/verify/*/*", do: each((*call).verify, signingLayout), maxBody: maxCiphertexts},
 	{methods: []string{MethodList, http.MethodGet}, pattern: "transit/keys", do: (*call).list},
@@ -274,9 +276,9 @@ var routes = []route{
 	{methods: write, pattern: "transit/keys/*/config", do: (*call).configure},
 	{methods: slices.Concat(read, write), pattern: "transit/keys/*/*", do: (*call).otherOperation},
 	{methods: slices.Concat(read, write), pattern: "auth/token/lookup-self", do: (*call).lookUpToken},
-	{methods: write, pattern: "auth/token/renew-self", do: (*call).renewToken, maxBody: smallBody},
-	{methods: write, pattern: "auth/token/create", do: (*call).createToken, maxBody: smallBody},
-	{methods: write, pattern: "auth/token/revoke-self", do: (*call).revokeToken, maxBody: smallBody},
+	{methods: write, pattern: "auth/token/renew-self", do: (*call).renewToken},
+	{methods: write, pattern: "auth/token/create", do: (*call).createToken},
+	{methods: write, pattern: "auth/token/revoke-self", do: (*call).revokeToken},
 	{methods: slices.Concat(read, write), pattern: "auth/token/**", do: refuse(errOtherToken)},
 	{methods: read, pattern: "sys/mounts", do: (*call).listMounts},
 	{methods: read, pattern: "sys/internal/ui/mounts/**", do: (*call).findMount},

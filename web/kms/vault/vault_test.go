@@ -13,12 +13,13 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"chancery/hsmstore"
 	"chancery/hsmstore/worker"
+	"chancery/test/kit/await"
 	"chancery/test/kit/kmstest"
 	"chancery/test/kit/tier"
+	"chancery/web/bodies"
 	"chancery/web/kms/vault"
 )
 
@@ -320,26 +321,42 @@ func TestLookUpGivesTheTokenAndItsEnd(t *testing.T) {
 	}
 }
 
-func TestLargeBodiesShareABudgetUntilTheirRequestsEnd(t *testing.T) {
-	c := newClient(t)
+func TestLargeBodiesHoldTheirCallersShareUntilTheirRequestsEnd(t *testing.T) {
+	c := newClient(t, kmstest.SealingKey("orders"))
+	c.Backend.Bodies = bodies.New(bodies.Limits{WithRole: bodies.Size{Memory: 4 << 20}})
 	handler := vault.Handler(c.Backend)
-	large := strings.Repeat(" ", 8<<20)
-	send := func(ctx context.Context, token, body string) kmstest.Answer {
-		r := httptest.NewRequestWithContext(ctx, "POST", vault.Prefix+"auth/token/lookup-self", strings.NewReader(body))
+	const small = `{"plaintext": "aGk="}`
+	large := small + strings.Repeat(" ", 1<<20-len(small))
+	send := func(ctx context.Context, token, path, body string) *httptest.ResponseRecorder {
+		r := httptest.NewRequestWithContext(ctx, "POST", vault.Prefix+path, strings.NewReader(body))
 		r.Header.Set("X-Vault-Token", token)
-		return kmstest.Serve(t, handler, r)
+		w := httptest.NewRecorder()
+		handler.ServeHTTP(w, r)
+		return w
 	}
+
 	inProgress, end := context.WithCancel(t.Context())
 	defer end()
-	for range 8 {
-		send(inProgress, "stranger", large).Is(403, failure) // which takes no room
-		send(inProgress, "app", large).Has(200, "data.id", "app")
+	const encrypt = "transit/encrypt/orders"
+	for i, step := range []struct {
+		token, path, body string
+		status            int
+		says, retryAfter  string
+	}{
+		{"stranger", encrypt, large, 403, "permission denied", ""},
+		{"app", "auth/token/lookup-self", large, 400, "longer than 65536 bytes", ""},
+		{"app", encrypt, large, 200, "ciphertext", ""},
+		{"app", encrypt, large, 200, "ciphertext", ""},
+		{"app", encrypt, large, 503, "your share of the memory", "1"},
+		{"app", encrypt, small, 200, "ciphertext", ""},
+		{"writer", encrypt, large, 200, "ciphertext", ""},
+	} {
+		w := send(inProgress, step.token, step.path, step.body)
+		if w.Code != step.status || !strings.Contains(w.Body.String(), step.says) || w.Header().Get("Retry-After") != step.retryAfter {
+			t.Errorf("request %d gets %d %v %s, want %d with %q", i, w.Code, w.Header(), w.Body, step.status, step.says)
+		}
 	}
-	send(t.Context(), "app", "{}").Has(200, "data.id", "app")
-	patience := c.Backend.Timeout
-	c.Backend.Timeout = time.Millisecond
-	send(t.Context(), "app", large).Is(503, failure)
-	c.Backend.Timeout = patience
+
 	end()
-	send(t.Context(), "app", large).Has(200, "data.id", "app")
+	await.Until(t, "the room to be given back", func() bool { return send(t.Context(), "app", encrypt, large).Code == 200 })
 }

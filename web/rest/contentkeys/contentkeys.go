@@ -6,7 +6,6 @@ import (
 	"crypto/sha256"
 	"errors"
 	"fmt"
-	"io"
 	"net/http"
 
 	"chancery/admin"
@@ -43,12 +42,9 @@ func (f *Face) deliver(c web.Context) error {
 	if c.QueryString() != "" { // ?version=2 must not give the keys of version 1
 		return problem.New(problem.BadParameter, "this URL takes no query; version 2 of a key is at /api/v1/cpix/NAME.v2")
 	}
-	body, err := io.ReadAll(http.MaxBytesReader(c.Response().Writer, c.Request().Body, cpix.MaxBytes))
-	if _, long := errors.AsType[*http.MaxBytesError](err); long {
-		return problem.New(problem.TooLarge, "the body is longer than the limit of %d bytes", cpix.MaxBytes)
-	}
+	body, err := web.ReadBody(c, cpix.MaxBytes)
 	if err != nil {
-		return problem.New(problem.MalformedRequest, "the body could not be read completely; send it again, with the right Content-Length")
+		return err
 	}
 	request, err := cpix.Read(body, speke)
 	if standard, ok := errors.AsType[*cpix.SPEKEError](err); ok {

@@ -2,7 +2,6 @@ package machines
 
 import (
 	"errors"
-	"io"
 	"net/http"
 	"net/netip"
 	"net/url"
@@ -12,6 +11,7 @@ import (
 	"chancery/admin/workload"
 	"chancery/internal/api"
 	"chancery/web"
+	"chancery/web/bodies"
 	"chancery/web/problem"
 )
 
@@ -62,7 +62,7 @@ func readTokenRequest(c web.Context, into *api.TokenRequest) error {
 	if r.Header.Get("Content-Type") != "application/x-www-form-urlencoded" {
 		return web.ReadJSON(c, into)
 	}
-	text, err := io.ReadAll(http.MaxBytesReader(c.Response().Writer, r.Body, web.BodyBytes))
+	text, err := bodies.ReadSmall(c.Response().Writer, r)
 	var long *http.MaxBytesError
 	if errors.As(err, &long) {
 		return web.TooLong()

@@ -9,6 +9,7 @@ import (
 	"chancery/internal/p11object"
 	"chancery/kms"
 	"chancery/web"
+	"chancery/web/bodies"
 )
 
 // Objects is what the routes of the PKCS #11 agent need of kms.Objects, which checks the permissions on each family.
@@ -24,8 +25,8 @@ const objectsPath = "/api/v1/sealing/objects"
 func (s *Face) objectRoutes() []web.Route {
 	return []web.Route{
 		web.Get(objectsPath, web.Authenticated, s.listObjects),
-		web.Post(objectsPath+"/create", admin.SealData, objectHandler(s, Objects.Create, web.BodyBytes)),
-		web.Post(objectsPath+"/read", admin.OpenData, objectHandler(s, Objects.Read, web.BodyBytes)),
+		web.Post(objectsPath+"/create", admin.SealData, objectHandler(s, Objects.Create, bodies.Small)),
+		web.Post(objectsPath+"/read", admin.OpenData, objectHandler(s, Objects.Read, bodies.Small)),
 		web.Post(objectsPath+"/use", admin.SealData, objectHandler(s, Objects.Use, 2*p11object.MaxMessage)),
 	}
 }

@@ -22,7 +22,7 @@ type TSA interface {
 
 // Spool holds uploads while they are examined.
 type Spool interface {
-	// Keep receives a file for examination. Errors: *refusal.Error, signing.ErrCrowded, ErrDiskFull, ErrCutOff.
+	// Keep receives a file for examination. Errors: *refusal.Error, signing.ErrDiskFull, ErrCutOff.
 	Keep(u signing.Upload) (*signing.Spooled, error)
 }
 
@@ -49,7 +49,7 @@ type Signer interface {
 	SignTogether(ctx context.Context, o signing.Order, more [][]byte) ([]gather.Result, error)
 	// Check reports whether Sign would do it, and whether officers must approve it first.
 	Check(ctx context.Context, o signing.Order) (approval bool, err error)
-	// File signs an uploaded file. Errors: as for Sign, and signing.ErrCrowded, ErrDiskFull, ErrCutOff.
+	// File signs an uploaded file. Errors: as for Sign, and signing.ErrDiskFull, ErrCutOff.
 	File(ctx context.Context, o signing.FileOrder, u signing.Upload) (*signing.SignedFile, error)
 	// Validation returns long-term validation data: CAs and CRLs, as far as they belong to this CA.
 	Validation(ctx context.Context, of []*x509.Certificate) (*pdf.Validation, error)

@@ -1,14 +1,13 @@
 package signing_test
 
 import (
-	"errors"
 	"io"
 	"net/http"
 	"net/http/httptest"
 	"strings"
+	"sync"
 	"testing"
 
-	"chancery/signing"
 	. "chancery/test/kit/webtest"
 )
 
@@ -60,19 +59,17 @@ func TestAttack_SIG_22(t *testing.T) {
 // SIG-18, SIG-23: an upload that is cut off, or finds no room, signs nothing and leaves nothing behind.
 func TestAttack_SIG_23(t *testing.T) {
 	f := NewFixture(t)
-	one, err := Spool.Keep(signing.Upload{Body: strings.NewReader("1")})
-	if err != nil {
-		t.Fatal(err)
-	}
-	two, err := Spool.Keep(signing.Upload{Body: strings.NewReader("2")})
-	if err != nil {
-		t.Fatal(err)
-	}
+	ends := []func(){holdUpload(f, "/api/v1/sign/file"), holdUpload(f, "/api/v1/sign/file")}
 	again := Call{Method: "POST", Path: "/api/v1/sign/file", Body: "text", Header: Octets}
-	WantProblem(t, f.Do(again), 503, "busy")
-	if err := errors.Join(one.Close(), two.Close()); err != nil {
-		t.Fatal(err)
+	refused := f.Do(again)
+	WantProblem(t, refused, 503, "busy")
+	if !strings.Contains(refused.Body.String(), "your share of the slots") || refused.Header().Get("Retry-After") == "" {
+		t.Errorf("a third upload gets %v %s, want Retry-After and the cause", refused.Header(), refused.Body)
 	}
+	for _, end := range ends {
+		end()
+	}
+
 	for range 3 { // as many as would use all the room up
 		r := httptest.NewRequest("POST", PublicURL+"/api/v1/sign/file", io.MultiReader(strings.NewReader("te"), broken{}))
 		r.Header.Set("Authorization", "Bearer "+Token)
@@ -82,6 +79,37 @@ func TestAttack_SIG_23(t *testing.T) {
 	}
 	if w := f.Do(again); w.Code != 201 {
 		t.Errorf("room is lost: %d %s", w.Code, w.Body)
+	}
+}
+
+// holdUpload starts an upload, and returns when the server reads it. The function that it returns cuts the upload off.
+func holdUpload(f *Fixture, path string) (end func()) {
+	body, sender := io.Pipe()
+	r := httptest.NewRequest("POST", PublicURL+path, body)
+	r.Header.Set("Authorization", "Bearer "+Token)
+
+	var served sync.WaitGroup
+	served.Go(func() {
+		defer body.Close()
+		f.HTTPS().ServeHTTP(httptest.NewRecorder(), r)
+	})
+	_, _ = sender.Write([]byte("a")) // it fails if the upload is refused
+
+	return func() {
+		sender.CloseWithError(io.ErrUnexpectedEOF)
+		served.Wait()
+	}
+}
+
+func TestVerificationCannotTakeTheSlotsOfSigning(t *testing.T) {
+	f := NewFixture(t)
+	for range Budget.WithRole.Files {
+		defer holdUpload(f, "/api/v1/verify")()
+	}
+
+	WantProblem(t, f.Do(Call{Method: "POST", Path: "/api/v1/verify", Body: "text", Header: Octets}), 503, "busy")
+	if w := f.Do(Call{Method: "POST", Path: "/api/v1/sign/file", Body: "text", Header: Octets}); w.Code != 201 {
+		t.Errorf("signing gets %d %s, want 201", w.Code, w.Body)
 	}
 }
 

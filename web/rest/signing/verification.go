@@ -13,6 +13,7 @@ import (
 	"chancery/signing/artefact"
 	"chancery/signing/examine"
 	"chancery/web"
+	"chancery/web/bodies"
 	"chancery/web/problem"
 )
 
@@ -64,13 +65,12 @@ func (s *Verification) verify(c web.Context) error {
 // receiveSigned receives the file, and the signature if it is detached: the body is the file, or a form (RFC 7578) with the
 // parts file and signature.
 func (s *Verification) receiveSigned(c web.Context, name string) (file *signing.Spooled, detached []byte, err error) {
-	u := web.Upload(c, name)
 	kind, params, err := mime.ParseMediaType(c.Request().Header.Get("Content-Type"))
 	if err != nil || kind != "multipart/form-data" {
 		if err := requireBareFile(c.Request().Header); err != nil {
 			return nil, nil, err
 		}
-		file, err = s.Spool.Keep(u)
+		file, err = s.Spool.Keep(web.Upload(c, name))
 		return file, nil, err
 	}
 	defer func() {
@@ -78,12 +78,16 @@ func (s *Verification) receiveSigned(c web.Context, name string) (file *signing.
 			err, file = errors.Join(err, file.Close()), nil
 		}
 	}()
-	form := multipart.NewReader(u.Body, params["boundary"])
+	body := web.OpenLongBody(c)
+	form := multipart.NewReader(body, params["boundary"])
 	var seen []string
 	for {
 		part, err := form.NextRawPart()
 		if err == io.EOF {
 			break
+		}
+		if bodies.Refused(err) {
+			return file, nil, err
 		}
 		if err != nil {
 			return file, nil, problem.New(problem.MalformedRequest,
@@ -98,6 +102,9 @@ func (s *Verification) receiveSigned(c web.Context, name string) (file *signing.
 		seen = append(seen, field)
 		if field == "signature" {
 			detached, err = io.ReadAll(io.LimitReader(part, maxSignature+1))
+			if bodies.Refused(err) {
+				return file, nil, err
+			}
 			if err != nil {
 				return file, nil, signing.ErrCutOff
 			}
@@ -109,7 +116,7 @@ func (s *Verification) receiveSigned(c web.Context, name string) (file *signing.
 		if name == "" {
 			name = part.FileName()
 		}
-		if file, err = s.Spool.Keep(signing.Upload{Body: part, Size: -1, Name: name}); err != nil {
+		if file, err = s.Spool.Keep(body.Part(part, name)); err != nil {
 			return nil, nil, err
 		}
 	}

@@ -1,0 +1,102 @@
+// Package bodies is the one budget for what request bodies take of the server's memory and disk (P10).
+//
+// A body of up to [Small] bytes is free, because the limit on requests in progress bounds those. A door reads any other body
+// through a [Body], which it opens once it has authorized the caller and closes when it has answered.
+//
+// The budget is shared by dynamic thresholds, as the buffer of a switch is (Choudhury and Hahne, 1998): a caller may hold half
+// of what the others leave. Many requests of one caller get no more than half, and a busy server keeps room for a newcomer.
+// The pods and jobs of one login role count as one caller, because their number is not ours to choose, and they share that
+// half by the same rule.
+package bodies
+
+import (
+	"strings"
+	"time"
+
+	"chancery/admin"
+	"chancery/ca/answer"
+)
+
+// Small is the size in bytes up to which a body takes nothing of the budget.
+const Small = 64 << 10
+
+// Size is what requests may hold together.
+type Size struct {
+	Memory int64 // in bytes
+	Disk   int64 // in bytes
+	Files  int64
+}
+
+// Limits are the sizes of a [Budget].
+type Limits struct {
+	// WithRole is for routes that need a permission, such as signing. WithoutRole is for those that any credential may use, such
+	// as verification, so that these cannot take the room of the others.
+	WithRole, WithoutRole Size
+	// Wait is how long a request waits for room before it is refused.
+	Wait time.Duration
+}
+
+// DefaultLimits returns the limits that the manual states, for files of at most maxFile bytes. The smallest share, which is a
+// quarter, has room for the largest file.
+func DefaultLimits(maxFile int64) Limits {
+	return Limits{
+		WithRole:    Size{Memory: 128 << 20, Disk: 8 * maxFile, Files: 128},
+		WithoutRole: Size{Memory: 32 << 20, Disk: 4 * maxFile, Files: 64},
+		Wait:        3 * time.Second,
+	}
+}
+
+// Budget is the room of one server. All its doors share it.
+type Budget struct {
+	withRole, withoutRole pools
+	wait                  time.Duration
+}
+
+type pools struct{ memory, disk, files *pool }
+
+// New returns an unused budget.
+func New(l Limits) *Budget {
+	return &Budget{withRole: newPools(l.WithRole), withoutRole: newPools(l.WithoutRole), wait: l.Wait}
+}
+
+func newPools(s Size) pools {
+	return pools{
+		memory: newPool(s.Memory, errNoMemory),
+		disk:   newPool(s.Disk, errNoDisk),
+		files:  newPool(s.Files, errNoSlot),
+	}
+}
+
+// The refusals of a [Body]. Each names what has run out.
+var (
+	errNoMemory = answer.NewError("no room in memory for the body", answer.Busy,
+		"too many large requests are in progress, and your share of the memory for them is used up; nothing was changed; try again")
+	errNoDisk = answer.NewError("no room on disk for the upload", answer.Busy,
+		"too many large files are being uploaded, and your share of the disk for them is used up; nothing was changed; try again")
+	errNoSlot = answer.NewError("no slot for the upload", answer.Busy,
+		"too many files are being uploaded, and your share of the slots for them is used up; nothing was changed; try again")
+)
+
+// Refused reports whether an error of a [Body] means that there was no room for it.
+func Refused(err error) bool { return answer.For(err).Class == answer.Busy }
+
+// holder is whom a body is charged to. It does not depend on the token, so more tokens bring no more room.
+type holder struct {
+	// group is what officers have given access to: a person, a service account, a role of a login, or a CI system.
+	group string
+	// member tells the requesters of a role or a CI system apart. It is empty in a group of one.
+	member string
+}
+
+func holderOf(p admin.Principal) holder {
+	switch p.Kind {
+	case admin.ByLogin: // its name is LOGIN/ROLE/SUBJECT
+		login, rest, _ := strings.Cut(p.Name, "/")
+		role, _, _ := strings.Cut(rest, "/")
+		return holder{group: "login:" + login + "/" + role, member: p.Requester()}
+	case admin.ByWorkload: // its name begins with the host of its issuer
+		host, _, _ := strings.Cut(p.Name, "/")
+		return holder{group: "workload:" + host, member: p.Requester()}
+	}
+	return holder{group: p.Requester()}
+}
