@@ -6,6 +6,8 @@ import (
 	"encoding/json/v2"
 	"fmt"
 	"math"
+	"slices"
+	"strings"
 	"time"
 
 	"chancery/audit"
@@ -95,6 +97,38 @@ func (r UseReader) TenantKeys(ctx context.Context, family string) ([]tenant.Key,
 		return r.tenantKeys(ctx, "ORDER BY id")
 	}
 	return r.tenantKeys(ctx, "WHERE family = ? ORDER BY id", family)
+}
+
+// idsPerQuery is fixed, so that a list of any length uses one prepared statement.
+const idsPerQuery = 32
+
+var amongIDs = "WHERE id IN (?" + strings.Repeat(", ?", idsPerQuery-1) + ")"
+
+// TenantKeysByID implements [tenant.Reader].
+func (r UseReader) TenantKeysByID(ctx context.Context, ids []blob.KeyID) ([]tenant.Key, error) {
+	byID := map[blob.KeyID]tenant.Key{}
+	for chunk := range slices.Chunk(ids, idsPerQuery) {
+		args := make([]any, idsPerQuery)
+		for i := range args {
+			args[i] = chunk[i%len(chunk)].String() // a short chunk is repeated
+		}
+
+		found, err := r.tenantKeys(ctx, amongIDs, args...)
+		if err != nil {
+			return nil, err
+		}
+		for _, k := range found {
+			byID[k.ID] = k
+		}
+	}
+
+	var keys []tenant.Key
+	for _, id := range ids {
+		if k, ok := byID[id]; ok {
+			keys = append(keys, k)
+		}
+	}
+	return keys, nil
 }
 
 func (r UseReader) tenantKey(ctx context.Context, condition, value string) (tenant.Key, error) {

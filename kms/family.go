@@ -163,46 +163,7 @@ func (c *catalogue) officersKey(name string) *Key {
 	return cmp.Or(c.keys[blob.IDOf(name)], c.aliases[name])
 }
 
-// Keys lists the tenant keys that a principal may use or read, by name: those of one family, or for "" of all.
-func (ts Tenants) Keys(ctx context.Context, p admin.Principal, family string) ([]*Key, error) {
-	c, err := ts.service.catalogue(ctx)
-	if err != nil {
-		return nil, err
-	}
-	var keys []*Key
-	for _, above := range c.keys {
-		if above.Purpose != audit.PurposeSealing || family != "" && above.Name != family || !above.visibleTo(p) {
-			continue
-		}
-		records, err := ts.service.cfg.Storage.TenantKeys(ctx, above.Name)
-		if err != nil {
-			return nil, err
-		}
-		for _, t := range records {
-			if k := c.tenantKey(p, t); k != nil {
-				keys = append(keys, k)
-			}
-		}
-	}
-	slices.SortFunc(keys, byName)
-	return keys, nil
-}
-
 func byName(a, b *Key) int { return strings.Compare(a.Name, b.Name) }
-
-// WithOfficersKeys lists what [Service.Keys] does, and the tenant keys that are not destroyed.
-func (ts Tenants) WithOfficersKeys(ctx context.Context, p admin.Principal) ([]*Key, error) {
-	keys, err := ts.service.Keys(ctx, p)
-	if err != nil {
-		return nil, err
-	}
-	below, err := ts.Keys(ctx, p, "")
-	if err != nil {
-		return nil, err
-	}
-	below = slices.DeleteFunc(below, func(k *Key) bool { return k.TenantState() == tenant.Destroyed })
-	return slices.SortedFunc(slices.Values(append(keys, below...)), byName), nil
-}
 
 // explainDeleted adds the way back to the error of not finding a name, if the ciphertext's key gave it up and can still be enabled.
 func (ts Tenants) explainDeleted(ctx context.Context, p admin.Principal, in Sealed, err error) error {

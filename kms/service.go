@@ -28,6 +28,7 @@ import (
 	"chancery/hsmstore"
 	"chancery/hsmstore/gather"
 	"chancery/internal/refusal"
+	"chancery/kms/tenant"
 )
 
 // Cluster has the keys.
@@ -41,6 +42,7 @@ type Config struct {
 	Cluster  Cluster
 	Ledger   *audit.Ledger
 	Entries  audit.FindStorage
+	Events   tenant.Events // unlike those of Entries, it does not wait its turn among searches
 	Storage  Storage
 	Policies func(context.Context) (*policy.Set, error)
 	// Recipients lists the backup tokens. A development server without any seals without a backup.
@@ -61,6 +63,7 @@ type Service struct {
 
 	cfg     Config
 	current atomic.Pointer[catalogue]
+	index   *tenant.Index
 	batches gather.Gatherer
 	backups sync.Map // *hsmstore.Key -> backupState
 
@@ -70,7 +73,7 @@ type Service struct {
 
 // New returns a service.
 func New(cfg Config) *Service {
-	s := &Service{cfg: cfg}
+	s := &Service{cfg: cfg, index: tenant.NewIndex(cfg.Storage, cfg.Events)}
 	s.Tenants = Tenants{s}
 	s.MACs = MACs{s}
 	s.Objects = Objects{s}

@@ -2,7 +2,6 @@ package kms
 
 import (
 	"context"
-	"slices"
 	"strings"
 	"time"
 
@@ -35,17 +34,10 @@ type TenantDescription struct {
 	Uses          []activity.Use        `json:"uses,omitempty"` // lists omit them
 }
 
-func (k *Key) shownName() string {
-	if len(k.Tenant.Names) == 0 && k.Tenant.Former != "" {
-		return k.Tenant.Former
-	}
-	return k.Name
-}
-
 func (k *Key) describeTenant() TenantDescription {
 	t := k.Tenant
 	d := TenantDescription{
-		ID: t.ID.String(), Name: k.shownName(), Names: append([]string{}, t.Names...), Family: t.Family, State: k.TenantState(),
+		ID: t.ID.String(), Name: t.Labels()[0], Names: append([]string{}, t.Names...), Family: t.Family, State: k.TenantState(),
 		Stopped: !k.family.Enabled() || k.Policy.Family == nil, Held: t.Held, MACOnly: t.MACOnly, Creator: t.Creator,
 		Description: t.Description, Tags: t.Tags, Oldest: max(1, t.Oldest), RotateAfter: t.RotateAfter, DestroyAt: t.DestroyAt,
 	}
@@ -58,34 +50,6 @@ func (k *Key) describeTenant() TenantDescription {
 		d.Versions = append(d.Versions, t.Created(i+1))
 	}
 	return d
-}
-
-// TenantQuery selects a page of tenant keys.
-type TenantQuery struct {
-	Family string // "": all
-	Text   string // part of a name or of the ID
-	After  string // the ID of the last key of the previous page
-	Limit  int
-}
-
-// List describes the tenant keys that a principal may use or read, by name, and reports whether there are more.
-func (ts Tenants) List(ctx context.Context, p admin.Principal, q TenantQuery) (page []TenantDescription, more bool, err error) {
-	keys, err := ts.Keys(ctx, p, q.Family)
-	if err != nil {
-		return nil, false, err
-	}
-	slices.SortStableFunc(keys, func(a, b *Key) int { return strings.Compare(a.shownName(), b.shownName()) })
-	keys = keys[1+slices.IndexFunc(keys, func(k *Key) bool { return k.Reference() == q.After }):]
-	for _, k := range keys {
-		if !strings.Contains(strings.Join(slices.Concat(k.Names(), []string{k.Tenant.Former, k.Reference()}), " "), q.Text) {
-			continue
-		}
-		if len(page) == q.Limit {
-			return page, true, nil
-		}
-		page = append(page, k.describeTenant())
-	}
-	return page, false, nil
 }
 
 // withoutAlias returns the name that AWS writes as alias/NAME, unless a key has the whole as its name.

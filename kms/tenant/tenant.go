@@ -196,4 +196,6 @@ type Reader interface {
 	TenantKeyNamed(ctx context.Context, name string) (Key, error)
 	// TenantKeys lists the keys of a family, or for "" of all, by ID.
 	TenantKeys(ctx context.Context, family string) ([]Key, error)
+	// TenantKeysByID returns those of the keys that exist, in the order of their IDs in the list.
+	TenantKeysByID(ctx context.Context, ids []blob.KeyID) ([]Key, error)
 }

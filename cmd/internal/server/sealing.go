@@ -8,7 +8,7 @@ import (
 )
 
 func (s *server) newSealing() *kms.Service {
-	return kms.New(kms.Config{Cluster: s.hsm, Ledger: s.ledger, Entries: s.db.Searched(), Storage: s.db.Uses(),
+	return kms.New(kms.Config{Cluster: s.hsm, Ledger: s.ledger, Entries: s.db.Searched(), Events: s.db.Events, Storage: s.db.Uses(),
 		Policies: s.policies.InForce, Recipients: s.hsm.Backups.Recipients, Recoveries: s.db.Recoveries, Dev: s.dev, Now: time.Now,
 		OlderNodes: s.db.OlderNodes})
 }

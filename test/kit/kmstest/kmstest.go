@@ -95,6 +95,7 @@ func New(t testing.TB, keys ...hsmstore.KeySpec) *Fixture {
 	check(t, f.HSM.Bootstrap.Genesis(ctx, grant, audit.Genesis{Random: [32]byte{1}, Domain: "ca.example", Acts: acts}, keys...))
 	f.Service = kms.New(kms.Config{
 		Cluster: f.HSM, Ledger: f.ledger, Entries: f.db.Searched(), Storage: f.db.Uses(), Recoveries: f.db.Recoveries,
+		Events:   f.db.Events,
 		Policies: f.inForce,
 		Now:      func() time.Time { return time.Now().Add(f.Ahead) },
 	})

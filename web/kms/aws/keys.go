@@ -241,16 +241,33 @@ type continuation struct {
 	NextMarker string `json:"NextMarker,omitzero"`
 }
 
-// listed returns the keys that a request to list is about.
-func (c *call) listed(ctx context.Context, in listRequest) ([]*kms.Key, error) {
-	if in.Key == "" {
-		return c.Sealing.Tenants.WithOfficersKeys(ctx, c.caller.Principal)
+// listed returns the keys that a request to list is about: from its marker on, and one more than its limit.
+func (c *call) listed(ctx context.Context, in listRequest, page kms.KeyPage) ([]*kms.Key, error) {
+	if in.Key != "" {
+		k, err := c.key(ctx, in.Key)
+		if err != nil {
+			return nil, err
+		}
+		return []*kms.Key{k}, nil
 	}
-	k, err := c.key(ctx, in.Key)
+
+	limit, err := in.limit()
 	if err != nil {
 		return nil, err
 	}
-	return []*kms.Key{k}, nil
+	page.Limit = limit + 1
+
+	if in.Marker != "" {
+		page.From, err = c.Sealing.Key(ctx, c.caller.Principal, in.Marker)
+		if refusal.As(err) != nil {
+			return nil, errMarker
+		}
+		if err != nil {
+			return nil, err
+		}
+	}
+
+	return c.Sealing.Tenants.WithOfficersKeys(ctx, c.caller.Principal, page)
 }
 
 // page returns the part of a list that a request asks for. An item's marker is unique.
@@ -283,7 +300,7 @@ type listedKey struct {
 }
 
 func (c *call) listKeys(ctx context.Context, in listRequest) (*listKeysAnswer, error) {
-	all, err := c.listed(ctx, in)
+	all, err := c.listed(ctx, in, kms.KeyPage{})
 	if err != nil {
 		return nil, err
 	}
@@ -310,7 +327,7 @@ type listedAlias struct {
 }
 
 func (c *call) listAliases(ctx context.Context, in listRequest) (*listAliasesAnswer, error) {
-	keys, err := c.listed(ctx, in)
+	keys, err := c.listed(ctx, in, kms.KeyPage{OnlyNamed: true})
 	if err != nil {
 		return nil, err
 	}

@@ -10,6 +10,7 @@ import (
 	"encoding/json/jsontext"
 	"encoding/pem"
 	"strconv"
+	"strings"
 	"time"
 
 	"chancery/audit"
@@ -29,18 +30,18 @@ func (c *call) list(ctx context.Context) (any, error) {
 	if err != nil {
 		return nil, kms.Refuse(refusal.Invalid, "limit must be a whole number")
 	}
-	keys, err := c.Sealing.Tenants.WithOfficersKeys(ctx, c.caller.Principal)
+
+	page := kms.NamePage{After: c.query.Get("after"), Limit: max(0, limit), Wanted: fitsPath}
+	names, err := c.Sealing.Tenants.Names(ctx, c.caller.Principal, page)
 	if err != nil {
 		return nil, err
 	}
-	var out listAnswer
-	for _, name := range pathNames(keys) {
-		if name > c.query.Get("after") && (limit <= 0 || len(out.Keys) < limit) {
-			out.Keys = append(out.Keys, name)
-		}
-	}
-	return &out, nil
+
+	return &listAnswer{Keys: names}, nil
 }
+
+// fitsPath reports whether a name can be a segment of a path. Aliases of AWS may have a slash.
+func fitsPath(name string) bool { return !strings.Contains(name, "/") }
 
 type keyAnswer struct {
 	Name                 string      `json:"name"`

@@ -5,7 +5,6 @@ import (
 	"encoding/json/jsontext"
 	"errors"
 	"math"
-	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -174,14 +173,4 @@ func (c *call) destroy(ctx context.Context) (any, error) {
 		return nil, err
 	}
 	return noContent, nil
-}
-
-// pathNames returns the names under which the keys can stand in a path, in order.
-func pathNames(keys []*kms.Key) (names []string) {
-	for _, k := range keys {
-		names = append(names, k.Names()...)
-	}
-	names = slices.DeleteFunc(names, func(name string) bool { return strings.Contains(name, "/") })
-	slices.Sort(names)
-	return slices.Compact(names)
 }
