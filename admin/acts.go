@@ -115,8 +115,8 @@ func IssueAct(profile, issuer string, csr [32]byte) string {
 	return act("issue-certificate", profile, issuer, hexHash(csr))
 }
 
-// SignFileAct allows one signature by a key that requires officers' approval. artefact is the SHA-256 of the file, order the
-// digest of the whole request.
+// SignFileAct allows one signature by a key that requires officers' approval. artefact is the SHA-256 of the file as the
+// requester states it, order the digest of the whole request.
 func SignFileAct(key, format string, artefact, order [32]byte) string {
 	return act("sign-file", key, format, hexHash(artefact), hexHash(order))
 }

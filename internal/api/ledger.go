@@ -12,7 +12,8 @@ type Entry struct {
 	Op       string         `json:"op"`
 	LeafHash string         `json:"leaf_hash"`
 	Fields   map[string]any `json:"fields"`
-	End      *EntryEnd      `json:"end,omitempty"` // what became of an intent
+	Stated   []string       `json:"stated,omitempty"` // the fields that are only the requester's statement
+	End      *EntryEnd      `json:"end,omitempty"`    // what became of an intent
 }
 
 // EntryEnd is the entry that closed an intent.

@@ -73,7 +73,8 @@ type Statement struct {
 	Digest []byte `json:"digest"` // of what the format signs, by Hash
 	// Fields are further facts that are signed. Each format has a fixed set.
 	Fields map[string]string `json:"fields,omitempty"`
-	// Artefact is the SHA-256 of the whole unsigned file: people approve it, the ledger records it.
+	// Artefact is the SHA-256 of the whole unsigned file. Most formats cannot tie it or Size to Digest, so officers and auditors are
+	// shown both as the requester's statement.
 	Artefact []byte `json:"artefact"`
 	Size     int64  `json:"size"` // of the unsigned file, in bytes
 }

@@ -27,6 +27,7 @@ type line struct {
 	Closes   *uint64        `json:"closes,omitempty"`
 	LeafHash string         `json:"leaf_hash"`
 	Fields   map[string]any `json:"fields"`
+	Stated   []string       `json:"stated,omitempty"` // the fields that are only the requester's statement
 }
 
 func newLine(origin string, index, size uint64, raw []byte) (line, audit.Leaf, error) {
@@ -36,7 +37,7 @@ func newLine(origin string, index, size uint64, raw []byte) (line, audit.Leaf, e
 	}
 	h := audit.LeafHash(raw)
 	out := line{Index: index, TreeSize: size, Origin: origin, Time: l.Time.Format(TimeFormat), Kind: l.Kind.String(), Op: l.Op.String(),
-		OpID: fmt.Sprintf("%x", l.ID[:]), LeafHash: fmt.Sprintf("%x", h[:]), Fields: map[string]any{}}
+		OpID: fmt.Sprintf("%x", l.ID[:]), LeafHash: fmt.Sprintf("%x", h[:]), Fields: map[string]any{}, Stated: l.StatedFields()}
 	if l.Closes != audit.NoIndex {
 		out.Closes = &l.Closes
 	}
@@ -114,6 +115,9 @@ func (l line) syslog(leaf audit.Leaf) string {
 			text = strings.Join(list, "; ")
 		}
 		fmt.Fprintf(&b, " %s=%s", f.Tag, sdValue(text))
+	}
+	if len(l.Stated) > 0 {
+		fmt.Fprintf(&b, " stated=%s", sdValue(strings.Join(l.Stated, "; ")))
 	}
 	fmt.Fprintf(&b, "] entry %d: %s of %s", l.Index, l.Kind, l.Op)
 	return b.String()

@@ -208,5 +208,6 @@ func (s *server) proposalEnded(rec admin.Record, to admin.State, reason string) 
 		Format:    o.Statement.Format,
 		Artefact:  hex.EncodeToString(o.Statement.Artefact),
 		Requester: o.Requester,
+		Stated:    []string{"artefact"},
 	}, reason)
 }

@@ -67,13 +67,14 @@ type Data struct {
 
 // Request is a signing request that officers have decided on.
 type Request struct {
-	ID        string `json:"id"`
-	State     string `json:"state"` // done: the signature is available; failed, rejected, expired, cancelled: there is none
-	URL       string `json:"url"`   // where the requester gets the signature
-	Key       string `json:"key"`
-	Format    string `json:"format"`
-	Artefact  string `json:"artefact"` // SHA-256 of the unsigned file, hex
-	Requester string `json:"requester"`
+	ID        string   `json:"id"`
+	State     string   `json:"state"` // done: the signature is available; failed, rejected, expired, cancelled: there is none
+	URL       string   `json:"url"`   // where the requester gets the signature
+	Key       string   `json:"key"`
+	Format    string   `json:"format"`
+	Artefact  string   `json:"artefact"` // SHA-256 of the unsigned file, hex
+	Requester string   `json:"requester"`
+	Stated    []string `json:"stated"` // the members that are only the requester's statement
 }
 
 // Certificate is a certificate in a notice. The receipt proves that it is in the ledger.

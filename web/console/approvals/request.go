@@ -116,7 +116,7 @@ func describeProposal(v *kit.View, h admin.History, p admin.Proposal, raw, param
 	if p.Action == admin.ChangeRoster {
 		d.Changes = rosterChanges(v, h, parameters)
 	} else {
-		d.Parameters = parameterRows(v, parameters)
+		d.Parameters = parameterRows(v, p.Action, parameters)
 	}
 	s := v.Session
 	d.RP = s.Roster.RPID
@@ -145,12 +145,18 @@ var encoded = []string{"csr", "certificate", "planned_at"}
 
 // parameterRows are the parameters by name: texts as they are, lists of plain words with
 // commas, all else as JSON. Script makes the same of the JSON and compares.
-func parameterRows(v *kit.View, parameters []byte) (out []changeRow) {
+func parameterRows(v *kit.View, action string, parameters []byte) (out []changeRow) {
 	var p map[string]jsontext.Value
 	if json.Unmarshal(parameters, &p) != nil {
 		return nil
 	}
+	stated := admin.StatedParameters(action, parameters)
 	for _, name := range slices.Sorted(maps.Keys(p)) {
+		label := v.Label("parameter.", name)
+		if slices.Contains(stated, name) {
+			label = v.Stated(label)
+		}
+
 		text := string(p[name])
 		var one string
 		var list []string
@@ -165,7 +171,7 @@ func parameterRows(v *kit.View, parameters []byte) (out []changeRow) {
 		nested := strings.HasPrefix(text, "[{") || p[name].Kind() == '{' || slices.Contains(encoded, name) ||
 			name == "generate" && strings.HasPrefix(text, "[") // numbers of versions
 		out = append(out, changeRow{
-			What: kit.Untrusted(v.Label("parameter.", name)), Name: kit.Verbatim(name), After: kit.Verbatim(text), Nested: nested,
+			What: kit.Untrusted(label), Name: kit.Verbatim(name), After: kit.Verbatim(text), Nested: nested,
 		})
 	}
 	return out
@@ -181,7 +187,7 @@ func rosterChanges(v *kit.View, h admin.History, parameters []byte) (out []chang
 		return nil
 	}
 	if p.Reason != "" {
-		out = append(out, changeRow{What: kit.Untrusted(v.Lang.Text("parameter.reason")), After: kit.Verbatim(p.Reason)})
+		out = append(out, changeRow{What: kit.Untrusted(v.Stated(v.Lang.Text("parameter.reason"))), After: kit.Verbatim(p.Reason)})
 	}
 	before := h.Base
 	for _, r := range append([]admin.RosterChange{{Roster: h.Base}}, h.Changes...) {

@@ -23,7 +23,10 @@ func (pg *Pages) explainRevocation(ctx context.Context, v *kit.View, parameters 
 		return nil, nil
 	}
 	e := kit.Explanation{Title: v.Lang.Text("bulk.these", p.Number)}
-	v.AddRows(&e, "search", p.Search, "revoke.reason", p.Cause)
+	if p.Search != "" {
+		e.Rows = append(e.Rows, kit.Row{Name: v.Stated(v.Lang.Text("search")), Value: kit.Verbatim(p.Search)})
+	}
+	v.AddRows(&e, "revoke.reason", p.Cause)
 	kept, err := pg.Report(ctx, p.List)
 	var list ca.ChosenList
 	if err == nil {

@@ -37,6 +37,9 @@ func (v *View) AddRows(e *Explanation, pairs ...string) {
 	}
 }
 
+// Stated marks the name of a value that is only the requester's statement.
+func (v *View) Stated(name string) string { return v.Lang.Text("stated", name) }
+
 // DiffLine is a line of a text that was changed: gone, new, or as before.
 type DiffLine struct {
 	Class string // "gone", "new" or ""

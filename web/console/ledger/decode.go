@@ -21,6 +21,9 @@ import (
 // decodeField decodes one field of a leaf for people. A tag without a case here is shown according to its shape.
 func decodeField(v *kit.View, n names, l audit.Leaf, t audit.Tag, value []byte) kit.Fact {
 	f := kit.Fact{Label: tagName(v, t)}
+	if l.Stated(t) {
+		f.Label = v.Stated(v.Lang.Text("entry.file"))
+	}
 	mono := func(s string) kit.Fact { f.Text, f.Mono = kit.Untrusted(s), true; return f }
 	plain := func(s string) kit.Fact { f.Text = kit.Untrusted(s); return f }
 	switch t {

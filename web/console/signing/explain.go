@@ -22,13 +22,24 @@ func explainSignature(_ context.Context, v *kit.View, parameters []byte) ([]kit.
 	if json.Unmarshal(parameters, &p) != nil || json.Unmarshal(p.Statement, &s) != nil {
 		return nil, nil
 	}
-	e := kit.Explanation{Title: v.Lang.Text("signfile.title")}
-	v.AddRows(&e, "signfile.artefact", hex.EncodeToString(s.Artefact),
-		"entry.size", v.Lang.Text("octets", kit.Thousands(uint64(max(0, s.Size)))), "signfile.format", s.Format, "signfile.key", p.Key,
-		"col.requester", p.Requester, "signfile.stamp", yesNo(v, p.Timestamp), "signfile.check", "sha256sum FILE")
-	for _, name := range slices.Sorted(maps.Keys(s.Fields)) {
-		e.Rows = append(e.Rows, kit.Row{Name: kit.Sanitize(name, 64), Value: kit.Verbatim(s.Fields[name])})
+
+	e := kit.Explanation{
+		Title:   v.Lang.Text("signfile.title"),
+		Affects: []kit.Verbatim{kit.Verbatim(v.Lang.Text("signfile.unchecked"))},
 	}
+	v.AddRows(&e, "signfile.digest", s.Hash+" "+hex.EncodeToString(s.Digest), "signfile.format", s.Format, "signfile.key", p.Key,
+		"col.requester", p.Requester, "signfile.stamp", yesNo(v, p.Timestamp))
+
+	addStated := func(name, value string) {
+		e.Rows = append(e.Rows, kit.Row{Name: v.Stated(name), Value: kit.Verbatim(value)})
+	}
+	addStated(v.Lang.Text("signfile.artefact"), hex.EncodeToString(s.Artefact))
+	addStated(v.Lang.Text("entry.size"), v.Lang.Text("octets", kit.Thousands(uint64(max(0, s.Size)))))
+	for _, name := range slices.Sorted(maps.Keys(s.Fields)) {
+		addStated(kit.Sanitize(name, 64), s.Fields[name])
+	}
+
+	// The issuer of the requester's token vouches for these.
 	for _, name := range slices.Sorted(maps.Keys(p.Claims)) {
 		e.Rows = append(e.Rows, kit.Row{Name: v.Lang.Text("signfile.claim", kit.Sanitize(name, 64)), Value: kit.Verbatim(p.Claims[name])})
 	}

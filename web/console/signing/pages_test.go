@@ -23,8 +23,9 @@ func TestSigningPages(t *testing.T) {
 	Has(t, v.Get("/console/keys/release-signing/access"), 200, "machine:ci", "1,200", "08:00–18:00 UTC mon",
 		"Claim ref", `href="/console/policies/signing/release-signing"`)
 	Has(t, v.Get("/console/keys/release-signing"), 200, "--wait-approval")
-	Has(t, v.Get("/console/approvals/"+a.ID), 200, "SHA-256 of the file", strings.Repeat("00", 32), "123,456 bytes",
-		"setup", "sha256sum FILE")
+	Has(t, v.Get("/console/approvals/"+a.ID), 200, "SHA-256 of the file, as stated by the requester", strings.Repeat("00", 32),
+		"Size, as stated by the requester", "123,456 bytes", "program, as stated by the requester", "setup",
+		"Digest that is signed", "The server has not seen the file")
 	if w := v.Get("/console/keys/none"); w.Code != 404 {
 		t.Errorf("no key: %d", w.Code)
 	}

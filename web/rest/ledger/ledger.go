@@ -147,6 +147,7 @@ func entryOf(f audit.Found) api.Entry {
 		Op:       f.Leaf.Op.String(),
 		LeafHash: hex.EncodeToString(hash[:]),
 		Fields:   map[string]any{},
+		Stated:   f.Leaf.StatedFields(),
 	}
 	if f.Leaf.Op == 0 {
 		e.Kind = "unreadable"

@@ -352,6 +352,9 @@ func (a *Proposal) print(w io.Writer, p admin.Proposal) error {
 			fmt.Fprintf(&b, "  %-10s %s\n", plaintext.Visible(k), parameterText(parameters[k]))
 		}
 	}
+	if err := printStated(&b, p.Action, a.Parameters); err != nil {
+		return err
+	}
 	if p.Action == admin.AdoptIssuer {
 		if err := a.printIssuer(&b); err != nil {
 			return err
