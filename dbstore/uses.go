@@ -8,14 +8,18 @@ import (
 	"time"
 
 	"chancery/audit"
+	"chancery/dbstore/tenants"
 	"chancery/hsmstore/gather"
 )
 
 // UseReader reads the index and the hourly counts of batched uses.
-type UseReader struct{ s *Store }
+type UseReader struct {
+	tenants.Reader
+	s *Store
+}
 
 // Uses returns the reader of batched uses.
-func (s *Store) Uses() UseReader { return UseReader{s} }
+func (s *Store) Uses() UseReader { return UseReader{Reader: tenants.Reader{Each: s.each}, s: s} }
 
 // numbers returns a table with the one column value, and the argument that fills it.
 func (r UseReader) numbers(list []int64) (table string, arg any) {

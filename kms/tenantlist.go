@@ -125,7 +125,8 @@ func (ts Tenants) Names(ctx context.Context, p admin.Principal, page NamePage) (
 
 	now := ts.service.cfg.Now()
 	wanted := func(name string) bool { return name > page.After && page.Wanted(name) }
-	found, err := ts.service.index.Scan(ctx, l.spans, tenant.Position{Label: page.After}, page.Limit, func(name string, t *tenant.Key) bool {
+	from := tenant.Position{Label: page.After}
+	found, err := ts.service.index.Scan(ctx, l.spans, from, page.Limit, func(name string, t *tenant.Key) bool {
 		inUse := len(t.Names) > 0 && t.State(now) != tenant.Destroyed
 		return inUse && wanted(name) && l.reaches(t, name) && l.sees(t)
 	})

@@ -21,9 +21,7 @@ const (
 )
 
 // exceptions names what may be larger, and why.
-var exceptions = map[string]string{
-	"dbstore": "new nouns get packages below it, but the tables that it still has gain columns",
-}
+var exceptions = map[string]string{}
 
 // eachGoFile calls fn with the path and text of every Go file of the repository.
 func eachGoFile(t *testing.T, fn func(name, text string)) {
