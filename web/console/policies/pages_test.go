@@ -172,3 +172,13 @@ func (signer) List(context.Context) ([]admin.Machine, error) {
 		{Name: "ci", Owner: "officer:ada", Roles: []admin.Assignment{{Role: admin.Signer}}, Expires: Start.AddDate(1, 0, 0)},
 	}, nil
 }
+
+func TestTheEditorTakesTheLongestPolicy(t *testing.T) {
+	f := Filled(t)
+	v := f.As(t, "ada")
+	document := `{"requesters": [` + strings.Repeat("\r\n      \"machine:a/*\",", 9000) + `"officer:ada"]}`
+
+	review := v.Post("/console/policies/signing/contracts/edit",
+		"form_token", f.FormTokenOf(v), "view", "text", "document", document, "test", "", "act", "ask", "reason", "more")
+	Has(t, review, 200, `id="ask"`)
+}
