@@ -85,3 +85,18 @@ func TestAPageReadsNoOtherRecord(t *testing.T) {
 		t.Errorf("the first page of all keys has %d, %v; want 2", len(keys), err)
 	}
 }
+
+func TestAListCatchesUpAfterManyChanges(t *testing.T) {
+	f := newLargeFamily(t)
+	f.wantPages(confined)
+
+	// These are more events than are worth following for so small a family.
+	f.create(maker, "t-shop-1")
+	for i := range 100 {
+		f.create(maker, fmt.Sprint("t-", i))
+	}
+	f.wantPages(confined, "t-shop-1")
+
+	f.create(maker, "t-shop-2")
+	f.wantPages(confined, "t-shop-1", "t-shop-2")
+}

@@ -147,13 +147,20 @@ func (x *Index) follow(ctx context.Context) error {
 	return nil
 }
 
-// maxEvents is about where reading a family again costs less than following the events one by one.
-const maxEvents = 2000
+// worthFollowing returns about how many events cost as much to follow as reading the families again.
+func (x *Index) worthFollowing() int {
+	keys := 0
+	for _, f := range x.families {
+		keys += len(f.keys)
+	}
+	return max(64, keys/4)
+}
 
 // newEvents returns the events that have not been followed, newest first. If they are not complete, it has at least the newest.
 func (x *Index) newEvents(ctx context.Context) (events []audit.StoredLeaf, complete bool, err error) {
 	below := uint64(math.MaxInt64)
-	for size := 1; len(events) < maxEvents; size *= 4 { // mostly there is none
+	limit := x.worthFollowing()
+	for size := 1; len(events) < limit; size *= 4 { // mostly there is none
 		page, err := x.events(ctx, below, size)
 		if err != nil {
 			return nil, false, err
