@@ -229,6 +229,7 @@ func TestTraceAfterALeak(whole *testing.T) {
 	t.Step("a slip revokes nothing", func() {
 		l.says(1, "never was", "trace", "machine:dsek")
 		l.says(1, "machine:NAME", "trace", "desk")
+		l.says(1, "whole line", "trace", "cert:"+hexSerial(stolen.device), "--since", "1h")
 		l.says(2, "--reason", "trace", "machine:desk", "--revoke")
 		l.says(1, "nothing was revoked", "trace", "machine:desk", "--revoke", "--reason", "leaked")
 		l.finds(stolen.all, "machine:desk")

@@ -22,6 +22,7 @@ import (
 	"chancery/enrol/devices"
 	"chancery/enrol/sshca"
 	"chancery/internal/api"
+	"chancery/internal/refusal"
 )
 
 // ACMERows reads ACME's accounts and external account keys. Lists have the newest first.
@@ -70,6 +71,12 @@ func (s *Service) Find(ctx context.Context, text string, since time.Time) (api.D
 	from, err := s.read(ctx, text)
 	if err != nil {
 		return api.Descendants{}, err
+	}
+
+	isOneLine := from.requester == "" && from.accountKey == ""
+	if isOneLine && !since.IsZero() {
+		return api.Descendants{}, refusal.New(refusal.Invalid, "since",
+			"a certificate or an invitation is traced with its whole line of renewals; leave the time out")
 	}
 
 	f := &search{Service: s, start: from, since: since.Truncate(time.Second), now: s.Now(), accountKeys: map[string]bool{}}
