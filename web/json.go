@@ -14,6 +14,7 @@ import (
 	"strconv"
 	"strings"
 
+	"chancery/internal/plaintext"
 	"chancery/web/bodies"
 	"chancery/web/problem"
 )
@@ -183,6 +184,12 @@ func WriteJSON(c Context, status int, v any) error {
 	if err != nil {
 		return fmt.Errorf("encoding the response: %w", err)
 	}
+
+	// People read responses too, as curl prints them. In UTF-8 every direction control begins with one of these two bytes.
+	if bytes.IndexByte(b, 0xe2) >= 0 || bytes.IndexByte(b, 0xd8) >= 0 {
+		b = []byte(plaintext.ShowDirections(string(b)))
+	}
+
 	h := c.Response().Header()
 	if h.Get("Cache-Control") == "" {
 		h.Set("Cache-Control", "no-store")
