@@ -127,13 +127,19 @@ func (p *OnDevices) Certificate(after string) {
 	}
 }
 
-// Run runs a command against the server and expects an exit code.
-func (p *OnDevices) Run(want int, args ...string) string {
+// Try runs a command against the server, whatever comes of it.
+func (p *OnDevices) Try(args ...string) (out string, code int) {
 	p.T.Helper()
 	at := []string{
 		"--server", p.S.URL(""), "--roots", filepath.Join(p.Dir, "root.pem"), "--token-file", filepath.Join(p.Dir, "admin.token"),
 	}
-	out, code := program.RunInTurn(p.T, p.Bin, slices.Concat(args, at)...)
+	return program.RunInTurn(p.T, p.Bin, slices.Concat(args, at)...)
+}
+
+// Run runs a command against the server and expects an exit code.
+func (p *OnDevices) Run(want int, args ...string) string {
+	p.T.Helper()
+	out, code := p.Try(args...)
 	if code != want {
 		p.T.Fatalf("%v: exit code %d, want %d\n%s", args, code, want, out)
 	}
@@ -163,12 +169,23 @@ func (p *OnDevices) Key(name string) (k api.Key) {
 	return k
 }
 
+// Outcome is how a request to the officers has ended.
+type Outcome struct{ ID, State, Reason string }
+
 // Decide has both officers approve what a command asks for, and waits for the outcome.
-func (p *OnDevices) Decide(args ...string) (shown struct{ ID, State, Reason string }) {
+func (p *OnDevices) Decide(args ...string) Outcome {
 	p.T.Helper()
-	if err := json.Unmarshal([]byte(LastObject(p.Run(5, append(args, "--json")...))), &shown); err != nil {
+	var asked struct{ ID string }
+	if err := json.Unmarshal([]byte(LastObject(p.Run(5, append(args, "--json")...))), &asked); err != nil {
 		p.T.Fatal(err)
 	}
+	return p.Approve(asked.ID)
+}
+
+// Approve has both officers approve a request, and waits for the outcome.
+func (p *OnDevices) Approve(id string) Outcome {
+	p.T.Helper()
+	shown := Outcome{ID: id}
 	for _, name := range []string{"alice", "bob"} {
 		p.Run(0, "approve", "sign", shown.ID, "--officer", name, "--key", filepath.Join(p.Dir, name+".pem"))
 	}

@@ -1,0 +1,356 @@
+package e2e
+
+import (
+	"slices"
+	"strings"
+	"testing"
+
+	"chancery/test/kit/pgcluster"
+	"chancery/test/kit/site"
+	"chancery/test/kit/story"
+	"chancery/test/kit/tier"
+)
+
+// allDoors are the columns of the table. TestEveryRouteHasAColumn ties them to what the server serves.
+var allDoors = slices.Concat(
+	restDoors, acmeDoors, vaultPKI, deviceDoors, selfRenewal, sshDoors, loginDoors, kmsDoors, signingDoors, consoleDoors)
+
+// Columns that many rows share.
+var (
+	x509Doors     = slices.Concat(restDoors, acmeDoors, vaultPKI, deviceDoors, selfRenewal, consoleIssue)
+	profileDoors  = x509Doors.but(vaultCA)
+	noCertificate = slices.Concat(loginDoors, kmsDoors, signingDoors, consoleSign, consoleEncrypt)
+	invitations   = slices.Concat(invitedDevices, sshInvitation)
+	enrolled      = slices.Concat(acmeAccount, renewingDevices, sshRenewal)
+	provenByKey   = slices.Concat(enrolled, estManufacturer, selfRenewal, certificateLogins)
+	restBearers   = slices.Concat(restAPI, cfssl, sshAPI, kmsREST, kmsObjects, kmsCPIX, signingUpload)
+	vaultBearers  = slices.Concat(vaultPKI, sshVault, childToken, kmsTransit, kmsDerived, signingVault)
+	accessKeys    = slices.Concat(kmsAWS, kmsXKS, signingAWS)
+	accountTokens = slices.Concat(restBearers, vaultBearers, accessKeys, cfsslAuth, estAccount, appRoleLogin)
+	roleDoors     = allDoors.but(estManufacturer, buildLogin, consoleDoors)
+)
+
+// rulesAgainstDoors has a row for each rule, and in each row one cell for every door. A cell that is tried has a control: the same
+// client gets through the same door before the rule is applied.
+var rulesAgainstDoors = []row{
+	{"a blocked key is not certified", blockKey(keyToCertify), []cell{
+		refused("blocked", x509Doors, sshDoors),
+		notApplicable("it certifies no key", noCertificate),
+	}},
+	{"a blocked key proves nothing", blockKey(keyOfHolder), []cell{
+		refused("blocked", provenByKey),
+		notApplicable("its credential is not a key that could be blocked", allDoors.but(provenByKey)),
+	}},
+	{"a key that is revoked for SSH is not certified", revokeForSSH(keyToCertify), []cell{
+		refused("blocked", x509Doors),
+		refused("revoked", sshDoors),
+		notApplicable("it certifies no key", noCertificate),
+	}},
+	{"a key that is revoked for SSH proves nothing", revokeForSSH(keyOfHolder), []cell{
+		refused("blocked", provenByKey.but(sshRenewal)),
+		refused("revoked", sshRenewal),
+		notApplicable("its credential is not a key that could be revoked", allDoors.but(provenByKey)),
+	}},
+	{"revoking by a key reaches all its certificates", revokeAllOfKey, []cell{
+		shows("is revoked", x509Doors, sshDoors),
+		notApplicable("it issues no certificate", noCertificate),
+	}},
+	{"the names of the profile or role hold", denyNames, []cell{
+		refused("the rule deny dns:desk.example", profileDoors),
+		refused("does not give the principal", sshDoors),
+		notApplicable("the mount gives a CA its constraints, whatever the request names", vaultCA),
+		notApplicable("it certifies no name", noCertificate),
+	}},
+	{"the CA's name constraints hold", moveToConstrainedCA, []cell{
+		refused("the name constraints of issuer constrained", profileDoors),
+		notApplicable("its issuer is the root, and a mount beyond its issuer's constraints is refused before the vote", vaultCA),
+		notApplicable("SSH has no name constraints", sshDoors),
+		notApplicable("it certifies no name", noCertificate),
+	}},
+	{"approval is needed", requireApproval, []cell{
+		refused(`"state":"pending"`, restAPI),
+		refused("Request approval", consoleIssue),
+		refused("officers must approve", profileDoors.but(restAPI, consoleIssue), signingDoors, consoleSign),
+		notApplicable("the officers approve the mount once, and no single request", vaultCA),
+		notApplicable("its policy cannot ask for approval", sshDoors, loginDoors, kmsDoors, consoleEncrypt),
+	}},
+	{"another built-in profile does not evade a narrowed one", narrowClientProfiles, []cell{
+		refused(`"state":"pending"`, restAPI),
+		refused("Request approval", consoleIssue),
+		refused("officers must approve", cfssl, cfsslAuth, selfRenewal),
+		notApplicable("officers choose its profile", acmeDoors, vaultPKI, deviceDoors),
+		notApplicable("it has no profile", sshDoors, noCertificate),
+	}},
+	{"a closed profile issues nothing", closeProfile, []cell{
+		refused("is not for this requester", profileDoors.but(consoleIssue)),
+		refused("Choose one of the profiles shown", consoleIssue),
+		notApplicable("it has no profile that officers write", vaultCA, sshDoors, noCertificate),
+	}},
+	{"a retired profile issues nothing", retireProfile, []cell{
+		refused("there is no profile", profileDoors.but(acmeDoors, consoleIssue)),
+		refused("Choose one of the profiles shown", consoleIssue),
+		notApplicable("the profile of an ACME provisioner cannot be retired, which the rule checks", acmeDoors),
+		notApplicable("it has no profile that officers write", vaultCA, sshDoors, noCertificate),
+	}},
+	{"a disabled key does nothing", disableKeys, []cell{
+		refused("503 ", x509Doors),
+		refused("needs the usable key", sshDoors),
+		refused("is disabled", kmsDoors, signingDoors, consoleSign, consoleEncrypt),
+		notApplicable("a login uses no key that a client names", loginDoors),
+	}},
+	{"a revoked account gets nothing", revokeAccount, append([]cell{
+		notApplicable("no service account is behind it", estManufacturer, podLogin, buildLogin, personLogin, consoleDoors),
+	}, accessHasEnded...)},
+	{"a removed person gets nothing, nor do their accounts", removePeople, append([]cell{
+		refused("your roles or passkeys have changed", personLogin),
+		refused("/console/sign-in", consoleDoors),
+		notApplicable("no person is behind it", estManufacturer, podLogin, buildLogin),
+	}, accessHasEnded...)},
+	{"a revoked certificate proves nothing", revokeCredential("revoke"), []cell{
+		refused("revoked", renewingDevices, selfRenewal, sshRenewal, certificateLogins),
+		notApplicable("a manufacturer's revocation lists are not read, as the manual says", estManufacturer),
+		notApplicable("it takes no certificate", allDoors.but(provenByKey), acmeAccount),
+	}},
+	{"a certificate on hold proves nothing", revokeCredential("hold"), []cell{
+		refused("revoked", renewingDevices, selfRenewal, certificateLogins),
+		notApplicable("its certificates cannot be put on hold here", estManufacturer, sshRenewal),
+		notApplicable("it takes no certificate", allDoors.but(provenByKey), acmeAccount),
+	}},
+	{"a certificate does not renew itself beyond the rules of its door", presentForRenewal, []cell{
+		keepsWorking(restDoors, selfRenewal, consoleIssue),
+		refused("401 Unauthorized", acmeDoors, vaultPKI, deviceDoors),
+		notApplicable("it issues no X.509 certificate", sshDoors, noCertificate),
+	}},
+	{"a read-only credential changes nothing", comeBackAs(func(c *fullCA) caller { return c.reader }), []cell{
+		refused("lacks the", roleDoors.but(kmsXKS, signingVault, signingAWS)),
+		refused("has no role to encrypt", kmsXKS),
+		refused("needs the role signer", signingVault, signingAWS),
+		refused("Your roles do not allow this", consoleDoors),
+		notApplicable("it takes no credential with roles", estManufacturer),
+		notApplicable("a build can have no other role than signer", buildLogin),
+	}},
+	{"a narrow credential stays within its limits", comeBackAs(func(c *fullCA) caller { return c.narrow }), []cell{
+		refused("lacks the", roleDoors.but(kmsDoors, signingVault, signingAWS)),
+		refused("no role for it", kmsDoors, signingVault, signingAWS),
+		refused("Your roles do not allow this", consoleIssue, consoleSign),
+		refused("There is no encryption key", consoleEncrypt),
+		refused("lacks the", buildLogin),
+		notApplicable("it takes no credential with roles", estManufacturer),
+	}},
+	{"a narrow credential starves nobody", holdUploadsOpen, []cell{
+		keepsWorking(signingDoors, consoleSign, kmsDoors, consoleEncrypt),
+		notApplicable("its requests are small, and need no room that callers share", x509Doors, sshDoors, loginDoors),
+	}},
+	{"nobody reaches another tenant or namespace", askForTheNeighbours, []cell{
+		refused("is not for this requester", restDoors),
+		refused("Choose one of the profiles shown", consoleIssue),
+		refused("does not permit this name", acmeDoors),
+		refused("not allowed by this role", vaultRole),
+		refused("may not have dns:www.neighbour.example", estAccount),
+		refused("is only for dns:", deviceDoors.but(estAccount)),
+		refused("must ask for exactly", selfRenewal),
+		refused("does not give the principal", sshUsers),
+		refused("there is no such key", kmsREST, kmsTransit, kmsAWS, kmsObjects, consoleEncrypt),
+		refused("the path of this credential's key store", kmsXKS),
+		notApplicable("the client names nothing that another could own", vaultCA, sshInvitation, sshRenewal, loginDoors),
+		notApplicable("it knows no tenants, and only roles limit its keys", kmsDerived, kmsCPIX, signingDoors, consoleSign),
+	}},
+	{"a copy of the database gives no token", signTokenWithStoredSecret, []cell{
+		refused("was not issued by this CA", restBearers),
+		refused("invalid token", vaultBearers),
+		notApplicable("the client does not bring a short token", allDoors.but(restBearers, vaultBearers)),
+	}},
+	{"the log has the true requester", readRequester, []cell{
+		shows("machine:desk/admin-token", accountTokens),
+		shows("acme:", acmeDoors),
+		shows("est:doors/invitation", estInvitation),
+		shows("est:doors/manufacturer", estManufacturer),
+		shows("est:doors/renewal", estRenewal),
+		shows("scep:doors/invitation", scepInvitation),
+		shows("scep:doors/renewal", scepRenewal),
+		shows("renewal:", selfRenewal),
+		shows("ssh:default/default/invitation", sshInvitation),
+		shows("ssh:default/default/renewal", sshRenewal),
+		shows("login:k8s/desk/shop/api", podLogin),
+		shows("/desk", buildLogin),
+		shows("machine:bound-", certificateLogins),
+		shows("officer:desk", personLogin, consoleDoors),
+	}},
+	{"a second renewal has the first requester", readFirstRequester, []cell{
+		shows("machine:desk/admin-token", selfRenewal),
+		shows("est:doors/invitation", renewingDevices),
+		notApplicable("a host's certificates all name its invitation, by which they are revoked together", sshRenewal),
+		notApplicable("it renews nothing", allDoors.but(selfRenewal, renewingDevices, sshRenewal)),
+	}},
+	// This row is the last, because quotas that it has spent stay spent.
+	{"quotas and rates hold", spendQuotas, []cell{
+		refused("orders per account", acmeAccount),
+		refused("too many requests", scepInvitation, scepRenewal),
+		refused("30 times within an hour", sshRenewal),
+		refused("too many logins", personLogin),
+		refused("hourly limit", kmsDoors, consoleEncrypt),
+		refused("as often as its policy allows", signingDoors, consoleSign),
+		notApplicable("the quota of new accounts exempts loopback, the only address of this test", acmeExternalKey),
+		notApplicable("it has no quota", restDoors, vaultPKI, deviceDoors.but(scepInvitation, scepRenewal), selfRenewal),
+		notApplicable("it has no quota", sshUsers, sshInvitation, loginDoors.but(personLogin), consoleIssue),
+	}},
+}
+
+// accessHasEnded are the cells that hold however a service account has lost its access. What it has handed out ends with it, unless
+// that has been used: an administrator who leaves must not stop the devices that they have enrolled.
+var accessHasEnded = []cell{
+	refused("the bearer token gives no access", restBearers),
+	refused("invalid token", vaultBearers),
+	refused("the auth key gives no access", cfsslAuth),
+	refused("nor a valid API token", estAccount),
+	refused("invalid role or secret ID", appRoleLogin),
+	refused("does not match a valid access key", accessKeys),
+	refused("the client certificate gives no access", certificateLogins),
+	refused("ended with the access of its creator", invitations, acmeExternalKey),
+	keepsWorking(enrolled, selfRenewal),
+}
+
+type row struct {
+	name  string
+	rule  rule
+	cells []cell
+}
+
+// cell says what is to come of a rule at some doors.
+type cell struct {
+	doors   column
+	refusal string // part of the reason for which the door refuses; "": it must not refuse
+	shown   string // part of what [rule.read] finds
+	untried string // why the rule does not apply
+}
+
+func refused(reason string, at ...column) cell {
+	return cell{doors: slices.Concat(at...), refusal: reason}
+}
+
+func keepsWorking(at ...column) cell { return cell{doors: slices.Concat(at...)} }
+
+func shows(text string, at ...column) cell { return cell{doors: slices.Concat(at...), shown: text} }
+
+func notApplicable(why string, at ...column) cell {
+	return cell{doors: slices.Concat(at...), untried: why}
+}
+
+func (c column) but(others ...column) column {
+	without := slices.Concat(others...)
+	return slices.DeleteFunc(slices.Clone(c), func(d *door) bool { return slices.Contains(without, d) })
+}
+
+func TestEveryRuleHasACellForEveryDoor(t *testing.T) {
+	for _, r := range rulesAgainstDoors {
+		cells := map[*door]int{}
+		for _, c := range r.cells {
+			for _, d := range c.doors {
+				cells[d]++
+			}
+		}
+
+		for _, d := range allDoors {
+			if cells[d] != 1 {
+				t.Errorf("the row %q has %d cells for the door %q, want 1", r.name, cells[d], d.name)
+			}
+		}
+	}
+}
+
+// TestRulesHoldAtEveryDoor tries the table. With two nodes, each rule is applied at one and the doors are tried at the other.
+func TestRulesHoldAtEveryDoor(t *testing.T) {
+	tier.Real(t)
+	tier.WithoutRace(t)
+	t.Parallel()
+	t.Run("one node on SQLite", func(t *testing.T) { tryAllRows(t, "") })
+	t.Run("two nodes on PostgreSQL", func(t *testing.T) { tryAllRows(t, pgcluster.New(t).Database()) })
+}
+
+func tryAllRows(whole *testing.T, database string) {
+	t := story.Of(whole)
+	c := newFullCA(t, site.NewOnDevices(whole), database)
+
+	t.Step("with every door in use, status has no finding", func() {
+		c.try(row{rule: noRule, cells: []cell{keepsWorking(allDoors)}})
+		for _, finding := range c.findings() {
+			t.Errorf("status has the finding %s", finding)
+		}
+	})
+	for _, r := range rulesAgainstDoors {
+		t.Step(r.name, func() { c.try(r) })
+	}
+	t.Step("the audit log verifies", c.VerifyAll)
+}
+
+// try sends a client through each door of a row, applies the rule, and sends the same clients again.
+func (c *fullCA) try(r row) {
+	if r.rule.arrange != nil {
+		r.rule.arrange(c)
+	}
+
+	var visits []*visit
+	wanted := map[*door]cell{}
+	for _, one := range r.cells {
+		if one.untried != "" {
+			continue
+		}
+		for _, d := range one.doors {
+			v, err := c.control(r.rule, d)
+			if err != nil {
+				c.t.Errorf("%s: before the rule: %s, want it to work", d.name, c.explain(err))
+				continue
+			}
+			visits = append(visits, v)
+			wanted[d] = one
+		}
+	}
+
+	if r.rule.apply != nil {
+		r.rule.apply(c, visits)
+	}
+	for _, v := range visits {
+		c.judge(r.rule, v, wanted[v.door])
+	}
+
+	for _, step := range slices.Backward(c.undo) {
+		step()
+	}
+	c.undo = nil
+}
+
+// control returns a client that has got through a door.
+func (c *fullCA) control(r rule, d *door) (*visit, error) {
+	v := c.newVisit(d, c.desk)
+	if r.client != nil {
+		r.client(v)
+	}
+
+	if err := v.equip(); err != nil {
+		return nil, err
+	}
+	return v, d.knock(v)
+}
+
+func (c *fullCA) judge(r rule, v *visit, want cell) {
+	again := v.door.knock
+	if r.again != nil {
+		again = r.again
+	}
+	err := again(v)
+
+	switch {
+	case want.refusal != "" && err == nil:
+		c.t.Errorf("%s: it works, want a refusal with %q", v.door.name, want.refusal)
+	case want.refusal != "":
+		if told := c.explain(err); !strings.Contains(told, want.refusal) {
+			c.t.Errorf("%s: refused with %s, want the reason %q", v.door.name, told, want.refusal)
+		}
+	case err != nil:
+		c.t.Errorf("%s: %s, want it to work", v.door.name, c.explain(err))
+	case want.shown != "":
+		if got := r.read(v); !strings.Contains(got, want.shown) {
+			c.t.Errorf("%s: found %q, want %q", v.door.name, got, want.shown)
+		}
+	}
+}
