@@ -48,9 +48,12 @@ type LongBody struct {
 	until time.Time
 }
 
-// OpenLongBody must not be called on a public route.
-func OpenLongBody(c Context) *LongBody {
-	return &LongBody{body: c.Get(keyBody).(*bodies.Body), conn: http.NewResponseController(c.Response()), until: time.Now().Add(slowTime)}
+// OpenLongBody opens a body that has at most besideFile bytes other than its file and the framing of a form. It must not be called on a
+// public route.
+func OpenLongBody(c Context, besideFile int64) *LongBody {
+	body := c.Get(keyBody).(*bodies.Body)
+	body.LimitBesideFiles(besideFile + 2*bodies.Small) // the framing, and what a reader of forms has read ahead
+	return &LongBody{body: body, conn: http.NewResponseController(c.Response()), until: time.Now().Add(slowTime)}
 }
 
 func (l *LongBody) Read(p []byte) (int, error) {
@@ -73,7 +76,7 @@ func (l *LongBody) Part(content io.Reader, name string) signing.Upload {
 
 // Upload returns the body of a request that is a file.
 func Upload(c Context, name string) signing.Upload {
-	l := OpenLongBody(c)
+	l := OpenLongBody(c, 0)
 	size := c.Request().ContentLength
 	return signing.Upload{Body: l.body.File(l, size), Size: size, Name: name}
 }

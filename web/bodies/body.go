@@ -28,6 +28,7 @@ type Body struct {
 	read                int64 // bytes that came from the connection
 	written             int64 // those of them that went to files
 	refusal             error // ends all reading
+	besideFiles         int64 // the most that may be read other than into files; 0: the budget decides
 }
 
 // claim is what one request holds of a pool.
@@ -70,14 +71,22 @@ func (b *Body) Close() error {
 	return nil
 }
 
-// Read reads from the connection. Errors: see [Refused].
+// LimitBesideFiles bounds what a form may have besides its files. A caller's only request may take all the memory that is free, so a
+// route that reads a form piece by piece must say how much it needs.
+func (b *Body) LimitBesideFiles(limit int64) { b.besideFiles = limit }
+
+// Read reads from the connection. Errors: *http.MaxBytesError after [Body.LimitBesideFiles], and see [Refused].
 func (b *Body) Read(p []byte) (int, error) {
 	if b.refusal != nil {
 		return 0, b.refusal
 	}
 
 	// What was read before is charged now, when it is known whether it went to a file. Reads are short, so that little is uncharged.
-	if inMemory := b.read - b.written; inMemory > Small {
+	inMemory := b.read - b.written
+	if b.besideFiles > 0 && inMemory > b.besideFiles {
+		return 0, &http.MaxBytesError{Limit: b.besideFiles}
+	}
+	if inMemory > Small {
 		if err := b.raise(&b.memory, inMemory); err != nil {
 			return 0, err
 		}

@@ -78,7 +78,7 @@ func (s *Verification) receiveSigned(c web.Context, name string) (file *signing.
 			err, file = errors.Join(err, file.Close()), nil
 		}
 	}()
-	body := web.OpenLongBody(c)
+	body := web.OpenLongBody(c, maxSignature)
 	form := multipart.NewReader(body, params["boundary"])
 	var seen []string
 	for {
@@ -88,6 +88,9 @@ func (s *Verification) receiveSigned(c web.Context, name string) (file *signing.
 		}
 		if bodies.Refused(err) {
 			return file, nil, err
+		}
+		if _, long := errors.AsType[*http.MaxBytesError](err); long {
+			return file, nil, problem.New(problem.TooLarge, "the form has more than %d bytes besides its file", maxSignature)
 		}
 		if err != nil {
 			return file, nil, problem.New(problem.MalformedRequest,

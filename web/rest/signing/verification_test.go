@@ -41,6 +41,17 @@ func TestVerifyForms(t *testing.T) {
 	}), 401, "unauthorized")
 }
 
+// What comes before the first part of a form is skipped, but it counts as memory, of which one caller must not get all.
+func TestVerifyRefusesALongPreamble(t *testing.T) {
+	body, kind := MultipartForm("file", "text")
+	preamble := strings.Repeat("a short line\r\n", 5<<20/14)
+
+	call := Call{Method: "POST", Path: "/api/v1/verify", Body: preamble + body, Header: map[string]string{"Content-Type": kind}}
+	if w := NewFixture(t).Do(call); w.Code != 413 || !strings.Contains(w.Body.String(), "besides its file") {
+		t.Errorf("got %d %s, want 413 for what the form has besides its file", w.Code, w.Body)
+	}
+}
+
 // Whatever a form is like, there is a response, and the room for files comes back.
 func FuzzVerifyForm(f *testing.F) {
 	body, kind := MultipartForm("signature", "x", "file", "text")
