@@ -2,11 +2,14 @@ package enrol
 
 import (
 	"context"
+	"crypto/sha256"
+	"crypto/x509"
 	"fmt"
 	"slices"
 
 	"chancery/admin"
 	"chancery/ca"
+	"chancery/internal/certfile"
 	"chancery/internal/refusal"
 )
 
@@ -65,6 +68,11 @@ func (s *Service) Revoke(ctx context.Context, c Caller, m *Mount, serial string)
 	if ofCA {
 		return nil, refusal.New(refusal.Denied, "", "permission denied: officers vote on the revocation of a CA (chancery ca revoke)")
 	}
+	if !c.May(admin.RevokeCertificates, resourceOf(found)) {
+		if err := s.checkEndsNoOtherAccount(ctx, c, found); err != nil {
+			return nil, err
+		}
+	}
 	ask := ca.RevokeRequest{Issuer: found.Issuer, Serial: found.Serial, Requester: c.requester(), Client: c.Address}
 	if found.Predecessor {
 		ask.Certificate = found.DER
@@ -79,4 +87,29 @@ func (s *Service) Revoke(ctx context.Context, c Caller, m *Mount, serial string)
 		return nil, fmt.Errorf("certificate %s is not recorded as revoked after its revocation", found.Serial)
 	}
 	return found.Revoked, nil
+}
+
+// checkEndsNoOtherAccount refuses a requester's revocation of its own certificate if that would end another's access. Revoking a client
+// certificate ends the service account that is bound to its key, and anyone who has seen a CSR can have that key certified.
+func (s *Service) checkEndsNoOtherAccount(ctx context.Context, c Caller, found *ca.Certificate) error {
+	cert, err := certfile.Parse(found.DER)
+	if err != nil {
+		return fmt.Errorf("reading certificate %s: %w", found.Serial, err)
+	}
+	if !slices.Contains(cert.ExtKeyUsage, x509.ExtKeyUsageClientAuth) {
+		return nil
+	}
+
+	accounts, err := s.cfg.Accounts(ctx, s.cfg.Now())
+	if err != nil {
+		return fmt.Errorf("listing service accounts: %w", err)
+	}
+	key := sha256.Sum256(cert.RawSubjectPublicKeyInfo)
+	for _, account := range accounts {
+		if account.Kind == admin.MachineCertificate && account.Secret == key && account.Requester() != c.requester() {
+			return refusal.New(refusal.Denied, "", "permission denied: another service account logs in with the key of this certificate, "+
+				"so revoking it needs the role %s", admin.RegistrationOfficer)
+		}
+	}
+	return nil
 }

@@ -21,6 +21,8 @@ import (
 type Config struct {
 	CA       *ca.Authority
 	Policies func(context.Context) (*policy.Set, error)
+	// Accounts lists the service accounts that have access at a time.
+	Accounts func(ctx context.Context, at time.Time) ([]admin.Machine, error)
 	Dev      bool
 	Now      func() time.Time
 }

@@ -270,7 +270,10 @@ func (s *server) newServices(ctx context.Context, l listeners, page landing.Page
 		landing: page, acmeServer: acmeServer, own: own, tsa: tsa,
 		board: board, enrolments: s.enrolments(board), machines: s.machines(board),
 		logins:    &logins.Service{Ledger: s.ledger, Storage: dbstore.Logins{Store: s.db}, Rosters: board.Rosters, Now: time.Now},
-		workloads: workloads, mounts: enrol.New(enrol.Config{CA: s.authority, Policies: s.policies.InForce, Dev: s.dev, Now: time.Now}),
+		workloads: workloads,
+		mounts: enrol.New(enrol.Config{
+			CA: s.authority, Policies: s.policies.InForce, Accounts: s.db.Admin().LiveMachines, Dev: s.dev, Now: time.Now,
+		}),
 		devices: enrolment, scep: scepServer, ssh: ssh,
 		bodies:  bodies.New(bodies.DefaultLimits(s.cfg.Signing.MaxFileBytes())),
 		planner: planner, drills: hierarchy.NewDrills(planner, records, s.log),
