@@ -276,6 +276,20 @@ func (c *Checker) CheckAccountKey(ctx context.Context, spki [32]byte, created ti
 	return nil
 }
 
+// Confirm checks the status of a renewed certificate again, once its successor is recorded. A renewal can wait for an HSM while an
+// administrator revokes the certificate and searches for its successors. If this fails, the successor must not be delivered; if it
+// succeeds, a search after the revocation finds the successor. Errors: *refusal.Error, and those of the storage.
+func (c *Checker) Confirm(ctx context.Context, proof *Proof) error {
+	record, err := c.Inventory.CertificateByDER(ctx, proof.Certificate.Raw)
+	if err != nil {
+		return fmt.Errorf("reading certificate %s after its renewal: %w", proof.Record.Serial, err)
+	}
+	if checkStatus(record) != nil {
+		return refusal.New(refusal.Denied, "", "certificate %s was revoked during its renewal", record.Serial)
+	}
+	return nil
+}
+
 // RenewalsPerHour bounds what the certificates of one line can make a node sign and store. It also keeps a thief from renewing faster
 // than an administrator revokes.
 const RenewalsPerHour = 30

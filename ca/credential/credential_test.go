@@ -234,6 +234,23 @@ func TestTheOriginOfRenewalsOfEarlierReleases(t *testing.T) {
 	check(third, credential.Origin{Requester: credential.UnknownRequester, Serial: "02", Entry: 103})
 }
 
+func TestARevocationOvertakesARenewal(t *testing.T) {
+	checker, inventory := newChecker(t)
+	old := inventory.issue(x509.ExtKeyUsageClientAuth, "machine:desk")
+	proof, err := checker.Check(t.Context(), credential.RenewByAPI, old.DER)
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	if err := checker.Confirm(t.Context(), proof); err != nil {
+		t.Errorf("Confirm(good) = %v", err)
+	}
+	old.Revoked = &ca.Revocation{}
+	if err := checker.Confirm(t.Context(), proof); !refusal.Is(err, refusal.Denied) {
+		t.Errorf("Confirm(revoked) = %v, want a denial", err)
+	}
+}
+
 func TestALineRenewsThirtyTimesAnHour(t *testing.T) {
 	checker, inventory := newChecker(t)
 	line := &credential.Proof{Record: inventory.issue(x509.ExtKeyUsageClientAuth, "machine:desk"), Origin: credential.Origin{Serial: "01"}}

@@ -50,7 +50,14 @@ func (s *Service) Enrol(ctx context.Context, r Request, e *Entitlement) (*ca.Cer
 	case e.spends != "":
 		return s.issueAndSpend(ctx, prepared, e.spends)
 	case e.renews != nil:
-		return s.renew(ctx, r, request, prepared, e.renews, id)
+		cert, err := s.renew(ctx, r, request, prepared, e.renews, id)
+		if err != nil {
+			return nil, err
+		}
+		if err := s.cfg.Credentials.Confirm(ctx, e.renews); err != nil {
+			return nil, err
+		}
+		return cert, nil
 	}
 	return s.cfg.CA.Issue(ctx, prepared, ca.Projections{})
 }

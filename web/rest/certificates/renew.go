@@ -9,6 +9,7 @@ import (
 	"chancery/ca"
 	"chancery/ca/credential"
 	"chancery/internal/api"
+	"chancery/internal/refusal"
 	"chancery/web"
 	"chancery/web/problem"
 )
@@ -19,6 +20,8 @@ type Renewals interface {
 	Check(ctx context.Context, use credential.Use, der []byte, issuers ...[]byte) (*credential.Proof, error)
 	// CountRenewal refuses with a *refusal.Error when a line of certificates renews too often.
 	CountRenewal(proof *credential.Proof) (undo func(), err error)
+	// Confirm refuses with a *refusal.Error if the certificate was revoked while it was renewed.
+	Confirm(ctx context.Context, proof *credential.Proof) error
 }
 
 // renew handles POST /api/v1/renew, on the admin listener: a client that presents a currently valid certificate from this CA
@@ -57,6 +60,14 @@ func (s *Issuance) renew(c web.Context) error {
 	})
 	if err != nil {
 		undo()
+		return err
+	}
+
+	err = s.Renewals.Confirm(ctx, proof)
+	if refusal.Is(err, refusal.Denied) {
+		return problem.New(problem.Unauthorized, "%s", refusal.As(err).Detail)
+	}
+	if err != nil {
 		return err
 	}
 
