@@ -28,7 +28,7 @@ type Descendant struct {
 type Descendants struct {
 	Descendants []Descendant `json:"descendants"`
 
-	// Untraced are valid certificates whose origin cannot be told, so that they may be descendants too.
+	// Untraced may be descendants too: certificates whose origin is lost, and older service accounts that renew their own tokens.
 	Untraced []Descendant `json:"untraced,omitempty"`
 	// HiddenAccounts counts the service accounts that are left out because the caller may not read them.
 	HiddenAccounts int `json:"hidden_accounts,omitzero"`

@@ -5,6 +5,7 @@ import (
 	"crypto/x509"
 	"encoding/base64"
 	"encoding/json"
+	"encoding/pem"
 	"fmt"
 	"net/http"
 	"slices"
@@ -20,6 +21,7 @@ import (
 	"chancery/internal/api"
 	"chancery/internal/certfile"
 	"chancery/test/fake/device"
+	"chancery/test/kit/await"
 	"chancery/test/kit/ports"
 	"chancery/test/kit/site"
 	"chancery/test/kit/story"
@@ -230,9 +232,44 @@ func TestTraceAfterALeak(whole *testing.T) {
 		l.says(1, "never was", "trace", "machine:dsek")
 		l.says(1, "machine:NAME", "trace", "desk")
 		l.says(1, "whole line", "trace", "cert:"+hexSerial(stolen.device), "--since", "1h")
+		l.says(1, "no such login", "trace", "login:k8s/wbe")
+		l.says(1, "never was", "trace", "invitation:4f2a")
 		l.says(2, "--reason", "trace", "machine:desk", "--revoke")
 		l.says(1, "nothing was revoked", "trace", "machine:desk", "--revoke", "--reason", "leaked")
 		l.finds(stolen.all, "machine:desk")
+	})
+
+	t.Step("an older account that renews its own token is not taken for its owner's doing", func() {
+		var made api.Machine
+		account := members{"name": "own", "roles": []string{"signer"}, "lifetime": 86400, "token_lifetime": 3600}
+		l.post(l.Token(), "/api/v1/machines", account, &made)
+		since := made.Created.Add(time.Second)
+		await.Until(t, "the second of its creation is over", func() bool { return time.Now().After(since) })
+		l.post(made.Token, "/api/v1/token/renew", members{}, new(json.RawMessage))
+
+		var found api.Descendants
+		_, err := l.API(l.web, l.Token(), "GET", "/api/v1/descendants?of=admin-token&since="+since.UTC().Format(time.RFC3339), nil, &found)
+		if err != nil || len(found.Descendants) != 0 || len(found.Untraced) != 1 {
+			t.Errorf("got %+v, %v; want the account as untraced, and nothing else", found, err)
+		}
+	})
+
+	t.Step("a requester at a mount cannot end another's account by revoking its own certificate", func() {
+		l.PutInForce(map[string]string{
+			"mounts/pki": `{"roles": {"app": {"profile": "mtls", "requesters": ["machine:pod/*"], "names": ["dns:*.example.org"]}}}`,
+		})
+		bound := string(certfile.PEM(innocent.renewed.Raw))
+		account := members{"name": "bound", "roles": []string{"signer"}, "lifetime": 86400, "certificate": bound}
+		l.post(l.Token(), "/api/v1/machines", account, new(json.RawMessage))
+
+		pod := l.Machine("pod", "enroller").Token
+		request := device.CSR(l.key, x509.CertificateRequest{DNSNames: []string{"pod.example.org"}}, "")
+		csr := string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE REQUEST", Bytes: request}))
+		signed := writeVault(l.web, l.URL(""), pod, "pki/sign/app", members{"csr": csr, "common_name": "pod.example.org"})
+		l.Check(signed.failure())
+
+		revoked := writeVault(l.web, l.URL(""), pod, "pki/revoke", members{"serial_number": signed.Data.Serial})
+		l.wantError(revoked.failure(), "another service account")
 	})
 
 	t.Step("what is unused ends with the account, also if its name is given again", func() {

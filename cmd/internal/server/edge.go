@@ -2,9 +2,11 @@ package server
 
 import (
 	"context"
+	"math"
 	"net/http"
 	"time"
 
+	"chancery/admin"
 	"chancery/ca"
 	"chancery/ca/adopt"
 	"chancery/ca/catalog"
@@ -131,7 +133,8 @@ func (s *server) newEdge(ctx context.Context, f *services, pages http.Handler) (
 // newDescent returns what finds the descendants of a credential.
 func newDescent(s *server, f *services) *descent.Service {
 	return &descent.Service{
-		Accounts:     f.machines.List,
+		Accounts:     func(ctx context.Context) ([]admin.Machine, error) { return s.db.Admin().Machines(ctx, math.MaxInt32) },
+		Logins:       f.workloads.Logins,
 		Rosters:      f.board.Rosters,
 		Invitations:  dbstore.Invitations(s.db),
 		ACME:         s.db.ACME(),

@@ -168,27 +168,35 @@ func (f *search) findSSHCertificates(ctx context.Context) error {
 
 // addByOrigin adds a certificate if its line began with the credential or one of its descendants.
 func (f *search) addByOrigin(ctx context.Context, d api.Descendant, origin credential.Origin) error {
-	switch {
-	case f.invitation != "" && origin.Invitation == f.invitation:
-		f.add(d)
-		return nil
-	case origin.Requester == credential.UnknownRequester:
-		f.result.Untraced = append(f.result.Untraced, d)
-		return nil
-	case !f.descends(origin.Requester) && !f.descends(origin.Inviter):
-		return nil
-	case f.since.IsZero():
+	if f.invitation != "" && origin.Invitation == f.invitation {
 		f.add(d)
 		return nil
 	}
 
-	// A requester can choose when its certificate begins, so the time is taken from the ledger.
-	first, err := f.Entry(ctx, origin.Entry)
-	if err != nil {
-		return fmt.Errorf("reading entry %d, with which the line of certificate %s began: %w", origin.Entry, d.ID, err)
+	descends := f.descends(origin.Requester) || f.descends(origin.Inviter)
+	mayDescend := origin.Requester == credential.UnknownRequester && (f.names == nil || slices.Equal(f.names, d.Names))
+	if !descends && !mayDescend {
+		return nil
 	}
-	if !first.Time.Before(f.since) {
+
+	older, err := f.beganBeforeSince(ctx, origin)
+	switch {
+	case err != nil:
+		return fmt.Errorf("reading entry %d, with which the line of certificate %s began: %w", origin.Entry, d.ID, err)
+	case older:
+	case descends:
 		f.add(d)
+	default:
+		f.addUntraced(d)
 	}
 	return nil
+}
+
+// beganBeforeSince takes the time from the ledger, because a requester can choose when its certificate begins.
+func (f *search) beganBeforeSince(ctx context.Context, origin credential.Origin) (bool, error) {
+	if f.since.IsZero() || origin.Entry == 0 {
+		return false, nil
+	}
+	first, err := f.Entry(ctx, origin.Entry)
+	return first.Time.Before(f.since), err
 }

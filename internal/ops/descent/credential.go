@@ -10,17 +10,20 @@ import (
 	"chancery/admin"
 	"chancery/audit"
 	"chancery/ca/credential"
+	"chancery/enrol/devices"
 	"chancery/enrol/sshca"
 	"chancery/internal/refusal"
 )
 
-// start is where a search begins. One of its fields is set.
+// start is where a search begins. One of its first five fields is set.
 type start struct {
 	requester  string // with all requesters whose names continue it after a slash
 	invitation string // its ID
 	accountKey string // its kid
 	line       string // the serial of the first certificate of an X.509 line
 	sshLine    string // likewise for SSH
+
+	names []string // of a line, which all its certificates share
 }
 
 const forms = "write machine:NAME, officer:NAME, oidc:SUBJECT, login:NAME/ROLE, admin-token, acme:ACCOUNT, eab:KID, invitation:ID, " +
@@ -58,7 +61,7 @@ func (s *Service) read(ctx context.Context, text string) (start, error) {
 		exists, err = s.hasAccountKey(ctx, name)
 	case "invitation": // its row is removed long before its device stops renewing
 		from = start{invitation: strings.ToLower(name)}
-		exists = true
+		exists = devices.IsInvitationID(from.invitation)
 	case "oidc", "login": // nothing lists who has signed in, and a login may have been removed since
 		exists = true
 	default:
@@ -72,6 +75,29 @@ func (s *Service) read(ctx context.Context, text string) (start, error) {
 		return start{}, refusal.New(refusal.NotFound, "of", "there is no %s, and never was; check the name", refusal.Clip(text))
 	}
 	return from, nil
+}
+
+// checkLoginExists refuses the name of a login or role that is not in force. It is for a search that has found nothing, since one that was
+// removed can still have descendants.
+func (s *Service) checkLoginExists(ctx context.Context, requester string) error {
+	name, isLogin := strings.CutPrefix(requester, "login:")
+	if !isLogin {
+		return nil
+	}
+	all, err := s.Logins(ctx)
+	if err != nil {
+		return err
+	}
+
+	login, rest, _ := strings.Cut(name, "/")
+	role, _, _ := strings.Cut(rest, "/")
+	for _, l := range all {
+		if l.Name == login && (role == "" || l.Roles[role] != nil) {
+			return nil
+		}
+	}
+	return refusal.New(refusal.NotFound, "of", "nothing descends from %s, and no such login or role is in force; check the name",
+		refusal.Clip(requester))
 }
 
 func (s *Service) hasAccount(ctx context.Context, requester string) (bool, error) {
@@ -126,7 +152,7 @@ func (s *Service) lineOf(ctx context.Context, serial string) (start, error) {
 	}
 
 	origin, err := s.Origin(ctx, c)
-	return start{line: origin.Serial}, err
+	return start{line: origin.Serial, names: namesOf(c)}, err
 }
 
 func (s *Service) sshLineOf(ctx context.Context, text string) (start, error) {
@@ -143,7 +169,7 @@ func (s *Service) sshLineOf(ctx context.Context, text string) (start, error) {
 	}
 
 	origin, err := s.SSH.OriginOf(ctx, c)
-	return start{sshLine: origin.Serial}, err
+	return start{sshLine: origin.Serial, names: c.ValidPrincipals}, err
 }
 
 // covers reports whether a requester has a name, or one that continues it after a slash: machine:ci covers machine:ci/officer:ada, but

@@ -16,6 +16,7 @@ import (
 
 	"chancery/acme"
 	"chancery/admin"
+	"chancery/admin/workload"
 	"chancery/audit"
 	"chancery/ca"
 	"chancery/ca/credential"
@@ -35,7 +36,8 @@ type ACMERows interface {
 
 // Service has what a search reads.
 type Service struct {
-	Accounts     func(context.Context) ([]admin.Machine, error)
+	Accounts     func(context.Context) ([]admin.Machine, error) // all that ever existed
+	Logins       func(context.Context) ([]*workload.Login, error)
 	Rosters      func(context.Context) (admin.History, error)
 	Invitations  devices.Storage
 	ACME         ACMERows
@@ -94,13 +96,27 @@ func (s *Service) Find(ctx context.Context, text string, since time.Time) (api.D
 			return api.Descendants{}, err
 		}
 	}
+
+	if len(f.result.Descendants) == 0 {
+		if err := s.checkLoginExists(ctx, from.requester); err != nil {
+			return api.Descendants{}, err
+		}
+	}
 	return f.result, nil
 }
 
 func (f *search) add(d api.Descendant) {
+	f.result.Descendants = append(f.result.Descendants, forResponse(d))
+}
+
+func (f *search) addUntraced(d api.Descendant) {
+	f.result.Untraced = append(f.result.Untraced, forResponse(d))
+}
+
+func forResponse(d api.Descendant) api.Descendant {
 	d.Names = append([]string{}, d.Names...)
 	d.Expires = d.Expires.UTC()
-	f.result.Descendants = append(f.result.Descendants, d)
+	return d
 }
 
 // descends reports whether a requester is the credential or one of its descendants.
@@ -117,26 +133,31 @@ func (f *search) findServiceAccounts(ctx context.Context) error {
 	}
 
 	// An owner can also get at an older account, by replacing its credential.
-	obtained := map[string]bool{}
+	replaced := map[string]bool{}
 	for _, m := range all {
-		owned := covers(f.requester, m.Owner) && !m.OfOrganisation()
-		recent := !m.Created.Before(f.since) || !m.Replaced.Before(f.since)
-		if owned && recent {
-			obtained[m.AccountID()] = true
+		if !m.Replaced.IsZero() && !m.Replaced.Before(f.since) {
+			replaced[m.AccountID()] = true
 		}
 	}
 
 	for _, m := range all {
-		if !obtained[m.AccountID()] || !m.Replaced.IsZero() {
+		owned := covers(f.requester, m.Owner) && !m.OfOrganisation()
+		if !owned || !m.Replaced.IsZero() {
 			continue
 		}
-		if !f.descends(m.Requester()) {
+
+		works := m.Revoked.IsZero() && m.End().After(f.now)
+		d := api.Descendant{Kind: api.ServiceAccountKind, ID: m.AccountID(), Names: []string{m.Name}, Through: m.Owner, Expires: m.End()}
+		isNew := !m.Created.Before(f.since)
+		switch {
+		case isNew, replaced[m.AccountID()] && !m.RenewedItself:
 			f.requesters = append(f.requesters, m.Requester())
-		}
-		if m.Revoked.IsZero() && m.End().After(f.now) {
-			f.add(api.Descendant{
-				Kind: api.ServiceAccountKind, ID: m.AccountID(), Names: []string{m.Name}, Through: m.Owner, Expires: m.End(),
-			})
+			if works {
+				f.add(d)
+			}
+		case replaced[m.AccountID()] && works:
+			// It has renewed its own token, which is routine. But that also hides whether the owner replaced the one before.
+			f.addUntraced(d)
 		}
 	}
 	return nil

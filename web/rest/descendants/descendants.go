@@ -47,9 +47,11 @@ func (s *Face) list(c web.Context) error {
 	}
 
 	if !web.Principal(c).May(admin.ReadMachines, admin.Resource{}) {
-		all := len(found.Descendants)
-		found.Descendants = slices.DeleteFunc(found.Descendants, func(d api.Descendant) bool { return d.Kind == api.ServiceAccountKind })
-		found.HiddenAccounts = all - len(found.Descendants)
+		isAccount := func(d api.Descendant) bool { return d.Kind == api.ServiceAccountKind }
+		all := len(found.Descendants) + len(found.Untraced)
+		found.Descendants = slices.DeleteFunc(found.Descendants, isAccount)
+		found.Untraced = slices.DeleteFunc(found.Untraced, isAccount)
+		found.HiddenAccounts = all - len(found.Descendants) - len(found.Untraced)
 	}
 	return web.WriteJSON(c, http.StatusOK, found)
 }

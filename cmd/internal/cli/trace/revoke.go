@@ -56,6 +56,9 @@ func (t *tracer) revokeAll(c *cobra.Command, path string, found api.Descendants)
 	if len(r.failures) > 0 || found.HiddenAccounts > 0 {
 		return errors.New("not everything is revoked; somebody with the missing roles can repeat the command")
 	}
+	if len(found.Untraced) > 0 {
+		return fmt.Errorf("%d more may descend from it, and are not revoked; decide on each of those listed above", len(found.Untraced))
+	}
 	return nil
 }
 

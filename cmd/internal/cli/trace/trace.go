@@ -135,7 +135,7 @@ func printNotes(w io.Writer, credential string, found api.Descendants) {
 	}
 
 	if len(found.Untraced) > 0 {
-		fmt.Fprintln(w, "The origin of these renewals is no longer on record, so they may descend from it too. --revoke leaves them:")
+		fmt.Fprintln(w, "The records do not tell whether these descend from it too, and --revoke leaves them:")
 		table := cmdline.NewTable(w)
 		printRows(table, found.Untraced)
 		_ = table.Flush() // nobody can be told that standard error has failed
