@@ -5,6 +5,7 @@ import (
 	"encoding/json/v2"
 	"errors"
 	"fmt"
+	"math"
 	"slices"
 	"strings"
 	"time"
@@ -148,6 +149,33 @@ func (m *Machines) credentialsOfCreator(ctx context.Context, c Creator) ([]Machi
 	live, err := m.Storage.LiveMachines(ctx, m.now())
 	another := func(one Machine) bool { return one.Requester() != c.Requester || one.Created.After(c.At) }
 	return slices.DeleteFunc(slices.Clone(live), another), err
+}
+
+// RequesterRevoked implements [Config.RequesterRevoked]. An account that has merely expired does not count: it may have been created for
+// this one request.
+func (m *Machines) RequesterRevoked(ctx context.Context, p Proposal) (bool, error) {
+	if !strings.HasPrefix(p.Requester, "machine:") {
+		return false, nil
+	}
+	existedThen := func(one Machine) bool {
+		revokedBefore := !one.Revoked.IsZero() && one.Revoked.Before(p.NotBefore)
+		return one.Requester() == p.Requester && !one.Created.After(p.NotBefore) && !revokedBefore
+	}
+
+	live, err := m.Storage.LiveMachines(ctx, m.now())
+	if err != nil {
+		return false, fmt.Errorf("listing machines: %w", err)
+	}
+	if slices.ContainsFunc(live, existedThen) {
+		return false, nil
+	}
+
+	all, err := m.Storage.Machines(ctx, math.MaxInt32)
+	if err != nil {
+		return false, fmt.Errorf("listing machines: %w", err)
+	}
+	isRevoked := func(one Machine) bool { return existedThen(one) && one.Replaced.IsZero() && !one.Revoked.IsZero() }
+	return slices.ContainsFunc(all, isRevoked), nil
 }
 
 // Requester returns how entries name the account.

@@ -8,6 +8,7 @@ type DescendantKind string
 // The kinds, in the order in which they are listed and revoked: what can still create others comes first.
 const (
 	ServiceAccountKind DescendantKind = "service-account"
+	RequestKind        DescendantKind = "request" // that waits for the officers
 	InvitationKind     DescendantKind = "invitation"
 	AccountKeyKind     DescendantKind = "external-account-key"
 	ACMEAccountKind    DescendantKind = "acme-account"

@@ -8,6 +8,7 @@ import (
 	"encoding/pem"
 	"fmt"
 	"net/http"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -270,6 +271,24 @@ func TestTraceAfterALeak(whole *testing.T) {
 
 		revoked := writeVault(l.web, l.URL(""), pod, "pki/revoke", members{"serial_number": signed.Data.Serial})
 		l.wantError(revoked.failure(), "another service account")
+	})
+
+	t.Step("a pending request is traced, and ends with its service account", func() {
+		ask := func(account, key string) (id string) {
+			token := l.TempFile("token", l.Machine(account, "crypto-officer").Token)
+			out := l.Command(5, "key", "generate", key, "--purpose", "code", "--token-file", token)
+			return regexp.MustCompile(`[0-9a-f]{16}`).FindString(out)
+		}
+
+		traced := ask("ops", "first")
+		l.finds([]string{"request " + traced}, "machine:ops")
+		l.says(0, "1 revoked", "trace", "machine:ops", "--revoke", "--reason", "leaked", "--yes")
+		l.says(0, "cancelled", "approve", "show", traced)
+
+		orphaned := ask("ops2", "second")
+		l.Command(0, "service-account", "revoke", "ops2", "--reason", "leaked")
+		l.Try(slices.Concat([]string{"approve", "sign", orphaned}, site.CommandLine{T: t, S: l.Site}.Officer("officer-1"))...)
+		l.says(0, "made the request was revoked", "approve", "show", orphaned)
 	})
 
 	t.Step("what is unused ends with the account, also if its name is given again", func() {

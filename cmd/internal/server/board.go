@@ -59,6 +59,10 @@ func (s *server) newBoard(ctx context.Context) (*admin.Board, error) {
 		Log:             s.log,
 		Actions:         actions,
 	}
+	cfg.RequesterRevoked = func(ctx context.Context, p admin.Proposal) (bool, error) {
+		accounts := admin.Machines{Storage: s.db.Admin()} // init has a board before it has a CA
+		return accounts.RequesterRevoked(ctx, p)
+	}
 	if s.shortcuts != nil && s.shortcuts.approveAll {
 		cfg.Proposed = func(ctx context.Context, id string) { s.shortcuts.approveOrWarn(ctx, id) }
 	}

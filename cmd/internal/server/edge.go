@@ -135,6 +135,7 @@ func newDescent(s *server, f *services) *descent.Service {
 	return &descent.Service{
 		Accounts:     func(ctx context.Context) ([]admin.Machine, error) { return s.db.Admin().Machines(ctx, math.MaxInt32) },
 		Logins:       f.workloads.Logins,
+		Requests:     f.board.List,
 		Rosters:      f.board.Rosters,
 		Invitations:  dbstore.Invitations(s.db),
 		ACME:         s.db.ACME(),

@@ -39,6 +39,7 @@ type Service struct {
 	Accounts     func(context.Context) ([]admin.Machine, error) // all that ever existed
 	Logins       func(context.Context) ([]*workload.Login, error)
 	Rosters      func(context.Context) (admin.History, error)
+	Requests     func(context.Context, admin.State) ([]*admin.Approval, error)
 	Invitations  devices.Storage
 	ACME         ACMERows
 	Certificates *ca.Inventory
@@ -89,7 +90,8 @@ func (s *Service) Find(ctx context.Context, text string, since time.Time) (api.D
 
 	// Each step can add requesters or keys for the later ones.
 	steps := []func(context.Context) error{
-		f.findServiceAccounts, f.findInvitations, f.findAccountKeys, f.findACMEAccounts, f.findCertificates, f.findSSHCertificates,
+		f.findServiceAccounts, f.findRequests, f.findInvitations,
+		f.findAccountKeys, f.findACMEAccounts, f.findCertificates, f.findSSHCertificates,
 	}
 	for _, step := range steps {
 		if err := step(ctx); err != nil {
@@ -158,6 +160,23 @@ func (f *search) findServiceAccounts(ctx context.Context) error {
 		case replaced[m.AccountID()] && works:
 			// It has renewed its own token, which is routine. But that also hides whether the owner replaced the one before.
 			f.addUntraced(d)
+		}
+	}
+	return nil
+}
+
+// findRequests adds those that wait for the officers, who cannot know that a thief made them.
+func (f *search) findRequests(ctx context.Context) error {
+	pending, err := f.Requests(ctx, admin.Pending)
+	if err != nil {
+		return err
+	}
+
+	for _, a := range pending {
+		by := a.Asked.Requester
+		descends := f.descends(by) || by == admin.LoginProposer(f.requester)
+		if descends && !a.Asked.NotBefore.Before(f.since) {
+			f.add(api.Descendant{Kind: api.RequestKind, ID: a.ID, Names: []string{a.Asked.Action}, Through: by, Expires: a.Asked.Expires})
 		}
 	}
 	return nil

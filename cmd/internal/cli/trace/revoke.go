@@ -10,6 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"chancery/admin"
 	"chancery/ca"
 	"chancery/cmd/internal/cli/client"
 	"chancery/cmd/internal/cli/command"
@@ -153,6 +154,8 @@ func (r *revocation) revokeOne(ctx context.Context, d api.Descendant) error {
 	switch d.Kind {
 	case api.ServiceAccountKind:
 		return r.api.Post(ctx, "/api/v1/machines/"+id+"/revoke", api.ReasonRequest{Reason: r.reason}, new(json.RawMessage))
+	case api.RequestKind:
+		return r.cancel(ctx, id)
 	case api.InvitationKind:
 		return r.api.Post(ctx, "/api/v1/enrol/invitations/"+id+"/revoke", struct{}{}, new(json.RawMessage))
 	case api.AccountKeyKind:
@@ -163,6 +166,20 @@ func (r *revocation) revokeOne(ctx context.Context, d api.Descendant) error {
 		return r.api.Post(ctx, sshapi.RevokePath, sshapi.RevokeRequest{Serial: d.ID, Reason: r.reason}, new(json.RawMessage))
 	}
 	return fmt.Errorf("this version of the command cannot revoke a %s", plaintext.Visible(string(d.Kind)))
+}
+
+// cancel ends a request, unless the revocation of its service account has just done so.
+func (r *revocation) cancel(ctx context.Context, id string) error {
+	err := r.api.Post(ctx, "/api/v1/approvals/"+id+"/cancel", struct{}{}, new(json.RawMessage))
+	if !isRefusal(err) {
+		return err
+	}
+
+	var request struct{ State admin.State }
+	if r.api.Get(ctx, "/api/v1/approvals/"+id, &request) == nil && request.State == admin.Cancelled {
+		return nil
+	}
+	return err
 }
 
 func (r *revocation) revokeCertificates(ctx context.Context, serials []string) error {

@@ -34,8 +34,9 @@ func Command() *cobra.Command {
 	var t tracer
 	c := &cobra.Command{
 		Use: "trace CREDENTIAL", Short: "Show or revoke all that was obtained with a credential",
-		Long: "After a leak, this lists what descends from a credential and still works: service accounts, invitations, external\n" +
-			"account keys, ACME accounts, and X.509 and SSH certificates with their renewals. CREDENTIAL is one of:\n\n" +
+		Long: "After a leak, this lists what descends from a credential and still works: service accounts, pending requests,\n" +
+			"invitations, external account keys, ACME accounts, and X.509 and SSH certificates with their renewals.\n" +
+			"CREDENTIAL is one of:\n\n" +
 			"  machine:NAME   officer:NAME   oidc:SUBJECT   login:NAME/ROLE   admin-token\n" +
 			"  acme:ACCOUNT   eab:KID        invitation:ID  cert:SERIAL       ssh:SERIAL\n\n" +
 			"--revoke ends them all, and cannot be undone. First end the leaked account or token itself, or it can obtain more.",
