@@ -235,6 +235,8 @@ func TestTraceAfterALeak(whole *testing.T) {
 		l.says(1, "whole line", "trace", "cert:"+hexSerial(stolen.device), "--since", "1h")
 		l.says(1, "no such login", "trace", "login:k8s/wbe")
 		l.says(1, "never was", "trace", "invitation:4f2a")
+		l.says(2, "--since", "trace", "machine:desk", "--since", "", "--revoke", "--reason", "leaked", "--yes")
+		l.says(1, "not listed", "trace", "invitation:00112233445566aa")
 		l.says(2, "--reason", "trace", "machine:desk", "--revoke")
 		l.says(1, "nothing was revoked", "trace", "machine:desk", "--revoke", "--reason", "leaked")
 		l.finds(stolen.all, "machine:desk")
@@ -271,6 +273,13 @@ func TestTraceAfterALeak(whole *testing.T) {
 
 		revoked := writeVault(l.web, l.URL(""), pod, "pki/revoke", members{"serial_number": signed.Data.Serial})
 		l.wantError(revoked.failure(), "another service account")
+	})
+
+	t.Step("the key of a service account leads to the renewals of its certificates", func() {
+		out := l.Command(0, "trace", "machine:bound")
+		if !strings.Contains(out, hexSerial(innocent.renewed)) || strings.Contains(out, "pod.example.org") {
+			t.Errorf("want the renewal %s, and no first certificate of a line:\n%s", hexSerial(innocent.renewed), out)
+		}
 	})
 
 	t.Step("a pending request is traced, and ends with its service account", func() {

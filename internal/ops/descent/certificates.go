@@ -63,6 +63,19 @@ func (f *search) patterns() []string {
 	return append(patterns, indirectRequesters...)
 }
 
+// noteLinesOfKey notes the lines of the certificates of a key (SHA-256 of its SPKI). The key of a service account is also the
+// credential with which they renew, into any other key.
+func (f *search) noteLinesOfKey(ctx context.Context, key [32]byte) error {
+	return f.each(ctx, []certsearch.Term{{Key: certsearch.ByKey, Octets: key[:]}}, func(c *ca.Certificate) error {
+		origin, err := f.originOf(ctx, c)
+		if err != nil {
+			return err
+		}
+		f.keyLines[origin.Serial] = true
+		return nil
+	})
+}
+
 // considerFirstOfLine looks at the one certificate of a line that no search for renewals finds.
 func (f *search) considerFirstOfLine(ctx context.Context, consider func(*ca.Certificate) error) error {
 	if f.line == "" {
@@ -112,6 +125,12 @@ func (f *search) considerCertificate(ctx context.Context, c *ca.Certificate, byA
 	if origin.Serial == f.line || byACME[origin.Requester] {
 		f.add(d)
 		return nil
+	}
+
+	// Somebody else began such a line, so what counts is when this renewal was made.
+	if f.keyLines[origin.Serial] && c.Serial != origin.Serial {
+		origin.Requester = f.requester
+		origin.Entry = c.Done
 	}
 	return f.addByOrigin(ctx, d, origin)
 }

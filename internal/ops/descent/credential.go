@@ -32,6 +32,9 @@ const forms = "write machine:NAME, officer:NAME, oidc:SUBJECT, login:NAME/ROLE, 
 // read finds the credential that a text names. One that never existed is refused, as an empty result would look like good news.
 func (s *Service) read(ctx context.Context, text string) (start, error) {
 	text = strings.TrimSuffix(strings.TrimSpace(text), "/*") // as policies write it
+	if !strings.HasPrefix(text, "oidc:") {                   // whose subject can be a URL
+		text = strings.TrimRight(text, "/")
+	}
 	if text == admin.AdminToken || text == "api:"+admin.AdminToken {
 		return start{requester: admin.AdminToken}, nil
 	}
@@ -98,6 +101,18 @@ func (s *Service) checkLoginExists(ctx context.Context, requester string) error 
 	}
 	return refusal.New(refusal.NotFound, "of", "nothing descends from %s, and no such login or role is in force; check the name",
 		refusal.Clip(requester))
+}
+
+// checkInvitationExists is [Service.checkLoginExists] for the ID of an invitation, or "".
+func (s *Service) checkInvitationExists(ctx context.Context, id string) error {
+	if id == "" {
+		return nil
+	}
+	_, err := s.Invitations.ByID(ctx, id)
+	if errors.Is(err, audit.ErrNotFound) {
+		return refusal.New(refusal.NotFound, "of", "nothing descends from invitation %s, and it is not listed; check the ID", id)
+	}
+	return err
 }
 
 func (s *Service) hasAccount(ctx context.Context, requester string) (bool, error) {

@@ -8,6 +8,7 @@
 package descent
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"math"
@@ -63,6 +64,8 @@ type search struct {
 	// What has been found so far, and has descendants of its own.
 	requesters   []string
 	accountKeys  map[string]bool
+	olderKeys    map[string]bool // external account keys that it created before since
+	keyLines     map[string]bool // of the client certificates of a service account, by their first serials
 	acmeAccounts []string
 
 	result api.Descendants
@@ -82,7 +85,10 @@ func (s *Service) Find(ctx context.Context, text string, since time.Time) (api.D
 			"a certificate or an invitation is traced with its whole line of renewals; leave the time out")
 	}
 
-	f := &search{Service: s, start: from, since: since.Truncate(time.Second), now: s.Now(), accountKeys: map[string]bool{}}
+	f := &search{
+		Service: s, start: from, since: since.Truncate(time.Second), now: s.Now(),
+		accountKeys: map[string]bool{}, olderKeys: map[string]bool{}, keyLines: map[string]bool{},
+	}
 	f.result.Descendants = []api.Descendant{}
 	if from.requester != "" {
 		f.requesters = []string{from.requester}
@@ -100,7 +106,7 @@ func (s *Service) Find(ctx context.Context, text string, since time.Time) (api.D
 	}
 
 	if len(f.result.Descendants) == 0 {
-		if err := s.checkLoginExists(ctx, from.requester); err != nil {
+		if err := cmp.Or(s.checkLoginExists(ctx, from.requester), s.checkInvitationExists(ctx, from.invitation)); err != nil {
 			return api.Descendants{}, err
 		}
 	}
@@ -132,6 +138,14 @@ func (f *search) findServiceAccounts(ctx context.Context) error {
 	all, err := f.Accounts(ctx)
 	if err != nil {
 		return err
+	}
+
+	for _, m := range all {
+		if m.Kind == admin.MachineCertificate && covers(f.requester, m.Requester()) {
+			if err := f.noteLinesOfKey(ctx, m.Secret); err != nil {
+				return err
+			}
+		}
 	}
 
 	// An owner can also get at an older account, by replacing its credential.
@@ -213,8 +227,11 @@ func (f *search) findAccountKeys(ctx context.Context) error {
 
 		for _, b := range page {
 			after = acme.Cursor{Created: b.Created, ID: b.ID}
-			descends := b.ID == f.accountKey || f.descends(b.Creator) && !b.Created.Before(f.since)
-			if !descends {
+			if b.ID != f.accountKey && !f.descends(b.Creator) {
+				continue
+			}
+			if b.ID != f.accountKey && b.Created.Before(f.since) {
+				f.olderKeys[b.ID] = true
 				continue
 			}
 			f.accountKeys[b.ID] = true
@@ -232,7 +249,7 @@ func (f *search) findAccountKeys(ctx context.Context) error {
 
 // findACMEAccounts adds those that were registered with one of the external account keys.
 func (f *search) findACMEAccounts(ctx context.Context) error {
-	if len(f.accountKeys) == 0 {
+	if len(f.accountKeys)+len(f.olderKeys) == 0 {
 		return nil
 	}
 
@@ -244,12 +261,20 @@ func (f *search) findACMEAccounts(ctx context.Context) error {
 
 		for _, a := range page {
 			after = acme.Cursor{Created: a.Created, ID: a.ID}
-			if !f.accountKeys[a.Binding] || a.Created.Before(f.since) {
+			if a.Created.Before(f.since) {
 				continue
 			}
-			f.acmeAccounts = append(f.acmeAccounts, "acme:"+a.ID)
-			if a.Status == acme.Valid {
-				f.add(api.Descendant{Kind: api.ACMEAccountKind, ID: a.ID, Names: a.Contact, Through: "eab:" + a.Binding})
+
+			d := api.Descendant{Kind: api.ACMEAccountKind, ID: a.ID, Names: a.Contact, Through: "eab:" + a.Binding}
+			if f.accountKeys[a.Binding] {
+				f.acmeAccounts = append(f.acmeAccounts, "acme:"+a.ID)
+			}
+			switch {
+			case a.Status != acme.Valid:
+			case f.accountKeys[a.Binding]:
+				f.add(d)
+			case f.olderKeys[a.Binding]: // the server shows a key only once, but it may have leaked together with the credential
+				f.addUntraced(d)
 			}
 		}
 		if len(page) < pageSize {

@@ -66,7 +66,7 @@ func (t *tracer) run(c *cobra.Command, args []string) error {
 	}
 
 	query := url.Values{"of": {args[0]}}
-	if t.since != "" {
+	if c.Flags().Changed("since") { // an empty one, as from a variable that is not set, must not mean all time
 		since, err := parseSince(t.since, time.Now())
 		if err != nil {
 			return err
