@@ -48,6 +48,8 @@ type Machine struct {
 	RenewedItself bool          // the previous token asked for this one, and no person
 	Replaced      time.Time     // when the next credential took its place; zero: this is the current one
 	Adopted       time.Time     // since when the account belongs to the organisation; zero: it does not
+
+	KeyProblem string `json:"-"` // why its key gives no access, or ""; see [Machines.WithKeyProblems]
 }
 
 // AccountID returns the ID that stays when credentials change: that of the first one.
@@ -119,7 +121,7 @@ type Machines struct {
 	Board   *Board
 	// TokenOver reports whether the admin token is refused: the machines it created then lose access too.
 	TokenOver func(context.Context) (bool, error)
-	// CheckKey returns an error that wraps [ErrUnknownMachine] if the key (SHA-256 of the SPKI) of an account that was created at a time
+	// CheckKey returns a [KeyError] if the key (SHA-256 of the SPKI) of an account that was created at a time
 	// gives no access any more; nil: every key does.
 	CheckKey func(ctx context.Context, spki [32]byte, created time.Time) error
 	Lineage  Lineage          // nil: no issuer has a successor
@@ -485,7 +487,7 @@ func (m *Machines) List(ctx context.Context) ([]Machine, error) {
 	slices.SortStableFunc(all, func(a, b Machine) int {
 		return cmp.Or(b.Created.Compare(a.Created), strings.Compare(a.AccountID(), b.AccountID()), a.Replaced.Compare(b.Replaced))
 	})
-	return all, nil
+	return m.WithKeyProblems(ctx, all)
 }
 
 // Revoke ends all credentials of an account at once, given its ID or that of one of them. Errors: *refusal.Error, and those of the

@@ -268,10 +268,15 @@ func (c *Checker) CheckAccountKey(ctx context.Context, spki [32]byte, created ti
 		if err != nil {
 			return fmt.Errorf("reading a revoked certificate of a service account's key: %w", err)
 		}
-		if slices.Contains(cert.ExtKeyUsage, x509.ExtKeyUsageClientAuth) {
-			return &Denial{Why: fmt.Sprintf("client certificate %x has the same key, and is revoked (%s); the service account needs a "+
-				"new key (chancery service-account rotate)", cert.SerialNumber.Bytes(), w.Reason)}
+		if !slices.Contains(cert.ExtKeyUsage, x509.ExtKeyUsageClientAuth) {
+			continue
 		}
+
+		serial := cert.SerialNumber.Bytes()
+		if w.Reason == ca.CertificateHold {
+			return &Denial{Why: fmt.Sprintf("client certificate %x has the same key, and is on hold", serial)}
+		}
+		return &Denial{Why: fmt.Sprintf("client certificate %x has the same key, and is revoked (%s)", serial, w.Reason)}
 	}
 	return nil
 }

@@ -15,9 +15,11 @@ type Machine struct {
 	Owner    string            `json:"owner"`
 	Created  time.Time         `json:"created"`
 	Expires  time.Time         `json:"expires"`
-	LastUsed *time.Time        `json:"last_used"`       // to the minute; null: never
-	Revoked  *time.Time        `json:"revoked"`         // null: not
-	Token    string            `json:"token,omitempty"` // only when created
+	LastUsed *time.Time        `json:"last_used"` // to the minute; null: never
+	Revoked  *time.Time        `json:"revoked"`   // null: not
+
+	KeyProblem string `json:"key_problem,omitzero"` // in a list: why the key of its certificate gives no access
+	Token      string `json:"token,omitempty"`      // only when created
 
 	Account       string     `json:"account"`                 // the ID that stays when the credential is replaced
 	AccountEnds   time.Time  `json:"account_ends"`            // Expires is the end of this credential

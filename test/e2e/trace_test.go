@@ -334,4 +334,12 @@ func TestTraceAfterALeak(whole *testing.T) {
 		_, err = l.renew(innocent.renewed)
 		l.Check(err)
 	})
+
+	t.Step("the list and the status name an account that a revocation has stopped", func() {
+		l.says(0, "stopped", "service-account", "list") // all certificates here have one key
+		await.Until(t, "status names it", func() bool {
+			out, _ := l.Try("status")
+			return strings.Contains(out, "The program bound has lost access: client certificate")
+		})
+	})
 }

@@ -88,7 +88,7 @@ func trusted(ctx context.Context, s *server, der []byte) (bool, error) {
 func checkAccountKey(ctx context.Context, s *server, spki [32]byte, created time.Time) error {
 	err := s.credentials.CheckAccountKey(ctx, spki, created)
 	if _, denied := errors.AsType[*credential.Denial](err); denied {
-		return fmt.Errorf("%w: %w", admin.ErrUnknownMachine, err)
+		return admin.KeyError{Cause: err}
 	}
 	return err
 }

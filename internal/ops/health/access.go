@@ -15,6 +15,7 @@ var (
 	HTTPSEnds      = &Kind{Name: "https-certificate", Job: Access, Event: notices.ServerProblem, NoticeSubject: "certificate of {node}"}
 	CredentialEnds = &Kind{Name: "credential-ends", Job: Access, Event: notices.MachineExpiring}
 	Ownerless      = &Kind{Name: "credential-ownerless", Job: Access, Event: notices.MachineStopped}
+	AccountKey     = &Kind{Name: "credential-key", Job: Access, Event: notices.MachineStopped, NoticeSubject: "key of {subject}"}
 	Superseded     = &Kind{
 		Name: "credential-replaced", Job: Access, Event: notices.MachineExpiring, NoticeSubject: "old credential of {subject}",
 	}
@@ -82,6 +83,10 @@ func (j *judge) credentials() {
 		}
 		if j.Ownerless[m.ID] {
 			j.ownerless(m)
+			continue
+		}
+		if m.KeyProblem != "" {
+			j.add(keyFinding(m))
 			continue
 		}
 		life := cmp.Or(m.TokenLife, m.Expires.Sub(m.Created))
@@ -172,5 +177,15 @@ func (j *judge) ownerless(m admin.Machine) {
 			Cure: say("Keep it with %s, or give it a new credential, then: %s",
 				"chancery service-account adopt "+m.Name, "chancery service-account revoke "+m.ID+" --reason TEXT"),
 		})
+	}
+}
+
+// keyFinding reports an account whose key is blocked, or whose client certificate was revoked, until it gets another key or is revoked.
+func keyFinding(m admin.Machine) Finding {
+	return Finding{
+		Kind: AccountKey, Severity: Warning, Subject: m.Name,
+		Text: say("The program %s has lost access: %s", m.Name, m.KeyProblem),
+		Cure: say("Release a hold, or give it a certificate for a new key with %s, or end it: %s",
+			"chancery service-account rotate "+m.Name+" --cert FILE", "chancery service-account revoke "+m.Name+" --reason TEXT"),
 	}
 }

@@ -136,6 +136,9 @@ func (p *Parts) Stored(ctx context.Context) (s Stored, err error) {
 			return s, err
 		}
 	}
+	if s.Machines, err = p.Machines.WithKeyProblems(ctx, s.Machines); err != nil {
+		return s, fmt.Errorf("checking the keys of machines: %w", err)
+	}
 	if s.Ownerless, err = p.Machines.Ownerless(ctx, s.Machines); err != nil {
 		return s, fmt.Errorf("reading the owners of machines: %w", err)
 	}

@@ -66,6 +66,8 @@ func newMachineRow(v *kit.View, m admin.Machine) machineRow {
 		row.State = v.Badge("bad", "state.revoked")
 	case !m.Expires.After(v.Now):
 		row.State = v.Badge("idle", "state.expired")
+	case m.KeyProblem != "":
+		row.State = v.Badge("bad", "machine.stopped")
 	case row.Replaced:
 		row.State = v.Badge("warn", "machine.replaced")
 	default:

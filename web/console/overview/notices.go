@@ -114,7 +114,7 @@ func placeOf(f health.Finding) urls.Path {
 		return urls.Endpoints.List()
 	case health.KeyStopped, health.KeyAway, health.KeyCertificate, health.QuotaSpent:
 		return urls.Keys.Show(f.Subject)
-	case health.CredentialEnds, health.Ownerless, health.Superseded:
+	case health.CredentialEnds, health.Ownerless, health.AccountKey, health.Superseded:
 		return urls.Machines.List()
 	}
 	switch f.Kind.Job {

@@ -186,6 +186,7 @@ func machineOf(m admin.Machine) api.Machine {
 		AccountEnds:   m.End(),
 		TokenLifetime: int64(m.TokenLife / time.Second),
 		Organisation:  m.OfOrganisation(),
+		KeyProblem:    m.KeyProblem,
 	}
 	if !m.Replaced.IsZero() {
 		out.Replaced = &m.Replaced

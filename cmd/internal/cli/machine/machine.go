@@ -177,6 +177,9 @@ func machineList() *cobra.Command {
 				if m.Replaced != nil {
 					state = "replaced"
 				}
+				if m.KeyProblem != "" {
+					state = "stopped"
+				}
 				if !m.Expires.After(time.Now()) {
 					state = "expired"
 				}

@@ -1,0 +1,32 @@
+package admin
+
+import (
+	"context"
+	"errors"
+	"slices"
+)
+
+// KeyError says why the key of a service account gives no access, although the account is not revoked. It is an [ErrUnknownMachine].
+type KeyError struct{ Cause error }
+
+func (e KeyError) Error() string { return e.Cause.Error() }
+
+func (e KeyError) Unwrap() []error { return []error{ErrUnknownMachine, e.Cause} }
+
+// WithKeyProblems returns a copy of a list in which [Machine.KeyProblem] is set.
+func (m *Machines) WithKeyProblems(ctx context.Context, all []Machine) ([]Machine, error) {
+	all = slices.Clone(all)
+	for i, one := range all {
+		if one.Kind != MachineCertificate || !one.HasAccess(m.now()) || m.CheckKey == nil {
+			continue
+		}
+
+		err := m.CheckKey(ctx, one.Secret, one.Created)
+		if refused, ok := errors.AsType[KeyError](err); ok {
+			all[i].KeyProblem = refused.Error()
+		} else if err != nil {
+			return nil, err
+		}
+	}
+	return all, nil
+}
