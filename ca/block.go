@@ -108,7 +108,7 @@ func (rev *Revoker) UnblockKey(ctx context.Context, c KeyChange) error {
 		return UnblockKey{SPKI: c.Key, Reason: c.reason(), At: at}
 	})
 	if errors.Is(err, audit.ErrNotFound) {
-		return refusal.New(refusal.NotFound, "key", "key %x is not blocked", c.Key)
+		return refusal.New(refusal.NotFound, "key", "key %x is not blocked, unless by a revocation for SSH, which is for good", c.Key)
 	}
 	return err
 }

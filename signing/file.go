@@ -48,7 +48,7 @@ func (s *Signer) File(ctx context.Context, o FileOrder, u Upload) (*SignedFile, 
 	if v.Policy.Approval {
 		return nil, refusal.New(refusal.NeedsVotes, "key",
 			"officers must approve each signature of key %s, and uploads cannot wait for approval; "+
-				"chancery-sign FILE --key %s --wait asks them and waits", o.Key, o.Key)
+				"chancery-sign sign FILE --key %s --wait asks them and waits", o.Key, o.Key)
 	}
 	if format := cmp.Or(o.Format, formats.Implied(u.Name)); format != "" {
 		if err := checkFormat(o.Key, v.versions.Current, format, "format"); err != nil {

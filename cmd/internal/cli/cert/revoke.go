@@ -181,6 +181,9 @@ func (v *revoker) run(c *cobra.Command, args []string) error {
 		sum.Revoked, sum.Already, len(sum.Failed)+sum.refused); perr != nil {
 		return perr
 	}
+	if v.key != "" && err == nil {
+		fmt.Fprintln(c.ErrOrStderr(), "The key is blocked.")
+	}
 	if sum.RevokedSSH > 0 {
 		fmt.Fprintf(c.ErrOrStderr(), "SSH certificates with the same key, revoked too: %d\n", sum.RevokedSSH)
 	}
@@ -245,6 +248,10 @@ func (v *revoker) post(c *cobra.Command, body map[string]any, sum *revocationVie
 func keyText(s string) (string, error) {
 	if len(s) == 64 && strings.Trim(strings.ToLower(s), "0123456789abcdef") == "" {
 		return strings.ToLower(s), nil
+	}
+	if strings.HasPrefix(s, "SHA256:") {
+		return "", exit.Errorf(exit.Usage, "an SSH fingerprint does not identify the key for X.509; give the file of the public key, "+
+			"or use chancery ssh revoke --key, which blocks it for both and for good")
 	}
 	b, err := command.ReadFile(s)
 	if hash, ok := sshKeyHash(b); ok {
