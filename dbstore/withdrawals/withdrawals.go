@@ -1,4 +1,4 @@
-// Package withdrawals has the SQL that tells whether the key of a service account still gives access.
+// Package withdrawals has the SQL that finds the revoked certificates of a service account's key.
 package withdrawals
 
 import (
