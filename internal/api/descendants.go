@@ -29,7 +29,7 @@ type Descendant struct {
 type Descendants struct {
 	Descendants []Descendant `json:"descendants"`
 
-	// Untraced may be descendants too: certificates whose origin is lost, and older service accounts that renew their own tokens.
+	// Untraced need a person's decision: they may or may not be descendants, or their revocation would stop another service account.
 	Untraced []Descendant `json:"untraced,omitempty"`
 	// HiddenAccounts counts the service accounts that are left out because the caller may not read them.
 	HiddenAccounts int `json:"hidden_accounts,omitzero"`

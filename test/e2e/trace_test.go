@@ -257,31 +257,6 @@ func TestTraceAfterALeak(whole *testing.T) {
 		}
 	})
 
-	t.Step("a requester at a mount cannot end another's account by revoking its own certificate", func() {
-		l.PutInForce(map[string]string{
-			"mounts/pki": `{"roles": {"app": {"profile": "mtls", "requesters": ["machine:pod/*"], "names": ["dns:*.example.org"]}}}`,
-		})
-		bound := string(certfile.PEM(innocent.renewed.Raw))
-		account := members{"name": "bound", "roles": []string{"signer"}, "lifetime": 86400, "certificate": bound}
-		l.post(l.Token(), "/api/v1/machines", account, new(json.RawMessage))
-
-		pod := l.Machine("pod", "enroller").Token
-		request := device.CSR(l.key, x509.CertificateRequest{DNSNames: []string{"pod.example.org"}}, "")
-		csr := string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE REQUEST", Bytes: request}))
-		signed := writeVault(l.web, l.URL(""), pod, "pki/sign/app", members{"csr": csr, "common_name": "pod.example.org"})
-		l.Check(signed.failure())
-
-		revoked := writeVault(l.web, l.URL(""), pod, "pki/revoke", members{"serial_number": signed.Data.Serial})
-		l.wantError(revoked.failure(), "another service account")
-	})
-
-	t.Step("the key of a service account leads to the renewals of its certificates", func() {
-		out := l.Command(0, "trace", "machine:bound")
-		if !strings.Contains(out, hexSerial(innocent.renewed)) || strings.Contains(out, "pod.example.org") {
-			t.Errorf("want the renewal %s, and no first certificate of a line:\n%s", hexSerial(innocent.renewed), out)
-		}
-	})
-
 	t.Step("a pending request is traced, and ends with its service account", func() {
 		ask := func(account, key string) (id string) {
 			token := l.TempFile("token", l.Machine(account, "crypto-officer").Token)
@@ -335,8 +310,39 @@ func TestTraceAfterALeak(whole *testing.T) {
 		l.Check(err)
 	})
 
+	t.Step("a requester at a mount cannot end another's account by revoking its own certificate", func() {
+		l.PutInForce(map[string]string{
+			"mounts/pki": `{"roles": {"app": {"profile": "mtls", "requesters": ["machine:pod/*"], "names": ["dns:*.example.org"]}}}`,
+		})
+		bound := string(certfile.PEM(innocent.renewed.Raw))
+		account := members{"name": "bound", "roles": []string{"signer"}, "lifetime": 86400, "certificate": bound}
+		l.post(l.Token(), "/api/v1/machines", account, new(json.RawMessage))
+
+		pod := l.Machine("pod", "enroller").Token
+		request := device.CSR(l.key, x509.CertificateRequest{DNSNames: []string{"pod.example.org"}}, "")
+		csr := string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE REQUEST", Bytes: request}))
+		signed := writeVault(l.web, l.URL(""), pod, "pki/sign/app", members{"csr": csr, "common_name": "pod.example.org"})
+		l.Check(signed.failure())
+
+		revoked := writeVault(l.web, l.URL(""), pod, "pki/revoke", members{"serial_number": signed.Data.Serial})
+		l.wantError(revoked.failure(), "another service account")
+	})
+
+	t.Step("the key of a service account leads to the renewals of its certificates", func() {
+		out := l.Command(0, "trace", "machine:bound")
+		if !strings.Contains(out, hexSerial(innocent.renewed)) || strings.Contains(out, "pod.example.org") {
+			t.Errorf("want the renewal %s, and no first certificate of a line:\n%s", hexSerial(innocent.renewed), out)
+		}
+	})
+
+	t.Step("a certificate whose key logs an innocent account in is left to a person", func() {
+		l.says(1, "its key logs in as machine:bound", "trace", "machine:pod", "--revoke", "--reason", "leaked", "--yes")
+		l.says(0, "pod.example.org", "cert", "list", "acct:machine:pod/*", "state:good")
+	})
+
 	t.Step("the list and the status name an account that a revocation has stopped", func() {
-		l.says(0, "stopped", "service-account", "list") // all certificates here have one key
+		l.Command(0, "cert", "revoke", "0x"+hexSerial(innocent.renewed))
+		l.says(0, "stopped", "service-account", "list")
 		await.Until(t, "status names it", func() bool {
 			out, _ := l.Try("status")
 			return strings.Contains(out, "The program bound has lost access: client certificate")

@@ -2,6 +2,8 @@ package descent
 
 import (
 	"context"
+	"crypto/sha256"
+	"crypto/x509"
 	"errors"
 	"fmt"
 	"slices"
@@ -65,13 +67,13 @@ func (f *search) patterns() []string {
 
 // noteLinesOfKey notes the lines of the certificates of a key (SHA-256 of its SPKI). The key of a service account is also the
 // credential with which they renew, into any other key.
-func (f *search) noteLinesOfKey(ctx context.Context, key [32]byte) error {
+func (f *search) noteLinesOfKey(ctx context.Context, key [32]byte, sure certainty) error {
 	return f.each(ctx, []certsearch.Term{{Key: certsearch.ByKey, Octets: key[:]}}, func(c *ca.Certificate) error {
 		origin, err := f.originOf(ctx, c)
 		if err != nil {
 			return err
 		}
-		f.keyLines[origin.Serial] = true
+		f.keyLines[origin.Serial] = max(f.keyLines[origin.Serial], sure)
 		return nil
 	})
 }
@@ -122,17 +124,44 @@ func (f *search) considerCertificate(ctx context.Context, c *ca.Certificate, byA
 	}
 
 	d := api.Descendant{Kind: api.CertificateKind, ID: c.Serial, Names: namesOf(c), Through: through(c.Serial, origin), Expires: c.NotAfter}
-	if origin.Serial == f.line || byACME[origin.Requester] {
-		f.add(d)
-		return nil
+	sure := certain
+	if origin.Serial != f.line && !byACME[origin.Requester] {
+		if sure, err = f.judge(ctx, d, origin); err != nil {
+			return err
+		}
 	}
 
-	// Somebody else began such a line, so what counts is when this renewal was made.
-	if f.keyLines[origin.Serial] && c.Serial != origin.Serial {
-		origin.Requester = f.requester
-		origin.Entry = c.Done
+	// Somebody else began the line of an account's key, so what counts is when this renewal was made.
+	if ofKey := f.keyLines[origin.Serial]; ofKey > sure && c.Serial != origin.Serial {
+		older, err := f.isBeforeSince(ctx, c.Done)
+		if err != nil {
+			return err
+		}
+		if !older {
+			sure = ofKey
+		}
 	}
-	return f.addByOrigin(ctx, d, origin)
+
+	// Revoking a client certificate stops the account that logs in with its key. That may be an innocent one whose CSR a thief has used.
+	if account := f.accountOf(c); sure == certain && account != "" {
+		sure = possible
+		d.Through += "; its key logs in as " + account
+	}
+
+	f.addIf(sure, d)
+	return nil
+}
+
+// accountOf returns the service account that the revocation of a certificate would stop, or "".
+func (f *search) accountOf(c *ca.Certificate) string {
+	if len(f.keysInUse) == 0 {
+		return ""
+	}
+	cert, err := certfile.Parse(c.DER)
+	if err != nil || !slices.Contains(cert.ExtKeyUsage, x509.ExtKeyUsageClientAuth) {
+		return ""
+	}
+	return f.keysInUse[sha256.Sum256(cert.RawSubjectPublicKeyInfo)]
 }
 
 // originOf reads the evidence only where the requester does not say enough.
@@ -181,41 +210,50 @@ func (f *search) findSSHCertificates(ctx context.Context) error {
 			f.add(d)
 			return nil
 		}
-		return f.addByOrigin(ctx, d, origin)
+
+		sure, err := f.judge(ctx, d, origin)
+		f.addIf(sure, d)
+		return err
 	})
 }
 
-// addByOrigin adds a certificate if its line began with the credential or one of its descendants.
-func (f *search) addByOrigin(ctx context.Context, d api.Descendant, origin credential.Origin) error {
-	if f.invitation != "" && origin.Invitation == f.invitation {
+func (f *search) addIf(sure certainty, d api.Descendant) {
+	switch sure {
+	case certain:
 		f.add(d)
-		return nil
-	}
-
-	descends := f.descends(origin.Requester) || f.descends(origin.Inviter)
-	mayDescend := origin.Requester == credential.UnknownRequester && (f.names == nil || slices.Equal(f.names, d.Names))
-	if !descends && !mayDescend {
-		return nil
-	}
-
-	older, err := f.beganBeforeSince(ctx, origin)
-	switch {
-	case err != nil:
-		return fmt.Errorf("reading entry %d, with which the line of certificate %s began: %w", origin.Entry, d.ID, err)
-	case older:
-	case descends:
-		f.add(d)
-	default:
+	case possible:
 		f.addUntraced(d)
 	}
-	return nil
 }
 
-// beganBeforeSince takes the time from the ledger, because a requester can choose when its certificate begins.
-func (f *search) beganBeforeSince(ctx context.Context, origin credential.Origin) (bool, error) {
-	if f.since.IsZero() || origin.Entry == 0 {
+// judge says whether the line of a certificate began with the credential or one of its descendants; 0 if it did not.
+func (f *search) judge(ctx context.Context, d api.Descendant, origin credential.Origin) (certainty, error) {
+	var sure certainty
+	switch {
+	case f.invitation != "" && origin.Invitation == f.invitation, f.descends(origin.Requester), f.descends(origin.Inviter):
+		sure = certain
+	case origin.Requester == credential.UnknownRequester && (f.names == nil || slices.Equal(f.names, d.Names)):
+		sure = possible
+	default:
+		return 0, nil
+	}
+
+	older, err := f.isBeforeSince(ctx, origin.Entry)
+	if err != nil || older {
+		return 0, err
+	}
+	return sure, nil
+}
+
+// isBeforeSince takes the time from an entry of the ledger, because a requester can choose when its certificate begins. 0 stands for an
+// entry that is not known.
+func (f *search) isBeforeSince(ctx context.Context, entry uint64) (bool, error) {
+	if f.since.IsZero() || entry == 0 {
 		return false, nil
 	}
-	first, err := f.Entry(ctx, origin.Entry)
-	return first.Time.Before(f.since), err
+	leaf, err := f.Entry(ctx, entry)
+	if err != nil {
+		return false, fmt.Errorf("reading the time of entry %d: %w", entry, err)
+	}
+	return leaf.Time.Before(f.since), nil
 }

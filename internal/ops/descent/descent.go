@@ -54,6 +54,14 @@ type Service struct {
 // pageSize is how many rows are read at once.
 const pageSize = 500
 
+// certainty is how sure the search is that something descends from the credential. Only what is certain is revoked.
+type certainty int
+
+const (
+	possible certainty = iota + 1
+	certain
+)
+
 // search is the state of one call of [Service.Find].
 type search struct {
 	*Service
@@ -62,10 +70,12 @@ type search struct {
 	now   time.Time
 
 	// What has been found so far, and has descendants of its own.
-	requesters   []string
-	accountKeys  map[string]bool
-	olderKeys    map[string]bool // external account keys that it created before since
-	keyLines     map[string]bool // of the client certificates of a service account, by their first serials
+	requesters  []string
+	accountKeys map[string]bool
+	olderKeys   map[string]bool      // external account keys that it created before since
+	keyLines    map[string]certainty // of the client certificates of service accounts, by their first serials
+
+	keysInUse    map[[32]byte]string // with which other service accounts log in, and their requesters
 	acmeAccounts []string
 
 	result api.Descendants
@@ -87,7 +97,8 @@ func (s *Service) Find(ctx context.Context, text string, since time.Time) (api.D
 
 	f := &search{
 		Service: s, start: from, since: since.Truncate(time.Second), now: s.Now(),
-		accountKeys: map[string]bool{}, olderKeys: map[string]bool{}, keyLines: map[string]bool{},
+		accountKeys: map[string]bool{}, olderKeys: map[string]bool{},
+		keyLines: map[string]certainty{}, keysInUse: map[[32]byte]string{},
 	}
 	f.result.Descendants = []api.Descendant{}
 	if from.requester != "" {
@@ -130,53 +141,6 @@ func forResponse(d api.Descendant) api.Descendant {
 // descends reports whether a requester is the credential or one of its descendants.
 func (f *search) descends(requester string) bool {
 	return slices.ContainsFunc(f.requesters, func(name string) bool { return covers(name, requester) })
-}
-
-// findServiceAccounts adds those of a person, including the ones that have ended: their certificates have not. An account that officers
-// have adopted belongs to the organisation, and no longer to its creator.
-func (f *search) findServiceAccounts(ctx context.Context) error {
-	all, err := f.Accounts(ctx)
-	if err != nil {
-		return err
-	}
-
-	for _, m := range all {
-		if m.Kind == admin.MachineCertificate && covers(f.requester, m.Requester()) {
-			if err := f.noteLinesOfKey(ctx, m.Secret); err != nil {
-				return err
-			}
-		}
-	}
-
-	// An owner can also get at an older account, by replacing its credential.
-	replaced := map[string]bool{}
-	for _, m := range all {
-		if !m.Replaced.IsZero() && !m.Replaced.Before(f.since) {
-			replaced[m.AccountID()] = true
-		}
-	}
-
-	for _, m := range all {
-		owned := covers(f.requester, m.Owner) && !m.OfOrganisation()
-		if !owned || !m.Replaced.IsZero() {
-			continue
-		}
-
-		works := m.Revoked.IsZero() && m.End().After(f.now)
-		d := api.Descendant{Kind: api.ServiceAccountKind, ID: m.AccountID(), Names: []string{m.Name}, Through: m.Owner, Expires: m.End()}
-		isNew := !m.Created.Before(f.since)
-		switch {
-		case isNew, replaced[m.AccountID()] && !m.RenewedItself:
-			f.requesters = append(f.requesters, m.Requester())
-			if works {
-				f.add(d)
-			}
-		case replaced[m.AccountID()] && works:
-			// It has renewed its own token, which is routine. But that also hides whether the owner replaced the one before.
-			f.addUntraced(d)
-		}
-	}
-	return nil
 }
 
 // findRequests adds those that wait for the officers, who cannot know that a thief made them.

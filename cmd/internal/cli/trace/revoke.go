@@ -58,7 +58,7 @@ func (t *tracer) revokeAll(c *cobra.Command, path string, found api.Descendants)
 		return errors.New("not everything is revoked; somebody with the missing roles can repeat the command")
 	}
 	if len(found.Untraced) > 0 {
-		return fmt.Errorf("%d more may descend from it, and are not revoked; decide on each of those listed above", len(found.Untraced))
+		return fmt.Errorf("%d more are not revoked; decide on each of those that are listed apart", len(found.Untraced))
 	}
 	return nil
 }

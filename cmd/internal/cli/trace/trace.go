@@ -136,7 +136,7 @@ func printNotes(w io.Writer, credential string, found api.Descendants) {
 	}
 
 	if len(found.Untraced) > 0 {
-		fmt.Fprintln(w, "The records do not tell whether these descend from it too, and --revoke leaves them:")
+		fmt.Fprintln(w, "--revoke leaves these to you, as they may not descend from it, or a service account depends on them:")
 		table := cmdline.NewTable(w)
 		printRows(table, found.Untraced)
 		_ = table.Flush() // nobody can be told that standard error has failed
