@@ -166,7 +166,8 @@ func (m *Machines) RequesterRevoked(ctx context.Context, p Proposal) (bool, erro
 	if err != nil {
 		return false, fmt.Errorf("listing machines: %w", err)
 	}
-	if slices.ContainsFunc(live, existedThen) {
+	createdAhead := func(one Machine) bool { return one.Requester() == p.Requester && one.Created.After(m.now()) } // by a wrong clock
+	if slices.ContainsFunc(live, existedThen) || slices.ContainsFunc(live, createdAhead) {
 		return false, nil
 	}
 

@@ -84,3 +84,44 @@ func FuzzParseOrigin(f *testing.F) {
 		}
 	})
 }
+
+func TestWhoseRequestsEndWithARevocation(t *testing.T) {
+	r := newRoom(t, 2, "ada", "bob")
+	r.run()
+	dan := officer("dan", role(admin.Administrator))
+	m := r.machines(dan.Assignments...)
+	create := func() admin.Machine {
+		_, account, err := m.NewToken(t.Context(), dan, "desk", role(admin.Signer), time.Hour)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return account
+	}
+	revokeAndCreate := func(account admin.Machine) admin.Machine {
+		if err := m.Revoke(t.Context(), dan, account.ID, "leaked"); err != nil {
+			t.Fatal(err)
+		}
+		return create()
+	}
+	check := func(when string, asked time.Time, want bool) {
+		t.Helper()
+		got, err := m.RequesterRevoked(t.Context(), admin.Proposal{Requester: "machine:desk/officer:dan", NotBefore: asked})
+		if got != want || err != nil {
+			t.Errorf("%s: RequesterRevoked = %v, %v; want %v", when, got, err, want)
+		}
+	}
+
+	first := create()
+	check("it has access", first.Created, false)
+
+	r.now.Add(60)
+	second := revokeAndCreate(first)
+	check("it was revoked, and its name given again", first.Created, true)
+	check("the new account asked", second.Created, false)
+
+	const year = 365 * 24 * 3600
+	r.now.Add(year)
+	revokeAndCreate(second)
+	r.now.Add(-year)
+	check("it was created while the clock was ahead", second.Created, false)
+}
