@@ -6,6 +6,7 @@ import (
 	"encoding/json/v2"
 	"errors"
 	"fmt"
+	"time"
 
 	"chancery/audit"
 	"chancery/internal/refusal"
@@ -121,11 +122,42 @@ type inForce struct {
 	history History
 	roster  Roster
 	digest  [32]byte
+
+	returned map[string]time.Time // see [History.returns]
 }
 
 func inForceOf(h History) inForce {
 	r := h.Current()
-	return inForce{history: h, roster: r, digest: r.Digest()}
+	return inForce{history: h, roster: r, digest: r.Digest(), returned: h.returns()}
+}
+
+// returns lists the names that were given again after their holder had left, with the time at which that was last requested. A request
+// is bound to its roster, so that time lies after the removal and before all that the new holder has done.
+func (h History) returns() map[string]time.Time {
+	returned := map[string]time.Time{}
+	known := map[string]bool{}
+
+	previous := h.Base
+	for _, change := range h.Changes {
+		for _, o := range previous.Officers {
+			known[o.Name] = true
+		}
+		for _, o := range change.Roster.Officers {
+			if _, stayed := previous.Officer(o.Name); known[o.Name] && !stayed {
+				request, _ := DecodeProposal(change.Warrant.Proposal) // [RosterChange.Follows] has read it
+				returned[o.Name] = request.NotBefore
+			}
+		}
+		previous = change.Roster
+	}
+	return returned
+}
+
+// returnedAt returns when a name of the roster that was read last was given again; zero if it never was.
+func (b *Board) returnedAt(name string) time.Time {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.now.returned[name]
 }
 
 // current returns the roster in force, for paths that every request takes. The one in memory was verified, so the stored ones

@@ -270,6 +270,10 @@ func (m *Machines) rolesOf(ctx context.Context, one Machine) (roles []Assignment
 	if err != nil {
 		return nil, err
 	}
+	if m.isNamesake(owner, one) {
+		return nil, nil
+	}
+
 	owner = owner.Following(m.Lineage)
 	for _, a := range one.Roles {
 		if owner.mayGive(a) {
@@ -292,11 +296,22 @@ func (m *Machines) Ownerless(ctx context.Context, all []Machine) (map[string]boo
 			owner = owner.Following(m.Lineage)
 			owners[one.Owner] = owner
 		}
-		if !one.OfOrganisation() && slices.ContainsFunc(one.Roles, func(a Assignment) bool { return !owner.mayGive(a) }) {
+		lostRole := slices.ContainsFunc(one.Roles, func(a Assignment) bool { return !owner.mayGive(a) })
+		if !one.OfOrganisation() && (lostRole || m.isNamesake(owner, one)) {
 			ids[one.ID] = true
 		}
 	}
 	return ids, nil
+}
+
+// isNamesake reports whether a person was added only after the account's owner, who had the same name, had left. That is how a stolen
+// laptop is replaced, and it must not revive the thief's accounts. A time in the future was that of a wrong clock, and says nothing.
+func (m *Machines) isNamesake(person Principal, one Machine) bool {
+	if person.Kind != ByOfficer {
+		return false
+	}
+	returned := m.Board.returnedAt(person.Name)
+	return returned.After(one.Created) && !returned.After(m.now())
 }
 
 // owner returns the machine's creator, with their current roles.

@@ -71,6 +71,36 @@ func TestAPersonWhoIsAddedAgainIsAnotherCreator(t *testing.T) {
 	wantCreator(t, m, "after the name was given again", creator, admin.ErrAccessEnded)
 }
 
+func TestAPersonWhoIsAddedAgainRevivesNoAccount(t *testing.T) {
+	r := newRoom(t, 2, "ada", "bob")
+	r.run()
+	dan := officer("dan", role(admin.Administrator))
+	m := r.machines(dan.Assignments...)
+	create := func(name string) string {
+		token, _, err := m.NewToken(t.Context(), dan, name, role(admin.Signer), time.Hour)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return token
+	}
+
+	old := create("old")
+	r.roles()
+	r.now.Add(60)
+	r.machines(dan.Assignments...)
+	fresh := create("new")
+
+	if _, err := m.ByToken(t.Context(), old); !errors.Is(err, admin.ErrUnknownMachine) {
+		t.Errorf("the account of the person who left: %v, want ErrUnknownMachine", err)
+	}
+	if _, err := m.ByToken(t.Context(), fresh); err != nil {
+		t.Errorf("the account of the person who came: %v", err)
+	}
+	if ownerless := must(m.Ownerless(t.Context(), must(m.List(t.Context())))); len(ownerless) != 1 {
+		t.Errorf("Ownerless = %v, want the old account", ownerless)
+	}
+}
+
 func FuzzParseOrigin(f *testing.F) {
 	f.Add(`{"kind":"login","token":{"login":"k8s","marks":"AAAA"}}`)
 	f.Fuzz(func(t *testing.T, text string) {
