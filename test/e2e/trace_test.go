@@ -328,11 +328,9 @@ func TestTraceAfterALeak(whole *testing.T) {
 		l.wantError(revoked.failure(), "another service account")
 	})
 
-	t.Step("the key of a service account leads to the renewals of its certificates", func() {
-		out := l.Command(0, "trace", "machine:bound")
-		if !strings.Contains(out, hexSerial(innocent.renewed)) || strings.Contains(out, "pod.example.org") {
-			t.Errorf("want the renewal %s, and no first certificate of a line:\n%s", hexSerial(innocent.renewed), out)
-		}
+	t.Step("the key of a service account leads to all its certificates", func() {
+		l.says(0, hexSerial(innocent.renewed), "trace", "machine:bound")
+		l.says(0, "pod.example.org", "trace", "machine:bound")
 	})
 
 	t.Step("a certificate whose key logs an innocent account in is left to a person", func() {

@@ -42,6 +42,11 @@ func (f *search) findCertificates(ctx context.Context) error {
 		return f.considerCertificate(ctx, c, byACME)
 	}
 
+	for _, c := range f.ofOwnKey {
+		if err := consider(c); err != nil {
+			return err
+		}
+	}
 	if err := f.considerFirstOfLine(ctx, consider); err != nil {
 		return err
 	}
@@ -74,6 +79,9 @@ func (f *search) noteLinesOfKey(ctx context.Context, key [32]byte, sure certaint
 			return err
 		}
 		f.keyLines[origin.Serial] = max(f.keyLines[origin.Serial], sure)
+		if sure == certain && !c.Is(certsearch.Expired, f.now) {
+			f.ofOwnKey = append(f.ofOwnKey, c)
+		}
 		return nil
 	})
 }
@@ -125,7 +133,8 @@ func (f *search) considerCertificate(ctx context.Context, c *ca.Certificate, byA
 
 	d := api.Descendant{Kind: api.CertificateKind, ID: c.Serial, Names: namesOf(c), Through: through(c.Serial, origin), Expires: c.NotAfter}
 	sure := certain
-	if origin.Serial != f.line && !byACME[origin.Requester] {
+	hasOwnKey := slices.ContainsFunc(f.ofOwnKey, func(own *ca.Certificate) bool { return own.Done == c.Done })
+	if !hasOwnKey && origin.Serial != f.line && !byACME[origin.Requester] {
 		if sure, err = f.judge(ctx, d, origin); err != nil {
 			return err
 		}

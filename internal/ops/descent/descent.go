@@ -75,6 +75,7 @@ type search struct {
 	olderKeys   map[string]bool      // external account keys that it created before since
 	keyLines    map[string]certainty // of the client certificates of service accounts, by their first serials
 
+	ofOwnKey     []*ca.Certificate   // of the key that is the credential; its holder can renew them, however old they are
 	keysInUse    map[[32]byte]string // with which other service accounts log in, and their requesters
 	acmeAccounts []string
 

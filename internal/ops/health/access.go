@@ -185,7 +185,7 @@ func keyFinding(m admin.Machine) Finding {
 	return Finding{
 		Kind: AccountKey, Severity: Warning, Subject: m.Name,
 		Text: say("The program %s has lost access: %s", m.Name, m.KeyProblem),
-		Cure: say("Release a hold, or give it a certificate for a new key with %s, or end it: %s",
+		Cure: say("Release the hold or unblock the key, or give it a certificate for a new key with %s, or end it: %s",
 			"chancery service-account rotate "+m.Name+" --cert FILE", "chancery service-account revoke "+m.Name+" --reason TEXT"),
 	}
 }
