@@ -112,7 +112,8 @@ var rulesAgainstDoors = []row{
 		notApplicable("it takes no certificate", allDoors.but(provenByKey), acmeAccount),
 	}},
 	{"a certificate on hold proves nothing", revokeCredential("hold"), []cell{
-		refused("revoked", renewingDevices, selfRenewal, certificateLogins),
+		refused("revoked", renewingDevices, selfRenewal, certificateLogin, adminListener),
+		refused("has the same key, and is on hold", spareLogin, spareAtAdmin),
 		notApplicable("its certificates cannot be put on hold here", estManufacturer, sshRenewal),
 		notApplicable("it takes no certificate", allDoors.but(provenByKey), acmeAccount),
 	}},
