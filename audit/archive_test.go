@@ -23,7 +23,7 @@ import (
 	"chancery/audit/archive"
 	"chancery/audit/verify"
 	"chancery/dbstore"
-	"chancery/internal/ops/archiver"
+	"chancery/ops/archiver"
 	"chancery/test/kit/tier"
 )
 

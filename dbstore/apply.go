@@ -8,8 +8,8 @@ import (
 	"chancery/dbstore/sshcerts"
 	"chancery/dbstore/validcerts"
 	"chancery/dbstore/withdrawals"
-	"chancery/enrol/sshca"
 	"chancery/kms/tenant"
+	"chancery/sshca"
 )
 
 // Apply implements [audit.Tx]: it dispatches to the writer that handles the projection.

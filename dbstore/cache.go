@@ -15,13 +15,13 @@ import (
 	"chancery/ca/responder"
 	"chancery/dbstore/live"
 	"chancery/enrol/devices"
-	"chancery/enrol/sshca"
 	"chancery/hsmstore/gather"
 	"chancery/hsmstore/record"
-	"chancery/internal/ops/jobs"
-	"chancery/internal/ops/notices"
 	"chancery/kms/tenant"
+	"chancery/ops/jobs"
+	"chancery/ops/notices"
 	"chancery/signing"
+	"chancery/sshca"
 )
 
 // cache is what a SQLite store has in memory. On PostgreSQL it is the zero value, which keeps nothing: what one node changes

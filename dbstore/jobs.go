@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"chancery/audit"
-	"chancery/internal/ops/jobs"
+	"chancery/ops/jobs"
 )
 
 var _ jobs.Storage = (*Store)(nil)

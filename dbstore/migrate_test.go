@@ -18,8 +18,8 @@ import (
 	"chancery/ca"
 	"chancery/ca/certsearch"
 	"chancery/dbstore"
-	"chancery/internal/ops/notices"
 	"chancery/migrations"
+	"chancery/ops/notices"
 )
 
 // behind opens the database of a URL directly, bypassing the store.

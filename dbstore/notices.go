@@ -8,7 +8,7 @@ import (
 
 	"chancery/audit"
 	"chancery/ca"
-	"chancery/internal/ops/notices"
+	"chancery/ops/notices"
 )
 
 var _ notices.Storage = (*Store)(nil)

@@ -9,7 +9,7 @@ import (
 	"chancery/ca"
 	"chancery/ca/certsearch"
 	"chancery/dbstore"
-	"chancery/internal/ops/notices"
+	"chancery/ops/notices"
 )
 
 // Certificates have no index by serial alone or by names. What looks for these must not read the table, or all of one issuer.

@@ -12,7 +12,7 @@ import (
 
 	"chancery/admin"
 	"chancery/dbstore"
-	"chancery/enrol/sshca"
+	"chancery/sshca"
 )
 
 func TestSSHCertificatesAreFoundAndSwept(t *testing.T) {

@@ -20,8 +20,8 @@ import (
 	"chancery/audit"
 	"chancery/ca"
 	"chancery/dbstore"
-	"chancery/internal/ops/algorithms"
-	"chancery/internal/ops/keylife"
+	"chancery/ops/algorithms"
+	"chancery/ops/keylife"
 )
 
 // storeWithValid has an issuer "corp" with n valid certificates, an expired one and a revoked one.

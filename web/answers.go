@@ -12,8 +12,8 @@ import (
 	"github.com/labstack/echo/v4"
 
 	"chancery/admin"
+	"chancery/api"
 	"chancery/ca/san"
-	"chancery/internal/api"
 	"chancery/internal/certfile"
 	"chancery/web/problem"
 )

@@ -10,9 +10,9 @@ import (
 	"sync/atomic"
 	"time"
 
+	"chancery/api"
 	"chancery/audit"
 	"chancery/hsmstore"
-	"chancery/internal/api"
 	"chancery/web/problem"
 )
 

@@ -8,9 +8,9 @@ import (
 	"testing/synctest"
 	"time"
 
+	"chancery/api"
 	"chancery/audit"
 	"chancery/hsmstore"
-	"chancery/internal/api"
 	. "chancery/test/kit/webtest"
 	"chancery/web/problem"
 )

@@ -12,9 +12,9 @@ import (
 	"chancery/admin"
 	"chancery/admin/logins"
 	"chancery/admin/workload"
+	"chancery/api"
 	"chancery/ca"
 	"chancery/ca/credential"
-	"chancery/internal/api"
 	"chancery/web/problem"
 )
 

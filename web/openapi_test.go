@@ -22,11 +22,11 @@ import (
 	"github.com/getkin/kin-openapi/routers/gorillamux"
 
 	"chancery/audit"
-	"chancery/enrol/sshca/sshapi"
 	"chancery/hsmstore"
 	"chancery/internal/refusal"
 	"chancery/signing"
 	"chancery/signing/artefact/timestamp"
+	"chancery/sshca/sshapi"
 	"chancery/test/fake/fakeprograms"
 	. "chancery/test/kit/webtest"
 )

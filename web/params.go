@@ -9,7 +9,7 @@ import (
 	"strings"
 
 	"chancery/admin"
-	"chancery/internal/api"
+	"chancery/api"
 	"chancery/internal/certfile"
 	"chancery/internal/refusal"
 	"chancery/web/problem"

@@ -16,8 +16,8 @@ import (
 	"github.com/labstack/echo/v4"
 
 	"chancery/admin"
+	"chancery/api"
 	"chancery/audit"
-	"chancery/internal/api"
 	"chancery/web/bodies"
 )
 

@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"chancery/admin"
-	"chancery/internal/api"
+	"chancery/api"
 	"chancery/web/bodies"
 	"chancery/web/problem"
 )

@@ -15,7 +15,7 @@ import (
 	"chancery/admin"
 	"chancery/cmd/internal/config"
 	"chancery/hsmstore"
-	"chancery/internal/ops/notices"
+	"chancery/ops/notices"
 	"chancery/test/kit/manual"
 	"chancery/test/kit/repo"
 )
@@ -124,7 +124,7 @@ func programDefaults(t *testing.T) map[string]any {
 	defaults["hsm.members.sessions"] = inSource("hsmstore/worker/internal/signer/sessions.go", `defaultSessions += (\d+)`)
 	defaults["oidc.groups_claim"] = inSource("admin/oidc/oidc.go", `cfg.GroupsClaim = "(\w+)"`)
 	defaults["notices.targets.format"] = notices.Standard
-	defaults["notices.targets.smtp.security"] = strings.ToLower(inSource("internal/ops/notices/mail.go", `cfg.Security = (\w+)`))
+	defaults["notices.targets.smtp.security"] = strings.ToLower(inSource("ops/notices/mail.go", `cfg.Security = (\w+)`))
 	return defaults
 }
 

@@ -28,7 +28,7 @@ import (
 	"chancery/cmd/internal/cli/command"
 	"chancery/internal/certfile"
 	"chancery/internal/exit"
-	"chancery/internal/ops/acts"
+	"chancery/ops/acts"
 	"chancery/web"
 	"chancery/web/landing"
 	"chancery/web/repository"

@@ -11,7 +11,7 @@ import (
 	"golang.org/x/crypto/ssh"
 
 	"chancery/audit"
-	"chancery/enrol/sshca"
+	"chancery/sshca"
 )
 
 // sweptSpan is how far back certificates are removed. While the clock is ahead by much more, those that still matter stay.

@@ -13,8 +13,8 @@ import (
 
 	"golang.org/x/crypto/ssh"
 
-	"chancery/enrol/sshca/sshapi"
-	"chancery/internal/api"
+	"chancery/api"
+	"chancery/sshca/sshapi"
 	"chancery/test/fake/device"
 	"chancery/test/kit/meter"
 	"chancery/test/kit/site"

@@ -6,7 +6,7 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"chancery/internal/api"
+	"chancery/api"
 	"chancery/test/kit/site"
 )
 

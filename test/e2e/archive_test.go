@@ -21,9 +21,9 @@ import (
 
 	"golang.org/x/crypto/ocsp"
 
+	"chancery/api"
 	"chancery/audit"
 	"chancery/dbstore"
-	"chancery/internal/api"
 	"chancery/internal/certfile"
 	"chancery/test/kit/await"
 	"chancery/test/kit/pgcluster"

@@ -8,7 +8,7 @@ import (
 
 	"github.com/chromedp/cdproto/webauthn"
 
-	"chancery/internal/api"
+	"chancery/api"
 	"chancery/test/kit/browse"
 	"chancery/test/kit/site"
 	"chancery/test/kit/tier"

@@ -26,8 +26,8 @@ import (
 	"testing"
 	"time"
 
+	"chancery/api"
 	"chancery/ca/san"
-	"chancery/internal/api"
 	"chancery/internal/certfile"
 	"chancery/test/fake/device"
 	"chancery/test/fake/fakeintune"

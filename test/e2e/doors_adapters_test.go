@@ -28,11 +28,11 @@ import (
 	"golang.org/x/crypto/ssh"
 
 	"chancery/admin"
-	"chancery/enrol/sshca/sshapi"
-	"chancery/internal/api"
+	"chancery/api"
 	"chancery/internal/certfile"
 	"chancery/internal/p11object"
 	"chancery/kms"
+	"chancery/sshca/sshapi"
 	"chancery/test/fake/device"
 	"chancery/test/fake/idp"
 	"chancery/test/kit/await"

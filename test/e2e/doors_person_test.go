@@ -16,7 +16,7 @@ import (
 
 	"github.com/go-webauthn/webauthn/protocol/webauthncbor"
 
-	"chancery/internal/api"
+	"chancery/api"
 	"chancery/test/fake/idp"
 	"chancery/test/kit/consoletest"
 )

@@ -15,9 +15,9 @@ import (
 	"sync"
 	"time"
 
+	"chancery/api"
 	"chancery/dbstore"
-	"chancery/enrol/sshca/sshapi"
-	"chancery/internal/api"
+	"chancery/sshca/sshapi"
 )
 
 // rule is how a row of the table is put to the test. Its steps run in this order, and each is optional.

@@ -17,7 +17,7 @@ import (
 	"strings"
 	"time"
 
-	"chancery/internal/api"
+	"chancery/api"
 	"chancery/internal/certfile"
 	"chancery/internal/p11object"
 	"chancery/test/fake/idp"

@@ -13,7 +13,7 @@ import (
 	"testing"
 	"testing/fstest"
 
-	"chancery/internal/api"
+	"chancery/api"
 	"chancery/test/kit/await"
 	"chancery/test/kit/ports"
 	"chancery/test/kit/program"

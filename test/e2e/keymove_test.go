@@ -14,7 +14,7 @@ import (
 	"strings"
 	"testing"
 
-	"chancery/internal/api"
+	"chancery/api"
 	"chancery/test/kit/site"
 	"chancery/test/kit/story"
 	"chancery/test/kit/tier"

@@ -18,11 +18,11 @@ import (
 	"testing"
 	"time"
 
+	"chancery/api"
 	"chancery/audit/activity"
-	"chancery/internal/api"
 	"chancery/internal/certfile"
-	"chancery/internal/ops/keylife"
 	"chancery/kms"
+	"chancery/ops/keylife"
 	"chancery/signing/signapi"
 	"chancery/test/kit/await"
 	"chancery/test/kit/pgcluster"

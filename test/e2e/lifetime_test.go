@@ -16,7 +16,7 @@ import (
 	"golang.org/x/crypto/ocsp"
 
 	"chancery/admin"
-	"chancery/internal/api"
+	"chancery/api"
 	"chancery/internal/certfile"
 	"chancery/test/kit/await"
 	"chancery/test/kit/site"

@@ -18,7 +18,7 @@ import (
 	"github.com/chromedp/cdproto/webauthn"
 
 	"chancery/admin/sessions"
-	"chancery/internal/api"
+	"chancery/api"
 	"chancery/internal/certfile"
 	"chancery/test/kit/browse"
 	"chancery/test/kit/pgcluster"

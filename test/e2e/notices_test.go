@@ -21,7 +21,7 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"chancery/internal/ops/notices"
+	"chancery/ops/notices"
 	"chancery/test/kit/await"
 	"chancery/test/kit/site"
 	"chancery/test/kit/story"

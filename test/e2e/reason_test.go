@@ -12,7 +12,7 @@ import (
 	"strings"
 	"testing"
 
-	"chancery/internal/api"
+	"chancery/api"
 	"chancery/test/kit/manual"
 	"chancery/test/kit/site"
 	"chancery/test/kit/story"

@@ -16,8 +16,8 @@ import (
 
 	"golang.org/x/crypto/acme"
 
-	"chancery/internal/ops/acts"
 	"chancery/kms/blob"
+	"chancery/ops/acts"
 	"chancery/test/kit/await"
 	"chancery/test/kit/pgcluster"
 	"chancery/test/kit/program"

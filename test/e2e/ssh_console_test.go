@@ -8,7 +8,7 @@ import (
 	"github.com/chromedp/cdproto/webauthn"
 	"golang.org/x/crypto/ssh"
 
-	"chancery/enrol/sshca/sshapi"
+	"chancery/sshca/sshapi"
 	"chancery/test/kit/browse"
 	"chancery/test/kit/program"
 	"chancery/test/kit/site"

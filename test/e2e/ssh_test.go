@@ -21,8 +21,8 @@ import (
 
 	"golang.org/x/crypto/ssh"
 
-	"chancery/enrol/sshca/sshapi"
-	"chancery/internal/api"
+	"chancery/api"
+	"chancery/sshca/sshapi"
 	"chancery/test/fake/device"
 	"chancery/test/fake/idp"
 	"chancery/test/kit/await"

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"chancery/internal/api"
+	"chancery/api"
 	"chancery/signing/artefact"
 	"chancery/signing/signapi"
 	"chancery/test/kit/site"

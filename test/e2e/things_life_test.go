@@ -12,9 +12,9 @@ import (
 	"testing"
 	"time"
 
-	"chancery/internal/api"
-	"chancery/internal/ops/acts"
-	"chancery/internal/ops/recovery"
+	"chancery/api"
+	"chancery/ops/acts"
+	"chancery/ops/recovery"
 	"chancery/test/kit/await"
 	"chancery/test/kit/pgcluster"
 	"chancery/test/kit/site"

@@ -14,7 +14,7 @@ import (
 	v4 "github.com/aws/aws-sdk-go-v2/aws/signer/v4"
 	"golang.org/x/crypto/acme"
 
-	"chancery/internal/api"
+	"chancery/api"
 	"chancery/internal/certfile"
 	"chancery/internal/p11object"
 	"chancery/test/kit/program"

@@ -17,10 +17,10 @@ import (
 	"golang.org/x/crypto/acme"
 	"golang.org/x/crypto/ssh"
 
-	"chancery/enrol/sshca"
-	"chancery/enrol/sshca/sshapi"
-	"chancery/internal/api"
+	"chancery/api"
 	"chancery/internal/certfile"
+	"chancery/sshca"
+	"chancery/sshca/sshapi"
 	"chancery/test/fake/device"
 	"chancery/test/kit/await"
 	"chancery/test/kit/ports"

@@ -12,7 +12,7 @@ import (
 	"slices"
 	"strings"
 
-	"chancery/internal/api"
+	"chancery/api"
 	"chancery/test/kit/repo"
 )
 

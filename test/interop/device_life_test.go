@@ -12,9 +12,9 @@ import (
 
 	"github.com/miekg/pkcs11"
 
+	"chancery/api"
 	"chancery/hsmstore"
 	hsmdevice "chancery/hsmstore/device"
-	"chancery/internal/api"
 	"chancery/test/fake/hsmfault"
 	"chancery/test/fake/lookalike"
 	"chancery/test/kit/await"

@@ -13,7 +13,7 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"chancery/internal/api"
+	"chancery/api"
 	"chancery/test/kit/site"
 )
 

@@ -22,9 +22,9 @@ import (
 	"golang.org/x/crypto/acme"
 	gossh "golang.org/x/crypto/ssh"
 
-	"chancery/enrol/sshca/sshapi"
-	"chancery/internal/api"
+	"chancery/api"
 	"chancery/internal/certfile"
+	"chancery/sshca/sshapi"
 	"chancery/test/fake/device"
 	"chancery/test/fake/idp"
 	"chancery/test/kit/pgcluster"

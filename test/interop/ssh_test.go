@@ -11,7 +11,7 @@ import (
 	"strings"
 	"testing"
 
-	"chancery/enrol/sshca/sshapi"
+	"chancery/sshca/sshapi"
 	"chancery/test/kit/await"
 	"chancery/test/kit/loopback"
 	"chancery/test/kit/ports"

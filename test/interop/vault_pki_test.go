@@ -25,7 +25,7 @@ import (
 
 	gossh "golang.org/x/crypto/ssh"
 
-	"chancery/enrol/sshca/sshapi"
+	"chancery/sshca/sshapi"
 	"chancery/test/kit/site"
 	"chancery/test/kit/tier"
 )

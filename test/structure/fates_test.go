@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"chancery/audit"
-	"chancery/internal/ops/recovery"
+	"chancery/ops/recovery"
 )
 
 // P12: anyone who adds a ledger operation or a projection says what becomes of it when the database is lost.
@@ -31,7 +31,7 @@ func TestEveryRecordHasAFate(t *testing.T) {
 			rows[strings.TrimPrefix(typ.PkgPath(), module)+"."+typ.Name()]++
 		}
 	}
-	const table = "Kinds in internal/ops/recovery/fates.go"
+	const table = "Kinds in ops/recovery/fates.go"
 	for n := range math.MaxUint16 {
 		if op := audit.Op(n); !strings.HasPrefix(op.String(), "op(") && ops[op] != 1 {
 			t.Errorf("operation %s is %d times in %s; state its fate once", op, ops[op], table)

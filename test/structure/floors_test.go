@@ -21,8 +21,9 @@ var floors = [][]string{
 	{"hsmstore"},
 	{"ca"},
 	{"acme", "enrol", "kms", "signing"},
-	{"internal/api"},
-	{"internal/ops"},
+	{"sshca"}, // hosts join by the invitations of enrol
+	{"api"},
+	{"ops"},
 	{"dbstore", "web"},
 	{"cmd"},
 }
@@ -31,6 +32,7 @@ var floors = [][]string{
 var folders = map[string]string{
 	"acme":       "enrolment by ACME",
 	"admin":      "people, roles, policies and sessions",
+	"api":        "the types of the REST API",
 	"audit":      "the ledger",
 	"ca":         "certificates, CRLs and OCSP",
 	"cmd":        "the three programs and their wiring",
@@ -39,16 +41,18 @@ var folders = map[string]string{
 	"docs":       "the manual",
 	"enrol":      "enrolment of programs that have logged in, and of devices",
 	"hsmstore":   "the only way to a key",
-	"internal":   "what runs on approval or in the background, and small utilities",
+	"internal":   "small utilities",
 	"kms":        "encryption",
 	"migrations": "the schema",
+	"ops":        "what spans features: requests, backup and recovery, health and notices",
 	"signing":    "signatures of files",
+	"sshca":      "SSH certificates",
 	"templates":  "certificate profiles and the public pages",
 	"test":       "tests of the assembled programs, and what all tests share",
 	"web":        "the REST API, the console and the protocols of other products",
 }
 
-const maxFolders = 17
+const maxFolders = 20
 
 // only names the folders that may import a package or anything below it, and why.
 var only = []struct{ imported, by, why string }{

@@ -17,7 +17,7 @@ import (
 	"chancery/ca"
 	"chancery/ca/san"
 	"chancery/hsmstore"
-	"chancery/internal/ops/health"
+	"chancery/ops/health"
 	. "chancery/test/kit/consoletest"
 	"chancery/test/kit/tier"
 	"chancery/web/console"

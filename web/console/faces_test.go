@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"chancery/internal/ops/acts"
+	"chancery/ops/acts"
 	. "chancery/test/kit/consoletest"
 	"chancery/web/bodies"
 	"chancery/web/console"

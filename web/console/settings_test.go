@@ -7,7 +7,7 @@ import (
 
 	. "chancery/test/kit/consoletest"
 
-	"chancery/internal/ops/health"
+	"chancery/ops/health"
 )
 
 func TestSettingsPage(t *testing.T) {

@@ -8,7 +8,7 @@ import (
 	"errors"
 	"fmt"
 
-	"chancery/internal/api"
+	"chancery/api"
 )
 
 // Problem is a problem document (RFC 9457). Its text is written for the requester: what was wrong, where, what is allowed,

@@ -15,8 +15,8 @@ import (
 	"chancery/dbstore"
 	"chancery/internal/egress"
 	"chancery/internal/exit"
-	"chancery/internal/ops/publish"
 	"chancery/internal/period"
+	"chancery/ops/publish"
 )
 
 // ArchiveConfig says where old history goes, and when.

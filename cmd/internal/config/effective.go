@@ -13,7 +13,7 @@ import (
 	"github.com/goccy/go-yaml"
 	"github.com/goccy/go-yaml/ast"
 
-	"chancery/internal/api"
+	"chancery/api"
 	"chancery/internal/yamlfile"
 )
 

@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"chancery/internal/egress"
-	"chancery/internal/ops/notices"
+	"chancery/ops/notices"
 )
 
 // NoticesConfig says who is notified of what.

@@ -7,7 +7,7 @@ import (
 	"path/filepath"
 
 	"chancery/internal/egress"
-	"chancery/internal/ops/publish"
+	"chancery/ops/publish"
 )
 
 // PublishConfig says where CRLs are served besides here.

@@ -7,8 +7,8 @@ import (
 	"math"
 
 	"chancery/dbstore"
-	"chancery/enrol/sshca"
 	"chancery/internal/plaintext"
+	"chancery/sshca"
 )
 
 // ssh writes the list of SSH certificates, and the revocations twice: to be read, and for OpenSSH.

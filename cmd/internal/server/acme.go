@@ -12,7 +12,7 @@ import (
 	"chancery/cmd/internal/config"
 	"chancery/hsmstore"
 	"chancery/internal/exit"
-	"chancery/internal/ops/acts"
+	"chancery/ops/acts"
 )
 
 func (s *server) newACME(ctx context.Context, l listeners) (*acme.Server, error) {

@@ -4,7 +4,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"chancery/dbstore"
-	"chancery/internal/ops/archiver"
+	"chancery/ops/archiver"
 )
 
 // newArchiver comes after the sweeper.

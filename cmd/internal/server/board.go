@@ -13,8 +13,8 @@ import (
 	"chancery/audit"
 	"chancery/ca"
 	"chancery/ca/certprofile"
-	"chancery/internal/ops/acts"
-	"chancery/internal/ops/notices"
+	"chancery/ops/acts"
+	"chancery/ops/notices"
 )
 
 // newBoard makes the board on which officers decide, with all that it can carry out.

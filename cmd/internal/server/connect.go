@@ -6,8 +6,8 @@ import (
 
 	"chancery/acme"
 	"chancery/admin"
-	"chancery/internal/ops/acts"
-	"chancery/internal/ops/connect"
+	"chancery/ops/acts"
+	"chancery/ops/connect"
 )
 
 // newConnections builds what connects programs. It reaches the board and the ACME server only when a request is checked or runs.

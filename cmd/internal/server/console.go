@@ -12,7 +12,7 @@ import (
 	"chancery/ca/catalog"
 	"chancery/dbstore"
 	"chancery/internal/exit"
-	"chancery/internal/ops/acts"
+	"chancery/ops/acts"
 	"chancery/signing"
 	"chancery/signing/examine"
 	"chancery/web/console"

@@ -5,7 +5,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"chancery/internal/ops/backup"
+	"chancery/ops/backup"
 )
 
 // copyMetrics show how old the backups at other sites are.

@@ -13,8 +13,8 @@ import (
 	"chancery/audit"
 	"chancery/dbstore"
 	"chancery/enrol/devices"
-	"chancery/enrol/sshca"
 	"chancery/internal/safefile"
+	"chancery/sshca"
 )
 
 // newEnrolment returns the services of devices and of SSH, which share their invitations.

@@ -19,8 +19,8 @@ import (
 	"chancery/cmd/internal/config"
 	"chancery/hsmstore"
 	"chancery/internal/exit"
-	"chancery/internal/ops/acts"
 	"chancery/internal/safefile"
+	"chancery/ops/acts"
 )
 
 // adminTokenSetting holds the SHA-256 of the admin token.

@@ -7,12 +7,12 @@ import (
 
 	"chancery/admin"
 	"chancery/admin/workload"
+	"chancery/api"
 	"chancery/cmd/internal/config"
 	"chancery/enrol/scep"
-	"chancery/enrol/sshca"
-	"chancery/internal/api"
-	"chancery/internal/ops/health"
-	"chancery/internal/ops/notices"
+	"chancery/ops/health"
+	"chancery/ops/notices"
+	"chancery/sshca"
 	"chancery/web/problem"
 )
 

@@ -8,10 +8,10 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"chancery/ca"
-	"chancery/internal/ops/health"
-	"chancery/internal/ops/jobs"
-	"chancery/internal/ops/notices"
-	"chancery/internal/ops/publish"
+	"chancery/ops/health"
+	"chancery/ops/jobs"
+	"chancery/ops/notices"
+	"chancery/ops/publish"
 )
 
 // healthMetrics are the model of health, and what is counted in the database. The latter is left out while that is away.

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"chancery/audit/activity"
-	"chancery/internal/ops/keylife"
+	"chancery/ops/keylife"
 )
 
 func useCounter(s *server) *activity.Counter {

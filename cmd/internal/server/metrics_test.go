@@ -24,8 +24,8 @@ import (
 	"chancery/audit/verify"
 	"chancery/ca"
 	"chancery/hsmstore"
-	"chancery/internal/ops/health"
-	"chancery/internal/ops/jobs"
+	"chancery/ops/health"
+	"chancery/ops/jobs"
 	"chancery/test/kit/await"
 	"chancery/test/released"
 )

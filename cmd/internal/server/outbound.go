@@ -16,11 +16,11 @@ import (
 	"chancery/ca/endpoint"
 	"chancery/enrol/intune"
 	"chancery/internal/egress"
-	"chancery/internal/ops/backup"
-	"chancery/internal/ops/jobs"
-	"chancery/internal/ops/notices"
-	"chancery/internal/ops/publish"
 	"chancery/internal/refusal"
+	"chancery/ops/backup"
+	"chancery/ops/jobs"
+	"chancery/ops/notices"
+	"chancery/ops/publish"
 )
 
 // outbound holds what connects to other hosts, such as notices and publishing.

@@ -24,7 +24,7 @@ import (
 	"chancery/hsmstore/protocol"
 	"chancery/hsmstore/protocol/pintries"
 	"chancery/internal/exit"
-	"chancery/internal/ops/backup"
+	"chancery/ops/backup"
 )
 
 // ErrHalfRestored means that a restore failed after it had begun its ledger.

@@ -27,16 +27,16 @@ import (
 	"chancery/ca/keyless"
 	"chancery/cmd/internal/config"
 	"chancery/dbstore"
-	"chancery/enrol/sshca"
 	"chancery/hsmstore"
-	"chancery/internal/ops/acts"
-	"chancery/internal/ops/archiver"
-	"chancery/internal/ops/connect"
-	"chancery/internal/ops/hierarchy"
-	"chancery/internal/ops/recovery"
-	"chancery/internal/ops/successors"
 	"chancery/kms"
+	"chancery/ops/acts"
+	"chancery/ops/archiver"
+	"chancery/ops/connect"
+	"chancery/ops/hierarchy"
+	"chancery/ops/recovery"
+	"chancery/ops/successors"
 	"chancery/signing"
+	"chancery/sshca"
 )
 
 // Options are what every way of starting the CA needs besides its configuration.

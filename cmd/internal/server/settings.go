@@ -5,9 +5,9 @@ import (
 	"log/slog"
 	"time"
 
+	"chancery/api"
 	"chancery/cmd/internal/config"
-	"chancery/internal/api"
-	"chancery/internal/ops/notices"
+	"chancery/ops/notices"
 )
 
 // service is the running server as the settings page and GET /api/v1/settings show it.

@@ -14,7 +14,7 @@ import (
 	"chancery/ca"
 	"chancery/cmd/internal/config"
 	"chancery/internal/exit"
-	"chancery/internal/ops/acts"
+	"chancery/ops/acts"
 	"chancery/test/kit/tier"
 )
 

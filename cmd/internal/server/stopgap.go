@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"chancery/internal/certfile"
-	"chancery/internal/ops/health"
 	"chancery/internal/safefile"
+	"chancery/ops/health"
 )
 
 // stopgapLife leaves officers time to meet.

@@ -16,9 +16,9 @@ import (
 	"golang.org/x/term"
 
 	"chancery/cmd/internal/cmdline"
-	"chancery/enrol/sshca/sshapi"
 	"chancery/internal/exit"
 	"chancery/internal/textfile"
+	"chancery/sshca/sshapi"
 )
 
 const usualHostKey = "/etc/ssh/ssh_host_ed25519_key"

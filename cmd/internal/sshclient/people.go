@@ -15,8 +15,8 @@ import (
 	"golang.org/x/crypto/ssh/agent"
 
 	"chancery/cmd/internal/cmdline"
-	"chancery/enrol/sshca/sshapi"
 	"chancery/internal/exit"
+	"chancery/sshca/sshapi"
 )
 
 // order is what sign and login share.

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"chancery/enrol/sshca/sshapi"
+	"chancery/sshca/sshapi"
 	"chancery/test/kit/program"
 	"chancery/test/kit/tier"
 )

@@ -17,10 +17,10 @@ import (
 	"github.com/spf13/cobra"
 
 	"chancery/cmd/internal/cmdline"
-	"chancery/enrol/sshca/sshapi"
 	"chancery/internal/exit"
 	"chancery/internal/plaintext"
 	"chancery/internal/safefile"
+	"chancery/sshca/sshapi"
 )
 
 // The files of ssh setup --out.

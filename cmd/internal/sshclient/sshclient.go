@@ -16,10 +16,10 @@ import (
 	"golang.org/x/crypto/ssh"
 
 	"chancery/cmd/internal/cmdline"
-	"chancery/enrol/sshca/sshapi"
 	"chancery/internal/exit"
 	"chancery/internal/plaintext"
 	"chancery/internal/safefile"
+	"chancery/sshca/sshapi"
 )
 
 // Send sends a request to the server. It returns only successful responses.

@@ -16,10 +16,10 @@ import (
 	"chancery/admin/policy"
 	"chancery/admin/workload"
 	"chancery/enrol/devices"
-	"chancery/enrol/sshca"
-	"chancery/enrol/sshca/krl"
-	"chancery/enrol/sshca/sshapi"
 	"chancery/internal/refusal"
+	"chancery/sshca"
+	"chancery/sshca/krl"
+	"chancery/sshca/sshapi"
 )
 
 // SSH has one CA, with a certificate of a user, one of a host, and a revoked one.

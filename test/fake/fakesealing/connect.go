@@ -6,9 +6,9 @@ import (
 
 	"chancery/acme"
 	"chancery/admin"
-	"chancery/internal/ops/acts"
-	"chancery/internal/ops/connect"
 	"chancery/internal/refusal"
+	"chancery/ops/acts"
+	"chancery/ops/connect"
 )
 
 // Planner grants every wish that has a name, on a server without keys and policies.

@@ -7,7 +7,7 @@ import (
 	"chancery/admin/policy"
 	"chancery/audit/activity"
 	"chancery/hsmstore"
-	"chancery/internal/ops/keylife"
+	"chancery/ops/keylife"
 )
 
 // Life describes some keys, none of which has a schedule. The same two programs use them all.

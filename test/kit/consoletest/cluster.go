@@ -10,17 +10,17 @@ import (
 	"golang.org/x/mod/sumdb/tlog"
 
 	"chancery/admin"
+	"chancery/api"
 	"chancery/audit"
 	"chancery/ca"
 	"chancery/hsmstore"
 	"chancery/hsmstore/doctor"
 	"chancery/hsmstore/drift"
 	"chancery/hsmstore/protocol"
-	"chancery/internal/api"
 	"chancery/internal/dn"
-	"chancery/internal/ops/health"
-	"chancery/internal/ops/hierarchy"
 	"chancery/internal/refusal"
+	"chancery/ops/health"
+	"chancery/ops/hierarchy"
 )
 
 // fakeCluster does what people ask of it to the members and keys of a fixture.

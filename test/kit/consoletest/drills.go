@@ -12,8 +12,8 @@ import (
 	"chancery/admin"
 	"chancery/ca"
 	"chancery/internal/dn"
-	"chancery/internal/ops/hierarchy"
 	"chancery/internal/refusal"
+	"chancery/ops/hierarchy"
 )
 
 // FakeDrills has a report at entry 7 and notes what it is asked for.

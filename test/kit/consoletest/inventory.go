@@ -17,7 +17,7 @@ import (
 	"chancery/ca/catalog"
 	"chancery/ca/certprofile"
 	"chancery/ca/endpoint"
-	"chancery/internal/ops/algorithms"
+	"chancery/ops/algorithms"
 )
 
 // fakeCatalog sorts the fixture's certificates. The SQL behind the real one is tested in dbstore, and both together in ./test.

@@ -5,7 +5,7 @@ import (
 
 	"chancery/audit"
 	"chancery/hsmstore"
-	"chancery/internal/ops/keylife"
+	"chancery/ops/keylife"
 	"chancery/test/fake/fakesealing"
 )
 

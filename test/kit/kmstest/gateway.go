@@ -28,7 +28,7 @@ import (
 	"chancery/signing"
 	"chancery/test/kit/await"
 	"chancery/web/bodies"
-	"chancery/web/kms/gateway"
+	"chancery/web/compat/gateway"
 )
 
 // Gateway is what a protocol of another product is served from. It knows two machines, whose names are also their tokens and

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"testing"
 
-	"chancery/internal/api"
+	"chancery/api"
 	"chancery/test/fake/hsmfault"
 	"chancery/test/fake/lookalike"
 	"chancery/test/kit/await"

@@ -12,7 +12,7 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"chancery/internal/ops/notices"
+	"chancery/ops/notices"
 )
 
 // Webhook is a receiver of webhooks that checks each signature.

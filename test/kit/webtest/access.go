@@ -7,9 +7,9 @@ import (
 	"time"
 
 	"chancery/admin"
-	"chancery/enrol/sshca/sshapi"
-	"chancery/internal/api"
+	"chancery/api"
 	"chancery/internal/refusal"
+	"chancery/sshca/sshapi"
 	"chancery/test/fake/fakeprograms"
 )
 

@@ -9,8 +9,8 @@ import (
 	"chancery/acme"
 	"chancery/admin"
 	"chancery/ca"
-	"chancery/internal/ops/hierarchy"
 	"chancery/internal/refusal"
+	"chancery/ops/hierarchy"
 )
 
 // fakeDrills has one report, at entry 7.

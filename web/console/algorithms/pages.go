@@ -8,7 +8,7 @@ import (
 	"net/http"
 
 	"chancery/admin"
-	"chancery/internal/ops/algorithms"
+	"chancery/ops/algorithms"
 	"chancery/web/console/kit"
 	"chancery/web/console/urls"
 )

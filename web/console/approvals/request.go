@@ -12,7 +12,7 @@ import (
 	"strings"
 
 	"chancery/admin"
-	"chancery/internal/ops/acts"
+	"chancery/ops/acts"
 	"chancery/web/console/kit"
 	"chancery/web/console/urls"
 )

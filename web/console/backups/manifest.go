@@ -6,7 +6,7 @@ import (
 	"net/http"
 	"time"
 
-	"chancery/internal/ops/backup"
+	"chancery/ops/backup"
 	"chancery/web/console/kit"
 )
 

@@ -7,9 +7,9 @@ import (
 	"embed"
 
 	"chancery/admin"
+	"chancery/api"
 	"chancery/hsmstore"
-	"chancery/internal/api"
-	"chancery/internal/ops/health"
+	"chancery/ops/health"
 	"chancery/web/console/approvals"
 	"chancery/web/console/kit"
 	"chancery/web/console/ledger"

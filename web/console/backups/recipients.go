@@ -10,7 +10,7 @@ import (
 	"chancery/admin"
 	"chancery/audit"
 	"chancery/hsmstore"
-	"chancery/internal/ops/health"
+	"chancery/ops/health"
 	"chancery/web/console/kit"
 	"chancery/web/console/urls"
 )

@@ -6,7 +6,7 @@ import (
 
 	"chancery/admin"
 	"chancery/ca"
-	"chancery/internal/ops/hierarchy"
+	"chancery/ops/hierarchy"
 	"chancery/web/console/kit"
 	"chancery/web/console/urls"
 )

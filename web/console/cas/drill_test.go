@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"chancery/internal/ops/hierarchy"
+	"chancery/ops/hierarchy"
 	. "chancery/test/kit/consoletest"
 )
 

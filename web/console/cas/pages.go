@@ -12,7 +12,7 @@ import (
 	"chancery/ca"
 	"chancery/ca/certprofile"
 	"chancery/hsmstore"
-	"chancery/internal/ops/hierarchy"
+	"chancery/ops/hierarchy"
 	"chancery/web/console/approvals"
 	"chancery/web/console/kit"
 	"chancery/web/console/ledger"

@@ -6,7 +6,7 @@ import (
 	"sync"
 
 	"chancery/ca"
-	"chancery/internal/ops/hierarchy"
+	"chancery/ops/hierarchy"
 	"chancery/web/console/kit"
 )
 

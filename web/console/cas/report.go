@@ -9,8 +9,8 @@ import (
 
 	"chancery/admin"
 	"chancery/ca"
-	"chancery/internal/ops/hierarchy"
 	"chancery/internal/refusal"
+	"chancery/ops/hierarchy"
 	"chancery/web/console/kit"
 	"chancery/web/console/urls"
 )

@@ -9,7 +9,7 @@ import (
 	"chancery/admin"
 	"chancery/ca"
 	"chancery/internal/certfile"
-	"chancery/internal/ops/hierarchy"
+	"chancery/ops/hierarchy"
 	"chancery/web/console/kit"
 	"chancery/web/console/urls"
 )

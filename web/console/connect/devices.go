@@ -5,7 +5,7 @@ import (
 	"strings"
 
 	"chancery/audit"
-	"chancery/internal/ops/acts"
+	"chancery/ops/acts"
 	"chancery/web/console/kit"
 	"chancery/web/console/urls"
 )

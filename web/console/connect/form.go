@@ -13,10 +13,10 @@ import (
 	"chancery/admin/policy"
 	"chancery/audit"
 	"chancery/hsmstore"
-	"chancery/internal/ops/acts"
-	"chancery/internal/ops/connect"
 	"chancery/internal/refusal"
 	"chancery/kms"
+	"chancery/ops/acts"
+	"chancery/ops/connect"
 	"chancery/web/console/kit"
 	"chancery/web/console/urls"
 )

@@ -8,7 +8,7 @@ import (
 
 	"chancery/admin"
 	"chancery/hsmstore"
-	"chancery/internal/ops/connect"
+	"chancery/ops/connect"
 	"chancery/web/console/approvals"
 	"chancery/web/console/kit"
 	"chancery/web/console/urls"

@@ -5,9 +5,9 @@ import (
 	"net/http"
 
 	"chancery/admin"
-	"chancery/internal/ops/acts"
-	"chancery/internal/ops/connect"
 	"chancery/internal/refusal"
+	"chancery/ops/acts"
+	"chancery/ops/connect"
 	"chancery/web/console/kit"
 	"chancery/web/console/urls"
 )

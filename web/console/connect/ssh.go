@@ -5,8 +5,8 @@ import (
 	"slices"
 	"strings"
 
-	"chancery/enrol/sshca"
-	"chancery/internal/ops/acts"
+	"chancery/ops/acts"
+	"chancery/sshca"
 	"chancery/web/console/kit"
 	"chancery/web/console/urls"
 )

@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"chancery/enrol/devices"
-	"chancery/internal/ops/connect"
 	"chancery/internal/refusal"
+	"chancery/ops/connect"
 	"chancery/web/console/kit"
 	"chancery/web/console/urls"
 )

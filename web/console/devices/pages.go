@@ -12,7 +12,7 @@ import (
 
 	"chancery/admin"
 	"chancery/enrol/devices"
-	"chancery/internal/ops/connect"
+	"chancery/ops/connect"
 	"chancery/web/console/approvals"
 	"chancery/web/console/kit"
 	"chancery/web/console/urls"

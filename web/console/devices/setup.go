@@ -6,9 +6,9 @@ import (
 
 	"chancery/admin"
 	"chancery/audit"
-	"chancery/internal/ops/acts"
-	"chancery/internal/ops/connect"
 	"chancery/internal/refusal"
+	"chancery/ops/acts"
+	"chancery/ops/connect"
 	"chancery/web/console/kit"
 )
 

@@ -9,8 +9,8 @@ import (
 
 	"chancery/admin"
 	"chancery/audit"
-	"chancery/internal/ops/keylife"
 	"chancery/kms"
+	"chancery/ops/keylife"
 	"chancery/signing"
 	"chancery/web/console/kit"
 	"chancery/web/console/urls"

@@ -7,7 +7,7 @@ import (
 
 	"chancery/admin"
 	"chancery/audit/activity"
-	"chancery/internal/ops/keylife"
+	"chancery/ops/keylife"
 	"chancery/web/console/kit"
 	"chancery/web/console/urls"
 )

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"chancery/admin"
-	"chancery/internal/ops/keylife"
+	"chancery/ops/keylife"
 	"chancery/web/console/kit"
 	"chancery/web/console/urls"
 )

@@ -5,9 +5,9 @@ import (
 	"encoding/json/v2"
 
 	"chancery/admin"
-	"chancery/internal/api"
+	"chancery/api"
 	"chancery/internal/dn"
-	"chancery/internal/ops/keylife"
+	"chancery/ops/keylife"
 	"chancery/web/console/kit"
 )
 

@@ -10,9 +10,9 @@ import (
 	"chancery/admin"
 	"chancery/audit"
 	"chancery/hsmstore"
-	"chancery/internal/ops/keylife"
 	"chancery/internal/refusal"
 	"chancery/kms"
+	"chancery/ops/keylife"
 	"chancery/web/console/kit"
 	"chancery/web/console/urls"
 )

@@ -14,8 +14,8 @@ import (
 	"chancery/admin"
 	"chancery/audit"
 	"chancery/hsmstore/versions"
-	"chancery/internal/ops/keylife"
 	"chancery/internal/refusal"
+	"chancery/ops/keylife"
 	"chancery/web/console/kit"
 	"chancery/web/console/urls"
 )

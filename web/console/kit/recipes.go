@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"chancery/admin"
-	"chancery/internal/api"
-	"chancery/internal/ops/connect"
+	"chancery/api"
+	"chancery/ops/connect"
 )
 
 // Site returns what writes the lines that connect a program.

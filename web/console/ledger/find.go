@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"chancery/audit"
-	"chancery/internal/ops/keylife"
 	"chancery/internal/serial"
+	"chancery/ops/keylife"
 	"chancery/web/console/kit"
 	"chancery/web/console/urls"
 )

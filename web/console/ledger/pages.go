@@ -8,7 +8,7 @@ import (
 
 	"chancery/admin"
 	"chancery/hsmstore"
-	"chancery/internal/ops/keylife"
+	"chancery/ops/keylife"
 	"chancery/web/console/kit"
 	"chancery/web/console/urls"
 )

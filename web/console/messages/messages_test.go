@@ -124,9 +124,9 @@ func TestCatalogueFollowsTheSource(t *testing.T) {
 		})
 		return nil
 	}
-	const sources = "acme admin ca cmd/internal/server hsmstore internal/dn internal/jsondoc internal/ops/acts internal/period " +
-		"internal/ops/connect internal/ops/hierarchy internal/ops/health internal/ops/keylife internal/yamlfile kms signing web/console " +
-		"enrol/devices enrol/sshca internal/textfile web/bodies"
+	const sources = "acme admin ca cmd/internal/server hsmstore internal/dn internal/jsondoc ops/acts internal/period " +
+		"ops/connect ops/hierarchy ops/health ops/keylife internal/yamlfile kms signing web/console " +
+		"enrol/devices sshca internal/textfile web/bodies"
 	for dir := range strings.FieldsSeq(sources) {
 		if err := filepath.WalkDir("../../../"+dir, read); err != nil {
 			t.Fatal(err)

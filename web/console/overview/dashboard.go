@@ -6,7 +6,7 @@ import (
 
 	"chancery/admin"
 	"chancery/ca"
-	"chancery/internal/ops/health"
+	"chancery/ops/health"
 	"chancery/web/console/certificates"
 	"chancery/web/console/kit"
 )

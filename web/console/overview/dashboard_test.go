@@ -7,7 +7,7 @@ import (
 	"chancery/admin"
 	"chancery/audit"
 	"chancery/hsmstore"
-	"chancery/internal/ops/health"
+	"chancery/ops/health"
 	. "chancery/test/kit/consoletest"
 )
 

@@ -9,7 +9,7 @@ import (
 	"chancery/admin"
 	"chancery/ca"
 	"chancery/ca/certsearch"
-	"chancery/internal/ops/health"
+	"chancery/ops/health"
 	"chancery/web/console/certificates"
 	"chancery/web/console/kit"
 	"chancery/web/console/urls"

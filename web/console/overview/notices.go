@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"chancery/admin"
-	"chancery/internal/ops/health"
+	"chancery/ops/health"
 	"chancery/web/console/approvals"
 	"chancery/web/console/kit"
 	"chancery/web/console/urls"

@@ -13,7 +13,7 @@ import (
 	"chancery/ca"
 	"chancery/ca/catalog"
 	"chancery/hsmstore"
-	"chancery/internal/ops/health"
+	"chancery/ops/health"
 	"chancery/web/console/certificates"
 	"chancery/web/console/kit"
 	"chancery/web/console/urls"

@@ -16,13 +16,13 @@ import (
 	"chancery/ca/csr"
 	"chancery/enrol"
 	"chancery/enrol/devices"
-	"chancery/enrol/sshca"
 	"chancery/hsmstore/protocol/keyalg"
 	"chancery/internal/jsondoc"
 	"chancery/internal/refusal"
 	"chancery/internal/yamlfile"
 	"chancery/kms"
 	"chancery/signing"
+	"chancery/sshca"
 	"chancery/web/console/kit"
 )
 

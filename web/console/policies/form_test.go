@@ -8,8 +8,8 @@ import (
 
 	"chancery/ca"
 	"chancery/ca/certprofile"
-	"chancery/internal/ops/acts"
 	"chancery/kms"
+	"chancery/ops/acts"
 )
 
 // untouched is what a browser sends for a form that nobody changed.

@@ -14,9 +14,9 @@ import (
 	"chancery/ca/certprofile"
 	"chancery/enrol"
 	"chancery/enrol/devices"
-	"chancery/enrol/sshca"
 	"chancery/kms"
 	"chancery/signing"
+	"chancery/sshca"
 	"chancery/web/console/kit"
 	"chancery/web/console/urls"
 )

@@ -15,9 +15,9 @@ import (
 	"chancery/ca"
 	"chancery/enrol"
 	"chancery/enrol/devices"
-	"chancery/enrol/sshca"
 	"chancery/kms"
 	"chancery/signing"
+	"chancery/sshca"
 	"chancery/web/console/kit"
 	"chancery/web/console/urls"
 )

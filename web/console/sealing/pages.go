@@ -9,9 +9,9 @@ import (
 	"time"
 
 	"chancery/admin"
-	"chancery/internal/ops/keylife"
 	"chancery/internal/refusal"
 	"chancery/kms"
+	"chancery/ops/keylife"
 	"chancery/web/console/keys"
 	"chancery/web/console/kit"
 	"chancery/web/console/urls"

@@ -7,9 +7,9 @@ import (
 	"embed"
 
 	"chancery/admin"
-	"chancery/internal/api"
-	"chancery/internal/ops/health"
-	"chancery/internal/ops/notices"
+	"chancery/api"
+	"chancery/ops/health"
+	"chancery/ops/notices"
 	"chancery/web/console/kit"
 	"chancery/web/console/urls"
 )

@@ -4,8 +4,8 @@ import (
 	"net/http"
 
 	"chancery/admin"
-	"chancery/internal/ops/health"
-	"chancery/internal/ops/notices"
+	"chancery/ops/health"
+	"chancery/ops/notices"
 	"chancery/web/console/kit"
 )
 

@@ -8,7 +8,7 @@ import (
 	"strconv"
 
 	"chancery/admin"
-	"chancery/internal/ops/keylife"
+	"chancery/ops/keylife"
 	"chancery/signing"
 	"chancery/web/console/approvals"
 	"chancery/web/console/keys"

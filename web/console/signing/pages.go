@@ -8,7 +8,7 @@ import (
 	"embed"
 
 	"chancery/admin"
-	"chancery/internal/ops/keylife"
+	"chancery/ops/keylife"
 	"chancery/signing"
 	"chancery/web/console/kit"
 	"chancery/web/console/ledger"

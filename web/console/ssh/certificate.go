@@ -13,8 +13,8 @@ import (
 	"chancery/admin"
 	"chancery/audit"
 	"chancery/enrol/devices"
-	"chancery/enrol/sshca"
-	"chancery/enrol/sshca/sshapi"
+	"chancery/sshca"
+	"chancery/sshca/sshapi"
 	"chancery/web/console/kit"
 	"chancery/web/console/urls"
 )

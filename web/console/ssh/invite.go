@@ -11,8 +11,8 @@ import (
 
 	"chancery/admin"
 	"chancery/enrol/devices"
-	"chancery/enrol/sshca"
 	"chancery/internal/refusal"
+	"chancery/sshca"
 	"chancery/web/console/kit"
 )
 

@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"chancery/admin"
-	"chancery/enrol/sshca"
-	"chancery/enrol/sshca/sshapi"
+	"chancery/sshca"
+	"chancery/sshca/sshapi"
 	"chancery/web/console/kit"
 	"chancery/web/console/urls"
 )

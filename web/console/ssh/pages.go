@@ -9,8 +9,8 @@ import (
 
 	"chancery/admin"
 	"chancery/enrol/devices"
-	"chancery/enrol/sshca"
-	"chancery/internal/ops/connect"
+	"chancery/ops/connect"
+	"chancery/sshca"
 	"chancery/web/console/approvals"
 	"chancery/web/console/kit"
 	"chancery/web/console/urls"

@@ -9,7 +9,7 @@ import (
 
 	"chancery/admin"
 	"chancery/audit"
-	"chancery/enrol/sshca"
+	"chancery/sshca"
 	"chancery/test/fake/fakeprograms"
 	. "chancery/test/kit/consoletest"
 )

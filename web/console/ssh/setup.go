@@ -5,9 +5,9 @@ import (
 	"strings"
 
 	"chancery/admin"
-	"chancery/internal/ops/acts"
-	"chancery/internal/ops/connect"
 	"chancery/internal/refusal"
+	"chancery/ops/acts"
+	"chancery/ops/connect"
 	"chancery/web/console/kit"
 )
 

@@ -11,8 +11,8 @@ import (
 	"chancery/acme"
 	"chancery/acme/validation"
 	"chancery/admin"
+	"chancery/api"
 	"chancery/ca/san"
-	"chancery/internal/api"
 	"chancery/web"
 	"chancery/web/problem"
 )

@@ -7,7 +7,7 @@ import (
 	"net/http"
 
 	"chancery/admin"
-	"chancery/internal/ops/algorithms"
+	"chancery/ops/algorithms"
 	"chancery/web"
 	"chancery/web/problem"
 )

@@ -11,9 +11,9 @@ import (
 	"time"
 
 	"chancery/admin"
-	"chancery/internal/api"
-	"chancery/internal/ops/keylife"
+	"chancery/api"
 	"chancery/internal/refusal"
+	"chancery/ops/keylife"
 	"chancery/web"
 	"chancery/web/problem"
 )

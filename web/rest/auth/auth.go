@@ -10,9 +10,9 @@ import (
 
 	"chancery/admin"
 	"chancery/admin/workload"
+	"chancery/api"
 	"chancery/enrol"
 	"chancery/enrol/devices"
-	"chancery/internal/api"
 	"chancery/web"
 )
 

@@ -6,8 +6,8 @@ import (
 	"net/http"
 
 	"chancery/admin"
+	"chancery/api"
 	"chancery/hsmstore"
-	"chancery/internal/api"
 	"chancery/web"
 	"chancery/web/problem"
 )

@@ -10,15 +10,15 @@ import (
 	"time"
 
 	"chancery/admin"
+	"chancery/api"
 	"chancery/ca"
 	"chancery/ca/adopt"
 	"chancery/ca/certpath"
 	"chancery/ca/certprofile"
-	"chancery/internal/api"
 	"chancery/internal/certfile"
 	"chancery/internal/dn"
-	"chancery/internal/ops/hierarchy"
 	"chancery/internal/serial"
+	"chancery/ops/hierarchy"
 	"chancery/web"
 	"chancery/web/problem"
 )

@@ -8,8 +8,8 @@ import (
 	"strconv"
 
 	"chancery/admin"
-	"chancery/internal/api"
-	"chancery/internal/ops/hierarchy"
+	"chancery/api"
+	"chancery/ops/hierarchy"
 	"chancery/web"
 	"chancery/web/problem"
 )

@@ -13,10 +13,10 @@ import (
 	"time"
 
 	"chancery/admin"
+	"chancery/api"
 	"chancery/ca"
 	"chancery/ca/certsearch"
-	"chancery/enrol/sshca"
-	"chancery/internal/api"
+	"chancery/sshca"
 	"chancery/web"
 	"chancery/web/problem"
 )

@@ -12,10 +12,10 @@ import (
 
 	"chancery/acme"
 	"chancery/admin"
+	"chancery/api"
 	"chancery/audit"
 	"chancery/ca"
 	"chancery/ca/certprofile"
-	"chancery/internal/api"
 	"chancery/internal/certfile"
 	"chancery/signing/signapi"
 	"chancery/web"

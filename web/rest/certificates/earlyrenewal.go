@@ -8,9 +8,9 @@ import (
 
 	"chancery/acme"
 	"chancery/admin"
+	"chancery/api"
 	"chancery/ca"
 	"chancery/ca/certsearch"
-	"chancery/internal/api"
 	"chancery/web"
 	"chancery/web/problem"
 )

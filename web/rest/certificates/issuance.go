@@ -10,10 +10,10 @@ import (
 	"slices"
 
 	"chancery/admin"
+	"chancery/api"
 	"chancery/audit"
 	"chancery/ca"
 	"chancery/ca/certprofile"
-	"chancery/internal/api"
 	"chancery/internal/refusal"
 	"chancery/web"
 	"chancery/web/problem"

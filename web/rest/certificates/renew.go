@@ -5,10 +5,10 @@ import (
 	"errors"
 	"net/http"
 
+	"chancery/api"
 	"chancery/audit"
 	"chancery/ca"
 	"chancery/ca/credential"
-	"chancery/internal/api"
 	"chancery/internal/refusal"
 	"chancery/web"
 	"chancery/web/problem"

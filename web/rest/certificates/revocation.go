@@ -15,9 +15,9 @@ import (
 	"time"
 
 	"chancery/admin"
+	"chancery/api"
 	"chancery/ca"
 	"chancery/ca/certsearch"
-	"chancery/internal/api"
 	"chancery/internal/certfile"
 	"chancery/internal/refusal"
 	"chancery/internal/serial"

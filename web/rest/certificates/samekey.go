@@ -4,8 +4,8 @@ import (
 	"context"
 	"fmt"
 
+	"chancery/api"
 	"chancery/ca"
-	"chancery/internal/api"
 	"chancery/web/problem"
 )
 

@@ -13,11 +13,11 @@ import (
 	"time"
 
 	"chancery/admin"
+	"chancery/api"
 	"chancery/ca"
 	"chancery/ca/catalog"
 	"chancery/ca/certsearch"
 	"chancery/ca/pkcs7"
-	"chancery/internal/api"
 	"chancery/internal/refusal"
 	"chancery/web"
 	"chancery/web/problem"

@@ -6,9 +6,9 @@ import (
 	"net/http"
 
 	"chancery/admin"
-	"chancery/internal/api"
-	"chancery/internal/ops/acts"
-	"chancery/internal/ops/connect"
+	"chancery/api"
+	"chancery/ops/acts"
+	"chancery/ops/connect"
 	"chancery/web"
 )
 

@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"chancery/admin"
+	"chancery/api"
 	"chancery/enrol/devices"
-	"chancery/internal/api"
 	"chancery/web"
 	"chancery/web/problem"
 )

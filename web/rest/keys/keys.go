@@ -11,11 +11,11 @@ import (
 	"slices"
 
 	"chancery/admin"
+	"chancery/api"
 	"chancery/hsmstore"
-	"chancery/internal/api"
 	"chancery/internal/dn"
-	"chancery/internal/ops/keylife"
 	"chancery/internal/plaintext"
+	"chancery/ops/keylife"
 	"chancery/web"
 	"chancery/web/problem"
 )

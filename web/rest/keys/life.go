@@ -7,7 +7,7 @@ import (
 	"strconv"
 
 	"chancery/audit/activity"
-	"chancery/internal/ops/keylife"
+	"chancery/ops/keylife"
 	"chancery/web"
 	"chancery/web/problem"
 )

@@ -5,9 +5,9 @@ import (
 	"net/http"
 	"strings"
 
+	"chancery/api"
 	"chancery/audit"
 	"chancery/audit/archive"
-	"chancery/internal/api"
 	"chancery/web"
 	"chancery/web/problem"
 )

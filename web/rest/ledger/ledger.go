@@ -13,8 +13,8 @@ import (
 	"time"
 
 	"chancery/admin"
+	"chancery/api"
 	"chancery/audit"
-	"chancery/internal/api"
 	"chancery/internal/serial"
 	"chancery/web"
 	"chancery/web/problem"

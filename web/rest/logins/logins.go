@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"chancery/admin/logins"
-	"chancery/internal/api"
+	"chancery/api"
 	"chancery/internal/ratelimit"
 	"chancery/web"
 	"chancery/web/problem"

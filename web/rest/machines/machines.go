@@ -12,8 +12,8 @@ import (
 	"time"
 
 	"chancery/admin"
+	"chancery/api"
 	"chancery/ca"
-	"chancery/internal/api"
 	"chancery/internal/certfile"
 	"chancery/internal/ratelimit"
 	"chancery/web"

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"chancery/admin"
-	"chancery/internal/api"
+	"chancery/api"
 	"chancery/web"
 	"chancery/web/problem"
 )

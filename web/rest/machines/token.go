@@ -9,7 +9,7 @@ import (
 
 	"chancery/admin/oidc"
 	"chancery/admin/workload"
-	"chancery/internal/api"
+	"chancery/api"
 	"chancery/web"
 	"chancery/web/bodies"
 	"chancery/web/problem"

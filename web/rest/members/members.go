@@ -9,9 +9,9 @@ import (
 	"time"
 
 	"chancery/admin"
+	"chancery/api"
 	"chancery/hsmstore"
 	"chancery/hsmstore/doctor"
-	"chancery/internal/api"
 	"chancery/web"
 	"chancery/web/problem"
 )

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"chancery/admin"
-	"chancery/internal/api"
+	"chancery/api"
 	"chancery/internal/refusal"
 	"chancery/web"
 	"chancery/web/problem"

@@ -12,8 +12,8 @@ import (
 	"strings"
 
 	"chancery/admin"
+	"chancery/api"
 	"chancery/audit"
-	"chancery/internal/api"
 	"chancery/internal/refusal"
 	"chancery/kms"
 	"chancery/kms/blob"

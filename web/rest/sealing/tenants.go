@@ -6,9 +6,9 @@ import (
 	"time"
 
 	"chancery/admin"
+	"chancery/api"
 	"chancery/audit"
 	"chancery/audit/activity"
-	"chancery/internal/api"
 	"chancery/kms"
 	"chancery/web"
 	"chancery/web/problem"

@@ -3,7 +3,7 @@ package settings
 import (
 	"net/http"
 
-	"chancery/internal/api"
+	"chancery/api"
 	"chancery/web"
 	"chancery/web/problem"
 )

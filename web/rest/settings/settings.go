@@ -6,7 +6,7 @@ import (
 	"net/http"
 
 	"chancery/admin"
-	"chancery/internal/api"
+	"chancery/api"
 	"chancery/web"
 )
 

@@ -13,11 +13,11 @@ import (
 
 	"chancery/admin"
 	"chancery/admin/workload"
+	"chancery/api"
 	"chancery/enrol/devices"
-	"chancery/enrol/sshca"
-	"chancery/enrol/sshca/sshapi"
-	"chancery/internal/api"
 	"chancery/internal/refusal"
+	"chancery/sshca"
+	"chancery/sshca/sshapi"
 	"chancery/web"
 	"chancery/web/problem"
 )

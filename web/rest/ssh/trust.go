@@ -7,9 +7,9 @@ import (
 	"time"
 
 	"chancery/admin"
-	"chancery/enrol/sshca"
-	"chancery/enrol/sshca/sshapi"
 	"chancery/internal/refusal"
+	"chancery/sshca"
+	"chancery/sshca/sshapi"
 	"chancery/web"
 )
 

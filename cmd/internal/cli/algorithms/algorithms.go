@@ -14,8 +14,8 @@ import (
 	"chancery/admin"
 	"chancery/cmd/internal/cli/client"
 	"chancery/cmd/internal/cli/command"
-	"chancery/internal/ops/algorithms"
 	"chancery/internal/safefile"
+	"chancery/ops/algorithms"
 	"chancery/web/problem"
 )
 

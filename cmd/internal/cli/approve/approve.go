@@ -26,19 +26,19 @@ import (
 	"golang.org/x/sys/unix"
 
 	"chancery/admin"
+	"chancery/api"
 	"chancery/audit"
 	"chancery/ca/certprofile"
 	"chancery/cmd/internal/cli/client"
 	"chancery/cmd/internal/cli/command"
 	"chancery/cmd/internal/cmdline"
-	"chancery/internal/api"
 	"chancery/internal/certfile"
 	"chancery/internal/dn"
 	"chancery/internal/exit"
 	"chancery/internal/interrupt"
-	"chancery/internal/ops/acts"
-	"chancery/internal/ops/hierarchy"
 	"chancery/internal/plaintext"
+	"chancery/ops/acts"
+	"chancery/ops/hierarchy"
 )
 
 // Proposal is a proposal as the server presents it, which an officer checks before signing.

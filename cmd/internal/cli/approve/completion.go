@@ -6,9 +6,9 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"chancery/api"
 	"chancery/cmd/internal/cli/client"
 	"chancery/cmd/internal/cli/command"
-	"chancery/internal/api"
 )
 
 // requestIDs returns the ids of proposals in a state; "all": of every one.

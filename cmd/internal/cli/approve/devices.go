@@ -8,8 +8,8 @@ import (
 
 	"chancery/admin"
 	"chancery/audit"
-	"chancery/internal/ops/acts"
 	"chancery/internal/plaintext"
+	"chancery/ops/acts"
 )
 
 // explainDevices says in words what a pending request for a provisioner of devices does. It reads only what officers sign.

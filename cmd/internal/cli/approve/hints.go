@@ -9,9 +9,9 @@ import (
 	"strings"
 
 	"chancery/admin"
+	"chancery/api"
 	"chancery/cmd/internal/cli/client"
 	"chancery/cmd/internal/cli/command"
-	"chancery/internal/api"
 	"chancery/internal/plaintext"
 )
 

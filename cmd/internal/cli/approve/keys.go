@@ -10,10 +10,10 @@ import (
 	"time"
 
 	"chancery/admin"
+	"chancery/api"
 	"chancery/cmd/internal/cli/client"
-	"chancery/internal/api"
-	"chancery/internal/ops/keylife"
 	"chancery/internal/plaintext"
+	"chancery/ops/keylife"
 )
 
 // PrintImpact tells what and whom it would stop to take a key out of use. version 0 is the one that has the name. In an emergency

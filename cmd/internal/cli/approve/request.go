@@ -12,14 +12,14 @@ import (
 	"github.com/spf13/cobra"
 
 	"chancery/admin"
+	"chancery/api"
 	"chancery/audit"
 	"chancery/cmd/internal/cli/client"
 	"chancery/cmd/internal/cli/command"
 	"chancery/cmd/internal/cmdline"
-	"chancery/internal/api"
 	"chancery/internal/exit"
-	"chancery/internal/ops/acts"
 	"chancery/internal/plaintext"
+	"chancery/ops/acts"
 )
 
 // Request has the officers decide on an act.

@@ -7,9 +7,9 @@ import (
 	"strings"
 
 	"chancery/admin"
-	"chancery/enrol/sshca"
-	"chancery/internal/ops/acts"
 	"chancery/internal/plaintext"
+	"chancery/ops/acts"
+	"chancery/sshca"
 )
 
 // explainSSH says in words what a pending request for an SSH CA does. It reads only what officers sign.

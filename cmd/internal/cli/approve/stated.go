@@ -7,8 +7,8 @@ import (
 
 	"chancery/admin"
 	"chancery/internal/exit"
-	"chancery/internal/ops/acts"
 	"chancery/internal/plaintext"
+	"chancery/ops/acts"
 )
 
 // printStated says which parts of a request are only the requester's statement.

@@ -12,13 +12,13 @@ import (
 
 	"chancery/admin"
 	"chancery/admin/policy"
+	"chancery/api"
 	"chancery/ca/certprofile"
 	"chancery/cmd/internal/cli/client"
 	"chancery/cmd/internal/cli/command"
-	"chancery/internal/api"
-	"chancery/internal/ops/hierarchy"
-	"chancery/internal/ops/keylife"
 	"chancery/internal/plaintext"
+	"chancery/ops/hierarchy"
+	"chancery/ops/keylife"
 )
 
 // cannotPlan are the answers to a caller who may only read, and those of a server of an earlier version.

@@ -14,9 +14,9 @@ import (
 
 	"chancery/admin"
 	"chancery/admin/workload"
+	"chancery/api"
 	"chancery/cmd/internal/cli/client"
 	"chancery/cmd/internal/cli/command"
-	"chancery/internal/api"
 	"chancery/internal/exit"
 	"chancery/internal/plaintext"
 )

@@ -19,6 +19,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"chancery/admin"
+	"chancery/api"
 	"chancery/audit"
 	"chancery/ca/certpath"
 	"chancery/ca/certprofile"
@@ -26,14 +27,13 @@ import (
 	"chancery/cmd/internal/cli/approve"
 	"chancery/cmd/internal/cli/client"
 	"chancery/cmd/internal/cli/command"
-	"chancery/internal/api"
 	"chancery/internal/certfile"
 	"chancery/internal/dn"
 	"chancery/internal/exit"
-	"chancery/internal/ops/hierarchy"
 	"chancery/internal/plaintext"
 	"chancery/internal/safefile"
 	"chancery/internal/serial"
+	"chancery/ops/hierarchy"
 )
 
 // Command returns chancery ca.

@@ -20,9 +20,9 @@ import (
 	"chancery/cmd/internal/cli/command"
 	"chancery/cmd/internal/oldvault"
 	"chancery/internal/exit"
-	"chancery/internal/ops/hierarchy"
 	"chancery/internal/plaintext"
 	"chancery/internal/safefile"
+	"chancery/ops/hierarchy"
 )
 
 // vaultMove is one run of chancery ca from-vault.

@@ -16,17 +16,17 @@ import (
 	"github.com/spf13/cobra"
 
 	"chancery/admin"
+	"chancery/api"
 	"chancery/ca/oldca"
 	"chancery/cmd/internal/cli/client"
 	"chancery/cmd/internal/cli/command"
 	"chancery/cmd/internal/cli/profile"
 	"chancery/dbstore"
-	"chancery/internal/api"
 	"chancery/internal/certfile"
 	"chancery/internal/dn"
 	"chancery/internal/exit"
-	"chancery/internal/ops/hierarchy"
 	"chancery/internal/plaintext"
+	"chancery/ops/hierarchy"
 )
 
 // oldRecords is the file or folder that another CA left behind.

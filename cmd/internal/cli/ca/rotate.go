@@ -12,16 +12,16 @@ import (
 
 	"chancery/acme"
 	"chancery/admin"
+	"chancery/api"
 	"chancery/ca"
 	"chancery/cmd/internal/cli/approve"
 	"chancery/cmd/internal/cli/ceremony"
 	"chancery/cmd/internal/cli/client"
 	"chancery/cmd/internal/cli/command"
 	"chancery/cmd/internal/cmdline"
-	"chancery/internal/api"
-	"chancery/internal/ops/hierarchy"
 	"chancery/internal/plaintext"
 	"chancery/internal/safefile"
+	"chancery/ops/hierarchy"
 )
 
 func caRotateCommand() *cobra.Command {

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"chancery/internal/api"
+	"chancery/api"
 	"chancery/internal/certfile"
 	"chancery/internal/dn"
 )

@@ -11,15 +11,15 @@ import (
 	"github.com/spf13/cobra"
 
 	"chancery/admin"
+	"chancery/api"
 	"chancery/ca"
 	"chancery/ca/certprofile"
 	"chancery/cmd/internal/cli/approve"
 	"chancery/cmd/internal/cli/command"
-	"chancery/internal/api"
 	"chancery/internal/certfile"
 	"chancery/internal/exit"
-	"chancery/internal/ops/hierarchy"
 	"chancery/internal/plaintext"
+	"chancery/ops/hierarchy"
 )
 
 // subordinate is a certificate of a CA whose key is elsewhere.

@@ -19,8 +19,8 @@ import (
 	"chancery/cmd/internal/cli/hsm"
 	"chancery/hsmstore"
 	"chancery/internal/exit"
-	"chancery/internal/ops/hierarchy"
 	"chancery/internal/plaintext"
+	"chancery/ops/hierarchy"
 )
 
 // Command returns chancery ceremony.

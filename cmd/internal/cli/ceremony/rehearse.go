@@ -15,12 +15,12 @@ import (
 	"github.com/spf13/cobra"
 
 	"chancery/admin"
+	"chancery/api"
 	"chancery/cmd/internal/cli/approve"
 	"chancery/cmd/internal/cli/client"
 	"chancery/cmd/internal/cli/command"
-	"chancery/internal/api"
 	"chancery/internal/exit"
-	"chancery/internal/ops/hierarchy"
+	"chancery/ops/hierarchy"
 )
 
 func ceremonyRehearseCommand() *cobra.Command {

@@ -12,10 +12,10 @@ import (
 	"golang.org/x/mod/sumdb/note"
 
 	"chancery/admin"
+	"chancery/api"
 	"chancery/cmd/internal/cli/approve"
 	"chancery/cmd/internal/cli/client"
-	"chancery/internal/api"
-	"chancery/internal/ops/hierarchy"
+	"chancery/ops/hierarchy"
 )
 
 // fetchTranscript collects the server's records of a completed ceremony.

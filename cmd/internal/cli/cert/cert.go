@@ -17,11 +17,11 @@ import (
 	"github.com/spf13/cobra"
 
 	"chancery/admin"
+	"chancery/api"
 	"chancery/ca/catalog"
 	"chancery/ca/certsearch"
 	"chancery/cmd/internal/cli/client"
 	"chancery/cmd/internal/cli/command"
-	"chancery/internal/api"
 	"chancery/internal/certfile"
 	"chancery/internal/dn"
 	"chancery/internal/exit"

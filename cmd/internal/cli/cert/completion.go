@@ -5,10 +5,10 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"chancery/api"
 	"chancery/ca/certsearch"
 	"chancery/cmd/internal/cli/client"
 	"chancery/cmd/internal/cli/command"
-	"chancery/internal/api"
 )
 
 // searchWords returns what a search for certificates can begin with.

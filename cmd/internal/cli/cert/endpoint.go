@@ -16,10 +16,10 @@ import (
 	"github.com/spf13/cobra"
 
 	"chancery/admin"
+	"chancery/api"
 	"chancery/ca/endpoint"
 	"chancery/cmd/internal/cli/client"
 	"chancery/cmd/internal/cli/command"
-	"chancery/internal/api"
 	"chancery/internal/certfile"
 	"chancery/internal/exit"
 	"chancery/internal/interrupt"

@@ -28,11 +28,11 @@ import (
 
 	"chancery/admin"
 	"chancery/admin/policy"
+	"chancery/api"
 	"chancery/ca/certprofile"
 	"chancery/ca/csr"
 	"chancery/cmd/internal/cli/client"
 	"chancery/cmd/internal/cli/command"
-	"chancery/internal/api"
 	"chancery/internal/certfile"
 	"chancery/internal/dn"
 	"chancery/internal/exit"

@@ -17,19 +17,19 @@ import (
 	"github.com/spf13/cobra"
 
 	"chancery/admin"
+	"chancery/api"
 	"chancery/ca"
 	"chancery/ca/certsearch"
 	"chancery/cmd/internal/cli/client"
 	"chancery/cmd/internal/cli/command"
-	"chancery/enrol/sshca"
-	"chancery/enrol/sshca/sshapi"
-	"chancery/internal/api"
 	"chancery/internal/certfile"
 	"chancery/internal/exit"
 	"chancery/internal/interrupt"
 	"chancery/internal/plaintext"
 	"chancery/internal/serial"
 	"chancery/internal/textfile"
+	"chancery/sshca"
+	"chancery/sshca/sshapi"
 )
 
 // revocationView sums up the responses to one or more revocation requests.

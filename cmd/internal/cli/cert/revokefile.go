@@ -12,9 +12,9 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"chancery/api"
 	"chancery/cmd/internal/cli/client"
 	"chancery/cmd/internal/cli/command"
-	"chancery/internal/api"
 	"chancery/internal/certfile"
 	"chancery/internal/serial"
 	"chancery/web/problem"

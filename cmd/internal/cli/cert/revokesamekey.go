@@ -10,9 +10,9 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"chancery/api"
 	"chancery/cmd/internal/cli/client"
 	"chancery/cmd/internal/cli/command"
-	"chancery/internal/api"
 	"chancery/internal/plaintext"
 	"chancery/internal/serial"
 )

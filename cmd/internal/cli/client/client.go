@@ -26,12 +26,12 @@ import (
 	"github.com/spf13/cobra"
 
 	"chancery/admin"
+	"chancery/api"
 	"chancery/cmd/internal/cli/command"
 	"chancery/cmd/internal/cmdline"
 	"chancery/cmd/internal/config"
 	"chancery/cmd/internal/connection"
 	"chancery/cmd/internal/login"
-	"chancery/internal/api"
 	"chancery/internal/egress"
 	"chancery/internal/exit"
 	"chancery/internal/interrupt"

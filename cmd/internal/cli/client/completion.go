@@ -6,10 +6,10 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"chancery/api"
 	"chancery/ca"
 	"chancery/cmd/internal/cli/command"
 	"chancery/hsmstore"
-	"chancery/internal/api"
 )
 
 // FetchForCompletion queries the server with a command's flags. On failure the result is empty.

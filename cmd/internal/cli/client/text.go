@@ -5,9 +5,9 @@ import (
 	"slices"
 	"strings"
 
+	"chancery/api"
 	"chancery/ca/san"
 	"chancery/hsmstore"
-	"chancery/internal/api"
 	"chancery/internal/serial"
 )
 

@@ -14,15 +14,15 @@ import (
 	"github.com/spf13/cobra"
 
 	"chancery/admin"
+	"chancery/api"
 	"chancery/audit"
 	"chancery/cmd/internal/cli/approve"
 	"chancery/cmd/internal/cli/command"
-	"chancery/internal/api"
 	"chancery/internal/exit"
-	"chancery/internal/ops/acts"
-	"chancery/internal/ops/connect"
 	"chancery/internal/plaintext"
 	"chancery/internal/safefile"
+	"chancery/ops/acts"
+	"chancery/ops/connect"
 )
 
 type connection struct {

@@ -14,16 +14,16 @@ import (
 
 	"chancery/admin"
 	"chancery/admin/policy"
+	"chancery/api"
 	"chancery/cmd/internal/cli/approve"
 	"chancery/cmd/internal/cli/auth"
 	"chancery/cmd/internal/cli/client"
 	"chancery/cmd/internal/cli/command"
 	"chancery/cmd/internal/cmdline"
 	"chancery/enrol/devices"
-	"chancery/internal/api"
 	"chancery/internal/exit"
-	"chancery/internal/ops/connect"
 	"chancery/internal/plaintext"
+	"chancery/ops/connect"
 )
 
 const invitationsPath = "/api/v1/enrol/invitations"

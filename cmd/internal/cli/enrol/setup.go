@@ -8,15 +8,15 @@ import (
 	"github.com/spf13/cobra"
 
 	"chancery/admin"
+	"chancery/api"
 	"chancery/audit"
 	"chancery/cmd/internal/cli/approve"
 	"chancery/cmd/internal/cli/command"
 	"chancery/enrol/devices"
-	"chancery/internal/api"
 	"chancery/internal/exit"
-	"chancery/internal/ops/acts"
-	"chancery/internal/ops/connect"
 	"chancery/internal/plaintext"
+	"chancery/ops/acts"
+	"chancery/ops/connect"
 )
 
 type setup struct {

@@ -9,13 +9,13 @@ import (
 	"github.com/spf13/cobra"
 
 	"chancery/admin"
+	"chancery/api"
 	"chancery/audit"
 	"chancery/cmd/internal/cli/approve"
 	"chancery/cmd/internal/cli/command"
-	"chancery/internal/api"
 	"chancery/internal/exit"
-	"chancery/internal/ops/backup"
 	"chancery/internal/plaintext"
+	"chancery/ops/backup"
 )
 
 func hsmBackupCommand() *cobra.Command {

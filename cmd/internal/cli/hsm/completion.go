@@ -6,9 +6,9 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"chancery/api"
 	"chancery/cmd/internal/cli/client"
 	"chancery/cmd/internal/cli/command"
-	"chancery/internal/api"
 )
 
 // collectingMembers returns the members whose ceremonies wait for shares.

@@ -14,12 +14,12 @@ import (
 	"github.com/spf13/cobra"
 
 	"chancery/admin"
+	"chancery/api"
 	"chancery/cmd/internal/cli/approve"
 	"chancery/cmd/internal/cli/client"
 	"chancery/cmd/internal/cli/command"
 	"chancery/cmd/internal/cmdline"
 	"chancery/hsmstore"
-	"chancery/internal/api"
 	"chancery/internal/exit"
 	"chancery/internal/plaintext"
 )

@@ -8,15 +8,15 @@ import (
 	"slices"
 	"strings"
 
+	"chancery/api"
 	"chancery/ca"
 	"chancery/ca/certprofile"
 	"chancery/cmd/internal/cli/client"
 	"chancery/hsmstore"
 	"chancery/hsmstore/protocol/keyalg"
-	"chancery/internal/api"
-	"chancery/internal/ops/acts"
 	"chancery/internal/plaintext"
 	"chancery/internal/refusal"
+	"chancery/ops/acts"
 )
 
 // checkKeyCanWork compares a new key with the server's profiles and members, as far as the caller may read them. It stands

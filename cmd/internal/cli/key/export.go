@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"chancery/admin"
+	"chancery/api"
 	"chancery/audit"
 	"chancery/cmd/internal/cli/approve"
 	"chancery/cmd/internal/cli/client"
@@ -20,7 +21,6 @@ import (
 	"chancery/hsmstore"
 	"chancery/hsmstore/protocol"
 	"chancery/hsmstore/versions"
-	"chancery/internal/api"
 	"chancery/internal/exit"
 	"chancery/internal/plaintext"
 	"chancery/internal/safefile"

@@ -16,17 +16,17 @@ import (
 	"github.com/spf13/cobra"
 
 	"chancery/admin"
+	"chancery/api"
 	"chancery/audit"
 	"chancery/cmd/internal/cli/client"
 	"chancery/cmd/internal/cli/command"
 	"chancery/cmd/internal/cmdline"
 	"chancery/hsmstore"
 	"chancery/hsmstore/protocol/keyalg"
-	"chancery/internal/api"
 	"chancery/internal/certfile"
 	"chancery/internal/exit"
-	"chancery/internal/ops/keylife"
 	"chancery/internal/plaintext"
+	"chancery/ops/keylife"
 )
 
 // keyFilter is what key find looks for. An empty field matches every key.

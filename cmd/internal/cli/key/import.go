@@ -24,9 +24,9 @@ import (
 	"chancery/hsmstore/protocol"
 	"chancery/hsmstore/protocol/keyalg"
 	"chancery/internal/exit"
-	"chancery/internal/ops/acts"
 	"chancery/internal/plaintext"
 	"chancery/internal/safefile"
+	"chancery/ops/acts"
 )
 
 func keyImportSessionCommand() *cobra.Command {

@@ -14,6 +14,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"chancery/admin"
+	"chancery/api"
 	"chancery/audit"
 	"chancery/cmd/internal/cli/approve"
 	"chancery/cmd/internal/cli/client"
@@ -21,13 +22,12 @@ import (
 	"chancery/cmd/internal/cmdline"
 	"chancery/hsmstore"
 	"chancery/hsmstore/protocol/keyalg"
-	"chancery/internal/api"
 	"chancery/internal/certfile"
 	"chancery/internal/dn"
 	"chancery/internal/exit"
-	"chancery/internal/ops/acts"
-	"chancery/internal/ops/keylife"
 	"chancery/internal/plaintext"
+	"chancery/ops/acts"
+	"chancery/ops/keylife"
 )
 
 // Command returns chancery key.

@@ -13,18 +13,18 @@ import (
 	"github.com/spf13/cobra"
 
 	"chancery/admin"
+	"chancery/api"
 	"chancery/ca/certprofile"
 	"chancery/cmd/internal/cli/approve"
 	"chancery/cmd/internal/cli/client"
 	"chancery/cmd/internal/cli/command"
 	"chancery/cmd/internal/cmdline"
 	"chancery/hsmstore"
-	"chancery/internal/api"
 	"chancery/internal/exit"
-	"chancery/internal/ops/keylife"
 	"chancery/internal/plaintext"
 	"chancery/internal/refusal"
 	"chancery/kms"
+	"chancery/ops/keylife"
 )
 
 func keyPath(name string) string { return "/api/v1/keys/" + url.PathEscape(name) }

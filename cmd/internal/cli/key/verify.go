@@ -12,14 +12,14 @@ import (
 	"github.com/spf13/cobra"
 
 	"chancery/admin"
+	"chancery/api"
 	"chancery/cmd/internal/cli/client"
 	"chancery/cmd/internal/cli/command"
 	"chancery/hsmstore/protocol/keyalg"
-	"chancery/internal/api"
 	"chancery/internal/exit"
 	"chancery/internal/interrupt"
-	"chancery/internal/ops/keylife"
 	"chancery/internal/plaintext"
+	"chancery/ops/keylife"
 )
 
 // verifyHashes are the hashes that a signature may have been made with. The first two never sign here.

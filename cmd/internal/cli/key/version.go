@@ -11,8 +11,8 @@ import (
 	"chancery/cmd/internal/cli/client"
 	"chancery/cmd/internal/cli/command"
 	"chancery/internal/exit"
-	"chancery/internal/ops/keylife"
 	"chancery/internal/plaintext"
+	"chancery/ops/keylife"
 )
 
 // target is the version that an argument means: NAME.vN is that one, and NAME the current one. For an encryption key NAME is

@@ -3,7 +3,7 @@ package key
 import (
 	"testing"
 
-	"chancery/internal/ops/keylife"
+	"chancery/ops/keylife"
 )
 
 func TestWhichVersionABareNameDestroys(t *testing.T) {

@@ -17,8 +17,8 @@ import (
 	"chancery/hsmstore"
 	"chancery/internal/certfile"
 	"chancery/internal/exit"
-	"chancery/internal/ops/acts"
 	"chancery/internal/plaintext"
+	"chancery/ops/acts"
 )
 
 func initCommand() *cobra.Command {

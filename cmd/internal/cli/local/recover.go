@@ -18,8 +18,8 @@ import (
 	"chancery/hsmstore"
 	"chancery/hsmstore/rollback"
 	"chancery/internal/exit"
-	"chancery/internal/ops/recovery"
 	"chancery/internal/plaintext"
+	"chancery/ops/recovery"
 )
 
 func auditRecoverCommand() *cobra.Command {

@@ -13,8 +13,8 @@ import (
 	"chancery/admin"
 	"chancery/audit"
 	"chancery/internal/exit"
-	"chancery/internal/ops/acts"
-	"chancery/internal/ops/recovery"
+	"chancery/ops/acts"
+	"chancery/ops/recovery"
 )
 
 // writeRequest rehearses the recovery, and writes the request for exactly that.

@@ -15,8 +15,8 @@ import (
 	"chancery/cmd/internal/cli/command"
 	"chancery/hsmstore/rollback"
 	"chancery/internal/exit"
-	"chancery/internal/ops/acts"
-	"chancery/internal/ops/recovery"
+	"chancery/ops/acts"
+	"chancery/ops/recovery"
 )
 
 // approved is a recovery that the officers have signed, as one node carries it out.

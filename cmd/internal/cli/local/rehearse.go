@@ -12,7 +12,7 @@ import (
 	"chancery/cmd/internal/config"
 	"chancery/hsmstore"
 	"chancery/internal/exit"
-	"chancery/internal/ops/backup"
+	"chancery/ops/backup"
 )
 
 func hsmRehearseCommand() *cobra.Command {

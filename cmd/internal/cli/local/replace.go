@@ -27,7 +27,7 @@ import (
 	"chancery/hsmstore/protocol"
 	"chancery/hsmstore/replace"
 	"chancery/internal/exit"
-	"chancery/internal/ops/acts"
+	"chancery/ops/acts"
 )
 
 func hsmReplaceCommand() *cobra.Command {

@@ -19,8 +19,8 @@ import (
 	"chancery/cmd/internal/config"
 	"chancery/cmd/internal/server"
 	"chancery/internal/exit"
-	"chancery/internal/ops/acts"
 	"chancery/internal/plaintext"
+	"chancery/ops/acts"
 )
 
 // requestFiles is what the commands share that officers decide on in a file: --request writes it, and --warrant uses it.

@@ -10,7 +10,7 @@ import (
 
 	"chancery/admin"
 	"chancery/internal/exit"
-	"chancery/internal/ops/acts"
+	"chancery/ops/acts"
 )
 
 func TestRequestIsNotWrittenThroughALink(t *testing.T) {

@@ -22,9 +22,9 @@ import (
 	"chancery/cmd/internal/config"
 	"chancery/cmd/internal/server"
 	"chancery/internal/exit"
-	"chancery/internal/ops/acts"
-	"chancery/internal/ops/backup"
-	"chancery/internal/ops/recovery"
+	"chancery/ops/acts"
+	"chancery/ops/backup"
+	"chancery/ops/recovery"
 )
 
 func hsmRestoreCommand() *cobra.Command {

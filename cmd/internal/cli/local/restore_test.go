@@ -16,8 +16,8 @@ import (
 	"chancery/audit"
 	"chancery/cmd/internal/cli/approve"
 	"chancery/internal/exit"
-	"chancery/internal/ops/acts"
-	"chancery/internal/ops/backup"
+	"chancery/ops/acts"
+	"chancery/ops/backup"
 )
 
 func TestOldManifest(t *testing.T) {

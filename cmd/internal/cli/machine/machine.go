@@ -15,11 +15,11 @@ import (
 	"github.com/spf13/cobra"
 
 	"chancery/admin"
+	"chancery/api"
 	"chancery/cmd/internal/cli/client"
 	"chancery/cmd/internal/cli/command"
 	"chancery/cmd/internal/cli/officer"
 	"chancery/cmd/internal/cmdline"
-	"chancery/internal/api"
 	"chancery/internal/exit"
 	"chancery/internal/plaintext"
 	"chancery/internal/textfile"

@@ -10,8 +10,8 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"chancery/api"
 	"chancery/cmd/internal/cli/command"
-	"chancery/internal/api"
 	"chancery/internal/plaintext"
 	"chancery/internal/safefile"
 )

@@ -20,6 +20,7 @@ import (
 
 	"chancery/admin"
 	"chancery/admin/policy"
+	"chancery/api"
 	"chancery/ca"
 	"chancery/ca/certprofile"
 	"chancery/ca/san"
@@ -27,7 +28,6 @@ import (
 	"chancery/cmd/internal/cli/client"
 	"chancery/cmd/internal/cli/command"
 	"chancery/cmd/internal/cmdline"
-	"chancery/internal/api"
 	"chancery/internal/certfile"
 	"chancery/internal/dn"
 	"chancery/internal/exit"

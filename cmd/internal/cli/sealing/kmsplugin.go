@@ -17,10 +17,10 @@ import (
 	"github.com/spf13/cobra"
 
 	"chancery/admin"
+	"chancery/api"
 	"chancery/cmd/internal/cli/client"
 	"chancery/cmd/internal/cli/command"
 	"chancery/cmd/internal/cmdline"
-	"chancery/internal/api"
 	"chancery/internal/certfile"
 	"chancery/internal/exit"
 	"chancery/internal/plaintext"

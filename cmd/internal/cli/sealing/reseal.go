@@ -13,9 +13,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"chancery/admin"
+	"chancery/api"
 	"chancery/cmd/internal/cli/client"
 	"chancery/cmd/internal/cli/command"
-	"chancery/internal/api"
 	"chancery/internal/exit"
 	"chancery/internal/interrupt"
 	"chancery/kms/blob"

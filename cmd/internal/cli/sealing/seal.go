@@ -16,9 +16,9 @@ import (
 	"golang.org/x/term"
 
 	"chancery/admin"
+	"chancery/api"
 	"chancery/cmd/internal/cli/client"
 	"chancery/cmd/internal/cli/command"
-	"chancery/internal/api"
 	"chancery/internal/exit"
 	"chancery/internal/interrupt"
 	"chancery/internal/safefile"

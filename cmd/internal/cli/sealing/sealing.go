@@ -16,11 +16,11 @@ import (
 	"github.com/spf13/cobra"
 
 	"chancery/admin"
+	"chancery/api"
 	"chancery/cmd/internal/cli/client"
 	"chancery/cmd/internal/cli/command"
 	"chancery/cmd/internal/cli/key"
 	"chancery/cmd/internal/cmdline"
-	"chancery/internal/api"
 	"chancery/internal/plaintext"
 	"chancery/kms"
 	"chancery/kms/blob"

@@ -13,11 +13,11 @@ import (
 	"github.com/spf13/cobra"
 
 	"chancery/admin"
+	"chancery/api"
 	"chancery/audit/activity"
 	"chancery/cmd/internal/cli/client"
 	"chancery/cmd/internal/cli/command"
 	"chancery/cmd/internal/cli/key"
-	"chancery/internal/api"
 	"chancery/internal/exit"
 	"chancery/internal/plaintext"
 	"chancery/kms"

@@ -6,8 +6,8 @@ import (
 	"crypto/x509"
 	"fmt"
 
+	"chancery/api"
 	"chancery/cmd/internal/cli/client"
-	"chancery/internal/api"
 	"chancery/internal/exit"
 	"chancery/signing/agent"
 )

@@ -11,11 +11,11 @@ import (
 	"chancery/admin/policy"
 	"chancery/cmd/internal/cli/approve"
 	"chancery/cmd/internal/cli/command"
-	"chancery/enrol/sshca"
 	"chancery/internal/exit"
-	"chancery/internal/ops/acts"
-	"chancery/internal/ops/connect"
 	"chancery/internal/plaintext"
+	"chancery/ops/acts"
+	"chancery/ops/connect"
+	"chancery/sshca"
 )
 
 type creation struct {

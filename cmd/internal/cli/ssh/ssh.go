@@ -16,18 +16,18 @@ import (
 	"golang.org/x/crypto/ssh"
 
 	"chancery/admin"
+	"chancery/api"
 	"chancery/cmd/internal/cli/auth"
 	"chancery/cmd/internal/cli/client"
 	"chancery/cmd/internal/cli/command"
 	"chancery/cmd/internal/cmdline"
 	"chancery/cmd/internal/sshclient"
 	"chancery/enrol/devices"
-	"chancery/enrol/sshca"
-	"chancery/enrol/sshca/sshapi"
-	"chancery/internal/api"
 	"chancery/internal/exit"
 	"chancery/internal/period"
 	"chancery/internal/plaintext"
+	"chancery/sshca"
+	"chancery/sshca/sshapi"
 )
 
 // Command returns chancery ssh.

@@ -11,13 +11,13 @@ import (
 	"github.com/spf13/cobra"
 
 	"chancery/admin"
+	"chancery/api"
 	"chancery/ca"
 	"chancery/cmd/internal/cli/client"
 	"chancery/cmd/internal/cli/command"
-	"chancery/enrol/sshca/sshapi"
-	"chancery/internal/api"
 	"chancery/internal/exit"
 	"chancery/internal/plaintext"
+	"chancery/sshca/sshapi"
 )
 
 // maxRounds bounds how often the search is repeated. A thief can renew a certificate between the search and its revocation, but each

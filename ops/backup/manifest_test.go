@@ -1,0 +1,158 @@
+package backup
+
+import (
+	"crypto/ecdsa"
+	"crypto/elliptic"
+	"crypto/rand"
+	"crypto/x509"
+	"crypto/x509/pkix"
+	"encoding/hex"
+	"math/big"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"chancery/api"
+	"chancery/audit"
+	"chancery/hsmstore"
+	"chancery/internal/exit"
+)
+
+func TestManifestFiles(t *testing.T) {
+	dir := t.TempDir()
+	for i, at := range []string{"20261124T000000Z", "20261125T000000Z"} {
+		b := api.BackupManifest{Name: "far-" + at + "-0000000" + string(rune('0'+i)), Manifest: []byte("{}"), Proof: []byte("p")}
+		if _, err := Save(dir, b); err != nil {
+			t.Fatal(err)
+		}
+	}
+	for _, other := range []string{"far-away-20261125T000000Z-00000000.manifest.json", "far-x.manifest.json", "notes"} {
+		if err := os.WriteFile(filepath.Join(dir, other), nil, 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	list, err := List(dir, "far")
+	if err != nil || len(list) != 2 || !strings.Contains(list[0], "20261124") {
+		t.Fatalf("%v %v", list, err)
+	}
+	if st, err := os.Stat(list[0]); err != nil || st.Mode().Perm() != 0o600 {
+		t.Errorf("%v %v", st, err)
+	}
+	if _, err := os.Stat(strings.TrimSuffix(list[0], ManifestSuffix) + ProofSuffix); err != nil {
+		t.Error(err)
+	}
+	// The name comes from a server: it stays in the folder.
+	for _, name := range []string{"../far", "a/b", ".hidden", ""} {
+		if _, err := Save(dir, (api.BackupManifest{Name: name})); err == nil {
+			t.Errorf("wrote a manifest called %q", name)
+		}
+	}
+	for _, path := range []string{filepath.Join(dir, "notes"), list[0]} {
+		if _, err := Read(path); err == nil {
+			t.Errorf("read %s", path)
+		}
+	}
+}
+
+func FuzzOpenManifest(f *testing.F) {
+	f.Add([]byte(`{"version":1,"ledger":"00","genesis":"","roster":{"officers":[],"quorum":2},"keys":[],"issuers":[]}`),
+		[]byte("c2sp.org/tlog-proof@v1\nextra \nindex 0\n\n"))
+	f.Add([]byte(`{"version":2}`), []byte{})
+	f.Fuzz(func(t *testing.T, text, proof []byte) {
+		if _, err := Open(text, proof); err == nil {
+			t.Error("a manifest that no ledger recorded was opened")
+		}
+	})
+}
+
+func FuzzTypedManifest(f *testing.F) {
+	f.Add("00112233445566778899aabbccddeeff", "issuing", "issuer", "P-256", []byte{0x30}, 2, []byte{1})
+	f.Fuzz(func(t *testing.T, id, name, purpose, algorithm string, spki []byte, way int, blob []byte) {
+		m := &Manifest{}
+		m.Document.Keys = []manifestKey{{ID: id, Name: name, Purpose: purpose, Algorithm: algorithm, SPKI: spki, Way: way, Blob: blob}}
+		m.Document.Issuers = []manifestIssuer{{Name: name, Key: name, Parent: name, Certificate: spki, CRL: blob}}
+		if m.decodeContents() == nil {
+			t.Error("an issuer without a certificate was taken")
+		}
+	})
+}
+
+// rootOf is a manifest's issuer and its key.
+func rootOf() (manifestKey, manifestIssuer) {
+	key := must(ecdsa.GenerateKey(elliptic.P256(), rand.Reader))
+	now := time.Now().UTC().Truncate(time.Second)
+	tmpl := &x509.Certificate{
+		SerialNumber: big.NewInt(1), Subject: pkix.Name{CommonName: "Root"}, NotBefore: now, NotAfter: now.Add(time.Hour), IsCA: true,
+		BasicConstraintsValid: true,
+		KeyUsage:              x509.KeyUsageCertSign | x509.KeyUsageCRLSign, SubjectKeyId: []byte{1},
+	}
+	cert := must(x509.ParseCertificate(must(x509.CreateCertificate(rand.Reader, tmpl, tmpl, key.Public(), key))))
+	list := &x509.RevocationList{
+		Number: big.NewInt(4), ThisUpdate: now, NextUpdate: now.Add(time.Hour),
+		RevokedCertificateEntries: []x509.RevocationListEntry{{SerialNumber: big.NewInt(7), RevocationTime: now}},
+	}
+	return manifestKey{
+			ID: strings.Repeat("0a", 16), Name: "root", Purpose: "issuer", Algorithm: "P-256", SPKI: cert.RawSubjectPublicKeyInfo,
+			Subject: cert.RawSubject, State: hsmstore.KeyUsable,
+			KEK: hsmstore.BackupKEK{CKAID: []byte{1}}, Blob: []byte{1},
+		},
+		manifestIssuer{
+			Name: "root", Key: "root", Parent: "root", Certificate: cert.Raw,
+			CRL: must(x509.CreateRevocationList(rand.Reader, list, cert, key)), CRLNumber: 4,
+		}
+}
+
+// An issuer of a manifest has the key that its certificate says, which is an issuer's.
+func TestTypedManifest(t *testing.T) {
+	key, issuer := rootOf()
+	otherKey, other := rootOf()
+	open := func(k manifestKey, i manifestIssuer) (*Manifest, error) {
+		m := &Manifest{}
+		m.Document.Keys, m.Document.Issuers = []manifestKey{k}, []manifestIssuer{i}
+		return m, m.decodeContents()
+	}
+	m, err := open(key, issuer)
+	if err != nil || m.Revoked != 1 || len(m.MissingIssuerKeys()) != 0 {
+		t.Fatalf("%+v %v", m, err)
+	}
+	for what, change := range map[string]func(*manifestKey, *manifestIssuer){
+		"a key for documents":         func(k *manifestKey, _ *manifestIssuer) { k.Purpose = "document" },
+		"a key for another subject":   func(k *manifestKey, _ *manifestIssuer) { k.Subject = []byte{0x30, 0} },
+		"a key for no subject":        func(k *manifestKey, _ *manifestIssuer) { k.Subject = nil },
+		"another key":                 func(k *manifestKey, _ *manifestIssuer) { k.SPKI = otherKey.SPKI },
+		"another certificate":         func(_ *manifestKey, i *manifestIssuer) { i.Certificate, i.CRL = other.Certificate, nil },
+		"another's CRL":               func(_ *manifestKey, i *manifestIssuer) { i.CRL = other.CRL },
+		"a checkpoint key":            func(k *manifestKey, _ *manifestIssuer) { k.Purpose = "checkpoint" },
+		"a CRL beyond the last given": func(_ *manifestKey, i *manifestIssuer) { i.CRLNumber = 3 },
+	} {
+		k, i := key, issuer
+		change(&k, &i)
+		if _, err := open(k, i); err == nil {
+			t.Errorf("taken with %s", what)
+		}
+	}
+}
+
+// A manifest vouches for itself: only the id that people have kept shows whose it is.
+func TestManifestIsOf(t *testing.T) {
+	m := &Manifest{LedgerID: audit.LedgerID{1, 2, 3}}
+	if err := m.CheckLedger(hex.EncodeToString(m.LedgerID[:])); err != nil {
+		t.Error(err)
+	}
+	for ledger, want := range map[string]int{
+		"": exit.Usage, "010203": exit.Usage, "no hex": exit.Usage, strings.Repeat("01", 32): exit.Verify,
+	} {
+		if err := m.CheckLedger(ledger); exit.Code(err) != want {
+			t.Errorf("--ledger %q: %v", ledger, err)
+		}
+	}
+}
+
+func must[T any](v T, err error) T {
+	if err != nil {
+		panic(err)
+	}
+	return v
+}

@@ -1,0 +1,323 @@
+package backup
+
+import (
+	"bytes"
+	"context"
+	"crypto/sha256"
+	"encoding/hex"
+	"encoding/json/jsontext"
+	"encoding/json/v2"
+	"errors"
+	"fmt"
+	"os"
+	"time"
+
+	"golang.org/x/mod/sumdb/note"
+
+	"chancery/admin"
+	"chancery/api"
+	"chancery/audit"
+	"chancery/audit/verify"
+	"chancery/ca"
+	"chancery/ca/keyless"
+	"chancery/hsmstore"
+	"chancery/hsmstore/protocol"
+	"chancery/internal/certfile"
+	"chancery/sshca"
+)
+
+// Service is the running server's side of backups: it lists recipients, makes manifests and verifies keys.
+type Service struct {
+	HSM         *hsmstore.Store
+	Authority   *ca.Authority
+	Ledger      *audit.Ledger
+	Checkpoints *audit.Checkpointer
+	Keyless     keyless.Issuers
+	Rows        Rows
+}
+
+// Rows reads the part of a manifest that needs no HSM.
+type Rows struct {
+	Storage Storage
+	Leaves  func(ctx context.Context, from, to uint64, fn func(index uint64, leaf []byte) error) error
+	Rosters func(context.Context) (admin.History, error)
+	Access  Access
+	// SSHRevoked is [sshca.Revocations.All].
+	SSHRevoked func(context.Context, time.Time) ([]sshca.Revocation, error)
+}
+
+// Recipients lists the recipients with the keys that each has and lacks.
+func (s *Service) Recipients(ctx context.Context) ([]api.BackupRecipient, error) {
+	all, err := s.HSM.Backups.RecipientStatuses(ctx)
+	if err != nil {
+		return nil, err
+	}
+	out := []api.BackupRecipient{}
+	for _, r := range all {
+		out = append(out, api.BackupRecipient{
+			Name:    r.Name,
+			Serial:  r.Serial,
+			Label:   r.Label,
+			Removed: r.Removed,
+			Keys:    r.Keys,
+			Missing: append([]string{}, r.Missing...),
+			LeftOut: s.HSM.Backups.LeftOut(),
+		})
+	}
+	return out, nil
+}
+
+// SaveAll writes a manifest for each recipient into a folder, and returns their paths.
+func (s *Service) SaveAll(ctx context.Context, dir string) (paths []string, err error) {
+	all, err := s.HSM.Backups.Recipients(ctx)
+	if err != nil {
+		return nil, err
+	}
+	for _, r := range all {
+		if r.Removed {
+			continue
+		}
+		if err := os.MkdirAll(dir, 0o700); err != nil {
+			return paths, fmt.Errorf("hsm.backup_dir: %w", err)
+		}
+		m, err := s.Manifest(ctx, r.Name)
+		if err != nil {
+			return paths, fmt.Errorf("recipient %s: %w", r.Name, err)
+		}
+		path, err := Save(dir, m)
+		if err != nil {
+			return paths, fmt.Errorf("recipient %s: %w", r.Name, err)
+		}
+		paths = append(paths, path)
+	}
+	return paths, nil
+}
+
+// Verify has a recipient unwrap each of its keys and sign a challenge with it.
+func (s *Service) Verify(ctx context.Context, name string) ([]hsmstore.BackupCheck, error) {
+	return s.HSM.Backups.VerifyBackup(ctx, name)
+}
+
+// Storage reads the rows of the CA that a manifest carries.
+type Storage interface {
+	Issuers(ctx context.Context) ([]ca.IssuerRecord, error)
+	CRLs(ctx context.Context, issuer [32]byte) ([]ca.CRLRecord, error)
+	// CRLBytes returns nil if there is no such CRL yet.
+	CRLBytes(ctx context.Context, issuer [32]byte, shard uint64, delta bool) ([]byte, error)
+	BlockedKeys(ctx context.Context, before uint64, limit int) ([]ca.BlockedKey, error)
+	RevocationRows(ctx context.Context, from, to uint64, fn func(verify.RevocationRow) error) error
+}
+
+// Manifest writes a manifest's hash into the ledger and returns the manifest with its proof.
+func (s *Service) Manifest(ctx context.Context, name string) (out api.BackupManifest, err error) {
+	err = s.Authority.Publisher.FreshCRLs(ctx)     // so that the CRLs list every revocation so far
+	staleCRLs := errors.Is(err, hsmstore.ErrNoKey) // an issuer's key is disabled
+	if err != nil && !staleCRLs {
+		return out, fmt.Errorf("renewing CRLs for the manifest: %w", err)
+	}
+	m := Document{
+		Version: manifestVersion,
+		Made:    time.Now().UTC().Truncate(time.Second),
+		Origin:  s.Ledger.Origin(),
+		LeftOut: s.HSM.Backups.LeftOut(),
+	}
+	id := s.Ledger.ID()
+	m.Ledger = hex.EncodeToString(id[:])
+	if err := s.Checkpoints.Sign(ctx); err != nil {
+		return out, err
+	}
+	if m.Checkpoint, err = s.Checkpoints.Latest(ctx); err != nil {
+		return out, err
+	}
+	all, err := s.HSM.Backups.Recipients(ctx)
+	if err != nil {
+		return out, err
+	}
+	keys, err := s.HSM.Backups.BackupKeys(ctx, name)
+	if err != nil {
+		return out, err
+	}
+	for _, r := range all {
+		if r.Name == name {
+			m.Recipient = ManifestRecipient{r.Name, r.Serial, r.Label}
+		}
+	}
+	for _, k := range keys {
+		m.addKey(k)
+	}
+	if err := s.Rows.write(ctx, &m); err != nil {
+		return out, err
+	}
+	if at := s.Ledger.Replaced(); at > 0 {
+		err := s.Rows.Leaves(ctx, at, at+1, func(_ uint64, b []byte) error { m.Replacement = bytes.Clone(b); return nil })
+		if err != nil {
+			return out, err
+		}
+	}
+	for _, k := range s.Keyless {
+		m.Keyless = append(m.Keyless, k.Record)
+	}
+	if staleCRLs {
+		if err := s.Rows.writeRevocations(ctx, &m, s.Ledger.Head().Size); err != nil {
+			return out, err
+		}
+	}
+	if out.Manifest, err = json.Marshal(m, json.Deterministic(true), jsontext.WithIndent("  ")); err != nil {
+		return out, err
+	}
+	sum := sha256.Sum256(out.Manifest)
+	var f audit.Fields
+	f.Hash(audit.TagManifest, sum)
+	f.Text(audit.TagRecipient, name)
+	leaf, err := s.Ledger.Append(ctx, audit.Event(audit.OpBackup, f))
+	if err != nil {
+		return out, fmt.Errorf("recording the manifest: %w", err)
+	}
+	if err := s.Checkpoints.Sign(ctx); err != nil {
+		return out, err
+	}
+	if out.Proof, err = s.Checkpoints.ProofText(ctx, leaf.Index); err != nil {
+		return out, fmt.Errorf("proving the manifest: %w", err)
+	}
+	out.Name = fmt.Sprintf("%s-%s-%x", name, m.Made.Format("20060102T150405Z"), sum[:4])
+	// What is written today must be readable on the day when it is needed.
+	var unsigned *note.UnverifiedNoteError
+	if _, err := Open(out.Manifest, out.Proof); errors.As(err, &unsigned) {
+		return out, fmt.Errorf(
+			"%w: a manifest needs a checkpoint signed by a key from entry 0 or a replacement, and no member with one is up "+
+				"(chancery audit keys)",
+			hsmstore.ErrUnavailable)
+	} else if err != nil {
+		return out, fmt.Errorf("reading the manifest back: %w", err)
+	}
+	return out, nil
+}
+
+func (m *Document) addKey(k hsmstore.BackupKey) {
+	m.Keys = append(m.Keys, manifestKey{
+		ID:            hex.EncodeToString(k.ID[:]),
+		Name:          k.Name,
+		Purpose:       k.Purpose.String(),
+		Algorithm:     k.Algorithm,
+		SPKI:          k.SPKI,
+		Subject:       k.Subject,
+		State:         k.State,
+		CreationEntry: k.CreationEntry,
+		Description:   k.Description,
+		Way:           k.Way,
+		Mechanism:     protocol.WayName(k.Way),
+		KEK:           k.KEK,
+		Blob:          k.Blob,
+	})
+}
+
+func (s Rows) write(ctx context.Context, m *Document) (err error) {
+	if err := s.Leaves(ctx, 0, 1, func(_ uint64, b []byte) error { m.Genesis = bytes.Clone(b); return nil }); err != nil {
+		return err
+	}
+	if m.Rosters, err = s.Rosters(ctx); err != nil {
+		return err
+	}
+	if m.Issuers, err = s.manifestIssuers(ctx); err != nil {
+		return err
+	}
+	for before, more := uint64(0), true; more; {
+		page, err := s.Storage.BlockedKeys(ctx, before, blockedPage)
+		if err != nil {
+			return err
+		}
+		for _, k := range page {
+			before = k.Leaf
+			m.Blocked = append(m.Blocked, manifestBlocked{hex.EncodeToString(k.SPKI[:]), k.Reason, k.At})
+		}
+		more = len(page) == blockedPage
+	}
+	if m.SSHRevoked, err = s.SSHRevoked(ctx, m.Made); err != nil {
+		return err
+	}
+	return s.Access.write(ctx, m)
+}
+
+func (s Rows) manifestIssuers(ctx context.Context) ([]manifestIssuer, error) {
+	recs, err := s.Storage.Issuers(ctx)
+	if err != nil {
+		return nil, err
+	}
+	var out []manifestIssuer
+	listed := map[string]bool{}
+	for len(out) < len(recs) {
+		n := len(out)
+		for _, r := range recs {
+			if !listed[r.Name] && (r.Parent == r.Name || listed[r.Parent]) {
+				listed[r.Name] = true
+				i := manifestIssuer{Name: r.Name, Key: r.KeyName, Parent: r.Parent, Certificate: r.DER, CRLNumber: r.CRLNumber}
+				for _, c := range r.Cross {
+					i.Cross = append(i.Cross, manifestCross{By: c.By, Certificate: c.DER, Above: c.Above})
+				}
+				for _, below := range r.Subordinates {
+					i.Subordinates = append(i.Subordinates, manifestSubordinate{Name: below.Name, Certificate: below.DER})
+				}
+				if d := r.Adoption; d != nil {
+					i.Adopted, i.Above, i.Points = true, d.Above, d.Points
+				}
+				if err := s.manifestCRLs(ctx, r.SPKI, &i); err != nil {
+					return nil, err
+				}
+				out = append(out, i)
+			}
+		}
+		if len(out) == n {
+			return nil, fmt.Errorf("%w: an issuer's parent is missing", audit.ErrTampered)
+		}
+	}
+	return out, nil
+}
+
+// writeRevocations lists the revocations of the entries below size, for when no HSM could put the last ones on a CRL.
+func (s Rows) writeRevocations(ctx context.Context, m *Document, size uint64) error {
+	byIssuer := map[[32]byte][]manifestRevocation{}
+	err := s.Storage.RevocationRows(ctx, 0, size, func(r verify.RevocationRow) error {
+		if r.NotAfter.After(m.Made) {
+			byIssuer[r.Issuer] = append(byIssuer[r.Issuer], manifestRevocation{r.Serial, r.Shard, r.Reason, r.At})
+		}
+		return nil
+	})
+	if err != nil {
+		return fmt.Errorf("revocations for the manifest: %w", err)
+	}
+	for i, issuer := range m.Issuers {
+		cert, err := certfile.Parse(issuer.Certificate)
+		if err != nil {
+			return fmt.Errorf("issuer %s: %w", issuer.Name, err)
+		}
+		m.Issuers[i].Revoked = append([]manifestRevocation{}, byIssuer[sha256.Sum256(cert.RawSubjectPublicKeyInfo)]...)
+	}
+	return nil
+}
+
+// manifestCRLs puts the newest CRLs of an issuer's shards into a manifest.
+func (s Rows) manifestCRLs(ctx context.Context, issuer [32]byte, into *manifestIssuer) error {
+	list, err := s.Storage.CRLs(ctx, issuer)
+	if err != nil {
+		return err
+	}
+	for _, r := range list {
+		der, err := s.Storage.CRLBytes(ctx, issuer, r.Shard, false)
+		switch {
+		case err != nil:
+			return err
+		case der == nil:
+		case r.Shard == 0:
+			into.CRL = der
+		default:
+			if into.Shards == nil {
+				into.Shards = map[uint64][]byte{}
+			}
+			into.Shards[r.Shard] = der
+		}
+	}
+	return nil
+}
+
+// blockedPage is how many blocked keys are read at once.
+const blockedPage = 1000

@@ -1,0 +1,268 @@
+package descent
+
+import (
+	"context"
+	"crypto/sha256"
+	"crypto/x509"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"chancery/admin"
+	"chancery/api"
+	"chancery/ca"
+	"chancery/ca/certsearch"
+	"chancery/ca/credential"
+	"chancery/internal/certfile"
+	"chancery/sshca"
+)
+
+// indirectRequesters match the certificates whose requester does not say who is behind them: renewals, and those of devices.
+var indirectRequesters = []string{credential.RenewalPrefix + "*", "est:*", "scep:*"}
+
+// findCertificates adds the X.509 certificates that are valid or on hold.
+func (f *search) findCertificates(ctx context.Context) error {
+	if f.sshLine != "" {
+		return nil
+	}
+
+	byACME := map[string]bool{}
+	for _, requester := range f.acmeAccounts {
+		byACME[requester] = true
+	}
+
+	seen := map[uint64]bool{}
+	consider := func(c *ca.Certificate) error {
+		ended := c.Is(certsearch.Revoked, f.now) || c.Is(certsearch.Expired, f.now)
+		if ended || seen[c.Done] {
+			return nil
+		}
+		seen[c.Done] = true
+		return f.considerCertificate(ctx, c, byACME)
+	}
+
+	for _, c := range f.ofOwnKey {
+		if err := consider(c); err != nil {
+			return err
+		}
+	}
+	if err := f.considerFirstOfLine(ctx, consider); err != nil {
+		return err
+	}
+	for _, pattern := range f.patterns() {
+		if err := f.eachOfRequester(ctx, pattern, consider); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// patterns returns the searches by requester that find all candidates.
+func (f *search) patterns() []string {
+	patterns := slices.Clone(f.acmeAccounts)
+	for _, name := range f.requesters {
+		patterns = append(patterns, name, name+"/*")
+		if name == admin.AdminToken {
+			patterns = append(patterns, "api:"+name)
+		}
+	}
+	return append(patterns, indirectRequesters...)
+}
+
+// noteLinesOfKey notes the lines of the certificates of a key (SHA-256 of its SPKI). The key of a service account is also the
+// credential with which they renew, into any other key.
+func (f *search) noteLinesOfKey(ctx context.Context, key [32]byte, sure certainty) error {
+	return f.each(ctx, []certsearch.Term{{Key: certsearch.ByKey, Octets: key[:]}}, func(c *ca.Certificate) error {
+		origin, err := f.originOf(ctx, c)
+		if err != nil {
+			return err
+		}
+		f.keyLines[origin.Serial] = max(f.keyLines[origin.Serial], sure)
+		if sure == certain && !c.Is(certsearch.Expired, f.now) {
+			f.ofOwnKey = append(f.ofOwnKey, c)
+		}
+		return nil
+	})
+}
+
+// considerFirstOfLine looks at the one certificate of a line that no search for renewals finds.
+func (f *search) considerFirstOfLine(ctx context.Context, consider func(*ca.Certificate) error) error {
+	if f.line == "" {
+		return nil
+	}
+
+	terms, err := certsearch.Parse("serial:0x"+f.line, f.now)
+	if err != nil {
+		return err
+	}
+	return f.each(ctx, terms, consider)
+}
+
+func (f *search) eachOfRequester(ctx context.Context, pattern string, fn func(*ca.Certificate) error) error {
+	return f.each(ctx, []certsearch.Term{{Key: certsearch.ByAccount, Text: pattern}, {Key: certsearch.ByExpiry, From: f.now}}, fn)
+}
+
+func (f *search) each(ctx context.Context, terms []certsearch.Term, fn func(*ca.Certificate) error) error {
+	q := ca.Query{Terms: terms, At: f.now, Limit: pageSize}
+	for {
+		page, err := f.Certificates.Certificates(ctx, q)
+		if err != nil {
+			return fmt.Errorf("searching certificates: %w", err)
+		}
+
+		for _, c := range page.Certificates {
+			if err := fn(c); err != nil {
+				return err
+			}
+		}
+		if page.Next == 0 {
+			return nil
+		}
+		q.Before = page.Next
+	}
+}
+
+func (f *search) considerCertificate(ctx context.Context, c *ca.Certificate, byACME map[string]bool) error {
+	origin, err := f.originOf(ctx, c)
+	if errors.Is(err, ca.ErrEvidenceGone) {
+		origin = credential.Origin{Requester: credential.UnknownRequester, Serial: c.Serial}
+	} else if err != nil {
+		return err
+	}
+
+	d := api.Descendant{Kind: api.CertificateKind, ID: c.Serial, Names: namesOf(c), Through: through(c.Serial, origin), Expires: c.NotAfter}
+	sure := certain
+	hasOwnKey := slices.ContainsFunc(f.ofOwnKey, func(own *ca.Certificate) bool { return own.Done == c.Done })
+	if !hasOwnKey && origin.Serial != f.line && !byACME[origin.Requester] {
+		if sure, err = f.judge(ctx, d, origin); err != nil {
+			return err
+		}
+	}
+
+	// Somebody else began the line of an account's key, so what counts is when this renewal was made.
+	if ofKey := f.keyLines[origin.Serial]; ofKey > sure && c.Serial != origin.Serial {
+		older, err := f.isBeforeSince(ctx, c.Done)
+		if err != nil {
+			return err
+		}
+		if !older {
+			sure = ofKey
+		}
+	}
+
+	// Revoking a client certificate stops the account that logs in with its key. That may be an innocent one whose CSR a thief has used.
+	if account := f.accountOf(c); sure == certain && account != "" {
+		sure = possible
+		d.Through += "; its key logs in as " + account
+	}
+
+	f.addIf(sure, d)
+	return nil
+}
+
+// accountOf returns the service account that the revocation of a certificate would stop, or "".
+func (f *search) accountOf(c *ca.Certificate) string {
+	if len(f.keysInUse) == 0 {
+		return ""
+	}
+	cert, err := certfile.Parse(c.DER)
+	if err != nil || !slices.Contains(cert.ExtKeyUsage, x509.ExtKeyUsageClientAuth) {
+		return ""
+	}
+	return f.keysInUse[sha256.Sum256(cert.RawSubjectPublicKeyInfo)]
+}
+
+// originOf reads the evidence only where the requester does not say enough.
+func (f *search) originOf(ctx context.Context, c *ca.Certificate) (credential.Origin, error) {
+	isIndirect := func(pattern string) bool { return strings.HasPrefix(c.Requester, strings.TrimSuffix(pattern, "*")) }
+	if slices.ContainsFunc(indirectRequesters, isIndirect) {
+		return f.Origin(ctx, c)
+	}
+	return credential.Origin{Requester: c.Requester, Serial: c.Serial, Entry: c.Done}, nil
+}
+
+// namesOf returns the names of a certificate, or its subject if it has none.
+func namesOf(c *ca.Certificate) (names []string) {
+	for _, n := range c.Names {
+		names = append(names, n.Value)
+	}
+	if names != nil {
+		return names
+	}
+
+	cert, err := certfile.Parse(c.DER)
+	if err != nil { // its serial identifies it
+		return []string{}
+	}
+	return []string{cert.Subject.String()}
+}
+
+// findSSHCertificates adds the SSH certificates that are valid.
+func (f *search) findSSHCertificates(ctx context.Context) error {
+	if f.line != "" || f.accountKey != "" {
+		return nil
+	}
+
+	return f.SSH.EachValid(ctx, func(c sshca.Certificate) error {
+		origin, err := f.SSH.OriginOf(ctx, c)
+		if err != nil {
+			return err
+		}
+
+		serial := sshca.Serial(c.Serial).String()
+		_, until := sshca.Validity(c.Certificate)
+		d := api.Descendant{
+			Kind: api.SSHCertificateKind, ID: serial, Names: c.ValidPrincipals, Through: through(serial, origin), Expires: until,
+		}
+		if origin.Serial == f.sshLine {
+			f.add(d)
+			return nil
+		}
+
+		sure, err := f.judge(ctx, d, origin)
+		f.addIf(sure, d)
+		return err
+	})
+}
+
+func (f *search) addIf(sure certainty, d api.Descendant) {
+	switch sure {
+	case certain:
+		f.add(d)
+	case possible:
+		f.addUntraced(d)
+	}
+}
+
+// judge says whether the line of a certificate began with the credential or one of its descendants; 0 if it did not.
+func (f *search) judge(ctx context.Context, d api.Descendant, origin credential.Origin) (certainty, error) {
+	var sure certainty
+	switch {
+	case f.invitation != "" && origin.Invitation == f.invitation, f.descends(origin.Requester), f.descends(origin.Inviter):
+		sure = certain
+	case origin.Requester == credential.UnknownRequester && (f.names == nil || slices.Equal(f.names, d.Names)):
+		sure = possible
+	default:
+		return 0, nil
+	}
+
+	older, err := f.isBeforeSince(ctx, origin.Entry)
+	if err != nil || older {
+		return 0, err
+	}
+	return sure, nil
+}
+
+// isBeforeSince takes the time from an entry of the ledger, because a requester can choose when its certificate begins. 0 stands for an
+// entry that is not known.
+func (f *search) isBeforeSince(ctx context.Context, entry uint64) (bool, error) {
+	if f.since.IsZero() || entry == 0 {
+		return false, nil
+	}
+	leaf, err := f.Entry(ctx, entry)
+	if err != nil {
+		return false, fmt.Errorf("reading the time of entry %d: %w", entry, err)
+	}
+	return leaf.Time.Before(f.since), nil
+}

@@ -1,0 +1,168 @@
+package health
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"chancery/admin"
+	"chancery/audit"
+	"chancery/hsmstore"
+	"chancery/internal/refusal"
+	"chancery/kms"
+	"chancery/kms/tenant"
+	"chancery/ops/backup"
+)
+
+// backupEntries follows the ledger for the newest manifest and the newest wrapped key of each recipient. It has read the events
+// from low up to top, and reads none of them again.
+type backupEntries struct {
+	low, top          uint64
+	manifest, wrapped map[string]Entry
+	dataObject        Entry // the last one that a PKCS #11 program stored
+}
+
+// searchTime bounds a search of the ledger in one reading; the next one continues it.
+const searchTime = 500 * time.Millisecond
+
+// follow reads the events below size that are new, and older ones until each recipient's last manifest is known.
+func (b *backupEntries) follow(ctx context.Context, entries audit.FindStorage, size uint64, recipients []Recipient) (err error) {
+	if b.manifest == nil || len(recipients) == 0 {
+		*b = backupEntries{low: size, top: size, manifest: map[string]Entry{}, wrapped: map[string]Entry{}}
+	}
+	for below := size; below > b.top; {
+		if below, err = b.readPage(ctx, entries, below); err != nil {
+			return err
+		}
+	}
+	b.top = size
+	for begun := time.Now(); slices.ContainsFunc(recipients, b.searching) && time.Since(begun) < searchTime; {
+		low, err := b.readPage(ctx, entries, b.low)
+		if err != nil {
+			return err
+		}
+		b.low = low
+	}
+	return nil
+}
+
+func (b *backupEntries) searching(r Recipient) bool {
+	return b.low > max(r.Leaf, b.manifest[r.Name].Index)
+}
+
+// readPage reads some events below an index, and returns the index of the oldest.
+func (b *backupEntries) readPage(ctx context.Context, entries audit.FindStorage, below uint64) (uint64, error) {
+	page, err := entries.Events(ctx, below, 128)
+	if err != nil {
+		return 0, fmt.Errorf("looking for manifests: %w", err)
+	}
+	oldest := uint64(0)
+	for _, e := range page {
+		oldest = e.Index
+		l, err := audit.DecodeLeaf(e.Bytes)
+		if err != nil { // the sweeper reports entries that do not decode
+			continue
+		}
+		event, _ := l.Get(audit.TagState)
+		if l.Op == audit.OpTenantKey && tenant.Event(event) == tenant.Stored && e.Index > b.dataObject.Index {
+			b.dataObject = Entry{e.Index, l.Time}
+		}
+		if l.Op != audit.OpBackup {
+			continue
+		}
+		name, _ := l.Get(audit.TagRecipient)
+		newest := b.manifest
+		if _, ok := l.Get(audit.TagManifest); !ok {
+			if _, ok := l.Get(audit.TagKey); !ok {
+				continue
+			}
+			newest = b.wrapped
+		}
+		if e.Index > newest[string(name)].Index {
+			newest[string(name)] = Entry{e.Index, l.Time}
+		}
+	}
+	return oldest, nil
+}
+
+func (p *Parts) readRecipients(ctx context.Context, s *Stored) error {
+	size := p.Ledger.Head().Size
+	all, err := p.HSM.Backups.RecipientStatuses(ctx)
+	if err != nil {
+		return err
+	}
+	for _, r := range all {
+		if !r.Removed {
+			s.Recipients = append(s.Recipients, Recipient{RecipientStatus: r, Daily: p.BackupDir != ""})
+		}
+	}
+	if err := p.backups.follow(ctx, p.Entries, size, s.Recipients); err != nil {
+		return err
+	}
+	for i := range s.Recipients {
+		r := &s.Recipients[i]
+		r.Searching = p.backups.searching(*r)
+		r.Wrapped = p.backups.wrapped[r.Name]
+		r.DataObject = p.backups.dataObject
+		if m := p.backups.manifest[r.Name]; m.Index > r.Leaf { // an older one was for another token of that name
+			r.Manifest = m
+		}
+		if r.Daily {
+			r.NewestFile = backup.NewestMade(p.BackupDir, r.Name, time.Now())
+		}
+	}
+	s.LeftOut = p.HSM.Backups.LeftOut()
+	return nil
+}
+
+func (p *Parts) readEncryption(ctx context.Context, s *Stored) error {
+	keys, err := p.Sealer.Keys(ctx, admin.Principal{Kind: admin.ByAdminToken})
+	if err != nil {
+		return err
+	}
+	saved := savedKeys(s)
+	waiting, begun := 0, time.Now()
+	for _, k := range keys {
+		newest := k.Newest()
+		if k.Purpose != audit.PurposeSealing || newest.State() == hsmstore.KeyDestroyed {
+			continue
+		}
+		e := EncryptionKey{Name: k.Name, Encrypts: !newest.Lost() || !k.Policy.VendorBackup}
+		for _, v := range k.Versions() {
+			if v.Number >= k.Policy.OldestVersion {
+				e.Versions = append(e.Versions, v.Name())
+			}
+		}
+		// The exact answer may take a search of the ledger, which is remembered. The finding about the backup covers the rest.
+		shown := waiting < maxShown || slices.ContainsFunc(k.Versions(), kms.Version.Lost)
+		if !saved(newest) && !k.Policy.VendorBackup && shown && time.Since(begun) < searchTime {
+			current, err := p.Sealer.Current(ctx, k)
+			if err != nil && !refusal.Is(err, refusal.WrongState) {
+				return err
+			}
+			e.Encrypts = err == nil && !current.Lost() && current.State() != hsmstore.KeyDestroyed
+			if current.Number != newest.Number && !newest.Lost() {
+				e.Waiting = newest.Name()
+				waiting++
+			}
+		}
+		s.Encryption = append(s.Encryption, e)
+	}
+	return nil
+}
+
+// savedKeys returns a function that reports whether a version is on a backup token and older than that token's last manifest.
+func savedKeys(s *Stored) func(kms.Version) bool {
+	missing := map[[2]string]bool{}
+	for _, r := range s.Recipients {
+		for _, name := range r.Missing {
+			missing[[2]string{r.Name, name}] = true
+		}
+	}
+	return func(v kms.Version) bool {
+		return s.LeftOut[v.Name()] == "" && slices.ContainsFunc(s.Recipients, func(r Recipient) bool {
+			return r.Searching || v.CreationEntry() < r.Manifest.Index && !missing[[2]string{r.Name, v.Name()}]
+		})
+	}
+}

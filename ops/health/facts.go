@@ -1,0 +1,147 @@
+package health
+
+import (
+	"crypto/x509"
+	"time"
+
+	"chancery/admin"
+	"chancery/audit/verify"
+	"chancery/ca"
+	"chancery/ca/endpoint"
+	"chancery/ca/keyless"
+	"chancery/hsmstore"
+	"chancery/hsmstore/drift"
+	"chancery/ops/archiver"
+	"chancery/ops/backup"
+	"chancery/ops/jobs"
+	"chancery/ops/successors"
+)
+
+// Facts are all that is judged.
+type Facts struct {
+	Now  time.Time
+	Node string
+	Live
+	Probed
+	Stored
+	// Unread is why Stored could not be read, and so is from an earlier time or empty; nil: it is current.
+	Unread error
+}
+
+// Live are the facts that the process has in memory.
+type Live struct {
+	OwnCertificate
+	Uptime          time.Duration
+	Alarms          []verify.Alarm
+	CRLsReplaced    []string // that were dated ahead of the clock
+	CRLAhead        error    // one that is, and cannot be replaced
+	Unsynchronized  error    // no time service sets the clock
+	HSMsReady       bool
+	Members         []hsmstore.MemberStatus
+	Keys            []hsmstore.KeyInfo
+	Drift           []drift.Finding
+	Copies          []backup.CopyState
+	Archive         archiver.State
+	UnwrittenBackup error            // why the daily manifest was not written
+	Unusable        map[string]error // issuers that sign no certificates on this node
+	BrokenEndpoints []endpoint.Finding
+	Needs           []successors.Need // what is near its end, with the request for it
+	ClockJump       string            // how the clock jumped within the last hour; "": it did not
+	ClockMismatch   string            // how it differs from the database server's; "": it does not
+}
+
+// OwnCertificate is the certificate with which the server answers.
+type OwnCertificate struct {
+	HTTPS      *x509.Certificate
+	Stopgap    bool   // it is self-signed
+	NotRenewed string // why the last renewal failed; "": it did not
+}
+
+// Probed are the facts that take a write to find out.
+type Probed struct {
+	Disks     []Disk
+	Unwritten error // why a commit did not reach the database
+}
+
+// Disk is the file system of a folder that the server writes to.
+type Disk struct {
+	Use        string // journal, database, backups or spool
+	Dir        string
+	Essential  bool // nothing is signed without it
+	Free, Size uint64
+	Err        error // why an essential one takes no more data
+}
+
+// Stored are the facts that come from the database or depend on it.
+type Stored struct {
+	Issuers         []Issuer
+	Routes          []Route
+	KeyCertificates map[ca.KeyCertificate]time.Time // when the last valid certificate of a key of the cluster ends
+	Supplied        map[string]time.Time            // by key: when the certificate in its signing policy ends
+	Encryption      []EncryptionKey
+	Rotated         []Rotated
+	Quotas          []Quota
+	QuotasFree      time.Time         // the end of the hour for which they were read
+	Recipients      []Recipient       // that are not removed
+	LeftOut         map[string]string // keys that no backup can hold, and why
+	Machines        []admin.Machine   // not revoked, and not expired for longer than the horizon
+	Ownerless       map[string]bool   // IDs of those whose owner may no longer give their roles
+	Logins          map[string]error  // of programs: those that fail, by name
+	PolicyMistakes  []PolicyMistake
+	SSHOverdue      []SSHHost
+	Retried         []jobs.Job // CRL uploads and notices that keep failing
+}
+
+// Issuer is an issuer with its CRLs.
+type Issuer struct {
+	ca.IssuerInfo
+	SPKI      [32]byte
+	NotBefore time.Time
+	NotAfter  time.Time // the earliest of its certificate and those of other CAs above it
+	External  bool      // another CA signed its certificate
+	CRLs      []ca.CRLRecord
+	Due       []ca.CRLRecord  // those to be reissued, if its key is offline
+	Keyless   keyless.Issuers // the CAs above it that a restore could not bring back
+}
+
+// Route leads from a profile, or a provisioner with one of its profiles, to the issuer that signs.
+type Route struct {
+	Profile     string
+	Provisioner string // "": the profile itself
+	Mount       string // a role of a PKI mount or a provisioner of devices, in words, in place of one of ACME
+	Issuer      string
+	Key         string // that it needs besides the issuer's, or ""
+	Validity    time.Duration
+	KeyAlone    bool      // there is no issuer, as with SSH
+	RootsEnd    time.Time // of those that vouch for its devices; zero: it has none
+	NoListener  bool      // its devices have certificates to show, and this node asks for none
+	Requests    bool      // it certifies CSRs
+	Shipped     bool      // the profile or provisioner is as it came with the program
+	InUse       bool      // it is shipped and fails, and certificates that it gave are still valid
+	Err         error     // why profile, provisioner and issuer do not fit together
+}
+
+// EncryptionKey is a sealing key with all its versions.
+type EncryptionKey struct {
+	Name     string
+	Versions []string // keys of the cluster that are not retired
+	Waiting  string   // the newest version, if it does not encrypt for lack of a backup
+	Encrypts bool     // some version does
+}
+
+// Recipient is a backup token.
+type Recipient struct {
+	hsmstore.RecipientStatus
+	Manifest   Entry     // its newest manifest
+	Wrapped    Entry     // the last key that it got
+	DataObject Entry     // the last data object of PKCS #11, which nothing but a manifest brings back
+	Searching  bool      // older entries are still being searched for a manifest
+	Daily      bool      // hsm.backup_dir is set
+	NewestFile time.Time // when the newest manifest in that folder was made; zero: there is none
+}
+
+// Entry is an entry of the ledger; the zero value is none.
+type Entry struct {
+	Index uint64
+	At    time.Time
+}

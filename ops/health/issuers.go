@@ -1,0 +1,259 @@
+package health
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"chancery/audit"
+	"chancery/ops/notices"
+	"chancery/signing"
+)
+
+// What stops certificates, now or later.
+var (
+	IssuerStopped  = &Kind{Name: "issuer-stopped", Job: Certificates, Event: notices.IssuanceStopped}
+	RouteBroken    = &Kind{Name: "policy-unusable", Job: Certificates, Event: notices.IssuanceStopped}
+	IssuerShortens = &Kind{Name: "issuer-shortens", Job: Certificates, Event: notices.IssuerShortening}
+	IssuerEnds     = &Kind{Name: "issuer-ends", Job: Certificates, Event: notices.IssuerExpiring}
+
+	SubordinateEnds = &Kind{Name: "subordinate-ends", Job: Certificates, Event: notices.IssuerExpiring}
+)
+
+func (r Route) name() string {
+	if r.Mount != "" {
+		return r.Mount
+	}
+	if r.Provisioner != "" {
+		return "provisioner " + r.Provisioner
+	}
+	return "profile " + r.Profile
+}
+
+// setUp reports whether the CA is meant to issue by a route. A shipped profile that its issuer was never made for is not, such
+// as smime under an issuer for TLS. Nor is the default provisioner, which cannot be removed, once its profile excludes ACME and no
+// client is left to renew.
+func (r Route) setUp() bool {
+	return (r.Provisioner+r.Mount != "" || r.Requests) && (r.Err == nil || !r.Shipped || r.InUse)
+}
+
+// chainOf returns an issuer and the local ones above it.
+func (j *judge) chainOf(i *Issuer) (chain []*Issuer) {
+	for ; i != nil && !slices.Contains(chain, i); i = j.issuerByName[i.Parent] {
+		chain = append(chain, i)
+	}
+	return chain
+}
+
+// issuerObstacle returns why an issuer signs no certificates now, or nil.
+func (j *judge) issuerObstacle(name string) *obstacle {
+	i := j.issuerByName[name]
+	if i == nil {
+		return &obstacle{why: say("there is no issuer %s", name), cure: "chancery ca list"}
+	}
+	for _, up := range j.chainOf(i) {
+		switch {
+		case up.Revoked:
+			return &obstacle{why: say("the certificate of %s is revoked", up.Name), cure: j.successorCure(up)}
+		case j.Now.After(up.NotAfter):
+			return &obstacle{why: say("the certificate of %s expired at %s", up.Name, date(up.NotAfter)), cure: j.successorCure(up)}
+		case j.Now.Before(up.NotBefore):
+			return &obstacle{
+				why:  say("the certificate of %s is not valid before %s", up.Name, date(up.NotBefore)),
+				cure: say("Check the clock, and if it is right: %s", j.successorCure(up)),
+			}
+		}
+	}
+	switch {
+	case i.Closed:
+		return &obstacle{why: say("it is closed"), cure: say("Name another issuer in these policies: %s", "chancery apply -f DIR")}
+	case i.Halted:
+		return &obstacle{why: say("its CRL is incorrect and has not been reissued yet"), cure: "chancery audit verify"}
+	}
+	return j.keyObstacle(i.Key)
+}
+
+// issuance finds the profiles and provisioners that cannot issue. Those that one issuer stops are one finding.
+func (j *judge) issuance() {
+	works := map[string]bool{}
+	stopped := map[string][]string{} // by issuer
+	for _, r := range j.Routes {
+		if !r.setUp() {
+			continue
+		}
+		name := r.name()
+		if _, seen := works[name]; !seen {
+			works[name] = true
+		}
+		if r.Err != nil {
+			works[name] = false
+			j.add(Finding{
+				Kind: RouteBroken, Severity: Broken, Subject: name,
+				Text:   say("Every request to %s is refused: %s", name, r.Err),
+				Cure:   routeCure(r.Err),
+				Public: "a profile or provisioner cannot issue certificates",
+			})
+			continue
+		}
+		if o := j.keyObstacle(r.Key); r.Key != "" && o != nil {
+			works[name] = false
+			j.add(Finding{
+				Kind: RouteBroken, Severity: Broken, Subject: name, Cure: o.cure,
+				Text:   say("Every request to %s is refused: %s", name, o.why),
+				Public: "a profile or provisioner cannot issue certificates",
+			})
+			continue
+		}
+		if r.KeyAlone {
+			continue
+		}
+		o := j.issuerObstacle(r.Issuer)
+		if o == nil || o.offline && r.Provisioner+r.Mount == "" { // people can wait for officers, programs cannot
+			continue
+		}
+		works[name] = false
+		if !slices.Contains(stopped[r.Issuer], name) {
+			stopped[r.Issuer] = append(stopped[r.Issuer], name)
+		}
+	}
+	for _, r := range j.Routes {
+		if affects := stopped[r.Issuer]; affects != nil {
+			delete(stopped, r.Issuer)
+			o := j.issuerObstacle(r.Issuer)
+			j.add(Finding{
+				Kind: IssuerStopped, Severity: Broken, Subject: r.Issuer, Affects: affects,
+				Text:   say("The issuer %s signs no certificates: %s", r.Issuer, o.why),
+				Cure:   o.cure,
+				Public: "the issuer " + r.Issuer + " signs no certificates",
+			})
+		}
+	}
+	j.logins()
+	deviceRootEnds(j)
+	missingListeners(j)
+	overdueSSHHosts(j)
+	working := 0
+	for _, ok := range works {
+		if ok {
+			working++
+		}
+	}
+	j.summarize(Certificates, "%d of %d profiles and provisioners can issue", working, len(works))
+	if at := slices.IndexFunc(j.Routes, func(r Route) bool { return r.Provisioner != "" && !r.setUp() }); at >= 0 {
+		j.summarize(Certificates, "%s; %s is off: %s", j.report.Summary[Certificates], j.Routes[at].name(), j.Routes[at].Err)
+	}
+}
+
+// open reports whether an issuer is meant to sign certificates.
+func (j *judge) open(i *Issuer) bool {
+	return !i.Closed && !slices.ContainsFunc(j.chainOf(i), func(up *Issuer) bool { return up.Revoked })
+}
+
+// reliance returns what needs an issuer, and those of them that get shorter certificates because it ends.
+func (j *judge) reliance(i *Issuer) (all, shortened []string) {
+	note := func(name string, validity time.Duration) {
+		if !slices.Contains(all, name) {
+			all = append(all, name)
+		}
+		if j.within(validity, i.NotAfter) && !slices.Contains(shortened, name) {
+			shortened = append(shortened, name)
+		}
+	}
+	for _, r := range j.Routes {
+		validity := r.Validity
+		if r.Shipped && r.Profile == signing.ProfileFor(audit.PurposeTimestamp) { // it would warn for most of the issuer's life
+			if !j.stamps {
+				continue
+			}
+			validity = min(validity, i.NotAfter.Sub(i.NotBefore)/3)
+		}
+		if r.Issuer == i.Name && r.setUp() && r.Err == nil {
+			note(r.name(), validity)
+		}
+	}
+	for _, below := range j.Issuers {
+		relies := below.Parent == i.Name && below.Name != i.Name && i.Successor == "" // else its own successor goes to that one
+		if relies && j.open(&below) && !j.within(-Horizon, below.NotAfter) {
+			// An adopted issuer may last as long as its root, which is no reason to warn from the first day.
+			note("issuer "+below.Name, min(below.NotAfter.Sub(below.NotBefore), i.NotAfter.Sub(i.NotBefore)/3))
+		}
+	}
+	return all, shortened
+}
+
+// isParent reports whether an issuer has signed others. If none of them is in use, it was replaced, as in the rollover of a root.
+func (j *judge) isParent(i *Issuer) bool {
+	return slices.ContainsFunc(j.Issuers, func(below Issuer) bool { return below.Parent == i.Name && below.Name != i.Name })
+}
+
+// issuerEnds announces the end of each issuer twice: when it begins to shorten certificates, and at the horizon.
+func (j *judge) issuerEnds() {
+	for n := range j.Issuers {
+		i := &j.Issuers[n]
+		all, shortened := j.reliance(i)
+		if !j.open(i) || len(all) == 0 && (j.isParent(i) || j.within(-Horizon, i.NotAfter)) {
+			continue
+		}
+		kind := EndOfIssuer
+		if i.Parent == i.Name && !i.External {
+			kind = EndOfRoot
+		}
+		j.addEnd(End{Kind: kind, Name: i.Name, At: i.NotAfter})
+		f := Finding{Severity: Warning, Subject: i.Name, Ends: i.NotAfter, Cure: j.successorCure(i)}
+		f.Public = "the certificate of the issuer " + i.Name + " ends at " + date(i.NotAfter)
+		if j.Now.After(i.NotAfter) && len(all) > 0 { // what relies on it is reported as stopped
+			continue
+		}
+		if len(shortened) > 0 {
+			f.Kind, f.Affects = IssuerShortens, shortened
+			f.Text = say("Certificates from %s are shortened to the end of its chain, %s", i.Name, date(i.NotAfter))
+			j.add(f)
+		}
+		if j.within(Horizon, i.NotAfter) {
+			f.Kind, f.Affects = IssuerEnds, all
+			f.Text = say("Clients reject all certificates of %s from %s, the end of its chain", i.Name, date(i.NotAfter))
+			j.add(f)
+		}
+	}
+}
+
+// subordinateEnds announces the end of each CA whose key is elsewhere, until it is renewed or revoked. Only its owner can renew it,
+// so one that lasts long is announced 90 days ahead.
+func (j *judge) subordinateEnds() {
+	for n := range j.Issuers {
+		cut := slices.ContainsFunc(j.chainOf(&j.Issuers[n]), func(up *Issuer) bool { return up.Revoked })
+		for _, s := range j.Issuers[n].Subordinates {
+			ends := s.Cert.NotAfter
+			if cut || s.Revoked != nil || s.Renewed || j.within(-Horizon, ends) {
+				continue
+			}
+			j.addEnd(End{Kind: EndOfSubordinate, Name: s.Name, At: ends})
+			if !j.within(min(3*Horizon, ends.Sub(s.Cert.NotBefore)/3), ends) {
+				continue
+			}
+			renew := "chancery ca sign " + s.Name + " --csr FILE"
+			j.add(Finding{
+				Kind: SubordinateEnds, Severity: Warning, Subject: s.Name, Ends: ends,
+				Text: say("Clients reject all certificates of %s from %s, the end of its chain", s.Name, date(ends)),
+				Cure: say("Have its owner create a request, or revoke it if it is no longer used: %s", renew),
+			})
+		}
+	}
+}
+
+// routeObstacle returns why the keys of the cluster get no certificates of a profile, or nil. issuer may be "".
+func (j *judge) routeObstacle(profile, issuer string) *obstacle {
+	at := slices.IndexFunc(j.Routes, func(r Route) bool { return r.Profile == profile && r.Provisioner+r.Mount == "" })
+	if at < 0 {
+		return nil // the database has not been read yet
+	}
+	r := j.Routes[at]
+	if r.Err != nil && issuer == "" {
+		return &obstacle{why: r.Err.Error(), cure: say("Correct the policy: %s", "chancery apply -f DIR")}
+	}
+	issuer = cmp.Or(issuer, r.Issuer)
+	if i := j.issuerByName[issuer]; i != nil && i.Closed && !i.Revoked && j.Now.Before(i.NotAfter) {
+		return j.keyObstacle(i.Key) // it is closed only to requests
+	}
+	return j.issuerObstacle(issuer)
+}

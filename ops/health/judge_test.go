@@ -1,0 +1,410 @@
+package health_test
+
+import (
+	"crypto/sha256"
+	"crypto/x509"
+	"errors"
+	"fmt"
+	"io/fs"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"chancery/admin"
+	"chancery/admin/requesters"
+	"chancery/audit"
+	"chancery/audit/verify"
+	"chancery/ca"
+	"chancery/ca/keyless"
+	"chancery/hsmstore"
+	"chancery/hsmstore/gather"
+	"chancery/ops/health"
+	"chancery/ops/jobs"
+	"chancery/ops/notices"
+	"chancery/ops/publish"
+	"chancery/test/kit/manual"
+)
+
+const (
+	day  = 24 * time.Hour
+	year = 365 * day
+)
+
+var start = time.Date(2027, 1, 1, 0, 0, 0, 0, time.UTC)
+
+func key(name string, purpose audit.Purpose) hsmstore.KeyInfo {
+	record := hsmstore.KeyRecord{Name: name, Purpose: purpose, State: hsmstore.KeyUsable, SPKI: []byte(name), Members: []string{"alpha"}}
+	return hsmstore.KeyInfo{KeyRecord: record, Ready: []string{"alpha"}}
+}
+
+func issuer(name string, life time.Duration, now time.Time) health.Issuer {
+	return health.Issuer{
+		IssuerInfo: ca.IssuerInfo{Name: name, Parent: "root", Key: name},
+		SPKI:       sha256.Sum256([]byte(name)), NotBefore: start, NotAfter: start.Add(life),
+		CRLs: []ca.CRLRecord{{Number: 1, ThisUpdate: now, Renew: now.Add(day / 2), NextUpdate: now.Add(day)}},
+	}
+}
+
+// The places in the lists of [sound].
+const (
+	root, issuing                         = 0, 1 // issuers and keys
+	responder, release, orders, ordersTwo = 2, 3, 4, 5
+)
+
+// sound is a CA of some age in which nothing but time has passed.
+func sound(age time.Duration) *health.Facts {
+	now := start.Add(age)
+	f := &health.Facts{Now: now, Node: "n1"}
+	f.HSMsReady = true
+	f.Members = []hsmstore.MemberStatus{{Name: "alpha", State: hsmstore.Up}, {Name: "beta", State: hsmstore.Up}}
+	f.Keys = []hsmstore.KeyInfo{
+		key("root", audit.PurposeIssuer), key("issuing", audit.PurposeIssuer), key("responder", audit.PurposeOCSP),
+		key("release", audit.PurposeCode), key("orders", audit.PurposeSealing), key("orders.v2", audit.PurposeSealing),
+	}
+	f.HTTPS = &x509.Certificate{NotBefore: now.Add(-day), NotAfter: now.Add(89 * day)}
+	f.Disks = []health.Disk{{Use: "journal", Dir: "/var/lib/chancery", Free: 50 << 30, Size: 100 << 30}}
+	f.Issuers = []health.Issuer{issuer("root", 20*year, now), issuer("issuing", 5*year, now)}
+	f.Issuers[issuing].OCSP = "responder"
+	f.Routes = []health.Route{
+		{Profile: "tls-server", Issuer: "issuing", Validity: 90 * day, Requests: true, Shipped: true},
+		{Profile: "code-signing", Issuer: "issuing", Validity: year, Requests: true, Shipped: true},
+		{Profile: "time-stamping", Issuer: "issuing", Validity: 3 * year, Requests: true, Shipped: true},
+		{Profile: "ocsp", Issuer: "issuing", Validity: 30 * day, Shipped: true},
+		{Profile: "tls-server", Provisioner: "default", Issuer: "issuing", Validity: 90 * day},
+	}
+	f.KeyCertificates = map[ca.KeyCertificate]time.Time{certificate("responder", "ocsp"): now.Add(20 * day)}
+	f.Encryption = []health.EncryptionKey{{Name: "orders", Versions: []string{"orders", "orders.v2"}, Encrypts: true}}
+	f.LeftOut = map[string]string{}
+	f.Recipients = []health.Recipient{{Manifest: health.Entry{Index: 9, At: now}, Wrapped: health.Entry{Index: 8}}}
+	f.Recipients[0].Name, f.Recipients[0].Keys = "far", len(f.Keys)
+	return f
+}
+
+func certificate(key, profile string) ca.KeyCertificate {
+	return ca.KeyCertificate{Key: sha256.Sum256([]byte(key)), Issuer: sha256.Sum256([]byte("issuing")), Profile: profile}
+}
+
+func machine(f *health.Facts, name string, age, left time.Duration) *admin.Machine {
+	f.Machines = append(f.Machines, admin.Machine{Name: name, Created: f.Now.Add(-age), Expires: f.Now.Add(left)})
+	return &f.Machines[len(f.Machines)-1]
+}
+
+func quota(f *health.Facts, inHour, inAll uint64, left time.Duration) {
+	used := gather.Used{InHour: inHour, InAll: inAll}
+	f.Quotas = []health.Quota{{Key: "release", Quota: gather.Quota{PerHour: 10, Total: 100}, Used: used}}
+	f.QuotasFree = f.Now.Add(left)
+}
+
+func offlineRoot(f *health.Facts) {
+	f.Members = append(f.Members, hsmstore.MemberStatus{Name: "safe", State: hsmstore.Inactive, Role: hsmstore.RoleOffline})
+	f.Keys[root].Members, f.Keys[root].Ready = []string{"safe"}, nil
+}
+
+// lostRoot adds an issuer whose root a restore could not bring back.
+func lostRoot(f *health.Facts, left time.Duration) *health.Issuer {
+	below := issuer("below", 5*year, f.Now)
+	below.Parent, below.Key = "below", "issuing"
+	last := map[uint64]*ca.Published{0: {NextUpdate: f.Now.Add(left)}}
+	below.Keyless = keyless.Issuers{{Record: keyless.Record{Name: "lost"}, Published: last}}
+	f.Issuers = append(f.Issuers, below)
+	return &f.Issuers[len(f.Issuers)-1]
+}
+
+// lose makes keys, and the issuers of their names, lost.
+func lose(f *health.Facts, keys ...int) {
+	for _, n := range keys {
+		f.Keys[n].Members, f.Keys[n].Ready = nil, nil
+		if n <= issuing {
+			f.Issuers[n].Lost = true
+		}
+	}
+}
+
+// found returns the findings as "check subject", with a ! for what is broken.
+func found(r *health.Report) string {
+	var out []string
+	for _, f := range r.Findings {
+		out = append(out, f.Kind.Name+" "+f.Subject+map[health.Severity]string{health.Broken: "!"}[f.Severity])
+	}
+	return strings.Join(out, ", ")
+}
+
+func TestJudge(t *testing.T) {
+	type facts = health.Facts
+	page, err := fs.ReadFile(manual.Repository, "docs/operating/monitoring.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, c := range []struct {
+		name   string
+		change func(f *facts)
+		want   string
+	}{
+		{"nothing", func(*facts) {}, ""},
+		{"issuing key disabled", func(f *facts) { f.Keys[issuing].State = hsmstore.KeyDisabled },
+			"issuer-stopped issuing!, crl-old issuing.crl, ocsp issuing, key-certificate release"},
+		{"root revoked", func(f *facts) { f.Issuers[root].Revoked = true }, "issuer-stopped issuing!, key-certificate release"},
+		{"default issuer closed", func(f *facts) { f.Issuers[issuing].Closed = true }, "issuer-stopped issuing!"},
+		{"provisioner that cannot work", func(f *facts) { f.Routes[4].Err = errors.New("no") }, "policy-unusable provisioner default!"},
+		{"shipped profile that its issuer is not for", func(f *facts) { f.Routes[2].Err = errors.New("usages") }, ""},
+		{"root key disabled", func(f *facts) { f.Keys[root].State = hsmstore.KeyDisabled }, "crl-old root.crl"},
+		{"offline root", offlineRoot, ""},
+		{"offline root with a revocation", func(f *facts) {
+			offlineRoot(f)
+			f.Issuers[root].Due = f.Issuers[root].CRLs
+		}, "crl-old root.crl"},
+		{"root that was not restored", func(f *facts) { lostRoot(f, 180*day) }, "crl-old lost.crl"},
+		{"its last CRL expired", func(f *facts) { lostRoot(f, 0) }, "crl-old lost.crl!"},
+		{"its CAs are replaced", func(f *facts) { lostRoot(f, 0).Closed = true }, ""},
+		{"CRL late", func(f *facts) { f.Now = f.Now.Add(19 * time.Hour) }, "crl-old root.crl, crl-old issuing.crl"},
+		{"CRL expired", func(f *facts) { f.Issuers[issuing].CRLs[0].NextUpdate = f.Now }, "crl-old issuing.crl!"},
+		{"replaced issuer that nobody relies on", func(f *facts) {
+			old := issuer("old", year+day, start)
+			old.Closed = true
+			f.Issuers = append(f.Issuers, old)
+		}, ""},
+		{"upload fails", func(f *facts) { f.Retried = []jobs.Job{{Kind: publish.JobKind, Key: "cdn/ab/0"}} }, "crl-upload cdn"},
+		{"notices fail", func(f *facts) { f.Retried = []jobs.Job{{Kind: notices.JobKind, Key: "ops/x"}} }, "notices ops"},
+		{"responder's key disabled", func(f *facts) { f.Keys[responder].State = hsmstore.KeyDisabled },
+			"ocsp issuing!, key-stopped responder"},
+		{"responder not asked yet", func(f *facts) { clear(f.KeyCertificates) }, ""},
+		{"signing key disabled", func(f *facts) { f.Keys[release].State = hsmstore.KeyDisabled }, "key-stopped release"},
+		{"signing key away", func(f *facts) { f.Keys[release].Ready = nil }, "key-away release!"},
+		{"signing key quarantined", func(f *facts) { f.Keys[release].State = hsmstore.KeyQuarantined }, "key-stopped release!"},
+		{"signing key unproved", func(f *facts) { f.Keys[release].State = hsmstore.KeyUnproved }, "key-unproved release"},
+		{"signing certificate that renews", func(f *facts) { f.KeyCertificates[certificate("release", "code-signing")] = f.Now }, ""},
+		{"supplied certificate ends", func(f *facts) { f.Supplied = map[string]time.Time{"release": f.Now.Add(29 * day)} },
+			"key-certificate release"},
+		{"supplied certificate ended", func(f *facts) { f.Supplied = map[string]time.Time{"release": f.Now} }, "key-certificate release!"},
+		{"one version disabled", func(f *facts) { f.Keys[orders].State = hsmstore.KeyDisabled }, "key-stopped orders!"},
+		{"all versions disabled", func(f *facts) {
+			f.Keys[orders].State = hsmstore.KeyDisabled
+			f.Keys[ordersTwo].State = hsmstore.KeyDisabled
+		}, "key-stopped orders"},
+		{"retired version disabled", func(f *facts) {
+			f.Keys[orders].State = hsmstore.KeyDisabled
+			f.Encryption[0].Versions = []string{"orders.v2"}
+		}, ""},
+		{"quota nearly used", func(f *facts) { quota(f, 9, 99, time.Minute) }, ""},
+		{"quota of the hour used", func(f *facts) { quota(f, 10, 99, time.Minute) }, "quota-spent release!"},
+		{"that hour is over", func(f *facts) { quota(f, 10, 99, 0) }, ""},
+		{"total used", func(f *facts) { quota(f, 0, 100, 0) }, "quota-spent release"},
+		{"version without backup", func(f *facts) { f.Encryption[0].Waiting = "orders.v2" }, "key-needs-backup orders"},
+		{"no backup", func(f *facts) { f.Recipients = nil }, "no-backup backup"},
+		{"keys missing", func(f *facts) { f.Recipients[0].Missing = []string{"root"} }, "backup-keys-missing far"},
+		{"data object newer than the manifest", func(f *facts) { f.Recipients[0].DataObject.Index = 10 }, "backup-manifest far"},
+		{"key newer than the manifest", func(f *facts) { f.Recipients[0].Wrapped.Index = 10 }, "backup-manifest far"},
+		{"verification failed", func(f *facts) { f.Recipients[0].Failure = "no token" }, "backup-unverified far"},
+		{"manifest a month old", func(f *facts) { f.Recipients[0].Manifest.At = f.Now.Add(-31 * day) }, "backup-old far"},
+		{"daily manifest missing", func(f *facts) { f.Recipients[0].Daily, f.Uptime = true, time.Hour }, "backup-old far"},
+		{"daily manifest fails", func(f *facts) {
+			f.Recipients[0].Daily, f.Uptime, f.UnwrittenBackup = true, time.Second, errors.New("not a directory")
+		}, "backup-old far"},
+		{"credentials", func(f *facts) {
+			machine(f, "due", 300*day, 20*day)
+			machine(f, "later", 300*day, 40*day)
+			machine(f, "short-lived", day, 6*day)
+			machine(f, "never-used", 300*day, -day)
+			machine(f, "lapsed", 300*day, -day).LastUsed = start
+			machine(f, "replaced", 300*day, -day).LastUsed = start
+			machine(f, "replaced", day, 300*day)
+		}, "credential-ends due, credential-ends lapsed"},
+		{"accounts that renew their tokens", func(f *facts) {
+			renewing := func(name string, tokenLeft, accountLeft time.Duration) {
+				m := machine(f, name, 300*day, tokenLeft)
+				m.TokenLife, m.AccountEnds = 7*day, f.Now.Add(accountLeft)
+			}
+			renewing("fresh", 6*day, 60*day)
+			renewing("overdue", 2*day, 60*day)
+			renewing("ending", 6*day, 20*day)
+		}, "credential-ends overdue, credential-ends ending"},
+		{"replaced credentials", func(f *facts) {
+			rotated := func(name string, since, oldUsed, newUsed time.Duration) {
+				old := machine(f, name, 100*day, 4*day-since)
+				old.ID, old.Replaced, old.LastUsed = name, f.Now.Add(-since), f.Now.Add(-oldUsed)
+				next := machine(f, name, 100*day, year)
+				next.Account = name
+				if newUsed > 0 {
+					next.LastUsed = f.Now.Add(-newUsed)
+				}
+			}
+			rotated("switched", 3*day, 60*time.Hour, time.Hour)
+			rotated("switching", day, time.Hour, 0)
+			rotated("forgotten", 3*day, 9*day, 0)
+			rotated("shared", 3*day, time.Hour, time.Hour)
+		}, "credential-replaced forgotten, credential-replaced shared"},
+		{"accounts beside routes without a profile", func(f *facts) {
+			f.Routes = append(f.Routes, health.Route{Mount: "ssh default users", KeyAlone: true, Key: "release"})
+			machine(f, "token", day, year)
+			machine(f, "no-certificate", day, year).Kind = admin.MachineCertificate
+		}, ""},
+		{"client certificate not renewed", func(f *facts) {
+			m := machine(f, "shop", day, year)
+			m.Kind = admin.MachineCertificate
+			m.Secret = certificate("shop", "tls-server").Key
+			f.KeyCertificates[certificate("shop", "tls-server")] = f.Now.Add(day)
+		}, "client-certificate shop"},
+		{"pattern that matches nobody", func(f *facts) {
+			mistake := requesters.Mistake{Member: "family.only", Pattern: "login:ci/job", Hint: "login:LOGIN/ROLE/*"}
+			f.PolicyMistakes = []health.PolicyMistake{{Policy: "sealing customers", Mistake: mistake}}
+		}, "matches-nobody sealing customers"},
+		{"owner left", func(f *facts) {
+			machine(f, "shop", day, year).ID = "1"
+			f.Ownerless = map[string]bool{"1": true}
+		}, "credential-ownerless shop"},
+		{"own certificate overdue", func(f *facts) { f.HTTPS.NotBefore = f.Now.Add(-year); f.HTTPS.NotAfter = f.Now.Add(day) },
+			"https-certificate n1"},
+		{"own certificate expired", func(f *facts) { f.HTTPS.NotAfter = f.Now.Add(-time.Hour) }, "https-certificate n1!"},
+		{"HSM down", func(f *facts) { f.Members[1].State = hsmstore.Down }, "hsm-down beta"},
+		{"no HSM", func(f *facts) { f.HSMsReady, f.Keys[release].Ready = false, nil }, "no-hsm HSMs!"},
+		{"disk low", func(f *facts) { f.Disks[0].Free = 4 << 30 }, "disk-low journal"},
+		{"disk full", func(f *facts) { f.Disks[0].Err, f.HSMsReady = audit.ErrDiskFull, false }, "disk-full journal!"},
+		{"database away", func(f *facts) { f.Unwritten = audit.ErrUnavailable },
+			"database database!, crl-old root.crl, crl-old issuing.crl"},
+		{"clock", func(f *facts) {
+			f.Unsynchronized = errors.New("no")
+			f.Keys = append(f.Keys, key("stamps", audit.PurposeTimestamp))
+		}, "no-timestamps timestamps!, clock-unsynchronized clock"},
+		{"alarm", func(f *facts) { f.Alarms = []verify.Alarm{{Promise: "surplus", Index: audit.NoIndex}} }, "ledger-alarm surplus"},
+		{"stretch never seen", func(f *facts) { f.Archive.Unverified = errors.New("no") }, "archive-unverified archive!"},
+		{"expired certificates archived", func(f *facts) { f.Archive.Horizon = f.Now.Add(-day) }, ""},
+		{"valid certificates archived", func(f *facts) { f.Archive.Horizon = f.Now.Add(day) }, "archive-ahead archive"},
+		{"ledger closed", func(f *facts) { f.Alarms = []verify.Alarm{{Promise: "P9", Index: 3, Closed: true}} },
+			"ledger-closed P9 entry 3!"},
+	} {
+		f := sound(year)
+		c.change(f)
+		r := health.Judge(f)
+		if got := found(r); got != c.want {
+			t.Errorf("%s: found %q, want %q", c.name, got, c.want)
+		}
+		if broken := strings.Contains(c.want, "!"); broken != (r.Status().State == "broken") {
+			t.Errorf("%s: the state is %s", c.name, r.Status().State)
+		}
+		for _, one := range r.Findings {
+			if one.Text == "" || one.Cure == "" || strings.Contains(one.Text+one.Cure, "%!") {
+				t.Errorf("%s: text %q, cure %q", c.name, one.Text, one.Cure)
+			}
+			if !strings.Contains(string(page), "`"+one.Kind.Name+"`") {
+				t.Errorf("docs/operating/monitoring.md lacks the check %s", one.Kind.Name)
+			}
+			if one.Kind.Event != "" && !slices.Contains(notices.Events, one.Kind.Event) {
+				t.Errorf("no target can ask for %s", one.Kind.Event)
+			}
+			private := []string{"alpha", "beta", "far", "release", "orders", "due", "lapsed", "backup", "/var"}
+			if slices.ContainsFunc(private, func(word string) bool { return strings.Contains(one.Public, word) }) {
+				t.Errorf("%s: strangers read %q", c.name, one.Public)
+			}
+		}
+	}
+}
+
+func TestCuresOfKeys(t *testing.T) {
+	type facts = health.Facts
+	succeed := func(f *facts) { f.Issuers[root].Successor = "root-2" }
+	for _, c := range []struct {
+		lost       []int
+		change     func(f *facts)
+		want, cure string
+	}{
+		{[]int{orders}, func(*facts) {}, "key-stopped orders", "chancery key destroy orders"},
+		{[]int{ordersTwo}, func(*facts) {}, "key-stopped orders.v2", "chancery key rotate orders"},
+		{[]int{ordersTwo}, func(f *facts) { f.Encryption[0].Encrypts = false }, "key-stopped orders!", "chancery key rotate orders"},
+		{[]int{orders}, func(f *facts) { f.Encryption[0].Encrypts, f.Encryption[0].Waiting = false, "orders.v2" },
+			"key-stopped orders!", "chancery hsm backup far --out DIR"},
+		{nil, func(f *facts) { f.Encryption[0].Waiting, f.LeftOut["orders.v2"] = "orders.v2", "confined" },
+			"key-needs-backup orders", "vendor_backup: true"},
+		{[]int{release}, func(*facts) {}, "key-stopped release", "chancery key destroy release"},
+		{[]int{issuing}, func(*facts) {}, "issuer-stopped issuing!", "chancery ca rotate issuing --compromised"},
+		{[]int{root, issuing}, func(*facts) {}, "issuer-stopped issuing!", "chancery ca rotate root"},
+		{[]int{root}, func(*facts) {}, "crl-old root.crl", "chancery ca rotate root"},
+		{[]int{root}, succeed, "crl-old root.crl", "chancery ca rotate issuing --compromised"},
+	} {
+		f := sound(year)
+		lose(f, c.lost...)
+		c.change(f)
+		r := health.Judge(f)
+		if first, _, _ := strings.Cut(found(r), ", "); first != c.want || !strings.Contains(r.Findings[0].Cure, c.cure) {
+			t.Errorf("lost %v: want %s with the cure %q, found %+v", c.lost, c.want, c.cure, r.Findings)
+		}
+	}
+}
+
+func TestSummariesAgreeWithTheState(t *testing.T) {
+	f := sound(year)
+	quota(f, 10, 99, time.Minute)
+	if got := health.Judge(f).Summary[health.Keys]; got != "5 of 6 keys can be used" {
+		t.Errorf("with a used-up quota: %q", got)
+	}
+	f.HSMsReady = false
+	if got := health.Judge(f).Summary[health.Revocation]; !strings.Contains(got, "cannot sign") {
+		t.Errorf("without an HSM: %q", got)
+	}
+}
+
+// Nobody touches the CA: each warning comes on its day, and stays until the end.
+func TestEndsAreAnnounced(t *testing.T) {
+	first := map[string]time.Duration{}
+	for age := day; age < 6*year; age += day {
+		r := health.Judge(sound(age))
+		for _, f := range r.Findings {
+			if _, seen := first[f.Kind.Name]; !seen {
+				first[f.Kind.Name] = 5*year - age
+			}
+		}
+		if announced := strings.Contains(fmt.Sprint(r.Public()), "issuer issuing"); announced != (age >= 4*year) {
+			t.Fatalf("on day %d strangers read %v", age/day, r.Public())
+		}
+	}
+	for check, left := range map[string]time.Duration{"issuer-shortens": year, "issuer-ends": 30 * day, "issuer-stopped": -day} {
+		if first[check] != left {
+			t.Errorf("%s comes %d days before the end, want %d", check, first[check]/day, left/day)
+		}
+	}
+}
+
+// A root warns when the next issuer would be shortened, and no longer after a rollover.
+func TestEndOfRoot(t *testing.T) {
+	f := sound(15*year + day)
+	f.Issuers[issuing].NotBefore, f.Issuers[issuing].NotAfter = start.Add(14*year), start.Add(19*year)
+	if got := found(health.Judge(f)); got != "issuer-shortens root" {
+		t.Errorf("found %q", got)
+	}
+	f.Now = start.Add(20*year - day)
+	f.Issuers[issuing].Closed = true
+	if got := found(health.Judge(f)); strings.Contains(got, "issuer-ends") || strings.Contains(got, "issuer-shortens") {
+		t.Errorf("after the rollover: %q", got)
+	}
+}
+
+// Receivers of released events recognize a trouble by its subject, and see no flood.
+func TestTroubles(t *testing.T) {
+	f := sound(year)
+	f.Members[1].State = hsmstore.Down
+	f.CRLsReplaced = []string{"the clock had run ahead"}
+	for i := range 5000 {
+		k := key(fmt.Sprint("k", i), audit.PurposeDecrypt)
+		k.Ready = nil
+		f.Keys = append(f.Keys, k)
+	}
+	var got []string
+	for _, trouble := range health.Judge(f).Troubles() {
+		got = append(got, string(trouble.Event)+" "+trouble.Subject)
+	}
+	for _, want := range []string{"hsm.member-down beta at n1", "hsm.member-down key k0 at n1", "crl.old clock of n1"} {
+		if !slices.Contains(got, want) || len(got) != 23 {
+			t.Errorf("%q is not in %q", want, got)
+		}
+	}
+}
+
+func BenchmarkJudge(b *testing.B) {
+	f := sound(year)
+	for i := range 5000 {
+		f.Keys = append(f.Keys, key(fmt.Sprint("k", i), audit.PurposeCode))
+	}
+	for b.Loop() {
+		health.Judge(f)
+	}
+}

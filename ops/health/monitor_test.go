@@ -1,0 +1,115 @@
+package health_test
+
+import (
+	"context"
+	"strings"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"chancery/audit"
+	"chancery/ops/health"
+)
+
+// database is a source that can fail, or hang whatever its context says.
+type database struct {
+	facts *health.Facts
+	reads int
+	err   error
+	hang  chan struct{}
+}
+
+func (d *database) Live(bool) health.Live { return d.facts.Live }
+
+func (d *database) Probe(context.Context) health.Probed { return health.Probed{Unwritten: d.err} }
+
+func (d *database) Stored(context.Context) (health.Stored, error) {
+	d.reads++
+	if d.hang != nil {
+		<-d.hang
+	}
+	return d.facts.Stored, d.err
+}
+
+func newMonitor() (*health.Monitor, *database) {
+	time.Sleep(time.Until(start.Add(year)))
+	d := &database{facts: sound(year)}
+	return health.New("n1", d), d
+}
+
+func TestOnlyReportReadsEveryTime(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m, d := newMonitor()
+		for range 20 {
+			m.Recent(t.Context())
+			time.Sleep(time.Second)
+		}
+		if d.reads != 2 {
+			t.Errorf("anonymous callers caused %d reads in 20 s", d.reads)
+		}
+		d.facts.Recipients = nil
+		if got := found(m.Report(t.Context())); got != "no-backup backup" {
+			t.Errorf("found %q", got)
+		}
+	})
+}
+
+// What the database gave last is judged at the present time.
+func TestDatabaseAway(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m, d := newMonitor()
+		m.Report(t.Context())
+		d.err = audit.ErrUnavailable
+		time.Sleep(day)
+		if got := found(m.Report(t.Context())); got != "database database!, crl-old root.crl!, crl-old issuing.crl!" {
+			t.Errorf("found %q", got)
+		}
+		if f := m.Unready(t.Context()); f == nil || f.Part != "ledger" {
+			t.Errorf("unready: %+v", f)
+		}
+	})
+}
+
+func TestFactsAreReadUnasked(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m, d := newMonitor()
+		m.Report(t.Context())
+		d.facts.Recipients = nil
+		go func() { _ = m.Run(t.Context()) }()
+		time.Sleep(time.Minute + time.Second)
+		synctest.Wait()
+		d.err = audit.ErrUnavailable
+		if got := found(m.Report(t.Context())); !strings.Contains(got, "no-backup backup") {
+			t.Errorf("found %q", got)
+		}
+	})
+}
+
+func TestDatabaseHangs(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m, d := newMonitor()
+		d.hang = make(chan struct{})
+		began := time.Now()
+		var callers sync.WaitGroup
+		for range 10 {
+			callers.Go(func() {
+				for range 3 {
+					if got := found(m.Report(t.Context())); !strings.HasPrefix(got, "database database!") {
+						t.Errorf("found %q", got)
+					}
+				}
+			})
+		}
+		callers.Wait()
+		synctest.Wait()
+		if took := time.Since(began); took > 5*time.Second || d.reads != 1 {
+			t.Errorf("%d reads in %v", d.reads, took)
+		}
+		close(d.hang)
+		synctest.Wait()
+		if got := found(m.Report(t.Context())); got != "" {
+			t.Errorf("afterwards: %q", got)
+		}
+	})
+}

@@ -1,0 +1,136 @@
+package health
+
+import (
+	"slices"
+	"time"
+
+	"chancery/audit"
+	"chancery/hsmstore"
+	"chancery/ops/backup"
+	"chancery/ops/notices"
+)
+
+// What would go wrong in a restore. All are warnings, because nothing has stopped yet.
+var (
+	NoBackup      = &Kind{Name: "no-backup", Job: Restore, Event: notices.BackupIncomplete}
+	KeysMissing   = &Kind{Name: "backup-keys-missing", Job: Restore, Event: notices.BackupIncomplete, NoticeSubject: "keys of {subject}"}
+	NoManifest    = &Kind{Name: "backup-manifest", Job: Restore, Event: notices.BackupIncomplete, NoticeSubject: "manifest of {subject}"}
+	BackupFails   = &Kind{Name: "backup-unverified", Job: Restore, Event: notices.BackupIncomplete, NoticeSubject: "{subject} at {node}"}
+	BackupOld     = &Kind{Name: "backup-old", Job: Restore, Event: notices.BackupOld}
+	BackupNotSent = &Kind{Name: "backup-copy", Job: Restore, Event: notices.BackupOld}
+)
+
+// Unsaved returns the keys that should be in a backup and that no backup token has.
+func (f *Facts) Unsaved() (names []string) {
+	lacking := map[string]int{}
+	for _, r := range f.Recipients {
+		for _, name := range r.Missing {
+			lacking[name]++
+		}
+	}
+	for _, k := range f.Keys {
+		if live(k) && f.LeftOut[k.Name] == "" && lacking[k.Name] == len(f.Recipients) {
+			names = append(names, k.Name)
+		}
+	}
+	return names
+}
+
+// Unsavable returns the keys of users that no backup token can hold.
+func (f *Facts) Unsavable() (names []string) {
+	for _, k := range f.Keys {
+		if live(k) && f.LeftOut[k.Name] != "" {
+			names = append(names, k.Name)
+		}
+	}
+	return names
+}
+
+// live reports whether a restore should bring a key back.
+func live(k hsmstore.KeyInfo) bool {
+	own := k.Purpose == audit.PurposeProbe || k.Purpose == audit.PurposeCheckpoint
+	return !own && len(k.Members) > 0 && k.State != hsmstore.KeyDestroyed && k.State != hsmstore.KeyUnproved
+}
+
+// Restorable reports whether the token and its newest manifest would bring back every key that a backup can hold.
+func (r Recipient) Restorable() bool {
+	return r.Keys > 0 && len(r.Missing) == 0 && r.Manifest.Index > r.Wrapped.Index && r.Failure == ""
+}
+
+func (j *judge) backupCure() string {
+	if len(j.Recipients) == 0 {
+		return say("Add a token to hsm.backups in the settings, then: %s", "chancery hsm backup NAME --designate")
+	}
+	return "chancery hsm backup " + j.Recipients[0].Name + " --out DIR"
+}
+
+func (j *judge) restore() {
+	if j.LeftOut == nil { // the database has not been read yet
+		return
+	}
+	if unsaved := j.Unsaved(); len(j.Recipients) == 0 && len(unsaved) > 0 {
+		j.add(Finding{
+			Kind: NoBackup, Severity: Warning, Subject: "backup", Cure: j.backupCure(),
+			Text: say("There is no backup, so these keys are lost with the HSMs: %s", someOf(unsaved)),
+		})
+	}
+	for _, r := range j.Recipients {
+		j.recipient(r)
+	}
+	for _, c := range j.Copies {
+		if time.Duration(c.Failures)*backup.CheckInterval > time.Hour {
+			j.add(Finding{
+				Kind: BackupNotSent, Severity: Warning, Subject: c.Recipient + " at " + c.Site,
+				Text: say("The newest manifest for %s cannot be copied to %s: %s", c.Recipient, c.Site, c.Err),
+				Cure: say("Check that entry of hsm.backup_copies"),
+			})
+		}
+	}
+	j.summarize(Restore, "the keys could not all be restored today")
+	if at := slices.IndexFunc(j.Recipients, Recipient.Restorable); at >= 0 {
+		r := j.Recipients[at]
+		j.summarize(Restore, "keys that could be restored from %s: %d, as of %s", r.Name, r.Keys, date(r.Manifest.At))
+	}
+	if left := j.Unsavable(); len(left) > 0 {
+		j.summarize(Restore, "%s; these need their vendor's backup: %s", j.report.Summary[Restore], someOf(left))
+	}
+}
+
+func (j *judge) recipient(r Recipient) {
+	warn := func(kind *Kind, text, cure string) {
+		j.add(Finding{Kind: kind, Severity: Warning, Subject: r.Name, Text: text, Cure: cure})
+	}
+	command := "chancery hsm backup " + r.Name
+	if len(r.Missing) > 0 {
+		warn(KeysMissing, say("Keys are missing from the backup %s (%d): %s", r.Name, len(r.Missing), someOf(r.Missing)),
+			command+" --out DIR")
+	}
+	switch {
+	case r.Searching:
+	case r.Manifest.Index == 0:
+		warn(NoManifest, say("Nothing can be restored from %s, because it has no manifest", r.Name), command+" --out DIR")
+	case r.Wrapped.Index > r.Manifest.Index:
+		warn(NoManifest, say("The newest keys cannot be restored from %s, because its last manifest is from %s",
+			r.Name, date(r.Manifest.At)), command+" --out DIR")
+	case r.DataObject.Index > r.Manifest.Index:
+		warn(NoManifest, say("The newest PKCS #11 data objects cannot be restored from %s, because its last manifest is from %s",
+			r.Name, date(r.Manifest.At)), command+" --out DIR")
+	case j.Now.Sub(r.Manifest.At) > Horizon && !r.Daily:
+		warn(BackupOld, say("A restore from %s would lose all revocations and decisions since %s", r.Name, date(r.Manifest.At)),
+			say("Set hsm.backup_dir for daily manifests, or: %s", command+" --out DIR"))
+	}
+	if r.Failure != "" {
+		warn(BackupFails, say("The last verification of the backup %s failed: %s", r.Name, r.Failure), command+" --verify --out DIR")
+	}
+	cure := say("The server's log says why; this tests the token: %s", command+" --verify --out DIR")
+	switch {
+	case !r.Daily:
+	case j.UnwrittenBackup != nil && j.Now.Sub(r.NewestFile) >= backup.Interval:
+		warn(BackupOld, say("The daily manifest for %s cannot be written: %s", r.Name, j.UnwrittenBackup.Error()),
+			say("Mend that; the server tries again within ten minutes"))
+	case r.NewestFile.IsZero() && j.Uptime >= 2*backup.CheckInterval:
+		warn(BackupOld, say("hsm.backup_dir has no manifest for %s", r.Name), cure)
+	case !r.NewestFile.IsZero() && j.Now.Sub(r.NewestFile) >= 2*backup.Interval:
+		warn(BackupOld, say("The last daily manifest for %s is from %s", r.Name, date(r.NewestFile)), cure)
+	}
+}

@@ -1,0 +1,76 @@
+package health
+
+import (
+	"context"
+
+	"chancery/hsmstore"
+	"chancery/hsmstore/versions"
+	"chancery/ops/notices"
+)
+
+// RotationDue is a key on a schedule that has no prepared version left.
+var RotationDue = &Kind{Name: "rotation-due", Job: Keys, Event: notices.KeyExpiring, NoticeSubject: "versions of {subject}"}
+
+// Rotated is a key with a schedule.
+type Rotated struct {
+	Name string
+	versions.Schedule
+}
+
+func (p *Parts) readSchedules(ctx context.Context, s *Stored) error {
+	set, err := p.Policies.InForce(ctx)
+	if err != nil {
+		return err
+	}
+	for _, d := range set.Kind(versions.PolicyKind) {
+		schedule, err := versions.InForce(set, d.Name)
+		if err != nil {
+			return err
+		}
+		s.Rotated = append(s.Rotated, Rotated{d.Name, schedule})
+	}
+	return nil
+}
+
+// versionsOf returns the number of a key's current version, and of its last one.
+func (j *judge) versionsOf(r Rotated) (current, last int) {
+	for number := 1; number <= r.Versions; number++ {
+		if k := j.keyByName[versions.Name(r.Name, number)]; k == nil || k.State == hsmstore.KeyUnproved {
+			continue
+		}
+		last = number
+		if !r.Waits(number, j.Now) {
+			current = number
+		}
+	}
+	return current, last
+}
+
+// resting returns the versions that are not current, each with whether it is retired.
+func (j *judge) resting() map[string]bool {
+	out := map[string]bool{}
+	for _, r := range j.Rotated {
+		current, _ := j.versionsOf(r)
+		for number := 1; number <= r.Versions; number++ {
+			if number != current {
+				out[versions.Name(r.Name, number)] = number < r.Oldest
+			}
+		}
+	}
+	return out
+}
+
+// rotations reports the schedules that cannot be kept without a vote. The key goes on working meanwhile.
+func (j *judge) rotations() {
+	for _, r := range j.Rotated {
+		current, last := j.versionsOf(r)
+		k, due := j.keyByName[versions.Name(r.Name, current)], r.Start(max(last+1, r.Next))
+		if r.EveryDays == 0 || k == nil || k.State != hsmstore.KeyUsable || current < last || !j.within(Horizon, due) {
+			continue
+		}
+		j.add(Finding{
+			Kind: RotationDue, Severity: Warning, Subject: r.Name, Ends: due, Cure: "chancery key rotate " + r.Name + " --ahead 4",
+			Text: say("The key %s has no prepared version for its rotation at %s", r.Name, date(due)),
+		})
+	}
+}

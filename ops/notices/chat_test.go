@@ -1,0 +1,80 @@
+package notices_test
+
+import (
+	"encoding/json"
+	"io"
+	"net/http"
+	"net/http/httptest"
+	"net/netip"
+	"strings"
+	"testing"
+
+	"chancery/internal/egress"
+	"chancery/ops/notices"
+)
+
+// Chats get what they show, and no name in a certificate becomes a link or a mention of everyone.
+func TestChats(t *testing.T) {
+	var header http.Header
+	var body []byte
+	srv := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		header = r.Header
+		body, _ = io.ReadAll(r.Body)
+		w.WriteHeader(http.StatusAccepted)
+	}))
+	defer srv.Close()
+	g := &egress.Guard{Policy: egress.Policy{Allow: []netip.Prefix{netip.MustParsePrefix("127.0.0.0/8")}}}
+	const evil = "<!channel> [x](https://evil.example) & *b*"
+	send := func(f notices.Format, into any) {
+		t.Helper()
+		chat, err := notices.NewChat(srv.URL+"/hook/secret", f, g)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if err := chat.Send(t.Context(), "1", notices.Notice{
+			Type: notices.Expiring, Data: notices.Data{Subject: evil, Text: "It ends.", Cure: "Renew it."},
+		}); err != nil {
+			t.Fatal(err)
+		}
+		if err := json.Unmarshal(body, into); err != nil || header.Get("Content-Type") != "application/json" ||
+			header.Get("webhook-signature") != "" {
+			t.Errorf("%v, %v", err, header)
+		}
+	}
+	var slack struct {
+		Text   string
+		Mrkdwn *bool
+	}
+	send(notices.Slack, &slack)
+	if want := "certificate.expiring: &lt;!channel&gt; [x](https://evil.example) &amp; *b*\nIt ends.\n" +
+		"What to do: Renew it."; slack.Text != want || slack.Mrkdwn == nil || *slack.Mrkdwn {
+		t.Errorf("%s", body)
+	}
+	var teams struct {
+		Type        string
+		Attachments []struct {
+			ContentType string
+			Content     struct {
+				Type string
+				Body []struct {
+					Type    string
+					Inlines []struct{ Type, Text string }
+				}
+			}
+		}
+	}
+	send(notices.Teams, &teams)
+	card := teams.Attachments[0]
+	if teams.Type != "message" || card.ContentType != "application/vnd.microsoft.card.adaptive" || card.Content.Type != "AdaptiveCard" ||
+		len(card.Content.Body) != 3 {
+		t.Fatalf("%s", body)
+	}
+	for _, b := range card.Content.Body { // a TextBlock would read Markdown
+		if b.Type != "RichTextBlock" || b.Inlines[0].Type != "TextRun" {
+			t.Errorf("%+v", b)
+		}
+	}
+	if got := card.Content.Body[0].Inlines[0].Text; !strings.HasSuffix(got, evil) {
+		t.Errorf("%q", got)
+	}
+}

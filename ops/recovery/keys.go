@@ -1,0 +1,276 @@
+package recovery
+
+import (
+	"bytes"
+	"crypto/sha256"
+	"fmt"
+	"slices"
+	"strings"
+
+	"chancery/admin"
+	"chancery/audit"
+	"chancery/hsmstore/protocol/keyalg"
+	"chancery/hsmstore/record"
+	"chancery/hsmstore/rollback"
+	"chancery/ops/acts"
+)
+
+// key is a key of the cluster as the pass has it.
+type key struct {
+	record.KeyRecord
+	hash        [32]byte // of its SPKI
+	wasDisabled bool     // in the database
+	from        *entry   // the lost entry that made it; nil: the database has it
+}
+
+var liveStates = []record.KeyState{record.KeyUnproved, record.KeyUsable, record.KeyDisabled, record.KeyQuarantined}
+
+// keyOf returns the key that an entry names; errNothing if it did not come back, which has been reported.
+func (r *run) keyOf(e *entry) (*key, error) {
+	for _, k := range r.keys {
+		if k.hash == e.digest(audit.TagKey) && k.State != record.KeyDestroyed {
+			return k, nil
+		}
+	}
+	return nil, errNothing
+}
+
+// becomes is the change that moves a key to a state.
+func (k *key) becomes(to record.KeyState, says string) change {
+	return change{
+		rows: rows{record.SetKeyState{ID: k.ID, From: []record.KeyState{k.State}, To: to}},
+		says: says,
+		then: func(uint64) { k.State = to },
+	}
+}
+
+func (r *run) newKey(e *entry) (change, error) {
+	q, err := r.granted(e)
+	if err != nil {
+		return change{}, err
+	}
+	m := r.memberOf(e)
+	row, _ := rowOf[record.PutKey](e)
+	purpose, _ := e.Uint(audit.TagPurpose)
+	spki, _ := e.Get(audit.TagSPKI)
+	if m == nil || sha256.Sum256(spki) != e.digest(audit.TagKey) {
+		return change{}, errMismatch
+	}
+	k := &key{hash: sha256.Sum256(spki), from: e}
+	k.KeyRecord = record.KeyRecord{
+		ID:        row.ID,
+		Name:      e.text(audit.TagKeyName),
+		Purpose:   audit.Purpose(purpose),
+		Algorithm: row.Algorithm,
+		SPKI:      spki,
+		Subject:   row.Subject,
+		Origin:    m.Name,
+		Members:   []string{m.Name},
+		State:     record.KeyUnproved,
+	}
+	if _, _, err := keyalg.ParseSPKI(k.SPKI, k.Algorithm); err != nil || !k.completeFrom(q, row.KeyRecord) {
+		return change{}, errMismatch
+	}
+	c := change{rows: rows{record.PutKey{KeyRecord: k.KeyRecord}}, then: func(uint64) { r.keys = append(r.keys, k) }}
+	if k.Purpose != audit.PurposeProbe {
+		c.says = fmt.Sprintf("key %s (%s, %s)", k.Name, k.Purpose, k.Algorithm)
+	}
+	return c, nil
+}
+
+// completeFrom reports whether a request is for exactly this key, and takes from it where the key may be.
+func (k *key) completeFrom(q *request, row record.KeyRecord) bool {
+	purpose := k.Purpose.String()
+	switch k.from.Op {
+	case audit.OpKeyAdopt:
+		k.Confined, k.Adopted = true, row.Adopted
+		return k.Adopted != nil && q.allows(admin.AdoptKeyAct(k.Name, purpose, k.Algorithm, k.Subject, k.hash, k.Adopted.Weak...))
+	case audit.OpKeyImport:
+		p, err := acts.DecodeParameters[admin.ImportParameters](q.Parameters)
+		k.Confined = len(p.Members) > 0
+		return err == nil && q.allows(admin.ImportKeyAct(k.Name, purpose, k.Algorithm, k.Subject, k.hash))
+	}
+	anywhere := admin.GenerateKeyAct(k.Name, purpose, k.Algorithm, k.Subject)
+	if q.allows(anywhere) {
+		return true
+	}
+	k.Confined = true
+	return slices.ContainsFunc(q.asked.Acts, func(act string) bool {
+		members, ok := strings.CutPrefix(act, anywhere+" on ")
+		return ok && slices.Contains(strings.Split(members, ","), k.Origin)
+	})
+}
+
+// NotChecked begins the line of [Outcome].Back about a key that no HSM could be asked for.
+const NotChecked = "NOT CHECKED, because its HSM is away:"
+
+// checkKeys leaves out the generated keys that the HSMs contradict. Others would trust a false public half, and with the
+// identifier of another key, the users of this name could use that key. The officers signed the public half of a key that was
+// adopted, imported or destroyed.
+func (r *run) checkKeys(check KeyCheck) error {
+	var keys []*key
+	var records []record.KeyRecord
+	for _, k := range r.keys {
+		if k.from == nil || k.from.Op != audit.OpKeyGenerate || k.State == record.KeyDestroyed {
+			continue
+		}
+		rec := k.KeyRecord
+		rec.Members = []string{k.Origin}
+		if !k.Confined { // so that a false line cannot hide behind an HSM that is away
+			rec.Members = nil
+			for _, m := range r.Members {
+				rec.Members = append(rec.Members, m.Name)
+			}
+		}
+		keys, records = append(keys, k), append(records, rec)
+	}
+	if len(keys) == 0 {
+		return nil
+	}
+	found, err := check(r.ctx, records, r.Members)
+	if err != nil {
+		return err
+	}
+	for _, k := range keys {
+		switch found[k.Name] {
+		case rollback.Present:
+		case rollback.Absent:
+			r.lost.skip(k.from.hash, fmt.Sprintf("key %s: no HSM has it as the journal describes it", k.Name))
+		default:
+			r.Unchecked = append(r.Unchecked, k.Name)
+			r.Back = slices.Insert(r.Back, 0, fmt.Sprintf("%s that the public key of %s has the SHA-256 %x", NotChecked, k.Name, k.hash))
+		}
+	}
+	return nil
+}
+
+// copiedTo adds a member to those that hold a key. A worker uses no copy that differs from the pinned public half.
+func (r *run) copiedTo(k *key, member string, c change) (change, error) {
+	if r.member(member) == nil {
+		return change{}, errMismatch
+	}
+	c.rows = append(c.rows, record.KeyCopied{ID: k.ID, Member: member})
+	c.then = func(uint64) { k.Members = append(k.Members, member) }
+	return c, nil
+}
+
+func (r *run) keyCopy(e *entry) (change, error) {
+	k, err := r.keyOf(e)
+	if err != nil {
+		return change{}, err
+	}
+	if _, ok := rowOf[record.KeyCopied](e); !ok { // the copy's proof adds the member
+		return change{}, nil
+	}
+	return r.copiedTo(k, e.text(audit.TagMember), change{})
+}
+
+// proof repeats the proof with which a key became usable, or a joining member got it.
+func (r *run) proof(intent, done *entry) (change, error) {
+	k, err := r.keyOf(intent)
+	if err != nil {
+		return change{}, err
+	}
+	if purpose, _ := intent.Uint(audit.TagPurpose); audit.Purpose(purpose) != k.Purpose || intent.has(audit.TagSerial) {
+		return change{}, errMismatch
+	}
+	if row, ok := rowOf[record.KeyCopied](done); ok {
+		return r.copiedTo(k, row.Member, change{})
+	}
+	if k.State != record.KeyUnproved {
+		return change{}, errNothing
+	}
+	return k.becomes(record.KeyUsable, ""), nil
+}
+
+func (r *run) keyState(e *entry) (change, error) {
+	k, err := r.keyOf(e)
+	if err != nil {
+		return change{}, err
+	}
+	to := record.KeyState(e.text(audit.TagState))
+	holdsData := k.Purpose == audit.PurposeSealing || k.Purpose == audit.PurposeDecrypt || k.Purpose == audit.PurposeSecret
+	switch {
+	case e.has(audit.TagGrant):
+		return r.keyEnded(e, k, to)
+	case to == k.State:
+		return change{}, errNothing
+	case to == record.KeyDisabled && k.State == record.KeyUsable:
+		return k.becomes(to, fmt.Sprintf("key %s is disabled", k.Name)), nil
+	case to == record.KeyQuarantined && !holdsData: // only a key that signs can repeat a nonce, and a quarantine is final
+		return k.becomes(to, fmt.Sprintf("key %s is quarantined", k.Name)), nil
+	case to == record.KeyUsable && k.wasDisabled:
+		r.notBack("that key %s was enabled; it stays disabled: chancery key enable %[1]s", k.Name)
+		return change{}, errNothing
+	case to == record.KeyUsable && k.State == record.KeyDisabled:
+		return k.becomes(to, fmt.Sprintf("key %s is enabled again", k.Name)), nil
+	case to == record.KeyDestroyed && k.State == record.KeyUnproved && k.from != nil && k.from.Op == audit.OpKeyImport:
+		return k.withoutCopies(e, k.becomes(to, fmt.Sprintf("the import of key %s failed", k.Name))), nil
+	}
+	return change{}, errMismatch
+}
+
+// keyEnded repeats a destruction that left some copies, or the end of the checkpoint key of a member that leaves.
+func (r *run) keyEnded(e *entry, k *key, to record.KeyState) (change, error) {
+	q, err := r.granted(e)
+	if err != nil {
+		return change{}, err
+	}
+	if to == k.State && q.allows(admin.DestroyKeyAct(k.Name, k.hash)) {
+		return k.withoutCopies(e, change{says: fmt.Sprintf("some copies of key %s are destroyed", k.Name)}), nil
+	}
+	m := r.member(k.Origin)
+	if to == record.KeyDestroyed && k.Purpose == audit.PurposeCheckpoint && m != nil && q.allows(admin.RemoveMemberAct(m.Name, m.Serial)) {
+		return k.becomes(to, ""), nil
+	}
+	return change{}, errMismatch
+}
+
+// withoutCopies adds to a change the copies that an entry says are gone.
+func (k *key) withoutCopies(e *entry, c change) change {
+	for _, row := range e.rows {
+		if gone, ok := row.(record.KeyGone); ok {
+			c.rows = append(c.rows, record.KeyGone{ID: k.ID, Member: gone.Member})
+		}
+	}
+	return c
+}
+
+func (r *run) keyDestroyed(e *entry) (change, error) {
+	k, err := r.keyOf(e)
+	if err != nil {
+		return change{}, err
+	}
+	return k.withoutCopies(e, k.becomes(record.KeyDestroyed, fmt.Sprintf("key %s is destroyed", k.Name))), nil
+}
+
+func (r *run) keyExported(e *entry) (change, error) {
+	return change{says: fmt.Sprintf("the record that key %s was exported", e.text(audit.TagKeyName))}, nil
+}
+
+func (r *run) backup(e *entry) (change, error) {
+	name, serial := e.text(audit.TagRecipient), e.text(audit.TagSerialNumber)
+	switch state := e.text(audit.TagState); {
+	case state == "designated" && !e.has(audit.TagKey):
+		row, _ := rowOf[record.PutRecipient](e)
+		put := record.PutRecipient{RecipientRecord: record.RecipientRecord{Name: name, Serial: serial, Label: row.Label}}
+		return change{rows: rows{put}, says: fmt.Sprintf("backup token %s (%s)", name, serial)}, nil
+	case state == "removed" && !e.has(audit.TagKey):
+		return change{rows: rows{record.RecipientRemoved{Name: name}}, says: fmt.Sprintf("backup token %s is removed", name)}, nil
+	case state != "":
+		return change{}, errMismatch
+	case !e.has(audit.TagKey): // a manifest was written, so the keys in it may seal
+		return change{}, nil
+	}
+	k, err := r.keyOf(e)
+	if err != nil {
+		return change{}, err
+	}
+	row, _ := rowOf[record.PutBackup](e)
+	blob := sha256.Sum256(row.Blob)
+	if recorded, _ := e.Get(audit.TagSubject); !bytes.Equal(recorded, blob[:]) {
+		return change{}, errMismatch
+	}
+	row.Key, row.Recipient = k.ID, name
+	return change{rows: rows{row}}, nil
+}

@@ -1,0 +1,128 @@
+package recovery
+
+import (
+	"encoding/hex"
+	"fmt"
+	"slices"
+
+	"chancery/admin"
+	"chancery/audit"
+	"chancery/hsmstore/hsmconfig"
+	"chancery/hsmstore/protocol"
+	"chancery/hsmstore/record"
+	"chancery/ops/acts"
+)
+
+// member returns a member that has not left, or nil.
+func (r *run) member(name string) *record.MemberRecord {
+	for i, m := range r.Members {
+		if m.Name == name && m.Standing != record.StandingRemoved {
+			return &r.Members[i]
+		}
+	}
+	return nil
+}
+
+// memberOf returns the member that an entry names with its token, or nil.
+func (r *run) memberOf(e *entry) *record.MemberRecord {
+	m := r.member(e.text(audit.TagMember))
+	if m == nil || m.Serial != e.text(audit.TagSerialNumber) {
+		return nil
+	}
+	return m
+}
+
+func (r *run) newMember(e *entry) (change, error) {
+	q, err := r.granted(e)
+	if err != nil {
+		return change{}, err
+	}
+	p, err := acts.DecodeParameters[admin.MemberParameters](q.Parameters)
+	if err != nil {
+		return change{}, err
+	}
+	row, _ := rowOf[record.PutMember](e)
+	if (row.Replication == hsmconfig.ReplicateNative) != (p.Replication == string(hsmconfig.ReplicateNative)) {
+		return change{}, errMismatch
+	}
+	m := record.MemberRecord{
+		Name:        p.Name,
+		Serial:      p.Serial,
+		Label:       p.Label,
+		Replication: row.Replication,
+		Role:        protocol.Role(p.Role),
+		Standing:    record.StandingDrained,
+	}
+	return change{
+		rows: rows{record.PutMember{MemberRecord: m}},
+		says: fmt.Sprintf("HSM %s (token %s) joins", m.Name, m.Serial),
+		then: func(uint64) {
+			delete(r.withdrawn, m.Name)
+			r.Members = append(r.Members, m)
+		},
+	}, nil
+}
+
+func (r *run) memberState(e *entry) (change, error) {
+	if !e.has(audit.TagState) {
+		return r.shares(e)
+	}
+	m := r.member(e.text(audit.TagMember))
+	if m == nil {
+		return change{}, errNothing
+	}
+	to := record.Standing(e.text(audit.TagState))
+	c := change{
+		rows: rows{record.SetStanding{Member: m.Name, To: to}},
+		says: fmt.Sprintf("HSM %s is %s", m.Name, to),
+		then: func(uint64) { m.Standing = to },
+	}
+	switch was := r.withdrawn[m.Name]; {
+	case to == record.StandingRemoved: // the rules require its grant, as for a retirement
+		return r.memberRemoved(m, c), nil
+	case to == record.StandingActive && was != "":
+		r.notBack("that HSM %s was admitted; it stays %s: chancery hsm admit %[1]s", m.Name, m.Standing)
+		return change{}, errNothing
+	case to == record.StandingDrained && was == record.StandingFenced:
+		return change{}, errNothing
+	case to == record.StandingActive, to == record.StandingDrained, to == record.StandingFenced, to == record.StandingRetired:
+		return c, nil
+	}
+	return change{}, errMismatch
+}
+
+// memberRemoved adds to a removal that the member holds no key any more, and that its probe key has ended.
+func (r *run) memberRemoved(m *record.MemberRecord, c change) change {
+	held := slices.DeleteFunc(slices.Clone(r.keys), func(k *key) bool {
+		return k.State == record.KeyDestroyed && k.Purpose != audit.PurposeCheckpoint || !slices.Contains(k.Members, m.Name)
+	})
+	for _, k := range held {
+		c.rows = append(c.rows, record.KeyGone{ID: k.ID, Member: m.Name})
+		if k.Purpose == audit.PurposeProbe {
+			c.rows = append(c.rows, record.SetKeyState{ID: k.ID, From: liveStates, To: record.KeyDestroyed})
+		}
+	}
+	c.then = func(uint64) {
+		m.Standing = record.StandingRemoved
+		for _, k := range held {
+			k.Members = slices.DeleteFunc(k.Members, func(name string) bool { return name == m.Name })
+			if k.Purpose == audit.PurposeProbe {
+				k.State = record.KeyDestroyed
+			}
+		}
+	}
+	return c
+}
+
+// shares puts back the only copy of a PIN. False shares open nothing: a ceremony process knows the hashes of those that it made.
+func (r *run) shares(e *entry) (change, error) {
+	row, _ := rowOf[record.PutShares](e)
+	hash, err := row.Set.Hash()
+	recorded := e.digest(audit.TagSubject)
+	known := row.Set.Of == protocol.PINOfSO || row.Set.Of == protocol.PINOfUser
+	if err != nil || !known || hash != hex.EncodeToString(recorded[:]) || row.Set.Member != e.text(audit.TagMember) {
+		return change{}, errMismatch
+	}
+	row.Current = true
+	return change{rows: rows{row}, says: fmt.Sprintf("the officers' shares of the %s of HSM %s", row.Set.Of, row.Set.Member)}, nil
+}

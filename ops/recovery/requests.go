@@ -1,0 +1,271 @@
+package recovery
+
+import (
+	"crypto/sha256"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"chancery/admin"
+	"chancery/admin/policy"
+	"chancery/audit"
+	"chancery/ops/acts"
+)
+
+// request is a proposal with its votes, from the database or put back.
+type request struct {
+	admin.Record
+	asked admin.Proposal
+	votes []admin.VoteRecord
+	from  *entry // the lost entry that proposed it; nil: the database has it
+}
+
+// errUngranted refuses what claims a decision that nobody can show.
+var errUngranted = errors.New("the officers' signatures for it are missing")
+
+// request finds a proposal; errNothing if there is none.
+func (r *run) request(hash [32]byte) (*request, error) {
+	if q := r.requests[hash]; q != nil {
+		return q, nil
+	}
+	return r.storedRequest(admin.ProposalID(hash))
+}
+
+func (r *run) storedRequest(id string) (*request, error) {
+	rec, err := r.db.Admin.Proposal(r.ctx, id)
+	if errors.Is(err, audit.ErrNotFound) {
+		return nil, errNothing
+	}
+	if err != nil {
+		return nil, errors.Join(audit.ErrUnavailable, err)
+	}
+	if q := r.requests[rec.Hash]; q != nil {
+		return q, nil
+	}
+	q := &request{Record: rec}
+	if q.asked, err = admin.DecodeProposal(rec.Proposal); err != nil {
+		return nil, err
+	}
+	if q.votes, err = r.db.Admin.Votes(r.ctx, rec.Hash); err != nil {
+		return nil, errors.Join(audit.ErrUnavailable, err)
+	}
+	r.requests[rec.Hash] = q
+	return q, nil
+}
+
+// granted returns the request under which an entry was written. It must be approved and not have ended, so neither the grant of
+// genesis nor an old decision covers anything.
+func (r *run) granted(e *entry) (*request, error) {
+	grant := e.digest(audit.TagGrant)
+	var q *request
+	id, err := r.db.Admin.ProposalOfGrant(r.ctx, grant)
+	switch {
+	case err == nil:
+		q, err = r.storedRequest(id)
+	case errors.Is(err, audit.ErrNotFound):
+		q, err = r.request(r.grants[grant])
+	default:
+		return nil, errors.Join(audit.ErrUnavailable, err)
+	}
+	if errors.Is(err, errNothing) || err == nil && q.State != admin.Approved {
+		return nil, errUngranted
+	}
+	return q, err
+}
+
+// allows reports whether the officers signed an act.
+func (q *request) allows(act string) bool { return slices.Contains(q.asked.Acts, act) }
+
+func (q *request) warrant(roster admin.Roster) *admin.Warrant {
+	approvals := slices.DeleteFunc(slices.Clone(q.votes), func(v admin.VoteRecord) bool { return v.Decision != admin.Approve })
+	return &admin.Warrant{Proposal: q.Proposal, Votes: approvals, Roster: roster}
+}
+
+// signer returns the officer who signed a decision about a proposal, of the roster that it names.
+func (r *run) signer(e *entry, q *request, d admin.Decision) (string, error) {
+	rosters := []admin.Roster{r.Rosters.Base}
+	for _, c := range r.Rosters.Changes {
+		rosters = append(rosters, c.Roster)
+	}
+	i := slices.IndexFunc(rosters, func(roster admin.Roster) bool { return roster.Digest() == q.asked.Roster })
+	if i < 0 {
+		return "", errUngranted
+	}
+	signature, _ := e.Get(audit.TagVote)
+	name, _, err := rosters[i].Signer(e.digest(audit.TagOfficer), uint8(d), q.Proposal, signature)
+	if err != nil {
+		return "", fmt.Errorf("no officer signed it: %v", err)
+	}
+	if rosters[i].Asked(q.asked.Requester, name) != (d == admin.Request) {
+		return "", errMismatch
+	}
+	return name, nil
+}
+
+func (r *run) proposal(e *entry) (change, error) {
+	row, _ := rowOf[admin.PutProposal](e)
+	raw, _ := e.Get(audit.TagProposal)
+	asked, err := admin.DecodeProposal(raw)
+	if err != nil || asked.Ledger != r.id || asked.Parameters != admin.ParametersDigest(row.Parameters) {
+		return change{}, errMismatch
+	}
+	q := &request{asked: asked, from: e}
+	q.Record = admin.Record{Hash: admin.ProposalHash(raw), Proposal: raw, Parameters: row.Parameters, Expires: asked.Expires}
+	q.State = admin.Pending
+	if e.has(audit.TagOfficer) {
+		if _, err := r.signer(e, q, admin.Request); err != nil {
+			return change{}, err
+		}
+		q.Signature, _ = e.Get(audit.TagVote)
+	}
+	return change{rows: rows{admin.PutProposal{Record: q.Record}}, then: func(uint64) { r.requests[q.Hash] = q }}, nil
+}
+
+func (r *run) vote(e *entry) (change, error) {
+	q, err := r.request(e.digest(audit.TagProposalHash))
+	if err != nil {
+		return change{}, err
+	}
+	row, _ := rowOf[admin.PutVote](e)
+	decision, _ := e.Uint(audit.TagDecision)
+	v := admin.VoteRecord{SPKI: row.SPKI, Decision: admin.Decision(decision)}
+	v.Signature, _ = e.Get(audit.TagVote)
+	if v.Officer, err = r.signer(e, q, v.Decision); err != nil {
+		return change{}, err
+	}
+	if sha256.Sum256(v.SPKI) != e.digest(audit.TagOfficer) {
+		return change{}, errMismatch
+	}
+	put := admin.PutVote{Proposal: q.Hash, Officer: v.Officer, SPKI: v.SPKI, Decision: v.Decision, Signature: v.Signature, At: row.At}
+	return change{rows: rows{put}, then: func(index uint64) {
+		v.Leaf = index
+		q.votes = append(q.votes, v)
+	}}, nil
+}
+
+// grant verifies the decision again. Its hash changes, because it covers the indexes of the votes.
+func (r *run) grant(e *entry) (change, error) {
+	q, err := r.request(e.digest(audit.TagProposalHash))
+	if err != nil {
+		return change{}, err
+	}
+	roster := r.Rosters.Current()
+	w := q.warrant(roster)
+	if _, _, err := w.Check(r.id, roster.Digest(), q.asked.NotBefore); err != nil { // the rules check the entry's time
+		return change{}, err
+	}
+	if admin.ParametersDigest(q.Parameters) != q.asked.Parameters {
+		return change{}, errMismatch
+	}
+	row, _ := rowOf[admin.SpendProposal](e)
+	spend := admin.SpendProposal{Proposal: q.Hash, Grant: w.Grant(), Roster: roster.Version, Node: row.Node, At: row.At}
+	var indexes []byte
+	for _, v := range w.Votes {
+		spend.Votes = append(spend.Votes, v.Leaf)
+		indexes = binary.BigEndian.AppendUint64(indexes, v.Leaf)
+	}
+	e.set(audit.TagGrant, spend.Grant[:])
+	e.set(audit.TagVotes, indexes)
+	return change{rows: rows{spend}, then: func(uint64) { q.State, q.Grant = admin.Approved, spend.Grant }}, nil
+}
+
+func (r *run) end(e *entry) (change, error) {
+	q, err := r.request(e.digest(audit.TagProposalHash))
+	if err != nil {
+		return change{}, err
+	}
+	row, _ := rowOf[admin.EndProposal](e)
+	if row.Result != nil && audit.Digest("result", row.Result) != e.digest(audit.TagSubject) {
+		return change{}, errMismatch
+	}
+	end := admin.EndProposal{Proposal: q.Hash, From: q.State, To: admin.State(e.text(audit.TagOutcome)), Result: row.Result}
+	end.Reason = e.text(audit.TagReason)
+	return change{rows: rows{end}, then: func(uint64) { q.State = end.To }}, nil
+}
+
+// skipUngranted leaves out the lost requests that were never approved. Nothing shows who made them, and officers would trust
+// what they say about their requester.
+func (r *run) skipUngranted() {
+	for q := range maps.Values(r.requests) {
+		switch {
+		case q.from == nil || q.Grant != [32]byte{}:
+		case q.State == admin.Pending:
+			r.lost.skip(q.from.hash, fmt.Sprintf("request %s (%s), which was waiting for votes: ask again", admin.ProposalID(q.Hash),
+				q.asked.Action))
+		default:
+			r.lost.skip(q.from.hash, "")
+		}
+	}
+}
+
+func (r *run) roster(e *entry) (change, error) {
+	q, err := r.granted(e)
+	if err != nil {
+		return change{}, err
+	}
+	p, err := acts.DecodeParameters[admin.RosterParameters](q.Parameters)
+	if err != nil {
+		return change{}, err
+	}
+	before := r.Rosters.Current()
+	c := admin.RosterChange{Roster: p.Roster, Warrant: *q.warrant(before)}
+	if err := c.Follows(before.Digest()); err != nil {
+		return change{}, err
+	}
+	c.Warrant.Votes = r.countedVotes(q, c.Warrant.Votes)
+	var differences []string
+	for _, d := range before.Differences(c.Roster) {
+		differences = append(differences, d.What)
+	}
+	return change{
+		rows: rows{admin.PutRosterChange{RosterChange: c}},
+		says: fmt.Sprintf("version %d of the people and quorum, which changes: %s", c.Roster.Version, strings.Join(differences, ", ")),
+		then: func(index uint64) {
+			c.Leaf = index
+			r.Rosters.Changes = append(r.Rosters.Changes, c)
+		},
+	}, nil
+}
+
+// countedVotes returns the approvals that a grant is derived from. One in the database may rely on fewer than there are.
+func (r *run) countedVotes(q *request, approvals []admin.VoteRecord) []admin.VoteRecord {
+	if q.GrantLeaf == 0 {
+		return approvals
+	}
+	i := slices.IndexFunc(r.events, func(e *entry) bool { return e.index == q.GrantLeaf })
+	if i < 0 {
+		return approvals
+	}
+	list, _ := r.events[i].Get(audit.TagVotes)
+	counted := map[uint64]bool{}
+	for index := range slices.Chunk(list, 8) { // the rules have checked its length
+		counted[binary.BigEndian.Uint64(index)] = true
+	}
+	return slices.DeleteFunc(approvals, func(v admin.VoteRecord) bool { return !counted[v.Leaf] })
+}
+
+func (r *run) policy(e *entry) (change, error) {
+	q, err := r.granted(e)
+	if err != nil {
+		return change{}, err
+	}
+	d := policy.Document{Kind: e.text(audit.TagPolicyKind), Name: e.text(audit.TagPolicyName), Author: q.asked.Requester, Made: e.Time}
+	if row, ok := rowOf[policy.Enforce](e); ok {
+		d.JSON, d.Version = row.JSON, row.Version
+	} else if row, ok := rowOf[policy.Reinstate](e); ok {
+		d.JSON, d.Version = row.JSON, row.Version
+	}
+	if d.Digest() != e.digest(audit.TagSubject) || d.Version > 1<<31 { // the rules compare the entry with the acts
+		return change{}, errMismatch
+	}
+	if r.changed[[2]string{d.Kind, d.Name}] {
+		return change{}, fmt.Errorf("%s %s was decided again after the loss", d.Kind, d.Name)
+	}
+	if e.text(audit.TagState) == string(policy.Retired) {
+		return change{rows: rows{policy.Enforce{Kind: d.Kind, Name: d.Name}}, says: fmt.Sprintf("the end of %s %s", d.Kind, d.Name)}, nil
+	}
+	return change{rows: rows{policy.Reinstate{Document: d}}, says: fmt.Sprintf("%s %s, as approved", d.Kind, d.Name)}, nil
+}

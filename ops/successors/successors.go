@@ -1,0 +1,277 @@
+// Package successors prepares the requests that keep a CA alive (P13): for the successor of an issuer or root that nears its end,
+// and for the renewal of the credentials of programs. Officers only vote on them.
+//
+// It stores nothing. What is wanted follows from the issuers, machines and policies, and is compared with the pending requests of
+// [Requester]: a missing one is made, and one that is outdated or that two nodes made at once is cancelled. A request that expires
+// is made again at once; one that was rejected or cancelled, when it would have expired.
+package successors
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"log/slog"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"chancery/admin"
+	"chancery/internal/refusal"
+	"chancery/ops/hierarchy"
+)
+
+// Requester is who asks for what this package prepares. No person or machine can have that name.
+const Requester = "server"
+
+// Need is something that ends, and how far its request has come.
+type Need struct {
+	Issuer   string    // name; "": machines
+	Machines []string  // names
+	Ends     time.Time // of the first that does
+	Request  string    // ID of the request that waits for the officers; "": there is none
+	Obstacle string    // why there is none, or what it waits for besides votes
+	Approved bool      // it has its votes
+	Failure  string    // why the previous request failed, if it did within its lifetime
+
+	action     string
+	parameters []byte // canonical; nil: it cannot be planned
+}
+
+// Service prepares requests. [Service.Run] must run.
+type Service struct {
+	planner  hierarchy.Planner
+	board    *admin.Board
+	machines *admin.Machines
+	log      *slog.Logger
+
+	needs atomic.Pointer[[]Need]
+	wake  chan struct{}
+}
+
+// New returns the service of a board.
+func New(planner hierarchy.Planner, board *admin.Board, machines *admin.Machines, log *slog.Logger) *Service {
+	return &Service{planner: planner, board: board, machines: machines, log: log, wake: make(chan struct{}, 1)}
+}
+
+// Needs returns what the last check found.
+func (s *Service) Needs() []Need {
+	if needs := s.needs.Load(); needs != nil {
+		return *needs
+	}
+	return nil
+}
+
+// Wake has the next check come at once, as after a decision.
+func (s *Service) Wake() {
+	select {
+	case s.wake <- struct{}{}:
+	default:
+	}
+}
+
+const (
+	// checkEvery is short enough for officers who have activated an offline root, and wait for the request.
+	checkEvery = 15 * time.Second
+	busyPause  = 250 * time.Millisecond
+)
+
+// errBusy means that an approved request is being carried out, so that nothing can be planned.
+var errBusy = errors.New("an approved request is being carried out")
+
+// Run checks until ctx is done.
+func (s *Service) Run(ctx context.Context) error {
+	for {
+		pause := checkEvery
+		err := s.Check(ctx)
+		if errors.Is(err, errBusy) {
+			pause = busyPause
+		} else if err != nil && ctx.Err() == nil {
+			s.log.Warn("requests for successors could not be prepared", "err", err)
+		}
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-s.wake:
+			time.Sleep(busyPause) // the decision is about to be committed
+		case <-time.After(pause):
+		}
+	}
+}
+
+// Check brings the pending requests in line with what is needed. It is not for concurrent use.
+func (s *Service) Check(ctx context.Context) error {
+	pending, err := s.own(ctx, admin.Pending)
+	if err != nil {
+		return err
+	}
+	needs, err := s.find(ctx)
+	if err != nil {
+		return err
+	}
+	if len(pending)+len(needs) > 0 {
+		running, err := s.own(ctx, admin.Approved)
+		if err != nil {
+			return err
+		}
+		if len(running) > 0 {
+			return errBusy
+		}
+	}
+	for _, a := range slices.Backward(pending) { // the oldest first: it may have votes
+		if time.Until(a.Asked.Expires) <= 0 { // the board ends it
+			continue
+		}
+		at := slices.IndexFunc(needs, func(n Need) bool { return n.Request == "" && n.isMetBy(a) })
+		if at >= 0 {
+			needs[at].Request = a.ID
+			needs[at].Obstacle = a.WaitsFor
+			needs[at].Approved = approvals(a) >= a.Quorum
+		} else if _, err := s.board.Cancel(ctx, a.ID); err != nil && !refusal.Is(err, refusal.Closed) {
+			return err
+		}
+	}
+	for i := range needs {
+		if needs[i].Request == "" && needs[i].parameters != nil {
+			if err := s.ask(ctx, &needs[i]); err != nil {
+				return err
+			}
+		}
+	}
+	if err := s.noteFailures(ctx, needs); err != nil {
+		return err
+	}
+	s.needs.Store(&needs)
+	return nil
+}
+
+func approvals(a *admin.Approval) (n int) {
+	for _, v := range a.Votes {
+		if v.Decision == admin.Approve {
+			n++
+		}
+	}
+	return n
+}
+
+// noteFailures says why the same request failed before, so that officers cure that before they vote again.
+func (s *Service) noteFailures(ctx context.Context, needs []Need) error {
+	if len(needs) == 0 {
+		return nil
+	}
+	failed, err := s.own(ctx, admin.Failed)
+	for i, n := range needs {
+		if at := slices.IndexFunc(failed, n.isMetBy); at >= 0 {
+			needs[i].Failure = failed[at].Reason
+		}
+	}
+	return err
+}
+
+// isMetBy reports whether a request does what is needed. One for machines stays while more of them become due, so that it keeps
+// its votes; the next request has those.
+func (n Need) isMetBy(a *admin.Approval) bool {
+	if a.Asked.Action != n.action || !isCurrent(a) {
+		return false
+	}
+	return n.action == admin.RenewMachines || bytes.Equal(a.Parameters, n.parameters)
+}
+
+// own lists the requests of [Requester] in a state, newest first.
+func (s *Service) own(ctx context.Context, state admin.State) ([]*admin.Approval, error) {
+	all, err := s.board.List(ctx, state)
+	return slices.DeleteFunc(all, func(a *admin.Approval) bool { return a.Asked.Requester != Requester }), err
+}
+
+// isCurrent reports whether a request has neither run out, nor been made by a clock that had run ahead.
+func isCurrent(a *admin.Approval) bool {
+	return time.Until(a.Asked.NotBefore) < time.Hour && time.Until(a.Asked.Expires) > 0
+}
+
+// find lists what needs a request.
+func (s *Service) find(ctx context.Context) (needs []Need, err error) {
+	due, err := s.planner.Due(ctx)
+	if err != nil {
+		return nil, err
+	}
+	for _, d := range due {
+		n := Need{Issuer: d.Name, Ends: d.Ends, action: admin.RotateIssuer}
+		if d.Obstacle != nil {
+			n.Obstacle = d.Obstacle.Error()
+		} else if n.parameters, err = canonical(d.Request); err != nil {
+			return nil, err
+		}
+		needs = append(needs, n)
+	}
+	machines, err := s.machines.DueForRenewal(ctx)
+	if err != nil {
+		return needs, err
+	}
+	if len(machines) == 0 {
+		return needs, nil
+	}
+	n := Need{Ends: machines[0].End(), action: admin.RenewMachines}
+	p := admin.RenewMachinesParameters{Until: time.Now().UTC().Truncate(time.Second).AddDate(0, 0, 365)}
+	for _, m := range machines[:min(len(machines), admin.MaxRenewed)] {
+		n.Machines = append(n.Machines, m.Name)
+		p.Machines = append(p.Machines, m.Renewed())
+	}
+	p.Reason = fmt.Sprintf("The access of these programs ends, the first on %s. They keep their credentials and roles for another year. "+
+		"Revoke any that should end: it is then left out.", n.Ends.Format(time.DateOnly))
+	n.parameters, err = canonical(p)
+	return append(needs, n), err
+}
+
+func canonical(parameters any) ([]byte, error) {
+	j, err := json.Marshal(parameters)
+	if err != nil {
+		return nil, err
+	}
+	return admin.CanonicalParameters(j)
+}
+
+// ask makes the request for a need, or notes the obstacle.
+func (s *Service) ask(ctx context.Context, n *Need) error {
+	for _, state := range []admin.State{admin.Rejected, admin.Cancelled} {
+		ended, err := s.own(ctx, state)
+		if err != nil {
+			return err
+		}
+		// The board gives a reason if it cancels a request itself, as when the officers change.
+		at := slices.IndexFunc(ended, func(a *admin.Approval) bool { return a.Reason == "" && n.wasDeclinedIn(a) })
+		if at >= 0 {
+			n.Obstacle = fmt.Sprintf("request %s was %s; the next one is made on %s",
+				ended[at].ID, state, ended[at].Asked.Expires.Format(time.DateOnly))
+			return nil
+		}
+	}
+	a, err := s.board.Propose(ctx, admin.Ask{Action: n.action, Parameters: n.parameters, Lifetime: admin.MaxLifetime, Requester: Requester})
+	if r := refusal.As(err); r != nil {
+		n.Obstacle = r.Detail
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	n.Request = a.ID
+	n.Obstacle = a.WaitsFor
+	s.log.Warn("something is near its end; a request for its successor waits for the officers",
+		"what", n.Issuer+strings.Join(n.Machines, ", "), "ends", n.Ends, "id", a.ID)
+	return nil
+}
+
+// wasDeclinedIn reports whether a request that was not approved asked for all that is needed now.
+func (n Need) wasDeclinedIn(a *admin.Approval) bool {
+	if !n.isMetBy(a) || n.action != admin.RenewMachines {
+		return n.isMetBy(a)
+	}
+	var p admin.RenewMachinesParameters
+	if json.Unmarshal(a.Parameters, &p) != nil {
+		return false
+	}
+	return !slices.ContainsFunc(n.Machines, func(name string) bool {
+		return !slices.ContainsFunc(p.Machines, func(m admin.RenewedMachine) bool { return m.Name == name })
+	})
+}

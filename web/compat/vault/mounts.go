@@ -1,0 +1,104 @@
+package vault
+
+import (
+	"context"
+	"strings"
+
+	"chancery/enrol"
+	"chancery/internal/refusal"
+	"chancery/kms"
+	"chancery/sshca"
+	"chancery/web/compat/gateway"
+)
+
+// mountAnswer describes a mount. Terraform forgets a certificate whose mount it does not find, and asks for another.
+type mountAnswer struct {
+	Type        string            `json:"type"`
+	Path        string            `json:"path,omitzero"`
+	Description string            `json:"description"`
+	Accessor    string            `json:"accessor"`
+	Local       bool              `json:"local"`
+	SealWrap    bool              `json:"seal_wrap"`
+	Options     map[string]string `json:"options"`
+	Config      struct {
+		DefaultTTL int `json:"default_lease_ttl"`
+		MaxTTL     int `json:"max_lease_ttl"`
+	} `json:"config"`
+}
+
+func describeMount(m *enrol.Mount) mountAnswer {
+	return mountAnswer{Type: m.Type, Accessor: m.Type + "_" + m.Name}
+}
+
+var transitMount = &enrol.Mount{Name: enrol.Transit, Path: enrol.Transit, Type: enrol.Transit}
+
+func (c *call) listMounts(ctx context.Context) (any, error) {
+	all, err := c.Mounts.Mounts(ctx)
+	if err != nil {
+		return nil, err
+	}
+	cas, err := c.SSH.CAs(ctx)
+	if err != nil {
+		return nil, err
+	}
+	out := map[string]mountAnswer{transitMount.Path + "/": describeMount(transitMount)}
+	for _, ca := range cas {
+		for _, signer := range ca.Signers() {
+			out[signer.Path+"/"] = describeMount(sshMount(signer))
+		}
+	}
+	for _, m := range all {
+		out[m.Path+"/"] = describeMount(m)
+	}
+	return out, nil
+}
+
+func (c *call) mountOf(ctx context.Context, path string) (*enrol.Mount, string, error) {
+	if first, rest, _ := strings.Cut(path, "/"); first == transitMount.Path {
+		return transitMount, rest, nil
+	}
+	m, _, rest, err := definedMount(ctx, c.Backend, path)
+	return m, rest, err
+}
+
+// definedMount returns the mount of a policy that a path is in, or nil, and its signer if it is for SSH. Officers cannot give two
+// of them one path, but a mount may have that of the SSH CA of development.
+func definedMount(ctx context.Context, b *gateway.Backend, path string) (m *enrol.Mount, signer *sshca.Signer, rest string, err error) {
+	m, rest, err = b.Mounts.Find(ctx, path)
+	if m != nil || err != nil {
+		return m, nil, rest, err
+	}
+	signer, rest, err = b.SSH.AtPath(ctx, path)
+	if signer == nil {
+		return nil, nil, "", err
+	}
+	return sshMount(signer), signer, rest, nil
+}
+
+func (c *call) readMount(ctx context.Context) (any, error) {
+	m, rest, err := c.mountOf(ctx, c.key)
+	if err != nil {
+		return nil, err
+	}
+	switch {
+	case m != nil && rest == "":
+		return describeMount(m), nil
+	case m != nil && rest == "tune":
+		return describeMount(m).Config, nil
+	}
+	return nil, kms.Refuse(refusal.Invalid, "No secret engine mount at %s/", refusal.Clip(c.key)) // Terraform looks for these words
+}
+
+// findMount tells Vault Agent and vault kv which engine serves a path.
+func (c *call) findMount(ctx context.Context) (any, error) {
+	m, _, err := c.mountOf(ctx, c.key)
+	if err != nil {
+		return nil, err
+	}
+	if m == nil {
+		return nil, kms.Refuse(gateway.Unsupported, "no mount serves %s", refusal.Clip(c.key))
+	}
+	out := describeMount(m)
+	out.Path = m.Path + "/"
+	return out, nil
+}
