@@ -35,12 +35,12 @@ const (
 	CrossSign        = "cross-sign"              // one more certificate of a CA, by another: [CrossParameters]
 	SignSubordinate  = "sign-subordinate"        // the certificate of a CA whose key is elsewhere: [SubordinateParameters]
 	RevokeIssuer     = "revoke-issuer"           // the certificate of a CA is revoked: [RevokeIssuerParameters]
-	RotateIssuer     = "rotate-issuer"           // a successor takes the place of a CA: acts.RotationParameters
-	RotateKey        = "rotate-key"              // a key gets new versions, or a schedule for them: keylife.Rotation
+	RotateIssuer     = "rotate-issuer"           // a successor takes the place of a CA: requests.RotationParameters
+	RotateKey        = "rotate-key"              // a key gets new versions, or a schedule for them: keys.Rotation
 	RenewMachines    = "renew-machines"          // programs keep their access for longer: [RenewMachinesParameters]
 	AdoptAccount     = "adopt-machine"           // a service account belongs to the organisation: [AdoptMachineParameters]
 	RotateAccount    = "rotate-machine"          // such an account gets a new token: [RotateMachineParameters]
-	ConnectProgram   = "connect-program"         // a program gets a key, a policy and a credential: acts.ConnectParameters
+	ConnectProgram   = "connect-program"         // a program gets a key, a policy and a credential: requests.ConnectParameters
 	RevokeMany       = "revoke-certificates"     // many certificates are revoked: [RevokeManyParameters]
 	AdoptIssuer      = "adopt-issuer"            // a CA continues here with its key and certificate: [AdoptIssuerParameters]
 	IssueCertificate = "issue-certificate"       // one certificate, under a profile that requires approval: [IssueParameters]

@@ -14,7 +14,7 @@ import (
 	"chancery/acme/validation"
 	"chancery/audit"
 	"chancery/ca/san"
-	"chancery/dbstore/live"
+	"chancery/dbstore/cache"
 )
 
 type acmeAccountRow struct {
@@ -151,7 +151,7 @@ func (s *ACMEReader) ACMEAccount(ctx context.Context, id string) (acme.Account, 
 
 // ACMEAccountByKey implements [acme.AccountRows].
 func (s *ACMEReader) ACMEAccountByKey(ctx context.Context, provisioner, thumbprint string) (acme.Account, error) {
-	if s.cache.thumbprints.Lacks(thumbprint, live.Column(ctx, s.each, "SELECT thumbprint FROM acme_account")) {
+	if s.cache.thumbprints.Lacks(thumbprint, cache.Column(ctx, s.each, "SELECT thumbprint FROM acme_account")) {
 		return acme.Account{}, audit.ErrNotFound
 	}
 	if provisioner == "" {

@@ -8,7 +8,7 @@ import (
 
 	"chancery/audit"
 	"chancery/ca"
-	"chancery/dbstore/live"
+	"chancery/dbstore/cache"
 )
 
 // blockKey leaves an already blocked key unchanged, so the first reason is kept.
@@ -42,7 +42,7 @@ func blockedKey(scan func(...any) error) (*ca.BlockedKey, error) {
 
 // BlockedKey implements [ca.KeyRows].
 func (s *CAReader) BlockedKey(ctx context.Context, spki [32]byte) (*ca.BlockedKey, error) {
-	if s.cache.blocked.Lacks(string(spki[:]), live.Column(ctx, s.each, "SELECT spki_hash FROM blocked_key")) {
+	if s.cache.blocked.Lacks(string(spki[:]), cache.Column(ctx, s.each, "SELECT spki_hash FROM blocked_key")) {
 		return nil, audit.ErrNotFound
 	}
 	return blockedKey(s.rodb.QueryRowContext(s.brief(ctx),

@@ -13,7 +13,7 @@ import (
 	"chancery/ca/catalog"
 	"chancery/ca/endpoint"
 	"chancery/ca/responder"
-	"chancery/dbstore/live"
+	"chancery/dbstore/cache"
 	"chancery/enrol/devices"
 	"chancery/hsmstore/gather"
 	"chancery/hsmstore/record"
@@ -24,17 +24,17 @@ import (
 	"chancery/sshca"
 )
 
-// cache is what a SQLite store has in memory. On PostgreSQL it is the zero value, which keeps nothing: what one node changes
+// caches are what a SQLite store has in memory. On PostgreSQL it is the zero value, which keeps nothing: what one node changes
 // must hold on all others at once.
-type cache struct {
-	orders      *live.Orders
-	accounts    *live.Rows[acme.Account]
-	buckets     *live.Rows[int64]
-	machines    *live.Rows[admin.Machine]
-	roster      *live.Rows[uint64] // its version, under ""
-	unrevoked   *live.Rows[int]    // certificates of keys of the cluster, by serialKey
-	blocked     *live.Filter       // hashes of keys
-	thumbprints *live.Filter       // of accounts
+type caches struct {
+	orders      *cache.Orders
+	accounts    *cache.Rows[acme.Account]
+	buckets     *cache.Rows[int64]
+	machines    *cache.Rows[admin.Machine]
+	roster      *cache.Rows[uint64] // its version, under ""
+	unrevoked   *cache.Rows[int]    // certificates of keys of the cluster, by serialKey
+	blocked     *cache.Filter       // hashes of keys
+	thumbprints *cache.Filter       // of accounts
 }
 
 func serialKey(issuer [32]byte, serial []byte) string { return string(issuer[:]) + string(serial) }
@@ -42,20 +42,20 @@ func serialKey(issuer [32]byte, serial []byte) string { return string(issuer[:])
 // cachedRows is how many rows of each kind are kept; all together take about 10 MB.
 const cachedRows = 2048
 
-func newCache() cache {
-	return cache{
-		orders:      live.NewOrders(cachedRows),
-		accounts:    live.NewRows[acme.Account](cachedRows),
-		buckets:     live.NewRows[int64](cachedRows),
-		machines:    live.NewRows[admin.Machine](cachedRows),
-		roster:      live.NewRows[uint64](1),
-		unrevoked:   live.NewRows[int](cachedRows),
-		blocked:     live.NewFilter(),
-		thumbprints: live.NewFilter(),
+func newCache() caches {
+	return caches{
+		orders:      cache.NewOrders(cachedRows),
+		accounts:    cache.NewRows[acme.Account](cachedRows),
+		buckets:     cache.NewRows[int64](cachedRows),
+		machines:    cache.NewRows[admin.Machine](cachedRows),
+		roster:      cache.NewRows[uint64](1),
+		unrevoked:   cache.NewRows[int](cachedRows),
+		blocked:     cache.NewFilter(),
+		thumbprints: cache.NewFilter(),
 	}
 }
 
-// changes are what a transaction has done that [cache] must learn of.
+// changes are what a transaction has done that [caches] must learn of.
 type changes struct {
 	applied []audit.Projection
 	charged []string // buckets
@@ -63,7 +63,7 @@ type changes struct {
 }
 
 // follow is called after COMMIT, with its result.
-func (k cache) follow(c changes, commit error) {
+func (k caches) follow(c changes, commit error) {
 	if commit == nil {
 		k.orders.Follow(c.applied)
 	} else {
@@ -82,7 +82,7 @@ func (k cache) follow(c changes, commit error) {
 
 // forget drops the rows that a projection has changed. One that is not listed drops all, so a new projection can cost speed
 // until it is listed here, but cannot leave a stale row.
-func (k cache) forget(p audit.Projection) {
+func (k caches) forget(p audit.Projection) {
 	switch p := p.(type) {
 	case acme.UpdateContact:
 		k.accounts.Forget(p.ID)
@@ -107,7 +107,7 @@ func (k cache) forget(p audit.Projection) {
 		k.roster.Forget("")
 	case acme.CreateOrder, acme.ChallengeProcessing, acme.ChallengeValid, acme.ChallengeInvalid, acme.DeactivateAuthz,
 		acme.OrderProcessing, acme.OrderValid, acme.OrderInvalid, acme.PurgeOrders:
-		// [live.Orders] follows these.
+		// [cache.Orders] follows these.
 	case acme.PutBinding, acme.RevokeBinding, acme.PutIncident, acme.Spend, acme.CreateAuthz, acme.SetWindow,
 		admin.PutEnrolment, admin.AddPasskey, admin.CloseEnrolment, admin.PutMachine, admin.PutProposal, admin.PutVote,
 		admin.SpendProposal, admin.EndProposal,
@@ -137,7 +137,7 @@ func (k cache) forget(p audit.Projection) {
 	}
 }
 
-func (k cache) clear() {
+func (k caches) clear() {
 	k.orders.Clear()
 	k.accounts.Clear()
 	k.buckets.Clear()

@@ -6,7 +6,7 @@ import (
 
 	"chancery/acme"
 	"chancery/audit"
-	"chancery/dbstore/live"
+	"chancery/dbstore/cache"
 )
 
 type unlisted struct{}
@@ -14,7 +14,7 @@ type unlisted struct{}
 func (unlisted) Projection() {}
 
 // isCached reads a row and reports whether the cache had it.
-func isCached[V any](rows *live.Rows[V]) bool {
+func isCached[V any](rows *cache.Rows[V]) bool {
 	cached := true
 	_, _ = rows.Get("id", func() (row V, _ error) {
 		cached = false
@@ -24,7 +24,7 @@ func isCached[V any](rows *live.Rows[V]) bool {
 }
 
 // isLoaded asks a filter and reports whether it knew without its table.
-func isLoaded(f *live.Filter) bool {
+func isLoaded(f *cache.Filter) bool {
 	loaded := true
 	f.Lacks("id", func(func(string)) error {
 		loaded = false
@@ -46,7 +46,7 @@ func checkCacheAfter(t *testing.T, p audit.Projection, want bool) {
 		}
 	}
 	c.follow(changes{applied: []audit.Projection{acme.CreateOrder{Order: acme.Order{ID: "id"}}}}, nil)
-	if checked, all := len(read()), reflect.TypeFor[cache]().NumField(); checked != all {
+	if checked, all := len(read()), reflect.TypeFor[caches]().NumField(); checked != all {
 		t.Fatalf("the cache has %d kinds of rows, and this test reads %d", all, checked)
 	}
 	c.follow(changes{applied: []audit.Projection{p}}, nil)

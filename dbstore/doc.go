@@ -4,7 +4,7 @@
 //
 // Writes have one entry point: [Store.Update], which the ledger's sequencer calls from one goroutine. On SQLite it owns the
 // only write connection; reads have a pool of their own and see what is committed. The statements of the hot path are plain
-// SQL, prepared once; what administrators read uses gorm. On SQLite, package live answers the most frequent reads. The SQLite
+// SQL, prepared once; what administrators read uses gorm. On SQLite, package cache answers the most frequent reads. The SQLite
 // driver is mattn/go-sqlite3: the HSM modules need cgo anyway, it is faster under -race, and the offline verifier needs no
 // database.
 //

@@ -22,7 +22,7 @@ type pools struct {
 	rwdb  *sql.DB
 	parts bool // there is an index of substrings of names
 	older bool // a snapshot of a database from before there was an archive
-	cache cache
+	cache caches
 	usual atomic.Pointer[counted]
 }
 

@@ -21,7 +21,7 @@ import (
 	"chancery/ca"
 	"chancery/dbstore"
 	"chancery/ops/algorithms"
-	"chancery/ops/keylife"
+	"chancery/ops/keys"
 )
 
 // storeWithValid has an issuer "corp" with n valid certificates, an expired one and a revoked one.
@@ -132,7 +132,7 @@ func BenchmarkAlgorithms(b *testing.B) {
 				service := &algorithms.Service{
 					Certificates: dbstore.ValidCertificates(s), Now: func() time.Time { return benchNow },
 					Issuers: func(context.Context) ([]ca.IssuerInfo, error) { return nil, nil },
-					Keys:    func(context.Context) ([]keylife.Key, error) { return nil, nil },
+					Keys:    func(context.Context) ([]keys.Key, error) { return nil, nil },
 				}
 				var r *algorithms.Report
 				for err = algorithms.ErrCounting; errors.Is(err, algorithms.ErrCounting); {

@@ -13,8 +13,8 @@ import (
 
 	"chancery/admin"
 	"chancery/audit"
-	"chancery/hsmstore/internal/logins"
 	"chancery/hsmstore/internal/mandate"
+	"chancery/hsmstore/internal/pincheck"
 	"chancery/hsmstore/internal/process"
 	"chancery/hsmstore/internal/queue"
 	"chancery/hsmstore/internal/shares"
@@ -30,7 +30,7 @@ type cluster struct {
 	keys     *keyring
 	mandates *mandate.Source
 	shares   *shares.Collector
-	logins   *logins.Checker
+	logins   *pincheck.Checker
 
 	configured  []MemberConfig
 	reread      func(name string) (MemberConfig, error)

@@ -8,7 +8,7 @@ import (
 
 	"chancery/admin"
 	"chancery/hsmstore/device"
-	"chancery/hsmstore/internal/logins"
+	"chancery/hsmstore/internal/pincheck"
 	"chancery/hsmstore/internal/process"
 )
 
@@ -17,9 +17,9 @@ import (
 // when it is made, and fails if it has become wrong since.
 
 func (cl *cluster) checkSOs(ctx context.Context, effort admin.Effort, members ...*member) error {
-	var tokens []logins.Token
+	var tokens []pincheck.Token
 	for _, m := range members {
-		tokens = append(tokens, logins.Token{Launcher: m.cfg, Serial: m.status().Serial, SO: true})
+		tokens = append(tokens, pincheck.Token{Launcher: m.cfg, Serial: m.status().Serial, SO: true})
 	}
 	return cl.logins.Check(ctx, effort, tokens...)
 }
@@ -150,7 +150,7 @@ func (ms *Membership) ReadyToAdd(ctx context.Context, effort admin.Effort, cfg M
 			sources = append(sources, from)
 		}
 	}
-	token := logins.Token{Launcher: joining.cfg, Serial: serial, Outside: true}
+	token := pincheck.Token{Launcher: joining.cfg, Serial: serial, Outside: true}
 	token.SO = cfg.Role == RoleOffline || len(sources) > 0 && !cfg.WeakUnwrap
 	return errors.Join(ms.cluster.checkSOs(ctx, effort, sources...), ms.cluster.logins.Check(ctx, effort, token))
 }

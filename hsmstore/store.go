@@ -13,8 +13,8 @@ import (
 
 	"chancery/audit"
 	"chancery/hsmstore/internal/keybackup"
-	"chancery/hsmstore/internal/logins"
 	"chancery/hsmstore/internal/mandate"
+	"chancery/hsmstore/internal/pincheck"
 	"chancery/hsmstore/internal/shares"
 	"chancery/hsmstore/internal/transfer"
 	"chancery/hsmstore/protocol"
@@ -61,7 +61,7 @@ func newStore(ctx context.Context, cfg Config) *Store {
 		maxBegun: cfg.Queue, ceremonyOnly: cfg.CeremonyOnly,
 	}
 	s.coordinator = &coordinator{log: s.log, keys: s.keys, cluster: s.cluster, door: s.door, nodes: cfg.Nodes}
-	s.cluster.logins = logins.New(func(ctx context.Context) (func(), error) { return s.coordinator.lock(ctx, shortLockTimeout) })
+	s.cluster.logins = pincheck.New(func(ctx context.Context) (func(), error) { return s.coordinator.lock(ctx, shortLockTimeout) })
 	s.Custody = &Custody{cluster: s.cluster, mandates: mandates, coordinator: s.coordinator, shares: collector}
 	s.Drift = &DriftChecker{
 		ledger: s.ledger, log: s.log, keys: s.keys, cluster: s.cluster, door: s.door, coordinator: s.coordinator,

@@ -28,7 +28,7 @@ import (
 	"chancery/cmd/internal/cli/command"
 	"chancery/internal/certfile"
 	"chancery/internal/exit"
-	"chancery/ops/acts"
+	"chancery/ops/requests"
 	"chancery/web"
 	"chancery/web/landing"
 	"chancery/web/repository"
@@ -41,14 +41,14 @@ import (
 	"chancery/web/rest/certificates"
 	"chancery/web/rest/connect"
 	"chancery/web/rest/descendants"
-	"chancery/web/rest/enrol"
+	"chancery/web/rest/devices"
+	encryptionrest "chancery/web/rest/encryption"
+	"chancery/web/rest/hsms"
 	"chancery/web/rest/keys"
 	"chancery/web/rest/ledger"
-	"chancery/web/rest/machines"
-	"chancery/web/rest/members"
 	"chancery/web/rest/officers"
 	"chancery/web/rest/policies"
-	sealingrest "chancery/web/rest/sealing"
+	"chancery/web/rest/serviceaccounts"
 	"chancery/web/rest/settings"
 	signingrest "chancery/web/rest/signing"
 	"chancery/web/rest/ssh"
@@ -120,7 +120,7 @@ func answers(t *testing.T, roster admin.Roster) (id string, out map[string]strin
 	next.Quorum++
 	parameters := must(admin.ChangeParameters(roster, next))
 	terms := admin.Terms{Ledger: [32]byte{1}, Roster: roster, RosterDigest: roster.Digest(), PolicyDigest: roster.PolicyDigest()}
-	p := terms.Draft(admin.ChangeRoster, must(acts.Derive(admin.ChangeRoster, parameters)), parameters, admin.AdminToken,
+	p := terms.Draft(admin.ChangeRoster, must(requests.Derive(admin.ChangeRoster, parameters)), parameters, admin.AdminToken,
 		time.Now(), time.Hour)
 	raw := must(p.Encode())
 	id = admin.ProposalID(admin.ProposalHash(raw))
@@ -374,12 +374,12 @@ func TestDryRunChangesNothing(t *testing.T) {
 
 var routes = web.Routes(
 	&certificates.Issuance{}, &certificates.Search{}, &certificates.Revocation{}, &certificates.BlockedKeys{},
-	&certificates.EarlyRenewal{}, &acmerest.Face{}, &members.Face{}, &keys.Face{}, &algorithms.Face{},
+	&certificates.EarlyRenewal{}, &acmerest.Face{}, &hsms.Face{}, &keys.Face{}, &algorithms.Face{},
 	&descendants.Face{},
 	&cas.Face{}, &backups.Face{}, &signingrest.Signing{}, &signingrest.Verification{},
 	&signingrest.Timestamps{}, &policies.Face{}, &ledger.Face{}, &approvals.Face{},
-	&officers.Face{}, &machines.Face{}, &auth.Face{}, &connect.Face{}, &settings.Face{}, &repository.Face{},
-	&landing.Face{}, &sealingrest.Face{}, &enrol.Face{}, &ssh.Face{},
+	&officers.Face{}, &serviceaccounts.Face{}, &auth.Face{}, &connect.Face{}, &settings.Face{}, &repository.Face{},
+	&landing.Face{}, &encryptionrest.Face{}, &devices.Face{}, &ssh.Face{},
 )
 
 func permissionOf(asked string) (admin.Permission, bool) {

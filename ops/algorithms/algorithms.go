@@ -20,7 +20,7 @@ import (
 	"chancery/hsmstore"
 	"chancery/hsmstore/protocol/keyalg"
 	"chancery/internal/certfile"
-	"chancery/ops/keylife"
+	"chancery/ops/keys"
 )
 
 // Unknown stands for an algorithm that cannot be read, as of an imported certificate of which only the serial is known.
@@ -121,7 +121,7 @@ type Certificates interface {
 type Service struct {
 	Certificates Certificates
 	Issuers      func(context.Context) ([]ca.IssuerInfo, error)
-	Keys         func(context.Context) ([]keylife.Key, error)
+	Keys         func(context.Context) ([]keys.Key, error)
 	Now          func() time.Time
 
 	mu   sync.Mutex
@@ -234,7 +234,7 @@ func (r *Report) addIssuer(i ca.IssuerInfo, issuers []ca.IssuerInfo) error {
 	return nil
 }
 
-func keyGroups(keys []keylife.Key, who admin.Principal) (out []KeyGroup) {
+func keyGroups(keys []keys.Key, who admin.Principal) (out []KeyGroup) {
 	names := map[[2]string][]string{}
 	for _, k := range keys {
 		for _, v := range k.Versions {

@@ -30,7 +30,7 @@ import (
 	"chancery/hsmstore"
 	"chancery/hsmstore/protocol/keyalg"
 	"chancery/ops/algorithms"
-	"chancery/ops/keylife"
+	"chancery/ops/keys"
 )
 
 var (
@@ -59,9 +59,9 @@ func certify(key, by crypto.Signer, isCA bool, years int) []byte {
 	return must(x509.CreateCertificate(nil, c, c, key.Public(), by))
 }
 
-func hsmKey(name, purpose, algorithm string, state hsmstore.KeyState, members ...string) keylife.Key {
+func hsmKey(name, purpose, algorithm string, state hsmstore.KeyState, members ...string) keys.Key {
 	info := hsmstore.KeyInfo{KeyRecord: hsmstore.KeyRecord{Name: name, Algorithm: algorithm, State: state, Members: members}}
-	return keylife.Key{Name: name, Purpose: purpose, Versions: []keylife.Version{{ClusterKey: name, Info: info}}}
+	return keys.Key{Name: name, Purpose: purpose, Versions: []keys.Version{{ClusterKey: name, Info: info}}}
 }
 
 // estate has a classical root, a post-quantum one, and ML-DSA CAs below each and below a classical root elsewhere.
@@ -80,7 +80,7 @@ func estate() *algorithms.Service {
 		{Name: "revoked", Parent: "root", Key: "r", DER: certify(ec, ec, true, 9), Revoked: true},
 		{Name: "root", Parent: "root", Key: "root", DER: certify(ec, ec, true, 9)},
 	}
-	keys := []keylife.Key{
+	listed := []keys.Key{
 		hsmKey("pq", "issuer", keyalg.MLDSA65, hsmstore.KeyUsable, "alpha"),
 		hsmKey("orders", "sealing", keyalg.HMAC256, hsmstore.KeyDisabled, "alpha"),
 		hsmKey("ssh", "ssh-user", keyalg.Ed25519, hsmstore.KeyUsable, "alpha"),
@@ -102,7 +102,7 @@ func estate() *algorithms.Service {
 			return nil
 		}),
 		Issuers: func(context.Context) ([]ca.IssuerInfo, error) { return issuers, nil },
-		Keys:    func(context.Context) ([]keylife.Key, error) { return keys, nil },
+		Keys:    func(context.Context) ([]keys.Key, error) { return listed, nil },
 		Now:     func() time.Time { return now },
 	}
 }

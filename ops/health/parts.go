@@ -23,12 +23,12 @@ import (
 	"chancery/hsmstore/gather"
 	"chancery/internal/certfile"
 	"chancery/kms"
-	"chancery/ops/acts"
 	"chancery/ops/archiver"
 	"chancery/ops/backup"
 	"chancery/ops/jobs"
 	"chancery/ops/notices"
 	"chancery/ops/publish"
+	"chancery/ops/requests"
 	"chancery/ops/successors"
 	"chancery/signing"
 	"chancery/sshca"
@@ -223,8 +223,8 @@ func (p *Parts) readRoutes(ctx context.Context, s *Stored) error {
 	if err := p.readSSH(ctx, s); err != nil {
 		return err
 	}
-	provisioners := set.Kind(acts.ProvisionerPolicy)
-	_, defined := set.Find(acts.ProvisionerPolicy, acme.DefaultProvisioner)
+	provisioners := set.Kind(requests.ProvisionerPolicy)
+	_, defined := set.Find(requests.ProvisionerPolicy, acme.DefaultProvisioner)
 	if !defined {
 		provisioners = append(provisioners, policy.Document{Name: acme.DefaultProvisioner, JSON: []byte("{}")})
 	}

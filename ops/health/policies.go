@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"chancery/admin/requesters"
-	"chancery/ops/acts"
+	"chancery/ops/requests"
 )
 
 // MatchesNobody is about a pattern of requesters that an earlier release let into a policy.
@@ -23,7 +23,7 @@ func (p *Parts) readPolicyMistakes(ctx context.Context, s *Stored) error {
 	}
 
 	for _, d := range set.All() {
-		if mistakes := acts.RequesterMistakes(d.Kind, d.Name, d.JSON); len(mistakes) > 0 {
+		if mistakes := requests.RequesterMistakes(d.Kind, d.Name, d.JSON); len(mistakes) > 0 {
 			s.PolicyMistakes = append(s.PolicyMistakes, PolicyMistake{Policy: d.Kind + " " + d.Name, Mistake: mistakes[0]})
 		}
 	}

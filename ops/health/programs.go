@@ -12,9 +12,9 @@ import (
 	"chancery/audit"
 	"chancery/ca"
 	"chancery/ca/certprofile"
-	"chancery/enrol"
 	"chancery/enrol/devices"
 	"chancery/enrol/intune"
+	"chancery/enrol/mounts"
 	"chancery/internal/refusal"
 	"chancery/ops/notices"
 )
@@ -34,7 +34,7 @@ func (p *Parts) readPrograms(ctx context.Context, s *Stored, set *policy.Set, pr
 		return err
 	}
 	registry := p.Authority.Registry
-	for _, m := range enrol.MountsOf(set, false) {
+	for _, m := range mounts.MountsOf(set, false) {
 		if m.Broken != nil {
 			s.Routes = append(s.Routes, Route{Mount: "mount " + m.Name, Err: m.Broken})
 		}

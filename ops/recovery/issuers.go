@@ -13,7 +13,7 @@ import (
 	"chancery/ca"
 	"chancery/ca/san"
 	"chancery/internal/certfile"
-	"chancery/ops/acts"
+	"chancery/ops/requests"
 )
 
 // issuer returns the CA of a key, or nil.
@@ -148,7 +148,7 @@ func (r *run) crossCertificate(q *request, cert ca.PutCertificate) (change, erro
 
 // subordinate takes the name of a CA whose key is elsewhere from what the officers signed.
 func (r *run) subordinate(q *request, cert ca.PutCertificate) (change, error) {
-	p, err := acts.DecodeParameters[admin.SubordinateParameters](q.Parameters)
+	p, err := requests.DecodeParameters[admin.SubordinateParameters](q.Parameters)
 	if err != nil {
 		return change{}, errMismatch
 	}
@@ -174,7 +174,7 @@ func (r *run) adoption(e *entry) (p admin.AdoptIssuerParameters, parent string, 
 	if err != nil {
 		return p, "", nil, err
 	}
-	if p, err = acts.DecodeParameters[admin.AdoptIssuerParameters](q.Parameters); err != nil {
+	if p, err = requests.DecodeParameters[admin.AdoptIssuerParameters](q.Parameters); err != nil {
 		return p, "", nil, err
 	}
 	parent, above = p.Name, p.Chain

@@ -7,7 +7,7 @@ import (
 
 	"chancery/admin"
 	"chancery/audit"
-	"chancery/ops/acts"
+	"chancery/ops/requests"
 )
 
 func (r *run) machine(e *entry) (change, error) {
@@ -98,7 +98,7 @@ func (r *run) decidedMachine(e *entry) (change, error) {
 }
 
 func adoptedMachine(r *run, e *entry, q *request) (change, error) {
-	p, err := acts.DecodeParameters[admin.AdoptMachineParameters](q.Parameters)
+	p, err := requests.DecodeParameters[admin.AdoptMachineParameters](q.Parameters)
 	if err != nil || !q.allows(p.Act()) {
 		return change{}, errMismatch
 	}
@@ -114,7 +114,7 @@ func adoptedMachine(r *run, e *entry, q *request) (change, error) {
 }
 
 func rotatedMachine(r *run, e *entry, q *request) (change, error) {
-	p, err := acts.DecodeParameters[admin.RotateMachineParameters](q.Parameters)
+	p, err := requests.DecodeParameters[admin.RotateMachineParameters](q.Parameters)
 	if err != nil || !q.allows(p.Act()) {
 		return change{}, errMismatch
 	}
@@ -137,7 +137,7 @@ func rotatedMachine(r *run, e *entry, q *request) (change, error) {
 }
 
 func renewedMachine(r *run, e *entry, q *request) (change, error) {
-	p, err := acts.DecodeParameters[admin.RenewMachinesParameters](q.Parameters)
+	p, err := requests.DecodeParameters[admin.RenewMachinesParameters](q.Parameters)
 	if err != nil {
 		return change{}, errMismatch
 	}

@@ -10,7 +10,7 @@ import (
 	"chancery/hsmstore/hsmconfig"
 	"chancery/hsmstore/protocol"
 	"chancery/hsmstore/record"
-	"chancery/ops/acts"
+	"chancery/ops/requests"
 )
 
 // member returns a member that has not left, or nil.
@@ -37,7 +37,7 @@ func (r *run) newMember(e *entry) (change, error) {
 	if err != nil {
 		return change{}, err
 	}
-	p, err := acts.DecodeParameters[admin.MemberParameters](q.Parameters)
+	p, err := requests.DecodeParameters[admin.MemberParameters](q.Parameters)
 	if err != nil {
 		return change{}, err
 	}

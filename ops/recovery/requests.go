@@ -12,7 +12,7 @@ import (
 	"chancery/admin"
 	"chancery/admin/policy"
 	"chancery/audit"
-	"chancery/ops/acts"
+	"chancery/ops/requests"
 )
 
 // request is a proposal with its votes, from the database or put back.
@@ -206,7 +206,7 @@ func (r *run) roster(e *entry) (change, error) {
 	if err != nil {
 		return change{}, err
 	}
-	p, err := acts.DecodeParameters[admin.RosterParameters](q.Parameters)
+	p, err := requests.DecodeParameters[admin.RosterParameters](q.Parameters)
 	if err != nil {
 		return change{}, err
 	}

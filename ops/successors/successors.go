@@ -20,7 +20,7 @@ import (
 
 	"chancery/admin"
 	"chancery/internal/refusal"
-	"chancery/ops/hierarchy"
+	"chancery/ops/cas"
 )
 
 // Requester is who asks for what this package prepares. No person or machine can have that name.
@@ -42,7 +42,7 @@ type Need struct {
 
 // Service prepares requests. [Service.Run] must run.
 type Service struct {
-	planner  hierarchy.Planner
+	planner  cas.Planner
 	board    *admin.Board
 	machines *admin.Machines
 	log      *slog.Logger
@@ -52,7 +52,7 @@ type Service struct {
 }
 
 // New returns the service of a board.
-func New(planner hierarchy.Planner, board *admin.Board, machines *admin.Machines, log *slog.Logger) *Service {
+func New(planner cas.Planner, board *admin.Board, machines *admin.Machines, log *slog.Logger) *Service {
 	return &Service{planner: planner, board: board, machines: machines, log: log, wake: make(chan struct{}, 1)}
 }
 

@@ -22,7 +22,7 @@ import (
 	"chancery/audit/activity"
 	"chancery/internal/certfile"
 	"chancery/kms"
-	"chancery/ops/keylife"
+	"chancery/ops/keys"
 	"chancery/signing/signapi"
 	"chancery/test/kit/await"
 	"chancery/test/kit/pgcluster"
@@ -64,11 +64,11 @@ func TestKeysRotate(whole *testing.T) {
 		}
 	}
 	decided := func(line string) { s.T.Helper(); s.Decided(strings.Fields(line)...) }
-	key := func(name string) (k keylife.Key) {
+	key := func(name string) (k keys.Key) {
 		must1(s.API(s.Client(), s.Token(), "GET", "/api/v1/keys/"+name+"/versions", nil, &k))
 		return k
 	}
-	current := func(name string) keylife.Version { return key(name).InUse() }
+	current := func(name string) keys.Version { return key(name).InUse() }
 	signingKey := func(name string) (k signapi.Key[json.RawMessage]) {
 		must1(s.API(s.Client(), s.Token(), "GET", "/api/v1/sign/keys/"+name, nil, &k))
 		return k

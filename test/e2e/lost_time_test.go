@@ -17,7 +17,7 @@ import (
 	"chancery/admin/policy"
 	"chancery/audit"
 	"chancery/kms/blob"
-	"chancery/ops/acts"
+	"chancery/ops/requests"
 	"chancery/test/kit/await"
 	"chancery/test/kit/program"
 	"chancery/test/kit/site"
@@ -131,7 +131,7 @@ func TestAttack_AUD_04_changedWords(t *testing.T) {
 			d.Back = append(d.Back, "service account thief is revoked")
 		},
 	} {
-		w, err := acts.ReadWarrantFile(honest)
+		w, err := requests.ReadWarrantFile(honest)
 		p.Check(err)
 		var decided admin.RecoverParameters
 		p.Check(json.Unmarshal(w.Parameters, &decided))

@@ -17,7 +17,7 @@ import (
 	"golang.org/x/crypto/acme"
 
 	"chancery/kms/blob"
-	"chancery/ops/acts"
+	"chancery/ops/requests"
 	"chancery/test/kit/await"
 	"chancery/test/kit/pgcluster"
 	"chancery/test/kit/program"
@@ -136,7 +136,7 @@ func (p *past) lostIssuer(one site.Issued, key *ecdsa.PrivateKey) {
 
 // withOtherKey returns a copy of a signed request whose checkpoint key is not the one that the officers saw.
 func (p *past) withOtherKey(request string) string {
-	w, err := acts.ReadWarrantFile(request)
+	w, err := requests.ReadWarrantFile(request)
 	p.Check(err)
 	var parameters members
 	p.Check(json.Unmarshal(w.Parameters, &parameters))

@@ -13,8 +13,8 @@ import (
 	"time"
 
 	"chancery/api"
-	"chancery/ops/acts"
 	"chancery/ops/recovery"
+	"chancery/ops/requests"
 	"chancery/test/kit/await"
 	"chancery/test/kit/pgcluster"
 	"chancery/test/kit/site"
@@ -41,7 +41,7 @@ func (l *lives) isComplete() {
 			kinds = append(kinds, k.What)
 		}
 	}
-	for kind := range acts.PolicyKinds {
+	for kind := range requests.PolicyKinds {
 		kinds = append(kinds, kind)
 	}
 	for _, kind := range kinds {

@@ -8,14 +8,14 @@ import (
 	"strings"
 	"testing"
 
-	"chancery/ops/acts"
+	"chancery/ops/requests"
 	. "chancery/test/kit/consoletest"
 	"chancery/web/bodies"
 	"chancery/web/console"
 	"chancery/web/console/approvals"
 	"chancery/web/console/kit"
 	"chancery/web/console/ledger"
-	"chancery/web/console/machines"
+	"chancery/web/console/serviceaccounts"
 )
 
 // A face that is not given has no routes and no menu item, and one that lacks a dependency is refused.
@@ -23,8 +23,8 @@ func TestFaces(t *testing.T) {
 	f := NewFixture(t)
 	cfg := console.Config{Sessions: &kit.Sessions{Store: f.Sessions, Rosters: f.Board.Rosters}, PublicURL: f.Backend.PublicURL,
 		Bodies: bodies.New(bodies.DefaultLimits(1 << 30)), Now: f.Clock}
-	drafts := &approvals.Drafts{Board: f.Board, Acts: acts.Derive}
-	c, err := console.New(cfg, &machines.Pages{Machines: f.Machines, Keys: f.Cluster.Keys, Drafts: drafts})
+	drafts := &approvals.Drafts{Board: f.Board, Acts: requests.Derive}
+	c, err := console.New(cfg, &serviceaccounts.Pages{Machines: f.Machines, Keys: f.Cluster.Keys, Drafts: drafts})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -38,7 +38,7 @@ func TestFaces(t *testing.T) {
 	weak := f.Backend
 	weak.Secret = weak.Secret[:31]
 	for want, face := range map[string]console.Face{
-		"machines.Pages.Machines": &machines.Pages{},
+		"machines.Pages.Machines": &serviceaccounts.Pages{},
 		"ledger.Reader.Head":      &ledger.Pages{Ledger: &ledger.Reader{}, Members: f.Cluster.Members},
 		"Secret":                  f.Faces(weak, cfg.Sessions)[0],
 	} {

@@ -15,16 +15,16 @@ import (
 	"chancery/cmd/internal/cli/client"
 	"chancery/cmd/internal/cli/command"
 	"chancery/cmd/internal/cli/connect"
-	"chancery/cmd/internal/cli/enrol"
-	"chancery/cmd/internal/cli/hsm"
+	"chancery/cmd/internal/cli/devices"
+	"chancery/cmd/internal/cli/encryption"
+	"chancery/cmd/internal/cli/hsms"
 	"chancery/cmd/internal/cli/key"
 	"chancery/cmd/internal/cli/local"
 	"chancery/cmd/internal/cli/logins"
-	"chancery/cmd/internal/cli/machine"
 	"chancery/cmd/internal/cli/notices"
 	"chancery/cmd/internal/cli/officer"
-	"chancery/cmd/internal/cli/profile"
-	"chancery/cmd/internal/cli/sealing"
+	"chancery/cmd/internal/cli/policies"
+	"chancery/cmd/internal/cli/serviceaccounts"
 	"chancery/cmd/internal/cli/signing"
 	"chancery/cmd/internal/cli/ssh"
 	"chancery/cmd/internal/cli/status"
@@ -45,22 +45,22 @@ var Groups = []cmdline.Group{
 
 // AddCommands adds all commands to the root command.
 func AddCommands(root *cobra.Command) {
-	hsmGroup := hsm.Command()
+	hsmGroup := hsms.Command()
 	hsmGroup.AddCommand(local.HSMCommands()...)
 	auditGroup := audit.Command()
 	auditGroup.AddCommand(local.AuditCommands()...)
 	policyGroup := signing.PolicyCommand()
 	policyGroup.Short = "List and show policies, and explain what a signing key may sign"
-	policyGroup.AddCommand(profile.PolicyCommands()...)
+	policyGroup.AddCommand(policies.PolicyCommands()...)
 	root.AddCommand(local.Commands()...)
 	root.AddCommand(client.LoginCommands()...)
 	root.AddCommand(
-		officer.Command(), logins.Command(), auth.Command(), machine.Command(), approve.Command(), trace.Command(),
-		hsmGroup, key.Command(), cert.Command(), connect.Command(), acme.Command(), enrol.Command(), ssh.Command(),
-		profile.Command(), profile.ApplyCommand(), ceremony.Command(), ca.Command(), bootstrap.Command(),
+		officer.Command(), logins.Command(), auth.Command(), serviceaccounts.Command(), approve.Command(), trace.Command(),
+		hsmGroup, key.Command(), cert.Command(), connect.Command(), acme.Command(), devices.Command(), ssh.Command(),
+		policies.Command(), policies.ApplyCommand(), ceremony.Command(), ca.Command(), bootstrap.Command(),
 		status.Command(), algorithms.Command(), notices.Command(), auditGroup,
 		signing.SignCommand(), signing.VerifyCommand(), policyGroup, signing.AgentCommand(), signing.AgentRelayCommand(),
-		sealing.SealCommand(), sealing.OpenCommand(), sealing.ResealCommand(), sealing.Command(), sealing.KMSPluginCommand(),
+		encryption.SealCommand(), encryption.OpenCommand(), encryption.ResealCommand(), encryption.Command(), encryption.KMSPluginCommand(),
 		command.NeedsNone(signclient.ManualCommand(), "writes files of this program"),
 	)
 }

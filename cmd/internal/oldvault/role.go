@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"chancery/ca/certprofile"
-	"chancery/enrol"
+	"chancery/enrol/mounts"
 	"chancery/internal/dn"
 )
 
@@ -127,11 +127,11 @@ func (r *Role) draft(m *Mount) (err error) {
 
 // checkAsRole keeps one role that a mount would refuse from spoiling the draft of all.
 func (r *Role) checkAsRole() error {
-	text, err := json.Marshal(enrol.Mount{Roles: map[string]*enrol.Role{r.Name: {Requesters: []string{"nobody"}, Names: r.names}}})
+	text, err := json.Marshal(mounts.Mount{Roles: map[string]*mounts.Role{r.Name: {Requesters: []string{"nobody"}, Names: r.names}}})
 	if err != nil {
 		return err
 	}
-	_, err = enrol.ReadMount("draft", text)
+	_, err = mounts.ReadMount("draft", text)
 	return err
 }
 
@@ -199,7 +199,7 @@ func (r *Role) draftKeys() {
 	if r.from.KeyType != "any" && len(r.spec.Keys) > 0 { // with any, Vault refuses issue too
 		r.generateKey = string(r.spec.Keys[0])
 	}
-	if r.generateKey != "" && !slices.Contains(enrol.GeneratedKeys(), r.generateKey) {
+	if r.generateKey != "" && !slices.Contains(mounts.GeneratedKeys(), r.generateKey) {
 		r.note("key_bits=%d: the server generates no such keys, so the role only signs CSRs", r.from.KeyBits)
 		r.generateKey = ""
 	}

@@ -10,7 +10,7 @@ import (
 	"github.com/goccy/go-yaml"
 
 	"chancery/ca/certprofile"
-	"chancery/enrol"
+	"chancery/enrol/mounts"
 )
 
 func mountWith(role string) *Mount {
@@ -98,7 +98,7 @@ func FuzzRole(f *testing.F) {
 			if strings.HasSuffix(name, ".json") {
 				_, err = certprofile.Read("p", text)
 			} else if text, err = yaml.YAMLToJSON(text); err == nil {
-				_, err = enrol.ReadMount("m", text)
+				_, err = mounts.ReadMount("m", text)
 			}
 			if err != nil {
 				t.Errorf("%s: %v\n%s", name, err, text)

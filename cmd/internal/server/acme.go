@@ -12,7 +12,7 @@ import (
 	"chancery/cmd/internal/config"
 	"chancery/hsmstore"
 	"chancery/internal/exit"
-	"chancery/ops/acts"
+	"chancery/ops/requests"
 )
 
 func (s *server) newACME(ctx context.Context, l listeners) (*acme.Server, error) {
@@ -94,7 +94,7 @@ func (s *server) provisioners() func(context.Context, string) (*acme.Provisioner
 		if err != nil {
 			return nil, err
 		}
-		d, ok := set.Find(acts.ProvisionerPolicy, name)
+		d, ok := set.Find(requests.ProvisionerPolicy, name)
 		if !ok {
 			return nil, nil
 		}

@@ -13,8 +13,8 @@ import (
 	"chancery/audit"
 	"chancery/ca"
 	"chancery/ca/certprofile"
-	"chancery/ops/acts"
 	"chancery/ops/notices"
+	"chancery/ops/requests"
 )
 
 // newBoard makes the board on which officers decide, with all that it can carry out.
@@ -26,28 +26,28 @@ func (s *server) newBoard(ctx context.Context) (*admin.Board, error) {
 	if err := s.announceRosters(ctx, rosters); err != nil {
 		return nil, err
 	}
-	issuers := acts.Issuers{
+	issuers := requests.Issuers{
 		HSM: s.hsm, Authority: s.authority, Adoptions: s.adoptions, Log: s.log, PublicURL: s.cfg.PublicURL, OlderNodes: s.db.OlderNodes,
 	}
-	keys := acts.Keys{HSM: s.hsm, Authority: s.authority, Life: keyLife(s), InUse: s.keyInUse, OlderNodes: s.db.OlderNodes}
+	keys := requests.Keys{HSM: s.hsm, Authority: s.authority, Life: keyLife(s), InUse: s.keyInUse, OlderNodes: s.db.OlderNodes}
 	var board *admin.Board
 	s.connections = newConnections(s, keys, func() *admin.Machines { return s.machines(board) })
-	actions := acts.Table(
+	actions := requests.Table(
 		keys,
 		s.connections,
-		acts.KeyRotations{Keys: keys, Book: s.policies, Signer: s.files, Log: s.log},
-		acts.Members{HSM: s.hsm, Tokens: s.tokens(), Rosters: s.db.Admin().Rosters, DeviceSO: s.cfg.DeviceSO, Log: s.log},
-		acts.Backups{HSM: s.hsm, Tokens: s.tokens(), Ledger: s.ledger, Checkpoints: s.checkpoint},
+		requests.KeyRotations{Keys: keys, Book: s.policies, Signer: s.files, Log: s.log},
+		requests.Members{HSM: s.hsm, Tokens: s.tokens(), Rosters: s.db.Admin().Rosters, DeviceSO: s.cfg.DeviceSO, Log: s.log},
+		requests.Backups{HSM: s.hsm, Tokens: s.tokens(), Ledger: s.ledger, Checkpoints: s.checkpoint},
 		issuers,
-		acts.Rotations{Issuers: issuers, Policies: policyActs(s), OlderNodes: s.db.OlderNodes, HandOver: s.planner.HandOver},
-		acts.Machines{Service: func() *admin.Machines { return s.machines(board) }},
-		acts.Certificates{Authority: s.authority, PublicURL: s.cfg.PublicURL},
+		requests.Rotations{Issuers: issuers, Policies: policyActs(s), OlderNodes: s.db.OlderNodes, HandOver: s.planner.HandOver},
+		requests.Machines{Service: func() *admin.Machines { return s.machines(board) }},
+		requests.Certificates{Authority: s.authority, PublicURL: s.cfg.PublicURL},
 		policyActs(s),
-		acts.Signatures{Signer: s.files},
+		requests.Signatures{Signer: s.files},
 	)
 
 	if s.files != nil { // init and restore write no manifests
-		actions = acts.WithManifests(actions, s.hsm, func(ctx context.Context) { saveManifests(ctx, s) })
+		actions = requests.WithManifests(actions, s.hsm, func(ctx context.Context) { saveManifests(ctx, s) })
 	}
 	cfg := admin.Config{
 		Ledger:          s.ledger,
@@ -93,13 +93,13 @@ func backupDir(s *server) string {
 	return cfg.HSM.BackupDir
 }
 
-func policyActs(s *server) acts.Policies {
+func policyActs(s *server) requests.Policies {
 	hasIssuer := func(name string) bool { return s.authority.Registry.HasIssuer(name) } // init has a board before it has a CA
 	route := func(p *certprofile.Profile, issuer string) (ca.Route, error) {
 		return s.authority.Registry.Route(p, issuer)
 	}
 	try := func(ctx context.Context, p *certprofile.Profile) error { return s.authority.TryProfile(ctx, p) }
-	return acts.Policies{
+	return requests.Policies{
 		Book: s.policies, HasIssuer: hasIssuer, Route: route, Try: try, Sealing: s.sealer, ACMENames: acmeNames(s),
 		Requests: s.db.Admin().Proposals, Dev: s.dev, Write: s.ledger.Write, Keys: s.hsm.Keys, ESTListener: hasESTListener(s),
 		BriefCAs: func(a ca.StandingApproval) error { return ca.MaySignBriefCAs(s.authority.Registry, a) },
@@ -199,7 +199,7 @@ func (s *server) proposalEnded(rec admin.Record, to admin.State, reason string) 
 	if err != nil || p.Action != admin.SignFile {
 		return nil
 	}
-	o, err := acts.SigningOrder(rec.Parameters)
+	o, err := requests.SigningOrder(rec.Parameters)
 	if err != nil { // an older version may have accepted what this one does not; nobody waits for that any more
 		return nil
 	}

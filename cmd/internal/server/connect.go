@@ -6,13 +6,13 @@ import (
 
 	"chancery/acme"
 	"chancery/admin"
-	"chancery/ops/acts"
-	"chancery/ops/connect"
+	"chancery/ops/requests"
+	"chancery/ops/setup"
 )
 
 // newConnections builds what connects programs. It reaches the board and the ACME server only when a request is checked or runs.
-func newConnections(s *server, keys acts.Keys, machines func() *admin.Machines) *connect.Service {
-	return &connect.Service{
+func newConnections(s *server, keys requests.Keys, machines func() *admin.Machines) *setup.Service {
+	return &setup.Service{
 		Keys: keys, Policies: policyActs(s), Machines: machines, Binding: s.db.ACME().ACMEBinding, Dev: s.dev,
 		NewBinding: func(ctx context.Context, b acme.Binding) (acme.Binding, error) { return s.office.NewBinding(ctx, b) },
 		SaveManifests: func(ctx context.Context) (string, error) {

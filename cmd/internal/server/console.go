@@ -12,7 +12,7 @@ import (
 	"chancery/ca/catalog"
 	"chancery/dbstore"
 	"chancery/internal/exit"
-	"chancery/ops/acts"
+	"chancery/ops/requests"
 	"chancery/signing"
 	"chancery/signing/examine"
 	"chancery/web/console"
@@ -20,25 +20,25 @@ import (
 	"chancery/web/console/acme"
 	"chancery/web/console/algorithms"
 	"chancery/web/console/approvals"
+	"chancery/web/console/auth"
 	"chancery/web/console/backups"
 	"chancery/web/console/cas"
 	"chancery/web/console/certificates"
 	"chancery/web/console/connect"
 	"chancery/web/console/devices"
 	"chancery/web/console/devmode"
+	encryptionpages "chancery/web/console/encryption"
 	"chancery/web/console/endpoints"
+	"chancery/web/console/hsms"
 	"chancery/web/console/issue"
 	"chancery/web/console/keys"
 	"chancery/web/console/kit"
 	"chancery/web/console/ledger"
 	"chancery/web/console/logins"
-	"chancery/web/console/machines"
-	"chancery/web/console/members"
 	"chancery/web/console/officers"
 	"chancery/web/console/overview"
 	"chancery/web/console/policies"
-	"chancery/web/console/programs"
-	sealingpages "chancery/web/console/sealing"
+	"chancery/web/console/serviceaccounts"
 	"chancery/web/console/settings"
 	"chancery/web/console/signin"
 	signingpages "chancery/web/console/signing"
@@ -94,9 +94,9 @@ func (s *server) shell(page landing.Page) kit.Shell {
 
 // consoleFaces lists the parts of the console.
 func (s *server) consoleFaces(f *services, views certificates.SavedViews) []console.Face {
-	drafts := &approvals.Drafts{Board: f.board, Acts: acts.Derive}
+	drafts := &approvals.Drafts{Board: f.board, Acts: requests.Derive}
 	catalog := &catalog.Catalog{Storage: s.db.Inventory(), Describe: s.authority.Inventory.Describe, Write: s.ledger.Write}
-	activity := &members.Activity{}
+	activity := &hsms.Activity{}
 	entries := &ledger.Reader{
 		Head: s.ledger.Head, Entries: s.db.Leaves, Checkpoint: s.checkpoint.Latest, Proof: s.checkpoint.ProofText,
 		Find: s.ledgerView().findQuickly, Keys: s.hsm.Keys,
@@ -119,7 +119,7 @@ func (s *server) consoleFaces(f *services, views certificates.SavedViews) []cons
 		&endpoints.Pages{Watcher: s.outbound.watcher, Append: s.ledger.Append},
 		&algorithms.Pages{Report: f.algorithms.Report},
 		&acme.Pages{Records: s.db.ACME(), Office: f.acmeServer.Office, Policies: s.policies.InForce},
-		&members.Pages{
+		&hsms.Pages{
 			Cluster: s.hsm, Membership: s.hsm.Membership, Custody: s.hsm.Custody, Drift: s.hsm.Drift, Tokens: s.tokens(),
 			Activity: activity, Ledger: entries, Drafts: drafts,
 		},
@@ -127,7 +127,7 @@ func (s *server) consoleFaces(f *services, views certificates.SavedViews) []cons
 			Life: keyLife(s), Cluster: s.hsm, Lifecycle: s.sealer.Switch(s.hsm.Lifecycle), Imports: s.hsm.Imports,
 			Encryption: s.sealer.Show, InUse: s.keyInUse, OpenPGPKey: s.files.OpenPGPKey, Machines: f.machines.List,
 			Backups: s.db.Cluster().BackupHolders, ExportCAKeys: s.cfg.HSM.ExportCAKeys,
-			Issuers: s.authority.Registry.Issuers, Ledger: entries, Drafts: drafts, Purposes: acts.KeyPurposes,
+			Issuers: s.authority.Registry.Issuers, Ledger: entries, Drafts: drafts, Purposes: requests.KeyPurposes,
 		},
 		&cas.Pages{
 			Issuers: s.authority.Registry.Issuers, CRL: s.authority.Publisher.CRL, Rotation: f.planner.Rotation,
@@ -142,7 +142,7 @@ func (s *server) consoleFaces(f *services, views certificates.SavedViews) []cons
 			Signer: s.files, Examine: s.examineUpload(), Life: keyLife(s), Requests: f.board.List, Ledger: entries,
 			FileName: uploadNames(s),
 		},
-		&sealingpages.Pages{
+		&encryptionpages.Pages{
 			Life: keyLife(s), Service: s.sealer, Tenants: s.sealer.Tenants, Proof: s.ledgerView().freshUseBundle,
 			NewToken: f.machines.NewToken,
 		},
@@ -153,11 +153,11 @@ func (s *server) consoleFaces(f *services, views certificates.SavedViews) []cons
 		&ledger.Pages{Ledger: entries, Keys: keyLife(s).List, Members: s.hsm.Members, Replacement: s.ledgerView().replacement},
 		&approvals.Pages{Board: f.board, Expiring: s.db.Admin().ProposalsExpiring, Drafts: drafts, Ledger: entries},
 		&officers.Pages{Ledger: entries, Rosters: f.board.Rosters, Enrolments: f.enrolments, Drafts: drafts},
-		&machines.Pages{Machines: f.machines, Keys: s.hsm.Keys, Drafts: drafts},
+		&serviceaccounts.Pages{Machines: f.machines, Keys: s.hsm.Keys, Drafts: drafts},
 		&connect.Pages{Planner: s.connections, Keys: s.hsm.Keys, Request: f.board.Show, Drafts: drafts},
 		&use.Pages{Signer: s.files, Cipher: s.sealer, Keys: s.hsm.Keys},
 		&settings.Pages{Service: s.service(), Health: s.health.Report, Targets: s.cfg.NoticeSummaries()},
-		&programs.Pages{Workloads: f.workloads, Mounts: f.mounts.Mounts},
+		&auth.Pages{Workloads: f.workloads, Mounts: f.mounts.Mounts},
 		&devices.Pages{Devices: f.devices, Planner: s.connections, Drafts: drafts},
 		&sshpages.Pages{SSH: f.ssh, Planner: s.connections, Drafts: drafts},
 		&logins.Pages{Logins: f.logins, Refused: s.ledger.Refused},

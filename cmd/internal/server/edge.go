@@ -32,15 +32,15 @@ import (
 	"chancery/web/rest/connect"
 	"chancery/web/rest/contentkeys"
 	"chancery/web/rest/descendants"
-	enrolrest "chancery/web/rest/enrol"
+	devicesrest "chancery/web/rest/devices"
+	encryptionrest "chancery/web/rest/encryption"
+	"chancery/web/rest/hsms"
 	"chancery/web/rest/keys"
 	"chancery/web/rest/ledger"
 	"chancery/web/rest/logins"
-	"chancery/web/rest/machines"
-	"chancery/web/rest/members"
 	"chancery/web/rest/officers"
 	"chancery/web/rest/policies"
-	sealingrest "chancery/web/rest/sealing"
+	"chancery/web/rest/serviceaccounts"
 	"chancery/web/rest/settings"
 	signingrest "chancery/web/rest/signing"
 	sshrest "chancery/web/rest/ssh"
@@ -68,7 +68,7 @@ func (s *server) newEdge(ctx context.Context, f *services, pages http.Handler) (
 		&web.Mount{Prefix: "/console/", Handler: pages, Pages: true},
 		&web.Mount{Prefix: devices.ESTPrefix, Handler: &est.Server{Devices: f.devices, Registry: s.authority.Registry}},
 		&web.Mount{Prefix: devices.SCEPPrefix, Plain: true, Handler: f.scep},
-		&enrolrest.Face{Devices: f.devices},
+		&devicesrest.Face{Devices: f.devices},
 		&sshrest.Face{Issuer: f.ssh, Inventory: f.ssh, CAs: f.ssh},
 		&certificates.Issuance{
 			Registry: s.authority.Registry, Inventory: s.authority.Inventory, Authority: s.authority,
@@ -82,7 +82,7 @@ func (s *server) newEdge(ctx context.Context, f *services, pages http.Handler) (
 		&certificates.BlockedKeys{Blocklist: s.authority.Revoker, SSHRevocations: s.sshRevoked.All},
 		&certificates.EarlyRenewal{Registry: s.authority.Registry, Inventory: s.authority.Inventory, Office: f.acmeServer.Office},
 		&acmerest.Face{Records: s.db.ACME(), Office: f.acmeServer.Office},
-		&members.Face{
+		&hsms.Face{
 			Membership: s.hsm.Membership, Custody: s.hsm.Custody, Drift: s.hsm.Drift,
 			Cluster: s.hsm, Tokens: tokens, Candidate: tokens.Candidate,
 		},
@@ -100,7 +100,7 @@ func (s *server) newEdge(ctx context.Context, f *services, pages http.Handler) (
 		&signingrest.Timestamps{
 			TSA: f.tsa, Earlier: earlierStampPolicies(s.cfg.Signing.TSAPolicy, s.ledger.ID()), TSARate: s.cfg.Signing.StampsPerSecond(),
 		},
-		&sealingrest.Face{Service: s.sealer, Tenants: s.sealer.Tenants, Objects: s.sealer.Objects},
+		&encryptionrest.Face{Service: s.sealer, Tenants: s.sealer.Tenants, Objects: s.sealer.Objects},
 		&contentkeys.Face{Service: kms.Media{Service: s.sealer}},
 		&gateway.Root{Handler: aws.Handler(backend)},
 		&web.Mount{Prefix: vault.Prefix, Handler: vault.Handler(backend), Methods: []string{vault.MethodList}},
@@ -114,7 +114,7 @@ func (s *server) newEdge(ctx context.Context, f *services, pages http.Handler) (
 		&approvals.Face{Board: f.board, Key: keyLife(s).Find},
 		&connect.Face{Service: s.connections, Site: s.shell(f.landing).Site(), Request: f.board.Show},
 		&officers.Face{Board: f.board, Enrolments: f.enrolments},
-		&machines.Face{Inventory: s.authority.Inventory, Machines: f.machines, Rotations: f.machines, Workloads: f.workloads},
+		&serviceaccounts.Face{Inventory: s.authority.Inventory, Machines: f.machines, Rotations: f.machines, Workloads: f.workloads},
 		&auth.Face{Workloads: f.workloads, Mounts: f.mounts.Mounts},
 		&descendants.Face{Find: newDescent(s, f).Find},
 		&logins.Face{Logins: f.logins},

@@ -20,7 +20,7 @@ import (
 	"chancery/hsmstore"
 	"chancery/internal/exit"
 	"chancery/internal/safefile"
-	"chancery/ops/acts"
+	"chancery/ops/requests"
 )
 
 // adminTokenSetting holds the SHA-256 of the admin token.
@@ -121,7 +121,7 @@ func (p *genesisPlan) checkResumed(leaf0 audit.Leaf) error {
 func (s *server) genesisActs(p *genesisPlan) []string {
 	list := s.hsm.Bootstrap.GenesisActs(p.keys...)
 	for _, i := range p.issuers {
-		list = append(list, acts.IssuerAct(i))
+		list = append(list, requests.IssuerAct(i))
 	}
 	return list
 }
@@ -226,7 +226,7 @@ func (s *server) actsDone(ctx context.Context, p *genesisPlan) (func(act string)
 	for _, i := range issuers {
 		for _, spec := range p.issuers {
 			if spec.Name == i.Name {
-				done[acts.IssuerAct(spec)] = true
+				done[requests.IssuerAct(spec)] = true
 			}
 		}
 	}

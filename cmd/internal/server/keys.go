@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"chancery/audit/activity"
-	"chancery/ops/keylife"
+	"chancery/ops/keys"
 )
 
 func useCounter(s *server) *activity.Counter {
@@ -14,9 +14,9 @@ func useCounter(s *server) *activity.Counter {
 	}
 }
 
-func keyLife(s *server) keylife.Service {
+func keyLife(s *server) keys.Service {
 	ifDisabled := func(ctx context.Context, key string) []string { return s.health.Report(ctx).StopsWith(key) }
-	return keylife.Service{
+	return keys.Service{
 		Keys: s.hsm.Keys, Policies: s.policies.InForce, Encryption: s.sealer.List, Activity: useCounter(s), IfDisabled: ifDisabled,
 		Now: time.Now,
 	}

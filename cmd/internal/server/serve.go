@@ -19,13 +19,13 @@ import (
 	"chancery/ca/responder"
 	"chancery/cmd/internal/config"
 	"chancery/dbstore"
-	"chancery/enrol"
 	"chancery/enrol/devices"
+	"chancery/enrol/mounts"
 	"chancery/enrol/scep"
 	"chancery/internal/exit"
 	"chancery/ops/algorithms"
 	"chancery/ops/backup"
-	"chancery/ops/hierarchy"
+	"chancery/ops/cas"
 	"chancery/ops/successors"
 	"chancery/signing"
 	"chancery/sshca"
@@ -212,13 +212,13 @@ type services struct {
 	machines   *admin.Machines
 	logins     *logins.Service
 	workloads  *workload.Service
-	mounts     *enrol.Service
+	mounts     *mounts.Service
 	devices    *devices.Service
 	bodies     *bodies.Budget
 	scep       *scep.Server
 	ssh        *sshca.Service
-	planner    hierarchy.Planner
-	drills     *hierarchy.Drills
+	planner    cas.Planner
+	drills     *cas.Drills
 	algorithms *algorithms.Service
 }
 
@@ -264,19 +264,19 @@ func (s *server) newServices(ctx context.Context, l listeners, page landing.Page
 	s.ssh = ssh
 	scepServer := &scep.Server{Devices: enrolment, CA: s.authority, Keys: s.hsm, Setting: s.setting, Node: s.cfg.NodeID}
 	s.health = newHealth(s, own, s.machines(board), workloads, ssh, scepServer)
-	records := hierarchy.Records{Head: s.ledger.Head, Search: s.db.Searched(), Leaves: s.db.Leaves, Window: s.db.ACME().ACMEWindow}
+	records := cas.Records{Head: s.ledger.Head, Search: s.db.Searched(), Leaves: s.db.Leaves, Window: s.db.ACME().ACMEWindow}
 	return &services{
 		ocsp:    responder.New(responder.Config{CA: s.authority, Keys: s.hsm, Ledger: s.ledger, Storage: s.db.CA(), Log: s.log}),
 		landing: page, acmeServer: acmeServer, own: own, tsa: tsa,
 		board: board, enrolments: s.enrolments(board), machines: s.machines(board),
 		logins:    &logins.Service{Ledger: s.ledger, Storage: dbstore.Logins{Store: s.db}, Rosters: board.Rosters, Now: time.Now},
 		workloads: workloads,
-		mounts: enrol.New(enrol.Config{
+		mounts: mounts.New(mounts.Config{
 			CA: s.authority, Policies: s.policies.InForce, Accounts: s.db.Admin().LiveMachines, Dev: s.dev, Now: time.Now,
 		}),
 		devices: enrolment, scep: scepServer, ssh: ssh,
 		bodies:  bodies.New(bodies.DefaultLimits(s.cfg.Signing.MaxFileBytes())),
-		planner: planner, drills: hierarchy.NewDrills(planner, records, s.log),
+		planner: planner, drills: cas.NewDrills(planner, records, s.log),
 		algorithms: &algorithms.Service{
 			Certificates: dbstore.ValidCertificates(s.db), Issuers: s.authority.Registry.Issuers, Keys: keyLife(s).List, Now: time.Now,
 		},

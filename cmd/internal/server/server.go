@@ -29,11 +29,11 @@ import (
 	"chancery/dbstore"
 	"chancery/hsmstore"
 	"chancery/kms"
-	"chancery/ops/acts"
 	"chancery/ops/archiver"
-	"chancery/ops/connect"
-	"chancery/ops/hierarchy"
+	"chancery/ops/cas"
 	"chancery/ops/recovery"
+	"chancery/ops/requests"
+	"chancery/ops/setup"
 	"chancery/ops/successors"
 	"chancery/signing"
 	"chancery/sshca"
@@ -92,13 +92,13 @@ type server struct {
 	outbound    *outbound
 	successors  *successors.Service
 	clock       *clockWatch
-	planner     hierarchy.Planner
+	planner     cas.Planner
 	health      healthViews // of a serving CA
 
 	office      *acme.Office
 	workloads   *workload.Service
 	ssh         *sshca.Service
-	connections *connect.Service
+	connections *setup.Service
 	shortcuts   *devShortcuts // of a serving development CA, else nil
 
 	unwrittenBackup atomic.Pointer[error] // from the daily backup, for health
@@ -390,7 +390,7 @@ func (s *server) buildCA(ctx context.Context) error {
 	if err := s.buildOutbound(); err != nil {
 		return err
 	}
-	kinds := maps.Clone(acts.PolicyKinds)
+	kinds := maps.Clone(requests.PolicyKinds)
 	kinds[ca.IssuerPolicy] = ca.CheckSettingsWith(s.hsm)
 	if s.policies, err = policy.NewBook(ctx, s.ledger, s.db.Admin(), kinds); err != nil {
 		return err
@@ -431,7 +431,7 @@ func (s *server) buildCA(ctx context.Context) error {
 	}
 	s.credentials = &credential.Checker{Inventory: s.authority.Inventory, Withdrawals: dbstore.Withdrawals(s.db).OfKey, Now: time.Now}
 	s.clock = newClockWatch(s.db, s.log)
-	s.planner = hierarchy.Planner{Authority: s.authority, HSM: s.hsm, Policies: s.policies}
+	s.planner = cas.Planner{Authority: s.authority, HSM: s.hsm, Policies: s.policies}
 	s.adoptions = adopt.New(s.authority.Registry, caConfig)
 	pending, err := s.db.CA().PendingIssuers(ctx)
 	if err != nil {

@@ -7,7 +7,7 @@ import (
 	"slices"
 
 	"chancery/admin"
-	"chancery/hsmstore/internal/logins"
+	"chancery/hsmstore/internal/pincheck"
 	"chancery/hsmstore/internal/process"
 	"chancery/hsmstore/record"
 )
@@ -18,7 +18,7 @@ func (s *Service) CheckRecipients(ctx context.Context, effort admin.Effort, reci
 	for _, r := range recipients {
 		cfg, err := s.cfg.Token(r.Name)
 		if err == nil {
-			token := logins.Token{Launcher: process.Launcher{Member: cfg}, Serial: r.Serial, SO: true, Outside: true}
+			token := pincheck.Token{Launcher: process.Launcher{Member: cfg}, Serial: r.Serial, SO: true, Outside: true}
 			err = s.cfg.Logins.Check(ctx, effort, token)
 		}
 		missing = append(missing, err)
@@ -55,9 +55,9 @@ func (s *Service) ReadyToBackUp(ctx context.Context, effort admin.Effort, name, 
 }
 
 func (s *Service) readyToWrap(ctx context.Context, effort admin.Effort, to record.RecipientRecord, from ...Member) error {
-	var sources []logins.Token
+	var sources []pincheck.Token
 	for _, m := range from {
-		sources = append(sources, logins.Token{Launcher: m.Launcher, Serial: m.Serial, SO: true})
+		sources = append(sources, pincheck.Token{Launcher: m.Launcher, Serial: m.Serial, SO: true})
 	}
 	return errors.Join(s.cfg.Logins.Check(ctx, effort, sources...), s.CheckRecipients(ctx, effort, to))
 }

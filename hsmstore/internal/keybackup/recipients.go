@@ -9,7 +9,7 @@ import (
 	"chancery/admin"
 	"chancery/audit"
 	"chancery/hsmstore/hsmconfig"
-	"chancery/hsmstore/internal/logins"
+	"chancery/hsmstore/internal/pincheck"
 	"chancery/hsmstore/internal/process"
 	"chancery/hsmstore/internal/transfer"
 	"chancery/hsmstore/protocol"
@@ -75,7 +75,7 @@ func (s *Service) openRecipient(
 		return nil, fmt.Errorf("%w: token %s is designated, the configuration names %s", protocol.ErrToken, rec.Serial, cfg.TokenSerial)
 	}
 	if !so { // with the SO, it is a request, whose PINs were checked before it ran
-		if err := s.cfg.Logins.Admit(ctx, logins.Token{Launcher: process.Launcher{Member: cfg}, Serial: rec.Serial}); err != nil {
+		if err := s.cfg.Logins.Admit(ctx, pincheck.Token{Launcher: process.Launcher{Member: cfg}, Serial: rec.Serial}); err != nil {
 			return nil, err
 		}
 	}

@@ -18,8 +18,8 @@ import (
 	"chancery/audit"
 	"chancery/hsmstore/device"
 	"chancery/hsmstore/hsmconfig"
-	"chancery/hsmstore/internal/logins"
 	"chancery/hsmstore/internal/mandate"
+	"chancery/hsmstore/internal/pincheck"
 	"chancery/hsmstore/internal/process"
 	"chancery/hsmstore/internal/transfer"
 	"chancery/hsmstore/protocol"
@@ -74,7 +74,7 @@ type Config struct {
 	Log      *slog.Logger
 	Cluster  Cluster
 	Mandates *mandate.Source
-	Logins   *logins.Checker
+	Logins   *pincheck.Checker
 	Stored   Store                                       // nil: there are no recipients
 	Token    func(name string) (hsmconfig.Member, error) // where a recipient's token is now
 	AtDevice func(member, token string) (done func())    // see [process.Launcher]

@@ -8,7 +8,7 @@ import (
 	"chancery/admin"
 	"chancery/admin/policy"
 	"chancery/admin/workload"
-	"chancery/enrol"
+	"chancery/enrol/mounts"
 	"chancery/internal/refusal"
 )
 
@@ -18,7 +18,7 @@ type Programs struct{}
 var policies = policy.NewSet(
 	policy.Document{Kind: workload.PolicyKind, Name: "k8s", Leaf: 1, JSON: []byte(`{"method": "kubernetes",
 		"issuer": "https://cluster.example", "roles": {"web": {"namespaces": ["shop"], "service_accounts": ["*"]}}}`)},
-	policy.Document{Kind: enrol.PolicyKind, Name: "pki", Leaf: 2, JSON: []byte(`{"issuer": "issuing",
+	policy.Document{Kind: mounts.PolicyKind, Name: "pki", Leaf: 2, JSON: []byte(`{"issuer": "issuing",
 		"roles": {"web": {"requesters": ["login:k8s/web/*"], "names": ["dns:*.{namespace}.svc"], "generate_key": "P-256"}},
 		"intermediate": {"requesters": ["machine:spire/*"], "permit": ["uri:example.org"]}}`)},
 )
@@ -29,8 +29,8 @@ func (Programs) Logins(context.Context) ([]*workload.Login, error) {
 }
 
 // Mounts lists a PKI mount.
-func (Programs) Mounts(context.Context) ([]*enrol.Mount, error) {
-	return enrol.MountsOf(policies, false), nil
+func (Programs) Mounts(context.Context) ([]*mounts.Mount, error) {
+	return mounts.MountsOf(policies, false), nil
 }
 
 // Refusals lists one of a login, and one of a device.

@@ -7,24 +7,24 @@ import (
 	"chancery/acme"
 	"chancery/admin"
 	"chancery/internal/refusal"
-	"chancery/ops/acts"
-	"chancery/ops/connect"
+	"chancery/ops/requests"
+	"chancery/ops/setup"
 )
 
 // Planner grants every wish that has a name, on a server without keys and policies.
 type Planner struct{}
 
-func (Planner) Plan(_ context.Context, requester string, w acts.Wish) (acts.ConnectParameters, error) {
+func (Planner) Plan(_ context.Context, requester string, w requests.Wish) (requests.ConnectParameters, error) {
 	if w.Name == "" {
-		return acts.ConnectParameters{}, refusal.New(refusal.BadProposal, "name", "the name is missing")
+		return requests.ConnectParameters{}, refusal.New(refusal.BadProposal, "name", "the name is missing")
 	}
 	w.Key = cmp.Or(w.Key, w.Name)
-	return acts.ConnectParameters{Wish: w, Owner: requester}, nil
+	return requests.ConnectParameters{Wish: w, Owner: requester}, nil
 }
 
 func (Planner) HasBackupToken(context.Context) (bool, error) { return false, nil }
 
-func (Planner) UnusedAccountKey(context.Context, connect.Result) (acme.Binding, bool, error) {
+func (Planner) UnusedAccountKey(context.Context, setup.Result) (acme.Binding, bool, error) {
 	return acme.Binding{}, false, nil
 }
 

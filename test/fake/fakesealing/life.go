@@ -7,23 +7,23 @@ import (
 	"chancery/admin/policy"
 	"chancery/audit/activity"
 	"chancery/hsmstore"
-	"chancery/ops/keylife"
+	"chancery/ops/keys"
 )
 
 // Life describes some keys, none of which has a schedule. The same two programs use them all.
-func Life(keys func() []hsmstore.KeyInfo) keylife.Service {
-	return keylife.Service{
-		Keys: keys, Encryption: Service{}.List, Activity: Service{}, Now: func() time.Time { return when },
+func Life(list func() []hsmstore.KeyInfo) keys.Service {
+	return keys.Service{
+		Keys: list, Encryption: Service{}.List, Activity: Service{}, Now: func() time.Time { return when },
 		Policies:   func(context.Context) (*policy.Set, error) { return policy.NewSet(), nil },
 		IfDisabled: func(context.Context, string) []string { return nil },
 	}
 }
 
 // AnyKey finds an encryption key with one version under every name.
-func AnyKey(_ context.Context, name string) (keylife.Key, error) {
-	return keylife.Key{
-		Name: name, Purpose: "sealing", Algorithm: "HMAC-256", State: keylife.Usable, Current: 1, At: when,
-		Versions: []keylife.Version{{Number: 1, ClusterKey: name, State: keylife.Current}},
+func AnyKey(_ context.Context, name string) (keys.Key, error) {
+	return keys.Key{
+		Name: name, Purpose: "sealing", Algorithm: "HMAC-256", State: keys.Usable, Current: 1, At: when,
+		Versions: []keys.Version{{Number: 1, ClusterKey: name, State: keys.Current}},
 	}, nil
 }
 

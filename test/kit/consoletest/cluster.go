@@ -19,8 +19,8 @@ import (
 	"chancery/hsmstore/protocol"
 	"chancery/internal/dn"
 	"chancery/internal/refusal"
+	"chancery/ops/cas"
 	"chancery/ops/health"
-	"chancery/ops/hierarchy"
 )
 
 // fakeCluster does what people ask of it to the members and keys of a fixture.
@@ -265,8 +265,8 @@ func (fakeHierarchy) CRL(_ context.Context, issuer string, _ uint64, _ bool) (*c
 	return &ca.Published{Number: 1042, NextUpdate: Start.AddDate(0, 0, 7)}, nil
 }
 
-func (fakeHierarchy) Rotation(_ context.Context, issuer string) ([]hierarchy.RotationStep, error) {
-	return []hierarchy.RotationStep{
+func (fakeHierarchy) Rotation(_ context.Context, issuer string) ([]cas.RotationStep, error) {
+	return []cas.RotationStep{
 		{
 			What: "new issuer issuing-2 under root", State: "next", Action: admin.MakeIssuer, Parameters: admin.IssuerParameters{
 				Name: "issuing-2", Parent: "root", Profile: "issuing", Subject: dn.Name{{Type: dn.CN, Value: "x"}}, Algorithm: "P-256",

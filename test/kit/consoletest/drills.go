@@ -13,14 +13,14 @@ import (
 	"chancery/ca"
 	"chancery/internal/dn"
 	"chancery/internal/refusal"
-	"chancery/ops/hierarchy"
+	"chancery/ops/cas"
 )
 
 // FakeDrills has a report at entry 7 and notes what it is asked for.
 type FakeDrills struct {
 	mu      sync.Mutex
-	Begun   []hierarchy.DrillRequest
-	Next    hierarchy.RotationStep
+	Begun   []cas.DrillRequest
+	Next    cas.RotationStep
 	Fail    error
 	Evil    string // in every text, if it is set
 	Serials []byte // at entry 8
@@ -34,7 +34,7 @@ func (f *FakeDrills) KeepChosen(_ context.Context, c *ca.Chosen, p *admin.Revoke
 	return err
 }
 
-func (f *FakeDrills) Replacement(_ context.Context, issuer string) (*hierarchy.Replacement, error) {
+func (f *FakeDrills) Replacement(_ context.Context, issuer string) (*cas.Replacement, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if issuer == "root" {
@@ -45,29 +45,29 @@ func (f *FakeDrills) Replacement(_ context.Context, issuer string) (*hierarchy.R
 	}
 	next := f.Next
 	if f.Evil != "" {
-		return &hierarchy.Replacement{
-			Successor: f.Evil, Steps: []hierarchy.RotationStep{{What: f.Evil, State: "next"}}, Reports: []uint64{7}, Failed: f.Evil,
+		return &cas.Replacement{
+			Successor: f.Evil, Steps: []cas.RotationStep{{What: f.Evil, State: "next"}}, Reports: []uint64{7}, Failed: f.Evil,
 		}, nil
 	}
 	if next.What == "" {
-		next = hierarchy.RotationStep{
+		next = cas.RotationStep{
 			What: "new issuer issuing-2 under root", State: "next", Action: admin.MakeIssuer, Parameters: admin.IssuerParameters{
 				Name: "issuing-2", Parent: "root", Profile: "issuing", Subject: dn.Name{{Type: dn.CN, Value: "x"}}, Algorithm: "P-256",
 			},
 		}
 	}
-	return &hierarchy.Replacement{
-		Successor: "issuing-2", Steps: []hierarchy.RotationStep{next}, Left: 1200, Replaced: 400,
+	return &cas.Replacement{
+		Successor: "issuing-2", Steps: []cas.RotationStep{next}, Left: 1200, Replaced: 400,
 		Window: acme.Window{Start: Start, End: Start.Add(time.Hour), Waves: 4}, Reports: []uint64{7},
-		Running: len(f.Begun) > 0, Looked: 200, Failed: hierarchy.DrillBroken,
+		Running: len(f.Begun) > 0, Looked: 200, Failed: cas.DrillBroken,
 	}, nil
 }
 
-func (f *FakeDrills) Drill(context.Context, hierarchy.DrillRequest) (*ca.ReportRecord, error) {
+func (f *FakeDrills) Drill(context.Context, cas.DrillRequest) (*ca.ReportRecord, error) {
 	return nil, errors.New("the console does not wait")
 }
 
-func (f *FakeDrills) BeginDrill(r hierarchy.DrillRequest) {
+func (f *FakeDrills) BeginDrill(r cas.DrillRequest) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.Begun = append(f.Begun, r)

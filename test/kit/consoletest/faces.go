@@ -10,7 +10,7 @@ import (
 	"chancery/audit"
 	"chancery/ca/endpoint"
 	"chancery/hsmstore"
-	"chancery/ops/keylife"
+	opskeys "chancery/ops/keys"
 	"chancery/ops/notices"
 	"chancery/test/fake/fakeprograms"
 	"chancery/test/fake/fakesealing"
@@ -19,24 +19,24 @@ import (
 	"chancery/web/console/acme"
 	"chancery/web/console/algorithms"
 	"chancery/web/console/approvals"
+	"chancery/web/console/auth"
 	"chancery/web/console/backups"
 	"chancery/web/console/cas"
 	"chancery/web/console/certificates"
 	"chancery/web/console/connect"
 	"chancery/web/console/devices"
+	"chancery/web/console/encryption"
 	"chancery/web/console/endpoints"
+	"chancery/web/console/hsms"
 	"chancery/web/console/issue"
 	"chancery/web/console/keys"
 	"chancery/web/console/kit"
 	"chancery/web/console/ledger"
 	loginpages "chancery/web/console/logins"
-	"chancery/web/console/machines"
-	"chancery/web/console/members"
 	"chancery/web/console/officers"
 	"chancery/web/console/overview"
 	"chancery/web/console/policies"
-	"chancery/web/console/programs"
-	"chancery/web/console/sealing"
+	"chancery/web/console/serviceaccounts"
 	"chancery/web/console/settings"
 	"chancery/web/console/signin"
 	"chancery/web/console/signing"
@@ -60,7 +60,7 @@ type Backend struct {
 		kit.SessionStore
 		certificates.SavedViews
 	}
-	Machines machines.Registry
+	Machines serviceaccounts.Registry
 	Devices  fakeprograms.Devices
 	SSH      fakeprograms.SSH
 	Provider signin.Provider
@@ -87,7 +87,7 @@ func (c *fakeCluster) Keys() []hsmstore.KeyInfo { return c.f.Keys }
 
 // Faces lists all faces, as the server does.
 func (f *Fixture) Faces(b Backend, open *kit.Sessions) []console.Face {
-	drafts, activity := &approvals.Drafts{Board: b.Board, Acts: fakeActs}, &members.Activity{}
+	drafts, activity := &approvals.Drafts{Board: b.Board, Acts: fakeActs}, &hsms.Activity{}
 	b.Ledger.Rosters, b.Ledger.Request, b.Ledger.Enrolments = b.Board.Rosters, b.Board.Show, b.Enrolments.List
 	catalog := f.catalog()
 	revoker := struct {
@@ -124,7 +124,7 @@ func (f *Fixture) Faces(b Backend, open *kit.Sessions) []console.Face {
 		},
 		&algorithms.Pages{Report: f.algorithms},
 		&acme.Pages{Records: f.Office, Office: f.Office, Policies: f.Policies.InForce},
-		&members.Pages{
+		&hsms.Pages{
 			Cluster: f.Cluster, Membership: f.Cluster, Custody: f.Cluster, Drift: f.Cluster, Tokens: fakeTokens{},
 			Activity: activity, Ledger: b.Ledger, Drafts: drafts,
 		},
@@ -158,14 +158,14 @@ func (f *Fixture) Faces(b Backend, open *kit.Sessions) []console.Face {
 		},
 		&approvals.Pages{Board: b.Board, Expiring: b.Expiring, Drafts: drafts, Ledger: b.Ledger},
 		&officers.Pages{Ledger: b.Ledger, Rosters: b.Board.Rosters, Enrolments: b.Enrolments, Drafts: drafts},
-		&machines.Pages{Machines: b.Machines, Keys: f.Cluster.Keys, Drafts: drafts},
+		&serviceaccounts.Pages{Machines: b.Machines, Keys: f.Cluster.Keys, Drafts: drafts},
 		&connect.Pages{Planner: fakesealing.Planner{}, Keys: f.Cluster.Keys, Request: b.Board.Show, Drafts: drafts},
 		&use.Pages{Signer: refusingSigner{f.Signer}, Cipher: fakesealing.Service{}, Keys: f.Cluster.Keys},
 		&settings.Pages{Service: f.Service, Health: fakeHealth{f}.Report, Targets: []notices.TargetSummary{
 			{Name: "ops", To: "hooks.corp.example", Events: notices.Events[1:5]},
 			{Name: "pay", Mail: true, To: "pay@corp.example", Names: []string{"pay.corp.example"}},
 		}},
-		&programs.Pages{Workloads: fakeprograms.Programs{}, Mounts: fakeprograms.Programs{}.Mounts},
+		&auth.Pages{Workloads: fakeprograms.Programs{}, Mounts: fakeprograms.Programs{}.Mounts},
 		&devices.Pages{Devices: fakeprograms.DevicesAndHost{Devices: b.Devices}, Planner: fakesealing.Planner{}, Drafts: drafts},
 		&ssh.Pages{SSH: b.SSH, Planner: fakesealing.Planner{}, Drafts: drafts},
 		&loginpages.Pages{Logins: f.Logins, Refused: b.Refused},
@@ -178,8 +178,8 @@ func (f *Fixture) Challenge(purpose string) []byte {
 	return (&signin.Pages{Secret: f.Backend.Secret, Now: f.Backend.Now}).NewChallenge(purpose)
 }
 
-func sealingPages(life keylife.Service) *sealing.Pages {
-	return &sealing.Pages{
+func sealingPages(life opskeys.Service) *encryption.Pages {
+	return &encryption.Pages{
 		Life:    life,
 		Service: fakesealing.Service{Text: "<b>\u202e"},
 		Tenants: fakesealing.Tenants{Text: "<b>\u202e"},

@@ -5,11 +5,11 @@ import (
 
 	"chancery/audit"
 	"chancery/hsmstore"
-	"chancery/ops/keylife"
+	"chancery/ops/keys"
 	"chancery/test/fake/fakesealing"
 )
 
-func (f *Fixture) keyLife() keylife.Service {
+func (f *Fixture) keyLife() keys.Service {
 	life := fakesealing.Life(f.Cluster.Keys)
 	life.Policies = f.Policies.InForce
 	life.Now = f.Clock

@@ -23,7 +23,7 @@ import (
 	"chancery/admin/workload"
 	"chancery/audit"
 	"chancery/dbstore"
-	"chancery/enrol"
+	"chancery/enrol/mounts"
 	"chancery/hsmstore"
 	"chancery/signing"
 	"chancery/test/kit/await"
@@ -63,7 +63,7 @@ func NewGateway(t testing.TB, keys ...hsmstore.KeySpec) *Gateway {
 	g.Backend = &gateway.Backend{
 		Tokens:   tokens,
 		Bodies:   bodies.New(bodies.DefaultLimits(1 << 30)),
-		Mounts:   enrol.New(enrol.Config{Policies: g.inForce}),
+		Mounts:   mounts.New(mounts.Config{Policies: g.inForce}),
 		Sealing:  g.Service,
 		Signer:   signing.New(signing.Config{Keys: g.HSM, Ledger: g.ledger, Storage: g.db, Policy: g.signingPolicy, Schedules: g.inForce}),
 		Machines: machines{},

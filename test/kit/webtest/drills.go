@@ -10,21 +10,21 @@ import (
 	"chancery/admin"
 	"chancery/ca"
 	"chancery/internal/refusal"
-	"chancery/ops/hierarchy"
+	"chancery/ops/cas"
 )
 
 // fakeDrills has one report, at entry 7.
 type fakeDrills struct{ fail *error }
 
-func (f fakeDrills) Replacement(context.Context, string) (*hierarchy.Replacement, error) {
+func (f fakeDrills) Replacement(context.Context, string) (*cas.Replacement, error) {
 	at := time.Unix(1790000000, 0)
-	return &hierarchy.Replacement{
+	return &cas.Replacement{
 		Successor: "issuing-2", Left: 3, Replaced: 1, Window: acme.Window{Start: at, End: at.Add(time.Hour), Waves: 4},
-		Steps: []hierarchy.RotationStep{{What: "new issuer issuing-2", State: "next"}},
+		Steps: []cas.RotationStep{{What: "new issuer issuing-2", State: "next"}},
 	}, *f.fail
 }
 
-func (f fakeDrills) Drill(_ context.Context, r hierarchy.DrillRequest) (*ca.ReportRecord, error) {
+func (f fakeDrills) Drill(_ context.Context, r cas.DrillRequest) (*ca.ReportRecord, error) {
 	d := ca.DrillReport{
 		Version: 1, Issuer: r.Issuer, Successor: "issuing-2", By: r.By, Reason: r.Reason, Steps: []ca.DrillStep{},
 		Entries: []ca.DrillEntry{}, Pace: ca.PaceOf(1, 5),
@@ -41,7 +41,7 @@ func (f fakeDrills) KeepChosen(_ context.Context, c *ca.Chosen, p *admin.RevokeM
 	return *f.fail
 }
 
-func (f fakeDrills) BeginDrill(hierarchy.DrillRequest) {}
+func (f fakeDrills) BeginDrill(cas.DrillRequest) {}
 
 func (f fakeDrills) Progress() string { return "" }
 
@@ -54,5 +54,5 @@ func (f fakeDrills) Report(ctx context.Context, entry uint64) (*ca.ReportRecord,
 	if entry != 7 {
 		return nil, &refusal.Error{Code: refusal.NotFound, Field: "entry", Detail: "no report"}
 	}
-	return f.Drill(ctx, hierarchy.DrillRequest{Issuer: "issuing"})
+	return f.Drill(ctx, cas.DrillRequest{Issuer: "issuing"})
 }

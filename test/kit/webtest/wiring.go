@@ -36,15 +36,15 @@ import (
 	"chancery/web/rest/connect"
 	"chancery/web/rest/contentkeys"
 	"chancery/web/rest/descendants"
-	"chancery/web/rest/enrol"
+	restdevices "chancery/web/rest/devices"
+	encryptionrest "chancery/web/rest/encryption"
+	"chancery/web/rest/hsms"
 	"chancery/web/rest/keys"
 	"chancery/web/rest/ledger"
 	"chancery/web/rest/logins"
-	"chancery/web/rest/machines"
-	"chancery/web/rest/members"
 	"chancery/web/rest/officers"
 	"chancery/web/rest/policies"
-	sealingrest "chancery/web/rest/sealing"
+	"chancery/web/rest/serviceaccounts"
 	"chancery/web/rest/settings"
 	signingrest "chancery/web/rest/signing"
 	"chancery/web/rest/ssh"
@@ -72,7 +72,7 @@ type Parts struct {
 	Backup          backups.Backups
 	BackupCandidate func(ctx context.Context, name string) (admin.RecipientParameters, error)
 	Candidate       func(ctx context.Context, name string) (admin.MemberParameters, error)
-	Tokens          members.Tokens
+	Tokens          hsms.Tokens
 	Find            func(ctx context.Context, below uint64, f audit.Filter, limit int) (audit.FoundPage, error)
 	Bundle          func(ctx context.Context, index uint64) ([]byte, error)
 	Ready           func(ctx context.Context) error
@@ -107,7 +107,7 @@ type (
 	}
 	Machines interface {
 		certificates.Machines
-		machines.Machines
+		serviceaccounts.Machines
 		web.Machines
 	}
 	Drills interface {
@@ -116,7 +116,7 @@ type (
 		cas.Archive
 	}
 	Workloads interface {
-		machines.Workloads
+		serviceaccounts.Workloads
 		web.Workloads
 	}
 )
@@ -174,9 +174,9 @@ func (p Parts) NewServer() (*web.Server, error) {
 			Office:    role[certificates.Office](p.Office),
 		},
 		&acmerest.Face{Records: role[acmerest.Records](p.Office), Office: role[acmerest.Office](p.Office)},
-		&members.Face{
-			Membership: role[members.Membership](p.HSM), Custody: role[members.Custody](p.HSM), Drift: role[members.Drift](p.HSM),
-			Cluster: role[members.Cluster](p.HSM), Tokens: p.Tokens, Candidate: p.Candidate,
+		&hsms.Face{
+			Membership: role[hsms.Membership](p.HSM), Custody: role[hsms.Custody](p.HSM), Drift: role[hsms.Drift](p.HSM),
+			Cluster: role[hsms.Cluster](p.HSM), Tokens: p.Tokens, Candidate: p.Candidate,
 		},
 		&keys.Face{
 			Authority: role[keys.Authority](p.CA),
@@ -200,7 +200,7 @@ func (p Parts) NewServer() (*web.Server, error) {
 			Examiner: &examine.Examiner{CA: role[examine.Authority](p.CA), Signatures: role[examine.Signatures](p.Files), Log: p.Log},
 		},
 		&signingrest.Timestamps{TSA: p.TSA, TSARate: p.TSARate},
-		&sealingrest.Face{Service: fakesealing.Service{}, Tenants: fakesealing.Tenants{}, Objects: fakesealing.Objects{}},
+		&encryptionrest.Face{Service: fakesealing.Service{}, Tenants: fakesealing.Tenants{}, Objects: fakesealing.Objects{}},
 		&contentkeys.Face{Service: fakesealing.Service{}},
 		&gateway.Root{Handler: p.ACME}, &web.Mount{Prefix: "/v1/", Handler: p.ACME}, &web.Mount{Prefix: "/xks/", Handler: p.ACME},
 		&policies.Face{Authority: role[policies.Authority](p.CA), Book: p.Policies, Plan: fakesealing.Service{}.Plan},
@@ -215,12 +215,12 @@ func (p Parts) NewServer() (*web.Server, error) {
 		&connect.Face{Service: fakesealing.Planner{}, Request: fakesealing.Connection},
 		&officers.Face{Board: p.Approvals, Enrolments: p.Officers},
 		&auth.Face{Workloads: fakeprograms.Programs{}, Mounts: fakeprograms.Programs{}.Mounts},
-		&enrol.Face{Devices: fakeprograms.Devices{}},
+		&restdevices.Face{Devices: fakeprograms.Devices{}},
 		&ssh.Face{Issuer: fakeprograms.SSH{}, Inventory: fakeprograms.SSH{}, CAs: fakeprograms.SSH{}},
 		&web.Mount{Prefix: devices.ESTPrefix, Handler: p.ACME}, &web.Mount{Prefix: devices.SCEPPrefix, Handler: p.ACME, Plain: true},
 		&logins.Face{Logins: terminals},
-		&machines.Face{
-			Inventory: role[machines.Inventory](p.CA), Machines: p.Machines, Rotations: role[machines.Rotations](p.Machines),
+		&serviceaccounts.Face{
+			Inventory: role[serviceaccounts.Inventory](p.CA), Machines: p.Machines, Rotations: role[serviceaccounts.Rotations](p.Machines),
 			Workloads: p.Workloads,
 		},
 		&settings.Face{TestNotice: p.TestNotice, Settings: p.Settings, Status: p.Status},

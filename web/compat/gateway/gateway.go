@@ -18,7 +18,7 @@ import (
 	"chancery/admin/workload"
 	"chancery/audit"
 	"chancery/ca/answer"
-	"chancery/enrol"
+	"chancery/enrol/mounts"
 	"chancery/hsmstore/protocol/keyalg"
 	"chancery/hsmstore/protocol/keyuse"
 	"chancery/internal/refusal"
@@ -43,7 +43,7 @@ type Backend struct {
 	Signer   *signing.Signer
 	Machines Machines
 	Tokens   *workload.Service
-	Mounts   *enrol.Service
+	Mounts   *mounts.Service
 	SSH      *sshca.Service
 	Bodies   *bodies.Budget
 	// ByCertificate returns the service account of a request's client certificate, or a *workload.Denial.

@@ -4,7 +4,7 @@ import (
 	"context"
 	"strings"
 
-	"chancery/enrol"
+	"chancery/enrol/mounts"
 	"chancery/internal/refusal"
 	"chancery/kms"
 	"chancery/sshca"
@@ -26,11 +26,11 @@ type mountAnswer struct {
 	} `json:"config"`
 }
 
-func describeMount(m *enrol.Mount) mountAnswer {
+func describeMount(m *mounts.Mount) mountAnswer {
 	return mountAnswer{Type: m.Type, Accessor: m.Type + "_" + m.Name}
 }
 
-var transitMount = &enrol.Mount{Name: enrol.Transit, Path: enrol.Transit, Type: enrol.Transit}
+var transitMount = &mounts.Mount{Name: mounts.Transit, Path: mounts.Transit, Type: mounts.Transit}
 
 func (c *call) listMounts(ctx context.Context) (any, error) {
 	all, err := c.Mounts.Mounts(ctx)
@@ -53,7 +53,7 @@ func (c *call) listMounts(ctx context.Context) (any, error) {
 	return out, nil
 }
 
-func (c *call) mountOf(ctx context.Context, path string) (*enrol.Mount, string, error) {
+func (c *call) mountOf(ctx context.Context, path string) (*mounts.Mount, string, error) {
 	if first, rest, _ := strings.Cut(path, "/"); first == transitMount.Path {
 		return transitMount, rest, nil
 	}
@@ -63,7 +63,7 @@ func (c *call) mountOf(ctx context.Context, path string) (*enrol.Mount, string, 
 
 // definedMount returns the mount of a policy that a path is in, or nil, and its signer if it is for SSH. Officers cannot give two
 // of them one path, but a mount may have that of the SSH CA of development.
-func definedMount(ctx context.Context, b *gateway.Backend, path string) (m *enrol.Mount, signer *sshca.Signer, rest string, err error) {
+func definedMount(ctx context.Context, b *gateway.Backend, path string) (m *mounts.Mount, signer *sshca.Signer, rest string, err error) {
 	m, rest, err = b.Mounts.Find(ctx, path)
 	if m != nil || err != nil {
 		return m, nil, rest, err

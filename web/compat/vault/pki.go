@@ -10,7 +10,7 @@ import (
 
 	"chancery/ca/certprofile"
 	"chancery/ca/san"
-	"chancery/enrol"
+	"chancery/enrol/mounts"
 	"chancery/internal/certfile"
 	"chancery/internal/refusal"
 	"chancery/kms"
@@ -82,14 +82,14 @@ type orderRequest struct {
 const patience = 25 * time.Second
 
 // order reads what all orders share.
-func (c *call) order(in orderRequest) (o enrol.Order, err error) {
+func (c *call) order(in orderRequest) (o mounts.Order, err error) {
 	if err := in.checkLayout(); err != nil {
 		return o, err
 	}
 	if len(in.OtherNames)+len(in.UserIDs)+len(in.Serial) > 0 {
 		return o, kms.Refuse(refusal.Invalid, "other_sans, user_ids and serial_number are not supported; put them into a CSR")
 	}
-	o = enrol.Order{Role: c.key, Issuer: cmp.Or(c.issuer, string(in.Issuer)), TTL: time.Duration(in.TTL), OnlyInSubject: bool(in.ExcludeCN)}
+	o = mounts.Order{Role: c.key, Issuer: cmp.Or(c.issuer, string(in.Issuer)), TTL: time.Duration(in.TTL), OnlyInSubject: bool(in.ExcludeCN)}
 	if o.Issuer == "default" {
 		o.Issuer = ""
 	}
@@ -243,10 +243,10 @@ func (c *call) signIntermediate(context.Context) (any, error) {
 	return c.enrol(c.Mounts.SignIntermediate, o, in.layoutRequest)
 }
 
-type enrolment func(context.Context, enrol.Caller, *enrol.Mount, enrol.Order) (*enrol.Issued, error)
+type enrolment func(context.Context, mounts.Caller, *mounts.Mount, mounts.Order) (*mounts.Issued, error)
 
 // enrol finishes even if the client hangs up, or the serial would be used up for nothing.
-func (c *call) enrol(do enrolment, o enrol.Order, l layoutRequest) (any, error) {
+func (c *call) enrol(do enrolment, o mounts.Order, l layoutRequest) (any, error) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(c.untimed), patience)
 	defer cancel()
 	issued, err := do(ctx, c.enroller(), c.mount, o)
@@ -260,8 +260,8 @@ func (c *call) enrol(do enrolment, o enrol.Order, l layoutRequest) (any, error) 
 	return l.answer(issued)
 }
 
-func (c *call) enroller() enrol.Caller {
-	return enrol.Caller{Principal: c.caller.Principal, Address: c.caller.Note.Get("address")}
+func (c *call) enroller() mounts.Caller {
+	return mounts.Caller{Principal: c.caller.Principal, Address: c.caller.Note.Get("address")}
 }
 
 type revokeRequest struct {

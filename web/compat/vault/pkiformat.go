@@ -12,7 +12,7 @@ import (
 	"slices"
 	"strings"
 
-	"chancery/enrol"
+	"chancery/enrol/mounts"
 	"chancery/internal/certfile"
 	"chancery/internal/refusal"
 	"chancery/kms"
@@ -47,7 +47,7 @@ type issuedAnswer struct {
 	KeyType     string   `json:"private_key_type,omitzero"`
 }
 
-func (l layoutRequest) answer(issued *enrol.Issued) (any, error) {
+func (l layoutRequest) answer(issued *mounts.Issued) (any, error) {
 	cert, err := x509.ParseCertificate(issued.DER)
 	if err != nil {
 		return nil, fmt.Errorf("reading an issued certificate: %w", err)

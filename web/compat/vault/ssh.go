@@ -13,7 +13,7 @@ import (
 	"golang.org/x/crypto/ssh"
 
 	"chancery/admin"
-	"chancery/enrol"
+	"chancery/enrol/mounts"
 	"chancery/internal/refusal"
 	"chancery/kms"
 	"chancery/sshca"
@@ -54,8 +54,8 @@ func forSSH(do func(sshCall, context.Context) (any, error)) func(*call, context.
 }
 
 // sshMount describes a signer as the mount that it is to Vault's clients.
-func sshMount(s *sshca.Signer) *enrol.Mount {
-	return &enrol.Mount{Name: s.CA.Name + "_" + string(s.Type), Path: s.Path, Type: "ssh"}
+func sshMount(s *sshca.Signer) *mounts.Mount {
+	return &mounts.Mount{Name: s.CA.Name + "_" + string(s.Type), Path: s.Path, Type: "ssh"}
 }
 
 func (c sshCall) requester() sshca.Caller { return sshca.Caller(c.call.enroller()) }

@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"chancery/admin/policy"
-	"chancery/enrol"
+	"chancery/enrol/mounts"
 	"chancery/sshca"
 	"chancery/test/kit/kmstest"
 )
@@ -57,8 +57,8 @@ func TestEncryptionKeysAndMountsKeepThePathOfAnSSHSigner(t *testing.T) {
 	c.read("ssh/data/1").Has(200, "data.metadata.version", 1.0)
 	c.read("sys/mounts/ssh/tune").Has(200, "options.version", "2")
 
-	mount := policy.Document{Kind: enrol.PolicyKind, Name: "ssh", JSON: []byte(`{"type": "transit"}`)}
-	c.Backend.Mounts = enrol.New(enrol.Config{Policies: inForce(mount)})
+	mount := policy.Document{Kind: mounts.PolicyKind, Name: "ssh", JSON: []byte(`{"type": "transit"}`)}
+	c.Backend.Mounts = mounts.New(mounts.Config{Policies: inForce(mount)})
 	c.read("sys/mounts").Has(200, "data.ssh/.type", "transit")
 	c.send("PUT", "ssh/encrypt/ssh", `{"plaintext": "aGk="}`).Is(200, ciphertext)
 }

@@ -16,7 +16,7 @@ import (
 
 	"chancery/admin"
 	"chancery/admin/workload"
-	"chancery/enrol"
+	"chancery/enrol/mounts"
 	"chancery/internal/refusal"
 	"chancery/kms"
 	"chancery/sshca"
@@ -81,7 +81,7 @@ type call struct {
 	token       *workload.Token // nil: it has not authenticated
 	certificate []byte          // of the client, or nil
 	logsIn      bool
-	mount       *enrol.Mount  // the PKI or SSH mount that it is for, or nil
+	mount       *mounts.Mount // the PKI or SSH mount that it is for, or nil
 	signer      *sshca.Signer // of an SSH mount
 	issuer      string        // that its path names
 	// key is the first variable segment of the path, and detail the second, if there is one.
@@ -203,8 +203,8 @@ func (c *call) routeByMount(ctx context.Context, method, path string) (route, er
 		return c.route(routes, method, path)
 	case m.Broken != nil:
 		return route{}, kms.Refuse(refusal.Denied, "this node cannot read the policy of mount %s: %v", m.Name, m.Broken)
-	case m.Type == enrol.Transit:
-		return c.route(routes, method, enrol.Transit+"/"+rest)
+	case m.Type == mounts.Transit:
+		return c.route(routes, method, mounts.Transit+"/"+rest)
 	}
 	c.mount = m
 	if signer != nil {

@@ -12,7 +12,7 @@ import (
 	"strings"
 
 	"chancery/admin"
-	"chancery/ops/acts"
+	"chancery/ops/requests"
 	"chancery/web/console/kit"
 	"chancery/web/console/urls"
 )
@@ -259,7 +259,7 @@ func (pg *Pages) showProposal(w http.ResponseWriter, r *kit.Request, status int,
 		d.Outcome = &made
 	}
 	who := r.Session.Principal
-	if res := new(acts.Revoked); a.Asked.Action == admin.RevokeMany && json.Unmarshal(a.Result, res) == nil {
+	if res := new(requests.Revoked); a.Asked.Action == admin.RevokeMany && json.Unmarshal(a.Result, res) == nil {
 		d.Exposed = res.SameKey
 		if who.MaySome(admin.RevokeCertificates) {
 			d.RevokeExposed = urls.Certificates.RevokeSearch(res.Search)

@@ -6,7 +6,7 @@ import (
 
 	"chancery/admin"
 	"chancery/ca"
-	"chancery/ops/hierarchy"
+	"chancery/ops/cas"
 	"chancery/web/console/kit"
 	"chancery/web/console/urls"
 )
@@ -110,7 +110,7 @@ func (pg *Pages) beginDrill(w http.ResponseWriter, r *kit.Request) error {
 	if err != nil {
 		return err
 	}
-	pg.Drills.BeginDrill(hierarchy.DrillRequest{
+	pg.Drills.BeginDrill(cas.DrillRequest{
 		Issuer: i.Name,
 		By:     r.Session.Principal.Requester(),
 		Reason: strings.TrimSpace(r.Fields.Get("reason")),

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"chancery/ops/hierarchy"
+	"chancery/ops/cas"
 	. "chancery/test/kit/consoletest"
 )
 
@@ -31,7 +31,7 @@ func TestDrillPages(t *testing.T) {
 			t.Errorf("the page lacks %q", want)
 		}
 	}
-	drills.Next = hierarchy.RotationStep{What: "clients", State: "next", Waves: true}
+	drills.Next = cas.RotationStep{What: "clients", State: "next", Waves: true}
 	if page := v.Get("/console/cas/issuing/drill/live").Body.String(); !strings.Contains(page, `id="waves"`) ||
 		strings.Contains(page, `id="draft"`) {
 		t.Error("the next step is to tell clients, and the page does not offer it")
@@ -87,12 +87,12 @@ func TestAttack_DrillFailures(t *testing.T) {
 
 // What the server says of a drill in English, and the ledger covers, pages say in their own language.
 func TestDrillInJapanese(t *testing.T) {
-	drills := &FakeDrills{Next: hierarchy.RotationStep{What: fmt.Sprintf(hierarchy.StepHandOver, "issuing-2", "issuing"), State: "next"}}
+	drills := &FakeDrills{Next: cas.RotationStep{What: fmt.Sprintf(cas.StepHandOver, "issuing-2", "issuing"), State: "next"}}
 	f := Filled(t, func(_ *Fixture, c *Backend) { c.Drills = drills })
 	v := f.SignedIn(t)
 	v.Lang = "ja"
 	page := Has(t, v.Get("/console/cas/issuing/drill"), 200, "issuing-2 が issuing に代わって署名し", "サーバーのログ")
-	if strings.Contains(page, "signs in place") || strings.Contains(page, hierarchy.DrillBroken) {
+	if strings.Contains(page, "signs in place") || strings.Contains(page, cas.DrillBroken) {
 		t.Error("English on a Japanese page")
 	}
 	Has(t, v.Get("/console/reports/7"), 200, "新しい発行者 issuing-2 (上位: root)", "ACME 以外で申請されたもの", "ポリシー profile tls-server")

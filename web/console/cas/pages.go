@@ -12,7 +12,7 @@ import (
 	"chancery/ca"
 	"chancery/ca/certprofile"
 	"chancery/hsmstore"
-	"chancery/ops/hierarchy"
+	"chancery/ops/cas"
 	"chancery/web/console/approvals"
 	"chancery/web/console/kit"
 	"chancery/web/console/ledger"
@@ -27,9 +27,9 @@ var bundle = kit.NewBundle(files, ledger.Bundle)
 // Drills is the response to a compromised issuer key, as a drill or for real.
 type Drills interface {
 	// Replacement returns the progress of replacing a compromised issuer.
-	Replacement(ctx context.Context, issuer string) (*hierarchy.Replacement, error)
+	Replacement(ctx context.Context, issuer string) (*cas.Replacement, error)
 	// BeginDrill starts a drill in the background, unless one is running for the issuer. Replacement reports its progress.
-	BeginDrill(r hierarchy.DrillRequest)
+	BeginDrill(r cas.DrillRequest)
 	// Progress changes whenever a drill on this node advances.
 	Progress() string
 }
@@ -47,7 +47,7 @@ type Pages struct {
 	// CRL is the newest CRL of a shard of an issuer.
 	CRL func(ctx context.Context, issuer string, shard uint64, delta bool) (*ca.Published, error)
 	// Rotation returns the steps of replacing an issuer with its successor, and their states.
-	Rotation func(ctx context.Context, issuer string) ([]hierarchy.RotationStep, error)
+	Rotation func(ctx context.Context, issuer string) ([]cas.RotationStep, error)
 	// Report finds the report of a ledger entry.
 	Report func(ctx context.Context, entry uint64) (*ca.ReportRecord, error)
 

@@ -6,29 +6,29 @@ import (
 	"sync"
 
 	"chancery/ca"
-	"chancery/ops/hierarchy"
+	"chancery/ops/cas"
 	"chancery/web/console/kit"
 )
 
 // phrases are the sentences about replacing a CA, by the keys of their translations. The API and the reports, whose bytes the
 // ledger covers, have them in English.
 var phrases = map[string]string{
-	"phrase.issuer":         hierarchy.StepIssuer,
-	"phrase.cross":          hierarchy.StepCross,
-	"phrase.noCross":        hierarchy.StepNoCross,
-	"phrase.handOver":       hierarchy.StepHandOver,
-	"phrase.waves":          hierarchy.StepWaves,
-	"phrase.replaced":       hierarchy.StepReplaced,
-	"phrase.last":           hierarchy.StepLast,
-	"phrase.revoked":        hierarchy.StepRevoked,
-	"phrase.key":            hierarchy.StepKey,
-	"phrase.import":         hierarchy.StepImport,
-	"phrase.revokeOutside":  hierarchy.StepRevokeOutside,
-	"phrase.trustNow":       hierarchy.StepTrustNow,
-	"phrase.root":           hierarchy.StepRoot,
-	"phrase.distribute":     hierarchy.StepDistribute,
-	"phrase.broken":         hierarchy.DrillBroken,
-	"phrase.crowded":        hierarchy.DrillCrowded,
+	"phrase.issuer":         cas.StepIssuer,
+	"phrase.cross":          cas.StepCross,
+	"phrase.noCross":        cas.StepNoCross,
+	"phrase.handOver":       cas.StepHandOver,
+	"phrase.waves":          cas.StepWaves,
+	"phrase.replaced":       cas.StepReplaced,
+	"phrase.last":           cas.StepLast,
+	"phrase.revoked":        cas.StepRevoked,
+	"phrase.key":            cas.StepKey,
+	"phrase.import":         cas.StepImport,
+	"phrase.revokeOutside":  cas.StepRevokeOutside,
+	"phrase.trustNow":       cas.StepTrustNow,
+	"phrase.root":           cas.StepRoot,
+	"phrase.distribute":     cas.StepDistribute,
+	"phrase.broken":         cas.DrillBroken,
+	"phrase.crowded":        cas.DrillCrowded,
 	"phrase.waitsElsewhere": ca.WaitsElsewhere,
 	"phrase.waitsCA":        ca.WaitsCA,
 	"phrase.waitsHSM":       ca.WaitsHSM,

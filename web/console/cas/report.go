@@ -10,7 +10,7 @@ import (
 	"chancery/admin"
 	"chancery/ca"
 	"chancery/internal/refusal"
-	"chancery/ops/hierarchy"
+	"chancery/ops/cas"
 	"chancery/web/console/kit"
 	"chancery/web/console/urls"
 )
@@ -111,7 +111,7 @@ func (pg *Pages) reportPage(w http.ResponseWriter, r *kit.Request) error {
 		Until:       v.Timestamp(report.Ended),
 	}
 	for _, s := range report.Steps {
-		d.Done = append(d.Done, newRotationRow(v, hierarchy.RotationStep{What: s.What, State: s.State}))
+		d.Done = append(d.Done, newRotationRow(v, cas.RotationStep{What: s.What, State: s.State}))
 	}
 	toll := func(list []ca.TollCount) (out []impactRow) {
 		for _, x := range list {

@@ -9,7 +9,7 @@ import (
 	"chancery/admin"
 	"chancery/ca"
 	"chancery/internal/certfile"
-	"chancery/ops/hierarchy"
+	"chancery/ops/cas"
 	"chancery/web/console/kit"
 	"chancery/web/console/urls"
 )
@@ -43,7 +43,7 @@ type rotationRow struct {
 	When  kit.Timestamp
 }
 
-func newRotationRow(v *kit.View, s hierarchy.RotationStep) rotationRow {
+func newRotationRow(v *kit.View, s cas.RotationStep) rotationRow {
 	tones := map[string]string{"done": "ok", "next": "warn", "later": "idle"}
 	return rotationRow{translate(v, s.What), v.Badge(tones[s.State], "rotate."+s.State), v.Timestamp(s.When)}
 }

@@ -5,13 +5,13 @@ import (
 	"strings"
 
 	"chancery/audit"
-	"chancery/ops/acts"
+	"chancery/ops/requests"
 	"chancery/web/console/kit"
 	"chancery/web/console/urls"
 )
 
 // explainDevices tells the officers what devices get from a provisioner.
-func explainDevices(v *kit.View, p acts.ConnectParameters) kit.Explanation {
+func explainDevices(v *kit.View, p requests.ConnectParameters) kit.Explanation {
 	e := kit.Explanation{Title: v.Lang.Text("connect.devices.get", kit.Sanitize(p.Name, 64))}
 	warn := func(text string) { e.Affects = append(e.Affects, kit.Verbatim(text)) }
 	d, err := p.DeviceProvisioner()
@@ -23,7 +23,7 @@ func explainDevices(v *kit.View, p acts.ConnectParameters) kit.Explanation {
 	if slices.Equal(d.Names, []string{"*"}) {
 		names = v.Lang.Text("connect.devices.anyName")
 	}
-	v.AddRows(&e, "devices.protocols", acts.ProtocolNames(d, ", "), "devices.names", names, "col.profile", d.Profile,
+	v.AddRows(&e, "devices.protocols", requests.ProtocolNames(d, ", "), "devices.names", names, "col.profile", d.Profile,
 		"devices.issuer", d.Issuer)
 	if d.ServiceAccounts != nil {
 		v.AddRows(&e, "connect.devices.uninvited", strings.Join(d.ServiceAccounts.Requesters, ", "))
@@ -48,7 +48,7 @@ func explainDevices(v *kit.View, p acts.ConnectParameters) kit.Explanation {
 	return e
 }
 
-func reportDevices(v *kit.View, p acts.ConnectParameters) kit.Outcome {
+func reportDevices(v *kit.View, p requests.ConnectParameters) kit.Outcome {
 	return kit.Outcome{
 		Text:  v.Lang.Text("connect.devices.done", kit.Untrusted(p.Name)),
 		Links: []kit.ActionLink{{Text: v.Lang.Text("connect.devices.urls"), To: urls.Devices.List(), Main: true}},

@@ -15,8 +15,8 @@ import (
 	"chancery/hsmstore"
 	"chancery/internal/refusal"
 	"chancery/kms"
-	"chancery/ops/acts"
-	"chancery/ops/connect"
+	"chancery/ops/requests"
+	"chancery/ops/setup"
 	"chancery/web/console/kit"
 	"chancery/web/console/urls"
 )
@@ -25,7 +25,7 @@ import (
 var formFields = []string{"use", "name", "key", "purpose", "days", "aws", "vendor_backup", "domains", "profile", "reason"}
 
 type formData struct {
-	Kind     acts.Use // Encryption, Signing or ACME
+	Kind     requests.Use // Encryption, Signing or ACME
 	Tabs     []kit.Tab
 	Key      string
 	Keys     []string // that exist and suit the use
@@ -39,28 +39,28 @@ type formData struct {
 // formPage is GET /console/connect.
 func (pg *Pages) formPage(w http.ResponseWriter, r *kit.Request) error {
 	query := r.URL.Query()
-	return pg.showForm(w, r, http.StatusOK, r.View("machines", "connect.title", nil), acts.Use(query.Get("use")), query.Get("key"))
+	return pg.showForm(w, r, http.StatusOK, r.View("machines", "connect.title", nil), requests.Use(query.Get("use")), query.Get("key"))
 }
 
-func (pg *Pages) showForm(w http.ResponseWriter, r *kit.Request, status int, v *kit.View, use acts.Use, key string) error {
-	d := formData{Kind: acts.Encryption, Key: key, AskAWS: !v.Site.Dev}
-	if use == acts.Signing || use == acts.ACME {
+func (pg *Pages) showForm(w http.ResponseWriter, r *kit.Request, status int, v *kit.View, use requests.Use, key string) error {
+	d := formData{Kind: requests.Encryption, Key: key, AskAWS: !v.Site.Dev}
+	if use == requests.Signing || use == requests.ACME {
 		d.Kind = use
 	}
-	for _, kind := range []acts.Use{acts.Encryption, acts.Signing, acts.ACME} {
+	for _, kind := range []requests.Use{requests.Encryption, requests.Signing, requests.ACME} {
 		name := string(kind)
 		tab := kit.Tab{Name: name, Text: v.Lang.Text("connect.tab." + name), To: urls.Connect.New(name, ""), Current: kind == d.Kind}
 		d.Tabs = append(d.Tabs, tab)
 	}
-	for _, u := range []acts.Use{acts.Encryption, acts.EncryptOnly, acts.DecryptOnly} {
+	for _, u := range []requests.Use{requests.Encryption, requests.EncryptOnly, requests.DecryptOnly} {
 		d.Uses = append(d.Uses, kit.Choice{Value: string(u), Text: v.Lang.Text("connect.use." + string(u)), Chosen: u == use})
 	}
-	for _, p := range connect.SigningPurposes {
+	for _, p := range setup.SigningPurposes {
 		d.Purposes = append(d.Purposes, kit.Choice{Value: p, Text: v.Lang.Text("connect.purpose." + p), Chosen: p == v.Sent("purpose")})
 	}
 	for _, k := range pg.Keys() {
 		d.AskAWS = d.AskAWS && k.Name != kms.PepperKey
-		if name := connect.KeyName(k.Name); suits(k, d.Kind) && !slices.Contains(d.Keys, name) {
+		if name := setup.KeyName(k.Name); suits(k, d.Kind) && !slices.Contains(d.Keys, name) {
 			d.Keys = append(d.Keys, name)
 		}
 	}
@@ -74,9 +74,9 @@ func (pg *Pages) showForm(w http.ResponseWriter, r *kit.Request, status int, v *
 	return bundle.Show(w, status, "form", v)
 }
 
-func suits(k hsmstore.KeyInfo, kind acts.Use) bool {
-	if kind == acts.Signing {
-		return k.State == hsmstore.KeyUsable && slices.Contains(connect.SigningPurposes, k.Purpose.String())
+func suits(k hsmstore.KeyInfo, kind requests.Use) bool {
+	if kind == requests.Signing {
+		return k.State == hsmstore.KeyUsable && slices.Contains(setup.SigningPurposes, k.Purpose.String())
 	}
 	return k.State == hsmstore.KeyUsable && k.Purpose == audit.PurposeSealing
 }
@@ -84,9 +84,9 @@ func suits(k hsmstore.KeyInfo, kind acts.Use) bool {
 // review is POST /console/connect: it drafts the request, and leaves the program's token with the browser.
 func (pg *Pages) review(w http.ResponseWriter, r *kit.Request) error {
 	field := func(name string) string { return strings.TrimSpace(r.Fields.Get(name)) }
-	wish := acts.Wish{
-		Name: field("name"), Use: acts.Use(field("use")), Key: field("key"), Purpose: field("purpose"), Profile: field("profile"),
-		AWS: field("aws") != "", VendorBackup: field("vendor_backup") != "", Domains: connect.Domains(field("domains")),
+	wish := requests.Wish{
+		Name: field("name"), Use: requests.Use(field("use")), Key: field("key"), Purpose: field("purpose"), Profile: field("profile"),
+		AWS: field("aws") != "", VendorBackup: field("vendor_backup") != "", Domains: setup.Domains(field("domains")),
 	}
 	if wish.Use.PolicyKind() != "" { // these are not programs, and have forms of their own
 		return kit.ErrBadForm
@@ -99,7 +99,7 @@ func (pg *Pages) review(w http.ResponseWriter, r *kit.Request) error {
 		wish.Days = n
 	}
 	token := admin.PlanToken()
-	if wish.Use != acts.ACME {
+	if wish.Use != requests.ACME {
 		wish.TokenDigest = admin.TokenDigest(token)
 		wish.AWS = wish.AWS || slices.ContainsFunc(pg.Keys(), func(k hsmstore.KeyInfo) bool { return k.Name == kms.PepperKey })
 	}
@@ -112,7 +112,7 @@ func (pg *Pages) review(w http.ResponseWriter, r *kit.Request) error {
 	if err != nil {
 		return err
 	}
-	if p.Use != acts.ACME {
+	if p.Use != requests.ACME {
 		kit.KeepToken(w, token)
 	}
 	return pg.Drafts.SubmittedTo(urls.Connect.Submit()).Show(w, r, "machines", admin.ConnectProgram, p)
@@ -124,14 +124,14 @@ func (pg *Pages) submit(w http.ResponseWriter, r *kit.Request) error {
 	if err != nil {
 		return kit.ErrBadForm
 	}
-	p, err := acts.DecodeParameters[acts.ConnectParameters](parameters)
+	p, err := requests.DecodeParameters[requests.ConnectParameters](parameters)
 	if err != nil {
 		return kit.ErrBadForm
 	}
 	if r.Fields.Get("action") != admin.ConnectProgram || p.Use.PolicyKind() != "" { // this route vouches for what it submits
 		return kit.ErrBadForm
 	}
-	if p.Use != acts.ACME {
+	if p.Use != requests.ACME {
 		token := r.KeptToken(p.TokenDigest)
 		if token == "" {
 			return kit.Failure{Status: http.StatusConflict, Text: "error.tokenGone"}
@@ -147,15 +147,15 @@ func (pg *Pages) submit(w http.ResponseWriter, r *kit.Request) error {
 
 // explain tells the officers what the program gets.
 func explain(ctx context.Context, v *kit.View, parameters []byte) ([]kit.Explanation, error) {
-	p, err := acts.DecodeParameters[acts.ConnectParameters](parameters)
+	p, err := requests.DecodeParameters[requests.ConnectParameters](parameters)
 	if err != nil {
 		return nil, nil
 	}
 	explainUse := explainProgram
 	switch p.Use {
-	case acts.Devices:
+	case requests.Devices:
 		explainUse = explainDevices
-	case acts.SSH:
+	case requests.SSH:
 		explainUse = explainSSH
 	}
 	e := explainUse(v, p)
@@ -170,10 +170,10 @@ func explain(ctx context.Context, v *kit.View, parameters []byte) ([]kit.Explana
 	return append([]kit.Explanation{e}, more...), err
 }
 
-func explainProgram(v *kit.View, p acts.ConnectParameters) kit.Explanation {
+func explainProgram(v *kit.View, p requests.ConnectParameters) kit.Explanation {
 	e := kit.Explanation{Title: v.Lang.Text("connect.gets", kit.Sanitize(p.Name, 64))}
 	v.AddRows(&e, "connect.may", v.Label("connect.use.", string(p.Use)), "connect.domains", strings.Join(p.Domains, ", "))
-	if p.Use != acts.ACME {
+	if p.Use != requests.ACME {
 		text := "connect.existingKey"
 		if slices.Contains(p.Generate, p.Key) {
 			text = "connect.newKey"
@@ -187,7 +187,7 @@ func explainProgram(v *kit.View, p acts.ConnectParameters) kit.Explanation {
 		v.AddRows(&e, "nav.backups", v.Lang.Text("connect.vendorBackup"))
 	}
 	credential := "connect.token"
-	if p.Use == acts.ACME {
+	if p.Use == requests.ACME {
 		credential = "connect.accountKey"
 	}
 	v.AddRows(&e, "connect.credential", v.Lang.Text(credential, p.Days, kit.Person(p.Owner)))

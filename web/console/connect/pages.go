@@ -8,7 +8,7 @@ import (
 
 	"chancery/admin"
 	"chancery/hsmstore"
-	"chancery/ops/connect"
+	"chancery/ops/setup"
 	"chancery/web/console/approvals"
 	"chancery/web/console/kit"
 	"chancery/web/console/urls"
@@ -21,7 +21,7 @@ var bundle = kit.NewBundle(files)
 
 // Pages is this face of the console.
 type Pages struct {
-	Planner connect.Planner
+	Planner setup.Planner
 	Keys    func() []hsmstore.KeyInfo
 	Request func(ctx context.Context, id string) (*admin.Approval, error)
 	Drafts  *approvals.Drafts

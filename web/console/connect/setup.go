@@ -6,15 +6,15 @@ import (
 
 	"chancery/admin"
 	"chancery/internal/refusal"
-	"chancery/ops/acts"
-	"chancery/ops/connect"
+	"chancery/ops/requests"
+	"chancery/ops/setup"
 	"chancery/web/console/kit"
 	"chancery/web/console/urls"
 )
 
 // setupData is the page that follows a request until the program works.
 type setupData struct {
-	acts.ConnectParameters
+	requests.ConnectParameters
 	ID         string
 	State      admin.State
 	Have, Want int // approvals
@@ -38,7 +38,7 @@ func (pg *Pages) setup(w http.ResponseWriter, r *kit.Request) error {
 	if err != nil {
 		return err
 	}
-	p, result, err := connect.Read(a, r.Session.Principal.Requester())
+	p, result, err := setup.Read(a, r.Session.Principal.Requester())
 	if refusal.Is(err, refusal.NoSuchItem) {
 		return kit.RedirectPage(w, r, urls.Approvals.Show(a.ID))
 	}
@@ -65,7 +65,7 @@ func (pg *Pages) setup(w http.ResponseWriter, r *kit.Request) error {
 	d.Buttons = []kit.ActionLink{{ID: "request", Text: v.Lang.Text("connect.request"), To: urls.Approvals.Show(a.ID)}}
 	site := r.Site.Shell.Site()
 	if d.Token = r.KeptToken(p.TokenDigest); d.Token != "" && (d.Open() || d.State == admin.Done) {
-		d.Panes = v.Panes(site.Lines(p.Wish, connect.Credential{Token: d.Token}))
+		d.Panes = v.Panes(site.Lines(p.Wish, setup.Credential{Token: d.Token}))
 	}
 	key, unused, err := pg.Planner.UnusedAccountKey(r.Context(), result)
 	if err != nil {
@@ -83,7 +83,7 @@ func (pg *Pages) saved(w http.ResponseWriter, r *kit.Request) error {
 	if err != nil {
 		return err
 	}
-	p, _, err := connect.Read(a, r.Session.Principal.Requester())
+	p, _, err := setup.Read(a, r.Session.Principal.Requester())
 	if err != nil {
 		return err
 	}
@@ -93,14 +93,14 @@ func (pg *Pages) saved(w http.ResponseWriter, r *kit.Request) error {
 
 // report tells the page of a request what it has made.
 func report(_ context.Context, v *kit.View, a *admin.Approval) (kit.Outcome, error) {
-	p, err := acts.DecodeParameters[acts.ConnectParameters](a.Parameters)
+	p, err := requests.DecodeParameters[requests.ConnectParameters](a.Parameters)
 	if err != nil {
 		return kit.Outcome{}, err
 	}
 	switch p.Use {
-	case acts.Devices:
+	case requests.Devices:
 		return reportDevices(v, p), nil
-	case acts.SSH:
+	case requests.SSH:
 		return reportSSH(v, p), nil
 	}
 	out := kit.Outcome{Text: v.Lang.Text("connect.done", kit.Untrusted(p.Name))}

@@ -5,14 +5,14 @@ import (
 	"slices"
 	"strings"
 
-	"chancery/ops/acts"
+	"chancery/ops/requests"
 	"chancery/sshca"
 	"chancery/web/console/kit"
 	"chancery/web/console/urls"
 )
 
 // explainSSH tells the officers who gets what from an SSH CA.
-func explainSSH(v *kit.View, p acts.ConnectParameters) kit.Explanation {
+func explainSSH(v *kit.View, p requests.ConnectParameters) kit.Explanation {
 	e := kit.Explanation{Title: v.Lang.Text("connect.ssh.gives", kit.Sanitize(p.Name, 64))}
 	warn := func(text string) { e.Affects = append(e.Affects, kit.Verbatim(text)) }
 	c, err := sshca.Read(p.Name, p.Provisioner)
@@ -43,7 +43,7 @@ func explainSSH(v *kit.View, p acts.ConnectParameters) kit.Explanation {
 	return e
 }
 
-func reportSSH(v *kit.View, p acts.ConnectParameters) kit.Outcome {
+func reportSSH(v *kit.View, p requests.ConnectParameters) kit.Outcome {
 	return kit.Outcome{
 		Text:  v.Lang.Text("connect.ssh.done", kit.Untrusted(p.Name)),
 		Links: []kit.ActionLink{{Text: v.Lang.Text("connect.ssh.show"), To: urls.SSH.List(), Main: true}},

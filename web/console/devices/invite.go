@@ -9,7 +9,7 @@ import (
 
 	"chancery/enrol/devices"
 	"chancery/internal/refusal"
-	"chancery/ops/connect"
+	"chancery/ops/setup"
 	"chancery/web/console/kit"
 	"chancery/web/console/urls"
 )
@@ -58,7 +58,7 @@ func (pg *Pages) invite(w http.ResponseWriter, r *kit.Request) error {
 	}
 	ctx, cancel := r.Detach()
 	defer cancel()
-	wish := devices.Wish{Provisioner: v.Sent("provisioner"), Names: connect.Names(v.Sent("names")), Lifetime: time.Duration(days) * day}
+	wish := devices.Wish{Provisioner: v.Sent("provisioner"), Names: setup.Names(v.Sent("names")), Lifetime: time.Duration(days) * day}
 	i, err := pg.Devices.Invite(ctx, r.Session.Principal, wish)
 	if refused := refusal.As(err); refused != nil {
 		field := "names"

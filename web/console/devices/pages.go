@@ -12,7 +12,7 @@ import (
 
 	"chancery/admin"
 	"chancery/enrol/devices"
-	"chancery/ops/connect"
+	"chancery/ops/setup"
 	"chancery/web/console/approvals"
 	"chancery/web/console/kit"
 	"chancery/web/console/urls"
@@ -35,7 +35,7 @@ type Devices interface {
 // Pages is this face of the console.
 type Pages struct {
 	Devices Devices
-	Planner connect.Planner
+	Planner setup.Planner
 	Drafts  *approvals.Drafts
 }
 

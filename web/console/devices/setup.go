@@ -7,8 +7,8 @@ import (
 	"chancery/admin"
 	"chancery/audit"
 	"chancery/internal/refusal"
-	"chancery/ops/acts"
-	"chancery/ops/connect"
+	"chancery/ops/requests"
+	"chancery/ops/setup"
 	"chancery/web/console/kit"
 )
 
@@ -36,14 +36,14 @@ func (pg *Pages) setup(w http.ResponseWriter, r *kit.Request) error {
 		v.Reject(field, v.Lang.Message(english))
 		return showSetup(w, http.StatusUnprocessableEntity, v)
 	}
-	document, err := connect.DeviceWish{
+	document, err := setup.DeviceWish{
 		Names: []string{field("names")}, Protocols: strings.Split(field("protocols"), ","),
 		Profile: field("profile"), Issuer: field("issuer"), Key: field("key"),
 	}.Document()
 	if err != nil { // the text is not UTF-8
 		return kit.ErrBadForm
 	}
-	wish := acts.Wish{Name: field("name"), Use: acts.Devices, Provisioner: document}
+	wish := requests.Wish{Name: field("name"), Use: requests.Devices, Provisioner: document}
 	if field("software_key") != "" {
 		wish.Purpose = audit.PurposeSecret.String()
 	}
@@ -55,7 +55,7 @@ func (pg *Pages) setup(w http.ResponseWriter, r *kit.Request) error {
 		return err
 	}
 	if p.IsFulfilled() {
-		return reject("name", connect.ErrFulfilled.Error())
+		return reject("name", setup.ErrFulfilled.Error())
 	}
 	return pg.Drafts.Show(w, r, "devices", admin.ConnectProgram, p)
 }

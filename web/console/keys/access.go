@@ -10,7 +10,7 @@ import (
 	"chancery/admin"
 	"chancery/audit"
 	"chancery/kms"
-	"chancery/ops/keylife"
+	"chancery/ops/keys"
 	"chancery/signing"
 	"chancery/web/console/kit"
 	"chancery/web/console/urls"
@@ -43,7 +43,7 @@ type rules struct {
 	encryption kms.Policy
 }
 
-func (pg *Pages) rulesOf(ctx context.Context, k keylife.Key) (r rules, err error) {
+func (pg *Pages) rulesOf(ctx context.Context, k keys.Key) (r rules, err error) {
 	set, err := pg.Life.Policies(ctx)
 	if err != nil {
 		return r, err
@@ -63,8 +63,8 @@ func (pg *Pages) rulesOf(ctx context.Context, k keylife.Key) (r rules, err error
 }
 
 // signLines returns the command that signs with a key, if it signs files.
-func (pg *Pages) signLines(ctx context.Context, v *kit.View, k keylife.Key) ([]kit.Snippet, error) {
-	if !signsFiles(k) || k.Is(audit.PurposeDigest) || k.State != keylife.Usable {
+func (pg *Pages) signLines(ctx context.Context, v *kit.View, k keys.Key) ([]kit.Snippet, error) {
+	if !signsFiles(k) || k.Is(audit.PurposeDigest) || k.State != keys.Usable {
 		return nil, nil
 	}
 	r, err := pg.rulesOf(ctx, k)
@@ -81,7 +81,7 @@ func (pg *Pages) signLines(ctx context.Context, v *kit.View, k keylife.Key) ([]k
 	return []kit.Snippet{v.Site.Shell.SignClient(line)}, nil
 }
 
-func (pg *Pages) access(r *kit.Request, v *kit.View, k keylife.Key, h head) (any, error) {
+func (pg *Pages) access(r *kit.Request, v *kit.View, k keys.Key, h head) (any, error) {
 	d := accessData{head: h}
 	if !signsFiles(k) && !k.Encrypts() {
 		d.Indirect = v.Lang.Text("access.server")
@@ -154,7 +154,7 @@ func (pg *Pages) principals(ctx context.Context, v *kit.View) (all []admin.Princ
 }
 
 // uses lists what the roles of a principal allow with a key, and whether the policy agrees.
-func (r rules) uses(v *kit.View, k keylife.Key, p admin.Principal) (out []kit.Badge) {
+func (r rules) uses(v *kit.View, k keys.Key, p admin.Principal) (out []kit.Badge) {
 	add := func(applies bool, permission admin.Permission, action string, listed bool) {
 		switch {
 		case !applies || !p.May(permission, admin.Resource{Key: k.Name}):

@@ -7,7 +7,7 @@ import (
 
 	"chancery/admin"
 	"chancery/audit/activity"
-	"chancery/ops/keylife"
+	"chancery/ops/keys"
 	"chancery/web/console/kit"
 	"chancery/web/console/urls"
 )
@@ -45,7 +45,7 @@ func totalText(v *kit.View, r activity.Report) string {
 	return kit.Thousands(r.Total)
 }
 
-func periodLinks(v *kit.View, k keylife.Key, presets ...string) (links []kit.ActionLink) {
+func periodLinks(v *kit.View, k keys.Key, presets ...string) (links []kit.ActionLink) {
 	for _, preset := range presets {
 		links = append(links, kit.ActionLink{
 			ID: "period-" + preset, Text: v.Lang.Text("period." + preset), To: urls.Keys.Tab("activity", k.Name).With("period", preset),
@@ -70,16 +70,16 @@ type activityData struct {
 // shownRows bounds the table of a page.
 const shownRows = 200
 
-func readPeriod(r *kit.Request, k keylife.Key) (activity.Period, error) {
+func readPeriod(r *kit.Request, k keys.Key) (activity.Period, error) {
 	q := r.URL.Query()
 	return activity.ParsePeriod(q.Get("period"), q.Get("from"), q.Get("to"), k.At)
 }
 
-func exportURL(k keylife.Key, p activity.Period) urls.Path {
+func exportURL(k keys.Key, p activity.Period) urls.Path {
 	return urls.Keys.Act("activity-report", k.Name).With("from", p.From.String(), "to", p.To.String())
 }
 
-func (pg *Pages) activity(r *kit.Request, v *kit.View, k keylife.Key, h head) (any, error) {
+func (pg *Pages) activity(r *kit.Request, v *kit.View, k keys.Key, h head) (any, error) {
 	presets := []string{"today", "7d", "30d", "this-month", "last-month", "12m", "all"}
 	d := activityData{head: h, Periods: periodLinks(v, k, presets...)}
 	period, err := readPeriod(r, k)

@@ -11,7 +11,7 @@ import (
 
 	"chancery/admin"
 	"chancery/hsmstore"
-	"chancery/ops/keylife"
+	"chancery/ops/keys"
 	"chancery/web/console/kit"
 	"chancery/web/console/ledger"
 	"chancery/web/console/urls"
@@ -44,7 +44,7 @@ type copiesData struct {
 	Exports   []ledger.Row
 }
 
-func (pg *Pages) copies(r *kit.Request, v *kit.View, k keylife.Key, h head) (any, error) {
+func (pg *Pages) copies(r *kit.Request, v *kit.View, k keys.Key, h head) (any, error) {
 	number, _ := strconv.Atoi(r.URL.Query().Get("version")) // without one, the current version
 	shown, ok := k.Version(number)
 	if !ok {
@@ -69,13 +69,13 @@ func (pg *Pages) copies(r *kit.Request, v *kit.View, k keylife.Key, h head) (any
 	}
 	tone, state := "warn", "backup.none"
 	switch {
-	case shown.State == keylife.Destroyed && len(d.Backups) > 0:
+	case shown.State == keys.Destroyed && len(d.Backups) > 0:
 		state = "backup.remains"
-	case shown.State == keylife.Destroyed:
+	case shown.State == keys.Destroyed:
 		tone, state = "idle", "backup.gone"
 	case k.Internal():
 		tone, state = "idle", "backup.needless"
-	case len(d.Backups) > 0 && shown.State == keylife.NeedsBackup:
+	case len(d.Backups) > 0 && shown.State == keys.NeedsBackup:
 		state = "backup.unlisted"
 	case len(d.Backups) > 0:
 		tone, state = "ok", "backup.kept"
@@ -87,7 +87,7 @@ func (pg *Pages) copies(r *kit.Request, v *kit.View, k keylife.Key, h head) (any
 }
 
 // backupsOf names the backup tokens that have a version, if the user may know.
-func (pg *Pages) backupsOf(ctx context.Context, v *kit.View, version keylife.Version) (names []kit.Untrusted, err error) {
+func (pg *Pages) backupsOf(ctx context.Context, v *kit.View, version keys.Version) (names []kit.Untrusted, err error) {
 	if !v.MayOn(admin.ReadBackups, admin.Resource{}) {
 		return nil, nil
 	}

@@ -15,14 +15,14 @@ import (
 	"chancery/internal/certfile"
 	"chancery/internal/refusal"
 	"chancery/kms"
-	"chancery/ops/keylife"
+	"chancery/ops/keys"
 	"chancery/web/console/kit"
 	"chancery/web/console/ledger"
 	"chancery/web/console/urls"
 )
 
 // exportObstacle says why a version cannot be exported, or returns "".
-func (pg *Pages) exportObstacle(v *kit.View, k keylife.Key, version keylife.Version) string {
+func (pg *Pages) exportObstacle(v *kit.View, k keys.Key, version keys.Version) string {
 	ofCA := protocol.IsCAPurpose(version.Info.Purpose)
 	switch {
 	case k.Internal(), k.Is(audit.PurposeSecret) && (k.Name == kms.PepperKey || pg.InUse(version.ClusterKey) != ""):
@@ -53,7 +53,7 @@ func (pg *Pages) exportPage(w http.ResponseWriter, r *kit.Request) error {
 	return pg.showExport(w, r.View("keys", "export-key.title", nil), http.StatusOK, k, version)
 }
 
-func (pg *Pages) showExport(w http.ResponseWriter, v *kit.View, status int, k keylife.Key, version keylife.Version) error {
+func (pg *Pages) showExport(w http.ResponseWriter, v *kit.View, status int, k keys.Key, version keys.Version) error {
 	d := exportData{
 		Name: kit.Untrusted(version.ClusterKey), To: urls.Keys.Act("export", version.ClusterKey), Back: urls.Keys.Show(k.Name),
 		Obstacle: pg.exportObstacle(v, k, version),

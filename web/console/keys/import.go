@@ -11,7 +11,7 @@ import (
 	"chancery/admin"
 	"chancery/audit"
 	"chancery/hsmstore"
-	"chancery/ops/keylife"
+	"chancery/ops/keys"
 	"chancery/web/console/kit"
 	"chancery/web/console/urls"
 )
@@ -121,7 +121,7 @@ func (pg *Pages) beginImport(w http.ResponseWriter, r *kit.Request, v *kit.View)
 // explainArrival tells the officers what a key that is imported or adopted becomes.
 func explainArrival(action, title string) kit.Explainer {
 	return func(_ context.Context, v *kit.View, parameters []byte) ([]kit.Explanation, error) {
-		var key keylife.Arrival
+		var key keys.Arrival
 		if err := json.Unmarshal(parameters, &key); err != nil {
 			return nil, nil
 		}

@@ -13,7 +13,7 @@ import (
 	"chancery/hsmstore"
 	"chancery/internal/refusal"
 	"chancery/kms/blob"
-	"chancery/ops/keylife"
+	"chancery/ops/keys"
 	"chancery/web/console/kit"
 	"chancery/web/console/ledger"
 	"chancery/web/console/urls"
@@ -22,17 +22,17 @@ import (
 var errNoKey = kit.Failure{Status: http.StatusNotFound, Text: "error.noKey"}
 
 // findKey finds the key that the path names, and the version of that name, if the user has one of some permissions on the key.
-func (pg *Pages) findKey(r *kit.Request, anyOf ...admin.Permission) (keylife.Key, keylife.Version, error) {
+func (pg *Pages) findKey(r *kit.Request, anyOf ...admin.Permission) (keys.Key, keys.Version, error) {
 	name := r.PathValue("name")
 	k, err := pg.Life.Find(r.Context(), name)
 	if refusal.Is(err, refusal.NoSuchItem) {
 		err = errNoKey
 	}
 	if err != nil {
-		return keylife.Key{}, keylife.Version{}, err
+		return keys.Key{}, keys.Version{}, err
 	}
 	if !slices.ContainsFunc(anyOf, func(p admin.Permission) bool { return r.Session.Principal.May(p, admin.Resource{Key: k.Name}) }) {
-		return keylife.Key{}, keylife.Version{}, errNoKey
+		return keys.Key{}, keys.Version{}, errNoKey
 	}
 	version, ok := k.Named(name)
 	if !ok {
@@ -59,7 +59,7 @@ var tabs = []struct {
 }{{"overview", true}, {"versions", false}, {"access", true}, {"activity", false}, {"copies", false}}
 
 // tabContent returns the data of one tab.
-type tabContent func(r *kit.Request, v *kit.View, k keylife.Key, h head) (any, error)
+type tabContent func(r *kit.Request, v *kit.View, k keys.Key, h head) (any, error)
 
 // tab is GET /console/keys/{name} and the tabs below it. The name of a later version leads to its key.
 func (pg *Pages) tab(name string, content tabContent) kit.Handler {
@@ -74,7 +74,7 @@ func (pg *Pages) tab(name string, content tabContent) kit.Handler {
 		v := r.View("keys", "keys.title", nil)
 		v.Title = kit.Sanitize(k.Name, 64)
 		h := head{Name: kit.Untrusted(k.Name), Slug: k.Name, State: Badge(v, k), Reads: may(v, admin.ReadKeys, k)}
-		h.Unsaved = slices.ContainsFunc(k.Versions, func(one keylife.Version) bool { return one.State == keylife.NeedsBackup })
+		h.Unsaved = slices.ContainsFunc(k.Versions, func(one keys.Version) bool { return one.State == keys.NeedsBackup })
 		for _, t := range tabs {
 			if h.Reads || t.signers && signsFiles(k) {
 				h.Tabs = append(h.Tabs, kit.Tab{
@@ -95,30 +95,30 @@ func (pg *Pages) tab(name string, content tabContent) kit.Handler {
 	}
 }
 
-func may(v *kit.View, p admin.Permission, k keylife.Key) bool {
+func may(v *kit.View, p admin.Permission, k keys.Key) bool {
 	return v.MayOn(p, admin.Resource{Key: k.Name})
 }
 
-func signsFiles(k keylife.Key) bool {
+func signsFiles(k keys.Key) bool {
 	return k.Is(audit.PurposeDocument, audit.PurposeCode, audit.PurposeOpenPGP, audit.PurposeDigest)
 }
 
 // headActs returns the buttons at the top of the page. The first is the main one.
-func (pg *Pages) headActs(ctx context.Context, v *kit.View, k keylife.Key) (acts []kit.ActionLink, err error) {
+func (pg *Pages) headActs(ctx context.Context, v *kit.View, k keys.Key) (acts []kit.ActionLink, err error) {
 	add := func(id, text string, to urls.Path) {
 		acts = append(acts, kit.ActionLink{ID: id, Text: v.Lang.Text(text), To: to, Main: len(acts) == 0})
 	}
-	if k.State == keylife.Disabled && may(v, admin.ManageKeys, k) {
+	if k.State == keys.Disabled && may(v, admin.ManageKeys, k) {
 		add("enable-key", "enable-key.button", urls.Keys.Act("enable", k.Name))
 	}
-	usable := k.State == keylife.Usable
+	usable := k.State == keys.Usable
 	if usable && k.Is(audit.PurposeDocument, audit.PurposeCode, audit.PurposeOpenPGP) && may(v, admin.SignDocuments, k) {
 		add("sign-file", "sign.title", urls.Use.Sign(k.Name))
 	}
 	if usable && k.Is(audit.PurposeSealing) && may(v, admin.SealData, k) {
 		add("try-key", "encrypt.title", urls.Use.Encrypt(k.Name))
 	}
-	if !may(v, admin.Propose, k) || k.State == keylife.Destroyed {
+	if !may(v, admin.Propose, k) || k.State == keys.Destroyed {
 		return acts, nil
 	}
 	if usable && k.Is(audit.PurposeSealing) {
@@ -138,7 +138,7 @@ func (pg *Pages) headActs(ctx context.Context, v *kit.View, k keylife.Key) (acts
 }
 
 // issuersOf returns the CAs that sign with a key, or whose OCSP responder does.
-func (pg *Pages) issuersOf(ctx context.Context, k keylife.Key) ([]ca.IssuerInfo, error) {
+func (pg *Pages) issuersOf(ctx context.Context, k keys.Key) ([]ca.IssuerInfo, error) {
 	if !k.Is(audit.PurposeIssuer, audit.PurposeOCSP) {
 		return nil, nil
 	}
@@ -175,7 +175,7 @@ type overviewData struct {
 	More    urls.Path
 }
 
-func (pg *Pages) overview(r *kit.Request, v *kit.View, k keylife.Key, h head) (any, error) {
+func (pg *Pages) overview(r *kit.Request, v *kit.View, k keys.Key, h head) (any, error) {
 	ctx, current := r.Context(), k.InUse()
 	d := &overviewData{
 		head: h, Purpose: v.Label("purpose.", k.Purpose), Algorithm: kit.Untrusted(k.Algorithm), MayDescribe: may(v, admin.ManageKeys, k),
@@ -191,7 +191,7 @@ func (pg *Pages) overview(r *kit.Request, v *kit.View, k keylife.Key, h head) (a
 		to := urls.Keys.Act("public.pem", current.ClusterKey)
 		d.Downloads = []kit.ActionLink{{ID: "public-key", Text: v.Lang.Text("key.public"), To: to}}
 	}
-	if k.Is(audit.PurposeOpenPGP) && k.State == keylife.Usable {
+	if k.Is(audit.PurposeOpenPGP) && k.State == keys.Usable {
 		d.Downloads = append(d.Downloads, kit.ActionLink{Text: v.Lang.Text("key.openpgp"), To: urls.Keys.Act("openpgp.asc", k.Name)})
 	}
 	if k.Encrypts() || k.Is(audit.PurposeDigest) {
@@ -208,7 +208,7 @@ func (pg *Pages) overview(r *kit.Request, v *kit.View, k keylife.Key, h head) (a
 	if !h.Reads {
 		return d, nil
 	}
-	for _, add := range []func(context.Context, *kit.View, keylife.Key, *overviewData) error{pg.addUses, pg.addRelations, pg.addEnds} {
+	for _, add := range []func(context.Context, *kit.View, keys.Key, *overviewData) error{pg.addUses, pg.addRelations, pg.addEnds} {
 		if err := add(ctx, v, k, d); err != nil {
 			return nil, err
 		}
@@ -217,9 +217,9 @@ func (pg *Pages) overview(r *kit.Request, v *kit.View, k keylife.Key, h head) (a
 	return d, nil
 }
 
-func hasPublicKey(k keylife.Key) bool { return !k.Is(audit.PurposeSealing, audit.PurposeSecret) }
+func hasPublicKey(k keys.Key) bool { return !k.Is(audit.PurposeSealing, audit.PurposeSecret) }
 
-func (pg *Pages) addUses(ctx context.Context, v *kit.View, k keylife.Key, d *overviewData) error {
+func (pg *Pages) addUses(ctx context.Context, v *kit.View, k keys.Key, d *overviewData) error {
 	const shownUsers = 3
 	today := activity.DayOf(k.At)
 	report, err := pg.Life.Activity.Report(ctx, k.Hashes(), activity.Period{From: today - 29, To: today})
@@ -235,7 +235,7 @@ func (pg *Pages) addUses(ctx context.Context, v *kit.View, k keylife.Key, d *ove
 	return err
 }
 
-func (pg *Pages) addRelations(ctx context.Context, v *kit.View, k keylife.Key, d *overviewData) error {
+func (pg *Pages) addRelations(ctx context.Context, v *kit.View, k keys.Key, d *overviewData) error {
 	issuers, err := pg.issuersOf(ctx, k)
 	if err != nil {
 		return err
@@ -247,7 +247,7 @@ func (pg *Pages) addRelations(ctx context.Context, v *kit.View, k keylife.Key, d
 		}
 		d.Issuers = append(d.Issuers, fact)
 	}
-	if k.State == keylife.Destroyed {
+	if k.State == keys.Destroyed {
 		if d.Backups, err = pg.backupsOf(ctx, v, k.InUse()); err != nil {
 			return err
 		}
@@ -280,7 +280,7 @@ func (pg *Pages) openPGPKey(w http.ResponseWriter, r *kit.Request) error {
 	if err != nil {
 		return err
 	}
-	if !k.Is(audit.PurposeOpenPGP) || k.State != keylife.Usable {
+	if !k.Is(audit.PurposeOpenPGP) || k.State != keys.Usable {
 		return errNoKey
 	}
 	armored, err := pg.OpenPGPKey(r.Context(), k.Name, r.Session.Principal.Requester())
@@ -291,12 +291,12 @@ func (pg *Pages) openPGPKey(w http.ResponseWriter, r *kit.Request) error {
 }
 
 // stateTones say how states look. The others are bad.
-var stateTones = map[keylife.State]string{
-	keylife.Usable: "ok", keylife.Current: "ok", keylife.Previous: "idle", keylife.Prepared: "idle", keylife.Retired: "idle",
-	keylife.Destroyed: "idle", keylife.NeedsBackup: "warn", keylife.Unproved: "warn",
+var stateTones = map[keys.State]string{
+	keys.Usable: "ok", keys.Current: "ok", keys.Previous: "idle", keys.Prepared: "idle", keys.Retired: "idle",
+	keys.Destroyed: "idle", keys.NeedsBackup: "warn", keys.Unproved: "warn",
 }
 
-func stateBadge(v *kit.View, s keylife.State) kit.Badge {
+func stateBadge(v *kit.View, s keys.State) kit.Badge {
 	if tone, ok := stateTones[s]; ok {
 		return v.Badge(tone, "key.state."+string(s))
 	}
@@ -304,8 +304,8 @@ func stateBadge(v *kit.View, s keylife.State) kit.Badge {
 }
 
 // Badge is the one state of a key.
-func Badge(v *kit.View, k keylife.Key) kit.Badge {
-	if k.State != keylife.Usable {
+func Badge(v *kit.View, k keys.Key) kit.Badge {
+	if k.State != keys.Usable {
 		return stateBadge(v, k.State)
 	}
 	return StateBadge(v, k.InUse().Info)
@@ -313,13 +313,13 @@ func Badge(v *kit.View, k keylife.Key) kit.Badge {
 
 // StateBadge is the state of a key of the cluster, with that of its HSMs.
 func StateBadge(v *kit.View, k hsmstore.KeyInfo) kit.Badge {
-	switch state := keylife.State(k.ShownState()); {
-	case state != keylife.Usable:
+	switch state := keys.State(k.ShownState()); {
+	case state != keys.Usable:
 		return stateBadge(v, state)
 	case len(k.Ready) == 0:
 		return v.Badge("bad", "key.state.away")
 	case len(k.Ready) < len(k.Members):
 		return v.Badge("warn", "key.state.some", len(k.Ready), len(k.Members))
 	}
-	return stateBadge(v, keylife.Usable)
+	return stateBadge(v, keys.Usable)
 }

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"chancery/admin"
-	"chancery/ops/keylife"
+	"chancery/ops/keys"
 	"chancery/web/console/kit"
 	"chancery/web/console/urls"
 )
@@ -27,12 +27,12 @@ type Row struct {
 }
 
 // Rows lists the wanted keys that the user may read: {{template "keyRows" (.With .Data.Rows)}}.
-func Rows(ctx context.Context, v *kit.View, life keylife.Service, wanted func(keylife.Key) bool) (rows []Row, err error) {
+func Rows(ctx context.Context, v *kit.View, life keys.Service, wanted func(keys.Key) bool) (rows []Row, err error) {
 	all, err := life.List(ctx)
 	if err != nil {
 		return nil, err
 	}
-	all = slices.DeleteFunc(all, func(k keylife.Key) bool { return !may(v, admin.ReadKeys, k) || !wanted(k) })
+	all = slices.DeleteFunc(all, func(k keys.Key) bool { return !may(v, admin.ReadKeys, k) || !wanted(k) })
 	var hashes [][32]byte
 	for _, k := range all {
 		hashes = append(hashes, k.Hashes()...)
@@ -77,7 +77,7 @@ func (pg *Pages) showKeys(w http.ResponseWriter, r *kit.Request, block string) (
 	v := r.View("keys", "keys.title", nil)
 	query, internal := kit.Sanitize(strings.TrimSpace(r.URL.Query().Get("q")), 200), r.URL.Query().Get("internal")
 	d := listData{Query: kit.Untrusted(query), Internal: internal == "yes"}
-	d.Rows, err = Rows(r.Context(), v, pg.Life, func(k keylife.Key) bool {
+	d.Rows, err = Rows(r.Context(), v, pg.Life, func(k keys.Key) bool {
 		found := matches(v, k, query)
 		if found && k.Internal() && !d.Internal {
 			d.Hidden++
@@ -94,13 +94,13 @@ func (pg *Pages) showKeys(w http.ResponseWriter, r *kit.Request, block string) (
 }
 
 // matches reports whether each word is in what the list or the description says of a key, or begins the hash of a version.
-func matches(v *kit.View, k keylife.Key, query string) bool {
+func matches(v *kit.View, k keys.Key, query string) bool {
 	text := strings.ToLower(strings.Join([]string{
 		k.Name, k.Purpose, v.Label("purpose.", k.Purpose), k.Algorithm, Badge(v, k).Text, k.Versions[0].Info.Description,
 	}, " "))
 	for word := range strings.FieldsSeq(strings.ToLower(query)) {
 		digits := strings.ReplaceAll(word, ":", "")
-		names := func(one keylife.Version) bool {
+		names := func(one keys.Version) bool {
 			return one.ClusterKey == word || len(digits) >= 6 && strings.HasPrefix(one.SPKI, digits)
 		}
 		if !strings.Contains(text, word) && !slices.ContainsFunc(k.Versions, names) {

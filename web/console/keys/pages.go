@@ -12,7 +12,7 @@ import (
 	"chancery/ca"
 	"chancery/hsmstore"
 	"chancery/kms"
-	"chancery/ops/keylife"
+	"chancery/ops/keys"
 	"chancery/web/console/approvals"
 	"chancery/web/console/kit"
 	"chancery/web/console/ledger"
@@ -49,7 +49,7 @@ type Imports interface {
 
 // Pages is this face of the console.
 type Pages struct {
-	Life       keylife.Service
+	Life       keys.Service
 	Cluster    Cluster
 	Lifecycle  Lifecycle
 	Imports    Imports
@@ -118,15 +118,15 @@ func (pg *Pages) Table() kit.Table {
 			},
 			{
 				Path: "/console/keys/{name}/retire", Permission: admin.Propose,
-				Get: pg.stopPage(keylife.Retire, admin.Propose), Post: pg.askToStop(keylife.Retire), Fields: reason,
+				Get: pg.stopPage(keys.Retire, admin.Propose), Post: pg.askToStop(keys.Retire), Fields: reason,
 			},
 			{
 				Path: "/console/keys/{name}/destroy", Permission: admin.Propose,
-				Get: pg.stopPage(keylife.Destroy, admin.Propose), Post: pg.askToStop(keylife.Destroy), Fields: reason,
+				Get: pg.stopPage(keys.Destroy, admin.Propose), Post: pg.askToStop(keys.Destroy), Fields: reason,
 			},
 			{
 				Path: "/console/keys/{name}/disable", Permission: admin.ManageKeys, StepUp: true,
-				Get: pg.stopPage(keylife.Disable, admin.ManageKeys), Post: pg.switchKey(keylife.Disable, pg.Lifecycle.Disable),
+				Get: pg.stopPage(keys.Disable, admin.ManageKeys), Post: pg.switchKey(keys.Disable, pg.Lifecycle.Disable),
 				Fields: reason,
 			},
 			{

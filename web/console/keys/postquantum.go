@@ -7,7 +7,7 @@ import (
 	"chancery/admin"
 	"chancery/api"
 	"chancery/internal/dn"
-	"chancery/ops/keylife"
+	"chancery/ops/keys"
 	"chancery/web/console/kit"
 )
 
@@ -19,7 +19,7 @@ func (pg *Pages) withPassedOver(action string, explain kit.Explainer) kit.Explai
 				return nil, err
 			}
 		}
-		if !keylife.MakesMLDSA(action, parameters) || !v.Session.Principal.MaySome(admin.ReadHSM) {
+		if !keys.MakesMLDSA(action, parameters) || !v.Session.Principal.MaySome(admin.ReadHSM) {
 			return all, nil
 		}
 		var cluster api.MemberList
@@ -27,7 +27,7 @@ func (pg *Pages) withPassedOver(action string, explain kit.Explainer) kit.Explai
 			cluster.Members = append(cluster.Members, api.Member{Name: m.Name, Role: m.Role, Profile: m.Profile})
 		}
 		e := kit.Explanation{Title: v.Lang.Text("keys.passedOver")}
-		for _, line := range keylife.PassedOver(action, parameters, cluster) {
+		for _, line := range keys.PassedOver(action, parameters, cluster) {
 			e.Affects = append(e.Affects, kit.Verbatim(v.Lang.Message(line)))
 		}
 		if e.Affects == nil {

@@ -12,32 +12,32 @@ import (
 	"chancery/hsmstore"
 	"chancery/internal/refusal"
 	"chancery/kms"
-	"chancery/ops/keylife"
+	"chancery/ops/keys"
 	"chancery/web/console/kit"
 	"chancery/web/console/urls"
 )
 
-// enable is the opposite of [keylife.Disable], and has a page like it.
-const enable keylife.Stop = "enable"
+// enable is the opposite of [keys.Disable], and has a page like it.
+const enable keys.Stop = "enable"
 
 // offers reports whether an act makes sense for a version. The name of the first one also stands for the whole key.
-func offers(act keylife.Stop, k keylife.Key, version keylife.Version) bool {
+func offers(act keys.Stop, k keys.Key, version keys.Version) bool {
 	inState := func(state hsmstore.KeyState) bool {
-		return slices.ContainsFunc(k.Versions, func(one keylife.Version) bool {
+		return slices.ContainsFunc(k.Versions, func(one keys.Version) bool {
 			meant := one.Number == version.Number || version.Number == k.Versions[0].Number
-			return meant && one.Info.State == state && one.State != keylife.Retired &&
-				(one.State != keylife.Lost || k.Is(audit.PurposeSealing))
+			return meant && one.Info.State == state && one.State != keys.Retired &&
+				(one.State != keys.Lost || k.Is(audit.PurposeSealing))
 		})
 	}
 	switch act {
-	case keylife.Disable:
+	case keys.Disable:
 		return !k.Internal() && inState(hsmstore.KeyUsable)
 	case enable:
 		return inState(hsmstore.KeyDisabled)
-	case keylife.Retire:
-		return version.Number < k.Current && version.State != keylife.Retired && version.State != keylife.Destroyed
+	case keys.Retire:
+		return version.Number < k.Current && version.State != keys.Retired && version.State != keys.Destroyed
 	}
-	return version.State != keylife.Destroyed
+	return version.State != keys.Destroyed
 }
 
 // ending is a way to take a key out of use or out of the HSMs: its button, or why there is none.
@@ -46,8 +46,8 @@ type ending struct {
 	Acts        []kit.ActionLink
 }
 
-func (pg *Pages) addEnds(ctx context.Context, v *kit.View, k keylife.Key, d *overviewData) error {
-	if k.Internal() || k.State == keylife.Destroyed {
+func (pg *Pages) addEnds(ctx context.Context, v *kit.View, k keys.Key, d *overviewData) error {
+	if k.Internal() || k.State == keys.Destroyed {
 		return nil
 	}
 	add := func(act, name, obstacle string) {
@@ -60,7 +60,7 @@ func (pg *Pages) addEnds(ctx context.Context, v *kit.View, k keylife.Key, d *ove
 		}
 		d.Ends = append(d.Ends, e)
 	}
-	if may(v, admin.ManageKeys, k) && k.State != keylife.Disabled && offers(keylife.Disable, k, k.Versions[0]) {
+	if may(v, admin.ManageKeys, k) && k.State != keys.Disabled && offers(keys.Disable, k, k.Versions[0]) {
 		add("disable", k.Name, "")
 	}
 	if !may(v, admin.Propose, k) {
@@ -73,7 +73,7 @@ func (pg *Pages) addEnds(ctx context.Context, v *kit.View, k keylife.Key, d *ove
 }
 
 // destroyObstacle says why a version cannot be destroyed now, or returns "".
-func (pg *Pages) destroyObstacle(ctx context.Context, v *kit.View, k keylife.Key, version keylife.Version) (string, error) {
+func (pg *Pages) destroyObstacle(ctx context.Context, v *kit.View, k keys.Key, version keys.Version) (string, error) {
 	if k.Internal() {
 		return v.Lang.Text("destroy-key.internal"), nil
 	}
@@ -121,7 +121,7 @@ type stopData struct {
 const shownUsers = 10
 
 // stopPage is GET /console/keys/{name}/disable, enable, retire and destroy.
-func (pg *Pages) stopPage(act keylife.Stop, needs admin.Permission) kit.Handler {
+func (pg *Pages) stopPage(act keys.Stop, needs admin.Permission) kit.Handler {
 	return func(w http.ResponseWriter, r *kit.Request) error {
 		k, version, err := pg.findKey(r, needs)
 		if err != nil {
@@ -134,10 +134,10 @@ func (pg *Pages) stopPage(act keylife.Stop, needs admin.Permission) kit.Handler 
 	}
 }
 
-func (pg *Pages) showStop(w http.ResponseWriter, r *kit.Request, v *kit.View, act keylife.Stop, k keylife.Key, one keylife.Version) error {
+func (pg *Pages) showStop(w http.ResponseWriter, r *kit.Request, v *kit.View, act keys.Stop, k keys.Key, one keys.Version) error {
 	d := stopData{
 		Act: string(act) + "-key", Name: kit.Untrusted(k.Name), To: urls.Keys.Act(string(act), r.PathValue("name")),
-		Back: urls.Keys.Show(k.Name), Asks: act == keylife.Retire || act == keylife.Destroy,
+		Back: urls.Keys.Show(k.Name), Asks: act == keys.Retire || act == keys.Destroy,
 	}
 	if d.Asks && len(k.Versions) > 1 {
 		d.Version = one.Number
@@ -156,18 +156,18 @@ func (pg *Pages) showStop(w http.ResponseWriter, r *kit.Request, v *kit.View, ac
 		}
 	}
 	switch act {
-	case keylife.Destroy:
+	case keys.Destroy:
 		obstacle, err := pg.destroyObstacle(r.Context(), v, k, one)
 		if err != nil {
 			return err
 		}
 		d.Obstacle = kit.Untrusted(obstacle)
-		if obstacle != "" && k.State == keylife.Disabled && one.Info.State == hsmstore.KeyUsable && one.State != keylife.Retired &&
+		if obstacle != "" && k.State == keys.Disabled && one.Info.State == hsmstore.KeyUsable && one.State != keys.Retired &&
 			!k.Is(audit.PurposeSealing) && may(v, admin.ManageKeys, k) {
 			d.Instead = []kit.ActionLink{{Text: v.Lang.Text("destroy-key.start"), To: urls.Keys.Act("disable", one.ClusterKey)}}
 		}
-	case keylife.Disable:
-		if offers(keylife.Retire, k, one) && may(v, admin.Propose, k) {
+	case keys.Disable:
+		if offers(keys.Retire, k, one) && may(v, admin.Propose, k) {
 			d.Instead = []kit.ActionLink{{Text: v.Lang.Text("disable-key.retire", one.Number), To: urls.Keys.Act("retire", one.ClusterKey)}}
 		}
 	}
@@ -182,7 +182,7 @@ func (pg *Pages) showStop(w http.ResponseWriter, r *kit.Request, v *kit.View, ac
 }
 
 // switchKey is POST /console/keys/{name}/disable and enable.
-func (pg *Pages) switchKey(act keylife.Stop, do func(ctx context.Context, name, reason string) error) kit.Handler {
+func (pg *Pages) switchKey(act keys.Stop, do func(ctx context.Context, name, reason string) error) kit.Handler {
 	return func(w http.ResponseWriter, r *kit.Request) error {
 		k, version, err := pg.findKey(r, admin.ManageKeys)
 		if err != nil {
@@ -203,13 +203,13 @@ func (pg *Pages) switchKey(act keylife.Stop, do func(ctx context.Context, name, 
 }
 
 // askToStop is POST /console/keys/{name}/retire and destroy: it drafts the request.
-func (pg *Pages) askToStop(act keylife.Stop) kit.Handler {
+func (pg *Pages) askToStop(act keys.Stop) kit.Handler {
 	return func(w http.ResponseWriter, r *kit.Request) error {
 		k, version, err := pg.findKey(r, admin.Propose)
 		if err != nil {
 			return err
 		}
-		if act == keylife.Destroy {
+		if act == keys.Destroy {
 			err = pg.Drafts.Show(w, r, "keys", admin.DestroyKey, admin.DestroyParameters{Name: version.ClusterKey, SPKI: version.SPKI})
 		} else {
 			err = pg.draftRetirement(w, r, k, version)
@@ -221,7 +221,7 @@ func (pg *Pages) askToStop(act keylife.Stop) kit.Handler {
 	}
 }
 
-func (pg *Pages) draftRetirement(w http.ResponseWriter, r *kit.Request, k keylife.Key, version keylife.Version) error {
+func (pg *Pages) draftRetirement(w http.ResponseWriter, r *kit.Request, k keys.Key, version keys.Version) error {
 	set, err := pg.Life.Policies(r.Context())
 	if err != nil {
 		return err
@@ -252,10 +252,10 @@ func (pg *Pages) explainDestruction(ctx context.Context, v *kit.View, parameters
 	if err := json.Unmarshal(parameters, &p); err != nil {
 		return nil, nil
 	}
-	return pg.explainStop(ctx, v, p.Name, keylife.Destroy)
+	return pg.explainStop(ctx, v, p.Name, keys.Destroy)
 }
 
-func (pg *Pages) explainStop(ctx context.Context, v *kit.View, clusterKey string, act keylife.Stop) ([]kit.Explanation, error) {
+func (pg *Pages) explainStop(ctx context.Context, v *kit.View, clusterKey string, act keys.Stop) ([]kit.Explanation, error) {
 	k, err := pg.Life.FindFor(ctx, v.Session.Principal, clusterKey)
 	if refusal.Is(err, refusal.NoSuchItem) {
 		return nil, nil

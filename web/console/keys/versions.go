@@ -15,7 +15,7 @@ import (
 	"chancery/audit"
 	"chancery/hsmstore/versions"
 	"chancery/internal/refusal"
-	"chancery/ops/keylife"
+	"chancery/ops/keys"
 	"chancery/web/console/kit"
 	"chancery/web/console/urls"
 )
@@ -37,7 +37,7 @@ type versionsData struct {
 	Rows     []versionRow
 }
 
-func scheduleText(v *kit.View, k keylife.Key) string {
+func scheduleText(v *kit.View, k keys.Key) string {
 	due, prepared := k.NextRotation()
 	switch {
 	case due.IsZero():
@@ -52,11 +52,11 @@ func scheduleText(v *kit.View, k keylife.Key) string {
 	return v.Lang.Text("rotation.every", k.Schedule.EveryDays, v.Timestamp(due).Day, prepared)
 }
 
-func (pg *Pages) versions(r *kit.Request, v *kit.View, k keylife.Key, h head) (any, error) {
+func (pg *Pages) versions(r *kit.Request, v *kit.View, k keys.Key, h head) (any, error) {
 	d := versionsData{head: h, Rotation: scheduleText(v, k)}
 	if err := k.MayRotate(); err != nil {
 		d.Rotation = v.Lang.Message(refusal.As(err).Detail)
-	} else if may(v, admin.Propose, k) && k.State != keylife.Destroyed {
+	} else if may(v, admin.Propose, k) && k.State != keys.Destroyed {
 		d.Schedule = []kit.ActionLink{{ID: "schedule", Text: v.Lang.Text("schedule.button"), To: urls.Keys.Act("schedule", k.Name)}}
 	}
 	last, err := pg.Life.Activity.LastUses(r.Context(), k.Hashes())
@@ -77,7 +77,7 @@ func (pg *Pages) versions(r *kit.Request, v *kit.View, k keylife.Key, h head) (a
 	return d, nil
 }
 
-func (pg *Pages) versionLinks(v *kit.View, k keylife.Key, one keylife.Version) (links []kit.ActionLink) {
+func (pg *Pages) versionLinks(v *kit.View, k keys.Key, one keys.Version) (links []kit.ActionLink) {
 	add := func(offered bool, text string, to urls.Path) {
 		if offered {
 			links = append(links, kit.ActionLink{Text: v.Lang.Text(text), To: to})
@@ -88,9 +88,9 @@ func (pg *Pages) versionLinks(v *kit.View, k keylife.Key, one keylife.Version) (
 	add(k.Is(audit.PurposeSealing) && one.Number < k.Current && v.MayOn(admin.ReadLedger, admin.Resource{}),
 		"version.pending", urls.Sealing.Pending(k.Name, one.Number, 0))
 	add(asks && several && pg.exportObstacle(v, k, one) == "", "export-key.button", urls.Keys.Act("export", one.ClusterKey))
-	add(asks && offers(keylife.Retire, k, one), "retire-key.button", urls.Keys.Act("retire", one.ClusterKey))
-	stopped := k.State != keylife.Usable || one.State == keylife.Retired
-	add(asks && several && stopped && one.State != keylife.Destroyed && k.MayDestroy(one) == nil,
+	add(asks && offers(keys.Retire, k, one), "retire-key.button", urls.Keys.Act("retire", one.ClusterKey))
+	stopped := k.State != keys.Usable || one.State == keys.Retired
+	add(asks && several && stopped && one.State != keys.Destroyed && k.MayDestroy(one) == nil,
 		"destroy-key.button", urls.Keys.Act("destroy", one.ClusterKey))
 	return links
 }
@@ -118,18 +118,18 @@ func (pg *Pages) rotatePage(page string) kit.Handler {
 	}
 }
 
-func showRotate(w http.ResponseWriter, v *kit.View, page string, k keylife.Key, status int) error {
-	plan, err := k.Plan(keylife.Wish{Now: true})
+func showRotate(w http.ResponseWriter, v *kit.View, page string, k keys.Key, status int) error {
+	plan, err := k.Plan(keys.Wish{Now: true})
 	if err != nil { // that tab says how the key is replaced
 		return kit.Redirect(w, urls.Keys.Tab("versions", k.Name))
 	}
 	_, prepared := k.NextRotation()
-	d := rotateData{Name: kit.Untrusted(k.Name), Slug: k.Name, Rotation: scheduleText(v, k), MaxAhead: keylife.MaxAhead}
+	d := rotateData{Name: kit.Untrusted(k.Name), Slug: k.Name, Rotation: scheduleText(v, k), MaxAhead: keys.MaxAhead}
 	for _, line := range plan.Describe() {
 		d.Means = append(d.Means, kit.Untrusted(v.Lang.Message(line)))
 	}
 	d.Confined = kit.Untrusted(strings.Join(plan.Members, ", "))
-	d.Ahead = strconv.Itoa(max(prepared, keylife.DefaultAhead))
+	d.Ahead = strconv.Itoa(max(prepared, keys.DefaultAhead))
 	d.Every = "90"
 	if k.Schedule.EveryDays > 0 {
 		d.Every = strconv.Itoa(k.Schedule.EveryDays)
@@ -151,7 +151,7 @@ func (pg *Pages) rotate(page string) kit.Handler {
 			return err
 		}
 		v := r.View("keys", page+"-key.title", nil)
-		wish, field := keylife.Wish{Now: true}, "reason"
+		wish, field := keys.Wish{Now: true}, "reason"
 		if page == "schedule" {
 			field = "every"
 			wish = readSchedule(v)
@@ -172,7 +172,7 @@ func (pg *Pages) rotate(page string) kit.Handler {
 }
 
 // readSchedule reads the form of a schedule. Without a period, it ends the schedule and prepares nothing.
-func readSchedule(v *kit.View) keylife.Wish {
+func readSchedule(v *kit.View) keys.Wish {
 	number := func(field string, most int) *int {
 		text := strings.TrimSpace(width.Narrow.String(v.Sent(field)))
 		n, err := strconv.Atoi(text)
@@ -181,8 +181,8 @@ func readSchedule(v *kit.View) keylife.Wish {
 		}
 		return &n
 	}
-	wish := keylife.Wish{EveryDays: number("every", versions.MaxDays), Now: v.Sent("now") == "yes"}
-	if ahead := number("ahead", keylife.MaxAhead); *wish.EveryDays > 0 {
+	wish := keys.Wish{EveryDays: number("every", versions.MaxDays), Now: v.Sent("now") == "yes"}
+	if ahead := number("ahead", keys.MaxAhead); *wish.EveryDays > 0 {
 		wish.Ahead = ahead
 	}
 	return wish
@@ -190,12 +190,12 @@ func readSchedule(v *kit.View) keylife.Wish {
 
 // explainRotation says in words what a request of [admin.RotateKey] does.
 func (pg *Pages) explainRotation(ctx context.Context, v *kit.View, parameters []byte) ([]kit.Explanation, error) {
-	var p keylife.Rotation
+	var p keys.Rotation
 	if err := json.Unmarshal(parameters, &p); err != nil {
 		return nil, nil
 	}
 	if p.Wish.Retire > 0 {
-		return pg.explainStop(ctx, v, versions.Name(p.Name, p.Wish.Retire), keylife.Retire)
+		return pg.explainStop(ctx, v, versions.Name(p.Name, p.Wish.Retire), keys.Retire)
 	}
 	e := kit.Explanation{Title: v.Lang.Text("rotate-key.title")}
 	v.AddRows(&e, "col.key", p.Name, "col.purpose", v.Label("purpose.", p.Purpose), "tag.18", p.Algorithm)
@@ -207,7 +207,7 @@ func (pg *Pages) explainRotation(ctx context.Context, v *kit.View, parameters []
 
 // reportRotation describes a rotation that is done.
 func reportRotation(_ context.Context, v *kit.View, a *admin.Approval) (kit.Outcome, error) {
-	var p keylife.Rotation
+	var p keys.Rotation
 	if err := json.Unmarshal(a.Parameters, &p); err != nil {
 		return kit.Outcome{}, err
 	}
@@ -223,7 +223,7 @@ func reportRotation(_ context.Context, v *kit.View, a *admin.Approval) (kit.Outc
 }
 
 // lastUse returns when any version of a key was last used.
-func lastUse(v *kit.View, k keylife.Key, byVersion map[[32]byte]time.Time) kit.Timestamp {
+func lastUse(v *kit.View, k keys.Key, byVersion map[[32]byte]time.Time) kit.Timestamp {
 	var last time.Time
 	for _, hash := range k.Hashes() {
 		if byVersion[hash].After(last) {

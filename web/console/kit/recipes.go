@@ -7,12 +7,12 @@ import (
 
 	"chancery/admin"
 	"chancery/api"
-	"chancery/ops/connect"
+	"chancery/ops/setup"
 )
 
 // Site returns what writes the lines that connect a program.
-func (s Shell) Site() connect.Site {
-	return connect.Site{
+func (s Shell) Site() setup.Site {
+	return setup.Site{
 		URL: s.URL, HTTPURL: s.HTTPURL, RootSHA256: s.RootSHA256, BinDir: s.BinDir, HTTP01Port: s.HTTP01Port, DevDir: s.DevDir,
 	}
 }

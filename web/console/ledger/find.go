@@ -12,7 +12,7 @@ import (
 
 	"chancery/audit"
 	"chancery/internal/serial"
-	"chancery/ops/keylife"
+	"chancery/ops/keys"
 	"chancery/web/console/kit"
 	"chancery/web/console/urls"
 )
@@ -146,7 +146,7 @@ func newFoundRow(v *kit.View, n names, one audit.Found) foundRow {
 }
 
 // fillChoices fills the lists of the form.
-func (pg *Pages) fillChoices(v *kit.View, d *findData, keys []keylife.Key) {
+func (pg *Pages) fillChoices(v *kit.View, d *findData, keys []keys.Key) {
 	for o := range audit.Op(256) {
 		if name := o.String(); !strings.HasPrefix(name, "op(") {
 			d.Ops = append(d.Ops, kit.Choice{Value: name, Text: v.Label("op.", name), Chosen: name == d.Op})
@@ -173,7 +173,7 @@ const allEvents = "events"
 var outcomes = []audit.Kind{audit.KindDone, audit.KindFailed, audit.KindOrphan}
 
 // parseFilter converts the form to a filter. If it is invalid, problem is the key of a text.
-func parseFilter(v *kit.View, f *urls.LedgerFilter, keys []keylife.Key) (out audit.Filter, problem string) {
+func parseFilter(v *kit.View, f *urls.LedgerFilter, keys []keys.Key) (out audit.Filter, problem string) {
 	out.Member, out.Actor = f.Member, f.Actor
 	if out.Events = f.Op == allEvents; f.Op != "" && !out.Events {
 		if out.Op = audit.ParseOp(f.Op); out.Op == 0 {

@@ -8,7 +8,7 @@ import (
 
 	"chancery/admin"
 	"chancery/hsmstore"
-	"chancery/ops/keylife"
+	"chancery/ops/keys"
 	"chancery/web/console/kit"
 	"chancery/web/console/urls"
 )
@@ -22,7 +22,7 @@ var Bundle = kit.NewBundle(files)
 // Pages is this face of the console.
 type Pages struct {
 	Ledger  *Reader
-	Keys    func(context.Context) ([]keylife.Key, error)
+	Keys    func(context.Context) ([]keys.Key, error)
 	Members func() []hsmstore.MemberStatus
 
 	// Replacement returns that member of an [audit.Bundle].

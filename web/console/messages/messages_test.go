@@ -86,7 +86,7 @@ func needsEntry(file string, parent ast.Node, text string) bool {
 	switch p := parent.(type) {
 	case *ast.CallExpr:
 		called := types.ExprString(p.Fun)
-		if strings.Contains(file, "/keylife/") {
+		if strings.Contains(file, "ops/keys/") {
 			return called == "refusal.New" || called == "say" || called == "refuse"
 		}
 		return called == "refusal.New" && !strings.Contains(file, "/signing/") || called == "say" && strings.Contains(file, "/health/")
@@ -124,8 +124,8 @@ func TestCatalogueFollowsTheSource(t *testing.T) {
 		})
 		return nil
 	}
-	const sources = "acme admin ca cmd/internal/server hsmstore internal/dn internal/jsondoc ops/acts internal/period " +
-		"ops/connect ops/hierarchy ops/health ops/keylife internal/yamlfile kms signing web/console " +
+	const sources = "acme admin ca cmd/internal/server hsmstore internal/dn internal/jsondoc ops/requests internal/period " +
+		"ops/setup ops/cas ops/health ops/keys internal/yamlfile kms signing web/console " +
 		"enrol/devices sshca internal/textfile web/bodies"
 	for dir := range strings.FieldsSeq(sources) {
 		if err := filepath.WalkDir("../../../"+dir, read); err != nil {

@@ -14,8 +14,8 @@ import (
 	"chancery/admin/workload"
 	"chancery/ca"
 	"chancery/ca/csr"
-	"chancery/enrol"
 	"chancery/enrol/devices"
+	"chancery/enrol/mounts"
 	"chancery/hsmstore/protocol/keyalg"
 	"chancery/internal/jsondoc"
 	"chancery/internal/refusal"
@@ -126,7 +126,7 @@ var forms = map[string][]member{
 	ca.ServerPolicy: {{"issuer", oneLine, "issuing"}},
 	// These are mostly roles, of any number and name, and are edited as text.
 	workload.PolicyKind: {},
-	enrol.PolicyKind:    {},
+	mounts.PolicyKind:   {},
 	devices.PolicyKind:  {},
 	sshca.PolicyKind:    {},
 }

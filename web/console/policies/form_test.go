@@ -9,7 +9,7 @@ import (
 	"chancery/ca"
 	"chancery/ca/certprofile"
 	"chancery/kms"
-	"chancery/ops/acts"
+	"chancery/ops/requests"
 )
 
 // untouched is what a browser sends for a form that nobody changed.
@@ -52,13 +52,13 @@ func TestFormsMatchTheirPolicies(t *testing.T) {
 			}
 		}
 		document := applyForm(kind, "{}", fields)
-		if err := acts.PolicyKinds[kind]("server", []byte(document)); err != nil {
+		if err := requests.PolicyKinds[kind]("server", []byte(document)); err != nil {
 			t.Errorf("%s: %v\n%s", kind, err, document)
 		}
 		if cleared := applyForm(kind, document, nil); cleared != "{}" {
 			t.Errorf("%s: an empty form leaves %s", kind, cleared)
 		}
-		if err := acts.PolicyKinds[kind]("server", []byte(`{"isuer": 1}`)); err == nil ||
+		if err := requests.PolicyKinds[kind]("server", []byte(`{"isuer": 1}`)); err == nil ||
 			!strings.Contains(err.Error(), "isuer is not known") {
 			t.Errorf("%s: a misspelt member: %v", kind, err)
 		}

@@ -12,8 +12,8 @@ import (
 	"chancery/admin/workload"
 	"chancery/ca"
 	"chancery/ca/certprofile"
-	"chancery/enrol"
 	"chancery/enrol/devices"
+	"chancery/enrol/mounts"
 	"chancery/kms"
 	"chancery/signing"
 	"chancery/sshca"
@@ -133,7 +133,7 @@ func homeOf(v *kit.View, kind, name string) home {
 			h.Crumbs = append(h.Crumbs, kit.ActionLink{Text: name, To: urls.Policies.Governed(kind, name)})
 		}
 		return h
-	case workload.PolicyKind, enrol.PolicyKind:
+	case workload.PolicyKind, mounts.PolicyKind:
 		return at("auth", "nav.auth", admin.ReadPolicies, urls.Auth.List())
 	case devices.PolicyKind:
 		return at("devices", "nav.devices", admin.ReadCertificates, urls.Devices.List())

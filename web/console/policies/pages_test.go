@@ -11,7 +11,7 @@ import (
 	"chancery/admin/policy"
 	"chancery/ca"
 	. "chancery/test/kit/consoletest"
-	"chancery/web/console/machines"
+	"chancery/web/console/serviceaccounts"
 )
 
 // A profile is written with a look at the certificate, kept as a draft, compared, and asked for.
@@ -165,7 +165,7 @@ func TestSigningPolicySaysWhomItRefuses(t *testing.T) {
 }
 
 // signer has one service account, which may sign with any key.
-type signer struct{ machines.Registry }
+type signer struct{ serviceaccounts.Registry }
 
 func (signer) List(context.Context) ([]admin.Machine, error) {
 	return []admin.Machine{

@@ -13,8 +13,8 @@ import (
 	"chancery/admin/policy"
 	"chancery/admin/workload"
 	"chancery/ca"
-	"chancery/enrol"
 	"chancery/enrol/devices"
+	"chancery/enrol/mounts"
 	"chancery/kms"
 	"chancery/signing"
 	"chancery/sshca"
@@ -36,7 +36,7 @@ var policyKinds = []struct{ kind, example string }{
 	{kms.StoreKind, `{}`},
 	{workload.PolicyKind, `{"method": "kubernetes", "issuer": "https://cluster.example", "roles": {"web": ` +
 		`{"namespaces": ["shop"], "service_accounts": ["*"], "grants": ["enroller"], "ttl": "1h"}}}`},
-	{enrol.PolicyKind, `{"roles": {"web": {"profile": "workload", "requesters": ["login:k8s/web/*"], ` +
+	{mounts.PolicyKind, `{"roles": {"web": {"profile": "workload", "requesters": ["login:k8s/web/*"], ` +
 		`"names": ["dns:*.{namespace}.svc"], "max_ttl": "30d"}}}`},
 	{devices.PolicyKind, `{"protocols": ["est", "scep"], "profile": "network-device", "names": ["dns:**.net.example"]}`},
 	{sshca.PolicyKind, `{"users": {"roles": {"default": {"requesters": ["officer:*"], "principals": ["{user}"], "ttl": "8h"}}}, ` +
@@ -157,7 +157,7 @@ func (pg *Pages) policyPage(w http.ResponseWriter, r *kit.Request) error {
 	}
 	if len(found) == 0 {
 		standsAlone := []string{
-			ca.ProfilePolicy, kms.StoreKind, workload.PolicyKind, enrol.PolicyKind, devices.PolicyKind, sshca.PolicyKind,
+			ca.ProfilePolicy, kms.StoreKind, workload.PolicyKind, mounts.PolicyKind, devices.PolicyKind, sshca.PolicyKind,
 		}
 		if slices.Contains(standsAlone, kind) || kind == provisionerPolicy && name != acme.DefaultProvisioner {
 			return kit.ErrNotFound // these exist only through their policy

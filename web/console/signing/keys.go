@@ -8,7 +8,7 @@ import (
 	"strconv"
 
 	"chancery/admin"
-	"chancery/ops/keylife"
+	opskeys "chancery/ops/keys"
 	"chancery/signing"
 	"chancery/web/console/approvals"
 	"chancery/web/console/keys"
@@ -55,7 +55,7 @@ func (pg *Pages) signingKeyRows(ctx context.Context, v *kit.View) (out []signing
 			Purpose:   v.Label("purpose.", k.Purpose.String()),
 			Algorithm: kit.Untrusted(k.Algorithm),
 		}
-		if at := slices.IndexFunc(lives, func(life keylife.Key) bool { return life.Name == k.Name }); at >= 0 {
+		if at := slices.IndexFunc(lives, func(life opskeys.Key) bool { return life.Name == k.Name }); at >= 0 {
 			row.State = keys.Badge(v, lives[at])
 		}
 		for _, f := range k.Formats {

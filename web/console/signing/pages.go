@@ -8,7 +8,7 @@ import (
 	"embed"
 
 	"chancery/admin"
-	"chancery/ops/keylife"
+	"chancery/ops/keys"
 	"chancery/signing"
 	"chancery/web/console/kit"
 	"chancery/web/console/ledger"
@@ -34,7 +34,7 @@ type Pages struct {
 	Examine Examine
 	// FileName returns the name of the upload that an entry signed, or "".
 	FileName func(ctx context.Context, done uint64) (string, error)
-	Life     keylife.Service
+	Life     keys.Service
 	Ledger   *ledger.Reader
 	Requests func(ctx context.Context, state admin.State) ([]*admin.Approval, error)
 }

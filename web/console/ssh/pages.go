@@ -9,7 +9,7 @@ import (
 
 	"chancery/admin"
 	"chancery/enrol/devices"
-	"chancery/ops/connect"
+	"chancery/ops/setup"
 	"chancery/sshca"
 	"chancery/web/console/approvals"
 	"chancery/web/console/kit"
@@ -36,7 +36,7 @@ type Service interface {
 // Pages is this face of the console.
 type Pages struct {
 	SSH     Service
-	Planner connect.Planner
+	Planner setup.Planner
 	Drafts  *approvals.Drafts
 }
 

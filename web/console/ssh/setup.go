@@ -6,8 +6,8 @@ import (
 
 	"chancery/admin"
 	"chancery/internal/refusal"
-	"chancery/ops/acts"
-	"chancery/ops/connect"
+	"chancery/ops/requests"
+	"chancery/ops/setup"
 	"chancery/web/console/kit"
 )
 
@@ -36,11 +36,11 @@ func (pg *Pages) setup(w http.ResponseWriter, r *kit.Request) error {
 	if field("users")+field("hosts") == "" {
 		return reject("users", r.Lang.Text("ssh.setup.nobody"))
 	}
-	document, err := connect.SSHWish{Users: []string{field("users")}, Domain: field("domain"), Hosts: []string{field("hosts")}}.Document()
+	document, err := setup.SSHWish{Users: []string{field("users")}, Domain: field("domain"), Hosts: []string{field("hosts")}}.Document()
 	if err != nil { // the text is not UTF-8
 		return kit.ErrBadForm
 	}
-	wish := acts.Wish{Name: field("name"), Use: acts.SSH, Provisioner: document, Algorithm: field("algorithm")}
+	wish := requests.Wish{Name: field("name"), Use: requests.SSH, Provisioner: document, Algorithm: field("algorithm")}
 	p, err := pg.Planner.Plan(r.Context(), r.Session.Principal.Requester(), wish)
 	if refused := refusal.As(err); refused != nil {
 		return reject(setupFieldOf(refused), r.Lang.Message(refused.Detail))

@@ -13,7 +13,7 @@ import (
 	"chancery/admin"
 	"chancery/api"
 	"chancery/internal/refusal"
-	"chancery/ops/keylife"
+	"chancery/ops/keys"
 	"chancery/web"
 	"chancery/web/problem"
 )
@@ -21,7 +21,7 @@ import (
 // Face holds what these routes need.
 type Face struct {
 	Board Board
-	Key   func(ctx context.Context, name string) (keylife.Key, error)
+	Key   func(ctx context.Context, name string) (keys.Key, error)
 
 	site web.Site
 }
@@ -75,7 +75,7 @@ func (s *Face) proposeRotation(c web.Context) error {
 		return err
 	}
 	now := body.Now || body.EveryDays == nil && body.Ahead == nil
-	plan, err := k.Plan(keylife.Wish{Now: now, EveryDays: body.EveryDays, Ahead: body.Ahead, Members: body.Members, AllHSMs: body.AllHSMs})
+	plan, err := k.Plan(keys.Wish{Now: now, EveryDays: body.EveryDays, Ahead: body.Ahead, Members: body.Members, AllHSMs: body.AllHSMs})
 	if err != nil {
 		return err
 	}

@@ -11,8 +11,8 @@ import (
 	"chancery/admin"
 	"chancery/admin/workload"
 	"chancery/api"
-	"chancery/enrol"
 	"chancery/enrol/devices"
+	"chancery/enrol/mounts"
 	"chancery/web"
 )
 
@@ -26,7 +26,7 @@ type Workloads interface {
 // Face holds what these routes need.
 type Face struct {
 	Workloads Workloads
-	Mounts    func(ctx context.Context) ([]*enrol.Mount, error)
+	Mounts    func(ctx context.Context) ([]*mounts.Mount, error)
 }
 
 // Routes implements [web.Face].

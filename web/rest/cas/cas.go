@@ -18,7 +18,7 @@ import (
 	"chancery/internal/certfile"
 	"chancery/internal/dn"
 	"chancery/internal/serial"
-	"chancery/ops/hierarchy"
+	"chancery/ops/cas"
 	"chancery/web"
 	"chancery/web/problem"
 )
@@ -56,9 +56,9 @@ type Registry interface {
 
 // Drills plans and rehearses the replacement of a compromised issuer.
 type Drills interface {
-	Replacement(ctx context.Context, issuer string) (*hierarchy.Replacement, error)
+	Replacement(ctx context.Context, issuer string) (*cas.Replacement, error)
 	// Drill signs nothing, records its report, and may take minutes.
-	Drill(ctx context.Context, r hierarchy.DrillRequest) (*ca.ReportRecord, error)
+	Drill(ctx context.Context, r cas.DrillRequest) (*ca.ReportRecord, error)
 }
 
 // Archive keeps reports whose hashes are in the ledger.

@@ -9,7 +9,7 @@ import (
 
 	"chancery/admin"
 	"chancery/api"
-	"chancery/ops/hierarchy"
+	"chancery/ops/cas"
 	"chancery/web"
 	"chancery/web/problem"
 )
@@ -64,7 +64,7 @@ func (s *Face) drill(c web.Context) error {
 	ctx, cancel := web.UntilHangUp(c)
 	defer cancel()
 	r, err := s.Drills.Drill(ctx,
-		hierarchy.DrillRequest{Issuer: name, By: web.Requester(c), Reason: body.Reason, Client: web.ClientAddress(c)})
+		cas.DrillRequest{Issuer: name, By: web.Requester(c), Reason: body.Reason, Client: web.ClientAddress(c)})
 	if err != nil {
 		return err
 	}

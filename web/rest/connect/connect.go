@@ -7,15 +7,15 @@ import (
 
 	"chancery/admin"
 	"chancery/api"
-	"chancery/ops/acts"
-	"chancery/ops/connect"
+	"chancery/ops/requests"
+	"chancery/ops/setup"
 	"chancery/web"
 )
 
 // Face holds what these routes need.
 type Face struct {
-	Service connect.Planner
-	Site    connect.Site
+	Service setup.Planner
+	Site    setup.Site
 	Request func(ctx context.Context, id string) (*admin.Approval, error)
 }
 
@@ -29,7 +29,7 @@ func (s *Face) Routes(web.Site) []web.Route {
 
 // plan handles POST /api/v1/connections/plan. It stores nothing.
 func (s *Face) plan(c web.Context) error {
-	var wish acts.Wish
+	var wish requests.Wish
 	if err := web.ReadPolicyJSON(c, &wish); err != nil {
 		return err
 	}
@@ -50,13 +50,13 @@ func (s *Face) lines(c web.Context) error {
 	if err != nil {
 		return err
 	}
-	p, result, err := connect.Read(a, web.Principal(c).Requester())
+	p, result, err := setup.Read(a, web.Principal(c).Requester())
 	if err != nil {
 		return err
 	}
 	out := api.Connection{Recipes: []api.Recipe{}}
-	if p.Use != acts.ACME {
-		credential := connect.Credential{File: values.Get("token_file")}
+	if p.Use != requests.ACME {
+		credential := setup.Credential{File: values.Get("token_file")}
 		if credential.File == "" {
 			credential.File = p.Name + ".token"
 		}

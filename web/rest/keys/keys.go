@@ -15,7 +15,7 @@ import (
 	"chancery/hsmstore"
 	"chancery/internal/dn"
 	"chancery/internal/plaintext"
-	"chancery/ops/keylife"
+	"chancery/ops/keys"
 	"chancery/web"
 	"chancery/web/problem"
 )
@@ -26,7 +26,7 @@ type Face struct {
 	Lifecycle Lifecycle
 	Imports   Imports
 	Cluster   Cluster
-	Life      keylife.Service
+	Life      keys.Service
 }
 
 // Routes implements [web.Face].

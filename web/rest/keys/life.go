@@ -7,13 +7,13 @@ import (
 	"strconv"
 
 	"chancery/audit/activity"
-	"chancery/ops/keylife"
+	"chancery/ops/keys"
 	"chancery/web"
 	"chancery/web/problem"
 )
 
 // whole returns the key that the path names, or of which it names a version.
-func (s *Face) whole(c web.Context) (keylife.Key, error) {
+func (s *Face) whole(c web.Context) (keys.Key, error) {
 	return s.Life.FindFor(c.Request().Context(), web.Principal(c), web.Param(c, "name", ""))
 }
 
@@ -57,8 +57,8 @@ func (s *Face) impact(c web.Context) error {
 	if err != nil {
 		return err
 	}
-	stop := cmp.Or(keylife.Stop(query.Get("of")), keylife.Disable)
-	if !slices.Contains([]keylife.Stop{keylife.Disable, keylife.Retire, keylife.Destroy}, stop) {
+	stop := cmp.Or(keys.Stop(query.Get("of")), keys.Disable)
+	if !slices.Contains([]keys.Stop{keys.Disable, keys.Retire, keys.Destroy}, stop) {
 		return problem.New(problem.BadParameter, "of must be disable, retire or destroy").At("", "of")
 	}
 	v, found := k.Named(web.Param(c, "name", ""))

@@ -15,7 +15,7 @@ import (
 	"chancery/ca/certprofile"
 	"chancery/internal/plaintext"
 	"chancery/internal/refusal"
-	"chancery/ops/acts"
+	"chancery/ops/requests"
 	"chancery/web"
 	"chancery/web/problem"
 )
@@ -76,7 +76,7 @@ func (s *Face) policies(c web.Context) error {
 	for _, d := range ca.WithBuiltinProfiles(set.All()) {
 		out.Policies = append(out.Policies, documentOf(d))
 	}
-	if _, defined := set.Find(acts.ProvisionerPolicy, acme.DefaultProvisioner); !defined {
+	if _, defined := set.Find(requests.ProvisionerPolicy, acme.DefaultProvisioner); !defined {
 		if out.DefaultProvisioner, err = json.Marshal(acme.Provisioner{Names: s.ACMENames}); err != nil {
 			return err
 		}

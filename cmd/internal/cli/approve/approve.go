@@ -37,8 +37,8 @@ import (
 	"chancery/internal/exit"
 	"chancery/internal/interrupt"
 	"chancery/internal/plaintext"
-	"chancery/ops/acts"
-	"chancery/ops/hierarchy"
+	"chancery/ops/cas"
+	"chancery/ops/requests"
 )
 
 // Proposal is a proposal as the server presents it, which an officer checks before signing.
@@ -301,7 +301,7 @@ func (a *Proposal) check(id string) (admin.Proposal, error) {
 	if err != nil {
 		return p, exit.With(exit.Verify, err)
 	}
-	list, err := acts.Derive(p.Action, parameters)
+	list, err := requests.Derive(p.Action, parameters)
 	switch {
 	case admin.ProposalID(admin.ProposalHash(a.Proposal)) != id:
 		err = errors.New("the server sent a different request")
@@ -410,7 +410,7 @@ func parameterText(value json.RawMessage) string {
 
 // printIssuer shows what the certificate of an adopted or renewed issuer allows, since nobody can tell from its bytes.
 func (a *Proposal) printIssuer(b *bytes.Buffer) error {
-	p, err := acts.DecodeParameters[admin.AdoptIssuerParameters](a.Parameters)
+	p, err := requests.DecodeParameters[admin.AdoptIssuerParameters](a.Parameters)
 	if err != nil {
 		return exit.With(exit.Verify, err)
 	}
@@ -426,14 +426,14 @@ func (a *Proposal) printIssuer(b *bytes.Buffer) error {
 	fmt.Fprintf(b,
 		"the certificate of the issuer\n  subject    %s\n  signed by  %s\n  valid      %s to %s\n  CAs below  %s\n"+
 			"  only names %s\n  no names   %s\n", plaintext.Visible(dn.Text(cert.RawSubject)), plaintext.Visible(dn.Text(cert.RawIssuer)),
-		cert.NotBefore.Format(time.RFC3339), cert.NotAfter.Format(time.RFC3339), below, list(hierarchy.PermittedNames(cert)),
-		list(hierarchy.ExcludedNames(cert)))
+		cert.NotBefore.Format(time.RFC3339), cert.NotAfter.Format(time.RFC3339), below, list(cas.PermittedNames(cert)),
+		list(cas.ExcludedNames(cert)))
 	return nil
 }
 
 // printSubordinate shows who a CA with a key elsewhere is, and what it will be able to sign.
 func (a *Proposal) printSubordinate(b *bytes.Buffer) error {
-	p, err := acts.DecodeParameters[admin.SubordinateParameters](a.Parameters)
+	p, err := requests.DecodeParameters[admin.SubordinateParameters](a.Parameters)
 	if err != nil {
 		return exit.With(exit.Verify, err)
 	}
@@ -457,7 +457,7 @@ func (a *Proposal) printSubordinate(b *bytes.Buffer) error {
 
 // printReplacement shows a replacement of HSMs in words, and last what cannot be undone.
 func (a *Proposal) printReplacement(b *bytes.Buffer) error {
-	p, err := acts.DecodeParameters[admin.ReplaceParameters](a.Parameters)
+	p, err := requests.DecodeParameters[admin.ReplaceParameters](a.Parameters)
 	if err != nil {
 		return exit.With(exit.Verify, err)
 	}
@@ -479,7 +479,7 @@ func (a *Proposal) printReplacement(b *bytes.Buffer) error {
 
 // printRoster shows how a roster differs from the one in force, whose digest it names.
 func (a *Proposal) printRoster(b *bytes.Buffer) error {
-	next, err := acts.DecodeParameters[admin.RosterParameters](a.Parameters)
+	next, err := requests.DecodeParameters[admin.RosterParameters](a.Parameters)
 	if err != nil {
 		return exit.With(exit.Verify, err)
 	}
@@ -553,7 +553,7 @@ func signWarrantFile(c *cobra.Command, args []string, file, officer, key string,
 	if err != nil {
 		return exit.With(exit.Auth, err)
 	}
-	w, err := acts.ReadWarrantFile(file)
+	w, err := requests.ReadWarrantFile(file)
 	if err != nil {
 		return err
 	}

@@ -9,7 +9,7 @@ import (
 	"chancery/admin"
 	"chancery/audit"
 	"chancery/internal/plaintext"
-	"chancery/ops/acts"
+	"chancery/ops/requests"
 )
 
 // explainDevices says in words what a pending request for a provisioner of devices does. It reads only what officers sign.
@@ -17,8 +17,8 @@ func (a *Proposal) explainDevices(w io.Writer) {
 	if a.Action != admin.ConnectProgram || a.State != admin.Pending {
 		return
 	}
-	p, err := acts.DecodeParameters[acts.ConnectParameters](a.Parameters)
-	if err != nil || p.Use != acts.Devices {
+	p, err := requests.DecodeParameters[requests.ConnectParameters](a.Parameters)
+	if err != nil || p.Use != requests.Devices {
 		return
 	}
 	say := func(label, format string, args ...any) {
@@ -33,7 +33,7 @@ func (a *Proposal) explainDevices(w io.Writer) {
 	if slices.Equal(d.Names, []string{"*"}) {
 		names = "any name that the profile allows"
 	}
-	say("means", "devices get certificates of profile %s by %s for %s", d.Profile, acts.ProtocolNames(d, " and "), names)
+	say("means", "devices get certificates of profile %s by %s for %s", d.Profile, requests.ProtocolNames(d, " and "), names)
 	if d.ServiceAccounts != nil {
 		say("means", "%s enrol without an invitation", strings.Join(d.ServiceAccounts.Requesters, ", "))
 	}

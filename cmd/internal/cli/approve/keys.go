@@ -13,12 +13,12 @@ import (
 	"chancery/api"
 	"chancery/cmd/internal/cli/client"
 	"chancery/internal/plaintext"
-	"chancery/ops/keylife"
+	"chancery/ops/keys"
 )
 
 // PrintImpact tells what and whom it would stop to take a key out of use. version 0 is the one that has the name. In an emergency
 // nothing may keep a key from being stopped, so it reports a failure and goes on.
-func PrintImpact(ctx context.Context, w io.Writer, r *client.Remote, name string, stop keylife.Stop, version int) {
+func PrintImpact(ctx context.Context, w io.Writer, r *client.Remote, name string, stop keys.Stop, version int) {
 	const shownUsers = 10
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
@@ -26,7 +26,7 @@ func PrintImpact(ctx context.Context, w io.Writer, r *client.Remote, name string
 	if version > 0 {
 		path += fmt.Sprint("&version=", version)
 	}
-	var impact keylife.Impact
+	var impact keys.Impact
 	if err := r.Get(ctx, path, &impact); err != nil {
 		fmt.Fprintln(w, "warning    the server did not say whom this affects")
 		return
@@ -45,20 +45,20 @@ func PrintImpact(ctx context.Context, w io.Writer, r *client.Remote, name string
 
 // warnOfKey tells what a pending request does to a key.
 func (a *Proposal) warnOfKey(ctx context.Context, w io.Writer, r *client.Remote) {
-	var p keylife.Rotation // of a destruction it has the name
+	var p keys.Rotation // of a destruction it has the name
 	if a.State != admin.Pending || json.Unmarshal(a.Parameters, &p) != nil {
 		return
 	}
 	a.warnOfFewerHSMs(ctx, w, r)
 	switch {
 	case a.Action == admin.DestroyKey:
-		PrintImpact(ctx, w, r, p.Name, keylife.Destroy, 0)
+		PrintImpact(ctx, w, r, p.Name, keys.Destroy, 0)
 	case a.Action == admin.ExportKey:
 		warnOfExport(ctx, w, r, a.Parameters)
 	case a.Action == admin.ImportKey, a.Action == admin.AdoptKey:
 		warnOfArrival(w, a.Action, a.Parameters)
 	case a.Action == admin.RotateKey && p.Wish.Retire > 0:
-		PrintImpact(ctx, w, r, p.Name, keylife.Retire, p.Wish.Retire)
+		PrintImpact(ctx, w, r, p.Name, keys.Retire, p.Wish.Retire)
 	case a.Action == admin.RotateKey:
 		for _, line := range p.Describe() {
 			fmt.Fprintf(w, "note       %s\n", plaintext.Visible(line))
@@ -69,10 +69,10 @@ func (a *Proposal) warnOfKey(ctx context.Context, w io.Writer, r *client.Remote)
 // warnOfFewerHSMs names the HSMs that will not hold a new ML-DSA key.
 func (a *Proposal) warnOfFewerHSMs(ctx context.Context, w io.Writer, r *client.Remote) {
 	var cluster api.MemberList
-	if !keylife.MakesMLDSA(a.Action, a.Parameters) || r.Get(ctx, "/api/v1/hsm/members", &cluster) != nil {
+	if !keys.MakesMLDSA(a.Action, a.Parameters) || r.Get(ctx, "/api/v1/hsm/members", &cluster) != nil {
 		return
 	}
-	for _, line := range keylife.PassedOver(a.Action, a.Parameters, cluster) {
+	for _, line := range keys.PassedOver(a.Action, a.Parameters, cluster) {
 		fmt.Fprintf(w, "warning    %s\n", plaintext.Visible(line))
 	}
 }
@@ -83,7 +83,7 @@ func warnOfExport(ctx context.Context, w io.Writer, r *client.Remote, parameters
 		return
 	}
 	fmt.Fprintf(w, "note       confirm the SHA-256 of the recipient's key with them: %x\n", sha256.Sum256(p.WrappingKey))
-	var k keylife.Key
+	var k keys.Key
 	if err := r.Get(ctx, "/api/v1/keys/"+url.PathEscape(p.Name)+"/versions", &k); err != nil {
 		fmt.Fprintln(w, "warning    the server did not say what this key is for")
 	}
@@ -94,7 +94,7 @@ func warnOfExport(ctx context.Context, w io.Writer, r *client.Remote, parameters
 }
 
 func warnOfArrival(w io.Writer, action string, parameters []byte) {
-	var key keylife.Arrival
+	var key keys.Arrival
 	if json.Unmarshal(parameters, &key) != nil {
 		return
 	}

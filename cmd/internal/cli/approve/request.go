@@ -19,7 +19,7 @@ import (
 	"chancery/cmd/internal/cmdline"
 	"chancery/internal/exit"
 	"chancery/internal/plaintext"
-	"chancery/ops/acts"
+	"chancery/ops/requests"
 )
 
 // Request has the officers decide on an act.
@@ -69,7 +69,7 @@ func (g *Request) Run(c *cobra.Command, action string, parameters any) error {
 	if err != nil {
 		return exit.With(exit.Usage, err)
 	}
-	list, err := acts.Derive(action, canonical)
+	list, err := requests.Derive(action, canonical)
 	if err != nil {
 		return exit.With(exit.Usage, err)
 	}

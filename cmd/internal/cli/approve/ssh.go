@@ -8,7 +8,7 @@ import (
 
 	"chancery/admin"
 	"chancery/internal/plaintext"
-	"chancery/ops/acts"
+	"chancery/ops/requests"
 	"chancery/sshca"
 )
 
@@ -17,8 +17,8 @@ func (a *Proposal) explainSSH(w io.Writer) {
 	if a.Action != admin.ConnectProgram || a.State != admin.Pending {
 		return
 	}
-	p, err := acts.DecodeParameters[acts.ConnectParameters](a.Parameters)
-	if err != nil || p.Use != acts.SSH {
+	p, err := requests.DecodeParameters[requests.ConnectParameters](a.Parameters)
+	if err != nil || p.Use != requests.SSH {
 		return
 	}
 	say := func(label, format string, args ...any) {

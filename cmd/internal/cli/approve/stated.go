@@ -8,7 +8,7 @@ import (
 	"chancery/admin"
 	"chancery/internal/exit"
 	"chancery/internal/plaintext"
-	"chancery/ops/acts"
+	"chancery/ops/requests"
 )
 
 // printStated says which parts of a request are only the requester's statement.
@@ -20,7 +20,7 @@ func printStated(w io.Writer, action string, parameters []byte) error {
 		return nil
 	}
 
-	order, err := acts.SigningOrder(parameters)
+	order, err := requests.SigningOrder(parameters)
 	if err != nil {
 		return exit.With(exit.Verify, err)
 	}

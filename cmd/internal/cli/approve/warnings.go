@@ -17,8 +17,8 @@ import (
 	"chancery/cmd/internal/cli/client"
 	"chancery/cmd/internal/cli/command"
 	"chancery/internal/plaintext"
-	"chancery/ops/hierarchy"
-	"chancery/ops/keylife"
+	"chancery/ops/cas"
+	"chancery/ops/keys"
 )
 
 // cannotPlan are the answers to a caller who may only read, and those of a server of an earlier version.
@@ -69,7 +69,7 @@ func warnOfWiderLimits(ctx context.Context, w io.Writer, r *client.Remote, p adm
 	say := func(format string, args ...any) {
 		fmt.Fprintf(w, "warning    %s\n", plaintext.Visible(fmt.Sprintf(format, args...)))
 	}
-	var h hierarchy.Snapshot
+	var h cas.Snapshot
 	if err := r.Get(ctx, "/api/v1/issuers", &h); err != nil {
 		say("its limits were not compared with those of an earlier certificate: %v", err)
 		return
@@ -106,7 +106,7 @@ func (a *Proposal) waitNote() string {
 
 func (a *Proposal) needsVendorBackup() bool {
 	var key admin.KeyParameters
-	var rotation keylife.Rotation
+	var rotation keys.Rotation
 	switch {
 	case a.Action == admin.GenerateKey && json.Unmarshal(a.Parameters, &key) == nil:
 	case a.Action == admin.RotateKey && json.Unmarshal(a.Parameters, &rotation) == nil:

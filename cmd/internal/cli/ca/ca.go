@@ -33,7 +33,7 @@ import (
 	"chancery/internal/plaintext"
 	"chancery/internal/safefile"
 	"chancery/internal/serial"
-	"chancery/ops/hierarchy"
+	"chancery/ops/cas"
 )
 
 // Command returns chancery ca.
@@ -137,7 +137,7 @@ func caImportCommand() *cobra.Command {
 		Example: "  chancery ca csr inner --out inner.csr\n  chancery ca import inner --cert inner.pem --chain root.pem",
 		RunE: func(c *cobra.Command, args []string) error {
 			if len(args) == 1 {
-				var h hierarchy.Snapshot
+				var h cas.Snapshot
 				if err := a.g.API.Get(c.Context(), "/api/v1/issuers", &h); err != nil {
 					return err
 				}
@@ -242,7 +242,7 @@ func readCertificates(flag, path string) (out []*x509.Certificate, err error) {
 // namesOf returns the subject of an issuer and the CA that signed it, as people read them.
 func namesOf(i *api.Issuer) (subject, signedBy string) {
 	subject, external := i.Subject, i.ExternalParent
-	if cert, err := hierarchy.ParseCertificate(i.Certificate); err == nil {
+	if cert, err := cas.ParseCertificate(i.Certificate); err == nil {
 		subject, external = dn.Text(cert.RawSubject), dn.Text(cert.RawIssuer)
 	}
 	if i.ExternalParent != "" {
@@ -279,7 +279,7 @@ func caListCommand() *cobra.Command {
 		Example: "  chancery ca list",
 		Args:    command.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
-			var h hierarchy.Snapshot
+			var h cas.Snapshot
 			return v.Show(c, "/api/v1/issuers", &h, func(w io.Writer) {
 				fmt.Fprintln(w, "NAME\tSIGNED BY\tSTATE\tEXPIRES\tSUBJECT")
 				for _, i := range h.Issuers {
@@ -316,7 +316,7 @@ func caShowCommand() *cobra.Command {
 			if err := v.API.Get(c.Context(), "/api/v1/issuers", &answer); err != nil {
 				return err
 			}
-			var h hierarchy.Snapshot
+			var h cas.Snapshot
 			var raw struct{ Issuers []json.RawMessage }
 			if err := errors.Join(json.Unmarshal(answer, &h), json.Unmarshal(answer, &raw)); err != nil {
 				return fmt.Errorf("reading the server's response: %w", err)
@@ -347,7 +347,7 @@ func caShowCommand() *cobra.Command {
 }
 
 // writeChain writes a PEM text, and after it the certificates from an issuer up to the root. Without a file it does nothing.
-func writeChain(file string, h *hierarchy.Snapshot, text, issuer string) error {
+func writeChain(file string, h *cas.Snapshot, text, issuer string) error {
 	if file == "" {
 		return nil
 	}
@@ -372,7 +372,7 @@ func printIssuer(w io.Writer, i *api.Issuer) {
 		chainEnds = i.ChainEnds.Format(time.RFC3339) + ", when a CA above it expires"
 	}
 	var permit, deny []string
-	if cert, err := hierarchy.ParseCertificate(i.Certificate); err == nil {
+	if cert, err := cas.ParseCertificate(i.Certificate); err == nil {
 		permit, deny = certprofile.WithoutImplied(certpath.Rules(cert))
 	}
 	for _, line := range [][2]string{
@@ -428,7 +428,7 @@ func caRevokeCommand() *cobra.Command {
 				}
 				p.Serials = append(p.Serials, hex.EncodeToString(n.Octets))
 			}
-			var h hierarchy.Snapshot
+			var h cas.Snapshot
 			if len(serials) == 0 && g.API.Get(c.Context(), "/api/v1/issuers", &h) == nil { // else the server says what is missing
 				if p.Serials, err = serialsToRevoke(&h, name); err != nil {
 					return err

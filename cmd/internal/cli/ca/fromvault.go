@@ -22,7 +22,7 @@ import (
 	"chancery/internal/exit"
 	"chancery/internal/plaintext"
 	"chancery/internal/safefile"
-	"chancery/ops/hierarchy"
+	"chancery/ops/cas"
 )
 
 // vaultMove is one run of chancery ca from-vault.
@@ -68,7 +68,7 @@ func (v *vaultMove) say(format string, args ...any) {
 
 func (v *vaultMove) run(path string) error {
 	ctx := v.c.Context()
-	var here hierarchy.Snapshot
+	var here cas.Snapshot
 	if err := v.r.Get(ctx, "/api/v1/issuers", &here); err != nil {
 		return err
 	}
@@ -107,10 +107,10 @@ func (v *vaultMove) run(path string) error {
 }
 
 // findAdopted recognizes an issuer by its key and subject, whatever it is named here.
-func (v *vaultMove) findAdopted(here hierarchy.Snapshot) error {
+func (v *vaultMove) findAdopted(here cas.Snapshot) error {
 	v.adopted = map[*oldvault.Issuer]string{}
 	for _, ours := range here.Issuers {
-		cert, err := hierarchy.ParseCertificate(ours.Certificate)
+		cert, err := cas.ParseCertificate(ours.Certificate)
 		if err != nil {
 			return err
 		}

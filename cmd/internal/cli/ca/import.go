@@ -20,13 +20,13 @@ import (
 	"chancery/ca/oldca"
 	"chancery/cmd/internal/cli/client"
 	"chancery/cmd/internal/cli/command"
-	"chancery/cmd/internal/cli/profile"
+	"chancery/cmd/internal/cli/policies"
 	"chancery/dbstore"
 	"chancery/internal/certfile"
 	"chancery/internal/dn"
 	"chancery/internal/exit"
 	"chancery/internal/plaintext"
-	"chancery/ops/hierarchy"
+	"chancery/ops/cas"
 )
 
 // oldRecords is the file or folder that another CA left behind.
@@ -233,7 +233,7 @@ func caCertificatesCommand() *cobra.Command {
 				return exit.Errorf(exit.Usage, "give ISSUER, --from KIND and PATH; see chancery ca import-certificates --help")
 			}
 			im := importer{r: &r, issuer: args[0], kind: from.kind, path: args[1]}
-			var h hierarchy.Snapshot
+			var h cas.Snapshot
 			if err := r.Get(c.Context(), "/api/v1/issuers", &h); err != nil {
 				return err
 			}
@@ -241,7 +241,7 @@ func caCertificatesCommand() *cobra.Command {
 				if i.Name != args[0] {
 					continue
 				}
-				cert, err := hierarchy.ParseCertificate(i.Certificate)
+				cert, err := cas.ParseCertificate(i.Certificate)
 				if err != nil {
 					return err
 				}
@@ -308,7 +308,7 @@ func caShadowCommand() *cobra.Command {
 			from.path = args[0]
 			body := map[string]any{"issuer": issuer}
 			if file != "" {
-				doc, err := profile.ReadFile(profileName, file)
+				doc, err := policies.ReadFile(profileName, file)
 				if err != nil {
 					return err
 				}

@@ -21,7 +21,7 @@ import (
 	"chancery/cmd/internal/cmdline"
 	"chancery/internal/plaintext"
 	"chancery/internal/safefile"
-	"chancery/ops/hierarchy"
+	"chancery/ops/cas"
 )
 
 func caRotateCommand() *cobra.Command {
@@ -56,22 +56,22 @@ func caRotateCommand() *cobra.Command {
 				return err
 			}
 			old, _ := h.Issuer(name)
-			due := hierarchy.IsDue(old.NotBefore, old.NotAfter, time.Now()) && !old.Closed && to == "" && old.ExternalParent == ""
+			due := cas.IsDue(old.NotBefore, old.NotAfter, time.Now()) && !old.Closed && to == "" && old.ExternalParent == ""
 			if (oneVote || due) && !plan && !compromised && old.Successor == "" {
 				return requestSuccession(c, &g, h, now.Policies, name, to, commonName)
 			}
-			var followed *hierarchy.Compromise
+			var followed *cas.Compromise
 			if compromised {
 				var state api.Replacement
 				if err := g.API.Get(c.Context(), "/api/v1/issuers/"+url.PathEscape(name)+"/replacement", &state); err != nil {
 					return err
 				}
-				followed = &hierarchy.Compromise{Left: state.Left, Replaced: state.Replaced}
+				followed = &cas.Compromise{Left: state.Left, Replaced: state.Replaced}
 				if w := state.Window; w != nil {
 					followed.Window = acme.Window{Start: w.Start, End: w.End, Why: w.Explanation, Waves: w.Waves}
 				}
 			}
-			r, err := hierarchy.PlanRotation(h, now.Policies, name, to, commonName, followed)
+			r, err := cas.PlanRotation(h, now.Policies, name, to, commonName, followed)
 			if err != nil {
 				return err
 			}
@@ -107,17 +107,17 @@ func caRotateCommand() *cobra.Command {
 }
 
 // requestSuccession asks the officers to replace an issuer in one vote, unless the server has asked already.
-func requestSuccession(c *cobra.Command, g *approve.Request, h *hierarchy.Snapshot, policies []api.Policy, name, to, cn string) error {
-	p, err := hierarchy.PlanSuccession(h, policies, name, to, cn)
+func requestSuccession(c *cobra.Command, g *approve.Request, h *cas.Snapshot, policies []api.Policy, name, to, cn string) error {
+	p, err := cas.PlanSuccession(h, policies, name, to, cn)
 	if err != nil {
 		return err
 	}
 	g.Reason = cmp.Or(g.Reason, p.Reason)
-	return request(c, g, h, &hierarchy.Step{Action: admin.RotateIssuer, Parameters: p})
+	return request(c, g, h, &cas.Step{Action: admin.RotateIssuer, Parameters: p})
 }
 
 // request asks the officers for a step, or waits for the request that has it.
-func request(c *cobra.Command, g *approve.Request, h *hierarchy.Snapshot, s *hierarchy.Step) error {
+func request(c *cobra.Command, g *approve.Request, h *cas.Snapshot, s *cas.Step) error {
 	if err := ceremony.ActivateMembers(c, g, h, s); err != nil {
 		return err
 	}
@@ -128,7 +128,7 @@ func request(c *cobra.Command, g *approve.Request, h *hierarchy.Snapshot, s *hie
 }
 
 // requestNextStep asks the officers for the next step.
-func requestNextStep(c *cobra.Command, g *approve.Request, h *hierarchy.Snapshot, w waves, r *hierarchy.Rotation) error {
+func requestNextStep(c *cobra.Command, g *approve.Request, h *cas.Snapshot, w waves, r *cas.Rotation) error {
 	for i, s := range r.Steps {
 		if s.State != "next" {
 			continue

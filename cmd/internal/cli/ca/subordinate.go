@@ -19,7 +19,7 @@ import (
 	"chancery/internal/certfile"
 	"chancery/internal/exit"
 	"chancery/internal/plaintext"
-	"chancery/ops/hierarchy"
+	"chancery/ops/cas"
 )
 
 // subordinate is a certificate of a CA whose key is elsewhere.
@@ -29,7 +29,7 @@ type subordinate struct {
 }
 
 // subordinatesNamed returns the certificates of such a CA, the current one first.
-func subordinatesNamed(h *hierarchy.Snapshot, name string) (all []subordinate) {
+func subordinatesNamed(h *cas.Snapshot, name string) (all []subordinate) {
 	for _, i := range h.Issuers {
 		for _, s := range i.Subordinates {
 			if s.Name == name {
@@ -77,7 +77,7 @@ func printSubordinate(w io.Writer, all []subordinate) {
 }
 
 // serialsToRevoke returns the certificates of a CA whose key is elsewhere that are in force; none for other CAs.
-func serialsToRevoke(h *hierarchy.Snapshot, name string) (serials []string, err error) {
+func serialsToRevoke(h *cas.Snapshot, name string) (serials []string, err error) {
 	all := subordinatesNamed(h, name)
 	for _, s := range all {
 		if !s.Revoked && time.Now().Before(s.NotAfter) {
@@ -139,7 +139,7 @@ func (s *signing) run(c *cobra.Command, args []string) (err error) {
 	if err := cmp.Or(checkRules("permit", s.permit), checkRules("deny", s.deny), checkNotEmpty(c)); err != nil {
 		return err
 	}
-	var h hierarchy.Snapshot
+	var h cas.Snapshot
 	if err := s.g.API.Get(c.Context(), "/api/v1/issuers", &h); err != nil {
 		return err
 	}

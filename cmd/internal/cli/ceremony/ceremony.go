@@ -16,11 +16,11 @@ import (
 	"chancery/cmd/internal/cli/approve"
 	"chancery/cmd/internal/cli/client"
 	"chancery/cmd/internal/cli/command"
-	"chancery/cmd/internal/cli/hsm"
+	"chancery/cmd/internal/cli/hsms"
 	"chancery/hsmstore"
 	"chancery/internal/exit"
 	"chancery/internal/plaintext"
-	"chancery/ops/hierarchy"
+	"chancery/ops/cas"
 )
 
 // Command returns chancery ceremony.
@@ -38,8 +38,8 @@ func Command() *cobra.Command {
 }
 
 // FetchHierarchy reads the hierarchy of a server.
-func FetchHierarchy(ctx context.Context, r *client.Remote) (*hierarchy.Snapshot, error) {
-	var h hierarchy.Snapshot
+func FetchHierarchy(ctx context.Context, r *client.Remote) (*cas.Snapshot, error) {
+	var h cas.Snapshot
 	if err := r.Get(ctx, "/api/v1/issuers", &h); err != nil {
 		return nil, err
 	}
@@ -50,7 +50,7 @@ func FetchHierarchy(ctx context.Context, r *client.Remote) (*hierarchy.Snapshot,
 }
 
 // fetchFor is [FetchHierarchy] with all that the steps of a ceremony depend on.
-func fetchFor(ctx context.Context, r *client.Remote, c *hierarchy.Ceremony) (*hierarchy.Snapshot, error) {
+func fetchFor(ctx context.Context, r *client.Remote, c *cas.Ceremony) (*cas.Snapshot, error) {
 	h, err := FetchHierarchy(ctx, r)
 	if err != nil || !c.NeedsPolicies() {
 		return h, err
@@ -69,7 +69,7 @@ func ceremonyPlanCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			cer, err := hierarchy.ReadCeremony(file)
+			cer, err := cas.ReadCeremony(file)
 			if err != nil {
 				return err
 			}
@@ -100,7 +100,7 @@ func ceremonyRunCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			cer, err := hierarchy.ReadCeremony(file)
+			cer, err := cas.ReadCeremony(file)
 			if err != nil {
 				return err
 			}
@@ -140,7 +140,7 @@ func ceremonyRunCommand() *cobra.Command {
 }
 
 // runCeremony carries out what is left of a ceremony. A step that is already pending is not requested again.
-func runCeremony(cmd *cobra.Command, g *approve.Request, c *hierarchy.Ceremony) error {
+func runCeremony(cmd *cobra.Command, g *approve.Request, c *cas.Ceremony) error {
 	for i, s := range c.Steps {
 		h, err := fetchFor(cmd.Context(), &g.API, c)
 		if err != nil {
@@ -179,12 +179,12 @@ func runCeremony(cmd *cobra.Command, g *approve.Request, c *hierarchy.Ceremony) 
 }
 
 // ActivateMembers lets officers activate the offline members that a step needs.
-func ActivateMembers(cmd *cobra.Command, g *approve.Request, h *hierarchy.Snapshot, s *hierarchy.Step) error {
+func ActivateMembers(cmd *cobra.Command, g *approve.Request, h *cas.Snapshot, s *cas.Step) error {
 	for _, m := range h.OfflineMembers(s) {
 		if m.State != hsmstore.Inactive {
 			continue
 		}
-		if _, err := hsm.Activate(cmd, &g.API, m.Name, g.Reason, hsm.DefaultActivation, g.Wait); err != nil {
+		if _, err := hsms.Activate(cmd, &g.API, m.Name, g.Reason, hsms.DefaultActivation, g.Wait); err != nil {
 			return err
 		}
 	}
@@ -192,7 +192,7 @@ func ActivateMembers(cmd *cobra.Command, g *approve.Request, h *hierarchy.Snapsh
 }
 
 // deactivateMembers leaves the offline members of a ceremony inactive.
-func deactivateMembers(cmd *cobra.Command, g *approve.Request, c *hierarchy.Ceremony) error {
+func deactivateMembers(cmd *cobra.Command, g *approve.Request, c *cas.Ceremony) error {
 	h, err := FetchHierarchy(cmd.Context(), &g.API)
 	if err != nil {
 		return err
@@ -204,7 +204,7 @@ func deactivateMembers(cmd *cobra.Command, g *approve.Request, c *hierarchy.Cere
 				continue
 			}
 			over[m.Name] = true
-			if err := g.API.Post(cmd.Context(), hsm.MemberPath(m.Name)+"/deactivate",
+			if err := g.API.Post(cmd.Context(), hsms.MemberPath(m.Name)+"/deactivate",
 				map[string]any{"reason": "the ceremony " + c.Title + " is over"}, &struct{}{}); err != nil {
 				return err
 			}
@@ -232,7 +232,7 @@ func ceremonyVerifyCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			var t hierarchy.Transcript
+			var t cas.Transcript
 			if err := json.Unmarshal(b, &t); err != nil {
 				return exit.Errorf(exit.Verify, "%s is not a transcript: %w", file, err)
 			}

@@ -20,7 +20,7 @@ import (
 	"chancery/cmd/internal/cli/client"
 	"chancery/cmd/internal/cli/command"
 	"chancery/internal/exit"
-	"chancery/ops/hierarchy"
+	"chancery/ops/cas"
 )
 
 func ceremonyRehearseCommand() *cobra.Command {
@@ -36,7 +36,7 @@ func ceremonyRehearseCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			cer, err := hierarchy.ReadCeremony(file)
+			cer, err := cas.ReadCeremony(file)
 			if err != nil {
 				return err
 			}
@@ -68,7 +68,7 @@ func makeKeptFolder(dir string) error {
 }
 
 // rehearseCeremony runs a ceremony on a CA made for it.
-func rehearseCeremony(cmd *cobra.Command, dir string, c *hierarchy.Ceremony) error {
+func rehearseCeremony(cmd *cobra.Command, dir string, c *cas.Ceremony) error {
 	ctx, cancel := context.WithCancel(cmd.Context())
 	defer cancel()
 	stop, err := scratchCA(ctx, dir)
@@ -177,7 +177,7 @@ func scratchCA(ctx context.Context, dir string) (stop func(), err error) {
 		select {
 		case err := <-ended:
 			text, _ := os.ReadFile(log.Name())
-			return nil, fmt.Errorf("the scratch CA exited: %v\n%s", err, hierarchy.VisibleLines(string(text)))
+			return nil, fmt.Errorf("the scratch CA exited: %v\n%s", err, cas.VisibleLines(string(text)))
 		case <-ctx.Done():
 			stop()
 			return nil, ctx.Err()

@@ -15,12 +15,12 @@ import (
 	"chancery/api"
 	"chancery/cmd/internal/cli/approve"
 	"chancery/cmd/internal/cli/client"
-	"chancery/ops/hierarchy"
+	"chancery/ops/cas"
 )
 
 // fetchTranscript collects the server's records of a completed ceremony.
-func fetchTranscript(ctx context.Context, r *client.Remote, c *hierarchy.Ceremony) (*hierarchy.Transcript, error) {
-	t := &hierarchy.Transcript{Title: c.Title, File: string(c.Text), SHA256: c.Digest()}
+func fetchTranscript(ctx context.Context, r *client.Remote, c *cas.Ceremony) (*cas.Transcript, error) {
+	t := &cas.Transcript{Title: c.Title, File: string(c.Text), SHA256: c.Digest()}
 	var err error
 	if t.Genesis, err = fetchProof(ctx, r, 0); err != nil {
 		return nil, err
@@ -51,7 +51,7 @@ func fetchTranscript(ctx context.Context, r *client.Remote, c *hierarchy.Ceremon
 		return nil, err
 	}
 	for i, s := range c.Steps {
-		step := hierarchy.TranscriptStep{What: s.What}
+		step := cas.TranscriptStep{What: s.What}
 		for _, a := range list.Approvals {
 			var why admin.Why
 			if json.Unmarshal(a.Parameters, &why) != nil || why.Reason != c.Reason(i) {
@@ -80,7 +80,7 @@ func fetchTranscript(ctx context.Context, r *client.Remote, c *hierarchy.Ceremon
 
 // addCertificate adds what a step made, with its entry.
 func addCertificate(
-	ctx context.Context, r *client.Remote, s hierarchy.Step, h *hierarchy.Snapshot, t *hierarchy.TranscriptStep,
+	ctx context.Context, r *client.Remote, s cas.Step, h *cas.Snapshot, t *cas.TranscriptStep,
 ) (err error) {
 	var entry uint64
 	switch p := s.Parameters.(type) {
@@ -94,7 +94,7 @@ func addCertificate(
 				t.Certificate = x.Certificate
 			}
 		}
-		cert, err := hierarchy.ParseCertificate(t.Certificate)
+		cert, err := cas.ParseCertificate(t.Certificate)
 		if err != nil {
 			return err
 		}

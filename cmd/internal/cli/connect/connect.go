@@ -21,13 +21,13 @@ import (
 	"chancery/internal/exit"
 	"chancery/internal/plaintext"
 	"chancery/internal/safefile"
-	"chancery/ops/acts"
-	"chancery/ops/connect"
+	"chancery/ops/requests"
+	"chancery/ops/setup"
 )
 
 type connection struct {
 	approve.Request
-	wish         acts.Wish
+	wish         requests.Wish
 	use          string
 	out, request string
 }
@@ -60,7 +60,7 @@ func Command() *cobra.Command {
 	}
 	o.CallerFlags(c)
 	f := c.Flags()
-	f.StringVar(&o.use, "for", string(acts.Encryption), "what the program does: encryption, encrypt-only, decrypt-only, signing or acme")
+	f.StringVar(&o.use, "for", string(requests.Encryption), "what the program does: encryption, encrypt-only, decrypt-only, signing or acme")
 	f.StringVar(&o.wish.Key, "key", "", "the key to use or to generate; default NAME")
 	f.StringVar(&o.wish.Purpose, "purpose", "", "purpose of a new signing key: code (the default), document, digest or openpgp")
 	f.StringVar(&o.wish.Algorithm, "algorithm", "", "algorithm of a new signing key; default P-256")
@@ -72,32 +72,32 @@ func Command() *cobra.Command {
 	f.StringVar(&o.request, "request", "", "print the lines of your earlier request with this `ID` again")
 	command.OutFlag(c, &o.out, "new file for the API token; default NAME.token")
 	command.CompleteFlag(c, "for", command.FixedWords("encryption", "encrypt-only", "decrypt-only", "signing", "acme"))
-	command.CompleteFlag(c, "purpose", command.FixedWords(connect.SigningPurposes...))
+	command.CompleteFlag(c, "purpose", command.FixedWords(setup.SigningPurposes...))
 	return command.Needs(c, admin.ReadApprovals, admin.Propose)
 }
 
 func (o *connection) ask(c *cobra.Command) error {
-	o.wish.Use = acts.Use(strings.ToLower(o.use))
-	if o.wish.Use == acts.Devices {
+	o.wish.Use = requests.Use(strings.ToLower(o.use))
+	if o.wish.Use == requests.Devices {
 		return exit.Errorf(exit.Usage, "for devices, run %s enrol setup", command.Program())
 	}
-	if o.wish.Use == acts.SSH {
+	if o.wish.Use == requests.SSH {
 		return exit.Errorf(exit.Usage, "for SSH, run %s ssh create", command.Program())
 	}
 	o.wish.Purpose = strings.ToLower(o.wish.Purpose)
-	if o.wish.Purpose == string(acts.Encryption) {
+	if o.wish.Purpose == string(requests.Encryption) {
 		o.wish.Purpose = audit.PurposeSealing.String()
 	}
-	if !c.Flags().Changed("for") && slices.Contains(connect.SigningPurposes, o.wish.Purpose) {
-		o.wish.Use = acts.Signing
+	if !c.Flags().Changed("for") && slices.Contains(setup.SigningPurposes, o.wish.Purpose) {
+		o.wish.Use = requests.Signing
 	}
 	token := admin.PlanToken()
-	if o.wish.Use != acts.ACME {
+	if o.wish.Use != requests.ACME {
 		o.wish.TokenDigest = admin.TokenDigest(token)
 	} else if o.out != "" {
 		return exit.Errorf(exit.Usage, "--out is for an API token, and ACME clients get none")
 	}
-	var p acts.ConnectParameters
+	var p requests.ConnectParameters
 	if err := o.API.Post(command.ChangesNothing(c.Context()), "/api/v1/connections/plan", o.wish, &p); err != nil {
 		return err
 	}
@@ -105,7 +105,7 @@ func (o *connection) ask(c *cobra.Command) error {
 		return exit.Errorf(exit.Verify, "the server planned the request for another API token")
 	}
 	dry, _ := c.Flags().GetBool("dry-run")
-	if p.Use != acts.ACME && !dry { // first, so that no request lacks its token
+	if p.Use != requests.ACME && !dry { // first, so that no request lacks its token
 		o.out = cmp.Or(o.out, strings.ToLower(o.wish.Name)+".token")
 		err := safefile.WriteNew(o.out, []byte(token+"\n"), 0o600)
 		if errors.Is(err, fs.ErrExist) {
@@ -116,12 +116,12 @@ func (o *connection) ask(c *cobra.Command) error {
 		}
 	}
 	err := o.Run(c, admin.ConnectProgram, p)
-	if o.ID == "" && p.Use != acts.ACME && !dry {
+	if o.ID == "" && p.Use != requests.ACME && !dry {
 		return errors.Join(err, os.Remove(o.out))
 	}
 	if exit.Code(err) == exit.Pending && !o.JSON {
 		again := command.Program() + " connect --request " + o.ID
-		if p.Use != acts.ACME {
+		if p.Use != requests.ACME {
 			again += " --out " + plaintext.ShellQuote(o.out)
 			fmt.Fprintf(c.OutOrStdout(), "The API token is in %s, and works once they have approved. ", o.out)
 		}

@@ -16,17 +16,17 @@ import (
 	"chancery/hsmstore/protocol/keyalg"
 	"chancery/internal/plaintext"
 	"chancery/internal/refusal"
-	"chancery/ops/acts"
+	"chancery/ops/requests"
 )
 
 // checkKeyCanWork compares a new key with the server's profiles and members, as far as the caller may read them. It stands
 // in for the server's own check in a dry run, which sends nothing.
 func checkKeyCanWork(ctx context.Context, r *client.Remote, purpose, algorithm string, members []string) error {
-	if !slices.Contains(acts.KeyAlgorithms, algorithm) {
+	if !slices.Contains(requests.KeyAlgorithms, algorithm) {
 		return nil
 	}
 	var policies api.PolicyList
-	if name := acts.CertificateProfile(purpose); name != "" && r.Get(ctx, "/api/v1/policies", &policies) == nil {
+	if name := requests.CertificateProfile(purpose); name != "" && r.Get(ctx, "/api/v1/policies", &policies) == nil {
 		for _, p := range policies.Policies {
 			var spec certprofile.Spec
 			if p.Kind != ca.ProfilePolicy || p.Name != name || json.Unmarshal(p.Document, &spec) != nil {

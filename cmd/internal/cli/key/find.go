@@ -26,7 +26,7 @@ import (
 	"chancery/internal/certfile"
 	"chancery/internal/exit"
 	"chancery/internal/plaintext"
-	"chancery/ops/keylife"
+	"chancery/ops/keys"
 )
 
 // keyFilter is what key find looks for. An empty field matches every key.
@@ -40,7 +40,7 @@ func (f keyFilter) matches(k api.Key) bool {
 		text == "chancery:"+k.Purpose+":"+k.Name ||
 		len(digits) >= 4 && (strings.HasPrefix(k.SPKI, digits) || strings.HasPrefix(k.ID, digits))
 	shown := shownState(k)
-	idle := k.State == hsmstore.KeyUsable && (shown == string(keylife.Retired) || shown == string(keylife.Prepared))
+	idle := k.State == hsmstore.KeyUsable && (shown == string(keys.Retired) || shown == string(keys.Prepared))
 	inState := is(f.state, shown) || is(f.state, string(k.State)) && !idle
 	return named && is(f.purpose, k.Purpose) && inState && is(f.spki, k.SPKI) &&
 		strings.HasPrefix(strings.ToLower(k.Algorithm), strings.ToLower(f.algorithm)) &&

@@ -26,7 +26,7 @@ import (
 	"chancery/internal/exit"
 	"chancery/internal/plaintext"
 	"chancery/internal/safefile"
-	"chancery/ops/acts"
+	"chancery/ops/requests"
 )
 
 func keyImportSessionCommand() *cobra.Command {
@@ -176,7 +176,7 @@ func keyImportCommand() *cobra.Command {
 	command.CompleteFlag(c, "session", command.NoWords)
 	command.CompleteFlag(c, "mechanism", command.FixedWords(hsmstore.ImportRSAAES, hsmstore.ImportRSAOAEP))
 	command.CompleteFlag(c, "purpose", command.FixedWords(importPurposes()...))
-	command.CompleteFlag(c, "algorithm", command.FixedWords(acts.KeyAlgorithms...))
+	command.CompleteFlag(c, "algorithm", command.FixedWords(requests.KeyAlgorithms...))
 	command.CompleteFlag(c, "hsm", client.MemberNames())
 	return command.Needs(c, admin.ReadApprovals, admin.Propose)
 }

@@ -26,8 +26,8 @@ import (
 	"chancery/internal/dn"
 	"chancery/internal/exit"
 	"chancery/internal/plaintext"
-	"chancery/ops/acts"
-	"chancery/ops/keylife"
+	"chancery/ops/keys"
+	"chancery/ops/requests"
 )
 
 // Command returns chancery key.
@@ -63,8 +63,8 @@ func switchCommand(act, short string, names command.Words) *cobra.Command {
 	run := c.RunE
 	c.RunE = func(c *cobra.Command, args []string) error {
 		if before, err := wholeKey(c, &r, args); err == nil && act == "disable" { // otherwise the act says what is wrong
-			if v, _ := before.Named(args[0]); v.State != keylife.Retired || args[0] == before.Name {
-				approve.PrintImpact(c.Context(), c.ErrOrStderr(), &r, before.Name, keylife.Disable, before.Current)
+			if v, _ := before.Named(args[0]); v.State != keys.Retired || args[0] == before.Name {
+				approve.PrintImpact(c.Context(), c.ErrOrStderr(), &r, before.Name, keys.Disable, before.Current)
 			}
 		}
 		if err := run(c, args); err != nil {
@@ -74,11 +74,11 @@ func switchCommand(act, short string, names command.Words) *cobra.Command {
 		name := plaintext.Visible(k.Name)
 		switch {
 		case err != nil:
-		case k.State == keylife.Disabled && k.Encrypts():
+		case k.State == keys.Disabled && k.Encrypts():
 			fmt.Fprintf(c.OutOrStdout(), "No version of %s encrypts or decrypts until: chancery key enable %[1]s\n", name)
-		case k.State == keylife.Disabled && len(k.Versions) > 1:
+		case k.State == keys.Disabled && len(k.Versions) > 1:
 			fmt.Fprintf(c.OutOrStdout(), "No version of %s signs until: chancery key enable %[1]s\n", name)
-		case k.State == keylife.Usable && act == "disable":
+		case k.State == keys.Usable && act == "disable":
 			fmt.Fprintf(c.OutOrStdout(), "That version was retired, so %s still works. To stop it: chancery key disable %[1]s\n", name)
 		}
 		return nil
@@ -131,7 +131,7 @@ func keyGenerateCommand() *cobra.Command {
 	cmdline.Alias(c.Flags(), "members", "hsm")
 	command.CompleteArg(c, command.NoWords)
 	command.CompleteFlag(c, "purpose", command.FixedWords(purposeNames()...))
-	command.CompleteFlag(c, "algorithm", command.FixedWords(acts.KeyAlgorithms...))
+	command.CompleteFlag(c, "algorithm", command.FixedWords(requests.KeyAlgorithms...))
 	command.CompleteFlag(c, "hsm", client.MemberNames())
 	return command.Needs(c, admin.ReadApprovals, admin.Propose)
 }
@@ -303,7 +303,7 @@ func keyDestroyCommand() *cobra.Command {
 			if t.several() {
 				fmt.Fprintf(c.ErrOrStderr(), "note       This request is for version %d of %s only\n", v.Number, name)
 			}
-			approve.PrintImpact(c.Context(), c.ErrOrStderr(), &g.API, v.ClusterKey, keylife.Destroy, 0)
+			approve.PrintImpact(c.Context(), c.ErrOrStderr(), &g.API, v.ClusterKey, keys.Destroy, 0)
 			g.Warned = true
 			if err := g.Run(c, admin.DestroyKey, admin.DestroyParameters{Name: v.ClusterKey, SPKI: k.SPKI}); err != nil {
 				return err
@@ -404,7 +404,7 @@ func keyAdoptCommand() *cobra.Command {
 	command.CompleteArg(c, command.NoWords)
 	command.CompleteFlag(c, "hsm", client.MemberNames())
 	command.CompleteFlag(c, "purpose", command.FixedWords(append(purposeNames(), audit.PurposeIssuer.String())...))
-	command.CompleteFlag(c, "algorithm", command.FixedWords(acts.KeyAlgorithms...))
+	command.CompleteFlag(c, "algorithm", command.FixedWords(requests.KeyAlgorithms...))
 	command.CompleteFlag(c, "accept", command.FixedWords("MODIFIABLE=true", "DECRYPT=true", "UNWRAP=true", "DERIVE=true"))
 	return command.Needs(c, admin.ManageHSM, admin.ReadApprovals, admin.Propose)
 }
@@ -430,7 +430,7 @@ func subjectOf(path string) ([]byte, error) {
 }
 
 func purposeNames() (out []string) {
-	for _, p := range acts.KeyPurposes {
+	for _, p := range requests.KeyPurposes {
 		out = append(out, cmp.Or(purposeWords[p.String()], p.String()))
 	}
 	return out

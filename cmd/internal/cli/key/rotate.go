@@ -24,13 +24,13 @@ import (
 	"chancery/internal/plaintext"
 	"chancery/internal/refusal"
 	"chancery/kms"
-	"chancery/ops/keylife"
+	"chancery/ops/keys"
 )
 
 func keyPath(name string) string { return "/api/v1/keys/" + url.PathEscape(name) }
 
 // wholeKey reads the key that the one argument names, with its versions.
-func wholeKey(c *cobra.Command, r *client.Remote, args []string) (k keylife.Key, err error) {
+func wholeKey(c *cobra.Command, r *client.Remote, args []string) (k keys.Key, err error) {
 	name, err := command.OneName(c, args)
 	if err != nil {
 		return k, err
@@ -64,7 +64,7 @@ func parseEvery(text string) (int, error) {
 // RotateCommand returns chancery key rotate.
 func RotateCommand() *cobra.Command {
 	var g approve.Request
-	var wish keylife.Wish
+	var wish keys.Wish
 	var every string
 	var ahead int
 	c := &cobra.Command{
@@ -93,7 +93,7 @@ func RotateCommand() *cobra.Command {
 			return err
 		}
 		plan, err := k.Plan(wish)
-		if keylife.IsUnchanged(err) {
+		if keys.IsUnchanged(err) {
 			return reportUnchanged(c.OutOrStdout(), k, g.JSON)
 		}
 		if err != nil {
@@ -109,7 +109,7 @@ func RotateCommand() *cobra.Command {
 	g.Flags(c)
 	f := c.Flags()
 	f.StringVar(&every, "every", "", "rotate automatically with this period, such as 90d or 1y; the word never ends a schedule")
-	f.IntVar(&ahead, "ahead", 0, fmt.Sprintf("have this many versions prepared; a new schedule gets %d", keylife.DefaultAhead))
+	f.IntVar(&ahead, "ahead", 0, fmt.Sprintf("have this many versions prepared; a new schedule gets %d", keys.DefaultAhead))
 	f.BoolVar(&wish.Now, "now", false, "with --every or --ahead: also rotate at once")
 	f.StringSliceVar(&wish.Members, "hsm", nil, "HSMs that should hold new versions; default all, or those named for the current one")
 	f.BoolVar(&wish.AllHSMs, "all-hsms", false, "put new versions on all HSMs and into backups, also after a rotation with --hsm")
@@ -121,7 +121,7 @@ func RotateCommand() *cobra.Command {
 }
 
 // reportUnchanged lets a script repeat a schedule.
-func reportUnchanged(w io.Writer, k keylife.Key, asJSON bool) error {
+func reportUnchanged(w io.Writer, k keys.Key, asJSON bool) error {
 	if !asJSON {
 		_, err := fmt.Fprintf(w, "Nothing to do: key %s is as you ask already.\n", plaintext.Visible(k.Name))
 		return err
@@ -153,12 +153,12 @@ func reportRotation(c *cobra.Command, g *approve.Request, name string) {
 }
 
 // printOutlook says what the next versions of a key wait for.
-func printOutlook(w io.Writer, k keylife.Key) {
+func printOutlook(w io.Writer, k keys.Key) {
 	if advice := k.BackupAdvice(); advice != "" {
 		fmt.Fprintf(w, "%s.\n", plaintext.Visible(advice))
 	}
 	if due, prepared := k.NextRotation(); !due.IsZero() {
-		fmt.Fprintf(w, "%s. Prepared versions: %d.\n", keylife.DescribeSchedule(k.Schedule.EveryDays, due), prepared)
+		fmt.Fprintf(w, "%s. Prepared versions: %d.\n", keys.DescribeSchedule(k.Schedule.EveryDays, due), prepared)
 	}
 }
 
@@ -186,7 +186,7 @@ func keyRetireCommand() *cobra.Command {
 		if err != nil {
 			return asUsage(err)
 		}
-		approve.PrintImpact(c.Context(), c.ErrOrStderr(), &g.API, k.Name, keylife.Retire, version)
+		approve.PrintImpact(c.Context(), c.ErrOrStderr(), &g.API, k.Name, keys.Retire, version)
 		g.Warned = !k.Encrypts() // a change of its policy has warnings of its own
 		if !g.JSON {
 			g.Done = func(a *approve.Proposal) error {
@@ -204,7 +204,7 @@ func keyRetireCommand() *cobra.Command {
 }
 
 // encryptionPolicy returns the one in force for a key, or nil.
-func encryptionPolicy(ctx context.Context, r *client.Remote, k keylife.Key) ([]byte, error) {
+func encryptionPolicy(ctx context.Context, r *client.Remote, k keys.Key) ([]byte, error) {
 	if !k.Encrypts() {
 		return nil, nil
 	}
@@ -230,7 +230,7 @@ func keyVersionsCommand() *cobra.Command {
 		if err != nil {
 			return err
 		}
-		var k keylife.Key
+		var k keys.Key
 		return v.Show(c, keyPath(name)+"/versions", &k, func(w io.Writer) {
 			fmt.Fprintln(w, "NAME\tVERSION\tSTATE\tSTARTS\tSPKI SHA-256")
 			for _, one := range k.Versions {

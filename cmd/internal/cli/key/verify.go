@@ -19,7 +19,7 @@ import (
 	"chancery/internal/exit"
 	"chancery/internal/interrupt"
 	"chancery/internal/plaintext"
-	"chancery/ops/keylife"
+	"chancery/ops/keys"
 )
 
 // verifyHashes are the hashes that a signature may have been made with. The first two never sign here.
@@ -46,7 +46,7 @@ func keyVerifyCommand() *cobra.Command {
 				return exit.With(exit.Usage, err)
 			}
 			defer signed.Close()
-			var whole keylife.Key
+			var whole keys.Key
 			if err := r.Get(c.Context(), keyPath(args[0])+"/versions", &whole); err != nil {
 				return err
 			}
@@ -74,9 +74,9 @@ func keyVerifyCommand() *cobra.Command {
 }
 
 // reportSigner says which version made a signature, and refuses one that is retired.
-func reportSigner(w io.Writer, k keylife.Key, v keylife.Version, used crypto.Hash) error {
+func reportSigner(w io.Writer, k keys.Key, v keys.Version, used crypto.Hash) error {
 	name := plaintext.Visible(k.Name)
-	if v.State == keylife.Retired || v.Number < k.Schedule.Oldest {
+	if v.State == keys.Retired || v.Number < k.Schedule.Oldest {
 		return exit.Errorf(exit.Verify, "version %d of key %s made this signature, but that version is retired", v.Number, name)
 	}
 	state := k.State
@@ -89,7 +89,7 @@ func reportSigner(w io.Writer, k keylife.Key, v keylife.Version, used crypto.Has
 }
 
 // verifyWith checks a signature with one version, and returns its hash.
-func verifyWith(c *cobra.Command, r *client.Remote, v keylife.Version, hash string, signed *os.File, sig []byte) (crypto.Hash, error) {
+func verifyWith(c *cobra.Command, r *client.Remote, v keys.Version, hash string, signed *os.File, sig []byte) (crypto.Hash, error) {
 	k := api.Key{Name: v.ClusterKey}
 	if err := r.Get(c.Context(), keyPath(v.ClusterKey), &k); err != nil {
 		return 0, err

@@ -12,14 +12,14 @@ import (
 	"chancery/cmd/internal/cli/command"
 	"chancery/internal/exit"
 	"chancery/internal/plaintext"
-	"chancery/ops/keylife"
+	"chancery/ops/keys"
 )
 
 // target is the version that an argument means: NAME.vN is that one, and NAME the current one. For an encryption key NAME is
 // version 1, as scripts rely on it.
 type target struct {
-	key     keylife.Key
-	version keylife.Version
+	key     keys.Key
+	version keys.Version
 	bare    bool // the argument names no version
 }
 
@@ -37,7 +37,7 @@ func findTarget(c *cobra.Command, r *client.Remote, args []string) (target, erro
 	if err != nil {
 		return target{}, err
 	}
-	var k keylife.Key
+	var k keys.Key
 	err = r.Get(c.Context(), keyPath(name)+"/versions", &k)
 	if err == nil && name == k.Name {
 		if first, ok := k.Version(1); ok && k.Is(audit.PurposeSealing) {
@@ -56,12 +56,12 @@ func findTarget(c *cobra.Command, r *client.Remote, args []string) (target, erro
 	if v, ok := k.Named(clusterKey); ok && (clusterKey == name || v.Number == 1) {
 		return target{key: k, version: v}, nil
 	}
-	return target{version: keylife.Version{ClusterKey: name}}, nil
+	return target{version: keys.Version{ClusterKey: name}}, nil
 }
 
 // toDestroy returns the version that key destroy means; number is that of --version, or 0. The bare name of a key with several
 // versions means the first only where that cannot be taken for the whole key, and for encryption keys, as scripts rely on it.
-func (t target) toDestroy(number int) (keylife.Version, error) {
+func (t target) toDestroy(number int) (keys.Version, error) {
 	name := plaintext.Visible(t.key.Name)
 	first, hasFirst := t.key.Version(1)
 	switch {
@@ -80,9 +80,9 @@ func (t target) toDestroy(number int) (keylife.Version, error) {
 		}
 		return v, nil
 	case !hasFirst:
-	case !t.several(), first.State == keylife.Lost, first.State == keylife.Retired && t.key.State != keylife.Disabled:
+	case !t.several(), first.State == keys.Lost, first.State == keys.Retired && t.key.State != keys.Disabled:
 		return first, nil
-	case t.key.Is(audit.PurposeSealing) && first.State != keylife.Destroyed:
+	case t.key.Is(audit.PurposeSealing) && first.State != keys.Destroyed:
 		return first, nil
 	}
 	return first, exit.Errorf(exit.Usage, "the versions of key %s are destroyed one by one: give --version N; chancery key versions %[1]s "+

@@ -18,7 +18,7 @@ import (
 	"chancery/internal/certfile"
 	"chancery/internal/exit"
 	"chancery/internal/plaintext"
-	"chancery/ops/acts"
+	"chancery/ops/requests"
 )
 
 func initCommand() *cobra.Command {
@@ -73,7 +73,7 @@ func (in *initCA) run(ctx context.Context) error {
 		return err
 	}
 	for flag, name := range map[string]string{"--root-algorithm": in.algorithms.Root, "--issuing-algorithm": in.algorithms.Issuing} {
-		if err := acts.CheckFirstIssuer(name); name != "" && err != nil {
+		if err := requests.CheckFirstIssuer(name); name != "" && err != nil {
 			return exit.Errorf(exit.Usage, "%s: %w", flag, err)
 		}
 	}

@@ -13,8 +13,8 @@ import (
 	"chancery/admin"
 	"chancery/audit"
 	"chancery/internal/exit"
-	"chancery/ops/acts"
 	"chancery/ops/recovery"
+	"chancery/ops/requests"
 )
 
 // writeRequest rehearses the recovery, and writes the request for exactly that.
@@ -55,7 +55,7 @@ func (r *recoverer) writeRequest(ctx context.Context) error {
 		Back:     shortened(plan.Back),
 		NotBack:  append(shortened(notBack), recovery.GoneInRecovery()...),
 	}
-	var w acts.WarrantFile
+	var w requests.WarrantFile
 	if w.Lost, decided.Lost, err = lost.Encode(); err != nil {
 		return err
 	}

@@ -27,7 +27,7 @@ import (
 	"chancery/hsmstore/protocol"
 	"chancery/hsmstore/replace"
 	"chancery/internal/exit"
-	"chancery/ops/acts"
+	"chancery/ops/requests"
 )
 
 func hsmReplaceCommand() *cobra.Command {
@@ -111,7 +111,7 @@ func (r *replacer) checkNotReplaced(ctx context.Context, db *dbstore.Store) erro
 	if r.file == nil {
 		return nil
 	}
-	asked, err := acts.DecodeParameters[admin.ReplaceParameters](r.file.Parameters)
+	asked, err := requests.DecodeParameters[admin.ReplaceParameters](r.file.Parameters)
 	if err != nil {
 		return exit.Errorf(exit.Auth, "warrant %s: %w", r.warrant, err)
 	}
@@ -220,7 +220,7 @@ func (r *replacer) writeRequest(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if err := r.propose(acts.WarrantFile{Parameters: text}, admin.ReplaceHSMs, r.id, r.roster); err != nil {
+	if err := r.propose(requests.WarrantFile{Parameters: text}, admin.ReplaceHSMs, r.id, r.roster); err != nil {
 		return err
 	}
 	return r.report(p, "would become", "request "+r.howToSign(r.roster))
@@ -264,7 +264,7 @@ func (r *replacer) approved() (p admin.ReplaceParameters, err error) {
 	if err != nil {
 		return p, err
 	}
-	asked, err := acts.DecodeParameters[admin.ReplaceParameters](r.file.Parameters)
+	asked, err := requests.DecodeParameters[admin.ReplaceParameters](r.file.Parameters)
 	if err != nil {
 		return p, err
 	}

@@ -20,7 +20,7 @@ import (
 	"chancery/cmd/internal/server"
 	"chancery/internal/exit"
 	"chancery/internal/plaintext"
-	"chancery/ops/acts"
+	"chancery/ops/requests"
 )
 
 // requestFiles is what the commands share that officers decide on in a file: --request writes it, and --warrant uses it.
@@ -31,8 +31,8 @@ type requestFiles struct {
 	out   io.Writer
 	build string
 	log   *slog.Logger
-	file  *acts.WarrantFile // of --warrant
-	into  *os.File          // of --request, where it must be opened before the user changes
+	file  *requests.WarrantFile // of --warrant
+	into  *os.File              // of --request, where it must be opened before the user changes
 }
 
 func (r *requestFiles) flags(c *cobra.Command) {
@@ -51,7 +51,7 @@ func (r *requestFiles) begin(c *cobra.Command) (err error) {
 		return err
 	}
 	if r.warrant != "" {
-		r.file, err = acts.ReadWarrantFile(r.warrant)
+		r.file, err = requests.ReadWarrantFile(r.warrant)
 		return err
 	}
 	if r.lifetime < time.Second || r.lifetime > admin.MaxLifetime {
@@ -70,7 +70,7 @@ func makeRoom(path string, notes io.Writer) error {
 	if info.Size() == 0 {
 		return nil
 	}
-	w, err := acts.ReadWarrantFile(path)
+	w, err := requests.ReadWarrantFile(path)
 	switch {
 	case err != nil, len(w.Warrant.Proposal) == 0:
 		return exit.Errorf(exit.Usage, "--request: %s exists and cannot be read as a request; name another file", path)
@@ -126,8 +126,8 @@ func openRequest(path string) (*os.File, error) {
 }
 
 // propose completes a request that has its canonical parameters, and saves it.
-func (r *requestFiles) propose(w acts.WarrantFile, action string, ledger audit.LedgerID, roster admin.Roster) error {
-	list, err := acts.Derive(action, w.Parameters)
+func (r *requestFiles) propose(w requests.WarrantFile, action string, ledger audit.LedgerID, roster admin.Roster) error {
+	list, err := requests.Derive(action, w.Parameters)
 	if err != nil {
 		return err
 	}

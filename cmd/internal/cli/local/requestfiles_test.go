@@ -10,7 +10,7 @@ import (
 
 	"chancery/admin"
 	"chancery/internal/exit"
-	"chancery/ops/acts"
+	"chancery/ops/requests"
 )
 
 func TestRequestIsNotWrittenThroughALink(t *testing.T) {
@@ -29,7 +29,7 @@ func TestRequestIsNotWrittenThroughALink(t *testing.T) {
 
 func TestSignedRequestIsKept(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "request.json")
-	signed := acts.WarrantFile{Parameters: []byte("{}"), Warrant: admin.Warrant{Proposal: []byte("x"), Votes: []admin.VoteRecord{{}}}}
+	signed := requests.WarrantFile{Parameters: []byte("{}"), Warrant: admin.Warrant{Proposal: []byte("x"), Votes: []admin.VoteRecord{{}}}}
 	var notes strings.Builder
 	if err := errors.Join(signed.Save(path), makeRoom(path, &notes)); err != nil {
 		t.Fatal(err)

@@ -22,9 +22,9 @@ import (
 	"chancery/cmd/internal/config"
 	"chancery/cmd/internal/server"
 	"chancery/internal/exit"
-	"chancery/ops/acts"
 	"chancery/ops/backup"
 	"chancery/ops/recovery"
+	"chancery/ops/requests"
 )
 
 func hsmRestoreCommand() *cobra.Command {
@@ -129,7 +129,7 @@ func restoreParameters(m *backup.Manifest) (parameters []byte, list []string, er
 	if parameters, err = admin.CanonicalParameters(j); err != nil {
 		return nil, nil, err
 	}
-	list, err = acts.Derive(admin.Restore, parameters)
+	list, err = requests.Derive(admin.Restore, parameters)
 	return parameters, list, err
 }
 
@@ -140,7 +140,7 @@ func (r *restore) writeRequest(m *backup.Manifest) error {
 		return err
 	}
 	roster := m.Rosters.Current()
-	if err := r.propose(acts.WarrantFile{Parameters: parameters}, admin.Restore, m.LedgerID, roster); err != nil {
+	if err := r.propose(requests.WarrantFile{Parameters: parameters}, admin.Restore, m.LedgerID, roster); err != nil {
 		return err
 	}
 	var b strings.Builder

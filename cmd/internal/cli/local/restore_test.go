@@ -16,8 +16,8 @@ import (
 	"chancery/audit"
 	"chancery/cmd/internal/cli/approve"
 	"chancery/internal/exit"
-	"chancery/ops/acts"
 	"chancery/ops/backup"
+	"chancery/ops/requests"
 )
 
 func TestOldManifest(t *testing.T) {
@@ -74,7 +74,7 @@ func TestSignFile(t *testing.T) {
 			t.Errorf("officers do not see %s:\n%s", shown, out.String())
 		}
 	}
-	if w := must(acts.ReadWarrantFile(file)); len(w.Warrant.Votes) != 1 {
+	if w := must(requests.ReadWarrantFile(file)); len(w.Warrant.Votes) != 1 {
 		t.Errorf("%d votes", len(w.Warrant.Votes))
 	}
 	// What the file says beside the proposal is not trusted.
@@ -88,9 +88,9 @@ func TestSignFile(t *testing.T) {
 	// Another action, perfect in its form.
 	parameters := must(admin.CanonicalParameters([]byte(`{"algorithm":"P-256","name":"k1","purpose":"document"}`)))
 	terms := admin.Terms{Ledger: m.LedgerID, Roster: roster, RosterDigest: roster.Digest(), PolicyDigest: roster.PolicyDigest()}
-	proposal := must(terms.Draft(admin.GenerateKey, must(acts.Derive(admin.GenerateKey, parameters)), parameters, admin.AdminToken,
+	proposal := must(terms.Draft(admin.GenerateKey, must(requests.Derive(admin.GenerateKey, parameters)), parameters, admin.AdminToken,
 		time.Now(), time.Hour).Encode())
-	w := acts.WarrantFile{
+	w := requests.WarrantFile{
 		Parameters: json.RawMessage(parameters), Warrant: admin.Warrant{Proposal: proposal, Votes: []admin.VoteRecord{}, Roster: roster},
 	}
 	if err := w.Save(file); err != nil {

@@ -13,14 +13,14 @@ import (
 	"chancery/cmd/internal/cli/command"
 	"chancery/internal/exit"
 	"chancery/internal/plaintext"
-	"chancery/ops/acts"
-	"chancery/ops/connect"
+	"chancery/ops/requests"
+	"chancery/ops/setup"
 	"chancery/sshca"
 )
 
 type creation struct {
 	approve.Request
-	wish            connect.SSHWish
+	wish            setup.SSHWish
 	file, algorithm string
 }
 
@@ -53,8 +53,8 @@ func (o *creation) run(c *cobra.Command, args []string) error {
 	if _, err := sshca.Read(name, document); err != nil {
 		return exit.Errorf(exit.Usage, "SSH CA %s: %w", name, err)
 	}
-	var p acts.ConnectParameters
-	wish := acts.Wish{Name: name, Use: acts.SSH, Provisioner: document, Algorithm: o.algorithm}
+	var p requests.ConnectParameters
+	wish := requests.Wish{Name: name, Use: requests.SSH, Provisioner: document, Algorithm: o.algorithm}
 	if err := o.API.Post(command.ChangesNothing(c.Context()), "/api/v1/connections/plan", wish, &p); err != nil {
 		return err
 	}

@@ -1,0 +1,169 @@
+// Package devices is chancery enrol: devices that get their certificates by EST or SCEP.
+package devices
+
+import (
+	"encoding/json"
+	"fmt"
+	"io"
+	"net/url"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"chancery/admin"
+	"chancery/admin/policy"
+	"chancery/api"
+	"chancery/cmd/internal/cli/approve"
+	"chancery/cmd/internal/cli/auth"
+	"chancery/cmd/internal/cli/client"
+	"chancery/cmd/internal/cli/command"
+	"chancery/cmd/internal/cmdline"
+	"chancery/enrol/devices"
+	"chancery/internal/exit"
+	"chancery/internal/plaintext"
+	"chancery/ops/setup"
+)
+
+const invitationsPath = "/api/v1/enrol/invitations"
+
+// Command returns chancery enrol.
+func Command() *cobra.Command {
+	c := &cobra.Command{
+		Use: "enrol", Aliases: []string{"enroll"}, Short: "Enrol devices by EST and SCEP: invite them, and see why one failed",
+	}
+	c.AddCommand(setupCommand(), inviteCommand(), invitationsCommand(), revokeCommand(), listCommand(), retireCommand(),
+		auth.RefusalsCommand("enrol", "Say why devices were refused, and what to do", admin.ReadCertificates))
+	return c
+}
+
+func inviteCommand() *cobra.Command {
+	var v client.View
+	var provisioner string
+	lifetime := devices.DefaultLifetime
+	c := &cobra.Command{
+		Use: "invite NAME…", Short: "Create a one-time password with which a device gets a certificate for these names",
+		Long: "The password is shown once. It is EST's password, with any user name, and SCEP's challenge. A NAME is a host, address,\n" +
+			"mailbox or URI, upn:USER@DOMAIN, sid:SID, or a part of the subject, like 'subject:CN=Jane Doe'.",
+		Example: "  chancery enrol invite printer-7.print.example.internal\n" +
+			"  chancery enrol invite gw.example.internal 10.0.0.1 --provisioner network --lifetime 7d --json",
+	}
+	c.RunE = func(c *cobra.Command, args []string) error {
+		if len(args) == 0 {
+			return exit.Errorf(exit.Usage, "give the names of the device, like: %s enrol invite printer.example.internal",
+				command.Program())
+		}
+		if lifetime < time.Second {
+			return exit.Errorf(exit.Usage, "--lifetime must be at least 1s")
+		}
+		if at := slices.IndexFunc(args, isSpacedWords); at >= 0 {
+			return exit.Errorf(exit.Usage, "a name has no spaces; for a common name write %s", plaintext.ShellQuote("subject:CN="+args[at]))
+		}
+		var raw json.RawMessage
+		body := api.InvitationRequest{Names: setup.Names(args...), Provisioner: provisioner, Lifetime: int64(lifetime / time.Second)}
+		if err := v.API.Post(c.Context(), invitationsPath, body, &raw); err != nil {
+			return err
+		}
+		var i api.Invitation
+		return v.Print(c, raw, &i, func(w io.Writer) {
+			client.Row(w, "password", i.Password)
+			client.Row(w, "names", strings.Join(i.Names, ", "))
+			client.Row(w, "EST URL", i.ESTURL)
+			client.Row(w, "SCEP URL", i.SCEPURL)
+			client.Row(w, "until", i.Expires.UTC().Format(time.RFC3339))
+			client.Row(w, "ID", i.ID)
+		})
+	}
+	v.Flags(c)
+	c.Flags().StringVar(&provisioner, "provisioner", "", "`NAME` of the provisioner; default: the one named default, or the only one")
+	cmdline.Duration(c.Flags(), &lifetime, "lifetime", lifetime, "how long the password can be used, at most 90d")
+	return command.Needs(c, admin.IssueCertificates)
+}
+
+// isSpacedWords reports whether an argument is like "Jane Doe", which is not meant as two hosts.
+func isSpacedWords(arg string) bool {
+	return len(strings.Fields(arg)) > 1 && !strings.ContainsAny(arg, ".:,")
+}
+
+func invitationsCommand() *cobra.Command {
+	var v client.View
+	limit := 50
+	c := &cobra.Command{
+		Use: "invitations", Short: "List invitations, newest first, with the certificate that each gave", Args: command.NoArgs,
+		Example: "  chancery enrol invitations",
+	}
+	c.RunE = func(c *cobra.Command, _ []string) error {
+		var list api.InvitationList
+		return v.List(c, invitationsPath, url.Values{}, "invitations", limit, &list, func(w io.Writer) {
+			client.Row(w, "NAMES", "STATE", "EXPIRES", "PROVISIONER", "INVITED BY", "ID", "CERTIFICATE")
+			for _, i := range list.Invitations {
+				client.Row(w, strings.Join(i.Names, ", "), i.State, i.Expires.UTC().Format(time.RFC3339), i.Provisioner,
+					plaintext.Requester(i.Inviter), i.ID, i.Serial)
+			}
+		})
+	}
+	v.Flags(c)
+	c.Flags().IntVar(&limit, "limit", limit, "maximum number of results")
+	return command.Needs(c, admin.ReadCertificates)
+}
+
+func revokeCommand() *cobra.Command {
+	var r client.Remote
+	c := &cobra.Command{
+		Use: "revoke ID", Short: "Revoke an invitation that is not used yet", Example: "  chancery enrol revoke 4f2a9c07d1e35b68",
+	}
+	c.RunE = func(c *cobra.Command, args []string) error {
+		id, err := command.OneName(c, args)
+		if err != nil {
+			return err
+		}
+		if devices.IsPassword(id) { // it would be in the server's log
+			return exit.Errorf(exit.Usage, "that is a password; %s enrol invitations lists the IDs", command.Program())
+		}
+		if err := r.Post(c.Context(), invitationsPath+"/"+url.PathEscape(id)+"/revoke", struct{}{}, &struct{}{}); err != nil {
+			return err
+		}
+		_, err = fmt.Fprintf(c.OutOrStdout(), "%s: revoked\n", plaintext.Visible(id))
+		return err
+	}
+	r.Flags(c)
+	return command.Needs(c, admin.IssueCertificates)
+}
+
+func retireCommand() *cobra.Command {
+	var g approve.Request
+	c := &cobra.Command{
+		Use: "retire NAME", Aliases: []string{"remove"}, Short: "Ask the officers to deactivate a provisioner",
+		Long: "Its devices can then neither enrol nor renew. Their certificates stay valid, and its key stays.\n" +
+			"A later provisioner of the same name takes neither its invitations nor its certificates.",
+		Example: "  chancery enrol retire printers --reason \"all replaced\"",
+	}
+	c.RunE = func(c *cobra.Command, args []string) error {
+		name, err := command.OneName(c, args)
+		if err != nil {
+			return err
+		}
+		return g.Run(c, admin.ChangePolicy, policy.Parameters{Changes: []policy.Change{{Kind: devices.PolicyKind, Name: name}}})
+	}
+	g.Flags(c)
+	return command.Needs(c, admin.ReadApprovals, admin.Propose)
+}
+
+func listCommand() *cobra.Command {
+	var v client.View
+	c := &cobra.Command{
+		Use: "list", Short: "List the provisioners of devices, with their URLs", Args: command.NoArgs, Example: "  chancery enrol list",
+	}
+	c.RunE = func(c *cobra.Command, _ []string) error {
+		var list api.DeviceProvisionerList
+		return v.Show(c, "/api/v1/enrol", &list, func(w io.Writer) {
+			client.Row(w, "PROVISIONER", "PROFILE", "NAMES", "EST URL", "SCEP URL")
+			for _, p := range list.Provisioners {
+				client.Row(w, p.Name, p.Profile, strings.Join(p.Names, ", "), p.ESTURL, p.SCEPURL)
+			}
+		})
+	}
+	v.Flags(c)
+	return command.Needs(c, admin.ReadPolicies)
+}

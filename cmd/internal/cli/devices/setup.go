@@ -1,0 +1,136 @@
+package devices
+
+import (
+	"fmt"
+	"io"
+	"slices"
+
+	"github.com/spf13/cobra"
+
+	"chancery/admin"
+	"chancery/api"
+	"chancery/audit"
+	"chancery/cmd/internal/cli/approve"
+	"chancery/cmd/internal/cli/command"
+	"chancery/enrol/devices"
+	"chancery/internal/exit"
+	"chancery/internal/plaintext"
+	"chancery/ops/requests"
+	"chancery/ops/setup"
+)
+
+type setupOptions struct {
+	approve.Request
+	wish        setup.DeviceWish
+	file        string
+	softwareKey bool
+}
+
+func setupCommand() *cobra.Command {
+	var o setupOptions
+	c := &cobra.Command{
+		Use: "setup NAME", Short: "Ask for a provisioner of devices and its SCEP key, in one request",
+		Long: "The provisioner says which names devices may have. It replaces one of that name, with all its settings. For Intune,\n" +
+			"Jamf, service accounts or manufacturers' certificates, write it into a file. SCEP's key is generated unless it exists.\n" +
+			"A rule is a domain, which stands for all hosts below it, a network, or a pattern like dns:sw-*.net.example.",
+		Example: "  chancery enrol setup network --names net.example.internal,10.0.0.0/8 --wait\n" +
+			"  chancery enrol setup laptops --file intune.yaml",
+		RunE: o.run,
+	}
+	o.CallerFlags(c)
+	f := c.Flags()
+	f.StringArrayVar(&o.wish.Names, "names", nil, "`RULES` for the devices' names, with commas; '*' for whatever the profile allows")
+	f.StringSliceVar(&o.wish.Protocols, "protocols", []string{"est", "scep"}, "est, scep or both")
+	f.StringVar(&o.wish.Profile, "profile", "", "the certificate profile; default "+devices.DefaultProfile)
+	f.StringVar(&o.wish.Issuer, "issuer", "", "the CA that signs; default: that of the profile")
+	f.StringVar(&o.wish.Key, "key", "", "the key for SCEP, to use or to generate; default "+devices.DefaultKey)
+	f.BoolVar(&o.softwareKey, "software-key", false, "for HSMs in FIPS mode: SCEP's key is in software, encrypted under a key of the HSMs")
+	f.StringVarP(&o.file, "file", "f", "", "`FILE` with the whole provisioner, in JSON or YAML")
+	command.CompleteFlag(c, "protocols", command.FixedWords("est", "scep"))
+	return command.Needs(c, admin.ReadPolicies, admin.ReadApprovals, admin.Propose)
+}
+
+func (o *setupOptions) run(c *cobra.Command, args []string) error {
+	name, err := command.OneName(c, args)
+	if err != nil {
+		return err
+	}
+	document, err := o.document(c)
+	if err != nil {
+		return err
+	}
+	provisioner, err := devices.Read(name, document)
+	if err != nil {
+		return exit.Errorf(exit.Usage, "provisioner %s: %w", name, err)
+	}
+	wish := requests.Wish{Name: name, Use: requests.Devices, Provisioner: document}
+	if o.softwareKey {
+		wish.Purpose = audit.PurposeSecret.String()
+	}
+	var p requests.ConnectParameters
+	if err := o.API.Post(command.ChangesNothing(c.Context()), "/api/v1/connections/plan", wish, &p); err != nil {
+		return err
+	}
+	if p.IsFulfilled() {
+		fmt.Fprintf(c.ErrOrStderr(), "Nothing to do: provisioner %s is in force like this.\n", plaintext.Visible(name))
+		return o.printURLs(c, provisioner)
+	}
+	o.Done = func(*approve.Proposal) error { return o.printURLs(c, provisioner) }
+	err = o.Run(c, admin.ConnectProgram, p)
+	if exit.Code(err) == exit.Pending && !o.JSON {
+		fmt.Fprintf(c.OutOrStdout(), "Once they have approved, this shows the URLs:\n\n  %s enrol list\n\n", command.Program())
+	}
+	return err
+}
+
+// document returns the provisioner of the flags or of the file.
+func (o *setupOptions) document(c *cobra.Command) ([]byte, error) {
+	if o.file == "" && len(o.wish.Names) == 0 {
+		return nil, exit.Errorf(exit.Usage, "give the names that devices may have, like --names net.example.internal, or give --file")
+	}
+	if o.file == "" {
+		return o.wish.Document()
+	}
+	for _, flag := range []string{"names", "protocols", "profile", "issuer", "key"} {
+		if c.Flags().Changed(flag) {
+			return nil, exit.Errorf(exit.Usage, "--file has the whole provisioner; leave --%s out, and write it into the file", flag)
+		}
+	}
+	document, err := command.ReadDocument(o.file)
+	if err != nil {
+		return nil, exit.With(exit.Usage, err)
+	}
+	return document, nil
+}
+
+func (o *setupOptions) printURLs(c *cobra.Command, p *devices.Provisioner) error {
+	if o.JSON {
+		return nil
+	}
+	var list api.DeviceProvisionerList
+	if err := o.API.Get(c.Context(), "/api/v1/enrol", &list); err != nil {
+		return err
+	}
+	at := slices.IndexFunc(list.Provisioners, func(one api.DeviceProvisioner) bool { return one.Name == p.Name })
+	if at < 0 {
+		return fmt.Errorf("provisioner %s is no longer in force", p.Name)
+	}
+	printNextSteps(c.OutOrStdout(), list.Provisioners[at], p.Intune != nil)
+	return nil
+}
+
+func printNextSteps(w io.Writer, p api.DeviceProvisioner, intune bool) {
+	if p.ESTURL != "" {
+		fmt.Fprintf(w, "EST URL   %s\n", plaintext.Visible(p.ESTURL))
+	}
+	if p.SCEPURL != "" {
+		fmt.Fprintf(w, "SCEP URL  %s\n", plaintext.Visible(p.SCEPURL))
+	}
+	if intune {
+		fmt.Fprintln(w, "\nEnter this URL in Intune's SCEP certificate profile.")
+		fmt.Fprintln(w, "Android needs HTTPS: there, enter the same path below the server's public_url.")
+		return
+	}
+	fmt.Fprintf(w, "\nThis gives a device its one-time password:\n\n  %s enrol invite NAME --provisioner %s\n",
+		command.Program(), plaintext.ShellQuote(p.Name))
+}

@@ -1,0 +1,208 @@
+// Package encryption has the commands of encryption: chancery sealing, seal, open, reseal and kms-plugin.
+package encryption
+
+import (
+	"cmp"
+	"context"
+	"encoding/pem"
+	"fmt"
+	"io"
+	"net/url"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"chancery/admin"
+	"chancery/api"
+	"chancery/cmd/internal/cli/client"
+	"chancery/cmd/internal/cli/command"
+	"chancery/cmd/internal/cli/key"
+	"chancery/cmd/internal/cmdline"
+	"chancery/internal/plaintext"
+	"chancery/kms"
+	"chancery/kms/blob"
+)
+
+// Command returns chancery sealing.
+func Command() *cobra.Command {
+	c := &cobra.Command{Use: "encryption", Aliases: []string{"sealing"}, Short: "Inspect encryption keys, and trace ciphertexts"}
+	rotate := key.RotateCommand()
+	rotate.Example = "  chancery encryption rotate orders --wait"
+	c.AddCommand(sealingListCommand(), sealingShowCommand(), rotate, sealingTraceCommand(), sealingPendingCommand(), tenantCommand())
+	return c
+}
+
+var sealingNames = client.KeyNames(func(k api.Key) bool { return k.Purpose == "sealing" && !strings.Contains(k.Name, ".v") })
+
+func findSealingKey(ctx context.Context, r *client.Remote, name string) (kms.Description, error) {
+	var list api.SealingKeys
+	err := r.Get(ctx, "/api/v1/sealing/keys", &list)
+	for _, k := range list.Keys {
+		if k.Name == name && k.Purpose == "sealing" && len(k.Versions) > 0 {
+			return k, nil
+		}
+	}
+	return kms.Description{}, cmp.Or(err, fmt.Errorf("there is no encryption key %s that you have a role for", plaintext.Visible(name)))
+}
+
+func sealingListCommand() *cobra.Command {
+	var v client.View
+	c := &cobra.Command{
+		Use: "list", Short: "List the encryption and decryption keys that you may use or read", Args: command.NoArgs,
+		Example: "  chancery encryption list",
+		RunE: func(c *cobra.Command, _ []string) error {
+			var list api.SealingKeys
+			return v.Show(c, "/api/v1/sealing/keys", &list, func(w io.Writer) {
+				fmt.Fprintln(w, "NAME\tALGORITHM\tSTATE\tVERSION\tID")
+				for _, k := range list.Keys {
+					version := strconv.Itoa(k.Current)
+					if k.Current == 0 {
+						version = "needs a backup"
+					} else if k.Lost() {
+						version += ", lost"
+					}
+					state := "disabled"
+					if k.Enabled {
+						state = "enabled"
+					}
+					fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\n",
+						plaintext.Visible(k.Name), plaintext.Visible(k.Algorithm), state, version, plaintext.Visible(k.ID))
+				}
+			})
+		},
+	}
+	v.Flags(c)
+	return command.NeedsNone(c, "lists the caller's own keys; open to any authenticated caller")
+}
+
+func sealingShowCommand() *cobra.Command {
+	var v client.View
+	c := &cobra.Command{Use: "show NAME", Short: "Show the versions of a key and who uses them",
+		Example: "  chancery encryption show orders"}
+	c.RunE = func(c *cobra.Command, args []string) error {
+		name, err := command.OneName(c, args)
+		if err != nil {
+			return err
+		}
+		var k kms.Description
+		return v.Show(c, "/api/v1/sealing/keys/"+url.PathEscape(name), &k, func(w io.Writer) {
+			for _, one := range slices.Backward(k.Versions) {
+				fmt.Fprintf(w, "version %d: key %s, %s, since %s\n",
+					one.Number, plaintext.Visible(one.ClusterKey), plaintext.Visible(one.State),
+					one.Created.Format(time.DateOnly))
+				if !one.Destroyable.IsZero() {
+					fmt.Fprintf(w, "  can be destroyed from %s\n", one.Destroyable.Format(time.RFC3339))
+				}
+				for _, u := range one.Usage {
+					fmt.Fprintf(w, "  %s\t%d\t%s\tlast at %s\n",
+						actionWord(u.Action), u.Count, plaintext.Visible(plaintext.Requester(u.Requester)), u.Last.Format(time.RFC3339))
+				}
+			}
+			if k.PublicKey != nil {
+				fmt.Fprintf(w, "%s", pem.EncodeToMemory(&pem.Block{Type: "PUBLIC KEY", Bytes: k.PublicKey}))
+			}
+		})
+	}
+	v.Flags(c)
+	command.CompleteArg(c, sealingNames)
+	return command.Needs(c, admin.ReadKeys)
+}
+
+// actionWord returns the word that people see for a recorded action.
+func actionWord(action string) string {
+	return plaintext.Visible(strings.NewReplacer("seal", "encrypt", "open", "decrypt").Replace(action))
+}
+
+// printEvents prints all pages of a list; path ends where a parameter can follow. It fails if the server knows the list to be
+// incomplete: an empty one is taken for leave to retire a version.
+func printEvents(c *cobra.Command, v *client.View, path string) (n int, err error) {
+	for before := uint64(0); ; {
+		var page kms.Page
+		if err := v.API.Get(c.Context(), fmt.Sprint(path, "before=", before), &page); err != nil {
+			return n, err
+		}
+		w := cmdline.NewTable(c.OutOrStdout())
+		for _, e := range page.Events {
+			n++
+			if v.JSON {
+				err = cmp.Or(err, plaintext.NewJSONEncoder(w).Encode(e))
+				continue
+			}
+			fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\tproof %d/%d\t%s\t%s\n",
+				e.Time.Format(time.RFC3339), actionWord(e.Action), plaintext.Visible(e.Outcome),
+				plaintext.Visible(plaintext.Requester(e.Requester)),
+				plaintext.Visible(e.ClusterKey), e.Done, e.Position, plaintext.Visible(e.Ciphertext),
+				plaintext.Visible(strings.Join(e.Note, " ")))
+		}
+		if err := cmp.Or(err, w.Flush()); err != nil {
+			return n, err
+		}
+		before = page.Before
+		switch {
+		case before > 0:
+		case page.UnknownBefore.IsZero():
+			return n, nil
+		default:
+			return n, fmt.Errorf("the list may lack what was encrypted before %s, when the key was restored, imported or adopted, "+
+				"or the database was recovered. Before you retire the version, look for older ciphertexts in your programs' data, "+
+				"and re-encrypt them", page.UnknownBefore.UTC().Format(time.RFC3339))
+		}
+	}
+}
+
+func sealingTraceCommand() *cobra.Command {
+	var v client.View
+	c := &cobra.Command{Use: "trace FILE|CIPHERTEXT|ID", Short: "List everybody who encrypted or decrypted a ciphertext",
+		Example: "  chancery encryption trace report.pdf.sealed",
+		Long:    "Only the IDs of the ciphertexts are sent. The console has the proof of each line."}
+	c.RunE = func(c *cobra.Command, args []string) error {
+		file, err := command.OneFile(c, args)
+		if err != nil {
+			return err
+		}
+		ids := blob.Find([]byte(file))
+		if len(ids) == 0 {
+			err = convertFile(c, file, stdio, func(_ io.Writer, in io.Reader) error {
+				head, err := io.ReadAll(io.LimitReader(in, blob.SearchLimit))
+				ids = blob.Find(head)
+				return err
+			})
+		}
+		if err != nil || len(ids) == 0 {
+			return cmp.Or(err, fmt.Errorf("%s has no ciphertext of Chancery in its first MiB", file))
+		}
+		for _, id := range ids {
+			if n, err := printEvents(c, &v, "/api/v1/sealing/ciphertexts/"+id+"?"); err != nil {
+				return err
+			} else if n == 0 {
+				fmt.Fprintf(c.ErrOrStderr(), "this ledger has no use of ciphertext %s\n", id)
+			}
+		}
+		return nil
+	}
+	v.Flags(c)
+	return command.Needs(c, admin.ReadLedger)
+}
+
+func sealingPendingCommand() *cobra.Command {
+	var v client.View
+	var version int
+	c := &cobra.Command{Use: "pending NAME --version N", Short: "List the ciphertexts of a key's version that have not been re-encrypted",
+		Example: "  chancery encryption pending orders --version 1",
+		Long: "A ciphertext leaves the list when the server re-encrypts it, whether or not the caller has stored the new one.\n" +
+			"Exit code 1 if the ledger does not know the whole life of the version, as after a restore."}
+	c.RunE = func(c *cobra.Command, args []string) error {
+		name, err := command.OneName(c, args)
+		if err == nil {
+			_, err = printEvents(c, &v, "/api/v1/sealing/keys/"+url.PathEscape(name)+"/pending"+fmt.Sprintf("?version=%d&", version))
+		}
+		return err
+	}
+	v.Flags(c)
+	c.Flags().IntVar(&version, "version", 1, "the version of the key")
+	command.CompleteArg(c, sealingNames)
+	return command.Needs(c, admin.ReadLedger)
+}

@@ -1,0 +1,220 @@
+package encryption
+
+import (
+	"cmp"
+	"encoding/csv"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"os"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+	"golang.org/x/term"
+
+	"chancery/admin"
+	"chancery/api"
+	"chancery/cmd/internal/cli/client"
+	"chancery/cmd/internal/cli/command"
+	"chancery/internal/exit"
+	"chancery/internal/interrupt"
+	"chancery/internal/safefile"
+	"chancery/kms/envelope"
+)
+
+const sealedEnding = ".sealed"
+
+func requireKey(key string) error {
+	if key == "" {
+		return exit.Errorf(exit.Usage, "give --key NAME; chancery encryption list shows the keys")
+	}
+	return nil
+}
+
+// stdio is the name of standard input and of standard output.
+const stdio = "-"
+
+// withInput passes a file, or standard input, to use.
+func withInput(c *cobra.Command, file string, use func(io.Reader) error) error {
+	if file == stdio {
+		return use(c.InOrStdin())
+	}
+	f, err := interrupt.Call(c.Context(), func() (*os.File, error) { return os.Open(file) }) // a named pipe waits for its writer
+	if err != nil {
+		return err
+	}
+	defer f.Close()
+	return use(f)
+}
+
+func refuseExisting(out string) error {
+	if _, err := os.Lstat(out); err == nil {
+		return exit.Errorf(exit.Usage, "%s exists; remove it, or name another file with --out", out)
+	}
+	return nil
+}
+
+// writeOutput has fill write a new file, or standard output. A file appears only if all went well.
+func writeOutput(c *cobra.Command, out string, fill func(io.Writer) error) error {
+	if out == stdio {
+		return fill(interrupt.Writer(c.Context(), c.OutOrStdout()))
+	}
+	if err := refuseExisting(out); err != nil {
+		return err
+	}
+	if err := safefile.StreamSecret(out, fill); err != nil {
+		return err
+	}
+	_, err := fmt.Fprintln(c.OutOrStdout(), "wrote", out)
+	return err
+}
+
+// convertFile writes one file from another. A signal ends it at once, and never counts as the end of the input.
+func convertFile(c *cobra.Command, file, out string, convert func(io.Writer, io.Reader) error) error {
+	return withInput(c, file, func(in io.Reader) error {
+		return writeOutput(c, out, func(w io.Writer) error { return convert(w, interrupt.Reader(c.Context(), in)) })
+	})
+}
+
+// encryptionContextFlag adds --encryption-context. It was released as --context, which takes NAME=VALUE as before: the name of
+// a stored login has no equals sign.
+func encryptionContextFlag(c *cobra.Command, into *map[string]string, usage string) {
+	c.Flags().StringToStringVar(into, "encryption-context", nil, usage)
+	pairs := c.Flags().Lookup("encryption-context")
+	pairs.DefValue = ""
+	pairs.Value = distinctPairs{Value: pairs.Value, seen: map[string]string{}}
+	f := c.Flags().Lookup("context")
+	f.Value = eitherContext{Value: f.Value, pairs: pairs.Value}
+}
+
+// distinctPairs refuses two values for one name, of which pflag would keep the last.
+type distinctPairs struct {
+	pflag.Value
+	seen map[string]string
+}
+
+func (d distinctPairs) Set(text string) error {
+	if err := d.Value.Set(text); err != nil {
+		return err
+	}
+	pairs := []string{strings.Trim(text, `"`)}
+	if strings.Count(text, "=") > 1 { // as pflag splits it
+		pairs, _ = csv.NewReader(strings.NewReader(text)).Read() // pflag has read it
+	}
+	for _, pair := range pairs {
+		name, value, _ := strings.Cut(pair, "=")
+		if earlier, ok := d.seen[name]; ok && earlier != value {
+			return fmt.Errorf("%q has two values; give each name once", name)
+		}
+		d.seen[name] = value
+	}
+	return nil
+}
+
+// requireContext fails unless a file's context has all the expected pairs. The server refuses a context that was changed.
+func requireContext(actual, expected map[string]string) error {
+	for _, name := range slices.Sorted(maps.Keys(expected)) {
+		if value, ok := actual[name]; !ok || value != expected[name] {
+			return exit.Errorf(exit.Verify, "the file's encryption context does not have %q", name+"="+expected[name])
+		}
+	}
+	return nil
+}
+
+func isTerminal(w io.Writer) bool {
+	f, ok := w.(*os.File)
+	return ok && term.IsTerminal(int(f.Fd()))
+}
+
+type eitherContext struct {
+	pflag.Value
+	pairs pflag.Value
+}
+
+func (e eitherContext) Type() string { return e.pairs.Type() }
+
+func (e eitherContext) Set(text string) error {
+	if strings.Contains(text, "=") {
+		return e.pairs.Set(text)
+	}
+	return e.Value.Set(text)
+}
+
+// SealCommand returns chancery encrypt.
+func SealCommand() *cobra.Command {
+	var r client.Remote
+	var q api.SealRequest
+	var out string
+	c := &cobra.Command{
+		Use: "encrypt FILE --key NAME", Aliases: []string{"seal"}, Short: "Encrypt a file",
+		Example: "  chancery encrypt report.pdf --key orders\n" +
+			"  chancery encrypt - --key orders --encryption-context app=shop < dump.sql > dump.sealed",
+		Long: "The file stays on this machine: the server gives a data key for it. FILE may be - for standard input.\n" +
+			"If the program that writes to the pipe fails, what came so far is encrypted: check its exit code too.",
+		RunE: func(c *cobra.Command, args []string) error {
+			file, err := command.OneFile(c, args)
+			if err = cmp.Or(err, requireKey(q.Key)); err != nil {
+				return err
+			}
+			if out == "" && file != stdio {
+				out = file + sealedEnding
+			}
+			out = cmp.Or(out, stdio)
+			if out == stdio && isTerminal(c.OutOrStdout()) {
+				return exit.Errorf(exit.Usage, "the output is binary, and would go to the terminal; redirect it, or give --out FILE")
+			}
+			return convertFile(c, file, out, func(to io.Writer, from io.Reader) error {
+				var key api.Sealed
+				if err := r.Post(c.Context(), "/api/v1/sealing/data-key", q, &key); err != nil {
+					return err
+				}
+				return envelope.Seal(to, from, envelope.Header{Key: key.Ciphertext, Context: q.Context}, key.Plaintext)
+			})
+		},
+	}
+	r.Flags(c)
+	c.Flags().StringVar(&q.Key, "key", "", "the encryption key")
+	encryptionContextFlag(c, &q.Context, "`NAME=VALUE` pairs that are recorded with each use, and readable in the encrypted file")
+	c.Flags().StringVar(&out, "out", "", "new file, or - for standard output; default FILE"+sealedEnding)
+	command.CompleteFlag(c, "key", sealingNames)
+	return command.Needs(c, admin.SealData)
+}
+
+// OpenCommand returns chancery decrypt.
+func OpenCommand() *cobra.Command {
+	var r client.Remote
+	var out string
+	var expected map[string]string
+	c := &cobra.Command{
+		Use: "decrypt FILE", Aliases: []string{"open"}, Short: "Decrypt a file that chancery encrypt wrote",
+		Example: "  chancery decrypt report.pdf.sealed\n  chancery decrypt dump.sealed --out -",
+		Long:    "FILE may be - for standard input. Exit code 7 if it was changed; standard output may have got its beginning by then.",
+		RunE: func(c *cobra.Command, args []string) error {
+			file, err := command.OneFile(c, args)
+			if err != nil {
+				return err
+			}
+			err = convertFile(c, file, cmp.Or(out, strings.TrimSuffix(file, sealedEnding)), func(to io.Writer, from io.Reader) error {
+				return envelope.Open(to, from, func(h envelope.Header) ([]byte, error) {
+					if err := requireContext(h.Context, expected); err != nil {
+						return nil, err
+					}
+					var key api.Sealed
+					err := r.Post(c.Context(), "/api/v1/sealing/open", api.SealRequest{Ciphertext: h.Key, Context: h.Context}, &key)
+					return key.Plaintext, err
+				})
+			})
+			if errors.Is(err, envelope.ErrDamaged) {
+				return exit.With(exit.Verify, err)
+			}
+			return err
+		},
+	}
+	r.Flags(c)
+	encryptionContextFlag(c, &expected, "`NAME=VALUE` pairs that the file's context must have; exit code 7 if it lacks one")
+	c.Flags().StringVar(&out, "out", "", "new file, or - for standard output; default FILE without "+sealedEnding)
+	return command.Needs(c, admin.OpenData)
+}

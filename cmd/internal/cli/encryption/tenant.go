@@ -1,0 +1,229 @@
+package encryption
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"net/url"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"chancery/admin"
+	"chancery/api"
+	"chancery/audit/activity"
+	"chancery/cmd/internal/cli/client"
+	"chancery/cmd/internal/cli/command"
+	"chancery/cmd/internal/cli/key"
+	"chancery/internal/exit"
+	"chancery/internal/plaintext"
+	"chancery/kms"
+	"chancery/kms/blob"
+	"chancery/kms/tenant"
+)
+
+const tenantsPath = "/api/v1/sealing/tenant-keys"
+
+func tenantCommand() *cobra.Command {
+	c := &cobra.Command{Use: "tenant", Short: "Manage the keys that programs create in a family, without a vote for each"}
+	c.AddCommand(
+		tenantListCommand(),
+		tenantShowCommand(),
+		tenantCreateCommand(),
+		tenantActCommand(kms.RotateAct, "Add a version to a tenant key", &kms.TenantRequest{}),
+		withReason(kms.DisableAct, "Stop a tenant key, so that only a crypto officer can enable it"),
+		withReason(kms.EnableAct, "Let a tenant key work again, and cancel its destruction"),
+		withReason(kms.DestroyAct, "Stop a tenant key now, and for good after its family's waiting time"),
+		tenantRecoverCommand(),
+	)
+	return c
+}
+
+func tenantState(k kms.TenantDescription) string {
+	state := plaintext.Visible(string(k.State))
+	switch {
+	case k.State == tenant.Doomed:
+		return "disabled, destroyed on " + k.DestroyAt.Format(time.DateOnly)
+	case k.State == tenant.Enabled && k.Stopped:
+		return "stopped by its family"
+	case k.State == tenant.Enabled && k.Object != nil && len(k.Names) == 0:
+		return "hidden by another object of its label; destroy that, and enable this again"
+	case k.State == tenant.Disabled && k.Held:
+		return "disabled by a crypto officer"
+	}
+	return state
+}
+
+func tenantListCommand() *cobra.Command {
+	var v client.View
+	var family, text string
+	var limit int
+	c := &cobra.Command{
+		Use: "list", Short: "List the tenant keys that you may use or read", Args: command.NoArgs,
+		Example: "  chancery encryption tenant list --family customers",
+		RunE: func(c *cobra.Command, _ []string) error {
+			var list api.TenantKeys
+			return v.List(c, tenantsPath, url.Values{"family": {family}, "q": {text}}, "keys", limit, &list, func(w io.Writer) {
+				fmt.Fprintln(w, "NAME\tFAMILY\tSTATE\tVERSION\tID")
+				for _, k := range list.Keys {
+					fmt.Fprintf(w, "%s\t%s\t%s\t%d\t%s\n",
+						plaintext.Visible(k.Name), plaintext.Visible(k.Family), tenantState(k), len(k.Versions), plaintext.Visible(k.ID))
+				}
+			})
+		},
+	}
+	v.Flags(c)
+	familyFlag(c, &family, "only the keys below this encryption key")
+	c.Flags().StringVar(&text, "search", "", "only keys with this text in a name or in the ID")
+	c.Flags().IntVar(&limit, "limit", 1000, "the most keys to list")
+	command.CompleteFlag(c, "search", command.NoWords)
+	return command.NeedsNone(c, "lists the caller's own keys; open to any authenticated caller")
+}
+
+func familyFlag(c *cobra.Command, family *string, usage string) {
+	c.Flags().StringVar(family, "family", "", usage)
+	command.CompleteFlag(c, "family", sealingNames)
+}
+
+func tenantShowCommand() *cobra.Command {
+	var v client.View
+	var period string
+	var asCSV bool
+	c := &cobra.Command{Use: "show NAME|ID", Short: "Show a tenant key, its versions and who used it",
+		Example: "  chancery encryption tenant show tenant-42 --period last-month"}
+	c.RunE = func(c *cobra.Command, args []string) error {
+		name, err := command.OneName(c, args)
+		if err != nil {
+			return err
+		}
+		if asCSV && v.JSON {
+			return exit.Errorf(exit.Usage, "give --csv or --json, not both")
+		}
+		var k kms.TenantDescription
+		path := tenantsPath + "/show?" + url.Values{"key": {name}, "period": {period}}.Encode()
+		if !asCSV {
+			return v.Show(c, path, &k, func(w io.Writer) { printTenant(w, k) })
+		}
+		if err := v.API.Get(c.Context(), path, &k); err != nil {
+			return err
+		}
+		return key.WriteUses(c.OutOrStdout(), k.Uses)
+	}
+	v.Flags(c)
+	c.Flags().StringVar(&period, "period", "", "the days of the uses: today, 90d, last-month, 2026-Q4 or all; default 30d")
+	c.Flags().BoolVar(&asCSV, "csv", false, "print only the uses, as CSV")
+	command.CompleteArg(c, command.NoWords)
+	command.CompleteFlag(c, "period", command.FixedWords(activity.Presets...))
+	return command.Needs(c, admin.ReadKeys)
+}
+
+func printTenant(w io.Writer, k kms.TenantDescription) {
+	fmt.Fprintf(w, "id\t%s\nnames\t%s\nfamily\t%s\nstate\t%s\ncreated by\t%s\n",
+		plaintext.Visible(k.ID), plaintext.Visible(strings.Join(k.Names, " ")), plaintext.Visible(k.Family), tenantState(k),
+		plaintext.Visible(plaintext.Requester(k.Creator)))
+	if o := k.Object; o != nil {
+		fmt.Fprintf(w, "PKCS #11\t%s, %d bytes, label %s, under version %d of the family's key\n",
+			plaintext.Visible(string(o.Kind)), o.Size, plaintext.Visible(o.Label), k.FamilyVersion)
+	}
+	for i, created := range k.Versions {
+		retired := ""
+		if i+1 < k.Oldest {
+			retired = ", retired"
+		}
+		fmt.Fprintf(w, "version %d\tsince %s%s\n", i+1, created.Format(time.DateOnly), retired)
+	}
+	for _, u := range k.Uses {
+		fmt.Fprintf(w, "%s\t%d by %s, last at %s\n",
+			plaintext.Visible(u.Action), u.Count, plaintext.Visible(plaintext.Requester(u.Requester)), u.Last.Format(time.RFC3339))
+	}
+}
+
+// tenantActCommand makes the command of an act. Its caller binds further flags to the request.
+func tenantActCommand(act kms.TenantAct, short string, request *kms.TenantRequest) *cobra.Command {
+	var v client.View
+	c := &cobra.Command{Use: string(act) + " NAME|ID", Short: short, Example: "  chancery encryption tenant " + string(act) + " tenant-42"}
+	c.RunE = func(c *cobra.Command, args []string) (err error) {
+		if request.Key, err = command.OneName(c, args); err != nil {
+			return err
+		}
+		var raw json.RawMessage
+		if err := v.API.Post(c.Context(), tenantsPath+"/"+string(act), request, &raw); err != nil {
+			return withWhoMay(act, err)
+		}
+		var k kms.TenantDescription
+		return v.Print(c, raw, &k, func(w io.Writer) {
+			fmt.Fprintf(w, "tenant key %s (%s): version %d, %s\n",
+				plaintext.Visible(k.Name), plaintext.Visible(k.ID), len(k.Versions), tenantState(k))
+		})
+	}
+	v.Flags(c)
+	command.CompleteArg(c, command.NoWords)
+	return command.Needs(c, act.Permission())
+}
+
+// withWhoMay explains the server's refusal of a creator's act to a caller without the role encrypt, such as a crypto officer.
+func withWhoMay(act kms.TenantAct, err error) error {
+	answer, _ := errors.AsType[client.StatusError](err)
+	lacksRole := answer.Status == http.StatusForbidden && strings.Contains(answer.Error(), string(admin.SealData))
+	if !lacksRole {
+		return err
+	}
+	return fmt.Errorf("%w. Only the creators that a family's policy lists may %s its keys; "+
+		"a crypto officer stops one with chancery encryption tenant disable", err, act)
+}
+
+func withReason(act kms.TenantAct, short string) *cobra.Command {
+	var request kms.TenantRequest
+	c := tenantActCommand(act, short, &request)
+	c.Flags().StringVar(&request.Reason, "reason", "", "the reason, recorded in the audit log")
+	return c
+}
+
+func tenantCreateCommand() *cobra.Command {
+	var request kms.TenantRequest
+	c := tenantActCommand(kms.CreateAct, "Create a tenant key in a family that lists you among its creators", &request)
+	c.Use = "create NAME"
+	familyFlag(c, &request.Family, "the family, if more than one has this name")
+	c.Flags().BoolVar(&request.MACOnly, "hmac", false, "a key that makes HMACs, and does not encrypt")
+	return c
+}
+
+func tenantRecoverCommand() *cobra.Command {
+	var request kms.TenantRequest
+	var from string
+	c := tenantActCommand(kms.RecoverAct, "Bring back a tenant key that a restore has lost, from one of its ciphertexts", &request)
+	c.Use = "recover NAME --family KEY --from FILE"
+	c.Long = "Only the header of the ciphertext is sent. If another key has the name by now, the recovered one still decrypts under it.\n" +
+		"The server cannot know whether the key had been disabled or deleted: check that first.\n\n" + c.Long
+	c.Example += " --family customers --from invoice.sealed"
+	post := c.RunE
+	c.RunE = func(c *cobra.Command, args []string) error {
+		if _, err := command.OneName(c, args); err != nil {
+			return err
+		}
+		if request.Family == "" || from == "" {
+			return exit.Errorf(exit.Usage, "give --family KEY and --from FILE")
+		}
+		err := convertFile(c, from, stdio, func(_ io.Writer, in io.Reader) error {
+			head, err := io.ReadAll(io.LimitReader(in, blob.SearchLimit))
+			if headers := blob.FindHeaders(head); len(headers) > 0 {
+				request.Ciphertext = headers[0].Bytes()
+			}
+			return err
+		})
+		if err != nil {
+			return err
+		}
+		if request.Ciphertext == nil {
+			return fmt.Errorf("%s has no ciphertext of Chancery in its first MiB", from)
+		}
+		return post(c, args)
+	}
+	familyFlag(c, &request.Family, "the encryption key below which the key was created")
+	c.Flags().StringVar(&from, "from", "", "a file with a ciphertext of the key, best one of its newest version; - for standard input")
+	c.Flags().StringVar(&request.Reason, "reason", "", "the reason, recorded in the audit log")
+	return c
+}

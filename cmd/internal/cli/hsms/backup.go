@@ -1,0 +1,155 @@
+package hsms
+
+import (
+	"fmt"
+	"net/url"
+	"os"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"chancery/admin"
+	"chancery/api"
+	"chancery/audit"
+	"chancery/cmd/internal/cli/approve"
+	"chancery/cmd/internal/cli/command"
+	"chancery/internal/exit"
+	"chancery/internal/plaintext"
+	"chancery/ops/backup"
+)
+
+func hsmBackupCommand() *cobra.Command {
+	var g approve.Request
+	var b backupRequest
+	c := &cobra.Command{
+		Use: "backup RECIPIENT", Short: "Back up keys: encrypt them for a backup token, and write them to a manifest file",
+		Example: "  chancery hsm backup far --designate\n" +
+			"  chancery hsm backup far --wait --out backups\n" +
+			"  chancery hsm backup far --verify",
+		Long: "RECIPIENT is one of hsm.backups: a token outside the cluster. --designate asks the officers to make it a\n" +
+			"recipient; from then on every new key is wrapped to it when generated, so it must be reachable with both PINs\n" +
+			"at that time. Without --designate the command asks the officers to wrap the keys that it does not have yet (exit code\n" +
+			"5 while they decide), or, if it has them all, writes manifest and proof into --out: two files that only that\n" +
+			"token can use. Copy them to where the token is.",
+		RunE: func(c *cobra.Command, args []string) error {
+			name, err := command.OneName(c, args)
+			if err != nil {
+				return err
+			}
+			if b.designate && b.remove || (b.designate || b.remove) && (b.verify || c.Flags().Changed("out")) {
+				return exit.Errorf(exit.Usage, "--designate and --remove cannot be combined with other flags")
+			}
+			return b.run(c, &g, name)
+		},
+	}
+	g.Flags(c)
+	c.Flags().BoolVar(&b.designate, "designate", false, "ask the officers to make it a recipient")
+	c.Flags().BoolVar(&b.remove, "remove", false, "ask the officers to stop wrapping keys to it; existing backups are kept")
+	c.Flags().BoolVar(&b.verify, "verify", false, "also verify every key on the backup token")
+	b.out = "."
+	command.OutFlag(c, &b.out, "folder for manifest and proof")
+	command.CompleteArg(c, recipientNames)
+	return command.Needs(c, admin.ReadBackups, admin.ManageBackups, admin.ReadApprovals, admin.Propose)
+}
+
+type backupRequest struct {
+	designate, remove, verify bool
+	out                       string
+}
+
+func (b *backupRequest) run(c *cobra.Command, g *approve.Request, name string) error {
+	ctx, base := c.Context(), "/api/v1/hsm/backups"
+	if b.designate {
+		var p admin.RecipientParameters
+		if err := g.API.Get(ctx, "/api/v1/hsm/backup-candidates/"+url.PathEscape(name), &p); err != nil {
+			return err
+		}
+		err := g.Run(c, admin.BackupRecipient, p)
+		if g.Ledger != (audit.LedgerID{}) {
+			fmt.Fprintf(c.ErrOrStderr(), "ledger   %x\n\nKeep the ledger's id with the officers: a restore from this token asks for it.\n",
+				g.Ledger)
+		}
+		return err
+	}
+	var list api.BackupRecipients
+	if err := g.API.Get(ctx, base, &list); err != nil {
+		return err
+	}
+	var rec *api.BackupRecipient
+	for i := range list.Recipients {
+		if r := &list.Recipients[i]; r.Name == name && !r.Removed {
+			rec = r
+		}
+	}
+	if rec == nil {
+		return fmt.Errorf("there is no backup recipient %s; designate it first: %s hsm backup %s --designate",
+			plaintext.Visible(name), command.Program(), plaintext.ShellQuote(name))
+	}
+	if b.remove {
+		return g.Run(c, admin.RemoveRecipient, admin.RecipientParameters{Name: rec.Name, Serial: rec.Serial})
+	}
+	if dry, _ := c.Flags().GetBool("dry-run"); !dry {
+		if err := os.MkdirAll(b.out, 0o700); err != nil {
+			return fmt.Errorf("--out: %w", err)
+		}
+	}
+	if len(rec.Missing) > 0 {
+		fmt.Fprintf(c.ErrOrStderr(), "%s lacks %s\n", plaintext.Visible(name), plaintext.Visible(strings.Join(rec.Missing, ", ")))
+		if err := g.Run(c, admin.Backup, admin.BackupParameters{Recipient: name, Serial: rec.Serial}); err != nil {
+			return err
+		}
+	}
+	path := base + "/" + url.PathEscape(name)
+	g.API.Slow = true // many keys, big CRLs
+	p := command.ProgressOf(c)
+	defer p.End()
+	if b.verify {
+		var checks api.BackupChecks
+		p.Show("verifying every key on %s", name)
+		if err := g.API.Post(ctx, path+"/verify", struct{}{}, &checks); err != nil {
+			return err
+		}
+		if bad := backup.FailedChecks(checks.Keys); len(bad) > 0 {
+			return exit.Errorf(exit.Verify, "keys could not be restored: %s", plaintext.Visible(strings.Join(bad, "; ")))
+		}
+	}
+	var m api.BackupManifest
+	p.Show("writing the manifest")
+	if err := g.API.Post(ctx, path+"/manifest", struct{}{}, &m); err != nil {
+		return err
+	}
+	p.End()
+	opened, err := backup.Open(m.Manifest, m.Proof)
+	if err != nil {
+		return exit.Errorf(exit.Verify, "the server's manifest: %w", err)
+	}
+	file, err := backup.Save(b.out, m)
+	if err != nil {
+		return err
+	}
+	_, err = fmt.Fprintf(c.OutOrStdout(),
+		"manifest %s\nproof    %s\nkeys     %d, for token %s only\nsha256   %x\nledger   %x\n\n"+
+			"Keep the ledger's id separate from these files: a restore asks for it.\n", file,
+		strings.TrimSuffix(file, backup.ManifestSuffix)+
+			backup.ProofSuffix, len(opened.WrappedKeys), plaintext.Visible(opened.Recipient.Serial), opened.Hash, opened.LedgerID)
+	return err
+}
+
+func hsmRetireCommand() *cobra.Command {
+	var g approve.Request
+	c := &cobra.Command{
+		Use: "retire --reason TEXT", Short: "Ask the officers to retire this cluster because another has taken over its keys",
+		Example: "  chancery hsm retire --reason \"moved to the new cluster\"",
+		Long: "Every HSM is fenced permanently: nothing is signed here any more, even after a restart. Do it before the CA\n" +
+			"that was restored elsewhere goes into service. The keys stay on the tokens: wipe those with the vendor's tools.",
+		Args: command.NoArgs,
+		RunE: func(c *cobra.Command, _ []string) error {
+			if g.Reason == "" {
+				return exit.Errorf(exit.Usage, "--reason is needed: it is recorded in the audit log")
+			}
+			return g.Run(c, admin.RetireCluster, admin.RetireParameters{Reason: g.Reason})
+		},
+	}
+	g.Flags(c)
+	return command.Needs(c, admin.ReadApprovals, admin.Propose)
+}

@@ -1,0 +1,66 @@
+package hsms
+
+import (
+	"context"
+	"slices"
+
+	"github.com/spf13/cobra"
+
+	"chancery/api"
+	"chancery/cmd/internal/cli/client"
+	"chancery/cmd/internal/cli/command"
+)
+
+// collectingMembers returns the members whose ceremonies wait for shares.
+func collectingMembers(ctx context.Context, c *cobra.Command) (out []string) {
+	var list api.Ceremonies
+	if !client.FetchForCompletion(ctx, c, "/api/v1/hsm/ceremonies", &list) {
+		return nil
+	}
+	for _, one := range list.Ceremonies {
+		if !one.Device {
+			out = append(out, command.Described(one.Member, client.WaitsFor(one)))
+		}
+	}
+	return out
+}
+
+// recipientNames returns the designated recipients and, with --designate, what the configuration of this machine names
+// besides.
+func recipientNames(ctx context.Context, c *cobra.Command) (out []string) {
+	var list api.BackupRecipients
+	if !client.FetchForCompletion(ctx, c, "/api/v1/hsm/backups", &list) {
+		return nil
+	}
+	var known []string
+	for _, r := range list.Recipients {
+		if !r.Removed {
+			known = append(known, r.Name)
+			out = append(out, command.Described(r.Name, "token "+r.Serial))
+		}
+	}
+	if designate, err := c.Flags().GetBool("designate"); err == nil && designate {
+		out = nil
+		for _, m := range command.LocalConfig(c).HSM.Backups {
+			if !slices.Contains(known, m.Name) {
+				out = append(out, command.Described(m.Name, "not designated yet"))
+			}
+		}
+	}
+	return out
+}
+
+// candidateMembers are members that the configuration of this machine names and the server
+// does not have.
+func candidateMembers(ctx context.Context, c *cobra.Command) (out []string) {
+	var list api.MemberList
+	if !client.FetchForCompletion(ctx, c, "/api/v1/hsm/members", &list) {
+		return nil
+	}
+	for _, m := range command.LocalConfig(c).HSM.Members {
+		if !slices.ContainsFunc(list.Members, func(v api.Member) bool { return v.Name == m.Name }) {
+			out = append(out, command.Described(m.Name, "not an HSM yet"))
+		}
+	}
+	return out
+}

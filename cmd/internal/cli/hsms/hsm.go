@@ -1,0 +1,431 @@
+// Package hsms has the commands of chancery hsm that go through the server: members, shares and backups.
+package hsms
+
+import (
+	"cmp"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net/url"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"chancery/admin"
+	"chancery/api"
+	"chancery/cmd/internal/cli/approve"
+	"chancery/cmd/internal/cli/client"
+	"chancery/cmd/internal/cli/command"
+	"chancery/cmd/internal/cmdline"
+	"chancery/hsmstore"
+	"chancery/internal/exit"
+	"chancery/internal/plaintext"
+)
+
+// Command returns chancery hsm.
+func Command() *cobra.Command {
+	c := &cobra.Command{Use: "hsm", Short: "Manage the HSMs and their backups"}
+	drain := memberAction("drain", "Take an HSM out of service for maintenance; operations in progress finish first",
+		client.MemberNames(hsmstore.Starting, hsmstore.Up, hsmstore.Suspect, hsmstore.Down, hsmstore.Inactive))
+	drain.Flags().Bool("force", false, "even if it is the last HSM that can sign with some key")
+	c.AddCommand(hsmListCommand(), hsmInfoCommand(), hsmAddCommand(), drain, hsmRemoveCommand(), hsmActivateCommand(),
+		memberAction("deactivate", "Deactivate an offline HSM now", client.MemberNames(hsmstore.Up)),
+		memberAction("fence", "Stop using an HSM that you no longer trust, immediately",
+			client.MemberNames(hsmstore.Starting, hsmstore.Up, hsmstore.Suspect, hsmstore.Down, hsmstore.Out, hsmstore.Inactive)),
+		memberAction("admit", "Return a drained or fenced HSM to service after verifying each of its keys",
+			client.MemberNames(hsmstore.Out, hsmstore.Fenced)),
+		hsmVerifyCommand(), hsmSplitCommand(), hsmShareCommand(), hsmCeremoniesCommand())
+	c.AddCommand(hsmBackupCommand(), hsmRetireCommand())
+	return c
+}
+
+func memberAction(act, short string, names command.Words) *cobra.Command {
+	var r client.Remote
+	c := r.ActCommand(act, "NAME", short, "HSM", "/api/v1/hsm/members/", names)
+	c.Example = "  chancery hsm " + act + ` alpha --reason "ticket 4711"`
+	return command.Needs(c, admin.ManageHSM)
+}
+
+// activationEnd returns when an offline member becomes inactive again.
+func activationEnd(m *api.Member) string {
+	if m.Until.IsZero() {
+		return ""
+	}
+	return "officers activated it until " + m.Until.Format(time.RFC3339)
+}
+
+// whyState explains the state of a member, with the cure if it is down.
+func whyState(m *api.Member) string {
+	if m.Cure != "" {
+		return m.Why + "; " + m.Cure
+	}
+	return cmp.Or(m.Why, activationEnd(m))
+}
+
+// MemberPath returns the path of a member in the API.
+func MemberPath(name string) string { return "/api/v1/hsm/members/" + url.PathEscape(name) }
+
+func hsmListCommand() *cobra.Command {
+	var v client.View
+	c := &cobra.Command{
+		Use:     "list",
+		Short:   "List the HSMs and their states",
+		Example: "  chancery hsm list",
+		Args:    command.NoArgs,
+		RunE: func(c *cobra.Command, _ []string) error {
+			var list api.MemberList
+			return v.Show(c, "/api/v1/hsm/members", &list, func(w io.Writer) {
+				fmt.Fprintln(w, "NAME\tSTATE\tSESSIONS\tIN FLIGHT\tSIGNATURES\tKEYS\tSINCE\tWHY")
+				for _, m := range list.Members {
+					fmt.Fprintf(w, "%s\t%s\t%d\t%d\t%d\t%d of %d\t%s\t%s\n",
+						plaintext.Visible(m.Name), plaintext.Visible(string(m.State)), m.Sessions,
+						m.InFlight, m.Signatures, m.Ready, m.Keys, m.Since.Format(time.RFC3339), plaintext.Visible(whyState(&m)))
+				}
+			})
+		},
+	}
+	v.Flags(c)
+	return command.Needs(c, admin.ReadHSM)
+}
+
+func hsmInfoCommand() *cobra.Command {
+	var v client.View
+	c := &cobra.Command{
+		Use:     "show NAME",
+		Aliases: []string{"info"},
+		Short:   "Show an HSM's token, worker and keys",
+		Example: "  chancery hsm show alpha",
+		RunE: func(c *cobra.Command, args []string) error {
+			name, err := command.OneName(c, args)
+			if err != nil {
+				return err
+			}
+			var m api.Member
+			return v.Show(c, MemberPath(name), &m, func(w io.Writer) {
+				for _, line := range [][2]string{
+					{"name", m.Name}, {"state", string(m.State)}, {"since", m.Since.Format(time.RFC3339)},
+					{"why", whyState(&m)}, {"token", m.Label}, {"serial number", m.Serial},
+					{"replication", string(m.Replication)}, {"role", cmp.Or(string(m.Role), "keys of all purposes")},
+					{"sessions", fmt.Sprint(m.Sessions)}, {"worker starts", fmt.Sprint(m.Starts)}, {"signatures", fmt.Sprint(m.Signatures)},
+					{"keys", fmt.Sprintf("%d held, %d ready", m.Keys, m.Ready)}, {"not usable", strings.Join(m.Bad, "; ")},
+				} {
+					fmt.Fprintf(w, "%s\t%s\n", line[0], plaintext.Visible(line[1]))
+				}
+				if m.Replacement != "" {
+					fmt.Fprintf(w, "replaced by\t%s\n", plaintext.Visible(m.Replacement))
+				}
+				for _, l := range m.Profile.Lines() {
+					fmt.Fprintf(w, "profile: %s\t%s\n", l.Name, plaintext.Visible(l.Value))
+				}
+			})
+		},
+	}
+	v.Flags(c)
+	command.CompleteArg(c, client.MemberNames())
+	return command.Needs(c, admin.ReadHSM)
+}
+
+func hsmAddCommand() *cobra.Command {
+	var g approve.Request
+	c := &cobra.Command{
+		Use: "add NAME", Short: "Ask the officers to let a token join the cluster",
+		Example: "  chancery hsm add gamma --reason \"third site\" --wait",
+		Long: "Add the HSM to hsm.members of the server's configuration first; no restart is needed. The server inspects\n" +
+			"its token, and its serial number is part of what the officers sign. When enough have approved, the HSM\n" +
+			"joins while the others keep signing.",
+		RunE: func(c *cobra.Command, args []string) error {
+			name, err := command.OneName(c, args)
+			if err != nil {
+				return err
+			}
+			var p admin.MemberParameters
+			if err := g.API.Get(c.Context(), "/api/v1/hsm/candidates/"+url.PathEscape(name), &p); err != nil {
+				return err
+			}
+			fmt.Fprintf(c.ErrOrStderr(), "token %s, %s %s, firmware %s, label %q\n",
+				plaintext.Visible(p.Serial), plaintext.Visible(p.Manufacturer), plaintext.Visible(p.Model),
+				plaintext.Visible(p.Firmware), plaintext.Visible(p.Label))
+			return g.Run(c, admin.AddMember, p)
+		},
+	}
+	g.Flags(c)
+	command.CompleteArg(c, candidateMembers)
+	return command.Needs(c, admin.ManageHSM, admin.ReadApprovals, admin.Propose)
+}
+
+func hsmRemoveCommand() *cobra.Command {
+	var g approve.Request
+	c := &cobra.Command{
+		Use:     "remove NAME",
+		Short:   "Ask the officers to remove a drained or fenced HSM permanently",
+		Example: "  chancery hsm remove beta --reason \"returned to the vendor\"",
+		RunE: func(c *cobra.Command, args []string) error {
+			name, err := command.OneName(c, args)
+			if err != nil {
+				return err
+			}
+			var m api.Member
+			if err := g.API.Get(c.Context(), MemberPath(name), &m); err != nil {
+				return err
+			}
+			return g.Run(c, admin.RemoveMember, admin.RemoveParameters{Name: name, Serial: m.Serial})
+		},
+	}
+	g.Flags(c)
+	command.CompleteArg(c, client.MemberNames(hsmstore.Out, hsmstore.Fenced, hsmstore.Absent))
+	return command.Needs(c, admin.ReadHSM, admin.ReadApprovals, admin.Propose)
+}
+
+func hsmVerifyCommand() *cobra.Command {
+	var v client.View
+	c := &cobra.Command{
+		Use:     "verify",
+		Short:   "Check every key on every HSM now; exit code 7 if one differs, 6 if an HSM is unreachable",
+		Example: "  chancery hsm verify",
+		Args:    command.NoArgs,
+		RunE: func(c *cobra.Command, _ []string) error {
+			var raw json.RawMessage
+			p := command.ProgressOf(c)
+			p.Show("checking every key on every HSM")
+			err := v.API.Post(c.Context(), "/api/v1/hsm/verify", struct{}{}, &raw)
+			p.End()
+			if err != nil {
+				return err
+			}
+			var d hsmstore.Drift
+			if err := json.Unmarshal(raw, &d); err != nil {
+				return fmt.Errorf("reading the server's response: %w", err)
+			}
+			err = v.Print(c, raw, &d, func(w io.Writer) {
+				fmt.Fprintf(w, "looked at\t%s\n", plaintext.Visible(strings.Join(d.Asked, ", ")))
+				if len(d.Unasked) > 0 {
+					fmt.Fprintf(w, "not up\t%s\n", plaintext.Visible(strings.Join(d.Unasked, ", ")))
+				}
+				for _, f := range d.Findings {
+					fmt.Fprintf(w, "%s\t%s on %s: %s; %s\n",
+						plaintext.Visible(string(f.Kind)), plaintext.Visible(f.Key), plaintext.Visible(f.Member),
+						plaintext.Visible(f.Detail), plaintext.Visible(f.Cure))
+				}
+			})
+			if err == nil && len(d.Findings) > 0 {
+				err = exit.Errorf(exit.Verify, "%d findings", len(d.Findings))
+			}
+			if err == nil && len(d.Unreachable) > 0 {
+				err = exit.Errorf(exit.HSM, "the keys on %s could not be checked; chancery hsm list says why",
+					plaintext.Visible(strings.Join(d.Unreachable, ", ")))
+			}
+			return err
+		},
+	}
+	v.Flags(c)
+	return command.Needs(c, admin.ManageHSM)
+}
+
+func hsmSplitCommand() *cobra.Command {
+	var g approve.Request
+	var threshold int
+	c := &cobra.Command{
+		Use: "split-so-pin NAME --threshold M", Short: "Ask the officers to hold an HSM's SO PIN in shares, M of them needed",
+		Example: "  chancery hsm split-so-pin alpha --threshold 2",
+		Long: "The ceremony generates a new SO PIN that nobody sees and splits it among the officers. Afterwards write\n" +
+			"so_pin: \"shares:\" for the HSM and remove its SO PIN file.",
+		RunE: func(c *cobra.Command, args []string) error {
+			name, err := command.OneName(c, args)
+			if err != nil {
+				return err
+			}
+			return g.Run(c, admin.SplitSOPIN, admin.SplitParameters{Member: name, Threshold: threshold})
+		},
+	}
+	g.Flags(c)
+	c.Flags().IntVar(&threshold, "threshold", 2, "how many officers a ceremony needs, 2 to 20")
+	command.CompleteArg(c, client.MemberNames())
+	command.CompleteFlag(c, "threshold", command.FixedWords("2", "3"))
+	return command.Needs(c, admin.ReadApprovals, admin.Propose)
+}
+
+func hsmCeremoniesCommand() *cobra.Command {
+	var v client.View
+	c := &cobra.Command{
+		Use:     "ceremonies",
+		Short:   "List ceremonies that are waiting for SO PIN shares or for action at the device",
+		Example: "  chancery hsm ceremonies",
+		Args:    command.NoArgs,
+		RunE: func(c *cobra.Command, _ []string) error {
+			var list api.Ceremonies
+			return v.Show(c, "/api/v1/hsm/ceremonies", &list, func(w io.Writer) {
+				fmt.Fprintln(w, "HSM\tUNTIL\tWAITS FOR")
+				for _, one := range list.Ceremonies {
+					fmt.Fprintf(w, "%s\t%s\t%s\n",
+						plaintext.Visible(one.Member), one.Expires.UTC().Format(time.RFC3339), plaintext.Visible(client.WaitsFor(one)))
+				}
+			})
+		},
+	}
+	v.Flags(c)
+	return command.Needs(c, admin.ReadHSM)
+}
+
+func hsmShareCommand() *cobra.Command {
+	var r client.Remote
+	var officer, key string
+	var longest time.Duration
+	c := &cobra.Command{
+		Use:     "share NAME --officer NAME --officer-key FILE",
+		Short:   "Give an officer's share of a PIN to the ceremony or activation waiting for it",
+		Example: "  chancery hsm share alpha --officer ada --officer-key ada.pem",
+		Long: "Decrypts the share on this machine with the officer's key, seals it to the ceremony, and sends it. The server\n" +
+			"never has the officer's key. chancery hsm ceremonies shows what is waiting for the share, for how long and why.",
+		RunE: func(c *cobra.Command, args []string) error {
+			name, err := command.OneName(c, args)
+			if err != nil {
+				return err
+			}
+			approve.FindKey(&r, &officer, &key)
+			if officer == "" || key == "" {
+				return exit.Errorf(exit.Usage, "give --officer NAME and --officer-key FILE")
+			}
+			k, err := admin.LoadOfficerKey(officer, key)
+			if err != nil {
+				return exit.With(exit.Auth, err)
+			}
+			var list api.Ceremonies
+			if err := r.Get(c.Context(), "/api/v1/hsm/ceremonies", &list); err != nil {
+				return err
+			}
+			waiting, err := wantsShare(list.Ceremonies, name, longest, c.Flags().Changed("for"))
+			if err != nil {
+				return err
+			}
+			given := 0
+			for _, one := range waiting {
+				fmt.Fprintln(c.ErrOrStderr(), plaintext.Visible(client.WaitsFor(one)))
+				for _, set := range one.Sets {
+					box, err := set.OpenFor(k, one.Key)
+					if err != nil {
+						return err
+					}
+					var none struct{}
+					if err := r.Post(c.Context(), "/api/v1/hsm/ceremonies/"+url.PathEscape(one.ID)+"/shares",
+						map[string]any{"officer": officer, "set": set.ID, "box": box}, &none); err != nil {
+						return err
+					}
+				}
+				given++
+			}
+			if given == 0 {
+				return fmt.Errorf("no ceremony of HSM %q waits for shares", name)
+			}
+			_, err = fmt.Fprintf(c.OutOrStdout(), "share of officer %s given to %d ceremonies of HSM %s\n", officer, given, name)
+			return err
+		},
+	}
+	r.Flags(c)
+	approve.OfficerFlags(c, &officer, &key)
+	r.Officer, r.OfficerKey = &officer, &key
+	cmdline.Duration(c.Flags(), &longest, "for", DefaultActivation,
+		"the longest activation of an offline HSM that you agree to; 0: none, the share is for another ceremony")
+	command.CompleteArg(c, collectingMembers)
+	return command.Needs(c, admin.ReadHSM, admin.Vote)
+}
+
+// wantsShare returns the ceremonies of a member that an officer's share is for. Anybody who may manage HSM members can ask
+// for an activation: an officer who means something else, or a shorter one, must not give their share to it.
+func wantsShare(all []hsmstore.Collection, member string, longest time.Duration, chosen bool) (out []hsmstore.Collection, err error) {
+	kinds := map[bool]bool{}
+	for _, one := range all {
+		activates := one.Lasts() > 0
+		if one.Member != member || one.Device || chosen && activates != (longest > 0) {
+			continue
+		}
+		if one.Lasts() > longest {
+			return nil, exit.Errorf(exit.Usage, "member %s is to be active for %v, reason: %q; if you agree, pass --for %v",
+				plaintext.Visible(member), one.Lasts(), one.Reason, one.Lasts())
+		}
+		kinds[activates] = true
+		out = append(out, one)
+	}
+	if len(kinds) > 1 {
+		return nil, exit.Errorf(exit.Usage,
+			"an activation of HSM %s waits for shares, as does another ceremony (chancery hsm ceremonies): "+
+				"pass --for DURATION for the activation, --for 0 for the other", plaintext.Visible(member))
+	}
+	return out, nil
+}
+
+func hsmActivateCommand() *cobra.Command {
+	var r client.Remote
+	var reason string
+	var lasts time.Duration
+	var leave, asJSON bool
+	c := &cobra.Command{
+		Use: "activate NAME", Short: "Let officers activate an offline HSM for a limited time",
+		Long: "Waits until enough officers have given their shares, each with chancery hsm share NAME. The HSM can be used until\n" +
+			"the time is up, until chancery hsm deactivate, or until the server stops. CRLs that are due are signed automatically.",
+		Example: "  chancery hsm activate vault --for 30m --reason \"new issuing CA\"\n" +
+			"  chancery hsm share vault --officer ada --officer-key ada.pem",
+		RunE: func(c *cobra.Command, args []string) error {
+			name, err := command.OneName(c, args)
+			if err != nil {
+				return err
+			}
+			if lasts < time.Minute || lasts > hsmstore.MaxActivation {
+				return exit.Errorf(exit.Usage, "--for %v: must be 1m to %v", lasts, hsmstore.MaxActivation)
+			}
+			m, err := Activate(c, &r, name, reason, lasts, !leave)
+			if err != nil {
+				return err
+			}
+			if asJSON {
+				b, err := json.Marshal(map[string]any{"member": m.Name, "until": m.Until})
+				if err != nil {
+					return err
+				}
+				return command.PrintJSON(c.OutOrStdout(), b)
+			}
+			_, err = fmt.Fprintf(c.OutOrStdout(), "member %s is active until %s\n", plaintext.Visible(m.Name), m.Until.Format(time.RFC3339))
+			return err
+		},
+	}
+	r.Flags(c)
+	c.Flags().StringVar(&reason, "reason", "", "the reason, recorded in the audit log")
+	cmdline.Duration(c.Flags(), &lasts, "for", hsmstore.DefaultActivation, "how long the HSM can be used")
+	c.Flags().BoolVar(&leave, "no-wait", false, "exit with code 5 as soon as officers can give their shares")
+	c.Flags().BoolVar(&asJSON, "json", false, "print the result as JSON")
+	command.CompleteArg(c, client.MemberNames(hsmstore.Inactive))
+	return command.Needs(c, admin.ManageHSM, admin.ReadHSM)
+}
+
+// Activate asks for an activation and waits for the officers.
+func Activate(c *cobra.Command, r *client.Remote, name, reason string, lasts time.Duration, wait bool) (m api.Member, err error) {
+	var one hsmstore.Collection
+	if err := r.Post(c.Context(), MemberPath(name)+"/activate", map[string]any{"reason": reason, "minutes": int(lasts / time.Minute)},
+		&one); err != nil {
+		return m, err
+	}
+	fmt.Fprintf(c.ErrOrStderr(), "member %s waits for %s\n", plaintext.Visible(name), plaintext.Visible(client.WaitsFor(one)))
+	if !wait {
+		return m, exit.Errorf(exit.Pending, "member %s waits for the officers' shares", name)
+	}
+	for {
+		if err := r.Get(c.Context(), MemberPath(name), &m); err != nil {
+			return m, err
+		}
+		switch {
+		case m.State == hsmstore.Up:
+			return m, nil
+		case m.State == hsmstore.Inactive && m.Why != "":
+			return m, errors.New(m.Why)
+		}
+		select {
+		case <-time.After(approve.PollEvery):
+		case <-c.Context().Done():
+			return m, c.Context().Err()
+		}
+	}
+}
+
+// DefaultActivation is how long an offline member stays active for the steps of a ceremony.
+const DefaultActivation = 4 * time.Hour

@@ -1,0 +1,33 @@
+package hsms
+
+import (
+	"testing"
+	"time"
+
+	"chancery/hsmstore"
+)
+
+// An officer's share is not given to an activation that the officer did not intend, or to a longer one.
+func TestWantsShare(t *testing.T) {
+	so, long := hsmstore.Collection{ID: "so", Member: "vault"}, hsmstore.Collection{ID: "long", Member: "vault", Minutes: 24 * 60}
+	short, other := hsmstore.Collection{ID: "short", Member: "vault", Minutes: 60}, hsmstore.Collection{ID: "other", Member: "m1"}
+	for name, c := range map[string]struct {
+		all     []hsmstore.Collection
+		longest time.Duration
+		chosen  bool
+		want    string // "": refused
+	}{
+		"an activation":                 {[]hsmstore.Collection{other, short}, DefaultActivation, false, "short"},
+		"a longer one":                  {[]hsmstore.Collection{long}, DefaultActivation, false, ""},
+		"a longer one, agreed to":       {[]hsmstore.Collection{long}, 24 * time.Hour, true, "long"},
+		"a ceremony":                    {[]hsmstore.Collection{so, other}, DefaultActivation, false, "so"},
+		"both":                          {[]hsmstore.Collection{so, short}, DefaultActivation, false, ""},
+		"both, the activation is meant": {[]hsmstore.Collection{so, short}, time.Hour, true, "short"},
+		"both, the other is meant":      {[]hsmstore.Collection{so, long}, 0, true, "so"},
+	} {
+		got, err := wantsShare(c.all, "vault", c.longest, c.chosen)
+		if c.want == "" && err == nil || c.want != "" && (err != nil || len(got) != 1 || got[0].ID != c.want) {
+			t.Errorf("%s: %v, %v", name, got, err)
+		}
+	}
+}

@@ -1,0 +1,71 @@
+package policies
+
+import (
+	"fmt"
+	"io"
+	"strconv"
+
+	"github.com/spf13/cobra"
+
+	"chancery/admin"
+	"chancery/api"
+	"chancery/cmd/internal/cli/client"
+	"chancery/cmd/internal/cli/command"
+	"chancery/internal/plaintext"
+	"chancery/kms"
+)
+
+// PolicyCommands returns the commands of chancery policy that are for all kinds.
+func PolicyCommands() []*cobra.Command {
+	return []*cobra.Command{policyListCommand(), policyShowCommand()}
+}
+
+// encryptionKind is how the kind [kms.PolicyKind] is shown.
+const encryptionKind = "encryption"
+
+func policyListCommand() *cobra.Command {
+	var v client.View
+	c := &cobra.Command{Use: "list", Short: "List the policies in force", Example: "  chancery policy list", Args: command.NoArgs}
+	c.RunE = func(c *cobra.Command, _ []string) error {
+		var list api.PolicyList
+		return v.Show(c, "/api/v1/policies", &list, func(w io.Writer) {
+			fmt.Fprintln(w, "NAME\tKIND\tVERSION\tAUTHOR")
+			for _, p := range list.Policies {
+				if p.Kind == kms.PolicyKind {
+					p.Kind = encryptionKind
+				}
+				version := "built in"
+				if p.Version > 0 {
+					version = strconv.FormatUint(p.Version, 10)
+				}
+				fmt.Fprintf(w, "%s\t%s\t%s\t%s\n",
+					plaintext.Visible(p.Name), plaintext.Visible(p.Kind), version, plaintext.Visible(plaintext.Requester(p.Author)))
+			}
+		})
+	}
+	v.Flags(c)
+	return command.Needs(c, admin.ReadPolicies)
+}
+
+func policyShowCommand() *cobra.Command {
+	var r client.Remote
+	var version uint64
+	c := &cobra.Command{
+		Use: "show KIND NAME", Short: "Print a policy as JSON, for chancery apply", Args: cobra.ExactArgs(2),
+		Example: "  chancery policy show encryption orders\n  chancery policy show provisioner default --version 2",
+	}
+	c.RunE = func(c *cobra.Command, args []string) error {
+		kind := args[0]
+		if kind == encryptionKind {
+			kind = kms.PolicyKind
+		}
+		p, err := fetchPolicy(c, &r, kind, args[1], version)
+		if err != nil {
+			return err
+		}
+		return command.PrintJSON(c.OutOrStdout(), []byte(p.Document))
+	}
+	r.Flags(c)
+	c.Flags().Uint64Var(&version, "version", 0, "an older version or a draft; default: the one in force")
+	return command.Needs(c, admin.ReadPolicies)
+}

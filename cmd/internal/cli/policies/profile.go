@@ -1,0 +1,379 @@
+// Package policies is chancery profile and chancery apply: certificate profiles and the other policies.
+package policies
+
+import (
+	"bytes"
+	"cmp"
+	"encoding/json"
+	"encoding/json/jsontext"
+	"encoding/pem"
+	"errors"
+	"fmt"
+	"io"
+	"net/url"
+	"os"
+	"path/filepath"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"chancery/admin"
+	"chancery/admin/policy"
+	"chancery/api"
+	"chancery/ca"
+	"chancery/ca/certprofile"
+	"chancery/ca/san"
+	"chancery/cmd/internal/cli/approve"
+	"chancery/cmd/internal/cli/client"
+	"chancery/cmd/internal/cli/command"
+	"chancery/cmd/internal/cmdline"
+	"chancery/internal/certfile"
+	"chancery/internal/dn"
+	"chancery/internal/exit"
+	"chancery/internal/jsondoc"
+	"chancery/internal/plaintext"
+	"chancery/internal/safefile"
+	"chancery/internal/textfile"
+)
+
+// Command returns chancery profile.
+func Command() *cobra.Command {
+	c := &cobra.Command{
+		Use: "profile", Short: "Manage profiles: what certificates contain and who gets them",
+		Long: "A profile is a JSON document (docs/certificates/profiles.md). Write one, preview the certificate that a request\n" +
+			"would produce, and ask the officers to activate it.",
+		Example: "  chancery profile show tls-server > web.json\n  chancery profile preview web --file web.json --csr request.pem\n" +
+			"  chancery profile activate web --file web.json",
+	}
+	c.AddCommand(profileListCommand(), profileShowCommand(), profileDraftCommand(), profilePreviewCommand(), profileActivateCommand(),
+		profileRetireCommand(), profileImportCommand())
+	return c
+}
+
+func policyPath(kind, name string) string {
+	return "/api/v1/policies/" + url.PathEscape(kind) + "/" + url.PathEscape(name)
+}
+
+func profileListCommand() *cobra.Command {
+	var v client.View
+	c := &cobra.Command{
+		Use:     "list",
+		Short:   "List the active profiles",
+		Example: "  chancery profile list",
+		Args:    command.NoArgs,
+		RunE: func(c *cobra.Command, _ []string) error {
+			var list api.PolicyList
+			return v.Show(c, "/api/v1/policies", &list, func(w io.Writer) {
+				fmt.Fprintln(w, "NAME\tVERSION\tVALIDITY\tKEYS\tDESCRIPTION")
+				for _, p := range list.Policies {
+					if p.Kind != ca.ProfilePolicy {
+						continue
+					}
+					var s certprofile.Spec
+					if err := json.Unmarshal(p.Document, &s); err != nil {
+						continue // from a newer version
+					}
+					var keys []string
+					for _, k := range s.Keys {
+						keys = append(keys, string(k))
+					}
+					version := "built in"
+					if p.Version > 0 {
+						version = fmt.Sprint(p.Version)
+					}
+					fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\n",
+						plaintext.Visible(p.Name), version, s.Validity,
+						plaintext.Visible(strings.Join(keys, ", ")), plaintext.Visible(s.Description))
+				}
+			})
+		},
+	}
+	v.Flags(c)
+	return command.Needs(c, admin.ReadPolicies)
+}
+
+// fetchPolicy gets a version of a policy; 0: the one in force, or the newest.
+func fetchPolicy(c *cobra.Command, r *client.Remote, kind, name string, version uint64) (api.Policy, error) {
+	var list api.PolicyList
+	if err := r.Get(c.Context(), policyPath(kind, name), &list); err != nil {
+		return api.Policy{}, err
+	}
+	for _, p := range list.Policies {
+		if version == 0 && p.State == policy.Active || version > 0 && p.Version == version {
+			return p, nil
+		}
+	}
+	if version == 0 && len(list.Policies) > 0 {
+		return list.Policies[0], nil
+	}
+	return api.Policy{}, fmt.Errorf("%s %s has no version %d", kind, plaintext.Visible(name), version)
+}
+
+func profileShowCommand() *cobra.Command {
+	var r client.Remote
+	var version uint64
+	c := &cobra.Command{Use: "show NAME", Short: "Print a profile as JSON",
+		Example: "  chancery profile show tls-server > web.json",
+		RunE: func(c *cobra.Command, args []string) error {
+			name, err := command.OneName(c, args)
+			if err != nil {
+				return err
+			}
+			p, err := fetchPolicy(c, &r, ca.ProfilePolicy, name, version)
+			if err != nil {
+				return err
+			}
+			return command.PrintJSON(c.OutOrStdout(), p.Document)
+		}}
+	r.Flags(c)
+	c.Flags().Uint64Var(&version, "version", 0, "an older version or a draft; default: the one in force")
+	command.CompleteArg(c, client.ProfileNames)
+	return command.Needs(c, admin.ReadPolicies)
+}
+
+// ReadFile reads a profile and checks it before it is sent.
+func ReadFile(name, file string) (jsontext.Value, error) {
+	b, err := command.ReadFile(file)
+	if err != nil {
+		return nil, fmt.Errorf("--file: %w", err)
+	}
+	v := jsontext.Value(textfile.Text(b))
+	if err := jsondoc.CheckSpaces(v); err != nil {
+		return nil, exit.Errorf(exit.Usage, "%s: %w", file, err)
+	}
+	if err := v.Canonicalize(); err != nil {
+		return nil, exit.Errorf(exit.Usage, "%s is not valid JSON: %w", file, err)
+	}
+	if member := jsondoc.MissingValue(v); member != "" {
+		return nil, exit.Errorf(exit.Usage, "%s: %s has no value; give it one, or remove the line", file, member)
+	}
+	if err := ca.CheckProfile(name, v); err != nil {
+		return nil, exit.Errorf(exit.Usage, "%s: %w", file, err)
+	}
+	return v, nil
+}
+
+func profileDraftCommand() *cobra.Command {
+	var r client.Remote
+	var file string
+	c := &cobra.Command{
+		Use:     "draft NAME --file FILE",
+		Short:   "Save a draft on the server without activating it",
+		Example: "  chancery profile draft web --file web.json",
+		RunE: func(c *cobra.Command, args []string) error {
+			name, err := command.OneName(c, args)
+			if err != nil {
+				return err
+			}
+			doc, err := ReadFile(name, file)
+			if err != nil {
+				return err
+			}
+			var p api.Policy
+			if err := r.Post(c.Context(), policyPath(ca.ProfilePolicy, name),
+				map[string]any{"document": doc}, &p); err != nil {
+				return err
+			}
+			_, err = fmt.Fprintf(c.OutOrStdout(), "profile %s version %d is %s\n",
+				plaintext.Visible(p.Name), p.Version, plaintext.Visible(string(p.State)))
+			return err
+		},
+	}
+	r.Flags(c)
+	c.Flags().StringVar(&file, "file", "", "`FILE` with the profile, JSON")
+	command.CompleteArg(c, client.ProfileNames)
+	return command.Needs(c, admin.WritePolicies)
+}
+
+func profilePreviewCommand() *cobra.Command {
+	var r client.Remote
+	var file, csrFile, issuer string
+	var asJSON bool
+	c := &cobra.Command{
+		Use: "preview NAME --csr FILE", Short: "Preview the certificate for a CSR; nothing is signed or stored",
+		Example: "  chancery profile preview web --file web.json --csr request.pem",
+		RunE: func(c *cobra.Command, args []string) error {
+			name, err := command.OneName(c, args)
+			if err != nil {
+				return err
+			}
+			if csrFile == "" {
+				return exit.Errorf(exit.Usage, "--csr is missing: give the file with the request to preview")
+			}
+			csr, err := readRequest(csrFile)
+			if err != nil {
+				return exit.Errorf(exit.Usage, "--csr: %w", err)
+			}
+			body := map[string]any{"csr": csr, "issuer": issuer}
+			if file != "" {
+				doc, err := ReadFile(name, file)
+				if err != nil {
+					return err
+				}
+				body["document"] = doc
+			}
+			var raw json.RawMessage
+			if err := r.Post(c.Context(), "/api/v1/profiles/"+url.PathEscape(name)+"/preview", body, &raw); err != nil {
+				return err
+			}
+			if asJSON {
+				return command.PrintJSON(c.OutOrStdout(), raw)
+			}
+			var p api.Preview
+			if err := json.Unmarshal(raw, &p); err != nil {
+				return fmt.Errorf("reading the server's response: %w", err)
+			}
+			return showCertificate(c, p)
+		},
+	}
+	r.Flags(c)
+	c.Flags().StringVar(&csrFile, "csr", "", "`FILE` with the CSR, PEM")
+	c.Flags().StringVar(&file, "file", "", "`FILE` with a profile that is not in force, JSON")
+	c.Flags().StringVar(&issuer, "issuer", "", "issuer to use; default: the profile's")
+	c.Flags().BoolVar(&asJSON, "json", false, "print the server's response")
+	command.CompleteArg(c, client.ProfileNames)
+	return command.Needs(c, admin.ReadPolicies)
+}
+
+// readRequest reads a certification request in any form and returns it as PEM.
+func readRequest(path string) (string, error) {
+	b, err := command.ReadFile(path)
+	if err != nil {
+		return "", err
+	}
+	der, err := certfile.Request(b)
+	if err != nil {
+		return "", fmt.Errorf("%s: %w", path, err)
+	}
+	return string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE REQUEST", Bytes: der})), nil
+}
+
+// showCertificate prints what a certificate says, and the certificate.
+func showCertificate(c *cobra.Command, p api.Preview) error {
+	block, _ := pem.Decode([]byte(p.Certificate))
+	if block == nil {
+		return errors.New("the server's response holds no certificate")
+	}
+	cert, err := certfile.Parse(block.Bytes)
+	if err != nil {
+		return fmt.Errorf("reading the certificate: %w", err)
+	}
+	w := cmdline.NewTable(c.OutOrStdout())
+	var names []string
+	for _, n := range san.Of(cert) {
+		names = append(names, n.Typed())
+	}
+	for _, line := range [][2]string{{"issuer", p.Issuer}, {"subject", dn.Text(cert.RawSubject)}, {"names", strings.Join(names, " ")},
+		{"valid", cert.NotBefore.Format(time.RFC3339) + " to " + cert.NotAfter.Format(time.RFC3339) + ", inclusive"},
+		{"CRL", strings.Join(cert.CRLDistributionPoints, " ")}, {"OCSP", strings.Join(cert.OCSPServer, " ")},
+		{"left out", strings.Join(p.LeftOut, ", ")}, {"lint notices", strings.Join(p.Notices, " ")}} {
+		if line[1] != "" {
+			fmt.Fprintf(w, "%s\t%s\n", line[0], plaintext.Visible(line[1]))
+		}
+	}
+	if err := w.Flush(); err != nil {
+		return err
+	}
+	return pem.Encode(c.OutOrStdout(), block)
+}
+
+func profileActivateCommand() *cobra.Command {
+	var g approve.Request
+	var file string
+	var version uint64
+	c := &cobra.Command{
+		Use: "activate NAME", Short: "Ask the officers to activate a profile",
+		Example: "  chancery profile activate web --file web.json --wait",
+		Long:    "The officers sign the exact text of the profile. Existing certificates are not affected.",
+		RunE: func(c *cobra.Command, args []string) error {
+			name, err := command.OneName(c, args)
+			if err != nil {
+				return err
+			}
+			var doc jsontext.Value
+			if file != "" {
+				if doc, err = ReadFile(name, file); err != nil {
+					return err
+				}
+			} else {
+				if version == 0 {
+					return exit.Errorf(exit.Usage, "give --file FILE, or --version N of a draft")
+				}
+				p, err := fetchPolicy(c, &g.API, ca.ProfilePolicy, name, version)
+				if err != nil {
+					return err
+				}
+				doc = jsontext.Value(bytes.Clone(p.Document))
+				if err := doc.Canonicalize(); err != nil {
+					return err
+				}
+			}
+			return g.Run(c, admin.ChangePolicy,
+				policy.Parameters{Changes: []policy.Change{{Kind: ca.ProfilePolicy, Name: name, Document: doc}}})
+		},
+	}
+	g.Flags(c)
+	c.Flags().StringVar(&file, "file", "", "`FILE` with the profile, JSON")
+	c.Flags().Uint64Var(&version, "version", 0, "activate this draft or older version, instead of --file")
+	command.CompleteArg(c, client.ProfileNames)
+	return command.Needs(c, admin.ReadPolicies, admin.ReadApprovals, admin.Propose)
+}
+
+func profileRetireCommand() *cobra.Command {
+	var g approve.Request
+	c := &cobra.Command{
+		Use: "retire NAME", Short: "Ask the officers to deactivate a profile",
+		Example: "  chancery profile retire web --reason \"replaced by tls-server\"",
+		Long:    "If a built-in profile has the same name, it applies again.",
+		RunE: func(c *cobra.Command, args []string) error {
+			name, err := command.OneName(c, args)
+			if err != nil {
+				return err
+			}
+			return g.Run(c, admin.ChangePolicy, policy.Parameters{Changes: []policy.Change{{Kind: ca.ProfilePolicy, Name: name}}})
+		},
+	}
+	g.Flags(c)
+	command.CompleteArg(c, client.ProfileNames)
+	return command.Needs(c, admin.ReadApprovals, admin.Propose)
+}
+
+func profileImportCommand() *cobra.Command {
+	var out string
+	c := &cobra.Command{
+		Use: "import-cfssl FILE --out DIR", Short: "Convert a cfssl configuration to profiles",
+		Long: "Each signing profile becomes a file profiles/NAME.json in DIR, ready for chancery apply. " +
+			"Settings with no equivalent are reported.",
+		Example: "  chancery profile import-cfssl ca-config.json --out policies && chancery apply -f policies --plan",
+		RunE: func(c *cobra.Command, args []string) error {
+			if len(args) != 1 || out == "" {
+				return exit.Errorf(exit.Usage, "give one FILE and --out DIR")
+			}
+			b, err := command.ReadFile(args[0])
+			if err != nil {
+				return err
+			}
+			found, notes, err := certprofile.ImportCFSSL(textfile.Text(b))
+			if err != nil {
+				return exit.Errorf(exit.Usage, "%s: %w", args[0], cmp.Or(jsondoc.CheckSpaces(textfile.Text(b)), err))
+			}
+			dir := filepath.Join(out, "profiles")
+			if err := os.MkdirAll(dir, 0o755); err != nil {
+				return err
+			}
+			for _, p := range found {
+				if err := safefile.Write(filepath.Join(dir, p.Name+".json"), p.JSON, 0o644); err != nil {
+					return err
+				}
+				fmt.Fprintf(c.OutOrStdout(), "%s\n", filepath.Join(dir, p.Name+".json"))
+			}
+			for _, n := range notes {
+				fmt.Fprintf(c.ErrOrStderr(), "%s\n", plaintext.Visible(n))
+			}
+			return nil
+		},
+	}
+	command.OutFlag(c, &out, "folder for the policies")
+	return command.NeedsNone(c, "turns one file into others")
+}

@@ -1,0 +1,330 @@
+// Package serviceaccounts is chancery service-account: the access of programs to the API.
+package serviceaccounts
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"fmt"
+	"net/url"
+	"regexp"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"chancery/admin"
+	"chancery/api"
+	"chancery/cmd/internal/cli/client"
+	"chancery/cmd/internal/cli/command"
+	"chancery/cmd/internal/cli/officer"
+	"chancery/cmd/internal/cmdline"
+	"chancery/internal/exit"
+	"chancery/internal/plaintext"
+	"chancery/internal/textfile"
+	"chancery/kms"
+)
+
+// Command returns chancery machine.
+func Command() *cobra.Command {
+	c := &cobra.Command{
+		Use: "service-account", Aliases: []string{"machine"}, Short: "Manage the API tokens and client certificates of programs",
+		Long: "Each service account has roles, an expiry and an owner (its creator). It can do no more than its owner may grant,\n" +
+			"and its owner cannot approve its requests. It cannot create other service accounts.",
+	}
+	c.AddCommand(machineNewToken(), machineAddCertificate(), machineList(), machineRenew(), machineRevoke(),
+		machineRotate(), machineRenewOwn(), machineAdopt(), machineCfsslKey(), machineAWSKey())
+	return c
+}
+
+// machineMaker is what both ways of granting machine access have in common.
+type machineMaker struct {
+	r         client.Remote
+	roles     []string
+	lifetime  time.Duration
+	tokenLife time.Duration
+	json      bool
+}
+
+func (m *machineMaker) flags(c *cobra.Command) {
+	m.r.Flags(c)
+	officer.RoleFlags(c, &m.roles)
+	cmdline.Duration(c.Flags(), &m.lifetime, "lifetime", 90*24*time.Hour, "how long it is valid, at most 8784h")
+	c.Flags().BoolVar(&m.json, "json", false, "print the server's response")
+}
+
+func (m *machineMaker) make(c *cobra.Command, name, certificate string) (one api.Machine, raw json.RawMessage, err error) {
+	roles, err := officer.ParseRoles(m.roles)
+	if err != nil {
+		return one, nil, err
+	}
+	m.warnOfMissingKeys(c, roles)
+	if len(m.roles) == 0 {
+		return one, nil, exit.Errorf(exit.Usage, "give at least one --role")
+	}
+	body := map[string]any{"name": name, "roles": m.roles, "lifetime": int64(m.lifetime / time.Second)}
+	if m.tokenLife != 0 {
+		body["token_lifetime"] = wholeSeconds(m.tokenLife)
+	}
+	if certificate != "" {
+		body["certificate"] = certificate
+	}
+	if err := m.r.Post(c.Context(), "/api/v1/machines", body, &raw); err != nil {
+		return one, nil, err
+	}
+	if err := json.Unmarshal(raw, &one); err != nil {
+		return one, nil, fmt.Errorf("reading the server's response: %w", err)
+	}
+	return one, raw, nil
+}
+
+// warnOfMissingKeys catches a misspelt key. It refuses nothing, because scripts may create the key later.
+func (m *machineMaker) warnOfMissingKeys(c *cobra.Command, roles []admin.Assignment) {
+	var list api.KeyList
+	limited := slices.ContainsFunc(roles, func(a admin.Assignment) bool { return a.Key != "" })
+	if !limited || m.r.Get(c.Context(), "/api/v1/keys", &list) != nil {
+		return
+	}
+	known := map[string]bool{"": true}
+	for _, k := range list.Keys {
+		known[k.Name] = true
+	}
+	for _, a := range roles {
+		if !known[a.Key] {
+			known[a.Key] = true
+			fmt.Fprintf(c.ErrOrStderr(), "warning: there is no key %s yet; check the name, or let chancery connect create both\n", a.Key)
+		}
+	}
+}
+
+func machineNewToken() *cobra.Command {
+	var m machineMaker
+	var out string
+	c := &cobra.Command{
+		Use: "new-token NAME --role ROLE", Short: "Create an API token",
+		Example: "  chancery service-account new-token ci --role signer,key=release --out ci.token\n" +
+			"  chancery service-account new-token shop --role encrypt,key=orders --role decrypt,key=orders",
+		Long: "The token is shown once, or written to a file (0600) with --out. Programs use it with chancery login --token-file.",
+		RunE: func(c *cobra.Command, args []string) error {
+			if len(args) != 1 {
+				return exit.Errorf(exit.Usage, "give one NAME; see chancery service-account new-token --help")
+			}
+			return deliverToken(c, out, m.json, func() (api.Machine, json.RawMessage, error) { return m.make(c, args[0], "") })
+		},
+	}
+	m.flags(c)
+	tokenLifeFlag(c, &m.tokenLife)
+	command.OutOrStdoutFlag(c, &out, "new file for the token; default standard output")
+	return command.Needs(c, admin.ManageMachines)
+}
+
+func machineAddCertificate() *cobra.Command {
+	var m machineMaker
+	var file string
+	c := &cobra.Command{
+		Use: "add-certificate NAME --cert FILE --role ROLE", Short: "Grant access to a client certificate issued by this CA",
+		Example: "  chancery service-account add-certificate deploy --cert deploy.pem --role registration-officer",
+		Long: "The certificate, of profile tls-client, is presented to the admin listener (listen.admin) with --client-cert and " +
+			"--client-key.\nIt is identified by its key and its issuer; a renewed certificate with the same key is accepted too.",
+		RunE: func(c *cobra.Command, args []string) error {
+			if len(args) != 1 || file == "" {
+				return exit.Errorf(exit.Usage, "give one NAME and --cert FILE")
+			}
+			b, err := command.ReadFile(file)
+			if err != nil {
+				return fmt.Errorf("--cert: %w", err)
+			}
+			one, raw, err := m.make(c, args[0], string(textfile.Text(b)))
+			if err != nil {
+				return err
+			}
+			if m.json {
+				return command.PrintJSON(c.OutOrStdout(), raw)
+			}
+			_, err = fmt.Fprintf(c.OutOrStdout(), "%s: certificate of %s, until %s\n",
+				plaintext.Visible(one.ID), plaintext.Visible(one.Name), one.Expires.UTC().Format(time.RFC3339))
+			return err
+		},
+	}
+	m.flags(c)
+	c.Flags().StringVar(&file, "cert", "", "the client certificate, PEM")
+	return command.Needs(c, admin.ManageMachines)
+}
+
+func machineList() *cobra.Command {
+	var r client.Remote
+	var asJSON bool
+	c := &cobra.Command{
+		Use: "list", Short: "List API tokens and client certificates", Args: command.NoArgs,
+		Example: "  chancery service-account list",
+		RunE: func(c *cobra.Command, _ []string) error {
+			var raw json.RawMessage
+			if err := r.Get(c.Context(), "/api/v1/machines", &raw); err != nil {
+				return err
+			}
+			if asJSON {
+				return command.PrintJSON(c.OutOrStdout(), raw)
+			}
+			var list api.MachineList
+			if err := json.Unmarshal(raw, &list); err != nil {
+				return fmt.Errorf("reading the server's response: %w", err)
+			}
+			w := cmdline.NewTable(c.OutOrStdout())
+			fmt.Fprintln(w, "NAME\tSTATE\tROLES\tKIND\tEXPIRES\tLAST USED\tCREATED BY\tID")
+			for _, m := range list.Machines {
+				state, used := "active", "never"
+				if m.Replaced != nil {
+					state = "replaced"
+				}
+				if m.KeyProblem != "" {
+					state = "stopped"
+				}
+				if !m.Expires.After(time.Now()) {
+					state = "expired"
+				}
+				if m.Revoked != nil {
+					state = "revoked"
+				}
+				if m.LastUsed != nil {
+					used = m.LastUsed.UTC().Format(time.RFC3339)
+				}
+				creator, kind := plaintext.Requester(m.Owner), string(m.Kind)
+				if m.Organisation {
+					creator += " (now the organisation's)"
+				}
+				if m.TokenLifetime > 0 && m.Replaced == nil {
+					kind += ", renews until " + m.AccountEnds.UTC().Format(time.DateOnly)
+				}
+				fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\n",
+					plaintext.Visible(m.Name), state, plaintext.Visible(plaintext.Roles(m.Roles)), plaintext.Visible(kind),
+					m.Expires.UTC().Format(time.RFC3339), used, plaintext.Visible(creator), plaintext.Visible(m.ID))
+			}
+			return w.Flush()
+		},
+	}
+	r.Flags(c)
+	c.Flags().BoolVar(&asJSON, "json", false, "print the server's response")
+	return command.Needs(c, admin.ReadMachines)
+}
+
+func machineCfsslKey() *cobra.Command {
+	var file string
+	c := &cobra.Command{
+		Use: "cfssl-key --token-file FILE", Short: "Print the cfssl auth key for an API token", Args: command.NoArgs,
+		Example: "  chancery service-account cfssl-key --token-file ci.token",
+		Long: "Write it into auth_keys of cfssl's configuration (type standard). The server accepts it if its configuration has\n" +
+			"cfssl_auth: true. Unlike the token, the key could be derived by anyone who can read the server's database.",
+		RunE: func(c *cobra.Command, _ []string) error {
+			b, err := command.ReadFile(file)
+			if err != nil {
+				return exit.Errorf(exit.Usage, "--token-file: %w", err)
+			}
+			key, err := admin.MACKey(strings.TrimSpace(string(textfile.Text(b))))
+			if err != nil {
+				return exit.With(exit.Usage, err)
+			}
+			_, err = fmt.Fprintf(c.OutOrStdout(), "%x\n", key)
+			return err
+		},
+	}
+	c.Flags().StringVar(&file, "token-file", "", "`FILE` with the token, as chancery service-account new-token --out writes it")
+	return command.NeedsNone(c, "derives a key from a token")
+}
+
+func machineRevoke() *cobra.Command {
+	var r client.Remote
+	var body api.MachineRevocation
+	c := &cobra.Command{
+		Use: "revoke NAME|ID --reason TEXT", Short: "Revoke a service account's access immediately",
+		Example: "  chancery service-account revoke shop --reason leaked",
+		RunE: func(c *cobra.Command, args []string) error {
+			if len(args) != 1 || body.Reason == "" {
+				return exit.Errorf(exit.Usage, "give one NAME or ID, as chancery service-account list shows it, and --reason")
+			}
+			id, err := idToRevoke(c.Context(), &r, args[0])
+			if err != nil {
+				return err
+			}
+			if err := r.Post(c.Context(), "/api/v1/machines/"+url.PathEscape(id)+"/revoke", body, &json.RawMessage{}); err != nil {
+				return err
+			}
+			done := "revoked"
+			if body.Replaced {
+				done = "its replaced credential is revoked"
+			}
+			_, err = fmt.Fprintf(c.OutOrStdout(), "%s: %s\n", plaintext.Visible(args[0]), done)
+			return err
+		},
+	}
+	r.Flags(c)
+	c.Flags().StringVar(&body.Reason, "reason", "", "the reason, recorded in the audit log")
+	c.Flags().BoolVar(&body.Replaced, "replaced", false, "revoke only the credential that was replaced; otherwise all of them end")
+	return command.Needs(c, admin.ManageMachines, admin.ReadMachines)
+}
+
+var idPattern = regexp.MustCompile(`^[0-9a-f]{16}$`)
+
+// idToRevoke returns the ID for a name or an ID.
+func idToRevoke(ctx context.Context, r *client.Remote, word string) (string, error) {
+	if idPattern.MatchString(word) {
+		return word, nil
+	}
+	one, err := findAccount(ctx, r, word)
+	return accountID(one), err
+}
+
+// findAccount finds a service account by its name or an ID. Of those with that name it takes the active one, or else the newest.
+func findAccount(ctx context.Context, r *client.Remote, word string) (api.Machine, error) {
+	var list api.MachineList
+	if err := r.Get(ctx, "/api/v1/machines", &list); err != nil {
+		return api.Machine{}, err
+	}
+	named := slices.DeleteFunc(list.Machines, func(m api.Machine) bool { return m.Name != word && m.ID != word && m.Account != word })
+	active := slices.DeleteFunc(slices.Clone(named), func(m api.Machine) bool { return m.Revoked != nil || !m.Expires.After(time.Now()) })
+	active = slices.CompactFunc(active, func(a, b api.Machine) bool { return accountID(a) == accountID(b) })
+	switch {
+	case len(named) == 0:
+		return api.Machine{}, fmt.Errorf("there is no service account %s; chancery service-account list shows all", plaintext.Visible(word))
+	case len(active) > 1:
+		return api.Machine{}, fmt.Errorf("%d service accounts have this name; give an ID from chancery service-account list", len(active))
+	case len(active) == 1:
+		return active[0], nil
+	}
+	return named[0], nil
+}
+
+// accountID also suits a server of an earlier release, which names no account.
+func accountID(m api.Machine) string { return cmp.Or(m.Account, m.ID) }
+
+// described returns an account as a request to the officers names it.
+func described(m api.Machine) admin.RenewedMachine {
+	return admin.RenewedMachine{ID: accountID(m), Name: m.Name, Owner: m.Owner, Roles: m.Roles}
+}
+
+func machineAWSKey() *cobra.Command {
+	var r client.Remote
+	var store string
+	c := &cobra.Command{
+		Use: "aws-key --token-file FILE", Short: "Print the AWS access key for an API token", Args: command.NoArgs,
+		Example: "  chancery service-account aws-key --token-file shop.token",
+		Long: "The server derives it from the token and its key aws-access. It has the roles of the token, and ends with it.\n" +
+			"A development server works without that key; generating it there ends the access keys that were printed before.",
+		RunE: func(c *cobra.Command, _ []string) error {
+			var key kms.AccessKey
+			if err := r.Get(c.Context(), "/api/v1/sealing/access-key", &key); err != nil {
+				return err
+			}
+			text := fmt.Appendf(nil, "AWS_ACCESS_KEY_ID=%s\nAWS_SECRET_ACCESS_KEY=%s\n",
+				plaintext.Visible(key.ID), plaintext.Visible(key.Secret))
+			if store != "" {
+				text = key.StoreFile(store)
+			}
+			_, err := c.OutOrStdout().Write(text)
+			return err
+		},
+	}
+	r.Flags(c)
+	c.Flags().StringVar(&store, "xks", "", "print the file that the AWS console reads, for this external key store")
+	return command.NeedsNone(c, "a machine asks for its own key")
+}

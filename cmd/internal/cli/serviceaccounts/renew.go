@@ -1,0 +1,71 @@
+package serviceaccounts
+
+import (
+	"slices"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"chancery/admin"
+	"chancery/api"
+	"chancery/cmd/internal/cli/approve"
+	"chancery/cmd/internal/cli/command"
+	"chancery/cmd/internal/cmdline"
+	"chancery/internal/exit"
+	"chancery/internal/plaintext"
+)
+
+func machineRenew() *cobra.Command {
+	var g approve.Request
+	var life time.Duration
+	c := &cobra.Command{
+		Use: "renew NAME|ID...", Short: "Ask the officers to extend the access of service accounts",
+		Example: "  chancery service-account renew ci shop --for 8760h",
+		Long: "The programs keep their credentials and roles, also if these have expired. The server asks for this automatically\n" +
+			"in the last 30 days of a service account that is in use.",
+		RunE: func(c *cobra.Command, args []string) error {
+			if len(args) == 0 {
+				return exit.Errorf(exit.Usage, "give at least one NAME or ID, as chancery service-account list shows them")
+			}
+			var list api.MachineList
+			if err := g.API.Get(c.Context(), "/api/v1/machines", &list); err != nil {
+				return err
+			}
+			p := admin.RenewMachinesParameters{Until: time.Now().UTC().Add(life).Truncate(time.Second)}
+			for _, word := range args {
+				at := slices.IndexFunc(list.Machines, func(m api.Machine) bool { return m.ID == word || m.Name == word }) // the newest
+				if at < 0 {
+					return exit.Errorf(exit.Failure, "there is no service account %s; chancery service-account "+
+						"list shows all", plaintext.Visible(word))
+				}
+				p.Machines = append(p.Machines, described(list.Machines[at]))
+			}
+			return g.Run(c, admin.RenewMachines, p)
+		},
+	}
+	g.Flags(c)
+	cmdline.Duration(c.Flags(), &life, "for", 365*24*time.Hour, "how long the access lasts from now, at most 8784h")
+	return command.Needs(c, admin.ReadMachines, admin.Propose, admin.ReadApprovals)
+}
+
+func machineAdopt() *cobra.Command {
+	var g approve.Request
+	c := &cobra.Command{
+		Use: "adopt NAME|ID", Short: "Ask the officers to give a service account to the organisation",
+		Example: "  chancery service-account adopt shop --reason \"ada is leaving\"",
+		Long: "It then keeps its access when its creator leaves, or gets it back. Its credentials, roles and name in policies stay.\n" +
+			"It can no longer make requests that need approval, and the officers decide when a person gets a new token for it.",
+		RunE: func(c *cobra.Command, args []string) error {
+			if len(args) != 1 {
+				return exit.Errorf(exit.Usage, "give one NAME or ID, as chancery service-account list shows it")
+			}
+			one, err := findAccount(c.Context(), &g.API, args[0])
+			if err != nil {
+				return err
+			}
+			return g.Run(c, admin.AdoptAccount, admin.AdoptMachineParameters{RenewedMachine: described(one)})
+		},
+	}
+	g.Flags(c)
+	return command.Needs(c, admin.ReadMachines, admin.Propose, admin.ReadApprovals)
+}

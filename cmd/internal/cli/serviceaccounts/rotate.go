@@ -1,0 +1,170 @@
+package serviceaccounts
+
+import (
+	"encoding/json"
+	"fmt"
+	"math"
+	"net/url"
+	"os"
+	"path/filepath"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"chancery/admin"
+	"chancery/api"
+	"chancery/cmd/internal/cli/approve"
+	"chancery/cmd/internal/cli/client"
+	"chancery/cmd/internal/cli/command"
+	"chancery/cmd/internal/cmdline"
+	"chancery/internal/exit"
+	"chancery/internal/plaintext"
+	"chancery/internal/safefile"
+	"chancery/internal/textfile"
+)
+
+func tokenLifeFlag(c *cobra.Command, life *time.Duration) {
+	cmdline.Duration(c.Flags(), life, "token-lifetime", 0, "let the account renew its own tokens, each of which lasts this long")
+}
+
+func overlapFlag(c *cobra.Command, overlap *time.Duration) {
+	cmdline.Duration(c.Flags(), overlap, "overlap", admin.DefaultOverlap, "how long the old credential keeps working, at most 720h")
+}
+
+// wholeSeconds rounds up, so that a fraction does not become 0, and keeps what is out of range so.
+func wholeSeconds(d time.Duration) int32 {
+	if d < 0 {
+		return -1
+	}
+	return int32(min(math.Ceil(d.Seconds()), math.MaxInt32))
+}
+
+// rotation is chancery service-account rotate.
+type rotation struct {
+	g                  approve.Request
+	overlap, tokenLife time.Duration
+	out, cert          string
+}
+
+func machineRotate() *cobra.Command {
+	var r rotation
+	c := &cobra.Command{
+		Use: "rotate NAME|ID", Short: "Give a service account a new credential, while the old one keeps working",
+		Example: "  chancery service-account rotate shop --overlap 48h --out shop-new.token",
+		Long: "Its name, roles and end stay. Only its owner can do this. For an account of the organisation it asks the officers,\n" +
+			"and the token in --out works once they have approved.",
+		RunE: func(c *cobra.Command, args []string) error {
+			if len(args) != 1 {
+				return exit.Errorf(exit.Usage, "give one NAME or ID, as chancery service-account list shows it")
+			}
+			if r.cert != "" && r.out != "" {
+				return exit.Errorf(exit.Usage, "--out takes a token, and with --cert there is none")
+			}
+			one, err := findAccount(c.Context(), &r.g.API, args[0])
+			if err != nil {
+				return err
+			}
+			if one.Organisation {
+				return r.askOfficers(c, one)
+			}
+			return r.asOwner(c, one)
+		},
+	}
+	r.g.Flags(c)
+	overlapFlag(c, &r.overlap)
+	tokenLifeFlag(c, &r.tokenLife)
+	command.OutOrStdoutFlag(c, &r.out, "new file for the token; default standard output")
+	c.Flags().StringVar(&r.cert, "cert", "", "a client certificate, PEM, as the new credential in place of a token")
+	return command.Needs(c, admin.ManageMachines, admin.ReadMachines)
+}
+
+func (r *rotation) asOwner(c *cobra.Command, account api.Machine) error {
+	body := api.RotationRequest{TokenLifetime: int64(wholeSeconds(r.tokenLife))}
+	body.Overlap = new(int64(wholeSeconds(r.overlap)))
+	post := func() (one api.Machine, raw json.RawMessage, err error) {
+		if err := r.g.API.Post(c.Context(), "/api/v1/machines/"+url.PathEscape(accountID(account))+"/rotate", body, &raw); err != nil {
+			return one, nil, err
+		}
+		if err := json.Unmarshal(raw, &one); err != nil {
+			return one, nil, fmt.Errorf("reading the server's response: %w", err)
+		}
+		return one, raw, nil
+	}
+	if r.cert == "" {
+		return deliverToken(c, r.out, r.g.JSON, post)
+	}
+	b, err := command.ReadFile(r.cert)
+	if err != nil {
+		return fmt.Errorf("--cert: %w", err)
+	}
+	if body.Certificate = string(textfile.Text(b)); body.Certificate == "" {
+		return exit.Errorf(exit.Usage, "--cert: %s is empty", r.cert)
+	}
+	one, raw, err := post()
+	if err != nil {
+		return err
+	}
+	if r.g.JSON {
+		return command.PrintJSON(c.OutOrStdout(), raw)
+	}
+	_, err = fmt.Fprintf(c.OutOrStdout(), "%s: certificate of %s, until %s\n",
+		plaintext.Visible(one.ID), plaintext.Visible(one.Name), one.Expires.UTC().Format(time.RFC3339))
+	return err
+}
+
+func (r *rotation) askOfficers(c *cobra.Command, account api.Machine) error {
+	if r.out == "" {
+		return exit.Errorf(exit.Usage,
+			"%s belongs to the organisation, so the officers decide, and only on a token; give --out FILE for it",
+			plaintext.Visible(account.Name))
+	}
+	token := admin.PlanToken()
+	if err := safefile.WriteNew(r.out, []byte(token+"\n"), 0o600); err != nil {
+		return fmt.Errorf("--out: %w", err)
+	}
+	err := r.g.Run(c, admin.RotateAccount, admin.RotateMachineParameters{
+		RenewedMachine: described(account), TokenDigest: admin.TokenDigest(token),
+		Overlap: wholeSeconds(r.overlap), TokenLife: wholeSeconds(r.tokenLife),
+	})
+	if r.g.ID == "" { // no request was made
+		os.Remove(r.out)
+	}
+	return err
+}
+
+func machineRenewOwn() *cobra.Command {
+	var r client.Remote
+	var overlap time.Duration
+	c := &cobra.Command{
+		Use: "renew-token --token-file FILE", Short: "Replace the token in a file with its successor", Args: command.NoArgs,
+		Example: "  chancery service-account renew-token --token-file /etc/shop/chancery.token",
+		Long: "For a service account with a --token-lifetime. Run it from a timer, well within that time, and have the program read\n" +
+			"the file again within --overlap. It is safe to repeat after a failure. The AWS access key changes with the token.",
+		RunE: func(c *cobra.Command, _ []string) error {
+			named := r.TokenFile
+			if named == "" {
+				return exit.Errorf(exit.Usage, "give --token-file FILE, the file whose token is replaced")
+			}
+			file, err := filepath.EvalSymlinks(named)
+			if err != nil {
+				return exit.Errorf(exit.Usage, "--token-file must name a file that can be replaced")
+			}
+			var one api.Machine
+			body := api.OwnTokenRequest{Overlap: new(int64(wholeSeconds(overlap)))}
+			if err := r.Post(c.Context(), "/api/v1/token/renew", body, &one); err != nil {
+				return err
+			}
+			if err := replaceToken(file, one.Token); err != nil {
+				return fmt.Errorf("the new token cannot be written; mend this and repeat the command within the overlap: %w", err)
+			}
+			// Once the new token is used, the old one can no longer renew.
+			if err := r.Get(c.Context(), "/api/v1/whoami", &json.RawMessage{}); err != nil {
+				return fmt.Errorf("the new token is in %s, but trying it failed: %w", named, err)
+			}
+			return reportToken(c, one, named)
+		},
+	}
+	r.Flags(c)
+	overlapFlag(c, &overlap)
+	return command.NeedsNone(c, "a machine renews its own token")
+}

@@ -1,0 +1,84 @@
+package serviceaccounts
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"os"
+	"syscall"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"chancery/api"
+	"chancery/cmd/internal/cli/command"
+	"chancery/internal/plaintext"
+	"chancery/internal/safefile"
+)
+
+// reserve creates the file for a token before the token exists.
+func reserve(out string) error {
+	f, err := os.OpenFile(out, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
+	if err != nil {
+		return fmt.Errorf("--out: %w", err)
+	}
+	return f.Close()
+}
+
+// deliverToken has a token created, and writes it to a new file, or prints it if out is "".
+func deliverToken(c *cobra.Command, out string, asJSON bool, create func() (api.Machine, json.RawMessage, error)) error {
+	if out != "" {
+		if err := reserve(out); err != nil {
+			return err
+		}
+	}
+	one, raw, err := create()
+	if err != nil {
+		if out != "" {
+			os.Remove(out)
+		}
+		return err
+	}
+	if out != "" {
+		if err := safefile.Write(out, []byte(one.Token+"\n"), 0o600); err != nil {
+			return fmt.Errorf("the token was created, but cannot be written; replace it (chancery service-account rotate %s): %w",
+				plaintext.Visible(one.ID), err)
+		}
+		return reportToken(c, one, out)
+	}
+	if asJSON {
+		return command.PrintJSON(c.OutOrStdout(), raw)
+	}
+	if _, err := fmt.Fprintf(c.OutOrStdout(), "%s\n", plaintext.Visible(one.Token)); err != nil {
+		return err
+	}
+	_, err = fmt.Fprintf(c.ErrOrStderr(), "%s: token of %s, shown only now, until %s\n",
+		plaintext.Visible(one.ID), plaintext.Visible(one.Name), one.Expires.UTC().Format(time.RFC3339))
+	return err
+}
+
+func reportToken(c *cobra.Command, one api.Machine, file string) error {
+	_, err := fmt.Fprintf(c.OutOrStdout(), "%s: token of %s in %s, until %s\n",
+		plaintext.Visible(one.ID), plaintext.Visible(one.Name), file, one.Expires.UTC().Format(time.RFC3339))
+	return err
+}
+
+// replaceToken keeps the owner, the group and the mode of the file, since the program must still be able to read it.
+func replaceToken(file, token string) error {
+	info, err := os.Stat(file)
+	if err != nil {
+		return err
+	}
+	f, err := safefile.Temp(file)
+	if err != nil {
+		return err
+	}
+	_, err = f.WriteString(token + "\n")
+	if was, ok := info.Sys().(*syscall.Stat_t); ok && err == nil {
+		err = f.Chown(int(was.Uid), int(was.Gid))
+	}
+	if err != nil {
+		return errors.Join(err, f.Close(), os.Remove(f.Name()))
+	}
+	return safefile.Commit(f, file, info.Mode().Perm())
+}

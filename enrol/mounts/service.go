@@ -1,0 +1,148 @@
+package mounts
+
+import (
+	"context"
+	"runtime"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"golang.org/x/sync/semaphore"
+
+	"chancery/admin"
+	"chancery/admin/policy"
+	"chancery/admin/workload"
+	"chancery/ca"
+	"chancery/internal/refusal"
+)
+
+// Config is what a [Service] works with.
+type Config struct {
+	CA       *ca.Authority
+	Policies func(context.Context) (*policy.Set, error)
+	// Accounts lists the service accounts that have access at a time.
+	Accounts func(ctx context.Context, at time.Time) ([]admin.Machine, error)
+	Dev      bool
+	Now      func() time.Time
+}
+
+// Service serves the mounts in force. Errors are *[refusal.Error] for the caller's mistakes, else those of the CA.
+type Service struct {
+	cfg        Config
+	current    atomic.Pointer[mounts]
+	generating *semaphore.Weighted
+}
+
+type mounts struct {
+	set *policy.Set
+	all []*Mount
+}
+
+// New returns a service.
+func New(cfg Config) *Service {
+	return &Service{cfg: cfg, generating: semaphore.NewWeighted(int64(max(1, runtime.GOMAXPROCS(0)/2)))}
+}
+
+// Mounts lists the mounts in force. Callers do not change them.
+func (s *Service) Mounts(ctx context.Context) ([]*Mount, error) {
+	set, err := s.cfg.Policies(ctx)
+	if err != nil {
+		return nil, err
+	}
+	known := s.current.Load()
+	if known == nil || known.set != set {
+		known = &mounts{set: set, all: MountsOf(set, s.cfg.Dev)}
+		s.current.Store(known)
+	}
+	return known.all, nil
+}
+
+// Find returns the mount that a path is in, or nil, and the rest of the path.
+func (s *Service) Find(ctx context.Context, path string) (m *Mount, rest string, err error) {
+	all, err := s.Mounts(ctx)
+	if err != nil {
+		return nil, "", err
+	}
+	for _, m := range all {
+		if rest, within := strings.CutPrefix(path+"/", m.Path+"/"); within {
+			return m, strings.TrimSuffix(rest, "/"), nil
+		}
+	}
+	return nil, "", nil
+}
+
+// Caller is who asks.
+type Caller struct {
+	admin.Principal
+	Address string
+}
+
+// adminRequester is the admin token in the ledger's entries of certificates.
+const adminRequester = "api:" + admin.AdminToken
+
+func (c Caller) requester() string {
+	if c.Kind == admin.ByAdminToken {
+		return adminRequester
+	}
+	return c.Requester()
+}
+
+func (c Caller) among(requesters []string) bool {
+	return workload.Matches(requesters, c.requester()) || workload.Matches(requesters, c.Requester())
+}
+
+// values are what name rules can use. A service account has only its name.
+func (c Caller) values() map[string]string {
+	if c.Kind == admin.ByMachine {
+		return map[string]string{"account": c.Name}
+	}
+	return c.Claims
+}
+
+// mayAsk checks both the role of Chancery and the list of the mount.
+func (c Caller) mayAsk(what string, requesters []string, on admin.Resource) error {
+	if !c.May(admin.EnrolCertificates, on) {
+		return refusal.New(refusal.Denied, "", "permission denied: %s lacks the role %s for issuer %s and profile %s",
+			c.Requester(), admin.Enroller, on.Issuer, on.Profile)
+	}
+	if !c.among(requesters) {
+		return refusal.New(refusal.Denied, "", "permission denied: %s does not list %s among its requesters", what, c.Requester())
+	}
+	return nil
+}
+
+// RolesOf lists the roles of a mount that a caller may use or read.
+func (m *Mount) RolesOf(c Caller) []string {
+	return slices.DeleteFunc(m.RoleNames(), func(name string) bool {
+		return !c.May(admin.ReadPolicies, admin.Resource{}) && !c.among(m.Roles[name].Requesters)
+	})
+}
+
+// Path returns the name of a mount's issuer, and the certificates from it up to its root.
+func (s *Service) Path(ctx context.Context, m *Mount) (issuer string, path [][]byte, err error) {
+	issuer = m.Issuer
+	if len(m.Roles) > 0 {
+		issuer = s.cfg.CA.Registry.IssuerFor(ctx, m.Roles[m.RoleNames()[0]].Profile, m.Issuer)
+	} else if m.Intermediate != nil {
+		issuer = m.Intermediate.Issuer
+	}
+	if issuer, err = ca.ServingIssuer(ctx, s.cfg.CA.Registry, issuer); err != nil {
+		return "", nil, err
+	}
+	path, err = s.cfg.CA.Registry.PathToRoot(issuer)
+	return issuer, path, err
+}
+
+// CRLs returns the DER of the current CRLs of a mount's issuer: one for each shard.
+func (s *Service) CRLs(ctx context.Context, m *Mount) (crls [][]byte, err error) {
+	issuer, _, err := s.Path(ctx, m)
+	if err != nil {
+		return nil, err
+	}
+	own, err := s.cfg.CA.Publisher.OwnCRLs(ctx, issuer)
+	for _, crl := range own {
+		crls = append(crls, crl.DER)
+	}
+	return crls, err
+}

@@ -1,0 +1,324 @@
+// Package pincheck finds out before a ceremony whether its tokens are there and accept their PINs.
+//
+// Tokens lock or erase themselves after a few wrong PINs. So a PIN whose login failed is never tried again, and the last attempt
+// that a token allows is left to people. Only memory holds which PINs failed, because the hash of a mistyped PIN helps to guess the
+// right one. Other nodes and later processes learn of a failure from the token's flags; see also mark.go.
+//
+// Each login has a process of its own, which gets that one PIN and no mandate. Login state belongs to an application (PKCS#11 v2.40
+// §5.6), so the member's worker keeps signing.
+package pincheck
+
+import (
+	"context"
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"sync"
+	"time"
+
+	"chancery/admin"
+	"chancery/hsmstore/internal/process"
+	"chancery/hsmstore/protocol"
+)
+
+// Token is a token on which a ceremony logs in.
+type Token struct {
+	process.Launcher
+	Serial string
+	SO     bool // the ceremony needs its SO
+	// Outside is set for a token without a worker, which would show that it is there and accepts its user PIN.
+	Outside bool
+}
+
+// Checker remembers what tokens have answered.
+type Checker struct {
+	lock    func(context.Context) (unlock func(), err error)
+	timeout time.Duration // for the check of one account
+
+	asking sync.Mutex // one login at a time
+	mu     sync.Mutex
+	states map[account]state
+	failed map[attempt]error
+}
+
+// New returns a checker that has asked no token yet. lock keeps ceremonies and other checks away, on all nodes.
+func New(lock func(context.Context) (unlock func(), err error)) *Checker {
+	return &Checker{lock: lock, timeout: checkTimeout, states: map[account]state{}, failed: map[attempt]error{}}
+}
+
+// account is the user or the SO of a token.
+type account struct {
+	module, label, serial string
+	so                    bool
+}
+
+// attempt is an account with the hash of a PIN, which may be empty.
+type attempt struct {
+	account
+	pin [32]byte
+}
+
+// state is the outcome of the last check of an account.
+type state struct {
+	checked  attempt
+	passed   time.Time // when nothing was wrong with it; zero: something was
+	away     error     // why the token did not answer
+	hung     time.Time // when it did not answer, and took long over that
+	withheld error     // why the PIN was not tried
+	// suspect is the PIN that the token's count of wrong PINs may be due to. One that was supplied later is taken for its correction.
+	suspect attempt
+}
+
+const (
+	// passedFor spares tokens a login at each sweep while a request waits for something else.
+	passedFor = time.Minute
+	// hungFor leaves a token that hangs alone, because each check holds up all other acts on keys or members.
+	hungFor      = time.Minute
+	checkTimeout = 20 * time.Second
+)
+
+// Check reports why a ceremony could not log in on the tokens. Shares and the vendor's quorum are not checked: people give them once
+// it runs.
+func (c *Checker) Check(ctx context.Context, effort admin.Effort, tokens ...Token) error {
+	var busy error // after the first, because the waits would add up
+	ask := func(l login) {
+		if effort == admin.Probe && busy == nil {
+			busy = c.probe(ctx, l)
+		}
+	}
+	var all []error
+	for _, t := range tokens {
+		t.Launcher = t.Current()
+		all = append(all, c.checkToken(t, ask))
+	}
+	return errors.Join(append(all, busy)...)
+}
+
+// Admit reports why the user must not log in on a token outside the cluster. It is for work that needs no approval, and does not
+// wait for ceremonies. That work is retried unattended, so a failure counts only if the token blames the PIN or counts it.
+func (c *Checker) Admit(ctx context.Context, t Token) error {
+	l := userLogin(t)
+	if l.missing != nil {
+		return l.missing
+	}
+	c.asking.Lock()
+	defer c.asking.Unlock()
+	before, failure := c.recall(l.attempt)
+	if failure != nil {
+		return failure
+	}
+	before.passed = time.Time{} // the PIN may have been changed on the token
+	after, failure := c.ask(ctx, l, before)
+	switch {
+	case failure != nil && !errors.Is(failure, protocol.ErrPIN):
+		c.remember(l, state{suspect: after.suspect}, nil)
+		return failure
+	case after.withheld != nil:
+		c.remember(l, after, nil)
+		return fmt.Errorf("%w: %w", protocol.ErrPIN, after.withheld)
+	}
+	c.remember(l, after, failure)
+	return errors.Join(after.away, failure)
+}
+
+// Forget makes the next check log in again, as after a PIN was changed on a token.
+func (c *Checker) Forget() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for a, s := range c.states {
+		s.passed = time.Time{}
+		c.states[a] = s
+	}
+}
+
+func (c *Checker) checkToken(t Token, ask func(login)) error {
+	if t.Outside && t.TokenSerial != "" && t.TokenSerial != t.Serial { // its PINs are those of another token
+		return fmt.Errorf("%s must be token %s, and the configuration names %s", t.Name, t.Serial, t.TokenSerial)
+	}
+	var logins []login
+	if t.Outside {
+		logins = append(logins, userLogin(t))
+	}
+	if t.SO && !t.SplitSO && !t.DeviceSO {
+		logins = append(logins, soLogin(t))
+	}
+	var all []error
+	var away error
+	for _, l := range logins {
+		all = append(all, l.missing)
+		if away != nil {
+			continue
+		}
+		ask(l)
+		s, failure := c.recall(l.attempt)
+		away = s.away
+		all = append(all, away, failure)
+		switch {
+		case s.checked == l.attempt:
+			all = append(all, s.withheld)
+		case l.secret != "" && away == nil && failure == nil:
+			all = append(all, fmt.Errorf("the %s of %s is needed: %w", l.name, t.Name, admin.ErrUnchecked))
+		}
+	}
+	return errors.Join(all...)
+}
+
+// login is an attempt with what it takes to make it.
+type login struct {
+	attempt
+	token   Token
+	name    string // of the PIN, for messages
+	secret  string // "": there is none to try
+	missing error  // why a PIN that is needed is not there
+}
+
+func newLogin(t Token, so bool, name string, read func() (string, error)) login {
+	l := login{token: t, name: name}
+	l.account = account{module: t.Module, label: t.TokenLabel, serial: t.Serial, so: so}
+	if read == nil {
+		return l
+	}
+	secret, err := read()
+	if err != nil {
+		l.missing = fmt.Errorf("the %s of %s is needed, and cannot be read: %w", name, t.Name, err)
+		return l
+	}
+	l.secret = secret
+	l.pin = sha256.Sum256([]byte(secret))
+	return l
+}
+
+func userLogin(t Token) login { return newLogin(t, false, "user PIN", t.PIN) }
+
+func soLogin(t Token) login {
+	l := newLogin(t, true, "SO PIN", t.SOPIN)
+	if t.SOPIN == nil {
+		l.missing = fmt.Errorf("the SO PIN of %s is needed, and the configuration has no so_pin for it", t.Name)
+	}
+	return l
+}
+
+func (c *Checker) recall(a attempt) (s state, failure error) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.states[a.account], c.failed[a]
+}
+
+func (s state) passedLately(a attempt) bool {
+	return s.checked == a && time.Since(s.passed) < passedFor
+}
+
+// due reports whether the token has to be asked. One outside the cluster may be unplugged at any time.
+func (c *Checker) due(l login) bool {
+	s, failure := c.recall(l.attempt)
+	return failure == nil && time.Since(s.hung) >= hungFor && (!l.so || !s.passedLately(l.attempt))
+}
+
+// probe asks the token and remembers its answer. An error means that it could not be asked now.
+func (c *Checker) probe(ctx context.Context, l login) error {
+	if !c.due(l) {
+		return nil
+	}
+	if err := ctx.Err(); err != nil {
+		return err
+	}
+	unlock, err := c.lock(ctx)
+	if err != nil {
+		return err
+	}
+	defer unlock()
+	c.asking.Lock()
+	defer c.asking.Unlock()
+	if !c.due(l) {
+		return nil
+	}
+	before, _ := c.recall(l.attempt)
+	after, failure := c.ask(ctx, l, before)
+	c.remember(l, after, failure)
+	return nil
+}
+
+// ask tries a login within the time limit.
+func (c *Checker) ask(ctx context.Context, l login, before state) (after state, failure error) {
+	began := time.Now()
+	// A caller who leaves must not cut a login short: nobody would know how it ended.
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), c.timeout)
+	defer cancel()
+	after, failure = l.try(ctx, before)
+	if after.away != nil && time.Since(began) > c.timeout/4 {
+		after.hung = time.Now()
+	}
+	return after, failure
+}
+
+func (c *Checker) remember(l login, s state, failure error) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.states[l.account] = s
+	if failure != nil {
+		c.failed[l.attempt] = failure
+	}
+}
+
+// try logs in if that is safe. Any failure of the login itself is final: vendors have codes of their own for a wrong PIN.
+func (l login) try(ctx context.Context, before state) (after state, failure error) {
+	after = state{checked: l.attempt, suspect: before.suspect}
+	p, count, err := l.open(ctx)
+	if err != nil {
+		after.away = fmt.Errorf("the token of %s is needed, and was not reachable at the last check: %w", l.token.Name, err)
+		return after, nil
+	}
+	defer p.End()
+	switch {
+	case !count.Low:
+		after.suspect = attempt{}
+	case after.suspect == attempt{} && !l.followsMarked():
+		after.suspect = l.attempt
+	}
+	if l.secret == "" {
+		after.passed = time.Now()
+		return after, nil
+	}
+	if before.passedLately(l.attempt) && !count.Low {
+		return before, nil
+	}
+	if after.withheld = l.risk(count, after.suspect); after.withheld != nil {
+		return after, nil
+	}
+	l.unmark()
+	if err := p.Do(ctx, protocol.CmdLogin, protocol.Account{SO: l.so}, &struct{}{}); err != nil {
+		after.suspect = l.attempt
+		if errors.Is(err, protocol.ErrPIN) {
+			l.mark()
+		}
+		return after, fmt.Errorf("the %s of %s must be corrected: %w", l.name, l.token.Name, err)
+	}
+	return state{checked: l.attempt, passed: time.Now()}, nil
+}
+
+// risk returns why the PIN must not be tried, or nil.
+func (l login) risk(count protocol.PINCount, suspect attempt) error {
+	switch {
+	case count.Final:
+		return fmt.Errorf("the %s of %s is not tried, because it is locked or has one attempt left; log in with the vendor's tools",
+			l.name, l.token.Name)
+	case suspect == l.attempt:
+		return fmt.Errorf("the %s of %s is not tried, because the token has counted a wrong one, which may be this one; "+
+			"correct it, or log in with the vendor's tools", l.name, l.token.Name)
+	}
+	return nil
+}
+
+// open starts a process on the token, and reads its count of wrong PINs.
+func (l login) open(ctx context.Context) (p *process.Ceremony, count protocol.PINCount, err error) {
+	alone := process.Launcher{Member: l.token.Member}
+	alone.PIN = func() (string, error) { return l.secret, nil }
+	if p, err = process.StartCeremony(ctx, alone, l.serial, protocol.Mandate{}, false); err != nil {
+		return nil, count, err
+	}
+	if err := p.Do(ctx, protocol.CmdPINCount, protocol.Account{SO: l.so}, &count); err != nil {
+		p.End()
+		return nil, count, err
+	}
+	return p, count, nil
+}

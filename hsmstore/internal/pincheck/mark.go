@@ -1,0 +1,32 @@
+package pincheck
+
+import "os"
+
+// A mark is one byte of the hash of a PIN that a token rejected, in a file beside the token's journal. With it, a node that was
+// restarted tells a corrected PIN from the one that the token has counted. One byte is too little to identify a PIN. Without a
+// mark, and for one correction in 256, the PIN is withheld; so errors of the file are safe to ignore.
+
+func (l login) markFile() string {
+	if l.so {
+		return l.token.JournalPath + ".wrong-so-pin"
+	}
+	return l.token.JournalPath + ".wrong-pin"
+}
+
+func (l login) mark() { _ = os.WriteFile(l.markFile(), l.pin[:1], 0o600) }
+
+// unmark comes before each login, so that a mark allows one even if the server crashes.
+func (l login) unmark() { _ = os.Remove(l.markFile()) }
+
+// followsMarked reports whether another PIN was the last to be rejected here. A mark that is read-only would allow a login at each
+// start, and does not count.
+func (l login) followsMarked() bool {
+	f, err := os.OpenFile(l.markFile(), os.O_RDWR, 0)
+	if err != nil {
+		return false
+	}
+	defer f.Close()
+	var mark [1]byte
+	_, err = f.Read(mark[:])
+	return err == nil && l.secret != "" && mark[0] != l.pin[0]
+}

@@ -1,0 +1,373 @@
+package cas
+
+import (
+	"crypto/sha256"
+	"encoding/hex"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"slices"
+	"strings"
+	"text/tabwriter"
+
+	"github.com/goccy/go-yaml"
+	"golang.org/x/text/unicode/norm"
+
+	"chancery/admin"
+	"chancery/admin/policy"
+	"chancery/api"
+	"chancery/audit"
+	"chancery/ca"
+	"chancery/hsmstore/protocol/keyalg"
+	"chancery/internal/dn"
+	"chancery/internal/exit"
+	"chancery/internal/jsondoc"
+	"chancery/internal/plaintext"
+	"chancery/internal/yamlfile"
+	"chancery/ops/requests"
+)
+
+// Ceremony is a reviewed file of steps that make or change a hierarchy. Each step is one act that officers decide on; the
+// file's digest appears in the reason that they sign.
+type Ceremony struct {
+	Title string
+	Text  []byte
+	Steps []Step
+}
+
+// Step is one line of a ceremony.
+type Step struct {
+	Kind       string // one of stepKinds
+	What       string // human-readable: "root lab-2027"
+	Action     string
+	Parameters any
+	// Done reports whether the hierarchy shows the step as carried out, and as what.
+	Done func(*Snapshot) (result string, done bool, err error)
+
+	followsParent bool             // an intermediate without an algorithm: below ML-DSA, it gets [belowMLDSA]
+	acmeProfile   *acmeProfileStep // its parameters follow from the policies
+}
+
+// belowMLDSA is the default algorithm of a CA whose parent has ML-DSA. A classical one would defeat the parent's purpose.
+const belowMLDSA = keyalg.MLDSA65
+
+// The shapes of the steps, as the file has them.
+type (
+	caStep struct { // root, intermediate
+		Name      string   `yaml:"name"`
+		Subject   dn.Name  `yaml:"subject"`
+		Algorithm string   `yaml:"algorithm"`
+		Profile   string   `yaml:"profile"`
+		Members   []string `yaml:"members"`
+		Issuer    string   `yaml:"issuer"` // of an intermediate: who signs
+		Permit    []string `yaml:"permit"`
+		Deny      []string `yaml:"deny"`
+	}
+	crossStep struct {
+		By      string `yaml:"by"`
+		Of      string `yaml:"of"`
+		Profile string `yaml:"profile"`
+	}
+	issuerStep struct {
+		Issuer string `yaml:"issuer"`
+	}
+	keyStep struct { // ocsp_key
+		Name      string   `yaml:"name"`
+		Algorithm string   `yaml:"algorithm"`
+		Members   []string `yaml:"members"`
+	}
+	responderStep struct { // for an issuer without other settings: they are one document
+		Issuer  string `yaml:"issuer"`
+		Key     string `yaml:"key"`
+		Presign bool   `yaml:"presign"`
+	}
+)
+
+// stepKinds are the kinds of steps and how each is read.
+var stepKinds = []string{"root", "intermediate", "cross_certificate", "default_issuer", "ocsp_key", "ocsp_responder", "acme_profile"}
+
+// ReadCeremony reads a ceremony's file. Errors name line, column and what is allowed.
+func ReadCeremony(path string) (*Ceremony, error) {
+	text, err := os.ReadFile(path)
+	if err != nil {
+		return nil, err
+	}
+	c, err := parseCeremony(text)
+	if err != nil {
+		return nil, exit.Errorf(exit.Usage, "%s: %w", path, err)
+	}
+	return c, nil
+}
+
+// maxSteps bounds a ceremony: people have to read it.
+const maxSteps = 50
+
+func parseCeremony(text []byte) (*Ceremony, error) {
+	if len(text) > 64<<10 {
+		return nil, errors.New("it is larger than 64 KiB; a ceremony must be short enough to review")
+	}
+	var file struct {
+		Ceremony string           `yaml:"ceremony"`
+		Steps    []map[string]any `yaml:"steps"`
+	}
+	if err := yamlfile.Decode(text, &file); err != nil {
+		return nil, err
+	}
+	file.Ceremony = norm.NFC.String(file.Ceremony) // macOS decomposes accented letters
+	if file.Ceremony == "" || audit.Text(file.Ceremony, 200) != file.Ceremony {
+		return nil, errors.New("ceremony: give it a one-line title")
+	}
+	if len(file.Steps) == 0 || len(file.Steps) > maxSteps {
+		return nil, fmt.Errorf("steps: 1 to %d steps are allowed", maxSteps)
+	}
+	c := &Ceremony{Title: file.Ceremony, Text: text}
+	for i, one := range file.Steps {
+		step, err := parseStep(one)
+		if err != nil {
+			return nil, fmt.Errorf("step %d: %w", i+1, err)
+		}
+		if p, ok := step.Parameters.(admin.IssuerParameters); ok && step.followsParent && keyalg.IsMLDSA(c.algorithmOf(p.Parent)) {
+			p.Algorithm = belowMLDSA
+			step.Parameters = p
+		}
+		if r := step.acmeProfile; r != nil {
+			r.issuerComes = c.algorithmOf(r.Issuer) != ""
+			r.likeComes = slices.ContainsFunc(c.Steps, func(s Step) bool { return s.acmeProfile != nil && s.acmeProfile.Name == r.Like })
+		}
+		c.Steps = append(c.Steps, step)
+	}
+	document, err := yamlfile.JSON(text)
+	if err != nil {
+		return nil, err
+	}
+	if name := jsondoc.MissingValue(document); name != "" { // "permit:" alone would create a CA without name constraints
+		return nil, fmt.Errorf("%s has no value; give it one, or remove the line", name)
+	}
+	return c, nil
+}
+
+// algorithmOf returns that of an issuer which a step creates, or "".
+func (c *Ceremony) algorithmOf(issuer string) string {
+	for _, s := range c.Steps {
+		if p, ok := s.Parameters.(admin.IssuerParameters); ok && p.Name == issuer {
+			return p.Algorithm
+		}
+	}
+	return ""
+}
+
+func parseStep(one map[string]any) (s Step, err error) {
+	if len(one) != 1 {
+		return s, fmt.Errorf("a step must have exactly one kind; allowed: %s", strings.Join(stepKinds, ", "))
+	}
+	var body any
+	for s.Kind, body = range one {
+	}
+	b, err := yaml.Marshal(body)
+	if err != nil {
+		return s, err
+	}
+	read := func(into any) error {
+		if err := yamlfile.Decode(b, into); err != nil {
+			return fmt.Errorf("%s: %w", s.Kind, err)
+		}
+		return nil
+	}
+	switch s.Kind {
+	case "root":
+		var r caStep
+		if err := read(&r); err != nil {
+			return s, err
+		}
+		if r.Issuer != "" {
+			return s, errors.New("root: it is self-signed; leave issuer out, or make it an intermediate")
+		}
+		s.setIssuer(r, r.Name, "root", "P-384")
+	case "intermediate":
+		var r caStep
+		if err := read(&r); err != nil {
+			return s, err
+		}
+		s.setIssuer(r, r.Issuer, "issuing", "P-256")
+		s.followsParent = r.Algorithm == ""
+	case "cross_certificate":
+		var r crossStep
+		if err := read(&r); err != nil {
+			return s, err
+		}
+		if r.Profile == "" {
+			r.Profile = "intermediate"
+		}
+		s.What, s.Action, s.Parameters = fmt.Sprintf("cross-certificate of %s by %s",
+			r.Of, r.By), admin.CrossSign, admin.CrossParameters{By: r.By, Of: r.Of, Profile: r.Profile}
+		s.Done = func(h *Snapshot) (string, bool, error) { return h.hasCrossCertificate(r.By, r.Of) }
+	case "default_issuer":
+		var r issuerStep
+		if err := read(&r); err != nil {
+			return s, err
+		}
+		doc, err := json.Marshal(ca.ServerSettings{Issuer: r.Issuer})
+		if err != nil {
+			return s, err
+		}
+		s.What, s.Action = "default issuer "+r.Issuer, admin.ChangePolicy
+		s.Parameters = policy.Parameters{Changes: []policy.Change{{Kind: ca.ServerPolicy, Name: ca.ServerPolicy, Document: doc}}}
+		s.Done = func(h *Snapshot) (string, bool, error) {
+			i, ok := h.Issuer(r.Issuer)
+			return "", ok && i.Default, nil
+		}
+	case "ocsp_key":
+		var r keyStep
+		if err := read(&r); err != nil {
+			return s, err
+		}
+		if r.Algorithm == "" {
+			r.Algorithm = "P-256"
+		}
+		s.What, s.Action = "key of an OCSP responder "+r.Name, admin.GenerateKey
+		s.Parameters = admin.KeyParameters{Name: r.Name, Purpose: audit.PurposeOCSP.String(), Algorithm: r.Algorithm, Members: r.Members}
+		s.Done = func(h *Snapshot) (string, bool, error) { return "", h.hasUsableKey(r.Name, audit.PurposeOCSP), nil }
+	case "ocsp_responder":
+		var r responderStep
+		if err := read(&r); err != nil {
+			return s, err
+		}
+		doc, err := json.Marshal(ca.IssuerSettings{OCSP: ca.OCSPSettings{Enabled: true, Key: r.Key, Presign: r.Presign}})
+		if err != nil {
+			return s, err
+		}
+		s.What, s.Action = fmt.Sprintf("OCSP responder of %s with key %s", r.Issuer, r.Key), admin.ChangePolicy
+		s.Parameters = policy.Parameters{Changes: []policy.Change{{Kind: ca.IssuerPolicy, Name: r.Issuer, Document: doc}}}
+		s.Done = func(h *Snapshot) (string, bool, error) {
+			i, ok := h.Issuer(r.Issuer)
+			return "", ok && i.OCSPKey == r.Key, nil
+		}
+	case "acme_profile":
+		var r acmeProfileStep
+		if err := read(&r); err != nil {
+			return s, err
+		}
+		if err := s.setACMEProfile(&r); err != nil {
+			return s, err
+		}
+	default:
+		return s, fmt.Errorf("%q is not a kind of step; allowed: %s", audit.Text(s.Kind, 64), strings.Join(stepKinds, ", "))
+	}
+	j, err := json.Marshal(s.Parameters)
+	if err != nil {
+		return s, err
+	}
+	if _, err := requests.Derive(s.Action, j); err != nil {
+		return s, fmt.Errorf("%s: %w", s.Kind, err)
+	}
+	return s, nil
+}
+
+// setIssuer makes the step of a CA with its key.
+func (s *Step) setIssuer(r caStep, parent, profile, algorithm string) {
+	if r.Profile != "" {
+		profile = r.Profile
+	}
+	if r.Algorithm != "" {
+		algorithm = r.Algorithm
+	}
+	s.What, s.Action = s.Kind+" "+r.Name, admin.MakeIssuer
+	p := admin.IssuerParameters{
+		Name:      r.Name,
+		Parent:    parent,
+		Profile:   profile,
+		Subject:   r.Subject,
+		Algorithm: algorithm,
+		Members:   r.Members,
+		Permit:    r.Permit,
+		Deny:      r.Deny,
+	}
+	s.Parameters = p
+	s.Done = func(h *Snapshot) (string, bool, error) { return h.hasIssuer(p) }
+}
+
+// Digest names exactly this file.
+func (c *Ceremony) Digest() string {
+	sum := sha256.Sum256(c.Text)
+	return hex.EncodeToString(sum[:])
+}
+
+// Reason returns what officers sign beside the act: which step of which file it is.
+func (c *Ceremony) Reason(step int) string {
+	return audit.Text(fmt.Sprintf("Ceremony %q, file %s, step %d of %d: %s", c.Title, c.Digest(), step+1, len(c.Steps), c.Steps[step].What),
+		500)
+}
+
+// WritePlan prints each step with its acts and whether it is done.
+func (c *Ceremony) WritePlan(w io.Writer, h *Snapshot) error {
+	fmt.Fprintf(w, "%s\nfile SHA-256 %s\n\n", plaintext.Visible(c.Title), c.Digest())
+	t := tabwriter.NewWriter(w, 0, 8, 2, ' ', 0)
+	for i, s := range c.Steps {
+		_, done, err := s.Done(h)
+		if err != nil {
+			return exit.Errorf(exit.Failure, "step %d: %w", i+1, err)
+		}
+		parameters, err := json.Marshal(s.ParametersFor(h))
+		if err != nil {
+			return err
+		}
+		list, err := requests.Derive(s.Action, parameters)
+		if err != nil {
+			return err
+		}
+		if r := s.acmeProfile; r != nil && (done || r.likeComes) { // its acts follow from other policies than those in force
+			list = nil
+		}
+		state := "to do"
+		if done {
+			state = "done"
+		} else {
+			list = append(list, h.withoutMLDSA(s.ParametersFor(h))...)
+			for _, m := range h.OfflineMembers(&s) {
+				list = append(list, "with the offline member "+m.Name+", which officers activate")
+			}
+		}
+		fmt.Fprintf(t, "%d\t%s\t%s\t%s\n", i+1, state, plaintext.Visible(s.What), plaintext.Visible(strings.Join(list, "; ")))
+	}
+	return t.Flush()
+}
+
+// ParametersFor returns the parameters of the step as things stand: a key that an interrupted step left is used.
+func (s *Step) ParametersFor(h *Snapshot) any {
+	if p, ok := s.Parameters.(admin.IssuerParameters); ok {
+		p.KeyThere = h.hasUsableKey(p.Name, audit.PurposeIssuer)
+		if s.followsParent && h.signsWithMLDSA(p.Parent) {
+			p.Algorithm = belowMLDSA
+		}
+		return p
+	}
+	if s.acmeProfile != nil {
+		if changes, _ := s.acmeProfile.changes(h.Policies); len(changes) > 0 { // Done has reported the error
+			return policy.Parameters{Changes: changes}
+		}
+	}
+	return s.Parameters
+}
+
+// newKeyOf returns algorithm and named HSMs of the key that a step generates, if it does.
+func newKeyOf(parameters any) (algorithm string, members []string) {
+	switch p := parameters.(type) {
+	case admin.IssuerParameters:
+		return p.Algorithm, p.Members
+	case admin.KeyParameters:
+		return p.Algorithm, p.Members
+	}
+	return "", nil
+}
+
+// withoutMLDSA names the HSMs that cannot hold the key of a step.
+func (h *Snapshot) withoutMLDSA(parameters any) []string {
+	algorithm, members := newKeyOf(parameters)
+	lacking := api.MemberList{Members: h.Members}.Without(algorithm, members)
+	if lacking == nil {
+		return nil
+	}
+	return []string{fmt.Sprintf("%s is missing on %s", algorithm, strings.Join(lacking, ", "))}
+}

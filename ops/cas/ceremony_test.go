@@ -1,0 +1,46 @@
+package cas
+
+import (
+	"encoding/json"
+	"strings"
+	"testing"
+
+	"chancery/ops/requests"
+)
+
+// FuzzCeremony: a file is refused with a reason, or each of its steps is an act that officers can
+// be asked for.
+func FuzzCeremony(f *testing.F) {
+	f.Add([]byte(
+		"ceremony: Lab\nsteps:\n- root: {name: r, subject: {CN: R}}\n- intermediate: {name: i, issuer: r, subject: {CN: I}, permit: " +
+			"[\"dns:lab\"]}\n- cross_certificate: {by: r, of: i}\n- default_issuer: {issuer: i}\n"))
+	f.Add([]byte("ceremony: &a [*a]\nsteps: {}"))
+	f.Fuzz(func(t *testing.T, text []byte) {
+		c, err := parseCeremony(text)
+		if err != nil {
+			if err.Error() == "" || c != nil {
+				t.Errorf("refused with %q and %v", err, c)
+			}
+			return
+		}
+		for i, s := range c.Steps {
+			b, err := json.Marshal(s.Parameters)
+			if err != nil {
+				t.Fatal(err)
+			}
+			if list, err := requests.Derive(s.Action, b); err != nil || len(list) == 0 || s.What == "" || c.Reason(i) == "" {
+				t.Errorf("step %d, %s: %v, %v", i, s.What, list, err)
+			}
+		}
+	})
+}
+
+func TestCeremonyWithMissingValue(t *testing.T) {
+	const text = "ceremony: Lab\nsteps:\n- intermediate:\n    name: lab\n    issuer: root\n    subject: {O: Lab, CN: Lab}\n"
+	if _, err := parseCeremony([]byte(text)); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := parseCeremony([]byte(text + "    permit:\n")); err == nil || !strings.Contains(err.Error(), "permit has no value") {
+		t.Errorf("got %v", err)
+	}
+}

@@ -1,0 +1,106 @@
+package keys
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"chancery/admin"
+	"chancery/audit"
+	"chancery/audit/activity"
+	"chancery/hsmstore"
+	"chancery/signing"
+)
+
+// Activity reads the uses of keys; *activity.Counter is one.
+type Activity interface {
+	Report(ctx context.Context, keys [][32]byte, p activity.Period) (activity.Report, error)
+	LastUses(ctx context.Context, keys [][32]byte) (map[[32]byte]time.Time, error)
+}
+
+// Stop is a way to take a key or a version out of use.
+type Stop string
+
+// The ways.
+const (
+	Disable Stop = "disable"
+	Retire  Stop = "retire"
+	Destroy Stop = "destroy"
+)
+
+// Impact is what a stop would mean.
+type Impact struct {
+	Effects []string       `json:"effects"` // in words
+	Users   []activity.Use `json:"users"`   // of the last 30 days, by requester, the most frequent first
+}
+
+// Impact says what and whom it would stop to disable, retire or destroy a version. A principal whose role is limited to the key
+// gets no names of other things.
+func (s Service) Impact(ctx context.Context, by admin.Principal, k Key, v Version, stop Stop) (Impact, error) {
+	out := Impact{Effects: effects(k, v, stop)}
+	if stop != Retire && k.Is(audit.PurposeIssuer, audit.PurposeOCSP, audit.PurposeSecret, audit.PurposeEnvelope,
+		audit.PurposeSSHUser, audit.PurposeSSHHost) {
+		others := s.IfDisabled(ctx, v.ClusterKey)
+		if len(others) > 0 && !by.May(admin.ReadSettings, admin.Resource{}) {
+			others = []string{say("Certificates, CRLs or OCSP responses that depend on the key stop too")}
+		}
+		out.Effects = append(out.Effects, others...)
+	}
+	var hashes [][32]byte
+	for _, other := range k.Versions {
+		if other.Number == v.Number || stop == Disable || stop == Retire && other.Number < v.Number {
+			hashes = append(hashes, other.Hash())
+		}
+	}
+	today := activity.DayOf(k.At)
+	report, err := s.Activity.Report(ctx, hashes, activity.Period{From: today - 29, To: today})
+	if err != nil {
+		return Impact{}, err
+	}
+	if report.Uncounted > 0 {
+		out.Effects = append(out.Effects, say("Uses are still being counted, so more programs may depend on it"))
+	}
+	out.Users = report.ByRequester()
+	return out, nil
+}
+
+func effects(k Key, v Version, stop Stop) []string {
+	switch {
+	case stop == Disable && k.Encrypts():
+		return []string{say("Programs can neither encrypt nor decrypt with any version of %s until it is enabled again", k.Name)}
+	case stop == Disable:
+		return []string{say("Nothing is signed with %s until it is enabled again. Existing signatures stay valid", k.Name)}
+	case stop == Retire && k.Encrypts():
+		return []string{say("What version %d of %s or an earlier one encrypted can no longer be decrypted", v.Number, k.Name)}
+	case stop == Retire:
+		out := Rotation{Name: k.Name, Wish: Wish{Retire: v.Number}}.Describe()
+		if k.Is(audit.PurposeOpenPGP) {
+			out = append(out, say("People who import the OpenPGP key from then on cannot verify what those versions signed"))
+		}
+		if k.Is(audit.PurposeSSHUser, audit.PurposeSSHHost) {
+			out = append(out, say("Their SSH certificates stop working wherever the CA's keys are fetched again, and do not renew"))
+		}
+		return out
+	case k.Encrypts():
+		out := []string{say("What version %d of %s encrypted can never be decrypted again, except after a restore", v.Number, k.Name)}
+		if k.stoppedOnlyBy(v) {
+			out = append(out, say("The other versions then work again. To destroy the whole key, destroy this version last"))
+		}
+		return out
+	}
+	out := []string{say("Version %d of %s never signs again", v.Number, k.Name)}
+	if signing.ProfileFor(v.Info.Purpose) != "" && v.Info.Purpose != audit.PurposeTimestamp || k.Is(audit.PurposeDigest) {
+		out = append(out, say("Its certificates for signing are revoked, so only signatures with a timestamp stay valid"))
+	}
+	return out
+}
+
+// stoppedOnlyBy reports whether other versions would work if a disabled one were gone.
+func (k Key) stoppedOnlyBy(v Version) bool {
+	another := func(state hsmstore.KeyState) bool {
+		return slices.ContainsFunc(k.Versions, func(other Version) bool {
+			return other.Number != v.Number && other.State == Disabled && other.Info.State == state
+		})
+	}
+	return v.State == Disabled && v.Info.State == hsmstore.KeyDisabled && another(hsmstore.KeyUsable) && !another(hsmstore.KeyDisabled)
+}

@@ -1,0 +1,54 @@
+package keys
+
+import (
+	"encoding/json/v2"
+
+	"chancery/admin"
+	"chancery/api"
+	"chancery/hsmstore/protocol/keyalg"
+)
+
+// MakesMLDSA reports whether a request brings an ML-DSA key into the cluster, so that [PassedOver] may have something to say.
+func MakesMLDSA(action string, parameters []byte) bool {
+	return keyalg.IsMLDSA(newKeyIn(action, parameters).Algorithm)
+}
+
+// PassedOver names the HSMs that get no copy of a request's new key because they lack its algorithm.
+func PassedOver(action string, parameters []byte, cluster api.MemberList) (out []string) {
+	key := newKeyIn(action, parameters)
+	for _, name := range cluster.Without(key.Algorithm, key.Members) {
+		out = append(out, say("HSM %s has no %s: it gets no copy of the key, and cannot take over when the others fail",
+			name, key.Algorithm))
+	}
+	return out
+}
+
+// newKey is what the parameters of several actions have in common.
+type newKey struct {
+	Algorithm string   `json:"algorithm"`
+	Members   []string `json:"members"`
+}
+
+// newKeyIn returns the zero value for a request that makes no key.
+func newKeyIn(action string, parameters []byte) (key newKey) {
+	var rotation struct {
+		Generate []int  `json:"generate"` // versions of a key
+		Issuer   newKey `json:"issuer"`   // the successor of an issuer
+	}
+	if json.Unmarshal(parameters, &key) != nil {
+		return newKey{}
+	}
+	switch action {
+	case admin.GenerateKey, admin.ImportKey, admin.MakeIssuer:
+		return key
+	case admin.RotateKey:
+		if json.Unmarshal(parameters, &rotation) == nil && len(rotation.Generate) > 0 {
+			return key
+		}
+	case admin.RotateIssuer:
+		if json.Unmarshal(parameters, &rotation) == nil {
+			return rotation.Issuer
+		}
+	}
+	return newKey{}
+}

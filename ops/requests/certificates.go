@@ -1,0 +1,125 @@
+package requests
+
+import (
+	"context"
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"chancery/admin"
+	"chancery/audit"
+	"chancery/ca"
+	"chancery/ca/certprofile"
+)
+
+// Certificates issues certificates whose profile needs approval, and revokes more than one person may.
+type Certificates struct {
+	Authority *ca.Authority
+	PublicURL string // base of the link to an issued certificate
+}
+
+// Actions implements [Group].
+func (a Certificates) Actions() map[string]admin.Action {
+	return map[string]admin.Action{
+		admin.IssueCertificate: {Acts: issueActs, Execute: a.issueGranted},
+		admin.RevokeMany:       {Acts: a.checkRevokeCertificates, Execute: a.revokeCertificates},
+	}
+}
+
+// issueGranted issues a certificate that officers approved.
+func (a Certificates) issueGranted(ctx context.Context, g *admin.Grant, parameters []byte) (any, error) {
+	p, err := DecodeParameters[admin.IssueParameters](parameters)
+	if err != nil {
+		return nil, err
+	}
+	prepared, err := a.Authority.Prepare(ctx, ca.Request{Profile: p.Profile, Issuer: p.Issuer, CSR: p.CSR, Requester: p.Requester, Grant: g,
+		Evidence: audit.Evidence{{Name: "request", Value: "by the officers' grant, asked for by " + p.Requester}}})
+	if err != nil {
+		return nil, err
+	}
+	c, err := a.Authority.Issue(ctx, prepared, ca.Projections{})
+	if err != nil {
+		return nil, fmt.Errorf("issuing: %w", err)
+	}
+	return map[string]string{"serial": c.Serial, "certificate": a.PublicURL + "/api/v1/certificates/" + c.Serial}, nil
+}
+
+// checkRevokeCertificates refuses a request that is bound to fail, before any officer is asked.
+func (a Certificates) checkRevokeCertificates(parameters []byte) ([]string, error) {
+	p, err := DecodeParameters[admin.RevokeManyParameters](parameters)
+	if err != nil {
+		return nil, err
+	}
+	if err := ca.MayRevokeFor(p.Cause); err != nil {
+		return nil, err
+	}
+	return Derive(admin.RevokeMany, parameters)
+}
+
+func (a Certificates) revokeCertificates(ctx context.Context, g *admin.Grant, parameters []byte) (any, error) {
+	p, err := DecodeParameters[admin.RevokeManyParameters](parameters)
+	if err != nil {
+		return nil, err
+	}
+	res, err := a.Authority.Revoker.RevokeChosen(ctx, g, p)
+	if err == nil && len(res.Failed) > 0 {
+		err = fmt.Errorf("%d of %d certificates were not revoked, the first is %s: %w",
+			len(res.Failed), p.Number, res.Failed[0].Serial, res.Failed[0].Err)
+	}
+	if err == nil && len(res.Unpublished) > 0 {
+		err = errors.New(strings.Join(res.Unpublished, "; "))
+	}
+	return revokedOf(res), warnOfSameKey(err, res.SameKey)
+}
+
+// warnOfSameKey adds what stays valid to the error of an act, because a failed act keeps no result. The recorded reason is cut
+// at 500 bytes, so the warning is short and comes first.
+func warnOfSameKey(err error, others []*ca.Certificate) error {
+	if err == nil || len(others) == 0 {
+		return err
+	}
+	return fmt.Errorf("%d others are still valid with a compromised key, including %s; %w", len(others), searchFirst(others, 3), err)
+}
+
+// Revoked is the result of [admin.RevokeMany].
+type Revoked struct {
+	Already int `json:"already"`
+	Revoked int `json:"revoked"`
+	// SameKey counts the certificates that stay valid with a compromised key, and Search finds the first of them.
+	SameKey int    `json:"still_valid_with_same_key,omitzero"`
+	Search  string `json:"search,omitzero"`
+}
+
+func revokedOf(res ca.BulkResult) Revoked {
+	return Revoked{Already: res.Already, Revoked: res.Revoked, SameKey: len(res.SameKey), Search: searchFirst(res.SameKey, 20)}
+}
+
+// searchFirst returns a search for the first n certificates; "" if there are none.
+func searchFirst(all []*ca.Certificate, n int) string {
+	if len(all) == 0 {
+		return ""
+	}
+	var serials []string
+	for _, c := range all[:min(n, len(all))] {
+		serials = append(serials, c.Serial)
+	}
+	return "serial:0x" + strings.Join(serials, ",")
+}
+
+// issueActs reads what [admin.IssueCertificate] is to issue.
+func issueActs(parameters []byte) ([]string, error) {
+	p, err := DecodeParameters[admin.IssueParameters](parameters)
+	if err != nil {
+		return nil, err
+	}
+	asked, err := certprofile.RequestedNames(p.CSR)
+	if err != nil {
+		return nil, err
+	}
+	if !slices.Equal(asked, p.Asked) {
+		return nil, fmt.Errorf("asked: the CSR asks for %q, the parameters say %q", asked, p.Asked)
+	}
+	return []string{admin.IssueAct(p.Profile, p.Issuer, sha256.Sum256(p.CSR))}, nil
+}

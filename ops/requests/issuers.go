@@ -1,0 +1,266 @@
+package requests
+
+import (
+	"cmp"
+	"context"
+	"crypto/sha256"
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"log/slog"
+	"slices"
+
+	"chancery/admin"
+	"chancery/audit"
+	"chancery/ca"
+	"chancery/ca/adopt"
+	"chancery/hsmstore"
+)
+
+// Issuers creates, cross-signs, adopts and revokes CAs.
+type Issuers struct {
+	HSM       *hsmstore.Store
+	Authority *ca.Authority
+	Adoptions *adopt.Service
+	Log       *slog.Logger
+	PublicURL string // base of the link to an issued certificate
+	// OlderNodes counts the running nodes that have an older version than this one.
+	OlderNodes func(context.Context) (int, error)
+}
+
+// Actions implements [Group].
+func (a Issuers) Actions() map[string]admin.Action {
+	return map[string]admin.Action{
+		admin.MakeIssuer:      {Acts: a.checkMakeIssuer, Execute: a.makeIssuer, Obstacle: a.readyToMake},
+		admin.CrossSign:       {Acts: a.checkCrossSign, Execute: a.crossSign, Obstacle: obstacle(a.readyToCrossSign)},
+		admin.SignSubordinate: {Acts: a.checkSubordinate, Execute: a.signSubordinate, Obstacle: obstacle(a.readyToSignSubordinate)},
+		admin.AdoptIssuer:     {Acts: a.checkAdoptIssuer, Execute: a.adoptIssuer},
+		admin.RevokeIssuer:    {Acts: a.checkRevokeIssuer, Execute: a.revokeIssuer},
+	}
+}
+
+// checkMakeIssuer refuses a request that is bound to fail, before any officer is asked.
+func (a Issuers) checkMakeIssuer(parameters []byte) ([]string, error) {
+	p, _, _, err := issuerPlan(parameters)
+	if err != nil {
+		return nil, err
+	}
+	for _, m := range a.HSM.Members() {
+		if slices.Contains(p.Members, m.Name) && m.State == hsmstore.Inactive {
+			return nil, &hsmstore.InactiveError{Member: m.Name}
+		}
+	}
+	if err := a.requireActive(p.Parent); err != nil {
+		return nil, err
+	}
+	return a.mayMake(parameters)
+}
+
+// mayMake is checkMakeIssuer for a request that may wait for an offline parent.
+func (a Issuers) mayMake(parameters []byte) ([]string, error) {
+	p, key, spec, err := issuerPlan(parameters)
+	if err != nil {
+		return nil, err
+	}
+	ctx := context.Background()
+	if p.KeyThere {
+		err = cmp.Or(a.notImported(ctx, p.Name), lacksOnlyGrant(a.Authority.PrepareIssuer(ctx, nil, spec)))
+	} else if err = a.Authority.MayMakeIssuer(ctx, spec, p.Algorithm); err == nil {
+		err = mayGenerate(a.HSM, key)
+	}
+	if err != nil {
+		return nil, err
+	}
+	return issuerActs(parameters)
+}
+
+// notImported keeps an imported key from being taken for one that an interrupted request generated: the officers, who vote for a
+// new CA, would certify a key of which somebody has a copy.
+func (a Issuers) notImported(ctx context.Context, key string) error {
+	imported, err := a.HSM.Lifecycle.WasImported(ctx, key)
+	if err != nil {
+		return err
+	}
+	if imported {
+		return fmt.Errorf("name: key %s was imported, so somebody may have a copy; give the new CA another name", key)
+	}
+	return nil
+}
+
+// lacksOnlyGrant takes the result of preparing a certificate without a grant. The grant is spent after all other checks, so
+// its absence means that they passed.
+func lacksOnlyGrant(_ *ca.Prepared, err error) error {
+	if errors.Is(err, admin.ErrNotGranted) {
+		return nil
+	}
+	return err
+}
+
+// makeIssuer generates the key of an issuer and has its certificate signed. If the program ends in between, the key exists;
+// the next request says so (key_there), and no second one is generated.
+func (a Issuers) makeIssuer(ctx context.Context, g *admin.Grant, parameters []byte) (any, error) {
+	p, key, spec, err := issuerPlan(parameters)
+	if err != nil {
+		return nil, err
+	}
+	if !p.KeyThere {
+		if _, err := a.HSM.Lifecycle.GenerateKeys(ctx, g, key); err != nil {
+			return nil, err
+		}
+		audit.Failpoint("issuer-key")
+	}
+	prepared, err := a.Authority.PrepareIssuer(ctx, g, spec)
+	if err != nil {
+		return nil, err
+	}
+	return a.issueCA(ctx, prepared)
+}
+
+func (a Issuers) checkCrossSign(parameters []byte) ([]string, error) {
+	p, err := DecodeParameters[admin.CrossParameters](parameters)
+	if err != nil {
+		return nil, err
+	}
+	if err := a.requireActive(p.By); err != nil {
+		return nil, err
+	}
+	if err := lacksOnlyGrant(a.Authority.PrepareCross(context.Background(), nil, p.By, p.Of, p.Profile)); err != nil {
+		return nil, err
+	}
+	return crossActs(parameters)
+}
+
+func (a Issuers) crossSign(ctx context.Context, g *admin.Grant, parameters []byte) (any, error) {
+	p, err := DecodeParameters[admin.CrossParameters](parameters)
+	if err != nil {
+		return nil, err
+	}
+	prepared, err := a.Authority.PrepareCross(ctx, g, p.By, p.Of, p.Profile)
+	if err != nil {
+		return nil, err
+	}
+	return a.issueCA(ctx, prepared)
+}
+
+// checkSubordinate lets the request wait for an offline parent.
+func (a Issuers) checkSubordinate(parameters []byte) ([]string, error) {
+	p, err := DecodeParameters[admin.SubordinateParameters](parameters)
+	if err != nil {
+		return nil, err
+	}
+	if err := lacksOnlyGrant(a.Authority.PrepareSubordinate(context.Background(), nil, p)); err != nil {
+		return nil, err
+	}
+	return []string{p.Act()}, nil
+}
+
+func (a Issuers) signSubordinate(ctx context.Context, g *admin.Grant, parameters []byte) (any, error) {
+	p, err := DecodeParameters[admin.SubordinateParameters](parameters)
+	if err != nil {
+		return nil, err
+	}
+	prepared, err := a.Authority.PrepareSubordinate(ctx, g, p)
+	if err != nil {
+		return nil, err
+	}
+	result, err := a.issueCA(ctx, prepared)
+	if err != nil {
+		return nil, err
+	}
+	result["certificate"] = a.PublicURL + "/api/v1/certificates/" + prepared.Serial()
+	return result, nil
+}
+
+// checkAdoptIssuer refuses a request that is bound to fail, before any officer is asked.
+func (a Issuers) checkAdoptIssuer(parameters []byte) ([]string, error) {
+	spec, err := adoptedIssuer(parameters)
+	if err != nil {
+		return nil, err
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), inspectTime)
+	defer cancel()
+	if _, err := a.Adoptions.Adoptable(ctx, spec); err != nil {
+		return nil, err
+	}
+	return Derive(admin.AdoptIssuer, parameters)
+}
+
+func (a Issuers) adoptIssuer(ctx context.Context, g *admin.Grant, parameters []byte) (any, error) {
+	spec, err := adoptedIssuer(parameters)
+	if err != nil {
+		return nil, err
+	}
+	if err := a.Adoptions.Adopt(ctx, g, spec); err != nil {
+		return nil, err
+	}
+	if err := a.Authority.Publisher.FreshCRLs(ctx); err != nil {
+		a.Log.Warn("the first CRL of an adopted issuer is late", "err", err)
+	}
+	sum := sha256.Sum256(spec.DER)
+	return map[string]any{"issuer": spec.Name, "certificate_sha256": hex.EncodeToString(sum[:]), "crl_number_above": spec.CRLNumber}, nil
+}
+
+// checkRevokeIssuer refuses a request that is bound to fail, before any officer is asked.
+func (a Issuers) checkRevokeIssuer(parameters []byte) ([]string, error) {
+	p, err := DecodeParameters[admin.RevokeIssuerParameters](parameters)
+	if err != nil {
+		return nil, err
+	}
+	if len(p.Serials) > 0 {
+		err = lacksOnlyGrant(nil, a.Authority.Revoker.RevokeSubordinate(context.Background(), nil, p))
+	} else {
+		err = a.Authority.Revoker.MayRevokeIssuer(context.Background(), p.Name, p.Cause)
+	}
+	if err != nil {
+		return nil, err
+	}
+	return p.Acts(), nil
+}
+
+func (a Issuers) revokeIssuer(ctx context.Context, g *admin.Grant, parameters []byte) (any, error) {
+	p, err := DecodeParameters[admin.RevokeIssuerParameters](parameters)
+	if err != nil {
+		return nil, err
+	}
+	if len(p.Serials) > 0 {
+		return map[string]string{"revoked": p.Name}, a.Authority.Revoker.RevokeSubordinate(ctx, g, p)
+	}
+	return map[string]string{"revoked": p.Name}, a.Authority.Revoker.RevokeIssuer(ctx, g, p.Name, p.Cause)
+}
+
+// requireActive returns an error if an issuer's key is on an offline member which nobody has activated.
+func (a Issuers) requireActive(issuer string) error {
+	issuers, err := a.Authority.Registry.Issuers(context.Background())
+	if err != nil {
+		return err
+	}
+	for _, i := range issuers {
+		if i.Name != issuer {
+			continue
+		}
+		k, err := a.HSM.Key(i.Key)
+		if err != nil {
+			return err
+		}
+		if _, err := k.Offline(); err != nil {
+			return fmt.Errorf("issuer %s cannot sign: %w", issuer, err)
+		}
+	}
+	return nil
+}
+
+func (a Issuers) issueCA(ctx context.Context, p *ca.Prepared) (map[string]any, error) {
+	c, err := a.Authority.Issue(ctx, p, ca.Projections{})
+	if err != nil {
+		return nil, err
+	}
+	if err := a.Authority.Publisher.FreshCRLs(ctx); err != nil {
+		a.Log.Warn("the first CRL of a new issuer is late", "err", err)
+	}
+	sum := sha256.Sum256(c.DER)
+	result := map[string]any{"serial": c.Serial, "certificate_sha256": hex.EncodeToString(sum[:]), "entry": c.Done}
+	if warnings := c.Warnings(); warnings != nil {
+		result["warnings"] = warnings
+	}
+	return result, nil
+}

@@ -1,0 +1,106 @@
+package requests
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"chancery/admin"
+	"chancery/audit"
+	"chancery/ca"
+	"chancery/ca/adopt"
+	"chancery/ca/certprofile"
+	"chancery/hsmstore"
+	"chancery/hsmstore/hsmconfig"
+	"chancery/hsmstore/protocol/keyalg"
+)
+
+var (
+	classicalIssuers = []string{"P-256", "P-384", "RSA-3072", "RSA-4096"}
+	issuerAlgorithms = slices.Concat(classicalIssuers, keyalg.MLDSA)
+)
+
+// issuerPlan reads the parameters of admin.MakeIssuer.
+func issuerPlan(parameters []byte) (p admin.IssuerParameters, key hsmstore.KeySpec, spec ca.IssuerSpec, err error) {
+	if p, err = DecodeParameters[admin.IssuerParameters](parameters); err != nil {
+		return p, key, spec, err
+	}
+	subject, err := certprofile.SubjectDER(p.Subject)
+	if err != nil {
+		return p, key, spec, err
+	}
+	if !keyalg.Among(issuerAlgorithms, p.Algorithm) {
+		return p, key, spec, fmt.Errorf("algorithm %q cannot be used for issuers; allowed: %s",
+			audit.Text(p.Algorithm, 64), strings.Join(issuerAlgorithms, ", "))
+	}
+	for _, name := range append([]string{p.Name, p.Parent}, p.Members...) {
+		if err := hsmconfig.CheckName("issuer or member", name); err != nil {
+			return p, key, spec, err
+		}
+	}
+	key = hsmstore.KeySpec{Name: p.Name, Purpose: audit.PurposeIssuer, Algorithm: p.Algorithm, Subject: subject, Members: p.Members}
+	spec = ca.IssuerSpec{Name: p.Name, Profile: p.Profile, KeyName: p.Name, RawSubject: subject, Parent: p.Parent}
+	spec.Limits, err = certprofile.ParseConstraints(p.Permit, p.Deny)
+	return p, key, spec, err
+}
+
+// IssuerAct returns the act that allows the certificate of a root or an intermediate to be signed.
+func IssuerAct(i ca.IssuerSpec) string {
+	if i.Parent == i.Name {
+		return admin.SignRootAct(i.Name)
+	}
+	return admin.SignCAAct(i.Parent, i.Name)
+}
+
+func issuerActs(parameters []byte) ([]string, error) {
+	p, key, spec, err := issuerPlan(parameters)
+	if err != nil {
+		return nil, err
+	}
+	if p.KeyThere {
+		return []string{IssuerAct(spec)}, nil
+	}
+	return []string{key.Act(), IssuerAct(spec)}, nil
+}
+
+func crossActs(parameters []byte) ([]string, error) {
+	p, err := DecodeParameters[admin.CrossParameters](parameters)
+	if err != nil {
+		return nil, err
+	}
+	return []string{admin.CrossSignAct(p.By, p.Of)}, nil
+}
+
+// adoptedIssuer reads the parameters of admin.AdoptIssuer.
+func adoptedIssuer(parameters []byte) (adopt.Issuer, error) {
+	p, err := DecodeParameters[admin.AdoptIssuerParameters](parameters)
+	if err != nil {
+		return adopt.Issuer{}, err
+	}
+	return adopt.Issuer{
+		Name:      p.Name,
+		KeyName:   p.Key,
+		DER:       p.Certificate,
+		Above:     p.Chain,
+		Points:    p.CRLURLs,
+		CRLNumber: p.CRLNumber,
+		CRLThis:   p.CRLTime.Truncate(time.Second),
+		Revoked:   p.Revoked,
+		Renews:    p.Renews,
+	}, nil
+}
+
+// CheckFirstIssuer refuses an algorithm that the built-in profiles of issuers do not certify.
+func CheckFirstIssuer(algorithm string) error {
+	if keyalg.IsMLDSA(algorithm) {
+		return fmt.Errorf("%s cannot be used for the first issuers, which certify the server itself for browsers; "+
+			"add a post-quantum root afterwards with chancery ceremony run", algorithm)
+	}
+	key, _, _ := strings.Cut(algorithm, "-SHA")
+	if !slices.Contains(classicalIssuers, key) || !keyalg.Among(classicalIssuers, algorithm) {
+		return fmt.Errorf("%.64q cannot be used for the first issuers; allowed: %s, and another hash as in RSA-3072-SHA384",
+			algorithm, strings.Join(classicalIssuers, ", "))
+	}
+	return nil
+}

@@ -1,0 +1,166 @@
+package requests
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+
+	"chancery/admin"
+	"chancery/admin/policy"
+	"chancery/hsmstore"
+	"chancery/hsmstore/versions"
+	"chancery/ops/keys"
+	"chancery/signing"
+)
+
+// KeyRotations adds versions to keys, schedules them and retires them.
+type KeyRotations struct {
+	Keys   Keys
+	Book   *policy.Book
+	Signer *signing.Signer
+	Log    *slog.Logger
+}
+
+// Actions implements [Group].
+func (a KeyRotations) Actions() map[string]admin.Action {
+	return map[string]admin.Action{admin.RotateKey: {Acts: a.check, Execute: a.rotate, Obstacle: obstacle(a.ready), Recheck: a.recheck}}
+}
+
+// keyRotation is the parameters of admin.RotateKey, with the work that they stand for.
+type keyRotation struct {
+	keys.Rotation
+	specs   []hsmstore.KeySpec
+	changes []policy.Change
+}
+
+func readKeyRotation(parameters []byte) (r keyRotation, err error) {
+	if r.Rotation, err = DecodeParameters[keys.Rotation](parameters); err != nil {
+		return r, err
+	}
+	if r.specs, err = r.Specs(); err != nil {
+		return r, err
+	}
+	r.changes, err = r.Changes()
+	return r, err
+}
+
+func keyRotationActs(parameters []byte) (list []string, err error) {
+	r, err := readKeyRotation(parameters)
+	if err != nil {
+		return nil, err
+	}
+	for _, spec := range r.specs {
+		list = append(list, spec.Act())
+	}
+	for _, c := range r.changes {
+		list = append(list, c.Act())
+	}
+	return list, nil
+}
+
+// check refuses a request that is bound to fail, before any officer is asked.
+func (a KeyRotations) check(parameters []byte) ([]string, error) {
+	ctx, cancel := context.WithTimeout(context.Background(), inspectTime)
+	defer cancel()
+	if err := a.recheck(ctx, parameters); err != nil {
+		return nil, err
+	}
+	return keyRotationActs(parameters)
+}
+
+func (a KeyRotations) recheck(ctx context.Context, parameters []byte) error {
+	r, err := readKeyRotation(parameters)
+	if err != nil {
+		return err
+	}
+	k, err := a.Keys.Life.Find(ctx, r.Name)
+	if err != nil {
+		return err
+	}
+	if err := k.Check(r.Rotation); err != nil {
+		return err
+	}
+	set, err := a.Book.InForce(ctx)
+	if err != nil {
+		return err
+	}
+	newVersion := len(r.specs) > 0 || r.Wish.Now || r.Wish.EveryDays != nil && *r.Wish.EveryDays > 0 // also a prepared one
+	if d, _ := set.Find(signing.PolicyKind, r.Name); newVersion && !signing.SuppliedUntil(d.JSON).IsZero() {
+		return fmt.Errorf("the certificate of key %s comes from another CA, and would not fit a new version; generate another key, "+
+			"and have that CA certify it", r.Name)
+	}
+	for _, spec := range r.specs {
+		if nameFree(a.Keys.HSM, spec.Name) != nil {
+			return fmt.Errorf("the next version of key %s would be named %s, but an unrelated key has that name", r.Name, spec.Name)
+		}
+		if err := a.Keys.mayCreate(ctx, spec); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// ready returns what an approved rotation waits for. An older node would take the versions for unrelated keys without a policy.
+func (a KeyRotations) ready(ctx context.Context, effort admin.Effort, p keys.Rotation) error {
+	if err := allUpgraded(ctx, a.Keys.OlderNodes); err != nil {
+		return err
+	}
+	specs, _ := p.Specs() // the act fails
+	if len(specs) == 0 {
+		return nil
+	}
+	return a.Keys.HSM.Lifecycle.ReadyToGenerate(ctx, effort, specs[0])
+}
+
+// RotatedKey is the result of [admin.RotateKey].
+type RotatedKey struct {
+	Name      string   `json:"name"`
+	Version   int      `json:"current_version"`
+	Key       string   `json:"key"` // the version rotated to, in the cluster; it may still need its backup
+	SPKI      string   `json:"spki_sha256"`
+	Generated []string `json:"generated,omitempty"`
+	// NeedsBackup is the version that takes over from the current one once it is backed up; 0: none.
+	NeedsBackup int `json:"needs_backup,omitzero"`
+}
+
+// rotate puts the schedule into force first, so that no new version is ever seen as a key of its own, or before its turn. If the
+// ceremony then fails, the key works as before, and the next request continues from there.
+func (a KeyRotations) rotate(ctx context.Context, g *admin.Grant, parameters []byte) (any, error) {
+	if err := a.recheck(ctx, parameters); err != nil {
+		return nil, err
+	}
+	r, err := readKeyRotation(parameters)
+	if err != nil {
+		return nil, err
+	}
+	if err := a.Book.Activate(ctx, g, r.changes, "officers"); err != nil {
+		return nil, err
+	}
+	result := RotatedKey{Name: r.Name, Version: r.Current, Key: versions.Name(r.Name, r.Current)}
+	if len(r.specs) > 0 {
+		if _, err := a.Keys.HSM.Lifecycle.GenerateKeys(ctx, g, r.specs...); err != nil {
+			return nil, err
+		}
+	}
+	for _, spec := range r.specs {
+		result.Generated = append(result.Generated, spec.Name)
+	}
+	k, err := a.Keys.Life.Find(ctx, r.Name)
+	if err != nil { // the rotation is done all the same
+		a.Log.Warn("a key could not be read after its rotation", "key", r.Name, "err", err)
+	}
+	if v, _ := k.Version(r.Current); v.State == keys.NeedsBackup {
+		result.Version = k.Current
+		result.NeedsBackup = r.Current
+	}
+	current, err := a.Keys.HSM.KeyInAnyState(result.Key)
+	if err != nil {
+		return nil, err
+	}
+	result.SPKI = fmt.Sprintf("%x", current.SPKIHash())
+	if _, err := a.Signer.Show(ctx, r.Name); err != nil && !errors.Is(err, signing.ErrNoKey) { // which issues its certificate
+		a.Log.Warn("the new version of a key has no certificate yet", "key", result.Key, "err", err)
+	}
+	return result, nil
+}

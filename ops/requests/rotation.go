@@ -1,0 +1,174 @@
+package requests
+
+import (
+	"context"
+	"encoding/json/v2"
+	"errors"
+	"fmt"
+	"reflect"
+
+	"chancery/admin"
+	"chancery/admin/policy"
+)
+
+// RotationParameters are the parameters of [admin.RotateIssuer]: all that puts a successor in an issuer's place, in one vote.
+type RotationParameters struct {
+	admin.Why
+	Name      string                  `json:"name"` // of the issuer that is replaced
+	Successor string                  `json:"successor"`
+	Issuer    *admin.IssuerParameters `json:"issuer"`              // describes the successor
+	Exists    bool                    `json:"exists,omitzero"`     // an earlier decision created it
+	CrossSign bool                    `json:"cross_sign,omitzero"` // the old root certifies the new one
+	Changes   []policy.Change         `json:"changes"`
+}
+
+// Rotations replaces issuers.
+type Rotations struct {
+	Issuers  Issuers
+	Policies Policies
+	// OlderNodes counts the running nodes that have an older version than this one.
+	OlderNodes func(context.Context) (int, error)
+	// HandOver returns the changes that the policies in force need for a rotation, and refuses one that does not fit the issuers.
+	HandOver func(ctx context.Context, p RotationParameters) ([]policy.Change, error)
+}
+
+// Actions implements [Group].
+func (a Rotations) Actions() map[string]admin.Action {
+	return map[string]admin.Action{admin.RotateIssuer: {Acts: a.check, Execute: a.rotate, Obstacle: a.ready}}
+}
+
+// readRotation returns the parameters, and those of admin.MakeIssuer within them.
+func readRotation(parameters []byte) (p RotationParameters, issuer []byte, err error) {
+	if p, err = DecodeParameters[RotationParameters](parameters); err != nil {
+		return p, nil, err
+	}
+	if p.Issuer == nil || p.Issuer.Name != p.Successor || p.Successor == p.Name {
+		return p, nil, errors.New("issuer must describe the successor, which needs a name of its own")
+	}
+	issuer, err = json.Marshal(p.Issuer)
+	return p, issuer, err
+}
+
+func rotationActs(parameters []byte) (list []string, err error) {
+	p, issuer, err := readRotation(parameters)
+	if err != nil {
+		return nil, err
+	}
+	if !p.Exists {
+		if list, err = issuerActs(issuer); err != nil {
+			return nil, err
+		}
+	}
+	if p.CrossSign {
+		list = append(list, admin.CrossSignAct(p.Name, p.Successor))
+	}
+	for _, c := range p.Changes {
+		list = append(list, c.Act())
+	}
+	return list, nil
+}
+
+// check refuses a request that is bound to fail, before any officer is asked.
+func (a Rotations) check(parameters []byte) ([]string, error) {
+	p, issuer, err := readRotation(parameters)
+	if err != nil {
+		return nil, err
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), inspectTime)
+	defer cancel()
+	if err := a.checkCurrent(ctx, p); err != nil {
+		return nil, err
+	}
+	for _, c := range p.Changes {
+		if _, err := a.Policies.Book.Canonical(c.Kind, c.Name, c.Document); err != nil {
+			return nil, fmt.Errorf("%s %s: %w", c.Kind, c.Name, err)
+		}
+	}
+	if !p.Exists {
+		if _, err := a.Issuers.mayMake(issuer); err != nil {
+			return nil, err
+		}
+	}
+	return rotationActs(parameters)
+}
+
+// ready returns what an approved rotation waits for. An older node would not read the settings that close the old issuer.
+func (a Rotations) ready(ctx context.Context, effort admin.Effort, parameters []byte) error {
+	p, issuer, err := readRotation(parameters)
+	if err != nil {
+		return err
+	}
+	if err := allUpgraded(ctx, a.OlderNodes); err != nil {
+		return err
+	}
+	if p.CrossSign {
+		if err := a.Issuers.readyToSign(p.Name); err != nil {
+			return err
+		}
+	}
+	if p.Exists {
+		return nil
+	}
+	return a.Issuers.readyToMake(ctx, effort, issuer)
+}
+
+// checkCurrent refuses a rotation that was planned for another state. It carries whole policies, and would undo what officers
+// have decided since.
+func (a Rotations) checkCurrent(ctx context.Context, p RotationParameters) error {
+	if p.Exists != a.Policies.HasIssuer(p.Successor) {
+		return fmt.Errorf("the issuers have changed since the rotation was planned; ask again: chancery ca rotate %s", p.Name)
+	}
+	needed, err := a.HandOver(ctx, p)
+	if err != nil {
+		return err
+	}
+	if !reflect.DeepEqual(needed, p.Changes) {
+		return fmt.Errorf("the policies have changed since the rotation was planned; ask again: chancery ca rotate %s", p.Name)
+	}
+	return nil
+}
+
+// rotate creates the successor and hands over to it. Wherever it is interrupted, the old issuer still works, and the next
+// request continues from there.
+func (a Rotations) rotate(ctx context.Context, g *admin.Grant, parameters []byte) (any, error) {
+	p, issuer, err := readRotation(parameters)
+	if err != nil {
+		return nil, err
+	}
+	if err := a.checkCurrent(ctx, p); err != nil {
+		return nil, err
+	}
+	result := map[string]any{"successor": p.Successor}
+	if !p.Exists {
+		if result["certificate"], err = a.Issuers.makeIssuer(ctx, g, issuer); err != nil {
+			return nil, err
+		}
+	}
+	if p.CrossSign {
+		if result["cross_certificate"], err = a.crossSign(ctx, g, p.Name, issuer); err != nil {
+			return nil, err
+		}
+	}
+	if err := a.checkCurrent(ctx, withSuccessor(p)); err != nil { // a ceremony may have waited for shares
+		return nil, err
+	}
+	return result, a.Policies.Book.Activate(ctx, g, p.Changes, "officers")
+}
+
+// withSuccessor returns the parameters as they are once the successor exists.
+func withSuccessor(p RotationParameters) RotationParameters {
+	p.Exists = true
+	return p
+}
+
+func (a Rotations) crossSign(ctx context.Context, g *admin.Grant, old string, issuer []byte) (any, error) {
+	_, _, spec, err := issuerPlan(issuer)
+	if err != nil {
+		return nil, err
+	}
+	prepared, err := a.Issuers.Authority.PrepareRollover(ctx, g, old, spec)
+	if err != nil {
+		return nil, err
+	}
+	return a.Issuers.issueCA(ctx, prepared)
+}

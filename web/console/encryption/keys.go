@@ -1,0 +1,94 @@
+package encryption
+
+import (
+	"cmp"
+	"net/http"
+	"slices"
+
+	"chancery/admin"
+	"chancery/internal/refusal"
+	"chancery/kms"
+	opskeys "chancery/ops/keys"
+	"chancery/web/console/keys"
+	"chancery/web/console/kit"
+	"chancery/web/console/urls"
+)
+
+var tones = map[string]string{"done": "ok", "refused": "bad"}
+
+func badge(v *kit.View, state string) kit.Badge {
+	return v.Badge(cmp.Or(tones[state], "idle"), "sealing.state."+state)
+}
+
+// list is GET /console/sealing.
+func (pg *Pages) list(w http.ResponseWriter, r *kit.Request) error {
+	var d struct {
+		Keys   []keys.Row
+		Stores []*kms.Store
+	}
+	v := r.View("sealing", "nav.sealing", &d)
+	var err error
+	d.Keys, err = keys.Rows(r.Context(), v, pg.Life, opskeys.Key.Encrypts)
+	if err == nil && v.MayOn(admin.ReadPolicies, admin.Resource{}) {
+		d.Stores, err = pg.Service.Stores(r.Context())
+	}
+	v.SetEquivalent("sealing list", "/api/v1/sealing/keys")
+	return show(w, "sealing", v, err)
+}
+
+// key is GET /console/sealing/{name}, where the page of an encryption key used to be.
+func key(w http.ResponseWriter, r *kit.Request) error {
+	return kit.Redirect(w, urls.Keys.Show(r.PathValue("name")))
+}
+
+func (pg *Pages) findStore(r *kit.Request) (*kms.Store, error) {
+	stores, err := pg.Service.Stores(r.Context())
+	for _, s := range stores {
+		if s.Name == r.PathValue("name") {
+			return s, nil
+		}
+	}
+	return nil, cmp.Or[error](err, kit.ErrNotFound)
+}
+
+type storeData struct {
+	*kms.Store
+	NoPepper bool
+}
+
+// storePage is GET /console/key-stores/{name}.
+func (pg *Pages) storePage(w http.ResponseWriter, r *kit.Request) error {
+	store, err := pg.findStore(r)
+	return show(w, "keystore", r.View("sealing", "keystore.title", storeData{Store: store}), err)
+}
+
+// credential is POST /console/key-stores/{name}. It creates one of the store's machines, whose secret is only in this response.
+func (pg *Pages) credential(w http.ResponseWriter, r *kit.Request) error {
+	store, err := pg.findStore(r)
+	if err != nil {
+		return err
+	}
+	if !slices.Contains(store.Machines, r.Fields.Get("machine")) {
+		return kit.ErrBadForm
+	}
+	if _, err := pg.Service.Pepper(r.Context()); refusal.As(err) != nil { // before there is a machine whose secret nobody has
+		return bundle.Show(w, http.StatusConflict, "keystore", r.View("sealing", "keystore.title", storeData{store, true}))
+	} else if err != nil {
+		return err
+	}
+	var roles []admin.Assignment
+	for _, key := range store.Keys {
+		roles = append(roles, admin.Assignment{Role: admin.Sealer, Key: key}, admin.Assignment{Role: admin.Opener, Key: key})
+	}
+	ctx, cancel := r.Detach()
+	defer cancel()
+	token, _, err := pg.NewToken(ctx, r.Session.Principal, r.Fields.Get("machine"), roles, admin.MaxMachineLife)
+	if err != nil {
+		return err
+	}
+	key, err := pg.Service.AccessKey(ctx, token)
+	if err != nil {
+		return err
+	}
+	return kit.Download(w, "application/json", "xks-proxy.json", key.StoreFile(store.Name))
+}

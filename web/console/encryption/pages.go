@@ -1,0 +1,86 @@
+// Package encryption is the console's view of keys that encrypt: their list, the history of a ciphertext, what must be
+// encrypted again, and the credentials of external key stores.
+package encryption
+
+import (
+	"context"
+	"embed"
+	"net/http"
+	"time"
+
+	"chancery/admin"
+	"chancery/internal/refusal"
+	"chancery/kms"
+	opskeys "chancery/ops/keys"
+	"chancery/web/console/keys"
+	"chancery/web/console/kit"
+	"chancery/web/console/urls"
+)
+
+//go:embed *.html texts.*.json
+var files embed.FS
+
+var bundle = kit.NewBundle(files, keys.Bundle)
+
+// Service is what the pages need of *kms.Service.
+type Service interface {
+	History(ctx context.Context, id string, before uint64) (kms.Page, error)
+	Copies(ctx context.Context, id string, history kms.Page) ([]string, error)
+	Pending(ctx context.Context, p admin.Principal, key string, version int, before uint64) (kms.Page, error)
+	Pepper(ctx context.Context) ([]byte, error)
+	AccessKey(ctx context.Context, token string) (kms.AccessKey, error)
+	Stores(ctx context.Context) ([]*kms.Store, error)
+}
+
+// Pages is this face of the console.
+type Pages struct {
+	Life     opskeys.Service
+	Service  Service
+	Tenants  Tenants
+	Proof    func(ctx context.Context, done uint64, position int) ([]byte, error)
+	NewToken func(context.Context, admin.Principal, string, []admin.Assignment, time.Duration) (string, admin.Machine, error)
+}
+
+// Table returns what the face adds to the console.
+func (pg *Pages) Table() kit.Table {
+	return kit.Table{
+		Bundle: bundle,
+		Routes: []kit.Route{
+			{Path: "/console/sealing", Permission: admin.ReadKeys, Get: pg.list},
+			{Path: "/console/sealing/{name}", Permission: admin.ReadKeys, Get: key},
+			{Path: "/console/sealing/{name}/pending", Permission: admin.ReadLedger, Get: pg.pending},
+			{Path: "/console/tenant-keys", Permission: admin.ReadKeys, Get: pg.tenantList},
+			{Path: "/console/tenant-keys/{id}", Permission: admin.ReadKeys, Get: pg.tenantPage},
+			{Path: "/console/tenant-keys/{id}/switch", Permission: admin.ManageKeys, StepUp: true, Get: pg.tenantPage,
+				Post: pg.switchTenant, Fields: []string{"act", "reason"}},
+			{Path: "/console/ciphertexts", Permission: admin.ReadLedger, Get: pg.tracePage, Post: pg.trace, Upload: true},
+			{Path: "/console/ciphertexts/{id}", Permission: admin.ReadLedger, Get: pg.history},
+			{Path: "/console/uses/{index}/proof.json", Permission: admin.ReadLedger, Get: pg.proof},
+			{Path: "/console/key-stores/{name}", Permission: admin.ManageMachines, StepUp: true, Get: pg.storePage, Post: pg.credential,
+				Fields: []string{"machine"}},
+		},
+		Menu: []kit.MenuItem{{
+			Page:     "sealing",
+			Text:     "nav.sealing",
+			Icon:     "lock",
+			Shortcut: "y",
+			AnyOf:    []admin.Permission{admin.ReadKeys},
+			To:       urls.Sealing.List(),
+		}},
+		Unlisted: []kit.MenuItem{
+			{Text: "trace.title", AnyOf: []admin.Permission{admin.ReadLedger}, To: urls.Sealing.Trace()},
+			{Text: "tenant.list", AnyOf: []admin.Permission{admin.ReadKeys}, To: urls.Sealing.Tenants()},
+		},
+	}
+}
+
+// show renders a page, unless reading its data failed.
+func show(w http.ResponseWriter, page string, v *kit.View, err error) error {
+	if refusal.As(err) != nil {
+		return kit.ErrNotFound
+	}
+	if err != nil {
+		return err
+	}
+	return bundle.Show(w, http.StatusOK, page, v)
+}

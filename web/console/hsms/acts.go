@@ -1,0 +1,141 @@
+package hsms
+
+import (
+	"net/http"
+	"slices"
+	"strconv"
+	"time"
+
+	"chancery/admin"
+	"chancery/hsmstore"
+	"chancery/web/console/kit"
+	"chancery/web/console/urls"
+)
+
+// memberAct is an operation on an HSM member. Its name appears in the URL.
+type memberAct string
+
+func (a memberAct) dangerous() bool { return a == "drain" || a == "fence" || a == "remove" }
+
+// The acts on members, each with the states in which it makes sense.
+var memberActs = map[memberAct][]hsmstore.State{
+	"drain":      {hsmstore.Up, hsmstore.Starting, hsmstore.Suspect, hsmstore.Down, hsmstore.Inactive},
+	"fence":      {hsmstore.Up, hsmstore.Starting, hsmstore.Suspect, hsmstore.Down, hsmstore.Out, hsmstore.Inactive},
+	"admit":      {hsmstore.Out, hsmstore.Fenced},
+	"activate":   {hsmstore.Inactive},
+	"deactivate": {hsmstore.Up}, // of an offline member
+	"remove":     {hsmstore.Out, hsmstore.Fenced, hsmstore.Absent},
+}
+
+// memberActOrder is the order of the buttons.
+var memberActOrder = []memberAct{"drain", "admit", "activate", "deactivate", "fence", "remove"}
+
+// availableActs are the acts that make sense for a member now.
+func availableActs(m hsmstore.MemberStatus) (out []memberAct) {
+	for _, a := range memberActOrder {
+		if a == "deactivate" && m.Role != hsmstore.RoleOffline {
+			continue
+		}
+		if slices.Contains(memberActs[a], m.State) {
+			out = append(out, a)
+		}
+	}
+	return out
+}
+
+// findMember finds the member that the path names.
+func (pg *Pages) findMember(r *kit.Request) (hsmstore.MemberStatus, error) {
+	for _, m := range pg.Cluster.Members() {
+		if m.Name == r.PathValue("name") {
+			return m, nil
+		}
+	}
+	return hsmstore.MemberStatus{}, kit.Failure{Status: http.StatusNotFound, Text: "error.noMember"}
+}
+
+// memberActPage is GET /console/hsm/{name}/{act}.
+func (pg *Pages) memberActPage(act memberAct) kit.Handler {
+	return func(w http.ResponseWriter, r *kit.Request) error {
+		m, err := pg.findMember(r)
+		if err != nil {
+			return err
+		}
+		if !slices.Contains(availableActs(m), act) {
+			return kit.Redirect(w, urls.Members.Show(m.Name))
+		}
+		v := r.View("hsm", string(act)+"-member.title", nil)
+		d := kit.Confirmation{
+			Act:     string(act) + "-member",
+			Name:    kit.Untrusted(m.Name),
+			To:      urls.Members.Act(string(act), m.Name),
+			Back:    urls.Members.Show(m.Name),
+			Force:   act == "drain",
+			Danger:  act.dangerous(),
+			Command: "hsm " + string(act) + " " + kit.ShellQuote(m.Name) + " --reason maintenance",
+		}
+		if act == "activate" {
+			d.Minutes = int(hsmstore.DefaultActivation / time.Minute)
+		}
+		v.Data = d
+		return kit.ShowConfirmation(w, v)
+	}
+}
+
+// memberAct is POST /console/hsm/{name}/{act}.
+func (pg *Pages) memberAct(act memberAct) kit.Handler {
+	return func(w http.ResponseWriter, r *kit.Request) error {
+		m, err := pg.findMember(r)
+		if err != nil {
+			return err
+		}
+		reason, err := kit.RequiredReason(r)
+		if err != nil {
+			return err
+		}
+		ctx, cancel := r.DetachSlow(w)
+		defer cancel()
+		switch act {
+		case "drain":
+			err = pg.Membership.Drain(ctx, m.Name, reason, r.Fields.Get("force") == "yes")
+		case "fence":
+			err = pg.Membership.Fence(ctx, m.Name, reason)
+		case "admit":
+			err = pg.Membership.Admit(ctx, m.Name, reason)
+		case "deactivate":
+			err = pg.Custody.Deactivate(ctx, m.Name, reason)
+		case "activate":
+			minutes, bad := strconv.Atoi(r.Fields.Get("minutes"))
+			if most := int(hsmstore.MaxActivation / time.Minute); bad != nil || minutes < 1 || minutes > most {
+				return kit.Failure{Status: http.StatusUnprocessableEntity, Text: "error.minutes", Detail: kit.Untrusted(strconv.Itoa(most))}
+			}
+			_, err = pg.Custody.Activate(ctx, m.Name, reason, time.Duration(minutes)*time.Minute)
+		}
+		if err != nil {
+			return kit.ClusterFailure(err)
+		}
+		r.Site.Refresh() // open pages need not wait for the next poll
+		r.Site.Log.Info("HSM member changed at the console",
+			"id", r.ID, "member", m.Name, "act", act, "by", r.Session.Principal.Requester(), "remote", r.Addr())
+		return kit.Redirect(w, urls.Members.Show(m.Name))
+	}
+}
+
+// removeMember is POST /console/hsm/{name}/remove: it drafts the proposal.
+func (pg *Pages) removeMember(w http.ResponseWriter, r *kit.Request) error {
+	m, err := pg.findMember(r)
+	if err != nil {
+		return err
+	}
+	return pg.Drafts.Show(w, r, "hsm", admin.RemoveMember, admin.RemoveParameters{Name: m.Name, Serial: m.Serial})
+}
+
+// verifyKeys is POST /console/hsm/verify: every key is checked on every member.
+func (pg *Pages) verifyKeys(w http.ResponseWriter, r *kit.Request) error {
+	ctx, cancel := r.DetachSlow(w)
+	defer cancel()
+	if _, err := pg.Drift.Verify(ctx); err != nil {
+		return kit.ClusterFailure(err)
+	}
+	r.Site.Refresh()
+	return kit.Redirect(w, urls.Members.List())
+}

@@ -1,0 +1,141 @@
+package hsms
+
+import (
+	"net/http"
+	"slices"
+	"strings"
+
+	"chancery/admin"
+	"chancery/hsmstore"
+	"chancery/hsmstore/doctor"
+	"chancery/web/console/kit"
+	"chancery/web/console/urls"
+)
+
+// A token joins the cluster in three steps: the configuration names it, it passes the
+// self-test, the officers approve.
+
+// stepRow is a step of a self-test.
+type stepRow struct {
+	Name   kit.Untrusted
+	State  kit.Badge
+	Detail kit.Untrusted
+	Cause  kit.Untrusted
+	Next   kit.Untrusted
+}
+
+// diagnosisData is what a self-test found out.
+type diagnosisData struct {
+	Name      kit.Untrusted
+	State     kit.Badge
+	Steps     []stepRow
+	Candidate bool // it is not in the cluster yet
+	Again     urls.Path
+	Join      urls.Path
+}
+
+func (pg *Pages) diagnosis(v *kit.View, name string, d doctor.Diagnosis) diagnosisData {
+	out := diagnosisData{
+		Name:  kit.Untrusted(name),
+		State: v.Badge("ok", "doctor.well"),
+		Again: urls.Members.Doctor(name),
+		Join:  urls.Members.Join(name),
+	}
+	if !d.OK {
+		out.State = v.Badge("bad", "doctor.trouble")
+	}
+	out.Candidate = !slices.ContainsFunc(pg.Cluster.Members(), func(m hsmstore.MemberStatus) bool { return m.Name == name })
+	for _, s := range d.Steps {
+		row := stepRow{
+			Name:   kit.Untrusted(stepName(v, s.Name)),
+			State:  v.Badge("ok", "step.ok"),
+			Detail: kit.Untrusted(s.Detail),
+			Cause:  kit.Untrusted(s.Cause),
+			Next:   kit.Untrusted(s.Next),
+		}
+		switch {
+		case s.Skipped:
+			row.State = v.Badge("idle", "step.skipped")
+		case !s.OK:
+			row.State = v.Badge("bad", "step.failed")
+			row.Detail = kit.Untrusted(strings.Join(strings.Fields(s.Call+" "+s.Code+" "+v.Lang.Message(s.Detail)), " "))
+		}
+		if s.OK && s.Detail == "" {
+			row.Detail = kit.Untrusted(s.Call)
+		}
+		out.Steps = append(out.Steps, row)
+	}
+	return out
+}
+
+func stepName(v *kit.View, name string) string {
+	if key, ok := strings.CutPrefix(name, "key "); ok {
+		return v.Lang.Text("limit.key", key)
+	}
+	if v.Lang.Has("doctor.step." + name) {
+		return v.Lang.Text("doctor.step." + name)
+	}
+	return v.Lang.Message(name)
+}
+
+// candidates is GET /console/hsm/add: the tokens that could join.
+func (pg *Pages) candidates(w http.ResponseWriter, r *kit.Request) error {
+	names, err := pg.Tokens.Candidates(r.Context())
+	if err != nil {
+		return kit.ClusterFailure(err)
+	}
+	v := r.View("hsm", "join.title", nil)
+	v.Data = names
+	return Bundle.Show(w, http.StatusOK, "candidates", v)
+}
+
+// joinData describes a token as the request will.
+type joinData struct {
+	Name  kit.Untrusted
+	To    urls.Path
+	Facts []kit.Fact
+}
+
+// joinPage is GET /console/hsm/{name}/join.
+func (pg *Pages) joinPage(w http.ResponseWriter, r *kit.Request) error {
+	p, err := pg.Tokens.Candidate(r.Context(), r.PathValue("name"))
+	if err != nil {
+		return kit.ClusterFailure(err)
+	}
+	v := r.View("hsm", "join.title", nil)
+	d := joinData{Name: kit.Untrusted(p.Name), To: urls.Members.Join(p.Name)}
+	for _, f := range []struct{ label, text string }{
+		{"parameter.serial", p.Serial}, {"hsm.token", p.Label}, {"hsm.model", p.Manufacturer + " " + p.Model + ", " + p.Firmware},
+		{"join.module", p.Module}, {"join.replication", p.Replication}, {"hsm.role", p.Role},
+		{"join.born", strings.TrimSpace(p.ProbeKey + " " + p.CheckpointKey)},
+	} {
+		if f.text != "" {
+			d.Facts = append(d.Facts, kit.Fact{Label: v.Lang.Text(f.label), Text: kit.Untrusted(f.text)})
+		}
+	}
+	v.Data = d
+	return Bundle.Show(w, http.StatusOK, "join", v)
+}
+
+// join is POST /console/hsm/{name}/join: it drafts the request, about the token that is there now.
+func (pg *Pages) join(w http.ResponseWriter, r *kit.Request) error {
+	p, err := pg.Tokens.Candidate(r.Context(), r.PathValue("name"))
+	if err != nil {
+		return kit.ClusterFailure(err)
+	}
+	return pg.Drafts.Show(w, r, "hsm", admin.AddMember, p)
+}
+
+// doctor is POST /console/hsm/{name}/doctor.
+func (pg *Pages) doctor(w http.ResponseWriter, r *kit.Request) error {
+	ctx, cancel := r.DetachSlow(w)
+	defer cancel()
+	name := r.PathValue("name")
+	d, err := pg.Tokens.Doctor(ctx, name)
+	if err != nil {
+		return kit.ClusterFailure(err)
+	}
+	v := r.View("hsm", "doctor.title", nil)
+	v.Data = pg.diagnosis(v, name, d)
+	return Bundle.Show(w, http.StatusOK, "doctor", v)
+}

@@ -1,0 +1,273 @@
+package hsms
+
+import (
+	"cmp"
+	"context"
+	"encoding/hex"
+	"fmt"
+	"net/http"
+	"slices"
+	"strings"
+	"time"
+
+	"chancery/admin"
+	"chancery/hsmstore"
+	"chancery/web/console/kit"
+	"chancery/web/console/urls"
+)
+
+// memberCard is an HSM member with what it does.
+type memberCard struct {
+	Row
+	To       urls.Path
+	Standing string
+	Model    kit.Untrusted
+	Role     string // "": keys of all purposes
+	Sessions int64
+	Until    kit.Timestamp // when an activation ends
+	Set      string
+	SetState kit.Badge // whether it has the keys that others have
+	figures
+}
+
+// memberCards are all members, and whether their tokens hold the same keys.
+func (pg *Pages) memberCards(v *kit.View) []memberCard {
+	members, keys := pg.Cluster.Members(), pg.Cluster.Keys()
+	drift, checked := pg.Drift.LastDrift()
+	sets, usual := map[string][32]byte{}, [32]byte{}
+	count := map[[32]byte]int{}
+	for _, m := range members {
+		_, sets[m.Name] = m.KeySet(keys)
+		if count[sets[m.Name]]++; count[sets[m.Name]] > count[usual] {
+			usual = sets[m.Name]
+		}
+	}
+	var out []memberCard
+	for i, row := range Rows(v, members, keys) {
+		m := members[i]
+		set := sets[m.Name]
+		card := memberCard{
+			Row:      row,
+			To:       urls.Members.Show(m.Name),
+			Standing: v.Label("standing.", cmp.Or(string(m.Standing), string(hsmstore.StandingActive))),
+			Model:    kit.Untrusted(m.Model),
+			Sessions: m.Sessions,
+			Until:    v.Timestamp(m.Until),
+			Set:      hex.EncodeToString(set[:4]),
+			SetState: v.Badge("ok", "set.same"),
+			figures:  newFigures(v, pg.Activity.samples(m.Name)),
+		}
+		if m.Role != "" {
+			card.Role = v.Label("role-of-member.", string(m.Role))
+		}
+		findings := 0
+		for _, f := range drift.Findings {
+			if f.Member == m.Name {
+				findings++
+			}
+		}
+		switch {
+		case findings > 0:
+			card.SetState = v.Badge("bad", "set.findings", findings)
+		case row.Held == 0:
+			card.SetState = v.Badge("idle", "set.empty")
+		case row.Keys == 0:
+			card.SetState = v.Badge("idle", "set.unknown")
+		case !checked || slices.Contains(drift.Unasked, m.Name):
+			card.SetState = v.Badge("idle", "set.unchecked")
+		case set != usual:
+			card.SetState = v.Badge("idle", "set.other")
+		}
+		out = append(out, card)
+	}
+	return out
+}
+
+// driftData is the last check of all keys.
+type driftData struct {
+	At       kit.Timestamp
+	State    kit.Badge
+	Unasked  []kit.Untrusted
+	Findings []findingRow
+}
+
+type findingRow struct{ Kind, Key, Member, Detail, Cure kit.Untrusted }
+
+func (pg *Pages) driftData(v *kit.View) driftData {
+	d, ok := pg.Drift.LastDrift()
+	if !ok {
+		return driftData{State: v.Badge("idle", "set.unchecked")}
+	}
+	out := driftData{At: v.Timestamp(d.At), State: v.Badge("ok", "drift.none")}
+	if len(d.Findings) > 0 {
+		out.State = v.Badge("bad", "set.findings", len(d.Findings))
+	}
+	for _, name := range d.Unasked {
+		out.Unasked = append(out.Unasked, kit.Untrusted(name))
+	}
+	for _, f := range d.Findings {
+		out.Findings = append(out.Findings, findingRow{kit.Untrusted(v.Label("drift.", string(f.Kind))), kit.Untrusted(f.Key),
+			kit.Untrusted(f.Member), kit.Untrusted(f.Detail), kit.Untrusted(v.Advice(admin.ManageHSM, f.Cure))})
+	}
+	return out
+}
+
+// waitingRow is a ceremony that is waiting for a quorum.
+type waitingRow struct {
+	Member  kit.Untrusted
+	Reason  kit.Untrusted
+	Expires kit.Timestamp
+	Text    string
+	Lines   []kit.Snippet // for each officer whose share is missing
+}
+
+func (pg *Pages) waitingCeremonies(v *kit.View) (out []waitingRow) {
+	for _, one := range pg.Custody.Collecting() {
+		row := waitingRow{
+			Member:  kit.Untrusted(one.Member),
+			Reason:  kit.Untrusted(one.Reason),
+			Expires: v.Timestamp(one.Expires),
+			Text:    v.Lang.Text("ceremony.device"),
+		}
+		if !one.Device {
+			needed := 0
+			for _, set := range one.Sets {
+				needed = max(needed, set.Threshold)
+			}
+			row.Text = v.Lang.Text("ceremony.shares", len(one.Have), needed)
+			for _, o := range v.Session.Roster.ShareHolders() {
+				if !slices.Contains(one.Have, o.Name) {
+					row.Lines = append(row.Lines, v.Site.Shell.AsOfficer("hsm share "+kit.ShellQuote(one.Member), o.Name))
+				}
+			}
+		}
+		out = append(out, row)
+	}
+	return out
+}
+
+// clusterData is what the page of all members shows.
+type clusterData struct {
+	Members []memberCard
+	Drift   driftData
+	Waiting []waitingRow
+}
+
+// list is GET /console/hsm.
+func (pg *Pages) list(w http.ResponseWriter, r *kit.Request) error { return pg.showMembers(w, r, "") }
+
+// listLive is GET /console/hsm/live, which the page asks for automatically.
+func (pg *Pages) listLive(w http.ResponseWriter, r *kit.Request) error {
+	return pg.showMembers(w, r, "live")
+}
+
+func (pg *Pages) showMembers(w http.ResponseWriter, r *kit.Request, block string) error {
+	v := r.View("hsm", "hsm.title", nil)
+	v.Data = clusterData{pg.memberCards(v), pg.driftData(v), pg.waitingCeremonies(v)}
+	return Bundle.ShowBlock(w, http.StatusOK, "hsm", block, v)
+}
+
+// Row is an HSM member as the pages show it.
+type Row struct {
+	Name        kit.Untrusted
+	State       kit.Badge
+	Since       kit.Timestamp
+	Err         kit.Untrusted
+	Cure        kit.Verbatim
+	Label       kit.Untrusted
+	Serial      kit.Untrusted
+	Starts      string
+	Pid         int
+	Calls       string
+	Outstanding int64
+	JournalSeq  string
+	JournalHead string
+	Keys        int // that can sign there now
+	Held        int // that it holds
+}
+
+// memberTones says how a member's state looks; what is not known looks bad.
+var memberTones = map[hsmstore.State]string{
+	hsmstore.Up:       "ok",
+	hsmstore.Starting: "idle",
+	hsmstore.Suspect:  "warn",
+	hsmstore.Down:     "bad",
+	hsmstore.Fenced:   "bad",
+	hsmstore.Out:      "warn",
+	hsmstore.Joining:  "idle",
+	hsmstore.Inactive: "idle",
+	hsmstore.Absent:   "bad",
+}
+
+// Rows describes members, with the number of keys that each holds.
+func Rows(v *kit.View, members []hsmstore.MemberStatus, keys []hsmstore.KeyInfo) []Row {
+	var out []Row
+	for _, m := range members {
+		row := Row{
+			Name:        kit.Untrusted(m.Name),
+			State:       memberState(v, m.State),
+			Since:       v.Timestamp(m.Since),
+			Cure:        v.Advice(admin.ManageHSM, m.Cure),
+			Label:       kit.Untrusted(m.Label),
+			Serial:      kit.Untrusted(m.Serial),
+			Starts:      kit.Thousands(m.Starts),
+			Pid:         m.Pid,
+			Calls:       kit.Thousands(m.Calls),
+			Outstanding: m.Outstanding,
+			JournalSeq:  kit.Thousands(m.JournalSeq),
+			JournalHead: hex.EncodeToString(m.JournalHead[:]),
+		}
+		if m.Err != nil {
+			row.Err = kit.Untrusted(m.Err.Error())
+		}
+		for _, k := range keys {
+			if slices.Contains(k.Members, m.Name) {
+				row.Held++
+			}
+			if slices.Contains(k.Ready, m.Name) {
+				row.Keys++
+			}
+		}
+		out = append(out, row)
+	}
+	return out
+}
+
+func memberState(v *kit.View, s hsmstore.State) kit.Badge {
+	tone, ok := memberTones[s]
+	if !ok {
+		return kit.Badge{Tone: "bad", Icon: "bad", Text: kit.Sanitize(string(s), 20)}
+	}
+	return v.Badge(tone, "member."+string(s))
+}
+
+// pollCluster samples the members' counters and returns the state of the topic: that of each member, and the time as long as
+// there is anything on a chart.
+func (pg *Pages) pollCluster(now time.Time) string {
+	pg.Activity.record(now, pg.Cluster.Stats())
+	var b strings.Builder
+	for _, m := range pg.Cluster.Members() {
+		fmt.Fprintln(&b, m.Name, m.State, m.Standing, m.Since.UnixNano(), m.Starts, m.Err, m.Sessions, len(m.Bad), m.Until)
+		if all := pg.Activity.samples(m.Name); len(all) > 0 &&
+			all[0].Count()+all[0].Failures != all[len(all)-1].Count()+all[len(all)-1].Failures {
+			fmt.Fprintln(&b, now.UnixNano())
+		}
+	}
+	for _, one := range pg.Custody.Collecting() {
+		fmt.Fprintln(&b, one.ID, one.Have)
+	}
+	return kit.StateDigest(b.String())
+}
+
+// findByName finds members for Ctrl-K.
+func (pg *Pages) findByName(_ context.Context, v *kit.View, q string) (out []kit.Hit, _ error) {
+	if !v.MayOn(admin.ReadHSM, admin.Resource{}) {
+		return nil, nil
+	}
+	for _, m := range pg.Cluster.Members() {
+		if kit.Matches(m.Name, q) {
+			out = append(out, v.Hit("col.member", m.Name, urls.Members.Show(m.Name)))
+		}
+	}
+	return out, nil
+}

@@ -1,0 +1,80 @@
+// Package serviceaccounts is the console's list of programs with API access, where tokens are created and access is revoked. A token
+// is shown only in the response that creates it.
+package serviceaccounts
+
+import (
+	"context"
+	"embed"
+	"time"
+
+	"chancery/admin"
+	"chancery/hsmstore"
+	"chancery/web/console/approvals"
+	"chancery/web/console/kit"
+	"chancery/web/console/officers"
+	"chancery/web/console/urls"
+)
+
+//go:embed *.html texts.*.json
+var files embed.FS
+
+var bundle = kit.NewBundle(files, officers.Bundle)
+
+// Registry is where programs get and lose access; *admin.Machines is one. Errors:
+// *refusal.Error, and the sentinels of audit.
+type Registry interface {
+	List(ctx context.Context) ([]admin.Machine, error)
+	// NewRenewableToken and RotateToken make a token, which is shown only once.
+	NewRenewableToken(
+		ctx context.Context, by admin.Principal, name string, roles []admin.Assignment, lifetime, tokenLife time.Duration,
+	) (token string, m admin.Machine, err error)
+	RotateToken(ctx context.Context, by admin.Principal, id string, how admin.Rotation) (token string, m admin.Machine, err error)
+	// Revoke ends an account's access at once, and EndOverlap that of its replaced credential.
+	Revoke(ctx context.Context, by admin.Principal, id, reason string) error
+	EndOverlap(ctx context.Context, by admin.Principal, id, reason string) error
+}
+
+// Pages is this face of the console.
+type Pages struct {
+	Machines Registry
+	Keys     func() []hsmstore.KeyInfo
+	Drafts   *approvals.Drafts
+}
+
+// Table returns what the face adds to the console.
+func (pg *Pages) Table() kit.Table {
+	return kit.Table{
+		Bundle: bundle,
+		Routes: []kit.Route{
+			{Path: "/console/machines", Permission: admin.ReadMachines, Get: pg.list},
+			{
+				Path: "/console/machines/new", Permission: admin.ManageMachines, StepUp: true,
+				Get: pg.newMachinePage, Post: pg.newMachine, Fields: officers.RoleFields("name", "days", "token_days"),
+			},
+			{
+				Path: "/console/machines/{id}/rotate", Permission: admin.ManageMachines, StepUp: true,
+				Get: pg.rotatePage, Post: pg.rotate, Fields: []string{"overlap", "token_days", "token_digest", "reason"},
+			},
+			{
+				Path: "/console/machines/{id}/adopt", Permission: admin.Propose,
+				Get: pg.adoptPage, Post: pg.adopt, Fields: []string{"reason"},
+			},
+			{
+				Path: "/console/machines/{id}/revoke", Permission: admin.ManageMachines, StepUp: true,
+				Get: pg.revokeMachinePage, Post: pg.revokeMachine, Fields: []string{"reason", "replaced"},
+			},
+			{
+				Path: "/console/machines/revoke", Permission: admin.ManageMachines, StepUp: true,
+				Get: pg.revokeMany, Post: pg.revokeMany, Fields: []string{"reason"},
+			},
+		},
+		Menu: []kit.MenuItem{{
+			Page: "machines", Text: "nav.machines", Icon: "machine", Shortcut: "r",
+			AnyOf: []admin.Permission{admin.ReadMachines}, To: urls.Machines.List(),
+		}},
+		Unlisted: []kit.MenuItem{
+			{Text: "newmachine.title", AnyOf: []admin.Permission{admin.ManageMachines}, To: urls.Machines.New()},
+		},
+		FindByName: pg.findByName,
+	}
+}

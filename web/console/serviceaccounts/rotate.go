@@ -1,0 +1,101 @@
+package serviceaccounts
+
+import (
+	"net/http"
+	"strconv"
+	"strings"
+	"time"
+
+	"chancery/admin"
+	"chancery/internal/refusal"
+	"chancery/web/console/kit"
+)
+
+// rotateData is the page that replaces the token of an account.
+type rotateData struct {
+	Machine            machineRow
+	Overlap, TokenDays string
+	Problem            kit.Untrusted
+	Token              string // once it is made
+	Digest             string // of a token that waits for the officers
+}
+
+// rotatePage is GET /console/machines/{id}/rotate.
+func (pg *Pages) rotatePage(w http.ResponseWriter, r *kit.Request) error {
+	m, err := pg.findMachine(r.Context(), r)
+	if err != nil {
+		return err
+	}
+	v := r.View("machines", "rotatemachine.title", nil)
+	v.Data = rotateData{Machine: newMachineRow(v, m), Overlap: strconv.Itoa(int(admin.DefaultOverlap / time.Hour))}
+	return bundle.Show(w, http.StatusOK, "rotatemachine", v)
+}
+
+// rotate is POST /console/machines/{id}/rotate. For an account of the organisation it shows a token first, and drafts the request
+// when the form comes back with that token's digest.
+func (pg *Pages) rotate(w http.ResponseWriter, r *kit.Request) error {
+	ctx, cancel := r.Detach()
+	defer cancel()
+	m, err := pg.findMachine(ctx, r)
+	if err != nil {
+		return err
+	}
+	v := r.View("machines", "rotatemachine.title", nil)
+	d := rotateData{Machine: newMachineRow(v, m), Overlap: r.Fields.Get("overlap"), TokenDays: r.Fields.Get("token_days")}
+	how := admin.Rotation{Overlap: duration(d.Overlap, time.Hour), TokenLife: duration(d.TokenDays, 24*time.Hour)}
+	switch digest := r.Fields.Get("token_digest"); {
+	case digest != "":
+		return pg.Drafts.Show(w, r, "machines", admin.RotateAccount, admin.RotateMachineParameters{
+			RenewedMachine: m.Renewed(), TokenDigest: digest,
+			Overlap: int32(how.Overlap / time.Second), TokenLife: int32(how.TokenLife / time.Second),
+		})
+	case m.OfOrganisation():
+		if err = how.Check(); err == nil {
+			d.Token = admin.PlanToken()
+			d.Digest = admin.TokenDigest(d.Token)
+		}
+	default:
+		d.Token, _, err = pg.Machines.RotateToken(ctx, r.Session.Principal, m.AccountID(), how)
+	}
+	status := http.StatusOK
+	if denial := refusal.As(err); denial != nil {
+		status, d.Problem = http.StatusUnprocessableEntity, kit.Untrusted(denial.Detail)
+	} else if err != nil {
+		return err
+	}
+	v.Data = d
+	return bundle.Show(w, status, "rotatemachine", v)
+}
+
+// duration reads a field of up to three digits. An empty one is 0; anything else is negative, which is refused with the allowed range.
+func duration(field string, unit time.Duration) time.Duration {
+	field = strings.TrimSpace(field)
+	if field == "" {
+		return 0
+	}
+	n, err := strconv.Atoi(field)
+	if err != nil || n < 0 || n > 999 {
+		return -unit
+	}
+	return time.Duration(n) * unit
+}
+
+// adoptPage is GET /console/machines/{id}/adopt.
+func (pg *Pages) adoptPage(w http.ResponseWriter, r *kit.Request) error {
+	m, err := pg.findMachine(r.Context(), r)
+	if err != nil {
+		return err
+	}
+	v := r.View("machines", "adoptmachine.title", nil)
+	v.Data = newMachineRow(v, m)
+	return bundle.Show(w, http.StatusOK, "adoptmachine", v)
+}
+
+// adopt is POST /console/machines/{id}/adopt: it drafts the request.
+func (pg *Pages) adopt(w http.ResponseWriter, r *kit.Request) error {
+	m, err := pg.findMachine(r.Context(), r)
+	if err != nil {
+		return err
+	}
+	return pg.Drafts.Show(w, r, "machines", admin.AdoptAccount, admin.AdoptMachineParameters{RenewedMachine: m.Renewed()})
+}

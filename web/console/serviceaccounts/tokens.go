@@ -1,0 +1,275 @@
+package serviceaccounts
+
+import (
+	"context"
+	"errors"
+	"net/http"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"chancery/admin"
+	"chancery/api"
+	"chancery/audit"
+	"chancery/hsmstore"
+	"chancery/internal/refusal"
+	"chancery/kms"
+	"chancery/ops/requests"
+	"chancery/ops/setup"
+	"chancery/web/console/kit"
+	"chancery/web/console/officers"
+	"chancery/web/console/urls"
+)
+
+type machineRow struct {
+	ID        string
+	Name      kit.Untrusted
+	Kind      string
+	Roles     []kit.Untrusted
+	Owner     kit.Untrusted
+	Created   kit.Timestamp
+	Expires   kit.Timestamp
+	LastUsed  kit.Timestamp
+	State     kit.Badge
+	MayRevoke bool
+
+	Account   string        // its ID, which links use, since a credential may be replaced at any time
+	Ends      kit.Timestamp // of an account that renews its own tokens
+	Renews    bool
+	Replaced  bool
+	MayRotate bool
+	MayAdopt  bool
+}
+
+func newMachineRow(v *kit.View, m admin.Machine) machineRow {
+	row := machineRow{
+		ID:       m.ID,
+		Name:     kit.Untrusted(m.Name),
+		Kind:     v.Label("machine.", string(m.Kind)),
+		Owner:    v.Requester(m.Owner),
+		Created:  v.Timestamp(m.Created),
+		Expires:  v.Timestamp(m.Expires),
+		LastUsed: v.Timestamp(m.LastUsed),
+		Account:  m.AccountID(),
+		Ends:     v.Timestamp(m.End()),
+		Replaced: !m.Replaced.IsZero(),
+	}
+	if m.OfOrganisation() {
+		row.Owner = kit.Untrusted(v.Lang.Text("machine.organisation", row.Owner))
+	}
+	for _, a := range m.Roles {
+		row.Roles = append(row.Roles, v.RoleText(a))
+	}
+	switch {
+	case !m.Revoked.IsZero():
+		row.State = v.Badge("bad", "state.revoked")
+	case !m.Expires.After(v.Now):
+		row.State = v.Badge("idle", "state.expired")
+	case m.KeyProblem != "":
+		row.State = v.Badge("bad", "machine.stopped")
+	case row.Replaced:
+		row.State = v.Badge("warn", "machine.replaced")
+	default:
+		row.State = v.Badge("ok", "state.valid")
+	}
+	who := v.Session.Principal
+	row.MayRevoke = m.HasAccess(v.Now) && m.RevocableBy(who)
+	if !row.Replaced && m.Revoked.IsZero() && m.End().After(v.Now) {
+		mayAsk := who.May(admin.Propose, admin.Resource{})
+		row.Renews = m.TokenLife > 0
+		row.MayRevoke = m.RevocableBy(who)
+		row.MayRotate = m.RotatableBy(who) || m.OfOrganisation() && mayAsk
+		row.MayAdopt = !m.OfOrganisation() && mayAsk
+	}
+	return row
+}
+
+// list is GET /console/machines.
+func (pg *Pages) list(w http.ResponseWriter, r *kit.Request) error {
+	all, err := pg.Machines.List(r.Context())
+	if err != nil {
+		return err
+	}
+	v := r.View("machines", "machines.title", nil)
+	var rows []machineRow
+	for _, m := range all {
+		rows = append(rows, newMachineRow(v, m))
+	}
+	v.SetEquivalent("service-account list", "/api/v1/machines")
+	v.Data = rows
+	return bundle.Show(w, http.StatusOK, "machines", v)
+}
+
+// newMachineData is the page that creates a token.
+type newMachineData struct {
+	Name      string
+	Days      string
+	TokenDays string
+	Roles     officers.RolesForm
+	Problem   kit.Untrusted
+	Token     string // once it is made
+	Machine   machineRow
+	Panes     []kit.Pane
+}
+
+// newMachinePage is GET /console/machines/new.
+func (pg *Pages) newMachinePage(w http.ResponseWriter, r *kit.Request) error {
+	v := r.View("machines", "newmachine.title", nil)
+	v.Data = newMachineData{Days: "90", Roles: officers.NewRolesForm(v, nil)}
+	return bundle.Show(w, http.StatusOK, "newmachine", v)
+}
+
+// newMachine is POST /console/machines/new. The token is shown only in this response.
+func (pg *Pages) newMachine(w http.ResponseWriter, r *kit.Request) error {
+	ctx, cancel := r.Detach()
+	defer cancel()
+	v := r.View("machines", "newmachine.title", nil)
+	d := newMachineData{Name: strings.TrimSpace(r.Fields.Get("name")), Days: strings.TrimSpace(r.Fields.Get("days"))}
+	d.TokenDays = r.Fields.Get("token_days")
+	roles, err := officers.ParseRoles(r)
+	d.Roles = officers.NewRolesForm(v, roles)
+	days, err2 := strconv.Atoi(d.Days)
+	if err2 != nil || days < 1 || days > int(admin.MaxMachineLife/(24*time.Hour)) {
+		err = errors.Join(err, errors.New(v.Lang.Text("newmachine.days.wrong", int(admin.MaxMachineLife/(24*time.Hour)))))
+	}
+	for _, role := range roles {
+		if _, exists := pg.key(role.Key); role.Key != "" && !exists {
+			err = errors.Join(err, errors.New(v.Lang.Text("newmachine.noKey", kit.Untrusted(role.Key))))
+			break
+		}
+	}
+	if err == nil {
+		var m admin.Machine
+		d.Token, m, err = pg.Machines.NewRenewableToken(ctx, r.Session.Principal, d.Name, roles,
+			time.Duration(days)*24*time.Hour, duration(d.TokenDays, 24*time.Hour))
+		var denial *refusal.Error
+		if err != nil && !errors.As(err, &denial) {
+			return err
+		}
+		if denial != nil {
+			err = errors.New(denial.Detail)
+		}
+		d.Machine = newMachineRow(v, m)
+		d.Panes = v.Panes(pg.lines(v, m, d.Token))
+	}
+	status := http.StatusOK
+	if err != nil {
+		status, d.Problem, d.Token = http.StatusUnprocessableEntity, kit.Untrusted(err.Error()), ""
+	}
+	v.Data = d
+	return bundle.Show(w, status, "newmachine", v)
+}
+
+// key finds any version of a key.
+func (pg *Pages) key(name string) (hsmstore.KeyInfo, bool) {
+	for _, k := range pg.Keys() {
+		if setup.KeyName(k.Name) == name && k.State != hsmstore.KeyDestroyed {
+			return k, true
+		}
+	}
+	return hsmstore.KeyInfo{}, false
+}
+
+// lines returns what connects a new service account: for the key that its roles are about, or else to log in.
+func (pg *Pages) lines(v *kit.View, m admin.Machine, token string) []api.Recipe {
+	_, hasAWS := pg.key(kms.PepperKey)
+	wish := requests.Wish{Name: m.Name, AWS: hasAWS}
+	for _, role := range m.Roles {
+		key, ok := pg.key(role.Key)
+		if !ok || key.Purpose != audit.PurposeSealing && !slices.Contains(setup.SigningPurposes, key.Purpose.String()) {
+			continue
+		}
+		at := slices.IndexFunc(requests.Uses, func(use requests.Use) bool {
+			needs := use.Roles(role.Key)
+			return len(needs) > 0 && !slices.ContainsFunc(needs, func(a admin.Assignment) bool { return !slices.Contains(m.Roles, a) })
+		})
+		if at >= 0 {
+			wish.Use, wish.Key, wish.Purpose = requests.Uses[at], role.Key, key.Purpose.String()
+			break
+		}
+	}
+	return v.Site.Shell.Site().Lines(wish, setup.Credential{Token: token})
+}
+
+// findMachine finds the current credential of the account in the path.
+func (pg *Pages) findMachine(ctx context.Context, r *kit.Request) (admin.Machine, error) {
+	all, err := pg.Machines.List(ctx)
+	if err != nil {
+		return admin.Machine{}, err
+	}
+	i := slices.IndexFunc(all, func(m admin.Machine) bool { return m.AccountID() == r.PathValue("id") })
+	if i < 0 {
+		return admin.Machine{}, kit.ErrNotFound
+	}
+	return all[i], nil
+}
+
+// revokeMachinePage is GET /console/machines/{id}/revoke.
+func (pg *Pages) revokeMachinePage(w http.ResponseWriter, r *kit.Request) error {
+	m, err := pg.findMachine(r.Context(), r)
+	if err != nil {
+		return err
+	}
+	v := r.View("machines", "revokemachine.title", nil)
+	all, err := pg.Machines.List(r.Context())
+	if err != nil {
+		return err
+	}
+	overlaps := slices.ContainsFunc(all, func(o admin.Machine) bool {
+		return o.AccountID() == m.AccountID() && o.ID != m.ID && o.Revoked.IsZero()
+	})
+	v.Data = struct {
+		machineRow
+		Overlaps bool
+	}{newMachineRow(v, m), overlaps}
+	return bundle.Show(w, http.StatusOK, "revokemachine", v)
+}
+
+// revokeMachine is POST /console/machines/{id}/revoke.
+func (pg *Pages) revokeMachine(w http.ResponseWriter, r *kit.Request) error {
+	ctx, cancel := r.Detach()
+	defer cancel()
+	revoke := pg.Machines.Revoke
+	if r.Fields.Get("replaced") != "" {
+		revoke = pg.Machines.EndOverlap
+	}
+	if err := revoke(ctx, r.Session.Principal, r.PathValue("id"), strings.TrimSpace(r.Fields.Get("reason"))); err != nil {
+		return err
+	}
+	return kit.Redirect(w, urls.Machines.List())
+}
+
+// revokeMany is GET and POST /console/machines/revoke.
+func (pg *Pages) revokeMany(w http.ResponseWriter, r *kit.Request) error {
+	all, err := pg.Machines.List(r.Context())
+	if err != nil {
+		return err
+	}
+	return kit.BulkAct{
+		Page: "machines", Act: "revokemachines", To: urls.Machines.RevokeMany(), Back: urls.Machines.List(), Reason: true,
+		Label: func(_ context.Context, id string) (string, error) {
+			if i := slices.IndexFunc(all, func(m admin.Machine) bool { return m.AccountID() == id }); i >= 0 {
+				return all[i].Name, nil
+			}
+			return "", kit.ErrNotFound
+		},
+		Do: func(ctx context.Context, r *kit.Request, id string) error {
+			return pg.Machines.Revoke(ctx, r.Session.Principal, id, strings.TrimSpace(r.Fields.Get("reason")))
+		},
+	}.Serve(w, r)
+}
+
+// findByName finds machines for Ctrl-K.
+func (pg *Pages) findByName(ctx context.Context, v *kit.View, q string) (out []kit.Hit, _ error) {
+	if !v.MayOn(admin.ReadMachines, admin.Resource{}) {
+		return nil, nil
+	}
+	all, err := pg.Machines.List(ctx)
+	for _, m := range all {
+		if len(out) < 2*kit.MaxHits && m.Replaced.IsZero() && kit.Matches(m.Name, q) {
+			out = append(out, v.Hit("nav.machines", m.Name, urls.Machines.List()))
+		}
+	}
+	return out, err
+}

@@ -1,0 +1,201 @@
+// Package serviceaccounts serves the routes that give programs access: API tokens, client certificates, and the token exchange for
+// builds.
+package serviceaccounts
+
+import (
+	"context"
+	"crypto/sha256"
+	"crypto/x509"
+	"fmt"
+	"net/http"
+	"slices"
+	"time"
+
+	"chancery/admin"
+	"chancery/api"
+	"chancery/ca"
+	"chancery/internal/certfile"
+	"chancery/internal/ratelimit"
+	"chancery/web"
+	"chancery/web/problem"
+)
+
+// Face holds what these routes need.
+type Face struct {
+	Inventory Inventory
+	Machines  Machines
+	Rotations Rotations
+	Workloads Workloads
+
+	site      web.Site
+	exchanges ratelimit.Budget
+}
+
+// Routes implements [web.Face].
+func (s *Face) Routes(site web.Site) []web.Route {
+	s.site = site
+	return []web.Route{
+		web.Post("/api/v1/token", web.Public, s.token),
+		web.Get("/api/v1/machines", admin.ReadMachines, s.machines),
+		web.Post("/api/v1/machines", admin.ManageMachines, s.makeMachine),
+		web.Post("/api/v1/machines/{id}/revoke", admin.ManageMachines, s.revokeMachine),
+		web.Post("/api/v1/machines/{id}/rotate", admin.ManageMachines, s.rotate),
+		web.Post("/api/v1/token/renew", web.Authenticated, s.renewOwnToken),
+	}
+}
+
+// Machines are the programs that have access to the API.
+type Machines interface {
+	List(ctx context.Context) ([]admin.Machine, error)
+	// NewRenewableToken returns the token, which is shown only now.
+	NewRenewableToken(
+		ctx context.Context, by admin.Principal, name string, roles []admin.Assignment, lifetime, tokenLife time.Duration,
+	) (token string, m admin.Machine, err error)
+	AddCertificate(
+		ctx context.Context, by admin.Principal, name string, issuer, spki [32]byte, roles []admin.Assignment, lifetime time.Duration,
+	) (admin.Machine, error)
+	Revoke(ctx context.Context, by admin.Principal, id, reason string) error
+}
+
+// Rotations replace the credentials of programs.
+type Rotations interface {
+	EndOverlap(ctx context.Context, by admin.Principal, id, reason string) error
+	RotateToken(ctx context.Context, by admin.Principal, id string, how admin.Rotation) (token string, m admin.Machine, err error)
+	RotateCertificate(ctx context.Context, by admin.Principal, id string, issuer, spki [32]byte, how admin.Rotation) (admin.Machine, error)
+	RenewOwnToken(ctx context.Context, token string, overlap time.Duration) (next string, m admin.Machine, err error)
+}
+
+// Inventory finds certificates that were issued.
+type Inventory interface {
+	// CertificateByDER finds a certificate, including one from the predecessor ledger.
+	CertificateByDER(ctx context.Context, der []byte) (*ca.Certificate, error)
+}
+
+// Workloads are builds that get access because their CI system vouches for them.
+type Workloads interface {
+	// Exchange takes the ID token of a build and returns a token of ours that lasts admin.PassLife. Errors: *oidc.TokenError,
+	// oidc.ErrAway.
+	Exchange(ctx context.Context, idToken string) (token string, err error)
+}
+
+// machines handles GET /api/v1/machines.
+func (s *Face) machines(c web.Context) error {
+	all, err := s.Machines.List(c.Request().Context())
+	if err != nil {
+		return err
+	}
+	out := api.MachineList{Machines: []api.Machine{}}
+	for _, m := range all {
+		out.Machines = append(out.Machines, machineOf(m))
+	}
+	return web.WriteJSON(c, http.StatusOK, out)
+}
+
+// makeMachine handles POST /api/v1/machines.
+func (s *Face) makeMachine(c web.Context) error {
+	var body api.MachineRequest
+	if err := web.ReadJSON(c, &body); err != nil {
+		return err
+	}
+	if body.Lifetime < 0 || body.Lifetime > web.MaxSeconds {
+		return problem.New(problem.BadProposal, "a service account's access must last 1m to %dh; in the API, lifetime is 60 to %d seconds",
+			admin.MaxMachineLife/time.Hour, admin.MaxMachineLife/time.Second).At("/lifetime", "")
+	}
+	roles, err := web.ReadRoles(body.Roles)
+	if err != nil {
+		return err
+	}
+	ctx, cancel := web.Detach(c)
+	defer cancel()
+	lifetime := time.Duration(body.Lifetime) * time.Second
+	if body.Certificate == "" {
+		token, m, err := s.Machines.NewRenewableToken(ctx, web.Principal(c), body.Name, roles, lifetime, seconds(body.TokenLifetime))
+		if err != nil {
+			return err
+		}
+		return writeToken(c, m, token)
+	}
+	if body.TokenLifetime != 0 {
+		return admin.ErrTokenLifeOfCertificate
+	}
+	issuer, spki, err := s.clientKey(ctx, body.Certificate)
+	if err != nil {
+		return err
+	}
+	m, err := s.Machines.AddCertificate(ctx, web.Principal(c), body.Name, issuer, spki, roles, lifetime)
+	if err != nil {
+		return err
+	}
+	return web.WriteJSON(c, http.StatusCreated, machineOf(m))
+}
+
+// clientKey reads a client certificate of this CA: SHA-256 of its issuer's SPKI and of its own.
+func (s *Face) clientKey(ctx context.Context, text string) (issuer, spki [32]byte, err error) {
+	der, err := web.ReadCertificate(text)
+	if err != nil {
+		return issuer, spki, err
+	}
+	found, err := s.Inventory.CertificateByDER(ctx, der)
+	if err != nil {
+		return issuer, spki, err
+	}
+	cert, err := certfile.Parse(found.DER)
+	if err != nil {
+		return issuer, spki, fmt.Errorf("reading stored certificate %s: %w", found.Serial, err)
+	}
+	if !slices.Contains(cert.ExtKeyUsage, x509.ExtKeyUsageClientAuth) || found.Revoked != nil || cert.IsCA || len(found.Chain) == 0 {
+		return issuer, spki, problem.New(problem.BadParameter,
+			"the certificate is not for TLS clients, or is revoked; the profile tls-client issues one").At("/certificate", "")
+	}
+	over, err := certfile.Parse(found.Chain[0])
+	if err != nil {
+		return issuer, spki, fmt.Errorf("reading the issuer of certificate %s: %w", found.Serial, err)
+	}
+	return sha256.Sum256(over.RawSubjectPublicKeyInfo), sha256.Sum256(cert.RawSubjectPublicKeyInfo), nil
+}
+
+// revokeMachine handles POST /api/v1/machines/{id}/revoke.
+func (s *Face) revokeMachine(c web.Context) error {
+	var body api.MachineRevocation
+	if err := web.ReadJSON(c, &body); err != nil {
+		return err
+	}
+	ctx, cancel := web.Detach(c)
+	defer cancel()
+	revoke := s.Machines.Revoke
+	if body.Replaced {
+		revoke = s.Rotations.EndOverlap
+	}
+	if err := revoke(ctx, web.Principal(c), web.Param(c, "id", ""), body.Reason); err != nil {
+		return err
+	}
+	return web.WriteJSON(c, http.StatusOK, struct{}{})
+}
+
+func machineOf(m admin.Machine) api.Machine {
+	out := api.Machine{
+		ID:      m.ID,
+		Name:    m.Name,
+		Kind:    m.Kind,
+		Roles:   web.RoleTexts(m.Roles),
+		Owner:   m.Owner,
+		Created: m.Created,
+		Expires: m.Expires,
+
+		Account:       m.AccountID(),
+		AccountEnds:   m.End(),
+		TokenLifetime: int64(m.TokenLife / time.Second),
+		Organisation:  m.OfOrganisation(),
+		KeyProblem:    m.KeyProblem,
+	}
+	if !m.Replaced.IsZero() {
+		out.Replaced = &m.Replaced
+	}
+	if !m.LastUsed.IsZero() {
+		out.LastUsed = &m.LastUsed
+	}
+	if !m.Revoked.IsZero() {
+		out.Revoked = &m.Revoked
+	}
+	return out
+}
