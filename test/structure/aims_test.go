@@ -3,25 +3,36 @@ package structure_test
 import (
 	"go/ast"
 	"go/parser"
+	"go/scanner"
 	"go/token"
+	"go/types"
 	"io/fs"
 	"os"
 	"path"
 	"strings"
 	"testing"
 	"unicode/utf8"
+
+	"chancery/test/kit/tier"
 )
 
-// Above these sizes nobody keeps the whole in mind. Lines count in tests too, the rest in the product only.
+// maxColumns is the width of a line, in tests too. A tab counts four.
+const maxColumns = 140
+
+// Above these sizes a package or a type of the product probably has more than one responsibility. They are a reason to look, not
+// a limit: a limit is met by packing lines and by writing functions in place of methods, which makes the code worse.
 const (
-	maxPackageLines     = 9000
-	maxTypeMethods      = 60
-	maxInterfaceMethods = 10
-	maxColumns          = 140 // a tab counts four
+	manyPackageLines     = 9000 // neither blank lines nor comments count
+	manyTypeMethods      = 60
+	manyInterfaceMethods = 10
 )
 
-// exceptions names what may be larger, and why.
-var exceptions = map[string]string{}
+// reasons says why a package ("folder") or a type ("folder.Name") is one thing despite its size, which silences its warning.
+var reasons = map[string]string{
+	"audit.Ledger": "it is one sequence of entries: appending, checkpoints and proofs must all see the same tree",
+
+	"hsmstore/worker/internal/keyops.Token": "it is one session on one token, and its methods are all that a ceremony can do there",
+}
 
 // eachGoFile calls fn with the path and text of every Go file of the repository.
 func eachGoFile(t *testing.T, fn func(name, text string)) {
@@ -56,40 +67,101 @@ func TestLineWidth(t *testing.T) {
 	})
 }
 
+// TestSizes warns of what is large without a written reason. It fails only for a reason that is no longer needed.
 func TestSizes(t *testing.T) {
-	lines, types := map[string]int{}, typeIndex{}
+	lines, index := map[string]int{}, typeIndex{}
 	eachGoFile(t, func(name, text string) {
 		if strings.HasSuffix(name, "_test.go") {
 			return
 		}
-		f, err := parser.ParseFile(token.NewFileSet(), name, text, parser.SkipObjectResolution)
-		if err != nil {
-			t.Fatal(err)
-		}
-		lines[path.Dir(name)] += strings.Count(text, "\n")
-		types.add(path.Dir(name), f)
+		lines[path.Dir(name)] += linesOfCode(text)
+		index.add(path.Dir(name), parse(t, name, text))
 	})
-	needed := map[string]bool{}
-	check := func(name string, n, most int, what string) {
-		if needed[name] = n > most; n > most && exceptions[name] == "" {
-			t.Errorf("%s has %d %s, at most %d are allowed: split it", name, n, what, most)
+
+	large := map[string]bool{}
+	check := func(name string, n, many int, what string) {
+		large[name] = n > many
+		if large[name] && reasons[name] == "" {
+			tier.Warn(t, "%s has %d %s, more than %d: cut it by responsibility, or say why not in test/structure/aims_test.go",
+				name, n, what, many)
 		}
 	}
 	for dir, n := range lines {
-		check(dir, n, maxPackageLines, "lines")
+		check(dir, n, manyPackageLines, "lines of code")
 	}
-	for name, typ := range types {
-		most := maxTypeMethods
+	for name, typ := range index {
+		many := manyTypeMethods
 		if typ.isInterface {
-			most = maxInterfaceMethods
+			many = manyInterfaceMethods
 		}
-		methods := map[string]bool{}
-		types.collect(name, methods, map[string]bool{})
-		check(name, len(methods), most, "methods")
+		check(name, index.countMethods(name), many, "methods")
 	}
-	for name := range exceptions {
-		if !needed[name] {
-			t.Errorf("%s no longer needs its exception", name)
+
+	for name := range reasons {
+		if !large[name] {
+			t.Errorf("%s is not large any more: delete its reason", name)
+		}
+	}
+}
+
+func TestSizesCountCodeAndFunctionsInPlaceOfMethods(t *testing.T) {
+	const text = `package p
+
+// T is a struct.
+type T struct{}
+
+type N int // a comment after code
+
+/*
+A block.
+*/
+func (T) method()                          {}
+func first(t *T)                           {}
+func afterContext(c context.Context, t T)  {}
+func second(n int, t *T)                   {}
+func third(a, b context.Context, t *T)     {}
+func ofNumber(n N)                         {}
+func ofAnotherPackage(t *context.Deadline) {}
+`
+	if got := linesOfCode(text); got != 10 {
+		t.Errorf("linesOfCode = %d, want 10", got)
+	}
+
+	index := typeIndex{}
+	index.add("p", parse(t, "p.go", text))
+	for name, want := range map[string]int{"p.T": 3, "p.N": 0} {
+		if got := index.countMethods(name); got != want {
+			t.Errorf("countMethods(%s) = %d, want %d", name, got, want)
+		}
+	}
+}
+
+func parse(t *testing.T, name, text string) *ast.File {
+	t.Helper()
+	f, err := parser.ParseFile(token.NewFileSet(), name, text, parser.SkipObjectResolution)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return f
+}
+
+// linesOfCode counts the lines that have more than a comment, so that paragraphs and explanations cost nothing.
+func linesOfCode(text string) int {
+	file := token.NewFileSet().AddFile("", -1, len(text))
+	var tokens scanner.Scanner
+	tokens.Init(file, []byte(text), nil, 0)
+
+	lines := map[int]bool{}
+	for {
+		pos, kind, literal := tokens.Scan()
+		if kind == token.EOF {
+			return len(lines)
+		}
+		if kind == token.SEMICOLON { // the scanner inserts most of them, as line ends
+			continue
+		}
+		for more := range strings.Count(literal, "\n") + 1 { // a raw string can span lines
+			lines[file.Line(pos)+more] = true
 		}
 	}
 }
@@ -98,8 +170,9 @@ func TestSizes(t *testing.T) {
 type typeIndex map[string]*namedType
 
 type namedType struct {
-	isInterface     bool
-	methods, embeds []string
+	isInterface, isStruct bool
+	methods, embeds       []string
+	functions             []string // of its own package, that take it as a method takes its receiver
 }
 
 func (x typeIndex) get(name string) *namedType {
@@ -116,6 +189,9 @@ func (x typeIndex) add(dir string, f *ast.File) {
 			if n.Recv != nil {
 				typ := x.get(typeName(dir, f, n.Recv.List[0].Type))
 				typ.methods = append(typ.methods, n.Name.Name)
+			} else if subject := subjectOf(dir, f, n); subject != "" {
+				typ := x.get(subject)
+				typ.functions = append(typ.functions, n.Name.Name)
 			}
 			return false
 		case *ast.TypeSpec:
@@ -123,7 +199,7 @@ func (x typeIndex) add(dir string, f *ast.File) {
 			var fields []*ast.Field
 			switch def := n.Type.(type) {
 			case *ast.StructType:
-				fields = def.Fields.List
+				fields, typ.isStruct = def.Fields.List, true
 			case *ast.InterfaceType:
 				fields, typ.isInterface = def.Methods.List, true
 			}
@@ -137,6 +213,35 @@ func (x typeIndex) add(dir string, f *ast.File) {
 		}
 		return true
 	})
+}
+
+// subjectOf returns the type of a function's first parameter, or of its second after a context, if that can be a type of the
+// function's own package. Otherwise it returns "".
+func subjectOf(dir string, f *ast.File, fn *ast.FuncDecl) string {
+	params := fn.Type.Params.List
+	if len(params) > 0 && len(params[0].Names) < 2 && types.ExprString(params[0].Type) == "context.Context" {
+		params = params[1:]
+	}
+	if len(params) == 0 {
+		return ""
+	}
+
+	name := typeName(dir, f, params[0].Type)
+	if !strings.HasPrefix(name, dir+".") {
+		return ""
+	}
+	return name
+}
+
+// countMethods counts the methods of a type, and for a struct also the functions that stand in for methods.
+func (x typeIndex) countMethods(name string) int {
+	methods := map[string]bool{}
+	x.collect(name, methods, map[string]bool{})
+
+	if !x[name].isStruct {
+		return len(methods)
+	}
+	return len(methods) + len(x[name].functions)
 }
 
 // collect adds the methods of a type and of our types that it embeds, so that embedding hides no size.

@@ -23,6 +23,7 @@ type result struct {
 	Failed        bool
 	Cause         string   // how the output of its first failure begins
 	Skips         []string // unexpected ones, each with its message
+	Warnings      []string // what it has said with tier.Warn
 }
 
 type report struct {
@@ -48,10 +49,17 @@ func (r *report) begin(e event) {
 
 var deferral = regexp.MustCompile(tier.Deferred + `(\w+)`)
 
+// warning matches a line of tier.Warn as the testing package prints it, and not the log of a program that a test has started.
+var warning = regexp.MustCompile(`(?m)^\s+\w+\.go:\d+: (` + tier.Warning + `.*)`)
+
 func (r *report) end(e event, output string) {
 	res := r.resultOf(e)
 	res.Seconds = max(res.Seconds, e.Elapsed)
 	res.Unraced = res.Unraced || strings.Contains(output, tier.Unraced)
+	for _, match := range warning.FindAllStringSubmatch(output, -1) {
+		res.Warnings = append(res.Warnings, match[1])
+	}
+
 	switch e.Action {
 	case "pass":
 		res.Passed = res.Passed || e.Test == res.Test
@@ -102,7 +110,8 @@ func (r *report) printSlowest(n int) {
 	}
 }
 
-// summarize repeats the failures, prints the unexpected skips, which are an error if strict, and counts the top-level tests.
+// summarize repeats the failures and warnings, prints the unexpected skips, which are an error if strict, and counts the
+// top-level tests.
 func (r *report) summarize(strict bool) (err error) {
 	var passed, failed, skipped, later int
 	for _, res := range r.results {
@@ -116,6 +125,9 @@ func (r *report) summarize(strict bool) (err error) {
 			passed++
 		default:
 			skipped++
+		}
+		for _, line := range slices.Compact(slices.Sorted(slices.Values(res.Warnings))) {
+			fmt.Fprintln(r.out, "==", line)
 		}
 		for _, output := range slices.Compact(slices.Sorted(slices.Values(res.Skips))) {
 			fmt.Fprintf(r.out, "== unexpected skip in %s\n%s", res.Package, output)

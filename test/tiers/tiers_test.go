@@ -104,6 +104,20 @@ func TestSummaryRepeatsTheCauseOfAFailure(t *testing.T) {
 	}
 }
 
+func TestSummaryRepeatsAWarningOnce(t *testing.T) {
+	var out strings.Builder
+	r := &report{out: &out}
+	run := outcome("TestSizes", "pass", "chatter\n    aims_test.go:7: "+tier.Warning+"p is large")
+	feed(t, r, run, run)
+
+	if err := r.summarize(true); err != nil {
+		t.Errorf("a warning fails the run: %v", err)
+	}
+	if want := "== " + tier.Warning + "p is large\n1 passed, 0 failed, 0 skipped\n"; out.String() != want {
+		t.Errorf("the summary is %q, want %q", out.String(), want)
+	}
+}
+
 func TestSharedStateIsFound(t *testing.T) {
 	for _, c := range []struct {
 		file, text string

@@ -10,6 +10,7 @@
 package tier
 
 import (
+	"fmt"
 	"os"
 	"slices"
 	"strings"
@@ -112,4 +113,14 @@ func WithoutRace(t testing.TB) {
 	if raceDetector && os.Getenv(Variable) != "" {
 		t.SkipNow()
 	}
+}
+
+// Warning begins a line that [Warn] prints.
+const Warning = "WARNING: "
+
+// Warn reports, in one line, something that deserves a look but fails nothing. go test shows the log of a passing test only
+// with -v, so test/tiers repeats these lines in its summary.
+func Warn(t testing.TB, format string, args ...any) {
+	t.Helper()
+	t.Log(Warning + fmt.Sprintf(format, args...))
 }
